@@ -92,7 +92,7 @@ func (w *world) agreedWithout(m *machine) {
 	m.mu.Lock()
 	off, ended := m.mu.life == nil, m.mu.ended
 	m.mu.Unlock()
-	if !off {
+	if !off || w.conf.mend == byReads { // clocks that are wrong date agreements, too
 		return
 	}
 	for _, other := range w.machines {

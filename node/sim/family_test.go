@@ -107,7 +107,7 @@ var families = []*family{
 	{name: "pause", row: "14", meets: []kind{kindPause}, faults: func(r *rand.Rand, c *conf) []*fault {
 		return oneByOne(r, c, func() *fault { return &fault{kind: kindPause, last: ms(r, 1000, 20000), who: one(r, c)} })
 	}},
-	{name: "clocks", row: "16", meets: []kind{kindClock}, shape: func(_ *rand.Rand, c *conf) {
+	{name: "clocks", row: "16", mend: byReads, meets: []kind{kindClock}, shape: func(_ *rand.Rand, c *conf) {
 		c.loads = slices.DeleteFunc(c.workloads(), func(name string) bool { return name == "expiry" }) // a clock that is 4 s off is followed
 	}, faults: clockFaults},
 	{name: "ties", row: "18", blind: true, meets: []kind{kindNet}, shape: func(r *rand.Rand, c *conf) {
@@ -205,8 +205,12 @@ var families = []*family{
 // clockFaults: the wall clocks of some jump, by up to an hour, of one machine or of several, while in half of the seeds machines fail and messages are lost.
 func clockFaults(r *rand.Rand, c *conf) []*fault {
 	list := oneByOne(r, c, func() *fault {
-		return &fault{kind: kindClock, last: ms(r, 500, 12000), who: shuffled(r, all(c))[:1+r.IntN(c.nodes)], flips: pick(r, 0, 0, ms(r, 5, 50), ms(r, 100, 2000)),
+		f := &fault{kind: kindClock, last: ms(r, 500, 12000), who: shuffled(r, all(c))[:1+r.IntN(c.nodes)], flips: pick(r, 0, 0, ms(r, 5, 50), ms(r, 100, 2000)),
 			ahead: pick[time.Duration](r, 1, -1) * pick(r, ms(r, 1, 5000), ms(r, 1000, 60000), time.Hour)}
+		if f.flips > 0 { // what a majority shows for a moment may be believed
+			f.who = f.who[:min(len(f.who), (c.nodes-1)/2)]
+		}
+		return f
 	})
 	if r.IntN(2) == 0 { // a machine that starts while its clock is wrong, among others
 		list = append(list, oneByOne(r, c, func() *fault { return anyFault(r, c) })...)
