@@ -96,7 +96,7 @@ func newApp() *cli.App {
 			}
 			return cli.ShowAppHelp(c)
 		},
-		Commands: append([]*cli.Command{startCommand(), demoCommand(), certs.Command()}, account.Commands(func(who account.Me) { me = who }, statusCommand(), removeCommand(), decommissionCommand(), recoverCommand(), ringCommand(), repairCommand(),
+		Commands: append([]*cli.Command{startCommand(), demoCommand(), certs.Command()}, account.Commands(func(who account.Me) { me = who }, statusCommand(), removeCommand(), decommissionCommand(), recoverCommand(), ringCommand(), repairCommand(), tombstonesCommand(),
 			shellCommand(), load.Command(interruptible), unload.Command(interruptible), migrate.Command(interruptible), bench.Command(flightFiles()))...),
 	}
 }
@@ -311,26 +311,29 @@ func statusCommand() *cli.Command {
 			&cli.BoolFlag{Name: "json", Usage: "for machines"},
 			&cli.IntFlag{Name: "http-port", Value: 8181, Usage: "HTTP `PORT` of the node", EnvVars: []string{"NODEDB_HTTP_PORT"}},
 		},
-		Action: status,
+		Action: show("/v1/ring", func(_ *cli.Context, s *node.Status) { node.PrintStatus(os.Stdout, s) }),
 	}
 }
 
 // statusTimeout is how long a command waits for the node asked: a little longer than a removal takes at most, which waits for others.
 const statusTimeout = 25 * time.Second
 
-func status(c *cli.Context) error {
-	if c.NArg() > 1 {
-		return usage("status takes one HOST, got %q as well", c.Args().Get(1))
+// show is a command that prints what one node answers.
+func show[T any](path string, write func(*cli.Context, *T)) cli.ActionFunc {
+	return func(c *cli.Context) error {
+		if c.NArg() > 1 {
+			return usage("%s takes one HOST, got %q as well", c.Command.Name, c.Args().Get(1))
+		}
+		var s T
+		if err := callNode(c, http.MethodGet, c.Args().First(), path, &s); err != nil {
+			return err
+		}
+		if c.Bool("json") {
+			return printJSON(s)
+		}
+		write(c, &s)
+		return nil
 	}
-	var s node.Status
-	if err := callNode(c, http.MethodGet, c.Args().First(), "/v1/ring", &s); err != nil {
-		return err
-	}
-	if c.Bool("json") {
-		return printJSON(s)
-	}
-	node.PrintStatus(os.Stdout, &s)
-	return nil
 }
 
 // callNode asks a node's HTTP API; host "" is 127.0.0.1.
@@ -614,6 +617,15 @@ func repairStatus(c *cli.Context, host string) error {
 	}
 	node.PrintRepairStatus(os.Stdout, &s, c.Bool("ranges"))
 	return nil
+}
+
+func tombstonesCommand() *cli.Command {
+	cmd := statusCommand()
+	cmd.Name, cmd.Usage = "tombstones", "show what is deleted or expired and still on disk, and what its purging waits for"
+	cmd.Description = "Nothing has to be run: it goes gc_grace_seconds later, once all replicas agree.\nExample: nodedb tombstones 127.0.0.2 --nodes"
+	cmd.Flags = append(cmd.Flags, &cli.BoolFlag{Name: "nodes", Usage: "a line for each node of each table"})
+	cmd.Action = show("/v1/tombstones", func(c *cli.Context, s *node.Tombstones) { node.PrintTombstones(os.Stdout, s, c.Bool("nodes")) })
+	return cmd
 }
 
 func printJSON(v any) error {

@@ -175,12 +175,8 @@ func (r *Repairer) work(ctx context.Context, j *job, tasks []*task, verify bool)
 
 // one compares one range of a job.
 func (r *Repairer) one(ctx context.Context, j *job, t *task, verify bool) {
-	for !r.claim(t) {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(busyWait):
-		}
+	if r.await(ctx, t) != nil {
+		return
 	}
 	var report func(stream.Difference)
 	if verify {

@@ -7,7 +7,7 @@ import (
 )
 
 // Admission counts what is in flight on one node by the ring it was admitted under: requests that the node coordinates, and its own replica's writes. A
-// range move waits until all that was admitted under an older ring has ended (DESIGN.md, section 4: "applied"). The zero value is ready.
+// range move waits until all that was admitted under an older ring has ended (DESIGN.md, section 4: "applied"). Purging waits likewise, so a change of horizons counts as a new ring here. The zero value is ready.
 //
 // Each request enters and leaves twice, so that costs an atomic operation each; the mutex is for rings that come and go, and for who waits.
 //
@@ -56,10 +56,10 @@ func (in Admitted) Leave() {
 func (a *Admission) Enter(c Cluster) (*View, Admitted) {
 	for {
 		v := c.View()
-		ring := v.Ring.Epoch()
+		ring := v.admits()
 		in := Admitted{a, a.count(ring)}
 		in.in.n.Add(1)
-		if c.View().Ring.Epoch() == ring {
+		if c.View().admits() == ring {
 			return v, in
 		}
 		in.Leave()

@@ -212,7 +212,7 @@ func (p *proposer) round() (done bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	stamp = max(p.c.Clock.Now(), stamp+1, latest+1)
+	stamp = max(p.c.Clock.Now(), stamp+1, latest+1, view.Horizons.Of(p.r.Spec.Storage).Closed+2) // a collection's tombstone lies one below
 	m, err := decide(p.group, page, stamp)
 	if err != nil {
 		return true, err

@@ -47,6 +47,7 @@ type WriteRequest struct {
 	Kind   WriteKind
 	Writes []Write
 	Trace  [16]byte
+	Hint   bool // no client's: it was admitted once, and goes to other owners now
 	// Spent, where it is set, is called once nothing uses the request and its mutations any more: after done, from any goroutine, and maybe never.
 	Spent func()
 	led   *led // who has its only mutation already
@@ -68,10 +69,11 @@ type ReadRequest struct {
 
 // View is the ring and schema at one metadata epoch. Immutable.
 type View struct {
-	Epoch   uint64
-	Ring    *vnodes.Ring
-	Catalog *schema.Catalog
-	places  map[string]*vnodes.Placement // by keyspace
+	Epoch    uint64
+	Ring     *vnodes.Ring
+	Catalog  *schema.Catalog
+	Horizons row.Horizons
+	places   map[string]*vnodes.Placement // by keyspace
 }
 
 // NewView computes the placements of all keyspaces.
@@ -82,6 +84,9 @@ func NewView(epoch uint64, ring *vnodes.Ring, catalog *schema.Catalog) *View {
 	}
 	return v
 }
+
+// admits is the epoch by which Admission counts: of the ring, or of the horizons where they changed later.
+func (v *View) admits() uint64 { return max(v.Ring.Epoch(), v.Horizons.Epoch) }
 
 // Placement gives where a keyspace's replicas are.
 func (v *View) Placement(keyspace string) (*vnodes.Placement, vnodes.Replication, bool) {
@@ -185,6 +190,7 @@ func (o *Options) setDefaults() {
 // Every request is a small state machine driven by callbacks (write.go, read.go): no goroutine waits for a replica.
 type Coordinator struct {
 	Options
+	backdated    backdated
 	inFlight     atomic.Int64
 	writing      deadlines // of writes
 	reading      deadlines // of reads of one partition

@@ -234,6 +234,9 @@ func (op *writeOp) plan() error {
 		if err := w.Mutation.CheckSize(); err != nil {
 			return err // replicas would refuse it, and a hint of it could never be delivered
 		}
+		if err := op.aboveHorizon(w); err != nil {
+			return err
+		}
 		place, rep, ok := op.view.Placement(w.Table.Keyspace)
 		if !ok {
 			return fmt.Errorf("keyspace %q: %w", w.Table.Keyspace, ErrNoKeyspace)

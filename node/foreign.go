@@ -16,7 +16,7 @@ import (
 // dropForeign deletes what this node holds of ranges that it owns no more. All new owners have copied it before they owned the ranges alone, and nobody asks here again: requests of
 // older rings are refused, and those that were admitted under one have ended.
 func (n *Node) dropForeign(ctx context.Context, st *metalog.State) error {
-	if n.moves.clean == st.RingEpoch {
+	if n.moves.clean.Load() == st.RingEpoch {
 		return nil
 	}
 	drained := make(chan struct{})
@@ -37,7 +37,7 @@ func (n *Node) dropForeign(ctx context.Context, st *metalog.State) error {
 			}
 		}
 	}
-	n.moves.clean = st.RingEpoch
+	n.moves.clean.Store(st.RingEpoch)
 	return nil
 }
 

@@ -91,7 +91,7 @@ func (n *Node) rewrite(table *schema.Table, mutation []byte, done func(error)) {
 		done(err)
 		return
 	}
-	r := &coordinator.WriteRequest{Level: consistency.Quorum, Kind: coordinator.WriteSimple, Writes: []coordinator.Write{{Table: table, Mutation: m}}}
+	r := &coordinator.WriteRequest{Level: consistency.Quorum, Kind: coordinator.WriteSimple, Hint: true, Writes: []coordinator.Write{{Table: table, Mutation: m}}}
 	n.coordinator.Write(context.Background(), r, func(err error) {
 		if shed := (*coordinator.Overloaded)(nil); errors.As(err, &shed) {
 			err = hints.ErrOverloaded

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"nodedb/gossip/metalog"
@@ -38,9 +39,9 @@ var ErrLeft = errors.New("this node has left the cluster; its data directory can
 // at any time, each by an entry of its own. Between the two each node takes what the new ring gives it (take.go), and says so in its status; whoever sees that all have
 // proposes the second entry. Nothing of this is kept but in the log and in the data, so a node that was stopped at any point goes on when it is back.
 type moves struct {
-	taken  uint64 // the ring of which this node has all that it takes
-	clean  uint64 // the ring of which it holds nothing but what it owns
-	first  uint64 // the ring that was seen last, and since when
+	taken  uint64        // the ring of which this node has all that it takes
+	clean  atomic.Uint64 // the ring of which it holds nothing but what it owns
+	first  uint64        // the ring that was seen last, and since when
 	since  time.Time
 	member vnodes.NodeState
 	down   map[vnodes.HostID]time.Time // voters
@@ -117,7 +118,10 @@ func (n *Node) gone() {
 func (n *Node) advance(ctx context.Context, st *metalog.State, m *metalog.Member) (wait time.Duration, err error) {
 	switch {
 	case m.State == vnodes.StateWaiting && (n.Config.Rebalance == "manual" || n.moves.held) && !n.told.Load():
-		return lookAgain, errors.New("this node is a member and waits for nodedb ring apply")
+		if !st.Moving() {
+			err = n.dropForeign(ctx, st) // of a join that was called off
+		}
+		return lookAgain, errors.Join(err, errors.New("this node is a member and waits for nodedb ring apply"))
 	case m.State == vnodes.StateWaiting:
 		return retryMove, n.join(ctx, st, m)
 	case m.State == vnodes.StateNormal && !n.placed(m) && !n.moves.resettling:

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"nodedb/antientropy"
+	"nodedb/antientropy/purge"
 	"nodedb/coordinator"
 	"nodedb/coordinator/batchlog"
 	"nodedb/coordinator/replica"
@@ -78,6 +79,8 @@ type Node struct {
 	coordinator *coordinator.Coordinator
 	batches     *batchlog.Log
 	repairer    *antientropy.Repairer
+	purger      atomic.Pointer[purge.Purger]
+	outdated    atomic.Pointer[error] // why its rows may not be shown (followHorizons)
 	cluster     *cluster
 	gossip      Membership
 	metrics     *metrics.Registry
@@ -148,6 +151,10 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 	if restarted {
 		n.catchUp(ctx)
 	}
+	if why := n.outdated.Load(); why != nil {
+		return nil, *why
+	}
+	n.goBackground(func() { n.purger.Load().Run(life) })
 	passwords := login.New(func() *schema.Roles { return n.cluster.Catalog().Roles })
 	if err := n.serveDoors(passwords); err != nil {
 		return nil, err
@@ -285,7 +292,7 @@ func (n *Node) openCluster() (err error) {
 	}
 	id := n.Host.NewID()
 	incarnation := binary.BigEndian.Uint64(id[:])
-	n.replica = replica.New(replica.Options{Self: c.self, Store: n.engine, Cluster: c, Clock: n.clock, Pending: n.pending.Contains,
+	n.replica = replica.New(replica.Options{Self: c.self, Store: n.engine, Cluster: c, Clock: n.clock, Pending: n.withheld,
 		Grow: n.engine.AdmitGrowth, Admission: &c.admission, Cork: &n.cork, Incarnation: incarnation,
 		RoundsKept: time.Duration(n.Config.PaxosPurgeGracePeriod)})
 	if err := n.openBatchLog(); err != nil {
@@ -312,7 +319,7 @@ func (n *Node) openCluster() (err error) {
 	})
 	n.transport.Handle(rpc.VerbTrace, c.handleTrace)
 	n.transport.Handle(rpc.VerbPing, func(in *rpc.Inbound) { in.Reply(nil, nil) })
-	if err := n.openRepair(); err != nil {
+	if err := errors.Join(n.openRepair(), n.openPurge(incarnation)); err != nil {
 		return err
 	}
 	n.transport.Serve()
@@ -342,8 +349,10 @@ func (n *Node) applied(st *metalog.State, target schema.Target) {
 		n.fatal(fmt.Errorf("apply schema of epoch %d: %w", st.Epoch, err))
 		return
 	}
-	before := n.cluster.View()
-	n.cluster.view.Store(coordinator.NewView(st.Epoch, st.Ring, st.Catalog))
+	n.followHorizons(st)
+	before, view := n.cluster.View(), coordinator.NewView(st.Epoch, st.Ring, st.Catalog)
+	view.Horizons = st.Horizons
+	n.cluster.view.Store(view)
 	if g := n.cluster.members.Load(); g != nil {
 		(*g).SetEpoch(st.Epoch)
 	}

@@ -22,12 +22,12 @@ import (
 func (n *Node) openRepair() (err error) {
 	c := n.cluster
 	n.repairer, err = antientropy.New(antientropy.Options{
-		Self: c.self, Alive: c.Alive, Peer: c.Peer, Await: c.Await, Transport: n.transport, Store: n.engine, System: n.engine, Pending: n.pending.Contains,
+		Self: c.self, Alive: c.Alive, Peer: c.Peer, Await: c.Await, Transport: n.transport, Store: n.engine, System: n.engine, Pending: n.withheld,
 		Requested: n.replica.Requested,
 		Hinted:    n.replica.Hinted,
 		View: func() stream.View {
 			v := c.View()
-			return stream.View{Epoch: v.Epoch, Ring: v.Ring, Catalog: v.Catalog}
+			return stream.View{Epoch: v.Epoch, Ring: v.Ring, Catalog: v.Catalog, Horizons: v.Horizons}
 		},
 		Apply: func(needs, ring uint64, mutations [][]byte, done func(error)) {
 			n.replica.Write(&coordinator.WriteMessage{Fence: coordinator.Fence{Needs: needs, Ring: ring}, Repair: true, Mutations: mutations}, done)

@@ -96,6 +96,8 @@ func (n *Node) adminRoutes() []httpapi.Extra {
 			Answer: Recovery{}, Errors: []int{400, 500, 503}}, Handler: n.recovery, Everybody: true},
 		{Route: httpapi.Route{Method: http.MethodPost, Path: "/v1/recovery/run", ID: "recover", Summary: "Go on without the nodes that don't answer, when most voters are gone for good",
 			Description: "lost, in the query, is how many nodes the plan named.", Answer: Recovery{}, Errors: []int{400, 403, 500, 503}}, Handler: n.recovery},
+		{Route: httpapi.Route{Method: http.MethodGet, Path: "/v1/tombstones", ID: "tombstones", Summary: "What is deleted or expired and not purged yet, and what it waits for",
+			Answer: Tombstones{}}, Handler: n.tombstones, Everybody: true},
 		{Route: httpapi.Route{Method: http.MethodGet, Path: "/v1/repair", ID: "repairStatus", Summary: "Since when the replicas of each range agree",
 			Answer: RepairStatus{}}, Handler: n.repairStatus, Everybody: true},
 		{Route: httpapi.Route{Method: http.MethodPost, Path: "/v1/repair/{keyspace}/{table}", ID: "repair", Summary: "Compare all replicas of a table now, and repair them",

@@ -18,9 +18,10 @@ import (
 
 // View is the ring and schema at one metadata epoch.
 type View struct {
-	Epoch   uint64
-	Ring    *vnodes.Ring
-	Catalog *schema.Catalog
+	Epoch    uint64
+	Ring     *vnodes.Ring
+	Catalog  *schema.Catalog
+	Horizons row.Horizons
 }
 
 // ServerOptions of NewServer.

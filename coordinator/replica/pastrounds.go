@@ -1,14 +1,12 @@
 package replica
 
 import (
-	"encoding/binary"
 	"sync/atomic"
 	"time"
 
 	"nodedb/coordinator"
 	"nodedb/gossip/paxos"
 	"nodedb/gossip/rpc"
-	"nodedb/vnodes"
 	"nodedb/vnodes/fault"
 	"nodedb/vnodes/row"
 	"nodedb/vnodes/storage"
@@ -24,13 +22,13 @@ const pastPage = 256
 // since is a time ago, µs.
 func (r *Replica) since(ago time.Duration) int64 { return r.Clock.Time() - ago.Microseconds() }
 
-// votes is what a replica votes by: its round, and that age.
-func (r *Replica) votes(name string) (*round, error) {
+// votes is what a replica votes by: its round, that age, and its table's horizon, below which no round opens any more.
+func (r *Replica) votes(name string, h row.Horizon) (*round, error) {
 	s, err := r.loadRound(name)
 	if err == nil {
 		s.unsettled = !r.settled(name, s)
 	}
-	if oldest := (paxos.Ballot{Time: uint64(max(0, r.since(r.RoundsKept/2)))}); err == nil && s.acceptor.Promised.Less(oldest) && !fault.Planted("replica/old-ballots-taken") {
+	if oldest := (paxos.Ballot{Time: uint64(max(0, r.since(r.RoundsKept/2), h.Closed+2))}); err == nil && s.acceptor.Promised.Less(oldest) && !fault.Planted("replica/old-ballots-taken") {
 		s.acceptor.Promised = oldest
 	}
 	return s, err
@@ -63,7 +61,7 @@ func (r *Replica) RestingRounds(id row.StorageID, after string) (past []coordina
 		if err != nil {
 			return past, next, err
 		}
-		p := coordinator.PastRound{Token: vnodes.Token(binary.BigEndian.Uint64([]byte(name[len(prefix):])) ^ 1<<63), Key: []byte(name[len(prefix)+8:]), Committed: s.committed, Open: s.open()}
+		p := coordinator.PastRound{Token: tokenOf(name[len(prefix):]), Key: []byte(name[len(prefix)+8:]), Committed: s.committed, Open: s.open()}
 		if a := s.acceptor.Accepted; a != nil && a.Ballot == s.committed {
 			p.Value = a.Value
 		}

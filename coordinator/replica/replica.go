@@ -261,6 +261,7 @@ func (r *Replica) apply(m *coordinator.WriteMessage, ms []row.Mutation, done fun
 			return
 		}
 	}
+	ms = above(view, ms, func(h row.Horizon) int64 { return floorOf(m, h) })
 	q := queued{ms: ms, admitted: admitted, m: m, done: done}
 	if m.Background {
 		r.hinted.Store(time.Now().UnixNano())

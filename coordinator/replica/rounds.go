@@ -218,7 +218,7 @@ func (r *Replica) prepare(name string, m *coordinator.PrepareMessage) (*coordina
 	if err := r.owns(view, &m.Read.Fence, m.Read.Spec.Storage); err != nil {
 		return nil, err
 	}
-	s, err := r.votes(name)
+	s, err := r.votes(name, view.Horizons.Of(m.Read.Spec.Storage))
 	if err != nil {
 		return nil, err
 	}
@@ -267,7 +267,7 @@ func (r *Replica) accept(name string, m *coordinator.ProposalMessage, id row.Sto
 	if err := r.owns(view, &m.Fence, id); err != nil {
 		return nil, err
 	}
-	s, err := r.votes(name)
+	s, err := r.votes(name, view.Horizons.Of(id))
 	if err != nil {
 		return nil, err
 	}
@@ -316,7 +316,7 @@ func (r *Replica) Commit(m *coordinator.ProposalMessage, done func(error)) {
 		}
 		var wrote []row.Mutation
 		if coordinator.WritesSomething(&mutation) {
-			wrote = []row.Mutation{mutation}
+			wrote = above(view, []row.Mutation{mutation}, commitFloor)
 		}
 		if !s.committed.Less(m.Ballot) { // a later round ended here first; what this one wrote may be missing, for messages overtake each other
 			if len(wrote) == 0 {

@@ -99,6 +99,8 @@ func change(s *State, e *Entry) (next *State, target schema.Target, err error) {
 		return move(s, e)
 	case EntrySettle:
 		next, err = settle(s, e.Ring)
+	case EntryHorizons:
+		next, err = raise(s, e)
 	}
 	return next, target, err
 }

@@ -30,9 +30,11 @@ const (
 	EntryMove
 	// EntrySettle ends all that are under way at the ring of epoch Ring: new owners own their ranges alone.
 	EntrySettle
+	// EntryHorizons raises the horizons of tables, below which tombstones are purged, at the ring of epoch Ring.
+	EntryHorizons
 )
 
-var kindNames = [...]string{"", "found", "add member", "set state", "remove member", "voters", "schema", "address", "move", "settle"}
+var kindNames = [...]string{"", "found", "add member", "set state", "remove member", "voters", "schema", "address", "move", "settle", "horizons"}
 
 // String is the kind's name in logs.
 func (k EntryKind) String() string {
@@ -52,8 +54,9 @@ type Entry struct {
 	Drop   bool          // Voters
 	Change []byte        // Schema, Move: schema.Change bytes
 	Found  *Founding
-	Steps  []Step // Move
-	Ring   uint64 // Settle
+	Steps  []Step  // Move
+	Ring   uint64  // Settle, Horizons
+	Raises []Raise // Horizons
 }
 
 // Step is a member's in a move. Tokens are those that a joining member gets; Propose chooses them if there are none.
@@ -75,7 +78,7 @@ type Founding struct {
 // EntryVersion is the newest version of an entry, its first byte: who knows an older one stops at it, rather than take it otherwise than the others do.
 //
 //	offset  bytes  what
-//	     0      1  version: 2 of a "set state" from joining to normal, 3 of a schema change about indexes, 4 of "move", "settle" and an "add member" that replaces one, 5 of a schema change about roles, else 1
+//	     0      1  version: 2 of a "set state" from joining to normal, 3 of a schema change about indexes, 4 of "move", "settle" and an "add member" that replaces one, 5 of a schema change about roles, 6 of "horizons", else 1
 //	     1      1  kind
 //	     2     16  proposal id
 //	    18         by kind:
@@ -88,12 +91,13 @@ type Founding struct {
 //	               address        host id (16), address
 //	               move           count of steps, for each: host id (16), from (1), to (1), tokens, in version 5 then place; length, bytes of the change, 0 if there is none
 //	               settle         ring epoch (uvarint)
+//	               horizons       ring epoch, count of raises, for each: the horizon before (horizon.go), the timestamp
 //
 //	node:    host id (16), address, DC, rack, weight, state (1), tokens
 //	place:   1, rack, weight, tokens; or 0 if there is none
 //	tokens:  count, then 8 bytes each, big-endian
 //	Texts are their length and their bytes; counts, lengths and the weight are uvarints.
-const EntryVersion = 5
+const EntryVersion = 6
 
 // MoveVersion is the newest version among the entries by which ranges move.
 const MoveVersion = 5
@@ -101,6 +105,8 @@ const MoveVersion = 5
 // Version is the entry's first byte: nobody proposes what a live member doesn't know.
 func (e *Entry) Version() byte {
 	switch {
+	case e.Kind == EntryHorizons:
+		return 6
 	case e.Kind == EntrySetState && e.From == vnodes.StateJoining && e.Node.State == vnodes.StateNormal:
 		return 2
 	case e.Kind == EntryMove && slices.ContainsFunc(e.Steps, func(s Step) bool { return s.Place != nil }):
@@ -154,6 +160,8 @@ func (e *Entry) Append(dst []byte) []byte {
 		dst = appendText(dst, string(e.Change))
 	case EntrySettle:
 		dst = appendNumber(dst, e.Ring)
+	case EntryHorizons:
+		dst = appendRaises(appendNumber(dst, e.Ring), e.Raises)
 	}
 	return dst
 }
@@ -200,6 +208,8 @@ func DecodeEntry(b []byte) (*Entry, error) {
 		}
 	case EntrySettle:
 		e.Ring = r.number(1<<64 - 1)
+	case EntryHorizons:
+		e.Ring, e.Raises = r.number(1<<64-1), r.raises()
 	default:
 		if r.err == nil {
 			return nil, fmt.Errorf("%w: entry of %s", ErrUnknown, e.Kind)

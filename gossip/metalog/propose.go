@@ -244,7 +244,7 @@ func (l *Log) roomFor(was, next *schema.Catalog) error {
 
 // effect reports whether next differs from st in more than the epoch; a schema change by IF [NOT] EXISTS may not.
 func effect(st, next *State) bool {
-	return next.Catalog != st.Catalog || next.RingEpoch != st.RingEpoch || !slices.Equal(next.Voters, st.Voters)
+	return next.Horizons.Epoch != st.Horizons.Epoch || next.Catalog != st.Catalog || next.RingEpoch != st.RingEpoch || !slices.Equal(next.Voters, st.Voters)
 }
 
 // heardResult holds a change of the voters back until a majority of the resulting list has just answered.

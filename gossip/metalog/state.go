@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"nodedb/vnodes"
+	"nodedb/vnodes/row"
 	"nodedb/vnodes/schema"
 )
 
@@ -28,6 +29,7 @@ type State struct {
 	Ring       *vnodes.Ring
 	Catalog    *schema.Catalog
 	Removed    []vnodes.HostID // never admitted again
+	Horizons   row.Horizons
 
 	recent []proposal // the last keepEntries, oldest first: by this a duplicate is known
 }
@@ -128,16 +130,17 @@ func less(inRack map[[2]string]int, a, b *Member) bool {
 // stateVersion is the newest version of a snapshot, its first byte.
 //
 //	offset  bytes  what
-//	     0      1  version: 3 where a member gets another place, 2 where one is removing, which older nodes don't know, else 1
+//	     0      1  version: 4 where there are horizons, 3 where a member gets another place, 2 where one is removing, which older nodes don't know, else 1
 //	     1         generation, epoch, ring epoch (uvarints)
 //	     …     16  cluster id
 //	     …         name
-//	     …         count of members, then for each: node (as in an entry), joined, applied (uvarints), in version 3 then its next place (as in an entry)
+//	     …         count of members, then for each: node (as in an entry), joined, applied (uvarints), from version 3 then its next place (as in an entry)
 //	     …         count of voters, 16 bytes each
 //	     …         count of removed host ids, 16 bytes each
 //	     …         count of recent proposals, for each: id (16), 1 if it changed something else 0
+//	     …         in version 4: the epoch of the horizons, their count, each (horizon.go)
 //	     …         length and bytes of the catalog (vnodes/schema has their diagram)
-const stateVersion = 3
+const stateVersion = 4
 
 // Append writes the whole state, canonical: equal states have equal bytes. DecodeState reads it.
 func (s *State) Append(dst []byte) []byte {
@@ -162,10 +165,16 @@ func (s *State) Append(dst []byte) []byte {
 	for i := range s.recent {
 		dst = appendBool(append(dst, s.recent[i].id[:]...), s.recent[i].ok)
 	}
+	if s.version() >= 4 {
+		dst = appendHorizons(dst, s.Horizons)
+	}
 	return appendText(dst, string(s.Catalog.Append(nil)))
 }
 
 func (s *State) version() byte {
+	if s.Horizons.Epoch > 0 {
+		return 4
+	}
 	if slices.ContainsFunc(s.Members, func(m Member) bool { return m.Next != nil }) {
 		return 3
 	}
@@ -201,6 +210,9 @@ func DecodeState(b []byte) (*State, error) {
 	}
 	for n := r.count(); n > 0 && r.err == nil; n-- {
 		s.recent = append(s.recent, proposal{r.id(), r.bool()})
+	}
+	if v >= 4 {
+		s.Horizons = r.horizons()
 	}
 	catalog := r.text()
 	if err := r.end("snapshot"); err != nil {

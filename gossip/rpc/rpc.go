@@ -61,6 +61,8 @@ const (
 	VerbPastRounds
 	// VerbJoin tells a member that waits to take its share of the ring.
 	VerbJoin
+	// VerbPurge asks a member what it has to purge, and for its part in raising horizons.
+	VerbPurge
 )
 
 // Errors of a call. Remote failures come back as *RemoteError.

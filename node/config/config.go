@@ -110,6 +110,13 @@ type Config struct {
 	// AntiEntropyThrottle bounds what this node reads for comparisons, its own and others'. Beside requests it reads less: for a twentieth of one processor's time.
 	AntiEntropyThrottle Size `key:"anti_entropy_throttle" default:"32MiB" help:"bytes a second read to compare replicas; 0: as fast as it goes"`
 
+	// Purge: off on one node stops it in the whole cluster. What is purged stays so.
+	Purge string `key:"purge" default:"on" one:"on off" help:"on: deleted and expired data leaves the disk, gc_grace_seconds later and once all replicas agree"`
+	// PurgeInterval has to be more than clients' clocks lag and their writes take: a write that is older may be refused.
+	PurgeInterval Duration `key:"purge_interval" default:"1m" help:"how often tables are looked at for what to purge; also the least gc_grace_seconds"`
+	// AcceptOutdatedData is for a disaster in which an old copy of a directory is all there is.
+	AcceptOutdatedData bool `key:"accept_outdated_data" default:"false" help:"start from a copy of the data directory that is older than the last purge; deleted rows may come back"`
+
 	MaxConnections int `key:"native_transport_max_concurrent_connections" default:"4096" help:"CQL connections accepted at once"`
 	// MaxFrameSize of a request, uncompressed, in 4KiB to 256MiB. A node keeps up to 32MiB of one connection's requests and 256MiB of all, or one more.
 	MaxFrameSize Size `key:"native_transport_max_frame_size" default:"16MiB" help:"a larger CQL request is refused"`

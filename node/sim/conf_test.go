@@ -27,6 +27,7 @@ type conf struct {
 	rate     int64         // hinted_handoff_throttle
 	target   time.Duration // anti_entropy_target
 	grace    time.Duration // anti_entropy_grace
+	purge    time.Duration // purge_interval, with tables that have no grace; 0: the defaults
 	write    time.Duration // timeouts
 	read     time.Duration
 	scan     time.Duration
@@ -134,6 +135,9 @@ func (c *conf) movable() []int { return all(c)[:c.nodes-c.steady] }
 
 // apply sets a node's configuration.
 func (c *conf) apply(i int, to *config.Config) {
+	if c.purge > 0 {
+		to.PurgeInterval = config.Duration(c.purge)
+	}
 	to.NumTokens = c.tokens[i-1]
 	to.CommitlogSync, to.CommitlogSyncPeriod = c.sync, config.Duration(c.period)
 	to.MaxHintWindow, to.MaxHintsSizePerHost, to.HintedHandoffRate = config.Duration(c.window), config.Size(c.hints), config.Size(c.rate)

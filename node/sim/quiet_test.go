@@ -84,7 +84,7 @@ func (w *world) ready(machines []*machine, bound time.Duration) bool {
 func (w *world) liveness(clients []check.Client) {
 	ctx := context.Background()
 	if w.family.agree > 0 && !w.await(w.family.agree, "agreed", w.disagree) || !w.await(batchBound, "without an open batch", w.openBatches) ||
-		!w.await(quietBound, "quiet", w.unquiet) {
+		w.conf.purge > 0 && !w.purged() || !w.await(quietBound, "quiet", w.unquiet) {
 		return
 	}
 	first := clients[w.seed%uint64(len(clients))]

@@ -218,6 +218,9 @@ func (w *world) run() {
 		w.fail("setup: %v", err)
 		return
 	}
+	if w.conf.purge > 0 {
+		w.endGrace(ctx, clients[0])
+	}
 	w.safety(clients)
 	w.heal()
 	if !w.ready(w.present(), startBound+time.Duration(w.conf.joiners)*joinBound) {

@@ -152,7 +152,8 @@ type reader struct {
 	ok     bool // cur stands on an entry
 	w      row.PageWriter
 	picker row.Picker
-	match  *matcher // nil: all rows are wanted
+	match  *matcher   // nil: all rows are wanted
+	purge  *row.Purge // nil: nothing is
 
 	// The limits, with defaults filled in.
 	byteLimit, workLimit, partitionLimit int
@@ -182,26 +183,27 @@ type reader struct {
 
 	// Scratch.
 	lower, upper, seek, shadow []byte
+	purged                     []byte
 	fromBuf                    []byte
 }
 
 // release empties the reader but keeps its scratch.
 func (r *reader) release() {
-	if cap(r.headerBytes)+cap(r.shadow)+cap(r.partitionKey) > maxPooledReader {
+	if cap(r.headerBytes)+cap(r.shadow)+cap(r.purged)+cap(r.partitionKey) > maxPooledReader {
 		return
 	}
 	r.w.Forget()
 	*r = reader{
 		w: r.w, picker: r.picker,
 		prefix: r.prefix[:0], partitionKey: r.partitionKey[:0], headerBytes: r.headerBytes[:0], resumePrefix: r.resumePrefix[:0],
-		lower: r.lower[:0], upper: r.upper[:0], seek: r.seek[:0], shadow: r.shadow[:0], fromBuf: r.fromBuf[:0],
+		lower: r.lower[:0], upper: r.upper[:0], seek: r.seek[:0], shadow: r.shadow[:0], purged: r.purged[:0], fromBuf: r.fromBuf[:0],
 	}
 	readers.Put(r)
 }
 
 // read gives the page. The result of w aliases buf, not the reader.
 func (r *reader) read(ctx context.Context, from source, t *table, spec *ReadSpec, buf []byte) (page []byte, err error) {
-	r.ctx, r.spec = ctx, spec
+	r.ctx, r.spec, r.purge = ctx, spec, t.purge.Load()
 	r.w.Reset(buf)
 	if r.picking = len(spec.Columns) > 0 && !spec.oneRow(); r.picking { // one row is given as the row cache has it
 		r.picker.Reset(spec.Columns)
@@ -454,6 +456,12 @@ func (r *reader) beginPartition() error {
 		if r.header, err = row.DecodeHeader(r.headerBytes); err != nil {
 			return fmt.Errorf("header of partition %x: %w", r.partitionKey, err)
 		}
+		if r.purge != nil {
+			if first, _ := r.purge.HeaderDue(&r.header); first <= r.purge.Horizon {
+				kept := r.purge.Header(&r.header)
+				r.headerBytes = kept.Append(nil) // r.header stays whole: it covers the rows that no sweep has passed yet
+			}
+		}
 		r.shadowing = r.header.Deletion != row.NoDeletion || len(r.header.Ranges) > 0
 		r.staticLive = r.needLive && r.header.Static.LiveAt(r.spec.Now)
 		if !r.spec.Reverse {
@@ -596,6 +604,10 @@ func (r *reader) row(clustering []byte) (done bool, err error) {
 			r.shadow = row.Shadow(r.shadow[:0], value, deletion)
 			value = r.shadow
 		}
+	}
+	if r.purge != nil && r.purge.Touches(value) {
+		r.purged = r.purge.Row(r.purged[:0], value)
+		value = r.purged
 	}
 	if m := r.match; m != nil {
 		if !m.passes(value, r.spec.Now) {

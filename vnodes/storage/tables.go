@@ -32,7 +32,8 @@ type table struct {
 	id     row.StorageID
 	memory *memTable // nil: on disk
 
-	indexes atomic.Pointer[[]*index] // nil: it has none
+	indexes atomic.Pointer[[]*index]  // nil: it has none
+	purge   atomic.Pointer[row.Purge] // what reads leave out; nil: nothing
 
 	// headers says that some partition may have a header, so that reads look for it; without, a read deep inside a
 	// partition is one seek. It is set before the first header is visible and read after an iterator is made.

@@ -1,0 +1,178 @@
+// Package purge ends tombstones and expired cells by agreement: it raises each table's horizon in the metadata log as far as all replicas are known to hold the same, and
+// sweeps what lies below. It may import vnodes and gossip with their subpackages. Start reading at Purger.
+package purge
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"nodedb/gossip/metalog"
+	"nodedb/gossip/rpc"
+	"nodedb/vnodes"
+	"nodedb/vnodes/fault"
+	"nodedb/vnodes/metrics"
+	"nodedb/vnodes/row"
+	"nodedb/vnodes/schema"
+	"nodedb/vnodes/storage"
+)
+
+// Log is the metadata log.
+type Log interface {
+	State() *metalog.State
+	Propose(context.Context, *metalog.Entry) (*metalog.State, schema.Target, error)
+}
+
+// System is the store's system key space.
+type System interface {
+	PutSystem(pairs ...storage.Pair) error
+	GetSystem(key string) ([]byte, error)
+}
+
+// Node is what purging needs of the rest of its node.
+type Node interface {
+	Alive(vnodes.HostID) bool
+	Peer(*vnodes.Node) rpc.Peer
+	// Drain returns once an epoch is applied here, and all that was admitted under older horizons has ended.
+	Drain(ctx context.Context, from rpc.Peer, epoch uint64) error
+	// Backdated is coordinator.Backdated.
+	Backdated(recent int64) map[row.StorageID]int64
+	// Delivered says what this node still holds, beside its own rows, that may become a write to a table at or below a timestamp; nil: nothing.
+	Delivered(ctx context.Context, t *schema.Table, timestamp int64) error
+	// Tidy reports whether it holds no rows but those that it owns under a ring.
+	Tidy(ring uint64) bool
+	// Agree is antientropy's.
+	Agree(ctx context.Context, table row.StorageID, span vnodes.Range) error
+	// Sweep is storage's, throttled.
+	Sweep(ctx context.Context, table row.StorageID, p row.Purge) (storage.Census, error)
+}
+
+// Options of New.
+type Options struct {
+	Self      vnodes.HostID
+	Life      uint64 // names this process
+	Node      Node
+	Log       Log
+	System    System
+	Transport rpc.Transport
+	Now       func() int64 // µs
+	// Interval is how often tables are looked at, and the least grace of any.
+	Interval time.Duration
+	// Off keeps all horizons of the cluster where they are.
+	Off     bool
+	Logger  *slog.Logger
+	Metrics *metrics.Registry
+}
+
+// Purger is one node's part. A round takes a table's horizon (row.Horizon) to a timestamp T by three entries of the metadata log; the first member proposes them (round.go), each
+// once every member has done its part (work.go):
+//
+//	close   somebody has something to purge at T, which is a grace below now and below what clients wrote lately. Clients' writes at or below T are refused.
+//	seal    no request, hint, batch or open Paxos round has such a write any more: what was acknowledged is on some replica. Replicas ignore what still comes.
+//	agree   the owners of each range were made equal since, none of them restarted, and all have synced. Reads hide what is purged, and each node sweeps.
+//
+// A node that restarts does its part again, and so do the owners of its ranges. DESIGN.md has the reasons.
+type Purger struct {
+	Options
+	asked chan *rpc.Inbound
+	wake  chan struct{} // capacity 1
+	freed func(float64)
+
+	storing sync.Mutex // the ledger is written; held before mu
+
+	mu struct {
+		sync.Mutex
+		tables map[row.StorageID]*table
+		ledger ledger
+		dirty  bool  // the ledger is to be stored
+		looked int64 // at backdated writes
+	}
+}
+
+// maxAsked bounds the questions that wait for an answer.
+const maxAsked = 16
+
+// New reads the node's ledger and sets the verb's handler; Run starts the work.
+func New(o Options) (*Purger, error) {
+	p := &Purger{Options: o, asked: make(chan *rpc.Inbound, maxAsked), wake: make(chan struct{}, 1)}
+	l, err := loadLedger(o.System)
+	if err != nil {
+		return nil, err
+	}
+	p.mu.ledger, p.mu.tables, p.mu.looked = l, map[row.StorageID]*table{}, o.Now()
+	p.measure()
+	o.Transport.Handle(rpc.VerbPurge, func(in *rpc.Inbound) {
+		select {
+		case p.asked <- in:
+		default:
+			in.Reply(nil, &rpc.RemoteError{Code: rpc.CodeOverloaded, Message: "too many questions about tombstones wait"})
+		}
+	})
+	return p, nil
+}
+
+// Run purges until ctx ends.
+func (p *Purger) Run(ctx context.Context) {
+	var all sync.WaitGroup
+	all.Go(func() { p.serve(ctx) })
+	all.Go(func() { p.drive(ctx) })
+	p.work(ctx)
+	all.Wait()
+	p.watch(p.Log.State())
+	_ = p.store() // of a node that stops: what it knew of the last minute's timestamps is a courtesy
+}
+
+// Of says what a table's rows lose under a state.
+func Of(st *metalog.State, t *schema.Table) row.Purge {
+	p := row.Purge{Horizon: st.Horizons.Of(t.Storage).Agreed}
+	if fault.Planted("purge/sealed-is-enough") {
+		p.Horizon = st.Horizons.Of(t.Storage).Sealed
+	}
+	for id := row.Marker + 1; id < t.NextColumn; id++ {
+		if _, ok := t.ColumnByID(id); !ok {
+			p.Dropped = append(p.Dropped, id)
+		}
+	}
+	return p
+}
+
+// tablesOf lists all tables by their names.
+func tablesOf(st *metalog.State) (list []*schema.Table) {
+	for _, keyspace := range slices.Sorted(maps.Keys(st.Catalog.Keyspaces)) {
+		tables := st.Catalog.Keyspaces[keyspace].Tables
+		for _, name := range slices.Sorted(maps.Keys(tables)) {
+			list = append(list, tables[name])
+		}
+	}
+	return list
+}
+
+// grace is how much of a table's past stays open, µs.
+func (p *Purger) grace(t *schema.Table) int64 {
+	return max(p.Interval, time.Duration(t.Options.GCGraceSeconds)*time.Second).Microseconds()
+}
+
+// restPerRow is how long a table is left alone for each live row of a node, µs. A round costs a row about 2 µs, so that purging takes under a hundredth of a processor.
+const restPerRow = 300
+
+// rest is the least time between two rounds of a table, µs. What is dead doesn't count: the more of it, the less it should wait.
+func rest(c *storage.Census) int64 { return (c.Rows - c.Waiting) * restPerRow }
+
+func (p *Purger) measure() {
+	p.freed = p.Metrics.Counter("nodedb_purge_freed_bytes_total", "Bytes of deleted and expired data removed here, not compressed.").Add
+	sum := func(of func(*storage.Census) int64) func() float64 {
+		return func() (total float64) {
+			p.mu.Lock()
+			defer p.mu.Unlock()
+			for _, t := range p.mu.tables {
+				total += float64(of(&t.census))
+			}
+			return total
+		}
+	}
+	p.Metrics.GaugeFunc("nodedb_purge_waiting_rows", "Rows here with something deleted or expired, as last counted.", sum(func(c *storage.Census) int64 { return c.Waiting }))
+	p.Metrics.GaugeFunc("nodedb_purge_waiting_bytes", "What is deleted or expired of them, not compressed.", sum(func(c *storage.Census) int64 { return c.DeadBytes }))
+}

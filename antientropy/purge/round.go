@@ -1,0 +1,108 @@
+package purge
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"nodedb/gossip/metalog"
+	"nodedb/vnodes/fault"
+	"nodedb/vnodes/row"
+	"nodedb/vnodes/schema"
+)
+
+// soonShare of the interval is how soon members are asked again while a round goes on; twice as late each time that nothing has come of it.
+const soonShare = 32
+
+// drive leads the rounds while this node is the first member. Nobody has to stand in for it: a round needs all.
+func (p *Purger) drive(ctx context.Context) {
+	for wait := p.Interval; ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(wait):
+		}
+		wait = min(2*wait, p.Interval)
+		if st := p.Log.State(); st.Members[0].ID == p.Self && !st.Moving() && !p.Off {
+			if raised, err := p.advance(ctx, st); err != nil {
+				p.Logger.Debug("purging waits", "why", err)
+			} else if raised {
+				wait = p.Interval / soonShare
+			}
+		}
+	}
+}
+
+// advance raises each horizon by the stage that all members are ready for.
+func (p *Purger) advance(ctx context.Context, st *metalog.State) (raised bool, err error) {
+	reports, err := p.ask(ctx, st, question{})
+	if err != nil {
+		return false, err
+	}
+	var begun []metalog.Raise
+	var q question
+	for _, t := range tablesOf(st) {
+		if h := st.Horizons.Of(t.Storage); h.Agreed < h.Closed {
+			q.Raises = append(q.Raises, metalog.Raise{Table: t.Storage, From: h, To: h.Closed})
+		} else if to, why := p.next(t, h, reports); why == "" {
+			begun = append(begun, metalog.Raise{Table: t.Storage, From: h, To: to})
+		}
+	}
+	for i := range reports {
+		q.Lives = append(q.Lives, reports[i].Life)
+	}
+	for _, q.Witness = range []bool{false, true} {
+		if q.Raises, err = p.ready(ctx, st, q); err != nil {
+			return false, err
+		}
+	}
+	if len(begun)+len(q.Raises) == 0 {
+		return false, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	_, _, err = p.Log.Propose(ctx, &metalog.Entry{Kind: metalog.EntryHorizons, Ring: st.RingEpoch, Raises: append(begun, q.Raises...)})
+	return err == nil, err
+}
+
+// ready gives those of a question's raises of which all members have done their part, in the lives that it names.
+func (p *Purger) ready(ctx context.Context, st *metalog.State, q question) ([]metalog.Raise, error) {
+	if len(q.Raises) == 0 {
+		return nil, nil
+	}
+	reports, err := p.ask(ctx, st, q)
+	return slices.DeleteFunc(q.Raises, func(raise metalog.Raise) bool {
+		for i := range reports {
+			if reports[i].Life != q.Lives[i] || !reports[i].byTable[raise.Table].Done {
+				return true
+			}
+			if fault.Planted("purge/first-member-is-enough") {
+				break
+			}
+		}
+		return false
+	}), err
+}
+
+// next says to which timestamp a round would take a table's horizon, or what it waits for.
+func (p *Purger) next(t *schema.Table, h row.Horizon, reports []report) (to int64, why string) {
+	to, due, step := row.Never, row.Never, p.grace(t)/marksPerGrace
+	watched, marked := false, false
+	for i := range reports {
+		r, ok := reports[i].byTable[t.Storage]
+		if !ok || r.Swept < h.Agreed {
+			return 0, "the sweep"
+		}
+		to, due, step = min(to, r.Limit), min(due, r.Census.Due), max(step, rest(&r.Census))
+		watched, marked = watched || r.Watched, marked || r.Marked
+	}
+	switch {
+	case due > to && marked:
+		return 0, "clients that write with old timestamps"
+	case due > to || !watched:
+		return 0, "gc_grace_seconds"
+	case to <= h.Agreed+step:
+		return 0, "the next round"
+	}
+	return to, ""
+}

@@ -1,0 +1,169 @@
+package purge
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"nodedb/gossip/metalog"
+	"nodedb/gossip/rpc"
+	"nodedb/vnodes"
+	"nodedb/vnodes/fault"
+	"nodedb/vnodes/schema"
+	"nodedb/vnodes/storage"
+)
+
+// workers is how many tables are worked on at a time, under one throttle: a small one doesn't wait for a large one.
+const workers = 4
+
+// goal is a raise that waits for this node's part.
+type goal struct {
+	metalog.Raise
+	ring  uint64
+	lives []uint64
+}
+
+// agrees reports whether the raise is a round's last.
+func (g *goal) agrees() bool { return g.From.Sealed == g.To }
+
+// table is what this process knows of one. Purger.mu guards it.
+type table struct {
+	census           storage.Census
+	counted, countAt int64 // when it was, and is next, µs
+	swept            int64 // horizon
+
+	goal     *goal // nil: none
+	done     bool
+	compared map[vnodes.Range][]uint64 // for the goal's raise and ring: the owners' lives in which a range agreed. The worker's
+	problem  string
+	busy     bool
+}
+
+func (t *table) aim(g goal) {
+	if t.goal == nil || t.goal.Raise != g.Raise || t.goal.ring != g.ring {
+		t.compared = map[vnodes.Range][]uint64{}
+	} else if slices.Equal(t.goal.lives, g.lives) || fault.Planted("purge/restart-unnoticed") {
+		return
+	}
+	t.goal, t.done = &g, false
+}
+
+// Wake has the tables looked at now.
+func (p *Purger) Wake() {
+	select {
+	case p.wake <- struct{}{}:
+	default:
+	}
+}
+
+// work does what each table asks of this node, until ctx ends.
+func (p *Purger) work(ctx context.Context) {
+	var running sync.WaitGroup
+	defer running.Wait()
+	free := make(chan struct{}, workers)
+	for ctx.Err() == nil {
+		st := p.Log.State()
+		p.watch(st)
+		_ = p.store() // tried again at the next look
+		for _, s := range tablesOf(st) {
+			t, job := p.jobOf(st, s)
+			if job == nil {
+				continue
+			}
+			free <- struct{}{}
+			running.Go(func() {
+				err := job(ctx)
+				<-free
+				p.mu.Lock()
+				defer p.mu.Unlock()
+				if t.busy, t.problem = false, ""; err != nil {
+					t.problem = err.Error()
+				}
+			})
+		}
+		select {
+		case <-ctx.Done():
+		case <-p.wake:
+		case <-time.After(p.Interval):
+		}
+	}
+}
+
+// jobOf gives what is to be done for a table now, and makes it busy; nil: nothing.
+func (p *Purger) jobOf(st *metalog.State, s *schema.Table) (t *table, job func(context.Context) error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if t = p.mu.tables[s.Storage]; t == nil || t.busy {
+		return nil, nil
+	}
+	h, g, compared := st.Horizons.Of(s.Storage), t.goal, t.compared
+	switch {
+	case g != nil && !t.done && g.From == h && g.ring == st.RingEpoch && len(g.lives) == len(st.Members):
+		job = func(ctx context.Context) error {
+			err := p.reach(ctx, st, s, g, compared)
+			p.mu.Lock()
+			defer p.mu.Unlock()
+			t.done = err == nil && t.goal == g
+			return err
+		}
+	case !p.Off && (t.swept < h.Agreed || p.Now() >= t.countAt):
+		job = func(ctx context.Context) error { return p.sweep(ctx, st, s, t) }
+	}
+	t.busy = job != nil
+	return t, job
+}
+
+// reach does this node's part of a raise. Of an agreement that is to compare the ranges of which it is the first owner.
+func (p *Purger) reach(ctx context.Context, st *metalog.State, s *schema.Table, g *goal, compared map[vnodes.Range][]uint64) error {
+	if !g.agrees() {
+		if fault.Planted("purge/sealed-before-delivery") {
+			return nil
+		}
+		return p.Node.Delivered(ctx, s, g.To)
+	}
+	if !p.Node.Tidy(g.ring) && !fault.Planted("purge/former-owner-keeps-rows") {
+		return errors.New("it has yet to delete ranges that it gave up")
+	}
+	lifeOf := make(map[vnodes.HostID]uint64, len(g.lives))
+	for i, life := range g.lives {
+		lifeOf[st.Members[i].ID] = life
+	}
+	for _, r := range st.Ring.Place(st.Catalog.Keyspaces[s.Keyspace].Replication).Ranges() {
+		owners := r.Replicas.Old
+		if len(owners) < 2 || owners[0].ID != p.Self || fault.Planted("purge/by-age-alone") {
+			continue
+		}
+		lives := make([]uint64, len(owners))
+		for i, n := range owners {
+			lives[i] = lifeOf[n.ID]
+		}
+		if slices.Equal(compared[r.Range], lives) {
+			continue
+		}
+		if err := p.Node.Agree(ctx, s.Storage, r.Range); err != nil {
+			return err
+		}
+		compared[r.Range] = lives
+	}
+	return nil
+}
+
+// sweep removes what is purged, and counts what is left.
+func (p *Purger) sweep(ctx context.Context, st *metalog.State, s *schema.Table, t *table) error {
+	if err := p.Node.Drain(ctx, rpc.Peer{}, st.Epoch); err != nil {
+		return err
+	}
+	begun, purge := p.Now(), Of(st, s)
+	census, err := p.Node.Sweep(ctx, s.Storage, purge)
+	p.freed(float64(census.Freed))
+	if err != nil {
+		return err
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	t.census, t.counted, t.swept = census, begun, purge.Horizon
+	t.countAt = begun + max(p.Interval.Microseconds()/2, census.Rows*restPerRow)
+	return nil
+}

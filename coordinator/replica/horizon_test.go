@@ -1,0 +1,68 @@
+package replica
+
+import (
+	"testing"
+	"time"
+
+	"nodedb/coordinator"
+	"nodedb/coordinator/consistency"
+	"nodedb/gossip/paxos"
+	"nodedb/vnodes"
+	"nodedb/vnodes/row"
+)
+
+func proposalOf(m *testNode, mut row.Mutation) *coordinator.ProposalMessage {
+	ballot := paxos.Ballot{Time: uint64(time.Now().UnixMicro())}
+	return &coordinator.ProposalMessage{Fence: coordinator.Fence{Ring: m.View().Ring.Epoch()}, Ballot: ballot, Value: (&coordinator.Proposal{Origin: ballot, Mutation: mut.Append(nil)}).Append(nil)}
+}
+
+func TestWhatComesAfterAPurge(t *testing.T) {
+	bubble(t, 1, 1, func(t *testing.T, c *testCluster) {
+		m := c.nodes[0]
+		view := *m.View()
+		view.Horizons.Tables = map[row.StorageID]row.Horizon{testStorage: {Closed: 30, Sealed: 20, Agreed: 10, Epoch: view.Epoch}}
+		m.setView(&view)
+		for name, x := range map[string]struct {
+			message *coordinator.WriteMessage // nil: a commit
+			want    int                       // of rows written at 10, 20 and 21
+		}{
+			"a hint":               {&coordinator.WriteMessage{Background: true}, 1},
+			"a write":              {&coordinator.WriteMessage{}, 1},
+			"a repair read before": {&coordinator.WriteMessage{Repair: true}, 2},
+			"a repair read after":  {&coordinator.WriteMessage{Repair: true, Fence: coordinator.Fence{Needs: view.Epoch}}, 3},
+			"a commit":             {nil, 2},
+		} {
+			mut, done := mutation(name, 1, "v", 10), make(chan error, 1)
+			mut.Rows = append(mut.Rows, mutation(name, 2, "v", 20).Rows[0], mutation(name, 3, "v", 21).Rows[0])
+			if x.message == nil {
+				m.replica.Commit(proposalOf(m, mut), func(err error) { done <- err })
+			} else {
+				x.message.Ring, x.message.Decoded = view.Ring.Epoch(), []row.Mutation{mut}
+				m.replica.Write(x.message, func(err error) { done <- err })
+			}
+			wrote := <-done
+			if rows, err := m.read(consistency.One, name); wrote != nil || err != nil || len(rows) != x.want {
+				t.Errorf("%s: %v, %v, %v; want %d rows", name, wrote, rows, err, x.want)
+			}
+		}
+	})
+}
+
+func TestOpenRounds(t *testing.T) {
+	bubble(t, 1, 1, func(t *testing.T, c *testCluster) {
+		m := c.nodes[0]
+		want := func(timestamp int64, n int) {
+			t.Helper()
+			c.settle()
+			if open, err := m.replica.OpenRounds(testStorage, timestamp, func(vnodes.Token) bool { return true }); err != nil || len(open) != n {
+				t.Errorf("at %d: %v, %v; want %d", timestamp, open, err, n)
+			}
+		}
+		p := proposalOf(m, mutation("k", 1, "v", 10))
+		m.replica.Accept(p, func(*coordinator.AcceptReply, error) {})
+		want(9, 0)
+		want(10, 1)
+		m.replica.Commit(p, func(error) {})
+		want(10, 0)
+	})
+}

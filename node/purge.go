@@ -1,0 +1,122 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"nodedb/antientropy/purge"
+	"nodedb/coordinator"
+	"nodedb/coordinator/consistency"
+	"nodedb/gossip/metalog"
+	"nodedb/gossip/rpc"
+	"nodedb/vnodes"
+	"nodedb/vnodes/row"
+	"nodedb/vnodes/schema"
+	"nodedb/vnodes/storage"
+)
+
+// openPurge wires the purging of tombstones. life names this process.
+func (n *Node) openPurge(life uint64) error {
+	p, err := purge.New(purge.Options{
+		Self: n.cluster.self, Life: life, Node: purging{n.cluster, n}, Log: n.log, System: n.engine, Transport: n.transport, Now: n.clock.Time,
+		Interval: cmp.Or(time.Duration(n.Config.PurgeInterval), time.Minute), Off: n.Config.Purge == "off", Logger: n.logger, Metrics: n.metrics,
+	})
+	n.purger.Store(p)
+	return err
+}
+
+// followHorizons has storage hide what is purged under a state, unless this directory has missed a purge: then nothing of it may be shown.
+func (n *Node) followHorizons(st *metalog.State) {
+	if st.Horizons.Epoch != n.cluster.View().Horizons.Epoch {
+		if err := purge.Outdated(n.engine, n.cluster.self, st); errors.Is(err, purge.ErrOutdated) && n.Config.AcceptOutdatedData {
+			n.logger.Warn("going on, by accept_outdated_data", "why", err)
+		} else if err != nil {
+			err = fmt.Errorf("%w: empty it, and start with --replace %s; if it has the only copy of something, start with --accept-outdated-data", err, n.Config.Listen)
+			n.outdated.Store(&err)
+			n.fatal(err)
+		}
+		if p := n.purger.Load(); p != nil {
+			p.Wake()
+		}
+	}
+	for id := range st.Horizons.Tables {
+		if t, ok := st.Catalog.TableByStorage(id); ok {
+			n.engine.Hide(id, purge.Of(st, t))
+		}
+	}
+}
+
+// withheld reports whether this node's rows of a table are not to be read, by clients or by other replicas.
+func (n *Node) withheld(id row.StorageID) bool {
+	return n.pending.Contains(id) || n.outdated.Load() != nil
+}
+
+// purging is the node as purge.Node.
+type purging struct {
+	*cluster
+	n *Node
+}
+
+func (p purging) Drain(ctx context.Context, from rpc.Peer, epoch uint64) error {
+	drained := make(chan error, 1)
+	p.Await(ctx, from, epoch, func(err error) {
+		if err != nil {
+			drained <- err
+			return
+		}
+		p.admission.WhenDrained(p.View().Horizons.Epoch, func() { drained <- nil })
+	})
+	select {
+	case err := <-drained:
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (p purging) Backdated(recent int64) map[row.StorageID]int64 {
+	return p.coordinator.Backdated(recent)
+}
+
+func (p purging) Tidy(ring uint64) bool { return p.n.moves.clean.Load() == ring }
+
+func (p purging) Agree(ctx context.Context, table row.StorageID, span vnodes.Range) error {
+	return p.repairer.Agree(ctx, table, span)
+}
+
+func (p purging) Sweep(ctx context.Context, table row.StorageID, what row.Purge) (storage.Census, error) {
+	return p.store.Sweep(ctx, table, what, p.clock.Time(), p.repairer.Pace)
+}
+
+func (p purging) Delivered(ctx context.Context, t *schema.Table, timestamp int64) error {
+	if oldest, err := p.n.batches.Oldest(t.Storage); err != nil || oldest <= timestamp {
+		return cmp.Or(err, errors.New("it keeps a logged batch that isn't written yet"))
+	}
+	for _, count := range p.n.hints.PendingAll() {
+		if count > 0 { // at ANY a hint may be all there is of a write
+			return errors.New("it has hints to deliver")
+		}
+	}
+	return p.endRounds(ctx, t, timestamp)
+}
+
+// endRounds has conditional writes decided that this replica has accepted and not committed: a read at SERIAL does that. nil: there were none.
+func (p purging) endRounds(ctx context.Context, t *schema.Table, timestamp int64) error {
+	place, _, ok := p.View().Placement(t.Keyspace)
+	if !ok {
+		return coordinator.ErrNoKeyspace
+	}
+	open, err := p.n.replica.OpenRounds(t.Storage, timestamp, func(token vnodes.Token) bool { return place.Replicas(token).Contains(p.self) })
+	if err != nil || len(open) == 0 {
+		return err
+	}
+	for _, spec := range open {
+		if _, err := p.n.readPage(ctx, nil, &coordinator.ReadRequest{Level: consistency.Serial, Table: t, Spec: spec}); err != nil {
+			return fmt.Errorf("it can't finish a conditional write: %w", err)
+		}
+	}
+	return errors.New("it finishes conditional writes")
+}

@@ -1,0 +1,70 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"nodedb/coordinator/consistency"
+	"nodedb/node/check"
+)
+
+// purging gives a shape in which tombstones go within seconds, so that what faults delay comes after the purge of what covers it.
+func purging(shape func(*rand.Rand, *conf)) func(*rand.Rand, *conf) {
+	return func(r *rand.Rand, c *conf) {
+		shape(r, c)
+		c.purge = pick(r, time.Second, 2*time.Second)
+		c.loads = []string{"deletes", "collections", "graves", "expiry", "statics", "sets", "claims", "logged", "counters"}
+	}
+}
+
+// purgeShape: in half of the seeds nothing but reads and purging itself brings a replica the deletions that it missed.
+func purgeShape(r *rand.Rand, c *conf) {
+	if r.IntN(2) == 0 {
+		onlyReads(c)
+	}
+}
+
+func purgeFaults(r *rand.Rand, c *conf) []*fault {
+	return oneByOne(r, c, func() *fault {
+		if r.IntN(3) == 0 {
+			return &fault{kind: kindUnwritten, last: ms(r, 500, 6000), who: one(r, c)}
+		}
+		return anyFault(r, c)
+	})
+}
+
+// endGrace has all tables purged as soon as can be.
+func (w *world) endGrace(ctx context.Context, c check.Client) {
+	for _, t := range w.tables(ctx, c) {
+		if r := c.Run(ctx, &check.Statement{CQL: "ALTER TABLE check." + t + " WITH gc_grace_seconds = 0", Level: consistency.One}); r.Err != nil {
+			w.fail("setup: %v", r.Err)
+		}
+	}
+}
+
+// longestTTL is more than any workload's.
+const longestTTL = 8 * time.Second
+
+// purged waits until no node has anything deleted or expired.
+func (w *world) purged() bool {
+	since := time.Now().Add(longestTTL)
+	return w.await(quietBound, "purged", func() string {
+		list, why := w.nodes()
+		if why != "" {
+			return why
+		}
+		for _, t := range list[0].Tombstones(context.Background()).Tables {
+			if t.WaitsFor != "" || len(t.Nodes) < len(list) {
+				return fmt.Sprintf("%s waits for %s: %+v", t.Table, t.WaitsFor, t.Nodes)
+			}
+			for _, n := range t.Nodes {
+				if n.Counted.Before(since) {
+					return fmt.Sprintf("%s has not counted %s", n.Address, t.Table)
+				}
+			}
+		}
+		return ""
+	})
+}

@@ -1,0 +1,84 @@
+package row
+
+import (
+	"slices"
+
+	"nodedb/vnodes/fault"
+)
+
+// Purge says what a table's rows lose: tombstones and cells of dropped columns written at or below Horizon, and cells that were written and had expired by then. It looks at
+// no clock, so replicas that held the same hold the same afterwards.
+type Purge struct {
+	Horizon int64      // Horizon.Agreed
+	Dropped []ColumnID // ascending
+}
+
+const microsPerSecond = 1_000_000
+
+// due is the lowest horizon at which a cell goes.
+func (p *Purge) due(c *Cell) int64 {
+	_, dropped := slices.BinarySearch(p.Dropped, c.Column)
+	switch {
+	case dropped, c.Kind == Tombstone, c.Kind == ComplexTombstone:
+		return c.Timestamp
+	case c.Expiry == NoExpiry || c.Expiry > Never/microsPerSecond:
+		return Never
+	case fault.Planted("row/purged-before-it-expires"):
+		return c.Timestamp
+	}
+	return max(c.Timestamp, c.Expiry*microsPerSecond)
+}
+
+// Due gives the lowest horizon at which anything of a row goes, and the lowest at which that is worth an agreement: the tombstone that is written with each whole collection isn't. Never: none.
+func (p *Purge) Due(v View) (first, worthwhile int64) {
+	if len(v) < 2 || v[1]&(flagDeletion|flagAttributes) == 0 && len(p.Dropped) == 0 {
+		return Never, Never
+	}
+	x := v.Index()
+	if x.deletion != NoDeletion {
+		return x.deletion, x.deletion
+	}
+	first, worthwhile = Never, Never
+	var c Cell
+	for i := range x.n {
+		x.decode(i, &c)
+		due := p.due(&c)
+		if first = min(first, due); c.Kind != ComplexTombstone || i+1 == x.n || x.Column(i+1) != c.Column {
+			worthwhile = min(worthwhile, due)
+		}
+	}
+	return first, worthwhile
+}
+
+// Touches reports whether Row would do more than copy.
+func (p *Purge) Touches(v View) bool {
+	first, _ := p.Due(v)
+	return first <= p.Horizon
+}
+
+// Row appends what stays of a canonical row.
+func (p *Purge) Row(dst []byte, v View) []byte {
+	x := v.Index()
+	m := mergers.Get().(*merger)
+	defer m.release()
+	m.add(&x, NoDeletion)
+	m.from = slices.DeleteFunc(m.from, func(c Cell) bool { return p.due(&c) <= p.Horizon })
+	if x.deletion <= p.Horizon {
+		x.deletion = NoDeletion
+	}
+	return appendRow(dst, x.deletion, m.from)
+}
+
+// HeaderDue is Due of a header.
+func (p *Purge) HeaderDue(h *Header) (first, worthwhile int64) {
+	first, worthwhile = p.Due(h.Static)
+	oldest := h.oldestDeletion()
+	return min(first, oldest), min(worthwhile, oldest)
+}
+
+// Header gives what stays of a header. The rows that it covers have to lose what it covers first.
+func (p *Purge) Header(h *Header) Header {
+	kept := h.deletionsAbove(p.Horizon)
+	kept.Static = p.Row(nil, h.Static)
+	return kept
+}

@@ -1,0 +1,313 @@
+package storage
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+	"github.com/cockroachdb/pebble/v2"
+
+	"nodedb/vnodes/fault"
+	"nodedb/vnodes/row"
+)
+
+// sweepLooked is hit between a sweep's look at keys and their rewrite; an error ends the sweep.
+var sweepLooked = fault.New("storage/sweep-looked")
+
+const (
+	// sweepBytes are looked at in one step, and sweepKeys rewritten at most: all writers wait for that, some 100 µs.
+	sweepBytes = 64 << 10
+	sweepKeys  = 128
+	// worthCompacting is the least that a sweep has to free for a compaction to follow, and a restWorth-th of what it leaves. Less is left to Pebble's own.
+	worthCompacting = 1 << 20
+)
+
+// Census is what a sweep left of a table, and what it took. Bytes are those of keys and rows, not compressed.
+type Census struct {
+	Rows, Bytes        int64 // rows and headers that stay
+	Waiting, DeadBytes int64 // those of them with something deleted or expired, and what that takes
+	Due                int64 // the lowest horizon at which more is worth purging; row.Never: none
+	Freed              int64 // bytes
+}
+
+// Hide has reads of a table leave out what is purged, whether a sweep has passed or not: replicas answer alike.
+func (e *Engine) Hide(id row.StorageID, p row.Purge) {
+	if t := e.tables.Load().kinds[id]; t != nil {
+		t.purge.Store(&p)
+	}
+}
+
+// sweep is one walk over a table.
+//
+// A step looks at keys while it holds nothing, then rewrites those that have something to lose, by what they hold then, while it keeps all writers out (invariant 3 of Engine).
+// Nothing of it is synced: a crash brings back what reads hide. A header is rewritten behind the last of its rows, so that no crash uncovers one.
+type sweep struct {
+	e      *Engine
+	t      *table
+	purge  row.Purge
+	dead   row.Purge // what would go if all were agreed
+	census Census
+
+	from      []byte      // the next step begins here; nil: there is none
+	headerKey []byte      // of the partition under the cursor; nil: it has no header
+	header    *row.Header // under headerKey
+	doomed    []doomedKey
+}
+
+// doomedKey has something to lose.
+type doomedKey struct {
+	key     []byte
+	covered int64 // by its partition's header
+}
+
+// Sweep removes from a table what p says, and what partitions' headers cover. now, a timestamp, is for the census alone. pace is told what each step has read, and
+// may wait. REQUIRES: nothing that a purged deletion covers is on its way here.
+func (e *Engine) Sweep(ctx context.Context, id row.StorageID, p row.Purge, now int64, pace func(ctx context.Context, bytes int, took time.Duration) error) (Census, error) {
+	if err := e.enter(); err != nil {
+		return Census{}, err
+	}
+	defer e.leave()
+	lower, upper := tableSpan(id)
+	s := sweep{e: e, purge: p, dead: row.Purge{Horizon: now, Dropped: p.Dropped}, census: Census{Due: row.Never}, from: lower}
+	for s.from != nil {
+		var err error
+		if s.t, err = e.tables.Load().find(id); err != nil {
+			return s.census, err
+		}
+		begun, kept := time.Now(), s.census.Bytes
+		read, err := s.look(upper)
+		took := time.Since(begun)
+		if err == nil && len(s.doomed) > 0 {
+			err = s.rewrite()
+		}
+		if err != nil {
+			return s.census, e.readError(fmt.Sprintf("sweep storage id %d", id), err)
+		}
+		// Only what stays is paid for by rests: else clients could delete faster than anybody sweeps.
+		if err := pace(ctx, read, min(took, took*time.Duration(s.census.Bytes-kept)/time.Duration(read+1))); err != nil {
+			return s.census, err
+		}
+	}
+	if s.t.memory == nil && s.census.Freed >= max(worthCompacting, s.census.Bytes/restWorth) {
+		return s.census, e.db.Compact(ctx, lower, upper, false)
+	}
+	return s.census, nil
+}
+
+// open makes a cursor while no write is under way, so that no flush hides a row from it (published.go): that row would outlive its header's deletion.
+func (s *sweep) open(upper []byte) (cursor, error) {
+	if s.t.memory != nil {
+		return newMemCursor(s.t.memory, s.from, upper, false), nil
+	}
+	defer s.e.hot.lockAll()()
+	it, err := s.e.db.NewIter(&pebble.IterOptions{LowerBound: s.from, UpperBound: upper})
+	return &pebbleCursor{it}, err
+}
+
+// look is the first half of a step.
+func (s *sweep) look(upper []byte) (read int, err error) {
+	cur, err := s.open(upper)
+	if err != nil {
+		return 0, err
+	}
+	defer func() { err = errors.Join(err, cur.close()) }()
+	for ok := cur.seekGE(s.from); ok; ok = cur.next() {
+		if read >= sweepBytes || len(s.doomed) >= sweepKeys {
+			s.from = bytes.Clone(cur.key())
+			return read, nil
+		}
+		value, err := cur.value()
+		if err == nil {
+			err = s.meet(cur.key(), value)
+		}
+		if err != nil {
+			return read, err
+		}
+		read += len(cur.key()) + len(value)
+	}
+	s.leavePartition()
+	s.from = nil
+	return read, nil
+}
+
+func (s *sweep) meet(key, value []byte) error {
+	n := splitKey(key)
+	if n == len(key) {
+		return unknownMarker(key)
+	}
+	if !bytes.HasPrefix(s.headerKey, key[:n]) {
+		s.leavePartition()
+	}
+	if key[n] == markerHeader {
+		h, err := row.DecodeHeader(bytes.Clone(value))
+		s.headerKey, s.header = bytes.Clone(key), &h
+		if fault.Planted("storage/header-swept-first") {
+			s.doomed = append(s.doomed, doomedKey{key: s.headerKey})
+		}
+		return err
+	}
+	covered := row.NoDeletion
+	if s.headerKey != nil && !fault.Planted("storage/sweep-uncovers-rows") {
+		covered = s.header.Covering(key[n+1:])
+	}
+	kept := s.keptRow(value, covered)
+	if !bytes.Equal(kept, value) {
+		s.doomed = append(s.doomed, doomedKey{bytes.Clone(key), covered})
+	}
+	live := kept
+	_, due := s.purge.Due(kept)
+	if due <= s.dead.Horizon {
+		live = s.dead.Row(nil, kept)
+	}
+	s.count(key, kept, live, due)
+	return nil
+}
+
+func (s *sweep) leavePartition() {
+	if s.headerKey == nil {
+		return
+	}
+	if first, _ := s.purge.HeaderDue(s.header); first <= s.purge.Horizon {
+		s.doomed = append(s.doomed, doomedKey{key: s.headerKey})
+	}
+	kept, live := s.purge.Header(s.header), s.dead.Header(s.header)
+	_, due := s.purge.HeaderDue(&kept)
+	s.count(s.headerKey, kept.Append(nil), live.Append(nil), due)
+	s.headerKey = nil
+}
+
+// entryBytes is what a key takes with a value; without one it is gone.
+func entryBytes(key, value []byte) int64 {
+	if len(value) == 0 {
+		return 0
+	}
+	return int64(len(key) + len(value))
+}
+
+func (s *sweep) count(key, kept, live []byte, due int64) {
+	if len(kept) == 0 {
+		return
+	}
+	c := &s.census
+	c.Rows, c.Bytes, c.Due = c.Rows+1, c.Bytes+entryBytes(key, kept), min(c.Due, due)
+	if due <= s.dead.Horizon {
+		c.Waiting, c.DeadBytes = c.Waiting+1, c.DeadBytes+max(0, entryBytes(key, kept)-entryBytes(key, live))
+	}
+}
+
+// keptRow gives what stays of a row: itself, where that is all.
+func (s *sweep) keptRow(v row.View, covered int64) row.View {
+	if covered != row.NoDeletion && v.CoveredBy(covered) {
+		v = row.Shadow(nil, v, covered)
+	}
+	if s.purge.Touches(v) {
+		v = s.purge.Row(nil, v)
+	}
+	return v
+}
+
+// kept gives what stays of a doomed key's value, and counts the rest as freed.
+func (s *sweep) kept(d *doomedKey, value []byte) (kept []byte, err error) {
+	if d.key[splitKey(d.key)] == markerRow {
+		kept = s.keptRow(value, d.covered)
+	} else {
+		h, err := row.DecodeHeader(value)
+		if err != nil {
+			return nil, err
+		}
+		h = s.purge.Header(&h)
+		kept = h.Append(nil)
+	}
+	s.census.Freed += max(0, entryBytes(d.key, value)-entryBytes(d.key, kept))
+	s.e.hot.full.learn(xxhash.Sum64(d.key), len(kept))
+	return kept, nil
+}
+
+// rewrite is the second half of a step.
+func (s *sweep) rewrite() error {
+	defer func() { s.doomed = s.doomed[:0] }()
+	if err := sweepLooked.Hit(); err != nil {
+		return err
+	}
+	if s.t.memory != nil {
+		return s.rewriteMemory(s.t.memory)
+	}
+	if err := s.e.space.admit(); err != nil {
+		return err
+	}
+	slots := make([]uint16, len(s.doomed))
+	for i := range s.doomed {
+		token, _, _ := parseKey(nil, s.doomed[i].key)
+		slots[i] = doubtSlot(s.t.id, token)
+	}
+	b := s.e.db.NewBatch()
+	unlock := s.e.hot.lockAll()
+	err := s.fill(b)
+	if err == nil {
+		s.e.doubt.begin(slots, slots)
+		err = s.e.db.Apply(b, pebble.NoSync)
+		s.e.doubt.end(slots)
+	}
+	unlock()
+	s.e.space.wrote(b.Len())
+	s.e.pace.await(b.Len())
+	return errors.Join(s.e.verdict(err), b.Close())
+}
+
+// fill reads the doomed keys again, and puts what stays of them. REQUIRES: all stripes.
+func (s *sweep) fill(b *pebble.Batch) (err error) {
+	it, err := s.e.db.NewIter(nil)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, it.Close()) }()
+	for i := range s.doomed {
+		d := &s.doomed[i]
+		if !it.SeekPrefixGE(d.key) || !bytes.Equal(it.Key(), d.key) {
+			if it.Error() != nil {
+				return it.Error()
+			}
+			continue // its range was deleted
+		}
+		value, err := it.ValueAndErr()
+		if err != nil {
+			return err
+		}
+		kept, err := s.kept(d, value)
+		if err != nil {
+			return err
+		}
+		if f := s.e.hot.large.following.Load(); f != nil && bytes.Equal(f.key, d.key) {
+			s.e.hot.large.rewrites++ // that collapse would put back what it has read
+		}
+		if len(kept) == 0 {
+			_ = b.DeleteSized(d.key, uint32(len(value)), nil) // batches that are not indexed take anything
+		} else {
+			_ = b.Set(d.key, kept, nil)
+		}
+	}
+	return nil
+}
+
+func (s *sweep) rewriteMemory(t *memTable) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for i := range s.doomed {
+		item, ok := t.tree.Get(memItem{key: s.doomed[i].key})
+		if !ok {
+			continue
+		}
+		switch kept, err := s.kept(&s.doomed[i], item.value); {
+		case err != nil:
+			return err
+		case len(kept) == 0:
+			t.tree.Delete(item)
+		default:
+			t.tree.ReplaceOrInsert(memItem{key: item.key, value: kept})
+		}
+	}
+	return nil
+}
