@@ -31,6 +31,7 @@ import (
 	"nodedb/gossip/certs"
 	"nodedb/node"
 	"nodedb/node/bench"
+	"nodedb/node/care"
 	"nodedb/node/config"
 	"nodedb/node/demo"
 	"nodedb/query/account"
@@ -96,8 +97,8 @@ func newApp() *cli.App {
 			}
 			return cli.ShowAppHelp(c)
 		},
-		Commands: append([]*cli.Command{startCommand(), demoCommand(), certs.Command()}, account.Commands(func(who account.Me) { me = who }, statusCommand(), removeCommand(), decommissionCommand(), recoverCommand(), ringCommand(), repairCommand(), tombstonesCommand(),
-			shellCommand(), load.Command(interruptible), unload.Command(interruptible), migrate.Command(interruptible), bench.Command(flightFiles()))...),
+		Commands: append([]*cli.Command{startCommand(), demoCommand(), certs.Command()}, account.Commands(func(who account.Me) { me = who }, append([]*cli.Command{statusCommand(), removeCommand(), decommissionCommand(), recoverCommand(), ringCommand(), repairCommand(),
+			shellCommand(), load.Command(interruptible), unload.Command(interruptible), migrate.Command(interruptible), bench.Command(flightFiles())}, care.Commands(openNode)...)...)...),
 	}
 }
 
@@ -303,15 +304,15 @@ func newLogger(cfg *config.Config) *slog.Logger {
 func statusCommand() *cli.Command {
 	return &cli.Command{
 		Name:         "status",
-		Usage:        "show the ring: who is up, load, schema epoch, pending hints",
-		ArgsUsage:    "[HOST]",
+		Usage:        "show the ring: who is up, load, schema epoch, pending hints; or what a table takes on each node",
+		ArgsUsage:    "[KEYSPACE.TABLE] [HOST]",
 		Description:  "Example: nodedb status 127.0.0.2 --json",
 		OnUsageError: usageError,
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "json", Usage: "for machines"},
 			&cli.IntFlag{Name: "http-port", Value: 8181, Usage: "HTTP `PORT` of the node", EnvVars: []string{"NODEDB_HTTP_PORT"}},
 		},
-		Action: show("/v1/ring", func(_ *cli.Context, s *node.Status) { node.PrintStatus(os.Stdout, s) }),
+		Action: care.Status(openNode, show("/v1/ring", func(_ *cli.Context, s *node.Status) { node.PrintStatus(os.Stdout, s) })),
 	}
 }
 
@@ -617,15 +618,6 @@ func repairStatus(c *cli.Context, host string) error {
 	}
 	node.PrintRepairStatus(os.Stdout, &s, c.Bool("ranges"))
 	return nil
-}
-
-func tombstonesCommand() *cli.Command {
-	cmd := statusCommand()
-	cmd.Name, cmd.Usage = "tombstones", "show what is deleted or expired and still on disk, and what its purging waits for"
-	cmd.Description = "Nothing has to be run: it goes gc_grace_seconds later, once all replicas agree.\nExample: nodedb tombstones 127.0.0.2 --nodes"
-	cmd.Flags = append(cmd.Flags, &cli.BoolFlag{Name: "nodes", Usage: "a line for each node of each table"})
-	cmd.Action = show("/v1/tombstones", func(c *cli.Context, s *node.Tombstones) { node.PrintTombstones(os.Stdout, s, c.Bool("nodes")) })
-	return cmd
 }
 
 func printJSON(v any) error {

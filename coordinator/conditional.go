@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"nodedb/coordinator/consistency"
+	"nodedb/coordinator/pressure"
 	"nodedb/coordinator/readrepair"
 	"nodedb/coordinator/trace"
 	"nodedb/gossip/paxos"
@@ -83,10 +84,13 @@ func (c *Coordinator) Conditional(ctx context.Context, r *ConditionalRequest) er
 	if err := c.Clock.Trusted(); err != nil {
 		return &ClockSkew{err}
 	}
-	if err := c.admit(); err != nil {
+	c.Hot.Note(r.Spec.Storage, r.Spec.Key, pressure.Requests{Writes: 1})
+	place, err := c.admit(ctx, r.Table, r.Spec.Token)
+	if err != nil {
 		return err
 	}
 	defer c.release()
+	defer c.gate.Free(place)
 	c.stats.Conditional.Add(1)
 	ctx, cancel := context.WithDeadline(ctx, endOf(ctx, time.Now(), c.WriteTimeout))
 	defer cancel()

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"nodedb/coordinator/consistency"
+	"nodedb/coordinator/pressure"
 	"nodedb/coordinator/trace"
 	"nodedb/gossip/clock"
 	"nodedb/gossip/rpc"
@@ -151,7 +152,7 @@ type Options struct {
 	// SpeculateAfter is how long a read waits before it asks one more replica; 0: twice the slowest chosen replica's
 	// usual latency, at least 10 ms.
 	SpeculateAfter time.Duration
-	MaxInFlight    int // requests coordinated at once; default 16,384
+	MaxInFlight    int // requests coordinated at once; default 8,192
 	// Random gives a number below n, for the reads that explore and for the choice of who keeps a batch. Default: math/rand's.
 	Random func(n int) int
 	// NewID gives an id that is never given again, of batches. Required where there are logged batches.
@@ -171,7 +172,7 @@ func (o *Options) setDefaults() {
 		o.RangeTimeout = 10 * time.Second
 	}
 	if o.MaxInFlight == 0 {
-		o.MaxInFlight = 16384
+		o.MaxInFlight = 8192
 	}
 	if o.Random == nil {
 		o.Random = rand.IntN
@@ -191,7 +192,8 @@ func (o *Options) setDefaults() {
 type Coordinator struct {
 	Options
 	backdated    backdated
-	inFlight     atomic.Int64
+	Hot          pressure.Watchers
+	gate         pressure.Gate
 	writing      deadlines // of writes
 	reading      deadlines // of reads of one partition
 	scanning     deadlines // of reads of a range
@@ -222,23 +224,23 @@ type Stats struct {
 // New makes a coordinator.
 func New(o Options) *Coordinator {
 	o.setDefaults()
-	return &Coordinator{Options: o}
+	return &Coordinator{Options: o, gate: pressure.Gate{Most: o.MaxInFlight, Wait: o.WriteTimeout / 4}}
 }
 
 // Stats gives the counters.
 func (c *Coordinator) Stats() *Stats { return &c.stats }
 
 // admit takes a place for a request, or sheds it.
-func (c *Coordinator) admit() error {
-	if c.inFlight.Add(1) > int64(c.MaxInFlight) {
-		c.inFlight.Add(-1)
+func (c *Coordinator) admit(ctx context.Context, t *schema.Table, token vnodes.Token) (*pressure.Place, error) {
+	place, refused := c.gate.Enter(ctx, t.Keyspace, token)
+	if refused != "" {
 		c.stats.Shed.Add(1)
-		return &Overloaded{What: "too many requests in flight on this coordinator; try again later"}
+		return nil, &Overloaded{What: refused}
 	}
-	return nil
+	return place, nil
 }
 
-func (c *Coordinator) release() { c.inFlight.Add(-1) }
+func (c *Coordinator) release() { c.gate.Leave() }
 
 // answered measures a request that ended. It is what background work goes by: how long a scan takes says nothing of the others.
 func (c *Coordinator) answered(begun time.Time) {

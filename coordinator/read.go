@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"nodedb/coordinator/consistency"
+	"nodedb/coordinator/pressure"
 	"nodedb/coordinator/readrepair"
 	"nodedb/coordinator/trace"
 	"nodedb/gossip/rpc"
@@ -82,7 +83,11 @@ type answered struct {
 
 // Read gives one page; it may be short, or empty with a stop. The page's bytes are the callee's to keep.
 func (c *Coordinator) Read(ctx context.Context, r *ReadRequest, done func(page []byte, err error)) {
-	if err := c.admit(); err != nil {
+	if r.Spec.Key != nil {
+		c.Hot.Note(r.Spec.Storage, r.Spec.Key, pressure.Requests{Reads: 1})
+	}
+	place, err := c.admit(ctx, r.Table, r.Spec.Token)
+	if err != nil {
 		done(nil, err)
 		return
 	}
@@ -95,6 +100,7 @@ func (c *Coordinator) Read(ctx context.Context, r *ReadRequest, done func(page [
 	}
 	begun := time.Now()
 	c.startRead(ctx, r, endOf(ctx, begun, timeout), 1, func(page []byte, err error) {
+		c.gate.Free(place)
 		c.release()
 		if r.Spec.Key != nil {
 			c.answered(begun)

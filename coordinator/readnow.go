@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"nodedb/coordinator/consistency"
+	"nodedb/coordinator/pressure"
 )
 
 // ReadNow gives what Read would, appended to buf[:0], where this node's replica is all that the level needs and has the row in memory: then a read is
@@ -20,6 +21,7 @@ func (c *Coordinator) ReadNow(r *ReadRequest, buf []byte) (page []byte, ok bool)
 		return nil, false
 	}
 	if page, ok = c.Local.ReadNow(view.Ring.Epoch(), &r.Spec, buf); ok {
+		c.Hot.Note(r.Spec.Storage, r.Spec.Key, pressure.Requests{Reads: 1})
 		c.stats.Reads.Add(1)
 		c.stats.Owned.Add(1)
 		c.stats.Answered.Add(1)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"nodedb/coordinator/consistency"
+	"nodedb/coordinator/pressure"
 	"nodedb/coordinator/trace"
 	"nodedb/gossip/rpc"
 	"nodedb/vnodes"
@@ -108,10 +109,25 @@ func (c *Coordinator) Write(ctx context.Context, r *WriteRequest, done func(erro
 		done(&ClockSkew{err}) // the others would refuse it, but the own replica applies it
 		return
 	}
-	if err := c.admit(); err != nil {
+	for i := range r.Writes {
+		c.Hot.Note(r.Writes[i].Mutation.Storage, r.Writes[i].Mutation.Key, pressure.Requests{Writes: 1})
+	}
+	place, err := c.admit(ctx, r.Writes[0].Table, r.Writes[0].Mutation.Token)
+	if err != nil {
 		done(err)
 		return
 	}
+	if place == nil {
+		c.writeAdmitted(ctx, r, done)
+		return
+	}
+	c.writeAdmitted(ctx, r, func(err error) {
+		c.gate.Free(place)
+		done(err)
+	})
+}
+
+func (c *Coordinator) writeAdmitted(ctx context.Context, r *WriteRequest, done func(error)) {
 	c.stats.Writes.Add(1)
 	begun := time.Now()
 	until := endOf(ctx, begun, c.WriteTimeout)

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/netip"
 	"strconv"
+	"time"
 
 	"nodedb/coordinator"
 	"nodedb/gossip/metalog"
@@ -71,7 +72,8 @@ func (n *Node) serveDoors(passwords *login.Checker) error {
 	n.doors.nativePort = n.Config.NativeTransportPort
 	ask, askWeb := n.authenticators(passwords)
 	n.doors.native = native.New(native.Options{Authenticate: ask, Engine: engine, Log: n.logger, Stats: n.metrics, MaxConnections: n.Config.MaxConnections,
-		MaxRequestBytes: int(n.Config.MaxFrameSize), Traces: n.cluster.traces, Cork: &n.cork})
+		MaxRequestBytes: int(n.Config.MaxFrameSize), MaxQueuedBytes: queuedBytes(), MaxWorkers: workers(), QueueTimeout: time.Duration(n.Config.QueueTimeout),
+		Traces: n.cluster.traces, Cork: &n.cork})
 	n.cluster.door.Store(n.doors.native)
 	n.doors.http = n.newWeb(engine, askWeb)
 	n.goBackground(func() {

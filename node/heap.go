@@ -32,6 +32,12 @@ func BoundGarbage() {
 	}
 }
 
+// queuedBytes bounds the requests that wait at the CQL door; twice as much may wait for the disk. Each is there several times over: as a frame, a mutation, a message.
+func queuedBytes() int { return int(min(storage.MemoryBytes()/32, 256<<20)) }
+
+// workers bounds the statements that run at once: each may hold a few pages of 1 MiB.
+func workers() int { return int(max(32, min(storage.MemoryBytes()>>23, 1024))) }
+
 // After a load the heap's free memory goes back to the system. Go alone would keep most of it: it gives back what lies above its next goal, and at rest no cycle
 // comes that would lower that. Caches stay as they are.
 const (

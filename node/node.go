@@ -80,7 +80,8 @@ type Node struct {
 	batches     *batchlog.Log
 	repairer    *antientropy.Repairer
 	purger      atomic.Pointer[purge.Purger]
-	outdated    atomic.Pointer[error] // why its rows may not be shown (followHorizons)
+	outdated    atomic.Pointer[error]          // why its rows may not be shown (followHorizons)
+	lost        atomic.Pointer[[]storage.Span] // what a scrub has cut out, and rebuild has yet to fetch
 	cluster     *cluster
 	gossip      Membership
 	metrics     *metrics.Registry
@@ -125,7 +126,7 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, step := range []func() error{n.openCertificate, n.openAudit, n.openDoors, n.openStore, n.openTransport, n.openCluster} {
+	for _, step := range []func() error{n.openCertificate, n.openAudit, n.openDoors, n.openStore, n.loadLost, n.openTransport, n.openCluster} {
 		if err := step(); err != nil {
 			return nil, err
 		}
@@ -144,6 +145,7 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 	n.goBackground(func() { n.hints.Run(life) })
 	n.goBackground(func() { n.settle(life) })
 	n.goBackground(func() { n.refill(life) })
+	n.goBackground(func() { n.rebuild(life) })
 	n.goBackground(func() { n.watchClock(life) })
 	n.goBackground(func() { n.repairer.Run(life) })
 	n.goBackground(func() { n.batches.Run(life) })
@@ -292,7 +294,7 @@ func (n *Node) openCluster() (err error) {
 	}
 	id := n.Host.NewID()
 	incarnation := binary.BigEndian.Uint64(id[:])
-	n.replica = replica.New(replica.Options{Self: c.self, Store: n.engine, Cluster: c, Clock: n.clock, Pending: n.withheld,
+	n.replica = replica.New(replica.Options{Self: c.self, Store: n.engine, Cluster: c, Clock: n.clock, Pending: n.unready, Lost: n.hasLost, QueuedBytes: 2 * queuedBytes(),
 		Grow: n.engine.AdmitGrowth, Admission: &c.admission, Cork: &n.cork, Incarnation: incarnation,
 		RoundsKept: time.Duration(n.Config.PaxosPurgeGracePeriod)})
 	if err := n.openBatchLog(); err != nil {
@@ -317,6 +319,7 @@ func (n *Node) openCluster() (err error) {
 		n.joinNow()
 		in.Reply(nil, nil)
 	})
+	n.transport.Handle(rpc.VerbHot, n.handleHot)
 	n.transport.Handle(rpc.VerbTrace, c.handleTrace)
 	n.transport.Handle(rpc.VerbPing, func(in *rpc.Inbound) { in.Reply(nil, nil) })
 	if err := errors.Join(n.openRepair(), n.openPurge(incarnation)); err != nil {

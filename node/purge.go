@@ -34,7 +34,7 @@ func (n *Node) followHorizons(st *metalog.State) {
 		if err := purge.Outdated(n.engine, n.cluster.self, st); errors.Is(err, purge.ErrOutdated) && n.Config.AcceptOutdatedData {
 			n.logger.Warn("going on, by accept_outdated_data", "why", err)
 		} else if err != nil {
-			err = fmt.Errorf("%w: empty it, and start with --replace %s; if it has the only copy of something, start with --accept-outdated-data", err, n.Config.Listen)
+			err = fmt.Errorf("%w: empty it, and start with --replace %s; if it has the only copy of something, start with --accept-outdated-data true", err, n.Config.Listen)
 			n.outdated.Store(&err)
 			n.fatal(err)
 		}
@@ -49,8 +49,11 @@ func (n *Node) followHorizons(st *metalog.State) {
 	}
 }
 
-// withheld reports whether this node's rows of a table are not to be read, by clients or by other replicas.
-func (n *Node) withheld(id row.StorageID) bool {
+// withheld reports whether this node's rows of a table are not whole: they are neither compared nor copied.
+func (n *Node) withheld(id row.StorageID) bool { return n.unready(id) || n.hasLostOf(id) }
+
+// unready reports whether none of them may be read.
+func (n *Node) unready(id row.StorageID) bool {
 	return n.pending.Contains(id) || n.outdated.Load() != nil
 }
 
@@ -85,6 +88,11 @@ func (p purging) Tidy(ring uint64) bool { return p.n.moves.clean.Load() == ring 
 
 func (p purging) Agree(ctx context.Context, table row.StorageID, span vnodes.Range) error {
 	return p.repairer.Agree(ctx, table, span)
+}
+
+func (p purging) OnDisk(table row.StorageID) (taken, free uint64) {
+	taken, _ = p.store.Size(table, vnodes.Range{}) // a table that was dropped meanwhile takes nothing
+	return taken, p.store.FreeBytes()
 }
 
 func (p purging) Sweep(ctx context.Context, table row.StorageID, what row.Purge) (storage.Census, error) {

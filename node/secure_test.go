@@ -52,8 +52,8 @@ func secured(t *testing.T, address string, settings ...string) (password string)
 var who = map[string]string{
 	"livez": "everybody", "readyz": "everybody",
 	"query": "logins", "batch": "logins", "load": "logins", "schema": "logins", "ring": "logins", "metrics": "logins", "openapi": "logins",
-	"ringPlan": "logins", "planRecovery": "logins", "repairStatus": "logins",
-	"replica": "superusers", "remove": "superusers", "decommission": "superusers", "applyPlan": "superusers", "cancelPlan": "superusers", "recover": "superusers", "repair": "superusers",
+	"ringPlan": "logins", "planRecovery": "logins", "repairStatus": "logins", "tables": "logins",
+	"replica": "superusers", "remove": "superusers", "decommission": "superusers", "applyPlan": "superusers", "cancelPlan": "superusers", "recover": "superusers", "repair": "superusers", "scrub": "superusers", "hot": "superusers",
 }
 
 // TestWhoMayUseHTTP asks every route that the API's own description has, as nobody and as a role without any permission.

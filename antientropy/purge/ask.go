@@ -24,12 +24,14 @@ type question struct {
 	// Raises are about to be proposed: do your part. With Witness all have done it, and are to note that durably.
 	Raises  []metalog.Raise
 	Witness bool
+	Sizes   bool // on disk are asked for
 }
 
 // report answers it.
 type report struct {
 	Life   uint64
 	Off    bool
+	Free   uint64 // bytes of its disk
 	Tables []tableReport
 
 	byTable map[row.StorageID]tableReport
@@ -39,6 +41,7 @@ type report struct {
 type tableReport struct {
 	Table   row.StorageID
 	Census  storage.Census
+	Disk    uint64 // bytes
 	Counted int64  // when; 0: not yet
 	Swept   int64  // the horizon of that sweep
 	Limit   int64  // account.limit
@@ -119,6 +122,9 @@ func (p *Purger) answer(ctx context.Context, from rpc.Peer, q *question) report 
 	st := p.Log.State()
 	p.watch(st)
 	r := p.report(st, q)
+	for i := 0; q.Sizes && i < len(r.Tables); i++ {
+		r.Tables[i].Disk, r.Free = p.Node.OnDisk(r.Tables[i].Table)
+	}
 	if q.Witness {
 		r.err = p.store()
 	}

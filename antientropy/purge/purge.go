@@ -46,6 +46,8 @@ type Node interface {
 	Tidy(ring uint64) bool
 	// Agree is antientropy's.
 	Agree(ctx context.Context, table row.StorageID, span vnodes.Range) error
+	// OnDisk is what a table's files take, and what is free beside them.
+	OnDisk(row.StorageID) (taken, free uint64)
 	// Sweep is storage's, throttled.
 	Sweep(ctx context.Context, table row.StorageID, p row.Purge) (storage.Census, error)
 }

@@ -157,3 +157,5 @@ func TestBytesOfTheLedger(t *testing.T) {
 		t.Errorf("%s, want %s", got, want)
 	}
 }
+
+func (*member) OnDisk(row.StorageID) (taken, free uint64) { return 0, 0 }

@@ -10,38 +10,40 @@ import (
 	"nodedb/vnodes/schema"
 )
 
-// Tombstones is what waits to be purged in the cluster.
-type Tombstones struct {
-	Now    time.Time         `json:"now"`
-	HeldBy []string          `json:"held_by" doc:"what holds all tables up: nodes that are down, ranges that move"`
-	Tables []TableTombstones `json:"tables"`
+// Space is what tables take in the cluster, and what of it waits to be purged.
+type Space struct {
+	Now    time.Time    `json:"now"`
+	HeldBy []string     `json:"held_by" doc:"what holds all tables up: nodes that are down, ranges that move"`
+	Tables []TableSpace `json:"tables"`
 }
 
-// TableTombstones is one table's.
-type TableTombstones struct {
-	Keyspace string           `json:"keyspace"`
-	Table    string           `json:"table"`
-	Grace    int64            `json:"grace_seconds"`
-	Purged   *time.Time       `json:"purged" doc:"what was deleted or had expired by then is purged; null: nothing is"`
-	Closed   *time.Time       `json:"closed" doc:"writes with a timestamp up to this are refused; null: none are"`
-	WaitsFor string           `json:"waits_for" doc:"empty: nothing waits"`
-	Nodes    []NodeTombstones `json:"nodes" doc:"those that have counted it"`
+// TableSpace is one table's.
+type TableSpace struct {
+	Keyspace string      `json:"keyspace"`
+	Table    string      `json:"table"`
+	Grace    int64       `json:"grace_seconds"`
+	Purged   *time.Time  `json:"purged" doc:"what was deleted or had expired by then is purged; null: nothing is"`
+	Closed   *time.Time  `json:"closed" doc:"writes with a timestamp up to this are refused; null: none are"`
+	WaitsFor string      `json:"waits_for" doc:"empty: nothing waits"`
+	Nodes    []NodeSpace `json:"nodes" doc:"those that answered"`
 }
 
-// NodeTombstones is what one node has counted of a table.
-type NodeTombstones struct {
-	Address      string    `json:"address"`
-	Counted      time.Time `json:"counted"`
-	LiveBytes    int64     `json:"live_bytes" doc:"not compressed"`
-	WaitingRows  int64     `json:"waiting_rows" doc:"rows and partitions with something deleted or expired"`
-	WaitingBytes int64     `json:"waiting_bytes" doc:"not compressed"`
+// NodeSpace is what one node has counted of a table.
+type NodeSpace struct {
+	Address      string     `json:"address"`
+	DiskBytes    uint64     `json:"disk_bytes" doc:"in files, now; the newest writes are in none yet"`
+	FreeBytes    uint64     `json:"free_bytes" doc:"on its disk"`
+	Counted      *time.Time `json:"counted" doc:"when what follows was; null: not yet"`
+	LiveBytes    int64      `json:"live_bytes" doc:"not compressed"`
+	WaitingRows  int64      `json:"waiting_rows" doc:"rows and partitions with something deleted or expired"`
+	WaitingBytes int64      `json:"waiting_bytes" doc:"not compressed"`
 }
 
 // Status asks all members.
-func (p *Purger) Status(ctx context.Context) Tombstones {
+func (p *Purger) Status(ctx context.Context) Space {
 	st := p.Log.State()
-	reports, _ := p.ask(ctx, st, question{}) // each has its own error
-	s := Tombstones{Now: time.UnixMicro(p.Now()).UTC(), HeldBy: []string{}, Tables: []TableTombstones{}}
+	reports, _ := p.ask(ctx, st, question{Sizes: true}) // each has its own error
+	s := Space{Now: time.UnixMicro(p.Now()).UTC(), HeldBy: []string{}, Tables: []TableSpace{}}
 	held := ""
 	for i := range reports {
 		if err := reports[i].err; err != nil {
@@ -57,14 +59,14 @@ func (p *Purger) Status(ctx context.Context) Tombstones {
 	return s
 }
 
-func (p *Purger) tableStatus(st *metalog.State, t *schema.Table, reports []report, held string) TableTombstones {
+func (p *Purger) tableStatus(st *metalog.State, t *schema.Table, reports []report, held string) TableSpace {
 	h := st.Horizons.Of(t.Storage)
-	s := TableTombstones{Keyspace: t.Keyspace, Table: t.Name, Grace: p.grace(t) / time.Second.Microseconds(), Purged: dateOf(h.Agreed), Closed: dateOf(h.Closed), Nodes: []NodeTombstones{}}
+	s := TableSpace{Keyspace: t.Keyspace, Table: t.Name, Grace: p.grace(t) / time.Second.Microseconds(), Purged: dateOf(h.Agreed), Closed: dateOf(h.Closed), Nodes: []NodeSpace{}}
 	waiting, problem := int64(0), ""
 	for i := range reports {
 		r, address := reports[i].byTable[t.Storage], st.Members[i].Address
-		if c := &r.Census; r.Counted != 0 {
-			s.Nodes = append(s.Nodes, NodeTombstones{address, *dateOf(r.Counted), c.Bytes - c.DeadBytes, c.Waiting, c.DeadBytes})
+		if c := &r.Census; reports[i].Life != 0 {
+			s.Nodes = append(s.Nodes, NodeSpace{address, r.Disk, reports[i].Free, dateOf(cmp.Or(r.Counted, row.NoDeletion)), c.Bytes - c.DeadBytes, c.Waiting, c.DeadBytes})
 			waiting += c.Waiting
 		}
 		if r.Problem != "" {

@@ -45,6 +45,10 @@ type Options struct {
 	Admission *coordinator.Admission
 	// Pending reports whether a memory table's rows are not back yet after a restart: its reads are refused. nil: never.
 	Pending func(row.StorageID) bool
+	// Lost reports whether a read asks for damaged rows that are not rebuilt yet: it is refused by ErrLost. nil: never.
+	Lost func(*storage.ReadSpec) bool
+	// QueuedBytes bounds the mutations that wait for the store; default, and at most, 128 MiB.
+	QueuedBytes int
 	// Grow says why mutations may not add to their rows, which are as large as they may become. It is asked for what clients write. nil: they may.
 	Grow func([]row.Mutation) error
 	// Readers is how many reads run at once; default 16 a core. Queue is how many may wait for one; default 2,048, well over what this node's own engine
@@ -85,6 +89,9 @@ func New(o Options) *Replica {
 	}
 	r := &Replica{Options: o, writer: newWriter(o.Store, o.Cork)}
 	r.shards.Store(o.Incarnation)
+	if o.QueuedBytes > 0 {
+		r.writer.mostBytes = min(o.QueuedBytes, maxQueuedBytes)
+	}
 	r.readers.run, r.readers.most, r.readers.mostQueue = r.run, o.Readers, o.Queue
 	return r
 }
@@ -364,10 +371,16 @@ func (r *Replica) read(ctx context.Context, m *coordinator.ReadMessage, buf []by
 	return &coordinator.ReadReply{Page: page}, nil
 }
 
+// ErrLost refuses a read: see Options.Lost.
+var ErrLost = &rpc.RemoteError{Code: rpc.CodeNotReady, Message: "the replica rebuilds damaged rows"}
+
 // answersReads checks that a read was sent under a ring as new as this node's, and that what it asks for is here.
 func (r *Replica) answersReads(ring uint64, spec *storage.ReadSpec) error {
 	if r.Pending != nil && r.Pending(spec.Storage) && !fault.Planted("replica/pending-answers-reads") {
 		return &rpc.RemoteError{Code: rpc.CodeNotReady, Message: "the replica was restarted and waits for the memory table's rows"}
+	}
+	if r.Lost != nil && r.Lost(spec) {
+		return ErrLost
 	}
 	if view := r.Cluster.View(); view.Ring.Epoch() > ring && !fault.Planted("replica/stale-ring-may-read") {
 		return r.notOwner(view)

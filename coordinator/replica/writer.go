@@ -39,6 +39,7 @@ const (
 // Invariant: while messages are queued, the writer runs or its wake-up is on its way.
 type writer struct {
 	store      applier
+	mostBytes  int // in queue
 	cork       *wake.Cork
 	wake       wake.Bell
 	requested  atomic.Int64 // when a request came and found none waiting, or a read came, ns
@@ -79,7 +80,7 @@ type applier interface {
 }
 
 func newWriter(store applier, cork *wake.Cork) *writer {
-	w := &writer{store: store, cork: cork, wake: wake.NewBell(), background: make(chan queued, maxQueuedBackground)}
+	w := &writer{store: store, mostBytes: maxQueuedBytes, cork: cork, wake: wake.NewBell(), background: make(chan queued, maxQueuedBackground)}
 	w.ended.Go(w.run)
 	return w
 }
@@ -144,7 +145,7 @@ func (w *writer) push(q *queued) error {
 		return errClosing
 	}
 	waiting := len(w.mu.queue) - w.mu.head
-	if waiting >= maxQueuedWrites || w.mu.bytes+q.size > maxQueuedBytes {
+	if waiting >= maxQueuedWrites || waiting > 0 && w.mu.bytes+q.size > w.mostBytes {
 		w.mu.Unlock()
 		return &rpc.RemoteError{Code: rpc.CodeOverloaded, Message: "too many writes wait for the replica's disk"}
 	}

@@ -108,6 +108,13 @@ func Open(o Options) (*Log, error) {
 	return l, nil
 }
 
+// Stored gives the state in the store of a node that doesn't run; nil: it has none.
+func Stored(s Store) (*State, error) {
+	l := &Log{o: Options{Store: s}}
+	err := l.load()
+	return l.state.Load(), err
+}
+
 // Close stops background work and waits for it.
 func (l *Log) Close() error {
 	l.shut(ErrClosed)

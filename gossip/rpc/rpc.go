@@ -63,6 +63,8 @@ const (
 	VerbJoin
 	// VerbPurge asks a member what it has to purge, and for its part in raising horizons.
 	VerbPurge
+	// VerbHot has a member count requests by partition for a while.
+	VerbHot
 )
 
 // Errors of a call. Remote failures come back as *RemoteError.

@@ -8,7 +8,7 @@ var verbNames = [...]string{
 	VerbStream: "stream", VerbStatus: "status", VerbApplied: "applied", VerbPaxosPrepare: "paxos-prepare", VerbPaxosAccept: "paxos-accept",
 	VerbPaxosCommit: "paxos-commit", VerbTree: "tree", VerbRepair: "repair", VerbTrace: "trace",
 	VerbRepairRun: "repair-run", VerbBatchLog: "batch-log", VerbBatchDone: "batch-done", VerbLine: "line", VerbRounds: "rounds", VerbCount: "count",
-	VerbPastRounds: "past-rounds", VerbJoin: "join", VerbPurge: "purge",
+	VerbPastRounds: "past-rounds", VerbJoin: "join", VerbPurge: "purge", VerbHot: "hot",
 }
 
 // String is the verb's name in logs and errors.

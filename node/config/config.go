@@ -118,8 +118,9 @@ type Config struct {
 	AcceptOutdatedData bool `key:"accept_outdated_data" default:"false" help:"start from a copy of the data directory that is older than the last purge; deleted rows may come back"`
 
 	MaxConnections int `key:"native_transport_max_concurrent_connections" default:"4096" help:"CQL connections accepted at once"`
-	// MaxFrameSize of a request, uncompressed, in 4KiB to 256MiB. A node keeps up to 32MiB of one connection's requests and 256MiB of all, or one more.
-	MaxFrameSize Size `key:"native_transport_max_frame_size" default:"16MiB" help:"a larger CQL request is refused"`
+	// MaxFrameSize of a request, uncompressed, in 4KiB to 256MiB. A node keeps up to 32MiB of one connection's requests and of all a 32nd of its memory, at most 256MiB, or one more.
+	MaxFrameSize Size     `key:"native_transport_max_frame_size" default:"16MiB" help:"a larger CQL request is refused"`
+	QueueTimeout Duration `key:"native_transport_timeout" default:"500ms" help:"a CQL request that has not begun by then, since all workers are busy, is answered OVERLOADED"`
 	// PreparedCacheSize: a statement is taken to cost 4KiB and 64 bytes a character; at most 10,000 are kept. Clients prepare again what was dropped.
 	PreparedCacheSize Size `key:"prepared_statements_cache_size" default:"256MiB" help:"memory of prepared statements; beyond it the least recently used are dropped"`
 

@@ -80,8 +80,8 @@ func (s story) fill(level consistency.Level, partitions int) {
 	}
 }
 
-func (s story) status() purge.TableTombstones {
-	return s.machines[0].alive().running().Tombstones(s.t.Context()).Tables[0]
+func (s story) status() purge.TableSpace {
+	return s.machines[0].alive().running().Space(s.t.Context()).Tables[0]
 }
 
 func (s story) wantRows(n int) {
@@ -105,7 +105,7 @@ func TestPurgeWaitsForWhoMissedDeletions(t *testing.T) {
 		s.allOn()
 		s.purged()
 		s.wantRows(0)
-		if got := s.status(); slices.ContainsFunc(got.Nodes, func(n purge.NodeTombstones) bool { return n.LiveBytes > 0 }) {
+		if got := s.status(); slices.ContainsFunc(got.Nodes, func(n purge.NodeSpace) bool { return n.LiveBytes > 0 }) {
 			s.t.Errorf("something is left: %+v", got)
 		}
 	})

@@ -55,12 +55,12 @@ func (w *world) purged() bool {
 		if why != "" {
 			return why
 		}
-		for _, t := range list[0].Tombstones(context.Background()).Tables {
+		for _, t := range list[0].Space(context.Background()).Tables {
 			if t.WaitsFor != "" || len(t.Nodes) < len(list) {
 				return fmt.Sprintf("%s waits for %s: %+v", t.Table, t.WaitsFor, t.Nodes)
 			}
 			for _, n := range t.Nodes {
-				if n.Counted.Before(since) {
+				if n.Counted == nil || n.Counted.Before(since) {
 					return fmt.Sprintf("%s has not counted %s", n.Address, t.Table)
 				}
 			}

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"nodedb/coordinator/pressure"
 	"nodedb/coordinator/trace"
 	"nodedb/query"
 	"nodedb/query/virtual"
@@ -60,7 +61,7 @@ var errClientGone = errors.New("the client is gone")
 
 func newConn(s *Server, nc net.Conn) *conn {
 	c := &conn{server: s, nc: nc, version: wire.MaxVersion, room: make(chan struct{}, 1)}
-	c.ctx, c.cancel = context.WithCancelCause(s.ctx)
+	c.ctx, c.cancel = context.WithCancelCause(pressure.WithClient(s.ctx, c))
 	c.reader = wire.NewFrameReader(nc, s.o.MaxRequestBytes)
 	c.writer = wire.NewWriter(nc, wire.WriterOptions{Timeout: s.o.WriteTimeout, Cork: s.o.Cork, Drained: func() { s.pool.unstall(c) }})
 	c.session.Store(&query.Session{Client: nc.RemoteAddr().String()})
@@ -145,7 +146,7 @@ func (c *conn) submit() {
 	admitted, shed := c.server.pool.admit(c, c.burst)
 	for _, r := range shed {
 		c.server.stats.overloaded.Add(1)
-		c.refuse(r.header, wire.Errorf(wire.CodeOverloaded, "overloaded: the node has %d requests in flight; try again later", c.server.o.MaxQueued))
+		c.refuse(r.header, wire.Errorf(wire.CodeOverloaded, "overloaded: too many requests are in flight, of which the node takes %d, and %d MiB; try again later", c.server.o.MaxQueued, c.server.o.MaxQueuedBytes>>20))
 		r.release()
 	}
 	if c.server.starter != nil {

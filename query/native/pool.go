@@ -52,12 +52,15 @@ func newPool(o Options) *pool {
 	}
 }
 
+// leftToOthers: a connection leaves that part of the bytes that it holds free, so one that asks for little finds room.
+const leftToOthers = 4
+
 // admit counts a connection's burst of requests as in flight, and gives those that are too many for the server.
 func (p *pool) admit(c *conn, burst []*request) (admitted, shed []*request) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for i, r := range burst {
-		if p.mu.queued >= p.maxQueued || (p.mu.bytes+len(r.body) > p.maxQueuedBytes && p.mu.queued > 0) {
+		if p.mu.queued >= p.maxQueued || (p.mu.bytes+len(r.body)+c.lane.bytes/leftToOthers > p.maxQueuedBytes && p.mu.queued > 0) {
 			return burst[:i], burst[i:]
 		}
 		p.mu.queued++

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/sstable"
 
 	"nodedb/vnodes/disk"
 	"nodedb/vnodes/metrics"
@@ -61,8 +62,9 @@ type Options struct {
 	// Room is called when a disk that was too full for writes has room again; nil: nobody is told.
 	Room func()
 
-	Metrics  *metrics.Registry // nil: metrics are shown nowhere
-	memTable int64             // bytes of one
+	Metrics   *metrics.Registry // nil: metrics are shown nowhere
+	memTable  int64             // bytes of one
+	scrubbing bool
 	// DiskFloor is the free space in bytes below which writes are refused; 0: 256 MiB.
 	DiskFloor uint64
 }
@@ -90,14 +92,15 @@ type Options struct {
 // of Pebble's log writer batches by itself while a sync is under way), and Sets after a read (a read before each
 // write).
 type Engine struct {
-	db     *pebble.DB
-	fs     *guardFS
-	dir    string
-	logger *slog.Logger
-	fatal  func(error)
-	mode   SyncMode
-	lock   *pebble.Lock
-	cache  *pebble.Cache
+	db      *pebble.DB
+	fs      *guardFS
+	dir     string
+	logger  *slog.Logger
+	fatal   func(error)
+	mode    SyncMode
+	lock    *pebble.Lock
+	cache   *pebble.Cache
+	reading sstable.ReaderOptions // of files, for scrubs
 
 	failed  atomic.Pointer[error] // why nothing goes on; set once
 	closing atomic.Bool
@@ -231,7 +234,7 @@ func lockError(dir string, err error) error {
 // openError says what is wrong with the directory.
 func (e *Engine) openError(err error) error {
 	if pebble.IsCorruptionError(err) {
-		return fmt.Errorf("%w: open %s: %w; the files can't be trusted: replace this node, or restore its directory", ErrCorrupt, e.dir, err)
+		return fmt.Errorf("%w: open %s: %w; the files can't be trusted: see what nodedb scrub --data says, replace this node, or restore its directory", ErrCorrupt, e.dir, err)
 	}
 	return fmt.Errorf("storage: open %s: %w", e.dir, err)
 }

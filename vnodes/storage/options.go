@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"math"
 	"os"
 	"runtime"
 	"strconv"
@@ -106,10 +107,18 @@ func (e *Engine) pebbleOptions(o *Options, fs vfs.FS) *pebble.Options {
 	}
 	p.ApplyCompressionSettings(func() pebble.DBCompressionSettings { return pebble.DBCompressionBalanced })
 	// Rows of one partition share their prefix, yet are no versions of one another: values stay beside their keys.
-	p.Experimental.SpanPolicyFunc = func([]byte) (pebble.SpanPolicy, []byte, error) {
-		return pebble.SpanPolicy{DisableValueSeparationBySuffix: true, ValueStoragePolicy: pebble.ValueStorageLowReadLatency}, nil, nil
+	p.Experimental.SpanPolicyFunc = func(start []byte) (_ pebble.SpanPolicy, end []byte, _ error) {
+		if tables, _ := tableSpan(1); bytes.Compare(start, tables) < 0 {
+			end = tables // system entries have files of their own: damage to rows can be mended, to votes not
+		}
+		return pebble.SpanPolicy{DisableValueSeparationBySuffix: true, ValueStoragePolicy: pebble.ValueStorageLowReadLatency}, end, nil
 	}
 	p.Experimental.L0CompactionConcurrency = 4
+	if o.scrubbing {
+		p.DisableAutomaticCompactions, p.DisableTableStats, p.DisableConsistencyCheck, p.L0StopWritesThreshold = true, true, true, math.MaxInt
+	}
+	p.EnsureDefaults()
+	e.reading = p.MakeReaderOptions()
 	return p
 }
 

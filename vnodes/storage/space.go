@@ -88,6 +88,9 @@ func (s *spaceGuard) check() (full bool) {
 // Room says why nothing that can be done without may be written to this disk now; nil: there is room.
 func (e *Engine) Room() error { return e.space.admit() }
 
+// FreeBytes is what was free on the disk a moment ago.
+func (e *Engine) FreeBytes() uint64 { return e.space.free.Load() }
+
 // admit refuses a write while the disk is full.
 func (s *spaceGuard) admit() error {
 	if !s.full.Load() {

@@ -1,0 +1,134 @@
+// Package pressure is what a coordinator does about more requests than it can answer: it says which are taken (Gate), and which partitions they go to (Watchers). It may
+// import vnodes with its subpackages. Start reading at Gate.
+package pressure
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"nodedb/vnodes"
+	"nodedb/vnodes/fault"
+)
+
+const (
+	// crowd is how many requests are in flight before anybody looks whose they are: up to there they take no lock.
+	crowd = 256
+	// leastLimit is taken however slow answers are: far datacenters and dead replicas are no overload.
+	leastLimit = 1024
+)
+
+// Gate admits requests.
+//
+// It takes as many as ended within the last Wait, so that by Little's law none waits much longer, whether processors, a disk or compactions are what is short. The more
+// places a request's connection, keyspace and partition hold, the more it has to leave free (Choudhury and Hahne's dynamic threshold): who holds less in any of the three finds one.
+type Gate struct {
+	Most int // in flight, however fast they end
+	Wait time.Duration
+
+	inFlight atomic.Int64
+	calm     atomic.Int64 // requests that met no crowd
+
+	mu struct {
+		sync.Mutex
+		held   map[holder]int64
+		since  time.Time // the window began
+		taken  int64     // in a crowd, ever
+		before int64     // had ended at since
+		ended  int64     // in the last window
+	}
+}
+
+// holder is one whose places are counted: one member is set.
+type holder struct {
+	client   any
+	keyspace string
+	token    vnodes.Token
+}
+
+// shares say, in the order of Place.holders, what part of the places that one holds it has to leave free.
+var shares = [...]struct {
+	part  int64
+	whose string
+}{{2, "of this connection"}, {8, "to this keyspace"}, {4, "to this partition"}}
+
+type clientKey struct{}
+
+// WithClient has all requests under a context count as one connection's.
+func WithClient(ctx context.Context, client any) context.Context {
+	return context.WithValue(ctx, clientKey{}, client)
+}
+
+// Place is what a request holds in a crowd.
+type Place struct{ holders [len(shares)]holder }
+
+// Enter admits a request, or says why not. token is 0 where it is not one partition's. Who was admitted calls Leave, and Free if it got a place.
+func (g *Gate) Enter(ctx context.Context, keyspace string, token vnodes.Token) (_ *Place, refused string) {
+	others := g.inFlight.Add(1) - 1
+	if others < min(crowd, int64(g.Most)) {
+		g.calm.Add(1)
+		return nil, ""
+	}
+	p := Place{[...]holder{{client: ctx.Value(clientKey{})}, {keyspace: keyspace}, {token: token}}}
+	if whose := g.take(&p, others); whose != "" {
+		g.Leave()
+		return nil, "too many requests " + whose + " wait on this coordinator; nothing was done, try again later"
+	}
+	return new(p), ""
+}
+
+func (g *Gate) take(p *Place, others int64) (whose string) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	free, most, whose := g.limit(others)-others, int64(0), "of all clients"
+	for i, h := range p.holders {
+		if h == (holder{}) || fault.Planted("pressure/first-come-takes-all") {
+			continue
+		}
+		left := g.mu.held[h] / shares[i].part
+		if free -= left; left > most {
+			most, whose = left, shares[i].whose
+		}
+	}
+	if free <= 0 {
+		return whose
+	}
+	if g.mu.held == nil {
+		g.mu.held = map[holder]int64{}
+	}
+	for _, h := range p.holders {
+		g.mu.held[h]++
+	}
+	g.mu.taken++
+	return ""
+}
+
+// limit is how many may be in flight now. A crowd that is new has shown nothing yet, and is taken whole. REQUIRES: mu.
+func (g *Gate) limit(inFlight int64) int64 {
+	now, ended := time.Now(), g.calm.Load()+g.mu.taken-inFlight
+	if age := now.Sub(g.mu.since); age >= g.Wait {
+		g.mu.since, g.mu.before, g.mu.ended = now, ended, ended-g.mu.before
+		if age >= 2*g.Wait || inFlight < leastLimit/2 || fault.Planted("pressure/waiting-unheeded") {
+			g.mu.ended = int64(g.Most)
+		}
+	}
+	return min(int64(g.Most), max(leastLimit, g.mu.ended, ended-g.mu.before))
+}
+
+// Leave ends a request.
+func (g *Gate) Leave() { g.inFlight.Add(-1) }
+
+// Free gives a place back; nil is none.
+func (g *Gate) Free(p *Place) {
+	if p == nil {
+		return
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, h := range p.holders {
+		if g.mu.held[h]--; g.mu.held[h] == 0 {
+			delete(g.mu.held, h)
+		}
+	}
+}

@@ -1,0 +1,100 @@
+package care
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/mattn/go-isatty"
+	"github.com/urfave/cli/v2"
+
+	"nodedb/node"
+)
+
+func (open Opener) scrubCommand() *cli.Command {
+	return &cli.Command{
+		Name:  "scrub",
+		Usage: "check all checksums of a node's files; --mend has damaged rows rebuilt from other replicas",
+		Description: "A node that runs checks itself, throttled; one that is stopped is checked by --data. The exit status is 3 where there is damage.\n" +
+			"--mend cuts the damaged token ranges out. When the node starts it fetches them from all other replicas, which answer for them\n" +
+			"until then. What it alone had of them is lost.\n\nExamples: nodedb scrub 127.0.0.2\n          nodedb scrub --data /var/lib/nodedb --mend",
+		Flags: []cli.Flag{
+			&cli.StringFlag{Name: "data", Usage: "the data `DIR` of a node that is stopped; run this as that node's user"},
+			&cli.BoolFlag{Name: "mend", Usage: "with --data: cut the damage out"},
+			&cli.BoolFlag{Name: "lose", Usage: "with --mend: also of tables with one replica, whose rows in these ranges are lost"},
+		},
+		Action: func(c *cli.Context) error {
+			s, err := open.scrub(c)
+			if !s.Ended {
+				return err
+			}
+			if err = cmp.Or(err, show(c, s, func() { printScrub(&s, c.Bool("mend")) })); err == nil && len(s.Damaged) > 0 && !s.Mended {
+				return cli.Exit("", exitDamaged)
+			}
+			return err
+		},
+	}
+}
+
+func (open Opener) scrub(c *cli.Context) (s node.Scrub, _ error) {
+	defer progress(node.Scrub{})
+	switch {
+	case c.IsSet("data") && c.NArg() > 0:
+		return s, usage("scrub takes a HOST that runs, or --data of one that doesn't")
+	case c.Bool("lose") && !c.Bool("mend"):
+		return s, usage("--lose goes with --mend")
+	case c.IsSet("data"):
+		return node.ScrubData(c.Context, node.ScrubOptions{Data: c.String("data"), Mend: c.Bool("mend"), Lose: c.Bool("lose"), Progress: progress})
+	case c.Bool("mend"):
+		return s, usage("--mend goes with --data: stop the node first")
+	}
+	body, err := open(c.Context, c, http.MethodPost, c.Args().First(), "/v1/scrub")
+	if err != nil {
+		return s, err
+	}
+	defer func() { _ = body.Close() }()
+	for lines := json.NewDecoder(body); !s.Ended; progress(s) {
+		if err := lines.Decode(&s); err != nil {
+			return s, fmt.Errorf("the node stopped answering after %d of %d files: %w", s.Done, s.Files, err)
+		}
+	}
+	return s, nil
+}
+
+// progress draws a bar on a terminal; without files it takes it away.
+func progress(s node.Scrub) {
+	const width = 30
+	if !isatty.IsTerminal(os.Stderr.Fd()) {
+		return
+	}
+	fmt.Fprint(os.Stderr, "\r\x1b[K")
+	if s.Files > 0 {
+		fmt.Fprintf(os.Stderr, "[%-*s] %d of %d files", width, strings.Repeat("#", width*s.Done/s.Files), s.Done, s.Files)
+	}
+}
+
+func printScrub(s *node.Scrub, mending bool) {
+	fmt.Printf("%d files, %.1f MiB: %d damaged\n", s.Files, float64(s.Bytes)/(1<<20), len(s.Damaged))
+	for _, f := range s.Damaged {
+		fmt.Printf("DAMAGED %s: %s\n", f.File, f.Why)
+		for _, r := range f.Ranges {
+			fmt.Printf("  %s, tokens %s to %s, %.3g%% of all\n", r.Table, r.First, r.Last, 100*r.Share)
+			if r.OnlyCopy {
+				fmt.Println("  NO OTHER NODE has a copy of that")
+			}
+		}
+	}
+	switch {
+	case s.Mended:
+		fmt.Println("The damage is cut out. Start the node: it fetches what other replicas have of these ranges.")
+	case mending || len(s.Damaged) == 0:
+	case slices.ContainsFunc(s.Damaged, func(f node.DamagedFile) bool { return f.System }):
+		fmt.Println("The node's identity or votes are damaged: move its data away, and start it with --replace and its address.")
+	default:
+		fmt.Println("To cut it out, and fetch what other replicas have of it: stop the node, run nodedb scrub --data DIR --mend, and start it.")
+	}
+}

@@ -1,0 +1,133 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"nodedb/gossip/metalog"
+	"nodedb/vnodes/disk"
+	"nodedb/vnodes/storage"
+)
+
+// Scrub is how far the check of a node's files is.
+type Scrub struct {
+	Files   int           `json:"files"`
+	Done    int           `json:"done"`
+	Bytes   uint64        `json:"bytes" doc:"of those that are done"`
+	Ended   bool          `json:"ended"`
+	Damaged []DamagedFile `json:"damaged" doc:"told at the end"`
+	Mended  bool          `json:"mended" doc:"the damage was cut out; the node fetches it when it starts"`
+}
+
+// DamagedFile doesn't hold what was written to it.
+type DamagedFile struct {
+	File   string         `json:"file"`
+	Why    string         `json:"why"`
+	System bool           `json:"system" doc:"it held the node's identity or votes: the node has to be replaced"`
+	Ranges []DamagedRange `json:"ranges" doc:"that can't be read"`
+}
+
+// DamagedRange is tokens of a table, both ends included.
+type DamagedRange struct {
+	Table    string  `json:"table"`
+	First    string  `json:"first"`
+	Last     string  `json:"last"`
+	Share    float64 `json:"share" doc:"of all tokens, 0 to 1"`
+	OnlyCopy bool    `json:"only_copy" doc:"the table has one replica"`
+}
+
+// scrubOf names damage by its tables. Indexes are left out: they are built anew.
+func scrubOf(so *storage.Scrubbed, st *metalog.State) (s Scrub, onlyCopy bool) {
+	s = Scrub{Files: so.Files, Done: so.Done, Bytes: so.Bytes, Ended: true, Damaged: []DamagedFile{}}
+	for _, d := range so.Damage {
+		f := DamagedFile{File: d.File, Why: strings.TrimPrefix(d.Why.Error(), "pebble: file 000000: "), System: d.System, Ranges: []DamagedRange{}}
+		for _, span := range d.Spans {
+			if t, ok := st.Catalog.TableByStorage(span.Storage); ok {
+				alone := len(st.Ring.Place(st.Catalog.Keyspaces[t.Keyspace].Replication).Replicas(span.Last).Old) < 2
+				f.Ranges = append(f.Ranges, DamagedRange{t.Keyspace + "." + t.Name, token(span.First), token(span.Last), (float64(span.Last) - float64(span.First)) / (1 << 64), alone})
+				onlyCopy = onlyCopy || alone
+			}
+		}
+		s.Damaged = append(s.Damaged, f)
+	}
+	return s, onlyCopy
+}
+
+// scrub answers POST /v1/scrub by a line of JSON for each file, under the throttle of anti-entropy.
+func (n *Node) scrub(w http.ResponseWriter, r *http.Request) {
+	w.Header().Set("Content-Type", "application/x-ndjson")
+	control, enc := http.NewResponseController(w), json.NewEncoder(w)
+	say := func(s Scrub) error {
+		_ = control.SetWriteDeadline(time.Now().Add(lineTimeout)) // not every writer has deadlines
+		return errors.Join(enc.Encode(s), control.Flush())
+	}
+	so, err := n.engine.Scrub(r.Context(), func(so *storage.Scrubbed, bytes int, took time.Duration) error {
+		if !n.ready.Load() {
+			return errStarting
+		}
+		return errors.Join(say(Scrub{Files: so.Files, Done: so.Done, Bytes: so.Bytes}), n.repairer.Pace(r.Context(), bytes, took))
+	})
+	for _, d := range so.Damage {
+		n.logger.Error("a file is damaged: stop the node, and run nodedb scrub --data DIR --mend", "file", d.File, "why", d.Why)
+	}
+	if err == nil {
+		s, _ := scrubOf(&so, n.log.State())
+		_ = say(s) // who has gone needs no answer
+	}
+}
+
+// ScrubOptions of ScrubData.
+type ScrubOptions struct {
+	Data     string
+	FS       disk.FS // disk.Real() by default
+	Mend     bool    // cut the damage out
+	Lose     bool    // also where no other node has a copy
+	Progress func(Scrub)
+}
+
+// ScrubData checks the files of a node that doesn't run. Where mending fails, what was found comes with the error.
+func ScrubData(ctx context.Context, o ScrubOptions) (s Scrub, err error) {
+	defer func() {
+		switch {
+		case errors.Is(err, storage.ErrLocked):
+			err = fmt.Errorf("a node runs on %s: stop it, or have it check itself by nodedb scrub HOST", o.Data)
+		case errors.Is(err, storage.ErrCorrupt):
+			err = fmt.Errorf("%w\nThis can't be mended: move %s away, and start the node with --replace and its address, or restore a backup", err, o.Data)
+		}
+	}()
+	e, err := storage.OpenToScrub(storage.Options{FS: o.FS, Dir: filepath.Join(o.Data, "store")})
+	if err != nil {
+		return s, err
+	}
+	defer func() { err = cmp.Or(err, e.Close()) }()
+	st, err := metalog.Stored(system{e})
+	if err != nil || st == nil {
+		return s, cmp.Or(err, fmt.Errorf("%s has never been part of a cluster", o.Data))
+	}
+	so, err := e.Scrub(ctx, func(so *storage.Scrubbed, _ int, _ time.Duration) error {
+		if o.Progress != nil {
+			o.Progress(Scrub{Files: so.Files, Done: so.Done, Bytes: so.Bytes})
+		}
+		return nil
+	})
+	if err != nil {
+		return s, err
+	}
+	s, onlyCopy := scrubOf(&so, st)
+	switch {
+	case !o.Mend || len(so.Damage) == 0:
+		return s, nil
+	case onlyCopy && !o.Lose:
+		return s, errors.New("nothing was cut out, since no other node has these rows: restore a backup, or give them up by --lose")
+	}
+	err = e.Mend(ctx, so.Damage)
+	s.Mended = err == nil
+	return s, err
+}

@@ -1,0 +1,64 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"time"
+
+	"github.com/jedib0t/go-pretty/v6/table"
+
+	"nodedb/antientropy/purge"
+	"nodedb/query/httpapi"
+)
+
+// Space is what tables take in the cluster, and what of it waits to be purged.
+type Space = purge.Space
+
+// Space asks all members what they have counted.
+func (n *Node) Space(ctx context.Context) Space { return n.purger.Load().Status(ctx) }
+
+// tables answers /v1/tables.
+func (n *Node) tables(w http.ResponseWriter, r *http.Request) {
+	httpapi.Reply(w, n.Space(r.Context()))
+}
+
+// PrintSpace writes a line for each table, and with nodes one for each of its nodes.
+func PrintSpace(w io.Writer, s *Space, nodes bool) {
+	out := table.NewWriter()
+	out.SetOutputMirror(w)
+	out.SetStyle(table.StyleLight)
+	out.AppendHeader(table.Row{"table", "on disk", "free", "live", "dead", "in rows", "counted", "grace", "purged up to", "waits for"})
+	for _, t := range s.Tables {
+		out.AppendRow(append(spaceRow(t.Keyspace+"."+t.Table, s.Now, t.Nodes...), time.Duration(t.Grace)*time.Second, ago(s.Now, t.Purged), t.WaitsFor))
+		for i := 0; nodes && i < len(t.Nodes); i++ {
+			out.AppendRow(spaceRow("  "+t.Nodes[i].Address, s.Now, t.Nodes[i]))
+		}
+	}
+	out.Render()
+	_, _ = fmt.Fprintln(w, "Sizes are of all replicas together. Dead is what was deleted or has expired; live and dead are not compressed.")
+	for _, why := range s.HeldBy {
+		_, _ = fmt.Fprintln(w, "Purging waits for", why)
+	}
+}
+
+// spaceRow adds nodes up.
+func spaceRow(name string, now time.Time, nodes ...purge.NodeSpace) table.Row {
+	var sum purge.NodeSpace
+	for _, n := range nodes {
+		sum.DiskBytes += n.DiskBytes
+		sum.FreeBytes += n.FreeBytes
+		sum.LiveBytes += n.LiveBytes
+		sum.WaitingBytes += n.WaitingBytes
+		sum.WaitingRows += n.WaitingRows
+		if n.Counted != nil && (sum.Counted == nil || n.Counted.Before(*sum.Counted)) {
+			sum.Counted = n.Counted
+		}
+	}
+	line := table.Row{name, bytesText(sum.DiskBytes), bytesText(sum.FreeBytes)}
+	if sum.Counted == nil {
+		return append(line, "", "", "", "not yet")
+	}
+	return append(line, bytesText(uint64(sum.LiveBytes)), bytesText(uint64(sum.WaitingBytes)), sum.WaitingRows, ago(now, sum.Counted))
+}
