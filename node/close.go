@@ -28,6 +28,9 @@ func (n *Node) Close(ctx context.Context) error {
 		errs = append(errs, n.transport.Close())
 	}
 	n.background.Wait()
+	if n.giver != nil {
+		n.giver.Close()
+	}
 	if n.cluster != nil {
 		n.cluster.waits.Wait()
 	}

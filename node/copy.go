@@ -19,6 +19,8 @@ type streamJob struct {
 	from  *vnodes.Node // nil: at level
 	level consistency.Level
 	tries int // of one page
+	// rounds: the source knows of lightweight transactions in the range.
+	rounds bool
 }
 
 // fetch reads one range page by page and applies it here.

@@ -37,6 +37,9 @@ func (n *Node) dropForeign(ctx context.Context, st *metalog.State) error {
 			}
 		}
 	}
+	if err := (system{n.engine}).dropBookmarks(); err != nil {
+		return err
+	}
 	n.moves.clean.Store(st.RingEpoch)
 	return nil
 }

@@ -16,6 +16,8 @@ const (
 	keyCeiling  = "node/clock_ceiling"
 	keyPeers    = "gossip/peers"
 	keyReplaces = "node/replaces"
+	// keyBookmarks begins the keys that say how far ranges were copied.
+	keyBookmarks = "node/bookmarks/"
 )
 
 // system is the store's system key space as the clock, gossip and the metadata log want it. Identity lies in the store itself, so that a

@@ -14,6 +14,7 @@ import (
 	"nodedb/query/httpapi"
 	"nodedb/vnodes"
 	"nodedb/vnodes/fault"
+	"nodedb/vnodes/metrics"
 	"nodedb/vnodes/schema"
 )
 
@@ -53,6 +54,7 @@ type moves struct {
 	resettling bool
 	told       string // why a step isn't done yet
 	toldAt     time.Time
+	received   metrics.Counter // bytes of sorted files
 }
 
 // moveProgress is what a node tells of its part.
@@ -162,7 +164,11 @@ func (n *Node) join(ctx context.Context, st *metalog.State, m *metalog.Member) e
 			mine.To = vnodes.StateNormal
 		}
 	}
-	_, _, err = n.log.Propose(ctx, &metalog.Entry{Kind: metalog.EntryMove, Steps: append(steps, mine)})
+	steps = append(steps, mine)
+	if err := n.fitsDisks(st, steps...); err != nil {
+		return err
+	}
+	_, _, err = n.log.Propose(ctx, &metalog.Entry{Kind: metalog.EntryMove, Steps: steps})
 	return err
 }
 
@@ -327,7 +333,7 @@ func (n *Node) Decommission(ctx context.Context, id vnodes.HostID, back bool) er
 		if err := roomWithout(st, m); err != nil && len(m.Tokens) > 0 {
 			return err
 		}
-		if err := n.newEnough(ctx, st); err != nil {
+		if err := errors.Join(n.newEnough(ctx, st), n.fitsDisks(st, step)); err != nil {
 			return err
 		}
 	}
@@ -390,6 +396,9 @@ func (n *Node) Remove(ctx context.Context, id vnodes.HostID) error {
 		return err
 	}
 	step := metalog.Step{Host: id, From: m.State, To: vnodes.StateRemoving}
+	if err := n.fitsDisks(st, step); err != nil {
+		return err
+	}
 	_, _, err := n.log.Propose(ctx, &metalog.Entry{Kind: metalog.EntryMove, Steps: []metalog.Step{step}})
 	return err
 }

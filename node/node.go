@@ -20,6 +20,7 @@ import (
 
 	"nodedb/antientropy"
 	"nodedb/antientropy/purge"
+	"nodedb/antientropy/stream"
 	"nodedb/coordinator"
 	"nodedb/coordinator/batchlog"
 	"nodedb/coordinator/replica"
@@ -82,6 +83,7 @@ type Node struct {
 	purger      atomic.Pointer[purge.Purger]
 	outdated    atomic.Pointer[error]          // why its rows may not be shown (followHorizons)
 	lost        atomic.Pointer[[]storage.Span] // what a scrub has cut out, and rebuild has yet to fetch
+	giver       *stream.Giver
 	cluster     *cluster
 	gossip      Membership
 	metrics     *metrics.Registry
@@ -322,7 +324,7 @@ func (n *Node) openCluster() (err error) {
 	n.transport.Handle(rpc.VerbHot, n.handleHot)
 	n.transport.Handle(rpc.VerbTrace, c.handleTrace)
 	n.transport.Handle(rpc.VerbPing, func(in *rpc.Inbound) { in.Reply(nil, nil) })
-	if err := errors.Join(n.openRepair(), n.openPurge(incarnation)); err != nil {
+	if err := errors.Join(n.openRepair(), n.openPurge(incarnation), n.openFiles()); err != nil {
 		return err
 	}
 	n.transport.Serve()

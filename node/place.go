@@ -86,6 +86,9 @@ func (n *Node) resettle(ctx context.Context, st *metalog.State, m *metalog.Membe
 		return err
 	}
 	step := metalog.Step{Host: m.ID, From: m.State, To: m.State, Place: place}
+	if err := n.fitsDisks(st, step); err != nil {
+		return err
+	}
 	_, _, err := n.log.Propose(ctx, &metalog.Entry{Kind: metalog.EntryMove, Steps: []metalog.Step{step}})
 	if err == nil {
 		n.moves.resettling = true

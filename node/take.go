@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"nodedb/antientropy/stream"
 	"nodedb/gossip/metalog"
 	"nodedb/vnodes"
 	"nodedb/vnodes/fault"
@@ -385,13 +386,13 @@ func (n *Node) stream(ctx context.Context, ring uint64, jobs []takeJob) error {
 	return context.Cause(ctx)
 }
 
-// copyRange brings what the sources of a range hold. The first one's is copied page by page, unless this node has had the range, or goes on where it was stopped; of the others only
+// copyRange brings what the sources of a range hold. The first one's is copied whole, unless this node has had the range; of the others only
 // what differs moves.
 func (n *Node) copyRange(ctx context.Context, ring uint64, j *takeJob) error {
 	for i, source := range j.from {
 		one := streamJob{table: j.table, span: j.span, from: source, tries: streamTries}
-		rows := func() error { return n.fetch(ctx, one) }
-		if i > 0 || j.stays || n.moves.resumed {
+		rows := func() error { return n.copyWhole(ctx, ring, &one) }
+		if i > 0 || j.stays {
 			rows = func() error { return n.exchange(ctx, ring, &one) }
 		}
 		if err := n.withRounds(ctx, &one, rows); err != nil {
@@ -399,6 +400,19 @@ func (n *Node) copyRange(ctx context.Context, ring uint64, j *takeJob) error {
 		}
 	}
 	return nil
+}
+
+// copyWhole copies a range as sorted files; page by page where it is a memory table's, or the source runs a release that gives none.
+func (n *Node) copyWhole(ctx context.Context, ring uint64, j *streamJob) error {
+	if !j.table.Options.Memory {
+		if err := n.pull(ctx, ring, j); !errors.Is(err, stream.ErrNoFiles) {
+			return err
+		}
+	}
+	if n.moves.resumed {
+		return n.exchange(ctx, ring, j)
+	}
+	return n.fetch(ctx, *j)
 }
 
 // withRounds copies what a source knows of the rounds of lightweight transactions in a range beside its rows. That is read first and taken over last: of what was committed the data
@@ -415,6 +429,7 @@ func (n *Node) withRounds(ctx context.Context, j *streamJob, rows func() error) 
 	if err != nil {
 		return err
 	}
+	j.rounds = len(rounds) > 0
 	if err := rows(); err != nil || len(rounds) == 0 || fault.Planted("node/joiner-forgets-rounds") {
 		return err
 	}

@@ -88,22 +88,26 @@ func (c *cluster) handleTrace(in *rpc.Inbound) {
 // report is what a node tells of itself (VerbStatus).
 type report struct {
 	Load    uint64           `msgpack:"load"`
-	Hints   map[string]int64 `msgpack:"hints"`   // waiting here, by host id
-	Lost    map[string]int64 `msgpack:"lost"`    // hints not kept or given up here since the start, by host id
-	Batches int64            `msgpack:"batches"` // logged ones kept here
-	Pending []uint32         `msgpack:"pending"` // memory tables that wait for their rows, by storage id
-	Wall    int64            `msgpack:"wall"`    // wall clock, µs
-	Stamp   int64            `msgpack:"stamp"`   // what timestamps follow, µs
-	Taken   uint64           `msgpack:"taken"`   // the ring of which all is here that the node takes
-	Ranges  int              `msgpack:"ranges"`  // that it copies of a move
-	Copied  int              `msgpack:"copied"`  // of these
-	Open    bool             `msgpack:"open"`    // isOpen
-	Size    float64          `msgpack:"size"`    // of the machine
+	Hints   map[string]int64 `msgpack:"hints"`          // waiting here, by host id
+	Lost    map[string]int64 `msgpack:"lost"`           // hints not kept or given up here since the start, by host id
+	Batches int64            `msgpack:"batches"`        // logged ones kept here
+	Pending []uint32         `msgpack:"pending"`        // memory tables that wait for their rows, by storage id
+	Wall    int64            `msgpack:"wall"`           // wall clock, µs
+	Stamp   int64            `msgpack:"stamp"`          // what timestamps follow, µs
+	Taken   uint64           `msgpack:"taken"`          // the ring of which all is here that the node takes
+	Ranges  int              `msgpack:"ranges"`         // that it copies of a move
+	Copied  int              `msgpack:"copied"`         // of these
+	Open    bool             `msgpack:"open"`           // isOpen
+	Size    float64          `msgpack:"size"`           // of the machine
+	Disk    *diskReport      `msgpack:"disk,omitempty"` // nil: not known
 }
 
 func (n *Node) report() report {
 	r := report{Load: n.engine.DiskBytes(), Hints: map[string]int64{}, Lost: map[string]int64{}, Batches: int64(n.batches.Len()), Pending: n.pending.list(),
 		Wall: n.clock.Wall(), Stamp: n.clock.Stamp(), Open: isOpen(n.Config), Size: machineSize()}
+	if spare, known := n.engine.Spare(); known {
+		r.Disk = &diskReport{Data: n.engine.FileBytes(), Spare: spare}
+	}
 	if p := n.progress.Load(); p != nil {
 		r.Taken, r.Ranges, r.Copied = p.taken, p.ranges, p.done
 	}

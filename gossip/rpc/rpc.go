@@ -31,7 +31,7 @@ const (
 	VerbWrite
 	// VerbRead reads a page or its digest on a replica.
 	VerbRead
-	// VerbStream pulls a page of a token range, merged, for a range move.
+	// VerbStream pulls a sorted file of a token range, for a range move.
 	VerbStream
 	// VerbStatus asks for load and hints of a node.
 	VerbStatus

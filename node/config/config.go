@@ -95,6 +95,9 @@ type Config struct {
 	MaxHintsSizePerHost Size     `key:"max_hints_size_per_host" default:"1GiB" help:"more hints for one dead node are dropped"`
 	HintedHandoffRate   Size     `key:"hinted_handoff_throttle" default:"32MiB" help:"bytes a second of replay to one node"`
 
+	// StreamThroughput bounds the sorted files that this node gives to all that take ranges over. More ends a move sooner, and leaves requests less of disk and network.
+	StreamThroughput Size `key:"stream_throughput_outbound" default:"64MiB" help:"bytes a second that this node sends to nodes that take ranges over; 0: no bound"`
+
 	// BatchlogReplayRate bounds what this node writes again of logged batches whose coordinators died.
 	BatchlogReplayRate Size `key:"batchlog_replay_throttle" default:"1MiB" help:"bytes a second of logged batches written again for coordinators that died"`
 

@@ -112,6 +112,7 @@ func (l *life) options() node.Options {
 	return node.Options{
 		Config: l.m.config(), FS: l.fs, Logger: w.logger(l.m.i, l.number), Release: "sim", Progress: func(string) {}, Fatal: l.fatal,
 		Host: node.Host{
+			FileBytes: 512 << (l.m.i % 3 * 3),
 			Transport: l.listen, Membership: l.join, Listen: func(string) (net.Listener, error) { return newDoor(), nil },
 			NewID: l.newID, Random: l.random, Wall: func() time.Time { return time.Now().Add(time.Duration(l.m.skew.Load())) },
 		},

@@ -1,0 +1,209 @@
+package stream
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"sync"
+	"time"
+
+	"nodedb/gossip/rpc"
+	"nodedb/vnodes"
+	"nodedb/vnodes/row"
+	"nodedb/vnodes/storage"
+)
+
+// A whole range moves as sorted files (vnodes/storage), which its taker asks for one by one by VerbStream. The giver keeps nothing between two requests.
+//
+//	request  | version u8 = 1 | ring u64 | needs u64 | storage u32 | start u64 | end u64 | bytes u32 | position, or nothing |           (big-endian)
+//	answer   | sorted file, or nothing | position, or nothing: the range is through | pause in ns u64 | length of the file u32 | crc32 u32 |
+//
+// The answer's checksum covers the request and what follows the file, which has its own: a damaged position would leave rows out.
+const (
+	fileVersion   = 1
+	fileAskBytes  = 1 + 8 + 8 + 4 + 8 + 8 + 4
+	fileTailBytes = 8 + 4 + crc32.Size
+
+	// FileBytes bounds the rows of one file, before they are compressed. A file ends behind the row that fills it.
+	FileBytes = 8 << 20
+	// fileGivers is how many files a node makes at once.
+	fileGivers = 4
+)
+
+// ErrNoFiles says that a node runs a release that gives no sorted files.
+var ErrNoFiles = errors.New("stream: the node gives no sorted files")
+
+// FileRequest asks for the next file of a range.
+type FileRequest struct {
+	Ring  uint64 // under which the giver owns the range
+	Needs uint64 // the epoch that it must have applied
+	Table row.StorageID
+	Range vnodes.Range
+	Bytes int
+	After *row.Position // nil: from the beginning
+}
+
+// File is the answer.
+type File struct {
+	Bytes []byte
+	Stop  *row.Position // nil: it is the last
+	// Pause is how long to wait before the next request. So the giver's throttle holds over all takers, and no request times out for it.
+	Pause time.Duration
+}
+
+func (r *FileRequest) encode() []byte {
+	be := binary.BigEndian
+	b := be.AppendUint32(be.AppendUint64(be.AppendUint64([]byte{fileVersion}, r.Ring), r.Needs), uint32(r.Table))
+	b = be.AppendUint32(be.AppendUint64(be.AppendUint64(b, uint64(r.Range.Start)), uint64(r.Range.End)), uint32(r.Bytes))
+	if r.After != nil {
+		b = r.After.Append(b)
+	}
+	return b
+}
+
+func (r *FileRequest) decode(b []byte) (err error) {
+	if len(b) < fileAskBytes || b[0] != fileVersion {
+		return errors.New("no request for a file of version 1")
+	}
+	be := binary.BigEndian
+	r.Ring, r.Needs, r.Table = be.Uint64(b[1:]), be.Uint64(b[9:]), row.StorageID(be.Uint32(b[17:]))
+	r.Range = vnodes.Range{Start: vnodes.Token(be.Uint64(b[21:])), End: vnodes.Token(be.Uint64(b[29:]))}
+	r.Bytes = int(min(be.Uint32(b[37:]), FileBytes))
+	r.After, err = optionalPosition(b[fileAskBytes:])
+	return err
+}
+
+func optionalPosition(b []byte) (*row.Position, error) {
+	if len(b) == 0 {
+		return nil, nil
+	}
+	p, _, err := row.DecodePosition(bytes.Clone(b))
+	return &p, err
+}
+
+// encode appends to the file's bytes.
+func (f *File) encode(request []byte) []byte {
+	b, n := f.Bytes, len(f.Bytes)
+	if f.Stop != nil {
+		b = f.Stop.Append(b)
+	}
+	b = binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(b, uint64(f.Pause)), uint32(n))
+	return binary.BigEndian.AppendUint32(b, tailSum(request, b[n:]))
+}
+
+func tailSum(request, tail []byte) uint32 {
+	return crc32.Update(crc32.ChecksumIEEE(request), crc32.IEEETable, tail)
+}
+
+// decode copies the file into the room that f has.
+func (f *File) decode(request, b []byte) (err error) {
+	tail := len(b) - fileTailBytes
+	if tail < 0 {
+		return fmt.Errorf("%w: an answer of %d bytes", storage.ErrBadFile, len(b))
+	}
+	n := int64(binary.BigEndian.Uint32(b[tail+8:]))
+	if n > int64(tail) || tailSum(request, b[n:tail+12]) != binary.BigEndian.Uint32(b[tail+12:]) {
+		return fmt.Errorf("%w: the answer's checksum is wrong", storage.ErrBadFile)
+	}
+	f.Bytes, f.Pause = append(f.Bytes[:0], b[:n]...), time.Duration(binary.BigEndian.Uint64(b[tail:]))
+	f.Stop, err = optionalPosition(b[n:tail])
+	return err
+}
+
+// Fetch asks a node for a file, and puts it into f.
+func (f *File) Fetch(t rpc.Transport, from rpc.Peer, r *FileRequest, timeout time.Duration) error {
+	request, done := r.encode(), make(chan error, 1)
+	t.Send(&rpc.Call{To: from, Verb: rpc.VerbStream, Body: request, Timeout: timeout, Done: func(body []byte, err error) {
+		if err == nil {
+			err = f.decode(request, body)
+		} else if re, ok := errors.AsType[*rpc.RemoteError](err); ok && re.Code == rpc.CodeNoHandler {
+			err = ErrNoFiles
+		}
+		done <- err
+	}})
+	return <-done
+}
+
+// Giver answers requests for files.
+type Giver struct {
+	Export   func(ctx context.Context, spec *storage.ReadSpec, dst []byte) ([]byte, *row.Position, error)
+	Await    func(ctx context.Context, from rpc.Peer, epoch uint64, done func(error))
+	Ring     func() uint64 // the epoch of the ring that is applied here
+	Now      func() int64  // unix seconds
+	Throttle int64         // bytes a second to all takers together; 0: no bound
+	Gave     func(bytes int)
+
+	turns   chan struct{}
+	running sync.WaitGroup
+	mu      struct {
+		sync.Mutex
+		paid time.Time // when what was given so far is within the throttle
+	}
+}
+
+// Register sets the verb's handler.
+func (g *Giver) Register(t rpc.Transport) {
+	g.turns = make(chan struct{}, fileGivers)
+	t.Handle(rpc.VerbStream, func(in *rpc.Inbound) {
+		g.running.Go(func() {
+			buf := fileBuffers.Get().(*[]byte)
+			defer fileBuffers.Put(buf)
+			var err error
+			*buf, err = g.give(in, (*buf)[:0])
+			in.Reply(*buf, err)
+		})
+	})
+}
+
+var fileBuffers = sync.Pool{New: func() any { return new([]byte) }}
+
+// Close waits for the files that are being made. The transport must have stopped delivering.
+func (g *Giver) Close() { g.running.Wait() }
+
+func (g *Giver) give(in *rpc.Inbound, buf []byte) ([]byte, error) {
+	var r FileRequest
+	if err := r.decode(in.Body); err != nil {
+		return nil, &rpc.RemoteError{Code: rpc.CodeInvalid, Message: "stream: " + err.Error()}
+	}
+	ctx, cancel := context.WithDeadline(context.Background(), in.Deadline)
+	defer cancel()
+	applied := make(chan error, 1)
+	g.Await(ctx, in.From, r.Needs, func(err error) { applied <- err })
+	if err := <-applied; err != nil {
+		return nil, &rpc.RemoteError{Code: rpc.CodeStale, Message: err.Error()}
+	}
+	select {
+	case g.turns <- struct{}{}:
+		defer func() { <-g.turns }()
+	case <-ctx.Done():
+		return nil, &rpc.RemoteError{Code: rpc.CodeExpired, Message: "stream: the request expired while it waited"}
+	}
+	if g.Throttle > 0 {
+		r.Bytes = int(min(int64(r.Bytes), g.Throttle)) // no burst of more than a second
+	}
+	file, stop, err := g.Export(ctx, &storage.ReadSpec{Storage: r.Table, Range: r.Range, After: r.After, Now: g.Now(), ByteLimit: r.Bytes, WorkLimit: r.Bytes}, buf)
+	if err != nil {
+		return nil, err
+	}
+	if ring := g.Ring(); ring != r.Ring { // behind the read: under another ring the range may have been deleted here
+		return nil, &rpc.RemoteError{Code: rpc.CodeNotOwner, Epoch: ring, Message: fmt.Sprintf("stream: the ring here is that of epoch %d", ring)}
+	}
+	g.Gave(len(file))
+	return (&File{Bytes: file, Stop: stop, Pause: g.pause(len(file))}).encode(in.Body), nil
+}
+
+// pause accounts for bytes that are given now. Pauses that aren't worth a timer add up.
+func (g *Giver) pause(n int) time.Duration {
+	if g.Throttle <= 0 {
+		return 0
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	now := time.Now()
+	owed := max(g.mu.paid.Sub(now), 0) + time.Duration(int64(n)*int64(time.Second)/g.Throttle)
+	g.mu.paid = now.Add(owed)
+	return owed.Truncate(leastWait)
+}

@@ -1,0 +1,83 @@
+package node
+
+import (
+	"fmt"
+	"sync"
+
+	"nodedb/gossip/metalog"
+	"nodedb/vnodes"
+)
+
+// reports asks all live members at once, and gives what those say that answer.
+func (n *Node) reports(st *metalog.State) map[vnodes.HostID]report {
+	all := map[vnodes.HostID]report{}
+	var mu sync.Mutex
+	var asked sync.WaitGroup
+	for i := range st.Members {
+		m := &st.Members[i].Node
+		asked.Add(1)
+		n.askStatus(m, statusTimeout, func(r report, err error) {
+			defer asked.Done()
+			mu.Lock()
+			defer mu.Unlock()
+			if err == nil {
+				all[m.ID] = r
+			}
+		})
+	}
+	asked.Wait()
+	return all
+}
+
+// diskReport is what a node tells of its disk.
+type diskReport struct {
+	Data  uint64 `msgpack:"data"`  // bytes of sorted files
+	Spare uint64 `msgpack:"spare"` // bytes until writes are refused
+}
+
+// fitsDisks refuses steps that would give a node more than its disk takes.
+func (n *Node) fitsDisks(st *metalog.State, steps ...metalog.Step) error {
+	if _, known := n.engine.Spare(); !known {
+		return nil
+	}
+	next, _, err := metalog.Apply(st, &metalog.Entry{Kind: metalog.EntryMove, ID: n.Host.NewID(), Steps: steps})
+	if err != nil {
+		return nil // the log has the last word on that
+	}
+	then := make([]vnodes.Node, len(next.Members))
+	for i := range then {
+		then[i] = next.Members[i].Node
+	}
+	ring, plan := vnodes.NewRing(next.Epoch, then), RingPlan{}
+	n.planMoves(&plan, st, ring)
+	reports, disks := n.reports(st), make([]*diskReport, len(plan.Nodes))
+	for i, m := range ring.Nodes() {
+		disks[i] = reports[m.ID].Disk
+	}
+	return overflow(plan.Nodes, disks)
+}
+
+// overflow names a node whose share grows by more than it has room for. What a share takes is told by those of its datacenter that answered or, in a new one, by all.
+func overflow(nodes []PlanMember, disks []*diskReport) error {
+	data, shares := map[string]float64{}, map[string]float64{}
+	for i, m := range nodes {
+		for _, dc := range []string{m.DC, ""} {
+			if disks[i] != nil && m.Before > 0 {
+				data[dc], shares[dc] = data[dc]+float64(disks[i].Data), shares[dc]+m.Before
+			}
+		}
+	}
+	for i, m := range nodes {
+		if shares[m.DC] == 0 {
+			m.DC = ""
+		}
+		if disks[i] == nil || shares[m.DC] == 0 {
+			continue
+		}
+		if comes := (m.After - m.Before) * data[m.DC] / shares[m.DC]; comes > float64(disks[i].Spare) {
+			return fmt.Errorf("%w: %s would take over about %s, and its disk has room for %s: free some space, give it a lower weight, or add a node first",
+				metalog.ErrInvalid, m.Address, bytesText(uint64(comes)), bytesText(disks[i].Spare))
+		}
+	}
+	return nil
+}

@@ -1,0 +1,14 @@
+package node
+
+import (
+	"testing"
+)
+
+func TestADiskTooSmall(t *testing.T) {
+	nodes := []PlanMember{{Address: "a", DC: "x", Before: .5, After: .5}, {Address: "dead", DC: "x", Before: .5}, {Address: "b", DC: "x", After: .5}}
+	for spare, want := range map[uint64]bool{999: true, 1000: false} {
+		if err := overflow(nodes, []*diskReport{{Data: 1000}, nil, {Spare: spare}}); (err != nil) != want {
+			t.Errorf("room for %d of 1000 bytes: %v", spare, err)
+		}
+	}
+}

@@ -1,0 +1,142 @@
+package storage
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"sync"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/bloom"
+	"github.com/cockroachdb/pebble/v2/sstable"
+	"github.com/cockroachdb/pebble/v2/sstable/block"
+
+	"nodedb/vnodes/row"
+)
+
+// A sorted file is a page of a token range in the form in which another store can take it without writing its rows one by one:
+//
+//	| Pebble sstable: keys as in key.go, each a merge operand | crc32c of it, u32 BE |
+//
+// It is written anew, not one of the store's own files: those hold other ranges and tables too, and Sets, which would cover what the taker was sent meanwhile.
+
+// ErrBadFile says that a sorted file was damaged on its way, or holds what wasn't asked for. Nothing of it was taken.
+var ErrBadFile = errors.New("storage: bad sorted file")
+
+var exportPages = sync.Pool{New: func() any { return new([]byte) }}
+
+// Export appends the page of a range that Read gives as a sorted file; nothing, if it is empty. stop is where the next one begins; nil: the range is through.
+func (e *Engine) Export(ctx context.Context, spec *ReadSpec, dst []byte) (file []byte, stop *row.Position, err error) {
+	page := exportPages.Get().(*[]byte)
+	defer exportPages.Put(page)
+	if *page, err = e.Read(ctx, spec, *page); err != nil {
+		return nil, nil, err
+	}
+	out := appender(dst)
+	w := sstable.NewRawWriter(&out, sstable.WriterOptions{
+		Comparer: comparer, MergerName: mergerName, TableFormat: formatMajorVersion.MaxTableFormat(), Compression: block.FastestCompression,
+		BlockSize: blockBytes, IndexBlockSize: indexBlockBytes, FilterPolicy: bloom.FilterPolicy(bloomBits), DisableValueBlocks: true,
+	})
+	entries := 0
+	stop, err = eachEntry(spec.Storage, *page, func(key, value []byte) error {
+		entries++
+		return w.Add(pebble.MakeInternalKey(key, 0, pebble.InternalKeyKindMerge), value, false)
+	})
+	if err = errors.Join(err, w.Close()); err != nil {
+		return nil, nil, fmt.Errorf("storage: export storage id %d: %w", spec.Storage, err)
+	}
+	if entries == 0 {
+		return dst, stop, nil
+	}
+	return binary.BigEndian.AppendUint32(out, crc32.Checksum(out[len(dst):], castagnoli)), stop, nil
+}
+
+// eachEntry gives a page's headers and rows under their keys, and a copy of where it stops.
+func eachEntry(id row.StorageID, page []byte, each func(key, value []byte) error) (*row.Position, error) {
+	var r row.PageReader
+	r.Reset(page)
+	key, prefix := []byte(nil), 0
+	for {
+		event, err := r.Next()
+		if err != nil {
+			return nil, err
+		}
+		var value []byte
+		switch event {
+		case row.PagePartition:
+			key = appendPrefix(key[:0], id, r.Token, r.Key)
+			prefix = len(key)
+			key, value = append(key, markerHeader), r.HeaderBytes
+		case row.PageRow:
+			key, value = append(append(key[:prefix], markerRow), r.Clustering...), r.Row
+		case row.PageEnd:
+			if r.Stop() == nil {
+				return nil, nil
+			}
+			stop := *r.Stop()
+			stop.Key, stop.Clustering = bytes.Clone(stop.Key), bytes.Clone(stop.Clustering)
+			return &stop, nil
+		}
+		if len(value) > 0 {
+			if err := each(key, value); err != nil {
+				return nil, err
+			}
+		}
+	}
+}
+
+// appender is a file in memory, for an sstable's writer.
+type appender []byte
+
+func (a *appender) Write(p []byte) error { *a = append(*a, p...); return nil }
+func (a *appender) Finish() error        { return nil }
+func (a *appender) Abort()               {}
+
+// sortedTable gives the sstable of a sorted file whose checksum holds.
+func sortedTable(file []byte) ([]byte, error) {
+	n := len(file) - crc32.Size
+	if n < 0 || crc32.Checksum(file[:n], castagnoli) != binary.BigEndian.Uint32(file[n:]) {
+		return nil, errors.New("its checksum is wrong")
+	}
+	return file[:n], nil
+}
+
+// eachOperand walks over an sstable that holds merge operands and nothing else. Key and value are valid during the call.
+func eachOperand(table []byte, each func(key, value []byte) error) (err error) {
+	r, err := sstable.NewMemReader(table, sstable.ReaderOptions{Comparer: comparer, Merger: merger, KeySchemas: sortedSchemas})
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, r.Close()) }()
+	if r.Attributes.Intersects(sstable.AttributeRangeDels | sstable.AttributeRangeKeySets | sstable.AttributeRangeKeyUnsets | sstable.AttributeRangeKeyDels | sstable.AttributeBlobValues) {
+		return errors.New("it holds more than rows")
+	}
+	it, err := r.NewIter(sstable.NoTransforms, nil, nil, sstable.AssertNoBlobHandles)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, it.Close()) }()
+	for kv := it.First(); kv != nil; kv = it.Next() {
+		if kv.Kind() != pebble.InternalKeyKindMerge {
+			return fmt.Errorf("the key %v is a %v", keyFormatter(kv.K.UserKey), kv.Kind())
+		}
+		value, _, err := kv.Value(nil)
+		if err == nil {
+			err = each(kv.K.UserKey, value)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return it.Error()
+}
+
+// sortedSchemas are the layouts of keys that a store with our comparer reads.
+var sortedSchemas = func() sstable.KeySchemas {
+	o := pebble.Options{Comparer: comparer}
+	o.EnsureDefaults()
+	return o.KeySchemas
+}()

@@ -1,0 +1,274 @@
+package storage
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"nodedb/vnodes"
+	"nodedb/vnodes/limits"
+	"nodedb/vnodes/row"
+)
+
+// stagedPrefix begins the names of sorted files that lie in the store's directory and are not part of it yet.
+const stagedPrefix = "staged-"
+
+// Ingest takes the sorted files (export.go) of one range of a table, in their order. Their rows are merged with what is here, and with what is written meanwhile.
+// For one goroutine, and one at a time for a range.
+//
+// Files are checked and staged one by one, and become part of the store together: where the range is being written, that costs a flush each time. Small files, and
+// those of a table with indexes or in memory, go the way of writes instead.
+type Ingest struct {
+	e            *Engine
+	id           row.StorageID
+	lower, upper []byte
+	least        int
+
+	staged []string
+	last   []byte // their highest key
+}
+
+// NewIngest begins to take a range that doesn't wrap. A file with fewer than least bytes of keys and rows is not worth a place of its own. Discard it in the end.
+func (e *Engine) NewIngest(id row.StorageID, r vnodes.Range, least int) *Ingest {
+	in := &Ingest{e: e, id: id, least: least}
+	in.lower, in.upper = appendRangeBounds(nil, nil, id, r)
+	return in
+}
+
+// Add takes a file, whose bytes it may change. Its rows are visible at any time from now on, and durable after Commit. After an error other than ErrBadFile, all since the last
+// Commit has to be added again.
+func (in *Ingest) Add(file []byte) error {
+	e := in.e
+	if len(file) == 0 {
+		return nil
+	}
+	if err := e.enter(); err != nil {
+		return err
+	}
+	defer e.leave()
+	t, err := e.tables.Load().find(in.id)
+	if err = errors.Join(err, e.space.admit()); err != nil {
+		return err
+	}
+	c, err := in.check(file)
+	if err != nil {
+		return fmt.Errorf("%w: %s", ErrBadFile, err.Error()) // not wrapped: it is no corruption of this store
+	}
+	if c.bytes < in.least || !t.takesFiles() {
+		return e.applyTable(c.table)
+	}
+	if c.header != nil && !t.headersLogged.Load() { // a write of one has readers look for headers, now and after a restart
+		if err := e.applyParts(c.header.Split(nil)); err != nil {
+			return err
+		}
+	}
+	if bytes.Compare(c.first, in.last) <= 0 { // a partition goes on, behind its header: files that are ingested together must not overlap
+		if err := in.Commit(); err != nil {
+			return err
+		}
+	}
+	in.last = c.last
+	return in.stage(c.table)
+}
+
+// takesFiles reports whether a table's rows are all that a write leaves in the store.
+func (t *table) takesFiles() bool { return t.memory == nil && t.indexes.Load() == nil }
+
+// checkedFile is what was seen in a sorted file.
+type checkedFile struct {
+	table       []byte
+	first, last []byte
+	bytes       int           // of keys and values
+	header      *row.Mutation // its first
+}
+
+// check reads all of a file: what is no row would stop this node once a compaction merges it.
+func (in *Ingest) check(file []byte) (c checkedFile, err error) {
+	if c.table, err = sortedTable(file); err != nil {
+		return c, err
+	}
+	err = eachOperand(c.table, func(key, value []byte) error {
+		n := splitKey(key)
+		if n == len(key) || bytes.Compare(key, in.lower) < 0 || bytes.Compare(key, in.upper) >= 0 || bytes.Compare(key, c.last) <= 0 {
+			return fmt.Errorf("the key %v is out of range or order", keyFormatter(key))
+		}
+		if c.first == nil {
+			c.first = bytes.Clone(key)
+		}
+		c.last, c.bytes = append(c.last[:0], key...), c.bytes+len(key)+len(value)
+		if key[n] == markerRow {
+			return row.View(value).Check()
+		}
+		if key[n] != markerHeader || n+1 != len(key) {
+			return unknownMarker(key)
+		}
+		if c.header == nil {
+			c.header = new(operandMutation(key, value))
+		}
+		_, err := row.DecodeHeader(value)
+		return err
+	})
+	return c, err
+}
+
+// operandMutation is the write of a copy of one operand.
+func operandMutation(key, value []byte) row.Mutation {
+	token, partition, n := parseKey(nil, key)
+	m := row.Mutation{Storage: tableOf(key), Token: token, Key: partition}
+	if key[n] == markerHeader {
+		m.Header = bytes.Clone(value)
+	} else {
+		m.Rows = []row.Entry{{Clustering: bytes.Clone(key[n+1:]), Fragment: bytes.Clone(value)}}
+	}
+	return m
+}
+
+// applyTable writes the rows of a checked file.
+func (e *Engine) applyTable(table []byte) error {
+	var parts []row.Mutation
+	size := 0
+	err := eachOperand(table, func(key, value []byte) error {
+		m := operandMutation(key, value)
+		parts = m.Split(parts)
+		if size += len(key) + len(value); size < limits.Part/4 {
+			return nil
+		}
+		full := parts
+		parts, size = parts[:0], 0
+		return e.applyParts(full)
+	})
+	if err != nil {
+		return err
+	}
+	return e.applyParts(parts)
+}
+
+// applyParts writes and waits, as much at a time as Apply takes.
+func (e *Engine) applyParts(parts []row.Mutation) error {
+	done := make(chan error, 1)
+	for len(parts) > 0 {
+		n := row.Together(parts)
+		e.Apply(parts[:n], func(err error) { done <- err })
+		if err := <-done; err != nil {
+			return err
+		}
+		parts = parts[n:]
+	}
+	return nil
+}
+
+// stage puts an sstable into the store's directory, synced.
+func (in *Ingest) stage(table []byte) error {
+	e := in.e
+	e.pace.await(len(table))
+	path := e.fs.PathJoin(e.dir, fmt.Sprintf("%s%x-%d", stagedPrefix, in.lower, len(in.staged)))
+	f, err := e.fs.Create(path, vfs.WriteCategoryUnspecified) // a file of this name is unlinked, not written over: it may be the store's by now
+	if err != nil {
+		return e.verdict(err)
+	}
+	e.space.wrote(len(table))
+	if _, err = f.Write(table); err == nil {
+		err = f.Sync()
+	}
+	if err = errors.Join(err, f.Close()); err != nil {
+		return e.verdict(errors.Join(err, e.fs.Remove(path)))
+	}
+	in.staged = append(in.staged, path)
+	return e.verdict(nil)
+}
+
+// errIndexed says that staged files can't be ingested any more.
+var errIndexed = errors.New("the table has got an index meanwhile")
+
+// Commit returns once all that was added is visible and survives a power loss.
+func (in *Ingest) Commit() error {
+	e := in.e
+	defer in.Discard()
+	if err := e.enter(); err != nil {
+		return err
+	}
+	defer e.leave()
+	if err := e.Sync(); err != nil || len(in.staged) == 0 { // files are durable by the manifest: the log's word of headers has to be so before
+		return err
+	}
+	err := e.ingest(in.id, in.staged)
+	if errors.Is(err, errIndexed) {
+		err = in.applyStaged()
+	}
+	if err != nil {
+		return e.verdict(err)
+	}
+	return e.Sync()
+}
+
+// applyStaged writes the rows of the staged files.
+func (in *Ingest) applyStaged() error {
+	for _, path := range in.staged {
+		table, err := readWhole(in.e.fs, path)
+		if err == nil {
+			err = in.e.applyTable(table)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// ingest makes files part of the store while nobody else changes a key.
+func (e *Engine) ingest(id row.StorageID, paths []string) error {
+	e.doubt.beginAll() // the row cache can't follow
+	defer e.doubt.endAll()
+	defer e.hot.lockAll()() // who has read a key to put it as one value would cover the file's operand; a drop would miss it
+	e.hot.large.rewrites++
+	e.order.RLock() // the build of an index that comes from here on waits, and finds these rows
+	defer e.order.RUnlock()
+	t, err := e.tables.Load().find(id)
+	if err != nil {
+		return err
+	}
+	if !t.takesFiles() {
+		return errIndexed
+	}
+	// A compaction may merge the files before they are published, and hide what they were merged with (published.go). None merges across a snapshot.
+	before := e.db.NewSnapshot()
+	defer e.pace.changed()
+	return errors.Join(e.db.Ingest(context.Background(), paths), before.Close())
+}
+
+// Discard gives up what is staged.
+func (in *Ingest) Discard() {
+	for _, path := range in.staged {
+		_ = in.e.fs.Remove(path) // gone if it was ingested; else DiscardStaged tries again
+	}
+	in.staged, in.last = nil, nil
+}
+
+// DiscardStaged deletes the files that an earlier process staged. REQUIRES: no Ingest is under way.
+func (e *Engine) DiscardStaged() error {
+	names, err := e.fs.List(e.dir)
+	for _, name := range names {
+		if strings.HasPrefix(name, stagedPrefix) {
+			err = errors.Join(err, e.fs.Remove(e.fs.PathJoin(e.dir, name)))
+		}
+	}
+	return err
+}
+
+// Spare is how many bytes more the disk takes before writes are refused; false: its file system doesn't tell.
+func (e *Engine) Spare() (uint64, bool) {
+	return max(e.space.free.Load(), e.space.floor) - e.space.floor, e.space.watched
+}
+
+// FileBytes is what the store's sorted files take, without its logs; 0 once it is closed.
+func (e *Engine) FileBytes() uint64 {
+	if e.enter() != nil {
+		return 0
+	}
+	defer e.leave()
+	return uint64(e.db.Metrics().Total().TablesSize)
+}
