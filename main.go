@@ -34,6 +34,8 @@ import (
 	"nodedb/node/care"
 	"nodedb/node/config"
 	"nodedb/node/demo"
+	"nodedb/node/ops"
+	"nodedb/node/remote"
 	"nodedb/query/account"
 	"nodedb/query/load"
 	"nodedb/query/migrate"
@@ -64,6 +66,7 @@ const (
 
 func main() {
 	app := newApp()
+	ops.Add(app, remote.Program{Me: &me, Interruptible: interruptible})
 	err := app.Run(flagsFirst(app, os.Args))
 	var exit cli.ExitCoder
 	switch {
@@ -145,7 +148,7 @@ func flagsFirst(app *cli.App, args []string) []string {
 		return args
 	}
 	cmd := app.Command(args[at])
-	if cmd == nil {
+	if cmd == nil || cmd.SkipFlagParsing {
 		return args
 	}
 	for at+1 < len(args) { // bench compare
@@ -273,7 +276,7 @@ func start(c *cli.Context) error {
 	logger.Info("node is up", "listen", cfg.Listen, "cql", cfg.NativeTransportPort, "http", cfg.HTTPPort, "commitlog_sync", cfg.CommitlogSync, "after", time.Since(begun).Round(time.Millisecond))
 	select {
 	case err := <-failed:
-		if errors.Is(err, node.ErrLeft) {
+		if errors.Is(err, node.ErrLeft) || errors.Is(err, node.ErrDrained) {
 			cancel()
 			logger.Info(err.Error())
 			return n.Close(context.Background())

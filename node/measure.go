@@ -30,6 +30,7 @@ func (n *Node) measure() {
 	} {
 		n.metrics.CounterFunc(c.name, c.help, func() float64 { return float64(c.value.Load()) })
 	}
+	n.measureHealth()
 	n.metrics.GaugeFunc("nodedb_storage_bytes", "Bytes the store takes on disk.", func() float64 { return float64(n.engine.DiskBytes()) })
 	n.metrics.GaugeFunc("nodedb_hints_pending", "Hints that wait here to be delivered.", func() float64 {
 		var sum int64

@@ -54,7 +54,8 @@ type moves struct {
 	resettling bool
 	told       string // why a step isn't done yet
 	toldAt     time.Time
-	received   metrics.Counter // bytes of sorted files
+	received   metrics.Counter        // bytes of sorted files
+	waitsFor   atomic.Pointer[string] // what the last step said, for other goroutines; nil: nothing
 }
 
 // moveProgress is what a node tells of its part.
@@ -100,6 +101,9 @@ func (n *Node) settle(ctx context.Context) {
 
 // tell logs why a step isn't done yet, unless it was said lately.
 func (m *moves) tell(ctx context.Context, logger *slog.Logger, err error) {
+	if m.waitsFor.Store(nil); err != nil {
+		m.waitsFor.Store(new(err.Error()))
+	}
 	if err == nil || ctx.Err() != nil || m.told == err.Error() && time.Since(m.toldAt) < sayAgain {
 		return
 	}

@@ -33,6 +33,7 @@ import (
 	"nodedb/gossip/wake"
 	"nodedb/hints"
 	"nodedb/node/config"
+	"nodedb/node/snapshot"
 	"nodedb/query/audit"
 	"nodedb/query/login"
 	"nodedb/vnodes"
@@ -107,6 +108,10 @@ type Node struct {
 	progress    atomic.Pointer[moveProgress]
 	ringNews    chan struct{} // wakes settle
 	told        atomic.Bool   // to join, though it waits by its settings, or was called off
+
+	published *metalog.State // the newest; under applying
+	snapshots *snapshot.Shelf
+	started   time.Time
 }
 
 // Start opens the node's data, founds or joins its cluster, and opens the doors. It returns once requests are answered, or with the reason why not;
@@ -118,7 +123,7 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 	o.Host = o.Host.withDefaults()
 	n := &Node{Options: o, logger: o.Logger, metrics: metrics.NewRegistry(), suspected: make(chan struct{}, 1), ringNews: make(chan struct{}, 1), files: shareFiles(openFileLimit())}
 	life, stop := context.WithCancel(context.Background())
-	n.stop = stop
+	n.stop, n.started = stop, time.Now()
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, n.Close(context.Background()))
@@ -152,6 +157,7 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 	n.goBackground(func() { n.repairer.Run(life) })
 	n.goBackground(func() { n.batches.Run(life) })
 	n.goBackground(func() { n.forgetRounds(life) })
+	n.goBackground(func() { n.expireSnapshots(life) })
 	if restarted {
 		n.catchUp(ctx)
 	}
@@ -196,7 +202,7 @@ func (n *Node) goBackground(f func()) {
 
 func (n *Node) fatal(err error) {
 	n.fatalOnce.Do(func() {
-		if !errors.Is(err, ErrLeft) {
+		if !errors.Is(err, ErrLeft) && !errors.Is(err, ErrDrained) {
 			n.logger.Error("the node can't go on", "why", err)
 		}
 		n.Fatal(err)
@@ -232,6 +238,7 @@ func (n *Node) openStore() error {
 		return fmt.Errorf("open %s: %w", n.Config.Data, err)
 	}
 	n.engine = engine
+	n.snapshots = &snapshot.Shelf{FS: n.FS, Dir: filepath.Join(n.Config.Data, "snapshots"), Store: engine}
 	sys := system{engine}
 	ceiling, err := sys.ceiling()
 	if err != nil {
@@ -340,6 +347,8 @@ func (n *Node) applied(st *metalog.State, target schema.Target) {
 	if n.cluster.View().Epoch > st.Epoch {
 		return
 	}
+	n.autoSnapshot(st)
+	n.published = st
 	tables, indexes := map[row.StorageID]storage.TableKind{}, []storage.Index(nil)
 	for _, ks := range st.Catalog.Keyspaces {
 		for _, t := range ks.Tables {

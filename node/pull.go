@@ -40,7 +40,7 @@ func (n *Node) openFiles() error {
 
 // export gives a sorted file, unless the table's rows here are not to be read.
 func (n *Node) export(ctx context.Context, spec *storage.ReadSpec, dst []byte) ([]byte, *row.Position, error) {
-	if n.withheld(spec.Storage) || n.hasLost(spec) {
+	if n.unready(spec.Storage) || n.hasLost(spec) {
 		return nil, nil, errors.New("this node's rows of the table are incomplete or outdated")
 	}
 	return n.engine.Export(ctx, spec, dst)

@@ -13,6 +13,7 @@ import (
 	"nodedb/coordinator/trace"
 	"nodedb/gossip/metalog"
 	"nodedb/gossip/rpc"
+	"nodedb/node/doctor"
 	"nodedb/vnodes"
 )
 
@@ -100,6 +101,8 @@ type report struct {
 	Open    bool             `msgpack:"open"`           // isOpen
 	Size    float64          `msgpack:"size"`           // of the machine
 	Disk    *diskReport      `msgpack:"disk,omitempty"` // nil: not known
+
+	Vitals *doctor.Vitals `msgpack:"vitals,omitempty"` // where they are asked for, and the release has them
 }
 
 func (n *Node) report() report {
@@ -124,7 +127,11 @@ func (n *Node) handleStatus(in *rpc.Inbound) {
 	var body bytes.Buffer
 	e := msgpack.NewEncoder(&body)
 	e.SetSortMapKeys(true) // equal reports are equal bytes
-	err := e.Encode(n.report())
+	r := n.report()
+	if string(in.Body) == withVitals {
+		r.Vitals = n.vitals()
+	}
+	err := e.Encode(r)
 	in.Reply(body.Bytes(), err)
 }
 

@@ -45,7 +45,7 @@ func (n *Node) newWeb(engine *query.Engine, authenticate authenticator) *httpapi
 		},
 		Copies: n.nodesOf, Stamp: n.cluster.Timestamp,
 		Names: n.webNames(),
-		Extra: n.adminRoutes(),
+		Extra: append(n.adminRoutes(), n.operatorRoutes()...),
 	})
 }
 

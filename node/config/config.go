@@ -98,6 +98,10 @@ type Config struct {
 	// StreamThroughput bounds the sorted files that this node gives to all that take ranges over. More ends a move sooner, and leaves requests less of disk and network.
 	StreamThroughput Size `key:"stream_throughput_outbound" default:"64MiB" help:"bytes a second that this node sends to nodes that take ranges over; 0: no bound"`
 
+	// AutoSnapshot keeps the space of what is dropped until AutoSnapshotTTL has passed. A table opts out by allow_auto_snapshot = false.
+	AutoSnapshot    bool     `key:"auto_snapshot" default:"false" help:"take a snapshot of tables that are dropped or truncated"`
+	AutoSnapshotTTL Duration `key:"auto_snapshot_ttl" default:"168h" help:"how long such a snapshot is kept"`
+
 	// BatchlogReplayRate bounds what this node writes again of logged batches whose coordinators died.
 	BatchlogReplayRate Size `key:"batchlog_replay_throttle" default:"1MiB" help:"bytes a second of logged batches written again for coordinators that died"`
 

@@ -115,6 +115,9 @@ func isNoFile(err error) bool {
 
 // Create implements vfs.FS.
 func (g *guardFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
+	if g.inCheckpoint(name) {
+		return g.createInCheckpoint(name, c)
+	}
 	if strings.HasPrefix(g.FS.PathBase(name), "marker.") {
 		return g.createMarker(name, c)
 	}

@@ -1,0 +1,195 @@
+package backup
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
+	"github.com/urfave/cli/v2"
+
+	"nodedb/node"
+	"nodedb/node/remote"
+	"nodedb/vnodes/row"
+	"nodedb/vnodes/schema"
+)
+
+// Summary is what the commands tell of a backup.
+type Summary struct {
+	ID       string   `json:"id"`
+	Cluster  string   `json:"cluster"`
+	Nodes    int      `json:"nodes"`
+	Without  []string `json:"without,omitempty"`
+	Tables   []string `json:"tables"`
+	Bytes    int64    `json:"bytes"`
+	NewBytes int64    `json:"new_bytes"`      // that no earlier backup had
+	Rows     int64    `json:"rows,omitempty"` // that were read, of all replicas
+	Notes    []string `json:"notes,omitempty"`
+}
+
+func (m *manifest) summary() Summary {
+	s := Summary{ID: m.ID, Cluster: m.state.Name, Nodes: len(m.Nodes), Without: m.Without, Tables: m.Tables}
+	for _, p := range m.Nodes {
+		for _, o := range p.Files {
+			if s.Bytes += o.Bytes; o.Backup == m.ID {
+				s.NewBytes += o.Bytes
+			}
+		}
+	}
+	return s
+}
+
+func (s Summary) String() string {
+	text := fmt.Sprintf("%s: %s on %s of cluster %s, %s (%s new)", s.ID, english.Plural(len(s.Tables), "table", ""), english.Plural(s.Nodes, "node", ""), s.Cluster, size(s.Bytes), size(s.NewBytes))
+	if len(s.Without) > 0 {
+		text += ", without " + strings.Join(s.Without, ", ")
+	}
+	return text
+}
+
+const (
+	places    = "PLACE is a folder on this machine, or s3://BUCKET/PREFIX with AWS_ENDPOINT_URL, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.\n\n"
+	arguments = "PLACE [KEYSPACE[.TABLE]...]"
+)
+
+// Commands are backup and restore.
+func Commands(p remote.Program) []*cli.Command {
+	throttle := &cli.StringFlag{Name: "throttle", Value: "128MiB", Usage: "at most so many `BYTES` a second; 0: no bound"}
+	id := &cli.StringFlag{Name: "id", Usage: "the backup with this `ID` (default: the newest)"}
+	scratch := &cli.StringFlag{Name: "scratch", Usage: "`FOLDER` with room for one node's files (default: the temporary one)"}
+	return []*cli.Command{p.Command(&cli.Command{
+		Name: "backup", Usage: "copy a running cluster to a folder or an S3 bucket; list and verify what is there", ArgsUsage: arguments,
+		Description: "All nodes take a snapshot. Files that PLACE doesn't have yet are copied, and read back.\n" + places + "Example: nodedb backup /mnt/backups --host 127.0.0.2 --keep 7",
+		Flags: []cli.Flag{throttle,
+			&cli.UintFlag{Name: "keep", Usage: "afterwards delete all but the newest `N` backups", DefaultText: "keep all"},
+			&cli.StringFlag{Name: "snapshot", Usage: "copy the snapshot `NAME` that the nodes have, instead of a new one"},
+			&cli.StringSliceFlag{Name: "without", Usage: "leave out the node at `ADDRESS`, which is down"}},
+		Subcommands: []*cli.Command{
+			p.Local(&cli.Command{Name: "list", Usage: "show the backups in a place", ArgsUsage: "PLACE", Description: places + "Example: nodedb backup list /mnt/backups"}, list),
+			p.Local(&cli.Command{Name: "verify", Usage: "a restore drill without a cluster: check all files of a backup and read all rows", ArgsUsage: arguments,
+				Description: places + "Example: nodedb backup verify /mnt/backups", Flags: []cli.Flag{id, scratch, throttle}}, verify),
+		},
+	}, take), p.Command(&cli.Command{
+		Name: "restore", Usage: "write a backup's tables into a cluster of any size", ArgsUsage: arguments,
+		Description: "Makes keyspaces, types, tables and indexes, and writes the rows with their timestamps and TTLs. If it is cut off, run it again.\n" + places +
+			"Example: nodedb restore /mnt/backups shop.orders --as shop.orders_before",
+		Flags: []cli.Flag{id, scratch, throttle,
+			&cli.StringFlag{Name: "as", Usage: "under another `NAME`: KEYSPACE, or KEYSPACE.TABLE"},
+			&cli.BoolFlag{Name: "merge", Usage: "into tables that exist, whose newer writes and deletions stay"},
+			&cli.StringFlag{Name: "from-cluster", Usage: "the backup is of another cluster, with this `NAME`"}},
+	}, restore)}
+}
+
+func storeAndMeter(c *cli.Context) (store, *meter, error) {
+	s, err := openStore(c.Args().First())
+	if err != nil {
+		return nil, nil, remote.Usage(c, "%v", err)
+	}
+	rate, err := humanize.ParseBytes(c.String("throttle"))
+	if err != nil || rate > 0 && rate < 4<<10 {
+		return nil, nil, remote.Usage(c, "--throttle: want 0, or a size from 4KiB such as 64MiB, got %q", c.String("throttle"))
+	}
+	return s, &meter{rate: int64(rate)}, nil
+}
+
+func take(c *cli.Context, n remote.Node) (err error) {
+	t := taking{node: n, tables: c.Args().Tail(), snapshot: c.String("snapshot"), without: c.StringSlice("without")}
+	if t.store, t.meter, err = storeAndMeter(c); err != nil {
+		return err
+	}
+	if t.snapshot != "" && len(t.tables) > 0 {
+		return remote.Usage(c, "a snapshot is copied whole: name tables when you restore")
+	}
+	m, err := t.run(c.Context)
+	if err != nil {
+		return err
+	}
+	if err := remote.Show(c, m.summary(), func() { fmt.Println("Backup", m.summary()) }); err != nil || c.Uint("keep") == 0 {
+		return err
+	}
+	return prune(c.Context, t.store, int(min(c.Uint("keep"), 1<<30)), time.Now())
+}
+
+func list(c *cli.Context) error {
+	s, err := openStore(c.Args().First())
+	if err != nil {
+		return remote.Usage(c, "%v", err)
+	}
+	all, err := loadAll(c.Context, s)
+	if err != nil {
+		return err
+	}
+	summaries := []Summary{}
+	for _, m := range all {
+		summaries = append(summaries, m.summary())
+	}
+	return remote.Show(c, summaries, func() {
+		for _, s := range summaries {
+			fmt.Println(s)
+		}
+		if len(all) == 0 {
+			fmt.Println("There is no backup in", c.Args().First())
+		}
+	})
+}
+
+// open finds the backup and the tables that a command names.
+func (r *reading) open(c *cli.Context) (err error) {
+	r.scratch = c.String("scratch")
+	if r.store, r.meter, err = storeAndMeter(c); err != nil {
+		return err
+	}
+	if r.manifest, err = choose(c.Context, r.store, c.String("id")); err != nil {
+		return err
+	}
+	for _, name := range c.Args().Tail() {
+		if !slices.ContainsFunc(r.Tables, func(has string) bool { return strings.HasPrefix(has+".", name+".") }) {
+			return fmt.Errorf("backup %s has no %s; it has %.500s", r.ID, name, strings.Join(r.Tables, ", "))
+		}
+	}
+	r.tables, err = node.TablesNamed(r.state.Catalog, c.Args().Tail())
+	r.tables = slices.DeleteFunc(r.tables, func(t *schema.Table) bool { return !slices.Contains(r.Tables, t.Keyspace+"."+t.Name) })
+	if err == nil && len(r.tables) == 0 {
+		return errors.New("the backup has no table of users")
+	}
+	return err
+}
+
+func verify(c *cli.Context) error {
+	var r reading
+	if err := r.open(c); err != nil {
+		return err
+	}
+	r.each = func(_ *schema.Table, page []byte) error {
+		return errors.Join(row.CheckPage(page), r.meter.pass(c.Context, len(page)))
+	}
+	if err := r.run(c.Context); err != nil {
+		return err
+	}
+	s := r.summary()
+	s.Rows = r.rows
+	return remote.Show(c, s, func() {
+		fmt.Printf("Backup %s\nAll files are whole; %s rows of all replicas were read.\n", s, humanize.Comma(s.Rows))
+	})
+}
+
+func restore(c *cli.Context, n remote.Node) error {
+	r := restoring{node: n, as: c.String("as"), merge: c.Bool("merge"), cluster: c.String("from-cluster")}
+	if err := r.open(c); err != nil {
+		return err
+	}
+	if err := r.run(c.Context); err != nil {
+		return err
+	}
+	s := r.summary()
+	s.Rows, s.Notes, s.Tables = r.rows, r.notes, nil
+	for _, t := range r.tables {
+		s.Tables = append(s.Tables, r.targets[t].Keyspace+"."+r.targets[t].Name)
+	}
+	return remote.Show(c, s, func() {
+		fmt.Println(strings.Join(append(s.Notes, fmt.Sprintf("Restored from backup %s: %s", s.ID, strings.Join(s.Tables, ", "))), "\n"))
+	})
+}

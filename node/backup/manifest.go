@@ -1,0 +1,224 @@
+// Package backup copies snapshots of all nodes to a folder or an S3 bucket, and writes their rows into any cluster. It may import node and what lies below. Start
+// reading at manifest, then take.go and restore.go.
+package backup
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"nodedb/gossip/metalog"
+	"nodedb/node/snapshot"
+)
+
+// Version is that of the manifests that this release writes.
+const Version = 1
+
+// idLayout makes a backup's id of its time: ids sort as times do.
+const idLayout = "20060102T150405.000Z"
+
+// manifest is a backup. It is stored last, so a backup that was cut off is none. A store holds:
+//
+//	backups/ID.json          {"sha256": of the bytes of what follows, "backup": manifest}
+//	files/ID/HOST_ID-NAME    a file of a node's snapshot, under the first backup that had it
+type manifest struct {
+	Version int      `json:"version"`
+	ID      string   `json:"id"`
+	Tables  []string `json:"tables"`
+	State   []byte   `json:"state"` // the newest of the snapshots'
+	Nodes   []part   `json:"nodes"`
+	Without []string `json:"without"` // addresses
+
+	state *metalog.State
+}
+
+// part is one node's snapshot.
+type part struct {
+	HostID  string   `json:"host_id"`
+	Address string   `json:"address"`
+	Files   []object `json:"files"`
+}
+
+type object struct {
+	snapshot.File
+	Backup string `json:"backup"` // that stored it
+	SHA256 string `json:"sha256"`
+}
+
+func (p *part) nameOf(o *object) string { return "files/" + o.Backup + "/" + p.HostID + "-" + o.Name }
+
+func manifestName(id string) string { return "backups/" + id + ".json" }
+
+// objects gives the sizes of all files, by their names in the store.
+func (m *manifest) objects() map[string]int64 {
+	sizes := map[string]int64{}
+	for _, p := range m.Nodes {
+		for _, o := range p.Files {
+			sizes[p.nameOf(&o)] = o.Bytes
+		}
+	}
+	return sizes
+}
+
+type envelope struct {
+	SHA256 string          `json:"sha256"`
+	Backup json.RawMessage `json:"backup"`
+}
+
+func (m *manifest) save(ctx context.Context, s store) error {
+	raw, err := json.Marshal(m)
+	if err != nil {
+		return err
+	}
+	raw = fmt.Appendf(nil, "{\"sha256\":\"%x\",\"backup\":%s}\n", sha256.Sum256(raw), raw)
+	return s.put(ctx, manifestName(m.ID), bytes.NewReader(raw), int64(len(raw)))
+}
+
+func load(ctx context.Context, s store, id string) (*manifest, error) {
+	r, err := s.get(ctx, manifestName(id))
+	if err != nil {
+		return nil, err
+	}
+	raw, err := io.ReadAll(r)
+	if err = errors.Join(err, r.Close()); err != nil {
+		return nil, err
+	}
+	m := &manifest{}
+	if err := m.decode(raw); err != nil {
+		return nil, fmt.Errorf("%s: %w", manifestName(id), err)
+	}
+	return m, nil
+}
+
+func (m *manifest) decode(raw []byte) (err error) {
+	var e envelope
+	if json.Unmarshal(raw, &e) != nil || fmt.Sprintf("%x", sha256.Sum256(e.Backup)) != e.SHA256 {
+		return errors.New("it is damaged; delete it to go on with the other backups")
+	}
+	if err := json.Unmarshal(e.Backup, m); m.Version != Version || err != nil {
+		return errors.Join(fmt.Errorf("it has format %d, and this release reads %d: use a newer nodedb", m.Version, Version), err)
+	}
+	for _, p := range m.Nodes {
+		for _, o := range p.Files {
+			if err := p.check(&o); err != nil {
+				return err
+			}
+		}
+	}
+	m.state, err = metalog.DecodeState(m.State)
+	return err
+}
+
+// check refuses names that would lead out of a folder.
+func (p *part) check(o *object) error {
+	if !snapshot.IsName(p.HostID) || !snapshot.IsName(o.Backup) || !snapshot.IsName(o.Name) {
+		return fmt.Errorf("%q is no name of a file", p.nameOf(o))
+	}
+	return nil
+}
+
+// ids lists a store's backups, the oldest first.
+func ids(ctx context.Context, s store) (list []string, err error) {
+	names, err := s.list(ctx, "backups")
+	for _, name := range slices.Sorted(maps.Keys(names)) {
+		id := strings.TrimSuffix(strings.TrimPrefix(name, "backups/"), ".json")
+		if _, err := time.Parse(idLayout, id); err == nil {
+			list = append(list, id)
+		}
+	}
+	return list, err
+}
+
+func loadAll(ctx context.Context, s store) (all []*manifest, err error) {
+	list, err := ids(ctx, s)
+	for _, id := range list {
+		m, err := load(ctx, s, id)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, m)
+	}
+	return all, err
+}
+
+// choose gives a backup of which all files are there; without an id the newest.
+func choose(ctx context.Context, s store, id string) (*manifest, error) {
+	switch list, err := ids(ctx, s); {
+	case err != nil:
+		return nil, err
+	case len(list) == 0:
+		return nil, errors.New("there is no finished backup in this place")
+	case id == "":
+		id = list[len(list)-1]
+	case !slices.Contains(list, id):
+		return nil, fmt.Errorf("there is no backup %q; the newest is %s, and nodedb backup list shows all", id, list[len(list)-1])
+	}
+	m, err := load(ctx, s, id)
+	if err != nil {
+		return nil, err
+	}
+	return m, m.complete(ctx, s)
+}
+
+func (m *manifest) complete(ctx context.Context, s store) error {
+	stored, err := s.list(ctx, "files")
+	if err != nil {
+		return err
+	}
+	for name, size := range m.objects() {
+		if got, ok := stored[name]; !ok || got != size {
+			return fmt.Errorf("backup %s is not whole: %s is missing or cut off", m.ID, name)
+		}
+	}
+	return nil
+}
+
+// fetch copies a file out of the store, and holds it against its checksum.
+func (p *part) fetch(ctx context.Context, s store, o *object, to io.Writer) error {
+	r, err := s.get(ctx, p.nameOf(o))
+	if err != nil {
+		return err
+	}
+	sum := sha256.New()
+	_, err = io.Copy(io.MultiWriter(to, sum), r)
+	if err = errors.Join(err, r.Close(), ctx.Err()); err == nil && fmt.Sprintf("%x", sum.Sum(nil)) != o.SHA256 {
+		return fmt.Errorf("%s is damaged: its checksum is wrong. Delete it, so that no later backup builds on it", p.nameOf(o))
+	}
+	return err
+}
+
+// prune deletes all but the newest backups, then the files that only they had, and those of backups that were cut off and can't be running any more.
+func prune(ctx context.Context, s store, keep int, now time.Time) error {
+	all, err := loadAll(ctx, s)
+	if err != nil {
+		return err
+	}
+	needed := map[string]bool{}
+	for i, m := range all {
+		kept := i >= len(all)-keep
+		for name := range m.objects() {
+			needed[name] = kept
+		}
+		if !kept {
+			if err := s.remove(ctx, manifestName(m.ID)); err != nil {
+				return err
+			}
+		}
+	}
+	stored, err := s.list(ctx, "files")
+	for name := range stored {
+		begun, foreign := time.Parse(idLayout, strings.Split(name, "/")[1])
+		if kept, known := needed[name]; !kept && (known || foreign == nil && now.Sub(begun) > longest) {
+			err = errors.Join(err, s.remove(ctx, name))
+		}
+	}
+	return err
+}

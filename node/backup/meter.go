@@ -1,0 +1,69 @@
+package backup
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/dustin/go-humanize"
+)
+
+// sayEvery is how often progress is told.
+const sayEvery = 2 * time.Second
+
+// meter throttles bytes, and tells how far they are.
+type meter struct {
+	rate int64 // bytes a second; 0: no bound
+
+	mu         sync.Mutex
+	doing      string
+	done, all  int64
+	paid, said time.Time
+}
+
+// begin starts a step of so many bytes; 0: not known.
+func (m *meter) begin(doing string, all int64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.doing, m.done, m.all = doing, 0, all; m.said.IsZero() {
+		m.said = time.Now()
+	}
+}
+
+// pass counts bytes, and waits until they are within the rate.
+func (m *meter) pass(ctx context.Context, n int) error {
+	if wait := m.count(int64(n)); wait > 10*time.Millisecond {
+		select {
+		case <-ctx.Done():
+		case <-time.After(wait):
+		}
+	}
+	return context.Cause(ctx)
+}
+
+func (m *meter) count(n int64) (wait time.Duration) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	now := time.Now()
+	if m.done += n; now.Sub(m.said) > sayEvery {
+		line := m.doing + ": " + size(m.done)
+		if m.said = now; m.all > 0 {
+			line += " of " + size(m.all)
+		}
+		fmt.Fprintln(os.Stderr, line)
+	}
+	if m.rate > 0 {
+		wait = max(m.paid.Sub(now), 0) + time.Duration(n*int64(time.Second)/m.rate)
+		m.paid = now.Add(wait)
+	}
+	return wait
+}
+
+func size(bytes int64) string { return humanize.IBytes(uint64(bytes)) }
+
+// tally is a writer that is only told how much.
+type tally func(bytes int) error
+
+func (t tally) Write(p []byte) (int, error) { return len(p), t(len(p)) }

@@ -1,0 +1,117 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"nodedb/vnodes"
+	"nodedb/vnodes/row"
+	"nodedb/vnodes/schema"
+	"nodedb/vnodes/storage"
+)
+
+// pageBytes are read, and written, at a time.
+const pageBytes = 256 << 10
+
+// reading is a walk over all replicas' rows in a backup. One node's files at a time are copied to a scratch folder and opened as a store.
+type reading struct {
+	*manifest
+	store   store
+	scratch string // "": the system's
+	meter   *meter
+	tables  []*schema.Table
+	each    func(t *schema.Table, page []byte) error // may keep the page
+
+	rows int64 // of all replicas, deleted ones too
+}
+
+func (r *reading) run(ctx context.Context) error {
+	for i := range r.Nodes {
+		dir, err := os.MkdirTemp(r.scratch, "nodedb-restore-")
+		if err != nil {
+			return err
+		}
+		which := fmt.Sprintf("part %d of %d", i+1, len(r.Nodes))
+		r.meter.begin(which+", files", 0)
+		if err = r.unpack(ctx, &r.Nodes[i], dir); err == nil {
+			r.meter.begin(which+", rows", 0)
+			err = r.walk(ctx, &r.Nodes[i], dir)
+		}
+		if err = errors.Join(err, os.RemoveAll(dir)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *reading) unpack(ctx context.Context, p *part, dir string) error {
+	paced := tally(func(n int) error { return r.meter.pass(ctx, n) })
+	for _, o := range p.Files {
+		f, err := os.Create(filepath.Join(dir, o.Name))
+		if err != nil {
+			return err
+		}
+		if err := errors.Join(p.fetch(ctx, r.store, &o, io.MultiWriter(f, paced)), f.Close()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// walk reads the ranges that a node owned. What else it held is incomplete or outdated.
+func (r *reading) walk(ctx context.Context, p *part, dir string) (err error) {
+	e, err := storage.Open(storage.Options{Dir: dir, CacheBytes: 8 << 20, Fatal: func(error) {}}) // reads fail with the reason
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, e.Close()) }()
+	kinds := map[row.StorageID]storage.TableKind{}
+	for _, t := range r.tables {
+		kinds[t.Storage] = storage.OnDisk
+	}
+	if err := e.SetTables(kinds, r.state.Catalog.Highest); err != nil {
+		return err
+	}
+	for _, t := range r.tables {
+		for _, span := range r.state.Ring.Place(r.state.Catalog.Keyspaces[t.Keyspace].Replication).Ranges() {
+			if slices.ContainsFunc(span.Replicas.Old, func(n *vnodes.Node) bool { return n.ID.String() == p.HostID }) {
+				if err := r.scan(ctx, e, t, span.Range); err != nil {
+					return err
+				}
+			}
+		}
+	}
+	return nil
+}
+
+func (r *reading) scan(ctx context.Context, e *storage.Engine, t *schema.Table, span vnodes.Range) error {
+	for spec := (storage.ReadSpec{Storage: t.Storage, Range: span, Now: time.Now().Unix(), ByteLimit: pageBytes}); ; {
+		page, err := e.Read(ctx, &spec, nil)
+		if err != nil {
+			return err
+		}
+		var entries row.PageReader
+		entries.Reset(page)
+		empty := true
+		for event, err := entries.Next(); event != row.PageEnd || err != nil; event, err = entries.Next() {
+			if err != nil {
+				return err
+			}
+			if empty = false; event == row.PageRow {
+				r.rows++
+			}
+		}
+		if !empty {
+			err = r.each(t, page)
+		}
+		if spec.After = entries.Stop(); err != nil || spec.After == nil {
+			return err
+		}
+	}
+}

@@ -1,0 +1,104 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+)
+
+// store keeps objects under names with slashes.
+type store interface {
+	// put stores all of an object durably, or nothing of it.
+	put(ctx context.Context, name string, from io.Reader, size int64) error
+	get(ctx context.Context, name string) (io.ReadCloser, error)
+	// list gives the sizes of all objects under a folder, by name.
+	list(ctx context.Context, folder string) (map[string]int64, error)
+	remove(ctx context.Context, name string) error
+}
+
+func openStore(place string) (store, error) {
+	switch scheme, rest, isURL := strings.Cut(place, "://"); {
+	case !isURL && place != "":
+		return folder(filepath.Clean(place)), nil
+	case scheme == "s3":
+		return openBucket(rest)
+	}
+	return nil, fmt.Errorf("want a folder or s3://BUCKET/PREFIX, got %q", place)
+}
+
+// folder is a store on this machine. Only its owner may read it: it has all rows, and the hashes of passwords.
+type folder string
+
+func (f folder) path(name string) string { return filepath.Join(string(f), filepath.FromSlash(name)) }
+
+func (f folder) put(_ context.Context, name string, from io.Reader, _ int64) error {
+	dir := filepath.Dir(f.path(name))
+	if err := makeDir(dir); err != nil {
+		return err
+	}
+	file, err := os.CreateTemp(dir, "part-")
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(file, from)
+	if err = errors.Join(err, file.Sync(), file.Close()); err != nil {
+		return errors.Join(err, os.Remove(file.Name()))
+	}
+	return errors.Join(os.Rename(file.Name(), f.path(name)), syncDir(dir))
+}
+
+// makeDir makes a directory and those above it, durably.
+func makeDir(dir string) error {
+	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if err := makeDir(filepath.Dir(dir)); err != nil {
+		return err
+	}
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	return syncDir(filepath.Dir(dir))
+}
+
+func syncDir(dir string) error {
+	d, err := os.Open(dir)
+	if err != nil {
+		return err
+	}
+	return errors.Join(d.Sync(), d.Close())
+}
+
+func (f folder) get(_ context.Context, name string) (io.ReadCloser, error) {
+	return os.Open(f.path(name))
+}
+
+func (f folder) list(_ context.Context, under string) (map[string]int64, error) {
+	sizes := map[string]int64{}
+	return sizes, fs.WalkDir(os.DirFS(string(f)), under, func(name string, entry fs.DirEntry, err error) error {
+		if err == nil && !entry.IsDir() {
+			var info fs.FileInfo
+			if info, err = entry.Info(); err == nil {
+				sizes[name] = info.Size()
+			}
+		}
+		if err == nil || errors.Is(err, fs.ErrNotExist) {
+			return nil
+		}
+		return fmt.Errorf("%s: %w", f, err)
+	})
+}
+
+func (f folder) remove(_ context.Context, name string) error {
+	if err := os.Remove(f.path(name)); err != nil {
+		return err
+	}
+	dir := filepath.Dir(f.path(name))
+	_ = os.Remove(dir) // once it is empty
+	return syncDir(filepath.Dir(dir))
+}

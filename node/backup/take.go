@@ -1,0 +1,252 @@
+package backup
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"nodedb/gossip/metalog"
+	"nodedb/node"
+	"nodedb/node/remote"
+	"nodedb/node/snapshot"
+	"nodedb/vnodes"
+)
+
+const (
+	// longest is how long a backup may take: then nodes delete its snapshots, should the command have died.
+	longest = 72 * time.Hour
+	// workers is how many files are copied, or pages written, at a time.
+	workers = 4
+	// patience is how long a node or a store may be silent.
+	patience = 2 * time.Minute
+)
+
+// taking is a backup under way.
+type taking struct {
+	node     remote.Node
+	store    store
+	tables   []string // nil: all
+	snapshot string   // one that the nodes have; "": a new one
+	without  []string // addresses
+	meter    *meter
+}
+
+func (t *taking) run(ctx context.Context) (*manifest, error) {
+	earlier, err := loadAll(ctx, t.store)
+	if err != nil {
+		return nil, err
+	}
+	hosts, err := t.hosts(ctx)
+	if err != nil {
+		return nil, err
+	}
+	m := &manifest{Version: Version, ID: time.Now().UTC().Format(idLayout), Without: t.without}
+	get := t.findSnapshot
+	if t.snapshot == "" {
+		t.snapshot, get = "backup-"+m.ID, t.takeSnapshot
+		defer t.clearSnapshots(context.WithoutCancel(ctx), hosts)
+	}
+	snapshots := make([]snapshot.Snapshot, len(hosts))
+	var all errgroup.Group
+	for i, host := range hosts {
+		all.Go(func() error { return get(ctx, t.node.At(host), &snapshots[i]) })
+	}
+	if err := all.Wait(); err != nil {
+		return nil, err
+	}
+	if err := m.gather(snapshots); err != nil {
+		return nil, err
+	}
+	if len(earlier) > 0 && earlier[0].state.ClusterID != m.state.ClusterID {
+		return nil, fmt.Errorf("this place has backups of another cluster (%s, id %x): give each cluster its own", earlier[0].state.Name, earlier[0].state.ClusterID)
+	}
+	if err := m.reuse(ctx, t.store, earlier); err != nil {
+		return nil, err
+	}
+	if err := t.copyAll(ctx, m); err != nil {
+		return nil, err
+	}
+	if err := m.complete(ctx, t.store); err != nil {
+		return nil, err
+	}
+	return m, m.save(ctx, t.store)
+}
+
+func (t *taking) hosts(ctx context.Context) (hosts []string, err error) {
+	ring, err := remote.Get[node.Status](ctx, t.node, "/v1/ring")
+	for _, m := range ring.Nodes {
+		switch {
+		case slices.Contains(t.without, m.Address) || m.State == "removing" || m.Tokens == 0:
+		case m.State == "down":
+			return nil, fmt.Errorf("%s is down: start it, or say --without %[1]s, which leaves out what it alone has", m.Address)
+		default:
+			hosts = append(hosts, m.Address)
+		}
+	}
+	if err == nil && len(hosts) == 0 {
+		err = errors.New("no node is left to copy")
+	}
+	return hosts, err
+}
+
+func (t *taking) path() string { return "/v1/snapshots/" + url.PathEscape(t.snapshot) }
+
+func (t *taking) takeSnapshot(ctx context.Context, n remote.Node, s *snapshot.Snapshot) error {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	return n.Call(ctx, http.MethodPost, t.path()+"/take?"+url.Values{"ttl": {longest.String()}, "table": t.tables}.Encode(), nil, s)
+}
+
+func (t *taking) findSnapshot(ctx context.Context, n remote.Node, s *snapshot.Snapshot) error {
+	has, err := remote.Get[node.Snapshots](ctx, n, "/v1/snapshots")
+	if err != nil {
+		return err
+	}
+	for _, *s = range has.Snapshots {
+		if s.Name == t.snapshot {
+			return nil
+		}
+	}
+	return fmt.Errorf("%s has no snapshot %q: see nodedb listsnapshots, or say --without %[1]s", n.Host, t.snapshot)
+}
+
+func (t *taking) clearSnapshots(ctx context.Context, hosts []string) {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	var all sync.WaitGroup
+	for _, host := range hosts {
+		all.Go(func() { _ = t.node.At(host).Call(ctx, http.MethodDelete, t.path(), nil, nil) }) // else it expires
+	}
+	all.Wait()
+}
+
+// gather makes one backup of snapshots. They have to be of one ring: else a range could have left one node before its snapshot, and reached another after that one's.
+func (m *manifest) gather(snapshots []snapshot.Snapshot) error {
+	for _, s := range snapshots {
+		st, err := metalog.DecodeState(s.State)
+		if err != nil {
+			return fmt.Errorf("the snapshot of %s: %w", s.Address, err)
+		}
+		if m.state != nil && (m.state.RingEpoch != st.RingEpoch || !slices.Equal(m.Tables, s.Tables)) {
+			return errors.New("the nodes' snapshots are of different rings or tables: these changed meanwhile; try again")
+		}
+		if m.state == nil || m.state.Epoch < st.Epoch {
+			m.state, m.State, m.Tables = st, s.State, s.Tables
+		}
+		p := part{HostID: s.HostID, Address: s.Address}
+		for _, f := range s.Files {
+			p.Files = append(p.Files, object{File: f, Backup: m.ID})
+		}
+		m.Nodes = append(m.Nodes, p)
+	}
+	if len(m.Tables) == 0 {
+		return errors.New("there is no table to back up")
+	}
+	return m.covers()
+}
+
+// covers refuses a backup that could lack a write that was acknowledged at QUORUM or LOCAL_QUORUM.
+func (m *manifest) covers() error {
+	tables, err := node.TablesNamed(m.state.Catalog, m.Tables)
+	there := map[string]bool{}
+	for _, p := range m.Nodes {
+		there[p.HostID] = true
+	}
+	for _, t := range tables {
+		replication := m.state.Catalog.Keyspaces[t.Keyspace].Replication
+		for _, r := range m.state.Ring.Place(replication).Ranges() {
+			if lacksQuorum(r.Replicas.Old, there) {
+				return fmt.Errorf("the nodes that are left out are most of the replicas of a range of keyspace %s: the backup would lack acknowledged writes", t.Keyspace)
+			}
+		}
+	}
+	return err
+}
+
+// lacksQuorum reports whether most owners in some datacenter are not there.
+func lacksQuorum(owners []*vnodes.Node, there map[string]bool) bool {
+	lead := map[string]int{}
+	for _, n := range owners {
+		if there[n.ID.String()] {
+			lead[n.DC]++
+		} else {
+			lead[n.DC]--
+		}
+	}
+	return slices.ContainsFunc(owners, func(n *vnodes.Node) bool { return lead[n.DC] < 0 })
+}
+
+// reuse refers to the files that earlier backups stored, where they are still there.
+func (m *manifest) reuse(ctx context.Context, s store, earlier []*manifest) error {
+	type identity struct {
+		host string
+		file snapshot.File
+	}
+	stored, err := s.list(ctx, "files")
+	known := map[identity]object{}
+	for _, e := range earlier {
+		for _, p := range e.Nodes {
+			for _, o := range p.Files {
+				if size, ok := stored[p.nameOf(&o)]; ok && size == o.Bytes {
+					known[identity{p.HostID, o.File}] = o
+				}
+			}
+		}
+	}
+	for _, p := range m.Nodes {
+		for i := range p.Files {
+			if o, ok := known[identity{p.HostID, p.Files[i].File}]; ok {
+				p.Files[i] = o
+			}
+		}
+	}
+	return err
+}
+
+func (t *taking) copyAll(ctx context.Context, m *manifest) error {
+	t.meter.begin("copying", m.summary().NewBytes)
+	all, ctx := errgroup.WithContext(ctx)
+	all.SetLimit(workers)
+	for _, p := range m.Nodes {
+		all.Go(func() error {
+			for i := range p.Files {
+				if err := t.copyFile(ctx, &p, &p.Files[i]); err != nil {
+					return fmt.Errorf("no backup was made: %s of %s: %w", p.Files[i].Name, p.Address, err)
+				}
+			}
+			return nil
+		})
+	}
+	return all.Wait()
+}
+
+// copyFile stores a file, unless it is there, and reads it back.
+func (t *taking) copyFile(ctx context.Context, p *part, o *object) error {
+	if err := p.check(o); err != nil || o.SHA256 != "" {
+		return err
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	silence := time.AfterFunc(patience, func() { cancel(fmt.Errorf("nothing moved for %v", patience)) })
+	defer silence.Stop()
+	moving := tally(func(int) error { silence.Reset(patience); return nil })
+	from, err := t.node.At(p.Address).Open(ctx, http.MethodGet, t.path()+"/files/"+o.Name, nil)
+	if err != nil {
+		return err
+	}
+	sum, paced := sha256.New(), tally(func(n int) error { return t.meter.pass(ctx, n) })
+	if err := errors.Join(t.store.put(ctx, p.nameOf(o), io.TeeReader(from, io.MultiWriter(sum, paced, moving)), o.Bytes), from.Close()); err != nil {
+		return err
+	}
+	o.SHA256 = fmt.Sprintf("%x", sum.Sum(nil))
+	return p.fetch(ctx, t.store, o, moving)
+}

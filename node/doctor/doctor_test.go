@@ -1,0 +1,95 @@
+package doctor
+
+import (
+	"net"
+	"slices"
+	"testing"
+	"time"
+
+	"nodedb/node/config"
+	"nodedb/query/httpapi"
+	"nodedb/vnodes"
+	"nodedb/vnodes/schema"
+)
+
+type patient struct {
+	Cluster
+	*Member
+	nodes       []vnodes.Node
+	replication vnodes.Replication
+}
+
+// diagnose has something befall three healthy nodes.
+func diagnose(befall func(*patient)) Diagnosis {
+	p := patient{Cluster: Cluster{Self: &Vitals{}}, replication: vnodes.Replication{Factor: 2}}
+	for i := range 3 {
+		n := vnodes.Node{ID: vnodes.HostID{byte(i + 1)}, State: vnodes.StateNormal, Weight: 1, Tokens: []vnodes.Token{vnodes.Token(i-1) * 6e18}}
+		p.nodes = append(p.nodes, n)
+		p.Members = append(p.Members, Member{RingNode: httpapi.RingNode{HostID: n.ID.String(), State: "up"}, Voter: true, Vitals: &Vitals{DiskBytes: 100, DiskFree: 50}})
+	}
+	p.Member = &p.Members[1]
+	befall(&p)
+	p.Ring = vnodes.NewRing(1, p.nodes)
+	p.Catalog = &schema.Catalog{Keyspaces: map[string]*schema.Keyspace{"k": {Name: "k", Replication: p.replication, Tables: map[string]*schema.Table{"t": nil}}}}
+	return Diagnose(&p.Cluster)
+}
+
+func finds(d Diagnosis, check string) bool {
+	return slices.ContainsFunc(d.Findings, func(f Finding) bool { return f.Check == check })
+}
+
+func TestEachCheckFindsItsFault(t *testing.T) {
+	faults := map[string]func(*patient){
+		"down":          func(p *patient) { p.State = "down" },
+		"quorum":        func(p *patient) { p.State = "down" },
+		"voters":        func(p *patient) { p.State, p.Members[2].State = "down", "down" },
+		"silent":        func(p *patient) { p.Silent = true },
+		"clock":         func(p *patient) { p.Skew = time.Second },
+		"hints":         func(p *patient) { p.PendingHints = 1e6 },
+		"open":          func(p *patient) { p.Open = true },
+		"release":       func(p *patient) { p.Vitals = nil },
+		"schema":        func(p *patient) { p.Vitals.Schema[0]++ },
+		"settings":      func(p *patient) { p.Vitals.Shared = map[string]string{"purge": "off"} },
+		"clock-refused": func(p *patient) { p.Vitals.ClockRefused = true },
+		"open-files":    func(p *patient) { p.Vitals.OpenFiles = 1024 },
+		"memory":        func(p *patient) { p.Vitals.Memory = 128 << 20 },
+		"swap":          func(p *patient) { p.Vitals.Swapped = 1 << 30 },
+		"compaction":    func(p *patient) { p.Vitals.CompactionDebt = 1 << 40 },
+		"move":          func(p *patient) { p.Vitals.MoveWaits = "room" },
+		"snapshots":     func(p *patient) { p.Vitals.OldSnapshots = []string{"s"} },
+		"disk-full":     func(p *patient) { p.Vitals.DiskFull = true },
+		"disk":          func(p *patient) { p.Vitals.DiskFree = 5 },
+		"file-system": func(p *patient) {
+			p.Vitals.FileSystem = fileSystemOf("/mnt/db", "a / ext4\nb /mnt nfs\nc /mnt/d xfs\n")
+		},
+		"certificate":     func(p *patient) { p.Vitals.CertificateEnds = time.Now() },
+		"plain-passwords": func(p *patient) { p.Vitals.PlainPasswords = true },
+		"too-few-nodes":   func(p *patient) { p.replication.Factor = 5 },
+		"one-copy":        func(p *patient) { p.replication.Factor = 1 },
+		"racks":           func(p *patient) { p.nodes[0].Rack = "other" },
+		"balance":         func(p *patient) { p.nodes[0].Tokens[0] = 1 },
+	}
+	healthy := diagnose(func(*patient) {})
+	if len(healthy.Findings) > 0 || len(healthy.Checks) != len(faults) {
+		t.Fatalf("of a healthy cluster: %+v", healthy)
+	}
+	for check, befall := range faults {
+		if d := diagnose(befall); !finds(d, check) {
+			t.Errorf("%s: %+v", check, d.Findings)
+		}
+	}
+}
+
+func TestAPortIsTaken(t *testing.T) {
+	c := config.Default()
+	c.Listen, c.Data = "127.73.200.1", t.TempDir()+"/not/yet"
+	l, err := net.Listen("tcp", c.Listen+":7000")
+	if err != nil {
+		t.Fatal(err)
+	}
+	taken := BeforeStart(c)
+	_ = l.Close()
+	if free := BeforeStart(c); !finds(taken, "port") || finds(free, "port") || finds(free, "data-directory") {
+		t.Errorf("taken: %+v\nfree: %+v", taken.Findings, free.Findings)
+	}
+}

@@ -1,0 +1,135 @@
+package e2e
+
+import (
+	"fmt"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/johannesboyne/gofakes3"
+	"github.com/johannesboyne/gofakes3/backend/s3mem"
+
+	"nodedb/coordinator/consistency"
+	"nodedb/node/proc"
+)
+
+// operate runs a command, which has to end with a status and say something. It gives what matched.
+func operate(t *testing.T, status int, says string, args ...string) string {
+	t.Helper()
+	cmd := exec.CommandContext(deadline(t, time.Minute), binary, args...)
+	out, _ := cmd.CombinedOutput()
+	found := regexp.MustCompile(says).FindIndex(out)
+	if got := cmd.ProcessState.ExitCode(); got != status || found == nil {
+		t.Fatalf("nodedb %q: status %d, want %d and %q:\n%s", args, got, status, says, out)
+	}
+	return string(out[found[0]:found[1]])
+}
+
+func hostFlag(n *proc.Node) string { return "--host=" + n.Address }
+
+// stockShop writes all kinds of cells, under column ids that a new table would not have.
+func stockShop(t *testing.T, n *proc.Node, copies int) {
+	c := dial(t, n)
+	exec1(t, c, fmt.Sprintf("CREATE KEYSPACE shop WITH replication = {'class': 'NetworkTopologyStrategy', 'datacenter1': %d}", copies),
+		"CREATE TYPE shop.place (x int, y text)",
+		"CREATE TABLE shop.t (p int, c int, gone int, s text STATIC, m map<int, text>, u frozen<place>, PRIMARY KEY (p, c)) WITH CLUSTERING ORDER BY (c DESC) AND comment = 'it''s ours'",
+		"ALTER TABLE shop.t ADD a int", "CREATE INDEX ON shop.t (a)",
+		"CREATE TABLE shop.n (p int PRIMARY KEY, n counter)", "UPDATE shop.n SET n = n + 5 WHERE p = 1")
+	for i := range 60 {
+		exec1(t, c, fmt.Sprintf("INSERT INTO shop.t (p, c, gone, s, m, u, a) VALUES (%d, %d, 1, 's', {%[2]d: 'v'}, {x: 1, y: 'y'}, %d) USING TTL %d", i/3, i, i%7, i%2*600_000_000))
+	}
+	exec1(t, c, "ALTER TABLE shop.t DROP gone", "DELETE FROM shop.t WHERE p = 1", "DELETE FROM shop.t WHERE p = 2 AND c > 6")
+}
+
+func shopRows(t *testing.T, n *proc.Node, table string) []string {
+	return ask(t, n, consistency.Quorum, "SELECT p, c, s, m, u, a, writetime(a) FROM "+table)
+}
+
+func TestBackupOfThreeRestoredOnOne(t *testing.T) {
+	c, place := newCluster(t, 3, map[string]string{"max-hints-size-per-host": "1", "anti-entropy-grace": "1h"}), t.TempDir()
+	if err := c.Start(deadline(t, time.Minute)); err != nil {
+		t.Fatal(err)
+	}
+	a, one := c.Nodes[0], startCluster(t, 1).Nodes[0]
+	stockShop(t, a, 3)
+	old := shopRows(t, a, "shop.t")
+	first := operate(t, 0, `\d{8}T\S+Z`, "backup", place, hostFlag(a))
+	operate(t, 1, "would lack acknowledged", "backup", place, hostFlag(a), "--without", c.Nodes[1].Address, "--without", c.Nodes[2].Address)
+	for i, behind := range c.Nodes { // no replica has all
+		kill(t, behind)
+		other := c.Nodes[(i+1)%3]
+		ask(t, other, consistency.Quorum, fmt.Sprintf("DELETE FROM shop.t WHERE p = %d", 5+i))
+		operate(t, 1, behind.Address, "backup", place, hostFlag(other))
+		start(t, c, behind)
+	}
+	operate(t, 0, "2 tables on 3 nodes", "backup", place, hostFlag(a))
+	operate(t, 0, "no snapshots", "listsnapshots", hostFlag(a))
+	operate(t, 0, "'datacenter1': '1'", "restore", place, hostFlag(one))
+	wantRows(t, shopRows(t, one, "shop.t"), shopRows(t, a, "shop.t"))
+	for _, cql := range []string{"SELECT * FROM shop.n", "SELECT c FROM shop.t WHERE a = 3", "DESCRIBE TABLE shop.t"} {
+		wantRows(t, ask(t, one, consistency.One, cql), ask(t, a, consistency.Quorum, cql))
+	}
+	operate(t, 1, "another cluster", "backup", place, hostFlag(one))
+	operate(t, 1, "shop.n exists", "restore", place, hostFlag(a))
+	operate(t, 1, "the key of shop.n", "restore", place, "shop.t", "--as", "shop.n", "--merge", hostFlag(a))
+	operate(t, 0, "shop.old", "restore", place, "shop.t", "--as", "shop.old", "--id", first, hostFlag(a))
+	wantRows(t, shopRows(t, a, "shop.old"), old)
+}
+
+func TestBackupIsIncrementalAndChecked(t *testing.T) {
+	n, place := startCluster(t, 1).Nodes[0], t.TempDir()
+	stockShop(t, n, 1)
+	operate(t, 1, "no finished backup", "restore", place, hostFlag(n))
+	operate(t, 0, "", "compact", hostFlag(n))
+	first := operate(t, 0, `\d{8}T\S+Z`, "backup", place, hostFlag(n))
+	operate(t, 0, "", "backup", place, hostFlag(n), "--keep", "1")
+	operate(t, 1, "there is no backup", "backup", "verify", place, "--id", first)
+	operate(t, 0, " 56 rows", "backup", "verify", place)
+	shared, _ := filepath.Glob(filepath.Join(place, "files", first, "*"))
+	if len(shared) == 0 || !strings.HasSuffix(shared[len(shared)-1], ".sst") {
+		t.Fatalf("the first backup's files that stay: %q", shared)
+	}
+	whole, err := os.ReadFile(shared[0])
+	for _, c := range []struct {
+		content []byte
+		status  int
+		says    string
+	}{{whole[1:], 1, "cut off"}, {make([]byte, len(whole)), 1, "(?s)damaged.*incomplete"}, {whole, 0, "Restored"}} {
+		if err != nil || os.WriteFile(shared[0], c.content, 0o600) != nil {
+			t.Fatal(shared[0], err)
+		}
+		operate(t, c.status, c.says, "restore", place, "--as", "again", hostFlag(n))
+	}
+	wantRows(t, shopRows(t, n, "again.t"), shopRows(t, n, "shop.t"))
+	operate(t, 1, "not a directory", "backup", shared[0], hostFlag(n))
+}
+
+func TestBackupUndoesATruncateByS3(t *testing.T) {
+	c, buckets := newCluster(t, 1, map[string]string{"auto-snapshot": "true"}), s3mem.New()
+	if err := c.Start(deadline(t, time.Minute)); err != nil || buckets.CreateBucket("safe") != nil {
+		t.Fatal(err)
+	}
+	n, s3 := c.Nodes[0], httptest.NewServer(gofakes3.New(buckets).Server())
+	defer s3.Close()
+	for name, value := range map[string]string{"ENDPOINT_URL": s3.URL, "ACCESS_KEY_ID": "id", "SECRET_ACCESS_KEY": "secret", "SESSION_TOKEN": "", "REGION": "here"} {
+		t.Setenv("AWS_"+name, value)
+	}
+	stockShop(t, n, 1)
+	want := shopRows(t, n, "shop.t")
+	exec1(t, dial(t, n), "TRUNCATE shop.t")
+	kill(t, n)
+	start(t, c, n)
+	name := operate(t, 0, `dropped-shop-\d+`, "listsnapshots", hostFlag(n))
+	operate(t, 1, "bucket nothing", "backup", "s3://nothing", hostFlag(n))
+	for range 2 {
+		operate(t, 0, "1 table on", "backup", "s3://safe/a/b", "--snapshot", name, "--keep", "1", hostFlag(n))
+	}
+	operate(t, 0, `^[^\n]*\(0 B new\)\n$`, "backup", "list", "s3://safe/a/b")
+	operate(t, 0, "Restored", "restore", "s3://safe/a/b", "--merge", hostFlag(n))
+	wantRows(t, shopRows(t, n, "shop.t"), want)
+}

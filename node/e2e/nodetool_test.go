@@ -1,0 +1,83 @@
+package e2e
+
+import (
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"reflect"
+	"regexp"
+	"strings"
+	"testing"
+
+	"nodedb/node/config"
+)
+
+func TestNodetool(t *testing.T) {
+	c := startCluster(t, 2)
+	a, b := c.Nodes[0], c.Nodes[1]
+	stockShop(t, a, 2)
+	for _, v := range []struct {
+		line   string
+		status int
+		says   string
+	}{
+		{"-p 7199 status shop", 0, `(?m)^UN  ` + b.Address + ` +[\d.]+ \w+ +16 +100.0% +\S{36} +rack1$`},
+		{"status nothing", 1, "no keyspace nothing"},
+		{"ring", 0, `(.* Up +Normal .*\d\n){32}$`},
+		{"info", 0, `Data Center +: datacenter1`},
+		{"describecluster", 0, `\S{36}: \[` + a.Address + ", " + b.Address},
+		{"gossipinfo", 0, "STATUS:NORMAL"},
+		{"netstats", 0, "Mode: NORMAL"},
+		{"compactionstats", 0, "pending tasks"},
+		{"version", 0, "ReleaseVersion: 5"},
+		{"flush shop t n", 0, "^$"},
+		{"tablestats shop.t", 0, `\(live\): [1-9]\d+\n.*\(estimate\): 20\n`},
+		{"compact shop nothing", 1, "shop.nothing"},
+		{"getendpoints -- shop t -1", 0, `^(127.*\n){2}$`},
+		{"getendpoints shop t x", 1, "p: "},
+		{"repair -full shop", 0, "shop.t, 0 rows"},
+		{"snapshot shop -cf t -t mine", 0, "directory: mine"},
+		{"snapshot -t mine", 1, "exists"},
+		{"snapshot -t ../store", 1, "want a name"},
+		{"listsnapshots", 0, `time\nmine +shop +t .*\n$`},
+		{"clearsnapshot", 64, "--all"},
+		{"clearsnapshot --all", 0, "mine"},
+		{"cleanup -j 2 shop", 0, "by itself"},
+		{"refresh shop t", 1, "nodedb restore"},
+		{"frobnicate", 64, "no verb"},
+	} {
+		operate(t, v.status, v.says, append([]string{"nodetool", "-h", a.Address}, strings.Fields(v.line)...)...)
+	}
+	operate(t, 0, "checks made", "doctor", a.Address)
+	operate(t, 0, "", "drain", hostFlag(b))
+	<-b.Exited()
+	operate(t, 3, "fault +"+b.Address, "doctor", a.Address)
+}
+
+func TestGeneratedFiles(t *testing.T) {
+	generate := func(what string) string { return operate(t, 0, "(?s).+", "generate", what) }
+	file := filepath.Join(t.TempDir(), "nodedb.yaml")
+	for _, text := range []string{generate("config"), strings.ReplaceAll(generate("config"), "\n# ", "\n")} {
+		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := config.Load(file, nil, nil); err != nil || !reflect.DeepEqual(got.Values(), config.Default().Values()) {
+			t.Errorf("the settings are not the defaults: %v", err)
+		}
+	}
+	for _, what := range []string{"man", "bash", "zsh", "fish"} {
+		operate(t, 0, "from-cluster", "generate", what)
+	}
+	answer, err := http.Get(startCluster(t, 1).Nodes[0].URL("/metrics"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = answer.Body.Close() }()
+	metrics, _ := io.ReadAll(answer.Body)
+	for _, name := range regexp.MustCompile(`nodedb_\w+`).FindAllString(generate("alerts")+generate("dashboard"), -1) {
+		if !strings.Contains(string(metrics), "\n"+name+" ") {
+			t.Errorf("no node has the metric %s", name)
+		}
+	}
+}

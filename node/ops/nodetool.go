@@ -1,0 +1,128 @@
+package ops
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"nodedb/node/remote"
+)
+
+const keyspaceAndTables = "[KEYSPACE [TABLE...]]"
+
+// verbs are nodetool's. Each acts on the node that is asked.
+func verbs(p remote.Program) []*cli.Command {
+	verb := func(name, args, usage string, action func(*cli.Context, remote.Node) error, flags ...cli.Flag) *cli.Command {
+		return p.Command(&cli.Command{Name: name, ArgsUsage: args, Usage: usage, Flags: flags}, func(c *cli.Context, n remote.Node) error {
+			if !strings.Contains(args, "...") && c.NArg() > len(strings.Fields(args)) {
+				return remote.Usage(c, "%s takes no %q; a node is named by --host", name, c.Args().Get(c.NArg()-1))
+			}
+			return action(c, n)
+		})
+	}
+	tag := &cli.StringFlag{Name: "tag", Aliases: []string{"t"}, Usage: "the snapshot's `NAME`"}
+	all := []*cli.Command{
+		verb("status", "[KEYSPACE]", "the members: state, load, share", ofInfo(printStatus)),
+		verb("ring", "[KEYSPACE]", "all tokens", ofInfo(printRing)),
+		verb("info", "", "the node: id, load, uptime, memory", ofInfo(printInfo)),
+		verb("describecluster", "", "the cluster's name and schema versions", ofInfo(printCluster)),
+		verb("gossipinfo", "", "what the node knows of each member", ofInfo(printGossip)),
+		verb("netstats", "", "the ranges that the node copies", ofInfo(printStreams)),
+		verb("compactionstats", "", "compactions that run, and how far they are behind", ofInfo(printCompactions)),
+		verb("version", "", "the release of Cassandra that drivers are told", ofInfo(printVersion)),
+		verb("tablestats", "[KEYSPACE[.TABLE]...]", "what the node holds of tables", tableStats, &cli.BoolFlag{Name: "human-readable", Aliases: []string{"H"}, Usage: "sizes with units"}),
+		verb("getendpoints", "KEYSPACE TABLE KEY", "the replicas of a partition", endpoints),
+		verb("flush", keyspaceAndTables, "write the memtable, which all tables share, to sorted files", post("/v1/flush")),
+		verb("compact", keyspaceAndTables, "merge the sorted files of tables", post("/v1/compact")),
+		verb("drain", "", "have the node finish its requests and stop", post("/v1/drain")),
+		verb("repair", keyspaceAndTables, "compare all replicas of tables now, and repair them", repair,
+			&cli.BoolFlag{Name: "full", Usage: "each repair is"}, &cli.BoolFlag{Name: "partitioner-range", Aliases: []string{"pr"}, Usage: "no effect: one run repairs all ranges"}),
+		verb("snapshot", "[KEYSPACE[.TABLE]...]", "keep what the node holds now, as hard links", takeSnapshot, tag,
+			&cli.StringFlag{Name: "table", Aliases: []string{"cf"}, Usage: "only this `TABLE` of the keyspace"}, &cli.DurationFlag{Name: "ttl", Usage: "delete it after this `TIME`"}),
+		verb("listsnapshots", "", "the node's snapshots", listSnapshots),
+		verb("clearsnapshot", "", "delete snapshots of the node", clearSnapshots, tag, &cli.BoolFlag{Name: "all", Usage: "all of them"}),
+	}
+	for _, v := range needless {
+		all = append(all, &cli.Command{Name: v[0], Usage: "not needed here", SkipFlagParsing: true, Action: func(*cli.Context) error {
+			fmt.Printf("%s does nothing in nodedb: %s.\n", v[0], v[1])
+			return nil
+		}})
+	}
+	for _, v := range missing {
+		all = append(all, &cli.Command{Name: v[0], Hidden: true, SkipFlagParsing: true, Action: func(*cli.Context) error { return fmt.Errorf("there is no nodetool %s: %s", v[0], v[1]) }})
+	}
+	return all
+}
+
+// needless verbs succeed, so that scripts go on; missing ones fail, for a script would rely on them.
+var (
+	needless = [][2]string{
+		{"cleanup", "a node deletes what it owns no more by itself"},
+		{"garbagecollect", "deleted data is purged by itself; see nodedb tombstones"},
+		{"upgradesstables", "files of earlier releases are read as they are"},
+		{"disableautocompaction", "compactions always run"},
+		{"enableautocompaction", "compactions always run"},
+		{"tpstats", "there are no thread pools; /metrics counts requests and those that were shed"},
+	}
+	missing = [][2]string{
+		{"refresh", "nodedb restore reads backups, nodedb import Cassandra's files"},
+		{"tablehistograms", "latencies are not kept by table; /metrics has the node's mean"},
+		{"settraceprobability", "a client asks for a trace, as by TRACING ON"},
+		{"toppartitions", "use nodedb hot"},
+		{"removenode", "use nodedb remove"},
+		{"decommission", "use nodedb decommission HOST"},
+	}
+)
+
+func nodetoolCommand(all []*cli.Command) *cli.Command {
+	const usage = "snapshot, flush, drain, info and more, as nodetool spells and prints them; also as nodedb VERB"
+	return &cli.Command{Name: "nodetool", Usage: usage, SkipFlagParsing: true, HideHelp: true, Action: func(c *cli.Context) error {
+		tool := &cli.App{
+			Name: "nodedb nodetool", HelpName: "nodedb nodetool", Usage: usage, UsageText: "nodedb nodetool [-h HOST] [-u USER -pw PASSWORD] VERB [ARGUMENTS]",
+			Description: "JMX's port, -p, is ignored.\n\nExample: nodedb nodetool -h 127.0.0.2 status", Commands: all, ExitErrHandler: c.App.ExitErrHandler,
+			Action: func(c *cli.Context) error {
+				if c.Args().Present() {
+					return remote.Usage(c, "%q is no verb", c.Args().First())
+				}
+				return cli.ShowAppHelp(c)
+			},
+		}
+		return tool.Run(append([]string{tool.Name}, respell(all, c.Args().Slice())...))
+	}}
+}
+
+// respell gives nodetool's arguments, whose options stand anywhere, as the verb, our flags, and the rest.
+func respell(all []*cli.Command, args []string) []string {
+	valued := []string{"h", "pw", "port"}
+	for _, verb := range all {
+		for _, f := range verb.Flags {
+			if _, alone := f.(*cli.BoolFlag); !alone {
+				valued = append(valued, f.Names()...)
+			}
+		}
+	}
+	var flags, words []string
+	for i := 0; i < len(args); i++ {
+		switch name := strings.TrimLeft(args[i], "-"); {
+		case args[i] == "--":
+			words, i = append(words, args[i+1:]...), len(args)
+		case name == args[i]:
+			words = append(words, name)
+		case !slices.Contains(valued, name) || i+1 == len(args):
+			flags = append(flags, args[i])
+		case name == "p" || name == "port":
+			i++
+		default:
+			if ours, ok := map[string]string{"h": "host", "pw": "password"}[name]; ok {
+				name = ours
+			}
+			flags, i = append(flags, "--"+name+"="+args[i+1]), i+1
+		}
+	}
+	if len(words) == 0 {
+		return nil
+	}
+	return slices.Concat(words[:1], flags, []string{"--"}, words[1:])
+}

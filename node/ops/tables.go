@@ -1,0 +1,162 @@
+package ops
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/dustin/go-humanize"
+	"github.com/urfave/cli/v2"
+
+	"nodedb/node"
+	"nodedb/node/remote"
+	"nodedb/node/snapshot"
+)
+
+func tablesQuery(names []string) string { return "?" + url.Values{"table": names}.Encode() }
+
+// qualified reads KEYSPACE TABLE...
+func qualified(args cli.Args) (names []string) {
+	if args.Len() < 2 {
+		return args.Slice()
+	}
+	for _, table := range args.Tail() {
+		names = append(names, args.First()+"."+table)
+	}
+	return names
+}
+
+// post is a verb that says nothing when it is done.
+func post(path string) func(*cli.Context, remote.Node) error {
+	return func(c *cli.Context, n remote.Node) error {
+		var answer any
+		if err := n.Call(c.Context, http.MethodPost, path+tablesQuery(qualified(c.Args())), nil, &answer); err != nil {
+			return err
+		}
+		return remote.Show(c, answer, func() {})
+	}
+}
+
+func tableStats(c *cli.Context, n remote.Node) error {
+	all, err := remote.Get[node.TableStats](c.Context, n, "/v1/node/tables"+tablesQuery(c.Args().Slice()))
+	if err != nil {
+		return err
+	}
+	return remote.Show(c, all, func() {
+		fmt.Println("Total number of tables:", len(all.Tables))
+		for i, t := range all.Tables {
+			if i == 0 || t.Keyspace != all.Tables[i-1].Keyspace {
+				fmt.Println("----------------\nKeyspace:", t.Keyspace)
+			}
+			used := fmt.Sprint(t.Bytes)
+			if c.Bool("human-readable") {
+				used = humanize.IBytes(t.Bytes)
+			}
+			fmt.Printf("\t\tTable: %s\n\t\tSpace used (live): %s\n\t\tNumber of partitions (estimate): %d\n\t\tCompacted partition mean bytes: %d\n\n", t.Table, used, t.Partitions, t.MeanBytes)
+		}
+	})
+}
+
+func endpoints(c *cli.Context, n remote.Node) error {
+	if c.NArg() != 3 {
+		return remote.Usage(c, "getendpoints takes KEYSPACE TABLE KEY")
+	}
+	a := c.Args().Slice()
+	e, err := remote.Get[node.Endpoints](c.Context, n, "/v1/endpoints/"+url.PathEscape(a[0])+"/"+url.PathEscape(a[1])+"?key="+url.QueryEscape(a[2]))
+	if err != nil {
+		return err
+	}
+	return remote.Show(c, e, func() { fmt.Println(strings.Join(e.Addresses, "\n")) })
+}
+
+func repair(c *cli.Context, n remote.Node) error {
+	all, err := remote.Get[node.TableStats](c.Context, n, "/v1/node/tables"+tablesQuery(qualified(c.Args())))
+	for _, t := range all.Tables {
+		lines, err := n.Open(c.Context, http.MethodPost, "/v1/repair/"+t.Keyspace+"/"+t.Table, nil)
+		if err != nil {
+			return err
+		}
+		p, err := node.FollowRepair(lines, os.Stderr, false)
+		if err = errors.Join(err, lines.Close()); err != nil {
+			return err
+		}
+		if len(p.Problems) > 0 {
+			return fmt.Errorf("%s.%s: not all replicas were compared: %s", t.Keyspace, t.Table, p.Problems[0])
+		}
+		if err := remote.Show(c, p, func() {
+			fmt.Printf("Repair completed successfully: %s.%s, %d rows differed\n", t.Keyspace, t.Table, p.Rows)
+		}); err != nil {
+			return err
+		}
+	}
+	return err
+}
+
+func takeSnapshot(c *cli.Context, n remote.Node) error {
+	name, tables := cmp.Or(c.String("tag"), fmt.Sprint(time.Now().UnixMilli())), c.Args().Slice()
+	if c.IsSet("table") {
+		if len(tables) != 1 {
+			return remote.Usage(c, "--table goes with one KEYSPACE")
+		}
+		tables[0] += "." + c.String("table")
+	}
+	var s snapshot.Snapshot
+	if err := n.Call(c.Context, http.MethodPost, "/v1/snapshots/"+url.PathEscape(name)+"/take"+tablesQuery(tables)+"&ttl="+c.Duration("ttl").String(), nil, &s); err != nil {
+		return err
+	}
+	s.State = nil
+	return remote.Show(c, s, func() { fmt.Println("Snapshot directory:", s.Name) })
+}
+
+func listSnapshots(c *cli.Context, n remote.Node) error {
+	all, err := remote.Get[node.Snapshots](c.Context, n, "/v1/snapshots")
+	if err != nil {
+		return err
+	}
+	for i := range all.Snapshots {
+		all.Snapshots[i].State = nil // it has the hashes of passwords
+	}
+	return remote.Show(c, all, func() {
+		const line = "%-28s %-16s %-20s %-14s %-21s %s\n"
+		if fmt.Println("Snapshot Details:"); len(all.Snapshots) == 0 {
+			fmt.Println("There are no snapshots")
+			return
+		}
+		fmt.Printf(line, "Snapshot name", "Keyspace name", "Column family name", "Snapshot size", "Creation time", "Expiration time")
+		for _, s := range all.Snapshots {
+			expires := ""
+			if !s.Expires.IsZero() {
+				expires = s.Expires.Format(time.RFC3339)
+			}
+			if len(s.Tables) == 0 {
+				s.Tables = []string{"-.-"}
+			}
+			for _, name := range s.Tables {
+				keyspace, table, _ := strings.Cut(name, ".")
+				fmt.Printf(line, s.Name, keyspace, table, humanize.IBytes(uint64(s.Bytes())), s.Taken.Format(time.RFC3339), expires)
+			}
+		}
+	})
+}
+
+func clearSnapshots(c *cli.Context, n remote.Node) error {
+	if c.IsSet("tag") == c.Bool("all") {
+		return remote.Usage(c, "say -t NAME or --all")
+	}
+	all, err := remote.Get[node.Snapshots](c.Context, n, "/v1/snapshots")
+	cleared := []string{}
+	for _, s := range all.Snapshots {
+		if c.Bool("all") || s.Name == c.String("tag") {
+			cleared, err = append(cleared, s.Name), errors.Join(err, n.Call(c.Context, http.MethodDelete, "/v1/snapshots/"+s.Name, nil, nil))
+		}
+	}
+	if err != nil {
+		return err
+	}
+	return remote.Show(c, cleared, func() { fmt.Println("Cleared:", cmp.Or(strings.Join(cleared, ", "), "none")) })
+}

@@ -1,0 +1,86 @@
+package node
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+
+	"nodedb/coordinator"
+	"nodedb/coordinator/consistency"
+	"nodedb/node/snapshot"
+	"nodedb/query/httpapi"
+	"nodedb/query/wire"
+	"nodedb/vnodes"
+	"nodedb/vnodes/row"
+	"nodedb/vnodes/schema"
+)
+
+// maxRestoreBody bounds a page of a restore, which may end with the largest row there is.
+const maxRestoreBody = 512 << 20
+
+// restore writes rows with the timestamps that they have. The body:
+//
+//	| snapshot.Layout, a line of JSON | page (vnodes/row); nothing: only see that the layout fits |
+func (n *Node) restore(r *http.Request) (httpapi.Health, error) {
+	t, ok := n.cluster.Catalog().Table(r.PathValue("keyspace"), r.PathValue("table"))
+	if !ok {
+		return wellDone, fmt.Errorf("%s.%s: %w", r.PathValue("keyspace"), r.PathValue("table"), ErrNoTable)
+	}
+	parts, err := restoredRows(t, http.MaxBytesReader(nil, r.Body, maxRestoreBody))
+	if err != nil {
+		return wellDone, wire.Errorf(wire.CodeInvalid, "%v", err)
+	}
+	for len(parts) > 0 {
+		now := row.Together(parts)
+		if err := n.writeToAll(r.Context(), t, parts[:now]); errors.Is(err, coordinator.ErrTooOld) {
+			return wellDone, wire.Errorf(wire.CodeInvalid, "%v", err)
+		} else if err != nil {
+			return wellDone, wire.Errorf(wire.CodeOverloaded, "a restore writes to all replicas: %v", err)
+		}
+		parts = parts[now:]
+	}
+	return wellDone, nil
+}
+
+func restoredRows(t *schema.Table, from io.Reader) (parts []row.Mutation, err error) {
+	body, err := io.ReadAll(from)
+	if err != nil {
+		return nil, err
+	}
+	head, page, _ := bytes.Cut(body, []byte("\n"))
+	var layout snapshot.Layout
+	if err := json.Unmarshal(head, &layout); err != nil {
+		return nil, fmt.Errorf("the first line: %w", err)
+	}
+	ids, err := layout.Into(t)
+	if err != nil || len(page) == 0 {
+		return nil, err
+	}
+	if err := row.CheckPage(page); err != nil {
+		return nil, err
+	}
+	ms, _, err := mutationsOf(t.Storage, page)
+	for i := range ms {
+		m := &ms[i]
+		m.Token = vnodes.PartitionToken(m.Key)
+		if ids.Apply(m); len(m.Header)+len(m.Rows) > 0 {
+			parts = m.Split(parts)
+		}
+	}
+	return parts, err
+}
+
+// writeToAll leaves no replica behind: one that lacked its own shard of a counter would count on from zero.
+func (n *Node) writeToAll(ctx context.Context, t *schema.Table, ms []row.Mutation) error {
+	request := coordinator.WriteRequest{Level: consistency.All, Kind: coordinator.WriteUnloggedBatch, Writes: make([]coordinator.Write, len(ms))}
+	for i := range ms {
+		request.Writes[i] = coordinator.Write{Table: t, Mutation: ms[i]}
+	}
+	done := make(chan error, 1)
+	n.coordinator.Write(ctx, &request, func(err error) { done <- err })
+	return <-done
+}

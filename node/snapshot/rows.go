@@ -1,0 +1,100 @@
+package snapshot
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"nodedb/vnodes/row"
+	"nodedb/vnodes/schema"
+	"nodedb/vnodes/types"
+)
+
+// Layout is what the bytes of a table's rows mean. Rows fit into any table that has their key and their columns, whatever ids those have there.
+type Layout struct {
+	Key     []string                `json:"key"`
+	Columns map[string]row.ColumnID `json:"columns"` // by name, kind and type
+}
+
+// LayoutOf gives a table's.
+func LayoutOf(t *schema.Table) Layout {
+	l := Layout{Columns: map[string]row.ColumnID{}}
+	for _, c := range t.Columns {
+		text := fmt.Sprintf("%s %s (%s)", types.QuoteName(c.Name), spelled(c.Type), c.Kind)
+		if c.Desc {
+			text += " DESC"
+		}
+		if c.ID == 0 {
+			l.Key = append(l.Key, text)
+		} else {
+			l.Columns[text] = c.ID
+		}
+	}
+	return l
+}
+
+// spelled is a type with the fields of the user types in it: their names say nothing of their bytes.
+func spelled(t *types.Type) string {
+	var b strings.Builder
+	var fields func(*types.Type)
+	fields = func(t *types.Type) {
+		for i, name := range t.Fields {
+			fmt.Fprintf(&b, " {%s %s}", name, t.Elems[i])
+		}
+		for _, inner := range t.Elems {
+			fields(inner)
+		}
+	}
+	fields(t)
+	return t.String() + b.String()
+}
+
+// Renumbering gives the ids of one table's columns in another.
+type Renumbering map[row.ColumnID]row.ColumnID
+
+// Into says how rows get into a table, or why they don't fit.
+func (l Layout) Into(t *schema.Table) (Renumbering, error) {
+	to, ids := LayoutOf(t), Renumbering{row.Marker: row.Marker}
+	if !slices.Equal(l.Key, to.Key) {
+		return nil, fmt.Errorf("the key of %s.%s is %s, that of the backup %s", t.Keyspace, t.Name, strings.Join(to.Key, ", "), strings.Join(l.Key, ", "))
+	}
+	for column, id := range l.Columns {
+		if ids[id] = to.Columns[column]; ids[id] == 0 {
+			return nil, fmt.Errorf("%s.%s lacks the backup's column %s", t.Keyspace, t.Name, column)
+		}
+	}
+	return ids, nil
+}
+
+// Apply changes a sound mutation. Cells of columns that were dropped go.
+func (ids Renumbering) Apply(m *row.Mutation) {
+	var b row.Builder
+	renumber := func(v row.View) row.View {
+		var x row.Index
+		x.Reset(v)
+		b.Reset()
+		b.Delete(x.Deletion())
+		same := true
+		for i := range x.Len() {
+			c := x.At(i)
+			id, kept := ids[c.Column]
+			if same = same && kept && id == c.Column; kept {
+				c.Column = id
+				b.Add(c)
+			}
+		}
+		if same {
+			return v
+		}
+		return b.Append(nil)
+	}
+	if len(m.Header) > 0 {
+		h, _ := row.DecodeHeader(m.Header)
+		h.Static = renumber(h.Static)
+		m.Header = h.Append(nil)
+	}
+	for i := range m.Rows {
+		m.Rows[i].Fragment = renumber(m.Rows[i].Fragment)
+	}
+	m.Rows = slices.DeleteFunc(m.Rows, func(e row.Entry) bool { return len(e.Fragment) == 0 })
+}

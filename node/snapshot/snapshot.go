@@ -1,0 +1,199 @@
+// Package snapshot keeps a node's snapshots: folders of hard links to the store's files, each with the ring and the schema of its moment. It may import vnodes and
+// gossip/metalog. Start reading at Shelf.
+package snapshot
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"regexp"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"nodedb/gossip/metalog"
+	"nodedb/vnodes/disk"
+	"nodedb/vnodes/row"
+	"nodedb/vnodes/schema"
+	"nodedb/vnodes/storage"
+)
+
+// Version is that of a Snapshot's JSON.
+const Version = 1
+
+// description is the file that is written last and deleted first: a folder without it is no snapshot.
+const description = "snapshot.json"
+
+// ErrInvalid says that a name is malformed, taken or unknown.
+var ErrInvalid = errors.New("snapshot")
+
+// IsName reports whether a snapshot, or one of its files, can be called so.
+var IsName = regexp.MustCompile(`^\w[\w.-]{0,127}$`).MatchString
+
+// Snapshot describes one.
+type Snapshot struct {
+	Version int       `json:"version"`
+	Name    string    `json:"name"`
+	HostID  string    `json:"host_id"`
+	Address string    `json:"address"`
+	Taken   time.Time `json:"taken"`
+	Expires time.Time `json:"expires,omitzero" required:"false"`
+	Tables  []string  `json:"tables" doc:"KEYSPACE.TABLE"`
+	Files   []File    `json:"files"`
+	State   []byte    `json:"state,omitempty" doc:"ring and schema, as the metadata log stores them"`
+}
+
+// File is one of a snapshot. Equal Files of one node have the same content.
+type File struct {
+	Name    string `json:"name"`
+	Bytes   int64  `json:"bytes"`
+	Written int64  `json:"written" doc:"ns since 1970"`
+}
+
+// Bytes is what the files take; those that the store still has take it only once.
+func (s *Snapshot) Bytes() (sum int64) {
+	for _, f := range s.Files {
+		sum += f.Bytes
+	}
+	return sum
+}
+
+// Shelf is the folder of a node's snapshots. Safe for concurrent use.
+type Shelf struct {
+	FS    disk.FS
+	Dir   string
+	Store *storage.Engine
+
+	changing sync.Mutex
+}
+
+// Take links what is flushed of some tables, and completes s. REQUIRES: st stays the node's state meanwhile.
+func (h *Shelf) Take(s *Snapshot, st *metalog.State, tables []*schema.Table) error {
+	if !IsName(s.Name) {
+		return fmt.Errorf("%w %q: want a name of at most 128 letters, digits, _, . and -", ErrInvalid, s.Name)
+	}
+	h.changing.Lock()
+	defer h.changing.Unlock()
+	dir := h.FS.PathJoin(h.Dir, s.Name)
+	if _, err := h.FS.Stat(dir); err == nil {
+		return fmt.Errorf("%w %s exists already", ErrInvalid, s.Name)
+	}
+	s.Version, s.State = Version, st.Append(nil)
+	var ids []row.StorageID
+	for _, t := range tables {
+		ids, s.Tables = append(ids, t.Storage), append(s.Tables, t.Keyspace+"."+t.Name)
+	}
+	err := h.Store.Checkpoint(dir, ids)
+	if err == nil {
+		err = h.describe(dir, s)
+	}
+	if err != nil {
+		return errors.Join(err, h.FS.RemoveAll(dir))
+	}
+	return nil
+}
+
+func (h *Shelf) describe(dir string, s *Snapshot) error {
+	names, err := h.FS.List(dir)
+	if err != nil {
+		return err
+	}
+	for _, name := range slices.Sorted(slices.Values(names)) {
+		info, err := h.FS.Stat(h.FS.PathJoin(dir, name))
+		if err != nil {
+			return err
+		}
+		s.Files = append(s.Files, File{name, info.Size(), info.ModTime().UnixNano()})
+	}
+	path := h.FS.PathJoin(dir, description)
+	f, err := h.FS.Create(path+".tmp", vfs.WriteCategoryUnspecified)
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(json.NewEncoder(f).Encode(s), f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	d, err := h.FS.OpenDir(dir)
+	if err != nil {
+		return err
+	}
+	return errors.Join(h.FS.Rename(path+".tmp", path), d.Sync(), d.Close())
+}
+
+// Open opens a file of a snapshot.
+func (h *Shelf) Open(name, file string) (io.ReadCloser, error) {
+	if IsName(name) && IsName(file) {
+		if f, err := h.FS.Open(h.FS.PathJoin(h.Dir, name, file)); !errors.Is(err, fs.ErrNotExist) {
+			return f, err
+		}
+	}
+	return nil, fmt.Errorf("%w %q is not here, or has no file %q", ErrInvalid, name, file)
+}
+
+func (h *Shelf) read(name string) (s Snapshot, err error) {
+	f, err := h.Open(name, description)
+	if err != nil {
+		return s, err
+	}
+	if err := errors.Join(json.NewDecoder(f).Decode(&s), f.Close()); err != nil {
+		return s, fmt.Errorf("the description of snapshot %s: %w", name, err)
+	}
+	return s, nil
+}
+
+func (h *Shelf) names() ([]string, error) {
+	names, err := h.FS.List(h.Dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	slices.Sort(names)
+	return slices.DeleteFunc(names, func(name string) bool { return !IsName(name) }), err
+}
+
+// List gives all snapshots, by name.
+func (h *Shelf) List() ([]Snapshot, error) {
+	names, err := h.names()
+	all := []Snapshot{}
+	for _, name := range names {
+		if s, bad := h.read(name); bad == nil {
+			all = append(all, s)
+		} else if !errors.Is(bad, ErrInvalid) {
+			err = errors.Join(err, bad)
+		}
+	}
+	return all, err
+}
+
+// Clear deletes a snapshot, if it is there.
+func (h *Shelf) Clear(name string) error {
+	if !IsName(name) {
+		return fmt.Errorf("%w %q: none has such a name", ErrInvalid, name)
+	}
+	h.changing.Lock()
+	defer h.changing.Unlock()
+	return h.remove(name)
+}
+
+func (h *Shelf) remove(name string) error {
+	if err := h.FS.Remove(h.FS.PathJoin(h.Dir, name, description)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return h.FS.RemoveAll(h.FS.PathJoin(h.Dir, name))
+}
+
+// Expire deletes the snapshots whose time is up, and what a crash left of one.
+func (h *Shelf) Expire(now time.Time) error {
+	h.changing.Lock()
+	defer h.changing.Unlock()
+	names, err := h.names()
+	for _, name := range names {
+		if s, bad := h.read(name); errors.Is(bad, ErrInvalid) || bad == nil && !s.Expires.IsZero() && s.Expires.Before(now) {
+			err = errors.Join(err, h.remove(name))
+		}
+	}
+	return err
+}

@@ -1,0 +1,88 @@
+package storage
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"nodedb/vnodes/row"
+)
+
+// Flush returns once all that was written before is in sorted files.
+func (e *Engine) Flush(ctx context.Context) error {
+	if err := e.enter(); err != nil {
+		return err
+	}
+	defer e.leave()
+	flushed, err := e.db.AsyncFlush()
+	if err != nil {
+		return err
+	}
+	select {
+	case <-flushed:
+		return e.verdict(nil)
+	case <-ctx.Done():
+		return fmt.Errorf("storage: flush: %w", ctx.Err())
+	}
+}
+
+// CompactTable merges all sorted files of a table.
+func (e *Engine) CompactTable(ctx context.Context, id row.StorageID) error {
+	if err := e.enter(); err != nil {
+		return err
+	}
+	defer e.leave()
+	if err := e.space.admit(); err != nil {
+		return err
+	}
+	lower, upper := tableSpan(id)
+	return e.db.Compact(ctx, lower, upper, false)
+}
+
+// Checkpoint makes a new directory, outside the store's, a store that Open opens: hard links to the sorted files of some tables. It has all writes up to one moment, no
+// earlier than the last Flush, and none after it. What it holds of other tables is incomplete.
+func (e *Engine) Checkpoint(dir string, tables []row.StorageID) error {
+	if err := e.enter(); err != nil {
+		return err
+	}
+	defer e.leave()
+	var spans []pebble.CheckpointSpan
+	for _, id := range append([]row.StorageID{0}, tables...) { // the engine's own entries say which tables have headers
+		lower, upper := tableSpan(id)
+		spans = append(spans, pebble.CheckpointSpan{Start: lower, End: upper})
+	}
+	if err := e.db.Checkpoint(dir, pebble.WithRestrictToSpans(spans)); err != nil {
+		return fmt.Errorf("storage: checkpoint in %s: %w", dir, err)
+	}
+	return errors.Join(e.verdict(nil), writeFormat(e.fs.FS, dir, e.fs.PathJoin(dir, formatFile)))
+}
+
+// inCheckpoint reports whether a file lies outside the store's directory: Pebble writes checkpoints through the store's file system.
+func (g *guardFS) inCheckpoint(name string) bool {
+	return g.opened.Load() && g.PathDir(name) != g.PathJoin(g.e.dir)
+}
+
+// createInCheckpoint makes a file whose failure is none of the store's. Logs are left out: one that is copied while it is written looks damaged.
+func (g *guardFS) createInCheckpoint(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
+	if strings.HasSuffix(name, ".log") {
+		return blackHole{}, nil
+	}
+	return g.FS.Create(name, c)
+}
+
+// Backlog is how many compactions run, and how many bytes they are behind.
+func (e *Engine) Backlog() (running int64, debt uint64) {
+	if e.enter() != nil {
+		return 0, 0
+	}
+	defer e.leave()
+	m := e.db.Metrics()
+	return m.Compact.NumInProgress, m.Compact.EstimatedDebt
+}
+
+// Format is the version of the directories that this release writes.
+const Format = formatVersion
