@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"pgregory.net/rapid"
@@ -114,4 +115,16 @@ func TestSweepFreesTheDisk(t *testing.T) {
 	if after := must(e.Size(testTable, everything)); before < 3e6 || after > before/50 || census.Freed < 3e6 {
 		t.Errorf("%d bytes, then %d: %+v", before, after, census)
 	}
+}
+
+func TestADropFreesTheDiskAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := deletedPartition(t, 3000)
+		check(t, e.db.Flush())
+		check(t, e.SetTables(nil, testTable))
+		synctest.Wait()
+		if size := must(e.db.EstimateDiskUsage(tableSpan(testTable))); size > 10_000 {
+			t.Errorf("%d bytes are left", size)
+		}
+	})
 }

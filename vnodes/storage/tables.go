@@ -14,7 +14,7 @@ import (
 	"nodedb/vnodes/row"
 )
 
-// flushDelayDeleteRange is how soon the space of a dropped table or range is given back.
+// flushDelayDeleteRange is how soon the space of a range, or of a small dropped table, is given back.
 const flushDelayDeleteRange = 10 * time.Second
 
 // TableKind says how a storage id is kept.
@@ -201,7 +201,11 @@ func (e *Engine) dropStored(id row.StorageID) error {
 	delete(e.mu.headers, id)
 	e.mu.Unlock()
 	e.logger.Info("storage: data of a dropped table or index deleted", "storage_id", id)
-	return nil
+	size, err := e.db.EstimateDiskUsage(lower, upper)
+	if size >= worthCompacting {
+		_, err = e.db.AsyncFlush() // Pebble deletes files once the deletion is in one
+	}
+	return err
 }
 
 // rewrite commits, synced, a batch that takes content away, while no writer is between its check and its commit.

@@ -1,0 +1,64 @@
+package sim
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"nodedb/coordinator/consistency"
+	"nodedb/vnodes"
+	"nodedb/vnodes/storage"
+)
+
+// cutOut stops a machine, and does to it what a scrub does that can't read these tokens of check.t.
+func (s story) cutOut(i int, first, last vnodes.Token) {
+	s.kill(i)
+	e, err := storage.OpenToScrub(storage.Options{FS: s.machines[i-1].disk.mu.mem, Dir: "data/store"})
+	if err == nil {
+		err = errors.Join(e.Mend(s.t.Context(), []storage.Damage{{Spans: []storage.Span{{Storage: 1, First: first, Last: last}}}}), e.Close())
+	}
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+// alone counts the rows that machine 1 has once it had time to rebuild.
+func (s story) alone() int {
+	s.allOn()
+	time.Sleep(noticed)
+	s.kill(2)
+	s.kill(3)
+	return len(s.must(consistency.One, "SELECT * FROM check.t"))
+}
+
+func TestRebuildWaitsForTheOtherHalfOfEachQuorum(t *testing.T) {
+	tell(t, 3, 1, func(s story) {
+		for _, away := range []int{2, 3} {
+			s.kill(away)
+			s.must(consistency.Quorum, fmt.Sprintf("INSERT INTO check.t (p, c, v) VALUES (0, %d, 1)", away))
+			s.allOn()
+		}
+		s.kill(3)
+		s.cutOut(1, vnodes.MinToken, vnodes.MaxToken)
+		s.machines[0].turnOn()
+		time.Sleep(2 * noticed)
+		if r := s.try(consistency.Quorum, "SELECT * FROM check.t WHERE p = 0"); r.Err == nil {
+			s.t.Errorf("a quorum without a row that a quorum took: %v", r.Rows)
+		}
+		if n := s.alone(); n != 2 {
+			s.t.Errorf("%d rows of 2", n)
+		}
+	})
+}
+
+func TestRebuildOfTwoReplicasAtOnce(t *testing.T) {
+	tell(t, 3, 1, func(s story) {
+		s.fill(consistency.All, 20)
+		s.cutOut(1, vnodes.MinToken, vnodes.MaxToken/2)
+		s.cutOut(2, 0, vnodes.MaxToken)
+		if n := s.alone(); n != 40 {
+			s.t.Errorf("%d rows of 40", n)
+		}
+	})
+}
