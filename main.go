@@ -214,7 +214,7 @@ func startCommand() *cli.Command {
 		}
 		flags = append(flags, &cli.StringFlag{Name: k.Flag(), Usage: usage})
 	}
-	flags = append(flags, &cli.BoolFlag{Name: "secure", Usage: "clients log in, and may do what is granted to them (--authenticator PasswordAuthenticator --authorizer CassandraAuthorizer)"})
+	flags = append(flags, &cli.BoolFlag{Name: "secure", Usage: "turn on logins, permissions and TLS; without --tls-cert the keys are made in DATA/tls"})
 	return &cli.Command{
 		Name:  "start",
 		Usage: "run a node",
@@ -238,14 +238,11 @@ func start(c *cli.Context) error {
 			given[k.Name] = c.String(k.Flag())
 		}
 	}
+	read := config.Load
 	if c.Bool("secure") {
-		for name, value := range map[string]string{"authenticator": "PasswordAuthenticator", "authorizer": "CassandraAuthorizer"} {
-			if _, ok := given[name]; !ok {
-				given[name] = value
-			}
-		}
+		read = node.SecureConfig
 	}
-	cfg, err := config.Load(c.String("config"), os.Environ(), given)
+	cfg, err := read(c.String("config"), os.Environ(), given)
 	if err != nil {
 		return usage("%v", err)
 	}
@@ -265,7 +262,7 @@ func start(c *cli.Context) error {
 		Config: cfg, Logger: logger, Release: version(),
 		Progress:      func(line string) { logger.Info(line) },
 		Fatal:         func(err error) { failed <- err },
-		Administrator: showAdministrator,
+		Administrator: func(name, password string) { showAdministrator(cfg, name, password) },
 	})
 	if err != nil {
 		if ctx.Err() != nil {
@@ -290,8 +287,12 @@ func start(c *cli.Context) error {
 }
 
 // showAdministrator tells who started the node, and no log, how to log in.
-func showAdministrator(name, password string) {
-	fmt.Printf("\nThe first administrator is %s, the password %s\nIt is shown this once. To change it: nodedb shell -u %s -e \"ALTER ROLE %s WITH PASSWORD = '…'\"\n\n", name, password, name, name)
+func showAdministrator(c *config.Config, name, password string) {
+	to := c.Listen
+	if c.ClientEncryption != "none" && c.TLSCA != "" {
+		to += " --tls-ca " + strconv.Quote(c.TLSCA)
+	}
+	fmt.Printf("\nThe first administrator is %s, the password %s\nIt is shown this once. To change it: nodedb shell %s -u %s -e \"ALTER ROLE %s WITH PASSWORD = '…'\"\n\n", name, password, to, name, name)
 }
 
 func newLogger(cfg *config.Config) *slog.Logger {

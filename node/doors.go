@@ -52,6 +52,9 @@ func (n *Node) listen(port int) (net.Listener, error) {
 // serveDoors opens them.
 func (n *Node) serveDoors(passwords *login.Checker) error {
 	n.measure()
+	if n.certificate != nil {
+		passwords.Secrets = n.certificate.Secrets
+	}
 	o := query.Options{
 		ReleaseVersion: cassandraRelease, MaxPreparedCost: int64(n.Config.PreparedCacheSize), Exec: exec.Options{Now: n.Host.Wall, UUID: n.Host.NewID, Guardrails: &n.Config.Guardrails,
 			Authorizes: n.Config.Authorizer == "CassandraAuthorizer", Passwords: passwords},
@@ -71,16 +74,31 @@ func (n *Node) serveDoors(passwords *login.Checker) error {
 	}
 	n.doors.nativePort = n.Config.NativeTransportPort
 	ask, askWeb := n.authenticators(passwords)
-	n.doors.native = native.New(native.Options{Authenticate: ask, Engine: engine, Log: n.logger, Stats: n.metrics, MaxConnections: n.Config.MaxConnections,
+	n.doors.native = native.New(native.Options{Authenticate: ask, Certified: n.certifiedCQL, Engine: engine, Log: n.logger, Stats: n.metrics, MaxConnections: n.Config.MaxConnections,
 		MaxRequestBytes: int(n.Config.MaxFrameSize), MaxQueuedBytes: queuedBytes(), MaxWorkers: workers(), QueueTimeout: time.Duration(n.Config.QueueTimeout),
 		Traces: n.cluster.traces, Cork: &n.cork})
 	n.cluster.door.Store(n.doors.native)
-	n.doors.http = n.newWeb(engine, askWeb)
+	n.doors.http = n.newWeb(engine, askWeb, passwords)
 	n.goBackground(func() {
 		n.ended("CQL", native.ErrServerClosed, n.doors.native.Serve(n.encrypted(n.guardClients(cql), plainCQL)))
 	})
 	n.goBackground(func() {
 		n.ended("HTTP", http.ErrServerClosed, n.doors.http.Serve(n.encrypted(n.guardClients(web), plainHTTP)))
+	})
+	return n.serveTLSPort()
+}
+
+// serveTLSPort opens the CQL port that takes nothing but TLS, if one is set.
+func (n *Node) serveTLSPort() error {
+	if n.Config.NativeTransportPortSSL == 0 {
+		return nil
+	}
+	l, err := n.listen(n.Config.NativeTransportPortSSL)
+	if err != nil {
+		return busy("native_transport_port_ssl", err)
+	}
+	n.goBackground(func() {
+		n.ended("CQL", native.ErrServerClosed, n.doors.native.Serve(n.tlsDoor(n.guardClients(l), plainCQL, false)))
 	})
 	return nil
 }

@@ -133,6 +133,9 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 	if err != nil {
 		return nil, err
 	}
+	if n.FS, err = dataFS(ctx, n.FS, n.Config, n.logger); err != nil {
+		return nil, err
+	}
 	for _, step := range []func() error{n.openCertificate, n.openAudit, n.openDoors, n.openStore, n.loadLost, n.openTransport, n.openCluster} {
 		if err := step(); err != nil {
 			return nil, err

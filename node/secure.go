@@ -109,6 +109,38 @@ func (n *Node) authenticators(passwords *login.Checker) (cql, web authenticator)
 	return told(true), told(false)
 }
 
+// bearer checks tokens, and tells the audit log of those that are refused.
+func (n *Node) bearer(passwords *login.Checker) func(from, token string) (string, error) {
+	return func(from, token string) (string, error) {
+		role, err := passwords.Bearer(token)
+		if err != nil && n.audit != nil {
+			n.audit.LoggedIn(from, "", err)
+		}
+		return role, err
+	}
+}
+
+// certified gives the role that a client is by its certificate; "": none.
+func (n *Node) certified(c net.Conn) string {
+	if !n.Config.CertificateRoles {
+		return ""
+	}
+	if role, ok := n.cluster.Catalog().Roles.Role(certs.ClientName(c)); ok && role.Login {
+		return role.Name
+	}
+	return ""
+}
+
+// certifiedCQL is certified for a connection that logs in once.
+func (n *Node) certifiedCQL(c net.Conn) string {
+	role := n.certified(c)
+	if role != "" && n.audit != nil {
+		from, _, _ := net.SplitHostPort(c.RemoteAddr().String())
+		n.audit.LoggedIn(from, role, nil)
+	}
+	return role
+}
+
 // openCertificate reads the node's certificate, if it has one.
 func (n *Node) openCertificate() (err error) {
 	if n.Config.TLSCert == "" {
@@ -143,7 +175,11 @@ func (n *Node) encrypted(l net.Listener, refusal []byte) net.Listener {
 	if n.Config.ClientEncryption == "none" {
 		return l
 	}
-	return &certs.Door{Listener: l, Config: n.certificate.ForClients(n.Config.RequireClientAuth), Plain: n.Config.ClientEncryption == "optional", Refusal: refusal,
+	return n.tlsDoor(l, refusal, n.Config.ClientEncryption == "optional")
+}
+
+func (n *Node) tlsDoor(l net.Listener, refusal []byte, plain bool) net.Listener {
+	return &certs.Door{Listener: l, Config: n.certificate.ForClients(n.Config.RequireClientAuth), Plain: plain, Refusal: refusal,
 		Refused: certs.Sometimes(func(from net.Addr, err error) {
 			n.logger.Info("a client was refused: no TLS connection", "client", from.String(), "port", l.Addr().String(), "why", err)
 		})}

@@ -12,6 +12,7 @@ import (
 	"nodedb/gossip/metalog"
 	"nodedb/query"
 	"nodedb/query/httpapi"
+	"nodedb/query/login"
 	"nodedb/query/wire"
 	"nodedb/vnodes"
 )
@@ -24,9 +25,10 @@ var errStarting = errors.New("the node is starting or draining")
 var errRefilling = errors.New("memory tables are being refilled from the other replicas")
 
 // newWeb makes the HTTP door.
-func (n *Node) newWeb(engine *query.Engine, authenticate authenticator) *httpapi.Server {
+func (n *Node) newWeb(engine *query.Engine, authenticate authenticator, passwords *login.Checker) *httpapi.Server {
 	return httpapi.New(httpapi.Options{
 		Authenticate: authenticate,
+		Bearer:       n.bearer(passwords), Certified: n.certified,
 		Administered: n.administered(),
 		Superuser: func(role string) bool {
 			a := n.cluster.Catalog().Roles.Access(role)
@@ -45,7 +47,7 @@ func (n *Node) newWeb(engine *query.Engine, authenticate authenticator) *httpapi
 		},
 		Copies: n.nodesOf, Stamp: n.cluster.Timestamp,
 		Names: n.webNames(),
-		Extra: append(n.adminRoutes(), n.operatorRoutes()...),
+		Extra: append(append(n.adminRoutes(), n.operatorRoutes()...), httpapi.TokenRoute(passwords.Token)),
 	})
 }
 

@@ -214,3 +214,6 @@ func secretsOf(text []byte) (secrets [][]byte) {
 		}
 	}
 }
+
+// Secrets are those of the cluster in the key's file, the newest first.
+func (k *Keeper) Secrets() [][]byte { return k.current().secrets }

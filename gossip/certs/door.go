@@ -137,3 +137,15 @@ func (c *Conn) CloseWrite() error {
 
 // Encrypted reports whether it is TLS.
 func (c *Conn) Encrypted() bool { return c.in.Load() != nil }
+
+// ClientName is the common name of the certificate that a Door has checked of a connection's client; "": it showed none, or a node's.
+func ClientName(nc net.Conn) string {
+	c, ok := nc.(*Conn)
+	if !ok || !c.Encrypted() {
+		return ""
+	}
+	if s := c.in.Load().ConnectionState(); len(s.VerifiedChains) > 0 && isNode(s) != nil {
+		return s.PeerCertificates[0].Subject.CommonName
+	}
+	return ""
+}

@@ -13,6 +13,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"nodedb/node"
+	"nodedb/node/config"
 )
 
 func (open Opener) scrubCommand() *cli.Command {
@@ -24,6 +25,8 @@ func (open Opener) scrubCommand() *cli.Command {
 			"until then. What it alone had of them is lost.\n\nExamples: nodedb scrub 127.0.0.2\n          nodedb scrub --data /var/lib/nodedb --mend",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "data", Usage: "the data `DIR` of a node that is stopped; run this as that node's user"},
+			&cli.StringFlag{Name: "encryption-key-file", Usage: "with --data: the node's `FILE`", EnvVars: []string{"NODEDB_ENCRYPTION_KEY_FILE"}},
+			&cli.StringFlag{Name: "encryption-key-command", Usage: "with --data: the node's `COMMAND`", EnvVars: []string{"NODEDB_ENCRYPTION_KEY_COMMAND"}},
 			&cli.BoolFlag{Name: "mend", Usage: "with --data: cut the damage out"},
 			&cli.BoolFlag{Name: "lose", Usage: "with --mend: also of tables with one replica, whose rows in these ranges are lost"},
 		},
@@ -48,7 +51,11 @@ func (open Opener) scrub(c *cli.Context) (s node.Scrub, _ error) {
 	case c.Bool("lose") && !c.Bool("mend"):
 		return s, usage("--lose goes with --mend")
 	case c.IsSet("data"):
-		return node.ScrubData(c.Context, node.ScrubOptions{Data: c.String("data"), Mend: c.Bool("mend"), Lose: c.Bool("lose"), Progress: progress})
+		fs, err := node.StoredFS(c.Context, &config.Config{Data: c.String("data"), EncryptionKeyFile: c.String("encryption-key-file"), EncryptionKeyCommand: c.String("encryption-key-command")})
+		if err != nil {
+			return s, err
+		}
+		return node.ScrubData(c.Context, node.ScrubOptions{FS: fs, Data: c.String("data"), Mend: c.Bool("mend"), Lose: c.Bool("lose"), Progress: progress})
 	case c.Bool("mend"):
 		return s, usage("--mend goes with --data: stop the node first")
 	}

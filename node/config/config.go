@@ -76,6 +76,10 @@ type Config struct {
 	ClientEncryption  string `key:"client_encryption" default:"none" one:"none optional required" help:"TLS for clients; optional: without it, too"`
 	RequireClientAuth bool   `key:"require_client_auth" default:"false" help:"clients need a certificate of tls_ca, too"`
 
+	CertificateRoles       bool   `key:"certificate_roles" default:"false" help:"a client whose certificate's common name is a role that may log in is that role, without a password"`
+	NativeTransportPortSSL int    `key:"native_transport_port_ssl" default:"0" help:"a second CQL port, for TLS alone, such as 9142; 0: none"`
+	EncryptionKeyFile      string `key:"encryption_key_file" default:"" help:"encrypt all data on disk by the key in this file's first line; former keys below it"`
+	EncryptionKeyCommand   string `key:"encryption_key_command" default:"" help:"a shell command that prints what that file would hold"`
 	// InternodeEncryption: an open cluster gets there node by node, by way of optional.
 	InternodeEncryption string `key:"internode_encryption" default:"none" one:"none optional all" help:"TLS between nodes, gossip too; optional: with those that have it, and with others"`
 
@@ -196,6 +200,9 @@ func (c *Config) Values() map[string]string {
 	values, v := map[string]string{}, reflect.ValueOf(c).Elem()
 	for _, f := range fields {
 		values[f.Tag.Get("key")] = textOf(v.FieldByIndex(f.Index).Interface())
+	}
+	if c.EncryptionKeyCommand != "" {
+		values["encryption_key_command"] = "<REDACTED>" // it may hold a secret
 	}
 	return values
 }
@@ -362,6 +369,10 @@ func (c *Config) validateTLS() error {
 		return fmt.Errorf("%w: client_encryption: %s needs tls_cert and tls_key; nodedb cert makes them", ErrConfig, c.ClientEncryption)
 	case c.InternodeEncryption != "none" && (c.TLSCert == "" || c.TLSCA == ""):
 		return fmt.Errorf("%w: internode_encryption: %s needs tls_cert, tls_key and tls_ca; nodedb cert makes them", ErrConfig, c.InternodeEncryption)
+	case c.CertificateRoles && !c.RequireClientAuth:
+		return fmt.Errorf("%w: certificate_roles needs require_client_auth", ErrConfig)
+	case c.NativeTransportPortSSL < 0 || c.NativeTransportPortSSL > 65535 || c.NativeTransportPortSSL != 0 && c.TLSCert == "":
+		return fmt.Errorf("%w: native_transport_port_ssl takes a port, and needs tls_cert and tls_key", ErrConfig)
 	case c.RequireClientAuth && (c.ClientEncryption != "required" || c.TLSCA == ""):
 		return fmt.Errorf("%w: require_client_auth needs client_encryption: required, and tls_ca", ErrConfig)
 	}

@@ -181,6 +181,9 @@ func (m *machine) config() *config.Config {
 	}
 	c.CacheSize = 8 << 20
 	m.w.conf.apply(m.i, c)
+	if m.i%2 == 1 && m.w.seed%8 == 0 {
+		c.EncryptionKeyFile = "testdata/key.txt"
+	}
 	if m.replaces != nil {
 		c.Replace = ip(m.replaces.i)
 	}

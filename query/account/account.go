@@ -1,4 +1,4 @@
-// Package account is who a person's commands log in as: what flags say, then ~/.cassandra/cqlshrc and the file of credentials that it names, then what is typed on a terminal. It may import
+// Package account is who a person's commands log in as: what flags say, then ~/.nodedb/config or else ~/.cassandra/cqlshrc and the file of credentials that it names, then what is typed on a terminal. It may import
 // query/wire. Start reading at Account.
 package account
 
@@ -75,13 +75,21 @@ func readFiles(home string) (a Account, err error) {
 	if err != nil {
 		return a, err
 	}
+	own, err := read(filepath.Join(home, ".nodedb", "config"))
+	if err != nil {
+		return a, err
+	}
+	folder := ".cassandra"
+	if len(own) > 0 { // in its place: nothing of another cluster's is mixed in
+		rc, folder = own, ".nodedb"
+	}
 	a = Account{User: rc["authentication.username"], Password: rc["authentication.password"], Host: rc["connection.hostname"], Port: rc["connection.port"]}
 	if a.TLS = rc["connection.ssl"] == "true" || rc["connection.factory"] == "cqlshlib.ssl.ssl_transport_factory"; a.TLS {
 		a.CA, a.Cert, a.Key = inHome(home, rc["ssl.certfile"]), inHome(home, rc["ssl.usercert"]), inHome(home, rc["ssl.userkey"])
 	}
 	path := inHome(home, rc["authentication.credentials"])
 	if path == "" {
-		path = filepath.Join(home, ".cassandra", "credentials")
+		path = filepath.Join(home, folder, "credentials")
 	}
 	secrets, err := read(path)
 	if err != nil {

@@ -22,7 +22,7 @@ type Me struct {
 func Commands(known func(Me), commands ...*cli.Command) []*cli.Command {
 	for _, c := range commands {
 		c.Flags = append(c.Flags,
-			&cli.StringFlag{Name: "username", Aliases: []string{"u", "user"}, Usage: "log in as `NAME` (default: as ~/.cassandra/cqlshrc says)", EnvVars: []string{"NODEDB_USERNAME"}},
+			&cli.StringFlag{Name: "username", Aliases: []string{"u", "user"}, Usage: "log in as `NAME` (default: as ~/.nodedb/config or ~/.cassandra/cqlshrc says)", EnvVars: []string{"NODEDB_USERNAME"}},
 			&cli.StringFlag{Name: "password", Aliases: []string{"p"}, Usage: "with `PASSWORD` (default: asked for on a terminal)", EnvVars: []string{"NODEDB_PASSWORD"}},
 			&cli.StringFlag{Name: "tls-ca", Usage: "connect by TLS to nodes whose certificates are of the authority in `FILE`", EnvVars: []string{"NODEDB_TLS_CA"}},
 			&cli.StringFlag{Name: "tls-cert", Usage: "`FILE` of a certificate of one's own, where nodes want one", EnvVars: []string{"NODEDB_TLS_CERT"}},

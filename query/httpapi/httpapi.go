@@ -51,6 +51,9 @@ type Options struct {
 	// Authenticate checks a login from an address and gives the role; nil: nobody is asked. Superuser, required with it, says who may use the routes of administrators.
 	Authenticate func(ctx context.Context, from, user, password string) (role string, err error)
 	Superuser    func(role string) bool
+	// Bearer gives a token's role, and Certified that of a connection, or ""; nil: there are none.
+	Bearer    func(from, token string) (role string, err error)
+	Certified func(net.Conn) string
 	// Administered hears of the requests that only administrators may make; nil: nobody does.
 	Administered func(client, role, request string)
 	// Extra are further routes.
@@ -126,7 +129,8 @@ func New(o Options) *Server {
 	s.openapi = sync.OnceValues(func() ([]byte, error) { return json.Marshal(openAPI(&s.opts)) }) // few ask, and it costs 3 ms
 	s.http = http.Server{
 		Handler: s.Handler(), ReadHeaderTimeout: o.HeaderTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeader,
-		ErrorLog: slog.NewLogLogger(o.Logger.Handler(), slog.LevelDebug),
+		ErrorLog:    slog.NewLogLogger(o.Logger.Handler(), slog.LevelDebug),
+		ConnContext: func(ctx context.Context, c net.Conn) context.Context { return context.WithValue(ctx, connKey{}, c) },
 	}
 	return s
 }

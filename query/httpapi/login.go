@@ -12,6 +12,9 @@ import (
 // identityKey is the key of a request's role in its context.
 type identityKey struct{}
 
+// connKey is that of its connection.
+type connKey struct{}
+
 // identityOf is the role that a request was sent as; "" where nobody is asked.
 func identityOf(r *http.Request) string {
 	role, _ := r.Context().Value(identityKey{}).(string)
@@ -49,13 +52,21 @@ func (s *Server) authenticated(h http.Handler) http.Handler {
 }
 
 func (s *Server) login(r *http.Request) (string, error) {
+	from, _, _ := net.SplitHostPort(r.RemoteAddr)
+	if token, ok := bearer(r); ok && s.opts.Bearer != nil {
+		return s.opts.Bearer(from, token)
+	}
 	user, password, ok := r.BasicAuth()
+	if c, known := r.Context().Value(connKey{}).(*limitConn); !ok && known && s.opts.Certified != nil {
+		if role := s.opts.Certified(c.Conn); role != "" {
+			return role, nil
+		}
+	}
 	if !ok {
-		return "", wire.Errorf(wire.CodeCredentials, "this node wants a user and password, as Basic authentication")
+		return "", wire.Errorf(wire.CodeCredentials, "this node wants a user and password, as Basic authentication, or a token of /v1/token")
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), s.opts.HeaderTimeout)
 	defer cancel()
-	from, _, _ := net.SplitHostPort(r.RemoteAddr)
 	return s.opts.Authenticate(ctx, from, user, password)
 }
 

@@ -38,6 +38,9 @@ const (
 // Only few passwords are checked at a time, and one of each client's address, so that who guesses neither takes the node's processors nor the place of others. Who logged in before is known
 // by a digest under a key that no other process has: a thousand connections that come back at once cost one check. The digest covers the hash, so a changed password is a new one.
 type Checker struct {
+	// Secrets are those that all nodes share, so that a token counts on each; nil: none.
+	Secrets func() [][]byte
+
 	roles func() *schema.Roles
 	key   [32]byte
 	slots chan struct{}

@@ -59,7 +59,10 @@ func (c *conn) startup(h wire.Header, body []byte) error {
 	}
 	c.version, c.started = h.Version, true
 	c.show(&m)
-	if c.server.o.Authenticate == nil {
+	if c.server.o.Certified != nil {
+		c.session.Store(&query.Session{Client: c.nc.RemoteAddr().String(), Identity: c.server.o.Certified(c.nc)})
+	}
+	if c.server.o.Authenticate == nil || c.session.Load().Identity != "" {
 		c.ready = true
 		c.deadline(0)
 		c.answer(h, wire.OpReady, nothing)

@@ -53,6 +53,9 @@ type Options struct {
 	// Authenticate checks a login from an address and gives the identity; nil: nobody is asked, and everybody is anonymous.
 	Authenticate func(ctx context.Context, from, user, password string) (identity string, err error)
 
+	// Certified gives the identity that a connection has without being asked; "" or nil: none.
+	Certified func(net.Conn) string
+
 	// MaxConnections open at once, default 4096. One more is told so and closed. Each costs about 30 KiB while it idles.
 	MaxConnections int
 	// MaxInFlight requests of one connection, default 1024; beyond it (by at most one burst of maxBurst) nothing more is read from it until half are

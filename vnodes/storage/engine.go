@@ -185,7 +185,7 @@ func Open(o Options) (*Engine, error) {
 func (e *Engine) open(o *Options) (err error) {
 	fs := &guardFS{FS: o.FS, e: e}
 	e.fs = fs
-	if err := prepareDir(fs, o.Dir); err != nil {
+	if err := disk.MakeDir(fs, o.Dir); err != nil {
 		return err
 	}
 	if e.lock, err = pebble.LockDirectory(o.Dir, fs); err != nil {

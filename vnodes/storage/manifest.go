@@ -16,6 +16,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/record"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"nodedb/vnodes/disk"
 )
 
 // Pebble reads its manifest up to the first bytes that are no record, and takes that for its end: a write that a crash tore. Were those bytes damaged
@@ -103,7 +105,7 @@ func (w *manifestWitness) write(g *guardFS, number uint64, synced int64) error {
 		err = g.Rename(path+".tmp", path)
 	}
 	if err == nil {
-		err = syncDir(g, g.e.dir)
+		err = disk.SyncDir(g, g.e.dir)
 	}
 	if err != nil {
 		return errors.Join(err, f.Close())

@@ -35,7 +35,7 @@ func generations(t *testing.T) (fs *disk.MemFS, want []string) {
 func crashed(t *testing.T, fs *disk.MemFS, e *Engine) *disk.MemFS {
 	t.Helper()
 	e.db.TestOnlyWaitForCleaning()
-	check(t, syncDir(fs, "data"))
+	check(t, disk.SyncDir(fs, "data"))
 	clone := fs.CrashClone(vfs.CrashCloneCfg{})
 	check(t, e.Close())
 	return clone

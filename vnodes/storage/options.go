@@ -174,32 +174,6 @@ const (
 	formatVersion = 1
 )
 
-// prepareDir makes the directory, durably: a crash must not take a new directory away with what was synced inside it.
-func prepareDir(fs vfs.FS, dir string) error {
-	if _, err := fs.Stat(dir); err == nil {
-		return nil
-	}
-	if err := fs.MkdirAll(dir, 0o755); err != nil {
-		return fmt.Errorf("storage: make %s: %w", dir, err)
-	}
-	for parent := fs.PathDir(dir); ; parent = fs.PathDir(parent) {
-		if err := syncDir(fs, parent); err != nil && !errors.Is(err, os.ErrPermission) {
-			return fmt.Errorf("storage: sync %s: %w", parent, err)
-		}
-		if parent == fs.PathDir(parent) {
-			return nil
-		}
-	}
-}
-
-func syncDir(fs vfs.FS, dir string) error {
-	d, err := fs.OpenDir(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
-}
-
 // checkFormat refuses a directory of a newer format and marks a new one with ours.
 func checkFormat(fs vfs.FS, dir string) error {
 	path := fs.PathJoin(dir, formatFile)
@@ -241,7 +215,7 @@ func writeFormat(fs vfs.FS, dir, path string) error {
 		err = fs.Rename(temporary, path)
 	}
 	if err == nil {
-		err = syncDir(fs, dir)
+		err = disk.SyncDir(fs, dir)
 	}
 	if err != nil {
 		return fmt.Errorf("storage: write %s: %w", path, err)

@@ -52,7 +52,7 @@ func OpenToScrub(o Options) (*Engine, error) {
 			return nil, errors.Join(err, e.Close())
 		}
 		last = missing
-		f, err := o.FS.OpenReadWrite(o.FS.PathJoin(o.Dir, missing+".sst"), vfs.WriteCategoryUnspecified)
+		f, err := o.FS.Create(o.FS.PathJoin(o.Dir, missing+".sst"), vfs.WriteCategoryUnspecified)
 		if err == nil {
 			err = f.Close()
 		}

@@ -1,0 +1,74 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"os/exec"
+	"time"
+
+	"nodedb/node/config"
+	"nodedb/vnodes/disk"
+	"nodedb/vnodes/disk/crypt"
+)
+
+// keyTimeout bounds encryption_key_command.
+const keyTimeout = time.Minute
+
+// dataFS gives the file system by which a node's data is read and written: fs, encrypted as the settings say. Files under another key than the first are written anew before.
+func dataFS(ctx context.Context, fs disk.FS, c *config.Config, logger *slog.Logger) (disk.FS, error) {
+	keys, err := keysOf(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	files, said := 0, time.Time{}
+	fs, err = crypt.Open(ctx, crypt.Options{
+		FS: fs, Dir: c.Data, Folders: []string{"store", "hints", "snapshots"}, Lock: fs.PathJoin(c.Data, "store", "LOCK"), Keys: keys,
+		Rewritten: func(string) {
+			if files++; time.Since(said) > sayAgain {
+				said = time.Now()
+				logger.Info("the key has changed: files are written anew", "done", files)
+			}
+		},
+	})
+	if errors.Is(err, crypt.ErrKey) {
+		err = fmt.Errorf("%w: give it by encryption_key_file or encryption_key_command; a former key stands in a line below the new one", err)
+	}
+	return fs, err
+}
+
+// StoredFS reads the data of a node that doesn't run, by the key that it has.
+func StoredFS(ctx context.Context, c *config.Config) (disk.FS, error) {
+	keys, err := keysOf(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	return crypt.Open(ctx, crypt.Options{FS: disk.Real(), Dir: c.Data, Keys: keys, AsItIs: true})
+}
+
+func keysOf(ctx context.Context, c *config.Config) (keys []crypt.Key, err error) {
+	setting, text := "encryption_key_file", []byte(nil)
+	switch {
+	case c.EncryptionKeyFile != "" && c.EncryptionKeyCommand != "":
+		err = errors.New("it goes without encryption_key_command")
+	case c.EncryptionKeyFile != "":
+		text, err = os.ReadFile(c.EncryptionKeyFile)
+	case c.EncryptionKeyCommand != "":
+		ctx, cancel := context.WithTimeout(ctx, keyTimeout)
+		defer cancel()
+		cmd := exec.CommandContext(ctx, "/bin/sh", "-c", c.EncryptionKeyCommand)
+		setting, cmd.Stderr, cmd.WaitDelay = "encryption_key_command", os.Stderr, time.Second
+		text, err = cmd.Output()
+	default:
+		return nil, nil
+	}
+	if err == nil {
+		keys, err = crypt.ParseKeys(string(text))
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", setting, err)
+	}
+	return keys, nil
+}

@@ -1,0 +1,68 @@
+package e2e
+
+import (
+	"context"
+	"net"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"nodedb/query/wire"
+)
+
+// TestWrongPasswords: 10,000 a second, from 64 connections, leave the p99 of who has logged in within a factor of two.
+func TestWrongPasswords(t *testing.T) {
+	campaignOnly(t, time.Minute)
+	c := startCluster(t, 3)
+	n := c.Nodes[0]
+	exec1(t, dial(t, n), "CREATE ROLE root WITH PASSWORD = 'root' AND LOGIN = true AND SUPERUSER = true")
+	kill(t, n)
+	n.Flags, c.Connect.User, c.Connect.Password = map[string]string{"authenticator": "PasswordAuthenticator"}, "root", "root"
+	start(t, c, n)
+	probes := newProbes(t, c, 0)
+	measure(probes, probePace, settle)
+	before := percentile(probes, 0.99)
+	ctx, stop := context.WithCancel(t.Context())
+	var all sync.WaitGroup
+	var refused atomic.Int64
+	for range 64 {
+		all.Go(func() {
+			for ctx.Err() == nil {
+				mistype(ctx, n.CQL(), &refused)
+			}
+		})
+	}
+	measure(probes, probePace, settle)
+	stop()
+	all.Wait()
+	during, rate := percentile(probes, 0.99), float64(refused.Load())/settle.Seconds()
+	t.Logf("%.0f refused a second: p99 %.1f ms before, %.1f ms during; %d failed", rate, ms(before), ms(during), probes[0].fail)
+	if during > 2*before || probes[0].fail > 0 || rate < 5000 {
+		t.Fail()
+	}
+}
+
+// mistype sends a wrong password every 3 ms, or as soon as the last is refused, until the node hangs up.
+func mistype(ctx context.Context, address string, refused *atomic.Int64) {
+	nc, err := net.Dial("tcp", address)
+	if err != nil {
+		return
+	}
+	context.AfterFunc(ctx, func() { _ = nc.Close() })
+	frame := func(op wire.Opcode, body []byte) []byte {
+		return wire.EndFrame(append(wire.BeginFrame(nil, wire.Header{Version: wire.V4, Op: op}), body...), 0)
+	}
+	next, answers := frame(wire.OpStartup, wire.AppendString(wire.AppendString([]byte{0, 1}, "CQL_VERSION"), "3.0.0")), wire.NewFrameReader(nc, 1<<20)
+	for range time.Tick(3 * time.Millisecond) {
+		_, _ = nc.Write(next) // the read fails, too
+		h, _, err := answers.Next()
+		if err != nil {
+			return
+		}
+		if h.Op == wire.OpError {
+			refused.Add(1)
+		}
+		next = frame(wire.OpAuthResponse, wire.AppendBytes(nil, []byte("\x00root\x00wrong")))
+	}
+}

@@ -1,0 +1,48 @@
+package httpapi
+
+import (
+	"cmp"
+	"net/http"
+	"strings"
+	"time"
+
+	"nodedb/query/wire"
+)
+
+// maxTokenLife bounds how long a token counts.
+const maxTokenLife = 30 * 24 * time.Hour
+
+// Token stands for a name and a password.
+type Token struct {
+	Token   string    `json:"token" doc:"send it as Authorization: Bearer TOKEN"`
+	Expires time.Time `json:"expires" doc:"sooner if the role's password changes"`
+}
+
+// bearer gives a request's token.
+func bearer(r *http.Request) (token string, ok bool) {
+	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
+	return strings.TrimSpace(token), strings.EqualFold(scheme, "Bearer")
+}
+
+// TokenRoute gives tokens to who logs in otherwise: one that made the next would never end.
+func TokenRoute(issue func(role string, end time.Time) (string, error)) Extra {
+	route := Route{Method: http.MethodPost, Path: "/v1/token", ID: "token", Summary: "A token that stands for your name and password, for a while",
+		Description: "In the query: for, how long (1h; at most 720h). It counts on all nodes with a certificate of nodedb cert; without, on this one until it restarts.",
+		Answer:      Token{}, Errors: []int{400, 403}}
+	return Extra{Route: route, Everybody: true, Handler: func(w http.ResponseWriter, r *http.Request) {
+		life, _ := time.ParseDuration(cmp.Or(r.URL.Query().Get("for"), "1h"))
+		end := time.Now().Add(life).UTC().Truncate(time.Second)
+		token, err := issue(identityOf(r), end)
+		switch _, byToken := bearer(r); {
+		case life < time.Second || life > maxTokenLife:
+			Refuse(w, wire.Errorf(wire.CodeInvalid, "for takes a duration from 1s to %v", maxTokenLife))
+		case byToken:
+			Refuse(w, wire.Errorf(wire.CodeUnauthorized, "a token gives no other: send the name and password"))
+		case err != nil:
+			Refuse(w, err)
+		default:
+			w.Header().Set("Cache-Control", "no-store")
+			Reply(w, Token{token, end})
+		}
+	}}
+}

@@ -1,0 +1,36 @@
+package login
+
+import (
+	"testing"
+	"time"
+
+	"nodedb/vnodes/schema"
+)
+
+func TestTokens(t *testing.T) {
+	c := newCluster(t)
+	here, there := New(c.roles), New(c.roles)
+	counts := func(at *Checker, token string, want bool, why string) {
+		t.Helper()
+		if role, err := at.Bearer(token); (role == "ann") != want || (err == nil) != want {
+			t.Errorf("%s: %q, %v", why, role, err)
+		}
+	}
+	here.Secrets = func() [][]byte { return [][]byte{[]byte("shared")} }
+	token, _ := here.Token("ann", time.Now().Add(time.Hour))
+	expired, _ := here.Token("ann", time.Now())
+	counts(here, token, true, "where it was made")
+	counts(here, expired, false, "expired")
+	counts(there, token, false, "without the secret")
+	there.Secrets = func() [][]byte { return [][]byte{[]byte("newer"), []byte("shared")} }
+	counts(there, token, true, "with it")
+	for i := range token {
+		counts(here, token[:i]+string(token[i]^1)+token[i+1:], false, "changed")
+		counts(here, token[:i], false, "cut short")
+	}
+	c.set(t, schema.AlterRole, "ann", "another", true)
+	counts(here, token, false, "after a new password")
+	c.set(t, schema.AlterRole, "ann", "another", false)
+	token, _ = here.Token("ann", time.Now().Add(time.Hour))
+	counts(here, token, false, "of who may not log in")
+}

@@ -1,0 +1,34 @@
+package disk
+
+import (
+	"errors"
+	"fmt"
+	"os"
+)
+
+// MakeDir makes a directory, durably: a crash must not take a new one away with what was synced inside it.
+func MakeDir(fs FS, dir string) error {
+	if _, err := fs.Stat(dir); err == nil {
+		return nil
+	}
+	if err := fs.MkdirAll(dir, 0o755); err != nil {
+		return fmt.Errorf("make %s: %w", dir, err)
+	}
+	for parent := fs.PathDir(dir); ; parent = fs.PathDir(parent) {
+		if err := SyncDir(fs, parent); err != nil && !errors.Is(err, os.ErrPermission) {
+			return fmt.Errorf("sync %s: %w", parent, err)
+		}
+		if parent == fs.PathDir(parent) {
+			return nil
+		}
+	}
+}
+
+// SyncDir makes a directory's names durable.
+func SyncDir(fs FS, dir string) error {
+	d, err := fs.OpenDir(dir)
+	if err != nil {
+		return err
+	}
+	return errors.Join(d.Sync(), d.Close())
+}
