@@ -118,8 +118,11 @@ func TestWhoMayUseHTTP(t *testing.T) {
 	if len(seen) != len(who) {
 		t.Errorf("there are %v", slices.Sorted(maps.Keys(seen)))
 	}
-	if status, _ := ask(http.MethodGet, "/v1/ring", "ann", "wrong"); status != http.StatusUnauthorized {
-		t.Errorf("a wrong password: %d", status)
+	for _, path := range []string{"/v1/ring", "/", "/console/main.js"} {
+		wrong, _ := ask(http.MethodGet, path, "ann", "wrong")
+		if right, _ := ask(http.MethodGet, path, "ann", "ann"); wrong != http.StatusUnauthorized || right != http.StatusOK {
+			t.Errorf("%s: %d with a wrong password, %d with the right one", path, wrong, right)
+		}
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"nodedb/gossip/metalog"
+	"nodedb/node/console"
 	"nodedb/query"
 	"nodedb/query/httpapi"
 	"nodedb/query/login"
@@ -46,7 +47,7 @@ func (n *Node) newWeb(engine *query.Engine, authenticate authenticator, password
 			return nil
 		},
 		Copies: n.nodesOf, Stamp: n.cluster.Timestamp,
-		Names: n.webNames(),
+		Names: n.webNames(), Console: console.Serve,
 		Extra: append(append(n.adminRoutes(), n.operatorRoutes()...), httpapi.TokenRoute(passwords.Token)),
 	})
 }

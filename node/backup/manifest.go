@@ -4,6 +4,7 @@ package backup
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -189,7 +190,7 @@ func (p *part) fetch(ctx context.Context, s store, o *object, to io.Writer) erro
 	}
 	sum := sha256.New()
 	_, err = io.Copy(io.MultiWriter(to, sum), r)
-	if err = errors.Join(err, r.Close(), ctx.Err()); err == nil && fmt.Sprintf("%x", sum.Sum(nil)) != o.SHA256 {
+	if err = cmp.Or(err, r.Close(), ctx.Err()); err == nil && fmt.Sprintf("%x", sum.Sum(nil)) != o.SHA256 {
 		return fmt.Errorf("%s is damaged: its checksum is wrong. Delete it, so that no later backup builds on it", p.nameOf(o))
 	}
 	return err

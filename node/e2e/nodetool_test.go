@@ -31,6 +31,7 @@ func TestNodetool(t *testing.T) {
 		{"netstats", 0, "Mode: NORMAL"},
 		{"compactionstats", 0, "pending tasks"},
 		{"version", 0, "ReleaseVersion: 5"},
+		{"toppartitions -k 3 shop t 100", 0, "writes by partition"},
 		{"flush shop t n", 0, "^$"},
 		{"tablestats shop.t", 0, `\(live\): [1-9]\d+\n.*\(estimate\): 20\n`},
 		{"compact shop nothing", 1, "shop.nothing"},
@@ -79,5 +80,26 @@ func TestGeneratedFiles(t *testing.T) {
 		if !strings.Contains(string(metrics), "\n"+name+" ") {
 			t.Errorf("no node has the metric %s", name)
 		}
+	}
+}
+
+// The commands in the manual's blocks, one after the other.
+func TestOperatingManual(t *testing.T) {
+	manual, err := os.ReadFile("../ops/OPERATING.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	n := startCluster(t, 1).Nodes[0]
+	stockShop(t, n, 1)
+	t.Chdir(t.TempDir())
+	local := regexp.MustCompile(`generate|backup (list|verify)`)
+	for _, line := range regexp.MustCompile(`(?m)^nodedb [^#\n]*`).FindAllString(string(manual), -1) {
+		args := strings.Fields(line)[1:]
+		if args[0] == "status" {
+			args = append(args, n.Address)
+		} else if !local.MatchString(line) {
+			args = append(args, hostFlag(n))
+		}
+		operate(t, 0, "", args...)
 	}
 }

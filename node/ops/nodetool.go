@@ -34,6 +34,7 @@ func verbs(p remote.Program) []*cli.Command {
 		verb("version", "", "the release of Cassandra that drivers are told", ofInfo(printVersion)),
 		verb("tablestats", "[KEYSPACE[.TABLE]...]", "what the node holds of tables", tableStats, &cli.BoolFlag{Name: "human-readable", Aliases: []string{"H"}, Usage: "sizes with units"}),
 		verb("getendpoints", "KEYSPACE TABLE KEY", "the replicas of a partition", endpoints),
+		verb("toppartitions", "[KEYSPACE TABLE MILLISECONDS]", "the most used of the cluster's 100 hottest partitions", topPartitions, &cli.UintFlag{Name: "k", Value: 10, Usage: "name `N`"}),
 		verb("flush", keyspaceAndTables, "write the memtable, which all tables share, to sorted files", post("/v1/flush")),
 		verb("compact", keyspaceAndTables, "merge the sorted files of tables", post("/v1/compact")),
 		verb("drain", "", "have the node finish its requests and stop", post("/v1/drain")),
@@ -70,7 +71,6 @@ var (
 		{"refresh", "nodedb restore reads backups, nodedb import Cassandra's files"},
 		{"tablehistograms", "latencies are not kept by table; /metrics has the node's mean"},
 		{"settraceprobability", "a client asks for a trace, as by TRACING ON"},
-		{"toppartitions", "use nodedb hot"},
 		{"removenode", "use nodedb remove"},
 		{"decommission", "use nodedb decommission HOST"},
 	}

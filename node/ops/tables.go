@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -159,4 +160,27 @@ func clearSnapshots(c *cli.Context, n remote.Node) error {
 		return err
 	}
 	return remote.Show(c, cleared, func() { fmt.Println("Cleared:", cmp.Or(strings.Join(cleared, ", "), "none")) })
+}
+
+func topPartitions(c *cli.Context, n remote.Node) error {
+	if c.NArg() != 0 && c.NArg() != 3 {
+		return remote.Usage(c, "toppartitions takes KEYSPACE TABLE MILLISECONDS, or nothing")
+	}
+	hot, err := remote.Get[node.Hot](c.Context, n, "/v1/hot?top=100&for="+url.QueryEscape(cmp.Or(c.Args().Get(2), "10000"))+"ms")
+	if err != nil {
+		return err
+	}
+	hot.Partitions = slices.DeleteFunc(hot.Partitions, func(p node.HotPartition) bool { return c.NArg() > 0 && p.Table != c.Args().Get(0)+"."+c.Args().Get(1) })
+	return remote.Show(c, hot, func() {
+		for i, what := range []string{"reads", "writes"} {
+			count := func(p node.HotPartition) int64 { return [...]int64{p.Reads, p.Writes}[i] }
+			slices.SortStableFunc(hot.Partitions, func(a, b node.HotPartition) int { return cmp.Compare(count(b), count(a)) })
+			fmt.Printf("Frequency of %s by partition:\n\tTable\tPartition\tCount\n", what)
+			for _, p := range hot.Partitions[:min(c.Uint("k"), uint(len(hot.Partitions)))] {
+				if count(p) > 0 {
+					fmt.Printf("\t%s\t%q\t%d\n", p.Table, p.Partition, count(p))
+				}
+			}
+		}
+	})
 }

@@ -46,6 +46,8 @@ type Options struct {
 	Stamp func() int64
 	// Metrics answers /metrics.
 	Metrics http.Handler
+	// Console answers / and /console/{file}; nil: there is none.
+	Console http.HandlerFunc
 	// Names are those that requests may call the server by, beside IP addresses and localhost; nil: any.
 	Names []string
 	// Authenticate checks a login from an address and gives the role; nil: nobody is asked. Superuser, required with it, says who may use the routes of administrators.
@@ -174,6 +176,10 @@ func (s *Server) Handler() http.Handler {
 	}
 	if s.opts.Metrics != nil {
 		mux.Handle("/metrics", get(s.opts.Metrics.ServeHTTP))
+	}
+	if s.opts.Console != nil {
+		mux.Handle("/{$}", get(s.opts.Console))
+		mux.Handle("/console/{file}", get(s.opts.Console))
 	}
 	mux.Handle("/livez", get(func(w http.ResponseWriter, _ *http.Request) { answerJSON(w, Health{"ok"}) }))
 	mux.Handle("/readyz", get(s.ready))

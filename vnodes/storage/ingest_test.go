@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"math/rand/v2"
 	"slices"
 	"testing"
 
@@ -103,4 +104,24 @@ func TestIngestRefusesBadFiles(t *testing.T) {
 	if err := e.NewIngest(testTable, tokenRangeOf("l"), 0).Add(file); !errors.Is(err, ErrBadFile) {
 		t.Errorf("another range's: %v", err)
 	}
+}
+
+func BenchmarkExportAndIngest(b *testing.B) {
+	giver, random, value := openTest(b, disk.Real(), func(o *Options) { o.Dir, o.Sync = b.TempDir(), SyncPeriodic }), rand.NewChaCha8([32]byte{}), make([]byte, 1000)
+	const rows = 32_000
+	for i := range rows {
+		must(random.Read(value))
+		apply(b, giver, insert(testTable, uint32Key(i), "c", 1, string(value)))
+	}
+	check(b, giver.Flush(b.Context()))
+	b.SetBytes(rows * 1000)
+	for b.Loop() {
+		taker := openTest(b, disk.Real(), func(o *Options) { o.Dir = b.TempDir() })
+		in := taker.NewIngest(testTable, everything, 0)
+		for _, file := range sortedFiles(giver, 8<<20) {
+			check(b, in.Add(file))
+		}
+		check(b, errors.Join(in.Commit(), taker.Close()))
+	}
+	check(b, giver.Close())
 }
