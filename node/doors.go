@@ -62,6 +62,10 @@ func (n *Node) serveDoors(passwords *login.Checker) error {
 	if n.audit != nil { // not a nil *Log in an interface
 		o.Audit = n.audit
 	}
+	var err error
+	if o.SQL, err = n.sqlOptions(); err != nil {
+		return err
+	}
 	engine := query.NewEngine(n.cluster, o)
 	n.doors.engine = engine
 	cql, err := n.listen(n.Config.NativeTransportPort)
@@ -118,6 +122,9 @@ func (d *doors) shutdown(ctx context.Context) error {
 	}
 	if d.http != nil {
 		errs = append(errs, d.http.Shutdown(ctx))
+	}
+	if d.engine != nil && d.engine.SQL() != nil {
+		d.engine.SQL().Close()
 	}
 	return errors.Join(errs...)
 }

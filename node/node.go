@@ -332,6 +332,7 @@ func (n *Node) openCluster() (err error) {
 		in.Reply(nil, nil)
 	})
 	n.transport.Handle(rpc.VerbHot, n.handleHot)
+	n.transport.Handle(rpc.VerbSQL, n.handleSQL)
 	n.transport.Handle(rpc.VerbTrace, c.handleTrace)
 	n.transport.Handle(rpc.VerbPing, func(in *rpc.Inbound) { in.Reply(nil, nil) })
 	if err := errors.Join(n.openRepair(), n.openPurge(incarnation), n.openFiles()); err != nil {

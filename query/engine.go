@@ -9,8 +9,10 @@ import (
 	"errors"
 
 	"nodedb/query/cql"
+	"nodedb/query/exchange"
 	"nodedb/query/exec"
 	"nodedb/query/plan"
+	"nodedb/query/sql"
 	"nodedb/query/wire"
 )
 
@@ -83,6 +85,7 @@ type Engine struct {
 	missed   missed
 	secured  bool // permissions count
 	audit    Auditor
+	sql      *exchange.Runner // nil: CQL alone
 }
 
 // Auditor hears what was run. err says how it ended; several plans are a batch, and none is a text that is no statement. Who isn't wanted needn't be told of.
@@ -97,7 +100,8 @@ type Options struct {
 	MaxPreparedCost int64  // bytes of memory that those are taken to cost together (costOf), by the same rule; default 256 MiB
 	ReleaseVersion  string // system.local release_version, what drivers see (e.g. 5.0.0; must parse as a Cassandra version)
 	Exec            exec.Options
-	Audit           Auditor // nil: nobody hears
+	Audit           Auditor           // nil: nobody hears
+	SQL             *exchange.Options // nil: CQL alone
 }
 
 // DefaultMaxPrepared is how many prepared statements are kept where Options don't say.
@@ -114,7 +118,11 @@ func NewEngine(c exec.Cluster, o Options) *Engine {
 	if o.MaxPreparedCost <= 0 {
 		o.MaxPreparedCost = DefaultMaxPreparedCost
 	}
-	return &Engine{exec: exec.New(c, o.Exec), prepared: newCache(o.MaxPrepared, o.MaxPreparedCost), secured: o.Exec.Authorizes, audit: o.Audit}
+	e := &Engine{exec: exec.New(c, o.Exec), prepared: newCache(o.MaxPrepared, o.MaxPreparedCost), secured: o.Exec.Authorizes, audit: o.Audit}
+	if o.SQL != nil {
+		e.sql = exchange.New(e.exec, *o.SQL)
+	}
+	return e
 }
 
 // audited says whether somebody hears of a statement.
@@ -136,8 +144,8 @@ func keyspaceOf(s *Session, override string) string {
 	return s.Keyspace
 }
 
-// plan parses and plans a statement.
-func (e *Engine) plan(text, keyspace string) (*plan.Plan, error) {
+// planCQL parses and plans a statement.
+func (e *Engine) planCQL(text, keyspace string) (*plan.Plan, error) {
 	parsed, err := cql.Parse(text)
 	if err != nil {
 		var refused *cql.Error
@@ -189,6 +197,9 @@ func (e *Engine) runAllowed(ctx context.Context, s *Session, planned *plan.Plan,
 		return nil, err
 	}
 	p.Identity = s.Identity
+	if body, ok := planned.Body.(*sql.Statement); ok {
+		return e.runSQL(ctx, s, planned, body, p)
+	}
 	res, err := e.exec.Run(ctx, planned, p)
 	if err == nil && res.Kind == ResultSetKeyspace {
 		s.Keyspace = res.Keyspace

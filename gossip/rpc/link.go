@@ -17,7 +17,7 @@ const (
 
 func laneOf(v Verb) lane {
 	switch v {
-	case VerbStream, VerbTree, VerbRepair:
+	case VerbStream, VerbTree, VerbRepair, VerbSQL:
 		return laneBulk
 	}
 	return laneData

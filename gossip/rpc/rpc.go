@@ -65,6 +65,8 @@ const (
 	VerbPurge
 	// VerbHot has a member count requests by partition for a while.
 	VerbHot
+	// VerbSQL runs a page of a query's scan, or asks the node that keeps a result for its next page.
+	VerbSQL
 )
 
 // Errors of a call. Remote failures come back as *RemoteError.

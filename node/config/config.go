@@ -135,6 +135,14 @@ type Config struct {
 	// PreparedCacheSize: a statement is taken to cost 4KiB and 64 bytes a character; at most 10,000 are kept. Clients prepare again what was dropped.
 	PreparedCacheSize Size `key:"prepared_statements_cache_size" default:"256MiB" help:"memory of prepared statements; beyond it the least recently used are dropped"`
 
+	// SQLEnabled: see query/sql/README.md.
+	SQLEnabled        bool     `key:"sql_enabled" default:"true" help:"answer joins, subqueries and what else of SQL that CQL refuses"`
+	SQLMemory         Size     `key:"sql_memory" default:"0" help:"memory of all queries of SQL on this node; 0: an eighth of what the machine allows"`
+	SQLQueryMemory    Size     `key:"sql_query_memory" default:"0" help:"memory of one query of SQL, which goes on on disk as it gets near; 0: half of sql_memory"`
+	SQLSpillSize      Size     `key:"sql_spill_size" default:"16GiB" help:"disk that all queries of SQL on this node may use; 0: none"`
+	SQLBlockCacheSize Size     `key:"sql_block_cache_size" default:"0" help:"memory of the columns that SQL has read; 0: a 16th of what the machine allows; less than 1MiB: none"`
+	SQLRequestTimeout Duration `key:"sql_request_timeout" default:"10m" help:"how long a query of SQL may work on one page of its result"`
+
 	LogLevel  string `key:"log_level" default:"info" one:"debug info warn error" help:"debug, info, warn or error"`
 	LogFormat string `key:"log_format" default:"text" one:"text json" help:"text or json"`
 

@@ -124,6 +124,10 @@ func (e *Event) of(p *plan.Plan) {
 	switch body := p.Body.(type) {
 	case *plan.Select:
 		e.Category = "QUERY"
+	case plan.SQL:
+		if e.Category = "QUERY"; body.Writes() {
+			e.Category = "DML"
+		}
 	case *plan.Write, *plan.Batch:
 		e.Category = "DML"
 	case *plan.Change:

@@ -89,6 +89,11 @@ func AgainOf(p *plan.Plan) Again {
 		writes = body.Writes
 	case *plan.Change:
 		return AgainMore
+	case plan.SQL:
+		if body.Writes() {
+			return AgainMore
+		}
+		return AgainReads
 	default:
 		return AgainReads
 	}

@@ -49,7 +49,7 @@ func (s *Schema) Keyspace(name string) (*schema.Keyspace, bool) {
 
 // Plan is a prepared statement. It is immutable: any number of requests run it at the same time.
 type Plan struct {
-	// Body is one of *Select, *Write, *Batch, *Change, *Use, *Describe, *Access, *Nothing.
+	// Body is one of *Select, *Write, *Batch, *Change, *Use, *Describe, *Access, *Nothing, SQL.
 	Body any
 	// Kind names the statement for people: "SELECT", "CREATE TABLE".
 	Kind string
@@ -95,7 +95,7 @@ func (p *Plan) Valid(s *Schema) bool {
 		return true
 	}
 	switch p.Body.(type) {
-	case *Change, *Access:
+	case *Change, *Access, SQL:
 		return false // types and tables it looked at may be others now
 	}
 	for _, t := range p.Tables {

@@ -222,6 +222,7 @@ func (e *Engine) commit(w *write, ms []row.Mutation, done func(error)) {
 	if w.memory {
 		w.tables.applyMemory(ms)
 	}
+	w.tables.noteChanges(ms)
 	hot := e.afterVisible(w)
 	if w.batch != nil {
 		e.syncing <- pendingSync{w, done} // w, done, and leave are the sync waiter's now

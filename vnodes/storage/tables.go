@@ -33,6 +33,7 @@ type table struct {
 	memory *memTable // nil: on disk
 
 	indexes atomic.Pointer[[]*index]  // nil: it has none
+	changes atomic.Pointer[changes]   // nil: nobody has asked for them
 	purge   atomic.Pointer[row.Purge] // what reads leave out; nil: nothing
 
 	// headers says that some partition may have a header, so that reads look for it; without, a read deep inside a
@@ -237,6 +238,7 @@ func (e *Engine) DeleteRange(id row.StorageID, r vnodes.Range) error {
 	if err != nil {
 		return fmt.Errorf("storage: delete a range: %w", err)
 	}
+	defer t.forgetChanges()
 	if t.memory != nil {
 		for _, part := range unwrap(r) {
 			lower, upper := appendRangeBounds(nil, nil, id, part)

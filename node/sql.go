@@ -1,0 +1,35 @@
+package node
+
+import (
+	"cmp"
+	"time"
+
+	"nodedb/gossip/rpc"
+	"nodedb/query/exchange"
+	"nodedb/query/flow"
+	"nodedb/vnodes/storage"
+)
+
+// sqlOptions wires SQL; nil: it is switched off.
+func (n *Node) sqlOptions() (*exchange.Options, error) {
+	c := n.Config
+	if !c.SQLEnabled {
+		return nil, nil
+	}
+	create, err := exchange.SpillTo(n.FS, n.FS.PathJoin(c.Data, "spill"), n.engine.Room)
+	share := storage.MemoryBytes() / 8
+	total := cmp.Or(c.SQLMemory, max(share, c.SQLQueryMemory))
+	return &exchange.Options{
+		Self: n.cluster.self, DC: c.Datacenter, Release: n.Release, Cluster: n.cluster, Transport: n.transport, Guardrails: &c.Guardrails, Logger: n.logger, Now: n.Host.Wall,
+		Pool:    &flow.Pool{Query: cmp.Or(c.SQLQueryMemory, total/2), Total: total, Disk: c.SQLSpillSize, Create: create},
+		Timeout: time.Duration(c.SQLRequestTimeout), BlockBytes: cmp.Or(c.SQLBlockCacheSize, share/2) >> 20 << 20, ReadOwn: n.replica.Read, Changed: n.engine.Changed,
+	}, err
+}
+
+func (n *Node) handleSQL(in *rpc.Inbound) {
+	if !n.ready.Load() || n.doors.engine.SQL() == nil {
+		in.Reply(nil, &rpc.RemoteError{Code: rpc.CodeNotReady, Message: "the node runs no SQL now"})
+		return
+	}
+	n.doors.engine.SQL().Handle(in)
+}

@@ -1,0 +1,145 @@
+// Package exchange runs SQL on a cluster: scans are cut into tasks for the nodes that own the rows, and results wait in cursors for their next page. It may
+// import query/sql, query/flow, query/exec, query/plan, query/wire, query/guardrails and lower floors. Start reading at Runner, then scan.go.
+package exchange
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"runtime"
+	"runtime/debug"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"nodedb/coordinator"
+	"nodedb/gossip/rpc"
+	"nodedb/query/exec"
+	"nodedb/query/flow"
+	"nodedb/query/guardrails"
+	"nodedb/query/plan"
+	"nodedb/query/sql"
+	"nodedb/query/wire"
+	"nodedb/vnodes"
+	"nodedb/vnodes/row"
+)
+
+// Options of New.
+type Options struct {
+	Self       vnodes.HostID
+	DC         string
+	Release    string // tasks go only between nodes of one release: each plans the statement itself
+	Cluster    coordinator.Cluster
+	Transport  rpc.Transport
+	Guardrails *guardrails.Settings
+	Logger     *slog.Logger
+	Now        func() time.Time
+	Pool       *flow.Pool
+	Timeout    time.Duration // of one page of a result
+	BlockBytes int64         // memory of column blocks; 0: none are kept
+
+	// ReadOwn reads this node's replica, and Changed tells what was written to it (storage.Engine.Changed).
+	ReadOwn func(context.Context, *coordinator.ReadMessage, func(*coordinator.ReadReply, error))
+	Changed func(table row.StorageID, since uint64, in vnodes.Range) (tokens []vnodes.Token, now uint64, known bool)
+}
+
+// Runner runs the statements of package sql. Safe for concurrent use.
+type Runner struct {
+	Options
+	exec    *exec.Executor // as clients have it
+	scans   *exec.Executor // without the guardrails of clients' pages
+	own     *exec.Executor // and on this node's replica alone
+	workers chan struct{}  // a place for each page that is worked on
+	guests  chan struct{}  // and for each request of another node
+	blocks  blocks
+	small   [smallTables]atomic.Uint32 // their storage ids
+	life    context.Context
+	end     context.CancelCauseFunc
+	running sync.WaitGroup // cursors and guests
+
+	mu struct {
+		sync.Mutex
+		cursors map[cursorID]*cursor
+		plans   map[uint64]*plan.Plan // of other nodes' statements, by their fingerprints
+	}
+}
+
+var errClosed = wire.Errorf(wire.CodeOverloaded, "the node is shutting down")
+
+// New makes a runner.
+func New(x *exec.Executor, o Options) *Runner {
+	none := &guardrails.Settings{}
+	r := &Runner{Options: o, exec: x, scans: x.With(x.Cluster(), none), workers: make(chan struct{}, runtime.GOMAXPROCS(0)), guests: make(chan struct{}, maxGuests)}
+	r.own = x.With(ownReplica{x.Cluster(), r}, none)
+	r.life, r.end = context.WithCancelCause(context.Background())
+	r.mu.cursors, r.mu.plans = map[cursorID]*cursor{}, map[uint64]*plan.Plan{}
+	r.blocks.most = o.BlockBytes
+	return r
+}
+
+// Close ends all queries, and waits for them.
+func (r *Runner) Close() {
+	r.mu.Lock()
+	r.end(errClosed)
+	r.mu.Unlock()
+	r.running.Wait()
+	r.blocks.clear()
+}
+
+// Run gives a page of a statement's result. REQUIRES: params.Identity may run it. Errors are *wire.Error.
+func (r *Runner) Run(ctx context.Context, p *plan.Plan, params *exec.Params) (res *exec.Result, err error) {
+	if len(params.PageState) > 0 {
+		res, err = r.resume(ctx, p, params)
+	} else {
+		res, err = r.begin(ctx, p, params)
+	}
+	if err != nil {
+		return nil, wireError(err)
+	}
+	return &exec.Result{Kind: exec.ResultRows, Columns: p.Columns, Rows: res.Rows, RowCount: res.RowCount, PageState: res.PageState}, nil
+}
+
+func (r *Runner) begin(ctx context.Context, p *plan.Plan, params *exec.Params) (*exec.Result, error) {
+	values, seconds, err := r.exec.Bind(p, params)
+	if err != nil {
+		return nil, err
+	}
+	q := &query{Runner: r, plan: p, Statement: p.Body.(*sql.Statement), stamp: params.Timestamp,
+		terms: terms{Level: params.Level, Identity: params.Identity, Seconds: seconds, Millis: r.Now().UnixMilli()}}
+	for _, v := range values { // the query outlives its request
+		q.terms.Values = append(q.terms.Values, append(v[:0:0], v...))
+	}
+	if q.Groups && !r.Guardrails.GroupBy {
+		return nil, errors.New("guardrail group_by violated: GROUP BY is not allowed (group_by_enabled)")
+	}
+	c, err := r.open(q)
+	if err != nil {
+		return nil, err
+	}
+	return c.ask(ctx, 0, params.PageSize)
+}
+
+// guard calls f, and gives what it fails with. A bug ends the query, not the node.
+func (r *Runner) guard(f func()) (err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			r.Logger.Error("a query has panicked", "panic", p, "stack", string(debug.Stack()))
+			err = wire.Errorf(wire.CodeServer, "internal error: %v", p)
+		}
+	}()
+	defer flow.Catch(&err)
+	f()
+	return nil
+}
+
+func wireError(err error) *wire.Error {
+	switch e, ok := errors.AsType[*wire.Error](err); {
+	case ok:
+		return e
+	case errors.Is(err, flow.ErrBusy):
+		return wire.Errorf(wire.CodeOverloaded, "%v", err)
+	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
+		return wire.Errorf(wire.CodeServer, "The request ended before its answer: %v", err)
+	}
+	return wire.Errorf(wire.CodeInvalid, "%v", err)
+}

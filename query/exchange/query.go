@@ -1,0 +1,112 @@
+package exchange
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"nodedb/coordinator/consistency"
+	"nodedb/query/exec"
+	"nodedb/query/flow"
+	"nodedb/query/plan"
+	"nodedb/query/sql"
+	"nodedb/vnodes/types"
+)
+
+// maxWrites is how many rows of an INSERT are under way at a time.
+const maxWrites = 128
+
+// terms are the same for all parts of one run of a statement, on whichever node.
+type terms struct {
+	Values   [][]byte
+	Level    consistency.Level
+	Identity string
+	Seconds  int64 // now, for TTLs
+	Millis   int64 // now, for functions
+}
+
+// query is one run of a statement.
+type query struct {
+	*Runner
+	*sql.Statement
+	plan   *plan.Plan
+	terms  terms
+	stamp  int64    // of an INSERT
+	failed sync.Map // of the nodes that didn't answer a task: they get no more
+
+	pages, remote, repeated, rows, cached atomic.Int64
+}
+
+func (q *query) newRun(ctx context.Context) *flow.Run {
+	return &flow.Run{Ctx: ctx, Pool: q.Pool, Params: q.terms.Values, Now: time.UnixMilli(q.terms.Millis), Source: q, Analyze: q.Analyze}
+}
+
+// run gives the result, batch by batch, with its columns in their order.
+func (q *query) run(ctx context.Context, give func(columns ...*flow.Vector)) {
+	x, need := q.newRun(ctx), flow.ColumnsOf(q.Columns...)
+	defer x.Close()
+	written := 0
+	if !q.Explain || q.Analyze {
+		for b := range x.Rows(q.Root, need) {
+			var columns []*flow.Vector
+			for _, c := range q.Columns {
+				columns = append(columns, b.Cols[c.Index])
+			}
+			if q.Insert != nil {
+				q.write(ctx, columns, written)
+				written += b.N
+			} else if !q.Explain {
+				give(columns...)
+			}
+		}
+	}
+	if q.Insert != nil {
+		give(flow.Integer(int64(written)).Value)
+	}
+	if q.Explain {
+		lines := x.Explain(q.Root, need)
+		if q.Analyze {
+			lines = append(lines, fmt.Sprintf("Read at %s: %d rows in %d pages; %d of them on other nodes, %d from column blocks, %d asked for again",
+				q.terms.Level, q.rows.Load(), q.pages.Load(), q.remote.Load(), q.cached.Load(), q.repeated.Load()))
+		}
+		give(&flow.Vector{Type: types.VarcharType, Null: make([]bool, len(lines)), S: lines})
+	}
+}
+
+// write inserts rows. All of a statement have one timestamp.
+func (q *query) write(ctx context.Context, columns []*flow.Vector, before int) {
+	if q.stamp == exec.NoTimestamp {
+		q.stamp = q.exec.Cluster().Timestamp()
+	}
+	until, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	var all sync.WaitGroup
+	var next, done atomic.Int64
+	rows := int64(len(columns[0].Null))
+	for range min(maxWrites, rows) {
+		all.Go(func() {
+			err := q.guard(func() {
+				for i := next.Add(1) - 1; i < rows; i = next.Add(1) - 1 {
+					flow.Check(context.Cause(until))
+					p := &exec.Params{Level: q.terms.Level, Timestamp: q.stamp, Identity: q.terms.Identity}
+					for _, v := range columns {
+						p.Values = append(p.Values, v.Value(int(i)))
+					}
+					flow.Must(q.exec.Run(ctx, q.Insert, p))
+					done.Add(1)
+				}
+			})
+			if err != nil {
+				fail(err)
+			}
+		})
+	}
+	all.Wait()
+	if err := context.Cause(until); err != nil {
+		e := *wireError(err)
+		e.Message = fmt.Sprintf("%s; %d rows were written, and stay", sql.Unplaced(e.Message), int64(before)+done.Load())
+		flow.Fail(&e)
+	}
+}

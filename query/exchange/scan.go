@@ -1,0 +1,225 @@
+package exchange
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"nodedb/query/exec"
+	"nodedb/query/flow"
+	"nodedb/query/plan"
+	"nodedb/query/sql"
+	"nodedb/vnodes"
+	"nodedb/vnodes/types"
+)
+
+const (
+	sliceBits   = 5                  // the ring is cut into 2^sliceBits slices, the same for all tables and queries
+	pageRows    = 4 * flow.BatchRows // of one task
+	smallRows   = flow.BatchRows     // a table that had fewer when it was last read is one slice
+	maxAhead    = 16                 // tasks of one scan that are under way, or wait to be taken
+	smallTables = 1024               // that are remembered
+)
+
+// task is one page of a scan: of a range of tokens, or of a partition.
+//
+// It leaves nothing behind where it runs, and any node can run it. Its answer counts whole or not at all, and says where the next task begins. So when a node
+// dies, another is asked the same, and no row is lost or doubled.
+type task struct {
+	Scan  int
+	Need  flow.Set
+	Range vnodes.Range
+	After []byte // CQL's page state
+
+	key [][]byte // of a partition, in the place of Range; such tasks don't travel
+}
+
+// outcome of a task.
+type outcome struct {
+	batches []*flow.Batch
+	next    []byte // After of the next task; nil: there is none
+	read    int    // rows
+	cached  bool
+}
+
+// scan is a sql.Scan under way.
+type scan struct {
+	*query
+	node  *sql.Scan
+	reads []sql.Selector
+	cql   *plan.Plan
+}
+
+func (q *query) newScan(node *sql.Scan, need flow.Set, where string) *scan {
+	s := &scan{query: q, node: node, reads: node.Reads(need)}
+	s.cql = s.planOf(s.selectors(), where)
+	return s
+}
+
+func (s *scan) selectors() (list []string) {
+	for _, c := range s.reads {
+		list = append(list, c.CQL)
+	}
+	return list
+}
+
+// planOf plans under the statement's schema. The plans have no Hash, so a page state of one holds for other columns too.
+func (s *scan) planOf(selectors []string, where string) *plan.Plan {
+	return sql.PlanCQL(s.node.CQL(selectors, where), &plan.Schema{Catalog: s.plan.Catalog, System: s.exec.System()}, s.plan.Session)
+}
+
+// Scan implements sql.Source. Outcomes are taken in the order of their tasks, and a task begins only when one was taken: that is the back-pressure.
+func (q *query) Scan(x *flow.Run, node *sql.Scan, need flow.Set, yield func(*flow.Batch) bool) {
+	todo, where := q.tasks(x, node)
+	s := q.newScan(node, need, where)
+	type begun struct {
+		task
+		outcome
+		done chan error
+	}
+	var queue []*begun
+	var all sync.WaitGroup
+	defer all.Wait()
+	ctx, cancel := context.WithCancel(x.Ctx)
+	defer cancel()
+	rows, most := 0, min(maxAhead, 2*cap(q.workers)*len(q.Cluster.View().Ring.Nodes()))
+	for ahead := 1; len(todo)+len(queue) > 0; ahead = min(2*ahead, most) { // a LIMIT may need no more than the first
+		for ; len(todo) > 0 && len(queue) < ahead; todo = todo[1:] {
+			b := &begun{task: todo[0], done: make(chan error, 1)}
+			b.Scan, b.Need, queue = node.Number, need, append(queue, b)
+			all.Go(func() { b.done <- q.guard(func() { b.outcome = s.anywhere(ctx, &b.task) }) })
+		}
+		b := queue[0]
+		queue = slices.Delete(queue, 0, 1)
+		flow.Check(<-b.done)
+		rows += b.read
+		if q.count(b.outcome); b.next != nil {
+			b.After = b.next
+			todo = append(todo, b.task)
+		}
+		for _, batch := range b.batches {
+			if !yield(batch) {
+				return
+			}
+		}
+	}
+	if id := node.Table.Storage; where == node.ByToken() && rows < smallRows {
+		q.small[id%smallTables].Store(uint32(id))
+	} else if rows >= smallRows {
+		q.small[id%smallTables].CompareAndSwap(uint32(id), 0)
+	}
+}
+
+func (q *query) count(o outcome) {
+	q.pages.Add(1)
+	if q.rows.Add(int64(o.read)); o.cached {
+		q.cached.Add(1)
+	}
+}
+
+// tasks gives the first task of each part of a scan, and their WHERE clause.
+func (q *query) tasks(x *flow.Run, node *sql.Scan) (list []task, where string) {
+	if node.Table.Virtual {
+		return []task{{key: [][]byte{}}}, ""
+	}
+	if keys := node.Keys(x); keys != nil {
+		for _, key := range keys.Values {
+			list = append(list, task{key: key})
+		}
+		return list, keys.Where
+	}
+	if !q.Guardrails.AllowFiltering {
+		flow.Failf("guardrail allow_filtering violated: the query would read all of %s (allow_filtering_enabled); name its partitions", node.Table.Name)
+	}
+	place, _ := placement(q.Cluster.View(), node)
+	small := q.small[node.Table.Storage%smallTables].Load() == uint32(node.Table.Storage)
+	for at := vnodes.MinToken; at < vnodes.MaxToken; {
+		_, end := place.Run(at)
+		if !small {
+			end = min(end, (at+1)|(1<<(64-sliceBits)-1))
+		}
+		list, at = append(list, task{Range: vnodes.Range{Start: at, End: end}}), end
+	}
+	return list, node.ByToken()
+}
+
+// anywhere runs a task on an owner of its range, or the next; at last here, by the coordinator, whose error is the query's.
+func (s *scan) anywhere(ctx context.Context, t *task) outcome {
+	for _, n := range s.owners(t) {
+		if n.ID == s.Self {
+			break
+		}
+		if _, failed := s.failed.Load(n.ID); failed || !s.Cluster.Alive(n.ID) {
+			continue
+		}
+		o, err := s.there(ctx, n, t)
+		if flow.Check(context.Cause(ctx)); err == nil {
+			s.remote.Add(1)
+			return o
+		}
+		s.Logger.Debug("a part of a query is run elsewhere", "node", n.Address, "why", err)
+		s.failed.Store(n.ID, true)
+		s.repeated.Add(1)
+	}
+	return s.here(ctx, t)
+}
+
+// owners gives those in this data centre. Each slice has its favourite, whoever asks: the work is spread, and column blocks are kept once.
+func (s *scan) owners(t *task) []*vnodes.Node {
+	if t.key != nil {
+		return nil
+	}
+	place, _ := placement(s.Cluster.View(), s.node)
+	list := slices.DeleteFunc(slices.Clone(place.Replicas(t.Range.End).Old), func(n *vnodes.Node) bool { return n.DC != s.DC })
+	slices.SortFunc(list, func(a, b *vnodes.Node) int { return slices.Compare(a.ID[:], b.ID[:]) })
+	first := int(uint64(t.Range.End)>>(64-sliceBits)) % max(1, len(list))
+	return slices.Concat(list[first:], list[:first])
+}
+
+// here runs a task on this node.
+func (s *scan) here(ctx context.Context, t *task) (o outcome) {
+	values := t.key
+	if t.key == nil {
+		values = bounds(t.Range)
+		select {
+		case s.workers <- struct{}{}:
+			defer func() { <-s.workers }()
+		case <-ctx.Done():
+			flow.Fail(context.Cause(ctx))
+		}
+	}
+	var columns []*flow.Vector
+	if b, kept := s.block(ctx, t); b != nil {
+		columns, o = b.columnsOf(s.selectors()), outcome{next: b.next, read: b.N, cached: kept}
+	} else {
+		page, next := s.read(ctx, s.scans, s.cql, values, t.After)
+		columns, o = page.Cols, outcome{next: next, read: page.N}
+	}
+	if table := s.node.Table; !(&plan.Plan{Tables: s.cql.Tables}).Valid(s.exec.Schema()) {
+		flow.Failf("%s.%s was altered, truncated or dropped while it was read; run the query again", table.Keyspace, table.Name)
+	}
+	page := &flow.Batch{N: o.read}
+	for i, c := range s.reads {
+		page.Put(c.Index, columns[i])
+	}
+	x := s.newRun(ctx)
+	defer x.Close()
+	o.batches = s.node.Reduce(x, page, t.Need)
+	return o
+}
+
+func bounds(r vnodes.Range) [][]byte {
+	return [][]byte{types.AppendInt64(nil, int64(r.Start)), types.AppendInt64(nil, int64(r.End))}
+}
+
+// read gives a page of a SELECT of CQL.
+func (s *scan) read(ctx context.Context, x *exec.Executor, p *plan.Plan, values [][]byte, after []byte) (page *flow.Batch, next []byte) {
+	res := flow.Must(x.Run(ctx, p, &exec.Params{Values: values, Level: s.terms.Level, PageSize: pageRows, PageState: after, HasNow: true, NowSeconds: s.terms.Seconds,
+		Identity: s.terms.Identity}))
+	defer res.Release()
+	var of []*types.Type
+	for _, c := range res.Columns {
+		of = append(of, c.Type)
+	}
+	return &flow.Batch{N: res.RowCount, Cols: flow.Decode(res.Rows, res.RowCount, of)}, res.PageState
+}

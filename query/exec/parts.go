@@ -1,0 +1,38 @@
+package exec
+
+import (
+	"nodedb/query/guardrails"
+	"nodedb/query/plan"
+	"nodedb/vnodes"
+)
+
+// With gives an executor like this one on another cluster and with other guardrails: for the SELECTs that are parts of a query of SQL.
+func (x *Executor) With(c Cluster, g *guardrails.Settings) *Executor {
+	return &Executor{cluster: c, system: x.system, sources: x.sources, release: x.release, traces: x.traces, guards: newGuards(g), authorizes: x.authorizes}
+}
+
+// Bind checks a read that is run elsewhere. It gives its values in the markers' order, and its time in seconds.
+func (x *Executor) Bind(p *plan.Plan, params *Params) (values [][]byte, now int64, err error) {
+	r := request{x: x, plan: p, params: params}
+	if err := r.bind(p, params.Values, params.Unset, params.Names); err != nil {
+		return nil, 0, err
+	}
+	for i, unset := range r.env.Unset {
+		if unset {
+			return nil, 0, p.Places[i].Errorf("Invalid unset value")
+		}
+	}
+	return r.env.Values, r.env.Now, r.guardLevel("read", params.Level, nil, x.guards.ReadLevelsDisallowed)
+}
+
+// TokenOf gives the token that a SELECT's page state stands in; false: it is none.
+func TokenOf(state []byte) (vnodes.Token, bool) {
+	if len(state) == 0 {
+		return 0, false
+	}
+	s, err := decodePageState(state)
+	if err != nil {
+		return 0, false
+	}
+	return s.position.Token, true
+}

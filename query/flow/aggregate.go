@@ -1,0 +1,291 @@
+package flow
+
+import (
+	"math"
+	"strings"
+
+	"github.com/axiomhq/hyperloglog"
+
+	"nodedb/vnodes/types"
+)
+
+// state is an aggregate of the rows so far. Rows with a NULL argument don't reach it.
+type state interface {
+	// add takes row i, and says how many more bytes the state holds.
+	add(args []*Vector, i int) int
+	// result sets value i; more rows may follow.
+	result(out *Vector, i int)
+}
+
+// merger is a state that can take the rows of another: frames of windows are put together of such.
+type merger interface{ merge(state) }
+
+// Fold is an aggregate function.
+type Fold struct {
+	// Overloads are the types of the result, then of the arguments. nil is any type, and as a result that of the first argument.
+	Overloads [][]*types.Type
+	bytes     int // of an empty state
+	begin     func(*Run, *Call) state
+}
+
+// FoldOf finds an aggregate function; nil: there is none.
+func FoldOf(name string) *Fold { return folds[name] }
+
+var folds = map[string]*Fold{}
+
+func init() {
+	type overloads = [][]*types.Type
+	newSum := func(_ *Run, c *Call) state { return &sum{mean: c.Name == "avg"} }
+	folds["count"] = &Fold{overloads{{bigint}, {bigint, nil}}, 24, func(*Run, *Call) state { return new(counter) }}
+	folds["sum"] = &Fold{overloads{{bigint, bigint}, {decimal, decimal}, {double, double}}, 64, newSum}
+	folds["avg"] = &Fold{overloads{{double, bigint}, {double, decimal}, {double, double}}, 64, newSum}
+	folds["approx_count_distinct"] = &Fold{overloads{{bigint, nil}}, 256, func(*Run, *Call) state { return &sketch{of: hyperloglog.New14()} }}
+	for name, direction := range map[string]int{"min": -1, "max": 1, "any_value": 0, "bool_and": -1, "bool_or": 1, "min_by": -1, "max_by": 1} {
+		folds[name] = &Fold{overloads{{nil, nil}}, 208, func(*Run, *Call) state { return &extreme{direction: direction} }}
+	}
+	folds["bool_and"].Overloads, folds["bool_or"].Overloads = overloads{{boolean, boolean}}, overloads{{boolean, boolean}}
+	folds["min_by"].Overloads, folds["max_by"].Overloads = overloads{{nil, nil, nil}}, overloads{{nil, nil, nil}}
+	newMoments := func(_ *Run, c *Call) state { return &moments{name: c.Name} }
+	for _, name := range []string{"var_samp", "var_pop", "stddev_samp", "stddev_pop"} {
+		folds[name] = &Fold{overloads{{double, double}}, 80, newMoments}
+	}
+	for _, name := range []string{"covar_samp", "covar_pop", "corr"} {
+		folds[name] = &Fold{overloads{{double, double, double}}, 80, newMoments}
+	}
+	whole := func(name string, f func(out *Vector, i int, values, option *Vector), signature ...*types.Type) {
+		folds[name] = &Fold{overloads{signature}, 512, func(x *Run, c *Call) state { return &ordered{x: x, call: c, finish: f} }}
+	}
+	whole("string_agg", joinTexts, text, text, text)
+	whole("array_agg", makeList, nil, nil)
+	whole("percentile_cont", interpolate, double, double, double)
+	whole("percentile_disc", func(out *Vector, i int, values, option *Vector) {
+		out.set(i, values, max(0, int(math.Ceil(fraction(option)*float64(len(values.Null))))-1))
+	}, nil, nil, double)
+	whole("mode", mostFrequent, nil, nil)
+	whole("ts_change_count", func(out *Vector, i int, values, _ *Vector) {
+		for j := 1; j < len(values.Null); j++ {
+			out.I[i] += truth(compare(values, j-1, values, j) != 0)
+		}
+	}, bigint, nil)
+}
+
+type counter int64
+
+func (c *counter) add([]*Vector, int) int    { *c++; return 0 }
+func (c *counter) merge(o state)             { *c += *o.(*counter) }
+func (c *counter) result(out *Vector, i int) { out.I[i] = int64(*c) }
+
+// sum is sum and avg. Integers are summed exactly, so only a result can be out of range.
+type sum struct {
+	exact Decimal
+	float float64
+	n     int64
+	mean  bool
+}
+
+func (s *sum) add(args []*Vector, i int) int {
+	switch v := args[0]; {
+	case v.Class == Floats:
+		s.float += v.F[i]
+	case v.Class == Decimals:
+		s.exact = s.exact.add(v.D[i])
+	case s.exact.large == nil && sumFits(s.exact.small, v.I[i]):
+		s.exact.small += v.I[i]
+	default:
+		s.exact = s.exact.add(Decimal{small: v.I[i]})
+	}
+	s.n++
+	return 0
+}
+
+func (s *sum) merge(other state) {
+	o := other.(*sum)
+	s.exact, s.float, s.n = s.exact.add(o.exact), s.float+o.float, s.n+o.n
+}
+
+func (s *sum) result(out *Vector, i int) {
+	switch {
+	case s.n == 0:
+		out.Null[i] = true
+	case s.mean:
+		out.F[i] = (s.float + s.exact.float()) / float64(s.n)
+	case out.Class == Floats:
+		out.F[i] = s.float
+	case out.Class == Decimals:
+		out.D[i] = s.exact
+	default:
+		inRange(s.exact.large == nil)
+		out.I[i] = s.exact.small
+	}
+}
+
+// extreme is the first argument of the row whose last argument lies furthest in a direction.
+type extreme struct {
+	direction int
+	best      []*Vector
+}
+
+func (e *extreme) add(args []*Vector, i int) (bytes int) {
+	if by := len(args) - 1; e.best == nil {
+		for _, a := range args {
+			e.best = append(e.best, NewVector(a.Type, 1))
+		}
+	} else if compare(args[by], i, e.best[by], 0)*e.direction <= 0 {
+		return 0
+	}
+	for k, a := range args {
+		e.best[k].Null[0] = true
+		bytes += improve(e.best[k], 0, a, i, 0)
+	}
+	return bytes
+}
+
+func (e *extreme) merge(other state) {
+	if o := other.(*extreme); o.best != nil {
+		e.add(o.best, 0)
+	}
+}
+
+func (e *extreme) result(out *Vector, i int) {
+	if out.Null[i] = e.best == nil; e.best != nil {
+		out.set(i, e.best[0], 0)
+	}
+}
+
+// moments are means, and sums of products of deviations from them: unlike sums of squares they lose no digits to a large mean.
+type moments struct {
+	name                string
+	n, x, y, xx, yy, xy float64
+}
+
+func (m *moments) add(args []*Vector, i int) int {
+	m.merge(&moments{n: 1, x: args[0].F[i], y: args[len(args)-1].F[i]})
+	return 0
+}
+
+func (m *moments) merge(other state) {
+	o := other.(*moments)
+	if o.n == 0 {
+		return
+	}
+	dx, dy, share := o.x-m.x, o.y-m.y, o.n/(m.n+o.n)
+	m.xx, m.yy, m.xy = m.xx+o.xx+dx*dx*m.n*share, m.yy+o.yy+dy*dy*m.n*share, m.xy+o.xy+dx*dy*m.n*share
+	m.n, m.x, m.y = m.n+o.n, m.x+dx*share, m.y+dy*share
+}
+
+func (m *moments) result(out *Vector, i int) {
+	by := m.n - float64(truth(strings.HasSuffix(m.name, "_samp")))
+	if m.name == "corr" {
+		by = math.Sqrt(m.xx * m.yy)
+	}
+	switch {
+	case by <= 0:
+		out.Null[i] = true
+	case strings.HasPrefix(m.name, "stddev"):
+		out.F[i] = math.Sqrt(m.xy / by)
+	default:
+		out.F[i] = m.xy / by
+	}
+}
+
+// sketch counts distinct values within about 1%, in 16 KiB at most.
+type sketch struct {
+	of  *hyperloglog.Sketch
+	key []byte
+	n   int
+}
+
+func (s *sketch) add(args []*Vector, i int) int {
+	s.key = appendKey(s.key[:0], args, i)
+	s.of.Insert(s.key)
+	s.n++
+	return 8 * int(truth(s.n <= 2048))
+}
+
+func (s *sketch) result(out *Vector, i int) { out.I[i] = int64(s.of.Estimate()) }
+
+// ordered keeps all values, for a function that needs them in order. A second argument is the same for all rows.
+type ordered struct {
+	x      *Run
+	call   *Call
+	finish func(out *Vector, i int, values, option *Vector)
+	values *Vector
+	option *Vector
+	keys   []*Vector // values itself, where they are their own order
+}
+
+func (o *ordered) add(args []*Vector, i int) int {
+	n := len(o.call.Args)
+	if o.values == nil {
+		o.values, o.option = NewVector(args[0].Type, 0), NewVector(args[n-1].Type, 0)
+		o.option.push(args[n-1], i)
+		for _, k := range o.call.Order {
+			if k.By.Equal(o.call.Args[0]) {
+				o.keys = append(o.keys, o.values)
+			} else {
+				o.keys = append(o.keys, NewVector(k.By.Type, 0))
+			}
+		}
+	}
+	bytes := o.values.push(args[0], i)
+	for k, v := range o.keys {
+		if v != o.values {
+			bytes += v.push(args[n+k], i)
+		}
+	}
+	return bytes
+}
+
+func (o *ordered) result(out *Vector, i int) {
+	if o.values == nil {
+		out.Null[i] = o.call.Name != "ts_change_count"
+		return
+	}
+	o.finish(out, i, o.values.pick(o.x.sorted(o.call.Order, o.keys, len(o.values.Null))), o.option)
+}
+
+func joinTexts(out *Vector, i int, values, separator *Vector) {
+	size := 0
+	for _, s := range values.S {
+		size += len(s) + len(separator.S[0])
+	}
+	textFits(int64(size))
+	out.S[i] = strings.Join(values.S, separator.S[0])
+}
+
+func makeList(out *Vector, i int, values, _ *Vector) {
+	list := types.AppendCount(nil, len(values.Null))
+	for j := range values.Null {
+		list = values.AppendElement(list, j)
+	}
+	textFits(int64(len(list)))
+	out.S[i] = string(list)
+}
+
+func fraction(v *Vector) float64 {
+	f := v.F[0]
+	if math.IsNaN(f) || f < 0 || f > 1 {
+		Failf("a percentile lies between 0 and 1, got %v", f)
+	}
+	return f
+}
+
+func interpolate(out *Vector, i int, values, option *Vector) {
+	whole, part := math.Modf(fraction(option) * float64(len(values.F)-1))
+	if out.F[i] = values.F[int(whole)]; part > 0 {
+		out.F[i] += part * (values.F[int(whole)+1] - out.F[i])
+	}
+}
+
+func mostFrequent(out *Vector, i int, values, _ *Vector) {
+	from, most := 0, -1
+	for j := range values.Null {
+		if compare(values, from, values, j) != 0 {
+			from = j
+		}
+		if j-from > most {
+			most = j - from
+			out.set(i, values, j)
+		}
+	}
+}

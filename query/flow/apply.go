@@ -1,0 +1,174 @@
+package flow
+
+import "strings"
+
+// What Apply asks of a subquery, beside a comparison with any of its values.
+const (
+	Exists = "exists"
+	Single = "value"
+)
+
+// Apply adds a column that a subquery decides.
+//
+// A correlated subquery doesn't run for each row. The distinct values of the outer columns are numbered and given to it as a table, it runs once for all of
+// them, and its rows say by that number whom they answer (Neumann and Kemper's dependent join). Where memory is tight that is done for a part of the input
+// at a time.
+type Apply struct {
+	Input, Sub Node
+	Test       string // Exists, Single, or a comparison: Left with any Value
+	Left       *Expr  // over Input
+	Value      *Expr  // over Sub
+	As         *Expr
+
+	Outer  []*Expr // the columns of Input that Sub looks at
+	Domain *Given  // their distinct values, and Number; nil without any
+	Number *Expr
+}
+
+// Shape implements Node.
+func (p *Apply) Shape() Shape {
+	return Shape{Name: "Subquery (" + p.Test + ")", Inputs: []*Node{&p.Input}, Aside: p.Sub, Exprs: append([]*Expr{p.Left}, p.Outer...), Makes: p.As.columns}
+}
+
+func (p *Apply) wanted() Set { return ColumnsOf(p.Value, p.Number) }
+
+// Rows implements Node.
+func (p *Apply) Rows(x *Run, need Set, yield func(*Batch) bool) {
+	a := account{x: x}
+	defer a.free()
+	input := x.Rows(p.Input, below(p, need))
+	if p.Domain == nil {
+		var all *answers
+		input(func(b *Batch) bool {
+			if all == nil {
+				all = p.ask(x, 1, &a)
+			}
+			return yield(p.answer(x, all, b, zeros(b.N), need))
+		})
+		return
+	}
+	var keys index
+	held, domain := x.newBuffer(), x.newBuffer()
+	defer func() { held.drop(); domain.drop() }()
+	flush := func() bool {
+		x.kept[p.Domain] = domain
+		all := p.ask(x, keys.len(), &a)
+		domain.drop()
+		for b := range held.rows {
+			if !yield(p.answer(x, all, b, keys.find(x.evalAll(p.Outer, b), b.N), need)) {
+				return false
+			}
+		}
+		a.free()
+		held.drop()
+		keys, held, domain = index{}, x.newBuffer(), x.newBuffer()
+		return true
+	}
+	for b := range input {
+		held.add(b)
+		if numbers, fresh := keys.add(x.evalAll(p.Outer, b), b.N, &a); len(fresh) > 0 {
+			a.grow(answerBytes * len(fresh))
+			values := b.only(p.Domain.Columns).pick(fresh)
+			values.Put(p.Number.Index, vectorOf(numbers).pick(fresh))
+			domain.add(values)
+		}
+		if a.tight() && !flush() {
+			return
+		}
+	}
+	if held.n > 0 {
+		flush()
+	}
+}
+
+func vectorOf(numbers []int32) *Vector {
+	v := NewVector(bigint, len(numbers))
+	for i, n := range numbers {
+		v.I[i] = int64(n)
+	}
+	return v
+}
+
+// answers is what has to be known of a subquery's rows, for each number.
+type answers struct {
+	any, null   []bool
+	least, most *Vector // of the values that aren't NULL
+	values      index   // of (number, value), for =
+}
+
+// answerBytes is what answers holds for a number at most, beside texts and values.
+const answerBytes = 52
+
+func (p *Apply) ask(x *Run, n int, a *account) *answers {
+	s := &answers{any: make([]bool, n), null: make([]bool, n)}
+	if p.Value != nil {
+		s.least, s.most = Nulls(p.Value.Type, n), Nulls(p.Value.Type, n)
+	}
+	for b := range x.Rows(p.Sub, p.wanted()) {
+		numbers := x.eval(p.Number, b)
+		for _, k := range numbers.I {
+			if p.Test == Single && s.any[k] {
+				Failf("a subquery that stands for a value gave more than one row")
+			}
+			s.any[k] = true
+		}
+		if p.Test == Exists {
+			if n == 1 {
+				break
+			}
+			continue
+		}
+		v := x.eval(p.Value, b)
+		if p.Test == "=" {
+			s.values.add([]*Vector{numbers, v}, b.N, a)
+		}
+		for i, k := range numbers.I {
+			if s.null[k] = s.null[k] || v.Null[i]; !v.Null[i] && p.Test != "=" {
+				a.grow(improve(s.least, int(k), v, i, -1) + improve(s.most, int(k), v, i, 1))
+			}
+		}
+	}
+	return s
+}
+
+// improve replaces a value by one that lies further in a direction, and says how many more bytes that takes.
+func improve(best *Vector, k int, v *Vector, i, direction int) (bytes int) {
+	if !best.Null[k] && compare(v, i, best, k)*direction <= 0 {
+		return 0
+	}
+	if v.Class != Strings {
+		best.set(k, v, i)
+		return 0
+	}
+	bytes = len(v.S[i]) - len(best.S[k])
+	best.S[k], best.Null[k] = strings.Clone(v.S[i]), false
+	return bytes
+}
+
+func (p *Apply) answer(x *Run, s *answers, b *Batch, numbers []int32, need Set) *Batch {
+	v := NewVector(boolean, b.N)
+	switch p.Test {
+	case Single:
+		v = s.least.pick(numbers)
+	case Exists:
+		for i, k := range numbers {
+			v.I[i] = truth(s.any[k])
+		}
+	default:
+		left, gives := x.eval(p.Left, b), comparisons[p.Test]
+		found := s.values.find([]*Vector{vectorOf(numbers), left}, b.N)
+		for i, k := range numbers {
+			switch {
+			case left.Null[i]:
+			case p.Test == "=":
+				v.I[i] = truth(found[i] >= 0)
+			case !s.least.Null[k]:
+				v.I[i] = gives[outcome(compare(left, i, s.least, int(k)))] | gives[outcome(compare(left, i, s.most, int(k)))]
+			}
+			v.Null[i] = v.I[i] == 0 && s.any[k] && (left.Null[i] || s.null[k])
+		}
+	}
+	out := b.only(need)
+	out.Put(p.As.Index, v)
+	return out
+}

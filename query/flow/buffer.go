@@ -1,0 +1,155 @@
+package flow
+
+import (
+	"io"
+
+	"github.com/cespare/xxhash/v2"
+
+	"nodedb/vnodes/types"
+)
+
+// File is where one query spills.
+type File interface {
+	io.Writer
+	io.ReaderAt
+	io.Closer
+}
+
+// buffer keeps rows in their order: in memory until that is tight, then all of them in the query's file, as the CQL values that Decode reads.
+type buffer struct {
+	account
+	memory  Batch
+	onDisk  bool
+	extents []extent
+	columns []int
+	types   []*types.Type
+	n, size int // rows, and the bytes that they take in memory
+}
+
+// extent is a batch in the file.
+type extent struct {
+	at          int64
+	bytes, rows int
+	sum         uint64
+}
+
+func (x *Run) newBuffer() *buffer { return &buffer{account: account{x: x}} }
+
+// collect keeps all rows.
+func (x *Run) collect(rows Rows) *buffer {
+	f := x.newBuffer()
+	for b := range rows {
+		f.add(b)
+	}
+	return f
+}
+
+func (f *buffer) add(b *Batch) {
+	f.n, f.size = f.n+b.N, f.size+b.Bytes()
+	if f.onDisk {
+		f.write(b)
+		return
+	}
+	if f.memory.keep(b, &f.account); f.tight() {
+		f.memory.pieces(func(b *Batch) bool { f.write(b); return true })
+		f.onDisk = true
+		f.drop()
+	}
+}
+
+// drop forgets the rows in memory.
+func (f *buffer) drop() {
+	f.memory = Batch{}
+	f.free()
+}
+
+func (f *buffer) write(b *Batch) {
+	for c, v := range b.Cols {
+		if v != nil && f.extents == nil {
+			f.columns, f.types = append(f.columns, c), append(f.types, v.Type)
+		}
+	}
+	data := b.AppendRows(make([]byte, 0, b.Bytes()), f.columns)
+	x := f.x
+	x.alive()
+	f.extents = append(f.extents, extent{x.spilled, len(data), b.N, xxhash.Sum64(data)})
+	x.spilled += int64(len(data))
+	if x.Pool.spilled.Add(int64(len(data))) > x.Pool.Disk {
+		Failf("%w: queries may spill %d MiB together (sql_spill_size)", ErrSpill, x.Pool.Disk>>20)
+	}
+	var err error
+	if x.file == nil {
+		x.file, err = x.Pool.Create()
+	}
+	if err == nil {
+		_, err = x.file.Write(data)
+	}
+	if err != nil {
+		Failf("%w: %w", ErrSpill, err)
+	}
+}
+
+func (f *buffer) read(e extent) *Batch {
+	f.x.alive()
+	data := make([]byte, e.bytes)
+	if n, err := f.x.file.ReadAt(data, e.at); n < len(data) {
+		Failf("%w: %w", ErrSpill, err)
+	}
+	if xxhash.Sum64(data) != e.sum {
+		Failf("%w: they came back changed", ErrSpill)
+	}
+	b := &Batch{N: e.rows}
+	for i, v := range Decode(data, e.rows, f.types) {
+		b.Put(f.columns[i], v)
+	}
+	return b
+}
+
+// rows gives all, as often as it is called.
+func (f *buffer) rows(yield func(*Batch) bool) {
+	for _, e := range f.extents {
+		if !yield(f.read(e)) {
+			return
+		}
+	}
+	f.memory.pieces(yield)
+}
+
+// load brings all rows into memory.
+func (f *buffer) load() *Batch {
+	for _, e := range f.extents {
+		f.memory.keep(f.read(e), &f.account)
+	}
+	f.extents, f.onDisk = nil, false
+	return &f.memory
+}
+
+// fanOut is how many partitions rows are spilled to at a time.
+const fanOut = 16
+
+// partitions are rows on disk, those of equal keys together.
+type partitions [fanOut]*buffer
+
+func (x *Run) newPartitions() (p partitions) {
+	for i := range p {
+		p[i] = x.newBuffer()
+		p[i].onDisk = true
+	}
+	return p
+}
+
+// add spreads a batch. Each level of partitions within partitions hashes otherwise.
+func (p *partitions) add(b *Batch, keys []*Vector, level int) {
+	var rows [fanOut][]int32
+	key := []byte{byte(level)}
+	for i := range b.N {
+		key = appendKey(key[:1], keys, i)
+		to := xxhash.Sum64(key) % fanOut
+		rows[to] = append(rows[to], int32(i))
+	}
+	for i, list := range rows {
+		if len(list) > 0 {
+			p[i].add(b.pick(list))
+		}
+	}
+}

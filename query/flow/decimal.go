@@ -1,0 +1,173 @@
+package flow
+
+import (
+	"cmp"
+	"encoding/binary"
+	"math"
+	"math/big"
+	"math/bits"
+	"strconv"
+	"strings"
+
+	"nodedb/vnodes/types"
+)
+
+// Decimal is an exact number, small × 10^-scale. Money fits 64 bits and allocates nothing; what doesn't is in large.
+type Decimal struct {
+	small int64
+	large *big.Int
+	scale int32
+}
+
+// smallDigits is how many digits always fit 64 bits.
+const smallDigits = 18
+
+func decimalOf(n *big.Int, scale int32) Decimal {
+	if n.BitLen() >= 8*types.MaxVarintBytes || max(scale, -scale) > types.MaxDecimalScale {
+		Failf("decimal out of range")
+	}
+	if n.IsInt64() {
+		return Decimal{small: n.Int64(), scale: scale}
+	}
+	return Decimal{large: n, scale: scale}
+}
+
+func decodeDecimal(varint []byte, scale int32) Decimal {
+	if len(varint) > 8 || len(varint) == 0 {
+		return decimalOf(types.DecodeVarint(varint), scale)
+	}
+	n := int64(int8(varint[0]))
+	for _, b := range varint[1:] {
+		n = n<<8 | int64(b)
+	}
+	return Decimal{small: n, scale: scale}
+}
+
+func (d Decimal) unscaled() *big.Int {
+	if d.large != nil {
+		return d.large
+	}
+	return big.NewInt(d.small)
+}
+
+func (d Decimal) bytes() int {
+	if d.large != nil {
+		return 56 + d.large.BitLen()/8
+	}
+	return 24
+}
+
+func tenTo(n int32) *big.Int { return new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(n)), nil) }
+
+func sumFits(a, b int64) bool { return (a+b > a) == (b > 0) }
+
+func productFits(a, b int64) bool {
+	high, low := bits.Mul64(uint64(max(a, -a)), uint64(max(b, -b)))
+	return high == 0 && (low <= math.MaxInt64 || low == 1<<63 && (a < 0) != (b < 0))
+}
+
+// widen gives the same number with at least a scale.
+func (d Decimal) widen(scale int32) Decimal {
+	by := scale - d.scale
+	if by <= 0 {
+		return d
+	}
+	if d.large == nil && by <= smallDigits {
+		if f := int64(math.Pow10(int(by))); productFits(d.small, f) {
+			return Decimal{small: d.small * f, scale: scale}
+		}
+	}
+	return decimalOf(new(big.Int).Mul(d.unscaled(), tenTo(by)), scale)
+}
+
+func (d Decimal) add(o Decimal) Decimal {
+	if d.scale != o.scale {
+		d, o = d.widen(o.scale), o.widen(d.scale)
+	}
+	if d.large == nil && o.large == nil && sumFits(d.small, o.small) {
+		return Decimal{small: d.small + o.small, scale: d.scale}
+	}
+	return decimalOf(new(big.Int).Add(d.unscaled(), o.unscaled()), d.scale)
+}
+
+func (d Decimal) times(o Decimal) Decimal {
+	scale := d.scale + o.scale
+	if d.large == nil && o.large == nil && productFits(d.small, o.small) && max(scale, -scale) <= types.MaxDecimalScale {
+		return Decimal{small: d.small * o.small, scale: scale}
+	}
+	return decimalOf(new(big.Int).Mul(d.unscaled(), o.unscaled()), scale)
+}
+
+func (d Decimal) negated() Decimal { return d.times(Decimal{small: -1}) }
+
+func (d Decimal) remainder(o Decimal) Decimal {
+	divisor(o.sign())
+	d, o = d.widen(o.scale), o.widen(d.scale)
+	return decimalOf(new(big.Int).Rem(d.unscaled(), o.unscaled()), d.scale)
+}
+
+func (d Decimal) sign() int64 { return int64(d.compare(Decimal{scale: d.scale})) }
+
+func (d Decimal) compare(o Decimal) int {
+	if d.scale != o.scale {
+		d, o = d.widen(o.scale), o.widen(d.scale)
+	}
+	if d.large == nil && o.large == nil {
+		return cmp.Compare(d.small, o.small)
+	}
+	return d.unscaled().Cmp(o.unscaled())
+}
+
+// round gives so many places behind the point.
+func (d Decimal) round(places int64, mode big.RoundingMode) Decimal {
+	if places > types.MaxDecimalScale || places < -types.MaxDecimalScale {
+		Failf("can't round to %d places", places)
+	}
+	scale := int32(places)
+	if scale >= d.scale {
+		return d.widen(scale)
+	}
+	unit := tenTo(d.scale - scale)
+	q, r := new(big.Int).QuoRem(d.unscaled(), unit, new(big.Int))
+	if s := r.Sign(); mode == big.ToNearestAway && r.Lsh(r, 1).CmpAbs(unit) >= 0 || mode == big.ToPositiveInf && s > 0 || mode == big.ToNegativeInf && s < 0 {
+		q.Add(q, big.NewInt(int64(s)))
+	}
+	return decimalOf(q, scale).widen(0)
+}
+
+func (d Decimal) float() float64 {
+	if d.large == nil && d.small < 1<<53 && d.small > -1<<53 && d.scale >= 0 && d.scale <= 22 { // both are exact, so the quotient is the nearest
+		return float64(d.small) / math.Pow10(int(d.scale))
+	}
+	f, _ := strconv.ParseFloat(d.unscaled().String()+"e"+strconv.Itoa(int(-d.scale)), 64) // infinite where it is out of range
+	return f
+}
+
+// String has no exponent.
+func (d Decimal) String() string {
+	d = d.widen(0)
+	digits, negative := strings.CutPrefix(d.unscaled().String(), "-")
+	if places := int(d.scale); places > 0 {
+		digits = strings.Repeat("0", max(0, places+1-len(digits))) + digits
+		digits = digits[:len(digits)-places] + "." + digits[len(digits)-places:]
+	}
+	if negative {
+		return "-" + digits
+	}
+	return digits
+}
+
+// appendKey leaves out trailing zeros: 1.0 is 1.00.
+func (d Decimal) appendKey(dst []byte) []byte {
+	var room [20]byte
+	digits := strconv.AppendInt(room[:0], d.small, 10)
+	if d.large != nil {
+		digits = d.large.Append(nil, 10)
+	} else if d.small == 0 {
+		return append(dst, 1)
+	}
+	for digits[len(digits)-1] == '0' {
+		digits, d.scale = digits[:len(digits)-1], d.scale-1
+	}
+	return binary.AppendVarint(append(append(dst, digits...), 'e'), int64(d.scale))
+}

@@ -1,0 +1,107 @@
+package flow
+
+import "strings"
+
+// maxDictionary is how many distinct texts a vector may have to get codes.
+const maxDictionary = 4096
+
+// Compact prepares a batch that is being made for being kept: each distinct text is held once, and nothing of the page that it came in.
+func (b *Batch) Compact() {
+	for _, v := range b.Cols {
+		if v.Class == Strings && !v.encode() {
+			own := NewVector(v.Type, 0)
+			own.extend(v)
+			copy(v.S, own.S)
+		}
+	}
+}
+
+// encode gives a vector codes; false: it has too many distinct texts.
+func (v *Vector) encode() bool {
+	known, codes, dictionary := map[string]int32{}, make([]int32, len(v.S)), Nulls(v.Type, 1)
+	for i, s := range v.S {
+		if v.Null[i] {
+			continue
+		}
+		if codes[i] = known[s]; codes[i] == 0 {
+			if len(known) == maxDictionary {
+				return false
+			}
+			codes[i], known[s] = int32(len(dictionary.S)), int32(len(dictionary.S))
+			dictionary.S, dictionary.Null = append(dictionary.S, strings.Clone(s)), append(dictionary.Null, false)
+		}
+		v.S[i] = dictionary.S[codes[i]]
+	}
+	v.codes, v.dictionary = codes, dictionary
+	return true
+}
+
+// Splice gives the rows of batches with the same columns as one that is compact.
+func Splice(parts []*Batch) *Batch {
+	n, at := 0, 0
+	for _, p := range parts {
+		n += p.N
+	}
+	out := parts[0].each(n, func(v *Vector) *Vector { return NewVector(v.Type, n) })
+	for _, p := range parts {
+		for c, v := range p.Cols {
+			out.Cols[c].copyAt(at, v)
+		}
+		at += p.N
+	}
+	out.Compact()
+	return out
+}
+
+func (v *Vector) copyAt(at int, o *Vector) {
+	to := v.slice(at, at+len(o.Null))
+	copy(to.Null, o.Null)
+	copy(to.I, o.I)
+	copy(to.F, o.F)
+	copy(to.S, o.S)
+	copy(to.D, o.D)
+}
+
+// combined gives each of n rows a number below size that stands for its values; nil: the columns have no such small numbers.
+func combined(columns []*Vector, n int) (codes []int32, size int) {
+	size = 1
+	for _, v := range columns {
+		own, distinct := v.smallCodes()
+		if size *= distinct; own == nil || size > 4*n {
+			return nil, 0
+		}
+		if codes == nil {
+			codes = own
+			continue
+		}
+		both := make([]int32, n)
+		for i, c := range own {
+			both[i] = codes[i]*int32(distinct) + c
+		}
+		codes = both
+	}
+	return codes, size
+}
+
+// smallCodes are those of the dictionary, or integers that lie close together, counted from the least. 0 is NULL.
+func (v *Vector) smallCodes() (codes []int32, distinct int) {
+	if v.dictionary != nil {
+		return v.codes, len(v.dictionary.S)
+	}
+	if len(v.I) == 0 {
+		return nil, 0
+	}
+	least, most := v.I[0], v.I[0]
+	for _, n := range v.I {
+		if least, most = min(least, n), max(most, n); uint64(most-least) > maxDictionary {
+			return nil, 0
+		}
+	}
+	codes = make([]int32, len(v.I))
+	for i, n := range v.I {
+		if !v.Null[i] {
+			codes[i] = int32(n-least) + 1
+		}
+	}
+	return codes, int(most-least) + 2
+}

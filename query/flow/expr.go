@@ -1,0 +1,309 @@
+package flow
+
+import (
+	"slices"
+	"strings"
+
+	"nodedb/vnodes/types"
+)
+
+// MaxTerms bounds the terms of an expression, counting each use of a shared one.
+const MaxTerms = 200_000
+
+// The operations that aren't calls of a kernel.
+const (
+	OpColumn   = "column"
+	OpValue    = "value"
+	OpParam    = "parameter"
+	OpNow      = "now"
+	OpAnd      = "AND"
+	OpOr       = "OR"
+	OpCase     = "CASE" // condition, result, condition, result, …, else
+	OpCoalesce = "coalesce"
+	OpIn       = "IN" // a value, then constants of its type
+	OpCast     = "cast"
+	OpRandom   = "random"
+)
+
+// Expr is a typed expression. Immutable.
+type Expr struct {
+	Op    string
+	Type  *types.Type
+	Args  []*Expr
+	Index int     // of a column or parameter
+	Name  string  // of a column, for people
+	Value *Vector // of OpValue
+
+	kernel   kernel
+	columns  Set
+	terms    int
+	volatile bool
+}
+
+// kernel fills out, which has zero values.
+type kernel func(out *Vector, args []*Vector)
+
+// Column refers to a column.
+func Column(index int, name string, t *types.Type) *Expr {
+	return &Expr{Op: OpColumn, Type: t, Index: index, Name: name, columns: SetOf(index)}
+}
+
+// Constant is a valid CQL value; nil is NULL.
+func Constant(t *types.Type, b []byte) *Expr {
+	return &Expr{Op: OpValue, Type: t, Value: ValueOf(t, b)}
+}
+
+// Integer is a bigint.
+func Integer(n int64) *Expr { return Constant(types.BigintType, types.AppendInt64(nil, n)) }
+
+// Form makes one of the operations that have no kernel.
+func Form(op string, t *types.Type, args ...*Expr) *Expr { return call(op, t, nil, args...) }
+
+func call(op string, t *types.Type, k kernel, args ...*Expr) *Expr {
+	e := &Expr{Op: op, Type: t, Args: args, kernel: k, columns: ColumnsOf(args...), volatile: op == OpRandom}
+	for _, a := range args {
+		e.terms += a.terms + 1
+		e.volatile = e.volatile || a.volatile
+	}
+	if e.terms > MaxTerms {
+		Failf("an expression may have %d terms", MaxTerms)
+	}
+	return e
+}
+
+// ColumnsOf gives the columns that expressions look at; nil ones look at none.
+func ColumnsOf(list ...*Expr) (s Set) {
+	for _, e := range list {
+		if e != nil && e.columns != nil {
+			s = s.Or(e.columns)
+		}
+	}
+	return s
+}
+
+// Fixed reports whether the value is the same for all rows of a run.
+func (e *Expr) Fixed() bool { return e.columns == nil && !e.volatile }
+
+// Volatile reports whether each evaluation may give another value.
+func (e *Expr) Volatile() bool { return e.volatile }
+
+// Equal reports whether two expressions are written alike.
+func (e *Expr) Equal(o *Expr) bool {
+	if e == o || e == nil || o == nil {
+		return e == o
+	}
+	return e.Op == o.Op && e.Index == o.Index && e.terms == o.terms && !e.volatile && e.Type.Equal(o.Type) &&
+		(e.Op != OpValue || e.String() == o.String()) && slices.EqualFunc(e.Args, o.Args, (*Expr).Equal)
+}
+
+// Replace gives the expression with the outermost parts replaced for which f gives something.
+func (e *Expr) Replace(f func(*Expr) *Expr) *Expr {
+	if e == nil {
+		return nil
+	}
+	if other := f(e); other != nil {
+		return other
+	}
+	if len(e.Args) == 0 {
+		return e
+	}
+	args := make([]*Expr, len(e.Args))
+	for i, a := range e.Args {
+		args[i] = a.Replace(f)
+	}
+	return call(e.Op, e.Type, e.kernel, args...)
+}
+
+// String is for EXPLAIN and errors.
+func (e *Expr) String() string {
+	switch {
+	case e.Op == OpColumn:
+		return e.Name
+	case e.Op == OpParam:
+		return "?"
+	case e.Op == OpValue:
+		return string(e.Type.AppendLiteral(nil, e.Value.Value(0)))
+	case e.Op == OpCast:
+		return e.Args[0].String()
+	case e.Op == OpIn:
+		return e.Args[0].String() + " IN (" + List(e.Args[1:]) + ")"
+	case len(e.Args) == 2 && e.Op == strings.ToUpper(e.Op):
+		return "(" + e.Args[0].String() + " " + e.Op + " " + e.Args[1].String() + ")"
+	}
+	return e.Op + "(" + List(e.Args) + ")"
+}
+
+// List writes the expressions that aren't nil.
+func List(list []*Expr) string {
+	var texts []string
+	for _, e := range list {
+		if e != nil {
+			texts = append(texts, e.String())
+		}
+	}
+	return strings.Join(texts, ", ")
+}
+
+// Scalar gives the one value of an expression without columns.
+func (x *Run) Scalar(e *Expr) *Vector { return x.compute(e, &Batch{N: 1}) }
+
+// eval gives a value for each row.
+func (x *Run) eval(e *Expr, b *Batch) *Vector {
+	switch {
+	case b.N == 0:
+		return NewVector(e.Type, 0)
+	case e.Op == OpColumn:
+		return b.Cols[e.Index]
+	case e.Fixed() && b.N > 1:
+		return x.Scalar(e).pick(zeros(b.N))
+	}
+	return x.compute(e, b)
+}
+
+var batchOfZeros [BatchRows]int32
+
+// zeros gives n zeros that nobody may change.
+func zeros(n int) []int32 {
+	if n <= BatchRows {
+		return batchOfZeros[:n]
+	}
+	return make([]int32, n)
+}
+
+func (x *Run) evalAll(list []*Expr, b *Batch) []*Vector {
+	out := make([]*Vector, len(list))
+	for i, e := range list {
+		out[i] = x.eval(e, b)
+	}
+	return out
+}
+
+// evalRows evaluates for some rows, in rising order: the others can't make it fail.
+func (x *Run) evalRows(e *Expr, b *Batch, rows []int32) *Vector {
+	if len(rows) < b.N {
+		b = b.only(e.columns).pick(rows)
+	}
+	return x.eval(e, b)
+}
+
+func (x *Run) compute(e *Expr, b *Batch) *Vector {
+	switch e.Op {
+	case OpValue:
+		return e.Value
+	case OpParam:
+		return ValueOf(e.Type, x.Params[e.Index])
+	case OpNow:
+		return ValueOf(e.Type, types.AppendTimestamp(nil, x.Now))
+	case OpAnd, OpOr:
+		return x.logic(e, b)
+	case OpCase, OpCoalesce:
+		return x.choose(e, b)
+	case OpIn:
+		return x.in(e, b)
+	}
+	args := x.evalAll(e.Args, b)
+	if e.kernel == nil { // a cast that changes no value
+		same := *args[0]
+		same.Type = e.Type
+		return &same
+	}
+	x.alive()
+	out := NewVector(e.Type, b.N)
+	e.kernel(out, args)
+	return out
+}
+
+// logic is AND and OR of three values. A row that is decided isn't looked at again.
+func (x *Run) logic(e *Expr, b *Batch) *Vector {
+	decides := truth(e.Op == OpOr)
+	out, open := NewVector(e.Type, b.N), upTo(b.N)
+	for _, a := range e.Args {
+		v, rest := x.evalRows(a, b, open), open[:0]
+		for i, r := range open {
+			if !v.Null[i] && v.I[i] == decides {
+				out.I[r], out.Null[r] = decides, false
+				continue
+			}
+			out.Null[r] = out.Null[r] || v.Null[i]
+			rest = append(rest, r)
+		}
+		open = rest
+	}
+	for _, r := range open {
+		out.I[r] = truth(!out.Null[r] && decides == 0)
+	}
+	return out
+}
+
+// choose is CASE and COALESCE.
+func (x *Run) choose(e *Expr, b *Batch) *Vector {
+	out, open := NewVector(e.Type, b.N), upTo(b.N)
+	for args := e.Args; len(args) > 0 && len(open) > 0; args = args[1:] {
+		taken, rest := open, []int32(nil)
+		if e.Op == OpCase && len(args) > 1 {
+			taken = nil
+			for i, holds := range x.evalRows(args[0], b, open).I {
+				if holds != 0 {
+					taken = append(taken, open[i])
+				} else {
+					rest = append(rest, open[i])
+				}
+			}
+			args = args[1:]
+		}
+		v := x.evalRows(args[0], b, taken)
+		for i, r := range taken {
+			if out.set(int(r), v, i); e.Op == OpCoalesce && v.Null[i] {
+				rest = append(rest, r)
+			}
+		}
+		open = rest
+	}
+	return out
+}
+
+func (x *Run) in(e *Expr, b *Batch) *Vector {
+	known, ok := x.constants.Load(e)
+	if !ok {
+		list := map[string]bool{}
+		for _, a := range e.Args[1:] {
+			list[string(appendKey(nil, []*Vector{x.Scalar(a)}, 0))] = true
+		}
+		known, _ = x.constants.LoadOrStore(e, list)
+	}
+	list, out, v := known.(map[string]bool), NewVector(e.Type, b.N), x.evalAll(e.Args[:1], b)
+	hasNull := list["\x00"]
+	var key []byte
+	for i, null := range v[0].Null {
+		if key = appendKey(key[:0], v, i); !null && list[string(key)] {
+			out.I[i] = 1
+		} else {
+			out.Null[i] = null || hasNull
+		}
+	}
+	return out
+}
+
+// passing gives the rows for which all conditions are true.
+func (x *Run) passing(conditions []*Expr, b *Batch) []int32 {
+	rows := upTo(b.N)
+	for _, c := range conditions {
+		n := 0
+		for i, holds := range x.evalRows(c, b, rows).I {
+			rows[n] = rows[i]
+			n += int(holds)
+		}
+		rows = rows[:n]
+	}
+	return rows
+}
+
+// Where gives the needed columns of the rows for which all conditions are true.
+func (x *Run) Where(conditions []*Expr, b *Batch, need Set) *Batch {
+	if len(conditions) > 0 {
+		if rows := x.passing(conditions, b); len(rows) < b.N {
+			return b.only(need).pick(rows)
+		}
+	}
+	return b.only(need)
+}

@@ -1,0 +1,173 @@
+package flow
+
+import "slices"
+
+// matching says which rows of two sides belong together.
+type matching struct {
+	probe, build        []*Expr // keys that have to be equal
+	strict              int     // in so many of the first keys NULL equals nothing
+	rest                []*Expr // other conditions
+	allProbed, allBuilt bool    // rows without a partner are given too, with their own columns only
+}
+
+// match sorts the conditions that two sides can decide.
+func match(on []*Expr, probe, build Set) (m matching) {
+	both := probe.Or(build)
+	for _, e := range on {
+		if !e.columns.In(both) {
+			continue
+		}
+		if e.Op == "=" || e.Op == OpSame {
+			a, b := e.Args[0], e.Args[1]
+			if !a.columns.In(probe) {
+				a, b = b, a
+			}
+			if a.columns != nil && b.columns != nil && a.columns.In(probe) && b.columns.In(build) && !e.volatile {
+				m.probe, m.build = slices.Insert(m.probe, m.strict, a), slices.Insert(m.build, m.strict, b)
+				m.strict += int(truth(e.Op == "="))
+				continue
+			}
+		}
+		m.rest = append(m.rest, e)
+	}
+	return m
+}
+
+// hashJoin joins a stream with a table.
+type hashJoin struct {
+	account
+	matching
+	table *buffer
+	need  Set
+	level int // of partitions within partitions
+
+	built       bool
+	keys        index
+	first, size []int32 // of each key: its first row, and how many it has
+	next        []int32 // of each row: the next of its key, or -1
+	matched     []bool  // of each row
+}
+
+// maxLevels bounds partitions within partitions: what is too large after that is one key, and no hash splits it.
+const maxLevels = 4
+
+// fits reports whether the table is to be joined in memory.
+func (h *hashJoin) fits() bool {
+	x, more := h.x, int64(h.table.size)-h.table.held+int64(h.table.n)*int64(indexEntry+13+9*len(h.build))
+	return h.built || x.Pool.Disk == 0 || h.level == maxLevels || len(h.build) == 0 || more <= (x.Pool.Query-x.used)/4
+}
+
+func (h *hashJoin) buildTable() {
+	if h.built {
+		return
+	}
+	rows := h.table.load()
+	keys := h.x.evalAll(h.build, rows)
+	numbers, _ := h.keys.add(keys, rows.N, &h.account)
+	h.grow(8*h.keys.len() + 5*rows.N)
+	h.first, h.size = slices.Repeat([]int32{-1}, h.keys.len()), make([]int32, h.keys.len())
+	h.next, h.matched, h.built = make([]int32, rows.N), make([]bool, rows.N), true
+	for r, k := range slices.Backward(numbers) {
+		if !anyNull(keys[:h.strict], r) {
+			h.next[r], h.first[k] = h.first[k], int32(r)
+			h.size[k]++
+		}
+	}
+}
+
+// growth estimates how many partners a row of the stream has.
+func (h *hashJoin) growth(sample *Batch) float64 {
+	if !h.fits() {
+		return 1.5 // after the joins that add no rows
+	}
+	h.buildTable()
+	partners := float64(h.table.n) / float64(h.keys.len())
+	for _, k := range h.keys.find(h.x.evalAll(h.probe, sample), sample.N) {
+		if k >= 0 {
+			partners += float64(h.size[k])
+		}
+	}
+	return partners / float64(sample.N+1)
+}
+
+// join reports whether more rows are wanted.
+func (h *hashJoin) join(stream Rows, yield func(*Batch) bool) bool {
+	defer h.table.drop()
+	defer h.free()
+	if !h.fits() {
+		return h.inPartitions(stream, yield)
+	}
+	h.buildTable()
+	for b := range stream {
+		if !h.pairs(b, yield) {
+			return false
+		}
+	}
+	return !h.allBuilt || h.unmatched(&h.table.memory, h.matched, yield)
+}
+
+// inPartitions spills both sides by the hash of their keys, and joins each pair of partitions with the smaller as the table.
+func (h *hashJoin) inPartitions(stream Rows, yield func(*Batch) bool) bool {
+	x := h.x
+	tables, streams := x.newPartitions(), x.newPartitions()
+	for b := range h.table.rows {
+		tables.add(b, x.evalAll(h.build, b), h.level)
+	}
+	h.table.drop()
+	for b := range stream {
+		streams.add(b, x.evalAll(h.probe, b), h.level)
+	}
+	for i, from := range streams {
+		part := &hashJoin{account: account{x: x}, matching: h.matching, table: tables[i], need: h.need, level: h.level + 1}
+		if from.size < part.table.size {
+			part.table, from = from, part.table
+			part.probe, part.build, part.allProbed, part.allBuilt = h.build, h.probe, h.allBuilt, h.allProbed
+		}
+		if !part.join(from.rows, yield) {
+			return false
+		}
+	}
+	return true
+}
+
+// pairs joins one batch.
+func (h *hashJoin) pairs(b *Batch, yield func(*Batch) bool) bool {
+	left, right, matched := make([]int32, 0, b.N), make([]int32, 0, b.N), make([]bool, b.N)
+	both := func(need Set) *Batch { return b.only(need).pick(left).beside(h.table.memory.only(need).pick(right)) }
+	flush := func() bool {
+		h.x.alive()
+		if len(h.rest) > 0 {
+			rows := h.x.passing(h.rest, both(ColumnsOf(h.rest...)))
+			for i, r := range rows {
+				left[i], right[i] = left[r], right[r]
+			}
+			left, right = left[:len(rows)], right[:len(rows)]
+		}
+		for i := range left {
+			matched[left[i]], h.matched[right[i]] = true, true
+		}
+		more := len(left) == 0 || yield(both(h.need))
+		left, right = left[:0], right[:0]
+		return more
+	}
+	for i, k := range h.keys.find(h.x.evalAll(h.probe, b), b.N) {
+		if k < 0 {
+			continue
+		}
+		for r := h.first[k]; r >= 0; r = h.next[r] {
+			if left, right = append(left, int32(i)), append(right, r); len(left) == BatchRows && !flush() {
+				return false
+			}
+		}
+	}
+	return flush() && (!h.allProbed || h.unmatched(b, matched, yield))
+}
+
+func (h *hashJoin) unmatched(b *Batch, matched []bool, yield func(*Batch) bool) bool {
+	for rows := range slices.Chunk(slices.DeleteFunc(upTo(b.N), func(i int32) bool { return matched[i] }), BatchRows) {
+		if !yield(b.only(h.need).pick(rows)) {
+			return false
+		}
+	}
+	return true
+}

@@ -1,0 +1,201 @@
+package flow
+
+import (
+	"iter"
+	"math"
+	"slices"
+)
+
+// Join is the inner join of any number of inputs.
+//
+// It needs no statistics. The inputs are read side by side until only the largest goes on: that one streams, and the others, whose true sizes are known by
+// then, become hash tables. They are probed in the order that leaves the fewest rows of a sample of the stream.
+type Join struct {
+	Inputs []Node
+	On     []*Expr
+}
+
+// sampleRows is how many rows of the stream decide the order of joins.
+const sampleRows = 1024
+
+// Shape implements Node.
+func (j *Join) Shape() Shape { return Shape{Name: "Join", Inputs: places(j.Inputs), Exprs: j.On} }
+
+// Seeker is an operator that can find rows by key.
+type Seeker interface {
+	// Seek gives an operator with at least those of its rows in which each column has one of its values; nil: that is no cheaper than all rows.
+	Seek(x *Run, columns []*Expr, values []*Vector) Node
+}
+
+// MaxSeeks is the most rows of one input of a join whose partners are looked up by key.
+const MaxSeeks = 512
+
+// side is an input of a join that is being read.
+type side struct {
+	*buffer
+	node    Node
+	columns Set
+	outer   bool // its rows are given without a partner too
+	next    func() (*Batch, bool)
+	stop    func()
+	ended   bool
+}
+
+func (x *Run) newSide(n Node, need Set) *side {
+	s := &side{buffer: x.newBuffer(), node: n, columns: Outputs(n)}
+	s.next, s.stop = iter.Pull(x.Rows(n, need))
+	return s
+}
+
+func (s *side) close() {
+	s.stop()
+	s.drop()
+}
+
+func (s *side) advance() {
+	if b, ok := s.next(); ok {
+		s.add(b)
+	} else {
+		s.ended = true
+	}
+}
+
+// stream gives what was read, then the rest.
+func (s *side) stream(yield func(*Batch) bool) {
+	for b := range s.rows {
+		if !yield(b) {
+			return
+		}
+	}
+	s.drop()
+	for b, ok := s.next(); ok && yield(b); {
+		b, ok = s.next()
+	}
+}
+
+// race reads all sides but the largest to their ends, and gives that.
+func (x *Run) race(sides []*side, on []*Expr, need Set) *side {
+	open := slices.Clone(sides)
+	for len(open) > 1 {
+		least := slices.MinFunc(open, func(a, b *side) int { return a.n - b.n })
+		if least.advance(); !least.ended {
+			continue
+		}
+		open = slices.DeleteFunc(open, func(s *side) bool { return s == least })
+		for _, s := range open {
+			seeker, ok := s.node.(Seeker)
+			if !ok || s.outer || least.n > MaxSeeks || least.onDisk {
+				continue
+			}
+			m := match(on, least.columns, s.columns)
+			if n := seeker.Seek(x, m.build[:m.strict], x.evalAll(m.probe[:m.strict], &least.memory)); n != nil {
+				s.close()
+				if x.Analyze {
+					x.stats[n] = &stat{}
+					x.stats[s.node] = x.stats[n]
+				}
+				*s = *x.newSide(n, need)
+			}
+		}
+	}
+	return open[0]
+}
+
+// Rows implements Node.
+func (j *Join) Rows(x *Run, need Set, yield func(*Batch) bool) {
+	var sides []*side
+	for _, in := range j.Inputs {
+		s := x.newSide(in, below(j, need))
+		defer s.close()
+		sides = append(sides, s)
+	}
+	largest := x.race(sides, j.On, below(j, need))
+	sides = slices.DeleteFunc(sides, func(s *side) bool { return s == largest })
+	if slices.ContainsFunc(sides, func(s *side) bool { return s.n == 0 }) {
+		return
+	}
+	for len(sides) > 1 && largest.n < sampleRows && !largest.ended {
+		largest.advance()
+	}
+	rows, have, on, sample := Rows(largest.stream), largest.columns, j.On, sampleOf(largest.rows)
+	for len(sides) > 0 {
+		i, h := x.nextJoin(sides, on, have, sample)
+		defer h.free()
+		have = have.Or(sides[i].columns)
+		sides = slices.Delete(sides, i, i+1)
+		on = slices.DeleteFunc(slices.Clone(on), func(e *Expr) bool { return e.columns.In(have) })
+		h.need = need.Or(ColumnsOf(on...))
+		if h.built && len(sides) > 1 {
+			sample = sampleOf(func(yield func(*Batch) bool) { h.pairs(sample, yield) })
+		} else {
+			sample = &Batch{}
+		}
+		from := rows
+		rows = func(yield func(*Batch) bool) { h.join(from, yield) }
+	}
+	rows(yield)
+}
+
+func sampleOf(rows Rows) *Batch {
+	for b := range rows {
+		return b.Slice(0, min(b.N, sampleRows))
+	}
+	return &Batch{}
+}
+
+// nextJoin chooses the side that multiplies the stream least.
+func (x *Run) nextJoin(sides []*side, on []*Expr, have Set, sample *Batch) (chosen int, best *hashJoin) {
+	least := math.Inf(1)
+	for i, s := range sides {
+		h := &hashJoin{account: account{x: x}, matching: match(on, have, s.columns), table: s.buffer}
+		growth := float64(s.n) * unlimited // of a cross join: it comes last
+		if len(h.probe) > 0 {
+			growth = h.growth(sample)
+		}
+		if growth < least {
+			chosen, least, best, h = i, growth, h, best
+		}
+		if h != nil {
+			h.free()
+		}
+	}
+	return chosen, best
+}
+
+// OuterJoin is LEFT JOIN, or FULL JOIN. The smaller side becomes the hash table, whichever it is.
+type OuterJoin struct {
+	Left, Right Node
+	On          []*Expr
+	Full        bool
+	Column      func(int) *Expr // gives a column by its number: an empty side's NULLs need types
+}
+
+// Shape implements Node.
+func (j *OuterJoin) Shape() Shape {
+	name := "Left join"
+	if j.Full {
+		name = "Full join"
+	}
+	return Shape{Name: name, Inputs: []*Node{&j.Left, &j.Right}, Exprs: j.On}
+}
+
+// Rows implements Node.
+func (j *OuterJoin) Rows(x *Run, need Set, yield func(*Batch) bool) {
+	probe, build := x.newSide(j.Left, below(j, need)), x.newSide(j.Right, below(j, need))
+	defer probe.close()
+	defer build.close()
+	probe.outer, build.outer = true, j.Full
+	if x.race([]*side{probe, build}, j.On, below(j, need)) == build {
+		probe, build = build, probe
+	}
+	h := &hashJoin{account: account{x: x}, matching: match(j.On, probe.columns, build.columns), table: build.buffer, need: need}
+	h.allProbed, h.allBuilt = probe.outer, build.outer
+	h.join(probe.stream, func(b *Batch) bool {
+		for _, c := range need.List() {
+			if c >= len(b.Cols) || b.Cols[c] == nil {
+				b.Put(c, Nulls(j.Column(c).Type, b.N))
+			}
+		}
+		return yield(b)
+	})
+}

@@ -1,0 +1,174 @@
+package flow
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// Errors of this package that callers tell apart.
+var (
+	ErrMemory = errors.New("the query needs more memory than it may have")
+	ErrBusy   = errors.New("the queries on this node need more memory than they may have together")
+	ErrSpill  = errors.New("the query can't put its rows on disk")
+)
+
+// Pool is the memory and disk that the queries of one node share, in bytes.
+type Pool struct {
+	Query, Total int64
+	Disk         int64                // 0: nothing is spilled
+	Create       func() (File, error) // makes a file that is gone when it is closed
+
+	used, spilled atomic.Int64
+}
+
+// Used is the memory that queries hold now.
+func (p *Pool) Used() int64 { return p.used.Load() }
+
+// Run is one execution of a tree. One goroutine at a time drives it; expressions may be evaluated by any.
+type Run struct {
+	Ctx     context.Context
+	Pool    *Pool
+	Params  [][]byte
+	Now     time.Time
+	Source  any  // for the caller's own operators
+	Analyze bool // rows and times are noted
+
+	used, peak int64
+	constants  sync.Map        // *Expr: what was computed once for it
+	kept       map[any]*buffer // rows that operators leave for others
+	stats      map[Node]*stat
+	file       File
+	spilled    int64
+}
+
+type stat struct {
+	rows int
+	time time.Duration
+}
+
+// Close gives memory and disk back. REQUIRES: no operator runs any more.
+func (x *Run) Close() {
+	x.Pool.used.Add(-x.used)
+	x.Pool.spilled.Add(-x.spilled)
+	if x.file != nil {
+		_ = x.file.Close() // nothing of it is needed
+	}
+	x.used, x.spilled, x.file, x.kept = 0, 0, nil, nil
+}
+
+// alive fails when the query was cancelled.
+func (x *Run) alive() {
+	if x.Ctx.Err() != nil {
+		Fail(context.Cause(x.Ctx))
+	}
+}
+
+// Rows runs an operator, and gives exactly those of the needed columns that it has.
+func (x *Run) Rows(n Node, need Set) Rows {
+	if x.kept == nil {
+		x.kept, x.stats = map[any]*buffer{}, map[Node]*stat{}
+	}
+	need = need.And(Outputs(n))
+	return func(yield func(*Batch) bool) {
+		if x.Analyze {
+			var end func()
+			yield, end = x.measured(n, yield)
+			defer end()
+		}
+		n.Rows(x, need, func(b *Batch) bool {
+			x.alive()
+			return b.N == 0 || yield(b.only(need))
+		})
+	}
+}
+
+// measured counts an operator's rows, and the time that isn't its consumer's.
+func (x *Run) measured(n Node, yield func(*Batch) bool) (counting func(*Batch) bool, end func()) {
+	if x.stats[n] == nil {
+		x.stats[n] = &stat{}
+	}
+	s, since := x.stats[n], time.Now()
+	end = func() { s.time += time.Since(since) }
+	return func(b *Batch) bool {
+		end()
+		s.rows += b.N
+		defer func() { since = time.Now() }()
+		return yield(b)
+	}, end
+}
+
+// Explainer is an operator that says more than its shape does.
+type Explainer interface {
+	Explain(x *Run, need Set) string
+}
+
+// Explain gives a line for each operator; after a run with Analyze, with its rows and its time, that of its inputs included.
+func (x *Run) Explain(root Node, need Set) (lines []string) {
+	seen := map[Node]bool{}
+	var walk func(n Node, need Set, depth int)
+	walk = func(n Node, need Set, depth int) {
+		s := n.Shape()
+		line := strings.TrimSpace(s.Name + " " + List(s.Exprs))
+		if e, ok := n.(Explainer); ok {
+			line = e.Explain(x, need)
+		}
+		if line != "" {
+			if st := x.stats[n]; st != nil {
+				line += fmt.Sprintf(" [%d rows, %.1f ms]", st.rows, st.time.Seconds()*1e3)
+			}
+			lines = append(lines, strings.Repeat("  ", depth)+line)
+			depth++
+		}
+		if seen[n] {
+			return
+		}
+		seen[n], need = true, below(n, need)
+		for _, in := range s.Inputs {
+			walk(*in, need, depth)
+		}
+		if a, ok := n.(*Apply); ok {
+			need = a.wanted()
+		}
+		if s.Aside != nil {
+			walk(s.Aside, need.Or(s.Makes), depth)
+		}
+	}
+	walk(root, need, 0)
+	if x.Analyze {
+		lines = append(lines, fmt.Sprintf("Memory: %d KiB at most; spilled: %d KiB", x.peak>>10, x.spilled>>10))
+	}
+	return lines
+}
+
+// account is the memory that one operator holds.
+type account struct {
+	x    *Run
+	held int64
+}
+
+func (a *account) grow(bytes int) {
+	x, n := a.x, int64(bytes)
+	a.held += n
+	x.used += n
+	x.peak = max(x.peak, x.used)
+	switch all := x.Pool.used.Add(n); {
+	case n <= 0:
+	case x.used > x.Pool.Query:
+		Failf("%w (sql_query_memory: %d MiB); ask for fewer rows or columns, or raise it", ErrMemory, x.Pool.Query>>20)
+	case all > x.Pool.Total:
+		Failf("%w (sql_memory: %d MiB); try again later", ErrBusy, x.Pool.Total>>20)
+	}
+}
+
+func (a *account) free() { a.grow(int(-a.held)) }
+
+// tight reports whether the operator should go on on disk: it has a quarter of the query's memory, or half is gone and it has a share worth giving up.
+func (a *account) tight() bool {
+	p := a.x.Pool
+	return p.Disk > 0 && (a.held > p.Query/4 || a.held > p.Query/32 && (a.x.used > p.Query/2 || p.used.Load() > p.Total/2))
+}

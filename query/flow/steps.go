@@ -1,0 +1,323 @@
+package flow
+
+import (
+	"math"
+	"slices"
+)
+
+// One is a row without columns.
+type One struct{ _ byte } // of a size, so that each is another key of a map
+
+// Shape implements Node.
+func (*One) Shape() Shape { return Shape{Name: "One row"} }
+
+// Rows implements Node.
+func (*One) Rows(_ *Run, _ Set, yield func(*Batch) bool) { yield(&Batch{N: 1}) }
+
+// Filter keeps the rows for which all conditions are true.
+type Filter struct {
+	Input Node
+	Where []*Expr
+}
+
+// Shape implements Node.
+func (f *Filter) Shape() Shape {
+	return Shape{Name: "Filter", Inputs: []*Node{&f.Input}, Exprs: f.Where}
+}
+
+// Rows implements Node.
+func (f *Filter) Rows(x *Run, need Set, yield func(*Batch) bool) {
+	x.Rows(f.Input, below(f, need))(func(b *Batch) bool { return yield(x.Where(f.Where, b, need)) })
+}
+
+// Project adds a column for each expression.
+type Project struct {
+	Input Node
+	Exprs []*Expr
+	As    []int
+	Hides Set
+}
+
+// Shape implements Node.
+func (p *Project) Shape() Shape {
+	return Shape{Inputs: []*Node{&p.Input}, Exprs: p.Exprs, Makes: SetOf(p.As...), Hides: p.Hides}
+}
+
+// Explain leaves out what only gives a column another number.
+func (p *Project) Explain(*Run, Set) string {
+	if list := slices.DeleteFunc(slices.Clone(p.Exprs), func(e *Expr) bool { return e.Relabelled().Op == OpColumn }); len(list) > 0 {
+		return "Compute " + List(list)
+	}
+	return ""
+}
+
+func (p *Project) below(need Set) Set {
+	out := need
+	for i, e := range p.Exprs {
+		if need.Has(p.As[i]) {
+			out = out.Or(e.columns)
+		}
+	}
+	return out
+}
+
+// Rows implements Node.
+func (p *Project) Rows(x *Run, need Set, yield func(*Batch) bool) {
+	x.Rows(p.Input, p.below(need))(func(b *Batch) bool {
+		out := b.only(need)
+		for i, e := range p.Exprs {
+			if need.Has(p.As[i]) {
+				out.Put(p.As[i], x.eval(e, b))
+			}
+		}
+		return yield(out)
+	})
+}
+
+// Union gives the rows of all inputs, each of which has Columns.
+type Union struct {
+	Inputs  []Node
+	Columns Set
+}
+
+func places(list []Node) (out []*Node) {
+	for i := range list {
+		out = append(out, &list[i])
+	}
+	return out
+}
+
+// Shape implements Node.
+func (u *Union) Shape() Shape {
+	return Shape{Name: "Union all", Inputs: places(u.Inputs), Makes: u.Columns, Closed: true}
+}
+
+// Rows implements Node.
+func (u *Union) Rows(x *Run, need Set, yield func(*Batch) bool) {
+	for _, in := range u.Inputs {
+		for b := range x.Rows(in, need) {
+			if !yield(b) {
+				return
+			}
+		}
+	}
+}
+
+// Limit skips Offset rows and gives Count, of all or of each value of Per. Both are fixed bigints, or nil.
+type Limit struct {
+	Input         Node
+	Count, Offset *Expr
+	Per           []*Expr
+}
+
+// Shape implements Node.
+func (l *Limit) Shape() Shape {
+	return Shape{Name: "Limit", Inputs: []*Node{&l.Input}, Exprs: append([]*Expr{l.Count, l.Offset}, l.Per...)}
+}
+
+// unlimited is more rows than there are; twice as many are an int still.
+const unlimited = math.MaxInt / 4
+
+// count evaluates a number of rows.
+func (x *Run) count(e *Expr, absent int) int {
+	if e == nil {
+		return absent
+	}
+	v := x.Scalar(e)
+	if v.Null[0] {
+		return absent
+	}
+	if v.I[0] < 0 {
+		Failf("a number of rows can't be negative, got %d", v.I[0])
+	}
+	return int(min(v.I[0], unlimited))
+}
+
+func (l *Limit) bounds(x *Run) (from, to int) {
+	from = x.count(l.Offset, 0)
+	return from, min(from+x.count(l.Count, unlimited), unlimited)
+}
+
+// Rows implements Node.
+func (l *Limit) Rows(x *Run, need Set, yield func(*Batch) bool) {
+	from, to := l.bounds(x)
+	if from == to {
+		return
+	}
+	var keys index
+	var seen []int
+	a := account{x: x}
+	defer a.free()
+	x.Rows(l.Input, below(l, need))(func(b *Batch) bool {
+		numbers, fresh := keys.add(x.evalAll(l.Per, b), b.N, &a)
+		seen = append(seen, make([]int, len(fresh))...)
+		var rows []int32
+		for i, k := range numbers {
+			if seen[k]++; seen[k] > from && seen[k] <= to {
+				rows = append(rows, int32(i))
+			}
+		}
+		return yield(b.pick(rows)) && (len(l.Per) > 0 || seen[0] < to)
+	})
+}
+
+// Shared is computed once in a run, whole, however many operators read it. Its input looks at no column outside of itself.
+type Shared struct {
+	Name    string
+	Input   Node
+	Columns Set
+}
+
+// Shape implements Node.
+func (s *Shared) Shape() Shape {
+	return Shape{Name: "Once " + s.Name, Aside: s.Input, Makes: s.Columns}
+}
+
+// Rows implements Node.
+func (s *Shared) Rows(x *Run, _ Set, yield func(*Batch) bool) {
+	if x.kept[s] == nil {
+		x.kept[s] = x.collect(x.Rows(s.Input, s.Columns))
+	}
+	x.kept[s].rows(yield)
+}
+
+// Given are rows that an operator further up provides: Apply or Recursion.
+type Given struct {
+	Name    string
+	Columns Set
+}
+
+// Shape implements Node.
+func (g *Given) Shape() Shape { return Shape{Name: g.Name, Makes: g.Columns} }
+
+// Rows implements Node.
+func (g *Given) Rows(x *Run, _ Set, yield func(*Batch) bool) { x.kept[g].rows(yield) }
+
+// MaxRounds bounds the rounds of a recursion.
+const MaxRounds = 100_000
+
+// Recursion gives the rows of First, then those that Next makes of the last round's, until there are none.
+type Recursion struct {
+	First, Next Node
+	Last        *Given
+	Columns     []*Expr
+	Distinct    bool
+}
+
+// Shape implements Node.
+func (r *Recursion) Shape() Shape {
+	return Shape{Name: "Recursion", Inputs: []*Node{&r.First, &r.Next}, Reads: r.Last.Columns, Makes: r.Last.Columns, Closed: true}
+}
+
+// Rows implements Node.
+func (r *Recursion) Rows(x *Run, _ Set, yield func(*Batch) bool) {
+	var seen index
+	a, last, made := account{x: x}, x.newBuffer(), x.newBuffer()
+	defer func() { a.free(); last.drop(); made.drop() }()
+	for round, step := 0, r.First; round < MaxRounds; round, step = round+1, r.Next {
+		for b := range x.Rows(step, r.Last.Columns) {
+			if r.Distinct {
+				_, fresh := seen.add(x.evalAll(r.Columns, b), b.N, &a)
+				b = b.pick(fresh)
+			}
+			if made.add(b); !yield(b) {
+				return
+			}
+		}
+		if made.n == 0 {
+			return
+		}
+		last.drop()
+		last, made, x.kept[r.Last] = made, x.newBuffer(), made
+	}
+	Failf("WITH RECURSIVE hasn't ended after %d rounds", MaxRounds)
+}
+
+// Expand repeats each row for the values of a series (Args: first, last, step; bigints, or timestamps and a duration) or the elements of a list or set (Args: it).
+type Expand struct {
+	Input Node
+	Args  []*Expr
+	As    *Expr
+}
+
+// Shape implements Node.
+func (e *Expand) Shape() Shape {
+	return Shape{Name: "Expand", Inputs: []*Node{&e.Input}, Exprs: e.Args, Makes: e.As.columns}
+}
+
+// Rows implements Node.
+func (e *Expand) Rows(x *Run, need Set, yield func(*Batch) bool) {
+	x.Rows(e.Input, below(e, need))(func(b *Batch) bool {
+		args, values, rows := x.evalAll(e.Args, b), NewVector(e.As.Type, 0), []int32(nil)
+		flush := func() bool {
+			out := b.only(need).pick(rows)
+			out.Put(e.As.Index, values)
+			values, rows = NewVector(e.As.Type, 0), rows[:0]
+			return yield(out)
+		}
+		for i := range b.N {
+			if !anyNull(args, i) && !expand(args, i, func(v *Vector, j int) bool {
+				values.push(v, j)
+				rows = append(rows, int32(i))
+				return len(rows) < BatchRows || flush()
+			}) {
+				return false
+			}
+		}
+		return flush()
+	})
+}
+
+func expand(args []*Vector, i int, yield func(*Vector, int) bool) bool {
+	if len(args) == 1 {
+		elements := elementsOf(args[0], i)[0]
+		for j := range elements.Null {
+			if !yield(elements, j) {
+				return false
+			}
+		}
+		return true
+	}
+	next := func(at int64) int64 {
+		if args[2].Class == Ints {
+			return addInts(at, args[2].I[i])
+		}
+		return shift(at, spanOf(args[2].S[i]))
+	}
+	v, last, step := NewVector(args[0].Type, 1), args[1].I[i], next(0)
+	if step == 0 {
+		Failf("the step of a series can't be zero")
+	}
+	for at := args[0].I[i]; at == last || (at < last) == (step > 0); at = next(at) {
+		if v.I[0] = at; !yield(v, 0) {
+			return false
+		}
+	}
+	return true
+}
+
+func anyNull(columns []*Vector, i int) bool {
+	for _, v := range columns {
+		if v.Null[i] {
+			return true
+		}
+	}
+	return false
+}
+
+// Constants are rows that are at hand.
+type Constants struct{ *Batch }
+
+// Shape implements Node.
+func (c *Constants) Shape() Shape {
+	var columns []int
+	for i, v := range c.Cols {
+		if v != nil {
+			columns = append(columns, i)
+		}
+	}
+	return Shape{Name: "Constants", Makes: SetOf(columns...)}
+}
+
+// Rows implements Node.
+func (c *Constants) Rows(_ *Run, _ Set, yield func(*Batch) bool) { c.pieces(yield) }

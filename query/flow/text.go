@@ -1,0 +1,213 @@
+package flow
+
+import (
+	"crypto/md5"
+	"encoding/hex"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"nodedb/vnodes/types"
+)
+
+func init() {
+	defineText()
+	definePatterns()
+}
+
+func textFits(bytes int64) {
+	if bytes > MaxText {
+		Failf("a function may make a text of %d MiB", MaxText>>20)
+	}
+}
+
+func characters(s string) int64 { return int64(utf8.RuneCountInString(s)) }
+
+// offset is where the text behind n characters begins.
+func offset(s string, n int64) int {
+	for at := range s {
+		if n <= 0 {
+			return at
+		}
+		n--
+	}
+	return len(s)
+}
+
+func defineText() {
+	define("||", of2(func(a, b string) string { textFits(int64(len(a) + len(b))); return a + b }), text, text, text)
+	define("lower", of1(strings.ToLower), text, text)
+	define("upper", of1(strings.ToUpper), text, text)
+	define("length", of1(characters), bigint, text)
+	for _, t := range []*types.Type{text, types.BlobType} {
+		define("octet_length", of1(func(s string) int64 { return int64(len(s)) }), bigint, t)
+		define("md5", of1(func(s string) string { sum := md5.Sum([]byte(s)); return hex.EncodeToString(sum[:]) }), text, t)
+	}
+	for name, f := range map[string]func(s, set string) string{"trim": strings.Trim, "ltrim": strings.TrimLeft, "rtrim": strings.TrimRight} {
+		define(name, of1(func(s string) string { return f(s, " ") }), text, text)
+		define(name, of2(f), text, text, text)
+	}
+	for name, f := range map[string]func(s, part string) bool{"starts_with": strings.HasPrefix, "ends_with": strings.HasSuffix, "contains": strings.Contains} {
+		define(name, of2(func(s, part string) int64 { return truth(f(s, part)) }), boolean, text, text)
+	}
+	for _, name := range []string{"lpad", "rpad"} {
+		define(name, of2(func(s string, n int64) string { return pad(s, n, " ", name == "lpad") }), text, text, bigint)
+		define(name, of3(func(s string, n int64, with string) string { return pad(s, n, with, name == "lpad") }), text, text, bigint, text)
+	}
+	define("substring", of2(func(s string, from int64) string { return s[offset(s, max(from, 1)-1):] }), text, text, bigint)
+	define("substring", of3(func(s string, from, n int64) string {
+		if n < 0 {
+			Failf("the length of a substring can't be negative")
+		}
+		return s[offset(s, max(from, 1)-1):offset(s, max(addInts(from, n), 1)-1)]
+	}), text, text, bigint, bigint)
+	define("left", of2(func(s string, n int64) string { return s[:offset(s, n+truth(n < 0)*characters(s))] }), text, text, bigint)
+	define("right", of2(func(s string, n int64) string { return s[offset(s, truth(n >= 0)*characters(s)-n):] }), text, text, bigint)
+	define("strpos", of2(func(s, part string) int64 {
+		before, _, found := strings.Cut(s, part)
+		return truth(found) * (characters(before) + 1)
+	}), bigint, text, text)
+	define("replace", of3(func(s, old, with string) string {
+		if old == "" {
+			return s
+		}
+		textFits(int64(len(s) + strings.Count(s, old)*(len(with)-len(old))))
+		return strings.ReplaceAll(s, old, with)
+	}), text, text, text, text)
+	define("repeat", of2(repeat), text, text, bigint)
+	define("reverse", of1(func(s string) string { r := []rune(s); slices.Reverse(r); return string(r) }), text, text)
+	define("split_part", of3(func(s, by string, n int64) string {
+		parts := strings.Split(s, by)
+		if n += truth(n < 0) * int64(len(parts)+1); n < 1 || n > int64(len(parts)) {
+			return ""
+		}
+		return parts[n-1]
+	}), text, text, text, bigint)
+}
+
+func repeat(s string, n int64) string {
+	n = max(0, min(n, MaxText+1))
+	textFits(int64(len(s)) * n)
+	return strings.Repeat(s, int(n))
+}
+
+func pad(s string, n int64, with string, left bool) string {
+	if n <= characters(s) || with == "" {
+		return s[:offset(s, n)]
+	}
+	missing := n - characters(s)
+	fill := repeat(with, (missing-1)/characters(with)+1)
+	if fill = fill[:offset(fill, missing)]; left {
+		return fill + s
+	}
+	return s + fill
+}
+
+// Concat joins texts with the first between them; NULLs are left out.
+func Concat(args ...*Expr) *Expr {
+	return call("concat_ws", text, func(out *Vector, args []*Vector) {
+		var parts []string
+		strict(out, args[:1], func(i int) {
+			parts = parts[:0]
+			size := 0
+			for _, a := range args[1:] {
+				if !a.Null[i] {
+					parts, size = append(parts, a.S[i]), size+len(a.S[i])+len(args[0].S[i])
+				}
+			}
+			textFits(int64(size))
+			out.S[i] = strings.Join(parts, args[0].S[i])
+		})
+	}, args...)
+}
+
+// patterned is a kernel whose second argument is compiled, anew only where it or the option changes. The option is argument number option, where there is one.
+func patterned[P any](option int, compile func(pattern, option string) P, f func(p P, out *Vector, args []*Vector, i int)) kernel {
+	return func(out *Vector, args []*Vector) {
+		var compiled P
+		var last [2]string
+		known := false
+		strict(out, args, func(i int) {
+			now := [2]string{args[1].S[i]}
+			if option < len(args) {
+				now[1] = args[option].S[i]
+			}
+			if !known || now != last {
+				compiled, last, known = compile(now[0], now[1]), now, true
+			}
+			f(compiled, out, args, i)
+		})
+	}
+}
+
+var backReference = regexp.MustCompile(`\\(\d)`)
+
+func definePatterns() {
+	for name, flags := range map[string]string{"like": "", "ilike": "i"} {
+		define(name, patterned(2, func(pattern, escape string) func(string) bool { return like(pattern, escape, flags) },
+			func(matches func(string) bool, out *Vector, args []*Vector, i int) {
+				out.I[i] = truth(matches(args[0].S[i]))
+			}), boolean, text, text, text)
+	}
+	matches := patterned(2, regular, func(re *regexp.Regexp, out *Vector, args []*Vector, i int) {
+		out.I[i] = truth(re.MatchString(args[0].S[i]))
+	})
+	define("regexp_like", matches, boolean, text, text)
+	define("regexp_like", matches, boolean, text, text, text)
+	define("regexp_extract", patterned(2, regular, func(re *regexp.Regexp, out *Vector, args []*Vector, i int) { out.S[i] = re.FindString(args[0].S[i]) }), text, text, text)
+	replace := patterned(3, regular, func(re *regexp.Regexp, out *Vector, args []*Vector, i int) {
+		s, with, most := args[0].S[i], backReference.ReplaceAllString(strings.ReplaceAll(args[2].S[i], "$", "$$"), "$${$1}"), 1
+		if len(args) > 3 && strings.Contains(args[3].S[i], "g") {
+			most = -1
+		}
+		var made []byte
+		at := 0
+		for _, m := range re.FindAllStringSubmatchIndex(s, most) {
+			textFits(int64(len(made) + strings.Count(with, "${")*(m[1]-m[0])))
+			made, at = re.ExpandString(append(made, s[at:m[0]]...), with, s, m), m[1]
+		}
+		out.S[i] = string(made) + s[at:]
+	})
+	define("regexp_replace", replace, text, text, text, text)
+	define("regexp_replace", replace, text, text, text, text, text)
+}
+
+func regular(pattern, flags string) *regexp.Regexp {
+	return Must(regexp.Compile("(?s" + strings.ReplaceAll(flags, "g", "") + ")" + pattern))
+}
+
+// like compiles a pattern of LIKE.
+func like(pattern, escape, flags string) func(string) bool {
+	if characters(escape) > 1 {
+		Failf("ESCAPE takes one character")
+	}
+	if parts := strings.Split(pattern, "%"); flags == "" && len(parts) > 1 && !strings.ContainsAny(pattern, "_"+escape) {
+		return func(s string) bool {
+			s, ok := strings.CutPrefix(s, parts[0])
+			for i := 1; ok && i < len(parts)-1; i++ {
+				_, s, ok = strings.Cut(s, parts[i])
+			}
+			return ok && strings.HasSuffix(s, parts[len(parts)-1])
+		}
+	}
+	var re strings.Builder
+	escaped := false
+	for _, r := range pattern {
+		switch {
+		case !escaped && string(r) == escape:
+			escaped = true
+		case !escaped && r == '%':
+			re.WriteString(".*")
+		case !escaped && r == '_':
+			re.WriteString(".")
+		default:
+			re.WriteString(regexp.QuoteMeta(string(r)))
+			escaped = false
+		}
+	}
+	if escaped {
+		Failf("a pattern of LIKE can't end with its escape character")
+	}
+	return regular("^"+re.String()+"$", flags).MatchString
+}

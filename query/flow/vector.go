@@ -1,0 +1,337 @@
+package flow
+
+import (
+	"cmp"
+	"encoding/binary"
+	"math"
+	"slices"
+	"strings"
+
+	"nodedb/vnodes/types"
+)
+
+// Class is how the values of a type are held.
+type Class uint8
+
+// The classes.
+const (
+	Strings  Class = iota // text, and the CQL bytes of whatever has no class of its own
+	Ints                  // integers; booleans; dates in days and timestamps in ms since 1970; times in ns
+	Floats                // float and double
+	Decimals              // decimal and varint
+)
+
+// ClassOf gives a type's class.
+func ClassOf(t *types.Type) Class {
+	switch t.Kind {
+	case types.Tinyint, types.Smallint, types.Int, types.Bigint, types.Counter, types.Boolean, types.Date, types.Timestamp, types.Time:
+		return Ints
+	case types.Float, types.Double:
+		return Floats
+	case types.Decimal, types.Varint:
+		return Decimals
+	}
+	return Strings
+}
+
+// Vector is some values of one column. The slice of its class is as long as Null, and holds the zero value for NULL; the others are nil.
+type Vector struct {
+	Type  *types.Type
+	Class Class
+	Null  []bool
+	I     []int64
+	F     []float64
+	S     []string
+	D     []Decimal
+
+	// Texts that repeat have numbers besides, by which they are hashed and compared once: their places in dictionary, whose first is NULL.
+	codes      []int32
+	dictionary *Vector
+}
+
+// NewVector makes n zero values, none of them NULL.
+func NewVector(t *types.Type, n int) *Vector {
+	v := &Vector{Type: t, Class: ClassOf(t), Null: make([]bool, n)}
+	switch v.Class {
+	case Ints:
+		v.I = make([]int64, n)
+	case Floats:
+		v.F = make([]float64, n)
+	case Decimals:
+		v.D = make([]Decimal, n)
+	default:
+		v.S = make([]string, n)
+	}
+	return v
+}
+
+// Nulls makes n NULLs.
+func Nulls(t *types.Type, n int) *Vector {
+	v := NewVector(t, n)
+	for i := range v.Null {
+		v.Null[i] = true
+	}
+	return v
+}
+
+// value is what vectors hold.
+type value interface {
+	int64 | float64 | string | Decimal
+}
+
+// valuesOf gives the slice of a vector's class.
+func valuesOf[T value](v *Vector) (list []T) {
+	switch p := any(&list).(type) {
+	case *[]int64:
+		*p = v.I
+	case *[]float64:
+		*p = v.F
+	case *[]string:
+		*p = v.S
+	case *[]Decimal:
+		*p = v.D
+	}
+	return list
+}
+
+func pick[T any](from []T, rows []int32, absent T) []T {
+	if from == nil {
+		return nil
+	}
+	out := make([]T, len(rows))
+	for i, r := range rows {
+		if r >= 0 {
+			out[i] = from[r]
+		} else {
+			out[i] = absent
+		}
+	}
+	return out
+}
+
+// pick gives the values of some rows; a negative one is NULL.
+func (v *Vector) pick(rows []int32) *Vector {
+	return &Vector{v.Type, v.Class, pick(v.Null, rows, true), pick(v.I, rows, 0), pick(v.F, rows, 0), pick(v.S, rows, ""), pick(v.D, rows, Decimal{}),
+		pick(v.codes, rows, 0), v.dictionary}
+}
+
+func cut[T any](list []T, from, to int) []T {
+	if list == nil {
+		return nil
+	}
+	return list[from:to:to]
+}
+
+func (v *Vector) slice(from, to int) *Vector {
+	return &Vector{v.Type, v.Class, cut(v.Null, from, to), cut(v.I, from, to), cut(v.F, from, to), cut(v.S, from, to), cut(v.D, from, to), cut(v.codes, from, to), v.dictionary}
+}
+
+// set copies value j of o.
+func (v *Vector) set(i int, o *Vector, j int) {
+	v.Null[i] = o.Null[j]
+	switch v.Class {
+	case Ints:
+		v.I[i] = o.I[j]
+	case Floats:
+		v.F[i] = o.F[j]
+	case Decimals:
+		v.D[i] = o.D[j]
+	default:
+		v.S[i] = o.S[j]
+	}
+}
+
+// push appends a copy of value j of o, and says how many bytes that takes.
+func (v *Vector) push(o *Vector, j int) int {
+	v.Null = append(v.Null, o.Null[j])
+	switch v.Class {
+	case Ints:
+		v.I = append(v.I, o.I[j])
+	case Floats:
+		v.F = append(v.F, o.F[j])
+	case Decimals:
+		v.D = append(v.D, o.D[j])
+		return 1 + o.D[j].bytes()
+	default:
+		v.S = append(v.S, strings.Clone(o.S[j]))
+		return 17 + len(o.S[j])
+	}
+	return 9
+}
+
+// extend appends all of o. Texts are copied, so that a few that are kept don't hold on to the pages that they came in.
+func (v *Vector) extend(o *Vector) {
+	v.Null, v.I, v.F, v.D = append(v.Null, o.Null...), append(v.I, o.I...), append(v.F, o.F...), append(v.D, o.D...)
+	all := strings.Join(o.S, "")
+	if len(o.S) == 1 {
+		all = strings.Clone(all)
+	}
+	for _, s := range o.S {
+		v.S, all = append(v.S, all[:len(s)]), all[len(s):]
+	}
+}
+
+func (v *Vector) bytes() int {
+	n := len(v.Null) + 8*len(v.I) + 8*len(v.F) + 16*len(v.S) + 4*len(v.codes)
+	for _, s := range v.S {
+		n += len(s)
+	}
+	for _, d := range v.D {
+		n += d.bytes()
+	}
+	return n
+}
+
+// compare orders two values of one type that aren't NULL.
+func compare(a *Vector, i int, b *Vector, j int) int {
+	switch a.Class {
+	case Ints:
+		return cmp.Compare(a.I[i], b.I[j])
+	case Floats:
+		return cmp.Compare(-b.F[j], -a.F[i]) // NaN is the largest
+	case Decimals:
+		return a.D[i].compare(b.D[j])
+	}
+	switch a.Type.Kind {
+	case types.Varchar, types.Ascii, types.Blob:
+		return strings.Compare(a.S[i], b.S[j])
+	case types.Duration:
+		return cmp.Compare(secondsOf(a.S[i]), secondsOf(b.S[j]))
+	}
+	return a.Type.Compare([]byte(a.S[i]), []byte(b.S[j]))
+}
+
+// appendKey appends bytes that are equal for equal rows, NULL being equal to NULL.
+func appendKey(dst []byte, columns []*Vector, i int) []byte {
+	for _, v := range columns {
+		switch {
+		case v.Null[i]:
+			dst = append(dst, 0)
+		case v.Class == Ints:
+			dst = binary.LittleEndian.AppendUint64(append(dst, 1), uint64(v.I[i]))
+		case v.Class == Floats:
+			dst = appendFloatKey(dst, v.F[i])
+		case v.Class == Decimals:
+			dst = v.D[i].appendKey(dst)
+		case v.Type.Kind == types.Duration:
+			dst = appendFloatKey(dst, secondsOf(v.S[i]))
+		default:
+			dst = append(binary.AppendUvarint(dst, uint64(len(v.S[i]))+1), v.S[i]...)
+		}
+	}
+	return dst
+}
+
+func appendFloatKey(dst []byte, f float64) []byte {
+	switch {
+	case f == 0: // of either sign
+		return append(dst, 2)
+	case math.IsNaN(f):
+		return append(dst, 3)
+	}
+	return binary.LittleEndian.AppendUint64(append(dst, 1), math.Float64bits(f))
+}
+
+// Batch is N rows. Cols is indexed by the columns' numbers, and nil for those that aren't there.
+type Batch struct {
+	N    int
+	Cols []*Vector
+}
+
+// Put sets a column of a batch that is being made.
+func (b *Batch) Put(column int, v *Vector) {
+	if more := column + 1 - len(b.Cols); more > 0 {
+		b.Cols = append(b.Cols, make([]*Vector, more)...)
+	}
+	b.Cols[column] = v
+}
+
+// each makes a batch of n rows of what f gives for each column.
+func (b *Batch) each(n int, f func(*Vector) *Vector) *Batch {
+	out := &Batch{n, make([]*Vector, len(b.Cols))}
+	for c, v := range b.Cols {
+		if v != nil {
+			out.Cols[c] = f(v)
+		}
+	}
+	return out
+}
+
+// only gives a new batch that shares some of the columns.
+func (b *Batch) only(need Set) *Batch {
+	out := &Batch{b.N, make([]*Vector, len(b.Cols))}
+	for c, v := range b.Cols {
+		if v != nil && need.Has(c) {
+			out.Cols[c] = v
+		}
+	}
+	return out
+}
+
+// beside adds the columns of o to a batch that is being made.
+func (b *Batch) beside(o *Batch) *Batch {
+	for c, v := range o.Cols {
+		if v != nil {
+			b.Put(c, v)
+		}
+	}
+	return b
+}
+
+func (b *Batch) pick(rows []int32) *Batch {
+	return b.each(len(rows), func(v *Vector) *Vector { return v.pick(rows) })
+}
+
+// Slice gives some rows, without a copy.
+func (b *Batch) Slice(from, to int) *Batch {
+	return b.each(to-from, func(v *Vector) *Vector { return v.slice(from, to) })
+}
+
+// pieces gives a long batch in ones of the usual length, and reports whether more are wanted.
+func (b *Batch) pieces(yield func(*Batch) bool) bool {
+	for at := 0; at < b.N; at += BatchRows {
+		if !yield(b.Slice(at, min(at+BatchRows, b.N))) {
+			return false
+		}
+	}
+	return true
+}
+
+// Pieces gives a long batch in ones of the usual length.
+func (b *Batch) Pieces() []*Batch {
+	return slices.Collect(func(yield func(*Batch) bool) { b.pieces(yield) })
+}
+
+// keep appends the rows of o, on an account.
+func (b *Batch) keep(o *Batch, a *account) {
+	a.grow(o.Bytes())
+	if b.Cols == nil {
+		b.Cols = o.each(0, func(v *Vector) *Vector { return NewVector(v.Type, 0) }).Cols
+	}
+	for c, v := range b.Cols {
+		if v != nil {
+			v.extend(o.Cols[c])
+		}
+	}
+	b.N += o.N
+}
+
+// Bytes is what keeping the rows costs, with a row number for each.
+func (b *Batch) Bytes() int {
+	n := 4 * b.N
+	for _, v := range b.Cols {
+		if v != nil {
+			n += v.bytes()
+		}
+	}
+	return n
+}
+
+// upTo gives 0 to n-1.
+func upTo(n int) []int32 {
+	rows := make([]int32, n)
+	for i := range rows {
+		rows[i] = int32(i)
+	}
+	return rows
+}

@@ -1,0 +1,262 @@
+package flow
+
+import (
+	"slices"
+	"sort"
+)
+
+// WindowArgs are the functions that need OVER, with how many arguments they take at least and at most.
+var WindowArgs = map[string][2]int{
+	"row_number": {}, "rank": {}, "dense_rank": {}, "percent_rank": {}, "cume_dist": {}, "ntile": {1, 1},
+	"lag": {1, 3}, "lead": {1, 3}, "first_value": {1, 1}, "last_value": {1, 1}, "nth_value": {2, 2},
+}
+
+// Window adds a column that a function makes of each row's neighbours. One partition at a time has to fit in memory.
+type Window struct {
+	Input      Node
+	Call       *Call
+	Partition  []*Expr
+	Order      []Order
+	Unit       string // of the frame: "rows", "range" or "groups"
+	Start, End Bound
+}
+
+// Bound is an end of a frame.
+type Bound struct {
+	Side int // -1 preceding, 0 the current row, 1 following
+	// Offset is nil for UNBOUNDED; a fixed bigint for rows and groups; for a range the value of the order's key that the frame reaches to.
+	Offset *Expr
+}
+
+// Shape implements Node.
+func (w *Window) Shape() Shape {
+	return Shape{Name: "Window " + w.Call.As.Name + " over", Inputs: []*Node{&w.Input}, Exprs: slices.Concat(w.Partition, keysOf(w.Order)),
+		Reads: ColumnsOf(append(w.Call.inputs(), w.Call.Filter, w.Start.Offset, w.End.Offset)...), Makes: w.Call.As.columns}
+}
+
+// Rows implements Node.
+func (w *Window) Rows(x *Run, need Set, yield func(*Batch) bool) {
+	var apart []Order
+	for _, e := range w.Partition {
+		apart = append(apart, Order{By: e})
+	}
+	held, a := &Batch{}, account{x: x}
+	defer a.free()
+	var ends []int // of the whole partitions in held
+	var last []*Vector
+	flush := func() bool {
+		end := ends[len(ends)-1]
+		whole, rest := held.Slice(0, end), held.Slice(end, held.N)
+		whole.Put(w.Call.As.Index, w.compute(whole, ends, &a))
+		more := whole.pieces(yield)
+		a.free()
+		held, ends = &Batch{}, nil
+		held.keep(rest, &a)
+		return more
+	}
+	for b := range x.Rows(&Sort{Input: w.Input, Order: slices.Concat(apart, w.Order)}, below(w, need)) {
+		keys := x.evalAll(w.Partition, b)
+		for i := range b.N {
+			if i > 0 && compareRows(apart, keys, i-1, keys, i) != 0 || i == 0 && held.N > 0 && compareRows(apart, last, 0, keys, 0) != 0 {
+				ends = append(ends, held.N+i)
+			}
+		}
+		last = (&Batch{b.N, keys}).Slice(b.N-1, b.N).Cols
+		if held.keep(b, &a); len(ends) > 0 && !flush() {
+			return
+		}
+	}
+	if ends = append(ends, held.N); held.N > 0 {
+		flush()
+	}
+}
+
+// frames computes a window function over whole partitions.
+type frames struct {
+	*Window
+	*account
+	args, keys []*Vector
+	filter     *Vector
+	reach      [2]*Vector // of a range's bounds
+	steps      [2]int     // of other bounds
+	out        *Vector
+
+	from, to int   // the partition
+	peers    []int // where each group of equal keys begins, and to
+
+	running    state // of the rows from first to taken
+	first      int
+	taken      int
+	tree       []state // node i holds 2i and 2i+1; the leaves are the rows, and aren't kept
+	stateBytes account
+}
+
+func (w *Window) compute(b *Batch, ends []int, a *account) *Vector {
+	x := a.x
+	f := &frames{Window: w, account: a, args: x.evalAll(w.Call.inputs(), b), keys: x.evalAll(keysOf(w.Order), b), out: NewVector(w.Call.As.Type, b.N), stateBytes: account{x: x}}
+	a.grow(f.out.bytes() + 8*b.N)
+	if w.Call.Filter != nil {
+		f.filter = x.eval(w.Call.Filter, b)
+	}
+	for i, bound := range []Bound{w.Start, w.End} {
+		if bound.Offset != nil && w.Unit == "range" {
+			f.reach[i] = x.eval(bound.Offset, b)
+		} else {
+			f.steps[i] = bound.Side * x.count(bound.Offset, unlimited)
+		}
+	}
+	for _, end := range ends {
+		f.from, f.to, f.peers, f.running, f.tree = f.to, end, f.peers[:0], nil, nil
+		for i := f.from; i <= f.to; i++ {
+			if i == f.from || i == f.to || compareRows(w.Order, f.keys, i-1, f.keys, i) != 0 {
+				f.peers = append(f.peers, i)
+			}
+		}
+		for g := range len(f.peers) - 1 {
+			for i := f.peers[g]; i < f.peers[g+1]; i++ {
+				f.row(i, g)
+			}
+		}
+		f.stateBytes.free()
+	}
+	return f.out
+}
+
+// bound gives where the frame of row i in group g begins (end 0) or has ended (end 1).
+func (f *frames) bound(end, i, g int) int {
+	switch {
+	case f.reach[end] != nil:
+		if f.Order[0].compare(f.reach[end], i, f.keys[0], i)*[2]int{f.Start.Side, f.End.Side}[end] < 0 {
+			Failf("the offset of a frame can't be negative")
+		}
+		return f.from + sort.Search(f.to-f.from, func(j int) bool { return f.Order[0].compare(f.keys[0], f.from+j, f.reach[end], i) >= end })
+	case f.Unit == "rows":
+		return max(f.from, min(i+f.steps[end]+end, f.to))
+	}
+	return f.peers[max(0, min(g+f.steps[end]+end, len(f.peers)-1))]
+}
+
+func (f *frames) row(i, g int) {
+	out, n, place := f.out, f.to-f.from, i-f.from
+	switch f.Call.Name {
+	case "row_number":
+		out.I[i] = int64(place + 1)
+	case "rank":
+		out.I[i] = int64(f.peers[g] - f.from + 1)
+	case "dense_rank":
+		out.I[i] = int64(g + 1)
+	case "percent_rank":
+		out.F[i] = float64(f.peers[g]-f.from) / float64(max(1, n-1))
+	case "cume_dist":
+		out.F[i] = float64(f.peers[g+1]-f.from) / float64(n)
+	case "ntile":
+		tiles := min(f.positive(0, i), n)
+		out.I[i] = int64(1 + max(place/(n/tiles+1), (place-n%tiles)/(n/tiles))) // the first n%tiles have a row more
+	case "lag", "lead":
+		by := int(max(-unlimited, min(f.args[1].I[i], unlimited)))
+		if f.Call.Name == "lag" {
+			by = -by
+		}
+		switch {
+		case f.args[1].Null[i]:
+			out.Null[i] = true
+		case i+by >= f.from && i+by < f.to:
+			out.set(i, f.args[0], i+by)
+		default:
+			out.set(i, f.args[2], i)
+		}
+	default:
+		f.framed(i, f.bound(0, i, g), f.bound(1, i, g))
+	}
+}
+
+func (f *frames) positive(arg, i int) int {
+	if f.args[arg].I[i] < 1 {
+		Failf("%s wants a number above zero", f.Call.Name)
+	}
+	return int(min(f.args[arg].I[i], unlimited))
+}
+
+func (f *frames) framed(i, from, to int) {
+	at := from
+	switch f.Call.Name {
+	case "first_value":
+	case "last_value":
+		at = to - 1
+	case "nth_value":
+		at += f.positive(1, i) - 1
+	default:
+		f.aggregate(i, from, max(from, to))
+		return
+	}
+	if f.out.Null[i] = at < from || at >= to; !f.out.Null[i] {
+		f.out.set(i, f.args[0], at)
+	}
+}
+
+func (f *frames) begin() state { return folds[f.Call.Name].begin(f.x, f.Call) }
+
+func (f *frames) add(s state, i int) int {
+	if anyNull(f.args[:len(f.Call.Args)], i) || f.filter != nil && f.filter.I[i] == 0 {
+		return 0
+	}
+	return s.add(f.args, i)
+}
+
+// shortFrame is how many rows are folded anew rather than found in a tree.
+const shortFrame = 32
+
+// aggregate goes on from the last frame where that began at the same row.
+func (f *frames) aggregate(i, from, to int) {
+	switch {
+	case f.running != nil && from == f.first && to == f.taken:
+		f.out.set(i, f.out, i-1)
+		return
+	case f.running == nil || from != f.first || to < f.taken:
+		f.running, f.first, f.taken = f.begin(), from, from
+		if _, merges := f.running.(merger); !merges {
+			f.stateBytes.free()
+		} else if from > f.from && to-from > shortFrame {
+			f.fromTree(from-f.from, to-f.from)
+			f.taken = to
+		}
+	}
+	f.x.alive()
+	bytes := 0
+	for ; f.taken < to; f.taken++ {
+		bytes += f.add(f.running, f.taken)
+	}
+	f.stateBytes.grow(bytes)
+	if f.running.result(f.out, i); f.out.Class == Strings {
+		f.grow(len(f.out.S[i]))
+	}
+}
+
+// fromTree folds a frame of any length in logarithmic time, by a segment tree.
+func (f *frames) fromTree(from, to int) {
+	n := f.to - f.from
+	take := func(s state, node int) {
+		if node >= n {
+			f.add(s, f.from+node-n)
+		} else {
+			s.(merger).merge(f.tree[node])
+		}
+	}
+	if f.tree == nil {
+		f.stateBytes.grow(n * folds[f.Call.Name].bytes)
+		f.tree = make([]state, n)
+		for i := n - 1; i > 0; i-- {
+			f.tree[i] = f.begin()
+			take(f.tree[i], 2*i)
+			take(f.tree[i], 2*i+1)
+		}
+	}
+	for from, to = from+n, to+n; from < to; from, to = (from+1)/2, to/2 {
+		if from%2 == 1 {
+			take(f.running, from)
+		}
+		if to%2 == 1 {
+			take(f.running, to-1)
+		}
+	}
+}

@@ -1,0 +1,79 @@
+package sql_test
+
+import (
+	"compress/gzip"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"math"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/cockroachdb/datadriven"
+)
+
+var answers = flag.String("answers", "../../testdata/sql/random.jsonl.gz", "what testdata/sql/oracle.py has written")
+
+// TestAnswers holds queries against DuckDB's answers: on one node with column blocks, and on three that read at QUORUM.
+func TestAnswers(t *testing.T) {
+	t.Run("one", func(t *testing.T) { holdAnswers(t, start(t, 1, 1)[0], math.MaxInt) })
+	t.Run("three", func(t *testing.T) { holdAnswers(t, start(t, 3, 2, "num_tokens=2")[0], 100) })
+}
+
+func holdAnswers(t *testing.T, c *client, most int) {
+	f, err := os.Open(*answers)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = f.Close() }()
+	unpacked, err := gzip.NewReader(f)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.params.PageSize = 30
+	asked := 0
+	for d := json.NewDecoder(unpacked); d.More() && asked < most; {
+		var step struct {
+			SQL  string
+			Rows [][]string
+		}
+		if err := d.Decode(&step); err != nil {
+			t.Fatal(err)
+		}
+		if step.Rows == nil {
+			c.must("%s", step.SQL)
+			continue
+		}
+		asked++
+		if got, err := c.rest(step.SQL, nil); err != nil || !slices.EqualFunc(got, step.Rows, func(a, b []string) bool { return slices.EqualFunc(a, b, same) }) {
+			t.Errorf("%s\n%v\n got %.300s\nwant %.300s", step.SQL, err, fmt.Sprint(len(got), got), fmt.Sprint(len(step.Rows), step.Rows))
+		}
+	}
+	if t.Logf("%d queries", asked); asked == 0 {
+		t.Fail()
+	}
+}
+
+func same(a, b string) bool {
+	x, errA := strconv.ParseFloat(a, 64)
+	y, errB := strconv.ParseFloat(b, 64)
+	return a == b || errA == nil && errB == nil && math.Abs(x-y) <= 1e-11*max(1, math.Abs(y))
+}
+
+// TestScript has what DuckDB can't say: errors, plans, CQL's types, and which language answers. -rewrite writes the answers anew.
+func TestScript(t *testing.T) {
+	c := start(t, 1, 1)[0]
+	datadriven.RunTest(t, "../../testdata/sql/script.txt", func(_ *testing.T, d *datadriven.TestData) (out string) {
+		for text := range strings.SplitSeq(d.Input, "\n") {
+			if rows, err := c.rest(text, nil); err != nil {
+				out += err.Error() + "\n"
+			} else if rows != nil {
+				out += lines(rows) + "\n"
+			}
+		}
+		return out
+	})
+}

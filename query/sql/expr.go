@@ -1,0 +1,173 @@
+package sql
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"nodedb/query/flow"
+	"nodedb/query/plan"
+	"nodedb/query/sql/syntax"
+	"nodedb/vnodes/types"
+)
+
+func (k *block) exprs(list []*syntax.Expr) (out []*flow.Expr) {
+	for _, e := range list {
+		out = append(out, k.expr(e))
+	}
+	return out
+}
+
+// as binds an expression that has to be of a type.
+func (k *block) as(e *syntax.Expr, t *types.Type) *flow.Expr {
+	x := k.expr(e)
+	if k.at = e.At; !k.fits(x, t) {
+		flow.Failf("%s is of type %s, where %s is wanted", x, x.Type, t)
+	}
+	return k.convert(x, t)
+}
+
+func (k *block) expr(e *syntax.Expr) *flow.Expr {
+	switch k.at = e.At; e.Kind {
+	case syntax.Name:
+		return k.name(e)
+	case syntax.Star:
+		flow.Failf("* stands alone in a select list")
+	case syntax.Number:
+		if n, err := strconv.ParseInt(e.Text, 10, 64); err == nil {
+			return flow.Integer(n)
+		}
+		if strings.Contains(e.Text, "e") {
+			return constant(double, e.Text)
+		}
+		return constant(decimal, e.Text)
+	case syntax.String, syntax.Null:
+		x := constant(text, e.Text)
+		x.Value.Null[0], k.loose[x] = e.Kind == syntax.Null, true
+		return x
+	case syntax.Marker:
+		return k.markers[e.Index]
+	case syntax.Cast:
+		return k.cast(e, k.exprs(e.Args))
+	case syntax.Subquery:
+		return k.subquery(e)
+	}
+	return k.call(e)
+}
+
+func (k *block) name(e *syntax.Expr) *flow.Expr {
+	if f, members := k.scope.find(e.Path); len(members) > 0 {
+		return k.selector(e)
+	} else if f != nil {
+		return f.Expr
+	}
+	name := strings.Join(e.Path, ".")
+	if all := k.aliases; len(e.Path) == 1 {
+		if i := slices.IndexFunc(all, func(item syntax.Item) bool { return item.Alias == name }); i >= 0 {
+			defer func() { k.aliases = all }()
+			k.aliases = nil
+			k.countPart()
+			return k.expr(all[i].Expr)
+		}
+	}
+	if _, ok := forms[name]; !ok || !strings.HasPrefix(name, "current_") {
+		k.scope.unknown(e.Path)
+	}
+	return k.function(name)
+}
+
+func (k *block) cast(e *syntax.Expr, args []*flow.Expr) *flow.Expr {
+	k.at = e.At
+	x := k.convert(args[0], typeNamed(e.Text))
+	switch {
+	case len(args) > 1 && x.Type.Kind == types.Decimal:
+		return k.function("round", x, append(args, flow.Integer(0))[2])
+	case len(args) > 1 && x.Type.IsText():
+		return k.function("left", x, args[1])
+	}
+	return x
+}
+
+func (k *block) call(e *syntax.Expr) *flow.Expr {
+	name := cmp.Or(synonyms[e.Text], e.Text)
+	_, isForm := forms[name]
+	_, isWindow := flow.WindowArgs[name]
+	switch {
+	case e.Over != nil:
+		return k.window(name, e)
+	case isWindow:
+		flow.Failf("%s needs OVER (…)", name)
+	case flow.FoldOf(name) != nil && len(e.Path) == 0:
+		return k.aggregate(name, e)
+	case e.Distinct || e.Order != nil || e.Filter != nil:
+		flow.Failf("%s is no aggregate: it takes no DISTINCT, ORDER BY or FILTER", name)
+	case len(e.Path) > 0 || !isForm && flow.Overloads(name) == nil:
+		return k.selector(e)
+	}
+	args := k.exprs(e.Args)
+	k.at = e.At
+	return k.function(name, args...)
+}
+
+// selector has a scan compute what only CQL can: writetime(c), m['key'], a member of a user type, any function of CQL's.
+func (k *block) selector(e *syntax.Expr) *flow.Expr {
+	var scan *Scan
+	written, ok := k.asCQL(e, &scan)
+	for i := 0; scan == nil && i < len(k.scope.fields); i++ { // such as uuid()
+		scan = k.scope.fields[i].scan
+	}
+	var p *plan.Plan
+	var err error
+	if k.at = e.At; ok && scan != nil {
+		if i := slices.IndexFunc(scan.Selectors, func(s Selector) bool { return s.CQL == written }); i >= 0 && !strings.Contains(written, "()") {
+			return scan.Selectors[i].Expr
+		}
+		func() {
+			defer flow.Catch(&err)
+			p = k.use("SELECT %s FROM %s", written, scan.name())
+		}()
+	}
+	switch near := plan.Meant(e.Text, functionNames()); {
+	case p == nil && near != "" && (err == nil || strings.Contains(err.Error(), "Unknown function")):
+		flow.Failf("Unknown function %s%s", e.Text, near)
+	case err != nil:
+		flow.Fail(err)
+	case p == nil || p.Body.(*plan.Select).Grouped:
+		flow.Failf("SQL doesn't have %s; what CQL has takes constants and the columns of one table, row by row", k.title(e))
+	}
+	c := k.column(k.title(e), p.Columns[0].Type)
+	scan.Selectors = append(scan.Selectors, Selector{Expr: c, CQL: written, Computed: true})
+	return c
+}
+
+// asCQL writes an expression over the columns of one scan.
+func (k *block) asCQL(e *syntax.Expr, scan **Scan) (string, bool) {
+	var args []string
+	for _, a := range e.Args {
+		s, ok := k.asCQL(a, scan)
+		if !ok {
+			return "", false
+		}
+		args = append(args, s)
+	}
+	switch {
+	case e.Kind == syntax.Number:
+		return e.Text, true
+	case e.Kind == syntax.String:
+		return types.QuoteString(e.Text), true
+	case e.Kind == syntax.Call && e.Text == "[]":
+		return args[0] + "[" + args[1] + "]", true
+	case e.Kind == syntax.Call && e.Text != strings.ToUpper(e.Text):
+		return strings.Join(append(slices.Clip(e.Path), e.Text), ".") + "(" + strings.Join(args, ", ") + ")", e.Over == nil
+	case e.Kind != syntax.Name:
+		return "", false
+	}
+	f, members := k.scope.find(e.Path)
+	if k.at = e.At; f == nil {
+		k.scope.unknown(e.Path)
+		return "", false
+	}
+	*scan = cmp.Or(*scan, f.scan)
+	return quote(append([]string{f.Name}, members...)...), f.scan != nil && f.scan == *scan
+}

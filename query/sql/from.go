@@ -1,0 +1,123 @@
+package sql
+
+import (
+	"cmp"
+	"slices"
+
+	"nodedb/query/flow"
+	"nodedb/query/plan"
+	"nodedb/query/sql/syntax"
+	"nodedb/vnodes/types"
+)
+
+func (b *binder) from(f *syntax.From, s *scope) relation {
+	switch {
+	case f == nil:
+		return relation{node: &flow.One{}}
+	case f.Join != "":
+		return b.join(f, s)
+	}
+	b.at = f.At
+	switch b.countPart(); {
+	case f.Query != nil:
+		return b.query(f.Query, s).named(f)
+	case f.Call != nil:
+		return b.expand(relation{node: &flow.One{}}, f, s)
+	}
+	for _, d := range slices.Backward(s.with) {
+		if f.Keyspace == "" && d.Alias == f.Name {
+			return b.read(d).named(f)
+		}
+	}
+	return b.table(f).named(f)
+}
+
+func (b *binder) table(f *syntax.From) relation {
+	all := b.use("SELECT * FROM %s", quote(f.Keyspace, f.Name))
+	scan := &Scan{Number: len(b.Scans), Table: all.Body.(*plan.Select).Table}
+	b.Scans = append(b.Scans, scan)
+	r := relation{node: scan}
+	for _, c := range all.Columns {
+		e := b.column(c.Name, c.Type)
+		scan.Selectors, r.fields = append(scan.Selectors, Selector{Expr: e, CQL: quote(c.Name)}), append(r.fields, field{Expr: e, name: c.Name, scan: scan})
+	}
+	return r
+}
+
+// expand is a function in FROM, which sees the tables before it.
+func (b *binder) expand(left relation, f *syntax.From, s *scope) relation {
+	k := b.newBlock(left, s)
+	args := k.exprs(f.Call.Args)
+	t := args[0].Type
+	switch b.at = f.At; {
+	case f.Name == "unnest" && len(args) == 1 && (t.Kind == types.List || t.Kind == types.Set):
+		t = t.Elems[0]
+	case f.Name == "generate_series":
+		if len(args) == 2 {
+			args = append(args, flow.Integer(1))
+		}
+		b.overload(f.Name, [][]*types.Type{{bigint, bigint, bigint}, {timestamp, timestamp, types.DurationType}}, args)
+		t = args[0].Type
+	default:
+		flow.Failf("the functions of FROM are unnest(list or set) and generate_series(first, last, step)")
+	}
+	as := b.column(cmp.Or(f.Alias, f.Name), t)
+	made := relation{fields: []field{{Expr: as, name: as.Name}}}.named(f)
+	return relation{&flow.Expand{Input: k.node, Args: args, As: as}, slices.Concat(left.fields, made.fields)}
+}
+
+func (b *binder) join(f *syntax.From, s *scope) relation {
+	left := b.from(f.Left, s)
+	if f.Right.Call != nil && f.Join == "inner" && f.Using == nil {
+		k := b.newBlock(b.expand(left, f.Right, s), s)
+		k.where(f.On)
+		return relation{k.node, k.scope.fields}
+	}
+	right := b.from(f.Right, s)
+	b.at = f.At
+	fields, on := b.using(f, slices.Clone(left.fields), slices.Clone(right.fields))
+	if f.Join == "right" {
+		left, right = right, left
+	}
+	k := b.newBlock(relation{right.node, fields}, s)
+	switch f.Join {
+	case "inner":
+		k.node = &flow.Join{Inputs: []flow.Node{left.node, right.node}, On: on}
+		k.where(f.On)
+		return relation{k.node, fields}
+	case "semi", "anti":
+		k.where(f.On)
+		a := b.apply(&flow.Apply{Input: left.node, Sub: filter(k.node, on...), Test: flow.Exists, As: b.column("matched", boolean)})
+		if f.Join == "anti" {
+			return relation{filter(a, flow.Not(a.As)), left.fields}
+		}
+		return relation{filter(a, a.As), left.fields}
+	}
+	if f.On != nil {
+		on = conjuncts(k.as(f.On, boolean))
+	}
+	if !free(k.node).And(flow.Outputs(left.node)).Empty() {
+		flow.Failf("a subquery in ON of an outer join can't look at the side whose rows are all kept")
+	}
+	return relation{&flow.OuterJoin{Left: left.node, Right: k.node, On: on, Full: f.Join == "full", Column: func(c int) *flow.Expr { return b.columns[c] }}, fields}
+}
+
+// using gives the fields of a join, and the conditions of its USING.
+func (b *binder) using(f *syntax.From, left, right []field) (fields []field, on []*flow.Expr) {
+	for _, name := range f.Using {
+		l, r := lookup(left, name), lookup(right, name)
+		if l == nil || r == nil {
+			flow.Failf("column %s of USING isn't on both sides", name)
+		}
+		both := field{Expr: l.Expr, name: name}
+		switch f.Join {
+		case "right":
+			both.Expr = r.Expr
+		case "full":
+			both.Expr = b.function("coalesce", l.Expr, r.Expr)
+		}
+		l.hidden, r.hidden = true, true
+		fields, on = append(fields, both), append(on, b.function("=", l.Expr, r.Expr))
+	}
+	return slices.Concat(fields, left, right), on
+}

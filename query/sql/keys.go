@@ -1,0 +1,124 @@
+package sql
+
+import (
+	"bytes"
+	"maps"
+	"slices"
+	"strings"
+
+	"nodedb/query/flow"
+	"nodedb/vnodes/row"
+	"nodedb/vnodes/schema"
+	"nodedb/vnodes/types"
+)
+
+// maxPartitions is how many partitions are read by key rather than by a scan of all.
+const maxPartitions = 4096
+
+// Keys are reads of single partitions that hold all rows of a scan, and maybe more: its conditions are applied all the same.
+type Keys struct {
+	Where  string     // the clause, with markers
+	Values [][][]byte // for each read
+}
+
+// Seek implements flow.Seeker.
+func (s *Scan) Seek(x *flow.Run, columns []*flow.Expr, values []*flow.Vector) flow.Node {
+	narrow := *s
+	narrow.sought = map[string]*flow.Vector{}
+	maps.Copy(narrow.sought, s.sought)
+	for _, c := range s.Table.PartitionKey {
+		if i := slices.IndexFunc(columns, func(e *flow.Expr) bool { return s.isColumn(e, c) }); i >= 0 {
+			narrow.sought[c.Name] = values[i]
+		}
+	}
+	if s.Keys(x) != nil || narrow.Keys(x) == nil {
+		return nil
+	}
+	return &narrow
+}
+
+// Keys gives nil where the whole table has to be read.
+func (s *Scan) Keys(x *flow.Run) *Keys {
+	k := &Keys{Values: [][][]byte{nil}}
+	var relations []string
+	add := func(c *schema.Column, op string, most int) bool {
+		values, ok := s.valuesOf(x, c, op)
+		if !ok || len(values)*len(k.Values) > most {
+			return false
+		}
+		var product [][][]byte
+		for _, before := range k.Values {
+			for _, v := range values {
+				product = append(product, append(slices.Clip(before), v))
+			}
+		}
+		k.Values, relations = product, append(relations, quote(c.Name)+" "+op+" ?")
+		return true
+	}
+	for _, c := range s.Table.PartitionKey {
+		if s.Table.Virtual || !add(c, "=", maxPartitions) {
+			return nil
+		}
+	}
+	if len(s.Table.PartitionKey) == 1 { // no row has an empty key, and CQL refuses to look
+		k.Values = slices.DeleteFunc(k.Values, func(v [][]byte) bool { return len(v[0]) == 0 })
+	}
+	for _, c := range s.Table.Clustering {
+		if n := len(k.Values); !add(c, "=", n) {
+			_ = add(c, ">", n) || add(c, ">=", n)
+			_ = add(c, "<", n) || add(c, "<=", n)
+			break
+		}
+	}
+	k.Where = " WHERE " + strings.Join(relations, " AND ")
+	return k
+}
+
+// isColumn reports whether an expression is a column whose equal values are equal bytes.
+func (s *Scan) isColumn(e *flow.Expr, c *schema.Column) bool {
+	class := flow.ClassOf(c.Type)
+	return (class == flow.Ints || class == flow.Strings) && len(c.Type.Elems) == 0 && c.Type.Kind != types.Boolean &&
+		slices.ContainsFunc(s.Selectors, func(sel Selector) bool { return sel.Expr == e.Relabelled() && !sel.Computed && sel.Name == c.Name })
+}
+
+var mirrored = map[string]string{"=": "=", "<": ">", "<=": ">=", ">": "<", ">=": "<="}
+
+// valuesOf gives the values with one of which a column has to compare so.
+func (s *Scan) valuesOf(x *flow.Run, c *schema.Column, op string) ([][]byte, bool) {
+	for _, e := range s.Where {
+		var list []*flow.Vector
+		switch {
+		case op != "=" && c.Type.Kind == types.Timeuuid && len(e.Args) > 0 && e.Args[0].Type.Kind == types.UUID: // the two have other orders
+		case (e.Op == op || e.Op == flow.OpIn && op == "=") && s.isColumn(e.Args[0], c) && e.Args[1].Fixed():
+			for _, a := range e.Args[1:] {
+				list = append(list, x.Scalar(a))
+			}
+		case e.Op == mirrored[op] && s.isColumn(e.Args[1], c) && e.Args[0].Fixed():
+			list = append(list, x.Scalar(e.Args[0]))
+		}
+		if values, err := keyValues(x, c.Type, list...); list != nil && err == nil {
+			return values, true
+		}
+	}
+	if v := s.sought[c.Name]; v != nil {
+		values, err := keyValues(x, c.Type, v)
+		return values, err == nil
+	}
+	return nil, false
+}
+
+// keyValues gives the distinct values that aren't NULL in a column's type; an error: it can't hold one.
+func keyValues(x *flow.Run, t *types.Type, list ...*flow.Vector) (values [][]byte, err error) {
+	defer flow.Catch(&err)
+	for _, v := range list {
+		for i := range v.Null {
+			if b := x.Scalar(flow.Cast(flow.Constant(v.Type, v.Value(i)), t)).Value(0); b != nil && len(b) < row.MaxKeyBytes/16 {
+				values = append(values, b)
+			} else if b != nil {
+				return nil, row.ErrTooLarge
+			}
+		}
+	}
+	slices.SortFunc(values, bytes.Compare)
+	return slices.CompactFunc(values, bytes.Equal), nil
+}

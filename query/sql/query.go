@@ -1,0 +1,162 @@
+package sql
+
+import (
+	"slices"
+	"strconv"
+
+	"nodedb/query/flow"
+	"nodedb/query/sql/syntax"
+)
+
+// definition is a table of WITH.
+type definition struct {
+	*syntax.From
+	relation
+	read bool
+}
+
+func (b *binder) query(q *syntax.Query, s *scope) (r relation) {
+	s = s.inner(nil)
+	for _, f := range q.With {
+		s.with = append(slices.Clip(s.with), b.define(f, q.Recursive, s.with))
+	}
+	switch {
+	case q.Select != nil:
+		return b.selection(q, q.Select, b.from(q.Select.From, s), s)
+	case q.Values != nil:
+		r = b.values(q.Values, s)
+	case q.Op == "":
+		r = b.query(q.Left, s)
+	default:
+		r = b.combine(q, b.query(q.Left, s), b.query(q.Right, s))
+	}
+	return b.selection(q, &syntax.Select{Items: []syntax.Item{{Expr: &syntax.Expr{Kind: syntax.Star}}}}, r, s)
+}
+
+// define binds a table of WITH. It is computed once, so it sees no columns of queries around it.
+func (b *binder) define(f *syntax.From, recursive bool, with []*definition) *definition {
+	defer func(before *syntax.From) { b.defines = before }(b.defines)
+	b.defines = f
+	var r relation
+	if q := f.Query; recursive && q.Op == "union" && q.With == nil && q.Order == nil && q.Limit == nil && q.Offset == nil {
+		r = b.recursion(f, with)
+	} else {
+		r = b.query(q, &scope{with: with})
+	}
+	r.node = &flow.Shared{Name: f.Alias, Input: r.node, Columns: flow.ColumnsOf(r.exprs()...)}
+	return &definition{From: f, relation: r.named(f)}
+}
+
+func (b *binder) recursion(f *syntax.From, with []*definition) relation {
+	first := b.query(f.Query.Left, &scope{with: with})
+	for _, c := range first.exprs() {
+		delete(b.loose, c) // later rounds put values there
+	}
+	last := &flow.Given{Name: "Last round of " + f.Alias, Columns: flow.ColumnsOf(first.exprs()...)}
+	self := &definition{From: f, relation: relation{last, first.fields}.named(f)}
+	next := b.query(f.Query.Right, &scope{with: append(slices.Clip(with), self)})
+	if !self.read {
+		return b.combine(f.Query, first, next)
+	}
+	sameWidth(first, next)
+	for i, c := range first.fields {
+		if t := b.common(c.Expr, next.fields[i].Expr); flow.ClassOf(t) != flow.ClassOf(c.Type) {
+			flow.Failf("%s begins as %s and goes on as %s; cast the first", c.name, c.Type, t)
+		}
+	}
+	return relation{&flow.Recursion{First: first.node, Next: b.into(first, next), Last: last, Columns: first.exprs(), Distinct: !f.Query.All}, first.fields}
+}
+
+// read gives a definition's rows in columns of this reader's own.
+func (b *binder) read(d *definition) relation {
+	if shared, ok := d.node.(*flow.Shared); ok {
+		b.readers[shared]++
+	} else if b.defines != d.From {
+		flow.Failf("%s can't be read in a WITH inside of its own definition", d.Alias)
+	}
+	d.read = true
+	r := b.project(d.relation)
+	r.node.(*flow.Project).Hides = flow.Outputs(d.node)
+	return r
+}
+
+func (b *binder) values(rows [][]*syntax.Expr, s *scope) relation {
+	var list []relation
+	for _, row := range rows {
+		k := b.newBlock(relation{node: &flow.One{}}, s)
+		var fields []field
+		for i, e := range row {
+			fields = append(fields, field{Expr: k.expr(e), name: "column" + strconv.Itoa(i+1)})
+		}
+		list = append(list, relation{k.node, fields})
+	}
+	return b.union(list...)
+}
+
+func sameWidth(a, b relation) {
+	if len(a.fields) != len(b.fields) {
+		flow.Failf("rows of %d and of %d columns can't be put together", len(a.fields), len(b.fields))
+	}
+}
+
+// into gives the rows of one relation in the columns of another.
+func (b *binder) into(to, r relation) flow.Node {
+	p := &flow.Project{Input: r.node}
+	for i, f := range to.fields {
+		p.Exprs, p.As = append(p.Exprs, b.convert(r.fields[i].Expr, f.Type)), append(p.As, f.Index)
+	}
+	return p
+}
+
+func (b *binder) union(list ...relation) (out relation) {
+	for i, f := range list[0].fields {
+		var all []*flow.Expr
+		for _, r := range list {
+			sameWidth(list[0], r)
+			all = append(all, r.fields[i].Expr)
+		}
+		out.fields = append(out.fields, field{Expr: b.column(f.name, b.common(all...)), name: f.name})
+	}
+	u := &flow.Union{Columns: flow.ColumnsOf(out.exprs()...)}
+	for _, r := range list {
+		u.Inputs = append(u.Inputs, b.into(out, r))
+	}
+	out.node = u
+	return out
+}
+
+// distinct groups by columns, which keep their numbers.
+func distinct(n flow.Node, columns ...*flow.Expr) *flow.Group {
+	g := &flow.Group{Input: n, Keys: columns}
+	for _, c := range columns {
+		g.As = append(g.As, c.Index)
+	}
+	return g
+}
+
+// combine is a set operation. INTERSECT and EXCEPT count how often each side has a row, and give it as often as follows from that.
+func (b *binder) combine(q *syntax.Query, left, right relation) relation {
+	b.at = q.Right.At
+	if sameWidth(left, right); q.Op == "union" {
+		r := b.union(left, right)
+		if !q.All {
+			r.node = distinct(r.node, r.exprs()...)
+		}
+		return r
+	}
+	n, zero, one := len(left.fields), flow.Integer(0), flow.Integer(1)
+	left.fields = append(left.fields, field{Expr: one, name: "left"}, field{Expr: zero, name: "right"})
+	right.fields = append(right.fields, field{Expr: zero}, field{Expr: one})
+	r := b.union(left, right)
+	g := distinct(r.node, r.exprs()[:n]...)
+	var counts []*flow.Expr
+	for _, side := range r.exprs()[n:] {
+		c := &flow.Call{Name: map[bool]string{true: "sum", false: "max"}[q.All], Args: []*flow.Expr{side}, As: b.column(side.Name, bigint)}
+		g.Calls, counts = append(g.Calls, c), append(counts, c.As)
+	}
+	times := flow.Extreme("least", counts...)
+	if q.Op == "except" {
+		times = b.function("-", counts...)
+	}
+	return relation{&flow.Expand{Input: g, Args: []*flow.Expr{one, times, one}, As: b.column("copy", bigint)}, r.fields[:n]}
+}

@@ -1,0 +1,109 @@
+package sql
+
+import (
+	"slices"
+	"strings"
+
+	"nodedb/query/flow"
+	"nodedb/vnodes/schema"
+)
+
+// Source is the Source of a flow.Run: it reads tables. Each page that it reads goes through Scan.Reduce, wherever that is.
+type Source interface {
+	Scan(x *flow.Run, s *Scan, need flow.Set, yield func(*flow.Batch) bool)
+}
+
+// Scan is a table, and the work that is done page by page where it lies.
+type Scan struct {
+	Number    int // in Statement.Scans
+	Table     *schema.Table
+	Selectors []Selector
+	Where     []*flow.Expr
+	Group     *flow.Group // without an input; nil: rows are given
+
+	sought map[string]*flow.Vector // values of columns that a join has found
+}
+
+// Selector is a column of a scan, and how CQL asks for it.
+type Selector struct {
+	*flow.Expr
+	CQL      string
+	Computed bool // it is more than a column, and may depend on the time
+}
+
+func (s *Scan) name() string { return quote(s.Table.Keyspace, s.Table.Name) }
+
+// Shape implements flow.Node.
+func (s *Scan) Shape() flow.Shape {
+	if s.Group != nil {
+		return flow.Shape{Makes: s.Group.Shape().Makes}
+	}
+	columns := make([]int, len(s.Selectors))
+	for i, c := range s.Selectors {
+		columns[i] = c.Index
+	}
+	return flow.Shape{Makes: flow.SetOf(columns...)}
+}
+
+// Rows implements flow.Node.
+func (s *Scan) Rows(x *flow.Run, need flow.Set, yield func(*flow.Batch) bool) {
+	x.Source.(Source).Scan(x, s, need, yield)
+}
+
+// Explain implements flow.Explainer.
+func (s *Scan) Explain(x *flow.Run, need flow.Set) string {
+	var names []string
+	for _, c := range s.Reads(need) {
+		names = append(names, c.Name)
+	}
+	line := "Scan " + s.Table.Keyspace + "." + s.Table.Name + " (" + strings.Join(names, ", ") + ")"
+	if s.Keys(x) != nil {
+		line += " by key"
+	}
+	if s.Where != nil {
+		line += " where " + flow.List(s.Where)
+	}
+	if s.Group != nil {
+		line += "; of each page: " + s.Group.Explain(x, need)
+	}
+	return line
+}
+
+// Reads gives what is read of the table.
+func (s *Scan) Reads(need flow.Set) []Selector {
+	if s.Group != nil {
+		need = s.Group.Shape().Uses()
+	}
+	need = need.Or(flow.ColumnsOf(s.Where...))
+	return slices.DeleteFunc(slices.Clone(s.Selectors), func(c Selector) bool { return !need.Has(c.Index) })
+}
+
+// CQL is the SELECT of some selectors, or without any of a key's column, with a WHERE clause or none.
+func (s *Scan) CQL(selectors []string, where string) string {
+	if len(selectors) == 0 {
+		selectors = []string{quote(s.Table.PartitionKey[0].Name)}
+	}
+	return "SELECT " + strings.Join(selectors, ", ") + " FROM " + s.name() + where
+}
+
+// ByToken is the WHERE clause of a range of tokens.
+func (s *Scan) ByToken() string { return " WHERE " + s.Token() + " > ? AND " + s.Token() + " <= ?" }
+
+// Token is the selector of a row's token.
+func (s *Scan) Token() string {
+	var names []string
+	for _, c := range s.Table.PartitionKey {
+		names = append(names, quote(c.Name))
+	}
+	return "token(" + strings.Join(names, ", ") + ")"
+}
+
+// Reduce filters and groups a page.
+func (s *Scan) Reduce(x *flow.Run, page *flow.Batch, need flow.Set) []*flow.Batch {
+	n := filter(&flow.Constants{Batch: page}, s.Where...)
+	if s.Group != nil {
+		g := *s.Group
+		g.Input, n = n, &g
+	}
+	return slices.Collect(x.Rows(n, need))
+}

@@ -1,0 +1,114 @@
+package sql
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"nodedb/query/flow"
+	"nodedb/query/plan"
+	"nodedb/query/sql/syntax"
+)
+
+// field is a value with the names that it goes by.
+type field struct {
+	*flow.Expr
+	table, name string
+	scan        *Scan // whose column it is; nil: none's
+	hidden      bool  // by USING: it goes by table.name only
+}
+
+// relation is rows with names.
+type relation struct {
+	node   flow.Node
+	fields []field
+}
+
+func (r relation) exprs() (list []*flow.Expr) {
+	for _, f := range r.fields {
+		list = append(list, f.Expr)
+	}
+	return list
+}
+
+// named applies aliases.
+func (r relation) named(as *syntax.From) relation {
+	if len(as.Columns) > len(r.fields) {
+		flow.Failf("%s has %d columns, and %d names for them", as.Alias, len(r.fields), len(as.Columns))
+	}
+	r.fields = slices.Clone(r.fields)
+	for i := range r.fields {
+		if r.fields[i].table = cmp.Or(as.Alias, as.Name); i < len(as.Columns) {
+			r.fields[i].name = as.Columns[i]
+		}
+	}
+	return r
+}
+
+// project computes the fields into new columns.
+func (b *binder) project(r relation) relation {
+	p := &flow.Project{Input: r.node}
+	out := relation{node: p}
+	for _, f := range r.fields {
+		c := b.column(f.name, b.settle(f.Expr).Type)
+		b.loose[c] = b.isNull(f.Expr)
+		p.Exprs, p.As, out.fields = append(p.Exprs, f.Expr), append(p.As, c.Index), append(out.fields, field{Expr: c, name: f.name})
+	}
+	return out
+}
+
+// scope is what names mean in a part of a query.
+type scope struct {
+	outer  *scope
+	fields []field
+	with   []*definition // the innermost last
+}
+
+func (s *scope) inner(fields []field) *scope { return &scope{outer: s, fields: fields, with: s.with} }
+
+// is reports whether a field is of a table: t, or keyspace.t.
+func (f *field) is(table []string) bool {
+	switch len(table) {
+	case 0:
+		return !f.hidden
+	case 1:
+		return f.table == table[0]
+	}
+	return len(table) == 2 && f.scan != nil && f.scan.Table.Keyspace == table[0] && f.table == table[1]
+}
+
+// lookup finds the field of a path; nil: there is none.
+func lookup(fields []field, path ...string) (found *field) {
+	for i := range fields {
+		if f := &fields[i]; f.name == path[len(path)-1] && f.is(path[:len(path)-1]) {
+			if found != nil && !found.Equal(f.Expr) {
+				flow.Failf("column %s is ambiguous: it may be %s or %s", f.name, quote(found.table, f.name), quote(f.table, f.name))
+			}
+			found = f
+		}
+	}
+	return found
+}
+
+// find gives the field that a path begins with, and the rest: members of a user type.
+func (s *scope) find(path []string) (*field, []string) {
+	for n := min(len(path), 3); n > 0; n-- {
+		for in := s; in != nil; in = in.outer {
+			if f := lookup(in.fields, path[:n]...); f != nil {
+				return f, path[n:]
+			}
+		}
+	}
+	return nil, nil
+}
+
+func (s *scope) unknown(path []string) {
+	var names []string
+	for ; s != nil; s = s.outer {
+		for _, f := range s.fields {
+			names = append(names, f.name, f.table+"."+f.name)
+		}
+	}
+	name := strings.Join(path, ".")
+	flow.Failf("Undefined column name %s%s", name, plan.Meant(name, names))
+}

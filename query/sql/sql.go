@@ -1,0 +1,201 @@
+// Package sql turns SQL's queries into trees of query/flow: names, types, subqueries made joins, and work moved down to the scans. It knows no network: rows
+// come from a Source. It may import query/sql/syntax, query/flow, query/cql, query/plan, query/wire and lower floors. Start reading at Prepare.
+package sql
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"nodedb/query/cql"
+	"nodedb/query/flow"
+	"nodedb/query/plan"
+	"nodedb/query/sql/syntax"
+	"nodedb/query/wire"
+	"nodedb/vnodes/types"
+)
+
+// Limits of a statement.
+const (
+	MaxColumns = 10_000 // of all its tables and select lists
+	MaxParts   = 256    // tables, subqueries and windows
+)
+
+// Statement is the Body of a plan. Immutable; the same text, hints and schema give the same one on every node.
+type Statement struct {
+	Root             flow.Node
+	Columns          []*flow.Expr
+	Scans            []*Scan
+	Hints            []*types.Type
+	Explain, Analyze bool
+	Groups           bool       // it has GROUP BY
+	Insert           *plan.Plan // takes each row; nil: they are the result
+	Steps            []string   // of CREATE TABLE … AS: the statements to run in its place
+
+	columns []*flow.Expr // all, by their numbers
+}
+
+// TypeOf gives a column's type.
+func (s *Statement) TypeOf(column int) *types.Type { return s.columns[column].Type }
+
+// Writes implements plan.SQL.
+func (s *Statement) Writes() bool { return s.Insert != nil || s.Steps != nil }
+
+// binder is one Prepare under way.
+type binder struct {
+	*Statement
+	plan    *plan.Plan
+	schema  *plan.Schema
+	source  string
+	at      int // what is being looked at, for errors
+	markers []*flow.Expr
+	loose   map[*flow.Expr]bool // texts, NULLs and markers, which take the type that their place asks for
+	readers map[*flow.Shared]int
+	parts   int
+	defines *syntax.From // the innermost definition of WITH that is being bound
+}
+
+// Prepare plans a parsed text. hints are the types of markers that the client knows. Errors are *wire.Error.
+func Prepare(text string, parsed *syntax.Statement, s *plan.Schema, keyspace string, hints []*types.Type) (*plan.Plan, error) {
+	b := &binder{Statement: &Statement{Explain: parsed.Explain, Analyze: parsed.Analyze, Hints: hints}, schema: s, source: text,
+		loose: map[*flow.Expr]bool{}, readers: map[*flow.Shared]int{}}
+	b.plan = &plan.Plan{Body: b.Statement, Kind: "SELECT", Catalog: s.Catalog, Session: keyspace, Qualified: true, Text: text}
+	b.plan.Hash = b.plan.HashIn(keyspace)
+	if err := b.statement(parsed); err != nil {
+		return nil, wire.Errorf(wire.CodeInvalid, "%v", &syntax.Error{Source: text, At: min(b.at, len(text)), Message: err.Error()})
+	}
+	return b.plan, nil
+}
+
+func (b *binder) statement(st *syntax.Statement) (err error) {
+	defer flow.Catch(&err)
+	for i := range st.Markers {
+		m := &flow.Expr{Op: flow.OpParam, Type: text, Index: i}
+		if b.loose[m] = i >= len(b.Hints) || b.Hints[i] == nil; !b.loose[m] {
+			m.Type = b.Hints[i]
+		}
+		b.markers = append(b.markers, m)
+	}
+	r := b.query(st.Query, &scope{})
+	switch {
+	case st.Key != "":
+		b.create(st, r)
+	case st.Into != nil:
+		r = b.insert(st.Into, r)
+	case st.Explain:
+		b.plan.Columns = []plan.ColumnSpec{b.spec("plan", text)}
+	default:
+		for _, f := range r.fields {
+			b.plan.Columns = append(b.plan.Columns, b.spec(f.name, f.Type))
+		}
+	}
+	b.Root, b.Columns = b.push(r.node, nil), r.exprs()
+	for i, m := range b.markers {
+		b.plan.Markers = append(b.plan.Markers, b.spec(cmp.Or(st.Markers[i], "p"+strconv.Itoa(i+1)), m.Type))
+		b.plan.Places = append(b.plan.Places, plan.MarkerPlace{About: "marker " + strconv.Itoa(i+1)})
+	}
+	return nil
+}
+
+// spec names no table: drivers would take the table's columns for those of the result.
+func (b *binder) spec(name string, t *types.Type) plan.ColumnSpec {
+	if len(name) > 1024 {
+		flow.Failf("a name may have 1024 bytes")
+	}
+	return plan.ColumnSpec{Name: name, Type: t}
+}
+
+// PlanCQL plans a statement of CQL, or fails.
+func PlanCQL(text string, s *plan.Schema, keyspace string) *plan.Plan {
+	var p *plan.Plan
+	parsed, err := cql.Parse(text)
+	if err == nil {
+		p, err = plan.Prepare(parsed, s, keyspace)
+	}
+	if err != nil {
+		flow.Fail(errors.New(Unplaced(messageOf(err))))
+	}
+	return p
+}
+
+// use plans CQL that the statement runs: who may not run that may not run this.
+func (b *binder) use(format string, args ...any) *plan.Plan {
+	p := PlanCQL(fmt.Sprintf(format, args...), b.schema, b.plan.Session)
+	b.plan.Needs, b.plan.Tables, b.plan.Qualified = append(b.plan.Needs, p.Needs...), append(b.plan.Tables, p.Tables...), b.plan.Qualified && p.Qualified
+	return p
+}
+
+// quote writes a name, or a path of them; empty ones are left out.
+func quote(path ...string) string {
+	var list []string
+	for _, name := range path {
+		if name != "" {
+			list = append(list, `"`+strings.ReplaceAll(name, `"`, `""`)+`"`)
+		}
+	}
+	return strings.Join(list, ".")
+}
+
+// insert fills the named columns, or those that are called as the query's are: a table's columns have no order that its maker chose.
+func (b *binder) insert(into *syntax.From, r relation) relation {
+	if b.at = into.At; into.Columns != nil && len(into.Columns) != len(r.fields) {
+		flow.Failf("INSERT names %d columns, and its query gives %d", len(into.Columns), len(r.fields))
+	}
+	var names []string
+	for _, f := range r.named(into).fields {
+		names = append(names, quote(f.name))
+	}
+	b.plan.Kind = "INSERT"
+	b.Insert = b.use("INSERT INTO %s (%s) VALUES (?%s)", quote(into.Keyspace, into.Name), strings.Join(names, ", "), strings.Repeat(", ?", len(names)-1))
+	r.fields = slices.Clone(r.fields)
+	for i, m := range b.Insert.Markers {
+		r.fields[i].Expr = b.convert(r.fields[i].Expr, m.Type)
+	}
+	r = b.project(r)
+	// All rows are known before the first is written: none is read again, and a query that fails writes nothing.
+	r.node = &flow.Shared{Input: b.push(r.node, nil), Columns: flow.ColumnsOf(r.exprs()...)}
+	b.plan.Columns = []plan.ColumnSpec{b.spec("rows", bigint)}
+	return r
+}
+
+func (b *binder) create(st *syntax.Statement, r relation) {
+	if b.at = st.Into.At; len(b.markers) > 0 {
+		flow.Failf("CREATE TABLE … AS takes no markers")
+	}
+	name := quote(st.Into.Keyspace, st.Into.Name)
+	create := "CREATE TABLE " + name + " ("
+	for _, f := range r.fields {
+		t := f.Type
+		if t.Kind == types.Counter {
+			t = bigint
+		}
+		create += quote(f.name) + " " + t.String() + ", "
+	}
+	b.Steps = []string{create + st.Key + ")", "INSERT INTO " + name + " SELECT * FROM (" + b.source[st.Query.At:st.End] + ")"}
+	b.plan.Kind = b.use("%s", b.Steps[0]).Kind
+}
+
+// column makes a new one.
+func (b *binder) column(name string, t *types.Type) *flow.Expr {
+	if len(b.columns) == MaxColumns {
+		flow.Failf("a statement may have %d columns in all its tables and select lists", MaxColumns)
+	}
+	b.columns = append(b.columns, flow.Column(len(b.columns), name, t))
+	return b.columns[len(b.columns)-1]
+}
+
+func (b *binder) columnsOf(s flow.Set) (list []*flow.Expr) {
+	for _, c := range s.List() {
+		list = append(list, b.columns[c])
+	}
+	return list
+}
+
+func (b *binder) countPart() {
+	if b.parts++; b.parts > MaxParts {
+		flow.Failf("a statement may have %d tables, subqueries and windows", MaxParts)
+	}
+}

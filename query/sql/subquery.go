@@ -1,0 +1,95 @@
+package sql
+
+import (
+	"slices"
+
+	"nodedb/query/flow"
+	"nodedb/query/sql/syntax"
+)
+
+func (k *block) subquery(e *syntax.Expr) *flow.Expr {
+	k.countPart()
+	left, r := k.exprs(e.Args), k.query(e.Query, k.scope)
+	a, t := &flow.Apply{Sub: r.node, Test: e.Text}, boolean
+	switch k.at = e.At; {
+	case a.Test == flow.Exists:
+	case len(r.fields) != 1:
+		flow.Failf("this subquery has to give one column, and gives %d", len(r.fields))
+	case a.Test == flow.Single:
+		a.Value, t = r.fields[0].Expr, r.fields[0].Type
+	default:
+		both := k.alike(left[0], r.fields[0].Expr)
+		a.Left, a.Value = both[0], both[1]
+	}
+	a.As = k.column("subquery", t)
+	if k.apply(a); k.clause == overRows {
+		a.Input, k.node = k.node, a
+	} else {
+		k.later = append(k.later, a)
+	}
+	return a.As
+}
+
+// free gives the columns that a tree looks at and doesn't have: those of queries around it.
+func free(n flow.Node) flow.Set {
+	s := n.Shape()
+	own, below := s.Uses(), flow.Set(nil)
+	for _, in := range s.Inputs {
+		own, below = own.Without(flow.Outputs(*in)), below.Or(free(*in))
+	}
+	return own.Or(below)
+}
+
+// apply makes a correlated subquery one that runs once for all outer values.
+func (b *binder) apply(a *flow.Apply) *flow.Apply {
+	outer := free(a.Sub)
+	if a.Number = flow.Integer(0); !outer.Empty() {
+		a.Outer, a.Number = b.columnsOf(outer), b.column("outer row", bigint)
+		a.Domain = &flow.Given{Name: "Outer values", Columns: outer.Or(flow.ColumnsOf(a.Number))}
+		a.Sub = b.forEach(a, a.Sub)
+	}
+	return a
+}
+
+// forEach gives a tree whose rows are those of n for each row of the domain, with its columns. The join with the domain sinks until nothing below it depends on it.
+func (b *binder) forEach(a *flow.Apply, n flow.Node) flow.Node {
+	if free(n).Empty() {
+		return &flow.Join{Inputs: []flow.Node{n, a.Domain}}
+	}
+	switch n := n.(type) {
+	case *flow.Join:
+		n.On = append(n.On, b.bothSides(a, &n.Inputs[0], &n.Inputs[1])...)
+		return n
+	case *flow.OuterJoin:
+		if n.Full {
+			flow.Failf("a FULL JOIN can't look at the columns of a query around it")
+		}
+		n.On = append(n.On, b.bothSides(a, &n.Left, &n.Right)...)
+		return n
+	case *flow.Group:
+		n.Keys, n.As = slices.Concat(n.Keys, b.columnsOf(a.Domain.Columns)), slices.Concat(n.As, a.Domain.Columns.List())
+		if n.Seed != nil {
+			n.Seed = a.Domain
+		}
+	case *flow.Limit:
+		n.Per = append(n.Per, a.Number)
+	case *flow.Window:
+		n.Partition = append(n.Partition, a.Number)
+	case *flow.Union:
+		n.Columns = n.Columns.Or(a.Domain.Columns)
+	}
+	for _, in := range n.Shape().Inputs {
+		*in = b.forEach(a, *in)
+	}
+	return n
+}
+
+// bothSides gives the domain to the left side of a join, and a copy to the right where that needs one; then the copies have to be equal.
+func (b *binder) bothSides(a *flow.Apply, left, right *flow.Node) (on []*flow.Expr) {
+	if *left = b.forEach(a, *left); free(*right).Empty() {
+		return nil
+	}
+	number := b.column(a.Number.Name, bigint)
+	*right = &flow.Project{Input: b.forEach(a, *right), Exprs: []*flow.Expr{a.Number}, As: []int{number.Index}, Hides: a.Domain.Columns}
+	return []*flow.Expr{flow.Compare("=", a.Number, number)}
+}

@@ -1,0 +1,211 @@
+package syntax
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"nodedb/vnodes/limits"
+)
+
+// Limits of a statement.
+const (
+	MaxDepth   = 200 // of its tree
+	MaxMarkers = 65535
+)
+
+// Error is what is wrong with a statement, and where.
+type Error struct {
+	Source  string
+	At      int
+	Message string
+	Evident bool // as of a Statement
+}
+
+func (e *Error) Error() string {
+	before := e.Source[:e.At]
+	return fmt.Sprintf("line %d:%d %s", 1+strings.Count(before, "\n"), utf8.RuneCountInString(before[strings.LastIndex(before, "\n")+1:]), e.Message)
+}
+
+// reserved are no names without quotes; clauses are names, but no aliases without AS; telling words are Evident.
+var (
+	reserved = strings.Fields("select from where and or not in is on order by limit null with using")
+	clauses  = strings.Fields("group having window union intersect except offset fetch join inner left right full cross natural semi anti allow per for as into")
+	telling  = strings.Fields("join over having case union intersect except explain with group interval extract offset")
+)
+
+type parser struct {
+	source   string
+	token    token
+	last     int // where the token before ended
+	depth    int
+	markers  []string
+	numbered bool // they are $1, $2
+	evident  bool
+}
+
+// Parse reads one statement.
+func Parse(source string) (s *Statement, err *Error) {
+	if len(source) > limits.Statement {
+		return nil, &Error{Message: fmt.Sprintf("a statement may have %d bytes", limits.Statement)}
+	}
+	defer func() {
+		switch r := recover().(type) {
+		case nil:
+		case *Error:
+			s, err = nil, r
+		default:
+			panic(r)
+		}
+	}()
+	p, s := &parser{source: source}, &Statement{}
+	switch p.next(); {
+	case p.accept("explain"):
+		s.Explain, s.Analyze = true, p.accept("analyze")
+	case p.accept("insert", "into"):
+		if s.Into = p.tableName(); p.is("(") && !p.isSubquery() {
+			s.Into.Columns = p.names()
+		}
+		if p.is("values") { // that is CQL's
+			p.expected("SELECT")
+		}
+	case p.accept("create", "table"):
+		s.Into, s.Key = p.tableName(), p.primaryKey()
+		p.expect("as")
+	}
+	s.Query = p.query()
+	s.End = p.last
+	p.accept("allow", "filtering")
+	for p.is(";") {
+		p.next()
+	}
+	if p.token.kind != end {
+		p.expected("end of statement")
+	}
+	s.Markers, s.Evident = p.markers, p.evident
+	return s, nil
+}
+
+func (p *parser) primaryKey() string {
+	at := p.token.at
+	if p.evident = p.accept("as"); p.evident {
+		p.failf("a table needs a key: CREATE TABLE name PRIMARY KEY (columns) AS SELECT …")
+	}
+	if p.expect("primary", "key", "("); p.is("(") {
+		p.names()
+	} else {
+		p.name()
+	}
+	for p.accept(",") {
+		p.name()
+	}
+	p.expect(")")
+	return p.source[at:p.last]
+}
+
+func (p *parser) failf(format string, args ...any) {
+	panic(&Error{p.source, p.token.at, fmt.Sprintf(format, args...), p.evident})
+}
+
+func (p *parser) expected(what string) {
+	if p.token.kind == end {
+		p.failf("unexpected end of statement, expected %s", what)
+	}
+	p.failf("unexpected %.40q, expected %s", p.source[p.token.at:p.token.end], what)
+}
+
+// next goes on, and gives the text of the token that it leaves.
+func (p *parser) next() string {
+	t := p.token
+	p.evident = p.evident || t.kind == word && (slices.Contains(telling, t.text) || t.text == "select" && p.last > 0)
+	if p.last, p.token = t.end, scan(p.source, t.end); p.token.kind == unclosed {
+		p.failf("this quote or comment isn't closed")
+	}
+	return t.text
+}
+
+// is reports whether these words and symbols come next.
+func (p *parser) is(words ...string) bool {
+	t := p.token
+	for i, w := range words {
+		if i > 0 {
+			t = scan(p.source, t.end)
+		}
+		if t.text != w || t.kind != word && t.kind != symbol {
+			return false
+		}
+	}
+	return true
+}
+
+func (p *parser) accept(words ...string) bool {
+	if !p.is(words...) {
+		return false
+	}
+	for range words {
+		p.next()
+	}
+	return true
+}
+
+func (p *parser) expect(words ...string) {
+	if !p.accept(words...) {
+		p.expected(strings.ToUpper(strings.Join(words, " ")))
+	}
+}
+
+// oneOf accepts one of some words; "": none comes.
+func (p *parser) oneOf(words ...string) string {
+	if slices.Contains(words, p.token.text) && p.is(p.token.text) {
+		return p.next()
+	}
+	return ""
+}
+
+// deeper counts a level of the tree, and gives the depth to come back to.
+func (p *parser) deeper() int {
+	if p.depth++; p.depth > MaxDepth {
+		p.failf("a statement may be nested %d deep", MaxDepth)
+	}
+	return p.depth - 1
+}
+
+func (p *parser) back(depth int) { p.depth = depth }
+
+func (p *parser) isName() bool {
+	return p.token.kind == quoted && p.token.text != "" || p.token.kind == word && !slices.Contains(reserved, p.token.text)
+}
+
+func (p *parser) name() string {
+	if !p.isName() {
+		p.expected("a name")
+	}
+	return p.next()
+}
+
+func (p *parser) names() []string { return enclosed(p, p.name) }
+
+func (p *parser) alias() string {
+	if p.accept("as") || p.isName() && (p.token.kind == quoted || !slices.Contains(clauses, p.token.text)) {
+		return p.name()
+	}
+	return ""
+}
+
+// list reads one or more with commas between them.
+func list[T any](p *parser, one func() T) []T {
+	all := []T{one()}
+	for p.accept(",") {
+		all = append(all, one())
+	}
+	return all
+}
+
+// enclosed is a list in parentheses.
+func enclosed[T any](p *parser, one func() T) []T {
+	p.expect("(")
+	all := list(p, one)
+	p.expect(")")
+	return all
+}

@@ -1,0 +1,115 @@
+// Package syntax is the lexer, tree and parser of SQL's queries. It knows no schema and no types. It may import vnodes/limits. Start reading at Parse.
+package syntax
+
+// Statement is a query, and what is done with it.
+type Statement struct {
+	Query            *Query
+	End              int // of Query
+	Explain, Analyze bool
+	Into             *From    // of INSERT and CREATE TABLE
+	Key              string   // of CREATE TABLE: its PRIMARY KEY (…), as written
+	Markers          []string // their names; "" of ? and $1
+	Evident          bool     // it has what nobody writes who means CQL
+}
+
+// Query gives rows. It is a Select, Values, Left Op Right, or Left alone, which stood in parentheses.
+type Query struct {
+	At        int // in bytes, as all places
+	With      []*From
+	Recursive bool
+
+	Select      *Select
+	Values      [][]*Expr
+	Op          string // union, intersect, except
+	All         bool
+	Left, Right *Query
+
+	Order         []Order
+	Limit, Offset *Expr
+}
+
+// Select is SELECT up to HAVING.
+type Select struct {
+	Distinct      bool
+	DistinctOn    []*Expr
+	Items         []Item
+	From          *From
+	Where, Having *Expr
+	Group         []*Expr
+	Windows       map[string]*Window
+}
+
+// Item is one of a select list.
+type Item struct {
+	*Expr
+	Alias string
+}
+
+// From is a table, a Query, a Call, or a Join.
+type From struct {
+	At             int
+	Keyspace, Name string
+	Query          *Query
+	Call           *Expr
+	Alias          string
+	Columns        []string
+
+	Join        string // inner, left, right, full, semi, anti
+	Left, Right *From
+	On          *Expr
+	Using       []string
+}
+
+// Order is a key of ORDER BY.
+type Order struct {
+	*Expr
+	Desc, NullsFirst bool
+}
+
+// Window is what stands behind OVER.
+type Window struct {
+	Base       string
+	Partition  []*Expr
+	Order      []Order
+	Unit       string // rows, range, groups; "": no frame is named
+	Start, End Bound
+}
+
+// Bound is an end of a frame.
+type Bound struct {
+	Side   int   // -1 preceding, 0 the current row, 1 following
+	Offset *Expr // nil: unbounded
+}
+
+// Kind of an expression.
+type Kind uint8
+
+// The kinds, and the members that they use.
+const (
+	Name     Kind = iota // Path
+	Star                 // Path: the table, if any
+	Number               // Text
+	String               // Text
+	Null                 //
+	Marker               // Index
+	Cast                 // Text: the type; Args: the value, then the numbers behind the type
+	Call                 // Text: the function, or the operator in capitals; Path: its keyspace, if any
+	Subquery             // Query; Text: "value", "exists", or how Args[0] compares with any of its values
+)
+
+// Expr is an expression.
+type Expr struct {
+	Kind    Kind
+	At, End int
+	Text    string
+	Path    []string
+	Index   int
+	Args    []*Expr
+	Query   *Query
+
+	Distinct bool
+	Within   bool // Order is that of WITHIN GROUP
+	Order    []Order
+	Filter   *Expr
+	Over     *Window
+}
