@@ -17,6 +17,7 @@ import (
 	"nodedb/query/httpapi"
 	"nodedb/query/login"
 	"nodedb/query/native"
+	"nodedb/query/pgwire"
 	"nodedb/vnodes"
 	"nodedb/vnodes/schema"
 )
@@ -26,6 +27,7 @@ type doors struct {
 	engine     *query.Engine
 	native     *native.Server
 	http       *httpapi.Server
+	postgres   *pgwire.Server // nil: it has no port
 	nativePort int
 }
 
@@ -89,7 +91,7 @@ func (n *Node) serveDoors(passwords *login.Checker) error {
 	n.goBackground(func() {
 		n.ended("HTTP", http.ErrServerClosed, n.doors.http.Serve(n.encrypted(n.guardClients(web), plainHTTP)))
 	})
-	return n.serveTLSPort()
+	return errors.Join(n.serveTLSPort(), n.servePostgres(ask))
 }
 
 // serveTLSPort opens the CQL port that takes nothing but TLS, if one is set.
@@ -122,6 +124,9 @@ func (d *doors) shutdown(ctx context.Context) error {
 	}
 	if d.http != nil {
 		errs = append(errs, d.http.Shutdown(ctx))
+	}
+	if d.postgres != nil {
+		d.postgres.Close()
 	}
 	if d.engine != nil && d.engine.SQL() != nil {
 		d.engine.SQL().Close()

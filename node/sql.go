@@ -7,6 +7,7 @@ import (
 	"nodedb/gossip/rpc"
 	"nodedb/query/exchange"
 	"nodedb/query/flow"
+	"nodedb/query/pgwire"
 	"nodedb/vnodes/storage"
 )
 
@@ -32,4 +33,22 @@ func (n *Node) handleSQL(in *rpc.Inbound) {
 		return
 	}
 	n.doors.engine.SQL().Handle(in)
+}
+
+// servePostgres opens PostgreSQL's door, if it has a port.
+func (n *Node) servePostgres(ask authenticator) error {
+	c := n.Config
+	if c.PostgresPort == 0 {
+		return nil
+	}
+	l, err := n.listen(c.PostgresPort)
+	if err != nil {
+		return busy("postgres_port", err)
+	}
+	o := pgwire.Options{Engine: n.doors.engine, Logger: n.logger, Authenticate: ask, RequireTLS: c.ClientEncryption == "required"}
+	if c.ClientEncryption != "none" {
+		o.TLS = n.certificate.ForClients(c.RequireClientAuth)
+	}
+	n.doors.postgres = pgwire.Serve(n.guardClients(l), o)
+	return nil
 }

@@ -2,10 +2,14 @@ package query
 
 import (
 	"context"
+	"slices"
 
 	"nodedb/query/exchange"
 	"nodedb/query/plan"
 	"nodedb/query/sql"
+	"nodedb/query/sql/syntax"
+	"nodedb/query/wire"
+	"nodedb/vnodes/types"
 )
 
 // SQL runs what is beyond CQL; nil: nothing does.
@@ -32,4 +36,40 @@ func (e *Engine) runSQL(ctx context.Context, s *Session, planned *plan.Plan, bod
 		return nil, err
 	}
 	return res, nil
+}
+
+// PlanSQL plans for a door whose queries are all SQL, and that keeps its plans itself. Other statements are CQL's. The markers $1, $2 are named p1, p2.
+func (e *Engine) PlanSQL(s *Session, text string, hints []*types.Type) (*plan.Plan, error) {
+	p, err := e.planSQL(text, s.Keyspace, hints)
+	if err != nil && e.audited(s) {
+		e.audit.Ran(s, err)
+	}
+	return p, err
+}
+
+func (e *Engine) planSQL(text, keyspace string, hints []*types.Type) (*plan.Plan, error) {
+	parsed, bad := syntax.Parse(text)
+	switch {
+	case bad == nil:
+		return sql.Prepare(text, parsed, e.exec.Schema(), keyspace, hints)
+	case bad.Evident || slices.Contains(syntax.Words(text, 1), "select"):
+		return nil, wire.Errorf(wire.CodeSyntax, "%v", bad)
+	}
+	return e.planCQL(syntax.NameMarkers(text), keyspace)
+}
+
+// Renew gives a plan of PlanSQL as it is under the newest schema.
+func (e *Engine) Renew(p *plan.Plan) (*plan.Plan, error) {
+	if p.Valid(e.exec.Schema()) {
+		return p, nil
+	}
+	if body, ok := p.Body.(*sql.Statement); ok {
+		return e.planSQL(p.Text, p.Session, body.Hints)
+	}
+	return e.planCQL(p.Text, p.Session)
+}
+
+// Run runs a plan of PlanSQL.
+func (e *Engine) Run(ctx context.Context, s *Session, planned *plan.Plan, p *Params) (*Result, error) {
+	return e.run(ctx, s, planned, p)
 }

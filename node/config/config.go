@@ -53,6 +53,7 @@ type Config struct {
 	StoragePort         int `key:"storage_port" default:"7000" help:"port between nodes (TCP)"`
 	GossipPort          int `key:"gossip_port" default:"7001" help:"port of the failure detector (TCP and UDP)"`
 	HTTPPort            int `key:"http_port" default:"8181" help:"port of the HTTP JSON API"`
+	PostgresPort        int `key:"postgres_port" default:"0" help:"port for psql, JDBC and other clients of PostgreSQL, usually 5432; 0: none"`
 
 	// HTTPNames keep web pages out whose own name is pointed at this node's address: a browser would let them read the answers. On a loopback address no other name is
 	// answered; elsewhere any is until some are given here.
@@ -408,6 +409,9 @@ func (c *Config) validatePorts() error {
 			return fmt.Errorf("%w: %s and %s are both %d", ErrConfig, other, p.name, p.port)
 		}
 		seen[p.port] = p.name
+	}
+	if p := c.PostgresPort; p < 0 || p > 65535 || seen[p] != "" || p > 0 && !c.SQLEnabled {
+		return fmt.Errorf("%w: postgres_port: want 0, or with sql_enabled a port up to 65535 that no other setting has, got %d", ErrConfig, p)
 	}
 	return nil
 }

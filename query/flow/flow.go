@@ -123,6 +123,8 @@ func (s Set) List() (list []int) {
 // failure unwinds the operators.
 type failure struct{ err error }
 
+func (f failure) Error() string { return f.err.Error() }
+
 // Fail ends the query. REQUIRES: the goroutine has deferred Catch.
 func Fail(err error) { panic(failure{err}) }
 

@@ -79,6 +79,11 @@ func (k *block) name(e *syntax.Expr) *flow.Expr {
 
 func (k *block) cast(e *syntax.Expr, args []*flow.Expr) *flow.Expr {
 	k.at = e.At
+	if e.Text == "regclass" && e.Args[0].Kind == syntax.String {
+		path := append([]string{k.plan.Session}, strings.Split(e.Args[0].Text, ".")...)
+		k.plan.Qualified = false
+		return flow.Integer(objectID(path[len(path)-2:]...))
+	}
 	x := k.convert(args[0], typeNamed(e.Text))
 	switch {
 	case len(args) > 1 && x.Type.Kind == types.Decimal:

@@ -186,6 +186,9 @@ var errIndexed = errors.New("the table has got an index meanwhile")
 
 // Commit returns once all that was added is visible and survives a power loss.
 func (in *Ingest) Commit() error {
+	if t, err := in.e.tables.Load().find(in.id); err == nil {
+		defer t.forgetChanges()
+	}
 	e := in.e
 	defer in.Discard()
 	if err := e.enter(); err != nil {

@@ -93,3 +93,16 @@ func Words(source string, n int) (list []string) {
 	}
 	return list
 }
+
+// NameMarkers writes $1 as :p1, which CQL reads.
+func NameMarkers(source string) string {
+	var out strings.Builder
+	at := 0
+	for t := scan(source, 0); t.kind != end; t = scan(source, t.end) {
+		if t.kind == marker && t.text[0] == '$' {
+			out.WriteString(source[at:t.at] + ":p")
+			at = t.at + 1
+		}
+	}
+	return out.String() + source[at:]
+}

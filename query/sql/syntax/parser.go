@@ -67,7 +67,7 @@ func Parse(source string) (s *Statement, err *Error) {
 		if s.Into = p.tableName(); p.is("(") && !p.isSubquery() {
 			s.Into.Columns = p.names()
 		}
-		if p.is("values") { // that is CQL's
+		if p.evident = false; p.is("values") { // that is CQL's
 			p.expected("SELECT")
 		}
 	case p.accept("create", "table"):

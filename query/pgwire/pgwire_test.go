@@ -1,0 +1,147 @@
+package pgwire_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgproto3"
+	"github.com/jackc/pgx/v5/pgtype"
+
+	"nodedb/gossip/certs"
+	"nodedb/node"
+	"nodedb/node/config"
+	"nodedb/query/flow"
+	"nodedb/vnodes/disk"
+)
+
+var address = fmt.Sprintf("127.71.%d.9", 1+os.Getpid()%250)
+
+// start runs a node, and gives where its administrator's password comes.
+func start(t *testing.T, c *config.Config) chan string {
+	c.Listen, c.Data, c.PostgresPort = address, "data", 15432
+	password := make(chan string, 1)
+	n := flow.Must(node.Start(t.Context(), node.Options{Config: c, FS: disk.Crashable(), Logger: slog.New(slog.DiscardHandler), Progress: func(string) {},
+		Fatal: func(err error) { t.Error(err) }, Administrator: func(_, p string) { password <- p }}))
+	t.Cleanup(func() { flow.Check(n.Close(context.Background())) })
+	return password
+}
+
+func connect(t *testing.T, more string) (*pgx.Conn, error) {
+	return pgx.Connect(t.Context(), "port=15432 dbname=ks user=admin password=none sslmode=disable host="+address+" "+more)
+}
+
+func open(t *testing.T) *pgx.Conn {
+	start(t, config.Default())
+	c := flow.Must(connect(t, ""))
+	says(t, c, "CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}; CREATE TABLE t (k int PRIMARY KEY, v text)", "CREATE TABLE")
+	return c
+}
+
+func stateOf(err error) string {
+	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
+		return e.Code
+	}
+	return fmt.Sprint(err)
+}
+
+// says holds a statement's tag, or its SQLSTATE.
+func says(t *testing.T, c *pgx.Conn, text, want string, args ...any) {
+	t.Helper()
+	if tag, err := c.Exec(t.Context(), text, args...); tag.String() != want && stateOf(err) != want {
+		t.Errorf("%s: got %s, %v; want %s", text, tag, err, want)
+	}
+}
+
+func TestValuesComeBack(t *testing.T) {
+	c := open(t)
+	var number pgtype.Numeric
+	flow.Check(number.Scan("-123456789012345678901.05"))
+	for i, v := range []struct {
+		of    string
+		value any
+		text  string
+	}{
+		{"boolean", true, "true"}, {"tinyint", int16(-3), "-3"}, {"bigint", int64(1 << 40), "1099511627776"}, {"float", float32(1.1), "1.1"}, {"double", 1e20, "1e+20"},
+		{"text", "'; é $1", "'; é $1"}, {"text", "", ""}, {"blob", []byte{0, 255}, "0x00ff"}, {"decimal", number, "-123456789012345678901.05"},
+		{"date", time.Date(1969, 7, 20, 0, 0, 0, 0, time.UTC), "1969-07-20"}, {"timestamp", time.UnixMilli(1500), "1970-01-01 00:00:01.5"},
+		{"time", pgtype.Time{Microseconds: 61e6, Valid: true}, "00:01:01.000000000"}, {"uuid", [16]byte{1}, "01000000-0000-0000-0000-000000000000"}, {"list<int>", []int{1, 2}, "[1, 2]"},
+	} {
+		says(t, c, fmt.Sprintf("ALTER TABLE t ADD c%d %s", i, v.of), "ALTER TABLE")
+		says(t, c, fmt.Sprintf("INSERT INTO t (k, c%d) VALUES ($2, $1)", i), "INSERT 0 1", v.value, 1)
+		for format := range int16(2) {
+			var got any
+			var text string
+			err := c.QueryRow(t.Context(), fmt.Sprintf("SELECT c%d, c%[1]d::text FROM t WHERE c%[1]d = $1", i), pgx.QueryResultFormats{format}, v.value).Scan(&got, &text)
+			if at, ok := got.(time.Time); ok {
+				got = at.In(v.value.(time.Time).Location())
+			}
+			if err != nil || fmt.Sprint(got) != fmt.Sprint(v.value) || text != v.text {
+				t.Errorf("%s, format %d: %v, %s, %v", v.of, format, got, text, err)
+			}
+		}
+	}
+}
+
+func TestStatements(t *testing.T) {
+	c := open(t)
+	for _, step := range [][2]string{
+		{"INSERT INTO t (k) SELECT * FROM generate_series(1, 5)", "INSERT 0 5"}, {"UPDATE t SET v = 'a' WHERE k = 9 IF EXISTS", "UPDATE 0"},
+		{"SELECT * FROM t WHERE k > 3", "SELECT 2"}, {"SELECT * FROM generate_series(1, 9000)", "SELECT 9000"}, {"SELECT FROM", "42601"}, {"SELECT $1", "08P01"},
+		{"BEGIN", "BEGIN"}, {"DELETE FROM t WHERE k = 1", "25006"}, {"ROLLBACK", "ROLLBACK"}, {"BEGIN ISOLATION LEVEL SERIALIZABLE", "0A000"},
+		{"SET consistency = three; SELECT * FROM t", "58000"}, {"SET consistency TO one", "SET"}, {"SET TIME ZONE 'Asia/Tokyo'", "55P02"}, {"SHOW nothing", "42704"},
+		{"SELECT * FROM information_schema.columns WHERE table_schema = current_schema()", "SELECT 2"},
+		{"SELECT * FROM pg_attribute WHERE attrelid = 't'::regclass AND format_type(atttypid, NULL) = 'integer'", "SELECT 1"},
+	} {
+		says(t, c, step[0], step[1])
+	}
+	says(t, c, "SELECT * FROM t WHERE k = $1", "SELECT 1", 1)
+	says(t, c, "ALTER TABLE t DROP v", "ALTER TABLE")
+	says(t, c, "SELECT * FROM t WHERE k = $1", "0A000", 1)
+	says(t, c, "SELECT * FROM t WHERE k = $1", "SELECT 1", 1)
+}
+
+func TestPortalsAndCancel(t *testing.T) {
+	c := open(t).PgConn()
+	f := c.Frontend()
+	for _, m := range []pgproto3.FrontendMessage{&pgproto3.Parse{Query: "SELECT * FROM generate_series(1, 3)"}, &pgproto3.Bind{}, &pgproto3.Execute{MaxRows: 2},
+		&pgproto3.Execute{MaxRows: 2}, &pgproto3.Bind{PreparedStatement: "none"}, &pgproto3.Execute{}, &pgproto3.Sync{},
+		&pgproto3.Query{String: "SET consistency = one; SELECT count(*) FROM generate_series(1, 1000000000000)"}} {
+		f.Send(m)
+	}
+	flow.Check(f.Flush())
+	for want := range strings.FieldsSeq("ParseComplete BindComplete DataRow DataRow PortalSuspended DataRow CommandComplete ErrorResponse ReadyForQuery CommandComplete") {
+		if got := fmt.Sprintf("%T", flow.Must(f.Receive())); got != "*pgproto3."+want {
+			t.Fatalf("got %s, want %s", got, want)
+		}
+	}
+	flow.Check(c.CancelRequest(t.Context()))
+	flow.Must(f.Receive()) // the columns
+	if e, ok := flow.Must(f.Receive()).(*pgproto3.ErrorResponse); !ok || e.Code != "57014" {
+		t.Error(e)
+	}
+}
+
+func TestLoginsAndTLS(t *testing.T) {
+	dir, c := t.TempDir(), config.Default()
+	flow.Check(errors.Join(certs.Found(dir), certs.IssueNode(dir, address)))
+	c.Authenticator, c.Authorizer, c.ClientEncryption = "PasswordAuthenticator", "CassandraAuthorizer", "required"
+	c.TLSCert, c.TLSKey = filepath.Join(dir, address+".pem"), filepath.Join(dir, address+".key")
+	password, secure := " password="+<-start(t, c), "sslmode=verify-full sslrootcert="+filepath.Join(dir, "ca.pem")
+	for with, want := range map[string]string{password: "28000", secure: "28P01"} {
+		if _, err := connect(t, with); stateOf(err) != want {
+			t.Errorf("got %v, want %s", err, want)
+		}
+	}
+	admin := flow.Must(connect(t, secure+password))
+	says(t, admin, "CREATE ROLE guest WITH PASSWORD = 'none' AND LOGIN = true; SELECT * FROM system_auth.roles", "SELECT 2")
+	says(t, flow.Must(connect(t, secure+" user=guest")), "SELECT * FROM system_auth.roles", "42501")
+}

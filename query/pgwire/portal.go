@@ -1,0 +1,144 @@
+package pgwire
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strconv"
+
+	"github.com/jackc/pgx/v5/pgproto3"
+
+	"nodedb/query"
+	"nodedb/query/exec"
+	"nodedb/query/flow"
+	"nodedb/query/plan"
+	"nodedb/vnodes/types"
+)
+
+// portal is a statement with its values, and how far its rows are sent.
+type portal struct {
+	*statement
+	params    query.Params
+	formats   []int16
+	suspended bool
+}
+
+// formatOf reads a list of formats: none is text for all, one is that for all.
+func formatOf(list []int16, i int) int16 {
+	if len(list) == 0 {
+		return pgproto3.TextFormat
+	}
+	return list[min(i, len(list)-1)]
+}
+
+func (c *conn) bind(st *statement, m *pgproto3.Bind) *portal {
+	if c.closePortal(m.DestinationPortal); len(c.portals) == MaxPortals {
+		flow.Fail(errorf("54000", "a connection may have %d results open", MaxPortals))
+	}
+	if len(m.Parameters) != len(st.oids) {
+		flow.Fail(errorf("08P01", "the statement has %d parameters, and got %d values", len(st.oids), len(m.Parameters)))
+	}
+	if st.plan != nil {
+		c.renew(st)
+	}
+	p := &portal{statement: new(*st), formats: slices.Clone(m.ResultFormatCodes), params: query.Params{Level: c.level, Timestamp: query.NoTimestamp}}
+	for i, at := range st.places {
+		p.params.Values = append(p.params.Values, decode(m.Parameters[at], st.oids[at], formatOf(m.ParameterFormatCodes, at), st.plan.Markers[i].Type))
+	}
+	c.portals[m.DestinationPortal] = p
+	return p
+}
+
+func (c *conn) closePortal(name string) {
+	if p := c.portals[name]; p != nil && p.params.PageState != nil {
+		c.server.Engine.SQL().Abandon(p.params.PageState)
+	}
+	delete(c.portals, name)
+}
+
+func (c *conn) closePortals() {
+	for name := range c.portals {
+		c.closePortal(name)
+	}
+}
+
+func (c *conn) describe(p *portal) {
+	if p.columns == nil {
+		c.Send(&pgproto3.NoData{})
+		return
+	}
+	d := &pgproto3.RowDescription{}
+	for i, col := range p.columns {
+		d.Fields = append(d.Fields, pgproto3.FieldDescription{Name: []byte(plain(col.Name)), DataTypeOID: oidOf(col.Type), DataTypeSize: -1, TypeModifier: -1, Format: formatOf(p.formats, i)})
+	}
+	c.Send(d)
+}
+
+// execute sends so many rows; 0: all.
+func (c *conn) execute(ctx context.Context, p *portal, most int) {
+	if p.suspended = false; p.plan == nil {
+		c.own(p.words)
+		return
+	}
+	if _, roles := p.plan.Body.(*plan.Access); c.transaction && (roles || exec.AgainOf(p.plan) != exec.AgainReads) {
+		flow.Fail(errorf("25006", "nodedb can't roll a write back, so it takes none after BEGIN; switch autocommit on"))
+	}
+	for sent := 0; most == 0 || sent < most; {
+		p.params.PageSize = min(cmp.Or(max(0, most-sent), flow.BatchRows), flow.BatchRows)
+		res, err := c.server.Engine.Run(ctx, &c.session, p.plan, &p.params)
+		if err != nil {
+			flow.Fail(cmp.Or(context.Cause(ctx), err))
+		}
+		for _, w := range res.Warnings {
+			c.Send(&pgproto3.NoticeResponse{Severity: "WARNING", Code: "01000", Message: plain(w)})
+		}
+		if p.columns == nil {
+			c.complete(tagOf(p.plan, res))
+			return
+		}
+		c.sendRows(p, res)
+		if sent, p.params.PageState = sent+res.RowCount, res.PageState; res.PageState == nil {
+			c.complete("SELECT " + strconv.Itoa(sent))
+			return
+		}
+		flow.Check(c.flush())
+	}
+	p.suspended = true
+	c.Send(&pgproto3.PortalSuspended{})
+}
+
+func (c *conn) complete(tag string) { c.Send(&pgproto3.CommandComplete{CommandTag: []byte(tag)}) }
+
+// tagOf counts a write of CQL as one row, and as none where its condition didn't hold.
+func tagOf(p *plan.Plan, res *query.Result) string {
+	rows := int64(1)
+	if res.RowCount > 0 { // [applied], or the rows of INSERT … SELECT
+		rows = vectors(res)[0].I[0]
+	}
+	switch p.Body.(type) {
+	case *plan.Write, *plan.Batch, plan.SQL:
+		if res.Kind != query.ResultSchemaChange {
+			return cmp.Or(map[string]string{"INSERT": "INSERT 0"}[p.Kind], p.Kind) + " " + strconv.FormatInt(rows, 10)
+		}
+	}
+	return p.Kind
+}
+
+func vectors(res *query.Result) []*flow.Vector {
+	var of []*types.Type
+	for _, col := range res.Columns {
+		of = append(of, col.Type)
+	}
+	return flow.Decode(res.Rows, res.RowCount, of)
+}
+
+func (c *conn) sendRows(p *portal, res *query.Result) {
+	columns := vectors(res)
+	row := &pgproto3.DataRow{Values: make([][]byte, len(columns))}
+	for i := range res.RowCount {
+		for j, v := range columns {
+			row.Values[j] = encode(v, i, formatOf(p.formats, j))
+		}
+		c.Send(row)
+	}
+}

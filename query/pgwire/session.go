@@ -1,0 +1,78 @@
+package pgwire
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/jackc/pgx/v5/pgproto3"
+
+	"nodedb/coordinator/consistency"
+	"nodedb/query/flow"
+	"nodedb/query/sql"
+)
+
+// fixed are the settings that can't be changed.
+var fixed = [][2]string{{"server_version", sql.PostgresVersion}, {"server_encoding", "UTF8"}, {"client_encoding", "UTF8"}, {"DateStyle", "ISO, MDY"}, {"TimeZone", "UTC"},
+	{"integer_datetimes", "on"}, {"standard_conforming_strings", "on"}, {"transaction_isolation", "read committed"}}
+
+// idle are settings that drivers make by themselves, and that change nothing here.
+var idle = strings.Fields("application_name extra_float_digits client_min_messages datestyle intervalstyle characteristics transaction")
+
+// isOwn reports a statement about the connection.
+func (st *statement) isOwn() bool {
+	return len(st.words) == 0 || slices.Contains(strings.Fields("begin start commit end rollback set show deallocate discard"), st.words[0]) && !slices.Contains(st.words, "batch")
+}
+
+// own runs a statement about the connection.
+func (c *conn) own(words []string) {
+	if len(words) == 0 {
+		c.Send(&pgproto3.EmptyQueryResponse{})
+		return
+	}
+	if slices.Contains(words, "serializable") || slices.Contains(words, "repeatable") {
+		flow.Fail(errorf("0A000", "nodedb has no snapshots: the only isolation is READ COMMITTED"))
+	}
+	rest := slices.DeleteFunc(slices.Clone(words[1:]), func(w string) bool { return w == "session" || w == "to" || w == "=" || w == "prepare" })
+	rest = append(rest, "", "", "")
+	switch rest[0] + " " + rest[1] {
+	case "time zone":
+		rest = []string{"timezone", rest[2]}
+	case "transaction isolation":
+		rest = []string{"transaction_isolation", "read committed"}
+	}
+	switch words[0] {
+	case "begin", "start":
+		c.transaction = true
+	case "commit", "end", "rollback":
+		c.transaction = false
+	case "deallocate", "discard":
+		if delete(c.statements, rest[0]); rest[0] == "all" {
+			clear(c.statements)
+		}
+	case "set":
+		c.set(rest[0], rest[1])
+	case "show":
+		c.Send(&pgproto3.DataRow{Values: [][]byte{[]byte(c.setting(rest[0]))}})
+	}
+	c.complete(strings.ToUpper(words[0]))
+}
+
+func (c *conn) set(name, value string) {
+	switch {
+	case name == "consistency":
+		c.level = flow.Must(consistency.ParseLevel(value))
+	case name == "search_path":
+		c.session.Keyspace = value
+	case !slices.Contains(idle, name) && !strings.EqualFold(c.setting(name), value):
+		flow.Fail(errorf("55P02", "%s is always %s", name, c.setting(name)))
+	}
+}
+
+func (c *conn) setting(name string) string {
+	all := append([][2]string{{"consistency", c.level.String()}, {"search_path", c.session.Keyspace}}, fixed...)
+	i := slices.IndexFunc(all, func(s [2]string) bool { return strings.EqualFold(s[0], name) })
+	if i < 0 {
+		flow.Fail(errorf("42704", "there is no setting %q; consistency and search_path can be set", name))
+	}
+	return all[i][1]
+}

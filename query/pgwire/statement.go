@@ -1,0 +1,85 @@
+package pgwire
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"nodedb/query"
+	"nodedb/query/flow"
+	"nodedb/query/plan"
+	"nodedb/query/sql/syntax"
+	"nodedb/vnodes/types"
+)
+
+// statement is a prepared one.
+type statement struct {
+	plan    *plan.Plan // nil: the door answers by itself
+	words   []string   // its first
+	columns []query.ColumnSpec
+	oids    []uint32 // of $1, $2, …
+	places  []int    // for each of the plan's markers, which of those it is
+	bytes   int
+}
+
+const maxWords = 16
+
+func (c *conn) prepare(text string, oids []uint32) *statement {
+	st := &statement{bytes: len(text) + 4*len(oids), oids: slices.Clone(oids), words: slices.DeleteFunc(syntax.Words(text, maxWords), func(w string) bool { return w == ";" })}
+	if st.isOwn() {
+		if len(st.words) > 1 && st.words[0] == "show" {
+			st.columns = []query.ColumnSpec{{Name: st.words[1], Type: types.VarcharType}}
+		}
+		return st
+	}
+	var hints []*types.Type
+	for _, oid := range oids {
+		hints = append(hints, hintOf(oid))
+	}
+	st.plan = flow.Must(c.server.Engine.PlanSQL(&c.session, text, hints))
+	switch body := st.plan.Body.(type) {
+	case plan.SQL:
+		if !body.Writes() {
+			st.columns = st.plan.Columns
+		}
+	case *plan.Describe:
+		st.columns = st.plan.Columns
+	case *plan.Access:
+		if st.words[0] == "list" {
+			flow.Fail(errorf("0A000", "LIST is answered at CQL's door; here, read the tables of system_auth"))
+		}
+	}
+	for _, m := range st.plan.Markers {
+		n, err := strconv.Atoi(strings.TrimPrefix(m.Name, "p"))
+		if err != nil || n < 1 || n > syntax.MaxMarkers {
+			flow.Fail(errorf("42601", "parameters are written $1, $2, …"))
+		}
+		st.oids = append(st.oids, make([]uint32, max(0, n-len(st.oids)))...)
+		st.oids[n-1], st.places = cmp.Or(st.oids[n-1], oidOf(m.Type)), append(st.places, n-1)
+	}
+	st.bytes += 4 * len(st.oids)
+	return st
+}
+
+func (c *conn) keep(name string, st *statement) {
+	delete(c.statements, name)
+	st.bytes += len(name)
+	bytes := st.bytes
+	for _, other := range c.statements {
+		bytes += other.bytes
+	}
+	if len(c.statements) == MaxStatements || bytes > maxPrepared {
+		flow.Fail(errorf("54000", "a connection may keep %d prepared statements of %d MiB together; close some", MaxStatements, maxPrepared>>20))
+	}
+	c.statements[name] = st
+}
+
+// renew plans anew after the schema has changed.
+func (c *conn) renew(st *statement) {
+	p := flow.Must(c.server.Engine.Renew(st.plan))
+	if !slices.EqualFunc(p.Columns, st.plan.Columns, func(a, b query.ColumnSpec) bool { return a.Name == b.Name && a.Type.Equal(b.Type) }) {
+		flow.Fail(errorf("0A000", "cached plan must not change result type")) // drivers know these words, and prepare anew
+	}
+	st.plan = p
+}
