@@ -158,6 +158,21 @@ func answers(ctx context.Context, addr, name string, steps []Step) ([][]string, 
 	return all, nil
 }
 
+// peerAnswers runs a script on Cassandra, whose functions are Java's. The scripts' bodies mean the same in both languages: only its name is exchanged.
+func peerAnswers(ctx context.Context, name string, steps []Step) ([][]string, error) {
+	steps = slices.Clone(steps)
+	for i := range steps {
+		steps[i].Statement = strings.ReplaceAll(steps[i].Statement, "LANGUAGE javascript", "LANGUAGE java")
+	}
+	all, err := answers(ctx, *peer, name, steps)
+	for _, lines := range all {
+		for i := range lines {
+			lines[i] = strings.ReplaceAll(lines[i], "LANGUAGE java", "LANGUAGE javascript")
+		}
+	}
+	return all, err
+}
+
 // TestRecorded plays every script on a real node and holds its answers to those recorded from Cassandra, or to those that differ on purpose.
 func TestRecorded(t *testing.T) {
 	nodes := map[string]string{} // addresses, by settings
@@ -172,7 +187,7 @@ func TestRecorded(t *testing.T) {
 			began := time.Now()
 			steps, file := load(t, name)
 			if *record {
-				all, err := answers(t.Context(), *peer, name, steps)
+				all, err := peerAnswers(t.Context(), name, steps)
 				if err != nil {
 					t.Fatal(err)
 				}
