@@ -65,7 +65,8 @@ type ReadRequest struct {
 	// into it.
 	Room []byte
 
-	settled bool // a read at SERIAL since whose beginning all rounds have ended
+	ring    uint64 // of a part of a view: the epoch of the ring in which its ranges have the same owners
+	settled bool   // a read at SERIAL since whose beginning all rounds have ended
 }
 
 // View is the ring and schema at one metadata epoch. Immutable.

@@ -147,6 +147,10 @@ func (m *ReadMessage) encodeTo(e *encoder) {
 	e.uint(uint64(s.PartitionRows))
 	e.uint(uint64(s.ByteLimit))
 	e.uint(uint64(s.WorkLimit))
+	if s.Among != nil {
+		e.among(s.Among)
+		return
+	}
 	if s.Count || m.Serial || s.Match != nil { // left out where it isn't so, as older nodes do
 		e.bool(s.Count)
 	}
@@ -156,6 +160,19 @@ func (m *ReadMessage) encodeTo(e *encoder) {
 	if s.Match != nil {
 		e.uint(uint64(s.Match.Index))
 		e.bytes(s.Match.Value)
+	}
+}
+
+// among ends the read of a view: no count, not serial, no match, and its ranges.
+func (e *encoder) among(ranges []vnodes.Range) {
+	e.bool(false)
+	e.bool(false)
+	e.uint(0)
+	e.bytes(nil)
+	e.array(len(ranges))
+	for _, r := range ranges {
+		e.int(int64(r.Start))
+		e.int(int64(r.End))
 	}
 }
 
@@ -324,6 +341,12 @@ func DecodeRead(body []byte) (*ReadMessage, error) {
 	}
 	if d.err == nil && d.r.Len() > 0 {
 		s.Match = &storage.Match{Index: row.StorageID(d.uint()), Value: d.bytes()}
+	}
+	if d.err == nil && d.r.Len() > 0 {
+		s.Match = nil
+		for n := d.array(); n > 0 && d.err == nil; n-- {
+			s.Among = append(s.Among, vnodes.Range{Start: vnodes.Token(d.int()), End: vnodes.Token(d.int())})
+		}
 	}
 	return m, d.err
 }

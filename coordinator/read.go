@@ -99,6 +99,11 @@ func (c *Coordinator) Read(ctx context.Context, r *ReadRequest, done func(page [
 		c.stats.Reads.Add(1)
 	}
 	begun := time.Now()
+	if r.Table.View != nil {
+		v := &viewRead{c: c, ctx: ctx, r: *r, until: endOf(ctx, begun, c.RangeTimeout)}
+		go v.answer(done)
+		return
+	}
 	c.startRead(ctx, r, endOf(ctx, begun, timeout), 1, func(page []byte, err error) {
 		c.gate.Free(place)
 		c.release()
@@ -124,7 +129,7 @@ func (c *Coordinator) startRead(ctx context.Context, r *ReadRequest, until time.
 
 // deadlines are those of reads with the same timeout.
 func (op *readOp) deadlines() *deadlines {
-	if op.spec.Key == nil {
+	if op.spec.Key == nil || op.spec.Among != nil {
 		return &op.c.scanning
 	}
 	return &op.c.reading
@@ -137,7 +142,12 @@ func (op *readOp) plan() error {
 		return fmt.Errorf("keyspace %q: %w", op.r.Table.Keyspace, ErrNoKeyspace)
 	}
 	op.rep = rep
-	if op.spec.Key != nil {
+	if op.spec.Among != nil {
+		if op.r.ring != op.view.Ring.Epoch() {
+			return errOtherOwners
+		}
+		op.owners = place.Replicas(op.spec.Among[0].End)
+	} else if op.spec.Key != nil {
 		op.owners = place.Replicas(op.spec.Token)
 	} else {
 		op.spec, op.owners = firstRange(place, op.spec)

@@ -73,6 +73,10 @@ func (op *readOp) resolved(n *vnodes.Node, reply *ReadReply, err error) {
 // repair merges the pages, writes to each replica what it lacks, and answers once the level's number of them hold the merge; while the range moves, that many
 // of the old owners and of the new. REQUIRES: phase is repairing.
 func (op *readOp) repair() {
+	if op.spec.Among != nil {
+		go op.settleView()
+		return
+	}
 	if op.byIndex() {
 		op.settle()
 		return

@@ -382,19 +382,6 @@ func (n *Node) applied(st *metalog.State, target schema.Target) {
 	}
 }
 
-// indexesOf gives the indexes of a table that storage keeps. A term is a clustering key's encoding: one for all values that are equal.
-func indexesOf(t *schema.Table) (list []storage.Index) {
-	for _, x := range t.Indexes {
-		if c, _ := t.Column(x.Column); t.Keeps(x) {
-			list = append(list, storage.Index{ID: x.Storage, Table: t.Storage, Column: c.ID, Term: func(dst, value []byte) []byte {
-				dst, _ = c.Type.AppendKey(dst, value, false) // what isn't a value of the type equals none
-				return dst
-			}})
-		}
-	}
-	return list
-}
-
 // enter founds or joins a cluster, unless the node belongs to one already.
 func (n *Node) enter(ctx context.Context, peers []rpc.Peer) error {
 	if n.log.State() == nil {

@@ -129,7 +129,7 @@ func (p *Purger) Run(ctx context.Context) {
 
 // Of says what a table's rows lose under a state.
 func Of(st *metalog.State, t *schema.Table) row.Purge {
-	p := row.Purge{Horizon: st.Horizons.Of(t.Storage).Agreed}
+	p := row.Purge{Horizon: st.Horizons.Of(t.Storage).Agreed, Loose: t.LooseKeys()}
 	if fault.Planted("purge/sealed-is-enough") {
 		p.Horizon = st.Horizons.Of(t.Storage).Sealed
 	}

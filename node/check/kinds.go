@@ -33,6 +33,7 @@ var kinds = []kind{
 	{name: "edges", weight: 3, asked: true, make: func(s *Suite) workload { return newEdges(s) }},
 	{name: "graves", weight: 2, asked: true, make: func(s *Suite) workload { return newGraves(s) }},
 	{name: "bulk", weight: 6, asked: true, make: func(s *Suite) workload { return newBulk(s) }},
+	{name: "views", weight: 8, asked: true, make: func(s *Suite) workload { return newViews(s) }},
 }
 
 // Names gives the workloads that run where none are named.

@@ -189,6 +189,8 @@ var families = []*family{
 	{name: "moves", row: "4, 22", meets: []kind{kindLeave, kindDestroy, kindReplace, kindReplicate}, shape: movesShape, faults: movesFaults},
 	{name: "purge", row: "27", shape: purging(purgeShape), faults: purgeFaults},
 	{name: "purge-moves", row: "27", meets: []kind{kindLeave, kindDestroy, kindReplace, kindReplicate}, shape: purging(movesShape), faults: movesFaults},
+	{name: "views", row: "27", shape: viewing(purgeShape), faults: purgeFaults},
+	{name: "views-moves", row: "27", meets: []kind{kindLeave, kindDestroy, kindReplace, kindReplicate}, shape: viewing(movesShape), faults: movesFaults},
 	{name: "gossip", row: "-", memberlist: true, agree: 30 * time.Second, meets: []kind{kindPartition, kindKill, kindRestart}, shape: func(_ *rand.Rand, c *conf) {
 		c.nodes = 3
 	}, faults: func(r *rand.Rand, c *conf) []*fault {

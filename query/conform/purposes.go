@@ -17,6 +17,7 @@ var purposes = []purpose{
 	{reason: "java-exception", cassandra: regexp.MustCompile(`(?m)^error 0x0000 (?:java\.|org\.apache\.)`)},
 	{reason: "own-indexes", statement: regexp.MustCompile(`^CREATE (CUSTOM )?INDEX`), cassandra: regexp.MustCompile(`(?m)^warning: (SASI|SAI ANN) indexes .*\n(UPDATED TABLE|ok)`), nodedb: regexp.MustCompile(`^(UPDATED TABLE|ok)`)},
 	{reason: "sql", statement: regexp.MustCompile(`^SELECT `), cassandra: regexp.MustCompile(`(?m)^error 0x2[02]00 `), nodedb: regexp.MustCompile(`(?m)^\.: `)}, // its columns are of no table
+	{reason: "own-views", cassandra: regexp.MustCompile(`(?m)^warning: Materialized views are experimental`), nodedb: regexp.MustCompile(`^(CREATED TABLE|ok)`)},
 	{reason: "legacy-timeuuid", cassandra: regexp.MustCompile(`LegacyTimeUUIDType`)},
 	{reason: "exact-decimals", statement: regexp.MustCompile(`(bigint1 . decimal1|decimal1 . bigint1)`)},
 	{reason: "lexer", cassandra: regexp.MustCompile(`^error 0x2000 line \d+:\d+ mismatched character`)},

@@ -20,15 +20,16 @@ func (p *parser) create(at Pos) Statement {
 		return p.createIndex(at, true)
 	case p.is("OR"):
 		p.expect("OR", "REPLACE")
-		if p.at("FUNCTION") || p.at("AGGREGATE") {
-			return p.unsupported(at, "CREATE")
-		}
-		p.fail()
+		return p.createFunction(at, true)
+	case p.accept("MATERIALIZED"):
+		return p.createView(at)
+	case p.at("FUNCTION"), p.at("AGGREGATE"):
+		return p.createFunction(at, false)
 	}
 	if st := p.roleStatement(at, "CREATE"); st != nil {
 		return st
 	}
-	for _, w := range [...]string{"MATERIALIZED", "FUNCTION", "AGGREGATE", "TRIGGER", "GENERATED"} {
+	for _, w := range [...]string{"TRIGGER", "GENERATED"} {
 		if p.at(w) {
 			return p.unsupported(at, "CREATE")
 		}
@@ -41,17 +42,17 @@ func (p *parser) create(at Pos) Statement {
 func (p *parser) createTable(at Pos) Statement {
 	st := &CreateTable{Pos: at, IfNotExists: p.ifNotExists(), Table: p.qualified("a table")}
 	if p.is("LIKE") {
-		p.failMsg("CREATE TABLE … LIKE is not part of CQL 3.4.7: name the columns")
+		p.next()
+		st.Like = new(p.qualified("a table"))
+		if p.accept("WITH") {
+			st.Options = p.properties()
+		}
+		return st
 	}
 	p.expect("(")
 	p.looseList(func() { p.tableItem(st) })
 	p.expect(")")
-	if p.accept("WITH") {
-		p.tableProperty(st)
-		for p.accept("AND") {
-			p.tableProperty(st)
-		}
-	}
+	p.tableProperties(st)
 	if st.PartitionKey == nil {
 		p.refuse(st.Table.Pos, st.Table.Name, "No PRIMARY KEY specified for table '%s' (exactly one required)", st.Table.Name)
 	}
@@ -70,11 +71,12 @@ func (p *parser) tableItem(st *CreateTable) {
 	if p.accept("STATIC") {
 		c.Static = true
 	}
-	c.Mask = p.mask()
+	c.Mask, c.Checks = p.mask(), p.checks(c.Name.Name)
 	if p.at("PRIMARY") {
 		p.onlyKey(st)
 		p.expect("PRIMARY", "KEY")
 		st.PartitionKey = []Ident{c.Name}
+		c.Checks = append(c.Checks, p.checks(c.Name.Name)...)
 	}
 	st.Columns = append(st.Columns, c)
 }
@@ -120,6 +122,13 @@ func (p *parser) mask() Expr {
 		p.failAt(at, e.String(), "a mask is a function call", "")
 	}
 	return e
+}
+
+// tableProperties reads WITH and its terms, if it comes.
+func (p *parser) tableProperties(st *CreateTable) {
+	for more := p.accept("WITH"); more; more = p.accept("AND") {
+		p.tableProperty(st)
+	}
 }
 
 // tableProperty reads one term of CREATE TABLE … WITH.
@@ -254,8 +263,12 @@ func (p *parser) alter(at Pos) Statement {
 	if st := p.roleStatement(at, "ALTER"); st != nil {
 		return st
 	}
-	if p.at("MATERIALIZED") {
-		return p.unsupported(at, "ALTER")
+	if p.accept("MATERIALIZED") {
+		p.expect("VIEW")
+		st := &AlterView{Pos: at, IfExists: p.ifExists(), View: p.qualified("a view")}
+		p.expect("WITH")
+		st.Options = p.properties()
+		return st
 	}
 	p.fail()
 	return nil
@@ -269,7 +282,7 @@ func (p *parser) alterTable(st *AlterTable) {
 		p.maybeBracketed(func() {
 			c := p.columnDef()
 			c.Static = p.accept("STATIC")
-			c.Mask = p.mask()
+			c.Mask, c.Checks = p.mask(), p.checks(c.Name.Name)
 			st.Add = append(st.Add, c)
 		})
 	case p.accept("DROP", "COMPACT", "STORAGE"):
@@ -295,14 +308,20 @@ func (p *parser) alterTable(st *AlterTable) {
 
 // alterColumn reads what follows ALTER TABLE t ALTER.
 func (p *parser) alterColumn(st *AlterTable) {
-	p.ifExists()
+	st.AlterIfExists = p.ifExists()
 	st.Alter = &ColumnDef{Name: p.name("a column")}
 	switch {
 	case p.accept("TYPE"):
 		st.Alter.Type = p.typeName()
 	case p.accept("DROP"):
+		if st.DropChecks = p.isCheck(); st.DropChecks {
+			p.next()
+			return
+		}
 		p.expect("MASKED")
 		st.DropMask = true
+	case p.isCheck():
+		st.Alter.Checks = p.checks(st.Alter.Name.Name)
 	default:
 		st.Alter.Mask = p.mask()
 		if st.Alter.Mask == nil {
@@ -367,11 +386,16 @@ func (p *parser) drop(at Pos) Statement {
 		return &DropType{Pos: at, IfExists: p.ifExists(), Type: p.qualified("a type")}
 	case p.accept("INDEX"):
 		return &DropIndex{Pos: at, IfExists: p.ifExists(), Index: p.qualified("an index")}
+	case p.accept("MATERIALIZED"):
+		p.expect("VIEW")
+		return &DropView{Pos: at, IfExists: p.ifExists(), View: p.qualified("a view")}
+	case p.at("FUNCTION"), p.at("AGGREGATE"):
+		return p.dropFunction(at)
 	}
 	if st := p.roleStatement(at, "DROP"); st != nil {
 		return st
 	}
-	for _, w := range [...]string{"MATERIALIZED", "FUNCTION", "AGGREGATE", "TRIGGER", "IDENTITY"} {
+	for _, w := range [...]string{"TRIGGER", "IDENTITY"} {
 		if p.at(w) {
 			return p.unsupported(at, "DROP")
 		}

@@ -29,6 +29,8 @@ func (w *printer) statement(st Statement) {
 		w.qualified(st.Table)
 	case *Describe:
 		w.describe(st)
+	case *CreateFunction:
+		w.createFunction(st)
 	case *Unsupported:
 		w.WriteString(st.Text)
 	default:

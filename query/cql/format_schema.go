@@ -39,6 +39,18 @@ func (w *printer) schemaStatement(st Statement) {
 		w.qualified(st.Type)
 	case *CreateIndex:
 		w.createIndex(st)
+	case *CreateView:
+		w.createView(st)
+	case *AlterView:
+		w.when(st.IfExists, "IF EXISTS ")
+		w.qualified(st.View)
+		w.properties(" WITH ", st.Options)
+	case *DropView:
+		w.when(st.IfExists, "IF EXISTS ")
+		w.qualified(st.View)
+	case *DropFunction:
+		w.when(st.IfExists, "IF EXISTS ")
+		w.signature(&st.Signature, nil)
 	case *DropIndex:
 		w.when(st.IfExists, "IF EXISTS ")
 		w.qualified(st.Index)
@@ -48,16 +60,30 @@ func (w *printer) schemaStatement(st Statement) {
 func (w *printer) createTable(st *CreateTable) {
 	w.when(st.IfNotExists, "IF NOT EXISTS ")
 	w.qualified(st.Table)
+	if st.Like != nil {
+		w.words(" LIKE ", st.Like.String())
+		w.tableProperties(st)
+		return
+	}
 	w.words(" (")
 	w.columnDefs(st.Columns)
 	w.when(len(st.Columns) > 0, ", ")
+	w.primaryKey(st)
+	w.words(")")
+	w.tableProperties(st)
+}
+
+func (w *printer) primaryKey(st *CreateTable) {
 	w.words("PRIMARY KEY (")
 	w.names(st.PartitionKey)
 	for _, c := range st.Clustering {
 		w.words(", ")
 		w.name(c.Name)
 	}
-	w.words("))")
+	w.words(")")
+}
+
+func (w *printer) tableProperties(st *CreateTable) {
 	words := " WITH "
 	if st.CompactStorage {
 		w.words(words, "COMPACT STORAGE")
@@ -80,6 +106,7 @@ func (w *printer) columnDefs(cs []ColumnDef) {
 		w.typeName(c.Type)
 		w.when(c.Static, " STATIC")
 		w.mask(c.Mask)
+		w.checks(c)
 	})
 }
 
@@ -112,9 +139,12 @@ func (w *printer) alterTable(st *AlterTable) {
 		w.renames(st.Rename, st.RenameIfExists)
 	case st.Alter != nil:
 		w.words(" ALTER ")
+		w.when(st.AlterIfExists, "IF EXISTS ")
 		w.name(st.Alter.Name.Name)
 		w.alteredColumn(st.Alter)
 		w.when(st.DropMask, " DROP MASKED")
+		w.when(st.DropChecks, " DROP CHECK")
+		w.checks(st.Alter)
 	default:
 		w.properties(" WITH ", st.Options)
 	}

@@ -78,7 +78,7 @@ func (p *parser) access(at Pos) Statement {
 // unsupported reads a statement that is recognised and otherwise only checked for its tokens and brackets. verb is behind us, the object at tok.
 func (p *parser) unsupported(at Pos, verb string) Statement {
 	st := &Unsupported{Pos: at, What: p.unsupportedName(verb)}
-	if verb == "DROP" || verb == "ALTER" {
+	if verb == "DROP" {
 		st.Absent = p.absent(verb)
 	}
 	var open []token
@@ -112,9 +112,6 @@ func (p *parser) absent(verb string) *Absent {
 	defer p.restore(p.save())
 	object := p.tok.sym
 	p.next()
-	if object == "MATERIALIZED" {
-		p.expect("VIEW")
-	}
 	a := &Absent{IfExists: p.ifExists()}
 	switch object {
 	case "IDENTITY":
@@ -123,17 +120,10 @@ func (p *parser) absent(verb string) *Absent {
 	default:
 		a.Name = p.qualified("a name")
 	}
-	switch {
-	case object == "TRIGGER":
+	if object == "TRIGGER" {
 		p.expect("ON")
 		table := p.qualified("a table")
 		a.Table = &table
-	case (object == "FUNCTION" || object == "AGGREGATE") && p.accept("("):
-		a.Args = []*TypeName{}
-		if !p.is(")") {
-			p.list(func() { a.Args = append(a.Args, p.typeName()) })
-		}
-		p.expect(")")
 	}
 	if verb == "DROP" && p.tok.kind != tokenEnd && !p.at(";") {
 		p.failWant("end of statement")
@@ -145,10 +135,7 @@ var closing = map[string]string{"(": ")", "[": "]", "{": "}"}
 
 // unsupportedName names the statement by its first words. It doesn't move.
 func (p *parser) unsupportedName(verb string) string {
-	switch p.tok.sym {
-	case "MATERIALIZED":
-		return verb + " MATERIALIZED VIEW"
-	case "GENERATED":
+	if p.is("GENERATED") {
 		return verb + " ROLE"
 	}
 	return verb + " " + p.tok.sym

@@ -72,7 +72,7 @@ const (
 	AllRoles                    //
 	OneRole                     // Name.Name
 	AllFunctions                // of Name.Keyspace, or of all
-	OneFunction                 // Name: nodedb has none
+	OneFunction                 // Name and Args
 	ManagementBean              // of Java: nodedb has none
 )
 

@@ -34,6 +34,7 @@ type ColumnDef struct {
 	Type   *TypeName
 	Static bool
 	Mask   Expr // MASKED WITH f(…): the *Call, or a null *Constant for MASKED WITH DEFAULT written bare; nil without
+	Checks []Check
 }
 
 // CreateTable is CREATE TABLE. The key is in PartitionKey and Clustering however it was written (also `k int PRIMARY KEY`).
@@ -46,6 +47,7 @@ type CreateTable struct {
 	Clustering     []Ident
 	Order          []Ordering // CLUSTERING ORDER BY, as given
 	CompactStorage bool
+	Like           *Name // CREATE TABLE … LIKE: the table that has the columns and the key
 	Options        []Property
 }
 
@@ -64,6 +66,8 @@ type AlterTable struct {
 	RenameIfExists bool
 	Alter          *ColumnDef // ALTER c TYPE t (which CQL no longer has: for a good error), or a changed mask
 	DropMask       bool       // ALTER c DROP MASKED, with Alter's name
+	DropChecks     bool       // ALTER c DROP CHECK, likewise
+	AlterIfExists  bool
 	DropCompact    bool       // DROP COMPACT STORAGE
 	Options        []Property // WITH
 }
@@ -245,7 +249,7 @@ type Describe struct {
 }
 
 // Unsupported is a statement of CQL that was recognised by its first words, whose rest was only checked to be well-formed text (tokens and
-// brackets): materialized views, functions, aggregates, triggers, identities.
+// brackets): triggers, identities.
 type Unsupported struct {
 	Pos
 	What   string  // CREATE TRIGGER, DROP FUNCTION …
@@ -256,9 +260,8 @@ type Unsupported struct {
 // Absent is what a DROP or ALTER names where nothing of its kind can be.
 type Absent struct {
 	IfExists bool
-	Name     Name        // of identities without a keyspace
-	Args     []*TypeName // of functions and aggregates; nil: none were given
-	Table    *Name       // of a trigger
+	Name     Name  // of identities without a keyspace
+	Table    *Name // of a trigger
 }
 
 // Qualified reports a statement on rows whose tables all have their keyspace before their name, so that it means the same in every session.

@@ -73,3 +73,17 @@ func (a asker) manages(p schema.Permissions, role string) error {
 	}
 	return wire.Errorf(wire.CodeUnauthorized, "User %s does not have sufficient privileges to perform the requested operation", a.Name)
 }
+
+// selectMasked runs a SELECT of a table with masks as who asks may see it.
+func (r *request) selectMasked(clear *plan.Select, m *plan.Masked) (*Result, error) {
+	switch me, err := r.asker(); {
+	case err != nil:
+		return nil, err
+	case me.may(schema.MayUnmask, m.On):
+		return r.selectRows(clear)
+	case m.Restricted != nil && !me.may(schema.MaySelectMasked, m.On):
+		return nil, wire.Errorf(wire.CodeUnauthorized, "User %s has no UNMASK nor SELECT_MASKED permission on table %s.%s, cannot query masked columns [%s]",
+			me.Name, clear.Table.Keyspace, clear.Table.Name, strings.Join(m.Restricted, ", "))
+	}
+	return r.selectRows(m.Select)
+}

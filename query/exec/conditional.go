@@ -59,7 +59,7 @@ func (c *conditional) add(w *plan.Write) error {
 		if err != nil {
 			return err
 		}
-		planned.If = w.If
+		planned.If, planned.Checks = w.If, w.Checks
 		w = planned
 	}
 	if err := r.guardWrite(w); err != nil {

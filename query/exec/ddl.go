@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"nodedb/query/plan"
+	"nodedb/query/script"
 	"nodedb/query/wire"
 	"nodedb/vnodes/schema"
 )
@@ -15,8 +16,13 @@ import (
 // change has a change of the schema decided.
 func (r *request) change(c *plan.Change) (*Result, error) {
 	ch := c.Change // plans are shared: this run's own copy
-	if ch.Op == schema.CreateKeyspace || ch.Op == schema.CreateTable {
+	if ch.Op == schema.CreateKeyspace || ch.Op == schema.CreateTable || ch.Op == schema.CreateFunction {
 		ch.Owner = r.params.Identity
+	}
+	if f := &ch.More.Function; f.Language != "" && len(f.Body) <= schema.MaxBody {
+		if err := (&script.Function{Args: f.ArgNames, Body: f.Body}).Check(r.ctx.Done()); err != nil {
+			return nil, invalid("%s", c.At("BODY", "The body does not compile: "+err.Error()))
+		}
 	}
 	if c.AssignID {
 		ch.ID = r.x.sources.Timeuuid()

@@ -83,7 +83,10 @@ func sorted[V any](m map[string]V) []string {
 
 // row adds one row. Names are quoted where CQL needs it.
 func (o *description) row(keyspace, kind, name, create string) {
-	for _, text := range []string{types.QuoteName(keyspace), kind, types.QuoteName(name)} {
+	if kind != "function" && kind != "aggregate" { // these have signatures
+		name = types.QuoteName(name)
+	}
+	for _, text := range []string{types.QuoteName(keyspace), kind, name} {
 		o.rows = types.AppendElement(o.rows, []byte(text))
 	}
 	if o.create {
@@ -103,6 +106,8 @@ func (o *description) list(all map[string]*schema.Keyspace) {
 			for _, t := range sorted(all[name].Tables) {
 				o.row(name, "table", t, "")
 			}
+		case "FUNCTIONS", "AGGREGATES":
+			o.functions(all[name], strings.ToLower(strings.TrimSuffix(o.d.What, "S")), "")
 		case "TYPES":
 			for _, t := range sorted(all[name].Types) {
 				o.row(name, "type", t, "")
@@ -124,6 +129,8 @@ func (o *description) keyspace(ks *schema.Keyspace, only bool) {
 	for _, t := range ks.TypesInOrder() {
 		o.row(ks.Name, "type", t, ks.CreateType(t))
 	}
+	o.functions(ks, "function", "")
+	o.functions(ks, "aggregate", "")
 	for _, t := range sorted(ks.Tables) {
 		o.table(ks.Tables[t])
 	}
@@ -138,6 +145,22 @@ func (o *description) table(t *schema.Table) {
 	}
 	for _, name := range sorted(indexes) {
 		o.row(t.Keyspace, "index", name, indexes[name].Create(t))
+	}
+	for _, v := range t.Views {
+		o.view(v.Of(t))
+	}
+}
+
+func (o *description) view(v *schema.Table) {
+	o.row(v.Keyspace, "materialized_view", v.Name, v.Create(o.d.Internals))
+}
+
+// functions describes the functions or the aggregates of a name; "": all.
+func (o *description) functions(ks *schema.Keyspace, kind, name string) {
+	for _, f := range ks.Functions {
+		if strings.EqualFold(f.Kind(), kind) && (name == "" || f.Name == name) {
+			o.row(ks.Name, kind, f.Signature(), f.Create(ks.Name))
+		}
 	}
 }
 
@@ -179,6 +202,12 @@ func (o *description) named(all map[string]*schema.Keyspace) error {
 	}
 	if create := ks.CreateType(n.Name); create != "" && (kind == "type" || kind == "") {
 		o.row(name, "type", n.Name, create)
+		return nil
+	}
+	if v := ks.View(n.Name); v != nil && (kind == "materialized view" || kind == "") {
+		o.view(v)
+	}
+	if o.functions(ks, kind, n.Name); o.count > 0 {
 		return nil
 	}
 	switch kind {

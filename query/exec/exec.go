@@ -74,7 +74,7 @@ const (
 )
 
 // Change is what a SCHEMA_CHANGE result and event carry: CREATED|UPDATED|DROPPED, KEYSPACE|TABLE|TYPE, names.
-type Change struct{ Kind, Object, Keyspace, Name string }
+type Change struct{ Kind, Object, Keyspace, Name, Args string }
 
 // Result of a statement.
 type Result struct {
@@ -247,6 +247,9 @@ func (r *request) traced() *trace.Span {
 func (r *request) run() (*Result, error) {
 	switch body := r.plan.Body.(type) {
 	case *plan.Select:
+		if r.plan.Masked != nil {
+			return r.selectMasked(body, r.plan.Masked)
+		}
 		return r.selectRows(body)
 	case *plan.Write:
 		return r.write(body)
@@ -269,6 +272,9 @@ func (r *request) run() (*Result, error) {
 // bind takes a statement's values: checked against the markers' types, and canonical.
 func (r *request) bind(p *plan.Plan, values [][]byte, unset []bool, names []string) error {
 	r.env.Sources = r.sources()
+	if p.Calls {
+		r.env.Ended = r.ctx.Done()
+	}
 	switch {
 	case r.params.HasNow:
 		r.env.Now = r.params.NowSeconds

@@ -152,8 +152,8 @@ func (r *request) exists(on schema.Resource, text string) error {
 	} else if some {
 		keyspace, table, one := strings.Cut(rest, "/")
 		k, there := r.x.Schema().Keyspace(keyspace)
-		if ok = there; ok && one && table != "*" {
-			_, ok = k.Tables[table]
+		if ok = there; ok && one && table != "*" && root == "data" { // a function was found by the plan
+			ok = k.Tables[table] != nil || k.View(table) != nil
 		}
 	}
 	if !ok {

@@ -24,6 +24,9 @@ func (r *request) selectRows(sel *plan.Select) (*Result, error) {
 	if err := checkReadLevel(r.params.Level); err != nil {
 		return nil, err
 	}
+	if sel.Table.View != nil && r.params.Level.IsSerial() {
+		return nil, invalid("A materialized view cannot be read at %s: read its table", r.params.Level)
+	}
 	if err := r.guardSelect(sel); err != nil {
 		return nil, err
 	}
@@ -401,14 +404,14 @@ func (w *walk) shape(spec *storage.ReadSpec) {
 	if w.o.left >= 0 && (spec.RowLimit == 0 || w.o.left < spec.RowLimit) {
 		spec.RowLimit = w.o.left
 	}
-	if w.o.perLimit > 0 {
+	if w.o.perLimit > 0 && spec.Match == nil {
 		spec.PartitionRows = w.o.perLimit
 	}
 }
 
 // lead gives what replicas may look for by an index; nil: they look at all rows.
 func (w *walk) lead() (*storage.Match, error) {
-	if len(w.sel.Where.Filters) == 0 || w.sel.Distinct {
+	if len(w.sel.Where.Filters) == 0 && w.sel.Where.Keys != nil || w.sel.Distinct {
 		return nil, nil
 	}
 	return w.sel.Where.Lead(&w.r.env)

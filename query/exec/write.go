@@ -76,7 +76,7 @@ func (r *request) mutations(dst []coordinator.Write, w *plan.Write, stamp int64)
 		if err != nil {
 			return nil, err
 		}
-		m.w = planned
+		planned.Checks, m.w = w.Checks, planned
 	}
 	if err := r.guardWrite(m.w); err != nil {
 		return nil, err
@@ -241,6 +241,9 @@ func (m *mutator) partition(p plan.Partition) (row.Mutation, error) {
 		err = m.ranges(&h)
 	case m.w.Remove == plan.RemoveRows || len(m.w.Cells) > 0 || m.w.Marker:
 		out.Rows, err = m.rows()
+	}
+	if err == nil && m.w.Checks != nil {
+		err = check(m.w, &out, h.Static, m.r.env.Now)
 	}
 	if err == nil && !h.IsEmpty() {
 		out.Header = h.Append(nil)

@@ -27,6 +27,7 @@ type QueryRequest struct {
 	Serial      string          `json:"serial_consistency,omitempty" doc:"SERIAL (the default) or LOCAL_SERIAL, for conditions"`
 	Keyspace    string          `json:"keyspace,omitempty" doc:"keyspace of tables that name none"`
 	PageSize    int             `json:"page_size,omitempty" minimum:"1" maximum:"10000" doc:"rows a page at most; 5000 by default"`
+	Unpaged     bool            `json:"unpaged,omitempty" doc:"all rows in one answer, as ORDER BY with IN on the partition key needs it"`
 	PageState   *string         `json:"page_state,omitempty" doc:"page_state of the answer before, to go on behind it"`
 }
 
@@ -234,6 +235,9 @@ func (s *Server) params(q *QueryRequest, stream bool) (*query.Params, *Problem) 
 	}
 	out := &query.Params{Level: level, Serial: serial, PageSize: q.PageSize, Timestamp: query.NoTimestamp}
 	switch {
+	case q.Unpaged && q.PageSize > 0:
+		return nil, invalidf("unpaged and page_size exclude each other")
+	case q.Unpaged:
 	case q.PageSize == 0 && stream:
 		out.PageSize = s.opts.StreamPage
 	case q.PageSize == 0:

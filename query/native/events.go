@@ -2,6 +2,7 @@ package native
 
 import (
 	"net/netip"
+	"strings"
 
 	"nodedb/query"
 	"nodedb/query/wire"
@@ -74,5 +75,5 @@ func (s *Server) registered(bit uint32) (list []*conn) {
 }
 
 func schemaChange(ch query.Change) wire.Change {
-	return wire.Change{Kind: ch.Kind, Object: ch.Object, Keyspace: ch.Keyspace, Name: ch.Name}
+	return wire.Change{Kind: ch.Kind, Object: ch.Object, Keyspace: ch.Keyspace, Name: ch.Name, Args: strings.FieldsFunc(ch.Args, func(r rune) bool { return r == '\n' })}
 }

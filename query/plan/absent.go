@@ -1,10 +1,6 @@
 package plan
 
-import (
-	"strings"
-
-	"nodedb/query/cql"
-)
+import "nodedb/query/cql"
 
 // Nothing is a statement that has nothing to do.
 type Nothing struct{}
@@ -32,9 +28,6 @@ func (c *compiler) unsupported(st *cql.Unsupported) (*Nothing, error) {
 		if a.Table != nil {
 			name = a.Name.Name + "' on '" + keyspace + "." + a.Table.Name
 		}
-		if a.Args != nil {
-			name += "(" + typeList(a.Args) + ")"
-		}
 	}
 	if a.IfExists {
 		return &Nothing{}, nil
@@ -48,16 +41,6 @@ var (
 		"DROP IDENTITY": "identity '%s' doesn't exist",
 	}
 	absentInKeyspace = map[string]string{
-		"DROP FUNCTION": "Function '%s' doesn't exist", "DROP AGGREGATE": "Aggregate '%s' doesn't exist",
-		"DROP TRIGGER": "Trigger '%s' doesn't exist", "DROP MATERIALIZED VIEW": "Materialized view '%s' doesn't exist",
-		"ALTER MATERIALIZED VIEW": "Materialized view '%s' doesn't exist",
+		"DROP TRIGGER": "Trigger '%s' doesn't exist",
 	}
 )
-
-func typeList(list []*cql.TypeName) string {
-	var out []string
-	for _, t := range list {
-		out = append(out, t.String())
-	}
-	return strings.Join(out, ", ")
-}

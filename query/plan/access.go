@@ -31,7 +31,7 @@ func (c *compiler) needs(st cql.Statement) []Need {
 		if readable(c.in(st.Table), st.Table.Name) {
 			return nil
 		}
-		return one(schema.MaySelect, table(st.Table))
+		return one(schema.MaySelect, c.guarded(st.Table))
 	case *cql.Insert:
 		return c.writes(st.Table, st.IfNotExists)
 	case *cql.Update:
@@ -68,6 +68,14 @@ func (c *compiler) needs(st cql.Statement) []Need {
 		return one(schema.MayAlter, table(st.Table))
 	case *cql.DropIndex:
 		return c.dropsIndex(st)
+	case *cql.CreateView:
+		return one(schema.MayAlter, schema.TableResource(c.table.Keyspace, c.table.Name))
+	case *cql.AlterView:
+		return one(schema.MayAlter, c.guarded(st.View))
+	case *cql.DropView:
+		return one(schema.MayAlter, c.guarded(st.View))
+	case *cql.CreateFunction, *cql.DropFunction: // noted when they were planned
+		return nil
 	case *cql.Use, *cql.Describe, *cql.Unsupported:
 		return nil
 	case *cql.CreateRole, *cql.AlterRole, *cql.DropRole, *cql.GrantRole, *cql.Grant, *cql.ListRoles, *cql.ListPermissions: // see Access
@@ -88,6 +96,9 @@ func (c *compiler) in(n cql.Name) string {
 func (c *compiler) writes(n cql.Name, conditional bool) []Need {
 	r := schema.TableResource(c.in(n), n.Name)
 	if conditional {
+		if t, err := c.lookup(n); err == nil && t.Masked() {
+			return []Need{{schema.MaySelect, r}, {schema.MayModify, r}, {schema.MayUnmask, r}}
+		}
 		return []Need{{schema.MaySelect, r}, {schema.MayModify, r}}
 	}
 	return []Need{{schema.MayModify, r}}
@@ -181,6 +192,9 @@ func (c *compiler) resource(r *cql.Resource) (schema.Resource, error) {
 	case cql.AllFunctions:
 		return schema.FunctionsResource(r.Name.Keyspace), nil
 	case cql.OneFunction:
+		if found, err := c.signed(r.Name, r.Args); err == nil && len(found) == 1 {
+			return found[0].Resource(c.in(r.Name)), nil
+		}
 		return nil, at(r, "Function %s doesn't exist", r.Name)
 	case cql.ManagementBean:
 		return nil, at(r, "nodedb has no management beans to grant permissions on")

@@ -14,6 +14,8 @@ import (
 	"nodedb/vnodes/types"
 )
 
+const noArgs = "() CALLED ON NULL INPUT RETURNS int LANGUAGE javascript AS ''"
+
 // needed says, for each kind of statement, what somebody needs who runs an example of it. "own rule": the executor judges, by the roles that there are (exec/roles.go).
 var needed = map[string][]struct{ statement, needs string }{
 	"Select": {
@@ -27,7 +29,7 @@ var needed = map[string][]struct{ statement, needs string }{
 	"Update": {{"UPDATE t SET v = 1 WHERE k = 1", "MODIFY on <table ks.t>"}, {"UPDATE t SET v = 1 WHERE k = 1 IF v = 2", "SELECT on <table ks.t>, MODIFY on <table ks.t>"}},
 	"Delete": {{"DELETE FROM t WHERE k = 1", "MODIFY on <table ks.t>"}, {"DELETE FROM t WHERE k = 1 IF EXISTS", "SELECT on <table ks.t>, MODIFY on <table ks.t>"}},
 	"Batch": {{"BEGIN BATCH INSERT INTO t (k) VALUES (1); DELETE FROM u WHERE k = 1; APPLY BATCH",
-		"MODIFY on <table ks.t>, MODIFY on <table ks.u>"}},
+		"MODIFY on <table ks.t>, MODIFY on <table ks.u>"}, {"BEGIN BATCH DELETE FROM t WHERE k = f(); APPLY BATCH", "MODIFY on <table ks.t>, EXECUTE on <function ks.f()>"}},
 	"Truncate":        {{"TRUNCATE t", "MODIFY on <table ks.t>"}},
 	"CreateKeyspace":  {{"CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}", "CREATE on <all keyspaces>"}},
 	"AlterKeyspace":   {{"ALTER KEYSPACE ks WITH durable_writes = true", "ALTER on <keyspace ks>"}},
@@ -40,6 +42,11 @@ var needed = map[string][]struct{ statement, needs string }{
 	"DropType":        {{"DROP TYPE ty", "DROP on <all tables in ks>"}},
 	"CreateIndex":     {{"CREATE INDEX ON t (v)", "ALTER on <table ks.t>"}},
 	"DropIndex":       {{"DROP INDEX byv", "ALTER on <table ks.u>"}, {"DROP INDEX IF EXISTS other", ""}},
+	"CreateView":      {{"CREATE MATERIALIZED VIEW n AS SELECT * FROM t WHERE k > 0 PRIMARY KEY (k)", "ALTER on <table ks.t>"}},
+	"AlterView":       {{"ALTER MATERIALIZED VIEW mv WITH comment = ''", "ALTER on <table ks.u>"}},
+	"DropView":        {{"DROP MATERIALIZED VIEW mv", "ALTER on <table ks.u>"}},
+	"CreateFunction":  {{"CREATE FUNCTION f" + noArgs, "CREATE on <all functions in ks>"}, {"CREATE OR REPLACE FUNCTION f" + noArgs, "ALTER on <function ks.f()>"}},
+	"DropFunction":    {{"DROP FUNCTION f", "DROP on <function ks.f()>"}},
 	"Use":             {{"USE ks", ""}},
 	"Describe":        {{"DESCRIBE TABLES", ""}},
 	"Unsupported":     {{"DROP TRIGGER IF EXISTS x ON t", ""}},
@@ -66,6 +73,7 @@ func TestNeeds(t *testing.T) {
 	for _, text := range []string{
 		"CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
 		"CREATE TABLE t (k int PRIMARY KEY, v int)", "CREATE TABLE u (k int PRIMARY KEY, v int)", "CREATE TYPE ty (a int)", "CREATE INDEX byv ON u (v)",
+		"CREATE MATERIALIZED VIEW mv AS SELECT * FROM u WHERE k > 0 PRIMARY KEY (k)", "CREATE FUNCTION f" + noArgs,
 	} {
 		p := prepared(t, s, text)
 		ch := p.Body.(*Change).Change

@@ -19,6 +19,7 @@ const (
 	AggSum
 	AggAvg
 	AggFirst // the value in a group's first row: what a plain column means beside aggregates
+	AggUser  // a user's: Arg is the call of its state function
 )
 
 // Aggregate is one aggregate of a select list. It is part of the plan: a run keeps its Accumulators.
@@ -26,6 +27,8 @@ type Aggregate struct {
 	Kind AggKind
 	Arg  *Expr // nil for AggCountRows
 	Type *types.Type
+	// Initial is the state that AggUser begins with.
+	Initial []byte
 }
 
 var aggregateKinds = map[string]AggKind{"count": AggCount, "min": AggMin, "max": AggMax, "sum": AggSum, "avg": AggAvg}
@@ -76,6 +79,7 @@ type Accumulator struct {
 	a     *Aggregate
 	count int64
 	seen  bool
+	state []byte // of AggUser
 	value []byte // min, max, first: a copy
 	sum   int64  // of integers up to bigint; wraps around, as Cassandra's does
 	high  int64  // the high half of sum, for an avg that cannot overflow
@@ -89,7 +93,7 @@ type Accumulator struct {
 // Reset begins a group.
 func (s *Accumulator) Reset(a *Aggregate) {
 	value := s.value[:0]
-	*s = Accumulator{a: a, value: value}
+	*s = Accumulator{a: a, value: value, state: a.Initial}
 }
 
 // Add takes the row in env.
@@ -97,6 +101,9 @@ func (s *Accumulator) Add(env *Env) error {
 	if s.a.Kind == AggCountRows {
 		s.count++
 		return nil
+	}
+	if s.a.Kind == AggUser {
+		return s.step(env)
 	}
 	if s.a.Kind == AggFirst && s.seen {
 		return nil
@@ -193,6 +200,8 @@ func pow10(n int32) *big.Int { return new(big.Int).Exp(big.NewInt(10), big.NewIn
 // Result gives the group's value; nil is null. It may alias the accumulator.
 func (s *Accumulator) Result() []byte {
 	switch s.a.Kind {
+	case AggUser:
+		return s.state
 	case AggCountRows, AggCount:
 		return types.AppendInt64(nil, s.count)
 	case AggMin, AggMax:

@@ -99,12 +99,17 @@ func (c *compiler) operands(e *cql.Binary, want *types.Type) (left, right *Expr,
 		number
 		marker
 	)
-	kind := func(x cql.Expr) int {
+	var kind func(x cql.Expr) int
+	kind = func(x cql.Expr) int {
 		switch x := x.(type) {
 		case *cql.Marker:
 			return marker
 		case *cql.Constant:
 			if x.Type == cql.Integer || x.Type == cql.Float {
+				return number
+			}
+		case *cql.Binary:
+			if kind(x.Left) != typed && kind(x.Right) != typed {
 				return number
 			}
 		}
@@ -114,7 +119,11 @@ func (c *compiler) operands(e *cql.Binary, want *types.Type) (left, right *Expr,
 	switch l, r := kind(e.Left), kind(e.Right); {
 	case l == marker && r == typed:
 		if right, err = c.expr(e.Right, nil, name); err == nil {
-			left, err = c.beside(e.Left, right.Type, name)
+			t := right.Type
+			if t.Kind == types.Duration && want != nil { // ? - 5m
+				t = want
+			}
+			left, err = c.beside(e.Left, t, name)
 		}
 	case r == marker && l == typed:
 		if left, err = c.expr(e.Left, nil, name); err == nil {

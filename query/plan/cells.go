@@ -1,6 +1,8 @@
 package plan
 
 import (
+	"math"
+
 	"nodedb/query/cql"
 	"nodedb/vnodes/schema"
 	"nodedb/vnodes/types"
@@ -35,6 +37,9 @@ func (c *compiler) cellCall(e *cql.Call) (*Expr, error) {
 	}
 	one := !col.Type.IsMultiCell() || x.Op == OpMaxWriteTime
 	if arg != cql.Expr(ref) {
+		if c.hides(col) { // whether a part is there is hidden, too
+			x.Column = &schema.Column{Name: col.Name, ID: noColumn, Kind: col.Kind, Type: col.Type}
+		}
 		inside := c.inside
 		c.inside = true // the part is looked for in the very row
 		part, err := c.expr(arg, nil, "")
@@ -49,6 +54,9 @@ func (c *compiler) cellCall(e *cql.Call) (*Expr, error) {
 	}
 	return c.perRow(x), nil
 }
+
+// noColumn is an id that no cell has.
+const noColumn = math.MaxUint16 - 1
 
 // cellOf finds the column that WRITETIME and TTL are of: one that isn't part of the key.
 func (c *compiler) cellOf(e *cql.Call, ref *cql.Column) (*schema.Column, error) {

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -59,7 +60,7 @@ func (c *compiler) untyped(e cql.Expr, want *types.Type, name string) (*Expr, er
 	}
 	if want != nil && !assignable(want, x.Type) {
 		if call, ok := e.(*cql.Call); ok {
-			return nil, at(e, "Type error: cannot assign result of function system.%s (type %s) to %s (type %s)", call.Name.Name, x.Type, name, want)
+			return nil, at(e, "Type error: cannot assign result of function %s.%s (type %s) to %s (type %s)", cmp.Or(call.Name.Keyspace, "system"), call.Name.Name, x.Type, name, want)
 		}
 		return nil, at(e, "Type error: cannot assign result of %s (type %s) to %s (type %s)", e, x.Type, name, want)
 	}
@@ -252,7 +253,7 @@ func (c *compiler) literal(e cql.Expr, want *types.Type, name string) (*Expr, er
 			return nil, err
 		}
 	}
-	if t, ok := e.(*cql.TupleLiteral); ok && c.inRow && len(t.Elems) == 1 && want.Kind != types.Tuple {
+	if t, ok := e.(*cql.TupleLiteral); ok && len(t.Elems) == 1 && want.Kind != types.Tuple {
 		return c.expr(t.Elems[0], want, name) // in parentheses
 	}
 	x := &Expr{Op: OpCollect, Type: want, Name: name}
@@ -444,6 +445,9 @@ func (c *compiler) udtLiteral(x *Expr, lit *cql.UDTLiteral) error {
 }
 
 func (c *compiler) columnRef(e *cql.Column) (*Expr, error) {
+	if x := c.standIns[e]; x != nil {
+		return x, nil
+	}
 	if !c.inRow {
 		return nil, at(e, "Column %s cannot stand here: a value is expected", e.Name)
 	}
@@ -451,7 +455,7 @@ func (c *compiler) columnRef(e *cql.Column) (*Expr, error) {
 	if err != nil {
 		return nil, err
 	}
-	return c.perRow(&Expr{Op: OpColumn, Type: col.Type, Index: c.ordinal[col], Column: col, Name: col.Name}), nil
+	return c.seen(col)
 }
 
 // perRow wraps what is read of a row: where rows are aggregated, outside of the aggregates it means the group's first

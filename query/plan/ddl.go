@@ -1,7 +1,9 @@
 package plan
 
 import (
+	"cmp"
 	"encoding/json"
+	"maps"
 	"slices"
 	"strings"
 
@@ -75,6 +77,16 @@ func (c *compiler) change(st cql.Statement) (*Change, error) {
 		err = c.named(ch, st.Type)
 	case *cql.CreateIndex:
 		err = c.createIndex(ch, st)
+	case *cql.CreateView:
+		err = c.createView(ch, st)
+	case *cql.AlterView:
+		ch.Op, ch.IfExists = schema.AlterView, st.IfExists
+		err = cmp.Or(c.named(ch, st.View), c.tableOptions(ch, st.Options))
+	case *cql.DropView:
+		ch.Op, ch.IfExists = schema.DropView, st.IfExists
+		err = c.named(ch, st.View)
+	case *cql.CreateFunction:
+		err = c.createFunction(ch, st)
 	case *cql.DropIndex:
 		ch.Op, ch.IfExists = schema.DropIndex, st.IfExists
 		err = c.named(ch, st.Index)
@@ -186,8 +198,8 @@ func (c *compiler) tableOptions(ch *Change, list []cql.Property) error {
 
 func (c *compiler) columns(ch *Change, list []cql.ColumnDef) error {
 	for _, d := range list {
-		if d.Mask != nil {
-			return at(d.Name, "Masked columns are not part of this release of nodedb: %s", d.Name.Name)
+		if err := c.newRules(ch, &d); err != nil {
+			return err
 		}
 		def := schema.ColumnDef{Name: d.Name.Name, Type: d.Type.String(), Kind: schema.Regular, Position: -1}
 		if d.Static {
@@ -205,14 +217,15 @@ func (c *compiler) createTable(ch *Change, st *cql.CreateTable) error {
 	if err := c.named(ch, st.Table); err != nil {
 		return err
 	}
-	if st.CompactStorage {
-		return at(st.Table, "COMPACT STORAGE tables are not allowed: leave it out")
-	}
+	ch.More.Compact = st.CompactStorage
 	if err := c.tableOptions(ch, st.Options); err != nil {
 		return err
 	}
 	_, given := ch.Options["id"]
 	ch.AssignID = !given
+	if st.Like != nil {
+		return c.copyTable(ch, *st.Like)
+	}
 	if err := c.columns(ch, st.Columns); err != nil {
 		return err
 	}
@@ -230,6 +243,28 @@ func (c *compiler) createTable(ch *Change, st *cql.CreateTable) error {
 		}
 	}
 	return clusteringOrder(ch, st)
+}
+
+// copyTable gives a new table the columns of another, with their rules, and the options that the statement doesn't name.
+func (c *compiler) copyTable(ch *Change, from cql.Name) error {
+	t, err := c.lookup(from)
+	if err != nil {
+		return err
+	}
+	if t.View != nil || t.Virtual {
+		return at(from, "Cannot use CREATE TABLE LIKE on a materialized view or a system table")
+	}
+	for _, col := range t.Columns {
+		ch.Columns = append(ch.Columns, schema.ColumnDef{Name: col.Name, Type: col.Type.String(), Kind: col.Kind, Position: col.Position, Desc: col.Desc})
+		if col.Mask != nil || col.Checks != nil {
+			ch.More.Rules = append(ch.More.Rules, schema.ColumnRules{Column: col.Name, Rules: col.Rules})
+		}
+	}
+	options := t.Options.Given()
+	maps.Copy(options, ch.Options)
+	ch.Options, ch.More.Compact = options, t.Compact
+	c.plan.Needs = []Need{{schema.MaySelect, c.guarded(from)}}
+	return nil
 }
 
 func keyColumn(ch *Change, st *cql.CreateTable, id cql.Ident, kind schema.ColumnKind, position int) error {
@@ -287,12 +322,12 @@ func (c *compiler) alterTable(ch *Change, st *cql.AlterTable) error {
 		return err
 	}
 	switch {
-	case st.DropMask || (st.Alter != nil && st.Alter.Mask != nil):
-		return at(st, "Masked columns are not part of this release of nodedb")
+	case st.Alter != nil && st.Alter.Type == nil:
+		return c.alterRules(ch, st)
 	case st.Alter != nil:
 		return at(st.Alter.Name, "Altering column types is no longer supported")
 	case st.DropCompact:
-		return at(st, "Cannot DROP COMPACT STORAGE on table without COMPACT STORAGE")
+		ch.More.Compact = true
 	}
 	ch.IfColumn = st.AddIfNotExists || st.DropIfExists || st.RenameIfExists
 	for _, id := range st.Drop {

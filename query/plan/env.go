@@ -30,6 +30,7 @@ type Env struct {
 	Unset      []bool // nil, or as long as Values
 	Now        int64  // unix seconds: which cells are live
 	Sources    *Sources
+	Ended      <-chan struct{} // closed when nobody waits for the request any more; set where it calls functions of users
 	Row        Row
 	Aggregates [][]byte // results of a group
 	// Room, where it is not nil, is memory that keys and rows are appended to which otherwise would have memory of their own.
@@ -118,13 +119,13 @@ func notNil(v []byte) []byte {
 func (r *Row) collection(x *row.Index, c *schema.Column) []byte {
 	from, to := x.Span(c.ID)
 	var values [][]byte
-	n := 0
+	n, outdated := 0, x.Outdated(c.ID, c.Type.LooseKeys())
 	if c.Type.Kind == types.UDT {
 		values = make([][]byte, len(c.Type.Elems))
 	}
 	for i := from; i < to; i++ {
 		cell := x.At(i)
-		if !cell.LiveAt(r.Now) {
+		if !cell.LiveAt(r.Now) || outdated[i] {
 			continue
 		}
 		n++
@@ -199,8 +200,9 @@ func (r *Row) elements(c *schema.Column, f func(cell row.Cell, live bool)) {
 	}
 	from, to := x.Span(c.ID)
 	var live []row.Cell
+	outdated := x.Outdated(c.ID, c.Type.LooseKeys())
 	for i := from; i < to; i++ {
-		if cell := x.At(i); cell.LiveAt(r.Now) {
+		if cell := x.At(i); cell.LiveAt(r.Now) && !outdated[i] {
 			cell.Path = notNil(cell.Path)
 			live = append(live, cell)
 		}

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -10,16 +11,20 @@ import (
 	"nodedb/vnodes/types"
 )
 
-// Function is one overload of a built-in scalar function.
+// Function is one overload of a scalar function.
 type Function struct {
-	Name   string
-	Args   []*types.Type // what each argument has to be
-	Result *types.Type
-	Nulls  bool // is called with nulls; otherwise a null argument gives null
+	Keyspace string // of a user's; "": built in
+	Name     string
+	Args     []*types.Type // what each argument has to be
+	Result   *types.Type
+	Nulls    bool // is called with nulls; otherwise a null argument gives null
 	// Monotonic says that the result never falls while the first argument rises, the others being constant: rows can be grouped by it.
 	Monotonic bool
 	Call      func(env *Env, e *Expr, args [][]byte) ([]byte, error)
 }
+
+// String is its full name.
+func (f *Function) String() string { return cmp.Or(f.Keyspace, "system") + "." + f.Name }
 
 // apart are the functions that the compiler knows by name.
 var apart = []string{"token", "writetime", "maxwritetime", "ttl", "from_json", "random_float_vector"}
@@ -41,6 +46,9 @@ func IsFunction(name string) bool {
 }
 
 func (c *compiler) call(e *cql.Call, want *types.Type) (*Expr, error) {
+	if k, own := c.usersOwn(e.Name); len(own) > 0 {
+		return c.userCall(e, k, own, want)
+	}
 	name := e.Name.Name
 	if e.Name.Keyspace != "" && e.Name.Keyspace != "system" {
 		return nil, at(e, "Unknown function '%s'", e.Name)
@@ -137,7 +145,7 @@ func constantSuits(k *cql.Constant, t *types.Type) fit {
 func (c *compiler) resolve(e *cql.Call, list []*Function, want *types.Type) (*Expr, error) {
 	if len(list) == 1 {
 		if len(list[0].Args) != len(e.Args) {
-			return nil, at(e, "Invalid number of arguments in call to function system.%s: %d required but %d provided", list[0].Name, len(list[0].Args), len(e.Args))
+			return nil, at(e, "Invalid number of arguments in call to function %s: %d required but %d provided", list[0], len(list[0].Args), len(e.Args))
 		}
 		return c.overload(e, list[0])
 	}
@@ -181,7 +189,7 @@ func signatures(list []*Function) string {
 		for _, a := range f.Args {
 			args = append(args, a.String())
 		}
-		out = append(out, "system."+f.Name+" : ("+strings.Join(args, ", ")+") -> "+f.Result.String())
+		out = append(out, f.String()+" : ("+strings.Join(args, ", ")+") -> "+f.Result.String())
 	}
 	return strings.Join(out, ", ")
 }
@@ -191,9 +199,9 @@ func (c *compiler) overload(e *cql.Call, f *Function) (*Expr, error) {
 	x := &Expr{Op: OpCall, Type: f.Result, Func: f, Name: f.Name}
 	for i, a := range e.Args {
 		if c.suits(a, f.Args[i]) == unfit {
-			return nil, at(a, "Type error: %s cannot be passed as argument %d of function system.%s of type %s", cql.ColumnName(a), i, f.Name, f.Args[i])
+			return nil, at(a, "Type error: %s cannot be passed as argument %d of function %s of type %s", cql.ColumnName(a), i, f, f.Args[i])
 		}
-		name := "arg" + string(rune('0'+i)) + "(system." + f.Name + ")"
+		name := "arg" + strconv.Itoa(i) + "(" + f.String() + ")"
 		if _, marker := a.(*cql.Marker); marker && c.inRow {
 			name = "[selection]"
 		}
@@ -208,6 +216,9 @@ func (c *compiler) overload(e *cql.Call, f *Function) (*Expr, error) {
 
 // tokenCall compiles token(…): of the row's own key (its columns, in order), or of values.
 func (c *compiler) tokenCall(e *cql.Call) (*Expr, error) {
+	if c.table == nil {
+		return nil, at(e, "%s cannot stand here", e)
+	}
 	x := &Expr{Op: OpToken, Type: types.BigintType, Name: "token"}
 	if len(e.Args) != len(c.table.PartitionKey) {
 		return nil, at(e, "Invalid number of arguments in call to function system.token: %d required but %d provided", len(c.table.PartitionKey), len(e.Args))
@@ -215,7 +226,7 @@ func (c *compiler) tokenCall(e *cql.Call) (*Expr, error) {
 	own := c.inRow
 	for i, a := range e.Args {
 		ref, ok := a.(*cql.Column)
-		own = own && ok && ref.Name == c.table.PartitionKey[i].Name
+		own = own && ok && ref.Name == c.table.PartitionKey[i].Name && !c.hides(c.table.PartitionKey[i])
 	}
 	if own {
 		return c.perRow(x), nil

@@ -64,6 +64,10 @@ type Plan struct {
 	Columns []ColumnSpec
 	// Needs are the permissions that whoever runs it must have.
 	Needs []Need
+	// Calls says that it runs functions of users, which may take their time, and be replaced.
+	Calls bool
+	// Masked is set for a SELECT of a table with masks.
+	Masked *Masked
 	// Tables the plan was made for: it holds while they are what the catalog has.
 	Tables []*schema.Table
 	// Catalog the plan was made under: while it is the newest one, Tables needs no look.
@@ -95,7 +99,7 @@ func (p *Plan) Valid(s *Schema) bool {
 		return true
 	}
 	switch p.Body.(type) {
-	case *Change, *Access, SQL:
+	case *Change, *Access, *Nothing, SQL:
 		return false // types and tables it looked at may be others now
 	}
 	for _, t := range p.Tables {
@@ -103,11 +107,15 @@ func (p *Plan) Valid(s *Schema) bool {
 			continue
 		}
 		now, ok := s.Catalog.Table(t.Keyspace, t.Name)
+		if t.Base != nil {
+			t = t.Base
+			now, ok = s.Catalog.Table(t.Keyspace, t.Name)
+		}
 		if !ok || now.ID != t.ID || now.Epoch != t.Epoch {
 			return false
 		}
 	}
-	return true
+	return !p.Calls
 }
 
 // Prepare makes a plan of a parsed statement. keyspace is what unqualified names are looked up in, "" when there is
@@ -124,7 +132,7 @@ func Prepare(parsed *cql.Parsed, s *Schema, keyspace string) (*Plan, error) {
 			return nil, at(parsed.Markers[i], "Cannot infer the type of bind marker %d", i+1)
 		}
 	}
-	p.Needs = c.needs(parsed.Statement)
+	p.Needs = append(c.needs(parsed.Statement), p.Needs...)
 	return p, nil
 }
 
@@ -132,7 +140,11 @@ func (c *compiler) statement(st cql.Statement) (err error) {
 	p := c.plan
 	switch st := st.(type) {
 	case *cql.Select:
-		p.Body, err = c.selectStatement(st)
+		if p.Body, err = c.selectStatement(st); err == nil && c.table.Masked() {
+			err = c.maskedSelect(st)
+		}
+	case *cql.DropFunction:
+		p.Body, err = c.dropFunction(st)
 	case *cql.Insert:
 		p.Body, err = c.insert(st)
 	case *cql.Update:
@@ -215,6 +227,8 @@ type compiler struct {
 	inside     bool               // inside an aggregate's argument
 	idle       map[*cql.Cast]bool // casts to the type that their value has
 	depth      int
+	standIns   map[*cql.Column]*Expr // terms that are compiled already
+	masking    bool                  // the select list sees columns through their masks
 
 	conditional bool // the statement has conditions: its row is read, and may be counted on
 }
@@ -234,6 +248,9 @@ func (c *compiler) lookup(n cql.Name) (*schema.Table, error) {
 	}
 	t, ok := k.Tables[n.Name]
 	if !ok {
+		t = k.View(n.Name)
+	}
+	if t == nil {
 		return nil, at(n, "table %s.%s does not exist%s", ks, n.Name, meant(n.Name, slices.Collect(maps.Keys(k.Tables))))
 	}
 	return t, nil
@@ -256,6 +273,9 @@ func (c *compiler) use(n cql.Name) error {
 
 // writable refuses system tables.
 func (c *compiler) writable(n cql.Name) error {
+	if c.table.View != nil {
+		return at(n, "Cannot directly modify a materialized view")
+	}
 	if c.table.Virtual || schema.IsSystem(c.table.Keyspace) {
 		return coded(wire.CodeUnauthorized, n, "%s.%s is a system table: it can be read only", c.table.Keyspace, c.table.Name)
 	}

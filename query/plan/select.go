@@ -111,28 +111,22 @@ func (c *compiler) limits(st *cql.Select, s *Select) (err error) {
 }
 
 func (c *compiler) selection(st *cql.Select, s *Select) error {
-	if len(st.Selectors) == 0 {
-		for i, col := range c.table.Columns {
-			s.Exprs = append(s.Exprs, &Expr{Op: OpColumn, Type: col.Type, Index: i, Column: col, Name: col.Name})
-			c.output(s, col.Name, col.Type)
-		}
-		if len(st.GroupBy) > 0 { // each group's first row
-			s.Grouped, s.Exprs = true, nil
-			c.aggregates, c.grouping, c.inRow = &s.Aggregates, true, true
-			for i, col := range c.table.Columns {
-				s.Exprs = append(s.Exprs, c.perRow(&Expr{Op: OpColumn, Type: col.Type, Index: i, Column: col, Name: col.Name}))
-			}
-			c.aggregates, c.grouping, c.inRow = nil, false, false
-		}
-		return c.jsonColumn(s)
-	}
 	c.inRow, c.aggregates = true, &s.Aggregates
 	c.grouping = len(st.GroupBy) > 0
 	for _, sel := range st.Selectors {
-		c.grouping = c.grouping || hasAggregate(sel.Expr)
+		c.grouping = c.grouping || c.hasAggregate(sel.Expr)
 	}
 	s.Grouped = c.grouping
-	defer func() { c.inRow, c.aggregates, c.grouping = false, nil, false }()
+	defer func() { c.inRow, c.aggregates, c.grouping, c.masking = false, nil, false, false }()
+	for i := 0; i < len(c.table.Columns) && len(st.Selectors) == 0; i++ {
+		col := c.table.Columns[i]
+		x, err := c.seen(col)
+		if err != nil {
+			return err
+		}
+		s.Exprs = append(s.Exprs, x)
+		c.output(s, col.Name, col.Type)
+	}
 	for _, sel := range st.Selectors {
 		x, err := c.selector(sel)
 		if err != nil {
@@ -202,10 +196,10 @@ func (c *compiler) jsonColumn(s *Select) error {
 }
 
 // hasAggregate looks for a call of an aggregate anywhere in an expression.
-func hasAggregate(e cql.Expr) bool {
+func (c *compiler) hasAggregate(e cql.Expr) bool {
 	any := func(list ...cql.Expr) bool {
 		for _, e := range list {
-			if e != nil && hasAggregate(e) {
+			if e != nil && c.hasAggregate(e) {
 				return true
 			}
 		}
@@ -213,6 +207,9 @@ func hasAggregate(e cql.Expr) bool {
 	}
 	switch e := e.(type) {
 	case *cql.Call:
+		if _, own := c.usersOwn(e.Name); len(own) > 0 && own[0].Aggregate {
+			return true
+		}
 		return (e.Name.Keyspace == "" || e.Name.Keyspace == "system") && isAggregate(e.Name.Name) || any(e.Args...)
 	case *cql.Binary:
 		return any(e.Left, e.Right)
@@ -302,7 +299,7 @@ func (c *compiler) distinct(st *cql.Select, s *Select) error {
 	if s.Where.OnRows {
 		return at(st.Where[0], "SELECT DISTINCT with WHERE clause only supports restriction by partition key and/or static columns.")
 	}
-	if HasAggregates(s.Aggregates) {
+	if HasAggregates(s.Aggregates) || s.Where.Keys != nil {
 		return nil
 	}
 	for _, col := range s.Table.PartitionKey {
@@ -423,7 +420,7 @@ func (w *Where) onePartition() bool {
 
 // OneRow reports whether the statement names one row of a table by its whole primary key, all by =.
 func (s *Select) OneRow() bool {
-	if s.Table.Virtual || !s.Where.onePartition() || s.Where.restricted() != len(s.Table.Clustering) {
+	if s.Table.Virtual || s.Table.View != nil || !s.Where.onePartition() || s.Where.restricted() != len(s.Table.Clustering) {
 		return false
 	}
 	for i := range s.Where.Clustering {

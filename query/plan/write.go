@@ -52,6 +52,8 @@ type Write struct {
 	ListReads int
 	// Marker says that the row's liveness is written (INSERT).
 	Marker bool
+	// Checks are those of the table's columns.
+	Checks []Check
 	// Remove is what a DELETE without targets removes.
 	Remove    Removal
 	TTL       *Expr // nil without
@@ -125,7 +127,7 @@ func (c *compiler) insert(st *cql.Insert) (*Write, error) {
 	if err != nil {
 		return nil, err
 	}
-	w := &Write{Table: c.table, Marker: true, DefaultUnset: st.DefaultUnset, If: conditions}
+	w := &Write{Table: c.table, Checks: checksOf(c.table, st.Table.Pos), Marker: true, DefaultUnset: st.DefaultUnset, If: conditions}
 	if err := c.using(st.Using, w); err != nil {
 		return nil, err
 	}
@@ -175,6 +177,11 @@ func (c *compiler) insertKeys(w *Write, keys []*Relation, place cql.Node) (err e
 	onlyStatics := given == 0 && len(w.Where.Filters) == 0 && len(w.Statics) > 0 && len(w.Cells) == 0
 	if given < len(w.Table.Clustering) && !onlyStatics {
 		return w.missingKeys(place, w.missing())
+	}
+	if w.Table.Compact && len(w.Table.Regulars) > 0 {
+		if w.Marker = false; len(w.Cells) == 0 {
+			return at(place, "Column %s is mandatory for this COMPACT STORAGE table", w.Table.Regulars[0].Name)
+		}
 	}
 	if onlyStatics && len(w.Table.Clustering) > 0 {
 		w.Marker = false
@@ -244,7 +251,7 @@ func (c *compiler) update(st *cql.Update) (*Write, error) {
 	if err != nil {
 		return nil, err
 	}
-	w := &Write{Table: c.table, If: conditions, Counter: c.table.IsCounter()}
+	w := &Write{Table: c.table, Checks: checksOf(c.table, st.Table.Pos), If: conditions, Counter: c.table.IsCounter()}
 	c.conditional = conditions != nil
 	if err := c.using(st.Using, w); err != nil {
 		return nil, err
@@ -453,7 +460,7 @@ func (c *compiler) delete(st *cql.Delete) (*Write, error) {
 	if err != nil {
 		return nil, err
 	}
-	w := &Write{Table: c.table, If: conditions, Counter: c.table.IsCounter()}
+	w := &Write{Table: c.table, Checks: checksOf(c.table, st.Table.Pos), If: conditions, Counter: c.table.IsCounter()}
 	if err := c.using(st.Using, w); err != nil {
 		return nil, err
 	}

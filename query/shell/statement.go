@@ -55,10 +55,16 @@ func reads(text string) bool {
 func (s *shell) request(ctx context.Context, text string, p *wire.Params) (*wire.Result, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, s.o.RequestTimeout, fmt.Errorf("no answer within %v", s.o.RequestTimeout))
 	defer cancel()
+	ask := s.conn.Query
 	if s.tracing {
-		return s.conn.Trace(ctx, text, p)
+		ask = s.conn.Trace
 	}
-	return s.conn.Query(ctx, text, p)
+	res, err := ask(ctx, text, p)
+	if err != nil && !s.paging && strings.Contains(err.Error(), "Cannot page queries") { // all else comes in pages also then, so that it may have any size
+		p.PageSize = 0
+		return ask(ctx, text, p)
+	}
+	return res, err
 }
 
 // show writes a result page by page. On a terminal it asks before it goes on.

@@ -1,12 +1,14 @@
 package virtual
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
 	"strconv"
 	"strings"
 
+	"nodedb/vnodes/row"
 	"nodedb/vnodes/schema"
 	"nodedb/vnodes/types"
 )
@@ -130,7 +132,7 @@ func parameter(t *types.Type, option string) ([]byte, error) {
 	}
 }
 
-func columnRows(e *emitter) error { return e.eachTable(e.columnsOf) }
+func columnRows(e *emitter) error { return cmp.Or(e.eachTable(e.columnsOf), e.eachView(e.columnsOf)) }
 
 func (e *emitter) columnsOf(t *schema.Table) error {
 	for _, c := range t.Columns {
@@ -237,4 +239,87 @@ func virtualTableRows(e *emitter) error {
 
 func virtualColumnRows(e *emitter) error {
 	return e.eachVirtual(func(k *schema.Keyspace) error { return tablesOf(k, e.columnsOf) })
+}
+
+func (e *emitter) eachView(f func(v *schema.Table) error) error {
+	return e.each(func(k *schema.Keyspace) (err error) {
+		for _, v := range k.Views() {
+			err = cmp.Or(err, f(v))
+		}
+		return err
+	})
+}
+
+func viewRows(e *emitter) error {
+	return e.eachView(func(v *schema.Table) error {
+		f, err := e.parameters(v)
+		if err != nil {
+			return err
+		}
+		f["keyspace_name"], f["view_name"], f["base_table_id"], f["base_table_name"] = text(v.Keyspace), text(v.Name), uuid(v.Base.ID), text(v.Base.Name)
+		f["include_all_columns"], f["where_clause"] = boolean(v.View.Columns == nil), text(v.View.WhereText())
+		return e.row(f)
+	})
+}
+
+// builder is a source that knows whether its node has all entries of a view.
+type builder interface{ Built(view row.StorageID) bool }
+
+func builtViewRows(e *emitter) error {
+	return e.eachView(func(v *schema.Table) error {
+		if b, ok := e.src.(builder); !ok || !b.Built(v.Storage) {
+			return nil
+		}
+		return e.row(fields{"keyspace_name": text(v.Keyspace), "view_name": text(v.Name), "status_replicated": boolean(true)})
+	})
+}
+
+func maskRows(e *emitter) error { return cmp.Or(e.eachTable(e.masksOf), e.eachView(e.masksOf)) }
+
+func (e *emitter) masksOf(t *schema.Table) (err error) {
+	for _, c := range t.Columns {
+		if c.Mask == nil {
+			continue
+		}
+		var nulls, kinds, values []string
+		for _, a := range c.Mask.Args {
+			if a.Value == nil || a.Type == "text" || a.Type == "ascii" {
+				a.Text = string(a.Value)
+			}
+			nulls, kinds, values = append(nulls, string(boolean(a.Value == nil))), append(kinds, a.Type), append(values, a.Text)
+		}
+		err = cmp.Or(err, e.row(fields{
+			"keyspace_name": text(t.Keyspace), "table_name": text(t.Name), "column_name": text(c.Name), "function_keyspace": text("system"), "function_name": text(c.Mask.Function),
+			"function_argument_nulls": textList(nulls), "function_argument_types": textList(kinds), "function_argument_values": textList(values),
+		}))
+	}
+	return err
+}
+
+// functionRows are those of system_schema.functions, or of aggregates.
+func functionRows(e *emitter) error {
+	return e.each(func(k *schema.Keyspace) (err error) {
+		for _, f := range k.Functions {
+			if f.Aggregate == (e.table.Name == "aggregates") {
+				r := functionFields(f)
+				r["keyspace_name"], r["argument_types"], r["return_type"] = text(k.Name), textList(f.Args), text(f.Returns)
+				err = cmp.Or(err, e.row(r))
+			}
+		}
+		return err
+	})
+}
+
+func functionFields(f *schema.Function) fields {
+	if !f.Aggregate {
+		return fields{"function_name": text(f.Name), "argument_names": textList(f.ArgNames), "body": text(f.Body), "called_on_null_input": boolean(f.CalledOnNull), "language": text(f.Language)}
+	}
+	r := fields{"aggregate_name": text(f.Name), "state_func": text(f.State), "state_type": text(f.StateType)}
+	if f.Final != "" {
+		r["final_func"] = text(f.Final)
+	}
+	if f.InitialText != "" {
+		r["initcond"] = text(f.InitialText)
+	}
+	return r
 }

@@ -11,6 +11,8 @@ import (
 type Purge struct {
 	Horizon int64      // Horizon.Agreed
 	Dropped []ColumnID // ascending
+	// Loose orders the paths of the columns that may have outdated elements (Index.Outdated).
+	Loose map[ColumnID]func(a, b []byte) int
 }
 
 const microsPerSecond = 1_000_000
@@ -62,7 +64,7 @@ func (p *Purge) Row(dst []byte, v View) []byte {
 	m := mergers.Get().(*merger)
 	defer m.release()
 	m.add(&x, NoDeletion)
-	m.from = slices.DeleteFunc(m.from, func(c Cell) bool { return p.due(&c) <= p.Horizon })
+	m.from = slices.DeleteFunc(p.withoutOutdated(&x, m.from), func(c Cell) bool { return p.due(&c) <= p.Horizon })
 	if x.deletion <= p.Horizon {
 		x.deletion = NoDeletion
 	}

@@ -54,3 +54,13 @@ func Concat(pages [][]byte) ([]byte, error) {
 	}
 	return w.Finish(nil), nil
 }
+
+// FirstRow gives the first row of a page; nil: it has none.
+func FirstRow(page []byte) (View, error) {
+	var r PageReader
+	for r.Reset(page); ; {
+		if event, err := r.Next(); event != PagePartition {
+			return r.Row, err
+		}
+	}
+}

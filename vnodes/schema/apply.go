@@ -81,6 +81,11 @@ type edit struct {
 }
 
 func (e *edit) apply() (Target, error) {
+	if why := notOfViews[e.ch.Op]; why != "" {
+		if _, v := e.view(); v != nil {
+			return Target{}, invalid("%s", why)
+		}
+	}
 	switch e.ch.Op {
 	case CreateKeyspace:
 		return e.createKeyspace()
@@ -106,6 +111,14 @@ func (e *edit) apply() (Target, error) {
 		return e.createIndex()
 	case DropIndex:
 		return e.dropIndex()
+	case CreateView:
+		return e.createView()
+	case AlterView, DropView:
+		return e.changeView()
+	case CreateFunction:
+		return e.createFunction()
+	case DropFunction:
+		return e.dropFunction()
 	}
 	return Target{}, invalid("Unknown schema change %d: this nodedb is too old for it", e.ch.Op)
 }
@@ -139,7 +152,7 @@ func (e *edit) createKeyspace() (Target, error) {
 		Name: name, Class: class, Options: maps.Clone(e.ch.Replication), Replication: rep, DurableWrites: durable,
 		Tables: map[string]*Table{}, Types: map[string]*types.Type{}, Epoch: e.next.Epoch,
 	}
-	return Target{"CREATED", "KEYSPACE", name, ""}, nil
+	return Target{"CREATED", "KEYSPACE", name, "", ""}, nil
 }
 
 // replication checks a strategy and its options.
@@ -231,7 +244,7 @@ func (e *edit) alterKeyspace() (Target, error) {
 	for n, t := range k.Tables {
 		k.Tables[n] = t.at(e.next.Epoch)
 	}
-	return Target{"UPDATED", "KEYSPACE", name, ""}, nil
+	return Target{"UPDATED", "KEYSPACE", name, "", ""}, nil
 }
 
 // at gives a copy of the table at another epoch; its parts are shared.
@@ -250,7 +263,7 @@ func (e *edit) dropKeyspace() (Target, error) {
 		return Target{}, missing("Keyspace '%s' doesn't exist", name)
 	}
 	delete(e.next.Keyspaces, name)
-	return Target{"DROPPED", "KEYSPACE", name, ""}, nil
+	return Target{"DROPPED", "KEYSPACE", name, "", ""}, nil
 }
 
 // keyspace finds the keyspace that a change names. ok is false for a no-op by IF EXISTS.

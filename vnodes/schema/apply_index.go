@@ -51,7 +51,7 @@ func (e *edit) createIndex() (Target, error) {
 	e.next.Highest++
 	x.Storage = e.next.Highest
 	e.own(k).Tables[t.Name] = t.withIndexes(e.next.Epoch, append(slices.Clone(t.Indexes), x))
-	return Target{"UPDATED", "TABLE", k.Name, t.Name}, nil
+	return Target{"UPDATED", "TABLE", k.Name, t.Name, ""}, nil
 }
 
 // settle finds the column and holds it to what can be indexed. A collection's own values are what its name alone stands for.
@@ -137,7 +137,7 @@ func (e *edit) dropIndex() (Target, error) {
 	}
 	rest := slices.DeleteFunc(slices.Clone(t.Indexes), func(o *Index) bool { return o == x })
 	e.own(k).Tables[t.Name] = t.withIndexes(e.next.Epoch, rest)
-	return Target{"UPDATED", "TABLE", k.Name, t.Name}, nil
+	return Target{"UPDATED", "TABLE", k.Name, t.Name, ""}, nil
 }
 
 // truncated gives the indexes of a table that is emptied: their entries go with its rows.

@@ -249,7 +249,14 @@ func (c *Catalog) follow(ch *Change) *Roles {
 	case DropKeyspace:
 		e.forget(KeyspaceResource(ch.Keyspace)[0])
 		e.forget(FunctionsResource(ch.Keyspace)[0])
-	case DropTable:
+	case CreateFunction:
+		if f := &ch.More.Function; c.Keyspaces[ch.Keyspace].Function(f.Name, f.Args) == nil {
+			r := f.Resource(ch.Keyspace)
+			e.grant(ch.Owner, r[0], r.Applicable())
+		}
+	case DropFunction:
+		e.forget(ch.More.Function.Resource(ch.Keyspace)[0])
+	case DropTable, DropView:
 		e.forget(TableResource(ch.Keyspace, ch.Name)[0])
 	}
 	if !e.changed {

@@ -2,6 +2,7 @@ package schema
 
 import (
 	"bytes"
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -17,11 +18,8 @@ func (e *edit) createTable() (Target, error) {
 		return Target{}, err
 	}
 	name := e.ch.Name
-	if _, ok := k.Tables[name]; ok {
-		if e.ch.IfExists {
-			return Target{}, nil
-		}
-		return Target{}, &Error{Kind: ErrExists, Msg: "Cannot add already existing table \"" + name + "\" to keyspace \"" + k.Name + "\"", Keyspace: k.Name, Table: name}
+	if k.Tables[name] != nil || k.View(name) != nil {
+		return e.taken(k)
 	}
 	if err := checkName("Table", name, MaxTableName); err != nil {
 		return Target{}, err
@@ -33,14 +31,14 @@ func (e *edit) createTable() (Target, error) {
 	if tables >= MaxTables {
 		return Target{}, invalid("There are %d tables already, which is the limit", MaxTables)
 	}
-	t := &Table{Keyspace: k.Name, Name: name, ID: e.ch.ID, Epoch: e.next.Epoch, Options: TableOptions{GCGraceSeconds: DefaultGCGrace}}
+	t := &Table{Keyspace: k.Name, Name: name, ID: e.ch.ID, Epoch: e.next.Epoch, Options: TableOptions{GCGraceSeconds: DefaultGCGrace}, Compact: e.ch.More.Compact}
 	if err := t.Options.create(e.ch.Options, &t.ID); err != nil {
 		return Target{}, err
 	}
 	if err := e.addColumns(k, t); err != nil {
 		return Target{}, err
 	}
-	if err := t.checkCreated(); err != nil {
+	if err := cmp.Or(t.checkCreated(), t.checkCompact()); err != nil {
 		return Target{}, err
 	}
 	if e.idTaken(t.ID) {
@@ -50,7 +48,7 @@ func (e *edit) createTable() (Target, error) {
 	t.Storage = e.next.Highest
 	t.giveIDs()
 	e.own(k).Tables[name] = t.Index()
-	return Target{"CREATED", "TABLE", k.Name, name}, nil
+	return Target{"CREATED", "TABLE", k.Name, name, ""}, nil
 }
 
 func (e *edit) idTaken(id [16]byte) bool {
@@ -76,7 +74,7 @@ func (e *edit) addColumns(k *Keyspace, t *Table) error {
 		if err != nil {
 			return about("TYPE "+d.Name, err)
 		}
-		c := &Column{Name: d.Name, Kind: d.Kind, Position: -1, Type: ct}
+		c := &Column{Name: d.Name, Kind: d.Kind, Position: -1, Type: ct, Rules: e.rulesOf(d.Name)}
 		switch d.Kind {
 		case PartitionKey, Clustering:
 			c.Position, c.Desc = d.Position, d.Desc && d.Kind == Clustering
@@ -159,6 +157,9 @@ func (t *Table) checkColumns() error {
 	if counters > 0 && counters < n {
 		return invalid("Cannot mix counter and non counter columns in the same table")
 	}
+	if counters > 0 && len(t.Views) > 0 {
+		return invalid("Materialized views are not supported on counter tables")
+	}
 	if counters > 0 && t.Options.DefaultTTL > 0 {
 		return invalid("Cannot set default_time_to_live on a table with counters")
 	}
@@ -214,7 +215,7 @@ func (e *edit) alterTable() (Target, error) {
 	}
 	t := old.rebuilt(e.next.Epoch, func(*Column) {})
 	t.Options.Extra = maps.Clone(t.Options.Extra)
-	for _, step := range []func(*Keyspace, *Table) error{e.add, e.drop, e.rename, e.alterOptions} {
+	for _, step := range []func(*Keyspace, *Table) error{e.alterCompact, e.alterRules, e.add, e.drop, e.rename, e.alterOptions} {
 		if err := step(k, t); err != nil {
 			return Target{}, err
 		}
@@ -224,7 +225,7 @@ func (e *edit) alterTable() (Target, error) {
 		return Target{}, nil // ADD IF NOT EXISTS of what is there, an option that has this value already …
 	}
 	e.own(k).Tables[t.Name] = t
-	return Target{"UPDATED", "TABLE", k.Name, t.Name}, nil
+	return Target{"UPDATED", "TABLE", k.Name, t.Name, ""}, nil
 }
 
 func (e *edit) add(k *Keyspace, t *Table) error {
@@ -242,7 +243,7 @@ func (e *edit) add(k *Keyspace, t *Table) error {
 		if t.NextColumn >= maxColumnID {
 			return invalid("Table '%s' has had %d columns, which is the limit: create a new one", t.Name, maxColumnID)
 		}
-		c := &Column{Name: d.Name, ID: t.NextColumn, Kind: d.Kind, Position: -1, Type: ct}
+		c := &Column{Name: d.Name, ID: t.NextColumn, Kind: d.Kind, Position: -1, Type: ct, Rules: e.rulesOf(d.Name)}
 		t.NextColumn++
 		switch {
 		case d.Kind == Regular:
@@ -289,6 +290,9 @@ func (e *edit) drop(_ *Keyspace, t *Table) error {
 		if indexes := t.indexesOn(name); indexes != "" {
 			return about(name, invalid("Cannot drop column %s because it has dependent secondary indexes (%s)", name, indexes))
 		}
+		if len(t.Views) > 0 {
+			return about(name, invalid("Cannot drop column %s on base table %s with materialized views", name, t.Name))
+		}
 		gone := func(o *Column) bool { return o == c }
 		t.Statics, t.Regulars = slices.DeleteFunc(t.Statics, gone), slices.DeleteFunc(t.Regulars, gone)
 		t.Index()
@@ -315,6 +319,7 @@ func (e *edit) rename(_ *Keyspace, t *Table) error {
 			return about(p[0], invalid("Can't rename column %s because it has dependent secondary indexes (%s)", p[0], indexes))
 		}
 		c.Name = p[1]
+		t.eachView(func(v *View) { v.rename(p[0], p[1]) })
 		t.Index()
 	}
 	return nil
@@ -342,8 +347,11 @@ func (e *edit) dropTable() (Target, error) {
 	if t == nil {
 		return Target{}, err
 	}
+	if len(t.Views) > 0 {
+		return Target{}, invalid("Cannot drop a table when materialized views still depend on it (%s)", t.Views[0].Name)
+	}
 	delete(e.own(k).Tables, t.Name)
-	return Target{"DROPPED", "TABLE", k.Name, t.Name}, nil
+	return Target{"DROPPED", "TABLE", k.Name, t.Name, ""}, nil
 }
 
 // truncate gives the table and its indexes new storage ids: whatever still names the old ones is refused, and their data is
@@ -357,6 +365,10 @@ func (e *edit) truncate() (Target, error) {
 	e.next.Highest++
 	n.Storage = e.next.Highest
 	n.Indexes = e.truncated(t.Indexes)
+	n.eachView(func(v *View) {
+		e.next.Highest++
+		v.Storage = e.next.Highest
+	})
 	e.own(k).Tables[n.Name] = n
-	return Target{"UPDATED", "TABLE", k.Name, n.Name}, nil
+	return Target{"UPDATED", "TABLE", k.Name, n.Name, ""}, nil
 }

@@ -89,7 +89,7 @@ func (e *edit) createType() (Target, error) {
 		return Target{}, err
 	}
 	e.own(k).Types[name] = t
-	return Target{"CREATED", "TYPE", k.Name, name}, nil
+	return Target{"CREATED", "TYPE", k.Name, name, ""}, nil
 }
 
 // addFields appends the change's columns to a type that is still ours.
@@ -152,7 +152,7 @@ func (e *edit) alterType() (Target, error) {
 		return Target{}, nil // by IF [NOT] EXISTS of fields
 	}
 	e.own(k).swapType(&t, e.next.Epoch)
-	return Target{"UPDATED", "TYPE", k.Name, t.Name}, nil
+	return Target{"UPDATED", "TYPE", k.Name, t.Name, ""}, nil
 }
 
 func (e *edit) renameFields(t *types.Type) error {
@@ -180,6 +180,11 @@ func (k *Keyspace) keysOf(udt string) (tables []string) {
 	for _, name := range slices.Sorted(maps.Keys(k.Tables)) {
 		if slices.ContainsFunc(k.Tables[name].PartitionKey, func(c *Column) bool { return references(c.Type, udt) }) {
 			tables = append(tables, k.Name+"."+name)
+		}
+	}
+	for _, v := range k.Views() {
+		if slices.ContainsFunc(v.PartitionKey, func(c *Column) bool { return references(c.Type, udt) }) {
+			tables = append(tables, k.Name+"."+v.Name)
 		}
 	}
 	return tables
@@ -212,6 +217,9 @@ func (e *edit) dropType() (Target, error) {
 		}
 		return Target{}, missing("Type '%s.%s' doesn't exist", e.ch.Keyspace, e.ch.Name)
 	}
+	if f := k.functionUsing(old.Name); f != nil {
+		return Target{}, invalid("Cannot drop user type '%s.%s' as it is still used by functions %s.%s", k.Name, old.Name, k.Name, f.Name)
+	}
 	if users := k.typesUsing(old.Name); len(users) > 0 {
 		return Target{}, invalid("Cannot drop user type '%s.%s' as it is still used by user types %s", k.Name, old.Name, strings.Join(users, ", "))
 	}
@@ -221,7 +229,7 @@ func (e *edit) dropType() (Target, error) {
 		}
 	}
 	delete(e.own(k).Types, old.Name)
-	return Target{"DROPPED", "TYPE", k.Name, old.Name}, nil
+	return Target{"DROPPED", "TYPE", k.Name, old.Name, ""}, nil
 }
 
 func (k *Keyspace) typesUsing(udt string) (users []string) {

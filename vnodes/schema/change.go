@@ -7,18 +7,21 @@ import (
 
 // changeVersion is the newest layout of a change's bytes:
 //
-//	| version | op | flags | keyspace | name | id, 16 | class | replication map | columns | dropped | renamed | options map | index | role |
+//	| version | op | flags | keyspace | name | id, 16 | class | replication map | columns | dropped | renamed | options map | index | role | more |
 //
 //	flags:   bit 0 IfExists, 1 IfColumn, 2 Durable is set, 3 Durable's value
 //	columns: count, then for each | name | type | kind | position+1 | desc |
 //	dropped: count, then names; renamed: count, then pairs of names
 //	index:   | name | column | target | using | options map |; from version 2 on, which changes of indexes have
-//	role:    see appendRole; in version 3 only, which changes of roles have, and those that make something for one
-const changeVersion = 3
+//	role:    see appendRole; from version 3 on, which changes of roles have, and those that make something for one
+//	more:    see More; in version 4, which changes have that say any of it
+const changeVersion = 4
 
 // Version is the first byte of the change's bytes.
 func (c *Change) Version() byte {
 	switch {
+	case c.Op >= CreateView, c.More.Compact, len(c.More.Rules) > 0:
+		return 4
 	case c.Op >= CreateRole, c.Owner != "":
 		return 3
 	case c.Op >= CreateIndex:
@@ -77,7 +80,10 @@ func (c *Change) Append(dst []byte) []byte {
 	if c.Version() < 3 {
 		return dst
 	}
-	return c.appendRole(dst)
+	if dst = c.appendRole(dst); c.Version() < 4 {
+		return dst
+	}
+	return appendPacked(dst, &c.More)
 }
 
 func appendBool(dst []byte, v bool) []byte {
@@ -92,7 +98,7 @@ func DecodeChange(b []byte) (*Change, error) {
 	r := reader{b: b}
 	version := r.version("schema change", changeVersion)
 	c := &Change{Op: Op(r.byte("operation"))}
-	if c.Op < CreateKeyspace || c.Op > Revoke {
+	if c.Op < CreateKeyspace || c.Op > DropFunction {
 		r.fail("operation")
 	}
 	flags := r.byte("flags")
@@ -126,6 +132,9 @@ func DecodeChange(b []byte) (*Change, error) {
 	}
 	if version >= 3 {
 		r.role(c)
+	}
+	if version >= 4 {
+		r.packed("views, functions and rules", &c.More)
 	}
 	if c.Version() != version {
 		r.fail("version")

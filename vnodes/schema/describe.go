@@ -77,6 +77,10 @@ var printed = slices.SortedFunc(maps.Keys(options), func(a, b string) int {
 // table's is a comment.
 func (t *Table) Create(internals bool) string {
 	var b strings.Builder
+	if t.View != nil {
+		t.createView(&b)
+		return t.createOptions(&b, internals)
+	}
 	if t.Virtual {
 		b.WriteString("/*\nWarning: Table " + t.Keyspace + "." + t.Name + " is a virtual table and cannot be recreated with CQL.\nStructure, for reference:\nVIRTUAL TABLE ")
 	} else {
@@ -88,9 +92,18 @@ func (t *Table) Create(internals bool) string {
 		fmt.Fprintf(&b, ") WITH %scomment = %s;\n*/", t.createOrder(), types.QuoteString(t.Options.Comment))
 		return b.String()
 	}
-	b.WriteString(") WITH ")
+	b.WriteString(")")
+	return t.createOptions(&b, internals)
+}
+
+// createOptions ends the statement of a table or a view.
+func (t *Table) createOptions(b *strings.Builder, internals bool) string {
+	b.WriteString(" WITH ")
+	if t.Compact {
+		b.WriteString("COMPACT STORAGE\n    AND ")
+	}
 	if internals {
-		fmt.Fprintf(&b, "ID = %x-%x-%x-%x-%x\n    AND ", t.ID[:4], t.ID[4:6], t.ID[6:8], t.ID[8:10], t.ID[10:])
+		fmt.Fprintf(b, "ID = %x-%x-%x-%x-%x\n    AND ", t.ID[:4], t.ID[4:6], t.ID[6:8], t.ID[8:10], t.ID[10:])
 	}
 	b.WriteString(t.createOrder())
 	first := true
@@ -98,11 +111,14 @@ func (t *Table) Create(internals bool) string {
 		if name == "memory" && !t.Options.Memory {
 			continue // ours, and not known to a peer that may read this
 		}
+		if name == "default_time_to_live" && t.View != nil {
+			continue
+		}
 		if !first {
 			b.WriteString("\n    AND ")
 		}
 		first = false
-		fmt.Fprintf(&b, "%s = %s", name, t.Options.literal(name))
+		fmt.Fprintf(b, "%s = %s", name, t.Options.literal(name))
 	}
 	b.WriteString(";")
 	return b.String()
@@ -117,17 +133,22 @@ func (t *Table) createColumns(b *strings.Builder) {
 		if c.Kind == Static {
 			b.WriteString(" static")
 		}
+		c.createMask(b)
 		if single && c.Kind == PartitionKey {
 			b.WriteString(" PRIMARY KEY")
 		}
+		c.createChecks(b)
 		if !single || i < len(list)-1 {
 			b.WriteString(",")
 		}
 		b.WriteString("\n")
 	}
-	if single {
-		return
+	if !single {
+		t.createKey(b)
 	}
+}
+
+func (t *Table) createKey(b *strings.Builder) {
 	partition := names(t.PartitionKey)
 	if len(t.PartitionKey) > 1 {
 		partition = "(" + partition + ")"

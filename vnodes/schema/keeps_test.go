@@ -11,9 +11,9 @@ func TestKeeps(t *testing.T) {
 	}{
 		{Index{Column: "v"}, true},
 		{Index{Column: "f", Target: IndexFull}, true},
-		{Index{Column: "m", Target: IndexKeys}, false},
+		{Index{Column: "m", Target: IndexKeys}, true},
 		{Index{Column: "near", Using: "sai"}, false},
-		{Index{Column: "v", Using: "sai", Options: map[string]string{"case_sensitive": "false"}}, false},
+		{Index{Column: "v", Using: "sai", Options: map[string]string{"case_sensitive": "false"}}, true},
 		{Index{Column: "gone"}, false},
 	} {
 		if got := tab.Keeps(&x.Index); got != x.want {

@@ -169,3 +169,14 @@ func parseID(text string, id *[16]byte) error {
 	copy(id[:], raw)
 	return nil
 }
+
+// Given are the options that aren't the default, as a change names them.
+func (o *TableOptions) Given() map[string]string {
+	given, plain := map[string]string{}, TableOptions{GCGraceSeconds: DefaultGCGrace}
+	for name := range options {
+		if value := o.Option(name); value != plain.Option(name) {
+			given[name] = value
+		}
+	}
+	return given
+}

@@ -78,6 +78,9 @@ func ResourceText(name string) string {
 	if !some {
 		return map[string]string{"data": "<all keyspaces>", "functions": "<all functions>", "roles": "<all roles>"}[root]
 	}
+	if keyspace, signature, one := strings.Cut(rest, "/"); one && root == "functions" {
+		return "<function " + keyspace + "." + signature + ">"
+	}
 	if root != "data" {
 		return map[string]string{"functions": "<all functions in ", "roles": "<role "}[root] + rest + ">"
 	}
@@ -96,6 +99,8 @@ func (r Resource) Applicable() Permissions {
 	const data = MayAlter | MayDrop | MaySelect | MayModify | MayAuthorize | MayUnmask | MaySelectMasked
 	root, _, one := strings.Cut(r[0], "/")
 	switch {
+	case root == "functions" && len(r) == 3:
+		return MayAlter | MayDrop | MayAuthorize | MayExecute
 	case root == "functions":
 		return MayCreate | MayAlter | MayDrop | MayAuthorize | MayExecute
 	case root == "roles" && one:
@@ -204,7 +209,7 @@ func (a *Access) May(p Permissions, r Resource) bool {
 //
 //	| name | hash | flags: bit 0 login, 1 superuser | member of: count, names | granted: count, then by name | resource | permissions | |
 func (r *Roles) append(dst []byte) []byte {
-	dst = appendNumber(dst, len(r.byName))
+	dst = appendNumber(dst, len(r.all()))
 	for _, name := range r.Names() {
 		one := r.byName[name]
 		dst = appendString(appendString(dst, name), one.Hash)

@@ -103,6 +103,7 @@ type Column struct {
 	Position int // in the partition key or the clustering key; -1 else
 	Type     *types.Type
 	Desc     bool // clustering order
+	Rules
 }
 
 // Table is one version of a table. Immutable.
@@ -122,6 +123,12 @@ type Table struct {
 	Indexes      []*Index // by name
 	Virtual      bool     // system tables computed on the fly
 	NextColumn   row.ColumnID
+	Compact      bool    // WITH COMPACT STORAGE: a row is there as long as one of its values is
+	Views        []*View // by name
+
+	// Of a view, which is in no keyspace's Tables (View.Of); else nil.
+	Base *Table
+	View *View
 
 	byName map[string]*Column // nil until index
 	byID   []*Column          // nil where there is none
@@ -209,6 +216,7 @@ type Keyspace struct {
 	DurableWrites bool
 	Tables        map[string]*Table
 	Types         map[string]*types.Type // user types
+	Functions     []*Function            // and aggregates, by signature
 	Epoch         uint64
 }
 
@@ -285,6 +293,11 @@ const (
 	RevokeRole // have it be none any more
 	Grant      // permissions
 	Revoke
+	CreateView
+	AlterView
+	DropView
+	CreateFunction // or aggregate
+	DropFunction
 )
 
 // Change is one schema change, as it is decided by the metadata log. Which fields are set depends on Op.
@@ -305,6 +318,7 @@ type Change struct {
 	Index       IndexDef          // CreateIndex
 	Role        RoleDef           // what it does to a role
 	Owner       string            // CreateKeyspace, CreateTable, CreateRole: the role that may do everything with what is made; "": none
+	More        More
 }
 
 // ColumnDef is a column of a change.
@@ -326,5 +340,5 @@ type IndexDef struct {
 }
 
 // Target says what a change touched, for SCHEMA_CHANGE events. Kind: CREATED, UPDATED, DROPPED; Object: KEYSPACE,
-// TABLE, TYPE.
-type Target struct{ Kind, Object, Keyspace, Name string }
+// TABLE, TYPE, FUNCTION, AGGREGATE. Args are the types that the last two take, one a line.
+type Target struct{ Kind, Object, Keyspace, Name, Args string }

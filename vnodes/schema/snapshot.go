@@ -22,19 +22,21 @@ import (
 //	column:   | name | id | kind | position+1 | desc | type |
 //	index:    | name | storage id | column | target | using | options map |
 //
-// The first byte is the version: 4 where there are roles (Roles.append has their bytes), which are missing below it. 3 where replicas move because of a change of replication; below it keyspaces have no former. 1 where no table has an index, and then
+// The first byte is the version: 5 where there is what more.go has: then a table ends with | 1 | tableMore | or | 0 |, and a keyspace with its functions.
+// 4 where there are roles (Roles.append has their bytes), which are missing below it. 3 where replicas move because of a change of replication; below it keyspaces have no former. 1 where no table has an index, and then
 // tables end with their columns. So older releases read what they can.
 //
 // Lists are a count and their members by name, columns in the order of SELECT *. The Version is not written: it is a
 // hash of these bytes without the roles, which are nothing that drivers have to read again.
-const catalogVersion = 4
+const catalogVersion = 5
 
 // Append writes the whole catalog (versioned, canonical); DecodeCatalog reads it. For the metadata log's snapshots.
 func (c *Catalog) Append(dst []byte) []byte {
-	if len(c.Roles.all()) == 0 {
-		return c.appendKeyspaces(dst, c.version())
+	version := c.version()
+	if len(c.Roles.all()) == 0 && version < 4 {
+		return c.appendKeyspaces(dst, version)
 	}
-	return c.Roles.append(c.appendKeyspaces(dst, catalogVersion))
+	return c.Roles.append(c.appendKeyspaces(dst, max(version, 4)))
 }
 
 func (c *Catalog) appendKeyspaces(dst []byte, version byte) []byte {
@@ -49,6 +51,11 @@ func (c *Catalog) appendKeyspaces(dst []byte, version byte) []byte {
 }
 
 func (c *Catalog) version() byte {
+	for _, k := range c.Keyspaces {
+		if k.hasMore() {
+			return 5
+		}
+	}
 	if c.Moving() {
 		return 3
 	}
@@ -84,6 +91,12 @@ func (k *Keyspace) append(dst []byte, version byte) []byte {
 	for _, name := range slices.Sorted(maps.Keys(k.Tables)) {
 		dst = k.Tables[name].append(dst, version)
 	}
+	if version >= 5 {
+		dst = appendNumber(dst, len(k.Functions))
+		for _, f := range k.Functions {
+			dst = appendPacked(dst, f)
+		}
+	}
 	return dst
 }
 
@@ -113,6 +126,12 @@ func (t *Table) append(dst []byte, version byte) []byte {
 		dst = binary.AppendUvarint(appendString(dst, x.Name), uint64(x.Storage))
 		dst = append(appendString(dst, x.Column), byte(x.Target))
 		dst = appendMap(appendString(dst, x.Using), x.Options)
+	}
+	if version >= 5 {
+		m, some := t.more()
+		if dst = appendBool(dst, some); some {
+			dst = appendPacked(dst, &m)
+		}
 	}
 	return dst
 }
@@ -171,7 +190,13 @@ func (r *reader) keyspace(version byte) *Keyspace {
 		if version >= 2 {
 			r.indexes(t)
 		}
+		if version >= 5 {
+			r.tableMore(t)
+		}
 		k.Tables[t.Name] = t
+	}
+	if version >= 5 {
+		r.functions(k)
 	}
 	return k
 }
@@ -292,7 +317,7 @@ func (c *Catalog) seal() {
 	// A name-based UUID (version 3), as Cassandra's schema versions are.
 	b := c.appendKeyspaces(make([]byte, 0, c.size+c.size/8), c.version()) // size is still the former catalog's
 	c.size, c.Version = len(b), md5.Sum(b)
-	if len(c.Roles.all()) > 0 {
+	if len(c.Roles.all()) > 0 || b[0] >= 4 {
 		c.size = len(c.Append(b[:0]))
 	}
 	c.Version[6] = c.Version[6]&0x0f | 0x30

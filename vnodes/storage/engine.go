@@ -126,6 +126,7 @@ type Engine struct {
 	unsynced atomic.Bool      // SyncPeriodic: something was written since the last sync
 
 	drop       chan struct{} // asks the dropper to look, capacity 1
+	stale      chan *matcher // what reads leave to the sweeper of entries
 	build      chan struct{} // asks the builder of indexes to look, capacity 1
 	rotated    chan struct{} // there is a new memtable, capacity 1
 	stop       chan struct{} // ends the background goroutines
@@ -146,6 +147,7 @@ func Open(o Options) (*Engine, error) {
 		drained: make(chan struct{}),
 		syncing: make(chan pendingSync, maxInFlight),
 		drop:    make(chan struct{}, 1),
+		stale:   make(chan *matcher, maxStaleReads),
 		build:   make(chan struct{}, 1),
 		rotated: make(chan struct{}, 1),
 		stop:    make(chan struct{}),
@@ -171,6 +173,7 @@ func Open(o Options) (*Engine, error) {
 	e.background.Go(e.settleDoubts)
 	e.background.Go(e.dropTables)
 	e.background.Go(e.buildIndexes)
+	e.background.Go(e.sweepEntries)
 	e.background.Go(e.collapseLargeKeys)
 	e.background.Go(e.flushRamp)
 	e.background.Go(e.watchPace)

@@ -1,7 +1,9 @@
 package storage
 
 import (
+	"math"
 	"sync/atomic"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -9,9 +11,9 @@ import (
 	"nodedb/vnodes/row"
 )
 
-// Index is a secondary index on a regular column of a table on disk.
+// Index is a secondary index, or a materialized view (view.go), of a table on disk.
 //
-// An entry is a hint, the row decides. Each cell that is written gets an entry in its mutation's own batch, and none is taken away: updates, deletes, expiry and late, lower
+// An entry is a hint, the row decides. Each cell that is written gets an entry in its mutation's own batch, and no write takes one away (indexsweep.go does): updates, deletes, expiry and late, lower
 // timestamps leave entries too many, never too few. Who reads by them looks at each row (indexread.go). So writes stay blind, and whatever ends in Apply (hints,
 // repairs, streams) carries rows alone.
 type Index struct {
@@ -20,6 +22,10 @@ type Index struct {
 	Column row.ColumnID
 	// Term appends what a value is found by. Values that CQL calls equal have one term; others may share it.
 	Term func(dst, value []byte) []byte
+	// Values gives what a row is found by at a time, where that is not the one cell of Column.
+	Values func(key, clustering []byte, v row.View, now int64) [][]byte
+	// Place makes it a view: where a row stands in it at a time; false: nowhere.
+	Place func(key, clustering []byte, v row.View, now int64) (row.Position, bool)
 }
 
 // The key of an entry. It has no value, and fits the comparer as a row's key does (key.go), with the term in the place of the partition key:
@@ -42,6 +48,7 @@ type index struct {
 type indexState struct {
 	ready atomic.Bool // all rows have their entries
 	gone  atomic.Bool // the index was dropped: its entries may be, too
+	since time.Time   // when this process heard of it
 }
 
 // appendTerm appends the prefix that all entries of a value share.
@@ -52,14 +59,45 @@ func (x *index) appendTerm(dst, value []byte) []byte {
 }
 
 // addEntries adds the entries of a row's cells to a batch. prefix is the partition's. key is scratch, which it gives back.
-func addEntries(b *pebble.Batch, indexes []*index, key, prefix, clustering []byte, v row.View) []byte {
-	cells := v.Index()
+func addEntries(b *pebble.Batch, indexes []*index, key, prefix, partition, clustering []byte, v row.View) []byte {
 	for _, x := range indexes {
-		if cell, ok := cells.Find(x.Column); ok && cell.Kind == row.Live {
-			key = append(x.appendTerm(key[:0], cell.Value), markerRow)
+		key = x.entries(key, prefix, partition, clustering, v, func(key, value []byte) {
+			_ = b.Set(key, value, nil) // fails only for indexed batches
+		})
+	}
+	return key
+}
+
+// ever is a time at which no cell has expired. Entries are kept by it: a reader may name any time.
+const ever = math.MinInt64 / 2
+
+// values appends what an index finds a row by.
+func (x *index) values(dst [][]byte, partition, clustering []byte, v row.View, now int64) [][]byte {
+	if x.Values != nil {
+		return x.Values(partition, clustering, v, now)
+	}
+	if cell, ok := v.Find(x.Column); ok && cell.LiveAt(now) {
+		return append(dst, cell.Value)
+	}
+	return dst
+}
+
+// entries calls f with each entry of a row, or of a fragment. key is scratch, which it gives back.
+func (x *index) entries(key, prefix, partition, clustering []byte, v row.View, f func(key, value []byte)) []byte {
+	if x.Place != nil {
+		if at, ok := x.Place(partition, clustering, v, ever); ok {
+			key = x.appendPlace(key[:0], &at)
+			n := len(key)
 			key = append(append(key, prefix[storageBytes:]...), clustering...)
-			_ = b.Set(key, nil, nil) // fails only for indexed batches
+			f(key[:n], key[n:])
 		}
+		return key
+	}
+	var one [1][]byte
+	for _, value := range x.values(one[:0], partition, clustering, v, ever) {
+		key = append(x.appendTerm(key[:0], value), markerRow)
+		key = append(append(key, prefix[storageBytes:]...), clustering...)
+		f(key, nil)
 	}
 	return key
 }
@@ -75,7 +113,7 @@ func (w *write) addEntries(tables *tableSet, ms []row.Mutation) {
 		}
 		w.prefix = appendPrefix(w.prefix[:0], m.Storage, m.Token, m.Key)
 		for j := range m.Rows {
-			key = addEntries(w.batch, *indexes, key, w.prefix, m.Rows[j].Clustering, m.Rows[j].Fragment)
+			key = addEntries(w.batch, *indexes, key, w.prefix, m.Key, m.Rows[j].Clustering, m.Rows[j].Fragment)
 		}
 	}
 }
@@ -88,7 +126,7 @@ func (e *Engine) setIndexes(old, next *tableSet, indexes []Index) {
 		if t := next.kinds[x.Table]; t == nil || t.memory != nil {
 			continue // a memory table is scanned
 		}
-		kept := &index{x, new(indexState)}
+		kept := &index{x, &indexState{since: time.Now()}}
 		if was := old.indexes[x.ID]; was != nil && was.Table == x.Table && was.Column == x.Column {
 			kept.indexState = was.indexState
 		}

@@ -227,7 +227,7 @@ func (b *build) add(batch *pebble.Batch) (stop *row.Position, err error) {
 			prefix = appendPrefix(prefix[:0], b.x.Table, r.Token, r.Key)
 		case row.PageRow:
 			b.rows++
-			b.key = addEntries(batch, []*index{b.x}, b.key, prefix, r.Clustering, r.Row)
+			b.key = addEntries(batch, []*index{b.x}, b.key, prefix, r.Key, r.Clustering, r.Row)
 		case row.PageEnd:
 			return r.Stop(), nil
 		}

@@ -29,6 +29,8 @@ type matcher struct {
 	header bool     // the partition's header is still to be written
 	slots  []uint16 // in inDoubt, of the partitions that entries led to
 	room   []byte   // scratch
+	found  int      // rows that passed
+	stale  []entry  // those that led to no such row
 }
 
 // matcher gives what leaves rows out of a read; nil: nothing does.
@@ -58,13 +60,15 @@ func (m *matcher) inDoubt(d *inDoubt) bool {
 }
 
 // passes reports whether a row has the value.
-func (m *matcher) passes(v row.View, now int64) bool {
-	cell, ok := v.Find(m.index.Column)
-	if !ok || !cell.LiveAt(now) {
-		return false
+func (m *matcher) passes(partition, clustering []byte, v row.View, now int64) bool {
+	var one [1][]byte
+	for _, value := range m.index.values(one[:0], partition, clustering, v, now) {
+		if m.room = m.index.appendTerm(m.room[:0], value); bytes.Equal(m.room, m.term) {
+			m.found++
+			return true
+		}
 	}
-	m.room = m.index.appendTerm(m.room[:0], cell.Value)
-	return bytes.Equal(m.room, m.term)
+	return false
 }
 
 // entryBound gives the place among a term's entries that a bound among the table's keys stands for.
@@ -97,7 +101,11 @@ func (r *reader) readEntries(from source, t *table) error {
 	r.prefix = r.prefix[:0]
 	for ok := it.SeekPrefixGE(lower); ok && err == nil && !r.stopped; ok = it.Next() {
 		if err = r.ctx.Err(); err == nil {
+			found := r.match.found
 			err = r.readEntry(t, it.Key()[len(r.match.term)+1:])
+			if r.match.found == found && len(r.spec.Slices) == 0 {
+				r.match.doubt(it.Key(), nil)
+			}
 		}
 	}
 	return errors.Join(err, it.Error(), it.Close())

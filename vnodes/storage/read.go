@@ -51,6 +51,8 @@ type ReadSpec struct {
 	Match   *Match // rows that an index finds; nil: all
 	Reverse bool   // rows in descending clustering order inside each partition (slices still given ascending)
 	After   *row.Position
+	// Among makes it a read of a view, of which all else speaks: of the rows whose tokens in its table lie in these ranges. They ascend and don't wrap.
+	Among []vnodes.Range
 	// Until ends a range read behind a place where Range would go on: behind a row (its header comes before it), or a partition (Done). It doesn't
 	// travel.
 	Until *row.Position
@@ -75,6 +77,9 @@ type ReadSpec struct {
 //
 // Errors: ErrClosed, ErrFailStop, ErrDropped, ErrCorrupt (the engine has stopped), ctx.Err().
 func (e *Engine) Read(ctx context.Context, spec *ReadSpec, buf []byte) ([]byte, error) {
+	if spec.Among != nil {
+		return e.readView(ctx, spec, buf)
+	}
 	look, ok := e.look(spec)
 	if !ok || !look.atRest() {
 		return e.read(ctx, e.db, spec, buf)
@@ -108,6 +113,7 @@ func (e *Engine) read(ctx context.Context, from source, spec *ReadSpec, buf []by
 	page, found, err := e.readWhole(ctx, from, t, spec, buf)
 	if err == nil {
 		err = e.durable(ctx, spec, t, found)
+		e.sweepSoon(found)
 	}
 	if f := e.failed.Load(); f != nil {
 		return nil, *f // what was read may be from files that never were
@@ -610,7 +616,7 @@ func (r *reader) row(clustering []byte) (done bool, err error) {
 		value = r.purged
 	}
 	if m := r.match; m != nil {
-		if !m.passes(value, r.spec.Now) {
+		if !m.passes(r.partitionKey, clustering, value, r.spec.Now) {
 			return r.rowTaken(clustering), nil
 		}
 		if m.header {

@@ -239,7 +239,7 @@ func parseClock(s string) (nanos int64, rest string, seconds, ok bool) {
 }
 
 // ParseTimestamp reads ms since 1970 from an integer of them, or from a date, optionally followed by T or a blank and hh:mm[:ss[.fffffffff]],
-// optionally followed (after a blank or none) by a zone: Z, UTC, GMT, +hh, +hhmm or +hh:mm. Without a zone it is UTC. Digits below the
+// optionally followed (after a blank or none) by a zone: Z, UTC, GMT, +hh, +hhmm, +hh:mm, or a name (zone.go). Without a zone it is UTC. Digits below the
 // millisecond are cut off, as Cassandra does.
 func ParseTimestamp(s string) (int64, error) {
 	if v, err := strconv.ParseInt(s, 10, 64); err == nil {
@@ -265,6 +265,9 @@ func parseTimestamp(s string) (ms int64, ok bool) {
 		}
 	}
 	offset, ok := parseZone(strings.TrimPrefix(rest, " "))
+	if !ok {
+		offset, ok = namedZone(strings.TrimPrefix(rest, " "), days*dayMillis+clock/1e6)
+	}
 	if !ok {
 		return 0, false
 	}

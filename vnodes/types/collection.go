@@ -247,3 +247,12 @@ func (t *Type) build(values [][]byte) []byte {
 	}
 	return dst
 }
+
+// LooseKeys gives the order of a set's elements or a map's keys where equal ones may differ in their bytes: user types before and after ALTER TYPE … ADD, numbers with more zeros.
+// nil: they can't.
+func (t *Type) LooseKeys() func(a, b []byte) int {
+	if (t.Kind == Set || t.Kind == Map) && slices.ContainsFunc([]Kind{UDT, Decimal, Varint}, t.Elems[0].contains) {
+		return t.Elems[0].Compare
+	}
+	return nil
+}

@@ -83,6 +83,9 @@ func appendJSONTimestamp(dst, b []byte) []byte {
 }
 
 func (t *Type) appendNestedJSON(dst, b []byte, style jsonStyle) []byte {
+	if t.Kind == UDT && t.Validate(b) == nil {
+		b = t.Canonical(b) // with the fields that the type has got since
+	}
 	object := t.Kind == Map || t.Kind == UDT
 	if object {
 		dst = append(dst, '{')

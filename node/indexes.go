@@ -1,0 +1,31 @@
+package node
+
+import (
+	"nodedb/vnodes/row"
+	"nodedb/vnodes/schema"
+	"nodedb/vnodes/storage"
+)
+
+// indexesOf gives the indexes and views of a table as storage keeps them.
+func indexesOf(t *schema.Table) (list []storage.Index) {
+	for _, x := range t.Indexes {
+		if !t.Keeps(x) {
+			continue
+		}
+		c, _ := t.Column(x.Column)
+		kept := storage.Index{ID: x.Storage, Table: t.Storage, Column: c.ID, Term: t.IndexTerm(x)}
+		if c.Kind != schema.Regular || c.Type.IsMultiCell() {
+			kept.Values = func(key, clustering []byte, v row.View, now int64) [][]byte {
+				return t.IndexValues(x, key, clustering, v, now)
+			}
+		}
+		list = append(list, kept)
+	}
+	for _, v := range t.Views {
+		list = append(list, storage.Index{ID: v.Storage, Table: t.Storage, Place: v.Of(t).Place})
+	}
+	return list
+}
+
+// Built is for system.built_views.
+func (c *cluster) Built(view row.StorageID) bool { return c.store.Built(view) }

@@ -1,0 +1,71 @@
+package cql
+
+import "strings"
+
+// Check is one term of a column's CHECK: age >= 0, LENGTH() < 10, JSON(), NOT NULL.
+type Check struct {
+	Pos
+	Of    string // the function in upper case, or NOT NULL; "": the column itself
+	Op    string // "": nothing is compared
+	Value Expr
+}
+
+// checks reads [NOT NULL] [CHECK term AND …] of a column.
+func (p *parser) checks(column string) (list []Check) {
+	if p.is("NOT") {
+		list = append(list, p.check(column))
+	}
+	for more := p.isCheck(); more; more = p.is("AND") {
+		p.next()
+		list = append(list, p.check(column))
+	}
+	return list
+}
+
+// isCheck asks for CHECK, which is no keyword anywhere else.
+func (p *parser) isCheck() bool {
+	return p.tok.kind == tokenWord && strings.EqualFold(p.tok.text, "CHECK")
+}
+
+func (p *parser) check(column string) Check {
+	k := Check{Pos: p.tok.pos}
+	if p.accept("NOT") {
+		p.expect("NULL")
+		k.Of = "NOT NULL"
+		return k
+	}
+	name := p.name("the column or a function")
+	if p.accept("(") {
+		p.expect(")")
+		if k.Of = strings.ToUpper(name.Name); k.Of == "JSON" {
+			return k
+		}
+		if k.Of != "LENGTH" && k.Of != "OCTET_LENGTH" && k.Of != "REGEXP" {
+			p.refuse(name.Pos, name.Name, "Unknown constraint %s(); there are LENGTH(), OCTET_LENGTH(), REGEXP() and JSON()", name.Name)
+		}
+	} else if name.Name != column {
+		p.refuse(name.Pos, name.Name, "A CHECK of column %s cannot look at %s", column, name.Name)
+	}
+	for _, op := range operatorText[:In] {
+		if p.accept(op) {
+			k.Op, k.Value = op, p.value()
+			return k
+		}
+	}
+	p.fail()
+	return k
+}
+
+func (w *printer) checks(c *ColumnDef) {
+	word := " CHECK "
+	for _, k := range c.Checks {
+		w.words(word, k.Of)
+		if k.Of == "" {
+			w.name(c.Name.Name)
+		} else if k.Of != "NOT NULL" {
+			w.words("()")
+		}
+		w.optional(" "+k.Op+" ", k.Value)
+		word = " AND "
+	}
+}

@@ -1,0 +1,101 @@
+package plan
+
+import (
+	"cmp"
+	"strings"
+
+	"nodedb/query/cql"
+	"nodedb/vnodes/schema"
+	"nodedb/vnodes/types"
+)
+
+// Check is a term of a column's CHECK, ready to be asked.
+type Check struct {
+	Column *schema.Column
+	Text   string
+	Passes func(v []byte) bool
+	At     cql.Pos // of the table in the statement
+}
+
+func checksOf(t *schema.Table, at cql.Pos) (list []Check) {
+	for _, col := range t.Columns {
+		for _, k := range col.Checks {
+			passes, _ := k.Test(col.Type) // tried when it was declared
+			list = append(list, Check{col, k.CQL(col.Name), passes, at})
+		}
+	}
+	return list
+}
+
+// rules plans the mask and the checks of a column of a type.
+func (c *compiler) rules(d *cql.ColumnDef, t *types.Type) (r schema.Rules, err error) {
+	if d.Mask != nil {
+		if r.Mask, err = c.mask(d, t); err != nil {
+			return r, err
+		}
+	}
+	for _, k := range d.Checks {
+		one, err := c.check(k, d.Name.Name, t)
+		if err != nil {
+			return r, err
+		}
+		r.Checks = append(r.Checks, one)
+	}
+	return r, nil
+}
+
+func (c *compiler) check(k cql.Check, column string, t *types.Type) (out schema.Check, err error) {
+	out = schema.Check{Of: k.Of, Op: k.Op}
+	operand, fits := t, true
+	switch k.Of {
+	case "":
+		fits = t.Kind != types.Duration && len(t.Elems) == 0
+	case "LENGTH", "OCTET_LENGTH":
+		operand, fits = types.IntType, t.IsText() || t.Kind == types.Blob
+	case "REGEXP", "JSON":
+		fits = t.IsText() && !strings.ContainsAny(k.Op, "<>")
+	}
+	if !fits || t.IsMultiCell() || t.Kind == types.Counter {
+		return out, at(k, "Column %s of type %s cannot have the constraint %s", column, t, out.CQL(column))
+	}
+	if k.Value != nil {
+		out.Text = k.Value.String()
+		if out.Value, err = c.fixed(k.Value, operand, column); out.Value == nil {
+			return out, cmp.Or(err, at(k.Value, "A CHECK cannot compare with null: write NOT NULL"))
+		}
+	}
+	if _, err := out.Test(t); err != nil {
+		return out, at(k, "%v", err)
+	}
+	return out, nil
+}
+
+// newRules plans those of a column that a change makes.
+func (c *compiler) newRules(ch *Change, d *cql.ColumnDef) error {
+	if d.Mask == nil && d.Checks == nil {
+		return nil
+	}
+	t, err := c.typeIn(ch.Keyspace, d.Type)
+	if err != nil {
+		return err
+	}
+	r, err := c.rules(d, t)
+	ch.More.Rules = append(ch.More.Rules, schema.ColumnRules{Column: d.Name.Name, Rules: r})
+	return err
+}
+
+// alterRules plans ALTER TABLE … ALTER column. That there is no such table or column is the schema's to tell.
+func (c *compiler) alterRules(ch *Change, st *cql.AlterTable) (err error) {
+	d := st.Alter
+	ch.note(d.Name.Name, d.Name.Pos)
+	ch.IfColumn, ch.More.SetMask, ch.More.SetChecks = st.AlterIfExists, st.DropMask || d.Mask != nil, st.DropChecks || d.Checks != nil
+	r := schema.ColumnRules{Column: d.Name.Name}
+	if t, ok := c.schema.Catalog.Table(ch.Keyspace, ch.Name); ok {
+		if col, ok := t.Column(r.Column); ok {
+			r.Type = col.Type.String()
+			r.Rules, err = c.rules(d, col.Type)
+		}
+	}
+	ch.More.Rules = []schema.ColumnRules{r}
+	return err
+}

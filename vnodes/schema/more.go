@@ -1,0 +1,96 @@
+package schema
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/vmihailenco/msgpack/v5"
+)
+
+// Changes from version 4 on, and catalogs from version 5 on, have parts in MessagePack, behind their length: maps by the names of the Go fields. So the
+// names of the fields of More, tableMore and all that they hold are stored, and one more is a new version: TestMoreBytes holds them.
+
+// More is what a change says of views, functions, rules of columns and COMPACT STORAGE.
+type More struct {
+	Base      string        // CreateView: the table
+	View      View          // CreateView: its columns, key and WHERE
+	Function  Function      // CreateFunction; DropFunction: its signature
+	Replace   bool          // CreateFunction: OR REPLACE
+	Compact   bool          // CreateTable: WITH COMPACT STORAGE; AlterTable: DROP COMPACT STORAGE
+	Rules     []ColumnRules // of new columns, or of the one that is altered
+	SetMask   bool          // AlterTable: its mask is replaced
+	SetChecks bool          // AlterTable: its checks are
+}
+
+// ColumnRules are the rules of a column by its name.
+type ColumnRules struct {
+	Column string
+	Type   string // of a column that is altered: the one that the rules were made for
+	Rules  Rules
+}
+
+// tableMore is what a table has in a catalog of version 5.
+type tableMore struct {
+	Compact bool
+	Rules   []ColumnRules
+	Views   []*View
+}
+
+func (t *Table) more() (m tableMore, some bool) {
+	m = tableMore{Compact: t.Compact, Views: append([]*View(nil), t.Views...)}
+	for _, c := range t.Columns {
+		if !c.none() {
+			m.Rules = append(m.Rules, ColumnRules{Column: c.Name, Rules: c.Rules})
+		}
+	}
+	return m, m.Compact || len(m.Rules)+len(m.Views) > 0
+}
+
+func (k *Keyspace) hasMore() bool {
+	for _, t := range k.Tables {
+		if _, some := t.more(); some {
+			return true
+		}
+	}
+	return len(k.Functions) > 0
+}
+
+func appendPacked(dst []byte, v any) []byte {
+	var b bytes.Buffer
+	e := msgpack.NewEncoder(&b)
+	e.SetSortMapKeys(true).UseCompactInts(true)
+	_ = e.Encode(v) // plain values into memory
+	return appendString(dst, b.String())
+}
+
+func (r *reader) packed(what string, v any) {
+	text := r.string(what)
+	if err := msgpack.Unmarshal([]byte(text), v); err != nil || !bytes.Equal(appendPacked(nil, v), appendString(nil, text)) {
+		r.fail(what)
+	}
+}
+
+func (r *reader) tableMore(t *Table) {
+	if !r.bool("views and rules") {
+		return
+	}
+	var m tableMore
+	r.packed("views and rules", &m)
+	t.Compact, t.Views = m.Compact, m.Views
+	for _, one := range m.Rules {
+		if c := t.byName[one.Column]; c != nil {
+			c.Rules = one.Rules
+		}
+	}
+	if slices.ContainsFunc(t.Views, func(v *View) bool { return v == nil || v.check(t) != nil }) {
+		r.fail("view of " + t.Name)
+	}
+}
+
+func (r *reader) functions(k *Keyspace) {
+	for n := r.count("functions"); n > 0 && r.err == nil; n-- {
+		f := new(Function)
+		r.packed("function", f)
+		k.Functions = append(k.Functions, f)
+	}
+}

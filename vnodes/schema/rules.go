@@ -1,0 +1,169 @@
+package schema
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"nodedb/vnodes/types"
+)
+
+// Rules are what a column has beside its type.
+type Rules struct {
+	Mask   *Mask // nil: everybody who may read it sees it
+	Checks []Check
+}
+
+func (r *Rules) none() bool { return r.Mask == nil && len(r.Checks) == 0 }
+
+// Mask is the built-in function through which a role without UNMASK sees a column.
+type Mask struct {
+	Function string
+	Args     []MaskArg // behind the column itself
+}
+
+// MaskArg is a constant argument of a mask.
+type MaskArg struct {
+	Type, Text string // CQL
+	Value      []byte // nil is null
+}
+
+// Check is one term of a column's CHECK.
+type Check struct {
+	Of    string // LENGTH, OCTET_LENGTH, REGEXP, JSON, NOT NULL; "": the value itself
+	Op    string // "" of JSON and NOT NULL
+	Text  string // what it is compared with, as CQL
+	Value []byte
+}
+
+// Mandatory is the Of of a Check that refuses nulls.
+const Mandatory = "NOT NULL"
+
+// CQL is the term as it is written of a column.
+func (k *Check) CQL(column string) string {
+	left := k.Of + "()"
+	switch k.Of {
+	case Mandatory:
+		return k.Of
+	case "":
+		left = types.QuoteName(column)
+	}
+	return strings.TrimSpace(left + " " + k.Op + " " + k.Text)
+}
+
+// Test gives the function that says whether a value of a type passes. Null passes all but NOT NULL, as in SQL.
+func (k Check) Test(t *types.Type) (func(v []byte) bool, error) {
+	order := func(v []byte) int { return t.Compare(v, k.Value) }
+	switch k.Of {
+	case Mandatory:
+		return func(v []byte) bool { return v != nil }, nil
+	case "JSON":
+		return func(v []byte) bool { return v == nil || json.Valid(v) }, nil
+	case "REGEXP":
+		if _, err := regexp.Compile(string(k.Value)); err != nil {
+			return nil, err
+		}
+		whole, err := regexp.Compile("^(?:" + string(k.Value) + ")$")
+		return func(v []byte) bool { return v == nil || whole.Match(v) == (k.Op == "=") }, err
+	case "LENGTH", "OCTET_LENGTH":
+		order = func(v []byte) int {
+			n := len(v)
+			if k.Of == "LENGTH" && t.IsText() {
+				n = utf8.RuneCount(v)
+			}
+			return cmp.Compare(n, int(types.Int32(k.Value)))
+		}
+	}
+	return func(v []byte) bool { return v == nil || satisfies(k.Op, order(v)) }, nil
+}
+
+// Masked reports whether a column of the table has a mask.
+func (t *Table) Masked() bool {
+	return slices.ContainsFunc(t.Columns, func(c *Column) bool { return c.Mask != nil })
+}
+
+// createMask and createChecks write a column's rules as DESCRIBE prints them.
+func (c *Column) createMask(b *strings.Builder) {
+	if c.Mask == nil {
+		return
+	}
+	var args []string
+	for _, a := range c.Mask.Args {
+		args = append(args, a.Text)
+	}
+	fmt.Fprintf(b, " MASKED WITH system.%s(%s)", c.Mask.Function, strings.Join(args, ", "))
+}
+
+func (c *Column) createChecks(b *strings.Builder) {
+	word := " CHECK "
+	for _, k := range c.Checks {
+		b.WriteString(word + k.CQL(c.Name))
+		word = " AND "
+	}
+}
+
+// rulesOf gives the rules of a column that the change makes.
+func (e *edit) rulesOf(column string) Rules {
+	for _, r := range e.ch.More.Rules {
+		if r.Column == column {
+			return r.Rules
+		}
+	}
+	return Rules{}
+}
+
+// alterRules gives a column another mask, or other checks.
+func (e *edit) alterRules(_ *Keyspace, t *Table) error {
+	m := &e.ch.More
+	if m.SetMask == m.SetChecks || len(m.Rules) != 1 {
+		return nil
+	}
+	r := m.Rules[0]
+	switch c := t.byName[r.Column]; {
+	case c == nil && e.ch.IfColumn:
+	case c == nil:
+		return about(r.Column, invalid("Column with name '%s' doesn't exist on table '%s'", r.Column, t.Name))
+	case c.Type.String() != r.Type:
+		return about(r.Column, invalid("Column '%s' has changed meanwhile: try again", r.Column))
+	case m.SetMask:
+		c.Mask = r.Rules.Mask
+	default:
+		c.Checks = r.Rules.Checks
+	}
+	return nil
+}
+
+// checkCompact holds a new table to what COMPACT STORAGE allows.
+func (t *Table) checkCompact() error {
+	switch {
+	case !t.Compact:
+	case slices.ContainsFunc(t.Regulars, func(c *Column) bool { return c.Type.IsMultiCell() }):
+		return invalid("Non-frozen collections and UDTs are not supported with COMPACT STORAGE")
+	case len(t.Statics) > 0:
+		return invalid("Static columns are not supported in COMPACT STORAGE tables")
+	case len(t.Clustering) > 0 && len(t.Regulars) > 1:
+		return invalid("COMPACT STORAGE with composite PRIMARY KEY allows no more than one column not part of the PRIMARY KEY (got: %s)", names(t.Regulars))
+	case len(t.Clustering)+len(t.Regulars) == 0:
+		return invalid("No definition found that is not part of the PRIMARY KEY")
+	}
+	return nil
+}
+
+// alterCompact drops COMPACT STORAGE, and until then refuses what it forbids.
+func (e *edit) alterCompact(_ *Keyspace, t *Table) error {
+	switch {
+	case e.ch.More.Compact && !t.Compact:
+		return invalid("Cannot DROP COMPACT STORAGE on table without COMPACT STORAGE")
+	case e.ch.More.Compact:
+		t.Compact = false
+	case t.Compact && len(e.ch.Columns) > 0:
+		return invalid("Cannot add new column to a COMPACT STORAGE table")
+	case t.Compact && len(e.ch.Dropped) > 0:
+		return invalid("Cannot drop columns from a COMPACT STORAGE table")
+	}
+	return nil
+}

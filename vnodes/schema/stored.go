@@ -1,0 +1,118 @@
+package schema
+
+import (
+	"slices"
+
+	"nodedb/vnodes/row"
+	"nodedb/vnodes/types"
+)
+
+// storedRow is a row, or a fragment of one, as storage has it. Its key is taken apart when it is first asked for.
+type storedRow struct {
+	t               *Table
+	key, clustering []byte
+	cells           row.Index
+	now             int64
+	split           [2][][]byte // by ColumnKind
+}
+
+// value gives that of a key column or of a regular one with one cell; nil is null.
+func (r *storedRow) value(c *Column) (v []byte) {
+	switch {
+	case c.Kind >= Static:
+		cell, ok := r.cells.Find(c.ID)
+		if !ok || !cell.LiveAt(r.now) {
+			return nil
+		}
+		return orEmpty(cell.Value)
+	case r.split[c.Kind] != nil:
+	case c.Kind == PartitionKey:
+		r.split[c.Kind], _ = r.t.SplitPartitionKey(nil, r.key) // what is no key has no values
+	default:
+		r.split[c.Kind], _ = r.t.SplitClustering(nil, r.clustering)
+	}
+	if r.split[c.Kind] == nil {
+		return nil
+	}
+	return orEmpty(r.split[c.Kind][c.Position])
+}
+
+func orEmpty(v []byte) []byte {
+	if v == nil {
+		return []byte{}
+	}
+	return v
+}
+
+// live reports whether the row exists. Cells of dropped columns don't count; those of columns that this version of the table doesn't know yet do.
+func (r *storedRow) live() bool {
+	for i := range r.cells.Len() {
+		cell := r.cells.At(i)
+		if _, known := r.t.ColumnByID(cell.Column); (known || cell.Column == row.Marker || cell.Column >= r.t.NextColumn) && cell.LiveAt(r.now) {
+			return true
+		}
+	}
+	return false
+}
+
+// fails reports whether a condition keeps the row out of a view. IS NOT NULL keeps none out but by the view's key, as in Cassandra.
+func (r *storedRow) fails(c Condition) bool {
+	return c.Op != NotNull && !slices.ContainsFunc(c.Values, func(want [][]byte) bool {
+		order := 0
+		for i := 0; i < len(want) && order == 0; i++ {
+			col := r.t.byName[c.Columns[i]]
+			order = col.Type.Compare(r.value(col), want[i])
+		}
+		return satisfies(c.Op, order)
+	})
+}
+
+// IndexValues gives what an index finds a row by at a time (unix seconds). An entry of a map is found by its value: its key is looked at on the row.
+func (t *Table) IndexValues(x *Index, key, clustering []byte, v row.View, now int64) (values [][]byte) {
+	r := storedRow{t: t, key: key, clustering: clustering, cells: v.Index(), now: now}
+	c := t.byName[x.Column]
+	if !c.Type.IsMultiCell() {
+		if value := r.value(c); value != nil && r.live() {
+			values = append(values, value)
+		}
+		return values
+	}
+	for i, to := r.cells.Span(c.ID); i < to; i++ {
+		switch cell := r.cells.At(i); {
+		case !cell.LiveAt(now):
+		case x.Target == IndexKeys || c.Type.Kind == types.Set:
+			values = append(values, orEmpty(cell.Path))
+		default:
+			values = append(values, orEmpty(cell.Value))
+		}
+	}
+	return values
+}
+
+// IndexTerm gives the function that appends the term of such a value. A term is a clustering key's encoding: one for all values that are equal.
+func (t *Table) IndexTerm(x *Index) func(dst, value []byte) []byte {
+	of, analyses := t.byName[x.Column].Type, x.Analyses()
+	if x.Target == IndexKeys {
+		of = of.Elems[0]
+	} else if of.IsMultiCell() {
+		of = of.Elems[len(of.Elems)-1]
+	}
+	return func(dst, value []byte) []byte {
+		if analyses {
+			return append(dst, x.Terms(string(value))[0]...)
+		}
+		dst, _ = of.AppendKey(dst, value, false) // what isn't a value of the type equals none
+		return dst
+	}
+}
+
+// LooseKeys gives types.Type.LooseKeys of the columns that have cells with such paths.
+func (t *Table) LooseKeys() map[row.ColumnID]func(a, b []byte) int {
+	loose := map[row.ColumnID]func(a, b []byte) int{}
+	for _, c := range t.Columns {
+		if compare := c.Type.LooseKeys(); compare != nil && c.Type.IsMultiCell() {
+			loose[c.ID] = compare
+		}
+	}
+	return loose
+}

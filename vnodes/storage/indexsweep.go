@@ -1,0 +1,153 @@
+package storage
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+	"github.com/cockroachdb/pebble/v2"
+
+	"nodedb/vnodes/fault"
+)
+
+// The sweeper removes the entries of indexes and views that their rows no longer have: at once those that reads have met, the others on a slow walk over all of them.
+// Between its look at a row and its delete the value may be written again, so it looks once more while it holds the row's stripe.
+const (
+	// maxStaleReads and maxStaleEntries bound what waits for it: so many reads, with so many entries each. Others are met again.
+	maxStaleReads   = 16
+	maxStaleEntries = 4096
+	// walkEvery is the time between two walks, and walkEntries a step of one, after which it rests as a build does.
+	walkEvery   = time.Hour
+	walkEntries = 512
+)
+
+// entryLooked is hit between the sweeper's first look at a row and its second.
+var entryLooked = fault.New("storage/entry-looked")
+
+// entry is one of an index or a view.
+type entry struct{ key, value []byte }
+
+// doubt notes an entry that may be stale.
+func (m *matcher) doubt(key, value []byte) {
+	if len(m.stale) < maxStaleEntries {
+		m.stale = append(m.stale, entry{bytes.Clone(key), bytes.Clone(value)})
+	}
+}
+
+// sweepSoon leaves what a read has doubted to the sweeper.
+func (e *Engine) sweepSoon(m *matcher) {
+	if m != nil && len(m.stale) > 0 {
+		select {
+		case e.stale <- m:
+		default:
+		}
+	}
+}
+
+// sweepEntries is the sweeper's goroutine.
+func (e *Engine) sweepEntries() {
+	timer := time.NewTimer(walkEvery)
+	defer timer.Stop()
+	var from []byte
+	for {
+		var err error
+		select {
+		case <-e.stop:
+			return
+		case m := <-e.stale:
+			err = e.removeStale(m)
+		case <-timer.C:
+			begun, rest := time.Now(), walkEvery
+			if from, err = e.walkOn(from); from != nil {
+				rest = buildRest * time.Since(begun)
+			}
+			timer.Reset(rest)
+		}
+		if err != nil && !errors.Is(err, ErrClosed) && e.failed.Load() == nil {
+			e.logger.Warn("storage: stale entries of an index stay", "err", err)
+		}
+	}
+}
+
+// walkOn sweeps some entries from a key on, and gives where to go on; nil: all were seen.
+func (e *Engine) walkOn(from []byte) (next []byte, err error) {
+	indexes := e.tables.Load().indexes
+	for _, id := range slices.Sorted(maps.Keys(indexes)) {
+		lower, upper := tableSpan(id)
+		if bytes.Compare(from, upper) >= 0 {
+			continue
+		}
+		if bytes.Compare(from, lower) > 0 {
+			lower = from
+		}
+		it, err := e.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
+		if err != nil {
+			return nil, err
+		}
+		m := &matcher{index: indexes[id]}
+		for ok := it.First(); ok && len(m.stale) < walkEntries; ok = it.Next() {
+			m.doubt(it.Key(), it.Value())
+		}
+		if it.Valid() {
+			upper = bytes.Clone(it.Key())
+		}
+		return upper, errors.Join(it.Error(), it.Close(), e.removeStale(m))
+	}
+	return nil, nil
+}
+
+// removeStale removes those of some entries that are stale.
+func (e *Engine) removeStale(m *matcher) error {
+	if err := e.enter(); err != nil {
+		return err
+	}
+	defer e.leave()
+	tables := e.tables.Load()
+	x := tables.indexes[m.index.ID]
+	if x == nil || e.space.admit() != nil {
+		return nil
+	}
+	r := &rowReader{ctx: context.Background(), from: e.db, t: tables.kinds[x.Table]}
+	for _, one := range m.stale {
+		origin := one.value
+		if x.Place == nil {
+			origin = one.key[splitKey(one.key)+1:]
+		}
+		if err := r.locate(origin); err != nil {
+			return err
+		}
+		stale, err := x.lacks(r, one.key)
+		if stale && entryLooked.Hit() == nil {
+			err = e.removeEntry(x, r, one.key)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// lacks reports whether the row that r has located has no such entry.
+func (x *index) lacks(r *rowReader, key []byte) (bool, error) {
+	v, err := r.read()
+	has := err != nil
+	x.entries(nil, r.prefix, r.at.Key, r.at.Clustering, v, func(own, _ []byte) { has = has || bytes.Equal(own, key) })
+	return !has, err
+}
+
+// removeEntry deletes an entry unless its row has it again. It stays, too, while a write to the partition may yet be lost: no read may show that write by the entry's absence.
+func (e *Engine) removeEntry(x *index, r *rowReader, key []byte) error {
+	stripe := &e.hot.stripes[xxhash.Sum64(slices.Concat(r.prefix, []byte{markerRow}, r.at.Clustering))%stripeCount]
+	word := &e.doubt.slots[doubtSlot(x.Table, r.at.Token)].word
+	stripe.Lock()
+	defer stripe.Unlock()
+	before := e.doubt.glance(word)
+	if stale, err := x.lacks(r, key); !stale || !before.sawAll(&e.doubt) || word.Load()&doubtMask != 0 {
+		return err
+	}
+	return e.verdict(e.db.Delete(key, pebble.NoSync))
+}

@@ -1,0 +1,111 @@
+package storage
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strconv"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"nodedb/vnodes"
+	"nodedb/vnodes/disk"
+	"nodedb/vnodes/fault"
+	"nodedb/vnodes/row"
+)
+
+// plainView has a partition for each value of column 1.
+var plainView = Index{ID: 21, Table: testTable, Place: func(key, clustering []byte, v row.View, now int64) (row.Position, bool) {
+	cell, ok := v.Find(1)
+	return row.Position{Token: 1, Key: cell.Value, Clustering: slices.Concat(key, clustering)}, ok && cell.LiveAt(now)
+}}
+
+// withValue asks plainIndex or plainView for the rows of a value.
+func withValue(x Index, value string) *ReadSpec {
+	if x.Place != nil {
+		return &ReadSpec{Storage: x.ID, Token: 1, Key: []byte(value), Among: []vnodes.Range{everything}}
+	}
+	return &ReadSpec{Storage: testTable, Range: everything, Match: &Match{x.ID, []byte(value)}}
+}
+
+func TestStaleEntriesGo(t *testing.T) {
+	const rows = walkEntries + 10
+	for _, x := range []Index{plainIndex, plainView} {
+		synctest.Test(t, func(t *testing.T) {
+			e := openTest(t, disk.Crashable())
+			defer func() { check(t, e.Close()) }()
+			check(t, setIndexes(e, x))
+			for stamp, value := range []string{"a", "b", "c"} {
+				var ms []row.Mutation
+				for i := range rows {
+					ms = append(ms, insert(testTable, "k", strconv.Itoa(i), int64(stamp), value))
+				}
+				apply(t, e, ms...)
+			}
+			want := func(when string, entries int) {
+				synctest.Wait()
+				if n := stored(t, e, x.ID); n != entries {
+					t.Errorf("index %d, %s: %d entries, want %d", x.ID, when, n, entries)
+				}
+			}
+			want("at first", 3*rows)
+			readAll(t, e, *withValue(x, "a"))
+			want("after a read", 2*rows)
+			time.Sleep(walkEvery + time.Minute)
+			want("after a walk", rows)
+			check(t, e.DeleteRange(testTable, everything))
+			time.Sleep(walkEvery)
+			want("after the range has moved away", 0)
+		})
+	}
+}
+
+func TestAnEntryThatIsWrittenAgainStays(t *testing.T) {
+	for _, x := range []Index{plainIndex, plainView} {
+		synctest.Test(t, func(t *testing.T) {
+			e := openTest(t, disk.Crashable())
+			defer func() { check(t, e.Close()) }()
+			check(t, setIndexes(e, x))
+			apply(t, e, insert(testTable, "k", "c", 1, "a"), insert(testTable, "k", "c", 2, "b"))
+			disable, err := fault.Enable("storage/entry-looked", func() error {
+				apply(t, e, insert(testTable, "k", "c", 3, "a"))
+				return nil
+			})
+			check(t, err)
+			defer disable()
+			readAll(t, e, *withValue(x, "a"))
+			synctest.Wait()
+			if len(readAll(t, e, *withValue(x, "a"))) == 0 {
+				t.Errorf("index %d has lost the row", x.ID)
+			}
+		})
+	}
+}
+
+func TestAViewGivesNoPartOfItself(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := openTest(t, disk.Crashable())
+		defer func() { check(t, e.Close()) }()
+		apply(t, e, insert(testTable, "k", "c", 1, "a"))
+		disable, err := fault.Enable("storage/build-page", func() error { return ErrDiskFull })
+		check(t, err)
+		check(t, e.SetTables(map[row.StorageID]TableKind{testTable: OnDisk}, plainView.ID, plainView))
+		if _, err := e.Read(t.Context(), withValue(plainView, "a"), nil); !errors.Is(err, ErrBuilding) || e.Built(plainView.ID) {
+			t.Errorf("during the build: %v", err)
+		}
+		disable()
+		time.Sleep(2 * buildRetry)
+		if len(readAll(t, e, *withValue(plainView, "a"))) == 0 {
+			t.Error("no row after the build")
+		}
+	})
+}
+
+func TestAViewShowsOnlyWhatIsDurable(t *testing.T) {
+	e, _ := heldSync(t)
+	check(t, setIndexes(e, plainView))
+	if page, err := e.Read(brief(t), withValue(plainView, "v"), nil); !errors.Is(err, context.DeadlineExceeded) {
+		t.Errorf("a read before the sync gave %d bytes, %v", len(page), err)
+	}
+}

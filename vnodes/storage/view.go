@@ -1,0 +1,251 @@
+package storage
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"nodedb/vnodes"
+	"nodedb/vnodes/row"
+)
+
+// A view is an index whose entries have the keys that its rows would have as a table's (key.go). The value of an entry is where the row lies:
+//
+//	| token u64 BE, sign bit flipped | partition key, escaped, 0x00 0x01 | clustering |
+//
+// As with any index, the row decides: it is read, and left out unless the entry is its place now.
+
+// ErrBuilding says that a view is asked before all rows have their entries.
+var ErrBuilding = errors.New("the materialized view is still being built: try again later")
+
+// OriginColumn is that of a cell which each row of a view has in a page: a row.Position, the row's in its table. No table has such a column.
+const OriginColumn row.ColumnID = math.MaxUint16
+
+// For buildPatience after a node has heard of a view, reads wait for its build, and look every buildLook: that of a small table is never seen.
+const (
+	buildPatience = 3 * time.Second
+	buildLook     = 2 * time.Millisecond
+)
+
+func (x *index) appendPlace(dst []byte, at *row.Position) []byte {
+	return append(append(appendPrefix(dst, x.ID, at.Token, at.Key), markerRow), at.Clustering...)
+}
+
+// readView is Read of a view. Of the limits it takes RowLimit, ByteLimit and WorkLimit; Reverse is for one partition.
+func (e *Engine) readView(ctx context.Context, spec *ReadSpec, buf []byte) ([]byte, error) {
+	if err := e.enter(); err != nil {
+		return nil, err
+	}
+	defer e.leave()
+	for {
+		tables := e.tables.Load()
+		x := tables.indexes[spec.Storage]
+		if x == nil || x.Place == nil || x.gone.Load() {
+			return nil, fmt.Errorf("%w: view %d", ErrDropped, spec.Storage)
+		}
+		if !x.ready.Load() {
+			if time.Since(x.since) > buildPatience || ctx.Err() != nil || !e.rest(buildLook) {
+				return nil, ErrBuilding
+			}
+			continue
+		}
+		e.counts.reads.Add(1)
+		v := viewReader{spec: spec, found: &matcher{index: x, walks: true}, rows: rowReader{ctx: ctx, t: tables.kinds[x.Table]}}
+		before := e.doubt.glance(&e.doubt.all)
+		page, err := v.read(e.db, buf)
+		e.counts.entries.Add(uint64(v.work))
+		whole := before.sawAll(&e.doubt)
+		if err == nil && (!whole || v.found.inDoubt(&e.doubt)) {
+			err = e.awaitPublished(ctx) // and durable
+		}
+		switch f := e.failed.Load(); {
+		case f != nil:
+			return nil, *f
+		case err != nil && errors.Is(err, ctx.Err()):
+			return nil, err
+		case err != nil:
+			return nil, e.readError(fmt.Sprintf("read view %d", x.ID), err)
+		case whole && !v.found.lost():
+			e.sweepSoon(v.found)
+			return page, nil
+		}
+	}
+}
+
+// viewReader reads one page of a view.
+type viewReader struct {
+	spec   *ReadSpec
+	found  *matcher
+	rows   rowReader
+	page   row.PageWriter
+	prefix []byte // of the page's last partition
+	work   int
+	origin row.Builder
+	merged []byte
+}
+
+// read sees entries and rows of one moment, or a row that moves meanwhile would be at neither place.
+func (v *viewReader) read(db *pebble.DB, buf []byte) (page []byte, err error) {
+	snapshot := db.NewSnapshot()
+	defer func() { err = errors.Join(err, snapshot.Close()) }()
+	v.rows.from = snapshot
+	v.page.Reset(buf)
+	for _, s := range v.spans() {
+		if bytes.Compare(s.Start, s.End) >= 0 {
+			continue
+		}
+		if stop, err := v.walk(s); stop != nil || err != nil {
+			return v.page.Finish(stop), err
+		}
+	}
+	return v.page.Finish(nil), nil
+}
+
+// spans gives the bounds of the entries that are asked for, in the order of the read.
+func (v *viewReader) spans() (list []Slice) {
+	s := v.spec
+	if s.Key == nil {
+		lower, upper := appendRangeBounds(nil, nil, s.Storage, s.Range)
+		return []Slice{v.rest(Slice{lower, upper})}
+	}
+	prefix, wanted := appendPrefix(nil, s.Storage, s.Token, s.Key), s.Slices
+	if len(wanted) == 0 {
+		wanted = []Slice{{}}
+	}
+	for _, one := range wanted {
+		span := Slice{slices.Concat(prefix, []byte{markerRow}, one.Start), appendPrefixEnd(nil, prefix)}
+		if one.End != nil {
+			span.End = slices.Concat(prefix, []byte{markerRow}, one.End)
+		}
+		list = append(list, v.rest(span))
+	}
+	if s.Reverse {
+		slices.Reverse(list)
+	}
+	return list
+}
+
+// rest gives what earlier pages have left of a span.
+func (v *viewReader) rest(span Slice) Slice {
+	after, reverse := v.spec.After, v.spec.Reverse
+	if after == nil {
+		return span
+	}
+	edge := appendPrefix(nil, v.spec.Storage, after.Token, after.Key)
+	if !after.Done && after.Clustering != nil {
+		if edge = append(append(edge, markerRow), after.Clustering...); after.Inclusive == reverse {
+			edge = append(edge, 0)
+		}
+	} else if after.Done != reverse {
+		edge = appendPrefixEnd(nil, edge)
+	}
+	if reverse && bytes.Compare(edge, span.End) < 0 {
+		span.End = edge
+	} else if !reverse && bytes.Compare(edge, span.Start) > 0 {
+		span.Start = edge
+	}
+	return span
+}
+
+// walk takes the entries of a span until a limit is reached.
+func (v *viewReader) walk(span Slice) (stop *row.Position, err error) {
+	it, err := v.rows.from.NewIter(&pebble.IterOptions{LowerBound: span.Start, UpperBound: span.End})
+	if err != nil {
+		return nil, err
+	}
+	s, first, next := v.spec, it.First, it.Next
+	if s.Reverse {
+		first, next = it.Last, it.Prev
+	}
+	for ok := first(); ok && err == nil && stop == nil; ok = next() {
+		err = v.take(it.Key(), it.Value())
+		if s.RowLimit > 0 && v.found.found >= s.RowLimit || v.page.Len() >= cmp.Or(s.ByteLimit, defaultByteLimit) || v.work >= cmp.Or(s.WorkLimit, defaultWorkLimit) {
+			token, key, n := parseKey(nil, it.Key())
+			stop = &row.Position{Token: token, Key: key, Clustering: bytes.Clone(it.Key()[n+1:])}
+		}
+	}
+	return stop, errors.Join(err, it.Error(), it.Close())
+}
+
+// wanted reports whether an entry is one of those that are asked for.
+func (v *viewReader) wanted(clustering []byte, token vnodes.Token) bool {
+	s := v.spec
+	i, _ := slices.BinarySearchFunc(s.Among, token, func(r vnodes.Range, t vnodes.Token) int { return cmp.Compare(r.End, t) })
+	return i < len(s.Among) && s.Among[i].Start < token &&
+		(s.Key != nil || len(s.Slices) == 0 || slices.ContainsFunc(s.Slices, func(one Slice) bool { return one.holds(clustering) }))
+}
+
+// take puts the row of an entry into the page, if that is its place.
+func (v *viewReader) take(key, origin []byte) error {
+	v.work++
+	x, r, n := v.found.index, &v.rows, splitKey(key)
+	if err := r.locate(origin); err != nil || !v.wanted(key[n+1:], r.at.Token) {
+		return err
+	}
+	v.work += entryWork
+	v.found.slots = append(v.found.slots, doubtSlot(x.Table, r.at.Token))
+	cells, err := r.read()
+	if err != nil {
+		return err
+	}
+	at, ok := x.Place(r.at.Key, r.at.Clustering, cells, v.spec.Now)
+	if v.found.room = x.appendPlace(v.found.room[:0], &at); !ok || !bytes.Equal(v.found.room, key) {
+		v.found.doubt(key, origin)
+		return nil
+	}
+	if !bytes.Equal(v.prefix, key[:n]) {
+		v.prefix = append(v.prefix[:0], key[:n]...)
+		v.page.Partition(at.Token, at.Key, nil)
+	}
+	v.origin.Reset()
+	v.origin.Add(row.Cell{Column: OriginColumn, Timestamp: cells.MaxTimestamp(), Value: r.at.Append(nil)})
+	v.merged, err = row.Merge(v.merged[:0], cells, v.origin.Append(nil))
+	v.page.Row(at.Clustering, v.merged)
+	v.found.found++
+	return err
+}
+
+// rowReader reads the rows that entries name, one by one.
+type rowReader struct {
+	ctx    context.Context
+	from   source
+	t      *table
+	at     row.Position
+	prefix []byte // of its partition
+	page   []byte
+}
+
+// locate takes where the next row lies: its key without table and marker.
+func (r *rowReader) locate(origin []byte) error {
+	key, n := append(binary.BigEndian.AppendUint32(r.prefix[:0], uint32(r.t.id)), origin...), 0
+	if r.at.Token, r.at.Key, n = parseKey(r.at.Key[:0], key); n == 0 {
+		return unknownMarker(key)
+	}
+	r.prefix, r.at.Clustering = key[:n], key[n:]
+	return nil
+}
+
+// read gives that row as its partition's deletions leave it, until the next read; nil: there is none.
+func (r *rowReader) read() (v row.View, err error) {
+	spec := ReadSpec{Storage: r.t.id, Token: r.at.Token, Key: r.at.Key, Slices: []Slice{{r.at.Clustering, append(r.at.Clustering, 0)}}}
+	one := readers.Get().(*reader)
+	defer one.release()
+	if r.page, err = one.read(r.ctx, r.from, r.t, &spec, r.page); err != nil {
+		return nil, err
+	}
+	return row.FirstRow(r.page)
+}
+
+// Built reports whether all rows have their entries in an index or a view.
+func (e *Engine) Built(id row.StorageID) bool {
+	x := e.tables.Load().indexes[id]
+	return x != nil && x.ready.Load()
+}
