@@ -161,6 +161,9 @@ func TestRealEngineBatchesPagesAndErrors(t *testing.T) {
 	if len(rows) != 2 || string(rows[0]["c"]) != "2491" {
 		t.Errorf("the next page is %s", rows)
 	}
+	if rows = run(t, s, `{"cql":"SELECT c FROM ks.t WHERE p IN (1, 2) ORDER BY c DESC","unpaged":true,"consistency":"ONE"}`); string(rows[0]["c"]) != "2498" {
+		t.Errorf("unpaged, the first row is %s", rows[0])
+	}
 	for _, c := range []struct {
 		request string
 		status  int

@@ -120,6 +120,9 @@ func (m *migration) makeSchema(ctx context.Context) error {
 		if err := m.makeIndexes(ctx, k); err != nil {
 			return err
 		}
+		if err := m.makeViews(ctx, k); err != nil {
+			return err
+		}
 		m.noteAbsent(ctx, k.name)
 	}
 	return nil
@@ -330,12 +333,12 @@ func (m *migration) makeIndexes(ctx context.Context, k *keyspace) error {
 	return nil
 }
 
-// noteAbsent says what nodedb has no place for.
+// noteAbsent says what is not brought.
 func (m *migration) noteAbsent(ctx context.Context, keyspace string) {
 	for _, kind := range []struct{ table, column, what string }{
-		{"views", "view_name", "the materialized view %s: nodedb has none. Its base table is brought"},
-		{"functions", "function_name", "the function %s: nodedb has none that users write"},
-		{"aggregates", "aggregate_name", "the aggregate %s: nodedb has none that users write"},
+		{"column_masks", "column_name", "the mask of the column %s: set it by ALTER TABLE"},
+		{"functions", "function_name", "the function %s: create it with LANGUAGE javascript"},
+		{"aggregates", "aggregate_name", "the aggregate %s: create it when its functions are there"},
 		{"triggers", "trigger_name", "the trigger %s: nodedb has none"},
 	} {
 		res, err := m.from.Exec(ctx, "SELECT "+kind.column+" FROM system_schema."+kind.table+" WHERE keyspace_name = "+types.QuoteString(keyspace))

@@ -159,3 +159,21 @@ func TestCopyPlan(t *testing.T) {
 		t.Errorf("without a keyspace: %v", err)
 	}
 }
+
+func TestPagingOff(t *testing.T) {
+	const sorted = "SELECT a FROM t WHERE k IN (1, 2) ORDER BY c"
+	f := newFake(t)
+	f.rows(sorted, columns("a", types.IntType), []any{"1"})
+	whole := f.answers[sorted]
+	f.answers[sorted] = func(p *wire.Params) (*wire.Result, error) {
+		if p.PageSize > 0 {
+			return nil, wire.Errorf(wire.CodeInvalid, "Cannot page queries with both ORDER BY and a IN restriction")
+		}
+		return whole(p)
+	}
+	for before, want := range map[string]int{"": ExitFailed, "PAGING OFF;": 0} {
+		if code, _, stderr := run(t, f, Options{Execute: before + sorted}); code != want {
+			t.Errorf("after %q: exit %d, %s", before, code, stderr)
+		}
+	}
+}

@@ -1,0 +1,65 @@
+package conform
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// TestEntriesOfAllKinds asks the same of a table with indexes on keys and collections and of one without, and of a view and of a table that has its key.
+func TestEntriesOfAllKinds(t *testing.T) {
+	const columns = "(k int, j int, c int, d int, s set<int>, l list<int>, m map<int, int>, PRIMARY KEY "
+	const other = "(d, k, c, j)"
+	const order = " WITH CLUSTERING ORDER BY (k DESC, c ASC, j ASC)"
+	r := rand.New(rand.NewPCG(1, 1))
+	fill := func(from ...string) string {
+		return strings.Map(func(c rune) rune {
+			if c == '#' {
+				return '0' + r.Int32N(3)
+			}
+			return c
+		}, from[r.IntN(len(from))])
+	}
+	var steps []Step
+	var pairs []int
+	on := func(text, options string, tables ...string) {
+		for _, name := range tables {
+			steps = append(steps, Step{Statement: strings.ReplaceAll(text, "$", name), Options: options})
+		}
+	}
+	on("CREATE TABLE $ "+columns+"((k, j), c, d))", "", "t", "plain")
+	on("CREATE TABLE $ "+columns+other+")"+order, "", "twin")
+	for i := range 400 {
+		if i == 40 {
+			on("CREATE INDEX ON t ($)", "", "j", "c", "d", "s", "l", "keys(m)", "values(m)", "entries(m)")
+			on("CREATE MATERIALIZED VIEW $ AS SELECT * FROM t WHERE k >= 0 AND j >= 0 AND (c, d) >= (0, 0) PRIMARY KEY "+other+order, "", "v")
+		}
+		on(fill("UPDATE $ SET s = {#, #}, l = [#], m = {#: #}", "UPDATE $ SET s = s + {#}, l = l + [#], m[#] = #", "UPDATE $ SET s = s - {#}, m = m - {#}", "DELETE FROM $")+
+			fill(" WHERE k = # AND j = # AND c = # AND d = #"), "", "t", "plain", "twin")
+		if i < 40 {
+			continue
+		}
+		pairs = append(pairs, len(steps), len(steps)+2)
+		limit, page := fill("", "", " LIMIT 3", " PER PARTITION LIMIT 2"), fill("", "page=1", "page=4")
+		on("SELECT * FROM $ WHERE "+fill("j = #", "c = #", "d = #", "s CONTAINS #", "l CONTAINS #", "m CONTAINS #", "m CONTAINS KEY #", "m[#] = #", "c > # AND s CONTAINS #",
+			"k = # AND j = # AND d = # ORDER BY c DESC")+limit+" ALLOW FILTERING", page, "t", "plain")
+		on("SELECT "+fill("* FROM $", "* FROM $ WHERE d IN (#, #) AND k > #", "s FROM $ WHERE d = # AND k IN (#, #) AND c <= # ORDER BY k ASC", "* FROM $ WHERE k = # AND c > #",
+			"k, count(*) FROM $ GROUP BY d, k", "c, max(j) FROM $ WHERE d = # GROUP BY k, c ORDER BY k ASC", "* FROM $ WHERE d = # AND k = # AND c = # AND j = #")+limit+" ALLOW FILTERING", page, "v", "twin")
+	}
+	got, err := answers(t.Context(), startNode(t, ""), "d", steps)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i := range got {
+		if got[i] = slices.DeleteFunc(rowsOnly(got[i]), func(line string) bool { return strings.HasPrefix(line, "d.") }); strings.Contains(fmt.Sprint(got[i]), "error") {
+			t.Fatalf("%s: %s", steps[i].Statement, got[i])
+		}
+	}
+	for _, i := range pairs {
+		if !slices.Equal(got[i], got[i+1]) {
+			t.Fatalf("%s (%s)\n got %q\nwant %q", steps[i].Statement, steps[i].Options, got[i], got[i+1])
+		}
+	}
+}

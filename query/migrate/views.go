@@ -1,0 +1,61 @@
+package migrate
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"nodedb/query/session"
+	"nodedb/vnodes/types"
+)
+
+// makeViews makes the materialized views of the tables that are brought. They fill by themselves.
+func (m *migration) makeViews(ctx context.Context, k *keyspace) error {
+	views, err := m.from.Rows(ctx, "SELECT view_name, base_table_name, where_clause, include_all_columns FROM system_schema.views WHERE keyspace_name = ?", []byte(k.name))
+	if err != nil {
+		return err
+	}
+	for _, v := range views {
+		if !m.o.wants(k.name, string(v[1])) {
+			continue
+		}
+		columns, err := m.from.Rows(ctx, "SELECT column_name, kind, position, clustering_order FROM system_schema.columns WHERE keyspace_name = ? AND table_name = ?", []byte(k.name), v[0])
+		if err != nil {
+			return err
+		}
+		if _, err := m.to.Exec(ctx, createView(types.QuoteName(k.name), v, columns)); err != nil {
+			if session.Passing(err) {
+				return err
+			}
+			m.note("%s: the materialized view %s was not made: %v", k.name, v[0], err)
+		}
+	}
+	return nil
+}
+
+// createView is the statement of a view, by its rows of system_schema as makeViews reads them.
+func createView(keyspace string, view [][]byte, columns [][][]byte) string {
+	slices.SortStableFunc(columns, func(a, b [][]byte) int { return bytes.Compare(a[2], b[2]) })
+	var all, partition, order []string
+	clustering := ""
+	for _, c := range columns {
+		name := types.QuoteName(string(c[0]))
+		switch all = append(all, name); string(c[1]) {
+		case "partition_key":
+			partition = append(partition, name)
+		case "clustering":
+			clustering, order = clustering+", "+name, append(order, name+" "+string(c[3]))
+		}
+	}
+	if bytes.Equal(view[3], []byte{1}) {
+		all = []string{"*"}
+	}
+	text := fmt.Sprintf("CREATE MATERIALIZED VIEW IF NOT EXISTS %s.%s AS SELECT %s FROM %s.%s WHERE %s PRIMARY KEY ((%s)%s)",
+		keyspace, types.QuoteName(string(view[0])), strings.Join(all, ", "), keyspace, types.QuoteName(string(view[1])), view[2], strings.Join(partition, ", "), clustering)
+	if order != nil {
+		text += " WITH CLUSTERING ORDER BY (" + strings.Join(order, ", ") + ")"
+	}
+	return text
+}
