@@ -82,10 +82,17 @@ func (t *target) indexes(from *schema.Table) (statements []string) {
 		}
 		statements = append(statements, unlessThere("INDEX", x.Create(&t.Table)))
 	}
+	for _, view := range from.Views {
+		v := view.Of(&t.Table)
+		if t.Name != from.Name {
+			v.Name = t.Name + "_" + strings.TrimPrefix(v.Name, from.Name+"_")
+		}
+		statements = append(statements, unlessThere("VIEW", v.Create(false)))
+	}
 	return statements
 }
 
-// keyspace gives the statements that make a keyspace and its types. One that exists keeps its replication.
+// keyspace gives the statements that make a keyspace, its types and its functions. One that exists keeps its replication.
 func (r *restoring) keyspace(ks schema.Keyspace, name string, exists bool) (statements []string) {
 	if ks.Name = name; !exists {
 		if fit := r.replication(&ks); !maps.Equal(fit, ks.Options) {
@@ -96,6 +103,13 @@ func (r *restoring) keyspace(ks schema.Keyspace, name string, exists bool) (stat
 	}
 	for _, t := range ks.TypesInOrder() {
 		statements = append(statements, unlessThere("TYPE", ks.CreateType(t)))
+	}
+	for _, kind := range []string{"FUNCTION", "AGGREGATE"} {
+		for _, f := range ks.Functions {
+			if strings.EqualFold(f.Kind(), kind) {
+				statements = append(statements, unlessThere(kind, f.Create(name)))
+			}
+		}
 	}
 	return statements
 }

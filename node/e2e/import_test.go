@@ -155,6 +155,7 @@ func TestImport(t *testing.T) {
 	target := startCluster(t, 1).Nodes[0]
 	source, client := importFrom(t)
 	exec1(t, client, importSchema...)
+	exec1(t, client, "CREATE MATERIALIZED VIEW shop.by_c AS SELECT * FROM shop.keys WHERE k IS NOT NULL AND c > '' PRIMARY KEY (c, k) WITH CLUSTERING ORDER BY (k DESC)")
 	importChanges(t, client, 1, *importRows, 1)()
 	args := []string{source, target.Address, "--only", "shop"}
 
@@ -178,7 +179,7 @@ func TestImport(t *testing.T) {
 	}
 	here, all := dial(t, target), slices.Sorted(maps.Keys(importValues))
 	for _, cql := range []string{"SELECT * FROM shop.every", "SELECT " + strings.Join(all, ", ") + ", writetime(s2), writetime(text1), writetime(list1), writetime(map1), writetime(place1) FROM shop.every",
-		"SELECT k, v, w, writetime(v) FROM shop.short", "SELECT * FROM shop.keys", "SELECT * FROM shop.hits"} {
+		"SELECT k, v, w, writetime(v) FROM shop.short", "SELECT * FROM shop.keys", "SELECT * FROM shop.hits", "SELECT * FROM shop.by_c"} {
 		want, err := proc.Ask(t.Context(), client, consistency.Quorum, cql)
 		got, err2 := proc.Ask(t.Context(), here, consistency.Quorum, cql)
 		if err != nil || err2 != nil || len(want) == 0 {

@@ -171,7 +171,7 @@ func (t *Table) BaseToken(key []byte) (vnodes.Token, bool) {
 // createView writes what stands before a view's options in DESCRIBE.
 func (t *Table) createView(b *strings.Builder) {
 	selected, keyspace := "*", types.QuoteName(t.Keyspace)
-	if t.View.Columns != nil {
+	if t.View.Columns != nil || len(t.Base.Statics) > 0 { // which came later, and * would be refused for
 		selected = names(t.Columns)
 	}
 	fmt.Fprintf(b, "CREATE MATERIALIZED VIEW %s.%s AS\n    SELECT %s\n    FROM %s.%s\n    WHERE %s\n", keyspace, types.QuoteName(t.Name), selected, keyspace, types.QuoteName(t.Base.Name), t.View.WhereText())
