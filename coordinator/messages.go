@@ -148,7 +148,7 @@ func (m *ReadMessage) encodeTo(e *encoder) {
 	e.uint(uint64(s.ByteLimit))
 	e.uint(uint64(s.WorkLimit))
 	if s.Among != nil {
-		e.among(s.Among)
+		e.among(s.Base, s.Among)
 		return
 	}
 	if s.Count || m.Serial || s.Match != nil { // left out where it isn't so, as older nodes do
@@ -163,12 +163,13 @@ func (m *ReadMessage) encodeTo(e *encoder) {
 	}
 }
 
-// among ends the read of a view: no count, not serial, no match, and its ranges.
-func (e *encoder) among(ranges []vnodes.Range) {
+// among ends the read of a view: no count, not serial, no match, then its table and its ranges.
+func (e *encoder) among(base row.StorageID, ranges []vnodes.Range) {
 	e.bool(false)
 	e.bool(false)
 	e.uint(0)
 	e.bytes(nil)
+	e.uint(uint64(base))
 	e.array(len(ranges))
 	for _, r := range ranges {
 		e.int(int64(r.Start))
@@ -343,7 +344,7 @@ func DecodeRead(body []byte) (*ReadMessage, error) {
 		s.Match = &storage.Match{Index: row.StorageID(d.uint()), Value: d.bytes()}
 	}
 	if d.err == nil && d.r.Len() > 0 {
-		s.Match = nil
+		s.Match, s.Base = nil, row.StorageID(d.uint())
 		for n := d.array(); n > 0 && d.err == nil; n-- {
 			s.Among = append(s.Among, vnodes.Range{Start: vnodes.Token(d.int()), End: vnodes.Token(d.int())})
 		}

@@ -102,7 +102,7 @@ func (v *viewRead) cut(wanted int) (requests []ReadRequest, err error) {
 	}
 	for _, among := range parts {
 		requests = append(requests, ReadRequest{Level: v.r.Level, Table: v.r.Table, Trace: v.r.Trace, ring: view.Ring.Epoch(), Spec: storage.ReadSpec{
-			Storage: s.Storage, Token: s.Token, Key: s.Key, Range: s.Range, Slices: s.Slices, Reverse: s.Reverse, After: s.After, Now: s.Now, Among: among,
+			Storage: s.Storage, Token: s.Token, Key: s.Key, Range: s.Range, Slices: s.Slices, Reverse: s.Reverse, After: s.After, Now: s.Now, Among: among, Base: v.r.Table.Base.Storage,
 			RowLimit: min(wanted, 2*wanted/len(parts)+2), ByteLimit: viewBytes/len(parts) + 1,
 		}})
 	}

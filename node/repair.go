@@ -118,7 +118,7 @@ const lineTimeout = 30 * time.Second
 
 // repairTable answers POST /v1/repair/KEYSPACE/TABLE[?verify=true]: a line of JSON for each look at the progress, the last with ended.
 func (n *Node) repairTable(w http.ResponseWriter, r *http.Request) {
-	t, ok := n.cluster.Catalog().Table(r.PathValue("keyspace"), r.PathValue("table"))
+	t, ok := n.cluster.Catalog().Holder(r.PathValue("keyspace"), r.PathValue("table"))
 	verify, err := strconv.ParseBool(orElse(r.URL.Query().Get("verify"), "false"))
 	switch {
 	case err != nil:

@@ -62,6 +62,9 @@ func (s *scan) block(ctx context.Context, t *task) (b *block, kept bool) {
 	if s.BlockBytes == 0 || t.key != nil || slices.ContainsFunc(s.reads, func(c sql.Selector) bool { return c.Computed }) || !s.aloneEnough(view, t.Range) {
 		return nil, false
 	}
+	if table.View != nil || table.Masked() { // a view's rows lie on all nodes, and a block is shown to all roles
+		return nil, false
+	}
 	var unread error // by this replica: another may have them
 	defer flow.Catch(&unread)
 	key := blockKey{table.Storage, table.Epoch, view.Ring.Epoch(), t.Range, string(t.After)}

@@ -131,6 +131,9 @@ func (q *query) tasks(x *flow.Run, node *sql.Scan) (list []task, where string) {
 	if !q.Guardrails.AllowFiltering {
 		flow.Failf("guardrail allow_filtering violated: the query would read all of %s (allow_filtering_enabled); name its partitions", node.Table.Name)
 	}
+	if node.Table.View != nil { // each of its pages asks the whole ring
+		return []task{{Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}}}, node.ByToken()
+	}
 	place, _ := placement(q.Cluster.View(), node)
 	small := q.small[node.Table.Storage%smallTables].Load() == uint32(node.Table.Storage)
 	for at := vnodes.MinToken; at < vnodes.MaxToken; {

@@ -203,3 +203,23 @@ func TestPermissionsAndAudit(t *testing.T) {
 		}
 	}
 }
+
+func TestMasksAndViews(t *testing.T) {
+	c := start(t, 1, 1, "authenticator=PasswordAuthenticator", "authorizer=CassandraAuthorizer")[0]
+	c.fill(1, 1)
+	for _, text := range []string{"CREATE TABLE pay (k int PRIMARY KEY, n int MASKED WITH DEFAULT)", "CREATE MATERIALIZED VIEW paid AS SELECT * FROM pay WHERE k > 0 PRIMARY KEY (k)",
+		"INSERT INTO pay (k, n) VALUES (1, 7)", "CREATE ROLE a", "GRANT SELECT ON pay TO a"} {
+		c.must("%s", text)
+	}
+	a := *c
+	a.session = query.Session{Keyspace: "ks", Identity: "a"}
+	for _, from := range []string{"pay", "pay", "paid"} { // the second time it is known to be small
+		text := "SELECT * FROM " + from + " x WHERE n + 1 = 8"
+		if res, err := c.page(text, nil); err != nil || res.RowCount != 1 {
+			t.Errorf("%s, unmasked: %+v, %v", text, res, err)
+		}
+		if res, err := a.page(text, nil); err != nil || res.RowCount != 0 {
+			t.Errorf("%s, masked: %+v, %v", text, res, err)
+		}
+	}
+}

@@ -109,3 +109,10 @@ func TestAViewShowsOnlyWhatIsDurable(t *testing.T) {
 		t.Errorf("a read before the sync gave %d bytes, %v", len(page), err)
 	}
 }
+
+func TestAViewMeetsWhatItsTableHasLost(t *testing.T) {
+	spec := ReadSpec{Storage: plainView.ID, Base: testTable, Token: 50, Key: []byte("a"), Among: []vnodes.Range{{Start: 0, End: 10}}}
+	if !(Span{testTable, 5, 6}).Meets(&spec) || (Span{testTable, 11, 60}).Meets(&spec) {
+		t.Error("what counts is where its rows lie in the table")
+	}
+}

@@ -64,6 +64,9 @@ func (s Span) Within(r vnodes.Range) (common []vnodes.Range) {
 
 // Meets reports whether a read asks for anything of a span.
 func (s Span) Meets(spec *ReadSpec) bool {
+	if spec.Among != nil {
+		return spec.Base == s.Storage && slices.ContainsFunc(spec.Among, func(r vnodes.Range) bool { return len(s.Within(r)) > 0 })
+	}
 	if spec.Key != nil {
 		return spec.Storage == s.Storage && s.First <= spec.Token && spec.Token <= s.Last
 	}

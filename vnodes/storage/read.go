@@ -53,6 +53,7 @@ type ReadSpec struct {
 	After   *row.Position
 	// Among makes it a read of a view, of which all else speaks: of the rows whose tokens in its table lie in these ranges. They ascend and don't wrap.
 	Among []vnodes.Range
+	Base  row.StorageID // that table
 	// Until ends a range read behind a place where Range would go on: behind a row (its header comes before it), or a partition (Done). It doesn't
 	// travel.
 	Until *row.Position
