@@ -98,7 +98,9 @@ func (d *redelivery) plan(mutation []byte) error {
 		return fmt.Errorf("keyspace %q: %w", table.Keyspace, ErrNoKeyspace)
 	}
 	for _, n := range place.Replicas(token).All() {
-		d.assign(n, mutation)
+		if n.State != vnodes.StateRemoving { // it never comes back, and its removal may wait for this batch
+			d.assign(n, mutation)
+		}
 	}
 	return nil
 }
