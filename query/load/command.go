@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"slices"
 	"strconv"
 	"strings"
@@ -71,6 +72,9 @@ func Command(interruptible func() (context.Context, context.CancelFunc)) *cli.Co
 }
 
 func runCommand(ctx context.Context, c *cli.Context) error {
+	if os.Getenv("GOGC") == "" {
+		debug.SetGCPercent(200) // little is alive, and all rows are garbage soon
+	}
 	files, host := filesAndHost(c.Args().Slice())
 	if len(files) == 0 || c.String("table") == "" {
 		return usage("load takes FILE (or -), --table KEYSPACE.TABLE, and a HOST; see nodedb load --help")

@@ -242,8 +242,10 @@ func parseClock(s string) (nanos int64, rest string, seconds, ok bool) {
 // optionally followed (after a blank or none) by a zone: Z, UTC, GMT, +hh, +hhmm, +hh:mm, or a name (zone.go). Without a zone it is UTC. Digits below the
 // millisecond are cut off, as Cassandra does.
 func ParseTimestamp(s string) (int64, error) {
-	if v, err := strconv.ParseInt(s, 10, 64); err == nil {
-		return v, nil
+	if strings.LastIndexByte(s, '-') <= 0 { // else it is no number, and an error costs more than a date
+		if v, err := strconv.ParseInt(s, 10, 64); err == nil {
+			return v, nil
+		}
 	}
 	ms, ok := parseTimestamp(s)
 	if !ok {
