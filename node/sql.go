@@ -45,7 +45,7 @@ func (n *Node) servePostgres(ask authenticator) error {
 	if err != nil {
 		return busy("postgres_port", err)
 	}
-	o := pgwire.Options{Engine: n.doors.engine, Logger: n.logger, Authenticate: ask, RequireTLS: c.ClientEncryption == "required"}
+	o := pgwire.Options{Engine: n.doors.engine, Logger: n.logger, Authenticate: ask, Certified: n.certifiedCQL, RequireTLS: c.ClientEncryption == "required"}
 	if c.ClientEncryption != "none" {
 		o.TLS = n.certificate.ForClients(c.RequireClientAuth)
 	}

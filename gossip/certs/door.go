@@ -33,8 +33,11 @@ func (d *Door) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Conn{Conn: c, door: d}, nil
+	return d.Wrap(c), nil
 }
+
+// Wrap is for a connection whose protocol has come to TLS by itself.
+func (d *Door) Wrap(c net.Conn) *Conn { return &Conn{Conn: c, door: d} }
 
 // Conn is a connection of a Door. It is read before anything is written.
 type Conn struct {

@@ -2,6 +2,7 @@ package flow
 
 import (
 	"math"
+	"slices"
 	"strings"
 
 	"github.com/axiomhq/hyperloglog"
@@ -87,6 +88,8 @@ func (s *sum) add(args []*Vector, i int) int {
 	switch v := args[0]; {
 	case v.Class == Floats:
 		s.float += v.F[i]
+	case v.Class == Decimals && s.exact.isNear(&v.D[i]):
+		s.exact.small += v.D[i].small
 	case v.Class == Decimals:
 		s.exact = s.exact.add(v.D[i])
 	case s.exact.large == nil && sumFits(s.exact.small, v.I[i]):
@@ -239,6 +242,12 @@ func (o *ordered) add(args []*Vector, i int) int {
 func (o *ordered) result(out *Vector, i int) {
 	if o.values == nil {
 		out.Null[i] = o.call.Name != "ts_change_count"
+		return
+	}
+	if v := o.values; len(o.keys) == 1 && o.keys[0] == v && !o.call.Order[0].Desc && (v.Class == Ints || v.Class == Floats && !slices.ContainsFunc(v.F, math.IsNaN)) {
+		slices.Sort(v.I)
+		slices.Sort(v.F)
+		o.finish(out, i, v, o.option)
 		return
 	}
 	o.finish(out, i, o.values.pick(o.x.sorted(o.call.Order, o.keys, len(o.values.Null))), o.option)

@@ -22,6 +22,8 @@ type Decimal struct {
 // smallDigits is how many digits always fit 64 bits.
 const smallDigits = 18
 
+var powers = [smallDigits + 1]int64{1, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9, 1e10, 1e11, 1e12, 1e13, 1e14, 1e15, 1e16, 1e17, 1e18}
+
 func decimalOf(n *big.Int, scale int32) Decimal {
 	if n.BitLen() >= 8*types.MaxVarintBytes || max(scale, -scale) > types.MaxDecimalScale {
 		Failf("decimal out of range")
@@ -73,11 +75,16 @@ func (d Decimal) widen(scale int32) Decimal {
 		return d
 	}
 	if d.large == nil && by <= smallDigits {
-		if f := int64(math.Pow10(int(by))); productFits(d.small, f) {
+		if f := powers[by]; productFits(d.small, f) {
 			return Decimal{small: d.small * f, scale: scale}
 		}
 	}
 	return decimalOf(new(big.Int).Mul(d.unscaled(), tenTo(by)), scale)
+}
+
+// isNear reports whether a sum is that of the two smalls.
+func (d *Decimal) isNear(o *Decimal) bool {
+	return d.scale == o.scale && d.large == nil && o.large == nil && sumFits(d.small, o.small)
 }
 
 func (d Decimal) add(o Decimal) Decimal {

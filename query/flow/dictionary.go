@@ -1,6 +1,9 @@
 package flow
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // maxDictionary is how many distinct texts a vector may have to get codes.
 const maxDictionary = 4096
@@ -60,6 +63,23 @@ func (v *Vector) copyAt(at int, o *Vector) {
 	copy(to.F, o.F)
 	copy(to.S, o.S)
 	copy(to.D, o.D)
+}
+
+// total reports a test of one column with constants that no value makes fail.
+func (e *Expr) total() bool {
+	_, compares := comparisons[e.Op]
+	return (compares || e.Op == OpIn || e.Op == "like" || e.Op == "ilike") && e.Args[0].Op == OpColumn && !slices.ContainsFunc(e.Args[1:], func(a *Expr) bool { return !a.Fixed() })
+}
+
+// byDictionary evaluates what is total once for each distinct text; nil: that saves nothing.
+func (x *Run) byDictionary(e *Expr, b *Batch) *Vector {
+	v := b.Cols[e.Args[0].Index]
+	if v.dictionary == nil || 2*len(v.dictionary.S) > b.N {
+		return nil
+	}
+	texts := &Batch{N: len(v.dictionary.S)}
+	texts.Put(e.Args[0].Index, v.dictionary)
+	return x.compute(e, texts).pick(v.codes)
 }
 
 // combined gives each of n rows a number below size that stands for its values; nil: the columns have no such small numbers.

@@ -156,6 +156,10 @@ func (x *Run) eval(e *Expr, b *Batch) *Vector {
 		return b.Cols[e.Index]
 	case e.Fixed() && b.N > 1:
 		return x.Scalar(e).pick(zeros(b.N))
+	case e.Type.Kind == types.Boolean && e.total():
+		if v := x.byDictionary(e, b); v != nil {
+			return v
+		}
 	}
 	return x.compute(e, b)
 }
@@ -288,6 +292,10 @@ func (x *Run) in(e *Expr, b *Batch) *Vector {
 func (x *Run) passing(conditions []*Expr, b *Batch) []int32 {
 	rows := upTo(b.N)
 	for _, c := range conditions {
+		if kept, ok := x.sift(c, b, rows); ok {
+			rows = kept
+			continue
+		}
 		n := 0
 		for i, holds := range x.evalRows(c, b, rows).I {
 			rows[n] = rows[i]
@@ -296,6 +304,29 @@ func (x *Run) passing(conditions []*Expr, b *Batch) []int32 {
 		rows = rows[:n]
 	}
 	return rows
+}
+
+// sift keeps, in place and without a copy of any value, the rows in which a column of numbers compares so with a constant. False: it is another condition.
+func (x *Run) sift(c *Expr, b *Batch, rows []int32) ([]int32, bool) {
+	gives, ok := comparisons[c.Op]
+	if !ok || len(rows) == 0 || c.Args[0].Relabelled().Op != OpColumn || !c.Args[1].Fixed() || ClassOf(c.Args[1].Type) == Strings {
+		return nil, false
+	}
+	v, with, n := b.Cols[c.Args[0].Relabelled().Index], x.Scalar(c.Args[1]), int64(0)
+	switch {
+	case with.Null[0]:
+	case v.Class == Ints:
+		for _, r := range rows {
+			rows[n] = r
+			n += gives[truth(v.I[r] >= with.I[0])+truth(v.I[r] > with.I[0])] &^ truth(v.Null[r])
+		}
+	default:
+		for _, r := range rows {
+			rows[n] = r
+			n += gives[outcome(compare(v, int(r), with, 0))] &^ truth(v.Null[r])
+		}
+	}
+	return rows[:n], true
 }
 
 // Where gives the needed columns of the rows for which all conditions are true.

@@ -51,8 +51,8 @@ func define(name string, k kernel, result *types.Type, args ...*types.Type) {
 	functions[name] = append(functions[name], &Function{name, args, result, k})
 }
 
-// strict calls f for each row without a NULL, and makes the others NULL.
-func strict(out *Vector, args []*Vector, f func(i int)) {
+// nullsOf makes the rows NULL in which an argument is.
+func nullsOf(out *Vector, args []*Vector) {
 	for _, a := range args {
 		for i, null := range a.Null {
 			if null {
@@ -60,6 +60,11 @@ func strict(out *Vector, args []*Vector, f func(i int)) {
 			}
 		}
 	}
+}
+
+// strict calls f for each row without a NULL, and makes the others NULL.
+func strict(out *Vector, args []*Vector, f func(i int)) {
+	nullsOf(out, args)
 	made := 0
 	for i, null := range out.Null {
 		if null {
@@ -83,7 +88,16 @@ func of1[A, R value](f func(A) R) kernel {
 func of2[A, B, R value](f func(A, B) R) kernel {
 	return func(out *Vector, args []*Vector) {
 		r, a, b := valuesOf[R](out), valuesOf[A](args[0]), valuesOf[B](args[1])
-		strict(out, args, func(i int) { r[i] = f(a[i], b[i]) })
+		if out.Class == Strings {
+			strict(out, args, func(i int) { r[i] = f(a[i], b[i]) })
+			return
+		}
+		nullsOf(out, args)
+		for i, null := range out.Null { // arithmetic: a call less for each row
+			if !null {
+				r[i] = f(a[i], b[i])
+			}
+		}
 	}
 }
 
@@ -158,11 +172,23 @@ func elementsOf(v *Vector, i int) []*Vector {
 	return Decode(b[4:], types.Count(b[:4]), v.Type.Elems)
 }
 
+// Elements gives those of one collection, of a map its values; of NULL none.
+func Elements(v *Vector) *Vector {
+	last := len(v.Type.Elems) - 1
+	if v.Null[0] {
+		return NewVector(v.Type.Elems[last], 0)
+	}
+	return elementsOf(v, 0)[last]
+}
+
 // Contains says whether a value is among a collection's elements of the type Elems[part].
 func Contains(op string, collection, element *Expr, part int) *Expr {
 	return call(op, boolean, func(out *Vector, args []*Vector) {
+		var list *Vector
 		strict(out, args, func(i int) {
-			list := elementsOf(args[0], i)[part]
+			if list == nil || !collection.Fixed() {
+				list = elementsOf(args[0], i)[part]
+			}
 			for j, null := range list.Null {
 				out.I[i] |= truth(!null && compare(list, j, args[1], i) == 0)
 			}

@@ -125,6 +125,12 @@ func (t *groups) add(all *Batch, groupOf []int32) {
 			args, numbers = (&Batch{b.N, args}).pick(rows).Cols, pick(numbers, rows, 0)
 		}
 		states, required, bytes := t.states[k], args[:len(c.Args)], 0
+		if c.Name == "count" {
+			for i, g := range numbers {
+				*states[g].(*counter) += counter(truth(len(required) == 0 || !required[0].Null[i]))
+			}
+			continue
+		}
 		for i, g := range numbers {
 			if !anyNull(required, i) {
 				bytes += states[g].add(args, i)

@@ -2,11 +2,13 @@ package pgwire
 
 import (
 	"context"
-	"crypto/tls"
 	"encoding/binary"
+	"net"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgproto3"
+
+	"nodedb/gossip/certs"
 )
 
 // login leads to the first ReadyForQuery.
@@ -35,7 +37,7 @@ func (c *conn) login() error {
 			_, err = c.socket.Write([]byte{'N'})
 		} else {
 			_, err = c.socket.Write([]byte{'S'})
-			c.speakOn(tls.Server(c.socket, c.server.TLS)) // what was read ahead in the clear is dropped
+			c.speakOn((&certs.Door{Config: c.server.TLS}).Wrap(c.socket)) // what was read ahead in the clear is dropped
 			encrypted = true
 		}
 		if err != nil {
@@ -48,7 +50,7 @@ func (c *conn) welcome(m *pgproto3.StartupMessage) error {
 	if m.ProtocolVersion != pgproto3.ProtocolVersion30 {
 		c.Send(&pgproto3.NegotiateProtocolVersion{NewestMinorProtocol: pgproto3.ProtocolVersion30})
 	}
-	if c.server.Authenticate != nil {
+	if c.session.Identity = c.server.Certified(c.socket); c.session.Identity == "" && c.server.Authenticate != nil {
 		if err := c.password(m.Parameters["user"]); err != nil {
 			return err
 		}
@@ -80,7 +82,8 @@ func (c *conn) password(user string) error {
 	}
 	ctx, cancel := context.WithTimeout(c.server.ctx, loginTimeout)
 	defer cancel()
-	if c.session.Identity, err = c.server.Authenticate(ctx, c.session.Client, user, given.Password); err != nil {
+	from, _, _ := net.SplitHostPort(c.session.Client) // guesses are slowed by the machine that they come from
+	if c.session.Identity, err = c.server.Authenticate(ctx, from, user, given.Password); err != nil {
 		return coded{err, "28P01"}
 	}
 	return nil

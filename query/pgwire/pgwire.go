@@ -33,7 +33,8 @@ type Options struct {
 	Logger *slog.Logger
 	// Authenticate gives the role of a login; nil: nobody is asked.
 	Authenticate func(ctx context.Context, from, user, password string) (string, error)
-	TLS          *tls.Config // nil: none
+	Certified    func(net.Conn) string // the role that a client is by its certificate; "": none
+	TLS          *tls.Config           // nil: none
 	RequireTLS   bool
 }
 

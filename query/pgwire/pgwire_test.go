@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -104,6 +105,7 @@ func TestStatements(t *testing.T) {
 		says(t, c, step[0], step[1])
 	}
 	says(t, c, "SELECT * FROM t WHERE k = $1", "SELECT 1", 1)
+	says(t, c, "SELECT * FROM t WHERE k = ANY($1)", "SELECT 2", `{1,"2",77}`)
 	says(t, c, "ALTER TABLE t DROP v", "ALTER TABLE")
 	says(t, c, "SELECT * FROM t WHERE k = $1", "0A000", 1)
 	says(t, c, "SELECT * FROM t WHERE k = $1", "SELECT 1", 1)
@@ -135,6 +137,7 @@ func TestLoginsAndTLS(t *testing.T) {
 	flow.Check(errors.Join(certs.Found(dir), certs.IssueNode(dir, address)))
 	c.Authenticator, c.Authorizer, c.ClientEncryption = "PasswordAuthenticator", "CassandraAuthorizer", "required"
 	c.TLSCert, c.TLSKey = filepath.Join(dir, address+".pem"), filepath.Join(dir, address+".key")
+	c.AuditLog = filepath.Join(dir, "audit")
 	password, secure := " password="+<-start(t, c), "sslmode=verify-full sslrootcert="+filepath.Join(dir, "ca.pem")
 	for with, want := range map[string]string{password: "28000", secure: "28P01"} {
 		if _, err := connect(t, with); stateOf(err) != want {
@@ -144,4 +147,7 @@ func TestLoginsAndTLS(t *testing.T) {
 	admin := flow.Must(connect(t, secure+password))
 	says(t, admin, "CREATE ROLE guest WITH PASSWORD = 'none' AND LOGIN = true; SELECT * FROM system_auth.roles", "SELECT 2")
 	says(t, flow.Must(connect(t, secure+" user=guest")), "SELECT * FROM system_auth.roles", "42501")
+	if log := flow.Must(os.ReadFile(c.AuditLog)); !regexp.MustCompile(`"client":"[\d.]+","role":"guest","category":"AUTH"`).Match(log) {
+		t.Errorf("logins are checked and kept by address, without the port:\n%s", log)
+	}
 }

@@ -1,6 +1,7 @@
 package pgwire
 
 import (
+	"bytes"
 	"context"
 	"encoding/hex"
 	"regexp"
@@ -87,6 +88,14 @@ func decode(b []byte, oid uint32, format int16, to *types.Type) []byte {
 	}
 	from := hintOf(oid)
 	switch isText := format == pgproto3.TextFormat || oid == pgtype.TextOID || oid == pgtype.VarcharOID || oid == pgtype.JSONOID; {
+	case isText && (to.Kind == types.List || to.Kind == types.Set) && bytes.HasPrefix(b, []byte("{")):
+		var elements []string
+		flow.Check(pgtype.NewMap().Scan(pgtype.TextArrayOID, pgproto3.TextFormat, b, &elements))
+		list := types.AppendCount(nil, len(elements))
+		for _, e := range elements {
+			list = flow.Parse(to.Elems[0], e).AppendElement(list, 0)
+		}
+		return list
 	case isText && len(to.Elems) > 0:
 		return flow.Must(to.FromJSON(b))
 	case isText && (to.Kind == types.Date || to.Kind == types.Time):

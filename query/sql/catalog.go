@@ -97,8 +97,11 @@ func catalogRows(c *schema.Catalog, row func(table string, values ...any)) {
 // catalog gives one of catalogs, unless the user has a table of that name.
 func (b *binder) catalog(f *syntax.From) (r relation, ok bool) {
 	columns, ok := catalogs[cmp.Or(f.Keyspace, "pg_catalog")+"."+f.Name]
-	if _, own := b.schema.Catalog.Table(cmp.Or(f.Keyspace, b.plan.Session), f.Name); own || !ok {
+	if _, own := b.schema.Catalog.Table(cmp.Or(f.Keyspace, b.plan.Session), f.Name); own || !ok && f.Keyspace != "pg_catalog" && f.Keyspace != "information_schema" {
 		return r, false
+	}
+	if !ok {
+		flow.Failf("of PostgreSQL's catalog there are only %s", strings.Join(slices.Sorted(maps.Keys(catalogs)), ", "))
 	}
 	var rows [][]any
 	catalogRows(b.schema.Catalog, func(table string, values ...any) {

@@ -101,6 +101,8 @@ func (k *block) call(e *syntax.Expr) *flow.Expr {
 	switch {
 	case e.Over != nil:
 		return k.window(name, e)
+	case name == "[]" && e.Args[0].Text == "current_schemas" && e.Args[1].Text == "1": // as JDBC asks
+		return k.function("current_schema")
 	case isWindow:
 		flow.Failf("%s needs OVER (…)", name)
 	case flow.FoldOf(name) != nil && len(e.Path) == 0:

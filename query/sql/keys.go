@@ -93,6 +93,8 @@ func (s *Scan) valuesOf(x *flow.Run, c *schema.Column, op string) ([][]byte, boo
 			for _, a := range e.Args[1:] {
 				list = append(list, x.Scalar(a))
 			}
+		case e.Op == "CONTAINS" && op == "=" && e.Args[0].Fixed() && s.isColumn(e.Args[1], c): // IN ?
+			list = append(list, flow.Elements(x.Scalar(e.Args[0])))
 		case e.Op == mirrored[op] && s.isColumn(e.Args[1], c) && e.Args[0].Fixed():
 			list = append(list, x.Scalar(e.Args[0]))
 		}
