@@ -18,6 +18,7 @@ import (
 	"nodedb/gossip/clock"
 	"nodedb/gossip/metalog"
 	"nodedb/gossip/rpc"
+	"nodedb/query/exchange"
 	"nodedb/query/native"
 	"nodedb/query/virtual"
 	"nodedb/vnodes"
@@ -49,8 +50,9 @@ type cluster struct {
 	admission   coordinator.Admission
 	traces      *trace.Recorder
 	settings    map[string]string
-	door        atomic.Pointer[native.Server] // nil until it is open
-	waits       sync.WaitGroup                // goroutines of Await
+	door        atomic.Pointer[native.Server]   // nil until it is open
+	sql         atomic.Pointer[exchange.Runner] // nil until then, and without SQL
+	waits       sync.WaitGroup                  // goroutines of Await
 }
 
 // View is the newest view applied here.

@@ -70,6 +70,7 @@ func (n *Node) serveDoors(passwords *login.Checker) error {
 	}
 	engine := query.NewEngine(n.cluster, o)
 	n.doors.engine = engine
+	n.cluster.sql.Store(engine.SQL())
 	cql, err := n.listen(n.Config.NativeTransportPort)
 	if err != nil {
 		return busy("native_transport_port", err)

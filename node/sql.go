@@ -8,6 +8,7 @@ import (
 	"nodedb/query/exchange"
 	"nodedb/query/flow"
 	"nodedb/query/pgwire"
+	"nodedb/query/virtual"
 	"nodedb/vnodes/storage"
 )
 
@@ -24,15 +25,25 @@ func (n *Node) sqlOptions() (*exchange.Options, error) {
 		Self: n.cluster.self, DC: c.Datacenter, Release: n.Release, Cluster: n.cluster, Transport: n.transport, Guardrails: &c.Guardrails, Logger: n.logger, Now: n.Host.Wall,
 		Pool:    &flow.Pool{Query: cmp.Or(c.SQLQueryMemory, total/2), Total: total, Disk: c.SQLSpillSize, Create: create},
 		Timeout: time.Duration(c.SQLRequestTimeout), BlockBytes: cmp.Or(c.SQLBlockCacheSize, share/2) >> 20 << 20, ReadOwn: n.replica.Read, Changed: n.engine.Changed,
+		Requests: n.coordinator.Stats().Answered.Load,
 	}, err
 }
 
 func (n *Node) handleSQL(in *rpc.Inbound) {
-	if !n.ready.Load() || n.doors.engine.SQL() == nil {
+	r := n.cluster.sql.Load()
+	if r == nil {
 		in.Reply(nil, &rpc.RemoteError{Code: rpc.CodeNotReady, Message: "the node runs no SQL now"})
 		return
 	}
-	n.doors.engine.SQL().Handle(in)
+	r.Handle(in)
+}
+
+// Queries are those of SQL that this node was asked.
+func (c *cluster) Queries() []virtual.Query {
+	if r := c.sql.Load(); r != nil {
+		return r.Queries()
+	}
+	return nil
 }
 
 // servePostgres opens PostgreSQL's door, if it has a port.

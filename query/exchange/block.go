@@ -19,8 +19,9 @@ import (
 // It is never stale. The table's log of changes is looked at before rows are read, and a write enters that log before it is acknowledged: so what a block may
 // lack is in the log behind its version, and those partitions are read again. Nothing is merged here: the read path alone knows timestamps and tombstones.
 type block struct {
-	*flow.Batch          // a column for each selector
-	selectors   []string // the token first
+	rows        int
+	columns     []*flow.Packed // one for each selector
+	selectors   []string       // the token first
 	next        []byte
 	version     uint64
 	from, until int64 // the seconds in which none of its cells expires
@@ -29,11 +30,19 @@ type block struct {
 // rowsPerSeek is how many rows are read in the time that finding a partition takes.
 const rowsPerSeek = 32
 
-func (b *block) columnsOf(selectors []string) (list []*flow.Vector) {
-	for _, s := range selectors {
-		list = append(list, b.Cols[slices.Index(b.selectors, s)])
+func (b *block) rowsFor(s *scan) flow.Node {
+	n := &flow.Block{N: b.rows, Columns: map[int]*flow.Packed{}, Where: s.node.Where}
+	for _, c := range s.reads {
+		n.Columns[c.Index] = b.columns[slices.Index(b.selectors, c.CQL)]
 	}
-	return list
+	return n
+}
+
+func (b *block) pack(page *flow.Batch) {
+	b.rows, b.columns = page.N, nil
+	for _, v := range page.Cols {
+		b.columns = append(b.columns, flow.Pack(v))
+	}
 }
 
 func placement(v *coordinator.View, node *sql.Scan) (*vnodes.Placement, vnodes.Replication) {
@@ -83,8 +92,9 @@ func (s *scan) block(ctx context.Context, t *task) (b *block, kept bool) {
 	fresh.version = version
 	if kept = known && len(fresh.selectors) == len(old.selectors) && old.from <= now && now < old.until && s.patch(ctx, &fresh, t, changed); !kept {
 		fresh.from, fresh.until = math.MinInt64, math.MaxInt64
-		fresh.Batch, fresh.next = s.read(ctx, s.own, s.planOf(fresh.selectors, s.node.ByToken()), bounds(t.Range), t.After)
-		fresh.Compact()
+		var page *flow.Batch
+		page, fresh.next = s.read(ctx, s.own, s.planOf(fresh.selectors, s.node.ByToken()), bounds(t.Range), t.After)
+		fresh.pack(page)
 	}
 	s.blocks.put(key, &fresh)
 	return &fresh, kept
@@ -98,24 +108,28 @@ func (s *scan) patch(ctx context.Context, b *block, t *task, changed []vnodes.To
 	if len(changed) == 0 {
 		return true
 	}
-	if len(changed) > 1+b.N/rowsPerSeek || cutBelow && changed[0] == low || cutAbove && changed[len(changed)-1] == high {
+	if len(changed) > 1+b.rows/rowsPerSeek || cutBelow && changed[0] == low || cutAbove && changed[len(changed)-1] == high {
 		return false
 	}
-	p, tokens := s.planOf(b.selectors, s.node.ByToken()), b.Cols[0].I
+	old := &flow.Batch{N: b.rows}
+	for _, c := range b.columns {
+		old.Cols = append(old.Cols, c.Unpack())
+	}
+	p, tokens := s.planOf(b.selectors, s.node.ByToken()), old.Cols[0].I
 	var parts []*flow.Batch
-	at, rows := 0, b.N
+	at, rows := 0, b.rows
 	for _, c := range changed {
 		partition, more := s.read(ctx, s.own, p, bounds(vnodes.Range{Start: c - 1, End: c}), nil)
 		from, _ := slices.BinarySearch(tokens, int64(c))
-		parts = append(parts, b.Slice(at, from), partition)
-		for at = from; at < b.N && tokens[at] == int64(c); {
+		parts = append(parts, old.Slice(at, from), partition)
+		for at = from; at < b.rows && tokens[at] == int64(c); {
 			at++
 		}
 		if rows += partition.N - (at - from); more != nil || rows > 2*pageRows {
 			return false
 		}
 	}
-	b.Batch = flow.Splice(append(parts, b.Slice(at, b.N)))
+	b.pack(flow.Splice(append(parts, old.Slice(at, b.rows))))
 	return true
 }
 

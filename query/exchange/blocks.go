@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	coldAfter     = 15 * time.Minute // a block that nobody reads for so long is dropped
-	blockOverhead = 1 << 10          // bytes
+	coldAfter      = 15 * time.Minute // a block that nobody reads for so long is dropped
+	columnOverhead = 512              // bytes
 )
 
 type blockKey struct {
@@ -58,12 +58,10 @@ func (c *blocks) put(key blockKey, b *block) {
 	c.mu.timer.Reset(coldAfter)
 	k := &keptBlock{block: b, key: key, used: time.Now()}
 	if e := c.mu.byKey[key]; e != nil {
-		if old := c.drop(e); old.Batch == b.Batch {
-			k.bytes = old.bytes
-		}
+		c.drop(e)
 	}
-	if k.bytes == 0 {
-		k.bytes = int64(blockOverhead + b.Bytes())
+	for _, column := range b.columns {
+		k.bytes += int64(columnOverhead + column.Bytes())
 	}
 	c.mu.byKey[key], c.mu.bytes = c.mu.byUse.PushBack(k), c.mu.bytes+k.bytes
 	for e := c.mu.byUse.Front(); e != nil && (c.mu.bytes > c.most || k.used.Sub(e.Value.(*keptBlock).used) > coldAfter); e = c.mu.byUse.Front() {
@@ -72,11 +70,10 @@ func (c *blocks) put(key blockKey, b *block) {
 }
 
 // drop REQUIRES: mu is held.
-func (c *blocks) drop(e *list.Element) *keptBlock {
+func (c *blocks) drop(e *list.Element) {
 	k := c.mu.byUse.Remove(e).(*keptBlock)
 	delete(c.mu.byKey, k.key)
 	c.mu.bytes -= k.bytes
-	return k
 }
 
 func (c *blocks) clear() {

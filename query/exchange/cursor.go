@@ -13,6 +13,7 @@ import (
 	"nodedb/query/exec"
 	"nodedb/query/flow"
 	"nodedb/query/plan"
+	"nodedb/query/virtual"
 	"nodedb/query/wire"
 	"nodedb/vnodes"
 )
@@ -229,6 +230,17 @@ func (r *Runner) fetch(ctx context.Context, f *fetch) (*exec.Result, error) {
 	default:
 		return c.ask(ctx, f.State.Page, f.Rows)
 	}
+}
+
+// Queries tells how far those are that this node was asked.
+func (r *Runner) Queries() (list []virtual.Query) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, c := range r.mu.cursors {
+		list = append(list, virtual.Query{ID: int64(xxhash.Sum64(c.id[:]) >> 11), Text: c.plan.Text, Role: c.terms.Identity, Age: time.Since(c.begun), Waits: c.idle.Load() != 0,
+			Rows: c.rows.Load(), Pages: c.pages.Load(), KnownPages: c.known.Load()})
+	}
+	return list
 }
 
 // Abandon ends the query of a page state that this node has given.

@@ -1,5 +1,5 @@
 // Package exchange runs SQL on a cluster: scans are cut into tasks for the nodes that own the rows, and results wait in cursors for their next page. It may
-// import query/sql, query/flow, query/exec, query/plan, query/wire, query/guardrails and lower floors. Start reading at Runner, then scan.go.
+// import query/sql, query/flow, query/exec, query/plan, query/wire, query/guardrails, query/virtual and lower floors. Start reading at Runner, then scan.go.
 package exchange
 
 import (
@@ -37,6 +37,7 @@ type Options struct {
 	Pool       *flow.Pool
 	Timeout    time.Duration // of one page of a result
 	BlockBytes int64         // memory of column blocks; 0: none are kept
+	Requests   func() int64  // how many of the application were answered so far
 
 	// ReadOwn reads this node's replica, and Changed tells what was written to it (storage.Engine.Changed).
 	ReadOwn func(context.Context, *coordinator.ReadMessage, func(*coordinator.ReadReply, error))
@@ -49,8 +50,8 @@ type Runner struct {
 	exec    *exec.Executor // as clients have it
 	scans   *exec.Executor // without the guardrails of clients' pages
 	own     *exec.Executor // and on this node's replica alone
-	workers chan struct{}  // a place for each page that is worked on
-	guests  chan struct{}  // and for each request of another node
+	workers *workers
+	guests  chan struct{} // a place for each request of another node
 	blocks  blocks
 	small   [smallTables]atomic.Uint32 // their storage ids
 	life    context.Context
@@ -69,7 +70,7 @@ var errClosed = wire.Errorf(wire.CodeOverloaded, "the node is shutting down")
 // New makes a runner.
 func New(x *exec.Executor, o Options) *Runner {
 	none := &guardrails.Settings{}
-	r := &Runner{Options: o, exec: x, scans: x.With(x.Cluster(), none), workers: make(chan struct{}, runtime.GOMAXPROCS(0)), guests: make(chan struct{}, maxGuests)}
+	r := &Runner{Options: o, exec: x, scans: x.With(x.Cluster(), none), workers: newWorkers(runtime.GOMAXPROCS(0), o.Requests), guests: make(chan struct{}, maxGuests)}
 	r.own = x.With(ownReplica{x.Cluster(), r}, none)
 	r.life, r.end = context.WithCancelCause(context.Background())
 	r.mu.cursors, r.mu.plans = map[cursorID]*cursor{}, map[uint64]*plan.Plan{}
@@ -104,7 +105,7 @@ func (r *Runner) begin(ctx context.Context, p *plan.Plan, params *exec.Params) (
 	if err != nil {
 		return nil, err
 	}
-	q := &query{Runner: r, plan: p, Statement: p.Body.(*sql.Statement), stamp: params.Timestamp,
+	q := &query{Runner: r, plan: p, Statement: p.Body.(*sql.Statement), stamp: params.Timestamp, begun: time.Now(),
 		terms: terms{Level: params.Level, Identity: params.Identity, Seconds: seconds, Millis: r.Now().UnixMilli()}}
 	for _, v := range values { // the query outlives its request
 		q.terms.Values = append(q.terms.Values, append(v[:0:0], v...))

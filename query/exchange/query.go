@@ -36,6 +36,8 @@ type query struct {
 	stamp  int64    // of an INSERT
 	failed sync.Map // of the nodes that didn't answer a task: they get no more
 
+	begun                                 time.Time
+	known                                 atomic.Int64 // pages that are read or are to be
 	pages, remote, repeated, rows, cached atomic.Int64
 }
 

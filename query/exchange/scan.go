@@ -72,6 +72,7 @@ func (s *scan) planOf(selectors []string, where string) *plan.Plan {
 func (q *query) Scan(x *flow.Run, node *sql.Scan, need flow.Set, yield func(*flow.Batch) bool) {
 	todo, where := q.tasks(x, node)
 	s := q.newScan(node, need, where)
+	q.known.Add(int64(len(todo)))
 	type begun struct {
 		task
 		outcome
@@ -82,7 +83,7 @@ func (q *query) Scan(x *flow.Run, node *sql.Scan, need flow.Set, yield func(*flo
 	defer all.Wait()
 	ctx, cancel := context.WithCancel(x.Ctx)
 	defer cancel()
-	rows, most := 0, min(maxAhead, 2*cap(q.workers)*len(q.Cluster.View().Ring.Nodes()))
+	rows, most := 0, min(maxAhead, 2*cap(q.workers.all)*len(q.Cluster.View().Ring.Nodes()))
 	for ahead := 1; len(todo)+len(queue) > 0; ahead = min(2*ahead, most) { // a LIMIT may need no more than the first
 		for ; len(todo) > 0 && len(queue) < ahead; todo = todo[1:] {
 			b := &begun{task: todo[0], done: make(chan error, 1)}
@@ -95,6 +96,7 @@ func (q *query) Scan(x *flow.Run, node *sql.Scan, need flow.Set, yield func(*flo
 		rows += b.read
 		if q.count(b.outcome); b.next != nil {
 			b.After = b.next
+			q.known.Add(1)
 			todo = append(todo, b.task)
 		}
 		for _, batch := range b.batches {
@@ -184,30 +186,25 @@ func (s *scan) here(ctx context.Context, t *task) (o outcome) {
 	values := t.key
 	if t.key == nil {
 		values = bounds(t.Range)
-		select {
-		case s.workers <- struct{}{}:
-			defer func() { <-s.workers }()
-		case <-ctx.Done():
-			flow.Fail(context.Cause(ctx))
-		}
+		defer s.workers.enter(ctx)()
 	}
-	var columns []*flow.Vector
+	var rows flow.Node
 	if b, kept := s.block(ctx, t); b != nil {
-		columns, o = b.columnsOf(s.selectors()), outcome{next: b.next, read: b.N, cached: kept}
+		rows, o = b.rowsFor(s), outcome{next: b.next, read: b.rows, cached: kept}
 	} else {
 		page, next := s.read(ctx, s.scans, s.cql, values, t.After)
-		columns, o = page.Cols, outcome{next: next, read: page.N}
+		numbered := &flow.Batch{N: page.N}
+		for i, c := range s.reads {
+			numbered.Put(c.Index, page.Cols[i])
+		}
+		rows, o = &flow.Filter{Input: &flow.Constants{Batch: numbered}, Where: s.node.Where}, outcome{next: next, read: page.N}
 	}
 	if table := s.node.Table; !(&plan.Plan{Tables: s.cql.Tables}).Valid(s.exec.Schema()) {
 		flow.Failf("%s.%s was altered, truncated or dropped while it was read; run the query again", table.Keyspace, table.Name)
 	}
-	page := &flow.Batch{N: o.read}
-	for i, c := range s.reads {
-		page.Put(c.Index, columns[i])
-	}
 	x := s.newRun(ctx)
 	defer x.Close()
-	o.batches = s.node.Reduce(x, page, t.Need)
+	o.batches = s.node.Reduce(x, rows, t.Need)
 	return o
 }
 

@@ -2,44 +2,29 @@ package flow
 
 import (
 	"slices"
-	"strings"
 )
 
 // maxDictionary is how many distinct texts a vector may have to get codes.
 const maxDictionary = 4096
 
-// Compact prepares a batch that is being made for being kept: each distinct text is held once, and nothing of the page that it came in.
-func (b *Batch) Compact() {
-	for _, v := range b.Cols {
-		if v.Class == Strings && !v.encode() {
-			own := NewVector(v.Type, 0)
-			own.extend(v)
-			copy(v.S, own.S)
-		}
-	}
-}
-
-// encode gives a vector codes; false: it has too many distinct texts.
-func (v *Vector) encode() bool {
-	known, codes, dictionary := map[string]int32{}, make([]int32, len(v.S)), Nulls(v.Type, 1)
+// encode gives codes and their texts; where there are too many, no codes and the text of each row.
+func (v *Vector) encode() (codes []int32, texts []string) {
+	known, codes, texts := map[string]int32{}, make([]int32, len(v.S)), []string{""}
 	for i, s := range v.S {
 		if v.Null[i] {
 			continue
 		}
 		if codes[i] = known[s]; codes[i] == 0 {
 			if len(known) == maxDictionary {
-				return false
+				return nil, v.S
 			}
-			codes[i], known[s] = int32(len(dictionary.S)), int32(len(dictionary.S))
-			dictionary.S, dictionary.Null = append(dictionary.S, strings.Clone(s)), append(dictionary.Null, false)
+			codes[i], known[s], texts = int32(len(texts)), int32(len(texts)), append(texts, s)
 		}
-		v.S[i] = dictionary.S[codes[i]]
 	}
-	v.codes, v.dictionary = codes, dictionary
-	return true
+	return codes, texts
 }
 
-// Splice gives the rows of batches with the same columns as one that is compact.
+// Splice gives the rows of batches with the same columns as one.
 func Splice(parts []*Batch) *Batch {
 	n, at := 0, 0
 	for _, p := range parts {
@@ -52,7 +37,6 @@ func Splice(parts []*Batch) *Batch {
 		}
 		at += p.N
 	}
-	out.Compact()
 	return out
 }
 

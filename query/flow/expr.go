@@ -205,6 +205,11 @@ func (x *Run) compute(e *Expr, b *Batch) *Vector {
 	case OpIn:
 		return x.in(e, b)
 	}
+	if e.Type.Kind == types.Decimal && b.N > 1 && e.isArithmetic() {
+		if v := x.fixedPoint(e, b); v != nil {
+			return v
+		}
+	}
 	args := x.evalAll(e.Args, b)
 	if e.kernel == nil { // a cast that changes no value
 		same := *args[0]

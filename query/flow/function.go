@@ -10,7 +10,7 @@ import (
 // Bounds of what functions make, in bytes.
 const (
 	MaxText      = 16 << 20  // one value
-	MaxBatchText = 128 << 20 // the values of one batch
+	MaxBatchText = 256 << 20 // the values of one batch
 )
 
 // The types, by names that keep signatures short.

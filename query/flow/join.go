@@ -39,6 +39,7 @@ type side struct {
 	next    func() (*Batch, bool)
 	stop    func()
 	ended   bool
+	tried   *hashJoin // built to choose the order, and kept while there is room
 }
 
 func (x *Run) newSide(n Node, need Set) *side {
@@ -50,6 +51,14 @@ func (x *Run) newSide(n Node, need Set) *side {
 func (s *side) close() {
 	s.stop()
 	s.drop()
+	s.forget()
+}
+
+func (s *side) forget() {
+	if s.tried != nil {
+		s.tried.free()
+		s.tried = nil
+	}
 }
 
 func (s *side) advance() {
@@ -120,7 +129,6 @@ func (j *Join) Rows(x *Run, need Set, yield func(*Batch) bool) {
 	rows, have, on, sample := Rows(largest.stream), largest.columns, j.On, sampleOf(largest.rows)
 	for len(sides) > 0 {
 		i, h := x.nextJoin(sides, on, have, sample)
-		defer h.free()
 		have = have.Or(sides[i].columns)
 		sides = slices.Delete(sides, i, i+1)
 		on = slices.DeleteFunc(slices.Clone(on), func(e *Expr) bool { return e.columns.In(have) })
@@ -147,16 +155,24 @@ func sampleOf(rows Rows) *Batch {
 func (x *Run) nextJoin(sides []*side, on []*Expr, have Set, sample *Batch) (chosen int, best *hashJoin) {
 	least := math.Inf(1)
 	for i, s := range sides {
-		h := &hashJoin{account: account{x: x}, matching: match(on, have, s.columns), table: s.buffer}
+		m := match(on, have, s.columns)
+		if s.tried == nil || !slices.Equal(s.tried.build, m.build) {
+			s.forget()
+			s.tried = &hashJoin{account: account{x: x}, table: s.buffer}
+		}
+		h := s.tried
+		h.matching = m
 		growth := float64(s.n) * unlimited // of a cross join: it comes last
 		if len(h.probe) > 0 {
 			growth = h.growth(sample)
 		}
 		if growth < least {
-			chosen, least, best, h = i, growth, h, best
+			chosen, least, best = i, growth, h
 		}
-		if h != nil {
-			h.free()
+		for _, other := range sides {
+			if other.tried != best && x.used > x.Pool.Query/8 {
+				other.forget()
+			}
 		}
 	}
 	return chosen, best

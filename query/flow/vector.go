@@ -111,8 +111,21 @@ func pick[T any](from []T, rows []int32, absent T) []T {
 
 // pick gives the values of some rows; a negative one is NULL.
 func (v *Vector) pick(rows []int32) *Vector {
-	return &Vector{v.Type, v.Class, pick(v.Null, rows, true), pick(v.I, rows, 0), pick(v.F, rows, 0), pick(v.S, rows, ""), pick(v.D, rows, Decimal{}),
+	out := &Vector{v.Type, v.Class, pick(v.Null, rows, true), pick(v.I, rows, 0), pick(v.F, rows, 0), pick(v.S, rows, ""), pick(v.D, rows, Decimal{}),
 		pick(v.codes, rows, 0), v.dictionary}
+	out.checkTexts()
+	return out
+}
+
+// checkTexts follows whatever repeats values: that costs nothing until somebody copies them.
+func (v *Vector) checkTexts() {
+	size := 0
+	for _, s := range v.S {
+		size += len(s)
+	}
+	if size > MaxBatchText*(1+(len(v.S)-1)/BatchRows) {
+		Failf("a column may have %d MiB in %d rows", MaxBatchText>>20, BatchRows)
+	}
 }
 
 func cut[T any](list []T, from, to int) []T {

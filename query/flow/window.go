@@ -119,6 +119,7 @@ func (w *Window) compute(b *Batch, ends []int, a *account) *Vector {
 		}
 		f.stateBytes.free()
 	}
+	f.out.checkTexts()
 	return f.out
 }
 

@@ -15,10 +15,11 @@ import (
 // maxPartitions is how many partitions are read by key rather than by a scan of all.
 const maxPartitions = 4096
 
-// Keys are reads of single partitions that hold all rows of a scan, and maybe more: its conditions are applied all the same.
+// Keys are reads by key or index that hold all rows of a scan, and maybe more: its conditions are applied all the same.
 type Keys struct {
 	Where  string     // the clause, with markers
 	Values [][][]byte // for each read
+	Index  string     // that finds the rows; "": the primary key
 }
 
 // Seek implements flow.Seeker.
@@ -57,7 +58,7 @@ func (s *Scan) Keys(x *flow.Run) *Keys {
 	}
 	for _, c := range s.Table.PartitionKey {
 		if s.Table.Virtual || !add(c, "=", maxPartitions) {
-			return nil
+			return s.byIndex(x)
 		}
 	}
 	if len(s.Table.PartitionKey) == 1 { // no row has an empty key, and CQL refuses to look
@@ -74,10 +75,24 @@ func (s *Scan) Keys(x *flow.Run) *Keys {
 	return k
 }
 
-// isColumn reports whether an expression is a column whose equal values are equal bytes.
+// byIndex gives the read of one value of an index that compares as SQL does; nil: there is none.
+func (s *Scan) byIndex(x *flow.Run) *Keys {
+	for _, index := range s.Table.Indexes {
+		c, _ := s.Table.Column(index.Column)
+		if c.Kind != schema.Regular || !s.Table.Keeps(index) || slices.ContainsFunc(s.Table.Indexes, func(o *schema.Index) bool { return o.Column == c.Name && o.Analyses() }) {
+			continue
+		}
+		if values, _ := s.valuesOf(x, c, "="); len(values) == 1 && len(values[0]) > 0 {
+			return &Keys{" WHERE " + quote(c.Name) + " = ?", [][][]byte{values}, index.Name}
+		}
+	}
+	return nil
+}
+
+// isColumn reports whether an expression is a column whose equal values are equal bytes, and the stored ones.
 func (s *Scan) isColumn(e *flow.Expr, c *schema.Column) bool {
 	class := flow.ClassOf(c.Type)
-	return (class == flow.Ints || class == flow.Strings) && len(c.Type.Elems) == 0 && c.Type.Kind != types.Boolean &&
+	return (class == flow.Ints || class == flow.Strings) && len(c.Type.Elems) == 0 && c.Type.Kind != types.Boolean && c.Mask == nil &&
 		slices.ContainsFunc(s.Selectors, func(sel Selector) bool { return sel.Expr == e.Relabelled() && !sel.Computed && sel.Name == c.Name })
 }
 

@@ -47,6 +47,25 @@ func within(where []*flow.Expr, columns flow.Set) (in, rest []*flow.Expr) {
 	return in, rest
 }
 
+// implied gives what follows for some columns from ORs of which each branch says something of them.
+func implied(where []*flow.Expr, columns flow.Set) (list []*flow.Expr) {
+	for _, e := range where {
+		if e.Op != flow.OpOr {
+			continue
+		}
+		var branches []*flow.Expr
+		for _, a := range e.Args {
+			if own, _ := within(conjuncts(a), columns); own != nil {
+				branches = append(branches, flow.Form(flow.OpAnd, boolean, own...))
+			}
+		}
+		if len(branches) == len(e.Args) {
+			list = append(list, flow.Form(flow.OpOr, boolean, branches...))
+		}
+	}
+	return list
+}
+
 // substituted parts the conditions that can be said of an operator's input, where columns stand for expressions, from the others.
 func substituted(where []*flow.Expr, input flow.Node, as []int, exprs []*flow.Expr) (in, rest []*flow.Expr) {
 	columns := flow.Outputs(input)
@@ -140,7 +159,7 @@ func (b *binder) pushJoin(n *flow.Join, where []*flow.Expr) flow.Node {
 	for i, in := range all.Inputs {
 		var own []*flow.Expr
 		own, all.On = within(all.On, flow.Outputs(in))
-		all.Inputs[i] = b.push(in, own)
+		all.Inputs[i] = b.push(in, append(own, implied(all.On, flow.Outputs(in))...))
 	}
 	return filter(all, where...)
 }

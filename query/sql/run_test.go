@@ -90,6 +90,14 @@ func TestBlocksAreNeverStale(t *testing.T) {
 	}
 }
 
+func TestJoinFindsByKey(t *testing.T) {
+	c := start(t, 1, 1)[0]
+	c.fill(1000, 500)
+	if plan := c.must("EXPLAIN ANALYZE SELECT * FROM generate_series(1, 3) n JOIN t ON k = n"); !strings.Contains(plan, "Scan ks.t (k, c, shared, s, v) [6 rows") {
+		t.Error(plan)
+	}
+}
+
 func TestEachReadsHisWrites(t *testing.T) {
 	c := start(t, 1, 1)[0]
 	c.fill(200, 200)
@@ -123,6 +131,7 @@ func TestLittleMemory(t *testing.T) {
 		}
 	}
 	c.refuses("WITH a AS (SELECT * FROM generate_series(1, 500000) n) SELECT max(a.n + b.n) FROM a, a b", nil, "sql_query_memory")
+	c.refuses("SELECT DISTINCT n, repeat('x', 9000000) FROM generate_series(1, 9000) n", nil, "a column may have")
 	pool := c.Engine().SQL().Pool
 	pool.Disk = 1 << 10
 	c.refuses(with+"SELECT * FROM a ORDER BY 2", nil, "sql_spill_size")
@@ -149,6 +158,9 @@ func TestEnds(t *testing.T) {
 		}
 		states = append(states, res.PageState)
 	}
+	if got := c.must("SELECT count(*) FROM system_views.sql_queries WHERE waits_for_client = true AND rows_read > 0 ALLOW FILTERING"); got != "128" {
+		t.Errorf("%s results are shown", got)
+	}
 	c.refuses("SELECT v FROM t x", states[0], "isn't kept any more")
 	c.must("ALTER TABLE t DROP s")
 	c.refuses("SELECT v FROM t x", states[129], "was altered")
@@ -171,6 +183,14 @@ func TestMarkersAndKeys(t *testing.T) {
 	}
 	if plan := c.must("EXPLAIN ANALYZE SELECT * FROM t WHERE k IN (1, 2) AND c < 30"); !strings.Contains(plan, ": 6 rows in 2 pages") {
 		t.Error(plan)
+	}
+	c.must("CREATE INDEX ON t (s)")
+	if got := c.must("SELECT count(*) FROM t x WHERE s = 's1' AND c > 50"); got != "10" {
+		t.Errorf("%s rows by the index", got)
+	}
+	c.params.Values = [][]byte{types.AppendElement(types.AppendCount(nil, 1), types.AppendInt32(nil, 3))}
+	if got := c.must("SELECT min(c) FROM t x WHERE k IN ?"); got != "3" {
+		t.Errorf("%s by a bound list", got)
 	}
 }
 

@@ -1,6 +1,7 @@
 package sql
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -57,8 +58,8 @@ func (s *Scan) Explain(x *flow.Run, need flow.Set) string {
 		names = append(names, c.Name)
 	}
 	line := "Scan " + s.Table.Keyspace + "." + s.Table.Name + " (" + strings.Join(names, ", ") + ")"
-	if s.Keys(x) != nil {
-		line += " by key"
+	if k := s.Keys(x); k != nil {
+		line += " by " + cmp.Or(k.Index, "key")
 	}
 	if s.Where != nil {
 		line += " where " + flow.List(s.Where)
@@ -98,9 +99,8 @@ func (s *Scan) Token() string {
 	return "token(" + strings.Join(names, ", ") + ")"
 }
 
-// Reduce filters and groups a page.
-func (s *Scan) Reduce(x *flow.Run, page *flow.Batch, need flow.Set) []*flow.Batch {
-	n := filter(&flow.Constants{Batch: page}, s.Where...)
+// Reduce groups the rows of a page that meet Where.
+func (s *Scan) Reduce(x *flow.Run, n flow.Node, need flow.Set) []*flow.Batch {
 	if s.Group != nil {
 		g := *s.Group
 		g.Input, n = n, &g

@@ -227,6 +227,15 @@ var definitions = []definition{
 	{"system_views", "settings", "current settings", `
 		name text partition_key
 		value text`},
+	{"system_views", "sql_queries", "queries of SQL that this node was asked, and how far they are", `
+		id bigint partition_key
+		age_ms bigint
+		pages_known bigint
+		pages_read bigint
+		rows_read bigint
+		statement text
+		username text
+		waits_for_client boolean`},
 	{"system_views", "anti_entropy", "when all replicas of this node's ranges last agreed, and what differed", `
 		keyspace_name text partition_key
 		table_name text partition_key

@@ -12,6 +12,7 @@ import (
 // Limits of a statement.
 const (
 	MaxDepth   = 200 // of its tree
+	MaxTokens  = 50_000
 	MaxMarkers = 65535
 )
 
@@ -39,6 +40,7 @@ type parser struct {
 	source   string
 	token    token
 	last     int // where the token before ended
+	tokens   int
 	depth    int
 	markers  []string
 	numbered bool // they are $1, $2
@@ -121,6 +123,10 @@ func (p *parser) next() string {
 	p.evident = p.evident || t.kind == word && (slices.Contains(telling, t.text) || t.text == "select" && p.last > 0)
 	if p.last, p.token = t.end, scan(p.source, t.end); p.token.kind == unclosed {
 		p.failf("this quote or comment isn't closed")
+	}
+	if p.tokens++; p.tokens > MaxTokens {
+		p.evident = true
+		p.failf("a statement of SQL may have %d words, values and signs; bind long lists, as in IN ?", MaxTokens)
 	}
 	return t.text
 }

@@ -1,0 +1,112 @@
+package flow
+
+import (
+	"maps"
+	"slices"
+	"strings"
+)
+
+// Packed is a vector that is kept for long. It has no pointer for each value: following those took the collector more than half of a query's time.
+type Packed struct {
+	vector Vector // without S, and without D where all are small
+	texts  string // of the dictionary, or else of all rows
+	ends   []int
+	smalls []int64
+	scales []int32
+}
+
+// Pack keeps nothing of the page that a vector's texts came in.
+func Pack(v *Vector) *Packed {
+	p := &Packed{vector: Vector{Type: v.Type, Class: v.Class, Null: v.Null, I: v.I, F: v.F}}
+	switch {
+	case v.Class == Strings:
+		var texts []string
+		p.vector.codes, texts = v.encode()
+		p.texts, p.ends = strings.Clone(strings.Join(texts, "")), make([]int, len(texts)+1)
+		for i, s := range texts {
+			p.ends[i+1] = p.ends[i] + len(s)
+		}
+	case slices.ContainsFunc(v.D, func(d Decimal) bool { return d.large != nil }):
+		p.vector.D = v.D
+	case v.Class == Decimals:
+		p.smalls, p.scales = make([]int64, len(v.D)), make([]int32, len(v.D))
+		for i, d := range v.D {
+			p.smalls[i], p.scales[i] = d.small, d.scale
+		}
+	}
+	return p
+}
+
+// Unpack gives the vector.
+func (p *Packed) Unpack() *Vector { return p.pick(upTo(len(p.vector.Null))) }
+
+// pick unpacks some rows, in rising order.
+func (p *Packed) pick(rows []int32) (v *Vector) {
+	if n := len(rows); n > 0 && int(rows[n-1]-rows[0]) == n-1 {
+		v = p.vector.slice(int(rows[0]), int(rows[0])+n)
+	} else {
+		v = p.vector.pick(rows)
+	}
+	switch {
+	case p.smalls != nil:
+		v.D = make([]Decimal, len(rows))
+		for i, r := range rows {
+			v.D[i].small, v.D[i].scale = p.smalls[r], p.scales[r]
+		}
+	case v.codes != nil:
+		if v.S = p.textsOf(v.codes); len(p.ends) < len(rows) {
+			v.dictionary = &Vector{Type: v.Type, Null: make([]bool, len(p.ends)-1), S: p.textsOf(upTo(len(p.ends) - 1))}
+			v.dictionary.Null[0] = true
+		}
+	case v.Class == Strings:
+		v.S = p.textsOf(rows)
+	}
+	return v
+}
+
+func (p *Packed) textsOf(places []int32) []string {
+	list := make([]string, len(places))
+	for i, at := range places {
+		list[i] = p.texts[p.ends[at]:p.ends[at+1]]
+	}
+	return list
+}
+
+// Bytes is the memory that it holds.
+func (p *Packed) Bytes() int {
+	return p.vector.bytes() + len(p.texts) + 8*len(p.ends) + 12*len(p.smalls)
+}
+
+// Block gives those of N packed rows that meet conditions. A value is unpacked only where the conditions before have left its row.
+type Block struct {
+	N       int
+	Columns map[int]*Packed
+	Where   []*Expr
+}
+
+// Shape implements Node.
+func (k *Block) Shape() Shape { return Shape{Makes: SetOf(slices.Collect(maps.Keys(k.Columns))...)} }
+
+// Rows implements Node.
+func (k *Block) Rows(x *Run, need Set, yield func(*Batch) bool) {
+	for rows := range slices.Chunk(upTo(k.N), BatchRows) {
+		for i, e := range k.Where {
+			passed := x.passing(k.Where[i:i+1], k.pick(rows, e.columns))
+			for j, r := range passed {
+				rows[j] = rows[r]
+			}
+			rows = rows[:len(passed)]
+		}
+		if !yield(k.pick(rows, need)) {
+			return
+		}
+	}
+}
+
+func (k *Block) pick(rows []int32, columns Set) *Batch {
+	b := &Batch{N: len(rows)}
+	for _, c := range columns.List() {
+		b.Put(c, k.Columns[c].pick(rows))
+	}
+	return b
+}
