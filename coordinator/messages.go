@@ -147,8 +147,8 @@ func (m *ReadMessage) encodeTo(e *encoder) {
 	e.uint(uint64(s.PartitionRows))
 	e.uint(uint64(s.ByteLimit))
 	e.uint(uint64(s.WorkLimit))
-	if s.Among != nil {
-		e.among(s.Base, s.Among)
+	if s.Among != nil || s.Between != nil {
+		e.later(m)
 		return
 	}
 	if s.Count || m.Serial || s.Match != nil { // left out where it isn't so, as older nodes do
@@ -163,17 +163,23 @@ func (m *ReadMessage) encodeTo(e *encoder) {
 	}
 }
 
-// among ends the read of a view: no count, not serial, no match, then its table and its ranges.
-func (e *encoder) among(base row.StorageID, ranges []vnodes.Range) {
-	e.bool(false)
-	e.bool(false)
+// later ends a read of a view, or by a range of terms. Who doesn't know the second sees an index that it lacks, and answers with all rows.
+func (e *encoder) later(m *ReadMessage) {
+	s := &m.Spec
+	e.bool(s.Count)
+	e.bool(m.Serial)
 	e.uint(0)
 	e.bytes(nil)
-	e.uint(uint64(base))
-	e.array(len(ranges))
-	for _, r := range ranges {
+	e.uint(uint64(s.Base))
+	e.array(len(s.Among))
+	for _, r := range s.Among {
 		e.int(int64(r.Start))
 		e.int(int64(r.End))
+	}
+	if s.Between != nil {
+		e.uint(uint64(s.Match.Index))
+		e.bytes(s.Between.Low)
+		e.bytes(s.Between.High)
 	}
 }
 
@@ -348,6 +354,9 @@ func DecodeRead(body []byte) (*ReadMessage, error) {
 		for n := d.array(); n > 0 && d.err == nil; n-- {
 			s.Among = append(s.Among, vnodes.Range{Start: vnodes.Token(d.int()), End: vnodes.Token(d.int())})
 		}
+	}
+	if d.err == nil && d.r.Len() > 0 {
+		s.Match, s.Between = &storage.Match{Index: row.StorageID(d.uint())}, &storage.Between{Low: d.bytes(), High: d.bytes()}
 	}
 	return m, d.err
 }

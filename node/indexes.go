@@ -14,7 +14,7 @@ func indexesOf(t *schema.Table) (list []storage.Index) {
 		}
 		c, _ := t.Column(x.Column)
 		kept := storage.Index{ID: x.Storage, Table: t.Storage, Column: c.ID, Term: t.IndexTerm(x)}
-		if c.Kind != schema.Regular || c.Type.IsMultiCell() {
+		if c.Kind != schema.Regular || c.Type.IsMultiCell() || x.Cuts() {
 			kept.Values = func(key, clustering []byte, v row.View, now int64) [][]byte {
 				return t.IndexValues(x, key, clustering, v, now)
 			}

@@ -71,3 +71,16 @@ func TestPurgeTakesOutdatedElements(t *testing.T) {
 		s.want("SELECT j, d FROM check.t", "null|{2.0}")
 	})
 }
+
+func TestIndexRangeOfAReplicaThatMissedWrites(t *testing.T) {
+	tell(t, 3, 1, func(s story) {
+		s.must(consistency.All, "ALTER TABLE check.t WITH gc_grace_seconds = 1000")
+		s.must(consistency.All, "CREATE INDEX ON check.t (v) USING 'sai'")
+		s.fill(consistency.All, 1)
+		s.kill(3)
+		s.must(consistency.Quorum, "UPDATE check.t SET v = 9 WHERE p = 0 AND c = 0")
+		s.allOn()
+		s.want("SELECT c FROM check.t WHERE v < 5", "1")
+		s.want("SELECT c FROM check.t WHERE v > 1", "0")
+	})
+}

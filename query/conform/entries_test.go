@@ -10,7 +10,7 @@ import (
 
 // TestEntriesOfAllKinds asks the same of a table with indexes on keys and collections and of one without, and of a view and of a table that has its key.
 func TestEntriesOfAllKinds(t *testing.T) {
-	const columns = "(k int, j int, c int, d int, s set<int>, l list<int>, m map<int, int>, PRIMARY KEY "
+	const columns = "(k int, j int, c int, d int, n decimal, w text, s set<int>, l list<int>, m map<int, int>, PRIMARY KEY "
 	const other = "(d, k, c, j)"
 	const order = " WITH CLUSTERING ORDER BY (k DESC, c ASC, j ASC)"
 	r := rand.New(rand.NewPCG(1, 1))
@@ -34,19 +34,26 @@ func TestEntriesOfAllKinds(t *testing.T) {
 	for i := range 400 {
 		if i == 40 {
 			on("CREATE INDEX ON t ($)", "", "j", "c", "d", "s", "l", "keys(m)", "values(m)", "entries(m)")
+			on("CREATE INDEX ON t ($) USING 'sai'", "", "n", "c")
+			on("CREATE CUSTOM INDEX ON t (w) USING 'SASIIndex'", "", "")
 			on("CREATE MATERIALIZED VIEW $ AS SELECT * FROM t WHERE k >= 0 AND j >= 0 AND (c, d) >= (0, 0) PRIMARY KEY "+other+order, "", "v")
 		}
-		on(fill("UPDATE $ SET s = {#, #}, l = [#], m = {#: #}", "UPDATE $ SET s = s + {#}, l = l + [#], m[#] = #", "UPDATE $ SET s = s - {#}, m = m - {#}", "DELETE FROM $")+
+		on(fill("UPDATE $ SET s = {#, #}, l = [#], m = {#: #}, n = #.#, w = '#é#'", "UPDATE $ SET s = s + {#}, l = l + [#], m[#] = #", "UPDATE $ SET s = s - {#}, m = m - {#}", "DELETE FROM $")+
 			fill(" WHERE k = # AND j = # AND c = # AND d = #"), "", "t", "plain", "twin")
 		if i < 40 {
 			continue
 		}
 		pairs = append(pairs, len(steps), len(steps)+2)
 		limit, page := fill("", "", " LIMIT 3", " PER PARTITION LIMIT 2"), fill("", "page=1", "page=4")
-		on("SELECT * FROM $ WHERE "+fill("j = #", "c = #", "d = #", "s CONTAINS #", "l CONTAINS #", "m CONTAINS #", "m CONTAINS KEY #", "m[#] = #", "c > # AND s CONTAINS #",
+		on("SELECT * FROM $ WHERE "+fill("n > #", "n <= #.#0", "n >= 0.# AND n < #.#", "c > # AND n < 2", "n < 2 AND token(k, j) < 0", "j = #", "c = #", "d = #", "s CONTAINS #", "l CONTAINS #", "m CONTAINS #", "m CONTAINS KEY #", "m[#] = #", "c > # AND s CONTAINS #",
 			"k = # AND j = # AND d = # ORDER BY c DESC")+limit+" ALLOW FILTERING", page, "t", "plain")
 		on("SELECT "+fill("* FROM $", "* FROM $ WHERE d IN (#, #) AND k > #", "s FROM $ WHERE d = # AND k IN (#, #) AND c <= # ORDER BY k ASC", "* FROM $ WHERE k = # AND c > #",
 			"k, count(*) FROM $ GROUP BY d, k", "c, max(j) FROM $ WHERE d = # GROUP BY k, c ORDER BY k ASC", "* FROM $ WHERE d = # AND k = # AND c = # AND j = #")+limit+" ALLOW FILTERING", page, "v", "twin")
+	}
+	for _, first := range []string{"0", "1", "2"} {
+		pairs = append(pairs, len(steps))
+		on("SELECT * FROM t WHERE w LIKE '$%'", "page=2", first)
+		on("SELECT * FROM plain WHERE w > '$' AND w < '$ê' ALLOW FILTERING", "", first)
 	}
 	got, err := answers(t.Context(), startNode(t, ""), "d", steps)
 	if err != nil {

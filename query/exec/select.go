@@ -272,7 +272,7 @@ func (w *walk) specify(spec *storage.ReadSpec) (empty bool, err error) {
 	if w.o.straight {
 		spec.Columns = w.sel.Regulars
 	}
-	if spec.Match, err = w.lead(); err != nil {
+	if err = w.lead(spec); err != nil {
 		return false, err
 	}
 	if spec.Slices, empty, err = w.sel.Where.Slices(&w.r.env); err == nil && w.sel.Where.Keys != nil && len(t.Clustering) == 0 {
@@ -409,12 +409,12 @@ func (w *walk) shape(spec *storage.ReadSpec) {
 	}
 }
 
-// lead gives what replicas may look for by an index; nil: they look at all rows.
-func (w *walk) lead() (*storage.Match, error) {
+// lead says what replicas may look for by an index.
+func (w *walk) lead(spec *storage.ReadSpec) error {
 	if len(w.sel.Where.Filters) == 0 && w.sel.Where.Keys != nil || w.sel.Distinct {
-		return nil, nil
+		return nil
 	}
-	return w.sel.Where.Lead(&w.r.env)
+	return w.sel.Where.Lead(&w.r.env, spec)
 }
 
 // found limits how many rows replicas look for by an index: as many as are missing, and more each time that filters, or entries that lead nowhere, left too few.

@@ -1,6 +1,7 @@
 package schema
 
 import (
+	"cmp"
 	"slices"
 
 	"nodedb/vnodes/row"
@@ -71,6 +72,12 @@ func (r *storedRow) fails(c Condition) bool {
 func (t *Table) IndexValues(x *Index, key, clustering []byte, v row.View, now int64) (values [][]byte) {
 	r := storedRow{t: t, key: key, clustering: clustering, cells: v.Index(), now: now}
 	c := t.byName[x.Column]
+	if x.Cuts() {
+		for _, term := range x.Terms(string(r.value(c))) {
+			values = append(values, []byte(term))
+		}
+		return values
+	}
 	if !c.Type.IsMultiCell() {
 		if value := r.value(c); value != nil && r.live() {
 			values = append(values, value)
@@ -99,7 +106,7 @@ func (t *Table) IndexTerm(x *Index) func(dst, value []byte) []byte {
 	}
 	return func(dst, value []byte) []byte {
 		if analyses {
-			return append(dst, x.Terms(string(value))[0]...)
+			return append(dst, cmp.Or(x.Terms(string(value))...)...) // the first
 		}
 		dst, _ = of.AppendKey(dst, value, false) // what isn't a value of the type equals none
 		return dst

@@ -35,8 +35,8 @@ type Index struct {
 //
 // So the entries of a term have the order of the table. No partition has the token that is written as 0.
 
-// maxTermBytes bounds a term: values that differ only behind it share their entries.
-const maxTermBytes = 256
+// MaxTermBytes bounds a term: values that differ only behind it share their entries.
+const MaxTermBytes = 256
 
 // index is an Index that the engine keeps.
 type index struct {
@@ -53,9 +53,9 @@ type indexState struct {
 
 // appendTerm appends the prefix that all entries of a value share.
 func (x *index) appendTerm(dst, value []byte) []byte {
-	var room [maxTermBytes]byte
+	var room [MaxTermBytes]byte
 	term := x.Term(room[:0], value)
-	return appendPrefix(dst, x.ID, vnodes.MinToken, term[:min(len(term), maxTermBytes)])
+	return appendPrefix(dst, x.ID, vnodes.MinToken, term[:min(len(term), MaxTermBytes)])
 }
 
 // addEntries adds the entries of a row's cells to a batch. prefix is the partition's. key is scratch, which it gives back.

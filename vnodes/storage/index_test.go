@@ -17,7 +17,7 @@ import (
 // lengthIndex and valueIndex are indexes of the test table: one whose terms stand for several values, one whose terms are long.
 var (
 	valueIndex = Index{ID: 20, Table: testTable, Column: 1, Term: func(dst, value []byte) []byte {
-		return append(append(dst, value...), bytes.Repeat([]byte{0}, 2*maxTermBytes)...)
+		return append(append(dst, value...), bytes.Repeat([]byte{0}, 2*MaxTermBytes)...)
 	}}
 	lengthIndex = Index{ID: 21, Table: testTable, Column: 2, Term: func(dst, value []byte) []byte { return append(dst, byte(len(value))) }}
 )

@@ -25,6 +25,7 @@ const entryWork = 20
 type matcher struct {
 	index  *index
 	term   []byte   // the prefix of the entries that are looked for
+	end    []byte   // of a range of terms, which begins at term; nil: there is one
 	walks  bool     // over these entries; else over all rows
 	header bool     // the partition's header is still to be written
 	slots  []uint16 // in inDoubt, of the partitions that entries led to
@@ -48,7 +49,14 @@ func (t *table) matcher(from source, spec *ReadSpec) *matcher {
 	}
 	x := (*indexes)[i]
 	_, now := from.(*pebble.DB) // a snapshot may be older than the entries of rows that it has
-	return &matcher{index: x, term: x.appendTerm(nil, spec.Match.Value), walks: now && !spec.Reverse && x.ready.Load()}
+	m := &matcher{index: x, walks: now && !spec.Reverse && x.ready.Load()}
+	if spec.Between == nil {
+		m.term = x.appendTerm(nil, spec.Match.Value)
+		return m
+	}
+	m.between(spec.Between)
+	m.walks = m.walks && spec.Key == nil && spec.Until == nil
+	return m
 }
 
 // lost reports whether entries may have been deleted while they were read.
@@ -63,7 +71,7 @@ func (m *matcher) inDoubt(d *inDoubt) bool {
 func (m *matcher) passes(partition, clustering []byte, v row.View, now int64) bool {
 	var one [1][]byte
 	for _, value := range m.index.values(one[:0], partition, clustering, v, now) {
-		if m.room = m.index.appendTerm(m.room[:0], value); bytes.Equal(m.room, m.term) {
+		if m.room = m.index.appendTerm(m.room[:0], value); m.wants(m.room) {
 			m.found++
 			return true
 		}

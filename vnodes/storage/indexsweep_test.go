@@ -3,6 +3,7 @@ package storage
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strconv"
 	"testing"
@@ -114,5 +115,26 @@ func TestAViewMeetsWhatItsTableHasLost(t *testing.T) {
 	spec := ReadSpec{Storage: plainView.ID, Base: testTable, Token: 50, Key: []byte("a"), Among: []vnodes.Range{{Start: 0, End: 10}}}
 	if !(Span{testTable, 5, 6}).Meets(&spec) || (Span{testTable, 11, 60}).Meets(&spec) {
 		t.Error("what counts is where its rows lie in the table")
+	}
+}
+
+// A narrow range costs its own rows, and one with too many entries is scanned for.
+func TestRangesOfEntries(t *testing.T) {
+	const rows = maxRangeEntries + 100
+	e := openTest(t, disk.Crashable())
+	defer func() { check(t, e.Close()) }()
+	check(t, setIndexes(e, plainIndex))
+	var ms []row.Mutation
+	for i := range rows {
+		ms = append(ms, insert(testTable, strconv.Itoa(i%7), strconv.Itoa(i), 1, fmt.Sprintf("%05d", i)))
+	}
+	apply(t, e, ms...)
+	for want, b := range map[int]*Between{11: {[]byte("00010"), []byte("00020")}, rows - 10: {Low: []byte("00010")}, 0: {[]byte("2"), []byte("1")}} {
+		before := e.counts.entries.Load()
+		got, err := findAll(func(s *ReadSpec) ([]byte, error) { return e.Read(t.Context(), s, nil) },
+			ReadSpec{Storage: testTable, Range: everything, Match: &Match{Index: plainIndex.ID}, Between: b, RowLimit: want / 3})
+		if work := int(e.counts.entries.Load() - before); err != nil || len(got) != want || work > min(rows, want*(entryWork+1)) {
+			t.Errorf("%q: %d rows for %d of work, %v; want %d", *b, len(got), work, err, want)
+		}
 	}
 }

@@ -48,8 +48,9 @@ type ReadSpec struct {
 	// whole, and so is the one that RowLimit ends with, so that who has enough without it knows where the row before it lies. For who asks one replica: values
 	// can't be merged. It doesn't travel.
 	Columns []row.ColumnID
-	Match   *Match // rows that an index finds; nil: all
-	Reverse bool   // rows in descending clustering order inside each partition (slices still given ascending)
+	Match   *Match   // rows that an index finds; nil: all
+	Between *Between // in the place of Match's value
+	Reverse bool     // rows in descending clustering order inside each partition (slices still given ascending)
 	After   *row.Position
 	// Among makes it a read of a view, of which all else speaks: of the rows whose tokens in its table lie in these ranges. They ascend and don't wrap.
 	Among []vnodes.Range
@@ -224,6 +225,8 @@ func (r *reader) read(ctx context.Context, from source, t *table, spec *ReadSpec
 		return nil, err
 	}
 	switch {
+	case r.match != nil && r.match.walks && r.match.end != nil:
+		err = r.readTerms(from, t)
 	case r.match != nil && r.match.walks:
 		err = r.readEntries(from, t)
 	case spec.Key != nil:

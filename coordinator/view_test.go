@@ -1,0 +1,22 @@
+package coordinator
+
+import (
+	"reflect"
+	"testing"
+
+	"nodedb/vnodes"
+	"nodedb/vnodes/storage"
+)
+
+func TestLaterReadsTravel(t *testing.T) {
+	for _, spec := range []storage.ReadSpec{
+		{Storage: 2, Base: 1, Among: []vnodes.Range{{Start: -5, End: 1}, {Start: 7, End: 9}}},
+		{Storage: 1, Match: &storage.Match{Index: 3}, Between: &storage.Between{High: []byte{}}},
+	} {
+		encode((&ReadMessage{Spec: spec}).encodeTo, func(body []byte) {
+			if m, err := DecodeRead(body); err != nil || !reflect.DeepEqual(m.Spec, spec) {
+				t.Errorf("%+v came as %+v, %v", spec, m.Spec, err)
+			}
+		})
+	}
+}

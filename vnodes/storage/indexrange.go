@@ -1,0 +1,72 @@
+package storage
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2"
+)
+
+// Between asks for the rows whose indexed column lies from one value to another, both included; nil: there is no such bound. The index's terms have to be in the order of its values.
+type Between struct{ Low, High []byte }
+
+// maxRangeEntries bounds the entries that a read sorts into the table's order. Where more rows match, a scan finds a page of them as soon.
+const maxRangeEntries = 20_000
+
+// between makes the matcher one of all terms in a range.
+func (m *matcher) between(b *Between) {
+	m.term, m.end = tableSpan(m.index.ID)
+	if b.Low != nil {
+		m.term = m.index.appendTerm(nil, b.Low)
+	}
+	if b.High != nil {
+		m.end = appendPrefixEnd(nil, m.index.appendTerm(nil, b.High))
+	}
+}
+
+// wants reports whether a term is one that is looked for.
+func (m *matcher) wants(term []byte) bool {
+	if m.end == nil {
+		return bytes.Equal(term, m.term)
+	}
+	return bytes.Compare(term, m.term) >= 0 && bytes.Compare(term, m.end) < 0
+}
+
+// readTerms is readEntries of a range of terms, over a range of tokens.
+func (r *reader) readTerms(from source, t *table) error {
+	m := r.match
+	if bytes.Compare(m.term, m.end) >= 0 {
+		return nil
+	}
+	it, err := from.NewIter(&pebble.IterOptions{LowerBound: m.term, UpperBound: m.end})
+	if err != nil {
+		return err
+	}
+	first, end := r.lower[storageBytes:], r.upper[storageBytes:] // end is empty at the table's
+	if r.resumed && bytes.Equal(r.lower, r.resumePrefix) {
+		first = slices.Concat(first, r.from)
+	}
+	var places [][]byte
+	for ok, n := it.First(), 0; ok && n < maxRangeEntries; ok, n = it.Next(), n+1 {
+		if place := it.Key()[splitKey(it.Key())+1:]; bytes.Compare(place, first) >= 0 && (len(end) == 0 || bytes.Compare(place, end) < 0) {
+			places = append(places, bytes.Clone(place))
+		}
+	}
+	m.walks = !it.Valid()
+	if err := errors.Join(it.Error(), it.Close()); err != nil {
+		return err
+	}
+	if !m.walks {
+		return r.readRange()
+	}
+	slices.SortFunc(places, bytes.Compare)
+	r.prefix = r.prefix[:0]
+	for _, place := range slices.CompactFunc(places, bytes.Equal) {
+		if err := cmp.Or(r.ctx.Err(), r.readEntry(t, place)); err != nil || r.stopped {
+			return err
+		}
+	}
+	return nil
+}
