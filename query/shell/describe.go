@@ -137,6 +137,9 @@ func (s *shell) columnsOf(items []item) {
 	perLine := max(1, listWidth/width)
 	for i, it := range items {
 		name := quote(it.name)
+		if strings.HasSuffix(it.name, ")") { // a function's signature
+			name = it.name
+		}
 		if i%perLine == perLine-1 || i == len(items)-1 {
 			s.out.WriteString(name + "\n")
 		} else {
