@@ -101,7 +101,9 @@ func (n *Node) settle(ctx context.Context) {
 
 // tell logs why a step isn't done yet, unless it was said lately.
 func (m *moves) tell(ctx context.Context, logger *slog.Logger, err error) {
-	if m.waitsFor.Store(nil); err != nil {
+	if err == nil {
+		m.waitsFor.Store(nil)
+	} else {
 		m.waitsFor.Store(new(err.Error()))
 	}
 	if err == nil || ctx.Err() != nil || m.told == err.Error() && time.Since(m.toldAt) < sayAgain {

@@ -129,10 +129,6 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 			err = errors.Join(err, n.Close(context.Background()))
 		}
 	}()
-	peers, err := n.resolve(ctx)
-	if err != nil {
-		return nil, err
-	}
 	if n.FS, err = dataFS(ctx, n.FS, n.Config, n.logger); err != nil {
 		return nil, err
 	}
@@ -142,7 +138,7 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 		}
 	}
 	restarted := n.log.State() != nil
-	if err := n.enter(ctx, peers); err != nil {
+	if err := n.enter(ctx); err != nil {
 		return nil, err
 	}
 	m, ok := n.log.State().Member(n.cluster.self)
@@ -383,8 +379,12 @@ func (n *Node) applied(st *metalog.State, target schema.Target) {
 }
 
 // enter founds or joins a cluster, unless the node belongs to one already.
-func (n *Node) enter(ctx context.Context, peers []rpc.Peer) error {
+func (n *Node) enter(ctx context.Context) error {
 	if n.log.State() == nil {
+		peers, err := n.resolve(ctx) // a member starts also where a founder's name is gone
+		if err != nil {
+			return err
+		}
 		if tokens, ok := n.Config.Tokens(); ok && tokens == 0 && len(peers) == 0 {
 			return errors.New("a node of weight 0 owns nothing, so it can't be the first: name others by --join, or give it a weight")
 		}

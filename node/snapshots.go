@@ -69,6 +69,7 @@ func (n *Node) TakeSnapshot(ctx context.Context, name string, ttl time.Duration,
 // shelve REQUIRES: applying.
 func (n *Node) shelve(name string, ttl time.Duration, tables []*schema.Table) (*snapshot.Snapshot, error) {
 	s := &snapshot.Snapshot{Name: name, HostID: n.cluster.self.String(), Address: n.Config.Listen, Taken: time.UnixMicro(n.clock.Time()).UTC()}
+	s.Encrypted = n.Config.EncryptionKeyFile != "" || n.Config.EncryptionKeyCommand != ""
 	if ttl > 0 {
 		s.Expires = s.Taken.Add(ttl)
 	}

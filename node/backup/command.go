@@ -58,33 +58,44 @@ const (
 // Commands are backup and restore.
 func Commands(p remote.Program) []*cli.Command {
 	throttle := &cli.StringFlag{Name: "throttle", Value: "128MiB", Usage: "at most so many `BYTES` a second; 0: no bound"}
+	key := &cli.StringFlag{Name: "key-file", Usage: "all in PLACE is encrypted by the key in `FILE`: 64 hexadecimal digits", EnvVars: []string{"NODEDB_BACKUP_KEY_FILE"}}
 	id := &cli.StringFlag{Name: "id", Usage: "the backup with this `ID` (default: the newest)"}
 	scratch := &cli.StringFlag{Name: "scratch", Usage: "`FOLDER` with room for one node's files (default: the temporary one)"}
 	return []*cli.Command{p.Command(&cli.Command{
 		Name: "backup", Usage: "copy a running cluster to a folder or an S3 bucket; list and verify what is there", ArgsUsage: arguments,
 		Description: "All nodes take a snapshot. Files that PLACE doesn't have yet are copied, and read back.\n" + places + "Example: nodedb backup /mnt/backups --host 127.0.0.2 --keep 7",
-		Flags: []cli.Flag{throttle,
+		Flags: []cli.Flag{key, throttle,
+			&cli.BoolFlag{Name: "plain", Usage: "without a key, though the nodes encrypt their data"},
 			&cli.UintFlag{Name: "keep", Usage: "afterwards delete all but the newest `N` backups", DefaultText: "keep all"},
 			&cli.StringFlag{Name: "snapshot", Usage: "copy the snapshot `NAME` that the nodes have, instead of a new one"},
 			&cli.StringSliceFlag{Name: "without", Usage: "leave out the node at `ADDRESS`, which is down"}},
 		Subcommands: []*cli.Command{
-			p.Local(&cli.Command{Name: "list", Usage: "show the backups in a place", ArgsUsage: "PLACE", Description: places + "Example: nodedb backup list /mnt/backups"}, list),
+			p.Local(&cli.Command{Name: "list", Usage: "show the backups in a place", ArgsUsage: "PLACE", Description: places + "Example: nodedb backup list /mnt/backups", Flags: []cli.Flag{key}}, list),
 			p.Local(&cli.Command{Name: "verify", Usage: "a restore drill without a cluster: check all files of a backup and read all rows", ArgsUsage: arguments,
-				Description: places + "Example: nodedb backup verify /mnt/backups", Flags: []cli.Flag{id, scratch, throttle}}, verify),
+				Description: places + "Example: nodedb backup verify /mnt/backups", Flags: []cli.Flag{id, key, scratch, throttle}}, verify),
 		},
 	}, take), p.Command(&cli.Command{
 		Name: "restore", Usage: "write a backup's tables into a cluster of any size", ArgsUsage: arguments,
 		Description: "Makes keyspaces, types, tables and indexes, and writes the rows with their timestamps and TTLs. If it is cut off, run it again.\n" + places +
 			"Example: nodedb restore /mnt/backups shop.orders --as shop.orders_before",
-		Flags: []cli.Flag{id, scratch, throttle,
+		Flags: []cli.Flag{id, key, scratch, throttle,
 			&cli.StringFlag{Name: "as", Usage: "under another `NAME`: KEYSPACE, or KEYSPACE.TABLE"},
 			&cli.BoolFlag{Name: "merge", Usage: "into tables that exist, whose newer writes and deletions stay"},
+			&cli.BoolFlag{Name: "roles", Usage: "roles and their permissions, too; one that exists keeps its password"},
 			&cli.StringFlag{Name: "from-cluster", Usage: "the backup is of another cluster, with this `NAME`"}},
 	}, restore)}
 }
 
-func storeAndMeter(c *cli.Context) (store, *meter, error) {
+func storeOf(c *cli.Context) (store, error) {
 	s, err := openStore(c.Args().First())
+	if err != nil || !c.IsSet("key-file") {
+		return s, err
+	}
+	return seal(s, c.String("key-file"))
+}
+
+func storeAndMeter(c *cli.Context) (store, *meter, error) {
+	s, err := storeOf(c)
 	if err != nil {
 		return nil, nil, remote.Usage(c, "%v", err)
 	}
@@ -96,7 +107,7 @@ func storeAndMeter(c *cli.Context) (store, *meter, error) {
 }
 
 func take(c *cli.Context, n remote.Node) (err error) {
-	t := taking{node: n, tables: c.Args().Tail(), snapshot: c.String("snapshot"), without: c.StringSlice("without")}
+	t := taking{node: n, tables: c.Args().Tail(), snapshot: c.String("snapshot"), without: c.StringSlice("without"), plain: c.Bool("plain")}
 	if t.store, t.meter, err = storeAndMeter(c); err != nil {
 		return err
 	}
@@ -114,7 +125,7 @@ func take(c *cli.Context, n remote.Node) (err error) {
 }
 
 func list(c *cli.Context) error {
-	s, err := openStore(c.Args().First())
+	s, err := storeOf(c)
 	if err != nil {
 		return remote.Usage(c, "%v", err)
 	}
@@ -177,7 +188,10 @@ func verify(c *cli.Context) error {
 }
 
 func restore(c *cli.Context, n remote.Node) error {
-	r := restoring{node: n, as: c.String("as"), merge: c.Bool("merge"), cluster: c.String("from-cluster")}
+	r := restoring{node: n, as: c.String("as"), merge: c.Bool("merge"), cluster: c.String("from-cluster"), roles: c.Bool("roles")}
+	if r.roles && r.as != "" {
+		return remote.Usage(c, "--roles goes without --as: permissions are for the names that tables had")
+	}
 	if err := r.open(c); err != nil {
 		return err
 	}

@@ -102,7 +102,7 @@ func load(ctx context.Context, s store, id string) (*manifest, error) {
 func (m *manifest) decode(raw []byte) (err error) {
 	var e envelope
 	if json.Unmarshal(raw, &e) != nil || fmt.Sprintf("%x", sha256.Sum256(e.Backup)) != e.SHA256 {
-		return errors.New("it is damaged; delete it to go on with the other backups")
+		return errors.New("it is encrypted, and needs --key-file; or it is damaged: then move it away to go on with the other backups")
 	}
 	if err := json.Unmarshal(e.Backup, m); m.Version != Version || err != nil {
 		return errors.Join(fmt.Errorf("it has format %d, and this release reads %d: use a newer nodedb", m.Version, Version), err)

@@ -35,6 +35,7 @@ type restoring struct {
 	node    remote.Node
 	as      string // KEYSPACE or KEYSPACE.TABLE; "": as they were called
 	merge   bool
+	roles   bool
 	cluster string // that the backup is expected to be of; "": this one
 
 	ring    node.Status
@@ -58,6 +59,9 @@ func (r *restoring) run(ctx context.Context) (err error) {
 	}
 	if err = r.execute(ctx, before); err == nil {
 		err = r.writeAll(ctx)
+	}
+	if err == nil && r.roles {
+		err = r.restoreRoles(ctx)
 	}
 	if err == nil {
 		err = r.execute(ctx, after)

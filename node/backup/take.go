@@ -37,6 +37,7 @@ type taking struct {
 	tables   []string // nil: all
 	snapshot string   // one that the nodes have; "": a new one
 	without  []string // addresses
+	plain    bool     // also where nodes encrypt
 	meter    *meter
 }
 
@@ -62,6 +63,9 @@ func (t *taking) run(ctx context.Context) (*manifest, error) {
 	}
 	if err := all.Wait(); err != nil {
 		return nil, err
+	}
+	if _, isSealed := t.store.(sealed); !isSealed && !t.plain && slices.ContainsFunc(snapshots, func(s snapshot.Snapshot) bool { return s.Encrypted }) {
+		return nil, errors.New("the nodes encrypt their data: have the backup encrypted by --key-file, or say --plain")
 	}
 	if err := m.gather(snapshots); err != nil {
 		return nil, err

@@ -16,6 +16,7 @@ import (
 
 	"nodedb/coordinator/consistency"
 	"nodedb/node/proc"
+	"nodedb/query/wire"
 )
 
 // operate runs a command, which has to end with a status and say something. It gives what matched.
@@ -134,4 +135,50 @@ func TestBackupUndoesATruncateByS3(t *testing.T) {
 	operate(t, 0, `^[^\n]*\(0 B new\)\n$`, "backup", "list", "s3://safe/a/b")
 	operate(t, 0, "Restored", "restore", "s3://safe/a/b", "--merge", hostFlag(n))
 	wantRows(t, shopRows(t, n, "shop.t"), want)
+}
+
+// A node with passwords and encrypted files loses all, and gets rows and roles back.
+func TestBackupOfASecuredNode(t *testing.T) {
+	dir := t.TempDir()
+	key, wrong, place := filepath.Join(dir, "a"), filepath.Join(dir, "b"), filepath.Join(dir, "place")
+	for _, file := range []string{key, wrong} {
+		if err := os.WriteFile(file, []byte(strings.Repeat(filepath.Base(file), 64)), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	secured := func() *proc.Node {
+		c := newCluster(t, 1, map[string]string{"authenticator": "PasswordAuthenticator", "authorizer": "CassandraAuthorizer", "encryption-key-file": key})
+		if err := c.Nodes[0].Start(deadline(t, time.Minute)); err != nil {
+			t.Fatal(err)
+		}
+		var told []string
+		eventually(t, func() string {
+			told = regexp.MustCompile(`the password (\S+)\n`).FindStringSubmatch(readLog(t, c.Nodes[0]))
+			return not(told != nil, "the first password is told")
+		})
+		c.Connect = wire.ClientOptions{User: "admin", Password: told[1]}
+		t.Setenv("NODEDB_USERNAME", "admin")
+		t.Setenv("NODEDB_PASSWORD", told[1])
+		return c.Nodes[0]
+	}
+	old := secured()
+	stockShop(t, old, 1)
+	exec1(t, dial(t, old), "CREATE ROLE 'o''neil' WITH LOGIN = true AND PASSWORD = 'hers'", "CREATE ROLE readers", "GRANT readers TO 'o''neil'", "GRANT SELECT ON shop.t TO readers")
+	operate(t, 1, "only superusers", "backup", place, hostFlag(old), "-u", "o'neil", "-p", "hers")
+	operate(t, 1, "--key-file", "backup", place, hostFlag(old))
+	operate(t, 0, "2 tables", "backup", place, hostFlag(old), "--key-file", key)
+	n := secured()
+	operate(t, 1, "needs --key-file", "restore", place, hostFlag(n))
+	operate(t, 1, "not encrypted by this key", "restore", place, hostFlag(n), "--key-file", wrong)
+	operate(t, 0, "^Restored", "restore", place, hostFlag(n), "--key-file", key, "--roles")
+	wantRows(t, ask(t, n, consistency.One, "LIST ALL PERMISSIONS"), ask(t, old, consistency.One, "LIST ALL PERMISSIONS"))
+	operate(t, 0, "55", "shell", n.Address, "-u", "o'neil", "-p", "hers", "-e", "SELECT count(*) FROM shop.t")
+}
+
+// testdata/backup has one of each format, which is never written again.
+func TestBackupsOfEarlierFormats(t *testing.T) {
+	n := startCluster(t, 1).Nodes[0]
+	operate(t, 1, `--from-cluster "first"`, "restore", "../../testdata/backup/1", hostFlag(n))
+	operate(t, 0, "k.t", "restore", "../../testdata/backup/1", hostFlag(n), "--from-cluster", "first")
+	wantRows(t, ask(t, n, consistency.One, "SELECT writetime(v) FROM k.t"), []string{"42"})
 }

@@ -25,6 +25,7 @@ type conf struct {
 	window   time.Duration // max_hint_window
 	hints    int64         // max_hints_size_per_host
 	rate     int64         // hinted_handoff_throttle
+	stream   int64         // stream_throughput_outbound; 0: the default
 	target   time.Duration // anti_entropy_target
 	grace    time.Duration // anti_entropy_grace
 	purge    time.Duration // purge_interval, with tables that have no grace; 0: the defaults
@@ -135,6 +136,9 @@ func (c *conf) movable() []int { return all(c)[:c.nodes-c.steady] }
 
 // apply sets a node's configuration.
 func (c *conf) apply(i int, to *config.Config) {
+	if c.stream > 0 {
+		to.StreamThroughput = c.stream
+	}
 	if c.purge > 0 {
 		to.PurgeInterval = config.Duration(c.purge)
 	}

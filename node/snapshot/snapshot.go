@@ -36,15 +36,16 @@ var IsName = regexp.MustCompile(`^\w[\w.-]{0,127}$`).MatchString
 
 // Snapshot describes one.
 type Snapshot struct {
-	Version int       `json:"version"`
-	Name    string    `json:"name"`
-	HostID  string    `json:"host_id"`
-	Address string    `json:"address"`
-	Taken   time.Time `json:"taken"`
-	Expires time.Time `json:"expires,omitzero" required:"false"`
-	Tables  []string  `json:"tables" doc:"KEYSPACE.TABLE"`
-	Files   []File    `json:"files"`
-	State   []byte    `json:"state,omitempty" doc:"ring and schema, as the metadata log stores them"`
+	Version   int       `json:"version"`
+	Name      string    `json:"name"`
+	HostID    string    `json:"host_id"`
+	Address   string    `json:"address"`
+	Taken     time.Time `json:"taken"`
+	Expires   time.Time `json:"expires,omitzero" required:"false"`
+	Tables    []string  `json:"tables" doc:"KEYSPACE.TABLE"`
+	Encrypted bool      `json:"encrypted" doc:"on the node's disk; its files are served plain"`
+	Files     []File    `json:"files"`
+	State     []byte    `json:"state,omitempty" doc:"ring and schema, as the metadata log stores them"`
 }
 
 // File is one of a snapshot. Equal Files of one node have the same content.

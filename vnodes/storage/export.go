@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"slices"
 	"sync"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -35,7 +36,7 @@ func (e *Engine) Export(ctx context.Context, spec *ReadSpec, dst []byte) (file [
 	if *page, err = e.Read(ctx, spec, *page); err != nil {
 		return nil, nil, err
 	}
-	out := appender(dst)
+	out := appender(slices.Grow(dst, len(*page)+len(*page)/16))
 	w := sstable.NewRawWriter(&out, sstable.WriterOptions{
 		Comparer: comparer, MergerName: mergerName, TableFormat: formatMajorVersion.MaxTableFormat(), Compression: block.FastestCompression,
 		BlockSize: blockBytes, IndexBlockSize: indexBlockBytes, FilterPolicy: bloom.FilterPolicy(bloomBits), DisableValueBlocks: true,

@@ -1,0 +1,82 @@
+package backup
+
+import (
+	"context"
+	"crypto/hkdf"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+
+	"github.com/minio/sio"
+)
+
+const keyBytes = 32
+
+// sealed is a store whose objects are encrypted and authenticated (DARE 2.0), each by a key that follows from the secret and its name.
+type sealed struct {
+	store
+	secret []byte
+}
+
+func seal(s store, keyFile string) (store, error) {
+	text, err := os.ReadFile(keyFile)
+	if err != nil {
+		return nil, err
+	}
+	secret, err := hex.DecodeString(strings.TrimSpace(string(text)))
+	if err != nil || len(secret) != keyBytes {
+		return nil, fmt.Errorf("%s: want one key of 64 hexadecimal digits, as openssl rand -hex 32 prints", keyFile)
+	}
+	return sealed{s, secret}, nil
+}
+
+func (s sealed) config(name string) sio.Config {
+	key, _ := hkdf.Expand(sha256.New, s.secret, "nodedb backup "+name, keyBytes) // fails for other lengths only
+	return sio.Config{Key: key, MinVersion: sio.Version20, MaxVersion: sio.Version20}
+}
+
+func (s sealed) put(ctx context.Context, name string, from io.Reader, size int64) error {
+	stored, err := sio.EncryptedSize(uint64(size))
+	if err == nil {
+		from, err = sio.EncryptReader(from, s.config(name))
+	}
+	if err != nil {
+		return err
+	}
+	return s.store.put(ctx, name, from, int64(stored))
+}
+
+func (s sealed) get(ctx context.Context, name string) (io.ReadCloser, error) {
+	stored, err := s.store.get(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	plain, err := sio.DecryptReader(stored, s.config(name))
+	return unsealed{stored, plain, name}, err
+}
+
+type unsealed struct {
+	io.Closer
+	plain io.Reader
+	name  string
+}
+
+func (u unsealed) Read(p []byte) (int, error) {
+	n, err := u.plain.Read(p)
+	if _, ok := err.(sio.Error); ok {
+		err = fmt.Errorf("%s was not encrypted by this key, or is damaged: %w", u.name, err)
+	}
+	return n, err
+}
+
+func (s sealed) list(ctx context.Context, folder string) (map[string]int64, error) {
+	sizes, err := s.store.list(ctx, folder)
+	for name, stored := range sizes {
+		plain, _ := sio.DecryptedSize(uint64(stored)) // 0 of one that is cut off
+		sizes[name] = int64(plain)
+	}
+	return sizes, err
+}
