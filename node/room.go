@@ -8,15 +8,18 @@ import (
 	"nodedb/vnodes"
 )
 
-// reports asks all live members at once, and gives what those say that answer.
+// reports gives what the members say that answer. All are asked: a node that has just started has heard no gossip yet.
 func (n *Node) reports(st *metalog.State) map[vnodes.HostID]report {
-	all := map[vnodes.HostID]report{}
+	all := map[vnodes.HostID]report{n.cluster.self: n.report()}
 	var mu sync.Mutex
 	var asked sync.WaitGroup
 	for i := range st.Members {
 		m := &st.Members[i].Node
+		if m.ID == n.cluster.self {
+			continue
+		}
 		asked.Add(1)
-		n.askStatus(m, statusTimeout, func(r report, err error) {
+		n.fetchStatus(m, statusTimeout, func(r report, err error) {
 			defer asked.Done()
 			mu.Lock()
 			defer mu.Unlock()
@@ -40,15 +43,10 @@ func (n *Node) fitsDisks(st *metalog.State, steps ...metalog.Step) error {
 	if _, known := n.engine.Spare(); !known {
 		return nil
 	}
-	next, _, err := metalog.Apply(st, &metalog.Entry{Kind: metalog.EntryMove, ID: n.Host.NewID(), Steps: steps})
-	if err != nil {
-		return nil // the log has the last word on that
+	ring, plan := st.Preview(steps), RingPlan{}
+	if ring == nil {
+		return nil // the log says why
 	}
-	then := make([]vnodes.Node, len(next.Members))
-	for i := range then {
-		then[i] = next.Members[i].Node
-	}
-	ring, plan := vnodes.NewRing(next.Epoch, then), RingPlan{}
 	n.planMoves(&plan, st, ring)
 	reports, disks := n.reports(st), make([]*diskReport, len(plan.Nodes))
 	for i, m := range ring.Nodes() {

@@ -178,3 +178,16 @@ func settle(s *State, ring uint64) (*State, error) {
 	next.Catalog = s.Catalog.Moved(s.Epoch + 1)
 	return next, nil
 }
+
+// Preview gives the ring that steps would lead to if they were proposed now; nil: they would be refused.
+func (s *State) Preview(steps []Step) *vnodes.Ring {
+	next, _, err := change(s, &Entry{Kind: EntryMove, Steps: chooseTokens(s, steps)})
+	if err != nil {
+		return nil
+	}
+	nodes := make([]vnodes.Node, len(next.Members))
+	for i := range nodes {
+		nodes[i] = next.Members[i].Node
+	}
+	return vnodes.NewRing(s.Epoch+1, nodes)
+}

@@ -184,6 +184,9 @@ func (m *manifest) complete(ctx context.Context, s store) error {
 
 // fetch copies a file out of the store, and holds it against its checksum.
 func (p *part) fetch(ctx context.Context, s store, o *object, to io.Writer) error {
+	if o.Bytes == 0 { // a marker: its name is all
+		return nil
+	}
 	r, err := s.get(ctx, p.nameOf(o))
 	if err != nil {
 		return err

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"nodedb/node/remote"
-	"nodedb/vnodes/schema"
 	"nodedb/vnodes/types"
 )
 
@@ -29,7 +28,7 @@ func (r *restoring) restoreRoles(ctx context.Context) error {
 			grants = append(grants, "GRANT "+types.QuoteString(other)+" TO "+who)
 		}
 		for _, resource := range slices.Sorted(maps.Keys(role.Granted)) {
-			grants = append(grants, "GRANT "+strings.Join(role.Granted[resource].Names(), ", ")+" ON "+r.resource(resource)+" TO "+who)
+			grants = append(grants, "GRANT "+strings.Join(role.Granted[resource].Names(), ", ")+" ON "+spell(resource)+" TO "+who)
 		}
 	}
 	if err := r.execute(ctx, creates); err != nil {
@@ -46,8 +45,8 @@ func (r *restoring) restoreRoles(ctx context.Context) error {
 	return nil
 }
 
-// resource spells the name of one as GRANT wants it.
-func (r *restoring) resource(name string) string {
+// spell gives the name of a resource as GRANT wants it.
+func spell(name string) string {
 	kind, rest, _ := strings.Cut(name, "/")
 	keyspace, inner, _ := strings.Cut(rest, "/")
 	switch ks := types.QuoteName(keyspace); {
@@ -58,7 +57,7 @@ func (r *restoring) resource(name string) string {
 	case kind == "functions" && inner == "":
 		return "ALL FUNCTIONS IN KEYSPACE " + ks
 	case kind == "functions":
-		return types.QuoteString(schema.ResourceText(name))
+		return "FUNCTION " + ks + "." + inner // its signature
 	case inner == "":
 		return "KEYSPACE " + ks
 	case inner == "*":

@@ -163,7 +163,8 @@ func TestBackupOfASecuredNode(t *testing.T) {
 	}
 	old := secured()
 	stockShop(t, old, 1)
-	exec1(t, dial(t, old), "CREATE ROLE 'o''neil' WITH LOGIN = true AND PASSWORD = 'hers'", "CREATE ROLE readers", "GRANT readers TO 'o''neil'", "GRANT SELECT ON shop.t TO readers")
+	exec1(t, dial(t, old), "CREATE ROLE 'o''neil' WITH LOGIN = true AND PASSWORD = 'hers'", "CREATE ROLE readers", "GRANT readers TO 'o''neil'", "GRANT SELECT ON shop.t TO readers",
+		"CREATE FUNCTION shop.same(n int) CALLED ON NULL INPUT RETURNS int LANGUAGE javascript AS 'return n'", "GRANT EXECUTE ON FUNCTION shop.same(int) TO readers")
 	operate(t, 1, "only superusers", "backup", place, hostFlag(old), "-u", "o'neil", "-p", "hers")
 	operate(t, 1, "--key-file", "backup", place, hostFlag(old))
 	operate(t, 0, "2 tables", "backup", place, hostFlag(old), "--key-file", key)

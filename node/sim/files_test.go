@@ -16,7 +16,7 @@ func TestFilesOutlastPowerLosses(t *testing.T) {
 		const partitions = 400
 		s.fill(consistency.All, partitions)
 		leaving := s.machines[2]
-		s.conf.stream = 512
+		s.conf.stream = 256
 		s.kill(3)
 		s.allOn()
 		id, _ := memberAt(leaving.alive().running(), ip(3))

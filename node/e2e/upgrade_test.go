@@ -1,0 +1,66 @@
+package e2e
+
+import (
+	"flag"
+	"slices"
+	"testing"
+	"time"
+
+	"nodedb/node"
+	"nodedb/node/proc"
+)
+
+var upgradeFrom = flag.String("upgrade-from", "", "`BINARY` of an earlier release, for TestRollingUpgrade")
+
+// While clients write at QUORUM, three nodes of an earlier release get this one, one after the other; a fourth joins; a backup is taken. No acknowledged write is lost,
+// and the backup has all that were acknowledged before it.
+func TestRollingUpgrade(t *testing.T) {
+	if *upgradeFrom == "" {
+		t.Skip("needs -upgrade-from")
+	}
+	c, ctx, place := newCluster(t, 3, nil), deadline(t, 2*time.Minute), t.TempDir()
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	c.Binary = *upgradeFrom
+	start(t, c, c.Nodes...)
+	exec1(t, dial(t, c.Nodes[0]), "CREATE KEYSPACE chaos"+simpleRF3)
+	var loads []*proc.Workload
+	during := func(through *proc.Node, do func()) {
+		w := &proc.Workload{Table: "chaos.t" + itoa(len(loads)), Nodes: []*proc.Node{through}, Writers: 2, Window: 8, Pause: 2 * time.Millisecond, Bucket: 50}
+		must(w.Setup(ctx, dial(t, through)))
+		w.Start(ctx)
+		defer w.Stop()
+		must(w.AwaitAcked(ctx, 500))
+		do()
+		for _, n := range c.Nodes {
+			must(n.Await(ctx, func(s node.Status) bool {
+				return len(s.Nodes) == len(c.Nodes) && !slices.ContainsFunc(s.Nodes, func(r node.RingNode) bool { return r.State != "up" || r.PendingHints > 0 })
+			}))
+		}
+		must(w.AwaitAcked(ctx, 500))
+		acked, failed := w.Counts()
+		if t.Logf("%s: %d acknowledged, %d failed", w.Table, acked, failed); failed > 0 {
+			t.Fail()
+		}
+		loads = append(loads, w)
+	}
+	c.Binary = binary
+	for i, n := range c.Nodes {
+		during(c.Nodes[(i+1)%3], func() { must(n.Drain()); must(n.Start(ctx)) })
+	}
+	during(c.Nodes[0], func() { must(c.Plan().Start(ctx)) })
+	during(c.Nodes[0], func() { operate(t, 0, "4 nodes", "backup", place, hostFlag(c.Nodes[0])) })
+	other := startCluster(t, 2).Nodes[0]
+	operate(t, 0, "Restored", "restore", place, hostFlag(other))
+	for n, all := range map[*proc.Node][]*proc.Workload{c.Nodes[3]: loads, other: loads[:len(loads)-1]} {
+		for _, w := range all {
+			if lost, examples, err := w.Verify(ctx, n); lost > 0 || err != nil {
+				t.Errorf("%s on %s: %d lost: %v %v", w.Table, n.Address, lost, examples, err)
+			}
+		}
+	}
+}
