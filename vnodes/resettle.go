@@ -198,6 +198,9 @@ func (s *shares) heirOf(t Token, needy []int32, before *Placement, spare [2]floa
 					continue
 				}
 				h := heir{node: node, token: t - Token(uint64(width*(1-part)*(1<<63)*2))}
+				if s.marks[s.find(h.token)%len(s.marks)].token == h.token {
+					continue // an earlier heir has it
+				}
 				h.cost, h.beside = s.relief(h.token, node, before)
 				h.cost += besideCost * (h.beside[0]/spare[0] + h.beside[1]/spare[1])
 				if h.cost < best.cost && h.beside[0] <= spare[0] && h.beside[1] <= spare[1] {
