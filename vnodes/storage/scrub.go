@@ -113,7 +113,7 @@ func (e *Engine) scrubFile(ctx context.Context, f *pebble.SSTableInfo) *Damage {
 }
 
 func (e *Engine) openFile(ctx context.Context, path string) (*sstable.Reader, error) {
-	f, err := e.fs.FS.Open(path)
+	f, err := e.fs.Open(path)
 	if err != nil {
 		return nil, err
 	}
