@@ -68,6 +68,7 @@ func TestBackupOfThreeRestoredOnOne(t *testing.T) {
 		other := c.Nodes[(i+1)%3]
 		ask(t, other, consistency.Quorum, fmt.Sprintf("DELETE FROM shop.t WHERE p = %d", 5+i))
 		operate(t, 1, behind.Address, "backup", place, hostFlag(other))
+		operate(t, 0, "on 2 nodes", "backup", place, hostFlag(other), "--without", behind.Address)
 		start(t, c, behind)
 	}
 	operate(t, 0, "2 tables on 3 nodes", "backup", place, hostFlag(a))

@@ -1,0 +1,40 @@
+package snapshot
+
+import (
+	"errors"
+	"slices"
+	"testing"
+	"time"
+
+	"nodedb/gossip/metalog"
+	"nodedb/vnodes/disk"
+	"nodedb/vnodes/schema"
+	"nodedb/vnodes/storage"
+)
+
+func TestWhatOutlastsAPowerLossAndItsTime(t *testing.T) {
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	fs, now := disk.Crashable(), time.Unix(1e9, 0)
+	store, err := storage.Open(storage.Options{FS: fs, Dir: "/store"})
+	must(err)
+	defer func() { must(store.Close()) }()
+	h := &Shelf{FS: fs, Dir: "/snapshots", Store: store}
+	for name, expires := range map[string]time.Time{"always": {}, "later": now.Add(time.Second), "over": now.Add(-time.Second)} {
+		must(h.Take(&Snapshot{Name: name, Expires: expires}, &metalog.State{Catalog: schema.Empty()}, nil))
+	}
+	h.FS, err = disk.Cut{}.Clone(fs)
+	must(err)
+	must(h.FS.MkdirAll("/snapshots/unfinished", 0o755))
+	must(h.Expire(now))
+	if names, _ := h.names(); !slices.Equal(names, []string{"always", "later"}) {
+		t.Errorf("left: %v", names)
+	}
+	if _, err := h.Open("always", "../../store/LOCK"); !errors.Is(err, ErrInvalid) || !errors.Is(h.Clear("../store"), ErrInvalid) {
+		t.Errorf("a name leads out of the folder: %v", err)
+	}
+}
