@@ -100,6 +100,19 @@ func TestIngestOutdatesCopiesOfRows(t *testing.T) {
 	}
 }
 
+// A read inside a partition looks for a header only where the table is known to have some.
+func TestIngestOfATablesFirstHeader(t *testing.T) {
+	_, giver := oneFile(t)
+	_, e := oneFile(t)
+	apply(t, giver, headerMutation(testTable, "k", row.Header{Deletion: 5}))
+	in, spec := e.NewIngest(testTable, everything, 0), partition(testTable, "k")
+	check(t, errors.Join(in.Add(sortedFiles(giver, 0)[0]), in.Commit()))
+	spec.Slices = []Slice{{Start: []byte("b")}}
+	if got := values(readAll(t, e, spec)); len(got) > 0 {
+		t.Errorf("the deletion doesn't cover %v", got)
+	}
+}
+
 func TestIngestRefusesBadFiles(t *testing.T) {
 	file, e := oneFile(t)
 	for i := range file {
