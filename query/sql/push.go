@@ -66,16 +66,20 @@ func implied(where []*flow.Expr, columns flow.Set) (list []*flow.Expr) {
 	return list
 }
 
+func substitute(e *flow.Expr, as []int, exprs []*flow.Expr) *flow.Expr {
+	return e.Replace(func(c *flow.Expr) *flow.Expr {
+		if i := slices.Index(as, c.Index); c.Op == flow.OpColumn && i >= 0 {
+			return exprs[i]
+		}
+		return nil
+	})
+}
+
 // substituted parts the conditions that can be said of an operator's input, where columns stand for expressions, from the others.
 func substituted(where []*flow.Expr, input flow.Node, as []int, exprs []*flow.Expr) (in, rest []*flow.Expr) {
 	columns := flow.Outputs(input)
 	for _, e := range where {
-		below := e.Replace(func(c *flow.Expr) *flow.Expr {
-			if i := slices.Index(as, c.Index); c.Op == flow.OpColumn && i >= 0 {
-				return exprs[i]
-			}
-			return nil
-		})
+		below := substitute(e, as, exprs)
 		if flow.ColumnsOf(below).In(columns) && !below.Volatile() {
 			in = append(in, below)
 		} else {
@@ -124,7 +128,11 @@ func (b *binder) push(n flow.Node, where []*flow.Expr) flow.Node {
 		down, where = within(where, flow.Outputs(n.Input))
 	case *flow.Expand:
 		down, where = within(where, flow.Outputs(n.Input))
-	case *flow.Sort, *flow.Union:
+	case *flow.Sort:
+		n.Input = b.push(n.Input, where)
+		bestOfEachPage(n)
+		return n
+	case *flow.Union:
 		down, where = where, nil
 	}
 	for _, in := range n.Shape().Inputs {
@@ -164,16 +172,45 @@ func (b *binder) pushJoin(n *flow.Join, where []*flow.Expr) flow.Node {
 	return filter(all, where...)
 }
 
+// scanBelow finds the scan whose rows a tree only adds columns to, and what says expressions in the scan's terms; nil: it does more.
+func scanBelow(n flow.Node) (*Scan, func(...*flow.Expr) []*flow.Expr) {
+	p, ok := n.(*flow.Project)
+	if !ok || slices.ContainsFunc(p.Exprs, (*flow.Expr).Volatile) {
+		scan, _ := n.(*Scan)
+		return scan, func(list ...*flow.Expr) []*flow.Expr { return list }
+	}
+	scan, over := scanBelow(p.Input)
+	return scan, func(list ...*flow.Expr) (out []*flow.Expr) {
+		for _, e := range list {
+			out = append(out, substitute(e, p.As, p.Exprs))
+		}
+		return over(out...)
+	}
+}
+
+// bestOfEachPage has a scan below ORDER BY … LIMIT give no more rows of a page than can be among the first.
+func bestOfEachPage(s *flow.Sort) {
+	scan, over := scanBelow(s.Input)
+	if scan == nil || s.Top == nil || s.Top.Count == nil || s.Top.Per != nil {
+		return
+	}
+	scan.Best = &flow.Sort{Top: s.Top}
+	for _, o := range s.Order {
+		o.By = over(o.By)[0]
+		scan.Best.Order = append(scan.Best.Order, o)
+	}
+}
+
 // merges says which aggregate puts the results of another together.
 var merges = map[string]string{"count": "sum", "sum": "sum", "avg": "sum", "min": "min", "max": "max", "bool_and": "bool_and", "bool_or": "bool_or", "any_value": "any_value"}
 
 // inTwoSteps has each page of a scan grouped where it is read, and the groups of all pages merged.
 func (b *binder) inTwoSteps(g *flow.Group) flow.Node {
-	scan, ok := g.Input.(*Scan)
-	if !ok || slices.ContainsFunc(g.Calls, func(c *flow.Call) bool { return c.Distinct || merges[c.Name] == "" }) {
+	scan, over := scanBelow(g.Input)
+	if scan == nil || slices.ContainsFunc(g.Calls, func(c *flow.Call) bool { return c.Distinct || merges[c.Name] == "" }) {
 		return g
 	}
-	scan.Group = &flow.Group{Keys: g.Keys, As: g.As}
+	scan.Group = &flow.Group{Keys: over(g.Keys...), As: g.As}
 	final := distinct(scan, b.columnsOf(flow.SetOf(g.As...))...)
 	final.Seed = g.Seed
 	out := &flow.Project{Input: final}
@@ -185,7 +222,7 @@ func (b *binder) inTwoSteps(g *flow.Group) flow.Node {
 			} else if name == "sum" && c.Args[0].Type.Kind != double.Kind {
 				t = decimal // only the whole sum has to fit
 			}
-			part := &flow.Call{Name: name, Args: c.Args, Filter: c.Filter, As: b.column(name+"("+flow.List(c.Args)+")", t)}
+			part := &flow.Call{Name: name, Args: over(c.Args...), Filter: over(c.Filter)[0], As: b.column(name+"("+flow.List(c.Args)+")", t)}
 			if i := slices.IndexFunc(scan.Group.Calls, part.Equal); i >= 0 {
 				return final.Calls[i].As
 			}

@@ -36,6 +36,9 @@ func TestPagesOfAnyNodeWhileOneGoes(t *testing.T) {
 	if plan := a.must("EXPLAIN ANALYZE " + text); strings.Contains(plan, "; 0 of them on other") || !strings.Contains(plan, ", 0 asked for again") {
 		t.Errorf("the owners don't do the work:\n%s", plan)
 	}
+	if got := a.must("SELECT c FROM t ORDER BY v DESC, -c LIMIT 2 OFFSET 1") + " " + a.must("SELECT count(*), avg(v) FROM (SELECT DISTINCT v, s FROM t)"); got != "4192\n4185 35 | 3" {
+		t.Errorf("of the owners' parts: %s", got)
+	}
 	first, err := a.page(text, nil)
 	if err != nil {
 		t.Fatal(err)

@@ -21,6 +21,7 @@ type Scan struct {
 	Selectors []Selector
 	Where     []*flow.Expr
 	Group     *flow.Group // without an input; nil: rows are given
+	Best      *flow.Sort  // without an input; nil: all of them
 
 	sought map[string]*flow.Vector // values of columns that a join has found
 }
@@ -67,6 +68,9 @@ func (s *Scan) Explain(x *flow.Run, need flow.Set) string {
 	if s.Group != nil {
 		line += "; of each page: " + s.Group.Explain(x, need)
 	}
+	if s.Best != nil {
+		line += "; of each page the first by " + flow.List(s.Best.Shape().Exprs)
+	}
 	return line
 }
 
@@ -99,11 +103,14 @@ func (s *Scan) Token() string {
 	return "token(" + strings.Join(names, ", ") + ")"
 }
 
-// Reduce groups the rows of a page that meet Where.
+// Reduce groups the rows of a page that meet Where, or picks the best.
 func (s *Scan) Reduce(x *flow.Run, n flow.Node, need flow.Set) []*flow.Batch {
 	if s.Group != nil {
 		g := *s.Group
 		g.Input, n = n, &g
+	}
+	if s.Best != nil {
+		n = &flow.Sort{Input: n, Order: s.Best.Order, Top: s.Best.Top}
 	}
 	return slices.Collect(x.Rows(n, need))
 }

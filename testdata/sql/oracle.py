@@ -144,7 +144,7 @@ def at_random(seed, count):
     for _ in range(int(count)):
         try:
             ask(query())
-        except (duckdb.BinderException, duckdb.NotImplementedException) as e:
+        except (duckdb.BinderException, duckdb.NotImplementedException, duckdb.InternalException) as e:
             print("left out:", str(e)[:80], file=sys.stderr)
 
 
