@@ -133,7 +133,10 @@ func (s *shell) connected(ctx context.Context) error {
 	if err := s.connect(ctx); err != nil {
 		return fmt.Errorf("the connection to %s is lost, and no other node answers: %w", old, err)
 	}
-	s.note("The connection to %s was lost; now connected to %s.", old, s.conn.Addr())
+	if !s.hungUp || old != s.conn.Addr() {
+		s.note("The connection to %s was lost; now connected to %s.", old, s.conn.Addr())
+	}
+	s.hungUp = false
 	return s.takeKeyspace(ctx)
 }
 

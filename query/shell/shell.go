@@ -90,6 +90,8 @@ func (o Options) withDefaults() Options {
 
 // shell is a running shell. One goroutine works in it.
 type shell struct {
+	hungUp bool // the shell itself has closed conn
+
 	o           Options
 	out         *output
 	errColour   bool

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -19,7 +20,7 @@ func (s *shell) statement(ctx context.Context, text string) error {
 	}
 	p := s.params()
 	res, err := s.request(ctx, text, p)
-	if lost(err) && ctx.Err() == nil && reads(text) {
+	if lost(err) && ctx.Err() == nil && !s.hungUp && reads(text) {
 		// The node may have gone a moment ago, unnoticed. To ask again changes nothing.
 		if err = s.connected(ctx); err == nil {
 			res, err = s.request(ctx, text, p)
@@ -48,13 +49,19 @@ func (s *shell) statement(ctx context.Context, text string) error {
 
 // reads says whether a statement only reads.
 func reads(text string) bool {
-	return strings.EqualFold(cql.NewSplitter(text).Word(), "SELECT")
+	return slices.Contains([]string{"SELECT", "WITH", "EXPLAIN"}, strings.ToUpper(cql.NewSplitter(text).Word())) || strings.HasPrefix(text, "(")
 }
 
 // request sends a statement and awaits one page.
 func (s *shell) request(ctx context.Context, text string, p *wire.Params) (*wire.Result, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, s.o.RequestTimeout, fmt.Errorf("no answer within %v", s.o.RequestTimeout))
 	defer cancel()
+	defer func() {
+		if ctx.Err() != nil && reads(text) { // the protocol has no other way to end a long query
+			s.hungUp = true
+			_ = s.conn.Close()
+		}
+	}()
 	ask := s.conn.Query
 	if s.tracing {
 		ask = s.conn.Trace

@@ -54,6 +54,7 @@ ALTER TYPE [IF EXISTS] name RENAME field TO new [AND …];`, `ALTER TYPE address
 		`SELECT placed, item, price FROM orders
 WHERE customer = 6ab09bec-e68e-48d9-a5f8-97e6fb4c9b47 AND placed >= '2024-01-01' LIMIT 10;`,
 		"A selector is a column, count(*), a function, CAST(x AS type), writetime(column), ttl(column) or token(partition key).\n" +
+			"JOIN, subqueries, WITH, OVER, and GROUP BY or ORDER BY of any column are answered as SQL; EXPLAIN [ANALYZE] SELECT … shows how.\n" +
 			"See HELP WHERE and HELP FUNCTIONS. EXPAND ON shows wide rows one column a line."},
 	{"INSERT", "write a row",
 		`INSERT INTO table (column, …) VALUES (value, …) [IF NOT EXISTS] [USING TTL seconds AND TIMESTAMP micros];
