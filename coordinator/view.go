@@ -182,6 +182,7 @@ func (v *viewRead) merge(parts []viewPart) (all viewPart, least int) {
 
 // settleView answers for a part whose replicas differ. REQUIRES: phase is repairing.
 func (op *readOp) settleView() {
+	op.deadlines().remove(&op.deadline) // the reads by key have the same, and tell who is missing
 	_, pages := op.answers()
 	v := &viewRead{c: op.c, ctx: op.ctx, r: *op.r, until: op.until}
 	page, err := v.settle(pages)

@@ -14,7 +14,8 @@ import (
 func viewing(shape func(*rand.Rand, *conf)) func(*rand.Rand, *conf) {
 	return func(r *rand.Rand, c *conf) {
 		purging(shape)(r, c)
-		c.loads = []string{"views", "registers"} // alone, reads of the whole ring keep all sessions waiting while messages are lost
+		c.loads = []string{"views", "registers"}
+		c.scan = time.Second // or reads of the whole ring keep all sessions waiting while messages are lost
 	}
 }
 

@@ -2,10 +2,12 @@ package storage
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -65,6 +67,7 @@ func (e *Engine) buildIndexes() {
 				left = append(left, b)
 			}
 		}
+		slices.SortFunc(left, func(a, b *build) int { return cmp.Compare(a.x.ID, b.x.ID) }) // the oldest first
 		for _, b := range left {
 			b.run()
 		}
