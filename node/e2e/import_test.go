@@ -275,3 +275,25 @@ func TestImportFolder(t *testing.T) {
 		t.Errorf("its time to live is %v", ttl)
 	}
 }
+
+// TestImportFormats: snapshots after formats.cql, with a flush where it says so, of Cassandra 5.0.6 (oa, da) and 3.11.17 (me, with LZ4 for Zstd, which it lacks).
+func TestImportFormats(t *testing.T) {
+	t.Parallel()
+	const folder = "../../query/sstable/testdata/"
+	from := startCluster(t, 1).Nodes[0]
+	says(t, 0, "", "shell", from.Address, "-f", folder+"formats.cql")
+	for _, format := range []string{"oa", "da", "me"} {
+		to := startCluster(t, 1).Nodes[0]
+		for range 2 { // the second time changes nothing
+			says(t, 0, "", "import", folder+format+".snapshot", to.Address)
+			for _, what := range []string{"* FROM wide", "c, writetime(v) FROM wide", "* FROM snappy", "* FROM deflate", "* FROM zstd", "* FROM old", "* FROM altered", "* FROM hits"} {
+				cql := "SELECT " + strings.Replace(what, "FROM ", "FROM formats.", 1)
+				wantRows(t, ask(t, to, consistency.One, cql), ask(t, from, consistency.One, cql))
+			}
+		}
+		if ttl := ask(t, to, consistency.One, "SELECT ttl(again) FROM formats.altered WHERE k = 2"); len(ttl) != 1 || ttl[0] == "null" {
+			t.Errorf("%s: the time to live is %v", format, ttl)
+		}
+		wantRows(t, ask(t, to, consistency.One, "SELECT view_name FROM system_schema.views"), []string{"by_c"})
+	}
+}

@@ -129,20 +129,22 @@ func Tables(ctx context.Context, s *session.Session, keyspace, only string) ([]*
 	if only != "" {
 		where, values = where+" AND table_name = ?", append(values, []byte(only))
 	}
-	rows, err := s.Rows(ctx, "SELECT table_name, id FROM system_schema.tables"+where, values...)
+	rows, err := s.Rows(ctx, "SELECT table_name, id, flags FROM system_schema.tables"+where, values...)
 	if err != nil {
 		return nil, err
 	}
 	var all []*Table
 	byName := map[string]*Table{}
+	flat := map[string]bool{}
 	for _, r := range rows {
 		t := &Table{Keyspace: keyspace, Name: string(r[0]), ID: r[1]}
+		flat[t.Name] = !strings.Contains(string(r[2]), "compound") && !strings.Contains(string(r[2]), "dense")
 		byName[t.Name], all = t, append(all, t)
 	}
 	if rows, err = s.Rows(ctx, "SELECT table_name, column_name, kind, position, clustering_order, type FROM system_schema.columns"+where, values...); err != nil {
 		return nil, err
 	}
-	for _, r := range rows {
+	for _, r := range asDeclared(rows, flat) {
 		t, text := byName[string(r[0])], string(r[5])
 		if t == nil || text == "empty" { // a view's; what Thrift's tables of keys alone have
 			continue
@@ -177,4 +179,26 @@ func (t *Table) arrange() {
 		}
 		t.Counter = t.Counter || c.Type.Kind == types.Counter
 	}
+}
+
+// asDeclared gives the columns of flat tables, those with COMPACT STORAGE and no clustering key, as they were declared. Cassandra lists them as static, beside two that nobody can select.
+func asDeclared(columns [][][]byte, flat map[string]bool) (all [][][]byte) {
+	const table, kind = 0, 2
+	disguised := map[string]bool{}
+	for _, c := range columns {
+		if flat[string(c[table])] && string(c[kind]) == "clustering" {
+			disguised[string(c[table])] = true
+		}
+	}
+	for _, c := range columns {
+		switch {
+		case !disguised[string(c[table])] || string(c[kind]) == "partition_key":
+		case string(c[kind]) == "static":
+			c[kind] = []byte("regular")
+		default:
+			continue
+		}
+		all = append(all, c)
+	}
+	return all
 }

@@ -38,8 +38,8 @@ Not brought, since no server tells them over its protocol: when a row's key was 
 gone. Counters are set to the source's values by adding what is missing; a run after one that ended leaves them alone unless --counters is given,
 because they may have been counted on here.
 
-SOURCE may be a folder, too: a snapshot of one node, or the folders of several, as nodetool snapshot writes them (format nb of Cassandra 4 and 5, LZ4 or
-not compressed). Their rows are merged by write time, deletions and ends are kept. Counters in files can't be read.
+SOURCE may be a folder, too: a snapshot of one node, or the folders of several, as nodetool snapshot writes them (Cassandra 3 to 5, with any of its
+compressions). Their rows are merged by write time, deletions and ends are kept.
 
 Example: nodedb import 10.1.0.5 10.0.0.1 --only shop,nyc.flights --follow
          nodedb import 10.1.0.5 10.0.0.1 --only shop,nyc.flights --verify
@@ -94,8 +94,8 @@ func runCommand(ctx context.Context, c *cli.Context) error {
 	}
 	run := Run
 	if folder := c.Args().First(); isFolder(folder) {
-		if o.Follow || o.Verify || o.Counters {
-			return usage("--follow, --verify and --counters are for a SOURCE that runs")
+		if o.Follow || o.Verify {
+			return usage("--follow and --verify are for a SOURCE that runs")
 		}
 		run = func(ctx context.Context, o Options) (Summary, error) { return RunFolder(ctx, o, folder) }
 	}

@@ -27,12 +27,14 @@ type snapshot struct {
 	keyspace, table string
 	schema          string
 	files           []string
+	view            bool // it has its table's rows here: its files are not read
 }
 
 var (
-	tableInSchema = regexp.MustCompile(`(?s)CREATE TABLE (?:IF NOT EXISTS )?("(?:[^"]|"")+"|\w+)\.("(?:[^"]|"")+"|\w+) \(`)
-	idInSchema    = regexp.MustCompile(`WITH ID = [0-9a-f-]+\s+AND `)
-	unquoted      = strings.NewReplacer(`""`, `"`, `"`, "")
+	tableInSchema = regexp.MustCompile(`(?s)CREATE (?:TABLE|MATERIALIZED VIEW) (?:IF NOT EXISTS )?("(?:[^"]|"")+"|\w+)\.("(?:[^"]|"")+"|\w+) (\(|AS)`)
+	// notForHere is a table's id, options that ended with Cassandra 3, and of a compact one the comment around it and its hidden key.
+	notForHere = regexp.MustCompile(`\b(ID = [0-9a-f-]+|\w*read_repair_chance = \S+|CLUSTERING ORDER BY \(column1 ASC\))\s+AND |(?s:/\*\s+Warning: .*?schema\))`)
+	unquoted   = strings.NewReplacer(`""`, `"`, `"`, "")
 )
 
 // snapshots finds the folders with a schema.cql below one, and puts those of one table together.
@@ -50,7 +52,7 @@ func snapshots(folder string) (all []*snapshot, err error) {
 		if name == nil {
 			return fmt.Errorf("%w: %s makes no table", ErrSchema, path)
 		}
-		s := &snapshot{keyspace: unquoted.Replace(string(name[1])), table: unquoted.Replace(string(name[2])), schema: string(text)}
+		s := &snapshot{keyspace: unquoted.Replace(string(name[1])), table: unquoted.Replace(string(name[2])), schema: string(text), view: string(name[3]) == "AS"}
 		if i := slices.IndexFunc(all, func(o *snapshot) bool { return o.keyspace == s.keyspace && o.table == s.table }); i >= 0 {
 			s = all[i]
 		} else {
@@ -87,9 +89,11 @@ func RunFolder(ctx context.Context, o Options, folder string) (Summary, error) {
 		return m.summary, err
 	}
 	defer m.to.Close()
-	for _, s := range all {
-		if err == nil && o.wants(s.keyspace, s.table) {
-			err = m.bringFiles(ctx, s)
+	for _, views := range []bool{false, true} {
+		for _, s := range all {
+			if err == nil && s.view == views && o.wants(s.keyspace, s.table) {
+				err = m.bringFiles(ctx, s)
+			}
 		}
 	}
 	m.count()
@@ -99,25 +103,22 @@ func RunFolder(ctx context.Context, o Options, folder string) (Summary, error) {
 
 // bringFiles makes a table and writes what its files have.
 func (m *migration) bringFiles(ctx context.Context, s *snapshot) error {
-	if err := m.makeKeyspace(ctx, &keyspace{name: s.keyspace, replication: map[string]string{"replication_factor": "3"}}); err != nil {
+	if err := m.makeFromFiles(ctx, s); err != nil || s.view {
 		return err
-	}
-	for _, cql := range statements(idInSchema.ReplaceAllString(s.schema, "WITH ")) {
-		_, err := m.to.Exec(ctx, cql)
-		if err != nil && !strings.Contains(cql, "INDEX") {
-			return fmt.Errorf("%w: %s.%s: %w", ErrSchema, s.keyspace, s.table, err)
-		} else if err != nil {
-			m.note("%s.%s: an index was not made: %v", s.keyspace, s.table, err)
-		}
 	}
 	tables, err := cells.Tables(ctx, m.to, s.keyspace, s.table)
 	if err != nil {
 		return err
 	}
 	t := &source{Table: tables[0], writer: cells.NewWriter(tables[0])}
-	if t.Counter {
-		m.note("%s: left out: files keep counters in parts of each node. Start a Cassandra on these files, and import from it", t)
-		return nil
+	if t.Counter && !m.o.Counters {
+		rows, err := m.to.Rows(ctx, "SELECT * FROM "+t.String()+" LIMIT 1")
+		if len(rows) > 0 {
+			m.note("%s: left as it is, since it has counters, which may have been counted on here. --counters sets them to the files' values, as it has to be after a run that was cut off", t)
+		}
+		if len(rows) > 0 || err != nil {
+			return err
+		}
 	}
 	if t.have, err = cells.NewReader(ctx, m.to, t.Table); err != nil {
 		return err
@@ -133,7 +134,7 @@ func (m *migration) bringFiles(ctx context.Context, s *snapshot) error {
 		if err != nil {
 			return err
 		}
-		f := &file{File: opened, statics: columnsOf(t.Table, opened.Statics), regular: columnsOf(t.Table, opened.Regular)}
+		f := &file{File: opened, dropped: s.dropped(t.Table), statics: columnsOf(t.Table, opened.Statics), regular: columnsOf(t.Table, opened.Regular)}
 		files = append(files, f)
 		if err := f.advance(); err != nil {
 			return err
@@ -241,7 +242,7 @@ func (m *migration) writeMerged(ctx context.Context, t *source, p *merged) error
 	for _, r := range p.order {
 		p.tombstones(t.writer, &gone, r, now)
 	}
-	for all := gone.Statements; len(all) > 0; all = all[min(batchRows, len(all)):] {
+	for all := gone.Statements; len(all) > 0 && !t.Counter; all = all[min(batchRows, len(all)):] {
 		if err := m.to.Write(ctx, &session.Write{Statements: all[:min(batchRows, len(all))]}); err != nil {
 			return err
 		}
@@ -289,7 +290,7 @@ func (p *merged) tombstones(w *cells.Writer, c *cells.Change, r *mergedRow, now 
 
 // clearRanges deletes the rows that this cluster has in deleted ranges: CQL has no way to write every range that files can have.
 func (m *migration) clearRanges(ctx context.Context, t *source, p *merged) error {
-	if len(p.ranges) == 0 {
+	if len(p.ranges) == 0 || t.Counter {
 		return nil
 	}
 	like := &cells.Row{Key: p.key}

@@ -43,14 +43,18 @@ type cellName struct {
 type file struct {
 	*sstable.File
 	statics, regular []int
+	dropped          map[int]int64
 	next             *sstable.Partition
 	token            int64
 }
 
 // columnsOf finds a file's columns; -1: it was dropped since.
 func columnsOf(t *cells.Table, columns []sstable.Column) (all []int) {
-	for _, c := range columns {
-		all = append(all, slices.IndexFunc(t.Columns, func(o cells.Column) bool { return o.Name == c.Name }))
+	for i, c := range columns {
+		at := slices.IndexFunc(t.Columns, func(o cells.Column) bool { return o.Name == c.Name })
+		if all = append(all, at); at >= 0 && c.Type.Kind == types.UDT && t.Columns[at].Type.Kind == types.UDT {
+			columns[i].Type = t.Columns[at].Type // Cassandra 3 doesn't say which are frozen
+		}
 	}
 	return all
 }
@@ -89,7 +93,8 @@ func (m *merged) row(f *file, r *sstable.Row) {
 	}
 	into := m.rows[name]
 	if into == nil {
-		into = &mergedRow{statics: r.Statics, clustering: r.Clustering, marker: r.Marker, deleted: sstable.None, cells: map[cellName]sstable.Cell{}, covers: map[int]int64{}}
+		statics := r.Statics && len(m.t.Key(true)) > len(m.t.Key(false)) // COMPACT STORAGE keeps a partition's only row so
+		into = &mergedRow{statics: statics, clustering: r.Clustering, marker: r.Marker, deleted: sstable.None, cells: map[cellName]sstable.Cell{}, covers: map[int]int64{}}
 		m.rows[name], m.order = into, append(m.order, into)
 	}
 	into.deleted = max(into.deleted, r.Deleted)
@@ -104,11 +109,11 @@ func (m *merged) row(f *file, r *sstable.Row) {
 		}
 	}
 	for _, c := range r.Cells {
-		if columns[c.Column] < 0 {
+		if until, ok := f.dropped[columns[c.Column]]; columns[c.Column] < 0 || ok && c.Time <= until {
 			continue
 		}
 		at := cellName{columns[c.Column], string(c.Path)}
-		if old, ok := into.cells[at]; !ok || wins(&c, &old) {
+		if old, ok := into.cells[at]; !ok || m.newer(&c, &old) {
 			into.cells[at] = c
 		}
 	}
@@ -161,6 +166,12 @@ func (m *merged) live(r *mergedRow) *cells.Row {
 		shadow = max(shadow, m.covered(r.clustering))
 	}
 	out := &cells.Row{Key: m.key, Clustering: r.clustering, Statics: r.statics}
+	if m.t.Counter {
+		if out.Cells = r.sums(shadow); len(out.Cells) == 0 {
+			return nil
+		}
+		return out
+	}
 	out.Marker = cells.Marker{Known: true, There: r.marker.Time > shadow, Time: r.marker.Time, End: r.marker.End}
 	for at, c := range r.cells {
 		cover, ok := r.covers[at.column]

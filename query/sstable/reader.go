@@ -7,11 +7,10 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"math"
 	"math/bits"
 	"os"
 	"strings"
-
-	"github.com/pierrec/lz4/v4"
 
 	"nodedb/vnodes/types"
 )
@@ -132,11 +131,12 @@ func (r *reader) class(name string) *types.Type {
 
 // chunks unpacks a compressed file:
 //
-//	CompressionInfo.db: class [string] | n [4] | n × (option, value [2 strings]) | bytes in a chunk [4] | most bytes that are kept packed [4] |
+//	CompressionInfo.db: class [string] | n [4] | n × (option, value [2 strings]) | bytes in a chunk [4] | most bytes that are kept packed [4; from na on] |
 //	                    bytes in all [8] | chunks [4] | offset of each [8]
 //	Data.db:            chunks: packed bytes | crc [4]
 type chunks struct {
 	file   *os.File
+	unpack unpacker
 	size   int
 	packed int
 	left   int64 // unpacked bytes still to come
@@ -145,13 +145,19 @@ type chunks struct {
 	buf    []byte
 }
 
-func newChunks(file *os.File, info []byte) (*chunks, error) {
+func newChunks(file *os.File, info []byte, format string) (*chunks, error) {
 	r := &reader{r: bufio.NewReader(strings.NewReader(string(info)))}
 	class := string(r.take(r.short()))
 	for n := 2 * r.int(); n > 0 && r.err == nil; n-- {
 		r.take(r.short())
 	}
-	c := &chunks{file: file, size: int(r.int()), packed: int(r.int()), left: r.long()}
+	c := &chunks{file: file, size: int(r.int()), packed: math.MaxInt, unpack: unpackers[class[strings.LastIndexByte(class, '.')+1:]]}
+	if format >= "na" {
+		c.packed = int(r.int())
+	}
+	if c.left = r.long(); c.size <= 0 || c.size > maxValue {
+		r.fail(fmt.Errorf("%w: chunks of %d bytes", ErrDamaged, c.size))
+	}
 	stat, err := file.Stat()
 	if err != nil {
 		return nil, err
@@ -162,8 +168,8 @@ func newChunks(file *os.File, info []byte) (*chunks, error) {
 			c.ends = append(c.ends, offset)
 		}
 	}
-	if c.ends = append(c.ends, stat.Size()); r.err == nil && class != "LZ4Compressor" {
-		return nil, fmt.Errorf("%w: it is compressed by %s, and only LZ4Compressor and none can be read. ALTER TABLE … WITH compression and nodetool upgradesstables -a rewrite it; "+
+	if c.ends = append(c.ends, stat.Size()); r.err == nil && c.unpack == nil {
+		return nil, fmt.Errorf("%w: it is compressed by %s, which is none of Cassandra's own. ALTER TABLE … WITH compression and nodetool upgradesstables -a rewrite it; "+
 			"or start a Cassandra on these files, and import from it", ErrFormat, class)
 	}
 	return c, r.err
@@ -199,15 +205,13 @@ func (c *chunks) next() error {
 	c.at, c.ends = c.ends[0], c.ends[1:]
 	want := min(int64(c.size), c.left)
 	c.left -= want
-	if c.buf = body; len(body) >= c.packed { // kept as it was
-		return nil
-	}
-	if len(body) < 4 || int64(binary.LittleEndian.Uint32(body)) != want {
-		return fmt.Errorf("%w: a chunk doesn't unpack to %d bytes", ErrDamaged, want)
+	unpack := c.unpack
+	if len(body) >= c.packed { // kept as it was
+		unpack = unpackers["NoopCompressor"]
 	}
 	c.buf = make([]byte, want)
-	if n, err := lz4.UncompressBlock(body[4:], c.buf); err != nil || int64(n) != want {
-		return fmt.Errorf("%w: a chunk can't be unpacked: %w", ErrDamaged, err)
+	if n, err := unpack(c.buf, body); err != nil || int64(n) != want {
+		return errors.Join(fmt.Errorf("%w: a chunk doesn't unpack to %d bytes", ErrDamaged, want), err)
 	}
 	return nil
 }

@@ -68,6 +68,9 @@ const (
 	cellHasRowsTTL  = 0x10
 )
 
+// notDeleted stands for a partition's deletion, from format oa on.
+const notDeleted = "\x80"
+
 // NextPartition goes to the next partition, whose rows were read to their end; nil after the last.
 func (f *File) NextPartition() (*Partition, error) {
 	if _, err := f.r.r.Peek(1); errors.Is(err, io.EOF) && f.r.err == nil {
@@ -77,8 +80,17 @@ func (f *File) NextPartition() (*Partition, error) {
 		return nil, f.damage()
 	}
 	p := &Partition{Key: f.r.take(f.r.short())}
-	f.r.int()
-	p.Deleted = f.r.long()
+	switch first, _ := f.r.r.Peek(1); {
+	case f.format < "oa":
+		f.r.int()
+		p.Deleted = f.r.long()
+	case string(first) == notDeleted:
+		f.r.byte()
+		p.Deleted = None
+	default:
+		p.Deleted = f.r.long()
+		f.r.int()
+	}
 	return p, f.damage()
 }
 
@@ -157,7 +169,7 @@ func fixed(t *types.Type) int {
 }
 
 func (f *File) time() int64   { return int64(f.r.vint()) + f.Header.time }
-func (f *File) expiry() int64 { return int64(f.r.vint()) + f.Header.expiry }
+func (f *File) expiry() int64 { return int64(uint32(f.r.vint()) + uint32(f.Header.expiry)) }
 
 func (f *File) deletion() int64 {
 	at := f.time()
@@ -186,6 +198,10 @@ func (f *File) row(row *Row, flags byte) {
 			continue
 		}
 		t := columns[i].Type
+		if t.Kind == types.Counter {
+			row.Cells = append(row.Cells, f.shards(f.cell(i, t, row))...)
+			continue
+		}
 		if !t.IsMultiCell() {
 			row.Cells = append(row.Cells, f.cell(i, t, row))
 			continue

@@ -1,4 +1,4 @@
-// Package sstable reads the files that Cassandra 4 and 5 keep a table in, format nb, without Cassandra. It may import vnodes/types. Start reading at Open.
+// Package sstable reads the files that Cassandra 3 to 5 keep a table in, without Cassandra. It may import vnodes/types. Start reading at Open.
 package sstable
 
 import (
@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"nodedb/vnodes/types"
@@ -28,7 +29,7 @@ type Column struct {
 
 // Header says what a file's rows have:
 //
-//	Statistics.db: n [4] | crc [4] | n × (kind [4] | offset [4]) | crc [4] | …      kind 3 is this:
+//	Statistics.db: n [4] | crc [4] | n × (kind [4] | offset [4]) | crc [4] | …      (no crc before na); kind 3 is this:
 //	least write time, expiry, TTL [3 vints, from the epochs below] | key's type | clustering types | static columns | regular columns
 type Header struct {
 	Key              *types.Type // a tuple of several columns is composite
@@ -49,9 +50,10 @@ const (
 // File is one SSTable.
 type File struct {
 	Header
-	name string
-	data *os.File
-	r    *reader
+	name   string
+	format string // they are in the order of their age
+	data   *os.File
+	r      *reader
 }
 
 // Named reports whether a file's name is that of an SSTable's data, and its format.
@@ -64,12 +66,18 @@ func Named(name string) (format string, ok bool) {
 	return format, true
 }
 
+var formats = []string{"ma", "mb", "mc", "md", "me", "na", "nb", "oa", "da"}
+
 // Open opens an SSTable by the path of its …-Data.db.
 func Open(path string) (*File, error) {
-	if format, ok := Named(path); !ok || format != "nb" || !strings.HasSuffix(path, "-big-Data.db") {
-		return nil, fmt.Errorf("%w: %s has the format %s, and only nb can be read, which Cassandra 4 and 5 write by default. Start a Cassandra on these files, and import from it", ErrFormat, path, format)
+	format, _ := Named(path)
+	if !slices.Contains(formats, format) {
+		return nil, fmt.Errorf("%w: %s has the format %s, and those of Cassandra 3 to 5 can be read, %v. Start a Cassandra on these files, and import from it", ErrFormat, path, format, formats)
 	}
-	f := &File{name: path}
+	if format == "da" {
+		format = "oa" // only their indexes differ
+	}
+	f := &File{name: path, format: format}
 	if err := f.open(strings.TrimSuffix(path, "Data.db")); err != nil {
 		f.Close()
 		return nil, fmt.Errorf("%s: %w", path, err)
@@ -92,11 +100,15 @@ func (f *File) open(prefix string) (err error) {
 	info, err := os.ReadFile(prefix + "CompressionInfo.db")
 	switch {
 	case err == nil:
-		if plain, err = newChunks(f.data, info); err != nil {
+		if plain, err = newChunks(f.data, info, f.format); err != nil {
 			return err
 		}
 	case !errors.Is(err, os.ErrNotExist):
 		return err
+	default:
+		if err := checkDigest(f.data, prefix+"Digest.crc32"); err != nil {
+			return err
+		}
 	}
 	f.r = &reader{r: bufio.NewReaderSize(plain, 1<<16)}
 	return nil
@@ -113,8 +125,12 @@ func (f *File) readHeader(stats []byte) error {
 	if len(stats) < 8 {
 		return fmt.Errorf("%w: Statistics.db is too short", ErrDamaged)
 	}
-	for i := range int(binary.BigEndian.Uint32(stats)) {
-		if at := 8 + 8*i; at+8 <= len(stats) && binary.BigEndian.Uint32(stats[at:]) == headerKind {
+	first := 8
+	if f.format < "na" {
+		first = 4
+	}
+	for i := range min(int(binary.BigEndian.Uint32(stats)), len(stats)) {
+		if at := first + 8*i; at+8 <= len(stats) && binary.BigEndian.Uint32(stats[at:]) == headerKind {
 			offset := int(binary.BigEndian.Uint32(stats[at+4:]))
 			if offset > len(stats) {
 				break

@@ -1,0 +1,25 @@
+CREATE MATERIALIZED VIEW IF NOT EXISTS formats.by_c AS
+    SELECT c, a, b
+    FROM formats.wide
+    WHERE a IS NOT NULL AND b IS NOT NULL AND c IS NOT NULL
+    PRIMARY KEY (c, a, b)
+ WITH ID = f63e5e40-fffc-11f1-8b92-ef705ab38b62
+    AND CLUSTERING ORDER BY (a ASC, b ASC)
+    AND additional_write_policy = '99p'
+    AND allow_auto_snapshot = true
+    AND bloom_filter_fp_chance = 0.01
+    AND caching = {'keys': 'ALL', 'rows_per_partition': 'NONE'}
+    AND cdc = false
+    AND comment = ''
+    AND compaction = {'class': 'org.apache.cassandra.db.compaction.SizeTieredCompactionStrategy', 'max_threshold': '32', 'min_threshold': '4'}
+    AND compression = {'chunk_length_in_kb': '16', 'class': 'org.apache.cassandra.io.compress.LZ4Compressor'}
+    AND memtable = 'default'
+    AND crc_check_chance = 1.0
+    AND extensions = {}
+    AND gc_grace_seconds = 864000
+    AND incremental_backups = true
+    AND max_index_interval = 2048
+    AND memtable_flush_period_in_ms = 0
+    AND min_index_interval = 128
+    AND read_repair = 'BLOCKING'
+    AND speculative_retry = '99p';
