@@ -34,6 +34,10 @@ func (l *Lines) Enter(ctx context.Context, name string) (leave func(), err error
 	l.mu.Unlock()
 	select {
 	case <-turn:
+		if ctx.Err() != nil { // both at once end alike, whichever is picked
+			leave()
+			return nil, ctx.Err()
+		}
 		return leave, nil
 	case <-ctx.Done():
 		l.giveUp(name, turn)

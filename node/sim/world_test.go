@@ -121,9 +121,7 @@ func newWorld(s scenario, logs bool) *world {
 		w.conf.tokens[i] = min(w.conf.tokens[i], maxTokens/w.conf.nodes)
 	}
 	w.net = simnet.New(simnet.Options{Seed: s.seed, Settle: w.settle, Faults: w.conf.net, Observe: w.observe,
-		Opaque: func(v rpc.Verb) bool {
-			return v == rpc.VerbStatus || v == rpc.VerbPurge && slices.Contains(w.conf.loads, "views")
-		}}) // they tell the size of the store, which Pebble's background work decides
+		Opaque: func(v rpc.Verb) bool { return v == rpc.VerbStatus || v == rpc.VerbPurge }}) // they tell the size of the store, which Pebble's background work decides
 	for i := range w.conf.nodes {
 		w.machines = append(w.machines, newMachine(w, i+1))
 	}
