@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"bytes"
 	"context"
 	"net"
 	"sync"
@@ -25,26 +26,26 @@ func TestWrongPasswords(t *testing.T) {
 	before := percentile(probes, 0.99)
 	ctx, stop := context.WithCancel(t.Context())
 	var all sync.WaitGroup
-	var refused atomic.Int64
+	var sent atomic.Int64
 	for range 64 {
 		all.Go(func() {
 			for ctx.Err() == nil {
-				mistype(ctx, n.CQL(), &refused)
+				mistype(ctx, n.CQL(), &sent)
 			}
 		})
 	}
 	measure(probes, probePace, settle)
 	stop()
 	all.Wait()
-	during, rate := percentile(probes, 0.99), float64(refused.Load())/settle.Seconds()
-	t.Logf("%.0f refused a second: p99 %.1f ms before, %.1f ms during; %d failed", rate, ms(before), ms(during), probes[0].fail)
-	if during > 2*before || probes[0].fail > 0 || rate < 5000 {
+	during, rate := percentile(probes, 0.99), float64(sent.Load())/settle.Seconds()
+	t.Logf("%.0f sent a second: p99 %.1f ms before, %.1f ms during; %d failed", rate, ms(before), ms(during), probes[0].fail)
+	if during > 2*before || probes[0].fail > 0 || rate < 9500 {
 		t.Fail()
 	}
 }
 
-// mistype sends a wrong password every 3 ms, or as soon as the last is refused, until the node hangs up.
-func mistype(ctx context.Context, address string, refused *atomic.Int64) {
+// mistype sends 160 wrong passwords a second, whatever is answered, until the node hangs up.
+func mistype(ctx context.Context, address string, sent *atomic.Int64) {
 	nc, err := net.Dial("tcp", address)
 	if err != nil {
 		return
@@ -53,16 +54,13 @@ func mistype(ctx context.Context, address string, refused *atomic.Int64) {
 	frame := func(op wire.Opcode, body []byte) []byte {
 		return wire.EndFrame(append(wire.BeginFrame(nil, wire.Header{Version: wire.V4, Op: op}), body...), 0)
 	}
-	next, answers := frame(wire.OpStartup, wire.AppendString(wire.AppendString([]byte{0, 1}, "CQL_VERSION"), "3.0.0")), wire.NewFrameReader(nc, 1<<20)
-	for range time.Tick(3 * time.Millisecond) {
-		_, _ = nc.Write(next) // the read fails, too
-		h, _, err := answers.Next()
-		if err != nil {
+	next := frame(wire.OpStartup, wire.AppendString(wire.AppendString([]byte{0, 1}, "CQL_VERSION"), "3.0.0"))
+	for tick := time.Tick(100 * time.Millisecond); ; <-tick {
+		next = append(next, bytes.Repeat(frame(wire.OpAuthResponse, wire.AppendBytes(nil, []byte("\x00root\x00wrong"))), 16)...)
+		if _, err := nc.Write(next); err != nil {
 			return
 		}
-		if h.Op == wire.OpError {
-			refused.Add(1)
-		}
-		next = frame(wire.OpAuthResponse, wire.AppendBytes(nil, []byte("\x00root\x00wrong")))
+		sent.Add(16)
+		next = nil
 	}
 }

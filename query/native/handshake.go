@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/netip"
 	"strings"
+	"time"
 
 	"nodedb/query"
 	"nodedb/query/virtual"
@@ -136,6 +137,9 @@ func checkStartup(m *wire.Startup, h wire.Header, body []byte) (wire.Compression
 	return compression, err
 }
 
+// refusedRest is how long a connection waits behind a login that was refused.
+const refusedRest = 250 * time.Millisecond
+
 // authResponse checks a SASL PLAIN token: authorization id, NUL, user, NUL, password.
 func (c *conn) authResponse(h wire.Header, body []byte) error {
 	if !c.started || c.ready {
@@ -159,6 +163,10 @@ func (c *conn) authResponse(h wire.Header, body []byte) error {
 		e := wire.Errorf(wire.CodeCredentials, "%v", err)
 		_ = errors.As(err, &e)
 		c.refuse(h, e)
+		select { // who guesses is not read meanwhile, which costs nothing
+		case <-time.After(refusedRest):
+		case <-ctx.Done():
+		}
 		return nil
 	}
 	c.session.Store(&query.Session{Client: c.nc.RemoteAddr().String(), Identity: identity})
