@@ -3,6 +3,7 @@
 package pressure
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"sync/atomic"
@@ -17,6 +18,8 @@ const (
 	crowd = 256
 	// leastLimit is taken however slow answers are: far datacenters and dead replicas are no overload.
 	leastLimit = 1024
+	// modest: a connection that holds less than this part of the mean is taken also while a limit that has just fallen refuses all others.
+	modest = 2
 )
 
 // Gate admits requests.
@@ -32,11 +35,12 @@ type Gate struct {
 
 	mu struct {
 		sync.Mutex
-		held   map[holder]int64
-		since  time.Time // the window began
-		taken  int64     // in a crowd, ever
-		before int64     // had ended at since
-		ended  int64     // in the last window
+		held    map[holder]int64
+		clients int64     // that hold any
+		since   time.Time // the window began
+		taken   int64     // in a crowd, ever
+		before  int64     // had ended at since
+		ended   int64     // in the last window
 	}
 }
 
@@ -55,7 +59,7 @@ var shares = [...]struct {
 
 type clientKey struct{}
 
-// WithClient has all requests under a context count as one connection's.
+// WithClient has all requests under a context count as one connection's. All others are one, too.
 func WithClient(ctx context.Context, client any) context.Context {
 	return context.WithValue(ctx, clientKey{}, client)
 }
@@ -70,7 +74,7 @@ func (g *Gate) Enter(ctx context.Context, keyspace string, token vnodes.Token) (
 		g.calm.Add(1)
 		return nil, ""
 	}
-	p := Place{[...]holder{{client: ctx.Value(clientKey{})}, {keyspace: keyspace}, {token: token}}}
+	p := Place{[...]holder{{client: cmp.Or[any](ctx.Value(clientKey{}), clientKey{})}, {keyspace: keyspace}, {token: token}}}
 	if whose := g.take(&p, others); whose != "" {
 		g.Leave()
 		return nil, "too many requests " + whose + " wait on this coordinator; nothing was done, try again later"
@@ -91,7 +95,9 @@ func (g *Gate) take(p *Place, others int64) (whose string) {
 			most, whose = left, shares[i].whose
 		}
 	}
-	if free <= 0 {
+	client := p.holders[0]
+	isModest := modest*(g.mu.held[client]+1)*g.mu.clients < others-crowd && others < int64(g.Most) && !fault.Planted("pressure/first-come-takes-all")
+	if free <= 0 && !isModest {
 		return whose
 	}
 	if g.mu.held == nil {
@@ -99,6 +105,9 @@ func (g *Gate) take(p *Place, others int64) (whose string) {
 	}
 	for _, h := range p.holders {
 		g.mu.held[h]++
+	}
+	if g.mu.held[client] == 1 {
+		g.mu.clients++
 	}
 	g.mu.taken++
 	return ""
@@ -126,6 +135,9 @@ func (g *Gate) Free(p *Place) {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	if g.mu.held[p.holders[0]] == 1 {
+		g.mu.clients--
+	}
 	for _, h := range p.holders {
 		if g.mu.held[h]--; g.mu.held[h] == 0 {
 			delete(g.mu.held, h)

@@ -101,7 +101,7 @@ type Config struct {
 	HintedHandoffRate   Size     `key:"hinted_handoff_throttle" default:"32MiB" help:"bytes a second of replay to one node"`
 
 	// StreamThroughput bounds the sorted files that this node gives to all that take ranges over. More ends a move sooner, and leaves requests less of disk and network.
-	StreamThroughput Size `key:"stream_throughput_outbound" default:"64MiB" help:"bytes a second that this node sends to nodes that take ranges over; 0: no bound"`
+	StreamThroughput Size `key:"stream_throughput_outbound" default:"256MiB" help:"bytes a second that this node sends to nodes that take ranges over; 0: no bound"`
 
 	// AutoSnapshot keeps the space of what is dropped until AutoSnapshotTTL has passed. A table opts out by allow_auto_snapshot = false.
 	AutoSnapshot    bool     `key:"auto_snapshot" default:"false" help:"take a snapshot of tables that are dropped or truncated"`
@@ -132,7 +132,7 @@ type Config struct {
 	MaxConnections int `key:"native_transport_max_concurrent_connections" default:"4096" help:"CQL connections accepted at once"`
 	// MaxFrameSize of a request, uncompressed, in 4KiB to 256MiB. A node keeps up to 32MiB of one connection's requests and of all a 32nd of its memory, at most 256MiB, or one more.
 	MaxFrameSize Size     `key:"native_transport_max_frame_size" default:"16MiB" help:"a larger CQL request is refused"`
-	QueueTimeout Duration `key:"native_transport_timeout" default:"500ms" help:"a CQL request that has not begun by then, since all workers are busy, is answered OVERLOADED"`
+	QueueTimeout Duration `key:"native_transport_timeout" default:"400ms" help:"a CQL request that has not begun by then, since all workers are busy, is answered OVERLOADED"`
 	// PreparedCacheSize: a statement is taken to cost 4KiB and 64 bytes a character; at most 10,000 are kept. Clients prepare again what was dropped.
 	PreparedCacheSize Size `key:"prepared_statements_cache_size" default:"256MiB" help:"memory of prepared statements; beyond it the least recently used are dropped"`
 

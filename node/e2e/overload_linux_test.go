@@ -29,7 +29,7 @@ func (f *flooded) note(err error, took time.Duration, inTime bool) {
 	defer f.Unlock()
 	switch e := (*wire.Error)(nil); {
 	case errors.As(err, &e) && e.Code == wire.CodeOverloaded:
-		f.refused = append(f.refused, took)
+		f.refused, f.why = append(f.refused, took), err
 	case errors.Is(err, wire.ErrBusy):
 		f.unsent++
 	case err != nil:

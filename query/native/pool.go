@@ -52,15 +52,19 @@ func newPool(o Options) *pool {
 	}
 }
 
-// leftToOthers: a connection leaves that part of the bytes that it holds free, so one that asks for little finds room.
-const leftToOthers = 4
+// modestPart: the last quarter of the server's bytes is for connections that hold no more than this part of them.
+const modestPart = 256
 
 // admit counts a connection's burst of requests as in flight, and gives those that are too many for the server.
 func (p *pool) admit(c *conn, burst []*request) (admitted, shed []*request) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for i, r := range burst {
-		if p.mu.queued >= p.maxQueued || (p.mu.bytes+len(r.body)+c.lane.bytes/leftToOthers > p.maxQueuedBytes && p.mu.queued > 0) {
+		most := p.maxQueuedBytes
+		if c.lane.bytes+len(r.body) > most/modestPart {
+			most -= most / 4
+		}
+		if p.mu.queued >= p.maxQueued || (p.mu.bytes+len(r.body) > most && p.mu.queued > 0) {
 			return burst[:i], burst[i:]
 		}
 		p.mu.queued++
@@ -79,7 +83,7 @@ func (p *pool) submit(c *conn, burst []*request) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var now time.Time
-	if p.mu.workers >= p.maxWorkers && len(p.mu.idle) == 0 {
+	if p.mu.queued > p.maxWorkers {
 		now = time.Now()
 	}
 	for _, r := range burst {
