@@ -24,7 +24,7 @@ def connect(policy=None, **options):
 
 
 cluster = connect()
-session = cluster.connect()
+session = cluster.connect(wait_for_all_pools=True)
 session.execute(f"CREATE KEYSPACE py {RF3}")
 session.execute(f"CREATE KEYSPACE single {RF1}")
 session.set_keyspace("py")
@@ -167,7 +167,7 @@ def described_schema_can_be_run_again():
 def prepared_statements_survive_alter():
     for version in (4, 5):
         with connect(protocol_version=version) as other:
-            s = other.connect("py")
+            s = other.connect("py", wait_for_all_pools=True)
             s.execute(f"CREATE TABLE altered{version} (k int PRIMARY KEY, m text)")
             select = s.prepare(f"SELECT * FROM altered{version} WHERE k = ?")
             insert = s.prepare(f"INSERT INTO altered{version} (k, m) VALUES (?, ?)")
@@ -184,7 +184,7 @@ def prepared_statements_survive_alter():
 
 def prepared_statements_survive_use():
     with connect(prepare_on_all_hosts=False) as other:
-        s = other.connect("single")
+        s = other.connect("single", wait_for_all_pools=True)
         select = s.prepare("SELECT v FROM py.prepared WHERE k = ? AND c = ?")
         s.set_keyspace("py")
         for host in other.metadata.all_hosts():  # two of them don't know it, and are told it in another keyspace
@@ -194,7 +194,7 @@ def prepared_statements_survive_use():
 def requests_reach_an_owner():
     session.execute("CREATE TABLE single.t (k text, part int, v int, PRIMARY KEY ((k, part)))")
     with connect() as other:
-        s = other.connect("single")
+        s = other.connect("single", wait_for_all_pools=True)
         insert, select = s.prepare("INSERT INTO t (k, part, v) VALUES (?, ?, ?)"), s.prepare("SELECT v FROM t WHERE k = ? AND part = ?")
         rows = [(f"key {i}", i % 7) for i in range(5000 if LONG else 500)]
         do("count")
