@@ -1,8 +1,8 @@
 package e2e
 
 import (
-	"bytes"
 	"context"
+	"fmt"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -44,7 +44,7 @@ func TestWrongPasswords(t *testing.T) {
 	}
 }
 
-// mistype sends 160 wrong passwords a second, whatever is answered, until the node hangs up.
+// mistype sends 160 wrong passwords a second, each another, whatever is answered, until the node hangs up.
 func mistype(ctx context.Context, address string, sent *atomic.Int64) {
 	nc, err := net.Dial("tcp", address)
 	if err != nil {
@@ -56,11 +56,12 @@ func mistype(ctx context.Context, address string, sent *atomic.Int64) {
 	}
 	next := frame(wire.OpStartup, wire.AppendString(wire.AppendString([]byte{0, 1}, "CQL_VERSION"), "3.0.0"))
 	for tick := time.Tick(100 * time.Millisecond); ; <-tick {
-		next = append(next, bytes.Repeat(frame(wire.OpAuthResponse, wire.AppendBytes(nil, []byte("\x00root\x00wrong"))), 16)...)
+		for range 16 {
+			next = append(next, frame(wire.OpAuthResponse, wire.AppendBytes(nil, fmt.Appendf(nil, "\x00root\x00wrong %d", sent.Add(1))))...)
+		}
 		if _, err := nc.Write(next); err != nil {
 			return
 		}
-		sent.Add(16)
 		next = nil
 	}
 }

@@ -27,10 +27,13 @@ const (
 	// maxWaiting checks of one client's address, and maxClients addresses with any; one more is refused at once.
 	maxWaiting = 32
 	maxClients = 1024
-	// maxKnown good logins are remembered.
-	maxKnown = 10_000
+	// maxKnown good logins are remembered, each by itself and with each of its addresses.
+	maxKnown = 100_000
 	// restFactor: after a wrong password nothing is checked for so many times as long as that took, so that guessing gets a fourth of a core.
 	restFactor = 3
+	// firstRest is how long an address waits behind a wrong password. It doubles, up to lastRest, while the next comes before the rest is over.
+	firstRest = 100 * time.Millisecond
+	lastRest  = 4 * time.Second
 )
 
 // Checker checks logins. Safe for concurrent use.
@@ -54,6 +57,10 @@ type Checker struct {
 type client struct {
 	turn    chan struct{}
 	waiting int
+
+	// These belong to who has the turn.
+	rest  time.Duration
+	wrong [32]byte // the digest of the last wrong login
 }
 
 // New makes a Checker of the roles that there are at a time.
@@ -73,11 +80,14 @@ func (c *Checker) Check(ctx context.Context, from, user, password string) (strin
 	if ok = ok && role.Hash != ""; ok {
 		hash = role.Hash
 	}
-	digest := c.digest(user, password, hash)
-	if !c.isKnown(digest) {
-		good, err := c.compare(ctx, from, digest, hash, password)
+	// Only an address that has given this password before skips its line: else a quick yes among quick refusals would tell who guesses that he is right.
+	if here := c.digest(user, password, hash, from); !c.isKnown(here) {
+		good, err := c.inTurn(ctx, from, c.digest(user, password, hash), hash, password)
 		if err != nil {
 			return "", err
+		}
+		if good {
+			c.remember(here)
 		}
 		ok = ok && good
 	}
@@ -115,25 +125,43 @@ func (c *Checker) remember(digest [32]byte) {
 	c.known[digest] = struct{}{}
 }
 
-// compare waits for the client's turn and for a slot, and then for the check.
-func (c *Checker) compare(ctx context.Context, from string, digest [32]byte, hash, password string) (good bool, err error) {
+// inTurn checks a password when it is its address's turn.
+func (c *Checker) inTurn(ctx context.Context, from string, digest [32]byte, hash, password string) (good bool, err error) {
 	one, err := c.enter(from)
 	if err != nil {
 		return false, err
 	}
-	defer c.leave(from, one)
-	for _, place := range []chan struct{}{one.turn, c.slots} {
-		select {
-		case place <- struct{}{}:
-		case <-ctx.Done():
-			if place == c.slots {
-				<-one.turn
-			}
-			return false, busy
-		}
+	select {
+	case one.turn <- struct{}{}:
+	case <-ctx.Done():
+		c.leave(from, one)
+		return false, busy
 	}
-	defer func() { <-one.turn }()
-	if c.isKnown(digest) { // another connection of the same client was first
+	next := func() {
+		<-one.turn
+		c.leave(from, one)
+	}
+	if good = c.isKnown(digest); good || digest == one.wrong { // a pool with an outdated password isn't guessing
+		next()
+		return good, nil
+	}
+	if good, err = c.compare(ctx, digest, hash, password); good || err != nil {
+		next()
+		return good, err
+	}
+	one.wrong, one.rest = digest, min(max(2*one.rest, firstRest), lastRest)
+	time.AfterFunc(one.rest, next)
+	return false, nil
+}
+
+// compare waits for a slot, and then for the check.
+func (c *Checker) compare(ctx context.Context, digest [32]byte, hash, password string) (good bool, err error) {
+	select {
+	case c.slots <- struct{}{}:
+	case <-ctx.Done():
+		return false, busy
+	}
+	if c.isKnown(digest) { // another address was first
 		<-c.slots
 		return true, nil
 	}

@@ -3,6 +3,7 @@ package login
 import (
 	"context"
 	"errors"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -99,7 +100,48 @@ func TestGuessing(t *testing.T) {
 		if _, err := c.Check(t.Context(), "127.0.0.2", "ann", "right"); err != nil {
 			t.Error("who is known waits:", err)
 		}
+		if _, err := c.Check(t.Context(), "127.0.0.4", "ann", "right"); err != nil {
+			t.Error("who is known waits at another address:", err)
+		}
+		if _, err := c.Check(t.Context(), "127.0.0.3", "ann", "right"); err == nil {
+			t.Error("a right guess is told from wrong ones without a turn")
+		}
 		all.Wait()
+		if len(c.clients) != 0 {
+			t.Error("clients that are gone are kept")
+		}
+	})
+}
+
+// TestRests: an address that tries one password after another waits longer and longer, one that repeats itself doesn't, and neither is kept.
+func TestRests(t *testing.T) {
+	cluster := newCluster(t)
+	synctest.Test(t, func(t *testing.T) {
+		c := New(cluster.roles)
+		took := func(password string) time.Duration {
+			began := time.Now()
+			if _, err := c.Check(t.Context(), "127.0.0.2", "ann", password); (err == nil) != (password == "right") || errors.Is(err, busy) {
+				t.Errorf("%s: %v", password, err)
+			}
+			return time.Since(began)
+		}
+		for i, want := range []time.Duration{0, 100, 200, 400, 800, 1600, 3200, 4000, 4000} {
+			if got := took(strconv.Itoa(i)); got != want*time.Millisecond {
+				t.Errorf("guess %d waited %v, want %d ms", i, got, want)
+			}
+		}
+		took("right")
+		synctest.Wait()
+		var pool sync.WaitGroup
+		for range 20 {
+			pool.Go(func() {
+				if got := took("outdated"); got > firstRest {
+					t.Errorf("one of a pool waited %v", got)
+				}
+			})
+		}
+		pool.Wait()
+		synctest.Wait()
 		if len(c.clients) != 0 {
 			t.Error("clients that are gone are kept")
 		}
