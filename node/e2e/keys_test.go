@@ -146,6 +146,7 @@ func TestDriversLogIn(t *testing.T) {
 	password, ca := startSecure(t, address, data, `the password (\w+)\n`, "--cluster-name", name)[1], filepath.Join(data, "tls", "ca.pem")
 	programs := map[string][]string{
 		"python": {"{dir}/venv/bin/python", "login.py"}, "node": {"node", "login.js"}, "java": {"java", "-cp", "classes:lib/*", "Login"},
+		"rust":  {"cargo", "run", "-q", "--locked", "--offline", "--manifest-path", "locked/Cargo.toml", "--target-dir", "target", "--features", "tls", "--bin", "login", "--"},
 		"cqlsh": {"sh", "-c", `HOME=. SSL_CERTFILE="$1" venv/bin/cqlsh "$0" --ssl -u "$2" -p "$3" -e 'SELECT cluster_name FROM system.local'`},
 	}
 	for given, want := range map[string]string{password: name, "wrong": refusal} {
