@@ -3,6 +3,7 @@ package load
 import (
 	"fmt"
 	"io"
+	"slices"
 	"sort"
 	"strings"
 
@@ -122,6 +123,7 @@ type csvSource struct {
 	layout   *layout
 	readings []table.Reading // by marker
 	derive   func(record []string) ([]string, error)
+	room     []byte // for values, which share an allocation with their neighbours; never used twice
 	number   int64
 	counter  int    // the marker of the row's number, or 0
 	totals   string // what was left out as such
@@ -254,8 +256,19 @@ func emptyAfter(fields []string, n int) bool {
 	return len(fields) > n && strings.Join(fields[n:], "") == ""
 }
 
+// roomBytes are allocated for values at a time, when less than leastRoom is left.
+const roomBytes, leastRoom = 4096, 64
+
 // cell converts one field.
 func (s *csvSource) cell(w *row, marker int, text string, quoted bool) *reject {
+	if cap(s.room) < leastRoom {
+		s.room = make([]byte, 0, roomBytes)
+	}
+	if v, ok := s.readings[marker].AppendPlain(s.room, text, quoted); ok {
+		w.set(marker, slices.Clip(v))
+		s.room = v[len(v):]
+		return nil
+	}
 	v, err := s.readings[marker].Parse(text, quoted)
 	if err != nil {
 		return w.reject(s.layout.columns[marker].name, text, err.Error())
