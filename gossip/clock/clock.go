@@ -159,22 +159,30 @@ func (c *HLC) Update(seen int64) error {
 }
 
 // lift lets no timestamp be given at or below one.
-func (c *HLC) lift(to int64) {
+func (c *HLC) lift(to int64) { atLeast(&c.last, to) }
+
+// atLeast raises a value, and gives what it is then.
+func atLeast(v *atomic.Int64, to int64) int64 {
 	for {
-		last := c.last.Load()
-		if to <= last || c.last.CompareAndSwap(last, to) {
-			return
+		was := v.Load()
+		if to <= was || v.CompareAndSwap(was, to) {
+			return max(was, to)
 		}
 	}
 }
 
 // Stamp is about what this clock stamps now, µs, as other nodes ask for it: Time, or where timestamps stand until that has caught up.
-func (c *HLC) Stamp() int64 { return max(c.Time(), c.floor.Load()) }
+func (c *HLC) Stamp() int64 {
+	if now := c.Time(); now >= c.floor.Load() {
+		return now
+	}
+	return atLeast(&c.floor, c.last.Load()) // each timestamp is a microsecond further
+}
 
 // standAt says that timestamps stand at a moment that time lies far behind: the wall clock was set back since.
 func (c *HLC) standAt(us int64) {
 	if us-c.Time() > c.maxSkew.Microseconds() {
-		c.floor.Store(us)
+		atLeast(&c.floor, us)
 	}
 }
 

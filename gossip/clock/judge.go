@@ -46,7 +46,7 @@ type Verdict struct {
 //	trust   refused once what this node stamps is further than MaxSkew from that of a majority of the others, until as many answers are near as far. Without
 //	        answers the old verdict stands, for a minute: who could not be asked for so long goes by its own clock, unless that is in doubt
 //	lift    where all clocks were set back, timestamps stand until time has caught up. A node that comes then, or gave none before, goes to where a
-//	        majority's stand, if its wall clock shows what those of a majority do
+//	        majority's stand, if its wall clock shows what those of a majority do. Who stands already follows a single one (see foremost)
 //
 // Behind counts as ahead does: a write stamped an hour in the past is acknowledged and never seen.
 func (c *HLC) Judge(others int, answers []Reading) Verdict {
@@ -58,7 +58,7 @@ func (c *HLC) Judge(others int, answers []Reading) Verdict {
 			v.Adopted = jump
 		}
 	}
-	if to := majorityStamp(others, answers) + c.mono().Microseconds(); to-c.Stamp() > c.maxSkew.Microseconds() && c.wallAgrees(others, answers) {
+	if to := max(majorityStamp(others, answers), c.foremost(answers)) + c.mono().Microseconds(); to-c.Stamp() > c.maxSkew.Microseconds() && c.wallAgrees(others, answers) {
 		v.Lifted = time.Duration(to-c.Stamp()) * time.Microsecond
 		c.lift(to)
 		c.standAt(to)
@@ -102,6 +102,19 @@ func majorityStamp(others int, answers []Reading) int64 {
 	}
 	slices.Sort(stamps)
 	return stamps[len(stamps)-1-others/2]
+}
+
+// foremost is the latest stamp, as Reading has it, that a clock whose timestamps stand goes to: a node that learnt late that all were set back stands further on, and can't come back.
+// Its wall clock has to show this one's time, and it may be as far ahead of this one as this one is of time; so a clock that doesn't stand follows nobody.
+func (c *HLC) foremost(answers []Reading) int64 {
+	at, stamp := c.mono().Microseconds(), c.Stamp()
+	wall, limit, to := c.Wall()-at, 2*stamp-c.Time()-at, stamp-at
+	for _, r := range answers {
+		if r.stamp <= limit && within(wall-r.wall, c.maxSkew) {
+			to = max(to, r.stamp)
+		}
+	}
+	return to
 }
 
 // wallAgrees reports whether this machine's wall clock and those that show the same time are a majority of all.

@@ -153,6 +153,7 @@ func (w *world) misdate(f *fault) {
 	}
 	set(0)
 	w.met(f.kind)
+	time.Sleep(3 * time.Second) // nodes ask for each other's clocks once a second, and may refuse writes until they have heard that all follow
 }
 
 // refillWait bounds how long a machine that was restarted may take until it has the rows of its memory tables again, with messages lost.
