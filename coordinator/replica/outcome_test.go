@@ -131,3 +131,35 @@ func TestALateCommitIsWritten(t *testing.T) {
 		}
 	})
 }
+
+// A decided write that one replica alone has committed is brought to the others before the next round replaces what they accepted: else it would go with that replica.
+func TestTheNextRoundSpreadsTheLastCommit(t *testing.T) {
+	bubble(t, 3, 3, func(t *testing.T, c *testCluster) {
+		c.lose(func(_, to, verb int) bool { return verb == int(rpc.VerbPaxosCommit) && to != 0 })
+		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+		defer cancel()
+		if _, err := c.nodes[0].addOne(ctx, "k"); !errors.As(err, new(*coordinator.Timeout)) {
+			t.Fatalf("one replica committed, and: %v", err)
+		}
+		c.settle()
+		c.revive()
+		c.kill(2)
+		err := c.nodes[0].coordinator.Conditional(context.Background(), &coordinator.ConditionalRequest{
+			Serial: consistency.Serial, Level: consistency.Quorum, Table: c.table,
+			Spec: storage.ReadSpec{Storage: testStorage, Token: vnodes.PartitionToken([]byte("k")), Key: []byte("k"), Now: 1},
+			Decide: func(_ []byte, stamp int64) (*row.Mutation, error) {
+				next := mutation("k", 2, "next", stamp)
+				return &next, nil
+			},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.settle()
+		c.revive()
+		c.kill(0)
+		if rows, err := c.nodes[1].read(consistency.Serial, "k"); err != nil || !slices.Equal(rows, []string{"k/1=1", "k/2=next"}) {
+			t.Errorf("without the first replica: %v, %v", rows, err)
+		}
+	})
+}
