@@ -216,7 +216,7 @@ func hunt(t *testing.T, bug, folder string, suites []*suite) (v verdict) {
 				break
 			}
 			if again, control := s.run(bug, alone(o.test)), s.run("", alone(o.test)); again.test == "" || control.test != "" {
-				fmt.Printf("(%s: %s of %s failed once; again with the bug: %q, without: %q)\n", bug, o.test, s.folder, again.test, control.test)
+				fmt.Printf("(%s: %s of %s failed once; again with the bug: %q, without: %q)\n%s\n", bug, o.test, s.folder, again.test, control.test, o.text)
 				continue
 			}
 			v.suite, v.test, v.how, v.after = s.folder, o.test, o.how, o.took

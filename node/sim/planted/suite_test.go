@@ -61,9 +61,8 @@ func list(t *testing.T) (suites []*suite, sim *suite) {
 		s.rapid = s.links["pgregory.net/rapid"]
 		if folder == "node/sim" {
 			sim = s
-		} else {
-			suites = append(suites, s)
 		}
+		suites = append(suites, s)
 	}
 	return suites, sim
 }
@@ -98,7 +97,12 @@ type outcome struct {
 }
 
 // limit is when a run counts as hung: far beyond what it takes without a bug, on a machine that others use, too.
-func (s *suite) limit() time.Duration { return 10*s.clean + 2*time.Minute }
+func (s *suite) limit() time.Duration {
+	if s.clean == 0 && s.folder == "node/e2e" { // it takes minutes
+		return 15 * time.Minute
+	}
+	return 10*s.clean + 2*time.Minute
+}
 
 // run runs the suite, or those of its tests that match, with one bug or none.
 func (s *suite) run(bug, match string) outcome {
@@ -106,6 +110,9 @@ func (s *suite) run(bug, match string) outcome {
 	args := []string{"-test.v", "-test.failfast", "-test.timeout", limit.String()}
 	if s.rapid {
 		args = append(args, "-rapid.nofailfile")
+	}
+	if s.folder == "node/sim" { // its stories; seeds are asked by themselves
+		args = append(args, "-test.skip", "^Test(Seeds|Regressions)$")
 	}
 	if match != "" {
 		args = append(args, "-test.run", match)
