@@ -31,6 +31,8 @@ type ConditionalRequest struct {
 	// Decide is given what is there, and a timestamp above all of it and above every conditional write before. It gives what to write; nil: nothing, and the
 	// request ends as a read. It is called again when the round was lost.
 	Decide func(page []byte, stamp int64) (*row.Mutation, error)
+
+	reads bool // Decide reads the partition by itself
 }
 
 // proposer plays a request's Paxos rounds, one after the other, until a value of its own is decided or none is needed.
@@ -44,6 +46,8 @@ type ConditionalRequest struct {
 //  1. A value is proposed only once the newest committed one is on a quorum: who reads from a quorum sees all that was committed.
 //  2. Its cells are stamped above all that was read, and above the newest committed one's.
 //  3. Who is told that something isn't there is never contradicted by a round that began before: it has ended, or can't be decided any more (outcome.go).
+//  4. What replicas held at different moments counts only if no round came between: each is read after the newest committed value was proposed, and an accept shows that no later one was.
+//  5. Decide is asked again only when what it gave before can't be decided any more.
 //
 // It waits for answers on the caller's goroutine: what takes two or three round trips has no use for callbacks.
 type proposer struct {
@@ -55,6 +59,7 @@ type proposer struct {
 	name    string       // of the partition
 	highest paxos.Ballot // that any replica told of
 	whole   bool         // promises bring committed values, too
+	known   paxos.Ballot // committed before the round under way began
 
 	// Of the last proposal, until it is known what became of it.
 	mine     paxos.Ballot
@@ -146,6 +151,8 @@ func (p *proposer) run() error {
 			} else if !p.rest(lost) {
 				return p.timeout(0, 0)
 			}
+		case p.proposed && errors.As(err, new(*Unavailable)): // which would say that nothing was written
+			return p.timeout(0, 0)
 		case err != nil || done:
 			return err
 		}
@@ -198,6 +205,8 @@ func (p *proposer) round() (done bool, err error) {
 		return false, err
 	}
 	newest, stamp := promises.newest()
+	timely := !p.known.Less(newest) || promises.allHave(newest) // invariant 4
+	p.known = newest
 	caughtUp, err := p.catchUp(promises, newest)
 	if err != nil || !caughtUp {
 		return false, err
@@ -205,7 +214,13 @@ func (p *proposer) round() (done bool, err error) {
 	if open := promises.open(newest); open != nil {
 		return p.finish(ballot, open.Value)
 	}
-	if settled, err := p.settle(promises, newest); settled || err != nil {
+	if !timely {
+		return false, nil
+	}
+	if p.proposed && newest.Less(p.mine) { // invariant 5: a replica that wasn't asked may have accepted it
+		return false, p.decideNothing(ballot, stamp)
+	}
+	if settled, err := p.settle(promises); settled || err != nil {
 		return settled, err
 	}
 	page, err := promises.page(p.r.Spec.Storage)
@@ -296,6 +311,11 @@ func (list promises) newest() (b paxos.Ballot, stamp int64) {
 	return b, stamp
 }
 
+// allHave reports whether each replica had accepted or committed a ballot when it was read.
+func (list promises) allHave(b paxos.Ballot) bool {
+	return !slices.ContainsFunc(list, func(r *PrepareReply) bool { return r.Accepted != b && r.Committed != b })
+}
+
 // value is what was accepted under a ballot, if a replica told it.
 func (list promises) value(b paxos.Ballot) []byte {
 	for _, r := range list {
@@ -357,13 +377,9 @@ func (p *proposer) finish(ballot paxos.Ballot, value []byte) (done bool, err err
 	return own, p.commit(ballot, value, level)
 }
 
-// settle finds out what became of an earlier proposal of this request, which is not open any more. done: it was decided.
-func (p *proposer) settle(list promises, newest paxos.Ballot) (done bool, err error) {
+// settle finds out what became of an earlier proposal of this request, since which something was committed. done: it was decided.
+func (p *proposer) settle(list promises) (done bool, err error) {
 	if !p.proposed {
-		return false, nil
-	}
-	if newest.Less(p.mine) { // nothing was committed since, and a quorum that lacks it has promised a higher ballot: it never will be
-		p.proposed = false
 		return false, nil
 	}
 	forgotten := false
@@ -440,16 +456,19 @@ func (p *proposer) commit(ballot paxos.Ballot, value []byte, level consistency.L
 	return err
 }
 
+// agree reports whether the replicas hold the same.
+func (list promises) agree() bool {
+	return !slices.ContainsFunc(list, func(r *PrepareReply) bool { return !bytes.Equal(r.Page, list[0].Page) })
+}
+
 // page is what the replicas hold together.
 func (list promises) page(id row.StorageID) ([]byte, error) {
-	same := true
+	if list.agree() {
+		return list[0].Page, nil
+	}
 	pages := make([][]byte, len(list))
 	for i, r := range list {
 		pages[i] = r.Page
-		same = same && bytes.Equal(r.Page, pages[0])
-	}
-	if same {
-		return pages[0], nil
 	}
 	merged, err := readrepair.Merge(id, pages, false)
 	if err != nil {

@@ -67,6 +67,7 @@ type ReadRequest struct {
 
 	ring    uint64 // of a part of a view: the epoch of the ring in which its ranges have the same owners
 	settled bool   // a read at SERIAL since whose beginning all rounds have ended
+	inRound bool   // and no other can begin unnoticed
 }
 
 // View is the ring and schema at one metadata epoch. Immutable.

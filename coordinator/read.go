@@ -439,7 +439,7 @@ func (op *readOp) refused(n *vnodes.Node, err error) {
 		return
 	}
 	if isUnfinished(err) {
-		op.finishRound()
+		op.handOver("A conditional statement isn't finished: finishing it", op.readAfterRounds)
 		return
 	}
 	op.c.latency.observe(n.ID, op.c.ReadTimeout/4)
@@ -555,8 +555,8 @@ func (op *readOp) again(n *vnodes.Node, epoch uint64) {
 	})
 }
 
-// finishRound ends this attempt and begins another once the partition's open round is finished: its value may be decided.
-func (op *readOp) finishRound() {
+// handOver ends this attempt, and leaves the answer to one that plays rounds (outcome.go).
+func (op *readOp) handOver(why string, next func(done func([]byte, error))) {
 	op.mu.Lock()
 	if op.mu.phase == answeredPhase {
 		op.mu.Unlock()
@@ -565,15 +565,8 @@ func (op *readOp) finishRound() {
 	done := op.end()
 	op.mu.Unlock()
 	op.admitted.Leave()
-	op.span.Add("A conditional statement isn't finished: finishing it")
-	go func() {
-		r, err := op.endRounds()
-		if err != nil {
-			done(nil, &Timeout{Level: op.r.Level, BlockFor: 1})
-			return
-		}
-		op.c.startRead(op.ctx, r, op.until, op.attempt+1, done)
-	}()
+	op.span.Add(why)
+	go next(done)
 }
 
 // serial says that the read has to see what conditional statements decided.

@@ -14,6 +14,10 @@ import (
 // resolve asks every live owner for its data. Limits a partition are lifted: a replica skips the rest of a partition without a stop, and the merge would
 // take its silence for absence, so that a row that only one replica knows to be deleted came back. REQUIRES: phase is resolving.
 func (op *readOp) resolve() {
+	if op.r.Level.IsSerial() && op.spec.Key != nil && !op.r.inRound {
+		op.handOver("A conditional statement may come between their answers: reading inside a round", op.readInRound)
+		return
+	}
 	op.c.stats.Mismatches.Add(1)
 	tracker, err := op.newTracker()
 	if err != nil {
@@ -41,10 +45,6 @@ func (op *readOp) resolve() {
 func (op *readOp) resolved(n *vnodes.Node, reply *ReadReply, err error) {
 	if epoch, ok := moved(err); ok {
 		op.again(n, epoch)
-		return
-	}
-	if isUnfinished(err) {
-		op.finishRound()
 		return
 	}
 	op.mu.Lock()

@@ -27,6 +27,9 @@ func (r *Replica) votes(name string, h row.Horizon) (*round, error) {
 	s, err := r.loadRound(name)
 	if err == nil {
 		s.unsettled = !r.settled(name, s)
+		if s.acceptor.Promised.Less(s.committed) { // a quorum has promised that one, if not this replica
+			s.acceptor.Promised = s.committed
+		}
 	}
 	if oldest := (paxos.Ballot{Time: uint64(max(0, r.since(r.RoundsKept/2), h.Closed+2))}); err == nil && s.acceptor.Promised.Less(oldest) && !fault.Planted("replica/old-ballots-taken") {
 		s.acceptor.Promised = oldest
