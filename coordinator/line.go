@@ -157,8 +157,8 @@ func (p *proposer) queue(owners []*vnodes.Node) (leave func()) {
 				p.c.Transport.Send(&rpc.Call{To: p.c.Cluster.Peer(n), Verb: rpc.VerbLine, Body: body, Timeout: timeout, Done: done})
 			})
 		}
-		send(time.Until(deadline), func([]byte, error) { close(answered) })
-		<-answered // whose turn it is, or that nobody can say: one goes on
+		send(time.Until(deadline)/2, func([]byte, error) { close(answered) })
+		<-answered // whose turn it is, or that nobody can say: one goes on, with half of the time
 		return func() {
 			m.Leave = true
 			send(time.Second, func([]byte, error) {}) // if it gets lost the turn ends by itself

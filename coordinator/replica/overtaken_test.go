@@ -175,3 +175,18 @@ func TestNoPromiseBelowACommit(t *testing.T) {
 		}
 	})
 }
+
+// The replica that says whose turn it is stands still, and nobody knows yet: the others are a quorum.
+func TestASilentLineIsNotWaitedFor(t *testing.T) {
+	bubble(t, 3, 3, func(t *testing.T, c *testCluster) {
+		c.lose(func(_, _, verb int) bool { return verb == int(rpc.VerbLine) })
+		for _, from := range c.nodes {
+			for _, m := range c.nodes {
+				m.promises(microsIn(time.Millisecond))
+			}
+			if _, err := from.enter("a"); err != nil {
+				t.Errorf("node %d: %v", from.index, err)
+			}
+		}
+	})
+}
