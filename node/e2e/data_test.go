@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"os/signal"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -51,6 +52,9 @@ func TestCommitlogPeriodic(t *testing.T) {
 // TestHangUp: a node whose terminal is closed drains, though nobody reads its log any more; under nohup it goes on.
 func TestHangUp(t *testing.T) {
 	t.Parallel()
+	if signal.Ignored(syscall.SIGHUP) { // the tests run under nohup: children inherit what is ignored, and not what is caught
+		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
+	}
 	for _, nohup := range []bool{false, true} {
 		c := newCluster(t, 1, nil)
 		n := c.Nodes[0]
