@@ -117,11 +117,11 @@ func (h *History) add(e Event) {
 }
 
 // about is the story of a key: its last events, a line each.
-func (h *History) about(key string) string {
+func (h *History) about(key string, most int) string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	var lines []string
-	for i := len(h.mu.events) - 1; i >= 0 && len(lines) < shownEvents; i-- {
+	for i := len(h.mu.events) - 1; i >= 0 && len(lines) < most; i-- {
 		if e := &h.mu.events[i]; e.Key == key {
 			lines = append([]string{e.String()}, lines...)
 		}

@@ -188,7 +188,11 @@ func (s *Suite) violation(workload, rule, key, why string) {
 		return
 	}
 	text := key + ": " + why
-	if story := s.history.about(key); story != "" {
+	shown := shownEvents
+	if rule == "order" { // any step may be the one that doesn't fit
+		shown = 4 * thingSteps
+	}
+	if story := s.history.about(key, shown); story != "" {
 		text += "\n" + story
 	}
 	s.mu.Lock()

@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -17,19 +18,24 @@ const perHistory = 100_000
 func TestRow19Conditions(t *testing.T) {
 	t.Parallel()
 	began, histories, statements := begins(), count(1, 50), count(3000, perHistory)
-	figures := ""
+	var figures atomic.Value
+	t.Cleanup(func() { report(t, 19, began, "%d histories, the last one: %v", histories, figures.Load()) })
 	for range histories {
-		c := startCluster(t, 3)
-		s := startSuite(t, c, check.Options{Think: time.Millisecond, Sessions: 12, Workloads: []string{"conditions", "sets", "claims"}})
-		faults := 0
-		for done := 0; done < statements; done, _, _ = s.check.History().Counts() {
-			disturb(t, s, c.Nodes[faults%len(c.Nodes)], faults)
-			faults++
-		}
-		figures = s.finish()
-		kill(t, c.Nodes...)
+		t.Run("history", func(t *testing.T) {
+			t.Parallel() // most of its time a node stands still
+			c := startCluster(t, 3)
+			s := startSuite(t, c, check.Options{Think: time.Millisecond, Sessions: 12, Workloads: []string{"conditions", "sets", "claims"}})
+			faults := 0
+			for done := 0; done < statements; done, _, _ = s.check.History().Counts() {
+				disturb(t, s, c.Nodes[faults%len(c.Nodes)], faults)
+				faults++
+			}
+			said := s.finish()
+			t.Log(said)
+			figures.Store(said)
+			kill(t, c.Nodes...)
+		})
 	}
-	report(t, 19, began, "%d histories, the last one: %s", histories, figures)
 }
 
 // disturb kills a node, or has it stand still for one to three seconds, and returns once it is back and some statements are done.
