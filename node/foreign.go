@@ -59,8 +59,26 @@ func others(owned []vnodes.Range) (list []vnodes.Range) {
 	return list
 }
 
+// dropRounds deletes what is known of a range's conditional writes, before its rows: should the range come back, that would tell of commits whose rows are gone.
+func (n *Node) dropRounds(ctx context.Context, st *metalog.State, t *schema.Table, r vnodes.Range) (over bool, err error) {
+	for after := ""; ctx.Err() == nil; {
+		n.applying.Lock() // no newer ring is published meanwhile
+		if over = n.cluster.View().Ring.Epoch() != st.RingEpoch; !over {
+			after, err = n.replica.DropRounds(t.Storage, r, after)
+		}
+		n.applying.Unlock()
+		if over || err != nil || after == "" {
+			return over, err
+		}
+	}
+	return false, ctx.Err()
+}
+
 // dropRange deletes a range, if anything is there. over: the ring is another's by now, under which this node may own the range again.
 func (n *Node) dropRange(ctx context.Context, st *metalog.State, t *schema.Table, r vnodes.Range) (over bool, err error) {
+	if over, err := n.dropRounds(ctx, st, t, r); over || err != nil {
+		return over, err
+	}
 	page, err := n.engine.Read(ctx, &storage.ReadSpec{Storage: t.Storage, Range: r, Now: n.clock.Seconds(), ByteLimit: 1}, nil)
 	if errors.Is(err, storage.ErrDropped) {
 		return false, nil

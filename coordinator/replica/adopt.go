@@ -47,6 +47,10 @@ func (r *Replica) rounds(m *coordinator.RoundsMessage) (*coordinator.RoundsReply
 	if err := r.owns(r.Cluster.View(), &m.Fence, m.Storage); err != nil {
 		return nil, err
 	}
+	return r.roundsOf(m)
+}
+
+func (r *Replica) roundsOf(m *coordinator.RoundsMessage) (*coordinator.RoundsReply, error) {
 	reply, size := &coordinator.RoundsReply{}, 0
 	after, last := m.After, tokenName(m.Storage, m.Range.End)
 	if after == "" {
@@ -116,4 +120,25 @@ func (r *Replica) adopt(name string, both [2][]byte) error {
 		pairs = append(pairs, own.accepted(name))
 	}
 	return r.keep(name, own, pairs...)
+}
+
+// DropRounds deletes a page of what is known of a range's rounds, from behind a name on, and gives where the next begins; "" at the end.
+// REQUIRES: the range is no more this replica's, and nothing that was asked of it is under way.
+func (r *Replica) DropRounds(id row.StorageID, span vnodes.Range, after string) (next string, err error) {
+	page, err := r.roundsOf(&coordinator.RoundsMessage{Storage: id, Range: span, After: after})
+	if err != nil || len(page.Entries) == 0 {
+		return "", err
+	}
+	var gone []storage.Pair
+	for _, p := range page.Entries {
+		if name := p.Key[:len(p.Key)-1]; next != name+acceptedEntry { // both at once, wherever the page ends
+			next = name + acceptedEntry
+			gone = append(gone, storage.Pair{Key: name + promisedEntry}, storage.Pair{Key: next})
+			r.known.forget(name)
+		}
+	}
+	if !page.More {
+		next = ""
+	}
+	return next, r.Store.PutSystem(gone...)
 }

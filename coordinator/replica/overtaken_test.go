@@ -190,3 +190,23 @@ func TestASilentLineIsNotWaitedFor(t *testing.T) {
 		}
 	})
 }
+
+// The rounds of a range go from disk and memory, in as many pages as it takes, and those beside it stay.
+func TestDropRounds(t *testing.T) {
+	bubble(t, 1, 1, func(t *testing.T, c *testCluster) {
+		m, at, token := c.nodes[0], microsIn(0), ledgerSpec.Token
+		c.decided(at, 0, []int{0}, []int{0})
+		if err := m.store.PutSystem(storage.Pair{Key: roundName(testStorage, int64(token), []byte("a")) + acceptedEntry, Value: make([]byte, roundsPage)}); err != nil {
+			t.Fatal(err)
+		}
+		for _, span := range []vnodes.Range{{Start: vnodes.MinToken, End: token - 1}, {Start: token, End: vnodes.MaxToken}, {Start: token - 1, End: token}} {
+			after, err := m.replica.DropRounds(testStorage, span, "")
+			for after != "" && err == nil {
+				after, err = m.replica.DropRounds(testStorage, span, after)
+			}
+			if gone := m.promises(at); err != nil || gone != (span.End == token) {
+				t.Errorf("after %v: gone: %t, %v", span, gone, err)
+			}
+		}
+	})
+}
