@@ -7,6 +7,8 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
+
+	"nodedb/gossip/wake"
 )
 
 // Door is a listener whose connections begin with TLS. The handshake is done by who reads first, under his deadline.
@@ -44,7 +46,7 @@ type Conn struct {
 	net.Conn // the socket
 	door     *Door
 	once     sync.Once
-	in       atomic.Pointer[tls.Conn] // nil: plain, or not known yet
+	in       atomic.Pointer[eagerTLS] // nil: plain, or not known yet
 	begun    atomic.Bool
 	first    []byte // of a plain one, not given to its reader yet
 	err      error
@@ -60,10 +62,11 @@ func (c *Conn) begin() {
 	}
 	switch {
 	case c.first[0] == recordHandshake:
-		t := tls.Server(&again{c.Conn, c.first}, c.door.Config)
+		s := &socket{Conn: c.Conn, first: c.first}
+		t := tls.Server(s, c.door.Config)
 		c.first = nil
 		if c.err = t.Handshake(); c.err == nil {
-			c.in.Store(t)
+			c.in.Store(afterHandshake(t, s))
 		}
 	case !c.door.Plain:
 		_, _ = c.Conn.Write(c.door.Refusal) // who went away isn't told
@@ -73,22 +76,6 @@ func (c *Conn) begin() {
 		c.door.Refused(c.RemoteAddr(), c.err)
 	}
 	c.begun.Store(c.err == nil)
-}
-
-// again gives the first bytes of a connection once more.
-type again struct {
-	net.Conn
-	first []byte
-}
-
-// Read implements net.Conn.
-func (a *again) Read(p []byte) (int, error) {
-	if len(a.first) > 0 {
-		n := copy(p, a.first)
-		a.first = a.first[n:]
-		return n, nil
-	}
-	return a.Conn.Read(p)
 }
 
 // Read implements net.Conn.
@@ -117,6 +104,17 @@ func (c *Conn) Write(p []byte) (int, error) {
 		return t.Write(p)
 	}
 	return c.Conn.Write(p)
+}
+
+// WriteSome implements wake.Eager.
+func (c *Conn) WriteSome(b []byte) int {
+	if t := c.in.Load(); t != nil {
+		return t.WriteSome(b)
+	}
+	if e := wake.EagerOf(c.Conn); e != nil && c.begun.Load() {
+		return e.WriteSome(b)
+	}
+	return 0
 }
 
 // Close implements net.Conn.

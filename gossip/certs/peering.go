@@ -64,9 +64,10 @@ func (p *Peering) Dial(ctx context.Context, d *net.Dialer, addr string) (net.Con
 	if err != nil {
 		return nil, err
 	}
-	c := tls.Client(plain, p.Keeper.To(host))
+	s := &socket{Conn: plain}
+	c := tls.Client(s, p.Keeper.To(host))
 	if err = c.HandshakeContext(ctx); err == nil {
-		return c, nil
+		return afterHandshake(c, s), nil
 	}
 	_ = plain.Close() // it never worked
 	if p.Required {

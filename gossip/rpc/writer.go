@@ -5,7 +5,6 @@ import (
 	"runtime"
 	"sync"
 	"sync/atomic"
-	"syscall"
 
 	"nodedb/gossip/wake"
 )
@@ -27,9 +26,9 @@ type writer struct {
 	limit int // bytes that may wait behind the first frame, which always may
 	bytes *atomic.Int64
 	cork  *wake.Cork
-	wake  wake.Bell       // run has something to do
-	raw   syscall.RawConn // nil: only run writes
-	spare []byte          // room of whoever writes
+	wake  wake.Bell  // run has something to do
+	raw   wake.Eager // nil: only run writes
+	spare []byte     // room of whoever writes
 
 	mu struct {
 		sync.Mutex
@@ -96,7 +95,7 @@ func (w *writer) writeBurst() bool {
 	}
 	out := w.take()
 	w.mu.Unlock()
-	n := wake.WriteSome(w.raw, out)
+	n := w.raw.WriteSome(out)
 	w.bytes.Add(int64(n))
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -126,7 +125,7 @@ func (w *writer) keep(out []byte) {
 // run writes until the connection fails or close is called. What waits at close is dropped.
 func (w *writer) run(nc net.Conn) error {
 	w.mu.Lock()
-	w.raw = wake.Raw(nc)
+	w.raw = wake.EagerOf(nc)
 	w.mu.Unlock()
 	for w.await() {
 		runtime.Gosched()

@@ -47,7 +47,7 @@ func TestTheBurstIsWrittenByWhoBroughtIt(t *testing.T) {
 	var cork wake.Cork
 	var sent atomic.Int64
 	w.init(1<<20, &sent, &cork)
-	w.raw, w.mu.asleep = wake.Raw(near), true
+	w.raw, w.mu.asleep = wake.EagerOf(near), true
 	cork.Hold()
 	w.put([]byte("one "))
 	w.put([]byte("burst"))

@@ -2,13 +2,7 @@
 
 package wake
 
-import (
-	"net"
-	"syscall"
-)
+import "net"
 
-// Raw gives nothing: nobody writes but who waits for the connection.
-func Raw(net.Conn) syscall.RawConn { return nil }
-
-// WriteSome is not called without what Raw gives.
-func WriteSome(syscall.RawConn, []byte) int { return 0 }
+// descriptorOf gives nothing: nobody writes but who waits for the connection.
+func descriptorOf(net.Conn) Eager { return nil }

@@ -7,8 +7,9 @@ import (
 	"syscall"
 )
 
-// Raw gives the connection's descriptor, where bytes that are written to it are bytes of the connection (not those of TLS); nil elsewhere.
-func Raw(conn net.Conn) syscall.RawConn {
+type descriptor struct{ raw syscall.RawConn }
+
+func descriptorOf(conn net.Conn) Eager {
 	c, ok := conn.(*net.TCPConn)
 	if !ok {
 		return nil
@@ -17,12 +18,12 @@ func Raw(conn net.Conn) syscall.RawConn {
 	if err != nil {
 		return nil
 	}
-	return raw
+	return descriptor{raw}
 }
 
-// WriteSome writes as many bytes as the connection takes without waiting, and gives their number: what who ends a burst may do himself (Sleeper). An error is none here: whoever writes the rest meets it.
-func WriteSome(raw syscall.RawConn, b []byte) (n int) {
-	err := raw.Write(func(fd uintptr) bool {
+// WriteSome implements Eager.
+func (d descriptor) WriteSome(b []byte) (n int) {
+	err := d.raw.Write(func(fd uintptr) bool {
 		n, _ = syscall.Write(int(fd), b)
 		return true
 	})

@@ -6,7 +6,6 @@ import (
 	"runtime"
 	"slices"
 	"sync"
-	"syscall"
 	"time"
 
 	"nodedb/gossip/wake"
@@ -26,7 +25,7 @@ const keepBufferBytes = 1 << 20
 type Writer struct {
 	conn    net.Conn
 	cork    *wake.Cork
-	raw     syscall.RawConn // nil: only Run writes
+	raw     wake.Eager // nil: only Run writes
 	timeout time.Duration
 	drained func()
 	wake    wake.Bell // there is something to do
@@ -60,7 +59,7 @@ type WriterOptions struct {
 
 // NewWriter writes to conn. The caller runs Run in a goroutine that it waits for.
 func NewWriter(conn net.Conn, o WriterOptions) *Writer {
-	return &Writer{conn: conn, raw: wake.Raw(conn), timeout: o.Timeout, drained: o.Drained, cork: o.Cork, wake: wake.NewBell()}
+	return &Writer{conn: conn, raw: wake.EagerOf(conn), timeout: o.Timeout, drained: o.Drained, cork: o.Cork, wake: wake.NewBell()}
 }
 
 // Compress says that STARTUP agreed on a compression: frames that are begun from now on may be compressed.
@@ -160,7 +159,7 @@ func (w *Writer) writeBurst() bool {
 	b := w.take()
 	w.mu.Unlock()
 	out := w.pack(&b)
-	n := wake.WriteSome(w.raw, out)
+	n := w.raw.WriteSome(out)
 	w.mu.Lock()
 	w.mu.rest = append(w.mu.rest, out[n:]...)
 	w.mu.writing = 0
