@@ -155,7 +155,10 @@ func (n *Node) refillRange(ctx context.Context, t *schema.Table, rr vnodes.Range
 		level = consistency.One
 	}
 	for {
-		if err = n.fetch(ctx, streamJob{table: t, span: rr.Range, level: level, tries: 1}); err == nil {
+		if err = n.redoCommits(t, rr.Range, rr.Replicas.Old); err == nil {
+			err = n.fetch(ctx, streamJob{table: t, span: rr.Range, level: level, tries: 1})
+		}
+		if err == nil {
 			return 0, nil
 		}
 		ready, down := n.readyReplicas(t, rr.Replicas.All())

@@ -12,6 +12,7 @@ import (
 	"nodedb/vnodes"
 	"nodedb/vnodes/fault"
 	"nodedb/vnodes/row"
+	"nodedb/vnodes/schema"
 	"nodedb/vnodes/storage"
 )
 
@@ -66,6 +67,9 @@ func (n *Node) regain(ctx context.Context, s storage.Span) error {
 			continue
 		}
 		for _, part := range s.Within(rr.Range) {
+			if err := n.redoCommits(t, part, rr.Replicas.Old); err != nil {
+				return fmt.Errorf("%s: %w", name, err)
+			}
 			copies, err := n.fetchFromAll(ctx, streamJob{table: t, span: part, tries: 1}, rr.Replicas.Old)
 			if err != nil {
 				return fmt.Errorf("%s: %w", name, err)
@@ -80,6 +84,35 @@ func (n *Node) regain(ctx context.Context, s storage.Span) error {
 	}
 	n.logger.Warn("damaged rows are rebuilt from all replicas that have them", "table", name, "from_token", s.First, "to_token", s.Last)
 	return n.engine.Regained(s)
+}
+
+// redoCommits brings back conditional writes that only this replica had committed when it lost a range's rows. It comes before the rows are copied: what others commit in between is in those.
+func (n *Node) redoCommits(t *schema.Table, span vnodes.Range, owners []*vnodes.Node) error {
+	for _, part := range (storage.Span{First: vnodes.MinToken, Last: vnodes.MaxToken}).Within(span) {
+		has, err := n.replica.HasRounds(t.Storage, part)
+		if err != nil {
+			return err
+		}
+		spare := len(owners)/2 - 1 // so many may be silent: one more than that has accepted each value, this replica apart
+		for _, from := range owners {
+			if !has || from.ID == n.cluster.self || from.State == vnodes.StateRemoving {
+				continue
+			}
+			rounds, err := []storage.Pair(nil), errReplicasDown
+			if n.cluster.Alive(from.ID) {
+				rounds, err = n.coordinator.RoundsFrom(from, t, part)
+			}
+			if err == nil {
+				err = n.replica.Redo(rounds)
+			} else if spare--; spare >= 0 {
+				continue
+			}
+			if err != nil {
+				return fmt.Errorf("rounds of %s: %w", from.Address, err)
+			}
+		}
+	}
+	return nil
 }
 
 // fetchFromAll leaves out those that are being removed, and those that have lost rows there, too: two would wait for each other.

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"encoding/binary"
+	"slices"
 	"strings"
 
 	"nodedb/coordinator"
@@ -70,8 +71,8 @@ func (r *Replica) roundsOf(m *coordinator.RoundsMessage) (*coordinator.RoundsRep
 	return reply, err
 }
 
-// Adopt takes over what another replica knew of rounds, whose partitions were copied from it since: what it had committed is here. done says that all are on disk.
-func (r *Replica) Adopt(entries []storage.Pair) error {
+// byPartition gives the two entries of each name.
+func byPartition(entries []storage.Pair) map[string][2][]byte {
 	theirs := map[string][2][]byte{}
 	for _, p := range entries {
 		name, which := p.Key[:len(p.Key)-1], 0
@@ -82,6 +83,48 @@ func (r *Replica) Adopt(entries []storage.Pair) error {
 		both[which] = p.Value
 		theirs[name] = both
 	}
+	return theirs
+}
+
+// HasRounds reports whether anything is known of a range's rounds.
+func (r *Replica) HasRounds(id row.StorageID, span vnodes.Range) (bool, error) {
+	page, err := r.roundsOf(&coordinator.RoundsMessage{Storage: id, Range: span})
+	return len(page.Entries) > 0, err
+}
+
+// Redo writes again what was committed here and is only accepted in another replica's entries: no copy of that one's rows brings it back.
+func (r *Replica) Redo(entries []storage.Pair) error {
+	for name, both := range byPartition(entries) {
+		theirs, err := decodeRound(both[0], both[1])
+		if err == nil && theirs.open() {
+			err = r.redo(name, theirs.acceptor.Accepted.Value)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *Replica) redo(name string, value []byte) error {
+	p, mutation, err := coordinator.DecodeProposal(value)
+	if err != nil || !coordinator.WritesSomething(&mutation) {
+		return err
+	}
+	own, err := r.loadRound(name)
+	if err != nil || !slices.Contains(own.recent, p.Origin) {
+		return err
+	}
+	view, admitted := r.Admission.Enter(r.Cluster)
+	defer admitted.Leave()
+	written := make(chan error, 1)
+	r.Store.ApplyWith(above(view, []row.Mutation{mutation}, commitFloor), nil, func(err error) { written <- err })
+	return <-written
+}
+
+// Adopt takes over what another replica knew of rounds, whose partitions were copied from it since: what it had committed is here. It returns when all are on disk.
+func (r *Replica) Adopt(entries []storage.Pair) error {
+	theirs := byPartition(entries)
 	failed := make(chan error, len(theirs))
 	for name, both := range theirs {
 		r.take(name, turn{refuse: func(err error) { failed <- err }, run: func(end func()) {

@@ -1,0 +1,65 @@
+package node
+
+import (
+	"fmt"
+	"testing"
+
+	"nodedb/coordinator"
+	"nodedb/coordinator/consistency"
+	"nodedb/gossip/paxos"
+	"nodedb/query"
+	"nodedb/query/exec"
+	"nodedb/vnodes"
+	"nodedb/vnodes/row"
+	"nodedb/vnodes/storage"
+)
+
+// Two replicas accepted a value, the third committed it and lost the row. It goes on saying that it has committed it: so it has to get it back.
+func TestACommitOutlivesTheLossOfItsRow(t *testing.T) {
+	nodes := startThree(t)
+	n := nodes[0]
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	run := func(text string) {
+		_, err := n.Engine().Query(t.Context(), &query.Session{}, text, &query.Params{Level: consistency.Quorum, Timestamp: exec.NoTimestamp})
+		must(err)
+	}
+	run("CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3}")
+	for name, memory := range map[string]bool{"scrubbed": false, "restarted": true} {
+		run(fmt.Sprintf("CREATE TABLE ks.%s (k blob PRIMARY KEY) WITH memory = %t", name, memory))
+		table, _ := n.cluster.View().Catalog.Table("ks", name)
+		now, done := n.clock.Now(), make(chan error, 1)
+		proposal := func(key string, stamp int64) *coordinator.ProposalMessage {
+			var b row.Builder
+			b.Add(row.Cell{Column: row.Marker, Timestamp: stamp})
+			m := row.Mutation{Storage: table.Storage, Token: vnodes.PartitionToken([]byte(key)), Key: []byte(key), Rows: []row.Entry{{Clustering: []byte{}, Fragment: b.Append(nil)}}}
+			p := coordinator.Proposal{Origin: paxos.Ballot{Time: uint64(now)}, Stamp: now, Mutation: m.Append(nil)}
+			return &coordinator.ProposalMessage{Fence: coordinator.Fence{Ring: n.cluster.View().Ring.Epoch()}, Ballot: p.Origin, Value: p.Append(nil)}
+		}
+		for key, at := range map[string][]*Node{"committed": nodes[1:], "open": nodes[:2]} {
+			for _, m := range at {
+				m.replica.Accept(proposal(key, now), func(_ *coordinator.AcceptReply, err error) { done <- err })
+				must(<-done)
+			}
+		}
+		n.replica.Commit(proposal("committed", now-1), func(err error) { done <- err }) // the round as it was, with an older row
+		must(<-done)
+		if memory {
+			n.pending.set(table.Storage, true)
+			n.refill(t.Context())
+		} else {
+			must(n.regain(t.Context(), storage.Span{Storage: table.Storage, First: vnodes.MinToken, Last: vnodes.MaxToken}))
+		}
+		for key, want := range map[string]bool{"committed": true, "open": false} {
+			page, err := n.engine.Read(t.Context(), &storage.ReadSpec{Storage: table.Storage, Token: vnodes.PartitionToken([]byte(key)), Key: []byte(key), Now: 1}, nil)
+			must(err)
+			if latest, err := row.LatestOf(page); err != nil || (latest == now) != want {
+				t.Errorf("%s: the %s value is written: %t, %v", name, key, latest == now, err)
+			}
+		}
+	}
+}
