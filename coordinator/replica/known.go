@@ -12,6 +12,8 @@ import (
 type known struct {
 	mu  sync.RWMutex
 	all map[string]knownRound
+
+	stored stored
 }
 
 type knownRound struct {
@@ -42,6 +44,7 @@ func (k *known) ended(name string) paxos.Ballot {
 
 // wrote takes a state that was written; after an error nobody knows what the store has.
 func (k *known) wrote(name string, s *round, err error) {
+	k.stored.add(name)
 	here := err == nil && (s.acceptor.Accepted == nil || len(s.acceptor.Accepted.Value) <= maxKnownBytes)
 	k.change(name, func(e *knownRound) {
 		if e.here = here; here {

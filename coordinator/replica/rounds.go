@@ -56,6 +56,9 @@ func (r *Replica) loadRound(name string) (*round, error) {
 	if s, ok := r.known.state(name); ok {
 		return &s, nil
 	}
+	if !r.mayBeStored(name) {
+		return &round{recent: []paxos.Ballot{{}}}, nil
+	}
 	promised, err := r.Store.GetSystem(name + promisedEntry)
 	if err != nil {
 		return nil, err

@@ -195,10 +195,11 @@ func (e *Engine) ScanSystemFrom(prefix, after string, f func(key string, value [
 
 // TableEntry names a system entry that belongs to a table, and goes with it when the table is dropped or truncated.
 func TableEntry(id row.StorageID, name string) string {
-	return string(binary.BigEndian.AppendUint32([]byte(tablePrefix), uint32(id))) + name
+	return string(binary.BigEndian.AppendUint32([]byte(TableEntries), uint32(id))) + name
 }
 
-const tablePrefix = "table/"
+// TableEntries is what the name of each TableEntry begins with.
+const TableEntries = "table/"
 
 // Sync returns once all that was written before the call is on disk, whatever the mode.
 func (e *Engine) Sync() error {
