@@ -14,6 +14,7 @@ import (
 
 // conf is what a seed says of a cluster and its clients.
 type conf struct {
+	seed     uint64
 	nodes    int // the last joiners of them join while the sessions work
 	joiners  int
 	rf       int

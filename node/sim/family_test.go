@@ -187,6 +187,7 @@ var families = []*family{
 	}},
 	{name: "join", row: "4, 22", meets: []kind{kindJoin, kindLate, kindStale, kindUnwritten}, shape: joinShape, faults: joinFaults},
 	{name: "moves", row: "4, 22", meets: []kind{kindLeave, kindDestroy, kindReplace, kindReplicate}, shape: movesShape, faults: movesFaults},
+	{name: "steps", row: "4", meets: []kind{kindStep}, shape: stepsShape, faults: stepsFaults},
 	{name: "purge", row: "27", shape: purging(purgeShape), faults: purgeFaults},
 	{name: "purge-moves", row: "27", meets: []kind{kindLeave, kindDestroy, kindReplace, kindReplicate}, shape: purging(movesShape), faults: movesFaults},
 	{name: "views", row: "27", shape: viewing(purgeShape), faults: purgeFaults},

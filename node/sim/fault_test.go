@@ -54,7 +54,7 @@ const (
 
 // takesDown reports whether the fault ends a node without a clean stop, or may: a join that fails does.
 func (f *fault) takesDown() bool {
-	return f.kind == kindKill || f.kind == kindPower || f.kind == kindFsync || f.kind == kindJoin || f.kind == kindDestroy || f.kind == kindReplace || f.kind == kindLeave
+	return f.kind == kindStep || f.kind == kindKill || f.kind == kindPower || f.kind == kindFsync || f.kind == kindJoin || f.kind == kindDestroy || f.kind == kindReplace || f.kind == kindLeave
 }
 
 func (f *fault) String() string {
@@ -114,6 +114,10 @@ func (w *world) inject(f *fault) {
 		w.replace(f)
 	case kindReplicate:
 		w.replicate(f)
+	case kindStep:
+		w.crashAtStep(f)
+	case kindWeight:
+		w.weigh(f)
 	case kindCancel:
 		w.cancel(f)
 	case kindUnwritten:

@@ -76,6 +76,7 @@ type world struct {
 		sync.Mutex
 		met      map[kind]int
 		fates    map[simnet.Fate]int
+		follow   func(simnet.Delivery) // nil: no fault waits for a message
 		failures []string
 		events   int // deliveries since memory was looked at
 	}
@@ -98,7 +99,7 @@ func newWorld(s scenario, logs bool) *world {
 	r := w.rand("conf")
 	w.conf = newConf(r)
 	w.conf.repair(w.rand("repair"))
-	w.conf.mend = s.family.mend
+	w.conf.seed, w.conf.mend = s.seed, s.family.mend
 	if s.family.shape != nil {
 		s.family.shape(r, &w.conf)
 	}
@@ -171,6 +172,9 @@ func (w *world) observe(d simnet.Delivery) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.mu.fates[d.Fate]++
+	if w.mu.follow != nil {
+		w.mu.follow(d)
+	}
 }
 
 func (w *world) count(f simnet.Fate) int {
