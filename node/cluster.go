@@ -49,6 +49,7 @@ type cluster struct {
 	estimating  sync.Mutex
 	admission   coordinator.Admission
 	traces      *trace.Recorder
+	fits        func(*schema.Change) error // a keyspace's new replication, on the disks
 	settings    map[string]string
 	door        atomic.Pointer[native.Server]   // nil until it is open
 	sql         atomic.Pointer[exchange.Runner] // nil until then, and without SQL
@@ -128,6 +129,9 @@ func (c *cluster) ReadNow(r *coordinator.ReadRequest, buf []byte) (page []byte, 
 func (c *cluster) ChangeSchema(ctx context.Context, ch *schema.Change) (target schema.Target, warning string, err error) {
 	e := &metalog.Entry{Kind: metalog.EntrySchema, Change: ch.Append(nil)}
 	if move, ok := c.replicate(ctx, ch); ok {
+		if err := c.fits(ch); err != nil {
+			return schema.Target{}, "", err
+		}
 		e = move
 	} else if err := c.known(ctx, c.log.State(), ch, e.Version()); err != nil {
 		return schema.Target{}, "", err

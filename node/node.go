@@ -261,7 +261,7 @@ func (n *Node) openTransport() error {
 	n.cluster = &cluster{
 		settings: n.Config.Values(),
 		self:     id, name: n.Config.ClusterName, release: cassandraRelease, transport: n.transport, clock: n.clock, store: n.engine,
-		storagePort: n.Config.StoragePort, nativePort: n.Config.NativeTransportPort,
+		storagePort: n.Config.StoragePort, nativePort: n.Config.NativeTransportPort, fits: n.replicasFit,
 	}
 	self, _ := netip.ParseAddr(n.Config.Listen)
 	n.cluster.traces = trace.New(netip.AddrPortFrom(self, uint16(n.Config.StoragePort)), n.Host.Wall, n.cluster.shareTrace)

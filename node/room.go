@@ -6,6 +6,7 @@ import (
 
 	"nodedb/gossip/metalog"
 	"nodedb/vnodes"
+	"nodedb/vnodes/schema"
 )
 
 // reports gives what the members say that answer. All are asked: a node that has just started has heard no gossip yet.
@@ -55,6 +56,34 @@ func (n *Node) fitsDisks(st *metalog.State, steps ...metalog.Step) error {
 	return overflow(plan.Nodes, disks)
 }
 
+// replicasFit refuses a replication that would give a node more than its disk takes. It goes by what this node holds of the keyspace.
+func (n *Node) replicasFit(ch *schema.Change) error {
+	st := *n.log.State()
+	before, ok := st.Catalog.Keyspace(ch.Keyspace)
+	after, _, err := st.Catalog.Apply(ch, st.Epoch+1)
+	if _, known := n.engine.Spare(); !known || !ok || err != nil {
+		return nil // the log says what is wrong with it
+	}
+	var now, then RingPlan
+	n.planMoves(&now, &st, st.Ring)
+	st.Catalog = after.MoveFrom(before, st.Epoch+1)
+	n.planMoves(&then, &st, st.Ring)
+	if then.Bytes <= now.Bytes {
+		return nil
+	}
+	reports := n.reports(&st)
+	for i, m := range st.Ring.Nodes() {
+		if d, comes := reports[m.ID].Disk, then.Nodes[i].Bytes; d != nil && comes > max(d.Spare, now.Nodes[i].Bytes) {
+			return &schema.Error{Kind: schema.ErrInvalid, Msg: noRoom(m.Address, comes, d.Spare)}
+		}
+	}
+	return nil
+}
+
+func noRoom(address string, comes, spare uint64) string {
+	return fmt.Sprintf("%s would take over about %s, and its disk has room for %s: free some space, give it a lower weight, or add a node first", address, bytesText(comes), bytesText(spare))
+}
+
 // overflow names a node whose share grows by more than it has room for. What a share takes is told by those of its datacenter that answered or, in a new one, by all.
 func overflow(nodes []PlanMember, disks []*diskReport) error {
 	data, shares := map[string]float64{}, map[string]float64{}
@@ -73,8 +102,7 @@ func overflow(nodes []PlanMember, disks []*diskReport) error {
 			continue
 		}
 		if comes := (m.After - m.Before) * data[m.DC] / shares[m.DC]; comes > float64(disks[i].Spare) {
-			return fmt.Errorf("%w: %s would take over about %s, and its disk has room for %s: free some space, give it a lower weight, or add a node first",
-				metalog.ErrInvalid, m.Address, bytesText(uint64(comes)), bytesText(disks[i].Spare))
+			return fmt.Errorf("%w: %s", metalog.ErrInvalid, noRoom(m.Address, uint64(comes), disks[i].Spare))
 		}
 	}
 	return nil

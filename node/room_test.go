@@ -2,6 +2,8 @@ package node
 
 import (
 	"context"
+	"crypto/rand"
+	"errors"
 	"fmt"
 	"log/slog"
 	"strings"
@@ -11,7 +13,11 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"nodedb/coordinator/consistency"
 	"nodedb/node/config"
+	"nodedb/query"
+	"nodedb/query/exec"
+	"nodedb/vnodes"
 	"nodedb/vnodes/disk"
 )
 
@@ -73,4 +79,31 @@ func TestAJoinWaitsForRoom(t *testing.T) {
 	}
 	fs.spare.Store(1 << 20)
 	log.await(t, "to=normal")
+	moreCopiesNeedRoom(t, first)
+}
+
+// moreCopiesNeedRoom: a node holds some megabytes of one keyspace, and the other has room for one.
+func moreCopiesNeedRoom(t *testing.T, n *Node) {
+	run := func(text string) error {
+		_, err := n.Engine().Query(t.Context(), &query.Session{}, text, &query.Params{Level: consistency.One, Timestamp: exec.NoTimestamp})
+		return err
+	}
+	const copies = " WITH replication = {'class': 'SimpleStrategy', 'replication_factor': %d}"
+	err := errors.Join(run("CREATE TABLE k.t (k blob PRIMARY KEY, v blob)"), run(fmt.Sprintf("CREATE KEYSPACE small"+copies, 1)), run("CREATE TABLE small.t (k int PRIMARY KEY)"))
+	place, _, _ := n.cluster.View().Placement("k")
+	value := make([]byte, 100<<10)
+	for i := range byte(100) {
+		if _, _ = rand.Read(value); place.Replicas(vnodes.PartitionToken([]byte{i})).Contains(n.cluster.self) {
+			err = errors.Join(err, run(fmt.Sprintf("INSERT INTO k.t (k, v) VALUES (0x%02x, 0x%x)", i, value)))
+		}
+	}
+	if err = errors.Join(err, n.engine.Flush(t.Context())); err != nil {
+		t.Fatal(err)
+	}
+	if err := run(fmt.Sprintf("ALTER KEYSPACE k"+copies, 2)); !strings.Contains(fmt.Sprint(err), "has room for") {
+		t.Errorf("a second copy: %v", err)
+	}
+	if err := run(fmt.Sprintf("ALTER KEYSPACE small"+copies, 2)); err != nil {
+		t.Error(err)
+	}
 }
