@@ -11,9 +11,9 @@ import (
 	"nodedb/vnodes"
 )
 
-func hostID(i int) vnodes.HostID { return vnodes.HostID{0: byte(i), 15: 1} }
+func hostID(i int) vnodes.HostID { return vnodes.HostID{0: byte(i), 1: byte(i >> 8), 15: 1} }
 
-func address(i int) string { return fmt.Sprintf("10.1.0.%d", i) }
+func address(i int) string { return fmt.Sprintf("10.1.%d.%d", i>>8, i&255) }
 
 // memory is a Store.
 type memory struct {

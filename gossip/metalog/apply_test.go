@@ -14,7 +14,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-func host(i int) vnodes.HostID { return vnodes.HostID{15: byte(i)} }
+func host(i int) vnodes.HostID { return vnodes.HostID{14: byte(i >> 8), 15: byte(i)} }
 
 // proposalID makes ids that differ.
 func proposalID(i int) (id [16]byte) {

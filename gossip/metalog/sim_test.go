@@ -129,7 +129,7 @@ var (
 
 const testPort = 7000
 
-func ip(i int) string      { return fmt.Sprintf("10.0.0.%d", i) }
+func ip(i int) string      { return fmt.Sprintf("10.0.%d.%d", i>>8, i&255) }
 func address(i int) string { return fmt.Sprintf("%s:%d", ip(i), testPort) }
 
 // machine is a node's disk and, while it runs, its log.
@@ -172,7 +172,7 @@ func simulateLogged(t *testing.T, n int, seed uint64, faults simnet.Faults, log 
 		w := &world{t: t, seed: seed, rng: rand.New(rand.NewPCG(seed, 1)), machines: make([]*machine, n+1), log: log}
 		w.net = simnet.New(simnet.Options{Seed: seed, Faults: faults, Settle: synctest.Wait, Observe: w.observe})
 		for i := 1; i <= n; i++ {
-			w.machines[i] = &machine{w: w, i: i, host: vnodes.HostID{15: byte(i)}, name: "test", store: newStore()}
+			w.machines[i] = &machine{w: w, i: i, host: host(i), name: "test", store: newStore()}
 		}
 		f(w)
 		for _, m := range w.machines[1:] {
