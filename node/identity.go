@@ -18,6 +18,9 @@ const (
 	keyReplaces = "node/replaces"
 	// keyBookmarks begins the keys that say how far ranges were copied.
 	keyBookmarks = "node/bookmarks/"
+	// keyMark is how new this directory is; keyMarksOf and a host id, how new another node's was (witness.go).
+	keyMark    = "node/mark"
+	keyMarksOf = "node/marks/"
 )
 
 // system is the store's system key space as the clock, gossip and the metadata log want it. Identity lies in the store itself, so that a

@@ -145,6 +145,10 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 	if err := n.checkClock(ctx, ok && m.State != vnodes.StateNormal); err != nil {
 		return nil, err
 	}
+	mark, err := n.checkMarks(restarted)
+	if err != nil {
+		return nil, err
+	}
 	if err := n.startGossip(); err != nil {
 		return nil, err
 	}
@@ -163,6 +167,7 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 	if why := n.outdated.Load(); why != nil {
 		return nil, *why
 	}
+	n.goBackground(func() { n.keepMarks(life, mark) })
 	n.goBackground(func() { n.purger.Load().Run(life) })
 	passwords := login.New(func() *schema.Roles { return n.cluster.Catalog().Roles })
 	if err := n.serveDoors(passwords); err != nil {
@@ -328,6 +333,7 @@ func (n *Node) openCluster() (err error) {
 		in.Reply(nil, nil)
 	})
 	n.transport.Handle(rpc.VerbHot, n.handleHot)
+	n.transport.Handle(rpc.VerbWitness, n.handleWitness)
 	n.transport.Handle(rpc.VerbSQL, n.handleSQL)
 	n.transport.Handle(rpc.VerbTrace, c.handleTrace)
 	n.transport.Handle(rpc.VerbPing, func(in *rpc.Inbound) { in.Reply(nil, nil) })

@@ -34,7 +34,7 @@ func (n *Node) followHorizons(st *metalog.State) {
 		if err := purge.Outdated(n.engine, n.cluster.self, st); errors.Is(err, purge.ErrOutdated) && n.Config.AcceptOutdatedData {
 			n.logger.Warn("going on, by accept_outdated_data", "why", err)
 		} else if err != nil {
-			err = fmt.Errorf("%w: empty it, and start with --replace %s; if it has the only copy of something, start with --accept-outdated-data true", err, n.Config.Listen)
+			err = n.wayOut(err)
 			n.outdated.Store(&err)
 			n.fatal(err)
 		}

@@ -67,6 +67,8 @@ const (
 	VerbHot
 	// VerbSQL runs a page of a query's scan, or asks the node that keeps a result for its next page.
 	VerbSQL
+	// VerbWitness tells a member how new the sender's data directory is.
+	VerbWitness
 )
 
 // Errors of a call. Remote failures come back as *RemoteError.

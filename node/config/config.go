@@ -127,7 +127,7 @@ type Config struct {
 	// PurgeInterval has to be more than clients' clocks lag and their writes take: a write that is older may be refused.
 	PurgeInterval Duration `key:"purge_interval" default:"1m" help:"how often tables are looked at for what to purge; also the least gc_grace_seconds"`
 	// AcceptOutdatedData is for a disaster in which an old copy of a directory is all there is.
-	AcceptOutdatedData bool `key:"accept_outdated_data" default:"false" help:"start from a copy of the data directory that is older than the last purge; deleted rows may come back"`
+	AcceptOutdatedData bool `key:"accept_outdated_data" default:"false" help:"start from an old copy of the data directory; writes may be missing until a repair, and deleted rows may come back"`
 
 	MaxConnections int `key:"native_transport_max_concurrent_connections" default:"4096" help:"CQL connections accepted at once"`
 	// MaxFrameSize of a request, uncompressed, in 4KiB to 256MiB. A node keeps up to 32MiB of one connection's requests and of all a 32nd of its memory, at most 256MiB, or one more.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"nodedb/coordinator/consistency"
@@ -170,11 +171,17 @@ func (w *world) destroy(f *fault) {
 	m := w.machines[f.who[0]-1]
 	m.close()
 	m.crash(disk.Cut{})
-	if err := w.ask(m, f.last+moveBound, func(ctx context.Context, n *node.Node, id vnodes.HostID) error { return n.Remove(ctx, id) }); err != nil {
+	if err := w.ask(m, f.last+moveBound, func(ctx context.Context, n *node.Node, id vnodes.HostID) error { return n.Remove(ctx, id) }); err != nil && !w.forgotten(m) {
 		w.fail("machine %d is not removed: %v", m.i, err)
 		return
 	}
 	w.met(f.kind)
+}
+
+// forgotten reports whether all run, and none knows a machine: who removed it may have lost power before it said so.
+func (w *world) forgotten(m *machine) bool {
+	nodes, why := w.nodes()
+	return why == "" && !slices.ContainsFunc(nodes, func(n *node.Node) bool { _, ok := memberAt(n, ip(m.i)); return ok })
 }
 
 // replace takes a machine away for good and puts another in its place.

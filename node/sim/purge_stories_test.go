@@ -13,6 +13,7 @@ import (
 
 	"nodedb/antientropy/purge"
 	"nodedb/coordinator/consistency"
+	"nodedb/gossip/rpc"
 	"nodedb/node/check"
 	"nodedb/vnodes/disk"
 )
@@ -173,6 +174,9 @@ func TestPurgeRefusesAnOldCopyOfADirectory(t *testing.T) {
 		s.purged()
 		s.kill(3)
 		m.disk.mu.mem = old
+		for i := range 2 {
+			s.net.Deafen(ip(i+1), rpc.VerbWitness) // who would refuse it first
+		}
 		m.turnOn()
 		l := m.alive()
 		m.expect(l, disk.Cut{Keep: 100})

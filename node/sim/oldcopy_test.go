@@ -1,0 +1,43 @@
+package sim
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"nodedb/node"
+	"nodedb/vnodes/disk"
+)
+
+// An old copy of a directory is refused, each time; and where nobody is there to tell at its start, as soon as somebody is.
+func TestAnOldCopyIsRefused(t *testing.T) {
+	tell(t, 3, 1, func(s story) {
+		m := s.machines[2]
+		s.kill(3)
+		old := m.disk.mu.mem
+		m.disk.crash(disk.Cut{Keep: 100}) // it goes on with a clone
+		s.allOn()
+		s.kill(3)
+		m.disk.mu.mem = old
+		start := func(want error) *life {
+			m.turnOn()
+			l := m.alive()
+			m.expect(l, disk.Cut{Keep: 100})
+			if <-l.started; !errors.Is(l.mu.err, want) {
+				s.t.Errorf("start %d: %v, want %v", l.number, l.mu.err, want)
+			}
+			time.Sleep(5 * time.Second)
+			return l
+		}
+		start(node.ErrOldCopy)
+		start(node.ErrOldCopy)
+		s.kill(1)
+		s.kill(2)
+		l := start(nil)
+		s.machines[0].turnOn()
+		if time.Sleep(2 * time.Minute); l.deadBy() == nil {
+			s.t.Error("it goes on beside a witness")
+		}
+		start(node.ErrOldCopy)
+	})
+}
