@@ -5,21 +5,24 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"nodedb/coordinator/consistency"
 	"nodedb/node"
+	"nodedb/node/check"
 	"nodedb/node/proc"
 )
 
 // elastic is a cluster under a steady load whose machines come and go.
 type elastic struct {
-	c    *proc.Cluster
-	in   []*proc.Node // members
-	load *proc.Workload
-	rows int // that nobody changes any more
-	said []string
+	c      *proc.Cluster
+	in     []*proc.Node // members
+	load   *proc.Workload
+	rows   int      // that nobody changes any more
+	probes []*probe // through the first node, which is never killed
+	said   []string
 }
 
 // TestElastic: three nodes become six at once, then four, one is replaced after kill -9, and the number of copies goes from three to two and back, while clients write at QUORUM
@@ -27,42 +30,27 @@ type elastic struct {
 func TestElastic(t *testing.T) {
 	began := begins()
 	e := newElastic(t)
-	e.phase(t, "3 to 6", func() {
+	first := *e.c
+	first.Nodes = e.in[:1]
+	mixed := startSuite(t, &first, check.Options{Think: 20 * time.Millisecond})
+	e.probes = newProbes(t, e.c, 0, 0)
+	e.phase(t, "before", func() { awaitStatements(t, mixed, count(100, 2000)) })
+	e.phase(t, "3 to 6, one that is copied from killed", func() {
 		more := []*proc.Node{e.c.Plan(), e.c.Plan(), e.c.Plan()}
 		launch(t, more...)
+		e.awaitOwner(t, more[0])
+		e.again(t, e.in[1])
 		e.in = append(e.in, more...)
 	})
 	e.phase(t, "a joining node killed", func() {
 		n := e.c.Plan()
 		launch(t, n)
-		e.await(t, e.in[0], func(s *node.Status) bool {
-			return slices.ContainsFunc(s.Nodes, func(r node.RingNode) bool { return r.Address == n.Address })
-		})
-		e.again(t, n, e.in[1])
+		e.awaitOwner(t, n)
+		e.again(t, n)
 		e.in = append(e.in, n)
 	})
-	e.phase(t, "7 to 4, a leaving node and one that takes from it killed", func() {
-		leaving := e.in[4:7]
-		e.in = e.in[:4]
-		for _, n := range leaving {
-			if err := n.PostJSON(deadline(t, time.Minute), "/v1/ring/"+n.Address+"/decommission", &node.Status{}); err != nil {
-				t.Fatal(err)
-			}
-		}
-		e.again(t, leaving[0], e.in[2])
-		for _, n := range leaving {
-			select {
-			case <-n.Exited():
-			case <-deadline(t, 2*time.Minute).Done():
-				t.Fatalf("node %d has not left: %s", n.Index, readLog(t, n))
-			}
-		}
-		launch(t, leaving[1])
-		<-leaving[1].Exited()
-		if log := readLog(t, leaving[1]); !strings.Contains(log, "removed from the cluster; wipe") {
-			t.Errorf("a node that left was started again, and says: %s", log)
-		}
-	})
+	e.phase(t, "7 to 6, one that takes killed", func() { e.leave(t, 6, e.in[2]) })
+	e.phase(t, "6 to 4, a leaving node killed", func() { e.leave(t, 4, e.in[4]) })
 	e.phase(t, "one replaced", func() {
 		dead, next := e.in[3], e.c.Plan()
 		kill(t, dead)
@@ -72,16 +60,51 @@ func TestElastic(t *testing.T) {
 	})
 	for _, copies := range []int{2, 3} {
 		e.phase(t, fmt.Sprintf("%d copies", copies), func() {
-			exec1(t, dial(t, e.in[0]), fmt.Sprintf("ALTER KEYSPACE chaos WITH replication = {'class': 'SimpleStrategy', 'replication_factor': %d}", copies))
+			for _, ks := range []string{"chaos", "check", "probe"} {
+				exec1(t, dial(t, e.in[0]), fmt.Sprintf("ALTER KEYSPACE %s WITH replication = {'class': 'SimpleStrategy', 'replication_factor': %d}", ks, copies))
+			}
 		})
 	}
 	e.load.Stop()
+	e.said = append(e.said, mixed.finish())
 	members := e.c.Nodes
 	e.c.Nodes = e.in
 	lost := verify(t, e.c, e.load)
 	e.c.Nodes = members
 	acked, unknown := e.load.Counts()
 	report(t, 4, began, "%d acks, %d unknown, %d lost; %s", acked, unknown, lost, strings.Join(e.said, "; "))
+}
+
+// leave has all but so many leave at once, and kills one node meanwhile.
+func (e *elastic) leave(t *testing.T, stay int, victim *proc.Node) {
+	leaving := e.in[stay:]
+	e.in = e.in[:stay]
+	for _, n := range leaving {
+		if err := n.PostJSON(deadline(t, time.Minute), "/v1/ring/"+n.Address+"/decommission", &node.Status{}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	e.again(t, victim)
+	for _, n := range leaving {
+		select {
+		case <-n.Exited():
+		case <-deadline(t, 2*time.Minute).Done():
+			t.Fatalf("node %d has not left: %s", n.Index, readLog(t, n))
+		}
+	}
+	left := leaving[len(leaving)-1]
+	launch(t, left)
+	<-left.Exited()
+	if log := readLog(t, left); !strings.Contains(log, "removed from the cluster; wipe") {
+		t.Errorf("a node that left was started again, and says: %s", log)
+	}
+}
+
+// awaitOwner returns once ranges move to a new node, or have.
+func (e *elastic) awaitOwner(t *testing.T, n *proc.Node) {
+	e.await(t, e.in[0], func(s *node.Status) bool {
+		return slices.ContainsFunc(s.Nodes, func(r node.RingNode) bool { return r.Address == n.Address && r.Tokens > 0 })
+	})
 }
 
 func newElastic(t *testing.T) *elastic {
@@ -91,10 +114,12 @@ func newElastic(t *testing.T) *elastic {
 	e.in = slices.Clone(e.c.Nodes)
 	client := dial(t, e.in[0])
 	exec1(t, client, "CREATE KEYSPACE chaos"+simpleRF3, "CREATE TABLE chaos.still (k int PRIMARY KEY, v text)")
+	csv := []byte("k,v\n")
 	for i := range e.rows {
-		exec1(t, client, fmt.Sprintf("INSERT INTO chaos.still (k, v) VALUES (%d, 'row %d')", i, i))
+		csv = fmt.Appendf(csv, "%d,row %d\n", i, i)
 	}
-	e.load = &proc.Workload{Table: "chaos.written", Nodes: e.in[:2], Writers: 2, Window: 8, Pause: 2 * time.Millisecond, Bucket: 50}
+	loadRows(t, e.in[0], "chaos.still", string(csv))
+	e.load = &proc.Workload{Table: "chaos.written", Nodes: e.in[:1], Writers: 2, Window: 8, Pause: 2 * time.Millisecond, Bucket: 50}
 	if err := e.load.Setup(deadline(t, time.Minute), client); err != nil {
 		t.Fatal(err)
 	}
@@ -103,14 +128,12 @@ func newElastic(t *testing.T) *elastic {
 	return e
 }
 
-// again kills nodes and starts them again, one after the other.
-func (e *elastic) again(t *testing.T, nodes ...*proc.Node) {
+// again kills a node and starts it again.
+func (e *elastic) again(t *testing.T, n *proc.Node) {
 	t.Helper()
-	for _, n := range nodes {
-		if n.Running() {
-			kill(t, n)
-			launch(t, n)
-		}
+	if n.Running() {
+		kill(t, n)
+		launch(t, n)
 	}
 }
 
@@ -119,6 +142,9 @@ func (e *elastic) phase(t *testing.T, what string, do func()) {
 	t.Helper()
 	begun := time.Now()
 	ackedBefore, unknownBefore := e.load.Counts()
+	ctx, stop := context.WithCancel(t.Context())
+	var probing sync.WaitGroup
+	probing.Go(func() { measureUntil(ctx, e.probes, 5*time.Millisecond) })
 	do()
 	for _, n := range e.in {
 		e.await(t, n, func(s *node.Status) bool {
@@ -126,6 +152,8 @@ func (e *elastic) phase(t *testing.T, what string, do func()) {
 		})
 	}
 	took := time.Since(begun)
+	stop()
+	probing.Wait()
 	for _, n := range e.in {
 		rows, err := proc.Ask(deadline(t, time.Minute), dial(t, n), consistency.Quorum, "SELECT k, v FROM chaos.still")
 		found := map[string]bool{}
@@ -137,7 +165,16 @@ func (e *elastic) phase(t *testing.T, what string, do func()) {
 		}
 	}
 	acked, unknown := e.load.Counts()
-	e.said = append(e.said, fmt.Sprintf("%s: %.1f s, %d acks, %d errors", what, took.Seconds(), acked-ackedBefore, unknown-unknownBefore))
+	failed := int(unknown - unknownBefore)
+	for _, p := range e.probes {
+		if failed += p.fail; p.fail > 0 {
+			t.Log(what, p.why)
+		}
+	}
+	if failed > 0 && *campaign > 0 { // beside other tests a request may time out
+		t.Errorf("%s: %d requests failed", what, failed)
+	}
+	e.said = append(e.said, fmt.Sprintf("%s: %.1f s, %d acks, %d errors, p99 %.0f ms", what, took.Seconds(), acked-ackedBefore, failed, ms(percentile(e.probes, 0.99))))
 }
 
 func (e *elastic) await(t *testing.T, n *proc.Node, ok func(*node.Status) bool) {

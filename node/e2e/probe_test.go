@@ -35,6 +35,7 @@ type probe struct {
 	client     check.Client
 	statement  func(i int) *check.Statement
 	done, fail int
+	why        error // of the last that failed
 	latencies  []time.Duration
 }
 
@@ -49,7 +50,7 @@ func (p *probe) run(ctx context.Context, pace time.Duration) {
 			p.done++
 			p.latencies = append(p.latencies, time.Since(began))
 		} else {
-			p.fail++
+			p.fail, p.why = p.fail+1, r.Err
 		}
 		cancel()
 		select {
