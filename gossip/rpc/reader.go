@@ -151,12 +151,15 @@ func (fr *frameReader) fill(need int) error {
 	return err
 }
 
-// moveOn takes a chunk with room, and the unread bytes with it. A large frame's chunk doubles with what has arrived.
+// moveOn takes a chunk with room, and the unread bytes with it. A large frame's chunk doubles with what has arrived, and then leaps: a streamed file is not copied again and again.
 func (fr *frameReader) moveOn(need int) {
 	have := fr.w - fr.r
 	size := chunkSize
 	if need > chunkSize {
 		size = min(need, max(2*have, chunkSize+chunkSize))
+	}
+	if have >= 8*chunkSize {
+		size = min(need, 64*have)
 	}
 	old := fr.chunk
 	fresh := newChunk(size, &fr.held)
