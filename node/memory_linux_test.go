@@ -7,6 +7,7 @@ import (
 	"os"
 	"sync"
 	"testing"
+	"time"
 
 	"nodedb/node/config"
 	"nodedb/vnodes"
@@ -45,6 +46,16 @@ func startThree(t *testing.T) (nodes [3]*Node) {
 	})
 	if t.Failed() {
 		t.FailNow()
+	}
+	look, late := time.Tick(time.Millisecond), time.After(time.Minute)
+	for i := range len(nodes) * len(nodes) { // a start doesn't wait for gossip
+		for !nodes[i/len(nodes)].cluster.Alive(nodes[i%len(nodes)].cluster.self) {
+			select {
+			case <-look:
+			case <-late:
+				t.Fatal("the nodes don't see each other")
+			}
+		}
 	}
 	return nodes
 }

@@ -32,7 +32,7 @@ func TestElastic(t *testing.T) {
 	e := newElastic(t)
 	first := *e.c
 	first.Nodes = e.in[:1]
-	mixed := startSuite(t, &first, check.Options{Think: 20 * time.Millisecond})
+	mixed := startSuite(t, &first, check.Options{Think: 20 * time.Millisecond, Workloads: []string{"deletes", "scans"}})
 	e.probes = newProbes(t, e.c, 0, 0)
 	e.phase(t, "before", func() { awaitStatements(t, mixed, count(100, 2000)) })
 	e.phase(t, "3 to 6, one that is copied from killed", func() {

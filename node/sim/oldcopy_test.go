@@ -2,6 +2,8 @@ package sim
 
 import (
 	"errors"
+	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -39,5 +41,39 @@ func TestAnOldCopyIsRefused(t *testing.T) {
 			s.t.Error("it goes on beside a witness")
 		}
 		start(node.ErrOldCopy)
+	})
+}
+
+// refused starts a machine, whose node has to end by itself for a reason.
+func (s story) refused(m *machine, reason string) {
+	m.turnOn()
+	l := m.alive()
+	m.expect(l, disk.Cut{Keep: 100})
+	time.Sleep(time.Minute)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if why := fmt.Sprint(l.mu.err, l.mu.dead); !strings.Contains(why, reason) {
+		s.t.Errorf("machine %d ends with %s", m.i, why)
+	}
+}
+
+// Row 9.
+func TestAWipedDirectoryIsRefused(t *testing.T) {
+	tell(t, 3, 1, func(s story) {
+		m := s.machines[2]
+		s.kill(3)
+		m.disk.mu.mem = newDisk(m).mu.mem
+		s.refused(m, "--replace")
+	})
+}
+
+// Row 23.
+func TestARemovedNodeIsRefused(t *testing.T) {
+	tell(t, 2, 1, func(s story) {
+		m := s.machines[2]
+		s.destroy(&fault{kind: kindDestroy, who: []int{3}})
+		time.Sleep(time.Minute)
+		m.mu.closed = false
+		s.refused(m, "removed from the cluster")
 	})
 }
