@@ -49,6 +49,8 @@ type WriteRequest struct {
 	Writes []Write
 	Trace  [16]byte
 	Hint   bool // no client's: it was admitted once, and goes to other owners now
+	// Statement is what Options.Took is told; "": nothing.
+	Statement string
 	// Spent, where it is set, is called once nothing uses the request and its mutations any more: after done, from any goroutine, and maybe never.
 	Spent func()
 	led   *led // who has its only mutation already
@@ -61,6 +63,8 @@ type ReadRequest struct {
 	Table *schema.Table
 	Spec  storage.ReadSpec // Count is heeded where one answer is enough for the level; else the page has rows
 	Trace [16]byte
+	// Statement is what Options.Took is told; "": nothing.
+	Statement string
 	// Room, where it is not nil, is memory for the page. It is the caller's again if the page begins where Room does; else somebody may still write
 	// into it.
 	Room []byte
@@ -151,6 +155,8 @@ type Options struct {
 	WriteTimeout time.Duration   // write_request_timeout, 2 s
 	ReadTimeout  time.Duration   // read_request_timeout, 5 s
 	RangeTimeout time.Duration   // range_request_timeout, 10 s
+	// Took hears how long a write, or a read of one partition, took that names its statement. It must not block; nil: nobody hears.
+	Took func(keyspace, statement string, took time.Duration)
 	// SpeculateAfter is how long a read waits before it asks one more replica; 0: twice the slowest chosen replica's
 	// usual latency, at least 10 ms.
 	SpeculateAfter time.Duration
@@ -245,9 +251,13 @@ func (c *Coordinator) admit(ctx context.Context, t *schema.Table, token vnodes.T
 func (c *Coordinator) release() { c.gate.Leave() }
 
 // answered measures a request that ended. It is what background work goes by: how long a scan takes says nothing of the others.
-func (c *Coordinator) answered(begun time.Time) {
+func (c *Coordinator) answered(t *schema.Table, statement string, begun time.Time) {
+	took := time.Since(begun)
 	c.stats.Answered.Add(1)
-	c.stats.AnsweredUs.Add(time.Since(begun).Microseconds())
+	c.stats.AnsweredUs.Add(took.Microseconds())
+	if statement != "" && c.Took != nil {
+		c.Took(t.Keyspace, statement, took)
+	}
 }
 
 // endOf is ctx's deadline, or begun + timeout if that is sooner.

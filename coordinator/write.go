@@ -132,20 +132,20 @@ func (c *Coordinator) writeAdmitted(ctx context.Context, r *WriteRequest, done f
 	begun := time.Now()
 	until := endOf(ctx, begun, c.WriteTimeout)
 	if r.Kind == WriteCounter {
-		c.startCounting(ctx, r, until, func(err error) { c.answer(begun, done, err) })
+		c.startCounting(ctx, r, until, func(err error) { c.answer(r, begun, done, err) })
 		return
 	}
 	if r.logged() {
-		c.startBatch(ctx, r, until, func(err error) { c.answer(begun, done, err) })
+		c.startBatch(ctx, r, until, func(err error) { c.answer(r, begun, done, err) })
 		return
 	}
 	c.startWrite(ctx, r, begun, until, nil, done)
 }
 
 // answer ends a write that was admitted.
-func (c *Coordinator) answer(begun time.Time, done func(error), err error) {
+func (c *Coordinator) answer(r *WriteRequest, begun time.Time, done func(error), err error) {
 	c.release()
-	c.answered(begun)
+	c.answered(r.Writes[0].Table, r.Statement, begun)
 	done(err)
 }
 
@@ -196,7 +196,7 @@ func (op *writeOp) answerClient(done func(error), err error) {
 		done(err)
 		return
 	}
-	op.c.answer(op.begun, done, err)
+	op.c.answer(op.r, op.begun, done, err)
 }
 
 // unsure is what the client is told of an error before an attempt sent anything: an earlier attempt may have written, so "nothing was written" would be a lie.

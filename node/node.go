@@ -34,6 +34,7 @@ import (
 	"nodedb/hints"
 	"nodedb/node/config"
 	"nodedb/node/snapshot"
+	"nodedb/query/activity"
 	"nodedb/query/audit"
 	"nodedb/query/login"
 	"nodedb/vnodes"
@@ -112,6 +113,7 @@ type Node struct {
 	published *metalog.State // the newest; under applying
 	snapshots *snapshot.Shelf
 	started   time.Time
+	activity  activity.Board
 }
 
 // Start opens the node's data, founds or joins its cluster, and opens the doors. It returns once requests are answered, or with the reason why not;
@@ -312,6 +314,7 @@ func (n *Node) openCluster() (err error) {
 		Self: c.self, DC: n.Config.Datacenter, Cluster: c, Transport: n.transport, Local: n.replica, Hints: n.hints, BatchLog: n.batches, Clock: n.clock,
 		Admission:    &c.admission,
 		Traces:       c.traces,
+		Took:         n.activity.Took,
 		Random:       n.Host.Random,
 		NewID:        n.Host.NewID,
 		Incarnation:  incarnation,

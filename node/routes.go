@@ -26,6 +26,9 @@ func (n *Node) operatorRoutes() []httpapi.Extra {
 		forEverybody(jsonRoute(http.MethodGet, "/v1/node/tables", "nodeTables", "What this node holds of tables", tables, n.tableStats)),
 		forEverybody(jsonRoute(http.MethodGet, "/v1/endpoints/{keyspace}/{table}", "endpoints", "The replicas of a partition", "key, in the query, has colons between its columns.", n.endpoints)),
 		jsonRoute(http.MethodGet, "/v1/doctor", "doctor", "What is wrong with the cluster and its machines, and what to do", "", n.diagnose),
+		jsonRoute(http.MethodGet, "/v1/queries", "queries", "The queries that run on this node", "Without plain reads of one partition.", n.runningQueries),
+		jsonRoute(http.MethodPost, "/v1/queries/{id}/cancel", "cancelQuery", "End a query that runs on this node", "", n.cancelQuery),
+		jsonRoute(http.MethodGet, "/v1/slow", "slow", "The statements that were slow on this node", "", n.slowStatements),
 	}
 }
 

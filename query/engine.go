@@ -8,6 +8,7 @@ import (
 	"crypto/md5"
 	"errors"
 
+	"nodedb/query/activity"
 	"nodedb/query/cql"
 	"nodedb/query/exchange"
 	"nodedb/query/exec"
@@ -85,6 +86,7 @@ type Engine struct {
 	missed   missed
 	secured  bool // permissions count
 	audit    Auditor
+	activity *activity.Board
 	sql      *exchange.Runner // nil: CQL alone
 }
 
@@ -101,6 +103,7 @@ type Options struct {
 	ReleaseVersion  string // system.local release_version, what drivers see (e.g. 5.0.0; must parse as a Cassandra version)
 	Exec            exec.Options
 	Audit           Auditor           // nil: nobody hears
+	Activity        *activity.Board   // nil: nobody watches
 	SQL             *exchange.Options // nil: CQL alone
 }
 
@@ -118,7 +121,7 @@ func NewEngine(c exec.Cluster, o Options) *Engine {
 	if o.MaxPreparedCost <= 0 {
 		o.MaxPreparedCost = DefaultMaxPreparedCost
 	}
-	e := &Engine{exec: exec.New(c, o.Exec), prepared: newCache(o.MaxPrepared, o.MaxPreparedCost), secured: o.Exec.Authorizes, audit: o.Audit}
+	e := &Engine{exec: exec.New(c, o.Exec), prepared: newCache(o.MaxPrepared, o.MaxPreparedCost), secured: o.Exec.Authorizes, audit: o.Audit, activity: o.Activity}
 	if o.SQL != nil {
 		e.sql = exchange.New(e.exec, *o.SQL)
 	}
@@ -185,7 +188,7 @@ func (e *Engine) Query(ctx context.Context, s *Session, cql string, p *Params) (
 }
 
 func (e *Engine) run(ctx context.Context, s *Session, planned *plan.Plan, p *Params) (*Result, error) {
-	res, err := e.runAllowed(ctx, s, planned, p)
+	res, err := e.runWatched(ctx, s, planned, p)
 	if e.audited(s) {
 		e.audit.Ran(s, err, planned)
 	}

@@ -144,6 +144,8 @@ type Config struct {
 	SQLBlockCacheSize Size     `key:"sql_block_cache_size" default:"0" help:"memory of the columns that SQL has read; 0: a 16th of what the machine allows; less than 1MiB: none"`
 	SQLRequestTimeout Duration `key:"sql_request_timeout" default:"10m" help:"how long a query of SQL may work on one page of its result"`
 
+	SlowQueryTimeout Duration `key:"slow_query_log_timeout" default:"500ms" help:"a statement that takes so long is listed as slow"`
+
 	LogLevel  string `key:"log_level" default:"info" one:"debug info warn error" help:"debug, info, warn or error"`
 	LogFormat string `key:"log_format" default:"text" one:"text json" help:"text or json"`
 

@@ -154,7 +154,7 @@ func (r *request) apply(kind cql.BatchKind, planned []*plan.Write, writes []coor
 	if err := r.guardBatch(kind, tables, len(writes), size); err != nil {
 		return nil, err
 	}
-	req := &coordinator.WriteRequest{Level: r.params.Level, Kind: coordinator.WriteBatch, Writes: writes, Trace: r.trace}
+	req := &coordinator.WriteRequest{Level: r.params.Level, Kind: coordinator.WriteBatch, Writes: writes, Trace: r.trace, Statement: r.statement()}
 	if kind == cql.Unlogged {
 		req.Kind = coordinator.WriteUnloggedBatch
 	}

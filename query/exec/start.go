@@ -113,7 +113,7 @@ func (s *startedWrite) open(w *plan.Write) bool {
 	if s.bind(s.plan, s.params.Values, s.params.Unset, s.params.Names) != nil {
 		return false
 	}
-	s.req = coordinator.WriteRequest{Level: s.params.Level, Kind: kindOf(w), Spent: s.onSpent}
+	s.req = coordinator.WriteRequest{Level: s.params.Level, Kind: kindOf(w), Spent: s.onSpent, Statement: s.plan.Text}
 	var err error
 	s.req.Writes, err = s.mutations(s.one[:0], w, s.timestamp())
 	s.room = s.env.Room
@@ -216,7 +216,7 @@ func (s *startedRead) open(sel *plan.Select) bool {
 	spec := &s.read.Spec
 	one, ok := s.walk.onePartition(spec)
 	spec.Token, spec.Key = one.Token, one.Key
-	s.read.Level, s.read.Table = s.params.Level, s.walk.sel.Table
+	s.read.Level, s.read.Table, s.read.Statement = s.params.Level, s.walk.sel.Table, s.plan.Text
 	if fault.Planted("exec/started-read-at-one") {
 		s.read.Level = consistency.One
 	}

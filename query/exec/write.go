@@ -24,7 +24,7 @@ func (r *request) write(w *plan.Write) (*Result, error) {
 	if err := r.guardWriteLevel(); err != nil {
 		return nil, err
 	}
-	req := &coordinator.WriteRequest{Level: r.params.Level, Kind: kindOf(w), Trace: r.trace}
+	req := &coordinator.WriteRequest{Level: r.params.Level, Kind: kindOf(w), Trace: r.trace, Statement: r.statement()}
 	var err error
 	if req.Writes, err = r.mutations(nil, w, r.timestamp()); err != nil {
 		return nil, err

@@ -72,6 +72,18 @@ for (const name of ['Tables', 'Activity']) {
   await inspect(name.toLowerCase());
 }
 
+const copies = Array.from({length: 8}, (_, i) => `t${i}`);
+const post = cql => fetch(`http://${hosts[0]}:8181/v1/query`, {method: 'POST', headers: {'Content-Type': 'application/json'}, body: JSON.stringify({cql})}).then(answer => answer.text());
+for (let i = 0; i < 30; i++) await post(`INSERT INTO shop.stock (item, change) VALUES ('nut ${i}', 1)`);
+const endless = post(`SELECT sum(${copies.map(t => `${t}.change`).join(' + ')}) FROM ${copies.map(t => `shop.stock ${t}`).join(', ')} WHERE t0.item <> 'private'`);
+await page.getByLabel('Running queries').getByText(/^[\d.]+ s$/).waitFor();
+await inspect('running');
+await page.getByRole('button', {name: /^Cancel \d/}).press('Enter');
+assert.match(await endless, /cancelled by an operator/);
+await see('No query runs');
+await page.getByLabel('Slow statements').getByText('t0.item <> ?').waitFor();
+await inspect('slow');
+
 await open('Cluster');
 await see('3 of 3 up');
 const killed = Date.now();

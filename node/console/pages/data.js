@@ -1,8 +1,9 @@
 // Tables, and what goes on with them.
 import {html, table, live, note, bytes, progress, quoted} from './kit.js';
+import {statements} from './statements.js';
 
 export const tables = () => [live('Space, of all replicas together', 'v1/tables', 5, space)];
-export const activity = () => [live('Hot partitions', 'v1/hot', 2, hot), live('Moves', 'v1/ring', 1, moves), live('Repair', 'v1/repair', 5, repair)];
+export const activity = () => [...statements(), live('Hot partitions', 'v1/hot', 2, hot), live('Moves', 'v1/ring', 1, moves), live('Repair', 'v1/repair', 5, repair)];
 
 const nameOf = t => `${t.keyspace}.${t.table}`;
 

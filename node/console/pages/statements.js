@@ -1,0 +1,27 @@
+// What this node coordinates: queries that run, and statements that were slow.
+import {html, table, live, note, ask} from './kit.js';
+
+export function statements() {
+  const section = live('Running on this node', 'v1/queries', 1, running);
+  const status = html('p', {class: 'quiet', role: 'status'});
+  section.append(status);
+  section.onclick = async ({target: {dataset: {query}}}) => {
+    if (query) status.textContent = await ask(`v1/queries/${query}/cancel`, {body: {}}).then(() => `Query ${query} is cancelled.`, error => error.message);
+  };
+  return [section, live('Slow on this node', 'v1/slow', 3, slow)];
+}
+
+const time = seconds => seconds < 1 ? `${Math.round(1000 * seconds)} ms` : `${seconds.toFixed(1)} s`;
+const text = ({statement}) => html('code', {}, statement);
+
+function running({queries}) {
+  if (!queries.length) return note('No query runs. Writes, and plain reads of one partition, are not listed.');
+  return table('Running queries', ['Query', 'Statement', 'For', 'Keyspace', 'Role', 'Client'], queries.map(q => [
+    html('button', {'data-query': q.id}, `Cancel ${q.id}`), text(q), time(q.seconds), q.keyspace || '–', q.role || '–', q.client]));
+}
+
+function slow({statements, slow_query_log_timeout}) {
+  if (!statements.length) return note(`No statement took ${slow_query_log_timeout} or longer.`);
+  return [note(`Of the last 1,000 runs that took ${slow_query_log_timeout} or longer.`), table('Slow statements', ['Statement', 'Keyspace', 'Times', 'Mean', 'Longest', 'Last'],
+    statements.map(s => [text(s), s.keyspace || '–', s.times, time(s.seconds / s.times), time(s.most_seconds), new Date(s.last).toLocaleString()]))];
+}

@@ -1,0 +1,41 @@
+package query
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"nodedb/query/activity"
+	"nodedb/query/exec"
+	"nodedb/query/plan"
+	"nodedb/query/sql"
+	"nodedb/query/wire"
+)
+
+// runWatched times a statement that isn't brief, and lists it meanwhile if it is a query. Conditions and changes of the schema can't be called off.
+func (e *Engine) runWatched(ctx context.Context, s *Session, planned *plan.Plan, p *Params) (*Result, error) {
+	if e.activity == nil || exec.Brief(planned) {
+		return e.runAllowed(ctx, s, planned, p)
+	}
+	switch planned.Body.(type) {
+	case *plan.Select, *sql.Statement:
+		var end func()
+		ctx, end = e.activity.Begin(ctx, activity.RunningQuery{Statement: planned.Text, Keyspace: keyspaceIn(planned), Role: s.Identity, Client: s.Client})
+		defer end()
+	}
+	begun := time.Now()
+	res, err := e.runAllowed(ctx, s, planned, p)
+	e.activity.Took(keyspaceIn(planned), planned.Text, time.Since(begun))
+	if errors.Is(context.Cause(ctx), activity.ErrCancelled) { // also with a page in hand, or the client would ask for the next
+		return nil, wire.Errorf(wire.CodeInvalid, "%v", activity.ErrCancelled) // a code that no driver tries again
+	}
+	return res, err
+}
+
+// keyspaceIn is that of a plan's first table.
+func keyspaceIn(p *plan.Plan) string {
+	if len(p.Tables) == 0 {
+		return p.Session
+	}
+	return p.Tables[0].Keyspace
+}
