@@ -246,7 +246,7 @@ func start(c *cli.Context) error {
 	if err != nil {
 		return usage("%v", err)
 	}
-	logger := newLogger(cfg)
+	logger, level := newLogger(cfg)
 	for _, name := range config.Unknown(os.Environ()) {
 		logger.Warn("this variable is no setting; see nodedb start --help", "variable", name)
 	}
@@ -259,7 +259,7 @@ func start(c *cli.Context) error {
 	resting := node.RestAfterLoad(ctx)
 	defer func() { cancel(); <-resting }()
 	n, err := node.Start(ctx, node.Options{
-		Config: cfg, Logger: logger, Release: version(),
+		Config: cfg, Logger: logger, LogLevel: level, Release: version(),
 		Progress:      func(line string) { logger.Info(line) },
 		Fatal:         func(err error) { failed <- err },
 		Administrator: func(name, password string) { showAdministrator(cfg, name, password) },
@@ -295,14 +295,14 @@ func showAdministrator(c *config.Config, name, password string) {
 	fmt.Printf("\nThe first administrator is %s, the password %s\nIt is shown this once. To change it: nodedb shell %s -u %s -e \"ALTER ROLE %s WITH PASSWORD = '…'\"\n\n", name, password, to, name, name)
 }
 
-func newLogger(cfg *config.Config) *slog.Logger {
-	var level slog.Level
+func newLogger(cfg *config.Config) (*slog.Logger, *slog.LevelVar) {
+	level := new(slog.LevelVar)
 	_ = level.UnmarshalText([]byte(cfg.LogLevel)) // validated
 	o := &slog.HandlerOptions{Level: level}
 	if cfg.LogFormat == "json" {
-		return slog.New(slog.NewJSONHandler(os.Stderr, o))
+		return slog.New(slog.NewJSONHandler(os.Stderr, o)), level
 	}
-	return slog.New(slog.NewTextHandler(os.Stderr, o))
+	return slog.New(slog.NewTextHandler(os.Stderr, o)), level
 }
 
 func statusCommand() *cli.Command {

@@ -199,6 +199,7 @@ func (o *Options) setDefaults() {
 // Every request is a small state machine driven by callbacks (write.go, read.go): no goroutine waits for a replica.
 type Coordinator struct {
 	Options
+	timeouts     atomic.Pointer[Timeouts]
 	backdated    backdated
 	Hot          pressure.Watchers
 	gate         pressure.Gate
@@ -232,7 +233,9 @@ type Stats struct {
 // New makes a coordinator.
 func New(o Options) *Coordinator {
 	o.setDefaults()
-	return &Coordinator{Options: o, gate: pressure.Gate{Most: o.MaxInFlight, Wait: o.WriteTimeout / 4}}
+	c := &Coordinator{Options: o, gate: pressure.Gate{Most: o.MaxInFlight, Wait: o.WriteTimeout / 4}}
+	c.SetTimeouts(Timeouts{o.WriteTimeout, o.ReadTimeout, o.RangeTimeout})
+	return c
 }
 
 // Stats gives the counters.

@@ -11,7 +11,7 @@ func (c *Coordinator) ReadFrom(n *vnodes.Node, r *ReadRequest, done func(page []
 	view, admitted := c.Admission.Enter(c.Cluster)
 	m := ReadMessage{Fence: c.readFence(view, r.Table), Spec: r.Spec}
 	encode(m.encodeTo, func(body []byte) {
-		c.Transport.Send(&rpc.Call{To: c.Cluster.Peer(n), Verb: rpc.VerbRead, Body: body, Timeout: c.RangeTimeout, Done: func(body []byte, err error) {
+		c.Transport.Send(&rpc.Call{To: c.Cluster.Peer(n), Verb: rpc.VerbRead, Body: body, Timeout: c.timeouts.Load().Range, Done: func(body []byte, err error) {
 			admitted.Leave()
 			var reply ReadReply
 			if err == nil {

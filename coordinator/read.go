@@ -91,16 +91,16 @@ func (c *Coordinator) Read(ctx context.Context, r *ReadRequest, done func(page [
 		done(nil, err)
 		return
 	}
-	timeout := c.ReadTimeout
+	timeout := c.timeouts.Load().Read
 	if r.Spec.Key == nil {
-		timeout = c.RangeTimeout
+		timeout = c.timeouts.Load().Range
 		c.stats.Ranges.Add(1)
 	} else {
 		c.stats.Reads.Add(1)
 	}
 	begun := time.Now()
 	if r.Table.View != nil {
-		v := &viewRead{c: c, ctx: ctx, r: *r, until: endOf(ctx, begun, c.RangeTimeout)}
+		v := &viewRead{c: c, ctx: ctx, r: *r, until: endOf(ctx, begun, c.timeouts.Load().Range)}
 		go v.answer(done)
 		return
 	}
@@ -442,7 +442,7 @@ func (op *readOp) refused(n *vnodes.Node, err error) {
 		op.handOver("A conditional statement isn't finished: finishing it", op.readAfterRounds)
 		return
 	}
-	op.c.latency.observe(n.ID, op.c.ReadTimeout/4)
+	op.c.latency.observe(n.ID, op.c.timeouts.Load().Read/4)
 	op.mu.Lock()
 	op.note(n, err)
 	op.mu.Unlock()

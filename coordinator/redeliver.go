@@ -122,7 +122,7 @@ func (d *redelivery) send(n *nodeDelivery) {
 		}
 		return
 	}
-	d.c.SendHints(d.view, n.node, n.mutations, d.c.WriteTimeout, func(i int, err error) { d.answer(n, i, err) })
+	d.c.SendHints(d.view, n.node, n.mutations, d.c.timeouts.Load().Write, func(i int, err error) { d.answer(n, i, err) })
 }
 
 // answer takes the outcome of one node's i-th mutation.

@@ -76,7 +76,7 @@ func (v *viewRead) page() ([]byte, error) {
 	err = inParallel(len(parts), read)
 	for refills := 0; err == nil; refills++ {
 		all, least := v.merge(parts)
-		if all.stop == nil || len(all.rows) >= wanted || refills == maxViewRefills || all.size() >= viewBytes || time.Until(v.until) < v.c.RangeTimeout/2 {
+		if all.stop == nil || len(all.rows) >= wanted || refills == maxViewRefills || all.size() >= viewBytes || time.Until(v.until) < v.c.timeouts.Load().Range/2 {
 			all.keep(wanted)
 			return all.page(), nil
 		}

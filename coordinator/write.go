@@ -130,7 +130,7 @@ func (c *Coordinator) Write(ctx context.Context, r *WriteRequest, done func(erro
 func (c *Coordinator) writeAdmitted(ctx context.Context, r *WriteRequest, done func(error)) {
 	c.stats.Writes.Add(1)
 	begun := time.Now()
-	until := endOf(ctx, begun, c.WriteTimeout)
+	until := endOf(ctx, begun, c.timeouts.Load().Write)
 	if r.Kind == WriteCounter {
 		c.startCounting(ctx, r, until, func(err error) { c.answer(r, begun, done, err) })
 		return

@@ -62,6 +62,11 @@ func newGovernor(limit, chunk int64, now time.Time, l load) *governor {
 	return &governor{limit: float64(limit), rate: min(firstRate, float64(limit)), chunk: chunk, window: now.Add(windowEvery), before: l, sample: l}
 }
 
+// setLimit slows down at once; the rate grows to a higher limit as it does to any.
+func (g *governor) setLimit(limit int64) {
+	g.limit, g.rate = float64(limit), min(g.rate, float64(limit))
+}
+
 // due reports whether a window has ended.
 func (g *governor) due(now time.Time) bool { return !now.Before(g.window) }
 

@@ -131,6 +131,7 @@ type Store struct {
 	o     Options
 	stats stats
 
+	limits     atomic.Pointer[Limits]
 	usual      atomic.Int64  // how long a foreground request takes while nothing is replayed, ns; 0: unknown
 	work       chan struct{} // capacity 1: the writer has something to do
 	due        chan struct{} // capacity 1: Run should look for peers to send to
@@ -147,6 +148,20 @@ type Store struct {
 		closed bool
 		failed error
 	}
+}
+
+// Limits are those of Options that can change while the store is open.
+type Limits struct {
+	MaxBytes       int64
+	MaxAge         time.Duration
+	BytesPerSecond int64
+}
+
+// SetLimits holds for hints that are kept already, and replays that are under way, too; but none is dropped for a smaller MaxBytes. Zeros are the defaults.
+func (s *Store) SetLimits(l Limits) {
+	o := Options{MaxBytes: l.MaxBytes, MaxAge: l.MaxAge, BytesPerSecond: l.BytesPerSecond}
+	o.setDefaults()
+	s.limits.Store(&Limits{o.MaxBytes, o.MaxAge, o.BytesPerSecond})
 }
 
 // Add stores a hint for a peer and calls done when it is synced (group commit). It does not block and keeps a copy. done gets the
@@ -194,10 +209,10 @@ func (s *Store) queue(to vnodes.HostID, encoded []byte, done func(error)) error 
 		p = newPeer(to)
 		s.mu.peers[to] = p
 	}
-	if p.bytes+size > s.o.MaxBytes {
+	if most := s.limits.Load().MaxBytes; p.bytes+size > most {
 		s.stats.full.Add(1)
 		s.lose(to, 1)
-		return fmt.Errorf("%w: %d bytes are kept for %s, the limit is %d", ErrFull, p.bytes, to, s.o.MaxBytes)
+		return fmt.Errorf("%w: %d bytes are kept for %s, the limit is %d", ErrFull, p.bytes, to, most)
 	}
 	p.bytes += size
 	s.mu.queued += size

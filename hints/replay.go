@@ -65,7 +65,7 @@ func (s *Store) expire() {
 }
 
 // cutoffMs is the creation time at or before which hints are too old.
-func (s *Store) cutoffMs() int64 { return s.o.Now().Add(-s.o.MaxAge).UnixMilli() }
+func (s *Store) cutoffMs() int64 { return s.o.Now().Add(-s.limits.Load().MaxAge).UnixMilli() }
 
 // step is what a replay does next.
 type step struct {
@@ -91,7 +91,7 @@ const (
 func (s *Store) replay(ctx context.Context, p *peer) {
 	r := reader{store: s, peer: p}
 	defer r.close()
-	g := newGovernor(s.o.BytesPerSecond, s.o.BatchBytes, time.Now(), s.look())
+	g := newGovernor(s.limits.Load().BytesPerSecond, s.o.BatchBytes, time.Now(), s.look())
 	for ctx.Err() == nil {
 		next := s.next(p, s.o.Alive(p.id))
 		if next.shed {
@@ -107,6 +107,7 @@ func (s *Store) replay(ctx context.Context, p *peer) {
 			}
 		case stepSend:
 			now := time.Now()
+			g.setLimit(s.limits.Load().BytesPerSecond)
 			if g.due(now) {
 				usual := s.usual.Load()
 				s.usual.CompareAndSwap(usual, g.observe(now, s.look(), usual))

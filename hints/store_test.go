@@ -292,6 +292,24 @@ func TestReplayIsThrottled(t *testing.T) {
 	})
 }
 
+func TestThrottleChangesDuringAReplay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPeers()
+		o := testOptions(disk.Crashable(), p)
+		o.BytesPerSecond = 10_000
+		s := open(t, o)
+		for i := range 100 {
+			add(t, s, host(1), fmt.Sprintf("%0*d", 1000-recordBytes, i))
+		}
+		time.AfterFunc(time.Second, func() { s.SetLimits(Limits{BytesPerSecond: 1000}) })
+		run(s, 6*time.Second)
+		if got := len(p.delivered(host(1))); got < 13 || got > 18 {
+			t.Errorf("%d hints delivered, want 10 in the first second and 5 after", got)
+		}
+		closeStore(t, s)
+	})
+}
+
 func TestFailuresBackOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPeers()

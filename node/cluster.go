@@ -18,6 +18,7 @@ import (
 	"nodedb/gossip/clock"
 	"nodedb/gossip/metalog"
 	"nodedb/gossip/rpc"
+	"nodedb/node/config"
 	"nodedb/query/exchange"
 	"nodedb/query/native"
 	"nodedb/query/virtual"
@@ -49,7 +50,7 @@ type cluster struct {
 	estimating  sync.Mutex
 	admission   coordinator.Admission
 	traces      *trace.Recorder
-	settings    map[string]string
+	settings    atomic.Pointer[config.Config]
 	door        atomic.Pointer[native.Server]   // nil until it is open
 	sql         atomic.Pointer[exchange.Runner] // nil until then, and without SQL
 	waits       sync.WaitGroup                  // goroutines of Await
@@ -247,7 +248,7 @@ func (c *cluster) Estimate(table row.StorageID, r vnodes.Range) (partitions, mea
 }
 
 // Settings are this node's.
-func (c *cluster) Settings() map[string]string { return c.settings }
+func (c *cluster) Settings() map[string]string { return c.settings.Load().Values() }
 
 // Topology describes the cluster for the system tables.
 func (c *cluster) Topology() virtual.Topology {

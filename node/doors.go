@@ -62,7 +62,6 @@ func (n *Node) serveDoors(passwords *login.Checker) error {
 			Authorizes: n.Config.Authorizer == "CassandraAuthorizer", Passwords: passwords},
 		Activity: &n.activity,
 	}
-	n.activity.SetSlow(time.Duration(n.Config.SlowQueryTimeout))
 	if n.audit != nil { // not a nil *Log in an interface
 		o.Audit = n.audit
 	}
@@ -72,6 +71,7 @@ func (n *Node) serveDoors(passwords *login.Checker) error {
 	}
 	engine := query.NewEngine(n.cluster, o)
 	n.doors.engine = engine
+	n.tune(n.Config)
 	n.cluster.sql.Store(engine.SQL())
 	cql, err := n.listen(n.Config.NativeTransportPort)
 	if err != nil {

@@ -61,6 +61,8 @@ type Options struct {
 	Administrator func(name, password string)
 	// Fatal is called once when the node can't go on: the process must end.
 	Fatal func(error)
+	// LogLevel is the one that Logger goes by; nil: log_level can't be changed while the node runs.
+	LogLevel *slog.LevelVar
 }
 
 // Node is a running node.
@@ -114,6 +116,7 @@ type Node struct {
 	snapshots *snapshot.Shelf
 	started   time.Time
 	activity  activity.Board
+	tuning    sync.Mutex // one change of a setting at a time
 }
 
 // Start opens the node's data, founds or joins its cluster, and opens the doors. It returns once requests are answered, or with the reason why not;
@@ -261,10 +264,10 @@ func (n *Node) openTransport() error {
 		return busy("storage_port", err)
 	}
 	n.cluster = &cluster{
-		settings: n.Config.Values(),
-		self:     id, name: n.Config.ClusterName, release: cassandraRelease, transport: n.transport, clock: n.clock, store: n.engine,
+		self: id, name: n.Config.ClusterName, release: cassandraRelease, transport: n.transport, clock: n.clock, store: n.engine,
 		storagePort: n.Config.StoragePort, nativePort: n.Config.NativeTransportPort,
 	}
+	n.cluster.settings.Store(n.Config)
 	self, _ := netip.ParseAddr(n.Config.Listen)
 	n.cluster.traces = trace.New(netip.AddrPortFrom(self, uint16(n.Config.StoragePort)), n.Host.Wall, n.cluster.shareTrace)
 	n.cluster.view.Store(coordinator.NewView(0, vnodes.NewRing(0, nil), schema.Empty()))

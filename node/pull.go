@@ -30,10 +30,11 @@ func (n *Node) openFiles() error {
 	sent := n.metrics.Counter("nodedb_stream_sent_bytes_total", "Bytes of sorted files given to nodes that take ranges over.")
 	n.moves.received = n.metrics.Counter("nodedb_stream_received_bytes_total", "Bytes of sorted files taken from other nodes.")
 	n.giver = &stream.Giver{
-		Export: n.export, Await: n.cluster.Await, Now: n.clock.Seconds, Throttle: int64(n.Config.StreamThroughput),
+		Export: n.export, Await: n.cluster.Await, Now: n.clock.Seconds,
 		Ring: func() uint64 { return n.cluster.View().Ring.Epoch() },
 		Gave: func(bytes int) { sent.Add(float64(bytes)) },
 	}
+	n.giver.Throttle.Store(n.Config.StreamThroughput)
 	n.giver.Register(n.transport)
 	return n.engine.DiscardStaged()
 }
@@ -152,7 +153,7 @@ func (n *Node) pullFile(ctx context.Context, j *streamJob, r *stream.FileRequest
 		} else if _, ok := view.Catalog.TableByStorage(r.Table); !ok {
 			return storage.ErrDropped
 		}
-		err := f.Fetch(n.transport, n.cluster.Peer(j.from), r, time.Duration(n.Config.RangeRequestTimeout))
+		err := f.Fetch(n.transport, n.cluster.Peer(j.from), r, time.Duration(n.live().RangeRequestTimeout))
 		if err == nil {
 			n.moves.received.Add(float64(len(f.Bytes)))
 			if err = in.Add(f.Bytes); !errors.Is(err, storage.ErrBadFile) {

@@ -26,7 +26,7 @@ func (n *Node) runningQueries(*http.Request) (RunningQueries, error) {
 }
 
 func (n *Node) slowStatements(*http.Request) (SlowStatements, error) {
-	return SlowStatements{time.Duration(n.Config.SlowQueryTimeout).String(), n.activity.Slow()}, nil
+	return SlowStatements{time.Duration(n.live().SlowQueryTimeout).String(), n.activity.Slow()}, nil
 }
 
 func (n *Node) cancelQuery(r *http.Request) (httpapi.Health, error) {

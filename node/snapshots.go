@@ -79,7 +79,7 @@ func (n *Node) shelve(name string, ttl time.Duration, tables []*schema.Table) (*
 // autoSnapshot keeps the tables that a state drops or truncates, under a name that is the same on all nodes. The change is decided: it goes on if that fails.
 // REQUIRES: applying.
 func (n *Node) autoSnapshot(next *metalog.State) {
-	if !n.Config.AutoSnapshot || n.published == nil || n.published.Catalog == next.Catalog {
+	if !n.live().AutoSnapshot || n.published == nil || n.published.Catalog == next.Catalog {
 		return
 	}
 	gone, _ := TablesNamed(n.published.Catalog, nil)
@@ -95,7 +95,7 @@ func (n *Node) autoSnapshot(next *metalog.State) {
 	name := fmt.Sprintf("dropped-%s-%d", gone[0].Keyspace, gone[0].Storage)
 	err := n.engine.Flush(ctx)
 	if err == nil {
-		_, err = n.shelve(name, time.Duration(n.Config.AutoSnapshotTTL), gone)
+		_, err = n.shelve(name, time.Duration(n.live().AutoSnapshotTTL), gone)
 	}
 	if err != nil {
 		n.logger.Error("tables are dropped or truncated without a snapshot", "why", err)

@@ -12,6 +12,7 @@ import (
 	"nodedb/query/cql"
 	"nodedb/query/exchange"
 	"nodedb/query/exec"
+	"nodedb/query/guardrails"
 	"nodedb/query/plan"
 	"nodedb/query/sql"
 	"nodedb/query/wire"
@@ -127,6 +128,9 @@ func NewEngine(c exec.Cluster, o Options) *Engine {
 	}
 	return e
 }
+
+// SetGuardrails holds requests to other guardrails from now on.
+func (e *Engine) SetGuardrails(g *guardrails.Settings) { e.exec.SetGuardrails(g) }
 
 // audited says whether somebody hears of a statement.
 func (e *Engine) audited(s *Session) bool { return e.audit != nil && !s.Internal }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"nodedb/gossip/rpc"
@@ -133,7 +134,7 @@ type Giver struct {
 	Await    func(ctx context.Context, from rpc.Peer, epoch uint64, done func(error))
 	Ring     func() uint64 // the epoch of the ring that is applied here
 	Now      func() int64  // unix seconds
-	Throttle int64         // bytes a second to all takers together; 0: no bound
+	Throttle atomic.Int64  // bytes a second to all takers together; 0: no bound
 	Gave     func(bytes int)
 
 	turns   chan struct{}
@@ -181,8 +182,8 @@ func (g *Giver) give(in *rpc.Inbound, buf []byte) ([]byte, error) {
 	case <-ctx.Done():
 		return nil, &rpc.RemoteError{Code: rpc.CodeExpired, Message: "stream: the request expired while it waited"}
 	}
-	if g.Throttle > 0 {
-		r.Bytes = int(min(int64(r.Bytes), g.Throttle)) // no burst of more than a second
+	if rate := g.Throttle.Load(); rate > 0 {
+		r.Bytes = int(min(int64(r.Bytes), rate)) // no burst of more than a second
 	}
 	file, stop, err := g.Export(ctx, &storage.ReadSpec{Storage: r.Table, Range: r.Range, After: r.After, Now: g.Now(), ByteLimit: r.Bytes, WorkLimit: r.Bytes}, buf)
 	if err != nil {
@@ -197,13 +198,14 @@ func (g *Giver) give(in *rpc.Inbound, buf []byte) ([]byte, error) {
 
 // pause accounts for bytes that are given now. Pauses that aren't worth a timer add up.
 func (g *Giver) pause(n int) time.Duration {
-	if g.Throttle <= 0 {
+	rate := g.Throttle.Load()
+	if rate <= 0 {
 		return 0
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	now := time.Now()
-	owed := max(g.mu.paid.Sub(now), 0) + time.Duration(int64(n)*int64(time.Second)/g.Throttle)
+	owed := max(g.mu.paid.Sub(now), 0) + time.Duration(int64(n)*int64(time.Second)/rate)
 	g.mu.paid = now.Add(owed)
 	return owed.Truncate(leastWait)
 }

@@ -3,6 +3,7 @@ package stream
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -30,7 +31,7 @@ const (
 //
 // nil is no bound.
 type Pace struct {
-	perSecond int64
+	perSecond atomic.Int64
 	requested func() bool
 	now       func() time.Time
 	mu        struct {
@@ -42,15 +43,21 @@ type Pace struct {
 
 // NewPace makes a pace; 0 bytes a second is no bound. requested reports whether the node has requests; nil: never.
 func NewPace(perSecond int64, requested func() bool) *Pace {
-	if perSecond <= 0 {
-		return nil
-	}
 	if requested == nil {
 		requested = func() bool { return false }
 	}
-	p := &Pace{perSecond: perSecond, requested: requested, now: time.Now}
-	p.mu.brake = 1
+	p := &Pace{requested: requested, now: time.Now}
+	p.SetRate(perSecond)
 	return p
+}
+
+// SetRate changes the bytes a second, and forgives what was owed at the old rate. Who waits already waits on.
+func (p *Pace) SetRate(perSecond int64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.perSecond.Swap(perSecond) != perSecond {
+		p.mu.next, p.mu.brake = time.Time{}, 1
+	}
 }
 
 // Take accounts for n bytes, which took so long to read and to sum, and waits until they are due.
@@ -75,6 +82,10 @@ func (p *Pace) Take(ctx context.Context, n int, took time.Duration) error {
 }
 
 func (p *Pace) reserve(n int, took time.Duration) time.Duration {
+	perSecond := p.perSecond.Load()
+	if perSecond <= 0 {
+		return 0
+	}
 	burst, rest := paceBurst, time.Duration(0)
 	if p.requested() {
 		burst, rest = 0, min(restShare*took, maxRest)
@@ -85,7 +96,7 @@ func (p *Pace) reserve(n int, took time.Duration) time.Duration {
 	if earliest := now.Add(-burst); p.mu.next.Before(earliest) {
 		p.mu.next = earliest
 	}
-	p.mu.next = p.mu.next.Add(max(rest, time.Duration(float64(n)*float64(p.mu.brake)/float64(p.perSecond)*float64(time.Second))))
+	p.mu.next = p.mu.next.Add(max(rest, time.Duration(float64(n)*float64(p.mu.brake)/float64(perSecond)*float64(time.Second))))
 	return p.mu.next.Sub(now)
 }
 
@@ -94,7 +105,7 @@ func (p *Pace) felt(lateness time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if lateness > late {
-		p.mu.brake = min(2*p.mu.brake, maxBrake, max(1, int(p.perSecond/minBraked)))
+		p.mu.brake = min(2*p.mu.brake, maxBrake, max(1, int(p.perSecond.Load()/minBraked)))
 	} else if p.mu.brake > 1 {
 		p.mu.brake--
 	}

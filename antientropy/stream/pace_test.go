@@ -167,3 +167,15 @@ func TestSessionsArePaced(t *testing.T) {
 		})
 	}
 }
+
+func TestPaceChanges(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := NewPace(0, nil)
+		for rate, want := range map[int64]time.Duration{1: 1000 * time.Minute, 1000: time.Minute, 0: 0} {
+			p.SetRate(rate)
+			if got := p.reserve(60_000, 0).Round(time.Minute); got != want {
+				t.Errorf("at %d bytes/s the wait is %v, want %v", rate, got, want)
+			}
+		}
+	})
+}

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"nodedb/coordinator"
@@ -70,6 +71,7 @@ func keyOf(id coordinator.BatchID) string { return keyPrefix + hex.EncodeToStrin
 type Log struct {
 	Options
 	queue chan put
+	rate  atomic.Int64   // BytesPerSecond, as it is now
 	ended sync.WaitGroup // of the writer
 	wake  chan struct{}  // capacity 1: a try has ended
 
@@ -108,9 +110,6 @@ func Open(o Options) (*Log, error) {
 	if o.After == 0 {
 		o.After = 4 * time.Second
 	}
-	if o.BytesPerSecond == 0 {
-		o.BytesPerSecond = 1 << 20
-	}
 	if o.MaxBytes == 0 {
 		o.MaxBytes = 256 << 20
 	}
@@ -119,6 +118,7 @@ func Open(o Options) (*Log, error) {
 	}
 	l := &Log{Options: o, queue: make(chan put, maxQueued), wake: make(chan struct{}, 1)}
 	l.mu.entries = map[coordinator.BatchID]*entry{}
+	l.SetThrottle(o.BytesPerSecond)
 	l.measure()
 	var bad error
 	err := o.Store.ScanSystem(keyPrefix, func(key string, value []byte) bool {

@@ -346,6 +346,20 @@ func TestReplayIsThrottled(t *testing.T) {
 	})
 }
 
+func TestThrottleChanges(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newKit(t, func(o *Options) { o.BytesPerSecond = 1 })
+		defer k.log.Close()
+		for i := range 30 {
+			k.mustPut(fmt.Sprint("a", i))
+		}
+		time.AfterFunc(6*time.Second, func() { k.log.SetThrottle(1 << 20) })
+		if k.run(8 * time.Second); len(k.tries) != 30 {
+			t.Errorf("%d of 30 entries were written again", len(k.tries))
+		}
+	})
+}
+
 // Entries that come and go leave nothing in memory.
 func TestEndedEntriesTakeNoRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -1,6 +1,7 @@
 package batchlog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -21,18 +22,21 @@ const (
 // the second was taken for a new entry, whose key went with the deletion of the first.
 var errVanished = errors.New("its bytes are not in the store")
 
+// SetThrottle changes Options.BytesPerSecond, from the next second on.
+func (l *Log) SetThrottle(bytesPerSecond int64) { l.rate.Store(cmp.Or(bytesPerSecond, 1<<20)) }
+
 // Run has entries written again whose coordinators did not end them in time, until ctx ends. It waits for what it began.
 func (l *Log) Run(ctx context.Context) {
 	tick := time.NewTicker(lookEvery)
 	defer tick.Stop()
-	budget := l.BytesPerSecond
+	budget := l.rate.Load()
 	for {
 		select {
 		case <-ctx.Done():
 			l.awaitTries()
 			return
 		case <-tick.C:
-			budget = min(budget, 0) + l.BytesPerSecond
+			budget = min(budget, 0) + l.rate.Load()
 			l.deleteEnded()
 		case <-l.wake:
 		}

@@ -92,23 +92,23 @@ type Config struct {
 	// RowCacheSize: by default a 64th of the memory, at most 128MiB. It fills as rows are read.
 	RowCacheSize Size `key:"row_cache_size" default:"0" help:"cache of rows that are read one by one; 0: sized as cache_size; less than 1MiB: none"`
 
-	WriteRequestTimeout Duration `key:"write_request_timeout" default:"2s" help:"how long a coordinator waits for a write"`
-	ReadRequestTimeout  Duration `key:"read_request_timeout" default:"5s" help:"how long a coordinator waits for a read of one partition"`
-	RangeRequestTimeout Duration `key:"range_request_timeout" default:"10s" help:"how long a coordinator waits for a page of a range"`
+	WriteRequestTimeout Duration `key:"write_request_timeout" live:"yes" default:"2s" help:"how long a coordinator waits for a write"`
+	ReadRequestTimeout  Duration `key:"read_request_timeout" live:"yes" default:"5s" help:"how long a coordinator waits for a read of one partition"`
+	RangeRequestTimeout Duration `key:"range_request_timeout" live:"yes" default:"10s" help:"how long a coordinator waits for a page of a range"`
 
-	MaxHintWindow       Duration `key:"max_hint_window" default:"3h" help:"older hints are dropped"`
-	MaxHintsSizePerHost Size     `key:"max_hints_size_per_host" default:"1GiB" help:"more hints for one dead node are dropped"`
-	HintedHandoffRate   Size     `key:"hinted_handoff_throttle" default:"32MiB" help:"bytes a second of replay to one node"`
+	MaxHintWindow       Duration `key:"max_hint_window" live:"yes" default:"3h" help:"older hints are dropped"`
+	MaxHintsSizePerHost Size     `key:"max_hints_size_per_host" live:"yes" default:"1GiB" help:"more hints for one dead node are dropped"`
+	HintedHandoffRate   Size     `key:"hinted_handoff_throttle" live:"yes" default:"32MiB" help:"bytes a second of replay to one node"`
 
 	// StreamThroughput bounds the sorted files that this node gives to all that take ranges over. More ends a move sooner, and leaves requests less of disk and network.
-	StreamThroughput Size `key:"stream_throughput_outbound" default:"256MiB" help:"bytes a second that this node sends to nodes that take ranges over; 0: no bound"`
+	StreamThroughput Size `key:"stream_throughput_outbound" live:"yes" default:"256MiB" help:"bytes a second that this node sends to nodes that take ranges over; 0: no bound"`
 
 	// AutoSnapshot keeps the space of what is dropped until AutoSnapshotTTL has passed. A table opts out by allow_auto_snapshot = false.
-	AutoSnapshot    bool     `key:"auto_snapshot" default:"false" help:"take a snapshot of tables that are dropped or truncated"`
-	AutoSnapshotTTL Duration `key:"auto_snapshot_ttl" default:"168h" help:"how long such a snapshot is kept"`
+	AutoSnapshot    bool     `key:"auto_snapshot" live:"yes" default:"false" help:"take a snapshot of tables that are dropped or truncated"`
+	AutoSnapshotTTL Duration `key:"auto_snapshot_ttl" live:"yes" default:"168h" help:"how long such a snapshot is kept"`
 
 	// BatchlogReplayRate bounds what this node writes again of logged batches whose coordinators died.
-	BatchlogReplayRate Size `key:"batchlog_replay_throttle" default:"1MiB" help:"bytes a second of logged batches written again for coordinators that died"`
+	BatchlogReplayRate Size `key:"batchlog_replay_throttle" live:"yes" default:"1MiB" help:"bytes a second of logged batches written again for coordinators that died"`
 
 	// PaxosPurgeGracePeriod: what replicas keep of a partition's conditional writes goes once it has rested so long. Half of it is also how old a proposal may become, and how far
 	// clocks may differ: seconds are enough for that.
@@ -120,7 +120,7 @@ type Config struct {
 	// AntiEntropyGrace: sooner, a comparison would move what hints are about to bring; later, the node lacks for longer what hints don't.
 	AntiEntropyGrace Duration `key:"anti_entropy_grace" default:"10s" help:"how long after a node came up its replicas are compared; hints come first"`
 	// AntiEntropyThrottle bounds what this node reads for comparisons, its own and others'. Beside requests it reads less: for a twentieth of one processor's time.
-	AntiEntropyThrottle Size `key:"anti_entropy_throttle" default:"32MiB" help:"bytes a second read to compare replicas; 0: as fast as it goes"`
+	AntiEntropyThrottle Size `key:"anti_entropy_throttle" live:"yes" default:"32MiB" help:"bytes a second read to compare replicas; 0: as fast as it goes"`
 
 	// Purge: off on one node stops it in the whole cluster. What is purged stays so.
 	Purge string `key:"purge" default:"on" one:"on off" help:"on: deleted and expired data leaves the disk, gc_grace_seconds later and once all replicas agree"`
@@ -144,9 +144,9 @@ type Config struct {
 	SQLBlockCacheSize Size     `key:"sql_block_cache_size" default:"0" help:"memory of the columns that SQL has read; 0: a 16th of what the machine allows; less than 1MiB: none"`
 	SQLRequestTimeout Duration `key:"sql_request_timeout" default:"10m" help:"how long a query of SQL may work on one page of its result"`
 
-	SlowQueryTimeout Duration `key:"slow_query_log_timeout" default:"500ms" help:"a statement that takes so long is listed as slow"`
+	SlowQueryTimeout Duration `key:"slow_query_log_timeout" live:"yes" default:"500ms" help:"a statement that takes so long is listed as slow"`
 
-	LogLevel  string `key:"log_level" default:"info" one:"debug info warn error" help:"debug, info, warn or error"`
+	LogLevel  string `key:"log_level" live:"yes" default:"info" one:"debug info warn error" help:"debug, info, warn or error"`
 	LogFormat string `key:"log_format" default:"text" one:"text json" help:"text or json"`
 
 	Guardrails
@@ -203,7 +203,7 @@ func (c *Config) Set(name, text string) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("%q is not a setting%s", name, nearest(name))
+	return Known(name)
 }
 
 // Values gives all settings by name, as Set takes them.

@@ -12,6 +12,8 @@ import (
 
 const keyspaceAndTables = "[KEYSPACE [TABLE...]]"
 
+type verbMaker func(name, args, usage string, action func(*cli.Context, remote.Node) error, flags ...cli.Flag) *cli.Command
+
 // verbs are nodetool's. Each acts on the node that is asked.
 func verbs(p remote.Program) []*cli.Command {
 	verb := func(name, args, usage string, action func(*cli.Context, remote.Node) error, flags ...cli.Flag) *cli.Command {
@@ -45,6 +47,7 @@ func verbs(p remote.Program) []*cli.Command {
 		verb("listsnapshots", "", "the node's snapshots", listSnapshots),
 		verb("clearsnapshot", "", "delete snapshots of the node", clearSnapshots, tag, &cli.BoolFlag{Name: "all", Usage: "all of them"}),
 	}
+	all = append(all, settingVerbs(verb)...)
 	for _, v := range needless {
 		all = append(all, &cli.Command{Name: v[0], Usage: "not needed here", SkipFlagParsing: true, Action: func(*cli.Context) error {
 			fmt.Printf("%s does nothing in nodedb: %s.\n", v[0], v[1])
@@ -65,6 +68,8 @@ var (
 		{"upgradesstables", "files of earlier releases are read as they are"},
 		{"disableautocompaction", "compactions always run"},
 		{"enableautocompaction", "compactions always run"},
+		{"setcompactionthroughput", "compactions have no throttle"},
+		{"getcompactionthroughput", "compactions have no throttle"},
 		{"tpstats", "there are no thread pools; /metrics counts requests and those that were shed"},
 	}
 	missing = [][2]string{
@@ -108,8 +113,8 @@ func respell(all []*cli.Command, args []string) []string {
 		switch name := strings.TrimLeft(args[i], "-"); {
 		case args[i] == "--":
 			words, i = append(words, args[i+1:]...), len(args)
-		case name == args[i]:
-			words = append(words, name)
+		case name == args[i] || strings.Trim(name, "0123456789.") == "": // a negative number is no option
+			words = append(words, args[i])
 		case !slices.Contains(valued, name) || i+1 == len(args):
 			flags = append(flags, args[i])
 		case name == "p" || name == "port":

@@ -11,6 +11,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -41,6 +42,21 @@ type Node struct {
 func (n Node) At(host string) Node {
 	n.Host = host
 	return n
+}
+
+// Named takes a HOST off the end of a command's arguments. The last is one if it is an IP address, or doesn't match the command's own words; localhost is, without --host.
+func (n Node) Named(c *cli.Context, args []string, own *regexp.Regexp) (_ Node, rest []string, err error) {
+	if len(args) == 0 {
+		return n, nil, nil
+	}
+	last := args[len(args)-1]
+	switch isHost := net.ParseIP(last) != nil || !own.MatchString(last) || last == "localhost" && !c.IsSet("host"); {
+	case !isHost:
+		return n, args, nil
+	case c.IsSet("host"):
+		return n, nil, Usage(c, "%q and --host both name a node", last)
+	}
+	return n.At(last), args[:len(args)-1], nil
 }
 
 // Refusal is an answer other than OK.

@@ -31,7 +31,6 @@ type Options struct {
 	Release    string // tasks go only between nodes of one release: each plans the statement itself
 	Cluster    coordinator.Cluster
 	Transport  rpc.Transport
-	Guardrails *guardrails.Settings
 	Logger     *slog.Logger
 	Now        func() time.Time
 	Pool       *flow.Pool
@@ -110,7 +109,7 @@ func (r *Runner) begin(ctx context.Context, p *plan.Plan, params *exec.Params) (
 	for _, v := range values { // the query outlives its request
 		q.terms.Values = append(q.terms.Values, append(v[:0:0], v...))
 	}
-	if q.Groups && !r.Guardrails.GroupBy {
+	if q.Groups && !r.exec.Guardrails().GroupBy {
 		return nil, errors.New("guardrail group_by violated: GROUP BY is not allowed (group_by_enabled)")
 	}
 	c, err := r.open(q)

@@ -130,7 +130,7 @@ func (q *query) tasks(x *flow.Run, node *sql.Scan) (list []task, where string) {
 		}
 		return list, keys.Where
 	}
-	if !q.Guardrails.AllowFiltering {
+	if !q.exec.Guardrails().AllowFiltering {
 		flow.Failf("guardrail allow_filtering violated: the query would read all of %s (allow_filtering_enabled); name its partitions", node.Table.Name)
 	}
 	if node.Table.View != nil { // each of its pages asks the whole ring

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"nodedb/coordinator/consistency"
@@ -120,7 +121,7 @@ type Executor struct {
 	rooms   rooms
 	results sync.Pool // of *[]byte: memory of results' rows
 	started starts
-	guards  guards
+	guards  atomic.Pointer[guards]
 
 	authorizes bool
 	passwords  Passwords
@@ -151,9 +152,10 @@ func New(c Cluster, o Options) *Executor {
 	}
 	x := &Executor{
 		cluster: c, system: virtual.Keyspaces(), release: o.ReleaseVersion,
-		guards: newGuards(o.Guardrails), authorizes: o.Authorizes, passwords: o.Passwords,
+		authorizes: o.Authorizes, passwords: o.Passwords,
 		sources: plan.Sources{Now: o.Now, UUID: o.UUID, Timeuuid: generator.Next},
 	}
+	x.SetGuardrails(o.Guardrails)
 	x.now, _ = c.(nowReader)
 	if t, ok := c.(virtual.Tracer); ok {
 		x.traces = t.Traces()

@@ -20,13 +20,17 @@ type guards struct {
 	values, requests bool
 }
 
-func newGuards(g *guardrails.Settings) guards {
+// Guardrails are those in force. Nobody may write to them.
+func (x *Executor) Guardrails() *guardrails.Settings { return &x.guards.Load().Settings }
+
+// SetGuardrails holds requests to other guardrails from now on.
+func (x *Executor) SetGuardrails(g *guardrails.Settings) {
 	out := guards{Settings: *g}
 	out.values = max(g.ItemsWarn, g.ItemsFail) > 0 || max(g.CollectionSizeWarn, g.CollectionSizeFail, g.ValueSizeWarn, g.ValueSizeFail) > 0
 	levels := slices.Concat(g.ReadLevelsWarned, g.ReadLevelsDisallowed, g.WriteLevelsWarned, g.WriteLevelsDisallowed)
 	out.requests = out.values || len(levels) > 0 || max(g.PageSizeWarn, g.PageSizeFail) > 0 ||
 		!g.AllowFiltering || !g.GroupBy || !g.UserTimestamps || !g.ListReads
-	return out
+	x.guards.Store(&out)
 }
 
 // violated is the error of a request that a guardrail refuses.
@@ -101,7 +105,7 @@ func (r *request) warnListed(name, noun string, given, list []string) {
 
 // guardSelect holds a SELECT to the guardrails, before it is run.
 func (r *request) guardSelect(sel *plan.Select) error {
-	g := &r.x.guards
+	g := r.x.guards.Load()
 	system := sel.Table.Virtual
 	switch {
 	case sel.Filtering && !g.AllowFiltering && !system:
@@ -124,7 +128,7 @@ func (r *request) guardSelect(sel *plan.Select) error {
 
 // guardPage holds the page size to its guardrail, where LIMIT doesn't hold it already.
 func (r *request) guardPage(sel *plan.Select) error {
-	g, size := &r.x.guards, r.params.PageSize
+	g, size := r.x.guards.Load(), r.params.PageSize
 	if limit, err := r.limit(sel.Limit, "LIMIT", "limit"); err != nil || limit >= 0 && limit <= size {
 		return err
 	}
@@ -138,7 +142,7 @@ func (r *request) guardPage(sel *plan.Select) error {
 
 // guardPartitions holds the partitions that a SELECT names to their guardrail.
 func (r *request) guardPartitions(sel *plan.Select) error {
-	g := &r.x.guards
+	g := r.x.guards.Load()
 	if max(g.PartitionsWarn, g.PartitionsFail) <= 0 || sel.Where.Keys == nil {
 		return nil
 	}
@@ -158,7 +162,7 @@ func (r *request) guardPartitions(sel *plan.Select) error {
 
 // guardProduct holds what the INs of a statement multiply to to its guardrail.
 func (r *request) guardProduct(w *plan.Where) error {
-	g := &r.x.guards
+	g := r.x.guards.Load()
 	if max(g.ProductWarn, g.ProductFail) <= 0 {
 		return nil
 	}
@@ -185,7 +189,7 @@ func (r *request) guardProduct(w *plan.Where) error {
 
 // guardWrite holds an INSERT, UPDATE or DELETE to the guardrails that need none of its values.
 func (r *request) guardWrite(w *plan.Write) error {
-	g := &r.x.guards
+	g := r.x.guards.Load()
 	if w.Timestamp != nil && !g.UserTimestamps {
 		return violated("user_timestamps", "User provided timestamps (USING TIMESTAMP) is not allowed")
 	}
@@ -207,12 +211,12 @@ func (r *request) guardWrite(w *plan.Write) error {
 
 // guardWriteLevel holds a write's consistency level to the guardrails.
 func (r *request) guardWriteLevel() error {
-	return r.guardLevel("write", r.params.Level, r.x.guards.WriteLevelsWarned, r.x.guards.WriteLevelsDisallowed)
+	return r.guardLevel("write", r.params.Level, r.x.guards.Load().WriteLevelsWarned, r.x.guards.Load().WriteLevelsDisallowed)
 }
 
 // guardBatch holds a batch's mutations, one a partition, to the thresholds of its size and, where it isn't logged, of its partitions.
 func (r *request) guardBatch(kind cql.BatchKind, tables []string, partitions, size int) error {
-	g := &r.x.guards
+	g := r.x.guards.Load()
 	if partitions < 2 {
 		return nil
 	}

@@ -15,7 +15,7 @@ import (
 // guardChange holds a change of the schema to the guardrails. What it would make is looked at on this node's catalog, which may be a moment behind: guardrails are
 // for mistakes of people, not for races.
 func (r *request) guardChange(ch *schema.Change) error {
-	g := &r.x.guards
+	g := r.x.guards.Load()
 	switch {
 	case !g.DropKeyspace && ch.Op == schema.DropKeyspace:
 		return violated("drop_keyspace_enabled", "DROP KEYSPACE functionality is not allowed")
@@ -49,7 +49,7 @@ func (r *request) guardChange(ch *schema.Change) error {
 // options are not.
 func (r *request) guardProperties(ch *schema.Change) error {
 	const name, noun = "table_properties", "Table Properties"
-	g := &r.x.guards
+	g := r.x.guards.Load()
 	given := slices.Collect(maps.Keys(ch.Options))
 	if err := refuseListed(name, noun, given, g.PropertiesDisallowed); err != nil {
 		return err
@@ -67,7 +67,7 @@ func (r *request) guardProperties(ch *schema.Change) error {
 
 // guardNumbers holds the keyspaces and tables that there are to their guardrails, whether or not one of the name is among them.
 func (r *request) guardNumbers(ch *schema.Change) error {
-	g, all := &r.x.guards, r.x.cluster.Catalog().Keyspaces
+	g, all := r.x.guards.Load(), r.x.cluster.Catalog().Keyspaces
 	texts := func(noun, name string, n int) (warning, failure func(int) string) {
 		return func(limit int) string {
 				return fmt.Sprintf("Creating %s %s, current number of %ss %d exceeds warning threshold of %d.", noun, name, noun, n, limit)
@@ -93,7 +93,7 @@ func (r *request) guardNumbers(ch *schema.Change) error {
 
 // guardReplication holds a keyspace's replication to the guardrails, and warns of factors that there are too few nodes for.
 func (r *request) guardReplication(ch *schema.Change, k *schema.Keyspace) error {
-	g := &r.x.guards
+	g := r.x.guards.Load()
 	if !g.SimpleStrategy && ch.Class != "" && strings.HasSuffix(k.Class, "SimpleStrategy") {
 		return violated("simplestrategy", "SimpleStrategy is not allowed")
 	}
@@ -158,7 +158,7 @@ func (r *request) warnOfNodes(k *schema.Keyspace, nodes []virtual.NodeInfo) {
 
 // guardTable holds a table as it would be to the guardrails.
 func (r *request) guardTable(ch *schema.Change, t *schema.Table) error {
-	g := &r.x.guards
+	g := r.x.guards.Load()
 	if changes := len(ch.Columns)+len(ch.Dropped)+len(ch.Renamed) > 0; changes && ch.Op == schema.AlterTable && !g.AlterTable {
 		return violated("alter_table", "ALTER TABLE changing columns is not allowed")
 	}
@@ -184,7 +184,7 @@ func (r *request) guardTable(ch *schema.Change, t *schema.Table) error {
 
 // guardOptions holds what a table's options mean to the guardrails.
 func (r *request) guardOptions(ch *schema.Change, t *schema.Table) error {
-	g := &r.x.guards
+	g := r.x.guards.Load()
 	if _, given := ch.Options["compression"]; given && !g.UncompressedTables && t.Options.Map("compression")["enabled"] == "false" {
 		return violated("uncompressed_tables_enabled", "Uncompressed table is not allowed")
 	}
@@ -207,7 +207,7 @@ func (r *request) guardOptions(ch *schema.Change, t *schema.Table) error {
 
 // guardType holds a user type as it would be to the guardrails.
 func (r *request) guardType(ch *schema.Change, t *types.Type) error {
-	g, n := &r.x.guards, len(t.Fields)
+	g, n := r.x.guards.Load(), len(t.Fields)
 	err := r.guard("fields_per_udt", n, g.FieldsWarn, g.FieldsFail,
 		func(limit int) string {
 			return fmt.Sprintf("The user type %s has %d columns, this exceeds the warning threshold of %d.", t.Name, n, limit)
@@ -224,7 +224,7 @@ func (r *request) guardType(ch *schema.Change, t *types.Type) error {
 
 // guardVectors holds the vectors in a type to the guardrails.
 func (r *request) guardVectors(what, name string, t *types.Type) error {
-	g := &r.x.guards
+	g := r.x.guards.Load()
 	if t.Kind == types.Vector {
 		if !g.VectorType {
 			return violated("vector_type_enabled", "%s %s is not allowed", what, name)

@@ -8,7 +8,9 @@ import (
 
 // With gives an executor like this one on another cluster and with other guardrails: for the SELECTs that are parts of a query of SQL.
 func (x *Executor) With(c Cluster, g *guardrails.Settings) *Executor {
-	return &Executor{cluster: c, system: x.system, sources: x.sources, release: x.release, traces: x.traces, guards: newGuards(g), authorizes: x.authorizes}
+	other := &Executor{cluster: c, system: x.system, sources: x.sources, release: x.release, traces: x.traces, authorizes: x.authorizes}
+	other.SetGuardrails(g)
+	return other
 }
 
 // Bind checks a read that is run elsewhere. It gives its values in the markers' order, and its time in seconds.
@@ -22,7 +24,7 @@ func (x *Executor) Bind(p *plan.Plan, params *Params) (values [][]byte, now int6
 			return nil, 0, p.Places[i].Errorf("Invalid unset value")
 		}
 	}
-	return r.env.Values, r.env.Now, r.guardLevel("read", params.Level, nil, x.guards.ReadLevelsDisallowed)
+	return r.env.Values, r.env.Now, r.guardLevel("read", params.Level, nil, x.guards.Load().ReadLevelsDisallowed)
 }
 
 // TokenOf gives the token that a SELECT's page state stands in; false: it is none.

@@ -17,11 +17,11 @@ func (w *walk) buried(n int) error {
 		return nil
 	}
 	w.tombstones += n
-	if most := w.r.x.guards.TombstonesFail; most <= 0 || w.tombstones <= most {
+	if most := w.r.x.guards.Load().TombstonesFail; most <= 0 || w.tombstones <= most {
 		return nil
 	}
 	e := wire.Errorf(wire.CodeReadFailure, "The page meets more than %d tombstones (deleted or expired rows) on its way through %s.%s: name fewer rows, or raise "+
-		"tombstone_failure_threshold", w.r.x.guards.TombstonesFail, w.sel.Table.Keyspace, w.sel.Table.Name)
+		"tombstone_failure_threshold", w.r.x.guards.Load().TombstonesFail, w.sel.Table.Keyspace, w.sel.Table.Name)
 	e.Consistency, e.BlockFor, e.Failures = uint16(w.r.params.Level), 1, 1
 	topology := w.r.x.cluster.Topology()
 	for i := range topology.Nodes {
@@ -36,7 +36,7 @@ func (w *walk) buried(n int) error {
 
 // warnOfTombstones warns of many that the walk has met.
 func (w *walk) warnOfTombstones() {
-	if most := w.r.x.guards.TombstonesWarn; most > 0 && w.tombstones > most {
+	if most := w.r.x.guards.Load().TombstonesWarn; most > 0 && w.tombstones > most {
 		w.r.warnings = append(w.r.warnings, fmt.Sprintf("Read %d live rows and %d tombstone cells for query on %s.%s (see tombstone_warn_threshold)",
 			w.o.count, w.tombstones, w.sel.Table.Keyspace, w.sel.Table.Name))
 	}

@@ -1,0 +1,9 @@
+package coordinator
+
+import "time"
+
+// Timeouts are those in force: at first Options'.
+type Timeouts struct{ Write, Read, Range time.Duration }
+
+// SetTimeouts changes them for requests that begin from now on.
+func (c *Coordinator) SetTimeouts(t Timeouts) { c.timeouts.Store(&t) }

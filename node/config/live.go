@@ -1,0 +1,50 @@
+package config
+
+import (
+	"fmt"
+	"reflect"
+)
+
+// Live reports whether a running node can change the setting: all guardrails, and those with the tag live.
+func (k Key) Live() bool {
+	return k.Guardrail() || k.field().Tag.Get("live") != ""
+}
+
+// Guardrail reports whether the setting is one of Guardrails.
+func (k Key) Guardrail() bool {
+	_, is := reflect.TypeFor[Guardrails]().FieldByName(k.field().Name)
+	return is
+}
+
+// field is the zero one of a name that no setting has.
+func (k Key) field() reflect.StructField {
+	for _, f := range fields {
+		if f.Tag.Get("key") == k.Name {
+			return f
+		}
+	}
+	return reflect.StructField{}
+}
+
+// Known refuses a name that no setting has, and suggests the nearest.
+func Known(name string) error {
+	if (Key{Name: name}).field().Name != "" {
+		return nil
+	}
+	return fmt.Errorf("%q is not a setting%s", name, nearest(name))
+}
+
+// Changed gives a copy in which a live setting has another value.
+func (c *Config) Changed(name, text string) (*Config, error) {
+	if err := Known(name); err != nil {
+		return nil, err
+	}
+	if k := (Key{Name: name}); !k.Live() {
+		return nil, fmt.Errorf("%s needs a restart: set it in the file of settings, or by --%s", name, k.Flag())
+	}
+	next := *c
+	if err := next.Set(name, text); err != nil {
+		return nil, err
+	}
+	return &next, next.Validate()
+}

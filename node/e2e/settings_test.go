@@ -1,0 +1,103 @@
+package e2e
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"nodedb/coordinator/consistency"
+	"nodedb/node"
+	"nodedb/node/proc"
+)
+
+func setLive(t *testing.T, n *proc.Node, settings ...string) {
+	t.Helper()
+	for _, s := range settings {
+		operate(t, 0, "until it starts again", "settings", s, n.Address)
+	}
+}
+
+func TestSettingsAreSpelled(t *testing.T) {
+	c := startCluster(t, 1)
+	n := c.Nodes[0]
+	for _, v := range []struct {
+		line   string
+		status int
+		says   string
+	}{
+		{"settings cache_size=1GiB", 1, "needs a restart"},
+		{"settings log_levl=warn", 1, `did you mean "log_level"`},
+		{"settings log_levl", 1, `did you mean "log_level"`},
+		{"settings max_hint_window=3", 1, "want a duration"},
+		{"settings batch_size_fail_threshold=1GiB", 1, "want 1B to 16MiB"},
+		{"settings batch_size_fail_threshold", 0, "^16MiB\n$"},
+		{"settings log_level debug", 64, "NAME=VALUE"},
+		{"nodetool settimeout read 7500", 0, "^$"},
+		{"nodetool settimeout read", 64, "MILLISECONDS"},
+		{"nodetool gettimeout read", 0, "type read: 7500 ms"},
+		{"nodetool gettimeout misc", 64, "read, range or write"},
+		{"nodetool setmaxhintwindow 60000", 0, "^$"},
+		{"nodetool sethintedhandoffthrottlekb 2048", 0, "^$"},
+		{"nodetool setbatchlogreplaythrottle 0", 0, "^$"},
+		{"nodetool setstreamthroughput 200", 0, "^$"},
+		{"nodetool getstreamthroughput", 0, ": 200 Mb/s"},
+		{"settings", 0, `(?s)7.5s +live; started with 5s.*window +1m0s.*throttle +2MiB.*outbound +25000000.*throttle +1024GiB`},
+		{"nodetool setlogginglevel ROOT TRACE", 0, "^$"},
+		{"nodetool getlogginglevels", 0, "ROOT +DEBUG"},
+		{"nodetool setlogginglevel", 0, "^$"},
+		{"nodetool getlogginglevels", 0, "ROOT +INFO"},
+		{"nodetool setguardrailsconfig tombstone_warn_threshold -1", 0, "^$"},
+		{"nodetool getguardrailsconfig tombstone_warn_threshold", 0, `^\w+ +-1\n$`},
+	} {
+		operate(t, v.status, v.says, append(strings.Fields(v.line), hostFlag(n))...)
+	}
+	const shown = "SELECT value FROM system_views.settings WHERE name = 'read_request_timeout'"
+	wantRows(t, ask(t, n, consistency.One, shown), []string{"7.5s"})
+	kill(t, n)
+	start(t, c, n)
+	wantRows(t, ask(t, n, consistency.One, shown), []string{"5s"})
+}
+
+func TestSettingsTakeEffect(t *testing.T) {
+	c := newCluster(t, 2, map[string]string{"read-request-timeout": "1m", "range-request-timeout": "1m", "write-request-timeout": "1m"})
+	start(t, c, c.Nodes...)
+	n := c.Nodes[0]
+	stockShop(t, n, 2)
+	const write = "UPDATE shop.t SET a = 1 WHERE p = 0 AND c = 0"
+	for _, v := range []struct{ name, strict, lax, cql, says string }{
+		{"allow_filtering_enabled", "false", "true", "SELECT * FROM shop.t WHERE c = 1 ALLOW FILTERING", "allow_filtering"},
+		{"group_by_enabled", "false", "true", "SELECT a, count(*) FROM shop.t GROUP BY a HAVING count(*) > 1", "group_by"},
+		{"write_consistency_levels_disallowed", "ALL,ANY", "", write, "Guardrail"},
+		{"read_request_timeout", "1ns", "1m", "SELECT * FROM shop.t WHERE p = 0", "time"},
+		{"range_request_timeout", "1ns", "1m", "SELECT * FROM shop.t", "time"},
+		{"write_request_timeout", "1ns", "1m", write, "time"},
+	} {
+		setLive(t, n, v.name+"="+v.strict)
+		eventually(t, func() string { // an answer may beat the timer
+			_, err := tryAsk(t, n, consistency.All, v.cql)
+			return not(strings.Contains(fmt.Sprint(err), v.says), fmt.Sprint(v.name, " refuses; got ", err))
+		})
+		setLive(t, n, v.name+"="+v.lax)
+		ask(t, n, consistency.All, v.cql)
+	}
+
+	setLive(t, n, "log_level=error", "auto_snapshot=true", "log_level=info", "auto_snapshot_ttl=1h")
+	if log := readLog(t, n); strings.Contains(log, "name=auto_snapshot ") || !strings.Contains(log, "name=auto_snapshot_ttl ") {
+		t.Error("the log doesn't go by log_level")
+	}
+	exec1(t, dial(t, n), "TRUNCATE shop.n")
+	if all := answerAt[node.Snapshots](t, n, "/v1/snapshots").Snapshots; len(all) != 1 || time.Until(all[0].Expires) > time.Hour {
+		t.Errorf("%d snapshots, want one for an hour", len(all))
+	}
+
+	kill(t, c.Nodes[1])
+	ask(t, n, consistency.One, write)
+	hinted := func() bool {
+		ring := answerAt[node.Status](t, n, "/v1/ring").Nodes
+		return ring[0].PendingHints+ring[1].PendingHints > 0
+	}
+	eventually(t, func() string { return not(hinted(), "a hint waits") })
+	setLive(t, n, "max_hint_window=1ms")
+	eventually(t, func() string { return not(!hinted(), "it is too old") })
+}

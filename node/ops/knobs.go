@@ -1,0 +1,149 @@
+package ops
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/dustin/go-humanize"
+	"github.com/urfave/cli/v2"
+
+	"nodedb/node"
+	"nodedb/node/config"
+	"nodedb/node/remote"
+)
+
+// knob is a setting as nodetool's getVERB and setVERB have it: a number in a unit of their own.
+type knob struct {
+	verb, setting string
+	unit          string
+	bytes         float64 // of one unit; 0: it is no size
+	says          string  // what get prints
+}
+
+const milliseconds = "MILLISECONDS"
+
+var knobs = []knob{
+	{"maxhintwindow", "max_hint_window", milliseconds, 0, "Current max hint window: %s ms"},
+	{"hintedhandoffthrottlekb", "hinted_handoff_throttle", "KIB", 1 << 10, "Hinted handoff throttle: %s KB/s"},
+	{"batchlogreplaythrottle", "batchlog_replay_throttle", "KIB", 1 << 10, "Batchlog replay throttle: %s KB/s"},
+	{"streamthroughput", "stream_throughput_outbound", "MEGABITS", 1e6 / 8, "Current stream throughput: %s Mb/s"},
+}
+
+func settingVerbs(verb verbMaker) []*cli.Command {
+	all := []*cli.Command{
+		verb("gettimeout", "read|range|write", "show a timeout of requests", ofTimeout(knob.get)),
+		verb("settimeout", "read|range|write "+milliseconds, "change a timeout of requests", ofTimeout(knob.set)),
+		verb("getlogginglevels", "", "show log_level", getLogLevel),
+		verb("setlogginglevel", "[root LEVEL]", "change log_level; without arguments to what the node was started with", setLogLevel),
+		verb("getguardrailsconfig", "[NAME]", "show guardrails", getGuardrails),
+		verb("setguardrailsconfig", "NAME VALUE", "change a guardrail, by its name among the settings", setGuardrail),
+	}
+	for _, k := range knobs {
+		all = append(all, verb("get"+k.verb, "", "show "+k.setting, k.get), verb("set"+k.verb, k.unit, "change "+k.setting, k.set))
+	}
+	return all
+}
+
+func (k knob) get(c *cli.Context, n remote.Node) error {
+	s, err := getSetting(c, n, k.setting)
+	if err != nil {
+		return err
+	}
+	number := s.Value
+	if d, err := time.ParseDuration(s.Value); err == nil && k.unit == milliseconds {
+		number = fmt.Sprint(d.Milliseconds())
+	} else if size, err := humanize.ParseBytes(s.Value); err == nil && k.bytes > 0 {
+		number = humanize.FtoaWithDigits(float64(size)/k.bytes, 3)
+	}
+	return remote.Show(c, s, func() { fmt.Printf(k.says+"\n", number) })
+}
+
+func (k knob) set(c *cli.Context, n remote.Node) error {
+	value := c.Args().Get(max(0, c.NArg()-1))
+	number, err := strconv.ParseFloat(value, 64)
+	switch {
+	case err != nil || number < 0:
+		return remote.Usage(c, "%s takes %s", c.Command.Name, c.Command.ArgsUsage)
+	case number == 0 && k.unit == "KIB": // no bound to nodetool, but the default to these settings
+		value = "1024GiB"
+	case k.unit == milliseconds:
+		value += "ms"
+	case k.bytes > 0:
+		value = fmt.Sprintf("%.0f", number*k.bytes)
+	}
+	return setQuietly(c, n, k.setting, value)
+}
+
+func setQuietly(c *cli.Context, n remote.Node, name, value string) error {
+	s, err := setSetting(c, n, name, value)
+	if err != nil {
+		return err
+	}
+	return remote.Show(c, s, func() {})
+}
+
+func ofTimeout(do func(knob, *cli.Context, remote.Node) error) func(*cli.Context, remote.Node) error {
+	return func(c *cli.Context, n remote.Node) error {
+		kind := c.Args().First()
+		if !slices.Contains([]string{"read", "range", "write"}, kind) {
+			return remote.Usage(c, "want read, range or write, got %q", kind)
+		}
+		return do(knob{setting: kind + "_request_timeout", unit: milliseconds, says: "Current timeout for type " + kind + ": %s ms"}, c, n)
+	}
+}
+
+func getLogLevel(c *cli.Context, n remote.Node) error {
+	s, err := getSetting(c, n, "log_level")
+	if err != nil {
+		return err
+	}
+	return remote.Show(c, s, func() {
+		fmt.Printf("\n%-50s%10s\n%-50s%10s\n", "Logger Name", "Log Level", "ROOT", strings.ToUpper(s.Value))
+	})
+}
+
+func setLogLevel(c *cli.Context, n remote.Node) error {
+	if !slices.Contains([]string{"", "root", "org.apache.cassandra"}, strings.ToLower(c.Args().First())) {
+		return remote.Usage(c, "the whole log has one level: say root LEVEL")
+	}
+	level := strings.ToLower(c.Args().Get(1))
+	switch level {
+	case "trace", "all":
+		level = "debug"
+	case "":
+		s, err := getSetting(c, n, "log_level")
+		if err != nil {
+			return err
+		}
+		level = s.AtStart
+	}
+	return setQuietly(c, n, "log_level", level)
+}
+
+func getGuardrails(c *cli.Context, n remote.Node) error {
+	all, err := remote.Get[node.Settings](c.Context, n, "/v1/settings")
+	if err != nil {
+		return err
+	}
+	named := slices.DeleteFunc(all.Settings, func(s node.Setting) bool {
+		return !config.Key{Name: s.Name}.Guardrail() || c.NArg() > 0 && s.Name != c.Args().First()
+	})
+	if len(named) == 0 {
+		return remote.Usage(c, "%q is no guardrail; without a name all are listed", c.Args().First())
+	}
+	return remote.Show(c, named, func() {
+		for _, s := range named {
+			fmt.Printf("%-48s %s\n", s.Name, shown(s.Value))
+		}
+	})
+}
+
+func setGuardrail(c *cli.Context, n remote.Node) error {
+	if k := (config.Key{Name: c.Args().First()}); c.NArg() != 2 || !k.Guardrail() {
+		return remote.Usage(c, "setguardrailsconfig takes a NAME that getguardrailsconfig lists, and a VALUE")
+	}
+	return setQuietly(c, n, c.Args().First(), c.Args().Get(1))
+}

@@ -1,0 +1,88 @@
+package ops
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"nodedb/node"
+	"nodedb/node/config"
+	"nodedb/node/remote"
+)
+
+// settingOrValue matches what is no host: also the 0.5 of who wrote NAME VALUE.
+var settingOrValue = regexp.MustCompile(`=|^[^.]*$|^\d*\.\d+\w*$`)
+
+func settingsCommand(p remote.Program) *cli.Command {
+	return p.Command(&cli.Command{
+		Name: "settings", Usage: "show a node's settings, or change one while it runs", ArgsUsage: "[NAME[=VALUE]] [HOST]",
+		Description: "A change holds on that node until it starts again. A setting that needs a restart says so.\n\nExample: nodedb settings read_request_timeout=8s 127.0.0.2",
+	}, func(c *cli.Context, n remote.Node) error {
+		n, args, err := n.Named(c, c.Args().Slice(), settingOrValue)
+		switch {
+		case err != nil:
+			return err
+		case len(args) > 1:
+			return remote.Usage(c, "settings takes one NAME or NAME=VALUE, and one HOST; a host without dots goes by --host")
+		case len(args) == 0:
+			return listSettings(c, n)
+		}
+		name, value, change := strings.Cut(args[0], "=")
+		if change {
+			s, err := setSetting(c, n, name, value)
+			if err != nil {
+				return err
+			}
+			return remote.Show(c, s, func() { fmt.Printf("%s is %s on %s, until it starts again.\n", s.Name, shown(s.Value), n.Host) })
+		}
+		s, err := getSetting(c, n, name)
+		if err != nil {
+			return err
+		}
+		return remote.Show(c, s, func() { fmt.Println(s.Value) })
+	})
+}
+
+func shown(value string) string { return cmp.Or(value, `""`) }
+
+func listSettings(c *cli.Context, n remote.Node) error {
+	all, err := remote.Get[node.Settings](c.Context, n, "/v1/settings")
+	if err != nil {
+		return err
+	}
+	return remote.Show(c, all, func() {
+		for _, s := range all.Settings {
+			remark := "needs a restart"
+			if s.Live {
+				remark = "live"
+			}
+			if s.Value != s.AtStart {
+				remark += "; started with " + shown(s.AtStart)
+			}
+			fmt.Printf("%-48s %-22s %s\n", s.Name, shown(s.Value), remark)
+		}
+	})
+}
+
+func getSetting(c *cli.Context, n remote.Node, name string) (node.Setting, error) {
+	all, err := remote.Get[node.Settings](c.Context, n, "/v1/settings")
+	i := slices.IndexFunc(all.Settings, func(s node.Setting) bool { return s.Name == name })
+	if i < 0 {
+		return node.Setting{}, cmp.Or(err, config.Known(name), fmt.Errorf("the release of %s has no setting %s", n.Host, name))
+	}
+	return all.Settings[i], err
+}
+
+func setSetting(c *cli.Context, n remote.Node, name, value string) (s node.Setting, err error) {
+	if name == "" {
+		return s, remote.Usage(c, "say which setting")
+	}
+	err = n.Call(c.Context, http.MethodPost, "/v1/settings/"+url.PathEscape(name)+"?value="+url.QueryEscape(value), nil, &s)
+	return s, err
+}
