@@ -200,6 +200,7 @@ func (o *Options) setDefaults() {
 type Coordinator struct {
 	Options
 	timeouts     atomic.Pointer[Timeouts]
+	times        atomic.Pointer[map[row.StorageID]*TableTimes]
 	backdated    backdated
 	Hot          pressure.Watchers
 	gate         pressure.Gate
@@ -234,6 +235,7 @@ type Stats struct {
 func New(o Options) *Coordinator {
 	o.setDefaults()
 	c := &Coordinator{Options: o, gate: pressure.Gate{Most: o.MaxInFlight, Wait: o.WriteTimeout / 4}}
+	c.times.Store(&map[row.StorageID]*TableTimes{})
 	c.SetTimeouts(Timeouts{o.WriteTimeout, o.ReadTimeout, o.RangeTimeout})
 	return c
 }
@@ -254,8 +256,9 @@ func (c *Coordinator) admit(ctx context.Context, t *schema.Table, token vnodes.T
 func (c *Coordinator) release() { c.gate.Leave() }
 
 // answered measures a request that ended. It is what background work goes by: how long a scan takes says nothing of the others.
-func (c *Coordinator) answered(t *schema.Table, statement string, begun time.Time) {
+func (c *Coordinator) answered(h *Histogram, t *schema.Table, statement string, begun time.Time) {
 	took := time.Since(begun)
+	h.add(took)
 	c.stats.Answered.Add(1)
 	c.stats.AnsweredUs.Add(took.Microseconds())
 	if statement != "" && c.Took != nil {

@@ -108,7 +108,7 @@ func (c *Coordinator) Read(ctx context.Context, r *ReadRequest, done func(page [
 		c.gate.Free(place)
 		c.release()
 		if r.Spec.Key != nil {
-			c.answered(r.Table, r.Statement, begun)
+			c.answered(&c.TimesOf(r.Table.Storage).Reads, r.Table, r.Statement, begun)
 		}
 		done(page, err)
 	})

@@ -145,7 +145,8 @@ func (c *Coordinator) writeAdmitted(ctx context.Context, r *WriteRequest, done f
 // answer ends a write that was admitted.
 func (c *Coordinator) answer(r *WriteRequest, begun time.Time, done func(error), err error) {
 	c.release()
-	c.answered(r.Writes[0].Table, r.Statement, begun)
+	t := r.Writes[0].Table
+	c.answered(&c.TimesOf(t.Storage).Writes, t, r.Statement, begun)
 	done(err)
 }
 

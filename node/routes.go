@@ -29,6 +29,7 @@ func (n *Node) operatorRoutes() []httpapi.Extra {
 		jsonRoute(http.MethodGet, "/v1/queries", "queries", "The queries that run on this node", "Without plain reads of one partition.", n.runningQueries),
 		jsonRoute(http.MethodPost, "/v1/queries/{id}/cancel", "cancelQuery", "End a query that runs on this node", "", n.cancelQuery),
 		jsonRoute(http.MethodGet, "/v1/slow", "slow", "The statements that were slow on this node", "", n.slowStatements),
+		jsonRoute(http.MethodGet, "/v1/node/histograms", "histograms", "Latencies and sizes of partitions on this node, by table", tables, n.histograms),
 		jsonRoute(http.MethodGet, "/v1/settings", "settings", "This node's settings, and which can be changed while it runs", "", n.listSettings),
 		jsonRoute(http.MethodPost, "/v1/settings/{name}", "changeSetting", "Change a setting of this node until it starts again", "value, in the query, is the new one.", n.changeSetting),
 	}

@@ -51,7 +51,7 @@ func secured(t *testing.T, address string, settings ...string) (password string)
 // who may use the operations of the HTTP API: everybody, whoever may log in, or superusers. What the statements of a query need is another matter.
 var who = map[string]string{
 	"livez": "everybody", "readyz": "everybody",
-	"queries": "superusers", "cancelQuery": "superusers", "slow": "superusers", "settings": "superusers", "changeSetting": "superusers",
+	"queries": "superusers", "cancelQuery": "superusers", "slow": "superusers", "histograms": "superusers", "settings": "superusers", "changeSetting": "superusers",
 	"node": "logins", "nodeTables": "logins", "endpoints": "logins", "doctor": "superusers", "flush": "superusers", "compact": "superusers", "drain": "superusers",
 	"snapshots": "superusers", "takeSnapshot": "superusers", "clearSnapshot": "superusers", "snapshotFile": "superusers", "restore": "superusers",
 	"query": "logins", "batch": "logins", "load": "logins", "schema": "logins", "ring": "logins", "metrics": "logins", "openapi": "logins",

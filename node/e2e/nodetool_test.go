@@ -1,6 +1,8 @@
 package e2e
 
 import (
+	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"os"
@@ -10,6 +12,8 @@ import (
 	"strings"
 	"testing"
 
+	"nodedb/coordinator/consistency"
+	"nodedb/node"
 	"nodedb/node/config"
 )
 
@@ -45,7 +49,9 @@ func TestNodetool(t *testing.T) {
 		{"clearsnapshot", 64, "--all"},
 		{"clearsnapshot --all", 0, "mine"},
 		{"cleanup -j 2 shop", 0, "by itself"},
-		{"refresh shop t", 1, "nodedb restore"},
+		{"refresh shop t", 1, "no SSTables.*upload/shop/t"},
+		{"tablehistograms shop n", 0, `shop/n histograms\n.*\n.*\n50% +0.00 +[1-9]\d*.00 +NaN +\d\d+ +1\n`},
+		{"tablehistograms shop.nothing", 1, "shop.nothing"},
 		{"frobnicate", 64, "no verb"},
 	} {
 		operate(t, v.status, v.says, append([]string{"nodetool", "-h", a.Address}, strings.Fields(v.line)...)...)
@@ -54,6 +60,44 @@ func TestNodetool(t *testing.T) {
 	operate(t, 0, "", "drain", hostFlag(b))
 	<-b.Exited()
 	operate(t, 3, "fault +"+b.Address, "doctor", a.Address)
+}
+
+func TestTableHistograms(t *testing.T) {
+	n := startCluster(t, 1).Nodes[0]
+	c := dial(t, n)
+	exec1(t, c, "CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}", "CREATE TABLE k.t (p int, c int, v text, PRIMARY KEY (p, c))")
+	for i := range 9 { // one partition of several pages, and three small ones
+		exec1(t, c, fmt.Sprintf("INSERT INTO k.t (p, c, v) VALUES (%d, %d, '%s')", min(i, 3), i, strings.Repeat("x", min(i/3, 1)*500_000)))
+	}
+	execPrepared(t, n, 5, "SELECT v FROM k.t WHERE p = 0 AND c = 0")
+	h := answerAt[node.Histograms](t, n, "/v1/node/histograms?table=k.t").Tables[0]
+	if h.Reads.Count != 5 || h.Writes.Count != 9 || h.Writes.Min == 0 || h.Bytes.Count != 4 || h.Bytes.P75 > 100 || h.Bytes.P95/1000 != 3000 || h.Cells.Max != 6*h.Cells.Min || h.Cells.Min != 1 {
+		t.Errorf("got %+v", h)
+	}
+}
+
+// Bare SSTables give the rows that an import of their snapshot gives.
+func TestRefresh(t *testing.T) {
+	const snapshot = "../../query/sstable/testdata/snapshot"
+	n := startCluster(t, 1).Nodes[0]
+	operate(t, 0, "", "import", snapshot, n.Address)
+	upload := filepath.Join(answerAt[node.Settings](t, n, "/v1/settings").Data, "upload", "files")
+	for _, table := range []string{"every", "plain", "hits"} {
+		schemas, _ := filepath.Glob(snapshot + "/" + table + "-*/snapshots/*/schema.cql")
+		folder, all := filepath.Join(upload, table), "SELECT * FROM files."+table
+		if err := errors.Join(os.CopyFS(folder, os.DirFS(filepath.Dir(schemas[0]))), os.Remove(folder+"/schema.cql")); err != nil {
+			t.Fatal(err)
+		}
+		want := ask(t, n, consistency.One, all)
+		exec1(t, dial(t, n), "TRUNCATE files."+table)
+		operate(t, 0, "Loaded [1-9]", "nodetool", "refresh", "files", table, hostFlag(n))
+		wantRows(t, ask(t, n, consistency.One, all), want)
+	}
+	operate(t, 1, "has counters already", "refresh", "files", "hits", hostFlag(n))
+	operate(t, 1, "another primary key", "refresh", "files", "plain", upload+"/every", hostFlag(n))
+	operate(t, 1, "nothing", "refresh", "files", "nothing", upload+"/plain", hostFlag(n))
+	exec1(t, dial(t, n), "ALTER TABLE files.plain DROP v")
+	operate(t, 1, "has a column v", "refresh", "files", "plain", hostFlag(n))
 }
 
 func TestGeneratedFiles(t *testing.T) {

@@ -35,6 +35,8 @@ func verbs(p remote.Program) []*cli.Command {
 		verb("compactionstats", "", "compactions that run, and how far they are behind", ofInfo(printCompactions)),
 		verb("version", "", "the release of Cassandra that drivers are told", ofInfo(printVersion)),
 		verb("tablestats", "[KEYSPACE[.TABLE]...]", "what the node holds of tables", tableStats, &cli.BoolFlag{Name: "human-readable", Aliases: []string{"H"}, Usage: "sizes with units"}),
+		verb("tablehistograms", "[KEYSPACE TABLE]", "percentiles of a table's latencies and partitions", tableHistograms),
+		verb("refresh", "KEYSPACE TABLE [FOLDER]", "load Cassandra's SSTables from FOLDER, or DATA/upload/KEYSPACE/TABLE, on this machine", refresh),
 		verb("getendpoints", "KEYSPACE TABLE KEY", "the replicas of a partition", endpoints),
 		verb("toppartitions", "[KEYSPACE TABLE MILLISECONDS]", "the most used of the cluster's 100 hottest partitions", topPartitions, &cli.UintFlag{Name: "k", Value: 10, Usage: "name `N`"}),
 		verb("flush", keyspaceAndTables, "write the memtable, which all tables share, to sorted files", post("/v1/flush")),
@@ -73,8 +75,6 @@ var (
 		{"tpstats", "there are no thread pools; /metrics counts requests and those that were shed"},
 	}
 	missing = [][2]string{
-		{"refresh", "nodedb restore reads backups, nodedb import Cassandra's files"},
-		{"tablehistograms", "latencies are not kept by table; /metrics has the node's mean"},
 		{"settraceprobability", "a client asks for a trace, as by TRACING ON"},
 		{"removenode", "use nodedb remove"},
 		{"decommission", "use nodedb decommission HOST"},

@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"net/url"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -17,6 +19,8 @@ import (
 	"nodedb/node"
 	"nodedb/node/remote"
 	"nodedb/node/snapshot"
+	"nodedb/query/migrate"
+	"nodedb/query/session"
 )
 
 func tablesQuery(names []string) string { return "?" + url.Values{"table": names}.Encode() }
@@ -60,6 +64,51 @@ func tableStats(c *cli.Context, n remote.Node) error {
 			}
 			fmt.Printf("\t\tTable: %s\n\t\tSpace used (live): %s\n\t\tNumber of partitions (estimate): %d\n\t\tCompacted partition mean bytes: %d\n\n", t.Table, used, t.Partitions, t.MeanBytes)
 		}
+	})
+}
+
+func tableHistograms(c *cli.Context, n remote.Node) error {
+	var all node.Histograms
+	if err := n.Call(c.Context, http.MethodGet, "/v1/node/histograms"+tablesQuery(qualified(c.Args())), nil, &all); err != nil {
+		return err
+	}
+	return remote.Show(c, all, func() {
+		const line = "%-10s%18v%18v%18v%18v%18v\n"
+		for _, t := range all.Tables {
+			fmt.Printf("%s/%s histograms\n", t.Keyspace, t.Table)
+			fmt.Printf(line, "Percentile", "Read Latency", "Write Latency", "SSTables", "Partition Size", "Cell Count")
+			fmt.Printf(line, "", "(micros)", "(micros)", "", "(bytes)", "")
+			for i, label := range []string{"50%", "75%", "95%", "98%", "99%", "Min", "Max"} {
+				of := func(p node.Percentiles) int64 { return []int64{p.P50, p.P75, p.P95, p.P98, p.P99, p.Min, p.Max}[i] }
+				fmt.Printf(line, label, fmt.Sprint(of(t.Reads), ".00"), fmt.Sprint(of(t.Writes), ".00"), "NaN", of(t.Bytes), of(t.Cells))
+			}
+			fmt.Println()
+		}
+	})
+}
+
+func refresh(c *cli.Context, n remote.Node) error {
+	keyspace, table := c.Args().Get(0), c.Args().Get(1)
+	if table == "" {
+		return remote.Usage(c, "refresh takes KEYSPACE TABLE")
+	}
+	all, err := remote.Get[node.Settings](c.Context, n, "/v1/settings")
+	if err != nil {
+		return err
+	}
+	var to session.Options
+	for _, s := range all.Settings {
+		if s.Name == "native_transport_port" {
+			to.Hosts = []string{net.JoinHostPort(n.Host, s.Value)}
+		}
+	}
+	folder := cmp.Or(c.Args().Get(2), filepath.Join(all.Data, "upload", keyspace, table))
+	done, err := migrate.Refresh(c.Context, to, keyspace, table, folder)
+	if err != nil {
+		return err
+	}
+	return remote.Show(c, done, func() {
+		fmt.Println(strings.Join(append(done.Notes, fmt.Sprintf("Loaded %d rows; the files in %s can be deleted.", done.Rows, folder)), "\n"))
 	})
 }
 

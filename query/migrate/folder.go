@@ -106,6 +106,10 @@ func (m *migration) bringFiles(ctx context.Context, s *snapshot) error {
 	if err := m.makeFromFiles(ctx, s); err != nil || s.view {
 		return err
 	}
+	return m.writeFiles(ctx, s)
+}
+
+func (m *migration) writeFiles(ctx context.Context, s *snapshot) error {
 	tables, err := cells.Tables(ctx, m.to, s.keyspace, s.table)
 	if err != nil {
 		return err
