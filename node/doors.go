@@ -60,7 +60,7 @@ func (n *Node) serveDoors(passwords *login.Checker) error {
 	o := query.Options{
 		ReleaseVersion: cassandraRelease, MaxPreparedCost: int64(n.Config.PreparedCacheSize), Exec: exec.Options{Now: n.Host.Wall, UUID: n.Host.NewID, Guardrails: &n.Config.Guardrails,
 			Authorizes: n.Config.Authorizer == "CassandraAuthorizer", Passwords: passwords},
-		Activity: &n.activity,
+		Activity: &n.activity, Traces: n.cluster.traces,
 	}
 	if n.audit != nil { // not a nil *Log in an interface
 		o.Audit = n.audit

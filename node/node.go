@@ -169,6 +169,7 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 		return nil, *why
 	}
 	n.goBackground(func() { n.purger.Load().Run(life) })
+	n.exportTraces(life)
 	passwords := login.New(func() *schema.Roles { return n.cluster.Catalog().Roles })
 	if err := n.serveDoors(passwords); err != nil {
 		return nil, err

@@ -77,6 +77,7 @@ func (n *Node) tune(c *config.Config) {
 	n.repairer.SetThrottle(c.AntiEntropyThrottle)
 	n.activity.SetSlow(time.Duration(c.SlowQueryTimeout))
 	n.doors.engine.SetGuardrails(&c.Guardrails)
+	n.doors.engine.SetTraceProbability(float64(c.TraceProbability))
 	var level slog.Level
 	if n.LogLevel != nil && level.UnmarshalText([]byte(c.LogLevel)) == nil {
 		n.LogLevel.Set(level)

@@ -7,7 +7,9 @@ import (
 	"context"
 	"crypto/md5"
 	"errors"
+	"sync/atomic"
 
+	"nodedb/coordinator/trace"
 	"nodedb/query/activity"
 	"nodedb/query/cql"
 	"nodedb/query/exchange"
@@ -88,6 +90,8 @@ type Engine struct {
 	secured  bool // permissions count
 	audit    Auditor
 	activity *activity.Board
+	traces   *trace.Recorder
+	tracing  atomic.Uint64    // the bits of the probability
 	sql      *exchange.Runner // nil: CQL alone
 }
 
@@ -105,6 +109,7 @@ type Options struct {
 	Exec            exec.Options
 	Audit           Auditor           // nil: nobody hears
 	Activity        *activity.Board   // nil: nobody watches
+	Traces          *trace.Recorder   // of statements that are traced unasked
 	SQL             *exchange.Options // nil: CQL alone
 }
 
@@ -122,7 +127,7 @@ func NewEngine(c exec.Cluster, o Options) *Engine {
 	if o.MaxPreparedCost <= 0 {
 		o.MaxPreparedCost = DefaultMaxPreparedCost
 	}
-	e := &Engine{exec: exec.New(c, o.Exec), prepared: newCache(o.MaxPrepared, o.MaxPreparedCost), secured: o.Exec.Authorizes, audit: o.Audit, activity: o.Activity}
+	e := &Engine{exec: exec.New(c, o.Exec), prepared: newCache(o.MaxPrepared, o.MaxPreparedCost), secured: o.Exec.Authorizes, audit: o.Audit, activity: o.Activity, traces: o.Traces}
 	if o.SQL != nil {
 		e.sql = exchange.New(e.exec, *o.SQL)
 	}
@@ -192,6 +197,9 @@ func (e *Engine) Query(ctx context.Context, s *Session, cql string, p *Params) (
 }
 
 func (e *Engine) run(ctx context.Context, s *Session, planned *plan.Plan, p *Params) (*Result, error) {
+	if e.draw(s, p) {
+		return e.sample(s, planned.Text, p, func() (*Result, error) { return e.run(ctx, s, planned, p) })
+	}
 	res, err := e.runWatched(ctx, s, planned, p)
 	if e.audited(s) {
 		e.audit.Ran(s, err, planned)
@@ -266,6 +274,9 @@ type Panicked = exec.Panicked
 // Start begins a prepared statement that needs no goroutine to wait for it; it does not block. done is called once with what Execute would give, from any
 // goroutine, maybe before Start returns; p is the engine's until then, and the result is its again when done returns. False: done is not called, ask Execute.
 func (e *Engine) Start(ctx context.Context, s *Session, id [16]byte, p *Params, done func(*Result, error)) bool {
+	if p.Sampled, p.Drawn = e.draw(s, p), true; p.Sampled {
+		return false
+	}
 	planned, err := e.lookup(id)
 	if err == nil && e.audited(s) && e.audit.Wants(s, planned) {
 		return false // it is told of when it has ended
@@ -333,6 +344,9 @@ func (e *Engine) Describe(id [16]byte) (*Prepared, error) {
 
 // Batch runs a protocol-level batch.
 func (e *Engine) Batch(ctx context.Context, s *Session, kind BatchKind, sts []BatchStatement, p *Params) (*Result, error) {
+	if e.draw(s, p) {
+		return e.sample(s, "BATCH", p, func() (*Result, error) { return e.Batch(ctx, s, kind, sts, p) })
+	}
 	if len(sts) > exec.MaxBatchStatements {
 		return nil, wire.Errorf(wire.CodeInvalid, "A batch may have %d statements, this one has %d", exec.MaxBatchStatements, len(sts))
 	}

@@ -34,6 +34,9 @@ type Session struct {
 	Ended       bool
 	Duration    time.Duration // once it ended
 	Events      []Event
+
+	Unasked bool   `msgpack:"-"` // no client will look for it, so other nodes are not told
+	Failure string `msgpack:"-"` // the kind of error that it ended with
 }
 
 // Event is one step, as system_traces.events shows it.
@@ -52,6 +55,9 @@ type Event struct {
 // Drivers may ask any node for a trace: share tells the others of a session when it ends, and they take it in (Take). What comes later (a replica that
 // wasn't waited for) is seen on the coordinating node only. Rejected: asking all nodes whenever system_traces is read, which drivers do again and again.
 type Recorder struct {
+	// Export gets every session that ends here, and must not block; nil: nobody does. It is set before the first begins.
+	Export func(Session)
+
 	self  netip.AddrPort
 	now   func() time.Time
 	share func(Session) // nil: others aren't told
@@ -90,6 +96,16 @@ func (r *Recorder) Begin(s Session) {
 	t.Session, t.first = s, s.StartedAt
 }
 
+// Fail names the kind of error that a session is about to end with.
+func (r *Recorder) Fail(id ID, kind string) {
+	if r == nil || id == (ID{}) {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.session(id).Failure = kind
+}
+
 // End says how long the request took, since its begin. Drivers poll for it.
 func (r *Recorder) End(id ID) {
 	if r == nil || id == (ID{}) {
@@ -101,7 +117,10 @@ func (r *Recorder) End(id ID) {
 	s := t.Session
 	s.Events = slices.Clone(s.Events)
 	r.mu.Unlock()
-	if r.share != nil && s.Begun {
+	if r.Export != nil && s.Begun {
+		r.Export(s)
+	}
+	if r.share != nil && s.Begun && !s.Unasked {
 		r.share(s)
 	}
 }

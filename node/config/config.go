@@ -3,9 +3,12 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"net/netip"
+	"net/url"
 	"reflect"
 	"slices"
 	"strconv"
@@ -23,6 +26,9 @@ type Duration time.Duration
 
 // Size is a number of bytes, written 1024KiB, 64MiB, 1GiB or plain.
 type Size = int64
+
+// Share is a number from 0 to 1.
+type Share float64
 
 // Guardrails are the settings that bound what clients may ask for.
 type Guardrails = guardrails.Settings
@@ -146,6 +152,11 @@ type Config struct {
 
 	SlowQueryTimeout Duration `key:"slow_query_log_timeout" live:"yes" default:"500ms" help:"a statement that takes so long is listed as slow"`
 
+	// TraceProbability: a traced request takes none of the fast paths, so a busy node wants a thousandth or less.
+	TraceProbability Share    `key:"trace_probability" live:"yes" default:"0" help:"share of statements, 0 to 1, that are traced though no client asks for it"`
+	OTLPEndpoint     string   `key:"otlp_endpoint" default:"" help:"URL of an OpenTelemetry collector that gets traced requests over HTTP, such as http://127.0.0.1:4318; empty: none"`
+	OTLPHeaders      []string `key:"otlp_headers" default:"" help:"headers for that collector, each NAME=VALUE"`
+
 	LogLevel  string `key:"log_level" live:"yes" default:"info" one:"debug info warn error" help:"debug, info, warn or error"`
 	LogFormat string `key:"log_format" default:"text" one:"text json" help:"text or json"`
 
@@ -215,6 +226,9 @@ func (c *Config) Values() map[string]string {
 	if c.EncryptionKeyCommand != "" {
 		values["encryption_key_command"] = "<REDACTED>" // it may hold a secret
 	}
+	if len(c.OTLPHeaders) > 0 {
+		values["otlp_headers"] = "<REDACTED>"
+	}
 	return values
 }
 
@@ -248,6 +262,12 @@ func setField(f reflect.Value, text string) error {
 			return fmt.Errorf("want a whole number, got %q", text)
 		}
 		*p = n
+	case *Share:
+		x, err := strconv.ParseFloat(text, 64)
+		if err != nil || math.IsNaN(x) || x < 0 || x > 1 {
+			return fmt.Errorf("want a number from 0 to 1, got %q", text)
+		}
+		*p = Share(x)
 	case *bool:
 		if err := oneOf("true false", text); err != nil {
 			return err
@@ -366,7 +386,7 @@ func (c *Config) Validate() error {
 	case c.PreparedCacheSize < 1<<20:
 		return fmt.Errorf("%w: prepared_statements_cache_size: want 1MiB or more, got %d bytes", ErrConfig, c.PreparedCacheSize)
 	}
-	if err := c.validateTLS(); err != nil {
+	if err := cmp.Or(c.validateTLS(), c.validateOTLP()); err != nil {
 		return err
 	}
 	return c.validatePorts()
@@ -386,6 +406,18 @@ func (c *Config) validateTLS() error {
 		return fmt.Errorf("%w: native_transport_port_ssl takes a port, and needs tls_cert and tls_key", ErrConfig)
 	case c.RequireClientAuth && (c.ClientEncryption != "required" || c.TLSCA == ""):
 		return fmt.Errorf("%w: require_client_auth needs client_encryption: required, and tls_ca", ErrConfig)
+	}
+	return nil
+}
+
+// validateOTLP quotes nothing: both settings may hold a secret.
+func (c *Config) validateOTLP() error {
+	u, err := url.Parse(c.OTLPEndpoint)
+	if c.OTLPEndpoint != "" && (err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.User != nil || u.RawQuery != "") {
+		return fmt.Errorf("%w: otlp_endpoint: want a URL such as http://127.0.0.1:4318; a login goes into otlp_headers", ErrConfig)
+	}
+	if slices.ContainsFunc(c.OTLPHeaders, func(h string) bool { return strings.Index(h, "=") < 1 }) {
+		return fmt.Errorf("%w: otlp_headers: want NAME=VALUE", ErrConfig)
 	}
 	return nil
 }

@@ -26,6 +26,7 @@ type knob struct {
 const milliseconds = "MILLISECONDS"
 
 var knobs = []knob{
+	{"traceprobability", "trace_probability", "PROBABILITY", 0, "Current trace probability: %s"},
 	{"maxhintwindow", "max_hint_window", milliseconds, 0, "Current max hint window: %s ms"},
 	{"hintedhandoffthrottlekb", "hinted_handoff_throttle", "KIB", 1 << 10, "Hinted handoff throttle: %s KB/s"},
 	{"batchlogreplaythrottle", "batchlog_replay_throttle", "KIB", 1 << 10, "Batchlog replay throttle: %s KB/s"},

@@ -75,7 +75,6 @@ var (
 		{"tpstats", "there are no thread pools; /metrics counts requests and those that were shed"},
 	}
 	missing = [][2]string{
-		{"settraceprobability", "a client asks for a trace, as by TRACING ON"},
 		{"removenode", "use nodedb remove"},
 		{"decommission", "use nodedb decommission HOST"},
 	}

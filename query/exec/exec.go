@@ -59,8 +59,10 @@ type Params struct {
 	NowSeconds int64
 	Trace      bool
 	TraceID    [16]byte // of a traced request; zero: a random one
-	Attempt    *Attempt // nil: the request is made once
-	Identity   string   // the role that asks, as the engine sets it; "": nobody is asked for one, or the node itself asks
+	// Drawn says that the engine has decided whether to trace it unasked, and Sampled how: a request that Start declines must not have two chances.
+	Drawn, Sampled bool
+	Attempt        *Attempt // nil: the request is made once
+	Identity       string   // the role that asks, as the engine sets it; "": nobody is asked for one, or the node itself asks
 }
 
 // ResultKind as numbered in the binary protocol.
