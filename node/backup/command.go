@@ -3,6 +3,7 @@ package backup
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -52,8 +53,12 @@ func (s Summary) String() string {
 
 const (
 	places    = "PLACE is a folder on this machine, or s3://BUCKET/PREFIX with AWS_ENDPOINT_URL, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.\n\n"
+	hosts     = "A HOST whose name could be a keyspace's or a table's goes by --host.\n"
 	arguments = "PLACE [KEYSPACE[.TABLE]...]"
 )
+
+// tableName matches KEYSPACE[.TABLE].
+var tableName = regexp.MustCompile(`^\w*(\.\w*)?$`)
 
 // Commands are backup and restore.
 func Commands(p remote.Program) []*cli.Command {
@@ -62,8 +67,8 @@ func Commands(p remote.Program) []*cli.Command {
 	id := &cli.StringFlag{Name: "id", Usage: "the backup with this `ID` (default: the newest)"}
 	scratch := &cli.StringFlag{Name: "scratch", Usage: "`FOLDER` with room for one node's files (default: the temporary one)"}
 	return []*cli.Command{p.Command(&cli.Command{
-		Name: "backup", Usage: "copy a running cluster to a folder or an S3 bucket; list and verify what is there", ArgsUsage: arguments,
-		Description: "All nodes take a snapshot. Files that PLACE doesn't have yet are copied, and read back.\n" + places + "Example: nodedb backup /mnt/backups --host 127.0.0.2 --keep 7",
+		Name: "backup", Usage: "copy a running cluster to a folder or an S3 bucket; list and verify what is there", ArgsUsage: arguments + " [HOST]",
+		Description: "All nodes take a snapshot. Files that PLACE doesn't have yet are copied, and read back.\n" + hosts + places + "Example: nodedb backup /mnt/backups 127.0.0.2 --keep 7",
 		Flags: []cli.Flag{key, throttle,
 			&cli.BoolFlag{Name: "plain", Usage: "without a key, though the nodes encrypt their data"},
 			&cli.UintFlag{Name: "keep", Usage: "afterwards delete all but the newest `N` backups", DefaultText: "keep all"},
@@ -75,8 +80,8 @@ func Commands(p remote.Program) []*cli.Command {
 				Description: places + "Example: nodedb backup verify /mnt/backups", Flags: []cli.Flag{id, key, scratch, throttle}}, verify),
 		},
 	}, take), p.Command(&cli.Command{
-		Name: "restore", Usage: "write a backup's tables into a cluster of any size", ArgsUsage: arguments,
-		Description: "Makes keyspaces, types, tables and indexes, and writes the rows with their timestamps and TTLs. If it is cut off, run it again.\n" + places +
+		Name: "restore", Usage: "write a backup's tables into a cluster of any size", ArgsUsage: arguments + " [HOST]",
+		Description: "Makes keyspaces, types, tables and indexes, and writes the rows with their timestamps and TTLs. If it is cut off, run it again.\n" + hosts + places +
 			"Example: nodedb restore /mnt/backups shop.orders --as shop.orders_before",
 		Flags: []cli.Flag{id, key, scratch, throttle,
 			&cli.StringFlag{Name: "as", Usage: "under another `NAME`: KEYSPACE, or KEYSPACE.TABLE"},
@@ -106,8 +111,12 @@ func storeAndMeter(c *cli.Context) (store, *meter, error) {
 	return s, &meter{rate: int64(rate)}, nil
 }
 
-func take(c *cli.Context, n remote.Node) (err error) {
-	t := taking{node: n, tables: c.Args().Tail(), snapshot: c.String("snapshot"), without: c.StringSlice("without"), plain: c.Bool("plain")}
+func take(c *cli.Context, n remote.Node) error {
+	n, names, err := n.Named(c, c.Args().Tail(), tableName)
+	if err != nil {
+		return err
+	}
+	t := taking{node: n, tables: names, snapshot: c.String("snapshot"), without: c.StringSlice("without"), plain: c.Bool("plain")}
 	if t.store, t.meter, err = storeAndMeter(c); err != nil {
 		return err
 	}
@@ -148,7 +157,7 @@ func list(c *cli.Context) error {
 }
 
 // open finds the backup and the tables that a command names.
-func (r *reading) open(c *cli.Context) (err error) {
+func (r *reading) open(c *cli.Context, names []string) (err error) {
 	r.scratch = c.String("scratch")
 	if r.store, r.meter, err = storeAndMeter(c); err != nil {
 		return err
@@ -156,12 +165,12 @@ func (r *reading) open(c *cli.Context) (err error) {
 	if r.manifest, err = choose(c.Context, r.store, c.String("id")); err != nil {
 		return err
 	}
-	for _, name := range c.Args().Tail() {
+	for _, name := range names {
 		if !slices.ContainsFunc(r.Tables, func(has string) bool { return strings.HasPrefix(has+".", name+".") }) {
 			return fmt.Errorf("backup %s has no %s; it has %.500s", r.ID, name, strings.Join(r.Tables, ", "))
 		}
 	}
-	r.tables, err = node.TablesNamed(r.state.Catalog, c.Args().Tail())
+	r.tables, err = node.TablesNamed(r.state.Catalog, names)
 	r.tables = slices.DeleteFunc(r.tables, func(t *schema.Table) bool { return !slices.Contains(r.Tables, t.Keyspace+"."+t.Name) })
 	if err == nil && len(r.tables) == 0 {
 		return errors.New("the backup has no table of users")
@@ -171,7 +180,7 @@ func (r *reading) open(c *cli.Context) (err error) {
 
 func verify(c *cli.Context) error {
 	var r reading
-	if err := r.open(c); err != nil {
+	if err := r.open(c, c.Args().Tail()); err != nil {
 		return err
 	}
 	r.each = func(_ *schema.Table, page []byte) error {
@@ -188,11 +197,15 @@ func verify(c *cli.Context) error {
 }
 
 func restore(c *cli.Context, n remote.Node) error {
+	n, names, err := n.Named(c, c.Args().Tail(), tableName)
+	if err != nil {
+		return err
+	}
 	r := restoring{node: n, as: c.String("as"), merge: c.Bool("merge"), cluster: c.String("from-cluster"), roles: c.Bool("roles")}
 	if r.roles && r.as != "" {
 		return remote.Usage(c, "--roles goes without --as: permissions are for the names that tables had")
 	}
-	if err := r.open(c); err != nil {
+	if err := r.open(c, names); err != nil {
 		return err
 	}
 	if err := r.run(c.Context); err != nil {

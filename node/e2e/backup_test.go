@@ -2,12 +2,14 @@ package e2e
 
 import (
 	"fmt"
+	"net/http"
 	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -71,7 +73,8 @@ func TestBackupOfThreeRestoredOnOne(t *testing.T) {
 		operate(t, 0, "on 2 nodes", "backup", place, hostFlag(other), "--without", behind.Address)
 		start(t, c, behind)
 	}
-	operate(t, 0, "2 tables on 3 nodes", "backup", place, hostFlag(a))
+	operate(t, 0, "2 tables on 3 nodes", "backup", place, a.Address)
+	operate(t, 64, "both name a node", "backup", place, "shop", a.Address, hostFlag(one))
 	operate(t, 0, "no snapshots", "listsnapshots", hostFlag(a))
 	operate(t, 0, "'datacenter1': '1'", "restore", place, hostFlag(one))
 	wantRows(t, shopRows(t, one, "shop.t"), shopRows(t, a, "shop.t"))
@@ -81,7 +84,7 @@ func TestBackupOfThreeRestoredOnOne(t *testing.T) {
 	operate(t, 1, "another cluster", "backup", place, hostFlag(one))
 	operate(t, 1, "shop.n exists", "restore", place, hostFlag(a))
 	operate(t, 1, "the key of shop.n", "restore", place, "shop.t", "--as", "shop.n", "--merge", hostFlag(a))
-	operate(t, 0, "shop.old", "restore", place, "shop.t", "--as", "shop.old", "--id", first, hostFlag(a))
+	operate(t, 0, "shop.old", "restore", place, "shop.t", "--as", "shop.old", "--id", first, a.Address)
 	wantRows(t, shopRows(t, a, "shop.old"), old)
 }
 
@@ -118,7 +121,15 @@ func TestBackupUndoesATruncateByS3(t *testing.T) {
 	if err := c.Start(deadline(t, time.Minute)); err != nil || buckets.CreateBucket("safe") != nil {
 		t.Fatal(err)
 	}
-	n, s3 := c.Nodes[0], httptest.NewServer(gofakes3.New(buckets).Server())
+	var full atomic.Bool
+	fake := gofakes3.New(buckets).Server()
+	n, s3 := c.Nodes[0], httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if full.Load() && r.Method == http.MethodPut {
+			http.Error(w, "<Error><Code>QuotaExceeded</Code><Message>over the quota</Message></Error>", http.StatusForbidden)
+			return
+		}
+		fake.ServeHTTP(w, r)
+	}))
 	defer s3.Close()
 	for name, value := range map[string]string{"ENDPOINT_URL": s3.URL, "ACCESS_KEY_ID": "id", "SECRET_ACCESS_KEY": "secret", "SESSION_TOKEN": "", "REGION": "here"} {
 		t.Setenv("AWS_"+name, value)
@@ -136,6 +147,11 @@ func TestBackupUndoesATruncateByS3(t *testing.T) {
 	operate(t, 0, `^[^\n]*\(0 B new\)\n$`, "backup", "list", "s3://safe/a/b")
 	operate(t, 0, "Restored", "restore", "s3://safe/a/b", "--merge", hostFlag(n))
 	wantRows(t, shopRows(t, n, "shop.t"), want)
+	full.Store(true)
+	operate(t, 1, "quota", "backup", "s3://safe/a/b", "--keep", "1", n.Address)
+	operate(t, 0, "All files are whole", "backup", "verify", "s3://safe/a/b")
+	s3.Close()
+	operate(t, 1, "refused", "backup", "s3://safe/a/b", n.Address)
 }
 
 // A node with passwords and encrypted files loses all, and gets rows and roles back.
