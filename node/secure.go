@@ -54,7 +54,8 @@ func (n *Node) administrate(ctx context.Context, passwords *login.Checker) {
 
 // makeAdministrator gives the password of one that it made, or "".
 func (n *Node) makeAdministrator(ctx context.Context, passwords *login.Checker) (password string, err error) {
-	if administrated(n.cluster.Catalog().Roles) {
+	roles := n.cluster.Catalog().Roles // looked at once: an administrator that another node makes during the hashing has not lost its rights
+	if administrated(roles) {
 		return "", nil
 	}
 	password = rand.Text()
@@ -64,7 +65,7 @@ func (n *Node) makeAdministrator(ctx context.Context, passwords *login.Checker) 
 	}
 	yes := true
 	ch := &schema.Change{Op: schema.CreateRole, Name: firstAdministrator, IfExists: true, Role: schema.RoleDef{Hash: &hash, Login: &yes, Superuser: &yes}}
-	if _, ok := n.cluster.Catalog().Roles.Role(firstAdministrator); ok { // it lost its rights
+	if _, ok := roles.Role(firstAdministrator); ok { // it lost its rights
 		ch.Op = schema.AlterRole
 	}
 	if _, _, err := n.cluster.ChangeSchema(ctx, ch); err != nil {
