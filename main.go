@@ -135,6 +135,9 @@ func version() string {
 			}
 		}
 	}
+	if revision == "" && strings.HasPrefix(info.Main.Version, "v") { // by go install: a tag, or the date and the commit
+		return info.Main.Version + ", " + runtime.Version()
+	}
 	if revision == "" {
 		return "devel"
 	}
