@@ -1,0 +1,159 @@
+package e2e
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"flag"
+	"io"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/dustin/go-humanize"
+	"golang.org/x/sync/errgroup"
+
+	"nodedb/coordinator/consistency"
+	"nodedb/node"
+	"nodedb/node/proc"
+	"nodedb/query/wire"
+	"nodedb/vnodes/types"
+)
+
+var (
+	backupSize     = flag.String("backup-size", "", "`BYTES` on three replicas together, such as 5GB, for TestBackupUnderLoad; it needs four times that on disk")
+	backupThrottle = flag.String("backup-throttle", "128MiB", "its --throttle")
+)
+
+const bulkRowBytes = 4096
+
+// bulkRow gives a row's key, and a value that follows from it and can't be compressed.
+func bulkRow(i int) [][]byte {
+	var seed [32]byte
+	key, value := types.AppendInt64(seed[:0], int64(i)), make([]byte, bulkRowBytes)
+	_, _ = rand.NewChaCha8(seed).Read(value)
+	return [][]byte{key, value}
+}
+
+// atQuorum prepares a statement.
+func atQuorum(t *testing.T, n *proc.Node, cql string) func(values ...[]byte) (*wire.Result, error) {
+	c := dial(t, n)
+	st, err := c.Prepare(t.Context(), cql)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return func(values ...[]byte) (*wire.Result, error) {
+		return c.Execute(t.Context(), st, &wire.Params{Consistency: uint16(consistency.Quorum), Values: values})
+	}
+}
+
+func forBulkRows(t *testing.T, rows int, do func(row [][]byte) error) {
+	all, ctx := errgroup.WithContext(t.Context())
+	all.SetLimit(16)
+	for i := 0; i < rows && ctx.Err() == nil; i++ {
+		all.Go(func() error { return do(bulkRow(i)) })
+	}
+	if err := all.Wait(); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// p99Beside sends 500 reads and writes a second, answered or not, while something is done. None may fail.
+func p99Beside(t *testing.T, n *proc.Node, rows int, do func()) time.Duration {
+	kinds := []func(...[]byte) (*wire.Result, error){atQuorum(t, n, "SELECT v FROM big.t WHERE k = ?"), atQuorum(t, n, "INSERT INTO big.beside (k) VALUES (?)")}
+	ctx, stop := context.WithCancel(t.Context())
+	go func() { defer stop(); do() }()
+	var mu sync.Mutex
+	var times []time.Duration
+	var all errgroup.Group
+	for i, tick := 0, time.Tick(2*time.Millisecond); i == 0 || ctx.Err() == nil; i++ {
+		due := <-tick
+		all.Go(func() error {
+			_, err := kinds[i%2](types.AppendInt64(nil, rand.Int64N(int64(rows))))
+			mu.Lock()
+			defer mu.Unlock()
+			times = append(times, time.Since(due))
+			return err
+		})
+	}
+	if err := all.Wait(); err != nil {
+		t.Error(err)
+	}
+	slices.Sort(times)
+	return times[len(times)*99/100]
+}
+
+// diskRate is of writing one file and syncing it, in bytes a second.
+func diskRate(t *testing.T, size uint64) float64 {
+	f, err := os.Create(filepath.Join(t.TempDir(), "probe"))
+	block, _ := io.ReadAll(io.LimitReader(rand.NewChaCha8([32]byte{}), 1<<20))
+	begun := time.Now()
+	for done := uint64(0); done < size && err == nil; done += 1 << 20 {
+		_, err = f.Write(block)
+	}
+	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = os.Remove(f.Name()) }()
+	return float64(size) / time.Since(begun).Seconds()
+}
+
+// Three nodes are backed up, and the table restored under another name, beside requests. No row differs. From 1 GB on, both keep the requests' p99 within 1.3 times
+// that without them, at half the disk's rate or more.
+func TestBackupUnderLoad(t *testing.T) {
+	if *backupSize == "" {
+		t.Skip("needs -backup-size")
+	}
+	size, err := humanize.ParseBytes(*backupSize)
+	if err != nil {
+		t.Fatal(err)
+	}
+	disk, c, place, rows := diskRate(t, min(size, 1<<30)), startCluster(t, 3), t.TempDir(), int(size/3/bulkRowBytes)+1
+	n := c.Nodes[0]
+	exec1(t, dial(t, n), "CREATE KEYSPACE big"+simpleRF3, "CREATE TABLE big.t (k bigint PRIMARY KEY, v blob)", "CREATE TABLE big.beside (k bigint PRIMARY KEY)")
+	insert := atQuorum(t, n, "INSERT INTO big.t (k, v) VALUES (?, ?)")
+	forBulkRows(t, rows, func(row [][]byte) error { _, err := insert(row...); return err })
+	for _, m := range c.Nodes { // compactions of the load would flatter the ratio
+		operate(t, 0, "", "flush", hostFlag(m))
+		if err := m.Await(t.Context(), func(node.Status) bool { return answerAt[node.Info](t, m, "/v1/node").Compactions == 0 }); err != nil {
+			t.Fatal(err)
+		}
+	}
+	alone := p99Beside(t, n, rows, func() { <-deadline(t, 10*time.Second).Done() })
+	t.Logf("alone: p99 %v; the disk writes %.0f MB/s", alone, disk/1e6)
+	for _, args := range [][]string{{"backup", place}, {"restore", place, "big.t", "--as", "big.again"}} {
+		var rate float64
+		p99 := p99Beside(t, n, rows, func() {
+			cmd, begun := exec.CommandContext(t.Context(), binary, append(args, n.Address, "--json", "--throttle", *backupThrottle)...), time.Now()
+			cmd.Stderr = t.Output()
+			out, err := cmd.Output()
+			var summary struct{ Bytes float64 }
+			if err = errors.Join(err, json.Unmarshal(out, &summary)); err != nil {
+				t.Error(err)
+			}
+			rate = summary.Bytes / time.Since(begun).Seconds()
+		})
+		ratio := float64(p99) / float64(alone)
+		if t.Logf("%s: p99 %v, %.2f times; %.0f MB/s, %.2f of the disk's", args[0], p99, ratio, rate/1e6, rate/disk); size >= 1e9 && (ratio > 1.3 || rate < disk/2) {
+			t.Errorf("%s: want 1.3 times at most, and 0.5 of the disk's at least", args[0])
+		}
+	}
+	read := atQuorum(t, n, "SELECT v FROM big.again WHERE k = ?")
+	forBulkRows(t, rows, func(row [][]byte) error {
+		res, err := read(row[0])
+		if err == nil && (!res.Next() || !bytes.Equal(res.Row()[0], row[1])) {
+			return errors.New("a row differs")
+		}
+		return err
+	})
+	if got := replica(t, n, "big", "again").Rows; got != rows {
+		t.Fatalf("%d rows were restored, want %d", got, rows)
+	}
+	t.Logf("0 of %d rows differ", rows)
+}
