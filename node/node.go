@@ -150,6 +150,10 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 	if err := n.checkClock(ctx, ok && m.State != vnodes.StateNormal); err != nil {
 		return nil, err
 	}
+	mark, err := n.checkMarks(restarted)
+	if err != nil {
+		return nil, err
+	}
 	if err := n.startGossip(); err != nil {
 		return nil, err
 	}
@@ -168,6 +172,7 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 	if why := n.outdated.Load(); why != nil {
 		return nil, *why
 	}
+	n.goBackground(func() { n.keepMarks(life, mark) })
 	n.goBackground(func() { n.purger.Load().Run(life) })
 	n.exportTraces(life)
 	passwords := login.New(func() *schema.Roles { return n.cluster.Catalog().Roles })
@@ -266,7 +271,7 @@ func (n *Node) openTransport() error {
 	}
 	n.cluster = &cluster{
 		self: id, name: n.Config.ClusterName, release: cassandraRelease, transport: n.transport, clock: n.clock, store: n.engine,
-		storagePort: n.Config.StoragePort, nativePort: n.Config.NativeTransportPort,
+		storagePort: n.Config.StoragePort, nativePort: n.Config.NativeTransportPort, fits: n.replicasFit,
 	}
 	n.cluster.settings.Store(n.Config)
 	self, _ := netip.ParseAddr(n.Config.Listen)
@@ -335,6 +340,7 @@ func (n *Node) openCluster() (err error) {
 		in.Reply(nil, nil)
 	})
 	n.transport.Handle(rpc.VerbHot, n.handleHot)
+	n.transport.Handle(rpc.VerbWitness, n.handleWitness)
 	n.transport.Handle(rpc.VerbSQL, n.handleSQL)
 	n.transport.Handle(rpc.VerbTrace, c.handleTrace)
 	n.transport.Handle(rpc.VerbPing, func(in *rpc.Inbound) { in.Reply(nil, nil) })
