@@ -156,9 +156,9 @@ func TestManualOfSecurity(t *testing.T) {
 		line = strings.ReplaceAll(line, "/etc/nodedb", p.dir)
 		switch {
 		case strings.Contains(line, "--join"):
+			p.until("grep 'the password' 1/log")
 			p.enter("mkdir -p 2/d/tls; cp 1/d/tls/ca.* 2/d/tls; cp 1/d/tls/ca.pem .")
 		case strings.Contains(line, "-u admin"):
-			p.until("grep 'the password' 1/log")
 			line = "export NODEDB_PASSWORD=$(sed -n 's/.*, the password //p' 1/log); " + line
 			p.enter(`NODEDB_PASSWORD=$(sed -n 's/.*, the password //p' 1/log) nodedb shell 10.0.0.1 --tls-ca ca.pem -u admin -e "CREATE KEYSPACE ks` + simpleRF3 + `"`)
 		case strings.HasPrefix(line, "nodedb cert"):

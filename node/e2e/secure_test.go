@@ -2,10 +2,12 @@ package e2e
 
 import (
 	"errors"
+	"fmt"
 	"log/slog"
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -14,8 +16,10 @@ import (
 
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
 
+	"nodedb/coordinator/consistency"
 	"nodedb/gossip/certs"
 	"nodedb/node/proc"
+	"nodedb/query/wire"
 )
 
 // certificates makes those of a cluster's nodes.
@@ -210,5 +214,29 @@ func (a *app) stop() {
 		close(a.quit)
 		a.all.Wait()
 		a.session.Close()
+	}
+}
+
+// Founders all try to make the first administrator. One password is shown, or the others would be void.
+func TestFoundersShowOnePassword(t *testing.T) {
+	c := newCluster(t, 3, map[string]string{"authenticator": "PasswordAuthenticator"})
+	for _, n := range c.Nodes {
+		if err := n.Launch(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	shown := func() [][]string {
+		return regexp.MustCompile(`the password (\S+)\n`).FindAllStringSubmatch(readLog(t, c.Nodes[0])+readLog(t, c.Nodes[1])+readLog(t, c.Nodes[2]), -1)
+	}
+	eventually(t, func() string { return not(shown() != nil, "a password is shown") })
+	c.Connect = wire.ClientOptions{User: "admin", Password: shown()[0][1]}
+	for _, n := range c.Nodes {
+		eventually(t, func() string {
+			_, err := tryAsk(t, n, consistency.One, "SELECT key FROM system.local")
+			if all := shown(); len(all) > 1 {
+				t.Fatalf("%d passwords are shown", len(all))
+			}
+			return not(err == nil, fmt.Sprint(err))
+		})
 	}
 }
