@@ -130,22 +130,23 @@ func (c *Coordinator) Write(ctx context.Context, r *WriteRequest, done func(erro
 func (c *Coordinator) writeAdmitted(ctx context.Context, r *WriteRequest, done func(error)) {
 	c.stats.Writes.Add(1)
 	begun := time.Now()
-	until := endOf(ctx, begun, c.WriteTimeout)
+	until := endOf(ctx, begun, c.timeouts.Load().Write)
 	if r.Kind == WriteCounter {
-		c.startCounting(ctx, r, until, func(err error) { c.answer(begun, done, err) })
+		c.startCounting(ctx, r, until, func(err error) { c.answer(r, begun, done, err) })
 		return
 	}
 	if r.logged() {
-		c.startBatch(ctx, r, until, func(err error) { c.answer(begun, done, err) })
+		c.startBatch(ctx, r, until, func(err error) { c.answer(r, begun, done, err) })
 		return
 	}
 	c.startWrite(ctx, r, begun, until, nil, done)
 }
 
 // answer ends a write that was admitted.
-func (c *Coordinator) answer(begun time.Time, done func(error), err error) {
+func (c *Coordinator) answer(r *WriteRequest, begun time.Time, done func(error), err error) {
 	c.release()
-	c.answered(begun)
+	t := r.Writes[0].Table
+	c.answered(&c.TimesOf(t.Storage).Writes, t, r.Statement, begun)
 	done(err)
 }
 
@@ -196,7 +197,7 @@ func (op *writeOp) answerClient(done func(error), err error) {
 		done(err)
 		return
 	}
-	op.c.answer(op.begun, done, err)
+	op.c.answer(op.r, op.begun, done, err)
 }
 
 // unsure is what the client is told of an error before an attempt sent anything: an earlier attempt may have written, so "nothing was written" would be a lie.

@@ -34,6 +34,7 @@ import (
 	"nodedb/hints"
 	"nodedb/node/config"
 	"nodedb/node/snapshot"
+	"nodedb/query/activity"
 	"nodedb/query/audit"
 	"nodedb/query/login"
 	"nodedb/vnodes"
@@ -60,6 +61,8 @@ type Options struct {
 	Administrator func(name, password string)
 	// Fatal is called once when the node can't go on: the process must end.
 	Fatal func(error)
+	// LogLevel is the one that Logger goes by; nil: log_level can't be changed while the node runs.
+	LogLevel *slog.LevelVar
 }
 
 // Node is a running node.
@@ -112,6 +115,8 @@ type Node struct {
 	published *metalog.State // the newest; under applying
 	snapshots *snapshot.Shelf
 	started   time.Time
+	activity  activity.Board
+	tuning    sync.Mutex // one change of a setting at a time
 }
 
 // Start opens the node's data, founds or joins its cluster, and opens the doors. It returns once requests are answered, or with the reason why not;
@@ -169,6 +174,7 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 	}
 	n.goBackground(func() { n.keepMarks(life, mark) })
 	n.goBackground(func() { n.purger.Load().Run(life) })
+	n.exportTraces(life)
 	passwords := login.New(func() *schema.Roles { return n.cluster.Catalog().Roles })
 	if err := n.serveDoors(passwords); err != nil {
 		return nil, err
@@ -264,10 +270,10 @@ func (n *Node) openTransport() error {
 		return busy("storage_port", err)
 	}
 	n.cluster = &cluster{
-		settings: n.Config.Values(),
-		self:     id, name: n.Config.ClusterName, release: cassandraRelease, transport: n.transport, clock: n.clock, store: n.engine,
+		self: id, name: n.Config.ClusterName, release: cassandraRelease, transport: n.transport, clock: n.clock, store: n.engine,
 		storagePort: n.Config.StoragePort, nativePort: n.Config.NativeTransportPort, fits: n.replicasFit,
 	}
+	n.cluster.settings.Store(n.Config)
 	self, _ := netip.ParseAddr(n.Config.Listen)
 	n.cluster.traces = trace.New(netip.AddrPortFrom(self, uint16(n.Config.StoragePort)), n.Host.Wall, n.cluster.shareTrace)
 	n.cluster.view.Store(coordinator.NewView(0, vnodes.NewRing(0, nil), schema.Empty()))
@@ -317,6 +323,7 @@ func (n *Node) openCluster() (err error) {
 		Self: c.self, DC: n.Config.Datacenter, Cluster: c, Transport: n.transport, Local: n.replica, Hints: n.hints, BatchLog: n.batches, Clock: n.clock,
 		Admission:    &c.admission,
 		Traces:       c.traces,
+		Took:         n.activity.Took,
 		Random:       n.Host.Random,
 		NewID:        n.Host.NewID,
 		Incarnation:  incarnation,

@@ -26,6 +26,12 @@ func (n *Node) operatorRoutes() []httpapi.Extra {
 		forEverybody(jsonRoute(http.MethodGet, "/v1/node/tables", "nodeTables", "What this node holds of tables", tables, n.tableStats)),
 		forEverybody(jsonRoute(http.MethodGet, "/v1/endpoints/{keyspace}/{table}", "endpoints", "The replicas of a partition", "key, in the query, has colons between its columns.", n.endpoints)),
 		jsonRoute(http.MethodGet, "/v1/doctor", "doctor", "What is wrong with the cluster and its machines, and what to do", "", n.diagnose),
+		jsonRoute(http.MethodGet, "/v1/queries", "queries", "The queries that run on this node", "Without plain reads of one partition.", n.runningQueries),
+		jsonRoute(http.MethodPost, "/v1/queries/{id}/cancel", "cancelQuery", "End a query that runs on this node", "", n.cancelQuery),
+		jsonRoute(http.MethodGet, "/v1/slow", "slow", "The statements that were slow on this node", "", n.slowStatements),
+		jsonRoute(http.MethodGet, "/v1/node/histograms", "histograms", "Latencies and sizes of partitions on this node, by table", tables, n.histograms),
+		jsonRoute(http.MethodGet, "/v1/settings", "settings", "This node's settings, and which can be changed while it runs", "", n.listSettings),
+		jsonRoute(http.MethodPost, "/v1/settings/{name}", "changeSetting", "Change a setting of this node until it starts again", "value, in the query, is the new one.", n.changeSetting),
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"nodedb/coordinator/consistency"
@@ -58,8 +59,10 @@ type Params struct {
 	NowSeconds int64
 	Trace      bool
 	TraceID    [16]byte // of a traced request; zero: a random one
-	Attempt    *Attempt // nil: the request is made once
-	Identity   string   // the role that asks, as the engine sets it; "": nobody is asked for one, or the node itself asks
+	// Drawn says that the engine has decided whether to trace it unasked, and Sampled how: a request that Start declines must not have two chances.
+	Drawn, Sampled bool
+	Attempt        *Attempt // nil: the request is made once
+	Identity       string   // the role that asks, as the engine sets it; "": nobody is asked for one, or the node itself asks
 }
 
 // ResultKind as numbered in the binary protocol.
@@ -120,7 +123,7 @@ type Executor struct {
 	rooms   rooms
 	results sync.Pool // of *[]byte: memory of results' rows
 	started starts
-	guards  guards
+	guards  atomic.Pointer[guards]
 
 	authorizes bool
 	passwords  Passwords
@@ -151,9 +154,10 @@ func New(c Cluster, o Options) *Executor {
 	}
 	x := &Executor{
 		cluster: c, system: virtual.Keyspaces(), release: o.ReleaseVersion,
-		guards: newGuards(o.Guardrails), authorizes: o.Authorizes, passwords: o.Passwords,
+		authorizes: o.Authorizes, passwords: o.Passwords,
 		sources: plan.Sources{Now: o.Now, UUID: o.UUID, Timeuuid: generator.Next},
 	}
+	x.SetGuardrails(o.Guardrails)
 	x.now, _ = c.(nowReader)
 	if t, ok := c.(virtual.Tracer); ok {
 		x.traces = t.Traces()

@@ -38,7 +38,7 @@ type starts struct{ reads, writes atomic.Int64 }
 // Start begins a plain write, or a read of one row, without a goroutine that waits for it. done is called once, with what Run would have given, from whichever
 // goroutine brought the last answer; params are Start's until then, and the result is Start's again when done returns. False: not this plan, or not now, or it is refused: ask Run, done is not called.
 func (x *Executor) Start(ctx context.Context, p *plan.Plan, params *Params, done func(*Result, error)) bool {
-	if params.Trace || len(p.Warnings) > 0 || x.guards.requests || p.Calls || p.Masked != nil {
+	if params.Trace || len(p.Warnings) > 0 || x.guards.Load().requests || p.Calls || p.Masked != nil {
 		return false
 	}
 	switch body := p.Body.(type) {
@@ -113,7 +113,7 @@ func (s *startedWrite) open(w *plan.Write) bool {
 	if s.bind(s.plan, s.params.Values, s.params.Unset, s.params.Names) != nil {
 		return false
 	}
-	s.req = coordinator.WriteRequest{Level: s.params.Level, Kind: kindOf(w), Spent: s.onSpent}
+	s.req = coordinator.WriteRequest{Level: s.params.Level, Kind: kindOf(w), Spent: s.onSpent, Statement: s.plan.Text}
 	var err error
 	s.req.Writes, err = s.mutations(s.one[:0], w, s.timestamp())
 	s.room = s.env.Room
@@ -216,7 +216,7 @@ func (s *startedRead) open(sel *plan.Select) bool {
 	spec := &s.read.Spec
 	one, ok := s.walk.onePartition(spec)
 	spec.Token, spec.Key = one.Token, one.Key
-	s.read.Level, s.read.Table = s.params.Level, s.walk.sel.Table
+	s.read.Level, s.read.Table, s.read.Statement = s.params.Level, s.walk.sel.Table, s.plan.Text
 	if fault.Planted("exec/started-read-at-one") {
 		s.read.Level = consistency.One
 	}
