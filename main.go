@@ -576,7 +576,7 @@ func repairCommand() *cli.Command {
 		ArgsUsage: "status [HOST] | KEYSPACE.TABLE --now|--verify [HOST]",
 		Description: "Nodes compare and repair their replicas by themselves, once in anti_entropy_target: nothing has to be run. status shows when all\n" +
 			"replicas of each table last agreed; --now compares a table at once and repairs what differs; --verify only says what does, and\n" +
-			"exits with 3 if anything does.\n\nExample: nodedb repair nyc.flights --verify 127.0.0.2",
+			"exits with 3 if anything does. Name a materialized view or an index, and each node also checks its entries against its rows.\n\nExample: nodedb repair nyc.flights --verify 127.0.0.2",
 		OnUsageError: usageError,
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "now", Usage: "compare all replicas of the table and repair them"},
@@ -658,7 +658,7 @@ func repairTable(c *cli.Context, host, path string) error {
 	switch {
 	case err != nil:
 		return err
-	case verify && p.Rows > 0:
+	case verify && p.Differs():
 		return cli.Exit("", exitDiffers)
 	case len(p.Problems) > 0:
 		return cli.Exit("not all replicas were compared", exitFailed)

@@ -22,6 +22,7 @@ const (
 	runAsk
 	runCancel
 	runRecords
+	runAudit
 )
 
 const (
@@ -72,7 +73,7 @@ func (r *Repairer) handleRun(in *rpc.Inbound) {
 		in.Reply(nil, &rpc.RemoteError{Code: rpc.CodeInvalid, Message: "repair: " + err.Error()})
 		return
 	}
-	if q.Op == runBegin && r.View().Epoch < q.Needs {
+	if (q.Op == runBegin || q.Op == runAudit) && r.View().Epoch < q.Needs {
 		ctx, cancel := context.WithDeadline(context.Background(), in.Deadline)
 		r.Await(ctx, in.From, q.Needs, func(err error) {
 			cancel()
@@ -106,6 +107,8 @@ func (r *Repairer) run(q *runRequest) (*runReply, error) {
 			return nil, &rpc.RemoteError{Code: rpc.CodeNotOwner, Message: fmt.Sprintf("the ring is that of epoch %d", epoch), Epoch: r.View().Epoch}
 		}
 		return &runReply{}, r.begin(q.Job, q.Table, q.Verify, q.Down)
+	case runAudit:
+		return &runReply{}, r.startJob(q.Job, 0, func(ctx context.Context, j *job) { r.audit(ctx, j, q.Table, q.Verify) })
 	case runAsk, runCancel:
 		r.jobs.mu.Lock()
 		j := r.jobs.byID[q.Job]
@@ -190,9 +193,14 @@ func (r *Repairer) Repair(ctx context.Context, id [16]byte, table row.StorageID,
 	q := runRequest{Op: runBegin, Job: id, Needs: max(view.Ring.Epoch(), t.Epoch), Ring: view.Ring.Epoch(), Table: table, Verify: verify}
 	var drivers []*vnodes.Node
 	start := r.survey(&view, view.Catalog.Keyspaces[t.Keyspace].Replication, &q, &drivers)
+	return r.follow(ctx, q, drivers, start, progress)
+}
+
+// follow begins a job on some nodes, and adds their progress to start until all have ended.
+func (r *Repairer) follow(ctx context.Context, q runRequest, drivers []*vnodes.Node, start *Progress, progress func(*Progress)) (*Progress, error) {
 	defer func() {
 		for _, n := range drivers {
-			_, _ = r.ask(context.WithoutCancel(ctx), n, runRequest{Op: runCancel, Job: id})
+			_, _ = r.ask(context.WithoutCancel(ctx), n, runRequest{Op: runCancel, Job: q.Job})
 		}
 	}()
 	follow := make([]*follower, len(drivers))
@@ -205,7 +213,7 @@ func (r *Repairer) Repair(ctx context.Context, id [16]byte, table row.StorageID,
 	for {
 		all := start.clone()
 		all.Ended = true
-		r.poll(ctx, id, follow)
+		r.poll(ctx, q.Job, follow)
 		for _, f := range follow {
 			all.join(&f.last)
 			all.Ended = all.Ended && f.last.Ended

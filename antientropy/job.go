@@ -47,6 +47,8 @@ type Progress struct {
 	Differences      []Difference
 	Problems         []string // ranges or replicas that could not be compared
 	Ended            bool
+
+	Entries, Missing, Stale uint64 // of an audit, as in storage.Audited
 }
 
 // join adds another node's.
@@ -55,6 +57,7 @@ func (p *Progress) join(o *Progress) {
 	p.Rows, p.Partitions = p.Rows+o.Rows, p.Partitions+o.Partitions
 	p.Fetched, p.Pushed = p.Fetched+o.Fetched, p.Pushed+o.Pushed
 	p.Sent, p.Received = p.Sent+o.Sent, p.Received+o.Received
+	p.Entries, p.Missing, p.Stale = p.Entries+o.Entries, p.Missing+o.Missing, p.Stale+o.Stale
 	p.Differences = append(p.Differences, o.Differences[:min(len(o.Differences), maxListed-min(maxListed, len(p.Differences)))]...)
 	for _, problem := range o.Problems {
 		p.problem(problem)
@@ -114,6 +117,11 @@ func (r *Repairer) begin(id [16]byte, table row.StorageID, verify bool, down []v
 		return 1
 	})
 	r.mu.Unlock()
+	return r.startJob(id, len(tasks), func(ctx context.Context, j *job) { r.work(ctx, j, tasks, verify) })
+}
+
+// startJob runs work as a job over so many ranges, unless there is one of that id.
+func (r *Repairer) startJob(id [16]byte, ranges int, work func(context.Context, *job)) error {
 	r.jobs.mu.Lock()
 	defer r.jobs.mu.Unlock()
 	for old, x := range r.jobs.byID {
@@ -132,9 +140,9 @@ func (r *Repairer) begin(id [16]byte, table row.StorageID, verify bool, down []v
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	j := &job{cancel: cancel}
-	j.mu.asked, j.mu.progress.Ranges = time.Now(), len(tasks)
+	j.mu.asked, j.mu.progress.Ranges = time.Now(), ranges
 	r.jobs.byID[id] = j
-	r.jobs.running.Go(func() { r.work(ctx, j, tasks, verify) })
+	r.jobs.running.Go(func() { work(ctx, j) })
 	return nil
 }
 

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"slices"
 	"strconv"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 	"nodedb/query/virtual"
 	"nodedb/query/wire"
 	"nodedb/vnodes"
+	"nodedb/vnodes/row"
 	"nodedb/vnodes/schema"
 )
 
@@ -23,8 +25,9 @@ func (n *Node) openRepair() (err error) {
 	c := n.cluster
 	n.repairer, err = antientropy.New(antientropy.Options{
 		Self: c.self, Alive: c.Alive, Peer: c.Peer, Await: c.Await, Transport: n.transport, Store: n.engine, System: n.engine, Pending: n.withheld,
-		Requested: n.replica.Requested,
-		Hinted:    n.replica.Hinted,
+		Requested:    n.replica.Requested,
+		Hinted:       n.replica.Hinted,
+		AuditEntries: n.engine.Audit,
 		View: func() stream.View {
 			v := c.View()
 			return stream.View{Epoch: v.Epoch, Ring: v.Ring, Catalog: v.Catalog, Horizons: v.Horizons}
@@ -118,7 +121,7 @@ const lineTimeout = 30 * time.Second
 
 // repairTable answers POST /v1/repair/KEYSPACE/TABLE[?verify=true]: a line of JSON for each look at the progress, the last with ended.
 func (n *Node) repairTable(w http.ResponseWriter, r *http.Request) {
-	t, ok := n.cluster.Catalog().Holder(r.PathValue("keyspace"), r.PathValue("table"))
+	t, entries, ok := repaired(n.cluster.Catalog(), r.PathValue("keyspace"), r.PathValue("table"))
 	verify, err := strconv.ParseBool(orElse(r.URL.Query().Get("verify"), "false"))
 	switch {
 	case err != nil:
@@ -133,15 +136,62 @@ func (n *Node) repairTable(w http.ResponseWriter, r *http.Request) {
 	enc := json.NewEncoder(w)
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
-	_, err = n.repairer.Repair(ctx, n.Host.NewID(), t.Storage, verify, func(p *antientropy.Progress) {
+	err = n.repair(ctx, t, entries, verify, func(p RepairProgress) {
 		_ = control.SetWriteDeadline(time.Now().Add(lineTimeout)) // not every writer has deadlines
-		if enc.Encode(n.progressOf(t, p)) != nil || control.Flush() != nil || !n.ready.Load() {
+		if enc.Encode(p) != nil || control.Flush() != nil || !n.ready.Load() {
 			cancel() // nobody reads, or the node drains
 		}
 	})
 	if err != nil && ctx.Err() == nil {
 		_ = enc.Encode(RepairProgress{Ended: true, Problems: []string{err.Error()}})
 	}
+}
+
+// repaired finds the table that a name stands for; of a view or an index also its entries, else 0.
+func repaired(c *schema.Catalog, keyspace, name string) (t *schema.Table, entries row.StorageID, ok bool) {
+	k := c.Keyspaces[keyspace]
+	if t, ok = c.Table(keyspace, name); ok || k == nil {
+		return t, 0, ok
+	}
+	if v := k.View(name); v != nil {
+		return v.Base, v.Storage, true
+	}
+	t, x := k.Index(name)
+	if x != nil && t.Keeps(x) {
+		entries = x.Storage
+	}
+	return t, entries, x != nil
+}
+
+// repair compares the replicas of a table, and then has each node check the entries, if any are named.
+func (n *Node) repair(ctx context.Context, t *schema.Table, entries row.StorageID, verify bool, report func(RepairProgress)) error {
+	rows, err := n.repairer.Repair(ctx, n.Host.NewID(), t.Storage, verify, func(p *antientropy.Progress) {
+		if !p.Ended || entries == 0 {
+			report(n.progressOf(t, p))
+		}
+	})
+	if err != nil || entries == 0 {
+		return err
+	}
+	_, err = n.repairer.Audit(ctx, n.Host.NewID(), entries, verify, func(p *antientropy.Progress) {
+		rows.Ended = p.Ended
+		out := n.progressOf(t, rows)
+		out.Problems = slices.Concat(out.Problems, p.Problems)
+		out.Entries = &RepairEntries{Checked: p.Entries, Missing: p.Missing, Stale: p.Stale}
+		for i := 0; p.Ended && i < len(p.Differences); i++ {
+			d := &p.Differences[i]
+			out.Entries.Rows = append(out.Entries.Rows, RepairRow{n.addressOf(d.Here), partitionText(t, d.Key), clusteringText(t, d.Clustering)})
+		}
+		report(out)
+	})
+	return err
+}
+
+func (n *Node) addressOf(id vnodes.HostID) string {
+	if m, ok := n.cluster.View().Ring.Node(id); ok {
+		return m.Address
+	}
+	return id.String()
 }
 
 func orElse(s, otherwise string) string {
@@ -160,17 +210,10 @@ func (n *Node) progressOf(t *schema.Table, p *antientropy.Progress) RepairProgre
 	if !p.Ended {
 		return out
 	}
-	view := n.cluster.View()
-	address := func(id vnodes.HostID) string {
-		if m, ok := view.Ring.Node(id); ok {
-			return m.Address
-		}
-		return id.String()
-	}
 	for i := range p.Differences {
 		d := &p.Differences[i]
 		out.Differences = append(out.Differences, RepairDifference{
-			Node: address(d.There), Against: address(d.Here), Partition: partitionText(t, d.Key), Clustering: clusteringText(t, d.Clustering), What: whatDiffers(d),
+			Node: n.addressOf(d.There), Against: n.addressOf(d.Here), Partition: partitionText(t, d.Key), Clustering: clusteringText(t, d.Clustering), What: whatDiffers(d),
 		})
 	}
 	return out

@@ -52,6 +52,27 @@ type RepairProgress struct {
 	Received    uint64             `json:"bytes_received"`
 	Differences []RepairDifference `json:"differences,omitempty"` // the first 1,000
 	Problems    []string           `json:"problems,omitempty"`
+	Entries     *RepairEntries     `json:"entries,omitempty"` // of a view or an index
+}
+
+// Differs reports whether something was found that can change an answer.
+func (p *RepairProgress) Differs() bool {
+	return p.Rows > 0 || p.Entries != nil && p.Entries.Missing > 0
+}
+
+// RepairEntries is what all nodes found who held their entries of a view or an index against their rows.
+type RepairEntries struct {
+	Checked uint64      `json:"checked"`
+	Missing uint64      `json:"missing"`
+	Stale   uint64      `json:"stale"`          // left by updates and deletes; they change no answer
+	Rows    []RepairRow `json:"rows,omitempty"` // of the first 1,000 that are missing
+}
+
+// RepairRow is a row of a table on one node.
+type RepairRow struct {
+	Node       string `json:"node"`
+	Partition  string `json:"partition"`
+	Clustering string `json:"clustering"`
 }
 
 // RepairDifference is one place where two replicas are not the same.
@@ -131,11 +152,7 @@ func ago(now time.Time, at *time.Time) string {
 // PrintRepair writes what a repair or verification found.
 func PrintRepair(w io.Writer, p *RepairProgress, verify bool) {
 	for _, d := range p.Differences {
-		where := d.Partition
-		if d.Clustering != "" {
-			where += " AND " + d.Clustering
-		}
-		fmt.Fprintf(w, "%s: %s (%s, held against %s)\n", d.Node, where, d.What, d.Against)
+		fmt.Fprintf(w, "%s: %s (%s, held against %s)\n", d.Node, rowText(d.Partition, d.Clustering), d.What, d.Against)
 	}
 	if more := p.Rows - min(p.Rows, uint64(len(p.Differences))); verify && more > 0 && len(p.Differences) > 0 {
 		fmt.Fprintf(w, "... and %d more\n", more)
@@ -152,6 +169,27 @@ func PrintRepair(w io.Writer, p *RepairProgress, verify bool) {
 			p.Fetched, p.Pushed)
 	}
 	fmt.Fprintf(w, "; %s exchanged\n", bytesText(p.Sent+p.Received))
+	if p.Entries != nil {
+		p.Entries.print(w, verify)
+	}
+}
+
+func (e *RepairEntries) print(w io.Writer, verify bool) {
+	if !verify {
+		fmt.Fprintf(w, "%d entries checked: %d were missing and are written; %d stale ones were swept\n", e.Checked, e.Missing, e.Stale)
+		return
+	}
+	for _, r := range e.Rows {
+		fmt.Fprintf(w, "%s: %s (no entry)\n", r.Node, rowText(r.Partition, r.Clustering))
+	}
+	fmt.Fprintf(w, "%d entries checked: %d are missing; %d stale ones change no answer\n", e.Checked, e.Missing, e.Stale)
+}
+
+func rowText(partition, clustering string) string {
+	if clustering == "" {
+		return partition
+	}
+	return partition + " AND " + clustering
 }
 
 // FollowRepair reads the lines of a repair's progress to the last, with a bar on a terminal.

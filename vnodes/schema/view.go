@@ -177,13 +177,3 @@ func (t *Table) createView(b *strings.Builder) {
 	fmt.Fprintf(b, "CREATE MATERIALIZED VIEW %s.%s AS\n    SELECT %s\n    FROM %s.%s\n    WHERE %s\n", keyspace, types.QuoteName(t.Name), selected, keyspace, types.QuoteName(t.Base.Name), t.View.WhereText())
 	t.createKey(b)
 }
-
-// Holder finds the table that holds the rows of a table or a view.
-func (c *Catalog) Holder(keyspace, name string) (*Table, bool) {
-	if k, ok := c.Keyspaces[keyspace]; ok {
-		if v := k.View(name); v != nil {
-			return v.Base, true
-		}
-	}
-	return c.Table(keyspace, name)
-}

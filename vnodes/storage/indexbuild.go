@@ -163,8 +163,7 @@ func (b *build) page() (done bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	spec := ReadSpec{Storage: t.id, Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}, After: b.after, ByteLimit: buildBytes, WorkLimit: buildRows}
-	if b.buf, _, err = e.readWhole(context.Background(), e.db, t, &spec, b.buf); err != nil {
+	if err = b.read(t); err != nil {
 		return false, err
 	}
 	batch := e.db.NewBatch()
@@ -180,6 +179,13 @@ func (b *build) page() (done bool, err error) {
 		return false, err
 	}
 	return b.reached(entry)
+}
+
+// read reads the next page of rows.
+func (b *build) read(t *table) (err error) {
+	spec := ReadSpec{Storage: t.id, Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}, After: b.after, ByteLimit: buildBytes, WorkLimit: buildRows}
+	b.buf, _, err = b.e.readWhole(context.Background(), b.e.db, t, &spec, b.buf)
+	return err
 }
 
 // reached takes how far the build has come. done: to the end.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -77,27 +78,36 @@ func (e *Engine) sweepEntries() {
 func (e *Engine) walkOn(from []byte) (next []byte, err error) {
 	indexes := e.tables.Load().indexes
 	for _, id := range slices.Sorted(maps.Keys(indexes)) {
-		lower, upper := tableSpan(id)
-		if bytes.Compare(from, upper) >= 0 {
+		if _, upper := tableSpan(id); bytes.Compare(from, upper) >= 0 {
 			continue
 		}
-		if bytes.Compare(from, lower) > 0 {
-			lower = from
-		}
-		it, err := e.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
+		m, next, err := e.entriesFrom(indexes[id], from)
 		if err != nil {
 			return nil, err
 		}
-		m := &matcher{index: indexes[id]}
-		for ok := it.First(); ok && len(m.stale) < walkEntries; ok = it.Next() {
-			m.doubt(it.Key(), it.Value())
-		}
-		if it.Valid() {
-			upper = bytes.Clone(it.Key())
-		}
-		return upper, errors.Join(it.Error(), it.Close(), e.removeStale(m))
+		return next, e.removeStale(m)
 	}
 	return nil, nil
+}
+
+// entriesFrom doubts up to walkEntries of an index from a key on, and gives where to go on.
+func (e *Engine) entriesFrom(x *index, from []byte) (m *matcher, next []byte, err error) {
+	lower, upper := tableSpan(x.ID)
+	if bytes.Compare(from, lower) > 0 {
+		lower = from
+	}
+	it, err := e.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
+	if err != nil {
+		return nil, nil, err
+	}
+	m = &matcher{index: x}
+	for ok := it.First(); ok && len(m.stale) < walkEntries; ok = it.Next() {
+		m.doubt(it.Key(), it.Value())
+	}
+	if it.Valid() {
+		upper = bytes.Clone(it.Key())
+	}
+	return m, upper, errors.Join(it.Error(), it.Close())
 }
 
 // removeStale removes those of some entries that are stale.
@@ -112,23 +122,40 @@ func (e *Engine) removeStale(m *matcher) error {
 		return nil
 	}
 	r := &rowReader{ctx: context.Background(), from: e.db, t: tables.kinds[x.Table]}
-	for _, one := range m.stale {
-		origin := one.value
-		if x.Place == nil {
-			origin = one.key[splitKey(one.key)+1:]
-		}
-		if err := r.locate(origin); err != nil {
-			return err
+	_, err := e.findStale(x, r, m.stale, true)
+	return err
+}
+
+// findStale counts those of some entries that are stale, and may remove them.
+func (e *Engine) findStale(x *index, r *rowReader, entries []entry, remove bool) (n int, err error) {
+	for _, one := range entries {
+		if err := r.locate(x.origin(one)); err != nil {
+			return n, err
 		}
 		stale, err := x.lacks(r, one.key)
-		if stale && entryLooked.Hit() == nil {
-			err = e.removeEntry(x, r, one.key)
+		if stale {
+			if n++; remove && entryLooked.Hit() == nil {
+				err = e.removeEntry(x, r, one.key)
+			}
 		}
 		if err != nil {
-			return err
+			return n, err
 		}
 	}
-	return nil
+	return n, nil
+}
+
+// origin is where an entry's row lies: its key without table and marker.
+func (x *index) origin(one entry) []byte {
+	if x.Place != nil {
+		return one.value
+	}
+	return one.key[splitKey(one.key)+1:]
+}
+
+// stripeOf is the lock that writers of what r has located share.
+func (e *Engine) stripeOf(r *rowReader) *sync.RWMutex {
+	return &e.hot.stripes[xxhash.Sum64(slices.Concat(r.prefix, []byte{markerRow}, r.at.Clustering))%stripeCount]
 }
 
 // lacks reports whether the row that r has located has no such entry.
@@ -141,7 +168,7 @@ func (x *index) lacks(r *rowReader, key []byte) (bool, error) {
 
 // removeEntry deletes an entry unless its row has it again. It stays, too, while a write to the partition may yet be lost: no read may show that write by the entry's absence.
 func (e *Engine) removeEntry(x *index, r *rowReader, key []byte) error {
-	stripe := &e.hot.stripes[xxhash.Sum64(slices.Concat(r.prefix, []byte{markerRow}, r.at.Clustering))%stripeCount]
+	stripe := e.stripeOf(r)
 	word := &e.doubt.slots[doubtSlot(x.Table, r.at.Token)].word
 	stripe.Lock()
 	defer stripe.Unlock()

@@ -1,0 +1,79 @@
+package node
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"nodedb/coordinator/consistency"
+	"nodedb/query/wire"
+	"nodedb/vnodes/row"
+	"nodedb/vnodes/storage"
+)
+
+// asker gives what runs statements on a node at ALL, and counts the rows of the last.
+func asker(t *testing.T, n *Node) func(...string) int {
+	c, err := wire.Dial(t.Context(), n.Config.Listen+":"+wire.DefaultPort, wire.ClientOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = c.Close() })
+	return func(statements ...string) (rows int) {
+		t.Helper()
+		for _, cql := range statements {
+			res, err := c.Query(t.Context(), cql, &wire.Params{Consistency: uint16(consistency.All)})
+			if err != nil {
+				t.Fatalf("%s: %v", cql, err)
+			}
+			for rows = 0; res.Next(); {
+				rows++
+			}
+		}
+		return rows
+	}
+}
+
+func TestRepairMendsTheEntriesOfAnotherNode(t *testing.T) {
+	nodes := startThree(t)
+	ask := asker(t, nodes[0])
+	ask("CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3}", "CREATE TABLE k.t (p int, c int, v int, PRIMARY KEY (p, c))", "CREATE INDEX x ON k.t (v)",
+		"CREATE MATERIALIZED VIEW k.w AS SELECT * FROM k.t WHERE p IS NOT NULL AND c IS NOT NULL AND v IS NOT NULL PRIMARY KEY (v, p, c)", "SELECT * FROM k.w")
+	catalog := nodes[2].cluster.Catalog()
+	table, _ := catalog.Table("k", "t")
+	keep := func(indexes []storage.Index) {
+		if err := nodes[2].engine.SetTables(map[row.StorageID]storage.TableKind{table.Storage: storage.OnDisk}, catalog.Highest, indexes...); err != nil {
+			t.Fatal(err)
+		}
+	}
+	blind := indexesOf(table)
+	for i := range blind {
+		blind[i].Place = func([]byte, []byte, row.View, int64) (row.Position, bool) { return row.Position{}, false }
+	}
+	keep(blind)
+	ask("INSERT INTO k.t (p, c, v) VALUES (1, 2, 3)")
+	keep(indexesOf(table))
+	for _, name := range []string{"w", "x"} {
+		for _, step := range []struct {
+			verify, want string
+			differs      bool
+		}{
+			{"true", nodes[2].Config.Listen + ": p = 1 AND c = 2 (no entry)", true},
+			{"false", "3 entries checked: 1 were missing", true},
+			{"true", "3 entries checked: 0 are missing", false},
+		} {
+			w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/?verify="+step.verify, nil)
+			r.SetPathValue("keyspace", "k")
+			r.SetPathValue("table", name)
+			nodes[0].repairTable(w, r)
+			p, err := FollowRepair(w.Body, nil, false)
+			if err != nil {
+				t.Fatal(err)
+			}
+			var out strings.Builder
+			if PrintRepair(&out, p, step.verify == "true"); !strings.Contains(out.String(), step.want) || p.Differs() != step.differs || len(p.Problems) > 0 {
+				t.Errorf("%s: want %+v, got %q\n%s", name, step, p.Problems, &out)
+			}
+		}
+	}
+}

@@ -1,0 +1,165 @@
+package storage
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"nodedb/vnodes/row"
+)
+
+// Audited is what one step of an audit found.
+type Audited struct {
+	Entries int            // that rows should have
+	Missing []row.Position // the row of each that isn't there, or leads elsewhere: queries miss it
+	Stale   int            // entries that lead nowhere: they change no answer
+}
+
+// Audit holds an index or a view against its table, beside reads and writes: first each row's entries are looked for, then each entry's row. With mend, missing entries are
+// written and stale ones removed. report hears of each step.
+//
+// Errors: ErrBuilding, ErrDropped, ErrDiskFull, and those of Read.
+func (e *Engine) Audit(ctx context.Context, id row.StorageID, mend bool, report func(Audited)) error {
+	a := audit{build: build{e: e}, id: id, mend: mend, row: rowReader{ctx: ctx, from: e.db}}
+	for _, part := range []func() (bool, error){a.someRows, a.someEntries} {
+		for done := false; !done; {
+			begun, seen := time.Now(), e.requests()
+			var err error
+			if done, err = a.step(part); err != nil {
+				return err
+			}
+			report(a.found)
+			if e.requests() != seen && !e.rest(min(time.Since(begun), maxBuildRest)) { // half a processor: somebody waits for this
+				return ErrClosed
+			}
+		}
+	}
+	if mend {
+		return e.Sync()
+	}
+	return nil
+}
+
+// audit walks a table as a build does.
+type audit struct {
+	build
+	id    row.StorageID
+	mend  bool
+	row   rowReader
+	next  []byte // the entry at which someEntries goes on
+	found Audited
+}
+
+// step runs a part once, by the schema as it is now.
+func (a *audit) step(part func() (bool, error)) (done bool, err error) {
+	if err := a.e.enter(); err != nil {
+		return false, err
+	}
+	defer a.e.leave()
+	tables, dropped := a.e.tables.Load(), fmt.Errorf("%w: index or view %d", ErrDropped, a.id)
+	if a.x = tables.indexes[a.id]; a.x == nil {
+		return false, dropped
+	}
+	if !a.x.ready.Load() {
+		return false, ErrBuilding
+	}
+	a.row.t, a.found = tables.kinds[a.x.Table], Audited{}
+	if done, err = part(); a.x.gone.Load() {
+		return false, dropped
+	}
+	return done, cmp.Or(err, a.row.ctx.Err())
+}
+
+// someRows looks for the entries of the next page of rows.
+func (a *audit) someRows() (done bool, err error) {
+	if err := a.read(a.row.t); err != nil {
+		return false, err
+	}
+	wanted, missing := a.e.db.NewBatch(), a.e.db.NewBatch()
+	defer func() { err = errors.Join(err, wanted.Close(), missing.Close()) }()
+	stop, err := a.add(wanted)
+	if err != nil {
+		return false, err
+	}
+	for r := wanted.Reader(); len(r) > 0; a.found.Entries++ {
+		_, key, value, _, err := r.Next()
+		if err == nil {
+			err = a.lookFor(entry{key, value}, missing)
+		}
+		if err != nil {
+			return false, err
+		}
+	}
+	if done, a.after, err = parseIndexEntry(indexEntry(stop)); err != nil || !a.mend || missing.Empty() { // a copy: stop lies in the page
+		return done, err
+	}
+	if err := a.e.space.admit(); err != nil {
+		return false, err
+	}
+	a.e.space.wrote(missing.Len())
+	return done, a.e.applyBuilt(a.x, missing)
+}
+
+// lookFor adds an entry to missing if it is.
+func (a *audit) lookFor(one entry, missing *pebble.Batch) error {
+	if has, err := a.e.hasEntry(one); has || err != nil {
+		return err
+	}
+	if err := a.row.locate(a.x.origin(one)); err != nil {
+		return err
+	}
+	for {
+		before := a.e.doubt.glance(&a.e.doubt.all)
+		if lost, err := a.lost(one); !lost || err != nil {
+			return err
+		}
+		if before.sawAll(&a.e.doubt) {
+			break
+		}
+		if err := a.e.awaitPublished(a.row.ctx); err != nil {
+			return err
+		}
+	}
+	at := a.row.at
+	at.Key, at.Clustering = bytes.Clone(at.Key), append([]byte(nil), at.Clustering...)
+	a.found.Missing = append(a.found.Missing, at)
+	return missing.Set(one.key, one.value, nil)
+}
+
+// lost looks again while nobody writes the row: it may have changed since its page was read, and the entry have been swept.
+func (a *audit) lost(one entry) (bool, error) {
+	stripe := a.e.stripeOf(&a.row)
+	stripe.Lock()
+	defer stripe.Unlock()
+	if stale, err := a.x.lacks(&a.row, one.key); stale || err != nil {
+		return false, err
+	}
+	has, err := a.e.hasEntry(one)
+	return !has, err
+}
+
+func (e *Engine) hasEntry(one entry) (bool, error) {
+	value, closer, err := e.db.Get(one.key)
+	if errors.Is(err, pebble.ErrNotFound) {
+		return false, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	return bytes.Equal(value, one.value), closer.Close()
+}
+
+// someEntries looks for the rows of the next entries.
+func (a *audit) someEntries() (done bool, err error) {
+	var m *matcher
+	if m, a.next, err = a.e.entriesFrom(a.x, a.next); err != nil {
+		return false, err
+	}
+	a.found.Stale, err = a.e.findStale(a.x, &a.row, m.stale, a.mend && a.e.space.admit() == nil)
+	return len(m.stale) < walkEntries, err
+}

@@ -1,0 +1,65 @@
+package storage
+
+import (
+	"errors"
+	"strconv"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"nodedb/vnodes/disk"
+	"nodedb/vnodes/row"
+)
+
+// wantAudit audits, and compares the numbers of entries: wanted, missing and stale.
+func wantAudit(t *testing.T, e *Engine, x Index, mend bool, want [3]int) {
+	t.Helper()
+	var got [3]int
+	check(t, e.Audit(t.Context(), x.ID, mend, func(a Audited) { got = [3]int{got[0] + a.Entries, got[1] + len(a.Missing), got[2] + a.Stale} }))
+	if got != want {
+		t.Errorf("index %d, mend %t: %v entries are wanted, missing, stale; want %v", x.ID, mend, got, want)
+	}
+}
+
+func TestAuditFindsAndMends(t *testing.T) {
+	const rows = 2 * walkEntries
+	for _, x := range []Index{plainIndex, plainView} {
+		e := openTest(t, disk.Crashable())
+		check(t, setIndexes(e, x))
+		ms := []row.Mutation{insert(testTable, "k", "999", 0, "old")}
+		for i := range rows {
+			ms = append(ms, insert(testTable, "k", strconv.Itoa(i), 1, "a"))
+		}
+		apply(t, e, ms...)
+		wantAudit(t, e, x, false, [3]int{rows, 0, 1})
+		m, _, err := e.entriesFrom(e.tables.Load().indexes[x.ID], nil)
+		check(t, errors.Join(err, e.db.Delete(m.stale[7].key, pebble.NoSync)))
+		wantAudit(t, e, x, false, [3]int{rows, 1, 1})
+		check(t, e.db.Set(m.stale[8].key, []byte("elsewhere"), pebble.NoSync))
+		wantAudit(t, e, x, true, [3]int{rows, 2, 1})
+		wantAudit(t, e, x, false, [3]int{rows, 0, 0})
+		if err := e.Audit(t.Context(), x.ID, true, func(Audited) { check(t, setIndexes(e)) }); !errors.Is(err, ErrDropped) {
+			t.Errorf("dropped meanwhile: %v", err)
+		}
+		check(t, e.Close())
+	}
+}
+
+func TestAuditMissesNoEntryOfARowThatChanged(t *testing.T) {
+	e := openTest(t, disk.Crashable())
+	defer func() { check(t, e.Close()) }()
+	x, armed := plainView, false
+	x.Place = func(key, clustering []byte, v row.View, now int64) (row.Position, bool) {
+		if armed { // the audit has read its page
+			armed = false
+			apply(t, e, insert(testTable, "k", "c", 2, "b"))
+			_, err := e.walkOn(nil)
+			check(t, err)
+		}
+		return plainView.Place(key, clustering, v, now)
+	}
+	check(t, setIndexes(e, x))
+	apply(t, e, insert(testTable, "k", "c", 1, "a"))
+	armed = true
+	wantAudit(t, e, x, false, [3]int{1, 0, 0})
+}
