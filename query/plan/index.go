@@ -97,14 +97,12 @@ func checkSASI(p cql.Property, m map[string]string) error {
 	if m["case_sensitive"] != "" && m["normalize_lowercase"]+m["normalize_uppercase"] != "" {
 		return coded(wire.CodeConfig, p, "case_sensitive option cannot be specified together with either normalize_lowercase or normalize_uppercase")
 	}
-	switch class := m["analyzer_class"]; {
-	case strings.EqualFold(m["analyzed"], "false"), class == schema.DelimiterAnalyser, class == schema.WholeValueAnalyser:
-		return nil
-	case class == "" && m["analyzed"] == "":
-		return nil
-	case class == "" || strings.HasSuffix(class, ".StandardAnalyzer"):
-		return at(p, "StandardAnalyzer is not part of this release of nodedb; there are %s and %s", schema.WholeValueAnalyser, schema.DelimiterAnalyser)
-	default:
-		return coded(wire.CodeConfig, p, "Invalid analyzer class option specified [%s]", class)
+	if strings.EqualFold(m["tokenization_normalize_lowercase"], "true") && strings.EqualFold(m["tokenization_normalize_uppercase"], "true") {
+		return coded(wire.CodeConfig, p, "tokenization_normalize_lowercase and tokenization_normalize_uppercase cannot both be true")
 	}
+	known := []string{schema.WordAnalyser, schema.WholeValueAnalyser, schema.DelimiterAnalyser}
+	if class := m["analyzer_class"]; class != "" && !slices.Contains(known, class) && !strings.EqualFold(m["analyzed"], "false") {
+		return coded(wire.CodeConfig, p, "Invalid analyzer class option specified [%s]; there are %s", class, strings.Join(known, ", "))
+	}
+	return nil
 }

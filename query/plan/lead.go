@@ -68,10 +68,19 @@ func (r *Relation) sought(v []byte) (one, low, high []byte) {
 	}
 	prefix, open := bytes.CutSuffix(v, []byte("%"))
 	switch {
-	case bytes.HasPrefix(v, []byte("%")) || r.by.Cuts() && (open || len(r.by.Terms(string(v))) == 0):
+	case bytes.HasPrefix(v, []byte("%")):
 		return nil, nil, nil
-	case !open:
-		return v, nil, nil
+	case r.by.HasWords():
+		words := r.by.Terms(string(prefix))
+		if len(words) == 0 {
+			return []byte{}, nil, nil // no row matches
+		}
+		prefix = []byte(slices.MaxFunc(words, func(a, b string) int { return len(a) - len(b) })) // long words are rare
+	case r.by.Cuts() && (open || len(r.by.Terms(string(v))) == 0):
+		return nil, nil, nil
+	}
+	if !open {
+		return prefix, nil, nil
 	}
 	last := string(unicode.MaxRune)
 	if r.Columns[0].Type.Kind == types.Ascii {

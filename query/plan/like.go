@@ -57,8 +57,11 @@ func (r *Relation) like(env *Env, text []byte) (bool, error) {
 	case ends:
 		pattern, matches = pattern[:len(pattern)-1], strings.HasPrefix
 	}
-	terms := r.by.Terms(string(text))
-	return !slices.ContainsFunc(r.by.Terms(string(pattern)), func(want string) bool {
+	terms, wanted := r.by.Terms(string(text)), r.by.Terms(string(pattern))
+	if len(wanted) == 0 && r.by.HasWords() {
+		return false, nil
+	}
+	return !slices.ContainsFunc(wanted, func(want string) bool {
 		return !slices.ContainsFunc(terms, func(have string) bool { return matches(have, want) })
 	}), nil
 }

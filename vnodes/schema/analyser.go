@@ -11,6 +11,7 @@ import (
 const (
 	analyserPackage    = "org.apache.cassandra.index.sasi.analyzer."
 	DelimiterAnalyser  = analyserPackage + "DelimiterAnalyzer"
+	WordAnalyser       = analyserPackage + "StandardAnalyzer"
 	WholeValueAnalyser = analyserPackage + "NonTokenizingAnalyzer"
 )
 
@@ -23,11 +24,17 @@ func (x *Index) Analyses() bool {
 }
 
 // Cuts reports whether a text has several terms, of which one has to match.
-func (x *Index) Cuts() bool { return x.analyser() == DelimiterAnalyser }
+func (x *Index) Cuts() bool { return x.analyser() == DelimiterAnalyser || x.HasWords() }
+
+// HasWords reports whether these terms are the text's words.
+func (x *Index) HasWords() bool { return x.analyser() == WordAnalyser }
 
 func (x *Index) analyser() string {
 	if x.Class() != ClassSASI || x.Options["analyzed"] != "" && !x.is("analyzed") {
 		return ""
+	}
+	if x.Options["analyzer_class"] == "" && x.is("analyzed") {
+		return WordAnalyser
 	}
 	return x.Options["analyzer_class"]
 }
@@ -43,6 +50,8 @@ func (x *Index) folds(option string) bool { return x.Options[option] != "" && !x
 // Terms gives what is compared of a text: of one that is stored, and of one that is looked for.
 func (x *Index) Terms(text string) []string {
 	switch {
+	case x.HasWords():
+		return x.words(text)
 	case x.Cuts():
 		delimiter := x.Options["delimiter"]
 		if delimiter == "" {

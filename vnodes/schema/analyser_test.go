@@ -2,6 +2,7 @@ package schema
 
 import (
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -33,6 +34,8 @@ func TestTerms(t *testing.T) {
 		"cut at commas":        {sasi(DelimiterAnalyser), "a,B,,c", []string{"a", "B", "c"}},
 		"cut at a delimiter":   {sasi(DelimiterAnalyser, "delimiter", "░"), "░a,b░c░", []string{"a,b", "c"}},
 		"not analysed":         {sasi(DelimiterAnalyser, "analyzed", "false"), "a,b", nil},
+		"words":                {sasi(WordAnalyser), "Don't, e\u0301-3.14 " + strings.Repeat("x", maxWordRunes+1), []string{"Don't", "é", "3.14"}},
+		"stems":                {sasi(WordAnalyser, "tokenization_locale", "en_US", "tokenization_enable_stemming", "true", "tokenization_skip_stop_words", "true"), "the foxes agreed", []string{"fox", "agre"}},
 		"whole":                {sasi(WholeValueAnalyser), "Ab", nil},
 		"whole, in any case":   {sasi(WholeValueAnalyser, "case_sensitive", "false"), "Ab c", []string{"ab c"}},
 		"whole, in lower case": {sasi(WholeValueAnalyser, "normalize_lowercase", "true"), "Ab", []string{"ab"}},
@@ -46,5 +49,12 @@ func TestTerms(t *testing.T) {
 		if got := c.x.Terms(c.text); !slices.Equal(got, c.want) {
 			t.Errorf("%s: %q, want %q", name, got, c.want)
 		}
+	}
+}
+
+func TestOlderReleasesGetNoIndexOfWords(t *testing.T) {
+	ch := &Change{Op: CreateIndex, Index: IndexDef{Using: ClassSASI, Options: map[string]string{"analyzed": "true"}}}
+	if back, err := DecodeChange(ch.Append(nil)); err != nil || back.Version() != 5 {
+		t.Errorf("%+v, %v", back, err)
 	}
 }

@@ -92,6 +92,8 @@ func (x *Index) settle(t *Table) error {
 		return refuse("CQL type %s cannot have vector options", c.Type)
 	case x.Class() == ClassSAI && len(x.Options) > 0 && (c.Kind == PartitionKey || c.Kind == Clustering):
 		return refuse("Analysis options are not supported on primary key columns, but found %s", mapLiteral(x.Options))
+	case x.HasWords() && c.Type.Kind != types.Ascii && c.Type.Kind != types.Varchar:
+		return about(x.Column, badOption("StandardAnalyzer does not support type %s", c.Type))
 	case (x.Analyses() || x.Class() == ClassSAI && len(x.Options) > 0) && c.Type.Kind != types.Ascii && c.Type.Kind != types.Varchar:
 		return refuse("CQL type %s cannot be analyzed.", c.Type)
 	case c.Kind == PartitionKey && len(t.PartitionKey) == 1:

@@ -14,12 +14,16 @@ import (
 //	dropped: count, then names; renamed: count, then pairs of names
 //	index:   | name | column | target | using | options map |; from version 2 on, which changes of indexes have
 //	role:    see appendRole; from version 3 on, which changes of roles have, and those that make something for one
-//	more:    see More; in version 4, which changes have that say any of it
-const changeVersion = 4
+//	more:    see More; from version 4 on, which changes have that say any of it
+//
+// Version 5 has the same layout. It is that of an index of words, to which older nodes would give other entries.
+const changeVersion = 5
 
 // Version is the first byte of the change's bytes.
 func (c *Change) Version() byte {
 	switch {
+	case c.Op == CreateIndex && (&Index{Using: c.Index.Using, Options: c.Index.Options}).HasWords():
+		return 5
 	case c.Op >= CreateView, c.More.Compact, len(c.More.Rules) > 0:
 		return 4
 	case c.Op >= CreateRole, c.Owner != "":

@@ -98,6 +98,9 @@ func (t *Table) IndexValues(x *Index, key, clustering []byte, v row.View, now in
 
 // IndexTerm gives the function that appends the term of such a value. A term is a clustering key's encoding: one for all values that are equal.
 func (t *Table) IndexTerm(x *Index) func(dst, value []byte) []byte {
+	if x.HasWords() { // its values are terms already, and the stem of a stem may be another
+		return func(dst, value []byte) []byte { return append(dst, value...) }
+	}
 	of, analyses := t.byName[x.Column].Type, x.Analyses()
 	if x.Target == IndexKeys {
 		of = of.Elems[0]
