@@ -1,10 +1,13 @@
 package coordinator
 
 import (
+	"bytes"
+	"slices"
 	"sync"
 
 	"nodedb/coordinator/readrepair"
 	"nodedb/vnodes/row"
+	"nodedb/vnodes/schema"
 	"nodedb/vnodes/storage"
 )
 
@@ -18,6 +21,17 @@ import (
 
 // maxOpenPartitions bounds the reads by key that one page leads to. Behind them it ends.
 const maxOpenPartitions = 128
+
+// openPartitionBytes bounds each of these reads, where whole partitions are open.
+const openPartitionBytes = 64 << 10
+
+// byStatics reports whether the index finds partitions. An open one is read whole then: a replica that was silent about it may have rows that nobody has named.
+func (op *readOp) byStatics() bool {
+	return slices.ContainsFunc(op.r.Table.Indexes, func(x *schema.Index) bool {
+		c, ok := op.r.Table.Column(x.Column)
+		return ok && x.Storage == op.spec.Match.Index && c.Kind == schema.Static
+	})
+}
 
 // byIndex reports whether replicas answer with what they found by an index.
 func (op *readOp) byIndex() bool { return op.spec.Match != nil }
@@ -42,6 +56,8 @@ func (op *readOp) settle() {
 		op.fail(err)
 		return
 	}
+	whole := op.byStatics()
+	open = slices.DeleteFunc(open, func(o readrepair.Open) bool { return !whole && len(o.Rows) == 0 })
 	if len(open) == 0 {
 		op.mu.Lock()
 		op.finish(agreed, nil)
@@ -54,6 +70,12 @@ func (op *readOp) settle() {
 	for i := range open {
 		r := &ReadRequest{Level: op.r.Level, Table: op.r.Table, Trace: op.r.Trace, Spec: storage.ReadSpec{
 			Storage: op.spec.Storage, Token: open[i].Token, Key: open[i].Key, Slices: rowsOf(open[i].Rows), Reverse: op.spec.Reverse, Now: op.spec.Now}}
+		if whole {
+			r.Spec.Slices, r.Spec.RowLimit, r.Spec.ByteLimit = op.spec.Slices, op.spec.RowLimit, openPartitionBytes
+			if a := op.spec.After; a != nil && bytes.Equal(a.Key, open[i].Key) {
+				r.Spec.After = a
+			}
+		}
 		op.c.startRead(op.ctx, r, op.until, 1, func(page []byte, err error) { s.read(i, page, err) })
 	}
 }

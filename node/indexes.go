@@ -13,7 +13,7 @@ func indexesOf(t *schema.Table) (list []storage.Index) {
 			continue
 		}
 		c, _ := t.Column(x.Column)
-		kept := storage.Index{ID: x.Storage, Table: t.Storage, Column: c.ID, Term: t.IndexTerm(x)}
+		kept := storage.Index{ID: x.Storage, Table: t.Storage, Column: c.ID, Static: c.Kind == schema.Static, Term: t.IndexTerm(x)}
 		if c.Kind != schema.Regular || c.Type.IsMultiCell() || x.Cuts() {
 			kept.Values = func(key, clustering []byte, v row.View, now int64) [][]byte {
 				return t.IndexValues(x, key, clustering, v, now)
@@ -29,3 +29,6 @@ func indexesOf(t *schema.Table) (list []storage.Index) {
 
 // Built is for system.built_views.
 func (c *cluster) Built(view row.StorageID) bool { return c.store.Built(view) }
+
+// Narrowest takes this node's entries for a sample of the ring's.
+func (c *cluster) Narrowest(leads []storage.Lead) int { return c.store.Narrowest(leads) }

@@ -11,7 +11,7 @@ import (
 type Open struct {
 	Token vnodes.Token
 	Key   []byte
-	Rows  [][]byte // their clustering keys
+	Rows  [][]byte // their clustering keys; none: only its header is open
 }
 
 // maxOpenRows bounds the rows of one partition that are open.
@@ -30,11 +30,11 @@ func Agree(pages [][]byte, reverse bool, most int) (page []byte, open []Open, er
 			w.stop = &row.Position{Token: w.token, Key: w.key}
 			break
 		}
-		rows, err := w.agree()
+		rows, alike, err := w.agree()
 		if err != nil {
 			return nil, nil, err
 		}
-		if len(rows) > 0 {
+		if len(rows) > 0 || !alike {
 			open = append(open, Open{w.token, w.key, rows})
 		}
 	}
@@ -42,7 +42,7 @@ func Agree(pages [][]byte, reverse bool, most int) (page []byte, open []Open, er
 }
 
 // agree writes the rows of the current partition that all cursors have alike, and gives the others. A header that differs leaves all rows open, since it has to be repaired, too.
-func (w *walk) agree() (open [][]byte, err error) {
+func (w *walk) agree() (open [][]byte, alike bool, err error) {
 	header, alike := w.cursors[w.here[0]].reader.HeaderBytes, len(w.here) == len(w.cursors)
 	for _, i := range w.here {
 		alike = alike && bytes.Equal(w.cursors[i].reader.HeaderBytes, header)
@@ -70,5 +70,5 @@ func (w *walk) agree() (open [][]byte, err error) {
 		}
 		return nil
 	})
-	return open, err
+	return open, alike, err
 }

@@ -85,3 +85,20 @@ func TestIndexRangeOfAReplicaThatMissedWrites(t *testing.T) {
 		s.want("SELECT c FROM check.t WHERE v > 1", "0")
 	})
 }
+
+// One replica has missed static values, another a row.
+func TestIndexOfStaticsOnReplicasThatDiffer(t *testing.T) {
+	tell(t, 3, 1, func(s story) {
+		s.must(consistency.All, "CREATE TABLE check.s (p int, c int, s int static, PRIMARY KEY (p, c)) WITH gc_grace_seconds = 1000")
+		s.must(consistency.All, "CREATE INDEX ON check.s (s)")
+		s.must(consistency.All, "UPDATE check.s SET s = 1 WHERE p = 3")
+		s.kill(3)
+		s.must(consistency.Quorum, "UPDATE check.s SET s = 1 WHERE p IN (1, 2)")
+		s.must(consistency.Quorum, "UPDATE check.s SET s = 2 WHERE p = 3")
+		s.allOn()
+		s.kill(2)
+		s.must(consistency.Quorum, "INSERT INTO check.s (p, c) VALUES (1, 5)")
+		s.allOn()
+		s.want("SELECT p, c FROM check.s WHERE s = 1", "1|5", "2|null")
+	})
+}

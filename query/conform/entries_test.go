@@ -13,15 +13,7 @@ func TestEntriesOfAllKinds(t *testing.T) {
 	const columns = "(k int, j int, c int, d int, n decimal, w text, s set<int>, l list<int>, m map<int, int>, PRIMARY KEY "
 	const other = "(d, k, c, j)"
 	const order = " WITH CLUSTERING ORDER BY (k DESC, c ASC, j ASC)"
-	r := rand.New(rand.NewPCG(1, 1))
-	fill := func(from ...string) string {
-		return strings.Map(func(c rune) rune {
-			if c == '#' {
-				return '0' + r.Int32N(3)
-			}
-			return c
-		}, from[r.IntN(len(from))])
-	}
+	fill := filler()
 	var steps []Step
 	var pairs []int
 	on := func(text, options string, tables ...string) {
@@ -55,6 +47,49 @@ func TestEntriesOfAllKinds(t *testing.T) {
 		on("SELECT * FROM t WHERE w LIKE '$%'", "page=2", first)
 		on("SELECT * FROM plain WHERE w > '$' AND w < '$ê' ALLOW FILTERING", "", first)
 	}
+	samePairs(t, steps, pairs)
+}
+
+// TestEntriesOfStatics asks the same of a table with indexes on static columns and of one without.
+func TestEntriesOfStatics(t *testing.T) {
+	fill := filler()
+	var steps []Step
+	var pairs []int
+	both := func(text, options string) {
+		for _, name := range []string{"t", "plain"} {
+			steps = append(steps, Step{Statement: strings.ReplaceAll(text, "$", name), Options: options})
+		}
+	}
+	both("CREATE TABLE $ (k int, c int, s int static, e set<int> static, v int, PRIMARY KEY (k, c))", "")
+	for i := range 600 {
+		if column, ok := map[int]string{30: "s", 40: "e", 300: "v"}[i]; ok {
+			steps = append(steps, Step{Statement: "CREATE INDEX ON t (" + column + ") USING 'sai'"})
+		}
+		both(fill("UPDATE $ SET s = #, e = {#} WHERE", "UPDATE $ SET e = e + {#}, v = # WHERE c = # AND", "UPDATE $ SET s = #, v = # WHERE c IN (#, #) AND", "DELETE s FROM $ WHERE",
+			"DELETE FROM $ WHERE", "DELETE FROM $ WHERE c = # AND", "DELETE FROM $ WHERE c > # AND")+fill(" k = 1##"), "")
+		pairs = append(pairs, len(steps))
+		what, limit, _ := strings.Cut(fill("*", "*", "count(*)", "*| LIMIT 3", "*| PER PARTITION LIMIT 1"), "|")
+		both("SELECT "+what+" FROM $ WHERE "+fill("s = #", "s >= #", "e CONTAINS #")+fill("", "", " AND v = #", " AND c > #", " AND k = 1##", " AND token(k) > 0")+
+			limit+" ALLOW FILTERING", fill("", "page=1", "page=2"))
+	}
+	samePairs(t, steps, pairs)
+}
+
+// filler gives what draws one of some texts, with a digit for each #.
+func filler() func(...string) string {
+	r := rand.New(rand.NewPCG(1, 1))
+	return func(from ...string) string {
+		return strings.Map(func(c rune) rune {
+			if c == '#' {
+				return '0' + r.Int32N(3)
+			}
+			return c
+		}, from[r.IntN(len(from))])
+	}
+}
+
+// samePairs runs steps, and holds the answers at pairs against those behind them.
+func samePairs(t *testing.T, steps []Step, pairs []int) {
 	got, err := answers(t.Context(), startNode(t, ""), "d", steps)
 	if err != nil {
 		t.Fatal(err)

@@ -8,6 +8,7 @@ import (
 	"nodedb/coordinator"
 	"nodedb/query/virtual"
 	"nodedb/vnodes/schema"
+	"nodedb/vnodes/storage"
 )
 
 // Cluster is what a plan runs on: the coordinator, the catalog and the metadata log, wired in node.
@@ -25,6 +26,11 @@ type Cluster interface {
 	Seconds() int64
 	// Topology describes the cluster for system.local and system.peers.
 	Topology() virtual.Topology
+}
+
+// prober is a Cluster that can tell which of several indexes leads to the fewest rows.
+type prober interface {
+	Narrowest(leads []storage.Lead) int
 }
 
 // nowReader is a Cluster that may have a page at hand: appended to buf[:0]. False: it has to be asked for by Read. The request is the caller's again.

@@ -414,7 +414,16 @@ func (w *walk) lead(spec *storage.ReadSpec) error {
 	if len(w.sel.Where.Filters) == 0 && w.sel.Where.Keys != nil || w.sel.Distinct {
 		return nil
 	}
-	return w.sel.Where.Lead(&w.r.env, spec)
+	leads, err := w.sel.Where.Leads(&w.r.env)
+	if len(leads) == 0 {
+		return err
+	}
+	best := leads[0]
+	if p, ok := w.r.x.cluster.(prober); ok && len(leads) > 1 {
+		best = leads[p.Narrowest(leads)]
+	}
+	spec.Match, spec.Between = best.Match, best.Between
+	return nil
 }
 
 // found limits how many rows replicas look for by an index: as many as are missing, and more each time that filters, or entries that lead nowhere, left too few.

@@ -11,11 +11,12 @@ import (
 	"nodedb/vnodes/types"
 )
 
-// Lead has replicas find rows by an index: by the first filter that asks for one term, else by the first that asks for a range. Whatever they find, all filters are applied to it once merged.
-func (w *Where) Lead(env *Env, spec *storage.ReadSpec) error {
+// Leads gives the ways in which replicas can find the rows by an index: single terms first, then ranges. Any one will do: all filters are applied to what it finds, once merged.
+func (w *Where) Leads(env *Env) ([]storage.Lead, error) {
 	if len(w.Table.Indexes) == 0 {
-		return nil
+		return nil, nil
 	}
+	var terms, ranges []storage.Lead
 	for _, r := range w.unkeyed() {
 		i := slices.IndexFunc(w.Table.Indexes, func(x *schema.Index) bool { return w.leads(x, r) })
 		if i < 0 {
@@ -23,23 +24,23 @@ func (w *Where) Lead(env *Env, spec *storage.ReadSpec) error {
 		}
 		want, err := r.Operand.eval(env, r.Columns)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		id := w.Table.Indexes[i].Storage
+		same := slices.IndexFunc(ranges, func(l storage.Lead) bool { return l.Match.Index == id })
 		switch one, low, high := r.sought(want[0]); {
 		case one != nil:
-			spec.Match, spec.Between = &storage.Match{Index: id, Value: one}, nil
-			return nil
+			terms = append(terms, storage.Lead{Match: &storage.Match{Index: id, Value: one}})
 		case low == nil && high == nil:
-		case spec.Match == nil:
-			spec.Match, spec.Between = &storage.Match{Index: id}, &storage.Between{Low: low, High: high}
-		case spec.Match.Index == id && low != nil:
-			spec.Between.Low = low
-		case spec.Match.Index == id:
-			spec.Between.High = high
+		case same < 0 || r.Op == cql.Like: // each pattern may be met by another word
+			ranges = append(ranges, storage.Lead{Match: &storage.Match{Index: id}, Between: &storage.Between{Low: low, High: high}})
+		case low != nil:
+			ranges[same].Between.Low = low
+		default:
+			ranges[same].Between.High = high
 		}
 	}
-	return nil
+	return append(terms, ranges...), nil
 }
 
 // leads reports whether all that satisfies a relation has an entry in an index.
@@ -48,6 +49,8 @@ func (w *Where) leads(x *schema.Index, r *Relation) bool {
 	case len(r.Columns) != 1 || !w.Table.Keeps(x):
 		return false
 	case col.Kind == schema.PartitionKey && len(w.Table.Statics) > 0: // statics without rows have no entry
+		return false
+	case col.Kind == schema.Static && w.Keys != nil: // it finds partitions, and these are named
 		return false
 	case r.Op == cql.Like:
 		return r.by == x

@@ -117,8 +117,8 @@ func (t *Table) withIndexes(epoch uint64, list []*Index) *Table {
 	return n
 }
 
-// Keeps reports whether nodes keep entries of an index. For the others they look at all rows: those of memory tables, statics and vectors.
+// Keeps reports whether nodes keep entries of an index. For the others they look at all rows: those of memory tables and vectors.
 func (t *Table) Keeps(x *Index) bool {
 	c, ok := t.Column(x.Column)
-	return ok && c.Kind != Static && c.Type.Kind != types.Vector && !t.Options.Memory
+	return ok && c.Type.Kind != types.Vector && !t.Options.Memory
 }

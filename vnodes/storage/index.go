@@ -20,6 +20,7 @@ type Index struct {
 	ID     row.StorageID // of the same numbers as tables', and never given again
 	Table  row.StorageID
 	Column row.ColumnID
+	Static bool // Column is one of the partition (indexstatic.go)
 	// Term appends what a value is found by. Values that CQL calls equal have one term; others may share it.
 	Term func(dst, value []byte) []byte
 	// Values gives what a row is found by at a time, where that is not the one cell of Column.
@@ -58,9 +59,12 @@ func (x *index) appendTerm(dst, value []byte) []byte {
 	return appendPrefix(dst, x.ID, vnodes.MinToken, term[:min(len(term), MaxTermBytes)])
 }
 
-// addEntries adds the entries of a row's cells to a batch. prefix is the partition's. key is scratch, which it gives back.
-func addEntries(b *pebble.Batch, indexes []*index, key, prefix, partition, clustering []byte, v row.View) []byte {
+// addEntries adds the entries of a row's cells, or of a partition's statics, to a batch. prefix is the partition's. key is scratch, which it gives back.
+func addEntries(b *pebble.Batch, indexes []*index, static bool, key, prefix, partition, clustering []byte, v row.View) []byte {
 	for _, x := range indexes {
+		if x.Static != static {
+			continue
+		}
 		key = x.entries(key, prefix, partition, clustering, v, func(key, value []byte) {
 			_ = b.Set(key, value, nil) // fails only for indexed batches
 		})
@@ -112,8 +116,12 @@ func (w *write) addEntries(tables *tableSet, ms []row.Mutation) {
 			continue
 		}
 		w.prefix = appendPrefix(w.prefix[:0], m.Storage, m.Token, m.Key)
+		if len(m.Header) > 0 {
+			header, _ := row.DecodeHeader(m.Header) // one that can't be read has no cells to be found by
+			key = addEntries(w.batch, *indexes, true, key, w.prefix, m.Key, nil, header.Static)
+		}
 		for j := range m.Rows {
-			key = addEntries(w.batch, *indexes, key, w.prefix, m.Key, m.Rows[j].Clustering, m.Rows[j].Fragment)
+			key = addEntries(w.batch, *indexes, false, key, w.prefix, m.Key, m.Rows[j].Clustering, m.Rows[j].Fragment)
 		}
 	}
 }

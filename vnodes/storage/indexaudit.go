@@ -133,7 +133,7 @@ func (a *audit) lookFor(one entry, missing *pebble.Batch) error {
 
 // lost looks again while nobody writes the row: it may have changed since its page was read, and the entry have been swept.
 func (a *audit) lost(one entry) (bool, error) {
-	stripe := a.e.stripeOf(&a.row)
+	stripe := a.e.stripeOf(a.x, &a.row)
 	stripe.Lock()
 	defer stripe.Unlock()
 	if stale, err := a.x.lacks(&a.row, one.key); stale || err != nil {

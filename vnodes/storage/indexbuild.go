@@ -234,9 +234,12 @@ func (b *build) add(batch *pebble.Batch) (stop *row.Position, err error) {
 		switch event {
 		case row.PagePartition:
 			prefix = appendPrefix(prefix[:0], b.x.Table, r.Token, r.Key)
+			if a := b.after; a == nil || !bytes.Equal(a.Key, r.Key) { // else the page before had these statics
+				b.key = addEntries(batch, []*index{b.x}, true, b.key, prefix, r.Key, nil, r.Header.Static)
+			}
 		case row.PageRow:
 			b.rows++
-			b.key = addEntries(batch, []*index{b.x}, b.key, prefix, r.Key, r.Clustering, r.Row)
+			b.key = addEntries(batch, []*index{b.x}, false, b.key, prefix, r.Key, r.Clustering, r.Row)
 		case row.PageEnd:
 			return r.Stop(), nil
 		}

@@ -45,7 +45,7 @@ func (r *reader) readTerms(from source, t *table) error {
 		return err
 	}
 	first, end := r.lower[storageBytes:], r.upper[storageBytes:] // end is empty at the table's
-	if r.resumed && bytes.Equal(r.lower, r.resumePrefix) {
+	if r.resumed && !m.index.Static && bytes.Equal(r.lower, r.resumePrefix) {
 		first = slices.Concat(first, r.from)
 	}
 	var places [][]byte

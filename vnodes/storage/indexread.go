@@ -28,6 +28,7 @@ type matcher struct {
 	end    []byte   // of a range of terms, which begins at term; nil: there is one
 	walks  bool     // over these entries; else over all rows
 	header bool     // the partition's header is still to be written
+	skips  bool     // the partition's statics don't have the value
 	slots  []uint16 // in inDoubt, of the partitions that entries led to
 	room   []byte   // scratch
 	found  int      // rows that passed
@@ -44,7 +45,7 @@ func (t *table) matcher(from source, spec *ReadSpec) *matcher {
 		return nil
 	}
 	i := slices.IndexFunc(*indexes, func(x *index) bool { return x.ID == spec.Match.Index })
-	if i < 0 {
+	if i < 0 || (*indexes)[i].Static && spec.Key != nil {
 		return nil
 	}
 	x := (*indexes)[i]
@@ -99,7 +100,7 @@ func (r *reader) readEntries(from source, t *table) error {
 	switch {
 	case r.spec.Key != nil:
 		lower = append(lower, r.firstRow()...)
-	case r.resumed && bytes.Equal(r.lower, r.resumePrefix):
+	case r.resumed && !r.match.index.Static && bytes.Equal(r.lower, r.resumePrefix):
 		lower = append(lower, r.from...)
 	}
 	it, err := from.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: r.match.entryBound(r.upper)})
@@ -125,6 +126,9 @@ func (r *reader) readEntry(t *table, place []byte) (err error) {
 	n := 0
 	if r.token, r.partitionKey, n = parseKey(r.partitionKey[:0], r.seek); n == 0 {
 		return unknownMarker(r.seek)
+	}
+	if r.match.index.Static {
+		return r.readFoundPartition(t, r.seek[:n])
 	}
 	if clustering := place[n-storageBytes:]; len(r.spec.Slices) > 0 && !slices.ContainsFunc(r.spec.Slices, func(s Slice) bool { return s.holds(clustering) }) {
 		r.work++

@@ -154,13 +154,17 @@ func (x *index) origin(one entry) []byte {
 }
 
 // stripeOf is the lock that writers of what r has located share.
-func (e *Engine) stripeOf(r *rowReader) *sync.RWMutex {
-	return &e.hot.stripes[xxhash.Sum64(slices.Concat(r.prefix, []byte{markerRow}, r.at.Clustering))%stripeCount]
+func (e *Engine) stripeOf(x *index, r *rowReader) *sync.RWMutex {
+	marker := byte(markerRow)
+	if x.Static {
+		marker = markerHeader
+	}
+	return &e.hot.stripes[xxhash.Sum64(slices.Concat(r.prefix, []byte{marker}, r.at.Clustering))%stripeCount]
 }
 
 // lacks reports whether the row that r has located has no such entry.
 func (x *index) lacks(r *rowReader, key []byte) (bool, error) {
-	v, err := r.read()
+	v, err := r.read(x.Static)
 	has := err != nil
 	x.entries(nil, r.prefix, r.at.Key, r.at.Clustering, v, func(own, _ []byte) { has = has || bytes.Equal(own, key) })
 	return !has, err
@@ -168,7 +172,7 @@ func (x *index) lacks(r *rowReader, key []byte) (bool, error) {
 
 // removeEntry deletes an entry unless its row has it again. It stays, too, while a write to the partition may yet be lost: no read may show that write by the entry's absence.
 func (e *Engine) removeEntry(x *index, r *rowReader, key []byte) error {
-	stripe := e.stripeOf(r)
+	stripe := e.stripeOf(x, r)
 	word := &e.doubt.slots[doubtSlot(x.Table, r.at.Token)].word
 	stripe.Lock()
 	defer stripe.Unlock()

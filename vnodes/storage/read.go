@@ -478,7 +478,7 @@ func (r *reader) beginPartition() error {
 			r.ok = r.cur.next()
 		}
 	}
-	if r.match != nil {
+	if r.match != nil && !r.takesWhole() {
 		r.match.header, r.staticLive = true, false
 		return nil
 	}
@@ -490,7 +490,7 @@ func (r *reader) beginPartition() error {
 // partition.
 func (r *reader) readRows() (outside bool, err error) {
 	switch {
-	case r.spec.NoRows && r.staticLive:
+	case r.spec.NoRows && r.staticLive, r.match != nil && r.match.skips:
 	case r.spec.Reverse:
 		err = r.readBackward()
 	default:
@@ -619,7 +619,7 @@ func (r *reader) row(clustering []byte) (done bool, err error) {
 		r.purged = r.purge.Row(r.purged[:0], value)
 		value = r.purged
 	}
-	if m := r.match; m != nil {
+	if m := r.match; m != nil && !m.index.Static {
 		if !m.passes(r.partitionKey, clustering, value, r.spec.Now) {
 			return r.rowTaken(clustering), nil
 		}

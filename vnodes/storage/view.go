@@ -192,7 +192,7 @@ func (v *viewReader) take(key, origin []byte) error {
 	}
 	v.work += entryWork
 	v.found.slots = append(v.found.slots, doubtSlot(x.Table, r.at.Token))
-	cells, err := r.read()
+	cells, err := r.read(false)
 	if err != nil {
 		return err
 	}
@@ -233,13 +233,16 @@ func (r *rowReader) locate(origin []byte) error {
 	return nil
 }
 
-// read gives that row as its partition's deletions leave it, until the next read; nil: there is none.
-func (r *rowReader) read() (v row.View, err error) {
+// read gives that row as its partition's deletions leave it, or the partition's statics, until the next read; nil: there is none.
+func (r *rowReader) read(statics bool) (v row.View, err error) {
 	spec := ReadSpec{Storage: r.t.id, Token: r.at.Token, Key: r.at.Key, Slices: []Slice{{r.at.Clustering, append(r.at.Clustering, 0)}}}
 	one := readers.Get().(*reader)
 	defer one.release()
 	if r.page, err = one.read(r.ctx, r.from, r.t, &spec, r.page); err != nil {
 		return nil, err
+	}
+	if statics {
+		return firstStatics(r.page)
 	}
 	return row.FirstRow(r.page)
 }
