@@ -237,6 +237,9 @@ func runOne(ctx context.Context, o *Options, admin *wire.Client, w *Workload, ha
 	if per := w.Table.perPartition; per > 0 { // whole partitions: what reads of them expect
 		r.rows = (r.rows + per - 1) / per * per
 	}
+	if w.Table == vectorTable {
+		r.nearest = trueNeighbours(r.rows)
+	}
 	if r.sessions, err = connect(ctx, o, w.Table.statements(o.Keyspace)); err != nil {
 		return nil, err
 	}
@@ -246,11 +249,15 @@ func runOne(ctx context.Context, o *Options, admin *wire.Client, w *Workload, ha
 
 // makeTable makes the keyspace, and an empty table.
 func makeTable(ctx context.Context, o *Options, admin *wire.Client, t *Table) error {
-	for _, cql := range []string{
+	statements := []string{
 		fmt.Sprintf(`CREATE KEYSPACE IF NOT EXISTS "%s" WITH replication = {'class': 'SimpleStrategy', 'replication_factor': %d}`, o.Keyspace, o.Replication),
 		fmt.Sprintf(`DROP TABLE IF EXISTS "%s".%s`, o.Keyspace, t.Name),
 		t.create(o.Keyspace),
-	} {
+	}
+	for _, column := range t.indexes {
+		statements = append(statements, fmt.Sprintf(`CREATE INDEX ON "%s".%s (%s) USING 'sai'`, o.Keyspace, t.Name, column))
+	}
+	for _, cql := range statements {
 		if _, err := admin.Query(ctx, cql, nil); err != nil {
 			return fmt.Errorf("%w: %s: %w", ErrServer, cql, err)
 		}

@@ -295,3 +295,18 @@ func TestOptions(t *testing.T) {
 		}
 	}
 }
+
+// TestRowsThatIndexesMiss are wrong answers, and of vectors less recall.
+func TestRowsThatIndexesMiss(t *testing.T) {
+	addr := startNode(t, 1)
+	for name, table := range map[string]string{"index-1k": "indexed", "index-range": "indexed", "index-and": "indexed", "vector": "vectors"} {
+		o := Options{Hosts: []string{addr}, Workloads: []string{name}, Ops: 200, Rows: 20, Seconds: time.Minute}
+		for _, o.Keep = range []bool{false, true} {
+			r, err := Run(t.Context(), o)
+			if missed := errors.Is(err, ErrWrong) || name == "vector" && *r.Results[0].Recall < 1; missed != o.Keep {
+				t.Errorf("%s, rows deleted %t: %v", name, o.Keep, err)
+			}
+			ask(t, addr, "DELETE FROM nodedb_bench."+table+" WHERE id IN (1, 5, 9, 13, 17)")
+		}
+	}
+}

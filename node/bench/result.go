@@ -23,6 +23,7 @@ type Result struct {
 	ServerRSS int64              `json:"server_resident_bytes,omitempty"`
 	Latency   Latency            `json:"latency"`
 	ByKind    map[string]Latency `json:"latency_by_kind,omitempty"` // where there are several
+	Recall    *float64           `json:"recall,omitempty"`          // of vectors: the share of the true neighbours that came
 
 	first error
 }
@@ -50,8 +51,10 @@ func (r *run) collect(p *phase, wall time.Duration, used usage) *Result {
 	for _, s := range p.mix {
 		kinds[s.Kind] = hdrhistogram.New(1, maxLatency.Microseconds(), digits)
 	}
+	var sought, recalled int64
 	for _, w := range r.workers {
 		w.mu.Lock()
+		sought, recalled = sought+w.mu.sought, recalled+w.mu.recalled
 		res.Ops += w.mu.ops
 		res.Failed += w.mu.failed
 		res.Wrong += w.mu.wrong
@@ -63,6 +66,9 @@ func (r *run) collect(p *phase, wall time.Duration, used usage) *Result {
 			all.Merge(h)
 		}
 		w.mu.Unlock()
+	}
+	if sought > 0 {
+		res.Recall = new(float64(recalled) / float64(sought))
 	}
 	res.Latency = latencyOf(all)
 	if len(p.mix) > 1 {
@@ -101,6 +107,11 @@ func (r *Report) Print(out io.Writer) error {
 		l := res.Latency
 		fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%.1f\t%.2f\t%.2f\t%.2f\t%.2f\t%.2f\t%d\t%d\t%d\t%d\t\n", res.Workload, res.InFlight, rate(res.OpsPerSec), server, res.ClientCPU,
 			l.Mean/1000, millis(l.P50), millis(l.P99), millis(l.P999), millis(l.Max), res.ServerRSS>>20, res.Ops, res.Failed, res.Wrong)
+	}
+	for i := range r.Results {
+		if res := &r.Results[i]; res.Recall != nil {
+			fmt.Fprintf(w, "%s: recall of the nearest %d is %.3f\n", res.Workload, neighbours, *res.Recall)
+		}
 	}
 	return w.Flush()
 }

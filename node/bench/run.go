@@ -15,7 +15,8 @@ type run struct {
 	o        *Options
 	w        *Workload
 	rows     int64
-	flights  *flightSums // what queries over all flights have to give
+	flights  *flightSums   // what queries over all flights have to give
+	nearest  [][]neighbour // and those for vectors
 	sessions []session
 	workers  []*worker
 	space    *rowSpace

@@ -24,6 +24,9 @@ type Table struct {
 	perPartition int64
 	// conditional writes: rows are inserted IF NOT EXISTS, and updated IF EXISTS.
 	conditional bool
+	// indexes are the columns that have a storage-attached index; more adds their values of row n, behind its fields.
+	indexes []string
+	more    func(o *op, n int64)
 
 	// A table whose rows are not numbered: its statements, with %s for its name; what makes it; what writes its rows.
 	fixed []string

@@ -49,6 +49,7 @@ var targets = []target{
 	cpuTarget(1, "insert", 1./3), opsTarget(1, "insert", "batch", 5), cpuTarget(1, "read", 1./6),
 	cpuTarget(1, "a", 1./4), cpuTarget(1, "b", 1./4), cpuTarget(1, "c", 1./4), cpuTarget(1, "d", 1./4), cpuTarget(1, "e", 1./4), cpuTarget(1, "f", 1./4),
 	cpuTarget(1, "count", 1./20), cpuTarget(1, "group", 1./20), cpuTarget(1, "paged", 1./10),
+	cpuTarget(1, "index-insert", 1./3), cpuTarget(1, "index-1k", 1./4), cpuTarget(1, "index-1m", 1./4), cpuTarget(1, "index-range", 1./4), cpuTarget(1, "index-and", 1./4),
 	cpuTarget(3, "insert", 1./5), cpuTarget(3, "read", 1./6), opsTarget(3, "load", "", 5),
 }
 

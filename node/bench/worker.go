@@ -49,6 +49,8 @@ type worker struct {
 		wrong   int64
 		first   error // what failed first
 		latency map[*kind]*hdrhistogram.Histogram
+
+		sought, recalled int64 // true neighbours of vectors, and those of them that came
 	}
 }
 
@@ -88,6 +90,7 @@ func (w *worker) enter(p *phase, first time.Time) {
 	defer w.mu.Unlock()
 	w.mu.phase, w.mu.ended, w.mu.due = p, false, first
 	w.mu.ops, w.mu.failed, w.mu.wrong, w.mu.first = 0, 0, 0, nil
+	w.mu.sought, w.mu.recalled = 0, 0
 	w.mu.latency = map[*kind]*hdrhistogram.Histogram{}
 	for _, s := range p.mix {
 		w.mu.latency[s.Kind] = hdrhistogram.New(1, maxLatency.Microseconds(), digits)

@@ -61,6 +61,12 @@ var Workloads = []*Workload{
 	{"lwt-hot", "update one row IF EXISTS, all at once", claimTable, 1, uniform, []Share{{100, update}}, 0, nil},
 	{"counter", "add 1 to one of 100,000 counters", countTable, 100_000, zipfian, []Share{{100, increment}}, 0, nil},
 	{"counter-hot", "add 1 to one counter, all at once", countTable, 1, uniform, []Share{{100, increment}}, 0, nil},
+	{"index-insert", "insert rows of 100 bytes into a table with three indexes", indexTable, 0, uniform, []Share{{100, insert}}, 0, nil},
+	{"index-1k", "the first 100 rows by an index of 1,000 values", indexTable, indexRows, uniform, []Share{{100, findFew}}, 0, nil},
+	{"index-1m", "one row by an index of 1,000,000 values", indexTable, indexRows, uniform, []Share{{100, findOwn}}, 0, nil},
+	{"index-range", "100 rows by a range of an index", indexTable, indexRows, uniform, []Share{{100, findRange}}, 0, nil},
+	{"index-and", "10 rows by two indexes, of 100 and of 1,000 values", indexTable, indexRows, uniform, []Share{{100, findTwo}}, 0, nil},
+	{"vector", "the 10 nearest of vectors of 128 floats, in 100 clusters; with recall", vectorTable, 100_000, uniform, []Share{{100, findNear}}, 1, nil},
 	{"load", "write all 336,776 flights from CSV, as `nodedb load` does; an operation is a row", flightsTable, 0, "", nil, 0, nil},
 	{"count", "count(*) of all flights", flightsTable, 0, "", []Share{{100, count}}, 1, nil},
 	{"group", "all flights, GROUP BY origin, day", flightsTable, 0, "", []Share{{100, group}}, 1, nil},
@@ -214,6 +220,9 @@ func (o *op) addRow(n int64) {
 	o.key, _ = t.key(o.key[:0], n)
 	for field := range t.Fields {
 		o.addValue(field)
+	}
+	if t.more != nil {
+		t.more(o, n)
 	}
 }
 
