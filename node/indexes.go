@@ -1,6 +1,7 @@
 package node
 
 import (
+	"nodedb/vnodes"
 	"nodedb/vnodes/row"
 	"nodedb/vnodes/schema"
 	"nodedb/vnodes/storage"
@@ -32,3 +33,16 @@ func (c *cluster) Built(view row.StorageID) bool { return c.store.Built(view) }
 
 // Narrowest takes this node's entries for a sample of the ring's.
 func (c *cluster) Narrowest(leads []storage.Lead) int { return c.store.Narrowest(leads) }
+
+// SameOwners gives the last token up to which what follows a token has the same owners.
+func (c *cluster) SameOwners(keyspace string, after vnodes.Token) vnodes.Token {
+	place, _, ok := c.View().Placement(keyspace)
+	if !ok {
+		return vnodes.MaxToken // the read will say that it is gone
+	}
+	_, end := place.Run(after)
+	return end
+}
+
+// BuiltShare is for system_views.index_builds.
+func (c *cluster) BuiltShare(id row.StorageID) float64 { return c.store.BuiltShare(id) }

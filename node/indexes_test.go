@@ -1,9 +1,12 @@
 package node
 
 import (
+	"bytes"
 	"context"
 	"fmt"
+	"sync"
 	"testing"
+	"time"
 
 	"nodedb/coordinator"
 	"nodedb/coordinator/consistency"
@@ -16,19 +19,31 @@ import (
 type watched struct {
 	*cluster
 	reads []storage.ReadSpec
+	hold  bool // the second read is answered only once the third is asked for
+	held  func()
 }
 
 func (w *watched) Read(ctx context.Context, r *coordinator.ReadRequest, done func([]byte, error)) {
 	w.reads = append(w.reads, r.Spec)
+	switch {
+	case w.hold && len(w.reads) == 2:
+		w.held = sync.OnceFunc(func() { w.cluster.Read(ctx, r, done) })
+		context.AfterFunc(ctx, w.held)
+		return
+	case w.hold && len(w.reads) == 3:
+		w.held()
+	}
 	w.cluster.Read(ctx, r, done)
 }
 
 func (w *watched) query(t *testing.T, cql string) *query.Result {
 	t.Helper()
 	w.reads = nil
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
 	var o query.Options
 	o.Exec.Guardrails = new(config.Default().Guardrails)
-	res, err := query.NewEngine(w, o).Query(t.Context(), &query.Session{}, cql, &query.Params{Level: consistency.One})
+	res, err := query.NewEngine(w, o).Query(ctx, &query.Session{}, cql, &query.Params{Level: consistency.One})
 	if err != nil {
 		t.Fatalf("%s: %v", cql, err)
 	}
@@ -57,5 +72,25 @@ func TestTheNarrowestIndexLeads(t *testing.T) {
 		if _, x := w.Catalog().Keyspaces["k"].Index(c.index); w.reads[0].Match.Index != x.Storage || res.RowCount != c.rows {
 			t.Errorf("%+v: %d rows by index %d", c, res.RowCount, w.reads[0].Match.Index)
 		}
+	}
+}
+
+func TestIndexesAskTheRingInWaves(t *testing.T) {
+	n := startThree(t)[0]
+	ask, w := asker(t, n), &watched{cluster: n.cluster}
+	ask("CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}", "CREATE TABLE k.t (p int PRIMARY KEY, v int)", "CREATE INDEX ON k.t (v)")
+	for p := range 100 {
+		ask(fmt.Sprintf("INSERT INTO k.t (p, v) VALUES (%d, 1)", p))
+	}
+	all, runs := w.query(t, "SELECT p FROM k.t"), len(w.reads)
+	w.hold = true
+	if got := w.query(t, "SELECT p FROM k.t WHERE v = 1"); !bytes.Equal(got.Rows, all.Rows) || len(w.reads) != runs {
+		t.Errorf("%d rows by %d reads, want %d by %d", got.RowCount, len(w.reads), all.RowCount, runs)
+	}
+	if got := w.query(t, "SELECT p FROM k.t WHERE v = 1 LIMIT 5"); got.RowCount != 5 || !bytes.HasPrefix(all.Rows, got.Rows) || len(w.reads) >= runs {
+		t.Errorf("%d rows by %d reads of %d", got.RowCount, len(w.reads), runs)
+	}
+	if ask("SELECT * FROM system_views.index_builds WHERE built = true AND percent = 100 ALLOW FILTERING") != 1 {
+		t.Error("the index isn't shown as built")
 	}
 }

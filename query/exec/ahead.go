@@ -28,6 +28,7 @@ type ahead struct {
 	next  vnodes.Token
 	end   vnodes.Token
 	queue []part
+	ring  placer // of waves: parts end where owners change
 }
 
 // part is a part whose first page is being read.
@@ -46,13 +47,24 @@ func (w *walk) readAhead(spec *storage.ReadSpec) {
 	}
 }
 
+// readInWaves begins once a read by an index has left its first owners without filling the page. Each part that is taken lets one more be read at the same time, so
+// they double with each round trip, up to maxAhead.
+func (w *walk) readInWaves(spec *storage.ReadSpec) {
+	ring, ok := w.r.x.cluster.(placer)
+	if at := spec.After; ok && w.reads > 1 && spec.Key == nil && at != nil && endsAt(at, at.Token) {
+		a := &ahead{w: w, ring: ring, most: 2, first: true, end: spec.Range.End}
+		a.part = a.behind(at.Token)
+		a.next, w.ahead = a.part, a
+	}
+}
+
 // fetch gives the next page: of the current part, or the first of the next one. spec says where the walk is.
 func (a *ahead) fetch(spec *storage.ReadSpec) ([]byte, error) {
 	if !a.first {
 		a.first = true
 		return a.w.await(a.w.begin(spec))
 	}
-	if a.span == 0 {
+	if a.span == 0 && a.ring == nil {
 		a.cut(spec.After.Token)
 	}
 	if len(a.queue) > 0 && endsAt(spec.After, a.part) {
@@ -84,6 +96,10 @@ const maxParts = 1 << 16
 
 // learn makes the next parts longer or shorter by how many pages the current one took.
 func (a *ahead) learn() {
+	if a.ring != nil {
+		a.most = min(a.most+1, maxAhead)
+		return
+	}
 	if a.span /= 2; a.pages <= 1 {
 		a.span *= 4
 	}
@@ -93,6 +109,9 @@ func (a *ahead) learn() {
 
 // behind gives the end of a part that begins at a token.
 func (a *ahead) behind(at vnodes.Token) vnodes.Token {
+	if a.ring != nil {
+		return min(a.end, a.ring.SameOwners(a.w.sel.Table.Keyspace, at))
+	}
 	if uint64(a.end-at) <= a.span {
 		return a.end
 	}

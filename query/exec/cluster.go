@@ -7,6 +7,7 @@ import (
 
 	"nodedb/coordinator"
 	"nodedb/query/virtual"
+	"nodedb/vnodes"
 	"nodedb/vnodes/schema"
 	"nodedb/vnodes/storage"
 )
@@ -31,6 +32,11 @@ type Cluster interface {
 // prober is a Cluster that can tell which of several indexes leads to the fewest rows.
 type prober interface {
 	Narrowest(leads []storage.Lead) int
+}
+
+// placer is a Cluster that knows the last token up to which what follows a token has the same owners.
+type placer interface {
+	SameOwners(keyspace string, after vnodes.Token) vnodes.Token
 }
 
 // nowReader is a Cluster that may have a page at hand: appended to buf[:0]. False: it has to be asked for by Read. The request is the caller's again.

@@ -454,6 +454,9 @@ func (w *walk) fetch(spec *storage.ReadSpec) ([]byte, error) {
 		w.tombstones = 0 // else no large table could be counted
 	}
 	w.moveOut()
+	if spec.Match != nil && w.ahead == nil {
+		w.readInWaves(spec)
+	}
 	if w.ahead != nil {
 		return w.ahead.fetch(spec)
 	}

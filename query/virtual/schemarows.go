@@ -274,6 +274,29 @@ func builtViewRows(e *emitter) error {
 	})
 }
 
+// indexBuildRows shows an index that needs no entries as built.
+func indexBuildRows(e *emitter) error {
+	b, knows := e.src.(interface{ BuiltShare(row.StorageID) float64 })
+	return e.eachTable(func(t *schema.Table) (err error) {
+		add := func(kind, name string, id row.StorageID, kept bool) {
+			share := 1.0
+			if knows && kept {
+				share = b.BuiltShare(id)
+			}
+			if err == nil {
+				err = e.row(fields{"keyspace_name": text(t.Keyspace), "table_name": text(t.Name), "name": text(name), "kind": text(kind), "built": boolean(share == 1), "percent": integer(int32(100 * share))})
+			}
+		}
+		for _, x := range t.Indexes {
+			add("index", x.Name, x.Storage, t.Keeps(x))
+		}
+		for _, v := range t.Views {
+			add("view", v.Name, v.Storage, true)
+		}
+		return err
+	})
+}
+
 func maskRows(e *emitter) error { return cmp.Or(e.eachTable(e.masksOf), e.eachView(e.masksOf)) }
 
 func (e *emitter) masksOf(t *schema.Table) (err error) {

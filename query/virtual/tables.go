@@ -236,6 +236,13 @@ var definitions = []definition{
 		statement text
 		username text
 		waits_for_client boolean`},
+	{"system_views", "index_builds", "how far this node has built each index and materialized view", `
+		keyspace_name text partition_key
+		table_name text clustering
+		name text clustering
+		kind text clustering
+		built boolean
+		percent int`},
 	{"system_views", "anti_entropy", "when all replicas of this node's ranges last agreed, and what differed", `
 		keyspace_name text partition_key
 		table_name text partition_key

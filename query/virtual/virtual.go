@@ -80,6 +80,7 @@ func init() { // not in the declaration: the rows of system_schema go through ke
 		"system_traces.sessions":        sessionRows,
 		"system_views.anti_entropy":     antiEntropyRows,
 		"system_views.clients":          clientRows,
+		"system_views.index_builds":     indexBuildRows,
 		"system_views.settings":         settingRows,
 		"system_views.sql_queries":      queryRows,
 		"system_virtual_schema.columns": virtualColumnRows,

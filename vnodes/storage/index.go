@@ -47,9 +47,10 @@ type index struct {
 
 // indexState outlasts changes of the schema that leave the index as it is.
 type indexState struct {
-	ready atomic.Bool // all rows have their entries
-	gone  atomic.Bool // the index was dropped: its entries may be, too
-	since time.Time   // when this process heard of it
+	ready atomic.Bool   // all rows have their entries
+	gone  atomic.Bool   // the index was dropped: its entries may be, too
+	place atomic.Uint64 // how many tokens its build has passed
+	since time.Time     // when this process heard of it
 }
 
 // appendTerm appends the prefix that all entries of a value share.

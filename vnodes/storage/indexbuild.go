@@ -193,8 +193,22 @@ func (b *build) reached(entry []byte) (done bool, err error) {
 	done, b.after, err = parseIndexEntry(entry)
 	if done {
 		b.x.ready.Store(true)
+	} else if b.after != nil {
+		b.x.place.Store(uint64(b.after.Token - vnodes.MinToken))
 	}
 	return done, err
+}
+
+// BuiltShare says how far the build of an index or a view has come through the tokens: from 0 to 1, which only one has that is ready.
+func (e *Engine) BuiltShare(id row.StorageID) float64 {
+	switch x := e.tables.Load().indexes[id]; {
+	case x == nil:
+		return 0
+	case x.ready.Load():
+		return 1
+	default:
+		return float64(x.place.Load()>>32) / (1 << 32)
+	}
 }
 
 // built reports whether the index is ready, by what the store says of it.

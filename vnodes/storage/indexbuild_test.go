@@ -221,3 +221,24 @@ func TestABuiltIndexWaitsForNoOther(t *testing.T) {
 		check(t, e.Close())
 	})
 }
+
+func TestABuildSaysHowFarItIs(t *testing.T) {
+	e := openTest(t, disk.Crashable())
+	defer func() { check(t, e.Close()) }()
+	for i := range buildRows + 1 {
+		m := insert(testTable, "k", fmt.Sprint(i), 1, "v")
+		m.Token = 0 // the middle of the ring
+		apply(t, e, m)
+	}
+	shares := make(chan float64, 2)
+	disable, err := fault.Enable("storage/build-page", func() error {
+		shares <- e.BuiltShare(plainIndex.ID)
+		return nil
+	})
+	check(t, err)
+	defer disable()
+	check(t, e.SetTables(map[row.StorageID]TableKind{testTable: OnDisk}, plainIndex.ID, plainIndex))
+	if first, second := <-shares, <-shares; first != 0 || second != 0.5 {
+		t.Errorf("%v, then %v; want 0, then 0.5", first, second)
+	}
+}
