@@ -103,6 +103,10 @@ func registerConversions(arg *types.Type) {
 		}})
 	}
 	named(Function{Name: "to_unix_timestamp", Monotonic: true, Args: one, Result: types.BigintType, Call: toMillis})
+	if arg == types.TimeuuidType { // by the names that Cassandra had until 4.1
+		register(&Function{Name: "dateof", Monotonic: true, Args: one, Result: types.TimestampType, Call: toMillis},
+			&Function{Name: "unixtimestampof", Monotonic: true, Args: one, Result: types.BigintType, Call: toMillis})
+	}
 }
 
 func toMillis(_ *Env, e *Expr, args [][]byte) ([]byte, error) {

@@ -3,6 +3,7 @@ package plan
 import (
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"nodedb/query/cql"
@@ -77,6 +78,17 @@ func checkSAI(p cql.Property, m map[string]string) error {
 	for _, name := range slices.Sorted(maps.Keys(m)) {
 		switch name {
 		case "case_sensitive", "normalize", "ascii":
+			if !strings.EqualFold(m[name], "true") && !strings.EqualFold(m[name], "false") {
+				return at(p, "Illegal value for boolean option '%s': %s", name, m[name])
+			}
+		case "maximum_node_connections", "construction_beam_width": // of a graph, as the next: an exact search has none
+			if n, err := strconv.Atoi(m[name]); err != nil || n < 1 {
+				return at(p, "%s must be a positive integer, got %s", name, m[name])
+			}
+		case "optimize_for":
+			if !strings.EqualFold(m[name], "latency") && !strings.EqualFold(m[name], "recall") {
+				return at(p, "optimize_for '%s' was not recognized; there are LATENCY and RECALL", m[name])
+			}
 		case similarityOption:
 			if similarities[strings.ToLower(m[name])] == nil {
 				return at(p, "Similarity function %s was not recognized; there are %s", m[name], strings.Join(slices.Sorted(maps.Keys(similarities)), ", "))
@@ -89,7 +101,7 @@ func checkSAI(p cql.Property, m map[string]string) error {
 }
 
 func checkSASI(p cql.Property, m map[string]string) error {
-	switch mode := m["mode"]; mode {
+	switch mode := m["mode"]; strings.ToUpper(mode) {
 	case "", "PREFIX", "CONTAINS", "SPARSE":
 	default:
 		return coded(wire.CodeConfig, p, "Incorrect index mode: %s; there are PREFIX, CONTAINS and SPARSE", mode)

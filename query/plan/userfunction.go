@@ -45,7 +45,8 @@ func typesOf(args []*Expr) (list []string) {
 
 // usersOwn gives the functions and aggregates of users that a name means. Without a keyspace it means a built-in one first, then those beside the table.
 func (c *compiler) usersOwn(n cql.Name) (k *schema.Keyspace, list []*schema.Function) {
-	if c.table == nil || n.Keyspace == "" && (IsFunction(n.Name) || isAggregate(n.Name)) {
+	retired := n.Name == "dateof" || n.Name == "unixtimestampof" // Cassandra 5 has neither, so users have made their own
+	if c.table == nil || n.Keyspace == "" && !retired && (IsFunction(n.Name) || isAggregate(n.Name)) {
 		return nil, nil
 	}
 	k, ok := c.schema.Keyspace(cmp.Or(n.Keyspace, c.table.Keyspace))
