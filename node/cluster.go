@@ -149,7 +149,7 @@ func (c *cluster) ChangeSchema(ctx context.Context, ch *schema.Change) (target s
 // known refuses the first index or role while the release of a live member doesn't know such entries: it would stop. Who drops one finds it, or there is nothing
 // to decide.
 func (c *cluster) known(ctx context.Context, st *metalog.State, ch *schema.Change, version byte) error {
-	what, is := map[schema.Op]string{schema.CreateIndex: "Indexes", schema.CreateRole: "Roles"}[ch.Op]
+	what, is := map[schema.Op]string{schema.CreateIndex: "Indexes", schema.CreateRole: "Roles", schema.CreateSQLView: "Views"}[ch.Op]
 	if !is {
 		return nil
 	}

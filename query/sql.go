@@ -66,7 +66,7 @@ func (e *Engine) Renew(p *plan.Plan) (*plan.Plan, error) {
 	if body, ok := p.Body.(*sql.Statement); ok {
 		return e.planSQL(p.Text, p.Session, body.Hints)
 	}
-	return e.planCQL(p.Text, p.Session)
+	return e.plan(p.Text, p.Session)
 }
 
 // Run runs a plan of PlanSQL.

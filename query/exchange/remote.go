@@ -51,6 +51,9 @@ func (r *Runner) fingerprint(p *plan.Plan) uint64 {
 	for _, s := range p.Body.(*sql.Statement).Scans {
 		b = fmt.Append(b, flow.Outputs(s), len(s.Where))
 	}
+	for _, definition := range p.Body.(*sql.Statement).Views {
+		b = append(b, definition...)
+	}
 	return xxhash.Sum64(b)
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -134,6 +135,26 @@ func (o *description) keyspace(ks *schema.Keyspace, only bool) {
 	for _, t := range sorted(ks.Tables) {
 		o.table(ks.Tables[t])
 	}
+	seen := map[string]bool{}
+	for _, name := range sorted(ks.SQLViews) {
+		o.sqlView(ks, name, seen)
+	}
+}
+
+// viewNames finds what may be the name of a view in a query.
+var viewNames = regexp.MustCompile(`\w+`)
+
+// sqlView describes a view once, behind those that its text names.
+func (o *description) sqlView(ks *schema.Keyspace, name string, seen map[string]bool) {
+	if seen[name] || ks.SQLViews[name] == "" {
+		return
+	}
+	seen[name] = true
+	for _, word := range viewNames.FindAllString(ks.SQLViews[name], -1) {
+		o.sqlView(ks, word, seen)
+		o.sqlView(ks, strings.ToLower(word), seen)
+	}
+	o.row(ks.Name, "view", name, ks.CreateSQLView(name))
 }
 
 // table describes a table and its indexes.
@@ -206,6 +227,9 @@ func (o *description) named(all map[string]*schema.Keyspace) error {
 	}
 	if v := ks.View(n.Name); v != nil && (kind == "materialized view" || kind == "") {
 		o.view(v)
+	}
+	if ks.SQLViews[n.Name] != "" && kind == "" {
+		o.row(name, "view", n.Name, ks.CreateSQLView(n.Name))
 	}
 	if o.functions(ks, kind, n.Name); o.count > 0 {
 		return nil

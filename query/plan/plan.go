@@ -250,6 +250,9 @@ func (c *compiler) lookup(n cql.Name) (*schema.Table, error) {
 	if !ok {
 		t = k.View(n.Name)
 	}
+	if t == nil && k.SQLViews[n.Name] != "" {
+		return nil, at(n, "%s.%s is a view: it can only be read, by SQL's SELECT", ks, n.Name)
+	}
 	if t == nil {
 		return nil, at(n, "table %s.%s does not exist%s", ks, n.Name, meant(n.Name, slices.Collect(maps.Keys(k.Tables))))
 	}

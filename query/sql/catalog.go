@@ -10,7 +10,6 @@ import (
 
 	"nodedb/query/flow"
 	"nodedb/query/sql/syntax"
-	"nodedb/vnodes/schema"
 	"nodedb/vnodes/types"
 )
 
@@ -73,7 +72,8 @@ var catalogs = map[string]string{
 
 func objectID(path ...string) int64 { return int64(crc32.ChecksumIEEE([]byte(quote(path...)))) }
 
-func catalogRows(c *schema.Catalog, row func(table string, values ...any)) {
+func (b *binder) catalogRows(wanted string, row func(table string, values ...any)) {
+	c := b.schema.Catalog
 	row("pg_namespace", 11, "pg_catalog")
 	for _, p := range PostgresTypes {
 		row("pg_type", p.OID, p.Name)
@@ -91,6 +91,18 @@ func catalogRows(c *schema.Catalog, row func(table string, values ...any)) {
 				row("pg_attribute", objectID(ks, name), col.Name, i+1, p.OID, required)
 			}
 		}
+		for _, name := range slices.Sorted(maps.Keys(c.Keyspaces[ks].SQLViews)) {
+			row("tables", ks, name, "VIEW")
+			row("pg_class", objectID(ks, name), name, objectID(ks), "v")
+			if wanted != "columns" && wanted != "pg_attribute" {
+				continue
+			}
+			for i, f := range b.viewColumns(c.Keyspaces[ks], name) {
+				p := PostgresTypeOf(f.Type)
+				row("columns", ks, name, f.name, i+1, p.Long, p.Name, "YES")
+				row("pg_attribute", objectID(ks, name), f.name, i+1, p.OID, false)
+			}
+		}
 	}
 }
 
@@ -104,7 +116,7 @@ func (b *binder) catalog(f *syntax.From) (r relation, ok bool) {
 		flow.Failf("of PostgreSQL's catalog there are only %s", strings.Join(slices.Sorted(maps.Keys(catalogs)), ", "))
 	}
 	var rows [][]any
-	catalogRows(b.schema.Catalog, func(table string, values ...any) {
+	b.catalogRows(f.Name, func(table string, values ...any) {
 		if table == f.Name {
 			rows = append(rows, values)
 		}
@@ -156,7 +168,7 @@ func (b *binder) ofCatalog(name string, args []*flow.Expr) *flow.Expr {
 		if args = append(args[:1], flow.Integer(-1)); !ok {
 			return constant(boolean, "true") // who is in no keyspace is shown all
 		}
-		for name := range ks.Tables {
+		for _, name := range slices.AppendSeq(slices.Collect(maps.Keys(ks.Tables)), maps.Keys(ks.SQLViews)) {
 			args = append(args, flow.Integer(objectID(ks.Name, name)))
 		}
 		return b.function("IN", args...)

@@ -29,6 +29,9 @@ func (b *binder) from(f *syntax.From, s *scope) relation {
 			return b.read(d).named(f)
 		}
 	}
+	if r, ok := b.view(f); ok {
+		return r.named(f)
+	}
 	if r, ok := b.catalog(f); ok {
 		return r.named(f)
 	}

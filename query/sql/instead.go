@@ -1,6 +1,7 @@
 package sql
 
 import (
+	"cmp"
 	"errors"
 	"regexp"
 
@@ -46,6 +47,9 @@ func Instead(refusal error, text string, s *plan.Schema, keyspace string) (*plan
 	sel, ok := asCQL.Statement.(*cql.Select)
 	if !ok || bad != nil || sel.JSON {
 		return nil, refusal
+	}
+	if s.Catalog.SQLView(cmp.Or(sel.Table.Keyspace, keyspace), sel.Table.Name) != "" {
+		return Prepare(text, parsed, s, keyspace, nil)
 	}
 	sel.AllowFiltering = true
 	if _, err = plan.Prepare(asCQL, s, keyspace); err == nil {

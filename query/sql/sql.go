@@ -34,6 +34,7 @@ type Statement struct {
 	Groups           bool       // it has GROUP BY
 	Insert           *plan.Plan // takes each row; nil: they are the result
 	Steps            []string   // of CREATE TABLE … AS: the statements to run in its place
+	Views            []string   // the definitions of those that it reads
 
 	columns []*flow.Expr // all, by their numbers
 }
@@ -56,13 +57,20 @@ type binder struct {
 	readers map[*flow.Shared]int
 	parts   int
 	defines *syntax.From // the innermost definition of WITH that is being bound
+	within  []string     // the views that are
+	listing bool         // only the columns of a view are asked for
+}
+
+func newBinder(text string, s *plan.Schema, keyspace string) *binder {
+	b := &binder{Statement: &Statement{}, schema: s, source: text, loose: map[*flow.Expr]bool{}, readers: map[*flow.Shared]int{}}
+	b.plan = &plan.Plan{Body: b.Statement, Kind: "SELECT", Catalog: s.Catalog, Session: keyspace, Qualified: true, Text: text}
+	return b
 }
 
 // Prepare plans a parsed text. hints are the types of markers that the client knows. Errors are *wire.Error.
 func Prepare(text string, parsed *syntax.Statement, s *plan.Schema, keyspace string, hints []*types.Type) (*plan.Plan, error) {
-	b := &binder{Statement: &Statement{Explain: parsed.Explain, Analyze: parsed.Analyze, Hints: hints}, schema: s, source: text,
-		loose: map[*flow.Expr]bool{}, readers: map[*flow.Shared]int{}}
-	b.plan = &plan.Plan{Body: b.Statement, Kind: "SELECT", Catalog: s.Catalog, Session: keyspace, Qualified: true, Text: text}
+	b := newBinder(text, s, keyspace)
+	b.Explain, b.Analyze, b.Hints = parsed.Explain, parsed.Analyze, hints
 	b.plan.Hash = b.plan.HashIn(keyspace)
 	if err := b.statement(parsed); err != nil {
 		return nil, wire.Errorf(wire.CodeInvalid, "%v", &syntax.Error{Source: text, At: min(b.at, len(text)), Message: err.Error()})
@@ -72,6 +80,10 @@ func Prepare(text string, parsed *syntax.Statement, s *plan.Schema, keyspace str
 
 func (b *binder) statement(st *syntax.Statement) (err error) {
 	defer flow.Catch(&err)
+	if st.View != nil {
+		b.changeView(st)
+		return nil
+	}
 	for i := range st.Markers {
 		m := &flow.Expr{Op: flow.OpParam, Type: text, Index: i}
 		if b.loose[m] = i >= len(b.Hints) || b.Hints[i] == nil; !b.loose[m] {

@@ -86,6 +86,9 @@ func (e *edit) apply() (Target, error) {
 			return Target{}, invalid("%s", why)
 		}
 	}
+	if err := e.notOfSQLView(); err != nil {
+		return Target{}, err
+	}
 	switch e.ch.Op {
 	case CreateKeyspace:
 		return e.createKeyspace()
@@ -119,6 +122,10 @@ func (e *edit) apply() (Target, error) {
 		return e.createFunction()
 	case DropFunction:
 		return e.dropFunction()
+	case CreateSQLView:
+		return e.createSQLView()
+	case DropSQLView:
+		return e.dropSQLView()
 	}
 	return Target{}, invalid("Unknown schema change %d: this nodedb is too old for it", e.ch.Op)
 }

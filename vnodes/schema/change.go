@@ -16,13 +16,13 @@ import (
 //	role:    see appendRole; from version 3 on, which changes of roles have, and those that make something for one
 //	more:    see More; from version 4 on, which changes have that say any of it
 //
-// Version 5 has the same layout. It is that of an index of words, to which older nodes would give other entries.
+// Version 5 has the same layout. It is that of views of SQL, and of an index of words, to which older nodes would give other entries.
 const changeVersion = 5
 
 // Version is the first byte of the change's bytes.
 func (c *Change) Version() byte {
 	switch {
-	case c.Op == CreateIndex && (&Index{Using: c.Index.Using, Options: c.Index.Options}).HasWords():
+	case c.Op >= CreateSQLView, c.Op == CreateIndex && (&Index{Using: c.Index.Using, Options: c.Index.Options}).HasWords():
 		return 5
 	case c.Op >= CreateView, c.More.Compact, len(c.More.Rules) > 0:
 		return 4
@@ -102,7 +102,7 @@ func DecodeChange(b []byte) (*Change, error) {
 	r := reader{b: b}
 	version := r.version("schema change", changeVersion)
 	c := &Change{Op: Op(r.byte("operation"))}
-	if c.Op < CreateKeyspace || c.Op > DropFunction {
+	if c.Op < CreateKeyspace || c.Op > DropSQLView {
 		r.fail("operation")
 	}
 	flags := r.byte("flags")

@@ -15,7 +15,7 @@ type More struct {
 	Base      string        // CreateView: the table
 	View      View          // CreateView: its columns, key and WHERE
 	Function  Function      // CreateFunction; DropFunction: its signature
-	Replace   bool          // CreateFunction: OR REPLACE
+	Replace   bool          // CreateFunction, CreateSQLView: OR REPLACE
 	Compact   bool          // CreateTable: WITH COMPACT STORAGE; AlterTable: DROP COMPACT STORAGE
 	Rules     []ColumnRules // of new columns, or of the one that is altered
 	SetMask   bool          // AlterTable: its mask is replaced

@@ -217,6 +217,7 @@ type Keyspace struct {
 	Tables        map[string]*Table
 	Types         map[string]*types.Type // user types
 	Functions     []*Function            // and aggregates, by signature
+	SQLViews      map[string]string      // definitions, by name
 	Epoch         uint64
 }
 
@@ -298,6 +299,8 @@ const (
 	DropView
 	CreateFunction // or aggregate
 	DropFunction
+	CreateSQLView
+	DropSQLView
 )
 
 // Change is one schema change, as it is decided by the metadata log. Which fields are set depends on Op.

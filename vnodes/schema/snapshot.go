@@ -22,13 +22,14 @@ import (
 //	column:   | name | id | kind | position+1 | desc | type |
 //	index:    | name | storage id | column | target | using | options map |
 //
-// The first byte is the version: 5 where there is what more.go has: then a table ends with | 1 | tableMore | or | 0 |, and a keyspace with its functions.
+// The first byte is the version: 6 where there are views of SQL: a map of them follows the functions of each keyspace.
+// 5 where there is what more.go has: then a table ends with | 1 | tableMore | or | 0 |, and a keyspace with its functions.
 // 4 where there are roles (Roles.append has their bytes), which are missing below it. 3 where replicas move because of a change of replication; below it keyspaces have no former. 1 where no table has an index, and then
 // tables end with their columns. So older releases read what they can.
 //
 // Lists are a count and their members by name, columns in the order of SELECT *. The Version is not written: it is a
 // hash of these bytes without the roles, which are nothing that drivers have to read again.
-const catalogVersion = 5
+const catalogVersion = 6
 
 // Append writes the whole catalog (versioned, canonical); DecodeCatalog reads it. For the metadata log's snapshots.
 func (c *Catalog) Append(dst []byte) []byte {
@@ -51,6 +52,11 @@ func (c *Catalog) appendKeyspaces(dst []byte, version byte) []byte {
 }
 
 func (c *Catalog) version() byte {
+	for _, k := range c.Keyspaces {
+		if len(k.SQLViews) > 0 {
+			return 6
+		}
+	}
 	for _, k := range c.Keyspaces {
 		if k.hasMore() {
 			return 5
@@ -96,6 +102,9 @@ func (k *Keyspace) append(dst []byte, version byte) []byte {
 		for _, f := range k.Functions {
 			dst = appendPacked(dst, f)
 		}
+	}
+	if version >= 6 {
+		dst = appendMap(dst, k.SQLViews)
 	}
 	return dst
 }
@@ -197,6 +206,9 @@ func (r *reader) keyspace(version byte) *Keyspace {
 	}
 	if version >= 5 {
 		r.functions(k)
+	}
+	if version >= 6 {
+		k.SQLViews = r.stringMap("views")
 	}
 	return k
 }

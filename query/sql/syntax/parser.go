@@ -75,8 +75,12 @@ func Parse(source string) (s *Statement, err *Error) {
 	case p.accept("create", "table"):
 		s.Into, s.Key = p.tableName(), p.primaryKey()
 		p.expect("as")
+	case p.is("create", "view"), p.is("create", "or", "replace", "view"), p.is("drop", "view"):
+		s.View = p.view()
 	}
-	s.Query = p.query()
+	if s.View == nil || !s.View.Drop {
+		s.Query = p.query()
+	}
 	s.End = p.last
 	p.accept("allow", "filtering")
 	for p.is(";") {
@@ -87,6 +91,23 @@ func Parse(source string) (s *Statement, err *Error) {
 	}
 	s.Markers, s.Evident = p.markers, p.evident
 	return s, nil
+}
+
+// view reads all that comes before a view's query.
+func (p *parser) view() *View {
+	v := &View{Drop: p.next() == "drop", Replace: p.accept("or", "replace")}
+	p.expect("view")
+	p.evident = true
+	if v.Drop {
+		v.If, v.From = p.accept("if", "exists"), p.tableName()
+		return v
+	}
+	v.If, v.From = !v.Replace && p.accept("if", "not", "exists"), p.tableName()
+	if v.Definition = p.token.at; p.is("(") {
+		v.Columns = p.names()
+	}
+	p.expect("as")
+	return v
 }
 
 func (p *parser) primaryKey() string {

@@ -8,8 +8,17 @@ type Statement struct {
 	Explain, Analyze bool
 	Into             *From    // of INSERT and CREATE TABLE
 	Key              string   // of CREATE TABLE: its PRIMARY KEY (…), as written
+	View             *View    // of CREATE VIEW and DROP VIEW, which has no Query
 	Markers          []string // their names; "" of ? and $1
 	Evident          bool     // it has what nobody writes who means CQL
+}
+
+// View is the one that a statement makes or drops.
+type View struct {
+	*From
+	Drop, Replace bool
+	If            bool // [NOT] EXISTS
+	Definition    int  // where that begins, behind the name
 }
 
 // Query gives rows. It is a Select, Values, Left Op Right, or Left alone, which stood in parentheses.

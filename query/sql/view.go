@@ -1,0 +1,96 @@
+package sql
+
+import (
+	"cmp"
+	"slices"
+
+	"nodedb/query/flow"
+	"nodedb/query/plan"
+	"nodedb/query/sql/syntax"
+	"nodedb/vnodes/schema"
+)
+
+// A view is bound where it is named, as a subquery would be. So its reader needs the permissions of all that it reads, and sees their masks.
+
+// changeView makes the plan one of CREATE VIEW or DROP VIEW.
+func (b *binder) changeView(st *syntax.Statement) {
+	v := st.View
+	b.at, b.plan.Qualified = v.At, false
+	keyspace := cmp.Or(v.Keyspace, b.plan.Session)
+	if keyspace == "" {
+		flow.Failf("No keyspace has been specified. USE a keyspace, or explicitly specify keyspace.%s", v.Name)
+	}
+	ch := &plan.Change{Change: schema.Change{Op: schema.DropSQLView, Keyspace: keyspace, Name: v.Name, IfExists: v.If}}
+	b.plan.Body, b.plan.Kind = ch, "DROP VIEW"
+	if v.Drop || v.Replace {
+		b.plan.Needs = append(b.plan.Needs, plan.Need{May: schema.MayDrop, On: schema.TablesResource(keyspace)})
+	}
+	if v.Drop {
+		return
+	}
+	if len(st.Markers) > 0 {
+		flow.Failf("CREATE VIEW takes no markers")
+	}
+	b.plan.Kind, b.plan.Needs = "CREATE VIEW", append(b.plan.Needs, plan.Need{May: schema.MayCreate, On: schema.TablesResource(keyspace)})
+	ch.Op, ch.More.Replace, ch.Options = schema.CreateSQLView, v.Replace, map[string]string{schema.DefinitionOption: b.source[v.Definition:st.End]}
+	seen := map[string]bool{}
+	for _, f := range b.defined(keyspace, st).fields {
+		if seen[f.name] {
+			flow.Failf("a view can't have two columns named %s", f.name)
+		}
+		seen[f.name] = true
+	}
+}
+
+// defined binds the query of a CREATE VIEW. Its names are those of the view's keyspace, whatever surrounds it.
+func (b *binder) defined(keyspace string, st *syntax.Statement) relation {
+	name := quote(keyspace, st.View.Name)
+	if slices.Contains(b.within, name) {
+		flow.Failf("a view can't read itself")
+	}
+	defer func(session string, qualified bool, within []string) {
+		b.plan.Session, b.plan.Qualified, b.within = session, qualified, within
+	}(b.plan.Session, b.plan.Qualified, b.within)
+	b.plan.Session, b.within = keyspace, append(b.within, name)
+	r := b.query(st.Query, &scope{})
+	b.at = st.View.At
+	return r.named(&syntax.From{Alias: st.View.Name, Columns: st.View.Columns})
+}
+
+// view gives the rows of a view; false: f names none.
+func (b *binder) view(f *syntax.From) (relation, bool) {
+	keyspace := cmp.Or(f.Keyspace, b.plan.Session)
+	if b.schema.Catalog.SQLView(keyspace, f.Name) == "" {
+		return relation{}, false
+	}
+	r, err := b.stored(b.schema.Catalog.Keyspaces[keyspace], f.Name)
+	if b.at = f.At; err != nil {
+		flow.Failf("in view %s.%s: %v", keyspace, f.Name, err)
+	}
+	b.plan.Qualified = b.plan.Qualified && f.Keyspace != ""
+	return r, true
+}
+
+// stored binds a view of the catalog.
+func (b *binder) stored(k *schema.Keyspace, name string) (r relation, err error) {
+	defer flow.Catch(&err)
+	defer func(source string) { b.source = source }(b.source)
+	b.source = "CREATE VIEW " + quote(name) + " " + k.SQLViews[name]
+	b.Views = append(b.Views, b.source)
+	st, bad := syntax.Parse(b.source)
+	if bad != nil {
+		return r, bad
+	}
+	return b.defined(k.Name, st), nil
+}
+
+// viewColumns are for PostgreSQL's catalog. A view that can't be bound has none.
+func (b *binder) viewColumns(k *schema.Keyspace, name string) []field {
+	if b.listing { // it reads that catalog itself
+		return nil
+	}
+	own := newBinder("", b.schema, k.Name)
+	own.listing = true
+	r, _ := own.stored(k, name)
+	return r.fields
+}

@@ -1,0 +1,84 @@
+package schema
+
+import (
+	"maps"
+
+	"nodedb/vnodes/types"
+)
+
+// A view of SQL is a query with a name (query/sql/README.md). The catalog keeps its definition, which is all that follows the name in CREATE VIEW, as a text.
+const (
+	// DefinitionOption is where a change has it, among its Options.
+	DefinitionOption = "definition"
+	// MaxSQLViews bounds those of a keyspace, and MaxDefinitionBytes each.
+	MaxSQLViews        = 256
+	MaxDefinitionBytes = 16 << 10
+)
+
+// SQLView gives a view's definition; "": there is none.
+func (c *Catalog) SQLView(keyspace, name string) string {
+	if k := c.Keyspaces[keyspace]; k != nil {
+		return k.SQLViews[name]
+	}
+	return ""
+}
+
+// CreateSQLView is the statement that makes a view, as DESCRIBE prints it.
+func (k *Keyspace) CreateSQLView(name string) string {
+	return "CREATE VIEW " + types.QuoteName(k.Name) + "." + types.QuoteName(name) + " " + k.SQLViews[name] + ";"
+}
+
+func (e *edit) createSQLView() (Target, error) {
+	k, err := e.keyspace()
+	if err != nil {
+		return Target{}, err
+	}
+	name, definition := e.ch.Name, e.ch.Options[DefinitionOption]
+	if err := checkName("View", name, MaxTableName); err != nil {
+		return Target{}, err
+	}
+	switch old := k.SQLViews[name]; {
+	case k.Tables[name] != nil || k.View(name) != nil:
+		return Target{}, invalid("%s.%s is a table or a materialized view", k.Name, name)
+	case old != "" && e.ch.IfExists:
+		return Target{}, nil
+	case old != "" && !e.ch.More.Replace:
+		return Target{}, &Error{Kind: ErrExists, Msg: "View " + k.Name + "." + name + " already exists", Keyspace: k.Name, Table: name}
+	case definition == "" || len(definition) > MaxDefinitionBytes:
+		return Target{}, invalid("The query of a view may have %d bytes, and has %d", MaxDefinitionBytes, len(definition))
+	case old == "" && len(k.SQLViews) >= MaxSQLViews:
+		return Target{}, invalid("Keyspace %s has %d views already, which is the limit", k.Name, MaxSQLViews)
+	}
+	e.ownSQLViews(k)[name] = definition
+	return Target{"UPDATED", "KEYSPACE", k.Name, "", ""}, nil // drivers know no such object
+}
+
+func (e *edit) dropSQLView() (Target, error) {
+	switch {
+	case e.next.SQLView(e.ch.Keyspace, e.ch.Name) != "":
+		delete(e.ownSQLViews(e.next.Keyspaces[e.ch.Keyspace]), e.ch.Name)
+		return Target{"UPDATED", "KEYSPACE", e.ch.Keyspace, "", ""}, nil
+	case e.ch.IfExists:
+		return Target{}, nil
+	}
+	return Target{}, missing("View %s.%s doesn't exist", e.ch.Keyspace, e.ch.Name)
+}
+
+// ownSQLViews gives the copy that this edit may change.
+func (e *edit) ownSQLViews(k *Keyspace) map[string]string {
+	views := map[string]string{}
+	maps.Copy(views, k.SQLViews)
+	e.own(k).SQLViews = views
+	return views
+}
+
+// notOfSQLView refuses what is done to tables, where the name is a view's.
+func (e *edit) notOfSQLView() error {
+	switch e.ch.Op {
+	case CreateTable, AlterTable, DropTable, TruncateTable, CreateIndex, CreateView, AlterView, DropView:
+		if e.next.SQLView(e.ch.Keyspace, e.ch.Name) != "" {
+			return invalid("%s.%s is a view: CREATE OR REPLACE VIEW changes it, and DROP VIEW drops it", e.ch.Keyspace, e.ch.Name)
+		}
+	}
+	return nil
+}
