@@ -34,6 +34,7 @@ var kinds = []kind{
 	{name: "graves", weight: 2, asked: true, make: func(s *Suite) workload { return newGraves(s) }},
 	{name: "bulk", weight: 6, asked: true, make: func(s *Suite) workload { return newBulk(s) }},
 	{name: "views", weight: 8, asked: true, make: func(s *Suite) workload { return newViews(s) }},
+	{name: "indexes", weight: 4, asked: true, make: func(s *Suite) workload { return &indexes{suite: s} }},
 }
 
 // Names gives the workloads that run where none are named.
