@@ -220,7 +220,7 @@ func (op *readOp) enough() (n int) {
 func (op *readOp) ask() {
 	enough := op.enough()
 	if !op.single {
-		op.spec.Count, op.spec.Columns = false, nil // what differs between replicas is seen in rows only
+		op.spec.Count, op.spec.Columns, op.spec.Also = false, nil, nil // what differs between replicas is seen in rows only
 	}
 	op.mu.Lock()
 	op.mu.next = enough

@@ -8,13 +8,14 @@ import (
 	"time"
 
 	"nodedb/coordinator/consistency"
+	"nodedb/node/check"
 )
 
 // viewing gives a shape in which rows are read by views and indexes, and purged within seconds.
 func viewing(shape func(*rand.Rand, *conf)) func(*rand.Rand, *conf) {
 	return func(r *rand.Rand, c *conf) {
 		purging(shape)(r, c)
-		c.loads = []string{"views", "registers"}
+		c.loads = []string{"views", "indexes", "registers"}
 		c.scan = time.Second // or reads of the whole ring keep all sessions waiting while messages are lost
 	}
 }
@@ -100,5 +101,26 @@ func TestIndexOfStaticsOnReplicasThatDiffer(t *testing.T) {
 		s.must(consistency.Quorum, "INSERT INTO check.s (p, c) VALUES (1, 5)")
 		s.allOn()
 		s.want("SELECT p, c FROM check.s WHERE s = 1", "1|5", "2|null")
+	})
+}
+
+// No replica has both values.
+func TestIndexesOfValuesOnDifferentReplicas(t *testing.T) {
+	tell(t, 3, 1, func(s story) {
+		s.must(consistency.All, "ALTER TABLE check.t WITH gc_grace_seconds = 1000")
+		s.must(consistency.All, "CREATE INDEX ON check.t (v) USING 'sai'")
+		s.must(consistency.All, "CREATE INDEX ON check.t (w) USING 'sai'")
+		s.must(consistency.All, "UPDATE check.t SET w = 1 WHERE p IN (2, 3) AND c = 1") // so that v leads
+		s.kill(1)
+		if r := s.clients()[1].Run(s.t.Context(), &check.Statement{CQL: "UPDATE check.t SET w = 1 WHERE p = 1 AND c = 1", Level: consistency.Quorum}); r.Err != nil {
+			s.t.Fatal(r.Err)
+		}
+		s.kill(2)
+		s.kill(3)
+		s.machines[0].turnOn()
+		time.Sleep(noticed)
+		s.must(consistency.One, "UPDATE check.t SET v = 1 WHERE p = 1 AND c = 1")
+		s.allOn()
+		s.want("SELECT p FROM check.t WHERE v = 1 AND w = 1", "1")
 	})
 }

@@ -37,7 +37,7 @@ func TestEntriesOfAllKinds(t *testing.T) {
 		}
 		pairs = append(pairs, len(steps), len(steps)+2)
 		limit, page := fill("", "", " LIMIT 3", " PER PARTITION LIMIT 2"), fill("", "page=1", "page=4")
-		on("SELECT * FROM $ WHERE "+fill("n > #", "n <= #.#0", "n >= 0.# AND n < #.#", "c > # AND n < 2", "n < 2 AND token(k, j) < 0", "j = #", "c = #", "d = #", "s CONTAINS #", "l CONTAINS #", "m CONTAINS #", "m CONTAINS KEY #", "m[#] = #", "c > # AND s CONTAINS #",
+		on("SELECT * FROM $ WHERE "+fill("n > #", "n <= #.#0", "n >= 0.# AND n < #.#", "c > # AND n < 2", "n < 2 AND token(k, j) < 0", "j = #", "c = #", "d = #", "s CONTAINS #", "l CONTAINS #", "m CONTAINS #", "m CONTAINS KEY #", "m[#] = #", "j = # AND d = # AND s CONTAINS #", "s CONTAINS # AND s CONTAINS #", "c > # AND s CONTAINS #",
 			"k = # AND j = # AND d = # ORDER BY c DESC")+limit+" ALLOW FILTERING", page, "t", "plain")
 		on("SELECT "+fill("* FROM $", "* FROM $ WHERE d IN (#, #) AND k > #", "s FROM $ WHERE d = # AND k IN (#, #) AND c <= # ORDER BY k ASC", "* FROM $ WHERE k = # AND c > #",
 			"k, count(*) FROM $ GROUP BY d, k", "c, max(j) FROM $ WHERE d = # GROUP BY k, c ORDER BY k ASC", "* FROM $ WHERE d = # AND k = # AND c = # AND j = #")+limit+" ALLOW FILTERING", page, "v", "twin")
@@ -69,7 +69,7 @@ func TestEntriesOfStatics(t *testing.T) {
 			"DELETE FROM $ WHERE", "DELETE FROM $ WHERE c = # AND", "DELETE FROM $ WHERE c > # AND")+fill(" k = 1##"), "")
 		pairs = append(pairs, len(steps))
 		what, limit, _ := strings.Cut(fill("*", "*", "count(*)", "*| LIMIT 3", "*| PER PARTITION LIMIT 1"), "|")
-		both("SELECT "+what+" FROM $ WHERE "+fill("s = #", "s >= #", "e CONTAINS #")+fill("", "", " AND v = #", " AND c > #", " AND k = 1##", " AND token(k) > 0")+
+		both("SELECT "+what+" FROM $ WHERE "+fill("s = #", "s >= #", "s = # AND e CONTAINS #", "e CONTAINS #")+fill("", "", " AND v = #", " AND c > #", " AND k = 1##", " AND token(k) > 0")+
 			limit+" ALLOW FILTERING", fill("", "page=1", "page=2"))
 	}
 	samePairs(t, steps, pairs)

@@ -418,12 +418,19 @@ func (w *walk) lead(spec *storage.ReadSpec) error {
 	if len(leads) == 0 {
 		return err
 	}
-	best := leads[0]
-	if p, ok := w.r.x.cluster.(prober); ok && len(leads) > 1 {
-		best = leads[p.Narrowest(leads)]
-	}
+	best := w.narrowest(leads)
 	spec.Match, spec.Between = best.Match, best.Between
+	if leads = slices.DeleteFunc(leads, func(l storage.Lead) bool { return l == best || l.Between != nil }); len(leads) > 0 && best.Between == nil {
+		spec.Also = w.narrowest(leads).Match
+	}
 	return nil
+}
+
+func (w *walk) narrowest(leads []storage.Lead) storage.Lead {
+	if p, ok := w.r.x.cluster.(prober); ok && len(leads) > 1 {
+		return leads[p.Narrowest(leads)]
+	}
+	return leads[0]
 }
 
 // found limits how many rows replicas look for by an index: as many as are missing, and more each time that filters, or entries that lead nowhere, left too few.

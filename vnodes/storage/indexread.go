@@ -29,6 +29,7 @@ type matcher struct {
 	walks  bool     // over these entries; else over all rows
 	header bool     // the partition's header is still to be written
 	skips  bool     // the partition's statics don't have the value
+	sieve  *sieve   // nil: each entry's row is read
 	slots  []uint16 // in inDoubt, of the partitions that entries led to
 	room   []byte   // scratch
 	found  int      // rows that passed
@@ -61,7 +62,9 @@ func (t *table) matcher(from source, spec *ReadSpec) *matcher {
 }
 
 // lost reports whether entries may have been deleted while they were read.
-func (m *matcher) lost() bool { return m != nil && m.walks && m.index.gone.Load() }
+func (m *matcher) lost() bool {
+	return m != nil && m.walks && (m.index.gone.Load() || m.sieve != nil && m.sieve.index.gone.Load())
+}
 
 // inDoubt reports whether what was read may be lost. Entries stay when their rows change, so it is in the partitions that they led to; without entries it may be anywhere.
 func (m *matcher) inDoubt(d *inDoubt) bool {
@@ -108,16 +111,22 @@ func (r *reader) readEntries(from source, t *table) error {
 		return err
 	}
 	r.prefix = r.prefix[:0]
+	err = r.match.openSieve(from, t, r.spec.Also)
 	for ok := it.SeekPrefixGE(lower); ok && err == nil && !r.stopped; ok = it.Next() {
+		place := it.Key()[len(r.match.term)+1:]
+		if r.work < r.workLimit && r.match.sieve.lacks(place) { // at the limit the row is read, and the page ends behind it
+			r.work++
+			continue
+		}
 		if err = r.ctx.Err(); err == nil {
 			found := r.match.found
-			err = r.readEntry(t, it.Key()[len(r.match.term)+1:])
+			err = r.readEntry(t, place)
 			if r.match.found == found && len(r.spec.Slices) == 0 {
 				r.match.doubt(it.Key(), nil)
 			}
 		}
 	}
-	return errors.Join(err, it.Error(), it.Close())
+	return errors.Join(err, it.Error(), it.Close(), r.match.sieve.close())
 }
 
 // readEntry reads the row at a place: its key without table and marker.

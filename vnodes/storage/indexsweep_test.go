@@ -138,3 +138,20 @@ func TestRangesOfEntries(t *testing.T) {
 		}
 	}
 }
+
+func TestASecondTermSparesRows(t *testing.T) {
+	e := openTest(t, disk.Crashable())
+	defer func() { check(t, e.Close()) }()
+	check(t, setIndexes(e, Index{ID: 20, Table: testTable, Column: 1, Term: func(dst, v []byte) []byte { return append(dst, v[0]) }},
+		Index{ID: 21, Table: testTable, Column: 1, Term: func(dst, v []byte) []byte { return append(dst, v[1]) }}))
+	for i := range 100 {
+		apply(t, e, insert(testTable, strconv.Itoa(i%7), strconv.Itoa(i), 1, fmt.Sprintf("%02d", i)))
+	}
+	for also, want := range map[row.StorageID]int{21: 1, 99: 10} { // the second isn't known here
+		got, err := findAll(func(s *ReadSpec) ([]byte, error) { return e.Read(t.Context(), s, nil) },
+			ReadSpec{Storage: testTable, Range: everything, Match: &Match{20, []byte("42")}, Also: &Match{also, []byte("42")}})
+		if err != nil || len(got) != want || !slices.ContainsFunc(got, func(f found) bool { return f.clustering == "42" }) {
+			t.Errorf("with index %d: %q, %v", also, got, err)
+		}
+	}
+}

@@ -50,7 +50,9 @@ type ReadSpec struct {
 	Columns []row.ColumnID
 	Match   *Match   // rows that an index finds; nil: all
 	Between *Between // in the place of Match's value
-	Reverse bool     // rows in descending clustering order inside each partition (slices still given ascending)
+	// Also is leave to skip rows that lack a second term. For who asks one replica: of several, one may have each. It doesn't travel.
+	Also    *Match
+	Reverse bool // rows in descending clustering order inside each partition (slices still given ascending)
 	After   *row.Position
 	// Among makes it a read of a view, of which all else speaks: of the rows whose tokens in its table lie in these ranges. They ascend and don't wrap.
 	Among []vnodes.Range
