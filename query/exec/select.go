@@ -414,7 +414,23 @@ func (w *walk) lead(spec *storage.ReadSpec) error {
 	if len(w.sel.Where.Filters) == 0 && w.sel.Where.Keys != nil || w.sel.Distinct {
 		return nil
 	}
-	return w.sel.Where.Lead(&w.r.env, spec)
+	leads, err := w.sel.Where.Leads(&w.r.env)
+	if len(leads) == 0 {
+		return err
+	}
+	best := w.narrowest(leads)
+	spec.Match, spec.Between = best.Match, best.Between
+	if leads = slices.DeleteFunc(leads, func(l storage.Lead) bool { return l == best || l.Between != nil }); len(leads) > 0 && best.Between == nil {
+		spec.Also = w.narrowest(leads).Match
+	}
+	return nil
+}
+
+func (w *walk) narrowest(leads []storage.Lead) storage.Lead {
+	if p, ok := w.r.x.cluster.(prober); ok && len(leads) > 1 {
+		return leads[p.Narrowest(leads)]
+	}
+	return leads[0]
 }
 
 // found limits how many rows replicas look for by an index: as many as are missing, and more each time that filters, or entries that lead nowhere, left too few.
@@ -445,6 +461,9 @@ func (w *walk) fetch(spec *storage.ReadSpec) ([]byte, error) {
 		w.tombstones = 0 // else no large table could be counted
 	}
 	w.moveOut()
+	if spec.Match != nil && w.ahead == nil {
+		w.readInWaves(spec)
+	}
 	if w.ahead != nil {
 		return w.ahead.fetch(spec)
 	}

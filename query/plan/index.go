@@ -3,6 +3,7 @@ package plan
 import (
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"nodedb/query/cql"
@@ -77,6 +78,17 @@ func checkSAI(p cql.Property, m map[string]string) error {
 	for _, name := range slices.Sorted(maps.Keys(m)) {
 		switch name {
 		case "case_sensitive", "normalize", "ascii":
+			if !strings.EqualFold(m[name], "true") && !strings.EqualFold(m[name], "false") {
+				return at(p, "Illegal value for boolean option '%s': %s", name, m[name])
+			}
+		case "maximum_node_connections", "construction_beam_width": // of a graph, as the next: an exact search has none
+			if n, err := strconv.Atoi(m[name]); err != nil || n < 1 {
+				return at(p, "%s must be a positive integer, got %s", name, m[name])
+			}
+		case "optimize_for":
+			if !strings.EqualFold(m[name], "latency") && !strings.EqualFold(m[name], "recall") {
+				return at(p, "optimize_for '%s' was not recognized; there are LATENCY and RECALL", m[name])
+			}
 		case similarityOption:
 			if similarities[strings.ToLower(m[name])] == nil {
 				return at(p, "Similarity function %s was not recognized; there are %s", m[name], strings.Join(slices.Sorted(maps.Keys(similarities)), ", "))
@@ -89,7 +101,7 @@ func checkSAI(p cql.Property, m map[string]string) error {
 }
 
 func checkSASI(p cql.Property, m map[string]string) error {
-	switch mode := m["mode"]; mode {
+	switch mode := m["mode"]; strings.ToUpper(mode) {
 	case "", "PREFIX", "CONTAINS", "SPARSE":
 	default:
 		return coded(wire.CodeConfig, p, "Incorrect index mode: %s; there are PREFIX, CONTAINS and SPARSE", mode)
@@ -97,14 +109,12 @@ func checkSASI(p cql.Property, m map[string]string) error {
 	if m["case_sensitive"] != "" && m["normalize_lowercase"]+m["normalize_uppercase"] != "" {
 		return coded(wire.CodeConfig, p, "case_sensitive option cannot be specified together with either normalize_lowercase or normalize_uppercase")
 	}
-	switch class := m["analyzer_class"]; {
-	case strings.EqualFold(m["analyzed"], "false"), class == schema.DelimiterAnalyser, class == schema.WholeValueAnalyser:
-		return nil
-	case class == "" && m["analyzed"] == "":
-		return nil
-	case class == "" || strings.HasSuffix(class, ".StandardAnalyzer"):
-		return at(p, "StandardAnalyzer is not part of this release of nodedb; there are %s and %s", schema.WholeValueAnalyser, schema.DelimiterAnalyser)
-	default:
-		return coded(wire.CodeConfig, p, "Invalid analyzer class option specified [%s]", class)
+	if strings.EqualFold(m["tokenization_normalize_lowercase"], "true") && strings.EqualFold(m["tokenization_normalize_uppercase"], "true") {
+		return coded(wire.CodeConfig, p, "tokenization_normalize_lowercase and tokenization_normalize_uppercase cannot both be true")
 	}
+	known := []string{schema.WordAnalyser, schema.WholeValueAnalyser, schema.DelimiterAnalyser}
+	if class := m["analyzer_class"]; class != "" && !slices.Contains(known, class) && !strings.EqualFold(m["analyzed"], "false") {
+		return coded(wire.CodeConfig, p, "Invalid analyzer class option specified [%s]; there are %s", class, strings.Join(known, ", "))
+	}
+	return nil
 }

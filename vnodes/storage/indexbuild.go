@@ -163,8 +163,7 @@ func (b *build) page() (done bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	spec := ReadSpec{Storage: t.id, Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}, After: b.after, ByteLimit: buildBytes, WorkLimit: buildRows}
-	if b.buf, _, err = e.readWhole(context.Background(), e.db, t, &spec, b.buf); err != nil {
+	if err = b.read(t); err != nil {
 		return false, err
 	}
 	batch := e.db.NewBatch()
@@ -182,13 +181,34 @@ func (b *build) page() (done bool, err error) {
 	return b.reached(entry)
 }
 
+// read reads the next page of rows.
+func (b *build) read(t *table) (err error) {
+	spec := ReadSpec{Storage: t.id, Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}, After: b.after, ByteLimit: buildBytes, WorkLimit: buildRows}
+	b.buf, _, err = b.e.readWhole(context.Background(), b.e.db, t, &spec, b.buf)
+	return err
+}
+
 // reached takes how far the build has come. done: to the end.
 func (b *build) reached(entry []byte) (done bool, err error) {
 	done, b.after, err = parseIndexEntry(entry)
 	if done {
 		b.x.ready.Store(true)
+	} else if b.after != nil {
+		b.x.place.Store(uint64(b.after.Token - vnodes.MinToken))
 	}
 	return done, err
+}
+
+// BuiltShare says how far the build of an index or a view has come through the tokens: from 0 to 1, which only one has that is ready.
+func (e *Engine) BuiltShare(id row.StorageID) float64 {
+	switch x := e.tables.Load().indexes[id]; {
+	case x == nil:
+		return 0
+	case x.ready.Load():
+		return 1
+	default:
+		return float64(x.place.Load()>>32) / (1 << 32)
+	}
 }
 
 // built reports whether the index is ready, by what the store says of it.
@@ -228,9 +248,12 @@ func (b *build) add(batch *pebble.Batch) (stop *row.Position, err error) {
 		switch event {
 		case row.PagePartition:
 			prefix = appendPrefix(prefix[:0], b.x.Table, r.Token, r.Key)
+			if a := b.after; a == nil || !bytes.Equal(a.Key, r.Key) { // else the page before had these statics
+				b.key = addEntries(batch, []*index{b.x}, true, b.key, prefix, r.Key, nil, r.Header.Static)
+			}
 		case row.PageRow:
 			b.rows++
-			b.key = addEntries(batch, []*index{b.x}, b.key, prefix, r.Key, r.Clustering, r.Row)
+			b.key = addEntries(batch, []*index{b.x}, false, b.key, prefix, r.Key, r.Clustering, r.Row)
 		case row.PageEnd:
 			return r.Stop(), nil
 		}

@@ -50,7 +50,9 @@ type ReadSpec struct {
 	Columns []row.ColumnID
 	Match   *Match   // rows that an index finds; nil: all
 	Between *Between // in the place of Match's value
-	Reverse bool     // rows in descending clustering order inside each partition (slices still given ascending)
+	// Also is leave to skip rows that lack a second term. For who asks one replica: of several, one may have each. It doesn't travel.
+	Also    *Match
+	Reverse bool // rows in descending clustering order inside each partition (slices still given ascending)
 	After   *row.Position
 	// Among makes it a read of a view, of which all else speaks: of the rows whose tokens in its table lie in these ranges. They ascend and don't wrap.
 	Among []vnodes.Range
@@ -478,7 +480,7 @@ func (r *reader) beginPartition() error {
 			r.ok = r.cur.next()
 		}
 	}
-	if r.match != nil {
+	if r.match != nil && !r.takesWhole() {
 		r.match.header, r.staticLive = true, false
 		return nil
 	}
@@ -490,7 +492,7 @@ func (r *reader) beginPartition() error {
 // partition.
 func (r *reader) readRows() (outside bool, err error) {
 	switch {
-	case r.spec.NoRows && r.staticLive:
+	case r.spec.NoRows && r.staticLive, r.match != nil && r.match.skips:
 	case r.spec.Reverse:
 		err = r.readBackward()
 	default:
@@ -619,7 +621,7 @@ func (r *reader) row(clustering []byte) (done bool, err error) {
 		r.purged = r.purge.Row(r.purged[:0], value)
 		value = r.purged
 	}
-	if m := r.match; m != nil {
+	if m := r.match; m != nil && !m.index.Static {
 		if !m.passes(r.partitionKey, clustering, value, r.spec.Now) {
 			return r.rowTaken(clustering), nil
 		}
