@@ -110,7 +110,7 @@ func (m *machine) turnOn() {
 func (l *life) options() node.Options {
 	w := l.m.w
 	return node.Options{
-		Config: l.m.config(), FS: l.fs, Logger: w.logger(l.m.i, l.number), Release: "sim", Progress: func(string) {}, Fatal: l.fatal,
+		Config: l.m.config(), FS: l.fs, Logger: w.logger(l.m.i, l.number), Release: "sim", Progress: func(text string) { w.logger(l.m.i, l.number).Info(text) }, Fatal: l.fatal,
 		Host: node.Host{
 			FileBytes: 512 << (l.m.i % 3 * 3),
 			Transport: l.listen, Membership: l.join, Listen: func(string) (net.Listener, error) { return newDoor(), nil },

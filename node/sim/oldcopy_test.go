@@ -2,7 +2,9 @@ package sim
 
 import (
 	"errors"
-	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -44,16 +46,18 @@ func TestAnOldCopyIsRefused(t *testing.T) {
 	})
 }
 
-// refused starts a machine, whose node has to end by itself for a reason.
+// refused starts a machine, whose node must not run, and has to say why.
 func (s story) refused(m *machine, reason string) {
+	s.logs = true
 	m.turnOn()
 	l := m.alive()
 	m.expect(l, disk.Cut{Keep: 100})
 	time.Sleep(time.Minute)
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if why := fmt.Sprint(l.mu.err, l.mu.dead); !strings.Contains(why, reason) {
-		s.t.Errorf("machine %d ends with %s", m.i, why)
+	path := filepath.Join(s.t.TempDir(), "story")
+	saved := s.history.save(path)
+	said, err := os.ReadFile(path)
+	if runs := l.running() != nil && l.deadBy() == nil; runs || !strings.Contains(string(said), reason) {
+		s.t.Errorf("machine %d runs: %t, %v: %s", m.i, runs, errors.Join(saved, err), regexp.MustCompile(`machine.*\n`).FindAll(said, 40))
 	}
 }
 
