@@ -152,7 +152,7 @@ func ago(now time.Time, at *time.Time) string {
 // PrintRepair writes what a repair or verification found.
 func PrintRepair(w io.Writer, p *RepairProgress, verify bool) {
 	for _, d := range p.Differences {
-		fmt.Fprintf(w, "%s: %s (%s, held against %s)\n", d.Node, rowText(d.Partition, d.Clustering), d.What, d.Against)
+		_, _ = fmt.Fprintf(w, "%s: %s (%s, held against %s)\n", d.Node, rowText(d.Partition, d.Clustering), d.What, d.Against)
 	}
 	if more := p.Rows - min(p.Rows, uint64(len(p.Differences))); verify && more > 0 && len(p.Differences) > 0 {
 		fmt.Fprintf(w, "... and %d more\n", more)
@@ -176,13 +176,13 @@ func PrintRepair(w io.Writer, p *RepairProgress, verify bool) {
 
 func (e *RepairEntries) print(w io.Writer, verify bool) {
 	if !verify {
-		fmt.Fprintf(w, "%d entries checked: %d were missing and are written; %d stale ones were swept\n", e.Checked, e.Missing, e.Stale)
+		_, _ = fmt.Fprintf(w, "%d entries checked: %d were missing and are written; %d stale ones were swept\n", e.Checked, e.Missing, e.Stale)
 		return
 	}
 	for _, r := range e.Rows {
-		fmt.Fprintf(w, "%s: %s (no entry)\n", r.Node, rowText(r.Partition, r.Clustering))
+		_, _ = fmt.Fprintf(w, "%s: %s (no entry)\n", r.Node, rowText(r.Partition, r.Clustering))
 	}
-	fmt.Fprintf(w, "%d entries checked: %d are missing; %d stale ones change no answer\n", e.Checked, e.Missing, e.Stale)
+	_, _ = fmt.Fprintf(w, "%d entries checked: %d are missing; %d stale ones change no answer\n", e.Checked, e.Missing, e.Stale)
 }
 
 func rowText(partition, clustering string) string {

@@ -110,7 +110,7 @@ func (r *Report) Print(out io.Writer) error {
 	}
 	for i := range r.Results {
 		if res := &r.Results[i]; res.Recall != nil {
-			fmt.Fprintf(w, "%s: recall of the nearest %d is %.3f\n", res.Workload, neighbours, *res.Recall)
+			_, _ = fmt.Fprintf(w, "%s: recall of the nearest %d is %.3f\n", res.Workload, neighbours, *res.Recall)
 		}
 	}
 	return w.Flush()
