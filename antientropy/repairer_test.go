@@ -18,6 +18,7 @@ import (
 	"nodedb/antientropy/stream"
 	"nodedb/gossip/rpc"
 	"nodedb/vnodes"
+	"nodedb/vnodes/row"
 	"nodedb/vnodes/storage"
 )
 
@@ -356,6 +357,7 @@ func FuzzRun(f *testing.F) {
 		Self: nodeID(0), View: func() stream.View { return *c.view.Load() }, Alive: func(id vnodes.HostID) bool { return id == nodeID(0) },
 		Await:  func(_ context.Context, _ rpc.Peer, _ uint64, done func(error)) { done(context.DeadlineExceeded) },
 		System: noRecords{}, Now: time.Now,
+		AuditEntries: func(context.Context, row.StorageID, bool, func(storage.Audited)) error { return storage.ErrDropped },
 	})
 	if err != nil {
 		f.Fatal(err)
