@@ -69,6 +69,7 @@ func (r *restoring) run(ctx context.Context) (err error) {
 	if err != nil {
 		return fmt.Errorf("%w\nThe tables are incomplete. Once the cause is gone, the same command with --id %s completes them", err, r.ID)
 	}
+	r.restoreViews(ctx)
 	return nil
 }
 

@@ -61,6 +61,7 @@ func TestBackupOfThreeRestoredOnOne(t *testing.T) {
 	a, one := c.Nodes[0], startCluster(t, 1).Nodes[0]
 	stockShop(t, a, 3)
 	exec1(t, dial(t, a), "CREATE MATERIALIZED VIEW shop.by_a AS SELECT a, c, p FROM shop.t WHERE a IS NOT NULL AND c >= 0 AND p >= 0 PRIMARY KEY (a, c, p)",
+		"CREATE VIEW shop.z AS SELECT p FROM t", "CREATE VIEW shop.all_z AS SELECT count(*) AS n FROM z",
 		"CREATE FUNCTION shop.twice(n int) CALLED ON NULL INPUT RETURNS int LANGUAGE javascript AS 'return 2 * n'")
 	old := shopRows(t, a, "shop.t")
 	first := operate(t, 0, `\d{8}T\S+Z`, "backup", place, hostFlag(a))
@@ -78,7 +79,7 @@ func TestBackupOfThreeRestoredOnOne(t *testing.T) {
 	operate(t, 0, "no snapshots", "listsnapshots", hostFlag(a))
 	operate(t, 0, "'datacenter1': '1'", "restore", place, hostFlag(one))
 	wantRows(t, shopRows(t, one, "shop.t"), shopRows(t, a, "shop.t"))
-	for _, cql := range []string{"SELECT * FROM shop.n", "SELECT c FROM shop.t WHERE a = 3", "SELECT twice(c) FROM shop.by_a WHERE a = 3", "DESCRIBE TABLE shop.t"} {
+	for _, cql := range []string{"SELECT * FROM shop.all_z", "SELECT * FROM shop.n", "SELECT c FROM shop.t WHERE a = 3", "SELECT twice(c) FROM shop.by_a WHERE a = 3", "DESCRIBE TABLE shop.t"} {
 		wantRows(t, ask(t, one, consistency.One, cql), ask(t, a, consistency.Quorum, cql))
 	}
 	operate(t, 1, "another cluster", "backup", place, hostFlag(one))
