@@ -73,7 +73,7 @@ func DecodePast(body []byte) (*PastMessage, error) {
 //
 // Why all owners, not a quorum: one that has an old proposal open would have it finished by the next round, if nobody remembered what came after it.
 func (c *Coordinator) ForgetRounds(ctx context.Context, t *schema.Table, past []PastRound) (forgotten int) {
-	ctx, cancel := context.WithTimeout(ctx, c.RangeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, c.timeouts.Load().Range)
 	defer cancel()
 	view, admitted := c.Admission.Enter(c.Cluster)
 	place, rep, ok := view.Placement(t.Keyspace)

@@ -78,7 +78,7 @@ func (c *Coordinator) RoundsFrom(n *vnodes.Node, t *schema.Table, r vnodes.Range
 		}
 		ch := make(chan answer, 1)
 		encode(m.encodeTo, func(body []byte) {
-			c.Transport.Send(&rpc.Call{To: c.Cluster.Peer(n), Verb: rpc.VerbRounds, Body: body, Timeout: c.RangeTimeout, Done: func(body []byte, err error) {
+			c.Transport.Send(&rpc.Call{To: c.Cluster.Peer(n), Verb: rpc.VerbRounds, Body: body, Timeout: c.timeouts.Load().Range, Done: func(body []byte, err error) {
 				admitted.Leave()
 				var a answer
 				if a.err = err; err == nil {
