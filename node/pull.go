@@ -16,10 +16,10 @@ import (
 
 const (
 	// commitFiles files, or those that came in commitPeriod, become part of the store together. A node that is killed copies them again.
-	commitFiles  = 16
+	commitFiles  = 32
 	commitPeriod = 5 * time.Second
 	// smallFile is the part of a full file below which its rows are written one by one.
-	smallFile = 32
+	smallFile = 8
 )
 
 // errNewRing ends a copy whose giver would refuse it.

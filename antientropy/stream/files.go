@@ -29,7 +29,7 @@ const (
 	fileTailBytes = 8 + 4 + crc32.Size
 
 	// FileBytes bounds the rows of one file, before they are compressed. A file ends behind the row that fills it.
-	FileBytes = 8 << 20
+	FileBytes = 2 << 20
 	// fileGivers is how many files a node makes at once.
 	fileGivers = 4
 )

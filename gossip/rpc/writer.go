@@ -12,6 +12,11 @@ import (
 // keepBuffer is the largest output buffer that is kept for reuse after a burst.
 const keepBuffer = 1 << 20
 
+// largeBuffers are those above keepBuffer, up to maxLargeBuffer. All connections share them: fresh memory for each streamed file costs more than its copy.
+var largeBuffers sync.Pool
+
+const maxLargeBuffer = 16 << 20
+
 // maxAtOnce is the largest burst that is written by who brought it, in bytes: the kernel's copy of more would keep him from his work.
 const maxAtOnce = 64 << 10
 
@@ -54,6 +59,11 @@ func (w *writer) lock(size int) (buf []byte, ok bool) {
 	}
 	if w.mu.closed || waiting > 0 && waiting+size > w.limit+w.mu.first {
 		return w.mu.buf, false
+	}
+	if size > keepBuffer && cap(w.mu.buf) <= keepBuffer {
+		if large, ok := largeBuffers.Get().(*[]byte); ok {
+			w.mu.buf = append(*large, w.mu.buf...)
+		}
 	}
 	return w.mu.buf, true
 }
@@ -119,6 +129,8 @@ func (w *writer) take() []byte {
 func (w *writer) keep(out []byte) {
 	if cap(out) <= keepBuffer {
 		w.spare = out
+	} else if cap(out) <= maxLargeBuffer {
+		largeBuffers.Put(new(out[:0]))
 	}
 }
 
