@@ -29,7 +29,7 @@ type elastic struct {
 // and a joining node, one that is copied from and a leaving one are killed. Nothing acknowledged is lost, nothing is there twice, and a node that was removed is refused.
 func TestElastic(t *testing.T) {
 	began := begins()
-	e := newElastic(t)
+	e := newElastic(t, 1)
 	first := *e.c
 	first.Nodes = e.in[:1]
 	mixed := startSuite(t, &first, check.Options{Think: 20 * time.Millisecond, Workloads: []string{"deletes", "scans"}})
@@ -75,8 +75,32 @@ func TestElastic(t *testing.T) {
 	report(t, 4, began, "%d acks, %d unknown, %d lost; %s", acked, unknown, lost, strings.Join(e.said, "; "))
 }
 
-// leave has all but so many leave at once, and kills one node meanwhile.
-func (e *elastic) leave(t *testing.T, stay int, victim *proc.Node) {
+// TestTwoKilledInOneMove: requests may fail then, and nothing acknowledged is lost.
+func TestTwoKilledInOneMove(t *testing.T) {
+	e := newElastic(t, 2)
+	e.phase(t, "3 to 6", func() {
+		e.in = append(e.in, e.c.Plan(), e.c.Plan(), e.c.Plan())
+		launch(t, e.in[3:]...)
+	})
+	e.phase(t, "a joining node and one of the clients' killed", func() {
+		n := e.c.Plan()
+		launch(t, n)
+		e.await(t, e.in[0], func(s *node.Status) bool { return len(s.Nodes) > len(e.in) })
+		e.again(t, n)
+		e.again(t, e.in[1])
+		e.in = append(e.in, n)
+	})
+	e.phase(t, "7 to 4, a leaving node and one that takes killed", func() { e.leave(t, 4, e.in[4], e.in[2]) })
+	e.load.Stop()
+	members := *e.c
+	members.Nodes = e.in
+	if lost := verify(t, &members, e.load); lost > 0 {
+		t.Errorf("%d acknowledged writes lost", lost)
+	}
+}
+
+// leave has all but so many leave at once, and kills some meanwhile.
+func (e *elastic) leave(t *testing.T, stay int, victims ...*proc.Node) {
 	leaving := e.in[stay:]
 	e.in = e.in[:stay]
 	for _, n := range leaving {
@@ -84,7 +108,9 @@ func (e *elastic) leave(t *testing.T, stay int, victim *proc.Node) {
 			t.Fatal(err)
 		}
 	}
-	e.again(t, victim)
+	for _, n := range victims {
+		e.again(t, n)
+	}
 	for _, n := range leaving {
 		select {
 		case <-n.Exited():
@@ -107,7 +133,8 @@ func (e *elastic) awaitOwner(t *testing.T, n *proc.Node) {
 	})
 }
 
-func newElastic(t *testing.T) *elastic {
+// newElastic has clients write through the first so many nodes.
+func newElastic(t *testing.T, coordinators int) *elastic {
 	t.Helper()
 	e := &elastic{c: newCluster(t, 3, map[string]string{"anti-entropy-target": "8760h", "anti-entropy-grace": "24h"}), rows: count(2000, 200000)}
 	start(t, e.c, e.c.Nodes...)
@@ -119,7 +146,7 @@ func newElastic(t *testing.T) *elastic {
 		csv = fmt.Appendf(csv, "%d,row %d\n", i, i)
 	}
 	loadRows(t, e.in[0], "chaos.still", string(csv))
-	e.load = &proc.Workload{Table: "chaos.written", Nodes: e.in[:1], Writers: 2, Window: 8, Pause: 2 * time.Millisecond, Bucket: 50}
+	e.load = &proc.Workload{Table: "chaos.written", Nodes: e.in[:coordinators], Writers: 2, Window: 8, Pause: 2 * time.Millisecond, Bucket: 50}
 	if err := e.load.Setup(deadline(t, time.Minute), client); err != nil {
 		t.Fatal(err)
 	}
@@ -171,7 +198,7 @@ func (e *elastic) phase(t *testing.T, what string, do func()) {
 			t.Log(what, p.why)
 		}
 	}
-	if failed > 0 && *campaign > 0 { // beside other tests a request may time out
+	if failed > 0 && e.probes != nil && *campaign > 0 { // beside other tests a request may time out
 		t.Errorf("%s: %d requests failed", what, failed)
 	}
 	e.said = append(e.said, fmt.Sprintf("%s: %.1f s, %d acks, %d errors, p99 %.0f ms", what, took.Seconds(), acked-ackedBefore, failed, ms(percentile(e.probes, 0.99))))

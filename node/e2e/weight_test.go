@@ -13,7 +13,7 @@ import (
 // TestAnotherWeight: nodes that are started again with another weight or rack get their share while clients write at QUORUM, and nothing acknowledged is lost; one of weight 0 owns
 // nothing, and answers all the same.
 func TestAnotherWeight(t *testing.T) {
-	e := newElastic(t)
+	e := newElastic(t, 2)
 	e.phase(t, "3 to 4", func() {
 		n := e.c.Plan()
 		launch(t, n)
