@@ -1,4 +1,4 @@
-module nodedb
+module github.com/nodedb/nodedb
 
 go 1.26.0
 

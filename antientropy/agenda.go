@@ -3,7 +3,7 @@ package antientropy
 import (
 	"container/heap"
 
-	"nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 // agenda has the tasks that wait for this node: those that it drives and that are in no session. They are ordered twice, so that what comes next is found

@@ -9,10 +9,10 @@ import (
 
 	"pgregory.net/rapid"
 
-	"nodedb/antientropy/stream"
-	"nodedb/gossip/rpc"
-	"nodedb/vnodes"
-	"nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/antientropy/stream"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // naive is what next gives, found by a look at every task.

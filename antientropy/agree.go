@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"nodedb/vnodes"
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // Agree compares a range that this node owns with others, in a session that begins after the call. nil: all that any owner held then is on all.

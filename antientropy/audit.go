@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 
-	"nodedb/vnodes"
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // Audit has each node hold its entries of a view or an index against its own rows, and mend them, or only say what is wrong (verify). Entries never travel, so

@@ -10,10 +10,10 @@ import (
 
 	"github.com/vmihailenco/msgpack/v5"
 
-	"nodedb/antientropy/stream"
-	"nodedb/gossip/rpc"
-	"nodedb/vnodes"
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/antientropy/stream"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // What VerbRepairRun asks for. Only append to this list: it is on the wire.

@@ -3,9 +3,9 @@ package antientropy
 import (
 	"context"
 
-	"nodedb/antientropy/stream"
-	"nodedb/vnodes"
-	"nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/antientropy/stream"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // Exchange makes this node and another equal in a range that moves, under the ring of an epoch. Where it gives no error, all that the other held when it began is durable here. It goes

@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"nodedb/antientropy/stream"
-	"nodedb/gossip/rpc"
-	"nodedb/vnodes"
+	"github.com/nodedb/nodedb/antientropy/stream"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 // hintedTimeout bounds asking an owner whether hints are being sent to it. Who doesn't say is compared: the session finds out what is wrong with it.

@@ -12,14 +12,14 @@ import (
 	"testing/synctest"
 	"time"
 
-	"nodedb/antientropy/stream"
-	"nodedb/gossip/rpc"
-	"nodedb/gossip/rpc/simnet"
-	"nodedb/vnodes"
-	"nodedb/vnodes/disk"
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/schema"
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/antientropy/stream"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/gossip/rpc/simnet"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 const testTable row.StorageID = 1

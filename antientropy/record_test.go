@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/antientropy/stream"
-	"nodedb/vnodes"
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/antientropy/stream"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // smallSystem takes so many entries at once, as the store takes so many bytes, and none while it fails.

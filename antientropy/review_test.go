@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/vnodes"
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // An agreement is one of certain owners: a replica that owns the range since has not agreed to anything. Neither a record on disk nor one that another node

@@ -7,11 +7,11 @@ import (
 	"strings"
 	"time"
 
-	"nodedb/antientropy/stream"
-	"nodedb/gossip/rpc"
-	"nodedb/vnodes"
-	"nodedb/vnodes/fault"
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/antientropy/stream"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // retry is how soon a range is tried again whose owners are up but could not be compared: a tenth of the target, at most this.

@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"nodedb/vnodes"
-	"nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // viewCluster has a view, and nothing else.

@@ -3,8 +3,8 @@ package coordinator
 import (
 	"fmt"
 
-	"nodedb/vnodes/limits"
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/limits"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // BatchID names a logged batch. It is never given again.

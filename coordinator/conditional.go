@@ -8,17 +8,17 @@ import (
 	"slices"
 	"time"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/coordinator/pressure"
-	"nodedb/coordinator/readrepair"
-	"nodedb/coordinator/trace"
-	"nodedb/gossip/paxos"
-	"nodedb/gossip/rpc"
-	"nodedb/vnodes"
-	"nodedb/vnodes/fault"
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/schema"
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/pressure"
+	"github.com/nodedb/nodedb/coordinator/readrepair"
+	"github.com/nodedb/nodedb/coordinator/trace"
+	"github.com/nodedb/nodedb/gossip/paxos"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // ConditionalRequest writes to one partition what depends on what it holds (IF …).

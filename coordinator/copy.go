@@ -1,9 +1,9 @@
 package coordinator
 
 import (
-	"nodedb/gossip/rpc"
-	"nodedb/vnodes"
-	"nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // ReadFrom gives a page of what one other node holds, whatever the rest of the owners do: for who copies it. The request's level doesn't matter.

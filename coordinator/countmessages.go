@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
-	"nodedb/coordinator/trace"
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/coordinator/trace"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // CountMessage is VerbCount's body: [version, needs, ring, clock, life, sender, number, mutation]. Life, sender and number see to it that a copy of a message counts nothing.

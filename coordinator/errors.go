@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"strings"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/gossip/rpc"
 )
 
 // ErrNoKeyspace says that a request's keyspace is gone.

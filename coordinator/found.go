@@ -5,10 +5,10 @@ import (
 	"slices"
 	"sync"
 
-	"nodedb/coordinator/readrepair"
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/schema"
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/coordinator/readrepair"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // A read by an index (ReadSpec.Match) is answered by each replica with the rows that have the value there. What the others say of such a row may be newer, or older, so

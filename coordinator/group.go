@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"nodedb/coordinator/readrepair"
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/coordinator/readrepair"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // groups let conditional requests for one partition share rounds: while one round is under way, the next ones gather, and are decided one after the other on what that

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // Histogram counts times in whole µs: exactly below 16, then in 8 buckets to each power of two, up to 71 minutes. Safe for concurrent use.

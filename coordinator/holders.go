@@ -3,7 +3,7 @@ package coordinator
 import (
 	"slices"
 
-	"nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 // batchHolders are the nodes that may keep this node's batches, in the order in which they are preferred. Immutable; made once a view, because a request must not

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"nodedb/vnodes"
-	"nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // ringOf makes a view of nodes given as dc/rack, of which the first is oneself; a trailing ! says that it is down, a ? that it is joining.

@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"nodedb/vnodes/fault"
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // ErrTooOld refuses a write at or below its table's horizon: deletions that would cover it may be purged. Nothing was written.

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 // latencies keeps a moving average of each replica's read latency, in µs, for choosing whom to ask first.

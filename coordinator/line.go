@@ -5,9 +5,9 @@ import (
 	"sync"
 	"time"
 
-	"nodedb/gossip/rpc"
-	"nodedb/vnodes"
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // Lines let what has one name go one after the other, first come, first served. The zero value is ready.

@@ -7,11 +7,11 @@ import (
 
 	"github.com/vmihailenco/msgpack/v5"
 
-	"nodedb/coordinator/trace"
-	"nodedb/vnodes"
-	"nodedb/vnodes/limits"
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/coordinator/trace"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/limits"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // messageVersion begins every envelope. Fields are positional and only grow at the end.

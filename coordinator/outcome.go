@@ -4,10 +4,10 @@ import (
 	"context"
 	"slices"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/gossip/paxos"
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/gossip/paxos"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // A conditional write whose outcome nobody was told may have been accepted by one replica alone. Who asks the others doesn't see it; a later round that meets that

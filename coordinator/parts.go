@@ -4,9 +4,9 @@ import (
 	"errors"
 	"time"
 
-	"nodedb/gossip/rpc"
-	"nodedb/vnodes"
-	"nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // A replica takes a message whole or not at all: one mutation of a table that was dropped meanwhile, or their number or size together, makes it refuse all of them.

@@ -4,8 +4,8 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"nodedb/gossip/paxos"
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/gossip/paxos"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // Proposal is the value of a partition's Paxos round: a mutation, and what tells it from others.

@@ -1,8 +1,8 @@
 package coordinator
 
 import (
-	"nodedb/coordinator/consistency"
-	"nodedb/coordinator/pressure"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/pressure"
 )
 
 // ReadNow gives what Read would, appended to buf[:0], where this node's replica is all that the level needs and has the row in memory: then a read is

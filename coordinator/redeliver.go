@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"sync"
 
-	"nodedb/gossip/rpc"
-	"nodedb/vnodes"
-	"nodedb/vnodes/fault"
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // errNotKnownYet says that a batch is for a table that this node has not heard of yet.

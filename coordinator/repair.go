@@ -4,11 +4,11 @@ import (
 	"slices"
 	"time"
 
-	"nodedb/coordinator/readrepair"
-	"nodedb/gossip/rpc"
-	"nodedb/vnodes"
-	"nodedb/vnodes/fault"
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/coordinator/readrepair"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // resolve asks every live owner for its data. Limits a partition are lifted: a replica skips the rest of a partition without a stop, and the merge would

@@ -3,9 +3,9 @@
 package coordinator
 
 import (
-	"nodedb/gossip/clock"
-	"nodedb/vnodes/fault"
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/gossip/clock"
+	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // restamped gives a batch's mutation new timestamps before it is written again, if that mistake is on.

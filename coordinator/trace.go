@@ -3,8 +3,8 @@ package coordinator
 import (
 	"time"
 
-	"nodedb/coordinator/trace"
-	"nodedb/vnodes"
+	"github.com/nodedb/nodedb/coordinator/trace"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 // traceAnswer tells a trace of one replica's outcome.

@@ -11,9 +11,9 @@ import (
 	"sync"
 	"time"
 
-	"nodedb/vnodes"
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // A materialized view's entries lie with the rows of its table. So a page of it is read from all over the ring:

@@ -4,8 +4,8 @@ import (
 	"reflect"
 	"testing"
 
-	"nodedb/vnodes"
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 func TestLaterReadsTravel(t *testing.T) {

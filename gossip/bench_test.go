@@ -9,8 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"nodedb/gossip/rpc/simnet"
-	"nodedb/vnodes"
+	"github.com/nodedb/nodedb/gossip/rpc/simnet"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 const gossipPort = 7001

@@ -13,8 +13,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"nodedb/gossip/rpc/simnet"
-	"nodedb/vnodes"
+	"github.com/nodedb/nodedb/gossip/rpc/simnet"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 // A campaign takes hundreds: go test ./gossip -run Campaign -timeout 0 -v -seeds 300 -seed 1

@@ -12,7 +12,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 var rewrite = flag.Bool("rewrite", false, "write the goldens anew")

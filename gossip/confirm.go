@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 // A word of death is believed by everybody, and may be wrong: a node that gets no processor for seconds suspects whom it could not hear, buries them, and says

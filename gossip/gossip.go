@@ -15,8 +15,8 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"nodedb/gossip/certs"
-	"nodedb/vnodes"
+	"github.com/nodedb/nodedb/gossip/certs"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 // PeersKey is where Store keeps what PutPeers was given: GetSystem reads it at the start.

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/gossip/rpc/simnet"
-	"nodedb/vnodes"
+	"github.com/nodedb/nodedb/gossip/rpc/simnet"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 func hostID(i int) vnodes.HostID { return vnodes.HostID{0: byte(i), 1: byte(i >> 8), 15: 1} }

@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 // news is what a node tells of itself. It travels as a broadcast (one) and in exchanges of whole states (all),

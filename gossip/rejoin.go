@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 const (

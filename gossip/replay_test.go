@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"nodedb/gossip/rpc/simnet"
+	"github.com/nodedb/nodedb/gossip/rpc/simnet"
 )
 
 // oddTiming gives node i's intervals nanoseconds of their own: timers of one virtual instant fire in random order, so

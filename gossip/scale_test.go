@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"nodedb/gossip/rpc/simnet"
+	"github.com/nodedb/nodedb/gossip/rpc/simnet"
 )
 
 var scale = flag.Int("nodes", 10, "TestScale goes up to so many nodes, by powers of ten")

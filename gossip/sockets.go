@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"nodedb/gossip/certs"
+	"github.com/nodedb/nodedb/gossip/certs"
 )
 
 // sockets is memberlist's own transport, but for three things. It dials from the node's own address where nodes share a machine, on loopback addresses: the kernel would

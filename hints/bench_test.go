@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"nodedb/vnodes"
-	"nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
 // BenchmarkAdd stores synced hints of 200 bytes on the real disk, with so many waiting at once.

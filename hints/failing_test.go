@@ -11,9 +11,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"nodedb/vnodes"
-	"nodedb/vnodes/disk"
-	"nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // failing fails the n-th change of the disk that it is asked about, once, with EIO.

@@ -9,8 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"nodedb/vnodes"
-	"nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
 // A transcript of one governor: what each window's requests do to the rate.

@@ -13,10 +13,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"nodedb/vnodes"
-	"nodedb/vnodes/disk"
-	"nodedb/vnodes/fault"
-	"nodedb/vnodes/metrics"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/metrics"
 )
 
 // Sentinel errors; operations wrap them with what they did.

@@ -7,9 +7,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"nodedb/vnodes"
-	"nodedb/vnodes/disk"
-	"nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // Whatever a peer will not get from here is counted, and Options.Lost is told of the peer: it is what anti-entropy goes by.

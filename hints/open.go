@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"strings"
 
-	"nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 // maxCorrupt bounds the damaged segments that are kept aside for people to look at; the oldest go first.

@@ -4,8 +4,8 @@ import (
 	"io"
 	"time"
 
-	"nodedb/vnodes"
-	"nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // file is what a segment needs of disk.FS's files.

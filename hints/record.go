@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"hash/crc32"
 
-	"nodedb/vnodes"
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // A segment is a header and records, one behind the other (little-endian):

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"time"
 
-	"nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // ready lists the peers that could be sent to, if they are alive: who has waited longest first.

@@ -3,7 +3,7 @@ package hints
 import (
 	"sync/atomic"
 
-	"nodedb/vnodes/metrics"
+	"github.com/nodedb/nodedb/vnodes/metrics"
 )
 
 // Stats counts since Open.

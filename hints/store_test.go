@@ -12,8 +12,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"nodedb/vnodes"
-	"nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
 func host(n byte) vnodes.HostID { return vnodes.HostID{15: n} }

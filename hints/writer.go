@@ -6,8 +6,8 @@ import (
 	"os"
 	"strings"
 
-	"nodedb/vnodes"
-	"nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // Fault points of the writer.

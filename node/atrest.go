@@ -9,9 +9,9 @@ import (
 	"os/exec"
 	"time"
 
-	"nodedb/node/config"
-	"nodedb/vnodes/disk"
-	"nodedb/vnodes/disk/crypt"
+	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/disk/crypt"
 )
 
 // keyTimeout bounds encryption_key_command.

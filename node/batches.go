@@ -3,7 +3,7 @@ package node
 import (
 	"time"
 
-	"nodedb/coordinator/batchlog"
+	"github.com/nodedb/nodedb/coordinator/batchlog"
 )
 
 const (

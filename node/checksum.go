@@ -7,10 +7,10 @@ import (
 	"errors"
 	"fmt"
 
-	"nodedb/coordinator/readrepair"
-	"nodedb/vnodes"
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/coordinator/readrepair"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // Checksum is what this node itself holds of a table: equal on replicas that hold the same.

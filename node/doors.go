@@ -10,16 +10,16 @@ import (
 	"strconv"
 	"time"
 
-	"nodedb/coordinator"
-	"nodedb/gossip/metalog"
-	"nodedb/query"
-	"nodedb/query/exec"
-	"nodedb/query/httpapi"
-	"nodedb/query/login"
-	"nodedb/query/native"
-	"nodedb/query/pgwire"
-	"nodedb/vnodes"
-	"nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/exec"
+	"github.com/nodedb/nodedb/query/httpapi"
+	"github.com/nodedb/nodedb/query/login"
+	"github.com/nodedb/nodedb/query/native"
+	"github.com/nodedb/nodedb/query/pgwire"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // doors are what clients come in by.

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"nodedb/vnodes/metrics"
+	"github.com/nodedb/nodedb/vnodes/metrics"
 )
 
 // What a process may have open is shared by connections and the store's files, and a store that can't make its next log has to stop. So connections are refused while

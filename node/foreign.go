@@ -7,10 +7,10 @@ import (
 	"maps"
 	"slices"
 
-	"nodedb/gossip/metalog"
-	"nodedb/vnodes"
-	"nodedb/vnodes/schema"
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // dropForeign deletes what this node holds of ranges that it owns no more. All new owners have copied it before they owned the ranges alone, and nobody asks here again: requests of

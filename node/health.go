@@ -7,10 +7,10 @@ import (
 
 	"github.com/vmihailenco/msgpack/v5"
 
-	"nodedb/gossip/rpc"
-	"nodedb/node/doctor"
-	"nodedb/vnodes"
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/node/doctor"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // withVitals is the body of a VerbStatus that asks for them. Releases without them ignore it.

@@ -8,7 +8,7 @@ import (
 	"runtime/metrics"
 	"time"
 
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // How much garbage a node makes before it is collected: garbagePercent of what is alive and of the slack together, so 30 MB beside a small heap, and a sixth of

@@ -6,14 +6,14 @@ import (
 	"fmt"
 	"time"
 
-	"nodedb/coordinator"
-	"nodedb/coordinator/consistency"
-	"nodedb/gossip/rpc"
-	"nodedb/hints"
-	"nodedb/vnodes"
-	"nodedb/vnodes/fault"
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/hints"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // hintTimeout bounds the delivery of one batch of hints.

@@ -12,12 +12,12 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/coordinator"
-	"nodedb/hints"
-	"nodedb/node/config"
-	"nodedb/vnodes"
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/hints"
+	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 var hintCount = flag.Int("hints", 5000, "hints that TestDrainHints drains")

@@ -6,9 +6,9 @@ import (
 	"net/http"
 	"slices"
 
-	"nodedb/vnodes"
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // Bounds of a sample of a table. Tokens are hashes, so the first partitions are as good as any.

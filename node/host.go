@@ -7,9 +7,9 @@ import (
 
 	"github.com/google/uuid"
 
-	"nodedb/gossip"
-	"nodedb/gossip/rpc"
-	"nodedb/vnodes"
+	"github.com/nodedb/nodedb/gossip"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 // Host is what a node has of the machine it runs on, beside its disk. Zero fields are the real machine's; a simulation (package node/sim) gives its own, so

@@ -9,11 +9,11 @@ import (
 
 	"github.com/vmihailenco/msgpack/v5"
 
-	"nodedb/coordinator/pressure"
-	"nodedb/gossip/rpc"
-	"nodedb/query/httpapi"
-	"nodedb/query/wire"
-	"nodedb/vnodes"
+	"github.com/nodedb/nodedb/coordinator/pressure"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/query/httpapi"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 // maxWatch bounds one look for hot partitions, and maxHot those that are told of.

@@ -6,8 +6,8 @@ import (
 	"maps"
 	"slices"
 
-	"nodedb/vnodes"
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // Keys in the system key space. Only append to this list: they are on disk.

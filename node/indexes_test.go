@@ -8,11 +8,11 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/coordinator"
-	"nodedb/coordinator/consistency"
-	"nodedb/node/config"
-	"nodedb/query"
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // watched is a cluster that notes the reads of one statement.

@@ -10,10 +10,10 @@ import (
 
 	"github.com/google/uuid"
 
-	"nodedb/query/httpapi"
-	"nodedb/query/wire"
-	"nodedb/vnodes"
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/query/httpapi"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // ErrDrained says that an operator has asked this node to stop.

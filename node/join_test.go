@@ -9,10 +9,10 @@ import (
 	"slices"
 	"testing"
 
-	"nodedb/gossip/metalog"
-	"nodedb/node/config"
-	"nodedb/vnodes"
-	"nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // member is a node of a test.

@@ -4,11 +4,11 @@ import (
 	"encoding/binary"
 	"testing"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/query"
-	"nodedb/query/exec"
-	"nodedb/vnodes"
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/exec"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // The index of a list's element counts what all replicas that are read hold together: here each of two has an element that the others lack.

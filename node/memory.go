@@ -9,11 +9,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/vnodes"
-	"nodedb/vnodes/fault"
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // pendingTables are the memory tables whose rows a restart took from this replica: it takes their writes but answers no reads of them until it is

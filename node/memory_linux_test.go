@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/node/config"
-	"nodedb/vnodes"
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // startThree starts three founders in this process, on addresses of their own.

@@ -10,12 +10,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"nodedb/gossip/metalog"
-	"nodedb/query/httpapi"
-	"nodedb/vnodes"
-	"nodedb/vnodes/fault"
-	"nodedb/vnodes/metrics"
-	"nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/query/httpapi"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/metrics"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 const (

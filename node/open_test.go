@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"nodedb/node/config"
+	"github.com/nodedb/nodedb/node/config"
 )
 
 // TestOpenNodesAreToldOf: who can be reached from elsewhere and asks for no password is named by status; who can't, or does, isn't.

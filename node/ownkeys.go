@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"slices"
 
-	"nodedb/gossip/certs"
-	"nodedb/node/config"
+	"github.com/nodedb/nodedb/gossip/certs"
+	"github.com/nodedb/nodedb/node/config"
 )
 
 // SecureConfig is config.Load for `nodedb start --secure`: logins, permissions and TLS are on, where flags say nothing else. A node without a certificate makes one in DATA/tls.

@@ -7,11 +7,11 @@ import (
 	"runtime"
 	"slices"
 
-	"nodedb/gossip/metalog"
-	"nodedb/node/config"
-	"nodedb/query/native"
-	"nodedb/vnodes"
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/query/native"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // leastTokens and mostTokens bound what follows from a machine's size.

@@ -14,12 +14,12 @@ import (
 
 	"github.com/jedib0t/go-pretty/v6/table"
 
-	"nodedb/gossip/metalog"
-	"nodedb/gossip/rpc"
-	"nodedb/query/httpapi"
-	"nodedb/query/wire"
-	"nodedb/vnodes"
-	"nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/query/httpapi"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // RingPlan is what moves now, or would if all nodes that wait joined.

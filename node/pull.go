@@ -8,10 +8,10 @@ import (
 	"fmt"
 	"time"
 
-	"nodedb/antientropy/stream"
-	"nodedb/gossip/rpc"
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/antientropy/stream"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 const (

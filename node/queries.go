@@ -5,9 +5,9 @@ import (
 	"strconv"
 	"time"
 
-	"nodedb/query/activity"
-	"nodedb/query/httpapi"
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/query/activity"
+	"github.com/nodedb/nodedb/query/httpapi"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 // RunningQueries are those that one node coordinates now.

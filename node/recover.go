@@ -11,9 +11,9 @@ import (
 	"strconv"
 	"strings"
 
-	"nodedb/gossip/metalog"
-	"nodedb/query/httpapi"
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/query/httpapi"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 // Recovery is what giving up the nodes that don't answer comes to.

@@ -4,14 +4,14 @@ import (
 	"fmt"
 	"testing"
 
-	"nodedb/coordinator"
-	"nodedb/coordinator/consistency"
-	"nodedb/gossip/paxos"
-	"nodedb/query"
-	"nodedb/query/exec"
-	"nodedb/vnodes"
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/gossip/paxos"
+	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/exec"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // Two replicas accepted a value, the third committed it and lost the row. It goes on saying that it has committed it: so it has to get it back.

@@ -9,15 +9,15 @@ import (
 	"strconv"
 	"time"
 
-	"nodedb/antientropy"
-	"nodedb/antientropy/stream"
-	"nodedb/coordinator"
-	"nodedb/query/httpapi"
-	"nodedb/query/virtual"
-	"nodedb/query/wire"
-	"nodedb/vnodes"
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/antientropy"
+	"github.com/nodedb/nodedb/antientropy/stream"
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/query/httpapi"
+	"github.com/nodedb/nodedb/query/virtual"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // openRepair wires anti-entropy: it reads the store itself, and writes as the request path does.

@@ -6,10 +6,10 @@ import (
 	"strings"
 	"testing"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/query/wire"
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // asker gives what runs statements on a node at ALL, and counts the rows of the last.

@@ -9,14 +9,14 @@ import (
 	"io"
 	"net/http"
 
-	"nodedb/coordinator"
-	"nodedb/coordinator/consistency"
-	"nodedb/node/snapshot"
-	"nodedb/query/httpapi"
-	"nodedb/query/wire"
-	"nodedb/vnodes"
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node/snapshot"
+	"github.com/nodedb/nodedb/query/httpapi"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // maxRestoreBody bounds a page of a restore, which may end with the largest row there is.

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"sync"
 
-	"nodedb/gossip/metalog"
-	"nodedb/vnodes"
-	"nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // reports gives what the members say that answer. All are asked: a node that has just started has heard no gossip yet.

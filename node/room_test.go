@@ -13,12 +13,12 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/node/config"
-	"nodedb/query"
-	"nodedb/query/exec"
-	"nodedb/vnodes"
-	"nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/exec"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
 func TestWhatAReplacementNeeds(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // forgetRounds looks now and then for partitions whose conditional writes have rested for paxos_purge_grace_period, and has their owners forget what they keep of them.

@@ -4,9 +4,9 @@ import (
 	"errors"
 	"net/http"
 
-	"nodedb/node/snapshot"
-	"nodedb/query/httpapi"
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/node/snapshot"
+	"github.com/nodedb/nodedb/query/httpapi"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 // operatorRoutes are those of snapshots, restores and the operators' verbs. All but those for everybody are for superusers.

@@ -11,9 +11,9 @@ import (
 	"strings"
 	"time"
 
-	"nodedb/gossip/metalog"
-	"nodedb/vnodes/disk"
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // Scrub is how far the check of a node's files is.

@@ -7,12 +7,12 @@ import (
 	"net/netip"
 	"time"
 
-	"nodedb/gossip/certs"
-	"nodedb/node/config"
-	"nodedb/query/audit"
-	"nodedb/query/login"
-	"nodedb/query/wire"
-	"nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/gossip/certs"
+	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/query/audit"
+	"github.com/nodedb/nodedb/query/login"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // firstAdministrator is the role that is made where nobody could log in to make another.

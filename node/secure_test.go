@@ -16,10 +16,10 @@ import (
 
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
 
-	"nodedb/node"
-	"nodedb/node/config"
-	"nodedb/query/wire"
-	"nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
 // secured runs a node that asks for passwords, and gives its address and the first administrator's password.

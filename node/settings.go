@@ -7,10 +7,10 @@ import (
 	"slices"
 	"time"
 
-	"nodedb/coordinator"
-	"nodedb/hints"
-	"nodedb/node/config"
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/hints"
+	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 // Settings are those that one node runs with.

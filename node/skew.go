@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"nodedb/gossip/clock"
+	"github.com/nodedb/nodedb/gossip/clock"
 )
 
 const (

@@ -10,11 +10,11 @@ import (
 	"strings"
 	"time"
 
-	"nodedb/gossip/metalog"
-	"nodedb/node/snapshot"
-	"nodedb/query/httpapi"
-	"nodedb/query/wire"
-	"nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/node/snapshot"
+	"github.com/nodedb/nodedb/query/httpapi"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 const (

@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"time"
 
-	"nodedb/gossip/rpc"
-	"nodedb/query/exchange"
-	"nodedb/query/flow"
-	"nodedb/query/pgwire"
-	"nodedb/query/virtual"
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/query/exchange"
+	"github.com/nodedb/nodedb/query/flow"
+	"github.com/nodedb/nodedb/query/pgwire"
+	"github.com/nodedb/nodedb/query/virtual"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // sqlOptions wires SQL; nil: it is switched off.

@@ -9,8 +9,8 @@ import (
 
 	"github.com/jedib0t/go-pretty/v6/table"
 
-	"nodedb/query/httpapi"
-	"nodedb/vnodes"
+	"github.com/nodedb/nodedb/query/httpapi"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 // statusTimeout is how long a status waits for each node's report.

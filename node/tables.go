@@ -9,8 +9,8 @@ import (
 
 	"github.com/jedib0t/go-pretty/v6/table"
 
-	"nodedb/antientropy/purge"
-	"nodedb/query/httpapi"
+	"github.com/nodedb/nodedb/antientropy/purge"
+	"github.com/nodedb/nodedb/query/httpapi"
 )
 
 // Space is what tables take in the cluster, and what of it waits to be purged.

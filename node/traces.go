@@ -4,7 +4,7 @@ import (
 	"context"
 	"net/http"
 
-	"nodedb/node/otlp"
+	"github.com/nodedb/nodedb/node/otlp"
 )
 
 // exportTraces sends traced requests to a collector, if one is set. REQUIRES: the doors are not open yet.

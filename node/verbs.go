@@ -10,11 +10,11 @@ import (
 
 	"github.com/vmihailenco/msgpack/v5"
 
-	"nodedb/coordinator/trace"
-	"nodedb/gossip/metalog"
-	"nodedb/gossip/rpc"
-	"nodedb/node/doctor"
-	"nodedb/vnodes"
+	"github.com/nodedb/nodedb/coordinator/trace"
+	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/node/doctor"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 // appliedTimeout bounds one question whether an epoch is applied; who asks asks again.

@@ -9,13 +9,13 @@ import (
 	"strconv"
 	"time"
 
-	"nodedb/gossip/metalog"
-	"nodedb/node/console"
-	"nodedb/query"
-	"nodedb/query/httpapi"
-	"nodedb/query/login"
-	"nodedb/query/wire"
-	"nodedb/vnodes"
+	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/node/console"
+	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/httpapi"
+	"github.com/nodedb/nodedb/query/login"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 // errStarting is what /readyz says until the node answers requests, and again while it drains.

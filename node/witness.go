@@ -9,9 +9,9 @@ import (
 	"slices"
 	"time"
 
-	"nodedb/gossip/metalog"
-	"nodedb/gossip/rpc"
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // An old copy of a data directory has the node's name, and lacks writes and votes that it acknowledged. So a node writes a rising mark when it starts and every minute, and

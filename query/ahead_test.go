@@ -10,10 +10,10 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"nodedb/coordinator"
-	"nodedb/vnodes"
-	"nodedb/vnodes/storage"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // laterNode answers each read from a goroutine of its own, as a coordinator does. It counts those of a part of the tokens.

@@ -4,10 +4,10 @@ import (
 	"context"
 	"testing"
 
-	"nodedb/coordinator"
-	"nodedb/vnodes"
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // nullCluster answers writes at once and every read with one page: what is left is the engine's own cost.

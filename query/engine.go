@@ -9,15 +9,15 @@ import (
 	"errors"
 	"sync/atomic"
 
-	"nodedb/coordinator/trace"
-	"nodedb/query/activity"
-	"nodedb/query/cql"
-	"nodedb/query/exchange"
-	"nodedb/query/exec"
-	"nodedb/query/guardrails"
-	"nodedb/query/plan"
-	"nodedb/query/sql"
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/coordinator/trace"
+	"github.com/nodedb/nodedb/query/activity"
+	"github.com/nodedb/nodedb/query/cql"
+	"github.com/nodedb/nodedb/query/exchange"
+	"github.com/nodedb/nodedb/query/exec"
+	"github.com/nodedb/nodedb/query/guardrails"
+	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 // Session is one client's state: a door keeps one a connection. Not safe for concurrent use unless Keyspace is left

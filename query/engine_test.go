@@ -14,9 +14,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"nodedb/coordinator"
-	"nodedb/coordinator/consistency"
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 // must runs statements that have to succeed.

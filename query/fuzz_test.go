@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"nodedb/query/cql"
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/query/cql"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 // fuzzTables are what hostile statements find: every kind of column, and keys of more than one.

@@ -8,10 +8,10 @@ import (
 	"strings"
 	"testing"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/node/config"
-	"nodedb/query/exec"
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/query/exec"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 // guarded is an engine over the node of an engine, with guardrails.

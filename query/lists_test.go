@@ -6,10 +6,10 @@ import (
 	"strings"
 	"testing"
 
-	"nodedb/coordinator"
-	"nodedb/coordinator/consistency"
-	"nodedb/query/plan"
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 // listTable is a table o whose row 1 has the list [1, 2, 3].

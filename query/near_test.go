@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // TestNearestOfMany: of more rows than are kept at a time, the most similar ones, in order.

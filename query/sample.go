@@ -8,9 +8,9 @@ import (
 
 	"github.com/google/uuid"
 
-	"nodedb/coordinator/trace"
-	"nodedb/query/activity"
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/coordinator/trace"
+	"github.com/nodedb/nodedb/query/activity"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 // SetTraceProbability has a share of all statements, 0 to 1, traced unasked.

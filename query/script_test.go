@@ -15,9 +15,9 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
-	"nodedb/query/cql"
-	"nodedb/query/wire"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/cql"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // TestScripts runs testdata/query/*.txt: CQL in, tables of results or errors with their codes out. -rewrite writes the

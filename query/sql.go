@@ -4,12 +4,12 @@ import (
 	"context"
 	"slices"
 
-	"nodedb/query/exchange"
-	"nodedb/query/plan"
-	"nodedb/query/sql"
-	"nodedb/query/sql/syntax"
-	"nodedb/query/wire"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/exchange"
+	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // SQL runs what is beyond CQL; nil: nothing does.

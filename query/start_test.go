@@ -9,9 +9,9 @@ import (
 	"sync"
 	"testing"
 
-	"nodedb/coordinator"
-	"nodedb/coordinator/consistency"
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 // startOrExecute answers a prepared statement as a door does. The result is a copy: a started one is the engine's again when done returns.

@@ -11,7 +11,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 // twin is a deliberately naive table (k, c, d) -> v with a static s, in which statements take effect one after the

@@ -5,11 +5,11 @@ import (
 	"errors"
 	"time"
 
-	"nodedb/query/activity"
-	"nodedb/query/exec"
-	"nodedb/query/plan"
-	"nodedb/query/sql"
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/query/activity"
+	"github.com/nodedb/nodedb/query/exec"
+	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 // runWatched times a statement that isn't brief, and lists it meanwhile if it is a query. Conditions and changes of the schema can't be called off.

@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // Replicas are the owners of one token. Old and New differ only while a range moves; then a consistency level has to

@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"cmp"
 
-	"nodedb/vnodes"
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // BoundKind says behind what a bound lies. Only append to this list: it is on the wire.

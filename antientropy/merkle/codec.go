@@ -5,8 +5,8 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"nodedb/vnodes"
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // The bytes of intervals, sums and hashes (uvarints, 8-byte words little-endian). Bounds are written against the bound before them, since most

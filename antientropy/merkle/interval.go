@@ -3,7 +3,7 @@ package merkle
 import (
 	"math/bits"
 
-	"nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 // Interval is the items behind Lower up to Upper, cut into pieces: a node of the tree, whose children are its pieces. A piece that differs

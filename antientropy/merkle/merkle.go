@@ -8,8 +8,8 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"nodedb/vnodes"
-	"nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // ErrInvalid says that bytes from elsewhere are no intervals, sums or hashes, or break a bound.

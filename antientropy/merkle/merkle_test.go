@@ -9,7 +9,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 // place is an item's: a naive twin of what Bound and Walker do by rules.

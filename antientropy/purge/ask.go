@@ -7,10 +7,10 @@ import (
 	"sync"
 	"time"
 
-	"nodedb/gossip/metalog"
-	"nodedb/gossip/rpc"
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // askTimeout bounds a question: more than the requests take that its answer waits for.

@@ -9,11 +9,11 @@ import (
 
 	"github.com/vmihailenco/msgpack/v5"
 
-	"nodedb/gossip/metalog"
-	"nodedb/vnodes"
-	"nodedb/vnodes/fault"
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // ErrOutdated says that a data directory is a copy from before a purge: it may hold rows whose deletions are gone everywhere else.

@@ -10,14 +10,14 @@ import (
 	"sync"
 	"time"
 
-	"nodedb/gossip/metalog"
-	"nodedb/gossip/rpc"
-	"nodedb/vnodes"
-	"nodedb/vnodes/fault"
-	"nodedb/vnodes/metrics"
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/schema"
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/metrics"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // Log is the metadata log.

@@ -5,10 +5,10 @@ import (
 	"slices"
 	"time"
 
-	"nodedb/gossip/metalog"
-	"nodedb/vnodes/fault"
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // soonShare of the interval is how soon members are asked again while a round goes on; twice as late each time that nothing has come of it.

@@ -5,9 +5,9 @@ import (
 	"context"
 	"time"
 
-	"nodedb/gossip/metalog"
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // Space is what tables take in the cluster, and what of it waits to be purged.

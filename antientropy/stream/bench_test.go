@@ -6,8 +6,8 @@ import (
 	"slices"
 	"testing"
 
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // benchRows is how many rows BenchmarkCompare compares, each a partition.

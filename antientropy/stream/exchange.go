@@ -6,10 +6,10 @@ import (
 	"slices"
 	"time"
 
-	"nodedb/antientropy/merkle"
-	"nodedb/vnodes"
-	"nodedb/vnodes/fault"
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/antientropy/merkle"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // settle waits until the newest leaf was found to differ a moment ago, then moves what still differs.

@@ -11,10 +11,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"nodedb/gossip/rpc"
-	"nodedb/vnodes"
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // A whole range moves as sorted files (vnodes/storage), which its taker asks for one by one by VerbStream. The giver keeps nothing between two requests.

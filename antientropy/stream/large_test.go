@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"testing"
 
-	"nodedb/vnodes/limits"
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/limits"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // A row, and a partition's header, have grown beyond what a mutation may have. They are moved in parts: the row is pushed, the header fetched, and once.

@@ -5,11 +5,11 @@ import (
 
 	"github.com/vmihailenco/msgpack/v5"
 
-	"nodedb/antientropy/merkle"
-	"nodedb/gossip/rpc"
-	"nodedb/vnodes"
-	"nodedb/vnodes/limits"
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/antientropy/merkle"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/limits"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // messageVersion begins every envelope.

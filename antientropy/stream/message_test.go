@@ -4,9 +4,9 @@ import (
 	"errors"
 	"testing"
 
-	"nodedb/antientropy/merkle"
-	"nodedb/gossip/rpc"
-	"nodedb/vnodes"
+	"github.com/nodedb/nodedb/antientropy/merkle"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 func intervals(ivs ...merkle.Interval) []byte { return merkle.AppendIntervals(nil, ivs) }

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"nodedb/antientropy/merkle"
-	"nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/antientropy/merkle"
+	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 const (

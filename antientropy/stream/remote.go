@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"time"
 
-	"nodedb/antientropy/merkle"
-	"nodedb/gossip/rpc"
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/antientropy/merkle"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 const (

@@ -7,11 +7,11 @@ import (
 	"context"
 	"time"
 
-	"nodedb/antientropy/merkle"
-	"nodedb/vnodes"
-	"nodedb/vnodes/limits"
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/antientropy/merkle"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/limits"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // Store is what this node itself holds.

@@ -13,9 +13,9 @@ import (
 
 	"pgregory.net/rapid"
 
-	"nodedb/gossip/rpc/simnet"
-	"nodedb/vnodes"
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/gossip/rpc/simnet"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // Each kind of difference, on each replica alone, is found and becomes equal everywhere, and what is equal costs next to nothing.

@@ -12,11 +12,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"nodedb/coordinator"
-	"nodedb/gossip/clock"
-	"nodedb/gossip/rpc"
-	"nodedb/vnodes/metrics"
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/gossip/clock"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes/metrics"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // Store is this node's storage: its system key space.

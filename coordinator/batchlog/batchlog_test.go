@@ -18,12 +18,12 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"nodedb/coordinator"
-	"nodedb/gossip/clock"
-	"nodedb/gossip/rpc"
-	"nodedb/vnodes/disk"
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/gossip/clock"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 var update = flag.Bool("update", false, "rewrite the golden in testdata/batchlog: only when the format gets a new version")

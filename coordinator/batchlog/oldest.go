@@ -3,8 +3,8 @@ package batchlog
 import (
 	"errors"
 
-	"nodedb/coordinator"
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // Oldest is the oldest timestamp that a kept batch has for a table; row.Never: none has any. Purging waits for these: written again in part, a batch would not be whole.

@@ -3,9 +3,9 @@ package batchlog
 import (
 	"errors"
 
-	"nodedb/gossip/rpc"
-	"nodedb/vnodes/fault"
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // write brings entries to the store: what came while the last burst was encoded becomes the next one, and the keys of ended entries go along.

@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"strings"
 
-	"nodedb/vnodes"
-	"nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // Level is a consistency level, numbered as in the CQL binary protocol.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes"
 
 	"pgregory.net/rapid"
 )

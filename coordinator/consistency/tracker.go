@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
-	"nodedb/vnodes"
-	"nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // Tracker counts answers of one request until its level is met, or can't be any more. Not safe for concurrent use.

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 const (

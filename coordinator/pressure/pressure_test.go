@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 // asker names request i's connection, keyspace and partition.

@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"testing"
 
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // benchPage has rows of 10 columns; every staleEvery-th row (0: none) is of an older write.

@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"fmt"
 
-	"nodedb/vnodes"
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // cursor walks one page. It stands at a partition's header, at a row, or at the end; event says where.

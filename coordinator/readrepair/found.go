@@ -3,8 +3,8 @@ package readrepair
 import (
 	"bytes"
 
-	"nodedb/vnodes"
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // Open is rows of a partition that replicas don't agree on.

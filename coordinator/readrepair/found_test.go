@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/row"
 
 	"pgregory.net/rapid"
 )

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"testing"
 
-	"nodedb/vnodes"
-	"nodedb/vnodes/limits"
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/limits"
+	"github.com/nodedb/nodedb/vnodes/row"
 
 	"pgregory.net/rapid"
 )

@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"cmp"
 
-	"nodedb/vnodes"
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // order is the order in which a request reads: token, key, header, rows; reverse flips the rows of a partition only.

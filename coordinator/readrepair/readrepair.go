@@ -7,9 +7,9 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"nodedb/vnodes"
-	"nodedb/vnodes/fault"
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // Answer is the merge of several replicas' pages of one request. It aliases the pages.

@@ -1,8 +1,8 @@
 package readrepair
 
 import (
-	"nodedb/vnodes/limits"
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/limits"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // repair collects what one replica lacks of the current partition.

@@ -5,11 +5,11 @@ import (
 	"slices"
 	"strings"
 
-	"nodedb/coordinator"
-	"nodedb/gossip/rpc"
-	"nodedb/vnodes"
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // roundsPage bounds the entries of one answer, in bytes.

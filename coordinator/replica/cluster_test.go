@@ -14,16 +14,16 @@ import (
 	"testing/synctest"
 	"time"
 
-	"nodedb/coordinator"
-	"nodedb/coordinator/batchlog"
-	"nodedb/coordinator/consistency"
-	"nodedb/coordinator/trace"
-	"nodedb/gossip/clock"
-	"nodedb/gossip/rpc"
-	"nodedb/vnodes"
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/schema"
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/batchlog"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/trace"
+	"github.com/nodedb/nodedb/gossip/clock"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // testCluster is some coordinators and replicas over a network in memory whose links can be cut. It runs in a synctest bubble: time is virtual.

@@ -5,10 +5,10 @@ import (
 	"sync"
 	"time"
 
-	"nodedb/coordinator"
-	"nodedb/gossip/rpc"
-	"nodedb/vnodes/fault"
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // counts turns increments into this process's shards of counters.

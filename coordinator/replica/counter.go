@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // counter is one round of one partition: what its rows hold, and what the round adds.

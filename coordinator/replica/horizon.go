@@ -5,11 +5,11 @@ import (
 	"errors"
 	"slices"
 
-	"nodedb/coordinator"
-	"nodedb/vnodes"
-	"nodedb/vnodes/fault"
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // above gives mutations without what is at or below a floor of their tables' horizons. That is on all replicas already, or was never acknowledged: so who sends it

@@ -4,11 +4,11 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/coordinator"
-	"nodedb/coordinator/consistency"
-	"nodedb/gossip/paxos"
-	"nodedb/vnodes"
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/gossip/paxos"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 func proposalOf(m *testNode, mut row.Mutation) *coordinator.ProposalMessage {

@@ -7,12 +7,12 @@ import (
 	"slices"
 	"testing"
 
-	"nodedb/coordinator"
-	"nodedb/coordinator/consistency"
-	"nodedb/vnodes"
-	"nodedb/vnodes/disk"
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 var valueIndex = storage.Index{ID: 2, Table: testStorage, Column: 1, Term: func(dst, value []byte) []byte { return append(dst, value...) }}

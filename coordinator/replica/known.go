@@ -3,7 +3,7 @@ package replica
 import (
 	"sync"
 
-	"nodedb/gossip/paxos"
+	"github.com/nodedb/nodedb/gossip/paxos"
 )
 
 // known is what this replica has in memory of partitions' rounds, by name, so that the steps of a round don't look for each other on disk.

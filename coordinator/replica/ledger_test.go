@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/coordinator"
-	"nodedb/coordinator/consistency"
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 var ledgers = flag.Uint64("ledgers", 300, "seeds of TestLedger")

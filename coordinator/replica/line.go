@@ -5,9 +5,9 @@ import (
 	"sync"
 	"time"
 
-	"nodedb/coordinator"
-	"nodedb/gossip/rpc"
-	"nodedb/vnodes"
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 // maxTurn is how long a coordinator's turn lasts if nothing ends it: longer than a round should take, shorter than clients wait.

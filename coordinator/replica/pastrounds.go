@@ -4,12 +4,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"nodedb/coordinator"
-	"nodedb/gossip/paxos"
-	"nodedb/gossip/rpc"
-	"nodedb/vnodes/fault"
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/gossip/paxos"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // What a replica keeps of a partition's rounds is forgotten once they have rested for RoundsKept and all owners agree (coordinator.ForgetRounds). With it goes the promise to

@@ -4,8 +4,8 @@ import (
 	"context"
 	"sync"
 
-	"nodedb/coordinator"
-	"nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/gossip/rpc"
 )
 
 // readJob is a read that waits for a reader: a remote one, or one of this node's own coordinator; or a turn of a partition's rounds.

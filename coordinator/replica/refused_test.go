@@ -6,12 +6,12 @@ import (
 	"slices"
 	"testing"
 
-	"nodedb/coordinator"
-	"nodedb/coordinator/consistency"
-	"nodedb/gossip/rpc"
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/schema"
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // writeAll writes several mutations as an unlogged batch, and waits until nothing is under way any more.

@@ -3,9 +3,9 @@ package replica
 import (
 	"sync"
 
-	"nodedb/coordinator"
-	"nodedb/gossip/rpc"
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // remoteWrite is a write of another node's coordinator. Its bytes are the transport's, until it is answered. It is used again.

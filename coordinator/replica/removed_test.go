@@ -4,10 +4,10 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/coordinator"
-	"nodedb/coordinator/consistency"
-	"nodedb/gossip/rpc"
-	"nodedb/vnodes"
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 // Its hints may be full for good, and a node that leaves meanwhile waits for its batches.

@@ -12,15 +12,15 @@ import (
 	"sync/atomic"
 	"time"
 
-	"nodedb/coordinator"
-	"nodedb/coordinator/readrepair"
-	"nodedb/gossip/clock"
-	"nodedb/gossip/rpc"
-	"nodedb/gossip/wake"
-	"nodedb/vnodes"
-	"nodedb/vnodes/fault"
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/readrepair"
+	"github.com/nodedb/nodedb/gossip/clock"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/gossip/wake"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // Store is this node's storage.

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/coordinator"
-	"nodedb/coordinator/consistency"
-	"nodedb/gossip/clock"
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/gossip/clock"
 )
 
 // wallOf gives a node a wall clock of its own, `off` from the others'; later stores to off are its jumps. suspects counts what asks for a judgement.

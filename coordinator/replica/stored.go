@@ -6,7 +6,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // stored tells of most partitions without rounds that they have none, as with each INSERT … IF NOT EXISTS that applies: the store would search all its memtables and levels.

@@ -3,7 +3,7 @@ package replica
 import (
 	"testing"
 
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // scannedStore has something happen at the end of each scan.

@@ -3,10 +3,10 @@ package replica
 import (
 	"time"
 
-	"nodedb/coordinator"
-	"nodedb/coordinator/trace"
-	"nodedb/gossip/rpc"
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/trace"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // collect begins the span of a traced message; its events travel in the answer.

@@ -7,12 +7,12 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/coordinator"
-	"nodedb/coordinator/consistency"
-	"nodedb/coordinator/trace"
-	"nodedb/vnodes"
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/trace"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // traceOf runs a request with a trace and gives its steps: "address activity".

@@ -5,11 +5,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"nodedb/coordinator"
-	"nodedb/gossip/rpc"
-	"nodedb/gossip/wake"
-	"nodedb/vnodes/fault"
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/gossip/wake"
+	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 const (

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"testing"
 
-	"nodedb/gossip/rpc"
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // pickyStore refuses every batch with the key "bad" in it, and holds the first batch until gate is closed.

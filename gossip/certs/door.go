@@ -8,7 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"nodedb/gossip/wake"
+	"github.com/nodedb/nodedb/gossip/wake"
 )
 
 // Door is a listener whose connections begin with TLS. The handshake is done by who reads first, under his deadline.

@@ -6,7 +6,7 @@ import (
 	"net"
 	"sync"
 
-	"nodedb/gossip/wake"
+	"github.com/nodedb/nodedb/gossip/wake"
 )
 
 const (

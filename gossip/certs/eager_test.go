@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/gossip/wake"
+	"github.com/nodedb/nodedb/gossip/wake"
 )
 
 // connected gives both ends of a connection between nodes.

@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // ErrSkew says that a timestamp lies too far in the future.

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 
-	"nodedb/gossip/paxos"
-	"nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/gossip/paxos"
+	"github.com/nodedb/nodedb/gossip/rpc"
 )
 
 // register sets the handlers. They decode on the connection's reader and leave the rest to the log's goroutine.

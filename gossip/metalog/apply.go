@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"slices"
 
-	"nodedb/vnodes"
-	"nodedb/vnodes/fault"
-	"nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // Apply is the state machine: the state after s once e was decided as the next entry. It is pure and deterministic;

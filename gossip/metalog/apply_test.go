@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"nodedb/vnodes"
-	"nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/schema"
 
 	"pgregory.net/rapid"
 )

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/gossip/rpc"
 )
 
 // Heard tells that a peer has an epoch; when it is newer, entries are pulled from it in the background. It doesn't

@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 func appendNumber(dst []byte, n uint64) []byte { return binary.AppendUvarint(dst, n) }

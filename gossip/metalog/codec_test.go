@@ -12,9 +12,9 @@ import (
 	"strings"
 	"testing"
 
-	"nodedb/gossip/paxos"
-	"nodedb/vnodes"
-	"nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/gossip/paxos"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 var rewriteGolden = flag.Bool("rewrite-golden", false, "write testdata/metalog anew; look at the difference")

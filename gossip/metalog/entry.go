@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 // EntryKind. Only append to this list: it is stored.

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/gossip/rpc/simnet"
-	"nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/gossip/rpc/simnet"
+	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // A vote that isn't stored, or is and isn't told, costs a round and decides nothing twice.

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"time"
 
-	"nodedb/gossip/paxos"
+	"github.com/nodedb/nodedb/gossip/paxos"
 )
 
 // An epoch's value that some voter accepted may be the decision, or become it in the next round that meets it. Were

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/gossip/rpc"
-	"nodedb/gossip/rpc/simnet"
-	"nodedb/vnodes"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/gossip/rpc/simnet"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 // begin leaves a machine with an accepted entry, whose proposer is gone.

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
-	"nodedb/gossip/paxos"
-	"nodedb/vnodes"
+	"github.com/nodedb/nodedb/gossip/paxos"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 // founderVote is this node's Paxos acceptor in the founding of one set.

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/gossip/rpc/simnet"
+	"github.com/nodedb/nodedb/gossip/rpc/simnet"
 )
 
 // founding is a world whose machines found a cluster while everything fails.

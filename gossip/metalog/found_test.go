@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/gossip/rpc/simnet"
-	"nodedb/vnodes"
+	"github.com/nodedb/nodedb/gossip/rpc/simnet"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 // clusters gives the ids of the clusters there are.

@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/gossip/rpc"
-	"nodedb/gossip/rpc/simnet"
-	"nodedb/vnodes"
-	"nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/gossip/rpc/simnet"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // send calls a machine from a bare node of the network at address 10.0.0.200.

@@ -5,7 +5,7 @@ import (
 	"math"
 	"slices"
 
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // Raise takes a table's horizon one stage further: the first of Closed, Sealed and Agreed that is below To is raised to it.

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"nodedb/gossip/rpc/simnet"
-	"nodedb/vnodes/limits"
-	"nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/gossip/rpc/simnet"
+	"github.com/nodedb/nodedb/vnodes/limits"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // A schema grows by tables that may each be made, up to its limit. Then a change that adds to it is refused, and says why; others, and a restart, go on.

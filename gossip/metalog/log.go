@@ -12,11 +12,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"nodedb/gossip/paxos"
-	"nodedb/gossip/rpc"
-	"nodedb/vnodes"
-	"nodedb/vnodes/limits"
-	"nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/gossip/paxos"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/limits"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // Log is one node's copy of the metadata log, acceptor and proposer.

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/gossip/rpc"
-	"nodedb/gossip/rpc/simnet"
-	"nodedb/vnodes"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/gossip/rpc/simnet"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 func TestAloneProposes(t *testing.T) {

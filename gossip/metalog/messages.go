@@ -4,9 +4,9 @@ import (
 	"errors"
 	"fmt"
 
-	"nodedb/gossip/paxos"
-	"nodedb/gossip/rpc"
-	"nodedb/vnodes"
+	"github.com/nodedb/nodedb/gossip/paxos"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes"
 
 	"github.com/vmihailenco/msgpack/v5"
 )

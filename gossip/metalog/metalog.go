@@ -9,10 +9,10 @@ import (
 	"log/slog"
 	"time"
 
-	"nodedb/gossip/rpc"
-	"nodedb/vnodes"
-	"nodedb/vnodes/limits"
-	"nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/limits"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // Errors.

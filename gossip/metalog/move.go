@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
-	"nodedb/vnodes"
-	"nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // moveSteps are the legal steps of members in an EntryMove. What is removing stays so: others have its ranges, and it may have missed writes since.

@@ -3,7 +3,7 @@ package metalog
 import (
 	"slices"
 
-	"nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 // placer completes the steps of a move for the ring as it is: who joins gets tokens, and of what a member gives up others inherit some, so that ownership stays even.

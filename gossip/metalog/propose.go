@@ -7,10 +7,10 @@ import (
 	"strings"
 	"time"
 
-	"nodedb/gossip/paxos"
-	"nodedb/gossip/rpc"
-	"nodedb/vnodes"
-	"nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/gossip/paxos"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // Propose has an entry decided and applied here, and returns the state right after it. ErrInvalid (wrapped with why)

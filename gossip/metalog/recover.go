@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"slices"
 
-	"nodedb/gossip/rpc"
-	"nodedb/vnodes"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 // ErrQuorate says that there is nothing to recover from.

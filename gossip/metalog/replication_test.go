@@ -3,8 +3,8 @@ package metalog
 import (
 	"testing"
 
-	"nodedb/vnodes"
-	"nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // The same entry on the same state: refused where the ring is built, accepted where it is not (as in load's replay after a topology entry).

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 
-	"nodedb/gossip/paxos"
-	"nodedb/gossip/rpc"
-	"nodedb/vnodes"
+	"github.com/nodedb/nodedb/gossip/paxos"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 // metaRound drives a Paxos round for one epoch over the network.

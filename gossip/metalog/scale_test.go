@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/gossip/rpc/simnet"
-	"nodedb/vnodes"
+	"github.com/nodedb/nodedb/gossip/rpc/simnet"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 var scale = flag.Int("nodes", 10, "TestScale goes up to so many nodes, by powers of ten")

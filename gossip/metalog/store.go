@@ -5,10 +5,10 @@ import (
 	"strconv"
 	"strings"
 
-	"nodedb/gossip/paxos"
-	"nodedb/vnodes"
-	"nodedb/vnodes/fault"
-	"nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/gossip/paxos"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // Keys in the store. Only append to this list: they are on disk.

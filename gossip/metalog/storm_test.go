@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/gossip/rpc/simnet"
-	"nodedb/vnodes"
-	"nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/gossip/rpc/simnet"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // fate is what a proposer was told.

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/gossip/rpc"
-	"nodedb/vnodes"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes"
 
 	"github.com/google/uuid"
 )

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes"
 
 	"pgregory.net/rapid"
 )

@@ -6,8 +6,8 @@ package paxos
 import (
 	"bytes"
 
-	"nodedb/vnodes"
-	"nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // Ballot orders proposals: by Time, then by proposer. The zero Ballot is smaller than all others and is never promised.

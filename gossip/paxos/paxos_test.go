@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes"
 
 	"github.com/cockroachdb/datadriven"
 )

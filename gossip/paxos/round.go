@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"slices"
 
-	"nodedb/vnodes"
-	"nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // Phase of a round.

@@ -13,7 +13,7 @@ import (
 	"testing/iotest"
 	"time"
 
-	"nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes"
 
 	"pgregory.net/rapid"
 )

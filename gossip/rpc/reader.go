@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"nodedb/gossip/wake"
+	"github.com/nodedb/nodedb/gossip/wake"
 )
 
 // chunkSize is what a connection reads at most in one system call while its frames are small. Larger frames get a chunk

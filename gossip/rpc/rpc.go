@@ -7,7 +7,7 @@ import (
 	"errors"
 	"time"
 
-	"nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 // Verb says what a request asks for. Only append to this list: it is on the wire.

@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"nodedb/gossip/wake"
-	"nodedb/vnodes/limits"
+	"github.com/nodedb/nodedb/gossip/wake"
+	"github.com/nodedb/nodedb/vnodes/limits"
 )
 
 // Options of Listen. Zero fields take the defaults.

@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/gossip/wake"
-	"nodedb/vnodes"
-	"nodedb/vnodes/limits"
+	"github.com/nodedb/nodedb/gossip/wake"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/limits"
 )
 
 var quiet = slog.New(slog.DiscardHandler)

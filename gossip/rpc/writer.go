@@ -6,7 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"nodedb/gossip/wake"
+	"github.com/nodedb/nodedb/gossip/wake"
 )
 
 // keepBuffer is the largest output buffer that is kept for reuse after a burst.

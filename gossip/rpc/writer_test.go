@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"nodedb/gossip/wake"
+	"github.com/nodedb/nodedb/gossip/wake"
 )
 
 // tcpPair gives both ends of a connection.

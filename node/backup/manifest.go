@@ -16,8 +16,8 @@ import (
 	"strings"
 	"time"
 
-	"nodedb/gossip/metalog"
-	"nodedb/node/snapshot"
+	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/node/snapshot"
 )
 
 // Version is that of the manifests that this release writes.

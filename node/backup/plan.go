@@ -11,10 +11,10 @@ import (
 	"strconv"
 	"strings"
 
-	"nodedb/node/remote"
-	"nodedb/query/httpapi"
-	"nodedb/vnodes/schema"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/node/remote"
+	"github.com/nodedb/nodedb/query/httpapi"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // plan names the targets, and gives the statements to run before and after their rows are written. It changes nothing.

@@ -14,10 +14,10 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"nodedb/node"
-	"nodedb/node/remote"
-	"nodedb/node/snapshot"
-	"nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/remote"
+	"github.com/nodedb/nodedb/node/snapshot"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 const (

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"nodedb/node/remote"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/node/remote"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // restoreRoles makes the roles that are missing, and grants what was granted. A role that exists keeps its password.

@@ -14,11 +14,11 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"nodedb/gossip/metalog"
-	"nodedb/node"
-	"nodedb/node/remote"
-	"nodedb/node/snapshot"
-	"nodedb/vnodes"
+	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/remote"
+	"github.com/nodedb/nodedb/node/snapshot"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 const (

@@ -8,11 +8,11 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/query"
-	"nodedb/query/native"
-	"nodedb/query/plan"
-	"nodedb/query/wire"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/native"
+	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // lateEngine is of a node whose peers get its schema late: after they were asked for it so many times.

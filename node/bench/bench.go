@@ -14,8 +14,8 @@ import (
 	"strings"
 	"time"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 // Errors of Run; what it returns wraps one of them, or the context's.

@@ -20,13 +20,13 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/node"
-	"nodedb/node/config"
-	"nodedb/node/demo"
-	"nodedb/node/proc"
-	"nodedb/query/wire"
-	"nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/node/demo"
+	"github.com/nodedb/nodedb/node/proc"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
 // startNode runs a node in this process, its disk in memory, and gives its CQL address. The second number of the address keeps two runs on one machine apart.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/consistency"
 )
 
 // CompareOptions of Compare.

@@ -15,8 +15,8 @@ import (
 	"strings"
 	"time"
 
-	"nodedb/node/demo"
-	"nodedb/query/load"
+	"github.com/nodedb/nodedb/node/demo"
+	"github.com/nodedb/nodedb/query/load"
 )
 
 // flightsPage is the page size of the queries over all flights, in rows: drivers' default.

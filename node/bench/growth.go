@@ -11,7 +11,7 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 // GrowthOptions of MeasureGrowth.

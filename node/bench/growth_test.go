@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/node/config"
+	"github.com/nodedb/nodedb/node/config"
 )
 
 // TestGrowth: each size is measured on nodes of its own, and a ratio is to the first.

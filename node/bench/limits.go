@@ -14,8 +14,8 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"nodedb/vnodes/disk"
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // LimitOptions of Limits.

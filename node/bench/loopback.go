@@ -9,9 +9,9 @@ import (
 	"net"
 	"time"
 
-	"nodedb/gossip/rpc"
-	"nodedb/vnodes"
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // rpcBytes is the size of a message, and of its answer.

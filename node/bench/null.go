@@ -4,8 +4,8 @@ import (
 	"context"
 	"net"
 
-	"nodedb/query"
-	"nodedb/query/native"
+	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/native"
 )
 
 // nullEngine answers VOID to whatever it is asked, on the connection's reader: what is left is the protocol.

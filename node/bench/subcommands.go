@@ -12,7 +12,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // addressFlag is where nodes are started.

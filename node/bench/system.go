@@ -14,7 +14,7 @@ import (
 	"strconv"
 	"strings"
 
-	"nodedb/node/proc"
+	"github.com/nodedb/nodedb/node/proc"
 )
 
 // server can be started, measured and thrown away.

@@ -13,7 +13,7 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 // VolumeOptions of MeasureVolume.

@@ -12,7 +12,7 @@ import (
 	"github.com/mattn/go-isatty"
 	"github.com/urfave/cli/v2"
 
-	"nodedb/node"
+	"github.com/nodedb/nodedb/node"
 )
 
 // keyWidth is how much of a key people are shown.

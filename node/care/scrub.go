@@ -12,8 +12,8 @@ import (
 	"github.com/mattn/go-isatty"
 	"github.com/urfave/cli/v2"
 
-	"nodedb/node"
-	"nodedb/node/config"
+	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/config"
 )
 
 func (open Opener) scrubCommand() *cli.Command {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"nodedb/node"
+	"github.com/nodedb/nodedb/node"
 )
 
 func (open Opener) tombstonesCommand() *cli.Command {

@@ -7,8 +7,8 @@ import (
 	"context"
 	"errors"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 // Client runs CQL through one node: in simulation the node's query engine in process, on real processes a connection. Safe for concurrent use.

@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 func TestOutcomeOf(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"sync"
 
-	"nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/consistency"
 )
 
 // schemas: all sessions make and drop the same tables, race to be the one that makes a table, and make tables and columns of their own. A name has one

@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/consistency"
 )
 
 // Session is one client session. It does one statement at a time.

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/consistency"
 )
 
 const (

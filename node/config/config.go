@@ -15,7 +15,7 @@ import (
 	"strings"
 	"time"
 
-	"nodedb/query/guardrails"
+	"github.com/nodedb/nodedb/query/guardrails"
 )
 
 // ErrConfig says that a setting is unknown or invalid; the text names the file and line, flag or variable.

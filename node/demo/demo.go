@@ -13,8 +13,8 @@ import (
 	"strings"
 	"time"
 
-	"nodedb/node/proc"
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/node/proc"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 // maxNodes bounds --nodes: addresses end at 127.0.0.99.

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"nodedb/node"
-	"nodedb/node/proc"
+	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/proc"
 )
 
 const (

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/node"
-	"nodedb/node/proc"
+	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/proc"
 )
 
 var play = flag.Bool("play", false, "play the demo's chapter on real processes (half a minute)")

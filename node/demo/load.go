@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/query/load"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/load"
 )
 
 // load makes the tables and loads every file, unless a kept data directory has them.

@@ -11,9 +11,9 @@ import (
 
 	"github.com/mattn/go-isatty"
 
-	"nodedb/node"
-	"nodedb/node/proc"
-	"nodedb/query/shell"
+	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/proc"
+	"github.com/nodedb/nodedb/query/shell"
 )
 
 // actionTimeout bounds one command of the demo's shell.

@@ -11,9 +11,9 @@ import (
 
 	"github.com/dustin/go-humanize"
 
-	"nodedb/query/httpapi"
-	"nodedb/vnodes"
-	"nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/query/httpapi"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // A Fault makes requests fail or endangers data now; a Warning may come to that.

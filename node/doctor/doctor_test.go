@@ -6,10 +6,10 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/node/config"
-	"nodedb/query/httpapi"
-	"nodedb/vnodes"
-	"nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/query/httpapi"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 type patient struct {

@@ -13,8 +13,8 @@ import (
 	"syscall"
 	"time"
 
-	"nodedb/node/config"
-	"nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
 // Vitals are what a node tells of itself and its machine. Zero: not known. Fields travel by their names: only add.

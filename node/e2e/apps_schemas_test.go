@@ -12,8 +12,8 @@ import (
 	"strings"
 	"testing"
 
-	"nodedb/query/cql"
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/query/cql"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 // source is an application's source at a fixed version: a Go module, or a repository under -apps-sources.

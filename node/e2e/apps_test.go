@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 var (

@@ -19,11 +19,11 @@ import (
 	"github.com/dustin/go-humanize"
 	"golang.org/x/sync/errgroup"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/node"
-	"nodedb/node/proc"
-	"nodedb/query/wire"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/proc"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 var (

@@ -16,9 +16,9 @@ import (
 	"github.com/johannesboyne/gofakes3"
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/node/proc"
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node/proc"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 // operate runs a command, which has to end with a status and say something. It gives what matched.

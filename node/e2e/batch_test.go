@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/node/check"
-	"nodedb/node/proc"
+	"github.com/nodedb/nodedb/node/check"
+	"github.com/nodedb/nodedb/node/proc"
 )
 
 // perBatchKill is how many statements are done between two kills.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/node/proc"
+	"github.com/nodedb/nodedb/node/proc"
 )
 
 var batchCost = flag.Int("batchcost", 0, "batches of each kind that TestBatchCost measures; 0: none")

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/node/proc"
+	"github.com/nodedb/nodedb/node/proc"
 )
 
 var (

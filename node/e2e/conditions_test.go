@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/node/check"
-	"nodedb/node/proc"
+	"github.com/nodedb/nodedb/node/check"
+	"github.com/nodedb/nodedb/node/proc"
 )
 
 // perHistory is how many statements FAULTS.md's histories of conditional writes have.

@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/node/proc"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node/proc"
 )
 
 // flightColumns are those of the CSV of the flights.

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/node/check"
-	"nodedb/node/proc"
+	"github.com/nodedb/nodedb/node/check"
+	"github.com/nodedb/nodedb/node/proc"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"testing"
 
-	"nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/consistency"
 )
 
 // TestCommitlogPeriodic: with commitlog_sync: periodic nodes take writes and have them all after they were drained, however long the period.

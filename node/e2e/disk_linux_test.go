@@ -9,8 +9,8 @@ import (
 	"syscall"
 	"testing"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/node/proc"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node/proc"
 )
 
 // reserve is what vnodes/storage keeps free, in bytes: writes are refused below it, and taken again a quarter above it.

@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/node"
-	"nodedb/node/check"
-	"nodedb/node/proc"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/check"
+	"github.com/nodedb/nodedb/node/proc"
 )
 
 // elastic is a cluster under a steady load whose machines come and go.

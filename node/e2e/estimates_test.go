@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/consistency"
 )
 
 // TestSizeEstimates: Spark and Trino cut a table into as many parts as its size asks for. They read that from one node, whose ranges stand for the others.

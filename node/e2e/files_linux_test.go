@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"nodedb/node/proc"
+	"github.com/nodedb/nodedb/node/proc"
 )
 
 // limited gives a program that starts nodedb under a soft and a hard limit of open files.

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/node/proc"
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node/proc"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // TestPastRoundsAreForgotten: what three nodes keep of conditional writes is gone from all their disks after paxos_purge_grace_period, and conditions hold as before.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"nodedb/node/proc"
+	"github.com/nodedb/nodedb/node/proc"
 )
 
 const fromCassandra = "../../query/migrate/FROM_CASSANDRA.md"

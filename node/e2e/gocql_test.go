@@ -6,7 +6,7 @@ import (
 
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
 
-	"nodedb/node/proc"
+	"github.com/nodedb/nodedb/node/proc"
 )
 
 // quiet keeps the driver's log out of the test's.

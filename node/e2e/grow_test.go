@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/node"
-	"nodedb/node/proc"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/proc"
 )
 
 // TestGrowFromOne is the most usual way to grow: one node with a keyspace that asks for three replicas, then two more nodes.

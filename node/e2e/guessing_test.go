@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 // TestWrongPasswords: 10,000 a second, from 64 connections, leave the p99 of who has logged in within a factor of two.

@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/node"
-	"nodedb/node/proc"
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/proc"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 // binary is nodedb, built once for the whole package.

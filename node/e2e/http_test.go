@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"nodedb/node"
-	"nodedb/node/proc"
+	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/proc"
 )
 
 // httpDo sends a request to a node's HTTP API and gives the answer with its whole body.

@@ -17,10 +17,10 @@ import (
 
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/gossip/certs"
-	"nodedb/query/account"
-	"nodedb/query/httpapi"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/gossip/certs"
+	"github.com/nodedb/nodedb/query/account"
+	"github.com/nodedb/nodedb/query/httpapi"
 )
 
 // holding lists the files of a folder that have a text.

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/node"
-	"nodedb/node/check"
-	"nodedb/node/proc"
+	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/check"
+	"github.com/nodedb/nodedb/node/proc"
 )
 
 // perKill is how many writes are acknowledged between two kills: a million over FAULTS.md's 300.

@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/node/proc"
-	"nodedb/query/wire"
-	"nodedb/vnodes/limits"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node/proc"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/limits"
 )
 
 // TestARowGrowsToItsLimit has a map grow by elements that may each be written, beyond what one mutation and one frame between nodes may have. A node that joins then gets it, and

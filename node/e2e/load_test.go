@@ -14,8 +14,8 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/node/proc"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node/proc"
 )
 
 const loadTable = "(k int PRIMARY KEY, day date, v double, note text)"

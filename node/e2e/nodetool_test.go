@@ -12,9 +12,9 @@ import (
 	"strings"
 	"testing"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/node"
-	"nodedb/node/config"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/config"
 )
 
 func TestNodetool(t *testing.T) {

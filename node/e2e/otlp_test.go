@@ -10,8 +10,8 @@ import (
 	"sync"
 	"testing"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/node"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node"
 )
 
 func TestTraceProbability(t *testing.T) {

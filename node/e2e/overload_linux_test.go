@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/node/proc"
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/node/proc"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 // flooded is what came of requests.

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"testing"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/query/wire"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // TestPagingWhileANodeDies pages through a table, 100 rows at a time, on node 1; half-way node 2 is killed, and node 3 goes on with node 1's page

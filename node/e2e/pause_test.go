@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/node/check"
+	"github.com/nodedb/nodedb/node/check"
 )
 
 // pauses are how long nodes are stopped, in turn: FAULTS.md says 1 to 60 s.

@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/node"
-	"nodedb/node/check"
-	"nodedb/node/proc"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/check"
+	"github.com/nodedb/nodedb/node/proc"
 )
 
 // drained waits until no node holds hints for another.

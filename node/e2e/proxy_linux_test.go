@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/node/check"
-	"nodedb/node/proc"
+	"github.com/nodedb/nodedb/node/check"
+	"github.com/nodedb/nodedb/node/proc"
 )
 
 // proxy carries the connections from one node to another's storage port, and can make them slow. The firewall sends them to it unasked; it goes on from an

@@ -7,11 +7,11 @@ import (
 	"strings"
 	"testing"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/node"
-	"nodedb/node/proc"
-	"nodedb/query/activity"
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/proc"
+	"github.com/nodedb/nodedb/query/activity"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 func answerAt[T any](t *testing.T, n *proc.Node, path string) (answer T) {

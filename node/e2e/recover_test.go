@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/node"
-	"nodedb/node/proc"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/proc"
 )
 
 // TestRecover: with two of three nodes gone for good the third reads and writes, refuses DDL, and goes on alone once it is told to. Who comes back later is refused.

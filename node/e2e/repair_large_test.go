@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/node/proc"
+	"github.com/nodedb/nodedb/node/proc"
 )
 
 var repairRows = flag.Int("rows", 0, "TestRepairLarge: rows of the table, of which one in a hundred is made different (0: not run)")

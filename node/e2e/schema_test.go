@@ -8,8 +8,8 @@ import (
 	"syscall"
 	"testing"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/node/proc"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node/proc"
 )
 
 // sameSchema fails unless all nodes have one schema: in their own words, in their peers' words, and in the ids of a keyspace's tables, which it

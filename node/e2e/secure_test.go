@@ -16,10 +16,10 @@ import (
 
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/gossip/certs"
-	"nodedb/node/proc"
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/gossip/certs"
+	"github.com/nodedb/nodedb/node/proc"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 // certificates makes those of a cluster's nodes.

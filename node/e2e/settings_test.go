@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/node"
-	"nodedb/node/proc"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/proc"
 )
 
 func setLive(t *testing.T, n *proc.Node, settings ...string) {

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"nodedb/node/proc"
+	"github.com/nodedb/nodedb/node/proc"
 )
 
 // shellRun runs `nodedb shell` without a terminal.

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/node/check"
-	"nodedb/node/proc"
+	"github.com/nodedb/nodedb/node/check"
+	"github.com/nodedb/nodedb/node/proc"
 )
 
 // noise is what a p99 may be whatever it was before: less says nothing on a machine with other work.

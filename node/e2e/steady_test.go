@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/node"
+	"github.com/nodedb/nodedb/node"
 )
 
 var steady = flag.Duration("steady", 0, "how long TestSteadyQueue runs; TTL and grace are a sixtieth of it")

@@ -15,9 +15,9 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/node/check"
-	"nodedb/node/proc"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node/check"
+	"github.com/nodedb/nodedb/node/proc"
 )
 
 // stopsWithin is how soon a node whose disk refused a sync has to be gone.

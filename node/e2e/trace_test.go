@@ -9,9 +9,9 @@ import (
 
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/node/proc"
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node/proc"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 // TestTrace: a trace names all replicas that were asked, and shows what each did, through the node that coordinated and through any other.

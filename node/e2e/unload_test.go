@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/consistency"
 )
 
 // TestUnload takes random rows of every type out by nodedb unload and brings them into another cluster by nodedb load: they are equal, and with --times each cell has the write time and

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/node"
-	"nodedb/node/proc"
+	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/proc"
 )
 
 var upgradeFrom = flag.String("upgrade-from", "", "`BINARY` of an earlier release, for TestRollingUpgrade")

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"nodedb/node"
-	"nodedb/node/proc"
+	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/proc"
 )
 
 // TestAnotherWeight: nodes that are started again with another weight or rack get their share while clients write at QUORUM, and nothing acknowledged is lost; one of weight 0 owns

@@ -20,7 +20,7 @@ import (
 var rewrite = flag.Bool("rewrite", false, "rewrite testdata/imports.golden")
 
 const (
-	module       = "nodedb"
+	module       = "github.com/nodedb/nodedb"
 	maxFileLines = 800
 	maxFuncLines = 70
 )

@@ -6,8 +6,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"nodedb/node/config"
-	"nodedb/node/remote"
+	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/node/remote"
 )
 
 func generateCommand() *cli.Command {

@@ -10,9 +10,9 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/urfave/cli/v2"
 
-	"nodedb/node"
-	"nodedb/node/config"
-	"nodedb/node/remote"
+	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/node/remote"
 )
 
 // knob is a setting as nodetool's getVERB and setVERB have it: a number in a unit of their own.

@@ -12,8 +12,8 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/urfave/cli/v2"
 
-	"nodedb/node"
-	"nodedb/node/remote"
+	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/remote"
 )
 
 // ofInfo is a verb that prints some of what a node knows of itself and the others.

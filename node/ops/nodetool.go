@@ -7,7 +7,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"nodedb/node/remote"
+	"github.com/nodedb/nodedb/node/remote"
 )
 
 const keyspaceAndTables = "[KEYSPACE [TABLE...]]"

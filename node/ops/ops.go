@@ -9,13 +9,13 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"nodedb/gossip/metalog"
-	"nodedb/node/backup"
-	"nodedb/node/config"
-	"nodedb/node/doctor"
-	"nodedb/node/remote"
-	"nodedb/query/account"
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/node/backup"
+	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/node/doctor"
+	"github.com/nodedb/nodedb/node/remote"
+	"github.com/nodedb/nodedb/query/account"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // exitFault is the status of a doctor that found one.

@@ -11,9 +11,9 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"nodedb/node"
-	"nodedb/node/config"
-	"nodedb/node/remote"
+	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/node/remote"
 )
 
 // settingOrValue matches what is no host: also the 0.5 of who wrote NAME VALUE.

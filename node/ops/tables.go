@@ -16,11 +16,11 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/urfave/cli/v2"
 
-	"nodedb/node"
-	"nodedb/node/remote"
-	"nodedb/node/snapshot"
-	"nodedb/query/migrate"
-	"nodedb/query/session"
+	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/remote"
+	"github.com/nodedb/nodedb/node/snapshot"
+	"github.com/nodedb/nodedb/query/migrate"
+	"github.com/nodedb/nodedb/query/session"
 )
 
 func tablesQuery(names []string) string { return "?" + url.Values{"table": names}.Encode() }

@@ -13,8 +13,8 @@ import (
 	"strings"
 	"time"
 
-	"nodedb/coordinator/trace"
-	"nodedb/vnodes/metrics"
+	"github.com/nodedb/nodedb/coordinator/trace"
+	"github.com/nodedb/nodedb/vnodes/metrics"
 )
 
 const (

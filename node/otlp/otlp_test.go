@@ -10,8 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"nodedb/coordinator/trace"
-	"nodedb/vnodes/metrics"
+	"github.com/nodedb/nodedb/coordinator/trace"
+	"github.com/nodedb/nodedb/vnodes/metrics"
 )
 
 // collector answers a status; 0: never.

@@ -8,8 +8,8 @@ import (
 	"net/netip"
 	"strings"
 
-	"nodedb/coordinator/trace"
-	"nodedb/query/activity"
+	"github.com/nodedb/nodedb/coordinator/trace"
+	"github.com/nodedb/nodedb/query/activity"
 )
 
 // OTLP's numbers. Its JSON has ids in hexadecimal, and times as strings of ns since 1970.

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 // pageSize of Ask, in rows.

@@ -18,8 +18,8 @@ import (
 	"syscall"
 	"time"
 
-	"nodedb/node"
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 const (

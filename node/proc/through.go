@@ -5,8 +5,8 @@ import (
 	"errors"
 	"sync"
 
-	"nodedb/node/check"
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/node/check"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 // Through is a node as a client of package check: one connection, made when it is first needed, and again after it broke. To every other node it prepares

@@ -7,9 +7,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/query/wire"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 const (

@@ -18,8 +18,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"nodedb/query/account"
-	"nodedb/query/httpapi"
+	"github.com/nodedb/nodedb/query/account"
+	"github.com/nodedb/nodedb/query/httpapi"
 )
 
 const (

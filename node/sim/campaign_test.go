@@ -13,7 +13,7 @@ import (
 	"time"
 	"unicode"
 
-	"nodedb/node/check"
+	"github.com/nodedb/nodedb/node/check"
 )
 
 const (

@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
-	"nodedb/node/check"
-	"nodedb/query"
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/node/check"
+	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 // client runs statements through one machine's node, in process: from its query engine down it is the product's code, asked as query/native asks it.

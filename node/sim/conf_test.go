@@ -6,10 +6,10 @@ import (
 	"slices"
 	"time"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/gossip/rpc/simnet"
-	"nodedb/node/check"
-	"nodedb/node/config"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/gossip/rpc/simnet"
+	"github.com/nodedb/nodedb/node/check"
+	"github.com/nodedb/nodedb/node/config"
 )
 
 // conf is what a seed says of a cluster and its clients.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"nodedb/node/check"
+	"github.com/nodedb/nodedb/node/check"
 )
 
 // mend is what has to make the replicas equal, before anybody reads at ALL.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"nodedb/gossip/rpc/simnet"
+	"github.com/nodedb/nodedb/gossip/rpc/simnet"
 )
 
 // family is a kind of run, for a row of FAULTS.md.

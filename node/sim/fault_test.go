@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"nodedb/gossip/rpc/simnet"
-	"nodedb/node"
-	"nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/gossip/rpc/simnet"
+	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
 // fault is one thing that goes wrong. A run's faults are drawn before it begins, so that they can be shown, and left out one by one when a failure is

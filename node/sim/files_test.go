@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
 // The only copy of some rows moves as files, slowly, to machines that lose power again and again, while rows are deleted. No life is long enough to copy all: it

@@ -14,7 +14,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"nodedb/gossip/rpc/simnet"
+	"github.com/nodedb/nodedb/gossip/rpc/simnet"
 )
 
 // history is everything that happened in a run, in order: each message's fate, each statement, each fault. Two runs of one seed have the same, but for the

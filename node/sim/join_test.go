@@ -4,8 +4,8 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"nodedb/gossip/rpc"
-	"nodedb/gossip/rpc/simnet"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/gossip/rpc/simnet"
 )
 
 // Rows 4 and 22 of FAULTS.md, as far as nodes join: machines that were off join while the sessions work, one after the other or at once, and whatever is

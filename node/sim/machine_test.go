@@ -10,12 +10,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"nodedb/gossip"
-	"nodedb/gossip/rpc"
-	"nodedb/gossip/rpc/simnet"
-	"nodedb/node"
-	"nodedb/node/config"
-	"nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/gossip"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/gossip/rpc/simnet"
+	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
 const storagePort = 7000

@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"nodedb/gossip"
-	"nodedb/gossip/rpc"
-	"nodedb/vnodes"
+	"github.com/nodedb/nodedb/gossip"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 // verbBeat is the simulation's own: no wire knows it.

@@ -7,11 +7,11 @@ import (
 	"slices"
 	"time"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/node"
-	"nodedb/node/check"
-	"nodedb/vnodes"
-	"nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/check"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
 // Rows 4, 22 and 23 of FAULTS.md, as far as nodes leave: while the sessions work machines leave, are destroyed and removed or replaced, others join, and the number of copies

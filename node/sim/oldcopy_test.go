@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/node"
-	"nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
 // An old copy of a directory is refused, each time; and where nobody is there to tell at its start, as soon as somebody is.

@@ -11,11 +11,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"nodedb/antientropy/purge"
-	"nodedb/coordinator/consistency"
-	"nodedb/gossip/rpc"
-	"nodedb/node/check"
-	"nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/antientropy/purge"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/node/check"
+	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
 // story is three machines to which one thing happens after the other. They have the table check.t, without a grace, and nothing compares it but purging.

@@ -6,8 +6,8 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/node/check"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node/check"
 )
 
 // purging gives a shape in which tombstones go within seconds, so that what faults delay comes after the purge of what covers it.

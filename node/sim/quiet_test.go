@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/node"
-	"nodedb/node/check"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/check"
 )
 
 // Bounds of the liveness phase, in virtual time.

@@ -4,7 +4,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"nodedb/gossip/rpc/simnet"
+	"github.com/nodedb/nodedb/gossip/rpc/simnet"
 )
 
 // Families in which nothing but reads mends: what they leave wrong stays wrong, so that it is seen. They belong to no row of FAULTS.md.

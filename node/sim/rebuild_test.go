@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/vnodes"
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // cutOut stops a machine, and does to it what a scrub does that can't read these tokens of check.t.

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"nodedb/node/check"
+	"github.com/nodedb/nodedb/node/check"
 )
 
 // Row 10 of FAULTS.md: what a partition into a majority and a minority has to show.

@@ -5,10 +5,10 @@ import (
 	"slices"
 	"time"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/gossip/rpc"
-	"nodedb/gossip/rpc/simnet"
-	"nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/gossip/rpc/simnet"
+	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
 // Row 4 of FAULTS.md by enumeration: a seed's number names a move, one of its steps, and who loses power there. Any 252 seeds in a row go through all.

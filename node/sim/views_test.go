@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/node/check"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node/check"
 )
 
 // viewing gives a shape in which rows are read by views and indexes, and purged within seconds.

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/schema"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // Layout is what the bytes of a table's rows mean. Rows fit into any table that has their key and their columns, whatever ids those have there.

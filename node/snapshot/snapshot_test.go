@@ -6,10 +6,10 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/gossip/metalog"
-	"nodedb/vnodes/disk"
-	"nodedb/vnodes/schema"
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 func TestWhatOutlastsAPowerLossAndItsTime(t *testing.T) {

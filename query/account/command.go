@@ -8,8 +8,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"nodedb/gossip/certs"
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/gossip/certs"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 // Me is who a command's person is to the nodes.

@@ -13,10 +13,10 @@ import (
 	"sync"
 	"time"
 
-	"nodedb/query"
-	"nodedb/query/cql"
-	"nodedb/query/plan"
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/cql"
+	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 // Categories are what events are sorted by: Cassandra's, and ADMIN for requests that only superusers may make over HTTP.

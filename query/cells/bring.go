@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"nodedb/query/session"
+	"github.com/nodedb/nodedb/query/session"
 )
 
 // Bounds of Bring.

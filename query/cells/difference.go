@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // mostText is how much of a value a difference shows, in bytes.

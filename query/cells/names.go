@@ -1,6 +1,6 @@
 package cells
 
-import "nodedb/vnodes/types"
+import "github.com/nodedb/nodedb/vnodes/types"
 
 // TimeName names what says in a file when the values of a column were written, µs since 1970: a number, or one for each element.
 func TimeName(column string) string { return "writetime(" + column + ")" }

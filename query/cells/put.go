@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"slices"
 
-	"nodedb/query/session"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/session"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // put writes cells of a row, of which want is all that it should have, one statement for each write time and end.

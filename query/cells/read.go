@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"nodedb/query/session"
-	"nodedb/query/wire"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/session"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // A page has as many rows as fill pageBytes, going by the page before it.

@@ -6,7 +6,7 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // Row is a row as it is stored, or what a partition has once: its statics.

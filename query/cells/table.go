@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strings"
 
-	"nodedb/query/session"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/session"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // ErrTable says that a table isn't there, or can't be read so.

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"nodedb/query/session"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/session"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // Writer makes the statements that write rows of one table, cell by cell.

@@ -14,10 +14,10 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/node"
-	"nodedb/node/config"
-	"nodedb/query/wire"
-	"nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
 var (

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 // options of a step, each NAME or NAME=VALUE, separated by spaces:

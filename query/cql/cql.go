@@ -7,7 +7,7 @@ import (
 	"strings"
 	"unicode"
 
-	"nodedb/vnodes/limits"
+	"github.com/nodedb/nodedb/vnodes/limits"
 )
 
 // Limits of a statement. A hostile one gets an error that names the limit; it never overflows the stack or memory.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes/types"
 
 	"github.com/cockroachdb/datadriven"
 )

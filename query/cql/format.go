@@ -1,6 +1,6 @@
 package cql
 
-import "nodedb/vnodes/types"
+import "github.com/nodedb/nodedb/vnodes/types"
 
 // Format prints a statement as one line of CQL that parses back to it (positions aside). Unsupported statements come as they were written.
 func Format(st Statement) string {

@@ -1,6 +1,6 @@
 package cql
 
-import "nodedb/vnodes/types"
+import "github.com/nodedb/nodedb/vnodes/types"
 
 // Signature names a function or an aggregate.
 type Signature struct {

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // unreservedWords have a meaning in some place and are names in all others.

@@ -4,7 +4,7 @@ import (
 	"strconv"
 	"strings"
 
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 func (*Constant) expr()     {}

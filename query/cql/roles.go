@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // CreateRole is CREATE ROLE or CREATE USER, which differ in how options are written, and in that a user may log in.

@@ -10,12 +10,12 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"nodedb/query/exec"
-	"nodedb/query/flow"
-	"nodedb/query/plan"
-	"nodedb/query/virtual"
-	"nodedb/query/wire"
-	"nodedb/vnodes"
+	"github.com/nodedb/nodedb/query/exec"
+	"github.com/nodedb/nodedb/query/flow"
+	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/query/virtual"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 // Limits of the queries that one node was asked.

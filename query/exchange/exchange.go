@@ -12,16 +12,16 @@ import (
 	"sync/atomic"
 	"time"
 
-	"nodedb/coordinator"
-	"nodedb/gossip/rpc"
-	"nodedb/query/exec"
-	"nodedb/query/flow"
-	"nodedb/query/guardrails"
-	"nodedb/query/plan"
-	"nodedb/query/sql"
-	"nodedb/query/wire"
-	"nodedb/vnodes"
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/query/exec"
+	"github.com/nodedb/nodedb/query/flow"
+	"github.com/nodedb/nodedb/query/guardrails"
+	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // Options of New.

@@ -7,12 +7,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/query/exec"
-	"nodedb/query/flow"
-	"nodedb/query/plan"
-	"nodedb/query/sql"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/exec"
+	"github.com/nodedb/nodedb/query/flow"
+	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // maxWrites is how many rows of an INSERT are under way at a time.

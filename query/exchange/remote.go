@@ -9,13 +9,13 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"github.com/vmihailenco/msgpack/v5"
 
-	"nodedb/gossip/rpc"
-	"nodedb/query/flow"
-	"nodedb/query/plan"
-	"nodedb/query/sql"
-	"nodedb/query/sql/syntax"
-	"nodedb/vnodes"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/query/flow"
+	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 const (

@@ -5,12 +5,12 @@ import (
 	"slices"
 	"sync"
 
-	"nodedb/query/exec"
-	"nodedb/query/flow"
-	"nodedb/query/plan"
-	"nodedb/query/sql"
-	"nodedb/vnodes"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/exec"
+	"github.com/nodedb/nodedb/query/flow"
+	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 const (

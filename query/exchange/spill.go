@@ -5,8 +5,8 @@ import (
 	"strconv"
 	"sync/atomic"
 
-	"nodedb/query/flow"
-	"nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/query/flow"
+	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
 // SpillTo gives a flow.Pool's Create, and removes what an earlier process has left in the folder. room fails when the disk is needed for the tables.

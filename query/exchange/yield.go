@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"nodedb/query/flow"
+	"github.com/nodedb/nodedb/query/flow"
 )
 
 // A node is busy while it answers more than busyRequests of the application in busyLook.

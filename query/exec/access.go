@@ -4,9 +4,9 @@ import (
 	"context"
 	"strings"
 
-	"nodedb/query/plan"
-	"nodedb/query/wire"
-	"nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // Passwords makes hashes of them; *login.Checker does.

@@ -3,9 +3,9 @@ package exec
 import (
 	"runtime"
 
-	"nodedb/vnodes"
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // maxAhead bounds how many pages of one statement are read at the same time.

@@ -6,9 +6,9 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"nodedb/query/cql"
-	"nodedb/query/plan"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/cql"
+	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // Attempt is what all attempts at one request have in common. Whatever the statement takes from outside (its timestamp, the time, random ids, where elements stand in a list) follows from it,

@@ -4,12 +4,12 @@ import (
 	"context"
 	"slices"
 
-	"nodedb/coordinator"
-	"nodedb/query/cql"
-	"nodedb/query/plan"
-	"nodedb/query/wire"
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/query/cql"
+	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // BatchItem is one statement of a protocol-level batch and its values.

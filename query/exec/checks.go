@@ -1,9 +1,9 @@
 package exec
 
 import (
-	"nodedb/query/plan"
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // check holds what a statement writes to the CHECKs of its table. It sees no more than that: rows that are there aren't looked at.

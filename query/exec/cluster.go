@@ -5,11 +5,11 @@ package exec
 import (
 	"context"
 
-	"nodedb/coordinator"
-	"nodedb/query/virtual"
-	"nodedb/vnodes"
-	"nodedb/vnodes/schema"
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/query/virtual"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // Cluster is what a plan runs on: the coordinator, the catalog and the metadata log, wired in node.

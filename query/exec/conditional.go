@@ -5,14 +5,14 @@ import (
 	"context"
 	"slices"
 
-	"nodedb/coordinator"
-	"nodedb/coordinator/consistency"
-	"nodedb/query/plan"
-	"nodedb/query/wire"
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/schema"
-	"nodedb/vnodes/storage"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // conditioner is a Cluster that runs what depends on what a partition holds.

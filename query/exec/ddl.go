@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 
-	"nodedb/query/plan"
-	"nodedb/query/script"
-	"nodedb/query/wire"
-	"nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/query/script"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // change has a change of the schema decided.

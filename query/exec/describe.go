@@ -9,11 +9,11 @@ import (
 	"strconv"
 	"strings"
 
-	"nodedb/query/plan"
-	"nodedb/query/virtual"
-	"nodedb/query/wire"
-	"nodedb/vnodes/schema"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/query/virtual"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // partitioner is what drivers know our hash by.

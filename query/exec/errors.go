@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"net/netip"
 
-	"nodedb/coordinator"
-	"nodedb/query/wire"
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/schema"
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // wireError gives an error its CQL code. This is the one place where codes are chosen for what lower packages answer.

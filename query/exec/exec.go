@@ -9,16 +9,16 @@ import (
 	"sync/atomic"
 	"time"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/coordinator/trace"
-	"nodedb/query/guardrails"
-	"nodedb/query/plan"
-	"nodedb/query/virtual"
-	"nodedb/query/wire"
-	"nodedb/vnodes/limits"
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/schema"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/trace"
+	"github.com/nodedb/nodedb/query/guardrails"
+	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/query/virtual"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/limits"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // Limits of a request. Each has an error that names it, or makes a page shorter.

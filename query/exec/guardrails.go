@@ -5,11 +5,11 @@ import (
 	"slices"
 	"strings"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/query/cql"
-	"nodedb/query/guardrails"
-	"nodedb/query/plan"
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/cql"
+	"github.com/nodedb/nodedb/query/guardrails"
+	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 // guards are the guardrails, in Cassandra's words: what goes beyond one threshold is done, with a warning, and beyond another refused. There are no superusers, so they

@@ -7,9 +7,9 @@ import (
 	"strconv"
 	"strings"
 
-	"nodedb/query/virtual"
-	"nodedb/vnodes/schema"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/virtual"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // guardChange holds a change of the schema to the guardrails. What it would make is looked at on this node's catalog, which may be a moment behind: guardrails are

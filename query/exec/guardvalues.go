@@ -1,8 +1,8 @@
 package exec
 
 import (
-	"nodedb/vnodes/schema"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // cellBytes is what Cassandra counts of a cell of a collection beside its path and its value.

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"strings"
 
-	"nodedb/query/plan"
-	"nodedb/vnodes/schema"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // fromJSON reads INSERT JSON's document into the plan of an INSERT of its members.

@@ -4,10 +4,10 @@ import (
 	"maps"
 	"slices"
 
-	"nodedb/query/cql"
-	"nodedb/query/plan"
-	"nodedb/vnodes/schema"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/cql"
+	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // table gathers the rows of a LIST.

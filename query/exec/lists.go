@@ -1,14 +1,14 @@
 package exec
 
 import (
-	"nodedb/coordinator"
-	"nodedb/coordinator/consistency"
-	"nodedb/query/plan"
-	"nodedb/vnodes/limits"
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/schema"
-	"nodedb/vnodes/storage"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/vnodes/limits"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // An element of a list is a cell under a path that only the list tells: to write the element of an index, or those of some values, the rows are read before

@@ -3,11 +3,11 @@ package exec
 import (
 	"bytes"
 
-	"nodedb/query/plan"
-	"nodedb/query/wire"
-	"nodedb/vnodes"
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // output folds the rows of a SELECT into its result: filters, groups, limits. It is fed one row at a time, in order.

@@ -9,9 +9,9 @@ import (
 
 	"pgregory.net/rapid"
 
-	"nodedb/query/wire"
-	"nodedb/vnodes"
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 func anyPageState(t *rapid.T) *pageState {

@@ -1,9 +1,9 @@
 package exec
 
 import (
-	"nodedb/query/guardrails"
-	"nodedb/query/plan"
-	"nodedb/vnodes"
+	"github.com/nodedb/nodedb/query/guardrails"
+	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 // With gives an executor like this one on another cluster and with other guardrails: for the SELECTs that are parts of a query of SQL.

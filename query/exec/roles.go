@@ -4,11 +4,11 @@ import (
 	"slices"
 	"strings"
 
-	"nodedb/query/cql"
-	"nodedb/query/login"
-	"nodedb/query/plan"
-	"nodedb/query/wire"
-	"nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/query/cql"
+	"github.com/nodedb/nodedb/query/login"
+	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 func refused(format string, args ...any) error {

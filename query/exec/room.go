@@ -5,8 +5,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // roomSizes are for pages of up to so many rows; the largest takes a full page, which ends behind the row that takes it over 1 MiB. Of each size at most so

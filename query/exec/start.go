@@ -7,11 +7,11 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"nodedb/coordinator"
-	"nodedb/coordinator/consistency"
-	"nodedb/query/plan"
-	"nodedb/vnodes/fault"
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // Bounds of what is started and not ended; beyond them Start declines, and the statement waits for a worker. They are well below what the replica's

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"net/netip"
 
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 // reasonTombstones is the failure code of section 9 for reads that met too many tombstones.

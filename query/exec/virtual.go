@@ -5,12 +5,12 @@ import (
 	"cmp"
 	"slices"
 
-	"nodedb/query/cql"
-	"nodedb/query/plan"
-	"nodedb/query/virtual"
-	"nodedb/query/wire"
-	"nodedb/vnodes"
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/query/cql"
+	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/query/virtual"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // MaxVirtual bounds the rows of a system table that one SELECT gathers.

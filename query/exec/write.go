@@ -5,13 +5,13 @@ import (
 	"math"
 	"sync"
 
-	"nodedb/coordinator"
-	"nodedb/coordinator/consistency"
-	"nodedb/query/plan"
-	"nodedb/query/wire"
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/schema"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 func (r *request) write(w *plan.Write) (*Result, error) {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/axiomhq/hyperloglog"
 
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // state is an aggregate of the rows so far. Rows with a NULL argument don't reach it.

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // ranks orders the numbers: each can stand for those before it.

@@ -3,7 +3,7 @@ package flow
 import (
 	"encoding/binary"
 
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // Decode reads n rows of CQL [bytes] values into a vector for each type. Nothing of rows is kept.

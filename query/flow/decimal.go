@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // Decimal is an exact number, small × 10^-scale. Money fits 64 bits and allocates nothing; what doesn't is in large.

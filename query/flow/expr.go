@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // MaxTerms bounds the terms of an expression, counting each use of a shared one.

@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // Bounds of what functions make, in bytes.

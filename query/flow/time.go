@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // Class is how the values of a type are held.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"nodedb/query"
+	"github.com/nodedb/nodedb/query"
 )
 
 // discard is a client that takes everything.

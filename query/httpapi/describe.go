@@ -7,7 +7,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // Ring is the cluster as one node sees it.

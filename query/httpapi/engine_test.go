@@ -10,17 +10,17 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/coordinator"
-	"nodedb/node/config"
-	"nodedb/query"
-	"nodedb/query/exec"
-	"nodedb/query/virtual"
-	"nodedb/query/wire"
-	"nodedb/vnodes"
-	"nodedb/vnodes/disk"
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/schema"
-	"nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/exec"
+	"github.com/nodedb/nodedb/query/virtual"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // oneReplica is an exec.Cluster of one replica on memory files.

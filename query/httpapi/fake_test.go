@@ -10,10 +10,10 @@ import (
 	"sync"
 	"testing"
 
-	"nodedb/query"
-	"nodedb/query/exec"
-	"nodedb/query/wire"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/exec"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // fake is an Engine whose statements are functions by text. Prepared ones get what their markers are.

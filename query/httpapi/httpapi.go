@@ -15,11 +15,11 @@ import (
 	"sync"
 	"time"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/query"
-	"nodedb/query/exec"
-	"nodedb/query/wire"
-	"nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/exec"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // Engine is what the door needs of *query.Engine. Errors are *wire.Error.

@@ -5,8 +5,8 @@ import (
 	"net"
 	"net/http"
 
-	"nodedb/query"
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 // identityKey is the key of a request's role in its context.

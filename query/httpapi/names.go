@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 // named refuses requests by a name that isn't this server's. A web page can have its own name point at an address that only this machine, or this network, reaches; then

@@ -12,10 +12,10 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
-	"nodedb/query"
-	"nodedb/vnodes"
-	"nodedb/vnodes/schema"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // object is a JSON object.

@@ -9,8 +9,8 @@ import (
 	"net/http"
 	"strings"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 // Problem is an error as RFC 9457 has it, with the CQL code that the binary protocol gives the same error.

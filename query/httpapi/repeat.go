@@ -13,11 +13,11 @@ import (
 	"strings"
 	"sync"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/query"
-	"nodedb/query/exec"
-	"nodedb/query/wire"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/exec"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // A request with an Idempotency-Key is done once, however often it is sent, to whichever nodes. What makes that so is a row for each key, taken by a conditional write before anything

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"nodedb/query"
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 // keyed is an engine on which a key is free or taken by an attempt that nobody answered, and every request finds too few replicas.

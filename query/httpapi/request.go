@@ -14,9 +14,9 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/query"
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 // QueryRequest is the body of POST /v1/query.

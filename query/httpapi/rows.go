@@ -6,8 +6,8 @@ import (
 	"errors"
 	"strconv"
 
-	"nodedb/query"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // Column is a result's column.

@@ -7,9 +7,9 @@ import (
 	"net/http"
 	"time"
 
-	"nodedb/query"
-	"nodedb/query/exec"
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/exec"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 // flushSize is how many bytes of a stream are collected before they are sent.

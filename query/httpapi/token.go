@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 // maxTokenLife bounds how long a token counts.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"nodedb/query"
+	"github.com/nodedb/nodedb/query"
 )
 
 // given reports whether params has values to bind: an empty array or object, null and nothing have none.

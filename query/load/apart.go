@@ -8,10 +8,10 @@ import (
 	"strings"
 	"sync"
 
-	"nodedb/query/cells"
-	"nodedb/query/session"
-	"nodedb/query/table"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/cells"
+	"github.com/nodedb/nodedb/query/session"
+	"github.com/nodedb/nodedb/query/table"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // apart writes the rows that one INSERT can't: those whose values have write times and ends of their own, as `nodedb unload --times` writes them, and partitions that have

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 var errNoHost = errors.New("no node is connected")

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"nodedb/query/table"
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/query/table"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 // Errors of Run; what it returns wraps one of them, or the context's. Rejected rows are no error: see Summary.

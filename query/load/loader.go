@@ -7,10 +7,10 @@ import (
 	"io"
 	"time"
 
-	"nodedb/query/session"
-	"nodedb/query/table"
-	"nodedb/query/wire"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/session"
+	"github.com/nodedb/nodedb/query/table"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // loader is one load: it reads, converts and groups rows, and gives them to the sender.

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"nodedb/query/table"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/table"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // jsonSource reads JSON whose objects are the rows.

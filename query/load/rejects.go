@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"sync"
 
-	"nodedb/query/table"
+	"github.com/nodedb/nodedb/query/table"
 )
 
 // rejects writes the rows that are not loaded, as they were, and beside them why: FILE.rejects begins with the input's header, so that it can be loaded

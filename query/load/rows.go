@@ -7,8 +7,8 @@ import (
 	"sort"
 	"strings"
 
-	"nodedb/query/table"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/table"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // row is one row of the input on its way.

@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"nodedb/query/session"
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/query/session"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 // job is one request on its way: rows of one partition. When the server refuses a job of several rows, they are sent one by one, so that only

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"testing"
 
-	"nodedb/query/wire"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // server is a node that knows one table, keeps the newest cell by timestamp, and answers as its faults say.

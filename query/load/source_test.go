@@ -8,8 +8,8 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
-	"nodedb/query/table"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/table"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // BenchmarkFlights reads and converts the flights, without sending them.

@@ -7,9 +7,9 @@ import (
 	"sort"
 	"strings"
 
-	"nodedb/query/table"
-	"nodedb/query/wire"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/table"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // column of the table.

@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/crypto/bcrypt"
 
-	"nodedb/query/wire"
-	"nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // Limits. A check of a password that isn't known yet takes about 50 ms of one core, on purpose: who steals hashes shall need as long for each guess.

@@ -8,8 +8,8 @@ import (
 	"fmt"
 	"time"
 
-	"nodedb/query/wire"
-	"nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // A token is kept nowhere. In base64url:

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 func TestTokens(t *testing.T) {

@@ -17,8 +17,8 @@ import (
 	"github.com/mattn/go-isatty"
 	"github.com/urfave/cli/v2"
 
-	"nodedb/query/session"
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/query/session"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 // Exit statuses of the command, besides 1 for an import that ended early.

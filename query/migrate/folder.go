@@ -15,11 +15,11 @@ import (
 	"sync"
 	"time"
 
-	"nodedb/query/cells"
-	"nodedb/query/session"
-	"nodedb/query/sstable"
-	"nodedb/vnodes"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/cells"
+	"github.com/nodedb/nodedb/query/session"
+	"github.com/nodedb/nodedb/query/sstable"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // snapshot is a table as folders have it: of one node, or of several.

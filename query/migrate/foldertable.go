@@ -9,9 +9,9 @@ import (
 	"strconv"
 	"strings"
 
-	"nodedb/query/cells"
-	"nodedb/query/sstable"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/cells"
+	"github.com/nodedb/nodedb/query/sstable"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 var dropInSchema = regexp.MustCompile(`(?m)^ALTER TABLE \S+ DROP ("(?:[^"]|"")+"|\w+) USING TIMESTAMP (\d+)`)

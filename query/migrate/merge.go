@@ -5,9 +5,9 @@ import (
 	"cmp"
 	"slices"
 
-	"nodedb/query/cells"
-	"nodedb/query/sstable"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/cells"
+	"github.com/nodedb/nodedb/query/sstable"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // merged is a partition as several files have it together: of each cell the newest.

@@ -12,9 +12,9 @@ import (
 	"sync"
 	"time"
 
-	"nodedb/query/cells"
-	"nodedb/query/session"
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/query/cells"
+	"github.com/nodedb/nodedb/query/session"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 // Errors of Run; what it returns wraps one of them, a server's, or the context's.

@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
-	"nodedb/query/cells"
-	"nodedb/query/session"
+	"github.com/nodedb/nodedb/query/cells"
+	"github.com/nodedb/nodedb/query/session"
 )
 
 // pair is a row as it is in the source (want) and here (have); nil: it isn't there.

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"nodedb/query/cells"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/cells"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // Progress is how far a pass is.

@@ -7,10 +7,10 @@ import (
 	"path/filepath"
 	"slices"
 
-	"nodedb/query/cells"
-	"nodedb/query/session"
-	"nodedb/query/sstable"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/cells"
+	"github.com/nodedb/nodedb/query/session"
+	"github.com/nodedb/nodedb/query/sstable"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // Refresh writes the rows of a folder's SSTables into a table that exists. Nothing is written unless all files fit it.

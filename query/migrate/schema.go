@@ -7,10 +7,10 @@ import (
 	"strconv"
 	"strings"
 
-	"nodedb/query/cells"
-	"nodedb/query/session"
-	"nodedb/query/wire"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/cells"
+	"github.com/nodedb/nodedb/query/session"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // own are keyspaces that a server keeps for itself.

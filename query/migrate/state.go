@@ -6,9 +6,9 @@ import (
 	"sync"
 	"time"
 
-	"nodedb/query/cells"
-	"nodedb/query/session"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/cells"
+	"github.com/nodedb/nodedb/query/session"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // What an import has done is kept in the cluster that it writes to, so that it goes on from there whichever machine runs it:

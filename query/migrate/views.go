@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"nodedb/query/session"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/session"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // makeViews makes the materialized views of the tables that are brought. They fill by themselves.

@@ -4,10 +4,10 @@ import (
 	"encoding/binary"
 	"sync"
 
-	"nodedb/coordinator/trace"
-	"nodedb/query"
-	"nodedb/query/wire"
-	"nodedb/vnodes"
+	"github.com/nodedb/nodedb/coordinator/trace"
+	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 // maxResultBytes of rows in one answer: what a frame can carry, less what stands around them.

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/query"
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/wire"
 
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
 )

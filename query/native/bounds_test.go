@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/query"
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 // gate is an engine whose QUERYs wait; it knows how many wait now and how many began.

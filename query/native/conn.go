@@ -10,11 +10,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"nodedb/coordinator/pressure"
-	"nodedb/coordinator/trace"
-	"nodedb/query"
-	"nodedb/query/virtual"
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/coordinator/pressure"
+	"github.com/nodedb/nodedb/coordinator/trace"
+	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/virtual"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 // maxBurst is how many requests the reader hands to the pool at once; maxHeld is how many of them are started before those who go on with them are woken.

@@ -4,8 +4,8 @@ import (
 	"net/netip"
 	"strings"
 
-	"nodedb/query"
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 // NotifySchema tells registered clients of a schema change. Index DDL is TABLE UPDATED.

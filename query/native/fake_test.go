@@ -8,12 +8,12 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/query"
-	"nodedb/query/virtual"
-	"nodedb/query/wire"
-	"nodedb/vnodes"
-	"nodedb/vnodes/schema"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/virtual"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // fakeEngine answers by functions; what is nil answers VOID.

@@ -6,7 +6,7 @@ import (
 	"net"
 	"testing"
 
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 // pipeListener gives one connection, then waits for Close.

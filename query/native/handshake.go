@@ -10,9 +10,9 @@ import (
 	"strings"
 	"time"
 
-	"nodedb/query"
-	"nodedb/query/virtual"
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/virtual"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 // authenticator is the class that drivers know how to answer: user and password as SASL PLAIN.

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"nodedb/query"
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 var preparedFlag = flag.Int("prepared", 20_000, "how many different statements TestManyPreparedStatements prepares; issue 6 asks for 1,000,000")

@@ -12,11 +12,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"nodedb/coordinator/trace"
-	"nodedb/gossip/wake"
-	"nodedb/query"
-	"nodedb/query/wire"
-	"nodedb/vnodes/metrics"
+	"github.com/nodedb/nodedb/coordinator/trace"
+	"github.com/nodedb/nodedb/gossip/wake"
+	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/metrics"
 )
 
 // ErrServerClosed is what Serve gives back after Shutdown.

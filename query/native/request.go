@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/query"
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 // request is one QUERY, PREPARE, EXECUTE or BATCH on its way. Requests are reused; the bytes of their bodies are not.

@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"nodedb/query"
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 // TestStarter: what an engine starts is answered by its end; what it declines, and everything but EXECUTE, goes to the workers.

@@ -8,9 +8,9 @@ import (
 
 	"github.com/google/uuid"
 
-	"nodedb/coordinator/trace"
-	"nodedb/query/cql"
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/coordinator/trace"
+	"github.com/nodedb/nodedb/query/cql"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 // beginTrace begins the session of a request that wants to be traced.

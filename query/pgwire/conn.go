@@ -9,10 +9,10 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/query"
-	"nodedb/query/cql"
-	"nodedb/query/flow"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/cql"
+	"github.com/nodedb/nodedb/query/flow"
 )
 
 // conn is one client. Its messages are answered one after the other; what they fail with unwinds by flow.Fail.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
-	"nodedb/gossip/certs"
+	"github.com/nodedb/nodedb/gossip/certs"
 )
 
 // login leads to the first ReadyForQuery.

@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"nodedb/query"
+	"github.com/nodedb/nodedb/query"
 )
 
 // Limits of the door, and of one connection.

@@ -17,11 +17,11 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 	"github.com/jackc/pgx/v5/pgtype"
 
-	"nodedb/gossip/certs"
-	"nodedb/node"
-	"nodedb/node/config"
-	"nodedb/query/flow"
-	"nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/gossip/certs"
+	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/query/flow"
+	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
 var address = fmt.Sprintf("127.71.%d.9", 1+os.Getpid()%250)

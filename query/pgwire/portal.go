@@ -8,11 +8,11 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
-	"nodedb/query"
-	"nodedb/query/exec"
-	"nodedb/query/flow"
-	"nodedb/query/plan"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/exec"
+	"github.com/nodedb/nodedb/query/flow"
+	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // portal is a statement with its values, and how far its rows are sent.

@@ -6,9 +6,9 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/query/flow"
-	"nodedb/query/sql"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/flow"
+	"github.com/nodedb/nodedb/query/sql"
 )
 
 // fixed are the settings that can't be changed.

@@ -6,11 +6,11 @@ import (
 	"strconv"
 	"strings"
 
-	"nodedb/query"
-	"nodedb/query/flow"
-	"nodedb/query/plan"
-	"nodedb/query/sql/syntax"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/flow"
+	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // statement is a prepared one.

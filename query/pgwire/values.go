@@ -10,9 +10,9 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 	"github.com/jackc/pgx/v5/pgtype"
 
-	"nodedb/query/flow"
-	"nodedb/query/sql"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/flow"
+	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // PostgreSQL counts from the year 2000.

@@ -1,6 +1,6 @@
 package plan
 
-import "nodedb/query/cql"
+import "github.com/nodedb/nodedb/query/cql"
 
 // Nothing is a statement that has nothing to do.
 type Nothing struct{}

@@ -3,9 +3,9 @@ package plan
 import (
 	"fmt"
 
-	"nodedb/query/cql"
-	"nodedb/query/wire"
-	"nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/query/cql"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // Need is a permission that a role must have to run a statement.

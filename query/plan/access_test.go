@@ -9,9 +9,9 @@ import (
 	"strings"
 	"testing"
 
-	"nodedb/query/cql"
-	"nodedb/vnodes/schema"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/cql"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 const noArgs = "() CALLED ON NULL INPUT RETURNS int LANGUAGE javascript AS ''"

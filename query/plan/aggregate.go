@@ -4,8 +4,8 @@ import (
 	"math/big"
 	"slices"
 
-	"nodedb/query/cql"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/cql"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // AggKind says what an aggregate computes.

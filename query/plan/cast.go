@@ -5,9 +5,9 @@ import (
 	"math/big"
 	"strconv"
 
-	"nodedb/query/cql"
-	"nodedb/query/wire"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/cql"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 func (c *compiler) cast(e *cql.Cast) (*Expr, error) {

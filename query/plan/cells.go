@@ -3,9 +3,9 @@ package plan
 import (
 	"math"
 
-	"nodedb/query/cql"
-	"nodedb/vnodes/schema"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/cql"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // cellCall compiles WRITETIME, MAXWRITETIME and TTL of a column, or of an element, field or slice of it. Of a collection or user type that isn't frozen,

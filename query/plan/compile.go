@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"nodedb/query/cql"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/cql"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // constantNames are what errors call literals, by cql.ConstantKind.

@@ -3,10 +3,10 @@ package plan
 import (
 	"slices"
 
-	"nodedb/query/cql"
-	"nodedb/query/wire"
-	"nodedb/vnodes/schema"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/cql"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // Conditions are what follows IF: the write is done only if they hold of the row, or of the partition's statics, as they are.

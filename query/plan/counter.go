@@ -1,9 +1,9 @@
 package plan
 
 import (
-	"nodedb/query/cql"
-	"nodedb/query/wire"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/cql"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // counting refuses what an UPDATE or DELETE of a table of counters can't have. A table has counters alone beside its key, or none.

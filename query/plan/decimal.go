@@ -5,7 +5,7 @@ import (
 	"math/big"
 	"strconv"
 
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // number is any CQL number: of an integer, a float, or a decimal (big × 10^-scale).

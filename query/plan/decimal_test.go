@@ -3,7 +3,7 @@ package plan
 import (
 	"testing"
 
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // Decimals are computed as Java's BigDecimal computes them, scales too: corners that no script of query/conform has.

@@ -3,9 +3,9 @@ package plan
 import (
 	"slices"
 
-	"nodedb/query/cql"
-	"nodedb/vnodes/schema"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/cql"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // Match reports whether the row in env satisfies all filters. A null column satisfies none, as in Cassandra.

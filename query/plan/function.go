@@ -6,9 +6,9 @@ import (
 	"strconv"
 	"strings"
 
-	"nodedb/query/cql"
-	"nodedb/vnodes"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/cql"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // Function is one overload of a scalar function.

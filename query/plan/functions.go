@@ -4,7 +4,7 @@ import (
 	"strings"
 	"time"
 
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 var scalarTypes = []*types.Type{

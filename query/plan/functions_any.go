@@ -3,8 +3,8 @@ package plan
 import (
 	"strings"
 
-	"nodedb/query/cql"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/cql"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // factory is a function for arguments of any type of a family; it makes the Function for the types that it is called with.

@@ -3,7 +3,7 @@ package plan
 import (
 	"time"
 
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 const dayMillis = int64(24 * time.Hour / time.Millisecond)

@@ -6,7 +6,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // TestFloorAgainstTwin holds floorMillis to a twin that tries every multiple, from the month of the time down.

@@ -3,8 +3,8 @@ package plan
 import (
 	"math"
 
-	"nodedb/query/cql"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/cql"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 func init() {

@@ -3,8 +3,8 @@ package plan
 import (
 	"strings"
 
-	"nodedb/query/cql"
-	"nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/query/cql"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // groupColumn gives the key column that a term of GROUP BY is about: itself, or the one that a function is called with, which can only be the last term.

@@ -3,9 +3,9 @@ package plan
 import (
 	"slices"
 
-	"nodedb/query/cql"
-	"nodedb/vnodes/schema"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/cql"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // An index is a promise that a query needs no ALLOW FILTERING; which ones do is Cassandra's rule. What finds the rows is the same either way: the filter on merged

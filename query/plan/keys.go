@@ -4,11 +4,11 @@ import (
 	"bytes"
 	"slices"
 
-	"nodedb/query/cql"
-	"nodedb/vnodes"
-	"nodedb/vnodes/schema"
-	"nodedb/vnodes/storage"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/cql"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // Partition is one partition that a statement names.

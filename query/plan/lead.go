@@ -5,10 +5,10 @@ import (
 	"slices"
 	"unicode"
 
-	"nodedb/query/cql"
-	"nodedb/vnodes/schema"
-	"nodedb/vnodes/storage"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/cql"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // Leads gives the ways in which replicas can find the rows by an index: single terms first, then ranges. Any one will do: all filters are applied to what it finds, once merged.

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"nodedb/query/cql"
-	"nodedb/vnodes/schema"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/cql"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // Masked is what a SELECT of a table with masks comes to for a role without UNMASK.

@@ -3,9 +3,9 @@ package plan
 import (
 	"strings"
 
-	"nodedb/query/cql"
-	"nodedb/vnodes/schema"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/cql"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // MaxNear bounds the LIMIT of ORDER BY … ANN OF.

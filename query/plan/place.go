@@ -6,9 +6,9 @@ import (
 	"strconv"
 	"strings"
 
-	"nodedb/query/cql"
-	"nodedb/query/wire"
-	"nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/query/cql"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 const noKeyspace = "No keyspace has been specified. USE a keyspace, or explicitly specify keyspace.tablename"

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"strings"
 
-	"nodedb/query/cql"
-	"nodedb/vnodes/schema"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/cql"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 const needFiltering = "Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. " +

@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"strings"
 
-	"nodedb/query/cql"
-	"nodedb/vnodes/schema"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/cql"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // Check is a term of a column's CHECK, ready to be asked.

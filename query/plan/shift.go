@@ -3,7 +3,7 @@ package plan
 import (
 	"time"
 
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // shiftOperator moves a date or a timestamp (or an integer that stands for one) by a duration, there (+) or back (-).

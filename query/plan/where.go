@@ -3,8 +3,8 @@ package plan
 import (
 	"slices"
 
-	"nodedb/query/cql"
-	"nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/query/cql"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // Where is what a statement's WHERE comes to: partitions (by their keys, or by a range of tokens), runs of clustering

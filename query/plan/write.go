@@ -3,9 +3,9 @@ package plan
 import (
 	"strings"
 
-	"nodedb/query/cql"
-	"nodedb/vnodes/schema"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/cql"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // CellOp says what an assignment does to its column. They are combined with Cells by the executor.

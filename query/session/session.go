@@ -14,8 +14,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"nodedb/query/wire"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // Bounds and defaults.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 // Statement is a text and its values. It is prepared where it runs.

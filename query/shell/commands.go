@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"strings"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/query/cql"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/cql"
 )
 
 // command is a command of the shell: it ends with its line, and needs no semicolon.

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/query/cql"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/cql"
 )
 
 // catalog is what completion knows of the server's schema.

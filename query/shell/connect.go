@@ -9,8 +9,8 @@ import (
 	"slices"
 	"time"
 
-	"nodedb/query/wire"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 const (

@@ -11,10 +11,10 @@ import (
 	"strings"
 	"time"
 
-	"nodedb/query/load"
-	files "nodedb/query/table"
-	"nodedb/query/wire"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/load"
+	files "github.com/nodedb/nodedb/query/table"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // copyPlan is a COPY, read.

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"nodedb/query/wire"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // describeType shows CREATE TYPE.

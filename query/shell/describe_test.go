@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"nodedb/query/wire"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 func parseType(t *testing.T, s string) *types.Type {

@@ -17,8 +17,8 @@ import (
 	"time"
 	"unsafe"
 
-	"nodedb/query/wire"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 const screenRows = 12

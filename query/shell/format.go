@@ -8,9 +8,9 @@ import (
 	"strconv"
 	"strings"
 
-	files "nodedb/query/table"
-	"nodedb/query/wire"
-	"nodedb/vnodes/types"
+	files "github.com/nodedb/nodedb/query/table"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // Formats are the values of Options.Format.

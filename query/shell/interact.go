@@ -11,7 +11,7 @@ import (
 
 	"github.com/mattn/go-runewidth"
 
-	"nodedb/query/cql"
+	"github.com/nodedb/nodedb/query/cql"
 )
 
 // lineReader reads what a person types.

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"nodedb/query/wire"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // typist types inputs and answers, one after the other, and then leaves.

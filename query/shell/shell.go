@@ -13,8 +13,8 @@ import (
 	"strings"
 	"time"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 // Exit codes of Run.

@@ -12,9 +12,9 @@ import (
 	"syscall"
 	"testing"
 
-	"nodedb/query/cql"
-	"nodedb/query/wire"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/cql"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // fake is a server: what it answers to statements, and what it was asked.

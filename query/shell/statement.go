@@ -9,8 +9,8 @@ import (
 	"strconv"
 	"strings"
 
-	"nodedb/query/cql"
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/query/cql"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 // statement runs one CQL statement and shows its result.

@@ -7,8 +7,8 @@ import (
 
 	"github.com/google/uuid"
 
-	"nodedb/query/wire"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // A trace is written after its statement was answered: the shell asks for it again and again, for so long.

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"nodedb/query/flow"
-	"nodedb/query/sql/syntax"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/flow"
+	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 func (k *block) aggregate(name string, e *syntax.Expr) *flow.Expr {

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strings"
 
-	"nodedb/query/flow"
-	"nodedb/query/sql/syntax"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/flow"
+	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // PostgresVersion is what PostgreSQL's clients are told. Of an old one they ask the least of pg_catalog.

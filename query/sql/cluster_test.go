@@ -10,14 +10,14 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/node"
-	"nodedb/node/config"
-	"nodedb/query"
-	"nodedb/query/flow"
-	"nodedb/vnodes"
-	"nodedb/vnodes/disk"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/flow"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // client asks one real node, whose disk is in memory.

@@ -6,10 +6,10 @@ import (
 	"strconv"
 	"strings"
 
-	"nodedb/query/flow"
-	"nodedb/query/plan"
-	"nodedb/query/sql/syntax"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/flow"
+	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 func (k *block) exprs(list []*syntax.Expr) (out []*flow.Expr) {

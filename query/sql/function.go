@@ -5,8 +5,8 @@ import (
 	"math"
 	"slices"
 
-	"nodedb/query/flow"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/flow"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 var synonyms = map[string]string{

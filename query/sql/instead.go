@@ -5,10 +5,10 @@ import (
 	"errors"
 	"regexp"
 
-	"nodedb/query/cql"
-	"nodedb/query/plan"
-	"nodedb/query/sql/syntax"
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/query/cql"
+	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 var (

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"strings"
 
-	"nodedb/query/flow"
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/schema"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/flow"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // maxPartitions is how many partitions are read by key rather than by a scan of all.

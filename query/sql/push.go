@@ -3,7 +3,7 @@ package sql
 import (
 	"slices"
 
-	"nodedb/query/flow"
+	"github.com/nodedb/nodedb/query/flow"
 )
 
 func filter(n flow.Node, where ...*flow.Expr) flow.Node {

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strconv"
 
-	"nodedb/query/flow"
-	"nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/query/flow"
+	"github.com/nodedb/nodedb/query/sql/syntax"
 )
 
 // definition is a table of WITH.

@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/coordinator/consistency"
-	"nodedb/query"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 const endless = "SELECT count(*) FROM generate_series(1, 1000000000000)"

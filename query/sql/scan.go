@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"nodedb/query/flow"
-	"nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/query/flow"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // Source is the Source of a flow.Run: it reads tables. Each page that it reads goes through Scan.Reduce, wherever that is.

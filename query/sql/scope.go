@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"nodedb/query/flow"
-	"nodedb/query/plan"
-	"nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/query/flow"
+	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/query/sql/syntax"
 )
 
 // field is a value with the names that it goes by.

@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"strings"
 
-	"nodedb/query/flow"
-	"nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/query/flow"
+	"github.com/nodedb/nodedb/query/sql/syntax"
 )
 
 // block is one SELECT that is being bound.

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"nodedb/query/flow"
-	"nodedb/query/wire"
+	"github.com/nodedb/nodedb/query/flow"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 var slips = flag.Int("slips", 3000, "how many mistyped statements TestSlips asks")

@@ -10,12 +10,12 @@ import (
 	"strconv"
 	"strings"
 
-	"nodedb/query/cql"
-	"nodedb/query/flow"
-	"nodedb/query/plan"
-	"nodedb/query/sql/syntax"
-	"nodedb/query/wire"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/cql"
+	"github.com/nodedb/nodedb/query/flow"
+	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // Limits of a statement.

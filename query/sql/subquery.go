@@ -3,8 +3,8 @@ package sql
 import (
 	"slices"
 
-	"nodedb/query/flow"
-	"nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/query/flow"
+	"github.com/nodedb/nodedb/query/sql/syntax"
 )
 
 func (k *block) subquery(e *syntax.Expr) *flow.Expr {

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"nodedb/query/flow"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/flow"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 var (

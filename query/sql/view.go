@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"slices"
 
-	"nodedb/query/flow"
-	"nodedb/query/plan"
-	"nodedb/query/sql/syntax"
-	"nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/query/flow"
+	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // A view is bound where it is named, as a subquery would be. So its reader needs the permissions of all that it reads, and sees their masks.

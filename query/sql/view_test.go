@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"nodedb/query"
+	"github.com/nodedb/nodedb/query"
 )
 
 func TestViewsOfQueries(t *testing.T) {

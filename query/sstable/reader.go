@@ -12,7 +12,7 @@ import (
 	"os"
 	"strings"
 
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // maxValue bounds a value, in bytes: a longer one is damage.

@@ -6,7 +6,7 @@ import (
 	"io"
 	"math"
 
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // None is the time of a deletion that isn't there.

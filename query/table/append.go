@@ -3,7 +3,7 @@ package table
 import (
 	"unicode/utf8"
 
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // AppendPlain appends what Parse would give for the values that most files consist of, texts and small integers, without an allocation of their own.

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"testing"
 
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 func TestAppendPlainAgreesWithParse(t *testing.T) {

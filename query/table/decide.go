@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // Decide tells how each column is read. It is an error, that names two rows and the option which decides, where values allow two readings.

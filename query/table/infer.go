@@ -7,7 +7,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // Guess finds the type of a column by all its values. A type is taken only if it gives every value back: what begins with a zero or a plus is

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // grouping are the characters between thousands, beside the point or comma that isn't the decimal one.

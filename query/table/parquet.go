@@ -12,7 +12,7 @@ import (
 	"github.com/parquet-go/parquet-go"
 	"github.com/parquet-go/parquet-go/format"
 
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // BytesMark begins a string of JSON that stands for bytes, in hexadecimal digits. Parquet doesn't always say whether bytes are text: the column that they go to tells.

@@ -19,7 +19,7 @@ import (
 	"golang.org/x/text/encoding/unicode"
 	"pgregory.net/rapid"
 
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 var people = []Column{{"id", types.IntType}, {"name", types.VarcharType}, {"price", types.DecimalType}, {"born", types.DateType}, {"seen", types.TimestampType},

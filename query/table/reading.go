@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // Reading is how the values of one column are read: by its type, and by what was found out about the whole column.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // Column of a table, with the values of which fields are studied.

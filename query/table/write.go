@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // Formats that are written beside CSV, TSV and NDJSON. Read, they are told by what a file has in it.

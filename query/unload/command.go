@@ -18,9 +18,9 @@ import (
 	"github.com/mattn/go-isatty"
 	"github.com/urfave/cli/v2"
 
-	"nodedb/query/load"
-	"nodedb/query/session"
-	"nodedb/query/table"
+	"github.com/nodedb/nodedb/query/load"
+	"github.com/nodedb/nodedb/query/session"
+	"github.com/nodedb/nodedb/query/table"
 )
 
 const exitUsage = 64

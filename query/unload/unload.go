@@ -13,11 +13,11 @@ import (
 	"sync"
 	"time"
 
-	"nodedb/query/cells"
-	"nodedb/query/session"
-	"nodedb/query/table"
-	"nodedb/query/wire"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/query/cells"
+	"github.com/nodedb/nodedb/query/session"
+	"github.com/nodedb/nodedb/query/table"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // ErrOptions says that options don't fit together.

@@ -3,7 +3,7 @@ package virtual
 import (
 	"strconv"
 
-	"nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 // localRows is the one row that tells of this node. Without a node of one's own yet there is none.

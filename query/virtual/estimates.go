@@ -3,8 +3,8 @@ package virtual
 import (
 	"slices"
 
-	"nodedb/vnodes"
-	"nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // sizeEstimateRows tells of this node's primary ranges, as Spark and Trino read them to split a table.

@@ -3,7 +3,7 @@ package virtual
 import (
 	"time"
 
-	"nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 // Repairer is a Source that knows when the replicas of this node's ranges last agreed.

@@ -1,6 +1,6 @@
 package virtual
 
-import "nodedb/vnodes/schema"
+import "github.com/nodedb/nodedb/vnodes/schema"
 
 // eachRole goes through the roles by name.
 func (e *emitter) eachRole(f func(r *schema.Role) error) error {

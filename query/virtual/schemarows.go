@@ -8,9 +8,9 @@ import (
 	"strconv"
 	"strings"
 
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/schema"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // classPrefix is what Cassandra puts before the names of replication classes; drivers look for the full name.

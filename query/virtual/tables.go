@@ -7,9 +7,9 @@ import (
 	"strings"
 	"sync"
 
-	"nodedb/vnodes"
-	"nodedb/vnodes/schema"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // definition is a system table: a line for each column, name, type and (unless regular) kind, as in Cassandra 5.0.

@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"time"
 
-	"nodedb/coordinator/trace"
+	"github.com/nodedb/nodedb/coordinator/trace"
 )
 
 // Tracer is a Source that has a recorder: its traces are what system_traces shows.

@@ -5,9 +5,9 @@ package virtual
 import (
 	"fmt"
 
-	"nodedb/vnodes"
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // Source is what the tables show. One that is an Estimator too fills system.size_estimates and table_estimates, a

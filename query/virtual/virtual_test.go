@@ -12,10 +12,10 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/coordinator/trace"
-	"nodedb/vnodes"
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/coordinator/trace"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 var rewrite = flag.Bool("rewrite", false, "rewrite the golden in testdata/virtual")

@@ -20,7 +20,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"nodedb/gossip/wake"
+	"github.com/nodedb/nodedb/gossip/wake"
 )
 
 // fakeServer answers each request by a function; the connection's handshake it does itself.

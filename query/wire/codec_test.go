@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes/types"
 
 	"pgregory.net/rapid"
 )

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"net/netip"
 
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // ResultKind as numbered in the protocol, section 4.2.5.

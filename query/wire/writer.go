@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"nodedb/gossip/wake"
+	"github.com/nodedb/nodedb/gossip/wake"
 )
 
 // keepBufferBytes is the largest buffer that a Writer keeps for the next burst.

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"slices"
 
-	"nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 // Shard is what one store added to a counter: its running sum, never a delta, so that merging twice counts once. Clock is a

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sort"
 
-	"nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // RangeDeletion deletes the rows of one partition with Start <= clustering key < End (encoded bytes) at or below Timestamp.

@@ -1,6 +1,6 @@
 package row
 
-import "nodedb/vnodes"
+import "github.com/nodedb/nodedb/vnodes"
 
 // Increment is what one assignment adds to a counter, as a shard of no store, on its way to the owner that counts it (Counting). Number tells the assignments of a
 // request apart, so that merging their fragments keeps them all, and a deletion of the same request covers them.

@@ -5,7 +5,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 // However increments are spread over leaders, and whatever the replicas have told each other meanwhile, in whatever order and how often, their merge has each increment once.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sync"
 
-	"nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // Merge appends the merge of row fragments to dst. It is total, commutative, associative and idempotent, and its result is

@@ -4,8 +4,8 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"nodedb/vnodes"
-	"nodedb/vnodes/limits"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/limits"
 )
 
 // Entry is one row of a mutation: its encoded clustering key and a fragment.

@@ -5,7 +5,7 @@ import (
 	"math"
 	"slices"
 
-	"nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 // A page is a run of partitions with their rows, in order, as one replica (or the merge of several) answers. Its bytes are canonical:

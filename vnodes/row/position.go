@@ -1,6 +1,6 @@
 package row
 
-import "nodedb/vnodes"
+import "github.com/nodedb/nodedb/vnodes"
 
 // Position is a place in (token, partition key, clustering key) order from which a scan goes on.
 type Position struct {

@@ -3,7 +3,7 @@ package row
 import (
 	"slices"
 
-	"nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // Purge says what a table's rows lose: tombstones and cells of dropped columns written at or below Horizon, and cells that were written and had expired by then. It looks at

@@ -8,8 +8,8 @@ import (
 	"fmt"
 	"math"
 
-	"nodedb/vnodes/fault"
-	"nodedb/vnodes/limits"
+	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/limits"
 )
 
 // StorageID names a table's storage; TRUNCATE gives a table a new one. 0 is the system's own key space.

@@ -7,7 +7,7 @@ import (
 	"math/rand"
 	"testing"
 
-	"nodedb/vnodes/limits"
+	"github.com/nodedb/nodedb/vnodes/limits"
 
 	"pgregory.net/rapid"
 )

@@ -3,7 +3,7 @@ package row
 import (
 	"testing"
 
-	"nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 func TestWithStopEndsAPageThatHadNoStop(t *testing.T) {

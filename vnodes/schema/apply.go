@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"strings"
 
-	"nodedb/vnodes"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // Limits of a schema. They are part of the state machine: all nodes have to agree on them.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strconv"
 
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // MaxIndexes bounds the indexes of a table: each write adds to all of them.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 const staticNeedsClustering = "Static columns are only useful (and thus allowed) if the table has at least one clustering column"

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // step is one change and what it should answer: part of an error's text, or "" for success.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 func asError(err error, target **Error) bool { return errors.As(err, target) }

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // Create is the CREATE KEYSPACE statement, as DESCRIBE prints it.

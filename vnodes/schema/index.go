@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // IndexTarget says which part of a column's values an index is about. Only append to this list: it is stored.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // index makes one on a column of ks.t.

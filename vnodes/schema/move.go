@@ -3,7 +3,7 @@ package schema
 import (
 	"maps"
 
-	"nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 // MoveFrom gives the catalog in which a keyspace's replicas have yet to move to where its replication puts them, from where before put them; a move that is under way

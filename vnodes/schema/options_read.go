@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // A value that can't be read is malformed; one that can be read and makes no sense is a bad option. Cassandra answers the first with a syntax error.

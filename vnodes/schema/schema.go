@@ -9,9 +9,9 @@ import (
 	"slices"
 	"strings"
 
-	"nodedb/vnodes"
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // Errors of Apply. Exists and NotFound are no-ops for changes with IF [NOT] EXISTS. Config and Syntax come together with

@@ -8,8 +8,8 @@ import (
 	"math"
 	"slices"
 
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // catalogVersion is the newest layout of a catalog's bytes:

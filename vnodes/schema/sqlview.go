@@ -3,7 +3,7 @@ package schema
 import (
 	"maps"
 
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // A view of SQL is a query with a name (query/sql/README.md). The catalog keeps its definition, which is all that follows the name in CREATE VIEW, as a text.

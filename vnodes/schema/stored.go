@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"slices"
 
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // storedRow is a row, or a fragment of one, as storage has it. Its key is taken apart when it is first asked for.

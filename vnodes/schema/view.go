@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"nodedb/vnodes"
-	"nodedb/vnodes/row"
-	"nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // View is a materialized view as its table keeps it: another order of the table's rows (query/VIEWS.md). Immutable.

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"testing"
 
-	"nodedb/vnodes/disk"
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // sides runs a benchmark on raw Pebble and on the engine, in a fresh directory each.

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"sync"
 
-	"nodedb/vnodes"
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // maxChanges is how many of a table's last writes are known at least.

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"testing"
 
-	"nodedb/vnodes"
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 func TestChangesAreToldOrCalledUnknown(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"nodedb/vnodes/metrics"
+	"github.com/nodedb/nodedb/vnodes/metrics"
 )
 
 // counters are the engine's figures.

@@ -14,9 +14,9 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/sstable"
 
-	"nodedb/vnodes/disk"
-	"nodedb/vnodes/metrics"
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/metrics"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // Sentinel errors; operations wrap them with what they did.

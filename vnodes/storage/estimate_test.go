@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"nodedb/vnodes"
-	"nodedb/vnodes/disk"
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // fill writes partitions of some rows each, with the tokens that their keys have.

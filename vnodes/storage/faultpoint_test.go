@@ -5,8 +5,8 @@ import (
 	"slices"
 	"testing"
 
-	"nodedb/vnodes/disk"
-	"nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // What fails between a write's sync and its acknowledgement is unknown to the caller, and durable.

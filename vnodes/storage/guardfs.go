@@ -13,7 +13,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // Fault points: an error from them is what the disk would have answered.

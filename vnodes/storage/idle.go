@@ -6,7 +6,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 const (

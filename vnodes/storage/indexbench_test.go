@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"testing"
 
-	"nodedb/vnodes/disk"
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // benchIndexes are indexes that find one row of a thousand each.

@@ -15,9 +15,9 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"nodedb/vnodes/disk"
-	"nodedb/vnodes/fault"
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 var plainIndex = Index{ID: 20, Table: testTable, Column: 1, Term: func(dst, value []byte) []byte { return append(dst, value...) }}

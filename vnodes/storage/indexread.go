@@ -8,7 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // Match asks for the rows whose indexed column has a value. It is leave, not an order: there may be more, of values with the same term, and all rows where the index isn't known, or one row is

@@ -3,7 +3,7 @@ package storage
 import (
 	"bytes"
 
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // An index of a static column has an entry for a partition, without a clustering key. A partition whose statics have the value is read as if there were no index,

@@ -4,8 +4,8 @@ import (
 	"strconv"
 	"testing"
 
-	"nodedb/vnodes/disk"
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 func TestStaticsAreFoundByEntries(t *testing.T) {

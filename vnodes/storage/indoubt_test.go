@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/vnodes/disk"
-	"nodedb/vnodes/fault"
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // heldSync is an engine whose row b of partition k is visible and not synced; what the log's sync answers comes from verdict.

@@ -10,8 +10,8 @@ import (
 
 	"pgregory.net/rapid"
 
-	"nodedb/vnodes/disk"
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // sortedFiles exports the test table.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // A large key takes long to read and to merge (12 MiB: some 100 ms), and the writer of its stripe is the writer of all keys. So it is collapsed by a goroutine of the engine's that

@@ -7,10 +7,10 @@ import (
 	"strings"
 	"testing"
 
-	"nodedb/vnodes/disk"
-	"nodedb/vnodes/fault"
-	"nodedb/vnodes/limits"
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/limits"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // settle returns when nobody is in the engine: no write waits for its sync, and no hot key to be collapsed.

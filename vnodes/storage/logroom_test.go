@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
 // TestLogsTakeTheirRoom: a log takes the room of what was written to it, not that of a memtable; and a clean stop leaves none, nor what Pebble kept to write over.

@@ -13,7 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // A log that ends in bytes that are no record was torn by the crash, or corrupted where it had been synced: then what

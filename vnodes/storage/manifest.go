@@ -17,7 +17,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/record"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
 // Pebble reads its manifest up to the first bytes that are no record, and takes that for its end: a write that a crash tore. Were those bytes damaged

@@ -7,8 +7,8 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"github.com/google/btree"
 
-	"nodedb/vnodes/limits"
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/limits"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 const (

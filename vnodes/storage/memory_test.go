@@ -5,7 +5,7 @@ import (
 	"runtime"
 	"testing"
 
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // TestMemoryRangeReadsStandStill: a cursor over a range sees what was there when it was made, and keeps nobody out.

@@ -7,8 +7,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"nodedb/vnodes/disk"
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // TestPointsAreSought reads single rows by slices that hold one key each, forward and backward, on disk and in memory.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync/atomic"
 
-	"nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // Pebble (2.1.7) lets go of a memtable when a write is in it, and only then publishes the write, so that readers see it. A flush that comes between the two merges the

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
 var flushing = flag.Duration("flushing", time.Second, "how long TestNothingVanishesBesideFlushes writes, reads and flushes")

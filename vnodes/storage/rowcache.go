@@ -6,8 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"nodedb/vnodes"
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 const (

@@ -11,10 +11,10 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"nodedb/vnodes"
-	"nodedb/vnodes/disk"
-	"nodedb/vnodes/metrics"
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/metrics"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // oneRowOf is a read of one row.

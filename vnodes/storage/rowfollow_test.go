@@ -9,8 +9,8 @@ import (
 	"sync"
 	"testing"
 
-	"nodedb/vnodes/disk"
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // bothModes runs a test in each mode.

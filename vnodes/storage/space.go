@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
 const (

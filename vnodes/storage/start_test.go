@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/vnodes/disk"
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // BenchmarkStartAfterKill opens what a process that was killed left: tables, and a log of so many MiB.

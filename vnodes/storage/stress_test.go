@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"nodedb/vnodes/disk"
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // TestEverythingAtOnce runs writers, readers, snapshots, flushes, range deletions and schema changes together. Each

@@ -12,9 +12,9 @@ import (
 
 	"pgregory.net/rapid"
 
-	"nodedb/vnodes/disk"
-	"nodedb/vnodes/fault"
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 func unpaced(context.Context, int, time.Duration) error { return nil }

@@ -7,8 +7,8 @@ import (
 	"math/rand/v2"
 	"testing"
 
-	"nodedb/vnodes/disk"
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // tiedMutations all write row "k"/"c", its partition's header and a counter at one timestamp, each another way.

@@ -11,9 +11,9 @@ import (
 
 	"pgregory.net/rapid"
 
-	"nodedb/vnodes"
-	"nodedb/vnodes/disk"
-	"nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // twin keeps every fragment ever written and knows nothing of keys, seeks or chains.

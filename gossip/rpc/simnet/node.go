@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"nodedb/gossip/rpc"
-	"nodedb/vnodes/limits"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes/limits"
 )
 
 const (

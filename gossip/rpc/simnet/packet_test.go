@@ -14,7 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/gossip/rpc"
 )
 
 // gossiper is an endpoint with what it got.

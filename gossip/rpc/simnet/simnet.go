@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/gossip/rpc"
 )
 
 // Options of New.

@@ -9,8 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"nodedb/gossip/rpc"
-	"nodedb/vnodes"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 func identity(host byte) rpc.Identity {

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 var (
@@ -226,7 +226,7 @@ func hunt(t *testing.T, bug, folder string, suites []*suite) (v verdict) {
 // inOrder gives the suites that link a folder's package: its own first, the others by how much they link, and real processes last.
 func inOrder(suites []*suite, folder string) (order []*suite) {
 	for _, s := range suites {
-		if s.links["nodedb/"+folder] && (*e2e || s.folder != "node/e2e") {
+		if s.links["github.com/nodedb/nodedb/"+folder] && (*e2e || s.folder != "node/e2e") {
 			order = append(order, s)
 		}
 	}

@@ -20,7 +20,7 @@ import (
 	"syscall"
 	"time"
 
-	"nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 var (

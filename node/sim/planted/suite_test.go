@@ -15,11 +15,11 @@ import (
 	"testing"
 	"time"
 
-	"nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // skipped are packages whose tests look at the source, or would run themselves.
-var skipped = map[string]bool{"nodedb/node/house": true, "nodedb/node/sim/planted": true}
+var skipped = map[string]bool{"github.com/nodedb/nodedb/node/house": true, "github.com/nodedb/nodedb/node/sim/planted": true}
 
 // suite is one package's tests, compiled with the tag.
 type suite struct {
@@ -51,13 +51,13 @@ func list(t *testing.T) (suites []*suite, sim *suite) {
 		if !isTest || skipped[path] {
 			continue
 		}
-		folder := strings.TrimPrefix(path, "nodedb/")
+		folder := strings.TrimPrefix(path, "github.com/nodedb/nodedb/")
 		s := &suite{folder: folder, binary: filepath.Join(dir, strings.ReplaceAll(folder, "/", "-")), links: map[string]bool{}}
 		s.compiled, s.ready = sync.OnceValue(s.build), sync.OnceValue(s.pass)
 		for _, dep := range strings.Fields(deps) {
 			s.links[dep] = true
 		}
-		s.links["nodedb/node"] = s.links["nodedb/node"] || folder == "node/e2e" // what it builds has all
+		s.links["github.com/nodedb/nodedb/node"] = s.links["github.com/nodedb/nodedb/node"] || folder == "node/e2e" // what it builds has all
 		s.rapid = s.links["pgregory.net/rapid"]
 		if folder == "node/sim" {
 			sim = s

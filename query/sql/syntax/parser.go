@@ -6,7 +6,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"nodedb/vnodes/limits"
+	"github.com/nodedb/nodedb/vnodes/limits"
 )
 
 // Limits of a statement.

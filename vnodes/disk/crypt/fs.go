@@ -12,7 +12,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
 // errRewrite: two texts under one key stream give each other away.

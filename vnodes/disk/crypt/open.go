@@ -12,7 +12,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
 // The file "encryption" names the keys that files of the directory may have, a line each: several while they change. Without it all are plain.
