@@ -89,6 +89,8 @@ type newsroom struct {
 		sync.Mutex
 		self   news
 		others map[vnodes.HostID]news
+		newest uint64 // of the epochs that others told
+		passed int    // how many words of it were passed on
 	}
 }
 
@@ -96,6 +98,18 @@ type newsroom struct {
 // With memberlist's 4, each word reaches a given one of 8 nodes by none of 32 packets once in 140 times: a node that heard
 // the suspicion and not the objection to it buried a healthy one. With 10 that is once in 200,000.
 const retransmitMult = 10
+
+// retransmits is retransmitMult for a cluster of so many members. The chance to miss a node falls with the repeats alone, and from a hundred on the logarithm triples them.
+func retransmits(members int) int {
+	if members >= 100 {
+		return retransmitMult / 2
+	}
+	return retransmitMult
+}
+
+// witnesses is how many nodes' word of one epoch is passed on. All say it, and one is enough to fetch it from: to pass on each would cost a node as many broadcasts
+// as there are members, at every change of schema or ring.
+const witnesses = 8
 
 func newNewsroom(self vnodes.HostID, generation uint64, v *view, size func() int) *newsroom {
 	r := &newsroom{view: v}
@@ -132,13 +146,26 @@ func (r *newsroom) of(id vnodes.HostID) (news, bool) {
 	return n, ok
 }
 
-// hear takes an entry; what is new to us is passed on.
+// urgent reports whether news is passed on at once. The rest travels in exchanges of states. REQUIRES: mu.
+func (r *newsroom) urgent(n, old *news) bool {
+	if n.epoch > r.mu.newest {
+		r.mu.newest, r.mu.passed = n.epoch, 0
+	}
+	if n.epoch == r.mu.newest && r.mu.passed < witnesses {
+		r.mu.passed++
+		return true
+	}
+	return !slices.Equal(n.extra, old.extra)
+}
+
+// hear takes an entry.
 func (r *newsroom) hear(n news) {
 	if n.id != r.mu.self.id && !r.view.known(n.id) {
 		return
 	}
 	r.mu.Lock()
-	switch old := r.mu.others[n.id]; {
+	old := r.mu.others[n.id]
+	switch {
 	case n.id == r.mu.self.id:
 		if n.seq > r.mu.self.seq {
 			r.mu.self.seq = n.seq + 1
@@ -151,7 +178,9 @@ func (r *newsroom) hear(n news) {
 		return
 	}
 	r.mu.others[n.id] = n
-	r.send(&n)
+	if r.urgent(&n, &old) {
+		r.send(&n)
+	}
 	r.mu.Unlock()
 	r.view.change(n.id, func(x *fact) bool {
 		changed := x.epoch != n.epoch

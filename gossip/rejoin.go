@@ -28,7 +28,7 @@ const (
 func (m *Members) rejoin(known map[vnodes.HostID]string) {
 	ticker := time.NewTicker(m.opts.Timing.Rejoin)
 	defer ticker.Stop()
-	stored := encodePeers(known)
+	stored := maps.Clone(known)
 	next := 0
 	for limit := firstJoins; ; limit = roundJoins {
 		targets := m.unseen(known)
@@ -71,7 +71,10 @@ func (m *Members) members() map[vnodes.HostID]string {
 // unseen gives the addresses to try, sorted. Seeds and stored peers count only until the metadata log has members:
 // whoever left must be left alone.
 func (m *Members) unseen(known map[vnodes.HostID]string) []string {
-	up := m.view.up()
+	up, members := m.view.up(), m.members()
+	if len(members) > 0 && maps.Equal(up, members) {
+		return nil
+	}
 	seen := map[string]bool{m.own(): true}
 	for _, addr := range up {
 		seen[m.withPort(addr)] = true
@@ -84,7 +87,6 @@ func (m *Members) unseen(known map[vnodes.HostID]string) []string {
 			targets = append(targets, addr)
 		}
 	}
-	members := m.members()
 	for id, addr := range members {
 		try(id, addr)
 	}
@@ -114,7 +116,7 @@ func (m *Members) withPort(addr string) string {
 }
 
 // remember keeps who is up in the stored peer list, and forgets who is no member any more.
-func (m *Members) remember(known map[vnodes.HostID]string, stored []byte) []byte {
+func (m *Members) remember(known, stored map[vnodes.HostID]string) map[vnodes.HostID]string {
 	members := m.members()
 	if len(members) > 0 {
 		m.view.forget(members)
@@ -126,15 +128,14 @@ func (m *Members) remember(known map[vnodes.HostID]string, stored []byte) []byte
 			known[id] = addr
 		}
 	}
-	value := encodePeers(known)
-	if m.opts.Store == nil || bytes.Equal(value, stored) {
+	if m.opts.Store == nil || maps.Equal(known, stored) {
 		return stored
 	}
-	if err := m.opts.Store.PutPeers(value); err != nil {
+	if err := m.opts.Store.PutPeers(encodePeers(known)); err != nil {
 		m.opts.Logger.Warn("gossip: peer list not stored; trying again", "error", err)
 		return stored
 	}
-	return value
+	return maps.Clone(known)
 }
 
 func compareIDs(x, y vnodes.HostID) int { return bytes.Compare(x[:], y[:]) }
