@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/limits"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/sketch"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
@@ -147,7 +148,7 @@ func (m *ReadMessage) encodeTo(e *encoder) {
 	e.uint(uint64(s.PartitionRows))
 	e.uint(uint64(s.ByteLimit))
 	e.uint(uint64(s.WorkLimit))
-	if s.Among != nil || s.Between != nil {
+	if s.Among != nil || s.Between != nil || s.Nearest != nil {
 		e.later(m)
 		return
 	}
@@ -163,7 +164,7 @@ func (m *ReadMessage) encodeTo(e *encoder) {
 	}
 }
 
-// later ends a read of a view, or by a range of terms. Who doesn't know the second sees an index that it lacks, and answers with all rows.
+// later ends a read of a view, by a range of terms, or of the nearest vectors. Who doesn't know the last two sees an index that it lacks, and answers with all rows.
 func (e *encoder) later(m *ReadMessage) {
 	s := &m.Spec
 	e.bool(s.Count)
@@ -180,6 +181,14 @@ func (e *encoder) later(m *ReadMessage) {
 		e.uint(uint64(s.Match.Index))
 		e.bytes(s.Between.Low)
 		e.bytes(s.Between.High)
+	} else if n := s.Nearest; n != nil {
+		e.uint(0)
+		e.bytes(nil)
+		e.bytes(nil)
+		e.uint(uint64(n.Column))
+		e.uint(uint64(n.Measure))
+		e.bytes(n.Vector)
+		e.uint(uint64(n.Rows))
 	}
 }
 
@@ -357,6 +366,10 @@ func DecodeRead(body []byte) (*ReadMessage, error) {
 	}
 	if d.err == nil && d.r.Len() > 0 {
 		s.Match, s.Between = &storage.Match{Index: row.StorageID(d.uint())}, &storage.Between{Low: d.bytes(), High: d.bytes()}
+	}
+	if d.err == nil && d.r.Len() > 0 {
+		s.Match, s.Between = nil, nil
+		s.Nearest = &storage.Nearest{Column: row.ColumnID(d.uint()), Measure: sketch.Measure(d.uint()), Vector: d.bytes(), Rows: int(d.uint())}
 	}
 	return m, d.err
 }

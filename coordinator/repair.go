@@ -14,6 +14,12 @@ import (
 // resolve asks every live owner for its data. Limits a partition are lifted: a replica skips the rest of a partition without a stop, and the merge would
 // take its silence for absence, so that a row that only one replica knows to be deleted came back. REQUIRES: phase is resolving.
 func (op *readOp) resolve() {
+	if op.spec.Nearest != nil && op.spec.After == nil {
+		all := *op.r
+		all.Spec.Nearest = nil
+		op.handOver("Replicas differ in their nearest vectors: comparing all rows", func(done func([]byte, error)) { op.c.startRead(op.ctx, &all, op.until, op.attempt+1, done) })
+		return
+	}
 	if op.r.Level.IsSerial() && op.spec.Key != nil && !op.r.inRound {
 		op.handOver("A conditional statement may come between their answers: reading inside a round", op.readInRound)
 		return

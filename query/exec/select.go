@@ -249,6 +249,9 @@ func (w *walk) tokens() error {
 	if spec.Range, empty, err = w.sel.Where.Range(&w.r.env); err != nil || empty {
 		return w.end(err)
 	}
+	if w.sel.Near != nil && len(w.sel.Where.Filters) == 0 && spec.Match == nil && !w.sel.Table.Options.Memory {
+		spec.Nearest = w.sel.Near.Nearest(w.o.toward, w.o.left)
+	}
 	w.readAhead(&spec)
 	stopped, err := w.read(&spec)
 	if err != nil || stopped {
@@ -461,7 +464,7 @@ func (w *walk) fetch(spec *storage.ReadSpec) ([]byte, error) {
 		w.tombstones = 0 // else no large table could be counted
 	}
 	w.moveOut()
-	if spec.Match != nil && w.ahead == nil {
+	if (spec.Match != nil || spec.Nearest != nil) && w.ahead == nil {
 		w.readInWaves(spec)
 	}
 	if w.ahead != nil {

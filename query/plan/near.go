@@ -5,23 +5,27 @@ import (
 
 	"github.com/nodedb/nodedb/query/cql"
 	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/sketch"
+	"github.com/nodedb/nodedb/vnodes/storage"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // MaxNear bounds the LIMIT of ORDER BY … ANN OF.
 const MaxNear = 1000
 
-// Near orders rows by how similar their vectors are to another one. It is exact: all rows that the rest of the statement leaves are looked at.
+// Near orders rows by how similar their vectors are to another one. It is exact.
 type Near struct {
-	of       *Expr
-	column   *schema.Column
-	ordinal  int
-	similar  func(a, b []float32) float32
-	anyAngle bool // a vector of zeros is like others, too
+	of      *Expr
+	column  *schema.Column
+	ordinal int
+	similar func(a, b []float32) float32
+	measure sketch.Measure
 }
 
 // similarities are those that an index may have, by its option in small letters.
 var similarities = map[string]func(a, b []float32) float32{"cosine": cosine, "euclidean": euclidean, "dot_product": dotProduct}
+
+var measures = map[string]sketch.Measure{"cosine": sketch.Cosine, "euclidean": sketch.Euclidean, "dot_product": sketch.DotProduct}
 
 const similarityOption = "similarity_function"
 
@@ -56,7 +60,7 @@ func (c *compiler) near(st *cql.Select, s *Select) (err error) {
 			if kind == "" {
 				kind = "cosine"
 			}
-			n.similar, n.anyAngle = similarities[kind], kind != "cosine"
+			n.similar, n.measure = similarities[kind], measures[kind]
 		}
 	}
 	if n.similar == nil {
@@ -75,16 +79,28 @@ func (n *Near) Of(env *Env) ([]float32, error) {
 		return nil, err
 	}
 	of := floatsOf(v)
-	if !n.anyAngle && zeros(of) {
+	if n.measure == sketch.Cosine && zeros(of) {
 		return nil, n.of.Errorf("A vector of zeros has no direction: cosine similarity can't compare it")
 	}
 	return of, nil
 }
 
+// Nearest lets replicas skip what can't be among so many rows; nil: they can't tell.
+func (n *Near) Nearest(of []float32, rows int) *storage.Nearest {
+	if n.column.Kind != schema.Regular {
+		return nil
+	}
+	vector := make([]byte, 0, 4*len(of))
+	for _, f := range of {
+		vector = types.AppendFloat(vector, f)
+	}
+	return &storage.Nearest{Column: n.column.ID, Measure: n.measure, Vector: vector, Rows: rows}
+}
+
 // Key gives what the row in env is sorted by, the most similar first; nil: it has no vector that can be compared.
 func (n *Near) Key(env *Env, of []float32) ([]byte, error) {
 	have := floatsOf(env.Row.Value(n.ordinal, n.column))
-	if len(have) != len(of) || !n.anyAngle && zeros(have) {
+	if len(have) != len(of) || n.measure == sketch.Cosine && zeros(have) {
 		return nil, nil
 	}
 	return types.FloatType.AppendKey(nil, types.AppendFloat(nil, n.similar(have, of)), true)

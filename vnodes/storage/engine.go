@@ -115,6 +115,7 @@ type Engine struct {
 	pace     pace
 	memTable int64     // bytes of one
 	rows     *rowCache // nil: none
+	sketches sketches
 
 	log       atomic.Pointer[logState] // the newest log
 	witnessed atomic.Int64             // what the last witness said (logtail.go)
@@ -156,6 +157,7 @@ func Open(o Options) (*Engine, error) {
 	e.slow.start(o.Logger)
 	e.memTable = o.memTable
 	e.rows = newRowCache(o.RowBytes)
+	e.sketches.most, e.sketches.columns = MemoryBytes()/8, map[sketchID]*sketchedColumn{}
 	e.tables.Store(&tableSet{})
 	e.mu.snapshots = make(map[*Snapshot]struct{})
 	e.doubt.wake = make(chan struct{}, 1)

@@ -74,12 +74,7 @@ func eachEntry(id row.StorageID, page []byte, each func(key, value []byte) error
 		case row.PageRow:
 			key, value = append(append(key[:prefix], markerRow), r.Clustering...), r.Row
 		case row.PageEnd:
-			if r.Stop() == nil {
-				return nil, nil
-			}
-			stop := *r.Stop()
-			stop.Key, stop.Clustering = bytes.Clone(stop.Key), bytes.Clone(stop.Clustering)
-			return &stop, nil
+			return cloneStop(r.Stop()), nil
 		}
 		if len(value) > 0 {
 			if err := each(key, value); err != nil {
@@ -87,6 +82,16 @@ func eachEntry(id row.StorageID, page []byte, each func(key, value []byte) error
 			}
 		}
 	}
+}
+
+// cloneStop gives a position that outlasts its page.
+func cloneStop(p *row.Position) *row.Position {
+	if p == nil {
+		return nil
+	}
+	stop := *p
+	stop.Key, stop.Clustering = bytes.Clone(stop.Key), bytes.Clone(stop.Clustering)
+	return &stop
 }
 
 // appender is a file in memory, for an sstable's writer.

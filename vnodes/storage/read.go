@@ -50,6 +50,7 @@ type ReadSpec struct {
 	Columns []row.ColumnID
 	Match   *Match   // rows that an index finds; nil: all
 	Between *Between // in the place of Match's value
+	Nearest *Nearest // without Match
 	// Also is leave to skip rows that lack a second term. For who asks one replica: of several, one may have each. It doesn't travel.
 	Also    *Match
 	Reverse bool // rows in descending clustering order inside each partition (slices still given ascending)
@@ -83,6 +84,9 @@ type ReadSpec struct {
 func (e *Engine) Read(ctx context.Context, spec *ReadSpec, buf []byte) ([]byte, error) {
 	if spec.Among != nil {
 		return e.readView(ctx, spec, buf)
+	}
+	if spec.Nearest != nil {
+		return e.readNearest(ctx, spec, buf)
 	}
 	look, ok := e.look(spec)
 	if !ok || !look.atRest() {

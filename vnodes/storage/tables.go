@@ -98,6 +98,7 @@ func (e *Engine) SetTables(tables map[row.StorageID]TableKind, highest row.Stora
 	}
 	e.setIndexes(old, next, indexes)
 	e.tables.Store(next)
+	e.sketches.keep(next)
 	for _, look := range []chan struct{}{e.drop, e.build} {
 		select {
 		case look <- struct{}{}:

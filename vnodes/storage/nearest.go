@@ -1,0 +1,156 @@
+package storage
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/sketch"
+)
+
+// Nearest is leave to skip the rows of a range of tokens that are surely not among those with the most similar vectors. A page that skips any is the range's only one.
+// Pages of replicas that differ can't be merged: what outranked a row here may be deleted there.
+type Nearest struct {
+	Column  row.ColumnID // a regular one
+	Measure sketch.Measure
+	Vector  []byte
+	Rows    int
+}
+
+// Beyond these, a search gives all rows, page by page.
+const (
+	maxCandidates   = 20_000 // that can't be told apart
+	maxNearestBytes = 32 << 20
+	maxSketchTime   = 2 * time.Second // of reading vectors into memory; the next search goes on with it
+	searchTries     = 3
+)
+
+var (
+	errScan      = errors.New("sketches can't answer")
+	errOvertaken = errors.New("the nearest rows changed meanwhile")
+)
+
+// search is one attempt at a read by Nearest.
+type search struct {
+	e      *Engine
+	spec   *ReadSpec
+	query  *sketch.Query
+	column *sketchedColumn
+	most   int64 // bytes of column
+	begun  time.Time
+	page   []byte // scratch
+
+	best       []float64 // the highest of the least scores, ascending: Nearest.Rows rows have best[0] for sure
+	candidates []candidate
+}
+
+// candidate is a row whose score may reach best[0].
+type candidate struct {
+	sketchedRow
+	most float64
+}
+
+func (e *Engine) readNearest(ctx context.Context, spec *ReadSpec, buf []byte) (page []byte, err error) {
+	n, begun := spec.Nearest, time.Now()
+	if spec.Key != nil || spec.After != nil || len(spec.Slices) > 0 || spec.Range.Start >= spec.Range.End || len(n.Vector) < 4 || n.Rows < 1 || n.Rows > maxCandidates {
+		return e.read(ctx, e.db, spec, buf)
+	}
+	for try := 0; try < searchTries && !errors.Is(err, errScan); try++ {
+		f := search{e: e, spec: spec, query: sketch.NewQuery(n.Measure, n.Vector), begun: begun}
+		f.column, f.most = e.sketches.use(sketchID{spec.Storage, n.Column, n.Measure, len(n.Vector)})
+		if page, err = f.run(ctx); !errors.Is(err, errScan) && !errors.Is(err, errOvertaken) {
+			return append(buf[:0], page...), err
+		}
+	}
+	return e.read(ctx, e.db, spec, buf)
+}
+
+func (f *search) run(ctx context.Context) ([]byte, error) {
+	f.reset()
+	for i := sectorOf(f.spec.Range.Start + 1); i <= sectorOf(f.spec.Range.End); i++ {
+		if err := f.visit(ctx, i); err != nil {
+			return nil, err
+		}
+	}
+	page, err := f.readCandidates(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var read sector
+	if stop, err := read.add(f.column.sketchID, page); err != nil || stop != nil {
+		return nil, cmp.Or(err, errScan)
+	}
+	bar := f.best[0]
+	f.reset()
+	if f.rank(&read); f.best[0] < bar {
+		return nil, errOvertaken
+	}
+	return page, nil
+}
+
+func (f *search) reset() {
+	f.best, f.candidates = slices.Repeat([]float64{math.Inf(-1)}, f.spec.Nearest.Rows), f.candidates[:0]
+}
+
+func (f *search) visit(ctx context.Context, i int) error {
+	s := &f.column.sectors[i]
+	select {
+	case s.turn <- struct{}{}:
+		defer func() { <-s.turn }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	if err := f.refresh(ctx, i); err != nil {
+		return err
+	}
+	if f.rank(s); len(f.candidates) > maxCandidates {
+		return errScan
+	}
+	return nil
+}
+
+// rank looks at all vectors of a sector. Which remain candidates doesn't depend on their order, so replicas that agree give the same page.
+func (f *search) rank(s *sector) {
+	width := sketch.Width(f.column.bytes)
+	for i := range s.rows {
+		r := &s.rows[i]
+		if r.token <= f.spec.Range.Start || r.token > f.spec.Range.End || r.expiry != row.NoExpiry && r.expiry <= f.spec.Now {
+			continue
+		}
+		least, most := f.query.Bounds(&r.Scale, s.codes[i*width:])
+		if most < f.best[0] {
+			continue
+		}
+		f.candidates = append(f.candidates, candidate{*r, most})
+		if at, _ := slices.BinarySearch(f.best, least); at > 0 {
+			copy(f.best, f.best[1:at])
+			f.best[at-1] = least
+		}
+	}
+	f.candidates = slices.DeleteFunc(f.candidates, func(c candidate) bool { return c.most < f.best[0] })
+}
+
+// readCandidates gives their rows as they are now, in the table's order.
+func (f *search) readCandidates(ctx context.Context) ([]byte, error) {
+	slices.SortFunc(f.candidates, func(a, b candidate) int {
+		return cmp.Or(cmp.Compare(a.token, b.token), cmp.Compare(a.key, b.key), cmp.Compare(a.clustering, b.clustering))
+	})
+	var pages [][]byte
+	for rest, room := f.candidates, maxNearestBytes; len(rest) > 0; {
+		spec := ReadSpec{Storage: f.spec.Storage, Token: rest[0].token, Key: []byte(rest[0].key), Now: f.spec.Now, ByteLimit: room}
+		for ; len(rest) > 0 && rest[0].key == string(spec.Key); rest = rest[1:] {
+			end := append([]byte(rest[0].clustering), 0)
+			spec.Slices = append(spec.Slices, Slice{end[:len(end)-1], end})
+		}
+		page, err := f.e.Read(ctx, &spec, nil)
+		if room -= len(page); err != nil || room <= 0 {
+			return nil, cmp.Or(err, errScan)
+		}
+		pages = append(pages, page)
+	}
+	return row.Concat(pages)
+}
