@@ -30,6 +30,7 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/certs"
 	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/backup"
 	"github.com/nodedb/nodedb/node/bench"
 	"github.com/nodedb/nodedb/node/care"
 	"github.com/nodedb/nodedb/node/config"
@@ -262,7 +263,7 @@ func start(c *cli.Context) error {
 	resting := node.RestAfterLoad(ctx)
 	defer func() { cancel(); <-resting }()
 	n, err := node.Start(ctx, node.Options{
-		Config: cfg, Logger: logger, LogLevel: level, Release: version(),
+		Config: cfg, Logger: logger, LogLevel: level, Release: version(), Backup: backup.Scheduled,
 		Progress:      func(line string) { logger.Info(line) },
 		Fatal:         func(err error) { failed <- err },
 		Administrator: func(name, password string) { showAdministrator(cfg, name, password) },

@@ -57,6 +57,8 @@ type Options struct {
 	Release string // nodedb's version
 	// Progress gets a line now and then while the node waits for others to found a cluster with.
 	Progress func(string)
+	// Backup takes one, as the settings backup_* say; nil: none are taken.
+	Backup func(context.Context, *config.Config) (summary string, err error)
 	// Administrator gets the first administrator's name and password, if this node made one; nil: nobody does. Nothing else has the password.
 	Administrator func(name, password string)
 	// Fatal is called once when the node can't go on: the process must end.
@@ -116,6 +118,7 @@ type Node struct {
 	snapshots *snapshot.Shelf
 	started   time.Time
 	activity  activity.Board
+	ingesting sync.Mutex // one restored file at a time
 	tuning    sync.Mutex // one change of a setting at a time
 }
 
@@ -166,6 +169,7 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 	n.goBackground(func() { n.batches.Run(life) })
 	n.goBackground(func() { n.forgetRounds(life) })
 	n.goBackground(func() { n.expireSnapshots(life) })
+	n.goBackground(func() { n.keepBackups(life) })
 	if restarted {
 		n.catchUp(ctx)
 	}
@@ -341,6 +345,7 @@ func (n *Node) openCluster() (err error) {
 	})
 	n.transport.Handle(rpc.VerbHot, n.handleHot)
 	n.transport.Handle(rpc.VerbWitness, n.handleWitness)
+	n.transport.Handle(rpc.VerbIngest, n.handleIngest)
 	n.transport.Handle(rpc.VerbSQL, n.handleSQL)
 	n.transport.Handle(rpc.VerbTrace, c.handleTrace)
 	n.transport.Handle(rpc.VerbPing, func(in *rpc.Inbound) { in.Reply(nil, nil) })

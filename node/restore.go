@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
@@ -30,9 +31,21 @@ func (n *Node) restore(r *http.Request) (httpapi.Health, error) {
 	if !ok {
 		return wellDone, fmt.Errorf("%s.%s: %w", r.PathValue("keyspace"), r.PathValue("table"), ErrNoTable)
 	}
-	parts, err := restoredRows(t, http.MaxBytesReader(nil, r.Body, maxRestoreBody))
+	room := restoreBuffers.Get().(*[]byte)
+	ms, err := restoredRows(t, http.MaxBytesReader(nil, r.Body, maxRestoreBody), room)
 	if err != nil {
 		return wellDone, wire.Errorf(wire.CodeInvalid, "%v", err)
+	}
+	var parts []row.Mutation
+	for len(ms) > 0 {
+		count, err := n.sendFile(r.Context(), t, ms)
+		for i := 0; err != nil && i < count; i++ {
+			parts = ms[i].Split(parts)
+		}
+		ms = ms[count:]
+	}
+	if len(parts) == 0 { // writes may use it beyond their answers
+		restoreBuffers.Put(room)
 	}
 	for len(parts) > 0 {
 		now := row.Together(parts)
@@ -46,12 +59,13 @@ func (n *Node) restore(r *http.Request) (httpapi.Health, error) {
 	return wellDone, nil
 }
 
-func restoredRows(t *schema.Table, from io.Reader) (parts []row.Mutation, err error) {
-	body, err := io.ReadAll(from)
-	if err != nil {
+func restoredRows(t *schema.Table, from io.Reader, room *[]byte) ([]row.Mutation, error) {
+	body := bytes.NewBuffer((*room)[:0])
+	if _, err := body.ReadFrom(from); err != nil {
 		return nil, err
 	}
-	head, page, _ := bytes.Cut(body, []byte("\n"))
+	*room = body.Bytes()
+	head, page, _ := bytes.Cut(*room, []byte("\n"))
 	var layout snapshot.Layout
 	if err := json.Unmarshal(head, &layout); err != nil {
 		return nil, fmt.Errorf("the first line: %w", err)
@@ -67,11 +81,9 @@ func restoredRows(t *schema.Table, from io.Reader) (parts []row.Mutation, err er
 	for i := range ms {
 		m := &ms[i]
 		m.Token = vnodes.PartitionToken(m.Key)
-		if ids.Apply(m); len(m.Header)+len(m.Rows) > 0 {
-			parts = m.Split(parts)
-		}
+		ids.Apply(m)
 	}
-	return parts, err
+	return slices.DeleteFunc(ms, func(m row.Mutation) bool { return len(m.Header)+len(m.Rows) == 0 }), err
 }
 
 // writeToAll leaves no replica behind: one that lacked its own shard of a counter would count on from zero.

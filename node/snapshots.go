@@ -143,6 +143,9 @@ func (n *Node) snapshotFile(w http.ResponseWriter, r *http.Request) {
 	}
 	defer func() { _ = f.Close() }()
 	w.Header().Set("Content-Type", "application/octet-stream")
+	if info, err := f.Stat(); err == nil { // with its length, a plain file goes to the socket without a copy
+		w.Header().Set("Content-Length", fmt.Sprint(info.Size()))
+	}
 	if _, err := io.Copy(w, f); err != nil {
 		panic(http.ErrAbortHandler) // the client must see that the answer is cut short
 	}

@@ -17,7 +17,7 @@ const (
 
 func laneOf(v Verb) lane {
 	switch v {
-	case VerbStream, VerbTree, VerbRepair, VerbSQL:
+	case VerbStream, VerbTree, VerbRepair, VerbSQL, VerbIngest:
 		return laneBulk
 	}
 	return laneData

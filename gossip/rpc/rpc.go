@@ -69,6 +69,8 @@ const (
 	VerbSQL
 	// VerbWitness tells a member how new the sender's data directory is.
 	VerbWitness
+	// VerbIngest gives a replica a sorted file of restored rows.
+	VerbIngest
 )
 
 // Errors of a call. Remote failures come back as *RemoteError.

@@ -3,7 +3,7 @@ package rpc
 import "strconv"
 
 var verbNames = [...]string{
-	VerbSQL: "sql", VerbWitness: "witness",
+	VerbSQL: "sql", VerbWitness: "witness", VerbIngest: "ingest",
 	VerbPing: "ping", VerbHello: "hello", VerbFound: "found", VerbMetaPrepare: "meta-prepare", VerbMetaAccept: "meta-accept",
 	VerbMetaLearn: "meta-learn", VerbMetaPull: "meta-pull", VerbMetaPropose: "meta-propose", VerbWrite: "write", VerbRead: "read",
 	VerbStream: "stream", VerbStatus: "status", VerbApplied: "applied", VerbPaxosPrepare: "paxos-prepare", VerbPaxosAccept: "paxos-accept",

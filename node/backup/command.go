@@ -108,6 +108,7 @@ func storeAndMeter(c *cli.Context) (store, *meter, error) {
 	if err != nil || rate > 0 && rate < 4<<10 {
 		return nil, nil, remote.Usage(c, "--throttle: want 0, or a size from 4KiB such as 64MiB, got %q", c.String("throttle"))
 	}
+	yield()
 	return s, &meter{rate: int64(rate)}, nil
 }
 

@@ -38,6 +38,7 @@ func (r *restoring) plan(ctx context.Context) (before, after []string, err error
 		}
 	}
 	r.targets = map[*schema.Table]*target{}
+	r.files = map[*schema.Table]bool{}
 	var last []string
 	for i, from := range r.tables {
 		to := &target{*from}
@@ -57,11 +58,12 @@ func (r *restoring) plan(ctx context.Context) (before, after []string, err error
 		case !r.merge:
 			return nil, nil, fmt.Errorf("%s.%s exists: restore beside it by --as, drop it first, or say --merge, by which its newer writes and deletions stay", to.Keyspace, to.Name)
 		default:
-			if err := to.write(ctx, r.node, nil); err != nil {
+			if err := to.write(ctx, r.node, to.appendLayout(nil)); err != nil {
 				return nil, nil, err
 			}
 			continue
 		}
+		r.files[from] = true
 		after = append(after, to.indexes(from)...)
 		last = append(last, fmt.Sprintf("ALTER TABLE %s.%s WITH comment = %s AND gc_grace_seconds = %d",
 			types.QuoteName(to.Keyspace), types.QuoteName(to.Name), types.QuoteString(from.Options.Comment), from.Options.GCGraceSeconds))

@@ -16,19 +16,24 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-// pageBytes are read, and written, at a time.
-const pageBytes = 256 << 10
+// So many bytes are read, and written, at a time.
+const (
+	pageBytes = 256 << 10
+	fileBytes = 4 << 20 // of a table that takes sorted files
+)
 
-// reading is a walk over all replicas' rows in a backup. One node's files at a time are copied to a scratch folder and opened as a store.
+// reading is a walk over all replicas' rows in a backup. One node's files at a time are copied or linked to a scratch folder and opened as a store.
 type reading struct {
 	*manifest
 	store   store
 	scratch string // "": the system's
 	meter   *meter
 	tables  []*schema.Table
-	each    func(t *schema.Table, page []byte) error // may keep the page
+	each    func(t *schema.Table, page []byte) error // must not keep the page
+	files   map[*schema.Table]bool
 
-	rows int64 // of all replicas, deleted ones too
+	page []byte // scratch
+	rows int64  // of all replicas, deleted ones too
 }
 
 func (r *reading) run(ctx context.Context) error {
@@ -53,6 +58,12 @@ func (r *reading) run(ctx context.Context) error {
 func (r *reading) unpack(ctx context.Context, p *part, dir string) error {
 	paced := tally(func(n int) error { return r.meter.pass(ctx, n) })
 	for _, o := range p.Files {
+		if r.link(p, &o, dir) {
+			if err := p.fetch(ctx, r.store, &o, paced); err != nil {
+				return err
+			}
+			continue
+		}
 		f, err := os.Create(filepath.Join(dir, o.Name))
 		if err != nil {
 			return err
@@ -64,9 +75,19 @@ func (r *reading) unpack(ctx context.Context, p *part, dir string) error {
 	return nil
 }
 
+// link has a sorted file read where it lies, if it can be: no store writes to one.
+func (r *reading) link(p *part, o *object, dir string) bool {
+	f, ok := r.store.(folder)
+	if !ok || filepath.Ext(o.Name) != ".sst" {
+		return false
+	}
+	path, err := filepath.Abs(f.path(p.nameOf(o)))
+	return err == nil && os.Symlink(path, filepath.Join(dir, o.Name)) == nil
+}
+
 // walk reads the ranges that a node owned. What else it held is incomplete or outdated.
 func (r *reading) walk(ctx context.Context, p *part, dir string) (err error) {
-	e, err := storage.Open(storage.Options{Dir: dir, CacheBytes: 8 << 20, Fatal: func(error) {}}) // reads fail with the reason
+	e, err := storage.Open(storage.Options{Dir: dir, Still: true, CacheBytes: 8 << 20, Fatal: func(error) {}}) // reads fail with the reason
 	if err != nil {
 		return err
 	}
@@ -91,9 +112,13 @@ func (r *reading) walk(ctx context.Context, p *part, dir string) (err error) {
 }
 
 func (r *reading) scan(ctx context.Context, e *storage.Engine, t *schema.Table, span vnodes.Range) error {
-	for spec := (storage.ReadSpec{Storage: t.Storage, Range: span, Now: time.Now().Unix(), ByteLimit: pageBytes}); ; {
-		page, err := e.Read(ctx, &spec, nil)
-		if err != nil {
+	spec := storage.ReadSpec{Storage: t.Storage, Range: span, Now: time.Now().Unix(), ByteLimit: pageBytes}
+	if r.files[t] {
+		spec.ByteLimit = fileBytes
+	}
+	for {
+		page, err := e.Read(ctx, &spec, r.page)
+		if r.page = page; err != nil {
 			return err
 		}
 		var entries row.PageReader
@@ -110,7 +135,7 @@ func (r *reading) scan(ctx context.Context, e *storage.Engine, t *schema.Table, 
 		if !empty {
 			err = r.each(t, page)
 		}
-		if spec.After = entries.Stop(); err != nil || spec.After == nil {
+		if spec.After = entries.Stop().Clone(); err != nil || spec.After == nil {
 			return err
 		}
 	}

@@ -3,10 +3,10 @@ package backup
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"hash/maphash"
 	"net/http"
 	"net/url"
 	"slices"
@@ -24,6 +24,8 @@ const (
 	// writeTries is how often a page is sent to a cluster that is busy, twice as late each time.
 	writeTries = 7
 	firstRetry = 250 * time.Millisecond
+	// pagesUnderWay: more only stand in the way of requests.
+	pagesUnderWay = 2
 	// maxRemembered bounds the digests of pages that were written: those of a terabyte.
 	maxRemembered = 4 << 20
 )
@@ -86,20 +88,31 @@ func (r *restoring) execute(ctx context.Context, statements []string) error {
 func (r *restoring) writeAll(ctx context.Context) error {
 	type digest struct {
 		table *schema.Table
-		page  [sha256.Size]byte
+		page  [2]uint64
 	}
 	written := map[digest]bool{}
 	writers, ctx := errgroup.WithContext(ctx)
-	writers.SetLimit(workers)
+	seeds, bodies := [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}, make(chan []byte, pagesUnderWay)
+	for range pagesUnderWay {
+		bodies <- nil
+	}
 	r.each = func(t *schema.Table, page []byte) error {
-		d := digest{t, sha256.Sum256(page)}
+		d := digest{t, [2]uint64{maphash.Bytes(seeds[0], page), maphash.Bytes(seeds[1], page)}}
 		if written[d] {
 			return nil
 		}
 		if len(written) < maxRemembered {
 			written[d] = true
 		}
-		writers.Go(func() error { return r.targets[t].write(ctx, r.node, page) })
+		body := append(r.targets[t].appendLayout((<-bodies)[:0]), page...)
+		writers.Go(func() error {
+			err := r.targets[t].write(ctx, r.node, body)
+			if err != nil {
+				body = nil // its request may still read it
+			}
+			bodies <- body
+			return err
+		})
 		return r.meter.pass(ctx, len(page))
 	}
 	err := r.reading.run(ctx)
@@ -109,15 +122,15 @@ func (r *restoring) writeAll(ctx context.Context) error {
 // target is a table of the backup under the name that it gets.
 type target struct{ schema.Table }
 
-// write sends a page; without one it sees whether the table fits.
-func (t *target) write(ctx context.Context, n remote.Node, page []byte) error {
-	head, err := json.Marshal(snapshot.LayoutOf(&t.Table))
-	if err != nil {
-		return err
-	}
+func (t *target) appendLayout(dst []byte) []byte {
+	head, _ := json.Marshal(snapshot.LayoutOf(&t.Table)) // texts and numbers
+	return append(append(dst, head...), '\n')
+}
+
+// write sends the layout and a page; without one it sees whether the table fits.
+func (t *target) write(ctx context.Context, n remote.Node, body []byte) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	body := slices.Concat(head, []byte("\n"), page)
 	for try := 0; ; try++ {
 		err := n.Call(ctx, http.MethodPost, "/v1/restore/"+url.PathEscape(t.Keyspace)+"/"+url.PathEscape(t.Name), body, nil)
 		if refusal, ok := errors.AsType[*remote.Refusal](err); !ok || refusal.Status != http.StatusServiceUnavailable || try == writeTries-1 {

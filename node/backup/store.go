@@ -1,6 +1,8 @@
 package backup
 
 import (
+	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -31,6 +33,9 @@ func openStore(place string) (store, error) {
 	return nil, fmt.Errorf("want a folder or s3://BUCKET/PREFIX, got %q", place)
 }
 
+// copyBytes are written at a time.
+const copyBytes = 256 << 10
+
 // folder is a store on this machine. Only its owner may read it: it has all rows, and the hashes of passwords.
 type folder string
 
@@ -45,8 +50,11 @@ func (f folder) put(_ context.Context, name string, from io.Reader, _ int64) err
 	if err != nil {
 		return err
 	}
-	_, err = io.Copy(file, from)
-	if err = errors.Join(err, file.Sync(), file.Close()); err != nil {
+	out := bufio.NewWriterSize(io.MultiWriter(file, tally(func(int) error { return writeOut(file) })), copyBytes)
+	_, err = out.ReadFrom(from)
+	err = errors.Join(cmp.Or(err, out.Flush()), file.Sync())
+	uncache(file)
+	if err = errors.Join(err, file.Close()); err != nil {
 		return errors.Join(err, os.Remove(file.Name()))
 	}
 	return errors.Join(os.Rename(file.Name(), f.path(name)), syncDir(dir))

@@ -24,7 +24,7 @@ import (
 const (
 	// longest is how long a backup may take: then nodes delete its snapshots, should the command have died.
 	longest = 72 * time.Hour
-	// workers is how many files are copied, or pages written, at a time.
+	// workers is how many files are copied at a time.
 	workers = 4
 	// patience is how long a node or a store may be silent.
 	patience = 2 * time.Minute

@@ -113,6 +113,11 @@ type Config struct {
 	AutoSnapshot    bool     `key:"auto_snapshot" live:"yes" default:"false" help:"take a snapshot of tables that are dropped or truncated"`
 	AutoSnapshotTTL Duration `key:"auto_snapshot_ttl" live:"yes" default:"168h" help:"how long such a snapshot is kept"`
 
+	// BackupPlace is for one node of a cluster: each that has it copies all.
+	BackupPlace string   `key:"backup_place" default:"" help:"folder or s3://BUCKET/PREFIX to which this node backs the whole cluster up; set it on one node"`
+	BackupAt    []string `key:"backup_at" live:"yes" default:"03:00" help:"times of day for that, in UTC"`
+	BackupKeep  int      `key:"backup_keep" live:"yes" default:"7" help:"how many backups stay there; 0: all"`
+
 	// BatchlogReplayRate bounds what this node writes again of logged batches whose coordinators died.
 	BatchlogReplayRate Size `key:"batchlog_replay_throttle" live:"yes" default:"1MiB" help:"bytes a second of logged batches written again for coordinators that died"`
 
@@ -386,7 +391,7 @@ func (c *Config) Validate() error {
 	case c.PreparedCacheSize < 1<<20:
 		return fmt.Errorf("%w: prepared_statements_cache_size: want 1MiB or more, got %d bytes", ErrConfig, c.PreparedCacheSize)
 	}
-	if err := cmp.Or(c.validateTLS(), c.validateOTLP()); err != nil {
+	if err := cmp.Or(c.validateTLS(), c.validateOTLP(), c.validateBackup()); err != nil {
 		return err
 	}
 	return c.validatePorts()
@@ -461,7 +466,7 @@ func oneOf(choices, got string) error {
 
 // Unknown lists the variables of the environment that look like settings and are none: mistyped, perhaps.
 func Unknown(environ []string) (names []string) {
-	known := map[string]bool{"NODEDB_CONFIG": true, "NODEDB_USERNAME": true, "NODEDB_PASSWORD": true}
+	known := map[string]bool{"NODEDB_CONFIG": true, "NODEDB_USERNAME": true, "NODEDB_PASSWORD": true, "NODEDB_BACKUP_KEY_FILE": true}
 	for _, k := range Keys() {
 		known[k.Variable()] = true
 	}

@@ -89,16 +89,19 @@ func p99Beside(t *testing.T, n *proc.Node, rows int, do func()) time.Duration {
 	return times[len(times)*99/100]
 }
 
-// diskRate is of writing one file and syncing it, in bytes a second.
-func diskRate(t *testing.T, size uint64) float64 {
+// diskRate is of writing one file and syncing it, in bytes a second. With a bound, each MiB is synced: the gentlest way to write at that rate.
+func diskRate(t *testing.T, size uint64, bound float64) float64 {
 	f, err := os.Create(filepath.Join(t.TempDir(), "probe"))
 	block, _ := io.ReadAll(io.LimitReader(rand.NewChaCha8([32]byte{}), 1<<20))
 	begun := time.Now()
 	for done := uint64(0); done < size && err == nil; done += 1 << 20 {
-		_, err = f.Write(block)
+		if _, err = f.Write(block); bound > 0 && err == nil {
+			err = f.Sync()
+			pass(time.Duration(float64(done)/bound*float64(time.Second)) - time.Since(begun))
+		}
 	}
 	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
-		t.Fatal(err)
+		t.Error(err)
 	}
 	defer func() { _ = os.Remove(f.Name()) }()
 	return float64(size) / time.Since(begun).Seconds()
@@ -114,7 +117,7 @@ func TestBackupUnderLoad(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	disk, c, place, rows := diskRate(t, min(size, 1<<30)), startCluster(t, 3), t.TempDir(), int(size/3/bulkRowBytes)+1
+	disk, c, place, rows := diskRate(t, min(size, 1<<30), 0), startCluster(t, 3), t.TempDir(), int(size/3/bulkRowBytes)+1
 	n := c.Nodes[0]
 	exec1(t, dial(t, n), "CREATE KEYSPACE big"+simpleRF3, "CREATE TABLE big.t (k bigint PRIMARY KEY, v blob)", "CREATE TABLE big.beside (k bigint PRIMARY KEY)")
 	insert := atQuorum(t, n, "INSERT INTO big.t (k, v) VALUES (?, ?)")
@@ -127,6 +130,9 @@ func TestBackupUnderLoad(t *testing.T) {
 	}
 	alone := p99Beside(t, n, rows, func() { <-deadline(t, 10*time.Second).Done() })
 	t.Logf("alone: p99 %v; the disk writes %.0f MB/s", alone, disk/1e6)
+	var plainRate float64
+	plain := p99Beside(t, n, rows, func() { plainRate = diskRate(t, min(size, 2<<30), disk/2) })
+	t.Logf("beside a plain file that is written at %.0f MB/s: p99 %v, %.2f times", plainRate/1e6, plain, float64(plain)/float64(alone))
 	for _, args := range [][]string{{"backup", place}, {"restore", place, "big.t", "--as", "big.again"}} {
 		var rate float64
 		p99 := p99Beside(t, n, rows, func() {

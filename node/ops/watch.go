@@ -19,6 +19,7 @@ var alerts = []struct{ name, when, lasting, severity, summary string }{
 	{"NodedbErrors", "rate(nodedb_cql_errors_total[5m]) / rate(nodedb_cql_requests_total[5m]) > 0.05", "10m", "warning", "answers over 5% of requests with an error"},
 	{"NodedbSlowDisk", "increase(nodedb_storage_slow_disk_total[10m]) > 3", "10m", "warning", "waits for its disk for seconds"},
 	{"NodedbHintsWait", "nodedb_hints_pending > 0", "1h", "warning", "keeps writes that another node has missed"},
+	{"NodedbBackupFailed", "nodedb_backup_failed > 0", "1m", "warning", "could not take its last backup; its log says why"},
 	{"NodedbRepairFails", "increase(nodedb_anti_entropy_failed_total[1h]) > 0", "6h", "warning", "can't compare replicas; see nodedb repair status"},
 }
 

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"regexp"
 	"slices"
@@ -126,7 +125,7 @@ func (h *Shelf) describe(dir string, s *Snapshot) error {
 }
 
 // Open opens a file of a snapshot.
-func (h *Shelf) Open(name, file string) (io.ReadCloser, error) {
+func (h *Shelf) Open(name, file string) (vfs.File, error) {
 	if IsName(name) && IsName(file) {
 		if f, err := h.FS.Open(h.FS.PathJoin(h.Dir, name, file)); !errors.Is(err, fs.ErrNotExist) {
 			return f, err

@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"net/http"
@@ -297,6 +298,12 @@ func (w *begunWriter) WriteHeader(status int) {
 func (w *begunWriter) Write(b []byte) (int, error) {
 	w.begun = true
 	return w.ResponseWriter.Write(b)
+}
+
+// ReadFrom lets files go by sendfile.
+func (w *begunWriter) ReadFrom(r io.Reader) (int64, error) {
+	w.begun = true
+	return io.Copy(w.ResponseWriter, r)
 }
 
 // Unwrap is for http.ResponseController.

@@ -1,6 +1,10 @@
 package row
 
-import "github.com/nodedb/nodedb/vnodes"
+import (
+	"bytes"
+
+	"github.com/nodedb/nodedb/vnodes"
+)
 
 // Position is a place in (token, partition key, clustering key) order from which a scan goes on.
 type Position struct {
@@ -71,4 +75,14 @@ func DecodePosition(b []byte) (p Position, rest []byte, err error) {
 		}
 	}
 	return p, b, nil
+}
+
+// Clone gives a position that outlasts its page.
+func (p *Position) Clone() *Position {
+	if p == nil {
+		return nil
+	}
+	stop := *p
+	stop.Key, stop.Clustering = bytes.Clone(stop.Key), bytes.Clone(stop.Clustering)
+	return &stop
 }

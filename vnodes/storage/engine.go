@@ -62,8 +62,11 @@ type Options struct {
 	// Room is called when a disk that was too full for writes has room again; nil: nobody is told.
 	Room func()
 
-	Metrics   *metrics.Registry // nil: metrics are shown nowhere
-	memTable  int64             // bytes of one
+	Metrics  *metrics.Registry // nil: metrics are shown nowhere
+	memTable int64             // bytes of one
+	// Still has no file compacted: the store is only read, once.
+	Still bool
+
 	scrubbing bool
 	// DiskFloor is the free space in bytes below which writes are refused; 0: 256 MiB.
 	DiskFloor uint64

@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -36,23 +35,51 @@ func (e *Engine) Export(ctx context.Context, spec *ReadSpec, dst []byte) (file [
 	if *page, err = e.Read(ctx, spec, *page); err != nil {
 		return nil, nil, err
 	}
-	out := appender(slices.Grow(dst, len(*page)+len(*page)/16))
+	file, err = appendSorted(slices.Grow(dst, len(*page)+len(*page)/16), func(add func(key, value []byte) error) (err error) {
+		stop, err = eachEntry(spec.Storage, *page, add)
+		return err
+	})
+	if err != nil {
+		return nil, nil, fmt.Errorf("storage: export storage id %d: %w", spec.Storage, err)
+	}
+	return file, stop, nil
+}
+
+// AppendSortedFile appends one of mutations, which have to be in the table's order, each of another partition.
+func AppendSortedFile(dst []byte, ms []row.Mutation) ([]byte, error) {
+	return appendSorted(dst, func(add func(key, value []byte) error) (err error) {
+		var key []byte
+		for i := 0; i < len(ms) && err == nil; i++ {
+			m := &ms[i]
+			key = appendPrefix(key[:0], m.Storage, m.Token, m.Key)
+			if len(m.Header) > 0 {
+				err = add(append(key, markerHeader), m.Header)
+			}
+			for j, prefix := 0, len(key); j < len(m.Rows) && err == nil; j++ {
+				key = append(append(key[:prefix], markerRow), m.Rows[j].Clustering...)
+				err = add(key, m.Rows[j].Fragment)
+			}
+		}
+		return err
+	})
+}
+
+// appendSorted appends a file of what fill adds; nothing, if that is nothing.
+func appendSorted(dst []byte, fill func(add func(key, value []byte) error) error) ([]byte, error) {
+	out := appender(dst)
 	w := sstable.NewRawWriter(&out, sstable.WriterOptions{
 		Comparer: comparer, MergerName: mergerName, TableFormat: formatMajorVersion.MaxTableFormat(), Compression: block.FastestCompression,
 		BlockSize: blockBytes, IndexBlockSize: indexBlockBytes, FilterPolicy: bloom.FilterPolicy(bloomBits), DisableValueBlocks: true,
 	})
 	entries := 0
-	stop, err = eachEntry(spec.Storage, *page, func(key, value []byte) error {
+	err := fill(func(key, value []byte) error {
 		entries++
 		return w.Add(pebble.MakeInternalKey(key, 0, pebble.InternalKeyKindMerge), value, false)
 	})
-	if err = errors.Join(err, w.Close()); err != nil {
-		return nil, nil, fmt.Errorf("storage: export storage id %d: %w", spec.Storage, err)
+	if err = errors.Join(err, w.Close()); err != nil || entries == 0 {
+		return dst, err
 	}
-	if entries == 0 {
-		return dst, stop, nil
-	}
-	return binary.BigEndian.AppendUint32(out, crc32.Checksum(out[len(dst):], castagnoli)), stop, nil
+	return binary.BigEndian.AppendUint32(out, crc32.Checksum(out[len(dst):], castagnoli)), nil
 }
 
 // eachEntry gives a page's headers and rows under their keys, and a copy of where it stops.
@@ -74,7 +101,7 @@ func eachEntry(id row.StorageID, page []byte, each func(key, value []byte) error
 		case row.PageRow:
 			key, value = append(append(key[:prefix], markerRow), r.Clustering...), r.Row
 		case row.PageEnd:
-			return cloneStop(r.Stop()), nil
+			return r.Stop().Clone(), nil
 		}
 		if len(value) > 0 {
 			if err := each(key, value); err != nil {
@@ -82,16 +109,6 @@ func eachEntry(id row.StorageID, page []byte, each func(key, value []byte) error
 			}
 		}
 	}
-}
-
-// cloneStop gives a position that outlasts its page.
-func cloneStop(p *row.Position) *row.Position {
-	if p == nil {
-		return nil
-	}
-	stop := *p
-	stop.Key, stop.Clustering = bytes.Clone(stop.Key), bytes.Clone(stop.Clustering)
-	return &stop
 }
 
 // appender is a file in memory, for an sstable's writer.

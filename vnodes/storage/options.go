@@ -114,7 +114,7 @@ func (e *Engine) pebbleOptions(o *Options, fs vfs.FS) *pebble.Options {
 		return pebble.SpanPolicy{DisableValueSeparationBySuffix: true, ValueStoragePolicy: pebble.ValueStorageLowReadLatency}, end, nil
 	}
 	p.Experimental.L0CompactionConcurrency = 4
-	if o.scrubbing {
+	if o.scrubbing || o.Still {
 		p.DisableAutomaticCompactions, p.DisableTableStats, p.DisableConsistencyCheck, p.L0StopWritesThreshold = true, true, true, math.MaxInt
 	}
 	p.EnsureDefaults()

@@ -167,7 +167,7 @@ func (s *sector) add(id sketchID, page []byte) (*row.Position, error) {
 		case err != nil:
 			return nil, err
 		case event == row.PageEnd:
-			return cloneStop(r.Stop()), nil
+			return r.Stop().Clone(), nil
 		case event != row.PageRow:
 			continue
 		}

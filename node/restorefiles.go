@@ -1,0 +1,106 @@
+package node
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"math"
+	"sync"
+	"time"
+
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
+)
+
+// A table that a restore has made takes its rows as sorted files: they pass neither log nor memtable, where requests would wait behind them. Whatever stands in the way
+// (a move, an older release, a failure), the same rows go as writes afterwards; to have them twice does no harm.
+//
+//	VerbIngest  | version u8 = 1 | ring epoch u64 | storage u32 | start i64 | end i64 | sorted file (vnodes/storage) |      (big-endian)
+type ingestHead struct {
+	Version uint8
+	Ring    uint64
+	Storage row.StorageID
+	Range   vnodes.Range
+}
+
+const (
+	leastRestoredFile = 512 << 10
+	ingestTimeout     = 10 * time.Second
+)
+
+var errNoFiles = errors.New("the table takes no files now")
+
+// restoreBuffers hold a page or a file.
+var restoreBuffers = sync.Pool{New: func() any { return new([]byte) }}
+
+// neverPurges reports a table of which no row comes too late.
+func neverPurges(t *schema.Table) bool { return t.Options.GCGraceSeconds == math.MaxInt32 }
+
+// sendFile gives the first mutations that have the same owners to all of these, and says how many those are.
+func (n *Node) sendFile(ctx context.Context, t *schema.Table, ms []row.Mutation) (count int, err error) {
+	view, admitted := n.coordinator.Admission.Enter(n.cluster)
+	defer admitted.Leave()
+	place, _, ok := view.Placement(t.Keyspace)
+	if !ok || !neverPurges(t) {
+		return len(ms), errNoFiles
+	}
+	head, size := ingestHead{1, view.Ring.Epoch(), t.Storage, vnodes.Range{Start: ms[0].Token - 1}}, 0
+	owners, end := place.Run(head.Range.Start)
+	for head.Range.End = end; count < len(ms) && ms[count].Token <= end; count++ {
+		size += ms[count].Size()
+	}
+	if size < leastRestoredFile || owners.Moving() || len(owners.Old) == 0 {
+		return count, errNoFiles
+	}
+	body := restoreBuffers.Get().(*[]byte)
+	defer restoreBuffers.Put(body)
+	*body, _ = binary.Append((*body)[:0], binary.BigEndian, head) // of fixed size
+	if *body, err = storage.AppendSortedFile(*body, ms[:count]); err != nil {
+		return count, err
+	}
+	// One after the other: a replica holds its writes up while a file goes in, and the others make the quorum meanwhile.
+	own, done := false, make(chan error, 1)
+	for _, to := range owners.Old {
+		if to.ID == n.cluster.self {
+			own = true
+			continue
+		}
+		n.transport.Send(&rpc.Call{To: n.cluster.Peer(to), Verb: rpc.VerbIngest, Body: *body, Timeout: ingestTimeout, Done: func(_ []byte, err error) { done <- err }})
+		if err := errors.Join(<-done, ctx.Err()); err != nil {
+			return count, err
+		}
+	}
+	if own { // last: it may change the bytes
+		err = n.ingest(*body)
+	}
+	return count, err
+}
+
+func (n *Node) handleIngest(in *rpc.Inbound) {
+	n.cluster.waits.Go(func() { in.Reply(nil, n.ingest(in.Body)) })
+}
+
+// ingest takes a file durably. As a write, it counts as in flight under its ring.
+func (n *Node) ingest(body []byte) error {
+	var head ingestHead
+	at, err := binary.Decode(body, binary.BigEndian, &head)
+	if err != nil || head.Version != 1 || head.Range.Start >= head.Range.End {
+		return &rpc.RemoteError{Code: rpc.CodeInvalid, Message: "no file of version 1"}
+	}
+	n.ingesting.Lock()
+	defer n.ingesting.Unlock()
+	view, admitted := n.coordinator.Admission.Enter(n.cluster)
+	defer admitted.Leave()
+	if t, ok := view.Catalog.TableByStorage(head.Storage); !ok || !neverPurges(t) || view.Horizons.Of(t.Storage) != row.NoHorizon || view.Ring.Epoch() != head.Ring {
+		return errNoFiles
+	}
+	in := n.engine.NewIngest(head.Storage, head.Range, 0)
+	defer in.Discard()
+	if err := in.Add(body[at:]); err != nil {
+		return err
+	}
+	return in.Commit()
+}
