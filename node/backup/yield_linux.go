@@ -7,12 +7,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// yield has this process run when no other wants the processor: it may share its machine with a node. New threads inherit that.
+// yield gives this process the lowest priority: it may share its machine with a node. New threads inherit that.
 func yield() {
 	threads, _ := os.ReadDir("/proc/self/task")
 	for _, thread := range threads {
 		if id, err := strconv.Atoi(thread.Name()); err == nil {
-			_ = unix.SchedSetAttr(id, &unix.SchedAttr{Policy: unix.SCHED_IDLE, Nice: 19}, 0) // else it runs as others do
+			_ = unix.Setpriority(unix.PRIO_PROCESS, id, 19) // else it runs as others do
 		}
 	}
 }
