@@ -193,7 +193,9 @@ func runList(ctx context.Context, o Options, list []*Workload) (*Report, error) 
 	defer admin.Close()
 	var errs []error
 	var have *Table // with the rows of a file, which no workload changes
-	for _, w := range list {
+	for i, w := range list {
+		o := o
+		o.Keep = o.Keep || i > 0 && len(errs) == 0 && searchesIndexes(list[i-1]) && searchesIndexes(w)
 		results, err := runOne(ctx, &o, admin, w, have)
 		r.Results = append(r.Results, results...)
 		if err != nil {

@@ -61,6 +61,9 @@ var (
 	}, func(o *op, a answer) (bool, error) { return false, o.every(a, fewValues*blocks, o.w.run.rows, MaxRows) }}
 )
 
+// searchesIndexes reports a workload that leaves indexTable as it found it. Those that follow each other share one: a peer takes minutes to fill it.
+func searchesIndexes(w *Workload) bool { return w.Table == indexTable && w.Rows > 0 }
+
 // ask calls a statement with ints.
 func (o *op) ask(statement int, values ...int64) {
 	o.call.statement = statement

@@ -46,12 +46,14 @@ func (c *Comparison) warmUp(ctx context.Context, system string, load Options, mo
 	}
 	names := load.Workloads
 	load.Warm, load.Settle, load.Ops, load.Rate, load.InFlight = 0, false, 0, 0, nil
+	searched := false
 	for _, name := range names {
 		workload, err := find(name)
 		if err != nil {
 			return err
 		}
-		load.Workloads, load.Keep = []string{name}, false
+		load.Workloads, load.Keep = []string{name}, searched && searchesIndexes(workload)
+		searched = searchesIndexes(workload)
 		say("warming with %s until its cost is steady, for %.0f s at most", name, most.Seconds())
 		w := Warming{System: system, Workload: name}
 		err = w.until(most, func(d time.Duration) (*Result, error) {
