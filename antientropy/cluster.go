@@ -192,7 +192,7 @@ func (r *Repairer) Repair(ctx context.Context, id [16]byte, table row.StorageID,
 	}
 	q := runRequest{Op: runBegin, Job: id, Needs: max(view.Ring.Epoch(), t.Epoch), Ring: view.Ring.Epoch(), Table: table, Verify: verify}
 	var drivers []*vnodes.Node
-	start := r.survey(&view, view.Catalog.Keyspaces[t.Keyspace].Replication, &q, &drivers)
+	start := r.survey(&view, view.Catalog.ReplicationOf(t, view.Ring), &q, &drivers)
 	return r.follow(ctx, q, drivers, start, progress)
 }
 

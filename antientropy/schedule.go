@@ -99,7 +99,7 @@ func (r *Repairer) refresh() {
 	old := r.mu.tasks
 	r.mu.tasks, r.mu.epoch, r.mu.loaded = map[taskKey]*task{}, view.Epoch, true
 	r.mu.agenda.owners = map[vnodes.HostID]bool{}
-	for _, ks := range view.Catalog.Keyspaces {
+	for _, ks := range view.Catalog.Placed(view.Ring) {
 		ranges := view.Ring.Place(ks.Replication).Ranges()
 		for i := range ranges {
 			rr := &ranges[i]

@@ -161,7 +161,7 @@ func (p *proposer) run() error {
 
 // replicas are the partition's present owners.
 func (p *proposer) replicas() []*vnodes.Node {
-	place, _, ok := p.c.Cluster.View().Placement(p.r.Table.Keyspace)
+	place, _, ok := p.c.Cluster.View().PlacementOf(p.r.Table)
 	if !ok {
 		return nil
 	}
@@ -194,7 +194,7 @@ func (p *proposer) rest(lost int) bool {
 func (p *proposer) round() (done bool, err error) {
 	view, admitted := p.c.Admission.Enter(p.c.Cluster)
 	defer admitted.Leave()
-	place, rep, ok := view.Placement(p.r.Table.Keyspace)
+	place, rep, ok := view.PlacementOf(p.r.Table)
 	if !ok {
 		return false, ErrNoKeyspace
 	}

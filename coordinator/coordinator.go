@@ -81,11 +81,13 @@ type View struct {
 	Catalog  *schema.Catalog
 	Horizons row.Horizons
 	places   map[string]*vnodes.Placement // by keyspace
+
+	everywhere vnodes.Replication
 }
 
 // NewView computes the placements of all keyspaces.
 func NewView(epoch uint64, ring *vnodes.Ring, catalog *schema.Catalog) *View {
-	v := &View{Epoch: epoch, Ring: ring, Catalog: catalog, places: make(map[string]*vnodes.Placement, len(catalog.Keyspaces))}
+	v := &View{Epoch: epoch, Ring: ring, Catalog: catalog, everywhere: ring.Everywhere(), places: make(map[string]*vnodes.Placement, len(catalog.Keyspaces))}
 	for name, ks := range catalog.Keyspaces {
 		v.places[name] = ring.Place(ks.Replication)
 	}
@@ -95,7 +97,15 @@ func NewView(epoch uint64, ring *vnodes.Ring, catalog *schema.Catalog) *View {
 // admits is the epoch by which Admission counts: of the ring, or of the horizons where they changed later.
 func (v *View) admits() uint64 { return max(v.Ring.Epoch(), v.Horizons.Epoch) }
 
-// Placement gives where a keyspace's replicas are.
+// PlacementOf gives where a table's replicas are; false: its keyspace is gone.
+func (v *View) PlacementOf(t *schema.Table) (*vnodes.Placement, vnodes.Replication, bool) {
+	if t.Options.Everywhere() && v.places[t.Keyspace] != nil {
+		return v.Ring.Place(v.everywhere), v.everywhere, true
+	}
+	return v.Placement(t.Keyspace)
+}
+
+// Placement gives where a keyspace's replicas are, but for those of lookup tables.
 func (v *View) Placement(keyspace string) (*vnodes.Placement, vnodes.Replication, bool) {
 	p, ok := v.places[keyspace]
 	if !ok {

@@ -126,7 +126,7 @@ func (op *countOp) plan() error {
 	if err := op.w.Mutation.CheckSize(); err != nil {
 		return err
 	}
-	place, rep, ok := op.view.Placement(op.w.Table.Keyspace)
+	place, rep, ok := op.view.PlacementOf(op.w.Table)
 	if !ok {
 		return fmt.Errorf("keyspace %q: %w", op.w.Table.Keyspace, ErrNoKeyspace)
 	}

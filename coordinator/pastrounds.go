@@ -76,7 +76,7 @@ func (c *Coordinator) ForgetRounds(ctx context.Context, t *schema.Table, past []
 	ctx, cancel := context.WithTimeout(ctx, c.timeouts.Load().Range)
 	defer cancel()
 	view, admitted := c.Admission.Enter(c.Cluster)
-	place, rep, ok := view.Placement(t.Keyspace)
+	place, rep, ok := view.PlacementOf(t)
 	if !ok {
 		admitted.Leave()
 		return 0

@@ -137,7 +137,7 @@ func (op *readOp) deadlines() *deadlines {
 
 // plan finds the owners of the partition, or of the first run of ranges with the same owners.
 func (op *readOp) plan() error {
-	place, rep, ok := op.view.Placement(op.r.Table.Keyspace)
+	place, rep, ok := op.view.PlacementOf(op.r.Table)
 	if !ok {
 		return fmt.Errorf("keyspace %q: %w", op.r.Table.Keyspace, ErrNoKeyspace)
 	}

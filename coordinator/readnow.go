@@ -16,7 +16,7 @@ func (c *Coordinator) ReadNow(r *ReadRequest, buf []byte) (page []byte, ok bool)
 	}
 	view, admitted := c.Admission.Enter(c.Cluster)
 	defer admitted.Leave()
-	place, rep, ok := view.Placement(r.Table.Keyspace)
+	place, rep, ok := view.PlacementOf(r.Table)
 	if !ok || !consistency.Alone(r.Level, place.Replicas(r.Spec.Token), rep, c.Self, c.DC) {
 		return nil, false
 	}

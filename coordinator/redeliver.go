@@ -93,7 +93,7 @@ func (d *redelivery) plan(mutation []byte) error {
 		}
 		return errNotKnownYet
 	}
-	place, _, ok := d.view.Placement(table.Keyspace)
+	place, _, ok := d.view.PlacementOf(table)
 	if !ok {
 		return fmt.Errorf("keyspace %q: %w", table.Keyspace, ErrNoKeyspace)
 	}

@@ -90,7 +90,7 @@ func (v *viewRead) page() ([]byte, error) {
 // cut gives the first request of each part: for twice its share of a page.
 func (v *viewRead) cut(wanted int) (requests []ReadRequest, err error) {
 	view, s := v.c.Cluster.View(), &v.r.Spec
-	place, _, ok := view.Placement(v.r.Table.Keyspace)
+	place, _, ok := view.PlacementOf(v.r.Table)
 	if !ok {
 		return nil, fmt.Errorf("keyspace %q: %w", v.r.Table.Keyspace, ErrNoKeyspace)
 	}

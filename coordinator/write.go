@@ -254,7 +254,7 @@ func (op *writeOp) plan() error {
 		if err := op.aboveHorizon(w); err != nil {
 			return err
 		}
-		place, rep, ok := op.view.Placement(w.Table.Keyspace)
+		place, rep, ok := op.view.PlacementOf(w.Table)
 		if !ok {
 			return fmt.Errorf("keyspace %q: %w", w.Table.Keyspace, ErrNoKeyspace)
 		}

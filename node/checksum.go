@@ -102,7 +102,7 @@ func (n *Node) RangeChecksums(ctx context.Context, keyspace, name string, now in
 	if !ok {
 		return nil, fmt.Errorf("%s.%s: %w", keyspace, name, ErrNoTable)
 	}
-	place, _, _ := view.Placement(keyspace)
+	place, _, _ := view.PlacementOf(t)
 	var sums []RangeChecksum
 	for _, rr := range place.Ranges() {
 		if rr.Replicas.Contains(n.cluster.self) {

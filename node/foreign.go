@@ -26,8 +26,7 @@ func (n *Node) dropForeign(ctx context.Context, st *metalog.State) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	for _, name := range slices.Sorted(maps.Keys(st.Catalog.Keyspaces)) {
-		ks := st.Catalog.Keyspaces[name]
+	for _, ks := range st.Catalog.Placed(st.Ring) {
 		foreign := others(st.Ring.Place(ks.Replication).Owned(n.cluster.self))
 		for _, t := range slices.Sorted(maps.Keys(ks.Tables)) {
 			for _, r := range foreign {

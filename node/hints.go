@@ -46,7 +46,7 @@ func (n *Node) deliverHints(to vnodes.HostID, mutations [][]byte, done func(i in
 			}
 			continue
 		}
-		if place, _, ok := view.Placement(table.Keyspace); ok && (!member || !place.Replicas(token).Contains(to)) && !fault.Planted("node/hint-sent-to-former-owner") {
+		if place, _, ok := view.PlacementOf(table); ok && (!member || !place.Replicas(token).Contains(to)) && !fault.Planted("node/hint-sent-to-former-owner") {
 			n.rewrite(table, m, func(err error) { done(i, err) })
 			continue
 		}

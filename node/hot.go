@@ -64,7 +64,7 @@ func (n *Node) Hot(ctx context.Context, long time.Duration, top int) Hot {
 		}
 		key := []byte(h.Partition.Key)
 		p := HotPartition{Table: t.Keyspace + "." + t.Name, Partition: partitionText(t, key), Reads: h.Requests.Reads, Writes: h.Requests.Writes}
-		place, _, _ := view.Placement(t.Keyspace)
+		place, _, _ := view.PlacementOf(t)
 		for _, m := range place.Replicas(vnodes.PartitionToken(key)).All() {
 			p.Replicas = append(p.Replicas, m.Address)
 		}

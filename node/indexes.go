@@ -35,8 +35,8 @@ func (c *cluster) Built(view row.StorageID) bool { return c.store.Built(view) }
 func (c *cluster) Narrowest(leads []storage.Lead) int { return c.store.Narrowest(leads) }
 
 // SameOwners gives the last token up to which what follows a token has the same owners.
-func (c *cluster) SameOwners(keyspace string, after vnodes.Token) vnodes.Token {
-	place, _, ok := c.View().Placement(keyspace)
+func (c *cluster) SameOwners(t *schema.Table, after vnodes.Token) vnodes.Token {
+	place, _, ok := c.View().PlacementOf(t)
 	if !ok {
 		return vnodes.MaxToken // the read will say that it is gone
 	}

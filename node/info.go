@@ -94,7 +94,7 @@ func (n *Node) tableStats(r *http.Request) (all TableStats, err error) {
 	tables, err := TablesNamed(view.Catalog, r.URL.Query()["table"])
 	for _, t := range tables {
 		s, total := TableStat{Keyspace: t.Keyspace, Table: t.Name}, int64(0)
-		place, _, _ := view.Placement(t.Keyspace)
+		place, _, _ := view.PlacementOf(t)
 		for _, owned := range place.Owned(n.cluster.self) {
 			partitions, mean, err := n.cluster.Estimate(t.Storage, owned)
 			if err = errors.Join(err, r.Context().Err()); err != nil {
@@ -139,7 +139,7 @@ func (n *Node) endpoints(r *http.Request) (e Endpoints, err error) {
 	}
 	token := vnodes.PartitionToken(key)
 	e.Token = fmt.Sprint(int64(token))
-	place, _, _ := view.Placement(t.Keyspace)
+	place, _, _ := view.PlacementOf(t)
 	for _, m := range place.Replicas(token).Old {
 		e.Addresses = append(e.Addresses, m.Address)
 	}

@@ -126,7 +126,7 @@ type refilled struct {
 // refillTable fetches the ranges of one table that this node owns, each from a read quorum. Where too many of a range's replicas restarted for one, it takes
 // what is left; with none left the range starts empty, which is all that memory tables promise.
 func (n *Node) refillTable(ctx context.Context, t *schema.Table, so *refilled) error {
-	place, _, ok := n.cluster.View().Placement(t.Keyspace)
+	place, _, ok := n.cluster.View().PlacementOf(t)
 	if !ok {
 		return nil
 	}

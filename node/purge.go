@@ -113,7 +113,7 @@ func (p purging) Delivered(ctx context.Context, t *schema.Table, timestamp int64
 
 // endRounds has conditional writes decided that this replica has accepted and not committed: a read at SERIAL does that. nil: there were none.
 func (p purging) endRounds(ctx context.Context, t *schema.Table, timestamp int64) error {
-	place, _, ok := p.View().Placement(t.Keyspace)
+	place, _, ok := p.View().PlacementOf(t)
 	if !ok {
 		return coordinator.ErrNoKeyspace
 	}

@@ -61,7 +61,7 @@ func (n *Node) regain(ctx context.Context, s storage.Span) error {
 		return n.engine.Regained(s) // an index, or dropped
 	}
 	name := t.Keyspace + "." + t.Name
-	place, _, _ := view.Placement(t.Keyspace)
+	place, _, _ := view.PlacementOf(t)
 	for _, rr := range place.Ranges() {
 		if !rr.Replicas.Contains(n.cluster.self) {
 			continue

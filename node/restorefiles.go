@@ -43,7 +43,7 @@ func neverPurges(t *schema.Table) bool { return t.Options.GCGraceSeconds == math
 func (n *Node) sendFile(ctx context.Context, t *schema.Table, ms []row.Mutation) (count int, err error) {
 	view, admitted := n.coordinator.Admission.Enter(n.cluster)
 	defer admitted.Leave()
-	place, _, ok := view.Placement(t.Keyspace)
+	place, _, ok := view.PlacementOf(t)
 	if !ok || !neverPurges(t) {
 		return len(ms), errNoFiles
 	}

@@ -50,7 +50,7 @@ func scrubOf(so *storage.Scrubbed, st *metalog.State) (s Scrub, onlyCopy bool) {
 		f := DamagedFile{File: d.File, Why: strings.TrimPrefix(d.Why.Error(), "pebble: file 000000: "), System: d.System, Ranges: []DamagedRange{}}
 		for _, span := range d.Spans {
 			if t, ok := st.Catalog.TableByStorage(span.Storage); ok {
-				alone := len(st.Ring.Place(st.Catalog.Keyspaces[t.Keyspace].Replication).Replicas(span.Last).Old) < 2
+				alone := len(st.Ring.Place(st.Catalog.ReplicationOf(t, st.Ring)).Replicas(span.Last).Old) < 2
 				f.Ranges = append(f.Ranges, DamagedRange{t.Keyspace + "." + t.Name, token(span.First), token(span.Last), (float64(span.Last) - float64(span.First)) / (1 << 64), alone})
 				onlyCopy = onlyCopy || alone
 			}

@@ -186,8 +186,7 @@ func shares(ring *vnodes.Ring, catalog *schema.Catalog, self vnodes.HostID, each
 	if !ok {
 		return nil
 	}
-	for _, name := range slices.Sorted(maps.Keys(catalog.Keyspaces)) {
-		ks := catalog.Keyspaces[name]
+	for _, ks := range catalog.Placed(ring) {
 		order := slices.Sorted(maps.Keys(ks.Tables))
 		for _, rr := range ring.Place(ks.Replication).Ranges() {
 			if !copies(rr.Replicas, ks.Replication, me) {
@@ -251,7 +250,7 @@ func (n *Node) isGone(m *vnodes.Node) bool {
 // takers gives the nodes that have anything to copy under a state's ring.
 func takers(st *metalog.State) map[vnodes.HostID]bool {
 	all := map[vnodes.HostID]bool{}
-	for _, ks := range st.Catalog.Keyspaces {
+	for _, ks := range st.Catalog.Placed(st.Ring) {
 		if len(ks.Tables) == 0 {
 			continue
 		}
@@ -294,7 +293,8 @@ func copies(r *vnodes.Replicas, rep vnodes.Replication, self *vnodes.Node) bool 
 		return false
 	}
 	givers, takers := balance(r, rep, self.DC)
-	return !owns(r.Old, self.ID) || givers > takers && !fault.Planted("node/who-stays-copies-nothing")
+	fewer := givers > takers || rep.Everywhere && len(r.Old) > len(r.New)
+	return !owns(r.Old, self.ID) || fewer && !fault.Planted("node/who-stays-copies-nothing")
 }
 
 // copySources gives whom self copies a range from: all that give it up, so that whatever one of them alone holds has its equal among the new owners. Where more take it than give it
@@ -314,7 +314,7 @@ func copySources(r *vnodes.Replicas, rep vnodes.Replication, self *vnodes.Node, 
 			from = append(from, m)
 		}
 	}
-	if owns(r.Old, self.ID) {
+	if owns(r.Old, self.ID) && (!lost || !rep.Everywhere) {
 		return from, nil // it stays, and has its own
 	}
 	if give, take := balance(r, rep, self.DC); givers > 0 && !lost && take <= give {
@@ -324,7 +324,7 @@ func copySources(r *vnodes.Replicas, rep vnodes.Replication, self *vnodes.Node, 
 	if missing := quorumMisses(r.Old, rep.Former(), from, gone); len(missing) > 0 {
 		return nil, fmt.Errorf("too few owners of a range answer to copy it from them; waiting for %s", strings.Join(missing, ", "))
 	}
-	return from, nil
+	return slices.DeleteFunc(from, func(m *vnodes.Node) bool { return m.ID == self.ID }), nil
 }
 
 // quorumMisses gives the addresses of those who are not there where these are no quorum of a range's owners, in each datacenter where levels such as LOCAL_QUORUM

@@ -208,6 +208,21 @@ func newPlacement(r *Ring, rep Replication) *Placement {
 	return p
 }
 
+// Everywhere is the replication with as many copies in each datacenter as it has nodes that hold data. So a node that comes or goes is a change of replication as well,
+// and levels and moves count as they do for one.
+func (r *Ring) Everywhere() Replication {
+	on := func(nodes []*Node) Replication {
+		rep := Replication{Everywhere: true, Datacenters: map[string]int{}}
+		for _, n := range nodes {
+			rep.Datacenters[n.DC]++
+		}
+		return rep
+	}
+	rep := on(r.holders(NodeState.inNew, (*Node).Then))
+	rep.From = new(on(r.holders(NodeState.inOld, (*Node).Now)))
+	return rep
+}
+
 // holders gives the nodes that have a share of the ring in the given sense, by host id.
 func (r *Ring) holders(in func(NodeState) bool, place func(*Node) Place) []*Node {
 	var list []*Node

@@ -130,7 +130,7 @@ func (p *Purger) reach(ctx context.Context, st *metalog.State, s *schema.Table, 
 	for i, life := range g.lives {
 		lifeOf[st.Members[i].ID] = life
 	}
-	for _, r := range st.Ring.Place(st.Catalog.Keyspaces[s.Keyspace].Replication).Ranges() {
+	for _, r := range st.Ring.Place(st.Catalog.ReplicationOf(s, st.Ring)).Ranges() {
 		owners := r.Replicas.Old
 		if len(owners) < 2 || owners[0].ID != p.Self || fault.Planted("purge/by-age-alone") {
 			continue

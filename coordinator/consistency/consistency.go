@@ -71,7 +71,7 @@ func (l Level) IsSerial() bool { return l == Serial || l == LocalSerial }
 func (l Level) required(side []*vnodes.Node, rep vnodes.Replication, dc string) int {
 	factor := rep.Factor
 	switch {
-	case rep.Everywhere:
+	case rep.Everywhere && len(rep.Datacenters) == 0:
 		factor = len(side)
 	case len(rep.Datacenters) > 0 && dc != "":
 		factor = rep.Datacenters[dc]

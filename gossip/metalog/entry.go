@@ -78,7 +78,7 @@ type Founding struct {
 // EntryVersion is the newest version of an entry, its first byte: who knows an older one stops at it, rather than take it otherwise than the others do.
 //
 //	offset  bytes  what
-//	     0      1  version: 2 of a "set state" from joining to normal, 3 of a schema change about indexes, 4 of "move", "settle" and an "add member" that replaces one, 5 of a schema change about roles, 6 of "horizons", 7 of a schema change with schema.More, 8 of an index of words or a view of SQL, else 1
+//	     0      1  version: 2 of a "set state" from joining to normal, 3 of a schema change about indexes, 4 of "move", "settle" and an "add member" that replaces one, 5 of a schema change about roles, 6 of "horizons", 7 of a schema change with schema.More, 8 of an index of words or a view of SQL, 9 of the options replicated and column_blocks, else 1
 //	     1      1  kind
 //	     2     16  proposal id
 //	    18         by kind:
@@ -97,7 +97,7 @@ type Founding struct {
 //	place:   1, rack, weight, tokens; or 0 if there is none
 //	tokens:  count, then 8 bytes each, big-endian
 //	Texts are their length and their bytes; counts, lengths and the weight are uvarints.
-const EntryVersion = 8
+const EntryVersion = 9
 
 // MoveVersion is the newest version among the entries by which ranges move.
 const MoveVersion = 5
@@ -113,8 +113,10 @@ func (e *Entry) Version() byte {
 		return 5
 	case e.Kind == EntryMove, e.Kind == EntrySettle, e.Kind == EntryAddMember && !e.Host.IsZero():
 		return 4
-	case e.Kind == EntrySchema && len(e.Change) > 0 && e.Change[0] >= 5:
+	case e.Kind == EntrySchema && len(e.Change) > 0 && e.Change[0] == 5:
 		return 8
+	case e.Kind == EntrySchema && len(e.Change) > 0 && e.Change[0] >= 6:
+		return 9
 	case e.Kind == EntrySchema && len(e.Change) > 0 && e.Change[0] == 4:
 		return 7
 	case e.Kind == EntrySchema && len(e.Change) > 0 && e.Change[0] >= 3: // schema.Change.Version

@@ -100,7 +100,7 @@ func (r *reading) walk(ctx context.Context, p *part, dir string) (err error) {
 		return err
 	}
 	for _, t := range r.tables {
-		for _, span := range r.state.Ring.Place(r.state.Catalog.Keyspaces[t.Keyspace].Replication).Ranges() {
+		for _, span := range r.state.Ring.Place(r.state.Catalog.ReplicationOf(t, r.state.Ring)).Ranges() {
 			if slices.ContainsFunc(span.Replicas.Old, func(n *vnodes.Node) bool { return n.ID.String() == p.HostID }) {
 				if err := r.scan(ctx, e, t, span.Range); err != nil {
 					return err

@@ -166,7 +166,7 @@ func (m *manifest) covers() error {
 		there[p.HostID] = true
 	}
 	for _, t := range tables {
-		replication := m.state.Catalog.Keyspaces[t.Keyspace].Replication
+		replication := m.state.Catalog.ReplicationOf(t, m.state.Ring)
 		for _, r := range m.state.Ring.Place(replication).Ranges() {
 			if lacksQuorum(r.Replicas.Old, there) {
 				return fmt.Errorf("the nodes that are left out are most of the replicas of a range of keyspace %s: the backup would lack acknowledged writes", t.Keyspace)

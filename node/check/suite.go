@@ -3,6 +3,7 @@ package check
 import (
 	"context"
 	"fmt"
+	"strings"
 	"sync"
 	"time"
 
@@ -21,6 +22,7 @@ const (
 type Options struct {
 	Seed        uint64
 	Keyspace    string            // default check
+	Everywhere  bool              // tables without other options are lookup tables
 	Replication string            // default SimpleStrategy, three replicas
 	Level       consistency.Level // of writes. Default QUORUM
 	Read        consistency.Level // of reads: replicas that answer one are among those of any acknowledged write. Default Level
@@ -143,6 +145,9 @@ func (s *Suite) Setup(ctx context.Context, c Client) error {
 		statements = append(statements, w.tables()...)
 	}
 	for _, text := range statements {
+		if s.o.Everywhere && strings.HasPrefix(text, "CREATE TABLE") && strings.HasSuffix(text, ")") {
+			text += " WITH replicated = 'everywhere'"
+		}
 		if r := admin.insist(ctx, "setup", &Statement{CQL: text, Level: s.o.Level}); r.Err != nil {
 			return fmt.Errorf("%s: %w", text, r.Err)
 		}

@@ -25,6 +25,7 @@ type conf struct {
 	period   time.Duration // of sync periodic
 	window   time.Duration // max_hint_window
 	hints    int64         // max_hints_size_per_host
+	lookups  bool          // tables are replicated everywhere
 	rate     int64         // hinted_handoff_throttle
 	stream   int64         // stream_throughput_outbound; 0: the default
 	target   time.Duration // anti_entropy_target
@@ -105,7 +106,7 @@ func (c *conf) replicate(r *rand.Rand, f *family) {
 		c.rf = c.nodes
 	}
 	two := levels[0] == consistency.Two
-	if other && !promised && (!two || c.rf == 2 || c.rf == 3) && (two || f.leastRF < 2 || levels[0] == consistency.All) {
+	if other && !promised && (!two || !c.lookups && (c.rf == 2 || c.rf == 3)) && (two || f.leastRF < 2 || levels[0] == consistency.All) {
 		c.level, c.reads = levels[0], levels[1]
 	}
 }

@@ -192,6 +192,10 @@ var families = []*family{
 	{name: "purge-moves", row: "27", meets: []kind{kindLeave, kindDestroy, kindReplace, kindReplicate}, shape: purging(movesShape), faults: movesFaults},
 	{name: "views", row: "27", shape: viewing(purgeShape), faults: purgeFaults},
 	{name: "views-moves", row: "27", meets: []kind{kindLeave, kindDestroy, kindReplace, kindReplicate}, shape: viewing(movesShape), faults: movesFaults},
+	{name: "lookups", row: "4", meets: []kind{kindLeave, kindDestroy, kindReplace}, shape: func(r *rand.Rand, c *conf) {
+		movesShape(r, c)
+		c.lookups = true
+	}, faults: movesFaults},
 	{name: "gossip", row: "-", memberlist: true, agree: 30 * time.Second, meets: []kind{kindPartition, kindKill, kindRestart}, shape: func(_ *rand.Rand, c *conf) {
 		c.nodes = 3
 	}, faults: func(r *rand.Rand, c *conf) []*fault {

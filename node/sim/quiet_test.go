@@ -208,6 +208,10 @@ func (w *world) unequal(ctx context.Context, tables []string) string {
 	}
 	now := time.Now().Unix()
 	for _, t := range tables {
+		copies := w.conf.rf
+		if w.conf.lookups && !strings.HasPrefix(t, "own_") && !strings.HasPrefix(t, "shared_") && !strings.HasPrefix(t, "race_") { // those that sessions make are usual ones
+			copies = len(list)
+		}
 		held := map[string][]string{} // by range: digest and machine
 		for i, n := range list {
 			sums, err := n.RangeChecksums(ctx, "check", t, now)
@@ -220,7 +224,7 @@ func (w *world) unequal(ctx context.Context, tables []string) string {
 			}
 		}
 		for span, all := range held {
-			if len(all) != w.conf.rf {
+			if len(all) != copies {
 				return fmt.Sprintf("range %s of %s has %d owners: %v", span, t, len(all), all)
 			}
 			for _, one := range all {

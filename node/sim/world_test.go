@@ -127,7 +127,7 @@ func newWorld(s scenario, logs bool) *world {
 		w.machines = append(w.machines, newMachine(w, i+1))
 	}
 	w.suite = check.New(check.Options{
-		Seed: s.seed, Level: w.conf.level, Read: w.conf.reads, Sessions: w.conf.sessions, Think: w.conf.think, Steps: s.steps, Workloads: w.conf.workloads(), Vary: w.conf.vary, Reread: w.conf.reread,
+		Seed: s.seed, Level: w.conf.level, Read: w.conf.reads, Sessions: w.conf.sessions, Think: w.conf.think, Steps: s.steps, Workloads: w.conf.workloads(), Vary: w.conf.vary, Reread: w.conf.reread, Everywhere: w.conf.lookups,
 		Replication: fmt.Sprintf("{'class': 'SimpleStrategy', 'replication_factor': %d}", w.conf.rf),
 	})
 	return w

@@ -110,7 +110,7 @@ func (a *ahead) learn() {
 // behind gives the end of a part that begins at a token.
 func (a *ahead) behind(at vnodes.Token) vnodes.Token {
 	if a.ring != nil {
-		return min(a.end, a.ring.SameOwners(a.w.sel.Table.Keyspace, at))
+		return min(a.end, a.ring.SameOwners(a.w.sel.Table, at))
 	}
 	if uint64(a.end-at) <= a.span {
 		return a.end

@@ -36,7 +36,7 @@ type prober interface {
 
 // placer is a Cluster that knows the last token up to which what follows a token has the same owners.
 type placer interface {
-	SameOwners(keyspace string, after vnodes.Token) vnodes.Token
+	SameOwners(t *schema.Table, after vnodes.Token) vnodes.Token
 }
 
 // nowReader is a Cluster that may have a page at hand: appended to buf[:0]. False: it has to be asked for by Read. The request is the caller's again.

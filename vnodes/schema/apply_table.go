@@ -332,9 +332,12 @@ func (e *edit) alterOptions(_ *Keyspace, t *Table) error {
 	if _, ok := e.ch.Options["id"]; ok {
 		return about("WITH id", badOption("Cannot alter table id."))
 	}
-	memory := t.Options.Memory
+	memory, everywhere := t.Options.Memory, t.Options.Everywhere()
 	if err := t.Options.set(e.ch.Options, nil); err != nil {
 		return err
+	}
+	if t.Options.Everywhere() != everywhere {
+		return about("WITH replicated", badOption("replicated is said when a table is made: make another, and fill it by INSERT INTO … SELECT"))
 	}
 	if t.Options.Memory != memory {
 		return about("WITH memory", badOption("Cannot alter memory of table '%s.%s': create a new table", t.Keyspace, t.Name))

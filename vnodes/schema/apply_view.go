@@ -29,6 +29,8 @@ func (e *edit) createView() (Target, error) {
 		return Target{}, invalid("Materialized views are not supported on counter tables")
 	case base.Options.Memory:
 		return Target{}, invalid("Materialized views are not supported on memory tables")
+	case base.Options.Everywhere():
+		return Target{}, invalid("Materialized views are not supported on tables that are replicated everywhere: use an index")
 	case len(base.Views) >= MaxViews:
 		return Target{}, invalid("Table '%s.%s' has %d materialized views already, which is the limit", k.Name, base.Name, MaxViews)
 	}
@@ -78,6 +80,9 @@ func (v *View) check(base *Table) error {
 	}
 	if o.DefaultTTL != 0 {
 		return about("WITH default_time_to_live", invalid("Cannot set default_time_to_live for a materialized view: its rows expire with those of its table"))
+	}
+	if hasSQLOption(o.Extra) {
+		return invalid("replicated and column_blocks are options of tables, not of materialized views")
 	}
 	if o.Memory {
 		return about("WITH memory", invalid("A materialized view cannot be a memory table"))

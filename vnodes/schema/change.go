@@ -16,12 +16,14 @@ import (
 //	role:    see appendRole; from version 3 on, which changes of roles have, and those that make something for one
 //	more:    see More; from version 4 on, which changes have that say any of it
 //
-// Version 5 has the same layout. It is that of views of SQL, and of an index of words, to which older nodes would give other entries.
-const changeVersion = 5
+// Version 5 has the same layout. It is that of views of SQL, and of an index of words, to which older nodes would give other entries. So has 6, that of the options in lookup.go.
+const changeVersion = 6
 
 // Version is the first byte of the change's bytes.
 func (c *Change) Version() byte {
 	switch {
+	case hasSQLOption(c.Options):
+		return 6
 	case c.Op >= CreateSQLView, c.Op == CreateIndex && (&Index{Using: c.Index.Using, Options: c.Index.Options}).HasWords():
 		return 5
 	case c.Op >= CreateView, c.More.Compact, len(c.More.Rules) > 0:

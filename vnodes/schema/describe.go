@@ -108,7 +108,7 @@ func (t *Table) createOptions(b *strings.Builder, internals bool) string {
 	b.WriteString(t.createOrder())
 	first := true
 	for _, name := range printed {
-		if name == "memory" && !t.Options.Memory {
+		if name == "memory" && !t.Options.Memory || (name == optionReplicated || name == optionBlocks) && t.Options.Extra[name] == "" {
 			continue // ours, and not known to a peer that may read this
 		}
 		if name == "default_time_to_live" && t.View != nil {

@@ -25,7 +25,7 @@ type option struct {
 }
 
 // options are the table options we know, by name. What DESCRIBE prints of them is what Cassandra 5 prints. Only comment, default_time_to_live,
-// gc_grace_seconds and memory have an effect here.
+// gc_grace_seconds, memory and those of lookup.go have an effect here.
 var options = map[string]option{
 	"additional_write_policy":     {fallback: "99p", quoted: true, read: readSpeculation},
 	"allow_auto_snapshot":         {fallback: "true", read: readBool},
@@ -46,6 +46,8 @@ var options = map[string]option{
 	"memtable_flush_period_in_ms": {fallback: "0", read: readInt(0, 1<<31-1)},
 	"min_index_interval":          {fallback: "128", read: readInt(1, 1<<31-1)},
 	"read_repair":                 {fallback: "BLOCKING", quoted: true, read: readReadRepair},
+	optionReplicated:              {fallback: "keyspace", quoted: true, read: readReplicated},
+	optionBlocks:                  {fallback: "true", read: readBool},
 	"speculative_retry":           {fallback: "99p", quoted: true, read: readSpeculation},
 }
 

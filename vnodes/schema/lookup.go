@@ -1,0 +1,60 @@
+package schema
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/nodedb/nodedb/vnodes"
+)
+
+// Options that are for SQL.
+const (
+	optionReplicated = "replicated"
+	optionBlocks     = "column_blocks"
+)
+
+func hasSQLOption(options map[string]string) bool {
+	_, replicated := options[optionReplicated]
+	_, blocks := options[optionBlocks]
+	return replicated || blocks
+}
+
+func readReplicated(_, value string) (string, error) {
+	if value = strings.ToLower(value); value != "everywhere" && value != "keyspace" {
+		return "", badOption("replicated is 'everywhere' or 'keyspace', got '%s'", value)
+	}
+	return value, nil
+}
+
+// Everywhere reports a lookup table: all nodes that hold data hold all of it.
+func (o *TableOptions) Everywhere() bool { return o.Extra[optionReplicated] != "" }
+
+// ColumnBlocks reports whether SQL may keep copies of the table's columns.
+func (o *TableOptions) ColumnBlocks() bool { return o.Extra[optionBlocks] == "" }
+
+// ReplicationOf gives that of one of the catalog's tables.
+func (c *Catalog) ReplicationOf(t *Table, ring *vnodes.Ring) vnodes.Replication {
+	if t.Options.Everywhere() {
+		return ring.Everywhere()
+	}
+	return c.Keyspaces[t.Keyspace].Replication
+}
+
+// Placed gives the keyspaces by name, so that the Replication of each holds for all its Tables: lookup tables come as a keyspace of their own, behind the one that they are of.
+func (c *Catalog) Placed(ring *vnodes.Ring) (all []*Keyspace) {
+	for _, name := range slices.Sorted(maps.Keys(c.Keyspaces)) {
+		usual, lookups := *c.Keyspaces[name], Keyspace{Name: name, Tables: map[string]*Table{}}
+		for _, t := range usual.Tables {
+			if t.Options.Everywhere() {
+				lookups.Tables[t.Name] = t
+			}
+		}
+		if all = append(all, &usual); len(lookups.Tables) > 0 {
+			usual.Tables, lookups.Replication = maps.Clone(usual.Tables), ring.Everywhere()
+			maps.DeleteFunc(usual.Tables, func(_ string, t *Table) bool { return t.Options.Everywhere() })
+			all = append(all, &lookups)
+		}
+	}
+	return all
+}
