@@ -30,8 +30,8 @@ type block struct {
 // rowsPerSeek is how many rows are read in the time that finding a partition takes.
 const rowsPerSeek = 32
 
-func (b *block) rowsFor(s *scan) flow.Node {
-	n := &flow.Block{N: b.rows, Columns: map[int]*flow.Packed{}, Where: s.node.Where}
+func (b *block) rowsFor(s *scan, t *task) flow.Node {
+	n := &flow.Block{N: b.rows, Columns: map[int]*flow.Packed{}, Where: s.node.Where, Sieves: t.Sieves}
 	for _, c := range s.reads {
 		n.Columns[c.Index] = b.columns[slices.Index(b.selectors, c.CQL)]
 	}
@@ -46,7 +46,7 @@ func (b *block) pack(page *flow.Batch) {
 }
 
 func placement(v *coordinator.View, node *sql.Scan) (*vnodes.Placement, vnodes.Replication) {
-	place, replication, ok := v.Placement(node.Table.Keyspace)
+	place, replication, ok := v.PlacementOf(node.Table)
 	if !ok {
 		flow.Failf("keyspace %s was dropped", node.Table.Keyspace)
 	}
@@ -68,7 +68,7 @@ func (s *scan) aloneEnough(v *coordinator.View, r vnodes.Range) bool {
 // block gives a task's rows, and whether they were kept; nil: the coordinator has to read them.
 func (s *scan) block(ctx context.Context, t *task) (b *block, kept bool) {
 	view, table := s.Cluster.View(), s.node.Table
-	if s.BlockBytes == 0 || t.key != nil || slices.ContainsFunc(s.reads, func(c sql.Selector) bool { return c.Computed }) || !s.aloneEnough(view, t.Range) {
+	if s.BlockBytes == 0 || !table.Options.ColumnBlocks() || t.key != nil || slices.ContainsFunc(s.reads, func(c sql.Selector) bool { return c.Computed }) || !s.aloneEnough(view, t.Range) {
 		return nil, false
 	}
 	if table.View != nil || table.Masked() { // a view's rows lie on all nodes, and a block is shown to all roles

@@ -42,7 +42,7 @@ type query struct {
 }
 
 func (q *query) newRun(ctx context.Context) *flow.Run {
-	return &flow.Run{Ctx: ctx, Pool: q.Pool, Params: q.terms.Values, Now: time.UnixMilli(q.terms.Millis), Source: q, Analyze: q.Analyze}
+	return &flow.Run{Ctx: ctx, Pool: q.Pool, Params: q.terms.Values, Now: time.UnixMilli(q.terms.Millis), Source: q, Analyze: q.Analyze, Rest: q.workers.rests()}
 }
 
 // run gives the result, batch by batch, with its columns in their order.

@@ -26,10 +26,11 @@ const (
 // It leaves nothing behind where it runs, and any node can run it. Its answer counts whole or not at all, and says where the next task begins. So when a node
 // dies, another is asked the same, and no row is lost or doubled.
 type task struct {
-	Scan  int
-	Need  flow.Set
-	Range vnodes.Range
-	After []byte // CQL's page state
+	Scan   int
+	Need   flow.Set
+	Range  vnodes.Range
+	After  []byte // CQL's page state
+	Sieves []flow.Sieve
 
 	key [][]byte // of a partition, in the place of Range; such tasks don't travel
 }
@@ -87,7 +88,7 @@ func (q *query) Scan(x *flow.Run, node *sql.Scan, need flow.Set, yield func(*flo
 	for ahead := 1; len(todo)+len(queue) > 0; ahead = min(2*ahead, most) { // a LIMIT may need no more than the first
 		for ; len(todo) > 0 && len(queue) < ahead; todo = todo[1:] {
 			b := &begun{task: todo[0], done: make(chan error, 1)}
-			b.Scan, b.Need, queue = node.Number, need, append(queue, b)
+			b.Scan, b.Need, b.Sieves, queue = node.Number, need, x.Sieves(node), append(queue, b)
 			all.Go(func() { b.done <- q.guard(func() { b.outcome = s.anywhere(ctx, &b.task) }) })
 		}
 		b := queue[0]
@@ -171,7 +172,7 @@ func (s *scan) anywhere(ctx context.Context, t *task) outcome {
 
 // owners gives those in this data centre. Each slice has its favourite, whoever asks: the work is spread, and column blocks are kept once.
 func (s *scan) owners(t *task) []*vnodes.Node {
-	if t.key != nil {
+	if t.key != nil || s.node.Table.Options.Everywhere() {
 		return nil
 	}
 	place, _ := placement(s.Cluster.View(), s.node)
@@ -190,14 +191,14 @@ func (s *scan) here(ctx context.Context, t *task) (o outcome) {
 	}
 	var rows flow.Node
 	if b, kept := s.block(ctx, t); b != nil {
-		rows, o = b.rowsFor(s), outcome{next: b.next, read: b.rows, cached: kept}
+		rows, o = b.rowsFor(s, t), outcome{next: b.next, read: b.rows, cached: kept}
 	} else {
 		page, next := s.read(ctx, s.scans, s.cql, values, t.After)
 		numbered := &flow.Batch{N: page.N}
 		for i, c := range s.reads {
 			numbered.Put(c.Index, page.Cols[i])
 		}
-		rows, o = &flow.Filter{Input: &flow.Constants{Batch: numbered}, Where: s.node.Where}, outcome{next: next, read: page.N}
+		rows, o = &flow.Filter{Input: &flow.Constants{Batch: numbered.Sifted(t.Sieves)}, Where: s.node.Where}, outcome{next: next, read: page.N}
 	}
 	if table := s.node.Table; !(&plan.Plan{Tables: s.cql.Tables}).Valid(s.exec.Schema()) {
 		flow.Failf("%s.%s was altered, truncated or dropped while it was read; run the query again", table.Keyspace, table.Name)

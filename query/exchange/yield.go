@@ -12,6 +12,8 @@ import (
 const (
 	busyLook     = 100 * time.Millisecond
 	busyRequests = 20
+	stint        = 150 * time.Microsecond
+	maxStintRest = 2 * time.Millisecond
 	maxRest      = 100 * time.Millisecond
 )
 
@@ -42,6 +44,19 @@ func (w *workers) busy() bool {
 		w.look.Store(last)
 	}
 	return last.busy
+}
+
+// rests gives what one goroutine of a query calls between batches. While all cores compute, nobody looks for requests: so on a busy node it works in short stints.
+func (w *workers) rests() func() {
+	since := time.Now()
+	return func() {
+		if worked := time.Since(since); worked > stint {
+			if w.busy() {
+				time.Sleep(min(worked, maxStintRest))
+			}
+			since = time.Now()
+		}
+	}
 }
 
 // enter waits for a turn, and gives what ends it.

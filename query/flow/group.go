@@ -105,6 +105,16 @@ func (t *groups) enter(b *Batch) []int32 {
 	for i, c := range t.Calls {
 		f := folds[c.Name]
 		t.grow(f.bytes * len(fresh))
+		if have := t.states[i]; len(have)+len(fresh) > cap(have) {
+			t.states[i] = slices.Grow(have, max(len(have), len(fresh)))
+		}
+		if c.Name == "sum" || c.Name == "avg" { // the commonest, of which there may be millions: one allocation
+			sums := slices.Repeat([]sum{{mean: c.Name == "avg"}}, len(fresh))
+			for j := range sums {
+				t.states[i] = append(t.states[i], &sums[j])
+			}
+			continue
+		}
 		for range fresh {
 			t.states[i] = append(t.states[i], f.begin(t.x, c))
 		}
@@ -125,6 +135,10 @@ func (t *groups) add(all *Batch, groupOf []int32) {
 			args, numbers = (&Batch{b.N, args}).pick(rows).Cols, pick(numbers, rows, 0)
 		}
 		states, required, bytes := t.states[k], args[:len(c.Args)], 0
+		if c.Name == "count" && len(required) == 0 && len(states) == 1 {
+			*states[0].(*counter) += counter(len(numbers))
+			continue
+		}
 		if c.Name == "count" {
 			for i, g := range numbers {
 				*states[g].(*counter) += counter(truth(len(required) == 0 || !required[0].Null[i]))

@@ -59,8 +59,9 @@ func (t *index) makeRoom() {
 
 // add gives the number of each of n rows' keys, and the rows whose keys are new.
 func (t *index) add(columns []*Vector, n int, a *account) (numbers, fresh []int32) {
-	if len(columns) == 0 && t.len() == 1 {
-		return zeros(n), nil
+	if len(columns) == 0 && n > 1 {
+		_, fresh = t.add(nil, 1, a)
+		return zeros(n), fresh
 	}
 	before := len(t.keys)
 	numbers = numberRows(columns, n, func(key []byte, i int) int32 {
@@ -105,8 +106,11 @@ func numberRows(columns []*Vector, n int, of func(key []byte, row int) int32) []
 		}
 		return numbers
 	}
+	ints := len(columns) == 1 && columns[0].Class == Ints
 	for i := range n {
-		if key, above = appendKey(above[:0], columns, i), key; i > 0 && bytes.Equal(key, above) {
+		if ints && i > 0 && columns[0].I[i] == columns[0].I[i-1] && columns[0].Null[i] == columns[0].Null[i-1] {
+			numbers[i] = numbers[i-1]
+		} else if key, above = appendKey(above[:0], columns, i), key; i > 0 && bytes.Equal(key, above) {
 			numbers[i] = numbers[i-1]
 		} else {
 			numbers[i] = of(key, i)

@@ -21,7 +21,7 @@ const sampleRows = 1024
 // Shape implements Node.
 func (j *Join) Shape() Shape { return Shape{Name: "Join", Inputs: places(j.Inputs), Exprs: j.On} }
 
-// Seeker is an operator that can find rows by key.
+// Seeker is an operator that can find rows by key, and heeds Run.Sieves.
 type Seeker interface {
 	// Seek gives an operator with at least those of its rows in which each column has one of its values; nil: that is no cheaper than all rows.
 	Seek(x *Run, columns []*Expr, values []*Vector) Node
@@ -50,6 +50,7 @@ func (x *Run) newSide(n Node, need Set) *side {
 
 func (s *side) close() {
 	s.stop()
+	delete(s.x.sieves, s.node)
 	s.drop()
 	s.forget()
 }
@@ -93,10 +94,13 @@ func (x *Run) race(sides []*side, on []*Expr, need Set) *side {
 		open = slices.DeleteFunc(open, func(s *side) bool { return s == least })
 		for _, s := range open {
 			seeker, ok := s.node.(Seeker)
-			if !ok || s.outer || least.n > MaxSeeks || least.onDisk {
+			if !ok || s.outer || least.onDisk {
 				continue
 			}
 			m := match(on, least.columns, s.columns)
+			if x.addSieve(s, m, &least.memory); least.n > MaxSeeks {
+				continue
+			}
 			if n := seeker.Seek(x, m.build[:m.strict], x.evalAll(m.probe[:m.strict], &least.memory)); n != nil {
 				s.close()
 				if x.Analyze {

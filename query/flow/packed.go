@@ -2,6 +2,7 @@ package flow
 
 import (
 	"maps"
+	"math"
 	"slices"
 	"strings"
 )
@@ -13,12 +14,21 @@ type Packed struct {
 	ends   []int
 	smalls []int64
 	scales []int32
+
+	least, most int64 // of integers and times that aren't NULL: the zone map
 }
 
 // Pack keeps nothing of the page that a vector's texts came in.
 func Pack(v *Vector) *Packed {
 	p := &Packed{vector: Vector{Type: v.Type, Class: v.Class, Null: v.Null, I: v.I, F: v.F}}
 	switch {
+	case v.Class == Ints:
+		p.least, p.most = math.MaxInt64, math.MinInt64
+		for i, n := range v.I {
+			if !v.Null[i] {
+				p.least, p.most = min(p.least, n), max(p.most, n)
+			}
+		}
 	case v.Class == Strings:
 		var texts []string
 		p.vector.codes, texts = v.encode()
@@ -82,6 +92,7 @@ type Block struct {
 	N       int
 	Columns map[int]*Packed
 	Where   []*Expr
+	Sieves  []Sieve
 }
 
 // Shape implements Node.
@@ -91,16 +102,32 @@ func (k *Block) Shape() Shape { return Shape{Makes: SetOf(slices.Collect(maps.Ke
 func (k *Block) Rows(x *Run, need Set, yield func(*Batch) bool) {
 	for rows := range slices.Chunk(upTo(k.N), BatchRows) {
 		for i, e := range k.Where {
+			if len(rows) > 0 && k.outOfZone(x, e) {
+				return
+			}
 			passed := x.passing(k.Where[i:i+1], k.pick(rows, e.columns))
 			for j, r := range passed {
 				rows[j] = rows[r]
 			}
 			rows = rows[:len(passed)]
 		}
+		for i := range k.Sieves {
+			rows = k.Sieves[i].sift(rows, k.pick)
+		}
 		if !yield(k.pick(rows, need)) {
 			return
 		}
 	}
+}
+
+// outOfZone reports a comparison with a constant that no value between a column's least and most meets.
+func (k *Block) outOfZone(x *Run, e *Expr) bool {
+	gives, compares := comparisons[e.Op]
+	if !compares || e.Args[0].Relabelled().Op != OpColumn || !e.Args[1].Fixed() || ClassOf(e.Args[1].Type) != Ints {
+		return false
+	}
+	p, n := k.Columns[e.Args[0].Relabelled().Index], x.Scalar(e.Args[1]).I[0]
+	return gives[0]&truth(p.least < n)|gives[1]&truth(p.least <= n && n <= p.most)|gives[2]&truth(p.most > n) == 0
 }
 
 func (k *Block) pick(rows []int32, columns Set) *Batch {

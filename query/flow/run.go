@@ -35,12 +35,14 @@ type Run struct {
 	Pool    *Pool
 	Params  [][]byte
 	Now     time.Time
-	Source  any  // for the caller's own operators
-	Analyze bool // rows and times are noted
+	Source  any    // for the caller's own operators
+	Analyze bool   // rows and times are noted
+	Rest    func() // is called between batches, and may wait; nil: nothing is
 
 	used, peak int64
 	constants  sync.Map        // *Expr: what was computed once for it
 	kept       map[any]*buffer // rows that operators leave for others
+	sieves     map[Node][]Sieve
 	stats      map[Node]*stat
 	file       File
 	spilled    int64
@@ -81,7 +83,9 @@ func (x *Run) Rows(n Node, need Set) Rows {
 			defer end()
 		}
 		n.Rows(x, need, func(b *Batch) bool {
-			x.alive()
+			if x.alive(); x.Rest != nil {
+				x.Rest()
+			}
 			return b.N == 0 || yield(b.only(need))
 		})
 	}

@@ -175,7 +175,7 @@ func defineTime() {
 	define("*", of2(scaled), duration, duration, bigint)
 	define("*", of2(func(n int64, d string) string { return scaled(d, n) }), duration, bigint, duration)
 	define("-", of1(func(d string) string { return scaled(d, -1) }), duration, duration)
-	define("date_part", of2(datePart), bigint, text, timestamp)
+	define("date_part", dateParts, bigint, text, timestamp)
 	define("date_part", of2(func(part string, ns int64) int64 { return datePart(part, ns/1e6) }), bigint, text, types.TimeType)
 	define("date_part", of2(func(part, d string) float64 {
 		if !strings.EqualFold(part, "epoch") {
@@ -202,4 +202,19 @@ func defineTime() {
 	}), date, bigint, bigint, bigint)
 	define("from_unixtime", of1(func(seconds float64) int64 { return wholeOf(math.Round(seconds*1e3), timestamp) }), timestamp, double)
 	define("to_char", of2(toChar), text, timestamp, text)
+}
+
+// dateParts asks the calendar once for neighbours with the same time, as the rows of a day's partition are.
+func dateParts(out *Vector, args []*Vector) {
+	parts, times := args[0].S, args[1].I
+	nullsOf(out, args)
+	for i, null := range out.Null {
+		switch {
+		case null:
+		case i > 0 && !out.Null[i-1] && times[i] == times[i-1] && parts[i] == parts[i-1]:
+			out.I[i] = out.I[i-1]
+		default:
+			out.I[i] = datePart(parts[i], times[i])
+		}
+	}
 }

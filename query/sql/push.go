@@ -124,8 +124,7 @@ func (b *binder) push(n flow.Node, where []*flow.Expr) flow.Node {
 	case *flow.Project:
 		down, where = substituted(where, n.Input, n.As, n.Exprs)
 	case *flow.Apply:
-		n.Sub = b.push(n.Sub, nil)
-		down, where = within(where, flow.Outputs(n.Input))
+		return b.pushApply(n, where)
 	case *flow.Expand:
 		down, where = within(where, flow.Outputs(n.Input))
 	case *flow.Sort:
@@ -137,6 +136,23 @@ func (b *binder) push(n flow.Node, where []*flow.Expr) flow.Node {
 	}
 	for _, in := range n.Shape().Inputs {
 		*in = b.push(*in, down)
+	}
+	return filter(n, where...)
+}
+
+// pushApply has a test such as x IN (SELECT …) narrow its side of a join before that is joined.
+func (b *binder) pushApply(n *flow.Apply, where []*flow.Expr) flow.Node {
+	down, where := within(where, flow.Outputs(n.Input))
+	n.Sub, n.Input = b.push(n.Sub, nil), b.push(n.Input, down)
+	join, ok := n.Input.(*flow.Join)
+	tests, rest := within(where, flow.ColumnsOf(n.As))
+	if ok && tests != nil && n.Domain == nil && n.Left != nil && n.Left.Relabelled().Op == flow.OpColumn {
+		for i, in := range join.Inputs {
+			if flow.ColumnsOf(n.Left).In(flow.Outputs(in)) {
+				n.Input, join.Inputs[i] = in, filter(n, tests...)
+				return filter(join, rest...)
+			}
+		}
 	}
 	return filter(n, where...)
 }
