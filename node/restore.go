@@ -23,6 +23,9 @@ import (
 // maxRestoreBody bounds a page of a restore, which may end with the largest row there is.
 const maxRestoreBody = 512 << 20
 
+// restoredWrite bytes go as one write: requests wait behind it.
+const restoredWrite = 256 << 10
+
 // restore writes rows with the timestamps that they have. The body:
 //
 //	| snapshot.Layout, a line of JSON | page (vnodes/row); nothing: only see that the layout fits |
@@ -48,7 +51,11 @@ func (n *Node) restore(r *http.Request) (httpapi.Health, error) {
 		restoreBuffers.Put(room)
 	}
 	for len(parts) > 0 {
-		now := row.Together(parts)
+		now := 0
+		for size := 0; now < len(parts) && size < restoredWrite; now++ {
+			size += parts[now].Size()
+		}
+		now = row.Together(parts[:now])
 		if err := n.writeToAll(r.Context(), t, parts[:now]); errors.Is(err, coordinator.ErrTooOld) {
 			return wellDone, wire.Errorf(wire.CodeInvalid, "%v", err)
 		} else if err != nil {
