@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 )
@@ -82,7 +83,7 @@ func (p *typist) enter(lines ...string) {
 				p.Fatal(err)
 			}
 			first, _ := bufio.NewReader(out).ReadString('\n')
-			_ = cmd.Process.Signal(os.Interrupt)
+			_ = cmd.Process.Signal(syscall.SIGTERM) // SIGINT is ignored where a shell runs the tests in the background
 			if err := cmd.Wait(); cmd.ProcessState.ExitCode() > 0 || first == "" || strings.HasPrefix(first, "nodedb:") {
 				p.Fatal(line, ": ", first, err)
 			}
