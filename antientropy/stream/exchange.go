@@ -59,7 +59,7 @@ func (p *pair) windows(ctx context.Context, iv *merkle.Interval, heads bool) err
 		if p.s.Report != nil {
 			err = p.report(ctx, window, [][]uint64{hashes}, nil)
 		} else {
-			err = p.move(ctx, window, [][]uint64{hashes}, heads)
+			err = p.move(ctx, window, [][]uint64{hashes}, heads, &distinct{})
 		}
 		if err != nil {
 			return err
@@ -78,31 +78,32 @@ func (p *pair) fetchAll(ctx context.Context, iv merkle.Interval) error {
 	})
 }
 
-// exchange compares small intervals item by item and moves what differs: headers first, and the rows of their intervals are compared once more.
+// exchange compares small intervals item by item and moves what differs, a partition's header together with its rows: they may be of one write.
+//
+// Where this node has a header that the peer lacks it pushes first, and the interval is listed anew: the header may delete rows that would be fetched.
 func (p *pair) exchange(ctx context.Context, ivs []merkle.Interval, heads bool) error {
 	if len(ivs) == 0 {
 		return nil
 	}
 	lists, err := p.remote.lists(ctx, ivs, heads)
-	if err != nil || heads {
-		if err == nil {
-			err = p.move(ctx, ivs, lists, heads)
-		}
+	if err != nil {
 		return err
 	}
 	var first []merkle.Interval
 	var at []int
-	for i := range ivs {
+	out, places := builder{table: p.s.Table}, &distinct{}
+	for i := 0; i < len(ivs) && !heads; i++ {
 		d, err := p.diff(ctx, &ivs[i], lists[i], false)
+		if err == nil && len(d.missing) > 0 && slices.ContainsFunc(d.extra, merkle.IsHeader) {
+			first, at = append(first, ivs[i]), append(at, i)
+			err = p.push(ctx, &ivs[i], d, false, &out, places)
+		}
 		if err != nil {
 			return err
 		}
-		if d.header() {
-			first, at = append(first, ivs[i]), append(at, i)
-		}
 	}
 	if len(first) > 0 {
-		if err := p.exchange(ctx, first, true); err != nil {
+		if err := p.remote.push(ctx, out.take()); err != nil {
 			return err
 		}
 		again, err := p.remote.lists(ctx, first, false)
@@ -113,7 +114,7 @@ func (p *pair) exchange(ctx context.Context, ivs []merkle.Interval, heads bool) 
 			lists[j] = again[i]
 		}
 	}
-	return p.move(ctx, ivs, lists, false)
+	return p.move(ctx, ivs, lists, heads, places)
 }
 
 // diff is how one interval differs. Of extra only the first maxListed are kept.
@@ -121,10 +122,6 @@ type diff struct {
 	theirs  map[uint64]bool // the peer's hashes; true: this node has the item too
 	missing []uint64        // of theirs, not here
 	extra   []uint64        // here, not of theirs
-}
-
-func (d *diff) header() bool {
-	return slices.ContainsFunc(d.missing, merkle.IsHeader) || slices.ContainsFunc(d.extra, merkle.IsHeader)
 }
 
 // diff holds this node's items of an interval against the peer's hashes.
@@ -163,7 +160,7 @@ func (p *pair) visit(ctx context.Context, iv *merkle.Interval, heads bool, f fun
 }
 
 // move fetches what this node lacks and writes it here, then pushes what the peer lacks of the merge.
-func (p *pair) move(ctx context.Context, ivs []merkle.Interval, theirs [][]uint64, heads bool) error {
+func (p *pair) move(ctx context.Context, ivs []merkle.Interval, theirs [][]uint64, heads bool, places *distinct) error {
 	var lack lacking
 	var differ []int
 	diffs := make([]*diff, len(ivs))
@@ -180,7 +177,6 @@ func (p *pair) move(ctx context.Context, ivs []merkle.Interval, theirs [][]uint6
 			differ = append(differ, i)
 		}
 	}
-	places := &distinct{}
 	if err := p.fetch(ctx, lack, heads, places); err != nil {
 		return err
 	}

@@ -16,6 +16,8 @@ const (
 	maxLeaves = 8192
 	// maxListed is how many items a piece may have whose hashes are listed at once, with those of other pieces.
 	maxListed = 4096
+	// wholeItems is how many items a piece of whole partitions may have, and not be cut inside them: what one write did to a partition shall arrive together.
+	wholeItems = 4 * merkle.LeafItems
 	// maxGained bounds the intervals in which this node gained something; more are joined to one.
 	maxGained = 8192
 )
@@ -50,7 +52,10 @@ type leaf struct {
 }
 
 // large reports whether a leaf is moved window by window: one side has little or nothing there, the other much.
-func (l *leaf) large() bool { return max(l.own, l.theirs) > merkle.LeafItems }
+func (l *leaf) large() bool {
+	most := max(l.own, l.theirs)
+	return most > wholeItems || most > merkle.LeafItems && min(l.own, l.theirs) == 0
+}
 
 // count adds a pair's figures.
 func (p *pair) count(out *Outcome) {
@@ -136,7 +141,8 @@ func (p *pair) descend(ctx context.Context, frontier []piece) error {
 // split takes the leaves out of a batch and gives the rest.
 func (p *pair) split(batch []piece) (inner []piece) {
 	for _, q := range batch {
-		small := max(q.own.Items, q.theirs.Items) <= merkle.LeafItems
+		most := max(q.own.Items, q.theirs.Items)
+		small := most <= merkle.LeafItems || most <= wholeItems && !q.heads && q.byPlace()
 		oneSided := q.own.Items == 0 || q.theirs.Items == 0
 		if !small && !oneSided {
 			inner = append(inner, q)

@@ -26,7 +26,7 @@ import (
 //
 // Invariants:
 //  1. A session only ever adds: it writes merged rows with their own timestamps through the replica's ordinary write path, owners only.
-//  2. Headers are moved before the rows of their partitions, which they may delete: else rows would be moved that are deleted on arrival.
+//  2. The header of a large partition is moved before its rows, which it may delete. That of a small one goes with them, in one mutation.
 //  3. Memory is bounded: MaxRoot sums of a range, maxLeaves intervals, and what one message brings.
 type Session struct {
 	Table row.StorageID
