@@ -8,147 +8,119 @@ import (
 
 // Bounds of ChooseTokens' search.
 const (
-	// chooseRounds is in how many rounds tokens are chosen, and chooseQuickly where a ring has chooseLarge tokens. What everybody owns is counted anew for each.
-	chooseRounds, chooseQuickly, chooseLarge = 16, 4, 1 << 16
-	// chooseGaps is how many ranges a round looks at; on larger rings every second one, or fewer.
+	// chooseGaps is how many ranges are looked at; on larger rings every second one, or fewer.
 	chooseGaps = 1 << 14
-	// chooseClosely is for how many of them, for each token that the round chooses, other places within the range are tried.
-	chooseClosely = 32
-	// ownStrain weighs how far a node is from its own share against what it relieves the others of.
-	ownStrain = 1500
+	// chooseShort is how many of them, the best, are kept for each token that is to be chosen.
+	chooseShort = 32
+	// chooseClosely is how many of those are tried for one token.
+	chooseClosely = 512
+	// choosePasses is how often each token is chosen: once among those before it, then among all others.
+	choosePasses = 3
 )
 
-// ChooseTokens gives a node tokens until it has as many as its weight, such that ownership becomes even: those it has, and new ones. They are all in the ranges of nodes that own
+// ChooseTokens gives a node tokens until it owns its share, such that ownership becomes even: those it has, and new ones. They are all in the ranges of nodes that own
 // much, with one replica and with three, and together take what is fair. The others only lose by it. Deterministic in the ring, the node and seed. Ascending. The first node of a DC
 // gets evenly spaced tokens.
+//
+// It gets as many as its weight. Only where the others have inherited, it may get more: a token takes no more than one range, and theirs are narrow.
 //
 // Halving the largest ranges, the obvious way, is even only when the number of nodes is a power of two: the fifth of five nodes gets half of what it should. And what is even with one
 // replica isn't with three, where a node also owns the ranges before its own.
 func ChooseTokens(r *Ring, node *Node, seed uint64) []Token {
-	if node.Weight <= len(node.Tokens) {
+	if node.Weight == 0 {
 		return node.Tokens
 	}
-	c := &chooser{shares: newShares(r, node), used: make(map[Token]bool, len(r.new.tokens)), tokens: slices.Clone(node.Tokens), seed: seed}
-	for _, p := range []*points{r.old, r.new} {
-		for _, t := range p.tokens {
-			c.used[t] = true
-		}
-	}
+	c := &chooser{shares: newShares(r, node), ring: r, seed: seed, has: len(node.Tokens)}
 	c.self = int32(len(c.nodes) - 1)
-	missing := node.Weight - len(node.Tokens)
+	tokens := make([]Token, c.missing())
 	if len(c.marks) == 0 {
-		step := math.MaxUint64 / uint64(max(missing, 1))
-		for i := range missing {
-			c.take(Token(fmix(seed) + uint64(i)*step))
+		for i := range tokens {
+			tokens[i] = c.free(r, Token(fmix(seed)+uint64(i)*(math.MaxUint64/uint64(len(tokens)))))
 		}
+	} else {
+		tokens = c.choose(tokens)
 	}
-	if len(c.marks) > 0 && !c.count() {
-		c.oneRack()
-	}
-	rounds := chooseRounds
-	if len(c.marks) > chooseLarge {
-		rounds = chooseQuickly
-	}
-	for round := 0; len(c.tokens) < node.Weight; round++ {
-		c.round((missing+rounds-1)/rounds, uint64(round))
-	}
-	slices.Sort(c.tokens)
-	return c.tokens
+	tokens = append(tokens, node.Tokens...)
+	slices.Sort(tokens)
+	return tokens
 }
 
 // chooser looks for the tokens of one node, the last of the shares.
 type chooser struct {
 	*shares
-	self   int32
-	used   map[Token]bool // in any DC
-	tokens []Token
-	seed   uint64
-	levels [2][]float64
+	ring  *Ring
+	self  int32
+	seed  uint64
+	has   int     // tokens, before
+	usual float64 // how many a node of its weight has
 }
 
-// place is where a token could be: in the range of a mark, so much of the ring from its start.
-type place struct {
-	mark  int
-	width float64
-	cost  float64
-}
-
-// take adds t, or the next token that nobody has.
-func (c *chooser) take(t Token) {
-	for t == MinToken || c.used[t] {
-		t++
+// missing is how many tokens are tried: enough for the node's weight, and for what it lacks of its share if each takes as much as one of the others' does.
+func (c *chooser) missing() int {
+	self := &c.nodes[c.self]
+	c.usual = self.weight
+	if others := 1/c.usualWidth - self.weight; others > 0.5 {
+		c.usual = max(c.usual, math.Round(self.weight*float64(len(c.marks)-c.has)/others))
 	}
-	c.used[t] = true
-	c.tokens = append(c.tokens, t)
+	lacks := 0
+	if c.usual > self.weight || c.has > int(self.weight) {
+		lacks = int(math.Round(c.usual * (1 - self.owned[0]/self.fair[0])))
+	}
+	return max(0, int(self.weight)-c.has, min(lacks, mostTokens(int(self.weight))-c.has))
 }
 
-// round chooses the next tokens.
-func (c *chooser) round(count int, number uint64) {
-	c.count()
-	c.levels = c.shares.levels(c.self)
-	count = min(count, int(c.nodes[c.self].weight)-len(c.tokens), len(c.marks))
-	stride := (len(c.marks) + chooseGaps - 1) / chooseGaps
-	places := make([]place, 0, chooseClosely*count+1)
-	for i := int(fmix(c.seed+number) % uint64(stride)); i < len(c.marks); i += stride {
-		p := c.price(i, 1)
-		if len(places) == chooseClosely*count {
-			if comparePlaces(p, places[len(places)-1]) > 0 {
+// choose fills tokens, and gives those that are worth it.
+func (c *chooser) choose(tokens []Token) []Token {
+	short := c.shortlist(len(tokens))
+	stride := (len(short) + chooseClosely - 1) / chooseClosely
+	for pass := range choosePasses {
+		for k := len(tokens) - 1; k >= 0; k-- {
+			best := bid{cost: math.Inf(1)}
+			if pass == 0 {
+				c.expect(c.self, float64(k)/c.usual)
+			} else {
+				c.remove(tokens[k])
+				best = c.bid(tokens[k])
+			}
+			for i := (pass + k) % stride; i < len(short); i += stride {
+				if b := c.bid(short[i]); b.cost < best.cost {
+					best = b
+				}
+			}
+			if has, weight := c.has+len(tokens)-1, c.nodes[c.self].weight; pass > 0 && has >= int(weight) && best.cost+tokenCost(has, weight) > 0 {
+				tokens = slices.Delete(tokens, k, k+1)
 				continue
 			}
-			places = places[:len(places)-1]
-		}
-		at, _ := slices.BinarySearchFunc(places, p, comparePlaces)
-		places = slices.Insert(places, at, p)
-	}
-	for i, p := range places {
-		for _, part := range []float64{0.7, 1.25, 1.5} {
-			if other := c.price(p.mark, part); other.cost < places[i].cost {
-				places[i] = other
+			tokens[k] = c.free(c.ring, best.token)
+			c.add(mark{tokens[k], c.self})
+			if len(short) < chooseClosely {
+				short = append(short, tokens[k])
 			}
 		}
 	}
-	slices.SortFunc(places, comparePlaces)
-	before := len(c.tokens)
-	for _, p := range places[:min(len(places), count)] {
-		c.take(c.before(p.mark) + Token(uint64(p.width*(1<<63)*2)))
-	}
-	for _, t := range c.tokens[before:] {
-		c.add(mark{t, c.self})
-	}
+	return tokens
 }
 
-func comparePlaces(a, b place) int {
-	return cmp.Or(cmp.Compare(a.cost, b.cost), cmp.Compare(a.mark, b.mark))
+// shortlist gives the ends of the ranges in which the first of so many tokens would do most good, the best first.
+func (c *chooser) shortlist(tokens int) []Token {
+	c.expect(c.self, float64(tokens-1)/c.usual)
+	stride := (len(c.marks) + chooseGaps - 1) / chooseGaps
+	var bids []bid
+	for i := int(fmix(c.seed) % uint64(stride)); i < len(c.marks); i += stride {
+		bids = append(bids, bid{token: c.marks[i].token, cost: c.bid(c.marks[i].token).cost})
+	}
+	slices.SortFunc(bids, func(a, b bid) int { return cmp.Or(cmp.Compare(a.cost, b.cost), cmp.Compare(a.token, b.token)) })
+	short := make([]Token, min(len(bids), max(chooseShort*tokens, chooseClosely)))
+	for i := range short {
+		short[i] = bids[i].token
+	}
+	return short
 }
 
-// price says what a token in the range of a mark would cost or relieve. part is how much of the range it takes, beside what an average token has to.
-func (c *chooser) price(i int, part float64) place {
-	self := &c.nodes[c.self]
-	done := float64(len(c.tokens)+1) / self.weight
-	wanted := max(self.fair[0]*done-self.owned[0], self.fair[0]/self.weight/3)
-	p := place{mark: i, width: min(wanted*part, c.width(i)*0.8)}
-	if c.marks[i].owner == c.self {
-		p.cost = math.Inf(1)
-		return p
-	}
-	gained := 0.0
-	lose := func(replicas int, o int32, share float64) {
-		n := &c.nodes[o]
-		even := n.fair[replicas] * c.levels[replicas][n.rack]
-		p.cost += strain((n.owned[replicas]-share)/even) - strain(n.owned[replicas]/even)
-	}
-	lose(0, c.marks[i].owner, p.width)
-	c.losses(i, p.width, c.self, func(o int32, _ Token, share float64) {
-		gained += share
-		lose(1, o, share)
-	})
-	for replicas, now := range [2]float64{self.owned[0] + p.width, self.owned[1] + gained} {
-		off := (now - self.fair[replicas]*done) / self.fair[replicas]
-		p.cost += ownStrain * done * off * off
-		over := max(0, now/self.fair[replicas]-(1+done)/2) // more than leaves half of what is usual to each token that is still to come
-		p.cost += 4 * ownStrain * over * over
-	}
-	return p
+// bid finds the best token for the node in the range that t lies in.
+func (c *chooser) bid(t Token) bid {
+	o := c.offer(c.find(t)%len(c.marks), c.self)
+	return c.best(&o, o.width, 0)
 }
 
 // Unevenness is what the node that owns most for its weight will own once all has moved, as a multiple of the mean; 1 is even. Nodes without tokens don't count.

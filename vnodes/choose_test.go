@@ -3,6 +3,7 @@ package vnodes
 import (
 	"flag"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -11,7 +12,10 @@ import (
 	"pgregory.net/rapid"
 )
 
-var growTo = flag.Int("nodes", 40, "how many nodes the tests of balance grow to")
+var (
+	growTo   = flag.Int("nodes", 60, "how many nodes the tests of balance grow to")
+	ringSeed = flag.Uint64("ring-seed", 0, "of the tests of balance")
+)
 
 // cluster grows and shrinks as the metadata log has it.
 type cluster struct {
@@ -23,7 +27,7 @@ func (c *cluster) ring() *Ring { return NewRing(uint64(c.next), c.nodes) }
 
 func (c *cluster) add(dc string, rack string, weight int) {
 	n := Node{ID: hostID(c.next + 1), DC: dc, Rack: rack, Weight: weight, State: StateJoining}
-	n.Tokens = ChooseTokens(c.ring(), &n, uint64(c.next))
+	n.Tokens = ChooseTokens(c.ring(), &n, *ringSeed<<32+uint64(c.next))
 	c.nodes, c.next = append(c.nodes, n), c.next+1
 }
 
@@ -118,21 +122,18 @@ func TestEvenAsItShrinks(t *testing.T) {
 	for _, racks := range []int{1, 3} {
 		t.Run(fmt.Sprint(racks, " racks"), func(t *testing.T) {
 			var c cluster
-			for n := range *growTo {
+			for n := range *growTo / racks * racks {
 				c.add("dc", fmt.Sprint("r", n%racks), 16)
 				c.settle()
 			}
-			random := rand.New(rand.NewPCG(1, uint64(racks)))
+			random := rand.New(rand.NewPCG(1+*ringSeed, uint64(racks)))
 			worst, most, slowest := [2]float64{}, [2]float64{}, time.Duration(0)
-			for step := 0; len(c.nodes) > max(4, *growTo/4); step++ {
+			for step := 0; len(c.nodes) > 3; step++ {
 				least := [2]float64{}
 				begun := time.Now()
-				for k := range max(racks, 1+step%3) { // at once, and of each rack one
+				for k := range min(max(racks, 1+step%3), len(c.nodes)-3) { // at once, and of each rack one
 					rack := fmt.Sprint("r", k%racks)
-					i := slices.IndexFunc(c.nodes, func(n Node) bool { return n.Rack == rack && n.State == StateNormal && random.IntN(5) == 0 })
-					if i < 0 {
-						i = slices.IndexFunc(c.nodes, func(n Node) bool { return n.Rack == rack && n.State == StateNormal })
-					}
+					i := c.pick(random, rack)
 					for f, rep := range []Replication{one, three} {
 						least[f] += owned(&c, c.nodes[i].ID, rep)
 					}
@@ -158,11 +159,104 @@ func TestEvenAsItShrinks(t *testing.T) {
 				tokens = max(tokens, len(n.Tokens))
 			}
 			t.Logf("%d to %d nodes: most over mean %.3f with one replica, %.3f with three; moved over least %.3f, %.3f; at most %d tokens a node, %v to choose", *growTo, len(c.nodes), worst[0], worst[1], most[0], most[1], tokens, slowest.Round(time.Millisecond))
-			if worst[0] > 1.15 || worst[1] > 1.15 || most[0] > 1.1 || most[1] > 1.1 {
+			if worst[0] > mostOverMean || worst[1] > mostOverMean || most[0] > 1.1 || most[1] > 1.1 {
 				t.Error("uneven, or too much moves")
 			}
 		})
 	}
+}
+
+// pick gives a node of a rack that stays so far.
+func (c *cluster) pick(random *rand.Rand, rack string) int {
+	for {
+		if i := random.IntN(len(c.nodes)); c.nodes[i].Rack == rack && c.nodes[i].State == StateNormal {
+			return i
+		}
+	}
+}
+
+// TestEvenOverTheYears: one node leaves and later another joins, until each was replaced ten times. The ring stays even, and inherited tokens don't pile up.
+func TestEvenOverTheYears(t *testing.T) {
+	for _, racks := range []int{1, 3} {
+		var c cluster
+		random, worst, tokens := rand.New(rand.NewPCG(2+*ringSeed, uint64(racks))), 0.0, 0
+		for n := range 11 * 12 {
+			rack := fmt.Sprint("r", n%racks)
+			if n >= 12 {
+				c.resettle(c.pick(random, rack), rack, 0)
+				c.settle()
+			}
+			c.add("dc", rack, 16)
+			if c.settle(); n >= 11 {
+				r := c.ring()
+				worst, tokens = max(worst, r.Unevenness(one), r.Unevenness(three)), max(tokens, len(r.new.tokens))
+			}
+		}
+		t.Logf("%d racks: most over mean %.3f; at most %d tokens a node on average", racks, worst, tokens/12)
+		if worst > mostOverMean || tokens > 12*16*3 {
+			t.Error("uneven, or too many tokens")
+		}
+	}
+}
+
+// Those that stay of a large ring have many tokens, and narrow ranges. Who joins them, or is given more weight, still gets its share.
+func TestASharePastInheritedTokens(t *testing.T) {
+	var c cluster
+	for range 40 {
+		c.add("dc", "r", 16)
+	}
+	for c.settle(); len(c.nodes) > 6; c.settle() {
+		c.resettle(0, "r", 0)
+	}
+	for what, change := range map[string]func(*cluster){
+		"joined":  func(c *cluster) { c.add("dc", "r", 16) },
+		"heavier": func(c *cluster) { c.resettle(0, "r", 24) },
+		"lighter": func(c *cluster) { c.resettle(0, "r", 8) },
+	} {
+		c := cluster{slices.Clone(c.nodes), c.next}
+		change(&c)
+		c.settle()
+		all := 0
+		for _, n := range c.nodes {
+			all += n.Weight
+		}
+		for _, n := range c.nodes {
+			for f, rep := range []Replication{one, three} {
+				if x := owned(&c, n.ID, rep) / float64(2*f+1) * float64(all) / float64(n.Weight); x < 0.85 || x > mostOverMean {
+					t.Errorf("%s: a node of weight %d has %d tokens and %.2f of its share, with %d replicas", what, n.Weight, len(n.Tokens), x, 2*f+1)
+				}
+			}
+		}
+	}
+}
+
+// As tokens come and go, shares stay those of the placement.
+func TestSharesFollowTokens(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		random, racks := rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 0)), rapid.IntRange(1, 4).Draw(t, "racks")
+		c := cluster{nodes: make([]Node, rapid.IntRange(1, 7).Draw(t, "nodes"))}
+		for i := range c.nodes {
+			c.nodes[i] = Node{ID: hostID(i + 1), DC: "dc", Rack: fmt.Sprint(random.IntN(racks)), Tokens: []Token{Token(random.Uint64())}}
+		}
+		s := newShares(c.ring(), &c.nodes[len(c.nodes)-1])
+		for range 30 {
+			i := random.IntN(len(c.nodes))
+			if n := &c.nodes[i]; len(n.Tokens) > 1 && random.IntN(3) == 0 {
+				s.remove(n.Tokens[0])
+				n.Tokens = n.Tokens[1:]
+			} else {
+				m := mark{Token(random.Uint64()), int32(i)}
+				s.add(m)
+				n.Tokens = slices.Sorted(slices.Values(append(n.Tokens, m.token)))
+			}
+			for i, n := range c.nodes {
+				got, want := s.nodes[i].owned, [2]float64{owned(&c, n.ID, one), owned(&c, n.ID, three) / float64(s.factor)}
+				if math.Abs(got[0]-want[0])+math.Abs(got[1]-want[1]) > 1e-9 {
+					t.Fatalf("node %d owns %v, not %v", i, want, got)
+				}
+			}
+		}
+	})
 }
 
 func owned(c *cluster, id HostID, rep Replication) (sum float64) {

@@ -2,6 +2,7 @@ package vnodes
 
 import (
 	"cmp"
+	"math"
 	"slices"
 )
 
@@ -21,6 +22,8 @@ type shares struct {
 	repeats int     // how many replicas may share a rack with an earlier one
 	apart   bool    // each rack holds one replica of everything: a node takes from those of its rack alone
 	ahead   []int32 // for each mark, how far on the marks of its replicas lie: factor numbers that ascend
+
+	usualWidth float64 // of a range, if all had as many tokens as their weights
 }
 
 // sharer is a node. Its shares are of all copies, with one replica and with factor.
@@ -31,6 +34,7 @@ type sharer struct {
 	group  int32 // its rack, or a number of its own where racks don't count
 	fair   [2]float64
 	owned  [2]float64
+	due    [2]float64 // what it will gain, or lose if below 0, by tokens that are still to be chosen
 }
 
 // mark is a token of a node, the index of a sharer.
@@ -39,7 +43,7 @@ type mark struct {
 	owner int32
 }
 
-// newShares takes the nodes that will own ranges of a DC, and as the last one self, at the place that it has now, unless it is to own nothing.
+// newShares counts for the nodes that will own ranges of a DC, and as the last one self, at the place that it has now, unless it is to own nothing.
 func newShares(r *Ring, self *Node) *shares {
 	s := &shares{}
 	racks := map[string]int32{}
@@ -64,6 +68,7 @@ func newShares(r *Ring, self *Node) *shares {
 	}
 	slices.SortFunc(s.marks, func(a, b mark) int { return cmp.Compare(a.token, b.token) })
 	s.settle(len(racks))
+	s.count()
 	return s
 }
 
@@ -83,6 +88,7 @@ func (s *shares) settle(racks int) {
 		all += s.nodes[i].weight
 		inRack[s.nodes[i].rack] += s.nodes[i].weight
 	}
+	s.usualWidth = 1 / all
 	rackShare := make([]float64, racks)
 	for i, w := range inRack {
 		rackShare[i] = w / all
@@ -135,49 +141,96 @@ func bound(shares []float64, most float64) {
 	}
 }
 
-// count computes what everybody owns. It reports whether racks could be taken into account.
-func (s *shares) count() bool {
+// count computes what everybody owns, with racks if they can be taken into account.
+func (s *shares) count() {
 	for i := range s.nodes {
 		s.nodes[i].owned = [2]float64{}
 	}
 	s.ahead = slices.Grow(s.ahead[:0], len(s.marks)*s.factor)[:len(s.marks)*s.factor]
-	seen, steps := make([]int32, len(s.nodes)), 0
+	steps := 0
 	for i := range s.marks {
-		walk := s.walk(i, seen)
-		width := s.width(i)
-		s.nodes[s.marks[i].owner].owned[0] += width
-		for _, a := range walk {
-			if int(a) < len(s.marks) {
-				s.nodes[s.at(i, a)].owned[1] += width / float64(s.factor)
-			}
-		}
-		if last := int(walk[s.factor-1]); last < len(s.marks) {
+		s.walk(i)
+		s.credit(i, 1)
+		if last := s.reach(i); last < len(s.marks) {
 			steps += last
 		}
+		if s.racks > 1 && steps > longestWalks*len(s.marks) {
+			s.oneRack()
+			s.count()
+			return
+		}
 	}
-	return steps <= longestWalks*len(s.marks)
 }
 
-// walk finds the replicas of the range that ends at mark i. seen holds the number of the walk that last met a node.
-func (s *shares) walk(i int, seen []int32) []int32 {
+// walk finds the replicas of the range that ends at mark i.
+func (s *shares) walk(i int) {
 	walk := s.ahead[i*s.factor : (i+1)*s.factor]
-	t := taken{repeats: s.repeats, factor: s.factor}
-	for a := range int32(len(s.marks)) {
-		o := s.at(i, a)
-		if seen[o] == int32(i+1) {
-			continue
-		}
-		if t.take(s.nodes[o].group) {
-			seen[o], walk[t.count-1] = int32(i+1), a
-		}
-		if t.count == s.factor {
-			return walk
+	t, owners := taken{repeats: s.repeats, factor: s.factor}, [evenFactor]int32{}
+	for a := int32(0); int(a) < len(s.marks) && t.count < s.factor; a++ {
+		if o := s.at(i, a); !slices.Contains(owners[:t.count], o) && t.take(s.nodes[o].group) {
+			owners[t.count-1], walk[t.count-1] = o, a
 		}
 	}
 	for k := t.count; k < s.factor; k++ {
-		walk[k] = int32(len(s.marks))
+		walk[k] = math.MaxInt32
 	}
-	return walk
+}
+
+// reach is how far on from mark i its last replica lies; beyond all marks if it lacks one. No walk from further back ends later.
+func (s *shares) reach(i int) int { return int(s.ahead[(i+1)*s.factor-1]) }
+
+// credit adds the range of mark i to what its replicas own, or with sign -1 takes it off.
+func (s *shares) credit(i int, sign float64) {
+	width := sign * s.width(i)
+	s.nodes[s.marks[i].owner].owned[0] += width
+	for _, a := range s.ahead[i*s.factor : (i+1)*s.factor] {
+		if int(a) < len(s.marks) {
+			s.nodes[s.at(i, a)].owned[1] += width / float64(s.factor)
+		}
+	}
+}
+
+// back is the mark that lies so far before mark i, less than once round.
+func (s *shares) back(i, by int) int { return (i - by + len(s.marks)) % len(s.marks) }
+
+// behind is how many walks come to mark i, its own among them.
+func (s *shares) behind(i int) (n int) {
+	for n < len(s.marks) && s.reach(s.back(i, n)) >= n {
+		n++
+	}
+	return n
+}
+
+// add puts a mark in its place. Only the walks that come by are done again.
+func (s *shares) add(m mark) {
+	at := s.find(m.token)
+	n := s.behind(at % len(s.marks))
+	for by := range n {
+		s.credit(s.back(at, by), -1)
+	}
+	s.marks = slices.Insert(s.marks, at, m)
+	s.ahead = slices.Insert(s.ahead, at*s.factor, make([]int32, s.factor)...)
+	s.rewalk(at+1, n+1)
+}
+
+// remove takes away the mark of a token. REQUIRES: there is another.
+func (s *shares) remove(t Token) {
+	at := s.find(t)
+	n := min(s.behind(at)+1, len(s.marks))
+	for by := range n {
+		s.credit(s.back(at+1, by), -1)
+	}
+	s.marks = slices.Delete(s.marks, at, at+1)
+	s.ahead = slices.Delete(s.ahead, at*s.factor, (at+1)*s.factor)
+	s.rewalk(at, n-1)
+}
+
+// rewalk counts n ranges anew, back from that of mark i.
+func (s *shares) rewalk(i, n int) {
+	for by := range n {
+		s.walk(s.back(i, by))
+		s.credit(s.back(i, by), 1)
+	}
 }
 
 // taken is who has a replica of a range, by group.
@@ -199,11 +252,6 @@ func (t *taken) take(group int32) bool {
 	t.groups[t.count] = group
 	t.count++
 	return true
-}
-
-// add puts a mark in its place.
-func (s *shares) add(m mark) {
-	s.marks = slices.Insert(s.marks, s.find(m.token), m)
 }
 
 // find gives the first mark at a token or after it; there may be none.
@@ -232,87 +280,8 @@ func (s *shares) before(i int) Token {
 	return s.marks[(i+len(s.marks)-1)%len(s.marks)].token
 }
 
+// after is the token that lies so much of the ring after another.
+func after(t Token, width float64) Token { return t + Token(uint64(width*(1<<63)*2)) }
+
 // share is how much of the ring lies between two tokens.
 func share(from, to Token) float64 { return float64(uint64(to)-uint64(from)) / (1 << 63) / 2 }
-
-// loser is who would no longer own a range if node had a token so many marks on from its end; -1: nobody, for it would own nothing more. All others keep what they have: a
-// walk that meets one more node takes none that it did not take before.
-func (s *shares) loser(i, back int, node int32) int32 {
-	t, met := taken{repeats: s.repeats, factor: s.factor}, false
-	for _, a := range s.ahead[i*s.factor : (i+1)*s.factor] {
-		if int(a) >= len(s.marks) {
-			return -1
-		}
-		o := s.at(i, a)
-		if o == node {
-			return -1
-		}
-		if !met && int(a) >= back {
-			if met = t.take(s.nodes[node].group); !met {
-				return -1
-			}
-		}
-		if !t.take(s.nodes[o].group) {
-			return o
-		}
-	}
-	return -1
-}
-
-// losses calls f for what others lose to node, of which range and how much of all copies with factor, if it had a token in the range of mark i, width from that range's start.
-func (s *shares) losses(i int, width float64, node int32, f func(loser int32, end Token, share float64)) {
-	for back := 0; back < len(s.marks); back++ {
-		j := i - back
-		if j < 0 {
-			j += len(s.marks)
-		}
-		if int(s.ahead[(j+1)*s.factor-1]) < back {
-			return // nor do walks from further back come so far
-		}
-		if back > 0 {
-			width = s.width(j)
-		}
-		if o := s.loser(j, back, node); o >= 0 {
-			f(o, s.marks[j].token, width/float64(s.factor))
-		}
-	}
-}
-
-// levels is how much the others own beside their fair shares, by rack: what is even for them until node has its own share.
-func (s *shares) levels(node int32) (levels [2][]float64) {
-	racks := 0
-	for i := range s.nodes {
-		racks = max(racks, int(s.nodes[i].rack)+1)
-	}
-	for f := range levels {
-		owned, fair := make([]float64, racks), make([]float64, racks)
-		for i := range s.nodes {
-			if n := &s.nodes[i]; int32(i) != node {
-				rack := n.rack
-				if f == 0 || !s.apart {
-					rack = 0
-				}
-				owned[rack] += n.owned[f]
-				fair[rack] += n.fair[f]
-			}
-		}
-		for i := range owned {
-			if f == 0 || !s.apart {
-				owned[i], fair[i] = owned[0], fair[0]
-			}
-			if levels[f] = append(levels[f], 1); owned[i] > 0 {
-				levels[f][i] = owned[i] / fair[i]
-			}
-		}
-	}
-	return levels
-}
-
-// strain is what it costs that a node owns x times what would be even: little below 1, and the more the further above.
-func strain(x float64) float64 {
-	x *= x
-	x *= x
-	x *= x
-	x *= x
-	return x * x
-}

@@ -42,7 +42,7 @@ const (
 	// MaxVoters is the most voters there are.
 	MaxVoters = 7
 	// maxTokens bounds a member's weight: its number of tokens.
-	maxTokens = 4096
+	maxTokens = vnodes.MaxTokens
 	// maxEntryBytes bounds an entry, so that a page of entries fits a message.
 	maxEntryBytes = limits.Entry
 	// keepEntries is how many entries are kept for those that are behind; who is further behind gets a snapshot.

@@ -64,11 +64,18 @@ func (p *placer) add(n *vnodes.Node, s Step) {
 
 func (p *placer) join(n *vnodes.Node, s Step) {
 	if s.Place == nil {
-		if len(s.Tokens) == 0 {
-			s.Tokens = vnodes.ChooseTokens(p.ring(), n, p.epoch)
+		if len(s.Tokens) > 0 || n.Weight == 0 {
+			p.add(n, s)
+			n.Tokens = s.Tokens
+			return
 		}
-		p.add(n, s)
-		n.Tokens = s.Tokens
+		tokens := vnodes.ChooseTokens(p.ring(), n, p.epoch)
+		if len(tokens) == n.Weight {
+			s.Tokens = tokens
+		} else { // only a place can say more. Others have inherited then, so all members know places
+			s.Place = &vnodes.Place{Rack: n.Rack, Weight: n.Weight, Tokens: tokens}
+		}
+		p.join(n, s)
 		return
 	}
 	place := *s.Place
