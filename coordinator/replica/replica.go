@@ -3,6 +3,7 @@
 package replica
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -173,11 +174,18 @@ func (r *Replica) run(j *readJob) {
 		r.answer(j.in, j.m)
 		return
 	}
-	room := j.m.Room
-	if room == nil {
-		room = make([]byte, 0, firstPageBytes)
+	if j.m.Room != nil {
+		j.done(r.read(j.ctx, j.m, j.m.Room[:0]))
+		return
 	}
-	j.done(r.read(j.ctx, j.m, room[:0]))
+	buf := buffers.Get().(*[]byte) // a page that grew from nothing would leave four times its size as garbage
+	reply, err := r.read(j.ctx, j.m, (*buf)[:0])
+	if err == nil {
+		keepGrown(buf, reply.Page)
+		reply.Page = bytes.Clone(reply.Page)
+	}
+	buffers.Put(buf)
+	j.done(reply, err)
 }
 
 // enqueue hands a remote read to a reader, or sheds it.
@@ -202,20 +210,22 @@ func (r *Replica) answer(in *rpc.Inbound, m *coordinator.ReadMessage) {
 	} else {
 		reply.Events = m.Trace.Bytes()
 		coordinator.EncodeReadReply(reply, func(body []byte) { in.Reply(body, nil) })
-		if cap(reply.Page) > cap(*buf) && cap(reply.Page) <= maxPooled {
-			*buf = reply.Page[:0]
-		}
+		keepGrown(buf, reply.Page)
 	}
 	buffers.Put(buf)
 }
-
-// firstPageBytes is the room that an own read's page begins with: a small row's page needs no other.
-const firstPageBytes = 256
 
 // maxPooled is the largest page buffer kept for reuse, in bytes: well over a full page, which ends behind the row that takes it over 1 MiB.
 const maxPooled = 2 << 20
 
 var buffers = sync.Pool{New: func() any { return new([]byte) }}
+
+// keepGrown lets a buffer be the page that has outgrown it.
+func keepGrown(buf *[]byte, page []byte) {
+	if cap(page) > cap(*buf) && cap(page) <= maxPooled {
+		*buf = page[:0]
+	}
+}
 
 // admit makes sure that what the request depends on is applied here, and takes the sender's clock into account.
 func (r *Replica) admit(from rpc.Peer, until time.Time, f *coordinator.Fence, next func(error)) {

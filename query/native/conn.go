@@ -56,6 +56,9 @@ type conn struct {
 // errHangUp ends a connection once its answers are out: the client has been told why.
 var errHangUp = errors.New("protocol error answered")
 
+// errBacklog refuses a request that would wait too long.
+var errBacklog = wire.Errorf(wire.CodeOverloaded, "overloaded: more requests come than the node ends, and this connection has its part of them waiting; nothing was done, try again later")
+
 // errClientGone is why requests of a lost connection are cancelled.
 var errClientGone = errors.New("the client is gone")
 
@@ -152,7 +155,11 @@ func (c *conn) submit() {
 	if c.server.starter != nil {
 		admitted = c.start(admitted)
 	}
-	c.server.pool.submit(c, admitted)
+	for _, r := range c.server.pool.submit(c, admitted) {
+		c.server.stats.overloaded.Add(1)
+		r.fail(errBacklog)
+		c.server.pool.done(r)
+	}
 	clear(c.burst)
 	c.burst = c.burst[:0]
 }

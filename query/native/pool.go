@@ -29,6 +29,7 @@ type pool struct {
 		queued  int  // requests queued or running, of all connections
 		bytes   int  // of their bodies
 		closed  bool
+		backlog backlog
 	}
 }
 
@@ -46,10 +47,12 @@ type lane struct {
 type worker struct{ wake chan struct{} }
 
 func newPool(o Options) *pool {
-	return &pool{
+	p := &pool{
 		maxWorkers: o.MaxWorkers, maxQueued: o.MaxQueued, maxQueuedBytes: o.MaxQueuedBytes, maxPendingBytes: o.MaxPendingBytes,
 		maxInFlight: o.MaxInFlight, maxConnBytes: o.MaxConnBytes,
 	}
+	p.mu.backlog.timeout = o.QueueTimeout
+	return p
 }
 
 // modestPart: the last quarter of the server's bytes is for connections that hold no more than this part of them.
@@ -75,10 +78,10 @@ func (p *pool) admit(c *conn, burst []*request) (admitted, shed []*request) {
 	return burst, nil
 }
 
-// submit queues requests that were admitted.
-func (p *pool) submit(c *conn, burst []*request) {
+// submit queues requests that were admitted, and gives those that would wait too long. They are still counted as in flight.
+func (p *pool) submit(c *conn, burst []*request) (shed []*request) {
 	if len(burst) == 0 {
-		return
+		return nil
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -86,12 +89,17 @@ func (p *pool) submit(c *conn, burst []*request) {
 	if p.mu.queued > p.maxWorkers {
 		now = time.Now()
 	}
-	for _, r := range burst {
+	for i, r := range burst {
+		if p.mu.backlog.full(c.lane.queue.len(), p.mu.ready.len()) {
+			shed = burst[i:]
+			break
+		}
 		r.arrived = now
 		c.lane.queue.push(r)
 	}
 	p.makeReady(c)
 	p.wakeOne()
+	return shed
 }
 
 // done accounts for a request that no worker ran.
@@ -174,9 +182,11 @@ func (p *pool) pop() *request {
 		r, _ := c.lane.queue.take()
 		p.makeReady(c)
 		if r != nil {
+			r.late = p.mu.backlog.late(r.arrived)
 			return r
 		}
 	}
+	p.mu.backlog.standing = false
 	return nil
 }
 

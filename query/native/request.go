@@ -19,6 +19,7 @@ type request struct {
 	header  wire.Header
 	body    []byte
 	arrived time.Time // zero when there was a worker for it at once
+	late    bool      // it has waited too long to be run
 
 	session query.Session // a copy: USE may replace the connection's meanwhile
 	params  query.Params
@@ -69,7 +70,7 @@ func (r *request) run() {
 		return // nobody is there to read the answer
 	}
 	c.server.stats.requests.Add(1)
-	if !r.arrived.IsZero() && time.Since(r.arrived) > c.server.o.QueueTimeout {
+	if r.late {
 		c.server.stats.overloaded.Add(1)
 		r.fail(wire.Errorf(wire.CodeOverloaded, "overloaded: the request waited longer than %v and was not run", c.server.o.QueueTimeout))
 		return

@@ -113,7 +113,8 @@ func (r *Relation) match(env *Env) (bool, error) {
 	case cql.Like:
 		return r.like(env, values[0])
 	}
-	want, err := r.Operand.eval(env, r.Columns)
+	var room [len(fixed)][]byte
+	want, err := r.Operand.evalInto(room[:], env, r.Columns)
 	if err != nil {
 		return false, err
 	}

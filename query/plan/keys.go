@@ -33,8 +33,17 @@ func value(env *Env, x *Expr, col *schema.Column) ([]byte, error) {
 
 // eval gives the operand's values, one a column.
 func (o *Operand) eval(env *Env, cols []*schema.Column) ([][]byte, error) {
+	return o.evalInto(nil, env, cols)
+}
+
+// evalInto is eval with room for the values: a filter asks for each row.
+func (o *Operand) evalInto(room [][]byte, env *Env, cols []*schema.Column) ([][]byte, error) {
 	if o.Whole == nil {
-		out := make([][]byte, len(o.Parts))
+		out := room[:0]
+		if cap(out) < len(o.Parts) {
+			out = make([][]byte, len(o.Parts))
+		}
+		out = out[:len(o.Parts)]
 		for i, x := range o.Parts {
 			v, err := value(env, x, cols[i])
 			if err != nil {

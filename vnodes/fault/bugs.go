@@ -46,6 +46,7 @@ var Bugs = []Bug{
 	{"metalog/entry-applied-twice", "an entry that was decided twice takes effect twice"},
 	{"metalog/founds-by-a-minority", "a node founds a cluster with its own vote alone, whoever else is on the --join list"},
 	{"metalog/vote-only-in-memory", "a vote leaves before it is stored"},
+	{"native/standing-queue-is-filled", "requests are queued though those before them waited out their time"},
 	{"node/copies-of-a-called-off-move-count", "what a node copied of a move that was called off counts when the move begins again"},
 	{"node/hint-sent-to-former-owner", "a hint goes to the node it was kept for, whether that owns the partition still or not"},
 	{"node/joiner-copies-a-quorum", "a joining node copies a quorum of a range's owners, whoever gives it up"},
