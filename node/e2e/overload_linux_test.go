@@ -39,7 +39,11 @@ func (f *flooded) note(err error, took time.Duration, inTime bool) {
 	}
 }
 
-const floodLasts = 10 * time.Second
+const floodLasts, floodPairs = 10 * time.Second, 3
+
+// floodRun is how many requests at a rate go over one connection before the next has its turn, so that they share a system call. With one each the sender takes a
+// sixth of two cores, and that from the node whose goodput is measured.
+const floodRun = 32
 
 // flood sends a statement with a random key at a rate, whatever is answered; at a rate below 0 it keeps so many in flight.
 func flood(t *testing.T, clients []*wire.Client, st *wire.Prepared, rate int, more ...[]byte) *flooded {
@@ -63,7 +67,11 @@ func flood(t *testing.T, clients []*wire.Client, st *wire.Prepared, rate int, mo
 			all.Done()
 		}
 		p := wire.Params{Consistency: 1, Values: append([][]byte{endian.BigEndian.AppendUint32(nil, rand.Uint32())}, more...)}
-		if err := clients[i%len(clients)].Send(&wire.Execute{ID: st.ID, Params: p}, done); err != nil {
+		turn := i
+		if rate > 0 {
+			turn /= floodRun
+		}
+		if err := clients[turn%len(clients)].Send(&wire.Execute{ID: st.ID, Params: p}, done); err != nil {
 			done(wire.Response{}, err)
 		}
 	}
@@ -86,39 +94,82 @@ func peakMiB(t *testing.T, n *proc.Node) (size int) {
 
 // TestRow31Overload offers a node that is told of 512 MB ten times what it takes: reads that cost it much more than the client beside it, then writes to a slow disk.
 func TestRow31Overload(t *testing.T) {
-	campaignOnly(t, time.Minute)
+	campaignOnly(t, 2*time.Minute)
 	t.Setenv("GOMEMLIMIT", "512MiB")
 	began, n := begins(), startCluster(t, 1).Nodes[0]
-	clients := make([]*wire.Client, 65)
-	for i := range clients {
-		clients[i] = dial(t, n)
-	}
-	exec1(t, clients[0], "CREATE KEYSPACE k"+strings.Replace(simpleRF3, "3", "1", 1), "CREATE TABLE k.t (k int, c int, v int, b blob, PRIMARY KEY (k, c))")
-	csv := []byte("k,c,v\n")
-	for i := range 3000 {
-		csv = fmt.Appendf(csv, "0,%d,%d\n", i, i)
-	}
-	loadRows(t, n, "k.t", string(csv))
-	tenfold := func(cql string, saturating int, more ...[]byte) string {
-		st, err := clients[0].Prepare(deadline(t, wait), cql)
-		if err != nil {
-			t.Fatal(err)
-		}
-		peak, beside := flood(t, clients[1:], st, -saturating, more...).good, make(chan *flooded)
-		go func() { beside <- flood(t, clients[:1], st, 5, more...) }()
-		f, modest := flood(t, clients[1:], st, 10*peak/int(floodLasts.Seconds()), more...), <-beside
-		soon := append(f.refused, 0)[len(f.refused)*99/100]
-		if f.good < peak*8/10 || soon > time.Second || f.failed > f.good/100 || len(modest.refused) > modest.good/10 {
-			t.Errorf("%s: beyond FAULTS.md's figures", cql)
-		}
-		return fmt.Sprintf("goodput %d%% of %d; %d OVERLOADED, p99 after %.0f ms; %d failed, %d pushed back; of a modest client's 50, %d refused", 100*f.good/peak, peak, len(f.refused), ms(soon),
-			f.failed, f.unsent, len(modest.refused))
-	}
-	reads := tenfold("SELECT c FROM k.t WHERE k = 0 AND v = ? ALLOW FILTERING", 64)
+	clients := toFlood(t, func() *wire.Client { return dial(t, n) })
+	reads, readsHeld := tenfold(t, clients, costlyRead, 64)
 	defer slowSyncs(t, n, 100*time.Millisecond)()
-	writes := tenfold("INSERT INTO k.t (k, c, b) VALUES (?, 0, ?)", 1024, make([]byte, 8<<10))
+	writes, writesHeld := tenfold(t, clients, "INSERT INTO nodedb_flood.t (k, c, b) VALUES (?, 0, ?)", 1024, make([]byte, 8<<10))
+	if !readsHeld || !writesHeld {
+		t.Error("beyond FAULTS.md's figures")
+	}
 	if peakMiB(t, n) > 512 {
 		t.Error("too much memory")
 	}
 	report(t, 31, began, "reads: %s; writes: %s; %d MiB at most", reads, writes, peakMiB(t, n))
+}
+
+// TestOverloadPeer prints what the same reads do to Cassandra, once it is warm.
+func TestOverloadPeer(t *testing.T) {
+	if *peer == "" {
+		t.Skip("run it with -peer ADDRESS")
+	}
+	clients := toFlood(t, func() *wire.Client { return dialApp(t, *peer) })
+	for range 3 {
+		flood(t, clients, prepare(t, clients[0], costlyRead), -64)
+	}
+	reads, _ := tenfold(t, clients, costlyRead, 64)
+	t.Log("reads:", reads)
+	exec1(t, clients[0], "DROP KEYSPACE nodedb_flood")
+}
+
+const costlyRead = "SELECT c FROM nodedb_flood.t WHERE k = 0 AND v = ? ALLOW FILTERING"
+
+// toFlood makes the connections, and the table.
+func toFlood(t *testing.T, connect func() *wire.Client) []*wire.Client {
+	clients := make([]*wire.Client, 65)
+	for i := range clients {
+		clients[i] = connect()
+	}
+	exec1(t, clients[0], "CREATE KEYSPACE nodedb_flood"+strings.Replace(simpleRF3, "3", "1", 1), "CREATE TABLE nodedb_flood.t (k int, c int, v int, b blob, PRIMARY KEY (k, c))")
+	for part := range 30 {
+		batch := []byte("BEGIN UNLOGGED BATCH ")
+		for i := part * 100; i < (part+1)*100; i++ {
+			batch = fmt.Appendf(batch, "INSERT INTO nodedb_flood.t (k, c, v) VALUES (0, %d, %d);", i, i)
+		}
+		exec1(t, clients[0], string(batch)+" APPLY BATCH")
+	}
+	return clients
+}
+
+func prepare(t *testing.T, c *wire.Client, cql string) *wire.Prepared {
+	st, err := c.Prepare(deadline(t, wait), cql)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return st
+}
+
+// tenfold finds the peak with so many in flight, then offers ten times that; the first client asks for little meanwhile. The machine's speed changes by a fifth
+// from one flood to the next, so the goodput that counts is the median of some such pairs. All else holds for each.
+func tenfold(t *testing.T, clients []*wire.Client, cql string, saturating int, more ...[]byte) (figures string, held bool) {
+	st := prepare(t, clients[0], cql)
+	var goodput [floodPairs]int
+	var peak, refused, failed, unsent, modestRefused int
+	var slowest time.Duration
+	held = true
+	for i := range goodput {
+		peak = flood(t, clients[1:], st, -saturating, more...).good
+		beside := make(chan *flooded)
+		go func() { beside <- flood(t, clients[:1], st, 5, more...) }()
+		f, modest := flood(t, clients[1:], st, 10*peak/int(floodLasts.Seconds()), more...), <-beside
+		goodput[i], slowest = 100*f.good/peak, max(slowest, append(f.refused, 0)[len(f.refused)*99/100])
+		refused, failed, unsent, modestRefused = refused+len(f.refused), failed+f.failed+modest.failed, unsent+f.unsent, modestRefused+len(modest.refused)
+		held = held && f.failed <= f.good/100 && len(modest.refused) <= modest.good/10
+	}
+	slices.Sort(goodput[:])
+	figures = fmt.Sprintf("goodput %v%% of %d a second; %d OVERLOADED, p99 after %.0f ms; %d failed, %d pushed back; of a modest client's %d, %d refused", goodput, peak/int(floodLasts.Seconds()),
+		refused, ms(slowest), failed, unsent, 50*floodPairs, modestRefused)
+	return figures, held && goodput[floodPairs/2] >= 80 && slowest <= time.Second
 }
