@@ -78,7 +78,8 @@ func aroundJoin(r *rand.Rand, c *conf, joiner int) *fault {
 func (w *world) join(f *fault) {
 	m, begun, met := w.machines[f.who[0]-1], time.Now(), false
 	m.turnOn()
-	for time.Since(begun) < f.last {
+	// A replacement counts whenever it begins, as a removal does: the old machine is gone from the start.
+	for time.Since(begun) < f.last || f.kind == kindReplace && !met && time.Since(begun) < f.last+moveBound {
 		time.Sleep(poll)
 		if l := m.alive(); l != nil && l.running() != nil {
 			joins, joined := l.joins()
