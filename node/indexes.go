@@ -28,6 +28,22 @@ func indexesOf(t *schema.Table) (list []storage.Index) {
 	return list
 }
 
+// kindOf says how storage keeps a table. Pebble has neither LZ4 nor Deflate: its default stands in for the one, Zstd for the other.
+func kindOf(t *schema.Table) storage.TableKind {
+	if t.Options.Memory {
+		return storage.InMemory
+	}
+	switch t.Options.Compressor() {
+	case "", "NoopCompressor":
+		return storage.Uncompressed
+	case "SnappyCompressor":
+		return storage.Snappy
+	case "ZstdCompressor", "DeflateCompressor":
+		return storage.Zstd
+	}
+	return storage.OnDisk
+}
+
 // Built is for system.built_views.
 func (c *cluster) Built(view row.StorageID) bool { return c.store.Built(view) }
 

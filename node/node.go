@@ -370,10 +370,7 @@ func (n *Node) applied(st *metalog.State, target schema.Target) {
 	tables, indexes := map[row.StorageID]storage.TableKind{}, []storage.Index(nil)
 	for _, ks := range st.Catalog.Keyspaces {
 		for _, t := range ks.Tables {
-			tables[t.Storage] = storage.OnDisk
-			if t.Options.Memory {
-				tables[t.Storage] = storage.InMemory
-			}
+			tables[t.Storage] = kindOf(t)
 			indexes = append(indexes, indexesOf(t)...)
 		}
 	}

@@ -157,6 +157,14 @@ const disabledCompression = `{"enabled":"false"}`
 // defaultChunk is chunk_length_in_kb where it isn't given.
 const defaultChunk = "16"
 
+// Compressor is the class of the table's compression without its package, as "LZ4Compressor"; "" where it is not enabled.
+func (o *TableOptions) Compressor() string {
+	if _, given := o.Extra["compression"]; !given {
+		return "LZ4Compressor" // nothing to decode: this is asked of every table at every change of metadata
+	}
+	return strings.TrimPrefix(o.Map("compression")["class"], compressPackage)
+}
+
 // readCompression writes the class's name in full and fills in the length of chunks.
 func readCompression(name, value string) (string, error) {
 	m, err := decodeMap(name, value)

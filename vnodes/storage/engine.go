@@ -120,6 +120,8 @@ type Engine struct {
 	rows     *rowCache // nil: none
 	sketches sketches
 
+	compression compression
+
 	log       atomic.Pointer[logState] // the newest log
 	witnessed atomic.Int64             // what the last witness said (logtail.go)
 	manifest  manifestWitness
@@ -165,6 +167,7 @@ func Open(o Options) (*Engine, error) {
 	e.mu.snapshots = make(map[*Snapshot]struct{})
 	e.doubt.wake = make(chan struct{}, 1)
 	e.hot.large.queue = make(chan hotKey, maxLarge)
+	e.compression.look = make(chan struct{}, 1)
 	e.pace.look = make(chan struct{}, 1)
 	e.counts.stalls = o.Metrics.Counter("nodedb_storage_write_stalls_total", "Times that writes waited for flushes or compactions.")
 	if err := e.open(&o); err != nil {
@@ -177,6 +180,7 @@ func Open(o Options) (*Engine, error) {
 	e.background.Go(e.waitForSyncs)
 	e.background.Go(e.settleDoubts)
 	e.background.Go(e.dropTables)
+	e.background.Go(e.recompressTables)
 	e.background.Go(e.buildIndexes)
 	e.background.Go(e.sweepEntries)
 	e.background.Go(e.collapseLargeKeys)

@@ -72,15 +72,8 @@ func (e *Engine) compactRested() {
 	if err != nil || len(levels[0]) == 0 {
 		return
 	}
-	ctx, cancel := context.WithCancel(context.Background())
+	ctx, cancel := e.untilStop()
 	defer cancel()
-	e.background.Go(func() {
-		select {
-		case <-e.stop:
-			cancel()
-		case <-ctx.Done():
-		}
-	})
 	for id := range e.tables.Load().kinds {
 		fresh := bytesOf(id, levels[0])
 		if fresh == 0 {
@@ -94,6 +87,19 @@ func (e *Engine) compactRested() {
 			return // the engine closes, or the disk fails; it is a courtesy
 		}
 	}
+}
+
+// untilStop gives background work a context that ends with the engine.
+func (e *Engine) untilStop() (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(context.Background())
+	e.background.Go(func() {
+		select {
+		case <-e.stop:
+			cancel()
+		case <-ctx.Done():
+		}
+	})
+	return ctx, cancel
 }
 
 // bytesOf is what those files take that hold nothing but a table.

@@ -105,12 +105,10 @@ func (e *Engine) pebbleOptions(o *Options, fs vfs.FS) *pebble.Options {
 		p.Levels[i].IndexBlockSize = indexBlockBytes
 		p.Levels[i].FilterPolicy = bloom.FilterPolicy(bloomBits)
 	}
-	p.ApplyCompressionSettings(func() pebble.DBCompressionSettings { return pebble.DBCompressionBalanced })
+	p.ApplyCompressionSettings(e.compression.settings)
 	// Rows of one partition share their prefix, yet are no versions of one another: values stay beside their keys.
 	p.Experimental.SpanPolicyFunc = func(start []byte) (_ pebble.SpanPolicy, end []byte, _ error) {
-		if tables, _ := tableSpan(1); bytes.Compare(start, tables) < 0 {
-			end = tables // system entries have files of their own: damage to rows can be mended, to votes not
-		}
+		end = e.compression.span(e.tables.Load(), start)
 		return pebble.SpanPolicy{DisableValueSeparationBySuffix: true, ValueStoragePolicy: pebble.ValueStorageLowReadLatency}, end, nil
 	}
 	p.Experimental.L0CompactionConcurrency = 4
@@ -140,8 +138,8 @@ func (e *Engine) eventListener() *pebble.EventListener {
 		},
 		WALCreated:    func(pebble.WALCreateInfo) { e.logCreated() },
 		FlushBegin:    func(pebble.FlushInfo) { e.doubt.flushBegins() },
-		FlushEnd:      func(pebble.FlushInfo) { e.pace.changed() },
-		CompactionEnd: func(pebble.CompactionInfo) { e.pace.changed() },
+		FlushEnd:      func(pebble.FlushInfo) { e.compression.ended(); e.pace.changed() },
+		CompactionEnd: func(pebble.CompactionInfo) { e.compression.ended(); e.pace.changed() },
 		WriteStallBegin: func(info pebble.WriteStallBeginInfo) {
 			e.counts.stalls.Inc()
 			e.logger.Debug("storage: writes wait", "reason", info.Reason)

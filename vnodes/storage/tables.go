@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/sstable/block"
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/fault"
@@ -25,6 +26,12 @@ const (
 	OnDisk TableKind = iota
 	// InMemory keeps rows in a btree: empty after a restart.
 	InMemory
+	// Uncompressed is OnDisk without a codec. A table may change between the kinds on disk.
+	Uncompressed
+	// Snappy is OnDisk with that codec on all levels.
+	Snappy
+	// Zstd is OnDisk with that codec, at its level 3, on all levels.
+	Zstd
 )
 
 // table is one storage id.
@@ -48,6 +55,9 @@ type tableSet struct {
 	kinds   map[row.StorageID]*table
 	indexes map[row.StorageID]*index // of tables on disk, by their own ids
 	highest row.StorageID
+
+	codecs map[row.StorageID]*block.CompressionProfile // of the tables and indexes that have their own
+	coded  []row.StorageID                             // those, ascending
 }
 
 // find gives a table, or ErrDropped.
@@ -97,9 +107,11 @@ func (e *Engine) SetTables(tables map[row.StorageID]TableKind, highest row.Stora
 		next.kinds[id] = t
 	}
 	e.setIndexes(old, next, indexes)
+	next.setCodecs(tables)
 	e.tables.Store(next)
+	e.compression.follow(old, next)
 	e.sketches.keep(next)
-	for _, look := range []chan struct{}{e.drop, e.build} {
+	for _, look := range []chan struct{}{e.drop, e.build, e.compression.look} {
 		select {
 		case look <- struct{}{}:
 		default: // who listens has yet to look, and will see this set

@@ -1,0 +1,181 @@
+package storage
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"maps"
+	"runtime"
+	"slices"
+	"sync"
+
+	"github.com/cespare/xxhash/v2"
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/sstable/block"
+
+	"github.com/nodedb/nodedb/vnodes/row"
+)
+
+// codecs are those of the kinds that have one of their own. Files of the other tables have their level's.
+var codecs = map[TableKind]*block.CompressionProfile{Uncompressed: block.NoCompression, Snappy: block.SnappyCompression, Zstd: block.ZstdCompression}
+
+// recompressFiles are written anew at a time: so much room is needed beside them.
+const recompressFiles = 8
+
+// compression gives each file the codec of its table.
+//
+// Pebble asks for a span's policy with its first key, and then, on the same goroutine and without a key, for the codec of each file of the span. So the
+// first answer leaves the codec under the goroutine's name for the second, until the flush or compaction ends. Each block names its codec: if Pebble
+// ever asks otherwise, files have another size, and TestCompressionByTable fails; nothing is lost.
+type compression struct {
+	writing sync.Map      // goroutine -> *block.CompressionProfile
+	look    chan struct{} // asks recompressTables to look, capacity 1
+	altered sync.Map      // row.StorageID of tables whose files may have another codec
+}
+
+// goroutine names the caller's: its stack begins "goroutine 12 [".
+func goroutine() string {
+	var buf [32]byte
+	name, _, _ := bytes.Cut(buf[:runtime.Stack(buf[:], false)], []byte("["))
+	return string(name)
+}
+
+// setCodecs gives tables, and their indexes, the codecs of their kinds.
+func (s *tableSet) setCodecs(kinds map[row.StorageID]TableKind) {
+	s.codecs = map[row.StorageID]*block.CompressionProfile{}
+	for id, kind := range kinds {
+		if codec := codecs[kind]; codec != nil {
+			s.codecs[id] = codec
+		}
+	}
+	for id, x := range s.indexes {
+		if codec := s.codecs[x.Table]; codec != nil {
+			s.codecs[id] = codec
+		}
+	}
+	s.coded = slices.Sorted(maps.Keys(s.codecs))
+}
+
+// span begins files at a key, and gives the key at which they have to end; nil: none. Tables with their level's codec share files.
+func (c *compression) span(s *tableSet, start []byte) (end []byte) {
+	var padded [storageBytes]byte // Pebble shortens keys that it splits at
+	copy(padded[:], start)
+	id := tableOf(padded[:])
+	if lower, upper := tableSpan(id); s.codecs[id] != nil && bytes.Compare(start, lower) >= 0 {
+		c.writing.Store(goroutine(), s.codecs[id])
+		return upper
+	}
+	c.ended()
+	if id == 0 {
+		end, _ = tableSpan(1) // system entries have files of their own: damage to rows can be mended, to votes not
+	} else if next, _ := slices.BinarySearch(s.coded, id); next < len(s.coded) {
+		end, _ = tableSpan(s.coded[next])
+	}
+	return end
+}
+
+// settings are those of the file that the caller begins.
+func (c *compression) settings() pebble.DBCompressionSettings {
+	if codec, ok := c.writing.Load(goroutine()); ok {
+		return pebble.UniformDBCompressionSettings(codec.(*block.CompressionProfile))
+	}
+	return pebble.DBCompressionBalanced
+}
+
+// ended is told that the caller writes no more files of its span.
+func (c *compression) ended() { c.writing.Delete(goroutine()) }
+
+// follow notes the tables that have another codec than before. At a start that is each with one of its own.
+func (c *compression) follow(old, next *tableSet) {
+	for id := range next.kinds {
+		if old.codecs[id] != next.codecs[id] {
+			c.altered.Store(id, nil)
+		}
+	}
+}
+
+// recompressTables has the files of altered tables written anew, whenever SetTables asks.
+func (e *Engine) recompressTables() {
+	ctx, cancel := e.untilStop()
+	defer cancel()
+	for {
+		select {
+		case <-e.stop:
+			return
+		case <-e.compression.look:
+		}
+		e.compression.altered.Range(func(id, _ any) bool {
+			e.compression.altered.Delete(id)
+			if err := e.recompress(ctx, id.(row.StorageID)); err != nil && !e.closing.Load() && e.failed.Load() == nil {
+				e.logger.Warn("storage: files keep their compression until they are compacted", "storage_id", id, "err", err)
+			}
+			return ctx.Err() == nil
+		})
+	}
+}
+
+// recompress goes through a table once. Pebble compacts no file that nothing lies above, so a key of each is written again as it is.
+func (e *Engine) recompress(ctx context.Context, id row.StorageID) error {
+	stale, err := e.staleFiles(id)
+	if err != nil {
+		return err
+	}
+	for some := range slices.Chunk(stale, recompressFiles) {
+		if err := e.space.admit(); err != nil {
+			return err
+		}
+		end := some[0].End
+		for _, span := range some {
+			if err := e.touch(span); err != nil {
+				return err
+			}
+			if bytes.Compare(span.End, end) > 0 {
+				end = span.End
+			}
+		}
+		if err := e.db.Compact(ctx, some[0].Start, end, false); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// staleFiles gives the table's part of each file that has another codec than the table, by their first keys.
+func (e *Engine) staleFiles(id row.StorageID) (spans []pebble.KeyRange, err error) {
+	lower, upper := tableSpan(id)
+	levels, err := e.db.SSTables(pebble.WithKeyRangeFilter(lower, upper), pebble.WithProperties())
+	want := e.tables.Load().codecs[id]
+	for _, f := range slices.Concat(levels...) {
+		has := block.CompressionProfileByName(f.Properties.CompressionName)
+		if has == want || want == nil && !slices.Contains(slices.Collect(maps.Values(codecs)), has) {
+			continue
+		}
+		span := pebble.KeyRange{Start: lower, End: upper}
+		if bytes.Compare(f.Smallest.UserKey, lower) > 0 {
+			span.Start = f.Smallest.UserKey
+		}
+		if bytes.Compare(f.Largest.UserKey, upper) < 0 {
+			span.End = append(bytes.Clone(f.Largest.UserKey), 0)
+		}
+		spans = append(spans, span)
+	}
+	slices.SortFunc(spans, func(a, b pebble.KeyRange) int { return bytes.Compare(a.Start, b.Start) })
+	return spans, err
+}
+
+// touch collapses the first key of a span.
+func (e *Engine) touch(span pebble.KeyRange) error {
+	if err := e.enter(); err != nil {
+		return err
+	}
+	defer e.leave()
+	it, err := e.db.NewIter(&pebble.IterOptions{LowerBound: span.Start, UpperBound: span.End})
+	if err != nil {
+		return err
+	}
+	if it.First() {
+		token, _, _ := parseKey(nil, it.Key())
+		e.collapse(&hotKey{hash: xxhash.Sum64(it.Key()), slot: doubtSlot(tableOf(it.Key()), token), key: it.Key()})
+	}
+	return errors.Join(it.Error(), it.Close())
+}
