@@ -209,6 +209,9 @@ func (e *Engine) commit(w *write, ms []row.Mutation, done func(error)) {
 	if f := e.hot.large.following.Load(); f != nil && err == nil && w.batch != nil {
 		f.follow(w.batch, &w.stripes)
 	}
+	if err == nil && w.batch != nil && e.sweeps.Load() > 0 {
+		w.tables.followRuns(w.batch, ms)
+	}
 	e.hot.unlockShared(&w.stripes)
 	if err != nil {
 		e.order.RUnlock()

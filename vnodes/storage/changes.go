@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -45,6 +46,7 @@ func (e *Engine) Changed(id row.StorageID, since uint64, in vnodes.Range) (token
 func (s *tableSet) noteChanges(ms []row.Mutation) {
 	for i := range ms {
 		t := s.kinds[ms[i].Storage]
+		t.version.raise(ms[i].Token)
 		if c := t.changes.Load(); c != nil {
 			c.Lock()
 			if len(c.tokens) == 2*maxChanges {
@@ -58,6 +60,9 @@ func (s *tableSet) noteChanges(ms []row.Mutation) {
 
 // forgetChanges follows whatever changes live rows otherwise than by mutations.
 func (t *table) forgetChanges() {
+	if !fault.Planted("storage/version-misses-files") {
+		t.version.raiseAll()
+	}
 	if c := t.changes.Load(); c != nil {
 		c.Lock()
 		defer c.Unlock()

@@ -80,7 +80,7 @@ type Options struct {
 //     Only a hot key is read, once in hotWrites writes, to shorten its chain (hot.go).
 //  3. Whoever rewrites content under a key (hot.go's collapse, DeleteRange) holds the key's stripe exclusively from its read until its write is
 //     visible; plain writers hold it shared until theirs is. Where the read takes long (large.go), writers leave a copy of what they write instead, and the
-//     stripe is held from when the copies are taken.
+//     stripe is held from when the copies are taken; or they say what they wrote, and that is spared (run.go).
 //  4. After the first failed sync or vital write nothing reaches the disk any more and nothing is acknowledged (guardfs.go).
 //  5. A read shows only what is durable, as the mode has it: what a crash could take back, it waits for (indoubt.go).
 //  6. What the row cache gives is what a read would give, without what is not synced yet; a write is in it before the write is acknowledged, and before
@@ -112,6 +112,7 @@ type Engine struct {
 
 	tables   atomic.Pointer[tableSet]
 	hot      hotKeys
+	sweeps   atomic.Int32 // under way: only then do writers look for runs (run.go)
 	space    spaceGuard
 	slow     slowDisk
 	doubt    inDoubt

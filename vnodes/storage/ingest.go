@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/limits"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
@@ -236,6 +237,9 @@ func (e *Engine) ingest(id row.StorageID, paths []string) error {
 	}
 	if !t.takesFiles() {
 		return errIndexed
+	}
+	if r := t.run.Load(); r != nil && !fault.Planted("storage/run-takes-new-files") {
+		r.wrote(r.from)
 	}
 	// A compaction may merge the files before they are published, and hide what they were merged with (published.go). None merges across a snapshot.
 	before := e.db.NewSnapshot()

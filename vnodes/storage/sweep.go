@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -35,8 +36,12 @@ type Census struct {
 
 // Hide has reads of a table leave out what is purged, whether a sweep has passed or not: replicas answer alike.
 func (e *Engine) Hide(id row.StorageID, p row.Purge) {
-	if t := e.tables.Load().kinds[id]; t != nil {
-		t.purge.Store(&p)
+	t := e.tables.Load().kinds[id]
+	if t == nil {
+		return
+	}
+	if was := t.purge.Swap(&p); was == nil || was.Horizon != p.Horizon || !slices.Equal(was.Dropped, p.Dropped) || len(was.Loose) != len(p.Loose) {
+		t.version.raiseAll()
 	}
 }
 
@@ -55,6 +60,9 @@ type sweep struct {
 	headerKey []byte      // of the partition under the cursor; nil: it has no header
 	header    *row.Header // under headerKey
 	doomed    []doomedKey
+
+	short   []byte // no run worth a range deletion begins below
+	longest *run   // of those that were deleted; nil: none was
 }
 
 // doomedKey has something to lose.
@@ -72,22 +80,26 @@ func (e *Engine) Sweep(ctx context.Context, id row.StorageID, p row.Purge, now i
 	defer e.leave()
 	lower, upper := tableSpan(id)
 	s := sweep{e: e, purge: p, dead: row.Purge{Horizon: now, Dropped: p.Dropped}, census: Census{Due: row.Never}, from: lower}
-	for s.from != nil {
+	e.sweeps.Add(1)
+	defer e.sweeps.Add(-1)
+	for barren := true; s.from != nil; { // nothing stayed of the last step
 		var err error
 		if s.t, err = e.tables.Load().find(id); err != nil {
 			return s.census, err
 		}
-		begun, kept := time.Now(), s.census.Bytes
-		read, err := s.look(upper)
-		took := time.Since(begun)
-		if err == nil && len(s.doomed) > 0 {
-			err = s.rewrite()
+		if barren && s.t.memory == nil && bytes.Compare(s.from, s.short) >= 0 {
+			if err := s.dropRun(ctx, upper, pace); err != nil {
+				return s.census, err
+			}
 		}
-		if err != nil {
-			return s.census, e.readError(fmt.Sprintf("sweep storage id %d", id), err)
+		rows := s.census.Rows
+		if err := s.step(ctx, upper, pace); err != nil {
+			return s.census, err
 		}
-		// Only what stays is paid for by rests: else clients could delete faster than anybody sweeps.
-		if err := pace(ctx, read, min(took, took*time.Duration(s.census.Bytes-kept)/time.Duration(read+1))); err != nil {
+		barren = s.census.Rows == rows
+	}
+	if s.longest != nil {
+		if err := e.dropFiles(ctx, s.longest); err != nil {
 			return s.census, err
 		}
 	}
@@ -97,19 +109,42 @@ func (e *Engine) Sweep(ctx context.Context, id row.StorageID, p row.Purge, now i
 	return s.census, nil
 }
 
+// step looks at some keys, and rewrites them one by one.
+func (s *sweep) step(ctx context.Context, upper []byte, pace func(context.Context, int, time.Duration) error) error {
+	begun, kept := time.Now(), s.census.Bytes
+	read, err := s.look(upper)
+	took := time.Since(begun)
+	if err == nil && len(s.doomed) > 0 {
+		err = s.rewrite()
+	}
+	if err != nil {
+		return s.failed(err)
+	}
+	// Only what stays is paid for by rests: else clients could delete faster than anybody sweeps.
+	return pace(ctx, read, min(took, took*time.Duration(s.census.Bytes-kept)/time.Duration(read+1)))
+}
+
+// failed is what the caller is told of an error of the store; nil of none.
+func (s *sweep) failed(err error) error {
+	if err == nil {
+		return nil
+	}
+	return s.e.readError(fmt.Sprintf("sweep storage id %d", s.t.id), err)
+}
+
 // open makes a cursor while no write is under way, so that no flush hides a row from it (published.go): that row would outlive its header's deletion.
-func (s *sweep) open(upper []byte) (cursor, error) {
+func (s *sweep) open(from, upper []byte) (cursor, error) {
 	if s.t.memory != nil {
-		return newMemCursor(s.t.memory, s.from, upper, false), nil
+		return newMemCursor(s.t.memory, from, upper, false), nil
 	}
 	defer s.e.hot.lockAll()()
-	it, err := s.e.db.NewIter(&pebble.IterOptions{LowerBound: s.from, UpperBound: upper})
+	it, err := s.e.db.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: upper})
 	return &pebbleCursor{it}, err
 }
 
 // look is the first half of a step.
 func (s *sweep) look(upper []byte) (read int, err error) {
-	cur, err := s.open(upper)
+	cur, err := s.open(s.from, upper)
 	if err != nil {
 		return 0, err
 	}
@@ -232,6 +267,7 @@ func (s *sweep) rewrite() error {
 	if err := sweepLooked.Hit(); err != nil {
 		return err
 	}
+	defer s.t.version.raiseAll()
 	if s.t.memory != nil {
 		return s.rewriteMemory(s.t.memory)
 	}

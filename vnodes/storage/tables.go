@@ -42,6 +42,8 @@ type table struct {
 	indexes atomic.Pointer[[]*index]  // nil: it has none
 	changes atomic.Pointer[changes]   // nil: nobody has asked for them
 	purge   atomic.Pointer[row.Purge] // what reads leave out; nil: nothing
+	run     atomic.Pointer[run]       // that a sweep looks at; nil: none
+	version version
 
 	// headers says that some partition may have a header, so that reads look for it; without, a read deep inside a
 	// partition is one seek. It is set before the first header is visible and read after an iterator is made.

@@ -1,0 +1,229 @@
+package storage
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/row"
+)
+
+const (
+	// runBytes of dead rows side by side are worth a range deletion, which every read near it pays for until it is compacted.
+	runBytes = 256 << 10
+	// dropWait is the longest of the waits for Pebble to drop files, each of which is twice the one before.
+	dropWait = 2 * time.Second
+)
+
+// A run is rows side by side of which a sweep leaves nothing. It goes by one range deletion, and Pebble drops the files that lie inside without reading them:
+//
+//	watch    the run is shown to writers, who note the lowest key that they write from its beginning on
+//	look     step by step, up to a row that stays, a header, or the end of a partition that has one. Each step begins when no write is under way
+//	delete   with all stripes held, up to that place or the noted key, whichever comes first. The sweep goes on there
+//
+// So each key that is deleted was seen dead, and was not written since. No header is in a run: it still goes behind its rows, and later in the log.
+type run struct {
+	from []byte
+	mu   struct {
+		sync.Mutex
+		written []byte // nil: nothing
+	}
+
+	// The sweep's own.
+	extent
+	steps []extent // where each began
+	ended bool
+	slots [doubtSlots]bool // of its partitions
+}
+
+// extent is how far a run goes, and the bytes of its keys and rows.
+type extent struct {
+	to    []byte
+	bytes int64
+}
+
+// wrote notes a key. REQUIRES: a stripe is held since before the write was visible.
+func (r *run) wrote(key []byte) {
+	if bytes.Compare(key, r.from) < 0 {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.mu.written == nil || bytes.Compare(key, r.mu.written) < 0 {
+		r.mu.written = bytes.Clone(key)
+	}
+}
+
+// follow notes what a batch writes. Keys of later tables lie behind the run's end.
+func (r *run) follow(b *pebble.Batch) {
+	for keys := b.Reader(); !fault.Planted("storage/run-takes-new-writes"); {
+		_, key, _, ok, err := keys.Next()
+		if !ok || err != nil {
+			return
+		}
+		r.wrote(key)
+	}
+}
+
+// followRuns shows a batch to the runs of its tables.
+func (s *tableSet) followRuns(b *pebble.Batch, ms []row.Mutation) {
+	var shown []*run
+	for i := range ms {
+		if r := s.kinds[ms[i].Storage].run.Load(); r != nil && !slices.Contains(shown, r) {
+			r.follow(b)
+			shown = append(shown, r)
+		}
+	}
+}
+
+// cut ends the run before what was written to it. Its bytes are then those of the steps that lie wholly before that.
+func (r *run) cut() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.mu.written == nil || bytes.Compare(r.mu.written, r.to) >= 0 {
+		return
+	}
+	for i := len(r.steps) - 1; bytes.Compare(r.to, r.mu.written) > 0; i-- {
+		r.extent = r.steps[i]
+	}
+	r.to, r.ended = r.mu.written, true
+}
+
+// dropRun deletes the run that begins where the sweep stands, if it is long enough.
+func (s *sweep) dropRun(ctx context.Context, upper []byte, pace func(context.Context, int, time.Duration) error) error {
+	r := &run{from: s.from, extent: extent{to: s.from}}
+	if !s.t.run.CompareAndSwap(nil, r) {
+		return nil // another sweep's
+	}
+	defer s.t.run.Store(nil)
+	for !r.ended {
+		before := r.bytes
+		r.steps = append(r.steps, r.extent)
+		if err := s.lookAtRun(r, upper); err != nil {
+			return s.failed(err)
+		}
+		if r.bytes > before {
+			if err := pace(ctx, int(r.bytes-before), 0); err != nil {
+				return err
+			}
+		}
+		r.cut()
+	}
+	if r.bytes < runBytes {
+		s.short = r.to
+		return nil
+	}
+	if err := sweepLooked.Hit(); err != nil {
+		return s.failed(err)
+	}
+	return s.failed(s.deleteRun(r))
+}
+
+// lookAtRun is one step.
+func (s *sweep) lookAtRun(r *run, upper []byte) (err error) {
+	cur, err := s.open(r.to, upper)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, cur.close()) }()
+	var partition []byte
+	for ok, until := cur.seekGE(r.to), r.bytes+sweepBytes; ok; ok = cur.next() {
+		key := cur.key()
+		value, err := cur.value()
+		if err != nil {
+			return err
+		}
+		if r.ended = !s.leavesNothing(key, value); r.ended || r.bytes >= until {
+			r.to = bytes.Clone(key)
+			return nil
+		}
+		token, scratch, _ := parseKey(partition[:0], key)
+		r.bytes, r.slots[doubtSlot(s.t.id, token)], partition = r.bytes+entryBytes(key, value), true, scratch
+		if len(value) > smallBytes {
+			s.e.hot.full.learn(xxhash.Sum64(key), 0)
+		}
+	}
+	r.to, r.ended = upper, true
+	return nil
+}
+
+// leavesNothing reports whether a key may be in a run.
+func (s *sweep) leavesNothing(key, value []byte) bool {
+	n, covered := splitKey(key), row.NoDeletion
+	if n == len(key) || key[n] != markerRow {
+		return n < len(key) && fault.Planted("storage/run-takes-headers")
+	}
+	if s.headerKey != nil {
+		if !bytes.HasPrefix(s.headerKey, key[:n]) {
+			return false
+		}
+		covered = s.header.Covering(key[n+1:])
+	}
+	return len(s.keptRow(value, covered)) == 0
+}
+
+// deleteRun is the end of a run that is long enough.
+func (s *sweep) deleteRun(r *run) error {
+	var slots []uint16
+	for slot, in := range r.slots {
+		if in {
+			slots = append(slots, uint16(slot))
+		}
+	}
+	e := s.e
+	unlock := e.hot.lockAll()
+	if r.cut(); r.bytes < runBytes {
+		unlock()
+		return nil
+	}
+	if f := e.hot.large.following.Load(); f != nil && tableOf(f.key) == s.t.id {
+		e.hot.large.rewrites++ // that collapse would put back what it has read
+	}
+	e.doubt.begin(slots, slots)
+	err := e.db.DeleteRange(r.from, r.to, pebble.NoSync)
+	e.doubt.end(slots)
+	s.t.version.raiseAll()
+	unlock()
+	if err = e.verdict(err); err != nil {
+		return err
+	}
+	s.from, s.census.Freed = r.to, s.census.Freed+r.bytes
+	if s.longest == nil || r.bytes > s.longest.bytes {
+		s.longest = r
+	}
+	return nil
+}
+
+// dropFiles has Pebble drop the files inside a run that was deleted, and with them those of earlier ones: a compaction would read them first. Pebble does that by itself once
+// the deletion is in a file, unless a snapshot is open; nothing tells when.
+func (e *Engine) dropFiles(ctx context.Context, r *run) error {
+	for wait := time.Millisecond; wait <= dropWait; wait *= 2 {
+		levels, err := e.db.SSTables(pebble.WithKeyRangeFilter(r.from, r.to))
+		if err != nil || !slices.ContainsFunc(slices.Concat(levels[1:]...), r.holds) {
+			return err
+		}
+		if wait == time.Millisecond {
+			if _, err := e.db.AsyncFlush(); err != nil {
+				return err
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(wait):
+		}
+	}
+	return nil
+}
+
+// holds reports whether a file lies inside the run.
+func (r *run) holds(f pebble.SSTableInfo) bool {
+	return bytes.Compare(f.Smallest.UserKey, r.from) >= 0 && bytes.Compare(f.Largest.UserKey, r.to) < 0
+}
