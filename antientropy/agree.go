@@ -4,11 +4,13 @@ import (
 	"context"
 	"time"
 
+	"github.com/nodedb/nodedb/antientropy/stream"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
-// Agree compares a range that this node owns with others, in a session that begins after the call. nil: all that any owner held then is on all.
+// Agree compares a range that this node owns with others, in a session that begins after the call and reads it all. nil: all that any owner held then is on all.
 func (r *Repairer) Agree(ctx context.Context, table row.StorageID, span vnodes.Range) error {
 	r.refresh()
 	r.mu.Lock()
@@ -20,7 +22,11 @@ func (r *Repairer) Agree(ctx context.Context, table row.StorageID, span vnodes.R
 	if err := r.await(ctx, t); err != nil {
 		return err
 	}
-	_, err := r.drive(ctx, t, nil)
+	var trusted stream.Stamps
+	if fault.Planted("antientropy/purge-trusts-stamps") {
+		trusted = r.trusted(t)
+	}
+	_, err := r.drive(ctx, t, nil, trusted)
 	return err
 }
 

@@ -35,6 +35,9 @@ type Options struct {
 	Transport rpc.Transport
 	Store     stream.Store
 	System    System
+	// Version is storage.Engine.Version, and Life names this process: another has other versions.
+	Version func(row.StorageID, vnodes.Range) (uint64, error)
+	Life    uint64
 	// Apply writes mutations on this node's own replica as the request path does; done: durably.
 	Apply func(needs, ring uint64, mutations [][]byte, done func(error))
 	// AuditEntries is storage.Engine.Audit.
@@ -108,7 +111,7 @@ type Repairer struct {
 }
 
 type stats struct {
-	sessions, agreed, failed, rows, fetched, pushed, sent, received, scanned atomic.Uint64
+	sessions, agreed, unread, failed, rows, fetched, pushed, sent, received, scanned atomic.Uint64
 }
 
 // New makes a repairer; Run starts it. It reads its records at once.
@@ -120,7 +123,7 @@ func New(o Options) (*Repairer, error) {
 	if err := r.load(); err != nil {
 		return nil, err
 	}
-	r.server = stream.NewServer(stream.ServerOptions{Store: o.Store, View: o.View, Await: o.Await, Apply: o.Apply, Pending: o.Pending,
+	r.server = stream.NewServer(stream.ServerOptions{Store: o.Store, Stamp: r.stamp, View: o.View, Await: o.Await, Apply: o.Apply, Pending: o.Pending,
 		Record: r.told, Suspect: r.Suspect, Hinted: o.Hinted, Pace: r.pace})
 	r.measure()
 	return r, nil
@@ -145,6 +148,7 @@ func (r *Repairer) measure() {
 	}{
 		{"nodedb_anti_entropy_sessions_total", "Ranges compared with their other owners, driven by this node.", &r.stats.sessions},
 		{"nodedb_anti_entropy_agreed_total", "Of those, the ones after which all owners agreed.", &r.stats.agreed},
+		{"nodedb_anti_entropy_unchanged_total", "Of those, the ones that read nothing, since no owner had changed.", &r.stats.unread},
 		{"nodedb_anti_entropy_failed_total", "Of those, the ones in which some owner could not be compared.", &r.stats.failed},
 		{"nodedb_anti_entropy_rows_total", "Rows and partition headers that differed.", &r.stats.rows},
 		{"nodedb_anti_entropy_fetched_total", "Rows and headers written here that another owner had.", &r.stats.fetched},
@@ -162,6 +166,9 @@ func (r *Repairer) count(o *stream.Outcome, compared, agreed bool) {
 	r.stats.sessions.Add(1)
 	if agreed {
 		r.stats.agreed.Add(1)
+	}
+	if o.Unread {
+		r.stats.unread.Add(1)
 	}
 	if !compared {
 		r.stats.failed.Add(1)

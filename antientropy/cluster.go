@@ -3,6 +3,7 @@ package antientropy
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -23,6 +24,7 @@ const (
 	runCancel
 	runRecords
 	runAudit
+	runStatuses // runRecords with costs
 )
 
 const (
@@ -129,12 +131,16 @@ func (r *Repairer) run(q *runRequest) (*runReply, error) {
 			p.Differences = nil // many bytes, four times a second
 		}
 		return &runReply{Progress: p}, nil
-	case runRecords:
-		all := r.Records()
+	case runRecords, runStatuses:
+		all := r.statuses()
 		all = all[min(q.After, len(all)):]
 		reply := &runReply{More: len(all) > recordsPage}
 		for i := range all[:min(len(all), recordsPage)] {
-			reply.Records = append(reply.Records, all[i].Append(nil))
+			b := all[i].append(nil)
+			if q.Op == runRecords {
+				b = b[costBytes:]
+			}
+			reply.Records = append(reply.Records, b)
 		}
 		return reply, nil
 	}
@@ -314,11 +320,11 @@ func (r *Repairer) poll(ctx context.Context, id [16]byte, follow []*follower) {
 	all.Wait()
 }
 
-// ClusterRecords gathers the records of all nodes that are up, one a range: the newest. unheard names those that did not answer.
-func (r *Repairer) ClusterRecords(ctx context.Context) (all []Record, unheard []string) {
+// ClusterRecords gathers the records of all nodes that are up, one a range: the newest, with its cost. unheard names those that did not answer.
+func (r *Repairer) ClusterRecords(ctx context.Context) (all []Status, unheard []string) {
 	view := r.View()
 	var mu sync.Mutex
-	newest := map[taskKey]Record{}
+	newest := map[taskKey]Status{}
 	var each sync.WaitGroup
 	for _, n := range view.Ring.Nodes() {
 		each.Go(func() {
@@ -330,7 +336,7 @@ func (r *Repairer) ClusterRecords(ctx context.Context) (all []Record, unheard []
 			}
 			for _, rec := range records {
 				k := taskKey{rec.Table, rec.Range.Start}
-				if old, ok := newest[k]; !ok || old.Compared.Before(rec.Compared) {
+				if old, ok := newest[k]; !ok || cmp.Or(old.Compared.Compare(rec.Compared), old.Read.Compare(rec.Read)) < 0 {
 					newest[k] = rec
 				}
 			}
@@ -340,22 +346,29 @@ func (r *Repairer) ClusterRecords(ctx context.Context) (all []Record, unheard []
 	for _, rec := range newest {
 		all = append(all, rec)
 	}
-	sortRecords(all)
+	sortStatuses(all)
 	slices.Sort(unheard)
 	return all, unheard
 }
 
-func (r *Repairer) recordsOf(ctx context.Context, n *vnodes.Node) (all []Record, err error) {
+func (r *Repairer) recordsOf(ctx context.Context, n *vnodes.Node) (all []Status, err error) {
 	if !r.Alive(n.ID) {
 		return nil, fmt.Errorf("the node is down")
 	}
-	for {
-		reply, err := r.ask(ctx, n, runRequest{Op: runRecords, After: len(all)})
+	for op := runStatuses; ; {
+		reply, err := r.ask(ctx, n, runRequest{Op: op, After: len(all)})
+		if re := (*rpc.RemoteError)(nil); op == runStatuses && errors.As(err, &re) && re.Code == rpc.CodeInvalid {
+			op = runRecords // its release knows no costs
+			continue
+		}
 		if err != nil {
 			return all, err
 		}
 		for _, b := range reply.Records {
-			rec, err := DecodeRecord(b)
+			if op == runRecords {
+				b = append(make([]byte, costBytes), b...)
+			}
+			rec, err := decodeStatus(b)
 			if err != nil {
 				return all, err
 			}
@@ -367,8 +380,8 @@ func (r *Repairer) recordsOf(ctx context.Context, n *vnodes.Node) (all []Record,
 	}
 }
 
-func sortRecords(all []Record) {
-	slices.SortFunc(all, func(a, b Record) int {
+func sortStatuses(all []Status) {
+	slices.SortFunc(all, func(a, b Status) int {
 		return cmp.Or(cmp.Compare(a.Table, b.Table), cmp.Compare(a.Range.Start, b.Range.Start))
 	})
 }

@@ -197,7 +197,7 @@ func (r *Repairer) one(ctx context.Context, j *job, t *task, verify bool) {
 			}
 		}
 	}
-	out, err := r.drive(ctx, t, report)
+	out, err := r.drive(ctx, t, report, nil)
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.mu.progress.join(&Progress{Done: 1, Rows: out.Rows, Partitions: out.Partitions, Fetched: out.Fetched, Pushed: out.Pushed, Sent: out.Sent, Received: out.Received})

@@ -47,6 +47,10 @@ type testNode struct {
 	repairer *Repairer
 	pending  atomic.Bool
 	hinted   atomic.Bool
+	lives    uint64
+	read     atomic.Int64           // pages
+	onRead   atomic.Pointer[func()] // behind each
+	frozen   atomic.Pointer[uint64] // the version of all ranges, whatever happens to them; nil: the store's
 	stop     context.CancelFunc
 	ended    sync.WaitGroup
 }
@@ -140,14 +144,14 @@ func (m *testNode) start() {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	m.engine = engine
+	m.engine, m.lives = engine, m.lives+1
 	m.setTables(c.view.Load().Catalog)
 	m.net = c.net.Node(address(m.index)+":7000", rpc.Identity{HostID: m.id, ClusterName: "c", ClusterID: [16]byte{1}})
 	m.repairer, err = New(Options{
 		Self: m.id, View: func() stream.View { return *c.view.Load() }, Alive: func(id vnodes.HostID) bool { return id == m.id || c.alive(id) },
 		Peer:      func(n *vnodes.Node) rpc.Peer { return rpc.Peer{ID: n.ID, Addr: n.Address + ":7000"} },
 		Await:     func(_ context.Context, _ rpc.Peer, _ uint64, done func(error)) { done(context.DeadlineExceeded) },
-		Transport: m.net, Store: engine, AuditEntries: engine.Audit, System: engine, Apply: m.apply, Pending: func(row.StorageID) bool { return m.pending.Load() },
+		Transport: m.net, Store: m, Version: m.version, Life: m.lives, AuditEntries: engine.Audit, System: engine, Apply: m.apply, Pending: func(row.StorageID) bool { return m.pending.Load() },
 		Hinted: m.hinted.Load, Now: time.Now, Target: target, Throttle: 1 << 30,
 	})
 	if err != nil {
@@ -157,6 +161,22 @@ func (m *testNode) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	m.stop = cancel
 	m.ended.Go(func() { m.repairer.Run(ctx) })
+}
+
+// Read is the store's, counted.
+func (m *testNode) Read(ctx context.Context, spec *storage.ReadSpec, buf []byte) ([]byte, error) {
+	m.read.Add(1)
+	if f := m.onRead.Load(); f != nil {
+		defer (*f)()
+	}
+	return m.engine.Read(ctx, spec, buf)
+}
+
+func (m *testNode) version(id row.StorageID, r vnodes.Range) (uint64, error) {
+	if v := m.frozen.Load(); v != nil {
+		return *v, nil
+	}
+	return m.engine.Version(id, r)
 }
 
 func (m *testNode) close() {

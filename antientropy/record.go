@@ -202,7 +202,7 @@ func (r *Repairer) told(table row.StorageID, b []byte) error {
 		rec.Agreed = t.record.Agreed
 	}
 	rec.keepTotals(&t.record)
-	t.record = rec
+	t.record, t.cost, t.equal = rec, Cost{}, nil
 	if rec.Problem == "" {
 		t.settled(rec.Compared, r.pause())
 	}

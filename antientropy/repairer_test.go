@@ -355,8 +355,9 @@ func FuzzRun(f *testing.F) {
 	c.setView(3, members(3, vnodes.StateNormal), 0)
 	r, err := New(Options{
 		Self: nodeID(0), View: func() stream.View { return *c.view.Load() }, Alive: func(id vnodes.HostID) bool { return id == nodeID(0) },
-		Await:  func(_ context.Context, _ rpc.Peer, _ uint64, done func(error)) { done(context.DeadlineExceeded) },
-		System: noRecords{}, Now: time.Now,
+		Await:   func(_ context.Context, _ rpc.Peer, _ uint64, done func(error)) { done(context.DeadlineExceeded) },
+		Version: func(row.StorageID, vnodes.Range) (uint64, error) { return 0, nil },
+		System:  noRecords{}, Now: time.Now,
 		AuditEntries: func(context.Context, row.StorageID, bool, func(storage.Audited)) error { return storage.ErrDropped },
 	})
 	if err != nil {

@@ -142,7 +142,7 @@ func TestRangesThatMovedAwayWait(t *testing.T) {
 				}
 				break
 			}
-			if _, err := m.repairer.drive(context.Background(), task, nil); err == nil {
+			if _, err := m.repairer.drive(context.Background(), task, nil, nil); err == nil {
 				t.Fatal("compared a dropped table")
 			}
 			if tries > 20 {

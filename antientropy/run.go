@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
@@ -22,6 +23,9 @@ const recordTimeout = 5 * time.Second
 
 // storeEvery is how often records are stored, with one sync for all that changed; wakes come at most idleWait apart. Those that a crash takes are compared again.
 const storeEvery = 5 * time.Second
+
+// rereadTargets is after how many targets a range is read though no owner has changed it: a disk may have lost something without a word.
+const rereadTargets = 7
 
 // Run compares ranges until ctx ends. A node that begins was away itself, so its own ranges are looked at first.
 func (r *Repairer) Run(ctx context.Context) {
@@ -38,7 +42,7 @@ func (r *Repairer) Run(ctx context.Context) {
 		t, wait := r.next()
 		if t != nil {
 			if !r.postponed(ctx, t) {
-				r.drive(ctx, t, nil)
+				r.drive(ctx, t, nil, r.trusted(t))
 			}
 			continue
 		}
@@ -51,18 +55,39 @@ func (r *Repairer) Run(ctx context.Context) {
 	}
 }
 
+// trusted gives the stamps by which a task need not be read; nil: it has to be.
+func (r *Repairer) trusted(t *task) stream.Stamps {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.Now().Sub(t.cost.Read)/rereadTargets >= r.Target && !fault.Planted("antientropy/never-read-again") {
+		return nil
+	}
+	return t.equal
+}
+
+// stamp is this node's of a range.
+func (r *Repairer) stamp(table row.StorageID, span vnodes.Range) (stream.Stamp, error) {
+	version, err := r.Version(table, span)
+	if fault.Planted("antientropy/stamp-outlives-its-process") {
+		return stream.Stamp{Version: version}, err
+	}
+	return stream.Stamp{Life: r.Life, Version: version}, err
+}
+
 // drive runs a session over a task that the caller has made busy, keeps its record and tells the other owners. With report nothing is moved, and only an
-// agreement is kept.
-func (r *Repairer) drive(ctx context.Context, t *task, report func(stream.Difference)) (*stream.Outcome, error) {
+// agreement is kept. Where the owners' stamps are those in trusted, nothing is read: that is for the schedule alone, not for a purge or a person.
+func (r *Repairer) drive(ctx context.Context, t *task, report func(stream.Difference), trusted stream.Stamps) (*stream.Outcome, error) {
 	begun := r.Now()
 	peers, down := r.peersOf(t)
-	out, err := r.session(ctx, t, begun, peers, report)
+	out, equal, err := r.session(ctx, t, begun, peers, report, trusted)
 	if err == nil {
 		err = r.failure(out, down)
 	}
 	agreed := err == nil && (report == nil || out.Differed == 0)
 	r.mu.Lock()
-	t.busy = false
+	if t.busy, t.equal = false, nil; agreed {
+		t.equal = equal
+	}
 	gone := ctx.Err() != nil || over(err)
 	if report == nil || agreed {
 		r.keep(t, out, begun, len(down) > 0, gone, err)
@@ -92,6 +117,9 @@ func (r *Repairer) keep(t *task, out *stream.Outcome, begun time.Time, down, gon
 	if !gone {
 		t.plan(r, begun, down, err != nil)
 		t.record = merged(t.record, out, begun, err)
+		if t.cost.Scanned, t.cost.Took = out.Scanned, r.Now().Sub(begun); !out.Unread {
+			t.cost.Read = begun
+		}
 		r.mu.dirty[t.key] = true
 	} else if !t.urgent.IsZero() {
 		t.urgent = begun.Add(idleWait) // if it is a task still: the news that ended it is on its way
@@ -142,28 +170,28 @@ func over(err error) bool {
 }
 
 // session runs one, under the newest view.
-func (r *Repairer) session(ctx context.Context, t *task, begun time.Time, peers []stream.Peer, report func(stream.Difference)) (*stream.Outcome, error) {
+func (r *Repairer) session(ctx context.Context, t *task, begun time.Time, peers []stream.Peer, report func(stream.Difference), trusted stream.Stamps) (*stream.Outcome, stream.Stamps, error) {
 	view, current := r.under(t)
 	if !current {
-		return &stream.Outcome{}, errMoved
+		return &stream.Outcome{}, nil, errMoved
 	}
 	if r.Pending(t.key.table) {
-		return &stream.Outcome{}, errors.New("this node waits for the memory table's rows")
+		return &stream.Outcome{}, nil, errors.New("this node waits for the memory table's rows")
 	}
 	s := stream.Session{
 		Table: t.key.table, Range: t.rng, Needs: max(view.Ring.Epoch(), t.table.Epoch, view.Horizons.Of(t.key.table).Epoch), Ring: view.Ring.Epoch(), Now: begun.Unix(),
 		Store: r.Store, Transport: r.Transport, Apply: r.Apply, Pace: r.pace, Settle: r.Settle, Report: report,
 	}
-	out, err := s.Run(ctx, peers)
+	out, equal, err := s.RunUnlessSame(ctx, peers, r.stamp, trusted)
 	if err != nil {
-		return out, err
+		return out, nil, err
 	}
 	for _, failed := range out.Failed {
 		if over(failed) {
-			return out, failed
+			return out, nil, failed
 		}
 	}
-	return out, nil
+	return out, equal, nil
 }
 
 // under gives the newest view, and whether a task is still one under it.
@@ -214,14 +242,21 @@ func (r *Repairer) tell(peers []stream.Peer, rec *Record) {
 }
 
 // Records gives what is known of the ranges that this node owns.
-func (r *Repairer) Records() []Record {
+func (r *Repairer) Records() (all []Record) {
+	for _, s := range r.statuses() {
+		all = append(all, s.Record)
+	}
+	return all
+}
+
+func (r *Repairer) statuses() []Status {
 	r.refresh()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	all := make([]Record, 0, len(r.mu.tasks))
+	all := make([]Status, 0, len(r.mu.tasks))
 	for _, t := range r.mu.tasks {
-		all = append(all, t.record)
+		all = append(all, Status{t.record, t.cost})
 	}
-	sortRecords(all)
+	sortStatuses(all)
 	return all
 }

@@ -349,7 +349,7 @@ func (n *Node) openCluster() (err error) {
 	n.transport.Handle(rpc.VerbSQL, n.handleSQL)
 	n.transport.Handle(rpc.VerbTrace, c.handleTrace)
 	n.transport.Handle(rpc.VerbPing, func(in *rpc.Inbound) { in.Reply(nil, nil) })
-	if err := errors.Join(n.openRepair(), n.openPurge(incarnation), n.openFiles()); err != nil {
+	if err := errors.Join(n.openRepair(incarnation), n.openPurge(incarnation), n.openFiles()); err != nil {
 		return err
 	}
 	n.transport.Serve()

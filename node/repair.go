@@ -21,13 +21,15 @@ import (
 )
 
 // openRepair wires anti-entropy: it reads the store itself, and writes as the request path does.
-func (n *Node) openRepair() (err error) {
+func (n *Node) openRepair(life uint64) (err error) {
 	c := n.cluster
 	n.repairer, err = antientropy.New(antientropy.Options{
 		Self: c.self, Alive: c.Alive, Peer: c.Peer, Await: c.Await, Transport: n.transport, Store: n.engine, System: n.engine, Pending: n.withheld,
 		Requested:    n.replica.Requested,
 		Hinted:       n.replica.Hinted,
 		AuditEntries: n.engine.Audit,
+		Version:      n.engine.Version,
+		Life:         life,
 		View: func() stream.View {
 			v := c.View()
 			return stream.View{Epoch: v.Epoch, Ring: v.Ring, Catalog: v.Catalog, Horizons: v.Horizons}
@@ -98,11 +100,12 @@ func (n *Node) repairStatus(w http.ResponseWriter, r *http.Request) {
 	httpapi.Reply(w, status)
 }
 
-func repairRange(t *schema.Table, rec *antientropy.Record) RepairRange {
+func repairRange(t *schema.Table, rec *antientropy.Status) RepairRange {
 	return RepairRange{
 		Keyspace: t.Keyspace, Table: t.Name, Start: token(rec.Range.Start), End: token(rec.Range.End), Agreed: stamp(rec.Agreed), Compared: stamp(rec.Compared),
 		Problem: rec.Problem, Rows: rec.Rows, Partitions: rec.Partitions, Sent: rec.Sent, Received: rec.Received,
 		TotalRows: rec.TotalRows, TotalSent: rec.TotalSent, TotalReceived: rec.TotalReceived,
+		Read: stamp(rec.Read), Scanned: rec.Scanned, Seconds: rec.Took.Seconds(),
 	}
 }
 

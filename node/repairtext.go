@@ -37,6 +37,10 @@ type RepairRange struct {
 	TotalRows     uint64     `json:"total_rows_differed"` // in all
 	TotalSent     uint64     `json:"total_bytes_sent"`
 	TotalReceived uint64     `json:"total_bytes_received"`
+	// The cost of the last comparison to the node that drove it, which forgets it when it stops.
+	Read    *time.Time `json:"read_at"` // the last one that read the range; null: no cost is known
+	Scanned uint64     `json:"bytes_read"`
+	Seconds float64    `json:"seconds"`
 }
 
 // RepairProgress is a line of what POST /v1/repair answers; the last has Ended, and Differences of a verification.
@@ -90,10 +94,14 @@ func PrintRepairStatus(w io.Writer, s *RepairStatus, ranges bool) {
 	t.SetOutputMirror(w)
 	t.SetStyle(table.StyleLight)
 	if ranges {
-		t.AppendHeader(table.Row{"table", "range", "all agreed", "compared", "rows differed", "bytes", "problem"})
+		t.AppendHeader(table.Row{"table", "range", "all agreed", "compared", "rows differed", "bytes", "bytes read", "took", "last read", "problem"})
 		for _, r := range s.Ranges {
+			scanned, took, read := "", "", ""
+			if r.Read != nil {
+				scanned, took, read = bytesText(r.Scanned), time.Duration(r.Seconds*float64(time.Second)).Round(100*time.Microsecond).String(), ago(s.Now, r.Read)
+			}
 			t.AppendRow(table.Row{r.Keyspace + "." + r.Table, "(" + r.Start + ", " + r.End + "]", ago(s.Now, r.Agreed), ago(s.Now, r.Compared), r.Rows,
-				bytesText(r.Sent + r.Received), r.Problem})
+				bytesText(r.Sent + r.Received), scanned, took, read, r.Problem})
 		}
 	} else {
 		t.AppendHeader(table.Row{"table", "ranges", "all agreed", "never agreed", "rows differed", "bytes", "problem"})

@@ -33,6 +33,8 @@ const (
 	OpSuspect
 	// OpHinted asks whether hints are being sent to the node: then it answers CodeNotReady (VerbRepair).
 	OpHinted
+	// OpStamp asks for the stamp of one interval of whole tokens: the answer's one list has life and version (VerbTree).
+	OpStamp
 )
 
 // MaxMutations bounds the mutations of a message.

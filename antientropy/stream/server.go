@@ -27,6 +27,7 @@ type View struct {
 // ServerOptions of NewServer.
 type ServerOptions struct {
 	Store Store
+	Stamp Stamper // nil: none are given
 	View  func() View
 	// Await calls done once epoch is applied here, pulling it from a peer if need be, or with ctx's error. It does not block.
 	Await func(ctx context.Context, from rpc.Peer, epoch uint64, done func(error))
@@ -142,7 +143,7 @@ func (s *Server) hinted() error {
 
 func opsOf(v rpc.Verb) []Op {
 	if v == rpc.VerbTree {
-		return []Op{OpSums, OpLists}
+		return []Op{OpSums, OpLists, OpStamp}
 	}
 	return []Op{OpFetch, OpPush, OpRecord, OpSuspect, OpHinted}
 }
@@ -158,6 +159,8 @@ func (s *Server) admitted(in *rpc.Inbound, r *Request, ivs []merkle.Interval) {
 		s.Apply(r.Needs, r.Ring, r.Mutations, func(err error) { in.Reply(nil, err) })
 	case OpRecord:
 		in.Reply(nil, s.Record(r.Storage, r.Record))
+	case OpStamp:
+		in.Reply(s.stamp(r, ivs))
 	default:
 		s.enqueue(in, r, ivs)
 	}

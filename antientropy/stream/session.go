@@ -75,6 +75,7 @@ type Outcome struct {
 	Sent     uint64 // bytes of messages
 	Received uint64
 	Scanned  uint64 // bytes read here
+	Unread   bool   // no owner had changed since all were equal (RunUnlessSame)
 	// Failed has the peers that could not be compared to the end, and why.
 	Failed map[vnodes.HostID]error
 }

@@ -5,7 +5,10 @@ package fault
 // Bugs is every planted bug, by package. A test holds it to the calls of Planted in the product: each name here is planted there, and no other.
 var Bugs = []Bug{
 	{"antientropy/agreed-without-a-replica", "an agreement is recorded though a replica was down"},
+	{"antientropy/never-read-again", "a range that nobody writes to is never read again"},
+	{"antientropy/purge-trusts-stamps", "a purge takes replicas for equal that nobody wrote to, without reading them"},
 	{"antientropy/returned-node-not-first", "a node that comes back waits for its turn"},
+	{"antientropy/stamp-outlives-its-process", "a range counts as unchanged though its owner has restarted"},
 	{"batchlog/kept-in-memory-only", "a logged batch is acknowledged by its holder without being stored"},
 	{"clock/restarts-below-ceiling", "after a restart the clock begins at the wall clock's time, not above what it gave before"},
 	{"consistency/ack-counted-twice", "a second answer of the same replica counts again"},
@@ -112,6 +115,7 @@ var Bugs = []Bug{
 	{"stream/earlier-peers-not-compared-again", "what one peer had is not passed on to those compared before it"},
 	{"stream/last-piece-left-out", "the last piece of a cut range is not compared"},
 	{"stream/repairs-one-way", "a session brings what this node lacks and pushes nothing"},
+	{"stream/stamped-after-reading", "what was written during a comparison counts as compared"},
 	{"vnodes/token-belongs-to-next-range", "a range does not include the token it ends with"},
 	{"vnodes/wrapping-range-left-out", "the range above the last token is left out of the list of ranges"},
 }
