@@ -195,6 +195,9 @@ func (l *life) listen(addr string, o rpc.Options) (node.Transport, error) {
 	if l.m.w.logs {
 		return loud{l.net, l}, nil
 	}
+	if l.m.w.tap != nil {
+		return tap{l.net, l.m.w.tap}, nil
+	}
 	return l.net, nil
 }
 

@@ -39,11 +39,15 @@ func tell(t *testing.T, rf int, hints int64, events func(story)) {
 			}
 		}()
 		s := story{w, t}
-		s.allOn()
-		s.must(consistency.All, fmt.Sprintf("CREATE KEYSPACE check WITH replication = {'class': 'SimpleStrategy', 'replication_factor': %d}", rf))
-		s.must(consistency.All, "CREATE TABLE check.t (p int, c int, v int, w int, PRIMARY KEY (p, c)) WITH gc_grace_seconds = 0")
+		s.found()
 		events(s)
 	})
+}
+
+func (s story) found() {
+	s.allOn()
+	s.must(consistency.All, fmt.Sprintf("CREATE KEYSPACE check WITH replication = {'class': 'SimpleStrategy', 'replication_factor': %d}", s.conf.rf))
+	s.must(consistency.All, "CREATE TABLE check.t (p int, c int, v int, w int, PRIMARY KEY (p, c)) WITH gc_grace_seconds = 0")
 }
 
 func (s story) allOn() {

@@ -69,8 +69,9 @@ type world struct {
 	history  *history
 	logs     bool // say what nodes log
 	lives    sync.WaitGroup
-	turn     chan struct{} // of faults that happen alone
-	halves   *halves       // nil: partitions aren't watched
+	turn     chan struct{}                 // of faults that happen alone
+	halves   *halves                       // nil: partitions aren't watched
+	tap      func(*simnet.Node, *rpc.Call) // sees what is sent; nil: nobody
 
 	mu struct {
 		sync.Mutex
