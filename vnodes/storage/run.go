@@ -201,12 +201,15 @@ func (s *sweep) deleteRun(r *run) error {
 	return nil
 }
 
-// dropFiles has Pebble drop the files inside a run that was deleted, and with them those of earlier ones: a compaction would read them first. Pebble does that by itself once
+// dropFiles has Pebble drop the files inside a range that was deleted, and with them those of earlier ones: a compaction would read them first. Pebble does that by itself once
 // the deletion is in a file, unless a snapshot is open; nothing tells when.
-func (e *Engine) dropFiles(ctx context.Context, r *run) error {
+func (e *Engine) dropFiles(ctx context.Context, from, to []byte) error {
+	inside := func(f pebble.SSTableInfo) bool {
+		return bytes.Compare(f.Smallest.UserKey, from) >= 0 && bytes.Compare(f.Largest.UserKey, to) < 0
+	}
 	for wait := time.Millisecond; wait <= dropWait; wait *= 2 {
-		levels, err := e.db.SSTables(pebble.WithKeyRangeFilter(r.from, r.to))
-		if err != nil || !slices.ContainsFunc(slices.Concat(levels[1:]...), r.holds) {
+		levels, err := e.db.SSTables(pebble.WithKeyRangeFilter(from, to))
+		if err != nil || !slices.ContainsFunc(slices.Concat(levels[1:]...), inside) {
 			return err
 		}
 		if wait == time.Millisecond {
@@ -221,9 +224,4 @@ func (e *Engine) dropFiles(ctx context.Context, r *run) error {
 		}
 	}
 	return nil
-}
-
-// holds reports whether a file lies inside the run.
-func (r *run) holds(f pebble.SSTableInfo) bool {
-	return bytes.Compare(f.Smallest.UserKey, r.from) >= 0 && bytes.Compare(f.Largest.UserKey, r.to) < 0
 }

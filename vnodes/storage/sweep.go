@@ -99,7 +99,7 @@ func (e *Engine) Sweep(ctx context.Context, id row.StorageID, p row.Purge, now i
 		barren = s.census.Rows == rows
 	}
 	if s.longest != nil {
-		if err := e.dropFiles(ctx, s.longest); err != nil {
+		if err := e.dropFiles(ctx, s.longest.from, s.longest.to); err != nil {
 			return s.census, err
 		}
 	}

@@ -128,3 +128,21 @@ func TestADropFreesTheDiskAtOnce(t *testing.T) {
 		}
 	})
 }
+
+func TestADropFreesFilesThatOtherTablesShare(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := openTest(t, disk.Crashable())
+		defer func() { check(t, e.Close()) }()
+		check(t, e.SetTables(map[row.StorageID]TableKind{1: OnDisk, 2: OnDisk, 3: OnDisk}, 10))
+		writeProse(t, e, 1, 2, 3)
+		lower, _ := tableSpan(1)
+		_, upper := tableSpan(3)
+		check(t, e.db.Compact(t.Context(), lower, upper, false))
+		before := must(e.db.EstimateDiskUsage(tableSpan(2)))
+		check(t, e.SetTables(map[row.StorageID]TableKind{1: OnDisk, 3: OnDisk}, 10))
+		<-time.After(time.Second)
+		if size := must(e.db.EstimateDiskUsage(tableSpan(2))); size > before/10 || stored(t, e, 1)+stored(t, e, 3) != 10_000 {
+			t.Errorf("%d of %d bytes are left", size, before)
+		}
+	})
+}

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -159,35 +160,70 @@ func (e *Engine) dropTables() {
 			return
 		case <-e.drop:
 		}
-		if err := e.dropAbsent(); err != nil && e.failed.Load() == nil {
+		if err := e.dropAbsent(); err != nil && e.failed.Load() == nil && !e.closing.Load() {
 			e.logger.Error("storage: dropped tables keep their space until the next schema change", "err", err, "dir", e.dir)
 		}
 	}
 }
 
-// dropAbsent walks over the storage ids that have data: one seek each.
+// dropAbsent deletes what is dropped, and then frees its space: so a file that many tables share is written anew once.
 func (e *Engine) dropAbsent() error {
-	if err := e.dropAbsentIndexes(); err != nil {
+	dropped, err := e.deleteAbsent()
+	if err != nil || len(dropped) == 0 {
 		return err
+	}
+	ctx, cancel := e.untilStop()
+	defer cancel()
+	for _, id := range dropped {
+		if err := e.freeDropped(ctx, id); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// deleteAbsent walks over the storage ids that have data: one seek each.
+func (e *Engine) deleteAbsent() (dropped []row.StorageID, err error) {
+	if err := e.dropAbsentIndexes(); err != nil {
+		return dropped, err
 	}
 	for id := row.StorageID(1); ; id++ {
 		next, found, err := e.nextStored(id)
 		if err != nil || !found {
-			return err
+			return dropped, err
 		}
 		tables := e.tables.Load()
 		if next > tables.highest {
-			return nil
+			return dropped, nil
 		}
 		if tables.kinds[next] == nil && tables.indexes[next] == nil {
 			if err := e.dropStored(next); err != nil {
-				return err
+				return dropped, err
 			}
+			dropped = append(dropped, next)
 		}
 		if id = next; id >= maxStorageID {
-			return nil
+			return dropped, nil
 		}
 	}
+}
+
+// freeDropped compacts the files that a dropped table shares with others, if it takes much of them, once its own are gone.
+func (e *Engine) freeDropped(ctx context.Context, id row.StorageID) error {
+	lower, upper := tableSpan(id)
+	worth := func() bool {
+		size, err := e.db.EstimateDiskUsage(lower, upper)
+		e.mu.Lock()
+		defer e.mu.Unlock()
+		return err == nil && size >= worthCompacting && len(e.mu.snapshots) == 0 && !e.space.full.Load()
+	}
+	if !worth() {
+		return nil
+	}
+	if err := e.dropFiles(ctx, lower, upper); err != nil || !worth() {
+		return err
+	}
+	return e.db.Compact(ctx, lower, upper, false)
 }
 
 // nextStored gives the first storage id at or above id under which anything is stored.
