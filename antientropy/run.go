@@ -42,7 +42,7 @@ func (r *Repairer) Run(ctx context.Context) {
 		t, wait := r.next()
 		if t != nil {
 			if !r.postponed(ctx, t) {
-				r.drive(ctx, t, nil, r.trusted(t))
+				_, _ = r.drive(ctx, t, nil, r.trusted(t)) // its record says what came of it
 			}
 			continue
 		}
