@@ -139,7 +139,7 @@ func TestOperatingManual(t *testing.T) {
 	local := regexp.MustCompile(`generate|backup (list|verify)`)
 	for _, line := range regexp.MustCompile(`(?m)^nodedb [^#\n]*`).FindAllString(string(manual), -1) {
 		args := strings.Fields(line)[1:]
-		if args[0] == "status" {
+		if args[0] == "status" || args[0] == "tombstones" || args[0] == "repair" {
 			args = append(args, n.Address)
 		} else if !local.MatchString(line) {
 			args = append(args, hostFlag(n))
