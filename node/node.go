@@ -349,7 +349,7 @@ func (n *Node) openCluster() (err error) {
 	n.transport.Handle(rpc.VerbSQL, n.handleSQL)
 	n.transport.Handle(rpc.VerbTrace, c.handleTrace)
 	n.transport.Handle(rpc.VerbPing, func(in *rpc.Inbound) { in.Reply(nil, nil) })
-	if err := errors.Join(n.openRepair(), n.openPurge(incarnation), n.openFiles()); err != nil {
+	if err := errors.Join(n.openRepair(incarnation), n.openPurge(incarnation), n.openFiles()); err != nil {
 		return err
 	}
 	n.transport.Serve()
@@ -370,10 +370,7 @@ func (n *Node) applied(st *metalog.State, target schema.Target) {
 	tables, indexes := map[row.StorageID]storage.TableKind{}, []storage.Index(nil)
 	for _, ks := range st.Catalog.Keyspaces {
 		for _, t := range ks.Tables {
-			tables[t.Storage] = storage.OnDisk
-			if t.Options.Memory {
-				tables[t.Storage] = storage.InMemory
-			}
+			tables[t.Storage] = kindOf(t)
 			indexes = append(indexes, indexesOf(t)...)
 		}
 	}

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/sstable/block"
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/fault"
@@ -25,6 +27,12 @@ const (
 	OnDisk TableKind = iota
 	// InMemory keeps rows in a btree: empty after a restart.
 	InMemory
+	// Uncompressed is OnDisk without a codec. A table may change between the kinds on disk.
+	Uncompressed
+	// Snappy is OnDisk with that codec on all levels.
+	Snappy
+	// Zstd is OnDisk with that codec, at its level 3, on all levels.
+	Zstd
 )
 
 // table is one storage id.
@@ -35,6 +43,8 @@ type table struct {
 	indexes atomic.Pointer[[]*index]  // nil: it has none
 	changes atomic.Pointer[changes]   // nil: nobody has asked for them
 	purge   atomic.Pointer[row.Purge] // what reads leave out; nil: nothing
+	run     atomic.Pointer[run]       // that a sweep looks at; nil: none
+	version version
 
 	// headers says that some partition may have a header, so that reads look for it; without, a read deep inside a
 	// partition is one seek. It is set before the first header is visible and read after an iterator is made.
@@ -48,6 +58,9 @@ type tableSet struct {
 	kinds   map[row.StorageID]*table
 	indexes map[row.StorageID]*index // of tables on disk, by their own ids
 	highest row.StorageID
+
+	codecs map[row.StorageID]*block.CompressionProfile // of the tables and indexes that have their own
+	coded  []row.StorageID                             // those, ascending
 }
 
 // find gives a table, or ErrDropped.
@@ -97,9 +110,11 @@ func (e *Engine) SetTables(tables map[row.StorageID]TableKind, highest row.Stora
 		next.kinds[id] = t
 	}
 	e.setIndexes(old, next, indexes)
+	next.setCodecs(tables)
 	e.tables.Store(next)
+	e.compression.follow(old, next)
 	e.sketches.keep(next)
-	for _, look := range []chan struct{}{e.drop, e.build} {
+	for _, look := range []chan struct{}{e.drop, e.build, e.compression.look} {
 		select {
 		case look <- struct{}{}:
 		default: // who listens has yet to look, and will see this set
@@ -145,35 +160,70 @@ func (e *Engine) dropTables() {
 			return
 		case <-e.drop:
 		}
-		if err := e.dropAbsent(); err != nil && e.failed.Load() == nil {
+		if err := e.dropAbsent(); err != nil && e.failed.Load() == nil && !e.closing.Load() {
 			e.logger.Error("storage: dropped tables keep their space until the next schema change", "err", err, "dir", e.dir)
 		}
 	}
 }
 
-// dropAbsent walks over the storage ids that have data: one seek each.
+// dropAbsent deletes what is dropped, and then frees its space: so a file that many tables share is written anew once.
 func (e *Engine) dropAbsent() error {
-	if err := e.dropAbsentIndexes(); err != nil {
+	dropped, err := e.deleteAbsent()
+	if err != nil || len(dropped) == 0 {
 		return err
+	}
+	ctx, cancel := e.untilStop()
+	defer cancel()
+	for _, id := range dropped {
+		if err := e.freeDropped(ctx, id); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// deleteAbsent walks over the storage ids that have data: one seek each.
+func (e *Engine) deleteAbsent() (dropped []row.StorageID, err error) {
+	if err := e.dropAbsentIndexes(); err != nil {
+		return dropped, err
 	}
 	for id := row.StorageID(1); ; id++ {
 		next, found, err := e.nextStored(id)
 		if err != nil || !found {
-			return err
+			return dropped, err
 		}
 		tables := e.tables.Load()
 		if next > tables.highest {
-			return nil
+			return dropped, nil
 		}
 		if tables.kinds[next] == nil && tables.indexes[next] == nil {
 			if err := e.dropStored(next); err != nil {
-				return err
+				return dropped, err
 			}
+			dropped = append(dropped, next)
 		}
 		if id = next; id >= maxStorageID {
-			return nil
+			return dropped, nil
 		}
 	}
+}
+
+// freeDropped compacts the files that a dropped table shares with others, if it takes much of them, once its own are gone.
+func (e *Engine) freeDropped(ctx context.Context, id row.StorageID) error {
+	lower, upper := tableSpan(id)
+	worth := func() bool {
+		size, err := e.db.EstimateDiskUsage(lower, upper)
+		e.mu.Lock()
+		defer e.mu.Unlock()
+		return err == nil && size >= worthCompacting && len(e.mu.snapshots) == 0 && !e.space.full.Load()
+	}
+	if !worth() {
+		return nil
+	}
+	if err := e.dropFiles(ctx, lower, upper); err != nil || !worth() {
+		return err
+	}
+	return e.db.Compact(ctx, lower, upper, false)
 }
 
 // nextStored gives the first storage id at or above id under which anything is stored.
