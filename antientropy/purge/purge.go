@@ -163,6 +163,10 @@ const restPerRow = 300
 // rest is the least time between two rounds of a table, µs. What is dead doesn't count: the more of it, the less it should wait.
 func rest(c *storage.Census) int64 { return (c.Rows - c.Waiting) * restPerRow }
 
+// recountAfter is the least time between two counts of a table, µs. A count reads it all, and large rows cost by their bytes: a kilobyte about 2 µs.
+// No round waits for that: what is due is known from the last count, and each round ends with a new one.
+func recountAfter(c *storage.Census) int64 { return c.Rows*restPerRow + c.Bytes/2 }
+
 func (p *Purger) measure() {
 	p.freed = p.Metrics.Counter("nodedb_purge_freed_bytes_total", "Bytes of deleted and expired data removed here, not compressed.").Add
 	sum := func(of func(*storage.Census) int64) func() float64 {

@@ -36,6 +36,8 @@ type member struct {
 	untidy               bool
 	compared             int
 	swept                int64
+	census               storage.Census
+	counted              int
 }
 
 func locked[T any](c *cluster, f func() T) T {
@@ -79,7 +81,7 @@ func (m *member) Agree(context.Context, row.StorageID, vnodes.Range) error {
 	return locked(m.cluster, func() error { m.compared++; return m.unequal })
 }
 func (m *member) Sweep(_ context.Context, _ row.StorageID, p row.Purge) (storage.Census, error) {
-	return storage.Census{}, locked(m.cluster, func() error { m.swept = p.Horizon; return nil })
+	return locked(m.cluster, func() storage.Census { m.swept, m.counted = p.Horizon, m.counted+1; return m.census }), nil
 }
 
 func start(t *testing.T) *cluster {
@@ -135,6 +137,21 @@ func TestEachStageWaitsForEachMember(t *testing.T) {
 		}
 		if now, old := Outdated(second, second.purger.Self, c.state), Outdated(copied, second.purger.Self, c.state); now != nil || !errors.Is(old, ErrOutdated) {
 			t.Errorf("the directory: %v; its copy: %v", now, old)
+		}
+	})
+}
+
+// 100 GB in few rows are not read every half hour.
+func TestLargeRowsAreCountedSeldom(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := start(t)
+		c.after(t, 48, 0, func() {
+			for _, m := range c.members {
+				m.census = storage.Census{Rows: 100_000, Bytes: 100e9, Due: row.Never}
+			}
+		})
+		if n := locked(c, func() int { return c.members[0].counted }); n < 2 || n > 4 {
+			t.Errorf("%d counts in two days", n)
 		}
 	})
 }

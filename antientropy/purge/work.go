@@ -164,6 +164,6 @@ func (p *Purger) sweep(ctx context.Context, st *metalog.State, s *schema.Table, 
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	t.census, t.counted, t.swept = census, begun, purge.Horizon
-	t.countAt = begun + max(p.Interval.Microseconds()/2, census.Rows*restPerRow)
+	t.countAt = begun + max(p.Interval.Microseconds()/2, recountAfter(&census))
 	return nil
 }
