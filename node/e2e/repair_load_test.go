@@ -45,6 +45,13 @@ const (
 // notComparing is what the halves without comparison start their nodes with.
 var notComparing = map[string]string{"anti-entropy-target": "8760h", "anti-entropy-grace": "8760h"}
 
+// purging is a setting with purge on or off. A round begins when warmUp is over.
+func purging(setting map[string]string, purge string) map[string]string {
+	setting = maps.Clone(setting)
+	setting["purge"], setting["purge-interval"] = purge, "6s"
+	return setting
+}
+
 // comparing is what the others start theirs with. At the default target a node with a gigabyte compares half a megabyte in half a minute;
 // but each was just started, and so has all its ranges compared once, after the grace, while requests are measured. At 30 s they are compared 2,880 times as often.
 func comparing() map[string]string {
@@ -54,7 +61,7 @@ func comparing() map[string]string {
 	return map[string]string{"anti-entropy-target": repairTarget.String(), "anti-entropy-grace": "1s"}
 }
 
-// Three nodes, reads and writes of random rows at QUORUM and at a fixed rate: the p99 while replicas are compared against the p99 while they are not, in
+// Three nodes, reads and writes of random rows at QUORUM and at a fixed rate: the p99 while replicas are compared and deleted rows purged against the p99 while they are not, in
 // pairs that take turns in which half comes first. A latency counts from when its request was due.
 //
 //	go test ./node/e2e -timeout 0 -run TestRepairUnderLoad -repair-load 300000 -v
@@ -66,7 +73,7 @@ func TestRepairUnderLoad(t *testing.T) {
 	c := newCluster(t, 3, map[string]string{"commitlog-sync": "periodic"})
 	maps.Copy(c.Flags, notComparing)
 	start(t, c, c.Nodes...)
-	exec1(t, dial(t, c.Nodes[0]), "CREATE KEYSPACE big"+simpleRF3, "CREATE TABLE big.t (k bigint PRIMARY KEY, v text)")
+	exec1(t, dial(t, c.Nodes[0]), "CREATE KEYSPACE big"+simpleRF3, "CREATE TABLE big.t (k bigint PRIMARY KEY, v text) WITH gc_grace_seconds = 0")
 	var csv strings.Builder
 	csv.WriteString("k,v\n")
 	for n := range *repairLoadRows {
@@ -74,15 +81,16 @@ func TestRepairUnderLoad(t *testing.T) {
 	}
 	loadRows(t, c.Nodes[0], "big.t", csv.String())
 	var ratios []float64
+	freed := 0.0
 	for pair := range *repairPairs {
 		var on, off half
 		if pair%2 == 0 {
-			on, off = measureHalf(t, c, comparing()), measureHalf(t, c, notComparing)
+			on, off = measureHalf(t, c, purging(comparing(), "on")), measureHalf(t, c, purging(notComparing, "off"))
 		} else {
-			off, on = measureHalf(t, c, notComparing), measureHalf(t, c, comparing())
+			off, on = measureHalf(t, c, purging(notComparing, "off")), measureHalf(t, c, purging(comparing(), "on"))
 		}
 		ratio := float64(on.p99()) / float64(off.p99())
-		ratios = append(ratios, ratio)
+		ratios, freed = append(ratios, ratio), freed+on.freed
 		t.Logf("pair %d: p99 %.2f ms comparing, %.2f ms not: %.2fx; p50 %.2f and %.2f ms; CPU %.2f and %.2f cores; "+
 			"%.1f%% and %.1f%% of the machine stolen by its host; %d requests, %d failed; %d comparisons of a range read %.1f MiB/s where they were driven",
 			pair+1, ms(on.p99()), ms(off.p99()), ratio, ms(on.at(0.5)), ms(off.at(0.5)), on.cores, off.cores, on.stolen, off.stolen,
@@ -90,6 +98,9 @@ func TestRepairUnderLoad(t *testing.T) {
 		if on.sessions == 0 || off.sessions != 0 {
 			t.Errorf("%d comparisons where there should be some, %d where there should be none", int(on.sessions), int(off.sessions))
 		}
+	}
+	if t.Logf("%.0f bytes were purged", freed); freed == 0 {
+		t.Error("no half has purged")
 	}
 	slices.Sort(ratios)
 	median := ratios[len(ratios)/2]
@@ -110,6 +121,7 @@ type half struct {
 	cores             float64 // all nodes together
 	stolen            float64 // percent of the machine's time that its host gave to others: what makes a p99 differ from one half to the next
 	sessions, scanned float64
+	freed             float64 // bytes, by purge
 }
 
 func (h *half) at(share float64) time.Duration {
@@ -128,6 +140,9 @@ func measureHalf(t *testing.T, c *proc.Cluster, setting map[string]string) (h ha
 	start(t, c, c.Nodes...)
 	l := newSteadyLoad(t, c.Nodes, "big.t", *repairLoadRows, *repairLoadRate)
 	defer l.close()
+	for range 1000 {
+		exec1(t, l.clients[0], fmt.Sprintf("DELETE FROM big.t WHERE k = %d", rand.IntN(l.rows)))
+	}
 	l.run(warmUp)
 	cpu, sessions, scanned := cpuOf(t, c), counter(t, c, "nodedb_anti_entropy_sessions_total"), counter(t, c, "nodedb_anti_entropy_scanned_bytes_total")
 	stolen, all := stolenTicks(t)
@@ -137,6 +152,7 @@ func measureHalf(t *testing.T, c *proc.Cluster, setting map[string]string) (h ha
 	h.cores = (cpuOf(t, c) - cpu).Seconds() / repairLoadLong.Seconds()
 	h.sessions = counter(t, c, "nodedb_anti_entropy_sessions_total") - sessions
 	h.scanned = counter(t, c, "nodedb_anti_entropy_scanned_bytes_total") - scanned
+	h.freed = counter(t, c, "nodedb_purge_freed_bytes_total")
 	if len(h.latencies) == 0 {
 		t.Fatalf("no request was answered, %d failed", h.failed)
 	}

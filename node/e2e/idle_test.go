@@ -1,0 +1,64 @@
+package e2e
+
+import (
+	"flag"
+	"maps"
+	"os/exec"
+	"testing"
+	"time"
+
+	"github.com/nodedb/nodedb/node/bench"
+)
+
+var idleGB = flag.Float64("idle-gb", 0, "TestIdleWithData: gigabytes of rows of 1 KB, on three replicas together (0: not run)")
+
+// What repair and purge take of nodes without requests. A day can't be waited for: so the quiet is measured, and each of the two jobs once, as if it came as often
+// as it may. Figures are those of all three nodes together.
+func TestIdleWithData(t *testing.T) {
+	if *idleGB == 0 {
+		t.Skip("a measurement of about 10 minutes: -idle-gb 10")
+	}
+	const table = bench.DefaultKeyspace + ".usertable"
+	c := newCluster(t, 3, map[string]string{"commitlog-sync": "periodic", "anti-entropy-throttle": "0", "purge-interval": "5s", "purge": "off"})
+	maps.Copy(c.Flags, notComparing)
+	start(t, c, c.Nodes...)
+	command := func(args ...string) {
+		if out, err := exec.CommandContext(t.Context(), binary, args...).CombinedOutput(); err != nil {
+			t.Fatalf("%v: %v: %s", args, err, out)
+		}
+	}
+	cost := func(job func()) time.Duration {
+		before := cpuOf(t, c)
+		job()
+		return cpuOf(t, c) - before
+	}
+	rows, first := int(*idleGB*1e6/3), c.Nodes[0]
+	command("bench", first.Address, c.Nodes[1].Address, c.Nodes[2].Address, "--only", "insert1k", "--ops", itoa(rows), "--seconds", "3600", "--warm", "0", "--consistency", "ALL", "--quiet")
+	exec1(t, dial(t, first), "ALTER TABLE "+table+" WITH gc_grace_seconds = 0", "DELETE FROM "+table+" WHERE y_id = 'gone'")
+	for _, n := range c.Nodes {
+		command("nodetool", "-h", n.Address, "compact")
+	}
+	repair := cost(func() { command("repair", table, "--now", first.Address) })
+	if err := c.Stop(); err != nil {
+		t.Fatal(err)
+	}
+	c.Flags["purge"] = "on"
+	start(t, c, c.Nodes...)
+	purge := cost(func() { // a count, and a round with its comparison and sweep
+		for _, n := range c.Nodes {
+			for until := deadline(t, 20*time.Minute); counterOf(t, n, "nodedb_purge_freed_bytes_total") == 0; pass(time.Second) {
+				if until.Err() != nil {
+					t.Fatal("nothing is purged")
+				}
+			}
+		}
+	})
+	quiet := cost(func() { pass(time.Minute) })
+	// Rounds come eight times in the default grace of ten days. Counts, which cost less than a comparison, come after 300 µs a row and 500 µs a kilobyte.
+	counts := repair.Seconds() / (float64(rows) * 800e-6)
+	share := quiet.Minutes() + repair.Hours()/(defaultTarget.Hours()*3/4) + purge.Hours()/30 + counts
+	t.Logf("%d rows a node; CPU: a quiet minute %v, a comparison that reads all %v, a count and a round of purge %v: at most %.2f%% of a core a node", rows, quiet, repair, purge, 100*share/3)
+	if share/3 > 0.02 {
+		t.Error("more than 2% of a core")
+	}
+}
