@@ -30,8 +30,8 @@ type block struct {
 // rowsPerSeek is how many rows are read in the time that finding a partition takes.
 const rowsPerSeek = 32
 
-func (b *block) rowsFor(s *scan, t *task) flow.Node {
-	n := &flow.Block{N: b.rows, Columns: map[int]*flow.Packed{}, Where: s.node.Where, Sieves: t.Sieves}
+func (b *block) rowsFor(s *scan, sieves []flow.Sieve) flow.Node {
+	n := &flow.Block{N: b.rows, Columns: map[int]*flow.Packed{}, Where: s.node.Where, Sieves: sieves}
 	for _, c := range s.reads {
 		n.Columns[c.Index] = b.columns[slices.Index(b.selectors, c.CQL)]
 	}

@@ -1,5 +1,5 @@
-// Package exchange runs SQL on a cluster: scans are cut into tasks for the nodes that own the rows, and results wait in cursors for their next page. It may
-// import query/sql, query/flow, query/exec, query/plan, query/wire, query/guardrails, query/virtual and lower floors. Start reading at Runner, then scan.go.
+// Package exchange runs SQL on a cluster: scans and joins are cut into tasks for the nodes that own the rows, and results wait in cursors for their next page. It may
+// import query/sql, query/flow, query/exec, query/plan, query/wire, query/guardrails, query/virtual and lower floors. Start reading at Runner, then scan.go and move.go.
 package exchange
 
 import (
@@ -18,7 +18,6 @@ import (
 	"github.com/nodedb/nodedb/query/flow"
 	"github.com/nodedb/nodedb/query/guardrails"
 	"github.com/nodedb/nodedb/query/plan"
-	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -37,6 +36,7 @@ type Options struct {
 	Timeout    time.Duration // of one page of a result
 	BlockBytes int64         // memory of column blocks; 0: none are kept
 	Requests   func() int64  // how many of the application were answered so far
+	Moves      JoinPolicy
 
 	// ReadOwn reads this node's replica, and Changed tells what was written to it (storage.Engine.Changed).
 	ReadOwn func(context.Context, *coordinator.ReadMessage, func(*coordinator.ReadReply, error))
@@ -52,6 +52,7 @@ type Runner struct {
 	workers *workers
 	guests  chan struct{} // a place for each request of another node
 	blocks  blocks
+	hosted  hosted
 	small   [smallTables]atomic.Uint32 // their storage ids
 	life    context.Context
 	end     context.CancelCauseFunc
@@ -84,6 +85,7 @@ func (r *Runner) Close() {
 	r.mu.Unlock()
 	r.running.Wait()
 	r.blocks.clear()
+	r.hosted.clear()
 }
 
 // Run gives a page of a statement's result. REQUIRES: params.Identity may run it. Errors are *wire.Error.
@@ -104,8 +106,8 @@ func (r *Runner) begin(ctx context.Context, p *plan.Plan, params *exec.Params) (
 	if err != nil {
 		return nil, err
 	}
-	q := &query{Runner: r, plan: p, Statement: p.Body.(*sql.Statement), stamp: params.Timestamp, begun: time.Now(),
-		terms: terms{Level: params.Level, Identity: params.Identity, Seconds: seconds, Millis: r.Now().UnixMilli()}}
+	q := r.newQuery(p, terms{Level: params.Level, Identity: params.Identity, Seconds: seconds, Millis: r.Now().UnixMilli()})
+	q.stamp = params.Timestamp
 	for _, v := range values { // the query outlives its request
 		q.terms.Values = append(q.terms.Values, append(v[:0:0], v...))
 	}

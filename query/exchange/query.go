@@ -36,9 +36,18 @@ type query struct {
 	stamp  int64    // of an INSERT
 	failed sync.Map // of the nodes that didn't answer a task: they get no more
 
+	// Of the goroutine that drives it:
+	reading map[*sql.Scan]*reading
+	moved   map[*sql.Join]*move // the last of each
+
 	begun                                 time.Time
 	known                                 atomic.Int64 // pages that are read or are to be
 	pages, remote, repeated, rows, cached atomic.Int64
+	sent, received                        atomic.Int64 // bytes of rows
+}
+
+func (r *Runner) newQuery(p *plan.Plan, t terms) *query {
+	return &query{Runner: r, plan: p, Statement: p.Body.(*sql.Statement), terms: t, begun: time.Now(), reading: map[*sql.Scan]*reading{}, moved: map[*sql.Join]*move{}}
 }
 
 func (q *query) newRun(ctx context.Context) *flow.Run {
@@ -71,7 +80,8 @@ func (q *query) run(ctx context.Context, give func(columns ...*flow.Vector)) {
 		lines := x.Explain(q.Root, need)
 		if q.Analyze {
 			lines = append(lines, fmt.Sprintf("Read at %s: %d rows in %d pages; %d of them on other nodes, %d from column blocks, %d asked for again",
-				q.terms.Level, q.rows.Load(), q.pages.Load(), q.remote.Load(), q.cached.Load(), q.repeated.Load()))
+				q.terms.Level, q.rows.Load(), q.pages.Load(), q.remote.Load(), q.cached.Load(), q.repeated.Load()),
+				fmt.Sprintf("Between nodes: %d bytes of rows sent, %d received", q.sent.Load(), q.received.Load()))
 		}
 		give(&flow.Vector{Type: types.VarcharType, Null: make([]bool, len(lines)), S: lines})
 	}

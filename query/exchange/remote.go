@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -24,15 +25,17 @@ const (
 	maxPlans    = 32              // of their statements; then the list begins anew
 )
 
-// request is the body of rpc.VerbSQL, as msgpack with names: Fetch, or a Task and the statement that it is of. No plan travels.
+// request is the body of rpc.VerbSQL, as msgpack with names: Fetch, Forget, or a Task and the statement that it is of. No plan travels.
 type request struct {
-	Fetch *fetch
+	Fetch  *fetch
+	Forget *joinID // that has ended
 
 	Task           *task
 	Text, Keyspace string
 	Hints          []*types.Type
 	Fingerprint    uint64
 	Terms          terms
+	Small          []smallInput // of the task's join, one for each of its inputs; nil: the node is believed to have them
 }
 
 // answer has rows as CQL's results do.
@@ -40,6 +43,10 @@ type answer struct {
 	Rows, Next  []byte
 	Count, Read int
 	Cached      bool
+
+	Joined bool // a node that knows nothing of joins says false, like one that finds the join too large
+	Beside [][]byte
+	Lacks  bool // the join's small inputs: nothing was done
 }
 
 // fingerprint is the same on two nodes that have planned alike.
@@ -50,6 +57,9 @@ func (r *Runner) fingerprint(p *plan.Plan) uint64 {
 	}
 	for _, s := range p.Body.(*sql.Statement).Scans {
 		b = fmt.Append(b, flow.Outputs(s), len(s.Where))
+	}
+	for _, j := range p.Body.(*sql.Statement).Joins {
+		b = fmt.Append(b, flow.Outputs(j), j.Together)
 	}
 	for _, definition := range p.Body.(*sql.Statement).Views {
 		b = append(b, definition...)
@@ -79,19 +89,37 @@ func (r *Runner) call(ctx context.Context, to *vnodes.Node, req *request, timeou
 
 // there runs a task on another node.
 func (s *scan) there(ctx context.Context, n *vnodes.Node, t *task) (outcome, error) {
-	a, err := s.call(ctx, n, &request{Task: t, Text: s.plan.Text, Keyspace: s.plan.Session, Hints: s.Hints, Fingerprint: s.fingerprint(s.plan), Terms: s.terms}, taskTimeout)
+	req := &request{Task: t, Text: s.plan.Text, Keyspace: s.plan.Session, Hints: s.Hints, Fingerprint: s.fingerprint(s.plan), Terms: s.terms}
+	var a *answer
+	var err error
+	if t.Join == nil {
+		a, err = s.call(ctx, n, req, taskTimeout)
+	} else {
+		a, err = s.join.move.call(ctx, n, req)
+	}
 	if err != nil {
 		return outcome{}, err
 	}
-	columns, page := t.Need.List(), &flow.Batch{N: a.Count}
-	var of []*types.Type
-	for _, c := range columns {
-		of = append(of, s.TypeOf(c))
+	if s.received.Add(int64(len(a.Rows))); t.Join != nil && (!a.Joined || len(a.Beside) != len(t.Join.Beside)) {
+		return outcome{}, nil
 	}
-	for i, v := range flow.Decode(a.Rows, a.Count, of) {
-		page.Put(columns[i], v)
+	return outcome{s.decode(a.Rows, a.Count, t.gives()).Pieces(), a.Next, a.Read, a.Cached, a.Joined, a.Beside}, nil
+}
+
+// gives says which columns a task's rows have.
+func (t *task) gives() flow.Set {
+	if t.Join != nil {
+		return t.Join.Need
 	}
-	return outcome{page.Pieces(), a.Next, a.Read, a.Cached}, nil
+	return t.Need
+}
+
+func (q *query) decode(rows []byte, n int, columns flow.Set) *flow.Batch {
+	b, list := &flow.Batch{N: n}, columns.List()
+	for i, v := range flow.Decode(rows, n, q.TypesOf(columns)) {
+		b.Put(list[i], v)
+	}
+	return b
 }
 
 // Handle is the handler of rpc.VerbSQL.
@@ -106,9 +134,7 @@ func (r *Runner) Handle(in *rpc.Inbound) {
 		defer cancel()
 		var body []byte
 		err := r.guard(func() {
-			var req request
-			flow.Check(msgpack.Unmarshal(in.Body, &req))
-			body = flow.Must(msgpack.Marshal(r.answer(ctx, &req)))
+			body = r.serve(ctx, in.Body)
 		})
 		if err != nil {
 			err = errors.New(wireError(err).Message)
@@ -128,20 +154,80 @@ func (r *Runner) admit() bool {
 	return true
 }
 
-func (r *Runner) answer(ctx context.Context, req *request) *answer {
-	if req.Fetch != nil {
+func (r *Runner) serve(ctx context.Context, body []byte) []byte {
+	var req request
+	flow.Check(msgpack.Unmarshal(body, &req))
+	a := &answer{}
+	switch {
+	case req.Fetch != nil:
 		res := flow.Must(r.fetch(ctx, req.Fetch))
-		return &answer{Rows: res.Rows, Count: res.RowCount, Next: res.PageState}
+		a = &answer{Rows: res.Rows, Count: res.RowCount, Next: res.PageState}
+	case req.Forget != nil:
+		r.hosted.forget(*req.Forget)
+	default:
+		a = r.newQuery(r.planFor(&req), req.Terms).answer(ctx, &req)
 	}
-	p := r.planFor(req)
-	q := &query{Runner: r, plan: p, Statement: p.Body.(*sql.Statement), terms: req.Terms}
-	node, columns := q.Scans[req.Task.Scan], req.Task.Need.List()
-	o := q.newScan(node, req.Task.Need, node.ByToken()).here(ctx, req.Task)
-	a := &answer{Next: o.next, Read: o.read, Cached: o.cached}
+	return flow.Must(msgpack.Marshal(a))
+}
+
+// answer runs another node's task.
+func (q *query) answer(ctx context.Context, req *request) *answer {
+	t := req.Task
+	flow.Check(q.check(t))
+	node := q.Scans[t.Scan]
+	s := q.newScan(node, t.Need, node.ByToken())
+	if t.Join != nil {
+		g := q.hosted.enter(t.Join.ID, nil)
+		if g == nil && req.Small == nil {
+			return &answer{Lacks: true}
+		} else if g == nil {
+			g = q.hosted.enter(t.Join.ID, q.receive(ctx, t.Join, req.Small))
+		}
+		defer q.hosted.leave(g)
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithCancel(ctx)
+		defer cancel()
+		defer context.AfterFunc(g.wanted, cancel)()
+		s.join = &join{query: q, node: q.Joins[t.Join.Number], small: g.small}
+	}
+	o, columns := s.here(ctx, t), t.gives().List()
+	a := &answer{Next: o.next, Read: o.read, Cached: o.cached, Joined: o.joined, Beside: o.beside}
 	for _, b := range o.batches {
 		a.Rows, a.Count = b.AppendRows(a.Rows, columns), a.Count+b.N
 	}
 	return a
+}
+
+var errTask = errors.New("the task is of no part of its statement")
+
+// check reports a task that names what the statement hasn't.
+func (q *query) check(t *task) error {
+	if t == nil {
+		return errTask
+	}
+	parts := []part{{t.Scan, t.Need, t.After, t.Sieves}}
+	if j := t.Join; j != nil {
+		if j.Number < 0 || j.Number >= len(q.Joins) || len(j.Beside) >= len(q.Joins[j.Number].Scans) || !j.Need.In(flow.Outputs(q.Joins[j.Number])) {
+			return errTask
+		}
+		parts = append(parts, j.Beside...)
+	}
+	for _, p := range parts {
+		if p.Scan < 0 || p.Scan >= len(q.Scans) || t.Join != nil && !slices.Contains(q.Joins[t.Join.Number].Scans, q.Scans[p.Scan]) {
+			return errTask
+		}
+		if !p.Need.In(flow.Outputs(q.Scans[p.Scan])) {
+			return errTask
+		}
+		read := flow.Set(nil)
+		for _, c := range q.Scans[p.Scan].Reads(p.Need) {
+			read = read.Or(flow.SetOf(c.Index))
+		}
+		if slices.ContainsFunc(p.Sieves, func(s flow.Sieve) bool { return !s.Fits(read) }) {
+			return errTask
+		}
+	}
+	return nil
 }
 
 func (r *Runner) planFor(req *request) *plan.Plan {

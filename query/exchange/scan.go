@@ -31,6 +31,7 @@ type task struct {
 	Range  vnodes.Range
 	After  []byte // CQL's page state
 	Sieves []flow.Sieve
+	Join   *joinTask // that the page goes through; or nil
 
 	key [][]byte // of a partition, in the place of Range; such tasks don't travel
 }
@@ -41,6 +42,9 @@ type outcome struct {
 	next    []byte // After of the next task; nil: there is none
 	read    int    // rows
 	cached  bool
+
+	joined bool     // false: the task's join, if it has one, wasn't done, and nothing else counts
+	beside [][]byte // After of the next task's Join.Beside
 }
 
 // scan is a sql.Scan under way.
@@ -49,6 +53,7 @@ type scan struct {
 	node  *sql.Scan
 	reads []sql.Selector
 	cql   *plan.Plan
+	join  *join // that its tasks go through; or nil
 }
 
 func (q *query) newScan(node *sql.Scan, need flow.Set, where string) *scan {
@@ -69,11 +74,58 @@ func (s *scan) planOf(selectors []string, where string) *plan.Plan {
 	return sql.PlanCQL(s.node.CQL(selectors, where), &plan.Schema{Catalog: s.plan.Catalog, System: s.exec.System()}, s.plan.Session)
 }
 
-// Scan implements sql.Source. Outcomes are taken in the order of their tasks, and a task begins only when one was taken: that is the back-pressure.
+// reading is how far a scan of all of a table is.
+type reading struct {
+	need  flow.Set
+	rows  int
+	share float64 // of all tokens
+}
+
+// advance counts a task that is done.
+func (r *reading) advance(t *task, o *outcome) {
+	from, to := t.Range.Start, t.Range.End
+	if token, ok := exec.TokenOf(t.After); ok {
+		from = token
+	}
+	if token, ok := exec.TokenOf(o.next); ok {
+		to = token
+	}
+	r.rows, r.share = r.rows+o.read, r.share+float64(uint64(to-from))/(1<<64)
+}
+
+// left estimates the rows that are still to be read.
+func (r *reading) left() float64 { return float64(r.rows) * (1 - r.share) / max(r.share, 1e-9) }
+
+// Scan implements sql.Source.
 func (q *query) Scan(x *flow.Run, node *sql.Scan, need flow.Set, yield func(*flow.Batch) bool) {
 	todo, where := q.tasks(x, node)
-	s := q.newScan(node, need, where)
-	q.known.Add(int64(len(todo)))
+	progress := &reading{need: need}
+	if where == node.ByToken() {
+		q.reading[node] = progress
+		defer delete(q.reading, node)
+	}
+	ended := q.newScan(node, need, where).each(x, todo, func(t *task) { t.Scan, t.Need, t.Sieves = node.Number, need, x.Sieves(node) }, func(t *task, o *outcome) bool {
+		progress.advance(t, o)
+		return o.give(yield)
+	})
+	if !ended {
+		return
+	}
+	rows := progress.rows
+	if id := node.Table.Storage; where == node.ByToken() && rows < smallRows {
+		q.small[id%smallTables].Store(uint32(id))
+	} else if rows >= smallRows {
+		q.small[id%smallTables].CompareAndSwap(uint32(id), 0)
+	}
+}
+
+func (o *outcome) give(yield func(*flow.Batch) bool) bool {
+	return !slices.ContainsFunc(o.batches, func(b *flow.Batch) bool { return !yield(b) })
+}
+
+// each runs tasks and those that follow them, and reports whether all were taken. Outcomes are taken in the order of their tasks, and a task begins only when
+// one was taken: that is the back-pressure.
+func (s *scan) each(x *flow.Run, todo []task, complete func(*task), take func(*task, *outcome) bool) bool {
 	type begun struct {
 		task
 		outcome
@@ -84,33 +136,29 @@ func (q *query) Scan(x *flow.Run, node *sql.Scan, need flow.Set, yield func(*flo
 	defer all.Wait()
 	ctx, cancel := context.WithCancel(x.Ctx)
 	defer cancel()
-	rows, most := 0, min(maxAhead, 2*cap(q.workers.all)*len(q.Cluster.View().Ring.Nodes()))
+	s.known.Add(int64(len(todo)))
+	defer func() { s.known.Add(-int64(len(todo) + len(queue))) }()
+	most := min(maxAhead, 2*cap(s.workers.all)*len(s.Cluster.View().Ring.Nodes()))
 	for ahead := 1; len(todo)+len(queue) > 0; ahead = min(2*ahead, most) { // a LIMIT may need no more than the first
 		for ; len(todo) > 0 && len(queue) < ahead; todo = todo[1:] {
 			b := &begun{task: todo[0], done: make(chan error, 1)}
-			b.Scan, b.Need, b.Sieves, queue = node.Number, need, x.Sieves(node), append(queue, b)
-			all.Go(func() { b.done <- q.guard(func() { b.outcome = s.anywhere(ctx, &b.task) }) })
+			complete(&b.task)
+			queue = append(queue, b)
+			all.Go(func() { b.done <- s.guard(func() { b.outcome = s.anywhere(ctx, &b.task) }) })
 		}
 		b := queue[0]
 		queue = slices.Delete(queue, 0, 1)
 		flow.Check(<-b.done)
-		rows += b.read
-		if q.count(b.outcome); b.next != nil {
-			b.After = b.next
-			q.known.Add(1)
+		if s.count(b.outcome); !take(&b.task, &b.outcome) {
+			return false
+		}
+		if b.next != nil {
+			b.After, b.Join = b.next, b.Join.from(b.beside)
+			s.known.Add(1)
 			todo = append(todo, b.task)
 		}
-		for _, batch := range b.batches {
-			if !yield(batch) {
-				return
-			}
-		}
 	}
-	if id := node.Table.Storage; where == node.ByToken() && rows < smallRows {
-		q.small[id%smallTables].Store(uint32(id))
-	} else if rows >= smallRows {
-		q.small[id%smallTables].CompareAndSwap(uint32(id), 0)
-	}
+	return true
 }
 
 func (q *query) count(o outcome) {
@@ -183,30 +231,47 @@ func (s *scan) owners(t *task) []*vnodes.Node {
 }
 
 // here runs a task on this node.
-func (s *scan) here(ctx context.Context, t *task) (o outcome) {
-	values := t.key
-	if t.key == nil {
-		values = bounds(t.Range)
-		defer s.workers.enter(ctx)()
-	}
-	var rows flow.Node
-	if b, kept := s.block(ctx, t); b != nil {
-		rows, o = b.rowsFor(s, t), outcome{next: b.next, read: b.rows, cached: kept}
-	} else {
-		page, next := s.read(ctx, s.scans, s.cql, values, t.After)
-		numbered := &flow.Batch{N: page.N}
-		for i, c := range s.reads {
-			numbered.Put(c.Index, page.Cols[i])
-		}
-		rows, o = &flow.Filter{Input: &flow.Constants{Batch: numbered.Sifted(t.Sieves)}, Where: s.node.Where}, outcome{next: next, read: page.N}
-	}
-	if table := s.node.Table; !(&plan.Plan{Tables: s.cql.Tables}).Valid(s.exec.Schema()) {
-		flow.Failf("%s.%s was altered, truncated or dropped while it was read; run the query again", table.Keyspace, table.Name)
-	}
+func (s *scan) here(ctx context.Context, t *task) outcome {
 	x := s.newRun(ctx)
 	defer x.Close()
-	o.batches = s.node.Reduce(x, rows, t.Need)
-	return o
+	if t.key == nil {
+		defer s.workers.enter(ctx)()
+	}
+	if t.Join != nil {
+		return s.join.whole(x, t)
+	}
+	p := s.page(ctx, t)
+	p.batches = slices.Collect(x.Rows(s.node.Reduce(p.rows(t.Sieves)), t.Need))
+	return p.outcome
+}
+
+// page is what a task has read.
+type page struct {
+	outcome
+	rows func([]flow.Sieve) flow.Node // gives those that meet the scan's conditions
+}
+
+func (s *scan) page(ctx context.Context, t *task) (p page) {
+	if b, kept := s.block(ctx, t); b != nil {
+		p = page{outcome{next: b.next, read: b.rows, cached: kept}, func(sieves []flow.Sieve) flow.Node { return b.rowsFor(s, sieves) }}
+	} else {
+		values := t.key
+		if t.key == nil {
+			values = bounds(t.Range)
+		}
+		read, next := s.read(ctx, s.scans, s.cql, values, t.After)
+		numbered := &flow.Batch{N: read.N}
+		for i, c := range s.reads {
+			numbered.Put(c.Index, read.Cols[i])
+		}
+		p = page{outcome{next: next, read: read.N}, func(sieves []flow.Sieve) flow.Node {
+			return &flow.Filter{Input: &flow.Constants{Batch: numbered.Sifted(sieves)}, Where: s.node.Where}
+		}}
+	}
+	if !(&plan.Plan{Tables: s.cql.Tables}).Valid(s.exec.Schema()) {
+		flow.Failf("%s was altered, truncated or dropped while it was read; run the query again", s.node.Title())
+	}
+	return p
 }
 
 func bounds(r vnodes.Range) [][]byte {

@@ -19,6 +19,7 @@ type File interface {
 type buffer struct {
 	account
 	memory  Batch
+	shared  *table // whose rows those in memory are; or nil
 	onDisk  bool
 	extents []extent
 	columns []int

@@ -2,6 +2,7 @@ package flow
 
 import (
 	"encoding/binary"
+	"errors"
 
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -33,6 +34,34 @@ func Decode(rows []byte, n int, of []*types.Type) []*Vector {
 	}
 	return out
 }
+
+// CheckRows reports what keeps bytes from being n rows that Decode can read.
+func CheckRows(rows []byte, n int, of []*types.Type) error {
+	if n < 0 || len(of) > 0 && n > len(rows)/(4*len(of)) {
+		return errRows
+	}
+	for i := range n * len(of) {
+		if len(rows) < 4 {
+			return errRows
+		}
+		size := max(0, int(int32(binary.BigEndian.Uint32(rows))))
+		if rows = rows[4:]; size > len(rows) {
+			return errRows
+		}
+		if size > 0 {
+			if err := of[i%len(of)].Validate(rows[:size]); err != nil {
+				return err
+			}
+		}
+		rows = rows[size:]
+	}
+	if len(rows) > 0 {
+		return errRows
+	}
+	return nil
+}
+
+var errRows = errors.New("the bytes of some rows don't go with their number")
 
 // AppendRows appends some columns as Decode reads them.
 func (b *Batch) AppendRows(dst []byte, columns []int) []byte {

@@ -41,11 +41,31 @@ type hashJoin struct {
 	need  Set
 	level int // of partitions within partitions
 
-	built       bool
+	*hashTable        // nil until it is built
+	matched    []bool // of each row, with allBuilt
+}
+
+// hashTable finds rows by their keys. Immutable.
+type hashTable struct {
+	by          []*Expr
 	keys        index
 	first, size []int32 // of each key: its first row, and how many it has
 	next        []int32 // of each row: the next of its key, or -1
-	matched     []bool  // of each row
+}
+
+func (x *Run) hash(rows *Batch, m matching, a *account) *hashTable {
+	h, keys := &hashTable{by: m.build}, x.evalAll(m.build, rows)
+	h.keys.makeRoom() // so that finding changes nothing
+	numbers, _ := h.keys.add(keys, rows.N, a)
+	a.grow(8*h.keys.len() + 5*rows.N)
+	h.first, h.size, h.next = slices.Repeat([]int32{-1}, h.keys.len()), make([]int32, h.keys.len()), make([]int32, rows.N)
+	for r, k := range slices.Backward(numbers) {
+		if !anyNull(keys[:m.strict], r) {
+			h.next[r], h.first[k] = h.first[k], int32(r)
+			h.size[k]++
+		}
+	}
+	return h
 }
 
 // maxLevels bounds partitions within partitions: what is too large after that is one key, and no hash splits it.
@@ -54,24 +74,19 @@ const maxLevels = 4
 // fits reports whether the table is to be joined in memory.
 func (h *hashJoin) fits() bool {
 	x, more := h.x, int64(h.table.size)-h.table.held+int64(h.table.n)*int64(indexEntry+13+9*len(h.build))
-	return h.built || x.Pool.Disk == 0 || h.level == maxLevels || len(h.build) == 0 || more <= (x.Pool.Query-x.used)/4
+	return h.hashTable != nil || h.table.shared != nil || x.Pool.Disk == 0 || h.level == maxLevels || len(h.build) == 0 || more <= (x.Pool.Query-x.used)/4
 }
 
 func (h *hashJoin) buildTable() {
-	if h.built {
-		return
+	switch {
+	case h.hashTable != nil:
+	case h.table.shared != nil:
+		h.hashTable = h.table.shared.hashedFor(h.x, h.matching)
+	default:
+		h.hashTable = h.x.hash(h.table.load(), h.matching, &h.account)
 	}
-	rows := h.table.load()
-	keys := h.x.evalAll(h.build, rows)
-	numbers, _ := h.keys.add(keys, rows.N, &h.account)
-	h.grow(8*h.keys.len() + 5*rows.N)
-	h.first, h.size = slices.Repeat([]int32{-1}, h.keys.len()), make([]int32, h.keys.len())
-	h.next, h.matched, h.built = make([]int32, rows.N), make([]bool, rows.N), true
-	for r, k := range slices.Backward(numbers) {
-		if !anyNull(keys[:h.strict], r) {
-			h.next[r], h.first[k] = h.first[k], int32(r)
-			h.size[k]++
-		}
+	if h.allBuilt {
+		h.matched = make([]bool, h.table.n)
 	}
 }
 
@@ -144,7 +159,9 @@ func (h *hashJoin) pairs(b *Batch, yield func(*Batch) bool) bool {
 			left, right = left[:len(rows)], right[:len(rows)]
 		}
 		for i := range left {
-			matched[left[i]], h.matched[right[i]] = true, true
+			if matched[left[i]] = true; h.allBuilt {
+				h.matched[right[i]] = true
+			}
 		}
 		more := len(left) == 0 || yield(both(h.need))
 		left, right = left[:0], right[:0]

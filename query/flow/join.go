@@ -13,10 +13,30 @@ import (
 type Join struct {
 	Inputs []Node
 	On     []*Expr
+
+	streams Node // the input that is known to; or nil
 }
 
-// sampleRows is how many rows of the stream decide the order of joins.
-const sampleRows = 1024
+// Joiner is a Join or an OuterJoin.
+type Joiner interface {
+	Node
+	// Offer is Rows. But as the sizes of the inputs come out, they are shown to take; if that says true, the join ends, and has given no row.
+	Offer(x *Run, need Set, take func([]Input) bool, yield func(*Batch) bool)
+	// Over gives the same join of other inputs, of which one streams whatever its size.
+	Over(inputs []Node, streams int) Node
+}
+
+// Input is what a join knows of one.
+type Input struct {
+	Rows int    // so far
+	All  *Batch // nil: more may come
+}
+
+// So many rows of the stream decide the order of joins; fewer where the stream is one page of many.
+const (
+	sampleRows     = 1024
+	pageSampleRows = 128
+)
 
 // Shape implements Node.
 func (j *Join) Shape() Shape { return Shape{Name: "Join", Inputs: places(j.Inputs), Exprs: j.On} }
@@ -44,6 +64,10 @@ type side struct {
 
 func (x *Run) newSide(n Node, need Set) *side {
 	s := &side{buffer: x.newBuffer(), node: n, columns: Outputs(n)}
+	if t, ok := n.(*table); ok {
+		s.shared, s.memory, s.n, s.ended, s.stop = t, *t.rows, t.rows.N, true, func() {}
+		return s
+	}
 	s.next, s.stop = iter.Pull(x.Rows(n, need))
 	return s
 }
@@ -83,11 +107,32 @@ func (s *side) stream(yield func(*Batch) bool) {
 	}
 }
 
-// race reads all sides but the largest to their ends, and gives that.
-func (x *Run) race(sides []*side, on []*Expr, need Set) *side {
-	open := slices.Clone(sides)
-	for len(open) > 1 {
-		least := slices.MinFunc(open, func(a, b *side) int { return a.n - b.n })
+// offer reports whether take wants a join. None is offered whose ended sides are on disk, or that has no rows.
+func offer(sides []*side, take func([]Input) bool) bool {
+	if take == nil {
+		return false
+	}
+	inputs := make([]Input, len(sides))
+	for i, s := range sides {
+		if inputs[i].Rows = s.n; s.ended && (s.onDisk || s.n == 0) {
+			return false
+		} else if s.ended {
+			rows := s.memory
+			inputs[i].All = &rows
+		}
+	}
+	return take(inputs)
+}
+
+// race reads all sides but the largest, or that of streams, to their ends, and gives that; nil: the join was taken.
+func (x *Run) race(sides []*side, on []*Expr, need Set, streams Node, take func([]Input) bool) *side {
+	open := slices.DeleteFunc(slices.Clone(sides), func(s *side) bool { return s.ended })
+	size := func(s *side) int { return s.n + unlimited*int(truth(s.node == streams)) }
+	for !offer(sides, take) {
+		if len(open) == 1 {
+			return open[0]
+		}
+		least := slices.MinFunc(open, func(a, b *side) int { return size(a) - size(b) })
 		if least.advance(); !least.ended {
 			continue
 		}
@@ -111,34 +156,43 @@ func (x *Run) race(sides []*side, on []*Expr, need Set) *side {
 			}
 		}
 	}
-	return open[0]
+	return nil
 }
 
+// Over implements Joiner.
+func (j *Join) Over(inputs []Node, streams int) Node { return &Join{inputs, j.On, inputs[streams]} }
+
 // Rows implements Node.
-func (j *Join) Rows(x *Run, need Set, yield func(*Batch) bool) {
+func (j *Join) Rows(x *Run, need Set, yield func(*Batch) bool) { j.Offer(x, need, nil, yield) }
+
+// Offer implements Joiner.
+func (j *Join) Offer(x *Run, need Set, take func([]Input) bool, yield func(*Batch) bool) {
 	var sides []*side
 	for _, in := range j.Inputs {
 		s := x.newSide(in, below(j, need))
 		defer s.close()
 		sides = append(sides, s)
 	}
-	largest := x.race(sides, j.On, below(j, need))
+	largest, most := x.race(sides, j.On, below(j, need), j.streams, take), sampleRows
 	sides = slices.DeleteFunc(sides, func(s *side) bool { return s == largest })
-	if slices.ContainsFunc(sides, func(s *side) bool { return s.n == 0 }) {
+	if largest == nil || slices.ContainsFunc(sides, func(s *side) bool { return s.n == 0 }) {
 		return
 	}
-	for len(sides) > 1 && largest.n < sampleRows && !largest.ended {
+	if j.streams != nil {
+		most = pageSampleRows
+	}
+	for len(sides) > 1 && largest.n < most && !largest.ended {
 		largest.advance()
 	}
-	rows, have, on, sample := Rows(largest.stream), largest.columns, j.On, sampleOf(largest.rows)
+	rows, have, on, sample := Rows(largest.stream), largest.columns, j.On, sampleOf(largest.rows, most)
 	for len(sides) > 0 {
 		i, h := x.nextJoin(sides, on, have, sample)
 		have = have.Or(sides[i].columns)
 		sides = slices.Delete(sides, i, i+1)
 		on = slices.DeleteFunc(slices.Clone(on), func(e *Expr) bool { return e.columns.In(have) })
 		h.need = need.Or(ColumnsOf(on...))
-		if h.built && len(sides) > 1 {
-			sample = sampleOf(func(yield func(*Batch) bool) { h.pairs(sample, yield) })
+		if h.hashTable != nil && len(sides) > 1 {
+			sample = sampleOf(func(yield func(*Batch) bool) { h.pairs(sample, yield) }, most)
 		} else {
 			sample = &Batch{}
 		}
@@ -148,9 +202,9 @@ func (j *Join) Rows(x *Run, need Set, yield func(*Batch) bool) {
 	rows(yield)
 }
 
-func sampleOf(rows Rows) *Batch {
+func sampleOf(rows Rows, most int) *Batch {
 	for b := range rows {
-		return b.Slice(0, min(b.N, sampleRows))
+		return b.Slice(0, min(b.N, most))
 	}
 	return &Batch{}
 }
@@ -188,6 +242,8 @@ type OuterJoin struct {
 	On          []*Expr
 	Full        bool
 	Column      func(int) *Expr // gives a column by its number: an empty side's NULLs need types
+
+	streams Node // the input that is known to; or nil
 }
 
 // Shape implements Node.
@@ -199,13 +255,24 @@ func (j *OuterJoin) Shape() Shape {
 	return Shape{Name: name, Inputs: []*Node{&j.Left, &j.Right}, Exprs: j.On}
 }
 
+// Over implements Joiner.
+func (j *OuterJoin) Over(inputs []Node, streams int) Node {
+	return &OuterJoin{inputs[0], inputs[1], j.On, j.Full, j.Column, inputs[streams]}
+}
+
 // Rows implements Node.
-func (j *OuterJoin) Rows(x *Run, need Set, yield func(*Batch) bool) {
+func (j *OuterJoin) Rows(x *Run, need Set, yield func(*Batch) bool) { j.Offer(x, need, nil, yield) }
+
+// Offer implements Joiner.
+func (j *OuterJoin) Offer(x *Run, need Set, take func([]Input) bool, yield func(*Batch) bool) {
 	probe, build := x.newSide(j.Left, below(j, need)), x.newSide(j.Right, below(j, need))
 	defer probe.close()
 	defer build.close()
 	probe.outer, build.outer = true, j.Full
-	if x.race([]*side{probe, build}, j.On, below(j, need)) == build {
+	switch x.race([]*side{probe, build}, j.On, below(j, need), j.streams, take) {
+	case nil:
+		return
+	case build:
 		probe, build = build, probe
 	}
 	h := &hashJoin{account: account{x: x}, matching: match(j.On, probe.columns, build.columns), table: build.buffer, need: need}

@@ -45,6 +45,11 @@ func (x *Run) addSieve(to *side, m matching, from *Batch) {
 	x.sieves[to.node] = append(x.sieves[to.node], s)
 }
 
+// Fits reports whether rows with some columns can go through it.
+func (s *Sieve) Fits(columns Set) bool {
+	return len(s.Words) > 0 && !slices.ContainsFunc(s.Columns, func(c int) bool { return c < 0 || !columns.Has(c) })
+}
+
 func (s *Sieve) place(hash uint64) (word *uint64, mask uint64) {
 	return &s.Words[hash>>18&uint64(len(s.Words)-1)], 1<<(hash&63) | 1<<(hash>>6&63) | 1<<(hash>>12&63)
 }

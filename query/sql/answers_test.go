@@ -13,14 +13,17 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/datadriven"
+
+	"github.com/nodedb/nodedb/query/exchange"
 )
 
 var answers = flag.String("answers", "../../testdata/sql/random.jsonl.gz", "what testdata/sql/oracle.py has written")
+var ofThree = flag.Int("of-three", 100, "how many of these queries three nodes are asked")
 
-// TestAnswers holds queries against DuckDB's answers: on one node with column blocks, and on three that read at QUORUM.
+// TestAnswers holds queries against DuckDB's answers: on one node with column blocks, and on three that read at QUORUM; with no join at the owners, and with all that can be.
 func TestAnswers(t *testing.T) {
 	t.Run("one", func(t *testing.T) { holdAnswers(t, start(t, 1, 1)[0], math.MaxInt) })
-	t.Run("three", func(t *testing.T) { holdAnswers(t, start(t, 3, 2, "num_tokens=2")[0], 100) })
+	t.Run("three", func(t *testing.T) { holdAnswers(t, start(t, 3, 2, "num_tokens=2")[0], *ofThree) })
 }
 
 func holdAnswers(t *testing.T, c *client, most int) {
@@ -34,7 +37,7 @@ func holdAnswers(t *testing.T, c *client, most int) {
 		t.Fatal(err)
 	}
 	c.params.PageSize = 30
-	asked := 0
+	asked, moved := 0, 0
 	for d := json.NewDecoder(unpacked); d.More() && asked < most; {
 		var step struct {
 			SQL  string
@@ -48,11 +51,17 @@ func holdAnswers(t *testing.T, c *client, most int) {
 			continue
 		}
 		asked++
-		if got, err := c.rest(step.SQL, nil); err != nil || !slices.EqualFunc(got, step.Rows, func(a, b []string) bool { return slices.EqualFunc(a, b, same) }) {
-			t.Errorf("%s\n%v\n got %.300s\nwant %.300s", step.SQL, err, fmt.Sprint(len(got), got), fmt.Sprint(len(step.Rows), step.Rows))
+		for _, policy := range []exchange.JoinPolicy{exchange.MoveWhatPays, exchange.MoveNone, exchange.MoveAll} {
+			c.Engine().SQL().Moves = policy
+			if got, err := c.rest(step.SQL, nil); err != nil || !slices.EqualFunc(got, step.Rows, func(a, b []string) bool { return slices.EqualFunc(a, b, same) }) {
+				t.Errorf("%s\npolicy %d: %v\n got %.300s\nwant %.300s", step.SQL, policy, err, fmt.Sprint(len(got), got), fmt.Sprint(len(step.Rows), step.Rows))
+			}
+		}
+		if strings.Contains(c.must("EXPLAIN ANALYZE %s", step.SQL), "at the owners") {
+			moved++
 		}
 	}
-	if t.Logf("%d queries", asked); asked == 0 {
+	if t.Logf("%d queries, %d with a join at the owners", asked, moved); moved == 0 {
 		t.Fail()
 	}
 }

@@ -24,6 +24,9 @@ type Keys struct {
 
 // Seek implements flow.Seeker.
 func (s *Scan) Seek(x *flow.Run, columns []*flow.Expr, values []*flow.Vector) flow.Node {
+	if _, whole := x.Source.(Cluster); !whole {
+		return nil
+	}
 	narrow := *s
 	narrow.sought = map[string]*flow.Vector{}
 	maps.Copy(narrow.sought, s.sought)

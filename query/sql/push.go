@@ -79,9 +79,9 @@ func substitute(e *flow.Expr, as []int, exprs []*flow.Expr) *flow.Expr {
 func substituted(where []*flow.Expr, input flow.Node, as []int, exprs []*flow.Expr) (in, rest []*flow.Expr) {
 	columns := flow.Outputs(input)
 	for _, e := range where {
-		below := substitute(e, as, exprs)
-		if flow.ColumnsOf(below).In(columns) && !below.Volatile() {
-			in = append(in, below)
+		said := substitute(e, as, exprs)
+		if flow.ColumnsOf(said).In(columns) && !said.Volatile() {
+			in = append(in, said)
 		} else {
 			rest = append(rest, e)
 		}
@@ -120,7 +120,7 @@ func (b *binder) push(n flow.Node, where []*flow.Expr) flow.Node {
 			down, where = substituted(where, n.Input, n.As, n.Keys)
 		}
 		n.Input = b.push(n.Input, down)
-		return filter(b.inTwoSteps(n), where...)
+		return filter(n, where...)
 	case *flow.Project:
 		down, where = substituted(where, n.Input, n.As, n.Exprs)
 	case *flow.Apply:
@@ -129,7 +129,6 @@ func (b *binder) push(n flow.Node, where []*flow.Expr) flow.Node {
 		down, where = within(where, flow.Outputs(n.Input))
 	case *flow.Sort:
 		n.Input = b.push(n.Input, where)
-		bestOfEachPage(n)
 		return n
 	case *flow.Union:
 		down, where = where, nil
@@ -186,76 +185,4 @@ func (b *binder) pushJoin(n *flow.Join, where []*flow.Expr) flow.Node {
 		all.Inputs[i] = b.push(in, append(own, implied(all.On, flow.Outputs(in))...))
 	}
 	return filter(all, where...)
-}
-
-// scanBelow finds the scan whose rows a tree only adds columns to, and what says expressions in the scan's terms; nil: it does more.
-func scanBelow(n flow.Node) (*Scan, func(...*flow.Expr) []*flow.Expr) {
-	p, ok := n.(*flow.Project)
-	if !ok || slices.ContainsFunc(p.Exprs, (*flow.Expr).Volatile) {
-		scan, _ := n.(*Scan)
-		return scan, func(list ...*flow.Expr) []*flow.Expr { return list }
-	}
-	scan, over := scanBelow(p.Input)
-	return scan, func(list ...*flow.Expr) (out []*flow.Expr) {
-		for _, e := range list {
-			out = append(out, substitute(e, p.As, p.Exprs))
-		}
-		return over(out...)
-	}
-}
-
-// bestOfEachPage has a scan below ORDER BY … LIMIT give no more rows of a page than can be among the first.
-func bestOfEachPage(s *flow.Sort) {
-	scan, over := scanBelow(s.Input)
-	if scan == nil || s.Top == nil || s.Top.Count == nil || s.Top.Per != nil {
-		return
-	}
-	scan.Best = &flow.Sort{Top: s.Top}
-	for _, o := range s.Order {
-		o.By = over(o.By)[0]
-		scan.Best.Order = append(scan.Best.Order, o)
-	}
-}
-
-// merges says which aggregate puts the results of another together.
-var merges = map[string]string{"count": "sum", "sum": "sum", "avg": "sum", "min": "min", "max": "max", "bool_and": "bool_and", "bool_or": "bool_or", "any_value": "any_value"}
-
-// inTwoSteps has each page of a scan grouped where it is read, and the groups of all pages merged.
-func (b *binder) inTwoSteps(g *flow.Group) flow.Node {
-	scan, over := scanBelow(g.Input)
-	if scan == nil || slices.ContainsFunc(g.Calls, func(c *flow.Call) bool { return c.Distinct || merges[c.Name] == "" }) {
-		return g
-	}
-	scan.Group = &flow.Group{Keys: over(g.Keys...), As: g.As}
-	final := distinct(scan, b.columnsOf(flow.SetOf(g.As...))...)
-	final.Seed = g.Seed
-	out := &flow.Project{Input: final}
-	for _, c := range g.Calls {
-		split := func(name string) *flow.Expr {
-			t := c.As.Type
-			if name == "count" {
-				t = bigint
-			} else if name == "sum" && c.Args[0].Type.Kind != double.Kind {
-				t = decimal // only the whole sum has to fit
-			}
-			part := &flow.Call{Name: name, Args: over(c.Args...), Filter: over(c.Filter)[0], As: b.column(name+"("+flow.List(c.Args)+")", t)}
-			if i := slices.IndexFunc(scan.Group.Calls, part.Equal); i >= 0 {
-				return final.Calls[i].As
-			}
-			whole := &flow.Call{Name: merges[name], Args: []*flow.Expr{part.As}, As: b.column(part.As.Name, t)}
-			scan.Group.Calls, final.Calls = append(scan.Group.Calls, part), append(final.Calls, whole)
-			return whole.As
-		}
-		var e *flow.Expr
-		switch c.Name {
-		case "avg":
-			e = b.function("/", split("sum"), split("count"))
-		case "count":
-			e = b.function("coalesce", split("count"), flow.Integer(0))
-		default:
-			e = flow.Cast(split(c.Name), c.As.Type)
-		}
-		out.Exprs, out.As = append(out.Exprs, e), append(out.As, c.As.Index)
-	}
-	return out
 }

@@ -20,8 +20,7 @@ type Scan struct {
 	Table     *schema.Table
 	Selectors []Selector
 	Where     []*flow.Expr
-	Group     *flow.Group // without an input; nil: rows are given
-	Best      *flow.Sort  // without an input; nil: all of them
+	Reduction
 
 	sought map[string]*flow.Vector // values of columns that a join has found
 }
@@ -34,6 +33,9 @@ type Selector struct {
 }
 
 func (s *Scan) name() string { return quote(s.Table.Keyspace, s.Table.Name) }
+
+// Title is the table's name, for people.
+func (s *Scan) Title() string { return s.Table.Keyspace + "." + s.Table.Name }
 
 // Shape implements flow.Node.
 func (s *Scan) Shape() flow.Shape {
@@ -58,20 +60,14 @@ func (s *Scan) Explain(x *flow.Run, need flow.Set) string {
 	for _, c := range s.Reads(need) {
 		names = append(names, c.Name)
 	}
-	line := "Scan " + s.Table.Keyspace + "." + s.Table.Name + " (" + strings.Join(names, ", ") + ")"
+	line := "Scan " + s.Title() + " (" + strings.Join(names, ", ") + ")"
 	if k := s.Keys(x); k != nil {
 		line += " by " + cmp.Or(k.Index, "key")
 	}
 	if s.Where != nil {
 		line += " where " + flow.List(s.Where)
 	}
-	if s.Group != nil {
-		line += "; of each page: " + s.Group.Explain(x, need)
-	}
-	if s.Best != nil {
-		line += "; of each page the first by " + flow.List(s.Best.Shape().Exprs)
-	}
-	return line
+	return line + s.explain(x, need)
 }
 
 // Reads gives what is read of the table.
@@ -101,16 +97,4 @@ func (s *Scan) Token() string {
 		names = append(names, quote(c.Name))
 	}
 	return "token(" + strings.Join(names, ", ") + ")"
-}
-
-// Reduce groups the rows of a page that meet Where, or picks the best.
-func (s *Scan) Reduce(x *flow.Run, n flow.Node, need flow.Set) []*flow.Batch {
-	if s.Group != nil {
-		g := *s.Group
-		g.Input, n = n, &g
-	}
-	if s.Best != nil {
-		n = &flow.Sort{Input: n, Order: s.Best.Order, Top: s.Best.Top}
-	}
-	return slices.Collect(x.Rows(n, need))
 }

@@ -29,6 +29,7 @@ type Statement struct {
 	Root             flow.Node
 	Columns          []*flow.Expr
 	Scans            []*Scan
+	Joins            []*Join
 	Hints            []*types.Type
 	Explain, Analyze bool
 	Groups           bool       // it has GROUP BY
@@ -39,8 +40,19 @@ type Statement struct {
 	columns []*flow.Expr // all, by their numbers
 }
 
-// TypeOf gives a column's type.
-func (s *Statement) TypeOf(column int) *types.Type { return s.columns[column].Type }
+// TypesOf gives those of some columns, or fails.
+func (s *Statement) TypesOf(columns flow.Set) (list []*types.Type) {
+	if len(columns) > 1+MaxColumns/64 {
+		flow.Failf("no statement has so many columns")
+	}
+	for _, c := range columns.List() {
+		if c >= len(s.columns) {
+			flow.Failf("the statement has no column %d", c)
+		}
+		list = append(list, s.columns[c].Type)
+	}
+	return list
+}
 
 // Writes implements plan.SQL.
 func (s *Statement) Writes() bool { return s.Insert != nil || s.Steps != nil }
@@ -104,7 +116,7 @@ func (b *binder) statement(st *syntax.Statement) (err error) {
 			b.plan.Columns = append(b.plan.Columns, b.spec(f.name, f.Type))
 		}
 	}
-	b.Root, b.Columns = b.push(r.node, nil), r.exprs()
+	b.Root, b.Columns = b.place(b.push(r.node, nil), map[*flow.Shared]bool{}), r.exprs()
 	for i, m := range b.markers {
 		b.plan.Markers = append(b.plan.Markers, b.spec(cmp.Or(st.Markers[i], "p"+strconv.Itoa(i+1)), m.Type))
 		b.plan.Places = append(b.plan.Places, plan.MarkerPlace{About: "marker " + strconv.Itoa(i+1)})

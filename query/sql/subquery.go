@@ -33,11 +33,11 @@ func (k *block) subquery(e *syntax.Expr) *flow.Expr {
 // free gives the columns that a tree looks at and doesn't have: those of queries around it.
 func free(n flow.Node) flow.Set {
 	s := n.Shape()
-	own, below := s.Uses(), flow.Set(nil)
+	own, inner := s.Uses(), flow.Set(nil)
 	for _, in := range s.Inputs {
-		own, below = own.Without(flow.Outputs(*in)), below.Or(free(*in))
+		own, inner = own.Without(flow.Outputs(*in)), inner.Or(free(*in))
 	}
-	return own.Or(below)
+	return own.Or(inner)
 }
 
 // apply makes a correlated subquery one that runs once for all outer values.

@@ -1,0 +1,169 @@
+package exchange
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/nodedb/nodedb/query/exec"
+	"github.com/nodedb/nodedb/query/flow"
+	"github.com/nodedb/nodedb/query/sql"
+)
+
+// A task gives up a join that is larger than this, and the asked node streams it.
+const (
+	maxJoinedBytes = 8 << 20 // of its rows
+	maxBesidePages = 16      // of each table that lies beside the leading one
+)
+
+var errTooLarge = errors.New("the join of a page is too large for one answer")
+
+// joinID names one run of a join. It is random.
+type joinID [16]byte
+
+// joinTask says what a task's page is joined with: the small inputs that go by ID, and the rows of the page's tokens in the tables that lie beside it.
+type joinTask struct {
+	ID     joinID
+	Number int // in Statement.Joins
+	Need   flow.Set
+	Beside []part
+}
+
+// part is where a scan goes on, within a task's range.
+type part struct {
+	Scan   int
+	Need   flow.Set
+	After  []byte
+	Sieves []flow.Sieve
+}
+
+// from gives the join of the next task.
+func (t *joinTask) from(after [][]byte) *joinTask {
+	if t == nil {
+		return nil
+	}
+	next := *t
+	next.Beside = slices.Clone(t.Beside)
+	for i := range next.Beside {
+		next.Beside[i].After = after[i]
+	}
+	return &next
+}
+
+// join is a sql.Join that runs page by page.
+type join struct {
+	*query
+	node  *sql.Join
+	small []flow.Node // for each input; nil: it is read by the task
+	move  *move       // on the asked node; else nil
+}
+
+// whole runs a task here, and gives all its rows or none.
+func (j *join) whole(x *flow.Run, t *task) outcome {
+	p := &pages{join: j, task: t, most: maxBesidePages, get: func(s *scan, t *task) page { return s.page(x.Ctx, t) }}
+	var batches []*flow.Batch
+	err := func() (err error) {
+		defer flow.Catch(&err)
+		bytes := 0
+		for b := range p.rows(x) {
+			if batches, bytes = append(batches, b), bytes+b.Bytes(); bytes > maxJoinedBytes {
+				return errTooLarge
+			}
+		}
+		return nil
+	}()
+	if errors.Is(err, errTooLarge) || errors.Is(err, flow.ErrMemory) || errors.Is(err, flow.ErrBusy) || errors.Is(err, flow.ErrSpill) {
+		return outcome{}
+	}
+	flow.Check(err)
+	p.batches, p.joined = batches, true
+	return p.outcome
+}
+
+// streamed runs a task on the asked node, with pages as any scan gets them, and notes in o how it goes on. It reports whether more rows are wanted.
+func (j *join) streamed(of *flow.Run, t *task, o *outcome, yield func(*flow.Batch) bool) bool {
+	x := j.newRun(of.Ctx)
+	defer x.Close()
+	p := &pages{join: j, task: t, most: -1, get: func(s *scan, t *task) page {
+		plain := *t
+		plain.Join = nil
+		got := s.anywhere(x.Ctx, &plain)
+		s.known.Add(1)
+		s.count(got)
+		return page{got, func([]flow.Sieve) flow.Node {
+			all := &flow.Union{Columns: t.Need}
+			for _, b := range got.batches {
+				all.Inputs = append(all.Inputs, &flow.Constants{Batch: b})
+			}
+			return all
+		}}
+	}}
+	for b := range p.rows(x) {
+		if !yield(b) {
+			return false
+		}
+	}
+	*o = p.outcome
+	return true
+}
+
+// pages is the sql.Source of one task of a join. Its tables are the task's page, and of the others at least the rows with that page's tokens.
+type pages struct {
+	*join
+	outcome
+	task    *task
+	get     func(*scan, *task) page
+	most    int // pages of each table beside the leading one; -1: any number
+	leading page
+}
+
+func (p *pages) rows(x *flow.Run) flow.Rows {
+	t, lead := p.task, p.Scans[p.task.Scan]
+	p.leading = p.get(p.newScan(lead, t.Need, lead.ByToken()), t)
+	p.outcome = outcome{next: p.leading.next, read: p.leading.read, cached: p.leading.cached}
+	for _, other := range t.Join.Beside {
+		p.beside = append(p.beside, other.After)
+	}
+	x.Source = p
+	return x.Rows(p.node.Page(p.small, slices.Index(p.node.Scans, lead)), t.Join.Need)
+}
+
+// Scan implements sql.Source.
+func (p *pages) Scan(x *flow.Run, node *sql.Scan, need flow.Set, yield func(*flow.Batch) bool) {
+	if node.Number == p.task.Scan {
+		flow.Check(covers(p.task.Need, need))
+		x.Rows(p.leading.rows(slices.Concat(x.Sieves(node), p.task.Sieves)), need)(yield)
+		return
+	}
+	i := slices.IndexFunc(p.task.Join.Beside, func(other part) bool { return other.Scan == node.Number })
+	if i < 0 {
+		flow.Fail(errTask)
+	}
+	other := p.task.Join.Beside[i]
+	flow.Check(covers(other.Need, need))
+	s, t := p.newScan(node, other.Need, node.ByToken()), &task{Scan: other.Scan, Need: other.Need, Range: p.task.Range, After: other.After, Sieves: other.Sieves}
+	last, cut := exec.TokenOf(p.next) // the leading page's; the next begins there, maybe within a partition
+	for n := 0; n != p.most; n++ {
+		got := p.get(s, t)
+		p.read += got.read
+		for b := range x.Rows(got.rows(t.Sieves), need) {
+			if !yield(b) {
+				return
+			}
+		}
+		reached, known := exec.TokenOf(got.next)
+		if got.next == nil || cut && known && reached > last {
+			return
+		}
+		if t.After = got.next; cut && known && reached < last {
+			p.beside[i] = got.next
+		}
+	}
+	flow.Fail(errTooLarge)
+}
+
+func covers(read, need flow.Set) error {
+	if !need.In(read) {
+		return errTask
+	}
+	return nil
+}

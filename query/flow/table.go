@@ -1,0 +1,65 @@
+package flow
+
+import (
+	"slices"
+	"sync"
+)
+
+// Tables are small inputs of a join that many runs probe at once. Each is hashed once, by the first run that needs it. Safe for concurrent use.
+type Tables struct {
+	mu sync.Mutex
+	x  *Run // whose memory they take
+}
+
+// NewTables makes none yet. Together they may take what one query may.
+func NewTables(p *Pool) *Tables { return &Tables{x: &Run{Pool: p}} }
+
+// Add gives an operator with some rows, which have those of its columns that are needed.
+func (t *Tables) Add(rows *Batch, columns Set) Node {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	(&account{x: t.x}).grow(rows.Bytes())
+	return &table{of: t, rows: rows, columns: columns}
+}
+
+// Read is Add of an operator's rows.
+func (t *Tables) Read(x *Run, n Node, need Set) Node {
+	rows, a := &Batch{}, account{x: x}
+	defer a.free()
+	for b := range x.Rows(n, need) {
+		rows.keep(b, &a)
+	}
+	return t.Add(rows, Outputs(n))
+}
+
+// Close gives the memory back. REQUIRES: no run probes them any more.
+func (t *Tables) Close() { t.x.Close() }
+
+// table is one of Tables.
+type table struct {
+	of      *Tables
+	rows    *Batch
+	columns Set
+	hashed  []*hashTable // guarded by of.mu; which keys it is probed by depends on the order of joins
+}
+
+// Shape implements Node.
+func (t *table) Shape() Shape { return Shape{Name: "Table", Makes: t.columns} }
+
+// Rows implements Node.
+func (t *table) Rows(_ *Run, _ Set, yield func(*Batch) bool) { t.rows.pieces(yield) }
+
+func (t *table) hashedFor(x *Run, m matching) *hashTable {
+	t.of.mu.Lock()
+	defer t.of.mu.Unlock()
+	for _, h := range t.hashed {
+		if slices.EqualFunc(h.by, m.build, (*Expr).Equal) {
+			return h
+		}
+	}
+	a := &account{x: t.of.x}
+	defer a.free() // of one that has failed
+	t.hashed = append(t.hashed, x.hash(t.rows, m, a))
+	a.held = 0
+	return t.hashed[len(t.hashed)-1]
+}

@@ -1,0 +1,163 @@
+package sql
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/nodedb/nodedb/query/flow"
+)
+
+// Cluster is a Source that has whole tables, on nodes that can take a join.
+type Cluster interface {
+	Source
+	// Move gives all rows of a join, as the owners of its open inputs make them; nil: it had better go on here.
+	Move(x *flow.Run, j *Join, need flow.Set, inputs []flow.Input) flow.Rows
+	// Moved says where a join has run.
+	Moved(j *Join) string
+}
+
+// Join is a join that can run page by page where one of its tables lies, with the work that is done to its rows there. Whether it does is decided by true
+// sizes as it runs: it begins on the asked node, and moves before it has given a row.
+type Join struct {
+	Number int // in Statement.Joins
+	Of     flow.Joiner
+	Where  []*flow.Expr // of its rows
+	Reduction
+
+	// For each input:
+	Scans    []*Scan // the table whose rows it only adds columns to, if that can be read by ranges; or nil
+	Leads    []bool  // whether the join of all its rows is the joins of its pages, one after the other
+	Together []int   // the same number for those whose partners have their token
+}
+
+// movable gives a join as a Join, if any of its inputs can lead.
+func (b *binder) movable(of flow.Joiner) flow.Node {
+	j, shape := &Join{Number: len(b.Joins), Of: of}, of.Shape()
+	outer, _ := of.(*flow.OuterJoin)
+	on := shape.Exprs
+	for i, in := range shape.Inputs {
+		bottom, over := below(*in)
+		scan, _ := bottom.(*Scan)
+		if scan != nil && (scan.Table.Virtual || scan.Table.View != nil) {
+			scan = nil
+		}
+		j.Scans, j.Together, on = append(j.Scans, scan), append(j.Together, i), over(on...)
+		j.Leads = append(j.Leads, scan != nil && (outer == nil || i == 0 && !outer.Full))
+	}
+	if !slices.Contains(j.Leads, true) {
+		return of
+	}
+	for i, s := range j.Scans {
+		for k, other := range j.Scans[:i] {
+			if s != nil && other != nil && b.sameReplicas(s, other) && s.sameKey(other, on) {
+				j.unite(j.Together[i], j.Together[k])
+			}
+		}
+	}
+	b.Joins = append(b.Joins, j)
+	return j
+}
+
+func (j *Join) unite(from, to int) {
+	for i, class := range j.Together {
+		if class == from {
+			j.Together[i] = to
+		}
+	}
+}
+
+func (b *binder) sameReplicas(s, other *Scan) bool {
+	keyspaces := b.schema.Catalog.Keyspaces
+	return !s.Table.Options.Everywhere() && !other.Table.Options.Everywhere() &&
+		keyspaces[s.Table.Keyspace].Replication.Equal(keyspaces[other.Table.Keyspace].Replication)
+}
+
+// sameKey reports whether some conditions hold only for rows of two tables whose partition keys are the same bytes.
+func (s *Scan) sameKey(other *Scan, on []*flow.Expr) bool {
+	if len(s.Table.PartitionKey) != len(other.Table.PartitionKey) {
+		return false
+	}
+	for i, own := range s.Table.PartitionKey {
+		theirs := other.Table.PartitionKey[i]
+		if !own.Type.Equal(theirs.Type) || !slices.ContainsFunc(on, func(e *flow.Expr) bool {
+			return e.Op == "=" && (s.isColumn(e.Args[0], own) && other.isColumn(e.Args[1], theirs) || s.isColumn(e.Args[1], own) && other.isColumn(e.Args[0], theirs))
+		}) {
+			return false
+		}
+	}
+	return true
+}
+
+// Shape implements flow.Node.
+func (j *Join) Shape() flow.Shape {
+	s := j.Of.Shape()
+	if s.Reads = flow.ColumnsOf(j.Where...); j.Group != nil {
+		g := j.Group.Shape()
+		s.Reads, s.Makes, s.Closed = s.Reads.Or(g.Uses()), g.Makes, true
+	}
+	return s
+}
+
+// Rows implements flow.Node.
+func (j *Join) Rows(x *flow.Run, need flow.Set, yield func(*flow.Batch) bool) {
+	var moved flow.Rows
+	x.Rows(j.finish(&offered{j.Of, func(inputs []flow.Input) bool {
+		moved = x.Source.(Cluster).Move(x, j, need, inputs)
+		return moved != nil
+	}}), need)(yield)
+	if moved != nil {
+		moved(yield)
+	}
+}
+
+// offered is a join that ends without a row if somebody takes it.
+type offered struct {
+	flow.Joiner
+	take func([]flow.Input) bool
+}
+
+// Rows implements flow.Node.
+func (o *offered) Rows(x *flow.Run, need flow.Set, yield func(*flow.Batch) bool) {
+	o.Offer(x, need, o.take, yield)
+}
+
+// Page gives the work for one page of the leading input. small has an operator for each input that was read before, and nil for those that the Source gives.
+func (j *Join) Page(small []flow.Node, leader int) flow.Node {
+	inputs := slices.Clone(small)
+	for i, in := range j.Of.Shape().Inputs {
+		if inputs[i] == nil {
+			inputs[i] = *in
+		}
+	}
+	return j.finish(j.Of.Over(inputs, leader))
+}
+
+func (j *Join) finish(n flow.Node) flow.Node { return j.Reduce(filter(n, j.Where...)) }
+
+// Explain implements flow.Explainer.
+func (j *Join) Explain(x *flow.Run, need flow.Set) string {
+	s := j.Of.Shape()
+	line := strings.TrimSpace(s.Name + " " + flow.List(s.Exprs))
+	if j.Where != nil {
+		line += " where " + flow.List(j.Where)
+	}
+	if x.Analyze {
+		return line + " " + x.Source.(Cluster).Moved(j) + j.explain(x, need)
+	}
+	var places []string
+	for i, leads := range j.Leads {
+		var names []string
+		for k, scan := range j.Scans {
+			if j.Together[k] == j.Together[i] && scan != nil && scan.Keys(x) == nil {
+				names = append(names, scan.Title())
+			}
+		}
+		if place := strings.Join(names, " with "); leads && names != nil && !slices.Contains(places, place) {
+			places = append(places, place)
+		}
+	}
+	if places == nil {
+		return line + " on this node" + j.explain(x, need)
+	}
+	return line + " at the owners of " + strings.Join(places, " or ") + ", if all else is small" + j.explain(x, need)
+}
