@@ -6,6 +6,8 @@ import (
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -29,6 +31,52 @@ func BoundGarbage() {
 	slack = make([]byte, min(slackBytes, storage.MemoryBytes()/slackShare))
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(garbagePercent)
+		queryGarbage.own.Store(true)
+	}
+}
+
+// Queries make garbage a hundred times as fast as requests, and a cycle of the collector takes all cores for some milliseconds. So while they run beside
+// requests, a part of their memory is for garbage, and cycles stay too rare for the 99th percentile to feel them.
+const (
+	queryGarbageShare = 2 // of sql_memory
+	maxQueryGarbage   = 1 << 30
+	queryGarbageFor   = 5 * time.Second
+)
+
+var queryGarbage moreGarbage
+
+// moreGarbage puts cycles off for a while.
+type moreGarbage struct {
+	own atomic.Bool // the process is a node, and nobody has set GOGC
+	mu  struct {
+		sync.Mutex
+		percent int
+		end     *time.Timer
+	}
+}
+
+// allow lets so many more bytes of garbage lie, until queryGarbageFor after the last call.
+func (g *moreGarbage) allow(bytes int64) {
+	if !g.own.Load() {
+		return
+	}
+	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
+	metrics.Read(live)
+	g.set(garbagePercent + int(100*min(bytes, maxQueryGarbage)/max(int64(live[0].Value.Uint64()), slackBytes)))
+}
+
+func (g *moreGarbage) set(percent int) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if percent != g.mu.percent { // it stops the world
+		g.mu.percent = percent
+		debug.SetGCPercent(percent)
+	}
+	if g.mu.end != nil {
+		g.mu.end.Stop()
+	}
+	if percent != garbagePercent {
+		g.mu.end = time.AfterFunc(queryGarbageFor, func() { g.set(garbagePercent) })
 	}
 }
 

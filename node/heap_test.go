@@ -6,6 +6,7 @@ import (
 	"runtime/debug"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 	"weak"
 )
@@ -60,7 +61,7 @@ func TestGiveBack(t *testing.T) {
 // TestBoundGarbage: who sets GOGC has the last word.
 func TestBoundGarbage(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(100))
-	defer func() { slack = nil }()
+	defer func() { slack = nil; queryGarbage.own.Store(false) }()
 	for _, set := range []struct {
 		env  string
 		want int
@@ -71,4 +72,30 @@ func TestBoundGarbage(t *testing.T) {
 			t.Errorf("GOGC=%q: %d percent, want %d", set.env, got, set.want)
 		}
 	}
+}
+
+// TestGarbageOfQueries: cycles are put off while queries run beside requests, and only then.
+func TestGarbageOfQueries(t *testing.T) {
+	defer debug.SetGCPercent(debug.SetGCPercent(garbagePercent))
+	percent := func() int {
+		p := debug.SetGCPercent(garbagePercent)
+		debug.SetGCPercent(p)
+		return p
+	}
+	synctest.Test(t, func(t *testing.T) {
+		var g moreGarbage
+		if g.allow(maxQueryGarbage); percent() != garbagePercent {
+			t.Error("GOGC hasn't the last word")
+		}
+		g.own.Store(true)
+		for range 3 {
+			g.allow(maxQueryGarbage)
+			if time.Sleep(queryGarbageFor - time.Second); percent() <= garbagePercent {
+				t.Errorf("%d percent beside queries", percent())
+			}
+		}
+		if time.Sleep(2 * time.Second); percent() != garbagePercent {
+			t.Errorf("%d percent after them", percent())
+		}
+	})
 }

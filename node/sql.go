@@ -25,7 +25,7 @@ func (n *Node) sqlOptions() (*exchange.Options, error) {
 		Self: n.cluster.self, DC: c.Datacenter, Release: n.Release, Cluster: n.cluster, Transport: n.transport, Logger: n.logger, Now: n.Host.Wall,
 		Pool:    &flow.Pool{Query: cmp.Or(c.SQLQueryMemory, total/2), Total: total, Disk: c.SQLSpillSize, Create: create},
 		Timeout: time.Duration(c.SQLRequestTimeout), BlockBytes: cmp.Or(c.SQLBlockCacheSize, share/2) >> 20 << 20, ReadOwn: n.replica.Read, Changed: n.engine.Changed,
-		Requests: n.coordinator.Stats().Answered.Load,
+		Requests: n.coordinator.Stats().Answered.Load, Crowded: func() { queryGarbage.allow(total / queryGarbageShare) },
 	}, err
 }
 

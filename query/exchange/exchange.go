@@ -36,6 +36,7 @@ type Options struct {
 	Timeout    time.Duration // of one page of a result
 	BlockBytes int64         // memory of column blocks; 0: none are kept
 	Requests   func() int64  // how many of the application were answered so far
+	Crowded    func()        // is told ten times a second while queries run beside many of them
 	Moves      JoinPolicy
 
 	// ReadOwn reads this node's replica, and Changed tells what was written to it (storage.Engine.Changed).
@@ -70,7 +71,7 @@ var errClosed = wire.Errorf(wire.CodeOverloaded, "the node is shutting down")
 // New makes a runner.
 func New(x *exec.Executor, o Options) *Runner {
 	none := &guardrails.Settings{}
-	r := &Runner{Options: o, exec: x, scans: x.With(x.Cluster(), none), workers: newWorkers(runtime.GOMAXPROCS(0), o.Requests), guests: make(chan struct{}, maxGuests)}
+	r := &Runner{Options: o, exec: x, scans: x.With(x.Cluster(), none), workers: newWorkers(runtime.GOMAXPROCS(0), o.Requests, o.Crowded), guests: make(chan struct{}, maxGuests)}
 	r.own = x.With(ownReplica{x.Cluster(), r}, none)
 	r.life, r.end = context.WithCancelCause(context.Background())
 	r.mu.cursors, r.mu.plans = map[cursorID]*cursor{}, map[uint64]*plan.Plan{}

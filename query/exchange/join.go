@@ -82,11 +82,13 @@ func (j *join) whole(x *flow.Run, t *task) outcome {
 // streamed runs a task on the asked node, with pages as any scan gets them, and notes in o how it goes on. It reports whether more rows are wanted.
 func (j *join) streamed(of *flow.Run, t *task, o *outcome, yield func(*flow.Batch) bool) bool {
 	x := j.newRun(of.Ctx)
+	x.Pace = of.Pace
 	defer x.Close()
 	p := &pages{join: j, task: t, most: -1, get: func(s *scan, t *task) page {
 		plain := *t
 		plain.Join = nil
-		got := s.anywhere(x.Ctx, &plain)
+		var got outcome
+		x.Pace.Wait(func() { got = s.anywhere(x.Ctx, &plain) })
 		s.known.Add(1)
 		s.count(got)
 		return page{got, func([]flow.Sieve) flow.Node {
@@ -123,7 +125,7 @@ func (p *pages) rows(x *flow.Run) flow.Rows {
 	for _, other := range t.Join.Beside {
 		p.beside = append(p.beside, other.After)
 	}
-	x.Source = p
+	x.Source = struct{ sql.Source }{p} // and no sql.Cluster: it has no other rows to seek
 	return x.Rows(p.node.Page(p.small, slices.Index(p.node.Scans, lead)), t.Join.Need)
 }
 

@@ -31,10 +31,11 @@ type terms struct {
 type query struct {
 	*Runner
 	*sql.Statement
-	plan   *plan.Plan
-	terms  terms
-	stamp  int64    // of an INSERT
-	failed sync.Map // of the nodes that didn't answer a task: they get no more
+	plan    *plan.Plan
+	terms   terms
+	stamp   int64    // of an INSERT
+	planned sync.Map // the CQL of its scans, by text
+	failed  sync.Map // of the nodes that didn't answer a task: they get no more
 
 	// Of the goroutine that drives it:
 	reading map[*sql.Scan]*reading
@@ -51,7 +52,7 @@ func (r *Runner) newQuery(p *plan.Plan, t terms) *query {
 }
 
 func (q *query) newRun(ctx context.Context) *flow.Run {
-	return &flow.Run{Ctx: ctx, Pool: q.Pool, Params: q.terms.Values, Now: time.UnixMilli(q.terms.Millis), Source: q, Analyze: q.Analyze, Rest: q.workers.rests()}
+	return &flow.Run{Ctx: ctx, Pool: q.Pool, Params: q.terms.Values, Now: time.UnixMilli(q.terms.Millis), Source: q, Analyze: q.Analyze, Pace: q.workers.newPace()}
 }
 
 // run gives the result, batch by batch, with its columns in their order.
@@ -66,10 +67,10 @@ func (q *query) run(ctx context.Context, give func(columns ...*flow.Vector)) {
 				columns = append(columns, b.Cols[c.Index])
 			}
 			if q.Insert != nil {
-				q.write(ctx, columns, written)
+				x.Pace.Wait(func() { q.write(ctx, columns, written) })
 				written += b.N
 			} else if !q.Explain {
-				give(columns...)
+				x.Pace.Wait(func() { give(columns...) })
 			}
 		}
 	}

@@ -71,7 +71,13 @@ func (s *scan) selectors() (list []string) {
 
 // planOf plans under the statement's schema. The plans have no Hash, so a page state of one holds for other columns too.
 func (s *scan) planOf(selectors []string, where string) *plan.Plan {
-	return sql.PlanCQL(s.node.CQL(selectors, where), &plan.Schema{Catalog: s.plan.Catalog, System: s.exec.System()}, s.plan.Session)
+	text := s.node.CQL(selectors, where)
+	p, ok := s.planned.Load(text)
+	if !ok {
+		p = sql.PlanCQL(text, &plan.Schema{Catalog: s.plan.Catalog, System: s.exec.System()}, s.plan.Session)
+		s.planned.Store(text, p)
+	}
+	return p.(*plan.Plan)
 }
 
 // reading is how far a scan of all of a table is.
@@ -148,7 +154,7 @@ func (s *scan) each(x *flow.Run, todo []task, complete func(*task), take func(*t
 		}
 		b := queue[0]
 		queue = slices.Delete(queue, 0, 1)
-		flow.Check(<-b.done)
+		x.Pace.Wait(func() { flow.Check(<-b.done) })
 		if s.count(b.outcome); !take(&b.task, &b.outcome) {
 			return false
 		}
@@ -232,11 +238,12 @@ func (s *scan) owners(t *task) []*vnodes.Node {
 
 // here runs a task on this node.
 func (s *scan) here(ctx context.Context, t *task) outcome {
-	x := s.newRun(ctx)
-	defer x.Close()
 	if t.key == nil {
 		defer s.workers.enter(ctx)()
 	}
+	x := s.newRun(ctx)
+	defer x.Close()
+	defer x.Pace.Rest()
 	if t.Join != nil {
 		return s.join.whole(x, t)
 	}

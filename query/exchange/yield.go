@@ -12,16 +12,24 @@ import (
 const (
 	busyLook     = 100 * time.Millisecond
 	busyRequests = 20
-	stint        = 150 * time.Microsecond
-	maxStintRest = 2 * time.Millisecond
-	maxRest      = 100 * time.Millisecond
 )
 
-// workers let scans have all cores of a node that has nothing else to do, and of a busy one half of them for half of the time.
+// On a busy node a goroutine of a query works for a stint, then rests until all queries together have had no more than their share of the cores. A request
+// that finds its core taken waits for the end of the stint, so the length of stints is what the slowest requests feel; the share decides how many do.
+const (
+	stint    = 30 * time.Microsecond
+	busyPart = 5                      // queries get one in so many of the cores but one
+	maxRest  = 100 * time.Millisecond // for one stint: reading a page of rows is one, however long it takes
+)
+
+// workers let queries have all cores of a node that has nothing else to do, and a share of those of a busy one.
 type workers struct {
-	all, half chan struct{}
-	requests  func() int64
-	look      atomic.Pointer[look]
+	all      chan struct{} // a place for each task that runs
+	requests func() int64
+	crowded  func() // is told, once in busyLook, that queries run on a busy node
+	look     atomic.Pointer[look]
+	begun    time.Time
+	paid     atomic.Int64 // the time after begun at which the rests for all stints so far end
 }
 
 type look struct {
@@ -30,9 +38,9 @@ type look struct {
 	busy     bool
 }
 
-func newWorkers(cores int, requests func() int64) *workers {
-	w := &workers{all: make(chan struct{}, cores), half: make(chan struct{}, max(1, cores/2)), requests: requests}
-	w.look.Store(&look{at: time.Now()})
+func newWorkers(cores int, requests func() int64, crowded func()) *workers {
+	w := &workers{all: make(chan struct{}, cores), requests: requests, crowded: crowded, begun: time.Now()}
+	w.look.Store(&look{at: w.begun})
 	return w
 }
 
@@ -40,41 +48,64 @@ func (w *workers) busy() bool {
 	last := w.look.Load()
 	if looks := int64(time.Since(last.at) / busyLook); looks > 0 {
 		n := w.requests()
-		last = &look{time.Now(), n, n-last.requests > looks*busyRequests}
-		w.look.Store(last)
+		now := &look{time.Now(), n, n-last.requests > looks*busyRequests}
+		if w.look.CompareAndSwap(last, now) && now.busy {
+			w.crowded()
+		}
+		return now.busy
 	}
 	return last.busy
 }
 
-// rests gives what one goroutine of a query calls between batches. While all cores compute, nobody looks for requests: so on a busy node it works in short stints.
-func (w *workers) rests() func() {
-	since := time.Now()
-	return func() {
-		if worked := time.Since(since); worked > stint {
-			if w.busy() {
-				time.Sleep(min(worked, maxStintRest))
-			}
-			since = time.Now()
+// owe books a stint that has just ended, and gives the rest for it.
+func (w *workers) owe(worked time.Duration) time.Duration {
+	cost := min(worked*busyPart/time.Duration(max(1, cap(w.all)-1)), worked+maxRest)
+	for {
+		now, paid := time.Since(w.begun), w.paid.Load()
+		until := max(now-worked, time.Duration(paid)) + cost
+		if w.paid.CompareAndSwap(paid, int64(until)) {
+			return until - now
 		}
 	}
 }
 
-// enter waits for a turn, and gives what ends it.
+// enter waits for a task's turn, and gives what ends it.
 func (w *workers) enter(ctx context.Context) (leave func()) {
-	places := w.all
-	if w.busy() {
-		places = w.half
-	}
 	select {
-	case places <- struct{}{}:
+	case w.all <- struct{}{}:
 	case <-ctx.Done():
 		flow.Fail(context.Cause(ctx))
 	}
-	begun := time.Now()
-	return func() {
-		if places == w.half {
-			time.Sleep(min(time.Since(begun), maxRest))
-		}
-		<-places
+	return func() { <-w.all }
+}
+
+// pace is the flow.Pace of one goroutine.
+type pace struct {
+	*workers
+	since time.Time // the stint's beginning
+	short bool
+}
+
+func (w *workers) newPace() *pace { return &pace{w, time.Now(), w.busy()} }
+
+// Hurried implements flow.Pace.
+func (p *pace) Hurried() bool { return p.short }
+
+// Rest implements flow.Pace.
+func (p *pace) Rest() {
+	worked := time.Since(p.since)
+	if worked < stint {
+		return
 	}
+	if p.short = p.busy(); p.short {
+		time.Sleep(p.owe(worked))
+	}
+	p.since = time.Now()
+}
+
+// Wait implements flow.Pace.
+func (p *pace) Wait(f func()) {
+	begun := time.Now()
+	f()
+	p.since = p.since.Add(time.Since(begun))
 }

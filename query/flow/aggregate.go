@@ -230,6 +230,9 @@ func (o *ordered) add(args []*Vector, i int) int {
 			}
 		}
 	}
+	if v := o.values; v.Class == Floats { // as percentiles have them
+		v.Null, v.F = grown(o.x, v.Null, 1), grown(o.x, v.F, 1)
+	}
 	bytes := o.values.push(args[0], i)
 	for k, v := range o.keys {
 		if v != o.values {
@@ -245,8 +248,8 @@ func (o *ordered) result(out *Vector, i int) {
 		return
 	}
 	if v := o.values; len(o.keys) == 1 && o.keys[0] == v && !o.call.Order[0].Desc && (v.Class == Ints || v.Class == Floats && !slices.ContainsFunc(v.F, math.IsNaN)) {
-		slices.Sort(v.I)
-		slices.Sort(v.F)
+		sortNumbers(o.x, v.I)
+		sortNumbers(o.x, v.F)
 		o.finish(out, i, v, o.option)
 		return
 	}

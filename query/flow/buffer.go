@@ -113,7 +113,7 @@ func (f *buffer) rows(yield func(*Batch) bool) {
 			return
 		}
 	}
-	f.memory.pieces(yield)
+	f.x.inSteps(&f.memory, yield)
 }
 
 // load brings all rows into memory.

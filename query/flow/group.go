@@ -106,7 +106,7 @@ func (t *groups) enter(b *Batch) []int32 {
 		f := folds[c.Name]
 		t.grow(f.bytes * len(fresh))
 		if have := t.states[i]; len(have)+len(fresh) > cap(have) {
-			t.states[i] = slices.Grow(have, max(len(have), len(fresh)))
+			t.states[i] = grown(t.x, have, max(len(have), len(fresh)))
 		}
 		if c.Name == "sum" || c.Name == "avg" { // the commonest, of which there may be millions: one allocation
 			sums := slices.Repeat([]sum{{mean: c.Name == "avg"}}, len(fresh))
@@ -156,7 +156,7 @@ func (t *groups) add(all *Batch, groupOf []int32) {
 
 func (t *groups) results(yield func(*Batch) bool) bool {
 	at := 0
-	return t.keys.pieces(func(keys *Batch) bool {
+	return t.x.inSteps(&t.keys, func(keys *Batch) bool {
 		out := &Batch{N: keys.N}
 		for i, c := range t.As {
 			out.Put(c, keys.Cols[i])

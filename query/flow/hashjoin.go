@@ -55,8 +55,12 @@ type hashTable struct {
 
 func (x *Run) hash(rows *Batch, m matching, a *account) *hashTable {
 	h, keys := &hashTable{by: m.build}, x.evalAll(m.build, rows)
-	h.keys.makeRoom() // so that finding changes nothing
-	numbers, _ := h.keys.add(keys, rows.N, a)
+	numbers := make([]int32, 0, rows.N)
+	x.inSteps(&Batch{rows.N, keys}, func(b *Batch) bool {
+		more, _ := h.keys.add(b.Cols, b.N, a)
+		numbers = append(numbers, more...)
+		return true
+	})
 	a.grow(8*h.keys.len() + 5*rows.N)
 	h.first, h.size, h.next = slices.Repeat([]int32{-1}, h.keys.len()), make([]int32, h.keys.len()), make([]int32, rows.N)
 	for r, k := range slices.Backward(numbers) {

@@ -3,6 +3,7 @@ package flow
 import (
 	"bytes"
 	"hash/maphash"
+	"slices"
 )
 
 var indexSeed = maphash.MakeSeed()
@@ -41,11 +42,14 @@ func (t *index) slot(key []byte) (at *uint64, hash uint64) {
 	}
 }
 
-func (t *index) makeRoom() {
+func (t *index) makeRoom(x *Run) {
 	old := t.slots
 	t.slots = make([]uint64, max(16, 2*len(old)))
 	mask := uint64(len(t.slots) - 1)
-	for _, s := range old {
+	for n, s := range old {
+		if n%shortRows == 0 {
+			x.rest()
+		}
 		if s == 0 {
 			continue
 		}
@@ -66,12 +70,12 @@ func (t *index) add(columns []*Vector, n int, a *account) (numbers, fresh []int3
 	before := len(t.keys)
 	numbers = numberRows(columns, n, func(key []byte, i int) int32 {
 		if 2*t.len() >= len(t.slots) {
-			t.makeRoom()
+			t.makeRoom(a.x)
 		}
 		at, hash := t.slot(key)
 		if *at == 0 {
-			t.keys = append(t.keys, key...)
-			t.ends, fresh = append(t.ends, len(t.keys)), append(fresh, int32(i))
+			t.keys = append(grown(a.x, t.keys, len(key)), key...)
+			t.ends, fresh = append(grown(a.x, t.ends, 1), len(t.keys)), append(fresh, int32(i))
 			*at = hash<<32 | uint64(t.len())
 		}
 		return int32(*at) - 1
@@ -83,7 +87,7 @@ func (t *index) add(columns []*Vector, n int, a *account) (numbers, fresh []int3
 // find gives the number of each of n rows' keys, -1 for those that were never added.
 func (t *index) find(columns []*Vector, n int) []int32 {
 	if t.slots == nil {
-		t.makeRoom()
+		return slices.Repeat([]int32{-1}, n)
 	}
 	return numberRows(columns, n, func(key []byte, _ int) int32 {
 		at, _ := t.slot(key)

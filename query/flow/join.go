@@ -173,18 +173,26 @@ func (j *Join) Offer(x *Run, need Set, take func([]Input) bool, yield func(*Batc
 		defer s.close()
 		sides = append(sides, s)
 	}
-	largest, most := x.race(sides, j.On, below(j, need), j.streams, take), sampleRows
+	largest := x.race(sides, j.On, below(j, need), j.streams, take)
 	sides = slices.DeleteFunc(sides, func(s *side) bool { return s == largest })
 	if largest == nil || slices.ContainsFunc(sides, func(s *side) bool { return s.n == 0 }) {
 		return
 	}
-	if j.streams != nil {
-		most = pageSampleRows
-	}
-	for len(sides) > 1 && largest.n < most && !largest.ended {
+	for j.streams == nil && len(sides) > 1 && largest.n < sampleRows && !largest.ended {
 		largest.advance()
 	}
-	rows, have, on, sample := Rows(largest.stream), largest.columns, j.On, sampleOf(largest.rows, most)
+	rows, have, on, sample := Rows(largest.stream), largest.columns, j.On, sampleOf(largest.rows)
+	if j.streams != nil { // its first batch is the sample, and isn't copied
+		first, ok := largest.next()
+		if !ok {
+			return
+		}
+		sample, rows = first.Slice(0, min(first.N, pageSampleRows)), func(yield func(*Batch) bool) {
+			if yield(first) {
+				largest.stream(yield)
+			}
+		}
+	}
 	for len(sides) > 0 {
 		i, h := x.nextJoin(sides, on, have, sample)
 		have = have.Or(sides[i].columns)
@@ -192,7 +200,7 @@ func (j *Join) Offer(x *Run, need Set, take func([]Input) bool, yield func(*Batc
 		on = slices.DeleteFunc(slices.Clone(on), func(e *Expr) bool { return e.columns.In(have) })
 		h.need = need.Or(ColumnsOf(on...))
 		if h.hashTable != nil && len(sides) > 1 {
-			sample = sampleOf(func(yield func(*Batch) bool) { h.pairs(sample, yield) }, most)
+			sample = sampleOf(func(yield func(*Batch) bool) { h.pairs(sample, yield) })
 		} else {
 			sample = &Batch{}
 		}
@@ -202,9 +210,9 @@ func (j *Join) Offer(x *Run, need Set, take func([]Input) bool, yield func(*Batc
 	rows(yield)
 }
 
-func sampleOf(rows Rows, most int) *Batch {
+func sampleOf(rows Rows) *Batch {
 	for b := range rows {
-		return b.Slice(0, min(b.N, most))
+		return b.Slice(0, min(b.N, sampleRows))
 	}
 	return &Batch{}
 }

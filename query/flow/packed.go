@@ -100,7 +100,14 @@ func (k *Block) Shape() Shape { return Shape{Makes: SetOf(slices.Collect(maps.Ke
 
 // Rows implements Node.
 func (k *Block) Rows(x *Run, need Set, yield func(*Batch) bool) {
-	for rows := range slices.Chunk(upTo(k.N), BatchRows) {
+	var rows []int32
+	for at := 0; at < k.N; {
+		step := min(x.step(), k.N-at)
+		rows = slices.Grow(rows[:0], step)[:step]
+		for i := range rows {
+			rows[i] = int32(at + i)
+		}
+		at += step
 		for i, e := range k.Where {
 			if len(rows) > 0 && k.outOfZone(x, e) {
 				return

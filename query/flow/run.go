@@ -29,15 +29,15 @@ type Pool struct {
 // Used is the memory that queries hold now.
 func (p *Pool) Used() int64 { return p.used.Load() }
 
-// Run is one execution of a tree. One goroutine at a time drives it; expressions may be evaluated by any.
+// Run is one execution of a tree. One goroutine at a time drives it.
 type Run struct {
 	Ctx     context.Context
 	Pool    *Pool
 	Params  [][]byte
 	Now     time.Time
-	Source  any    // for the caller's own operators
-	Analyze bool   // rows and times are noted
-	Rest    func() // is called between batches, and may wait; nil: nothing is
+	Source  any  // for the caller's own operators
+	Analyze bool // rows and times are noted
+	Pace    Pace // nil: it never rests
 
 	used, peak int64
 	constants  sync.Map        // *Expr: what was computed once for it
@@ -63,13 +63,6 @@ func (x *Run) Close() {
 	x.used, x.spilled, x.file, x.kept = 0, 0, nil, nil
 }
 
-// alive fails when the query was cancelled.
-func (x *Run) alive() {
-	if x.Ctx.Err() != nil {
-		Fail(context.Cause(x.Ctx))
-	}
-}
-
 // Rows runs an operator, and gives exactly those of the needed columns that it has.
 func (x *Run) Rows(n Node, need Set) Rows {
 	if x.kept == nil {
@@ -83,8 +76,8 @@ func (x *Run) Rows(n Node, need Set) Rows {
 			defer end()
 		}
 		n.Rows(x, need, func(b *Batch) bool {
-			if x.alive(); x.Rest != nil {
-				x.Rest()
+			if x.alive(); b.N > shortRows && x.step() == shortRows {
+				return x.inSteps(b.only(need), yield)
 			}
 			return b.N == 0 || yield(b.only(need))
 		})

@@ -1,6 +1,7 @@
 package flow
 
 import (
+	"math/rand/v2"
 	"slices"
 )
 
@@ -40,9 +41,9 @@ func compareRows(order []Order, a []*Vector, i int, b []*Vector, j int) int {
 
 // sorted gives n rows in the order of their keys; equal ones stay as they came.
 func (x *Run) sorted(order []Order, keys []*Vector, n int) []int32 {
-	rows, steps := upTo(n), uint16(0)
+	rows, steps := upTo(n), 0
 	slices.SortFunc(rows, func(i, j int32) int {
-		if steps++; steps == 0 {
+		if steps++; steps%(2*shortRows) == 0 {
 			x.alive()
 		}
 		if c := compareRows(order, keys, int(i), keys, int(j)); c != 0 {
@@ -157,4 +158,30 @@ func (s *Sort) merge(x *Run, runs []*buffer, yield func(*Batch) bool) {
 			return
 		}
 	}
+}
+
+// sortNumbers is slices.Sort in short steps: quicksort, until the parts are small. REQUIRES: none is NaN.
+func sortNumbers[T int64 | float64](x *Run, list []T) {
+	for len(list) > shortRows {
+		pivot, below, above := list[rand.IntN(len(list))], 0, len(list)
+		for i, steps := 0, 0; i < above; steps++ {
+			if steps%shortValues == 0 {
+				x.alive()
+			}
+			switch v := list[i]; {
+			case v < pivot:
+				list[i], list[below] = list[below], v
+				i, below = i+1, below+1
+			case v > pivot:
+				above--
+				list[i], list[above] = list[above], v
+			default:
+				i++
+			}
+		}
+		sortNumbers(x, list[:below])
+		list = list[above:]
+	}
+	x.alive()
+	slices.Sort(list)
 }

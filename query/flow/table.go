@@ -58,6 +58,7 @@ func (t *table) hashedFor(x *Run, m matching) *hashTable {
 		}
 	}
 	a := &account{x: t.of.x}
+	a.x.Pace = x.Pace
 	defer a.free() // of one that has failed
 	t.hashed = append(t.hashed, x.hash(t.rows, m, a))
 	a.held = 0

@@ -173,7 +173,9 @@ func (v *Vector) push(o *Vector, j int) int {
 }
 
 // extend appends all of o. Texts are copied, so that a few that are kept don't hold on to the pages that they came in.
-func (v *Vector) extend(o *Vector) {
+func (v *Vector) extend(x *Run, o *Vector) {
+	v.Null, v.I, v.F = grown(x, v.Null, len(o.Null)), grown(x, v.I, len(o.I)), grown(x, v.F, len(o.F))
+	v.D, v.S = grown(x, v.D, len(o.D)), grown(x, v.S, len(o.S))
 	v.Null, v.I, v.F, v.D = append(v.Null, o.Null...), append(v.I, o.I...), append(v.F, o.F...), append(v.D, o.D...)
 	all := strings.Join(o.S, "")
 	if len(o.S) == 1 {
@@ -323,7 +325,7 @@ func (b *Batch) keep(o *Batch, a *account) {
 	}
 	for c, v := range b.Cols {
 		if v != nil {
-			v.extend(o.Cols[c])
+			v.extend(a.x, o.Cols[c])
 		}
 	}
 	b.N += o.N

@@ -1,0 +1,73 @@
+package flow
+
+import (
+	"context"
+	"slices"
+)
+
+// Pace has a run leave time for others. Operators cut their work into steps, and call Run.alive between them.
+type Pace interface {
+	// Rest may wait, for the work that was done since the last.
+	Rest()
+	// Hurried reports whether others wait, so that steps should be short.
+	Hurried() bool
+	// Wait calls f, which isn't work.
+	Wait(f func())
+}
+
+// Short steps take some tens of microseconds.
+const (
+	shortRows   = 512  // that an operator works on
+	shortValues = 2048 // that are only moved
+)
+
+func (x *Run) rest() {
+	if x.Pace != nil {
+		x.Pace.Rest()
+	}
+}
+
+// alive rests if it should, and fails when the query was cancelled.
+func (x *Run) alive() {
+	if x.rest(); x.Ctx.Err() != nil {
+		Fail(context.Cause(x.Ctx))
+	}
+}
+
+// step is how many rows to work on at a time.
+func (x *Run) step() int {
+	if x.Pace != nil && x.Pace.Hurried() {
+		return shortRows
+	}
+	return BatchRows
+}
+
+// inSteps gives rows a step at a time, and reports whether more are wanted.
+func (x *Run) inSteps(b *Batch, yield func(*Batch) bool) bool {
+	for at, step := 0, x.step(); at < b.N; at += step {
+		if x.alive(); !yield(b.Slice(at, min(at+step, b.N))) {
+			return false
+		}
+	}
+	return true
+}
+
+// grown is slices.Grow in short steps.
+func grown[T any](x *Run, list []T, more int) []T {
+	if len(list)+more <= cap(list) {
+		return list
+	}
+	return moved(x, list, more)
+}
+
+func moved[T any](x *Run, list []T, more int) []T {
+	if len(list) < shortValues || x.step() != shortRows {
+		return slices.Grow(list, more)
+	}
+	out := make([]T, len(list), len(list)+max(more, len(list)/2))
+	for at := 0; at < len(list); at += shortValues {
+		x.rest()
+		copy(out[at:], list[at:min(at+shortValues, len(list))])
+	}
+	return out
+}
