@@ -22,6 +22,7 @@ import psycopg
 import trino
 
 NET, TOOLS, BINARY = "127.0.22.", Path(os.environ["TOOLS"]), os.path.realpath(sys.argv[1])
+BEFORE = os.environ.get("BEFORE") and os.path.realpath(os.environ["BEFORE"])
 FLIGHTS = Path(__file__).parents[3] / "testdata/nycflights13"
 SEVEN = {
     "count": "SELECT count(*) FROM flights f",
@@ -179,12 +180,29 @@ def shares():
         timed(one, sql, 1)
     for workload in "read", "insert":
         pairs, asked = [], 0
-        for _ in range(5):
+        for _ in range(7):
             alone, beside = p99(workload), pool.submit(p99, workload)
             while not beside.done():
                 timed(one, list(queries.values())[(asked := asked + 1) % len(queries)], 1)
             pairs.append((alone, beside.result()))
         print(f"{workload}: p99 {statistics.median(b / a for a, b in pairs):.2f} times beside {asked} queries; ms: {pairs}")
+
+
+def plain():
+    """Plain CQL on this binary and on the one that BEFORE names, in turns, each with SQL as it comes and no query."""
+    def cost(i, workload):
+        r = json.loads(run(BINARY, "bench", f"{NET}{i}", "--only", workload, "--rows", 10000, "--seconds", 1, "--warm", 0.2, "--json"))["results"][0]
+        return r["ops_per_second"], r["server_cpu_us_per_op"]
+    servers = [spawn(binary, "start", "--listen", f"{NET}{i}", "--data", i) for i, binary in ((5, BEFORE), (6, BINARY))]
+    for workload in "read", "insert":
+        for i in 5, 6:
+            until(lambda: cost(i, workload))
+        pairs = [{i: cost(i, workload) for i in ((5, 6), (6, 5))[turn % 2]} for turn in range(15)]
+        for at, name in enumerate(["operations a second", "the server's time for one"]):
+            low, median, high = statistics.quantiles(p[6][at] / p[5][at] for p in pairs)
+            print(f"{workload}: {name} {median:.3f} times what it was (quartiles of {len(pairs)} pairs: {low:.3f}, {high:.3f})")
+    for server in servers:
+        kill(server)
 
 
 def scales():
@@ -221,10 +239,15 @@ def survives():
     print(f"{hits} right answers, each with a kill -9 while it ran")
 
 
-parts = sys.argv[2:] or ["fast", "trino", "doors", "shares", "scales", "survives"]
+ALL = ["plain", "fast", "trino", "doors", "shares", "scales", "survives"]
+parts = sys.argv[2:] or ALL[0 if BEFORE else 1:]
+if set(parts) - set(ALL) or "plain" in parts and not BEFORE:
+    sys.exit(f"the parts are {', '.join(ALL)}; plain needs BEFORE, the path of an earlier binary")
 with tempfile.TemporaryDirectory() as work, contextlib.ExitStack() as stack, ThreadPoolExecutor() as pool:
     os.chdir(work)
-    if parts != ["survives"]:
+    if "plain" in parts:
+        plain()
+    if set(parts) - {"plain", "survives"}:
         full, alone = duck(0.1), node(1)
         queries = SEVEN | {f"Q{n}": sql.strip("; \n") for n, sql in full.sql("FROM tpch_queries() WHERE query_nr IN (1, 3, 5, 6, 18)").fetchall()}
         one = load(full, 1, "big", NYC_KEYS | TPCH_KEYS)
