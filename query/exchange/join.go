@@ -12,6 +12,7 @@ import (
 // A task gives up a join that is larger than this, and the asked node streams it.
 const (
 	maxJoinedBytes = 8 << 20 // of its rows
+	maxPairs       = 2 << 20 // of rows that it tries: it keeps other queries' tasks waiting
 	maxBesidePages = 16      // of each table that lies beside the leading one
 )
 
@@ -60,6 +61,7 @@ type join struct {
 // whole runs a task here, and gives all its rows or none.
 func (j *join) whole(x *flow.Run, t *task) outcome {
 	p := &pages{join: j, task: t, most: maxBesidePages, get: func(s *scan, t *task) page { return s.page(x.Ctx, t) }}
+	x.MaxPairs = maxPairs
 	var batches []*flow.Batch
 	err := func() (err error) {
 		defer flow.Catch(&err)
@@ -71,8 +73,10 @@ func (j *join) whole(x *flow.Run, t *task) outcome {
 		}
 		return nil
 	}()
-	if errors.Is(err, errTooLarge) || errors.Is(err, flow.ErrMemory) || errors.Is(err, flow.ErrBusy) || errors.Is(err, flow.ErrSpill) {
-		return outcome{}
+	for _, bound := range []error{errTooLarge, flow.ErrPairs, flow.ErrMemory, flow.ErrBusy, flow.ErrSpill} {
+		if errors.Is(err, bound) {
+			return outcome{}
+		}
 	}
 	flow.Check(err)
 	p.batches, p.joined = batches, true
@@ -125,6 +129,7 @@ func (p *pages) rows(x *flow.Run) flow.Rows {
 	for _, other := range t.Join.Beside {
 		p.beside = append(p.beside, other.After)
 	}
+	x.Pace.Rest()
 	x.Source = struct{ sql.Source }{p} // and no sql.Cluster: it has no other rows to seek
 	return x.Rows(p.node.Page(p.small, slices.Index(p.node.Scans, lead)), t.Join.Need)
 }

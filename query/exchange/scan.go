@@ -149,6 +149,7 @@ func (s *scan) each(x *flow.Run, todo []task, complete func(*task), take func(*t
 		for ; len(todo) > 0 && len(queue) < ahead; todo = todo[1:] {
 			b := &begun{task: todo[0], done: make(chan error, 1)}
 			complete(&b.task)
+			x.Pace.Rest()
 			queue = append(queue, b)
 			all.Go(func() { b.done <- s.guard(func() { b.outcome = s.anywhere(ctx, &b.task) }) })
 		}
@@ -248,6 +249,7 @@ func (s *scan) here(ctx context.Context, t *task) outcome {
 		return s.join.whole(x, t)
 	}
 	p := s.page(ctx, t)
+	x.Pace.Rest()
 	p.batches = slices.Collect(x.Rows(s.node.Reduce(p.rows(t.Sieves)), t.Need))
 	return p.outcome
 }
@@ -267,6 +269,9 @@ func (s *scan) page(ctx context.Context, t *task) (p page) {
 			values = bounds(t.Range)
 		}
 		read, next := s.read(ctx, s.scans, s.cql, values, t.After)
+		if len(t.key) > 0 {
+			s.workers.own.Add(1)
+		}
 		numbered := &flow.Batch{N: read.N}
 		for i, c := range s.reads {
 			numbered.Put(c.Index, read.Cols[i])

@@ -26,7 +26,8 @@ const (
 type workers struct {
 	all      chan struct{} // a place for each task that runs
 	requests func() int64
-	crowded  func() // is told, once in busyLook, that queries run on a busy node
+	own      atomic.Int64 // of those, the reads by key that queries have made
+	crowded  func()       // is told, once in busyLook, that queries run on a busy node
 	look     atomic.Pointer[look]
 	begun    time.Time
 	paid     atomic.Int64 // the time after begun at which the rests for all stints so far end
@@ -47,7 +48,7 @@ func newWorkers(cores int, requests func() int64, crowded func()) *workers {
 func (w *workers) busy() bool {
 	last := w.look.Load()
 	if looks := int64(time.Since(last.at) / busyLook); looks > 0 {
-		n := w.requests()
+		n := w.requests() - w.own.Load()
 		now := &look{time.Now(), n, n-last.requests > looks*busyRequests}
 		if w.look.CompareAndSwap(last, now) && now.busy {
 			w.crowded()

@@ -34,3 +34,13 @@ func TestQueriesYieldToRequests(t *testing.T) {
 		})
 	}
 }
+
+func TestQueriesDoNotYieldToTheirOwnReads(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorkers(2, func() int64 { return 1000 }, func() {})
+		w.own.Add(990)
+		if time.Sleep(busyLook); w.busy() {
+			t.Error("busy")
+		}
+	})
+}

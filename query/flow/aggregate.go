@@ -248,8 +248,13 @@ func (o *ordered) result(out *Vector, i int) {
 		return
 	}
 	if v := o.values; len(o.keys) == 1 && o.keys[0] == v && !o.call.Order[0].Desc && (v.Class == Ints || v.Class == Floats && !slices.ContainsFunc(v.F, math.IsNaN)) {
-		sortNumbers(o.x, v.I)
-		sortNumbers(o.x, v.F)
+		from, to := 0, len(v.Null)
+		if strings.HasPrefix(o.call.Name, "percentile_") { // it looks at one value, or two that are neighbours
+			at := int(fraction(o.option) * float64(to))
+			from, to = at-2, at+2
+		}
+		sortNumbers(o.x, v.I, from, to)
+		sortNumbers(o.x, v.F, from, to)
 		o.finish(out, i, v, o.option)
 		return
 	}

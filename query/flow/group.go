@@ -134,7 +134,7 @@ func (t *groups) add(all *Batch, groupOf []int32) {
 			_, rows := t.seen[k].add(append([]*Vector{vectorOf(numbers)}, args[:len(c.Args)]...), b.N, &t.account)
 			args, numbers = (&Batch{b.N, args}).pick(rows).Cols, pick(numbers, rows, 0)
 		}
-		states, required, bytes := t.states[k], args[:len(c.Args)], 0
+		states, required := t.states[k], args[:len(c.Args)]
 		if c.Name == "count" && len(required) == 0 && len(states) == 1 {
 			*states[0].(*counter) += counter(len(numbers))
 			continue
@@ -145,13 +145,19 @@ func (t *groups) add(all *Batch, groupOf []int32) {
 			}
 			continue
 		}
-		for i, g := range numbers {
-			if !anyNull(required, i) {
-				bytes += states[g].add(args, i)
-			}
-		}
-		t.grow(bytes)
+		t.grow(addRows(states, numbers, args, required))
 	}
+}
+
+// addRows leaves out those with a NULL that is required not to be, and says how many more bytes the states take.
+func addRows(states []state, numbers []int32, args, required []*Vector) (bytes int) {
+	null := required[0].Null
+	for i, g := range numbers {
+		if !null[i] && !anyNull(required[1:], i) {
+			bytes += states[g].add(args, i)
+		}
+	}
+	return bytes
 }
 
 func (t *groups) results(yield func(*Batch) bool) bool {

@@ -152,9 +152,13 @@ func (h *hashJoin) inPartitions(stream Rows, yield func(*Batch) bool) bool {
 // pairs joins one batch.
 func (h *hashJoin) pairs(b *Batch, yield func(*Batch) bool) bool {
 	left, right, matched := make([]int32, 0, b.N), make([]int32, 0, b.N), make([]bool, b.N)
+	step := h.x.step()
 	both := func(need Set) *Batch { return b.only(need).pick(left).beside(h.table.memory.only(need).pick(right)) }
 	flush := func() bool {
 		h.x.alive()
+		if h.x.pairs += len(left); h.x.MaxPairs > 0 && h.x.pairs > h.x.MaxPairs {
+			Fail(ErrPairs)
+		}
 		if len(h.rest) > 0 {
 			rows := h.x.passing(h.rest, both(ColumnsOf(h.rest...)))
 			for i, r := range rows {
@@ -176,7 +180,7 @@ func (h *hashJoin) pairs(b *Batch, yield func(*Batch) bool) bool {
 			continue
 		}
 		for r := h.first[k]; r >= 0; r = h.next[r] {
-			if left, right = append(left, int32(i)), append(right, r); len(left) == BatchRows && !flush() {
+			if left, right = append(left, int32(i)), append(right, r); len(left) == step && !flush() {
 				return false
 			}
 		}

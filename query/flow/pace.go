@@ -17,8 +17,8 @@ type Pace interface {
 
 // Short steps take some tens of microseconds.
 const (
-	shortRows   = 512  // that an operator works on
-	shortValues = 2048 // that are only moved
+	shortRows   = 256  // that an operator works on
+	shortValues = 1024 // that are only moved
 )
 
 func (x *Run) rest() {

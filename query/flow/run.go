@@ -15,6 +15,7 @@ var (
 	ErrMemory = errors.New("the query needs more memory than it may have")
 	ErrBusy   = errors.New("the queries on this node need more memory than they may have together")
 	ErrSpill  = errors.New("the query can't put its rows on disk")
+	ErrPairs  = errors.New("the joins have tried more pairs of rows than they may")
 )
 
 // Pool is the memory and disk that the queries of one node share, in bytes.
@@ -31,15 +32,17 @@ func (p *Pool) Used() int64 { return p.used.Load() }
 
 // Run is one execution of a tree. One goroutine at a time drives it.
 type Run struct {
-	Ctx     context.Context
-	Pool    *Pool
-	Params  [][]byte
-	Now     time.Time
-	Source  any  // for the caller's own operators
-	Analyze bool // rows and times are noted
-	Pace    Pace // nil: it never rests
+	Ctx      context.Context
+	Pool     *Pool
+	Params   [][]byte
+	Now      time.Time
+	Source   any  // for the caller's own operators
+	Analyze  bool // rows and times are noted
+	MaxPairs int  // of rows that joins may try; 0: any number
+	Pace     Pace // nil: it never rests
 
 	used, peak int64
+	pairs      int
 	constants  sync.Map        // *Expr: what was computed once for it
 	kept       map[any]*buffer // rows that operators leave for others
 	sieves     map[Node][]Sieve

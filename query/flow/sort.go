@@ -160,9 +160,14 @@ func (s *Sort) merge(x *Run, runs []*buffer, yield func(*Batch) bool) {
 	}
 }
 
-// sortNumbers is slices.Sort in short steps: quicksort, until the parts are small. REQUIRES: none is NaN.
-func sortNumbers[T int64 | float64](x *Run, list []T) {
-	for len(list) > shortRows {
+// sortNumbers puts into list[from:to] what slices.Sort would, in short steps: it is quicksort of the parts that reach there. REQUIRES: none is NaN.
+func sortNumbers[T int64 | float64](x *Run, list []T, from, to int) {
+	for from < len(list) && to > 0 {
+		if len(list) <= shortRows {
+			x.alive()
+			slices.Sort(list)
+			return
+		}
 		pivot, below, above := list[rand.IntN(len(list))], 0, len(list)
 		for i, steps := 0, 0; i < above; steps++ {
 			if steps%shortValues == 0 {
@@ -179,9 +184,7 @@ func sortNumbers[T int64 | float64](x *Run, list []T) {
 				i++
 			}
 		}
-		sortNumbers(x, list[:below])
-		list = list[above:]
+		sortNumbers(x, list[:below], from, to)
+		list, from, to = list[above:], from-above, to-above
 	}
-	x.alive()
-	slices.Sort(list)
 }

@@ -23,14 +23,14 @@ import (
 // client asks one real node, whose disk is in memory.
 type client struct {
 	*node.Node
-	t       *testing.T
+	t       testing.TB
 	session query.Session
 	params  query.Params
 	stop    func()
 }
 
 // start runs a cluster with a keyspace ks. Settings are name=value.
-func start(t *testing.T, nodes, replicas int, settings ...string) []*client {
+func start(t testing.TB, nodes, replicas int, settings ...string) []*client {
 	var addresses []string
 	for i := range nodes {
 		addresses = append(addresses, fmt.Sprintf("127.71.%d.%d", 1+os.Getpid()%250, 1+i))

@@ -17,7 +17,7 @@ import (
 )
 
 // shop has t of 12,000 rows, heads with one for most of its partitions, and two small tables that v finds.
-func shop(t *testing.T, replicas int, settings ...string) []*client {
+func shop(t testing.TB, replicas int, settings ...string) []*client {
 	nodes := start(t, 3, replicas, append(settings, "num_tokens=4")...)
 	c := nodes[0]
 	c.params.Level = consistency.All
@@ -136,6 +136,7 @@ func TestJoinsWhileOwnersFail(t *testing.T) {
 	c, want := nodes[0], sorted(nodes[0].must(byName))
 	const fanOut = "SELECT c, n, length(wide || s) FROM t JOIN (SELECT n, repeat('y', 3000) AS wide FROM generate_series(1, 12) n) w ON n > v AND wide > s"
 	c.moves(exchange.MoveAll, fanOut, `but [1-9]\d* of \d+ pages on this node`)
+	c.moves(exchange.MoveAll, "SELECT count(*) FROM t, (SELECT * FROM generate_series(1, 9000) n) x", `but [1-9]\d* of \d+ pages on this node`)
 
 	pool := nodes[1].Engine().SQL().Pool
 	most := pool.Query

@@ -1,0 +1,59 @@
+package flow
+
+import (
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// hurry is a Pace that wants short steps, and counts them.
+type hurry struct{ rests int }
+
+func (h *hurry) Rest()         { h.rests++ }
+func (h *hurry) Hurried() bool { return true }
+func (h *hurry) Wait(f func()) { f() }
+
+func TestSortNumbersAsFarAsAsked(t *testing.T) {
+	r, x := rand.New(rand.NewPCG(3, 3)), &Run{Ctx: t.Context()}
+	for range 200 {
+		list, distinct := make([]int64, 1+r.IntN(5000)), 1+r.Int64N(3000)
+		for i := range list {
+			list[i] = r.Int64N(distinct)
+		}
+		want, from := slices.Sorted(slices.Values(list)), r.IntN(len(list))
+		to := from + 1 + r.IntN(len(list)-from)
+		if sortNumbers(x, list, from, to); !slices.Equal(list[from:to], want[from:to]) {
+			t.Fatalf("%d to %d of %d values differ", from, to, len(list))
+		}
+	}
+}
+
+// A join, a group and a sort give the same rows in short steps, and rest between them.
+func TestShortSteps(t *testing.T) {
+	const rows = 30_000
+	column := func(c int) *Expr { return Column(c, "", types.BigintType) }
+	numbers := func(c, most int) Node {
+		v := NewVector(types.BigintType, rows)
+		for i := range v.I {
+			v.I[i] = int64(i * 7 % most)
+		}
+		return &Block{N: rows, Columns: map[int]*Packed{c: Pack(v)}}
+	}
+	join := &Join{Inputs: []Node{numbers(0, rows), numbers(1, 9000)}, On: []*Expr{Compare("=", column(0), column(1))}}
+	group := &Group{Input: join, Keys: []*Expr{column(0)}, As: []int{0}, Calls: []*Call{{Name: "sum", Args: []*Expr{column(1)}, As: column(2)}}}
+	run := func(p Pace) (sums []int64) {
+		x := &Run{Ctx: t.Context(), Pool: &Pool{Query: 1 << 30, Total: 1 << 30}, Pace: p}
+		for b := range x.Rows(&Sort{Input: group, Order: []Order{{By: column(0)}}}, SetOf(2)) {
+			if sums = append(sums, b.Cols[2].I...); p != nil && b.N > shortRows {
+				t.Fatalf("a step of %d rows", b.N)
+			}
+		}
+		return sums
+	}
+	h := &hurry{}
+	if want, got := run(nil), run(h); len(want) != 9000 || !slices.Equal(got, want) || h.rests < 4*rows/shortRows {
+		t.Errorf("%d sums of %d, with %d rests", len(got), len(want), h.rests)
+	}
+}
