@@ -74,7 +74,7 @@ func (b *binder) expand(left relation, f *syntax.From, s *scope) relation {
 
 func (b *binder) join(f *syntax.From, s *scope) relation {
 	left := b.from(f.Left, s)
-	if f.Right.Call != nil && f.Join == "inner" && f.Using == nil {
+	if f.Right.Call != nil && f.Join == "inner" && f.Using == nil && !f.Natural {
 		k := b.newBlock(b.expand(left, f.Right, s), s)
 		k.where(f.On)
 		return relation{k.node, k.scope.fields}
@@ -110,7 +110,13 @@ func (b *binder) join(f *syntax.From, s *scope) relation {
 
 // using gives the fields of a join, and the conditions of its USING.
 func (b *binder) using(f *syntax.From, left, right []field) (fields []field, on []*flow.Expr) {
-	for _, name := range f.Using {
+	names := f.Using
+	for _, l := range left {
+		if f.Natural && !l.hidden && lookup(right, l.name) != nil {
+			names = append(names, l.name)
+		}
+	}
+	for _, name := range names {
 		l, r := lookup(left, name), lookup(right, name)
 		if l == nil || r == nil {
 			flow.Failf("column %s of USING isn't on both sides", name)

@@ -125,14 +125,18 @@ func (p *parser) selection() *Select {
 func (p *parser) joins() *From {
 	defer p.back(p.deeper())
 	for f := p.table(); ; p.deeper() {
-		at := p.token.at
+		at, natural := p.token.at, p.accept("natural")
 		kind := p.oneOf("inner", "cross", "left", "right", "full", "semi", "anti")
-		if kind == "" && !p.is("join") {
+		if kind == "" && !natural && !p.is("join") {
 			return f
 		}
 		p.accept("outer")
 		p.expect("join")
 		switch f = (&From{At: at, Join: cmp.Or(kind, "inner"), Left: f, Right: p.table()}); {
+		case kind == "cross" && natural:
+			p.failf("a CROSS JOIN can't be NATURAL")
+		case natural:
+			f.Natural = true
 		case kind == "cross":
 			f.Join = "inner"
 		case p.accept("using"):

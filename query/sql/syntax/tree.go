@@ -67,6 +67,7 @@ type From struct {
 	Left, Right *From
 	On          *Expr
 	Using       []string
+	Natural     bool // Using is the names that both sides have
 }
 
 // Order is a key of ORDER BY.
