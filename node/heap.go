@@ -39,7 +39,7 @@ func BoundGarbage() {
 // requests, a part of their memory is for garbage, and cycles stay too rare for the 99th percentile to feel them.
 const (
 	queryGarbageShare = 2 // of sql_memory
-	maxQueryGarbage   = 512 << 20
+	maxQueryGarbage   = 1 << 30
 	queryGarbageFor   = 5 * time.Second
 )
 
