@@ -191,9 +191,9 @@ def shares():
 def plain():
     """Plain CQL on this binary and on the one that BEFORE names, in turns, each with SQL as it comes and no query."""
     def cost(i, workload):
-        r = json.loads(run(BINARY, "bench", f"{NET}{i}", "--only", workload, "--rows", 10000, "--seconds", 1, "--warm", 0.2, "--json"))["results"][0]
+        r = json.loads(run(BINARY, "bench", f"{NET}{i}", "--pid", servers[i].pid, "--only", workload, "--rows", 10000, "--seconds", 1, "--warm", 0.2, "--json"))["results"][0]
         return r["ops_per_second"], r["server_cpu_us_per_op"]
-    servers = [spawn(binary, "start", "--listen", f"{NET}{i}", "--data", i) for i, binary in ((5, BEFORE), (6, BINARY))]
+    servers = {i: spawn(binary, "start", "--listen", f"{NET}{i}", "--data", i) for i, binary in ((5, BEFORE), (6, BINARY))}
     for workload in "read", "insert":
         for i in 5, 6:
             until(lambda: cost(i, workload))
@@ -201,7 +201,7 @@ def plain():
         for at, name in enumerate(["operations a second", "the server's time for one"]):
             low, median, high = statistics.quantiles(p[6][at] / p[5][at] for p in pairs)
             print(f"{workload}: {name} {median:.3f} times what it was (quartiles of {len(pairs)} pairs: {low:.3f}, {high:.3f})")
-    for server in servers:
+    for server in servers.values():
         kill(server)
 
 
