@@ -230,6 +230,9 @@ func (o *ordered) add(args []*Vector, i int) int {
 			}
 		}
 	}
+	if v := o.values; v.Class == Floats { // as percentiles have them
+		v.Null, v.F = grown(o.x, v.Null, 1), grown(o.x, v.F, 1)
+	}
 	bytes := o.values.push(args[0], i)
 	for k, v := range o.keys {
 		if v != o.values {
@@ -245,8 +248,13 @@ func (o *ordered) result(out *Vector, i int) {
 		return
 	}
 	if v := o.values; len(o.keys) == 1 && o.keys[0] == v && !o.call.Order[0].Desc && (v.Class == Ints || v.Class == Floats && !slices.ContainsFunc(v.F, math.IsNaN)) {
-		slices.Sort(v.I)
-		slices.Sort(v.F)
+		from, to := 0, len(v.Null)
+		if strings.HasPrefix(o.call.Name, "percentile_") { // it looks at one value, or two that are neighbours
+			at := int(fraction(o.option) * float64(to))
+			from, to = at-2, at+2
+		}
+		sortNumbers(o.x, v.I, from, to)
+		sortNumbers(o.x, v.F, from, to)
 		o.finish(out, i, v, o.option)
 		return
 	}

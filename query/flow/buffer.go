@@ -19,6 +19,7 @@ type File interface {
 type buffer struct {
 	account
 	memory  Batch
+	shared  *table // whose rows those in memory are; or nil
 	onDisk  bool
 	extents []extent
 	columns []int
@@ -112,7 +113,7 @@ func (f *buffer) rows(yield func(*Batch) bool) {
 			return
 		}
 	}
-	f.memory.pieces(yield)
+	f.x.inSteps(&f.memory, yield)
 }
 
 // load brings all rows into memory.

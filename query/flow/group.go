@@ -106,7 +106,7 @@ func (t *groups) enter(b *Batch) []int32 {
 		f := folds[c.Name]
 		t.grow(f.bytes * len(fresh))
 		if have := t.states[i]; len(have)+len(fresh) > cap(have) {
-			t.states[i] = slices.Grow(have, max(len(have), len(fresh)))
+			t.states[i] = grown(t.x, have, max(len(have), len(fresh)))
 		}
 		if c.Name == "sum" || c.Name == "avg" { // the commonest, of which there may be millions: one allocation
 			sums := slices.Repeat([]sum{{mean: c.Name == "avg"}}, len(fresh))
@@ -134,7 +134,7 @@ func (t *groups) add(all *Batch, groupOf []int32) {
 			_, rows := t.seen[k].add(append([]*Vector{vectorOf(numbers)}, args[:len(c.Args)]...), b.N, &t.account)
 			args, numbers = (&Batch{b.N, args}).pick(rows).Cols, pick(numbers, rows, 0)
 		}
-		states, required, bytes := t.states[k], args[:len(c.Args)], 0
+		states, required := t.states[k], args[:len(c.Args)]
 		if c.Name == "count" && len(required) == 0 && len(states) == 1 {
 			*states[0].(*counter) += counter(len(numbers))
 			continue
@@ -145,18 +145,24 @@ func (t *groups) add(all *Batch, groupOf []int32) {
 			}
 			continue
 		}
-		for i, g := range numbers {
-			if !anyNull(required, i) {
-				bytes += states[g].add(args, i)
-			}
-		}
-		t.grow(bytes)
+		t.grow(addRows(states, numbers, args, required))
 	}
+}
+
+// addRows leaves out those with a NULL that is required not to be, and says how many more bytes the states take.
+func addRows(states []state, numbers []int32, args, required []*Vector) (bytes int) {
+	null := required[0].Null
+	for i, g := range numbers {
+		if !null[i] && !anyNull(required[1:], i) {
+			bytes += states[g].add(args, i)
+		}
+	}
+	return bytes
 }
 
 func (t *groups) results(yield func(*Batch) bool) bool {
 	at := 0
-	return t.keys.pieces(func(keys *Batch) bool {
+	return t.x.inSteps(&t.keys, func(keys *Batch) bool {
 		out := &Batch{N: keys.N}
 		for i, c := range t.As {
 			out.Put(c, keys.Cols[i])
