@@ -12,6 +12,9 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
+// sqlCrossPairs ends a cross join of two large tables after some ten seconds of one core.
+const sqlCrossPairs = 2_000_000_000
+
 // sqlOptions wires SQL; nil: it is switched off.
 func (n *Node) sqlOptions() (*exchange.Options, error) {
 	c := n.Config
@@ -23,7 +26,7 @@ func (n *Node) sqlOptions() (*exchange.Options, error) {
 	total := cmp.Or(c.SQLMemory, max(share, c.SQLQueryMemory))
 	return &exchange.Options{
 		Self: n.cluster.self, DC: c.Datacenter, Release: n.Release, Cluster: n.cluster, Transport: n.transport, Logger: n.logger, Now: n.Host.Wall,
-		Pool:    &flow.Pool{Query: cmp.Or(c.SQLQueryMemory, total/2), Total: total, Disk: c.SQLSpillSize, Create: create},
+		Pool:    &flow.Pool{Query: cmp.Or(c.SQLQueryMemory, total/2), Total: total, Disk: c.SQLSpillSize, Create: create, CrossPairs: sqlCrossPairs},
 		Timeout: time.Duration(c.SQLRequestTimeout), BlockBytes: cmp.Or(c.SQLBlockCacheSize, share/2) >> 20 << 20, ReadOwn: n.replica.Read, Changed: n.engine.Changed,
 		Requests: n.coordinator.Stats().Answered.Load, Crowded: func() { queryGarbage.allow(total / queryGarbageShare) },
 	}, err

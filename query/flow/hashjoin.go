@@ -43,6 +43,7 @@ type hashJoin struct {
 
 	*hashTable        // nil until it is built
 	matched    []bool // of each row, with allBuilt
+	tried      int64  // pairs
 }
 
 // hashTable finds rows by their keys. Immutable.
@@ -158,6 +159,9 @@ func (h *hashJoin) pairs(b *Batch, yield func(*Batch) bool) bool {
 		h.x.alive()
 		if h.x.pairs += len(left); h.x.MaxPairs > 0 && h.x.pairs > h.x.MaxPairs {
 			Fail(ErrPairs)
+		}
+		if h.tried += int64(len(left)); len(h.build) == 0 && h.x.Pool.CrossPairs > 0 && h.tried > h.x.Pool.CrossPairs {
+			Failf("a join without an equality between its tables has tried more than %d pairs of rows; add one (ON a.x = b.x), or filter the tables first", h.x.Pool.CrossPairs)
 		}
 		if len(h.rest) > 0 {
 			rows := h.x.passing(h.rest, both(ColumnsOf(h.rest...)))

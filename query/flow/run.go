@@ -23,6 +23,7 @@ type Pool struct {
 	Query, Total int64
 	Disk         int64                // 0: nothing is spilled
 	Create       func() (File, error) // makes a file that is gone when it is closed
+	CrossPairs   int64                // of rows that one join without an equality may try; 0: any number
 
 	used, spilled atomic.Int64
 }

@@ -143,6 +143,23 @@ func TestLittleMemory(t *testing.T) {
 	}
 }
 
+func TestACrossJoinIsBounded(t *testing.T) {
+	c := start(t, 1, 1)[0]
+	pool := c.Engine().SQL().Pool
+	if pool.CrossPairs == 0 {
+		t.Error("a node has no bound")
+	}
+	pool.CrossPairs = 100_000
+	const with = "WITH a AS (SELECT * FROM generate_series(1, 1000) n) "
+	c.refuses(with+"SELECT count(*) FROM a, a b WHERE a.n < b.n", nil, "without an equality")
+	if got := c.must("%s", with+"SELECT count(*) FROM a, a b WHERE a.n % 2 = b.n % 2"); got != "500000" {
+		t.Errorf("with an equality: %s", got)
+	}
+	if got := c.must("%s", with+"SELECT count(*) FROM (SELECT 1 FROM a, a b LIMIT 5)"); got != "5" {
+		t.Errorf("with a limit: %s", got)
+	}
+}
+
 func TestEnds(t *testing.T) {
 	c := start(t, 1, 1)[0]
 	c.fill(4200, 500)
