@@ -46,6 +46,8 @@ type Options struct {
 	Pending func(row.StorageID) bool
 	// Requested reports whether this node has requests, for which comparing makes way; nil: never.
 	Requested func() bool
+	// Live is stream.Pace's.
+	Live func(row.StorageID) float64
 	// Hinted reports whether hints were sent to this node a moment ago: its ranges are not compared out of turn until they have come. nil: never.
 	Hinted func() bool
 	Now    func() time.Time // dates agreements, and TTLs
@@ -118,6 +120,7 @@ type stats struct {
 func New(o Options) (*Repairer, error) {
 	o.setDefaults()
 	r := &Repairer{Options: o, pace: stream.NewPace(o.Throttle, o.Requested), wake: make(chan struct{}, 1)}
+	r.pace.Live = o.Live
 	r.mu.tasks, r.mu.agenda, r.mu.dirty, r.mu.suspects = map[taskKey]*task{}, newAgenda(), map[taskKey]bool{}, map[vnodes.HostID]time.Time{}
 	r.jobs.byID = map[[16]byte]*job{}
 	if err := r.load(); err != nil {

@@ -128,3 +128,11 @@ func (p purging) endRounds(ctx context.Context, t *schema.Table, timestamp int64
 	}
 	return errors.New("it finishes conditional writes")
 }
+
+// livePart is the purger's Live. Repair is wired before it.
+func (n *Node) livePart(table row.StorageID) float64 {
+	if p := n.purger.Load(); p != nil {
+		return p.Live(table)
+	}
+	return 1
+}

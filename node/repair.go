@@ -27,6 +27,7 @@ func (n *Node) openRepair(life uint64) (err error) {
 		Self: c.self, Alive: c.Alive, Peer: c.Peer, Await: c.Await, Transport: n.transport, Store: n.engine, System: n.engine, Pending: n.withheld,
 		Requested:    n.replica.Requested,
 		Hinted:       n.replica.Hinted,
+		Live:         n.livePart,
 		AuditEntries: n.engine.Audit,
 		Version:      n.engine.Version,
 		Life:         life,

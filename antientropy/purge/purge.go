@@ -167,6 +167,16 @@ func rest(c *storage.Census) int64 { return (c.Rows - c.Waiting) * restPerRow }
 // No round waits for that: what is due is known from the last count, and each round ends with a new one.
 func recountAfter(c *storage.Census) int64 { return c.Rows*restPerRow + c.Bytes/2 }
 
+// Live is the part of a table here that was neither deleted nor expired when it was last counted, 0 to 1.
+func (p *Purger) Live(id row.StorageID) float64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if t := p.mu.tables[id]; t != nil && t.census.Bytes > 0 && !p.Off {
+		return max(0, 1-float64(t.census.DeadBytes)/float64(t.census.Bytes))
+	}
+	return 1
+}
+
 func (p *Purger) measure() {
 	p.freed = p.Metrics.Counter("nodedb_purge_freed_bytes_total", "Bytes of deleted and expired data removed here, not compressed.").Add
 	sum := func(of func(*storage.Census) int64) func() float64 {

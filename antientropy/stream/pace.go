@@ -5,6 +5,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 const (
@@ -31,6 +33,9 @@ const (
 //
 // nil is no bound.
 type Pace struct {
+	// Live says what part of a table is neither deleted nor expired, 0 to 1; nil: all. Set it before the first use.
+	Live func(row.StorageID) float64
+
 	perSecond atomic.Int64
 	requested func() bool
 	now       func() time.Time
@@ -79,6 +84,15 @@ func (p *Pace) Take(ctx context.Context, n int, took time.Duration) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+}
+
+// takeOf is Take for a page of a table. Only its live part is paid for by rests: a purge waits for a comparison, so with rests for dead rows a round that is late
+// would make the next one later, without end.
+func (p *Pace) takeOf(ctx context.Context, table row.StorageID, n int, took time.Duration) error {
+	if p != nil && p.Live != nil {
+		took = time.Duration(float64(took) * p.Live(table))
+	}
+	return p.Take(ctx, n, took)
 }
 
 func (p *Pace) reserve(n int, took time.Duration) time.Duration {

@@ -3,11 +3,15 @@ package stream
 import (
 	"context"
 	"errors"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // busyClock is a bubble's clock on a machine whose timers come late: it jumps while a timer is waited for.
@@ -165,6 +169,39 @@ func TestSessionsArePaced(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// slowStore takes a millisecond a page.
+type slowStore struct{ Store }
+
+func (s slowStore) Read(ctx context.Context, spec *storage.ReadSpec, buf []byte) ([]byte, error) {
+	<-time.After(time.Millisecond)
+	return s.Store.Read(ctx, spec, buf)
+}
+
+// Beside requests, a table that has grown tenfold by dead rows is compared in less than twice the time: else its purge would never catch up.
+func TestDeadRowsEarnNoRests(t *testing.T) {
+	var took [2]time.Duration
+	for i, rows := range []int{200, 2000} {
+		bubble(t, 2, func(t *testing.T, k *kit) {
+			for _, r := range k.nodes {
+				for n := range rows {
+					r.write(insert(n, 1, 10, strings.Repeat("x", 2000)))
+				}
+			}
+			s, peers := k.session()
+			s.Store, s.Pace = slowStore{s.Store}, NewPace(1<<40, func() bool { return true })
+			s.Pace.Live = func(row.StorageID) float64 { return 200 / float64(rows) }
+			began := time.Now()
+			if out, err := s.Run(t.Context(), peers); err != nil || !out.Agreed() {
+				t.Fatal(out, err)
+			}
+			took[i] = time.Since(began)
+		})
+	}
+	if took[1] > 2*took[0] {
+		t.Errorf("%v, and %v with nine dead rows beside each", took[0], took[1])
 	}
 }
 

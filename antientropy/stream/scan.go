@@ -70,7 +70,7 @@ func (s *scanner) scan(ctx context.Context, iv *merkle.Interval, visit func(*ite
 		}
 		s.buf, s.read = page, s.read+uint64(len(page))
 		more, stop, err := walk(page, spec.After, s.heads, visit)
-		if paced := s.pace.Take(ctx, len(page), time.Since(begun)); err == nil { // the last page counts, too: many ranges are one page
+		if paced := s.pace.takeOf(ctx, s.table, len(page), time.Since(begun)); err == nil { // the last page counts, too: many ranges are one page
 			err = paced
 		}
 		if err != nil || !more || stop == nil {
