@@ -154,11 +154,13 @@ def by_trino():
 def fast():
     peer = by_trino() if "trino" in parts else {}
     print("| ms | first | nodedb | DuckDB | times | Trino |")
+    first = {name: timed(one, sql, 1) for name, sql in queries.items()}
+    # In rounds: a compaction or a noisy neighbour lasts longer than all runs of one query.
+    rounds = [{name: (timed(one, sql, 3), timed(full, sql, 3)) for name, sql in queries.items()} for _ in range(9)]
     for name, sql in queries.items():
-        first = timed(one, sql, 1)
         hold(one.execute(sql).fetchall(), full, sql)
-        ours, limit = timed(one, sql), timed(full, sql)
-        print(f"| {name} | {first:.0f} | {ours:.1f} | {limit:.1f} | {ours / limit:.1f} | {peer.get(name, math.nan):.0f} |")
+        ours, limit = (statistics.median(times) for times in zip(*(r[name] for r in rounds)))
+        print(f"| {name} | {first[name]:.0f} | {ours:.1f} | {limit:.1f} | {ours / limit:.1f} | {peer.get(name, math.nan):.0f} |")
 
 
 def doors():
