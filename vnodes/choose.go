@@ -16,13 +16,15 @@ const (
 	chooseClosely = 512
 	// choosePasses is how often each token is chosen: once among those before it, then among all others.
 	choosePasses = 3
+	// nearlyFair is the part of its share with which a node gets no more tokens than its weight.
+	nearlyFair = 0.9
 )
 
 // ChooseTokens gives a node tokens until it owns its share, such that ownership becomes even: those it has, and new ones. They are all in the ranges of nodes that own
 // much, with one replica and with three, and together take what is fair. The others only lose by it. Deterministic in the ring, the node and seed. Ascending. The first node of a DC
 // gets evenly spaced tokens.
 //
-// It gets as many as its weight. Only where the others have inherited, it may get more: a token takes no more than one range, and theirs are narrow.
+// It gets as many as its weight. Only where the others have inherited, and these don't reach its share, it gets more: a token takes no more than one range, and theirs are narrow.
 //
 // Halving the largest ranges, the obvious way, is even only when the number of nodes is a power of two: the fifth of five nodes gets half of what it should. And what is even with one
 // replica isn't with three, where a node also owns the ranges before its own.
@@ -30,15 +32,16 @@ func ChooseTokens(r *Ring, node *Node, seed uint64) []Token {
 	if node.Weight == 0 {
 		return node.Tokens
 	}
-	c := &chooser{shares: newShares(r, node), ring: r, seed: seed, has: len(node.Tokens)}
+	c := &chooser{shares: newShares(r, node), ring: r, seed: seed, has: len(node.Tokens), usual: float64(node.Weight)}
 	c.self = int32(len(c.nodes) - 1)
-	tokens := make([]Token, c.missing())
+	tokens := make([]Token, max(0, node.Weight-c.has))
 	if len(c.marks) == 0 {
 		for i := range tokens {
 			tokens[i] = c.free(r, Token(fmix(seed)+uint64(i)*(math.MaxUint64/uint64(len(tokens)))))
 		}
 	} else {
 		tokens = c.choose(tokens)
+		tokens = append(tokens, c.choose(make([]Token, c.further()))...)
 	}
 	tokens = append(tokens, node.Tokens...)
 	slices.Sort(tokens)
@@ -51,26 +54,28 @@ type chooser struct {
 	ring  *Ring
 	self  int32
 	seed  uint64
-	has   int     // tokens, before
+	has   int     // tokens, so far
 	usual float64 // how many a node of its weight has
 }
 
-// missing is how many tokens are tried: enough for the node's weight, and for what it lacks of its share if each takes as much as one of the others' does.
-func (c *chooser) missing() int {
+// further is how many tokens are tried beyond the node's weight: enough for what it lacks of its share, if each takes as much as one of the others' does.
+func (c *chooser) further() int {
 	self := &c.nodes[c.self]
-	c.usual = self.weight
 	if others := 1/c.usualWidth - self.weight; others > 0.5 {
 		c.usual = max(c.usual, math.Round(self.weight*float64(len(c.marks)-c.has)/others))
 	}
-	lacks := 0
-	if c.usual > self.weight || c.has > int(self.weight) {
-		lacks = int(math.Round(c.usual * (1 - self.owned[0]/self.fair[0])))
+	has := min(self.owned[0]/self.fair[0], self.owned[1]/min(self.fair[1], 1/float64(c.factor))) // nobody has more than one copy
+	if has >= nearlyFair || c.usual == self.weight && c.has == int(self.weight) {
+		return 0
 	}
-	return max(0, int(self.weight)-c.has, min(lacks, mostTokens(int(self.weight))-c.has))
+	return max(0, min(int(math.Ceil(c.usual*(1-has))), mostTokens(int(self.weight))-c.has))
 }
 
 // choose fills tokens, and gives those that are worth it.
 func (c *chooser) choose(tokens []Token) []Token {
+	if len(tokens) == 0 {
+		return nil
+	}
 	short := c.shortlist(len(tokens))
 	stride := (len(short) + chooseClosely - 1) / chooseClosely
 	for pass := range choosePasses {
@@ -98,6 +103,7 @@ func (c *chooser) choose(tokens []Token) []Token {
 			}
 		}
 	}
+	c.has += len(tokens)
 	return tokens
 }
 
