@@ -20,6 +20,8 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node/proc"
+	"github.com/nodedb/nodedb/query/cells"
+	"github.com/nodedb/nodedb/query/session"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -189,6 +191,39 @@ func TestImport(t *testing.T) {
 	}
 }
 
+// A list's elements are taken away by their index. One that ends between the read and the write must not shift the others, or put an index out of bounds.
+func TestImportOfAListThatEndsMeanwhile(t *testing.T) {
+	t.Parallel()
+	n, ctx := startCluster(t, 1).Nodes[0], t.Context()
+	exec1(t, dial(t, n), importSchema[0], "CREATE TABLE shop.t (k int PRIMARY KEY, l list<int>)")
+	s, err := session.Open(ctx, session.Options{Hosts: []string{n.Address}, Consistency: uint16(consistency.One)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	tables, err := cells.Tables(ctx, s, "shop", "t")
+	if err != nil {
+		t.Fatal(err)
+	}
+	w, read := cells.NewWriter(tables[0]), time.Now().Unix()-10
+	element := func(n int32, end int64) cells.Cell {
+		return cells.Cell{Column: 1, Value: types.AppendInt32(nil, n), Time: read*1e6 + int64(n), End: end}
+	}
+	have := &cells.Row{Key: [][]byte{types.AppendInt32(nil, 1)}, Read: read, Cells: []cells.Cell{element(1, 0), element(2, read+1), element(3, 0)}}
+	want := &cells.Row{Key: have.Key, Cells: []cells.Cell{element(1, 0), element(4, 0)}}
+	for _, c := range have.Cells {
+		put := fmt.Sprintf("UPDATE shop.t USING TIMESTAMP %d AND TTL %d SET l = l + [%d] WHERE k = 1", c.Time, max(0, c.End-read), types.Int32(c.Value))
+		if err := s.Write(ctx, &session.Write{Statements: []session.Statement{{CQL: put}}, Now: read}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	c := w.Change(want, have, have.Newest())
+	if err := s.Write(ctx, &session.Write{Statements: c.Statements, Now: c.Now}); err != nil {
+		t.Fatal(err)
+	}
+	wantRows(t, ask(t, n, consistency.One, "SELECT l FROM shop.t"), []string{"[1, 4]"})
+}
+
 // importFrom gives the cluster to import from.
 func importFrom(t *testing.T) (string, *wire.Client) {
 	t.Helper()
@@ -234,8 +269,9 @@ func importFollow(t *testing.T, change func(), args ...string) {
 	}
 	change()
 	changed := time.Now().UTC().Format(time.DateTime)
-	lines := bufio.NewScanner(told)
-	for lines.Scan() {
+	var said bytes.Buffer
+	heard := io.TeeReader(told, &said)
+	for lines := bufio.NewScanner(heard); lines.Scan(); {
 		if _, since, ok := strings.Cut(lines.Text(), "in step with "); ok && since[:len(changed)] > changed {
 			break
 		}
@@ -243,9 +279,9 @@ func importFollow(t *testing.T, change func(), args ...string) {
 	if err := cmd.Process.Signal(os.Interrupt); err != nil {
 		t.Fatal(err)
 	}
-	rest, _ := io.ReadAll(told)
+	_, _ = io.Copy(io.Discard, heard)
 	if err := cmd.Wait(); err != nil {
-		t.Errorf("import --follow ended with %v: %s", err, rest)
+		t.Fatalf("import --follow ended with %v: %s", err, said.Bytes())
 	}
 }
 

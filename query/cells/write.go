@@ -92,6 +92,9 @@ func (c *Cell) stamp() stamp { return stamp{c.Time, c.End} }
 // Change gives what makes of a row (have; nil: it isn't there) what it should be (want; nil: nothing). What was written after known is nobody's to take away.
 func (w *Writer) Change(want, have *Row, known int64) Change {
 	c := Change{Now: time.Now().Unix()}
+	if have != nil && have.Read != 0 && (want == nil || want.Read <= have.Read) { // else what is wanted may have begun to live after that
+		c.Now = have.Read // a list's indexes are those of that second: in the next an element may have ended
+	}
 	switch {
 	case want == nil && have == nil:
 	case w.t.Counter:
