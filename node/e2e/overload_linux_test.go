@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -96,42 +97,67 @@ func peakMiB(t *testing.T, n *proc.Node) (size int) {
 func TestRow31Overload(t *testing.T) {
 	campaignOnly(t, 2*time.Minute)
 	t.Setenv("GOMEMLIMIT", "512MiB")
-	began, n := begins(), startCluster(t, 1).Nodes[0]
-	clients := toFlood(t, func() *wire.Client { return dial(t, n) })
-	reads, readsHeld := tenfold(t, clients, costlyRead, 64)
-	defer slowSyncs(t, n, 100*time.Millisecond)()
-	writes, writesHeld := tenfold(t, clients, "INSERT INTO nodedb_flood.t (k, c, b) VALUES (?, 0, ?)", 1024, make([]byte, 8<<10))
-	if !readsHeld || !writesHeld {
-		t.Error("beyond FAULTS.md's figures")
+	began := begins()
+	overload := func(n *proc.Node, cql string, saturating int, more ...[]byte) string {
+		clients := toFlood(t, func() *wire.Client { return dial(t, n) })
+		figures, held := tenfold(t, func() []*wire.Client { return clients }, cql, saturating, more...)
+		if !held {
+			t.Error("beyond FAULTS.md's figures")
+		}
+		if peakMiB(t, n) > 512 {
+			t.Error("too much memory")
+		}
+		return fmt.Sprintf("%s; %d MiB at most", figures, peakMiB(t, n))
 	}
-	if peakMiB(t, n) > 512 {
-		t.Error("too much memory")
-	}
-	report(t, 31, began, "reads: %s; writes: %s; %d MiB at most", reads, writes, peakMiB(t, n))
+	reads := overload(startCluster(t, 1).Nodes[0], costlyRead, 64)
+	writes := overload(startOnSlowDisk(t, 100*time.Millisecond), "INSERT INTO nodedb_flood.t (k, c, b) VALUES (?, 0, ?)", 1024, make([]byte, 8<<10))
+	report(t, 31, began, "reads: %s; writes: %s", reads, writes)
 }
 
-// TestOverloadPeer prints what the same reads do to Cassandra, once it is warm.
+// startOnSlowDisk starts a node whose syncs take longer. A strace that attaches later, as in slowSyncs, stops it at each call of any kind, and under a flood the log's
+// writes then queue for the tracer behind those of the sockets. One that starts the node has the kernel pick the syncs.
+func startOnSlowDisk(t *testing.T, by time.Duration) *proc.Node {
+	needStrace(t)
+	c := newCluster(t, 1, nil)
+	c.Binary = filepath.Join(t.TempDir(), "slow")
+	script := fmt.Sprintf("#!/bin/sh\nexec strace -D -f --seccomp-bpf -qq -o /dev/null -e signal=none -e trace=fsync,fdatasync -e inject=fsync,fdatasync:delay_enter=%d '%s' \"$@\"\n",
+		by.Microseconds(), binary)
+	if err := os.WriteFile(c.Binary, []byte(script), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	start(t, c, c.Nodes...)
+	return c.Nodes[0]
+}
+
+// TestOverloadPeer prints what the same reads do to Cassandra, once it is warm. Some time after a flood it answers on a stream that was not asked on, which ends
+// the connection: what still waits counts as failed, and each pair gets new connections.
 func TestOverloadPeer(t *testing.T) {
 	if *peer == "" {
 		t.Skip("run it with -peer ADDRESS")
 	}
-	clients := toFlood(t, func() *wire.Client { return dialApp(t, *peer) })
+	connect := func() *wire.Client { return dialApp(t, *peer) }
+	clients := toFlood(t, connect)
 	for range 3 {
 		flood(t, clients, prepare(t, clients[0], costlyRead), -64)
 	}
-	reads, _ := tenfold(t, clients, costlyRead, 64)
+	reads, _ := tenfold(t, func() []*wire.Client { return floodClients(connect) }, costlyRead, 64)
 	t.Log("reads:", reads)
 	exec1(t, clients[0], "DROP KEYSPACE nodedb_flood")
 }
 
 const costlyRead = "SELECT c FROM nodedb_flood.t WHERE k = 0 AND v = ? ALLOW FILTERING"
 
-// toFlood makes the connections, and the table.
-func toFlood(t *testing.T, connect func() *wire.Client) []*wire.Client {
+func floodClients(connect func() *wire.Client) []*wire.Client {
 	clients := make([]*wire.Client, 65)
 	for i := range clients {
 		clients[i] = connect()
 	}
+	return clients
+}
+
+// toFlood makes the connections, and the table.
+func toFlood(t *testing.T, connect func() *wire.Client) []*wire.Client {
+	clients := floodClients(connect)
 	exec1(t, clients[0], "CREATE KEYSPACE nodedb_flood"+strings.Replace(simpleRF3, "3", "1", 1), "CREATE TABLE nodedb_flood.t (k int, c int, v int, b blob, PRIMARY KEY (k, c))")
 	for part := range 30 {
 		batch := []byte("BEGIN UNLOGGED BATCH ")
@@ -153,14 +179,18 @@ func prepare(t *testing.T, c *wire.Client, cql string) *wire.Prepared {
 
 // tenfold finds the peak with so many in flight, then offers ten times that; the first client asks for little meanwhile. The machine's speed changes by a fifth
 // from one flood to the next, so the goodput that counts is the median of some such pairs. All else holds for each.
-func tenfold(t *testing.T, clients []*wire.Client, cql string, saturating int, more ...[]byte) (figures string, held bool) {
-	st := prepare(t, clients[0], cql)
+func tenfold(t *testing.T, connections func() []*wire.Client, cql string, saturating int, more ...[]byte) (figures string, held bool) {
 	var goodput [floodPairs]int
 	var peak, refused, failed, unsent, modestRefused int
 	var slowest time.Duration
 	held = true
 	for i := range goodput {
-		peak = flood(t, clients[1:], st, -saturating, more...).good
+		clients := connections()
+		st := prepare(t, clients[0], cql)
+		if peak = flood(t, clients[1:], st, -saturating, more...).good; peak < int(floodLasts.Seconds()) {
+			t.Fatalf("%d answers at the peak", peak)
+		}
+		t.Logf("peak: %d a second", peak/int(floodLasts.Seconds()))
 		beside := make(chan *flooded)
 		go func() { beside <- flood(t, clients[:1], st, 5, more...) }()
 		f, modest := flood(t, clients[1:], st, 10*peak/int(floodLasts.Seconds()), more...), <-beside

@@ -32,9 +32,7 @@ type tracer struct {
 // inject attaches to a node: from now on every call of these names is tampered with. It returns once all threads are attached to.
 func inject(t *testing.T, n *proc.Node, calls, how string) *tracer {
 	t.Helper()
-	if _, err := exec.LookPath("strace"); err != nil {
-		t.Skip("makes system calls fail with strace, which isn't there: install Debian's package strace")
-	}
+	needStrace(t)
 	x := &tracer{output: filepath.Join(t.TempDir(), "strace")}
 	x.cmd = exec.Command("strace", "-f", "-ttt", "-o", x.output, "-e", "signal=none", "-p", strconv.Itoa(n.Pid()), "-e", "trace="+calls, "-e", "inject="+calls+":"+how)
 	said, err := x.cmd.StderrPipe()
@@ -60,6 +58,13 @@ func inject(t *testing.T, n *proc.Node, calls, how string) *tracer {
 	}
 	t.Fatalf("strace ended without attaching: %v", lines.Err())
 	return nil
+}
+
+func needStrace(t *testing.T) {
+	t.Helper()
+	if _, err := exec.LookPath("strace"); err != nil {
+		t.Skip("makes system calls fail with strace, which isn't there: install Debian's package strace")
+	}
 }
 
 // detach lets the process go on untouched.
