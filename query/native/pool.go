@@ -1,12 +1,17 @@
 package native
 
 import (
+	"runtime"
 	"sync"
 	"time"
 )
 
 // maxIdleWorkers is how many workers stay when there is nothing to do.
 const maxIdleWorkers = 64
+
+// workerTurn is how long a worker runs on in a crowd before it lets others. Go's own 10 ms, times the workers, would be what a connection's reader waits for a processor:
+// before any queue that is timed, and before it can refuse.
+const workerTurn = time.Millisecond
 
 // pool runs requests on a bounded set of workers, taking connections in turn, one request each, so that no connection starves another.
 //
@@ -142,8 +147,14 @@ func (p *pool) work() {
 	p.mu.Lock()
 	p.mu.waking = false
 	p.mu.Unlock()
+	var turn time.Time
 	for r := p.next(w, nil); r != nil; r = p.next(w, r) {
+		crowded := !r.arrived.IsZero()
 		r.run()
+		if crowded && time.Since(turn) > workerTurn {
+			runtime.Gosched()
+			turn = time.Now()
+		}
 	}
 }
 
