@@ -12,11 +12,11 @@ import (
 
 var idleGB = flag.Float64("idle-gb", 0, "TestIdleWithData: gigabytes of rows of 1 KB, on three replicas together (0: not run)")
 
-// What repair and purge take of nodes without requests. A day can't be waited for: so the quiet is measured, and each of the two jobs once, as if it came as often
-// as it may. Figures are those of all three nodes together.
+// What repair and purge take of nodes without requests. A day can't be waited for: so a quiet minute is measured with purge and without, and each of the two jobs
+// once, as if it came as often as it may. Figures are those of all three nodes together.
 func TestIdleWithData(t *testing.T) {
 	if *idleGB == 0 {
-		t.Skip("a measurement of about 10 minutes: -idle-gb 10")
+		t.Skip("a measurement of about 15 minutes: -idle-gb 10")
 	}
 	const table = bench.DefaultKeyspace + ".usertable"
 	c := newCluster(t, 3, map[string]string{"commitlog-sync": "periodic", "anti-entropy-throttle": "0", "purge-interval": "5s", "purge": "off"})
@@ -39,11 +39,16 @@ func TestIdleWithData(t *testing.T) {
 		command("nodetool", "-h", n.Address, "compact")
 	}
 	repair := cost(func() { command("repair", table, "--now", first.Address) })
-	if err := c.Stop(); err != nil {
-		t.Fatal(err)
+	restart := func(flags map[string]string) {
+		if err := c.Stop(); err != nil {
+			t.Fatal(err)
+		}
+		maps.Copy(c.Flags, flags)
+		start(t, c, c.Nodes...)
 	}
-	c.Flags["purge"] = "on"
-	start(t, c, c.Nodes...)
+	quietMinute := func() time.Duration { return cost(func() { pass(time.Minute) }) }
+	without := quietMinute()
+	restart(map[string]string{"purge": "on"})
 	purge := cost(func() { // a count, and a round with its comparison and sweep
 		for _, n := range c.Nodes {
 			for until := deadline(t, 20*time.Minute); counterOf(t, n, "nodedb_purge_freed_bytes_total") == 0; pass(time.Second) {
@@ -53,11 +58,11 @@ func TestIdleWithData(t *testing.T) {
 			}
 		}
 	})
-	quiet := cost(func() { pass(time.Minute) })
-	// Rounds come eight times in the default grace of ten days. Counts, which cost less than a comparison, come after 300 µs a row and 500 µs a kilobyte.
-	counts := repair.Seconds() / (float64(rows) * 800e-6)
-	share := quiet.Minutes() + repair.Hours()/(defaultTarget.Hours()*3/4) + purge.Hours()/30 + counts
-	t.Logf("%d rows a node; CPU: a quiet minute %v, a comparison that reads all %v, a count and a round of purge %v: at most %.2f%% of a core a node", rows, quiet, repair, purge, 100*share/3)
+	with := quietMinute()
+	// Rounds come eight times in the default grace of ten days. A table that nobody writes to is counted once more after each, and not between them.
+	share := max(0, with-without).Minutes() + repair.Hours()/(defaultTarget.Hours()*3/4) + purge.Hours()/30
+	t.Logf("%d rows a node; CPU: a quiet minute %v with purge and %v without, a comparison that reads all %v, a count and a round of purge %v: at most %.2f%% of a core a node, beside the %.2f%% "+
+		"that it takes anyway", rows, with, without, repair, purge, 100*share/3, 100*without.Minutes()/3)
 	if share/3 > 0.02 {
 		t.Error("more than 2% of a core")
 	}

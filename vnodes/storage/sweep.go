@@ -34,13 +34,25 @@ type Census struct {
 	Freed              int64 // bytes
 }
 
+// lastCensus spares a walk that would find the same: while nothing is written, and nothing that is alive ends.
+type lastCensus struct {
+	Census
+	version uint64
+	purge   row.Purge
+	until   int64 // a timestamp
+}
+
+func samePurge(a, b *row.Purge) bool {
+	return a.Horizon == b.Horizon && slices.Equal(a.Dropped, b.Dropped) && len(a.Loose) == len(b.Loose)
+}
+
 // Hide has reads of a table leave out what is purged, whether a sweep has passed or not: replicas answer alike.
 func (e *Engine) Hide(id row.StorageID, p row.Purge) {
 	t := e.tables.Load().kinds[id]
 	if t == nil {
 		return
 	}
-	if was := t.purge.Swap(&p); was == nil || was.Horizon != p.Horizon || !slices.Equal(was.Dropped, p.Dropped) || len(was.Loose) != len(p.Loose) {
+	if was := t.purge.Swap(&p); was == nil || !samePurge(was, &p) {
 		t.version.raiseAll()
 	}
 }
@@ -55,6 +67,7 @@ type sweep struct {
 	purge  row.Purge
 	dead   row.Purge // what would go if all were agreed
 	census Census
+	ends   int64 // when the first of what is alive does, a timestamp
 
 	from      []byte      // the next step begins here; nil: there is none
 	headerKey []byte      // of the partition under the cursor; nil: it has no header
@@ -72,18 +85,25 @@ type doomedKey struct {
 }
 
 // Sweep removes from a table what p says, and what partitions' headers cover. now, a timestamp, is for the census alone. pace is told what each step has read, and
-// may wait. REQUIRES: nothing that a purged deletion covers is on its way here.
+// may wait; a table that is as the last sweep found it isn't read. REQUIRES: nothing that a purged deletion covers is on its way here.
 func (e *Engine) Sweep(ctx context.Context, id row.StorageID, p row.Purge, now int64, pace func(ctx context.Context, bytes int, took time.Duration) error) (Census, error) {
 	if err := e.enter(); err != nil {
 		return Census{}, err
 	}
 	defer e.leave()
+	t, err := e.tables.Load().find(id)
+	if err != nil {
+		return Census{}, err
+	}
+	version := t.version.total()
+	if last := t.counted.Load(); last != nil && last.version == version && samePurge(&last.purge, &p) && now < last.until {
+		return last.Census, nil
+	}
 	lower, upper := tableSpan(id)
-	s := sweep{e: e, purge: p, dead: row.Purge{Horizon: now, Dropped: p.Dropped}, census: Census{Due: row.Never}, from: lower}
+	s := sweep{e: e, purge: p, dead: row.Purge{Horizon: now, Dropped: p.Dropped}, census: Census{Due: row.Never}, ends: row.Never, from: lower}
 	e.sweeps.Add(1)
 	defer e.sweeps.Add(-1)
 	for barren := true; s.from != nil; { // nothing stayed of the last step
-		var err error
 		if s.t, err = e.tables.Load().find(id); err != nil {
 			return s.census, err
 		}
@@ -102,6 +122,9 @@ func (e *Engine) Sweep(ctx context.Context, id row.StorageID, p row.Purge, now i
 		if err := e.dropFiles(ctx, s.longest.from, s.longest.to); err != nil {
 			return s.census, err
 		}
+	}
+	if s.census.Freed == 0 {
+		t.counted.Store(&lastCensus{s.census, version, p, s.ends})
 	}
 	if s.t.memory == nil && s.census.Freed >= max(worthCompacting, s.census.Bytes/restWorth) {
 		return s.census, e.db.Compact(ctx, lower, upper, false)
@@ -194,9 +217,12 @@ func (s *sweep) meet(key, value []byte) error {
 	}
 	live := kept
 	_, due := s.purge.Due(kept)
+	ends := due
 	if due <= s.dead.Horizon {
 		live = s.dead.Row(nil, kept)
+		_, ends = s.dead.Due(live)
 	}
+	s.ends = min(s.ends, ends)
 	s.count(key, kept, live, due)
 	return nil
 }
@@ -210,6 +236,8 @@ func (s *sweep) leavePartition() {
 	}
 	kept, live := s.purge.Header(s.header), s.dead.Header(s.header)
 	_, due := s.purge.HeaderDue(&kept)
+	_, ends := s.dead.HeaderDue(&live)
+	s.ends = min(s.ends, ends)
 	s.count(s.headerKey, kept.Append(nil), live.Append(nil), due)
 	s.headerKey = nil
 }

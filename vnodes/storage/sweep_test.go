@@ -63,6 +63,40 @@ func TestSweepLeavesWhatIsShown(t *testing.T) {
 	})
 }
 
+// A table is read again only if that may find something else: after a write, under another horizon, or once something has ended.
+func TestAnUnchangedTableIsNotCountedAgain(t *testing.T) {
+	rapid.Check(t, func(rt *rapid.T) {
+		e := openRapid(rt, disk.Crashable())
+		defer func() { failRapid(rt, e.Close()) }()
+		id := rapid.SampledFrom([]row.StorageID{testTable, memoryTable}).Draw(rt, "table")
+		p, now := row.Purge{Horizon: row.NoDeletion}, int64(testNow-3)*1e6
+		count := func() (c Census, read bool) {
+			c, err := e.Sweep(t.Context(), id, p, now, func(context.Context, int, time.Duration) error { read = true; return nil })
+			failRapid(rt, err)
+			return c, read
+		}
+		for range 20 {
+			switch rapid.IntRange(0, 3).Draw(rt, "step") {
+			case 0:
+				now += 1e6
+			case 1:
+				p.Horizon = max(p.Horizon, rapid.Int64Range(0, 6).Draw(rt, "horizon"))
+			default:
+				m := drawMutation(rt)
+				m.Storage = id
+				failRapid(rt, applyErr(e, m))
+			}
+			got, _ := count()
+			must(e.tables.Load().find(id)).counted.Store(nil)
+			want, _ := count()
+			got.Freed = 0
+			if again, read := count(); got != want || again != want || read {
+				rt.Fatalf("%+v, then %+v (read: %t); a walk finds %+v", got, again, read, want)
+			}
+		}
+	})
+}
+
 // deletedPartition has rows of 1 KB that don't compress, under a deletion at 2.
 func deletedPartition(t *testing.T, rows int) *Engine {
 	e := openTest(t, disk.Crashable())

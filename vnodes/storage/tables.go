@@ -44,6 +44,7 @@ type table struct {
 	changes atomic.Pointer[changes]   // nil: nobody has asked for them
 	purge   atomic.Pointer[row.Purge] // what reads leave out; nil: nothing
 	run     atomic.Pointer[run]       // that a sweep looks at; nil: none
+	counted atomic.Pointer[lastCensus]
 	version version
 
 	// headers says that some partition may have a header, so that reads look for it; without, a read deep inside a

@@ -23,6 +23,14 @@ func (v *version) raise(token vnodes.Token) { v.parts[partOf(token)].Add(1) }
 
 func (v *version) raiseAll() { v.all.Add(1) }
 
+func (v *version) total() uint64 {
+	sum := v.all.Load()
+	for i := range v.parts {
+		sum += v.parts[i].Load()
+	}
+	return sum
+}
+
 // Version gives a number that goes up with each change to a range of a table: writes, ingested files, deleted ranges, sweeps, and what Hide hides. Changes close to the range
 // raise it, too. So what was read after one call is what would be read before another that gives the same, but for writes that are not acknowledged yet.
 // Numbers of two engines say nothing of each other.
