@@ -97,8 +97,8 @@ type outcome struct {
 }
 
 // limit is when a run counts as hung: far beyond what it takes without a bug, on a machine that others use, too.
-func (s *suite) limit() time.Duration {
-	if s.clean == 0 && s.folder == "node/e2e" { // it takes minutes
+func (s *suite) limit(bug string) time.Duration {
+	if s.clean == 0 && (s.folder == "node/e2e" || bug == "") { // it may take minutes
 		return 15 * time.Minute
 	}
 	return 10*s.clean + 2*time.Minute
@@ -106,7 +106,7 @@ func (s *suite) limit() time.Duration {
 
 // run runs the suite, or those of its tests that match, with one bug or none.
 func (s *suite) run(bug, match string) outcome {
-	limit := s.limit()
+	limit := s.limit(bug)
 	args := []string{"-test.v", "-test.failfast", "-test.timeout", limit.String()}
 	if s.rapid {
 		args = append(args, "-rapid.nofailfile")
