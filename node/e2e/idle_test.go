@@ -39,16 +39,13 @@ func TestIdleWithData(t *testing.T) {
 		command("nodetool", "-h", n.Address, "compact")
 	}
 	repair := cost(func() { command("repair", table, "--now", first.Address) })
-	restart := func(flags map[string]string) {
-		if err := c.Stop(); err != nil {
-			t.Fatal(err)
-		}
-		maps.Copy(c.Flags, flags)
-		start(t, c, c.Nodes...)
-	}
 	quietMinute := func() time.Duration { return cost(func() { pass(time.Minute) }) }
 	without := quietMinute()
-	restart(map[string]string{"purge": "on"})
+	if err := c.Stop(); err != nil {
+		t.Fatal(err)
+	}
+	c.Flags["purge"] = "on"
+	start(t, c, c.Nodes...)
 	purge := cost(func() { // a count, and a round with its comparison and sweep
 		for _, n := range c.Nodes {
 			for until := deadline(t, 20*time.Minute); counterOf(t, n, "nodedb_purge_freed_bytes_total") == 0; pass(time.Second) {
@@ -63,7 +60,7 @@ func TestIdleWithData(t *testing.T) {
 	share := max(0, with-without).Minutes() + repair.Hours()/(defaultTarget.Hours()*3/4) + purge.Hours()/30
 	t.Logf("%d rows a node; CPU: a quiet minute %v with purge and %v without, a comparison that reads all %v, a count and a round of purge %v: at most %.2f%% of a core a node, beside the %.2f%% "+
 		"that it takes anyway", rows, with, without, repair, purge, 100*share/3, 100*without.Minutes()/3)
-	if share/3 > 0.02 {
-		t.Error("more than 2% of a core")
+	if (share+without.Minutes())/3 > 0.02 {
+		t.Error("more than 2% of a core, in all")
 	}
 }
