@@ -108,7 +108,9 @@ func storeAndMeter(c *cli.Context) (store, *meter, error) {
 	if err != nil || rate > 0 && rate < 4<<10 {
 		return nil, nil, remote.Usage(c, "--throttle: want 0, or a size from 4KiB such as 64MiB, got %q", c.String("throttle"))
 	}
-	yield()
+	if c.App.Metadata[remote.SharedProcess] != true {
+		yield()
+	}
 	return s, &meter{rate: int64(rate)}, nil
 }
 

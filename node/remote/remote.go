@@ -130,14 +130,24 @@ func (n Node) Execute(ctx context.Context, cql string) error {
 type Program struct {
 	Me            *account.Me // set before a command runs
 	Interruptible func() (context.Context, context.CancelFunc)
+	// Dial connects to a node; nil: by TCP. The simulator (node/sim) connects in memory.
+	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 }
+
+// SharedProcess is a key of cli.App.Metadata. A program that runs commands beside other work in one process sets it to
+// true, and the commands then leave the process's priority alone.
+const SharedProcess = "shared process"
 
 // Command gives a command the flags that name a node, and an action whose context ends with a signal.
 func (p Program) Command(cmd *cli.Command, action func(*cli.Context, Node) error) *cli.Command {
 	cmd.Flags = append(cmd.Flags, &cli.StringFlag{Name: "host", Usage: "`ADDRESS` of a node (default: 127.0.0.1)"},
 		&cli.IntFlag{Name: "http-port", Value: 8181, Usage: "HTTP `PORT` of the nodes", EnvVars: []string{"NODEDB_HTTP_PORT"}})
 	return p.Local(cmd, func(c *cli.Context) error {
-		client := &http.Client{Transport: &http.Transport{TLSClientConfig: p.Me.TLS, MaxIdleConnsPerHost: 8, DialContext: (&net.Dialer{Timeout: 5 * time.Second}).DialContext}}
+		dial := p.Dial
+		if dial == nil {
+			dial = (&net.Dialer{Timeout: 5 * time.Second}).DialContext
+		}
+		client := &http.Client{Transport: &http.Transport{TLSClientConfig: p.Me.TLS, MaxIdleConnsPerHost: 8, DialContext: dial}}
 		defer client.CloseIdleConnections()
 		return action(c, Node{cmp.Or(c.String("host"), "127.0.0.1"), c.Int("http-port"), *p.Me, client})
 	})
