@@ -113,7 +113,7 @@ func (l *life) options() node.Options {
 		Config: l.m.config(), FS: l.fs, Logger: w.logger(l.m.i, l.number), Release: "sim", Progress: func(text string) { w.logger(l.m.i, l.number).Info(text) }, Fatal: l.fatal,
 		Host: node.Host{
 			FileBytes: 512 << (l.m.i % 3 * 3),
-			Transport: l.listen, Membership: l.join, Listen: func(string) (net.Listener, error) { return newDoor(), nil },
+			Transport: l.listen, Membership: l.join, Listen: l.listenForClients,
 			NewID: l.newID, Random: l.random, Wall: func() time.Time { return time.Now().Add(time.Duration(l.m.skew.Load())) },
 		},
 	}
@@ -186,6 +186,9 @@ func (m *machine) config() *config.Config {
 	}
 	if m.replaces != nil {
 		c.Replace = ip(m.replaces.i)
+	}
+	if m.w.configure != nil {
+		m.w.configure(m, c)
 	}
 	return c
 }
@@ -356,26 +359,6 @@ func (m *machine) alive() *life {
 	defer m.mu.Unlock()
 	return m.mu.life
 }
-
-// door is a client's door that nobody ever comes in by: sessions run statements in process.
-type door struct {
-	closed chan struct{}
-	once   sync.Once
-}
-
-func newDoor() *door { return &door{closed: make(chan struct{})} }
-
-func (d *door) Accept() (net.Conn, error) {
-	<-d.closed
-	return nil, net.ErrClosed
-}
-
-func (d *door) Close() error {
-	d.once.Do(func() { close(d.closed) })
-	return nil
-}
-
-func (d *door) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv4(10, 0, 0, 1), Port: 1} }
 
 // loud is a node's transport in a run that says all: its history has what was sent, too, and when.
 type loud struct {

@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/gossip/rpc/simnet"
 	"github.com/nodedb/nodedb/node/check"
+	"github.com/nodedb/nodedb/node/config"
 )
 
 // hash derives a number from a seed and what it is for.
@@ -72,6 +73,11 @@ type world struct {
 	turn     chan struct{}                 // of faults that happen alone
 	halves   *halves                       // nil: partitions aren't watched
 	tap      func(*simnet.Node, *rpc.Call) // sees what is sent; nil: nobody
+
+	// configure changes a machine's settings each time its node starts; nil: they are conf's.
+	configure func(*machine, *config.Config)
+	// ports are the CQL and HTTP ports of the nodes, for clients that connect in memory.
+	ports clientPorts
 
 	mu struct {
 		sync.Mutex
