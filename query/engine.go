@@ -215,6 +215,11 @@ func (e *Engine) runAllowed(ctx context.Context, s *Session, planned *plan.Plan,
 	if body, ok := planned.Body.(*sql.Statement); ok {
 		return e.runSQL(ctx, s, planned, body, p)
 	}
+	if change, ok := planned.Body.(*plan.Change); ok {
+		if err := sql.CheckFieldRename(&change.Change, e.exec.Schema()); err != nil {
+			return nil, err
+		}
+	}
 	res, err := e.exec.Run(ctx, planned, p)
 	if err == nil && res.Kind == ResultSetKeyspace {
 		s.Keyspace = res.Keyspace

@@ -109,7 +109,7 @@ func (r *restoring) keyspace(ks schema.Keyspace, name string, exists bool) (stat
 	for _, kind := range []string{"FUNCTION", "AGGREGATE"} {
 		for _, f := range ks.Functions {
 			if strings.EqualFold(f.Kind(), kind) {
-				statements = append(statements, unlessThere(kind, f.Create(name)))
+				statements = append(statements, unlessThere(kind, f.Create(&ks)))
 			}
 		}
 	}

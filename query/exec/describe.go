@@ -180,7 +180,7 @@ func (o *description) view(v *schema.Table) {
 func (o *description) functions(ks *schema.Keyspace, kind, name string) {
 	for _, f := range ks.Functions {
 		if strings.EqualFold(f.Kind(), kind) && (name == "" || f.Name == name) {
-			o.row(ks.Name, kind, f.Signature(), f.Create(ks.Name))
+			o.row(ks.Name, kind, f.Signature(), f.Create(ks))
 		}
 	}
 }

@@ -257,7 +257,7 @@ func viewRows(e *emitter) error {
 			return err
 		}
 		f["keyspace_name"], f["view_name"], f["base_table_id"], f["base_table_name"] = text(v.Keyspace), text(v.Name), uuid(v.Base.ID), text(v.Base.Name)
-		f["include_all_columns"], f["where_clause"] = boolean(v.View.Columns == nil), text(v.View.WhereText())
+		f["include_all_columns"], f["where_clause"] = boolean(v.View.Columns == nil), text(v.View.WhereText(v.Base))
 		return e.row(f)
 	})
 }
@@ -305,7 +305,9 @@ func (e *emitter) masksOf(t *schema.Table) (err error) {
 			continue
 		}
 		var nulls, kinds, values []string
-		for _, a := range c.Mask.Args {
+		texts := c.MaskArguments()
+		for i, a := range c.Mask.Args {
+			a.Text = texts[i]
 			if a.Value == nil || a.Type == "text" || a.Type == "ascii" {
 				a.Text = string(a.Value)
 			}
@@ -324,7 +326,7 @@ func functionRows(e *emitter) error {
 	return e.each(func(k *schema.Keyspace) (err error) {
 		for _, f := range k.Functions {
 			if f.Aggregate == (e.table.Name == "aggregates") {
-				r := functionFields(f)
+				r := functionFields(k, f)
 				r["keyspace_name"], r["argument_types"], r["return_type"] = text(k.Name), textList(f.Args), text(f.Returns)
 				err = cmp.Or(err, e.row(r))
 			}
@@ -333,7 +335,7 @@ func functionRows(e *emitter) error {
 	})
 }
 
-func functionFields(f *schema.Function) fields {
+func functionFields(k *schema.Keyspace, f *schema.Function) fields {
 	if !f.Aggregate {
 		return fields{"function_name": text(f.Name), "argument_names": textList(f.ArgNames), "body": text(f.Body), "called_on_null_input": boolean(f.CalledOnNull), "language": text(f.Language)}
 	}
@@ -342,7 +344,7 @@ func functionFields(f *schema.Function) fields {
 		r["final_func"] = text(f.Final)
 	}
 	if f.InitialText != "" {
-		r["initcond"] = text(f.InitialText)
+		r["initcond"] = text(f.InitialCondition(k))
 	}
 	return r
 }

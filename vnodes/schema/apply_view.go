@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // MaxViews bounds the views of a table: each write adds to all of them.
@@ -110,6 +112,12 @@ func (v *View) check(base *Table) error {
 		}
 	}
 	return nil
+}
+
+// checkStored is check for a view in a stored catalog. Since the view was created, ALTER TYPE may have added a duration to
+// a user type in its key, which check refuses; so the types of the columns are not looked at.
+func (v *View) checkStored(base *Table) error {
+	return v.check(base.rebuilt(base.Epoch, func(c *Column) { c.Type = types.BlobType }))
 }
 
 func (v *View) checkKey(base *Table) error {

@@ -56,15 +56,15 @@ func (f *Function) Resource(keyspace string) Resource {
 }
 
 // Create is its CREATE statement, as DESCRIBE prints it.
-func (f *Function) Create(keyspace string) string {
-	keyspace = types.QuoteName(keyspace)
+func (f *Function) Create(k *Keyspace) string {
+	keyspace := types.QuoteName(k.Name)
 	if f.Aggregate {
 		text := fmt.Sprintf("CREATE AGGREGATE %s.%s\n    SFUNC %s\n    STYPE %s", keyspace, f.Signature(), types.QuoteName(f.State), f.StateType)
 		if f.Final != "" {
 			text += "\n    FINALFUNC " + types.QuoteName(f.Final)
 		}
 		if f.InitialText != "" {
-			text += "\n    INITCOND " + f.InitialText
+			text += "\n    INITCOND " + f.InitialCondition(k)
 		}
 		return text + ";"
 	}

@@ -82,7 +82,7 @@ func (r *reader) tableMore(t *Table) {
 			c.Rules = one.Rules
 		}
 	}
-	if slices.ContainsFunc(t.Views, func(v *View) bool { return v == nil || v.check(t) != nil }) {
+	if slices.ContainsFunc(t.Views, func(v *View) bool { return v == nil || v.checkStored(t) != nil }) {
 		r.fail("view of " + t.Name)
 	}
 }

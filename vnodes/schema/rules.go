@@ -91,17 +91,13 @@ func (c *Column) createMask(b *strings.Builder) {
 	if c.Mask == nil {
 		return
 	}
-	var args []string
-	for _, a := range c.Mask.Args {
-		args = append(args, a.Text)
-	}
-	fmt.Fprintf(b, " MASKED WITH system.%s(%s)", c.Mask.Function, strings.Join(args, ", "))
+	fmt.Fprintf(b, " MASKED WITH system.%s(%s)", c.Mask.Function, strings.Join(c.MaskArguments(), ", "))
 }
 
 func (c *Column) createChecks(b *strings.Builder) {
 	word := " CHECK "
 	for _, k := range c.Checks {
-		b.WriteString(word + k.CQL(c.Name))
+		b.WriteString(word + k.current(c.Type).CQL(c.Name))
 		word = " AND "
 	}
 }

@@ -51,15 +51,15 @@ func satisfies(op string, order int) bool {
 	return order >= 0
 }
 
-// WhereText is the view's WHERE as CQL.
-func (v *View) WhereText() string {
+// WhereText is the WHERE of a view of base as CQL.
+func (v *View) WhereText(base *Table) string {
 	list := make([]string, len(v.Where))
 	for i, c := range v.Where {
 		left := quoted(c.Columns)
 		if len(c.Columns) > 1 {
 			left = "(" + left + ")"
 		}
-		list[i] = strings.TrimSpace(left + " " + c.Op + " " + c.Text)
+		list[i] = strings.TrimSpace(left + " " + c.Op + " " + c.rightSide(base))
 	}
 	return strings.Join(list, " AND ")
 }
@@ -174,6 +174,6 @@ func (t *Table) createView(b *strings.Builder) {
 	if t.View.Columns != nil || len(t.Base.Statics) > 0 { // which came later, and * would be refused for
 		selected = names(t.Columns)
 	}
-	fmt.Fprintf(b, "CREATE MATERIALIZED VIEW %s.%s AS\n    SELECT %s\n    FROM %s.%s\n    WHERE %s\n", keyspace, types.QuoteName(t.Name), selected, keyspace, types.QuoteName(t.Base.Name), t.View.WhereText())
+	fmt.Fprintf(b, "CREATE MATERIALIZED VIEW %s.%s AS\n    SELECT %s\n    FROM %s.%s\n    WHERE %s\n", keyspace, types.QuoteName(t.Name), selected, keyspace, types.QuoteName(t.Base.Name), t.View.WhereText(t.Base))
 	t.createKey(b)
 }
