@@ -6,7 +6,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/dustin/go-humanize"
 	"github.com/dustin/go-humanize/english"
@@ -133,7 +132,7 @@ func take(c *cli.Context, n remote.Node) error {
 	if err := remote.Show(c, m.summary(), func() { fmt.Println("Backup", m.summary()) }); err != nil || c.Uint("keep") == 0 {
 		return err
 	}
-	return prune(c.Context, t.store, int(min(c.Uint("keep"), 1<<30)), time.Now())
+	return prune(c.Context, t.store, int(min(c.Uint("keep"), 1<<30)), m.ID)
 }
 
 func list(c *cli.Context) error {

@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"maps"
 	"slices"
 	"strings"
@@ -30,6 +31,7 @@ const idLayout = "20060102T150405.000Z"
 //
 //	backups/ID.json          {"sha256": of the bytes of what follows, "backup": manifest}
 //	files/ID/HOST_ID-NAME    a file of a node's snapshot, under the first backup that had it
+//	claims/TIME_RANDOM.json  what a running command relies on or deletes (claim.go)
 type manifest struct {
 	Version int      `json:"version"`
 	ID      string   `json:"id"`
@@ -84,12 +86,8 @@ func (m *manifest) save(ctx context.Context, s store) error {
 }
 
 func load(ctx context.Context, s store, id string) (*manifest, error) {
-	r, err := s.get(ctx, manifestName(id))
+	raw, err := readAll(ctx, s, manifestName(id))
 	if err != nil {
-		return nil, err
-	}
-	raw, err := io.ReadAll(r)
-	if err = errors.Join(err, r.Close()); err != nil {
 		return nil, err
 	}
 	m := &manifest{}
@@ -142,6 +140,9 @@ func loadAll(ctx context.Context, s store) (all []*manifest, err error) {
 	list, err := ids(ctx, s)
 	for _, id := range list {
 		m, err := load(ctx, s, id)
+		if errors.Is(err, fs.ErrNotExist) {
+			continue // pruned since it was listed
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -195,34 +196,6 @@ func (p *part) fetch(ctx context.Context, s store, o *object, to io.Writer) erro
 	_, err = io.Copy(io.MultiWriter(to, sum), r)
 	if err = cmp.Or(err, r.Close(), ctx.Err()); err == nil && fmt.Sprintf("%x", sum.Sum(nil)) != o.SHA256 {
 		return fmt.Errorf("%s is damaged: its checksum is wrong. Delete it, so that no later backup builds on it", p.nameOf(o))
-	}
-	return err
-}
-
-// prune deletes all but the newest backups, then the files that only they had, and those of backups that were cut off and can't be running any more.
-func prune(ctx context.Context, s store, keep int, now time.Time) error {
-	all, err := loadAll(ctx, s)
-	if err != nil {
-		return err
-	}
-	needed := map[string]bool{}
-	for i, m := range all {
-		kept := i >= len(all)-keep
-		for name := range m.objects() {
-			needed[name] = kept
-		}
-		if !kept {
-			if err := s.remove(ctx, manifestName(m.ID)); err != nil {
-				return err
-			}
-		}
-	}
-	stored, err := s.list(ctx, "files")
-	for name := range stored {
-		begun, foreign := time.Parse(idLayout, strings.Split(name, "/")[1])
-		if kept, known := needed[name]; !kept && (known || foreign == nil && now.Sub(begun) > longest) {
-			err = errors.Join(err, s.remove(ctx, name))
-		}
 	}
 	return err
 }

@@ -2,8 +2,11 @@ package backup
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
+	"net/http"
 	"net/url"
 	"os"
 	"path"
@@ -14,8 +17,12 @@ import (
 )
 
 // bucket is a store that speaks S3. Where it is and who asks is in the environment, and nowhere else.
+//
+// Each request is retried on its own (retry.go), so a failure costs one part of an upload or one page of a listing, and
+// a download continues at the byte where it broke. The client library's own retries are turned off.
 type bucket struct {
-	client       *minio.Client
+	client       minio.Core
+	transport    *stallGuard
 	name, prefix string
 }
 
@@ -24,31 +31,160 @@ func openBucket(place string) (store, error) {
 	if err != nil || endpoint.Host == "" || endpoint.Scheme != "http" && endpoint.Scheme != "https" {
 		return nil, fmt.Errorf("s3://%s: set AWS_ENDPOINT_URL to the store's https://HOST, and AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY", place)
 	}
-	name, prefix, _ := strings.Cut(place, "/")
-	client, err := minio.New(endpoint.Host, &minio.Options{Creds: credentials.NewEnvAWS(), Secure: endpoint.Scheme == "https", Region: os.Getenv("AWS_REGION"), MaxRetries: 3})
-	return &bucket{client, name, strings.Trim(prefix, "/")}, err
+	transport, err := minio.DefaultTransport(endpoint.Scheme == "https")
+	if err != nil {
+		return nil, err
+	}
+	return newBucket(endpoint, place, transport)
 }
 
-func (b *bucket) put(ctx context.Context, name string, from io.Reader, size int64) error {
-	_, err := b.client.PutObject(ctx, b.name, path.Join(b.prefix, name), from, size, minio.PutObjectOptions{SendContentMd5: true, DisableContentSha256: true})
-	return err
+func newBucket(endpoint *url.URL, place string, transport http.RoundTripper) (*bucket, error) {
+	name, prefix, _ := strings.Cut(place, "/")
+	guard := &stallGuard{next: transport}
+	client, err := minio.New(endpoint.Host, &minio.Options{
+		Creds:      credentials.NewEnvAWS(),
+		Secure:     endpoint.Scheme == "https",
+		Region:     os.Getenv("AWS_REGION"),
+		Transport:  guard,
+		MaxRetries: 1,
+	})
+	return &bucket{minio.Core{Client: client}, guard, name, strings.Trim(prefix, "/")}, err
+}
+
+func (b *bucket) key(name string) string { return path.Join(b.prefix, name) }
+
+// retry repeats a request until it succeeds or backoff gives up.
+func (b *bucket) retry(ctx context.Context, request func() error) error {
+	var pace backoff
+	for {
+		err := request()
+		if err == nil {
+			return nil
+		}
+		if err := pace.wait(ctx, b.transport, err); err != nil {
+			return err
+		}
+	}
+}
+
+func hasCode(err error, code string) bool {
+	answer, ok := errors.AsType[minio.ErrorResponse](err)
+	return ok && answer.Code == code
 }
 
 func (b *bucket) get(ctx context.Context, name string) (io.ReadCloser, error) {
-	return b.client.GetObject(ctx, b.name, path.Join(b.prefix, name), minio.GetObjectOptions{})
+	d := &download{bucket: b, ctx: ctx, key: b.key(name)}
+	err := b.retry(ctx, d.open)
+	if hasCode(err, minio.NoSuchKey) {
+		err = fs.ErrNotExist
+	}
+	if err != nil {
+		return nil, fmt.Errorf("s3://%s/%s: %w", b.name, d.key, err)
+	}
+	return d, nil
+}
+
+// download reads an object, over as many connections as it takes.
+type download struct {
+	bucket       *bucket
+	ctx          context.Context
+	key          string
+	body         io.ReadCloser // nil after it broke
+	offset, size int64
+	pace         backoff
+}
+
+// open requests the rest of the object.
+func (d *download) open() error {
+	var options minio.GetObjectOptions
+	if d.offset > 0 {
+		options.Set("Range", fmt.Sprintf("bytes=%d-", d.offset))
+	}
+	body, info, header, err := d.bucket.client.GetObject(d.ctx, d.bucket.name, d.key, options)
+	if err != nil {
+		return err
+	}
+	if header.Get("Content-Range") == "" { // the whole object, also from a server that ignores Range
+		d.size = info.Size
+		if _, err := io.CopyN(io.Discard, body, d.offset); err != nil {
+			return errors.Join(err, body.Close())
+		}
+	}
+	d.body = body
+	return nil
+}
+
+func (d *download) Read(p []byte) (int, error) {
+	for {
+		n, err := d.readOnce(p)
+		if n > 0 {
+			d.offset += int64(n)
+			d.pace = backoff{}
+		}
+		switch {
+		case err == nil:
+			return n, nil
+		case d.offset == d.size, err == io.EOF && d.size < 0:
+			return n, io.EOF
+		case err == io.EOF:
+			err = io.ErrUnexpectedEOF
+		}
+		_ = d.Close() // it has failed already
+		if err := d.pace.wait(d.ctx, d.bucket.transport, err); err != nil {
+			return n, fmt.Errorf("s3://%s/%s: %w", d.bucket.name, d.key, err)
+		}
+		if n > 0 {
+			return n, nil
+		}
+	}
+}
+
+func (d *download) readOnce(p []byte) (int, error) {
+	if d.body == nil {
+		if err := d.open(); err != nil {
+			return 0, err
+		}
+	}
+	return d.body.Read(p)
+}
+
+func (d *download) Close() error {
+	body := d.body
+	if body == nil {
+		return nil
+	}
+	d.body = nil
+	return body.Close()
 }
 
 func (b *bucket) list(ctx context.Context, under string) (map[string]int64, error) {
-	sizes, prefix := map[string]int64{}, path.Join(b.prefix, under)
-	for object := range b.client.ListObjectsIter(ctx, b.name, minio.ListObjectsOptions{Prefix: prefix + "/", Recursive: true}) {
-		if object.Err != nil {
-			return nil, fmt.Errorf("bucket %s: %w", b.name, object.Err)
+	sizes, prefix := map[string]int64{}, b.key(under)
+	options := minio.ListObjectsOptions{Prefix: prefix + "/", Recursive: true}
+	var pace backoff
+	for {
+		var err error
+		before := len(sizes)
+		for object := range b.client.ListObjectsIter(ctx, b.name, options) {
+			if err = object.Err; err != nil {
+				break
+			}
+			sizes[under+strings.TrimPrefix(object.Key, prefix)] = object.Size
+			options.StartAfter = object.Key
 		}
-		sizes[under+strings.TrimPrefix(object.Key, prefix)] = object.Size
+		if err == nil {
+			return sizes, context.Cause(ctx)
+		}
+		if len(sizes) > before {
+			pace = backoff{}
+		}
+		if err := pace.wait(ctx, b.transport, err); err != nil {
+			return nil, fmt.Errorf("bucket %s: %w", b.name, err)
+		}
 	}
-	return sizes, ctx.Err()
 }
 
 func (b *bucket) remove(ctx context.Context, name string) error {
-	return b.client.RemoveObject(ctx, b.name, path.Join(b.prefix, name), minio.RemoveObjectOptions{})
+	return b.retry(ctx, func() error {
+		return b.client.RemoveObject(ctx, b.name, b.key(name), minio.RemoveObjectOptions{})
+	})
 }

@@ -20,7 +20,20 @@ type store interface {
 	get(ctx context.Context, name string) (io.ReadCloser, error)
 	// list gives the sizes of all objects under a folder, by name.
 	list(ctx context.Context, folder string) (map[string]int64, error)
+	// remove deletes an object durably. One that is not there is no error.
 	remove(ctx context.Context, name string) error
+	// discardUnfinished frees, as far as it can, what cut-off puts of names with a prefix have left and list doesn't show.
+	discardUnfinished(ctx context.Context, prefix string, abandoned func(name string) bool)
+}
+
+// readAll returns a whole object. The error is fs.ErrNotExist if there is none.
+func readAll(ctx context.Context, s store, name string) ([]byte, error) {
+	r, err := s.get(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	raw, err := io.ReadAll(r)
+	return raw, errors.Join(err, r.Close())
 }
 
 func openStore(place string) (store, error) {
@@ -103,10 +116,18 @@ func (f folder) list(_ context.Context, under string) (map[string]int64, error) 
 }
 
 func (f folder) remove(_ context.Context, name string) error {
-	if err := os.Remove(f.path(name)); err != nil {
+	if err := os.Remove(f.path(name)); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
 		return err
 	}
 	dir := filepath.Dir(f.path(name))
+	if !strings.HasPrefix(name, "files/") {
+		return syncDir(dir) // the directory stays: another command may be about to write into it
+	}
 	_ = os.Remove(dir) // once it is empty
 	return syncDir(filepath.Dir(dir))
 }
+
+// discardUnfinished has nothing to do: list shows the temporary file of a put that was cut off, and prune deletes it.
+func (folder) discardUnfinished(context.Context, string, func(string) bool) {}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -26,7 +27,7 @@ const (
 	longest = 72 * time.Hour
 	// workers is how many files are copied at a time.
 	workers = 4
-	// patience is how long a node or a store may be silent.
+	// patience is how long a node may be silent.
 	patience = 2 * time.Minute
 )
 
@@ -42,6 +43,8 @@ type taking struct {
 }
 
 func (t *taking) run(ctx context.Context) (*manifest, error) {
+	ctx, cancel := withDeadline(ctx)
+	defer cancel()
 	earlier, err := loadAll(ctx, t.store)
 	if err != nil {
 		return nil, err
@@ -73,16 +76,29 @@ func (t *taking) run(ctx context.Context) (*manifest, error) {
 	if len(earlier) > 0 && earlier[0].state.ClusterID != m.state.ClusterID {
 		return nil, fmt.Errorf("this place has backups of another cluster (%s, id %x): give each cluster its own", earlier[0].state.Name, earlier[0].state.ClusterID)
 	}
-	if err := m.reuse(ctx, t.store, earlier); err != nil {
-		return nil, err
+	return m, m.write(ctx, t.store, earlier, func() error { return t.copyAll(ctx, m) })
+}
+
+// write stores a backup under a claim. copyNew stores the files that have no checksum yet: no earlier backup has them.
+func (m *manifest) write(ctx context.Context, s store, earlier []*manifest, copyNew func() error) error {
+	cleanup, cancel := context.WithTimeout(ctx, cleanupTimeout)
+	s.discardUnfinished(cleanup, "files", isAbandoned)
+	cancel()
+	release, err := m.reuse(ctx, s, earlier)
+	defer release()
+	if err != nil {
+		return err
 	}
-	if err := t.copyAll(ctx, m); err != nil {
-		return nil, err
+	if err := copyNew(); err != nil {
+		return err
 	}
-	if err := m.complete(ctx, t.store); err != nil {
-		return nil, err
+	if err := m.complete(ctx, s); err != nil {
+		return err
 	}
-	return m, m.save(ctx, t.store)
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	return m.save(ctx, s)
 }
 
 func (t *taking) hosts(ctx context.Context) (hosts []string, err error) {
@@ -189,31 +205,69 @@ func lacksQuorum(owners []*vnodes.Node, there map[string]bool) bool {
 	return slices.ContainsFunc(owners, func(n *vnodes.Node) bool { return lead[n.DC] < 0 })
 }
 
-// reuse refers to the files that earlier backups stored, where they are still there.
-func (m *manifest) reuse(ctx context.Context, s store, earlier []*manifest) error {
+// reuse refers to the files that earlier backups stored, where they are still there and no prune is deleting them. Its
+// claim keeps them there until the caller calls release, which it does after an error too.
+func (m *manifest) reuse(ctx context.Context, s store, earlier []*manifest) (release func(), err error) {
+	copies := m.earlierCopies(earlier)
+	mine := claim{Backup: m.ID, Reuses: slices.Sorted(maps.Keys(copies))}
+	others, release, err := mine.announce(ctx, s)
+	if err != nil {
+		return release, err
+	}
+	finished, err := ids(ctx, s)
+	if err != nil {
+		return release, err
+	}
+	if isRunning(others, m.ID) || slices.Contains(finished, m.ID) {
+		return release, fmt.Errorf("another backup began in the same millisecond and has the ID %s: try again", m.ID)
+	}
+	for _, c := range others {
+		for _, name := range c.Deletes {
+			delete(copies, name)
+		}
+	}
+	stored, err := s.list(ctx, "files")
+	if err != nil {
+		return release, err
+	}
+	for _, name := range slices.Sorted(maps.Keys(copies)) { // the newest copy of a file comes last
+		c := copies[name]
+		if size, ok := stored[name]; ok && size == c.stored.Bytes {
+			*c.wanted = c.stored
+		}
+	}
+	return release, nil
+}
+
+// earlierCopy is a file of the backup that is being taken, and the same file as an earlier backup stored it.
+type earlierCopy struct {
+	wanted *object
+	stored object
+}
+
+// earlierCopies finds the files of m that earlier backups have, by their names in the store.
+func (m *manifest) earlierCopies(earlier []*manifest) map[string]earlierCopy {
 	type identity struct {
 		host string
 		file snapshot.File
 	}
-	stored, err := s.list(ctx, "files")
-	known := map[identity]object{}
+	wanted := map[identity]*object{}
+	for _, p := range m.Nodes {
+		for i := range p.Files {
+			wanted[identity{p.HostID, p.Files[i].File}] = &p.Files[i]
+		}
+	}
+	copies := map[string]earlierCopy{}
 	for _, e := range earlier {
 		for _, p := range e.Nodes {
 			for _, o := range p.Files {
-				if size, ok := stored[p.nameOf(&o)]; ok && size == o.Bytes {
-					known[identity{p.HostID, o.File}] = o
+				if w := wanted[identity{p.HostID, o.File}]; w != nil {
+					copies[p.nameOf(&o)] = earlierCopy{w, o}
 				}
 			}
 		}
 	}
-	for _, p := range m.Nodes {
-		for i := range p.Files {
-			if o, ok := known[identity{p.HostID, p.Files[i].File}]; ok {
-				p.Files[i] = o
-			}
-		}
-	}
-	return err
+	return copies
 }
 
 func (t *taking) copyAll(ctx context.Context, m *manifest) error {
@@ -238,19 +292,28 @@ func (t *taking) copyFile(ctx context.Context, p *part, o *object) error {
 	if err := p.check(o); err != nil || o.SHA256 != "" {
 		return err
 	}
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	silence := time.AfterFunc(patience, func() { cancel(fmt.Errorf("nothing moved for %v", patience)) })
-	defer silence.Stop()
-	moving := tally(func(int) error { silence.Reset(patience); return nil })
-	from, err := t.node.At(p.Address).Open(ctx, http.MethodGet, t.path()+"/files/"+o.Name, nil)
+	from, err := t.openFile(ctx, p, o)
 	if err != nil {
 		return err
 	}
 	sum, paced := sha256.New(), tally(func(n int) error { return t.meter.pass(ctx, n) })
-	if err := errors.Join(t.store.put(ctx, p.nameOf(o), io.TeeReader(from, io.MultiWriter(sum, paced, moving)), o.Bytes), from.Close()); err != nil {
+	err = t.store.put(ctx, p.nameOf(o), io.TeeReader(from, io.MultiWriter(sum, paced)), o.Bytes)
+	if err := errors.Join(err, from.Close()); err != nil {
 		return err
 	}
 	o.SHA256 = fmt.Sprintf("%x", sum.Sum(nil))
-	return p.fetch(ctx, t.store, o, moving)
+	return p.fetch(ctx, t.store, o, io.Discard)
+}
+
+// openFile reads a file of a node's snapshot. Only the node's silence ends it: the store may take longer, when it retries.
+func (t *taking) openFile(ctx context.Context, p *part, o *object) (io.ReadCloser, error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	silence := time.AfterFunc(patience, func() { cancel(stalled(patience)) })
+	defer silence.Stop()
+	body, err := t.node.At(p.Address).Open(ctx, http.MethodGet, t.path()+"/files/"+o.Name, nil)
+	if err != nil {
+		cancel(nil)
+		return nil, err
+	}
+	return &watchedBody{body, ctx, cancel, patience}, nil
 }
