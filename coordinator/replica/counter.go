@@ -33,6 +33,7 @@ func (c *counter) count(one *counted) error {
 	if err := c.load(in, &h); err != nil {
 		return err
 	}
+	c.shards.Storage = in.Storage
 	one.out = row.Mutation{Storage: in.Storage, Token: in.Token, Key: in.Key}
 	if one.alone { // covers what is here, and what the same request adds to it
 		if h.Deletion != row.NoDeletion {

@@ -11,8 +11,8 @@ import (
 // write timestamp in microseconds that grows with every update of the shard: deletions compare with it as with any cell's
 // timestamp. (A shard with a separate logical clock would make deletion depend on the order of merges.)
 type Shard struct {
-	Host        vnodes.HostID
-	Incarnation uint64 // of the store: a wiped one starts a new shard
+	Host        vnodes.HostID // with Incarnation, the shard's key: see Counting.own
+	Incarnation uint64
 	Clock       int64
 	Sum         int64
 }

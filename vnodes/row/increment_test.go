@@ -73,3 +73,38 @@ func TestCountingAfterADeletion(t *testing.T) {
 		t.Errorf("an increment is stamped %d, below the partition's deletion at 5000", got)
 	}
 }
+
+// A restore merges shards from another time or table into a counter. Every increment must count once afterwards.
+func TestCountingAroundARestore(t *testing.T) {
+	now := int64(100)
+	add := func(storage StorageID, held View, by int64) View {
+		now++
+		c := Counting{Host: vnodes.HostID{1}, Incarnation: 1, Storage: storage}
+		return mustMerge(t, held, c.Append(nil, increments(1, by), held, NoDeletion, now))
+	}
+	first := add(1, nil, 1000)
+	second := add(1, first, 500)
+	old := Shard{Host: vnodes.HostID{1}, Incarnation: 1, Clock: 50, Sum: 1000} // as earlier releases wrote it
+	var b Builder
+	b.Add(Cell{Column: 7, Kind: Counter, Timestamp: old.Clock, Value: AppendShard(nil, old)})
+	for _, c := range []struct {
+		name   string
+		row    View
+		want   int64
+		shards int
+	}{
+		{"truncated, or dropped and created", mustMerge(t, add(2, nil, 1), first), 1001, 2},
+		{"restored twice", mustMerge(t, add(2, nil, 1), first, first), 1001, 2},
+		{"counted on after the restore", add(2, mustMerge(t, add(2, nil, 1), first), 1), 1002, 2},
+		{"deleted and purged", mustMerge(t, add(1, nil, 1), first), 1001, 2},
+		{"deleted and purged, then counted on", add(1, mustMerge(t, add(1, nil, 1), first), 1), 1002, 2},
+		{"restored as another table, then a later backup", mustMerge(t, add(2, first, 1), second), 1501, 2},
+		{"restored over itself", mustMerge(t, second, first), 1500, 1},
+		{"written by an earlier release", add(1, b.Append(nil), 1), 1001, 2},
+	} {
+		cell, _ := c.row.Find(7)
+		if got := CounterSum(cell.Value); got != c.want || ShardCount(cell.Value) != c.shards {
+			t.Errorf("%s: %d in %d shards, want %d in %d", c.name, got, ShardCount(cell.Value), c.want, c.shards)
+		}
+	}
+}
