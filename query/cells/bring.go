@@ -24,6 +24,7 @@ type Outcome struct {
 // Bring makes a row what it should be, by what is there just now, and looks again where nobody knows whether a write was done. wanted is asked each time.
 func (w *Writer) Bring(ctx context.Context, s *session.Session, here *Reader, like *Row, known int64, wanted func(context.Context) (*Row, error)) (out Outcome, err error) {
 	var unknown error
+	rechecked := false
 	for range attempts {
 		want, err := wanted(ctx)
 		if err != nil {
@@ -37,6 +38,11 @@ func (w *Writer) Bring(ctx context.Context, s *session.Session, here *Reader, li
 		out.There, out.Changed, out.Newer = want != nil, out.Changed || len(c.Statements) > 0, c.Newer
 		if len(c.Statements) > 0 {
 			err = w.once(ctx, s, &c)
+		}
+		deletedCells := want == nil && len(c.Statements) > 0 && len(have.Cells) > 0 && !w.t.Counter
+		if err == nil && deletedCells && !rechecked {
+			rechecked = true // the row's marker may be newer than the cells that were deleted
+			continue
 		}
 		if !errors.Is(err, session.ErrUnknown) {
 			return out, err

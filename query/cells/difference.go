@@ -18,7 +18,7 @@ func (w *Writer) Differences(want, have *Row) (all []string) {
 	}
 	for i := len(w.t.Key(true)); i < len(w.t.Columns); i++ {
 		a, b := want.of(i), have.of(i)
-		if !w.Same(&Row{Cells: a}, &Row{Cells: b}) {
+		if !w.Same(&Row{Cells: a, Guessed: want.Guessed}, &Row{Cells: b}) {
 			all = append(all, fmt.Sprintf("%s: source %s, here %s", w.t.Columns[i].Name, w.text(a), w.text(b)))
 		}
 	}

@@ -62,9 +62,6 @@ func (w *Writer) marker(want *Row, now int64) (best stamp, ok bool) {
 	if m := &want.Marker; m.Known {
 		return stamp{m.Time, m.End}, m.There && (m.End == 0 || m.End > now)
 	}
-	if len(want.Cells) == 0 {
-		return stamp{time: want.Newest()}, true
-	}
 	for i := range want.Cells {
 		s := want.Cells[i].stamp()
 		switch {

@@ -18,6 +18,7 @@ type Row struct {
 	Cells      []Cell // by column; elements as their collection shows them
 	Read       int64  // when, in seconds since 1970
 	Marker     Marker // of files alone: no server tells it
+	Guessed    bool   // the server didn't reveal the timestamps of its collection elements
 }
 
 // Marker says that a row is there though all its columns are null, as INSERT writes it.
@@ -66,11 +67,8 @@ func rank(r *Row) int {
 	return 1
 }
 
-// Newest gives the latest write time of a row's cells; of a row without any, when it was read.
+// Newest gives the latest write time of a row's cells; 0 if it has none.
 func (r *Row) Newest() (newest int64) {
-	if len(r.Cells) == 0 {
-		return r.Read * 1e6
-	}
 	for i := range r.Cells {
 		newest = max(newest, r.Cells[i].Time)
 	}
@@ -184,7 +182,7 @@ func endsOf(dst []int64, many bool, value []byte, read int64) []int64 {
 	return dst
 }
 
-// guess gives elements whose server doesn't tell their times those of the row's newest other cell, or when they were read.
+// guess gives elements whose server doesn't tell their times those of the row's newest other cell, if it has one. See Writer.stamped.
 func (r *Row) guess(t *Table) {
 	var newest *Cell
 	for i := range r.Cells {
@@ -193,12 +191,13 @@ func (r *Row) guess(t *Table) {
 		}
 	}
 	for i := range r.Cells {
-		switch c := &r.Cells[i]; {
-		case !t.Columns[c.Column].many():
-		case newest != nil:
+		c := &r.Cells[i]
+		if !t.Columns[c.Column].many() {
+			continue
+		}
+		r.Guessed = true
+		if newest != nil {
 			c.Time, c.End = newest.Time, newest.End
-		default:
-			c.Time = r.Read * 1e6
 		}
 	}
 }

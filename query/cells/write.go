@@ -3,6 +3,7 @@ package cells
 import (
 	"bytes"
 	"cmp"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -95,6 +96,7 @@ func (w *Writer) Change(want, have *Row, known int64) Change {
 	if have != nil && have.Read != 0 && (want == nil || want.Read <= have.Read) { // else what is wanted may have begun to live after that
 		c.Now = have.Read // a list's indexes are those of that second: in the next an element may have ended
 	}
+	want = w.stamped(want, have, known)
 	switch {
 	case want == nil && have == nil:
 	case w.t.Counter:
@@ -121,7 +123,12 @@ func (w *Writer) Same(a, b *Row) bool {
 	if a == nil || b == nil {
 		return a == b
 	}
-	return slices.EqualFunc(a.Cells, b.Cells, func(a, b Cell) bool { return w.same(&a, &b) })
+	return slices.EqualFunc(a.Cells, b.Cells, func(x, y Cell) bool {
+		if a.Guessed && w.t.Columns[x.Column].many() {
+			return w.sameButTime(x, &y)
+		}
+		return w.same(&x, &y)
+	})
 }
 
 // difference gives the cells to write, and adds to c what takes away the others.
@@ -270,7 +277,7 @@ func (w *Writer) remove(c *Change, have *Row, known int64) {
 		}
 		return
 	}
-	newest := int64(-1)
+	newest := int64(math.MinInt64)
 	for i := range have.Cells {
 		if t := have.Cells[i].Time; t <= known {
 			newest = max(newest, t)
@@ -281,7 +288,11 @@ func (w *Writer) remove(c *Change, have *Row, known int64) {
 	if len(have.Cells) == 0 {
 		newest = known // nothing tells when a row of keys alone was written
 	}
-	if newest >= 0 {
+	if len(have.Cells) == 0 && known == 0 { // nothing was imported yet, so the row is someone else's
+		c.Newer++
+		return
+	}
+	if newest != math.MinInt64 {
 		c.add("DELETE FROM "+w.t.String()+" USING TIMESTAMP ?"+w.t.where(true), nil, types.AppendInt64(nil, newest), have)
 	}
 }

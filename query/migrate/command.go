@@ -32,10 +32,11 @@ their write time and the end of their time to live, elements of collections too 
 SOURCE is one of its nodes, HOST one of this cluster's (default 127.0.0.1).
 
 Stopped or killed, the same command goes on where it was. Run again after its end, it writes what has changed, and deletes what the source has no
-more. What others have written here since stays. --follow does that until it is stopped; --verify writes nothing, and exits with 3 if anything differs.
+more. What an application has written or deleted here since stays. --follow does that until it is stopped; --verify writes nothing, and exits with 3 if anything differs.
 
-Not brought, since no server tells them over its protocol: when a row's key was written (it gets the time of its oldest value), and tombstones of what is
-gone. Counters are set to the source's values by adding what is missing; a run after one that ended leaves them alone unless --counters is given,
+Not brought, since no server tells them over its protocol: when a row's key was written (it gets the time of its oldest value; a row without values gets
+a timestamp just above the last one imported, never the current time), and tombstones of what is gone.
+Counters are set to the source's values by adding what is missing; a run after one that ended leaves them alone unless --counters is given,
 because they may have been counted on here.
 
 SOURCE may be a folder, too: a snapshot of one node, or the folders of several, as nodetool snapshot writes them (Cassandra 3 to 5, with any of its
@@ -62,6 +63,7 @@ func Command(interruptible func() (context.Context, context.CancelFunc)) *cli.Co
 			&cli.BoolFlag{Name: "follow", Usage: "go on bringing what changes, until stopped"},
 			&cli.BoolFlag{Name: "verify", Usage: "write nothing; compare all rows, and say where they differ"},
 			&cli.BoolFlag{Name: "counters", Usage: "set counters to the source's values, though an earlier run has brought them"},
+			&cli.BoolFlag{Name: "ignore-local-writes", Usage: "no application uses this cluster yet: don't protect what others have written to it"},
 			&cli.Float64Flag{Name: "rate", Usage: "read at most `N` rows a second (default: any number, and fewer while the source answers slowly)"},
 			&cli.IntFlag{Name: "parallel", Value: DefaultParallel, Usage: "`N` ranges of tokens at once"},
 			&cli.StringFlag{Name: "replication", Usage: "`MAP` of keyspaces that are made (default: the source's, as far as there are nodes)"},
@@ -87,8 +89,12 @@ func runCommand(ctx context.Context, c *cli.Context) error {
 	}
 	live := isatty.IsTerminal(os.Stderr.Fd())
 	o.Progress = progressTo(os.Stderr, live)
+	told := 0
 	o.Passed = func(s Summary) {
 		if o.Follow {
+			for ; told < len(s.Notes); told++ {
+				fmt.Fprintln(os.Stderr, clear(live)+s.Notes[told])
+			}
 			fmt.Fprintf(os.Stderr, "%sin step with %s: %d rows, %d written, %d deleted\n", clear(live), s.InStep.Format(time.DateTime+" UTC"), s.Rows, s.Written, s.Deleted)
 		}
 	}
@@ -109,7 +115,7 @@ func runCommand(ctx context.Context, c *cli.Context) error {
 			return err
 		}
 	}
-	for _, note := range summary.Notes {
+	for _, note := range summary.Notes[told:] {
 		fmt.Fprintln(os.Stderr, note)
 	}
 	for _, d := range summary.Examples {
@@ -142,6 +148,9 @@ func (s *Summary) line(verify bool) string {
 	line := fmt.Sprintf("%d tables, %d rows read in %.1f s, %d written, %d deleted", s.Tables, s.Rows, s.Seconds, s.Written, s.Deleted)
 	if s.Newer > 0 {
 		line += fmt.Sprintf("; %d values were written here by others, and stay", s.Newer)
+	}
+	if s.Kept > 0 {
+		line += fmt.Sprintf("; %d rows were changed in this cluster, and still differ from the source", s.Kept)
 	}
 	return line
 }
@@ -183,6 +192,7 @@ func commandOptions(c *cli.Context) (Options, error) {
 		To:   session.Options{Hosts: []string{net.JoinHostPort(host, strconv.Itoa(c.Int("port")))}},
 		Rate: c.Float64("rate"), Parallel: c.Int("parallel"), Replication: c.String("replication"),
 		Counters: c.Bool("counters"), Verify: c.Bool("verify"), Follow: c.Bool("follow"),
+		IgnoreLocalWrites: c.Bool("ignore-local-writes"),
 	}
 	if c.String("only") != "" {
 		o.Only = strings.Split(c.String("only"), ",")

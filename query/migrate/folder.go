@@ -79,7 +79,7 @@ func snapshots(folder string) (all []*snapshot, err error) {
 // RunFolder brings the tables of a snapshot's files.
 func RunFolder(ctx context.Context, o Options, folder string) (Summary, error) {
 	began := time.Now()
-	m := &migration{o: &o}
+	m := &migration{o: &o, marksFiles: true}
 	all, err := snapshots(folder)
 	if err != nil {
 		return m.summary, err
@@ -89,6 +89,9 @@ func RunFolder(ctx context.Context, o Options, folder string) (Summary, error) {
 		return m.summary, err
 	}
 	defer m.to.Close()
+	if err := m.makeState(ctx); err != nil {
+		return m.summary, fmt.Errorf("creating the keyspace %s: %w", stateKeyspace, err)
+	}
 	for _, views := range []bool{false, true} {
 		for _, s := range all {
 			if err == nil && s.view == views && o.wants(s.keyspace, s.table) {
@@ -145,7 +148,10 @@ func (m *migration) writeFiles(ctx context.Context, s *snapshot) error {
 		}
 	}
 	m.summary.Tables++
-	return m.mergeFiles(ctx, t, files)
+	if err := m.mergeFiles(ctx, t, files); err != nil || !m.marksFiles {
+		return err
+	}
+	return m.markFilesOf(ctx, t)
 }
 
 // statements splits a text at semicolons outside quotes.
@@ -195,6 +201,7 @@ func (m *migration) mergeFiles(ctx context.Context, t *source, files []*file) er
 		if p == nil {
 			break
 		}
+		t.watermark = max(t.watermark, p.newest())
 		select {
 		case ready <- p:
 		case <-ctx.Done():

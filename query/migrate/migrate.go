@@ -52,6 +52,9 @@ type Options struct {
 	Follow      bool     // go on until ctx ends
 	Progress    func(Progress)
 	Passed      func(Summary) // called after each pass
+
+	// IgnoreLocalWrites says that no application has switched to this cluster yet, whatever was written to it.
+	IgnoreLocalWrites bool
 }
 
 // Summary of a run.
@@ -61,6 +64,7 @@ type Summary struct {
 	Written   int64          `json:"written"` // that differed
 	Deleted   int64          `json:"deleted"` // that the source has no more
 	Newer     int64          `json:"newer"`   // cells that were written into this cluster by others, and stay
+	Kept      int64          `json:"kept"`    // rows that still differ from the source, because they were changed here
 	Seconds   float64        `json:"seconds"`
 	Resumed   bool           `json:"resumed"` // it went on where one before it was stopped
 	Passes    int            `json:"passes"`
@@ -80,6 +84,9 @@ type migration struct {
 	passes    int
 	keyspaces []*keyspace
 	pace      pace
+	left      map[string]bool // counter tables that this run leaves alone
+
+	marksFiles bool // an import of a folder records markFiles; nodetool refresh doesn't
 
 	mu      sync.Mutex
 	summary Summary
@@ -94,6 +101,11 @@ type source struct {
 	want, have *cells.Reader
 	writer     *cells.Writer
 	weight     float64
+
+	watermark int64 // the highest of its parts' when the pass began; of files, their newest timestamp
+	digests   bool  // it has counters or lists: see digest.go
+	marks     marks
+	capping   sync.Mutex // held while markCap is lowered
 }
 
 func (m *migration) note(format string, args ...any) {
@@ -107,7 +119,7 @@ func (m *migration) note(format string, args ...any) {
 // Run brings what the options name. Stopped or killed, the same call goes on where it was.
 func Run(ctx context.Context, o Options) (Summary, error) {
 	began := time.Now()
-	m := &migration{o: &o}
+	m := &migration{o: &o, left: map[string]bool{}}
 	m.meter.report = o.Progress
 	err := m.open(ctx)
 	if err == nil {
@@ -221,6 +233,7 @@ func (m *migration) pass(ctx context.Context) error {
 		}
 	}
 	var todo []*part
+	var tables []*source
 	m.summary.Tables = 0
 	for _, k := range m.keyspaces {
 		for _, t := range k.tables {
@@ -236,12 +249,17 @@ func (m *migration) pass(ctx context.Context) error {
 				continue
 			}
 			m.summary.Tables++
-			todo = append(todo, all...)
+			todo, tables = append(todo, all...), append(tables, one)
 		}
 	}
 	m.meter.begin(todo)
 	if err := m.parallel(ctx, todo); err != nil || m.o.Verify {
 		return err
+	}
+	for _, t := range tables {
+		if err := m.endTable(ctx, t); err != nil {
+			return err
+		}
 	}
 	return m.saveRun(ctx, true)
 }
@@ -249,15 +267,16 @@ func (m *migration) pass(ctx context.Context) error {
 // leaves reports whether a table of counters stays as it is: an earlier run has brought them, and nobody can tell what was counted here since from what wasn't there yet.
 func (m *migration) leaves(t *source) bool {
 	if !t.Counter || !t.before || m.o.Counters || m.o.Verify || m.passes > 0 {
-		return false
+		return m.left[t.String()]
 	}
+	m.left[t.String()] = true
 	m.note("%s: its counters were brought by an earlier run and are left as they are, since they may have been counted on here. --counters sets them to the source's values", t.Table)
 	return true
 }
 
 // table gets ready to read a table on both sides.
 func (m *migration) table(ctx context.Context, t *cells.Table) (*source, error) {
-	one := &source{Table: t, writer: cells.NewWriter(t)}
+	one := &source{Table: t, writer: cells.NewWriter(t), digests: t.Counter || t.HasLists()}
 	var err error
 	if one.want, err = cells.NewReader(ctx, m.from, t); err != nil {
 		return nil, fmt.Errorf("%w: %s: %w", ErrSource, t, err)
@@ -266,7 +285,8 @@ func (m *migration) table(ctx context.Context, t *cells.Table) (*source, error) 
 		return nil, fmt.Errorf("%s, here: %w", t, err)
 	}
 	if one.want.Guesses {
-		m.note("%s: the source doesn't tell write time and time to live of single elements, as Cassandra before 5: they get those of the row's newest other column", t)
+		m.note("%s: the source doesn't tell write time and time to live of single elements, as Cassandra before 5: they get those of the row's newest other column, "+
+			"or a timestamp just above the last one imported", t)
 	}
 	if !m.from.TellsNow() || !m.to.TellsNow() {
 		one.writer.Slack = slack

@@ -65,6 +65,11 @@ func (j *join) next(ctx context.Context) (p pair, err error) {
 func (m *migration) bring(ctx context.Context, p *part) error {
 	t := p.table
 	known, saved := p.newest, time.Now() // what is newer than known was brought by nobody
+	if !m.o.Verify {
+		known = min(known, t.mark(markCap))
+	}
+	first, _ := bounds(p.number)
+	p.digest.partial = p.after != first
 	j := join{t: t.Table, left: t.want.Range(p.after, p.to), right: t.have.Range(p.after, p.to)}
 	var chunk []pair
 	size := 0
@@ -75,11 +80,11 @@ func (m *migration) bring(ctx context.Context, p *part) error {
 		}
 		row := both.row()
 		if row != nil {
-			if both.want != nil {
-				m.meter.row(p, row.Token)
-				p.newest = max(p.newest, newestOf(row))
+			same, err := m.see(ctx, p, both, known)
+			if err != nil {
+				return err
 			}
-			if t.writer.Same(both.want, both.have) {
+			if same {
 				if len(chunk) > 0 || time.Since(saved) < saveEvery {
 					continue
 				}
@@ -108,19 +113,39 @@ func (m *migration) bring(ctx context.Context, p *part) error {
 	}
 }
 
+// see accounts for a row of the join, and reports whether it is the same on both sides.
+func (m *migration) see(ctx context.Context, p *part, both pair, known int64) (same bool, err error) {
+	t := p.table
+	same = t.writer.Same(both.want, both.have)
+	if both.want != nil {
+		m.meter.row(p, both.want.Token)
+		p.newest = max(p.newest, watermarkOf(both.want, known, !same))
+		if t.digests {
+			p.digest.sum += hashOf(both.want)
+		}
+	}
+	if same {
+		return true, nil
+	}
+	return false, m.noticeLocal(ctx, t, both, known)
+}
+
 // through ends a part. One without rows isn't worth a row in the state: it is read again as quickly.
 func (m *migration) through(ctx context.Context, p *part) error {
 	p.ended, p.after = true, p.to
 	m.meter.end(p)
-	if m.o.Verify || p.newest == 0 {
+	if m.o.Verify {
 		return nil
+	}
+	if err := m.saveDigest(ctx, p); err != nil || p.newest == 0 {
+		return err
 	}
 	return m.save(ctx, p)
 }
 
 // apply writes the rows of a chunk: several of one partition together, and those that rest on what is there one by one.
 func (m *migration) apply(ctx context.Context, p *part, chunk []pair, known int64) error {
-	var all []func(context.Context) error
+	var all, confirms []func(context.Context) error
 	var together session.Write
 	var size int
 	var partition *cells.Row
@@ -132,8 +157,21 @@ func (m *migration) apply(ctx context.Context, p *part, chunk []pair, known int6
 	}
 	for _, both := range chunk {
 		c := p.table.writer.Change(both.want, both.have, known)
+		local, err := m.changedLocally(ctx, p, both, &c)
+		if err != nil {
+			return err
+		}
+		if local {
+			continue
+		}
+		if c.Newer > 0 && !p.table.before { // cells from before the first import: the next pass may delete them
+			p.digest.partial = true
+		}
+		if p.table.before && len(c.Statements) > 0 && (both.want == nil) != (both.have == nil) && !p.table.Counter {
+			confirms = append(confirms, func(ctx context.Context) error { return m.confirm(ctx, p.table, both) })
+		}
 		if c.Fragile {
-			all = append(all, func(ctx context.Context) error { return m.settle(ctx, p, both.row(), known) })
+			all = append(all, func(ctx context.Context) error { return m.settle(ctx, p, both, known) })
 			continue
 		}
 		m.meter.changed(both.want != nil, len(c.Statements) > 0, c.Newer)
@@ -147,7 +185,10 @@ func (m *migration) apply(ctx context.Context, p *part, chunk []pair, known int6
 		}
 	}
 	flush()
-	return inParallel(ctx, all)
+	if err := inParallel(ctx, all); err != nil {
+		return err
+	}
+	return inParallel(ctx, confirms)
 }
 
 // inParallel does all, some at once. The first error ends it.
@@ -177,11 +218,12 @@ func inParallel(ctx context.Context, all []func(context.Context) error) error {
 }
 
 // settle makes one row what it is in the source, by what both sides have just now.
-func (m *migration) settle(ctx context.Context, p *part, like *cells.Row, known int64) error {
+func (m *migration) settle(ctx context.Context, p *part, both pair, known int64) error {
+	like := both.row()
 	out, err := p.table.writer.Bring(ctx, m.to, p.table.have, like, known, func(ctx context.Context) (*cells.Row, error) {
 		want, err := p.table.want.Again(ctx, like)
 		if err == nil {
-			err = m.cover(ctx, p, want)
+			err = m.cover(ctx, p, want, both.want, known)
 		}
 		return want, err
 	})
@@ -189,17 +231,17 @@ func (m *migration) settle(ctx context.Context, p *part, like *cells.Row, known 
 	return err
 }
 
-// newestOf is a row's newest write time. Of one that lies ahead of time it is the present: it says nothing about what else was brought.
-func newestOf(r *cells.Row) int64 { return min(r.Newest(), time.Now().UnixMicro()) }
-
-// cover keeps that a row is brought that was written after its part was read.
-func (m *migration) cover(ctx context.Context, p *part, want *cells.Row) error {
+// cover raises the watermark over a row that was read again after the join had seen it as scanned.
+func (m *migration) cover(ctx context.Context, p *part, want, scanned *cells.Row, known int64) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if want == nil || newestOf(want) <= p.newest {
+	if p.table.digests && hashOf(want) != hashOf(scanned) {
+		p.digest.partial = true
+	}
+	if want == nil || watermarkOf(want, known, true) <= p.newest {
 		return nil
 	}
-	p.newest = newestOf(want)
+	p.newest = watermarkOf(want, known, true)
 	return m.save(ctx, p)
 }
 

@@ -44,6 +44,7 @@ type meter struct {
 	toldRows                      int64
 	under                         map[*part]float64 // shares of parts that are being read
 	report                        func(Progress)
+	kept                          int64
 }
 
 func (m *meter) begin(todo []*part) {
@@ -126,12 +127,32 @@ func (m *meter) changed(there, changed bool, newer int) {
 	m.newer += int64(newer)
 }
 
+// keep moves a row from those written (there) or deleted to those kept: the change had no effect.
+func (m *meter) keep(there bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.kept++
+	if there {
+		m.written = max(m.written-1, 0)
+	} else {
+		m.deleted = max(m.deleted-1, 0)
+	}
+}
+
+// keepUntouched counts a row that differs and was left alone.
+func (m *meter) keepUntouched() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.kept++
+}
+
 // total puts what was counted into the summary.
 func (m *migration) count() {
 	m.meter.mu.Lock()
 	defer m.meter.mu.Unlock()
 	s := &m.summary
 	s.Rows, s.Written, s.Deleted, s.Newer = m.meter.rows, m.meter.written, m.meter.deleted, m.meter.newer
+	s.Kept = m.meter.kept
 }
 
 // weigh gives a table's size by the source's estimate, in bytes.

@@ -15,6 +15,7 @@ import (
 //
 //	runs   source                → the run that began last, and when it ended
 //	parts  source table, table   → of each part of the tokens: the run that read it last, how far it came, and the newest write time that it brought
+//	marks  table, name           → see local.go and digest.go
 //
 // A table that is dropped and made again has another id, and so begins anew.
 const (
@@ -33,6 +34,8 @@ type part struct {
 	from   int64 // where this run began it: after this token
 
 	mu sync.Mutex // held where several of its rows are settled at once
+
+	digest digest
 
 	// The row in parts.
 	run    int64 // µs since 1970, when the run that read it last began
@@ -65,6 +68,7 @@ func (m *migration) makeState(ctx context.Context) error {
 		"CREATE KEYSPACE IF NOT EXISTS " + stateKeyspace + " WITH replication = " + literal(with),
 		"CREATE TABLE IF NOT EXISTS " + stateKeyspace + ".runs (source text PRIMARY KEY, run bigint, ended boolean)",
 		"CREATE TABLE IF NOT EXISTS " + stateKeyspace + ".parts (source uuid, target uuid, part int, run bigint, after bigint, newest bigint, ended boolean, PRIMARY KEY ((source, target), part))",
+		"CREATE TABLE IF NOT EXISTS " + stateKeyspace + ".marks (target uuid, name text, value bigint, PRIMARY KEY (target, name))",
 	} {
 		if _, err := m.to.Exec(ctx, cql); err != nil {
 			return err
@@ -118,6 +122,17 @@ func (m *migration) partsOf(ctx context.Context, t *source) ([]*part, error) {
 		} else {
 			t.before = true
 		}
+	}
+	if err := m.loadMarks(ctx, t); err != nil {
+		return nil, err
+	}
+	t.before = t.before || t.mark(markImported) != 0
+	for _, p := range all {
+		p.newest = max(p.newest, t.mark(markFiles))
+		t.watermark = max(t.watermark, p.newest)
+	}
+	if m.o.IgnoreLocalWrites {
+		return all, m.setMark(ctx, t, markCap, noCap)
 	}
 	return all, nil
 }

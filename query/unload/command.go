@@ -92,6 +92,9 @@ func runCommand(ctx context.Context, c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+	if summary.Note != "" {
+		fmt.Fprintln(os.Stderr, summary.Note)
+	}
 	if c.Bool("json") {
 		out := os.Stdout
 		if args[0] == "-" {

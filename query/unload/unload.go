@@ -52,11 +52,14 @@ type Options struct {
 type Summary struct {
 	Rows    int64   `json:"rows"`
 	Seconds float64 `json:"seconds"`
+	// Note says what the file could not record.
+	Note string `json:"note,omitempty"`
 }
 
 // unload is one Run.
 type unload struct {
 	o       *Options
+	note    string
 	s       *session.Session
 	cql     string
 	columns []wire.Column  // of the answer
@@ -92,7 +95,7 @@ func Run(ctx context.Context, o Options, out io.Writer) (Summary, error) {
 	if err == nil {
 		err = u.writer.Close()
 	}
-	return Summary{u.rows, time.Since(began).Seconds()}, err
+	return Summary{u.rows, time.Since(began).Seconds(), u.note}, err
 }
 
 // begin learns what the answer has, and begins the file.
@@ -148,6 +151,10 @@ func (u *unload) table(ctx context.Context) error {
 	}
 	if u.keys = len(t.Key(true)); u.o.Times && t.Counter {
 		return fmt.Errorf("%w: counters have no times", ErrOptions)
+	}
+	if u.o.Times && u.keys == len(t.Columns) {
+		u.note = t.String() + " has only primary key columns, whose write times CQL doesn't reveal. " +
+			"nodedb load writes these rows with the current time, and so brings back those deleted in between"
 	}
 	var key []string
 	for _, c := range t.Key(false) {
