@@ -32,6 +32,7 @@ func (e *Engine) runSQL(ctx context.Context, s *Session, planned *plan.Plan, bod
 	if res, err = e.Query(ctx, s, body.Steps[0], p); err != nil {
 		return nil, err
 	}
+	p.Effects.Note(nil)
 	if _, err = e.Query(ctx, s, body.Steps[1], p); err != nil {
 		return nil, err
 	}

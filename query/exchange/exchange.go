@@ -108,7 +108,7 @@ func (r *Runner) begin(ctx context.Context, p *plan.Plan, params *exec.Params) (
 		return nil, err
 	}
 	q := r.newQuery(p, terms{Level: params.Level, Identity: params.Identity, Seconds: seconds, Millis: r.Now().UnixMilli()})
-	q.stamp = params.Timestamp
+	q.stamp, q.effects = params.Timestamp, params.Effects
 	for _, v := range values { // the query outlives its request
 		q.terms.Values = append(q.terms.Values, append(v[:0:0], v...))
 	}

@@ -33,7 +33,8 @@ type query struct {
 	*sql.Statement
 	plan    *plan.Plan
 	terms   terms
-	stamp   int64    // of an INSERT
+	stamp   int64 // of an INSERT
+	effects *exec.Effects
 	planned sync.Map // the CQL of its scans, by text
 	failed  sync.Map // of the nodes that didn't answer a task: they get no more
 
@@ -103,7 +104,7 @@ func (q *query) write(ctx context.Context, columns []*flow.Vector, before int) {
 			err := q.guard(func() {
 				for i := next.Add(1) - 1; i < rows; i = next.Add(1) - 1 {
 					flow.Check(context.Cause(until))
-					p := &exec.Params{Level: q.terms.Level, Timestamp: q.stamp, Identity: q.terms.Identity}
+					p := &exec.Params{Level: q.terms.Level, Timestamp: q.stamp, Identity: q.terms.Identity, Effects: q.effects}
 					for _, v := range columns {
 						p.Values = append(p.Values, v.Value(int(i)))
 					}

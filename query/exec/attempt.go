@@ -2,10 +2,13 @@ package exec
 
 import (
 	"encoding/binary"
+	"errors"
+	"sync/atomic"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/query/cql"
 	"github.com/nodedb/nodedb/query/plan"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -17,6 +20,25 @@ type Attempt struct {
 	ID    [16]byte
 	Stamp int64 // µs
 }
+
+// Effects records whether a request may have written something. An error alone doesn't tell: a statement of several
+// writes fails with the error of one of them. It is safe for concurrent use, and a nil Effects records nothing.
+type Effects struct{ some atomic.Bool }
+
+// Note records the outcome of one write or schema change. Only a refusal that precedes all writing has no effect.
+func (e *Effects) Note(err error) {
+	if e == nil {
+		return
+	}
+	refused := errors.As(err, new(*coordinator.Unavailable)) || errors.As(err, new(*coordinator.Overloaded)) ||
+		errors.As(err, new(*coordinator.ClockSkew))
+	if !refused {
+		e.some.Store(true)
+	}
+}
+
+// Some reports whether something was written, or may have been.
+func (e *Effects) Some() bool { return e.some.Load() }
 
 // attempts is a request's own sources of time and ids.
 type attempts struct {
@@ -74,9 +96,11 @@ const (
 	AgainSame
 	// AgainMore: it depends on what is there, and so on whether the first one was done.
 	AgainMore
+	// AgainSecret is AgainMore for a statement that holds a password: not even a plain hash of it may be stored.
+	AgainSecret
 )
 
-// AgainOf looks at a plan.
+// AgainOf looks at a plan. A kind of statement that it doesn't know is taken to be unsafe to repeat.
 func AgainOf(p *plan.Plan) Again {
 	writes := []*plan.Write(nil)
 	switch body := p.Body.(type) {
@@ -87,15 +111,20 @@ func AgainOf(p *plan.Plan) Again {
 			return AgainMore
 		}
 		writes = body.Writes
-	case *plan.Change:
-		return AgainMore
+	case *plan.Select, *plan.Use, *plan.Describe:
+		return AgainReads
+	case *plan.Access:
+		return againOfAccess(body)
 	case plan.SQL:
 		if body.Writes() {
 			return AgainMore
 		}
 		return AgainReads
 	default:
-		return AgainReads
+		return AgainMore
+	}
+	if p.Calls { // a user-defined function may be replaced, or give another result
+		return AgainMore
 	}
 	for _, w := range writes {
 		if w.If != nil || w.Counter || w.ListReads > 0 {
@@ -103,4 +132,20 @@ func AgainOf(p *plan.Plan) Again {
 		}
 	}
 	return AgainSame
+}
+
+func againOfAccess(a *plan.Access) Again {
+	var options cql.RoleOptions
+	switch st := a.Statement.(type) {
+	case *cql.ListRoles, *cql.ListPermissions:
+		return AgainReads
+	case *cql.CreateRole:
+		options = st.Options
+	case *cql.AlterRole:
+		options = st.Options
+	}
+	if options.Password != nil {
+		return AgainSecret
+	}
+	return AgainMore
 }

@@ -62,6 +62,7 @@ type Params struct {
 	// Drawn says that the engine has decided whether to trace it unasked, and Sampled how: a request that Start declines must not have two chances.
 	Drawn, Sampled bool
 	Attempt        *Attempt // nil: the request is made once
+	Effects        *Effects // nil: nobody asks whether a failed request wrote something
 	Identity       string   // the role that asks, as the engine sets it; "": nobody is asked for one, or the node itself asks
 }
 

@@ -63,6 +63,7 @@ func (r *request) send(req *coordinator.WriteRequest) error {
 	w := r.x.newWaiter()
 	r.x.cluster.Write(r.ctx, req, w.onWrite)
 	_, err := w.wait()
+	r.params.Effects.Note(err)
 	return err
 }
 

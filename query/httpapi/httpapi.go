@@ -200,7 +200,7 @@ func (s *Server) Handler() http.Handler {
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		refuse(w, problemf(http.StatusNotFound, wire.CodeProtocol, "there is nothing at %s; /openapi.json lists what there is", r.URL.Path))
 	})
-	return s.recovered(s.named(s.authenticated(mux)))
+	return s.recovered(s.named(s.authenticated(keyChecked(mux))))
 }
 
 // Health is what /livez and /readyz answer.

@@ -28,7 +28,7 @@ import (
 //	none                  an earlier attempt goes on, or nobody knows how it ended. Where a second one writes the same cells it is made; else it can't be told whether the
 //	                      request was done, and the client hears that
 //
-// What is refused before anything was done gives its key back.
+// A request that fails gives its key back only if the engine has recorded no write (exec.Effects), and no other attempt has begun.
 const (
 	keyHeader      = "Idempotency-Key"
 	replayedHeader = "Idempotent-Replayed"
@@ -56,20 +56,56 @@ type kept struct {
 	answer  []byte
 }
 
+// try is what one attempt at a request passes to the engine. It is zero for a request without a key.
+type try struct {
+	common  *exec.Attempt // nil: there will be no second attempt
+	effects *exec.Effects
+}
+
+// keyChecked refuses a key on every route that may write and doesn't honour it. A new route therefore can't ignore
+// the key: it is refused until the route is listed here.
+func keyChecked(mux *http.ServeMux) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get(keyHeader) == "" || r.Method == http.MethodGet || r.Method == http.MethodHead {
+			mux.ServeHTTP(w, r)
+			return
+		}
+		switch _, route := mux.Handler(r); route {
+		case "/v1/query", "/v1/batch": // they call repeatable
+		case "/v1/token", "/": // they write nothing
+		default:
+			refuse(w, invalidf("%s %s does not support the %s header, and nothing was done. Send the request without it; "+
+				"only /v1/query and /v1/batch support it", r.Method, r.URL.Path, keyHeader))
+			return
+		}
+		mux.ServeHTTP(w, r)
+	})
+}
+
 // repeatable has run do a request, once if it has a key. run gets what all attempts have in common, if that is needed.
-func (s *Server) repeatable(w http.ResponseWriter, r *http.Request, request any, keyspace string, texts []string, run func(http.ResponseWriter, *exec.Attempt)) {
+func (s *Server) repeatable(w http.ResponseWriter, r *http.Request, request any, keyspace string, texts []string, run func(http.ResponseWriter, try)) {
 	key := r.Header.Get(keyHeader)
 	if key == "" {
-		run(w, nil)
+		run(w, try{})
 		return
 	}
-	again, p := s.againOf(r, key, keyspace, texts)
-	if p != nil {
+	if p := s.checkKey(r, key); p != nil {
 		refuse(w, p)
 		return
 	}
+	again, p := s.againOf(keyspace, texts)
+	switch {
+	case again == exec.AgainSecret:
+		refuse(w, invalidf("a statement with a password does not support the %s header, and nothing was done. Send it without", keyHeader))
+		return
+	case p != nil && wire.ErrorCode(p.Code) == wire.CodeSyntax:
+		refuse(w, p)
+		return
+	case p != nil: // the schema may have changed since an earlier attempt, even by it: its answer comes first
+		again, run = exec.AgainMore, func(w http.ResponseWriter, _ try) { refuse(w, p) }
+	}
 	if again == exec.AgainReads {
-		run(w, nil)
+		run(w, try{})
 		return
 	}
 	body, err := json.Marshal(request)
@@ -101,20 +137,25 @@ func (s *Server) repeatable(w http.ResponseWriter, r *http.Request, request any,
 	}
 }
 
-// againOf says what a second attempt would do, and refuses what can't have a key.
-func (s *Server) againOf(r *http.Request, key, keyspace string, texts []string) (again exec.Again, p *Problem) {
+// checkKey refuses a request that can't have a key.
+func (s *Server) checkKey(r *http.Request, key string) *Problem {
 	switch stream, _ := accepts(r); {
 	case s.opts.Copies == nil:
-		return 0, invalidf("%s is not for this server", keyHeader)
+		return invalidf("%s is not for this server", keyHeader)
 	case len(key) > maxKey:
-		return 0, invalidf("%s: at most %d bytes, got %d", keyHeader, maxKey, len(key))
+		return invalidf("%s: at most %d bytes, got %d", keyHeader, maxKey, len(key))
 	case stream:
-		return 0, invalidf("%s is for one answer, not for a stream", keyHeader)
+		return invalidf("%s is for one answer, not for a stream", keyHeader)
 	}
+	return nil
+}
+
+// againOf says what a second attempt at the statements would do.
+func (s *Server) againOf(keyspace string, texts []string) (again exec.Again, p *Problem) {
 	for _, text := range texts {
 		one, err := s.opts.Engine.Again(text, keyspace)
 		if err != nil {
-			return 0, problemOf(err)
+			return again, problemOf(err)
 		}
 		again = max(again, one)
 	}
@@ -122,21 +163,30 @@ func (s *Server) againOf(r *http.Request, key, keyspace string, texts []string) 
 }
 
 // attempt does a request and keeps its answer, or gives the key back where nothing was done: the first attempt alone can say that.
-func (s *Server) attempt(w http.ResponseWriter, r *http.Request, key string, row *kept, mine bool, again exec.Again, run func(http.ResponseWriter, *exec.Attempt)) {
-	common := &row.attempt
-	if again == exec.AgainMore {
-		common = nil
+func (s *Server) attempt(w http.ResponseWriter, r *http.Request, key string, row *kept, mine bool, again exec.Again, run func(http.ResponseWriter, try)) {
+	this := try{effects: new(exec.Effects)}
+	if again == exec.AgainSame {
+		this.common = &row.attempt
+	}
+	if !mine {
+		if p := s.join(r.Context(), key, row); p != nil {
+			refuse(w, p)
+			return
+		}
 	}
 	told := &recorder{header: http.Header{}}
-	run(told, common)
+	run(told, this)
+	wrote := this.effects.Some()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), s.opts.WriteTimeout) // also for a client that has gone
 	defer cancel()
 	var err error
 	switch {
 	case told.status == http.StatusOK:
 		err = s.keep(ctx, key, told)
-	case mine && nothingDone(told.body.Bytes()):
-		_, err = s.own(ctx, "DELETE FROM answers WHERE key = ? IF id = ?", []byte(key), row.attempt.ID[:])
+	case mine && !wrote && nothingDone(told.body.Bytes()):
+		_, err = s.own(ctx, "DELETE FROM answers WHERE key = ? IF id = ? AND status = null", []byte(key), row.attempt.ID[:])
+	case again == exec.AgainMore:
+		err = s.keep(ctx, key, unfinished(told))
 	}
 	if err != nil {
 		s.opts.Logger.Warn("the answer to an HTTP request with a key was not kept: a second one does it again, or hears that nobody knows", "why", err)
@@ -146,12 +196,38 @@ func (s *Server) attempt(w http.ResponseWriter, r *http.Request, key string, row
 	_, _ = w.Write(told.body.Bytes()) // who went away isn't told
 }
 
+// join marks a key's row with the status 0 before a further attempt runs. The first attempt may still be running,
+// and must not give back a key under which this one writes.
+func (s *Server) join(ctx context.Context, key string, row *kept) *Problem {
+	const mark = "UPDATE answers SET status = 0 WHERE key = ? IF id = ? AND status IN (null, 0)"
+	res, err := s.own(ctx, mark, []byte(key), row.attempt.ID[:])
+	if err != nil {
+		return problemOf(err)
+	}
+	in := wire.NewDecoder(res.Rows)
+	if !types.Bool(in.Bytes()) { // [applied] is the first column
+		return problemf(http.StatusServiceUnavailable, wire.CodeOverloaded,
+			"an earlier request with this %s has just ended. Send the request again", keyHeader)
+	}
+	return nil
+}
+
+// unfinished is the answer to every repeat of a request that failed, may have written, and is not safe to run again.
+func unfinished(failed *recorder) *recorder {
+	var first Problem
+	_ = json.Unmarshal(failed.body.Bytes(), &first) // refuse wrote it
+	out := &recorder{header: http.Header{}}
+	refuse(out, problemf(http.StatusConflict, wire.CodeServer, "the first request with this %s failed and may be partly applied, "+
+		"so it is not run again. Check the data, then use a new key. Its error was: %s", keyHeader, first.Detail))
+	return out
+}
+
 func (s *Server) keep(ctx context.Context, key string, told *recorder) error {
 	_, err := s.own(ctx, "UPDATE answers SET status = ?, answer = ? WHERE key = ? IF EXISTS", types.AppendInt32(nil, int32(told.status)), told.body.Bytes(), []byte(key))
 	return err
 }
 
-// nothingDone reports whether a problem came before anything was written.
+// nothingDone reports whether the step that failed was refused, so that it wrote nothing. Earlier steps may have.
 func nothingDone(problem []byte) bool {
 	var p Problem
 	if json.Unmarshal(problem, &p) != nil {

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/query"
-	"github.com/nodedb/nodedb/query/exec"
 	"github.com/nodedb/nodedb/query/wire"
 )
 
@@ -22,17 +21,17 @@ func (s *Server) query(w http.ResponseWriter, r *http.Request) {
 		refuse(w, p)
 		return
 	}
-	s.repeatable(w, r, &q, q.Keyspace, []string{q.CQL}, func(w http.ResponseWriter, a *exec.Attempt) { s.runQuery(w, r, &q, a) })
+	s.repeatable(w, r, &q, q.Keyspace, []string{q.CQL}, func(w http.ResponseWriter, a try) { s.runQuery(w, r, &q, a) })
 }
 
-func (s *Server) runQuery(w http.ResponseWriter, r *http.Request, q *QueryRequest, a *exec.Attempt) {
+func (s *Server) runQuery(w http.ResponseWriter, r *http.Request, q *QueryRequest, a try) {
 	stream, _ := accepts(r)
 	params, p := s.params(q, stream)
 	if p != nil {
 		refuse(w, p)
 		return
 	}
-	params.Attempt = a
+	params.Attempt, params.Effects = a.common, a.effects
 	run, p := s.runner(r, q, params)
 	if p != nil {
 		refuse(w, p)
@@ -183,7 +182,7 @@ func (s *Server) batch(w http.ResponseWriter, r *http.Request) {
 	for i := range texts {
 		texts[i] = q.Statements[i].CQL
 	}
-	s.repeatable(w, r, &q, q.Keyspace, texts, func(w http.ResponseWriter, a *exec.Attempt) {
+	s.repeatable(w, r, &q, q.Keyspace, texts, func(w http.ResponseWriter, a try) {
 		res, p := s.runBatch(r, &q, a)
 		if p != nil {
 			refuse(w, p)
@@ -197,7 +196,7 @@ var batchKinds = map[string]query.BatchKind{
 	"": query.BatchLogged, "logged": query.BatchLogged, "unlogged": query.BatchUnlogged, "counter": query.BatchCounter,
 }
 
-func (s *Server) runBatch(r *http.Request, q *BatchRequest, a *exec.Attempt) (*query.Result, *Problem) {
+func (s *Server) runBatch(r *http.Request, q *BatchRequest, a try) (*query.Result, *Problem) {
 	kind, ok := batchKinds[q.Type]
 	if !ok {
 		return nil, invalidf("type: want logged, unlogged or counter, got %q", q.Type)
@@ -209,7 +208,7 @@ func (s *Server) runBatch(r *http.Request, q *BatchRequest, a *exec.Attempt) (*q
 	if p != nil {
 		return nil, p
 	}
-	params := &query.Params{Level: level, Serial: serial, Timestamp: query.NoTimestamp, Attempt: a}
+	params := &query.Params{Level: level, Serial: serial, Timestamp: query.NoTimestamp, Attempt: a.common, Effects: a.effects}
 	if q.Timestamp != nil {
 		params.Timestamp = *q.Timestamp
 	}

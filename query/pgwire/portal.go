@@ -80,7 +80,8 @@ func (c *conn) execute(ctx context.Context, p *portal, most int) {
 		c.own(p.words)
 		return
 	}
-	if _, roles := p.plan.Body.(*plan.Access); c.transaction && (roles || exec.AgainOf(p.plan) != exec.AgainReads) {
+	_, nothing := p.plan.Body.(*plan.Nothing)
+	if _, roles := p.plan.Body.(*plan.Access); c.transaction && !nothing && (roles || exec.AgainOf(p.plan) != exec.AgainReads) {
 		flow.Fail(errorf("25006", "nodedb can't roll a write back, so it takes none after BEGIN; switch autocommit on"))
 	}
 	for sent := 0; most == 0 || sent < most; {
