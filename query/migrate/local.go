@@ -101,8 +101,8 @@ func (m *migration) capAt(ctx context.Context, t *source, timestamp int64) error
 	if !t.before || m.o.Verify || m.o.IgnoreLocalWrites {
 		return nil
 	}
-	t.capping.Lock()
-	defer t.capping.Unlock()
+	t.capping.lock()
+	defer t.capping.unlock()
 	return m.setMark(ctx, t, markCap, min(timestamp, t.watermark, t.mark(markCap)))
 }
 

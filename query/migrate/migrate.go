@@ -1,5 +1,5 @@
 // Package migrate brings the keyspaces of another cluster (Cassandra, ScyllaDB, nodedb) into this one, over CQL: schema, then rows, each cell with its write time and
-// the end of its time to live. Or out of a snapshot's files. It may import query/cells, query/session, query/sstable, query/wire, vnodes and vnodes/types. Start reading at Run.
+// the end of its time to live. Or out of a snapshot's files. It may import query/cells, query/session, query/sstable, query/wire, vnodes, vnodes/fault and vnodes/types. Start reading at Run.
 package migrate
 
 import (
@@ -105,7 +105,7 @@ type source struct {
 	watermark int64 // the highest of its parts' when the pass began; of files, their newest timestamp
 	digests   bool  // it has counters or lists: see digest.go
 	marks     marks
-	capping   sync.Mutex // held while markCap is lowered
+	capping   requestLock // held while markCap is lowered
 }
 
 func (m *migration) note(format string, args ...any) {
@@ -276,7 +276,7 @@ func (m *migration) leaves(t *source) bool {
 
 // table gets ready to read a table on both sides.
 func (m *migration) table(ctx context.Context, t *cells.Table) (*source, error) {
-	one := &source{Table: t, writer: cells.NewWriter(t), digests: t.Counter || t.HasLists()}
+	one := &source{Table: t, writer: cells.NewWriter(t), digests: t.Counter || t.HasLists(), capping: newRequestLock()}
 	var err error
 	if one.want, err = cells.NewReader(ctx, m.from, t); err != nil {
 		return nil, fmt.Errorf("%w: %s: %w", ErrSource, t, err)

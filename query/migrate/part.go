@@ -233,8 +233,8 @@ func (m *migration) settle(ctx context.Context, p *part, both pair, known int64)
 
 // cover raises the watermark over a row that was read again after the join had seen it as scanned.
 func (m *migration) cover(ctx context.Context, p *part, want, scanned *cells.Row, known int64) error {
-	p.mu.Lock()
-	defer p.mu.Unlock()
+	p.mu.lock()
+	defer p.mu.unlock()
 	if p.table.digests && hashOf(want) != hashOf(scanned) {
 		p.digest.partial = true
 	}

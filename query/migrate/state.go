@@ -3,7 +3,6 @@ package migrate
 import (
 	"context"
 	"math"
-	"sync"
 	"time"
 
 	"github.com/nodedb/nodedb/query/cells"
@@ -33,7 +32,7 @@ type part struct {
 	to     int64 // its last token
 	from   int64 // where this run began it: after this token
 
-	mu sync.Mutex // held where several of its rows are settled at once
+	mu requestLock // held where several of its rows are settled at once
 
 	digest digest
 
@@ -43,6 +42,14 @@ type part struct {
 	newest int64 // the latest write time of what was brought, µs. What is newer in this cluster came by another way, and isn't touched
 	ended  bool
 }
+
+// requestLock is a mutex that is held across a request. It is a channel, because a goroutine that waits for a
+// sync.Mutex stops the clock of a testing/synctest bubble, and the request would never be answered.
+type requestLock chan struct{}
+
+func newRequestLock() requestLock { return make(requestLock, 1) }
+func (l requestLock) lock()       { l <- struct{}{} }
+func (l requestLock) unlock()     { <-l }
 
 // bounds gives the tokens of a part: after one, up to another.
 func bounds(number int32) (after, to int64) {
@@ -100,7 +107,7 @@ func (m *migration) partsOf(ctx context.Context, t *source) ([]*part, error) {
 	all := make([]*part, parts)
 	for i := range all {
 		after, to := bounds(int32(i))
-		all[i] = &part{table: t, number: int32(i), after: after, to: to}
+		all[i] = &part{table: t, number: int32(i), after: after, to: to, mu: newRequestLock()}
 	}
 	if m.o.Verify {
 		return all, nil
