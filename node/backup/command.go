@@ -28,6 +28,10 @@ type Summary struct {
 	NewBytes int64    `json:"new_bytes"`      // that no earlier backup had
 	Rows     int64    `json:"rows,omitempty"` // that were read, of all replicas
 	Notes    []string `json:"notes,omitempty"`
+
+	// RowCounts are those of all tables of a restore, and Counts those of each. They are nil if a note says why.
+	*RowCounts
+	Counts map[string]RowCounts `json:"counts,omitempty"`
 }
 
 func (m *manifest) summary() Summary {
@@ -75,7 +79,7 @@ func Commands(p remote.Program) []*cli.Command {
 			&cli.StringSliceFlag{Name: "without", Usage: "leave out the node at `ADDRESS`, which is down"}},
 		Subcommands: []*cli.Command{
 			p.Local(&cli.Command{Name: "list", Usage: "show the backups in a place", ArgsUsage: "PLACE", Description: places + "Example: nodedb backup list /mnt/backups", Flags: []cli.Flag{key}}, list),
-			p.Local(&cli.Command{Name: "verify", Usage: "a restore drill without a cluster: check all files of a backup and read all rows", ArgsUsage: arguments,
+			p.Local(&cli.Command{Name: "verify", Usage: "a restore drill without a cluster: check all files of a backup, read all rows, and plan its schema", ArgsUsage: arguments,
 				Description: places + "Example: nodedb backup verify /mnt/backups", Flags: []cli.Flag{id, key, scratch, throttle}}, verify),
 		},
 	}, take), p.Command(&cli.Command{
@@ -185,6 +189,10 @@ func verify(c *cli.Context) error {
 	if err := r.open(c, c.Args().Tail()); err != nil {
 		return err
 	}
+	planned, err := planRestore(request{id: r.ID, backup: r.state.Catalog, tables: r.tables, live: schema.Empty()})
+	if err != nil {
+		return fmt.Errorf("backup %s: %w", r.ID, err)
+	}
 	r.each = func(_ *schema.Table, page []byte) error {
 		return errors.Join(row.CheckPage(page), r.meter.pass(c.Context, len(page)))
 	}
@@ -192,9 +200,12 @@ func verify(c *cli.Context) error {
 		return err
 	}
 	s := r.summary()
-	s.Rows = r.rows
+	s.Rows, s.Notes = r.rows, planned.notes
 	return remote.Show(c, s, func() {
-		fmt.Printf("Backup %s\nAll files are whole; %s rows of all replicas were read.\n", s, humanize.Comma(s.Rows))
+		fmt.Printf("Backup %s\nAll files are whole; %s rows of all replicas were read. The schema can be restored.\n", s, humanize.Comma(s.Rows))
+		for _, note := range s.Notes {
+			fmt.Println(note)
+		}
 	})
 }
 
@@ -213,12 +224,37 @@ func restore(c *cli.Context, n remote.Node) error {
 	if err := r.run(c.Context); err != nil {
 		return err
 	}
-	s := r.summary()
-	s.Rows, s.Notes, s.Tables = r.rows, r.notes, nil
-	for _, t := range r.tables {
-		s.Tables = append(s.Tables, r.targets[t].Keyspace+"."+r.targets[t].Name)
+	s, advice := r.report(c.Args().First())
+	lines := append(slices.Clone(s.Notes), fmt.Sprintf("Restored from backup %s: %s", s.ID, strings.Join(s.Tables, ", ")))
+	if s.RowCounts != nil {
+		lines = append(lines, fmt.Sprintf("Rows written: %s. Hidden by newer writes or deletes: %s.", humanize.Comma(s.Written), humanize.Comma(s.Hidden)))
 	}
-	return remote.Show(c, s, func() {
-		fmt.Println(strings.Join(append(s.Notes, fmt.Sprintf("Restored from backup %s: %s", s.ID, strings.Join(s.Tables, ", "))), "\n"))
-	})
+	s.Notes = append(s.Notes, advice...)
+	return remote.Show(c, s, func() { fmt.Println(strings.Join(append(lines, advice...), "\n")) })
+}
+
+// report sums up a restore from a destination, and says for each table with hidden rows how to get them back.
+func (r *restoring) report(destination string) (s Summary, advice []string) {
+	s = r.summary()
+	s.Rows, s.Notes, s.Tables = r.rows, r.notes, nil
+	if r.counts != nil {
+		s.RowCounts, s.Counts = &RowCounts{}, map[string]RowCounts{}
+	}
+	for _, from := range r.tables {
+		to := r.targets[from]
+		s.Tables = append(s.Tables, to.String())
+		counts, counted := r.counts[from]
+		if !counted {
+			continue
+		}
+		s.Counts[to.String()] = counts
+		s.Written += counts.Written
+		s.Hidden += counts.Hidden
+		if counts.Hidden > 0 {
+			advice = append(advice, fmt.Sprintf("%s hides %s of the backup's rows. To get them back, restore beside it, "+
+				"and copy the rows that you want with INSERT … SELECT, which gives them new timestamps:\n"+
+				"  nodedb restore %s %s.%s --id %s --as %[1]s_restored", to, humanize.Comma(counts.Hidden), destination, from.Keyspace, from.Name, r.ID))
+		}
+	}
+	return s, advice
 }

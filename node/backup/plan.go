@@ -2,7 +2,6 @@ package backup
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -11,64 +10,101 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/nodedb/nodedb/node/remote"
-	"github.com/nodedb/nodedb/query/httpapi"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// plan names the targets, and gives the statements to run before and after their rows are written. It changes nothing.
+// request is what a restore is asked to do, and to which cluster.
+type request struct {
+	id     string          // of the backup
+	backup *schema.Catalog // as the backup has it
+	tables []*schema.Table // of backup, those of a keyspace side by side
+	as     string          // KEYSPACE or KEYSPACE.TABLE; "": as they were called
+	merge  bool
+	live   *schema.Catalog // the cluster's
+	nodes  map[string]int  // how many own tokens in each datacenter; nil: replication stays as it was
+}
+
+// restorePlan is all that a restore does to the schema, and where its rows go. Invariants:
 //
-// Until the end a new table has a comment by which the same restore knows it again, and a grace in which nothing is purged: one replica's deletion has to be there when
-// another's older row comes.
-func (r *restoring) plan(ctx context.Context) (before, after []string, err error) {
+//  1. Every statement has succeeded on a copy of the cluster's catalog (dryRun). So a restore is refused before it writes
+//     anything, and backup verify, which plans for an empty cluster, fails where a restore would.
+//  2. The bytes of each table's rows mean in its target what they meant in the backup (fit.go).
+//  3. What is not restored, or differs from the backup afterwards, has a note. That is never a table.
+//  4. A restore that was cut off at any statement is completed by the plan for the same request. That takes merge only
+//     if it was cut off among its last statements, when some tables were complete already.
+//
+// Until the end a new table has a comment by which the same restore knows it again, and a grace in which nothing is purged:
+// one replica's deletion has to be there when another's older row comes.
+type restorePlan struct {
+	before, after []string // the statements to run before and after the rows are written
+	targets       map[*schema.Table]*target
+	notes         []string
+}
+
+// planner makes a restorePlan. It has no I/O.
+type planner struct {
+	request
+	restorePlan
+	catalog *schema.Catalog // live, after the statements so far
+}
+
+func planRestore(r request) (*restorePlan, error) {
 	keyspace, name, _ := strings.Cut(r.as, ".")
 	if name != "" && len(r.tables) > 1 || keyspace != "" && r.tables[0].Keyspace != r.tables[len(r.tables)-1].Keyspace {
-		return nil, nil, errors.New("--as KEYSPACE is for the tables of one keyspace, --as KEYSPACE.TABLE for one table: name them")
+		return nil, errors.New("--as KEYSPACE is for the tables of one keyspace, --as KEYSPACE.TABLE for one table: name them")
 	}
-	live, err := remote.Get[httpapi.Schema](ctx, r.node, "/v1/schema")
+	p := &planner{request: r, catalog: r.live}
+	p.targets = map[*schema.Table]*target{}
+	for rest := r.tables; len(rest) > 0; {
+		from, count := rest[0].Keyspace, 1
+		for count < len(rest) && rest[count].Keyspace == from {
+			count++
+		}
+		k := keyspacePlanner{p, r.backup.Keyspaces[from], cmp.Or(keyspace, from), name, map[string]error{}}
+		if err := k.plan(rest[:count]); err != nil {
+			return nil, err
+		}
+		rest = rest[count:]
+	}
+	p.createSQLViews()
+	return &p.restorePlan, p.finishTables()
+}
+
+func (p *planner) note(format string, args ...any) {
+	p.notes = append(p.notes, fmt.Sprintf(format, args...))
+}
+
+// add appends a statement to a list, if the cluster will accept it.
+func (p *planner) add(list *[]string, statement string) error {
+	next, err := dryRun(p.catalog, statement)
 	if err != nil {
-		return nil, nil, err
+		return fmt.Errorf("%.60q would fail: %w", statement, err)
 	}
-	comments := map[string]string{}
-	for _, ks := range live.Keyspaces {
-		comments[ks.Name] = ""
-		for _, t := range ks.Tables {
-			comments[ks.Name+"."+t.Name] = t.Comment
-		}
+	p.catalog = next
+	*list = append(*list, statement)
+	return nil
+}
+
+// addOrLeaveOut is add for something that holds no data of its own, and so is no reason to withhold the rows.
+func (p *planner) addOrLeaveOut(list *[]string, what, statement string) {
+	if err := p.add(list, statement); err != nil {
+		p.note("%s is left out: %v.", what, errors.Unwrap(err))
 	}
-	r.targets = map[*schema.Table]*target{}
-	r.files = map[*schema.Table]bool{}
-	var last []string
-	for i, from := range r.tables {
-		to := &target{*from}
-		to.Keyspace, to.Name = cmp.Or(keyspace, from.Keyspace), cmp.Or(name, from.Name)
-		to.Options.Comment, to.Options.GCGraceSeconds = fmt.Sprintf("incomplete: being restored from %s.%s of backup %s", from.Keyspace, from.Name, r.ID), math.MaxInt32
-		r.targets[from] = to
-		if _, exists := comments[to.Keyspace]; i == 0 || from.Keyspace != r.tables[i-1].Keyspace {
-			before = append(before, r.keyspace(*r.state.Catalog.Keyspaces[from.Keyspace], to.Keyspace, exists)...)
-		}
-		if from.Options.Memory {
-			r.notes = append(r.notes, fmt.Sprintf("%s.%s is kept in memory: no backup has its rows.", to.Keyspace, to.Name))
-		}
-		switch comment, exists := comments[to.Keyspace+"."+to.Name]; {
-		case !exists:
-			before = append(before, to.Create(false))
-		case comment == to.Options.Comment:
-		case !r.merge:
-			return nil, nil, fmt.Errorf("%s.%s exists: restore beside it by --as, drop it first, or say --merge, by which its newer writes and deletions stay", to.Keyspace, to.Name)
-		default:
-			if err := to.write(ctx, r.node, to.appendLayout(nil)); err != nil {
-				return nil, nil, err
+}
+
+// finishTables gives the new tables their own comment and grace, as the last statements.
+func (p *planner) finishTables() error {
+	for _, from := range p.tables {
+		if to := p.targets[from]; to.incomplete {
+			statement := fmt.Sprintf("ALTER TABLE %s WITH comment = %s AND gc_grace_seconds = %d",
+				to.quoted(), types.QuoteString(from.Options.Comment), from.Options.GCGraceSeconds)
+			if err := p.add(&p.after, statement); err != nil {
+				return err
 			}
-			continue
 		}
-		r.files[from] = true
-		after = append(after, to.indexes(from)...)
-		last = append(last, fmt.Sprintf("ALTER TABLE %s.%s WITH comment = %s AND gc_grace_seconds = %d",
-			types.QuoteName(to.Keyspace), types.QuoteName(to.Name), types.QuoteString(from.Options.Comment), from.Options.GCGraceSeconds))
 	}
-	return before, append(after, last...), nil
+	return nil
 }
 
 // unlessThere makes a CREATE statement one that may be repeated.
@@ -76,57 +112,219 @@ func unlessThere(what, create string) string {
 	return strings.Replace(create, " "+what+" ", " "+what+" IF NOT EXISTS ", 1)
 }
 
-func (t *target) indexes(from *schema.Table) (statements []string) {
-	for _, index := range from.Indexes {
-		x := *index
-		if t.Name != from.Name { // the name is the keyspace's to give
-			x.Name = t.Name + "_" + strings.TrimPrefix(x.Name, from.Name+"_")
-		}
-		statements = append(statements, unlessThere("INDEX", x.Create(&t.Table)))
-	}
-	for _, view := range from.Views {
-		v := view.Of(&t.Table)
-		if t.Name != from.Name {
-			v.Name = t.Name + "_" + strings.TrimPrefix(v.Name, from.Name+"_")
-		}
-		statements = append(statements, unlessThere("VIEW", v.Create(false)))
-	}
-	return statements
+// keyspacePlanner plans the tables of one keyspace, and its types and functions.
+type keyspacePlanner struct {
+	*planner
+	from    *schema.Keyspace
+	name    string           // in the cluster
+	table   string           // the name that the only table gets; "": its own
+	misfits map[string]error // by name, the user types that the cluster has in a form that doesn't fit
 }
 
-// keyspace gives the statements that make a keyspace, its types and its functions. One that exists keeps its replication.
-func (r *restoring) keyspace(ks schema.Keyspace, name string, exists bool) (statements []string) {
-	if ks.Name = name; !exists {
-		if fit := r.replication(&ks); !maps.Equal(fit, ks.Options) {
-			ks.Options = fit
-			r.notes = append(r.notes, "The replication is fitted to this cluster: "+ks.Create())
+func (k *keyspacePlanner) keyspace() *schema.Keyspace { return k.catalog.Keyspaces[k.name] }
+
+func (k *keyspacePlanner) plan(tables []*schema.Table) error {
+	if err := k.createKeyspace(); err != nil {
+		return err
+	}
+	cuts, early := cuts{}, map[*schema.Table]bool{}
+	for _, from := range tables {
+		if err := k.chooseTarget(from); err != nil {
+			return err
 		}
-		statements = append(statements, ks.Create())
+		early[from] = cuts.require(from)
 	}
-	for _, t := range ks.TypesInOrder() {
-		statements = append(statements, unlessThere("TYPE", ks.CreateType(t)))
+	additions, err := k.createTypes(cuts)
+	if err != nil {
+		return err
 	}
-	for _, kind := range []string{"FUNCTION", "AGGREGATE"} {
-		for _, f := range ks.Functions {
-			if strings.EqualFold(f.Kind(), kind) {
-				statements = append(statements, unlessThere(kind, f.Create(&ks)))
+	for _, from := range tables {
+		if err := k.checkTypes(from); err != nil {
+			return k.refusal(from, err)
+		}
+		if early[from] {
+			if err := k.createTable(from, false); err != nil {
+				return k.refusal(from, err)
 			}
 		}
 	}
-	return statements
-}
-
-// replication asks for no more copies than there are nodes. Where none of the keyspace's datacenters is here, each gets as many as the largest had.
-func (r *restoring) replication(ks *schema.Keyspace) map[string]string {
-	nodes, all := map[string]int{}, 0
-	for _, n := range r.ring.Nodes {
-		if n.Tokens > 0 {
-			nodes[n.DC]++
-			all++
+	for _, statement := range additions {
+		if err := k.add(&k.before, statement); err != nil {
+			return err
 		}
 	}
+	k.createFunctions()
+	for _, from := range tables {
+		if err := k.completeTable(from, early[from]); err != nil {
+			return k.refusal(from, err)
+		}
+	}
+	return nil
+}
+
+func (k *keyspacePlanner) refusal(from *schema.Table, err error) error {
+	if k.live.Keyspaces[k.name] == nil {
+		return fmt.Errorf("%s.%s cannot be restored: %w", from.Keyspace, from.Name, err)
+	}
+	return fmt.Errorf("%s.%s cannot be restored into keyspace %s: %w. Nothing was written. "+
+		"Change the cluster's schema to match, or restore into a new keyspace with --as KEYSPACE", from.Keyspace, from.Name, k.name, err)
+}
+
+// createKeyspace leaves one that exists with its replication.
+func (k *keyspacePlanner) createKeyspace() error {
+	if k.keyspace() != nil {
+		return nil
+	}
+	ks := *k.from
+	ks.Name = k.name
+	if k.nodes != nil {
+		ks.Options = fitReplication(&ks, k.nodes)
+	}
+	if !maps.Equal(ks.Options, k.from.Options) {
+		k.note("The replication is fitted to this cluster: %s", ks.Create())
+	}
+	return k.add(&k.before, ks.Create())
+}
+
+func (k *keyspacePlanner) incompleteComment(from *schema.Table) string {
+	return fmt.Sprintf("incomplete: being restored from %s.%s of backup %s", from.Keyspace, from.Name, k.id)
+}
+
+func (k *keyspacePlanner) chooseTarget(from *schema.Table) error {
+	to := &target{keyspace: k.name, name: cmp.Or(k.table, from.Name)}
+	live := k.keyspace().Tables[to.name]
+	to.existed = live != nil
+	to.incomplete = live == nil || live.Options.Comment == k.incompleteComment(from)
+	if !to.incomplete && !k.merge {
+		return fmt.Errorf("%s exists: restore beside it by --as, drop it first, or say --merge, by which its newer writes and deletions stay", to)
+	}
+	if from.Options.Memory {
+		k.note("%s is kept in memory: no backup has its rows.", to)
+	}
+	k.targets[from] = to
+	return nil
+}
+
+func (k *keyspacePlanner) checkTypes(from *schema.Table) error {
+	for _, c := range from.Columns {
+		if err := k.misfitIn(c.Type); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// inCluster returns a copy of a column with the cluster's user types, so that its mask is printed with their field names.
+func (k *keyspacePlanner) inCluster(c *schema.Column) *schema.Column {
+	copied := *c
+	if t, err := k.keyspace().Type(c.Type.String()); err == nil { // else the statement fails, and says why
+		copied.Type = t
+	}
+	return &copied
+}
+
+// createTable creates the target, unless it is there.
+func (k *keyspacePlanner) createTable(from *schema.Table, withMasks bool) error {
+	to := k.targets[from]
+	if k.keyspace().Tables[to.name] != nil {
+		return nil
+	}
+	t := *from
+	t.Keyspace, t.Name = to.keyspace, to.name
+	t.Options.Comment, t.Options.GCGraceSeconds = k.incompleteComment(from), math.MaxInt32
+	for _, list := range []*[]*schema.Column{&t.PartitionKey, &t.Clustering, &t.Statics, &t.Regulars} {
+		*list = slices.Clone(*list)
+		for i, c := range *list {
+			c = k.inCluster(c)
+			if !withMasks {
+				c.Mask = nil
+			}
+			(*list)[i] = c
+		}
+	}
+	return k.add(&k.before, t.Index().Create(false))
+}
+
+// completeTable plans all of a table that needs its types whole. An early table was created before they were (cuts).
+func (k *keyspacePlanner) completeTable(from *schema.Table, early bool) error {
+	if err := k.createTable(from, true); err != nil {
+		return err
+	}
+	to := k.targets[from]
+	live := k.keyspace().Tables[to.name]
+	columns, err := fitColumns(from, live)
+	if err != nil {
+		return err
+	}
+	to.setLayout(columns)
+	for _, c := range from.Columns {
+		if live.ID == from.ID && counterpart(c, live).ID != c.ID {
+			k.note("Column %s of %s was dropped and added again since the backup, and gets the backup's values.", c.Name, to)
+		}
+		if early && to.incomplete && c.Mask != nil {
+			statement := fmt.Sprintf("ALTER TABLE %s ALTER %s MASKED WITH system.%s(%s)",
+				to.quoted(), types.QuoteName(c.Name), c.Mask.Function, strings.Join(k.inCluster(c).MaskArguments(), ", "))
+			if err := k.add(&k.before, statement); err != nil {
+				return err
+			}
+		}
+	}
+	if !to.incomplete {
+		return nil
+	}
+	if err := k.createIndexes(from, live); err != nil {
+		return err
+	}
+	return k.createViews(from, live)
+}
+
+// derivedName is the name that an index or a view gets. It follows its table's, since it has to be unique in the keyspace.
+func derivedName(name string, from, to *schema.Table) string {
+	if to.Name == from.Name {
+		return name
+	}
+	return to.Name + "_" + strings.TrimPrefix(name, from.Name+"_")
+}
+
+func (k *keyspacePlanner) createIndexes(from, to *schema.Table) error {
+	for _, index := range from.Indexes {
+		x := *index
+		x.Name = derivedName(x.Name, from, to)
+		switch table, other := k.keyspace().Index(x.Name); {
+		case other == nil:
+			k.addOrLeaveOut(&k.after, "Index "+k.name+"."+x.Name, unlessThere("INDEX", x.Create(to)))
+		case other.Create(table) != x.Create(to):
+			return fmt.Errorf("the name of its index %s is taken by an index on %s (%s)", x.Name, table.Name, other.On())
+		}
+	}
+	return nil
+}
+
+func (k *keyspacePlanner) createViews(from, to *schema.Table) error {
+	for _, view := range from.Views {
+		v := view.Of(to)
+		v.Name = derivedName(v.Name, from, to)
+		switch ks := k.keyspace(); {
+		case slices.ContainsFunc(to.Views, func(made *schema.View) bool { return made.Name == v.Name }):
+			// made by the restore that was cut off
+		case ks.View(v.Name) != nil || ks.Tables[v.Name] != nil || ks.SQLViews[v.Name] != "":
+			return fmt.Errorf("the name of its materialized view %s is taken", v.Name)
+		default:
+			k.addOrLeaveOut(&k.after, "Materialized view "+k.name+"."+v.Name, unlessThere("VIEW", v.Create(false)))
+		}
+	}
+	return nil
+}
+
+// fitReplication asks for no more copies than there are nodes. Where none of the keyspace's datacenters is here, each gets
+// as many as the largest had.
+func fitReplication(ks *schema.Keyspace, nodes map[string]int) map[string]string {
 	was := ks.Replication.Datacenters
 	if len(was) == 0 {
+		all := 0
+		for _, count := range nodes {
+			all += count
+		}
 		return map[string]string{"replication_factor": strconv.Itoa(min(ks.Replication.Factor, all))}
 	}
 	same, others := map[string]string{}, map[string]string{}

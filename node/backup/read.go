@@ -92,11 +92,7 @@ func (r *reading) walk(ctx context.Context, p *part, dir string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, e.Close()) }()
-	kinds := map[row.StorageID]storage.TableKind{}
-	for _, t := range r.tables {
-		kinds[t.Storage] = storage.OnDisk
-	}
-	if err := e.SetTables(kinds, r.state.Catalog.Highest); err != nil {
+	if err := r.setTables(e); err != nil {
 		return err
 	}
 	for _, t := range r.tables {
@@ -109,6 +105,15 @@ func (r *reading) walk(ctx context.Context, p *part, dir string) (err error) {
 		}
 	}
 	return nil
+}
+
+// setTables tells a store of the tables that are read.
+func (r *reading) setTables(e *storage.Engine) error {
+	kinds := map[row.StorageID]storage.TableKind{}
+	for _, t := range r.tables {
+		kinds[t.Storage] = storage.OnDisk
+	}
+	return e.SetTables(kinds, r.state.Catalog.Highest)
 }
 
 func (r *reading) scan(ctx context.Context, e *storage.Engine, t *schema.Table, span vnodes.Range) error {

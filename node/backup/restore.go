@@ -9,15 +9,16 @@ import (
 	"hash/maphash"
 	"net/http"
 	"net/url"
-	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node"
 	"github.com/nodedb/nodedb/node/remote"
 	"github.com/nodedb/nodedb/node/snapshot"
 	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 const (
@@ -40,39 +41,105 @@ type restoring struct {
 	roles   bool
 	cluster string // that the backup is expected to be of; "": this one
 
-	ring    node.Status
-	targets map[*schema.Table]*target
-	notes   []string
+	*restorePlan
+	counts map[*schema.Table]RowCounts // nil if the rows could not be counted
 }
 
-func (r *restoring) run(ctx context.Context) (err error) {
-	if r.ring, err = remote.Get[node.Status](ctx, r.node, "/v1/ring"); err != nil {
+func (r *restoring) run(ctx context.Context) error {
+	if err := r.plan(ctx); err != nil {
 		return err
 	}
-	if r.state.Name != cmp.Or(r.cluster, r.ring.Cluster) {
-		return fmt.Errorf("the backup is of cluster %q, and this is %q: if that is meant, say --from-cluster %[1]q", r.state.Name, r.ring.Cluster)
-	}
-	if i := slices.IndexFunc(r.ring.Nodes, func(n node.RingNode) bool { return n.State == "down" || n.State == "removing" }); i >= 0 {
-		return fmt.Errorf("a restore writes to all replicas, and %s is %s", r.ring.Nodes[i].Address, r.ring.Nodes[i].State)
-	}
-	before, after, err := r.plan(ctx)
-	if err != nil {
-		return err
-	}
-	if err = r.execute(ctx, before); err == nil {
-		err = r.writeAll(ctx)
+	counter := newRowCounter(&r.reading)
+	defer counter.close()
+	err := r.execute(ctx, r.before)
+	if err == nil {
+		err = r.writeAll(ctx, counter)
 	}
 	if err == nil && r.roles {
 		err = r.restoreRoles(ctx)
 	}
 	if err == nil {
-		err = r.execute(ctx, after)
+		err = r.execute(ctx, r.after)
 	}
 	if err != nil {
 		return fmt.Errorf("%w\nThe tables are incomplete. Once the cause is gone, the same command with --id %s completes them", err, r.ID)
 	}
-	r.restoreViews(ctx)
+	r.count(ctx, counter)
 	return nil
+}
+
+// plan looks at the cluster and plans the restore, or refuses it. It changes nothing.
+func (r *restoring) plan(ctx context.Context) error {
+	ring, err := remote.Get[node.Status](ctx, r.node, "/v1/ring")
+	if err != nil {
+		return err
+	}
+	if r.state.Name != cmp.Or(r.cluster, ring.Cluster) {
+		return fmt.Errorf("the backup is of cluster %q, and this is %q: if that is meant, say --from-cluster %[1]q", r.state.Name, ring.Cluster)
+	}
+	asked := request{id: r.ID, backup: r.state.Catalog, tables: r.tables, as: r.as, merge: r.merge, nodes: map[string]int{}}
+	for _, n := range ring.Nodes {
+		if n.State == "down" || n.State == "removing" {
+			return fmt.Errorf("a restore writes to all replicas, and %s is %s", n.Address, n.State)
+		}
+		if n.Tokens > 0 {
+			asked.nodes[n.DC]++
+		}
+	}
+	if asked.live, err = liveCatalog(ctx, r.node); err != nil {
+		return err
+	}
+	if r.restorePlan, err = planRestore(asked); err != nil {
+		return err
+	}
+	r.files = map[*schema.Table]bool{}
+	for _, from := range r.tables {
+		to := r.targets[from]
+		r.files[from] = to.incomplete
+		if to.existed { // without a page, the node only sees whether the layout fits
+			if err := to.post(ctx, r.node, "", to.layout, nil); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// liveCatalog returns the cluster's schema.
+func liveCatalog(ctx context.Context, n remote.Node) (*schema.Catalog, error) {
+	stored, err := remote.Get[node.StoredCatalog](ctx, n, "/v1/restore/catalog")
+	if err == nil {
+		return schema.DecodeCatalog(stored.Catalog)
+	}
+	if !lacksRoute(err) {
+		return nil, err
+	}
+	// A node of an older release shows its catalog only in a snapshot.
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	var taken snapshot.Snapshot
+	path := "/v1/snapshots/restore-" + time.Now().UTC().Format(idLayout)
+	if err := n.Call(ctx, http.MethodPost, path+"/take?ttl=1m", nil, &taken); err != nil {
+		return nil, err
+	}
+	_ = n.Call(ctx, http.MethodDelete, path, nil, nil) // else it expires
+	state, err := metalog.DecodeState(taken.State)
+	if err != nil {
+		return nil, err
+	}
+	return state.Catalog, nil
+}
+
+func (r *restoring) count(ctx context.Context, counter *rowCounter) {
+	counts := map[*schema.Table]RowCounts{}
+	for _, from := range r.tables {
+		var err error
+		if counts[from], err = counter.count(ctx, r.node, from, r.targets[from]); err != nil {
+			r.notes = append(r.notes, fmt.Sprintf("All rows were written, but could not be counted, so some may be hidden by newer writes or deletes: %v.", err))
+			return
+		}
+	}
+	r.counts = counts
 }
 
 func (r *restoring) execute(ctx context.Context, statements []string) error {
@@ -85,7 +152,7 @@ func (r *restoring) execute(ctx context.Context, statements []string) error {
 }
 
 // writeAll sends each page once: replicas that agree have the same.
-func (r *restoring) writeAll(ctx context.Context) error {
+func (r *restoring) writeAll(ctx context.Context, counter *rowCounter) error {
 	type digest struct {
 		table *schema.Table
 		page  [2]uint64
@@ -104,35 +171,47 @@ func (r *restoring) writeAll(ctx context.Context) error {
 		if len(written) < maxRemembered {
 			written[d] = true
 		}
-		body := append(r.targets[t].appendLayout((<-bodies)[:0]), page...)
+		body := append(append((<-bodies)[:0], r.targets[t].layout...), page...)
 		writers.Go(func() error {
-			err := r.targets[t].write(ctx, r.node, body)
+			err := r.targets[t].post(ctx, r.node, "", body, nil)
 			if err != nil {
 				body = nil // its request may still read it
 			}
 			bodies <- body
 			return err
 		})
+		counter.add(t, page)
 		return r.meter.pass(ctx, len(page))
 	}
 	err := r.reading.run(ctx)
 	return cmp.Or(writers.Wait(), err)
 }
 
-// target is a table of the backup under the name that it gets.
-type target struct{ schema.Table }
-
-func (t *target) appendLayout(dst []byte) []byte {
-	head, _ := json.Marshal(snapshot.LayoutOf(&t.Table)) // texts and numbers
-	return append(append(dst, head...), '\n')
+// target is the table that takes the rows of a table of the backup.
+type target struct {
+	keyspace, name string
+	existed        bool   // before this run of the command
+	incomplete     bool   // it is made by this restore, in this run or in one that was cut off
+	layout         []byte // the line that each page is sent behind
 }
 
-// write sends the layout and a page; without one it sees whether the table fits.
-func (t *target) write(ctx context.Context, n remote.Node, body []byte) error {
+func (t *target) String() string { return t.keyspace + "." + t.name }
+
+func (t *target) quoted() string { return types.QuoteName(t.keyspace) + "." + types.QuoteName(t.name) }
+
+// setLayout takes the result of fitColumns. The node compares it with the table again, so a change of the schema during
+// the restore ends the restore.
+func (t *target) setLayout(columns []*schema.Column) {
+	line, _ := json.Marshal(snapshot.LayoutOf(&schema.Table{Columns: columns})) // texts and numbers
+	t.layout = append(line, '\n')
+}
+
+// post sends the layout and a page to a route of the table, again while the cluster is busy.
+func (t *target) post(ctx context.Context, n remote.Node, suffix string, body []byte, answer any) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	for try := 0; ; try++ {
-		err := n.Call(ctx, http.MethodPost, "/v1/restore/"+url.PathEscape(t.Keyspace)+"/"+url.PathEscape(t.Name), body, nil)
+		err := n.Call(ctx, http.MethodPost, "/v1/restore/"+url.PathEscape(t.keyspace)+"/"+url.PathEscape(t.name)+suffix, body, answer)
 		if refusal, ok := errors.AsType[*remote.Refusal](err); !ok || refusal.Status != http.StatusServiceUnavailable || try == writeTries-1 {
 			return err
 		}

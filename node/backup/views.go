@@ -1,32 +1,39 @@
 package backup
 
 import (
-	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 )
 
-// restoreViews makes the views of SQL in the restored keyspaces, in as many passes as they read each other. Those that can't be made are told of.
-func (r *restoring) restoreViews(ctx context.Context) {
+// createSQLViews plans the views of SQL in the restored keyspaces, in as many passes as they read each other. Those that
+// can't be made are told of.
+func (p *planner) createSQLViews() {
 	left := map[string]error{} // by statement
-	for _, t := range r.tables {
-		ks := r.state.Catalog.Keyspaces[t.Keyspace]
-		for name := range ks.SQLViews {
-			left[ks.CreateSQLView(name)] = errors.New("its query has the names from before --as")
+	for i, t := range p.tables {
+		if i > 0 && p.tables[i-1].Keyspace == t.Keyspace {
+			continue
+		}
+		ks := p.backup.Keyspaces[t.Keyspace]
+		for _, name := range slices.Sorted(maps.Keys(ks.SQLViews)) {
+			switch live := p.live.SQLView(ks.Name, name); {
+			case p.as != "" || live == "":
+				left[ks.CreateSQLView(name)] = errors.New("its query has the names from before --as")
+			case live != ks.SQLViews[name]:
+				p.note("View %s.%s differs from the backup's, and stays as it is.", ks.Name, name)
+			}
 		}
 	}
-	for again := r.as == ""; again; {
+	for again := p.as == ""; again; {
 		again = false
 		for _, cql := range slices.Sorted(maps.Keys(left)) {
-			if left[cql] = r.node.Execute(ctx, unlessThere("VIEW", cql)); left[cql] == nil {
+			if left[cql] = errors.Unwrap(p.add(&p.after, unlessThere("VIEW", cql))); left[cql] == nil {
 				delete(left, cql)
 				again = true
 			}
 		}
 	}
 	for _, cql := range slices.Sorted(maps.Keys(left)) {
-		r.notes = append(r.notes, fmt.Sprintf("A view is left out (%v): %s", left[cql], cql))
+		p.note("A view is left out (%v): %s", left[cql], cql)
 	}
 }

@@ -38,6 +38,9 @@ func spelled(t *types.Type) string {
 	var b strings.Builder
 	var fields func(*types.Type)
 	fields = func(t *types.Type) {
+		if t.Frozen { // so are its fields, which ALTER TYPE doesn't record until the catalog is decoded again
+			t = t.Freeze()
+		}
 		for i, name := range t.Fields {
 			fmt.Fprintf(&b, " {%s %s}", name, t.Elems[i])
 		}

@@ -1,0 +1,47 @@
+package backup
+
+import (
+	"encoding/binary"
+	"fmt"
+	"strings"
+
+	"github.com/nodedb/nodedb/query/cql"
+	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/query/virtual"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// dryRun returns the catalog that a schema statement leads to. It uses the parser, the planner and the Apply that a node uses.
+func dryRun(catalog *schema.Catalog, statement string) (*schema.Catalog, error) {
+	planned, err := prepare(catalog, statement)
+	if err != nil {
+		return nil, err
+	}
+	change, ok := planned.Body.(*plan.Change)
+	if !ok {
+		return nil, fmt.Errorf("%s does not change the schema", planned.Kind)
+	}
+	if change.AssignID {
+		binary.BigEndian.PutUint64(change.ID[8:], catalog.Epoch+1) // unlike any UUID that a node gives
+	}
+	next, _, err := catalog.Apply(&change.Change, catalog.Epoch+1)
+	return next, err
+}
+
+func prepare(catalog *schema.Catalog, statement string) (*plan.Plan, error) {
+	names := &plan.Schema{Catalog: catalog, System: virtual.Keyspaces()}
+	if strings.HasPrefix(statement, "CREATE VIEW ") {
+		parsed, bad := syntax.Parse(statement)
+		if bad != nil {
+			return nil, bad
+		}
+		return sql.Prepare(statement, parsed, names, "", nil)
+	}
+	parsed, err := cql.Parse(statement)
+	if err != nil {
+		return nil, err
+	}
+	return plan.Prepare(parsed, names, "")
+}

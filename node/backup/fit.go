@@ -1,0 +1,133 @@
+package backup
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// Rows store key columns and the fields of user types by position, and other columns by ID. This file decides whether the
+// bytes of a backup mean the same in the cluster's schema as they did in the backup's.
+//
+// A name at a position can differ for two reasons: it was renamed, and the bytes fit; or the table or type was dropped and
+// created differently, and they don't. A table's ID tells the two apart. A type has no ID, but it cannot be dropped while a
+// column uses it, so a column that has lasted since the backup proves that its types have. Without proof, names must match.
+
+// userTypes returns the user types in a type, at any depth.
+func userTypes(t *types.Type) (list []*types.Type) {
+	if t.Kind == types.UDT {
+		list = append(list, t)
+	}
+	for _, inner := range t.Elems {
+		list = append(list, userTypes(inner)...)
+	}
+	return list
+}
+
+// counterpart returns the column of table to that takes the values of column c of another table, or nil.
+func counterpart(c *schema.Column, to *schema.Table) *schema.Column {
+	for _, other := range to.Columns {
+		if other.Kind == c.Kind && other.Position == c.Position && (c.Kind < schema.Static || other.Name == c.Name) {
+			return other
+		}
+	}
+	return nil
+}
+
+// lastingTypes returns the names of the user types that provably are the same in a backup's keyspace and in the cluster's.
+func lastingTypes(backup, live *schema.Keyspace) map[string]bool {
+	byID := map[[16]byte]*schema.Table{}
+	for _, t := range live.Tables {
+		byID[t.ID] = t
+	}
+	lasting := map[string]bool{}
+	for _, from := range backup.Tables {
+		to := byID[from.ID]
+		if to == nil {
+			continue
+		}
+		for _, c := range from.Columns {
+			if now := counterpart(c, to); now != nil && now.ID == c.ID && now.Type.String() == c.Type.String() {
+				for _, t := range userTypes(c.Type) {
+					lasting[t.Name] = true
+				}
+			}
+		}
+	}
+	return lasting
+}
+
+// fitType says why values of a backup's user type are not values of the cluster's, or returns nil. The cluster's may have
+// more fields, which read as null. The types nested in them are compared by name only.
+func fitType(backup, live *types.Type, lasting bool) error {
+	fits := len(live.Fields) >= len(backup.Fields)
+	for i := 0; fits && i < len(backup.Fields); i++ {
+		fits = live.Elems[i].String() == backup.Elems[i].String() && (lasting || live.Fields[i] == backup.Fields[i])
+	}
+	if fits && !fault.Planted("backup/altered-type-refused") || fieldsOf(live) == fieldsOf(backup) {
+		return nil
+	}
+	return fmt.Errorf("type %s.%s is (%s) in the cluster and (%s) in the backup", live.Keyspace, live.Name, fieldsOf(live), fieldsOf(backup))
+}
+
+func fieldsOf(t *types.Type) string {
+	var list []string
+	for i, name := range t.Fields {
+		list = append(list, types.QuoteName(name)+" "+t.Elems[i].String())
+	}
+	return strings.Join(list, ", ")
+}
+
+// fitColumns returns the columns of table to that take the rows of the backup's table, with the IDs that they have in the
+// backup; or why the rows don't fit. The user types are known to fit (fitType).
+func fitColumns(from, to *schema.Table) (columns []*schema.Column, err error) {
+	if !sameKey(from, to) {
+		return nil, fmt.Errorf("the key of %s.%s is %s, that of the backup %s", to.Keyspace, to.Name, keyOf(to), keyOf(from))
+	}
+	for _, c := range from.Columns {
+		other := counterpart(c, to)
+		if other == nil || other.Type.String() != c.Type.String() {
+			return nil, fmt.Errorf("%s.%s lacks the backup's column %s", to.Keyspace, to.Name, definition(c))
+		}
+		// The bytes of a partition key decide its token, and they have an entry for each field, even a null one.
+		if c.Kind == schema.PartitionKey {
+			was := userTypes(c.Type)
+			for i, now := range userTypes(other.Type) {
+				if len(now.Fields) != len(was[i].Fields) {
+					return nil, fmt.Errorf("type %s.%s has more fields than in the backup, and is in the partition key", to.Keyspace, now.Name)
+				}
+			}
+		}
+		renumbered := *other
+		renumbered.ID = c.ID
+		columns = append(columns, &renumbered)
+	}
+	return columns, nil
+}
+
+func sameKey(from, to *schema.Table) bool {
+	same := func(a, b *schema.Column) bool {
+		return a.Type.String() == b.Type.String() && a.Desc == b.Desc && (a.Name == b.Name || from.ID == to.ID)
+	}
+	return slices.EqualFunc(from.PartitionKey, to.PartitionKey, same) && slices.EqualFunc(from.Clustering, to.Clustering, same)
+}
+
+func keyOf(t *schema.Table) string {
+	var list []string
+	for _, c := range slices.Concat(t.PartitionKey, t.Clustering) {
+		list = append(list, definition(c))
+	}
+	return strings.Join(list, ", ")
+}
+
+func definition(c *schema.Column) string {
+	text := fmt.Sprintf("%s %s (%s)", types.QuoteName(c.Name), c.Type, c.Kind)
+	if c.Desc {
+		text += " DESC"
+	}
+	return text
+}

@@ -1,0 +1,287 @@
+package backup
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/node/remote"
+	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/account"
+	"github.com/nodedb/nodedb/query/flow"
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// cluster is one node in this process, and the commands that an operator runs against it.
+type cluster struct {
+	*testing.T
+	node *node.Node
+}
+
+func startCluster(t *testing.T) *cluster {
+	c := config.Default()
+	c.Listen, c.Data = fmt.Sprintf("127.0.53.%d", 101+os.Getpid()%150), "data"
+	c.Join = []string{c.Listen}
+	must(t, c.Set("num_tokens", "4"))
+	n, err := node.Start(t.Context(), node.Options{
+		Config:   c,
+		FS:       disk.Crashable(),
+		Logger:   slog.New(slog.DiscardHandler),
+		Progress: func(string) {},
+		Fatal:    func(err error) { t.Error(err) },
+	})
+	must(t, err)
+	t.Cleanup(func() { _ = n.Close(context.Background()) })
+	return &cluster{t, n}
+}
+
+func (c *cluster) catalog() *schema.Catalog { return c.node.MetadataState().Catalog }
+
+func (c *cluster) query(text string) (*query.Result, error) {
+	params := query.Params{Level: consistency.Quorum, PageSize: 5000, Timestamp: query.NoTimestamp}
+	return c.node.Engine().Query(c.Context(), &query.Session{Internal: true}, text, &params)
+}
+
+func (c *cluster) exec(statements ...string) {
+	c.Helper()
+	for _, text := range statements {
+		if _, err := c.query(text); err != nil {
+			c.Fatalf("%s: %v", text, err)
+		}
+	}
+}
+
+func (c *cluster) command(args ...string) (s Summary, err error) {
+	var out bytes.Buffer
+	program := remote.Program{Me: &account.Me{}, Interruptible: func() (context.Context, context.CancelFunc) { return context.WithCancel(c.Context()) }}
+	app := cli.App{Commands: Commands(program), Writer: &out, Metadata: map[string]any{remote.SharedProcess: true}, ExitErrHandler: func(*cli.Context, error) {}}
+	flags := []string{args[0], "--json", "--host", c.node.Config.Listen}
+	if args[0] == "verify" {
+		flags = []string{"backup", "verify", "--json"}
+	}
+	if err := app.Run(slices.Concat([]string{"nodedb"}, flags, args[1:])); err != nil {
+		return s, err
+	}
+	return s, json.Unmarshal(out.Bytes(), &s)
+}
+
+func (c *cluster) mustCommand(args ...string) Summary {
+	c.Helper()
+	s, err := c.command(args...)
+	must(c.T, err)
+	return s
+}
+
+// values lists all values of a table that are not null, each behind the names of its column and fields.
+func (c *cluster) values(table string) (list []string) {
+	c.Helper()
+	result, err := c.query("SELECT JSON * FROM " + table)
+	must(c.T, err)
+	var walk func(path string, value any)
+	walk = func(path string, value any) {
+		switch value := value.(type) {
+		case nil:
+		case map[string]any:
+			for name, inner := range value {
+				walk(path+" "+name, inner)
+			}
+		case []any:
+			for _, inner := range value {
+				walk(path, inner)
+			}
+		default:
+			list = append(list, fmt.Sprintf("%s =%q", path, fmt.Sprint(value)))
+		}
+	}
+	texts := flow.Decode(result.Rows, result.RowCount, []*types.Type{types.VarcharType})[0]
+	for i := range result.RowCount {
+		var value any
+		must(c.T, json.Unmarshal([]byte(texts.Text(i)), &value))
+		walk("", value)
+	}
+	slices.Sort(list)
+	return list
+}
+
+// change runs some steps of a history, and returns the statements that succeeded.
+func (c *cluster) change(h *history, steps int, withRows bool) (done []string) {
+	for range steps {
+		statements := h.next(c.catalog())
+		for _, statement := range statements {
+			if _, err := c.query(statement); err == nil {
+				done = append(done, statement)
+				c.Log(statement)
+			}
+		}
+		for _, t := range tablesOf(c.catalog().Keyspaces[h.keyspace]) {
+			if withRows && h.IntN(4) == 0 {
+				c.exec(h.insert(t))
+			}
+		}
+	}
+	return done
+}
+
+// renamed applies the renames of a script to the values of a table, as long as their table or type lasted.
+func renamed(values []string, table string, script []string) (list []string) {
+	for _, value := range values {
+		path, text, _ := strings.Cut(value, " =")
+		names := strings.Fields(path)
+		for _, statement := range script {
+			subject, pairs, _ := strings.Cut(strings.TrimPrefix(statement, "ALTER "), " RENAME ")
+			dropped := slices.Contains(script, "DROP "+subject)
+			if pairs == "" || dropped || strings.HasPrefix(subject, "TABLE") && subject != "TABLE "+table {
+				continue
+			}
+			old := slices.Clone(names)
+			for pair := range strings.SplitSeq(pairs, " AND ") {
+				from, to, _ := strings.Cut(pair, " TO ")
+				for i := range old {
+					if old[i] == from {
+						names[i] = to
+					}
+				}
+			}
+		}
+		list = append(list, " "+strings.Join(names, " ")+" ="+text)
+	}
+	slices.Sort(list)
+	return list
+}
+
+// Whatever the schema goes through before and after a backup, the backup verifies, and a restore into the same keyspace gives
+// each value back under its column's and field's names, or is refused without a change. Then a new keyspace takes it.
+func TestRestoreAfterAnySchemaHistory(t *testing.T) {
+	n := startCluster(t).node
+	for seed := range 30 * *histories {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			c, h := &cluster{t, n}, &history{Rand: rand.New(rand.NewPCG(seed, 1)), keyspace: "ks"}
+			defer c.exec("DROP KEYSPACE IF EXISTS ks", "DROP KEYSPACE IF EXISTS other")
+			begin := append(h.begin(), "CREATE TABLE ks.steady (k int PRIMARY KEY)")
+			t.Log(strings.Join(begin, "\n"))
+			c.exec(begin...)
+			c.change(h, 20, true)
+			from := c.catalog().Keyspaces["ks"].Tables["t"]
+			if from == nil {
+				return
+			}
+			c.exec(h.insert(from))
+			want, place := c.values("ks.t"), t.TempDir()
+			c.mustCommand("backup", place)
+			c.mustCommand("verify", place)
+			t.Log("the backup is taken")
+			c.exec("TRUNCATE ks.t")
+			script := c.change(h, 1+h.IntN(12), false)
+
+			epoch, into := c.catalog().Epoch, h.pick("ks.t", "ks.t", "ks.copy")
+			s, err := c.command("restore", "--merge", "--as", into, place, "ks.t")
+			switch {
+			case err == nil && into == "ks.t":
+				want = renamed(want, into, script)
+			case err == nil:
+				want = renamed(want, "", script)
+			case !mayRefuse(script, into, err) || !strings.Contains(err.Error(), "Nothing was written") || c.catalog().Epoch != epoch:
+				t.Fatal(err)
+			default:
+				t.Log("refused:", err)
+				s, into = c.mustCommand("restore", "--as", "other", place), "other.t"
+			}
+			if got := c.values(into); !slices.Equal(got, want) {
+				t.Errorf("%s has\n%q\nwant\n%q", into, got, want)
+			}
+			if s.RowCounts == nil || s.Written == 0 || s.Hidden != 0 {
+				t.Errorf("counted %+v: %q", s.RowCounts, s.Notes)
+			}
+		})
+	}
+}
+
+// mayRefuse reports whether a restore has a reason to be refused: a table or column was dropped, or a new table is needed
+// and ALTER TYPE has made the type one that no new table can have.
+func mayRefuse(script []string, into string, err error) bool {
+	if into != "ks.t" && regexp.MustCompile("duration type is not supported|nested non-frozen").MatchString(err.Error()) {
+		return true
+	}
+	return slices.ContainsFunc(script, regexp.MustCompile(`^DROP TABLE|^ALTER TABLE \S+ DROP`).MatchString)
+}
+
+func TestRestoreCountsHiddenRows(t *testing.T) {
+	c, place := startCluster(t), t.TempDir()
+	long := strings.Repeat("v", 100)
+	c.exec("CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
+		"CREATE TABLE ks.t (p int, c text, s int STATIC, v text, w int, m set<int>, PRIMARY KEY (p, c))",
+		"CREATE TABLE ks.n (p int PRIMARY KEY, n counter)")
+	for p := range 40 {
+		c.exec(fmt.Sprintf("UPDATE ks.n SET n = n + 1 WHERE p = %d", p), fmt.Sprintf("INSERT INTO ks.t (p, c, v, m) VALUES (%d, 'a', '%s', {1})", p, long))
+	}
+	wide := strings.Repeat("c", 2000) // partition 100 takes several pages
+	for i := range 400 {
+		c.exec(fmt.Sprintf("INSERT INTO ks.t (p, c, s) VALUES (100, '%03d%s', 1)", i, wide))
+	}
+	c.exec("DELETE FROM ks.t WHERE p = 39")
+	c.mustCommand("backup", place)
+
+	c.exec("DELETE FROM ks.t WHERE p = 1", "DELETE m[1] FROM ks.t WHERE p = 2 AND c = 'a'",
+		"UPDATE ks.t SET v = '"+long+"!' WHERE p = 3 AND c = 'a'", "UPDATE ks.t SET s = 2 WHERE p = 100",
+		"DELETE FROM ks.t WHERE p = 100 AND c > '100' AND c < '300'", "DELETE FROM ks.n WHERE p = 1",
+		// These hide nothing.
+		"UPDATE ks.t SET v = '"+long+"', w = 1, m = m + {0} WHERE p = 4 AND c = 'a'", "UPDATE ks.n SET n = n + 1 WHERE p = 2")
+	for i := range 300 {
+		c.exec(fmt.Sprintf("INSERT INTO ks.t (p, c) VALUES (%d, 'new%d')", i%3*50, i), fmt.Sprintf("UPDATE ks.n SET n = n + 1 WHERE p = %d", 100+i))
+	}
+	s := c.mustCommand("restore", "--merge", place)
+	if s.Counts["ks.t"] != (RowCounts{440, 204}) || s.Counts["ks.n"] != (RowCounts{40, 1}) || *s.RowCounts != (RowCounts{480, 205}) {
+		t.Fatalf("counted %+v: %q", s.Counts, s.Notes)
+	}
+	if advice := "nodedb restore " + place + " ks.t --id " + s.ID + " --as ks.t_restored"; !strings.HasSuffix(s.Notes[1], advice) {
+		t.Errorf("the notes are %q", s.Notes)
+	}
+	if s := c.mustCommand("restore", "--as", "ks.t_restored", place, "ks.t"); *s.RowCounts != (RowCounts{440, 0}) || s.Notes != nil {
+		t.Errorf("beside the table: %+v: %q", s.RowCounts, s.Notes)
+	}
+}
+
+// A row counts once however many replicas have it, and not at all if one of them knows that it was deleted.
+func TestRowsOfReplicasAreMergedBeforeTheyCount(t *testing.T) {
+	c, place := startCluster(t), t.TempDir()
+	c.exec("CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
+		"CREATE TABLE ks.t (p int, c int, PRIMARY KEY (p, c))",
+		"INSERT INTO ks.t (p, c) VALUES (1, 1)", "INSERT INTO ks.t (p, c) VALUES (2, 1)")
+	behind := c.mustCommand("backup", place).ID
+	c.exec("DELETE FROM ks.t WHERE p = 1", "INSERT INTO ks.t (p, c) VALUES (2, 2)")
+	c.mustCommand("backup", place)
+
+	r := reading{store: folder(place), meter: &meter{}, tables: tablesOf(c.catalog().Keyspaces["ks"])}
+	var err error
+	r.manifest, err = choose(t.Context(), r.store, "")
+	must(t, err)
+	other, err := load(t.Context(), r.store, behind)
+	must(t, err)
+	r.Nodes = append(r.Nodes, other.Nodes...)
+	counter := newRowCounter(&r)
+	defer counter.close()
+	r.each = func(t *schema.Table, page []byte) error {
+		counter.add(t, page)
+		return row.CheckPage(page)
+	}
+	must(t, r.run(t.Context()))
+	if counts, err := counter.count(t.Context(), remote.Node{}, r.tables[0], &target{}); err != nil || counts.Written != 2 {
+		t.Errorf("counted %+v, %v", counts, err)
+	}
+}
