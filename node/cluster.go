@@ -128,43 +128,40 @@ func (c *cluster) ReadNow(r *coordinator.ReadRequest, buf []byte) (page []byte, 
 // ChangeSchema has a change decided; it returns when it is applied here and the live nodes have applied it, or agreementTimeout later. The warning names
 // the nodes that have not.
 func (c *cluster) ChangeSchema(ctx context.Context, ch *schema.Change) (target schema.Target, warning string, err error) {
-	e := &metalog.Entry{Kind: metalog.EntrySchema, Change: ch.Append(nil)}
-	if move, ok := c.replicate(ctx, ch); ok {
-		if err := c.fits(ch); err != nil {
-			return schema.Target{}, "", err
-		}
-		e = move
-	} else if err := c.known(ctx, c.log.State(), ch, e.Version()); err != nil {
-		return schema.Target{}, "", err
-	}
-	st, target, err := c.log.Propose(ctx, e)
+	st, target, err := c.proposeSchema(ctx, ch)
 	if err != nil {
 		return schema.Target{}, "", err
 	}
 	wait, cancel := context.WithTimeout(ctx, agreementTimeout)
 	defer cancel()
-	slow, down := c.agree(wait, st, 1)
+	slow, down := c.agree(wait, st)
 	return target, disagreement(ch.Op, slow, down), nil
 }
 
-// known refuses the first index or role while the release of a live member doesn't know such entries: it would stop. Who drops one finds it, or there is nothing
-// to decide.
-func (c *cluster) known(ctx context.Context, st *metalog.State, ch *schema.Change, version byte) error {
-	what, is := map[schema.Op]string{schema.CreateIndex: "Indexes", schema.CreateRole: "Roles", schema.CreateSQLView: "Views"}[ch.Op]
-	if !is {
-		return nil
+// proposeSchema has a schema change decided. A change of replication begins a move of ranges.
+func (c *cluster) proposeSchema(ctx context.Context, ch *schema.Change) (*metalog.State, schema.Target, error) {
+	inPlace := &metalog.Entry{Kind: metalog.EntrySchema, Change: ch.Append(nil)}
+	if ch.Op != schema.AlterKeyspace {
+		return c.log.Propose(ctx, inPlace)
 	}
-	ctx, cancel := context.WithTimeout(ctx, agreementTimeout)
-	defer cancel()
-	if older, _ := c.agree(ctx, st, version); len(older) > 0 {
-		return &schema.Error{Kind: schema.ErrInvalid, Msg: what + " need all nodes to run a release that has them; these run an older one, or did not answer: " + namesOf(older)}
+	if err := c.fits(ch); err != nil {
+		return nil, schema.Target{}, err
 	}
-	return nil
+	st, target, err := c.log.Propose(ctx, &metalog.Entry{Kind: metalog.EntryMove, Change: inPlace.Change})
+	if !errors.Is(err, metalog.ErrOlderMember) {
+		return st, target, err
+	}
+	// Older members accept a change under which every range keeps its replicas. For any other they have to upgrade.
+	st, target, inPlaceErr := c.log.Propose(ctx, inPlace)
+	if errors.Is(inPlaceErr, schema.ErrInvalid) {
+		return nil, schema.Target{}, err
+	}
+	return st, target, inPlaceErr
 }
 
-// agree waits until the live members have applied a state's epoch. It gives the addresses of those that have not, or don't know entries of a version, and of those
-// that are not asked because they are believed down.
-func (c *cluster) agree(ctx context.Context, st *metalog.State, version byte) (slow, down []string) {
+// agree waits until the live members have applied a state's epoch. It gives the addresses of those that have not, and of those that are not asked because they are
+// believed down.
+func (c *cluster) agree(ctx context.Context, st *metalog.State) (slow, down []string) {
 	var all sync.WaitGroup
 	failed := make([]bool, len(st.Members))
 	for i := range st.Members {
@@ -175,8 +172,8 @@ func (c *cluster) agree(ctx context.Context, st *metalog.State, version byte) (s
 			down = append(down, n.Address)
 		default:
 			all.Add(1)
-			c.askApplied(ctx, n, st.Epoch, func(entries byte, err error) {
-				failed[i] = err != nil || entries < version
+			c.askApplied(ctx, n, st.Epoch, func(err error) {
+				failed[i] = err != nil
 				all.Done()
 			})
 		}

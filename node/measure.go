@@ -1,6 +1,10 @@
 package node
 
-import "sync/atomic"
+import (
+	"sync/atomic"
+
+	"github.com/nodedb/nodedb/gossip/rpc"
+)
 
 // cassandraRelease is the version drivers see in system.local: it decides what else they ask for. It is the release that cqlsh 6.2 was made for, so
 // that it doesn't warn; the language is that of all of 5.0.
@@ -45,6 +49,10 @@ func (n *Node) measure() {
 	n.metrics.GaugeFunc("nodedb_clock_distrust", "1 while writes are refused because this node's clock differs from the others'.", func() float64 {
 		return oneIf(n.clock.Trusted() != nil)
 	})
+	n.metrics.GaugeFunc("nodedb_cluster_version", "Protocol version that all members understand; 0 until all have reached version 10.", func() float64 {
+		return float64(n.clusterVersion())
+	})
+	n.metrics.GaugeFunc("nodedb_protocol_version", "Protocol version of this node's release.", func() float64 { return rpc.Version })
 	n.metrics.GaugeFunc("nodedb_metadata_epoch", "Newest metadata entry applied here.", func() float64 { return float64(n.cluster.View().Epoch) })
 }
 

@@ -15,7 +15,6 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/metrics"
-	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 const (
@@ -152,9 +151,6 @@ func (n *Node) advance(ctx context.Context, st *metalog.State, m *metalog.Member
 
 // join begins this node's own move into the ring.
 func (n *Node) join(ctx context.Context, st *metalog.State, m *metalog.Member) error {
-	if err := n.newEnough(ctx, st); err != nil {
-		return err
-	}
 	steps, err := n.replacing(st, m)
 	if err != nil {
 		return err
@@ -176,16 +172,6 @@ func (n *Node) join(ctx context.Context, st *metalog.State, m *metalog.Member) e
 	}
 	_, _, err = n.log.Propose(ctx, &metalog.Entry{Kind: metalog.EntryMove, Steps: steps})
 	return err
-}
-
-// newEnough refuses to begin a move while a live member runs a release that doesn't know the entries: it would stop.
-func (n *Node) newEnough(ctx context.Context, st *metalog.State) error {
-	ctx, cancel := context.WithTimeout(ctx, appliedTimeout)
-	defer cancel()
-	if older, _ := n.cluster.agree(ctx, st, metalog.MoveVersion); len(older) > 0 {
-		return fmt.Errorf("ranges move once all nodes run this release and answer; these don't: %s", namesOf(older))
-	}
-	return nil
 }
 
 // rank is how many live members come before this one: what any of them can do, the first does.
@@ -339,7 +325,7 @@ func (n *Node) Decommission(ctx context.Context, id vnodes.HostID, back bool) er
 		if err := roomWithout(st, m); err != nil && len(m.Tokens) > 0 {
 			return err
 		}
-		if err := errors.Join(n.newEnough(ctx, st), n.fitsDisks(st, step)); err != nil {
+		if err := n.fitsDisks(st, step); err != nil {
 			return err
 		}
 	}
@@ -398,9 +384,6 @@ func (n *Node) Remove(ctx context.Context, id vnodes.HostID) error {
 	case n.cluster.Alive(id):
 		return fmt.Errorf("%w: %s is up: it has to leave first, so that its data moves; see nodedb decommission", metalog.ErrInvalid, m.Address)
 	}
-	if err := n.newEnough(ctx, st); err != nil {
-		return err
-	}
 	step := metalog.Step{Host: id, From: m.State, To: vnodes.StateRemoving}
 	if err := n.fitsDisks(st, step); err != nil {
 		return err
@@ -425,17 +408,4 @@ func (n *Node) replacing(st *metalog.State, m *metalog.Member) ([]metalog.Step, 
 		return nil, nil
 	}
 	return []metalog.Step{{Host: id, From: old.State, To: vnodes.StateRemoving}}, nil
-}
-
-// replicate has a keyspace's replication changed, and its replicas moved to where that puts them. ok is false where a live member doesn't know such an entry.
-func (c *cluster) replicate(ctx context.Context, ch *schema.Change) (e *metalog.Entry, ok bool) {
-	if ch.Op != schema.AlterKeyspace {
-		return nil, false
-	}
-	ctx, cancel := context.WithTimeout(ctx, agreementTimeout)
-	defer cancel()
-	if older, _ := c.agree(ctx, c.log.State(), metalog.MoveVersion); len(older) > 0 {
-		return nil, false
-	}
-	return &metalog.Entry{Kind: metalog.EntryMove, Change: ch.Append(nil)}, true
 }

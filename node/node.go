@@ -115,6 +115,7 @@ type Node struct {
 	told        atomic.Bool   // to join, though it waits by its settings, or was called off
 
 	published *metalog.State // the newest; under applying
+	version   atomic.Uint32  // published.Version
 	snapshots *snapshot.Shelf
 	started   time.Time
 	activity  activity.Board
@@ -273,6 +274,7 @@ func (n *Node) openTransport() error {
 	if err != nil {
 		return busy("storage_port", err)
 	}
+	n.transport = gatedTransport{n.transport, n.clusterVersion}
 	n.cluster = &cluster{
 		self: id, name: n.Config.ClusterName, release: cassandraRelease, transport: n.transport, clock: n.clock, store: n.engine,
 		storagePort: n.Config.StoragePort, nativePort: n.Config.NativeTransportPort, fits: n.replicasFit,
@@ -367,6 +369,7 @@ func (n *Node) applied(st *metalog.State, target schema.Target) {
 	}
 	n.autoSnapshot(st)
 	n.published = st
+	n.version.Store(uint32(st.Version))
 	tables, indexes := map[row.StorageID]storage.TableKind{}, []storage.Index(nil)
 	for _, ks := range st.Catalog.Keyspaces {
 		for _, t := range ks.Tables {

@@ -82,9 +82,6 @@ func (n *Node) resettle(ctx context.Context, st *metalog.State, m *metalog.Membe
 			return err
 		}
 	}
-	if err := n.newEnough(ctx, st); err != nil {
-		return err
-	}
 	step := metalog.Step{Host: m.ID, From: m.State, To: m.State, Place: place}
 	if err := n.fitsDisks(st, step); err != nil {
 		return err

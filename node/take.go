@@ -166,7 +166,7 @@ func (n *Node) whoApplied(ctx context.Context, st *metalog.State) (applied map[v
 			n.cluster.admission.WhenDrained(st.RingEpoch, func() { answers <- answer{m.ID, nil} })
 			continue
 		}
-		n.cluster.askApplied(ctx, m, st.RingEpoch, func(_ byte, err error) { answers <- answer{m.ID, err} })
+		n.cluster.askApplied(ctx, m, st.RingEpoch, func(err error) { answers <- answer{m.ID, err} })
 	}
 	applied = map[vnodes.HostID]bool{}
 	for range asked {

@@ -20,21 +20,15 @@ import (
 // appliedTimeout bounds one question whether an epoch is applied; who asks asks again.
 const appliedTimeout = 5 * time.Second
 
-// askApplied asks a node to say when it has applied an epoch and ended its requests of older rings. entries is the version of metadata entries that it knows.
-func (c *cluster) askApplied(ctx context.Context, n *vnodes.Node, epoch uint64, done func(entries byte, err error)) {
+// askApplied asks a node to say when it has applied an epoch and ended its requests of older rings.
+func (c *cluster) askApplied(ctx context.Context, n *vnodes.Node, epoch uint64, done func(error)) {
 	timeout := appliedTimeout
 	if d, ok := ctx.Deadline(); ok {
 		timeout = min(timeout, time.Until(d))
 	}
 	c.transport.Send(&rpc.Call{
 		To: c.Peer(n), Verb: rpc.VerbApplied, Body: binary.BigEndian.AppendUint64(nil, epoch), Timeout: timeout,
-		Done: func(body []byte, err error) {
-			entries := byte(1) // what says nothing knows these
-			if len(body) > 0 {
-				entries = body[0]
-			}
-			done(entries, err)
-		},
+		Done: func(_ []byte, err error) { done(err) },
 	})
 }
 

@@ -41,6 +41,9 @@ func Apply(s *State, e *Entry) (next *State, target schema.Target, err error) {
 		next = &unchanged
 	}
 	next.Epoch = s.Epoch + 1
+	if v := e.Version(); v >= firstClusterVersion { // only a member that understands v gets past this entry
+		next.Version = max(next.Version, v)
+	}
 	next.recent = remember(s.recent, proposal{e.ID, ok})
 	return next, target, err
 }
@@ -61,7 +64,7 @@ func found(e *Entry) (*State, error) {
 	}
 	s := &State{
 		Epoch: 1, RingEpoch: 1, ClusterID: e.Found.ClusterID, Name: e.Found.Name, Catalog: schema.Empty(),
-		recent: []proposal{{e.ID, true}},
+		Version: e.Upgrade, recent: []proposal{{e.ID, true}},
 	}
 	for _, n := range e.Found.Nodes {
 		n.State = vnodes.StateNormal
@@ -101,6 +104,8 @@ func change(s *State, e *Entry) (next *State, target schema.Target, err error) {
 		next, err = settle(s, e.Ring)
 	case EntryHorizons:
 		next, err = raise(s, e)
+	case EntryUpgrade:
+		next = new(*s) // Apply raises the version
 	}
 	return next, target, err
 }

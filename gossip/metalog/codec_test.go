@@ -152,7 +152,7 @@ func TestDecodersRefuse(t *testing.T) {
 			t.Errorf("%s of the next version: %v", name, err)
 		}
 	}
-	kind := (&Entry{Kind: EntryHorizons + 1}).Append(nil)
+	kind := (&Entry{Kind: EntryKind(len(kindNames))}).Append(nil)
 	if _, err := DecodeEntry(kind); !errors.Is(err, ErrUnknown) {
 		t.Errorf("a new kind: %v", err)
 	}

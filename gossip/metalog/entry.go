@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 )
 
@@ -32,9 +33,11 @@ const (
 	EntrySettle
 	// EntryHorizons raises the horizons of tables, below which tombstones are purged, at the ring of epoch Ring.
 	EntryHorizons
+	// EntryUpgrade raises the cluster version to Upgrade (version.go).
+	EntryUpgrade
 )
 
-var kindNames = [...]string{"", "found", "add member", "set state", "remove member", "voters", "schema", "address", "move", "settle", "horizons"}
+var kindNames = [...]string{"", "found", "add member", "set state", "remove member", "voters", "schema", "address", "move", "settle", "horizons", "upgrade"}
 
 // String is the kind's name in logs.
 func (k EntryKind) String() string {
@@ -57,6 +60,8 @@ type Entry struct {
 	Steps  []Step  // Move
 	Ring   uint64  // Settle, Horizons
 	Raises []Raise // Horizons
+	// Upgrade is the cluster version that an EntryUpgrade or an EntryFound sets. Older seed nodes found with 0.
+	Upgrade byte
 }
 
 // Step is a member's in a move. Tokens are those that a joining member gets; Propose chooses them if there are none.
@@ -78,7 +83,7 @@ type Founding struct {
 // EntryVersion is the newest version of an entry, its first byte: who knows an older one stops at it, rather than take it otherwise than the others do.
 //
 //	offset  bytes  what
-//	     0      1  version: 2 of a "set state" from joining to normal, 3 of a schema change about indexes, 4 of "move", "settle" and an "add member" that replaces one, 5 of a schema change about roles, 6 of "horizons", 7 of a schema change with schema.More, 8 of an index of words or a view of SQL, 9 of the options replicated and column_blocks, else 1
+//	     0      1  version: 2 of a "set state" from joining to normal, 3 of a schema change about indexes, 4 of "move", "settle" and an "add member" that replaces one, 5 of a schema change about roles, 6 of "horizons", 7 of a schema change with schema.More, 8 of an index of words or a view of SQL, 9 of the options replicated and column_blocks, 10 of later kinds and schema changes, the cluster version of "found" and "upgrade", else 1
 //	     1      1  kind
 //	     2     16  proposal id
 //	    18         by kind:
@@ -92,19 +97,21 @@ type Founding struct {
 //	               move           count of steps, for each: host id (16), from (1), to (1), tokens, in version 5 then place; length, bytes of the change, 0 if there is none
 //	               settle         ring epoch (uvarint)
 //	               horizons       ring epoch, count of raises, for each: the horizon before (horizon.go), the timestamp
+//	               upgrade        nothing
 //
 //	node:    host id (16), address, DC, rack, weight, state (1), tokens
 //	place:   1, rack, weight, tokens; or 0 if there is none
 //	tokens:  count, then 8 bytes each, big-endian
 //	Texts are their length and their bytes; counts, lengths and the weight are uvarints.
-const EntryVersion = 9
-
-// MoveVersion is the newest version among the entries by which ranges move.
-const MoveVersion = 5
+const EntryVersion = rpc.Version
 
 // Version is the entry's first byte: nobody proposes what a live member doesn't know.
 func (e *Entry) Version() byte {
 	switch {
+	case e.Kind == EntryUpgrade, e.Kind == EntryFound && e.Upgrade > 0:
+		return max(e.Upgrade, firstClusterVersion)
+	case e.Kind > EntryHorizons, len(e.Change) > 0 && e.Change[0] > 6: // all that version 9 lacks
+		return 10
 	case e.Kind == EntryHorizons:
 		return 6
 	case e.Kind == EntrySetState && e.From == vnodes.StateJoining && e.Node.State == vnodes.StateNormal:
@@ -186,6 +193,11 @@ func DecodeEntry(b []byte) (*Entry, error) {
 		for n := r.count(); n > 0 && r.err == nil; n-- {
 			e.Found.Nodes = append(e.Found.Nodes, r.node())
 		}
+		if v >= firstClusterVersion {
+			e.Upgrade = v
+		}
+	case EntryUpgrade:
+		e.Upgrade = v
 	case EntryAddMember:
 		if e.Node = r.node(); v >= 4 {
 			e.Host = r.id()

@@ -210,7 +210,7 @@ func (f *founder) note(h heardHello) {
 // hello is what this node tells of itself.
 func (l *Log) hello() *hello {
 	n := &l.o.Node
-	h := &hello{Host: l.o.Self, Address: n.Address, DC: n.DC, Rack: n.Rack, Weight: n.Weight, Name: l.o.Name}
+	h := &hello{Host: l.o.Self, Address: n.Address, DC: n.DC, Rack: n.Rack, Weight: n.Weight, Name: l.o.Name, Version: l.o.Version}
 	if st := l.state.Load(); st != nil {
 		h.Cluster, h.Epoch, h.Name = st.ClusterID, st.Epoch, st.Name
 	} else if f := l.founder.Load(); f != nil {

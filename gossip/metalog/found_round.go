@@ -23,7 +23,7 @@ func (f *founder) entry(nodes []vnodes.Node) *Entry {
 		n.Tokens = vnodes.ChooseTokens(vnodes.NewRing(1, founding.Nodes), &n, seed)
 		founding.Nodes = append(founding.Nodes, n)
 	}
-	return &Entry{Kind: EntryFound, ID: f.log.o.NewID(), Found: founding}
+	return &Entry{Kind: EntryFound, ID: f.log.o.NewID(), Found: founding, Upgrade: f.foundingVersion(nodes)}
 }
 
 // voterOf makes an address a voter of the founding round.

@@ -33,10 +33,11 @@ import (
 // Proposers (propose.go) run in the caller's goroutine, one at a time a node; the puller (catchup.go) fetches what
 // others know; the finisher (finish.go) has decided what others began; founding (found.go) brings the first state.
 type Log struct {
-	o       Options
-	logger  *slog.Logger
-	state   atomic.Pointer[State]
-	founder atomic.Pointer[founder] // while FoundOrJoin runs
+	o        Options
+	logger   *slog.Logger
+	state    atomic.Pointer[State]
+	founder  atomic.Pointer[founder] // while FoundOrJoin runs
+	versions memberVersions
 
 	ctx    context.Context // ends with Close
 	cancel context.CancelFunc
@@ -83,6 +84,9 @@ func Open(o Options) (*Log, error) {
 	if l.o.MaxSchema == 0 {
 		l.o.MaxSchema = limits.Schema
 	}
+	if l.o.Version == 0 {
+		l.o.Version = EntryVersion
+	}
 	if l.logger == nil {
 		l.logger = slog.New(slog.DiscardHandler)
 	}
@@ -103,6 +107,7 @@ func Open(o Options) (*Log, error) {
 	l.wg.Go(l.run)
 	l.wg.Go(l.pull)
 	l.wg.Go(l.keepAddress)
+	l.wg.Go(l.keepVersion)
 	l.wg.Go(l.finisher)
 	l.wakeFinisher() // a vote may be stored
 	return l, nil

@@ -111,6 +111,7 @@ type hello struct {
 	Name    string
 	Cluster [16]byte // zero: none
 	Epoch   uint64
+	Version byte     // of the sender's release; 0 before version 10
 	Set     []string // addresses with ports, ascending; empty: not founding (or in a cluster)
 }
 

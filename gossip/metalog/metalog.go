@@ -91,6 +91,8 @@ type Options struct {
 	Replaces func(vnodes.HostID) error
 	// MaxSchema is where the schema may not grow any more, in bytes. Default limits.Schema.
 	MaxSchema int
+	// Version is the protocol version that this node reports. Default EntryVersion; tests lower it.
+	Version byte
 	// Jitter gives a random number below n for the pauses of contending proposers; nil: made from NewID.
 	Jitter func(n int64) int64
 	Logger *slog.Logger

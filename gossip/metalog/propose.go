@@ -202,6 +202,9 @@ func (p *proposer) round(ctx context.Context, st *State) (ending, error) {
 	if next != nil && invalid == nil && e.Kind == EntrySchema {
 		invalid = p.log.roomFor(st.Catalog, next.Catalog)
 	}
+	if next != nil && invalid == nil && effect(st, next) {
+		invalid = p.log.gate(ctx, st, next, e)
+	}
 	if next != nil && invalid == nil {
 		if err := p.heardResult(ctx, st, next); err != nil {
 			return lost, err
@@ -244,7 +247,8 @@ func (l *Log) roomFor(was, next *schema.Catalog) error {
 
 // effect reports whether next differs from st in more than the epoch; a schema change by IF [NOT] EXISTS may not.
 func effect(st, next *State) bool {
-	return next.Horizons.Epoch != st.Horizons.Epoch || next.Catalog != st.Catalog || next.RingEpoch != st.RingEpoch || !slices.Equal(next.Voters, st.Voters)
+	return next.Horizons.Epoch != st.Horizons.Epoch || next.Catalog != st.Catalog || next.RingEpoch != st.RingEpoch ||
+		next.Version != st.Version || !slices.Equal(next.Voters, st.Voters)
 }
 
 // heardResult holds a change of the voters back until a majority of the resulting list has just answered.

@@ -30,6 +30,7 @@ type State struct {
 	Catalog    *schema.Catalog
 	Removed    []vnodes.HostID // never admitted again
 	Horizons   row.Horizons
+	Version    byte // the cluster version (version.go); 0 in a cluster of releases that don't record it
 
 	recent []proposal // the last keepEntries, oldest first: by this a duplicate is known
 }
@@ -130,7 +131,7 @@ func less(inRack map[[2]string]int, a, b *Member) bool {
 // stateVersion is the newest version of a snapshot, its first byte.
 //
 //	offset  bytes  what
-//	     0      1  version: 4 where there are horizons, 3 where a member gets another place, 2 where one is removing, which older nodes don't know, else 1
+//	     0      1  version: 5 where there is a cluster version, 4 where there are horizons, 3 where a member gets another place, 2 where one is removing, which older nodes don't know, else 1
 //	     1         generation, epoch, ring epoch (uvarints)
 //	     …     16  cluster id
 //	     …         name
@@ -138,9 +139,10 @@ func less(inRack map[[2]string]int, a, b *Member) bool {
 //	     …         count of voters, 16 bytes each
 //	     …         count of removed host ids, 16 bytes each
 //	     …         count of recent proposals, for each: id (16), 1 if it changed something else 0
-//	     …         in version 4: the epoch of the horizons, their count, each (horizon.go)
+//	     …         from version 4: the epoch of the horizons, their count, each (horizon.go)
+//	     …      1  from version 5: the cluster version
 //	     …         length and bytes of the catalog (vnodes/schema has their diagram)
-const stateVersion = 4
+const stateVersion = 5
 
 // Append writes the whole state, canonical: equal states have equal bytes. DecodeState reads it.
 func (s *State) Append(dst []byte) []byte {
@@ -168,10 +170,16 @@ func (s *State) Append(dst []byte) []byte {
 	if s.version() >= 4 {
 		dst = appendHorizons(dst, s.Horizons)
 	}
+	if s.version() >= 5 {
+		dst = append(dst, s.Version)
+	}
 	return appendText(dst, string(s.Catalog.Append(nil)))
 }
 
 func (s *State) version() byte {
+	if s.Version > 0 {
+		return 5
+	}
 	if s.Horizons.Epoch > 0 {
 		return 4
 	}
@@ -213,6 +221,11 @@ func DecodeState(b []byte) (*State, error) {
 	}
 	if v >= 4 {
 		s.Horizons = r.horizons()
+	}
+	if v >= 5 {
+		if s.Version = r.byte(); s.Version > EntryVersion {
+			return nil, fmt.Errorf("%w: the cluster is at version %d, this nodedb knows %d", ErrUnknown, s.Version, EntryVersion)
+		}
 	}
 	catalog := r.text()
 	if err := r.end("snapshot"); err != nil {

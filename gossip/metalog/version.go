@@ -1,0 +1,250 @@
+package metalog
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// This file is the version gate. A release has a protocol version (EntryVersion), and every entry and RPC verb has the
+// version that introduced it. The cluster version (State.Version) is a version that all members understand.
+//
+//	V1  No entry is offered unless every member understands it. proposer.round checks that at the state which the
+//	    entry would follow, so callers of Propose need no check of their own.
+//	V2  The cluster version only rises, and a node of a lower version is not added as a member.
+//	V3  No verb newer than the cluster version is sent (rpc.Gate).
+//
+// Once the cluster version covers an entry, no member is asked, and it doesn't matter which members are down.
+
+// firstClusterVersion is the first version that the log records. In a cluster of older releases State.Version is 0.
+const firstClusterVersion = rpc.FirstGatedVersion
+
+// Bounds of the pause between attempts to raise the cluster version. The pause doubles.
+const (
+	minUpgradePause = time.Second
+	maxUpgradePause = 30 * time.Second
+)
+
+// ErrOlderMember says that something needs a newer release than some member is known to run.
+var ErrOlderMember = errors.New("metadata log: a member runs an older release")
+
+// versionError is an ErrOlderMember. Clients and operators see it as an invalid request.
+type versionError struct{ message string }
+
+func (e *versionError) Error() string { return e.message }
+
+func (e *versionError) Unwrap() []error {
+	return []error{ErrOlderMember, ErrInvalid, &schema.Error{Kind: schema.ErrInvalid, Msg: e.message}}
+}
+
+// memberVersions remembers what each member answered last, for the time in which it is down.
+type memberVersions struct {
+	mu   sync.Mutex
+	last map[vnodes.HostID]byte
+}
+
+func (v *memberVersions) set(id vnodes.HostID, version byte) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.last == nil {
+		v.last = map[vnodes.HostID]byte{}
+	}
+	v.last[id] = version
+}
+
+// get returns 0 for a member that has not answered since this process started.
+func (v *memberVersions) get(id vnodes.HostID) byte {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.last[id]
+}
+
+// ClusterVersion is the version that all members are recorded to understand, or 0. It takes no lock.
+func (l *Log) ClusterVersion() byte {
+	if st := l.state.Load(); st != nil {
+		return st.Version
+	}
+	return 0
+}
+
+// Require returns nil if the cluster version is at least version, and raises it first if all members allow that.
+// Otherwise the error names the members to upgrade, after what: a subject such as "Reopening a table".
+// REQUIRES: version is at least rpc.FirstGatedVersion.
+func (l *Log) Require(ctx context.Context, version byte, what string) error {
+	st := l.state.Load()
+	if st == nil {
+		return ErrNoCluster
+	}
+	if st.Version >= version {
+		return nil
+	}
+	if err := l.checkMembers(ctx, need{what: what, version: version}, st.Members); err != nil {
+		return err
+	}
+	_, _, err := l.Propose(ctx, &Entry{Kind: EntryUpgrade, Upgrade: version})
+	return err
+}
+
+// keepVersion raises the cluster version to this release's as soon as all members run it.
+func (l *Log) keepVersion() {
+	for _, changed := l.applied(); l.state.Load() == nil; _, changed = l.applied() {
+		select {
+		case <-changed:
+		case <-l.ctx.Done():
+			return
+		}
+	}
+	if l.o.Version < firstClusterVersion || l.ClusterVersion() >= l.o.Version {
+		return
+	}
+	told := ""
+	for pause := minUpgradePause; l.sleep(l.ctx, pause); pause = min(2*pause, maxUpgradePause) {
+		err := l.Require(l.ctx, l.o.Version, "Finishing the upgrade")
+		if err == nil {
+			l.logger.Info("the upgrade is finished: all members run this release", "cluster_version", l.o.Version)
+			return
+		}
+		if err.Error() != told && l.ctx.Err() == nil {
+			told = err.Error()
+			l.logger.Info("the upgrade is not finished yet", "why", err)
+		}
+	}
+}
+
+// need is what an entry or a feature requires of the members.
+type need struct {
+	what    string
+	version byte
+	// skipSilent lets the change go ahead although some members have never answered.
+	skipSilent bool
+}
+
+// gate refuses an entry that takes st to next if a member would not understand it (V1, V2).
+func (l *Log) gate(ctx context.Context, st, next *State, e *Entry) error {
+	if fault.Planted("metalog/entries-not-gated") {
+		return nil
+	}
+	if e.Kind == EntryAddMember && st.Version > 0 {
+		return l.checkJoiner(ctx, &e.Node, st.Version)
+	}
+	version := e.Version()
+	if version <= max(st.Version, 1) {
+		return nil
+	}
+	n := need{what: "This change", version: version}
+	// Topology changes are how a dead member is removed or replaced, so dead members must not block them.
+	n.skipSilent = version < firstClusterVersion && (e.Kind == EntryMove || e.Kind == EntrySettle || e.Kind == EntryAddMember)
+	return l.checkMembers(ctx, n, next.Members)
+}
+
+// checkJoiner refuses a node that could not read the cluster's metadata.
+func (l *Log) checkJoiner(ctx context.Context, joiner *vnodes.Node, version byte) error {
+	l.askVersion(ctx, joiner)
+	if has := l.versions.get(joiner.ID); has != 0 && has < version {
+		return &versionError{fmt.Sprintf("%s runs a release of protocol version %d, and the cluster is at version %d: upgrade the node before it joins",
+			joiner.Address, has, version)}
+	}
+	return nil
+}
+
+// checkMembers asks the members for their versions, and judges each by its latest answer.
+func (l *Log) checkMembers(ctx context.Context, n need, members []Member) error {
+	members = slices.DeleteFunc(slices.Clone(members), func(m Member) bool { return m.State == vnodes.StateRemoving })
+	var asking sync.WaitGroup
+	for i := range members {
+		asking.Go(func() { l.askVersion(ctx, &members[i].Node) })
+	}
+	asking.Wait()
+	var older, silent []string
+	for i := range members {
+		switch has := l.versions.get(members[i].ID); {
+		case has == 0 && !n.skipSilent:
+			silent = append(silent, members[i].Address)
+		case has != 0 && has < n.version:
+			older = append(older, members[i].Address)
+		}
+	}
+	if len(older)+len(silent) == 0 {
+		return nil
+	}
+	message := fmt.Sprintf("%s requires all nodes to run a release of protocol version %d or later.", n.what, n.version)
+	if len(older) > 0 {
+		message += fmt.Sprintf(" Upgrade these nodes first: %s.", firstAddresses(older))
+	}
+	if len(silent) > 0 {
+		message += fmt.Sprintf(" These nodes don't answer, so their release is unknown: %s. Start, replace or remove them.", firstAddresses(silent))
+	}
+	return &versionError{message}
+}
+
+// askVersion updates what is remembered of a node's version. If the node doesn't answer, its last answer stays.
+func (l *Log) askVersion(ctx context.Context, n *vnodes.Node) {
+	if n.ID == l.o.Self {
+		l.versions.set(n.ID, l.o.Version)
+		return
+	}
+	if fault.Planted("metalog/silent-member-is-old") {
+		l.versions.set(n.ID, 1)
+	}
+	var h hello
+	if l.call(ctx, l.peer(n), rpc.VerbHello, callTimeout, encode(l.hello()), &h) != nil {
+		return
+	}
+	if h.Version > 0 {
+		l.versions.set(n.ID, h.Version)
+		return
+	}
+	// Releases before version 10 report it only in their answer to VerbApplied. The first release answers nothing,
+	// and neither does a node that is no member yet.
+	if !h.clustered() {
+		l.versions.set(n.ID, firstClusterVersion-1)
+		return
+	}
+	done := make(chan struct{})
+	l.o.Transport.Send(&rpc.Call{To: l.peer(n), Verb: rpc.VerbApplied, Body: make([]byte, 8), Timeout: callTimeout, Done: func(body []byte, err error) {
+		defer close(done)
+		switch {
+		case err == nil && len(body) > 0:
+			l.versions.set(n.ID, body[0])
+		case err == nil:
+			l.versions.set(n.ID, 1)
+		}
+	}})
+	select {
+	case <-done:
+	case <-ctx.Done():
+	}
+}
+
+// firstAddresses lists at most ten addresses, in order.
+func firstAddresses(list []string) string {
+	const most = 10
+	slices.Sort(list)
+	if len(list) <= most {
+		return strings.Join(list, ", ")
+	}
+	return fmt.Sprintf("%s and %d more", strings.Join(list[:most], ", "), len(list)-most)
+}
+
+// foundingVersion is the cluster version that the seed nodes bootstrap a cluster with: the lowest of theirs.
+func (f *founder) foundingVersion(nodes []vnodes.Node) byte {
+	version := f.log.o.Version
+	for i := range nodes {
+		if v := f.views[f.log.address(nodes[i].Address)]; v != nil {
+			version = min(version, v.hello.Version)
+		}
+	}
+	if version < firstClusterVersion {
+		return 0
+	}
+	return version
+}
