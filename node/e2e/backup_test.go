@@ -77,7 +77,8 @@ func TestBackupOfThreeRestoredOnOne(t *testing.T) {
 	operate(t, 0, "2 tables on 3 nodes", "backup", place, a.Address)
 	operate(t, 64, "both name a node", "backup", place, "shop", a.Address, hostFlag(one))
 	operate(t, 0, "no snapshots", "listsnapshots", hostFlag(a))
-	operate(t, 0, "'datacenter1': '1'", "restore", place, hostFlag(one))
+	// Of 60 rows 5 were deleted, and 9 more while one replica or another was down. The counter is a row, and so are 16 static rows.
+	operate(t, 0, "(?s)'datacenter1': '1'.*Rows written: 63\\. Hidden by newer writes or deletes: 0", "restore", place, hostFlag(one))
 	wantRows(t, shopRows(t, one, "shop.t"), shopRows(t, a, "shop.t"))
 	for _, cql := range []string{"SELECT * FROM shop.all_z", "SELECT * FROM shop.n", "SELECT c FROM shop.t WHERE a = 3", "SELECT twice(c) FROM shop.by_a WHERE a = 3", "DESCRIBE TABLE shop.t"} {
 		wantRows(t, ask(t, one, consistency.One, cql), ask(t, a, consistency.Quorum, cql))
@@ -87,6 +88,12 @@ func TestBackupOfThreeRestoredOnOne(t *testing.T) {
 	operate(t, 1, "the key of shop.n", "restore", place, "shop.t", "--as", "shop.n", "--merge", hostFlag(a))
 	operate(t, 0, "shop.old", "restore", place, "shop.t", "--as", "shop.old", "--id", first, a.Address)
 	wantRows(t, shopRows(t, a, "shop.old"), old)
+
+	// With one replica of each range, the reads that count hidden rows go from node to node.
+	exec1(t, dial(t, a), "CREATE KEYSPACE spread WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
+	operate(t, 0, "Rows written: 74", "restore", place, "shop.t", "--as", "spread", "--id", first, a.Address)
+	exec1(t, dial(t, a), "DELETE FROM spread.t WHERE p IN (10, 11, 12) AND c >= 0")
+	operate(t, 0, "(?s)deletes: 9.*--as spread.t_restored", "restore", place, "shop.t", "--as", "spread", "--merge", "--id", first, a.Address)
 }
 
 func TestBackupIsIncrementalAndChecked(t *testing.T) {

@@ -18,6 +18,9 @@ var wholeManual = flag.Bool("manual", false, "run the pages that start clusters 
 // elsewhere are the commands of pages that are tests and measurements themselves, and the demo's, which node/demo plays.
 var elsewhere = regexp.MustCompile(`^(go |\.ci/|node/|nodedb@|nodedb bench (limits|growth|volume|compare))`)
 
+// needsNoNode are the commands that connect to no node.
+var needsNoNode = regexp.MustCompile(`^nodedb backup (list|verify) [\w ]+$`)
+
 // pageCommands gives the lines of a page's blocks, and for each block of SQL one that runs it.
 func pageCommands(t *testing.T, page string) (all []string) {
 	text, err := os.ReadFile("../../" + page)
@@ -51,7 +54,7 @@ func newTypist(t *testing.T) *typist {
 }
 
 func (p *typist) command(line string) *exec.Cmd {
-	if regexp.MustCompile(`(^|\| )(nodedb|curl|psql) `).MatchString(line) && !strings.Contains(line, "10.0.0.") {
+	if regexp.MustCompile(`(^|\| )(nodedb|curl|psql) `).MatchString(line) && !strings.Contains(line, "10.0.0.") && !needsNoNode.MatchString(line) {
 		p.Fatalf("%s: names none of the test's nodes", line)
 	}
 	cmd := exec.CommandContext(deadline(p.T, 5*time.Minute), "bash", "-ec", strings.NewReplacer("10.0.0.", p.prefix+".", "curl ", "curl --noproxy '*' --fail-with-body ").Replace(line))
