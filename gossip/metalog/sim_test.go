@@ -138,6 +138,7 @@ type machine struct {
 	i       int
 	host    vnodes.HostID
 	name    string // cluster_name
+	version byte   // the protocol version that it reports; 0: this release's
 	store   *memStore
 	net     *simnet.Node
 	log     *Log
@@ -227,7 +228,7 @@ func (m *machine) on(join ...int) {
 	m.log, err = Open(Options{
 		Self: m.host, Name: m.name, Store: m.store, Transport: m.net, MetaPort: testPort, Now: time.Now, NewID: m.newID,
 		Node:   vnodes.Node{ID: m.host, Address: ip(m.i), DC: "dc", Rack: fmt.Sprint("rack", m.i%3), Weight: 4},
-		Jitter: m.jitter, MaxSchema: m.w.maxSchema,
+		Jitter: m.jitter, MaxSchema: m.w.maxSchema, Version: m.version,
 		OnApply: func(s *State, _ schema.Target) { m.mu.Lock(); m.epochs = append(m.epochs, s.Epoch); m.mu.Unlock() },
 		Fatal:   func(error) { die() },
 	})

@@ -3,6 +3,7 @@ package e2e
 import (
 	"flag"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -12,8 +13,32 @@ import (
 
 var upgradeFrom = flag.String("upgrade-from", "", "`BINARY` of an earlier release, for TestRollingUpgrade")
 
-// While clients write at QUORUM, three nodes of an earlier release get this one, one after the other; a fourth joins; a backup is taken. No acknowledged write is lost,
-// and the backup has all that were acknowledged before it.
+// changeSchemaDuringUpgrade makes one change of each version through an upgraded node. While older nodes remain, a
+// change may be refused with their names. Any change that stops an older node fails the wait that follows.
+func changeSchemaDuringUpgrade(t *testing.T, through *proc.Node, keyspace string, finished bool) {
+	t.Helper()
+	client := dial(t, through)
+	exec1(t, client, "CREATE KEYSPACE "+keyspace+simpleRF3, "USE "+keyspace, "CREATE TABLE t (k int PRIMARY KEY, v int)")
+	for _, statement := range []string{
+		"CREATE INDEX ON t (v)",
+		"CREATE ROLE " + keyspace,
+		"CREATE MATERIALIZED VIEW by_v AS SELECT * FROM t WHERE v IS NOT NULL AND k IS NOT NULL PRIMARY KEY (v, k)",
+		"CREATE TABLE checked (k int PRIMARY KEY, age int CHECK age >= 0)",
+		"CREATE TABLE masked (k int PRIMARY KEY, name text MASKED WITH mask_inner(1, null))",
+		"CREATE FUNCTION twice(x int) RETURNS NULL ON NULL INPUT RETURNS int LANGUAGE javascript AS 'return 2 * x'",
+		"CREATE VIEW doubled AS SELECT k, v * 2 AS w FROM t",
+		"CREATE TABLE lookup (k int PRIMARY KEY) WITH replicated = 'everywhere'",
+	} {
+		_, err := client.Query(deadline(t, 30*time.Second), statement, nil)
+		if err != nil && (finished || !strings.Contains(err.Error(), "Upgrade these nodes first")) {
+			t.Errorf("%s: %v", statement, err)
+		}
+	}
+}
+
+// While clients write at QUORUM, three nodes of an earlier release get this one, one after the other, and the schema
+// changes after each; a fourth joins; a backup is taken. No node stops, no acknowledged write is lost, and the backup
+// has all that were acknowledged before it.
 func TestRollingUpgrade(t *testing.T) {
 	if *upgradeFrom == "" {
 		t.Skip("needs -upgrade-from")
@@ -50,7 +75,11 @@ func TestRollingUpgrade(t *testing.T) {
 	}
 	c.Binary = binary
 	for i, n := range c.Nodes {
-		during(c.Nodes[(i+1)%3], func() { must(n.Drain()); must(n.Start(ctx)) })
+		during(c.Nodes[(i+1)%3], func() {
+			must(n.Drain())
+			must(n.Start(ctx))
+			changeSchemaDuringUpgrade(t, n, "step"+itoa(i), i == len(c.Nodes)-1)
+		})
 	}
 	during(c.Nodes[0], func() { must(c.Plan().Start(ctx)) })
 	during(c.Nodes[0], func() { operate(t, 0, "4 nodes", "backup", place, hostFlag(c.Nodes[0])) })

@@ -1,0 +1,55 @@
+package schema
+
+import (
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// What nodes understand that know schema changes up to version 6. These lists never grow: a later operation, option or
+// field needs a later Change.Version, by which the metadata log holds it back until all nodes are upgraded.
+var (
+	optionsOfVersion6 = strings.Fields(`additional_write_policy allow_auto_snapshot bloom_filter_fp_chance caching cdc comment
+		compaction compression crc_check_chance default_time_to_live extensions gc_grace_seconds incremental_backups
+		max_index_interval memory memtable memtable_flush_period_in_ms min_index_interval read_repair replicated
+		column_blocks speculative_retry`)
+	fieldsOfVersion6 = map[reflect.Type]string{
+		reflect.TypeFor[Change]():    "Op IfExists IfColumn Keyspace Name ID Class Replication Durable Columns Dropped Renamed Options Index Role Owner More",
+		reflect.TypeFor[ColumnDef](): "Name Type Kind Position Desc",
+		reflect.TypeFor[IndexDef]():  "Name Column Target Using Options",
+		reflect.TypeFor[RoleDef]():   "Hash Login Superuser Member Resource Permissions",
+		reflect.TypeFor[More]():      "Base View Function Replace Compact Rules SetMask SetChecks",
+	}
+)
+
+// laterFields has, for each field that was added since, a change that uses it.
+var laterFields = map[string]*Change{}
+
+func TestNewSchemaFeaturesHaveANewVersion(t *testing.T) {
+	later := map[string]*Change{}
+	for name := range options {
+		if !slices.Contains(optionsOfVersion6, name) {
+			later["option "+name] = &Change{Op: CreateTable, Options: map[string]string{name: "x"}}
+		}
+	}
+	for op := DropSQLView + 1; op != 0; op++ {
+		if ch, err := DecodeChange((&Change{Op: op}).Append(nil)); err == nil {
+			later["an operation after DropSQLView"] = ch
+		}
+	}
+	for typ, known := range fieldsOfVersion6 {
+		for field := range typ.Fields() {
+			if name := typ.Name() + "." + field.Name; !slices.Contains(strings.Fields(known), field.Name) {
+				later[name] = laterFields[name]
+			}
+		}
+	}
+	for name, ch := range later {
+		if ch == nil {
+			t.Errorf("%s is new: add a change that uses it to laterFields", name)
+		} else if ch.Version() <= 6 {
+			t.Errorf("%s is new, but Change.Version gives %d: older nodes would get the change and stop", name, ch.Version())
+		}
+	}
+}
