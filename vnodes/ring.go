@@ -85,6 +85,12 @@ func (n *Node) Then() Place {
 // Now gives the place that a node has until then.
 func (n *Node) Now() Place { return Place{n.Rack, n.Weight, n.Tokens} }
 
+// OnOldRing reports whether the node owns tokens on the ring that ranges move from.
+func (n *Node) OnOldRing() bool { return n.State.inOld() && len(n.Tokens) > 0 }
+
+// OnNewRing reports whether the node owns tokens on the ring that ranges move to.
+func (n *Node) OnNewRing() bool { return n.State.inNew() && len(n.Then().Tokens) > 0 }
+
 // Equal reports whether two places are the same.
 func (p Place) Equal(o Place) bool {
 	return p.Rack == o.Rack && p.Weight == o.Weight && slices.Equal(p.Tokens, o.Tokens)

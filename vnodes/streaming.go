@@ -1,0 +1,136 @@
+package vnodes
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/nodedb/nodedb/vnodes/fault"
+)
+
+// RangeMove decides who streams a range from whom while the range changes replicas. It is pure.
+//
+// A replica is departing (only in Old), arriving (only in New) or staying (in both). A scope is a set of replicas among
+// which a consistency level counts: all of them, and under NetworkTopologyStrategy also each datacenter. A replica is
+// lost if an operator has said that it never returns.
+//
+// Take any write or Paxos state that at least one old replica holds which is not lost. Once every target has streamed:
+//
+//	S1  Some new replica holds it. If a departing replica held it, every target holds it.
+//	S2  If a majority of a scope's old replicas held it, a majority of that scope's new replicas holds it.
+//	S3  If a majority of any scope held it, every replica of a datacenter that was added holds it.
+//	S4  If a majority of a datacenter that was dropped held it, every new replica holds it.
+//
+// The rule: every target streams from every departing replica. Arriving replicas are targets. Staying replicas are
+// targets too if any scope shrinks, because then some departing replica has no successor. A target also streams from a
+// majority of every scope if its own datacenter grows, or if a departing replica is lost.
+//
+// streaming_test.go checks S1 to S4 for all small clusters.
+type RangeMove struct {
+	*Replicas
+	Replication Replication
+}
+
+// wholeRange is the scope of all replicas. Every other scope is the name of a datacenter.
+const wholeRange = ""
+
+// scopeOf returns the narrowest scope that a node is counted in.
+func (m RangeMove) scopeOf(n *Node) string {
+	if m.ByDatacenter() {
+		return n.DC
+	}
+	return wholeRange
+}
+
+// ByDatacenter reports whether replicas are counted per datacenter, before or after the move.
+func (m RangeMove) ByDatacenter() bool {
+	return m.Replication.Datacenters != nil || m.Replication.Former().Datacenters != nil
+}
+
+func countIn(scope string, nodes []*Node) (count int) {
+	for _, n := range nodes {
+		if scope == wholeRange || n.DC == scope {
+			count++
+		}
+	}
+	return count
+}
+
+// growth is how many replicas the narrowest scope of a node gains. It is negative if the scope shrinks.
+func (m RangeMove) growth(n *Node) int {
+	scope := m.scopeOf(n)
+	return countIn(scope, m.New) - countIn(scope, m.Old)
+}
+
+// IsTarget reports whether a node has to stream the range before the move may end.
+func (m RangeMove) IsTarget(n *Node) bool {
+	switch {
+	case !m.Moving() || len(m.Old) == 0 || !contains(m.New, n.ID):
+		return false
+	case !contains(m.Old, n.ID):
+		return true
+	case fault.Planted("vnodes/who-stays-copies-nothing"):
+		return false
+	case fault.Planted("vnodes/departures-counted-per-datacenter"):
+		return m.stayerStreamsInVersion9(n)
+	}
+	return slices.ContainsFunc(m.Old, func(old *Node) bool { return m.growth(old) < 0 })
+}
+
+// stayerStreamsInVersion9 is IsTarget for a staying replica in releases up to protocol version 9. It ignores replicas
+// that depart from other datacenters.
+func (m RangeMove) stayerStreamsInVersion9(n *Node) bool {
+	return m.growth(n) < 0 || m.Replication.Everywhere && len(m.Old) > len(m.New)
+}
+
+// UnsafeInVersion9 reports whether a staying replica that runs protocol version 9 would fail to stream from a departing
+// replica that can still be asked.
+func (m RangeMove) UnsafeInVersion9() bool {
+	departs := func(n *Node) bool { return n.State != StateRemoving && !contains(m.New, n.ID) }
+	skips := func(n *Node) bool { return m.IsTarget(n) && !m.stayerStreamsInVersion9(n) }
+	return m.Moving() && slices.ContainsFunc(m.Old, departs) && slices.ContainsFunc(m.Old, skips)
+}
+
+// Sources returns the replicas that a target streams from, or an error that names the replicas to wait for. A replica
+// is ready once it has applied the move: from then on it acknowledges no write that the new replicas don't count for.
+// REQUIRES: IsTarget(target).
+func (m RangeMove) Sources(target *Node, ready, lost func(*Node) bool) ([]*Node, error) {
+	var departing []*Node
+	anyLost := false
+	for _, n := range m.Old {
+		switch {
+		case contains(m.New, n.ID) || fault.Planted("vnodes/joiner-copies-a-quorum"):
+		case lost(n):
+			anyLost = true
+		case !ready(n) && !fault.Planted("vnodes/joiner-copies-too-early"):
+			return nil, fmt.Errorf("%s has data that is still to be streamed, and doesn't answer: start it again or, "+
+				"if it is permanently lost, remove it, which loses what only that node has", n.Address)
+		default:
+			departing = append(departing, n)
+		}
+	}
+	stays := contains(m.Old, target.ID)
+	if !anyLost && (stays || len(departing) > 0 && m.growth(target) <= 0) {
+		return departing, nil
+	}
+	sources := slices.DeleteFunc(slices.Clone(m.Old), func(n *Node) bool { return !ready(n) || lost(n) })
+	if missing := m.missingForMajorities(sources, lost); len(missing) > 0 {
+		return nil, fmt.Errorf("too few replicas of a range answer to stream it; waiting for %s", strings.Join(missing, ", "))
+	}
+	return slices.DeleteFunc(sources, func(n *Node) bool { return n.ID == target.ID }), nil
+}
+
+// missingForMajorities returns the addresses of the old replicas that are neither sources nor lost, in the scopes of
+// which the sources are no majority.
+func (m RangeMove) missingForMajorities(sources []*Node, lost func(*Node) bool) (missing []string) {
+	majority := func(scope string) bool { return 2*countIn(scope, sources) > countIn(scope, m.Old) }
+	for _, n := range m.Old {
+		if contains(sources, n.ID) || lost(n) {
+			continue
+		}
+		if !majority(wholeRange) || !majority(m.scopeOf(n)) {
+			missing = append(missing, n.Address)
+		}
+	}
+	return missing
+}
