@@ -203,6 +203,9 @@ func (p *proposer) round(ctx context.Context, st *State) (ending, error) {
 		invalid = p.log.roomFor(st.Catalog, next.Catalog)
 	}
 	if next != nil && invalid == nil && effect(st, next) {
+		invalid = p.log.admit(ctx, st, next, e)
+	}
+	if next != nil && invalid == nil && effect(st, next) {
 		invalid = p.log.gate(ctx, st, next, e)
 	}
 	if next != nil && invalid == nil {

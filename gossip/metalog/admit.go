@@ -1,0 +1,142 @@
+package metalog
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// This file decides whether a change may begin. A keyspace is stranded if a node that is not permanently lost is an old
+// replica of its tables, and the tables have no new replica: the end of the move would delete the last copy.
+//
+//	A1  No entry strands a keyspace, whatever its kind.
+//	A2  No move ends while a keyspace is stranded. Only older releases and a recovery can bring that state about.
+//	A3  No move begins that some member would stream by the rule of version 9 where that rule loses writes.
+//
+// The proposer checks these at the state that its entry would follow, and offers the entry for that epoch alone. If
+// another entry wins the epoch, it checks again. So concurrent changes can't combine into what neither may do.
+// Rejected: a check in Apply. Old logs are replayed, so that would take a new version of every kind of entry, and give
+// no protection until all members are upgraded.
+
+// streamingVersion is the first protocol version in which staying replicas stream from other datacenters.
+const streamingVersion = 10
+
+// strandedError is an ErrInvalid for operators' commands, and a schema.ErrInvalid for statements.
+type strandedError struct{ message string }
+
+func (e *strandedError) Error() string { return e.message }
+
+func (e *strandedError) Unwrap() []error {
+	return []error{ErrInvalid, &schema.Error{Kind: schema.ErrInvalid, Msg: e.message}}
+}
+
+// admit refuses an entry that takes st to next if it breaks A1, A2 or A3.
+func (l *Log) admit(ctx context.Context, st, next *State, e *Entry) error {
+	if err := keepsReplicas(st, next, e); err != nil {
+		return err
+	}
+	if st.Version >= streamingVersion || fault.Planted("metalog/older-members-stream-wrongly") {
+		return nil
+	}
+	before := unsafeInVersion9(st)
+	for _, name := range unsafeInVersion9(next) {
+		if !slices.Contains(before, name) {
+			what := fmt.Sprintf("Taking replicas of keyspace %s out of one of its datacenters", name)
+			return l.checkMembers(ctx, need{what: what, version: streamingVersion}, next.Members)
+		}
+	}
+	return nil
+}
+
+// keepsReplicas checks A1 and A2. It is pure.
+func keepsReplicas(st, next *State, e *Entry) error {
+	if fault.Planted("metalog/last-replica-may-leave") {
+		return nil
+	}
+	const wayOut = "Add a node there, change the replication with ALTER KEYSPACE, " +
+		"or cancel the change that is under way with nodedb ring cancel"
+	before := stranded(st)
+	if e.Kind == EntrySettle && len(before) > 0 {
+		return &strandedError{fmt.Sprintf("The move can't end, because keyspace %s would lose its last replica: "+
+			"no node would own tokens in its datacenters. %s", before[0], wayOut)}
+	}
+	for _, name := range stranded(next) {
+		if !slices.Contains(before, name) {
+			return &strandedError{fmt.Sprintf("This change would leave keyspace %s without a replica: "+
+				"no node would own tokens in its datacenters %v. %s", name, datacentersOf(next.Catalog.Keyspaces[name]), wayOut)}
+		}
+	}
+	return nil
+}
+
+func datacentersOf(ks *schema.Keyspace) []string {
+	names := slices.Sorted(maps.Keys(ks.Replication.Datacenters))
+	return slices.DeleteFunc(names, func(dc string) bool { return ks.Replication.Datacenters[dc] == 0 })
+}
+
+// stranded returns the names of the stranded keyspaces, sorted. It needs no placement: every range of a keyspace has a
+// replica as soon as one node owns a token in a datacenter with a replication factor above zero.
+func stranded(s *State) (names []string) {
+	if !s.Moving() {
+		return nil
+	}
+	before, after := map[string]bool{}, map[string]bool{} // datacenters that own tokens
+	for i := range s.Members {
+		m := &s.Members[i]
+		if m.OnOldRing() && m.State != vnodes.StateRemoving {
+			before[m.DC] = true
+		}
+		if m.OnNewRing() {
+			after[m.DC] = true
+		}
+	}
+	for name, ks := range s.Catalog.Keyspaces {
+		if hasReplicas(ks.Replication.Former(), before) && !hasReplicas(ks.Replication, after) && followsReplication(ks) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+func hasReplicas(rep vnodes.Replication, datacenters map[string]bool) bool {
+	for dc := range datacenters {
+		if rep.Datacenters[dc] > 0 || len(rep.Datacenters) == 0 && rep.Factor > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// followsReplication reports whether the keyspace's replication places any table. Lookup tables are on every node.
+func followsReplication(ks *schema.Keyspace) bool {
+	for _, t := range ks.Tables {
+		if !t.Options.Everywhere() {
+			return true
+		}
+	}
+	return false
+}
+
+// unsafeInVersion9 returns the keyspaces with a range that members of version 9 would stream wrongly.
+func unsafeInVersion9(s *State) (names []string) {
+	if !s.Moving() {
+		return nil
+	}
+	at := *s // s may have no ring yet
+	ring := at.withRing().Ring
+	for _, ks := range s.Catalog.Placed(ring) {
+		unsafe := func(rr vnodes.RangeReplicas) bool {
+			return vnodes.RangeMove{Replicas: rr.Replicas, Replication: ks.Replication}.UnsafeInVersion9()
+		}
+		if len(ks.Tables) > 0 && slices.ContainsFunc(ring.Place(ks.Replication).Ranges(), unsafe) {
+			names = append(names, ks.Name)
+		}
+	}
+	return names
+}
