@@ -259,7 +259,7 @@ func (op *writeOp) plan() error {
 			return fmt.Errorf("keyspace %q: %w", w.Table.Keyspace, ErrNoKeyspace)
 		}
 		owners, t := place.Replicas(w.Mutation.Token), &op.targets[i]
-		if err := t.tracker.StartWrite(op.r.Level, owners, rep, op.c.DC); err != nil {
+		if err := t.tracker.StartWrite(op.level(), owners, rep, op.c.DC); err != nil {
 			return err
 		}
 		if need, live, ok := t.tracker.Available(op.c.Cluster.Alive); !ok {
@@ -323,7 +323,7 @@ func (op *writeOp) send() {
 			self = i
 		case !n.alive:
 			if !fault.Planted("coordinator/dead-not-hinted") {
-				op.hint(n, op.r.Level == consistency.Any)
+				op.hint(n, op.level() == consistency.Any)
 			}
 			op.failed(n, rpc.ErrUnreachable, false)
 			op.leave()
@@ -525,7 +525,7 @@ func (op *writeOp) settle() {
 	switch {
 	case met:
 		op.finish(nil)
-	case hopeless && op.r.Level != consistency.Any:
+	case hopeless && op.level() != consistency.Any:
 		op.finish(op.outcome())
 	default:
 		op.mu.Unlock()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -26,13 +27,14 @@ func (n *Node) dropForeign(ctx context.Context, st *metalog.State) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	for _, ks := range st.Catalog.Placed(st.Ring) {
-		foreign := others(st.Ring.Place(ks.Replication).Owned(n.cluster.self))
-		for _, t := range slices.Sorted(maps.Keys(ks.Tables)) {
-			for _, r := range foreign {
-				if over, err := n.dropRange(ctx, st, ks.Tables[t], r); over || err != nil {
-					return err
-				}
+	foreign := foreignOf(st, n.cluster.self)
+	if err := n.snapshotMoved(ctx, st, foreign); err != nil {
+		return fmt.Errorf("ranges that moved away are kept until auto_snapshot has saved them, or is turned off: %w", err)
+	}
+	for _, f := range foreign {
+		for _, r := range f.ranges {
+			if over, err := n.dropRange(ctx, st, f.table, r); over || err != nil {
+				return err
 			}
 		}
 	}
@@ -41,6 +43,40 @@ func (n *Node) dropForeign(ctx context.Context, st *metalog.State) error {
 	}
 	n.moves.clean.Store(st.RingEpoch)
 	return nil
+}
+
+// foreignRanges are the ranges of a table of which a node is no replica.
+type foreignRanges struct {
+	table  *schema.Table
+	ranges []vnodes.Range
+}
+
+func foreignOf(st *metalog.State, self vnodes.HostID) (all []foreignRanges) {
+	for _, ks := range st.Catalog.Placed(st.Ring) {
+		ranges := others(st.Ring.Place(ks.Replication).Owned(self))
+		for _, name := range slices.Sorted(maps.Keys(ks.Tables)) {
+			all = append(all, foreignRanges{ks.Tables[name], ranges})
+		}
+	}
+	return all
+}
+
+// holdsAny reports whether this node stores anything of a table in some ranges.
+func (n *Node) holdsAny(ctx context.Context, t *schema.Table, ranges ...vnodes.Range) (bool, error) {
+	for _, r := range ranges {
+		page, err := n.engine.Read(ctx, &storage.ReadSpec{Storage: t.Storage, Range: r, Now: n.clock.Seconds(), ByteLimit: 1}, nil)
+		if errors.Is(err, storage.ErrDropped) {
+			return false, nil
+		}
+		if err != nil {
+			return false, err
+		}
+		ms, stop, err := mutationsOf(t.Storage, page)
+		if err != nil || len(ms) > 0 || stop != nil {
+			return err == nil, err
+		}
+	}
+	return false, nil
 }
 
 // others gives the ranges that lie between those of a list, which ascends.
@@ -78,15 +114,7 @@ func (n *Node) dropRange(ctx context.Context, st *metalog.State, t *schema.Table
 	if over, err := n.dropRounds(ctx, st, t, r); over || err != nil {
 		return over, err
 	}
-	page, err := n.engine.Read(ctx, &storage.ReadSpec{Storage: t.Storage, Range: r, Now: n.clock.Seconds(), ByteLimit: 1}, nil)
-	if errors.Is(err, storage.ErrDropped) {
-		return false, nil
-	}
-	if err != nil {
-		return false, err
-	}
-	ms, stop, err := mutationsOf(t.Storage, page)
-	if err != nil || len(ms) == 0 && stop == nil {
+	if holds, err := n.holdsAny(ctx, t, r); !holds {
 		return false, err
 	}
 	n.applying.Lock() // no newer ring is published meanwhile

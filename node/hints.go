@@ -1,13 +1,11 @@
 package node
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator"
-	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/hints"
 	"github.com/nodedb/nodedb/vnodes"
@@ -26,11 +24,12 @@ type hint struct {
 	mutation []byte
 }
 
-// deliverHints sends mutations that a replica missed. Those that it doesn't own any more are written to the nodes that do.
+// deliverHints sends mutations that a replica missed. Those that it would not keep are forwarded (forward.go).
 func (n *Node) deliverHints(to vnodes.HostID, mutations [][]byte, done func(i int, err error)) {
 	view := n.cluster.View()
 	node, member := view.Ring.Node(to)
 	owned := make([]hint, 0, len(mutations))
+	var forwarded []*forwarding
 	for i, m := range mutations {
 		id, token, err := row.MutationPlace(m)
 		if err != nil {
@@ -46,8 +45,8 @@ func (n *Node) deliverHints(to vnodes.HostID, mutations [][]byte, done func(i in
 			}
 			continue
 		}
-		if place, _, ok := view.PlacementOf(table); ok && (!member || !place.Replicas(token).Contains(to)) && !fault.Planted("node/hint-sent-to-former-owner") {
-			n.rewrite(table, m, func(err error) { done(i, err) })
+		if place, _, ok := view.PlacementOf(table); ok && (!member || !n.keepsHint(view, to, place.Replicas(token))) {
+			forwarded = append(forwarded, &forwarding{hint: hint{i, table, m}, replicas: place.Replicas(token)})
 			continue
 		}
 		owned = append(owned, hint{i, table, m})
@@ -55,6 +54,20 @@ func (n *Node) deliverHints(to vnodes.HostID, mutations [][]byte, done func(i in
 	if len(owned) > 0 {
 		n.sendHints(view, node, owned, done)
 	}
+	n.forwardHints(view, forwarded, done)
+}
+
+// keepsHint reports whether it is enough to deliver a hint to its target.
+func (n *Node) keepsHint(view *coordinator.View, to vnodes.HostID, replicas *vnodes.Replicas) bool {
+	switch {
+	case fault.Planted("node/hint-sent-to-former-owner"):
+		return true
+	case view.IsLeaving(n.cluster.self) && !n.cluster.Alive(to):
+		return false
+	case fault.Planted("node/hint-sent-to-departing-replica"):
+		return replicas.Contains(to)
+	}
+	return owns(replicas.New, to)
 }
 
 func (n *Node) sendHints(view *coordinator.View, to *vnodes.Node, batch []hint, done func(i int, err error)) {
@@ -84,29 +97,14 @@ func (n *Node) hintOutcome(to *vnodes.Node, h *hint, err error) error {
 	return err
 }
 
-// rewrite writes a hint's mutation, with its own timestamps, to the present owners. Those that don't answer get hints of their own.
-func (n *Node) rewrite(table *schema.Table, mutation []byte, done func(error)) {
-	m, _, err := row.DecodeMutation(mutation)
-	if err != nil {
-		done(err)
-		return
-	}
-	r := &coordinator.WriteRequest{Level: consistency.Quorum, Kind: coordinator.WriteSimple, Hint: true, Writes: []coordinator.Write{{Table: table, Mutation: m}}}
-	n.coordinator.Write(context.Background(), r, func(err error) {
-		if shed := (*coordinator.Overloaded)(nil); errors.As(err, &shed) {
-			err = hints.ErrOverloaded
-		}
-		done(err)
-	})
-}
-
-// takesHints reports whether a node's hints can go anywhere now. Those of a node that is no member any more go to the present owners: at ANY
-// a hint may be all there is of a write.
+// takesHints reports whether a node's hints can go anywhere now. They are forwarded if it is no member any more, is being
+// removed, or if this node is leaving.
 func (n *Node) takesHints(id vnodes.HostID) bool {
-	if _, member := n.cluster.View().Ring.Node(id); !member {
+	view := n.cluster.View()
+	if m, member := view.Ring.Node(id); !member || m.State == vnodes.StateRemoving {
 		return true
 	}
-	return n.cluster.Alive(id)
+	return n.cluster.Alive(id) || view.IsLeaving(n.cluster.self) && !fault.Planted("node/leaving-node-drops-hints")
 }
 
 // foreground is what hints make way for.

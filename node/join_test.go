@@ -163,7 +163,7 @@ func TestWhomANewOwnerCopies(t *testing.T) {
 		"more take than give":                  {"123", "1245", "123", "123", three, nil},
 		"more give than take":                  {"123", "14", "123", "23", three, nil},
 		"one gives, nobody takes":              {"123", "12", "123", "3", three, nil},
-		"one gives that is gone":               {"123", "12", "12", "-", three, []string{"3"}},
+		"one gives that is gone":               {"123", "12", "12", "2", three, []string{"3"}},
 		"nothing moves":                        {"123", "321", "123", "no", three, nil},
 		"nobody gives, counted by datacenters": {"123", "1234", "13", "13", local, nil},
 	} {
@@ -184,13 +184,14 @@ func TestWhomANewOwnerCopies(t *testing.T) {
 				self = m
 			}
 		}
-		if copies(r, c.rep, self) != (c.want != "no") {
+		move := vnodes.RangeMove{Replicas: r, Replication: c.rep}
+		if move.IsTarget(self) != (c.want != "no") {
 			t.Errorf("%s: %s copies: %v", name, self.Address, c.want == "no")
 		}
 		if c.want == "no" {
 			continue
 		}
-		from, err := copySources(r, c.rep, self, applied, func(m *vnodes.Node) bool { return slices.Contains(c.gone, m.Address) })
+		from, err := move.Sources(self, func(m *vnodes.Node) bool { return applied[m.ID] }, func(m *vnodes.Node) bool { return slices.Contains(c.gone, m.Address) })
 		got := ""
 		for _, m := range from {
 			got += m.Address

@@ -24,8 +24,8 @@ const (
 	lookAgain = 30 * time.Second
 	// moveStagger is how long each member leaves to those before it what any of them can do.
 	moveStagger = 2 * time.Second
-	// handOverPatience is how long a leaving node tries to deliver its hints.
-	handOverPatience = time.Minute
+	// retryRefused is how long a node waits before it asks again for a place that it was refused, or tries to clean up again.
+	retryRefused = 2 * time.Second
 	// voterPatience is how long a voter may be down before another member takes its place.
 	voterPatience = 10 * time.Minute
 )
@@ -51,6 +51,9 @@ type moves struct {
 	held    bool // somebody called this node's join off
 	// resettling: this process has asked for the place that its settings want.
 	resettling bool
+	refused    error // why it was last refused that place, and when
+	refusedAt  time.Time
+	handover   handover
 	told       string // why a step isn't done yet
 	toldAt     time.Time
 	received   metrics.Counter        // bytes of sorted files
@@ -121,32 +124,52 @@ func (n *Node) gone() {
 	n.fatal(errors.New("this node was removed from the cluster; wipe its data directory to join as a new one"))
 }
 
-// advance does what the ring asks of this node now, and says when to look again.
+// advance does what the ring asks of this node now, and says when to look again. A node whose own change is refused
+// still does its part in the changes of others.
 func (n *Node) advance(ctx context.Context, st *metalog.State, m *metalog.Member) (wait time.Duration, err error) {
+	wait, own := n.beginOwnChange(ctx, st, m)
+	switch {
+	case n.log.State().RingEpoch != st.RingEpoch:
+		return retryMove, own
+	case own != nil && fault.Planted("node/refused-change-blocks-others") && m.State == vnodes.StateNormal:
+		return wait, own
+	case m.State == vnodes.StateWaiting && st.Moving():
+		return wait, own
+	case st.Moving():
+		if err = n.take(ctx, st); err == nil {
+			err = n.end(ctx, st)
+		}
+		return retryMove, errors.Join(own, err)
+	}
+	if m.State != vnodes.StateWaiting {
+		if err := n.keepVoters(ctx, st); err != nil {
+			return wait, errors.Join(own, err)
+		}
+	}
+	n.moves.resumed = false
+	if err := n.dropForeign(ctx, st); err != nil { // a node that waits may hold ranges of a join that was cancelled
+		return min(wait, retryRefused), errors.Join(own, err)
+	}
+	return wait, own
+}
+
+// beginOwnChange begins the join, or the change of weight or rack, that this node's settings ask for.
+func (n *Node) beginOwnChange(ctx context.Context, st *metalog.State, m *metalog.Member) (wait time.Duration, err error) {
 	switch {
 	case m.State == vnodes.StateWaiting && (n.Config.Rebalance == "manual" || n.moves.held) && !n.told.Load():
-		if !st.Moving() {
-			err = n.dropForeign(ctx, st) // of a join that was called off
-		}
-		return lookAgain, errors.Join(err, errors.New("this node is a member and waits for nodedb ring apply"))
+		return lookAgain, errors.New("this node is a member and waits for nodedb ring apply")
 	case m.State == vnodes.StateWaiting:
 		return retryMove, n.join(ctx, st, m)
-	case m.State == vnodes.StateNormal && !n.placed(m) && !n.moves.resettling:
-		return retryMove, n.resettle(ctx, st, m)
-	case !st.Moving():
-		if !n.placed(m) {
-			return lookAgain, n.resettle(ctx, st, m)
-		}
-		if err := n.keepVoters(ctx, st); err != nil {
-			return lookAgain, err
-		}
-		n.moves.resumed = false
-		return lookAgain, n.dropForeign(ctx, st)
+	case m.State != vnodes.StateNormal || n.placed(m):
+		return lookAgain, nil
+	case n.moves.resettling:
+		return lookAgain, n.resettle(ctx, st, m) // says that it was cancelled
 	}
-	if err := n.take(ctx, st); err != nil {
-		return retryMove, err
+	if n.moves.refused == nil || time.Since(n.moves.refusedAt) >= retryRefused {
+		n.moves.refused = n.resettle(ctx, st, m)
+		n.moves.refusedAt = time.Now()
 	}
-	return retryMove, n.end(ctx, st)
+	return retryRefused, n.moves.refused
 }
 
 // join begins this node's own move into the ring.
@@ -170,7 +193,10 @@ func (n *Node) join(ctx context.Context, st *metalog.State, m *metalog.Member) e
 	if err := n.fitsDisks(st, steps...); err != nil {
 		return err
 	}
-	_, _, err = n.log.Propose(ctx, &metalog.Entry{Kind: metalog.EntryMove, Steps: steps})
+	next, _, err := n.log.Propose(ctx, &metalog.Entry{Kind: metalog.EntryMove, Steps: steps})
+	if err == nil && len(steps) > 1 {
+		n.warnOfLoss(next)
+	}
 	return err
 }
 
@@ -200,7 +226,7 @@ func (n *Node) end(ctx context.Context, st *metalog.State) error {
 		return err
 	}
 	_, _, err := n.log.Propose(ctx, &metalog.Entry{Kind: metalog.EntrySettle, Ring: st.RingEpoch})
-	if errors.Is(err, metalog.ErrInvalid) {
+	if errors.Is(err, metalog.ErrInvalid) && n.log.State().RingEpoch != st.RingEpoch {
 		return nil // another was first, or more moves began
 	}
 	if err == nil {
@@ -239,23 +265,6 @@ func (n *Node) notTaken(ctx context.Context, st *metalog.State, taking map[vnode
 	}
 	slices.Sort(missing)
 	return missing
-}
-
-// handOver ends what this node does for others before it leaves. What it can't deliver of hints, it has the others compare.
-func (n *Node) handOver() error {
-	if open := n.batches.Len(); open > 0 {
-		return fmt.Errorf("%d logged batches are kept here for other coordinators: they end within a minute", open)
-	}
-	for id, count := range n.hints.PendingAll() {
-		switch {
-		case count == 0:
-		case n.cluster.Alive(id) && time.Since(n.moves.since) < handOverPatience:
-			return fmt.Errorf("%d hints are still to be delivered", count)
-		default:
-			n.repairer.LostHints(id)
-		}
-	}
-	return nil
 }
 
 // progressed counts a range that was copied.
@@ -388,7 +397,10 @@ func (n *Node) Remove(ctx context.Context, id vnodes.HostID) error {
 	if err := n.fitsDisks(st, step); err != nil {
 		return err
 	}
-	_, _, err := n.log.Propose(ctx, &metalog.Entry{Kind: metalog.EntryMove, Steps: []metalog.Step{step}})
+	next, _, err := n.log.Propose(ctx, &metalog.Entry{Kind: metalog.EntryMove, Steps: []metalog.Step{step}})
+	if err == nil {
+		n.warnOfLoss(next)
+	}
 	return err
 }
 

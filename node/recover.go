@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/query/httpapi"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 // Recovery is what giving up the nodes that don't answer comes to.
@@ -57,7 +58,7 @@ func (n *Node) recovery(w http.ResponseWriter, r *http.Request) {
 
 func recoveryOf(plan *metalog.Recovery) *Recovery {
 	out := &Recovery{Survivors: []string{}, Lost: []string{}, Keyspaces: []LostKeyspace{}}
-	lost := map[[16]byte]bool{}
+	lost := map[vnodes.HostID]bool{}
 	for i := range plan.Survivors {
 		out.Survivors = append(out.Survivors, plan.Survivors[i].Address)
 	}
@@ -65,10 +66,30 @@ func recoveryOf(plan *metalog.Recovery) *Recovery {
 		out.Lost = append(out.Lost, plan.Lost[i].Address)
 		lost[plan.Lost[i].ID] = true
 	}
-	catalog := plan.Next.Catalog
+	out.Keyspaces = append(out.Keyspaces, lostKeyspaces(plan.Next, lost)...)
+	return out
+}
+
+// warnOfLoss logs what is lost with the members that are being removed.
+func (n *Node) warnOfLoss(st *metalog.State) {
+	lost := map[vnodes.HostID]bool{}
+	for i := range st.Members {
+		lost[st.Members[i].ID] = st.Members[i].State == vnodes.StateRemoving
+	}
+	for _, k := range lostKeyspaces(st, lost) {
+		if k.Gone > 0 && len(st.Catalog.Keyspaces[k.Name].Tables) > 0 {
+			n.logger.Warn("the removed nodes held the only replicas of a part of a keyspace; restore it from a backup",
+				"keyspace", k.Name, "lost", fmt.Sprintf("%.1f%%", 100*k.Gone))
+		}
+	}
+}
+
+// lostKeyspaces returns the keyspaces of which some members are old replicas.
+func lostKeyspaces(st *metalog.State, lost map[vnodes.HostID]bool) (list []LostKeyspace) {
+	catalog := st.Catalog
 	for _, name := range slices.Sorted(maps.Keys(catalog.Keyspaces)) {
 		k := LostKeyspace{Name: name}
-		for _, rr := range plan.Next.Ring.Place(catalog.Keyspaces[name].Replication).Ranges() {
+		for _, rr := range st.Ring.Place(catalog.Keyspaces[name].Replication).Ranges() {
 			share := width(rr.Range)
 			gone := 0
 			for _, m := range rr.Replicas.Old {
@@ -85,10 +106,10 @@ func recoveryOf(plan *metalog.Recovery) *Recovery {
 			}
 		}
 		if k.Gone+k.Reduced > 0 {
-			out.Keyspaces = append(out.Keyspaces, k)
+			list = append(list, k)
 		}
 	}
-	return out
+	return list
 }
 
 // PrintRecovery says what a recovery gives up, or gave up.

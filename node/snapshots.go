@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -14,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/node/snapshot"
 	"github.com/nodedb/nodedb/query/httpapi"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -63,12 +65,12 @@ func (n *Node) TakeSnapshot(ctx context.Context, name string, ttl time.Duration,
 			return nil, wire.Errorf(wire.CodeBootstrapping, "this node's rows of %s.%s are incomplete until the other replicas have refilled them", t.Keyspace, t.Name)
 		}
 	}
-	return n.shelve(name, ttl, tables)
+	return n.shelve(&snapshot.Snapshot{Name: name}, ttl, tables)
 }
 
 // shelve REQUIRES: applying.
-func (n *Node) shelve(name string, ttl time.Duration, tables []*schema.Table) (*snapshot.Snapshot, error) {
-	s := &snapshot.Snapshot{Name: name, HostID: n.cluster.self.String(), Address: n.Config.Listen, Taken: time.UnixMicro(n.clock.Time()).UTC()}
+func (n *Node) shelve(s *snapshot.Snapshot, ttl time.Duration, tables []*schema.Table) (*snapshot.Snapshot, error) {
+	s.HostID, s.Address, s.Taken = n.cluster.self.String(), n.Config.Listen, time.UnixMicro(n.clock.Time()).UTC()
 	s.Encrypted = n.Config.EncryptionKeyFile != "" || n.Config.EncryptionKeyCommand != ""
 	if ttl > 0 {
 		s.Expires = s.Taken.Add(ttl)
@@ -85,7 +87,7 @@ func (n *Node) autoSnapshot(next *metalog.State) {
 	gone, _ := TablesNamed(n.published.Catalog, nil)
 	gone = slices.DeleteFunc(gone, func(t *schema.Table) bool {
 		_, stays := next.Catalog.TableByStorage(t.Storage)
-		return stays || t.Options.Memory || t.Options.Option("allow_auto_snapshot") == "false"
+		return stays || !allowsAutoSnapshot(t)
 	})
 	if len(gone) == 0 {
 		return
@@ -95,13 +97,56 @@ func (n *Node) autoSnapshot(next *metalog.State) {
 	name := fmt.Sprintf("dropped-%s-%d", gone[0].Keyspace, gone[0].Storage)
 	err := n.engine.Flush(ctx)
 	if err == nil {
-		_, err = n.shelve(name, time.Duration(n.live().AutoSnapshotTTL), gone)
+		_, err = n.shelve(&snapshot.Snapshot{Name: name}, time.Duration(n.live().AutoSnapshotTTL), gone)
 	}
 	if err != nil {
 		n.logger.Error("tables are dropped or truncated without a snapshot", "why", err)
 		return
 	}
 	n.logger.Info("a snapshot keeps what is dropped or truncated", "name", name)
+}
+
+func allowsAutoSnapshot(t *schema.Table) bool {
+	return !t.Options.Memory && t.Options.Option("allow_auto_snapshot") != "false" && t.Keyspace != httpapi.AnswersKeyspace
+}
+
+// snapshotMoved keeps the tables of which this node is about to delete ranges, under a name that is the same on all
+// nodes. Unlike a DROP, the deletion can wait, so it does not happen if the snapshot fails.
+func (n *Node) snapshotMoved(ctx context.Context, st *metalog.State, foreign []foreignRanges) error {
+	name := fmt.Sprint(snapshot.MovedPrefix, st.RingEpoch)
+	if !n.live().AutoSnapshot || n.snapshots.Has(name) || fault.Planted("node/ranges-deleted-without-snapshot") {
+		return nil
+	}
+	var tables []*schema.Table
+	for _, f := range foreign {
+		if !allowsAutoSnapshot(f.table) {
+			continue
+		}
+		if holds, err := n.holdsAny(ctx, f.table, f.ranges...); err != nil {
+			return err
+		} else if holds {
+			tables = append(tables, f.table)
+		}
+	}
+	if len(tables) == 0 {
+		return nil
+	}
+	if err := n.engine.Flush(ctx); err != nil {
+		return err
+	}
+	n.applying.Lock()
+	defer n.applying.Unlock()
+	if n.published.RingEpoch != st.RingEpoch || n.published.Catalog != st.Catalog {
+		return errors.New("the ring or the schema changed while the snapshot was taken")
+	}
+	if err := n.snapshots.Clear(name); err != nil { // what a crash left of an earlier attempt
+		return err
+	}
+	if _, err := n.shelve(&snapshot.Snapshot{Name: name, Moved: true}, time.Duration(n.live().AutoSnapshotTTL), tables); err != nil {
+		return err
+	}
+	n.logger.Info("a snapshot keeps the ranges that moved to other nodes", "name", name)
+	return nil
 }
 
 func (n *Node) expireSnapshots(ctx context.Context) {

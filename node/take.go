@@ -129,7 +129,10 @@ func (n *Node) take(ctx context.Context, st *metalog.State) error {
 		return err
 	}
 	if m, ok := st.Member(n.cluster.self); ok && m.State == vnodes.StateLeaving {
-		if err := n.handOver(); err != nil {
+		if !applied[m.ID] {
+			return errors.New("requests that this node accepted before it began to leave have not ended yet")
+		}
+		if err := n.handOver(st); err != nil {
 			return err
 		}
 	}
@@ -189,7 +192,7 @@ func shares(ring *vnodes.Ring, catalog *schema.Catalog, self vnodes.HostID, each
 	for _, ks := range catalog.Placed(ring) {
 		order := slices.Sorted(maps.Keys(ks.Tables))
 		for _, rr := range ring.Place(ks.Replication).Ranges() {
-			if !copies(rr.Replicas, ks.Replication, me) {
+			if !moveOf(ks, rr).IsTarget(me) {
 				continue
 			}
 			for _, t := range order {
@@ -204,13 +207,15 @@ func shares(ring *vnodes.Ring, catalog *schema.Catalog, self vnodes.HostID, each
 
 // copyJobs lists what to copy under a state's ring, and from whom.
 func (n *Node) copyJobs(st *metalog.State, applied map[vnodes.HostID]bool) (jobs []takeJob, err error) {
+	ready := func(m *vnodes.Node) bool { return applied[m.ID] }
+	lost := func(m *vnodes.Node) bool { return n.isLost(st, m, applied[m.ID]) }
 	err = shares(st.Ring, st.Catalog, n.cluster.self, func(ks *schema.Keyspace, t *schema.Table, rr vnodes.RangeReplicas, self *vnodes.Node) error {
-		from, err := copySources(rr.Replicas, ks.Replication, self, applied, n.isGone)
+		from, err := moveOf(ks, rr).Sources(self, ready, lost)
 		if err != nil {
 			return fmt.Errorf("keyspace %s: %w", ks.Name, err)
 		}
 		if len(from) > 0 {
-			jobs = append(jobs, takeJob{t, rr.Range, from, owns(rr.Replicas.Old, self.ID), setsOf(rr.Replicas)})
+			jobs = append(jobs, takeJob{t, rr.Range, from, owns(rr.Replicas.Old, self.ID), setsOf(moveOf(ks, rr))})
 		}
 		return nil
 	})
@@ -220,17 +225,22 @@ func (n *Node) copyJobs(st *metalog.State, applied map[vnodes.HostID]bool) (jobs
 // follow tells what was copied of the next ring. Called for each, in order.
 func (n *Node) follow(st *metalog.State, next bool) {
 	n.moves.copied.follow(st.RingEpoch, next, func() (jobs []takeJob) {
-		_ = shares(st.Ring, st.Catalog, n.cluster.self, func(_ *schema.Keyspace, t *schema.Table, rr vnodes.RangeReplicas, _ *vnodes.Node) error {
-			jobs = append(jobs, takeJob{table: t, span: rr.Range, sets: setsOf(rr.Replicas)})
+		_ = shares(st.Ring, st.Catalog, n.cluster.self, func(ks *schema.Keyspace, t *schema.Table, rr vnodes.RangeReplicas, _ *vnodes.Node) error {
+			jobs = append(jobs, takeJob{table: t, span: rr.Range, sets: setsOf(moveOf(ks, rr))})
 			return nil
 		})
 		return jobs
 	})
 }
 
-// setsOf names the owners of a range before and after its move.
-func setsOf(r *vnodes.Replicas) string {
+func moveOf(ks *schema.Keyspace, rr vnodes.RangeReplicas) vnodes.RangeMove {
+	return vnodes.RangeMove{Replicas: rr.Replicas, Replication: ks.Replication}
+}
+
+// setsOf names all that decides the sources of a range: its replicas before and after the move, and how they are counted.
+func setsOf(r vnodes.RangeMove) string {
 	var b strings.Builder
+	fmt.Fprint(&b, r.ByDatacenter())
 	for _, side := range [][]*vnodes.Node{r.Old, r.New} {
 		ids := make([]string, len(side))
 		for i, m := range side {
@@ -242,9 +252,20 @@ func setsOf(r *vnodes.Replicas) string {
 	return b.String()
 }
 
-// isGone reports whether nobody waits for a node any more.
-func (n *Node) isGone(m *vnodes.Node) bool {
-	return m.State == vnodes.StateRemoving || slices.Contains(n.Config.JoinWithout, m.Address)
+// isLost reports whether this node streams without a member. The setting join_without counts only while this node
+// joins, and only for a member that doesn't answer: the setting may stay for years, and the address be another node's.
+func (n *Node) isLost(st *metalog.State, m *vnodes.Node, answers bool) bool {
+	switch {
+	case m.State == vnodes.StateRemoving:
+		return true
+	case !slices.Contains(n.Config.JoinWithout, m.Address):
+		return false
+	case fault.Planted("node/join-without-outlasts-the-join"):
+		return true
+	}
+	self, ok := st.Member(n.cluster.self)
+	joins := ok && (self.State == vnodes.StateJoining || self.State == vnodes.StateJoiningRead)
+	return joins && !answers && !n.cluster.Alive(m.ID)
 }
 
 // takers gives the nodes that have anything to copy under a state's ring.
@@ -259,97 +280,13 @@ func takers(st *metalog.State) map[vnodes.HostID]bool {
 				continue
 			}
 			for _, m := range rr.Replicas.New {
-				if !all[m.ID] && copies(rr.Replicas, ks.Replication, m) {
+				if !all[m.ID] && moveOf(ks, rr).IsTarget(m) {
 					all[m.ID] = true
 				}
 			}
 		}
 	}
 	return all
-}
-
-// balance is how many owners a range loses and gains; by datacenter where replicas are counted so.
-func balance(r *vnodes.Replicas, rep vnodes.Replication, dc string) (givers, takers int) {
-	counts := func(m *vnodes.Node) bool {
-		return rep.Datacenters == nil && rep.Former().Datacenters == nil || m.DC == dc
-	}
-	for _, m := range r.Old {
-		if counts(m) && !owns(r.New, m.ID) {
-			givers++
-		}
-	}
-	for _, m := range r.New {
-		if counts(m) && !owns(r.Old, m.ID) {
-			takers++
-		}
-	}
-	return givers, takers
-}
-
-// copies reports whether self has to copy a range: new owners do, and where more give it up than take it, those that stay, too. Else a set of old owners that alone has a write could
-// be larger than what has it among the new.
-func copies(r *vnodes.Replicas, rep vnodes.Replication, self *vnodes.Node) bool {
-	if !r.Moving() || !owns(r.New, self.ID) || len(r.Old) == 0 {
-		return false
-	}
-	givers, takers := balance(r, rep, self.DC)
-	fewer := givers > takers || rep.Everywhere && len(r.Old) > len(r.New)
-	return !owns(r.Old, self.ID) || fewer && !fault.Planted("node/who-stays-copies-nothing")
-}
-
-// copySources gives whom self copies a range from: all that give it up, so that whatever one of them alone holds has its equal among the new owners. Where more take it than give it
-// up, or one that does is gone for good, a quorum of the others as well. applied are those that take no more writes for the old owners alone.
-func copySources(r *vnodes.Replicas, rep vnodes.Replication, self *vnodes.Node, applied map[vnodes.HostID]bool, gone func(*vnodes.Node) bool) (from []*vnodes.Node, err error) {
-	lost, givers := false, 0
-	for _, m := range r.Old {
-		switch {
-		case owns(r.New, m.ID) || fault.Planted("node/joiner-copies-a-quorum"):
-		case gone(m):
-			lost = true
-		case !applied[m.ID] && !fault.Planted("node/joiner-copies-too-early"):
-			return nil, fmt.Errorf("%s gives up data that is still to be copied from it, and doesn't answer: start it again or, if it is gone for good, "+
-				"remove it, which loses what that one alone has", m.Address)
-		default:
-			givers++
-			from = append(from, m)
-		}
-	}
-	if owns(r.Old, self.ID) && (!lost || !rep.Everywhere) {
-		return from, nil // it stays, and has its own
-	}
-	if give, take := balance(r, rep, self.DC); givers > 0 && !lost && take <= give {
-		return from, nil
-	}
-	from = slices.DeleteFunc(slices.Clone(r.Old), func(m *vnodes.Node) bool { return !applied[m.ID] || gone(m) })
-	if missing := quorumMisses(r.Old, rep.Former(), from, gone); len(missing) > 0 {
-		return nil, fmt.Errorf("too few owners of a range answer to copy it from them; waiting for %s", strings.Join(missing, ", "))
-	}
-	return slices.DeleteFunc(from, func(m *vnodes.Node) bool { return m.ID == self.ID }), nil
-}
-
-// quorumMisses gives the addresses of those who are not there where these are no quorum of a range's owners, in each datacenter where levels such as LOCAL_QUORUM
-// count there. Who is gone for good is missed by nobody, if all others are there.
-func quorumMisses(owners []*vnodes.Node, rep vnodes.Replication, there []*vnodes.Node, gone func(*vnodes.Node) bool) (missing []string) {
-	all, have, absent := map[string]int{}, map[string]int{}, map[string][]string{}
-	for _, m := range owners {
-		dc := m.DC
-		if rep.Datacenters == nil {
-			dc = ""
-		}
-		all[dc]++
-		switch {
-		case owns(there, m.ID):
-			have[dc]++
-		case !gone(m):
-			absent[dc] = append(absent[dc], m.Address)
-		}
-	}
-	for _, dc := range slices.Sorted(maps.Keys(all)) {
-		if have[dc] <= all[dc]/2 {
-			missing = append(missing, absent[dc]...)
-		}
-	}
-	return missing
 }
 
 func owns(nodes []*vnodes.Node, id vnodes.HostID) bool {

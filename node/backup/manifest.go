@@ -39,6 +39,8 @@ type manifest struct {
 	State   []byte   `json:"state"` // the newest of the snapshots'
 	Nodes   []part   `json:"nodes"`
 	Without []string `json:"without"` // addresses
+	// Moved says that the backup holds the ranges that its nodes did not own any more (moved.go), and no others.
+	Moved bool `json:"moved,omitempty"`
 
 	state *metalog.State
 }

@@ -97,7 +97,8 @@ func (r *reading) walk(ctx context.Context, p *part, dir string) (err error) {
 	}
 	for _, t := range r.tables {
 		for _, span := range r.state.Ring.Place(r.state.Catalog.ReplicationOf(t, r.state.Ring)).Ranges() {
-			if slices.ContainsFunc(span.Replicas.Old, func(n *vnodes.Node) bool { return n.ID.String() == p.HostID }) {
+			owned := slices.ContainsFunc(span.Replicas.Old, func(n *vnodes.Node) bool { return n.ID.String() == p.HostID })
+			if owned != r.Moved {
 				if err := r.scan(ctx, e, t, span.Range); err != nil {
 					return err
 				}

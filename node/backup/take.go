@@ -70,8 +70,12 @@ func (t *taking) run(ctx context.Context) (*manifest, error) {
 	if _, isSealed := t.store.(sealed); !isSealed && !t.plain && slices.ContainsFunc(snapshots, func(s snapshot.Snapshot) bool { return s.Encrypted }) {
 		return nil, errors.New("the nodes encrypt their data: have the backup encrypted by --key-file, or say --plain")
 	}
+	m.noteMoved(snapshots)
 	if err := m.gather(snapshots); err != nil {
 		return nil, err
+	}
+	if len(earlier) > 0 && earlier[0].Moved != m.Moved { // or restore and --keep would take it for the newest full backup
+		return nil, errors.New("a backup of moved ranges holds only a part of the rows: give it a destination of its own")
 	}
 	if len(earlier) > 0 && earlier[0].state.ClusterID != m.state.ClusterID {
 		return nil, fmt.Errorf("this place has backups of another cluster (%s, id %x): give each cluster its own", earlier[0].state.Name, earlier[0].state.ClusterID)
@@ -103,6 +107,9 @@ func (m *manifest) write(ctx context.Context, s store, earlier []*manifest, copy
 
 func (t *taking) hosts(ctx context.Context) (hosts []string, err error) {
 	ring, err := remote.Get[node.Status](ctx, t.node, "/v1/ring")
+	if moved, err := t.hostsWithMoved(ctx, &ring); len(moved) > 0 || err != nil {
+		return moved, err
+	}
 	for _, m := range ring.Nodes {
 		switch {
 		case slices.Contains(t.without, m.Address) || m.State == "removing" || m.Tokens == 0:
@@ -170,6 +177,9 @@ func (m *manifest) gather(snapshots []snapshot.Snapshot) error {
 	}
 	if len(m.Tables) == 0 {
 		return errors.New("there is no table to back up")
+	}
+	if m.Moved {
+		return nil
 	}
 	return m.covers()
 }

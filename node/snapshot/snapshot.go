@@ -27,6 +27,9 @@ const Version = 1
 // description is the file that is written last and deleted first: a folder without it is no snapshot.
 const description = "snapshot.json"
 
+// MovedPrefix and the epoch of a ring name the snapshot that keeps the ranges which moved away under that ring.
+const MovedPrefix = "moved-"
+
 // ErrInvalid says that a name is malformed, taken or unknown.
 var ErrInvalid = errors.New("snapshot")
 
@@ -43,6 +46,7 @@ type Snapshot struct {
 	Expires   time.Time `json:"expires,omitzero" required:"false"`
 	Tables    []string  `json:"tables" doc:"KEYSPACE.TABLE"`
 	Encrypted bool      `json:"encrypted" doc:"on the node's disk; its files are served plain"`
+	Moved     bool      `json:"moved,omitempty" doc:"it keeps the ranges that moved to other nodes, and a backup of it has only those"`
 	Files     []File    `json:"files"`
 	State     []byte    `json:"state,omitempty" doc:"ring and schema, as the metadata log stores them"`
 }
@@ -122,6 +126,12 @@ func (h *Shelf) describe(dir string, s *Snapshot) error {
 		return err
 	}
 	return errors.Join(h.FS.Rename(path+".tmp", path), d.Sync(), d.Close())
+}
+
+// Has reports whether a complete snapshot of that name exists.
+func (h *Shelf) Has(name string) bool {
+	_, err := h.read(name)
+	return err == nil
 }
 
 // Open opens a file of a snapshot.

@@ -1,0 +1,34 @@
+package e2e
+
+import (
+	"os/exec"
+	"regexp"
+	"testing"
+	"time"
+)
+
+// After the replication factor went from 2 to 1, the nodes' automatic snapshots together hold the other copy of every row.
+func TestRowsThatAMoveDeletedAreRestored(t *testing.T) {
+	c := newCluster(t, 2, map[string]string{"auto-snapshot": "true"})
+	if err := c.Start(deadline(t, time.Minute)); err != nil {
+		t.Fatal(err)
+	}
+	n, undo, full := c.Nodes[0], t.TempDir(), t.TempDir()
+	stockShop(t, n, 2)
+	want := shopRows(t, n, "shop.t")
+	exec1(t, dial(t, n), "ALTER KEYSPACE shop WITH replication = {'class': 'NetworkTopologyStrategy', 'datacenter1': 1}")
+	name := ""
+	for _, each := range c.Nodes {
+		until(t, "a snapshot of moved ranges", func() bool {
+			out, _ := exec.CommandContext(t.Context(), binary, "listsnapshots", hostFlag(each)).Output()
+			name = regexp.MustCompile(`moved-\d+`).FindString(string(out))
+			return name != ""
+		})
+	}
+	operate(t, 0, "on 2 nodes", "backup", full, hostFlag(n))
+	operate(t, 1, "destination of its own", "backup", full, "--snapshot", name, hostFlag(n))
+	exec1(t, dial(t, n), "TRUNCATE shop.t")
+	operate(t, 0, "on 2 nodes", "backup", undo, "--snapshot", name, hostFlag(n))
+	operate(t, 0, "Restored", "restore", undo, "shop.t", "--as", "shop.t_moved", hostFlag(n))
+	wantRows(t, shopRows(t, n, "shop.t_moved"), want)
+}

@@ -1,0 +1,44 @@
+package node
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/hints"
+	"github.com/nodedb/nodedb/vnodes/fault"
+)
+
+// handover is what a leaving node has to deliver before the move of one ring may end.
+type handover struct {
+	ring    uint64
+	backlog *hints.Backlog
+}
+
+// handOver returns nil once nothing that this leaving node keeps for others is the only copy of a write. Logged batches
+// come first, because their replay leaves hints. Hints that are stored later are never the only copy: a leaving
+// coordinator does not count them as acknowledgements.
+// REQUIRES: this node's requests of older rings have ended.
+func (n *Node) handOver(st *metalog.State) error {
+	if open := n.batches.Len(); open > 0 {
+		return fmt.Errorf("%d logged batches are kept here for other coordinators, and are still to be written", open)
+	}
+	h := &n.moves.handover
+	if h.ring != st.RingEpoch {
+		*h = handover{ring: st.RingEpoch, backlog: n.hints.Backlog()}
+	}
+	var targets []string
+	for _, id := range h.backlog.Waiting() {
+		if m, ok := st.Member(id); !ok {
+			targets = append(targets, id.String())
+		} else if n.cluster.Alive(id) || !fault.Planted("node/leaving-node-drops-hints") {
+			targets = append(targets, m.Address)
+		}
+	}
+	if len(targets) == 0 {
+		return nil
+	}
+	slices.Sort(targets)
+	return fmt.Errorf("hints for %s may be the only copy of a write, and no replica has taken them yet: "+
+		"start the nodes that are down, or remove them if they are permanently lost", namesOf(targets))
+}
