@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/exec"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -176,7 +177,7 @@ func (s *Server) attempt(w http.ResponseWriter, r *http.Request, key string, row
 	}
 	told := &recorder{header: http.Header{}}
 	run(told, this)
-	wrote := this.effects.Some()
+	wrote := this.effects.Some() && !fault.Planted("httpapi/key-released-after-partial-write")
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), s.opts.WriteTimeout) // also for a client that has gone
 	defer cancel()
 	var err error

@@ -1,5 +1,5 @@
 // Package migrate brings the keyspaces of another cluster (Cassandra, ScyllaDB, nodedb) into this one, over CQL: schema, then rows, each cell with its write time and
-// the end of its time to live. Or out of a snapshot's files. It may import query/cells, query/session, query/sstable, query/wire, vnodes, vnodes/fault and vnodes/types. Start reading at Run.
+// the end of its time to live. Or out of a snapshot's files. It may import query/cells, query/session, query/sstable, query/wire, vnodes and vnodes/types. Start reading at Run.
 package migrate
 
 import (
