@@ -46,6 +46,8 @@ func TestMain(m *testing.M) {
 		}
 		debug.SetGCPercent(-1) // see world.settle
 		os.Exit(m.Run())
+	case *productSeeds > 0:
+		os.Exit(runProductCampaign())
 	case *seeds > 1 && *traced != "":
 		fmt.Fprintln(os.Stderr, "sim: -story is of one seed: give -seeds 1, -seed and -family")
 		os.Exit(2)

@@ -1,0 +1,95 @@
+package model
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+)
+
+// Verdict says what the database has to do with a request.
+type Verdict int
+
+// Either is for requests that the documentation leaves open. The model then follows the database's answer.
+const (
+	Accept Verdict = iota
+	Either
+	Refuse
+)
+
+// Node is a member of the cluster.
+type Node struct {
+	DC      string
+	Tokens  int
+	Waiting bool // for "ring apply"; it owns nothing yet
+}
+
+// Ring holds the members by number, as they will be once all accepted topology changes have finished.
+type Ring map[int]Node
+
+// Anywhere is the datacenter of SimpleStrategy in a Replication.
+const Anywhere = ""
+
+// Replication is a replication factor for each datacenter.
+type Replication map[string]int
+
+// CQL returns the replication as a map literal.
+func (r Replication) CQL() string {
+	if factor, simple := r[Anywhere]; simple {
+		return fmt.Sprintf("{'class': 'SimpleStrategy', 'replication_factor': %d}", factor)
+	}
+	text := "{'class': 'NetworkTopologyStrategy'"
+	for _, dc := range slices.Sorted(maps.Keys(r)) {
+		text += fmt.Sprintf(", '%s': %d", dc, r[dc])
+	}
+	return text + "}"
+}
+
+// Factor is the sum of the replication factors.
+func (r Replication) Factor() (sum int) {
+	for _, factor := range r {
+		sum += factor
+	}
+	return sum
+}
+
+// Quorum is how many replicas QUORUM requires.
+func (r Replication) Quorum() int { return r.Factor()/2 + 1 }
+
+// Owners counts the nodes of a datacenter that own tokens.
+func (g Ring) Owners(dc string) (count int) {
+	for _, n := range g {
+		if n.Tokens > 0 && !n.Waiting && (dc == Anywhere || n.DC == dc) {
+			count++
+		}
+	}
+	return count
+}
+
+// Replicas is how many replicas each range really has.
+func (g Ring) Replicas(r Replication) (count int) {
+	for dc, factor := range r {
+		count += min(factor, g.Owners(dc))
+	}
+	return count
+}
+
+// Without returns the ring after some nodes have left.
+func (g Ring) Without(numbers ...int) Ring {
+	rest := maps.Clone(g)
+	for _, i := range numbers {
+		delete(rest, i)
+	}
+	return rest
+}
+
+// Holds judges a change after which this ring has to hold a keyspace with tables: it has to be accepted if there are
+// enough nodes, and refused if a range would have no replica.
+func (g Ring) Holds(r Replication) Verdict {
+	switch g.Replicas(r) {
+	case r.Factor():
+		return Accept
+	case 0:
+		return Refuse
+	}
+	return Either
+}

@@ -1,0 +1,160 @@
+package sim
+
+// productAction is one thing that a script can do. A new feature joins the test with one entry in productActions.
+type productAction struct {
+	name   string
+	group  string // a seed draws from a few groups
+	weight int    // how often it is drawn, compared with the others of a seed
+	args   string // the generator: each argument with the values to draw from, the default first
+	then   string // actions that are drawn more often right after this one
+	// run executes a step, judges the answer, and applies the effect to the model.
+	run func(*productRun, productStep) stepOutcome
+}
+
+// stepOutcome is what became of a step that did not fail.
+type stepOutcome string
+
+const (
+	stepRan     stepOutcome = "ran"
+	stepRefused stepOutcome = "refused" // by the database, where the model allows or requires that
+	stepSkipped stepOutcome = "skipped" // it had nothing to work on
+)
+
+const (
+	groupAlways   = "always"
+	groupWrites   = "writes" // in every seed, but not all of its actions
+	groupRequests = "requests"
+	groupSchema   = "schema"
+	groupTypes    = "types"
+	groupTopology = "topology"
+	groupFaults   = "faults"
+	groupPurge    = "purge"
+	groupBackup   = "backup"
+	groupImport   = "import"
+	groupUpkeep   = "upkeep"
+)
+
+// swarmGroups are what a seed draws its groups from.
+var swarmGroups = []string{
+	groupRequests, groupSchema, groupTypes, groupTopology, groupTopology, groupTopology, groupFaults, groupFaults,
+	groupPurge, groupPurge, groupBackup, groupBackup, groupImport, groupUpkeep,
+}
+
+// Arguments that several actions have. Equal arguments are pinned together.
+const (
+	argKeyspace    = " keyspace=k1|k1|k2"
+	argTable       = " table=k1.a|k1.a|k1.b|k2.a|src.o|src.f"
+	argNode        = " node=1|2|3|4|5"
+	argRow         = argTable + argNode + " p=0|1|2|3|4|5 c=0|1|2"
+	argTimestamp   = " time=now|now|now|server|1|2|3" // a number is a version that the application uses as a timestamp
+	argWrite       = argRow + argTimestamp + " level=quorum|quorum|quorum|any"
+	argTTL         = " ttl=0|0|0|4|3600"
+	argReplication = " simple=0|0|0|0|1|2|3 east=1|0|1|2|3 west=0|0|1|2"
+	argGrace       = " grace=864000|0|0|0|5"
+	argRush        = " rush=no|no|no|yes" // begin while earlier topology changes are still running
+	argDatacenter  = " dc=east|west"
+)
+
+// clusterAction is the first step of every script. With hints=none and repair=never, what a replica has missed stays
+// missing, so neither can hide a lost copy.
+var clusterAction = productAction{
+	name: "cluster", run: (*productRun).startCluster,
+	args: "seed=0 east=1|1|2|2|3|3 west=0|0|0|1|2 hints=long|long|short|none|none repair=never|never|never|soon " +
+		"page=0|3 prepare=no|yes encrypt=no|no|no|no|yes",
+}
+
+var productActions = []*productAction{
+	{"check", groupAlways, 2, argNode, "", (*productRun).checkStep},
+	{"wait", groupAlways, 1, "seconds=1|6|15", "", (*productRun).waitStep},
+
+	{"fill", groupAlways, 2, argTable + argNode + argTimestamp + " level=quorum|quorum|quorum|any", "", (*productRun).fill},
+	{"insert", groupWrites, 2, argWrite + argTTL + " value=number|number|null|none|negative", "", (*productRun).insert},
+	{"update", groupWrites, 1, argWrite + argTTL + " column=v|v|u|x value=number|number|null", "", (*productRun).update},
+	{"collection", groupWrites, 1, argWrite + argTTL + " column=s|m|l op=add|add|replace|remove element=1|2|3", "",
+		(*productRun).collection},
+	{"delete", groupWrites, 2, argWrite + " what=row|range|partition|column", "", (*productRun).delete},
+	{"batch", groupWrites, 1, argRow + argTimestamp + " logged=yes|no", "", (*productRun).batch},
+	{"increment", groupWrites, 2, argRow + " by=1|5|-2 batch=no|no|yes", "", (*productRun).increment},
+
+	{"lwt", groupRequests, 4, argRow + " if=not-exists|not-exists|equal|different|exists", "", (*productRun).lwt},
+	{"insert-select", groupRequests, 2, argTable + argNode + " into=k1.b|k1.a|k2.a key=no|yes|yes", "",
+		(*productRun).insertSelect},
+	{"http-write", groupRequests, 3, argRow + " route=query|batch|load", "down", (*productRun).httpWrite},
+
+	{"create-keyspace", groupSchema, 1, argKeyspace + argReplication, "create-table", (*productRun).createKeyspace},
+	{"drop-keyspace", groupSchema, 1, argKeyspace, "create-keyspace restore", (*productRun).dropKeyspace},
+	{"create-table", groupSchema, 2, argKeyspace + argGrace + " kind=plain|plain|plain|keys|counter|counter like=no|no|yes",
+		"fill", (*productRun).createTable},
+	{"drop-table", groupSchema, 1, argTable, "create-table restore", (*productRun).dropTable},
+	{"truncate", groupSchema, 1, argTable, "fill fill restore", (*productRun).truncate},
+	{"column", groupSchema, 2, argTable, "update", (*productRun).toggleColumn},
+	{"rename-column", groupSchema, 1, argTable, "", (*productRun).renameColumn},
+	{"options", groupSchema, 1, argTable + argGrace + " compression=LZ4|Zstd|Snappy", "", (*productRun).tableOptions},
+	{"index", groupSchema, 2, argTable, "fill", (*productRun).toggleIndex},
+	{"materialized-view", groupSchema, 2, argTable, "fill", (*productRun).toggleMaterializedView},
+	{"sql-view", groupSchema, 1, argTable, "", (*productRun).toggleSQLView},
+	{"constraint", groupSchema, 1, argTable, "insert", (*productRun).toggleCheck},
+	{"role", groupSchema, 1, "", "", (*productRun).toggleRole},
+
+	{"type-column", groupTypes, 3, argTable, "fill mask", (*productRun).toggleTypeColumn},
+	{"alter-type", groupTypes, 4, argKeyspace + " op=rename|rename|add|drop", "backup restore", (*productRun).alterType},
+	{"mask", groupTypes, 3, argTable, "alter-type", (*productRun).toggleMask},
+	{"aggregate", groupTypes, 1, argKeyspace, "alter-type", (*productRun).toggleAggregate},
+
+	{"join", groupTopology, 3, argDatacenter + argRush + " tokens=2|2|2|0 manual=no|no|yes cancel=no|no|no|yes",
+		"replication replication fill", (*productRun).join},
+	{"ring-apply", groupTopology, 1, "", "", (*productRun).ringApply},
+	{"decommission", groupTopology, 3, argNode + argRush + " two=no|no|yes cancel=no|no|no|yes", "wait",
+		(*productRun).decommission},
+	{"destroy", groupTopology, 2, argNode + " then=remove|replace|replace-at-address join-without=no|no|yes", "restore",
+		(*productRun).destroy},
+	{"weight", groupTopology, 2, argNode + " tokens=0|0|1|3", "join replication", (*productRun).weight},
+	{"rack", groupTopology, 1, argNode + " rack=r2|r1|r3", "", (*productRun).rack},
+	{"replication", groupTopology, 4, argKeyspace + argReplication + argRush, "", (*productRun).replication},
+	{"join-without", groupTopology, 1, argNode + " without=1|2|3|4|5", "decommission replication", (*productRun).joinWithout},
+	{"miss-writes", groupTopology, 3, argTable + argNode + " how=deaf|isolate|crash level=quorum|quorum|any",
+		"replication replication decommission destroy join weight", (*productRun).missWrites},
+
+	{"down", groupFaults, 5, argNode + " how=crash|stop|isolate|isolate-unnoticed|deaf|clock",
+		"fill delete lwt insert-select", (*productRun).down},
+	{"lossy", groupFaults, 1, "", "fill", (*productRun).lossy},
+	{"heal", groupFaults, 2, "", "", (*productRun).healStep},
+	{"power-loss", groupFaults, 1, "", "", (*productRun).powerLoss},
+
+	{"purge", groupPurge, 5, argTable, "insert fill restore import old-disk", (*productRun).purgeStep},
+	{"clocks-ahead", groupPurge, 1, "", "insert fill", (*productRun).clocksAhead},
+	{"copy-disk", groupPurge, 1, argNode, "purge", (*productRun).copyDisk},
+	{"old-disk", groupPurge, 1, "", "", (*productRun).oldDisk},
+
+	{"backup", groupBackup, 5, argNode + " keep=0|0|1|2 snapshot=no|no|yes", "truncate drop-table purge alter-type destroy restore",
+		(*productRun).backup},
+	{"two-backups", groupBackup, 1, argNode, "restore", (*productRun).twoBackups},
+	{"restore", groupBackup, 5, argTable + argNode + " how=merge|merge|new|as|as-merge as=k1.c|k2.c|k1.b age=0|0|1", "",
+		(*productRun).restore},
+	{"snapshot", groupBackup, 1, "", "backup", (*productRun).snapshot},
+
+	{"source-write", groupImport, 4, "to=src.o|src.f p=0|1|2|3|4|5 c=0|1|2 what=insert|insert|keys|delete", "import purge",
+		(*productRun).sourceWrite},
+	{"import", groupImport, 4, argNode + argGrace, "source-write app-write", (*productRun).importStep},
+	{"app-write", groupImport, 3, "to=src.o|src.f p=0|1|2|3|4|5 c=0|1|2 what=insert|insert|keys|delete", "import app-write",
+		(*productRun).appWrite},
+
+	{"restart", groupUpkeep, 3, argNode + " set=nothing|auto_snapshot|purge|accept_outdated_data drain=no|no|yes", "", (*productRun).restart},
+	{"repair", groupUpkeep, 1, argTable + argNode, "", (*productRun).repairStep},
+	{"maintain", groupUpkeep, 4, argNode + " what=flush|compact|scrub|setting|inspect", "", (*productRun).maintain},
+}
+
+// comesAfter names actions that would only be skipped before another has run. The generator draws that one instead.
+var comesAfter = map[string]string{"restore": "backup", "old-disk": "copy-disk", "ring-apply": "join"}
+
+func actionNamed(name string) *productAction {
+	if name == clusterAction.name {
+		return &clusterAction
+	}
+	for _, a := range productActions {
+		if a.name == name {
+			return a
+		}
+	}
+	return nil
+}

@@ -1,0 +1,231 @@
+package sim
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+)
+
+// productTimeout is how long one script may take in real time before it counts as hung.
+const productTimeout = time.Minute
+
+// productCampaign runs seeds of TestWholeProduct in child processes, one for each processor.
+type productCampaign struct {
+	begun, reported time.Time
+	quiet           bool // stop at the first failure, and print nothing
+
+	mu      sync.Mutex
+	next    uint64 // seed
+	results []*productResult
+	failed  []*productResult
+}
+
+// runProductCampaign is what -product does. It returns the exit code.
+func runProductCampaign() int {
+	if *productBugs != "" {
+		return searchBugs(strings.Split(*productBugs, ","))
+	}
+	c := &productCampaign{}
+	c.run()
+	c.printCounts()
+	for _, result := range c.failed[:min(len(c.failed), *shrinkLimit)] {
+		short := shrinkFailure(result, runtime.NumCPU(), replayInChild)
+		fmt.Printf("\nSeed %d, shrunk and saved as %s:\n# %s\n%s", short.Seed, saveScript(short, fmt.Sprint(short.Seed)), short.Failure, short.Script)
+	}
+	return min(len(c.failed), 1)
+}
+
+// searchBugs runs seeds with one injected bug at a time until one fails, and passes without the bug.
+func searchBugs(bugs []string) (code int) {
+	const variable = "NODEDB_PLANTED"
+	inject := func(bug string) {
+		if err := os.Setenv(variable, bug); err != nil {
+			panic(err)
+		}
+	}
+	for _, bug := range bugs {
+		c := &productCampaign{quiet: true}
+		verdict := fmt.Sprintf("NOT FOUND in %d seeds", *productSeeds)
+		for c.next < *seed+*productSeeds {
+			inject(bug)
+			if c.run(); len(c.failed) == 0 {
+				break
+			}
+			short := c.failed[0]
+			if *shrinkLimit > 0 {
+				short = shrinkFailure(short, runtime.NumCPU(), replayInChild)
+			}
+			script, _ := parseScript(short.Script) // it was printed from a script
+			if inject(""); replayInChild(script).Failure == "" {
+				file := saveScript(short, strings.ReplaceAll(bug, "/", "-"))
+				verdict = fmt.Sprintf("seed %d, %d steps in %s: %.150s", short.Seed, len(script), file, short.Failure)
+				break
+			}
+			fmt.Printf("seed %d also fails without %s: %.150s\n", short.Seed, bug, short.Failure)
+			c.failed = nil
+		}
+		if fmt.Printf("%s: %s\n", bug, verdict); len(c.failed) == 0 {
+			code = 1
+		}
+	}
+	return code
+}
+
+func (c *productCampaign) run() {
+	c.begun, c.reported, c.next = time.Now(), time.Now(), max(c.next, *seed)
+	var workers sync.WaitGroup
+	for range runtime.NumCPU() {
+		workers.Go(func() {
+			for first, count := c.take(); count > 0; first, count = c.take() {
+				c.add(runSeedsInChild(first, count))
+			}
+		})
+	}
+	workers.Wait()
+	slices.SortFunc(c.failed, func(a, b *productResult) int { return int(a.Seed) - int(b.Seed) })
+}
+
+// take returns the next seeds to run.
+func (c *productCampaign) take() (first, count uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.quiet && len(c.failed) > 0 {
+		return 0, 0
+	}
+	first, count = c.next, min(chunk, *seed+*productSeeds-c.next)
+	c.next += count
+	return first, count
+}
+
+func (c *productCampaign) add(results []*productResult) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.results = append(c.results, results...)
+	for _, r := range results {
+		if r.Failure == "" {
+			continue
+		}
+		if c.failed = append(c.failed, r); !c.quiet {
+			fmt.Printf("FAILED seed %d: %s\n  repeat and shrink: go test ./node/sim -v -timeout 0 -product 1 -seed %[1]d\n", r.Seed, r.Failure)
+		}
+	}
+	if !c.quiet && time.Since(c.reported) > progressEvery {
+		c.reported = time.Now()
+		fmt.Printf("%v: %d of %d seeds, %d failed\n", time.Since(c.begun).Round(time.Second), len(c.results), *productSeeds, len(c.failed))
+	}
+}
+
+func (c *productCampaign) printCounts() {
+	fmt.Println("\n| action | ran | refused | skipped |\n|---|---|---|---|")
+	for _, a := range productActions {
+		sum := map[stepOutcome]int{}
+		for _, r := range c.results {
+			for outcome, count := range r.Counts[a.name] {
+				sum[outcome] += count
+			}
+		}
+		fmt.Printf("| %s | %d | %d | %d |\n", a.name, sum[stepRan], sum[stepRefused], sum[stepSkipped])
+	}
+	var cpu float64
+	var virtual time.Duration
+	for _, r := range c.results {
+		cpu, virtual = cpu+r.CPU, virtual+r.Virtual
+	}
+	fmt.Printf("%d seeds, %d failed, in %v; %.2f s of CPU and %v of virtual time a seed\n", len(c.results), len(c.failed),
+		time.Since(c.begun).Round(time.Second), cpu/float64(len(c.results)), (virtual / time.Duration(len(c.results))).Round(time.Second))
+}
+
+// runInChild runs TestWholeProduct in a process of its own. If that ends before it has reported so many scripts, crash
+// describes why.
+func runInChild(scripts uint64, args ...string) (results []*productResult, crash string) {
+	var out bytes.Buffer
+	timeout := productTimeout + time.Duration(scripts)*5*time.Second
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	err := startStill(ctx, append(args, "-test.run=^TestWholeProduct$", "-test.timeout=0", "-worker"), &out)
+	var other strings.Builder
+	for line := range strings.Lines(out.String()) {
+		r := &productResult{}
+		if text, ok := strings.CutPrefix(line, workerMark); ok && json.Unmarshal([]byte(text), r) == nil {
+			results = append(results, r)
+			other.Reset()
+		} else {
+			other.WriteString(line)
+		}
+	}
+	if uint64(len(results)) < scripts {
+		crash = fmt.Sprintf("crash: %v\n%.*s", err, shownOutput, other.String())
+	}
+	return results, crash
+}
+
+func runSeedsInChild(first, count uint64) []*productResult {
+	results, crash := runInChild(count, "-seed", fmt.Sprint(first), "-seeds", fmt.Sprint(count))
+	if crash == "" {
+		return results
+	}
+	crashed := first + uint64(len(results))
+	results = append(results, &productResult{Seed: crashed, Failure: crash, Script: drawScript(crashed, false).String()})
+	if rest := count - uint64(len(results)); rest > 0 {
+		results = append(results, runSeedsInChild(crashed+1, rest)...)
+	}
+	return results
+}
+
+func replayInChild(script productScript) *productResult {
+	result := &productResult{Seed: uint64(script[0].number("seed")), Script: script.String()}
+	folder, err := os.MkdirTemp("", "nodedb-sim-")
+	if err != nil {
+		panic(err)
+	}
+	defer func() { _ = os.RemoveAll(folder) }() // a temporary file
+	file := filepath.Join(folder, "script")
+	if err := os.WriteFile(file, []byte(result.Script), 0o600); err != nil {
+		panic(err)
+	}
+	results, crash := runInChild(1, "-script", file)
+	if result.Failure = crash; crash != "" {
+		return result
+	}
+	return results[0]
+}
+
+// shrinkFailure returns the result of a short script that fails in the same way. It runs width scripts at a time.
+func shrinkFailure(failed *productResult, width int, replay func(productScript) *productResult) *productResult {
+	script, err := parseScript(failed.Script)
+	if err != nil {
+		panic(err) // it was printed from a script
+	}
+	shrinkScript(script, width, func(candidates []productScript) int {
+		results := make([]*productResult, len(candidates))
+		var all sync.WaitGroup
+		for i, candidate := range candidates {
+			all.Go(func() { results[i] = replay(candidate) })
+		}
+		all.Wait()
+		found := slices.IndexFunc(results, func(r *productResult) bool { return failureKind(r.Failure) == failureKind(failed.Failure) })
+		if found >= 0 {
+			failed = results[found]
+		}
+		return found
+	})
+	return failed
+}
+
+// saveScript writes a failing script to the temporary folder, and returns the file's name.
+func saveScript(result *productResult, name string) string {
+	file := filepath.Join(os.TempDir(), "product-"+name+".txt")
+	failure, _, _ := strings.Cut(result.Failure, "\n")
+	if err := os.WriteFile(file, []byte("# "+failure+"\n"+result.Script), 0o644); err != nil {
+		return err.Error()
+	}
+	return file
+}

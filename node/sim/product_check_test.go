@@ -1,0 +1,224 @@
+package sim
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/nodedb/nodedb/node/check"
+	"github.com/nodedb/nodedb/node/sim/model"
+)
+
+func (r *productRun) checkStep(s productStep) stepOutcome {
+	r.deliverHints()
+	r.checkAll(r.coordinator(s))
+	return stepRan
+}
+
+// finalCheck reads through every node before anything is repaired, because a repair would hide a lost copy. Then a
+// repair has to make the replicas equal, without changing what a query returns.
+func (r *productRun) finalCheck() {
+	r.deliverHints()
+	r.settle()
+	for _, i := range r.usable() {
+		for _, t := range r.db.Tables() {
+			r.checkRows(i, t)
+		}
+	}
+	r.repairAll()
+	via := r.usable()[len(r.usable())-1]
+	r.checkAll(via)
+	for _, t := range r.db.Tables() {
+		r.await("replicas differ", retryBound, func() string { // while a TTL or a purge takes effect, they may
+			if progress := r.repair(via, t, "?verify=true"); progress.Rows > 0 {
+				return fmt.Sprintf("%s after a repair: %+v", t.FullName(), progress.Differences)
+			}
+			return ""
+		})
+	}
+}
+
+func (r *productRun) checkAll(via int) {
+	r.checkSchema(via)
+	for _, t := range r.db.Tables() {
+		r.checkRows(via, t)
+		r.checkDerived(via, t)
+	}
+}
+
+// checkSchema compares system_schema and the roles with the model.
+func (r *productRun) checkSchema(via int) {
+	queries := [][2]string{
+		{"table", "table_name, gc_grace_seconds FROM system_schema.tables"},
+		{"column", "table_name, column_name FROM system_schema.columns"},
+		{"mask", "table_name, column_name FROM system_schema.column_masks"},
+		{"index", "index_name FROM system_schema.indexes"},
+		{"view", "view_name FROM system_schema.views"},
+		{"type", "type_name, field_names FROM system_schema.types"},
+		{"function", "function_name FROM system_schema.functions"},
+		{"aggregate", "aggregate_name FROM system_schema.aggregates"},
+	}
+	plain := strings.NewReplacer("|", " ", "'", "", ",", "")
+	for _, k := range r.db.Keyspaces() {
+		var got []string
+		for _, q := range queries {
+			for _, row := range r.local(via, fmt.Sprintf("SELECT %s WHERE keyspace_name = '%s'", q[1], k.Name)) {
+				if q[0] == "view" || !strings.Contains(row, "_by_v|") { // a view's columns are its table's
+					got = append(got, q[0]+" "+plain.Replace(row))
+				}
+			}
+		}
+		if slices.Sort(got); !slices.Equal(got, k.Describe()) {
+			r.failf("wrong schema", "%s through node %d has %q, want %q", k.Name, via, got, k.Describe())
+		}
+	}
+	roles := r.local(via, "LIST ROLES")
+	if len(roles) != map[bool]int{true: 2}[r.role] || r.role && len(r.local(via, "LIST ALL PERMISSIONS OF ann")) != 1 {
+		r.failf("wrong schema", "the roles through node %d are %q", via, roles)
+	}
+}
+
+var numberPattern = regexp.MustCompile(`-?\d+`)
+
+func numbersIn(text string) (numbers []int) {
+	for _, digits := range numberPattern.FindAllString(text, -1) {
+		n, _ := strconv.Atoi(digits) // the pattern matched
+		numbers = append(numbers, n)
+	}
+	return numbers
+}
+
+// query runs a query that has to succeed. It also returns what the model allows for the time in which it ran.
+func (r *productRun) query(via int, t *model.Table, cql string) ([]string, model.View) {
+	level := r.level(t.Keyspace)
+	begun := time.Now()
+	rows := r.insist(via, t.Keyspace, check.Statement{CQL: cql, Level: level})
+	ended := time.Now()
+	if ahead := r.nodes.started.Add(clockLead); ahead.After(ended) {
+		ended = ahead
+	}
+	return rows, t.Read(begun, ended)
+}
+
+// checkRows compares all cells of a table with the model.
+func (r *productRun) checkRows(via int, t *model.Table) {
+	selected := append([]string{"p", t.Clustering}, t.Columns...)
+	if i := slices.Index(selected, "u"); i >= 0 {
+		selected[i] = "u." + r.db[t.Keyspace].Type.Fields[0]
+	}
+	rows, view := r.query(via, t, fmt.Sprintf("SELECT %s FROM %s", strings.Join(selected, ", "), t.FullName()))
+	got := map[model.Key]model.Row{}
+	for _, line := range rows {
+		fields := strings.Split(line, "|")
+		k := model.Key{P: numbersIn(fields[0])[0], C: numbersIn(fields[1])[0]}
+		row, unique := parseCells(t.Columns, fields[2:])
+		if got[k] != nil || !unique {
+			r.failf("wrong data", "%s through node %d has a row or a list element twice: %s", t.FullName(), via, line)
+		}
+		got[k] = row
+	}
+	if differences := view.Differences(got); len(differences) > 0 {
+		r.failf("wrong data", "%s through node %d: %s", t.FullName(), via, strings.Join(differences, "; "))
+	}
+}
+
+// parseCells reads the values of a row's columns. unique is false if a collection has an element twice.
+func parseCells(columns, fields []string) (row model.Row, unique bool) {
+	row = model.Row{}
+	count := 0
+	for i, column := range columns {
+		numbers := numbersIn(fields[i])
+		for j := 0; j < len(numbers); j++ {
+			cell := model.Cell{Column: column}
+			switch column {
+			case "s", "l":
+				cell.Element = numbers[j]
+			case "m":
+				cell.Element = numbers[j]
+				j++
+			}
+			row[cell] = numbers[j]
+			count++
+		}
+	}
+	return row, count == len(row)
+}
+
+// checkDerived compares a table's index, its materialized view, SQL and its SQL view with the model.
+func (r *productRun) checkDerived(via int, t *model.Table) {
+	name, c := t.FullName(), t.Clustering
+	if t.Kind == model.Plain {
+		r.checkValues(via, t, fmt.Sprintf("SELECT a.p, a.%s, b.v FROM %s a JOIN %[2]s b ON a.p = b.p AND a.%[1]s = b.%[1]s WHERE b.v IS NOT NULL", c, name), model.Null)
+	}
+	if t.Has[model.MaterializedView] {
+		r.checkValues(via, t, fmt.Sprintf("SELECT p, %s, v FROM %s_by_v", c, name), model.Null)
+	}
+	if t.Has[model.Index] {
+		r.checkValues(via, t, fmt.Sprintf("SELECT p, %s, v FROM %s WHERE v > 0 ALLOW FILTERING", c, name), 0)
+		r.checkIndexLookups(via, t)
+	}
+	r.checkSizes(via, t, fmt.Sprintf("SELECT t.p, count(*) FROM %s t GROUP BY t.p", name))
+	if r.db[t.Keyspace].SQLViews[t.Name] {
+		r.checkSizes(via, t, fmt.Sprintf("SELECT p, size FROM %s_sizes", name))
+	}
+}
+
+// checkValues runs a query for p, c and v of all rows whose v is above a value.
+func (r *productRun) checkValues(via int, t *model.Table, cql string, above int) {
+	r.checkSelection(via, t, cql, func(v int) bool { return v > above })
+}
+
+// checkIndexLookups looks up the value of a few rows.
+func (r *productRun) checkIndexLookups(via int, t *model.Table) {
+	view := t.Read(time.Now(), time.Now())
+	for i, k := range view.Keys() {
+		if row, _ := view.Row(k); i%3 == 0 && row[columnV] != 0 {
+			cql := fmt.Sprintf("SELECT p, %s, v FROM %s WHERE v = %d", t.Clustering, t.FullName(), row[columnV])
+			r.checkSelection(via, t, cql, func(v int) bool { return v == row[columnV] })
+		}
+	}
+}
+
+// checkSelection runs a query for p, c and v of the rows whose v matches.
+func (r *productRun) checkSelection(via int, t *model.Table, cql string, matches func(v int) bool) {
+	rows, view := r.query(via, t, cql)
+	got := map[model.Key]int{}
+	for _, line := range rows {
+		numbers := numbersIn(line)
+		k := model.Key{P: numbers[0], C: numbers[1]}
+		if _, twice := got[k]; twice || len(numbers) < 3 || !matches(numbers[2]) || !slices.Contains(view[k][columnV], numbers[2]) {
+			r.failf("wrong query", "%s through node %d returns %s; the model has %v", cql, via, line, view[k])
+		}
+		got[k] = numbers[2]
+	}
+	for _, k := range view.Keys() {
+		values := view[k][columnV]
+		mayBeLeftOut := len(values) == 0 || slices.ContainsFunc(values, func(v int) bool { return !matches(v) })
+		if _, returned := got[k]; !returned && !mayBeLeftOut {
+			r.failf("wrong query", "%s through node %d lacks row %v with v = %v", cql, via, k, values)
+		}
+	}
+}
+
+// checkSizes runs a query for the number of rows in each partition.
+func (r *productRun) checkSizes(via int, t *model.Table, cql string) {
+	rows, view := r.query(via, t, cql)
+	got, least, most := map[int]int{}, map[int]int{}, map[int]int{}
+	for _, line := range rows {
+		got[numbersIn(line)[0]] += numbersIn(line)[1]
+	}
+	for k := range view {
+		most[k.P]++
+		if _, exact := view.Row(k); exact {
+			least[k.P]++
+		}
+	}
+	for p := range productPartitions {
+		if got[p] < least[p] || got[p] > most[p] {
+			r.failf("wrong query", "%s through node %d counts %d rows in partition %d, want %d to %d", cql, via, got[p], p, least[p], most[p])
+		}
+	}
+}

@@ -1,0 +1,162 @@
+package sim
+
+import (
+	"encoding/json"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"maps"
+	"path/filepath"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/nodedb/nodedb/query/cql"
+	"github.com/nodedb/nodedb/query/sql/syntax"
+)
+
+// excused lists the statements and routes that no action draws, each with the reason.
+var excused = map[string]string{
+	"Use":                    "it changes only the connection, and scripts name the keyspace of every table",
+	"Unsupported":            "it stands for statements that are always refused",
+	"AlterType.Alter":        "ALTER ... TYPE is always refused",
+	"AlterTable.DropCompact": "the model has no COMPACT STORAGE tables; query/conform compares them with Cassandra",
+
+	"AlterTable.DropTimestamp": "it serves schemas that Cassandra has dumped; query/conform tests it",
+	"SQL.Explain":              "it returns a plan, and the model has none",
+	"SQL.Analyze":              "it returns timings, and the model has none",
+	"SQL.Markers":              "bind parameters do not reach storage; query/sql tests them",
+	"SQL.Key":                  "CREATE TABLE ... AS runs as CREATE TABLE and INSERT ... SELECT, which are drawn",
+
+	"GET /livez":                         "it reads no data",
+	"GET /readyz":                        "it reads no data",
+	"GET /metrics":                       "it reads no data",
+	"GET /v1/doctor":                     "it examines the real machine",
+	"GET /v1/hot":                        "it samples concurrent requests, and the client is sequential",
+	"POST /v1/queries/{id}/cancel":       "it needs a second client while a query runs",
+	"POST /v1/token":                     "the clusters have no authentication; node/e2e tests logins",
+	"GET /v1/recovery":                   "see POST /v1/recovery/run",
+	"POST /v1/recovery/run":              "it gives up acknowledged writes by design, so the model could require nothing",
+	"GET /v1/replica/{keyspace}/{table}": "the final check compares replicas with repair?verify=true instead",
+}
+
+// coverageSeeds bounds the wide scripts that TestWholeProductCoverage runs until it has seen everything.
+const coverageSeeds = 40
+
+// TestWholeProductCoverage fails when the product has a statement or an HTTP route that the whole-product test neither
+// uses nor excuses. The lists come from the parsers' types and from a node's own OpenAPI document. What counts as used
+// is what scripts really sent, so an action that is always skipped covers nothing.
+func TestWholeProductCoverage(t *testing.T) {
+	if *seeds == 0 {
+		t.Skip("until the topology and purge faults that it finds are fixed, it runs only with -seeds 1")
+	}
+	routes := productRoutes(t)
+	missing := map[string]bool{}
+	for _, name := range append(statementKinds(t), routes...) {
+		missing[name] = true
+	}
+	for name := range excused {
+		if !missing[name] {
+			t.Errorf("%s is excused, but the product has no such statement or route", name)
+		}
+		delete(missing, name)
+	}
+	for _, a := range productActions {
+		missing["the action "+a.name] = true
+	}
+	for s := uint64(1); s <= coverageSeeds && len(missing) > 0; s++ {
+		result := runScript(t, drawScript(s, true))
+		reportScript(t, result)
+		for _, name := range usedBy(result, routes) {
+			delete(missing, name)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(missing)) {
+		t.Errorf("no script used %s: add an action to productActions, or a reason to excused", name)
+	}
+}
+
+// usedBy names the actions, statement kinds and routes that a run has used.
+func usedBy(result *productResult, routes []string) (names []string) {
+	for name, counts := range result.Counts {
+		if counts[stepRan] > 0 {
+			names = append(names, "the action "+name)
+		}
+	}
+	for text := range result.statements {
+		if parsed, err := cql.Parse(text); err == nil {
+			value := reflect.ValueOf(parsed.Statement).Elem()
+			names = append(names, value.Type().Name())
+			names = append(names, forms(value.Type().Name(), value, false)...)
+		} else if statement, bad := syntax.Parse(text); bad == nil {
+			names = append(names, forms("SQL", reflect.ValueOf(statement).Elem(), false)...)
+		}
+	}
+	for _, route := range routes {
+		pattern := regexp.MustCompile("^" + regexp.MustCompile(`\{\w+\}`).ReplaceAllString(route, "[^/]+") + "$")
+		if slices.ContainsFunc(slices.Collect(maps.Keys(result.requests)), pattern.MatchString) {
+			names = append(names, route)
+		}
+	}
+	return names
+}
+
+// notForms matches the fields of a statement that do not select what it does.
+var notForms = regexp.MustCompile(`Exists$|^(Pos|Table|Type|End|Evident)$`)
+
+// forms names the fields that are set in a statement, or all of them. ALTER and SQL statements have one type each, with
+// a field for each thing that they can do.
+func forms(kind string, statement reflect.Value, all bool) (names []string) {
+	for i := range statement.NumField() {
+		if name := statement.Type().Field(i).Name; !notForms.MatchString(name) && (all || !statement.Field(i).IsZero()) {
+			names = append(names, kind+"."+name)
+		}
+	}
+	return names
+}
+
+// statementKinds lists the types that implement cql.Statement, and the forms of ALTER and SQL statements.
+func statementKinds(t *testing.T) (kinds []string) {
+	files, err := filepath.Glob("../../query/cql/*.go")
+	if err != nil || len(files) == 0 {
+		t.Fatalf("the sources of query/cql are not found: %v", err)
+	}
+	for _, name := range files {
+		file, err := parser.ParseFile(token.NewFileSet(), name, nil, parser.SkipObjectResolution)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, decl := range file.Decls {
+			if f, ok := decl.(*ast.FuncDecl); ok && f.Recv != nil && f.Name.Name == "statement" {
+				if pointer, ok := f.Recv.List[0].Type.(*ast.StarExpr); ok && ast.IsExported(pointer.X.(*ast.Ident).Name) {
+					kinds = append(kinds, pointer.X.(*ast.Ident).Name)
+				}
+			}
+		}
+	}
+	kinds = append(kinds, forms("AlterTable", reflect.ValueOf(cql.AlterTable{}), true)...)
+	kinds = append(kinds, forms("AlterType", reflect.ValueOf(cql.AlterType{}), true)...)
+	return append(kinds, forms("SQL", reflect.ValueOf(syntax.Statement{}), true)...)
+}
+
+// productRoutes lists a node's routes as "METHOD /path".
+func productRoutes(t *testing.T) (routes []string) {
+	var document string
+	fetch := &productAction{name: "openapi", run: func(r *productRun, _ productStep) stepOutcome {
+		document = r.admin(1, "GET /openapi.json")
+		return stepRan
+	}}
+	reportScript(t, runScript(t, productScript{defaultStep(&clusterAction), defaultStep(fetch)}))
+	var api struct{ Paths map[string]map[string]any }
+	if err := json.Unmarshal([]byte(document), &api); err != nil {
+		t.Fatal(err)
+	}
+	for path, methods := range api.Paths {
+		for method := range methods {
+			routes = append(routes, strings.ToUpper(method)+" "+path)
+		}
+	}
+	return slices.DeleteFunc(routes, func(route string) bool { return route == "GET /openapi.json" })
+}

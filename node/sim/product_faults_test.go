@@ -1,0 +1,244 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/gossip/rpc/simnet"
+	"github.com/nodedb/nodedb/node/sim/model"
+	"github.com/nodedb/nodedb/vnodes/disk"
+)
+
+// productFault is what is wrong with the cluster. There is one fault at a time. It lasts until a step heals it, or
+// until a request can't succeed without that.
+type productFault struct {
+	how  string // "": none
+	node int    // 0: the fault affects all
+
+	hinted bool // a write at ANY may exist only as a hint
+	leapt  bool // all clocks were a year ahead, so the nodes' own timestamps are
+
+	diskOf int // the node of which disk is a copy; 0: none
+	disk   *disk.MemFS
+	diskDB model.Database // what the database held when the copy was made
+}
+
+func (r *productRun) healthy() bool { return r.fault.how == "" }
+
+// heal ends the fault. It repairs nothing.
+func (r *productRun) heal() {
+	if r.healthy() {
+		return
+	}
+	how, i := r.fault.how, r.fault.node
+	r.fault.how, r.fault.node = "", 0
+	r.w.history.say("healing")
+	r.w.net.HealAll()
+	r.w.net.SetFaults(quietNetwork)
+	switch how {
+	case "crash", "stop":
+		r.start(i)
+	case "clock":
+		r.nodes.all[i].skew.Store(0)
+	}
+	r.awaitContact()
+}
+
+func (r *productRun) healStep(productStep) stepOutcome {
+	if r.healthy() {
+		return stepSkipped
+	}
+	r.heal()
+	return stepRan
+}
+
+// needMetadata heals the fault unless a majority of the metadata voters is sure to answer.
+func (r *productRun) needMetadata() {
+	if r.healthy() {
+		return
+	}
+	voters := len(r.metadata(r.usable()[0]).Voters)
+	if voters < 3 || r.moves.running || r.fault.how == "lossy" || r.fault.how == "clock" {
+		r.heal()
+	}
+}
+
+// deliverHints waits until writes at ANY have reached their replicas.
+func (r *productRun) deliverHints() {
+	if !r.fault.hinted {
+		return
+	}
+	r.fault.hinted = false
+	r.settle()
+	r.awaitNoHints()
+}
+
+func (r *productRun) awaitNoHints() {
+	r.await("hints", quietBound, func() string {
+		for _, n := range r.nodes.all[r.usable()[0]].alive().running().Status().Nodes {
+			if n.PendingHints > 0 || n.OpenBatches > 0 {
+				return fmt.Sprintf("%s has %d hints waiting for it, and %d open batches", n.Address, n.PendingHints, n.OpenBatches)
+			}
+		}
+		return ""
+	})
+}
+
+func (r *productRun) down(s productStep) stepOutcome {
+	r.heal()
+	if r.moves.wish != 0 {
+		r.withdrawWish()
+	}
+	// A node that is down while others have it in join_without is lost by the operator's own word.
+	i := chooseNode(s, "node", slices.DeleteFunc(r.joined(), r.givenUp))
+	how := s.text("how")
+	if i == 0 || len(r.joined()) < 2 || how == "clock" && (len(r.ring) < 3 || r.moves.running) {
+		return stepSkipped
+	}
+	r.fault.how, r.fault.node = how, i
+	switch how {
+	case "crash":
+		r.nodes.all[i].crash(disk.Cut{})
+	case "stop":
+		r.stop(i)
+	case "isolate", "isolate-unnoticed":
+		for other := 1; other <= lastNode; other++ {
+			if other != i {
+				r.w.net.Partition([]string{ip(i)}, []string{ip(other)})
+			}
+		}
+	case "deaf":
+		r.w.net.Deafen(ip(i), rpc.VerbWrite)
+	case "clock":
+		r.nodes.all[i].skew.Store(int64(time.Hour))
+	}
+	if r.seenDown() {
+		r.sleep(noticed)
+	}
+	return stepRan
+}
+
+// seenDown reports whether the other nodes know that the faulty one is down.
+func (r *productRun) seenDown() bool {
+	return slices.Contains([]string{"crash", "stop", "isolate"}, r.fault.how)
+}
+
+func (r *productRun) lossy(productStep) stepOutcome {
+	r.heal()
+	r.fault.how = "lossy"
+	r.w.net.SetFaults(simnet.Faults{Drop: 0.04, MinDelay: quietNetwork.MinDelay, MaxDelay: 20 * time.Millisecond})
+	return stepRan
+}
+
+// missWrites has one node miss a write to every partition of a table.
+func (r *productRun) missWrites(s productStep) stepOutcome {
+	if r.down(s) == stepSkipped {
+		return stepSkipped
+	}
+	return r.fill(s.with("time", "now"))
+}
+
+// powerLoss crashes all members at once. They keep only what they had synced.
+func (r *productRun) powerLoss(productStep) stepOutcome {
+	r.heal()
+	r.withdrawWish()
+	if slices.ContainsFunc(r.members(), r.givenUp) {
+		r.settle()
+	}
+	for _, i := range r.members() {
+		r.nodes.all[i].crash(disk.Cut{})
+	}
+	r.start(r.members()...)
+	r.awaitContact()
+	return stepRan
+}
+
+// purgeStep gives a table something to purge, and the time to do it.
+func (r *productRun) purgeStep(s productStep) stepOutcome {
+	t, ok := choose(s, "table", slices.DeleteFunc(r.db.Tables(), counterTable), (*model.Table).FullName)
+	if !ok {
+		return stepSkipped
+	}
+	r.settle()
+	r.setGrace(t, 0, "")
+	outcome := r.write(r.usable()[0], writeOptions{time: "now"}, deletion(t, model.Key{P: -1}, "partition"))
+	r.sleep(12 * time.Second)
+	return outcome
+}
+
+// clocksAhead sets all clocks a year ahead for a while.
+func (r *productRun) clocksAhead(productStep) stepOutcome {
+	r.deliverHints()
+	r.settle()
+	for _, skew := range []time.Duration{365 * 24 * time.Hour, 0} {
+		for _, i := range r.members() {
+			r.nodes.all[i].skew.Store(int64(skew))
+		}
+		r.fault.leapt = true
+		r.leap()
+		r.sleep(12 * time.Second)
+	}
+	return stepRan
+}
+
+// leap applies a jump of all clocks to the model. The nodes' timestamps stay ahead afterwards, so it lasts.
+func (r *productRun) leap() {
+	if !r.fault.leapt {
+		return
+	}
+	for _, t := range r.db.Tables() {
+		t.Rows.Leap(time.Now())
+	}
+}
+
+// copyDisk keeps a copy of a stopped node's disk, as a snapshot of a virtual machine does.
+func (r *productRun) copyDisk(s productStep) stepOutcome {
+	r.repairAll()
+	i := chooseNode(s, "node", r.joined())
+	d := r.nodes.all[i].disk
+	r.stop(i)
+	r.fault.diskOf, r.fault.disk, r.fault.diskDB = i, d.mu.mem, r.db.Clone(time.Now())
+	d.crash(disk.Cut{Keep: 100}) // the machine goes on with a clone
+	r.start(i)
+	r.awaitContact()
+	return stepRan
+}
+
+// oldDisk puts that copy back as the manual says: start once with accept_outdated_data, repair, and start normally.
+func (r *productRun) oldDisk(productStep) stepOutcome {
+	i := r.fault.diskOf
+	if i == 0 || len(r.joined()) < 2 {
+		return stepSkipped
+	}
+	r.repairAll()
+	n := r.nodes.all[i]
+	r.stop(i)
+	n.disk.mu.mem, r.fault.diskOf = r.fault.disk, 0
+	r.loseOnlyCopies(i)
+	for _, old := range r.fault.diskDB.Tables() { // rows that were deleted and purged since may return
+		if t := r.db.Table(old.Keyspace, old.Name); t != nil && t.Storage == old.Storage {
+			old.MayLose()
+			t.Merge(time.Now(), old)
+		}
+	}
+	n.acceptsOutdated = true
+	r.start(i)
+	r.awaitContact()
+	r.repairAll()
+	n.acceptsOutdated = false
+	r.reboot(i)
+	return stepRan
+}
+
+// loseOnlyCopies tells the model that a node's disk is lost. That may lose data only where there is no second replica.
+func (r *productRun) loseOnlyCopies(i int) {
+	for _, t := range r.db.Tables() {
+		replication := r.db[t.Keyspace].Replication
+		holds := r.ring[i].Tokens > 0 && replication[r.ring[i].DC]+replication[model.Anywhere] > 0
+		if holds && r.ring.Replicas(replication) == 1 {
+			t.MayLose()
+		}
+	}
+}
