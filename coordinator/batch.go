@@ -79,7 +79,7 @@ func (c *Coordinator) startBatch(ctx context.Context, r *WriteRequest, until tim
 	b := &batchOp{c: c, done: done}
 	op, err := c.planWrite(ctx, r, until, 1, b.written)
 	if err != nil {
-		done(err)
+		c.retryReopened(err, until, func() { c.startBatch(ctx, r, until, done) }, done)
 		return
 	}
 	b.op = op

@@ -131,6 +131,9 @@ func partitionName(id row.StorageID, key []byte) string {
 
 // run plays rounds until one ends the request.
 func (p *proposer) run() error {
+	if err := p.openNow(); err != nil {
+		return err
+	}
 	leave := p.queue(p.replicas())
 	defer func() { leave() }()
 	for lost := 0; ; {
@@ -239,6 +242,7 @@ func (p *proposer) round() (done bool, err error) {
 	if m == nil {
 		return p.writeNothing(ballot, promises)
 	}
+	m.Admitted, _ = view.Horizons.Of(m.Storage).Admit(m.MinTimestamp()) // the stamp is above Closed
 	stamp += 2 * int64(len(p.group))
 	value := (&Proposal{Origin: ballot, Stamp: stamp, Mutation: m.Append(nil)}).Append(nil)
 	p.mine, p.proposed = ballot, true // from here on somebody else may finish it

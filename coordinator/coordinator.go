@@ -177,6 +177,8 @@ type Options struct {
 	NewID func() [16]byte
 	// Incarnation is this process's, as the replica has it: drawn at each start, never given again. Required where there are counters.
 	Incarnation uint64
+	// Reopen has the metadata log take a table's horizon back, and calls done once that is applied here. It must not block. Required where tables are purged.
+	Reopen func(table row.StorageID, done func(error))
 }
 
 func (o *Options) setDefaults() {
@@ -212,6 +214,7 @@ type Coordinator struct {
 	timeouts     atomic.Pointer[Timeouts]
 	times        atomic.Pointer[map[row.StorageID]*TableTimes]
 	backdated    backdated
+	reopenings   reopenings
 	Hot          pressure.Watchers
 	gate         pressure.Gate
 	writing      deadlines // of writes

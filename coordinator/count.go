@@ -66,7 +66,7 @@ func (c *Coordinator) startCounting(ctx context.Context, r *WriteRequest, until 
 			for _, planned := range b.ops[:i+1] {
 				planned.admitted.Leave()
 			}
-			done(err)
+			c.retryReopened(err, until, func() { c.startCounting(ctx, r, until, done) }, done)
 			return
 		}
 	}
@@ -125,6 +125,11 @@ func (op *countOp) plan() error {
 	op.view, op.admitted = op.c.Admission.Enter(op.c.Cluster)
 	if err := op.w.Mutation.CheckSize(); err != nil {
 		return err
+	}
+	if op.attempt == 1 {
+		if err := op.c.openNow(op.view, op.w.Table); err != nil {
+			return err
+		}
 	}
 	place, rep, ok := op.view.PlacementOf(op.w.Table)
 	if !ok {
@@ -204,7 +209,7 @@ func (op *countOp) lead() {
 
 func (op *countOp) fence() Fence {
 	ring := op.view.Ring.Epoch()
-	return Fence{Ring: ring, Needs: max(ring, op.w.Table.Epoch)}
+	return Fence{Ring: ring, Needs: max(ring, op.w.Table.Epoch, op.view.Horizons.Of(op.w.Table.Storage).Changed)}
 }
 
 // remoteLed gives what takes another node's answer.

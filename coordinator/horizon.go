@@ -9,10 +9,8 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
-
-// ErrTooOld refuses a write at or below its table's horizon: deletions that would cover it may be purged. Nothing was written.
-var ErrTooOld = errors.New("the write's timestamp is too old")
 
 // backdated keeps the oldest timestamps that clients write, so that horizons stay below them.
 type backdated struct {
@@ -47,20 +45,168 @@ func (c *Coordinator) Backdated(recent int64) map[row.StorageID]int64 {
 	return oldest
 }
 
-// aboveHorizon refuses what a client writes into a table's closed past.
-func (op *writeOp) aboveHorizon(w *Write) error {
+// closedError says that a request has to wait until its table is reopened. Nothing of the attempt was sent.
+type closedError struct {
+	table  *schema.Table
+	oldest int64 // timestamp of the request
+}
+
+func (e *closedError) Error() string {
+	return fmt.Sprintf("%s.%s has purged its tombstones past the write's timestamp %d", e.table.Keyspace, e.table.Name, e.oldest)
+}
+
+// refusal is what the client hears when the table could not be reopened. Drivers retry an Overloaded error.
+func (e *closedError) refusal(why error) error {
+	return &Overloaded{What: fmt.Sprintf("%v and could not be reopened for it: %v. Nothing was written; retry when a majority of the metadata voters is up "+
+		"and all nodes run this release", e, why)}
+}
+
+// admitTimestamp returns the row.Mutation.Admitted of a client's write, or a *closedError.
+func admitTimestamp(view *View, t *schema.Table, oldest int64) (uint64, error) {
+	h, ok := view.Horizons.Tables[t.Storage]
+	if !ok {
+		return 0, nil
+	}
+	admitted, open := h.Admit(oldest)
+	if !open && !fault.Planted("coordinator/closed-past-takes-writes") {
+		return 0, &closedError{t, oldest}
+	}
+	return admitted, nil
+}
+
+// admitTarget checks a target against its table's horizon, and marks it if it goes into a reopened past. A hint keeps the mark that it has.
+func (op *writeOp) admitTarget(target int) error {
 	if op.r.Hint {
 		return nil
 	}
-	oldest, closed := w.Mutation.MinTimestamp(), op.view.Horizons.Of(w.Table.Storage).Closed
-	if oldest > closed || fault.Planted("coordinator/closed-past-takes-writes") {
-		op.c.backdated.note(w.Table.Storage, oldest)
+	w := &op.r.Writes[target]
+	oldest := w.Mutation.MinTimestamp()
+	op.c.backdated.note(w.Table.Storage, oldest)
+	admitted, err := admitTimestamp(op.view, w.Table, oldest)
+	if admitted != 0 {
+		marked := w.Mutation // earlier attempts may still read the request
+		marked.Admitted = admitted
+		op.targets[target].marked = &marked
+	}
+	return err
+}
+
+// mutation returns what a target's replicas get.
+func (op *writeOp) mutation(target int) *row.Mutation {
+	if m := op.targets[target].marked; m != nil {
+		return m
+	}
+	return &op.r.Writes[target].Mutation
+}
+
+// reopenings are the requests that wait for a table to be reopened. They share one proposal.
+type reopenings struct {
+	mu      sync.Mutex
+	waiting map[row.StorageID][]func(error)
+}
+
+// reopenFor reports whether err is a *closedError. If so it has the table reopened, and calls done once: with nil when this node has applied
+// that, or with the client's error, by the deadline at the latest.
+func (c *Coordinator) reopenFor(err error, until time.Time, done func(error)) bool {
+	closed, ok := err.(*closedError)
+	if !ok {
+		return false
+	}
+	if c.Reopen == nil || fault.Planted("coordinator/old-timestamps-refused") {
+		done(closed.refusal(errors.New("this node does not reopen tables")))
+		return true
+	}
+	var answered atomic.Bool
+	answer := func(err error) {
+		if err != nil {
+			err = closed.refusal(err)
+		}
+		if answered.CompareAndSwap(false, true) {
+			done(err)
+		}
+	}
+	timer := time.AfterFunc(time.Until(until), func() { answer(errors.New("the metadata log did not decide in time")) })
+	c.awaitReopening(closed.table.Storage, func(err error) {
+		if timer.Stop() {
+			answer(err)
+		}
+	})
+	return true
+}
+
+// awaitReopening joins the table's proposal that is under way, or begins one.
+func (c *Coordinator) awaitReopening(id row.StorageID, done func(error)) {
+	r := &c.reopenings
+	r.mu.Lock()
+	if r.waiting == nil {
+		r.waiting = map[row.StorageID][]func(error){}
+	}
+	r.waiting[id] = append(r.waiting[id], done)
+	first := len(r.waiting[id]) == 1
+	r.mu.Unlock()
+	if !first {
+		return
+	}
+	c.Reopen(id, func(err error) {
+		r.mu.Lock()
+		waiting := r.waiting[id]
+		delete(r.waiting, id)
+		r.mu.Unlock()
+		for _, done := range waiting {
+			done(err)
+		}
+	})
+}
+
+// restartReopened reports whether an attempt that could not be planned waits for a reopening. If so, it begins again after that.
+func (op *writeOp) restartReopened(err error, before *writeOp, done func(error)) bool {
+	return op.c.reopenFor(err, op.until, func(err error) {
+		if err == nil {
+			op.c.startWrite(op.ctx, op.r, op.begun, op.until, before, done)
+			return
+		}
+		if before != nil {
+			before.hintAll()
+		}
+		if before != nil || op.r.led != nil { // a replica may have the write
+			err = &Timeout{Write: true, Kind: op.r.Kind, Level: op.r.Level, BlockFor: 1}
+		}
+		op.answerClient(done, err)
+	})
+}
+
+// retryReopened calls retry once the table is reopened if err asks for that, and done with the error otherwise.
+func (c *Coordinator) retryReopened(err error, until time.Time, retry func(), done func(error)) {
+	waits := c.reopenFor(err, until, func(err error) {
+		if err != nil {
+			done(err)
+			return
+		}
+		retry()
+	})
+	if !waits {
+		done(err)
+	}
+}
+
+// openNow returns a *closedError if a table is closed to the timestamps of this node's clock, as it is after the clocks were set back.
+// Counters and lightweight transactions get such timestamps.
+func (c *Coordinator) openNow(view *View, t *schema.Table) error {
+	if _, ok := view.Horizons.Tables[t.Storage]; !ok {
 		return nil
 	}
-	if op.attempt > 1 || op.r.led != nil { // somebody may have it
-		return &Timeout{Write: true, Kind: op.r.Kind, Level: op.r.Level, BlockFor: 1}
+	_, err := admitTimestamp(view, t, c.Clock.Stamp())
+	return err
+}
+
+// openNow reopens the table of a lightweight transaction if its ballots and timestamps would be at or below the horizon.
+func (p *proposer) openNow() error {
+	err := p.c.openNow(p.c.Cluster.View(), p.r.Table)
+	if err == nil {
+		return nil
 	}
-	date := func(timestamp int64) string { return time.UnixMicro(timestamp).UTC().Format(time.RFC3339) }
-	return fmt.Errorf("%w: it is %d (%s), and %s.%s has purged its deletions up to %d (%s). Write with a newer timestamp, or into a new table; gc_grace_seconds says how much of the past stays open",
-		ErrTooOld, oldest, date(oldest), w.Table.Keyspace, w.Table.Name, closed, date(closed))
+	until, _ := p.ctx.Deadline()
+	reopened := make(chan error, 1)
+	p.c.reopenFor(err, until, func(err error) { reopened <- err })
+	return <-reopened
 }

@@ -82,7 +82,8 @@ type writeOp struct {
 type writeTarget struct {
 	bytes   []byte // encoded; nil where nobody but the own replica gets it
 	tracker consistency.Tracker
-	hinted  bool // a hint is durable, which meets level ANY
+	hinted  bool          // a hint is durable, which meets level ANY
+	marked  *row.Mutation // the mutation with its Admitted, where it goes into a reopened past; else nil
 }
 
 func (t *writeTarget) met() bool { return t.hinted || t.tracker.Met() }
@@ -158,6 +159,9 @@ func (c *Coordinator) startWrite(ctx context.Context, r *WriteRequest, begun, un
 	}
 	op, err := c.planWrite(ctx, r, until, attempt, done)
 	if op.begun = begun; err != nil {
+		if op.restartReopened(err, before, done) {
+			return
+		}
 		if before != nil {
 			before.hintAll()
 		}
@@ -248,11 +252,12 @@ func (op *writeOp) plan() error {
 	}
 	for i := range op.r.Writes {
 		w := &op.r.Writes[i]
-		if err := w.Mutation.CheckSize(); err != nil {
-			return err // replicas would refuse it, and a hint of it could never be delivered
-		}
-		if err := op.aboveHorizon(w); err != nil {
+		if err := op.admitTarget(i); err != nil {
 			return err
+		}
+		m := op.mutation(i)
+		if err := m.CheckSize(); err != nil {
+			return err // replicas would refuse it, and a hint of it could never be delivered
 		}
 		place, rep, ok := op.view.PlacementOf(w.Table)
 		if !ok {
@@ -273,10 +278,10 @@ func (op *writeOp) plan() error {
 		switch {
 		case !remote:
 		case len(op.targets) == 1:
-			op.bytes = w.Mutation.Append(slices.Grow(op.bytes[:0], w.Mutation.Size()))
+			op.bytes = m.Append(slices.Grow(op.bytes[:0], m.Size()))
 			t.bytes = op.bytes
 		default:
-			t.bytes = w.Mutation.Append(make([]byte, 0, w.Mutation.Size()))
+			t.bytes = m.Append(make([]byte, 0, m.Size()))
 		}
 	}
 	return nil
@@ -300,7 +305,7 @@ func (op *writeOp) assign(n *vnodes.Node, target int) {
 func (op *writeOp) fence() Fence {
 	f := Fence{Ring: op.view.Ring.Epoch(), Needs: op.view.Ring.Epoch()}
 	for i := range op.r.Writes {
-		f.Needs = max(f.Needs, op.r.Writes[i].Table.Epoch)
+		f.Needs = max(f.Needs, op.r.Writes[i].Table.Epoch, op.mutation(i).Admitted)
 	}
 	return f
 }
@@ -354,7 +359,7 @@ func (op *writeOp) writeOwn(self int, f *Fence) {
 func (op *writeOp) ownMessage(n *nodeWrite, f *Fence, room []row.Mutation) WriteMessage {
 	m := WriteMessage{Fence: *f, Decoded: room, Trace: op.span.On("replica")}
 	for _, t := range n.targets {
-		m.Decoded = append(m.Decoded, op.r.Writes[t].Mutation)
+		m.Decoded = append(m.Decoded, *op.mutation(t))
 	}
 	return m
 }
@@ -364,7 +369,7 @@ func (op *writeOp) encoded(target int) []byte {
 	if b := op.targets[target].bytes; b != nil {
 		return b
 	}
-	m := &op.r.Writes[target].Mutation
+	m := op.mutation(target)
 	return m.Append(make([]byte, 0, m.Size()))
 }
 

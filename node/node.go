@@ -334,7 +334,7 @@ func (n *Node) openCluster() (err error) {
 		NewID:        n.Host.NewID,
 		Incarnation:  incarnation,
 		WriteTimeout: time.Duration(n.Config.WriteRequestTimeout), ReadTimeout: time.Duration(n.Config.ReadRequestTimeout),
-		RangeTimeout: time.Duration(n.Config.RangeRequestTimeout),
+		RangeTimeout: time.Duration(n.Config.RangeRequestTimeout), Reopen: n.reopen,
 	})
 	c.coordinator = n.coordinator
 	n.replica.Register(n.transport)

@@ -33,6 +33,9 @@ func (n *Node) followHorizons(st *metalog.State) {
 	if st.Horizons.Epoch != n.cluster.View().Horizons.Epoch {
 		if err := purge.Outdated(n.engine, n.cluster.self, st); errors.Is(err, purge.ErrOutdated) && n.Config.AcceptOutdatedData {
 			n.logger.Warn("going on, by accept_outdated_data", "why", err)
+			if err := purge.AcceptOutdated(n.engine, st); err != nil {
+				n.logger.Warn("the next start needs accept_outdated_data again", "why", err)
+			}
 		} else if err != nil {
 			err = n.wayOut(err)
 			n.outdated.Store(&err)
@@ -47,6 +50,23 @@ func (n *Node) followHorizons(st *metalog.State) {
 			n.engine.Hide(id, purge.Of(st, t))
 		}
 	}
+}
+
+// reopenTimeout bounds one proposal to reopen a table. The requests that wait for it have their own deadlines.
+const reopenTimeout = 5 * time.Second
+
+// reopen is the coordinator's Reopen.
+func (n *Node) reopen(table row.StorageID, done func(error)) {
+	n.cluster.waits.Go(func() {
+		ctx, cancel := context.WithTimeout(context.Background(), reopenTimeout)
+		defer cancel()
+		st, _, err := n.log.Propose(ctx, &metalog.Entry{Kind: metalog.EntryReopen, Table: table})
+		if err != nil {
+			done(err)
+			return
+		}
+		n.cluster.Await(ctx, rpc.Peer{}, st.Epoch, done)
+	})
 }
 
 // withheld reports whether this node's rows of a table are not whole: they are neither compared nor copied.
@@ -99,8 +119,8 @@ func (p purging) Sweep(ctx context.Context, table row.StorageID, what row.Purge)
 	return p.store.Sweep(ctx, table, what, p.clock.Time(), p.repairer.Pace)
 }
 
-func (p purging) Delivered(ctx context.Context, t *schema.Table, timestamp int64) error {
-	if oldest, err := p.n.batches.Oldest(t.Storage); err != nil || oldest <= timestamp {
+func (p purging) Delivered(ctx context.Context, t *schema.Table, h row.Horizon) error {
+	if awaited, err := p.n.batches.Awaited(t.Storage, h); err != nil || awaited {
 		return cmp.Or(err, errors.New("it keeps a logged batch that isn't written yet"))
 	}
 	for _, count := range p.n.hints.PendingAll() {
@@ -108,16 +128,16 @@ func (p purging) Delivered(ctx context.Context, t *schema.Table, timestamp int64
 			return errors.New("it has hints to deliver")
 		}
 	}
-	return p.endRounds(ctx, t, timestamp)
+	return p.endRounds(ctx, t, h)
 }
 
 // endRounds has conditional writes decided that this replica has accepted and not committed: a read at SERIAL does that. nil: there were none.
-func (p purging) endRounds(ctx context.Context, t *schema.Table, timestamp int64) error {
+func (p purging) endRounds(ctx context.Context, t *schema.Table, h row.Horizon) error {
 	place, _, ok := p.View().PlacementOf(t)
 	if !ok {
 		return coordinator.ErrNoKeyspace
 	}
-	open, err := p.n.replica.OpenRounds(t.Storage, timestamp, func(token vnodes.Token) bool { return place.Replicas(token).Contains(p.self) })
+	open, err := p.n.replica.OpenRounds(t.Storage, h, func(token vnodes.Token) bool { return place.Replicas(token).Contains(p.self) })
 	if err != nil || len(open) == 0 {
 		return err
 	}

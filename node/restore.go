@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -56,9 +55,7 @@ func (n *Node) restore(r *http.Request) (httpapi.Health, error) {
 			size += parts[now].Size()
 		}
 		now = row.Together(parts[:now])
-		if err := n.writeToAll(r.Context(), t, parts[:now]); errors.Is(err, coordinator.ErrTooOld) {
-			return wellDone, wire.Errorf(wire.CodeInvalid, "%v", err)
-		} else if err != nil {
+		if err := n.writeToAll(r.Context(), t, parts[:now]); err != nil {
 			return wellDone, wire.Errorf(wire.CodeOverloaded, "a restore writes to all replicas: %v", err)
 		}
 		parts = parts[now:]

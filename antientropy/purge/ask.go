@@ -43,7 +43,7 @@ type tableReport struct {
 	Census  storage.Census
 	Disk    uint64 // bytes
 	Counted int64  // when; 0: not yet
-	Swept   int64  // the horizon of that sweep
+	Swept   uint64 // the Horizon.Epoch of that sweep
 	Limit   int64  // account.limit
 	Marked  bool   // which clients' old timestamps hold down
 	Watched bool   // for a whole grace
@@ -56,7 +56,7 @@ func (p *Purger) ask(ctx context.Context, st *metalog.State, q question) ([]repo
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	q.Epoch, q.Ring = st.Epoch, st.RingEpoch
-	body, reports := encode(&q), make([]report, len(st.Members))
+	body, reports := encode(messageVersion, &q), make([]report, len(st.Members))
 	var all sync.WaitGroup
 	for i := range st.Members {
 		switch m, r := &st.Members[i].Node, &reports[i]; {
@@ -68,11 +68,11 @@ func (p *Purger) ask(ctx context.Context, st *metalog.State, q question) ([]repo
 			all.Add(1)
 			p.Transport.Send(&rpc.Call{To: p.Node.Peer(m), Verb: rpc.VerbPurge, Body: body, Timeout: askTimeout, Done: func(body []byte, err error) {
 				defer all.Done()
-				if re := (*rpc.RemoteError)(nil); errors.As(err, &re) && re.Code == rpc.CodeNoHandler {
+				if re := (*rpc.RemoteError)(nil); errors.As(err, &re) && (re.Code == rpc.CodeNoHandler || re.Code == rpc.CodeInvalid) {
 					err = errors.New("it runs an older release")
 				}
 				if r.err = err; err == nil {
-					r.err = decode(body, r)
+					r.err = decode(messageVersion, body, r)
 				}
 			}})
 		}
@@ -103,14 +103,14 @@ func (p *Purger) serve(ctx context.Context) {
 			return
 		case in := <-p.asked:
 			var q question
-			if err := decode(in.Body, &q); err != nil {
-				in.Reply(nil, &rpc.RemoteError{Code: rpc.CodeInvalid, Message: err.Error()})
+			if err := decode(messageVersion, in.Body, &q); err != nil {
+				in.Reply(nil, &rpc.RemoteError{Code: rpc.CodeInvalid, Message: "purging waits until all nodes run the same release: " + err.Error()})
 				continue
 			}
 			until, cancel := context.WithDeadline(ctx, in.Deadline)
 			r := p.answer(until, in.From, &q)
 			cancel()
-			in.Reply(encode(&r), r.err)
+			in.Reply(encode(messageVersion, &r), r.err)
 		}
 	}
 }
@@ -145,10 +145,11 @@ func (p *Purger) report(st *metalog.State, q *question) report {
 		}
 		if t.aim(goal{raise, q.Ring, q.Lives}); q.Witness && t.done && t.goal.agrees() {
 			a := p.mu.ledger[raise.Table]
-			a.Witnessed, p.mu.dirty = max(a.Witnessed, raise.To), true
+			a.Witnessed, a.Round = max(a.Witnessed, raise.To), max(a.Round, raise.From.Changed)
+			p.mu.dirty = true
 		}
 	}
-	r, now := report{Life: p.Life, Off: p.Off}, p.Now()
+	r, now := report{Life: p.Life, Off: p.Off}, p.now()
 	for _, s := range tablesOf(st) {
 		if t, a := p.mu.tables[s.Storage], p.mu.ledger[s.Storage]; t != nil {
 			limit := a.limit(now, p.grace(s))

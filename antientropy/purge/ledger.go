@@ -19,15 +19,31 @@ import (
 // ErrOutdated says that a data directory is a copy from before a purge: it may hold rows whose deletions are gone everywhere else.
 var ErrOutdated = errors.New("this data directory is older than the cluster's last purge of deletions")
 
-// ledger is what a node keeps of purging. It is one system entry:
+// ledger is what a node keeps of purging. It is two system entries, written together; older releases know only the first:
 //
 //	| version u8 = 1 | msgpack: [[storage id, since, witnessed, [[from, until, oldest], …]], …] |
+//	| version u8 = 1 | msgpack: [steady time, [[storage id, round], …]] |
 type ledger map[row.StorageID]*account
 
 const (
-	ledgerKey = "purge"
-	version   = 1 // of the ledger and of messages
+	ledgerKey   = "purge"
+	roundsKey   = "purge-rounds"
+	acceptedKey = "purge-accepted" // the metadata epoch up to which accept_outdated_data has excused this directory
+
+	ledgerVersion  = 1
+	messageVersion = 2 // nodes of version 1 can't reopen a table, so nothing is closed while one is a member
 )
+
+// rounds is the ledger's second entry.
+type rounds struct {
+	Time      int64
+	Witnessed []witnessedRound
+}
+
+type witnessedRound struct {
+	Table row.StorageID
+	Round uint64
+}
 
 // account is one table's. Times are µs.
 type account struct {
@@ -35,6 +51,8 @@ type account struct {
 	Since     int64 // this node has watched its writes
 	Witnessed int64 // the newest horizon up to which this directory holds all that its ranges' other owners do
 	Marks     []mark
+	// Round is the Horizon.Changed of the newest round witnessed: once a table was reopened, timestamps don't order its rounds.
+	Round uint64 `msgpack:"-"`
 }
 
 // mark is the oldest timestamp that clients wrote in a span of time.
@@ -51,6 +69,15 @@ func (a *account) note(now, grace, oldest int64) {
 	a.Marks = append(a.Marks, mark{now, now, oldest})
 }
 
+// setBack moves the times that lie ahead to now: the clock was set back, and purging would wait until it is there again.
+func (a *account) setBack(now int64) {
+	a.Since = min(a.Since, now)
+	for i := range a.Marks {
+		m := &a.Marks[i]
+		m.From, m.Until = min(m.From, now), min(m.Until, now)
+	}
+}
+
 // limit is how far the horizon may go: a grace below now, and below all that clients wrote in the last one.
 func (a *account) limit(now, grace int64) int64 {
 	a.Marks = slices.DeleteFunc(a.Marks, func(m mark) bool { return m.Until < now-grace })
@@ -60,7 +87,7 @@ func (a *account) limit(now, grace int64) int64 {
 	return max(now, row.NoDeletion+grace) - grace
 }
 
-func encode(v any) []byte {
+func encode(version byte, v any) []byte {
 	buf := bytes.NewBuffer([]byte{version})
 	e := msgpack.NewEncoder(buf)
 	e.UseArrayEncodedStructs(true)
@@ -68,24 +95,37 @@ func encode(v any) []byte {
 	return buf.Bytes()
 }
 
-func decode(b []byte, into any) error {
+func decode(version byte, b []byte, into any) error {
 	if len(b) == 0 || b[0] != version {
 		return fmt.Errorf("purge: %w", row.ErrVersion)
 	}
 	return msgpack.Unmarshal(b[1:], into)
 }
 
-func loadLedger(s System) (ledger, error) {
-	var list []account
-	raw, err := s.GetSystem(ledgerKey)
-	if err == nil && raw != nil {
-		err = decode(raw, &list)
+// load decodes a system entry, if there is one.
+func load(s System, key string, into any) error {
+	raw, err := s.GetSystem(key)
+	if err != nil || raw == nil {
+		return err
 	}
+	return decode(ledgerVersion, raw, into)
+}
+
+// loadLedger also returns the steady time at which the ledger was stored; 0: unknown.
+func loadLedger(s System) (ledger, int64, error) {
+	var list []account
+	var more rounds
+	err := errors.Join(load(s, ledgerKey, &list), load(s, roundsKey, &more))
 	l := ledger{}
 	for i := range list {
 		l[list[i].Table] = &list[i]
 	}
-	return l, err
+	for _, w := range more.Witnessed {
+		if a := l[w.Table]; a != nil {
+			a.Round = w.Round
+		}
+	}
+	return l, more.Time, err
 }
 
 // store writes the ledger if it has changed. That syncs all that was written before, whatever commitlog_sync says.
@@ -98,13 +138,18 @@ func (p *Purger) store() error {
 		return nil
 	}
 	var list []*account
+	more := rounds{Time: p.mu.clock.time}
 	for _, id := range slices.Sorted(maps.Keys(p.mu.ledger)) {
-		list = append(list, p.mu.ledger[id])
+		a := p.mu.ledger[id]
+		list = append(list, a)
+		if a.Round != 0 {
+			more.Witnessed = append(more.Witnessed, witnessedRound{id, a.Round})
+		}
 	}
-	raw := encode(list)
+	raw := encode(ledgerVersion, list)
 	p.mu.dirty = false
 	p.mu.Unlock()
-	err := p.System.PutSystem(storage.Pair{Key: ledgerKey, Value: raw})
+	err := p.System.PutSystem(storage.Pair{Key: ledgerKey, Value: raw}, storage.Pair{Key: roundsKey, Value: encode(ledgerVersion, &more)})
 	if err != nil {
 		p.mu.Lock()
 		p.mu.dirty = true
@@ -117,15 +162,22 @@ func (p *Purger) store() error {
 func (p *Purger) watch(st *metalog.State) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	now := p.Now()
+	now := p.now()
+	if len(p.mu.ledger) > 0 && p.mu.clock.due() {
+		p.mu.dirty = true
+	}
 	backdated := p.Node.Backdated(now - p.Interval.Microseconds()/2)
 	for _, t := range tablesOf(st) {
 		if p.mu.ledger[t.Storage] == nil {
 			p.mu.ledger[t.Storage], p.mu.dirty = &account{Table: t.Storage, Since: now, Witnessed: row.NoDeletion}, true
 		}
+		h := st.Horizons.Of(t.Storage)
 		if p.mu.tables[t.Storage] == nil {
-			p.mu.tables[t.Storage] = &table{census: storage.Census{Due: row.Never}, swept: row.NoDeletion, countAt: now + p.Interval.Microseconds()/2}
+			census := storage.Census{Due: row.Never, Newest: row.NoDeletion}
+			p.mu.tables[t.Storage] = &table{census: census, changed: h.Changed, countAt: now + p.Interval.Microseconds()/2}
 		}
+		p.mu.ledger[t.Storage].setBack(now)
+		p.followReopening(t.Storage, h, now)
 		if oldest, ok := backdated[t.Storage]; ok && oldest < p.mu.looked-p.grace(t)/2 && !fault.Planted("purge/backdated-writes-unheeded") {
 			p.mu.ledger[t.Storage].note(now, p.grace(t), oldest)
 			p.mu.dirty = true
@@ -140,20 +192,47 @@ func (p *Purger) watch(st *metalog.State) {
 	}
 }
 
+// followReopening has a table that was reopened watched for a whole grace again, so that it is reopened once a grace at most. REQUIRES: mu.
+func (p *Purger) followReopening(id row.StorageID, h row.Horizon, now int64) {
+	t := p.mu.tables[id]
+	if h.Changed <= t.changed {
+		return
+	}
+	t.changed = h.Changed
+	if h.Closed == row.NoDeletion {
+		p.mu.ledger[id].Since, p.mu.dirty = now, true
+		p.reopened()
+	}
+}
+
+// witnessed reports whether the directory took part in a horizon's last agreement.
+func (a *account) witnessed(h row.Horizon) bool {
+	return a != nil && a.Witnessed >= h.LastPurged() && a.Round >= h.Settled
+}
+
 // Outdated gives ErrOutdated where a state has an agreement that this member took part in, and its directory doesn't know of it.
 func Outdated(s System, self vnodes.HostID, st *metalog.State) error {
 	m, member := st.Member(self)
 	if !member || fault.Planted("purge/old-directory-serves") {
 		return nil
 	}
-	l, err := loadLedger(s)
-	if err != nil {
+	var accepted uint64
+	l, _, err := loadLedger(s)
+	if err := errors.Join(err, load(s, acceptedKey, &accepted)); err != nil {
 		return err
 	}
 	for _, t := range tablesOf(st) {
-		if h, a := st.Horizons.Of(t.Storage), l[t.Storage]; m.Joined < h.Epoch && (a == nil || a.Witnessed < h.Agreed) {
+		if h := st.Horizons.Of(t.Storage); max(m.Joined, accepted) < h.Epoch && !l[t.Storage].witnessed(h) {
 			return fmt.Errorf("%w, of %s.%s, and would bring deleted rows back", ErrOutdated, t.Keyspace, t.Name)
 		}
 	}
 	return nil
+}
+
+// AcceptOutdated notes durably that the operator wants this directory although it missed agreements of a state. Outdated no longer objects to those.
+func AcceptOutdated(s System, st *metalog.State) error {
+	if fault.Planted("purge/acceptance-forgotten") {
+		return nil
+	}
+	return s.PutSystem(storage.Pair{Key: acceptedKey, Value: encode(ledgerVersion, st.Epoch)})
 }

@@ -40,8 +40,8 @@ type Node interface {
 	Drain(ctx context.Context, from rpc.Peer, epoch uint64) error
 	// Backdated is coordinator.Backdated.
 	Backdated(recent int64) map[row.StorageID]int64
-	// Delivered says what this node still holds, beside its own rows, that may become a write to a table at or below a timestamp; nil: nothing.
-	Delivered(ctx context.Context, t *schema.Table, timestamp int64) error
+	// Delivered says what this node still holds, beside its own rows, that may become a write that the seal of a horizon awaits; nil: nothing.
+	Delivered(ctx context.Context, t *schema.Table, h row.Horizon) error
 	// Tidy reports whether it holds no rows but those that it owns under a ring.
 	Tidy(ring uint64) bool
 	// Agree is antientropy's.
@@ -72,9 +72,11 @@ type Options struct {
 // Purger is one node's part. A round takes a table's horizon (row.Horizon) to a timestamp T by three entries of the metadata log; the first member proposes them (round.go), each
 // once every member has done its part (work.go):
 //
-//	close   somebody has something to purge at T, which is a grace below now and below what clients wrote lately. Clients' writes at or below T are refused.
+//	close   somebody has something to purge at T, which is a grace below now and below what clients wrote lately.
 //	seal    no request, hint, batch or open Paxos round has such a write any more: what was acknowledged is on some replica. Replicas ignore what still comes.
 //	agree   the owners of each range were made equal since, none of them restarted, and all have synced. Reads hide what is purged, and each node sweeps.
+//
+// A client's write at or below T reopens the table by a fourth kind of entry, at any stage; no round begins for a grace after that.
 //
 // A node that restarts does its part again, and so do the owners of its ranges. DESIGN.md has the reasons.
 type Purger struct {
@@ -82,6 +84,8 @@ type Purger struct {
 	asked chan *rpc.Inbound
 	wake  chan struct{} // capacity 1
 	freed func(float64)
+	// reopened counts the reopenings of tables that this process has seen.
+	reopened func()
 
 	storing sync.Mutex // the ledger is written; held before mu
 
@@ -91,6 +95,7 @@ type Purger struct {
 		ledger ledger
 		dirty  bool  // the ledger is to be stored
 		looked int64 // at backdated writes
+		clock  steadyClock
 	}
 }
 
@@ -100,11 +105,12 @@ const maxAsked = 16
 // New reads the node's ledger and sets the verb's handler; Run starts the work.
 func New(o Options) (*Purger, error) {
 	p := &Purger{Options: o, asked: make(chan *rpc.Inbound, maxAsked), wake: make(chan struct{}, 1)}
-	l, err := loadLedger(o.System)
+	l, last, err := loadLedger(o.System)
 	if err != nil {
 		return nil, err
 	}
-	p.mu.ledger, p.mu.tables, p.mu.looked = l, map[row.StorageID]*table{}, o.Now()
+	p.mu.ledger, p.mu.tables, p.mu.clock = l, map[row.StorageID]*table{}, newSteadyClock(last, o.Now())
+	p.mu.looked = p.now()
 	p.measure()
 	o.Transport.Handle(rpc.VerbPurge, func(in *rpc.Inbound) {
 		select {
@@ -179,6 +185,7 @@ func (p *Purger) Live(id row.StorageID) float64 {
 
 func (p *Purger) measure() {
 	p.freed = p.Metrics.Counter("nodedb_purge_freed_bytes_total", "Bytes of deleted and expired data removed here, not compressed.").Add
+	p.reopened = p.Metrics.Counter("nodedb_purge_reopenings_total", "Times that a table was reopened for a write with an old timestamp.").Inc
 	sum := func(of func(*storage.Census) int64) func() float64 {
 		return func() (total float64) {
 			p.mu.Lock()

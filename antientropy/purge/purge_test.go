@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -30,7 +31,7 @@ type member struct {
 	*cluster
 	purger  *Purger
 	handler rpc.Handler
-	ledger  []byte
+	ledger  map[string][]byte
 
 	undelivered, unequal error
 	untidy               bool
@@ -67,14 +68,22 @@ func (m *member) Handle(_ rpc.Verb, h rpc.Handler) { m.handler = h }
 func (m *member) Send(c *rpc.Call) {
 	m.members[c.To.ID[0]-1].handler(&rpc.Inbound{Body: c.Body, Deadline: time.Now().Add(c.Timeout), Reply: c.Done})
 }
-func (m *member) PutSystem(p ...storage.Pair) error             { m.ledger = p[0].Value; return nil }
-func (m *member) GetSystem(string) ([]byte, error)              { return m.ledger, nil }
+func (m *member) PutSystem(pairs ...storage.Pair) error {
+	next := map[string][]byte{} // a copy of the directory keeps the former one
+	maps.Copy(next, m.ledger)
+	for _, p := range pairs {
+		next[p.Key] = p.Value
+	}
+	m.ledger = next
+	return nil
+}
+func (m *member) GetSystem(key string) ([]byte, error)          { return m.ledger[key], nil }
 func (m *member) Alive(vnodes.HostID) bool                      { return true }
 func (m *member) Peer(n *vnodes.Node) rpc.Peer                  { return rpc.Peer{ID: n.ID} }
 func (m *member) Drain(context.Context, rpc.Peer, uint64) error { return nil }
 func (m *member) Backdated(int64) map[row.StorageID]int64       { return nil }
 func (m *member) Tidy(uint64) bool                              { return locked(m.cluster, func() bool { return !m.untidy }) }
-func (m *member) Delivered(context.Context, *schema.Table, int64) error {
+func (m *member) Delivered(context.Context, *schema.Table, row.Horizon) error {
 	return locked(m.cluster, func() error { return m.undelivered })
 }
 func (m *member) Agree(context.Context, row.StorageID, vnodes.Range) error {
@@ -85,6 +94,10 @@ func (m *member) Sweep(_ context.Context, _ row.StorageID, p row.Purge) (storage
 }
 
 func start(t *testing.T) *cluster {
+	return startWith(t, func() int64 { return time.Now().UnixMicro() })
+}
+
+func startWith(t *testing.T, now func() int64) *cluster {
 	c, found := &cluster{}, &metalog.Founding{}
 	for i := range c.members {
 		found.Nodes = append(found.Nodes, vnodes.Node{ID: vnodes.HostID{byte(i + 1)}, Address: fmt.Sprint(i), DC: "d", Rack: "r", Weight: 1, Tokens: []vnodes.Token{vnodes.Token(i)}})
@@ -97,8 +110,8 @@ func start(t *testing.T) *cluster {
 		}
 	}
 	for i := range c.members {
-		m := &member{cluster: c}
-		p, err := New(Options{Self: found.Nodes[i].ID, Node: m, Log: c, System: m, Transport: m, Now: func() int64 { return time.Now().UnixMicro() }, Interval: time.Hour, Logger: slog.New(slog.DiscardHandler)})
+		m := &member{cluster: c, swept: row.NoDeletion}
+		p, err := New(Options{Self: found.Nodes[i].ID, Node: m, Log: c, System: m, Transport: m, Now: now, Interval: time.Hour, Logger: slog.New(slog.DiscardHandler)})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -170,7 +183,7 @@ func TestRaisesOfAnotherRingOrHorizonAreVoid(t *testing.T) {
 
 func TestBytesOfTheLedger(t *testing.T) {
 	const want = "019194ce00000001d30000000000000002d300000000000000039193d30000000000000004d30000000000000005d30000000000000006"
-	if got := fmt.Sprintf("%x", encode([]*account{{1, 2, 3, []mark{{4, 5, 6}}}})); got != want {
+	if got := fmt.Sprintf("%x", encode(ledgerVersion, []*account{{1, 2, 3, []mark{{4, 5, 6}}, 7}})); got != want {
 		t.Errorf("%s, want %s", got, want)
 	}
 }

@@ -23,12 +23,30 @@ func (p *Purger) drive(ctx context.Context) {
 		case <-time.After(wait):
 		}
 		wait = min(2*wait, p.Interval)
+		if st := p.Log.State(); st.Members[0].ID == p.Self {
+			p.reopenFuture(ctx, st)
+		}
 		if st := p.Log.State(); st.Members[0].ID == p.Self && !st.Moving() && !p.Off {
 			if raised, err := p.advance(ctx, st); err != nil {
 				p.Logger.Debug("purging waits", "why", err)
 			} else if raised {
 				wait = p.Interval / soonShare
 			}
+		}
+	}
+}
+
+// reopenFuture reopens the tables whose horizons lie in the future, where a clock that was ahead has left them: reads would hide rows before their TTL ends.
+func (p *Purger) reopenFuture(ctx context.Context, st *metalog.State) {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	for _, t := range tablesOf(st) {
+		if st.Horizons.Of(t.Storage).Closed <= p.Now() {
+			continue
+		}
+		if _, _, err := p.Log.Propose(ctx, &metalog.Entry{Kind: metalog.EntryReopen, Table: t.Storage}); err != nil {
+			p.Logger.Debug("a horizon in the future stays", "keyspace", t.Keyspace, "table", t.Name, "why", err)
+			return
 		}
 	}
 }
@@ -87,13 +105,14 @@ func (p *Purger) ready(ctx context.Context, st *metalog.State, q question) ([]me
 // next says to which timestamp a round would take a table's horizon, or what it waits for.
 func (p *Purger) next(t *schema.Table, h row.Horizon, reports []report) (to int64, why string) {
 	to, due, step := row.Never, row.Never, p.grace(t)/marksPerGrace
-	watched, marked := false, false
+	newest, watched, marked := row.NoDeletion, false, false
 	for i := range reports {
 		r, ok := reports[i].byTable[t.Storage]
-		if !ok || r.Swept < h.Agreed {
+		if !ok || r.Swept < h.Epoch {
 			return 0, "the sweep"
 		}
 		to, due, step = min(to, r.Limit), min(due, r.Census.Due), max(step, rest(&r.Census))
+		newest = max(newest, r.Census.Newest)
 		watched, marked = watched || r.Watched, marked || r.Marked
 	}
 	switch {
@@ -102,6 +121,13 @@ func (p *Purger) next(t *schema.Table, h row.Horizon, reports []report) (to int6
 	case due > to || !watched:
 		return 0, "gc_grace_seconds"
 	case to <= h.Agreed+step:
+		return 0, "the next round"
+	}
+	if fault.Planted("purge/horizon-passes-what-is-due") {
+		return to, ""
+	}
+	// To close more of the past would purge nothing more. An expiry that was still ahead at the last count is in due alone.
+	if to = min(to, max(newest, due)); to <= h.Agreed {
 		return 0, "the next round"
 	}
 	return to, ""

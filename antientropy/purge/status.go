@@ -23,7 +23,7 @@ type TableSpace struct {
 	Table    string      `json:"table"`
 	Grace    int64       `json:"grace_seconds"`
 	Purged   *time.Time  `json:"purged" doc:"what was deleted or had expired by then is purged; null: nothing is"`
-	Closed   *time.Time  `json:"closed" doc:"writes with a timestamp up to this are refused; null: none are"`
+	Closed   *time.Time  `json:"closed" doc:"a write with a timestamp up to this reopens the table first; null: none does"`
 	WaitsFor string      `json:"waits_for" doc:"empty: nothing waits"`
 	Nodes    []NodeSpace `json:"nodes" doc:"those that answered"`
 }

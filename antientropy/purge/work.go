@@ -31,8 +31,9 @@ func (g *goal) agrees() bool { return g.From.Sealed == g.To }
 // table is what this process knows of one. Purger.mu guards it.
 type table struct {
 	census           storage.Census
-	counted, countAt int64 // when it was, and is next, µs
-	swept            int64 // horizon
+	counted, countAt int64  // when it was, by the node's clock, and is next, by the steady one; µs
+	swept            uint64 // the Horizon.Epoch of the last sweep
+	changed          uint64 // the newest Horizon.Changed seen
 
 	goal     *goal // nil: none
 	done     bool
@@ -108,11 +109,16 @@ func (p *Purger) jobOf(st *metalog.State, s *schema.Table) (t *table, job func(c
 			t.done = err == nil && t.goal == g
 			return err
 		}
-	case !p.Off && (t.swept < h.Agreed || p.Now() >= t.countAt):
+	case !p.Off && (t.swept < h.Epoch || p.countDue(t)):
 		job = func(ctx context.Context) error { return p.sweep(ctx, st, s, t) }
 	}
 	t.busy = job != nil
 	return t, job
+}
+
+// countDue reports whether a table is to be counted again. REQUIRES: mu.
+func (p *Purger) countDue(t *table) bool {
+	return p.now() >= t.countAt || p.Now() < t.counted-trustedJump.Microseconds()
 }
 
 // reach does this node's part of a raise. Of an agreement that is to compare the ranges of which it is the first owner.
@@ -121,7 +127,7 @@ func (p *Purger) reach(ctx context.Context, st *metalog.State, s *schema.Table, 
 		if fault.Planted("purge/sealed-before-delivery") {
 			return nil
 		}
-		return p.Node.Delivered(ctx, s, g.To)
+		return p.Node.Delivered(ctx, s, g.From)
 	}
 	if !p.Node.Tidy(g.ring) && !fault.Planted("purge/former-owner-keeps-rows") {
 		return errors.New("it has yet to delete ranges that it gave up")
@@ -155,15 +161,20 @@ func (p *Purger) sweep(ctx context.Context, st *metalog.State, s *schema.Table, 
 	if err := p.Node.Drain(ctx, rpc.Peer{}, st.Epoch); err != nil {
 		return err
 	}
-	begun, purge := p.Now(), Of(st, s)
+	p.mu.Lock()
+	begun, steady, purge := p.Now(), p.now(), Of(st, s)
+	p.mu.Unlock()
 	census, err := p.Node.Sweep(ctx, s.Storage, purge)
 	p.freed(float64(census.Freed))
+	if errors.Is(err, storage.ErrReopened) {
+		return nil // the next look counts it under the new horizon
+	}
 	if err != nil {
 		return err
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	t.census, t.counted, t.swept = census, begun, purge.Horizon
-	t.countAt = begun + max(p.Interval.Microseconds()/2, recountAfter(&census))
+	t.census, t.counted, t.swept = census, begun, st.Horizons.Of(s.Storage).Epoch
+	t.countAt = steady + max(p.Interval.Microseconds()/2, recountAfter(&census))
 	return nil
 }

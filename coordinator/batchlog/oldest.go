@@ -7,19 +7,18 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
-// Oldest is the oldest timestamp that a kept batch has for a table; row.Never: none has any. Purging waits for these: written again in part, a batch would not be whole.
-func (l *Log) Oldest(id row.StorageID) (int64, error) {
-	oldest := row.Never
+// Awaited reports whether a kept batch has a mutation that the seal of a table's horizon awaits: written again in part, a batch would not be whole.
+func (l *Log) Awaited(id row.StorageID, h row.Horizon) (awaited bool, err error) {
 	var bad error
-	err := l.Store.ScanSystem(keyPrefix, func(_ string, entry []byte) bool {
+	err = l.Store.ScanSystem(keyPrefix, func(_ string, entry []byte) bool {
 		var mutations [][]byte
 		mutations, bad = coordinator.DecodeBatchEntry(entry)
 		for _, raw := range mutations {
 			if m, _, err := row.DecodeMutation(raw); err == nil && m.Storage == id { // what can't be read is never written
-				oldest = min(oldest, m.MinTimestamp())
+				awaited = awaited || h.Awaits(m.MinTimestamp(), m.Admitted)
 			}
 		}
-		return bad == nil
+		return bad == nil && !awaited
 	})
-	return oldest, errors.Join(err, bad)
+	return awaited, errors.Join(err, bad)
 }

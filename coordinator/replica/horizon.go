@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -14,24 +15,28 @@ import (
 
 // above gives mutations without what is at or below a floor of their tables' horizons. That is on all replicas already, or was never acknowledged: so who sends it
 // is told that it is written.
-func above(view *coordinator.View, ms []row.Mutation, floor func(row.Horizon) int64) []row.Mutation {
+func above(view *coordinator.View, ms []row.Mutation, floor func(h row.Horizon, admitted uint64) int64) []row.Mutation {
 	copied := false
 	for i := range ms {
-		if h, ok := view.Horizons.Tables[ms[i].Storage]; ok && ms[i].MinTimestamp() <= floor(h) {
+		h, ok := view.Horizons.Tables[ms[i].Storage]
+		if !ok {
+			continue
+		}
+		if upTo := floor(h, ms[i].Admitted); upTo != row.NoDeletion && ms[i].MinTimestamp() <= upTo {
 			if !copied {
 				ms, copied = slices.Clone(ms), true
 			}
-			ms[i] = ms[i].Above(floor(h))
+			ms[i] = ms[i].Above(upTo)
 		}
 	}
 	return ms
 }
 
 // floorOf says what a message comes too late with. A repair has what another replica holds: if that was read after the agreement, no purged deletion covers it.
-func floorOf(m *coordinator.WriteMessage, h row.Horizon) int64 {
+func floorOf(m *coordinator.WriteMessage, h row.Horizon, admitted uint64) int64 {
 	switch {
 	case !m.Repair && !fault.Planted("replica/late-hint-is-written"):
-		return h.Sealed
+		return max(h.Sealed, stale(h, admitted))
 	case m.Repair && m.Needs < h.Epoch && !fault.Planted("replica/late-repair-is-written"):
 		return h.Agreed
 	}
@@ -39,15 +44,38 @@ func floorOf(m *coordinator.WriteMessage, h row.Horizon) int64 {
 }
 
 // commitFloor is floorOf for a decided value, which some replica holds once no round is open.
-func commitFloor(h row.Horizon) int64 {
+func commitFloor(h row.Horizon, admitted uint64) int64 {
 	if fault.Planted("replica/late-commit-is-written") {
 		return row.NoDeletion
 	}
-	return h.Agreed
+	return max(h.Agreed, stale(h, admitted))
 }
 
-// OpenRounds gives partitions of a table in which a proposal with a cell at or below a timestamp was accepted here, and may yet be committed: pastPage at most, of those that are owned.
-func (r *Replica) OpenRounds(id row.StorageID, timestamp int64, owned func(vnodes.Token) bool) (open []storage.ReadSpec, err error) {
+func stale(h row.Horizon, admitted uint64) int64 {
+	if fault.Planted("replica/reopening-lifts-the-fence") {
+		return row.NoDeletion
+	}
+	return h.Stale(admitted)
+}
+
+// checkReopened refuses a mutation that this replica can neither write nor ignore. Its sender tries again.
+func (r *Replica) checkReopened(view *coordinator.View, m *coordinator.WriteMessage, mutation *row.Mutation) error {
+	if mutation.Admitted > view.Epoch { // a logged batch, from a node that doesn't know of the reopening either
+		return &rpc.RemoteError{Code: rpc.CodeStale, Epoch: view.Epoch, Message: "the replica does not know yet that the table was reopened"}
+	}
+	if !m.Repair {
+		return nil
+	}
+	// A repair that was read before the last agreement may hold purged rows as well as writes into the reopened past.
+	h := view.Horizons.Of(mutation.Storage)
+	if m.Needs < h.Epoch && mutation.MinTimestamp() <= stale(h, 0) {
+		return &rpc.RemoteError{Code: rpc.CodeNotOwner, Epoch: view.Epoch, Message: "the repair was read before the table's last purge"}
+	}
+	return nil
+}
+
+// OpenRounds gives partitions of a table in which a proposal that the seal of a horizon awaits was accepted here, and may yet be committed: pastPage at most, of those that are owned.
+func (r *Replica) OpenRounds(id row.StorageID, h row.Horizon, owned func(vnodes.Token) bool) (open []storage.ReadSpec, err error) {
 	prefix := storage.TableEntry(id, "")
 	var bad error
 	err = r.Store.ScanSystemFrom(prefix, "", func(name string, _ []byte) bool {
@@ -59,7 +87,7 @@ func (r *Replica) OpenRounds(id row.StorageID, timestamp int64, owned func(vnode
 			return bad == nil
 		}
 		var m row.Mutation
-		if _, m, bad = coordinator.DecodeProposal(s.acceptor.Accepted.Value); bad == nil && m.MinTimestamp() <= timestamp {
+		if _, m, bad = coordinator.DecodeProposal(s.acceptor.Accepted.Value); bad == nil && h.Awaits(m.MinTimestamp(), m.Admitted) {
 			open = append(open, storage.ReadSpec{Storage: id, Token: m.Token, Key: m.Key, RowLimit: 1})
 		}
 		return bad == nil && len(open) < pastPage

@@ -54,7 +54,7 @@ func TestOpenRounds(t *testing.T) {
 		want := func(timestamp int64, n int) {
 			t.Helper()
 			c.settle()
-			if open, err := m.replica.OpenRounds(testStorage, timestamp, func(vnodes.Token) bool { return true }); err != nil || len(open) != n {
+			if open, err := m.replica.OpenRounds(testStorage, row.Horizon{Closed: timestamp}, func(vnodes.Token) bool { return true }); err != nil || len(open) != n {
 				t.Errorf("at %d: %v, %v; want %d", timestamp, open, err, n)
 			}
 		}
@@ -64,5 +64,44 @@ func TestOpenRounds(t *testing.T) {
 		want(10, 1)
 		m.replica.Commit(p, func(error) {})
 		want(10, 0)
+	})
+}
+
+func TestWhatComesAfterAReopening(t *testing.T) {
+	bubble(t, 1, 1, func(t *testing.T, c *testCluster) {
+		m := c.nodes[0]
+		view := *m.View()
+		view.Epoch = 50
+		h := row.Horizon{Closed: 20, Sealed: 20, Agreed: 20, Epoch: 42, Changed: 40, Settled: 40, Fence: row.NoDeletion}.Reopen(50)
+		view.Horizons.Tables = map[row.StorageID]row.Horizon{testStorage: h}
+		m.setView(&view)
+		const refused = -1
+		for name, x := range map[string]struct {
+			message  *coordinator.WriteMessage // nil: a commit
+			admitted uint64
+			want     int // of rows written at 20 and 21
+		}{
+			"a stale hint":                       {&coordinator.WriteMessage{Background: true}, 0, 1},
+			"a hint of an earlier reopening":     {&coordinator.WriteMessage{Background: true}, 30, 1},
+			"a hint of this reopening":           {&coordinator.WriteMessage{Background: true}, 50, 2},
+			"a batch of a reopening yet unknown": {&coordinator.WriteMessage{Background: true}, 60, refused},
+			"a repair read before the purge":     {&coordinator.WriteMessage{Repair: true}, 0, refused},
+			"a repair read after it":             {&coordinator.WriteMessage{Repair: true, Fence: coordinator.Fence{Needs: 42}}, 0, 2},
+			"a stale commit":                     {nil, 0, 1},
+			"a commit of this reopening":         {nil, 50, 2},
+		} {
+			mut, done := mutation(name, 1, "v", 20), make(chan error, 1)
+			mut.Rows, mut.Admitted = append(mut.Rows, mutation(name, 2, "v", 21).Rows[0]), x.admitted
+			if x.message == nil {
+				m.replica.Commit(proposalOf(m, mut), func(err error) { done <- err })
+			} else {
+				x.message.Ring, x.message.Decoded = view.Ring.Epoch(), []row.Mutation{mut}
+				m.replica.Write(x.message, func(err error) { done <- err })
+			}
+			wrote := <-done
+			if rows, err := m.read(consistency.One, name); (wrote != nil) != (x.want == refused) || err != nil || len(rows) != max(x.want, 0) {
+				t.Errorf("%s: %v, %v, %v; want %d rows", name, wrote, rows, err, x.want)
+			}
+		}
 	})
 }

@@ -265,7 +265,11 @@ func (r *Replica) Write(m *coordinator.WriteMessage, done func(error)) {
 func (r *Replica) apply(m *coordinator.WriteMessage, ms []row.Mutation, done func(error)) {
 	view, admitted := r.Admission.Enter(r.Cluster)
 	for i := range ms {
-		if err := r.owns(view, &m.Fence, ms[i].Storage); err != nil {
+		err := r.owns(view, &m.Fence, ms[i].Storage)
+		if err == nil {
+			err = r.checkReopened(view, m, &ms[i])
+		}
+		if err != nil {
 			admitted.Leave()
 			done(err)
 			return
@@ -278,7 +282,7 @@ func (r *Replica) apply(m *coordinator.WriteMessage, ms []row.Mutation, done fun
 			return
 		}
 	}
-	ms = above(view, ms, func(h row.Horizon) int64 { return floorOf(m, h) })
+	ms = above(view, ms, func(h row.Horizon, admitted uint64) int64 { return floorOf(m, h, admitted) })
 	q := queued{ms: ms, admitted: admitted, m: m, done: done}
 	if m.Background {
 		r.hinted.Store(time.Now().UnixNano())

@@ -104,6 +104,8 @@ func change(s *State, e *Entry) (next *State, target schema.Target, err error) {
 		next, err = settle(s, e.Ring)
 	case EntryHorizons:
 		next, err = raise(s, e)
+	case EntryReopen:
+		next = reopen(s, e.Table)
 	case EntryUpgrade:
 		next = new(*s) // Apply raises the version
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // EntryKind. Only append to this list: it is stored.
@@ -35,9 +36,11 @@ const (
 	EntryHorizons
 	// EntryUpgrade raises the cluster version to Upgrade (version.go).
 	EntryUpgrade
+	// EntryReopen takes the horizon of Table back, so that it accepts every timestamp again (horizon.go).
+	EntryReopen
 )
 
-var kindNames = [...]string{"", "found", "add member", "set state", "remove member", "voters", "schema", "address", "move", "settle", "horizons", "upgrade"}
+var kindNames = [...]string{"", "found", "add member", "set state", "remove member", "voters", "schema", "address", "move", "settle", "horizons", "upgrade", "reopen"}
 
 // String is the kind's name in logs.
 func (k EntryKind) String() string {
@@ -57,9 +60,10 @@ type Entry struct {
 	Drop   bool          // Voters
 	Change []byte        // Schema, Move: schema.Change bytes
 	Found  *Founding
-	Steps  []Step  // Move
-	Ring   uint64  // Settle, Horizons
-	Raises []Raise // Horizons
+	Steps  []Step        // Move
+	Ring   uint64        // Settle, Horizons
+	Raises []Raise       // Horizons
+	Table  row.StorageID // Reopen
 	// Upgrade is the cluster version that an EntryUpgrade or an EntryFound sets. Older seed nodes found with 0.
 	Upgrade byte
 }
@@ -98,6 +102,7 @@ type Founding struct {
 //	               settle         ring epoch (uvarint)
 //	               horizons       ring epoch, count of raises, for each: the horizon before (horizon.go), the timestamp
 //	               upgrade        nothing
+//	               reopen         storage id (uvarint)
 //
 //	node:    host id (16), address, DC, rack, weight, state (1), tokens
 //	place:   1, rack, weight, tokens; or 0 if there is none
@@ -111,6 +116,8 @@ func (e *Entry) Version() byte {
 	case e.Kind == EntryUpgrade, e.Kind == EntryFound && e.Upgrade > 0:
 		return max(e.Upgrade, firstClusterVersion)
 	case e.Kind > EntryHorizons, len(e.Change) > 0 && e.Change[0] > 6: // all that version 9 lacks
+		return 10
+	case e.raisesReopened():
 		return 10
 	case e.Kind == EntryHorizons:
 		return 6
@@ -175,6 +182,8 @@ func (e *Entry) Append(dst []byte) []byte {
 		dst = appendNumber(dst, e.Ring)
 	case EntryHorizons:
 		dst = appendRaises(appendNumber(dst, e.Ring), e.Raises)
+	case EntryReopen:
+		dst = appendNumber(dst, uint64(e.Table))
 	}
 	return dst
 }
@@ -228,6 +237,8 @@ func DecodeEntry(b []byte) (*Entry, error) {
 		e.Ring = r.number(1<<64 - 1)
 	case EntryHorizons:
 		e.Ring, e.Raises = r.number(1<<64-1), r.raises()
+	case EntryReopen:
+		e.Table = r.storage()
 	default:
 		if r.err == nil {
 			return nil, fmt.Errorf("%w: entry of %s", ErrUnknown, e.Kind)

@@ -25,16 +25,11 @@ func raise(s *State, e *Entry) (*State, error) {
 	maps.Copy(next.Horizons.Tables, s.Horizons.Tables)
 	for _, r := range e.Raises {
 		h := s.Horizons.Of(r.Table)
-		switch {
-		case h != r.From:
+		if h != r.From {
 			return nil, invalid("the horizon of storage %d has changed", r.Table)
-		case h.Agreed == h.Closed && r.To > h.Closed:
-			h.Closed = r.To
-		case h.Sealed < h.Closed && r.To == h.Closed:
-			h.Sealed = r.To
-		case h.Agreed < h.Sealed && r.To == h.Sealed:
-			h.Agreed, h.Epoch = r.To, s.Epoch+1
-		default:
+		}
+		h, ok := h.Raise(r.To, s.Epoch+1)
+		if !ok {
 			return nil, invalid("the horizon of storage %d can't go to %d", r.Table, r.To)
 		}
 		next.Horizons.Tables[r.Table] = h
@@ -46,8 +41,30 @@ func raise(s *State, e *Entry) (*State, error) {
 	return &next, nil
 }
 
-// A table's horizon is five uvarints: storage id, closed, sealed, agreed (in two's complement), epoch.
+// reopen applies an EntryReopen. It needs nothing of the members, so it is valid while some are down and while ranges move. For a table that
+// is open it has no effect, and no entry is made: writes that race for a reopening cause one entry together.
+func reopen(s *State, table row.StorageID) *State {
+	next, h := *s, s.Horizons.Of(table)
+	if h.Closed != row.NoDeletion {
+		next.Horizons = row.Horizons{Epoch: s.Epoch + 1, Tables: maps.Clone(s.Horizons.Tables)}
+		next.Horizons.Tables[table] = h.Reopen(s.Epoch + 1)
+	}
+	return &next
+}
+
+// raisesReopened reports whether an entry has a horizon that releases before version 10 can't read.
+func (e *Entry) raisesReopened() bool {
+	return e.Kind == EntryHorizons && slices.ContainsFunc(e.Raises, func(r Raise) bool { return r.From.WasReopened() })
+}
+
+// A table's horizon is five uvarints: storage id, closed, sealed, agreed (in two's complement), epoch. The horizon of a table that was reopened
+// has five more in front: 0, which is no storage id, then changed, settled, fence, purged.
 func appendHorizon(dst []byte, id row.StorageID, h row.Horizon) []byte {
+	if h.WasReopened() {
+		for _, n := range []uint64{0, h.Changed, h.Settled, uint64(h.Fence), uint64(h.Purged)} {
+			dst = appendNumber(dst, n)
+		}
+	}
 	for _, n := range []uint64{uint64(id), uint64(h.Closed), uint64(h.Sealed), uint64(h.Agreed), h.Epoch} {
 		dst = appendNumber(dst, n)
 	}
@@ -56,8 +73,18 @@ func appendHorizon(dst []byte, id row.StorageID, h row.Horizon) []byte {
 
 func (r *reader) timestamp() int64 { return int64(r.number(math.MaxUint64)) }
 
-func (r *reader) horizon() (row.StorageID, row.Horizon) {
-	return row.StorageID(r.number(math.MaxUint32)), row.Horizon{Closed: r.timestamp(), Sealed: r.timestamp(), Agreed: r.timestamp(), Epoch: r.number(math.MaxUint64)}
+func (r *reader) storage() row.StorageID { return row.StorageID(r.number(math.MaxUint32)) }
+
+func (r *reader) horizon() (id row.StorageID, h row.Horizon) {
+	if id = r.storage(); id == 0 {
+		h = row.Horizon{Changed: r.number(math.MaxUint64), Settled: r.number(math.MaxUint64), Fence: r.timestamp(), Purged: r.timestamp()}
+		if id = r.storage(); id == 0 || !h.WasReopened() {
+			r.fail("reopened horizon")
+		}
+	}
+	h.Closed, h.Sealed, h.Agreed = r.timestamp(), r.timestamp(), r.timestamp()
+	h.Epoch = r.number(math.MaxUint64)
+	return id, h
 }
 
 func appendRaises(dst []byte, list []Raise) []byte {

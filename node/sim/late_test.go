@@ -2,6 +2,7 @@ package sim
 
 import (
 	"bytes"
+	"errors"
 	"flag"
 	"fmt"
 	"maps"
@@ -28,7 +29,8 @@ var lateRuns = flag.Int("late", 2*runsPerSeed, "runs that TestLateAfterAPurge ha
 // runsPerSeed share a cluster, one after the other: to found it costs more than a run.
 const runsPerSeed = 10
 
-// TestLateAfterAPurge tells short stories to three whole nodes: rows are written, deleted and purged, and something that has them comes late. A run counts only
+// TestLateAfterAPurge tells short stories to three whole nodes: rows are written, deleted and purged, and something that has them comes late. In two runs of three a
+// write with an old timestamp reopens the table in between, and some rows are themselves written into the reopened past. A run counts only
 // if the late thing happened, and each node was seen to sweep behind a horizon above the deletion. Then the table has to be what clients made it.
 func TestLateAfterAPurge(t *testing.T) {
 	counted, total, told := map[string]int{}, 0, 0
@@ -62,7 +64,8 @@ type latecomers struct {
 	r    *rand.Rand
 	rows map[string]bool
 
-	via, victim int // machines of this run: who coordinates, and who misses things
+	old         bool // this run's rows are written with old timestamps
+	via, victim int  // machines of this run: who coordinates, and who misses things
 
 	tapped struct {
 		sync.Mutex
@@ -145,17 +148,23 @@ func (l *latecomers) tell(run int) (what string, late bool) {
 	if l.seed%2 == 0 {
 		what = pick(l.r, "replica", "replica", "batch", "repair")
 	}
+	l.old = what != "commit" && l.r.IntN(3) == 0
 	l.takeTapped()
 	l.write(what, run)
 	held := l.takeTapped()
-	var deleted time.Time
+	before := l.status().Purged
 	if what == "replica" || what == "held hint" { // that one is still at its holder when the grace is over
-		deleted, late = l.deleteWithout(run)
+		late = l.deleteWithout(run)
 	} else {
-		deleted = l.delete(run)
+		l.delete(run)
 	}
-	if !l.sweptAbove(deleted) {
+	if !l.sweptAbove(before) {
 		return what, false
+	}
+	reopened := l.r.IntN(3) > 0
+	if reopened {
+		l.do(consistency.Quorum, "INSERT INTO check.t (p, c, v) VALUES (%d, 0, 1) USING TIMESTAMP 1", 1000+run)
+		l.rows[fmt.Sprintf("%d|0", 1000+run)] = true
 	}
 	for _, c := range held { // the network delivers a copy of all that carried the rows, and none of their deletion
 		late = l.deliver(c) == what || late
@@ -166,6 +175,9 @@ func (l *latecomers) tell(run int) (what string, late bool) {
 	got := l.do(consistency.All, "SELECT p, c FROM check.t")
 	if slices.Sort(got); !slices.Equal(got, slices.Sorted(maps.Keys(l.rows))) {
 		l.fail("run %d, a late %s: the rows are %v, want %v", run, what, got, slices.Sorted(maps.Keys(l.rows)))
+	}
+	if reopened {
+		what += " after a reopening"
 	}
 	return what, late
 }
@@ -179,6 +191,9 @@ func (l *latecomers) write(what string, p int) {
 		l.net.Deafen(ip(l.victim), rpc.VerbWrite)
 	case "commit":
 		suffix = " IF NOT EXISTS"
+	}
+	if l.old {
+		suffix = " USING TIMESTAMP 5"
 	}
 	for c := range 3 {
 		inserts = append(inserts, fmt.Sprintf("INSERT INTO check.t (p, c, v) VALUES (%d, %d, 1)%s", p, c, suffix))
@@ -202,9 +217,9 @@ func (l *latecomers) write(what string, p int) {
 	}
 }
 
-// delete ends some rows of a partition, in one of the ways there are, and gives the earliest time that the deletion can bear.
-func (l *latecomers) delete(p int) time.Time {
-	level, gone, begun := consistency.Quorum, []int{1}, time.Now()
+// delete ends some rows of a partition, in one of the ways there are.
+func (l *latecomers) delete(p int) {
+	level, gone := consistency.Quorum, []int{1}
 	switch l.r.IntN(4) {
 	case 0:
 		gone = []int{0, 1, 2}
@@ -221,11 +236,10 @@ func (l *latecomers) delete(p int) time.Time {
 	for _, c := range gone {
 		delete(l.rows, fmt.Sprintf("%d|%d", p, c))
 	}
-	return begun
 }
 
 // deleteWithout deletes while the victim is off, cut off, or takes neither writes nor repairs, and has that go on for longer than the grace. It reports whether the victim missed it.
-func (l *latecomers) deleteWithout(p int) (deleted time.Time, missed bool) {
+func (l *latecomers) deleteWithout(p int) (missed bool) {
 	lost := l.count(simnet.Cut)
 	off := l.r.IntN(4) == 0
 	switch {
@@ -236,19 +250,19 @@ func (l *latecomers) deleteWithout(p int) (deleted time.Time, missed bool) {
 	default:
 		l.net.Deafen(ip(l.victim), rpc.VerbWrite, rpc.VerbTree, rpc.VerbRepair)
 	}
-	deleted = l.delete(p)
+	l.delete(p)
 	l.pass(2000, 7000)
 	l.net.HealAll()
 	l.allOn()
-	return deleted, off || l.count(simnet.Cut) > lost
+	return off || l.count(simnet.Cut) > lost
 }
 
-// sweptAbove waits until all nodes have counted nothing deleted, in a sweep that began when the horizon was seen above a time.
-func (l *latecomers) sweptAbove(deleted time.Time) bool {
+// sweptAbove waits until all nodes have counted nothing deleted, in a sweep that began when the horizon was seen above an earlier one. Only the run's deletion can have raised it.
+func (l *latecomers) sweptAbove(before *time.Time) bool {
 	var seen time.Time
 	for begun := time.Now(); time.Since(begun) < quietBound; l.pass(900, 1100) {
 		s := l.status()
-		if seen.IsZero() && s.Purged != nil && s.Purged.After(deleted) {
+		if seen.IsZero() && s.Purged != nil && (before == nil || s.Purged.After(*before)) {
 			seen = time.Now()
 		}
 		if !seen.IsZero() && len(s.Nodes) == 3 && !slices.ContainsFunc(s.Nodes, func(n purge.NodeSpace) bool {
@@ -265,7 +279,9 @@ func (l *latecomers) sweptAbove(deleted time.Time) bool {
 func (l *latecomers) deliver(c tappedCall) (what string) {
 	answered := make(chan error, 1)
 	c.Done = func(_ []byte, err error) { answered <- err }
-	if c.from.Send(&c.Call); <-answered != nil {
+	c.from.Send(&c.Call)
+	var refusal *rpc.RemoteError // a reopened table refuses a late repair, where a closed one ignores it
+	if err := <-answered; err != nil && (!errors.As(err, &refusal) || refusal.Code != rpc.CodeNotOwner) {
 		return ""
 	}
 	if c.Verb != rpc.VerbWrite {

@@ -145,11 +145,11 @@ func TestPurgeAndOldTimestamps(t *testing.T) {
 			s.t.Errorf("%+v", got)
 		}
 		s.purged()
-		r := s.try(consistency.All, "INSERT INTO check.t (p, c, v) VALUES (1, 0, 1) USING TIMESTAMP 77")
-		if want := fmt.Sprint(s.status().Closed.UnixMicro()); r.Err == nil || !strings.Contains(r.Err.Error(), "it is 77 ") || !strings.Contains(r.Err.Error(), want) {
-			s.t.Errorf("a write below the horizon %s: %v", want, r.Err)
+		if got := s.status().Closed; got == nil || got.UnixMicro() != 100 {
+			s.t.Errorf("the horizon is %v, want the newest tombstone's timestamp, 100", got)
 		}
-		s.wantRows(40)
+		s.must(consistency.All, "INSERT INTO check.t (p, c, v) VALUES (1, 0, 1) USING TIMESTAMP 77")
+		s.wantRows(41)
 	})
 }
 

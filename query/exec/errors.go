@@ -38,7 +38,7 @@ func wireError(err error) error {
 		return wire.Errorf(wire.CodeOverloaded, "%v", err)
 	case errors.Is(err, coordinator.ErrNoKeyspace), errors.Is(err, storage.ErrDropped):
 		return wire.Errorf(wire.CodeInvalid, "%v", err)
-	case errors.Is(err, storage.ErrTooLarge), errors.Is(err, row.ErrTooLarge), errors.Is(err, coordinator.ErrTooOld):
+	case errors.Is(err, storage.ErrTooLarge), errors.Is(err, row.ErrTooLarge):
 		return wire.Errorf(wire.CodeInvalid, "%v", err)
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
 		return wire.Errorf(wire.CodeServer, "The request ended before its answer: %v", err)

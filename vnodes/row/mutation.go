@@ -21,6 +21,8 @@ type Mutation struct {
 	Key     []byte // serialized partition key, as CQL routing keys are
 	Header  []byte // encoded header fragment, or nil
 	Rows    []Entry
+	// Admitted is the metadata epoch under which a coordinator admitted a write into a reopened past (Horizon.Admit); 0 for all others.
+	Admitted uint64
 }
 
 // The bytes of a mutation (little-endian):
@@ -28,9 +30,12 @@ type Mutation struct {
 //	| version u8 = 1 | storage u32 | token i64 | key length uvarint, key | header length uvarint, header |
 //	| n uvarint | n x (clustering length uvarint, clustering, fragment length uvarint, fragment) |
 //
+// Version 2 has Admitted, a uvarint that is not 0, behind the token. Only a table that was reopened has such mutations, so all members can read them.
+//
 // No fragment is empty. The end follows from the lengths, so mutations can stand one behind the other.
 const (
 	mutationVersion  = 1
+	admittedVersion  = 2
 	mutationFixed    = 13 // version, storage, token
 	minFragmentBytes = 11 // a row tombstone alone; a row with a cell takes 13
 	minEntryBytes    = 2 + minFragmentBytes
@@ -38,9 +43,14 @@ const (
 
 // Append writes the mutation's bytes (versioned). Rows without content are left out. It does not check the limits: see Size.
 func (m *Mutation) Append(dst []byte) []byte {
+	version := len(dst)
 	dst = append(dst, mutationVersion)
 	dst = le.AppendUint32(dst, uint32(m.Storage))
 	dst = le.AppendUint64(dst, uint64(m.Token))
+	if m.Admitted != 0 {
+		dst[version] = admittedVersion
+		dst = binary.AppendUvarint(dst, m.Admitted)
+	}
 	dst = appendBytes(dst, m.Key)
 	dst = appendBytes(dst, m.Header)
 	dst = binary.AppendUvarint(dst, uint64(m.entries()))
@@ -55,7 +65,7 @@ func (m *Mutation) Append(dst []byte) []byte {
 
 // MutationPlace reads from a mutation's bytes where it goes, and looks at nothing else.
 func MutationPlace(b []byte) (StorageID, vnodes.Token, error) {
-	if len(b) < mutationFixed || b[0] != mutationVersion {
+	if len(b) < mutationFixed || b[0] != mutationVersion && b[0] != admittedVersion {
 		_, _, err := DecodeMutation(b) // says what is wrong
 		return 0, 0, err
 	}
@@ -75,6 +85,9 @@ func (m *Mutation) entries() (n int) {
 // Size is the number of bytes that Append writes.
 func (m *Mutation) Size() int {
 	size := mutationFixed + sizeBytes(m.Key) + sizeBytes(m.Header) + uvarintLen(uint64(m.entries()))
+	if m.Admitted != 0 {
+		size += uvarintLen(m.Admitted)
+	}
 	for i := range m.Rows {
 		if len(m.Rows[i].Fragment) > 0 {
 			size += sizeBytes(m.Rows[i].Clustering) + sizeBytes(m.Rows[i].Fragment)
@@ -130,11 +143,18 @@ func (m *Mutation) read(b []byte) (rest []byte, err error) {
 	if len(b) < mutationFixed {
 		return nil, corrupt("mutation of %d bytes", len(b))
 	}
-	if err := checkVersion(b[0], mutationVersion, "mutation"); err != nil {
+	at := mutationFixed
+	if b[0] == admittedVersion {
+		var size int
+		if m.Admitted, size = uvarint(b[at:]); size == 0 || m.Admitted == 0 {
+			return nil, corrupt("epoch of a mutation")
+		}
+		at += size
+	} else if err := checkVersion(b[0], mutationVersion, "mutation"); err != nil {
 		return nil, err
 	}
 	m.Storage, m.Token = StorageID(le.Uint32(b[1:])), vnodes.Token(le.Uint64(b[5:]))
-	if m.Key, b, err = takeBytes(b[mutationFixed:], MaxKeyBytes, "partition key"); err != nil {
+	if m.Key, b, err = takeBytes(b[at:], MaxKeyBytes, "partition key"); err != nil {
 		return nil, err
 	}
 	if m.Header, b, err = takeBytes(b, MaxMutationBytes, "partition header"); err != nil {

@@ -52,6 +52,40 @@ func (p *Purge) Due(v View) (first, worthwhile int64) {
 	return first, worthwhile
 }
 
+// Newest returns the lowest horizon that takes from a row all that p takes; NoDeletion: p takes nothing.
+func (p *Purge) Newest(v View) int64 {
+	newest := NoDeletion
+	if len(v) == 0 {
+		return newest
+	}
+	x := v.Index()
+	if x.deletion <= p.Horizon {
+		newest = x.deletion
+	}
+	var c Cell
+	for i := range x.n {
+		x.decode(i, &c)
+		if due := p.due(&c); due <= p.Horizon {
+			newest = max(newest, due)
+		}
+	}
+	return newest
+}
+
+// HeaderNewest is Newest of a header.
+func (p *Purge) HeaderNewest(h *Header) int64 {
+	newest := p.Newest(h.Static)
+	if h.Deletion <= p.Horizon {
+		newest = max(newest, h.Deletion)
+	}
+	for i := range h.Ranges {
+		if timestamp := h.Ranges[i].Timestamp; timestamp <= p.Horizon {
+			newest = max(newest, timestamp)
+		}
+	}
+	return newest
+}
+
 // Touches reports whether Row would do more than copy.
 func (p *Purge) Touches(v View) bool {
 	first, _ := p.Due(v)

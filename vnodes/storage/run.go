@@ -179,6 +179,10 @@ func (s *sweep) deleteRun(r *run) error {
 	}
 	e := s.e
 	unlock := e.hot.lockAll()
+	if s.reopened() {
+		unlock()
+		return ErrReopened
+	}
 	if r.cut(); r.bytes < runBytes {
 		unlock()
 		return nil

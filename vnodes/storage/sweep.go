@@ -18,6 +18,9 @@ import (
 // sweepLooked is hit between a sweep's look at keys and their rewrite; an error ends the sweep.
 var sweepLooked = fault.New("storage/sweep-looked")
 
+// ErrReopened ends a sweep whose table's horizon was lowered meanwhile: the table may hold new tombstones below the sweep's horizon.
+var ErrReopened = errors.New("the table was reopened for old timestamps during the sweep")
+
 const (
 	// sweepBytes are looked at in one step, and sweepKeys rewritten at most: all writers wait for that, some 100 µs.
 	sweepBytes = 64 << 10
@@ -31,6 +34,7 @@ type Census struct {
 	Rows, Bytes        int64 // rows and headers that stay
 	Waiting, DeadBytes int64 // those of them with something deleted or expired, and what that takes
 	Due                int64 // the lowest horizon at which more is worth purging; row.Never: none
+	Newest             int64 // the highest horizon that anything deleted or expired waits for; row.NoDeletion: none
 	Freed              int64 // bytes
 }
 
@@ -100,7 +104,7 @@ func (e *Engine) Sweep(ctx context.Context, id row.StorageID, p row.Purge, now i
 		return last.Census, nil
 	}
 	lower, upper := tableSpan(id)
-	s := sweep{e: e, purge: p, dead: row.Purge{Horizon: now, Dropped: p.Dropped}, census: Census{Due: row.Never}, ends: row.Never, from: lower}
+	s := sweep{e: e, purge: p, dead: row.Purge{Horizon: now, Dropped: p.Dropped}, census: Census{Due: row.Never, Newest: row.NoDeletion}, ends: row.Never, from: lower}
 	e.sweeps.Add(1)
 	defer e.sweeps.Add(-1)
 	for barren := true; s.from != nil; { // nothing stayed of the last step
@@ -149,10 +153,17 @@ func (s *sweep) step(ctx context.Context, upper []byte, pace func(context.Contex
 
 // failed is what the caller is told of an error of the store; nil of none.
 func (s *sweep) failed(err error) error {
-	if err == nil {
-		return nil
+	if err == nil || errors.Is(err, ErrReopened) {
+		return err
 	}
 	return s.e.readError(fmt.Sprintf("sweep storage id %d", s.t.id), err)
+}
+
+// reopened reports whether the horizon is below the sweep's now. Hide lowers it before a write below the former one is admitted, so a sweep
+// that sees false while it keeps writers out removes no such write.
+func (s *sweep) reopened() bool {
+	p := s.t.purge.Load()
+	return p != nil && p.Horizon < s.purge.Horizon && !fault.Planted("storage/sweep-outlives-reopening")
 }
 
 // open makes a cursor while no write is under way, so that no flush hides a row from it (published.go): that row would outlive its header's deletion.
@@ -221,6 +232,7 @@ func (s *sweep) meet(key, value []byte) error {
 	if due <= s.dead.Horizon {
 		live = s.dead.Row(nil, kept)
 		_, ends = s.dead.Due(live)
+		s.census.Newest = max(s.census.Newest, s.dead.Newest(kept))
 	}
 	s.ends = min(s.ends, ends)
 	s.count(key, kept, live, due)
@@ -237,6 +249,9 @@ func (s *sweep) leavePartition() {
 	kept, live := s.purge.Header(s.header), s.dead.Header(s.header)
 	_, due := s.purge.HeaderDue(&kept)
 	_, ends := s.dead.HeaderDue(&live)
+	if due <= s.dead.Horizon {
+		s.census.Newest = max(s.census.Newest, s.dead.HeaderNewest(&kept))
+	}
 	s.ends = min(s.ends, ends)
 	s.count(s.headerKey, kept.Append(nil), live.Append(nil), due)
 	s.headerKey = nil
@@ -309,6 +324,10 @@ func (s *sweep) rewrite() error {
 	}
 	b := s.e.db.NewBatch()
 	unlock := s.e.hot.lockAll()
+	if s.reopened() {
+		unlock()
+		return errors.Join(ErrReopened, b.Close())
+	}
 	err := s.fill(b)
 	if err == nil {
 		s.e.doubt.begin(slots, slots)
@@ -359,6 +378,9 @@ func (s *sweep) fill(b *pebble.Batch) (err error) {
 func (s *sweep) rewriteMemory(t *memTable) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	if s.reopened() {
+		return ErrReopened
+	}
 	for i := range s.doomed {
 		item, ok := t.tree.Get(memItem{key: s.doomed[i].key})
 		if !ok {
