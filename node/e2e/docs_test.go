@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -13,6 +14,14 @@ type scene struct {
 }
 
 var scenes = map[string]scene{
+	"idempotency.md": {before: map[string]func(*typist){
+		"shop.hits": func(p *typist) {
+			if _, err := exec.LookPath("curl"); err != nil {
+				p.Skip(err)
+			}
+			p.enter(`nodedb shell 10.0.0.1 -e "CREATE TABLE IF NOT EXISTS shop.hits (page int PRIMARY KEY, n counter)"`)
+		},
+	}},
 	"topology.md": {
 		replace: []string{"ring plan", "ring plan 10.0.0.1", "decommission 10.0.0.2", "decommission 10.0.0.4", `'\''east'\'': 5`, `'\''datacenter1'\'': 1`,
 			"shop.t ", "shop.people "},

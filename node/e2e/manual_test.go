@@ -19,7 +19,7 @@ var wholeManual = flag.Bool("manual", false, "run the pages that start clusters 
 var elsewhere = regexp.MustCompile(`^(go |\.ci/|node/|nodedb@|nodedb bench (limits|growth|volume|compare))`)
 
 // needsNoNode are the commands that connect to no node.
-var needsNoNode = regexp.MustCompile(`^nodedb backup (list|verify) [\w ]+$`)
+var needsNoNode = regexp.MustCompile(`^nodedb (version|backup (list|verify) [\w ]+)$`)
 
 // pageCommands gives the lines of a page's blocks, and for each block of SQL one that runs it.
 func pageCommands(t *testing.T, page string) (all []string) {
@@ -28,6 +28,9 @@ func pageCommands(t *testing.T, page string) (all []string) {
 		t.Fatal(err)
 	}
 	for _, block := range regexp.MustCompile("(?ms)^```(\\w*)\n(.*?)\n```").FindAllStringSubmatch(string(text), -1) {
+		if block[1] == "text" { // output
+			continue
+		}
 		if block[1] == "sql" {
 			all = append(all, "nodedb shell 10.0.0.1 -e 'USE ks; "+strings.ReplaceAll(block[2], "'", `'\''`)+"'")
 			continue
