@@ -96,6 +96,7 @@ func (n *Node) endForwarding(view *coordinator.View, f *forwarding, done func(er
 		done(f.err)
 		return
 	}
+	n.moves.forwarded.Inc()
 	var keep func(rest []*vnodes.Node)
 	keep = func(rest []*vnodes.Node) {
 		switch {

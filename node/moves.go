@@ -57,6 +57,7 @@ type moves struct {
 	told       string // why a step isn't done yet
 	toldAt     time.Time
 	received   metrics.Counter        // bytes of sorted files
+	forwarded  metrics.Counter        // hints
 	waitsFor   atomic.Pointer[string] // what the last step said, for other goroutines; nil: nothing
 }
 

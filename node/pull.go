@@ -29,6 +29,7 @@ var errNewRing = errors.New("more moves have begun")
 func (n *Node) openFiles() error {
 	sent := n.metrics.Counter("nodedb_stream_sent_bytes_total", "Bytes of sorted files given to nodes that take ranges over.")
 	n.moves.received = n.metrics.Counter("nodedb_stream_received_bytes_total", "Bytes of sorted files taken from other nodes.")
+	n.moves.forwarded = n.metrics.Counter("nodedb_hints_forwarded_total", "Hints delivered to a partition's current replicas in place of their target.")
 	n.giver = &stream.Giver{
 		Export: n.export, Await: n.cluster.Await, Now: n.clock.Seconds,
 		Ring: func() uint64 { return n.cluster.View().Ring.Epoch() },
