@@ -48,7 +48,6 @@ type WriteRequest struct {
 	Kind   WriteKind
 	Writes []Write
 	Trace  [16]byte
-	Hint   bool // no client's: it was admitted once, and goes to other owners now
 	// Statement is what Options.Took is told; "": nothing.
 	Statement string
 	// Spent, where it is set, is called once nothing uses the request and its mutations any more: after done, from any goroutine, and maybe never.

@@ -74,11 +74,8 @@ func admitTimestamp(view *View, t *schema.Table, oldest int64) (uint64, error) {
 	return admitted, nil
 }
 
-// admitTarget checks a target against its table's horizon, and marks it if it goes into a reopened past. A hint keeps the mark that it has.
+// admitTarget checks a target against its table's horizon, and marks it if it goes into a reopened past.
 func (op *writeOp) admitTarget(target int) error {
-	if op.r.Hint {
-		return nil
-	}
 	w := &op.r.Writes[target]
 	oldest := w.Mutation.MinTimestamp()
 	op.c.backdated.note(w.Table.Storage, oldest)
