@@ -3,6 +3,7 @@ package e2e
 import (
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -23,7 +24,7 @@ var scenes = map[string]scene{
 		},
 	}},
 	"topology.md": {
-		replace: []string{"ring plan", "ring plan 10.0.0.1", "decommission 10.0.0.2", "decommission 10.0.0.4", `'\''east'\'': 5`, `'\''datacenter1'\'': 1`,
+		replace: []string{"decommission 10.0.0.2", "decommission 10.0.0.4", `'\''east'\'': 5`, `'\''datacenter1'\'': 1`,
 			"shop.t ", "shop.people "},
 		before: map[string]func(*typist){
 			"decommission": func(p *typist) { p.untilRing(2) },
@@ -34,6 +35,9 @@ var scenes = map[string]scene{
 		},
 	},
 }
+
+// hostComesLast are the commands that take a node as their last argument, and not by --host.
+var hostComesLast = regexp.MustCompile(`^nodedb (status|tombstones|repair|ring)\b`)
 
 // TestManualInDocs types the commands of every page in docs/. A command that names no node is sent to the test's.
 func TestManualInDocs(t *testing.T) {
@@ -60,7 +64,10 @@ func TestManualInDocs(t *testing.T) {
 				}
 				line = here.Replace(line)
 				if strings.HasPrefix(line, "nodedb ") && !strings.Contains(line, "10.0.0.") && !needsNoNode.MatchString(line) {
-					line += " --host 10.0.0.1"
+					if !hostComesLast.MatchString(line) {
+						line += " --host"
+					}
+					line += " 10.0.0.1"
 				}
 				p.enter(line)
 			}
