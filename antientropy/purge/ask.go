@@ -104,7 +104,10 @@ func (p *Purger) serve(ctx context.Context) {
 		case in := <-p.asked:
 			var q question
 			if err := decode(messageVersion, in.Body, &q); err != nil {
-				in.Reply(nil, &rpc.RemoteError{Code: rpc.CodeInvalid, Message: "purging waits until all nodes run the same release: " + err.Error()})
+				if errors.Is(err, row.ErrVersion) {
+					err = errors.New("purging waits until all nodes run the same release")
+				}
+				in.Reply(nil, &rpc.RemoteError{Code: rpc.CodeInvalid, Message: err.Error()})
 				continue
 			}
 			until, cancel := context.WithDeadline(ctx, in.Deadline)

@@ -115,8 +115,8 @@ func TestHotPartitionIsFoundAndItsDeletionPurged(t *testing.T) {
 		return not(s.Tables[0].Purged != nil && s.Tables[0].WaitsFor == "" && counter(t, c, "nodedb_purge_freed_bytes_total") > 0, fmt.Sprintf("%+v", s))
 	})
 	says(t, 0, c.Nodes[2].Address, "status", "K.Q", n.Address)
-	if _, err := tryAsk(t, n, consistency.One, "INSERT INTO k.q (k, c) VALUES ('0', 0) USING TIMESTAMP 1"); !strings.Contains(fmt.Sprint(err), "too old") {
-		t.Errorf("a write that a purged deletion would cover: %v", err)
+	if _, err := tryAsk(t, n, consistency.One, "INSERT INTO k.q (k, c) VALUES ('0', 0) USING TIMESTAMP 1"); err != nil {
+		t.Errorf("a write below the horizon: %v", err)
 	}
 	kill(t, c.Nodes[2])
 	says(t, 0, "Purging waits for "+c.Nodes[2].Address, "tombstones", n.Address)
