@@ -188,8 +188,8 @@ var families = []*family{
 	{name: "join", row: "4, 22", meets: []kind{kindJoin, kindLate, kindStale, kindUnwritten}, shape: joinShape, faults: joinFaults},
 	{name: "moves", row: "4, 22", meets: []kind{kindLeave, kindDestroy, kindReplace, kindReplicate}, shape: movesShape, faults: movesFaults},
 	{name: "steps", row: "4", meets: []kind{kindStep}, shape: stepsShape, faults: stepsFaults},
-	{name: "purge", row: "27", shape: purging(purgeShape), faults: purgeFaults},
-	{name: "purge-moves", row: "27", meets: []kind{kindLeave, kindDestroy, kindReplace, kindReplicate}, shape: purging(movesShape), faults: movesFaults},
+	{name: "purge", row: "27", shape: purging(purgeShape), faults: reopening(purgeFaults)},
+	{name: "purge-moves", row: "27", meets: []kind{kindLeave, kindDestroy, kindReplace, kindReplicate}, shape: purging(movesShape), faults: reopening(movesFaults)},
 	{name: "views", row: "27", shape: viewing(purgeShape), faults: purgeFaults},
 	{name: "views-moves", row: "27", meets: []kind{kindLeave, kindDestroy, kindReplace, kindReplicate}, shape: viewing(movesShape), faults: movesFaults},
 	{name: "lookups", row: "4", meets: []kind{kindLeave, kindDestroy, kindReplace}, shape: func(r *rand.Rand, c *conf) {

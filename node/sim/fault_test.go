@@ -122,6 +122,8 @@ func (w *world) inject(f *fault) {
 		w.cancel(f)
 	case kindUnwritten:
 		w.unwritten(f)
+	case kindReopen:
+		w.reopen(f)
 	case kindLate:
 		w.late(f)
 	case kindStale:

@@ -35,6 +35,30 @@ func purgeFaults(r *rand.Rand, c *conf) []*fault {
 	})
 }
 
+// kindReopen is a delete with an old timestamp in several tables. It covers no row, but reopens the tables at whatever stage their purging is.
+const kindReopen kind = "reopen"
+
+// reopening adds such deletes to other faults, with enough time between them for a purge.
+func reopening(faults func(*rand.Rand, *conf) []*fault) func(*rand.Rand, *conf) []*fault {
+	return func(r *rand.Rand, c *conf) []*fault {
+		list := faults(r, c)
+		for at := ms(r, 3000, 12000); at < c.busy; at += ms(r, 5000, 15000) {
+			list = append(list, &fault{kind: kindReopen, at: at, who: one(r, c)})
+		}
+		return list
+	}
+}
+
+func (w *world) reopen(f *fault) {
+	c := w.clients()[f.who[0]-1]
+	for _, where := range []string{"deletes %s p", "graves %s p", "statics %s p", "collections %s k", "sets %s k", "claims %s k"} {
+		cql := "DELETE FROM check." + fmt.Sprintf(where, "USING TIMESTAMP 1 WHERE") + " = -1"
+		if r := c.Run(context.Background(), &check.Statement{CQL: cql, Level: consistency.One}); r.Err == nil { // other faults may prevent it
+			w.met(f.kind)
+		}
+	}
+}
+
 // endGrace has all tables purged as soon as can be.
 func (w *world) endGrace(ctx context.Context, c check.Client) {
 	for _, t := range w.tables(ctx, c) {
