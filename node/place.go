@@ -77,7 +77,7 @@ func (n *Node) resettle(ctx context.Context, st *metalog.State, m *metalog.Membe
 	if tokens, ok := n.Config.Tokens(); ok {
 		place.Weight = tokens
 	}
-	if place.Weight == 0 {
+	if place.Weight == 0 && len(m.Tokens) > 0 {
 		if err := roomWithout(st, m); err != nil {
 			return err
 		}

@@ -280,3 +280,19 @@ func TestAutoSnapshotKeepsRangesThatMoved(t *testing.T) {
 		}
 	})
 }
+
+// A node without tokens gives up no replica, however few nodes there are.
+func TestANodeOfWeightZeroChangesItsRack(t *testing.T) {
+	tellTopology(t, "east east", 1, "'east': 2", func(s topologyStory) {
+		s.start(2, weight("0"))
+		s.start(2, func(c *config.Config) {
+			weight("0")(c)
+			c.Rack = "other"
+		})
+		for _, m := range s.node(1).Status().Nodes {
+			if m.Address == ip(2) && m.Rack != "other" {
+				t.Errorf("the node is still in rack %s", m.Rack)
+			}
+		}
+	})
+}
