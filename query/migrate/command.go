@@ -63,7 +63,7 @@ func Command(interruptible func() (context.Context, context.CancelFunc)) *cli.Co
 			&cli.BoolFlag{Name: "follow", Usage: "go on bringing what changes, until stopped"},
 			&cli.BoolFlag{Name: "verify", Usage: "write nothing; compare all rows, and say where they differ"},
 			&cli.BoolFlag{Name: "counters", Usage: "set counters to the source's values, though an earlier run has brought them"},
-			&cli.BoolFlag{Name: "ignore-local-writes", Usage: "no application uses this cluster yet: don't protect what others have written to it"},
+			&cli.BoolFlag{Name: "ignore-local-writes", Usage: "no application uses this cluster yet: delete rows that were written to it and that the source lacks"},
 			&cli.Float64Flag{Name: "rate", Usage: "read at most `N` rows a second (default: any number, and fewer while the source answers slowly)"},
 			&cli.IntFlag{Name: "parallel", Value: DefaultParallel, Usage: "`N` ranges of tokens at once"},
 			&cli.StringFlag{Name: "replication", Usage: "`MAP` of keyspaces that are made (default: the source's, as far as there are nodes)"},

@@ -89,9 +89,6 @@ func RunFolder(ctx context.Context, o Options, folder string) (Summary, error) {
 		return m.summary, err
 	}
 	defer m.to.Close()
-	if err := m.makeState(ctx); err != nil {
-		return m.summary, fmt.Errorf("creating the keyspace %s: %w", stateKeyspace, err)
-	}
 	for _, views := range []bool{false, true} {
 		for _, s := range all {
 			if err == nil && s.view == views && o.wants(s.keyspace, s.table) {

@@ -2,12 +2,14 @@ package migrate
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"sync"
 	"time"
 
 	"github.com/nodedb/nodedb/query/cells"
+	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -20,6 +22,9 @@ import (
 //  3. Once a table has a local write, its watermarks are capped below that write. Otherwise one late write to the
 //     source would lift them above the application's rows, and the next pass would delete those.
 //  4. Timestamps don't protect counters, or elements removed from a list. digest.go does.
+//
+// Options.IgnoreLocalWrites is the one exception to 1. It lifts the cap, and raises the watermarks to the time at which
+// the run began: the operator has said that no earlier write or tombstone is an application's.
 
 // maxAhead is how far a source's clock may be ahead. A timestamp further in the future doesn't raise a watermark.
 const maxAhead = 5 * time.Second
@@ -128,13 +133,30 @@ func (m *migration) confirm(ctx context.Context, t *source, both pair) error {
 func (m *migration) endTable(ctx context.Context, t *source) error {
 	if t.mark(markCap) != noCap {
 		m.note("%s: this cluster has writes that did not come from the import. To protect them, the import no longer "+
-			"deletes anything newer than the first of them. If they were only tests, run with --ignore-local-writes", t)
+			"deletes values or changes lists that are newer than the first of them. Tests, a recreated source table and source "+
+			"timestamps in the future also cause this. If no application uses this cluster yet, run with --ignore-local-writes", t)
 	}
 	return m.setMark(ctx, t, markImported, 1)
 }
 
 // markFilesOf records the newest timestamp of a snapshot, so that an import from the running source starts above it.
+// A role that may only write the snapshot's tables gets a note instead.
 func (m *migration) markFilesOf(ctx context.Context, t *source) error {
+	err := m.saveFilesMark(ctx, t)
+	var refusal *wire.Error
+	if !errors.As(err, &refusal) || refusal.Code != wire.CodeUnauthorized {
+		return err
+	}
+	m.marksFiles = false
+	m.note("this role may not write to %s, so the snapshot's newest timestamp is not recorded. If you import from the "+
+		"running source next, before the switch, add --ignore-local-writes", stateKeyspace)
+	return nil
+}
+
+func (m *migration) saveFilesMark(ctx context.Context, t *source) error {
+	if err := m.makeState(ctx); err != nil {
+		return fmt.Errorf("creating the keyspace %s: %w", stateKeyspace, err)
+	}
 	t.target = t.ID
 	if err := m.loadMarks(ctx, t); err != nil {
 		return err

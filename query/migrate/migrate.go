@@ -53,7 +53,8 @@ type Options struct {
 	Progress    func(Progress)
 	Passed      func(Summary) // called after each pass
 
-	// IgnoreLocalWrites says that no application has switched to this cluster yet, whatever was written to it.
+	// IgnoreLocalWrites says that no application has switched to this cluster yet. What was written to it before Run
+	// is treated as imported, and so is deleted if the source doesn't have it.
 	IgnoreLocalWrites bool
 }
 
@@ -81,6 +82,7 @@ type migration struct {
 	from, to  *session.Session
 	name      string // of what is brought, for the state
 	run       int64
+	began     time.Time // of this process's Run, also if it resumes an earlier one
 	passes    int
 	keyspaces []*keyspace
 	pace      pace
@@ -119,7 +121,7 @@ func (m *migration) note(format string, args ...any) {
 // Run brings what the options name. Stopped or killed, the same call goes on where it was.
 func Run(ctx context.Context, o Options) (Summary, error) {
 	began := time.Now()
-	m := &migration{o: &o, left: map[string]bool{}}
+	m := &migration{o: &o, left: map[string]bool{}, began: began}
 	m.meter.report = o.Progress
 	err := m.open(ctx)
 	if err == nil {

@@ -136,6 +136,9 @@ func (m *migration) partsOf(ctx context.Context, t *source) ([]*part, error) {
 	t.before = t.before || t.mark(markImported) != 0
 	for _, p := range all {
 		p.newest = max(p.newest, t.mark(markFiles))
+		if m.o.IgnoreLocalWrites {
+			p.newest = max(p.newest, m.began.UnixMicro())
+		}
 		t.watermark = max(t.watermark, p.newest)
 	}
 	if m.o.IgnoreLocalWrites {

@@ -1,0 +1,62 @@
+package e2e
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/migrate"
+	"github.com/nodedb/nodedb/query/session"
+	"github.com/nodedb/nodedb/query/wire"
+)
+
+// TestImportIgnoresEarlierWrites: one run with IgnoreLocalWrites overrides the rows and tombstones that were here
+// before it, such as those of a test or of nodetool refresh. It still leaves alone what is written after it began.
+func TestImportIgnoresEarlierWrites(t *testing.T) {
+	t.Parallel()
+	from, to := startCluster(t, 1).Nodes[0], startCluster(t, 1).Nodes[0]
+	source, app := dial(t, from), dial(t, to)
+	const table = "CREATE TABLE shop.orders (a int, b int, l list<int>, PRIMARY KEY (a, b))"
+	exec1(t, source, importSchema[0], table, "INSERT INTO shop.orders (a, b) VALUES (1, 1)",
+		"INSERT INTO shop.orders (a, b, l) VALUES (2, 1, [1])")
+	exec1(t, app, importSchema[0], table, "DELETE FROM shop.orders USING TIMESTAMP 1000 WHERE a = 1",
+		"UPDATE shop.orders SET l = l + [7] WHERE a IN (2, 3) AND b = 1", "INSERT INTO shop.orders (a, b) VALUES (4, 1)")
+	const all = "SELECT * FROM shop.orders"
+	run := func(ignore bool) {
+		t.Helper()
+		_, err := migrate.Run(t.Context(), migrate.Options{Only: []string{"shop"}, IgnoreLocalWrites: ignore,
+			From: session.Options{Hosts: []string{from.Address}}, To: session.Options{Hosts: []string{to.Address}}})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	run(false)
+	run(false)
+	run(true)
+	wantRows(t, ask(t, to, consistency.One, all), ask(t, from, consistency.One, all))
+
+	exec1(t, app, "DELETE FROM shop.orders WHERE a = 1", "INSERT INTO shop.orders (a, b) VALUES (4, 1)")
+	want := ask(t, to, consistency.One, all)
+	run(false)
+	wantRows(t, ask(t, to, consistency.One, all), want)
+}
+
+// TestImportFolderWithKeyspacePermissions: a role needs no permission on nodedb_import to import a folder.
+func TestImportFolderWithKeyspacePermissions(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 1)
+	n := c.Nodes[0]
+	exec1(t, dial(t, n), "CREATE ROLE root WITH PASSWORD = 'root' AND LOGIN = true AND SUPERUSER = true")
+	kill(t, n)
+	n.Flags = map[string]string{"authenticator": "PasswordAuthenticator", "authorizer": "CassandraAuthorizer"}
+	c.Connect.User, c.Connect.Password = "root", "root"
+	start(t, c, n)
+	exec1(t, dial(t, n), "CREATE KEYSPACE formats WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
+		"CREATE ROLE app WITH PASSWORD = 'app' AND LOGIN = true", "GRANT ALL ON KEYSPACE formats TO app")
+	to := session.Options{Hosts: []string{n.Address}, Connect: wire.ClientOptions{User: "app", Password: "app"}}
+	options := migrate.Options{To: to, Only: []string{"formats.wide"}}
+	summary, err := migrate.RunFolder(t.Context(), options, "../../query/sstable/testdata/da.snapshot")
+	if err != nil || summary.Rows == 0 || !strings.Contains(strings.Join(summary.Notes, "\n"), "nodedb_import") {
+		t.Errorf("got %+v, %v; want rows and a note on nodedb_import", summary, err)
+	}
+}
