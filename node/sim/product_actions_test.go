@@ -122,9 +122,9 @@ var productActions = []*productAction{
 	{"power-loss", groupFaults, 1, "", "", (*productRun).powerLoss},
 
 	{"purge", groupPurge, 5, argTable, "insert fill restore import old-disk", (*productRun).purgeStep},
-	{"clocks-ahead", groupPurge, 1, "", "insert fill", (*productRun).clocksAhead},
 	{"copy-disk", groupPurge, 1, argNode, "purge", (*productRun).copyDisk},
 	{"old-disk", groupPurge, 1, "", "", (*productRun).oldDisk},
+	{"clocks-ahead", groupPurge, 1, "", "insert fill", (*productRun).clocksAhead},
 
 	{"backup", groupBackup, 5, argNode + " keep=0|0|1|2 snapshot=no|no|yes", "truncate drop-table purge alter-type destroy restore",
 		(*productRun).backup},

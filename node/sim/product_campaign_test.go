@@ -34,8 +34,16 @@ func runProductCampaign() int {
 		return searchBugs(strings.Split(*productBugs, ","))
 	}
 	c := &productCampaign{}
-	c.run()
-	c.printCounts()
+	if *scriptFile == "" {
+		c.run()
+		c.printCounts()
+	} else if script, err := loadScript(*scriptFile); err != nil {
+		fmt.Println(err)
+		return 2
+	} else {
+		c.quiet = true
+		c.add([]*productResult{replayInChild(script)})
+	}
 	for _, result := range c.failed[:min(len(c.failed), *shrinkLimit)] {
 		short := shrinkFailure(result, runtime.NumCPU(), replayInChild)
 		fmt.Printf("\nSeed %d, shrunk and saved as %s:\n# %s\n%s", short.Seed, saveScript(short, fmt.Sprint(short.Seed)), short.Failure, short.Script)
@@ -173,7 +181,7 @@ func runSeedsInChild(first, count uint64) []*productResult {
 		return results
 	}
 	crashed := first + uint64(len(results))
-	results = append(results, &productResult{Seed: crashed, Failure: crash, Script: drawScript(crashed, false).String()})
+	results = append(results, &productResult{Seed: crashed, Failure: crash, Script: drawScript(crashed).String()})
 	if rest := count - uint64(len(results)); rest > 0 {
 		results = append(results, runSeedsInChild(crashed+1, rest)...)
 	}

@@ -42,16 +42,40 @@ var excused = map[string]string{
 	"GET /v1/replica/{keyspace}/{table}": "the final check compares replicas with repair?verify=true instead",
 }
 
-// coverageSeeds bounds the wide scripts that TestWholeProductCoverage runs until it has seen everything.
-const coverageSeeds = 40
+// tourOf returns a script that runs each action of a group with each value that the generator can draw for its
+// arguments, and at least twice, because many actions drop what they made the time before.
+func tourOf(t *testing.T, group string) productScript {
+	script, err := parseScript("cluster east=3\ncreate-keyspace simple=2\ncreate-table\ncreate-table kind=counter\nfill")
+	if err != nil {
+		t.Fatal(err)
+	}
+	prelude := slices.Clone(script[1:])
+	for _, a := range productActions {
+		if a.group != group {
+			continue
+		}
+		for i, more := 0, true; more || i < 2; i++ {
+			step := defaultStep(a)
+			more = false
+			for _, arg := range parseArgs(a.args) {
+				values := slices.Compact(arg.choices)
+				if !slices.Contains([]string{"keyspace", "table", "node", "p"}, arg.name) && i < len(values) {
+					step.args[arg.name], more = values[i], more || i+1 < len(values)
+				}
+			}
+			script = append(script, step)
+		}
+		if strings.HasPrefix(a.name, "drop-") {
+			script = append(script, prelude...)
+		}
+	}
+	return script
+}
 
 // TestWholeProductCoverage fails when the product has a statement or an HTTP route that the whole-product test neither
 // uses nor excuses. The lists come from the parsers' types and from a node's own OpenAPI document. What counts as used
 // is what scripts really sent, so an action that is always skipped covers nothing.
 func TestWholeProductCoverage(t *testing.T) {
-	if *seeds == 0 {
-		t.Skip("until the topology and purge faults that it finds are fixed, it runs only with -seeds 1")
-	}
 	routes := productRoutes(t)
 	missing := map[string]bool{}
 	for _, name := range append(statementKinds(t), routes...) {
@@ -66,8 +90,8 @@ func TestWholeProductCoverage(t *testing.T) {
 	for _, a := range productActions {
 		missing["the action "+a.name] = true
 	}
-	for s := uint64(1); s <= coverageSeeds && len(missing) > 0; s++ {
-		result := runScript(t, drawScript(s, true))
+	for _, group := range slices.Compact(append([]string{groupAlways, groupWrites}, swarmGroups...)) {
+		result := runScript(t, tourOf(t, group))
 		reportScript(t, result)
 		for _, name := range usedBy(result, routes) {
 			delete(missing, name)

@@ -130,8 +130,9 @@ type scriptGenerator struct {
 	script  productScript
 }
 
-// drawScript returns the script of a seed. A wide script is long and draws from all actions.
-func drawScript(seed uint64, wide bool) productScript {
+// drawScript returns the script of a seed. One in sixteen is wide: it is long and draws from all actions.
+func drawScript(seed uint64) productScript {
+	wide := seed%16 == 0
 	g := &scriptGenerator{random: rand.New(rand.NewPCG(seed, hash(seed, "script"))), pinned: map[string]string{}}
 	length := 150
 	if !wide {

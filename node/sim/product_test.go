@@ -11,7 +11,7 @@ import (
 
 var (
 	productSeeds = flag.Uint64("product", 0, "run so many seeds of TestWholeProduct on all processors, from -seed on")
-	scriptFile   = flag.String("script", "", "TestWholeProduct replays the script in this file")
+	scriptFile   = flag.String("script", "", "TestWholeProduct replays the script in this file; with -product 1 it is shrunk")
 	productBugs  = flag.String("bugs", "", "with -product and the tag planted: search a failing seed for each of these injected bugs, joined by commas")
 	shrinkLimit  = flag.Int("shrink", 3, "with -product: how many failures are shrunk")
 )
@@ -28,11 +28,10 @@ func TestWholeProduct(t *testing.T) {
 	}
 	count := *seeds
 	if count == 0 {
-		t.Skip("until the topology and purge faults that it finds are fixed, it runs only with -product or -seeds")
 		count = plainSeeds
 	}
 	for s := *seed; s < *seed+count; s++ {
-		result := runScript(t, drawScript(s, false))
+		result := runScript(t, drawScript(s))
 		if result.Failure != "" && *seeds == 0 {
 			result = shrinkFailure(result, 1, func(script productScript) *productResult { return runScript(t, script) })
 		}
@@ -51,12 +50,16 @@ func TestProductRegressions(t *testing.T) {
 	}
 }
 
-func readScript(t *testing.T, file string) productScript {
+func loadScript(file string) (productScript, error) {
 	text, err := os.ReadFile(file)
 	if err != nil {
-		t.Fatal(err)
+		return nil, err
 	}
-	script, err := parseScript(string(text))
+	return parseScript(string(text))
+}
+
+func readScript(t *testing.T, file string) productScript {
+	script, err := loadScript(file)
 	if err != nil {
 		t.Fatalf("%s: %v", file, err)
 	}

@@ -225,6 +225,7 @@ func (r *productRun) decommission(s productStep) stepOutcome {
 	if len(nodes) > 1 || r.moves.running { // one of two may leave; settle finds a range without a replica
 		verdict = min(verdict, model.Either)
 	}
+	cancel := s.is("cancel") && len(nodes) == 1 && !r.moves.running // it would also cancel the node's change of weight
 	stay := slices.DeleteFunc(r.usable(), func(i int) bool { return slices.Contains(nodes, i) })
 	route := func(i int) string { return "POST /v1/ring/" + ip(i) + "/decommission" }
 	answers := make([]httpAnswer, len(nodes))
@@ -239,7 +240,7 @@ func (r *productRun) decommission(s productStep) stepOutcome {
 			continue
 		}
 		outcome = stepRan
-		if !s.is("cancel") || len(nodes) > 1 || r.change(model.Either, stay[0], route(i)+"?cancel=true") == stepRefused {
+		if !cancel || r.change(model.Either, stay[0], route(i)+"?cancel=true") == stepRefused {
 			delete(r.ring, i)
 			r.moves.leaving = append(r.moves.leaving, i)
 		}
