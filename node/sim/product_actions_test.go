@@ -45,7 +45,7 @@ const (
 	argKeyspace    = " keyspace=k1|k1|k2"
 	argTable       = " table=k1.a|k1.a|k1.b|k2.a|src.o|src.f"
 	argNode        = " node=1|2|3|4|5"
-	argRow         = argTable + argNode + " p=0|1|2|3|4|5 c=0|1|2"
+	argRow         = argTable + argNode + " p=0|1|2|3|4|5 c=0|0|1|2"
 	argTimestamp   = " time=now|now|now|server|1|2|3" // a number is a version that the application uses as a timestamp
 	argWrite       = argRow + argTimestamp + " level=quorum|quorum|quorum|any"
 	argTTL         = " ttl=0|0|0|4|3600"
@@ -126,17 +126,17 @@ var productActions = []*productAction{
 	{"old-disk", groupPurge, 1, "", "", (*productRun).oldDisk},
 	{"clocks-ahead", groupPurge, 1, "", "insert fill", (*productRun).clocksAhead},
 
-	{"backup", groupBackup, 5, argNode + " keep=0|0|1|2 snapshot=no|no|yes", "truncate drop-table purge alter-type destroy restore",
+	{"backup", groupBackup, 5, argNode + " keep=0|0|1|2 snapshot=no|no|yes", "truncate truncate drop-table purge alter-type destroy restore",
 		(*productRun).backup},
 	{"two-backups", groupBackup, 1, argNode, "restore", (*productRun).twoBackups},
 	{"restore", groupBackup, 5, argTable + argNode + " how=merge|merge|new|as|as-merge as=k1.c|k2.c|k1.b age=0|0|1", "",
 		(*productRun).restore},
 	{"snapshot", groupBackup, 1, "", "backup", (*productRun).snapshot},
 
-	{"source-write", groupImport, 4, "to=src.o|src.f p=0|1|2|3|4|5 c=0|1|2 what=insert|insert|keys|delete", "import purge",
+	{"source-write", groupImport, 4, "to=src.o|src.f p=0|1|2|3|4|5 c=0|0|1|2 what=insert|insert|keys|delete", "import purge",
 		(*productRun).sourceWrite},
 	{"import", groupImport, 4, argNode + argGrace, "source-write app-write", (*productRun).importStep},
-	{"app-write", groupImport, 3, "to=src.o|src.f p=0|1|2|3|4|5 c=0|1|2 what=insert|insert|keys|delete", "import app-write",
+	{"app-write", groupImport, 3, "to=src.o|src.f p=0|1|2|3|4|5 c=0|0|1|2 what=insert|insert|keys|delete", "import app-write",
 		(*productRun).appWrite},
 
 	{"restart", groupUpkeep, 3, argNode + " set=nothing|auto_snapshot|purge|accept_outdated_data drain=no|no|yes", "", (*productRun).restart},

@@ -108,7 +108,13 @@ func (c *productCampaign) take() (first, count uint64) {
 	if c.quiet && len(c.failed) > 0 {
 		return 0, 0
 	}
-	first, count = c.next, min(chunk, *seed+*productSeeds-c.next)
+	end, most := *seed+*productSeeds, uint64(chunk)
+	if *withActions != "" {
+		for most = 1; c.next < end && !drawScript(c.next).has(strings.Split(*withActions, ",")); {
+			c.next++
+		}
+	}
+	first, count = c.next, min(most, end-c.next)
 	c.next += count
 	return first, count
 }
@@ -141,6 +147,9 @@ func (c *productCampaign) printCounts() {
 			}
 		}
 		fmt.Printf("| %s | %d | %d | %d |\n", a.name, sum[stepRan], sum[stepRefused], sum[stepSkipped])
+	}
+	if len(c.results) == 0 {
+		return
 	}
 	var cpu float64
 	var virtual time.Duration

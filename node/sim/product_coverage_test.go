@@ -64,6 +64,9 @@ func tourOf(t *testing.T, group string) productScript {
 				}
 			}
 			script = append(script, step)
+			if group == groupSchema || group == groupTopology {
+				script = append(script, defaultStep(actionNamed("check")))
+			}
 		}
 		if strings.HasPrefix(a.name, "drop-") {
 			script = append(script, prelude...)

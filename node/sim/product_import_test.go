@@ -46,7 +46,7 @@ func (r *productRun) needSource() {
 		k.Tables[t.Name] = t
 		r.onSource(check.Statement{CQL: create})
 		for p := range productPartitions {
-			r.writeToSource(r.applicationWrite(t, model.Key{P: p, C: p % 3}, []string{"insert", "keys"}[p%2]))
+			r.writeToSource(r.applicationWrite(t, model.Key{P: p, C: p / 4}, []string{"insert", "keys"}[p%2]))
 		}
 	}
 }

@@ -84,6 +84,16 @@ func (s productScript) String() string {
 	return text.String()
 }
 
+// has reports whether the script has steps with these actions, in this order.
+func (s productScript) has(actions []string) bool {
+	for _, step := range s {
+		if len(actions) > 0 && step.action.name == actions[0] {
+			actions = actions[1:]
+		}
+	}
+	return len(actions) == 0
+}
+
 // defaultStep returns a step whose arguments all have their defaults.
 func defaultStep(a *productAction) productStep {
 	s := productStep{a, map[string]string{}}
@@ -127,6 +137,7 @@ type scriptGenerator struct {
 	random  *rand.Rand
 	enabled []*productAction // each as often as its weight
 	pinned  map[string]string
+	last    map[string]string // the table of the last step and its keyspace: the next step tends to stay there
 	script  productScript
 }
 
@@ -134,6 +145,7 @@ type scriptGenerator struct {
 func drawScript(seed uint64) productScript {
 	wide := seed%16 == 0
 	g := &scriptGenerator{random: rand.New(rand.NewPCG(seed, hash(seed, "script"))), pinned: map[string]string{}}
+	g.last = map[string]string{}
 	length := 150
 	if !wide {
 		length = 20 + g.random.IntN(40)
@@ -179,20 +191,20 @@ func (g *scriptGenerator) enable(all bool) {
 	}
 }
 
-// next draws an action. Half of the time it is one that the last step makes interesting.
+// next draws an action. Often it is one that one of the last two steps makes interesting.
 func (g *scriptGenerator) next() *productAction {
-	then := strings.Fields(g.script[len(g.script)-1].action.then)
-	if len(then) > 0 && g.random.IntN(2) == 0 {
-		return actionNamed(pick(g.random, then...))
+	for back := 1; back <= 2; back++ {
+		then := strings.Fields(g.script[len(g.script)-back].action.then)
+		if len(then) > 0 && g.random.IntN(back+1) == 0 {
+			return actionNamed(pick(g.random, then...))
+		}
 	}
 	return pick(g.random, g.enabled...)
 }
 
 func (g *scriptGenerator) add(a *productAction) {
-	if first := actionNamed(comesAfter[a.name]); first != nil {
-		if !slices.ContainsFunc(g.script, func(s productStep) bool { return s.action == first }) {
-			a = first
-		}
+	if first := comesAfter[a.name]; first != "" && !g.script.has([]string{first}) {
+		a = actionNamed(first)
 	}
 	step := defaultStep(a)
 	for _, arg := range parseArgs(a.args) {
@@ -200,7 +212,14 @@ func (g *scriptGenerator) add(a *productAction) {
 		if value == "" || g.random.IntN(5) == 0 {
 			value = pick(g.random, arg.choices...)
 		}
+		if last := g.last[arg.name]; last != "" && g.random.IntN(3) > 0 {
+			value = last
+		}
 		step.args[arg.name] = value
+	}
+	if table := step.args["table"]; table != "" {
+		g.last["table"] = table
+		g.last["keyspace"], _, _ = strings.Cut(strings.Replace(table, sourceKeyspace, "k1", 1), ".")
 	}
 	g.script = append(g.script, step)
 }

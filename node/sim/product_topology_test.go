@@ -34,7 +34,7 @@ type productMoves struct {
 
 // begin is called before a topology change. Unless the step is in a rush, earlier changes finish first.
 func (r *productRun) begin(s productStep) {
-	if s.args["rush"] != "yes" || r.moves.wishSeen {
+	if s.args["rush"] != "yes" || r.moves.wishSeen || s.action.name == "join" && s.is("cancel") {
 		r.finishMoves()
 	}
 	if r.needMetadata(); r.fault.how == "isolate-unnoticed" {
@@ -178,12 +178,14 @@ func (r *productRun) join(s productStep) stepOutcome {
 	r.begin(s)
 	n := r.newNode(r.unusedNumber(), s.text("dc"), s.number("tokens"))
 	n.manual = s.is("manual")
+	alone := r.moves.wish == 0
 	r.addNode(n)
 	r.awaitContact()
-	if s.is("cancel") && !n.manual && r.healthy() && !s.is("rush") && r.moves.wish == 0 {
+	if s.is("cancel") && alone && r.healthy() { // it would cancel other changes, too
 		r.change(model.Either, r.usable()[0], "POST /v1/ring-plan/cancel")
-		r.sleep(time.Second)
-		r.applyPlan()
+		if r.sleep(time.Second); !n.manual {
+			r.applyPlan()
+		}
 	}
 	return stepRan
 }

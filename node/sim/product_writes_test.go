@@ -14,7 +14,7 @@ import (
 	"github.com/nodedb/nodedb/query/wire"
 )
 
-// partitions is how many partition keys the scripts write to.
+// productPartitions is how many partition keys the scripts write to.
 const productPartitions = 6
 
 // tableWrite is one INSERT, UPDATE or DELETE, and the records that it makes in the model.
@@ -197,7 +197,7 @@ func (r *productRun) fill(s productStep) stepOutcome {
 	}
 	outcome, via := stepRefused, r.coordinator(s)
 	for p := range productPartitions {
-		k, one := model.Key{P: p, C: p % 3}, stepSkipped
+		k, one := model.Key{P: p, C: p / 4}, stepSkipped
 		if t.Kind == model.Counter {
 			one = r.count(via, t, 100, k)
 		} else {
