@@ -13,7 +13,7 @@ var (
 	productSeeds = flag.Uint64("product", 0, "run so many seeds of TestWholeProduct on all processors, from -seed on")
 	scriptFile   = flag.String("script", "", "TestWholeProduct replays the script in this file; with -product 1 it is shrunk")
 	productBugs  = flag.String("bugs", "", "with -product and the tag planted: search a failing seed for each of these injected bugs, joined by commas")
-	withActions = flag.String("with", "", "with -product: only the seeds whose script has these actions in this order, joined by commas")
+	withActions  = flag.String("with", "", "with -product: only the seeds whose script has these actions in this order, joined by commas")
 	shrinkLimit  = flag.Int("shrink", 3, "with -product: how many failures are shrunk")
 )
 
