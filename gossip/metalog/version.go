@@ -140,10 +140,17 @@ func (l *Log) gate(ctx context.Context, st, next *State, e *Entry) error {
 	if version <= max(st.Version, 1) {
 		return nil
 	}
-	n := need{what: "This change", version: version}
 	// Topology changes are how a dead member is removed or replaced, so dead members must not block them.
-	n.skipSilent = version < firstClusterVersion && (e.Kind == EntryMove || e.Kind == EntrySettle || e.Kind == EntryAddMember)
+	topology := version < firstClusterVersion && (e.Kind == EntryMove || e.Kind == EntrySettle || e.Kind == EntryAddMember)
+	n := need{what: "This change", version: version, skipSilent: topology || version <= versionInUse(st.Catalog)}
 	return l.checkMembers(ctx, n, next.Members)
+}
+
+// versionInUse is the entry version that a member already needs to follow the schema. One more entry of that version
+// can't harm a member of unknown release, and an operator must be able to revoke a role while such a member is down.
+func versionInUse(c *schema.Catalog) byte {
+	byCatalogVersion := [...]byte{2: 3, 4: 5, 5: 7, 6: 8, 7: 9}
+	return byCatalogVersion[min(int(c.Append(nil)[0]), len(byCatalogVersion)-1)]
 }
 
 // checkJoiner refuses a node that could not read the cluster's metadata.

@@ -103,6 +103,17 @@ func TestDeadMemberIsNotTakenForAnOldOne(t *testing.T) {
 	}
 }
 
+func TestKindsOfSchemaInUseDontWaitForAnUnknownMember(t *testing.T) {
+	simulate(t, 3, 1, simnet.Faults{}, func(w *world) {
+		w.bootstrapWith(9, 9, 9)
+		first := w.machines[1]
+		first.mustAccept(role("before"))
+		w.machines[3].off()
+		first.restartAs(EntryVersion)
+		first.mustAccept(role("after"))
+	})
+}
+
 func TestMemberThatNeverAnsweredCanBeRemoved(t *testing.T) {
 	simulate(t, 5, 1, simnet.Faults{}, func(w *world) {
 		w.bootstrapWith(9, 9, 9, 9, 9)
