@@ -64,6 +64,9 @@ func (c *HLC) Judge(others int, answers []Reading) Verdict {
 		c.standAt(to)
 		c.slow(to)
 	}
+	if v.Adopted < 0 || v.Lifted > 0 {
+		c.storeStand()
+	}
 	far, near := 0, 0
 	now := max(c.last.Load(), c.Time()) - c.mono().Microseconds()
 	for _, r := range answers {
@@ -89,6 +92,14 @@ func (c *HLC) Judge(others int, answers []Reading) Verdict {
 	}
 	v.Doubt, v.Trust = c.Doubt(), c.Trusted()
 	return v
+}
+
+// storeStand makes it durable that timestamps stand ahead of time. Otherwise only nodes that have given a timestamp
+// would know after a restart. They could be a minority, and would then refuse all writes until time has caught up.
+func (c *HLC) storeStand() {
+	if stamp := c.Stamp(); stamp-c.Time() > c.maxSkew.Microseconds() {
+		c.raise(stamp)
+	}
 }
 
 // majorityStamp is the latest moment that more than half of the others stamp at or above, as Reading has it; far back if so many didn't answer.
