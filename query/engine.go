@@ -215,12 +215,14 @@ func (e *Engine) runAllowed(ctx context.Context, s *Session, planned *plan.Plan,
 	if body, ok := planned.Body.(*sql.Statement); ok {
 		return e.runSQL(ctx, s, planned, body, p)
 	}
+	var warnings []string
 	if change, ok := planned.Body.(*plan.Change); ok {
-		if err := sql.CheckFieldRename(&change.Change, e.exec.Schema()); err != nil {
-			return nil, err
-		}
+		warnings = sql.FieldRenameWarnings(&change.Change, e.exec.Schema())
 	}
 	res, err := e.exec.Run(ctx, planned, p)
+	if err == nil && len(warnings) > 0 {
+		res.Warnings = append(res.Warnings, warnings...)
+	}
 	if err == nil && res.Kind == ResultSetKeyspace {
 		s.Keyspace = res.Keyspace
 	}

@@ -1,17 +1,17 @@
 package sql
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/nodedb/nodedb/query/plan"
-	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-// CheckFieldRename refuses an ALTER TYPE … RENAME of a field that a view names. A view is stored as text, so it would fail
-// afterwards, or read another field if two fields swap their names. Any other change passes.
-func CheckFieldRename(ch *schema.Change, s *plan.Schema) error {
+// FieldRenameWarnings returns a warning for each view that names a field which an ALTER TYPE … RENAME is about to rename.
+// A view is stored as text, so it fails afterwards, or reads another field once one has the old name.
+func FieldRenameWarnings(ch *schema.Change, s *plan.Schema) (warnings []string) {
 	if ch.Op != schema.AlterType || len(ch.Renamed) == 0 {
 		return nil
 	}
@@ -31,12 +31,12 @@ func CheckFieldRename(ch *schema.Change, s *plan.Schema) error {
 	for _, keyspace := range slices.Sorted(maps.Keys(catalog.Keyspaces)) {
 		for _, view := range slices.Sorted(maps.Keys(catalog.Keyspaces[keyspace].SQLViews)) {
 			if !viewWorks(renamed, keyspace, view) && viewWorks(s, keyspace, view) {
-				return wire.Errorf(wire.CodeInvalid, "Cannot rename a field of type %s.%s that view %s.%s reads: "+
-					"drop the view, rename the field, and create the view again", ch.Keyspace, ch.Name, keyspace, view)
+				warnings = append(warnings, fmt.Sprintf("View %s.%s still reads a renamed field of type %s.%s by its old name: "+
+					"update its query with CREATE OR REPLACE VIEW", keyspace, view, ch.Keyspace, ch.Name))
 			}
 		}
 	}
-	return nil
+	return warnings
 }
 
 func viewWorks(s *plan.Schema, keyspace, view string) bool {
