@@ -74,12 +74,8 @@ func hasCode(err error, code string) bool {
 
 func (b *bucket) get(ctx context.Context, name string) (io.ReadCloser, error) {
 	d := &download{bucket: b, ctx: ctx, key: b.key(name)}
-	err := b.retry(ctx, d.open)
-	if hasCode(err, minio.NoSuchKey) {
-		err = fs.ErrNotExist
-	}
-	if err != nil {
-		return nil, fmt.Errorf("s3://%s/%s: %w", b.name, d.key, err)
+	if err := b.retry(ctx, d.open); err != nil {
+		return nil, d.failure(err)
 	}
 	return d, nil
 }
@@ -92,6 +88,15 @@ type download struct {
 	body         io.ReadCloser // nil after it broke
 	offset, size int64
 	pace         backoff
+}
+
+// failure names the object in an error. That is fs.ErrNotExist also if another command deleted the object between two
+// connections.
+func (d *download) failure(err error) error {
+	if hasCode(err, minio.NoSuchKey) {
+		err = fs.ErrNotExist
+	}
+	return fmt.Errorf("s3://%s/%s: %w", d.bucket.name, d.key, err)
 }
 
 // open requests the rest of the object.
@@ -131,7 +136,7 @@ func (d *download) Read(p []byte) (int, error) {
 		}
 		_ = d.Close() // it has failed already
 		if err := d.pace.wait(d.ctx, d.bucket.transport, err); err != nil {
-			return n, fmt.Errorf("s3://%s/%s: %w", d.bucket.name, d.key, err)
+			return n, d.failure(err)
 		}
 		if n > 0 {
 			return n, nil

@@ -147,6 +147,28 @@ func TestS3RidesOutFaults(t *testing.T) {
 	}
 }
 
+// Another command's --keep may delete a manifest while its download is broken.
+func TestManifestDeletedDuringItsDownloadIsSkipped(t *testing.T) {
+	setCredentials(t)
+	synctest.Test(t, func(t *testing.T) {
+		mock, b := newMockS3(t)
+		id := newID()
+		must(t, fakeBackup(t.Context(), b, id, "a"))
+		mock.fault = func(r *http.Request) (*http.Response, error) {
+			answer := mock.serve(r)
+			if !strings.HasSuffix(r.URL.Path, manifestName(id)) {
+				return answer, nil
+			}
+			mock.fault = nil
+			must(t, b.remove(t.Context(), manifestName(id)))
+			return cutBody(answer, iotest.ErrReader(io.ErrUnexpectedEOF)), nil
+		}
+		if all, err := loadAll(t.Context(), b); len(all) != 0 || err != nil {
+			t.Errorf("loaded %d backups: %v", len(all), err)
+		}
+	})
+}
+
 func TestS3GivesUpAndLeavesNoUpload(t *testing.T) {
 	setCredentials(t)
 	for _, c := range []struct {
