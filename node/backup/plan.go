@@ -269,13 +269,11 @@ func (k *keyspacePlanner) completeTable(from *schema.Table, early bool) error {
 			}
 		}
 	}
-	if !to.incomplete {
-		return nil
+	if to.incomplete {
+		k.createIndexes(from, live)
+		k.createViews(from, live)
 	}
-	if err := k.createIndexes(from, live); err != nil {
-		return err
-	}
-	return k.createViews(from, live)
+	return nil
 }
 
 // derivedName is the name that an index or a view gets. It follows its table's, since it has to be unique in the keyspace.
@@ -286,7 +284,7 @@ func derivedName(name string, from, to *schema.Table) string {
 	return to.Name + "_" + strings.TrimPrefix(name, from.Name+"_")
 }
 
-func (k *keyspacePlanner) createIndexes(from, to *schema.Table) error {
+func (k *keyspacePlanner) createIndexes(from, to *schema.Table) {
 	for _, index := range from.Indexes {
 		x := *index
 		x.Name = derivedName(x.Name, from, to)
@@ -294,13 +292,13 @@ func (k *keyspacePlanner) createIndexes(from, to *schema.Table) error {
 		case other == nil:
 			k.addOrLeaveOut(&k.after, "Index "+k.name+"."+x.Name, unlessThere("INDEX", x.Create(to)))
 		case other.Create(table) != x.Create(to):
-			return fmt.Errorf("the name of its index %s is taken by an index on %s (%s)", x.Name, table.Name, other.On())
+			k.note("Index %s.%s is left out, because an index on %s has its name. Create it under another name: %s",
+				k.name, x.Name, table.Name, x.Create(to))
 		}
 	}
-	return nil
 }
 
-func (k *keyspacePlanner) createViews(from, to *schema.Table) error {
+func (k *keyspacePlanner) createViews(from, to *schema.Table) {
 	for _, view := range from.Views {
 		v := view.Of(to)
 		v.Name = derivedName(v.Name, from, to)
@@ -308,12 +306,12 @@ func (k *keyspacePlanner) createViews(from, to *schema.Table) error {
 		case slices.ContainsFunc(to.Views, func(made *schema.View) bool { return made.Name == v.Name }):
 			// made by the restore that was cut off
 		case ks.View(v.Name) != nil || ks.Tables[v.Name] != nil || ks.SQLViews[v.Name] != "":
-			return fmt.Errorf("the name of its materialized view %s is taken", v.Name)
+			k.note("Materialized view %s.%s is left out, because its name is taken. Create it under another name: %s",
+				k.name, v.Name, v.Create(false))
 		default:
 			k.addOrLeaveOut(&k.after, "Materialized view "+k.name+"."+v.Name, unlessThere("VIEW", v.Create(false)))
 		}
 	}
-	return nil
 }
 
 // fitReplication asks for no more copies than there are nodes. Where none of the keyspace's datacenters is here, each gets
