@@ -33,6 +33,8 @@ func (n *Node) storedCatalog(*http.Request) (StoredCatalog, error) {
 // HiddenRows is how many of some restored rows a table doesn't show as the backup had them.
 type HiddenRows struct {
 	Hidden int64 `json:"hidden"`
+	// Empty answers a request without rows: no replica has a row or a tombstone of the table, so it can hide nothing.
+	Empty bool `json:"empty,omitempty"`
 }
 
 // hiddenRows compares outlines of rows (snapshot.Outline) with a table. The body is that of restore. It writes nothing.
@@ -45,18 +47,52 @@ func (n *Node) hiddenRows(r *http.Request) (answer HiddenRows, err error) {
 	if err != nil {
 		return answer, wire.Errorf(wire.CodeInvalid, "%v", err)
 	}
+	if len(ms) == 0 {
+		answer.Empty = n.isEmpty(r.Context(), t)
+		return answer, nil
+	}
 	answer.Hidden, err = n.countHidden(r.Context(), t, placeRows(ms))
 	if err != nil {
-		return answer, wire.Errorf(wire.CodeOverloaded, "reading the restored rows at QUORUM: %v", err)
+		return answer, wire.Errorf(wire.CodeOverloaded, "reading the restored rows from all replicas: %v", err)
 	}
 	return answer, nil
+}
+
+// isEmpty reports whether a read of all replicas finds neither a row nor a tombstone. A read that fails proves nothing.
+func (n *Node) isEmpty(ctx context.Context, t *schema.Table) bool {
+	all := vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}
+	spec := storage.ReadSpec{Storage: t.Storage, Range: all, Now: n.cluster.Seconds(), ByteLimit: 1}
+	for {
+		ms, stop, err := n.readPartitions(ctx, t, spec)
+		if err != nil || len(ms) > 0 {
+			return false
+		}
+		if stop == nil {
+			return true
+		}
+		spec.After = stop
+	}
 }
 
 // rowPlace identifies a row of a table, or the static row of a partition.
 type rowPlace struct {
 	token           vnodes.Token
-	key, clustering string
+	key, clustering []byte
 	static          bool
+}
+
+// compare orders rows as a scan does.
+func (p rowPlace) compare(other rowPlace) int {
+	order := cmp.Or(cmp.Compare(p.token, other.token), bytes.Compare(p.key, other.key))
+	switch {
+	case order != 0 || p.static && other.static:
+		return order
+	case p.static:
+		return -1
+	case other.static:
+		return 1
+	}
+	return bytes.Compare(p.clustering, other.clustering)
 }
 
 type placedRow struct {
@@ -67,12 +103,11 @@ type placedRow struct {
 // placeRows lists the rows of sound mutations, in their order.
 func placeRows(ms []row.Mutation) (list []placedRow) {
 	for _, m := range ms {
-		key := string(m.Key)
 		if header, _ := row.DecodeHeader(m.Header); len(header.Static) > 0 {
-			list = append(list, placedRow{rowPlace{m.Token, key, "", true}, header.Static})
+			list = append(list, placedRow{rowPlace{m.Token, m.Key, nil, true}, header.Static})
 		}
 		for _, e := range m.Rows {
-			list = append(list, placedRow{rowPlace{m.Token, key, string(e.Clustering), false}, e.Fragment})
+			list = append(list, placedRow{rowPlace{m.Token, m.Key, e.Clustering, false}, e.Fragment})
 		}
 	}
 	return list
@@ -80,9 +115,9 @@ func placeRows(ms []row.Mutation) (list []placedRow) {
 
 // start is the position from which a scan reads the row first.
 func (p rowPlace) start() *row.Position {
-	at := &row.Position{Token: p.token, Key: []byte(p.key)}
-	if p.clustering != "" {
-		at.Clustering, at.Inclusive = []byte(p.clustering), true
+	at := &row.Position{Token: p.token, Key: p.key}
+	if len(p.clustering) > 0 {
+		at.Clustering, at.Inclusive = p.clustering, true
 	}
 	return at
 }
@@ -92,13 +127,13 @@ func (p rowPlace) passedBy(stop *row.Position) bool {
 	if stop == nil || stop.Done && len(stop.Key) == 0 && p.token == stop.Token {
 		return true
 	}
-	switch order := cmp.Or(cmp.Compare(p.token, stop.Token), bytes.Compare([]byte(p.key), stop.Key)); {
+	switch order := cmp.Or(cmp.Compare(p.token, stop.Token), bytes.Compare(p.key, stop.Key)); {
 	case order != 0:
 		return order < 0
 	case stop.Done || stop.Clustering == nil:
 		return stop.Done
 	}
-	order := bytes.Compare([]byte(p.clustering), stop.Clustering)
+	order := bytes.Compare(p.clustering, stop.Clustering)
 	return p.static || order < 0 || order == 0 && !stop.Inclusive
 }
 
@@ -112,13 +147,15 @@ func (n *Node) countHidden(ctx context.Context, t *schema.Table, outlines []plac
 			spec.After = outlines[0].start()
 			spec.Range = vnodes.Range{Start: outlines[0].token - 1, End: outlines[len(outlines)-1].token}
 		}
-		actual, stop, err := n.readRows(ctx, t, spec)
+		ms, stop, err := n.readPartitions(ctx, t, spec)
 		if err != nil {
 			return 0, err
 		}
-		passed := 0
+		actual, passed := placeRows(ms), 0
 		for ; passed < len(outlines) && outlines[passed].passedBy(stop); passed++ {
-			if o := outlines[passed]; snapshot.Hides(actual[o.rowPlace], o.cells, spec.Now) {
+			var cells row.View
+			cells, actual = seekRow(actual, outlines[passed].rowPlace)
+			if snapshot.Hides(cells, outlines[passed].cells, spec.Now) {
 				hidden++
 			}
 		}
@@ -131,11 +168,25 @@ func (n *Node) countHidden(ctx context.Context, t *schema.Table, outlines []plac
 	return hidden, nil
 }
 
-// readRows reads one page at QUORUM.
-func (n *Node) readRows(ctx context.Context, t *schema.Table, spec storage.ReadSpec) (map[rowPlace]row.View, *row.Position, error) {
+// seekRow returns the cells at a place in sorted rows, or nil, and the rows after that place.
+func seekRow(rows []placedRow, at rowPlace) (row.View, []placedRow) {
+	for i := range rows {
+		switch order := rows[i].compare(at); {
+		case order == 0:
+			return rows[i].cells, rows[i+1:]
+		case order > 0:
+			return nil, rows[i:]
+		}
+	}
+	return nil, nil
+}
+
+// readPartitions reads one page, with its tombstones, from all replicas. A quorum could miss a tombstone that hides a
+// restored row after the next repair: one written at ONE, or one that only some replicas have purged.
+func (n *Node) readPartitions(ctx context.Context, t *schema.Table, spec storage.ReadSpec) ([]row.Mutation, *row.Position, error) {
 	var page []byte
 	done := make(chan error, 1)
-	request := coordinator.ReadRequest{Level: consistency.Quorum, Table: t, Spec: spec}
+	request := coordinator.ReadRequest{Level: consistency.All, Table: t, Spec: spec}
 	n.coordinator.Read(ctx, &request, func(answer []byte, err error) {
 		page = answer
 		done <- err
@@ -143,10 +194,5 @@ func (n *Node) readRows(ctx context.Context, t *schema.Table, spec storage.ReadS
 	if err := <-done; err != nil {
 		return nil, nil, err
 	}
-	ms, stop, err := mutationsOf(t.Storage, page)
-	rows := map[rowPlace]row.View{}
-	for _, r := range placeRows(ms) {
-		rows[r.rowPlace] = r.cells
-	}
-	return rows, stop, err
+	return mutationsOf(t.Storage, page)
 }

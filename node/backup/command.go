@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/node/remote"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // Summary is what the commands tell of a backup.
@@ -193,7 +194,7 @@ func verify(c *cli.Context) error {
 	if err != nil {
 		return fmt.Errorf("backup %s: %w", r.ID, err)
 	}
-	r.each = func(_ *schema.Table, page []byte) error {
+	r.each = func(_ source, page []byte) error {
 		return errors.Join(row.CheckPage(page), r.meter.pass(c.Context, len(page)))
 	}
 	if err := r.run(c.Context); err != nil {
@@ -224,7 +225,7 @@ func restore(c *cli.Context, n remote.Node) error {
 	if err := r.run(c.Context); err != nil {
 		return err
 	}
-	s, advice := r.report(c.Args().First())
+	s, advice := r.report(repeatedCommand(c, n))
 	lines := append(slices.Clone(s.Notes), fmt.Sprintf("Restored from backup %s: %s", s.ID, strings.Join(s.Tables, ", ")))
 	if s.RowCounts != nil {
 		lines = append(lines, fmt.Sprintf("Rows written: %s. Hidden by newer writes or deletes: %s.", humanize.Comma(s.Written), humanize.Comma(s.Hidden)))
@@ -233,8 +234,27 @@ func restore(c *cli.Context, n remote.Node) error {
 	return remote.Show(c, s, func() { fmt.Println(strings.Join(append(lines, advice...), "\n")) })
 }
 
-// report sums up a restore from a destination, and says for each table with hidden rows how to get them back.
-func (r *restoring) report(destination string) (s Summary, advice []string) {
+// repeatedCommand is the beginning of another restore from the same destination into the same cluster, for a shell.
+func repeatedCommand(c *cli.Context, n remote.Node) string {
+	words := []string{"nodedb", "restore", c.Args().First(), "--host", n.Host}
+	for _, flag := range []string{"http-port", "key-file", "from-cluster", "scratch"} {
+		if c.IsSet(flag) {
+			words = append(words, "--"+flag, fmt.Sprint(c.Value(flag)))
+		}
+	}
+	for i, word := range words {
+		if !plainWord.MatchString(word) {
+			words[i] = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+		}
+	}
+	return strings.Join(words, " ")
+}
+
+// plainWord matches what needs no quotes in a shell.
+var plainWord = regexp.MustCompile(`^[\w./:-]+$`)
+
+// report sums up a restore, and says for each table with hidden rows how to get them back with a repeated command.
+func (r *restoring) report(command string) (s Summary, advice []string) {
 	s = r.summary()
 	s.Rows, s.Notes, s.Tables = r.rows, r.notes, nil
 	if r.counts != nil {
@@ -251,9 +271,12 @@ func (r *restoring) report(destination string) (s Summary, advice []string) {
 		s.Written += counts.Written
 		s.Hidden += counts.Hidden
 		if counts.Hidden > 0 {
-			advice = append(advice, fmt.Sprintf("%s hides %s of the backup's rows. To get them back, restore beside it, "+
-				"and copy the rows that you want with INSERT … SELECT, which gives them new timestamps:\n"+
-				"  nodedb restore %s %s.%s --id %s --as %[1]s_restored", to, humanize.Comma(counts.Hidden), destination, from.Keyspace, from.Name, r.ID))
+			how := "copy the rows that you want with INSERT … SELECT, which gives them new timestamps"
+			if slices.ContainsFunc(from.Columns, func(c *schema.Column) bool { return c.Type.Kind == types.Counter }) {
+				how = "add the values that you want with UPDATE"
+			}
+			advice = append(advice, fmt.Sprintf("%s hides %s of the backup's rows. To get them back, restore beside it, and %s:\n"+
+				"  %s %s.%s --id %s --as %[1]s_restored", to, humanize.Comma(counts.Hidden), how, command, from.Keyspace, from.Name, r.ID))
 		}
 	}
 	return s, advice

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/nodedb/nodedb/node"
@@ -15,7 +16,6 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // RowCounts is what became of the rows of a restore. The static columns of a partition count as one row.
@@ -26,124 +26,160 @@ type RowCounts struct {
 	Hidden int64 `json:"rows_hidden"`
 }
 
-// rowCounter counts the rows of a restore. Replicas in a backup overlap and may disagree, so it merges the outlines of their
-// rows (snapshot.Outline) in a scratch store, whose memory is bounded. Afterwards it reads that store once, and has a node
-// compare what it finds with the tables.
+// rowCounter counts the rows of a restore, one token range at a time. The rows of a range's first replica are counted as
+// they pass. That is the result if all replicas have the same pages and the target can hide nothing. For the other cases
+// the outlines of the pages (snapshot.Outline) are appended to a scratch file, and merged afterwards (merge.go). Memory
+// grows by some bytes for each page, and not with the rows.
 //
 // A failure to count is kept in err, and doesn't stop the restore.
 type rowCounter struct {
-	dir   string
-	store *storage.Engine
-	err   error
+	scratch string
+	ranges  map[*schema.Table]map[vnodes.Range]*rangeCount
+	file    *os.File // nil until a page is saved
+	size    int64    // of file
+	outline []byte   // reused
+	err     error
 }
 
-func newRowCounter(r *reading) *rowCounter {
-	c := &rowCounter{}
-	if c.dir, c.err = os.MkdirTemp(r.scratch, "nodedb-count-"); c.err != nil {
-		return c
-	}
-	c.store, c.err = storage.Open(storage.Options{
-		Dir:        c.dir,
-		Sync:       storage.SyncPeriodic,
-		CacheBytes: 8 << 20,
-		RowBytes:   1,              // no cache of rows
-		Fatal:      func(error) {}, // writes and reads fail with the reason
-	})
-	if c.err == nil {
-		c.err = r.setTables(c.store)
-	}
-	return c
+// pageDigest identifies the bytes of a page.
+type pageDigest [2]uint64
+
+// savedPage is where the outline of a page is in the scratch file.
+type savedPage struct{ offset, size int64 }
+
+// rangeCount is what the replicas of one token range had.
+type rangeCount struct {
+	first   *part
+	rows    int64  // live ones, of first
+	lastKey []byte // of the last partition whose static row was counted
+	saved   map[pageDigest]savedPage
+	pages   map[*part][]savedPage
+}
+
+func newRowCounter(scratch string) *rowCounter {
+	return &rowCounter{scratch: scratch, ranges: map[*schema.Table]map[vnodes.Range]*rangeCount{}}
 }
 
 func (c *rowCounter) close() {
-	if c.store != nil {
-		_ = c.store.Close() // nothing in it is needed again
+	if c.file != nil {
+		_ = c.file.Close() // nothing in it is needed again
+		_ = os.Remove(c.file.Name())
+		c.file = nil
 	}
-	_ = os.RemoveAll(c.dir)
 }
 
-// add takes a page of one replica's rows.
-func (c *rowCounter) add(t *schema.Table, page []byte) {
+// add takes the next page of a source. mayHide says that count will have to compare its rows with the target.
+func (c *rowCounter) add(from source, page []byte, digest pageDigest, mayHide bool) {
 	if c.err != nil {
 		return
 	}
-	var outlines []row.Mutation
-	if outlines, c.err = snapshot.Outline(t, page); c.err != nil || len(outlines) == 0 {
-		return
+	if c.err = c.addPage(from, page, digest, from.shared || mayHide); c.err != nil {
+		c.close() // if the disk is full, the restore needs the room
 	}
-	done := make(chan error, 1)
-	c.store.Apply(outlines, func(err error) { done <- err })
-	c.err = <-done
 }
 
-// count counts one table, once all its rows are written. Only a table that existed before can hide any.
+func (c *rowCounter) addPage(from source, page []byte, digest pageDigest, save bool) (err error) {
+	r := c.rangeOf(from)
+	saved, known := r.saved[digest]
+	if !known {
+		if c.outline, err = snapshot.Outline(c.outline, from.table, page); err != nil {
+			return err
+		}
+		if from.part == r.first {
+			err = r.countPage(c.outline, time.Now().Unix())
+		}
+		if err != nil || !save {
+			return err
+		}
+		if saved, err = c.save(c.outline); err != nil {
+			return err
+		}
+		r.saved[digest] = saved
+	}
+	r.pages[from.part] = append(r.pages[from.part], saved)
+	return nil
+}
+
+func (c *rowCounter) rangeOf(from source) *rangeCount {
+	if c.ranges[from.table] == nil {
+		c.ranges[from.table] = map[vnodes.Range]*rangeCount{}
+	}
+	ranges := c.ranges[from.table]
+	if ranges[from.span] == nil {
+		ranges[from.span] = &rangeCount{first: from.part, saved: map[pageDigest]savedPage{}, pages: map[*part][]savedPage{}}
+	}
+	return ranges[from.span]
+}
+
+func (c *rowCounter) save(page []byte) (saved savedPage, err error) {
+	if c.file == nil {
+		if c.file, err = os.CreateTemp(c.scratch, "nodedb-count-"); err != nil {
+			return saved, err
+		}
+		_ = os.Remove(c.file.Name()) // so that a killed command leaves nothing; where open files can't be removed, close does it
+	}
+	saved = savedPage{c.size, int64(len(page))}
+	c.size += saved.size
+	_, err = c.file.Write(page)
+	return saved, err
+}
+
+// countPage adds the live rows of the first replica's next page.
+func (r *rangeCount) countPage(page []byte, now int64) error {
+	var in row.PageReader
+	in.Reset(page)
+	for {
+		switch event, err := in.Next(); {
+		case err != nil || event == row.PageEnd:
+			return err
+		case event == row.PageRow && in.Row.LiveAt(now):
+			r.rows++
+		case event == row.PagePartition && in.Header.Static.LiveAt(now):
+			if !bytes.Equal(in.Key, r.lastKey) { // each page of a partition repeats its header
+				r.rows++
+			}
+			r.lastKey = append(r.lastKey[:0], in.Key...)
+		}
+	}
+}
+
+// versions returns the pages of each replica that differs from the others.
+func (r *rangeCount) versions() (list [][]savedPage) {
+	for _, pages := range r.pages {
+		if !slices.ContainsFunc(list, func(other []savedPage) bool { return slices.Equal(other, pages) }) {
+			list = append(list, pages)
+		}
+	}
+	return list
+}
+
+// count counts one table, once all its rows are written.
 func (c *rowCounter) count(ctx context.Context, n remote.Node, from *schema.Table, to *target) (counts RowCounts, err error) {
 	if c.err != nil {
 		return counts, c.err
 	}
-	spec := storage.ReadSpec{
-		Storage:   from.Storage,
-		Range:     vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken},
-		Now:       time.Now().Unix(),
-		ByteLimit: pageBytes,
+	compare := func(page []byte) error {
+		if !to.mayHide {
+			return context.Cause(ctx)
+		}
+		var answer node.HiddenRows
+		err := to.post(ctx, n, "/hidden", slices.Concat(to.layout, page), &answer)
+		if lacksRoute(err) {
+			return fmt.Errorf("%s runs an older release", n.Host)
+		}
+		counts.Hidden += answer.Hidden
+		return err
 	}
-	var page []byte
-	for {
-		if page, err = c.store.Read(ctx, &spec, page); err != nil {
-			return counts, err
-		}
-		live, rows, stop, err := liveRows(page, &spec)
-		if err != nil {
-			return counts, err
-		}
-		counts.Written += rows
-		if rows > 0 && to.existed {
-			var answer node.HiddenRows
-			err := to.post(ctx, n, "/hidden", append(bytes.Clone(to.layout), live...), &answer)
-			if lacksRoute(err) {
-				err = fmt.Errorf("%s runs an older release", n.Host)
-			}
-			if err != nil {
+	for _, r := range c.ranges[from] {
+		rows := r.rows
+		if versions := r.versions(); len(versions) > 1 || to.mayHide {
+			if rows, err = mergeReplicas(c.file, versions, time.Now().Unix(), compare); err != nil {
 				return counts, err
 			}
-			counts.Hidden += answer.Hidden
 		}
-		if spec.After = stop; stop == nil {
-			return counts, nil
-		}
+		counts.Written += rows
 	}
-}
-
-// liveRows returns a page with only the live rows of one that was read by spec, their number, and where to read on.
-func liveRows(page []byte, spec *storage.ReadSpec) (live []byte, rows int64, stop *row.Position, err error) {
-	var in row.PageReader
-	var out row.PageWriter
-	in.Reset(page)
-	out.Reset(nil)
-	for {
-		switch event, err := in.Next(); {
-		case err != nil:
-			return nil, 0, nil, err
-		case event == row.PageEnd:
-			return out.Finish(nil), rows, in.Stop().Clone(), nil
-		case event == row.PagePartition:
-			header, err := row.DecodeHeader(in.HeaderBytes)
-			if err != nil {
-				return nil, 0, nil, err
-			}
-			continued := spec.After != nil && spec.After.Clustering != nil && bytes.Equal(spec.After.Key, in.Key)
-			if continued || !header.Static.LiveAt(spec.Now) {
-				out.Partition(in.Token, in.Key, nil)
-				continue
-			}
-			static := row.Header{Deletion: row.NoDeletion, Static: header.Static}
-			out.Partition(in.Token, in.Key, static.Append(nil))
-			rows++
-		case event == row.PageRow && in.Row.LiveAt(spec.Now):
-			out.Row(in.Clustering, in.Row)
-			rows++
-		}
-	}
+	return counts, nil
 }
 
 // lacksRoute reports whether a node answered as a release from before a route does.

@@ -29,11 +29,19 @@ type reading struct {
 	scratch string // "": the system's
 	meter   *meter
 	tables  []*schema.Table
-	each    func(t *schema.Table, page []byte) error // must not keep the page
+	each    func(from source, page []byte) error // must not keep the page
 	files   map[*schema.Table]bool
 
 	page []byte // scratch
 	rows int64  // of all replicas, deleted ones too
+}
+
+// source is one replica's rows in one token range of a table. Its pages are read one after the other, in order.
+type source struct {
+	table  *schema.Table
+	span   vnodes.Range
+	part   *part
+	shared bool // the backup has other replicas of the range
 }
 
 func (r *reading) run(ctx context.Context) error {
@@ -92,14 +100,17 @@ func (r *reading) walk(ctx context.Context, p *part, dir string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, e.Close()) }()
-	if err := r.setTables(e); err != nil {
+	kinds := map[row.StorageID]storage.TableKind{}
+	for _, t := range r.tables {
+		kinds[t.Storage] = storage.OnDisk
+	}
+	if err := e.SetTables(kinds, r.state.Catalog.Highest); err != nil {
 		return err
 	}
 	for _, t := range r.tables {
 		for _, span := range r.state.Ring.Place(r.state.Catalog.ReplicationOf(t, r.state.Ring)).Ranges() {
-			owned := slices.ContainsFunc(span.Replicas.Old, func(n *vnodes.Node) bool { return n.ID.String() == p.HostID })
-			if owned != r.Moved {
-				if err := r.scan(ctx, e, t, span.Range); err != nil {
+			if parts := r.partsWith(span.Replicas.Old); slices.Contains(parts, p) {
+				if err := r.scan(ctx, e, source{t, span.Range, p, len(parts) > 1}); err != nil {
 					return err
 				}
 			}
@@ -108,18 +119,23 @@ func (r *reading) walk(ctx context.Context, p *part, dir string) (err error) {
 	return nil
 }
 
-// setTables tells a store of the tables that are read.
-func (r *reading) setTables(e *storage.Engine) error {
-	kinds := map[row.StorageID]storage.TableKind{}
-	for _, t := range r.tables {
-		kinds[t.Storage] = storage.OnDisk
+// partsWith returns the parts from which a range with some replicas is read.
+func (r *reading) partsWith(replicas []*vnodes.Node) (parts []*part) {
+	var hosts []string
+	for _, n := range replicas {
+		hosts = append(hosts, n.ID.String())
 	}
-	return e.SetTables(kinds, r.state.Catalog.Highest)
+	for i := range r.Nodes {
+		if owned := slices.Contains(hosts, r.Nodes[i].HostID); owned != r.Moved {
+			parts = append(parts, &r.Nodes[i])
+		}
+	}
+	return parts
 }
 
-func (r *reading) scan(ctx context.Context, e *storage.Engine, t *schema.Table, span vnodes.Range) error {
-	spec := storage.ReadSpec{Storage: t.Storage, Range: span, Now: time.Now().Unix(), ByteLimit: pageBytes}
-	if r.files[t] {
+func (r *reading) scan(ctx context.Context, e *storage.Engine, from source) error {
+	spec := storage.ReadSpec{Storage: from.table.Storage, Range: from.span, Now: time.Now().Unix(), ByteLimit: pageBytes}
+	if r.files[from.table] {
 		spec.ByteLimit = fileBytes
 	}
 	for {
@@ -139,7 +155,7 @@ func (r *reading) scan(ctx context.Context, e *storage.Engine, t *schema.Table, 
 			}
 		}
 		if !empty {
-			err = r.each(t, page)
+			err = r.each(from, page)
 		}
 		if spec.After = entries.Stop().Clone(); err != nil || spec.After == nil {
 			return err

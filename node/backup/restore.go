@@ -49,7 +49,7 @@ func (r *restoring) run(ctx context.Context) error {
 	if err := r.plan(ctx); err != nil {
 		return err
 	}
-	counter := newRowCounter(&r.reading)
+	counter := newRowCounter(r.scratch)
 	defer counter.close()
 	err := r.execute(ctx, r.before)
 	if err == nil {
@@ -100,6 +100,7 @@ func (r *restoring) plan(ctx context.Context) error {
 			if err := to.post(ctx, r.node, "", to.layout, nil); err != nil {
 				return err
 			}
+			to.mayHide = !to.isEmpty(ctx, r.node)
 		}
 	}
 	return nil
@@ -153,18 +154,20 @@ func (r *restoring) execute(ctx context.Context, statements []string) error {
 
 // writeAll sends each page once: replicas that agree have the same.
 func (r *restoring) writeAll(ctx context.Context, counter *rowCounter) error {
-	type digest struct {
+	type tablePage struct {
 		table *schema.Table
-		page  [2]uint64
+		page  pageDigest
 	}
-	written := map[digest]bool{}
+	written := map[tablePage]bool{}
 	writers, ctx := errgroup.WithContext(ctx)
 	seeds, bodies := [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}, make(chan []byte, pagesUnderWay)
 	for range pagesUnderWay {
 		bodies <- nil
 	}
-	r.each = func(t *schema.Table, page []byte) error {
-		d := digest{t, [2]uint64{maphash.Bytes(seeds[0], page), maphash.Bytes(seeds[1], page)}}
+	r.each = func(from source, page []byte) error {
+		t := from.table
+		d := tablePage{t, pageDigest{maphash.Bytes(seeds[0], page), maphash.Bytes(seeds[1], page)}}
+		defer counter.add(from, page, d.page, r.targets[t].mayHide) // while the page is under way
 		if written[d] {
 			return nil
 		}
@@ -180,7 +183,6 @@ func (r *restoring) writeAll(ctx context.Context, counter *rowCounter) error {
 			bodies <- body
 			return err
 		})
-		counter.add(t, page)
 		return r.meter.pass(ctx, len(page))
 	}
 	err := r.reading.run(ctx)
@@ -192,6 +194,7 @@ type target struct {
 	keyspace, name string
 	existed        bool   // before this run of the command
 	incomplete     bool   // it is made by this restore, in this run or in one that was cut off
+	mayHide        bool   // it had rows or tombstones before this run
 	layout         []byte // the line that each page is sent behind
 }
 
@@ -204,6 +207,12 @@ func (t *target) quoted() string { return types.QuoteName(t.keyspace) + "." + ty
 func (t *target) setLayout(columns []*schema.Column) {
 	line, _ := json.Marshal(snapshot.LayoutOf(&schema.Table{Columns: columns})) // texts and numbers
 	t.layout = append(line, '\n')
+}
+
+// isEmpty reports whether the table is known to have neither rows nor tombstones.
+func (t *target) isEmpty(ctx context.Context, n remote.Node) bool {
+	var answer node.HiddenRows
+	return t.post(ctx, n, "/hidden", t.layout, &answer) == nil && answer.Empty
 }
 
 // post sends the layout and a page to a route of the table, again while the cluster is busy.

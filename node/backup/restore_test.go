@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"hash/maphash"
 	"log/slog"
 	"math/rand/v2"
 	"os"
@@ -249,7 +250,7 @@ func TestRestoreCountsHiddenRows(t *testing.T) {
 	if s.Counts["ks.t"] != (RowCounts{440, 204}) || s.Counts["ks.n"] != (RowCounts{40, 1}) || *s.RowCounts != (RowCounts{480, 205}) {
 		t.Fatalf("counted %+v: %q", s.Counts, s.Notes)
 	}
-	if advice := "nodedb restore " + place + " ks.t --id " + s.ID + " --as ks.t_restored"; !strings.HasSuffix(s.Notes[1], advice) {
+	if advice := "nodedb restore " + place + " --host " + c.node.Config.Listen + " ks.t --id " + s.ID + " --as ks.t_restored"; !strings.HasSuffix(s.Notes[1], advice) {
 		t.Errorf("the notes are %q", s.Notes)
 	}
 	if s := c.mustCommand("restore", "--as", "ks.t_restored", place, "ks.t"); *s.RowCounts != (RowCounts{440, 0}) || s.Notes != nil {
@@ -257,31 +258,94 @@ func TestRestoreCountsHiddenRows(t *testing.T) {
 	}
 }
 
-// A row counts once however many replicas have it, and not at all if one of them knows that it was deleted.
-func TestRowsOfReplicasAreMergedBeforeTheyCount(t *testing.T) {
+// A table without a live row is not empty: its tombstones hide rows.
+func TestTombstonesAloneHideRows(t *testing.T) {
 	c, place := startCluster(t), t.TempDir()
 	c.exec("CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
-		"CREATE TABLE ks.t (p int, c int, PRIMARY KEY (p, c))",
-		"INSERT INTO ks.t (p, c) VALUES (1, 1)", "INSERT INTO ks.t (p, c) VALUES (2, 1)")
-	behind := c.mustCommand("backup", place).ID
-	c.exec("DELETE FROM ks.t WHERE p = 1", "INSERT INTO ks.t (p, c) VALUES (2, 2)")
+		"CREATE TABLE ks.t (p int, c int, PRIMARY KEY (p, c))", "INSERT INTO ks.t (p, c) VALUES (1, 1)")
 	c.mustCommand("backup", place)
+	for _, where := range []string{"p = 1", "p = 1 AND c = 1", "p = 1 AND c > 0"} {
+		c.exec("TRUNCATE ks.t", "DELETE FROM ks.t WHERE "+where)
+		if s := c.mustCommand("restore", "--merge", place); *s.RowCounts != (RowCounts{1, 1}) {
+			t.Errorf("after a delete of %s: %+v", where, s.RowCounts)
+		}
+	}
+}
 
-	r := reading{store: folder(place), meter: &meter{}, tables: tablesOf(c.catalog().Keyspaces["ks"])}
-	var err error
+// What holds no rows of its own is no reason to refuse a restore.
+func TestRestoreReportsWhatItLeavesOut(t *testing.T) {
+	c, place := startCluster(t), t.TempDir()
+	c.exec("CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
+		"CREATE TYPE ks.p (x int)", "CREATE TABLE ks.t (k int PRIMARY KEY, v int, u frozen<p>)", "CREATE INDEX i ON ks.t (v)",
+		"CREATE MATERIALIZED VIEW ks.m AS SELECT * FROM ks.t WHERE k IS NOT NULL AND v IS NOT NULL PRIMARY KEY (v, k)",
+		"CREATE VIEW ks.reads_x AS SELECT u.x FROM ks.t", "INSERT INTO ks.t (k, v) VALUES (1, 1)", "ALTER TYPE ks.p RENAME x TO z")
+	c.mustCommand("backup", place)
+	if notes := c.mustCommand("verify", place).Notes; len(notes) != 1 || !strings.Contains(notes[0], "VIEW ks.reads_x") {
+		t.Errorf("verify noted %q", notes)
+	}
+	c.exec("DROP VIEW ks.reads_x", "DROP MATERIALIZED VIEW ks.m", "DROP TABLE ks.t",
+		"CREATE TABLE ks.m (k int PRIMARY KEY, v int)", "CREATE INDEX i ON ks.m (v)")
+	s := c.mustCommand("restore", place)
+	for _, statement := range []string{"CREATE INDEX i ", "CREATE MATERIALIZED VIEW ks.m ", "CREATE VIEW ks.reads_x "} {
+		if !strings.Contains(strings.Join(s.Notes, "\n"), statement) {
+			t.Errorf("%s is not in the notes %q", statement, s.Notes)
+		}
+	}
+	if got := c.values("ks.t"); len(got) != 2 {
+		t.Errorf("restored %q", got)
+	}
+}
+
+// A row counts once however many replicas have it, and not at all if one of them knows that it was deleted. Three tables
+// stand for replicas that each got some of the writes, and a fourth gets all of them.
+func TestRowsOfReplicasAreMergedBeforeTheyCount(t *testing.T) {
+	c, place := startCluster(t), t.TempDir()
+	c.exec("CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
+	for _, name := range []string{"merged", "r0", "r1", "r2"} {
+		c.exec("CREATE TABLE ks." + name + " (p int, c text, s int STATIC, PRIMARY KEY (p, c))")
+	}
+	random, wide := rand.New(rand.NewPCG(1, 1)), strings.Repeat("c", 8000) // a partition takes several pages
+	for i := range 500 {
+		p, at := random.IntN(4)*random.IntN(3), random.IntN(200)
+		write := fmt.Sprintf("INSERT INTO $t (p, c, s) VALUES (%d, '%03d%s', 1) USING TIMESTAMP %d", p, at, wide, random.IntN(1000))
+		if i%20 == 0 {
+			where := []string{"", fmt.Sprintf("AND c = '%03d%s'", at, wide), fmt.Sprintf("AND c > '%03d' AND c < '%03d'", at, at+20)}
+			write = fmt.Sprintf("DELETE FROM $t USING TIMESTAMP %d WHERE p = %d %s", random.IntN(400), p, where[random.IntN(3)])
+		}
+		for _, name := range []string{"merged", fmt.Sprint("r", random.IntN(3)), fmt.Sprint("r", random.IntN(3))} {
+			c.exec(strings.Replace(write, "$t", "ks."+name, 1))
+		}
+	}
+	c.mustCommand("backup", place)
+	want := int64(0)
+	for _, value := range c.values("ks.merged") {
+		if strings.HasPrefix(value, " c ") {
+			want++
+		}
+	}
+	statics, err := c.query("SELECT DISTINCT p, s FROM ks.merged")
+	must(t, err)
+	want += int64(statics.RowCount)
+
+	r := reading{store: folder(place), meter: &meter{}}
 	r.manifest, err = choose(t.Context(), r.store, "")
 	must(t, err)
-	other, err := load(t.Context(), r.store, behind)
-	must(t, err)
-	r.Nodes = append(r.Nodes, other.Nodes...)
-	counter := newRowCounter(&r)
-	defer counter.close()
-	r.each = func(t *schema.Table, page []byte) error {
-		counter.add(t, page)
-		return row.CheckPage(page)
-	}
-	must(t, r.run(t.Context()))
-	if counts, err := counter.count(t.Context(), remote.Node{}, r.tables[0], &target{}); err != nil || counts.Written != 2 {
-		t.Errorf("counted %+v, %v", counts, err)
+	tables := tablesOf(r.state.Catalog.Keyspaces["ks"])
+	for _, replicas := range [][]*schema.Table{tables[:1], tables[1:]} {
+		counter, parts, seed := newRowCounter(t.TempDir()), make([]part, len(replicas)), maphash.MakeSeed()
+		defer counter.close()
+		r.tables = replicas
+		r.each = func(from source, page []byte) error {
+			replica := source{tables[0], from.span, &parts[slices.Index(replicas, from.table)], len(replicas) > 1}
+			counter.add(replica, page, pageDigest{maphash.Bytes(seed, page)}, false)
+			return row.CheckPage(page)
+		}
+		must(t, r.run(t.Context()))
+		if counts, err := counter.count(t.Context(), remote.Node{}, tables[0], &target{}); err != nil || counts.Written != want {
+			t.Errorf("%d replicas: counted %+v, %v; want %d rows", len(replicas), counts, err, want)
+		}
+		if len(replicas) == 1 && counter.size > 0 {
+			t.Errorf("counting one replica for a new table took %d bytes of scratch space", counter.size)
+		}
 	}
 }

@@ -26,34 +26,30 @@ func digest(scratch *[digestBytes]byte, value []byte) []byte {
 	return scratch[:]
 }
 
-// Outline returns the outlines of the rows in a page of table t, without the cells of dropped columns. They alias the page.
-func Outline(t *schema.Table, page []byte) ([]row.Mutation, error) {
-	var list []row.Mutation
+// Outline returns a page of table t with the outlines of its rows, and without the cells of dropped columns. It is built
+// in buffer, and doesn't say where the page stopped.
+func Outline(buffer []byte, t *schema.Table, page []byte) ([]byte, error) {
 	var in row.PageReader
+	var out row.PageWriter
+	var header []byte
 	o := outliner{table: t}
 	in.Reset(page)
+	out.Reset(buffer)
 	for {
 		switch event, err := in.Next(); {
 		case err != nil:
 			return nil, err
 		case event == row.PageEnd:
-			return list, nil
+			return out.Finish(nil), nil
 		case event == row.PagePartition:
-			m := row.Mutation{Storage: t.Storage, Token: in.Token, Key: in.Key}
-			if len(in.HeaderBytes) > 0 {
-				header, err := row.DecodeHeader(in.HeaderBytes)
-				if err != nil {
-					return nil, err
-				}
-				header.Static = o.outline(header.Static)
-				m.Header = header.Append(nil)
+			header = append(header[:0], in.HeaderBytes...)
+			if h := in.Header; len(h.Static) > 0 {
+				h.Static = o.outline(h.Static)
+				header = h.Append(header[:0])
 			}
-			list = append(list, m)
+			out.Partition(in.Token, in.Key, header)
 		case event == row.PageRow:
-			if outline := o.outline(in.Row); len(outline) > 0 {
-				m := &list[len(list)-1]
-				m.Rows = append(m.Rows, row.Entry{Clustering: in.Clustering, Fragment: outline})
-			}
+			out.Row(in.Clustering, o.outline(in.Row))
 		}
 	}
 }
@@ -64,10 +60,31 @@ type outliner struct {
 	cells   row.Index
 	builder row.Builder
 	digests [][digestBytes]byte
+	built   []byte
 }
 
+// keeps reports whether a cell is of a column that the table still has.
+func (o *outliner) keeps(c row.Cell) bool {
+	_, exists := o.table.ColumnByID(c.Column)
+	return exists || c.Column == row.Marker
+}
+
+// isOwnOutline reports whether the row in o.cells has no cell to shorten or leave out.
+func (o *outliner) isOwnOutline() bool {
+	for i := range o.cells.Len() {
+		if c := o.cells.At(i); !o.keeps(c) || c.Kind == row.Live && len(c.Value) > digestBytes {
+			return false
+		}
+	}
+	return true
+}
+
+// outline returns a row's outline, which is valid until the next call.
 func (o *outliner) outline(v row.View) row.View {
 	o.cells.Reset(v)
+	if o.isOwnOutline() {
+		return v
+	}
 	o.builder.Reset()
 	o.builder.Delete(o.cells.Deletion())
 	if len(o.digests) < o.cells.Len() {
@@ -75,7 +92,7 @@ func (o *outliner) outline(v row.View) row.View {
 	}
 	for i := range o.cells.Len() {
 		c := o.cells.At(i)
-		if _, kept := o.table.ColumnByID(c.Column); !kept && c.Column != row.Marker {
+		if !o.keeps(c) {
 			continue
 		}
 		if c.Kind == row.Live {
@@ -83,7 +100,8 @@ func (o *outliner) outline(v row.View) row.View {
 		}
 		o.builder.Add(c)
 	}
-	return o.builder.Append(nil)
+	o.built = o.builder.Append(o.built[:0])
+	return o.built
 }
 
 // Hides reports whether a table's row lacks a value that an outline has at a time (unix seconds). A value that was written
