@@ -182,13 +182,16 @@ func (r *productRun) restoreInto(via int, b productBackup, from *model.Table, ta
 	if k != nil && r.ring.Replicas(k.Replication) < k.Replication.Factor() || into != nil && into.Kind != from.Kind {
 		return stepSkipped // a restore writes at ALL, and to a table of the same kind
 	}
-	_, err := r.command("restore", append(args, r.destination(), from.FullName())...)
+	out, err := r.command("restore", append(args, r.destination(), from.FullName())...)
 	request := fmt.Sprintf("the restore of %s into %s", from.FullName(), target)
 	if r.judge(model.RestoreVerdict(b.db[from.Keyspace], from, k, into, merge), request, err) == stepRefused {
 		return stepRefused
 	}
 	r.awaitContact()
+	// Functions of a type that does not fit may be left out, but not silently.
+	leftOut := k != nil && !model.TypeFits(b.db[from.Keyspace], k) && strings.Contains(out, "kept(int) is left out")
 	k = r.restoreKeyspace(b.db[from.Keyspace], keyspace)
+	k.Aggregate = k.Aggregate || b.db[from.Keyspace].Aggregate && !leftOut
 	if into != nil {
 		into.Merge(time.Now(), from)
 	} else {
@@ -203,7 +206,7 @@ func (r *productRun) restoreInto(via int, b productBackup, from *model.Table, ta
 	return stepRan
 }
 
-// restoreKeyspace gives the model a restored keyspace, with the type and functions that it lacks.
+// restoreKeyspace gives the model a restored keyspace, with the type if it lacks one.
 func (r *productRun) restoreKeyspace(backedUp *model.Keyspace, name string) *model.Keyspace {
 	if r.db[name] == nil {
 		r.db[name] = model.NewKeyspace(name, r.replications()[name])
@@ -212,6 +215,5 @@ func (r *productRun) restoreKeyspace(backedUp *model.Keyspace, name string) *mod
 	if len(k.Type.Fields) == 0 {
 		k.Type = model.Type{Fields: slices.Clone(backedUp.Type.Fields)}
 	}
-	k.Aggregate = k.Aggregate || backedUp.Aggregate
 	return k
 }

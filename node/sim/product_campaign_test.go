@@ -68,13 +68,12 @@ func searchBugs(bugs []string) (code int) {
 				break
 			}
 			short := c.failed[0]
-			if *shrinkLimit > 0 {
-				short = shrinkFailure(short, runtime.NumCPU(), replayInChild)
-			}
-			script, _ := parseScript(short.Script) // it was printed from a script
-			if inject(""); replayInChild(script).Failure == "" {
+			if inject(""); replayInChild(drawScript(short.Seed)).Failure == "" {
+				if inject(bug); *shrinkLimit > 0 {
+					short = shrinkFailure(short, runtime.NumCPU(), replayInChild)
+				}
 				file := saveScript(short, strings.ReplaceAll(bug, "/", "-"))
-				verdict = fmt.Sprintf("seed %d, %d steps in %s: %.150s", short.Seed, len(script), file, short.Failure)
+				verdict = fmt.Sprintf("seed %d, %d steps in %s: %.150s", short.Seed, strings.Count(short.Script, "\n"), file, short.Failure)
 				break
 			}
 			fmt.Printf("seed %d also fails without %s: %.150s\n", short.Seed, bug, short.Failure)

@@ -13,15 +13,15 @@ func RestoreVerdict(backedUp *Keyspace, from *Table, k *Keyspace, into *Table, m
 			return Either
 		}
 	}
-	if k != nil && !typeFits(backedUp, k) {
+	if k != nil && !TypeFits(backedUp, k) {
 		return Either
 	}
 	return Accept
 }
 
-// typeFits reports whether the cluster's type provably takes the values of the backup's. Added fields do no harm. A
+// TypeFits reports whether the cluster's type provably takes the values of the backup's. Added fields do no harm. A
 // renamed field can be told from a new type of the same name only by a column that has had the type all along.
-func typeFits(backedUp, k *Keyspace) bool {
+func TypeFits(backedUp, k *Keyspace) bool {
 	was, is := backedUp.Type.Fields, k.Type.Fields
 	if len(is) == 0 || len(is) >= len(was) && slices.Equal(is[:len(was)], was) {
 		return true
