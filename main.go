@@ -35,6 +35,7 @@ import (
 	"github.com/nodedb/nodedb/node/care"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/demo"
+	"github.com/nodedb/nodedb/node/doctor"
 	"github.com/nodedb/nodedb/node/ops"
 	"github.com/nodedb/nodedb/node/remote"
 	"github.com/nodedb/nodedb/query/account"
@@ -561,8 +562,13 @@ func changeRing(c *cli.Context, method, host, member, rest string) error {
 	}
 	ctx, cancel := interruptible()
 	defer cancel()
+	stalls := node.StallReporter{Out: os.Stderr, Terminal: terminal(os.Stderr)}
 	if err := node.FollowMove(ctx, &s, member, os.Stderr, terminal(os.Stderr), func(host string, s *node.Status) error {
-		return callNode(c, http.MethodGet, host, "/v1/ring", s)
+		if err := callNode(c, http.MethodGet, host, "/v1/ring", s); err != nil {
+			return err
+		}
+		stalls.Observe(s, func(d *doctor.Diagnosis) error { return callNode(c, http.MethodGet, host, "/v1/doctor", d) })
+		return nil
 	}); err != nil {
 		return err
 	}

@@ -14,28 +14,47 @@ const (
 	followPatience = 30 * time.Second
 )
 
+// eraseLine clears the progress line of a terminal.
+const eraseLine = "\r\x1b[K"
+
 // FollowMove looks at the ring, as ask gives it, until a member named by its address or host id is no member any more, or is not on its way out. s is the newest status. On a terminal
-// one line shows how far it is; else there is a line when something changed.
+// one line shows how far it is; else there is a line when something changed. It says what removals lose, and fails if the member stays after all.
 func FollowMove(ctx context.Context, s *Status, member string, w io.Writer, terminal bool, ask func(host string, s *Status) error) error {
-	said, heard, was := "", time.Now(), false
+	at := slices.IndexFunc(s.Nodes, func(n RingNode) bool {
+		return (n.Address == member || n.HostID == member) && (n.State == "leaving" || n.State == "removing")
+	})
+	if at < 0 {
+		return nil
+	}
+	id, said, heard := s.Nodes[at].HostID, "", time.Now() // by host id: a replacement may take the address
+	var told []LostKeyspace
 	for {
-		leaving, ranges, copied := false, 0, 0
+		if len(s.Losses) > 0 && !slices.Equal(s.Losses, told) {
+			if told = s.Losses; terminal {
+				_, _ = fmt.Fprint(w, eraseLine)
+			}
+			printLosses(w, told)
+		}
+		state, ranges, copied := "", 0, 0
 		for _, n := range s.Nodes {
-			if n.Address == member || n.HostID == member {
-				leaving = n.State == "leaving" || n.State == "removing" || was && n.State == "down"
+			if n.HostID == id {
+				state = n.State
 			}
 			ranges, copied = ranges+n.Ranges, copied+n.Copied
 		}
-		if was = leaving; !leaving {
+		if state == "" || state == "up" {
 			if terminal && said != "" {
 				_, _ = fmt.Fprintln(w)
+			}
+			if state == "up" {
+				return fmt.Errorf("the decommission was cancelled: %s is still a member, so keep its data directory", member)
 			}
 			return nil
 		}
 		if line := fmt.Sprintf("%s hands over its ranges: %s %d of %d", member, bar(copied, ranges), copied, ranges); ranges > 0 && line != said {
 			said = line
 			if terminal {
-				line = "\r\x1b[K" + line
+				line = eraseLine + line
 			} else {
 				line += "\n"
 			}
@@ -63,7 +82,9 @@ func askAny(s *Status, member string, ask func(host string, s *Status) error) (e
 		}
 		var now Status
 		if err = ask(n.Address, &now); err == nil {
-			*s = now
+			if now.Epoch >= s.Epoch { // a node that is behind may not know of the change yet
+				*s = now
+			}
 			return nil
 		}
 	}

@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/metalog"
-	"github.com/nodedb/nodedb/query/httpapi"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/metrics"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 const (
@@ -39,6 +39,7 @@ var ErrLeft = errors.New("this node has left the cluster; its data directory can
 // at any time, each by an entry of its own. Between the two each node takes what the new ring gives it (take.go), and says so in its status; whoever sees that all have
 // proposes the second entry. Nothing of this is kept but in the log and in the data, so a node that was stopped at any point goes on when it is back.
 type moves struct {
+	warned uint64        // the ring whose losses were logged
 	taken  uint64        // the ring of which this node has all that it takes
 	clean  atomic.Uint64 // the ring of which it holds nothing but what it owns
 	first  uint64        // the ring that was seen last, and since when
@@ -194,10 +195,7 @@ func (n *Node) join(ctx context.Context, st *metalog.State, m *metalog.Member) e
 	if err := n.fitsDisks(st, steps...); err != nil {
 		return err
 	}
-	next, _, err := n.log.Propose(ctx, &metalog.Entry{Kind: metalog.EntryMove, Steps: steps})
-	if err == nil && len(steps) > 1 {
-		n.warnOfLoss(next)
-	}
+	_, _, err = n.log.Propose(ctx, &metalog.Entry{Kind: metalog.EntryMove, Steps: steps})
 	return err
 }
 
@@ -339,7 +337,7 @@ func (n *Node) Decommission(ctx context.Context, id vnodes.HostID, back bool) er
 			return err
 		}
 	}
-	_, _, err := n.log.Propose(ctx, &metalog.Entry{Kind: metalog.EntryMove, Steps: []metalog.Step{step}})
+	_, err := n.proposeStep(ctx, step)
 	return err
 }
 
@@ -359,7 +357,7 @@ func roomWithout(st *metalog.State, leaving *metalog.Member) error {
 		if len(ks.Replication.Datacenters) > 0 {
 			copies, nodes = ks.Replication.Datacenters[leaving.DC], inDC
 		}
-		if copies == nodes+1 && len(ks.Tables) > 0 && name != httpapi.AnswersKeyspace { // that one follows the cluster's size
+		if copies == nodes+1 && len(ks.Tables) > 0 && !schema.IsInternalKeyspace(name) { // those follow the cluster's size
 			full = append(full, fmt.Sprintf("%s (%d)", name, copies))
 		}
 	}
@@ -374,35 +372,42 @@ func roomWithout(st *metalog.State, leaving *metalog.Member) error {
 // Remove gives a member up for good. One that has not joined yet makes place in the line; the ranges of one that has go to others, who copy them from its other replicas. Its
 // host id is never admitted again.
 func (n *Node) Remove(ctx context.Context, id vnodes.HostID) error {
+	_, err := n.remove(ctx, id)
+	return err
+}
+
+// remove is Remove, and returns what is lost with all members that are being removed.
+func (n *Node) remove(ctx context.Context, id vnodes.HostID) ([]LostKeyspace, error) {
 	if err := n.log.CatchUp(ctx); err != nil {
-		return err
+		return nil, err
 	}
 	st := n.log.State()
 	m, ok := st.Member(id)
 	switch {
 	case !ok || m.State == vnodes.StateWaiting || m.State == vnodes.StateJoining:
 		_, _, err := n.log.Propose(ctx, &metalog.Entry{Kind: metalog.EntryRemoveMember, Host: id})
-		return err
+		return nil, err
 	case m.State == vnodes.StateJoiningRead: // of an older log: back first
 		step := metalog.Step{Host: id, From: m.State, To: vnodes.StateWaiting}
 		if _, _, err := n.log.Propose(ctx, &metalog.Entry{Kind: metalog.EntryMove, Steps: []metalog.Step{step}}); err != nil {
-			return err
+			return nil, err
 		}
-		return n.Remove(ctx, id)
+		return n.remove(ctx, id)
 	case m.State == vnodes.StateRemoving:
-		return nil
+		return lossesOf(st), nil
 	case n.cluster.Alive(id):
-		return fmt.Errorf("%w: %s is up: it has to leave first, so that its data moves; see nodedb decommission", metalog.ErrInvalid, m.Address)
+		return nil, fmt.Errorf("%w: %s is up: it has to leave first, so that its data moves; see nodedb decommission", metalog.ErrInvalid, m.Address)
 	}
 	step := metalog.Step{Host: id, From: m.State, To: vnodes.StateRemoving}
 	if err := n.fitsDisks(st, step); err != nil {
-		return err
+		return nil, err
 	}
-	next, _, err := n.log.Propose(ctx, &metalog.Entry{Kind: metalog.EntryMove, Steps: []metalog.Step{step}})
-	if err == nil {
-		n.warnOfLoss(next)
+	next, err := n.proposeStep(ctx, step)
+	if err != nil {
+		return nil, err
 	}
-	return err
+	n.warnOfLoss(next)
+	return lossesOf(next), nil
 }
 
 // replacing gives the step of the member whose place this one takes, if it was started to do so.

@@ -86,7 +86,7 @@ func (n *Node) resettle(ctx context.Context, st *metalog.State, m *metalog.Membe
 	if err := n.fitsDisks(st, step); err != nil {
 		return err
 	}
-	_, _, err := n.log.Propose(ctx, &metalog.Entry{Kind: metalog.EntryMove, Steps: []metalog.Step{step}})
+	_, err := n.proposeStep(ctx, step)
 	if err == nil {
 		n.moves.resettling = true
 		n.logger.Info("this node gets another place on the ring", "rack", place.Rack, "tokens", place.Weight, "was_rack", m.Rack, "was_tokens", m.Weight)

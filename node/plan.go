@@ -258,7 +258,7 @@ func (n *Node) Cancel(ctx context.Context) error {
 		}
 	}
 	if len(steps) == 0 {
-		return fmt.Errorf("%w: no node joins or leaves", metalog.ErrInvalid)
+		return fmt.Errorf("%w: no node joins or leaves. To cancel a change of replication, alter the keyspace back", metalog.ErrInvalid)
 	}
 	_, _, err := n.log.Propose(ctx, &metalog.Entry{Kind: metalog.EntryMove, Steps: steps})
 	return err

@@ -26,11 +26,7 @@ type Recovery struct {
 }
 
 // LostKeyspace is what of a keyspace goes with the nodes that are given up.
-type LostKeyspace struct {
-	Name    string  `json:"name"`
-	Gone    float64 `json:"gone" doc:"share of the ring of which no copy is left, 0 to 1"`
-	Reduced float64 `json:"reduced" doc:"share of which some copies are left: what was acknowledged by lost nodes alone is gone"`
-}
+type LostKeyspace = httpapi.LostKeyspace
 
 // recovery answers /v1/recovery: GET plans, POST carries out.
 func (n *Node) recovery(w http.ResponseWriter, r *http.Request) {
@@ -68,20 +64,6 @@ func recoveryOf(plan *metalog.Recovery) *Recovery {
 	}
 	out.Keyspaces = append(out.Keyspaces, lostKeyspaces(plan.Next, lost)...)
 	return out
-}
-
-// warnOfLoss logs what is lost with the members that are being removed.
-func (n *Node) warnOfLoss(st *metalog.State) {
-	lost := map[vnodes.HostID]bool{}
-	for i := range st.Members {
-		lost[st.Members[i].ID] = st.Members[i].State == vnodes.StateRemoving
-	}
-	for _, k := range lostKeyspaces(st, lost) {
-		if k.Gone > 0 && len(st.Catalog.Keyspaces[k.Name].Tables) > 0 {
-			n.logger.Warn("the removed nodes held the only replicas of a part of a keyspace; restore it from a backup",
-				"keyspace", k.Name, "lost", fmt.Sprintf("%.1f%%", 100*k.Gone))
-		}
-	}
 }
 
 // lostKeyspaces returns the keyspaces of which some members are old replicas.

@@ -55,6 +55,7 @@ func (n *Node) Status() Status {
 		})
 	}
 	all.Wait()
+	s.Losses = lossesOf(st)
 	for i := range s.Nodes {
 		s.Nodes[i].PendingHints, s.Nodes[i].LostHints = pending[s.Nodes[i].HostID], lost[s.Nodes[i].HostID]
 	}
@@ -93,6 +94,7 @@ func PrintStatus(w io.Writer, s *Status) {
 			_, _ = fmt.Fprintf(w, "%s takes over ranges: %s %d of %d\n", n.Address, bar(n.Copied, n.Ranges), n.Copied, n.Ranges)
 		}
 	}
+	printLosses(w, s.Losses)
 	var open []string
 	for _, n := range s.Nodes {
 		if n.Open {

@@ -120,6 +120,7 @@ func (n *Node) take(ctx context.Context, st *metalog.State) error {
 	if err != nil {
 		return err
 	}
+	n.warnOfSkipped(st, applied)
 	todo := slices.DeleteFunc(slices.Clone(jobs), func(j takeJob) bool { return n.moves.copied.has(&j) })
 	n.progress.Store(&moveProgress{ring: st.RingEpoch, ranges: len(jobs), done: len(jobs) - len(todo)})
 	if err := n.stream(ctx, st.RingEpoch, todo); err != nil {

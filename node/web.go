@@ -131,7 +131,7 @@ const removeTimeout = 20 * time.Second
 
 // removeMember answers DELETE /v1/ring/HOST_ID.
 func (n *Node) removeMember(w http.ResponseWriter, r *http.Request) {
-	n.changeMember(w, r, n.Remove)
+	n.changeMember(w, r, n.remove)
 }
 
 // decommission answers POST /v1/ring/HOST_ID/decommission[?cancel=true].
@@ -141,16 +141,19 @@ func (n *Node) decommission(w http.ResponseWriter, r *http.Request) {
 		httpapi.Refuse(w, wire.Errorf(wire.CodeInvalid, "cancel: want true or false, got %q", r.URL.Query().Get("cancel")))
 		return
 	}
-	n.changeMember(w, r, func(ctx context.Context, id vnodes.HostID) error { return n.Decommission(ctx, id, cancel) })
+	n.changeMember(w, r, func(ctx context.Context, id vnodes.HostID) ([]LostKeyspace, error) {
+		return nil, n.Decommission(ctx, id, cancel)
+	})
 }
 
 // changeMember does something with the member that a path names by its host id or address, and answers with the ring.
-func (n *Node) changeMember(w http.ResponseWriter, r *http.Request, change func(context.Context, vnodes.HostID) error) {
+func (n *Node) changeMember(w http.ResponseWriter, r *http.Request, change func(context.Context, vnodes.HostID) ([]LostKeyspace, error)) {
+	var losses []LostKeyspace
 	id, err := n.memberNamed(r.PathValue("host_id"))
 	if err == nil {
 		ctx, cancel := context.WithTimeout(r.Context(), removeTimeout)
 		defer cancel()
-		err = change(ctx, id)
+		losses, err = change(ctx, id)
 	}
 	switch {
 	case errors.Is(err, metalog.ErrInvalid), errors.Is(err, vnodes.ErrHostID):
@@ -158,7 +161,11 @@ func (n *Node) changeMember(w http.ResponseWriter, r *http.Request, change func(
 	case err != nil:
 		httpapi.Refuse(w, err)
 	default:
-		httpapi.Reply(w, n.Status())
+		s := n.Status()
+		if losses != nil { // the move may have ended already
+			s.Losses = losses
+		}
+		httpapi.Reply(w, s)
 	}
 }
 

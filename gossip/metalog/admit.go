@@ -26,12 +26,17 @@ import (
 // streamingVersion is the first protocol version in which staying replicas stream from other datacenters.
 const streamingVersion = 10
 
-// strandedError is an ErrInvalid for operators' commands, and a schema.ErrInvalid for statements.
-type strandedError struct{ message string }
+// StrandedError refuses a change that would leave a keyspace without a replica. It is an ErrInvalid for operators'
+// commands, and a schema.ErrInvalid for statements.
+type StrandedError struct {
+	Keyspace string // an internal keyspace only if the change strands no other
+	message  string
+}
 
-func (e *strandedError) Error() string { return e.message }
+func (e *StrandedError) Error() string { return e.message }
 
-func (e *strandedError) Unwrap() []error {
+// Unwrap returns both kinds of error.
+func (e *StrandedError) Unwrap() []error {
 	return []error{ErrInvalid, &schema.Error{Kind: schema.ErrInvalid, Msg: e.message}}
 }
 
@@ -59,15 +64,15 @@ func keepsReplicas(st, next *State, e *Entry) error {
 		return nil
 	}
 	const wayOut = "Add a node there, change the replication with ALTER KEYSPACE, " +
-		"or cancel the change that is under way with nodedb ring cancel"
+		"or cancel the change that is under way: alter the keyspace back, or run nodedb ring cancel for a join or decommission"
 	before := stranded(st)
 	if e.Kind == EntrySettle && len(before) > 0 {
-		return &strandedError{fmt.Sprintf("The move can't end, because keyspace %s would lose its last replica: "+
+		return &StrandedError{before[0], fmt.Sprintf("The move can't end, because keyspace %s would lose its last replica: "+
 			"no node would own tokens in its datacenters. %s", before[0], wayOut)}
 	}
 	for _, name := range stranded(next) {
 		if !slices.Contains(before, name) {
-			return &strandedError{fmt.Sprintf("This change would leave keyspace %s without a replica: "+
+			return &StrandedError{name, fmt.Sprintf("This change would leave keyspace %s without a replica: "+
 				"no node would own tokens in its datacenters %v. %s", name, datacentersOf(next.Catalog.Keyspaces[name]), wayOut)}
 		}
 	}
@@ -79,8 +84,8 @@ func datacentersOf(ks *schema.Keyspace) []string {
 	return slices.DeleteFunc(names, func(dc string) bool { return ks.Replication.Datacenters[dc] == 0 })
 }
 
-// stranded returns the names of the stranded keyspaces, sorted. It needs no placement: every range of a keyspace has a
-// replica as soon as one node owns a token in a datacenter with a replication factor above zero.
+// stranded returns the names of the stranded keyspaces, sorted, the internal ones last. It needs no placement: every range
+// of a keyspace has a replica as soon as one node owns a token in a datacenter with a replication factor above zero.
 func stranded(s *State) (names []string) {
 	if !s.Moving() {
 		return nil
@@ -95,13 +100,18 @@ func stranded(s *State) (names []string) {
 			after[m.DC] = true
 		}
 	}
-	for name, ks := range s.Catalog.Keyspaces {
-		if hasReplicas(ks.Replication.Former(), before) && !hasReplicas(ks.Replication, after) && followsReplication(ks) {
+	var internal []string
+	for _, name := range slices.Sorted(maps.Keys(s.Catalog.Keyspaces)) {
+		ks := s.Catalog.Keyspaces[name]
+		switch {
+		case !hasReplicas(ks.Replication.Former(), before) || hasReplicas(ks.Replication, after) || !FollowsReplication(ks):
+		case schema.IsInternalKeyspace(name):
+			internal = append(internal, name)
+		default:
 			names = append(names, name)
 		}
 	}
-	slices.Sort(names)
-	return names
+	return append(names, internal...)
 }
 
 func hasReplicas(rep vnodes.Replication, datacenters map[string]bool) bool {
@@ -113,8 +123,8 @@ func hasReplicas(rep vnodes.Replication, datacenters map[string]bool) bool {
 	return false
 }
 
-// followsReplication reports whether the keyspace's replication places any table. Lookup tables are on every node.
-func followsReplication(ks *schema.Keyspace) bool {
+// FollowsReplication reports whether the keyspace's replication places any table. Lookup tables are on every node.
+func FollowsReplication(ks *schema.Keyspace) bool {
 	for _, t := range ks.Tables {
 		if !t.Options.Everywhere() {
 			return true

@@ -15,6 +15,15 @@ type Ring struct {
 	Cluster string     `json:"cluster" doc:"the cluster's name"`
 	Epoch   uint64     `json:"epoch" doc:"number of the newest metadata entry that this node has applied"`
 	Nodes   []RingNode `json:"nodes" nullable:"false"`
+
+	Losses []LostKeyspace `json:"losses,omitempty" doc:"what is lost with the nodes that are being removed or replaced"`
+}
+
+// LostKeyspace is what of a keyspace goes with the nodes that are given up.
+type LostKeyspace struct {
+	Name    string  `json:"name"`
+	Gone    float64 `json:"gone" doc:"share of the ring of which no copy is left, 0 to 1"`
+	Reduced float64 `json:"reduced" doc:"share of which some copies are left: what was acknowledged by lost nodes alone is gone"`
 }
 
 // RingNode is one member.

@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/query/exec"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -34,7 +35,7 @@ const (
 	keyHeader      = "Idempotency-Key"
 	replayedHeader = "Idempotent-Replayed"
 	// AnswersKeyspace is where the rows are. It is made by the first request with a key, and has as many copies as there are nodes for, up to MostCopies.
-	AnswersKeyspace = "nodedb_http"
+	AnswersKeyspace = schema.AnswersKeyspace
 	// MostCopies is how many copies of an answer a datacenter keeps.
 	MostCopies = 3
 	// maxKey bounds a key, in bytes.

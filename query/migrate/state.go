@@ -7,6 +7,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/cells"
 	"github.com/nodedb/nodedb/query/session"
+	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -18,7 +19,7 @@ import (
 //
 // A table that is dropped and made again has another id, and so begins anew.
 const (
-	stateKeyspace = "nodedb_import"
+	stateKeyspace = schema.ImportKeyspace
 	mostCopies    = 3 // of it, a datacenter
 
 	// parts is how many each table is cut into. What is read again after a kill is less: each part keeps how far it came.
