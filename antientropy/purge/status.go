@@ -82,9 +82,10 @@ func (p *Purger) tableStatus(st *metalog.State, t *schema.Table, reports []repor
 	return s
 }
 
+// dateOf shows a timestamp before the year 1 as the start of that year: JSON has no earlier dates.
 func dateOf(timestamp int64) *time.Time {
 	if timestamp == row.NoDeletion {
 		return nil
 	}
-	return new(time.UnixMicro(timestamp).UTC())
+	return new(time.UnixMicro(max(timestamp, time.Time{}.UnixMicro())).UTC())
 }
