@@ -115,8 +115,8 @@ func (p purging) OnDisk(table row.StorageID) (taken, free uint64) {
 	return taken, p.store.FreeBytes()
 }
 
-func (p purging) Sweep(ctx context.Context, table row.StorageID, what row.Purge) (storage.Census, error) {
-	return p.store.Sweep(ctx, table, what, p.clock.Time(), p.repairer.Pace)
+func (p purging) Sweep(ctx context.Context, table row.StorageID, what row.Purge, limit int64) (storage.Census, error) {
+	return p.store.Sweep(ctx, table, what, p.clock.Time(), limit, p.repairer.Pace)
 }
 
 func (p purging) Delivered(ctx context.Context, t *schema.Table, h row.Horizon) error {

@@ -173,8 +173,7 @@ func (p *Purger) watch(st *metalog.State) {
 		}
 		h := st.Horizons.Of(t.Storage)
 		if p.mu.tables[t.Storage] == nil {
-			census := storage.Census{Due: row.Never, Newest: row.NoDeletion}
-			p.mu.tables[t.Storage] = &table{census: census, changed: h.Changed, countAt: now + p.Interval.Microseconds()/2}
+			p.mu.tables[t.Storage] = &table{census: storage.EmptyCensus, changed: h.Changed, countAt: now + p.Interval.Microseconds()/2}
 		}
 		p.mu.ledger[t.Storage].setBack(now)
 		p.followReopening(t.Storage, h, now)

@@ -49,7 +49,7 @@ type Node interface {
 	// OnDisk is what a table's files take, and what is free beside them.
 	OnDisk(row.StorageID) (taken, free uint64)
 	// Sweep is storage's, throttled.
-	Sweep(ctx context.Context, table row.StorageID, p row.Purge) (storage.Census, error)
+	Sweep(ctx context.Context, table row.StorageID, p row.Purge, limit int64) (storage.Census, error)
 }
 
 // Options of New.

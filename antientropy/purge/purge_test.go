@@ -89,7 +89,7 @@ func (m *member) Delivered(context.Context, *schema.Table, row.Horizon) error {
 func (m *member) Agree(context.Context, row.StorageID, vnodes.Range) error {
 	return locked(m.cluster, func() error { m.compared++; return m.unequal })
 }
-func (m *member) Sweep(_ context.Context, _ row.StorageID, p row.Purge) (storage.Census, error) {
+func (m *member) Sweep(_ context.Context, _ row.StorageID, p row.Purge, _ int64) (storage.Census, error) {
 	return locked(m.cluster, func() storage.Census { m.swept, m.counted = p.Horizon, m.counted+1; return m.census }), nil
 }
 

@@ -105,14 +105,14 @@ func (p *Purger) ready(ctx context.Context, st *metalog.State, q question) ([]me
 // next says to which timestamp a round would take a table's horizon, or what it waits for.
 func (p *Purger) next(t *schema.Table, h row.Horizon, reports []report) (to int64, why string) {
 	to, due, step := row.Never, row.Never, p.grace(t)/marksPerGrace
-	newest, watched, marked := row.NoDeletion, false, false
+	newest, newestDue, watched, marked := row.NoDeletion, row.NoDeletion, false, false
 	for i := range reports {
 		r, ok := reports[i].byTable[t.Storage]
 		if !ok || r.Swept < h.Epoch {
 			return 0, "the sweep"
 		}
 		to, due, step = min(to, r.Limit), min(due, r.Census.Due), max(step, rest(&r.Census))
-		newest = max(newest, r.Census.Newest)
+		newest, newestDue = max(newest, r.Census.Newest), max(newestDue, r.Census.NewestDue)
 		watched, marked = watched || r.Watched, marked || r.Marked
 	}
 	switch {
@@ -125,6 +125,9 @@ func (p *Purger) next(t *schema.Table, h row.Horizon, reports []report) (to int6
 	}
 	if fault.Planted("purge/horizon-passes-what-is-due") {
 		return to, ""
+	}
+	if newest > to {
+		newest = newestDue
 	}
 	// To close more of the past would purge nothing more. An expiry that was still ahead at the last count is in due alone.
 	if to = min(to, max(newest, due)); to <= h.Agreed {

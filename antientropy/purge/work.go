@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -163,8 +164,12 @@ func (p *Purger) sweep(ctx context.Context, st *metalog.State, s *schema.Table, 
 	}
 	p.mu.Lock()
 	begun, steady, purge := p.Now(), p.now(), Of(st, s)
+	limit := row.NoDeletion
+	if a := p.mu.ledger[s.Storage]; a != nil { // else the table was dropped
+		limit = a.limit(steady, p.grace(s))
+	}
 	p.mu.Unlock()
-	census, err := p.Node.Sweep(ctx, s.Storage, purge)
+	census, err := p.Node.Sweep(ctx, s.Storage, purge, limit)
 	p.freed(float64(census.Freed))
 	if errors.Is(err, storage.ErrReopened) {
 		return nil // the next look counts it under the new horizon

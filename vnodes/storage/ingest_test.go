@@ -43,7 +43,7 @@ func TestIngestIsAMerge(t *testing.T) {
 		for _, file := range sortedFiles(giver, rapid.SampledFrom([]int{1, 200, 1 << 20}).Draw(rt, "bytes")) {
 			write(taker, 2)
 			failRapid(rt, in.Add(file))
-			must(taker.Sweep(t.Context(), testTable, row.Purge{Horizon: row.NoDeletion}, 0, unpaced))
+			must(taker.Sweep(t.Context(), testTable, row.Purge{Horizon: row.NoDeletion}, 0, row.Never, unpaced))
 		}
 		failRapid(rt, in.Commit())
 		after := openRapid(rt, must(disk.Cut{}.Clone(fs)))

@@ -18,7 +18,7 @@ func TestReopeningStopsASweep(t *testing.T) {
 			e.Hide(testTable, row.Purge{Horizon: row.NoDeletion})
 			return nil
 		}))
-		_, err := e.Sweep(t.Context(), testTable, p, 2, unpaced)
+		_, err := e.Sweep(t.Context(), testTable, p, 2, row.Never, unpaced)
 		disable()
 		if after := stored(t, e, testTable); !errors.Is(err, ErrReopened) || after != before {
 			t.Errorf("%d rows: %v, and %d of %d keys are left", rows, err, after, before)

@@ -71,7 +71,7 @@ func TestExpiredFilesAreDroppedWhole(t *testing.T) {
 			e := expiredTable(t, 60_000, 200)
 			prepare(e)
 			w, r := work(e)
-			census := must(e.Sweep(t.Context(), testTable, pastExpiry, pastExpiry.Horizon, unpaced))
+			census := must(e.Sweep(t.Context(), testTable, pastExpiry, pastExpiry.Horizon, row.Never, unpaced))
 			written[i], read[i] = work(e)
 			written[i], read[i] = written[i]-w, read[i]-r
 			if size := must(e.Size(testTable, everything)); size > 10_000 || stored(t, e, testTable) > 0 || census.Freed < 12e6 || census.Freed > 16e6 {
@@ -91,7 +91,7 @@ func BenchmarkSweepExpired(b *testing.B) {
 			e := expiredTable(b, b.N, 100)
 			prepare(e)
 			b.ResetTimer()
-			must(e.Sweep(b.Context(), testTable, pastExpiry, pastExpiry.Horizon, unpaced))
+			must(e.Sweep(b.Context(), testTable, pastExpiry, pastExpiry.Horizon, row.Never, unpaced))
 		})
 	}
 }
@@ -121,7 +121,7 @@ func TestRunSparesWhatComesMeanwhile(t *testing.T) {
 			t.Run(fmt.Sprint(name, n), func(t *testing.T) {
 				e := expiredTable(t, 2000, 1000)
 				once(t, func() error { return bring(e, fresh(n)) })
-				census := must(e.Sweep(t.Context(), testTable, pastExpiry, pastExpiry.Horizon, unpaced))
+				census := must(e.Sweep(t.Context(), testTable, pastExpiry, pastExpiry.Horizon, row.Never, unpaced))
 				if got := live(t, e); len(got) != 1 || stored(t, e, testTable) != 1 || census.Rows != 1 || census.Freed > 2.2e6 {
 					t.Errorf("%q of %d keys: %+v", got, stored(t, e, testTable), census)
 				}
@@ -135,7 +135,7 @@ func TestRunEndsAtHeaders(t *testing.T) {
 	m := headerMutation(testTable, uint32Key(100), row.Header{Deletion: 300e6})
 	m.Token = 100
 	apply(t, e, m)
-	must(e.Sweep(t.Context(), testTable, pastExpiry, pastExpiry.Horizon, unpaced))
+	must(e.Sweep(t.Context(), testTable, pastExpiry, pastExpiry.Horizon, row.Never, unpaced))
 	apply(t, e, fresh(1000), fresh(1010))
 	if got := live(t, e); len(got) != 1 {
 		t.Errorf("want the row beside the deleted partition alone: %q", got)
@@ -148,7 +148,7 @@ func TestRunEndsWithItsPartition(t *testing.T) {
 	next := insert(testTable, "next", "c", 1, "v")
 	next.Token = vnodes.MaxToken
 	apply(t, e, next)
-	must(e.Sweep(t.Context(), testTable, row.Purge{Horizon: 2}, 2, unpaced))
+	must(e.Sweep(t.Context(), testTable, row.Purge{Horizon: 2}, 2, row.Never, unpaced))
 	if got := live(t, e); len(got) != 2 || stored(t, e, testTable) != 1 {
 		t.Errorf("%q of %d keys", got, stored(t, e, testTable))
 	}
@@ -157,7 +157,7 @@ func TestRunEndsWithItsPartition(t *testing.T) {
 func TestRunBesideTheCollapseOfALargeRow(t *testing.T) {
 	e := expiredTable(t, 1000, 1000)
 	defer must(fault.Enable(collapseRead.Name(), func() error {
-		must(e.Sweep(t.Context(), testTable, pastExpiry, pastExpiry.Horizon, unpaced))
+		must(e.Sweep(t.Context(), testTable, pastExpiry, pastExpiry.Horizon, row.Never, unpaced))
 		return nil
 	}))()
 	m := fresh(500)
@@ -185,7 +185,7 @@ func TestRunsBesideWriters(t *testing.T) {
 		})
 	}
 	steps := 0
-	_, err := e.Sweep(t.Context(), testTable, pastExpiry, pastExpiry.Horizon, func(context.Context, int, time.Duration) error {
+	_, err := e.Sweep(t.Context(), testTable, pastExpiry, pastExpiry.Horizon, row.Never, func(context.Context, int, time.Duration) error {
 		if steps++; steps%8 == 0 {
 			turns <- struct{}{}
 		}

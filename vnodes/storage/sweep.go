@@ -35,8 +35,12 @@ type Census struct {
 	Waiting, DeadBytes int64 // those of them with something deleted or expired, and what that takes
 	Due                int64 // the lowest horizon at which more is worth purging; row.Never: none
 	Newest             int64 // the highest horizon that anything deleted or expired waits for; row.NoDeletion: none
+	NewestDue          int64 // the highest of those horizons that is within the sweep's limit; row.NoDeletion: none
 	Freed              int64 // bytes
 }
+
+// EmptyCensus is that of a table without rows.
+var EmptyCensus = Census{Due: row.Never, Newest: row.NoDeletion, NewestDue: row.NoDeletion}
 
 // lastCensus spares a walk that would find the same: while nothing is written, and nothing that is alive ends.
 type lastCensus struct {
@@ -44,6 +48,12 @@ type lastCensus struct {
 	version uint64
 	purge   row.Purge
 	until   int64 // a timestamp
+	limit   int64
+}
+
+// holdsFor reports whether NewestDue is the same under another limit: nothing is due under either, or everything is.
+func (c *lastCensus) holdsFor(limit int64) bool {
+	return limit == c.limit || max(limit, c.limit) < c.Due || min(limit, c.limit) >= c.Newest
 }
 
 func samePurge(a, b *row.Purge) bool {
@@ -70,6 +80,7 @@ type sweep struct {
 	t      *table
 	purge  row.Purge
 	dead   row.Purge // what would go if all were agreed
+	due    row.Purge // what would go if the horizon were at its limit
 	census Census
 	ends   int64 // when the first of what is alive does, a timestamp
 
@@ -88,9 +99,9 @@ type doomedKey struct {
 	covered int64 // by its partition's header
 }
 
-// Sweep removes from a table what p says, and what partitions' headers cover. now, a timestamp, is for the census alone. pace is told what each step has read, and
-// may wait; a table that is as the last sweep found it isn't read. REQUIRES: nothing that a purged deletion covers is on its way here.
-func (e *Engine) Sweep(ctx context.Context, id row.StorageID, p row.Purge, now int64, pace func(ctx context.Context, bytes int, took time.Duration) error) (Census, error) {
+// Sweep removes from a table what p says, and what partitions' headers cover. now and limit, the highest horizon that is allowed now, are timestamps for the census alone.
+// pace is told what each step has read, and may wait; a table that is as the last sweep found it isn't read. REQUIRES: nothing that a purged deletion covers is on its way here.
+func (e *Engine) Sweep(ctx context.Context, id row.StorageID, p row.Purge, now, limit int64, pace func(ctx context.Context, bytes int, took time.Duration) error) (Census, error) {
 	if err := e.enter(); err != nil {
 		return Census{}, err
 	}
@@ -100,11 +111,13 @@ func (e *Engine) Sweep(ctx context.Context, id row.StorageID, p row.Purge, now i
 		return Census{}, err
 	}
 	version := t.version.total()
-	if last := t.counted.Load(); last != nil && last.version == version && samePurge(&last.purge, &p) && now < last.until {
+	limit = min(limit, now)
+	if last := t.counted.Load(); last != nil && last.version == version && samePurge(&last.purge, &p) && now < last.until && last.holdsFor(limit) {
 		return last.Census, nil
 	}
 	lower, upper := tableSpan(id)
-	s := sweep{e: e, purge: p, dead: row.Purge{Horizon: now, Dropped: p.Dropped}, census: Census{Due: row.Never, Newest: row.NoDeletion}, ends: row.Never, from: lower}
+	s := sweep{e: e, purge: p, dead: row.Purge{Horizon: now, Dropped: p.Dropped}, census: EmptyCensus, ends: row.Never, from: lower}
+	s.due = row.Purge{Horizon: limit, Dropped: p.Dropped}
 	e.sweeps.Add(1)
 	defer e.sweeps.Add(-1)
 	for barren := true; s.from != nil; { // nothing stayed of the last step
@@ -128,7 +141,7 @@ func (e *Engine) Sweep(ctx context.Context, id row.StorageID, p row.Purge, now i
 		}
 	}
 	if s.census.Freed == 0 {
-		t.counted.Store(&lastCensus{s.census, version, p, s.ends})
+		t.counted.Store(&lastCensus{s.census, version, p, s.ends, limit})
 	}
 	if s.t.memory == nil && s.census.Freed >= max(worthCompacting, s.census.Bytes/restWorth) {
 		return s.census, e.db.Compact(ctx, lower, upper, false)
@@ -234,6 +247,9 @@ func (s *sweep) meet(key, value []byte) error {
 		_, ends = s.dead.Due(live)
 		s.census.Newest = max(s.census.Newest, s.dead.Newest(kept))
 	}
+	if due <= s.due.Horizon {
+		s.census.NewestDue = max(s.census.NewestDue, s.due.Newest(kept))
+	}
 	s.ends = min(s.ends, ends)
 	s.count(key, kept, live, due)
 	return nil
@@ -251,6 +267,9 @@ func (s *sweep) leavePartition() {
 	_, ends := s.dead.HeaderDue(&live)
 	if due <= s.dead.Horizon {
 		s.census.Newest = max(s.census.Newest, s.dead.HeaderNewest(&kept))
+	}
+	if due <= s.due.Horizon {
+		s.census.NewestDue = max(s.census.NewestDue, s.due.HeaderNewest(&kept))
 	}
 	s.ends = min(s.ends, ends)
 	s.count(s.headerKey, kept.Append(nil), live.Append(nil), due)

@@ -51,7 +51,7 @@ func TestSweepLeavesWhatIsShown(t *testing.T) {
 		before := readAll(t, e, spec)
 		e.Hide(id, p)
 		shown := readAll(t, e, spec)
-		census, err := e.Sweep(t.Context(), id, p, p.Horizon, unpaced)
+		census, err := e.Sweep(t.Context(), id, p, p.Horizon, row.Never, unpaced)
 		failRapid(rt, err)
 		e.Hide(id, row.Purge{Horizon: row.NoDeletion})
 		if left := readAll(t, e, spec); !slices.Equal(left, shown) || !slices.Equal(liveCells(left, p.Dropped), liveCells(before, p.Dropped)) {
@@ -69,9 +69,9 @@ func TestAnUnchangedTableIsNotCountedAgain(t *testing.T) {
 		e := openRapid(rt, disk.Crashable())
 		defer func() { failRapid(rt, e.Close()) }()
 		id := rapid.SampledFrom([]row.StorageID{testTable, memoryTable}).Draw(rt, "table")
-		p, now := row.Purge{Horizon: row.NoDeletion}, int64(testNow-3)*1e6
+		p, now, limit := row.Purge{Horizon: row.NoDeletion}, int64(testNow-3)*1e6, int64(0)
 		count := func() (c Census, read bool) {
-			c, err := e.Sweep(t.Context(), id, p, now, func(context.Context, int, time.Duration) error { read = true; return nil })
+			c, err := e.Sweep(t.Context(), id, p, now, limit, func(context.Context, int, time.Duration) error { read = true; return nil })
 			failRapid(rt, err)
 			return c, read
 		}
@@ -86,6 +86,7 @@ func TestAnUnchangedTableIsNotCountedAgain(t *testing.T) {
 				m.Storage = id
 				failRapid(rt, applyErr(e, m))
 			}
+			limit = rapid.Int64Range(0, 12).Draw(rt, "limit")
 			got, _ := count()
 			must(e.tables.Load().find(id)).counted.Store(nil)
 			want, _ := count()
@@ -113,7 +114,7 @@ func deletedPartition(t *testing.T, rows int) *Engine {
 func TestSweepThatIsCutOffUncoversNothing(t *testing.T) {
 	e, cut := deletedPartition(t, 300), errors.New("cut off")
 	for steps := 0; stored(t, e, testTable) > 0; steps++ {
-		_, err := e.Sweep(t.Context(), testTable, row.Purge{Horizon: 2}, 2, func(context.Context, int, time.Duration) error { return cut })
+		_, err := e.Sweep(t.Context(), testTable, row.Purge{Horizon: 2}, 2, row.Never, func(context.Context, int, time.Duration) error { return cut })
 		if live := liveCells(readAll(t, e, ReadSpec{Storage: testTable, Range: everything}), nil); !errors.Is(err, cut) || len(live) > 0 || steps > 10 {
 			t.Fatalf("after %d steps %d cells are back: %v", steps, len(live), err)
 		}
@@ -123,7 +124,7 @@ func TestSweepThatIsCutOffUncoversNothing(t *testing.T) {
 func TestSweepKeepsWhatIsWrittenMeanwhile(t *testing.T) {
 	e := deletedPartition(t, 3)
 	defer must(fault.Enable(sweepLooked.Name(), func() error { return applyErr(e, insert(testTable, "k", "1", 3, "new")) }))()
-	must(e.Sweep(t.Context(), testTable, row.Purge{Horizon: 2}, 2, unpaced))
+	must(e.Sweep(t.Context(), testTable, row.Purge{Horizon: 2}, 2, row.Never, unpaced))
 	if live := liveCells(readAll(t, e, ReadSpec{Storage: testTable, Range: everything}), nil); len(live) != 2 || stored(t, e, testTable) != 1 {
 		t.Errorf("%v of %d keys", live, stored(t, e, testTable))
 	}
@@ -132,7 +133,7 @@ func TestSweepKeepsWhatIsWrittenMeanwhile(t *testing.T) {
 func TestSweepBesideTheCollapseOfALargeRow(t *testing.T) {
 	e := deletedPartition(t, 1)
 	defer must(fault.Enable(collapseRead.Name(), func() error {
-		must(e.Sweep(t.Context(), testTable, row.Purge{Horizon: 2}, 2, unpaced))
+		must(e.Sweep(t.Context(), testTable, row.Purge{Horizon: 2}, 2, row.Never, unpaced))
 		return nil
 	}))()
 	check(t, e.lookAtLarge(&hotKey{step: collapseLarge, key: append(appendPrefix(nil, testTable, tokenOf([]byte("k")), []byte("k")), markerRow, '0')}))
@@ -145,7 +146,7 @@ func TestSweepFreesTheDisk(t *testing.T) {
 	e := deletedPartition(t, 3000)
 	check(t, e.db.Flush())
 	before := must(e.Size(testTable, everything))
-	census := must(e.Sweep(t.Context(), testTable, row.Purge{Horizon: 2}, 2, unpaced))
+	census := must(e.Sweep(t.Context(), testTable, row.Purge{Horizon: 2}, 2, row.Never, unpaced))
 	if after := must(e.Size(testTable, everything)); before < 3e6 || after > before/50 || census.Freed < 3e6 {
 		t.Errorf("%d bytes, then %d: %+v", before, after, census)
 	}

@@ -16,7 +16,7 @@ func TestVersionFollowsWhatReadsShow(t *testing.T) {
 		return func() error { return applyErr(e, m) }
 	}
 	hide := func(p row.Purge) func() error { return func() error { e.Hide(testTable, p); return nil } }
-	sweep := func() error { _, err := e.Sweep(t.Context(), testTable, pastExpiry, 0, unpaced); return err }
+	sweep := func() error { _, err := e.Sweep(t.Context(), testTable, pastExpiry, 0, row.Never, unpaced); return err }
 	for _, c := range []struct {
 		name    string
 		do      func() error
