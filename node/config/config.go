@@ -135,7 +135,7 @@ type Config struct {
 
 	// Purge: off on one node stops it in the whole cluster. What is purged stays so.
 	Purge string `key:"purge" default:"on" one:"on off" help:"on: deleted and expired data leaves the disk, gc_grace_seconds later and once all replicas agree"`
-	// PurgeInterval has to be more than clients' clocks lag and their writes take: a write that is older may be refused.
+	// PurgeInterval has to be more than clients' clocks lag and their writes take: a write that is older may have to reopen its table.
 	PurgeInterval Duration `key:"purge_interval" default:"1m" help:"how often tables are looked at for what to purge; also the least gc_grace_seconds"`
 	// AcceptOutdatedData is for a disaster in which an old copy of a directory is all there is.
 	AcceptOutdatedData bool `key:"accept_outdated_data" default:"false" help:"start from an old copy of the data directory; writes may be missing until a repair, and deleted rows may come back"`
