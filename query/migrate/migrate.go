@@ -213,15 +213,13 @@ func (m *migration) differ(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, cql := range []string{"SELECT host_id FROM system.local", "SELECT host_id FROM system.peers"} {
-		rows, err := m.to.Rows(ctx, cql)
-		if err != nil {
-			return err
-		}
-		for _, r := range rows {
-			if bytes.Equal(r[0], source[0][0]) {
-				return fmt.Errorf("%w: SOURCE is a node of the cluster to write to: import takes SOURCE, then HOST", ErrOptions)
-			}
+	rows, err := m.to.Members(ctx, "host_id")
+	if err != nil {
+		return err
+	}
+	for _, r := range rows {
+		if bytes.Equal(r[0], source[0][0]) {
+			return fmt.Errorf("%w: SOURCE is a node of the cluster to write to: import takes SOURCE, then HOST", ErrOptions)
 		}
 	}
 	return nil

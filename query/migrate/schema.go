@@ -176,15 +176,15 @@ func (m *migration) replication(ctx context.Context, source map[string]string) (
 	return literal(made), note, nil
 }
 
-// nodes counts the nodes of this cluster, by datacenter.
+// nodes counts the nodes of this cluster that can hold a replica, by datacenter. A node of weight 0 has no tokens.
 func (m *migration) nodes(ctx context.Context) (map[string]int, error) {
+	rows, err := m.to.Members(ctx, "data_center, tokens")
+	if err != nil {
+		return nil, err
+	}
 	count := map[string]int{}
-	for _, cql := range []string{"SELECT data_center FROM system.local", "SELECT data_center FROM system.peers"} {
-		rows, err := m.to.Rows(ctx, cql)
-		if err != nil {
-			return nil, err
-		}
-		for _, r := range rows {
+	for _, r := range rows {
+		if tokens := r[1]; len(tokens) > 0 && types.Count(tokens) > 0 {
 			count[string(r[0])]++
 		}
 	}

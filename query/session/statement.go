@@ -70,6 +70,30 @@ func (s *Session) Rows(ctx context.Context, cql string, values ...[]byte) (all [
 	}
 }
 
+// Members selects columns from system.local and system.peers, and so returns one row for each node of the cluster.
+// Both tables describe the node that answers, so both queries go to the same node.
+func (s *Session) Members(ctx context.Context, columns string) (all [][][]byte, err error) {
+	_, err = s.do(ctx, false, func(_ *node, c *wire.Client) (*wire.Result, error) {
+		all = nil
+		for _, table := range []string{"system.local", "system.peers"} {
+			res, err := c.Query(ctx, "SELECT "+columns+" FROM "+table, &wire.Params{Consistency: s.o.Consistency})
+			if err != nil {
+				return nil, err
+			}
+			rows, err := res.All()
+			if err != nil {
+				return nil, err
+			}
+			all = append(all, rows...)
+		}
+		return nil, nil
+	})
+	if err != nil {
+		return nil, fmt.Errorf("listing the cluster's nodes: %w", err)
+	}
+	return all, nil
+}
+
 // Write is a write of one or more statements.
 type Write struct {
 	Statements []Statement // several go as one batch, unlogged: they should be of one partition
