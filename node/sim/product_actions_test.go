@@ -52,6 +52,7 @@ const (
 	argReplication = " simple=0|0|0|0|1|2|3 east=1|0|1|2|3 west=0|0|1|2"
 	argGrace       = " grace=864000|0|0|0|5"
 	argRush        = " rush=no|no|no|yes" // begin while earlier topology changes are still running
+	argStatic      = " static=no|no|yes"
 	argDatacenter  = " dc=east|west"
 )
 
@@ -59,7 +60,7 @@ const (
 // missing, so neither can hide a lost copy.
 var clusterAction = productAction{
 	name: "cluster", run: (*productRun).startCluster,
-	args: "seed=0 east=1|1|2|2|3|3 west=0|0|0|1|2 hints=long|long|short|none|none repair=never|never|never|soon " +
+	args: "seed=0 east=1|1|2|2|3|3 west=0|0|0|1|2|2 hints=long|long|short|none|none repair=never|never|never|soon " +
 		"page=0|3 prepare=no|yes encrypt=no|no|no|no|yes",
 }
 
@@ -69,7 +70,7 @@ var productActions = []*productAction{
 
 	{"fill", groupAlways, 2, argTable + argNode + argTimestamp + " level=quorum|quorum|quorum|any", "", (*productRun).fill},
 	{"insert", groupWrites, 2, argWrite + argTTL + " value=number|number|null|none|negative", "", (*productRun).insert},
-	{"update", groupWrites, 1, argWrite + argTTL + " column=v|v|u|x value=number|number|null", "", (*productRun).update},
+	{"update", groupWrites, 1, argWrite + argTTL + " column=v|v|u|x|z|z value=number|number|null", "", (*productRun).update},
 	{"collection", groupWrites, 1, argWrite + argTTL + " column=s|m|l op=add|add|replace|remove element=1|2|3", "",
 		(*productRun).collection},
 	{"delete", groupWrites, 2, argWrite + " what=row|range|partition|column", "", (*productRun).delete},
@@ -77,17 +78,17 @@ var productActions = []*productAction{
 	{"increment", groupWrites, 2, argRow + " by=1|5|-2 batch=no|no|yes", "", (*productRun).increment},
 
 	{"lwt", groupRequests, 4, argRow + " if=not-exists|not-exists|equal|different|exists", "", (*productRun).lwt},
-	{"insert-select", groupRequests, 2, argTable + argNode + " into=k1.b|k1.a|k2.a key=no|yes|yes", "",
+	{"insert-select", groupRequests, 2, argTable + argNode + " into=k1.b|k1.a|k2.a key=no|yes|yes how=up|crash|isolate", "insert-select",
 		(*productRun).insertSelect},
 	{"http-write", groupRequests, 3, argRow + " route=query|batch|load", "down", (*productRun).httpWrite},
 
 	{"create-keyspace", groupSchema, 1, argKeyspace + argReplication, "create-table", (*productRun).createKeyspace},
 	{"drop-keyspace", groupSchema, 1, argKeyspace, "create-keyspace restore", (*productRun).dropKeyspace},
-	{"create-table", groupSchema, 2, argKeyspace + argGrace + " kind=plain|plain|plain|keys|counter|counter like=no|no|yes",
-		"fill", (*productRun).createTable},
+	{"create-table", groupSchema, 2, argKeyspace + argGrace + " kind=plain|plain|plain|keys|counter|counter like=no|no|yes" +
+		argStatic + " lookup=no|no|no|no|yes", "fill", (*productRun).createTable},
 	{"drop-table", groupSchema, 1, argTable, "create-table restore", (*productRun).dropTable},
 	{"truncate", groupSchema, 1, argTable, "fill fill restore", (*productRun).truncate},
-	{"column", groupSchema, 2, argTable, "update", (*productRun).toggleColumn},
+	{"column", groupSchema, 2, argTable + argStatic, "update", (*productRun).toggleColumn},
 	{"rename-column", groupSchema, 1, argTable, "", (*productRun).renameColumn},
 	{"options", groupSchema, 1, argTable + argGrace + " compression=LZ4|Zstd|Snappy", "", (*productRun).tableOptions},
 	{"index", groupSchema, 2, argTable, "fill", (*productRun).toggleIndex},
@@ -112,8 +113,8 @@ var productActions = []*productAction{
 	{"rack", groupTopology, 1, argNode + " rack=r2|r1|r3", "", (*productRun).rack},
 	{"replication", groupTopology, 4, argKeyspace + argReplication + argRush, "", (*productRun).replication},
 	{"join-without", groupTopology, 1, argNode + " without=1|2|3|4|5", "decommission replication", (*productRun).joinWithout},
-	{"miss-writes", groupTopology, 3, argTable + argNode + " how=deaf|isolate|crash level=quorum|quorum|any",
-		"replication replication decommission destroy join weight", (*productRun).missWrites},
+	{"miss-writes", groupTopology, 3, argTable + argNode + " how=deaf|isolate|crash level=quorum|any",
+		"replication replication decommission decommission destroy join weight", (*productRun).missWrites},
 
 	{"down", groupFaults, 5, argNode + " how=crash|stop|isolate|isolate-unnoticed|deaf|clock",
 		"fill delete lwt insert-select", (*productRun).down},
@@ -126,9 +127,9 @@ var productActions = []*productAction{
 	{"old-disk", groupPurge, 1, "", "", (*productRun).oldDisk},
 	{"clocks-ahead", groupPurge, 1, "", "insert fill", (*productRun).clocksAhead},
 
-	{"backup", groupBackup, 5, argNode + " keep=0|0|1|2 snapshot=no|no|yes", "truncate truncate drop-table purge alter-type destroy restore",
+	{"backup", groupBackup, 5, argNode + " keep=0|0|1|2 snapshot=no|no|yes", "truncate truncate drop-table purge alter-type destroy restore two-backups",
 		(*productRun).backup},
-	{"two-backups", groupBackup, 1, argNode, "restore", (*productRun).twoBackups},
+	{"two-backups", groupBackup, 2, argTable + argNode + " time=now level=quorum", "restore", (*productRun).twoBackups},
 	{"restore", groupBackup, 5, argTable + argNode + " how=merge|merge|new|as|as-merge as=k1.c|k2.c|k1.b age=0|0|1", "",
 		(*productRun).restore},
 	{"snapshot", groupBackup, 1, "", "backup", (*productRun).snapshot},
@@ -145,7 +146,7 @@ var productActions = []*productAction{
 }
 
 // comesAfter names actions that would only be skipped before another has run. The generator draws that one instead.
-var comesAfter = map[string]string{"restore": "backup", "old-disk": "copy-disk", "ring-apply": "join"}
+var comesAfter = map[string]string{"restore": "backup", "two-backups": "backup", "old-disk": "copy-disk", "ring-apply": "join"}
 
 func actionNamed(name string) *productAction {
 	if name == clusterAction.name {

@@ -68,7 +68,7 @@ func (r *productRun) backup(s productStep) stepOutcome {
 	return stepRan
 }
 
-// twoBackups starts a slow backup, and runs another with --keep 1 meanwhile. One of them may be refused.
+// twoBackups starts a slow backup, and meanwhile writes and runs another with --keep 1. Both have to succeed.
 func (r *productRun) twoBackups(s productStep) stepOutcome {
 	if len(r.db.Tables()) == 0 {
 		return stepSkipped
@@ -76,23 +76,22 @@ func (r *productRun) twoBackups(s productStep) stepOutcome {
 	r.deliverHints()
 	r.settle()
 	via := r.coordinator(s)
+	dbs := [2]model.Database{r.db.Clone(time.Now()), r.db}
 	var ids [2]string
 	var errs [2]error
 	var slow sync.WaitGroup
-	slow.Go(func() { ids[0], errs[0] = r.takeBackup(via, "--throttle", "16KiB") })
-	time.Sleep(time.Duration(10+hash(r.w.seed, r.next())%300) * time.Millisecond)
+	slow.Go(func() { ids[0], errs[0] = r.takeBackup(via, "--throttle", "4KiB") })
+	defer slow.Wait()                                                              // also after a failure
+	time.Sleep(time.Duration(100+hash(r.w.seed, r.next())%300) * time.Millisecond) // it has its snapshots by then
+	r.fill(s)
 	for _, i := range r.joined() {
 		r.request(i, "POST /v1/compact", nil, "") // so that the second backup shares no file with earlier ones
 	}
 	ids[1], errs[1] = r.takeBackup(via, "--keep", "1")
 	slow.Wait()
-	if errs[0] != nil {
-		r.judge(model.Accept, "both of two overlapping backups", errs[1])
-	}
 	for i, id := range ids {
-		if errs[i] == nil {
-			r.backups.kept = append(r.backups.kept, productBackup{id, r.db.Clone(time.Now())})
-		}
+		r.judge(model.Accept, "one of two overlapping backups", errs[i])
+		r.backups.kept = append(r.backups.kept, productBackup{id, dbs[i].Clone(time.Now())})
 	}
 	r.verifyBackups(true)
 	return stepRan
@@ -209,7 +208,7 @@ func (r *productRun) restoreInto(via int, b productBackup, from *model.Table, ta
 // restoreKeyspace gives the model a restored keyspace, with the type if it lacks one.
 func (r *productRun) restoreKeyspace(backedUp *model.Keyspace, name string) *model.Keyspace {
 	if r.db[name] == nil {
-		r.db[name] = model.NewKeyspace(name, r.replications()[name])
+		r.db[name] = model.NewKeyspace(name, r.replications(r.usable()[0])[name])
 	}
 	k := r.db[name]
 	if len(k.Type.Fields) == 0 {

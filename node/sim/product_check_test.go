@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strconv"
@@ -42,10 +43,39 @@ func (r *productRun) finalCheck() {
 }
 
 func (r *productRun) checkAll(via int) {
+	r.checkHorizons()
+	r.checkKeyspaces(via)
 	r.checkSchema(via)
 	for _, t := range r.db.Tables() {
+		r.checkDefinition(via, t)
 		r.checkRows(via, t)
 		r.checkDerived(via, t)
+	}
+}
+
+// checkKeyspaces compares the names and the replication of the keyspaces with the model.
+func (r *productRun) checkKeyspaces(via int) {
+	got, want := r.replications(via), map[string]model.Replication{}
+	maps.DeleteFunc(got, func(name string, _ model.Replication) bool {
+		return strings.HasPrefix(name, "system") || strings.HasPrefix(name, "nodedb_")
+	})
+	for name, k := range r.db {
+		want[name] = k.Replication
+	}
+	if !maps.EqualFunc(got, want, maps.Equal) {
+		r.failf("wrong schema", "the keyspaces through node %d are %v, want %v", via, got, want)
+	}
+}
+
+// checkDefinition compares what only DESCRIBE shows of a table with the model.
+func (r *productRun) checkDefinition(via int, t *model.Table) {
+	text := strings.ReplaceAll(r.local(via, "DESCRIBE TABLE "+t.FullName())[0], "''", "'")
+	for clause, want := range map[string]bool{
+		lookupOption: t.Everywhere, " CHECK ": t.Has[model.Check], "z int static": t.HasColumn(model.StaticColumn),
+	} {
+		if strings.Contains(text, clause) != want {
+			r.failf("wrong schema", "%s through node %d: want %q to be there: %t. It is %s", t.FullName(), via, clause, want, text)
+		}
 	}
 }
 
@@ -93,9 +123,9 @@ func numbersIn(text string) (numbers []int) {
 
 // query runs a query that has to succeed. It also returns what the model allows for the time in which it ran.
 func (r *productRun) query(via int, t *model.Table, cql string) ([]string, model.View) {
-	level := r.level(t.Keyspace)
+	level := r.level(t)
 	begun := time.Now()
-	rows := r.insist(via, t.Keyspace, check.Statement{CQL: cql, Level: level})
+	rows := r.insist(via, t, check.Statement{CQL: cql, Level: level})
 	ended := time.Now()
 	if ahead := r.nodes.started.Add(clockLead); ahead.After(ended) {
 		ended = ahead
@@ -111,16 +141,23 @@ func (r *productRun) checkRows(via int, t *model.Table) {
 	}
 	rows, view := r.query(via, t, fmt.Sprintf("SELECT %s FROM %s", strings.Join(selected, ", "), t.FullName()))
 	got := map[model.Key]model.Row{}
+	statics := map[int][]int{} // by partition, the value that each of its rows shows
 	for _, line := range rows {
 		fields := strings.Split(line, "|")
-		k := model.Key{P: numbersIn(fields[0])[0], C: numbersIn(fields[1])[0]}
+		k := model.Key{P: numbersIn(fields[0])[0], C: append(numbersIn(fields[1]), model.Static)[0]}
 		row, unique := parseCells(t.Columns, fields[2:])
+		if value, ok := row[columnZ]; ok {
+			statics[k.P] = append(statics[k.P], value)
+		} else {
+			statics[k.P] = append(statics[k.P], model.Null)
+		}
+		delete(row, columnZ)
 		if got[k] != nil || !unique {
 			r.failf("wrong data", "%s through node %d has a row or a list element twice: %s", t.FullName(), via, line)
 		}
 		got[k] = row
 	}
-	if differences := view.Differences(got); len(differences) > 0 {
+	if differences := view.Differences(got, statics); len(differences) > 0 {
 		r.failf("wrong data", "%s through node %d: %s", t.FullName(), via, strings.Join(differences, "; "))
 	}
 }
@@ -161,6 +198,9 @@ func (r *productRun) checkDerived(via int, t *model.Table) {
 		r.checkIndexLookups(via, t)
 	}
 	r.checkSizes(via, t, fmt.Sprintf("SELECT t.p, count(*) FROM %s t GROUP BY t.p", name))
+	if r.db[t.Keyspace].Aggregate {
+		r.checkAggregate(via, t)
+	}
 	if r.db[t.Keyspace].SQLViews[t.Name] {
 		r.checkSizes(via, t, fmt.Sprintf("SELECT p, size FROM %s_sizes", name))
 	}
@@ -206,19 +246,35 @@ func (r *productRun) checkSelection(via int, t *model.Table, cql string, matches
 // checkSizes runs a query for the number of rows in each partition.
 func (r *productRun) checkSizes(via int, t *model.Table, cql string) {
 	rows, view := r.query(via, t, cql)
-	got, least, most := map[int]int{}, map[int]int{}, map[int]int{}
+	got := map[int]int{}
 	for _, line := range rows {
 		got[numbersIn(line)[0]] += numbersIn(line)[1]
 	}
-	for k := range view {
-		most[k.P]++
-		if _, exact := view.Row(k); exact {
-			least[k.P]++
+	for p := range productPartitions {
+		if least, most := view.Size(p); got[p] < least || got[p] > most {
+			r.failf("wrong query", "%s through node %d counts %d rows in partition %d, want %d to %d", cql, via, got[p], p, least, most)
 		}
 	}
-	for p := range productPartitions {
-		if got[p] < least[p] || got[p] > most[p] {
-			r.failf("wrong query", "%s through node %d counts %d rows in partition %d, want %d to %d", cql, via, got[p], p, least[p], most[p])
+}
+
+// checkAggregate calls the keyspace's aggregate, and so its function. It returns its INITCOND.
+func (r *productRun) checkAggregate(via int, t *model.Table) {
+	k := r.db[t.Keyspace]
+	cql := fmt.Sprintf("SELECT %s.kept(p) FROM %s", k.Name, t.FullName())
+	rows, _ := r.query(via, t, cql)
+	if len(rows) != 1 || !strings.HasPrefix(rows[0], "{"+k.Type.Fields[0]+": 0") {
+		r.failf("wrong query", "%s through node %d returns %q, want 0 in the first field of %v", cql, via, rows, k.Type.Fields)
+	}
+}
+
+// checkHorizons fails if a table is closed up to a time that has not come yet.
+func (r *productRun) checkHorizons() {
+	st := r.metadata(r.usable()[0])
+	for _, k := range st.Catalog.Keyspaces {
+		for _, t := range k.Tables {
+			if closed := st.Horizons.Of(t.Storage).Closed; closed > time.Now().Add(clockLead).UnixMicro() {
+				r.failf("horizon", "the horizon of %s.%s is in the future, at %v", k.Name, t.Name, time.UnixMicro(closed).UTC())
+			}
 		}
 	}
 }

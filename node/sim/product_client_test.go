@@ -58,9 +58,9 @@ func rejected(err error) bool {
 	return hasCode(err, wire.CodeInvalid, wire.CodeSyntax, wire.CodeConfig, wire.CodeAlreadyExists, wire.CodeUnauthorized)
 }
 
-// insist repeats an idempotent statement until it succeeds. It heals the fault first unless the keyspace has to work
-// in spite of it.
-func (r *productRun) insist(via int, keyspace string, s check.Statement) (rows []string) {
+// insist repeats an idempotent statement until it succeeds. It heals the fault first unless the table has to work
+// in spite of it. t is nil for a system table.
+func (r *productRun) insist(via int, t *model.Table, s check.Statement) (rows []string) {
 	r.await("unavailable", retryBound, func() string {
 		var err error
 		if rows, err = r.send(via, s); err == nil {
@@ -69,7 +69,7 @@ func (r *productRun) insist(via int, keyspace string, s check.Statement) (rows [
 		if rejected(err) && !strings.Contains(err.Error(), "being built") {
 			r.failf("refused", "%s: %v", s.CQL, err)
 		}
-		if !r.tolerates(keyspace) {
+		if !r.tolerates(t) {
 			r.heal()
 		}
 		return fmt.Sprintf("%s at %v through node %d: %v", s.CQL, s.Level, via, err)
@@ -77,21 +77,28 @@ func (r *productRun) insist(via int, keyspace string, s check.Statement) (rows [
 	return rows
 }
 
-// tolerates reports whether requests to a keyspace have to succeed under the present fault.
-func (r *productRun) tolerates(keyspace string) bool {
+// tolerates reports whether requests to a table have to succeed under the present fault.
+func (r *productRun) tolerates(t *model.Table) bool {
 	if r.healthy() {
 		return true
 	}
-	k := r.db[keyspace]
-	return k != nil && r.seenDown() && !r.moves.running && r.ring.Replicas(k.Replication) > k.Replication.Quorum()
+	return t != nil && r.seenDown() && !r.moves.running && r.ring.Replicas(r.placed(t)) > r.placed(t).Quorum()
 }
 
-// level returns QUORUM, or all replicas where a keyspace has fewer than a quorum. Reads and writes at it intersect.
-func (r *productRun) level(keyspace string) consistency.Level {
+// placed returns the replication of a table.
+func (r *productRun) placed(t *model.Table) model.Replication {
+	if t.Everywhere {
+		return r.ring.Everywhere()
+	}
+	return r.db[t.Keyspace].Replication
+}
+
+// level returns QUORUM, or all replicas where a table has fewer than a quorum. Reads and writes at it intersect.
+func (r *productRun) level(t *model.Table) consistency.Level {
 	if r.moves.changesLevels {
 		r.settle()
 	}
-	replication := r.db[keyspace].Replication
+	replication := r.placed(t)
 	if r.ring.Replicas(replication) >= replication.Quorum() {
 		return consistency.Quorum
 	}
@@ -100,7 +107,7 @@ func (r *productRun) level(keyspace string) consistency.Level {
 
 // local reads a system table.
 func (r *productRun) local(via int, cql string) []string {
-	return r.insist(via, "", check.Statement{CQL: cql, Level: consistency.One})
+	return r.insist(via, nil, check.Statement{CQL: cql, Level: consistency.One})
 }
 
 // ddl runs a schema change and judges the answer.

@@ -5,6 +5,7 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"go/types"
 	"maps"
 	"path/filepath"
 	"reflect"
@@ -157,8 +158,8 @@ func statementKinds(t *testing.T) (kinds []string) {
 		}
 		for _, decl := range file.Decls {
 			if f, ok := decl.(*ast.FuncDecl); ok && f.Recv != nil && f.Name.Name == "statement" {
-				if pointer, ok := f.Recv.List[0].Type.(*ast.StarExpr); ok && ast.IsExported(pointer.X.(*ast.Ident).Name) {
-					kinds = append(kinds, pointer.X.(*ast.Ident).Name)
+				if kind := strings.TrimPrefix(types.ExprString(f.Recv.List[0].Type), "*"); ast.IsExported(kind) {
+					kinds = append(kinds, kind)
 				}
 			}
 		}

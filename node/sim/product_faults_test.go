@@ -7,6 +7,7 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/gossip/rpc/simnet"
+	"github.com/nodedb/nodedb/node/check"
 	"github.com/nodedb/nodedb/node/sim/model"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
@@ -168,7 +169,7 @@ func (r *productRun) purgeStep(s productStep) stepOutcome {
 	return outcome
 }
 
-// clocksAhead sets all clocks a year ahead for a while.
+// clocksAhead sets all clocks a year ahead for a while. Meanwhile each table gets a tombstone with a node's timestamp.
 func (r *productRun) clocksAhead(productStep) stepOutcome {
 	r.deliverHints()
 	r.settle()
@@ -178,7 +179,12 @@ func (r *productRun) clocksAhead(productStep) stepOutcome {
 		}
 		r.fault.leapt = true
 		r.leap()
+		for _, t := range slices.DeleteFunc(r.db.Tables(), func(*model.Table) bool { return skew == 0 }) {
+			r.sleep(time.Second)
+			r.insist(r.usable()[0], t, check.Statement{CQL: "DELETE FROM " + t.FullName() + " WHERE p = -2", Level: r.level(t)})
+		}
 		r.sleep(12 * time.Second)
+		r.checkHorizons()
 	}
 	return stepRan
 }
@@ -235,7 +241,7 @@ func (r *productRun) oldDisk(productStep) stepOutcome {
 // loseOnlyCopies tells the model that a node's disk is lost. That may lose data only where there is no second replica.
 func (r *productRun) loseOnlyCopies(i int) {
 	for _, t := range r.db.Tables() {
-		replication := r.db[t.Keyspace].Replication
+		replication := r.placed(t)
 		holds := r.ring[i].Tokens > 0 && replication[r.ring[i].DC]+replication[model.Anywhere] > 0
 		if holds && r.ring.Replicas(replication) == 1 {
 			t.MayLose()

@@ -12,7 +12,7 @@ import (
 	"github.com/nodedb/nodedb/node/sim/model"
 )
 
-var columnV = model.Cell{Column: "v"}
+var columnV, columnZ = model.Cell{Column: "v"}, model.Cell{Column: model.StaticColumn}
 
 // steadyView prepares for a request that reads a table and writes with the coordinator's timestamp. It returns what the
 // table holds, and will hold while the request runs; ok is false if the request has to be skipped.
@@ -21,7 +21,7 @@ func (r *productRun) steadyView(t *model.Table) (view model.View, ok bool) {
 		return nil, false
 	}
 	r.deliverHints()
-	r.level(t.Keyspace)
+	r.level(t)
 	r.awaitClocks()
 	for t.Rows.Expiring(time.Now(), time.Now().Add(time.Minute)) {
 		r.sleep(time.Second)
@@ -35,7 +35,7 @@ func (r *productRun) lwt(s productStep) stepOutcome {
 	view, ok := r.steadyView(t)
 	k, value := keyOf(s), r.next()
 	row, exact := view.Row(k)
-	if !ok || !exact || r.level(t.Keyspace) != consistency.Quorum {
+	if !ok || !exact || r.level(t) != consistency.Quorum {
 		return stepSkipped
 	}
 	old, has := row[columnV]
@@ -56,7 +56,7 @@ func (r *productRun) lwt(s productStep) stepOutcome {
 	if err != nil { // a serial read decides a transaction that was left open
 		r.needFault(cql, err)
 		read := fmt.Sprintf("SELECT v FROM %s %s", t.FullName(), whereKey(t, k))
-		rows = r.insist(via, t.Keyspace, check.Statement{CQL: read, Level: consistency.Serial})
+		rows = r.insist(via, t, check.Statement{CQL: read, Level: consistency.Serial})
 		applied = slices.Equal(rows, []string{fmt.Sprint(value)}) || condition == "EXISTS" && want && len(rows) == 0
 	}
 	if applied && !want || !applied && want && err == nil {
@@ -71,8 +71,10 @@ func (r *productRun) lwt(s productStep) stepOutcome {
 }
 
 // repeatKeyed sends a request again with its Idempotency-Key, through all nodes in turn, until the answer is final. It
-// reports whether the request was done. If not, the database has said that it can't know.
-func (r *productRun) repeatKeyed(route string, body any, key string) (done bool) {
+// reports whether the request was done. If not, the database has said that it can't know. kept says that the first
+// attempt succeeded without a fault, so that the database has to know.
+func (r *productRun) repeatKeyed(route string, body any, key string, kept bool) (done bool) {
+	kept = kept && !r.moves.running
 	r.await("unavailable", retryBound, func() string {
 		answer := r.request(r.usable()[r.next()%len(r.usable())], route, body, key)
 		if done = answer.status == http.StatusOK; done || answer.status == http.StatusConflict {
@@ -81,6 +83,9 @@ func (r *productRun) repeatKeyed(route string, body any, key string) (done bool)
 		r.heal()
 		return fmt.Sprintf("%s %v: %v", route, body, answer.err())
 	})
+	if kept && !done {
+		r.failf("refused", "%s %v succeeded, and its repeat was answered with a conflict", route, body)
+	}
 	r.adoptKeyspaces()
 	return done
 }
@@ -104,13 +109,13 @@ func (r *productRun) httpWrite(s productStep) stepOutcome {
 	if s.text("route") == "batch" {
 		route, body = "POST /v1/batch", map[string]any{"type": kind, "statements": []any{body}}
 	}
-	body["consistency"] = r.level(t.Keyspace).String()
+	body["consistency"] = r.level(t).String()
 	key, begun := fmt.Sprint("key-", value), time.Now()
 	first := r.request(r.coordinator(s), route, body, key)
 	if first.status != http.StatusOK {
 		r.needFault(cql, first.err())
 	}
-	unsure := !r.repeatKeyed(route, body, key) && first.status != http.StatusOK
+	unsure := !r.repeatKeyed(route, body, key, r.healthy() && first.status == http.StatusOK) && first.status != http.StatusOK
 	if t.Kind == model.Counter {
 		t.Counters.Add(value, model.Increment{Key: k, Delta: 1, Unsure: unsure})
 	} else {
@@ -121,7 +126,7 @@ func (r *productRun) httpWrite(s productStep) stepOutcome {
 
 // load uploads a CSV file of one row.
 func (r *productRun) load(s productStep, t *model.Table) stepOutcome {
-	if r.settle(); !r.localIsQuorum(r.db[t.Keyspace].Replication) {
+	if r.settle(); !r.localIsQuorum(r.placed(t)) {
 		return stepSkipped
 	}
 	k, value, begun := keyOf(s), r.next(), time.Now()
@@ -132,20 +137,24 @@ func (r *productRun) load(s productStep, t *model.Table) stepOutcome {
 	return stepRan
 }
 
-// insertSelect copies the values of v from one table to another, or to itself, and adds a number to each.
+// insertSelect copies the values of v from one table to another, or to itself, and adds a number to each. A node may be
+// down meanwhile, so that only some of the rows can be written.
 func (r *productRun) insertSelect(s productStep) stepOutcome {
+	if s.text("how") != "up" && r.healthy() {
+		r.down(s)
+	}
 	from, into := r.chooseTable(s, "table", plainTable), r.chooseTable(s, "into", plainTable)
 	view, ok := r.steadyView(from)
 	if !ok || !view.Exact() {
 		return stepSkipped
 	}
-	if r.level(from.Keyspace) != r.level(into.Keyspace) {
+	if r.level(from) != r.level(into) {
 		into = from
 	}
 	offset := 1000 * r.next()
 	cql := fmt.Sprintf("INSERT INTO %s (p, %s, v) SELECT p, %s, v + %d FROM %s WHERE v > 0",
 		into.FullName(), into.Clustering, from.Clustering, offset, from.FullName())
-	begun, level := time.Now(), r.level(from.Keyspace)
+	begun, level := time.Now(), r.level(from)
 	var done bool
 	if s.is("key") {
 		done = r.keyedInsertSelect(r.coordinator(s), into, map[string]any{"cql": cql, "consistency": level.String()})
@@ -170,18 +179,19 @@ func (r *productRun) keyedInsertSelect(via int, into *model.Table, body map[stri
 	if first.status != http.StatusOK {
 		r.needFault(fmt.Sprint(body), first.err())
 	}
+	healthy := r.healthy()
 	r.heal()
 	r.awaitClocks()
 	written := func() []string {
 		cql := fmt.Sprintf("SELECT p, %s, writetime(v) FROM %s", into.Clustering, into.FullName())
-		rows := r.insist(via, into.Keyspace, check.Statement{CQL: cql, Level: r.level(into.Keyspace)})
+		rows := r.insist(via, into, check.Statement{CQL: cql, Level: r.level(into)})
 		return slices.DeleteFunc(rows, func(row string) bool {
 			numbers := numbersIn(row)
 			return len(numbers) < 3 || int64(numbers[2]) < begun
 		})
 	}
 	before := written()
-	done = r.repeatKeyed(route, body, key) || first.status == http.StatusOK
+	done = r.repeatKeyed(route, body, key, healthy && first.status == http.StatusOK) || first.status == http.StatusOK
 	after := written()
 	for _, row := range before {
 		if !slices.Contains(after, row) {

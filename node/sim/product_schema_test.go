@@ -42,10 +42,10 @@ func (r *productRun) createKeyspace(s productStep) stepOutcome {
 
 var replicationEntry = regexp.MustCompile(`'(\w+)': '(\d+)'`)
 
-// replications reads the replication of all keyspaces. It is for those whose replication the product chooses.
-func (r *productRun) replications() map[string]model.Replication {
+// replications reads the replication of all keyspaces.
+func (r *productRun) replications(via int) map[string]model.Replication {
 	all := map[string]model.Replication{}
-	for _, row := range r.local(r.usable()[0], "SELECT keyspace_name, replication FROM system_schema.keyspaces") {
+	for _, row := range r.local(via, "SELECT keyspace_name, replication FROM system_schema.keyspaces") {
 		name, options, _ := strings.Cut(row, "|")
 		all[name] = model.Replication{}
 		for _, match := range replicationEntry.FindAllStringSubmatch(options, -1) {
@@ -58,7 +58,7 @@ func (r *productRun) replications() map[string]model.Replication {
 // adoptKeyspaces notes the keyspaces that imports and idempotency keys make for themselves.
 func (r *productRun) adoptKeyspaces() {
 	r.moves.internal = nil
-	for name, replication := range r.replications() {
+	for name, replication := range r.replications(r.usable()[0]) {
 		if strings.HasPrefix(name, "nodedb_") {
 			r.moves.internal = append(r.moves.internal, replication)
 		}
@@ -88,6 +88,8 @@ func newModelTable(keyspace, name, kind string, grace, storage int) (t *model.Ta
 	return t, fmt.Sprintf("CREATE TABLE %s (p int, c int, %sPRIMARY KEY (p, c)) WITH gc_grace_seconds = %d", t.FullName(), columns, grace)
 }
 
+const lookupOption = "replicated = 'everywhere'"
+
 func (r *productRun) createTable(s productStep) stepOutcome {
 	k := r.chooseKeyspace(s)
 	if r.moves.changesLevels {
@@ -101,6 +103,13 @@ func (r *productRun) createTable(s productStep) stepOutcome {
 		name, other = "b", k.Tables["a"]
 	}
 	t, cql := newModelTable(k.Name, name, s.text("kind"), s.number("grace"), r.next())
+	if s.is("static") && plainTable(t) {
+		t.Columns = append(t.Columns, model.StaticColumn)
+		cql = strings.Replace(cql, "PRIMARY KEY", "z int STATIC, PRIMARY KEY", 1)
+	}
+	if t.Everywhere = s.is("lookup"); t.Everywhere {
+		cql += " AND " + lookupOption
+	}
 	if s.is("like") && other != nil {
 		t = other.Clone(time.Now())
 		t.Name, t.Has[model.Index], t.Has[model.MaterializedView] = name, false, false
@@ -160,7 +169,12 @@ func (r *productRun) addOrDrop(t *model.Table, column, kind string) stepOutcome 
 }
 
 func (r *productRun) toggleColumn(s productStep) stepOutcome {
-	return r.onTable(s, plainTable, func(t *model.Table) stepOutcome { return r.addOrDrop(t, "x", "int") })
+	return r.onTable(s, plainTable, func(t *model.Table) stepOutcome {
+		if s.is("static") {
+			return r.addOrDrop(t, model.StaticColumn, "int STATIC")
+		}
+		return r.addOrDrop(t, "x", "int")
+	})
 }
 
 func (r *productRun) renameColumn(s productStep) stepOutcome {
@@ -208,6 +222,9 @@ func (r *productRun) toggleMaterializedView(s productStep) stepOutcome {
 	return r.onTable(s, plainTable, func(t *model.Table) stepOutcome {
 		const create = "CREATE MATERIALIZED VIEW %s_by_v AS SELECT p, %s, v FROM %[1]s " +
 			"WHERE p IS NOT NULL AND %[2]s IS NOT NULL AND v IS NOT NULL PRIMARY KEY (v, p, %[2]s)"
+		if t.Everywhere {
+			return r.ddl(model.Refuse, create, t.FullName(), t.Clustering)
+		}
 		r.toggle(t.Has, model.MaterializedView, fmt.Sprintf(create, t.FullName(), t.Clustering), "DROP MATERIALIZED VIEW "+t.FullName()+"_by_v")
 		if t.Has[model.MaterializedView] {
 			r.ddl(model.Accept, "ALTER MATERIALIZED VIEW %s_by_v WITH comment = 'by value'", t.FullName())

@@ -137,7 +137,7 @@ type scriptGenerator struct {
 	random  *rand.Rand
 	enabled []*productAction // each as often as its weight
 	pinned  map[string]string
-	last    map[string]string // the table of the last step and its keyspace: the next step tends to stay there
+	last    map[string]string // the last step's table, keyspace, and node if it changed one: the next step tends to stay there
 	script  productScript
 }
 
@@ -216,6 +216,9 @@ func (g *scriptGenerator) add(a *productAction) {
 			value = last
 		}
 		step.args[arg.name] = value
+	}
+	if g.last["node"] = ""; a.group == groupTopology || a.group == groupFaults {
+		g.last["node"] = step.args["node"]
 	}
 	if table := step.args["table"]; table != "" {
 		g.last["table"] = table

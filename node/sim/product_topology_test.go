@@ -70,6 +70,9 @@ func (r *productRun) stillLeaving() []int {
 
 // settle heals the fault and waits for all topology changes. They have to finish, and leave every range a replica.
 func (r *productRun) settle() {
+	if r.moves.running && r.seenDown() && r.next()%2 == 0 {
+		r.sleep(10 * time.Second) // changes get as far as they can without the node
+	}
 	r.heal()
 	if r.moves.changesLevels = false; !r.moves.running {
 		return
@@ -86,7 +89,7 @@ func (r *productRun) settle() {
 		r.moves.wish, r.moves.wishSeen = 0, false
 	}
 	for _, t := range r.db.Tables() {
-		if replication := r.db[t.Keyspace].Replication; r.ring.Replicas(replication) == 0 {
+		if replication := r.placed(t); r.ring.Replicas(replication) == 0 {
 			r.failf("last replica", "%s with %s has no replica left on %v", t.FullName(), replication.CQL(), r.ring)
 		}
 	}
@@ -142,7 +145,10 @@ func (r *productRun) verdictWithout(nodes ...int) model.Verdict {
 		verdict = max(verdict, min(rest.Holds(replication), model.Either))
 	}
 	for _, k := range r.db {
-		if len(k.Tables) > 0 {
+		if len(k.Tables) > 0 && rest.Owners(model.Anywhere) == 0 {
+			return model.Refuse
+		}
+		if k.PlacesTables() {
 			verdict = max(verdict, rest.Holds(k.Replication))
 		} else {
 			verdict = max(verdict, min(rest.Holds(k.Replication), model.Either))
@@ -338,7 +344,7 @@ func (r *productRun) replication(s productStep) stepOutcome {
 		return slices.ContainsFunc(r.members(), func(i int) bool { return r.ring[i].DC == dc })
 	})
 	verdict := r.ring.Holds(replication)
-	if r.moves.running || r.moves.wish != 0 || verdict == model.Refuse && len(k.Tables) == 0 {
+	if r.moves.running || r.moves.wish != 0 || verdict == model.Refuse && !k.PlacesTables() {
 		verdict = model.Either
 	}
 	outcome := r.ddl(verdict, "ALTER KEYSPACE %s WITH replication = %s", k.Name, replication.CQL())

@@ -47,10 +47,13 @@ func whereKey(t *model.Table, k model.Key) string {
 }
 
 func cellRecord(k model.Key, column string, element, value int) model.Record {
+	if column == model.StaticColumn {
+		k.C = model.Static
+	}
 	return model.Record{P: k.P, From: k.C, To: k.C, Cell: model.Cell{Column: column, Element: element}, Value: value}
 }
 
-// literal returns a value of v, x or u as CQL.
+// literal returns a value of v, x, z or u as CQL.
 func (r *productRun) literal(t *model.Table, column string, value int) string {
 	switch {
 	case value == model.Null:
@@ -76,7 +79,11 @@ func (r *productRun) insertion(t *model.Table, k model.Key, value int, columns .
 }
 
 func assignment(t *model.Table, k model.Key, set string, records ...model.Record) tableWrite {
-	return tableWrite{table: t, records: records, cql: fmt.Sprintf("UPDATE %s%s SET %s %s", t.FullName(), usingMark, set, whereKey(t, k))}
+	where := whereKey(t, k)
+	if records[0].Column == model.StaticColumn {
+		where = fmt.Sprint("WHERE p = ", k.P)
+	}
+	return tableWrite{table: t, records: records, cql: fmt.Sprintf("UPDATE %s%s SET %s %s", t.FullName(), usingMark, set, where)}
 }
 
 // deletion deletes a row, the rows from it on, its partition, or its column v.
@@ -145,11 +152,11 @@ func (r *productRun) statementOf(o writeOptions, writes []tableWrite) (s check.S
 	return s, timestamp
 }
 
-// write runs writes to one keyspace as one statement. A write that ends with an unknown outcome is repeated with the
+// write runs writes to tables of one replication as one statement. A write that ends with an unknown outcome is repeated with the
 // same timestamp until it succeeds, so the model stays exact. One that can't be repeated is recorded as unsure.
 func (r *productRun) write(via int, o writeOptions, writes ...tableWrite) stepOutcome {
-	keyspace := writes[0].table.Keyspace
-	level := r.level(keyspace)
+	t := writes[0].table
+	level := r.level(t)
 	if r.fault.leapt { // the nodes' own time is a year ahead
 		o.ttl, o.time = 0, strings.Replace(o.time, "server", "now", 1)
 	}
@@ -168,13 +175,13 @@ func (r *productRun) write(via int, o writeOptions, writes ...tableWrite) stepOu
 	case err == nil:
 	case rejected(err):
 		r.failf("refused", "%s: %v", s.CQL, err)
-	case hasCode(err, wire.CodeUnavailable) && len(writes) == 1 && !r.tolerates(keyspace):
+	case hasCode(err, wire.CodeUnavailable) && len(writes) == 1 && !r.tolerates(t):
 		return stepRefused // and later checks prove that it had no effect
 	case o.time == "server" || writes[0].once:
 		r.needFault(s.CQL, err)
 		unsure = true
 	default:
-		r.insist(via, keyspace, s)
+		r.insist(via, t, s)
 	}
 	for _, w := range writes {
 		r.apply(w, timestamp, o.ttl, begun, unsure)
@@ -197,11 +204,12 @@ func (r *productRun) fill(s productStep) stepOutcome {
 	}
 	outcome, via := stepRefused, r.coordinator(s)
 	for p := range productPartitions {
-		k, one := model.Key{P: p, C: p / 4}, stepSkipped
+		k := model.Key{P: p, C: p / 4}
+		var one stepOutcome
 		if t.Kind == model.Counter {
 			one = r.count(via, t, 100, k)
 		} else {
-			one = r.write(via, optionsOf(s), r.insertion(t, k, r.next(), "v", "u", "x"))
+			one = r.write(via, optionsOf(s), r.insertion(t, k, r.next(), "v", "u", "x", model.StaticColumn))
 		}
 		if one == stepRan {
 			outcome = stepRan
@@ -231,7 +239,7 @@ func (r *productRun) insert(s productStep) stepOutcome {
 		w = r.insertion(t, keyOf(s), 0)
 	case value == "negative" && t.Has[model.Check]:
 		statement, _ := r.statementOf(optionsOf(s), []tableWrite{w})
-		statement.Level = r.level(t.Keyspace)
+		statement.Level = r.level(t)
 		_, err := r.send(r.coordinator(s), statement)
 		return r.judge(model.Refuse, statement.CQL, err)
 	}
@@ -293,7 +301,7 @@ func (r *productRun) delete(s productStep) stepOutcome {
 	r.heal() // an increment that is still on its way could arrive after the deletion
 	r.awaitClocks()
 	cql := fmt.Sprintf("DELETE FROM %s %s", t.FullName(), whereKey(t, keyOf(s)))
-	r.insist(r.coordinator(s), t.Keyspace, check.Statement{CQL: cql, Level: r.level(t.Keyspace)})
+	r.insist(r.coordinator(s), t, check.Statement{CQL: cql, Level: r.level(t)})
 	t.Counters.Delete(keyOf(s))
 	return stepRan
 }
@@ -306,7 +314,7 @@ func (r *productRun) batch(s productStep) stepOutcome {
 	}
 	other := t
 	for _, candidate := range r.db.Tables() {
-		if candidate.Keyspace == t.Keyspace && rowTable(candidate) {
+		if candidate.Keyspace == t.Keyspace && candidate.Everywhere == t.Everywhere && rowTable(candidate) {
 			other = candidate
 		}
 	}
@@ -340,7 +348,7 @@ func (r *productRun) count(via int, t *model.Table, by int, keys ...model.Key) s
 	if len(keys) > 1 {
 		cql = "BEGIN COUNTER BATCH " + cql + "; " + incrementCQL(t, keys[1], by) + " APPLY BATCH"
 	}
-	_, err := r.send(via, check.Statement{CQL: cql, Level: r.level(t.Keyspace)})
+	_, err := r.send(via, check.Statement{CQL: cql, Level: r.level(t)})
 	if err != nil {
 		r.needFault(cql, err)
 	}

@@ -18,6 +18,11 @@ const (
 	Marker = "(row)"
 	// Whole is the element of a record that deletes all elements of a column.
 	Whole = -1
+	// Static is the clustering value of the row that holds a partition's static cell. Of all deletions of rows, only that
+	// of the partition covers it.
+	Static = math.MinInt
+	// StaticColumn is the only static column.
+	StaticColumn = "z"
 )
 
 // Key is a row's primary key: a partition key and one clustering column.

@@ -65,6 +65,9 @@ func (g Ring) Owners(dc string) (count int) {
 	return count
 }
 
+// Everywhere is the replication of a lookup table: one replica on each node that owns tokens.
+func (g Ring) Everywhere() Replication { return Replication{Anywhere: g.Owners(Anywhere)} }
+
 // Replicas is how many replicas each range really has.
 func (g Ring) Replicas(r Replication) (count int) {
 	for dc, factor := range r {

@@ -9,7 +9,7 @@ import (
 
 // Kinds of tables. All have the primary key (p, c).
 const (
-	Plain   = "plain"   // v int, s set<int>, m map<int, int>, l list<int>; u frozen<pt> and x int may be added
+	Plain   = "plain"   // v int, s set<int>, m map<int, int>, l list<int>; u frozen<pt>, x int and z int STATIC may be added
 	Keys    = "keys"    // no other column
 	Counter = "counter" // n counter
 )
@@ -17,8 +17,9 @@ const (
 // Table is a table's schema and contents.
 type Table struct {
 	Keyspace, Name, Kind string
-	Storage              int // changes when the table is created or truncated
-	TypeColumn           int // changes when column u is made, also by a restore or by LIKE
+	Storage              int  // changes when the table is created or truncated
+	TypeColumn           int  // changes when column u is made, also by a restore or by LIKE
+	Everywhere           bool // it is a lookup table
 	Clustering           string
 	Columns              []string        // those outside the key
 	Has                  map[string]bool // which of Index, MaterializedView, Mask and Check it has
@@ -101,6 +102,16 @@ func (k *Keyspace) Clone(now time.Time) *Keyspace {
 		c.Tables[name] = t.Clone(now)
 	}
 	return &c
+}
+
+// PlacesTables reports whether the keyspace's replication applies to any table. It doesn't to lookup tables.
+func (k *Keyspace) PlacesTables() bool {
+	for _, t := range k.Tables {
+		if !t.Everywhere {
+			return true
+		}
+	}
+	return false
 }
 
 // Describe lists what system_schema has to show of the keyspace, one sorted line for each object.

@@ -53,20 +53,75 @@ func (v View) Exact() bool {
 	return true
 }
 
-// Differences describes where the rows that a query returned are not allowed.
-func (v View) Differences(got map[Key]Row) []string {
+// Differences describes where the rows that a query returned are not allowed. The rows are without their static cell:
+// statics has, for each partition, the value that each row showed.
+func (v View) Differences(got map[Key]Row, statics map[int][]int) []string {
 	keys := maps.Clone(v)
 	for k := range got {
-		keys[k] = nil
+		keys[k], keys[Key{k.P, Static}] = nil, nil
 	}
 	var found []string
 	for _, k := range keys.Keys() {
 		row, returned := got[k]
+		if k.C == Static {
+			found = append(found, v.staticDifferences(k, row, returned, statics[k.P])...)
+			continue
+		}
 		for _, text := range v.rowDifferences(k, row, returned) {
 			found = append(found, fmt.Sprintf("row (%d, %d) %s", k.P, k.C, text))
 		}
 	}
 	return found
+}
+
+// staticDifferences judges a partition's static cell. It is returned as a row of its own only where there is no other.
+func (v View) staticDifferences(k Key, row Row, returned bool, shown []int) (found []string) {
+	if returned && (len(row) > 0 || len(shown) > 1 || shown[0] == Null) {
+		found = append(found, fmt.Sprintf("partition %d has a row without a clustering key, and should not", k.P))
+	}
+	allowed := v[k][Cell{Column: StaticColumn}]
+	if allowed == nil {
+		allowed = []int{Null}
+	}
+	if len(shown) == 0 {
+		shown = []int{Null}
+	}
+	for _, value := range slices.Compact(shown) {
+		if !slices.Contains(allowed, value) {
+			found = append(found, fmt.Sprintf("partition %d has %s = %s, want %s", k.P, StaticColumn, show(value), show(allowed...)))
+		}
+	}
+	return found
+}
+
+// Size returns how many rows a read of a partition may return.
+func (v View) Size(p int) (least, most int) {
+	for k := range v {
+		if k.P != p || k.C == Static {
+			continue
+		}
+		most++
+		if v.exists(k) {
+			least++
+		}
+	}
+	if v[Key{p, Static}] != nil {
+		most = max(most, 1)
+	}
+	if v.exists(Key{p, Static}) {
+		least = max(least, 1)
+	}
+	return least, most
+}
+
+// exists reports whether a row has a cell that can't be null.
+func (v View) exists(k Key) bool {
+	for _, values := range v[k] {
+		if !slices.Contains(values, Null) {
+			return true
+		}
+	}
+	return false
 }
 
 func (v View) rowDifferences(k Key, row Row, returned bool) (found []string) {
