@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"context"
 	"strings"
 	"testing"
 
@@ -39,6 +40,43 @@ func TestImportIgnoresEarlierWrites(t *testing.T) {
 	want := ask(t, to, consistency.One, all)
 	run(false)
 	wantRows(t, ask(t, to, consistency.One, all), want)
+}
+
+// TestFollowProtectsWritesAfterItsFirstPass: an import that began with IgnoreLocalWrites is left running across the
+// switch. The application's counters and lists stay, and so do its rows after a late write to the source.
+func TestFollowProtectsWritesAfterItsFirstPass(t *testing.T) {
+	t.Parallel()
+	from, to := startCluster(t, 1).Nodes[0], startCluster(t, 1).Nodes[0]
+	source, app := dial(t, from), dial(t, to)
+	exec1(t, source, importSchema[0], "CREATE TABLE shop.orders (a int, b int, v int, PRIMARY KEY (a, b))",
+		"CREATE TABLE shop.hits (a int PRIMARY KEY, n counter)", "CREATE TABLE shop.carts (a int PRIMARY KEY, l list<int>)",
+		"INSERT INTO shop.orders (a, b, v) VALUES (1, 1, 1)", "UPDATE shop.hits SET n = n + 1 WHERE a = 1",
+		"INSERT INTO shop.carts (a, l) VALUES (1, [1, 2])")
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	passed := func(s migrate.Summary) {
+		switch s.Passes {
+		case 1:
+			exec1(t, app, "INSERT INTO shop.orders (a, b, v) VALUES (1, 2, 1)", "UPDATE shop.hits SET n = n + 1 WHERE a = 1",
+				"UPDATE shop.carts SET l = l - [2] WHERE a = 1")
+			exec1(t, source, "UPDATE shop.orders SET v = 2 WHERE a = 1 AND b = 1")
+		case 3:
+			stop()
+		}
+	}
+	_, err := migrate.Run(ctx, migrate.Options{Only: []string{"shop"}, IgnoreLocalWrites: true, Follow: true, Passed: passed,
+		From: session.Options{Hosts: []string{from.Address}}, To: session.Options{Hosts: []string{to.Address}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	exec1(t, source, "INSERT INTO shop.orders (a, b, v) VALUES (1, 2, 1)", "UPDATE shop.hits SET n = n + 1 WHERE a = 1",
+		"UPDATE shop.carts SET l = l - [2] WHERE a = 1")
+	for _, table := range []string{"orders", "hits", "carts"} {
+		t.Run(table, func(t *testing.T) {
+			all := "SELECT * FROM shop." + table
+			wantRows(t, ask(t, to, consistency.One, all), ask(t, from, consistency.One, all))
+		})
+	}
 }
 
 // TestImportFolderWithKeyspacePermissions: a role needs no permission on nodedb_import to import a folder.

@@ -68,7 +68,7 @@ func (m *migration) changedLocally(ctx context.Context, p *part, both pair, c *c
 // reads the part once more.
 func (m *migration) sourceUnchanged(ctx context.Context, p *part) (bool, error) {
 	d, last := &p.digest, p.table.mark(p.digestName())
-	if d.compared || last == 0 || m.o.IgnoreLocalWrites {
+	if d.compared || last == 0 || m.ignoresLocalWrites() {
 		return d.unchanged, nil
 	}
 	if p.table.Counter && m.o.Counters && m.passes == 0 { // the operator asks for the source's values

@@ -74,6 +74,10 @@ func (m *migration) setMark(ctx context.Context, t *source, name string, value i
 	return nil
 }
 
+// ignoresLocalWrites reports whether this pass overrides local writes. Only the first does, because an import that
+// follows its source may be left running across the switch.
+func (m *migration) ignoresLocalWrites() bool { return m.o.IgnoreLocalWrites && m.passes == 0 }
+
 // plausible reports whether a timestamp may raise a watermark.
 func plausible(timestamp int64) bool { return timestamp <= time.Now().Add(maxAhead).UnixMicro() }
 
@@ -103,7 +107,7 @@ func (m *migration) noticeLocal(ctx context.Context, t *source, both pair, known
 // capAt caps the table's watermarks at a timestamp, or where they were when the pass began if that is lower. The first
 // pass has nothing to compare with, and sets no cap.
 func (m *migration) capAt(ctx context.Context, t *source, timestamp int64) error {
-	if !t.before || m.o.Verify || m.o.IgnoreLocalWrites {
+	if !t.before || m.o.Verify || m.ignoresLocalWrites() {
 		return nil
 	}
 	t.capping.lock()

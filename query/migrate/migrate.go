@@ -54,7 +54,8 @@ type Options struct {
 	Passed      func(Summary) // called after each pass
 
 	// IgnoreLocalWrites says that no application has switched to this cluster yet. What was written to it before Run
-	// is treated as imported, and so is deleted if the source doesn't have it.
+	// is treated as imported, and so is deleted if the source doesn't have it. With Follow, what is written after the
+	// first pass is protected as usual.
 	IgnoreLocalWrites bool
 }
 

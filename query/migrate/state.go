@@ -142,7 +142,7 @@ func (m *migration) partsOf(ctx context.Context, t *source) ([]*part, error) {
 		}
 		t.watermark = max(t.watermark, p.newest)
 	}
-	if m.o.IgnoreLocalWrites {
+	if m.ignoresLocalWrites() {
 		return all, m.setMark(ctx, t, markCap, noCap)
 	}
 	return all, nil
