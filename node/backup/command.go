@@ -235,9 +235,10 @@ func restore(c *cli.Context, n remote.Node) error {
 }
 
 // repeatedCommand is the beginning of another restore from the same destination into the same cluster, for a shell.
+// It leaves out the password.
 func repeatedCommand(c *cli.Context, n remote.Node) string {
 	words := []string{"nodedb", "restore", c.Args().First(), "--host", n.Host}
-	for _, flag := range []string{"http-port", "key-file", "from-cluster", "scratch"} {
+	for _, flag := range []string{"http-port", "username", "tls-ca", "tls-cert", "tls-key", "key-file", "from-cluster", "scratch"} {
 		if c.IsSet(flag) {
 			words = append(words, "--"+flag, fmt.Sprint(c.Value(flag)))
 		}
