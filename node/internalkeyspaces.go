@@ -20,7 +20,8 @@ func (n *Node) proposeStep(ctx context.Context, step metalog.Step) (*metalog.Sta
 	for {
 		next, _, err := n.log.Propose(ctx, &metalog.Entry{Kind: metalog.EntryMove, Steps: []metalog.Step{step}})
 		if err == nil {
-			n.shrinkImportKeyspace(ctx)
+			n.shrinkInternalKeyspace(ctx, schema.AnswersKeyspace)
+			n.shrinkInternalKeyspace(ctx, schema.ImportKeyspace)
 			return next, nil
 		}
 		var stranded *metalog.StrandedError
@@ -34,13 +35,12 @@ func (n *Node) proposeStep(ctx context.Context, step metalog.Step) (*metalog.Sta
 	}
 }
 
-// shrinkImportKeyspace lowers the replication of the imports' progress to the nodes that remain, or else imports would
-// find no quorum. It looks again after each change, because other nodes may leave at the same time. The HTTP server
-// does the same for its keyspace whenever it uses it.
-func (n *Node) shrinkImportKeyspace(ctx context.Context) {
+// shrinkInternalKeyspace lowers a keyspace's replication to the nodes that remain, or else its users would find no
+// quorum. It looks again after each change, because other nodes may leave at the same time.
+func (n *Node) shrinkInternalKeyspace(ctx context.Context, name string) {
 	for {
 		st := n.log.State()
-		ks, ok := st.Catalog.Keyspace(schema.ImportKeyspace)
+		ks, ok := st.Catalog.Keyspace(name)
 		if !ok {
 			return
 		}
@@ -49,7 +49,7 @@ func (n *Node) shrinkImportKeyspace(ctx context.Context) {
 			return
 		}
 		if err := n.replicate(ctx, ks.Name, factors); err != nil {
-			n.logger.Warn("a keyspace has a replication factor above the number of nodes; lower it with ALTER KEYSPACE before the next import",
+			n.logger.Warn("a keyspace has a replication factor above the number of nodes; lower it with ALTER KEYSPACE",
 				"keyspace", ks.Name, "why", err)
 			return
 		}

@@ -406,6 +406,9 @@ func (n *Node) enter(ctx context.Context) error {
 		if tokens, ok := n.Config.Tokens(); ok && tokens == 0 && len(peers) == 0 {
 			return errors.New("a node of weight 0 owns nothing, so it can't be the first: name others by --join, or give it a weight")
 		}
+		if tokens, ok := n.Config.Tokens(); ok && tokens == 0 && n.Config.Replace != "" { // a member ignores replace
+			return fmt.Errorf("%w: replace: a node of weight 0 can't replace another: give it a weight", config.ErrConfig)
+		}
 		if err := n.log.FoundOrJoin(ctx, peers, n.Progress); err != nil {
 			return err
 		}

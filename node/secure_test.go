@@ -54,6 +54,7 @@ var who = map[string]string{
 	"queries": "superusers", "cancelQuery": "superusers", "slow": "superusers", "histograms": "superusers", "settings": "superusers", "changeSetting": "superusers",
 	"node": "logins", "nodeTables": "logins", "endpoints": "logins", "doctor": "superusers", "flush": "superusers", "compact": "superusers", "drain": "superusers",
 	"snapshots": "superusers", "takeSnapshot": "superusers", "clearSnapshot": "superusers", "snapshotFile": "superusers", "restore": "superusers",
+	"restoreCatalog": "superusers", "hiddenRows": "superusers",
 	"query": "logins", "batch": "logins", "load": "logins", "schema": "logins", "ring": "logins", "metrics": "logins", "openapi": "logins",
 	"ringPlan": "logins", "planRecovery": "logins", "repairStatus": "logins", "tables": "logins", "token": "logins",
 	"replica": "superusers", "remove": "superusers", "decommission": "superusers", "applyPlan": "superusers", "cancelPlan": "superusers", "recover": "superusers", "repair": "superusers", "scrub": "superusers", "hot": "superusers",

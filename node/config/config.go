@@ -374,8 +374,6 @@ func (c *Config) Validate() error {
 		return fmt.Errorf("%w: replace: want the IP address of the node that is gone, got %q", ErrConfig, c.Replace)
 	case c.Replace != "" && len(c.Join) == 0:
 		return fmt.Errorf("%w: replace needs join as well: the address of a node of the cluster that is up", ErrConfig)
-	case c.Replace != "" && c.weightless():
-		return fmt.Errorf("%w: replace: a node of weight 0 takes nobody's place", ErrConfig)
 	case c.NumTokens < 0 || c.NumTokens > maxTokens:
 		return fmt.Errorf("%w: num_tokens: want 1 to %d, or 0 to go by weight, got %d", ErrConfig, maxTokens, c.NumTokens)
 	case !c.goodWeight():

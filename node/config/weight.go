@@ -22,11 +22,6 @@ func (c *Config) Tokens() (tokens int, ok bool) {
 	return int(math.Round(w * UsualTokens)), err == nil
 }
 
-func (c *Config) weightless() bool {
-	tokens, ok := c.Tokens()
-	return ok && tokens == 0
-}
-
 // FirstTokens is how many it founds a cluster with, or asks for before it knows the others. One of weight 0 gives its token up once there is somebody to have it.
 func (c *Config) FirstTokens() int {
 	if tokens, ok := c.Tokens(); ok {

@@ -5,10 +5,12 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/nodedb/nodedb/node/proc"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 const fromCassandra = "../../query/migrate/FROM_CASSANDRA.md"
@@ -64,7 +66,8 @@ func TestFromCassandra(t *testing.T) {
 	if ran < 14 {
 		t.Errorf("%d commands were found in %s", ran, fromCassandra)
 	}
-	wantMetrics(t, c.Nodes[0], regexp.MustCompile("nodedb_[a-z_]+").FindAllString(string(page), -1))
+	names := regexp.MustCompile("nodedb_[a-z_]+").FindAllString(string(page), -1)
+	wantMetrics(t, c.Nodes[0], slices.DeleteFunc(names, schema.IsInternalKeyspace))
 }
 
 // runOfPage runs a command to its end. Nodes are left running; what follows is stopped once it has brought everything.
