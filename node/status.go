@@ -56,6 +56,7 @@ func (n *Node) Status() Status {
 	}
 	all.Wait()
 	s.Losses = lossesOf(st)
+	s.ClusterVersion = int(st.Version)
 	for i := range s.Nodes {
 		s.Nodes[i].PendingHints, s.Nodes[i].LostHints = pending[s.Nodes[i].HostID], lost[s.Nodes[i].HostID]
 	}

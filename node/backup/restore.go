@@ -31,6 +31,10 @@ const (
 	maxRemembered = 4 << 20
 )
 
+// olderCounters warns of what the count of hidden rows can't see: older releases reuse a shard's key after a TRUNCATE.
+const olderCounters = "Some nodes run an older release. If they have incremented a counter of %s.%s since a TRUNCATE or DROP, " +
+	"part of its value in the backup stays hidden. To check, restore the table with --as and compare."
+
 // restoring is a restore under way. The rows of all replicas are written with the timestamps that they have, so the cluster merges them as a read would, and writing
 // them again does no harm.
 type restoring struct {
@@ -101,6 +105,9 @@ func (r *restoring) plan(ctx context.Context) error {
 				return err
 			}
 			to.mayHide = !to.isEmpty(ctx, r.node)
+		}
+		if to.mayHide && from.IsCounter() && ring.ClusterVersion == 0 {
+			r.notes = append(r.notes, fmt.Sprintf(olderCounters, to.keyspace, to.name))
 		}
 	}
 	return nil

@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"flag"
+	"os/exec"
 	"slices"
 	"strings"
 	"testing"
@@ -34,6 +35,15 @@ func changeSchemaDuringUpgrade(t *testing.T, through *proc.Node, keyspace string
 			t.Errorf("%s: %v", statement, err)
 		}
 	}
+}
+
+// mergeCountersDuringUpgrade expects a warning: older nodes may hide part of a restored counter.
+func mergeCountersDuringUpgrade(t *testing.T, through *proc.Node) {
+	t.Helper()
+	destination := t.TempDir()
+	exec1(t, dial(t, through), "CREATE TABLE chaos.hits (k int PRIMARY KEY, n counter)", "UPDATE chaos.hits SET n = n + 1 WHERE k = 1")
+	operate(t, 0, "3 nodes", "backup", destination, "chaos.hits", hostFlag(through))
+	operate(t, 0, "Some nodes run an older release", "restore", destination, "--merge", hostFlag(through))
 }
 
 // While clients write at QUORUM, three nodes of an earlier release get this one, one after the other, and the schema
@@ -73,6 +83,7 @@ func TestRollingUpgrade(t *testing.T) {
 		}
 		loads = append(loads, w)
 	}
+	hasBackups := exec.CommandContext(ctx, *upgradeFrom, "help", "backup").Run() == nil // the first release has none
 	c.Binary = binary
 	for i, n := range c.Nodes {
 		during(c.Nodes[(i+1)%3], func() {
@@ -80,6 +91,9 @@ func TestRollingUpgrade(t *testing.T) {
 			must(n.Start(ctx))
 			changeSchemaDuringUpgrade(t, n, "step"+itoa(i), i == len(c.Nodes)-1)
 		})
+		if i == 0 && hasBackups {
+			mergeCountersDuringUpgrade(t, n)
+		}
 	}
 	during(c.Nodes[0], func() { must(c.Plan().Start(ctx)) })
 	during(c.Nodes[0], func() { operate(t, 0, "4 nodes", "backup", place, hostFlag(c.Nodes[0])) })

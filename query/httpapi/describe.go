@@ -16,6 +16,8 @@ type Ring struct {
 	Epoch   uint64     `json:"epoch" doc:"number of the newest metadata entry that this node has applied"`
 	Nodes   []RingNode `json:"nodes" nullable:"false"`
 
+	ClusterVersion int `json:"cluster_version,omitempty" doc:"the protocol version that all members understand; missing while any runs a release before version 10"`
+
 	Losses []LostKeyspace `json:"losses,omitempty" doc:"what is lost with the nodes that are being removed or replaced"`
 }
 
