@@ -45,6 +45,9 @@ func (l *Log) admit(ctx context.Context, st, next *State, e *Entry) error {
 	if err := keepsReplicas(st, next, e); err != nil {
 		return err
 	}
+	if st.hasNewRing() && !next.hasNewRing() { // the replacement of the only node with tokens is given up
+		return invalid("no node would own tokens any more: start another new node first")
+	}
 	if st.Version >= streamingVersion || fault.Planted("metalog/older-members-stream-wrongly") {
 		return nil
 	}

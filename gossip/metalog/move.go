@@ -131,10 +131,22 @@ func (s *State) checkNew() error {
 			}
 		}
 	}
-	if !slices.ContainsFunc(s.Members, func(m Member) bool { return m.State == vnodes.StateNormal && len(m.Then().Tokens) > 0 }) {
+	if !slices.ContainsFunc(s.Members, func(m Member) bool { return m.State == vnodes.StateNormal && len(m.Then().Tokens) > 0 }) && !s.replacesAllReplicas() {
 		return invalid("no normal member would be left: there is nobody to take the ranges")
 	}
 	return nil
+}
+
+// replacesAllReplicas reports whether every member that owned tokens is permanently lost, and a joining member takes
+// over. Releases before version 10 refuse that, so it depends on the cluster version.
+func (s *State) replacesAllReplicas() bool {
+	survives := func(m Member) bool { return m.OnOldRing() && m.State != vnodes.StateRemoving }
+	return s.Version >= 10 && !slices.ContainsFunc(s.Members, survives) && s.hasNewRing()
+}
+
+// hasNewRing reports whether any member owns tokens once all moves have ended.
+func (s *State) hasNewRing() bool {
+	return slices.ContainsFunc(s.Members, func(m Member) bool { return m.OnNewRing() })
 }
 
 // Moving reports whether any ranges change owners.

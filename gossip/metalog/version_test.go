@@ -133,6 +133,35 @@ func TestMemberThatNeverAnsweredCanBeRemoved(t *testing.T) {
 	})
 }
 
+// Apply accepts the replacement of the only node with tokens from cluster version 10 on, and older logs keep their meaning.
+func TestReplacingTheOnlyReplicaDependsOnTheClusterVersion(t *testing.T) {
+	replace := &Entry{Kind: EntryMove, ID: [16]byte{1}, Steps: []Step{
+		{Host: host(1), From: vnodes.StateNormal, To: vnodes.StateRemoving},
+		{Host: host(3), From: vnodes.StateWaiting, To: vnodes.StateJoining, Tokens: []vnodes.Token{5}},
+	}}
+	st := &State{Catalog: schema.Empty(), Voters: []vnodes.HostID{host(2)}, Members: []Member{
+		{Node: vnodes.Node{ID: host(1), State: vnodes.StateNormal, Weight: 1, Tokens: []vnodes.Token{5}}},
+		{Node: vnodes.Node{ID: host(2), State: vnodes.StateNormal}},
+		{Node: vnodes.Node{ID: host(3), State: vnodes.StateWaiting, Weight: 1}},
+	}}
+	if _, _, err := Apply(st, replace); !errors.Is(err, ErrInvalid) {
+		t.Errorf("without a cluster version: %v", err)
+	}
+	st.Version = 10
+	moving, _, err := Apply(st, replace)
+	if err != nil {
+		t.Fatal(err)
+	}
+	giveUp := &Entry{Kind: EntryRemoveMember, ID: [16]byte{2}, Host: host(3)}
+	empty, _, err := Apply(moving, giveUp)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := new(Log).admit(t.Context(), moving, empty, giveUp); !errors.Is(err, ErrInvalid) {
+		t.Errorf("removing the replacement, which leaves no tokens: %v", err)
+	}
+}
+
 func TestOlderNodeCannotJoinAnUpgradedCluster(t *testing.T) {
 	simulate(t, 2, 1, simnet.Faults{}, func(w *world) {
 		w.bootstrapWith(EntryVersion)
