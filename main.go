@@ -38,11 +38,11 @@ import (
 	"github.com/nodedb/nodedb/node/doctor"
 	"github.com/nodedb/nodedb/node/ops"
 	"github.com/nodedb/nodedb/node/remote"
-	"github.com/nodedb/nodedb/query/account"
-	"github.com/nodedb/nodedb/query/load"
-	"github.com/nodedb/nodedb/query/migrate"
-	"github.com/nodedb/nodedb/query/shell"
-	"github.com/nodedb/nodedb/query/unload"
+	"github.com/nodedb/nodedb/query/client/credentials"
+	"github.com/nodedb/nodedb/query/client/load"
+	"github.com/nodedb/nodedb/query/client/migrate"
+	"github.com/nodedb/nodedb/query/client/shell"
+	"github.com/nodedb/nodedb/query/client/unload"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
@@ -102,13 +102,13 @@ func newApp() *cli.App {
 			}
 			return cli.ShowAppHelp(c)
 		},
-		Commands: append([]*cli.Command{startCommand(), demoCommand(), certs.Command()}, account.Commands(func(who account.Me) { me = who }, append([]*cli.Command{statusCommand(), removeCommand(), decommissionCommand(), recoverCommand(), ringCommand(), repairCommand(),
+		Commands: append([]*cli.Command{startCommand(), demoCommand(), certs.Command()}, credentials.Commands(func(who credentials.Me) { me = who }, append([]*cli.Command{statusCommand(), removeCommand(), decommissionCommand(), recoverCommand(), ringCommand(), repairCommand(),
 			shellCommand(), load.Command(interruptible), unload.Command(interruptible), migrate.Command(interruptible), bench.Command(flightFiles())}, care.Commands(openNode)...)...)...),
 	}
 }
 
 // me is who the command's person is to the nodes.
-var me account.Me
+var me credentials.Me
 
 func usage(format string, args ...any) error {
 	return cli.Exit(fmt.Sprintf(format, args...), exitUsage)

@@ -440,7 +440,7 @@ func TestSuspicionsDontPutOff(t *testing.T) {
 }
 
 // TestANewTaskKeepsTheLatestSuspicion: a range comes into being while two of its owners are suspected. A session that begins between the two leaves the later
-// one (node/sim/BUGS.md, 8).
+// one (node/harness/sim/BUGS.md, 8).
 func TestANewTaskKeepsTheLatestSuspicion(t *testing.T) {
 	const apart = 10 * time.Second
 	p := newPlanner(t, 3)

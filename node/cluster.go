@@ -19,9 +19,9 @@ import (
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/node/config"
-	"github.com/nodedb/nodedb/query/exchange"
-	"github.com/nodedb/nodedb/query/native"
-	"github.com/nodedb/nodedb/query/virtual"
+	"github.com/nodedb/nodedb/query/cql/systables"
+	"github.com/nodedb/nodedb/query/server/native"
+	"github.com/nodedb/nodedb/query/sql/distributed"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -51,10 +51,10 @@ type cluster struct {
 	admission   coordinator.Admission
 	traces      *trace.Recorder
 	settings    atomic.Pointer[config.Config]
-	fits        func(*schema.Change) error      // a keyspace's new replication, on the disks
-	door        atomic.Pointer[native.Server]   // nil until it is open
-	sql         atomic.Pointer[exchange.Runner] // nil until then, and without SQL
-	waits       sync.WaitGroup                  // goroutines of Await
+	fits        func(*schema.Change) error         // a keyspace's new replication, on the disks
+	door        atomic.Pointer[native.Server]      // nil until it is open
+	sql         atomic.Pointer[distributed.Runner] // nil until then, and without SQL
+	waits       sync.WaitGroup                     // goroutines of Await
 }
 
 // View is the newest view applied here.
@@ -230,7 +230,7 @@ func (c *cluster) Timestamp() int64 { return c.clock.Now() }
 func (c *cluster) Seconds() int64 { return c.clock.Seconds() }
 
 // Clients are those of this node's CQL door.
-func (c *cluster) Clients() []virtual.Client {
+func (c *cluster) Clients() []systables.Client {
 	if door := c.door.Load(); door != nil {
 		return door.Clients()
 	}
@@ -252,11 +252,11 @@ func (c *cluster) Estimate(table row.StorageID, r vnodes.Range) (partitions, mea
 func (c *cluster) Settings() map[string]string { return c.settings.Load().Values() }
 
 // Topology describes the cluster for the system tables.
-func (c *cluster) Topology() virtual.Topology {
+func (c *cluster) Topology() systables.Topology {
 	v := c.View()
-	t := virtual.Topology{ClusterName: c.name, ReleaseVersion: c.release, Self: c.self, Ring: v.Ring, NativePort: c.nativePort, StoragePort: c.storagePort}
+	t := systables.Topology{ClusterName: c.name, ReleaseVersion: c.release, Self: c.self, Ring: v.Ring, NativePort: c.nativePort, StoragePort: c.storagePort}
 	for _, n := range v.Ring.Nodes() {
-		t.Nodes = append(t.Nodes, virtual.NodeInfo{Node: n, Up: c.Alive(n.ID)})
+		t.Nodes = append(t.Nodes, systables.NodeInfo{Node: n, Up: c.Alive(n.ID)})
 	}
 	return t
 }

@@ -13,11 +13,11 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/query"
-	"github.com/nodedb/nodedb/query/exec"
-	"github.com/nodedb/nodedb/query/httpapi"
-	"github.com/nodedb/nodedb/query/login"
-	"github.com/nodedb/nodedb/query/native"
-	"github.com/nodedb/nodedb/query/pgwire"
+	"github.com/nodedb/nodedb/query/auth"
+	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/server/httpapi"
+	"github.com/nodedb/nodedb/query/server/native"
+	"github.com/nodedb/nodedb/query/server/pgwire"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -52,7 +52,7 @@ func (n *Node) listen(port int) (net.Listener, error) {
 }
 
 // serveDoors opens them.
-func (n *Node) serveDoors(passwords *login.Checker) error {
+func (n *Node) serveDoors(passwords *auth.Checker) error {
 	n.measure()
 	if n.certificate != nil {
 		passwords.Secrets = n.certificate.Secrets

@@ -12,7 +12,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 )
 
-// Host is what a node has of the machine it runs on, beside its disk. Zero fields are the real machine's; a simulation (package node/sim) gives its own, so
+// Host is what a node has of the machine it runs on, beside its disk. Zero fields are the real machine's; a simulation (package node/harness/sim) gives its own, so
 // that what it runs is this code and no other.
 type Host struct {
 	// FileBytes bounds the rows of a sorted file that this node asks for; 0: stream.FileBytes. A simulation has few rows, and wants many files.

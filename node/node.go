@@ -32,11 +32,11 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/gossip/wake"
 	"github.com/nodedb/nodedb/hints"
+	"github.com/nodedb/nodedb/node/backup/snapshot"
 	"github.com/nodedb/nodedb/node/config"
-	"github.com/nodedb/nodedb/node/snapshot"
 	"github.com/nodedb/nodedb/query/activity"
-	"github.com/nodedb/nodedb/query/audit"
-	"github.com/nodedb/nodedb/query/login"
+	"github.com/nodedb/nodedb/query/auth"
+	"github.com/nodedb/nodedb/query/server/audit"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/metrics"
@@ -180,7 +180,7 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 	n.goBackground(func() { n.keepMarks(life, mark) })
 	n.goBackground(func() { n.purger.Load().Run(life) })
 	n.exportTraces(life)
-	passwords := login.New(func() *schema.Roles { return n.cluster.Catalog().Roles })
+	passwords := auth.New(func() *schema.Roles { return n.cluster.Catalog().Roles })
 	if err := n.serveDoors(passwords); err != nil {
 		return nil, err
 	}

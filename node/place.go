@@ -9,7 +9,7 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node/config"
-	"github.com/nodedb/nodedb/query/native"
+	"github.com/nodedb/nodedb/query/server/native"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )

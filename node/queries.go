@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/query/activity"
-	"github.com/nodedb/nodedb/query/httpapi"
+	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/query/wire"
 )
 

@@ -12,8 +12,8 @@ import (
 	"github.com/nodedb/nodedb/antientropy"
 	"github.com/nodedb/nodedb/antientropy/stream"
 	"github.com/nodedb/nodedb/coordinator"
-	"github.com/nodedb/nodedb/query/httpapi"
-	"github.com/nodedb/nodedb/query/virtual"
+	"github.com/nodedb/nodedb/query/cql/systables"
+	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -65,12 +65,12 @@ func (n *Node) roomAgain() {
 }
 
 // AntiEntropy is what system_views.anti_entropy shows.
-func (c *cluster) AntiEntropy() []virtual.RangeAgreement {
+func (c *cluster) AntiEntropy() []systables.RangeAgreement {
 	catalog := c.Catalog()
-	var out []virtual.RangeAgreement
+	var out []systables.RangeAgreement
 	for _, r := range c.repairer.Records() {
 		if t, ok := catalog.TableByStorage(r.Table); ok {
-			out = append(out, virtual.RangeAgreement{
+			out = append(out, systables.RangeAgreement{
 				Keyspace: t.Keyspace, Table: t.Name, Range: r.Range, Agreed: r.Agreed, Compared: r.Compared, Problem: r.Problem,
 				Rows: int64(r.Rows), Partitions: int64(r.Partitions), Sent: int64(r.Sent), Received: int64(r.Received),
 				TotalRows: int64(r.TotalRows), TotalSent: int64(r.TotalSent), TotalReceived: int64(r.TotalReceived),
@@ -81,7 +81,7 @@ func (c *cluster) AntiEntropy() []virtual.RangeAgreement {
 }
 
 // Agreements gives what this node knows of the ranges that it owns, and when all their owners last agreed.
-func (n *Node) Agreements() []virtual.RangeAgreement { return n.cluster.AntiEntropy() }
+func (n *Node) Agreements() []systables.RangeAgreement { return n.cluster.AntiEntropy() }
 
 // repairRecordsTimeout bounds the wait for the other nodes' records.
 const repairRecordsTimeout = 10 * time.Second

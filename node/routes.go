@@ -4,8 +4,8 @@ import (
 	"errors"
 	"net/http"
 
-	"github.com/nodedb/nodedb/node/snapshot"
-	"github.com/nodedb/nodedb/query/httpapi"
+	"github.com/nodedb/nodedb/node/backup/snapshot"
+	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/query/wire"
 )
 

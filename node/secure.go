@@ -9,8 +9,8 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/certs"
 	"github.com/nodedb/nodedb/node/config"
-	"github.com/nodedb/nodedb/query/audit"
-	"github.com/nodedb/nodedb/query/login"
+	"github.com/nodedb/nodedb/query/auth"
+	"github.com/nodedb/nodedb/query/server/audit"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -35,7 +35,7 @@ const openness = "Whoever reaches the ports of %s may read and change everything
 
 // administrate makes a first administrator where passwords are asked for and no superuser can log in. All nodes of a cluster may try: the metadata log takes one, and only who made it knows the
 // password.
-func (n *Node) administrate(ctx context.Context, passwords *login.Checker) {
+func (n *Node) administrate(ctx context.Context, passwords *auth.Checker) {
 	for ctx.Err() == nil {
 		made, err := n.makeAdministrator(ctx, passwords)
 		if made != "" && n.Administrator != nil {
@@ -53,7 +53,7 @@ func (n *Node) administrate(ctx context.Context, passwords *login.Checker) {
 }
 
 // makeAdministrator gives the password of one that it made, or "".
-func (n *Node) makeAdministrator(ctx context.Context, passwords *login.Checker) (password string, err error) {
+func (n *Node) makeAdministrator(ctx context.Context, passwords *auth.Checker) (password string, err error) {
 	roles := n.cluster.Catalog().Roles // looked at once: an administrator that another node makes during the hashing has not lost its rights
 	if administrated(roles) {
 		return "", nil
@@ -91,7 +91,7 @@ func (n *Node) openAudit() (err error) {
 type authenticator func(ctx context.Context, from, user, password string) (string, error)
 
 // authenticators are those of the CQL and the HTTP door. A connection logs in once, and is told of; a request each time, and only who is refused is.
-func (n *Node) authenticators(passwords *login.Checker) (cql, web authenticator) {
+func (n *Node) authenticators(passwords *auth.Checker) (cql, web authenticator) {
 	if !n.asksForPasswords() {
 		return nil, nil
 	}
@@ -111,7 +111,7 @@ func (n *Node) authenticators(passwords *login.Checker) (cql, web authenticator)
 }
 
 // bearer checks tokens, and tells the audit log of those that are refused.
-func (n *Node) bearer(passwords *login.Checker) func(from, token string) (string, error) {
+func (n *Node) bearer(passwords *auth.Checker) func(from, token string) (string, error) {
 	return func(from, token string) (string, error) {
 		role, err := passwords.Bearer(token)
 		if err != nil && n.audit != nil {

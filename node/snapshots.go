@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/metalog"
-	"github.com/nodedb/nodedb/node/snapshot"
-	"github.com/nodedb/nodedb/query/httpapi"
+	"github.com/nodedb/nodedb/node/backup/snapshot"
+	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/schema"

@@ -5,10 +5,10 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/rpc"
-	"github.com/nodedb/nodedb/query/exchange"
-	"github.com/nodedb/nodedb/query/flow"
-	"github.com/nodedb/nodedb/query/pgwire"
-	"github.com/nodedb/nodedb/query/virtual"
+	"github.com/nodedb/nodedb/query/cql/systables"
+	"github.com/nodedb/nodedb/query/server/pgwire"
+	"github.com/nodedb/nodedb/query/sql/distributed"
+	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
@@ -16,17 +16,17 @@ import (
 const sqlCrossPairs = 2_000_000_000
 
 // sqlOptions wires SQL; nil: it is switched off.
-func (n *Node) sqlOptions() (*exchange.Options, error) {
+func (n *Node) sqlOptions() (*distributed.Options, error) {
 	c := n.Config
 	if !c.SQLEnabled {
 		return nil, nil
 	}
-	create, err := exchange.SpillTo(n.FS, n.FS.PathJoin(c.Data, "spill"), n.engine.Room)
+	create, err := distributed.SpillTo(n.FS, n.FS.PathJoin(c.Data, "spill"), n.engine.Room)
 	share := storage.MemoryBytes() / 8
 	total := cmp.Or(c.SQLMemory, max(share, c.SQLQueryMemory))
-	return &exchange.Options{
+	return &distributed.Options{
 		Self: n.cluster.self, DC: c.Datacenter, Release: n.Release, Cluster: n.cluster, Transport: n.transport, Logger: n.logger, Now: n.Host.Wall,
-		Pool:    &flow.Pool{Query: cmp.Or(c.SQLQueryMemory, total/2), Total: total, Disk: c.SQLSpillSize, Create: create, CrossPairs: sqlCrossPairs},
+		Pool:    &operators.Pool{Query: cmp.Or(c.SQLQueryMemory, total/2), Total: total, Disk: c.SQLSpillSize, Create: create, CrossPairs: sqlCrossPairs},
 		Timeout: time.Duration(c.SQLRequestTimeout), BlockBytes: cmp.Or(c.SQLBlockCacheSize, share/2) >> 20 << 20, ReadOwn: n.replica.Read, Changed: n.engine.Changed,
 		Requests: n.coordinator.Stats().Answered.Load, Crowded: func() { queryGarbage.allow(total / queryGarbageShare) },
 	}, err
@@ -42,7 +42,7 @@ func (n *Node) handleSQL(in *rpc.Inbound) {
 }
 
 // Queries are those of SQL that this node was asked.
-func (c *cluster) Queries() []virtual.Query {
+func (c *cluster) Queries() []systables.Query {
 	if r := c.sql.Load(); r != nil {
 		return r.Queries()
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node/console"
 	"github.com/nodedb/nodedb/query"
-	"github.com/nodedb/nodedb/query/httpapi"
-	"github.com/nodedb/nodedb/query/login"
+	"github.com/nodedb/nodedb/query/auth"
+	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
 )
@@ -26,7 +26,7 @@ var errStarting = errors.New("the node is starting or draining")
 var errRefilling = errors.New("memory tables are being refilled from the other replicas")
 
 // newWeb makes the HTTP door.
-func (n *Node) newWeb(engine *query.Engine, authenticate authenticator, passwords *login.Checker) *httpapi.Server {
+func (n *Node) newWeb(engine *query.Engine, authenticate authenticator, passwords *auth.Checker) *httpapi.Server {
 	return httpapi.New(httpapi.Options{
 		Authenticate: authenticate,
 		Bearer:       n.bearer(passwords), Certified: n.certified,

@@ -11,12 +11,12 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/trace"
 	"github.com/nodedb/nodedb/query/activity"
-	"github.com/nodedb/nodedb/query/cql"
-	"github.com/nodedb/nodedb/query/exchange"
-	"github.com/nodedb/nodedb/query/exec"
-	"github.com/nodedb/nodedb/query/guardrails"
-	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/cql/guardrails"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/sql/distributed"
 	"github.com/nodedb/nodedb/query/wire"
 )
 
@@ -91,8 +91,8 @@ type Engine struct {
 	audit    Auditor
 	activity *activity.Board
 	traces   *trace.Recorder
-	tracing  atomic.Uint64    // the bits of the probability
-	sql      *exchange.Runner // nil: CQL alone
+	tracing  atomic.Uint64       // the bits of the probability
+	sql      *distributed.Runner // nil: CQL alone
 }
 
 // Auditor hears what was run. err says how it ended; several plans are a batch, and none is a text that is no statement. Who isn't wanted needn't be told of.
@@ -107,10 +107,10 @@ type Options struct {
 	MaxPreparedCost int64  // bytes of memory that those are taken to cost together (costOf), by the same rule; default 256 MiB
 	ReleaseVersion  string // system.local release_version, what drivers see (e.g. 5.0.0; must parse as a Cassandra version)
 	Exec            exec.Options
-	Audit           Auditor           // nil: nobody hears
-	Activity        *activity.Board   // nil: nobody watches
-	Traces          *trace.Recorder   // of statements that are traced unasked
-	SQL             *exchange.Options // nil: CQL alone
+	Audit           Auditor              // nil: nobody hears
+	Activity        *activity.Board      // nil: nobody watches
+	Traces          *trace.Recorder      // of statements that are traced unasked
+	SQL             *distributed.Options // nil: CQL alone
 }
 
 // DefaultMaxPrepared is how many prepared statements are kept where Options don't say.
@@ -129,7 +129,7 @@ func NewEngine(c exec.Cluster, o Options) *Engine {
 	}
 	e := &Engine{exec: exec.New(c, o.Exec), prepared: newCache(o.MaxPrepared, o.MaxPreparedCost), secured: o.Exec.Authorizes, audit: o.Audit, activity: o.Activity, traces: o.Traces}
 	if o.SQL != nil {
-		e.sql = exchange.New(e.exec, *o.SQL)
+		e.sql = distributed.New(e.exec, *o.SQL)
 	}
 	return e
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node/config"
-	"github.com/nodedb/nodedb/query/exec"
-	"github.com/nodedb/nodedb/query/virtual"
+	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/cql/systables"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -208,10 +208,10 @@ func (n *oneNode) Estimate(table row.StorageID, r vnodes.Range) (partitions, mea
 func (n *oneNode) Timestamp() int64 { return n.stamp.Add(1) }
 func (n *oneNode) Seconds() int64   { return n.seconds.Load() }
 
-func (n *oneNode) Topology() virtual.Topology {
+func (n *oneNode) Topology() systables.Topology {
 	node, _ := n.ring.Node(vnodes.HostID{15: 1})
-	return virtual.Topology{
-		ClusterName: "test", ReleaseVersion: "5.0.0-nodedb", Self: node.ID, Nodes: []virtual.NodeInfo{{Node: node, Up: true}}, Ring: n.ring, NativePort: 9042, StoragePort: 7000,
+	return systables.Topology{
+		ClusterName: "test", ReleaseVersion: "5.0.0-nodedb", Self: node.ID, Nodes: []systables.NodeInfo{{Node: node, Up: true}}, Ring: n.ring, NativePort: 9042, StoragePort: 7000,
 	}
 }
 

@@ -4,16 +4,16 @@ import (
 	"context"
 	"slices"
 
-	"github.com/nodedb/nodedb/query/exchange"
-	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/sql/distributed"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // SQL runs what is beyond CQL; nil: nothing does.
-func (e *Engine) SQL() *exchange.Runner { return e.sql }
+func (e *Engine) SQL() *distributed.Runner { return e.sql }
 
 // plan plans a statement as CQL, and only what that refuses as SQL.
 func (e *Engine) plan(text, keyspace string) (*plan.Plan, error) {

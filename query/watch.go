@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/query/activity"
-	"github.com/nodedb/nodedb/query/exec"
-	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/wire"
 )

@@ -19,7 +19,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-// cluster is two purgers with one log, over one table that always has something to purge. Whole nodes are node/sim's.
+// cluster is two purgers with one log, over one table that always has something to purge. Whole nodes are node/harness/sim's.
 type cluster struct {
 	mu      sync.Mutex // of all, the members too
 	state   *metalog.State

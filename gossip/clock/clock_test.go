@@ -51,7 +51,7 @@ func TestNowFollowsTheWallClockAndNeverRepeats(t *testing.T) {
 	}
 }
 
-// TestLookingMovesNothing: of two clocks on one machine one looks at the wall clock all the time. Both tell the same time (node/sim/BUGS.md, 7).
+// TestLookingMovesNothing: of two clocks on one machine one looks at the wall clock all the time. Both tell the same time (node/harness/sim/BUGS.md, 7).
 func TestLookingMovesNothing(t *testing.T) {
 	passed := time.Duration(0)
 	o := Options{Wall: func() time.Time { return time.UnixMicro(noon).Add(600 + passed) }, Mono: func() time.Duration { return 700 + passed }}

@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/nodedb/nodedb/query/cql"
-	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/cql/systables"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/syntax"
-	"github.com/nodedb/nodedb/query/virtual"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -31,7 +31,7 @@ func dryRun(catalog *schema.Catalog, statement string) (*schema.Catalog, error) 
 }
 
 func prepare(catalog *schema.Catalog, statement string) (*plan.Plan, error) {
-	names := &plan.Schema{Catalog: catalog, System: virtual.Keyspaces()}
+	names := &plan.Schema{Catalog: catalog, System: systables.Keyspaces()}
 	if strings.HasPrefix(statement, "CREATE VIEW ") {
 		parsed, bad := syntax.Parse(statement)
 		if bad != nil {

@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/metalog"
-	"github.com/nodedb/nodedb/node/snapshot"
+	"github.com/nodedb/nodedb/node/backup/snapshot"
 )
 
 // Version is that of the manifests that this release writes.

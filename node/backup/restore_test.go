@@ -21,8 +21,8 @@ import (
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/remote"
 	"github.com/nodedb/nodedb/query"
-	"github.com/nodedb/nodedb/query/account"
-	"github.com/nodedb/nodedb/query/flow"
+	"github.com/nodedb/nodedb/query/client/credentials"
+	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -70,7 +70,7 @@ func (c *cluster) exec(statements ...string) {
 
 func (c *cluster) command(args ...string) (s Summary, err error) {
 	var out bytes.Buffer
-	program := remote.Program{Me: &account.Me{}, Interruptible: func() (context.Context, context.CancelFunc) { return context.WithCancel(c.Context()) }}
+	program := remote.Program{Me: &credentials.Me{}, Interruptible: func() (context.Context, context.CancelFunc) { return context.WithCancel(c.Context()) }}
 	app := cli.App{Commands: Commands(program), Writer: &out, Metadata: map[string]any{remote.SharedProcess: true}, ExitErrHandler: func(*cli.Context, error) {}}
 	flags := []string{args[0], "--json", "--host", c.node.Config.Listen}
 	if args[0] == "verify" {
@@ -110,7 +110,7 @@ func (c *cluster) values(table string) (list []string) {
 			list = append(list, fmt.Sprintf("%s =%q", path, fmt.Sprint(value)))
 		}
 	}
-	texts := flow.Decode(result.Rows, result.RowCount, []*types.Type{types.VarcharType})[0]
+	texts := operators.Decode(result.Rows, result.RowCount, []*types.Type{types.VarcharType})[0]
 	for i := range result.RowCount {
 		var value any
 		must(c.T, json.Unmarshal([]byte(texts.Text(i)), &value))

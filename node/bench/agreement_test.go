@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/query"
-	"github.com/nodedb/nodedb/query/native"
-	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/server/native"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/types"
 )

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/node/demo"
-	"github.com/nodedb/nodedb/query/load"
+	"github.com/nodedb/nodedb/query/client/load"
 )
 
 // flightsPage is the page size of the queries over all flights, in rows: drivers' default.

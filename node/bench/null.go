@@ -5,7 +5,7 @@ import (
 	"net"
 
 	"github.com/nodedb/nodedb/query"
-	"github.com/nodedb/nodedb/query/native"
+	"github.com/nodedb/nodedb/query/server/native"
 )
 
 // nullEngine answers VOID to whatever it is asked, on the connection's reader: what is left is the protocol.

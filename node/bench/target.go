@@ -5,7 +5,7 @@ import (
 	"io"
 	"text/tabwriter"
 
-	"github.com/nodedb/nodedb/query/load"
+	"github.com/nodedb/nodedb/query/client/load"
 )
 
 // Verdict is what was wanted of a figure, and whether it is so.

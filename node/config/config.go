@@ -1,5 +1,5 @@
 // Package config is the validated configuration of a node: one strict YAML file, flags and NODEDB_* variables, all with the same names. It
-// may import query/guardrails. Start reading at Config.
+// may import query/cql/guardrails. Start reading at Config.
 package config
 
 import (
@@ -15,7 +15,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/nodedb/nodedb/query/guardrails"
+	"github.com/nodedb/nodedb/query/cql/guardrails"
 )
 
 // ErrConfig says that a setting is unknown or invalid; the text names the file and line, flag or variable.

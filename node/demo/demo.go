@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/nodedb/nodedb/node/proc"
+	"github.com/nodedb/nodedb/node/harness/cluster"
 	"github.com/nodedb/nodedb/query/wire"
 )
 
@@ -38,7 +38,7 @@ var settings = map[string]string{"max-hints-size-per-host": "3MiB", "anti-entrop
 // demo is a running demo.
 type demo struct {
 	Options
-	cluster *proc.Cluster
+	cluster *cluster.Cluster
 	facts   *facts
 	begun   time.Time
 }
@@ -70,7 +70,7 @@ func Run(ctx context.Context, o Options) (err error) {
 		}
 		defer os.RemoveAll(d.Dir)
 	}
-	d.cluster = proc.New(proc.Options{Binary: o.Binary, Dir: d.Dir, Prefix: o.Prefix, Flags: settings}, o.Nodes)
+	d.cluster = cluster.New(cluster.Options{Binary: o.Binary, Dir: d.Dir, Prefix: o.Prefix, Flags: settings}, o.Nodes)
 	if err := d.cluster.CheckFree(); err != nil {
 		return err
 	}

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/query/load"
+	"github.com/nodedb/nodedb/query/client/load"
 )
 
 // load makes the tables and loads every file, unless a kept data directory has them.

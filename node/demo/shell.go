@@ -12,8 +12,8 @@ import (
 	"github.com/mattn/go-isatty"
 
 	"github.com/nodedb/nodedb/node"
-	"github.com/nodedb/nodedb/node/proc"
-	"github.com/nodedb/nodedb/query/shell"
+	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/query/client/shell"
 )
 
 // actionTimeout bounds one command of the demo's shell.
@@ -121,7 +121,7 @@ func (d *demo) addCommand(ctx context.Context, out io.Writer, args []string) err
 	ctx, cancel := context.WithTimeout(ctx, actionTimeout)
 	defer cancel()
 	begun := time.Now()
-	var added []*proc.Node
+	var added []*cluster.Node
 	for range more {
 		n := d.cluster.Plan()
 		if err := n.Launch(); err != nil {
@@ -182,7 +182,7 @@ func (d *demo) replaceCommand(ctx context.Context, out io.Writer, args []string)
 }
 
 // replace starts a new node in the place of one that is gone.
-func (d *demo) replace(ctx context.Context, old *proc.Node) (*proc.Node, error) {
+func (d *demo) replace(ctx context.Context, old *cluster.Node) (*cluster.Node, error) {
 	ctx, cancel := context.WithTimeout(ctx, actionTimeout)
 	defer cancel()
 	n := d.cluster.Plan()

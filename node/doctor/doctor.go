@@ -1,4 +1,4 @@
-// Package doctor knows the common faults of a machine and of a cluster, and what to do about each. It may import vnodes, node/config and query/httpapi. Start reading
+// Package doctor knows the common faults of a machine and of a cluster, and what to do about each. It may import vnodes, node/config and query/server/httpapi. Start reading
 // at Diagnose, which is pure but for the date.
 package doctor
 
@@ -11,7 +11,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
-	"github.com/nodedb/nodedb/query/httpapi"
+	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )

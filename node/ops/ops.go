@@ -14,7 +14,7 @@ import (
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/doctor"
 	"github.com/nodedb/nodedb/node/remote"
-	"github.com/nodedb/nodedb/query/account"
+	"github.com/nodedb/nodedb/query/client/credentials"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
@@ -23,10 +23,10 @@ const exitFault = 3
 
 // Add gives an application the operators' commands. nodetool's verbs are its own, too, where it has none of their name; only nodetool's help lists them.
 func Add(app *cli.App, p remote.Program) {
-	known := func(me account.Me) { *p.Me = me }
-	app.Commands = append(app.Commands, account.Commands(known, append(backup.Commands(p), doctorCommand(p), settingsCommand(p))...)...)
-	app.Commands = append(app.Commands, nodetoolCommand(account.Commands(known, verbs(p)...)), generateCommand(), versionCommand(p))
-	for _, verb := range account.Commands(known, verbs(p)...) {
+	known := func(me credentials.Me) { *p.Me = me }
+	app.Commands = append(app.Commands, credentials.Commands(known, append(backup.Commands(p), doctorCommand(p), settingsCommand(p))...)...)
+	app.Commands = append(app.Commands, nodetoolCommand(credentials.Commands(known, verbs(p)...)), generateCommand(), versionCommand(p))
+	for _, verb := range credentials.Commands(known, verbs(p)...) {
 		if verb.Hidden = true; app.Command(verb.Name) == nil {
 			app.Commands = append(app.Commands, verb)
 		}

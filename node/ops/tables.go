@@ -17,10 +17,10 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/backup/snapshot"
 	"github.com/nodedb/nodedb/node/remote"
-	"github.com/nodedb/nodedb/node/snapshot"
-	"github.com/nodedb/nodedb/query/migrate"
-	"github.com/nodedb/nodedb/query/session"
+	"github.com/nodedb/nodedb/query/client/migrate"
+	"github.com/nodedb/nodedb/query/client/session"
 )
 
 func tablesQuery(names []string) string { return "?" + url.Values{"table": names}.Encode() }

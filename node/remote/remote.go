@@ -1,4 +1,4 @@
-// Package remote is a node as an operator's command reaches it: by HTTP, as the command's person. It may import query/account and query/httpapi. Start reading at Node.
+// Package remote is a node as an operator's command reaches it: by HTTP, as the command's person. It may import query/client/credentials and query/server/httpapi. Start reading at Node.
 package remote
 
 import (
@@ -18,8 +18,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/nodedb/nodedb/query/account"
-	"github.com/nodedb/nodedb/query/httpapi"
+	"github.com/nodedb/nodedb/query/client/credentials"
+	"github.com/nodedb/nodedb/query/server/httpapi"
 )
 
 const (
@@ -34,7 +34,7 @@ const (
 type Node struct {
 	Host   string
 	port   int
-	me     account.Me
+	me     credentials.Me
 	client *http.Client
 }
 
@@ -128,9 +128,9 @@ func (n Node) Execute(ctx context.Context, cql string) error {
 
 // Program is what commands have of the program that runs them.
 type Program struct {
-	Me            *account.Me // set before a command runs
+	Me            *credentials.Me // set before a command runs
 	Interruptible func() (context.Context, context.CancelFunc)
-	// Dial connects to a node; nil: by TCP. The simulator (node/sim) connects in memory.
+	// Dial connects to a node; nil: by TCP. The simulator (node/harness/sim) connects in memory.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 }
 

@@ -1,6 +1,6 @@
-// Package otlp sends traced requests to a collector of OpenTelemetry, as JSON over HTTP. The SDK would bring gRPC along, for what is one message here. It may import
+// Package telemetry sends traced requests to a collector of OpenTelemetry, as JSON over HTTP. The SDK would bring gRPC along, for what is one message here. It may import
 // coordinator/trace, query/activity and vnodes/metrics. Start reading at Exporter.
-package otlp
+package telemetry
 
 import (
 	"bytes"

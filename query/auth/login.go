@@ -1,5 +1,5 @@
-// Package login checks names and passwords against the roles of the catalog. It may import query/wire and vnodes/schema. Start reading at Checker.
-package login
+// Package auth checks names and passwords against the roles of the catalog. It may import query/wire and vnodes/schema. Start reading at Checker.
+package auth
 
 import (
 	"context"

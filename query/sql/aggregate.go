@@ -5,19 +5,19 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/nodedb/nodedb/query/flow"
+	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-func (k *block) aggregate(name string, e *syntax.Expr) *flow.Expr {
+func (k *block) aggregate(name string, e *syntax.Expr) *operators.Expr {
 	if k.clause == overRows {
-		flow.Failf("the aggregate %s can't stand in WHERE, ON, GROUP BY or another aggregate", e.Text)
+		operators.Failf("the aggregate %s can't stand in WHERE, ON, GROUP BY or another aggregate", e.Text)
 	}
 	defer k.enter(k.enter(overRows))
 	c := k.fold(name, e)
-	if of := flow.ColumnsOf(c.Args...); !of.Empty() && of.And(flow.Outputs(k.node)).Empty() {
-		flow.Failf("an aggregate in a subquery has to look at a column of that subquery")
+	if of := operators.ColumnsOf(c.Args...); !of.Empty() && of.And(operators.Outputs(k.node)).Empty() {
+		operators.Failf("an aggregate in a subquery has to look at a column of that subquery")
 	}
 	if i := slices.IndexFunc(k.group.Calls, c.Equal); i >= 0 {
 		return k.group.Calls[i].As
@@ -26,16 +26,16 @@ func (k *block) aggregate(name string, e *syntax.Expr) *flow.Expr {
 	return c.As
 }
 
-func (k *block) orders(list []syntax.Order) (out []flow.Order) {
+func (k *block) orders(list []syntax.Order) (out []operators.Order) {
 	for _, o := range list {
-		out = append(out, flow.Order{By: k.settle(k.expr(o.Expr)), Desc: o.Desc, NullsFirst: o.NullsFirst})
+		out = append(out, operators.Order{By: k.settle(k.expr(o.Expr)), Desc: o.Desc, NullsFirst: o.NullsFirst})
 	}
 	return out
 }
 
 // fold binds the call of an aggregate function.
-func (k *block) fold(name string, e *syntax.Expr) *flow.Call {
-	c := &flow.Call{Name: name, Args: k.exprs(e.Args), Order: k.orders(e.Order), Distinct: e.Distinct}
+func (k *block) fold(name string, e *syntax.Expr) *operators.Call {
+	c := &operators.Call{Name: name, Args: k.exprs(e.Args), Order: k.orders(e.Order), Distinct: e.Distinct}
 	if e.Filter != nil {
 		c.Filter = k.as(e.Filter, boolean)
 	}
@@ -51,22 +51,22 @@ func (k *block) fold(name string, e *syntax.Expr) *flow.Call {
 		}
 	case name == "ts_change_count" && c.Order == nil:
 		if len(c.Args) != 2 {
-			flow.Failf("ts_change_count takes a value and its time")
+			operators.Failf("ts_change_count takes a value and its time")
 		}
-		c.Args, c.Order = c.Args[:1], []flow.Order{{By: k.settle(c.Args[1])}}
+		c.Args, c.Order = c.Args[:1], []operators.Order{{By: k.settle(c.Args[1])}}
 	case name == "any_value" && c.Order != nil:
-		flow.Failf("any_value takes no ORDER BY; there are min_by and max_by")
+		operators.Failf("any_value takes no ORDER BY; there are min_by and max_by")
 	}
 	var signatures [][]*types.Type
-	for _, o := range flow.FoldOf(name).Overloads {
+	for _, o := range operators.FoldOf(name).Overloads {
 		signatures = append(signatures, o[1:])
 	}
-	t := flow.FoldOf(name).Overloads[k.overload(e.Text, signatures, c.Args)][0]
+	t := operators.FoldOf(name).Overloads[k.overload(e.Text, signatures, c.Args)][0]
 	if (ranks || name == "string_agg") && len(c.Args) > 1 && !c.Args[1].Fixed() {
-		flow.Failf("%s wants a constant or a marker in the place of %s", e.Text, c.Args[1])
+		operators.Failf("%s wants a constant or a marker in the place of %s", e.Text, c.Args[1])
 	}
 	if ranks {
-		c.Order = []flow.Order{{By: c.Args[0], Desc: c.Order != nil && c.Order[0].Desc}}
+		c.Order = []operators.Order{{By: c.Args[0], Desc: c.Order != nil && c.Order[0].Desc}}
 	}
 	if name == "array_agg" {
 		t = types.NewList(c.Args[0].Type.Freeze(), true)
@@ -77,16 +77,16 @@ func (k *block) fold(name string, e *syntax.Expr) *flow.Call {
 	return c
 }
 
-func (k *block) window(name string, e *syntax.Expr) *flow.Expr {
+func (k *block) window(name string, e *syntax.Expr) *operators.Expr {
 	if k.countPart(); k.clause != overWindows {
-		flow.Failf("a window function stands in the select list or in ORDER BY, and in no other window or aggregate")
+		operators.Failf("a window function stands in the select list or in ORDER BY, and in no other window or aggregate")
 	}
 	if e.Distinct {
-		flow.Failf("DISTINCT isn't supported with OVER")
+		operators.Failf("DISTINCT isn't supported with OVER")
 	}
 	defer k.enter(k.enter(overGroups))
 	over := k.based(*e.Over)
-	w := &flow.Window{Order: k.orders(over.Order), Unit: cmp.Or(over.Unit, "range"), Start: flow.Bound{Side: -1}}
+	w := &operators.Window{Order: k.orders(over.Order), Unit: cmp.Or(over.Unit, "range"), Start: operators.Bound{Side: -1}}
 	for _, p := range over.Partition {
 		w.Partition = append(w.Partition, k.settle(k.expr(p)))
 	}
@@ -94,7 +94,7 @@ func (k *block) window(name string, e *syntax.Expr) *flow.Expr {
 		w.Start = k.bound(w, over.Start)
 		w.End = k.bound(w, over.End)
 	}
-	if flow.FoldOf(name) != nil {
+	if operators.FoldOf(name) != nil {
 		w.Call = k.fold(name, e)
 	} else {
 		w.Call = k.positional(name, e)
@@ -108,7 +108,7 @@ func (k *block) based(w syntax.Window) syntax.Window {
 	for steps := 0; w.Base != ""; steps++ {
 		base := k.windows[w.Base]
 		if base == nil || steps > len(k.windows) {
-			flow.Failf("WINDOW doesn't define %s", w.Base)
+			operators.Failf("WINDOW doesn't define %s", w.Base)
 			break
 		}
 		w.Base, w.Partition, w.Order = base.Base, slices.Concat(base.Partition, w.Partition), slices.Concat(base.Order, w.Order)
@@ -119,12 +119,12 @@ func (k *block) based(w syntax.Window) syntax.Window {
 	return w
 }
 
-func (k *block) bound(w *flow.Window, b syntax.Bound) flow.Bound {
+func (k *block) bound(w *operators.Window, b syntax.Bound) operators.Bound {
 	if b.Offset == nil || w.Unit != "range" {
-		return flow.Bound{Side: b.Side, Offset: k.rowCount(b.Offset)}
+		return operators.Bound{Side: b.Side, Offset: k.rowCount(b.Offset)}
 	}
 	if len(w.Order) != 1 {
-		flow.Failf("RANGE with an offset needs one key in ORDER BY")
+		operators.Failf("RANGE with an offset needs one key in ORDER BY")
 	}
 	key := &w.Order[0]
 	reach := k.function("+", key.By, k.expr(b.Offset))
@@ -134,15 +134,15 @@ func (k *block) bound(w *flow.Window, b syntax.Bound) flow.Bound {
 	if key.By = k.convert(key.By, reach.Type); w.Start.Offset != nil {
 		w.Start.Offset = k.convert(w.Start.Offset, reach.Type)
 	}
-	return flow.Bound{Side: b.Side, Offset: reach}
+	return operators.Bound{Side: b.Side, Offset: reach}
 }
 
 // positional binds a window function that is no aggregate.
-func (k *block) positional(name string, e *syntax.Expr) *flow.Call {
+func (k *block) positional(name string, e *syntax.Expr) *operators.Call {
 	args, t := k.exprs(e.Args), bigint
-	counts, ok := flow.WindowArgs[name]
+	counts, ok := operators.WindowArgs[name]
 	if k.at = e.At; !ok || e.Filter != nil || e.Order != nil {
-		flow.Failf("OVER follows an aggregate, or a window function without FILTER and ORDER BY; %s is neither here", name)
+		operators.Failf("OVER follows an aggregate, or a window function without FILTER and ORDER BY; %s is neither here", name)
 	}
 	switch takes(name, len(args), counts[0], counts[1]); name {
 	case "percent_rank", "cume_dist":
@@ -150,12 +150,12 @@ func (k *block) positional(name string, e *syntax.Expr) *flow.Call {
 	case "ntile":
 		k.overload(name, [][]*types.Type{{bigint}}, args)
 	case "lag", "lead":
-		args = append(args, []*flow.Expr{nil, flow.Integer(1), flow.Constant(args[0].Type, nil)}[len(args):]...)
+		args = append(args, []*operators.Expr{nil, operators.Integer(1), operators.Constant(args[0].Type, nil)}[len(args):]...)
 		t = k.common(args[0], args[2])
 		k.overload(name, [][]*types.Type{{t, bigint, t}}, args)
 	case "first_value", "last_value", "nth_value":
 		k.overload(name, [][]*types.Type{{nil}, {nil, bigint}}, args)
 		t = args[0].Type
 	}
-	return &flow.Call{Name: name, Args: args, As: k.column(name, t)}
+	return &operators.Call{Name: name, Args: args, As: k.column(name, t)}
 }

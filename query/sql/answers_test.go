@@ -14,7 +14,7 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
-	"github.com/nodedb/nodedb/query/exchange"
+	"github.com/nodedb/nodedb/query/sql/distributed"
 )
 
 var answers = flag.String("answers", "../../testdata/sql/random.jsonl.gz", "what testdata/sql/oracle.py has written")
@@ -51,7 +51,7 @@ func holdAnswers(t *testing.T, c *client, most int) {
 			continue
 		}
 		asked++
-		for _, policy := range []exchange.JoinPolicy{exchange.MoveWhatPays, exchange.MoveNone, exchange.MoveAll} {
+		for _, policy := range []distributed.JoinPolicy{distributed.MoveWhatPays, distributed.MoveNone, distributed.MoveAll} {
 			c.Engine().SQL().Moves = policy
 			if got, err := c.rest(step.SQL, nil); err != nil || !slices.EqualFunc(got, step.Rows, func(a, b []string) bool { return slices.EqualFunc(a, b, same) }) {
 				t.Errorf("%s\npolicy %d: %v\n got %.300s\nwant %.300s", step.SQL, policy, err, fmt.Sprint(len(got), got), fmt.Sprint(len(step.Rows), step.Rows))

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/nodedb/nodedb/query/flow"
+	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -113,7 +113,7 @@ func (b *binder) catalog(f *syntax.From) (r relation, ok bool) {
 		return r, false
 	}
 	if !ok {
-		flow.Failf("of PostgreSQL's catalog there are only %s", strings.Join(slices.Sorted(maps.Keys(catalogs)), ", "))
+		operators.Failf("of PostgreSQL's catalog there are only %s", strings.Join(slices.Sorted(maps.Keys(catalogs)), ", "))
 	}
 	var rows [][]any
 	b.catalogRows(f.Name, func(table string, values ...any) {
@@ -121,25 +121,25 @@ func (b *binder) catalog(f *syntax.From) (r relation, ok bool) {
 			rows = append(rows, values)
 		}
 	})
-	all := &flow.Batch{N: len(rows)}
+	all := &operators.Batch{N: len(rows)}
 	for i, column := range strings.Fields(columns) {
 		column, same, _ := strings.Cut(column, "=")
 		name, kind, _ := strings.Cut(column, ":")
 		c := b.column(name, typeNamed(kind))
 		var values []byte
 		for _, row := range rows {
-			v := flow.Nulls(c.Type, 1)
+			v := operators.Nulls(c.Type, 1)
 			if i < len(row) {
-				v = flow.Parse(c.Type, fmt.Sprint(row[i]))
+				v = operators.Parse(c.Type, fmt.Sprint(row[i]))
 			} else if same != "" {
-				v = flow.Parse(c.Type, same)
+				v = operators.Parse(c.Type, same)
 			}
 			values = v.AppendElement(values, 0)
 		}
-		all.Put(c.Index, flow.Decode(values, all.N, []*types.Type{c.Type})[0])
+		all.Put(c.Index, operators.Decode(values, all.N, []*types.Type{c.Type})[0])
 		r.fields = append(r.fields, field{Expr: c, name: name})
 	}
-	r.node = &flow.Constants{Batch: all}
+	r.node = &operators.Constants{Batch: all}
 	return r, true
 }
 
@@ -148,8 +148,8 @@ func init() {
 	define(1, 3, (*binder).ofCatalog, "format_type", "pg_table_is_visible", "pg_get_userbyid", "pg_get_expr")
 }
 
-func (b *binder) ofCatalog(name string, args []*flow.Expr) *flow.Expr {
-	null := flow.Constant(text, nil)
+func (b *binder) ofCatalog(name string, args []*operators.Expr) *operators.Expr {
+	null := operators.Constant(text, nil)
 	switch b.plan.Qualified = false; name {
 	case "version":
 		return constant(text, "PostgreSQL "+PostgresVersion+" (nodedb)")
@@ -160,16 +160,16 @@ func (b *binder) ofCatalog(name string, args []*flow.Expr) *flow.Expr {
 	case "format_type":
 		args = args[:1]
 		for _, p := range PostgresTypes {
-			args = append(args, flow.Integer(int64(p.OID)), constant(text, p.Long))
+			args = append(args, operators.Integer(int64(p.OID)), constant(text, p.Long))
 		}
 		return b.function("CASE OF", append(args, null)...)
 	case "pg_table_is_visible":
 		ks, ok := b.schema.Catalog.Keyspace(b.plan.Session)
-		if args = append(args[:1], flow.Integer(-1)); !ok {
+		if args = append(args[:1], operators.Integer(-1)); !ok {
 			return constant(boolean, "true") // who is in no keyspace is shown all
 		}
 		for _, name := range slices.AppendSeq(slices.Collect(maps.Keys(ks.Tables)), maps.Keys(ks.SQLViews)) {
-			args = append(args, flow.Integer(objectID(ks.Name, name)))
+			args = append(args, operators.Integer(objectID(ks.Name, name)))
 		}
 		return b.function("IN", args...)
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/nodedb/nodedb/node"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/query"
-	"github.com/nodedb/nodedb/query/flow"
+	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -93,7 +93,7 @@ func cells(res *query.Result) [][]string {
 		of = append(of, c.Type)
 	}
 	rows := make([][]string, res.RowCount)
-	for _, v := range flow.Decode(res.Rows, res.RowCount, of) {
+	for _, v := range operators.Decode(res.Rows, res.RowCount, of) {
 		for i, null := range v.Null {
 			if null {
 				rows[i] = append(rows[i], "null")

@@ -6,13 +6,13 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/nodedb/nodedb/query/flow"
-	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-func (k *block) exprs(list []*syntax.Expr) (out []*flow.Expr) {
+func (k *block) exprs(list []*syntax.Expr) (out []*operators.Expr) {
 	for _, e := range list {
 		out = append(out, k.expr(e))
 	}
@@ -20,23 +20,23 @@ func (k *block) exprs(list []*syntax.Expr) (out []*flow.Expr) {
 }
 
 // as binds an expression that has to be of a type.
-func (k *block) as(e *syntax.Expr, t *types.Type) *flow.Expr {
+func (k *block) as(e *syntax.Expr, t *types.Type) *operators.Expr {
 	x := k.expr(e)
 	if k.at = e.At; !k.fits(x, t) {
-		flow.Failf("%s is of type %s, where %s is wanted", x, x.Type, t)
+		operators.Failf("%s is of type %s, where %s is wanted", x, x.Type, t)
 	}
 	return k.convert(x, t)
 }
 
-func (k *block) expr(e *syntax.Expr) *flow.Expr {
+func (k *block) expr(e *syntax.Expr) *operators.Expr {
 	switch k.at = e.At; e.Kind {
 	case syntax.Name:
 		return k.name(e)
 	case syntax.Star:
-		flow.Failf("* stands alone in a select list")
+		operators.Failf("* stands alone in a select list")
 	case syntax.Number:
 		if n, err := strconv.ParseInt(e.Text, 10, 64); err == nil {
-			return flow.Integer(n)
+			return operators.Integer(n)
 		}
 		if strings.Contains(e.Text, "e") {
 			return constant(double, e.Text)
@@ -56,7 +56,7 @@ func (k *block) expr(e *syntax.Expr) *flow.Expr {
 	return k.call(e)
 }
 
-func (k *block) name(e *syntax.Expr) *flow.Expr {
+func (k *block) name(e *syntax.Expr) *operators.Expr {
 	if f, members := k.scope.find(e.Path); len(members) > 0 {
 		return k.selector(e)
 	} else if f != nil {
@@ -77,39 +77,39 @@ func (k *block) name(e *syntax.Expr) *flow.Expr {
 	return k.function(name)
 }
 
-func (k *block) cast(e *syntax.Expr, args []*flow.Expr) *flow.Expr {
+func (k *block) cast(e *syntax.Expr, args []*operators.Expr) *operators.Expr {
 	k.at = e.At
 	if e.Text == "regclass" && e.Args[0].Kind == syntax.String {
 		path := append([]string{k.plan.Session}, strings.Split(e.Args[0].Text, ".")...)
 		k.plan.Qualified = false
-		return flow.Integer(objectID(path[len(path)-2:]...))
+		return operators.Integer(objectID(path[len(path)-2:]...))
 	}
 	x := k.convert(args[0], typeNamed(e.Text))
 	switch {
 	case len(args) > 1 && x.Type.Kind == types.Decimal:
-		return k.function("round", x, append(args, flow.Integer(0))[2])
+		return k.function("round", x, append(args, operators.Integer(0))[2])
 	case len(args) > 1 && x.Type.IsText():
 		return k.function("left", x, args[1])
 	}
 	return x
 }
 
-func (k *block) call(e *syntax.Expr) *flow.Expr {
+func (k *block) call(e *syntax.Expr) *operators.Expr {
 	name := cmp.Or(synonyms[e.Text], e.Text)
 	_, isForm := forms[name]
-	_, isWindow := flow.WindowArgs[name]
+	_, isWindow := operators.WindowArgs[name]
 	switch {
 	case e.Over != nil:
 		return k.window(name, e)
 	case name == "[]" && e.Args[0].Text == "current_schemas" && e.Args[1].Text == "1": // as JDBC asks
 		return k.function("current_schema")
 	case isWindow:
-		flow.Failf("%s needs OVER (…)", name)
-	case flow.FoldOf(name) != nil && len(e.Path) == 0:
+		operators.Failf("%s needs OVER (…)", name)
+	case operators.FoldOf(name) != nil && len(e.Path) == 0:
 		return k.aggregate(name, e)
 	case e.Distinct || e.Order != nil || e.Filter != nil:
-		flow.Failf("%s is no aggregate: it takes no DISTINCT, ORDER BY or FILTER", name)
-	case len(e.Path) > 0 || !isForm && flow.Overloads(name) == nil:
+		operators.Failf("%s is no aggregate: it takes no DISTINCT, ORDER BY or FILTER", name)
+	case len(e.Path) > 0 || !isForm && operators.Overloads(name) == nil:
 		return k.selector(e)
 	}
 	args := k.exprs(e.Args)
@@ -118,7 +118,7 @@ func (k *block) call(e *syntax.Expr) *flow.Expr {
 }
 
 // selector has a scan compute what only CQL can: writetime(c), m['key'], a member of a user type, any function of CQL's.
-func (k *block) selector(e *syntax.Expr) *flow.Expr {
+func (k *block) selector(e *syntax.Expr) *operators.Expr {
 	var scan *Scan
 	written, ok := k.asCQL(e, &scan)
 	for i := 0; scan == nil && i < len(k.scope.fields); i++ { // such as uuid()
@@ -131,17 +131,17 @@ func (k *block) selector(e *syntax.Expr) *flow.Expr {
 			return scan.Selectors[i].Expr
 		}
 		func() {
-			defer flow.Catch(&err)
+			defer operators.Catch(&err)
 			p = k.use("SELECT %s FROM %s", written, scan.name())
 		}()
 	}
 	switch near := plan.Meant(e.Text, functionNames()); {
 	case p == nil && near != "" && (err == nil || strings.Contains(err.Error(), "Unknown function")):
-		flow.Failf("Unknown function %s%s", e.Text, near)
+		operators.Failf("Unknown function %s%s", e.Text, near)
 	case err != nil:
-		flow.Fail(err)
+		operators.Fail(err)
 	case p == nil || p.Body.(*plan.Select).Grouped:
-		flow.Failf("SQL doesn't have %s; what CQL has takes constants and the columns of one table, row by row", k.title(e))
+		operators.Failf("SQL doesn't have %s; what CQL has takes constants and the columns of one table, row by row", k.title(e))
 	}
 	c := k.column(k.title(e), p.Columns[0].Type)
 	scan.Selectors = append(scan.Selectors, Selector{Expr: c, CQL: written, Computed: true})

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/nodedb/nodedb/query/flow"
-	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -13,7 +13,7 @@ import (
 func (b *binder) from(f *syntax.From, s *scope) relation {
 	switch {
 	case f == nil:
-		return relation{node: &flow.One{}}
+		return relation{node: &operators.One{}}
 	case f.Join != "":
 		return b.join(f, s)
 	}
@@ -22,7 +22,7 @@ func (b *binder) from(f *syntax.From, s *scope) relation {
 	case f.Query != nil:
 		return b.query(f.Query, s).named(f)
 	case f.Call != nil:
-		return b.expand(relation{node: &flow.One{}}, f, s)
+		return b.expand(relation{node: &operators.One{}}, f, s)
 	}
 	for _, d := range slices.Backward(s.with) {
 		if f.Keyspace == "" && d.Alias == f.Name {
@@ -60,16 +60,16 @@ func (b *binder) expand(left relation, f *syntax.From, s *scope) relation {
 		t = t.Elems[0]
 	case f.Name == "generate_series":
 		if len(args) == 2 {
-			args = append(args, flow.Integer(1))
+			args = append(args, operators.Integer(1))
 		}
 		b.overload(f.Name, [][]*types.Type{{bigint, bigint, bigint}, {timestamp, timestamp, types.DurationType}}, args)
 		t = args[0].Type
 	default:
-		flow.Failf("the functions of FROM are unnest(list or set) and generate_series(first, last, step)")
+		operators.Failf("the functions of FROM are unnest(list or set) and generate_series(first, last, step)")
 	}
 	as := b.column(cmp.Or(f.Alias, f.Name), t)
 	made := relation{fields: []field{{Expr: as, name: as.Name}}}.named(f)
-	return relation{&flow.Expand{Input: k.node, Args: args, As: as}, slices.Concat(left.fields, made.fields)}
+	return relation{&operators.Expand{Input: k.node, Args: args, As: as}, slices.Concat(left.fields, made.fields)}
 }
 
 func (b *binder) join(f *syntax.From, s *scope) relation {
@@ -88,28 +88,28 @@ func (b *binder) join(f *syntax.From, s *scope) relation {
 	k := b.newBlock(relation{right.node, fields}, s)
 	switch f.Join {
 	case "inner":
-		k.node = &flow.Join{Inputs: []flow.Node{left.node, right.node}, On: on}
+		k.node = &operators.Join{Inputs: []operators.Node{left.node, right.node}, On: on}
 		k.where(f.On)
 		return relation{k.node, fields}
 	case "semi", "anti":
 		k.where(f.On)
-		a := b.apply(&flow.Apply{Input: left.node, Sub: filter(k.node, on...), Test: flow.Exists, As: b.column("matched", boolean)})
+		a := b.apply(&operators.Apply{Input: left.node, Sub: filter(k.node, on...), Test: operators.Exists, As: b.column("matched", boolean)})
 		if f.Join == "anti" {
-			return relation{filter(a, flow.Not(a.As)), left.fields}
+			return relation{filter(a, operators.Not(a.As)), left.fields}
 		}
 		return relation{filter(a, a.As), left.fields}
 	}
 	if f.On != nil {
 		on = conjuncts(k.as(f.On, boolean))
 	}
-	if !free(k.node).And(flow.Outputs(left.node)).Empty() {
-		flow.Failf("a subquery in ON of an outer join can't look at the side whose rows are all kept")
+	if !free(k.node).And(operators.Outputs(left.node)).Empty() {
+		operators.Failf("a subquery in ON of an outer join can't look at the side whose rows are all kept")
 	}
-	return relation{&flow.OuterJoin{Left: left.node, Right: k.node, On: on, Full: f.Join == "full", Column: func(c int) *flow.Expr { return b.columns[c] }}, fields}
+	return relation{&operators.OuterJoin{Left: left.node, Right: k.node, On: on, Full: f.Join == "full", Column: func(c int) *operators.Expr { return b.columns[c] }}, fields}
 }
 
 // using gives the fields of a join, and the conditions of its USING.
-func (b *binder) using(f *syntax.From, left, right []field) (fields []field, on []*flow.Expr) {
+func (b *binder) using(f *syntax.From, left, right []field) (fields []field, on []*operators.Expr) {
 	names := f.Using
 	for _, l := range left {
 		if f.Natural && !l.hidden && lookup(right, l.name) != nil {
@@ -119,7 +119,7 @@ func (b *binder) using(f *syntax.From, left, right []field) (fields []field, on 
 	for _, name := range names {
 		l, r := lookup(left, name), lookup(right, name)
 		if l == nil || r == nil {
-			flow.Failf("column %s of USING isn't on both sides", name)
+			operators.Failf("column %s of USING isn't on both sides", name)
 		}
 		both := field{Expr: l.Expr, name: name}
 		switch f.Join {

@@ -5,7 +5,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/nodedb/nodedb/query/flow"
+	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -18,7 +18,7 @@ var synonyms = map[string]string{
 // form is a function or operator that takes values of any type.
 type form struct {
 	least, most int // arguments
-	bind        func(b *binder, name string, args []*flow.Expr) *flow.Expr
+	bind        func(b *binder, name string, args []*operators.Expr) *operators.Expr
 }
 
 // forms is filled by init functions only.
@@ -26,7 +26,7 @@ var forms = map[string]form{}
 
 const many = math.MaxInt
 
-func define(least, most int, bind func(*binder, string, []*flow.Expr) *flow.Expr, names ...string) {
+func define(least, most int, bind func(*binder, string, []*operators.Expr) *operators.Expr, names ...string) {
 	for _, name := range names {
 		forms[name] = form{least, most, bind}
 	}
@@ -38,77 +38,77 @@ func init() {
 	define(3, many, (*binder).cases, "CASE", "CASE OF")
 	define(2, 2, (*binder).contains, "CONTAINS", "CONTAINS KEY")
 	define(1, many, (*binder).concat, "||", "concat", "concat_ws")
-	define(3, 3, func(b *binder, _ string, a []*flow.Expr) *flow.Expr {
+	define(3, 3, func(b *binder, _ string, a []*operators.Expr) *operators.Expr {
 		return b.function("AND", b.function(">=", a[0], a[1]), b.function("<=", a[0], a[2]))
 	}, "BETWEEN")
-	define(2, 2, func(b *binder, _ string, a []*flow.Expr) *flow.Expr {
+	define(2, 2, func(b *binder, _ string, a []*operators.Expr) *operators.Expr {
 		a = b.alike(a...)
-		return b.function("CASE", b.function("=", a...), flow.Constant(a[0].Type, nil), a[0])
+		return b.function("CASE", b.function("=", a...), operators.Constant(a[0].Type, nil), a[0])
 	}, "nullif")
-	define(0, 0, func(_ *binder, name string, _ []*flow.Expr) *flow.Expr {
-		return flow.Cast(flow.Form(flow.OpNow, timestamp), typeNamed(name[len("current_"):]))
+	define(0, 0, func(_ *binder, name string, _ []*operators.Expr) *operators.Expr {
+		return operators.Cast(operators.Form(operators.OpNow, timestamp), typeNamed(name[len("current_"):]))
 	}, "current_timestamp", "current_date", "current_time")
 }
 
 func functionNames() []string {
-	return slices.AppendSeq(slices.AppendSeq(flow.FunctionNames(), maps.Keys(forms)), maps.Keys(synonyms))
+	return slices.AppendSeq(slices.AppendSeq(operators.FunctionNames(), maps.Keys(forms)), maps.Keys(synonyms))
 }
 
 // function applies a scalar function or an operator.
-func (b *binder) function(name string, args ...*flow.Expr) *flow.Expr {
+func (b *binder) function(name string, args ...*operators.Expr) *operators.Expr {
 	args = slices.Clone(args)
 	if f, ok := forms[name]; ok {
 		takes(name, len(args), f.least, f.most)
 		return f.bind(b, name, args)
 	}
 	var signatures [][]*types.Type
-	for _, f := range flow.Overloads(name) {
+	for _, f := range operators.Overloads(name) {
 		signatures = append(signatures, f.Args)
 	}
-	return flow.Overloads(name)[b.overload(name, signatures, args)].Call(args...)
+	return operators.Overloads(name)[b.overload(name, signatures, args)].Call(args...)
 }
 
 func takes(name string, n, least, most int) {
 	if n < least || n > most {
-		flow.Failf("%s doesn't take %d arguments", name, n)
+		operators.Failf("%s doesn't take %d arguments", name, n)
 	}
 }
 
-func (b *binder) logic(op string, args []*flow.Expr) *flow.Expr {
+func (b *binder) logic(op string, args []*operators.Expr) *operators.Expr {
 	if b.overload(op, [][]*types.Type{slices.Repeat([]*types.Type{boolean}, len(args))}, args); op == "NOT" {
-		return flow.Not(args[0])
+		return operators.Not(args[0])
 	}
-	return flow.Form(op, boolean, args...)
+	return operators.Form(op, boolean, args...)
 }
 
-func (b *binder) ofOneType(op string, args []*flow.Expr) *flow.Expr {
+func (b *binder) ofOneType(op string, args []*operators.Expr) *operators.Expr {
 	switch args = b.alike(args...); op {
 	case "SAME":
-		return flow.Same(args[0], args[1])
+		return operators.Same(args[0], args[1])
 	case "IS NULL":
-		return flow.IsNull(args[0])
+		return operators.IsNull(args[0])
 	case "coalesce":
-		return flow.Form(flow.OpCoalesce, args[0].Type, args...)
+		return operators.Form(operators.OpCoalesce, args[0].Type, args...)
 	case "least", "greatest":
-		return flow.Extreme(op, args...)
+		return operators.Extreme(op, args...)
 	case "IN":
-		if !slices.ContainsFunc(args[1:], func(e *flow.Expr) bool { return !e.Fixed() }) {
-			return flow.Form(flow.OpIn, boolean, args...)
+		if !slices.ContainsFunc(args[1:], func(e *operators.Expr) bool { return !e.Fixed() }) {
+			return operators.Form(operators.OpIn, boolean, args...)
 		}
 		for i := 1; i < len(args); i++ {
-			args[i] = flow.Compare("=", args[0], args[i])
+			args[i] = operators.Compare("=", args[0], args[i])
 		}
-		return flow.Form(flow.OpOr, boolean, args[1:]...)
+		return operators.Form(operators.OpOr, boolean, args[1:]...)
 	}
-	return flow.Compare(op, args[0], args[1])
+	return operators.Compare(op, args[0], args[1])
 }
 
-func (b *binder) cases(op string, args []*flow.Expr) *flow.Expr {
+func (b *binder) cases(op string, args []*operators.Expr) *operators.Expr {
 	subject := args[0]
 	if op == "CASE OF" {
 		args = args[1:]
 	}
-	var results []*flow.Expr
+	var results []*operators.Expr
 	for i := 0; i+1 < len(args); i += 2 {
 		if op == "CASE OF" {
 			args[i] = b.function("=", subject, args[i])
@@ -119,10 +119,10 @@ func (b *binder) cases(op string, args []*flow.Expr) *flow.Expr {
 	for i, r := range b.alike(append(results, args[len(args)-1])...) {
 		args[min(2*i+1, len(args)-1)] = r
 	}
-	return flow.Form(flow.OpCase, args[1].Type, args...)
+	return operators.Form(operators.OpCase, args[1].Type, args...)
 }
 
-func (b *binder) contains(op string, args []*flow.Expr) *flow.Expr {
+func (b *binder) contains(op string, args []*operators.Expr) *operators.Expr {
 	if b.loose[args[0]] {
 		args[0] = b.convert(args[0], types.NewList(b.settle(args[1]).Type.Freeze(), true))
 	}
@@ -132,23 +132,23 @@ func (b *binder) contains(op string, args []*flow.Expr) *flow.Expr {
 		part--
 	}
 	if !t.IsCollection() || part < 0 {
-		flow.Failf("%s doesn't take %s", op, t)
+		operators.Failf("%s doesn't take %s", op, t)
 	}
-	if flow.ClassOf(b.common(args[1], flow.Constant(t.Elems[part], nil))) != flow.ClassOf(t.Elems[part]) {
-		flow.Failf("%s holds no %s", t, args[1].Type)
+	if operators.ClassOf(b.common(args[1], operators.Constant(t.Elems[part], nil))) != operators.ClassOf(t.Elems[part]) {
+		operators.Failf("%s holds no %s", t, args[1].Type)
 	}
-	return flow.Contains(op, args[0], b.convert(args[1], t.Elems[part]), part)
+	return operators.Contains(op, args[0], b.convert(args[1], t.Elems[part]), part)
 }
 
-func (b *binder) concat(name string, args []*flow.Expr) *flow.Expr {
+func (b *binder) concat(name string, args []*operators.Expr) *operators.Expr {
 	for i, a := range args {
 		args[i] = b.convert(a, text)
 	}
 	switch name {
 	case "||":
-		return flow.Overloads(name)[0].Call(args...)
+		return operators.Overloads(name)[0].Call(args...)
 	case "concat":
 		args = slices.Insert(args, 0, constant(text, ""))
 	}
-	return flow.Concat(args...)
+	return operators.Concat(args...)
 }

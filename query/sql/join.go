@@ -4,14 +4,14 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/nodedb/nodedb/query/flow"
+	"github.com/nodedb/nodedb/query/sql/operators"
 )
 
 // Cluster is a Source that has whole tables, on nodes that can take a join.
 type Cluster interface {
 	Source
 	// Move gives all rows of a join, as the owners of its open inputs make them; nil: it had better go on here.
-	Move(x *flow.Run, j *Join, need flow.Set, inputs []flow.Input) flow.Rows
+	Move(x *operators.Run, j *Join, need operators.Set, inputs []operators.Input) operators.Rows
 	// Moved says where a join has run.
 	Moved(j *Join) string
 }
@@ -20,8 +20,8 @@ type Cluster interface {
 // sizes as it runs: it begins on the asked node, and moves before it has given a row.
 type Join struct {
 	Number int // in Statement.Joins
-	Of     flow.Joiner
-	Where  []*flow.Expr // of its rows
+	Of     operators.Joiner
+	Where  []*operators.Expr // of its rows
 	Reduction
 
 	// For each input:
@@ -31,9 +31,9 @@ type Join struct {
 }
 
 // movable gives a join as a Join, if any of its inputs can lead.
-func (b *binder) movable(of flow.Joiner) flow.Node {
+func (b *binder) movable(of operators.Joiner) operators.Node {
 	j, shape := &Join{Number: len(b.Joins), Of: of}, of.Shape()
-	outer, _ := of.(*flow.OuterJoin)
+	outer, _ := of.(*operators.OuterJoin)
 	on := shape.Exprs
 	for i, in := range shape.Inputs {
 		bottom, over := below(*in)
@@ -73,13 +73,13 @@ func (b *binder) sameReplicas(s, other *Scan) bool {
 }
 
 // sameKey reports whether some conditions hold only for rows of two tables whose partition keys are the same bytes.
-func (s *Scan) sameKey(other *Scan, on []*flow.Expr) bool {
+func (s *Scan) sameKey(other *Scan, on []*operators.Expr) bool {
 	if len(s.Table.PartitionKey) != len(other.Table.PartitionKey) {
 		return false
 	}
 	for i, own := range s.Table.PartitionKey {
 		theirs := other.Table.PartitionKey[i]
-		if !own.Type.Equal(theirs.Type) || !slices.ContainsFunc(on, func(e *flow.Expr) bool {
+		if !own.Type.Equal(theirs.Type) || !slices.ContainsFunc(on, func(e *operators.Expr) bool {
 			return e.Op == "=" && (s.isColumn(e.Args[0], own) && other.isColumn(e.Args[1], theirs) || s.isColumn(e.Args[1], own) && other.isColumn(e.Args[0], theirs))
 		}) {
 			return false
@@ -88,20 +88,20 @@ func (s *Scan) sameKey(other *Scan, on []*flow.Expr) bool {
 	return true
 }
 
-// Shape implements flow.Node.
-func (j *Join) Shape() flow.Shape {
+// Shape implements operators.Node.
+func (j *Join) Shape() operators.Shape {
 	s := j.Of.Shape()
-	if s.Reads = flow.ColumnsOf(j.Where...); j.Group != nil {
+	if s.Reads = operators.ColumnsOf(j.Where...); j.Group != nil {
 		g := j.Group.Shape()
 		s.Reads, s.Makes, s.Closed = s.Reads.Or(g.Uses()), g.Makes, true
 	}
 	return s
 }
 
-// Rows implements flow.Node.
-func (j *Join) Rows(x *flow.Run, need flow.Set, yield func(*flow.Batch) bool) {
-	var moved flow.Rows
-	x.Rows(j.finish(&offered{j.Of, func(inputs []flow.Input) bool {
+// Rows implements operators.Node.
+func (j *Join) Rows(x *operators.Run, need operators.Set, yield func(*operators.Batch) bool) {
+	var moved operators.Rows
+	x.Rows(j.finish(&offered{j.Of, func(inputs []operators.Input) bool {
 		moved = x.Source.(Cluster).Move(x, j, need, inputs)
 		return moved != nil
 	}}), need)(yield)
@@ -112,17 +112,17 @@ func (j *Join) Rows(x *flow.Run, need flow.Set, yield func(*flow.Batch) bool) {
 
 // offered is a join that ends without a row if somebody takes it.
 type offered struct {
-	flow.Joiner
-	take func([]flow.Input) bool
+	operators.Joiner
+	take func([]operators.Input) bool
 }
 
-// Rows implements flow.Node.
-func (o *offered) Rows(x *flow.Run, need flow.Set, yield func(*flow.Batch) bool) {
+// Rows implements operators.Node.
+func (o *offered) Rows(x *operators.Run, need operators.Set, yield func(*operators.Batch) bool) {
 	o.Offer(x, need, o.take, yield)
 }
 
 // Page gives the work for one page of the leading input. small has an operator for each input that was read before, and nil for those that the Source gives.
-func (j *Join) Page(small []flow.Node, leader int) flow.Node {
+func (j *Join) Page(small []operators.Node, leader int) operators.Node {
 	inputs := slices.Clone(small)
 	for i, in := range j.Of.Shape().Inputs {
 		if inputs[i] == nil {
@@ -132,14 +132,14 @@ func (j *Join) Page(small []flow.Node, leader int) flow.Node {
 	return j.finish(j.Of.Over(inputs, leader))
 }
 
-func (j *Join) finish(n flow.Node) flow.Node { return j.Reduce(filter(n, j.Where...)) }
+func (j *Join) finish(n operators.Node) operators.Node { return j.Reduce(filter(n, j.Where...)) }
 
-// Explain implements flow.Explainer.
-func (j *Join) Explain(x *flow.Run, need flow.Set) string {
+// Explain implements operators.Explainer.
+func (j *Join) Explain(x *operators.Run, need operators.Set) string {
 	s := j.Of.Shape()
-	line := strings.TrimSpace(s.Name + " " + flow.List(s.Exprs))
+	line := strings.TrimSpace(s.Name + " " + operators.List(s.Exprs))
 	if j.Where != nil {
-		line += " where " + flow.List(j.Where)
+		line += " where " + operators.List(j.Where)
 	}
 	if x.Analyze {
 		return line + " " + x.Source.(Cluster).Moved(j) + j.explain(x, need)

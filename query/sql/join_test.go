@@ -13,7 +13,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query"
-	"github.com/nodedb/nodedb/query/exchange"
+	"github.com/nodedb/nodedb/query/sql/distributed"
 )
 
 // shop has t of 12,000 rows, heads with one for most of its partitions, and two small tables that v finds.
@@ -31,17 +31,17 @@ func shop(t testing.TB, replicas int, settings ...string) []*client {
 }
 
 // under gives a query's sorted rows and its plan under a policy.
-func (c *client) under(policy exchange.JoinPolicy, text string) (rows []string, plan string) {
+func (c *client) under(policy distributed.JoinPolicy, text string) (rows []string, plan string) {
 	c.t.Helper()
 	c.Engine().SQL().Moves = policy
-	defer func() { c.Engine().SQL().Moves = exchange.MoveWhatPays }()
+	defer func() { c.Engine().SQL().Moves = distributed.MoveWhatPays }()
 	return sorted(c.must("%s", text)), c.must("EXPLAIN ANALYZE %s", text)
 }
 
 // moves holds a query against the same on the asked node, and its plan against a pattern.
-func (c *client) moves(policy exchange.JoinPolicy, text, pattern string) (here, there string) {
+func (c *client) moves(policy distributed.JoinPolicy, text, pattern string) (here, there string) {
 	c.t.Helper()
-	want, here := c.under(exchange.MoveNone, text)
+	want, here := c.under(distributed.MoveNone, text)
 	got, there := c.under(policy, text)
 	if !slices.Equal(got, want) || !regexp.MustCompile(pattern).MatchString(there) || strings.Contains(here, "at the owners") {
 		c.t.Errorf("%s: got %d rows %.200s\nwant %d rows %.200s\nand %s in\n%s", text, len(got), fmt.Sprint(got), len(want), fmt.Sprint(want), pattern, there)
@@ -79,7 +79,7 @@ func TestJoinsRunAtTheOwners(t *testing.T) {
 		"SELECT kind, sum(c) FROM t LEFT JOIN heads USING (k) GROUP BY kind":                       "at the owners of ks.t, range by range with ks.heads;",
 		"SELECT kind, name, sum(c) FROM t JOIN heads USING (k) JOIN names USING (v) GROUP BY 1, 2": "range by range with ks.heads, with 8 rows broadcast",
 	} {
-		if here, there := c.moves(exchange.MoveWhatPays, text, where); 2*received(there) > received(here) {
+		if here, there := c.moves(distributed.MoveWhatPays, text, where); 2*received(there) > received(here) {
 			t.Errorf("as much travels:\n%s\n%s", here, there)
 		}
 	}
@@ -90,12 +90,12 @@ func TestJoinsRunAtTheOwners(t *testing.T) {
 		"SELECT count(*) FROM t JOIN names ON k = id",
 		"SELECT count(*) FROM t JOIN (SELECT n, repeat('x', 9000) AS wide FROM generate_series(1, 1000) n) w ON c = n AND wide > s",
 	} {
-		if _, plan := c.moves(exchange.MoveWhatPays, text, ""); strings.Contains(plan, "at the owners") {
+		if _, plan := c.moves(distributed.MoveWhatPays, text, ""); strings.Contains(plan, "at the owners") {
 			t.Error(plan)
 		}
 	}
 	c.params.Level = consistency.Quorum
-	c.moves(exchange.MoveWhatPays, "SELECT name, max(c) FROM t LEFT JOIN copies USING (v) GROUP BY name", "with 5 rows broadcast")
+	c.moves(distributed.MoveWhatPays, "SELECT name, max(c) FROM t LEFT JOIN copies USING (v) GROUP BY name", "with 5 rows broadcast")
 	freed(t, nodes)
 }
 
@@ -108,7 +108,7 @@ func TestJoinsRangeByRangeOverManyPages(t *testing.T) {
 	c.must("CREATE TABLE a PRIMARY KEY (k, c) AS SELECT k, c FROM %s ON c <= CASE place WHEN 3 THEN 20000 ELSE 9000 END", keys)
 	c.must("CREATE TABLE b PRIMARY KEY (k, c) AS SELECT k, c FROM %s ON c <= CASE place WHEN 2 THEN 5000 ELSE 17000 END", keys)
 	for _, from := range []string{"a JOIN b", "a LEFT JOIN b", "b LEFT JOIN a"} {
-		c.moves(exchange.MoveAll, "SELECT count(*), sum(a.c), sum(b.c) FROM "+from+" ON a.k = b.k AND a.c = b.c", "range by range")
+		c.moves(distributed.MoveAll, "SELECT count(*), sum(a.c), sum(b.c) FROM "+from+" ON a.k = b.k AND a.c = b.c", "range by range")
 	}
 }
 
@@ -122,7 +122,7 @@ func TestRandomJoinsAreTheSameWhereverTheyRun(t *testing.T) {
 			oneOf("", "", " JOIN heads h ON h.k = t.k", " JOIN copies y ON y.v = x.v", " LEFT JOIN names y ON y.v = t.v") + oneOf("", " WHERE t.s > 's1'", " WHERE x.v IS NULL OR t.c < 900")
 		text := fmt.Sprintf(oneOf("SELECT x.name, count(*), avg(t.c), min(t.s) FROM %s GROUP BY 1", "SELECT count(x.v), sum(t.c) FROM %s", "SELECT DISTINCT t.s, x.v FROM %s",
 			"SELECT t.c, x.v FROM %s ORDER BY 1 DESC, 2 LIMIT 9", "SELECT t.c, x.name FROM %s", "SELECT count(DISTINCT t.c + x.v) FROM %s"), from)
-		if _, plan := c.moves(exchange.MoveAll, text, ""); strings.Contains(plan, "at the owners") {
+		if _, plan := c.moves(distributed.MoveAll, text, ""); strings.Contains(plan, "at the owners") {
 			moved++
 		}
 	}
@@ -135,25 +135,25 @@ func TestJoinsWhileOwnersFail(t *testing.T) {
 	nodes := shop(t, 3)
 	c, want := nodes[0], sorted(nodes[0].must(byName))
 	const fanOut = "SELECT c, n, length(wide || s) FROM t JOIN (SELECT n, repeat('y', 3000) AS wide FROM generate_series(1, 12) n) w ON n > v AND wide > s"
-	c.moves(exchange.MoveAll, fanOut, `but [1-9]\d* of \d+ pages on this node`)
-	c.moves(exchange.MoveAll, "SELECT count(*) FROM t, (SELECT * FROM generate_series(1, 9000) n) x", `but [1-9]\d* of \d+ pages on this node`)
+	c.moves(distributed.MoveAll, fanOut, `but [1-9]\d* of \d+ pages on this node`)
+	c.moves(distributed.MoveAll, "SELECT count(*) FROM t, (SELECT * FROM generate_series(1, 9000) n) x", `but [1-9]\d* of \d+ pages on this node`)
 
 	pool := nodes[1].Engine().SQL().Pool
 	most := pool.Query
 	pool.Query = 100 // it has no room for the small side
-	if got, plan := c.under(exchange.MoveAll, byName); !slices.Equal(got, want) || strings.Contains(plan, " 0 asked for again") {
+	if got, plan := c.under(distributed.MoveAll, byName); !slices.Equal(got, want) || strings.Contains(plan, " 0 asked for again") {
 		t.Errorf("beside an owner without memory: %v\n%s", got, plan)
 	}
 	pool.Query = most
 	freed(t, nodes)
 
 	nodes[1].Engine().SQL().Release = "another"
-	if got, plan := c.under(exchange.MoveAll, byName+" "); !slices.Equal(got, want) || strings.Contains(plan, " 0 asked for again") {
+	if got, plan := c.under(distributed.MoveAll, byName+" "); !slices.Equal(got, want) || strings.Contains(plan, " 0 asked for again") {
 		t.Errorf("beside another release: %v\n%s", got, plan)
 	}
 
 	const rows = "SELECT c, kind, name FROM t JOIN heads USING (k) JOIN names USING (v)"
-	want, _ = c.under(exchange.MoveNone, rows)
+	want, _ = c.under(distributed.MoveNone, rows)
 	c.params.PageSize = 10
 	first, err := c.page(rows, nil)
 	if err != nil {
@@ -169,7 +169,7 @@ func TestJoinsWhileOwnersFail(t *testing.T) {
 func TestOwnersLetGoOfACancelledJoin(t *testing.T) {
 	nodes := shop(t, 1)
 	c := nodes[0]
-	c.Engine().SQL().Moves = exchange.MoveAll
+	c.Engine().SQL().Moves = distributed.MoveAll
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() {
@@ -198,10 +198,10 @@ func TestOwnersJoinWhatMasksShow(t *testing.T) {
 	a := *c
 	a.session = query.Session{Keyspace: "ks", Identity: "a"}
 	const text = "SELECT DISTINCT name, s FROM t JOIN copies ON copies.v + 0 = t.v"
-	if rows, plan := a.under(exchange.MoveAll, text); fmt.Sprint(rows) != "[**** | ****]" || !strings.Contains(plan, "their own ks.copies") {
+	if rows, plan := a.under(distributed.MoveAll, text); fmt.Sprint(rows) != "[**** | ****]" || !strings.Contains(plan, "their own ks.copies") {
 		t.Errorf("%v\n%s", rows, plan)
 	}
-	if rows, _ := a.under(exchange.MoveAll, "SELECT count(*) FROM t JOIN heads USING (k)"); rows[0] != "12000" { // each key shows as 0, which four rows have
+	if rows, _ := a.under(distributed.MoveAll, "SELECT count(*) FROM t JOIN heads USING (k)"); rows[0] != "12000" { // each key shows as 0, which four rows have
 		t.Errorf("%v rows by a masked key", rows)
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/nodedb/nodedb/query/flow"
+	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -22,16 +22,16 @@ type Keys struct {
 	Index  string     // that finds the rows; "": the primary key
 }
 
-// Seek implements flow.Seeker.
-func (s *Scan) Seek(x *flow.Run, columns []*flow.Expr, values []*flow.Vector) flow.Node {
+// Seek implements operators.Seeker.
+func (s *Scan) Seek(x *operators.Run, columns []*operators.Expr, values []*operators.Vector) operators.Node {
 	if _, whole := x.Source.(Cluster); !whole {
 		return nil
 	}
 	narrow := *s
-	narrow.sought = map[string]*flow.Vector{}
+	narrow.sought = map[string]*operators.Vector{}
 	maps.Copy(narrow.sought, s.sought)
 	for _, c := range s.Table.PartitionKey {
-		if i := slices.IndexFunc(columns, func(e *flow.Expr) bool { return s.isColumn(e, c) }); i >= 0 {
+		if i := slices.IndexFunc(columns, func(e *operators.Expr) bool { return s.isColumn(e, c) }); i >= 0 {
 			narrow.sought[c.Name] = values[i]
 		}
 	}
@@ -42,7 +42,7 @@ func (s *Scan) Seek(x *flow.Run, columns []*flow.Expr, values []*flow.Vector) fl
 }
 
 // Keys gives nil where the whole table has to be read.
-func (s *Scan) Keys(x *flow.Run) *Keys {
+func (s *Scan) Keys(x *operators.Run) *Keys {
 	k := &Keys{Values: [][][]byte{nil}}
 	var relations []string
 	add := func(c *schema.Column, op string, most int) bool {
@@ -79,7 +79,7 @@ func (s *Scan) Keys(x *flow.Run) *Keys {
 }
 
 // byIndex gives the read of one value of an index that compares as SQL does; nil: there is none.
-func (s *Scan) byIndex(x *flow.Run) *Keys {
+func (s *Scan) byIndex(x *operators.Run) *Keys {
 	for _, index := range s.Table.Indexes {
 		c, _ := s.Table.Column(index.Column)
 		if c.Kind != schema.Regular || !s.Table.Keeps(index) || slices.ContainsFunc(s.Table.Indexes, func(o *schema.Index) bool { return o.Column == c.Name && o.Analyses() }) {
@@ -93,26 +93,26 @@ func (s *Scan) byIndex(x *flow.Run) *Keys {
 }
 
 // isColumn reports whether an expression is a column whose equal values are equal bytes, and the stored ones.
-func (s *Scan) isColumn(e *flow.Expr, c *schema.Column) bool {
-	class := flow.ClassOf(c.Type)
-	return (class == flow.Ints || class == flow.Strings) && len(c.Type.Elems) == 0 && c.Type.Kind != types.Boolean && c.Mask == nil &&
+func (s *Scan) isColumn(e *operators.Expr, c *schema.Column) bool {
+	class := operators.ClassOf(c.Type)
+	return (class == operators.Ints || class == operators.Strings) && len(c.Type.Elems) == 0 && c.Type.Kind != types.Boolean && c.Mask == nil &&
 		slices.ContainsFunc(s.Selectors, func(sel Selector) bool { return sel.Expr == e.Relabelled() && !sel.Computed && sel.Name == c.Name })
 }
 
 var mirrored = map[string]string{"=": "=", "<": ">", "<=": ">=", ">": "<", ">=": "<="}
 
 // valuesOf gives the values with one of which a column has to compare so.
-func (s *Scan) valuesOf(x *flow.Run, c *schema.Column, op string) ([][]byte, bool) {
+func (s *Scan) valuesOf(x *operators.Run, c *schema.Column, op string) ([][]byte, bool) {
 	for _, e := range s.Where {
-		var list []*flow.Vector
+		var list []*operators.Vector
 		switch {
 		case op != "=" && c.Type.Kind == types.Timeuuid && len(e.Args) > 0 && e.Args[0].Type.Kind == types.UUID: // the two have other orders
-		case (e.Op == op || e.Op == flow.OpIn && op == "=") && s.isColumn(e.Args[0], c) && e.Args[1].Fixed():
+		case (e.Op == op || e.Op == operators.OpIn && op == "=") && s.isColumn(e.Args[0], c) && e.Args[1].Fixed():
 			for _, a := range e.Args[1:] {
 				list = append(list, x.Scalar(a))
 			}
 		case e.Op == "CONTAINS" && op == "=" && e.Args[0].Fixed() && s.isColumn(e.Args[1], c): // IN ?
-			list = append(list, flow.Elements(x.Scalar(e.Args[0])))
+			list = append(list, operators.Elements(x.Scalar(e.Args[0])))
 		case e.Op == mirrored[op] && s.isColumn(e.Args[1], c) && e.Args[0].Fixed():
 			list = append(list, x.Scalar(e.Args[0]))
 		}
@@ -128,11 +128,11 @@ func (s *Scan) valuesOf(x *flow.Run, c *schema.Column, op string) ([][]byte, boo
 }
 
 // keyValues gives the distinct values that aren't NULL in a column's type; an error: it can't hold one.
-func keyValues(x *flow.Run, t *types.Type, list ...*flow.Vector) (values [][]byte, err error) {
-	defer flow.Catch(&err)
+func keyValues(x *operators.Run, t *types.Type, list ...*operators.Vector) (values [][]byte, err error) {
+	defer operators.Catch(&err)
 	for _, v := range list {
 		for i := range v.Null {
-			if b := x.Scalar(flow.Cast(flow.Constant(v.Type, v.Value(i)), t)).Value(0); b != nil && len(b) < row.MaxKeyBytes/16 {
+			if b := x.Scalar(operators.Cast(operators.Constant(v.Type, v.Value(i)), t)).Value(0); b != nil && len(b) < row.MaxKeyBytes/16 {
 				values = append(values, b)
 			} else if b != nil {
 				return nil, row.ErrTooLarge

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/query/exchange"
+	"github.com/nodedb/nodedb/query/sql/distributed"
 )
 
 func TestLookupTables(t *testing.T) {
@@ -48,7 +48,7 @@ func TestLookupTables(t *testing.T) {
 func TestSievesReachTheScan(t *testing.T) {
 	c := start(t, 3, 2)[0]
 	c.fill(7000, 1000)
-	c.Engine().SQL().Moves = exchange.MoveNone
+	c.Engine().SQL().Moves = distributed.MoveNone
 	for _, c.params.Level = range []consistency.Level{consistency.One, consistency.Quorum} {
 		for on, want := range map[string]int{"c = n * 10": 600, "v = n + 5 AND s = 's' || n": 200} {
 			from := "SELECT count(*) FROM generate_series(1, 600) n %s JOIN t ON " + on

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/nodedb/nodedb/query/flow"
+	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 )
 
@@ -43,7 +43,7 @@ func (b *binder) define(f *syntax.From, recursive bool, with []*definition) *def
 	} else {
 		r = b.query(q, &scope{with: with})
 	}
-	r.node = &flow.Shared{Name: f.Alias, Input: r.node, Columns: flow.ColumnsOf(r.exprs()...)}
+	r.node = &operators.Shared{Name: f.Alias, Input: r.node, Columns: operators.ColumnsOf(r.exprs()...)}
 	return &definition{From: f, relation: r.named(f)}
 }
 
@@ -52,7 +52,7 @@ func (b *binder) recursion(f *syntax.From, with []*definition) relation {
 	for _, c := range first.exprs() {
 		delete(b.loose, c) // later rounds put values there
 	}
-	last := &flow.Given{Name: "Last round of " + f.Alias, Columns: flow.ColumnsOf(first.exprs()...)}
+	last := &operators.Given{Name: "Last round of " + f.Alias, Columns: operators.ColumnsOf(first.exprs()...)}
 	self := &definition{From: f, relation: relation{last, first.fields}.named(f)}
 	next := b.query(f.Query.Right, &scope{with: append(slices.Clip(with), self)})
 	if !self.read {
@@ -60,30 +60,30 @@ func (b *binder) recursion(f *syntax.From, with []*definition) relation {
 	}
 	sameWidth(first, next)
 	for i, c := range first.fields {
-		if t := b.common(c.Expr, next.fields[i].Expr); flow.ClassOf(t) != flow.ClassOf(c.Type) {
-			flow.Failf("%s begins as %s and goes on as %s; cast the first", c.name, c.Type, t)
+		if t := b.common(c.Expr, next.fields[i].Expr); operators.ClassOf(t) != operators.ClassOf(c.Type) {
+			operators.Failf("%s begins as %s and goes on as %s; cast the first", c.name, c.Type, t)
 		}
 	}
-	return relation{&flow.Recursion{First: first.node, Next: b.into(first, next), Last: last, Columns: first.exprs(), Distinct: !f.Query.All}, first.fields}
+	return relation{&operators.Recursion{First: first.node, Next: b.into(first, next), Last: last, Columns: first.exprs(), Distinct: !f.Query.All}, first.fields}
 }
 
 // read gives a definition's rows in columns of this reader's own.
 func (b *binder) read(d *definition) relation {
-	if shared, ok := d.node.(*flow.Shared); ok {
+	if shared, ok := d.node.(*operators.Shared); ok {
 		b.readers[shared]++
 	} else if b.defines != d.From {
-		flow.Failf("%s can't be read in a WITH inside of its own definition", d.Alias)
+		operators.Failf("%s can't be read in a WITH inside of its own definition", d.Alias)
 	}
 	d.read = true
 	r := b.project(d.relation)
-	r.node.(*flow.Project).Hides = flow.Outputs(d.node)
+	r.node.(*operators.Project).Hides = operators.Outputs(d.node)
 	return r
 }
 
 func (b *binder) values(rows [][]*syntax.Expr, s *scope) relation {
 	var list []relation
 	for _, row := range rows {
-		k := b.newBlock(relation{node: &flow.One{}}, s)
+		k := b.newBlock(relation{node: &operators.One{}}, s)
 		var fields []field
 		for i, e := range row {
 			fields = append(fields, field{Expr: k.expr(e), name: "column" + strconv.Itoa(i+1)})
@@ -95,13 +95,13 @@ func (b *binder) values(rows [][]*syntax.Expr, s *scope) relation {
 
 func sameWidth(a, b relation) {
 	if len(a.fields) != len(b.fields) {
-		flow.Failf("rows of %d and of %d columns can't be put together", len(a.fields), len(b.fields))
+		operators.Failf("rows of %d and of %d columns can't be put together", len(a.fields), len(b.fields))
 	}
 }
 
 // into gives the rows of one relation in the columns of another.
-func (b *binder) into(to, r relation) flow.Node {
-	p := &flow.Project{Input: r.node}
+func (b *binder) into(to, r relation) operators.Node {
+	p := &operators.Project{Input: r.node}
 	for i, f := range to.fields {
 		p.Exprs, p.As = append(p.Exprs, b.convert(r.fields[i].Expr, f.Type)), append(p.As, f.Index)
 	}
@@ -110,14 +110,14 @@ func (b *binder) into(to, r relation) flow.Node {
 
 func (b *binder) union(list ...relation) (out relation) {
 	for i, f := range list[0].fields {
-		var all []*flow.Expr
+		var all []*operators.Expr
 		for _, r := range list {
 			sameWidth(list[0], r)
 			all = append(all, r.fields[i].Expr)
 		}
 		out.fields = append(out.fields, field{Expr: b.column(f.name, b.common(all...)), name: f.name})
 	}
-	u := &flow.Union{Columns: flow.ColumnsOf(out.exprs()...)}
+	u := &operators.Union{Columns: operators.ColumnsOf(out.exprs()...)}
 	for _, r := range list {
 		u.Inputs = append(u.Inputs, b.into(out, r))
 	}
@@ -126,8 +126,8 @@ func (b *binder) union(list ...relation) (out relation) {
 }
 
 // distinct groups by columns, which keep their numbers.
-func distinct(n flow.Node, columns ...*flow.Expr) *flow.Group {
-	g := &flow.Group{Input: n, Keys: columns}
+func distinct(n operators.Node, columns ...*operators.Expr) *operators.Group {
+	g := &operators.Group{Input: n, Keys: columns}
 	for _, c := range columns {
 		g.As = append(g.As, c.Index)
 	}
@@ -144,19 +144,19 @@ func (b *binder) combine(q *syntax.Query, left, right relation) relation {
 		}
 		return r
 	}
-	n, zero, one := len(left.fields), flow.Integer(0), flow.Integer(1)
+	n, zero, one := len(left.fields), operators.Integer(0), operators.Integer(1)
 	left.fields = append(left.fields, field{Expr: one, name: "left"}, field{Expr: zero, name: "right"})
 	right.fields = append(right.fields, field{Expr: zero}, field{Expr: one})
 	r := b.union(left, right)
 	g := distinct(r.node, r.exprs()[:n]...)
-	var counts []*flow.Expr
+	var counts []*operators.Expr
 	for _, side := range r.exprs()[n:] {
-		c := &flow.Call{Name: map[bool]string{true: "sum", false: "max"}[q.All], Args: []*flow.Expr{side}, As: b.column(side.Name, bigint)}
+		c := &operators.Call{Name: map[bool]string{true: "sum", false: "max"}[q.All], Args: []*operators.Expr{side}, As: b.column(side.Name, bigint)}
 		g.Calls, counts = append(g.Calls, c), append(counts, c.As)
 	}
-	times := flow.Extreme("least", counts...)
+	times := operators.Extreme("least", counts...)
 	if q.Op == "except" {
 		times = b.function("-", counts...)
 	}
-	return relation{&flow.Expand{Input: g, Args: []*flow.Expr{one, times, one}, As: b.column("copy", bigint)}, r.fields[:n]}
+	return relation{&operators.Expand{Input: g, Args: []*operators.Expr{one, times, one}, As: b.column("copy", bigint)}, r.fields[:n]}
 }

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 

@@ -5,13 +5,13 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/nodedb/nodedb/query/flow"
+	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-// Source is the Source of a flow.Run: it reads tables. Each page that it reads goes through Scan.Reduce, wherever that is.
+// Source is the Source of a operators.Run: it reads tables. Each page that it reads goes through Scan.Reduce, wherever that is.
 type Source interface {
-	Scan(x *flow.Run, s *Scan, need flow.Set, yield func(*flow.Batch) bool)
+	Scan(x *operators.Run, s *Scan, need operators.Set, yield func(*operators.Batch) bool)
 }
 
 // Scan is a table, and the work that is done page by page where it lies.
@@ -19,15 +19,15 @@ type Scan struct {
 	Number    int // in Statement.Scans
 	Table     *schema.Table
 	Selectors []Selector
-	Where     []*flow.Expr
+	Where     []*operators.Expr
 	Reduction
 
-	sought map[string]*flow.Vector // values of columns that a join has found
+	sought map[string]*operators.Vector // values of columns that a join has found
 }
 
 // Selector is a column of a scan, and how CQL asks for it.
 type Selector struct {
-	*flow.Expr
+	*operators.Expr
 	CQL      string
 	Computed bool // it is more than a column, and may depend on the time
 }
@@ -37,25 +37,25 @@ func (s *Scan) name() string { return quote(s.Table.Keyspace, s.Table.Name) }
 // Title is the table's name, for people.
 func (s *Scan) Title() string { return s.Table.Keyspace + "." + s.Table.Name }
 
-// Shape implements flow.Node.
-func (s *Scan) Shape() flow.Shape {
+// Shape implements operators.Node.
+func (s *Scan) Shape() operators.Shape {
 	if s.Group != nil {
-		return flow.Shape{Makes: s.Group.Shape().Makes}
+		return operators.Shape{Makes: s.Group.Shape().Makes}
 	}
 	columns := make([]int, len(s.Selectors))
 	for i, c := range s.Selectors {
 		columns[i] = c.Index
 	}
-	return flow.Shape{Makes: flow.SetOf(columns...)}
+	return operators.Shape{Makes: operators.SetOf(columns...)}
 }
 
-// Rows implements flow.Node.
-func (s *Scan) Rows(x *flow.Run, need flow.Set, yield func(*flow.Batch) bool) {
+// Rows implements operators.Node.
+func (s *Scan) Rows(x *operators.Run, need operators.Set, yield func(*operators.Batch) bool) {
 	x.Source.(Source).Scan(x, s, need, yield)
 }
 
-// Explain implements flow.Explainer.
-func (s *Scan) Explain(x *flow.Run, need flow.Set) string {
+// Explain implements operators.Explainer.
+func (s *Scan) Explain(x *operators.Run, need operators.Set) string {
 	var names []string
 	for _, c := range s.Reads(need) {
 		names = append(names, c.Name)
@@ -65,17 +65,17 @@ func (s *Scan) Explain(x *flow.Run, need flow.Set) string {
 		line += " by " + cmp.Or(k.Index, "key")
 	}
 	if s.Where != nil {
-		line += " where " + flow.List(s.Where)
+		line += " where " + operators.List(s.Where)
 	}
 	return line + s.explain(x, need)
 }
 
 // Reads gives what is read of the table.
-func (s *Scan) Reads(need flow.Set) []Selector {
+func (s *Scan) Reads(need operators.Set) []Selector {
 	if s.Group != nil {
 		need = s.Group.Shape().Uses()
 	}
-	need = need.Or(flow.ColumnsOf(s.Where...))
+	need = need.Or(operators.ColumnsOf(s.Where...))
 	return slices.DeleteFunc(slices.Clone(s.Selectors), func(c Selector) bool { return !need.Has(c.Index) })
 }
 

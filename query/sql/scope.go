@@ -5,14 +5,14 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/nodedb/nodedb/query/flow"
-	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 )
 
 // field is a value with the names that it goes by.
 type field struct {
-	*flow.Expr
+	*operators.Expr
 	table, name string
 	scan        *Scan // whose column it is; nil: none's
 	hidden      bool  // by USING: it goes by table.name only
@@ -20,11 +20,11 @@ type field struct {
 
 // relation is rows with names.
 type relation struct {
-	node   flow.Node
+	node   operators.Node
 	fields []field
 }
 
-func (r relation) exprs() (list []*flow.Expr) {
+func (r relation) exprs() (list []*operators.Expr) {
 	for _, f := range r.fields {
 		list = append(list, f.Expr)
 	}
@@ -34,7 +34,7 @@ func (r relation) exprs() (list []*flow.Expr) {
 // named applies aliases.
 func (r relation) named(as *syntax.From) relation {
 	if len(as.Columns) > len(r.fields) {
-		flow.Failf("%s has %d columns, and %d names for them", as.Alias, len(r.fields), len(as.Columns))
+		operators.Failf("%s has %d columns, and %d names for them", as.Alias, len(r.fields), len(as.Columns))
 	}
 	r.fields = slices.Clone(r.fields)
 	for i := range r.fields {
@@ -47,7 +47,7 @@ func (r relation) named(as *syntax.From) relation {
 
 // project computes the fields into new columns.
 func (b *binder) project(r relation) relation {
-	p := &flow.Project{Input: r.node}
+	p := &operators.Project{Input: r.node}
 	out := relation{node: p}
 	for _, f := range r.fields {
 		c := b.column(f.name, b.settle(f.Expr).Type)
@@ -82,7 +82,7 @@ func lookup(fields []field, path ...string) (found *field) {
 	for i := range fields {
 		if f := &fields[i]; f.name == path[len(path)-1] && f.is(path[:len(path)-1]) {
 			if found != nil && !found.Equal(f.Expr) {
-				flow.Failf("column %s is ambiguous: it may be %s or %s", f.name, quote(found.table, f.name), quote(f.table, f.name))
+				operators.Failf("column %s is ambiguous: it may be %s or %s", f.name, quote(found.table, f.name), quote(f.table, f.name))
 			}
 			found = f
 		}
@@ -110,5 +110,5 @@ func (s *scope) unknown(path []string) {
 		}
 	}
 	name := strings.Join(path, ".")
-	flow.Failf("Undefined column name %s%s", name, plan.Meant(name, names))
+	operators.Failf("Undefined column name %s%s", name, plan.Meant(name, names))
 }

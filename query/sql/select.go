@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/nodedb/nodedb/query/flow"
+	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 )
 
@@ -18,10 +18,10 @@ import (
 type block struct {
 	*binder
 	scope   *scope
-	node    flow.Node
+	node    operators.Node
 	clause  clause
-	group   flow.Group
-	later   []flow.Node // after the groups, in this order; their inputs aren't set yet
+	group   operators.Group
+	later   []operators.Node // after the groups, in this order; their inputs aren't set yet
 	windows map[string]*syntax.Window
 	aliases []syntax.Item // what names mean that no table has
 }
@@ -52,11 +52,11 @@ func (b *binder) selection(q *syntax.Query, sel *syntax.Select, from relation, s
 	k.enter(overWindows)
 	items := k.items(sel.Items)
 	k.aliases = sel.Items
-	var order []flow.Order
+	var order []operators.Order
 	for _, o := range q.Order {
-		order = append(order, flow.Order{By: k.key(o.Expr, items), Desc: o.Desc, NullsFirst: o.NullsFirst})
+		order = append(order, operators.Order{By: k.key(o.Expr, items), Desc: o.Desc, NullsFirst: o.NullsFirst})
 	}
-	var per []*flow.Expr
+	var per []*operators.Expr
 	for _, e := range sel.DistinctOn {
 		per = append(per, k.key(e, items))
 	}
@@ -71,7 +71,7 @@ func (b *binder) selection(q *syntax.Query, sel *syntax.Select, from relation, s
 		if at := slices.IndexFunc(items, func(f field) bool { return f.Equal(o.By) }); at >= 0 {
 			order[i].By = r.fields[at].Expr
 		} else if sel.Distinct {
-			flow.Failf("with DISTINCT, ORDER BY takes what the select list has; %s isn't there", o.By)
+			operators.Failf("with DISTINCT, ORDER BY takes what the select list has; %s isn't there", o.By)
 		} else {
 			r.node, order[i].By = b.computed(r.node, o.By)
 		}
@@ -80,14 +80,14 @@ func (b *binder) selection(q *syntax.Query, sel *syntax.Select, from relation, s
 		r.node = distinct(r.node, r.exprs()...)
 	}
 	if order != nil {
-		r.node = &flow.Sort{Input: r.node, Order: order}
+		r.node = &operators.Sort{Input: r.node, Order: order}
 	}
 	if per != nil {
-		r.node = &flow.Limit{Input: r.node, Count: flow.Integer(1), Per: per}
+		r.node = &operators.Limit{Input: r.node, Count: operators.Integer(1), Per: per}
 	}
 	if q.Limit != nil || q.Offset != nil {
-		limit := &flow.Limit{Input: r.node, Count: k.rowCount(q.Limit), Offset: k.rowCount(q.Offset)}
-		if sort, ok := r.node.(*flow.Sort); ok {
+		limit := &operators.Limit{Input: r.node, Count: k.rowCount(q.Limit), Offset: k.rowCount(q.Offset)}
+		if sort, ok := r.node.(*operators.Sort); ok {
 			sort.Top = limit
 		}
 		r.node = limit
@@ -96,21 +96,21 @@ func (b *binder) selection(q *syntax.Query, sel *syntax.Select, from relation, s
 }
 
 // computed gives an expression a column, so that it is evaluated once for a row.
-func (b *binder) computed(n flow.Node, e *flow.Expr) (flow.Node, *flow.Expr) {
-	if e.Op == flow.OpColumn {
+func (b *binder) computed(n operators.Node, e *operators.Expr) (operators.Node, *operators.Expr) {
+	if e.Op == operators.OpColumn {
 		return n, e
 	}
 	c := b.column(e.String(), e.Type)
-	return &flow.Project{Input: n, Exprs: []*flow.Expr{e}, As: []int{c.Index}}, c
+	return &operators.Project{Input: n, Exprs: []*operators.Expr{e}, As: []int{c.Index}}, c
 }
 
-func (k *block) rowCount(e *syntax.Expr) *flow.Expr {
+func (k *block) rowCount(e *syntax.Expr) *operators.Expr {
 	if e == nil {
 		return nil
 	}
 	n := k.as(e, bigint)
 	if !n.Fixed() {
-		flow.Failf("a number of rows is a constant or a marker")
+		operators.Failf("a number of rows is a constant or a marker")
 	}
 	return n
 }
@@ -124,9 +124,9 @@ func (k *block) where(e *syntax.Expr) {
 		}
 	default:
 		holds := k.as(e, boolean)
-		if a, ok := k.node.(*flow.Apply); ok && a.As == holds && a.Test == "=" && a.Domain == nil { // as a join, IN takes part in their order, and finds rows by key
+		if a, ok := k.node.(*operators.Apply); ok && a.As == holds && a.Test == "=" && a.Domain == nil { // as a join, IN takes part in their order, and finds rows by key
 			sub, value := k.computed(a.Sub, a.Value)
-			k.node, holds = &flow.Join{Inputs: []flow.Node{a.Input, distinct(sub, value)}}, flow.Compare("=", a.Left, value)
+			k.node, holds = &operators.Join{Inputs: []operators.Node{a.Input, distinct(sub, value)}}, operators.Compare("=", a.Left, value)
 		}
 		k.node = filter(k.node, conjuncts(holds)...)
 	}
@@ -145,10 +145,10 @@ func (k *block) items(list []syntax.Item) (fields []field) {
 			}
 		}
 		if k.at = item.At; len(fields) == before {
-			flow.Failf("FROM has no table for %s", strings.Join(append(item.Path, "*"), "."))
+			operators.Failf("FROM has no table for %s", strings.Join(append(item.Path, "*"), "."))
 		}
 		if len(fields) > MaxColumns {
-			flow.Failf("a select list may have %d columns", MaxColumns)
+			operators.Failf("a select list may have %d columns", MaxColumns)
 		}
 	}
 	return fields
@@ -166,11 +166,11 @@ func (b *binder) title(e *syntax.Expr) string {
 }
 
 // key is an item of the select list, by its number or name, or else an expression.
-func (k *block) key(e *syntax.Expr, items []field) *flow.Expr {
+func (k *block) key(e *syntax.Expr, items []field) *operators.Expr {
 	if k.at = e.At; e.Kind == syntax.Number {
 		n, err := strconv.Atoi(e.Text)
 		if err != nil || n < 1 || n > len(items) {
-			flow.Failf("the select list has no column number %s", e.Text)
+			operators.Failf("the select list has no column number %s", e.Text)
 		}
 		return k.settle(items[n-1].Expr)
 	}
@@ -189,26 +189,26 @@ func (k *block) grouping(sel *syntax.Select, items []field) lifter {
 	k.enter(overRows)
 	for _, e := range sel.Group {
 		key := k.key(e, items)
-		made := g.Shape().Makes.Without(flow.SetOf(g.As...))
+		made := g.Shape().Makes.Without(operators.SetOf(g.As...))
 		for _, n := range later {
 			made = made.Or(n.Shape().Makes)
 		}
-		if !flow.ColumnsOf(key).And(made).Empty() {
-			flow.Failf("GROUP BY can't name an aggregate, window or subquery of the select list")
+		if !operators.ColumnsOf(key).And(made).Empty() {
+			operators.Failf("GROUP BY can't name an aggregate, window or subquery of the select list")
 		}
 		_, as := k.computed(nil, key)
 		g.Keys, g.As, k.Groups = append(g.Keys, key), append(g.As, as.Index), true
 	}
 	if k.enter(overGroups); sel.Having != nil {
-		having := &flow.Filter{Where: conjuncts(k.as(sel.Having, boolean))}
+		having := &operators.Filter{Where: conjuncts(k.as(sel.Having, boolean))}
 		k.later = append(k.later, having)
 	}
 	lift := lifter{block: k}
 	if g.Keys != nil || g.Calls != nil || sel.Having != nil {
 		if g.Keys == nil {
-			g.Seed = &flow.One{}
+			g.Seed = &operators.One{}
 		}
-		lift.rows, g.Input, k.node = flow.Outputs(k.node), k.node, g
+		lift.rows, g.Input, k.node = operators.Outputs(k.node), k.node, g
 	}
 	k.at = sel.Items[0].At
 	for _, n := range append(k.later, later...) {
@@ -221,46 +221,46 @@ func (k *block) grouping(sel *syntax.Select, items []field) lifter {
 // lifter rewrites expressions over rows as ones over their groups.
 type lifter struct {
 	*block
-	rows flow.Set // the columns before the groups; empty without groups
+	rows operators.Set // the columns before the groups; empty without groups
 }
 
-func (l lifter) all(places ...**flow.Expr) {
+func (l lifter) all(places ...**operators.Expr) {
 	if l.rows.Empty() {
 		return
 	}
 	for _, p := range places {
-		*p = (*p).Replace(func(e *flow.Expr) *flow.Expr {
+		*p = (*p).Replace(func(e *operators.Expr) *operators.Expr {
 			if i := slices.IndexFunc(l.group.Keys, e.Equal); i >= 0 {
 				return l.columns[l.group.As[i]]
 			}
-			if e.Op == flow.OpColumn && l.rows.Has(e.Index) {
-				flow.Failf("column %s has to be in GROUP BY or in an aggregate, such as any_value(%[1]s)", e.Name)
+			if e.Op == operators.OpColumn && l.rows.Has(e.Index) {
+				operators.Failf("column %s has to be in GROUP BY or in an aggregate, such as any_value(%[1]s)", e.Name)
 			}
 			return nil
 		})
 	}
 }
 
-func (l lifter) list(list []*flow.Expr) {
+func (l lifter) list(list []*operators.Expr) {
 	for i := range list {
 		l.all(&list[i])
 	}
 }
 
-func (l lifter) order(list []flow.Order) {
+func (l lifter) order(list []operators.Order) {
 	for i := range list {
 		l.all(&list[i].By)
 	}
 }
 
-func (l lifter) step(n flow.Node) {
+func (l lifter) step(n operators.Node) {
 	switch n := n.(type) {
-	case *flow.Filter:
+	case *operators.Filter:
 		l.list(n.Where)
-	case *flow.Apply:
+	case *operators.Apply:
 		l.all(&n.Left)
 		l.list(n.Outer)
-	case *flow.Window:
+	case *operators.Window:
 		l.all(&n.Call.Filter, &n.Start.Offset, &n.End.Offset)
 		l.list(n.Call.Args)
 		l.list(n.Partition)

@@ -1,5 +1,5 @@
-// Package sql turns SQL's queries into trees of query/flow: names, types, subqueries made joins, and work moved down to the scans. It knows no network: rows
-// come from a Source. It may import query/sql/syntax, query/flow, query/cql, query/plan, query/wire and lower floors. Start reading at Prepare.
+// Package sql turns SQL's queries into trees of query/sql/operators: names, types, subqueries made joins, and work moved down to the scans. It knows no network: rows
+// come from a Source. It may import query/sql/syntax, query/sql/operators, query/cql/syntax, query/cql/plan, query/wire and lower floors. Start reading at Prepare.
 package sql
 
 import (
@@ -10,9 +10,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/nodedb/nodedb/query/cql"
-	"github.com/nodedb/nodedb/query/flow"
-	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -26,8 +26,8 @@ const (
 
 // Statement is the Body of a plan. Immutable; the same text, hints and schema give the same one on every node.
 type Statement struct {
-	Root             flow.Node
-	Columns          []*flow.Expr
+	Root             operators.Node
+	Columns          []*operators.Expr
 	Scans            []*Scan
 	Joins            []*Join
 	Hints            []*types.Type
@@ -37,17 +37,17 @@ type Statement struct {
 	Steps            []string   // of CREATE TABLE … AS: the statements to run in its place
 	Views            []string   // the definitions of those that it reads
 
-	columns []*flow.Expr // all, by their numbers
+	columns []*operators.Expr // all, by their numbers
 }
 
 // TypesOf gives those of some columns, or fails.
-func (s *Statement) TypesOf(columns flow.Set) (list []*types.Type) {
+func (s *Statement) TypesOf(columns operators.Set) (list []*types.Type) {
 	if len(columns) > 1+MaxColumns/64 {
-		flow.Failf("no statement has so many columns")
+		operators.Failf("no statement has so many columns")
 	}
 	for _, c := range columns.List() {
 		if c >= len(s.columns) {
-			flow.Failf("the statement has no column %d", c)
+			operators.Failf("the statement has no column %d", c)
 		}
 		list = append(list, s.columns[c].Type)
 	}
@@ -64,9 +64,9 @@ type binder struct {
 	schema  *plan.Schema
 	source  string
 	at      int // what is being looked at, for errors
-	markers []*flow.Expr
-	loose   map[*flow.Expr]bool // texts, NULLs and markers, which take the type that their place asks for
-	readers map[*flow.Shared]int
+	markers []*operators.Expr
+	loose   map[*operators.Expr]bool // texts, NULLs and markers, which take the type that their place asks for
+	readers map[*operators.Shared]int
 	parts   int
 	defines *syntax.From // the innermost definition of WITH that is being bound
 	within  []string     // the views that are
@@ -74,7 +74,7 @@ type binder struct {
 }
 
 func newBinder(text string, s *plan.Schema, keyspace string) *binder {
-	b := &binder{Statement: &Statement{}, schema: s, source: text, loose: map[*flow.Expr]bool{}, readers: map[*flow.Shared]int{}}
+	b := &binder{Statement: &Statement{}, schema: s, source: text, loose: map[*operators.Expr]bool{}, readers: map[*operators.Shared]int{}}
 	b.plan = &plan.Plan{Body: b.Statement, Kind: "SELECT", Catalog: s.Catalog, Session: keyspace, Qualified: true, Text: text}
 	return b
 }
@@ -91,13 +91,13 @@ func Prepare(text string, parsed *syntax.Statement, s *plan.Schema, keyspace str
 }
 
 func (b *binder) statement(st *syntax.Statement) (err error) {
-	defer flow.Catch(&err)
+	defer operators.Catch(&err)
 	if st.View != nil {
 		b.changeView(st)
 		return nil
 	}
 	for i := range st.Markers {
-		m := &flow.Expr{Op: flow.OpParam, Type: text, Index: i}
+		m := &operators.Expr{Op: operators.OpParam, Type: text, Index: i}
 		if b.loose[m] = i >= len(b.Hints) || b.Hints[i] == nil; !b.loose[m] {
 			m.Type = b.Hints[i]
 		}
@@ -116,7 +116,7 @@ func (b *binder) statement(st *syntax.Statement) (err error) {
 			b.plan.Columns = append(b.plan.Columns, b.spec(f.name, f.Type))
 		}
 	}
-	b.Root, b.Columns = b.place(b.push(r.node, nil), map[*flow.Shared]bool{}), r.exprs()
+	b.Root, b.Columns = b.place(b.push(r.node, nil), map[*operators.Shared]bool{}), r.exprs()
 	for i, m := range b.markers {
 		b.plan.Markers = append(b.plan.Markers, b.spec(cmp.Or(st.Markers[i], "p"+strconv.Itoa(i+1)), m.Type))
 		b.plan.Places = append(b.plan.Places, plan.MarkerPlace{About: "marker " + strconv.Itoa(i+1)})
@@ -127,7 +127,7 @@ func (b *binder) statement(st *syntax.Statement) (err error) {
 // spec names no table: drivers would take the table's columns for those of the result.
 func (b *binder) spec(name string, t *types.Type) plan.ColumnSpec {
 	if len(name) > 1024 {
-		flow.Failf("a name may have 1024 bytes")
+		operators.Failf("a name may have 1024 bytes")
 	}
 	return plan.ColumnSpec{Name: name, Type: t}
 }
@@ -140,7 +140,7 @@ func PlanCQL(text string, s *plan.Schema, keyspace string) *plan.Plan {
 		p, err = plan.Prepare(parsed, s, keyspace)
 	}
 	if err != nil {
-		flow.Fail(errors.New(Unplaced(messageOf(err))))
+		operators.Fail(errors.New(Unplaced(messageOf(err))))
 	}
 	return p
 }
@@ -166,7 +166,7 @@ func quote(path ...string) string {
 // insert fills the named columns, or those that are called as the query's are: a table's columns have no order that its maker chose.
 func (b *binder) insert(into *syntax.From, r relation) relation {
 	if b.at = into.At; into.Columns != nil && len(into.Columns) != len(r.fields) {
-		flow.Failf("INSERT names %d columns, and its query gives %d", len(into.Columns), len(r.fields))
+		operators.Failf("INSERT names %d columns, and its query gives %d", len(into.Columns), len(r.fields))
 	}
 	var names []string
 	for _, f := range r.named(into).fields {
@@ -180,14 +180,14 @@ func (b *binder) insert(into *syntax.From, r relation) relation {
 	}
 	r = b.project(r)
 	// All rows are known before the first is written: none is read again, and a query that fails writes nothing.
-	r.node = &flow.Shared{Input: b.push(r.node, nil), Columns: flow.ColumnsOf(r.exprs()...)}
+	r.node = &operators.Shared{Input: b.push(r.node, nil), Columns: operators.ColumnsOf(r.exprs()...)}
 	b.plan.Columns = []plan.ColumnSpec{b.spec("rows", bigint)}
 	return r
 }
 
 func (b *binder) create(st *syntax.Statement, r relation) {
 	if b.at = st.Into.At; len(b.markers) > 0 {
-		flow.Failf("CREATE TABLE … AS takes no markers")
+		operators.Failf("CREATE TABLE … AS takes no markers")
 	}
 	name := quote(st.Into.Keyspace, st.Into.Name)
 	create := "CREATE TABLE " + name + " ("
@@ -203,15 +203,15 @@ func (b *binder) create(st *syntax.Statement, r relation) {
 }
 
 // column makes a new one.
-func (b *binder) column(name string, t *types.Type) *flow.Expr {
+func (b *binder) column(name string, t *types.Type) *operators.Expr {
 	if len(b.columns) == MaxColumns {
-		flow.Failf("a statement may have %d columns in all its tables and select lists", MaxColumns)
+		operators.Failf("a statement may have %d columns in all its tables and select lists", MaxColumns)
 	}
-	b.columns = append(b.columns, flow.Column(len(b.columns), name, t))
+	b.columns = append(b.columns, operators.Column(len(b.columns), name, t))
 	return b.columns[len(b.columns)-1]
 }
 
-func (b *binder) columnsOf(s flow.Set) (list []*flow.Expr) {
+func (b *binder) columnsOf(s operators.Set) (list []*operators.Expr) {
 	for _, c := range s.List() {
 		list = append(list, b.columns[c])
 	}
@@ -220,6 +220,6 @@ func (b *binder) columnsOf(s flow.Set) (list []*flow.Expr) {
 
 func (b *binder) countPart() {
 	if b.parts++; b.parts > MaxParts {
-		flow.Failf("a statement may have %d tables, subqueries and windows", MaxParts)
+		operators.Failf("a statement may have %d tables, subqueries and windows", MaxParts)
 	}
 }

@@ -3,19 +3,19 @@ package sql
 import (
 	"slices"
 
-	"github.com/nodedb/nodedb/query/flow"
+	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 )
 
-func (k *block) subquery(e *syntax.Expr) *flow.Expr {
+func (k *block) subquery(e *syntax.Expr) *operators.Expr {
 	k.countPart()
 	left, r := k.exprs(e.Args), k.query(e.Query, k.scope)
-	a, t := &flow.Apply{Sub: r.node, Test: e.Text}, boolean
+	a, t := &operators.Apply{Sub: r.node, Test: e.Text}, boolean
 	switch k.at = e.At; {
-	case a.Test == flow.Exists:
+	case a.Test == operators.Exists:
 	case len(r.fields) != 1:
-		flow.Failf("this subquery has to give one column, and gives %d", len(r.fields))
-	case a.Test == flow.Single:
+		operators.Failf("this subquery has to give one column, and gives %d", len(r.fields))
+	case a.Test == operators.Single:
 		a.Value, t = r.fields[0].Expr, r.fields[0].Type
 	default:
 		both := k.alike(left[0], r.fields[0].Expr)
@@ -31,51 +31,51 @@ func (k *block) subquery(e *syntax.Expr) *flow.Expr {
 }
 
 // free gives the columns that a tree looks at and doesn't have: those of queries around it.
-func free(n flow.Node) flow.Set {
+func free(n operators.Node) operators.Set {
 	s := n.Shape()
-	own, inner := s.Uses(), flow.Set(nil)
+	own, inner := s.Uses(), operators.Set(nil)
 	for _, in := range s.Inputs {
-		own, inner = own.Without(flow.Outputs(*in)), inner.Or(free(*in))
+		own, inner = own.Without(operators.Outputs(*in)), inner.Or(free(*in))
 	}
 	return own.Or(inner)
 }
 
 // apply makes a correlated subquery one that runs once for all outer values.
-func (b *binder) apply(a *flow.Apply) *flow.Apply {
+func (b *binder) apply(a *operators.Apply) *operators.Apply {
 	outer := free(a.Sub)
-	if a.Number = flow.Integer(0); !outer.Empty() {
+	if a.Number = operators.Integer(0); !outer.Empty() {
 		a.Outer, a.Number = b.columnsOf(outer), b.column("outer row", bigint)
-		a.Domain = &flow.Given{Name: "Outer values", Columns: outer.Or(flow.ColumnsOf(a.Number))}
+		a.Domain = &operators.Given{Name: "Outer values", Columns: outer.Or(operators.ColumnsOf(a.Number))}
 		a.Sub = b.forEach(a, a.Sub)
 	}
 	return a
 }
 
 // forEach gives a tree whose rows are those of n for each row of the domain, with its columns. The join with the domain sinks until nothing below it depends on it.
-func (b *binder) forEach(a *flow.Apply, n flow.Node) flow.Node {
+func (b *binder) forEach(a *operators.Apply, n operators.Node) operators.Node {
 	if free(n).Empty() {
-		return &flow.Join{Inputs: []flow.Node{n, a.Domain}}
+		return &operators.Join{Inputs: []operators.Node{n, a.Domain}}
 	}
 	switch n := n.(type) {
-	case *flow.Join:
+	case *operators.Join:
 		n.On = append(n.On, b.bothSides(a, &n.Inputs[0], &n.Inputs[1])...)
 		return n
-	case *flow.OuterJoin:
+	case *operators.OuterJoin:
 		if n.Full {
-			flow.Failf("a FULL JOIN can't look at the columns of a query around it")
+			operators.Failf("a FULL JOIN can't look at the columns of a query around it")
 		}
 		n.On = append(n.On, b.bothSides(a, &n.Left, &n.Right)...)
 		return n
-	case *flow.Group:
+	case *operators.Group:
 		n.Keys, n.As = slices.Concat(n.Keys, b.columnsOf(a.Domain.Columns)), slices.Concat(n.As, a.Domain.Columns.List())
 		if n.Seed != nil {
 			n.Seed = a.Domain
 		}
-	case *flow.Limit:
+	case *operators.Limit:
 		n.Per = append(n.Per, a.Number)
-	case *flow.Window:
+	case *operators.Window:
 		n.Partition = append(n.Partition, a.Number)
-	case *flow.Union:
+	case *operators.Union:
 		n.Columns = n.Columns.Or(a.Domain.Columns)
 	}
 	for _, in := range n.Shape().Inputs {
@@ -85,11 +85,11 @@ func (b *binder) forEach(a *flow.Apply, n flow.Node) flow.Node {
 }
 
 // bothSides gives the domain to the left side of a join, and a copy to the right where that needs one; then the copies have to be equal.
-func (b *binder) bothSides(a *flow.Apply, left, right *flow.Node) (on []*flow.Expr) {
+func (b *binder) bothSides(a *operators.Apply, left, right *operators.Node) (on []*operators.Expr) {
 	if *left = b.forEach(a, *left); free(*right).Empty() {
 		return nil
 	}
 	number := b.column(a.Number.Name, bigint)
-	*right = &flow.Project{Input: b.forEach(a, *right), Exprs: []*flow.Expr{a.Number}, As: []int{number.Index}, Hides: a.Domain.Columns}
-	return []*flow.Expr{flow.Compare("=", a.Number, number)}
+	*right = &operators.Project{Input: b.forEach(a, *right), Exprs: []*operators.Expr{a.Number}, As: []int{number.Index}, Hides: a.Domain.Columns}
+	return []*operators.Expr{operators.Compare("=", a.Number, number)}
 }

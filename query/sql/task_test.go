@@ -12,7 +12,7 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 
 	"github.com/nodedb/nodedb/gossip/rpc"
-	"github.com/nodedb/nodedb/query/exchange"
+	"github.com/nodedb/nodedb/query/sql/distributed"
 )
 
 // tap sees what a node's queries send, and may change it.
@@ -51,7 +51,7 @@ const allKinds = "SELECT kind, names.name, count(*) FROM t JOIN heads USING (k) 
 
 func TestOwnersThatForgetOrKnowNoJoins(t *testing.T) {
 	c := shop(t, 1)[0]
-	want, _ := c.under(exchange.MoveNone, allKinds)
+	want, _ := c.under(distributed.MoveNone, allKinds)
 	r := c.Engine().SQL()
 	direct := r.Transport
 
@@ -65,7 +65,7 @@ func TestOwnersThatForgetOrKnowNoJoins(t *testing.T) {
 			_ = ask(direct, *call, packed(members{"Forget": id})) // sentAgain tells whether it has come
 		}
 	}}
-	r.Moves = exchange.MoveAll
+	r.Moves = distributed.MoveAll
 	if got := sorted(c.must(allKinds)); !slices.Equal(got, want) || sentAgain.Load() <= 2 {
 		t.Errorf("%v after the small inputs went %d times to two owners", got, sentAgain.Load())
 	}
@@ -78,7 +78,7 @@ func TestOwnersThatForgetOrKnowNoJoins(t *testing.T) {
 			call.Body = packed(request)
 		}
 	}}
-	if got, plan := c.under(exchange.MoveAll, allKinds); !slices.Equal(got, want) || !strings.Contains(plan, "pages on this node") {
+	if got, plan := c.under(distributed.MoveAll, allKinds); !slices.Equal(got, want) || !strings.Contains(plan, "pages on this node") {
 		t.Errorf("%v\n%s", got, plan)
 	}
 }
@@ -90,7 +90,7 @@ func FuzzTask(f *testing.F) {
 	direct := r.Transport
 	var mu sync.Mutex
 	var seeds []rpc.Call
-	r.Moves, r.Transport = exchange.MoveAll, tap{direct, func(call *rpc.Call) {
+	r.Moves, r.Transport = distributed.MoveAll, tap{direct, func(call *rpc.Call) {
 		mu.Lock()
 		defer mu.Unlock()
 		if bytes.Contains(call.Body, []byte("Own")) {

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/nodedb/nodedb/query/flow"
-	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -18,7 +18,7 @@ func (b *binder) changeView(st *syntax.Statement) {
 	b.at, b.plan.Qualified = v.At, false
 	keyspace := cmp.Or(v.Keyspace, b.plan.Session)
 	if keyspace == "" {
-		flow.Failf("No keyspace has been specified. USE a keyspace, or explicitly specify keyspace.%s", v.Name)
+		operators.Failf("No keyspace has been specified. USE a keyspace, or explicitly specify keyspace.%s", v.Name)
 	}
 	ch := &plan.Change{Change: schema.Change{Op: schema.DropSQLView, Keyspace: keyspace, Name: v.Name, IfExists: v.If}}
 	b.plan.Body, b.plan.Kind = ch, "DROP VIEW"
@@ -29,14 +29,14 @@ func (b *binder) changeView(st *syntax.Statement) {
 		return
 	}
 	if len(st.Markers) > 0 {
-		flow.Failf("CREATE VIEW takes no markers")
+		operators.Failf("CREATE VIEW takes no markers")
 	}
 	b.plan.Kind, b.plan.Needs = "CREATE VIEW", append(b.plan.Needs, plan.Need{May: schema.MayCreate, On: schema.TablesResource(keyspace)})
 	ch.Op, ch.More.Replace, ch.Options = schema.CreateSQLView, v.Replace, map[string]string{schema.DefinitionOption: b.source[v.Definition:st.End]}
 	seen := map[string]bool{}
 	for _, f := range b.defined(keyspace, st).fields {
 		if seen[f.name] {
-			flow.Failf("a view can't have two columns named %s", f.name)
+			operators.Failf("a view can't have two columns named %s", f.name)
 		}
 		seen[f.name] = true
 	}
@@ -46,7 +46,7 @@ func (b *binder) changeView(st *syntax.Statement) {
 func (b *binder) defined(keyspace string, st *syntax.Statement) relation {
 	name := quote(keyspace, st.View.Name)
 	if slices.Contains(b.within, name) {
-		flow.Failf("a view can't read itself")
+		operators.Failf("a view can't read itself")
 	}
 	defer func(session string, qualified bool, within []string) {
 		b.plan.Session, b.plan.Qualified, b.within = session, qualified, within
@@ -65,7 +65,7 @@ func (b *binder) view(f *syntax.From) (relation, bool) {
 	}
 	r, err := b.stored(b.schema.Catalog.Keyspaces[keyspace], f.Name)
 	if b.at = f.At; err != nil {
-		flow.Failf("in view %s.%s: %v", keyspace, f.Name, err)
+		operators.Failf("in view %s.%s: %v", keyspace, f.Name, err)
 	}
 	b.plan.Qualified = b.plan.Qualified && f.Keyspace != ""
 	return r, true
@@ -73,7 +73,7 @@ func (b *binder) view(f *syntax.From) (relation, bool) {
 
 // stored binds a view of the catalog.
 func (b *binder) stored(k *schema.Keyspace, name string) (r relation, err error) {
-	defer flow.Catch(&err)
+	defer operators.Catch(&err)
 	defer func(source string) { b.source = source }(b.source)
 	b.source = "CREATE VIEW " + quote(name) + " " + k.SQLViews[name]
 	b.Views = append(b.Views, b.source)

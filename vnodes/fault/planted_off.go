@@ -7,5 +7,5 @@ package fault
 //
 //	if fault.Planted("row/merge-keeps-older") { … }
 //
-// neither branch nor name is left in the binary (node/sim/planted holds that to a test). Names are "package/mistake"; planted.go lists them.
+// neither branch nor name is left in the binary (node/harness/sim/planted holds that to a test). Names are "package/mistake"; planted.go lists them.
 func Planted(name string) bool { return false }

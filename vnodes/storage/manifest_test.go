@@ -79,8 +79,8 @@ func opensRight(t *testing.T, fs vfs.FS, want []string) (refused bool, got []str
 	return false, got
 }
 
-// TestDamagedManifest flips a bit of each byte of a manifest, and cuts it short at each: old values, or none, are never read. (Found by node/e2e's
-// TestRow8Flips: node/sim/BUGS.md.)
+// TestDamagedManifest flips a bit of each byte of a manifest, and cuts it short at each: old values, or none, are never read. (Found by node/harness/e2e's
+// TestRow8Flips: node/harness/sim/BUGS.md.)
 func TestDamagedManifest(t *testing.T) {
 	base, want := generations(t)
 	path := named(t, base, "MANIFEST-")

@@ -2,7 +2,7 @@ package types
 
 import "testing"
 
-// What SELECT JSON prints where Java has its own way: held to Cassandra's text by query/conform, here to the corners that no script has.
+// What SELECT JSON prints where Java has its own way: held to Cassandra's text by query/cql/conformance, here to the corners that no script has.
 func TestCassandraJSON(t *testing.T) {
 	for _, c := range []struct {
 		typ        *Type

@@ -1,6 +1,6 @@
 //go:build !linux
 
-package proc
+package cluster
 
 import "syscall"
 

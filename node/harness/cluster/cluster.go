@@ -1,6 +1,6 @@
-// Package proc runs nodedb's own binary as real processes on loopback addresses, and starts, kills and watches them: for the demo, the
+// Package cluster runs nodedb's own binary as real processes on loopback addresses, and starts, kills and watches them: for the demo, the
 // end-to-end tests and benchmarks. It may import everything below it. Start reading at Cluster.
-package proc
+package cluster
 
 import (
 	"context"

@@ -1,11 +1,11 @@
-package proc
+package cluster
 
 import (
 	"context"
 	"errors"
 	"sync"
 
-	"github.com/nodedb/nodedb/node/check"
+	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/query/wire"
 )
 
@@ -26,7 +26,7 @@ var errClosed = errors.New("closed")
 func (m *Node) Through() *Through { return &Through{node: m} }
 
 // ThroughAll gives a client of each node, and what closes them.
-func (c *Cluster) ThroughAll() (clients []check.Client, closeAll func()) {
+func (c *Cluster) ThroughAll() (clients []history.Client, closeAll func()) {
 	var all []*Through
 	for _, m := range c.Nodes {
 		t := m.Through()
@@ -69,23 +69,23 @@ func (t *Through) connection(ctx context.Context) (*wire.Client, error) {
 	return c, err
 }
 
-// Run is check.Client's. Without a connection nothing was sent: Refused.
-func (t *Through) Run(ctx context.Context, s *check.Statement) check.Result {
+// Run is history.Client's. Without a connection nothing was sent: Refused.
+func (t *Through) Run(ctx context.Context, s *history.Statement) history.Result {
 	c, err := t.connection(ctx)
 	if err != nil {
-		return check.Result{Outcome: check.Refused, Err: err}
+		return history.Result{Outcome: history.Refused, Err: err}
 	}
 	p := wire.Params{Consistency: uint16(s.Level), PageSize: int32(s.PageSize), PageState: s.PageState, HasTimestamp: s.Timestamp != 0, Timestamp: s.Timestamp}
 	res, err := t.ask(ctx, c, s.CQL, &p)
 	if err != nil {
-		return check.Failed(err)
+		return history.Failed(err)
 	}
-	out := check.Result{PageState: append([]byte(nil), res.PageState...)}
+	out := history.Result{PageState: append([]byte(nil), res.PageState...)}
 	for res.Next() {
 		out.Rows = append(out.Rows, text(res.Columns, res.Row()))
 	}
 	if err := res.Err(); err != nil {
-		return check.Failed(err)
+		return history.Failed(err)
 	}
 	return out
 }

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nodedb/nodedb/node/check"
-	"github.com/nodedb/nodedb/node/proc"
+	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/harness/history"
 )
 
 // perBatchKill is how many statements are done between two kills.
@@ -18,12 +18,12 @@ const perBatchKill = 150
 func TestRow29LoggedBatches(t *testing.T) {
 	began, rounds := begins(), count(3, 100)
 	c := startCluster(t, 4)
-	s := startSuite(t, c, check.Options{Think: 2 * time.Millisecond, Sessions: 12, Workloads: []string{"logged"}})
+	s := startSuite(t, c, history.Options{Think: 2 * time.Millisecond, Sessions: 12, Workloads: []string{"logged"}})
 	kills := 0
 	var replayed float64
 	for round := range rounds {
 		awaitStatements(t, s, perBatchKill)
-		victims := []*proc.Node{c.Nodes[rand.IntN(len(c.Nodes))]}
+		victims := []*cluster.Node{c.Nodes[rand.IntN(len(c.Nodes))]}
 		if round%10 == 9 {
 			victims = c.Nodes
 		}

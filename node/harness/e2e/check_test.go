@@ -7,16 +7,16 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nodedb/nodedb/node/check"
-	"github.com/nodedb/nodedb/node/proc"
+	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/harness/history"
 )
 
 // suite is package check's suite at work on a cluster, in the background.
 type suite struct {
 	t       *testing.T
-	c       *proc.Cluster
-	check   *check.Suite
-	clients []check.Client
+	c       *cluster.Cluster
+	check   *history.Suite
+	clients []history.Client
 	stop    context.CancelFunc
 	done    chan struct{}
 }
@@ -25,17 +25,17 @@ type suite struct {
 const requestTime = 8 * time.Second
 
 // startSuite sets the suite up and lets its sessions work until finish.
-func startSuite(t *testing.T, c *proc.Cluster, o check.Options) *suite {
+func startSuite(t *testing.T, c *cluster.Cluster, o history.Options) *suite {
 	t.Helper()
 	if o.Seed == 0 {
 		o.Seed = uint64(time.Now().UnixNano())
 	}
 	if o.Workloads == nil && *campaign == 0 { // rows that expire take until they have
-		o.Workloads = slices.DeleteFunc(check.Names(), func(name string) bool { return name == "expiry" })
+		o.Workloads = slices.DeleteFunc(history.Names(), func(name string) bool { return name == "expiry" })
 	}
 	o.Timeout = requestTime
 	t.Logf("suite's seed: %d", o.Seed)
-	s := &suite{t: t, c: c, check: check.New(o), done: make(chan struct{})}
+	s := &suite{t: t, c: c, check: history.New(o), done: make(chan struct{})}
 	var closeAll func()
 	s.clients, closeAll = c.ThroughAll()
 	t.Cleanup(closeAll)
@@ -72,7 +72,7 @@ func (s *suite) finish() string {
 func TestSuite(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3)
-	s := startSuite(t, c, check.Options{Think: 2 * time.Millisecond, Workloads: append(check.Names(), "counters")})
+	s := startSuite(t, c, history.Options{Think: 2 * time.Millisecond, Workloads: append(history.Names(), "counters")})
 	awaitStatements(t, s, 1000)
 	kill(t, c.Nodes[1])
 	awaitStatements(t, s, 500)

@@ -134,7 +134,7 @@ func (c *client) command(ctx context.Context, t *testing.T, args ...string) *exe
 // flightsFile writes n lines of the flights, 0: all, under their header.
 func flightsFile(t *testing.T, n int) string {
 	t.Helper()
-	raw, err := os.ReadFile("../../testdata/nycflights13/flights.csv.zst")
+	raw, err := os.ReadFile("../../../testdata/nycflights13/flights.csv.zst")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nodedb/nodedb/node/proc"
+	"github.com/nodedb/nodedb/node/harness/cluster"
 )
 
 var (
@@ -150,7 +150,7 @@ func TestClients(t *testing.T) {
 
 // clientRun is one program at work.
 type clientRun struct {
-	cluster *proc.Cluster
+	cluster *cluster.Cluster
 	lines   chan string
 	answers io.Writer
 	log     []string

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nodedb/nodedb/node/check"
-	"github.com/nodedb/nodedb/node/proc"
+	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/harness/history"
 )
 
 // perHistory is how many statements FAULTS.md's histories of conditional writes have.
@@ -24,7 +24,7 @@ func TestRow19Conditions(t *testing.T) {
 		t.Run("history", func(t *testing.T) {
 			t.Parallel() // most of its time a node stands still
 			c := startCluster(t, 3)
-			s := startSuite(t, c, check.Options{Think: time.Millisecond, Sessions: 12, Workloads: []string{"conditions", "sets", "claims"}})
+			s := startSuite(t, c, history.Options{Think: time.Millisecond, Sessions: 12, Workloads: []string{"conditions", "sets", "claims"}})
 			faults := 0
 			for done := 0; done < statements; done, _, _ = s.check.History().Counts() {
 				disturb(t, s, c.Nodes[faults%len(c.Nodes)], faults)
@@ -39,7 +39,7 @@ func TestRow19Conditions(t *testing.T) {
 }
 
 // disturb kills a node, or has it stand still for one to three seconds, and returns once it is back and some statements are done.
-func disturb(t *testing.T, s *suite, n *proc.Node, turn int) {
+func disturb(t *testing.T, s *suite, n *cluster.Node, turn int) {
 	t.Helper()
 	if turn%2 == 0 {
 		awaitStatements(t, s, 500)
@@ -63,7 +63,7 @@ func TestRow28Counters(t *testing.T) {
 	t.Parallel()
 	began, rounds := begins(), count(1, 100)
 	c := startCluster(t, 3)
-	s := startSuite(t, c, check.Options{Think: time.Millisecond, Sessions: 12, Workloads: []string{"counters"}})
+	s := startSuite(t, c, history.Options{Think: time.Millisecond, Sessions: 12, Workloads: []string{"counters"}})
 	for _, n := range slices.Repeat(c.Nodes, rounds) {
 		awaitStatements(t, s, 1000)
 		kill(t, n)

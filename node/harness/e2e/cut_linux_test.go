@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nodedb/nodedb/node/check"
-	"github.com/nodedb/nodedb/node/proc"
+	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/harness/history"
 )
 
 const (
@@ -22,7 +22,7 @@ const (
 type arrow struct{ from, to int }
 
 // cut drops all packets that go along the arrows, and only those.
-func cut(t *testing.T, c *proc.Cluster, arrows ...arrow) {
+func cut(t *testing.T, c *cluster.Cluster, arrows ...arrow) {
 	t.Helper()
 	nft(t, "add table ip cut", "add chain ip cut in { type filter hook input priority 0; policy accept; }", "flush chain ip cut in")
 	for _, a := range arrows {
@@ -43,7 +43,7 @@ func between(nodes int, group ...int) (out []arrow) {
 }
 
 // heal lets everything through again, and waits until all nodes see each other; it gives how long that took.
-func heal(t *testing.T, c *proc.Cluster) time.Duration {
+func heal(t *testing.T, c *cluster.Cluster) time.Duration {
 	t.Helper()
 	cut(t, c)
 	began := time.Now()
@@ -64,7 +64,7 @@ func TestRow10Partition(t *testing.T) {
 	}
 	began, rounds := begins(), count(1, 10)
 	c := startCluster(t, 3)
-	s := startSuite(t, c, check.Options{Think: 20 * time.Millisecond})
+	s := startSuite(t, c, history.Options{Think: 20 * time.Millisecond})
 	worst, acked, slowest := 1.0, 0, time.Duration(0)
 	for round := range rounds {
 		lonely := round % 3
@@ -112,7 +112,7 @@ func TestRow11OneWay(t *testing.T) {
 		{"mute", []arrow{{2, 0}, {2, 1}}},
 	}
 	c := startCluster(t, 3)
-	s := startSuite(t, c, check.Options{Think: 20 * time.Millisecond})
+	s := startSuite(t, c, history.Options{Think: 20 * time.Millisecond})
 	slowest := time.Duration(0)
 	var names []string
 	for round := range rounds {

@@ -41,7 +41,7 @@ var hostComesLast = regexp.MustCompile(`^nodedb (status|tombstones|repair|ring)\
 
 // TestManualInDocs types the commands of every page in docs/. A command that names no node is sent to the test's.
 func TestManualInDocs(t *testing.T) {
-	pages, err := filepath.Glob("../../docs/*.md")
+	pages, err := filepath.Glob("../../../docs/*.md")
 	if err != nil || len(pages) == 0 {
 		t.Fatal("no pages in docs/", err)
 	}

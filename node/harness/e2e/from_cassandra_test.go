@@ -9,11 +9,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/nodedb/nodedb/node/proc"
+	"github.com/nodedb/nodedb/node/harness/cluster"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-const fromCassandra = "../../query/migrate/FROM_CASSANDRA.md"
+const fromCassandra = "../../../query/client/migrate/FROM_CASSANDRA.md"
 
 // tableCommand is a command in a table of the page.
 var tableCommand = regexp.MustCompile("`nodedb ([^`]+)`")
@@ -42,7 +42,7 @@ func TestFromCassandra(t *testing.T) {
 		"INSERT INTO shop.orders (id, what) VALUES (1, 'tea')", "CREATE TABLE shop.hits (id int PRIMARY KEY, n counter)", "UPDATE shop.hits SET n = n + 2 WHERE id = 1")
 	c := newCluster(t, 3, nil)
 	dir := t.TempDir()
-	snapshot, err := filepath.Abs("../../query/sstable/testdata/snapshot")
+	snapshot, err := filepath.Abs("../../../query/client/sstable/testdata/snapshot")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -109,7 +109,7 @@ func startOfPage(t *testing.T, dir string, words []string) {
 	t.Cleanup(func() { _, _ = cmd.Process.Kill(), cmd.Wait() })
 }
 
-func wantMetrics(t *testing.T, n *proc.Node, names []string) {
+func wantMetrics(t *testing.T, n *cluster.Node, names []string) {
 	t.Helper()
 	_, text := httpDo(t, n, "GET", "/metrics", "")
 	for _, name := range names {

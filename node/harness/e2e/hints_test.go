@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nodedb/nodedb/node/proc"
+	"github.com/nodedb/nodedb/node/harness/cluster"
 )
 
 var (
@@ -33,7 +33,7 @@ const (
 // nodes that hold the hints: the p99 from the start of the node until its hints are delivered may be twice that before. A latency counts from when its
 // request was due. With the rate that is the default, the machine this was made on (2 cores for three nodes and the client) is half idle before.
 //
-//	go test ./node/e2e -timeout 0 -run TestRow25 -hints 1000000 -v
+//	go test ./node/harness/e2e -timeout 0 -run TestRow25 -hints 1000000 -v
 func TestRow25MillionHints(t *testing.T) {
 	began, writes := begins(), *hintWrites
 	if writes == 0 {
@@ -80,11 +80,11 @@ func TestRow25MillionHints(t *testing.T) {
 type foreground struct {
 	*steadyLoad
 	t *testing.T
-	c *proc.Cluster
+	c *cluster.Cluster
 }
 
 // newForeground makes its table and fills it, and lets the nodes warm up.
-func newForeground(t *testing.T, c *proc.Cluster) *foreground {
+func newForeground(t *testing.T, c *cluster.Cluster) *foreground {
 	t.Helper()
 	exec1(t, dial(t, c.Nodes[0]), "CREATE KEYSPACE fg"+simpleRF3, "CREATE TABLE fg.t (k bigint PRIMARY KEY, v text)")
 	var csv strings.Builder
@@ -139,7 +139,7 @@ func machineTicks() (busy, all float64) {
 func ms(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 
 // pendingHints is how many hints wait on all nodes together.
-func pendingHints(t *testing.T, n *proc.Node) (count int64) {
+func pendingHints(t *testing.T, n *cluster.Node) (count int64) {
 	t.Helper()
 	s, err := n.Status(deadline(t, wait))
 	if err != nil {

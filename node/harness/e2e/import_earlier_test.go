@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/query/migrate"
-	"github.com/nodedb/nodedb/query/session"
+	"github.com/nodedb/nodedb/query/client/migrate"
+	"github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/query/wire"
 )
 
@@ -93,7 +93,7 @@ func TestImportFolderWithKeyspacePermissions(t *testing.T) {
 		"CREATE ROLE app WITH PASSWORD = 'app' AND LOGIN = true", "GRANT ALL ON KEYSPACE formats TO app")
 	to := session.Options{Hosts: []string{n.Address}, Connect: wire.ClientOptions{User: "app", Password: "app"}}
 	options := migrate.Options{To: to, Only: []string{"formats.wide"}}
-	summary, err := migrate.RunFolder(t.Context(), options, "../../query/sstable/testdata/da.snapshot")
+	summary, err := migrate.RunFolder(t.Context(), options, "../../../query/client/sstable/testdata/da.snapshot")
 	if err != nil || summary.Rows == 0 || !strings.Contains(strings.Join(summary.Notes, "\n"), "nodedb_import") {
 		t.Errorf("got %+v, %v; want rows and a note on nodedb_import", summary, err)
 	}

@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/query/migrate"
-	"github.com/nodedb/nodedb/query/session"
+	"github.com/nodedb/nodedb/query/client/migrate"
+	"github.com/nodedb/nodedb/query/client/session"
 )
 
 // TestImportAroundTheSwitch: before the switch every import converges to the source. After it, no import undoes what

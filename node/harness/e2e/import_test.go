@@ -19,9 +19,9 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/node/proc"
-	"github.com/nodedb/nodedb/query/cells"
-	"github.com/nodedb/nodedb/query/session"
+	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/query/client/cells"
+	"github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -182,8 +182,8 @@ func TestImport(t *testing.T) {
 	here, all := dial(t, target), slices.Sorted(maps.Keys(importValues))
 	for _, cql := range []string{"SELECT * FROM shop.every", "SELECT " + strings.Join(all, ", ") + ", writetime(s2), writetime(text1), writetime(list1), writetime(map1), writetime(place1) FROM shop.every",
 		"SELECT k, v, w, writetime(v) FROM shop.short", "SELECT * FROM shop.keys", "SELECT * FROM shop.hits", "SELECT * FROM shop.by_c"} {
-		want, err := proc.Ask(t.Context(), client, consistency.Quorum, cql)
-		got, err2 := proc.Ask(t.Context(), here, consistency.Quorum, cql)
+		want, err := cluster.Ask(t.Context(), client, consistency.Quorum, cql)
+		got, err2 := cluster.Ask(t.Context(), here, consistency.Quorum, cql)
 		if err != nil || err2 != nil || len(want) == 0 {
 			t.Fatal(cql, len(want), err, err2)
 		}
@@ -241,7 +241,7 @@ func importFrom(t *testing.T) (string, *wire.Client) {
 }
 
 // awaitRows returns when a cluster has so many rows of what is imported.
-func awaitRows(t *testing.T, n *proc.Node, count int64) {
+func awaitRows(t *testing.T, n *cluster.Node, count int64) {
 	ctx := t.Context()
 	client, err := n.Dial(ctx)
 	if err != nil {
@@ -289,7 +289,7 @@ func importFollow(t *testing.T, change func(), args ...string) {
 func TestImportFolder(t *testing.T) {
 	t.Parallel()
 	from, to := startCluster(t, 1).Nodes[0], startCluster(t, 1).Nodes[0]
-	const folder = "../../query/sstable/testdata/"
+	const folder = "../../../query/client/sstable/testdata/"
 	command := func(args ...string) {
 		t.Helper()
 		if out, err := exec.CommandContext(t.Context(), binary, args...).CombinedOutput(); err != nil {
@@ -315,7 +315,7 @@ func TestImportFolder(t *testing.T) {
 // TestImportFormats: snapshots after formats.cql, with a flush where it says so, of Cassandra 5.0.6 (oa, da) and 3.11.17 (me, with LZ4 for Zstd, which it lacks).
 func TestImportFormats(t *testing.T) {
 	t.Parallel()
-	const folder = "../../query/sstable/testdata/"
+	const folder = "../../../query/client/sstable/testdata/"
 	from := startCluster(t, 1).Nodes[0]
 	says(t, 0, "", "shell", from.Address, "-f", folder+"formats.cql")
 	for _, format := range []string{"oa", "da", "me"} {

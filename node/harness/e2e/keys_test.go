@@ -19,8 +19,8 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/gossip/certs"
-	"github.com/nodedb/nodedb/query/account"
-	"github.com/nodedb/nodedb/query/httpapi"
+	"github.com/nodedb/nodedb/query/client/credentials"
+	"github.com/nodedb/nodedb/query/server/httpapi"
 )
 
 // holding lists the files of a folder that have a text.
@@ -124,18 +124,18 @@ func TestSecureFromTheStart(t *testing.T) {
 		t.Fatal(err)
 	}
 	var token httpapi.Token
-	want := func(status int, method, where string, who account.Account) {
+	want := func(status int, method, where string, who credentials.Account) {
 		r, _ := http.NewRequestWithContext(t.Context(), method, "https://"+where, nil)
 		r.Header.Set("Authorization", "Bearer "+token.Token)
-		resp, err := (&account.Me{Account: who, TLS: keeper.To("")}).Do(r)
+		resp, err := (&credentials.Me{Account: who, TLS: keeper.To("")}).Do(r)
 		if err != nil || errors.Join(json.NewDecoder(resp.Body).Decode(&token), resp.Body.Close()) != nil || resp.StatusCode != status {
 			t.Fatalf("%s: %v, want %d: %v", where, resp, status, err)
 		}
 	}
-	want(401, "GET", b+":8181/v1/ring", account.Account{})
-	want(200, "POST", a+":8181/v1/token", account.Account{User: "admin", Password: password})
-	want(200, "GET", b+":8181/v1/ring", account.Account{})
-	want(403, "POST", a+":8181/v1/token", account.Account{})
+	want(401, "GET", b+":8181/v1/ring", credentials.Account{})
+	want(200, "POST", a+":8181/v1/token", credentials.Account{User: "admin", Password: password})
+	want(200, "GET", b+":8181/v1/ring", credentials.Account{})
+	want(403, "POST", a+":8181/v1/token", credentials.Account{})
 }
 
 // TestDriversLogIn by TLS and a password: gocql, and those that -clients names.

@@ -7,19 +7,19 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/node"
-	"github.com/nodedb/nodedb/node/check"
-	"github.com/nodedb/nodedb/node/proc"
+	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/harness/history"
 )
 
 // perKill is how many writes are acknowledged between two kills: a million over FAULTS.md's 300.
 const perKill = 3400
 
 // newWorkload makes a table with three replicas and a workload on it.
-func newWorkload(t *testing.T, c *proc.Cluster) *proc.Workload {
+func newWorkload(t *testing.T, c *cluster.Cluster) *cluster.Workload {
 	t.Helper()
 	client := dial(t, c.Nodes[0])
 	exec1(t, client, "CREATE KEYSPACE chaos WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3}")
-	w := &proc.Workload{Table: "chaos.writes", Nodes: c.Nodes, Writers: 3, Window: 64}
+	w := &cluster.Workload{Table: "chaos.writes", Nodes: c.Nodes, Writers: 3, Window: 64}
 	if err := w.Setup(deadline(t, time.Minute), client); err != nil {
 		t.Fatal(err)
 	}
@@ -27,7 +27,7 @@ func newWorkload(t *testing.T, c *proc.Cluster) *proc.Workload {
 }
 
 // verify reads everything through every node and gives how many acknowledged writes are lost.
-func verify(t *testing.T, c *proc.Cluster, w *proc.Workload) (lost int) {
+func verify(t *testing.T, c *cluster.Cluster, w *cluster.Workload) (lost int) {
 	t.Helper()
 	for _, n := range c.Nodes {
 		missing, examples, err := w.Verify(deadline(t, 10*time.Minute), n)
@@ -43,7 +43,7 @@ func verify(t *testing.T, c *proc.Cluster, w *proc.Workload) (lost int) {
 }
 
 // allUp waits until a node sees every node up.
-func allUp(t *testing.T, ctx context.Context, n *proc.Node, count int) {
+func allUp(t *testing.T, ctx context.Context, n *cluster.Node, count int) {
 	t.Helper()
 	err := n.Await(ctx, func(s node.Status) bool {
 		up := 0
@@ -64,7 +64,7 @@ func TestRow1KillOne(t *testing.T) {
 	began, rounds := begins(), count(3, 300)
 	c := startCluster(t, 4) // one more than replicas: coordinators that own nothing, too
 	w := newWorkload(t, c)
-	s := startSuite(t, c, check.Options{Think: 20 * time.Millisecond})
+	s := startSuite(t, c, history.Options{Think: 20 * time.Millisecond})
 	w.Start(context.Background())
 	for i := range rounds {
 		victim := c.Nodes[rand.IntN(len(c.Nodes))]
@@ -90,7 +90,7 @@ func TestRow2KillAll(t *testing.T) {
 	began, rounds := begins(), count(2, 100)
 	c := startCluster(t, 3)
 	w := newWorkload(t, c)
-	s := startSuite(t, c, check.Options{Think: 20 * time.Millisecond})
+	s := startSuite(t, c, history.Options{Think: 20 * time.Millisecond})
 	for range rounds {
 		w.Start(context.Background())
 		if err := w.AwaitAcked(deadline(t, 2*time.Minute), perKill); err != nil {

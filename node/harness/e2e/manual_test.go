@@ -23,7 +23,7 @@ var needsNoNode = regexp.MustCompile(`^nodedb (version|backup (list|verify) [\w 
 
 // pageCommands gives the lines of a page's blocks, and for each block of SQL one that runs it.
 func pageCommands(t *testing.T, page string) (all []string) {
-	text, err := os.ReadFile("../../" + page)
+	text, err := os.ReadFile("../../../" + page)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -148,7 +148,7 @@ func ofWholeManual(t *testing.T) *typist {
 
 func TestManualOfPostgres(t *testing.T) {
 	p := ofWholeManual(t)
-	lines := pageCommands(t, "query/pgwire/README.md")
+	lines := pageCommands(t, "query/server/pgwire/README.md")
 	p.enter(lines[0] + " --listen 10.0.0.1")
 	p.untilUp("1")
 	p.furnish()

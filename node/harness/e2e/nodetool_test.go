@@ -78,7 +78,7 @@ func TestTableHistograms(t *testing.T) {
 
 // Bare SSTables give the rows that an import of their snapshot gives.
 func TestRefresh(t *testing.T) {
-	const snapshot = "../../query/sstable/testdata/snapshot"
+	const snapshot = "../../../query/client/sstable/testdata/snapshot"
 	n := startCluster(t, 1).Nodes[0]
 	operate(t, 0, "", "import", snapshot, n.Address)
 	upload := filepath.Join(answerAt[node.Settings](t, n, "/v1/settings").Data, "upload", "files")
@@ -129,7 +129,7 @@ func TestGeneratedFiles(t *testing.T) {
 
 // The commands in the manual's blocks, one after the other.
 func TestOperatingManual(t *testing.T) {
-	manual, err := os.ReadFile("../ops/OPERATING.md")
+	manual, err := os.ReadFile("../../OPERATING.md")
 	if err != nil {
 		t.Fatal(err)
 	}

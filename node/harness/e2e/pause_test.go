@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nodedb/nodedb/node/check"
+	"github.com/nodedb/nodedb/node/harness/history"
 )
 
 // pauses are how long nodes are stopped, in turn: FAULTS.md says 1 to 60 s.
@@ -18,7 +18,7 @@ func TestRow14Pause(t *testing.T) {
 	began, rounds := begins(), count(1, 18)
 	c := startCluster(t, 4)
 	w := newWorkload(t, c)
-	s := startSuite(t, c, check.Options{Think: 10 * time.Millisecond})
+	s := startSuite(t, c, history.Options{Think: 10 * time.Millisecond})
 	w.Start(context.Background())
 	longest := time.Duration(0)
 	for round := range rounds {

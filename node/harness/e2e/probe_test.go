@@ -10,12 +10,12 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node"
-	"github.com/nodedb/nodedb/node/check"
-	"github.com/nodedb/nodedb/node/proc"
+	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/harness/history"
 )
 
 // drained waits until no node holds hints for another.
-func drained(t *testing.T, ctx context.Context, c *proc.Cluster) {
+func drained(t *testing.T, ctx context.Context, c *cluster.Cluster) {
 	t.Helper()
 	err := c.Nodes[0].Await(ctx, func(s node.Status) bool {
 		for i := range s.Nodes {
@@ -32,8 +32,8 @@ func drained(t *testing.T, ctx context.Context, c *proc.Cluster) {
 
 // probe asks through one node, at a steady pace, and counts.
 type probe struct {
-	client     check.Client
-	statement  func(i int) *check.Statement
+	client     history.Client
+	statement  func(i int) *history.Statement
 	done, fail int
 	why        error // of the last that failed
 	latencies  []time.Duration
@@ -46,7 +46,7 @@ func (p *probe) run(ctx context.Context, pace time.Duration) {
 	for i := 0; ctx.Err() == nil; i++ {
 		own, cancel := context.WithTimeout(context.WithoutCancel(ctx), requestTime)
 		began := time.Now()
-		if r := p.client.Run(own, p.statement(i)); r.Outcome == check.Done {
+		if r := p.client.Run(own, p.statement(i)); r.Outcome == history.Done {
 			p.done++
 			p.latencies = append(p.latencies, time.Since(began))
 		} else {
@@ -74,19 +74,19 @@ func percentile(probes []*probe, share float64) time.Duration {
 }
 
 // quorumMix writes and reads at QUORUM, half and half, keys of its own.
-func quorumMix(table string, keys int) func(i int) *check.Statement {
-	return func(i int) *check.Statement {
+func quorumMix(table string, keys int) func(i int) *history.Statement {
+	return func(i int) *history.Statement {
 		k := i / 2 % keys
 		text := fmt.Sprintf("INSERT INTO %s (k, v) VALUES (%d, 'probe %d')", table, k, i)
 		if i%2 == 1 {
 			text = fmt.Sprintf("SELECT v FROM %s WHERE k = %d", table, k)
 		}
-		return &check.Statement{CQL: text, Level: consistency.Quorum}
+		return &history.Statement{CQL: text, Level: consistency.Quorum}
 	}
 }
 
 // newProbes makes a table and a probe through each of the nodes.
-func newProbes(t *testing.T, c *proc.Cluster, nodes ...int) []*probe {
+func newProbes(t *testing.T, c *cluster.Cluster, nodes ...int) []*probe {
 	t.Helper()
 	exec1(t, dial(t, c.Nodes[0]), "CREATE KEYSPACE IF NOT EXISTS probe"+simpleRF3, "CREATE TABLE IF NOT EXISTS probe.t (k int PRIMARY KEY, v text)")
 	var out []*probe

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nodedb/nodedb/node/check"
-	"github.com/nodedb/nodedb/node/proc"
+	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/harness/history"
 )
 
 // proxy carries the connections from one node to another's storage port, and can make them slow. The firewall sends them to it unasked; it goes on from an
@@ -33,7 +33,7 @@ const (
 )
 
 // newProxy starts a proxy for the connections that one node dials to another.
-func newProxy(t *testing.T, c *proc.Cluster, from, to int, delay time.Duration) *proxy {
+func newProxy(t *testing.T, c *cluster.Cluster, from, to int, delay time.Duration) *proxy {
 	t.Helper()
 	own := fmt.Sprintf("%s.%d", c.Prefix, 200+from*10+to)
 	l, err := net.Listen("tcp", own+":0")
@@ -142,7 +142,7 @@ func TestRow13Delay(t *testing.T) {
 		newProxy(t, c, other, 2, delay)
 	}
 	start(t, c, c.Nodes...)
-	s := startSuite(t, c, check.Options{Think: 50 * time.Millisecond})
+	s := startSuite(t, c, history.Options{Think: 50 * time.Millisecond})
 	probes, far := newProbes(t, c, 0, 1), newProbes(t, c, 2)
 	measure(append(probes, far...), probePace, settle)
 	near, slow := percentile(probes, 0.5), percentile(far, 0.5)

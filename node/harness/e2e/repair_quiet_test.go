@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/node/proc"
+	"github.com/nodedb/nodedb/node/harness/cluster"
 )
 
 var (
@@ -19,7 +19,7 @@ var (
 
 // Three nodes with data and without requests: the processor time of each with comparison off, at the default target and at 30 s.
 //
-//	go test ./node/e2e -timeout 0 -run TestRepairQuiet -quiet-rows 1000000 -v
+//	go test ./node/harness/e2e -timeout 0 -run TestRepairQuiet -quiet-rows 1000000 -v
 func TestRepairQuiet(t *testing.T) {
 	if *quietRows == 0 {
 		t.Skip("a measurement of about 5 minutes: -quiet-rows 1000000")
@@ -47,7 +47,7 @@ func TestRepairQuiet(t *testing.T) {
 }
 
 // measureQuiet starts the nodes anew with a setting and, once they have compared everything as nodes do that come up, measures them.
-func measureQuiet(t *testing.T, c *proc.Cluster, name string, flags map[string]string) {
+func measureQuiet(t *testing.T, c *cluster.Cluster, name string, flags map[string]string) {
 	t.Helper()
 	if err := c.Stop(); err != nil {
 		t.Fatal(err)

@@ -8,10 +8,10 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node"
-	"github.com/nodedb/nodedb/node/proc"
+	"github.com/nodedb/nodedb/node/harness/cluster"
 )
 
-func setLive(t *testing.T, n *proc.Node, settings ...string) {
+func setLive(t *testing.T, n *cluster.Node, settings ...string) {
 	t.Helper()
 	for _, s := range settings {
 		operate(t, 0, "until it starts again", "settings", s, n.Address)

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nodedb/nodedb/node/check"
-	"github.com/nodedb/nodedb/node/proc"
+	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/harness/history"
 )
 
 // noise is what a p99 may be whatever it was before: less says nothing on a machine with other work.
@@ -14,7 +14,7 @@ const noise = 20 * time.Millisecond
 
 // slowSyncs lets every sync of a node take so much longer, from now on until the function that it gives is called. That strace stops the node at each
 // system call makes it a slow node altogether.
-func slowSyncs(t *testing.T, n *proc.Node, by time.Duration) (end func()) {
+func slowSyncs(t *testing.T, n *cluster.Node, by time.Duration) (end func()) {
 	t.Helper()
 	x := inject(t, n, "fsync,fdatasync", fmt.Sprintf("delay_enter=%d", by.Microseconds()))
 	return func() {
@@ -28,7 +28,7 @@ func besides(t *testing.T, row int, delay, lasts time.Duration, most float64) {
 	t.Helper()
 	began := begins()
 	c := startCluster(t, 3)
-	s := startSuite(t, c, check.Options{Think: 50 * time.Millisecond})
+	s := startSuite(t, c, history.Options{Think: 50 * time.Millisecond})
 	probes := newProbes(t, c, 0, 1)
 	measure(probes, probePace, settle)
 	before := percentile(probes, 0.99)

@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/node/check"
-	"github.com/nodedb/nodedb/node/proc"
+	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/node/harness/history"
 )
 
 // stopsWithin is how soon a node whose disk refused a sync has to be gone.
@@ -30,7 +30,7 @@ type tracer struct {
 }
 
 // inject attaches to a node: from now on every call of these names is tampered with. It returns once all threads are attached to.
-func inject(t *testing.T, n *proc.Node, calls, how string) *tracer {
+func inject(t *testing.T, n *cluster.Node, calls, how string) *tracer {
 	t.Helper()
 	needStrace(t)
 	x := &tracer{output: filepath.Join(t.TempDir(), "strace")}
@@ -105,7 +105,7 @@ type ack struct {
 
 // writeAtAll writes through a node at ALL until stop is closed, from several goroutines, and gives what was acknowledged. Every acknowledgement takes
 // every node's.
-func writeAtAll(n *proc.Node, stop <-chan struct{}) (acks []ack) {
+func writeAtAll(n *cluster.Node, stop <-chan struct{}) (acks []ack) {
 	through := n.Through()
 	defer through.Close()
 	var mu sync.Mutex
@@ -120,9 +120,9 @@ func writeAtAll(n *proc.Node, stop <-chan struct{}) (acks []ack) {
 				}
 				ctx, cancel := context.WithTimeout(context.Background(), requestTime)
 				a := ack{i*4 + g, time.Now()}
-				r := through.Run(ctx, &check.Statement{CQL: fmt.Sprintf("INSERT INTO f.t (k, v) VALUES (%d, 'v')", a.key), Level: consistency.All})
+				r := through.Run(ctx, &history.Statement{CQL: fmt.Sprintf("INSERT INTO f.t (k, v) VALUES (%d, 'v')", a.key), Level: consistency.All})
 				cancel()
-				if r.Outcome == check.Done {
+				if r.Outcome == history.Done {
 					mu.Lock()
 					acks = append(acks, a)
 					mu.Unlock()
@@ -141,7 +141,7 @@ func TestRow5SyncFails(t *testing.T) {
 	began, rounds := begins(), count(1, 20)
 	c := startCluster(t, 3)
 	exec1(t, dial(t, c.Nodes[0]), "CREATE KEYSPACE f"+simpleRF3, "CREATE TABLE f.t (k int PRIMARY KEY, v text)")
-	s := startSuite(t, c, check.Options{Think: 20 * time.Millisecond})
+	s := startSuite(t, c, history.Options{Think: 20 * time.Millisecond})
 	var slowest time.Duration
 	before, late := 0, 0
 	for round := range rounds {

@@ -9,14 +9,14 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/node"
-	"github.com/nodedb/nodedb/node/proc"
+	"github.com/nodedb/nodedb/node/harness/cluster"
 )
 
 var upgradeFrom = flag.String("upgrade-from", "", "`BINARY` of an earlier release, for TestRollingUpgrade")
 
 // changeSchemaDuringUpgrade makes one change of each version through an upgraded node. While older nodes remain, a
 // change may be refused with their names. Any change that stops an older node fails the wait that follows.
-func changeSchemaDuringUpgrade(t *testing.T, through *proc.Node, keyspace string, finished bool) {
+func changeSchemaDuringUpgrade(t *testing.T, through *cluster.Node, keyspace string, finished bool) {
 	t.Helper()
 	client := dial(t, through)
 	exec1(t, client, "CREATE KEYSPACE "+keyspace+simpleRF3, "USE "+keyspace, "CREATE TABLE t (k int PRIMARY KEY, v int)")
@@ -38,7 +38,7 @@ func changeSchemaDuringUpgrade(t *testing.T, through *proc.Node, keyspace string
 }
 
 // mergeCountersDuringUpgrade expects a warning: older nodes may hide part of a restored counter.
-func mergeCountersDuringUpgrade(t *testing.T, through *proc.Node) {
+func mergeCountersDuringUpgrade(t *testing.T, through *cluster.Node) {
 	t.Helper()
 	destination := t.TempDir()
 	exec1(t, dial(t, through), "CREATE TABLE chaos.hits (k int PRIMARY KEY, n counter)", "UPDATE chaos.hits SET n = n + 1 WHERE k = 1")
@@ -63,9 +63,9 @@ func TestRollingUpgrade(t *testing.T) {
 	c.Binary = *upgradeFrom
 	start(t, c, c.Nodes...)
 	exec1(t, dial(t, c.Nodes[0]), "CREATE KEYSPACE chaos"+simpleRF3)
-	var loads []*proc.Workload
-	during := func(through *proc.Node, do func()) {
-		w := &proc.Workload{Table: "chaos.t" + itoa(len(loads)), Nodes: []*proc.Node{through}, Writers: 2, Window: 8, Pause: 2 * time.Millisecond, Bucket: 50}
+	var loads []*cluster.Workload
+	during := func(through *cluster.Node, do func()) {
+		w := &cluster.Workload{Table: "chaos.t" + itoa(len(loads)), Nodes: []*cluster.Node{through}, Writers: 2, Window: 8, Pause: 2 * time.Millisecond, Bucket: 50}
 		must(w.Setup(ctx, dial(t, through)))
 		w.Start(ctx)
 		defer w.Stop()
@@ -99,7 +99,7 @@ func TestRollingUpgrade(t *testing.T) {
 	during(c.Nodes[0], func() { operate(t, 0, "4 nodes", "backup", place, hostFlag(c.Nodes[0])) })
 	other := startCluster(t, 2).Nodes[0]
 	operate(t, 0, "Restored", "restore", place, hostFlag(other))
-	for n, all := range map[*proc.Node][]*proc.Workload{c.Nodes[3]: loads, other: loads[:len(loads)-1]} {
+	for n, all := range map[*cluster.Node][]*cluster.Workload{c.Nodes[3]: loads, other: loads[:len(loads)-1]} {
 		for _, w := range all {
 			if lost, examples, err := w.Verify(ctx, n); lost > 0 || err != nil {
 				t.Errorf("%s on %s: %d lost: %v %v", w.Table, n.Address, lost, examples, err)

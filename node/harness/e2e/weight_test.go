@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/node"
-	"github.com/nodedb/nodedb/node/proc"
+	"github.com/nodedb/nodedb/node/harness/cluster"
 )
 
 // TestAnotherWeight: nodes that are started again with another weight or rack get their share while clients write at QUORUM, and nothing acknowledged is lost; one of weight 0 owns
@@ -68,7 +68,7 @@ func TestWeightsThatCannotBe(t *testing.T) {
 	eventually(t, func() string {
 		return not(strings.Contains(readLog(t, n), "fewer nodes than these keyspaces keep copies"), "the reason in the log")
 	})
-	alone := proc.New(proc.Options{Binary: binary, Dir: t.TempDir(), Prefix: newPrefix()}, 1).Nodes[0]
+	alone := cluster.New(cluster.Options{Binary: binary, Dir: t.TempDir(), Prefix: newPrefix()}, 1).Nodes[0]
 	for weight, want := range map[string]string{"0": "can't be the first", "1e9": "1 is usual"} {
 		if out, status := run(t, nil, "start", "--listen", alone.Address, "--data", t.TempDir(), "--weight", weight); status == 0 || !strings.Contains(out, want) {
 			t.Errorf("weight %s: status %d: %s", weight, status, fmt.Sprint(out))

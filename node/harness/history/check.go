@@ -1,7 +1,7 @@
-// Package check is the proof's other half: sessions that write and read CQL while things fail, the history of what they were told, and the judgement
-// whether it can be true. One suite runs in simulation (node/sim: virtual time, one process) and on real processes (node/e2e). It knows no node: it
+// Package history is the proof's other half: sessions that write and read CQL while things fail, the history of what they were told, and the judgement
+// whether it can be true. One suite runs in simulation (node/harness/sim: virtual time, one process) and on real processes (node/harness/e2e). It knows no node: it
 // may import coordinator/consistency and query/wire, for levels and error codes. Start reading at Suite.
-package check
+package history
 
 import (
 	"context"

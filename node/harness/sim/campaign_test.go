@@ -13,7 +13,7 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/nodedb/nodedb/node/check"
+	"github.com/nodedb/nodedb/node/harness/history"
 )
 
 const (
@@ -202,7 +202,7 @@ func (t *tally) rows(f *family) {
 // sortOf is what a failure is about, whatever keys, machines and times it names: of a violation workload and rule, else what stands before the colon.
 func sortOf(failure string) string {
 	what, more, _ := strings.Cut(failure, ": ")
-	if slices.Contains(append(check.Names(), check.AskedFor()...), what) {
+	if slices.Contains(append(history.Names(), history.AskedFor()...), what) {
 		rule, _, _ := strings.Cut(more, ": ")
 		what += ": " + rule
 	}
@@ -246,7 +246,7 @@ func shrink(r *report) *report {
 
 // command repeats the run.
 func (r *report) command() string {
-	s := fmt.Sprintf("go test ./node/sim -run TestSeeds -timeout 0 -family %s -seed %d -seeds 1 -v", r.Family, r.Seed)
+	s := fmt.Sprintf("go test ./node/harness/sim -run TestSeeds -timeout 0 -family %s -seed %d -seeds 1 -v", r.Family, r.Seed)
 	if r.Drop != "" {
 		s += " -drop " + r.Drop
 	}

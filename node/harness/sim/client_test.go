@@ -8,19 +8,19 @@ import (
 	"sync"
 	"time"
 
-	"github.com/nodedb/nodedb/node/check"
+	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/wire"
 )
 
-// client runs statements through one machine's node, in process: from its query engine down it is the product's code, asked as query/native asks it.
+// client runs statements through one machine's node, in process: from its query engine down it is the product's code, asked as query/server/native asks it.
 type client struct {
 	m *machine
 	// prepares: it prepares each text once and executes it from then on, as drivers do: plain writes and reads of one row then go on by callbacks
 	// (query.Engine.Start). Else every statement is a QUERY.
 	prepares bool
 	// told gets each statement's begin and outcome; nil: nobody.
-	told func(begun time.Time, s *check.Statement, outcome check.Outcome)
+	told func(begun time.Time, s *history.Statement, outcome history.Outcome)
 	mu   struct {
 		sync.Mutex
 		ids map[string][16]byte // of prepared statements, by text: of an earlier incarnation, too
@@ -32,8 +32,8 @@ var (
 	errBroken  = errors.New("connection lost")
 )
 
-// Run implements check.Client.
-func (c *client) Run(ctx context.Context, s *check.Statement) check.Result {
+// Run implements history.Client.
+func (c *client) Run(ctx context.Context, s *history.Statement) history.Result {
 	begun := time.Now()
 	r := c.run(ctx, s)
 	if c.told != nil {
@@ -47,13 +47,13 @@ func (c *client) Run(ctx context.Context, s *check.Statement) check.Result {
 	return r
 }
 
-func (c *client) run(ctx context.Context, s *check.Statement) check.Result {
+func (c *client) run(ctx context.Context, s *history.Statement) history.Result {
 	c.m.awake()
 	l := c.m.alive()
 	if l == nil || l.running() == nil || l.running().Engine() == nil {
-		return check.Result{Outcome: check.Refused, Err: errRefused}
+		return history.Result{Outcome: history.Refused, Err: errRefused}
 	}
-	engine, done := l.running().Engine(), make(chan check.Result, 1)
+	engine, done := l.running().Engine(), make(chan history.Result, 1)
 	p := query.Params{Level: s.Level, PageSize: s.PageSize, PageState: s.PageState, Timestamp: query.NoTimestamp}
 	if s.Timestamp != 0 {
 		p.Timestamp = s.Timestamp
@@ -63,7 +63,7 @@ func (c *client) run(ctx context.Context, s *check.Statement) check.Result {
 		done <- resultOf(r, err) // r is the engine's again when this returns
 		l.requests.Done()
 	})
-	out := check.Result{Outcome: check.Unknown, Err: errBroken}
+	out := history.Result{Outcome: history.Unknown, Err: errBroken}
 	select {
 	case out = <-done:
 	case <-l.gone:
@@ -71,7 +71,7 @@ func (c *client) run(ctx context.Context, s *check.Statement) check.Result {
 	}
 	c.m.awake()
 	if l.deadBy() != nil {
-		return check.Result{Outcome: check.Unknown, Err: errBroken}
+		return history.Result{Outcome: history.Unknown, Err: errBroken}
 	}
 	return out
 }
@@ -123,11 +123,11 @@ func unprepared(err error) bool {
 	return errors.As(err, &e) && e.Code == wire.CodeUnprepared
 }
 
-func resultOf(r *query.Result, err error) check.Result {
+func resultOf(r *query.Result, err error) history.Result {
 	if err != nil {
-		return check.Failed(err)
+		return history.Failed(err)
 	}
-	return check.Result{Rows: rowsOf(r), PageState: slices.Clone(r.PageState)}
+	return history.Result{Rows: rowsOf(r), PageState: slices.Clone(r.PageState)}
 }
 
 // rowsOf gives a result's rows as text: values as cqlsh prints them, joined by |.

@@ -8,8 +8,8 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/gossip/rpc/simnet"
-	"github.com/nodedb/nodedb/node/check"
 	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/node/harness/history"
 )
 
 // conf is what a seed says of a cluster and its clients.
@@ -127,7 +127,7 @@ func (c *conf) workloads() []string {
 	if c.loads != nil {
 		return c.loads
 	}
-	return slices.DeleteFunc(check.Names(), func(name string) bool { return name == "logged" })
+	return slices.DeleteFunc(history.Names(), func(name string) bool { return name == "logged" })
 }
 
 // founders is how many machines found the cluster.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/nodedb/nodedb/node/check"
+	"github.com/nodedb/nodedb/node/harness/history"
 )
 
 // mend is what has to make the replicas equal, before anybody reads at ALL.
@@ -33,7 +33,7 @@ const restBound = 5 * time.Minute
 
 // equal checks that the replicas become equal by what the family says, and before or after that what is read at the level: reads repair, and repairs hide
 // what reads would have found, so seeds take turns.
-func (w *world) equal(ctx context.Context, c check.Client) bool {
+func (w *world) equal(ctx context.Context, c history.Client) bool {
 	readFirst := w.conf.mend == byRepair && w.seed%2 == 0
 	if readFirst || w.conf.mend == byReads {
 		w.check(ctx, c)
@@ -64,7 +64,7 @@ func (w *world) equal(ctx context.Context, c check.Client) bool {
 	return true
 }
 
-func (w *world) check(ctx context.Context, c check.Client) {
+func (w *world) check(ctx context.Context, c history.Client) {
 	for _, v := range w.suite.Check(ctx, c) {
 		w.fail("%v", v)
 	}

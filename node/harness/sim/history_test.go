@@ -17,9 +17,9 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc/simnet"
 )
 
-// history is everything that happened in a run, in order: each message's fate, each statement, each fault. Two runs of one seed have the same, but for the
+// transcript is everything that happened in a run, in order: each message's fate, each statement, each fault. Two runs of one seed have the same, but for the
 // order within one instant: goroutines that wake at one nanosecond are told apart by nothing.
-type history struct {
+type transcript struct {
 	begun time.Time
 	mu    struct {
 		sync.Mutex
@@ -37,22 +37,22 @@ type entry struct {
 	text string // "": d
 }
 
-func newHistory() *history {
-	return &history{begun: time.Now()}
+func newHistory() *transcript {
+	return &transcript{begun: time.Now()}
 }
 
-func (h *history) now() time.Duration { return time.Since(h.begun) }
+func (h *transcript) now() time.Duration { return time.Since(h.begun) }
 
 // delivered adds a message's fate.
-func (h *history) delivered(d simnet.Delivery) {
+func (h *transcript) delivered(d simnet.Delivery) {
 	h.add(entry{at: d.At.Sub(h.begun), d: d})
 }
 
-func (h *history) say(format string, args ...any) {
+func (h *transcript) say(format string, args ...any) {
 	h.add(entry{at: h.now(), text: fmt.Sprintf(format, args...)})
 }
 
-func (h *history) add(e entry) {
+func (h *transcript) add(e entry) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if e.at != h.mu.instant {
@@ -74,7 +74,7 @@ func (e *entry) hash() uint64 {
 }
 
 // fold ends an instant. REQUIRES: mu.
-func (h *history) fold() {
+func (h *transcript) fold() {
 	b := binary.LittleEndian.AppendUint64(make([]byte, 0, 24), h.mu.sum)
 	b = binary.LittleEndian.AppendUint64(b, uint64(h.mu.instant))
 	h.mu.sum = xxhash.Sum64(binary.LittleEndian.AppendUint64(b, h.mu.same))
@@ -82,7 +82,7 @@ func (h *history) fold() {
 }
 
 // hash covers everything so far.
-func (h *history) hash() uint64 {
+func (h *transcript) hash() uint64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.fold()
@@ -90,7 +90,7 @@ func (h *history) hash() uint64 {
 }
 
 // ordered gives the events, sorted within each instant.
-func (h *history) ordered() []string {
+func (h *transcript) ordered() []string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	lines := make([]string, len(h.mu.entries))
@@ -129,7 +129,7 @@ func (e *entry) String() string {
 }
 
 // write prints the history; heartbeats that went well are left out.
-func (h *history) write(w io.Writer) error {
+func (h *transcript) write(w io.Writer) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for i := range h.mu.entries {
@@ -143,7 +143,7 @@ func (h *history) write(w io.Writer) error {
 }
 
 // save writes the history to a file.
-func (h *history) save(name string) error {
+func (h *transcript) save(name string) error {
 	f, err := os.Create(name)
 	if err != nil {
 		return err
@@ -156,7 +156,7 @@ func (h *history) save(name string) error {
 const around = 12
 
 // difference shows where two histories part; "" if they don't.
-func difference(a, b *history) string {
+func difference(a, b *transcript) string {
 	x, y := a.ordered(), b.ordered()
 	i := 0
 	for i < len(x) && i < len(y) && x[i] == y[i] {

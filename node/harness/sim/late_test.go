@@ -20,7 +20,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/gossip/rpc/simnet"
-	"github.com/nodedb/nodedb/node/check"
+	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
@@ -117,7 +117,7 @@ func (l *latecomers) finish() {
 		l.t.Error(why)
 	}
 	if l.t.Failed() {
-		l.t.Logf("repeat: go test ./node/sim -run TestLateAfterAPurge -seed %d -late 1", l.seed)
+		l.t.Logf("repeat: go test ./node/harness/sim -run TestLateAfterAPurge -seed %d -late 1", l.seed)
 	}
 }
 
@@ -130,7 +130,7 @@ func (l *latecomers) takeTapped() (calls []tappedCall) {
 
 func (l *latecomers) do(level consistency.Level, format string, args ...any) []string {
 	cql := fmt.Sprintf(format, args...)
-	r := l.clients()[l.via-1].Run(l.t.Context(), &check.Statement{CQL: cql, Level: level})
+	r := l.clients()[l.via-1].Run(l.t.Context(), &history.Statement{CQL: cql, Level: level})
 	if r.Err != nil {
 		l.t.Fatalf("%s: %v", cql, r.Err)
 	}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node"
-	"github.com/nodedb/nodedb/node/check"
+	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
@@ -232,7 +232,7 @@ func (w *world) replicate(f *fault) {
 	for begun := time.Now(); time.Since(begun) < f.last+moveBound; time.Sleep(poll) {
 		for _, m := range w.present() {
 			c := &client{m: m}
-			if r := c.Run(context.Background(), &check.Statement{CQL: cql, Level: consistency.One}); r.Err == nil {
+			if r := c.Run(context.Background(), &history.Statement{CQL: cql, Level: consistency.One}); r.Err == nil {
 				w.setCopies(f.after)
 				w.met(f.kind)
 				return

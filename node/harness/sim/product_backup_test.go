@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/nodedb/nodedb/node/sim/model"
+	"github.com/nodedb/nodedb/node/harness/sim/model"
 )
 
 // productBackups holds the backups that the destination has to have, oldest first, and the nodes' newest snapshot.

@@ -127,7 +127,7 @@ func (c *productCampaign) add(results []*productResult) {
 			continue
 		}
 		if c.failed = append(c.failed, r); !c.quiet {
-			fmt.Printf("FAILED seed %d: %s\n  repeat and shrink: go test ./node/sim -v -timeout 0 -product 1 -seed %[1]d\n", r.Seed, r.Failure)
+			fmt.Printf("FAILED seed %d: %s\n  repeat and shrink: go test ./node/harness/sim -v -timeout 0 -product 1 -seed %[1]d\n", r.Seed, r.Failure)
 		}
 	}
 	if !c.quiet && time.Since(c.reported) > progressEvery {

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/nodedb/nodedb/node/check"
-	"github.com/nodedb/nodedb/node/sim/model"
+	"github.com/nodedb/nodedb/node/harness/history"
+	"github.com/nodedb/nodedb/node/harness/sim/model"
 )
 
 func (r *productRun) checkStep(s productStep) stepOutcome {
@@ -125,7 +125,7 @@ func numbersIn(text string) (numbers []int) {
 func (r *productRun) query(via int, t *model.Table, cql string) ([]string, model.View) {
 	level := r.level(t)
 	begun := time.Now()
-	rows := r.insist(via, t, check.Statement{CQL: cql, Level: level})
+	rows := r.insist(via, t, history.Statement{CQL: cql, Level: level})
 	ended := time.Now()
 	if ahead := r.nodes.started.Add(clockLead); ahead.After(ended) {
 		ended = ahead

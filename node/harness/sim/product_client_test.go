@@ -17,10 +17,10 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node/backup"
-	"github.com/nodedb/nodedb/node/check"
+	"github.com/nodedb/nodedb/node/harness/history"
+	"github.com/nodedb/nodedb/node/harness/sim/model"
 	"github.com/nodedb/nodedb/node/remote"
-	"github.com/nodedb/nodedb/node/sim/model"
-	"github.com/nodedb/nodedb/query/account"
+	"github.com/nodedb/nodedb/query/client/credentials"
 	"github.com/nodedb/nodedb/query/wire"
 )
 
@@ -28,7 +28,7 @@ import (
 const retryBound = 30 * time.Second
 
 // send runs a statement once, and reads all its pages.
-func (r *productRun) send(via int, s check.Statement) (rows []string, err error) {
+func (r *productRun) send(via int, s history.Statement) (rows []string, err error) {
 	s.PageSize = r.setup.number("page")
 	for {
 		result := r.nodes.all[via].client.Run(context.Background(), &s)
@@ -60,7 +60,7 @@ func rejected(err error) bool {
 
 // insist repeats an idempotent statement until it succeeds. It heals the fault first unless the table has to work
 // in spite of it. t is nil for a system table.
-func (r *productRun) insist(via int, t *model.Table, s check.Statement) (rows []string) {
+func (r *productRun) insist(via int, t *model.Table, s history.Statement) (rows []string) {
 	r.await("unavailable", retryBound, func() string {
 		var err error
 		if rows, err = r.send(via, s); err == nil {
@@ -107,7 +107,7 @@ func (r *productRun) level(t *model.Table) consistency.Level {
 
 // local reads a system table.
 func (r *productRun) local(via int, cql string) []string {
-	return r.insist(via, nil, check.Statement{CQL: cql, Level: consistency.One})
+	return r.insist(via, nil, history.Statement{CQL: cql, Level: consistency.One})
 }
 
 // ddl runs a schema change and judges the answer.
@@ -115,7 +115,7 @@ func (r *productRun) ddl(verdict model.Verdict, format string, args ...any) step
 	if r.needMetadata(); verdict != model.Accept {
 		r.heal() // after a timeout, a refusal could not be told from "that is done already"
 	}
-	s := check.Statement{CQL: fmt.Sprintf(format, args...), Level: consistency.One}
+	s := history.Statement{CQL: fmt.Sprintf(format, args...), Level: consistency.One}
 	via := r.usable()[r.next()%len(r.usable())]
 	_, err := r.send(via, s)
 	if err != nil && !rejected(err) && verdict == model.Accept {
@@ -218,7 +218,7 @@ func (r *productRun) admin(via int, format string, args ...any) string {
 func (r *productRun) command(name string, args ...string) (string, error) {
 	var out bytes.Buffer
 	program := remote.Program{
-		Me: &account.Me{}, Dial: r.dialHTTP,
+		Me: &credentials.Me{}, Dial: r.dialHTTP,
 		Interruptible: func() (context.Context, context.CancelFunc) {
 			return context.WithTimeout(context.Background(), time.Hour)
 		},

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/nodedb/nodedb/query/cql"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 )
 
@@ -23,9 +23,9 @@ var excused = map[string]string{
 	"Use":                    "it changes only the connection, and scripts name the keyspace of every table",
 	"Unsupported":            "it stands for statements that are always refused",
 	"AlterType.Alter":        "ALTER ... TYPE is always refused",
-	"AlterTable.DropCompact": "the model has no COMPACT STORAGE tables; query/conform compares them with Cassandra",
+	"AlterTable.DropCompact": "the model has no COMPACT STORAGE tables; query/cql/conformance compares them with Cassandra",
 
-	"AlterTable.DropTimestamp": "it serves schemas that Cassandra has dumped; query/conform tests it",
+	"AlterTable.DropTimestamp": "it serves schemas that Cassandra has dumped; query/cql/conformance tests it",
 	"SQL.Explain":              "it returns a plan, and the model has none",
 	"SQL.Analyze":              "it returns timings, and the model has none",
 	"SQL.Markers":              "bind parameters do not reach storage; query/sql tests them",
@@ -37,7 +37,7 @@ var excused = map[string]string{
 	"GET /v1/doctor":                     "it examines the real machine",
 	"GET /v1/hot":                        "it samples concurrent requests, and the client is sequential",
 	"POST /v1/queries/{id}/cancel":       "it needs a second client while a query runs",
-	"POST /v1/token":                     "the clusters have no authentication; node/e2e tests logins",
+	"POST /v1/token":                     "the clusters have no authentication; node/harness/e2e tests logins",
 	"GET /v1/recovery":                   "see POST /v1/recovery/run",
 	"POST /v1/recovery/run":              "it gives up acknowledged writes by design, so the model could require nothing",
 	"GET /v1/replica/{keyspace}/{table}": "the final check compares replicas with repair?verify=true instead",
@@ -147,9 +147,9 @@ func forms(kind string, statement reflect.Value, all bool) (names []string) {
 
 // statementKinds lists the types that implement cql.Statement, and the forms of ALTER and SQL statements.
 func statementKinds(t *testing.T) (kinds []string) {
-	files, err := filepath.Glob("../../query/cql/*.go")
+	files, err := filepath.Glob("../../../query/cql/syntax/*.go")
 	if err != nil || len(files) == 0 {
-		t.Fatalf("the sources of query/cql are not found: %v", err)
+		t.Fatalf("the sources of query/cql/syntax are not found: %v", err)
 	}
 	for _, name := range files {
 		file, err := parser.ParseFile(token.NewFileSet(), name, nil, parser.SkipObjectResolution)

@@ -7,8 +7,8 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/gossip/rpc/simnet"
-	"github.com/nodedb/nodedb/node/check"
-	"github.com/nodedb/nodedb/node/sim/model"
+	"github.com/nodedb/nodedb/node/harness/history"
+	"github.com/nodedb/nodedb/node/harness/sim/model"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
@@ -181,7 +181,7 @@ func (r *productRun) clocksAhead(productStep) stepOutcome {
 		r.leap()
 		for _, t := range slices.DeleteFunc(r.db.Tables(), func(*model.Table) bool { return skew == 0 }) {
 			r.sleep(time.Second)
-			r.insist(r.usable()[0], t, check.Statement{CQL: "DELETE FROM " + t.FullName() + " WHERE p = -2", Level: r.level(t)})
+			r.insist(r.usable()[0], t, history.Statement{CQL: "DELETE FROM " + t.FullName() + " WHERE p = -2", Level: r.level(t)})
 		}
 		r.sleep(12 * time.Second)
 		r.checkHorizons()

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/node/check"
-	"github.com/nodedb/nodedb/node/sim/model"
-	"github.com/nodedb/nodedb/query/migrate"
-	"github.com/nodedb/nodedb/query/session"
+	"github.com/nodedb/nodedb/node/harness/history"
+	"github.com/nodedb/nodedb/node/harness/sim/model"
+	"github.com/nodedb/nodedb/query/client/migrate"
+	"github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/query/wire"
 )
 
@@ -25,7 +25,7 @@ type productImport struct {
 	switched bool
 }
 
-func (r *productRun) onSource(s check.Statement) {
+func (r *productRun) onSource(s history.Statement) {
 	s.Level = consistency.One
 	_, err := r.send(sourceNode, s)
 	r.judge(model.Accept, "on the source, "+s.CQL, err)
@@ -40,11 +40,11 @@ func (r *productRun) needSource() {
 	r.start(sourceNode)
 	k := model.NewKeyspace(sourceKeyspace, model.Replication{model.Anywhere: 1})
 	r.imported.source = k
-	r.onSource(check.Statement{CQL: "CREATE KEYSPACE src WITH replication = " + k.Replication.CQL()})
+	r.onSource(history.Statement{CQL: "CREATE KEYSPACE src WITH replication = " + k.Replication.CQL()})
 	for _, table := range [][2]string{{"o", model.Plain}, {"f", model.Keys}} {
 		t, create := newModelTable(k.Name, table[0], table[1], 864000, r.next())
 		k.Tables[t.Name] = t
-		r.onSource(check.Statement{CQL: create})
+		r.onSource(history.Statement{CQL: create})
 		for p := range productPartitions {
 			r.writeToSource(r.applicationWrite(t, model.Key{P: p, C: p / 4}, []string{"insert", "keys"}[p%2]))
 		}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node/config"
-	"github.com/nodedb/nodedb/node/sim/model"
+	"github.com/nodedb/nodedb/node/harness/sim/model"
 	"github.com/nodedb/nodedb/vnodes"
 )
 

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/node/check"
-	"github.com/nodedb/nodedb/node/sim/model"
+	"github.com/nodedb/nodedb/node/harness/history"
+	"github.com/nodedb/nodedb/node/harness/sim/model"
 )
 
 var columnV, columnZ = model.Cell{Column: "v"}, model.Cell{Column: model.StaticColumn}
@@ -51,12 +51,12 @@ func (r *productRun) lwt(s productStep) stepOutcome {
 		condition = fmt.Sprint("v = ", value)
 	}
 	cql, via, begun := strings.Replace(w.cql, usingMark, "", 1)+" IF "+condition, r.coordinator(s), time.Now()
-	rows, err := r.send(via, check.Statement{CQL: cql, Level: consistency.Quorum})
+	rows, err := r.send(via, history.Statement{CQL: cql, Level: consistency.Quorum})
 	applied := err == nil && strings.HasPrefix(strings.ToLower(rows[0]), "true")
 	if err != nil { // a serial read decides a transaction that was left open
 		r.needFault(cql, err)
 		read := fmt.Sprintf("SELECT v FROM %s %s", t.FullName(), whereKey(t, k))
-		rows = r.insist(via, t, check.Statement{CQL: read, Level: consistency.Serial})
+		rows = r.insist(via, t, history.Statement{CQL: read, Level: consistency.Serial})
 		applied = slices.Equal(rows, []string{fmt.Sprint(value)}) || condition == "EXISTS" && want && len(rows) == 0
 	}
 	if applied && !want || !applied && want && err == nil {
@@ -158,7 +158,7 @@ func (r *productRun) insertSelect(s productStep) stepOutcome {
 	var done bool
 	if s.is("key") {
 		done = r.keyedInsertSelect(r.coordinator(s), into, map[string]any{"cql": cql, "consistency": level.String()})
-	} else if _, err := r.send(r.coordinator(s), check.Statement{CQL: cql, Level: level}); err != nil {
+	} else if _, err := r.send(r.coordinator(s), history.Statement{CQL: cql, Level: level}); err != nil {
 		r.needFault(cql, err)
 	} else {
 		done = true
@@ -184,7 +184,7 @@ func (r *productRun) keyedInsertSelect(via int, into *model.Table, body map[stri
 	r.awaitClocks()
 	written := func() []string {
 		cql := fmt.Sprintf("SELECT p, %s, writetime(v) FROM %s", into.Clustering, into.FullName())
-		rows := r.insist(via, into, check.Statement{CQL: cql, Level: r.level(into)})
+		rows := r.insist(via, into, history.Statement{CQL: cql, Level: r.level(into)})
 		return slices.DeleteFunc(rows, func(row string) bool {
 			numbers := numbersIn(row)
 			return len(numbers) < 3 || int64(numbers[2]) < begun

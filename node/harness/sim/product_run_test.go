@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/rpc/simnet"
-	"github.com/nodedb/nodedb/node/sim/model"
+	"github.com/nodedb/nodedb/node/harness/sim/model"
 )
 
 // productRun executes one script: whole nodes in a synctest bubble, one sequential client, and the model.

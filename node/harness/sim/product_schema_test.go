@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/nodedb/nodedb/node/sim/model"
+	"github.com/nodedb/nodedb/node/harness/sim/model"
 )
 
 // replicationOf returns the replication that a step asks for, without the datacenters that do not fit.

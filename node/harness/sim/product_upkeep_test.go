@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/node"
-	"github.com/nodedb/nodedb/node/sim/model"
+	"github.com/nodedb/nodedb/node/harness/sim/model"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/node/check"
-	"github.com/nodedb/nodedb/node/sim/model"
+	"github.com/nodedb/nodedb/node/harness/history"
+	"github.com/nodedb/nodedb/node/harness/sim/model"
 	"github.com/nodedb/nodedb/query/wire"
 )
 
@@ -120,7 +120,7 @@ func (r *productRun) apply(w tableWrite, timestamp int64, ttl int, begun time.Ti
 }
 
 // statementOf returns one write, or a batch of several, with the timestamp that the model gives it.
-func (r *productRun) statementOf(o writeOptions, writes []tableWrite) (s check.Statement, timestamp int64) {
+func (r *productRun) statementOf(o writeOptions, writes []tableWrite) (s history.Statement, timestamp int64) {
 	timestamp = time.Now().UnixMicro()
 	var using []string
 	if version, err := strconv.Atoi(o.time); err == nil {
@@ -301,7 +301,7 @@ func (r *productRun) delete(s productStep) stepOutcome {
 	r.heal() // an increment that is still on its way could arrive after the deletion
 	r.awaitClocks()
 	cql := fmt.Sprintf("DELETE FROM %s %s", t.FullName(), whereKey(t, keyOf(s)))
-	r.insist(r.coordinator(s), t, check.Statement{CQL: cql, Level: r.level(t)})
+	r.insist(r.coordinator(s), t, history.Statement{CQL: cql, Level: r.level(t)})
 	t.Counters.Delete(keyOf(s))
 	return stepRan
 }
@@ -348,7 +348,7 @@ func (r *productRun) count(via int, t *model.Table, by int, keys ...model.Key) s
 	if len(keys) > 1 {
 		cql = "BEGIN COUNTER BATCH " + cql + "; " + incrementCQL(t, keys[1], by) + " APPLY BATCH"
 	}
-	_, err := r.send(via, check.Statement{CQL: cql, Level: r.level(t)})
+	_, err := r.send(via, history.Statement{CQL: cql, Level: r.level(t)})
 	if err != nil {
 		r.needFault(cql, err)
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/nodedb/nodedb/antientropy/purge"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/gossip/rpc"
-	"github.com/nodedb/nodedb/node/check"
+	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
@@ -65,8 +65,8 @@ func (s story) kill(i int) {
 	time.Sleep(noticed)
 }
 
-func (s story) try(level consistency.Level, cql string) check.Result {
-	return s.clients()[0].Run(s.t.Context(), &check.Statement{CQL: cql, Level: level})
+func (s story) try(level consistency.Level, cql string) history.Result {
+	return s.clients()[0].Run(s.t.Context(), &history.Statement{CQL: cql, Level: level})
 }
 
 func (s story) must(level consistency.Level, cql string) []string {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/node/check"
+	"github.com/nodedb/nodedb/node/harness/history"
 )
 
 // purging gives a shape in which tombstones go within seconds, so that what faults delay comes after the purge of what covers it.
@@ -53,16 +53,16 @@ func (w *world) reopen(f *fault) {
 	c := w.clients()[f.who[0]-1]
 	for _, where := range []string{"deletes %s p", "graves %s p", "statics %s p", "collections %s k", "sets %s k", "claims %s k"} {
 		cql := "DELETE FROM check." + fmt.Sprintf(where, "USING TIMESTAMP 1 WHERE") + " = -1"
-		if r := c.Run(context.Background(), &check.Statement{CQL: cql, Level: consistency.One}); r.Err == nil { // other faults may prevent it
+		if r := c.Run(context.Background(), &history.Statement{CQL: cql, Level: consistency.One}); r.Err == nil { // other faults may prevent it
 			w.met(f.kind)
 		}
 	}
 }
 
 // endGrace has all tables purged as soon as can be.
-func (w *world) endGrace(ctx context.Context, c check.Client) {
+func (w *world) endGrace(ctx context.Context, c history.Client) {
 	for _, t := range w.tables(ctx, c) {
-		if r := c.Run(ctx, &check.Statement{CQL: "ALTER TABLE check." + t + " WITH gc_grace_seconds = 0", Level: consistency.One}); r.Err != nil {
+		if r := c.Run(ctx, &history.Statement{CQL: "ALTER TABLE check." + t + " WITH gc_grace_seconds = 0", Level: consistency.One}); r.Err != nil {
 			w.fail("setup: %v", r.Err)
 		}
 	}

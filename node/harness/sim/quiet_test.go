@@ -9,7 +9,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node"
-	"github.com/nodedb/nodedb/node/check"
+	"github.com/nodedb/nodedb/node/harness/history"
 )
 
 // Bounds of the liveness phase, in virtual time.
@@ -81,7 +81,7 @@ func (w *world) ready(machines []*machine, bound time.Duration) bool {
 }
 
 // liveness: with nothing wrong any more everything must become quiet and equal, nothing acknowledged may be missing, and new writes succeed.
-func (w *world) liveness(clients []check.Client) {
+func (w *world) liveness(clients []history.Client) {
 	ctx := context.Background()
 	if w.family.agree > 0 && !w.await(w.family.agree, "agreed", w.disagree) || !w.await(batchBound, "without an open batch", w.openBatches) ||
 		w.conf.purge > 0 && !w.purged() || !w.await(quietBound, "quiet", w.unquiet) {
@@ -106,7 +106,7 @@ func (w *world) liveness(clients []check.Client) {
 		}
 	}
 	for i, c := range clients {
-		if r := c.Run(ctx, &check.Statement{CQL: fmt.Sprintf("INSERT INTO check.appends (s, p, c, v) VALUES (-1, -1, %d, 'after')", i),
+		if r := c.Run(ctx, &history.Statement{CQL: fmt.Sprintf("INSERT INTO check.appends (s, p, c, v) VALUES (-1, -1, %d, 'after')", i),
 			Level: consistency.All}); r.Err != nil && (w.conf.loads == nil || slices.Contains(w.conf.loads, "appends")) {
 			w.fail("a write at ALL through machine %d after all is well: %v", i+1, r.Err)
 		}
@@ -168,8 +168,8 @@ func (w *world) unquiet() string {
 }
 
 // tables lists the suite's.
-func (w *world) tables(ctx context.Context, c check.Client) []string {
-	r := c.Run(ctx, &check.Statement{CQL: "SELECT table_name FROM system_schema.tables WHERE keyspace_name = 'check'", Level: consistency.One})
+func (w *world) tables(ctx context.Context, c history.Client) []string {
+	r := c.Run(ctx, &history.Statement{CQL: "SELECT table_name FROM system_schema.tables WHERE keyspace_name = 'check'", Level: consistency.One})
 	if r.Err != nil {
 		w.fail("the list of tables: %v", r.Err)
 	}
@@ -177,7 +177,7 @@ func (w *world) tables(ctx context.Context, c check.Client) []string {
 }
 
 // readAll repairs by reading everything at ALL.
-func (w *world) readAll(ctx context.Context, c check.Client, tables []string) {
+func (w *world) readAll(ctx context.Context, c history.Client, tables []string) {
 	for _, t := range tables {
 		if why := w.scan(ctx, c, t); why != "" {
 			w.fail("a scan of %s at ALL after all is well: %s", t, why)
@@ -186,8 +186,8 @@ func (w *world) readAll(ctx context.Context, c check.Client, tables []string) {
 }
 
 // scan reads a whole table at ALL; it says why it can't.
-func (w *world) scan(ctx context.Context, c check.Client, table string) string {
-	s := check.Statement{CQL: "SELECT * FROM check." + table, Level: consistency.All, PageSize: 500}
+func (w *world) scan(ctx context.Context, c history.Client, table string) string {
+	s := history.Statement{CQL: "SELECT * FROM check." + table, Level: consistency.All, PageSize: 500}
 	for {
 		page := s
 		r := c.Run(ctx, &page)

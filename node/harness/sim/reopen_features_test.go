@@ -10,8 +10,8 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/gossip/rpc"
-	"github.com/nodedb/nodedb/node/check"
 	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	faults "github.com/nodedb/nodedb/vnodes/fault"
 )
@@ -24,7 +24,7 @@ func (s story) aloneHas(i int, cql string, want int) {
 			s.kill(m.i)
 		}
 	}
-	got := (&client{m: s.machines[i-1]}).Run(s.t.Context(), &check.Statement{CQL: cql, Level: consistency.One})
+	got := (&client{m: s.machines[i-1]}).Run(s.t.Context(), &history.Statement{CQL: cql, Level: consistency.One})
 	if got.Err != nil || len(got.Rows) != want {
 		s.t.Errorf("%s on machine %d: %v, %v; want %d rows", cql, i, got.Rows, got.Err, want)
 	}
@@ -186,7 +186,7 @@ func TestTransactionsAndCountersAfterClocksWereSetBack(t *testing.T) {
 		<-time.After(20 * time.Second)
 		second := &client{m: s.machines[1]}
 		for _, cql := range []string{"INSERT INTO check.t (p, c, v) VALUES (1, 0, 1) IF NOT EXISTS", "UPDATE check.u SET n = n + 1 WHERE p = 1"} {
-			if r := second.Run(s.t.Context(), &check.Statement{CQL: cql, Level: consistency.Quorum}); r.Err != nil {
+			if r := second.Run(s.t.Context(), &history.Statement{CQL: cql, Level: consistency.Quorum}); r.Err != nil {
 				s.t.Fatalf("%s: %v", cql, r.Err)
 			}
 		}

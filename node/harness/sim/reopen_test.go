@@ -9,8 +9,8 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/gossip/rpc"
-	"github.com/nodedb/nodedb/node/check"
 	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
@@ -74,7 +74,7 @@ func TestOldDeleteReachesAReplicaThatWasDown(t *testing.T) {
 		s.allOn()
 		s.purged()
 		s.kill(2)
-		if got := s.clients()[2].Run(s.t.Context(), &check.Statement{CQL: "SELECT p FROM check.t", Level: consistency.One}); !slices.Equal(got.Rows, []string{"2"}) {
+		if got := s.clients()[2].Run(s.t.Context(), &history.Statement{CQL: "SELECT p FROM check.t", Level: consistency.One}); !slices.Equal(got.Rows, []string{"2"}) {
 			s.t.Errorf("the replica has %v, %v; want the row 2", got.Rows, got.Err)
 		}
 	})

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/nodedb/nodedb/node/check"
+	"github.com/nodedb/nodedb/node/harness/history"
 )
 
 // Row 10 of FAULTS.md: what a partition into a majority and a minority has to show.
@@ -40,21 +40,21 @@ func (h *halves) split(f *fault) {
 }
 
 // told takes a statement's outcome. One that ends after the partition says nothing of it, nor one that asks for no quorum.
-func (h *halves) told(i int, begun time.Time, s *check.Statement, outcome check.Outcome) {
+func (h *halves) told(i int, begun time.Time, s *history.Statement, outcome history.Outcome) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if s.Level != h.w.conf.level || changesSchema(s.CQL) || !begun.After(h.mu.begun) || !time.Now().Before(h.mu.until) {
 		return
 	}
 	if slices.Contains(h.mu.minority, i) {
-		if outcome == check.Done {
+		if outcome == history.Done {
 			h.mu.acked++
 		}
 		return
 	}
 	if begun.Sub(h.mu.begun) > settleAfter {
 		h.mu.tried++
-		if outcome != check.Done {
+		if outcome != history.Done {
 			h.mu.failed++
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/node/check"
+	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -28,7 +28,7 @@ func TestInternalKeyspacesFollowADatacenterMigration(t *testing.T) {
 		time.Sleep(aMove)
 		s.wantGone(3, true)
 		for _, name := range internal {
-			r := (&client{m: s.machines[0]}).Run(s.t.Context(), &check.Statement{CQL: "SELECT p FROM " + name + ".t", Level: consistency.Quorum})
+			r := (&client{m: s.machines[0]}).Run(s.t.Context(), &history.Statement{CQL: "SELECT p FROM " + name + ".t", Level: consistency.Quorum})
 			if s.ok(r.Err); len(r.Rows) != 1 {
 				s.t.Errorf("%s has the rows %v", name, r.Rows)
 			}

@@ -11,8 +11,8 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node"
-	"github.com/nodedb/nodedb/node/check"
 	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
@@ -142,7 +142,7 @@ func TestADroppedDatacenterIsStreamed(t *testing.T) {
 
 func (s topologyStory) through(c *client, cql string) {
 	s.t.Helper()
-	s.ok(c.Run(s.t.Context(), &check.Statement{CQL: cql, Level: consistency.Quorum}).Err)
+	s.ok(c.Run(s.t.Context(), &history.Statement{CQL: cql, Level: consistency.Quorum}).Err)
 }
 
 func TestReplicationCannotMoveToADatacenterWithoutTokens(t *testing.T) {

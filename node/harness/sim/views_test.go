@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/node/check"
+	"github.com/nodedb/nodedb/node/harness/history"
 )
 
 // viewing gives a shape in which rows are read by views and indexes, and purged within seconds.
@@ -112,7 +112,7 @@ func TestIndexesOfValuesOnDifferentReplicas(t *testing.T) {
 		s.must(consistency.All, "CREATE INDEX ON check.t (w) USING 'sai'")
 		s.must(consistency.All, "UPDATE check.t SET w = 1 WHERE p IN (2, 3) AND c = 1") // so that v leads
 		s.kill(1)
-		if r := s.clients()[1].Run(s.t.Context(), &check.Statement{CQL: "UPDATE check.t SET w = 1 WHERE p = 1 AND c = 1", Level: consistency.Quorum}); r.Err != nil {
+		if r := s.clients()[1].Run(s.t.Context(), &history.Statement{CQL: "UPDATE check.t SET w = 1 WHERE p = 1 AND c = 1", Level: consistency.Quorum}); r.Err != nil {
 			s.t.Fatal(r.Err)
 		}
 		s.kill(2)

@@ -16,8 +16,8 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/gossip/rpc/simnet"
-	"github.com/nodedb/nodedb/node/check"
 	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/node/harness/history"
 )
 
 // hash derives a number from a seed and what it is for.
@@ -56,7 +56,7 @@ type report struct {
 	Twice    bool
 	Drop     string
 	Steps    int
-	history  *history
+	history  *transcript
 }
 
 // world is one simulated cluster, in a bubble.
@@ -66,8 +66,8 @@ type world struct {
 	faults   []*fault // also those left out
 	net      *simnet.Network
 	machines []*machine
-	suite    *check.Suite
-	history  *history
+	suite    *history.Suite
+	history  *transcript
 	logs     bool // say what nodes log
 	lives    sync.WaitGroup
 	turn     chan struct{}                 // of faults that happen alone
@@ -133,7 +133,7 @@ func newWorld(s scenario, logs bool) *world {
 	for i := range w.conf.nodes {
 		w.machines = append(w.machines, newMachine(w, i+1))
 	}
-	w.suite = check.New(check.Options{
+	w.suite = history.New(history.Options{
 		Seed: s.seed, Level: w.conf.level, Read: w.conf.reads, Sessions: w.conf.sessions, Think: w.conf.think, Steps: s.steps, Workloads: w.conf.workloads(), Vary: w.conf.vary, Reread: w.conf.reread, Everywhere: w.conf.lookups,
 		Replication: fmt.Sprintf("{'class': 'SimpleStrategy', 'replication_factor': %d}", w.conf.rf),
 	})
@@ -237,11 +237,11 @@ func (w *world) run() {
 	if !w.ready(w.present(), startBound+time.Duration(w.conf.joiners)*joinBound) {
 		return
 	}
-	w.liveness(slices.DeleteFunc(clients, func(c check.Client) bool { return c.(*client).m.gone() }))
+	w.liveness(slices.DeleteFunc(clients, func(c history.Client) bool { return c.(*client).m.gone() }))
 }
 
 // safety lets the sessions work while things fail.
-func (w *world) safety(clients []check.Client) {
+func (w *world) safety(clients []history.Client) {
 	ctx, cancel := context.WithTimeout(context.Background(), w.conf.busy)
 	defer cancel()
 	var faults sync.WaitGroup
@@ -315,12 +315,12 @@ func (w *world) heal() {
 }
 
 // clients gives one client a machine; every other one prepares its statements.
-func (w *world) clients() (list []check.Client) {
+func (w *world) clients() (list []history.Client) {
 	for _, m := range w.machines {
 		c := &client{m: m, prepares: (w.seed+uint64(m.i))%2 == 0}
 		c.mu.ids = map[string][16]byte{}
 		if w.halves != nil {
-			c.told = func(begun time.Time, s *check.Statement, o check.Outcome) { w.halves.told(m.i, begun, s, o) }
+			c.told = func(begun time.Time, s *history.Statement, o history.Outcome) { w.halves.told(m.i, begun, s, o) }
 		}
 		list = append(list, c)
 	}

@@ -1,4 +1,4 @@
-package house
+package structure
 
 import (
 	"bytes"
@@ -42,7 +42,7 @@ type source struct {
 
 func load(t *testing.T) ([]source, *token.FileSet) {
 	t.Helper()
-	root := "../.."
+	root := "../../.."
 	set := token.NewFileSet()
 	var all []source
 	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
@@ -123,7 +123,7 @@ func TestImportGraph(t *testing.T) {
 	}
 	slices.Sort(lines)
 	got := strings.Join(lines, "\n") + "\n"
-	golden := "../../testdata/imports.golden"
+	golden := "../../../testdata/imports.golden"
 	if *rewrite {
 		if err := os.WriteFile(golden, []byte(got), 0o644); err != nil {
 			t.Fatal(err)
@@ -134,7 +134,7 @@ func TestImportGraph(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got != string(want) {
-		t.Errorf("the import graph changed; if that is a decision, run: go test ./node/house -rewrite\n%s", differ(string(want), got))
+		t.Errorf("the import graph changed; if that is a decision, run: go test ./node/harness/structure -rewrite\n%s", differ(string(want), got))
 	}
 }
 
@@ -235,7 +235,7 @@ func TestVet(t *testing.T) {
 		t.Skip("go vet runs in the long form")
 	}
 	cmd := exec.Command("go", "vet", "./...")
-	cmd.Dir = "../.."
+	cmd.Dir = "../../.."
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("go vet: %v\n%s", err, out)
 	}
@@ -244,7 +244,7 @@ func TestVet(t *testing.T) {
 func TestTopLevelIsTheUsers(t *testing.T) {
 	allowed := []string{"main.go", "node", "gossip", "vnodes", "coordinator", "query", "hints", "antientropy", "testdata", "go.mod", "go.sum",
 		"README.md", "ARCHITECTURE.md", "CHANGELOG.md", "LICENSE", "Dockerfile", "docs"}
-	out, err := exec.Command("git", "-C", "../..", "ls-files").Output()
+	out, err := exec.Command("git", "-C", "../../..", "ls-files").Output()
 	if err != nil {
 		t.Skip("not a git checkout")
 	}

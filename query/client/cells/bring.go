@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/nodedb/nodedb/query/session"
+	"github.com/nodedb/nodedb/query/client/session"
 )
 
 // Bounds of Bring.

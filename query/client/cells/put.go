@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"slices"
 
-	"github.com/nodedb/nodedb/query/session"
+	"github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/nodedb/nodedb/query/session"
+	"github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/types"
 )

@@ -1,6 +1,6 @@
-// Package account is who a person's commands log in as: what flags say, then ~/.nodedb/config or else ~/.cassandra/cqlshrc and the file of credentials that it names, then what is typed on a terminal. It may import
+// Package credentials is who a person's commands log in as: what flags say, then ~/.nodedb/config or else ~/.cassandra/cqlshrc and the file of credentials that it names, then what is typed on a terminal. It may import
 // query/wire. Start reading at Account.
-package account
+package credentials
 
 import (
 	"bufio"

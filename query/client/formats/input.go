@@ -1,4 +1,4 @@
-package table
+package formats
 
 import (
 	"archive/zip"

@@ -1,7 +1,7 @@
-// Package table reads tables in files as people have them, and writes them. It finds out by itself how a file is written: compression, encoding, delimiter, quotes, where
+// Package formats reads tables in files as people have them, and writes them. It finds out by itself how a file is written: compression, encoding, delimiter, quotes, where
 // the header is, and, for each column, how numbers and dates are typed. What allows two readings is an error that names the option which decides. It may
 // import vnodes/types. Start reading at Open, then Decide.
-package table
+package formats
 
 import (
 	"errors"

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/nodedb/nodedb/query/cells"
-	"github.com/nodedb/nodedb/query/session"
-	"github.com/nodedb/nodedb/query/table"
+	"github.com/nodedb/nodedb/query/client/cells"
+	"github.com/nodedb/nodedb/query/client/formats"
+	"github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -38,7 +38,7 @@ const (
 )
 
 // tellsTimes reports whether a file has columns that say when others were written.
-func tellsTimes(f *table.File) bool {
+func tellsTimes(f *formats.File) bool {
 	for _, name := range f.FieldNames() {
 		if strings.HasPrefix(name, "writetime(") {
 			return true
@@ -48,7 +48,7 @@ func tellsTimes(f *table.File) bool {
 }
 
 // openIfApart gets ready for what one INSERT can't write, if there may be such rows. It gives the columns that the file may have.
-func (l *loader) openIfApart(ctx context.Context, f *table.File, all []column) ([]column, error) {
+func (l *loader) openIfApart(ctx context.Context, f *formats.File, all []column) ([]column, error) {
 	times := tellsTimes(f)
 	if !times && (l.o.lent || !slices.ContainsFunc(all, func(c column) bool { return c.kind == "static" })) {
 		return all, nil

@@ -13,7 +13,7 @@ import (
 	pretty "github.com/jedib0t/go-pretty/v6/table"
 	"github.com/jedib0t/go-pretty/v6/text"
 
-	"github.com/nodedb/nodedb/query/table"
+	"github.com/nodedb/nodedb/query/client/formats"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -39,7 +39,7 @@ func mustBeNew(err error) error {
 }
 
 // design makes a table from all values of the file.
-func (l *loader) design(f *table.File) (*design, error) {
+func (l *loader) design(f *formats.File) (*design, error) {
 	survey, err := f.Survey(l.o.Key, l.o.given())
 	if err != nil {
 		return nil, explain(err)
@@ -77,7 +77,7 @@ func (l *loader) design(f *table.File) (*design, error) {
 		names = append(names, g.Name)
 		d.columns = append(d.columns, d.column(g.Name))
 	}
-	if f.Format != table.NDJSON {
+	if f.Format != formats.NDJSON {
 		f.Names = names
 	}
 	d.cql = d.statement(l.keyspace, l.table)
@@ -148,7 +148,7 @@ type Preview struct {
 // previewRows are shown by a dry run.
 const previewRows = 5
 
-func (l *loader) preview(f *table.File, made *design) error {
+func (l *loader) preview(f *formats.File, made *design) error {
 	p := &Preview{File: f.Describe()}
 	if made != nil {
 		p.Table = made.cql

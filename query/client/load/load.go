@@ -1,5 +1,5 @@
 // Package load brings files into a table over the CQL binary protocol, pipelined, with every row accounted for: written, or in the rejects file with
-// its reason. What the files mean is told by query/table. It may import vnodes/types, query/cells, query/session, query/table and query/wire. Start reading at Run.
+// its reason. What the files mean is told by query/client/formats. It may import vnodes/types, query/client/cells, query/client/session, query/client/formats and query/wire. Start reading at Run.
 package load
 
 import (
@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/nodedb/nodedb/query/table"
+	"github.com/nodedb/nodedb/query/client/formats"
 	"github.com/nodedb/nodedb/query/wire"
 )
 
@@ -24,7 +24,7 @@ var (
 )
 
 // CSV is the format of text with any delimiter: see package table for the others.
-const CSV = table.CSV
+const CSV = formats.CSV
 
 // Bounds and defaults.
 const (
@@ -53,15 +53,15 @@ type Options struct {
 	Name   string // of Input, for its format and messages; default File
 
 	// What is known about the file and its values; the rest is found out.
-	Format    table.Format
+	Format    formats.Format
 	Delimiter byte
 	Encoding  string
-	Escape    table.Escape
+	Escape    formats.Escape
 	Sheet     string            // of a workbook
 	Decimal   byte              // '.' or ','
-	Dates     map[string]string // as table.ParseDates gives them
+	Dates     map[string]string // as formats.ParseDates gives them
 	Columns   []string          // names in the order of the fields; "" or "-" skips one
-	Header    table.Header      // with HeaderNo and without Columns the fields are the table's columns, in its order
+	Header    formats.Header    // with HeaderNo and without Columns the fields are the table's columns, in its order
 	// Unknown names in the header are skipped; else they are an error before anything is written. NDJSON: unknown members are skipped; else
 	// the row is rejected.
 	SkipUnknown bool
@@ -208,8 +208,8 @@ func (o *Options) complete() (keyspace, name string, err error) {
 
 func (o *Options) completeFormat() error {
 	switch o.Format {
-	case "", table.CSV, table.TSV:
-	case table.NDJSON:
+	case "", formats.CSV, formats.TSV:
+	case formats.NDJSON:
 		if o.Derive != nil {
 			return fmt.Errorf("%w: columns are derived for csv and tsv only", ErrOptions)
 		}
@@ -223,20 +223,20 @@ func (o *Options) completeFormat() error {
 }
 
 // given are the decisions about values.
-func (o *Options) given() table.Given {
-	return table.Given{Null: o.Null, Decimal: o.Decimal, Dates: o.Dates}
+func (o *Options) given() formats.Given {
+	return formats.Given{Null: o.Null, Decimal: o.Decimal, Dates: o.Dates}
 }
 
-func (o *Options) open() (*table.Input, error) {
+func (o *Options) open() (*formats.Input, error) {
 	switch {
 	case o.Input != nil && o.Create:
-		return table.Keep(o.Name, o.Input)
+		return formats.Keep(o.Name, o.Input)
 	case o.Input != nil:
-		return table.OpenReader(o.Name, o.Input)
+		return formats.OpenReader(o.Name, o.Input)
 	case o.Create && o.File == "-":
-		return table.Keep("standard input", os.Stdin)
+		return formats.Keep("standard input", os.Stdin)
 	}
-	return table.OpenFile(o.File)
+	return formats.OpenFile(o.File)
 }
 
 func rejectsPath(name string) string {

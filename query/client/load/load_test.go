@@ -18,7 +18,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
-	"github.com/nodedb/nodedb/query/table"
+	"github.com/nodedb/nodedb/query/client/formats"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -147,7 +147,7 @@ func TestLoadNDJSON(t *testing.T) {
 		`{"origin": "EWR", "day": "2013-01-01", "carrier": "UA"}` + "\n" +
 		`{"origin": "EWR", "speed": 1}` + "\n" + `[1]` + "\n" + `{"origin": ` + "\n" + "null"
 	o := options(t, s, in)
-	o.Format = table.NDJSON
+	o.Format = formats.NDJSON
 	sum := mustLoad(t, o, 1, 6)
 	wantRows(t, s, "origin=EWR day=2013-01-01 dep=5 carrier=UA delay=NaN tags=['x']")
 	errorsFile, _ := os.ReadFile(sum.RejectsFile + ".errors")
@@ -179,14 +179,14 @@ func TestColumnsAndHeaders(t *testing.T) {
 	data := "EWR,2013-01-01,5,UA\n"
 	for _, c := range []struct {
 		name    string
-		header  table.Header
+		header  formats.Header
 		columns []string
 		in      string
 	}{
-		{"columns, no header", table.HeaderAuto, []string{"origin", "day", "dep", "carrier"}, data},
-		{"columns, header skipped", table.HeaderYes, []string{"origin", "day", "dep", "carrier"}, "a,b,c,d\n" + data},
-		{"table's order", table.HeaderNo, nil, "EWR,2013-01-01,5,UA,,,\n"},
-		{"a field skipped", table.HeaderAuto, []string{"-", "origin", "day", "dep", "carrier"}, "x," + data},
+		{"columns, no header", formats.HeaderAuto, []string{"origin", "day", "dep", "carrier"}, data},
+		{"columns, header skipped", formats.HeaderYes, []string{"origin", "day", "dep", "carrier"}, "a,b,c,d\n" + data},
+		{"table's order", formats.HeaderNo, nil, "EWR,2013-01-01,5,UA,,,\n"},
+		{"a field skipped", formats.HeaderAuto, []string{"-", "origin", "day", "dep", "carrier"}, "x," + data},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := newServer(t, flights...)
@@ -519,7 +519,7 @@ func TestSeveralFiles(t *testing.T) {
 	b := file("b.csv", "Carrier;Dep;Day;Origin\nAA;7;31.12.2013;JFK\n")
 	doubtful := file("c.csv", "origin,day,dep,carrier\nEWR,01/02/2013,5,UA\n")
 	o := Options{Hosts: []string{s.Addr().String()}, Table: "ks.t"}
-	if _, err := RunFiles(t.Context(), o, []string{a, doubtful}); !errors.Is(err, table.ErrDoubt) || len(s.dump()) > 0 {
+	if _, err := RunFiles(t.Context(), o, []string{a, doubtful}); !errors.Is(err, formats.ErrDoubt) || len(s.dump()) > 0 {
 		t.Errorf("%v, and rows are %v", err, s.dump())
 	}
 	sum, err := RunFiles(t.Context(), o, []string{a, b})

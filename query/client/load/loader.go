@@ -7,8 +7,8 @@ import (
 	"io"
 	"time"
 
-	"github.com/nodedb/nodedb/query/session"
-	"github.com/nodedb/nodedb/query/table"
+	"github.com/nodedb/nodedb/query/client/formats"
+	"github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -16,7 +16,7 @@ import (
 // loader is one load: it reads, converts and groups rows, and gives them to the sender.
 type loader struct {
 	o               Options
-	in              *table.Input
+	in              *formats.Input
 	keyspace, table string
 	started         time.Time
 
@@ -174,7 +174,7 @@ func (l *loader) prepareOn(ctx context.Context, conn Conn, addr string) (others 
 	} else if err != nil {
 		return nil, nil, err
 	}
-	file, err := table.Open(l.in, l.o.file(all))
+	file, err := formats.Open(l.in, l.o.file(all))
 	if err != nil {
 		return nil, nil, explain(err)
 	}
@@ -245,8 +245,8 @@ func (l *loader) prepareStatement(ctx context.Context, conn Conn) (*wire.Prepare
 }
 
 // file says what the options and the table tell about the file.
-func (o *Options) file(all []column) table.Options {
-	t := table.Options{Format: o.Format, Delimiter: o.Delimiter, Encoding: o.Encoding, Escape: o.Escape, Sheet: o.Sheet, Columns: o.Columns, Header: o.Header}
+func (o *Options) file(all []column) formats.Options {
+	t := formats.Options{Format: o.Format, Delimiter: o.Delimiter, Encoding: o.Encoding, Escape: o.Escape, Sheet: o.Sheet, Columns: o.Columns, Header: o.Header}
 	if all != nil {
 		t.Known = namesOf(all).Find
 	}
@@ -255,7 +255,7 @@ func (o *Options) file(all []column) table.Options {
 
 // explain gives an error of package table the kind that Run promises.
 func explain(err error) error {
-	if errors.Is(err, table.ErrOption) {
+	if errors.Is(err, formats.ErrOption) {
 		return fmt.Errorf("%w: %w", ErrOptions, err)
 	}
 	return fmt.Errorf("%w: %w", ErrInput, err)

@@ -8,19 +8,19 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/nodedb/nodedb/query/table"
+	"github.com/nodedb/nodedb/query/client/formats"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // jsonSource reads JSON whose objects are the rows.
 type jsonSource struct {
 	o        *Options
-	file     *table.File
-	objects  *table.Objects
+	file     *formats.File
+	objects  *formats.Objects
 	columns  []column
-	names    *table.Names
+	names    *formats.Names
 	marker   map[string]int // by a member's name; -1: none
-	readings []table.Reading
+	readings []formats.Reading
 	number   int64
 	counter  int // the marker of the row's number, or 0
 }
@@ -50,11 +50,11 @@ func (s *jsonSource) begin(all []column) ([]column, string, error) {
 
 // use decides by the strings of the sample how strings are read. Numbers need no decision, but where they are dates.
 func (s *jsonSource) use(t []*types.Type) error {
-	columns := make([]table.Column, len(t))
+	columns := make([]formats.Column, len(t))
 	for i, c := range s.columns {
-		columns[i] = table.Column{Name: c.name, Type: t[i]}
+		columns[i] = formats.Column{Name: c.name, Type: t[i]}
 	}
-	study := table.NewStudy(columns, s.o.given())
+	study := formats.NewStudy(columns, s.o.given())
 	objects, err := s.file.SampleObjects()
 	if err != nil {
 		return err
@@ -73,7 +73,7 @@ func (s *jsonSource) use(t []*types.Type) error {
 		for name, value := range members {
 			if marker := s.find(name); marker >= 0 {
 				if text, ok := scalar(t[marker], value); ok {
-					study.Value(marker, table.Example{Line: line, Text: text}, true)
+					study.Value(marker, formats.Example{Line: line, Text: text}, true)
 				}
 			}
 		}
@@ -118,7 +118,7 @@ func (s *jsonSource) next() (*row, *reject, error) {
 		return nil, nil, err
 	}
 	s.number++
-	w := newRow(s.number, line, table.OneLine(raw), len(s.columns))
+	w := newRow(s.number, line, formats.OneLine(raw), len(s.columns))
 	w.count(s.counter)
 	if bad != "" {
 		return nil, w.reject("", "", bad), nil
@@ -177,14 +177,14 @@ func (s *jsonSource) value(marker int, raw json.RawMessage) ([]byte, error) {
 		return v, err
 	}
 	if s.o.Create && r.Type.IsText() && raw[0] != '"' && raw[0] != 'n' {
-		return []byte(table.OneLine(raw)), nil // the column has values of several kinds, which were made text
+		return []byte(formats.OneLine(raw)), nil // the column has values of several kinds, which were made text
 	}
 	if text, ok := scalar(r.Type, raw); ok && text != "" {
 		return r.Parse(text, true)
 	}
 	v, err := r.Type.FromJSON(raw)
 	if err != nil && len(raw) > 0 && (raw[0] == '-' || raw[0] >= '0' && raw[0] <= '9') {
-		if n, ok := table.Whole(string(raw)); ok { // 12.0 for an int
+		if n, ok := formats.Whole(string(raw)); ok { // 12.0 for an int
 			return r.Type.FromJSON(json.RawMessage(n))
 		}
 	}

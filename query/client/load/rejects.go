@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"sync"
 
-	"github.com/nodedb/nodedb/query/table"
+	"github.com/nodedb/nodedb/query/client/formats"
 )
 
 // rejects writes the rows that are not loaded, as they were, and beside them why: FILE.rejects begins with the input's header, so that it can be loaded
@@ -25,7 +25,7 @@ type rejects struct {
 		rows   *os.File
 		buffer *bufio.Writer
 		errors *os.File
-		csv    *table.CSVWriter
+		csv    *formats.CSVWriter
 	}
 }
 
@@ -86,7 +86,7 @@ func (r *rejects) open() (err error) {
 	if r.mu.errors, err = os.Create(r.path + ".errors"); err != nil {
 		return err
 	}
-	r.mu.csv = table.NewCSVWriter(r.mu.errors, ',')
+	r.mu.csv = formats.NewCSVWriter(r.mu.errors, ',')
 	r.mu.csv.LF = true
 	return r.mu.csv.Write("row", "line", "column", "value", "reason")
 }

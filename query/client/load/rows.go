@@ -7,7 +7,7 @@ import (
 	"sort"
 	"strings"
 
-	"github.com/nodedb/nodedb/query/table"
+	"github.com/nodedb/nodedb/query/client/formats"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -50,8 +50,8 @@ type rowSource interface {
 	note() string // what is to be told at the end, or ""
 }
 
-func newSource(o *Options, f *table.File) rowSource {
-	if f.Format == table.NDJSON {
+func newSource(o *Options, f *formats.File) rowSource {
+	if f.Format == formats.NDJSON {
 		return &jsonSource{o: o, file: f}
 	}
 	return &csvSource{o: o, file: f}
@@ -118,10 +118,10 @@ func (w *row) reject(column, value, reason string) *reject {
 // csvSource reads CSV and TSV.
 type csvSource struct {
 	o        *Options
-	file     *table.File
-	rows     *table.Rows
+	file     *formats.File
+	rows     *formats.Rows
 	layout   *layout
-	readings []table.Reading // by marker
+	readings []formats.Reading // by marker
 	derive   func(record []string) ([]string, error)
 	room     []byte // for values, which share an allocation with their neighbours; never used twice
 	number   int64
@@ -141,12 +141,12 @@ func (s *csvSource) note() string { return s.totals }
 
 // use studies the sample, and all of a large file where its other rows could change what is decided.
 func (s *csvSource) use(t []*types.Type) error {
-	study := table.NewStudy(s.layout.studied(t), s.o.given())
+	study := formats.NewStudy(s.layout.studied(t), s.o.given())
 	err := s.study(study, s.file.Sample())
 	if err == nil && study.Open() && !s.file.Whole() {
 		rows, done, again := s.file.Again()
 		if err = again; rows != nil {
-			study = table.NewStudy(s.layout.studied(t), s.o.given())
+			study = formats.NewStudy(s.layout.studied(t), s.o.given())
 			err = s.study(study, rows)
 			done()
 		}
@@ -161,7 +161,7 @@ func (s *csvSource) use(t []*types.Type) error {
 	return nil
 }
 
-func (s *csvSource) study(study *table.Study, rows *table.Rows) error {
+func (s *csvSource) study(study *formats.Study, rows *formats.Rows) error {
 	for {
 		rec, err := rows.Read()
 		switch {
@@ -211,7 +211,7 @@ func (s *csvSource) next() (*row, *reject, error) {
 	return w, bad, err
 }
 
-func (s *csvSource) convert(rec *table.Record) (*row, *reject, error) {
+func (s *csvSource) convert(rec *formats.Record) (*row, *reject, error) {
 	w := newRow(s.number, rec.Line, rec.Raw, len(s.layout.columns))
 	w.count(s.counter)
 	if rec.Bad != "" {

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/nodedb/nodedb/query/table"
+	"github.com/nodedb/nodedb/query/client/formats"
 )
 
 // OptionNames are those that Set takes: the command's flags, the parameters of an upload, and COPY's options have the same names and meaning.
@@ -21,7 +21,7 @@ func (o *Options) Set(name, value string) (err error) {
 	case "create":
 		o.Create, err = strconv.ParseBool(value)
 	case "dates":
-		o.Dates, err = table.ParseDates(value)
+		o.Dates, err = formats.ParseDates(value)
 	case "decimal":
 		if value != "." && value != "," {
 			return fmt.Errorf("want . or , and not %q", value)
@@ -40,9 +40,9 @@ func (o *Options) Set(name, value string) (err error) {
 	case "encoding":
 		o.Encoding = value
 	case "escape":
-		o.Escape = table.Escape(strings.ToLower(value))
+		o.Escape = formats.Escape(strings.ToLower(value))
 	case "format":
-		o.Format = table.Format(strings.ToLower(value))
+		o.Format = formats.Format(strings.ToLower(value))
 	case "key":
 		for column := range strings.SplitSeq(value, ",") {
 			o.Key = append(o.Key, strings.TrimSpace(column))

@@ -8,13 +8,13 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
-	"github.com/nodedb/nodedb/query/table"
+	"github.com/nodedb/nodedb/query/client/formats"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // BenchmarkFlights reads and converts the flights, without sending them.
 func BenchmarkFlights(b *testing.B) {
-	packed, err := os.ReadFile("../../testdata/nycflights13/flights.csv.zst")
+	packed, err := os.ReadFile("../../../testdata/nycflights13/flights.csv.zst")
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -54,7 +54,7 @@ func readFlights(b *testing.B, path string) (rows int) {
 		b.Fatal(err)
 	}
 	defer in.Close()
-	file, err := table.Open(in, o.file(columns))
+	file, err := formats.Open(in, o.file(columns))
 	if err != nil {
 		b.Fatal(err)
 	}

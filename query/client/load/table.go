@@ -7,7 +7,7 @@ import (
 	"sort"
 	"strings"
 
-	"github.com/nodedb/nodedb/query/table"
+	"github.com/nodedb/nodedb/query/client/formats"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -142,10 +142,10 @@ func arrange(all []column, fields, derived []string, skipUnknown bool) (*layout,
 }
 
 // studied gives the columns with the types of their markers.
-func (a *layout) studied(t []*types.Type) []table.Column {
-	all := make([]table.Column, len(a.columns))
+func (a *layout) studied(t []*types.Type) []formats.Column {
+	all := make([]formats.Column, len(a.columns))
 	for i, c := range a.columns {
-		all[i] = table.Column{Name: c.name, Type: t[i]}
+		all[i] = formats.Column{Name: c.name, Type: t[i]}
 	}
 	return all
 }
@@ -168,12 +168,12 @@ func (a *layout) checkKey(all []column) error {
 	return nil
 }
 
-func namesOf(all []column) *table.Names {
+func namesOf(all []column) *formats.Names {
 	names := make([]string, len(all))
 	for i, c := range all {
 		names[i] = c.name
 	}
-	return table.NewNames(names)
+	return formats.NewNames(names)
 }
 
 func columnNames(all []column) string {

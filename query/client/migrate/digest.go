@@ -6,7 +6,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/nodedb/nodedb/query/cells"
+	"github.com/nodedb/nodedb/query/client/cells"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 

@@ -15,9 +15,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/nodedb/nodedb/query/cells"
-	"github.com/nodedb/nodedb/query/session"
-	"github.com/nodedb/nodedb/query/sstable"
+	"github.com/nodedb/nodedb/query/client/cells"
+	"github.com/nodedb/nodedb/query/client/session"
+	"github.com/nodedb/nodedb/query/client/sstable"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/types"
 )

@@ -9,8 +9,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/nodedb/nodedb/query/cells"
-	"github.com/nodedb/nodedb/query/sstable"
+	"github.com/nodedb/nodedb/query/client/cells"
+	"github.com/nodedb/nodedb/query/client/sstable"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/nodedb/nodedb/query/cells"
+	"github.com/nodedb/nodedb/query/client/cells"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/types"
 )

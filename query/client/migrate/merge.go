@@ -5,8 +5,8 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/nodedb/nodedb/query/cells"
-	"github.com/nodedb/nodedb/query/sstable"
+	"github.com/nodedb/nodedb/query/client/cells"
+	"github.com/nodedb/nodedb/query/client/sstable"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 

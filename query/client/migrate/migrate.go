@@ -1,5 +1,5 @@
 // Package migrate brings the keyspaces of another cluster (Cassandra, ScyllaDB, nodedb) into this one, over CQL: schema, then rows, each cell with its write time and
-// the end of its time to live. Or out of a snapshot's files. It may import query/cells, query/session, query/sstable, query/wire, vnodes and vnodes/types. Start reading at Run.
+// the end of its time to live. Or out of a snapshot's files. It may import query/client/cells, query/client/session, query/client/sstable, query/wire, vnodes and vnodes/types. Start reading at Run.
 package migrate
 
 import (
@@ -12,8 +12,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/nodedb/nodedb/query/cells"
-	"github.com/nodedb/nodedb/query/session"
+	"github.com/nodedb/nodedb/query/client/cells"
+	"github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/query/wire"
 )
 

@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/nodedb/nodedb/query/cells"
-	"github.com/nodedb/nodedb/query/session"
+	"github.com/nodedb/nodedb/query/client/cells"
+	"github.com/nodedb/nodedb/query/client/session"
 )
 
 // pair is a row as it is in the source (want) and here (have); nil: it isn't there.

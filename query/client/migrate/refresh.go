@@ -7,9 +7,9 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/nodedb/nodedb/query/cells"
-	"github.com/nodedb/nodedb/query/session"
-	"github.com/nodedb/nodedb/query/sstable"
+	"github.com/nodedb/nodedb/query/client/cells"
+	"github.com/nodedb/nodedb/query/client/session"
+	"github.com/nodedb/nodedb/query/client/sstable"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 

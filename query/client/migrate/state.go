@@ -5,8 +5,8 @@ import (
 	"math"
 	"time"
 
-	"github.com/nodedb/nodedb/query/cells"
-	"github.com/nodedb/nodedb/query/session"
+	"github.com/nodedb/nodedb/query/client/cells"
+	"github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )

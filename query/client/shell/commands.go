@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/query/cql"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
 )
 
 // command is a command of the shell: it ends with its line, and needs no semicolon.

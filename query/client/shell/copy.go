@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/nodedb/nodedb/query/load"
-	files "github.com/nodedb/nodedb/query/table"
+	files "github.com/nodedb/nodedb/query/client/formats"
+	"github.com/nodedb/nodedb/query/client/load"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/types"
 )

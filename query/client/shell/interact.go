@@ -11,7 +11,7 @@ import (
 
 	"github.com/mattn/go-runewidth"
 
-	"github.com/nodedb/nodedb/query/cql"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
 )
 
 // lineReader reads what a person types.

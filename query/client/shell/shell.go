@@ -1,5 +1,5 @@
-// Package shell is the interactive shell and its batch mode, for any server that speaks the CQL binary protocol. It may import query/wire, query/cql,
-// vnodes/types, query/load and coordinator/consistency. Start reading at Run.
+// Package shell is the interactive shell and its batch mode, for any server that speaks the CQL binary protocol. It may import query/wire, query/cql/syntax,
+// vnodes/types, query/client/load and coordinator/consistency. Start reading at Run.
 package shell
 
 import (

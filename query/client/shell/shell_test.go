@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/nodedb/nodedb/query/cql"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -186,7 +186,7 @@ func TestFormats(t *testing.T) {
 // golden compares with testdata/shell/NAME; NODEDB_REWRITE=1 writes it.
 func golden(t *testing.T, name, got string) {
 	t.Helper()
-	path := filepath.Join("../../testdata/shell", name)
+	path := filepath.Join("../../../testdata/shell", name)
 	if os.Getenv("NODEDB_REWRITE") != "" {
 		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 			t.Fatal(err)

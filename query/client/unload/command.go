@@ -18,9 +18,9 @@ import (
 	"github.com/mattn/go-isatty"
 	"github.com/urfave/cli/v2"
 
-	"github.com/nodedb/nodedb/query/load"
-	"github.com/nodedb/nodedb/query/session"
-	"github.com/nodedb/nodedb/query/table"
+	"github.com/nodedb/nodedb/query/client/formats"
+	"github.com/nodedb/nodedb/query/client/load"
+	"github.com/nodedb/nodedb/query/client/session"
 )
 
 const exitUsage = 64
@@ -81,12 +81,12 @@ func runCommand(ctx context.Context, c *cli.Context) error {
 		}
 	}
 	var compression string
-	if o.Format, compression = table.Named(args[0]); c.String("format") != "" {
-		o.Format = table.Format(c.String("format"))
+	if o.Format, compression = formats.Named(args[0]); c.String("format") != "" {
+		o.Format = formats.Format(c.String("format"))
 	}
 	o.Progress = progress(os.Stderr)
 	summary, err := toFile(args[0], compression, func(w io.Writer) (Summary, error) { return Run(ctx, o, w) })
-	if errors.Is(err, ErrOptions) || errors.Is(err, table.ErrOption) {
+	if errors.Is(err, ErrOptions) || errors.Is(err, formats.ErrOption) {
 		return usage("%v", err)
 	}
 	if err != nil {

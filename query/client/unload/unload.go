@@ -1,5 +1,5 @@
-// Package unload writes tables, and answers of SELECT, to files, in parallel. What is written is read back by package load. It may import query/cells, query/session,
-// query/table, query/wire and vnodes/types. Start reading at Run.
+// Package unload writes tables, and answers of SELECT, to files, in parallel. What is written is read back by package load. It may import query/client/cells, query/client/session,
+// query/client/formats, query/wire and vnodes/types. Start reading at Run.
 package unload
 
 import (
@@ -13,9 +13,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/nodedb/nodedb/query/cells"
-	"github.com/nodedb/nodedb/query/session"
-	"github.com/nodedb/nodedb/query/table"
+	"github.com/nodedb/nodedb/query/client/cells"
+	"github.com/nodedb/nodedb/query/client/formats"
+	"github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -43,7 +43,7 @@ type Options struct {
 	Through  int64 // up to this one; both 0: all
 	Query    string
 	Times    bool // also when each value was written and when it ends
-	Format   table.Format
+	Format   formats.Format
 	Parallel int
 	Progress func(rows int64)
 }
@@ -62,13 +62,13 @@ type unload struct {
 	note    string
 	s       *session.Session
 	cql     string
-	columns []wire.Column  // of the answer
-	written []table.Column // of the file
-	keys    int            // how many of them are the key's; with Times the others come with two columns each
+	columns []wire.Column    // of the answer
+	written []formats.Column // of the file
+	keys    int              // how many of them are the key's; with Times the others come with two columns each
 
 	mu     sync.Mutex
 	out    io.Writer
-	writer table.Writer
+	writer formats.Writer
 	rows   int64
 }
 
@@ -121,7 +121,7 @@ func (u *unload) begin(ctx context.Context) error {
 	}
 	u.columns = p.Columns
 	for i, c := range p.Columns {
-		column := table.Column{Name: c.Name, Type: c.Type}
+		column := formats.Column{Name: c.Name, Type: c.Type}
 		if u.o.Times && i >= u.keys {
 			switch of := p.Columns[i-(i-u.keys)%3].Name; (i - u.keys) % 3 {
 			case 1:
@@ -132,7 +132,7 @@ func (u *unload) begin(ctx context.Context) error {
 		}
 		u.written = append(u.written, column)
 	}
-	u.writer, err = table.NewWriter(u.out, u.o.Format, u.written)
+	u.writer, err = formats.NewWriter(u.out, u.o.Format, u.written)
 	return err
 }
 
@@ -210,8 +210,8 @@ func (u *unload) ranges(ctx context.Context) error {
 func (u *unload) read(ctx context.Context, st *session.Statement) error {
 	var lines bytes.Buffer
 	writer := u.writer
-	if table.IsText(u.o.Format) {
-		writer, _ = table.NewRowWriter(&lines, u.o.Format, u.written)
+	if formats.IsText(u.o.Format) {
+		writer, _ = formats.NewRowWriter(&lines, u.o.Format, u.written)
 	}
 	p := wire.Params{PageSize: firstPage}
 	for {
@@ -246,7 +246,7 @@ func (u *unload) read(ctx context.Context, st *session.Statement) error {
 }
 
 // page writes rows: lines are made before the file is waited for.
-func (u *unload) page(writer table.Writer, lines *bytes.Buffer, rows [][][]byte, now int64) error {
+func (u *unload) page(writer formats.Writer, lines *bytes.Buffer, rows [][][]byte, now int64) error {
 	if writer == u.writer {
 		u.mu.Lock()
 		defer u.mu.Unlock()

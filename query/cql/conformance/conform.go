@@ -1,7 +1,7 @@
-// Package conform holds nodedb to what Apache Cassandra 5.0.6 answers: scripts of CQL with recorded answers (testdata/conform), the client that runs them on
-// either, and the comparison. It may import query/wire, vnodes/types and query/cql; its tests also node. Start reading at Step, then Verdict. Scripts that
+// Package conformance holds nodedb to what Apache Cassandra 5.0.6 answers: scripts of CQL with recorded answers (testdata/conform), the client that runs them on
+// either, and the comparison. It may import query/wire, vnodes/types and query/cql/syntax; its tests also node. Start reading at Step, then Verdict. Scripts that
 // are products of small tables come from Generated (tables*.go); query/CONFORMANCE.md says what they cover.
-package conform
+package conformance
 
 import (
 	"bufio"

@@ -1,4 +1,4 @@
-package conform
+package conformance
 
 import (
 	"bytes"
@@ -26,7 +26,7 @@ var (
 	peer    = flag.String("peer", "127.0.0.1:9042", "where Cassandra 5.0.6 listens, for -record")
 )
 
-const folder = "../../testdata/conform"
+const folder = "../../../testdata/conform"
 
 // settings are the files that say how the node of a script is configured, by how the script's name begins. Cassandra reads the same lines.
 var settings = map[string]string{"guardrails": folder + "/guardrails.yaml", "forbidden": folder + "/forbidden.yaml", "roles": folder + "/roles.yaml"}
@@ -117,7 +117,7 @@ func load(t *testing.T, name string) (steps []Step, file string) {
 		return merge(made, steps), file
 	}
 	if ok && !slices.EqualFunc(made, steps, func(a, b Step) bool { return a.key() == b.key() }) {
-		t.Fatalf("%s: the tables make other statements now: run go test ./query/conform -record -run 'Recorded/%s' -peer …", file, name)
+		t.Fatalf("%s: the tables make other statements now: run go test ./query/cql/conformance -record -run 'Recorded/%s' -peer …", file, name)
 	}
 	return steps, file
 }
@@ -323,7 +323,7 @@ func TestScriptsReadBack(t *testing.T) {
 
 // TestReasonsAreGiven: every difference on purpose is explained in query/CONFORMANCE.md, and nothing else is.
 func TestReasonsAreGiven(t *testing.T) {
-	text, err := os.ReadFile("../CONFORMANCE.md")
+	text, err := os.ReadFile("../../CONFORMANCE.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -366,7 +366,7 @@ func TestReasonsAreGiven(t *testing.T) {
 
 // TestSurvey: the survey in query/CONFORMANCE.md names scripts that exist, and leaves none out.
 func TestSurvey(t *testing.T) {
-	text, err := os.ReadFile("../CONFORMANCE.md")
+	text, err := os.ReadFile("../../CONFORMANCE.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -426,7 +426,7 @@ func checkTests(t *testing.T, text string) {
 		t.Errorf("only %d tests are named", len(named))
 	}
 	for _, name := range named {
-		files, err := filepath.Glob("../../" + name[1] + "/*_test.go")
+		files, err := filepath.Glob("../../../" + name[1] + "/*_test.go")
 		if err != nil {
 			t.Fatal(err)
 		}

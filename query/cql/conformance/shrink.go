@@ -1,4 +1,4 @@
-package conform
+package conformance
 
 // Shrink leaves statements out of a script as long as what is wrong with its last one still is.
 func Shrink(steps []Step, wrong func([]Step) bool) []Step {

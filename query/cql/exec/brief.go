@@ -1,8 +1,8 @@
 package exec
 
 import (
-	"github.com/nodedb/nodedb/query/cql"
-	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
 )
 
 // Brief reports whether a plan is as a rule one request to the coordinator: a plain write, or a page of one partition. The coordinator times those anyway, and is told

@@ -1,4 +1,4 @@
-// Package exec runs plans over the interface Cluster. It may import everything of lower ranks and query/plan. Start
+// Package exec runs plans over the interface Cluster. It may import everything of lower ranks and query/cql/plan. Start
 // reading at Cluster.
 package exec
 
@@ -6,7 +6,7 @@ import (
 	"context"
 
 	"github.com/nodedb/nodedb/coordinator"
-	"github.com/nodedb/nodedb/query/virtual"
+	"github.com/nodedb/nodedb/query/cql/systables"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -26,7 +26,7 @@ type Cluster interface {
 	Timestamp() int64
 	Seconds() int64
 	// Topology describes the cluster for system.local and system.peers.
-	Topology() virtual.Topology
+	Topology() systables.Topology
 }
 
 // prober is a Cluster that can tell which of several indexes leads to the fewest rows.

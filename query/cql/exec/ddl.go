@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/nodedb/nodedb/query/plan"
-	"github.com/nodedb/nodedb/query/script"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/cql/udf"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -20,7 +20,7 @@ func (r *request) change(c *plan.Change) (*Result, error) {
 		ch.Owner = r.params.Identity
 	}
 	if f := &ch.More.Function; f.Language != "" && len(f.Body) <= schema.MaxBody {
-		if err := (&script.Function{Args: f.ArgNames, Body: f.Body}).Check(r.ctx.Done()); err != nil {
+		if err := (&udf.Function{Args: f.ArgNames, Body: f.Body}).Check(r.ctx.Done()); err != nil {
 			return nil, invalid("%s", c.At("BODY", "The body does not compile: "+err.Error()))
 		}
 	}

@@ -9,8 +9,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/nodedb/nodedb/query/plan"
-	"github.com/nodedb/nodedb/query/virtual"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/cql/systables"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -265,7 +265,7 @@ func (o *description) cluster(r *request) error {
 }
 
 // ownership maps each range's end token to the addresses of its replicas, as a value of map<text, list<text>>.
-func ownership(mapType *types.Type, t virtual.Topology, ks *schema.Keyspace) []byte {
+func ownership(mapType *types.Type, t systables.Topology, ks *schema.Keyspace) []byte {
 	var pairs []byte
 	ranges := t.Ring.Place(ks.Replication).Ranges()
 	for _, rr := range ranges {

@@ -11,9 +11,9 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/trace"
-	"github.com/nodedb/nodedb/query/guardrails"
-	"github.com/nodedb/nodedb/query/plan"
-	"github.com/nodedb/nodedb/query/virtual"
+	"github.com/nodedb/nodedb/query/cql/guardrails"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/cql/systables"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/limits"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -154,13 +154,13 @@ func New(c Cluster, o Options) *Executor {
 		panic(err)
 	}
 	x := &Executor{
-		cluster: c, system: virtual.Keyspaces(), release: o.ReleaseVersion,
+		cluster: c, system: systables.Keyspaces(), release: o.ReleaseVersion,
 		authorizes: o.Authorizes, passwords: o.Passwords,
 		sources: plan.Sources{Now: o.Now, UUID: o.UUID, Timeuuid: generator.Next},
 	}
 	x.SetGuardrails(o.Guardrails)
 	x.now, _ = c.(nowReader)
-	if t, ok := c.(virtual.Tracer); ok {
+	if t, ok := c.(systables.Tracer); ok {
 		x.traces = t.Traces()
 	}
 	return x

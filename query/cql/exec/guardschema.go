@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/nodedb/nodedb/query/virtual"
+	"github.com/nodedb/nodedb/query/cql/systables"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -139,7 +139,7 @@ func factors(k *schema.Keyspace) (list []factor) {
 }
 
 // warnOfNodes warns of more replicas than there are nodes.
-func (r *request) warnOfNodes(k *schema.Keyspace, nodes []virtual.NodeInfo) {
+func (r *request) warnOfNodes(k *schema.Keyspace, nodes []systables.NodeInfo) {
 	for _, f := range factors(k) {
 		n, where := 0, ""
 		if f.dc != "" {

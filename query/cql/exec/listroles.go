@@ -4,8 +4,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/nodedb/nodedb/query/cql"
-	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )

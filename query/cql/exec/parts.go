@@ -1,8 +1,8 @@
 package exec
 
 import (
-	"github.com/nodedb/nodedb/query/guardrails"
-	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/query/cql/guardrails"
+	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/vnodes"
 )
 

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/nodedb/nodedb/query/cql"
-	"github.com/nodedb/nodedb/query/login"
-	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/query/auth"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -132,7 +132,7 @@ func (r *request) roleOptions(ch *schema.Change, o *cql.RoleOptions, user bool) 
 		return invalid("ALTER [ROLE|USER] can't be empty")
 	case o.Hashed != nil:
 		d.Hash = o.Hashed
-		return login.CheckHash(*o.Hashed)
+		return auth.CheckHash(*o.Hashed)
 	case o.Password == nil:
 		return nil
 	case r.x.passwords == nil:

@@ -5,9 +5,9 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/nodedb/nodedb/query/cql"
-	"github.com/nodedb/nodedb/query/plan"
-	"github.com/nodedb/nodedb/query/virtual"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/cql/systables"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -67,7 +67,7 @@ func (r *request) gather(w *walk) ([]virtualRow, error) {
 		r.env.Row.Values = append(first, make([][]byte, len(t.Columns)-len(first))...)
 		return w.sel.Where.MatchFirst(&r.env, len(first))
 	}
-	err := virtual.Rows(t, r.x.cluster, wanted, func(values [][]byte) error {
+	err := systables.Rows(t, r.x.cluster, wanted, func(values [][]byte) error {
 		r.env.Row.Values = values
 		ok, err := w.sel.Where.MatchAll(&r.env)
 		if !ok || err != nil {

@@ -1,4 +1,4 @@
-// Package guardrails holds the settings by which an operator bounds what clients may ask for: query/exec holds requests to them, and node/config reads them with
+// Package guardrails holds the settings by which an operator bounds what clients may ask for: query/cql/exec holds requests to them, and node/config reads them with
 // a node's other settings. It imports nothing. Start reading at Settings.
 package guardrails
 

@@ -1,6 +1,6 @@
 package plan
 
-import "github.com/nodedb/nodedb/query/cql"
+import cql "github.com/nodedb/nodedb/query/cql/syntax"
 
 // Nothing is a statement that has nothing to do.
 type Nothing struct{}

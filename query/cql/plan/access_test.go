@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/nodedb/nodedb/query/cql"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -125,7 +125,7 @@ func prepared(t *testing.T, s *Schema, text string) *Plan {
 
 // statements are the types of package cql that have a method statement.
 func statements(t *testing.T) (kinds []string) {
-	files, err := filepath.Glob("../cql/*.go")
+	files, err := filepath.Glob("../syntax/*.go")
 	if err != nil {
 		t.Fatal(err)
 	}

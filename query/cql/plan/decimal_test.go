@@ -6,7 +6,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// Decimals are computed as Java's BigDecimal computes them, scales too: corners that no script of query/conform has.
+// Decimals are computed as Java's BigDecimal computes them, scales too: corners that no script of query/cql/conformance has.
 func TestDecimals(t *testing.T) {
 	for _, c := range []struct{ a, op, b, want string }{
 		{"1", "/", "3", "0.33333333333333333333333333333333"}, {"2", "/", "3", "0.66666666666666666666666666666667"}, {"-2", "/", "3", "-0.66666666666666666666666666666667"},

@@ -3,7 +3,7 @@ package plan
 import (
 	"strings"
 
-	"github.com/nodedb/nodedb/query/cql"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 

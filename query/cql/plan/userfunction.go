@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/nodedb/nodedb/query/cql"
-	"github.com/nodedb/nodedb/query/script"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/cql/udf"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -140,7 +140,7 @@ func callable(k *schema.Keyspace, f *schema.Function) (fn *Function, err error) 
 			return fn, err
 		}
 	}
-	code := script.Function{Name: k.Name + "." + f.Signature(), Args: f.ArgNames, Body: f.Body}
+	code := udf.Function{Name: k.Name + "." + f.Signature(), Args: f.ArgNames, Body: f.Body}
 	fn.Call = func(env *Env, e *Expr, args [][]byte) ([]byte, error) {
 		given := make([]json.RawMessage, len(args))
 		for i, v := range args {

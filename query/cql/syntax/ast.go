@@ -1,4 +1,4 @@
-package cql
+package syntax
 
 // Pos is where a node begins in the statement's text. Line counts from 1, Column from 0 in characters (as Cassandra's errors do); Offset in bytes.
 type Pos struct{ Offset, Line, Column int }

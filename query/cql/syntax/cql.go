@@ -1,6 +1,6 @@
-// Package cql is the lexer, AST and recursive-descent parser of CQL 3.4.7. It knows the grammar and nothing else: no schema, no types, no meaning.
+// Package syntax is the lexer, AST and recursive-descent parser of CQL 3.4.7. It knows the grammar and nothing else: no schema, no types, no meaning.
 // It may import vnodes/types and vnodes/limits. Start reading at Parse, then Statement and Expr.
-package cql
+package syntax
 
 import (
 	"fmt"

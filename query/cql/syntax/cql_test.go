@@ -1,4 +1,4 @@
-package cql
+package syntax
 
 import (
 	"errors"
@@ -16,7 +16,7 @@ import (
 // TestDataDriven runs testdata/cql/*. Commands: ast (one statement, its tree), each (a statement a line, printed again, or its error), names (a
 // selector a line, its column name), split (a script cut). -rewrite writes them anew.
 func TestDataDriven(t *testing.T) {
-	datadriven.Walk(t, "../../testdata/cql", func(t *testing.T, path string) {
+	datadriven.Walk(t, "../../../testdata/cql", func(t *testing.T, path string) {
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			switch d.Cmd {
 			case "ast":

@@ -1,4 +1,4 @@
-package cql
+package syntax
 
 // create reads what follows CREATE.
 func (p *parser) create(at Pos) Statement {

@@ -1,4 +1,4 @@
-package cql
+package syntax
 
 // parseStatement reads any statement.
 func (p *parser) parseStatement() Statement {

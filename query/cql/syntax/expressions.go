@@ -1,4 +1,4 @@
-package cql
+package syntax
 
 // scope says what names mean in an expression.
 type scope uint8

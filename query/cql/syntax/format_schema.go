@@ -1,4 +1,4 @@
-package cql
+package syntax
 
 // schemaStatement writes CREATE, ALTER and DROP.
 func (w *printer) schemaStatement(st Statement) {

@@ -1,4 +1,4 @@
-package cql
+package syntax
 
 import (
 	"errors"
@@ -20,7 +20,7 @@ type tester interface {
 // seeds are all statements of testdata/cql, the wrong ones included.
 func seeds(t testing.TB) []string {
 	t.Helper()
-	files, err := filepath.Glob("../../testdata/cql/*")
+	files, err := filepath.Glob("../../../testdata/cql/*")
 	if err != nil || len(files) == 0 {
 		t.Fatal("no testdata", err)
 	}

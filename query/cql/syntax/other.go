@@ -1,4 +1,4 @@
-package cql
+package syntax
 
 // describe reads what follows DESCRIBE.
 func (p *parser) describe(at Pos) Statement {

@@ -1,4 +1,4 @@
-package cql
+package syntax
 
 // where reads the relations behind WHERE.
 func (p *parser) where() []Relation {

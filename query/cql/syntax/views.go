@@ -1,4 +1,4 @@
-package cql
+package syntax
 
 // CreateView is CREATE MATERIALIZED VIEW name AS SELECT … PRIMARY KEY (…) [WITH …].
 type CreateView struct {

@@ -1,4 +1,4 @@
-package virtual
+package systables
 
 // Client is a connection of a client, as system_views.clients shows it.
 type Client struct {

@@ -1,4 +1,4 @@
-package virtual
+package systables
 
 import "github.com/nodedb/nodedb/vnodes/schema"
 

@@ -1,6 +1,6 @@
-// Package virtual is the system tables that are computed on the fly: system.*, system_schema.*, system_virtual_schema.* and what else drivers read
+// Package systables is the system tables that are computed on the fly: system.*, system_schema.*, system_virtual_schema.* and what else drivers read
 // at connect. It may import vnodes and vnodes/schema. Start reading at Rows, then tables.go.
-package virtual
+package systables
 
 import (
 	"fmt"

@@ -1,4 +1,4 @@
-package virtual
+package systables
 
 import (
 	"errors"
@@ -158,7 +158,7 @@ func TestGolden(t *testing.T) {
 			fmt.Fprintln(&b)
 		}
 	}
-	path := filepath.Join("..", "..", "testdata", "virtual", "tables.txt")
+	path := filepath.Join("..", "..", "..", "testdata", "virtual", "tables.txt")
 	if *rewrite {
 		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 			t.Fatal(err)

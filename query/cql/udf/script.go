@@ -1,6 +1,6 @@
-// Package script runs the JavaScript of users' functions, by goja. That gives a script no files, no network and no way into Go, but it can't bound memory, nor stop a built-in that
+// Package udf runs the JavaScript of users' functions, by goja. That gives a script no files, no network and no way into Go, but it can't bound memory, nor stop a built-in that
 // runs long. So calls run in processes of their own, this program once more, and one that oversteps a limit is ended. It imports nothing of nodedb. Start reading at Function.Call.
-package script
+package udf
 
 import (
 	"cmp"

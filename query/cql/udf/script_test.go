@@ -1,4 +1,4 @@
-package script
+package udf
 
 import (
 	"encoding/json"

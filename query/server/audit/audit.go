@@ -1,4 +1,4 @@
-// Package audit writes who did what: a JSON line for each statement, login and administrator's request that it is asked to keep, without any value. It may import query, query/plan, query/wire and
+// Package audit writes who did what: a JSON line for each statement, login and administrator's request that it is asked to keep, without any value. It may import query, query/cql/plan, query/wire and
 // vnodes/schema. Start reading at Log.
 package audit
 
@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/query"
-	"github.com/nodedb/nodedb/query/cql"
-	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
 )
 

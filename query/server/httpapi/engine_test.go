@@ -13,8 +13,8 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/query"
-	"github.com/nodedb/nodedb/query/exec"
-	"github.com/nodedb/nodedb/query/virtual"
+	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/cql/systables"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/disk"
@@ -33,10 +33,10 @@ func (n *oneReplica) Catalog() *schema.Catalog { return n.catalog.Load() }
 func (n *oneReplica) Timestamp() int64         { return time.Now().UnixMicro() }
 func (n *oneReplica) Seconds() int64           { return time.Now().Unix() }
 
-func (n *oneReplica) Topology() virtual.Topology {
+func (n *oneReplica) Topology() systables.Topology {
 	ring := vnodes.NewRing(1, []vnodes.Node{{ID: vnodes.HostID{1}, Address: "127.0.0.1", DC: "dc", Rack: "r", Tokens: []vnodes.Token{0}}})
 	node, _ := ring.Node(vnodes.HostID{1})
-	return virtual.Topology{ClusterName: "test", ReleaseVersion: "4.0.11", Self: node.ID, Nodes: []virtual.NodeInfo{{Node: node, Up: true}}, Ring: ring}
+	return systables.Topology{ClusterName: "test", ReleaseVersion: "4.0.11", Self: node.ID, Nodes: []systables.NodeInfo{{Node: node, Up: true}}, Ring: ring}
 }
 
 func (n *oneReplica) Write(_ context.Context, r *coordinator.WriteRequest, done func(error)) {

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/query"
-	"github.com/nodedb/nodedb/query/exec"
+	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/types"
 )

@@ -1,5 +1,5 @@
 // Package httpapi is the HTTP JSON door: queries, batches, schema, ring, health, metrics, and the OpenAPI document that
-// describes them. It may import query, query/load, vnodes/fault, vnodes/schema, vnodes/types, query/wire and coordinator/consistency. Start reading
+// describes them. It may import query, query/client/load, vnodes/fault, vnodes/schema, vnodes/types, query/wire and coordinator/consistency. Start reading
 // at Server.
 package httpapi
 
@@ -18,7 +18,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query"
-	"github.com/nodedb/nodedb/query/exec"
+	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )

@@ -14,7 +14,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query"
-	"github.com/nodedb/nodedb/query/load"
+	"github.com/nodedb/nodedb/query/client/load"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/types"
 )

@@ -13,7 +13,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/pressure"
 	"github.com/nodedb/nodedb/coordinator/trace"
 	"github.com/nodedb/nodedb/query"
-	"github.com/nodedb/nodedb/query/virtual"
+	"github.com/nodedb/nodedb/query/cql/systables"
 	"github.com/nodedb/nodedb/query/wire"
 )
 
@@ -43,13 +43,13 @@ type conn struct {
 	started bool // STARTUP has been answered
 	ready   bool // and authenticated
 
-	session atomic.Pointer[query.Session]  // replaced by USE
-	events  atomic.Uint32                  // bits of eventBit
-	stalled atomic.Bool                    // lane.stalled, for the writer
-	room    chan struct{}                  // wakes the reader in pool.waitRoom
-	shown   atomic.Pointer[virtual.Client] // what doesn't change after STARTUP
-	frames  atomic.Int64                   // requests that came
-	lane    lane                           // under the pool's mutex
+	session atomic.Pointer[query.Session]    // replaced by USE
+	events  atomic.Uint32                    // bits of eventBit
+	stalled atomic.Bool                      // lane.stalled, for the writer
+	room    chan struct{}                    // wakes the reader in pool.waitRoom
+	shown   atomic.Pointer[systables.Client] // what doesn't change after STARTUP
+	frames  atomic.Int64                     // requests that came
+	lane    lane                             // under the pool's mutex
 	burst   []*request
 }
 

@@ -19,8 +19,8 @@ import (
 	"github.com/nodedb/nodedb/coordinator/trace"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/query"
-	"github.com/nodedb/nodedb/query/exec"
-	"github.com/nodedb/nodedb/query/virtual"
+	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/cql/systables"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/disk"
@@ -69,10 +69,10 @@ func (n *oneReplica) Traces() *trace.Recorder  { return n.traces }
 func (n *oneReplica) Timestamp() int64         { return time.Now().UnixMicro() }
 func (n *oneReplica) Seconds() int64           { return time.Now().Unix() }
 
-func (n *oneReplica) Topology() virtual.Topology {
+func (n *oneReplica) Topology() systables.Topology {
 	node, _ := n.ring.Node(vnodes.HostID{15: 1})
-	return virtual.Topology{
-		ClusterName: "test", ReleaseVersion: "4.0.11", Self: node.ID, Nodes: []virtual.NodeInfo{{Node: node, Up: true}}, Ring: n.ring, NativePort: 9042, StoragePort: 7000,
+	return systables.Topology{
+		ClusterName: "test", ReleaseVersion: "4.0.11", Self: node.ID, Nodes: []systables.NodeInfo{{Node: node, Up: true}}, Ring: n.ring, NativePort: 9042, StoragePort: 7000,
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/query"
-	"github.com/nodedb/nodedb/query/virtual"
+	"github.com/nodedb/nodedb/query/cql/systables"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -137,16 +137,16 @@ type systemEngine struct {
 	ids    map[[16]byte]string
 }
 
-type systemSource struct{ top virtual.Topology }
+type systemSource struct{ top systables.Topology }
 
-func (s *systemSource) Catalog() *schema.Catalog   { return schema.Empty() }
-func (s *systemSource) Topology() virtual.Topology { return s.top }
+func (s *systemSource) Catalog() *schema.Catalog     { return schema.Empty() }
+func (s *systemSource) Topology() systables.Topology { return s.top }
 
 func newSystemEngine(address string) *systemEngine {
 	node := vnodes.Node{ID: vnodes.HostID{15: 1}, Address: address, DC: "datacenter1", Rack: "rack1", Tokens: []vnodes.Token{0}}
 	e := &systemEngine{stored: make(map[string]string), ids: make(map[[16]byte]string)}
-	e.source.top = virtual.Topology{
-		ClusterName: "test", ReleaseVersion: "4.0.11", Self: node.ID, Nodes: []virtual.NodeInfo{{Node: &node, Up: true}},
+	e.source.top = systables.Topology{
+		ClusterName: "test", ReleaseVersion: "4.0.11", Self: node.ID, Nodes: []systables.NodeInfo{{Node: &node, Up: true}},
 		Ring: vnodes.NewRing(1, []vnodes.Node{node}), NativePort: 9042, StoragePort: 7000,
 	}
 	e.query = e.answer
@@ -214,7 +214,7 @@ func (e *systemEngine) system(cql string) (*query.Result, error) {
 		_, from, ok = strings.Cut(cql, " from ")
 	}
 	keyspace, name, _ := strings.Cut(strings.Fields(from)[0], ".")
-	k := virtual.Keyspaces()[keyspace]
+	k := systables.Keyspaces()[keyspace]
 	if !ok || k == nil || k.Tables[name] == nil {
 		return nil, wire.Errorf(wire.CodeInvalid, "table %s does not exist", from)
 	}
@@ -229,7 +229,7 @@ func (e *systemEngine) system(cql string) (*query.Result, error) {
 		pick = append(pick, i)
 		res.Columns = append(res.Columns, query.ColumnSpec{Keyspace: keyspace, Table: name, Name: c.Name, Type: c.Type})
 	}
-	err := virtual.Rows(table, &e.source, nil, func(values [][]byte) error {
+	err := systables.Rows(table, &e.source, nil, func(values [][]byte) error {
 		for _, i := range pick {
 			res.Rows = wire.AppendBytes(res.Rows, values[i])
 		}

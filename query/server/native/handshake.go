@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/query"
-	"github.com/nodedb/nodedb/query/virtual"
+	"github.com/nodedb/nodedb/query/cql/systables"
 	"github.com/nodedb/nodedb/query/wire"
 )
 
@@ -20,7 +20,7 @@ const authenticator = "org.apache.cassandra.auth.PasswordAuthenticator"
 
 // supported is what OPTIONS is answered by.
 var supported = map[string][]string{
-	"CQL_VERSION":       {virtual.CQLVersion},
+	"CQL_VERSION":       {systables.CQLVersion},
 	"COMPRESSION":       {string(wire.LZ4), string(wire.Snappy)},
 	"PROTOCOL_VERSIONS": {"3/v3", "4/v4", "5/v5"},
 }
@@ -87,7 +87,7 @@ func (c *conn) show(m *wire.Startup) {
 			options[strings.Clone(name)] = strings.Clone(value)
 		}
 	}
-	shown := &virtual.Client{Protocol: int(c.version), Options: options}
+	shown := &systables.Client{Protocol: int(c.version), Options: options}
 	if e, ok := c.nc.(interface{ Encrypted() bool }); ok {
 		shown.TLS = e.Encrypted()
 	}
@@ -104,7 +104,7 @@ const (
 )
 
 // Clients gives the connections that have been started, for system_views.clients.
-func (s *Server) Clients() (list []virtual.Client) {
+func (s *Server) Clients() (list []systables.Client) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for c := range s.mu.open {

@@ -1,5 +1,5 @@
 // Package native is the CQL binary protocol's door: it takes connections of drivers, shells and loaders, and asks an Engine. It may import query,
-// query/wire, query/virtual and what stands below them. Start reading at Server, then conn.go and pool.go.
+// query/wire, query/cql/systables and what stands below them. Start reading at Server, then conn.go and pool.go.
 package native
 
 import (

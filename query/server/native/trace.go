@@ -9,7 +9,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/nodedb/nodedb/coordinator/trace"
-	"github.com/nodedb/nodedb/query/cql"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
 )
 

@@ -11,11 +11,11 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query"
-	"github.com/nodedb/nodedb/query/cql"
-	"github.com/nodedb/nodedb/query/flow"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/sql/operators"
 )
 
-// conn is one client. Its messages are answered one after the other; what they fail with unwinds by flow.Fail.
+// conn is one client. Its messages are answered one after the other; what they fail with unwinds by operators.Fail.
 type conn struct {
 	*pgproto3.Backend
 	server      *Server
@@ -102,7 +102,7 @@ func (c *conn) handle(m pgproto3.FrontendMessage) (err error) {
 	ctx, cancel := context.WithCancelCause(c.server.ctx)
 	defer cancel(nil)
 	c.cancel.Store(&cancel)
-	defer flow.Catch(&err)
+	defer operators.Catch(&err)
 	switch m := m.(type) {
 	case *pgproto3.Sync, *pgproto3.Flush:
 	case *pgproto3.Query:
@@ -143,7 +143,7 @@ func (c *conn) handle(m pgproto3.FrontendMessage) (err error) {
 
 func find[T any](all map[string]*T, name string) *T {
 	if all[name] == nil {
-		flow.Fail(errorf("26000", "there is no prepared statement or portal %q", name))
+		operators.Fail(errorf("26000", "there is no prepared statement or portal %q", name))
 	}
 	return all[name]
 }
@@ -161,6 +161,6 @@ func (c *conn) script(ctx context.Context, text string) {
 			c.describe(p)
 		}
 		c.execute(ctx, p, 0)
-		flow.Check(c.flush())
+		operators.Check(c.flush())
 	}
 }

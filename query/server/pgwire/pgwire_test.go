@@ -20,7 +20,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/certs"
 	"github.com/nodedb/nodedb/node"
 	"github.com/nodedb/nodedb/node/config"
-	"github.com/nodedb/nodedb/query/flow"
+	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
@@ -30,9 +30,9 @@ var address = fmt.Sprintf("127.71.%d.9", 1+os.Getpid()%250)
 func start(t *testing.T, c *config.Config) chan string {
 	c.Listen, c.Data, c.PostgresPort = address, "data", 15432
 	password := make(chan string, 1)
-	n := flow.Must(node.Start(t.Context(), node.Options{Config: c, FS: disk.Crashable(), Logger: slog.New(slog.DiscardHandler), Progress: func(string) {},
+	n := operators.Must(node.Start(t.Context(), node.Options{Config: c, FS: disk.Crashable(), Logger: slog.New(slog.DiscardHandler), Progress: func(string) {},
 		Fatal: func(err error) { t.Error(err) }, Administrator: func(_, p string) { password <- p }}))
-	t.Cleanup(func() { flow.Check(n.Close(context.Background())) })
+	t.Cleanup(func() { operators.Check(n.Close(context.Background())) })
 	return password
 }
 
@@ -42,7 +42,7 @@ func connect(t *testing.T, more string) (*pgx.Conn, error) {
 
 func open(t *testing.T) *pgx.Conn {
 	start(t, config.Default())
-	c := flow.Must(connect(t, ""))
+	c := operators.Must(connect(t, ""))
 	says(t, c, "CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}; CREATE TABLE t (k int PRIMARY KEY, v text)", "CREATE TABLE")
 	return c
 }
@@ -65,7 +65,7 @@ func says(t *testing.T, c *pgx.Conn, text, want string, args ...any) {
 func TestValuesComeBack(t *testing.T) {
 	c := open(t)
 	var number pgtype.Numeric
-	flow.Check(number.Scan("-123456789012345678901.05"))
+	operators.Check(number.Scan("-123456789012345678901.05"))
 	for i, v := range []struct {
 		of    string
 		value any
@@ -119,22 +119,22 @@ func TestPortalsAndCancel(t *testing.T) {
 		&pgproto3.Query{String: "SET consistency = one; SELECT count(*) FROM generate_series(1, 1000000000000)"}} {
 		f.Send(m)
 	}
-	flow.Check(f.Flush())
+	operators.Check(f.Flush())
 	for want := range strings.FieldsSeq("ParseComplete BindComplete DataRow DataRow PortalSuspended DataRow CommandComplete ErrorResponse ReadyForQuery CommandComplete") {
-		if got := fmt.Sprintf("%T", flow.Must(f.Receive())); got != "*pgproto3."+want {
+		if got := fmt.Sprintf("%T", operators.Must(f.Receive())); got != "*pgproto3."+want {
 			t.Fatalf("got %s, want %s", got, want)
 		}
 	}
-	flow.Check(c.CancelRequest(t.Context()))
-	flow.Must(f.Receive()) // the columns
-	if e, ok := flow.Must(f.Receive()).(*pgproto3.ErrorResponse); !ok || e.Code != "57014" {
+	operators.Check(c.CancelRequest(t.Context()))
+	operators.Must(f.Receive()) // the columns
+	if e, ok := operators.Must(f.Receive()).(*pgproto3.ErrorResponse); !ok || e.Code != "57014" {
 		t.Error(e)
 	}
 }
 
 func TestLoginsAndTLS(t *testing.T) {
 	dir, c := t.TempDir(), config.Default()
-	flow.Check(errors.Join(certs.Found(dir), certs.IssueNode(dir, address)))
+	operators.Check(errors.Join(certs.Found(dir), certs.IssueNode(dir, address)))
 	c.Authenticator, c.Authorizer, c.ClientEncryption = "PasswordAuthenticator", "CassandraAuthorizer", "required"
 	c.TLSCert, c.TLSKey = filepath.Join(dir, address+".pem"), filepath.Join(dir, address+".key")
 	c.AuditLog = filepath.Join(dir, "audit")
@@ -144,10 +144,10 @@ func TestLoginsAndTLS(t *testing.T) {
 			t.Errorf("got %v, want %s", err, want)
 		}
 	}
-	admin := flow.Must(connect(t, secure+password))
+	admin := operators.Must(connect(t, secure+password))
 	says(t, admin, "CREATE ROLE guest WITH PASSWORD = 'none' AND LOGIN = true; SELECT * FROM system_auth.roles", "SELECT 2")
-	says(t, flow.Must(connect(t, secure+" user=guest")), "SELECT * FROM system_auth.roles", "42501")
-	if log := flow.Must(os.ReadFile(c.AuditLog)); !regexp.MustCompile(`"client":"[\d.]+","role":"guest","category":"AUTH"`).Match(log) {
+	says(t, operators.Must(connect(t, secure+" user=guest")), "SELECT * FROM system_auth.roles", "42501")
+	if log := operators.Must(os.ReadFile(c.AuditLog)); !regexp.MustCompile(`"client":"[\d.]+","role":"guest","category":"AUTH"`).Match(log) {
 		t.Errorf("logins are checked and kept by address, without the port:\n%s", log)
 	}
 }

@@ -9,9 +9,9 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/nodedb/nodedb/query"
-	"github.com/nodedb/nodedb/query/exec"
-	"github.com/nodedb/nodedb/query/flow"
-	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -33,10 +33,10 @@ func formatOf(list []int16, i int) int16 {
 
 func (c *conn) bind(st *statement, m *pgproto3.Bind) *portal {
 	if c.closePortal(m.DestinationPortal); len(c.portals) == MaxPortals {
-		flow.Fail(errorf("54000", "a connection may have %d results open", MaxPortals))
+		operators.Fail(errorf("54000", "a connection may have %d results open", MaxPortals))
 	}
 	if len(m.Parameters) != len(st.oids) {
-		flow.Fail(errorf("08P01", "the statement has %d parameters, and got %d values", len(st.oids), len(m.Parameters)))
+		operators.Fail(errorf("08P01", "the statement has %d parameters, and got %d values", len(st.oids), len(m.Parameters)))
 	}
 	if st.plan != nil {
 		c.renew(st)
@@ -82,13 +82,13 @@ func (c *conn) execute(ctx context.Context, p *portal, most int) {
 	}
 	_, nothing := p.plan.Body.(*plan.Nothing)
 	if _, roles := p.plan.Body.(*plan.Access); c.transaction && !nothing && (roles || exec.AgainOf(p.plan) != exec.AgainReads) {
-		flow.Fail(errorf("25006", "nodedb can't roll a write back, so it takes none after BEGIN; switch autocommit on"))
+		operators.Fail(errorf("25006", "nodedb can't roll a write back, so it takes none after BEGIN; switch autocommit on"))
 	}
 	for sent := 0; most == 0 || sent < most; {
-		p.params.PageSize = min(cmp.Or(max(0, most-sent), flow.BatchRows), flow.BatchRows)
+		p.params.PageSize = min(cmp.Or(max(0, most-sent), operators.BatchRows), operators.BatchRows)
 		res, err := c.server.Engine.Run(ctx, &c.session, p.plan, &p.params)
 		if err != nil {
-			flow.Fail(cmp.Or(context.Cause(ctx), err))
+			operators.Fail(cmp.Or(context.Cause(ctx), err))
 		}
 		for _, w := range res.Warnings {
 			c.Send(&pgproto3.NoticeResponse{Severity: "WARNING", Code: "01000", Message: plain(w)})
@@ -102,7 +102,7 @@ func (c *conn) execute(ctx context.Context, p *portal, most int) {
 			c.complete("SELECT " + strconv.Itoa(sent))
 			return
 		}
-		flow.Check(c.flush())
+		operators.Check(c.flush())
 	}
 	p.suspended = true
 	c.Send(&pgproto3.PortalSuspended{})
@@ -125,12 +125,12 @@ func tagOf(p *plan.Plan, res *query.Result) string {
 	return p.Kind
 }
 
-func vectors(res *query.Result) []*flow.Vector {
+func vectors(res *query.Result) []*operators.Vector {
 	var of []*types.Type
 	for _, col := range res.Columns {
 		of = append(of, col.Type)
 	}
-	return flow.Decode(res.Rows, res.RowCount, of)
+	return operators.Decode(res.Rows, res.RowCount, of)
 }
 
 func (c *conn) sendRows(p *portal, res *query.Result) {

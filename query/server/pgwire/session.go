@@ -7,8 +7,8 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/query/flow"
 	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/sql/operators"
 )
 
 // fixed are the settings that can't be changed.
@@ -30,7 +30,7 @@ func (c *conn) own(words []string) {
 		return
 	}
 	if slices.Contains(words, "serializable") || slices.Contains(words, "repeatable") {
-		flow.Fail(errorf("0A000", "nodedb has no snapshots: the only isolation is READ COMMITTED"))
+		operators.Fail(errorf("0A000", "nodedb has no snapshots: the only isolation is READ COMMITTED"))
 	}
 	rest := slices.DeleteFunc(slices.Clone(words[1:]), func(w string) bool { return w == "session" || w == "to" || w == "=" || w == "prepare" })
 	rest = append(rest, "", "", "")
@@ -60,11 +60,11 @@ func (c *conn) own(words []string) {
 func (c *conn) set(name, value string) {
 	switch {
 	case name == "consistency":
-		c.level = flow.Must(consistency.ParseLevel(value))
+		c.level = operators.Must(consistency.ParseLevel(value))
 	case name == "search_path":
 		c.session.Keyspace = value
 	case !slices.Contains(idle, name) && !strings.EqualFold(c.setting(name), value):
-		flow.Fail(errorf("55P02", "%s is always %s", name, c.setting(name)))
+		operators.Fail(errorf("55P02", "%s is always %s", name, c.setting(name)))
 	}
 }
 
@@ -72,7 +72,7 @@ func (c *conn) setting(name string) string {
 	all := append([][2]string{{"consistency", c.level.String()}, {"search_path", c.session.Keyspace}}, fixed...)
 	i := slices.IndexFunc(all, func(s [2]string) bool { return strings.EqualFold(s[0], name) })
 	if i < 0 {
-		flow.Fail(errorf("42704", "there is no setting %q; consistency and search_path can be set", name))
+		operators.Fail(errorf("42704", "there is no setting %q; consistency and search_path can be set", name))
 	}
 	return all[i][1]
 }

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/query"
-	"github.com/nodedb/nodedb/query/flow"
-	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -37,7 +37,7 @@ func (c *conn) prepare(text string, oids []uint32) *statement {
 	for _, oid := range oids {
 		hints = append(hints, hintOf(oid))
 	}
-	st.plan = flow.Must(c.server.Engine.PlanSQL(&c.session, text, hints))
+	st.plan = operators.Must(c.server.Engine.PlanSQL(&c.session, text, hints))
 	switch body := st.plan.Body.(type) {
 	case plan.SQL:
 		if !body.Writes() {
@@ -47,13 +47,13 @@ func (c *conn) prepare(text string, oids []uint32) *statement {
 		st.columns = st.plan.Columns
 	case *plan.Access:
 		if st.words[0] == "list" {
-			flow.Fail(errorf("0A000", "LIST is answered at CQL's door; here, read the tables of system_auth"))
+			operators.Fail(errorf("0A000", "LIST is answered at CQL's door; here, read the tables of system_auth"))
 		}
 	}
 	for _, m := range st.plan.Markers {
 		n, err := strconv.Atoi(strings.TrimPrefix(m.Name, "p"))
 		if err != nil || n < 1 || n > syntax.MaxMarkers {
-			flow.Fail(errorf("42601", "parameters are written $1, $2, …"))
+			operators.Fail(errorf("42601", "parameters are written $1, $2, …"))
 		}
 		st.oids = append(st.oids, make([]uint32, max(0, n-len(st.oids)))...)
 		st.oids[n-1], st.places = cmp.Or(st.oids[n-1], oidOf(m.Type)), append(st.places, n-1)
@@ -70,16 +70,16 @@ func (c *conn) keep(name string, st *statement) {
 		bytes += other.bytes
 	}
 	if len(c.statements) == MaxStatements || bytes > maxPrepared {
-		flow.Fail(errorf("54000", "a connection may keep %d prepared statements of %d MiB together; close some", MaxStatements, maxPrepared>>20))
+		operators.Fail(errorf("54000", "a connection may keep %d prepared statements of %d MiB together; close some", MaxStatements, maxPrepared>>20))
 	}
 	c.statements[name] = st
 }
 
 // renew plans anew after the schema has changed.
 func (c *conn) renew(st *statement) {
-	p := flow.Must(c.server.Engine.Renew(st.plan))
+	p := operators.Must(c.server.Engine.Renew(st.plan))
 	if !slices.EqualFunc(p.Columns, st.plan.Columns, func(a, b query.ColumnSpec) bool { return a.Name == b.Name && a.Type.Equal(b.Type) }) {
-		flow.Fail(errorf("0A000", "cached plan must not change result type")) // drivers know these words, and prepare anew
+		operators.Fail(errorf("0A000", "cached plan must not change result type")) // drivers know these words, and prepare anew
 	}
 	st.plan = p
 }

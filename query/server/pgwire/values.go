@@ -10,8 +10,8 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 	"github.com/jackc/pgx/v5/pgtype"
 
-	"github.com/nodedb/nodedb/query/flow"
 	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -36,7 +36,7 @@ func hintOf(oid uint32) *types.Type {
 	return nil
 }
 
-func encode(v *flow.Vector, i int, format int16) []byte {
+func encode(v *operators.Vector, i int, format int16) []byte {
 	if v.Null[i] {
 		return nil
 	}
@@ -53,18 +53,18 @@ func encode(v *flow.Vector, i int, format int16) []byte {
 		return types.AppendInt64(nil, v.I[i]/1e3)
 	case oid == pgtype.TimestamptzOID:
 		if ms := v.I[i] - epochMillis; ms*1e3/1e3 != ms {
-			flow.Failf("%s is out of range for PostgreSQL's timestamps", v.Text(i))
+			operators.Failf("%s is out of range for PostgreSQL's timestamps", v.Text(i))
 		}
 		return types.AppendInt64(nil, (v.I[i]-epochMillis)*1e3)
 	case oid == pgtype.NumericOID:
 		var n pgtype.Numeric
-		flow.Check(n.Scan(v.Text(i)))
-		return flow.Must(pgtype.NumericCodec{}.PlanEncode(nil, oid, pgproto3.BinaryFormat, n).Encode(n, nil))
+		operators.Check(n.Scan(v.Text(i)))
+		return operators.Must(pgtype.NumericCodec{}.PlanEncode(nil, oid, pgproto3.BinaryFormat, n).Encode(n, nil))
 	}
 	return v.Value(i)
 }
 
-func textOf(v *flow.Vector, i int) string {
+func textOf(v *operators.Vector, i int) string {
 	switch v.Type.Kind {
 	case types.Boolean:
 		return v.Text(i)[:1]
@@ -90,37 +90,37 @@ func decode(b []byte, oid uint32, format int16, to *types.Type) []byte {
 	switch isText := format == pgproto3.TextFormat || oid == pgtype.TextOID || oid == pgtype.VarcharOID || oid == pgtype.JSONOID; {
 	case isText && (to.Kind == types.List || to.Kind == types.Set) && bytes.HasPrefix(b, []byte("{")):
 		var elements []string
-		flow.Check(pgtype.NewMap().Scan(pgtype.TextArrayOID, pgproto3.TextFormat, b, &elements))
+		operators.Check(pgtype.NewMap().Scan(pgtype.TextArrayOID, pgproto3.TextFormat, b, &elements))
 		list := types.AppendCount(nil, len(elements))
 		for _, e := range elements {
-			list = flow.Parse(to.Elems[0], e).AppendElement(list, 0)
+			list = operators.Parse(to.Elems[0], e).AppendElement(list, 0)
 		}
 		return list
 	case isText && len(to.Elems) > 0:
-		return flow.Must(to.FromJSON(b))
+		return operators.Must(to.FromJSON(b))
 	case isText && (to.Kind == types.Date || to.Kind == types.Time):
-		return flow.Parse(to, zone.ReplaceAllString(string(b), "$1")).Value(0)
+		return operators.Parse(to, zone.ReplaceAllString(string(b), "$1")).Value(0)
 	case isText:
-		return flow.Parse(to, string(b)).Value(0)
+		return operators.Parse(to, string(b)).Value(0)
 	case from == nil:
-		flow.Failf("parameters of PostgreSQL's type %d aren't supported in binary; send a text", oid)
+		operators.Failf("parameters of PostgreSQL's type %d aren't supported in binary; send a text", oid)
 	}
-	cast := flow.Cast(flow.Constant(from, fromBinary(b, from)), to)
+	cast := operators.Cast(operators.Constant(from, fromBinary(b, from)), to)
 	if cast == nil {
-		flow.Failf("a parameter of type %s can't become %s", from, to)
+		operators.Failf("a parameter of type %s can't become %s", from, to)
 	}
-	return (&flow.Run{Ctx: context.Background()}).Scalar(cast).Value(0)
+	return (&operators.Run{Ctx: context.Background()}).Scalar(cast).Value(0)
 }
 
 func fromBinary(b []byte, t *types.Type) []byte {
 	if t.Kind == types.Decimal {
 		var n pgtype.Numeric
-		flow.Check(pgtype.NumericCodec{}.PlanScan(nil, pgtype.NumericOID, pgproto3.BinaryFormat, &n).Scan(b, &n))
-		return flow.Parse(t, flow.Must(n.Value()).(string)).Value(0)
+		operators.Check(pgtype.NumericCodec{}.PlanScan(nil, pgtype.NumericOID, pgproto3.BinaryFormat, &n).Scan(b, &n))
+		return operators.Parse(t, operators.Must(n.Value()).(string)).Value(0)
 	}
-	switch flow.Check(t.Validate(b)); {
+	switch operators.Check(t.Validate(b)); {
 	case len(b) == 0 && t.Kind != types.Blob:
-		flow.Failf("a parameter of type %s has no bytes", t)
+		operators.Failf("a parameter of type %s has no bytes", t)
 	case t.Kind == types.Date:
 		return types.AppendUint32(nil, uint32(int64(types.Int32(b))+epochDays+types.DateCenter))
 	case t.Kind == types.Time:

@@ -1,4 +1,4 @@
-package exchange
+package distributed
 
 import (
 	"context"
@@ -7,9 +7,9 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/query/exec"
-	"github.com/nodedb/nodedb/query/flow"
+	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
@@ -20,8 +20,8 @@ import (
 // lack is in the log behind its version, and those partitions are read again. Nothing is merged here: the read path alone knows timestamps and tombstones.
 type block struct {
 	rows        int
-	columns     []*flow.Packed // one for each selector
-	selectors   []string       // the token first
+	columns     []*operators.Packed // one for each selector
+	selectors   []string            // the token first
 	next        []byte
 	version     uint64
 	from, until int64 // the seconds in which none of its cells expires
@@ -30,25 +30,25 @@ type block struct {
 // rowsPerSeek is how many rows are read in the time that finding a partition takes.
 const rowsPerSeek = 32
 
-func (b *block) rowsFor(s *scan, sieves []flow.Sieve) flow.Node {
-	n := &flow.Block{N: b.rows, Columns: map[int]*flow.Packed{}, Where: s.node.Where, Sieves: sieves}
+func (b *block) rowsFor(s *scan, sieves []operators.Sieve) operators.Node {
+	n := &operators.Block{N: b.rows, Columns: map[int]*operators.Packed{}, Where: s.node.Where, Sieves: sieves}
 	for _, c := range s.reads {
 		n.Columns[c.Index] = b.columns[slices.Index(b.selectors, c.CQL)]
 	}
 	return n
 }
 
-func (b *block) pack(page *flow.Batch) {
+func (b *block) pack(page *operators.Batch) {
 	b.rows, b.columns = page.N, nil
 	for _, v := range page.Cols {
-		b.columns = append(b.columns, flow.Pack(v))
+		b.columns = append(b.columns, operators.Pack(v))
 	}
 }
 
 func placement(v *coordinator.View, node *sql.Scan) (*vnodes.Placement, vnodes.Replication) {
 	place, replication, ok := v.PlacementOf(node.Table)
 	if !ok {
-		flow.Failf("keyspace %s was dropped", node.Table.Keyspace)
+		operators.Failf("keyspace %s was dropped", node.Table.Keyspace)
 	}
 	return place, replication
 }
@@ -75,7 +75,7 @@ func (s *scan) block(ctx context.Context, t *task) (b *block, kept bool) {
 		return nil, false
 	}
 	var unread error // by this replica: another may have them
-	defer flow.Catch(&unread)
+	defer operators.Catch(&unread)
 	key := blockKey{table.Storage, table.Epoch, view.Ring.Epoch(), t.Range, string(t.After)}
 	old := s.blocks.get(key)
 	if old == nil {
@@ -92,7 +92,7 @@ func (s *scan) block(ctx context.Context, t *task) (b *block, kept bool) {
 	fresh.version = version
 	if kept = known && len(fresh.selectors) == len(old.selectors) && old.from <= now && now < old.until && s.patch(ctx, &fresh, t, changed); !kept {
 		fresh.from, fresh.until = math.MinInt64, math.MaxInt64
-		var page *flow.Batch
+		var page *operators.Batch
 		page, fresh.next = s.read(ctx, s.own, s.planOf(fresh.selectors, s.node.ByToken()), bounds(t.Range), t.After)
 		fresh.pack(page)
 	}
@@ -111,12 +111,12 @@ func (s *scan) patch(ctx context.Context, b *block, t *task, changed []vnodes.To
 	if len(changed) > 1+b.rows/rowsPerSeek || cutBelow && changed[0] == low || cutAbove && changed[len(changed)-1] == high {
 		return false
 	}
-	old := &flow.Batch{N: b.rows}
+	old := &operators.Batch{N: b.rows}
 	for _, c := range b.columns {
 		old.Cols = append(old.Cols, c.Unpack())
 	}
 	p, tokens := s.planOf(b.selectors, s.node.ByToken()), old.Cols[0].I
-	var parts []*flow.Batch
+	var parts []*operators.Batch
 	at, rows := 0, b.rows
 	for _, c := range changed {
 		partition, more := s.read(ctx, s.own, p, bounds(vnodes.Range{Start: c - 1, End: c}), nil)
@@ -129,7 +129,7 @@ func (s *scan) patch(ctx context.Context, b *block, t *task, changed []vnodes.To
 			return false
 		}
 	}
-	b.pack(flow.Splice(append(parts, old.Slice(at, b.rows))))
+	b.pack(operators.Splice(append(parts, old.Slice(at, b.rows))))
 	return true
 }
 

@@ -1,4 +1,4 @@
-package exchange
+package distributed
 
 import (
 	"context"
@@ -10,10 +10,10 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/nodedb/nodedb/query/exec"
-	"github.com/nodedb/nodedb/query/flow"
-	"github.com/nodedb/nodedb/query/plan"
-	"github.com/nodedb/nodedb/query/virtual"
+	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/cql/systables"
+	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
 )
@@ -107,17 +107,17 @@ func (r *Runner) evict() bool {
 
 func (c *cursor) serve() {
 	w, page := c.await(0, nil), &exec.Result{}
-	c.run(c.ctx, func(columns ...*flow.Vector) {
+	c.run(c.ctx, func(columns ...*operators.Vector) {
 		for i := range columns[0].Null {
 			if w.rows > 0 && (page.RowCount == w.rows || len(page.Rows) >= pageBytes) {
-				page.PageState = flow.Must(binary.Append(nil, binary.BigEndian, pageState{stateHead, c.Self, c.id, w.page + 1}))
+				page.PageState = operators.Must(binary.Append(nil, binary.BigEndian, pageState{stateHead, c.Self, c.id, w.page + 1}))
 				c.idle.Store(time.Now().UnixNano())
 				w.answer <- page
 				w, page = c.await(w.page+1, page), &exec.Result{}
 			}
 			for _, v := range columns {
 				if page.Rows = v.AppendElement(page.Rows, i); len(page.Rows) > exec.MaxResult {
-					flow.Failf("the result is larger than %d MiB; ask for it in pages", exec.MaxResult>>20)
+					operators.Failf("the result is larger than %d MiB; ask for it in pages", exec.MaxResult>>20)
 				}
 			}
 			page.RowCount++
@@ -141,9 +141,9 @@ func (c *cursor) await(page uint32, before *exec.Result) wish {
 				w.answer <- nil
 			}
 		case <-expired:
-			flow.Fail(errGone)
+			operators.Fail(errGone)
 		case <-c.ctx.Done():
-			flow.Fail(context.Cause(c.ctx))
+			operators.Fail(context.Cause(c.ctx))
 		}
 	}
 }
@@ -233,11 +233,11 @@ func (r *Runner) fetch(ctx context.Context, f *fetch) (*exec.Result, error) {
 }
 
 // Queries tells how far those are that this node was asked.
-func (r *Runner) Queries() (list []virtual.Query) {
+func (r *Runner) Queries() (list []systables.Query) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, c := range r.mu.cursors {
-		list = append(list, virtual.Query{ID: int64(xxhash.Sum64(c.id[:]) >> 11), Text: c.plan.Text, Role: c.terms.Identity, Age: time.Since(c.begun), Waits: c.idle.Load() != 0,
+		list = append(list, systables.Query{ID: int64(xxhash.Sum64(c.id[:]) >> 11), Text: c.plan.Text, Role: c.terms.Identity, Age: time.Since(c.begun), Waits: c.idle.Load() != 0,
 			Rows: c.rows.Load(), Pages: c.pages.Load(), KnownPages: c.known.Load()})
 	}
 	return list

@@ -1,6 +1,6 @@
-// Package exchange runs SQL on a cluster: scans and joins are cut into tasks for the nodes that own the rows, and results wait in cursors for their next page. It may
-// import query/sql, query/flow, query/exec, query/plan, query/wire, query/guardrails, query/virtual and lower floors. Start reading at Runner, then scan.go and move.go.
-package exchange
+// Package distributed runs SQL on a cluster: scans and joins are cut into tasks for the nodes that own the rows, and results wait in cursors for their next page. It may
+// import query/sql, query/sql/operators, query/cql/exec, query/cql/plan, query/wire, query/cql/guardrails, query/cql/systables and lower floors. Start reading at Runner, then scan.go and move.go.
+package distributed
 
 import (
 	"context"
@@ -14,10 +14,10 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/gossip/rpc"
-	"github.com/nodedb/nodedb/query/exec"
-	"github.com/nodedb/nodedb/query/flow"
-	"github.com/nodedb/nodedb/query/guardrails"
-	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/cql/guardrails"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -32,7 +32,7 @@ type Options struct {
 	Transport  rpc.Transport
 	Logger     *slog.Logger
 	Now        func() time.Time
-	Pool       *flow.Pool
+	Pool       *operators.Pool
 	Timeout    time.Duration // of one page of a result
 	BlockBytes int64         // memory of column blocks; 0: none are kept
 	Requests   func() int64  // how many of the application were answered so far
@@ -130,7 +130,7 @@ func (r *Runner) guard(f func()) (err error) {
 			err = wire.Errorf(wire.CodeServer, "internal error: %v", p)
 		}
 	}()
-	defer flow.Catch(&err)
+	defer operators.Catch(&err)
 	f()
 	return nil
 }
@@ -139,7 +139,7 @@ func wireError(err error) *wire.Error {
 	switch e, ok := errors.AsType[*wire.Error](err); {
 	case ok:
 		return e
-	case errors.Is(err, flow.ErrBusy):
+	case errors.Is(err, operators.ErrBusy):
 		return wire.Errorf(wire.CodeOverloaded, "%v", err)
 	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
 		return wire.Errorf(wire.CodeServer, "The request ended before its answer: %v", err)

@@ -1,4 +1,4 @@
-package exchange
+package distributed
 
 import (
 	"context"
@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/nodedb/nodedb/query/flow"
 	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/sql/operators"
 )
 
 const (
@@ -17,20 +17,20 @@ const (
 
 // smallInput is an input of a join as it is sent. The zero value is one that the tasks read.
 type smallInput struct {
-	Columns flow.Set
+	Columns operators.Set
 	Count   int
 	Rows    []byte // as in CQL's results
 	Own     bool   // no rows are sent: it is a lookup table
 }
 
-func (q *query) encode(node *sql.Join, inputs []flow.Input) []smallInput {
+func (q *query) encode(node *sql.Join, inputs []operators.Input) []smallInput {
 	list := make([]smallInput, len(inputs))
 	for i, in := range inputs {
 		if in.All == nil {
 			continue
 		}
 		s := &list[i]
-		s.Columns = flow.Outputs(&flow.Constants{Batch: in.All})
+		s.Columns = operators.Outputs(&operators.Constants{Batch: in.All})
 		if s.Own = q.hasCopies(node.Scans[i]); !s.Own {
 			s.Count, s.Rows = in.All.N, in.All.AppendRows(nil, s.Columns.List())
 		}
@@ -41,30 +41,30 @@ func (q *query) encode(node *sql.Join, inputs []flow.Input) []smallInput {
 // receive makes tables of the small inputs of another node's join. They count as the memory of a query here.
 func (q *query) receive(ctx context.Context, t *joinTask, list []smallInput) (g *guest) {
 	node := q.Joins[t.Number]
-	shape, tables := node.Shape(), flow.NewTables(q.Pool)
+	shape, tables := node.Shape(), operators.NewTables(q.Pool)
 	defer func() {
 		if g == nil {
 			tables.Close()
 		}
 	}()
 	if len(list) != len(shape.Inputs) {
-		flow.Fail(errTask)
+		operators.Fail(errTask)
 	}
 	x := q.newRun(ctx)
 	defer x.Close()
-	small, bytes := make([]flow.Node, len(list)), 0
+	small, bytes := make([]operators.Node, len(list)), 0
 	for i, in := range list {
 		input := *shape.Inputs[i]
-		need := t.Need.Or(shape.Uses()).And(flow.Outputs(input))
+		need := t.Need.Or(shape.Uses()).And(operators.Outputs(input))
 		switch bytes += len(in.Rows); {
 		case in.Own && q.hasCopies(node.Scans[i]):
 			small[i] = tables.Read(x, input, need)
 		case in.Count == 0 && node.Scans[i] != nil:
 		case in.Count <= 0 || in.Count > MaxBroadcast/4 || bytes > 2*MaxBroadcast || !need.In(in.Columns):
-			flow.Fail(errTask)
+			operators.Fail(errTask)
 		default:
-			flow.Check(flow.CheckRows(in.Rows, in.Count, q.TypesOf(in.Columns)))
-			small[i] = tables.Add(q.decode(in.Rows, in.Count, in.Columns), flow.Outputs(input))
+			operators.Check(operators.CheckRows(in.Rows, in.Count, q.TypesOf(in.Columns)))
+			small[i] = tables.Add(q.decode(in.Rows, in.Count, in.Columns), operators.Outputs(input))
 		}
 	}
 	return &guest{tables: tables, small: small}
@@ -72,8 +72,8 @@ func (q *query) receive(ctx context.Context, t *joinTask, list []smallInput) (g 
 
 // guest is the small inputs of another node's join.
 type guest struct {
-	tables *flow.Tables
-	small  []flow.Node
+	tables *operators.Tables
+	small  []operators.Node
 	wanted context.Context // ends when it is forgotten
 	end    context.CancelFunc
 
@@ -106,7 +106,7 @@ func (h *hosted) enter(id joinID, fresh *guest) *guest {
 		h.byID[id] = g
 	case fresh != nil:
 		if fresh.tables.Close(); g == nil {
-			flow.Fail(errors.New("the node takes no more joins"))
+			operators.Fail(errors.New("the node takes no more joins"))
 		}
 	}
 	g.tasks++

@@ -1,12 +1,12 @@
-package exchange
+package distributed
 
 import (
 	"errors"
 	"slices"
 
-	"github.com/nodedb/nodedb/query/exec"
-	"github.com/nodedb/nodedb/query/flow"
+	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/sql/operators"
 )
 
 // A task gives up a join that is larger than this, and the asked node streams it.
@@ -25,16 +25,16 @@ type joinID [16]byte
 type joinTask struct {
 	ID     joinID
 	Number int // in Statement.Joins
-	Need   flow.Set
+	Need   operators.Set
 	Beside []part
 }
 
 // part is where a scan goes on, within a task's range.
 type part struct {
 	Scan   int
-	Need   flow.Set
+	Need   operators.Set
 	After  []byte
-	Sieves []flow.Sieve
+	Sieves []operators.Sieve
 }
 
 // from gives the join of the next task.
@@ -54,17 +54,17 @@ func (t *joinTask) from(after [][]byte) *joinTask {
 type join struct {
 	*query
 	node  *sql.Join
-	small []flow.Node // for each input; nil: it is read by the task
-	move  *move       // on the asked node; else nil
+	small []operators.Node // for each input; nil: it is read by the task
+	move  *move            // on the asked node; else nil
 }
 
 // whole runs a task here, and gives all its rows or none.
-func (j *join) whole(x *flow.Run, t *task) outcome {
+func (j *join) whole(x *operators.Run, t *task) outcome {
 	p := &pages{join: j, task: t, most: maxBesidePages, get: func(s *scan, t *task) page { return s.page(x.Ctx, t) }}
 	x.MaxPairs = maxPairs
-	var batches []*flow.Batch
+	var batches []*operators.Batch
 	err := func() (err error) {
-		defer flow.Catch(&err)
+		defer operators.Catch(&err)
 		bytes := 0
 		for b := range p.rows(x) {
 			if batches, bytes = append(batches, b), bytes+b.Bytes(); bytes > maxJoinedBytes {
@@ -73,18 +73,18 @@ func (j *join) whole(x *flow.Run, t *task) outcome {
 		}
 		return nil
 	}()
-	for _, bound := range []error{errTooLarge, flow.ErrPairs, flow.ErrMemory, flow.ErrBusy, flow.ErrSpill} {
+	for _, bound := range []error{errTooLarge, operators.ErrPairs, operators.ErrMemory, operators.ErrBusy, operators.ErrSpill} {
 		if errors.Is(err, bound) {
 			return outcome{}
 		}
 	}
-	flow.Check(err)
+	operators.Check(err)
 	p.batches, p.joined = batches, true
 	return p.outcome
 }
 
 // streamed runs a task on the asked node, with pages as any scan gets them, and notes in o how it goes on. It reports whether more rows are wanted.
-func (j *join) streamed(of *flow.Run, t *task, o *outcome, yield func(*flow.Batch) bool) bool {
+func (j *join) streamed(of *operators.Run, t *task, o *outcome, yield func(*operators.Batch) bool) bool {
 	x := j.newRun(of.Ctx)
 	x.Pace = of.Pace
 	defer x.Close()
@@ -95,10 +95,10 @@ func (j *join) streamed(of *flow.Run, t *task, o *outcome, yield func(*flow.Batc
 		x.Pace.Wait(func() { got = s.anywhere(x.Ctx, &plain) })
 		s.known.Add(1)
 		s.count(got)
-		return page{got, func([]flow.Sieve) flow.Node {
-			all := &flow.Union{Columns: t.Need}
+		return page{got, func([]operators.Sieve) operators.Node {
+			all := &operators.Union{Columns: t.Need}
 			for _, b := range got.batches {
-				all.Inputs = append(all.Inputs, &flow.Constants{Batch: b})
+				all.Inputs = append(all.Inputs, &operators.Constants{Batch: b})
 			}
 			return all
 		}}
@@ -122,7 +122,7 @@ type pages struct {
 	leading page
 }
 
-func (p *pages) rows(x *flow.Run) flow.Rows {
+func (p *pages) rows(x *operators.Run) operators.Rows {
 	t, lead := p.task, p.Scans[p.task.Scan]
 	p.leading = p.get(p.newScan(lead, t.Need, lead.ByToken()), t)
 	p.outcome = outcome{next: p.leading.next, read: p.leading.read, cached: p.leading.cached}
@@ -135,18 +135,18 @@ func (p *pages) rows(x *flow.Run) flow.Rows {
 }
 
 // Scan implements sql.Source.
-func (p *pages) Scan(x *flow.Run, node *sql.Scan, need flow.Set, yield func(*flow.Batch) bool) {
+func (p *pages) Scan(x *operators.Run, node *sql.Scan, need operators.Set, yield func(*operators.Batch) bool) {
 	if node.Number == p.task.Scan {
-		flow.Check(covers(p.task.Need, need))
+		operators.Check(covers(p.task.Need, need))
 		x.Rows(p.leading.rows(slices.Concat(x.Sieves(node), p.task.Sieves)), need)(yield)
 		return
 	}
 	i := slices.IndexFunc(p.task.Join.Beside, func(other part) bool { return other.Scan == node.Number })
 	if i < 0 {
-		flow.Fail(errTask)
+		operators.Fail(errTask)
 	}
 	other := p.task.Join.Beside[i]
-	flow.Check(covers(other.Need, need))
+	operators.Check(covers(other.Need, need))
 	s, t := p.newScan(node, other.Need, node.ByToken()), &task{Scan: other.Scan, Need: other.Need, Range: p.task.Range, After: other.After, Sieves: other.Sieves}
 	last, cut := exec.TokenOf(p.next) // the leading page's; the next begins there, maybe within a partition
 	for n := 0; n != p.most; n++ {
@@ -165,10 +165,10 @@ func (p *pages) Scan(x *flow.Run, node *sql.Scan, need flow.Set, yield func(*flo
 			p.beside[i] = got.next
 		}
 	}
-	flow.Fail(errTooLarge)
+	operators.Fail(errTooLarge)
 }
 
-func covers(read, need flow.Set) error {
+func covers(read, need operators.Set) error {
 	if !need.In(read) {
 		return errTask
 	}

@@ -1,4 +1,4 @@
-package exchange
+package distributed
 
 import (
 	"context"
@@ -12,8 +12,8 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/gossip/rpc"
-	"github.com/nodedb/nodedb/query/flow"
 	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes"
 )
 
@@ -46,7 +46,7 @@ type move struct {
 }
 
 // Move implements sql.Cluster. What was read of the open inputs is read again.
-func (q *query) Move(x *flow.Run, node *sql.Join, need flow.Set, inputs []flow.Input) flow.Rows {
+func (q *query) Move(x *operators.Run, node *sql.Join, need operators.Set, inputs []operators.Input) operators.Rows {
 	leader := q.leaderOf(node, inputs)
 	if leader < 0 {
 		return nil
@@ -66,7 +66,7 @@ func (q *query) Move(x *flow.Run, node *sql.Join, need flow.Set, inputs []flow.I
 		}
 	}
 	m.small = sync.OnceValue(func() []smallInput { return q.encode(node, inputs) })
-	return func(yield func(*flow.Batch) bool) {
+	return func(yield func(*operators.Batch) bool) {
 		q.moved[node] = m
 		m.run(x, node, inputs, first, yield)
 	}
@@ -78,7 +78,7 @@ func (q *query) hasCopies(s *sql.Scan) bool {
 }
 
 // leaderOf gives the input to whose owners a join should move now, or -1: the largest of those that are open, all of which have to lie together.
-func (q *query) leaderOf(node *sql.Join, inputs []flow.Input) int {
+func (q *query) leaderOf(node *sql.Join, inputs []operators.Input) int {
 	leader, open, kept, sent, sentRows := -1, []int(nil), 0, 0, 0
 	for i, in := range inputs {
 		switch s := node.Scans[i]; {
@@ -103,7 +103,7 @@ func (q *query) leaderOf(node *sql.Join, inputs []flow.Input) int {
 	left := q.reading[node.Scans[leader]].left()
 	for _, i := range open {
 		// An input that is half read will soon be known whole, and one of few rows may yet find the others' by key.
-		if r := q.reading[node.Scans[i]]; r.share > 0.5 || len(open) > 1 && inputs[i].Rows <= flow.MaxSeeks || r.left() > left*maxBesidePages/2 {
+		if r := q.reading[node.Scans[i]]; r.share > 0.5 || len(open) > 1 && inputs[i].Rows <= operators.MaxSeeks || r.left() > left*maxBesidePages/2 {
 			return -1
 		}
 	}
@@ -125,14 +125,14 @@ func (q *query) Moved(node *sql.Join) string {
 	}
 }
 
-func (m *move) run(x *flow.Run, node *sql.Join, inputs []flow.Input, first task, yield func(*flow.Batch) bool) {
-	tables := flow.NewTables(m.Pool)
+func (m *move) run(x *operators.Run, node *sql.Join, inputs []operators.Input, first task, yield func(*operators.Batch) bool) {
+	tables := operators.NewTables(m.Pool)
 	defer tables.Close()
 	defer m.forget()
-	j := &join{query: m.query, node: node, small: make([]flow.Node, len(inputs)), move: m}
+	j := &join{query: m.query, node: node, small: make([]operators.Node, len(inputs)), move: m}
 	for i, in := range node.Shape().Inputs {
 		if inputs[i].All != nil {
-			j.small[i] = tables.Add(inputs[i].All, flow.Outputs(*in))
+			j.small[i] = tables.Add(inputs[i].All, operators.Outputs(*in))
 		}
 	}
 	lead := m.Scans[first.Scan]

@@ -1,4 +1,4 @@
-package exchange
+package distributed
 
 import (
 	"context"
@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/query/exec"
-	"github.com/nodedb/nodedb/query/flow"
-	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -52,18 +52,18 @@ func (r *Runner) newQuery(p *plan.Plan, t terms) *query {
 	return &query{Runner: r, plan: p, Statement: p.Body.(*sql.Statement), terms: t, begun: time.Now(), reading: map[*sql.Scan]*reading{}, moved: map[*sql.Join]*move{}}
 }
 
-func (q *query) newRun(ctx context.Context) *flow.Run {
-	return &flow.Run{Ctx: ctx, Pool: q.Pool, Params: q.terms.Values, Now: time.UnixMilli(q.terms.Millis), Source: q, Analyze: q.Analyze, Pace: q.workers.newPace()}
+func (q *query) newRun(ctx context.Context) *operators.Run {
+	return &operators.Run{Ctx: ctx, Pool: q.Pool, Params: q.terms.Values, Now: time.UnixMilli(q.terms.Millis), Source: q, Analyze: q.Analyze, Pace: q.workers.newPace()}
 }
 
 // run gives the result, batch by batch, with its columns in their order.
-func (q *query) run(ctx context.Context, give func(columns ...*flow.Vector)) {
-	x, need := q.newRun(ctx), flow.ColumnsOf(q.Columns...)
+func (q *query) run(ctx context.Context, give func(columns ...*operators.Vector)) {
+	x, need := q.newRun(ctx), operators.ColumnsOf(q.Columns...)
 	defer x.Close()
 	written := 0
 	if !q.Explain || q.Analyze {
 		for b := range x.Rows(q.Root, need) {
-			var columns []*flow.Vector
+			var columns []*operators.Vector
 			for _, c := range q.Columns {
 				columns = append(columns, b.Cols[c.Index])
 			}
@@ -76,7 +76,7 @@ func (q *query) run(ctx context.Context, give func(columns ...*flow.Vector)) {
 		}
 	}
 	if q.Insert != nil {
-		give(flow.Integer(int64(written)).Value)
+		give(operators.Integer(int64(written)).Value)
 	}
 	if q.Explain {
 		lines := x.Explain(q.Root, need)
@@ -85,12 +85,12 @@ func (q *query) run(ctx context.Context, give func(columns ...*flow.Vector)) {
 				q.terms.Level, q.rows.Load(), q.pages.Load(), q.remote.Load(), q.cached.Load(), q.repeated.Load()),
 				fmt.Sprintf("Between nodes: %d bytes of rows sent, %d received", q.sent.Load(), q.received.Load()))
 		}
-		give(&flow.Vector{Type: types.VarcharType, Null: make([]bool, len(lines)), S: lines})
+		give(&operators.Vector{Type: types.VarcharType, Null: make([]bool, len(lines)), S: lines})
 	}
 }
 
 // write inserts rows. All of a statement have one timestamp.
-func (q *query) write(ctx context.Context, columns []*flow.Vector, before int) {
+func (q *query) write(ctx context.Context, columns []*operators.Vector, before int) {
 	if q.stamp == exec.NoTimestamp {
 		q.stamp = q.exec.Cluster().Timestamp()
 	}
@@ -103,12 +103,12 @@ func (q *query) write(ctx context.Context, columns []*flow.Vector, before int) {
 		all.Go(func() {
 			err := q.guard(func() {
 				for i := next.Add(1) - 1; i < rows; i = next.Add(1) - 1 {
-					flow.Check(context.Cause(until))
+					operators.Check(context.Cause(until))
 					p := &exec.Params{Level: q.terms.Level, Timestamp: q.stamp, Identity: q.terms.Identity, Effects: q.effects}
 					for _, v := range columns {
 						p.Values = append(p.Values, v.Value(int(i)))
 					}
-					flow.Must(q.exec.Run(ctx, q.Insert, p))
+					operators.Must(q.exec.Run(ctx, q.Insert, p))
 					done.Add(1)
 				}
 			})
@@ -121,6 +121,6 @@ func (q *query) write(ctx context.Context, columns []*flow.Vector, before int) {
 	if err := context.Cause(until); err != nil {
 		e := *wireError(err)
 		e.Message = fmt.Sprintf("%s; %d rows were written, and stay", sql.Unplaced(e.Message), int64(before)+done.Load())
-		flow.Fail(&e)
+		operators.Fail(&e)
 	}
 }

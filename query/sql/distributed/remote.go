@@ -1,4 +1,4 @@
-package exchange
+package distributed
 
 import (
 	"context"
@@ -11,9 +11,9 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 
 	"github.com/nodedb/nodedb/gossip/rpc"
-	"github.com/nodedb/nodedb/query/flow"
-	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -56,10 +56,10 @@ func (r *Runner) fingerprint(p *plan.Plan) uint64 {
 		b = fmt.Append(b, t.ID, t.Epoch)
 	}
 	for _, s := range p.Body.(*sql.Statement).Scans {
-		b = fmt.Append(b, flow.Outputs(s), len(s.Where))
+		b = fmt.Append(b, operators.Outputs(s), len(s.Where))
 	}
 	for _, j := range p.Body.(*sql.Statement).Joins {
-		b = fmt.Append(b, flow.Outputs(j), j.Together)
+		b = fmt.Append(b, operators.Outputs(j), j.Together)
 	}
 	for _, definition := range p.Body.(*sql.Statement).Views {
 		b = append(b, definition...)
@@ -107,16 +107,16 @@ func (s *scan) there(ctx context.Context, n *vnodes.Node, t *task) (outcome, err
 }
 
 // gives says which columns a task's rows have.
-func (t *task) gives() flow.Set {
+func (t *task) gives() operators.Set {
 	if t.Join != nil {
 		return t.Join.Need
 	}
 	return t.Need
 }
 
-func (q *query) decode(rows []byte, n int, columns flow.Set) *flow.Batch {
-	b, list := &flow.Batch{N: n}, columns.List()
-	for i, v := range flow.Decode(rows, n, q.TypesOf(columns)) {
+func (q *query) decode(rows []byte, n int, columns operators.Set) *operators.Batch {
+	b, list := &operators.Batch{N: n}, columns.List()
+	for i, v := range operators.Decode(rows, n, q.TypesOf(columns)) {
 		b.Put(list[i], v)
 	}
 	return b
@@ -156,24 +156,24 @@ func (r *Runner) admit() bool {
 
 func (r *Runner) serve(ctx context.Context, body []byte) []byte {
 	var req request
-	flow.Check(msgpack.Unmarshal(body, &req))
+	operators.Check(msgpack.Unmarshal(body, &req))
 	a := &answer{}
 	switch {
 	case req.Fetch != nil:
-		res := flow.Must(r.fetch(ctx, req.Fetch))
+		res := operators.Must(r.fetch(ctx, req.Fetch))
 		a = &answer{Rows: res.Rows, Count: res.RowCount, Next: res.PageState}
 	case req.Forget != nil:
 		r.hosted.forget(*req.Forget)
 	default:
 		a = r.newQuery(r.planFor(&req), req.Terms).answer(ctx, &req)
 	}
-	return flow.Must(msgpack.Marshal(a))
+	return operators.Must(msgpack.Marshal(a))
 }
 
 // answer runs another node's task.
 func (q *query) answer(ctx context.Context, req *request) *answer {
 	t := req.Task
-	flow.Check(q.check(t))
+	operators.Check(q.check(t))
 	node := q.Scans[t.Scan]
 	s := q.newScan(node, t.Need, node.ByToken())
 	if t.Join != nil {
@@ -207,7 +207,7 @@ func (q *query) check(t *task) error {
 	}
 	parts := []part{{t.Scan, t.Need, t.After, t.Sieves}}
 	if j := t.Join; j != nil {
-		if j.Number < 0 || j.Number >= len(q.Joins) || len(j.Beside) >= len(q.Joins[j.Number].Scans) || !j.Need.In(flow.Outputs(q.Joins[j.Number])) {
+		if j.Number < 0 || j.Number >= len(q.Joins) || len(j.Beside) >= len(q.Joins[j.Number].Scans) || !j.Need.In(operators.Outputs(q.Joins[j.Number])) {
 			return errTask
 		}
 		parts = append(parts, j.Beside...)
@@ -216,14 +216,14 @@ func (q *query) check(t *task) error {
 		if p.Scan < 0 || p.Scan >= len(q.Scans) || t.Join != nil && !slices.Contains(q.Joins[t.Join.Number].Scans, q.Scans[p.Scan]) {
 			return errTask
 		}
-		if !p.Need.In(flow.Outputs(q.Scans[p.Scan])) {
+		if !p.Need.In(operators.Outputs(q.Scans[p.Scan])) {
 			return errTask
 		}
-		read := flow.Set(nil)
+		read := operators.Set(nil)
 		for _, c := range q.Scans[p.Scan].Reads(p.Need) {
-			read = read.Or(flow.SetOf(c.Index))
+			read = read.Or(operators.SetOf(c.Index))
 		}
-		if slices.ContainsFunc(p.Sieves, func(s flow.Sieve) bool { return !s.Fits(read) }) {
+		if slices.ContainsFunc(p.Sieves, func(s operators.Sieve) bool { return !s.Fits(read) }) {
 			return errTask
 		}
 	}
@@ -239,10 +239,10 @@ func (r *Runner) planFor(req *request) *plan.Plan {
 	}
 	parsed, err := syntax.Parse(req.Text)
 	if err != nil {
-		flow.Fail(err)
+		operators.Fail(err)
 	}
-	if p = flow.Must(sql.Prepare(req.Text, parsed, r.exec.Schema(), req.Keyspace, req.Hints)); r.fingerprint(p) != req.Fingerprint {
-		flow.Failf("this node has another schema or release")
+	if p = operators.Must(sql.Prepare(req.Text, parsed, r.exec.Schema(), req.Keyspace, req.Hints)); r.fingerprint(p) != req.Fingerprint {
+		operators.Failf("this node has another schema or release")
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -1,24 +1,24 @@
-package exchange
+package distributed
 
 import (
 	"context"
 	"slices"
 	"sync"
 
-	"github.com/nodedb/nodedb/query/exec"
-	"github.com/nodedb/nodedb/query/flow"
-	"github.com/nodedb/nodedb/query/plan"
+	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 const (
-	sliceBits   = 5                  // the ring is cut into 2^sliceBits slices, the same for all tables and queries
-	pageRows    = 4 * flow.BatchRows // of one task
-	smallRows   = flow.BatchRows     // a table that had fewer when it was last read is one slice
-	maxAhead    = 16                 // tasks of one scan that are under way, or wait to be taken
-	smallTables = 1024               // that are remembered
+	sliceBits   = 5                       // the ring is cut into 2^sliceBits slices, the same for all tables and queries
+	pageRows    = 4 * operators.BatchRows // of one task
+	smallRows   = operators.BatchRows     // a table that had fewer when it was last read is one slice
+	maxAhead    = 16                      // tasks of one scan that are under way, or wait to be taken
+	smallTables = 1024                    // that are remembered
 )
 
 // task is one page of a scan: of a range of tokens, or of a partition.
@@ -27,10 +27,10 @@ const (
 // dies, another is asked the same, and no row is lost or doubled.
 type task struct {
 	Scan   int
-	Need   flow.Set
+	Need   operators.Set
 	Range  vnodes.Range
 	After  []byte // CQL's page state
-	Sieves []flow.Sieve
+	Sieves []operators.Sieve
 	Join   *joinTask // that the page goes through; or nil
 
 	key [][]byte // of a partition, in the place of Range; such tasks don't travel
@@ -38,7 +38,7 @@ type task struct {
 
 // outcome of a task.
 type outcome struct {
-	batches []*flow.Batch
+	batches []*operators.Batch
 	next    []byte // After of the next task; nil: there is none
 	read    int    // rows
 	cached  bool
@@ -56,7 +56,7 @@ type scan struct {
 	join  *join // that its tasks go through; or nil
 }
 
-func (q *query) newScan(node *sql.Scan, need flow.Set, where string) *scan {
+func (q *query) newScan(node *sql.Scan, need operators.Set, where string) *scan {
 	s := &scan{query: q, node: node, reads: node.Reads(need)}
 	s.cql = s.planOf(s.selectors(), where)
 	return s
@@ -82,7 +82,7 @@ func (s *scan) planOf(selectors []string, where string) *plan.Plan {
 
 // reading is how far a scan of all of a table is.
 type reading struct {
-	need  flow.Set
+	need  operators.Set
 	rows  int
 	share float64 // of all tokens
 }
@@ -103,7 +103,7 @@ func (r *reading) advance(t *task, o *outcome) {
 func (r *reading) left() float64 { return float64(r.rows) * (1 - r.share) / max(r.share, 1e-9) }
 
 // Scan implements sql.Source.
-func (q *query) Scan(x *flow.Run, node *sql.Scan, need flow.Set, yield func(*flow.Batch) bool) {
+func (q *query) Scan(x *operators.Run, node *sql.Scan, need operators.Set, yield func(*operators.Batch) bool) {
 	todo, where := q.tasks(x, node)
 	progress := &reading{need: need}
 	if where == node.ByToken() {
@@ -125,13 +125,13 @@ func (q *query) Scan(x *flow.Run, node *sql.Scan, need flow.Set, yield func(*flo
 	}
 }
 
-func (o *outcome) give(yield func(*flow.Batch) bool) bool {
-	return !slices.ContainsFunc(o.batches, func(b *flow.Batch) bool { return !yield(b) })
+func (o *outcome) give(yield func(*operators.Batch) bool) bool {
+	return !slices.ContainsFunc(o.batches, func(b *operators.Batch) bool { return !yield(b) })
 }
 
 // each runs tasks and those that follow them, and reports whether all were taken. Outcomes are taken in the order of their tasks, and a task begins only when
 // one was taken: that is the back-pressure.
-func (s *scan) each(x *flow.Run, todo []task, complete func(*task), take func(*task, *outcome) bool) bool {
+func (s *scan) each(x *operators.Run, todo []task, complete func(*task), take func(*task, *outcome) bool) bool {
 	type begun struct {
 		task
 		outcome
@@ -155,7 +155,7 @@ func (s *scan) each(x *flow.Run, todo []task, complete func(*task), take func(*t
 		}
 		b := queue[0]
 		queue = slices.Delete(queue, 0, 1)
-		x.Pace.Wait(func() { flow.Check(<-b.done) })
+		x.Pace.Wait(func() { operators.Check(<-b.done) })
 		if s.count(b.outcome); !take(&b.task, &b.outcome) {
 			return false
 		}
@@ -176,7 +176,7 @@ func (q *query) count(o outcome) {
 }
 
 // tasks gives the first task of each part of a scan, and their WHERE clause.
-func (q *query) tasks(x *flow.Run, node *sql.Scan) (list []task, where string) {
+func (q *query) tasks(x *operators.Run, node *sql.Scan) (list []task, where string) {
 	if node.Table.Virtual {
 		return []task{{key: [][]byte{}}}, ""
 	}
@@ -187,7 +187,7 @@ func (q *query) tasks(x *flow.Run, node *sql.Scan) (list []task, where string) {
 		return list, keys.Where
 	}
 	if !q.exec.Guardrails().AllowFiltering {
-		flow.Failf("guardrail allow_filtering violated: the query would read all of %s (allow_filtering_enabled); name its partitions", node.Table.Name)
+		operators.Failf("guardrail allow_filtering violated: the query would read all of %s (allow_filtering_enabled); name its partitions", node.Table.Name)
 	}
 	if node.Table.View != nil { // each of its pages asks the whole ring
 		return []task{{Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}}}, node.ByToken()
@@ -214,7 +214,7 @@ func (s *scan) anywhere(ctx context.Context, t *task) outcome {
 			continue
 		}
 		o, err := s.there(ctx, n, t)
-		if flow.Check(context.Cause(ctx)); err == nil {
+		if operators.Check(context.Cause(ctx)); err == nil {
 			s.remote.Add(1)
 			return o
 		}
@@ -257,12 +257,12 @@ func (s *scan) here(ctx context.Context, t *task) outcome {
 // page is what a task has read.
 type page struct {
 	outcome
-	rows func([]flow.Sieve) flow.Node // gives those that meet the scan's conditions
+	rows func([]operators.Sieve) operators.Node // gives those that meet the scan's conditions
 }
 
 func (s *scan) page(ctx context.Context, t *task) (p page) {
 	if b, kept := s.block(ctx, t); b != nil {
-		p = page{outcome{next: b.next, read: b.rows, cached: kept}, func(sieves []flow.Sieve) flow.Node { return b.rowsFor(s, sieves) }}
+		p = page{outcome{next: b.next, read: b.rows, cached: kept}, func(sieves []operators.Sieve) operators.Node { return b.rowsFor(s, sieves) }}
 	} else {
 		values := t.key
 		if t.key == nil {
@@ -272,16 +272,16 @@ func (s *scan) page(ctx context.Context, t *task) (p page) {
 		if len(t.key) > 0 {
 			s.workers.own.Add(1)
 		}
-		numbered := &flow.Batch{N: read.N}
+		numbered := &operators.Batch{N: read.N}
 		for i, c := range s.reads {
 			numbered.Put(c.Index, read.Cols[i])
 		}
-		p = page{outcome{next: next, read: read.N}, func(sieves []flow.Sieve) flow.Node {
-			return &flow.Filter{Input: &flow.Constants{Batch: numbered.Sifted(sieves)}, Where: s.node.Where}
+		p = page{outcome{next: next, read: read.N}, func(sieves []operators.Sieve) operators.Node {
+			return &operators.Filter{Input: &operators.Constants{Batch: numbered.Sifted(sieves)}, Where: s.node.Where}
 		}}
 	}
 	if !(&plan.Plan{Tables: s.cql.Tables}).Valid(s.exec.Schema()) {
-		flow.Failf("%s was altered, truncated or dropped while it was read; run the query again", s.node.Title())
+		operators.Failf("%s was altered, truncated or dropped while it was read; run the query again", s.node.Title())
 	}
 	return p
 }
@@ -291,13 +291,13 @@ func bounds(r vnodes.Range) [][]byte {
 }
 
 // read gives a page of a SELECT of CQL.
-func (s *scan) read(ctx context.Context, x *exec.Executor, p *plan.Plan, values [][]byte, after []byte) (page *flow.Batch, next []byte) {
-	res := flow.Must(x.Run(ctx, p, &exec.Params{Values: values, Level: s.terms.Level, PageSize: pageRows, PageState: after, HasNow: true, NowSeconds: s.terms.Seconds,
+func (s *scan) read(ctx context.Context, x *exec.Executor, p *plan.Plan, values [][]byte, after []byte) (page *operators.Batch, next []byte) {
+	res := operators.Must(x.Run(ctx, p, &exec.Params{Values: values, Level: s.terms.Level, PageSize: pageRows, PageState: after, HasNow: true, NowSeconds: s.terms.Seconds,
 		Identity: s.terms.Identity}))
 	defer res.Release()
 	var of []*types.Type
 	for _, c := range res.Columns {
 		of = append(of, c.Type)
 	}
-	return &flow.Batch{N: res.RowCount, Cols: flow.Decode(res.Rows, res.RowCount, of)}, res.PageState
+	return &operators.Batch{N: res.RowCount, Cols: operators.Decode(res.Rows, res.RowCount, of)}, res.PageState
 }

@@ -1,18 +1,18 @@
-package exchange
+package distributed
 
 import (
 	"errors"
 	"strconv"
 	"sync/atomic"
 
-	"github.com/nodedb/nodedb/query/flow"
+	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
-// SpillTo gives a flow.Pool's Create, and removes what an earlier process has left in the folder. room fails when the disk is needed for the tables.
-func SpillTo(fs disk.FS, dir string, room func() error) (func() (flow.File, error), error) {
+// SpillTo gives a operators.Pool's Create, and removes what an earlier process has left in the folder. room fails when the disk is needed for the tables.
+func SpillTo(fs disk.FS, dir string, room func() error) (func() (operators.File, error), error) {
 	var files atomic.Int64
-	create := func() (flow.File, error) {
+	create := func() (operators.File, error) {
 		if err := fs.MkdirAll(dir, 0o700); err != nil {
 			return nil, err
 		}
@@ -30,7 +30,7 @@ func SpillTo(fs disk.FS, dir string, room func() error) (func() (flow.File, erro
 }
 
 type spillFile struct {
-	flow.File
+	operators.File
 	fs   disk.FS
 	name string
 	room func() error

@@ -1,11 +1,11 @@
-package exchange
+package distributed
 
 import (
 	"context"
 	"sync/atomic"
 	"time"
 
-	"github.com/nodedb/nodedb/query/flow"
+	"github.com/nodedb/nodedb/query/sql/operators"
 )
 
 // A node is busy while it answers more than busyRequests of the application in busyLook.
@@ -75,12 +75,12 @@ func (w *workers) enter(ctx context.Context) (leave func()) {
 	select {
 	case w.all <- struct{}{}:
 	case <-ctx.Done():
-		flow.Fail(context.Cause(ctx))
+		operators.Fail(context.Cause(ctx))
 	}
 	return func() { <-w.all }
 }
 
-// pace is the flow.Pace of one goroutine.
+// pace is the operators.Pace of one goroutine.
 type pace struct {
 	*workers
 	since time.Time // the stint's beginning
@@ -89,10 +89,10 @@ type pace struct {
 
 func (w *workers) newPace() *pace { return &pace{w, time.Now(), w.busy()} }
 
-// Hurried implements flow.Pace.
+// Hurried implements operators.Pace.
 func (p *pace) Hurried() bool { return p.short }
 
-// Rest implements flow.Pace.
+// Rest implements operators.Pace.
 func (p *pace) Rest() {
 	worked := time.Since(p.since)
 	if worked < stint {
@@ -104,7 +104,7 @@ func (p *pace) Rest() {
 	p.since = time.Now()
 }
 
-// Wait implements flow.Pace.
+// Wait implements operators.Pace.
 func (p *pace) Wait(f func()) {
 	begun := time.Now()
 	f()

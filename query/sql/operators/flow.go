@@ -1,4 +1,4 @@
-// Package flow runs trees of relational operators over batches of column vectors. It knows no names, no tables and no network: rows come from a Node of
+// Package operators runs trees of relational operators over batches of column vectors. It knows no names, no tables and no network: rows come from a Node of
 // the caller's. It may import vnodes/types. Start reading at Node, then Run.
 //
 // Invariants:
@@ -6,7 +6,7 @@
 //  2. A batch that was given out is never changed, and is never empty.
 //  3. What an operator keeps beyond one batch is counted in an account; where memory is tight it goes to disk.
 //  4. Errors unwind by Fail, and end at Catch.
-package flow
+package operators
 
 import (
 	"fmt"

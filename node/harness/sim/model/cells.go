@@ -1,4 +1,4 @@
-// Package model is the plain in-memory database that the whole-product test (node/sim) compares nodedb with. It has no
+// Package model is the plain in-memory database that the whole-product test (node/harness/sim) compares nodedb with. It has no
 // replicas, files or clock, and it imports nothing of nodedb, so a mistake in the product can't be in both.
 // Start reading at Rows.
 package model

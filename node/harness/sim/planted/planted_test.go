@@ -22,11 +22,11 @@ var (
 	only    = flag.String("bug", "", "the planted bug to run, or several, with commas between; list: name them all")
 	e2e     = flag.Bool("e2e", true, "let real processes look for what nothing else catches")
 	runners = flag.Int("runners", 2, "how many bugs are looked for at once; a suite is about one core's work")
-	record  = flag.Bool("record", false, "write what caught each bug to testdata/sightings, and, of all bugs, the figures to node/sim/PLANTED.md")
+	record  = flag.Bool("record", false, "write what caught each bug to testdata/sightings, and, of all bugs, the figures to node/harness/sim/PLANTED.md")
 )
 
 // TestPlanted looks for each planted bug with the test that caught it before, and if that doesn't now with every suite that its code is linked into: the bug's own
-// package first, then the others, the small ones before the large. Then it asks the seeds of node/sim's family that caught it before. What catches a bug has to pass without
+// package first, then the others, the small ones before the large. Then it asks the seeds of node/harness/sim's family that caught it before. What catches a bug has to pass without
 // it. It fails if a bug is missed.
 func TestPlanted(t *testing.T) {
 	if *only == "list" {
@@ -117,13 +117,13 @@ func (v *verdict) row(b fault.Bug) string {
 	return fmt.Sprintf("| %s | %s | %s | %s | %s |\n", b.Name, b.Mistake, by, after, v.simulated)
 }
 
-// document is node/sim/PLANTED.md.
+// document is node/harness/sim/PLANTED.md.
 const document = `# Planted bugs
 
 %d mistakes that the tag "planted" compiles into the product, one at a time (vnodes/fault/bugs.go). planted/testdata/sightings says what fails on each. %d are missed, %d are caught
 in simulation. All of this file is written, at commit %s, by
 
-    go test ./node/sim/planted -tags planted -run TestPlanted -timeout 0 -v -record
+    go test ./node/harness/sim/planted -tags planted -run TestPlanted -timeout 0 -v -record
 
 Each bug meets the test that caught it when it was last recorded. If that is silent now, or there is none, it meets the tests of its own package, then
 those of every package that links it, small ones first, until one fails and fails again by itself; each suite passes first with the tag and no bug. Then whole nodes run in
@@ -226,7 +226,7 @@ func hunt(t *testing.T, bug, folder string, suites []*suite) (v verdict) {
 // inOrder gives the suites that link a folder's package: its own first, the others by how much they link, and real processes last.
 func inOrder(suites []*suite, folder string) (order []*suite) {
 	for _, s := range suites {
-		if s.links["github.com/nodedb/nodedb/"+folder] && (*e2e || s.folder != "node/e2e") {
+		if s.links["github.com/nodedb/nodedb/"+folder] && (*e2e || s.folder != "node/harness/e2e") {
 			order = append(order, s)
 		}
 	}
@@ -234,7 +234,7 @@ func inOrder(suites []*suite, folder string) (order []*suite) {
 		switch s.folder {
 		case folder:
 			return 0
-		case "node/e2e":
+		case "node/harness/e2e":
 			return math.MaxInt
 		}
 		return len(s.links)

@@ -17,7 +17,7 @@ import (
 )
 
 // root is the repository, from here.
-const root = "../../.."
+const root = "../../../.."
 
 // planted gives the folders in which each planted bug is, by name, as the product's source has them.
 func planted(t *testing.T) map[string][]string {

@@ -24,9 +24,9 @@ import (
 )
 
 var (
-	seeds    = flag.Int("seeds", 2, "seeds of a family of node/sim that look for a bug; more where one of those behind caught it last")
+	seeds    = flag.Int("seeds", 2, "seeds of a family of node/harness/sim that look for a bug; more where one of those behind caught it last")
 	search   = flag.Bool("search", false, "look also for bugs that no seed has caught yet, in all families")
-	families = flag.String("families", "", "families of node/sim that -search goes through; default all")
+	families = flag.String("families", "", "families of node/harness/sim that -search goes through; default all")
 )
 
 // seedLimit is when a seed counts as hung: a hundred times what one takes, on a machine that others use, too.
@@ -181,14 +181,14 @@ func (c *control) passes(p place) bool {
 	if !asked {
 		var why string
 		if why, ok = runSeed(c.sim, "", p); !ok {
-			fmt.Printf("(node/sim: %s seed %d fails without a planted bug: %s)\n", p.family, p.seed, why)
+			fmt.Printf("(node/harness/sim: %s seed %d fails without a planted bug: %s)\n", p.family, p.seed, why)
 		}
 		c.ok[p] = ok
 	}
 	return ok
 }
 
-// failure is a line of node/sim that says what a seed violated.
+// failure is a line of node/harness/sim that says what a seed violated.
 var failure = regexp.MustCompile(`^\s+sim_test\.go:\d+: \S+ seed \d+: (.*)`)
 
 // maxWhy bounds the reason shown, in bytes.

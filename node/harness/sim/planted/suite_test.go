@@ -19,7 +19,7 @@ import (
 )
 
 // skipped are packages whose tests look at the source, or would run themselves.
-var skipped = map[string]bool{"github.com/nodedb/nodedb/node/house": true, "github.com/nodedb/nodedb/node/sim/planted": true}
+var skipped = map[string]bool{"github.com/nodedb/nodedb/node/harness/structure": true, "github.com/nodedb/nodedb/node/harness/sim/planted": true}
 
 // suite is one package's tests, compiled with the tag.
 type suite struct {
@@ -57,9 +57,9 @@ func list(t *testing.T) (suites []*suite, sim *suite) {
 		for _, dep := range strings.Fields(deps) {
 			s.links[dep] = true
 		}
-		s.links["github.com/nodedb/nodedb/node"] = s.links["github.com/nodedb/nodedb/node"] || folder == "node/e2e" // what it builds has all
+		s.links["github.com/nodedb/nodedb/node"] = s.links["github.com/nodedb/nodedb/node"] || folder == "node/harness/e2e" // what it builds has all
 		s.rapid = s.links["pgregory.net/rapid"]
-		if folder == "node/sim" {
+		if folder == "node/harness/sim" {
 			sim = s
 		}
 		suites = append(suites, s)
@@ -98,7 +98,7 @@ type outcome struct {
 
 // limit is when a run counts as hung: far beyond what it takes without a bug, on a machine that others use, too.
 func (s *suite) limit(bug string) time.Duration {
-	if s.clean == 0 && (s.folder == "node/e2e" || bug == "") { // it may take minutes
+	if s.clean == 0 && (s.folder == "node/harness/e2e" || bug == "") { // it may take minutes
 		return 15 * time.Minute
 	}
 	return 10*s.clean + 2*time.Minute
@@ -111,7 +111,7 @@ func (s *suite) run(bug, match string) outcome {
 	if s.rapid {
 		args = append(args, "-rapid.nofailfile")
 	}
-	if s.folder == "node/sim" { // its stories; seeds are asked by themselves
+	if s.folder == "node/harness/sim" { // its stories; seeds are asked by themselves
 		args = append(args, "-test.skip", "^Test(Seeds|Regressions)$")
 	}
 	if match != "" {
@@ -122,7 +122,7 @@ func (s *suite) run(bug, match string) outcome {
 	cmd := exec.CommandContext(ctx, s.binary, args...)
 	cmd.Dir = filepath.Join(root, s.folder)
 	cmd.Env = append(os.Environ(), fault.Environment+"="+bug)
-	if s.folder == "node/e2e" { // it builds nodedb itself
+	if s.folder == "node/harness/e2e" { // it builds nodedb itself
 		s.one.Lock()
 		defer s.one.Unlock()
 		cmd.Env = append(cmd.Env, "GOFLAGS="+os.Getenv("GOFLAGS")+" -tags=planted")

@@ -1,5 +1,5 @@
 'use strict';
-// What a client's program says to the test that runs it (TestClients in node/e2e): a line each, on standard output.
+// What a client's program says to the test that runs it (TestClients in node/harness/e2e): a line each, on standard output.
 const readline = require('node:readline');
 
 const WAIT = 30_000; // ms that one condition may take

@@ -1,4 +1,4 @@
-"""What a client's program says to the test that runs it (TestClients in node/e2e): a line each, on standard output."""
+"""What a client's program says to the test that runs it (TestClients in node/harness/e2e): a line each, on standard output."""
 import sys
 import time
 import traceback

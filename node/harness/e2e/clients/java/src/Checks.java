@@ -5,7 +5,7 @@ import java.util.Map;
 import java.util.Objects;
 import java.util.concurrent.Callable;
 
-/** What a client's program says to the test that runs it (TestClients in node/e2e): a line each, on standard output. */
+/** What a client's program says to the test that runs it (TestClients in node/harness/e2e): a line each, on standard output. */
 final class Checks {
   private static final long WAIT_NS = 30_000_000_000L; // that one condition may take
   private static final BufferedReader ANSWERS = new BufferedReader(new InputStreamReader(System.in));

@@ -1,4 +1,4 @@
-//! What a client's program says to the test that runs it (TestClients in node/e2e): a line each, on standard output.
+//! What a client's program says to the test that runs it (TestClients in node/harness/e2e): a line each, on standard output.
 use std::fmt::{Debug, Display};
 use std::io::{BufRead, Write, stdin, stdout};
 use std::time::{Duration, Instant};
