@@ -28,7 +28,7 @@ const (
 // Names of the authority's files in its folder.
 const (
 	AuthorityCert = "ca.pem"
-	authorityKey  = "ca.key"
+	AuthorityKey  = "ca.key"
 )
 
 // secretBytes is the size of a cluster's secret.
@@ -118,7 +118,7 @@ func issue(dir, name string, t *x509.Certificate, node bool) error {
 	if name == "" || name != filepath.Base(name) || name == "ca" {
 		return fmt.Errorf("%q can't be the name of a certificate's files", name)
 	}
-	authority, err := load(Files{Cert: filepath.Join(dir, AuthorityCert), Key: filepath.Join(dir, authorityKey)})
+	authority, err := load(Files{Cert: filepath.Join(dir, AuthorityCert), Key: filepath.Join(dir, AuthorityKey)})
 	if err != nil {
 		return fmt.Errorf("there is no authority in %s (nodedb cert authority makes one): %w", dir, err)
 	}

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/remote"
 	"github.com/nodedb/nodedb/node/backup/snapshot"
-	"github.com/nodedb/nodedb/node/remote"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"

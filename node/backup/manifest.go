@@ -1,5 +1,5 @@
 // Package backup copies snapshots of all nodes to a folder or an S3 bucket, and writes their rows into any cluster. It may import node and what lies below. Start
-// reading at manifest, then take.go and restore.go.
+// reading at Destination and manifest, then take.go and restore.go.
 package backup
 
 import (

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/remote"
 	"github.com/nodedb/nodedb/node/backup/snapshot"
-	"github.com/nodedb/nodedb/node/remote"
 )
 
 // A node takes a snapshot with Moved set before it deletes ranges that moved to other nodes. Only the nodes that deleted

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"hash/maphash"
+	"io"
 	"log/slog"
 	"math/rand/v2"
 	"os"
@@ -14,14 +15,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/urfave/cli/v2"
-
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/remote"
 	"github.com/nodedb/nodedb/node/config"
-	"github.com/nodedb/nodedb/node/remote"
 	"github.com/nodedb/nodedb/query"
-	"github.com/nodedb/nodedb/query/client/credentials"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -68,15 +66,17 @@ func (c *cluster) exec(statements ...string) {
 	}
 }
 
+// RunCommand runs a command line. command_test.go sets it: node/cli imports this package, so only an external test can
+// import node/cli.
+var RunCommand func(ctx context.Context, out io.Writer, args []string) error
+
 func (c *cluster) command(args ...string) (s Summary, err error) {
 	var out bytes.Buffer
-	program := remote.Program{Me: &credentials.Me{}, Interruptible: func() (context.Context, context.CancelFunc) { return context.WithCancel(c.Context()) }}
-	app := cli.App{Commands: Commands(program), Writer: &out, Metadata: map[string]any{remote.SharedProcess: true}, ExitErrHandler: func(*cli.Context, error) {}}
 	flags := []string{args[0], "--json", "--host", c.node.Config.Listen}
 	if args[0] == "verify" {
 		flags = []string{"backup", "verify", "--json"}
 	}
-	if err := app.Run(slices.Concat([]string{"nodedb"}, flags, args[1:])); err != nil {
+	if err := RunCommand(c.Context(), &out, slices.Concat([]string{"nodedb"}, flags, args[1:])); err != nil {
 		return s, err
 	}
 	return s, json.Unmarshal(out.Bytes(), &s)

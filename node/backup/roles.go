@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/nodedb/nodedb/node/remote"
+	"github.com/nodedb/nodedb/node/admin/remote"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 

@@ -81,7 +81,7 @@ func (c *Comparison) warmUp(ctx context.Context, system string, load Options, mo
 // until puts load on by window after window, until its cost is steady, and for most at most: of load, what lies between windows not counted. A window in which nothing
 // went well is the last.
 func (w *Warming) until(most time.Duration, window func(time.Duration) (*Result, error)) error {
-	for left := most; left > 0 && !w.Steady; left = most - seconds(w.Seconds) {
+	for left := most; left > 0 && !w.Steady; left = most - Seconds(w.Seconds) {
 		res, err := window(min(warmWindow, left))
 		if err != nil || res == nil || res.Ops == 0 {
 			return err

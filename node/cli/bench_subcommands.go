@@ -1,4 +1,4 @@
-package bench
+package cli
 
 import (
 	"context"
@@ -12,6 +12,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/nodedb/nodedb/node/bench"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
@@ -27,10 +28,10 @@ const (
 	eachWarm        = 8 * time.Second // right before a workload is measured, on both: its table is new, and no cache has its rows
 )
 
-func compareCommand(files fs.FS) *cli.Command {
+func benchCompareCommand(files fs.FS) *cli.Command {
 	// What compare says itself: where it runs, and what is warmed.
 	own := []string{"warm", "pid", "keep", "list"}
-	flags := slices.DeleteFunc(loadFlags(), func(f cli.Flag) bool { return slices.Contains(own, f.Names()[0]) })
+	flags := slices.DeleteFunc(workloadFlags(), func(f cli.Flag) bool { return slices.Contains(own, f.Names()[0]) })
 	return &cli.Command{
 		Name:  "compare",
 		Usage: "the same load on nodedb and on a peer, one at a time, in both orders; one table of ratios",
@@ -45,7 +46,7 @@ func compareCommand(files fs.FS) *cli.Command {
 			"Example: nodedb bench compare --peer node/bench/peer/cassandra --only insert,read,a,b,c,d,e,f --seconds 4   (up to 50 minutes, most of them to warm the peer)\n" +
 			"         nodedb bench compare --peer node/bench/peer/cassandra --nodes 3 --only insert,read --seconds 20 --half\n" +
 			"         nodedb bench compare --peer node/bench/peer/cassandra --only insert,read --in-flight 1,4,16,64,256,1024 --seconds 3",
-		OnUsageError: misused,
+		OnUsageError: benchUsageError,
 		Flags: append(flags, addressFlag(),
 			&cli.StringFlag{Name: "peer", Usage: "`COMMAND` that starts and stops the peer"},
 			&cli.IntFlag{Name: "nodes", Usage: "`N` nodes of each", Value: 1},
@@ -61,17 +62,17 @@ func compareCommand(files fs.FS) *cli.Command {
 
 func runCompare(c *cli.Context, files fs.FS) error {
 	if c.Args().Present() {
-		return misuse("compare starts its own nodes, and takes no HOST; got %q", c.Args().First())
+		return usage("compare starts its own nodes, and takes no HOST; got %q", c.Args().First())
 	}
 	if c.String("peer") == "" {
-		return misuse("compare: say with what: --peer COMMAND; see nodedb bench compare --help")
+		return usage("compare: say with what: --peer COMMAND; see nodedb bench compare --help")
 	}
 	for _, name := range []string{"sync", "peer-sync"} {
 		if s := c.String(name); s != "batch" && s != "periodic" {
-			return misuse("--%s: want batch or periodic, got %q", name, s)
+			return usage("--%s: want batch or periodic, got %q", name, s)
 		}
 	}
-	load, err := optionsOf(c, files)
+	load, err := benchOptions(c, files)
 	if err != nil {
 		return err
 	}
@@ -80,34 +81,34 @@ func runCompare(c *cli.Context, files fs.FS) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := interruptible()
+	ctx, cancel := benchInterruptible()
 	defer cancel()
-	result, err := Compare(ctx, CompareOptions{
+	result, err := bench.Compare(ctx, bench.CompareOptions{
 		Load: load, Binary: binary, Peer: c.String("peer"), Prefix: c.String("addresses"), Nodes: c.Int("nodes"), Sync: c.String("sync"),
-		PeerSync: c.String("peer-sync"), Warm: seconds(c.Float64("own-warm")), PeerWarm: seconds(c.Float64("warm")), Half: c.Bool("half"),
+		PeerSync: c.String("peer-sync"), Warm: bench.Seconds(c.Float64("own-warm")), PeerWarm: bench.Seconds(c.Float64("warm")), Half: c.Bool("half"),
 	})
 	switch {
-	case errors.Is(err, ErrOptions):
-		return misuse("%v", err)
+	case errors.Is(err, bench.ErrOptions):
+		return usage("%v", err)
 	case result == nil:
 		return err
 	case c.Bool("json"):
-		return errors.Join(printJSON(c.App.Writer, result), err)
+		return errors.Join(writeJSON(c.App.Writer, result), err)
 	default:
 		return errors.Join(result.Print(c.App.Writer), err)
 	}
 }
 
-func limitsCommand(files fs.FS) *cli.Command {
+func benchLimitsCommand(files fs.FS) *cli.Command {
 	return &cli.Command{
 		Name:         "limits",
 		Usage:        "what this machine can do (raw Pebble, loopback, a CQL server that does nothing), and nodedb beside it",
 		Description:  "Example: nodedb bench limits --seconds 5",
-		OnUsageError: misused,
+		OnUsageError: benchUsageError,
 		Flags: []cli.Flag{
 			addressFlag(), dataFlag(), jsonFlag(), quietFlag(),
 			&cli.Float64Flag{Name: "seconds", Usage: "`SECONDS` for each figure", Value: 3},
-			&cli.IntFlag{Name: "in-flight", Usage: "`N` CQL operations under way at once", Value: DefaultInFlight},
+			&cli.IntFlag{Name: "in-flight", Usage: "`N` CQL operations under way at once", Value: bench.DefaultInFlight},
 		},
 		Action: func(c *cli.Context) error { return runLimits(c, files) },
 	}
@@ -116,74 +117,74 @@ func limitsCommand(files fs.FS) *cli.Command {
 func runLimits(c *cli.Context, files fs.FS) error {
 	storage.HugePages() // as a node does
 
-	o := LimitOptions{Files: files, Prefix: c.String("addresses"), Dir: c.String("data"), Seconds: seconds(c.Float64("seconds")), InFlight: c.Int("in-flight")}
+	o := bench.LimitOptions{Files: files, Prefix: c.String("addresses"), Dir: c.String("data"), Seconds: bench.Seconds(c.Float64("seconds")), InFlight: c.Int("in-flight")}
 	return ownNodes(c, func(ctx context.Context, binary string, progress io.Writer) (any, func(io.Writer) error, error) {
 		o.Binary, o.Progress = binary, progress
-		limits, err := Limits(ctx, o)
+		limits, err := bench.Limits(ctx, o)
 		if len(limits) == 0 {
 			return nil, nil, err
 		}
-		return limits, func(out io.Writer) error { return PrintLimits(out, limits) }, err
+		return limits, func(out io.Writer) error { return bench.PrintLimits(out, limits) }, err
 	})
 }
 
-func growthCommand() *cli.Command {
+func benchGrowthCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "growth",
 		Usage: "whether a request costs more as nodes, tables, tokens, partitions, a partition or its tombstones grow",
 		Description: "Starts nodes for each size, and puts the same load on. A ratio of 1 says that the cost doesn't grow. All of it takes half an hour and 5 GB of disk;\n" +
 			"--only and --most make it less.\n\nExample: nodedb bench growth --only tables,vnodes --seconds 5",
-		OnUsageError: misused,
+		OnUsageError: benchUsageError,
 		Flags: []cli.Flag{
 			addressFlag(), dataFlag(), jsonFlag(), quietFlag(),
-			&cli.StringFlag{Name: "only", Usage: "`THINGS` that grow, joined by commas: " + strings.Join(DimensionNames(), ", ") + " (default: all)"},
+			&cli.StringFlag{Name: "only", Usage: "`THINGS` that grow, joined by commas: " + strings.Join(bench.DimensionNames(), ", ") + " (default: all)"},
 			&cli.Int64Flag{Name: "most", Usage: "leave out sizes above `N`"},
 			&cli.Float64Flag{Name: "seconds", Usage: "`SECONDS` for each figure", Value: 5},
-			&cli.IntFlag{Name: "in-flight", Usage: "`N` operations under way at once, for the fewest nodes; more where nodes grow", Value: DefaultInFlight},
+			&cli.IntFlag{Name: "in-flight", Usage: "`N` operations under way at once, for the fewest nodes; more where nodes grow", Value: bench.DefaultInFlight},
 		},
 		Action: func(c *cli.Context) error {
-			o := GrowthOptions{
-				Prefix: c.String("addresses"), Dir: c.String("data"), Most: c.Int64("most"), Seconds: seconds(c.Float64("seconds")), InFlight: c.Int("in-flight"),
+			o := bench.GrowthOptions{
+				Prefix: c.String("addresses"), Dir: c.String("data"), Most: c.Int64("most"), Seconds: bench.Seconds(c.Float64("seconds")), InFlight: c.Int("in-flight"),
 			}
 			if c.IsSet("only") {
 				o.Only = strings.Split(c.String("only"), ",")
 			}
 			return ownNodes(c, func(ctx context.Context, binary string, progress io.Writer) (any, func(io.Writer) error, error) {
 				o.Binary, o.Progress = binary, progress
-				list, err := MeasureGrowth(ctx, o)
+				list, err := bench.MeasureGrowth(ctx, o)
 				if err != nil && len(list) == 0 {
 					return nil, nil, err
 				}
-				return list, func(out io.Writer) error { return PrintGrowth(out, list) }, err
+				return list, func(out io.Writer) error { return bench.PrintGrowth(out, list) }, err
 			})
 		},
 	}
 }
 
-func volumeCommand() *cli.Command {
+func benchVolumeCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "volume",
 		Usage: "fill a node: write amplification, then how soon it answers after a start, and what it costs while idle",
 		Description: "Rows of 1 KB, in random order of their tokens. What goes to the disk is the node's own count (nodedb_storage_written_bytes): log, flushes and compactions.\n\n" +
 			"Example: nodedb bench volume --gb 10",
-		OnUsageError: misused,
+		OnUsageError: benchUsageError,
 		Flags: []cli.Flag{
 			addressFlag(), dataFlag(), jsonFlag(), quietFlag(),
 			&cli.Float64Flag{Name: "gb", Usage: "`GB` of rows to write, in 10^9 bytes", Value: 10},
 			&cli.IntFlag{Name: "steps", Usage: "`N` figures on the way", Value: 10},
-			&cli.IntFlag{Name: "in-flight", Usage: "`N` writes under way at once", Value: loadInFlight},
+			&cli.IntFlag{Name: "in-flight", Usage: "`N` writes under way at once", Value: bench.DefaultFillInFlight},
 			&cli.Float64Flag{Name: "idle", Usage: "`SECONDS` to watch the node while nothing is asked of it", Value: 30},
 			&cli.Float64Flag{Name: "quiet-for", Usage: "`SECONDS` without writes to the disk after which it has settled", Value: 10},
 			&cli.StringFlag{Name: "sync", Usage: "commitlog_sync: batch or periodic", Value: "batch"},
 		},
 		Action: func(c *cli.Context) error {
-			o := VolumeOptions{
+			o := bench.VolumeOptions{
 				Prefix: c.String("addresses"), Dir: c.String("data"), Sync: c.String("sync"), Bytes: int64(c.Float64("gb") * 1e9), Steps: c.Int("steps"),
-				InFlight: c.Int("in-flight"), Idle: seconds(c.Float64("idle")), Quiet: seconds(c.Float64("quiet-for")),
+				InFlight: c.Int("in-flight"), Idle: bench.Seconds(c.Float64("idle")), Quiet: bench.Seconds(c.Float64("quiet-for")),
 			}
 			return ownNodes(c, func(ctx context.Context, binary string, progress io.Writer) (any, func(io.Writer) error, error) {
 				o.Binary, o.Progress = binary, progress
-				v, err := MeasureVolume(ctx, o)
+				v, err := bench.MeasureVolume(ctx, o)
 				if v == nil {
 					return nil, nil, err
 				}
@@ -197,8 +198,6 @@ func dataFlag() cli.Flag {
 	return &cli.StringFlag{Name: "data", Usage: "`DIR` to make stores in, and remove them (default: a temporary folder)"}
 }
 
-func jsonFlag() cli.Flag { return &cli.BoolFlag{Name: "json", Usage: "for machines"} }
-
 func quietFlag() cli.Flag {
 	return &cli.BoolFlag{Name: "quiet", Usage: "don't say what is being measured"}
 }
@@ -207,7 +206,7 @@ func quietFlag() cli.Flag {
 // where that is nothing.
 func ownNodes(c *cli.Context, run func(ctx context.Context, binary string, progress io.Writer) (result any, print func(io.Writer) error, err error)) error {
 	if c.Args().Present() {
-		return misuse("%s starts its own nodes, and takes no arguments; got %q", c.Command.Name, c.Args().First())
+		return usage("%s starts its own nodes, and takes no arguments; got %q", c.Command.Name, c.Args().First())
 	}
 	binary, err := os.Executable()
 	if err != nil {
@@ -217,32 +216,32 @@ func ownNodes(c *cli.Context, run func(ctx context.Context, binary string, progr
 	if !c.Bool("quiet") {
 		progress = os.Stderr
 	}
-	ctx, cancel := interruptible()
+	ctx, cancel := benchInterruptible()
 	defer cancel()
 	result, print, err := run(ctx, binary, progress)
 	switch {
-	case errors.Is(err, ErrOptions):
-		return misuse("%v", err)
+	case errors.Is(err, bench.ErrOptions):
+		return usage("%v", err)
 	case print == nil:
 		return err
 	case c.Bool("json"):
-		return errors.Join(err, printJSON(c.App.Writer, result))
+		return errors.Join(err, writeJSON(c.App.Writer, result))
 	default:
 		return errors.Join(err, print(c.App.Writer))
 	}
 }
 
-func nullCommand() *cli.Command {
+func benchNullCommand() *cli.Command {
 	return &cli.Command{
 		Name:         "null",
 		Usage:        "a CQL server that answers VOID to everything: what a client and the protocol cost",
 		Description:  "Example: nodedb bench null --listen 127.0.0.9:9042, and then nodedb bench 127.0.0.9 --only insert",
-		OnUsageError: misused,
+		OnUsageError: benchUsageError,
 		Flags:        []cli.Flag{&cli.StringFlag{Name: "listen", Usage: "`HOST:PORT`", Value: "127.0.0.1:9042"}},
 		Action: func(c *cli.Context) error {
-			ctx, cancel := interruptible()
+			ctx, cancel := benchInterruptible()
 			defer cancel()
-			return ServeNull(ctx, c.String("listen"))
+			return bench.ServeNull(ctx, c.String("listen"))
 		},
 	}
 }

@@ -1,17 +1,16 @@
-package certs
+package cli
 
 import (
 	"fmt"
 	"path/filepath"
 
 	"github.com/urfave/cli/v2"
+
+	"github.com/nodedb/nodedb/gossip/certs"
 )
 
-// exitUsage is the status of a command that was called wrongly.
-const exitUsage = 64
-
-// Command is `nodedb cert`.
-func Command() *cli.Command {
+// CertCommand is `nodedb cert`.
+func CertCommand() *cli.Command {
 	dir := &cli.StringFlag{Name: "dir", Value: "certs", Usage: "`FOLDER` of the authority and of what it makes"}
 	each := func(c *cli.Context, what string, issue func(dir, name string) error) error {
 		if !c.Args().Present() {
@@ -36,18 +35,18 @@ func Command() *cli.Command {
 			"place of these are used within a second or so, without a restart. Clients need ca.pem.",
 		Subcommands: []*cli.Command{
 			{Name: "authority", Usage: "make the authority that signs the others", Flags: []cli.Flag{dir}, Action: func(c *cli.Context) error {
-				if err := Found(c.String("dir")); err != nil {
+				if err := certs.Found(c.String("dir")); err != nil {
 					return err
 				}
-				fmt.Printf("%s, for everybody, and %s, for nobody else\n", filepath.Join(c.String("dir"), AuthorityCert), filepath.Join(c.String("dir"), authorityKey))
+				fmt.Printf("%s, for everybody, and %s, for nobody else\n", filepath.Join(c.String("dir"), certs.AuthorityCert), filepath.Join(c.String("dir"), certs.AuthorityKey))
 				return nil
 			}},
 			{Name: "node", Usage: "make certificates of nodes", ArgsUsage: "ADDRESS …", Flags: []cli.Flag{dir, &cli.StringSliceFlag{Name: "also", Usage: "`NAME` or address that clients call them by, too"}},
 				Action: func(c *cli.Context) error {
-					return each(c, "the ADDRESS of each node", func(dir, name string) error { return IssueNode(dir, name, c.StringSlice("also")...) })
+					return each(c, "the ADDRESS of each node", func(dir, name string) error { return certs.IssueNode(dir, name, c.StringSlice("also")...) })
 				}},
 			{Name: "client", Usage: "make certificates of clients, for nodes that want one", ArgsUsage: "NAME …", Flags: []cli.Flag{dir},
-				Action: func(c *cli.Context) error { return each(c, "a NAME for each client", IssueClient) }},
+				Action: func(c *cli.Context) error { return each(c, "a NAME for each client", certs.IssueClient) }},
 		},
 	}
 }

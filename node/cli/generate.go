@@ -1,4 +1,4 @@
-package ops
+package cli
 
 import (
 	"fmt"
@@ -7,10 +7,10 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/nodedb/nodedb/node/config"
-	"github.com/nodedb/nodedb/node/remote"
 )
 
-func generateCommand() *cli.Command {
+// GenerateCommand is `nodedb generate`.
+func GenerateCommand() *cli.Command {
 	file := func(name, usage string, text func(*cli.App) (string, error)) *cli.Command {
 		return &cli.Command{Name: name, Usage: usage, Action: func(c *cli.Context) error {
 			out, err := text(c.App)
@@ -24,7 +24,7 @@ func generateCommand() *cli.Command {
 		Name: "generate", Usage: "print a file of settings, the man page, completions, alert rules or a dashboard", HideHelpCommand: true,
 		Description: "Example: nodedb generate config > nodedb.yaml",
 		Action: func(c *cli.Context) error {
-			return remote.Usage(c, "say config, man, bash, zsh, fish, alerts or dashboard")
+			return usageWithHelp(c, "say config, man, bash, zsh, fish, alerts or dashboard")
 		},
 		Subcommands: []*cli.Command{
 			file("config", "all settings with their defaults, commented out", settingsFile),

@@ -1,4 +1,4 @@
-package ops
+package cli
 
 import (
 	"encoding/json"

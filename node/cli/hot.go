@@ -1,4 +1,4 @@
-package care
+package cli
 
 import (
 	"fmt"
@@ -18,8 +18,9 @@ import (
 // keyWidth is how much of a key people are shown.
 const keyWidth = 60
 
-func (open Opener) hotCommand() *cli.Command {
-	return &cli.Command{
+// HotCommand is `nodedb hot`.
+func HotCommand() *cli.Command {
+	return withHostArgument(&cli.Command{
 		Name:        "hot",
 		Usage:       "show the partitions that are read and written most, now, in all of the cluster",
 		Description: "Nodes count only while somebody looks.\n\nExample: nodedb hot 127.0.0.2 --watch",
@@ -31,15 +32,15 @@ func (open Opener) hotCommand() *cli.Command {
 		Action: func(c *cli.Context) error {
 			for {
 				var h node.Hot
-				if err := open.get(c, c.Args().First(), fmt.Sprintf("/v1/hot?for=%dms&top=%d", c.Duration("for").Milliseconds(), c.Int("top")), &h); err != nil {
+				if err := getJSON(c, c.Args().First(), fmt.Sprintf("/v1/hot?for=%dms&top=%d", c.Duration("for").Milliseconds(), c.Int("top")), &h); err != nil {
 					return err
 				}
-				if err := show(c, h, func() { printHot(&h, c.Bool("watch")) }); err != nil || !c.Bool("watch") {
+				if err := printResult(c, h, func() { printHot(&h, c.Bool("watch")) }); err != nil || !c.Bool("watch") {
 					return err
 				}
 			}
 		},
-	}
+	})
 }
 
 func printHot(h *node.Hot, anew bool) {

@@ -1,4 +1,4 @@
-package migrate
+package cli
 
 import (
 	"context"
@@ -17,17 +17,12 @@ import (
 	"github.com/mattn/go-isatty"
 	"github.com/urfave/cli/v2"
 
+	"github.com/nodedb/nodedb/query/client/migrate"
 	"github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/query/wire"
 )
 
-// Exit statuses of the command, besides 1 for an import that ended early.
-const (
-	exitDiffers = 3 // --verify found a difference
-	exitUsage   = 64
-)
-
-const description = `From a running Cassandra, ScyllaDB or nodedb, over its own protocol: keyspaces, types, tables and indexes, then the rows, in parallel. Values keep
+const importDescription = `From a running Cassandra, ScyllaDB or nodedb, over its own protocol: keyspaces, types, tables and indexes, then the rows, in parallel. Values keep
 their write time and the end of their time to live, elements of collections too (from Cassandra 5 and nodedb; older servers don't tell them).
 SOURCE is one of its nodes, HOST one of this cluster's (default 127.0.0.1).
 
@@ -46,17 +41,13 @@ Example: nodedb import 10.1.0.5 10.0.0.1 --only shop,nyc.flights --follow
          nodedb import 10.1.0.5 10.0.0.1 --only shop,nyc.flights --verify
          nodedb import /backup/monday 10.0.0.1`
 
-func usage(format string, args ...any) error {
-	return cli.Exit(fmt.Sprintf(format, args...), exitUsage)
-}
-
-// Command is `nodedb import`; interruptible gives the context that ends with it.
-func Command(interruptible func() (context.Context, context.CancelFunc)) *cli.Command {
+// ImportCommand is `nodedb import`.
+func ImportCommand() *cli.Command {
 	return &cli.Command{
 		Name:         "import",
 		Usage:        "bring keyspaces from a running Cassandra, ScyllaDB or nodedb",
 		ArgsUsage:    "SOURCE|FOLDER [HOST]",
-		Description:  description,
+		Description:  importDescription,
 		OnUsageError: func(_ *cli.Context, err error, _ bool) error { return usage("%v; see nodedb import --help", err) },
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "only", Usage: "`NAMES` of keyspaces, and of tables as KEYSPACE.TABLE, joined by commas (default: all)"},
@@ -65,7 +56,7 @@ func Command(interruptible func() (context.Context, context.CancelFunc)) *cli.Co
 			&cli.BoolFlag{Name: "counters", Usage: "set counters to the source's values, though an earlier run has brought them"},
 			&cli.BoolFlag{Name: "ignore-local-writes", Usage: "no application uses this cluster yet: delete rows that were written to it and that the source lacks"},
 			&cli.Float64Flag{Name: "rate", Usage: "read at most `N` rows a second (default: any number, and fewer while the source answers slowly)"},
-			&cli.IntFlag{Name: "parallel", Value: DefaultParallel, Usage: "`N` ranges of tokens at once"},
+			&cli.IntFlag{Name: "parallel", Value: migrate.DefaultParallel, Usage: "`N` ranges of tokens at once"},
 			&cli.StringFlag{Name: "replication", Usage: "`MAP` of keyspaces that are made (default: the source's, as far as there are nodes)"},
 			&cli.StringFlag{Name: "source-user", Usage: "log in to the source as `NAME`", EnvVars: []string{"NODEDB_SOURCE_USERNAME"}},
 			&cli.StringFlag{Name: "source-password", Usage: "with `PASSWORD`; better given as the variable", EnvVars: []string{"NODEDB_SOURCE_PASSWORD"}},
@@ -77,37 +68,39 @@ func Command(interruptible func() (context.Context, context.CancelFunc)) *cli.Co
 		Action: func(c *cli.Context) error {
 			ctx, cancel := interruptible()
 			defer cancel()
-			return runCommand(ctx, c)
+			return runImport(ctx, c)
 		},
 	}
 }
 
-func runCommand(ctx context.Context, c *cli.Context) error {
-	o, err := commandOptions(c)
+func runImport(ctx context.Context, c *cli.Context) error {
+	o, err := importOptions(c)
 	if err != nil {
 		return err
 	}
 	live := isatty.IsTerminal(os.Stderr.Fd())
-	o.Progress = progressTo(os.Stderr, live)
+	o.Progress = importProgress(os.Stderr, live)
 	told := 0
-	o.Passed = func(s Summary) {
+	o.Passed = func(s migrate.Summary) {
 		if o.Follow {
 			for ; told < len(s.Notes); told++ {
-				fmt.Fprintln(os.Stderr, clear(live)+s.Notes[told])
+				fmt.Fprintln(os.Stderr, clearLine(live)+s.Notes[told])
 			}
-			fmt.Fprintf(os.Stderr, "%sin step with %s: %d rows, %d written, %d deleted\n", clear(live), s.InStep.Format(time.DateTime+" UTC"), s.Rows, s.Written, s.Deleted)
+			fmt.Fprintf(os.Stderr, "%sin step with %s: %d rows, %d written, %d deleted\n", clearLine(live), s.InStep.Format(time.DateTime+" UTC"), s.Rows, s.Written, s.Deleted)
 		}
 	}
-	run := Run
+	run := migrate.Run
 	if folder := c.Args().First(); isFolder(folder) {
 		if o.Follow || o.Verify {
 			return usage("--follow and --verify are for a SOURCE that runs")
 		}
-		run = func(ctx context.Context, o Options) (Summary, error) { return RunFolder(ctx, o, folder) }
+		run = func(ctx context.Context, o migrate.Options) (migrate.Summary, error) {
+			return migrate.RunFolder(ctx, o, folder)
+		}
 	}
 	summary, err := run(ctx, o)
-	fmt.Fprint(os.Stderr, clear(live))
-	if errors.Is(err, ErrOptions) {
+	fmt.Fprint(os.Stderr, clearLine(live))
+	if errors.Is(err, migrate.ErrOptions) {
 		return usage("%v", err)
 	}
 	if c.Bool("json") {
@@ -122,7 +115,7 @@ func runCommand(ctx context.Context, c *cli.Context) error {
 		fmt.Fprintln(os.Stderr, d)
 	}
 	if err == nil || summary.Rows > 0 {
-		fmt.Fprintln(os.Stderr, summary.line(o.Verify))
+		fmt.Fprintln(os.Stderr, importSummary(&summary, o.Verify))
 	}
 	switch {
 	case err != nil && ctx.Err() != nil:
@@ -141,7 +134,7 @@ func isFolder(name string) bool {
 	return err == nil && info.IsDir()
 }
 
-func (s *Summary) line(verify bool) string {
+func importSummary(s *migrate.Summary, verify bool) string {
 	if verify {
 		return fmt.Sprintf("%d tables, %d rows compared in %.1f s: %d differ", s.Tables, s.Rows, s.Seconds, s.Different)
 	}
@@ -155,39 +148,39 @@ func (s *Summary) line(verify bool) string {
 	return line
 }
 
-func clear(live bool) string {
+func clearLine(live bool) string {
 	if live {
 		return "\r\x1b[K"
 	}
 	return ""
 }
 
-// quietly is how often progress is told where no terminal shows it.
-const quietly = 10 * time.Second
+// importProgressInterval is how often progress is told where no terminal shows it.
+const importProgressInterval = 10 * time.Second
 
-func progressTo(w io.Writer, live bool) func(Progress) {
+func importProgress(w io.Writer, live bool) func(migrate.Progress) {
 	told := time.Now()
-	return func(p Progress) {
+	return func(p migrate.Progress) {
 		switch {
 		case live:
-			_, _ = fmt.Fprint(w, clear(true), p)
-		case time.Since(told) > quietly:
+			_, _ = fmt.Fprint(w, clearLine(true), p)
+		case time.Since(told) > importProgressInterval:
 			told = time.Now()
 			_, _ = fmt.Fprintln(w, p)
 		}
 	}
 }
 
-func commandOptions(c *cli.Context) (Options, error) {
+func importOptions(c *cli.Context) (migrate.Options, error) {
 	args := c.Args().Slice()
 	if len(args) < 1 || len(args) > 2 {
-		return Options{}, usage("import takes a SOURCE, and a HOST of this cluster; see nodedb import --help")
+		return migrate.Options{}, usage("import takes a SOURCE, and a HOST of this cluster; see nodedb import --help")
 	}
 	host := "127.0.0.1"
 	if len(args) == 2 {
 		host = args[1]
 	}
-	o := Options{
+	o := migrate.Options{
 		From: session.Options{Hosts: args[:1], Connect: wire.ClientOptions{Stranger: true, User: c.String("source-user"), Password: c.String("source-password")}},
 		To:   session.Options{Hosts: []string{net.JoinHostPort(host, strconv.Itoa(c.Int("port")))}},
 		Rate: c.Float64("rate"), Parallel: c.Int("parallel"), Replication: c.String("replication"),

@@ -1,10 +1,12 @@
-package load
+package cli
 
 import (
+	"bufio"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"path/filepath"
@@ -15,23 +17,12 @@ import (
 
 	"github.com/mattn/go-isatty"
 	"github.com/urfave/cli/v2"
+
+	"github.com/nodedb/nodedb/query/client/load"
 )
 
-// Exit statuses of the command, besides 1 for a load that ended early.
-const (
-	exitRejects = 2 // some rows went to the rejects file
-	exitUsage   = 64
-)
-
-// DefaultMaxRejects is the command's: a file of which so many rows can't be taken is probably not meant so.
-const DefaultMaxRejects = 100
-
-func usage(format string, args ...any) error {
-	return cli.Exit(fmt.Sprintf(format, args...), exitUsage)
-}
-
-// Command is `nodedb load`; interruptible gives the context that ends with it.
-func Command(interruptible func() (context.Context, context.CancelFunc)) *cli.Command {
+// LoadCommand is `nodedb load`.
+func LoadCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "load",
 		Usage:     "load files into a table, as people have them",
@@ -59,19 +50,19 @@ func Command(interruptible func() (context.Context, context.CancelFunc)) *cli.Co
 			&cli.StringFlag{Name: "encoding", Usage: "`NAME` of the text's encoding, as windows-1251"},
 			&cli.StringFlag{Name: "escape", Usage: "what a backslash is: none|backslash|cqlsh"},
 			&cli.BoolFlag{Name: "skip-unknown", Usage: "skip fields that the table has no column for"},
-			&cli.Int64Flag{Name: "max-rejects", Value: DefaultMaxRejects, Usage: "stop when more than `N` rows can't be taken; 0: never"},
+			&cli.Int64Flag{Name: "max-rejects", Value: load.DefaultMaxRejects, Usage: "stop when more than `N` rows can't be taken; 0: never"},
 			&cli.IntFlag{Name: "port", Value: 9042, Usage: "CQL `PORT`", EnvVars: []string{"NODEDB_NATIVE_TRANSPORT_PORT", "CQLSH_PORT"}},
 			&cli.BoolFlag{Name: "json", Usage: "print the summary as JSON on standard output"},
 		},
 		Action: func(c *cli.Context) error {
 			ctx, cancel := interruptible()
 			defer cancel()
-			return runCommand(ctx, c)
+			return runLoad(ctx, c)
 		},
 	}
 }
 
-func runCommand(ctx context.Context, c *cli.Context) error {
+func runLoad(ctx context.Context, c *cli.Context) error {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(200) // little is alive, and all rows are garbage soon
 	}
@@ -79,14 +70,14 @@ func runCommand(ctx context.Context, c *cli.Context) error {
 	if len(files) == 0 || c.String("table") == "" {
 		return usage("load takes FILE (or -), --table KEYSPACE.TABLE, and a HOST; see nodedb load --help")
 	}
-	o, err := commandOptions(c)
+	o, err := loadOptions(c)
 	if err != nil {
 		return err
 	}
 	o.Table = c.String("table")
 	o.Hosts = []string{net.JoinHostPort(host, strconv.Itoa(c.Int("port")))}
-	summary, err := RunFiles(ctx, o, files)
-	if errors.Is(err, ErrOptions) {
+	summary, err := load.RunFiles(ctx, o, files)
+	if errors.Is(err, load.ErrOptions) {
 		return usage("%v", err)
 	}
 	if c.Bool("json") {
@@ -127,9 +118,9 @@ func looksLikeFile(arg string) bool {
 	return slices.Contains([]string{".csv", ".tsv", ".tab", ".txt", ".json", ".jsonl", ".ndjson", ".xlsx", ".parquet", ".gz", ".zst", ".zip", ".rejects"}, strings.ToLower(filepath.Ext(arg)))
 }
 
-func commandOptions(c *cli.Context) (Options, error) {
-	o := Options{MaxRejects: DefaultMaxRejects, Progress: os.Stderr}
-	for _, name := range OptionNames {
+func loadOptions(c *cli.Context) (load.Options, error) {
+	o := load.Options{MaxRejects: load.DefaultMaxRejects, Progress: os.Stderr}
+	for _, name := range load.OptionNames {
 		if c.IsSet(name) {
 			if err := o.Set(name, fmt.Sprint(c.Value(name))); err != nil {
 				return o, usage("--%s: %v", name, err)
@@ -143,4 +134,24 @@ func commandOptions(c *cli.Context) (Options, error) {
 		o.AskKey = func(candidates []string) ([]string, error) { return askKey(os.Stdin, candidates) }
 	}
 	return o, nil
+}
+
+// askKey asks a person for the key of a new table.
+func askKey(in io.Reader, candidates []string) ([]string, error) {
+	fmt.Fprintln(os.Stderr, "What tells the rows apart? Columns, joined by commas, or nothing to number the rows.")
+	if len(candidates) > 0 {
+		fmt.Fprintln(os.Stderr, "No two rows have the same:", strings.Join(candidates, ", "))
+	}
+	fmt.Fprint(os.Stderr, "key: ")
+	line, err := bufio.NewReader(in).ReadString('\n')
+	if err != nil && err != io.EOF {
+		return nil, err
+	}
+	var key []string
+	for name := range strings.SplitSeq(line, ",") {
+		if name = strings.TrimSpace(name); name != "" {
+			key = append(key, name)
+		}
+	}
+	return key, nil
 }

@@ -1,52 +1,49 @@
-package credentials
+package cli
 
 import (
-	"crypto/tls"
 	"log/slog"
-	"net/http"
 	"os"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/nodedb/nodedb/gossip/certs"
+	"github.com/nodedb/nodedb/query/client/credentials"
 	"github.com/nodedb/nodedb/query/wire"
 )
 
-// Me is who a command's person is to the nodes.
-type Me struct {
-	Account
-	TLS *tls.Config // nil: without
-}
+// me is who the command's person is to the nodes.
+var me credentials.Me
 
-// Commands gives commands the flags that say who asks. Before one runs, its CQL connections are set up, and known is told.
-func Commands(known func(Me), commands ...*cli.Command) []*cli.Command {
-	for _, c := range commands {
-		c.Flags = append(c.Flags,
-			&cli.StringFlag{Name: "username", Aliases: []string{"u", "user"}, Usage: "log in as `NAME` (default: as ~/.nodedb/config or ~/.cassandra/cqlshrc says)", EnvVars: []string{"NODEDB_USERNAME"}},
-			&cli.StringFlag{Name: "password", Aliases: []string{"p"}, Usage: "with `PASSWORD` (default: asked for on a terminal)", EnvVars: []string{"NODEDB_PASSWORD"}},
-			&cli.StringFlag{Name: "tls-ca", Usage: "connect by TLS to nodes whose certificates are of the authority in `FILE`", EnvVars: []string{"NODEDB_TLS_CA"}},
-			&cli.StringFlag{Name: "tls-cert", Usage: "`FILE` of a certificate of one's own, where nodes want one", EnvVars: []string{"NODEDB_TLS_CERT"}},
-			&cli.StringFlag{Name: "tls-key", Usage: "`FILE` of its key", EnvVars: []string{"NODEDB_TLS_KEY"}})
-		Commands(known, c.Subcommands...)
-		if c.Action == nil {
-			continue
-		}
-		run := c.Action
-		c.Action = func(c *cli.Context) error {
-			me, err := find(c)
-			if err != nil {
-				return err
-			}
-			wire.ConnectAs(me.User, me.Password, me.TLS)
-			known(me)
-			return run(c)
-		}
+// WithLogin gives a command and its subcommands the flags for a login and TLS. Before the command runs, its HTTP
+// requests and CQL connections are set up to use them.
+func WithLogin(cmd *cli.Command) *cli.Command {
+	cmd.Flags = append(cmd.Flags,
+		&cli.StringFlag{Name: "username", Aliases: []string{"u", "user"}, Usage: "log in as `NAME` (default: as ~/.nodedb/config or ~/.cassandra/cqlshrc says)", EnvVars: []string{"NODEDB_USERNAME"}},
+		&cli.StringFlag{Name: "password", Aliases: []string{"p"}, Usage: "with `PASSWORD` (default: asked for on a terminal)", EnvVars: []string{"NODEDB_PASSWORD"}},
+		&cli.StringFlag{Name: "tls-ca", Usage: "connect by TLS to nodes whose certificates are of the authority in `FILE`", EnvVars: []string{"NODEDB_TLS_CA"}},
+		&cli.StringFlag{Name: "tls-cert", Usage: "`FILE` of a certificate of one's own, where nodes want one", EnvVars: []string{"NODEDB_TLS_CERT"}},
+		&cli.StringFlag{Name: "tls-key", Usage: "`FILE` of its key", EnvVars: []string{"NODEDB_TLS_KEY"}})
+	for _, sub := range cmd.Subcommands {
+		WithLogin(sub)
 	}
-	return commands
+	run := cmd.Action
+	if run == nil {
+		return cmd
+	}
+	cmd.Action = func(c *cli.Context) error {
+		found, err := findLogin(c)
+		if err != nil {
+			return err
+		}
+		wire.ConnectAs(found.User, found.Password, found.TLS)
+		me = found
+		return run(c)
+	}
+	return cmd
 }
 
-func find(c *cli.Context) (me Me, err error) {
-	me.Account, err = Find(Options{User: c.String("username"), Password: c.String("password"), PasswordGiven: c.IsSet("password"), Ask: AskOn(os.Stdin, os.Stderr)})
+func findLogin(c *cli.Context) (me credentials.Me, err error) {
+	me.Account, err = credentials.Find(credentials.Options{User: c.String("username"), Password: c.String("password"), PasswordGiven: c.IsSet("password"), Ask: credentials.AskOn(os.Stdin, os.Stderr)})
 	if err != nil {
 		return me, err
 	}
@@ -64,16 +61,4 @@ func find(c *cli.Context) (me Me, err error) {
 		me.TLS = keeper.To("")
 	}
 	return me, err
-}
-
-// Do sends a request to a node's HTTP port.
-func (me *Me) Do(r *http.Request) (*http.Response, error) {
-	if me.User != "" {
-		r.SetBasicAuth(me.User, me.Password)
-	}
-	if me.TLS == nil {
-		return http.DefaultClient.Do(r)
-	}
-	r.URL.Scheme = "https"
-	return (&http.Client{Transport: &http.Transport{TLSClientConfig: me.TLS}}).Do(r)
 }

@@ -1,4 +1,4 @@
-package ops
+package cli
 
 import (
 	"fmt"
@@ -7,7 +7,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/nodedb/nodedb/node/remote"
+	"github.com/nodedb/nodedb/node/admin/remote"
 )
 
 const keyspaceAndTables = "[KEYSPACE [TABLE...]]"
@@ -15,11 +15,11 @@ const keyspaceAndTables = "[KEYSPACE [TABLE...]]"
 type verbMaker func(name, args, usage string, action func(*cli.Context, remote.Node) error, flags ...cli.Flag) *cli.Command
 
 // verbs are nodetool's. Each acts on the node that is asked.
-func verbs(p remote.Program) []*cli.Command {
+func verbs(p Program) []*cli.Command {
 	verb := func(name, args, usage string, action func(*cli.Context, remote.Node) error, flags ...cli.Flag) *cli.Command {
-		return p.Command(&cli.Command{Name: name, ArgsUsage: args, Usage: usage, Flags: flags}, func(c *cli.Context, n remote.Node) error {
+		return p.nodeCommand(&cli.Command{Name: name, ArgsUsage: args, Usage: usage, Flags: flags}, func(c *cli.Context, n remote.Node) error {
 			if !strings.Contains(args, "...") && c.NArg() > len(strings.Fields(args)) {
-				return remote.Usage(c, "%s takes no %q; a node is named by --host", name, c.Args().Get(c.NArg()-1))
+				return usageWithHelp(c, "%s takes no %q; a node is named by --host", name, c.Args().Get(c.NArg()-1))
 			}
 			return action(c, n)
 		})
@@ -42,7 +42,7 @@ func verbs(p remote.Program) []*cli.Command {
 		verb("flush", keyspaceAndTables, "write the memtable, which all tables share, to sorted files", post("/v1/flush")),
 		verb("compact", keyspaceAndTables, "merge the sorted files of tables", post("/v1/compact")),
 		verb("drain", "", "have the node finish its requests and stop", post("/v1/drain")),
-		verb("repair", keyspaceAndTables, "compare all replicas of tables now, and repair them", repair,
+		verb("repair", keyspaceAndTables, "compare all replicas of tables now, and repair them", nodetoolRepair,
 			&cli.BoolFlag{Name: "full", Usage: "each repair is"}, &cli.BoolFlag{Name: "partitioner-range", Aliases: []string{"pr"}, Usage: "no effect: one run repairs all ranges"}),
 		verb("snapshot", "[KEYSPACE[.TABLE]...]", "keep what the node holds now, as hard links", takeSnapshot, tag,
 			&cli.StringFlag{Name: "table", Aliases: []string{"cf"}, Usage: "only this `TABLE` of the keyspace"}, &cli.DurationFlag{Name: "ttl", Usage: "delete it after this `TIME`"}),
@@ -58,6 +58,9 @@ func verbs(p remote.Program) []*cli.Command {
 	}
 	for _, v := range missing {
 		all = append(all, &cli.Command{Name: v[0], Hidden: true, SkipFlagParsing: true, Action: func(*cli.Context) error { return fmt.Errorf("there is no nodetool %s: %s", v[0], v[1]) }})
+	}
+	for _, cmd := range all {
+		WithLogin(cmd)
 	}
 	return all
 }
@@ -80,7 +83,20 @@ var (
 	}
 )
 
-func nodetoolCommand(all []*cli.Command) *cli.Command {
+// addNodetoolVerbs makes nodetool's verbs commands of app, where it has none of their name. Only nodetool's help lists
+// them.
+func addNodetoolVerbs(app *cli.App, p Program) {
+	for _, verb := range verbs(p) {
+		if app.Command(verb.Name) == nil {
+			verb.Hidden = true
+			app.Commands = append(app.Commands, verb)
+		}
+	}
+}
+
+// NodetoolCommand is `nodedb nodetool`.
+func NodetoolCommand(p Program) *cli.Command {
+	all := verbs(p)
 	const usage = "snapshot, flush, drain, info and more, as nodetool spells and prints them; also as nodedb VERB"
 	return &cli.Command{Name: "nodetool", Usage: usage, SkipFlagParsing: true, HideHelp: true, Action: func(c *cli.Context) error {
 		tool := &cli.App{
@@ -88,7 +104,7 @@ func nodetoolCommand(all []*cli.Command) *cli.Command {
 			Description: "JMX's port, -p, is ignored.\n\nExample: nodedb nodetool -h 127.0.0.2 status", Commands: all, ExitErrHandler: c.App.ExitErrHandler,
 			Action: func(c *cli.Context) error {
 				if c.Args().Present() {
-					return remote.Usage(c, "%q is no verb", c.Args().First())
+					return usageWithHelp(c, "%q is no verb", c.Args().First())
 				}
 				return cli.ShowAppHelp(c)
 			},

@@ -1,4 +1,4 @@
-package ops
+package cli
 
 import (
 	"fmt"
@@ -11,12 +11,12 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/remote"
 	"github.com/nodedb/nodedb/node/config"
-	"github.com/nodedb/nodedb/node/remote"
 )
 
-// knob is a setting as nodetool's getVERB and setVERB have it: a number in a unit of their own.
-type knob struct {
+// numericSetting is a setting as nodetool's getVERB and setVERB have it: a number in a unit of their own.
+type numericSetting struct {
 	verb, setting string
 	unit          string
 	bytes         float64 // of one unit; 0: it is no size
@@ -25,7 +25,7 @@ type knob struct {
 
 const milliseconds = "MILLISECONDS"
 
-var knobs = []knob{
+var numericSettings = []numericSetting{
 	{"traceprobability", "trace_probability", "PROBABILITY", 0, "Current trace probability: %s"},
 	{"maxhintwindow", "max_hint_window", milliseconds, 0, "Current max hint window: %s ms"},
 	{"hintedhandoffthrottlekb", "hinted_handoff_throttle", "KIB", 1 << 10, "Hinted handoff throttle: %s KB/s"},
@@ -35,20 +35,20 @@ var knobs = []knob{
 
 func settingVerbs(verb verbMaker) []*cli.Command {
 	all := []*cli.Command{
-		verb("gettimeout", "read|range|write", "show a timeout of requests", ofTimeout(knob.get)),
-		verb("settimeout", "read|range|write "+milliseconds, "change a timeout of requests", ofTimeout(knob.set)),
+		verb("gettimeout", "read|range|write", "show a timeout of requests", ofTimeout(numericSetting.get)),
+		verb("settimeout", "read|range|write "+milliseconds, "change a timeout of requests", ofTimeout(numericSetting.set)),
 		verb("getlogginglevels", "", "show log_level", getLogLevel),
 		verb("setlogginglevel", "[root LEVEL]", "change log_level; without arguments to what the node was started with", setLogLevel),
 		verb("getguardrailsconfig", "[NAME]", "show guardrails", getGuardrails),
 		verb("setguardrailsconfig", "NAME VALUE", "change a guardrail, by its name among the settings", setGuardrail),
 	}
-	for _, k := range knobs {
+	for _, k := range numericSettings {
 		all = append(all, verb("get"+k.verb, "", "show "+k.setting, k.get), verb("set"+k.verb, k.unit, "change "+k.setting, k.set))
 	}
 	return all
 }
 
-func (k knob) get(c *cli.Context, n remote.Node) error {
+func (k numericSetting) get(c *cli.Context, n remote.Node) error {
 	s, err := getSetting(c, n, k.setting)
 	if err != nil {
 		return err
@@ -59,15 +59,15 @@ func (k knob) get(c *cli.Context, n remote.Node) error {
 	} else if size, err := humanize.ParseBytes(s.Value); err == nil && k.bytes > 0 {
 		number = humanize.FtoaWithDigits(float64(size)/k.bytes, 3)
 	}
-	return remote.Show(c, s, func() { fmt.Printf(k.says+"\n", number) })
+	return printResult(c, s, func() { fmt.Printf(k.says+"\n", number) })
 }
 
-func (k knob) set(c *cli.Context, n remote.Node) error {
+func (k numericSetting) set(c *cli.Context, n remote.Node) error {
 	value := c.Args().Get(max(0, c.NArg()-1))
 	number, err := strconv.ParseFloat(value, 64)
 	switch {
 	case err != nil || number < 0:
-		return remote.Usage(c, "%s takes %s", c.Command.Name, c.Command.ArgsUsage)
+		return usageWithHelp(c, "%s takes %s", c.Command.Name, c.Command.ArgsUsage)
 	case number == 0 && k.unit == "KIB": // no bound to nodetool, but the default to these settings
 		value = "1024GiB"
 	case k.unit == milliseconds:
@@ -83,16 +83,16 @@ func setQuietly(c *cli.Context, n remote.Node, name, value string) error {
 	if err != nil {
 		return err
 	}
-	return remote.Show(c, s, func() {})
+	return printResult(c, s, func() {})
 }
 
-func ofTimeout(do func(knob, *cli.Context, remote.Node) error) func(*cli.Context, remote.Node) error {
+func ofTimeout(do func(numericSetting, *cli.Context, remote.Node) error) func(*cli.Context, remote.Node) error {
 	return func(c *cli.Context, n remote.Node) error {
 		kind := c.Args().First()
 		if !slices.Contains([]string{"read", "range", "write"}, kind) {
-			return remote.Usage(c, "want read, range or write, got %q", kind)
+			return usageWithHelp(c, "want read, range or write, got %q", kind)
 		}
-		return do(knob{setting: kind + "_request_timeout", unit: milliseconds, says: "Current timeout for type " + kind + ": %s ms"}, c, n)
+		return do(numericSetting{setting: kind + "_request_timeout", unit: milliseconds, says: "Current timeout for type " + kind + ": %s ms"}, c, n)
 	}
 }
 
@@ -101,14 +101,14 @@ func getLogLevel(c *cli.Context, n remote.Node) error {
 	if err != nil {
 		return err
 	}
-	return remote.Show(c, s, func() {
+	return printResult(c, s, func() {
 		fmt.Printf("\n%-50s%10s\n%-50s%10s\n", "Logger Name", "Log Level", "ROOT", strings.ToUpper(s.Value))
 	})
 }
 
 func setLogLevel(c *cli.Context, n remote.Node) error {
 	if !slices.Contains([]string{"", "root", "org.apache.cassandra"}, strings.ToLower(c.Args().First())) {
-		return remote.Usage(c, "the whole log has one level: say root LEVEL")
+		return usageWithHelp(c, "the whole log has one level: say root LEVEL")
 	}
 	level := strings.ToLower(c.Args().Get(1))
 	switch level {
@@ -133,9 +133,9 @@ func getGuardrails(c *cli.Context, n remote.Node) error {
 		return !config.Key{Name: s.Name}.Guardrail() || c.NArg() > 0 && s.Name != c.Args().First()
 	})
 	if len(named) == 0 {
-		return remote.Usage(c, "%q is no guardrail; without a name all are listed", c.Args().First())
+		return usageWithHelp(c, "%q is no guardrail; without a name all are listed", c.Args().First())
 	}
-	return remote.Show(c, named, func() {
+	return printResult(c, named, func() {
 		for _, s := range named {
 			fmt.Printf("%-48s %s\n", s.Name, shown(s.Value))
 		}
@@ -144,7 +144,7 @@ func getGuardrails(c *cli.Context, n remote.Node) error {
 
 func setGuardrail(c *cli.Context, n remote.Node) error {
 	if k := (config.Key{Name: c.Args().First()}); c.NArg() != 2 || !k.Guardrail() {
-		return remote.Usage(c, "setguardrailsconfig takes a NAME that getguardrailsconfig lists, and a VALUE")
+		return usageWithHelp(c, "setguardrailsconfig takes a NAME that getguardrailsconfig lists, and a VALUE")
 	}
 	return setQuietly(c, n, c.Args().First(), c.Args().Get(1))
 }

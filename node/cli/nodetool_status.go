@@ -1,4 +1,4 @@
-package ops
+package cli
 
 import (
 	"cmp"
@@ -13,7 +13,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/nodedb/nodedb/node"
-	"github.com/nodedb/nodedb/node/remote"
+	"github.com/nodedb/nodedb/node/admin/remote"
 )
 
 // ofInfo is a verb that prints some of what a node knows of itself and the others.
@@ -26,7 +26,7 @@ func ofInfo(write func(*node.Info)) func(*cli.Context, remote.Node) error {
 		slices.SortFunc(info.Members, func(a, b node.MemberInfo) int {
 			return cmp.Or(cmp.Compare(a.DC, b.DC), cmp.Compare(len(a.Address), len(b.Address)), cmp.Compare(a.Address, b.Address))
 		})
-		return remote.Show(c, info, func() { write(&info) })
+		return printResult(c, info, func() { write(&info) })
 	}
 }
 
@@ -35,7 +35,7 @@ var states = map[string]struct{ status, mode string }{
 	"up": {"Up", "Normal"}, "down": {"Down", "Normal"}, "joining": {"Up", "Joining"}, "leaving": {"Up", "Leaving"}, "removing": {"Down", "Leaving"},
 }
 
-func load(m *node.MemberInfo) string {
+func formatLoad(m *node.MemberInfo) string {
 	if m.LoadBytes == 0 {
 		return "?"
 	}
@@ -60,7 +60,7 @@ func printStatus(info *node.Info) {
 			printDatacenter(m.DC)
 			fmt.Printf("Status=Up/Down\n|/ State=Normal/Leaving/Joining/Moving\n"+line, "-", "-", "Address", "Load", "Tokens", "Owns", "Host ID", "Rack")
 		}
-		fmt.Printf(line, states[m.State].status, states[m.State].mode, m.Address, load(&m), m.Tokens, fmt.Sprintf("%.1f%%", 100*m.Owns), m.HostID, m.Rack)
+		fmt.Printf(line, states[m.State].status, states[m.State].mode, m.Address, formatLoad(&m), m.Tokens, fmt.Sprintf("%.1f%%", 100*m.Owns), m.HostID, m.Rack)
 	}
 }
 
@@ -79,7 +79,7 @@ func printRing(info *node.Info) {
 		fmt.Printf(line, "Address", "Rack", "Status", "State", "Load", "Owns", "Token")
 		for _, token := range slices.Sorted(maps.Keys(owners)) {
 			o := owners[token]
-			fmt.Printf(line, o.Address, o.Rack, states[o.State].status, states[o.State].mode, load(o), fmt.Sprintf("%.2f%%", 100*o.Owns), token)
+			fmt.Printf(line, o.Address, o.Rack, states[o.State].status, states[o.State].mode, formatLoad(o), fmt.Sprintf("%.2f%%", 100*o.Owns), token)
 		}
 		clear(owners)
 	}
@@ -89,7 +89,7 @@ func printInfo(info *node.Info) {
 	m := self(info)
 	for _, line := range [][2]any{
 		{"ID", info.HostID}, {"Gossip active", true}, {"Native Transport active", true}, // a node that answers has both
-		{"Load", load(m)}, {"Generation No", info.Started.Unix()}, {"Uptime (seconds)", info.Uptime},
+		{"Load", formatLoad(m)}, {"Generation No", info.Started.Unix()}, {"Uptime (seconds)", info.Uptime},
 		{"Heap Memory (MB)", fmt.Sprintf("%.2f / %.2f", float64(info.Heap)/(1<<20), float64(info.Memory)/(1<<20))},
 		{"Data Center", m.DC}, {"Rack", m.Rack}, {"Release", info.Release},
 	} {

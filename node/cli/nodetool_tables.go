@@ -1,4 +1,4 @@
-package ops
+package cli
 
 import (
 	"cmp"
@@ -11,14 +11,12 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/dustin/go-humanize"
 	"github.com/urfave/cli/v2"
 
 	"github.com/nodedb/nodedb/node"
-	"github.com/nodedb/nodedb/node/backup/snapshot"
-	"github.com/nodedb/nodedb/node/remote"
+	"github.com/nodedb/nodedb/node/admin/remote"
 	"github.com/nodedb/nodedb/query/client/migrate"
 	"github.com/nodedb/nodedb/query/client/session"
 )
@@ -43,7 +41,7 @@ func post(path string) func(*cli.Context, remote.Node) error {
 		if err := n.Call(c.Context, http.MethodPost, path+tablesQuery(qualified(c.Args())), nil, &answer); err != nil {
 			return err
 		}
-		return remote.Show(c, answer, func() {})
+		return printResult(c, answer, func() {})
 	}
 }
 
@@ -52,7 +50,7 @@ func tableStats(c *cli.Context, n remote.Node) error {
 	if err != nil {
 		return err
 	}
-	return remote.Show(c, all, func() {
+	return printResult(c, all, func() {
 		fmt.Println("Total number of tables:", len(all.Tables))
 		for i, t := range all.Tables {
 			if i == 0 || t.Keyspace != all.Tables[i-1].Keyspace {
@@ -72,7 +70,7 @@ func tableHistograms(c *cli.Context, n remote.Node) error {
 	if err := n.Call(c.Context, http.MethodGet, "/v1/node/histograms"+tablesQuery(qualified(c.Args())), nil, &all); err != nil {
 		return err
 	}
-	return remote.Show(c, all, func() {
+	return printResult(c, all, func() {
 		const line = "%-10s%18v%18v%18v%18v%18v\n"
 		for _, t := range all.Tables {
 			fmt.Printf("%s/%s histograms\n", t.Keyspace, t.Table)
@@ -90,7 +88,7 @@ func tableHistograms(c *cli.Context, n remote.Node) error {
 func refresh(c *cli.Context, n remote.Node) error {
 	keyspace, table := c.Args().Get(0), c.Args().Get(1)
 	if table == "" {
-		return remote.Usage(c, "refresh takes KEYSPACE TABLE")
+		return usageWithHelp(c, "refresh takes KEYSPACE TABLE")
 	}
 	all, err := remote.Get[node.Settings](c.Context, n, "/v1/settings")
 	if err != nil {
@@ -107,24 +105,24 @@ func refresh(c *cli.Context, n remote.Node) error {
 	if err != nil {
 		return err
 	}
-	return remote.Show(c, done, func() {
+	return printResult(c, done, func() {
 		fmt.Println(strings.Join(append(done.Notes, fmt.Sprintf("Loaded %d rows; the files in %s can be deleted.", done.Rows, folder)), "\n"))
 	})
 }
 
 func endpoints(c *cli.Context, n remote.Node) error {
 	if c.NArg() != 3 {
-		return remote.Usage(c, "getendpoints takes KEYSPACE TABLE KEY")
+		return usageWithHelp(c, "getendpoints takes KEYSPACE TABLE KEY")
 	}
 	a := c.Args().Slice()
 	e, err := remote.Get[node.Endpoints](c.Context, n, "/v1/endpoints/"+url.PathEscape(a[0])+"/"+url.PathEscape(a[1])+"?key="+url.QueryEscape(a[2]))
 	if err != nil {
 		return err
 	}
-	return remote.Show(c, e, func() { fmt.Println(strings.Join(e.Addresses, "\n")) })
+	return printResult(c, e, func() { fmt.Println(strings.Join(e.Addresses, "\n")) })
 }
 
-func repair(c *cli.Context, n remote.Node) error {
+func nodetoolRepair(c *cli.Context, n remote.Node) error {
 	all, err := remote.Get[node.TableStats](c.Context, n, "/v1/node/tables"+tablesQuery(qualified(c.Args())))
 	for _, t := range all.Tables {
 		lines, err := n.Open(c.Context, http.MethodPost, "/v1/repair/"+t.Keyspace+"/"+t.Table, nil)
@@ -138,7 +136,7 @@ func repair(c *cli.Context, n remote.Node) error {
 		if len(p.Problems) > 0 {
 			return fmt.Errorf("%s.%s: not all replicas were compared: %s", t.Keyspace, t.Table, p.Problems[0])
 		}
-		if err := remote.Show(c, p, func() {
+		if err := printResult(c, p, func() {
 			fmt.Printf("Repair completed successfully: %s.%s, %d rows differed\n", t.Keyspace, t.Table, p.Rows)
 		}); err != nil {
 			return err
@@ -147,80 +145,16 @@ func repair(c *cli.Context, n remote.Node) error {
 	return err
 }
 
-func takeSnapshot(c *cli.Context, n remote.Node) error {
-	name, tables := cmp.Or(c.String("tag"), fmt.Sprint(time.Now().UnixMilli())), c.Args().Slice()
-	if c.IsSet("table") {
-		if len(tables) != 1 {
-			return remote.Usage(c, "--table goes with one KEYSPACE")
-		}
-		tables[0] += "." + c.String("table")
-	}
-	var s snapshot.Snapshot
-	if err := n.Call(c.Context, http.MethodPost, "/v1/snapshots/"+url.PathEscape(name)+"/take"+tablesQuery(tables)+"&ttl="+c.Duration("ttl").String(), nil, &s); err != nil {
-		return err
-	}
-	s.State = nil
-	return remote.Show(c, s, func() { fmt.Println("Snapshot directory:", s.Name) })
-}
-
-func listSnapshots(c *cli.Context, n remote.Node) error {
-	all, err := remote.Get[node.Snapshots](c.Context, n, "/v1/snapshots")
-	if err != nil {
-		return err
-	}
-	for i := range all.Snapshots {
-		all.Snapshots[i].State = nil // it has the hashes of passwords
-	}
-	return remote.Show(c, all, func() {
-		const line = "%-28s %-16s %-20s %-14s %-21s %s\n"
-		if fmt.Println("Snapshot Details:"); len(all.Snapshots) == 0 {
-			fmt.Println("There are no snapshots")
-			return
-		}
-		fmt.Printf(line, "Snapshot name", "Keyspace name", "Column family name", "Snapshot size", "Creation time", "Expiration time")
-		for _, s := range all.Snapshots {
-			expires := ""
-			if !s.Expires.IsZero() {
-				expires = s.Expires.Format(time.RFC3339)
-			}
-			if len(s.Tables) == 0 {
-				s.Tables = []string{"-.-"}
-			}
-			for _, name := range s.Tables {
-				keyspace, table, _ := strings.Cut(name, ".")
-				fmt.Printf(line, s.Name, keyspace, table, humanize.IBytes(uint64(s.Bytes())), s.Taken.Format(time.RFC3339), expires)
-			}
-		}
-	})
-}
-
-func clearSnapshots(c *cli.Context, n remote.Node) error {
-	if c.IsSet("tag") == c.Bool("all") {
-		return remote.Usage(c, "say -t NAME or --all")
-	}
-	all, err := remote.Get[node.Snapshots](c.Context, n, "/v1/snapshots")
-	cleared := []string{}
-	for _, s := range all.Snapshots {
-		if c.Bool("all") || s.Name == c.String("tag") {
-			cleared, err = append(cleared, s.Name), errors.Join(err, n.Call(c.Context, http.MethodDelete, "/v1/snapshots/"+s.Name, nil, nil))
-		}
-	}
-	if err != nil {
-		return err
-	}
-	return remote.Show(c, cleared, func() { fmt.Println("Cleared:", cmp.Or(strings.Join(cleared, ", "), "none")) })
-}
-
 func topPartitions(c *cli.Context, n remote.Node) error {
 	if c.NArg() != 0 && c.NArg() != 3 {
-		return remote.Usage(c, "toppartitions takes KEYSPACE TABLE MILLISECONDS, or nothing")
+		return usageWithHelp(c, "toppartitions takes KEYSPACE TABLE MILLISECONDS, or nothing")
 	}
 	hot, err := remote.Get[node.Hot](c.Context, n, "/v1/hot?top=100&for="+url.QueryEscape(cmp.Or(c.Args().Get(2), "10000"))+"ms")
 	if err != nil {
 		return err
 	}
 	hot.Partitions = slices.DeleteFunc(hot.Partitions, func(p node.HotPartition) bool { return c.NArg() > 0 && p.Table != c.Args().Get(0)+"."+c.Args().Get(1) })
-	return remote.Show(c, hot, func() {
+	return printResult(c, hot, func() {
 		for i, what := range []string{"reads", "writes"} {
 			count := func(p node.HotPartition) int64 { return [...]int64{p.Reads, p.Writes}[i] }
 			slices.SortStableFunc(hot.Partitions, func(a, b node.HotPartition) int { return cmp.Compare(count(b), count(a)) })

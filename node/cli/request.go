@@ -1,56 +1,80 @@
-// Package care has the commands that look after stored data: tombstones, hot and scrub. They ask a node over HTTP. It may import node. Start reading at Commands.
-package care
+package cli
 
 import (
 	"context"
 	"encoding/json"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/urfave/cli/v2"
 )
 
-// Exit statuses.
-const (
-	exitDamaged = 3
-	exitUsage   = 64
-)
+// statusTimeout is how long a command waits for the node asked: a little longer than a removal takes at most, which waits for others.
+const statusTimeout = 25 * time.Second
 
-// askTimeout is more than a node takes for an answer that needs the others.
-const askTimeout = 25 * time.Second
+var httpPort = &cli.IntFlag{Name: "http-port", Value: 8181, Usage: "HTTP `PORT` of the nodes", EnvVars: []string{"NODEDB_HTTP_PORT"}}
 
-// Opener asks a node, and gives the body of a good answer; host "" is this machine.
-type Opener func(ctx context.Context, c *cli.Context, method, host, path string) (io.ReadCloser, error)
-
-// Commands gives them all.
-func Commands(open Opener) []*cli.Command {
-	all := []*cli.Command{open.tombstonesCommand(), open.hotCommand(), open.scrubCommand()}
-	for _, cmd := range all {
-		action := cmd.Action
-		cmd.ArgsUsage = "[HOST]"
-		cmd.Flags = append(cmd.Flags, &cli.BoolFlag{Name: "json", Usage: "for machines"},
-			&cli.IntFlag{Name: "http-port", Value: 8181, Usage: "HTTP `PORT` of the node", EnvVars: []string{"NODEDB_HTTP_PORT"}})
-		cmd.OnUsageError = func(_ *cli.Context, err error, _ bool) error { return usage("%v; see nodedb %s --help", err, cmd.Name) }
-		cmd.Action = func(c *cli.Context) error {
-			if c.NArg() > 1 {
-				return usage("%s takes one HOST, got %q as well", cmd.Name, c.Args().Get(1))
-			}
-			return action(c)
-		}
-	}
-	return all
-}
-
-func usage(format string, args ...any) error {
-	return cli.Exit(fmt.Sprintf(format, args...), exitUsage)
-}
-
-func (open Opener) get(c *cli.Context, host, path string, into any) error {
-	ctx, cancel := context.WithTimeout(c.Context, askTimeout)
+// callNode asks a node's HTTP API; host "" is 127.0.0.1.
+func callNode(c *cli.Context, method, host, path string, into any) error {
+	ctx, cancel := context.WithTimeout(context.Background(), statusTimeout)
 	defer cancel()
-	body, err := open(ctx, c, http.MethodGet, host, path)
+	body, err := openNode(ctx, c, method, host, path)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = body.Close() }()
+	if err := json.NewDecoder(body).Decode(into); err != nil {
+		return fmt.Errorf("the answer of %s: %w", nodeAddress(c, host), err)
+	}
+	return nil
+}
+
+func nodeAddress(c *cli.Context, host string) string {
+	if host == "" {
+		host = "127.0.0.1"
+	}
+	return net.JoinHostPort(host, strconv.Itoa(c.Int("http-port")))
+}
+
+// maxProblem bounds what is read of an error, in bytes.
+const maxProblem = 64 << 10
+
+// openNode asks a node's HTTP API and gives the body of a good answer.
+func openNode(ctx context.Context, c *cli.Context, method, host, path string) (io.ReadCloser, error) {
+	addr := nodeAddress(c, host)
+	req, err := http.NewRequestWithContext(ctx, method, "http://"+addr+path, nil)
+	if err != nil {
+		return nil, usage("%v", err)
+	}
+	resp, err := me.Do(req)
+	if err != nil {
+		return nil, fmt.Errorf("no node answers at %s: %w", addr, err)
+	}
+	if resp.StatusCode == http.StatusOK {
+		return resp.Body, nil
+	}
+	defer func() { _ = resp.Body.Close() }()
+	text, _ := io.ReadAll(io.LimitReader(resp.Body, maxProblem))
+	var problem struct{ Detail string }
+	if json.Unmarshal(text, &problem) == nil && problem.Detail != "" {
+		return nil, fmt.Errorf("%s: %s", addr, problem.Detail)
+	}
+	if len(text) > 0 && resp.StatusCode == http.StatusBadRequest { // a port that wants TLS
+		return nil, fmt.Errorf("%s: %s", addr, strings.TrimSpace(string(text)))
+	}
+	return nil, fmt.Errorf("%s answered %s: is it a nodedb node?", addr, resp.Status)
+}
+
+// getJSON is callNode for a GET that ends with the command's context.
+func getJSON(c *cli.Context, host, path string, into any) error {
+	ctx, cancel := context.WithTimeout(c.Context, statusTimeout)
+	defer cancel()
+	body, err := openNode(ctx, c, http.MethodGet, host, path)
 	if err != nil {
 		return err
 	}
@@ -58,13 +82,20 @@ func (open Opener) get(c *cli.Context, host, path string, into any) error {
 	return json.NewDecoder(body).Decode(into)
 }
 
-// show prints an answer for machines, or has it printed for people.
-func show(c *cli.Context, answer any, forPeople func()) error {
-	if !c.Bool("json") {
-		forPeople()
-		return nil
+// withHostArgument gives a command one optional HOST argument, --json and --http-port.
+func withHostArgument(cmd *cli.Command) *cli.Command {
+	action := cmd.Action
+	cmd.ArgsUsage = "[HOST]"
+	cmd.Flags = append(cmd.Flags, jsonFlag(),
+		&cli.IntFlag{Name: "http-port", Value: 8181, Usage: "HTTP `PORT` of the node", EnvVars: []string{"NODEDB_HTTP_PORT"}})
+	cmd.OnUsageError = func(_ *cli.Context, err error, _ bool) error {
+		return usage("%v; see nodedb %s --help", err, cmd.Name)
 	}
-	enc := json.NewEncoder(c.App.Writer)
-	enc.SetIndent("", "  ")
-	return enc.Encode(answer)
+	cmd.Action = func(c *cli.Context) error {
+		if c.NArg() > 1 {
+			return usage("%s takes one HOST, got %q as well", cmd.Name, c.Args().Get(1))
+		}
+		return action(c)
+	}
+	return cmd
 }

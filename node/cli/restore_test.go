@@ -1,11 +1,11 @@
-package backup
+package cli
 
 import (
 	"testing"
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/nodedb/nodedb/node/remote"
+	"github.com/nodedb/nodedb/node/admin/remote"
 )
 
 // TestRepeatedCommandKeepsLogin: the printed command reaches a secure cluster, and doesn't show the password.

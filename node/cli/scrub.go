@@ -1,4 +1,4 @@
-package care
+package cli
 
 import (
 	"cmp"
@@ -16,8 +16,9 @@ import (
 	"github.com/nodedb/nodedb/node/config"
 )
 
-func (open Opener) scrubCommand() *cli.Command {
-	return &cli.Command{
+// ScrubCommand is `nodedb scrub`.
+func ScrubCommand() *cli.Command {
+	return withHostArgument(&cli.Command{
 		Name:  "scrub",
 		Usage: "check all checksums of a node's files; --mend has damaged rows rebuilt from other replicas",
 		Description: "A node that runs checks itself, throttled; one that is stopped is checked by --data. The exit status is 3 where there is damage.\n" +
@@ -31,20 +32,20 @@ func (open Opener) scrubCommand() *cli.Command {
 			&cli.BoolFlag{Name: "lose", Usage: "with --mend: also of tables with one replica, whose rows in these ranges are lost"},
 		},
 		Action: func(c *cli.Context) error {
-			s, err := open.scrub(c)
+			s, err := scrub(c)
 			if !s.Ended {
 				return err
 			}
-			if err = cmp.Or(err, show(c, s, func() { printScrub(&s, c.Bool("mend")) })); err == nil && len(s.Damaged) > 0 && !s.Mended {
+			if err = cmp.Or(err, printResult(c, s, func() { printScrub(&s, c.Bool("mend")) })); err == nil && len(s.Damaged) > 0 && !s.Mended {
 				return cli.Exit("", exitDamaged)
 			}
 			return err
 		},
-	}
+	})
 }
 
-func (open Opener) scrub(c *cli.Context) (s node.Scrub, _ error) {
-	defer progress(node.Scrub{})
+func scrub(c *cli.Context) (s node.Scrub, _ error) {
+	defer scrubProgress(node.Scrub{})
 	switch {
 	case c.IsSet("data") && c.NArg() > 0:
 		return s, usage("scrub takes a HOST that runs, or --data of one that doesn't")
@@ -55,16 +56,16 @@ func (open Opener) scrub(c *cli.Context) (s node.Scrub, _ error) {
 		if err != nil {
 			return s, err
 		}
-		return node.ScrubData(c.Context, node.ScrubOptions{FS: fs, Data: c.String("data"), Mend: c.Bool("mend"), Lose: c.Bool("lose"), Progress: progress})
+		return node.ScrubData(c.Context, node.ScrubOptions{FS: fs, Data: c.String("data"), Mend: c.Bool("mend"), Lose: c.Bool("lose"), Progress: scrubProgress})
 	case c.Bool("mend"):
 		return s, usage("--mend goes with --data: stop the node first")
 	}
-	body, err := open(c.Context, c, http.MethodPost, c.Args().First(), "/v1/scrub")
+	body, err := openNode(c.Context, c, http.MethodPost, c.Args().First(), "/v1/scrub")
 	if err != nil {
 		return s, err
 	}
 	defer func() { _ = body.Close() }()
-	for lines := json.NewDecoder(body); !s.Ended; progress(s) {
+	for lines := json.NewDecoder(body); !s.Ended; scrubProgress(s) {
 		if err := lines.Decode(&s); err != nil {
 			return s, fmt.Errorf("the node stopped answering after %d of %d files: %w", s.Done, s.Files, err)
 		}
@@ -72,8 +73,8 @@ func (open Opener) scrub(c *cli.Context) (s node.Scrub, _ error) {
 	return s, nil
 }
 
-// progress draws a bar on a terminal; without files it takes it away.
-func progress(s node.Scrub) {
+// scrubProgress draws a bar on a terminal; without files it takes it away.
+func scrubProgress(s node.Scrub) {
 	const width = 30
 	if !isatty.IsTerminal(os.Stderr.Fd()) {
 		return

@@ -1,4 +1,4 @@
-package ops
+package cli
 
 import (
 	"cmp"
@@ -12,24 +12,25 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/remote"
 	"github.com/nodedb/nodedb/node/config"
-	"github.com/nodedb/nodedb/node/remote"
 )
 
 // settingOrValue matches what is no host: also the 0.5 of who wrote NAME VALUE.
 var settingOrValue = regexp.MustCompile(`=|^[^.]*$|^\d*\.\d+\w*$`)
 
-func settingsCommand(p remote.Program) *cli.Command {
-	return p.Command(&cli.Command{
+// SettingsCommand is `nodedb settings`.
+func SettingsCommand(p Program) *cli.Command {
+	return p.nodeCommand(&cli.Command{
 		Name: "settings", Usage: "show a node's settings, or change one while it runs", ArgsUsage: "[NAME[=VALUE]] [HOST]",
 		Description: "A change holds on that node until it starts again. A setting that needs a restart says so.\n\nExample: nodedb settings read_request_timeout=8s 127.0.0.2",
 	}, func(c *cli.Context, n remote.Node) error {
-		n, args, err := n.Named(c, c.Args().Slice(), settingOrValue)
+		n, args, err := trailingHost(c, n, c.Args().Slice(), settingOrValue)
 		switch {
 		case err != nil:
 			return err
 		case len(args) > 1:
-			return remote.Usage(c, "settings takes one NAME or NAME=VALUE, and one HOST; a host without dots goes by --host")
+			return usageWithHelp(c, "settings takes one NAME or NAME=VALUE, and one HOST; a host without dots goes by --host")
 		case len(args) == 0:
 			return listSettings(c, n)
 		}
@@ -39,13 +40,13 @@ func settingsCommand(p remote.Program) *cli.Command {
 			if err != nil {
 				return err
 			}
-			return remote.Show(c, s, func() { fmt.Printf("%s is %s on %s, until it starts again.\n", s.Name, shown(s.Value), n.Host) })
+			return printResult(c, s, func() { fmt.Printf("%s is %s on %s, until it starts again.\n", s.Name, shown(s.Value), n.Host) })
 		}
 		s, err := getSetting(c, n, name)
 		if err != nil {
 			return err
 		}
-		return remote.Show(c, s, func() { fmt.Println(s.Value) })
+		return printResult(c, s, func() { fmt.Println(s.Value) })
 	})
 }
 
@@ -56,7 +57,7 @@ func listSettings(c *cli.Context, n remote.Node) error {
 	if err != nil {
 		return err
 	}
-	return remote.Show(c, all, func() {
+	return printResult(c, all, func() {
 		for _, s := range all.Settings {
 			remark := "needs a restart"
 			if s.Live {
@@ -81,7 +82,7 @@ func getSetting(c *cli.Context, n remote.Node, name string) (node.Setting, error
 
 func setSetting(c *cli.Context, n remote.Node, name, value string) (s node.Setting, err error) {
 	if name == "" {
-		return s, remote.Usage(c, "say which setting")
+		return s, usageWithHelp(c, "say which setting")
 	}
 	err = n.Call(c.Context, http.MethodPost, "/v1/settings/"+url.PathEscape(name)+"?value="+url.QueryEscape(value), nil, &s)
 	return s, err

@@ -1,4 +1,4 @@
-package unload
+package cli
 
 import (
 	"compress/gzip"
@@ -21,16 +21,11 @@ import (
 	"github.com/nodedb/nodedb/query/client/formats"
 	"github.com/nodedb/nodedb/query/client/load"
 	"github.com/nodedb/nodedb/query/client/session"
+	"github.com/nodedb/nodedb/query/client/unload"
 )
 
-const exitUsage = 64
-
-func usage(format string, args ...any) error {
-	return cli.Exit(fmt.Sprintf(format, args...), exitUsage)
-}
-
-// Command is `nodedb unload`; interruptible gives the context that ends with it.
-func Command(interruptible func() (context.Context, context.CancelFunc)) *cli.Command {
+// UnloadCommand is `nodedb unload`.
+func UnloadCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "unload",
 		Usage:     "write a table, or a query's answer, to a file",
@@ -47,19 +42,19 @@ func Command(interruptible func() (context.Context, context.CancelFunc)) *cli.Co
 			&cli.StringFlag{Name: "tokens", Usage: "only the table's rows with tokens in `FIRST:LAST`"},
 			&cli.BoolFlag{Name: "times", Usage: "also when each value was written, and when it ends"},
 			&cli.StringFlag{Name: "format", Usage: "csv|tsv|ndjson|parquet|xlsx (default: as FILE ends, else csv)"},
-			&cli.IntFlag{Name: "parallel", Value: DefaultParallel, Usage: "`N` ranges of tokens at once"},
+			&cli.IntFlag{Name: "parallel", Value: unload.DefaultParallel, Usage: "`N` ranges of tokens at once"},
 			&cli.IntFlag{Name: "port", Value: 9042, Usage: "CQL `PORT`", EnvVars: []string{"NODEDB_NATIVE_TRANSPORT_PORT", "CQLSH_PORT"}},
 			&cli.BoolFlag{Name: "json", Usage: "print the summary as JSON, on standard error where FILE is -"},
 		},
 		Action: func(c *cli.Context) error {
 			ctx, cancel := interruptible()
 			defer cancel()
-			return runCommand(ctx, c)
+			return runUnload(ctx, c)
 		},
 	}
 }
 
-func runCommand(ctx context.Context, c *cli.Context) error {
+func runUnload(ctx context.Context, c *cli.Context) error {
 	args := c.Args().Slice()
 	if len(args) < 1 || len(args) > 2 {
 		return usage("unload takes FILE (or -), and a HOST; see nodedb unload --help")
@@ -68,7 +63,7 @@ func runCommand(ctx context.Context, c *cli.Context) error {
 	if len(args) == 2 {
 		host = args[1]
 	}
-	o := Options{To: session.Options{Hosts: []string{net.JoinHostPort(host, strconv.Itoa(c.Int("port")))}}, Query: c.String("query"), Times: c.Bool("times"), Parallel: c.Int("parallel")}
+	o := unload.Options{To: session.Options{Hosts: []string{net.JoinHostPort(host, strconv.Itoa(c.Int("port")))}}, Query: c.String("query"), Times: c.Bool("times"), Parallel: c.Int("parallel")}
 	var err error
 	if name := c.String("table"); name != "" {
 		if o.Keyspace, o.Table, err = load.SplitTable(name); err != nil {
@@ -84,9 +79,9 @@ func runCommand(ctx context.Context, c *cli.Context) error {
 	if o.Format, compression = formats.Named(args[0]); c.String("format") != "" {
 		o.Format = formats.Format(c.String("format"))
 	}
-	o.Progress = progress(os.Stderr)
-	summary, err := toFile(args[0], compression, func(w io.Writer) (Summary, error) { return Run(ctx, o, w) })
-	if errors.Is(err, ErrOptions) || errors.Is(err, formats.ErrOption) {
+	o.Progress = unloadProgress(os.Stderr)
+	summary, err := toFile(args[0], compression, func(w io.Writer) (unload.Summary, error) { return unload.Run(ctx, o, w) })
+	if errors.Is(err, unload.ErrOptions) || errors.Is(err, formats.ErrOption) {
 		return usage("%v", err)
 	}
 	if err != nil {
@@ -119,7 +114,7 @@ func parseTokens(text string) (after, through int64, err error) {
 }
 
 // toFile has write make a file, which appears under its name only when it is whole.
-func toFile(name, compression string, write func(io.Writer) (Summary, error)) (s Summary, err error) {
+func toFile(name, compression string, write func(io.Writer) (unload.Summary, error)) (s unload.Summary, err error) {
 	out := os.Stdout
 	if name != "-" {
 		if out, err = os.Create(name + ".part"); err != nil {
@@ -146,9 +141,9 @@ func toFile(name, compression string, write func(io.Writer) (Summary, error)) (s
 	return s, packed.Close()
 }
 
-type plain struct{ io.Writer }
+type uncompressed struct{ io.Writer }
 
-func (plain) Close() error { return nil }
+func (uncompressed) Close() error { return nil }
 
 func compressed(w io.Writer, compression string) (io.WriteCloser, error) {
 	switch compression {
@@ -157,11 +152,11 @@ func compressed(w io.Writer, compression string) (io.WriteCloser, error) {
 	case "zst":
 		return zstd.NewWriter(w)
 	}
-	return plain{w}, nil
+	return uncompressed{w}, nil
 }
 
-// progress shows a line on a terminal.
-func progress(f *os.File) func(int64) {
+// unloadProgress shows a line on a terminal.
+func unloadProgress(f *os.File) func(int64) {
 	if !isatty.IsTerminal(f.Fd()) {
 		return nil
 	}

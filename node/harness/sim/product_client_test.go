@@ -16,10 +16,9 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/node/backup"
+	commands "github.com/nodedb/nodedb/node/cli"
 	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/node/harness/sim/model"
-	"github.com/nodedb/nodedb/node/remote"
 	"github.com/nodedb/nodedb/query/client/credentials"
 	"github.com/nodedb/nodedb/query/wire"
 )
@@ -217,15 +216,16 @@ func (r *productRun) admin(via int, format string, args ...any) string {
 // command runs `nodedb backup` or `nodedb restore` with --json, and returns what it printed.
 func (r *productRun) command(name string, args ...string) (string, error) {
 	var out bytes.Buffer
-	program := remote.Program{
+	program := commands.Program{
 		Me: &credentials.Me{}, Dial: r.dialHTTP,
 		Interruptible: func() (context.Context, context.CancelFunc) {
 			return context.WithTimeout(context.Background(), time.Hour)
 		},
 	}
 	app := &cli.App{
-		Name: "nodedb", Commands: backup.Commands(program), Writer: &out, ErrWriter: &out,
-		Metadata: map[string]any{remote.SharedProcess: true}, ExitErrHandler: func(*cli.Context, error) {},
+		Name: "nodedb", Writer: &out, ErrWriter: &out,
+		Commands: []*cli.Command{commands.BackupCommand(program), commands.RestoreCommand(program)},
+		Metadata: map[string]any{commands.SharedProcess: true}, ExitErrHandler: func(*cli.Context, error) {},
 	}
 	line := append(strings.Fields("nodedb "+name+" --json"), args...)
 	err := app.Run(line)

@@ -1,12 +1,10 @@
 package load
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strings"
 
@@ -206,24 +204,4 @@ func fitted(texts []string) (row pretty.Row) {
 		row = append(row, s)
 	}
 	return row
-}
-
-// askKey asks a person for the key of a new table.
-func askKey(in io.Reader, candidates []string) ([]string, error) {
-	fmt.Fprintln(os.Stderr, "What tells the rows apart? Columns, joined by commas, or nothing to number the rows.")
-	if len(candidates) > 0 {
-		fmt.Fprintln(os.Stderr, "No two rows have the same:", strings.Join(candidates, ", "))
-	}
-	fmt.Fprint(os.Stderr, "key: ")
-	line, err := bufio.NewReader(in).ReadString('\n')
-	if err != nil && err != io.EOF {
-		return nil, err
-	}
-	var key []string
-	for name := range strings.SplitSeq(line, ",") {
-		if name = strings.TrimSpace(name); name != "" {
-			key = append(key, name)
-		}
-	}
-	return key, nil
 }

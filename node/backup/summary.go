@@ -1,0 +1,79 @@
+package backup
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
+
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// Summary is what the commands tell of a backup.
+type Summary struct {
+	ID       string   `json:"id"`
+	Cluster  string   `json:"cluster"`
+	Nodes    int      `json:"nodes"`
+	Without  []string `json:"without,omitempty"`
+	Tables   []string `json:"tables"`
+	Bytes    int64    `json:"bytes"`
+	NewBytes int64    `json:"new_bytes"`      // that no earlier backup had
+	Rows     int64    `json:"rows,omitempty"` // that were read, of all replicas
+	Notes    []string `json:"notes,omitempty"`
+
+	// RowCounts are those of all tables of a restore, and Counts those of each. They are nil if a note says why.
+	*RowCounts
+	Counts map[string]RowCounts `json:"counts,omitempty"`
+}
+
+func (m *manifest) summary() Summary {
+	s := Summary{ID: m.ID, Cluster: m.state.Name, Nodes: len(m.Nodes), Without: m.Without, Tables: m.Tables}
+	for _, p := range m.Nodes {
+		for _, o := range p.Files {
+			if s.Bytes += o.Bytes; o.Backup == m.ID {
+				s.NewBytes += o.Bytes
+			}
+		}
+	}
+	return s
+}
+
+func (s Summary) String() string {
+	text := fmt.Sprintf("%s: %s on %s of cluster %s, %s (%s new)", s.ID, english.Plural(len(s.Tables), "table", ""), english.Plural(s.Nodes, "node", ""), s.Cluster, size(s.Bytes), size(s.NewBytes))
+	if len(s.Without) > 0 {
+		text += ", without " + strings.Join(s.Without, ", ")
+	}
+	return text
+}
+
+// report sums up a restore, and says for each table with hidden rows how to get them back with a repeated command.
+func (r *restoring) report(command string) (s Summary, advice []string) {
+	s = r.summary()
+	s.Rows, s.Notes, s.Tables = r.rows, r.notes, nil
+	if r.counts != nil {
+		s.RowCounts, s.Counts = &RowCounts{}, map[string]RowCounts{}
+	}
+	for _, from := range r.tables {
+		to := r.targets[from]
+		s.Tables = append(s.Tables, to.String())
+		counts, counted := r.counts[from]
+		if !counted {
+			continue
+		}
+		s.Counts[to.String()] = counts
+		s.Written += counts.Written
+		s.Hidden += counts.Hidden
+		if counts.Hidden > 0 {
+			how := "copy the rows that you want with INSERT … SELECT, which gives them new timestamps"
+			if slices.ContainsFunc(from.Columns, func(c *schema.Column) bool { return c.Type.Kind == types.Counter }) {
+				how = "add the values that you want with UPDATE"
+			}
+			advice = append(advice, fmt.Sprintf("%s hides %s of the backup's rows. To get them back, restore beside it, and %s:\n"+
+				"  %s %s.%s --id %s --as %[1]s_restored", to, humanize.Comma(counts.Hidden), how, command, from.Keyspace, from.Name, r.ID))
+		}
+	}
+	return s, advice
+}

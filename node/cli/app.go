@@ -1,0 +1,142 @@
+// Package cli holds all commands of the nodedb binary: their flags, help, output and exit statuses. The work is done by
+// libraries such as node/backup, node/bench and query/client, or by a node over HTTP. A file is named after the
+// commands in it, and main.go lists them.
+//
+// Invariants:
+//  1. A command returns its error. Only Run prints that error and turns it into an exit status.
+//  2. A command that connects to a node is wrapped in WithLogin, which sets the login before the command runs.
+//  3. Only main and tests import this package, and no library declares a command or a flag.
+//
+// In this package, the name cli refers to github.com/urfave/cli. Start reading at Run.
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+)
+
+// Exit statuses (the shell documents its own).
+const (
+	exitFailed  = 1
+	exitRejects = 2 // load: some rows went to the rejects file
+	exitDiffers = 3 // repair --verify and import --verify found a difference
+	exitDamaged = 3 // scrub found damage
+	exitFault   = 3 // doctor found a fault
+	exitUsage   = 64
+)
+
+// Run runs the command that args name, prints its error, and returns the exit status. The help lists the commands in
+// the order given.
+func Run(args []string, commands ...*cli.Command) int {
+	app := newApp(commands)
+	addNodetoolVerbs(app, ThisProcess())
+	err := app.Run(flagsFirst(app, args))
+	var exit cli.ExitCoder
+	switch {
+	case err == nil:
+		return 0
+	case errors.As(err, &exit):
+		if exit.Error() != "" {
+			fmt.Fprintln(os.Stderr, "nodedb:", exit.Error())
+		}
+		return exit.ExitCode()
+	default:
+		fmt.Fprintln(os.Stderr, "nodedb:", err)
+		return exitFailed
+	}
+}
+
+func newApp(commands []*cli.Command) *cli.App {
+	return &cli.App{
+		Name:            "nodedb",
+		Usage:           "a peer-to-peer, wide-column database: one binary, no master",
+		Version:         version(),
+		HideHelpCommand: true,
+		ExitErrHandler:  func(*cli.Context, error) {}, // Run prints and exits
+		OnUsageError:    usageError,
+		Description: "Try it:          nodedb demo\n" +
+			"One node:        nodedb start --data d1\n" +
+			"Another:         nodedb start --listen 127.0.0.2 --data d2 --join 127.0.0.1\n" +
+			"Ask any of them: nodedb shell 127.0.0.2 -e \"SELECT cluster_name FROM system.local\"",
+		Action: func(c *cli.Context) error {
+			if c.Args().Present() {
+				return usage("%q is not a command; see nodedb --help", c.Args().First())
+			}
+			return cli.ShowAppHelp(c)
+		},
+		Commands: commands,
+	}
+}
+
+func usage(format string, args ...any) error {
+	return cli.Exit(fmt.Sprintf(format, args...), exitUsage)
+}
+
+func usageError(_ *cli.Context, err error, _ bool) error {
+	return usage("%v; see nodedb --help", err)
+}
+
+// usageWithHelp ends a command that was called wrongly, and points to its help.
+func usageWithHelp(c *cli.Context, format string, args ...any) error {
+	return cli.Exit(fmt.Sprintf(format, args...)+"; see "+c.Command.HelpName+" --help", exitUsage)
+}
+
+// flagsFirst moves flags before positional arguments, where urfave/cli looks for them: `shell HOST -e x` is as good as `shell -e x HOST`.
+func flagsFirst(app *cli.App, args []string) []string {
+	at := slices.IndexFunc(args[min(1, len(args)):], func(a string) bool { return !strings.HasPrefix(a, "-") }) + 1
+	if at == 0 {
+		return args
+	}
+	cmd := app.Command(args[at])
+	if cmd == nil || cmd.SkipFlagParsing {
+		return args
+	}
+	for at+1 < len(args) { // bench compare
+		i := slices.IndexFunc(cmd.Subcommands, func(sub *cli.Command) bool { return sub.HasName(args[at+1]) })
+		if i < 0 {
+			break
+		}
+		cmd, at = cmd.Subcommands[i], at+1
+	}
+	var flags, rest []string
+	for i := at + 1; i < len(args); i++ {
+		a := args[i]
+		switch {
+		case a == "--":
+			rest = append(rest, args[i+1:]...)
+			i = len(args)
+		case len(a) < 2 || a[0] != '-':
+			rest = append(rest, a)
+		default:
+			flags = append(flags, a)
+			if takesValue(cmd, a) && i+1 < len(args) {
+				i++
+				flags = append(flags, args[i])
+			}
+		}
+	}
+	out := append(slices.Clone(args[:at+1]), flags...)
+	if len(rest) > 0 {
+		out = append(append(out, "--"), rest...)
+	}
+	return out
+}
+
+func takesValue(cmd *cli.Command, arg string) bool {
+	name := strings.TrimLeft(arg, "-")
+	if strings.Contains(name, "=") {
+		return false
+	}
+	for _, f := range cmd.Flags {
+		if slices.Contains(f.Names(), name) {
+			_, isBool := f.(*cli.BoolFlag)
+			return !isBool
+		}
+	}
+	return false
+}

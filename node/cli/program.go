@@ -1,0 +1,86 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"net"
+	"net/http"
+	"os"
+	"os/signal"
+	"regexp"
+	"syscall"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/nodedb/nodedb/node/admin/remote"
+	"github.com/nodedb/nodedb/query/client/credentials"
+)
+
+// Program is what commands have of the program that runs them.
+type Program struct {
+	Me            *credentials.Me // set before a command runs
+	Interruptible func() (context.Context, context.CancelFunc)
+	// Dial connects to a node; nil: by TCP. The simulator (node/harness/sim) connects in memory.
+	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
+}
+
+// ThisProcess is the Program of the nodedb binary: WithLogin sets its login, and signals interrupt it.
+func ThisProcess() Program { return Program{Me: &me, Interruptible: interruptible} }
+
+// SharedProcess is a key of cli.App.Metadata. A program that runs commands beside other work in one process sets it to
+// true, and the commands then leave the process's priority alone.
+const SharedProcess = "shared process"
+
+// nodeCommand gives a command the flags that name a node, and an action whose context ends with a signal.
+func (p Program) nodeCommand(cmd *cli.Command, action func(*cli.Context, remote.Node) error) *cli.Command {
+	cmd.Flags = append(cmd.Flags, &cli.StringFlag{Name: "host", Usage: "`ADDRESS` of a node (default: 127.0.0.1)"},
+		&cli.IntFlag{Name: "http-port", Value: 8181, Usage: "HTTP `PORT` of the nodes", EnvVars: []string{"NODEDB_HTTP_PORT"}})
+	return p.localCommand(cmd, func(c *cli.Context) error {
+		dial := p.Dial
+		if dial == nil {
+			dial = (&net.Dialer{Timeout: 5 * time.Second}).DialContext
+		}
+		client := &http.Client{Transport: &http.Transport{TLSClientConfig: p.Me.TLS, MaxIdleConnsPerHost: 8, DialContext: dial}}
+		defer client.CloseIdleConnections()
+		return action(c, remote.New(cmp.Or(c.String("host"), "127.0.0.1"), c.Int("http-port"), *p.Me, client))
+	})
+}
+
+// localCommand is nodeCommand for one that asks no node.
+func (p Program) localCommand(cmd *cli.Command, action cli.ActionFunc) *cli.Command {
+	cmd.HideHelpCommand = true
+	cmd.Flags = append(cmd.Flags, &cli.BoolFlag{Name: "json", Usage: "for machines"})
+	cmd.OnUsageError = func(c *cli.Context, err error, _ bool) error { return usageWithHelp(c, "%v", err) }
+	cmd.Action = func(c *cli.Context) error {
+		ctx, cancel := p.Interruptible()
+		defer cancel()
+		c.Context = ctx
+		return action(c)
+	}
+	return cmd
+}
+
+// trailingHost takes a HOST off the end of a command's arguments. The last is one if it is an IP address, or doesn't match the command's own words; localhost is, without --host.
+func trailingHost(c *cli.Context, n remote.Node, args []string, own *regexp.Regexp) (_ remote.Node, rest []string, err error) {
+	if len(args) == 0 {
+		return n, nil, nil
+	}
+	last := args[len(args)-1]
+	switch isHost := net.ParseIP(last) != nil || !own.MatchString(last) || last == "localhost" && !c.IsSet("host"); {
+	case !isHost:
+		return n, args, nil
+	case c.IsSet("host"):
+		return n, nil, usageWithHelp(c, "%q and --host both name a node", last)
+	}
+	return n.At(last), args[:len(args)-1], nil
+}
+
+// interruptible ends with SIGINT, SIGTERM, or SIGHUP: a terminal that is closed. nohup's word stands.
+func interruptible() (context.Context, context.CancelFunc) {
+	signals := []os.Signal{os.Interrupt, syscall.SIGTERM}
+	if !signal.Ignored(syscall.SIGHUP) {
+		signals = append(signals, syscall.SIGHUP)
+	}
+	return signal.NotifyContext(context.Background(), signals...)
+}

@@ -1,0 +1,79 @@
+package cli
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/dustin/go-humanize"
+	"github.com/urfave/cli/v2"
+
+	"github.com/nodedb/nodedb/node/admin/remote"
+	"github.com/nodedb/nodedb/node/backup"
+)
+
+// RestoreCommand is `nodedb restore`.
+func RestoreCommand(p Program) *cli.Command {
+	return p.nodeCommand(&cli.Command{
+		Name: "restore", Usage: "write a backup's tables into a cluster of any size", ArgsUsage: backupArguments + " [HOST]",
+		Description: "Makes keyspaces, types, tables and indexes, and writes the rows with their timestamps and TTLs. If it is cut off, run it again.\n" + hostHelp + destinationHelp +
+			"Example: nodedb restore /mnt/backups shop.orders --as shop.orders_before",
+		Flags: []cli.Flag{backupIDFlag(), keyFileFlag(), scratchFlag(), throttleFlag(),
+			&cli.StringFlag{Name: "as", Usage: "under another `NAME`: KEYSPACE, or KEYSPACE.TABLE"},
+			&cli.BoolFlag{Name: "merge", Usage: "into tables that exist, whose newer writes and deletions stay"},
+			&cli.BoolFlag{Name: "roles", Usage: "roles and their permissions, too; one that exists keeps its password"},
+			&cli.StringFlag{Name: "from-cluster", Usage: "the backup is of another cluster, with this `NAME`"}},
+	}, restore)
+}
+
+func restore(c *cli.Context, n remote.Node) error {
+	n, names, err := trailingHost(c, n, c.Args().Tail(), tableName)
+	if err != nil {
+		return err
+	}
+	if c.Bool("roles") && c.String("as") != "" {
+		return usageWithHelp(c, "--roles goes without --as: permissions are for the names that tables had")
+	}
+	d, throttle, err := prepareTransfer(c)
+	if err != nil {
+		return err
+	}
+	s, advice, err := d.Restore(c.Context, n, backup.RestoreOptions{
+		ReadOptions: readOptions(c, names, throttle),
+		As:          c.String("as"),
+		Merge:       c.Bool("merge"),
+		Roles:       c.Bool("roles"),
+		FromCluster: c.String("from-cluster"),
+		Command:     repeatedCommand(c, n),
+	})
+	if err != nil {
+		return err
+	}
+	lines := append(slices.Clone(s.Notes), fmt.Sprintf("Restored from backup %s: %s", s.ID, strings.Join(s.Tables, ", ")))
+	if s.RowCounts != nil {
+		lines = append(lines, fmt.Sprintf("Rows written: %s. Hidden by newer writes or deletes: %s.", humanize.Comma(s.Written), humanize.Comma(s.Hidden)))
+	}
+	s.Notes = append(s.Notes, advice...)
+	return printResult(c, s, func() { fmt.Println(strings.Join(append(lines, advice...), "\n")) })
+}
+
+// repeatedCommand is the beginning of another restore from the same destination into the same cluster, for a shell.
+// It leaves out the password.
+func repeatedCommand(c *cli.Context, n remote.Node) string {
+	words := []string{"nodedb", "restore", c.Args().First(), "--host", n.Host}
+	for _, flag := range []string{"http-port", "username", "tls-ca", "tls-cert", "tls-key", "key-file", "from-cluster", "scratch"} {
+		if c.IsSet(flag) {
+			words = append(words, "--"+flag, fmt.Sprint(c.Value(flag)))
+		}
+	}
+	for i, word := range words {
+		if !plainWord.MatchString(word) {
+			words[i] = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+		}
+	}
+	return strings.Join(words, " ")
+}
+
+// plainWord matches what needs no quotes in a shell.
+var plainWord = regexp.MustCompile(`^[\w./:-]+$`)

@@ -1,0 +1,73 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"os"
+	"os/signal"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/nodedb/nodedb/query/client/shell"
+)
+
+// ShellCommand is `nodedb shell`.
+func ShellCommand() *cli.Command {
+	return &cli.Command{
+		Name:      "shell",
+		Usage:     "ask any node, in CQL",
+		ArgsUsage: "[HOST [PORT]]",
+		Description: "Without -e or -f, and on a terminal, it is interactive: HELP lists what it knows.\n\n" +
+			"Example: nodedb shell 127.0.0.2 -e \"SELECT * FROM ks.t LIMIT 10\" --format json",
+		OnUsageError: usageError,
+		Flags: []cli.Flag{
+			&cli.StringFlag{Name: "e", Aliases: []string{"execute"}, Usage: "run `STATEMENTS` and leave"},
+			&cli.StringFlag{Name: "f", Aliases: []string{"file"}, Usage: "run the statements of `FILE` and leave; - is standard input"},
+			&cli.StringFlag{Name: "k", Aliases: []string{"keyspace"}, Usage: "use `KEYSPACE`"},
+			&cli.StringFlag{Name: "format", Usage: strings.Join(shell.Formats, "|"), Value: "table"},
+			&cli.DurationFlag{Name: "connect-timeout", Value: 5 * time.Second, Usage: "how long to wait for the connection"},
+			&cli.DurationFlag{Name: "request-timeout", Value: 30 * time.Second, Usage: "how long to wait for a page of an answer"},
+		},
+		Action: runShell,
+	}
+}
+
+func runShell(c *cli.Context) error {
+	if c.NArg() > 2 {
+		return usage("shell takes HOST and PORT, got %q as well", c.Args().Get(2))
+	}
+	o := shell.Options{
+		Port: os.Getenv("CQLSH_PORT"), Keyspace: c.String("k"), Execute: c.String("e"), File: c.String("f"), Format: c.String("format"),
+		User: me.User, Password: me.Password, TLS: me.TLS, ConnectTimeout: c.Duration("connect-timeout"), RequestTimeout: c.Duration("request-timeout"),
+		Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, StdinTerminal: terminal(os.Stdin), StdoutTerminal: terminal(os.Stdout),
+		StderrTerminal: terminal(os.Stderr), NoColor: os.Getenv("NO_COLOR") != "", Version: version(),
+	}
+	if o.Port == "" {
+		o.Port = me.Port
+	}
+	if host := cmp.Or(os.Getenv("CQLSH_HOST"), me.Host); host != "" {
+		o.Hosts = []string{host}
+	}
+	if c.NArg() > 0 {
+		o.Hosts = []string{c.Args().Get(0)}
+	}
+	if c.NArg() > 1 {
+		o.Port = c.Args().Get(1)
+	}
+	if _, err := strconv.ParseUint(o.Port, 10, 16); o.Port != "" && err != nil {
+		return usage("shell: want a port from 1 to 65535, got %q", o.Port)
+	}
+	if c.IsSet("e") && o.Execute == "" {
+		return nil
+	}
+	ctx, cancel := signal.NotifyContext(context.Background(), syscall.SIGTERM) // Ctrl-C is the shell's own
+	defer cancel()
+	if code := shell.Run(ctx, o); code != 0 {
+		return cli.Exit("", code)
+	}
+	return nil
+}

@@ -1,0 +1,121 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"os/signal"
+	"strconv"
+	"syscall"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/backup"
+	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/vnodes/storage"
+)
+
+// StartCommand is `nodedb start`.
+func StartCommand() *cli.Command {
+	flags := []cli.Flag{&cli.StringFlag{Name: "config", Usage: "YAML `FILE` with the same settings", EnvVars: []string{"NODEDB_CONFIG"}}}
+	for _, k := range config.Keys() {
+		usage := fmt.Sprintf("%s (default: %s; %s)", k.Help, k.Default, k.Variable())
+		if k.Default == "" {
+			usage = fmt.Sprintf("%s (%s)", k.Help, k.Variable())
+		}
+		flags = append(flags, &cli.StringFlag{Name: k.Flag(), Usage: usage})
+	}
+	flags = append(flags, &cli.BoolFlag{Name: "secure", Usage: "turn on logins, permissions and TLS; without --tls-cert the keys are made in DATA/tls"})
+	return &cli.Command{
+		Name:  "start",
+		Usage: "run a node",
+		Description: "Without --join it founds a cluster of one. With --join it joins the cluster it finds there, or founds one together with\n" +
+			"a majority of the list. A node that has data knows its cluster and ignores --join.\n\n" +
+			"Example: nodedb start --listen 127.0.0.2 --data d2 --join 127.0.0.1",
+		Flags:        flags,
+		OnUsageError: usageError,
+		Action:       start,
+	}
+}
+
+func start(c *cli.Context) error {
+	if c.Args().Present() {
+		return usage("start takes no arguments, got %q; see nodedb start --help", c.Args().First())
+	}
+	storage.HugePages()
+	given := map[string]string{}
+	for _, k := range config.Keys() {
+		if c.IsSet(k.Flag()) {
+			given[k.Name] = c.String(k.Flag())
+		}
+	}
+	read := config.Load
+	if c.Bool("secure") {
+		read = node.SecureConfig
+	}
+	cfg, err := read(c.String("config"), os.Environ(), given)
+	if err != nil {
+		return usage("%v", err)
+	}
+	logger, level := newLogger(cfg)
+	for _, name := range config.Unknown(os.Environ()) {
+		logger.Warn("this variable is no setting; see nodedb start --help", "variable", name)
+	}
+	signal.Ignore(syscall.SIGPIPE) // who read the log has gone: no reason to end
+	ctx, cancel := interruptible()
+	defer cancel()
+	failed := make(chan error, 1)
+	begun := time.Now()
+	node.BoundGarbage()
+	resting := node.RestAfterLoad(ctx)
+	defer func() { cancel(); <-resting }()
+	n, err := node.Start(ctx, node.Options{
+		Config: cfg, Logger: logger, LogLevel: level, Release: version(), Backup: backup.Scheduled,
+		Progress:      func(line string) { logger.Info(line) },
+		Fatal:         func(err error) { failed <- err },
+		Administrator: func(name, password string) { showAdministrator(cfg, name, password) },
+	})
+	if err != nil {
+		if ctx.Err() != nil {
+			return cli.Exit("stopped before the node was up", exitFailed)
+		}
+		return err
+	}
+	logger.Info("node is up", "listen", cfg.Listen, "cql", cfg.NativeTransportPort, "http", cfg.HTTPPort, "commitlog_sync", cfg.CommitlogSync, "after", time.Since(begun).Round(time.Millisecond))
+	select {
+	case err := <-failed:
+		if errors.Is(err, node.ErrLeft) || errors.Is(err, node.ErrDrained) {
+			cancel()
+			logger.Info(err.Error())
+			return n.Close(context.Background())
+		}
+		return fmt.Errorf("the node stopped itself: %w", err)
+	case <-ctx.Done():
+	}
+	cancel() // a second signal ends the process at once
+	logger.Info("draining")
+	return n.Close(context.Background())
+}
+
+// showAdministrator tells who started the node, and no log, how to log in.
+func showAdministrator(c *config.Config, name, password string) {
+	to := c.Listen
+	if c.ClientEncryption != "none" && c.TLSCA != "" {
+		to += " --tls-ca " + strconv.Quote(c.TLSCA)
+	}
+	fmt.Printf("\nThe first administrator is %s, the password %s\nIt is shown this once. To change it: nodedb shell %s -u %s -e \"ALTER ROLE %s WITH PASSWORD = '…'\"\n\n", name, password, to, name, name)
+}
+
+func newLogger(cfg *config.Config) (*slog.Logger, *slog.LevelVar) {
+	level := new(slog.LevelVar)
+	_ = level.UnmarshalText([]byte(cfg.LogLevel)) // validated
+	o := &slog.HandlerOptions{Level: level}
+	if cfg.LogFormat == "json" {
+		return slog.New(slog.NewJSONHandler(os.Stderr, o)), level
+	}
+	return slog.New(slog.NewTextHandler(os.Stderr, o)), level
+}

@@ -1,0 +1,82 @@
+package cli
+
+import (
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/nodedb/nodedb/node"
+)
+
+// StatusCommand is `nodedb status`.
+func StatusCommand() *cli.Command {
+	return &cli.Command{
+		Name:         "status",
+		Usage:        "show the ring: who is up, load, schema epoch, pending hints; or what a table takes on each node",
+		ArgsUsage:    "[KEYSPACE.TABLE] [HOST]",
+		Description:  "Example: nodedb status 127.0.0.2 --json",
+		OnUsageError: usageError,
+		Flags: []cli.Flag{
+			&cli.BoolFlag{Name: "json", Usage: "for machines"},
+			&cli.IntFlag{Name: "http-port", Value: 8181, Usage: "HTTP `PORT` of the node", EnvVars: []string{"NODEDB_HTTP_PORT"}},
+		},
+		Action: tableStatusOr(show("/v1/ring", func(_ *cli.Context, s *node.Status) { node.PrintStatus(os.Stdout, s) })),
+	}
+}
+
+// show is a command that prints what one node answers.
+func show[T any](path string, write func(*cli.Context, *T)) cli.ActionFunc {
+	return func(c *cli.Context) error {
+		if c.NArg() > 1 {
+			return usage("%s takes one HOST, got %q as well", c.Command.Name, c.Args().Get(1))
+		}
+		var s T
+		if err := callNode(c, http.MethodGet, c.Args().First(), path, &s); err != nil {
+			return err
+		}
+		if c.Bool("json") {
+			return printJSON(s)
+		}
+		write(c, &s)
+		return nil
+	}
+}
+
+// tableStatusOr is `nodedb status KS.T [HOST]`; without a table it is ring.
+func tableStatusOr(ring cli.ActionFunc) cli.ActionFunc {
+	return func(c *cli.Context) error {
+		if !namesTable(c) {
+			return ring(c)
+		}
+		name := c.Args().First()
+		var s node.Space
+		if err := getJSON(c, c.Args().Get(1), "/v1/tables", &s); err != nil {
+			return fmt.Errorf("%s is taken for a table, not a host: %w", name, err)
+		}
+		for _, spelt := range []string{strings.ReplaceAll(name, `"`, ""), strings.ToLower(name)} {
+			for i, t := range s.Tables {
+				if t.Keyspace+"."+t.Table == spelt {
+					s.Tables = s.Tables[i : i+1]
+					return printResult(c, s, func() { node.PrintSpace(c.App.Writer, &s, true) })
+				}
+			}
+		}
+		return fmt.Errorf("there is no table %s; nodedb tombstones lists all", name)
+	}
+}
+
+// namesTable reports whether the first argument is one. Alone, a name that resolves is a host.
+func namesTable(c *cli.Context) bool {
+	if strings.Count(c.Args().First(), ".") != 1 || c.NArg() > 2 {
+		return false
+	}
+	if c.NArg() == 2 {
+		return true
+	}
+	_, err := net.DefaultResolver.LookupHost(c.Context, c.Args().First())
+	return err != nil
+}
