@@ -109,7 +109,7 @@ func (s *ownSystem) wipe() error {
 	return errors.Join(err, os.RemoveAll(s.dir))
 }
 
-// peerSystem is another database, by a command that a script gives (node/bench/cassandra is one):
+// peerSystem is another database, by a command that a script gives (node/bench/peer/cassandra is one):
 //
 //	COMMAND start N   starts N nodes, that answer CQL on port 9042 of the first N addresses, when it returns
 //	COMMAND wipe      stops them and deletes their data

@@ -171,7 +171,7 @@ func save(t *testing.T, on string, now map[string]sighting, bugs []fault.Bug, ca
 	}
 	missed, bySeeds := summary(caught)
 	text := fmt.Sprintf(document, len(bugs), missed, bySeeds, on)
-	if err := os.WriteFile(root+"/node/sim/PLANTED.md", []byte(text), 0o644); err != nil {
+	if err := os.WriteFile(root+"/node/harness/sim/PLANTED.md", []byte(text), 0o644); err != nil {
 		t.Error(err)
 	}
 }
