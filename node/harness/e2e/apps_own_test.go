@@ -7,7 +7,6 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 )
 
 // appTests are an application's own tests of its storage.
@@ -20,9 +19,6 @@ type appTests struct {
 	schema *ddl     // where the tests don't make it themselves
 	local  bool     // they look for their server at 127.0.0.1, wherever it is
 }
-
-// buildTimeout of an application's tests: Temporal's are a thousand packages.
-const buildTimeout = 30 * time.Minute
 
 var appsTests = []appTests{
 	{
@@ -52,19 +48,19 @@ func TestApps(t *testing.T) {
 var testEnded = regexp.MustCompile(`^\s*--- (PASS|FAIL|SKIP): (\S+)`)
 
 func (a *appTests) test(t *testing.T) {
-	source := a.dir(t, nil)
-	dir, program, prefix := filepath.Join(source, a.folder), filepath.Join(*clientsDir, "apps", a.name+"-"+a.version+".test"), newPrefix()
+	source := a.dir(t, a.name)
+	program := supplied(t, "apps-binaries", *appsBinaries, a.name+".test", "the compiled tests of "+a.folder)
+	prefix := newPrefix()
 	inside := os.Getenv(inNamespace) != ""
-	if !inside {
-		a.build(t, dir, program)
-	}
 	if a.local {
 		prefix = "127.0.0"
 		switch {
 		case *appsServer != "" && *appsServer != "127.0.0.1":
 			t.Skip("its tests look for their server at 127.0.0.1 only")
 		case *appsServer == "" && !inside: // that address is nobody's but this test's there
-			for line := range strings.Lines(runInNamespace(t, "-apps="+a.name, "-clients-dir="+*clientsDir)) {
+			out := runInNamespace(t, "-apps="+a.name, "-apps-sources="+*appsSources, "-apps-binaries="+*appsBinaries,
+				"-clients-dir="+*clientsDir)
+			for line := range strings.Lines(out) {
 				if _, figures, ok := strings.Cut(line, a.named()); ok {
 					t.Logf("%s%s", a.named(), strings.TrimSpace(figures))
 				}
@@ -76,23 +72,11 @@ func (a *appTests) test(t *testing.T) {
 	if a.schema != nil {
 		build(t, server, a.name, a.schema.script(t, source))
 	}
-	a.runAt(t, server, dir, program)
+	a.runAt(t, server, filepath.Join(source, a.folder), program)
 }
 
 // named begins the line of figures.
-func (a *appTests) named() string { return a.name + " " + a.version + ": " }
-
-func (a *appTests) build(t *testing.T, dir, program string) {
-	t.Helper()
-	if err := os.MkdirAll(filepath.Dir(program), 0o755); err != nil {
-		t.Fatal(err)
-	}
-	build := exec.CommandContext(deadline(t, buildTimeout), "go", "test", "-vet=off", "-c", "-o", program, ".")
-	build.Dir = dir
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %v\n%s", build.Args, err, out)
-	}
-}
+func (a *appTests) named() string { return a.name + "'s own tests: " }
 
 // runAt runs the tests against a server.
 func (a *appTests) runAt(t *testing.T, server, dir, program string) {
@@ -103,7 +87,10 @@ func (a *appTests) runAt(t *testing.T, server, dir, program string) {
 		cmd.Env = append(cmd.Env, strings.ReplaceAll(e, "{server}", server))
 	}
 	out, err := cmd.CombinedOutput()
-	log := program + ".log"
+	if err := os.MkdirAll(*clientsDir, 0o755); err != nil {
+		t.Error(err)
+	}
+	log := filepath.Join(*clientsDir, a.name+".log")
 	if err := os.WriteFile(log, out, 0o600); err != nil {
 		t.Error(err)
 	}

@@ -1,14 +1,11 @@
 package e2e
 
 import (
-	"encoding/json"
 	"fmt"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
@@ -16,11 +13,10 @@ import (
 	"github.com/nodedb/nodedb/query/wire"
 )
 
-// source is an application's source at a fixed version: a Go module, or a repository under -apps-sources.
+// source says which source of an application the checks were written for.
 type source struct {
-	module     string
-	repository string // OWNER/NAME
-	version    string // of the module; or a tag or a whole commit id
+	project string // a Go module, or a repository's OWNER/NAME
+	version string // a tag or a whole commit id
 }
 
 // appSchema is an application whose schema is built, and whose statements are prepared.
@@ -49,7 +45,7 @@ var appSchemas = []appSchema{
 		code:   []string{"common/persistence/cassandra", "tools/cassandra"},
 	},
 	{
-		name: "cadence", source: source{module: "github.com/uber/cadence", version: "v1.4.5"},
+		name: "cadence", source: source{project: "github.com/uber/cadence", version: "v1.4.5"},
 		schema: ddl{files: []string{"schema/cassandra/cadence/schema.cql", "schema/cassandra/visibility/schema.cql", cadenceCode + "/schema.go"}},
 		code:   []string{cadenceCode},
 	},
@@ -59,7 +55,7 @@ var appSchemas = []appSchema{
 		not: regexp.MustCompile(`(INTO|FROM) dependencies\b`),
 	},
 	{
-		name: "zipkin", source: source{repository: "openzipkin/zipkin", version: "3.6.1"},
+		name: "zipkin", source: source{project: "openzipkin/zipkin", version: "3.6.1"},
 		schema: ddl{
 			files: []string{"zipkin-storage/cassandra/src/main/resources/zipkin2-schema.cql", "zipkin-storage/cassandra/src/main/resources/zipkin2-schema-indexes.cql"},
 			edit:  []string{"AND read_repair_chance = 0\n", "", "AND dclocal_read_repair_chance = 0\n", ""},
@@ -67,62 +63,31 @@ var appSchemas = []appSchema{
 		code: []string{"zipkin-storage/cassandra/src/main/java"},
 	},
 	{
-		name: "kong", source: source{repository: "Kong/kong", version: "2.8.5"},
+		name: "kong", source: source{project: "Kong/kong", version: "2.8.5"},
 		schema: ddl{files: []string{"kong/db/migrations/core", "kong/db/strategies/cassandra/connector.lua"}, extract: regexp.MustCompile(`cassandra = \{\s*up = \[\[((?s:.*?))\]\]`)},
 		code:   []string{"kong/cluster_events/strategies", "kong/db/strategies/cassandra"}, not: regexp.MustCompile(`system\.schema_|EPOCH`),
 	},
 	{
-		name: "reaper", source: source{repository: "thelastpickle/cassandra-reaper", version: "4.2.3"},
+		name: "reaper", source: source{project: "thelastpickle/cassandra-reaper", version: "4.2.3"},
 		schema: ddl{files: []string{"src/server/src/main/resources/db/cassandra"}},
 		code:   []string{"src/server/src/main/java/io/cassandrareaper/storage"}, except: regexp.MustCompile(`Memory|[sS]qlite`),
 	},
 	{
-		name: "wire", source: source{repository: "wireapp/wire-server", version: "v5.29.0"},
+		name: "wire", source: source{project: "wireapp/wire-server", version: "v5.29.0"},
 		schema: ddl{files: []string{"cassandra-schema.cql"}},
 		code:   []string{"libs/wire-subsystems/src", "services/brig/src", "services/galley/src", "services/gundeck/src", "services/spar/src"},
 		not:    regexp.MustCompile(`subconversation_out_of_sync`),
 	},
 	{
-		name: "killrvideo", source: source{repository: "KillrVideo/killrvideo-data", version: "e1a86856084d36df2238df6204dee9027b50bffe"},
+		name: "killrvideo", source: source{project: "KillrVideo/killrvideo-data", version: "e1a86856084d36df2238df6204dee9027b50bffe"},
 		schema: ddl{files: []string{"schema-v3.cql"}},
 	},
 }
 
-// dir is where the source lies: in Go's module cache, or fetched below -clients-dir, of which only the paths are there.
-func (s source) dir(t *testing.T, paths []string) string {
+// dir returns the application's folder under -apps-sources, or skips the test.
+func (s source) dir(t *testing.T, name string) string {
 	t.Helper()
-	run := func(dir, program string, arguments ...string) string {
-		cmd := exec.CommandContext(deadline(t, installTimeout), program, arguments...)
-		cmd.Dir = dir
-		var errs strings.Builder
-		cmd.Stderr = &errs
-		out, err := cmd.Output()
-		if err != nil {
-			t.Fatalf("%v: %v\n%s", cmd.Args, err, errs.String())
-		}
-		return strings.TrimSpace(string(out))
-	}
-	if s.module != "" {
-		var got struct{ Dir string }
-		if err := json.Unmarshal([]byte(run(t.TempDir(), "go", "mod", "download", "-json", s.module+"@"+s.version)), &got); err != nil {
-			t.Fatal(err)
-		}
-		return got.Dir
-	}
-	if *appsSources == "" {
-		t.Skipf("NOT HELD: say with -apps-sources where %s can be fetched", s.repository)
-	}
-	dir := filepath.Join(*clientsDir, "apps", s.repository, s.version)
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		t.Fatal(err)
-	}
-	run(dir, "git", "init", "-q")
-	run(dir, "git", "config", "remote.origin.url", strings.TrimSuffix(*appsSources, "/")+"/"+s.repository)
-	run(dir, "git", "config", "gc.auto", "0")
-	run(dir, "git", "fetch", "-q", "--depth", "1", "--filter=blob:none", "origin", s.version)
-	run(dir, "git", append([]string{"sparse-checkout", "set", "--no-cone"}, paths...)...)
-	run(dir, "git", "checkout", "-q", "--detach", "FETCH_HEAD")
-	return dir
+	return supplied(t, "apps-sources", *appsSources, name, "the source of "+s.project+" "+s.version)
 }
 
 // files are the contents of the files at or below some paths, in the order of their names, with their extensions.
@@ -208,7 +173,7 @@ func build(t *testing.T, server, name, script string) (keyspaces []string, state
 }
 
 func (a *appSchema) run(t *testing.T, server string) {
-	dir := a.dir(t, slices.Concat(a.schema.files, a.code))
+	dir := a.dir(t, a.name)
 	keyspaces, built := build(t, server, a.name, a.schema.script(t, dir))
 	var in []*wire.Client
 	for _, k := range keyspaces {
@@ -228,7 +193,7 @@ func (a *appSchema) run(t *testing.T, server string) {
 		}
 		prepared++
 	}
-	t.Logf("%s %s: %d statements built its schema, %d were prepared; %d that it completes when it runs were left out", a.name, a.version, built, prepared, found.open)
+	t.Logf("%s: %d statements built its schema, %d were prepared; %d that it completes when it runs were left out", a.name, built, prepared, found.open)
 }
 
 // prepareIn prepares a statement in the first keyspace that has its table.

@@ -1,7 +1,11 @@
 package e2e
 
 import (
+	"errors"
 	"flag"
+	"io/fs"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -10,15 +14,15 @@ import (
 )
 
 var (
-	appsFlag = flag.String("apps", "", "applications that are run against a cluster, unmodified: a comma list of names of APPS.md, or all. Their sources and what "+
-		"is built of them go where -clients-dir says")
-	appsSources = flag.String("apps-sources", "", "what stands before OWNER/NAME to fetch a repository with git: a folder, or a host's address. Go modules need none")
-	appsServer  = flag.String("apps-server", "", "address of a running server to use in place of nodes of the test's own, such as Cassandra's: whether a failure is nodedb's")
+	appsFlag     = flag.String("apps", "", "applications that are run against a cluster, unmodified: a comma list of names of APPS.md, or all")
+	appsSources  = flag.String("apps-sources", "", "absolute path of a folder that has each application's source as NAME/")
+	appsBinaries = flag.String("apps-binaries", "", "absolute path of a folder that has each application's compiled tests as NAME.test")
+	appsServer   = flag.String("apps-server", "", "address of a running server to use in place of nodes of the test's own, such as Cassandra's: whether a failure is nodedb's")
 )
 
 var (
-	temporal = source{module: "go.temporal.io/server", version: "v1.31.0"}
-	jaeger   = source{module: "github.com/jaegertracing/jaeger", version: "v1.76.0"}
+	temporal = source{project: "go.temporal.io/server", version: "v1.31.0"}
+	jaeger   = source{project: "github.com/jaegertracing/jaeger", version: "v1.76.0"}
 )
 
 var jaegerSchema = ddl{
@@ -27,6 +31,27 @@ var jaegerSchema = ddl{
 		"{{.Keyspace}}", "jaeger_v1_dc1", "{{.Replication}}", "{'class': 'SimpleStrategy', 'replication_factor': 1}",
 		"{{.CompactionWindowInMinutes}}", "120", "{{.TraceTTLInSeconds}}", "172800", "{{.DependenciesTTLInSeconds}}", "0",
 	},
+}
+
+// supplied returns the path of name in the folder that a flag names. It skips the test if that is not there:
+// these tests never download or build an application.
+func supplied(t *testing.T, flagName, folder, name, what string) string {
+	t.Helper()
+	if folder == "" {
+		t.Skipf("needs %s as FOLDER/%s: pass -%s FOLDER (see APPS.md)", what, name, flagName)
+	}
+	if info, err := os.Stat(folder); err != nil || !info.IsDir() || !filepath.IsAbs(folder) {
+		t.Fatalf("-%s %s: pass the absolute path of an existing folder", flagName, folder)
+	}
+	path := filepath.Join(folder, name)
+	_, err := os.Stat(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		t.Skipf("needs %s as %s (see APPS.md)", what, path)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return path
 }
 
 func appAsked(name string) bool {
