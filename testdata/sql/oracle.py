@@ -11,6 +11,7 @@ import json
 import random
 import re
 import sys
+from collections.abc import Callable
 
 import duckdb
 
@@ -19,19 +20,19 @@ out = gzip.GzipFile(sys.argv[1], "w", compresslevel=6, mtime=0)
 TYPES = {"INTEGER": "int", "VARCHAR": "text"}
 
 
-def emit(sql, **more):
+def emit(sql: str, **more: object) -> None:
     out.write(json.dumps({"sql": sql, **more}).encode() + b"\n")
 
 
-def text(v):
+def text(v: object) -> str:
     return "null" if v is None else str(v).lower() if isinstance(v, bool) else str(v)
 
 
-def literal(v):
+def literal(v: object) -> str:
     return "'" + str(v).replace("'", "''") + "'" if isinstance(v, (str, datetime.date)) else text(v)
 
 
-def copy(table, key):
+def copy(table: str, key: str) -> None:
     columns = [(c[0], TYPES.get(c[1], c[1].split("(")[0])) for c in db.sql(f"DESCRIBE {table}").fetchall()]
     emit(f"CREATE TABLE {table} ({', '.join(n + ' ' + t for n, t in columns)}, PRIMARY KEY ({key}))")
     names, rows = ", ".join(n for n, _ in columns), db.sql(f"FROM {table}").fetchall()
@@ -39,16 +40,16 @@ def copy(table, key):
         emit("BEGIN UNLOGGED BATCH " + "".join(f"INSERT INTO {table} ({names}) VALUES ({', '.join(map(literal, r))}); " for r in rows[i:i + 200]) + "APPLY BATCH")
 
 
-def ask(sql):
+def ask(sql: str) -> None:
     emit(sql, rows=[[text(v) for v in r] for r in db.sql(sql).fetchall()])
 
 
-def tpch(scale):
+def tpch(scale: str) -> None:
     import duckdb_extension_tpch
     db.load_extension(glob.glob(duckdb_extension_tpch.__path__[0] + "/extensions/*/tpch.duckdb_extension")[0])
     db.execute(f"CALL dbgen(sf = {scale})")
-    for table, key in dict(region="r_regionkey", nation="n_nationkey", supplier="s_suppkey", customer="c_custkey", part="p_partkey", partsupp="ps_partkey, ps_suppkey",
-                           orders="o_orderkey", lineitem="l_orderkey, l_linenumber").items():
+    for table, key in {"region": "r_regionkey", "nation": "n_nationkey", "supplier": "s_suppkey", "customer": "c_custkey", "part": "p_partkey", "partsupp": "ps_partkey, ps_suppkey",
+                           "orders": "o_orderkey", "lineitem": "l_orderkey, l_linenumber"}.items():
         copy(table, key)
     for (sql,) in db.sql("SELECT query FROM tpch_queries()").fetchall():
         ask(sql)
@@ -79,9 +80,9 @@ RULES = {
 aliases = 0
 
 
-def fill(template, tables, depth):
+def fill(template: str, tables: list[str], depth: int) -> str:
     """@ is any table in sight, # the innermost."""
-    def one(match):
+    def one(match: re.Match[str]) -> str:
         word = match.group()
         if word in "@#":
             return random.choice(tables) if word == "@" else tables[-1]
@@ -92,7 +93,7 @@ def fill(template, tables, depth):
     return re.sub(r"[@#]|\b[A-Z]+\b", one, template)
 
 
-def source(joins):
+def source(joins: int) -> tuple[str, list[str]]:
     global aliases
     aliases += 1
     name = f"x{aliases}"
@@ -104,7 +105,7 @@ def source(joins):
     return f"{left} {random.choice(['', '', 'left', 'right', 'full'])} join {table} on {on}", tables + [name]
 
 
-def subquery(kind, outer, depth):
+def subquery(kind: str, outer: list[str], depth: int) -> str:
     tables, own = source(random.choice([0, 0, 1]))
     forms = ["select count(*) {}", "select max(#.a) {}", "select sum(#.b) + @0 {} having count(*) > 1", "select #.b {} order by 1 DIR limit 1"]
     if kind == "SUB":
@@ -113,27 +114,28 @@ def subquery(kind, outer, depth):
     return "(" + fill(form, outer + own, 0).format(f"from {tables} where " + fill("COND", random.choice([[], outer, outer]) + own, depth + random.choice([0, 1]))) + ")"
 
 
-def select(forms, joins):
+def select(forms: list[str], joins: list[int]) -> str:
     tables, own = source(random.choice(joins))
     rest = f"from {tables} " + fill(random.choice(["", "where COND", "where COND"]), own, 2)
     return fill(random.choice(forms), own, 2).format(rest)
 
 
-def query():
+def query() -> str:
     plain = ["select INT, TEXT, NUM {}", "select distinct INT, TEXT, INT {}"]
-    body = random.choice([
+    kinds: list[Callable[[], str]] = [
         lambda: select(plain + ["select #.k, COND, SCALAR {}"], [0, 1, 2]),
         lambda: select(["select AGG, AGG, AGG {}", "select #.a + @.b, AGG, AGG {} group by 1", "select #.s, #.a, AGG {} group by #.s, #.a having count(*) > N",
                         "select #.a, AGG, sum(count(*)) over (order by #.a) {} group by 1"], [0, 0, 1, 2]),
         lambda: select(["select #.k, #.c, WIN {}"], [0]),
         lambda: random.choice([" union ", " union all ", " intersect ", " intersect all ", " except ", " except all "]).join(select(["select INT, #.s, 1 {}"], [0, 1]) for _ in "ab"),
-    ])()
+    ]
+    body = random.choice(kinds)()
     return "with w as (select * from u where b is distinct from 2) " + body + fill(" order by 1 DIR, 2 DIR, 3 " + random.choice(["limit 200", "limit 7 offset N"]), [], 0)
 
 
-def at_random(seed, count):
+def at_random(seed: str, count: str) -> None:
     random.seed(seed)
-    for table, rows in dict(t=45, u=17, nothing_in=0).items():
+    for table, rows in {"t": 45, "u": 17, "nothing_in": 0}.items():
         db.execute(f"CREATE TABLE {table} (k int, c int, a int, b bigint, s text, m decimal(9, 2), f double, d date)")
         for key in random.sample(range(60), rows):
             n = random.randint
@@ -148,5 +150,6 @@ def at_random(seed, count):
             print("left out:", str(e)[:80], file=sys.stderr)
 
 
-{"tpch": tpch, "random": at_random}[sys.argv[2]](*sys.argv[3:])
+MODES: dict[str, Callable[..., None]] = {"tpch": tpch, "random": at_random}
+MODES[sys.argv[2]](*sys.argv[3:])
 out.close()

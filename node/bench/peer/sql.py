@@ -13,13 +13,21 @@ import sys
 import tempfile
 import time
 import zipfile
+from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from pathlib import Path
+from typing import Any, TypeVar
 
 import duckdb
 import duckdb_extension_tpch
 import psycopg
 import trino
+
+T = TypeVar("T")
+Process = subprocess.Popen[bytes]
+Duck = duckdb.DuckDBPyConnection
+Postgres = psycopg.Connection[tuple[Any, ...]]
 
 NET, TOOLS, BINARY = "127.0.22.", Path(os.environ["TOOLS"]), os.path.realpath(sys.argv[1])
 BEFORE = os.environ.get("BEFORE") and os.path.realpath(os.environ["BEFORE"])
@@ -34,17 +42,17 @@ SEVEN = {
     "pairs": "SELECT count(*) FROM (SELECT DISTINCT carrier, tailnum FROM flights) d",
     "months": "SELECT extract(month FROM day), sum(distance), sum(air_time) FROM flights GROUP BY 1 ORDER BY 1",
 }
-NYC_KEYS = dict(flights="(origin, day), sched_dep_time, carrier, flight", airlines="carrier", planes="tailnum")
-TPCH_KEYS = dict(region="r_regionkey", nation="n_nationkey", supplier="s_suppkey", customer="c_custkey", orders="o_orderkey", lineitem="l_orderkey, l_linenumber")
+NYC_KEYS = {"flights": "(origin, day), sched_dep_time, carrier, flight", "airlines": "carrier", "planes": "tailnum"}
+TPCH_KEYS = {"region": "r_regionkey", "nation": "n_nationkey", "supplier": "s_suppkey", "customer": "c_custkey", "orders": "o_orderkey", "lineitem": "l_orderkey, l_linenumber"}
 
 
-def run(*command):
-    done = subprocess.run([str(c) for c in command], capture_output=True, text=True)
+def run(*command: object) -> str:
+    done = subprocess.run([str(c) for c in command], capture_output=True, text=True, check=False)
     assert done.returncode == 0, (command, done.stdout, done.stderr)
     return done.stdout
 
 
-def until(f):
+def until(f: Callable[[], T]) -> T:
     end = time.time() + 60
     while time.time() < end:
         with contextlib.suppress(psycopg.Error, trino.exceptions.Error, AssertionError):
@@ -53,20 +61,21 @@ def until(f):
     return f()
 
 
-def spawn(*command):
-    p = subprocess.Popen([str(c) for c in command], stdout=open("log", "a"), stderr=subprocess.STDOUT)
+def spawn(*command: object) -> Process:
+    with open("log", "a") as log:
+        p = subprocess.Popen([str(c) for c in command], stdout=log, stderr=subprocess.STDOUT)
     stack.callback(kill, p)
     return p
 
 
-def kill(p):
+def kill(p: Process) -> None:
     p.kill()
     p.wait()
 
 
-def duck(scale):
+def duck(scale: float) -> Duck:
     """TPC-H at a scale, and so many flights that 0.1 has all."""
-    db = duckdb.connect(config={"threads": os.cpu_count()})
+    db = duckdb.connect(config={"threads": os.cpu_count() or 1})
     db.load_extension(glob.glob(duckdb_extension_tpch.__path__[0] + "/extensions/*/tpch.duckdb_extension")[0])
     db.execute(f"CALL dbgen(sf = {scale})")
     for table in "airlines", "planes":
@@ -76,21 +85,21 @@ def duck(scale):
     return db
 
 
-def columns(db, table):
+def columns(db: Duck, table: str) -> list[tuple[str, str]]:
     return [c[:2] for c in db.sql(f"DESCRIBE {table}").fetchall()]
 
 
-def node(i, *flags):
+def node(i: int, *flags: object) -> Process:
     return spawn(BINARY, "start", "--listen", f"{NET}{i}", "--data", i, "--postgres-port", 5432, *flags)
 
 
-def connect(i, keyspace=None):
+def connect(i: int, keyspace: str | None = None) -> Postgres:
     c = until(lambda: psycopg.connect(host=f"{NET}{i}", dbname=keyspace, autocommit=True))
     c.execute("SET consistency = one")
     return c
 
 
-def load(db, i, keyspace, keys, copies=1):
+def load(db: Duck, i: int, keyspace: str, keys: dict[str, str], copies: int = 1) -> Postgres:
     c = connect(i)
     c.execute(f"CREATE KEYSPACE {keyspace} WITH replication = {{'class': 'SimpleStrategy', 'replication_factor': {copies}}}")
     for table, key in keys.items():
@@ -102,13 +111,13 @@ def load(db, i, keyspace, keys, copies=1):
     return connect(i, keyspace)
 
 
-def hold(got, db, sql):
-    def same(a, b):
+def hold(got: Sequence[Sequence[object]], db: Duck, sql: str) -> None:
+    def same(a: Any, b: Any) -> bool:
         return str(a) == str(b) or math.isclose(float(a), float(b), rel_tol=1e-9)
     assert all(same(a, b) for rows in zip(got, db.execute(sql).fetchall(), strict=True) for a, b in zip(*rows, strict=True)), (sql, got)
 
 
-def timed(c, sql, runs=9):
+def timed(c: Postgres | Duck | trino.dbapi.Cursor, sql: str, runs: int = 9) -> float:
     """The median, in ms."""
     times = []
     for _ in range(runs):
@@ -118,7 +127,7 @@ def timed(c, sql, runs=9):
     return statistics.median(times)
 
 
-def maven(artifact):
+def maven(artifact: str) -> Path:
     _, name, version, kind = artifact.split(":")
     path = TOOLS / f"{name}-{version}.{kind}"
     if not path.exists():
@@ -126,7 +135,7 @@ def maven(artifact):
     return path
 
 
-def by_trino():
+def by_trino() -> dict[str, float]:
     shutil.unpack_archive(maven("io.trino:trino-server-core:476:tar.gz"))
     zipfile.ZipFile(maven("io.trino:trino-memory:476:zip")).extractall("plugin")
     os.makedirs("etc/catalog")
@@ -134,7 +143,7 @@ def by_trino():
     Path("etc/config").write_text(f"node.environment=peer\nnode.bind-ip={NET}9\nnode.internal-address={NET}9\ndiscovery.uri=http://{NET}9:8080\nquery.max-length=100000000\n")
     server = spawn(os.environ["JAVA_HOME"] + "/bin/java", "-Xmx6G", "-XX:+UseG1GC", "-Djdk.attach.allowAttachSelf=true", "-Dconfig=etc/config", "-cp", "trino-server-core-476/lib/*",
                    "io.trino.server.TrinoServer")
-    c = trino.dbapi.connect(host=f"{NET}9", port=8080, user="peer", catalog="memory", schema="default").cursor()
+    c = trino.dbapi.Connection(host=f"{NET}9", port=8080, user="peer", catalog="memory", schema="default").cursor()
     until(lambda: c.execute(f"CREATE TABLE ready{time.time_ns()} AS SELECT 1 AS n").fetchall())
     for table in NYC_KEYS | TPCH_KEYS:
         asked = [(name, kind) for name, kind in columns(full, table) if re.search(rf"\b{name}\b", " ".join(queries.values()))]
@@ -151,7 +160,7 @@ def by_trino():
     return {name: min(r[name] for r in rounds) for name in own}
 
 
-def fast():
+def fast() -> None:
     peer = by_trino() if "trino" in parts else {}
     print("| ms | first | nodedb | DuckDB | times | Trino |")
     first = {name: timed(one, sql, 1) for name, sql in queries.items()}
@@ -163,7 +172,7 @@ def fast():
         print(f"| {name} | {first[name]:.0f} | {ours:.1f} | {limit:.1f} | {ours / limit:.1f} | {peer.get(name, math.nan):.0f} |")
 
 
-def doors():
+def doors() -> None:
     Path("Ask.java").write_text("""class Ask { public static void main(String[] a) throws Exception {
         var r = java.sql.DriverManager.getConnection(a[0]).prepareStatement(a[1]).executeQuery();
         for (int n = r.getMetaData().getColumnCount(); r.next(); ) for (int i = 1; i <= n; i++) System.out.print(r.getObject(i) + (i < n ? "|" : "\\n")); } }""")
@@ -174,10 +183,11 @@ def doors():
         print(f"{client[0]}: {len(SEVEN)} right answers")
 
 
-def shares():
+def shares() -> None:
     """5,000 requests a second, alone and beside the twelve queries in a loop."""
-    def p99(workload):
-        return json.loads(run(BINARY, "bench", f"{NET}1", "--only", workload, "--rows", 10000, "--rate", 5000, "--seconds", 3, "--warm", 0.5, "--json"))["results"][0]["latency"]["p99_us"] / 1000
+    def p99(workload: str) -> float:
+        report = json.loads(run(BINARY, "bench", f"{NET}1", "--only", workload, "--rows", 10000, "--rate", 5000, "--seconds", 3, "--warm", 0.5, "--json"))
+        return float(report["results"][0]["latency"]["p99_us"]) / 1000
     for sql in queries.values():
         timed(one, sql, 1)
     for workload in "read", "insert":
@@ -190,15 +200,15 @@ def shares():
         print(f"{workload}: p99 {statistics.median(b / a for a, b in pairs):.2f} times beside {asked} queries; ms: {pairs}")
 
 
-def plain():
+def plain() -> None:
     """Plain CQL on this binary and on the one that BEFORE names, in turns, each with SQL as it comes and no query."""
-    def cost(i, workload):
+    def cost(i: int, workload: str) -> tuple[float, float]:
         r = json.loads(run(BINARY, "bench", f"{NET}{i}", "--pid", servers[i].pid, "--only", workload, "--rows", 10000, "--seconds", 1, "--warm", 0.2, "--json"))["results"][0]
         return r["ops_per_second"], r["server_cpu_us_per_op"]
     servers = {i: spawn(binary, "start", "--listen", f"{NET}{i}", "--data", i) for i, binary in ((5, BEFORE), (6, BINARY))}
     for workload in "read", "insert":
         for i in 5, 6:
-            until(lambda: cost(i, workload))
+            until(partial(cost, i, workload))
         pairs = [{i: cost(i, workload) for i in ((5, 6), (6, 5))[turn % 2]} for turn in range(15)]
         for at, name in enumerate(["operations a second", "the server's time for one"]):
             low, median, high = statistics.quantiles(p[6][at] / p[5][at] for p in pairs)
@@ -207,7 +217,7 @@ def plain():
         kill(server)
 
 
-def scales():
+def scales() -> None:
     tenth = load(duck(0.01), 1, "tenth", NYC_KEYS | TPCH_KEYS)
     print("ten times the rows take so many times as long:", {name: round(timed(one, sql) / timed(tenth, sql), 1) for name, sql in queries.items()})
     kill(alone)
@@ -218,10 +228,13 @@ def scales():
     kill(capped)
 
 
-def survives():
+def survives() -> None:
     """The asked node stays; one of the two others dies after a query was sent and before its answer is there."""
-    def all_up():
+    def all_up() -> None:
         assert [n["state"] for n in json.loads(run(BINARY, "status", f"{NET}2", "--json"))["nodes"]] == ["up"] * 3
+
+    def ask(sql: str) -> list[tuple[Any, ...]]:
+        return c.execute(sql).fetchall()
     join, db = ["--join", f"{NET}2,{NET}3,{NET}4", "--sql-block-cache-size", 1], duck(0.03)
     nodes = {i: node(i, *join) for i in (2, 3, 4)}
     until(all_up)
@@ -231,7 +244,7 @@ def survives():
         c.execute("SET consistency = all")
         until(lambda: c.execute("SELECT count(*) FROM airlines").fetchall())
         c.execute(f"SET consistency = {random.choice(['one', 'quorum'])}")
-        takes, answer = timed(c, sql, 1), pool.submit(lambda: c.execute(sql).fetchall())
+        takes, answer = timed(c, sql, 1), pool.submit(ask, sql)
         time.sleep(takes / 1000 * random.uniform(0.1, 0.6))
         nodes[victim].kill()
         hits += not answer.done()

@@ -6,17 +6,21 @@ import {result, exact} from './result.js';
 const pageRows = 200;
 const maxHistory = 50;
 
+/** @returns {string[]} */
 const past = () => JSON.parse(sessionStorage.history ?? '[]');
 
+/** @param {string} cql */
 function remember(cql) {
   if (!/password/i.test(cql) && cql.length < 10000) sessionStorage.history = JSON.stringify([...new Set([cql, ...past()])].slice(0, maxHistory));
 }
 
 // A statement in the address is only shown: a link must not run anything.
+/** @param {URLSearchParams} address */
 export function query(address) {
   const editor = html('textarea', {rows: 5, spellcheck: false, autocapitalize: 'off', 'aria-label': 'Statement'},
     address.get('cql') ?? past()[0] ?? 'SELECT keyspace_name, table_name FROM system_schema.tables');
   const level = html('select', {'aria-label': 'Consistency'}, ['LOCAL_QUORUM', 'QUORUM', 'ONE', 'ALL'].map(name => html('option', {}, name)));
+  /** @type {HTMLSelectElement} */
   const history = html('select', {'aria-label': 'History', onchange: () => editor.value = history.value || editor.value});
   const listHistory = () => history.replaceChildren(new Option('History', ''), ...past().map(cql => new Option(cql.slice(0, 100), cql)));
   const start = html('button', {class: 'first', onclick: () => run({cql: editor.value, consistency: level.value, page_size: pageRows}, 0)}, 'Run');
@@ -24,6 +28,10 @@ export function query(address) {
   const status = html('p', {class: 'quiet', role: 'status'}, 'Ctrl+Enter runs the statement. Ctrl+Space completes a word.');
   const output = html('div');
 
+  /**
+   * @param {QueryRequest} body
+   * @param {number} before
+   */
   async function run(body, before) {
     if (!cancel.disabled) return;
     const running = new AbortController(), begun = performance.now();
@@ -33,6 +41,7 @@ export function query(address) {
     try {
       remember(body.cql);
       listHistory();
+      /** @type {QueryAnswer} */
       const {columns, rows, warnings, page_state} = await ask('v1/query', {body, signal: running.signal, reviver: exact});
       const what = rows.length ? `Rows ${before + 1} to ${before + rows.length}` : columns.length ? 'No rows' : 'Done';
       status.textContent = `${what}, in ${Math.round(performance.now() - begun)} ms.`;

@@ -5,21 +5,26 @@ export function statements() {
   const section = live('Running on this node', 'v1/queries', 1, running);
   const status = html('p', {class: 'quiet', role: 'status'});
   section.append(status);
-  section.onclick = async ({target: {dataset: {query}}}) => {
+  section.onclick = async ({target}) => {
+    const query = target instanceof HTMLElement && target.dataset.query;
     if (query) status.textContent = await ask(`v1/queries/${query}/cancel`, {body: {}}).then(() => `Query ${query} is cancelled.`, error => error.message);
   };
   return [section, live('Slow on this node', 'v1/slow', 3, slow)];
 }
 
+/** @param {number} seconds */
 const time = seconds => seconds < 1 ? `${Math.round(1000 * seconds)} ms` : `${seconds.toFixed(1)} s`;
+/** @param {Statement} statement */
 const text = ({statement}) => html('code', {}, statement);
 
+/** @param {QueriesAnswer} answer */
 function running({queries}) {
   if (!queries.length) return note('No query runs. Writes, and plain reads of one partition, are not listed.');
   return table('Running queries', ['Query', 'Statement', 'For', 'Keyspace', 'Role', 'Client'], queries.map(q => [
     html('button', {'data-query': q.id}, `Cancel ${q.id}`), text(q), time(q.seconds), q.keyspace || '–', q.role || '–', q.client]));
 }
 
+/** @param {SlowAnswer} answer */
 function slow({statements, slow_query_log_timeout}) {
   if (!statements.length) return note(`No statement took ${slow_query_log_timeout} or longer.`);
   return [note(`Of the last 1,000 runs that took ${slow_query_log_timeout} or longer.`), table('Slow statements', ['Statement', 'Keyspace', 'Times', 'Mean', 'Longest', 'Last'],
