@@ -12,10 +12,9 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
-	"github.com/nodedb/nodedb/query/sql/operators"
 )
 
-// conn is one client. Its messages are answered one after the other; what they fail with unwinds by operators.Fail.
+// conn is one client. Its messages are answered one after the other.
 type conn struct {
 	*pgproto3.Backend
 	server      *Server
@@ -98,36 +97,22 @@ func (c *conn) serve() error {
 	}
 }
 
-func (c *conn) handle(m pgproto3.FrontendMessage) (err error) {
+func (c *conn) handle(m pgproto3.FrontendMessage) error {
 	ctx, cancel := context.WithCancelCause(c.server.ctx)
 	defer cancel(nil)
 	c.cancel.Store(&cancel)
-	defer operators.Catch(&err)
 	switch m := m.(type) {
 	case *pgproto3.Sync, *pgproto3.Flush:
 	case *pgproto3.Query:
-		c.script(ctx, m.String)
+		return c.script(ctx, m.String)
 	case *pgproto3.Parse:
-		c.keep(m.Name, c.prepare(m.Query, m.ParameterOIDs))
-		c.Send(&pgproto3.ParseComplete{})
+		return c.handleParse(m)
 	case *pgproto3.Bind:
-		c.bind(find(c.statements, m.PreparedStatement), m)
-		c.Send(&pgproto3.BindComplete{})
+		return c.handleBind(m)
 	case *pgproto3.Describe:
-		if m.ObjectType == 'S' {
-			st := find(c.statements, m.Name)
-			c.Send(&pgproto3.ParameterDescription{ParameterOIDs: st.oids})
-			c.describe(&portal{statement: st})
-		} else {
-			c.describe(find(c.portals, m.Name))
-		}
+		return c.handleDescribe(m)
 	case *pgproto3.Execute:
-		defer func() {
-			if p := c.portals[m.Portal]; p != nil && !p.suspended {
-				c.closePortal(m.Portal)
-			}
-		}()
-		c.execute(ctx, find(c.portals, m.Portal), int(m.MaxRows))
+		return c.handleExecute(ctx, m)
 	case *pgproto3.Close:
 		if m.ObjectType == 'S' {
 			delete(c.statements, m.Name)
@@ -141,26 +126,94 @@ func (c *conn) handle(m pgproto3.FrontendMessage) (err error) {
 	return nil
 }
 
-func find[T any](all map[string]*T, name string) *T {
-	if all[name] == nil {
-		operators.Fail(errorf("26000", "there is no prepared statement or portal %q", name))
+func (c *conn) handleParse(m *pgproto3.Parse) error {
+	st, err := c.prepare(m.Query, m.ParameterOIDs)
+	if err != nil {
+		return err
 	}
-	return all[name]
+	if err := c.keep(m.Name, st); err != nil {
+		return err
+	}
+	c.Send(&pgproto3.ParseComplete{})
+	return nil
+}
+
+func (c *conn) handleBind(m *pgproto3.Bind) error {
+	st, err := find(c.statements, m.PreparedStatement)
+	if err != nil {
+		return err
+	}
+	if _, err := c.bind(st, m); err != nil {
+		return err
+	}
+	c.Send(&pgproto3.BindComplete{})
+	return nil
+}
+
+func (c *conn) handleDescribe(m *pgproto3.Describe) error {
+	if m.ObjectType == 'S' {
+		st, err := find(c.statements, m.Name)
+		if err != nil {
+			return err
+		}
+		c.Send(&pgproto3.ParameterDescription{ParameterOIDs: st.oids})
+		c.describe(&portal{statement: st})
+		return nil
+	}
+	p, err := find(c.portals, m.Name)
+	if err != nil {
+		return err
+	}
+	c.describe(p)
+	return nil
+}
+
+// handleExecute runs a portal, and closes it unless more rows are to come.
+func (c *conn) handleExecute(ctx context.Context, m *pgproto3.Execute) error {
+	p, err := find(c.portals, m.Portal)
+	if err != nil {
+		return err
+	}
+	defer func() {
+		if !p.suspended {
+			c.closePortal(m.Portal)
+		}
+	}()
+	return c.execute(ctx, p, int(m.MaxRows))
+}
+
+func find[T any](all map[string]*T, name string) (*T, error) {
+	if all[name] == nil {
+		return nil, errorf("26000", "there is no prepared statement or portal %q", name)
+	}
+	return all[name], nil
 }
 
 // script runs the statements of a simple query.
-func (c *conn) script(ctx context.Context, text string) {
+func (c *conn) script(ctx context.Context, text string) error {
 	defer c.closePortal("")
 	split := cql.Split(text)
 	if split.Rest.Text != "" || len(split.Statements) == 0 {
 		split.Statements = append(split.Statements, split.Rest)
 	}
 	for _, piece := range split.Statements {
-		p := c.bind(c.prepare(piece.Text, nil), &pgproto3.Bind{})
+		st, err := c.prepare(piece.Text, nil)
+		if err != nil {
+			return err
+		}
+		p, err := c.bind(st, &pgproto3.Bind{})
+		if err != nil {
+			return err
+		}
 		if p.columns != nil {
 			c.describe(p)
 		}
-		c.execute(ctx, p, 0)
-		operators.Check(c.flush())
+		if err := c.execute(ctx, p, 0); err != nil {
+			return err
+		}
+		if err := c.flush(); err != nil {
+			return err
+		}
 	}
+	return nil
 }

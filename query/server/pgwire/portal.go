@@ -31,22 +31,28 @@ func formatOf(list []int16, i int) int16 {
 	return list[min(i, len(list)-1)]
 }
 
-func (c *conn) bind(st *statement, m *pgproto3.Bind) *portal {
+func (c *conn) bind(st *statement, m *pgproto3.Bind) (*portal, error) {
 	if c.closePortal(m.DestinationPortal); len(c.portals) == MaxPortals {
-		operators.Fail(errorf("54000", "a connection may have %d results open", MaxPortals))
+		return nil, errorf("54000", "a connection may have %d results open", MaxPortals)
 	}
 	if len(m.Parameters) != len(st.oids) {
-		operators.Fail(errorf("08P01", "the statement has %d parameters, and got %d values", len(st.oids), len(m.Parameters)))
+		return nil, errorf("08P01", "the statement has %d parameters, and got %d values", len(st.oids), len(m.Parameters))
 	}
 	if st.plan != nil {
-		c.renew(st)
+		if err := c.renew(st); err != nil {
+			return nil, err
+		}
 	}
 	p := &portal{statement: new(*st), formats: slices.Clone(m.ResultFormatCodes), params: query.Params{Level: c.level, Timestamp: query.NoTimestamp}}
 	for i, at := range st.places {
-		p.params.Values = append(p.params.Values, decode(m.Parameters[at], st.oids[at], formatOf(m.ParameterFormatCodes, at), st.plan.Markers[i].Type))
+		value, err := decode(m.Parameters[at], st.oids[at], formatOf(m.ParameterFormatCodes, at), st.plan.Markers[i].Type)
+		if err != nil {
+			return nil, err
+		}
+		p.params.Values = append(p.params.Values, value)
 	}
 	c.portals[m.DestinationPortal] = p
-	return p
+	return p, nil
 }
 
 func (c *conn) closePortal(name string) {
@@ -75,71 +81,89 @@ func (c *conn) describe(p *portal) {
 }
 
 // execute sends so many rows; 0: all.
-func (c *conn) execute(ctx context.Context, p *portal, most int) {
+func (c *conn) execute(ctx context.Context, p *portal, most int) error {
 	if p.suspended = false; p.plan == nil {
-		c.own(p.words)
-		return
+		return c.own(p.words)
 	}
 	_, nothing := p.plan.Body.(*plan.Nothing)
 	if _, roles := p.plan.Body.(*plan.Access); c.transaction && !nothing && (roles || exec.AgainOf(p.plan) != exec.AgainReads) {
-		operators.Fail(errorf("25006", "nodedb can't roll a write back, so it takes none after BEGIN; switch autocommit on"))
+		return errorf("25006", "nodedb can't roll a write back, so it takes none after BEGIN; switch autocommit on")
 	}
 	for sent := 0; most == 0 || sent < most; {
 		p.params.PageSize = min(cmp.Or(max(0, most-sent), operators.BatchRows), operators.BatchRows)
 		res, err := c.server.Engine.Run(ctx, &c.session, p.plan, &p.params)
 		if err != nil {
-			operators.Fail(cmp.Or(context.Cause(ctx), err))
+			return cmp.Or(context.Cause(ctx), err)
 		}
 		for _, w := range res.Warnings {
 			c.Send(&pgproto3.NoticeResponse{Severity: "WARNING", Code: "01000", Message: plain(w)})
 		}
 		if p.columns == nil {
-			c.complete(tagOf(p.plan, res))
-			return
+			tag, err := tagOf(p.plan, res)
+			if err != nil {
+				return err
+			}
+			c.complete(tag)
+			return nil
 		}
-		c.sendRows(p, res)
+		if err := c.sendRows(p, res); err != nil {
+			return err
+		}
 		if sent, p.params.PageState = sent+res.RowCount, res.PageState; res.PageState == nil {
 			c.complete("SELECT " + strconv.Itoa(sent))
-			return
+			return nil
 		}
-		operators.Check(c.flush())
+		if err := c.flush(); err != nil {
+			return err
+		}
 	}
 	p.suspended = true
 	c.Send(&pgproto3.PortalSuspended{})
+	return nil
 }
 
 func (c *conn) complete(tag string) { c.Send(&pgproto3.CommandComplete{CommandTag: []byte(tag)}) }
 
 // tagOf counts a write of CQL as one row, and as none where its condition didn't hold.
-func tagOf(p *plan.Plan, res *query.Result) string {
+func tagOf(p *plan.Plan, res *query.Result) (string, error) {
 	rows := int64(1)
 	if res.RowCount > 0 { // [applied], or the rows of INSERT … SELECT
-		rows = vectors(res)[0].I[0]
+		columns, err := vectors(res)
+		if err != nil {
+			return "", err
+		}
+		rows = columns[0].I[0]
 	}
 	switch p.Body.(type) {
 	case *plan.Write, *plan.Batch, plan.SQL:
 		if res.Kind != query.ResultSchemaChange {
-			return cmp.Or(map[string]string{"INSERT": "INSERT 0"}[p.Kind], p.Kind) + " " + strconv.FormatInt(rows, 10)
+			return cmp.Or(map[string]string{"INSERT": "INSERT 0"}[p.Kind], p.Kind) + " " + strconv.FormatInt(rows, 10), nil
 		}
 	}
-	return p.Kind
+	return p.Kind, nil
 }
 
-func vectors(res *query.Result) []*operators.Vector {
+func vectors(res *query.Result) ([]*operators.Vector, error) {
 	var of []*types.Type
 	for _, col := range res.Columns {
 		of = append(of, col.Type)
 	}
-	return operators.Decode(res.Rows, res.RowCount, of)
+	return operators.DecodeRows(res.Rows, res.RowCount, of)
 }
 
-func (c *conn) sendRows(p *portal, res *query.Result) {
-	columns := vectors(res)
+func (c *conn) sendRows(p *portal, res *query.Result) error {
+	columns, err := vectors(res)
+	if err != nil {
+		return err
+	}
 	row := &pgproto3.DataRow{Values: make([][]byte, len(columns))}
 	for i := range res.RowCount {
 		for j, v := range columns {
-			row.Values[j] = encode(v, i, formatOf(p.formats, j))
+			if row.Values[j], err = encode(v, i, formatOf(p.formats, j)); err != nil {
+				return err
+			}
 		}
 		c.Send(row)
 	}
+	return nil
 }

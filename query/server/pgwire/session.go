@@ -8,7 +8,6 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/sql"
-	"github.com/nodedb/nodedb/query/sql/operators"
 )
 
 // fixed are the settings that can't be changed.
@@ -24,13 +23,13 @@ func (st *statement) isOwn() bool {
 }
 
 // own runs a statement about the connection.
-func (c *conn) own(words []string) {
+func (c *conn) own(words []string) error {
 	if len(words) == 0 {
 		c.Send(&pgproto3.EmptyQueryResponse{})
-		return
+		return nil
 	}
 	if slices.Contains(words, "serializable") || slices.Contains(words, "repeatable") {
-		operators.Fail(errorf("0A000", "nodedb has no snapshots: the only isolation is READ COMMITTED"))
+		return errorf("0A000", "nodedb has no snapshots: the only isolation is READ COMMITTED")
 	}
 	rest := slices.DeleteFunc(slices.Clone(words[1:]), func(w string) bool { return w == "session" || w == "to" || w == "=" || w == "prepare" })
 	rest = append(rest, "", "", "")
@@ -50,29 +49,47 @@ func (c *conn) own(words []string) {
 			clear(c.statements)
 		}
 	case "set":
-		c.set(rest[0], rest[1])
+		if err := c.set(rest[0], rest[1]); err != nil {
+			return err
+		}
 	case "show":
-		c.Send(&pgproto3.DataRow{Values: [][]byte{[]byte(c.setting(rest[0]))}})
+		value, err := c.setting(rest[0])
+		if err != nil {
+			return err
+		}
+		c.Send(&pgproto3.DataRow{Values: [][]byte{[]byte(value)}})
 	}
 	c.complete(strings.ToUpper(words[0]))
+	return nil
 }
 
-func (c *conn) set(name, value string) {
+func (c *conn) set(name, value string) error {
 	switch {
 	case name == "consistency":
-		c.level = operators.Must(consistency.ParseLevel(value))
+		level, err := consistency.ParseLevel(value)
+		if err != nil {
+			return err
+		}
+		c.level = level
 	case name == "search_path":
 		c.session.Keyspace = value
-	case !slices.Contains(idle, name) && !strings.EqualFold(c.setting(name), value):
-		operators.Fail(errorf("55P02", "%s is always %s", name, c.setting(name)))
+	case !slices.Contains(idle, name):
+		current, err := c.setting(name)
+		if err != nil {
+			return err
+		}
+		if !strings.EqualFold(current, value) {
+			return errorf("55P02", "%s is always %s", name, current)
+		}
 	}
+	return nil
 }
 
-func (c *conn) setting(name string) string {
+func (c *conn) setting(name string) (string, error) {
 	all := append([][2]string{{"consistency", c.level.String()}, {"search_path", c.session.Keyspace}}, fixed...)
 	i := slices.IndexFunc(all, func(s [2]string) bool { return strings.EqualFold(s[0], name) })
 	if i < 0 {
-		operators.Fail(errorf("42704", "there is no setting %q; consistency and search_path can be set", name))
+		return "", errorf("42704", "there is no setting %q; consistency and search_path can be set", name)
 	}
-	return all[i][1]
+	return all[i][1], nil
 }

@@ -8,7 +8,6 @@ import (
 
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/cql/plan"
-	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -25,19 +24,22 @@ type statement struct {
 
 const maxWords = 16
 
-func (c *conn) prepare(text string, oids []uint32) *statement {
+func (c *conn) prepare(text string, oids []uint32) (*statement, error) {
 	st := &statement{bytes: len(text) + 4*len(oids), oids: slices.Clone(oids), words: slices.DeleteFunc(syntax.Words(text, maxWords), func(w string) bool { return w == ";" })}
 	if st.isOwn() {
 		if len(st.words) > 1 && st.words[0] == "show" {
 			st.columns = []query.ColumnSpec{{Name: st.words[1], Type: types.VarcharType}}
 		}
-		return st
+		return st, nil
 	}
 	var hints []*types.Type
 	for _, oid := range oids {
 		hints = append(hints, hintOf(oid))
 	}
-	st.plan = operators.Must(c.server.Engine.PlanSQL(&c.session, text, hints))
+	var err error
+	if st.plan, err = c.server.Engine.PlanSQL(&c.session, text, hints); err != nil {
+		return nil, err
+	}
 	switch body := st.plan.Body.(type) {
 	case plan.SQL:
 		if !body.Writes() {
@@ -47,22 +49,22 @@ func (c *conn) prepare(text string, oids []uint32) *statement {
 		st.columns = st.plan.Columns
 	case *plan.Access:
 		if st.words[0] == "list" {
-			operators.Fail(errorf("0A000", "LIST is answered at CQL's door; here, read the tables of system_auth"))
+			return nil, errorf("0A000", "LIST is answered at CQL's door; here, read the tables of system_auth")
 		}
 	}
 	for _, m := range st.plan.Markers {
 		n, err := strconv.Atoi(strings.TrimPrefix(m.Name, "p"))
 		if err != nil || n < 1 || n > syntax.MaxMarkers {
-			operators.Fail(errorf("42601", "parameters are written $1, $2, …"))
+			return nil, errorf("42601", "parameters are written $1, $2, …")
 		}
 		st.oids = append(st.oids, make([]uint32, max(0, n-len(st.oids)))...)
 		st.oids[n-1], st.places = cmp.Or(st.oids[n-1], oidOf(m.Type)), append(st.places, n-1)
 	}
 	st.bytes += 4 * len(st.oids)
-	return st
+	return st, nil
 }
 
-func (c *conn) keep(name string, st *statement) {
+func (c *conn) keep(name string, st *statement) error {
 	delete(c.statements, name)
 	st.bytes += len(name)
 	bytes := st.bytes
@@ -70,16 +72,21 @@ func (c *conn) keep(name string, st *statement) {
 		bytes += other.bytes
 	}
 	if len(c.statements) == MaxStatements || bytes > maxPrepared {
-		operators.Fail(errorf("54000", "a connection may keep %d prepared statements of %d MiB together; close some", MaxStatements, maxPrepared>>20))
+		return errorf("54000", "a connection may keep %d prepared statements of %d MiB together; close some", MaxStatements, maxPrepared>>20)
 	}
 	c.statements[name] = st
+	return nil
 }
 
 // renew plans anew after the schema has changed.
-func (c *conn) renew(st *statement) {
-	p := operators.Must(c.server.Engine.Renew(st.plan))
+func (c *conn) renew(st *statement) error {
+	p, err := c.server.Engine.Renew(st.plan)
+	if err != nil {
+		return err
+	}
 	if !slices.EqualFunc(p.Columns, st.plan.Columns, func(a, b query.ColumnSpec) bool { return a.Name == b.Name && a.Type.Equal(b.Type) }) {
-		operators.Fail(errorf("0A000", "cached plan must not change result type")) // drivers know these words, and prepare anew
+		return errorf("0A000", "cached plan must not change result type") // drivers know these words, and prepare anew
 	}
 	st.plan = p
+	return nil
 }

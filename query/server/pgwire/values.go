@@ -2,8 +2,9 @@ package pgwire
 
 import (
 	"bytes"
-	"context"
 	"encoding/hex"
+	"errors"
+	"fmt"
 	"regexp"
 	"time"
 
@@ -36,32 +37,34 @@ func hintOf(oid uint32) *types.Type {
 	return nil
 }
 
-func encode(v *operators.Vector, i int, format int16) []byte {
+func encode(v *operators.Vector, i int, format int16) ([]byte, error) {
 	if v.Null[i] {
-		return nil
+		return nil, nil
 	}
 	switch oid := oidOf(v.Type); {
 	case oid == pgtype.JSONOID:
-		return v.Type.AppendClientJSON(nil, v.Value(i))
+		return v.Type.AppendClientJSON(nil, v.Value(i)), nil
 	case oid == pgtype.TextOID || format == pgproto3.TextFormat:
-		return []byte(textOf(v, i))
+		return []byte(textOf(v, i)), nil
 	case oid == pgtype.Int2OID:
-		return types.AppendInt16(nil, int16(v.I[i]))
+		return types.AppendInt16(nil, int16(v.I[i])), nil
 	case oid == pgtype.DateOID:
-		return types.AppendInt32(nil, int32(v.I[i]-epochDays))
+		return types.AppendInt32(nil, int32(v.I[i]-epochDays)), nil
 	case oid == pgtype.TimeOID:
-		return types.AppendInt64(nil, v.I[i]/1e3)
+		return types.AppendInt64(nil, v.I[i]/1e3), nil
 	case oid == pgtype.TimestamptzOID:
 		if ms := v.I[i] - epochMillis; ms*1e3/1e3 != ms {
-			operators.Failf("%s is out of range for PostgreSQL's timestamps", v.Text(i))
+			return nil, fmt.Errorf("%s is out of range for PostgreSQL's timestamps", v.Text(i))
 		}
-		return types.AppendInt64(nil, (v.I[i]-epochMillis)*1e3)
+		return types.AppendInt64(nil, (v.I[i]-epochMillis)*1e3), nil
 	case oid == pgtype.NumericOID:
 		var n pgtype.Numeric
-		operators.Check(n.Scan(v.Text(i)))
-		return operators.Must(pgtype.NumericCodec{}.PlanEncode(nil, oid, pgproto3.BinaryFormat, n).Encode(n, nil))
+		if err := n.Scan(v.Text(i)); err != nil {
+			return nil, err
+		}
+		return pgtype.NumericCodec{}.PlanEncode(nil, oid, pgproto3.BinaryFormat, n).Encode(n, nil)
 	}
-	return v.Value(i)
+	return v.Value(i), nil
 }
 
 func textOf(v *operators.Vector, i int) string {
@@ -82,51 +85,76 @@ func textOf(v *operators.Vector, i int) string {
 var zone = regexp.MustCompile(`^(\d+-\d+-\d+|\d+:[\d:.]+) ?[-+][\d:]+$`)
 
 // decode gives a parameter as a value of its marker's type.
-func decode(b []byte, oid uint32, format int16, to *types.Type) []byte {
+func decode(b []byte, oid uint32, format int16, to *types.Type) ([]byte, error) {
 	if b == nil {
-		return nil
+		return nil, nil
 	}
 	from := hintOf(oid)
 	switch isText := format == pgproto3.TextFormat || oid == pgtype.TextOID || oid == pgtype.VarcharOID || oid == pgtype.JSONOID; {
 	case isText && (to.Kind == types.List || to.Kind == types.Set) && bytes.HasPrefix(b, []byte("{")):
-		var elements []string
-		operators.Check(pgtype.NewMap().Scan(pgtype.TextArrayOID, pgproto3.TextFormat, b, &elements))
-		list := types.AppendCount(nil, len(elements))
-		for _, e := range elements {
-			list = operators.Parse(to.Elems[0], e).AppendElement(list, 0)
-		}
-		return list
+		return fromTextArray(b, to.Elems[0])
 	case isText && len(to.Elems) > 0:
-		return operators.Must(to.FromJSON(b))
+		return to.FromJSON(b)
 	case isText && (to.Kind == types.Date || to.Kind == types.Time):
-		return operators.Parse(to, zone.ReplaceAllString(string(b), "$1")).Value(0)
+		return operators.ParseValue(to, zone.ReplaceAllString(string(b), "$1"))
 	case isText:
-		return operators.Parse(to, string(b)).Value(0)
+		return operators.ParseValue(to, string(b))
 	case from == nil:
-		operators.Failf("parameters of PostgreSQL's type %d aren't supported in binary; send a text", oid)
+		return nil, fmt.Errorf("parameters of PostgreSQL's type %d aren't supported in binary; send a text", oid)
 	}
-	cast := operators.Cast(operators.Constant(from, fromBinary(b, from)), to)
-	if cast == nil {
-		operators.Failf("a parameter of type %s can't become %s", from, to)
+	value, err := fromBinary(b, from)
+	if err != nil {
+		return nil, err
 	}
-	return (&operators.Run{Ctx: context.Background()}).Scalar(cast).Value(0)
+	value, err = operators.CastValue(value, from, to)
+	if errors.Is(err, operators.ErrNoCast) {
+		return nil, fmt.Errorf("a parameter of type %s can't become %s", from, to)
+	}
+	return value, err
 }
 
-func fromBinary(b []byte, t *types.Type) []byte {
+// fromTextArray converts a PostgreSQL array literal, such as {1,2}, to a CQL list or set.
+func fromTextArray(b []byte, element *types.Type) ([]byte, error) {
+	var texts []string
+	if err := pgtype.NewMap().Scan(pgtype.TextArrayOID, pgproto3.TextFormat, b, &texts); err != nil {
+		return nil, err
+	}
+	list := types.AppendCount(nil, len(texts))
+	for _, text := range texts {
+		value, err := operators.ParseValue(element, text)
+		if err != nil {
+			return nil, err
+		}
+		list = types.AppendElement(list, value)
+	}
+	return list, nil
+}
+
+func fromBinary(b []byte, t *types.Type) ([]byte, error) {
 	if t.Kind == types.Decimal {
 		var n pgtype.Numeric
-		operators.Check(pgtype.NumericCodec{}.PlanScan(nil, pgtype.NumericOID, pgproto3.BinaryFormat, &n).Scan(b, &n))
-		return operators.Parse(t, operators.Must(n.Value()).(string)).Value(0)
+		scan := pgtype.NumericCodec{}.PlanScan(nil, pgtype.NumericOID, pgproto3.BinaryFormat, &n)
+		if err := scan.Scan(b, &n); err != nil {
+			return nil, err
+		}
+		text, err := n.Value()
+		if err != nil {
+			return nil, err
+		}
+		return operators.ParseValue(t, text.(string))
 	}
-	switch operators.Check(t.Validate(b)); {
+	if err := t.Validate(b); err != nil {
+		return nil, err
+	}
+	switch {
 	case len(b) == 0 && t.Kind != types.Blob:
-		operators.Failf("a parameter of type %s has no bytes", t)
+		return nil, fmt.Errorf("a parameter of type %s has no bytes", t)
 	case t.Kind == types.Date:
-		return types.AppendUint32(nil, uint32(int64(types.Int32(b))+epochDays+types.DateCenter))
+		return types.AppendUint32(nil, uint32(int64(types.Int32(b))+epochDays+types.DateCenter)), nil
 	case t.Kind == types.Time:
-		return types.AppendInt64(nil, types.Integer(b)*1e3)
+		return types.AppendInt64(nil, types.Integer(b)*1e3), nil
 	case t.Kind == types.Timestamp:
-		return types.AppendInt64(nil, time.UnixMicro(types.Integer(b)).UnixMilli()+epochMillis)
+		return types.AppendInt64(nil, time.UnixMicro(types.Integer(b)).UnixMilli()+epochMillis), nil
 	}
-	return b
+	return b, nil
 }

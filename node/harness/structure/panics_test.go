@@ -1,0 +1,72 @@
+package structure
+
+import (
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// safeOperators are the names of query/sql/operators that never unwind by panic. This is a list of what is allowed,
+// because most functions of that package call Fail indirectly.
+var safeOperators = []string{"BatchRows", "CastValue", "DecodeRows", "ErrNoCast", "ParseValue", "Pool", "Vector"}
+
+// unsafeOperators returns the file's uses of query/sql/operators that are not in safeOperators.
+func unsafeOperators(file *ast.File) (uses []*ast.Ident) {
+	for _, imported := range file.Imports {
+		if imported.Path.Value != `"`+module+`/query/sql/operators"` {
+			continue
+		}
+		local := "operators"
+		if imported.Name != nil {
+			local = imported.Name.Name
+		}
+		if local == "." {
+			return []*ast.Ident{imported.Name}
+		}
+		for node := range ast.Preorder(file) {
+			use, ok := node.(*ast.SelectorExpr)
+			if !ok || slices.Contains(safeOperators, use.Sel.Name) {
+				continue
+			}
+			if pkg, ok := use.X.(*ast.Ident); ok && pkg.Name == local {
+				uses = append(uses, use.Sel)
+			}
+		}
+	}
+	return uses
+}
+
+// Only the packages in query/sql may pass errors by panic (operators.Fail, Must, Check and Catch).
+func TestErrorsByPanicStayInSQL(t *testing.T) {
+	all, set := load(t)
+	for _, s := range all {
+		if s.test || strings.HasPrefix(s.pkg+"/", "query/sql/") {
+			continue
+		}
+		for _, use := range unsafeOperators(s.file) {
+			t.Errorf("%s: operators.%s may pass an error by panic, which only query/sql may do; "+
+				"return an error, or add the name to safeOperators if it never calls Fail", set.Position(use.Pos()), use.Name)
+		}
+	}
+}
+
+func TestUnsafeOperatorsAreFound(t *testing.T) {
+	const path = `"` + module + `/query/sql/operators"`
+	for text, want := range map[string]int{
+		"import " + path + "; func f() { defer operators.Catch(nil); operators.Fail(nil) }": 2,
+		"import ops " + path + "; var v = ops.Must(f())":                                    1,
+		"import . " + path: 1,
+		"import " + path + "; var v, err = operators.ParseValue(t, s)": 0,
+	} {
+		file, err := parser.ParseFile(token.NewFileSet(), "", "package p; "+text, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := len(unsafeOperators(file)); got != want {
+			t.Errorf("%s: found %d uses, want %d", text, got, want)
+		}
+	}
+}

@@ -1,0 +1,36 @@
+package operators
+
+import (
+	"context"
+	"errors"
+
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// The functions in this file are for callers outside query/sql. They return errors instead of calling Fail.
+
+// ErrNoCast means that SQL has no cast between two types.
+var ErrNoCast = errors.New("there is no cast between these types")
+
+// ParseValue converts text to a CQL value of type t, as CAST does.
+func ParseValue(t *types.Type, text string) (value []byte, err error) {
+	defer Catch(&err)
+	return Parse(t, text).Value(0), nil
+}
+
+// CastValue converts a CQL value from one type to another, as CAST does.
+func CastValue(value []byte, from, to *types.Type) (converted []byte, err error) {
+	defer Catch(&err)
+	cast := Cast(Constant(from, value), to)
+	if cast == nil {
+		return nil, ErrNoCast
+	}
+	run := &Run{Ctx: context.Background()}
+	return run.Scalar(cast).Value(0), nil
+}
+
+// DecodeRows converts the n rows of a CQL result to one vector for each column.
+func DecodeRows(rows []byte, n int, of []*types.Type) (columns []*Vector, err error) {
+	defer Catch(&err)
+	return Decode(rows, n, of), nil
+}
