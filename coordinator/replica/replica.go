@@ -66,7 +66,7 @@ type Options struct {
 // Replica applies and reads on this node's own storage, for itself (Write, Read) and for others (Register).
 type Replica struct {
 	Options
-	readers readers
+	readers *readers
 	writer  *writer
 	turns   turns        // of partitions' rounds
 	known   known        // of these rounds
@@ -93,7 +93,7 @@ func New(o Options) *Replica {
 	if o.QueuedBytes > 0 {
 		r.writer.mostBytes = min(o.QueuedBytes, maxQueuedBytes)
 	}
-	r.readers.run, r.readers.most, r.readers.mostQueue = r.run, o.Readers, o.Queue
+	r.readers = newReaders(r.run, o.Readers, o.Queue)
 	return r
 }
 

@@ -16,8 +16,9 @@ type queueing struct {
 }
 
 func newQueueing() *queueing {
-	q := &queueing{pool: newPool(Options{QueueTimeout: 400 * time.Millisecond}.withDefaults())}
-	q.maxWorkers = 0
+	o := Options{QueueTimeout: 400 * time.Millisecond}.withDefaults()
+	o.MaxWorkers = 0
+	q := &queueing{pool: newPool(o)}
 	q.reset()
 	return q
 }

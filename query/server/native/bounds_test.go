@@ -194,7 +194,7 @@ func TestSlowReader(t *testing.T) {
 	waitFor(t, func() bool { // until no request of it runs, and none will
 		s.pool.mu.Lock()
 		defer s.pool.mu.Unlock()
-		return c.lane.stalled && c.lane.inFlight == c.lane.queue.len()
+		return c.lane.stalled && c.lane.inFlight == c.lane.queue.Len()
 	})
 	if stalledAt := begun.Load(); stalledAt > 250 {
 		t.Errorf("%d of %d answers made for a client that reads none", stalledAt, n)
@@ -244,23 +244,4 @@ func TestClientGone(t *testing.T) {
 		t.Errorf("%d begun", n)
 	}
 	a.Wait()
-}
-
-func TestFifo(t *testing.T) {
-	var f fifo[int]
-	next, want := 0, 0
-	for i := range 10_000 {
-		if i%7 < 4 {
-			f.push(next)
-			next++
-		} else if v, ok := f.take(); ok {
-			if v != want {
-				t.Fatalf("got %d, want %d", v, want)
-			}
-			want++
-		}
-		if f.len() != next-want {
-			t.Fatalf("length %d, want %d", f.len(), next-want)
-		}
-	}
 }

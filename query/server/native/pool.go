@@ -4,6 +4,8 @@ import (
 	"runtime"
 	"sync"
 	"time"
+
+	"github.com/nodedb/nodedb/vnodes/workers"
 )
 
 // maxIdleWorkers is how many workers stay when there is nothing to do.
@@ -15,32 +17,24 @@ const workerTurn = time.Millisecond
 
 // pool runs requests on a bounded set of workers, taking connections in turn, one request each, so that no connection starves another.
 //
-// Waking a worker for each request of a burst would cost more than a cheap request does. So one is woken; it takes a request and, if there is
-// more, wakes the next before it runs its own, unless one is on its way already. When requests are cheap the first worker has emptied the queue before
-// the second runs; when they block, each is followed by another until all are running.
-//
 // Invariant: a connection with queued requests is in ready, or stalled, or both until its turn comes.
 type pool struct {
 	maxWorkers, maxQueued, maxQueuedBytes, maxPendingBytes int
 	maxInFlight, maxConnBytes                              int
-	owned                                                  sync.WaitGroup
+	workers                                                *workers.Set
 
 	mu struct {
 		sync.Mutex
-		ready   fifo[*conn]
-		idle    []*worker // last in, first out: its stack is warm
-		workers int
-		waking  bool // a worker was woken and has not looked at the queue yet
-		queued  int  // requests queued or running, of all connections
-		bytes   int  // of their bodies
-		closed  bool
+		ready   workers.Queue[*conn]
+		queued  int // requests queued or running, of all connections
+		bytes   int // of their bodies
 		backlog backlog
 	}
 }
 
 // lane is what the pool keeps of a connection, under its mutex.
 type lane struct {
-	queue    fifo[*request]
+	queue    workers.Queue[*request]
 	ready    bool // in pool.ready
 	stalled  bool // too many answers pending: nothing is begun, and nothing more is read
 	inFlight int  // queued or running
@@ -49,13 +43,12 @@ type lane struct {
 	gone     bool // nothing more is to be begun
 }
 
-type worker struct{ wake chan struct{} }
-
 func newPool(o Options) *pool {
 	p := &pool{
 		maxWorkers: o.MaxWorkers, maxQueued: o.MaxQueued, maxQueuedBytes: o.MaxQueuedBytes, maxPendingBytes: o.MaxPendingBytes,
 		maxInFlight: o.MaxInFlight, maxConnBytes: o.MaxConnBytes,
 	}
+	p.workers = workers.New(&p.mu.Mutex, o.MaxWorkers, maxIdleWorkers, p.work)
 	p.mu.backlog.timeout = o.QueueTimeout
 	return p
 }
@@ -95,12 +88,12 @@ func (p *pool) submit(c *conn, burst []*request) (shed []*request) {
 		now = time.Now()
 	}
 	for i, r := range burst {
-		if p.mu.backlog.full(c.lane.queue.len(), p.mu.ready.len()) {
+		if p.mu.backlog.full(c.lane.queue.Len(), p.mu.ready.Len()) {
 			shed = burst[i:]
 			break
 		}
 		r.arrived = now
-		c.lane.queue.push(r)
+		c.lane.queue.Push(r)
 	}
 	p.makeReady(c)
 	p.wakeOne()
@@ -116,37 +109,21 @@ func (p *pool) done(r *request) {
 
 // REQUIRES: mu is held.
 func (p *pool) makeReady(c *conn) {
-	if !c.lane.ready && !c.lane.stalled && c.lane.queue.len() > 0 {
+	if !c.lane.ready && !c.lane.stalled && c.lane.queue.Len() > 0 {
 		c.lane.ready = true
-		p.mu.ready.push(c)
+		p.mu.ready.Push(c)
 	}
 }
 
 // wakeOne wakes or starts a worker when there is work and none is on its way. REQUIRES: mu is held.
 func (p *pool) wakeOne() {
-	if p.mu.waking || p.mu.ready.len() == 0 {
-		return
-	}
-	if n := len(p.mu.idle); n > 0 {
-		w := p.mu.idle[n-1]
-		p.mu.idle = p.mu.idle[:n-1]
-		p.mu.waking = true
-		w.wake <- struct{}{} // of size 1 and empty, since w was idle
-		return
-	}
-	if p.mu.workers < p.maxWorkers {
-		p.mu.workers++
-		p.mu.waking = true
-		p.owned.Go(p.work)
+	if p.mu.ready.Len() > 0 {
+		p.workers.Wake()
 	}
 }
 
 // work runs requests until there are enough idle workers without this one.
-func (p *pool) work() {
-	w := &worker{wake: make(chan struct{}, 1)}
-	p.mu.Lock()
-	p.mu.waking = false
-	p.mu.Unlock()
+func (p *pool) work(w *workers.Worker) {
 	var turn time.Time
 	for r := p.next(w, nil); r != nil; r = p.next(w, r) {
 		crowded := !r.arrived.IsZero()
@@ -159,7 +136,7 @@ func (p *pool) work() {
 }
 
 // next accounts for the request that w has finished and waits for another. nil: w shall end.
-func (p *pool) next(w *worker, finished *request) *request {
+func (p *pool) next(w *workers.Worker, finished *request) *request {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if finished != nil {
@@ -170,27 +147,21 @@ func (p *pool) next(w *worker, finished *request) *request {
 			p.wakeOne()
 			return r
 		}
-		if p.mu.closed || len(p.mu.idle) >= maxIdleWorkers {
-			p.mu.workers--
+		if !p.workers.Park(w) {
 			return nil
 		}
-		p.mu.idle = append(p.mu.idle, w)
-		p.mu.Unlock()
-		<-w.wake
-		p.mu.Lock()
-		p.mu.waking = false
 	}
 }
 
 // pop takes the next request of the connection whose turn it is. REQUIRES: mu is held.
 func (p *pool) pop() *request {
-	for p.mu.ready.len() > 0 {
-		c := p.mu.ready.pop()
+	for p.mu.ready.Len() > 0 {
+		c, _ := p.mu.ready.Take()
 		c.lane.ready = false
 		if p.stalls(c) {
 			continue
 		}
-		r, _ := c.lane.queue.take()
+		r, _ := c.lane.queue.Take()
 		p.makeReady(c)
 		if r != nil {
 			r.late = p.mu.backlog.late(r.arrived)
@@ -276,7 +247,7 @@ func (p *pool) drain(c *conn, drop bool) {
 	p.mu.Lock()
 	c.lane.gone = true
 	if drop {
-		for r, ok := c.lane.queue.take(); ok; r, ok = c.lane.queue.take() {
+		for r, ok := c.lane.queue.Take(); ok; r, ok = c.lane.queue.Take() {
 			p.finish(r)
 		}
 	}
@@ -285,49 +256,4 @@ func (p *pool) drain(c *conn, drop bool) {
 }
 
 // close ends the workers. No connection is left.
-func (p *pool) close() {
-	p.mu.Lock()
-	p.mu.closed = true
-	for _, w := range p.mu.idle {
-		w.wake <- struct{}{}
-	}
-	p.mu.idle = nil
-	p.mu.Unlock()
-	p.owned.Wait()
-}
-
-// fifo is a queue that keeps its memory.
-type fifo[T any] struct {
-	items []T
-	head  int
-}
-
-func (f *fifo[T]) len() int { return len(f.items) - f.head }
-
-func (f *fifo[T]) push(v T) {
-	if len(f.items) == cap(f.items) && f.head > len(f.items)/2 {
-		n := copy(f.items, f.items[f.head:])
-		clear(f.items[n:])
-		f.items, f.head = f.items[:n], 0
-	}
-	f.items = append(f.items, v)
-}
-
-func (f *fifo[T]) pop() T {
-	v, _ := f.take()
-	return v
-}
-
-// take gives the first item; false: there is none.
-func (f *fifo[T]) take() (v T, ok bool) {
-	if f.head == len(f.items) {
-		return v, false
-	}
-	var zero T
-	v, f.items[f.head] = f.items[f.head], zero
-	f.head++
-	if f.head == len(f.items) {
-		f.items, f.head = f.items[:0], 0
-	}
-	return v, true
-}
+func (p *pool) close() { p.workers.Close() }
