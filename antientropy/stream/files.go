@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/throttle"
 )
 
 // A whole range moves as sorted files (vnodes/storage), which its taker asks for one by one by VerbStream. The giver keeps nothing between two requests.
@@ -139,10 +140,7 @@ type Giver struct {
 
 	turns   chan struct{}
 	running sync.WaitGroup
-	mu      struct {
-		sync.Mutex
-		paid time.Time // when what was given so far is within the throttle
-	}
+	bucket  throttle.Bucket
 }
 
 // Register sets the verb's handler.
@@ -198,14 +196,6 @@ func (g *Giver) give(in *rpc.Inbound, buf []byte) ([]byte, error) {
 
 // pause accounts for bytes that are given now. Pauses that aren't worth a timer add up.
 func (g *Giver) pause(n int) time.Duration {
-	rate := g.Throttle.Load()
-	if rate <= 0 {
-		return 0
-	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	now := time.Now()
-	owed := max(g.mu.paid.Sub(now), 0) + time.Duration(int64(n)*int64(time.Second)/rate)
-	g.mu.paid = now.Add(owed)
+	owed := g.bucket.Charge(time.Now(), n, float64(g.Throttle.Load()))
 	return owed.Truncate(leastWait)
 }

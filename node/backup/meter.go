@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/dustin/go-humanize"
+
+	"github.com/nodedb/nodedb/vnodes/throttle"
 )
 
 // sayEvery is how often progress is told.
@@ -15,12 +17,13 @@ const sayEvery = 2 * time.Second
 
 // meter throttles bytes, and tells how far they are.
 type meter struct {
-	rate int64 // bytes a second; 0: no bound
+	rate   int64 // bytes a second; 0: no bound
+	bucket throttle.Bucket
 
-	mu         sync.Mutex
-	doing      string
-	done, all  int64
-	paid, said time.Time
+	mu        sync.Mutex
+	doing     string
+	done, all int64
+	said      time.Time
 }
 
 // begin starts a step of so many bytes; 0: not known.
@@ -43,7 +46,7 @@ func (m *meter) pass(ctx context.Context, n int) error {
 	return context.Cause(ctx)
 }
 
-func (m *meter) count(n int64) (wait time.Duration) {
+func (m *meter) count(n int64) time.Duration {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	now := time.Now()
@@ -54,11 +57,7 @@ func (m *meter) count(n int64) (wait time.Duration) {
 		}
 		fmt.Fprintln(os.Stderr, line)
 	}
-	if m.rate > 0 {
-		wait = max(m.paid.Sub(now), 0) + time.Duration(n*int64(time.Second)/m.rate)
-		m.paid = now.Add(wait)
-	}
-	return wait
+	return m.bucket.Charge(now, int(n), float64(m.rate))
 }
 
 func size(bytes int64) string { return humanize.IBytes(uint64(bytes)) }

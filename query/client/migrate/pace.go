@@ -4,15 +4,17 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/nodedb/nodedb/vnodes/throttle"
 )
 
 // pace holds back reads of the source: to a rate, and where its answers take longer than they did.
 type pace struct {
-	mu    sync.Mutex
-	rate  float64   // rows a second; 0: any
-	next  time.Time // when the next page may be asked for
-	usual float64   // seconds that a row takes
-	pages int
+	mu     sync.Mutex
+	rate   float64 // rows a second; 0: any
+	bucket throttle.Bucket
+	usual  float64 // seconds that a row takes
+	pages  int
 }
 
 const (
@@ -37,13 +39,7 @@ func (p *pace) page(ctx context.Context, rows int, took time.Duration) {
 func (p *pace) wait(now time.Time, rows int, took time.Duration) (wait time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.rate > 0 {
-		if p.next.Before(now) {
-			p.next = now
-		}
-		p.next = p.next.Add(time.Duration(float64(rows) / p.rate * float64(time.Second)))
-		wait = p.next.Sub(now)
-	}
+	wait = p.bucket.Charge(now, rows, p.rate)
 	if rows < leastRows {
 		return wait
 	}
