@@ -1,5 +1,5 @@
 // Package config is the validated configuration of a node: one strict YAML file, flags and NODEDB_* variables, all with the same names. It
-// may import query/cql/guardrails. Start reading at Config.
+// may import query/cql/guardrails and vnodes/spelling. Start reading at Config.
 package config
 
 import (
@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/query/cql/guardrails"
+	"github.com/nodedb/nodedb/vnodes/spelling"
 )
 
 // ErrConfig says that a setting is unknown or invalid; the text names the file and line, flag or variable.
@@ -326,7 +327,7 @@ func parseSize(text string) (Size, error) {
 func nearest(name string) string {
 	best, at := 4, ""
 	for _, k := range Keys() {
-		if d := distance(name, k.Name); d < best {
+		if d := spelling.Distance(name, k.Name, best); d < best {
 			best, at = d, k.Name
 		}
 	}
@@ -334,26 +335,6 @@ func nearest(name string) string {
 		return ""
 	}
 	return fmt.Sprintf("; did you mean %q?", at)
-}
-
-// distance is Levenshtein's.
-func distance(a, b string) int {
-	row := make([]int, len(b)+1)
-	for j := range row {
-		row[j] = j
-	}
-	for i := range len(a) {
-		diagonal := row[0]
-		row[0] = i + 1
-		for j := range len(b) {
-			cost := 1
-			if a[i] == b[j] {
-				cost = 0
-			}
-			diagonal, row[j+1] = row[j+1], min(row[j+1]+1, row[j]+1, diagonal+cost)
-		}
-	}
-	return row[len(b)]
 }
 
 // Validate checks what a single setting can't tell.

@@ -9,6 +9,7 @@ import (
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/spelling"
 )
 
 const noKeyspace = "No keyspace has been specified. USE a keyspace, or explicitly specify keyspace.tablename"
@@ -105,7 +106,7 @@ func meant(name string, list []string) string {
 	for _, n := range list {
 		d := 0
 		if !strings.EqualFold(name, n) {
-			d = distance(name, n, limit)
+			d = spelling.Distance(name, n, limit)
 		}
 		if d *= 2; name != "" && !strings.HasPrefix(n, name[:1]) {
 			d++ // first letters are seldom wrong
@@ -132,31 +133,4 @@ func nearest(name string) int {
 		return 1
 	}
 	return 2
-}
-
-// distance counts the letters to add, drop, change or swap with a neighbour to get from a to b (optimal string
-// alignment), up to limit.
-func distance(a, b string, limit int) int {
-	if len(a)-len(b) >= limit || len(b)-len(a) >= limit {
-		return limit
-	}
-	before, last, row := make([]int, len(b)+1), make([]int, len(b)+1), make([]int, len(b)+1)
-	for j := range last {
-		last[j] = j
-	}
-	for i := 1; i <= len(a); i++ {
-		row[0] = i
-		for j := 1; j <= len(b); j++ {
-			cost := 1
-			if a[i-1] == b[j-1] {
-				cost = 0
-			}
-			row[j] = min(last[j]+1, row[j-1]+1, last[j-1]+cost)
-			if i > 1 && j > 1 && a[i-1] == b[j-2] && a[i-2] == b[j-1] {
-				row[j] = min(row[j], before[j-2]+1)
-			}
-		}
-		before, last, row = last, row, before
-	}
-	return last[len(b)]
 }
