@@ -12,8 +12,9 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/nodedb/nodedb/query/client/cells"
 	"github.com/nodedb/nodedb/query/client/session"
@@ -151,23 +152,6 @@ func (m *migration) writeFiles(ctx context.Context, s *snapshot) error {
 	return m.markFilesOf(ctx, t)
 }
 
-// statements splits a text at semicolons outside quotes.
-func statements(text string) (all []string) {
-	quote, start := rune(0), 0
-	for i, c := range text {
-		switch {
-		case quote != 0 && c == quote:
-			quote = 0
-		case quote != 0:
-		case c == '\'' || c == '"':
-			quote = c
-		case c == ';':
-			all, start = append(all, strings.TrimSpace(text[start:i])), i+1
-		}
-	}
-	return all
-}
-
 func (f *file) advance() (err error) {
 	if f.next, err = f.NextPartition(); f.next != nil {
 		f.token = int64(vnodes.PartitionToken(f.next.Key))
@@ -177,36 +161,26 @@ func (f *file) advance() (err error) {
 
 // mergeFiles goes through all files at once: partitions lie in each in the order of their tokens.
 func (m *migration) mergeFiles(ctx context.Context, t *source, files []*file) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	ready := make(chan *merged)
-	var owned sync.WaitGroup
-	for range writers {
-		owned.Go(func() {
-			for p := range ready {
-				if err := m.writeMerged(ctx, t, p); err != nil {
-					cancel(fmt.Errorf("%s: %w", t, err))
-				}
+	group, running := errgroup.WithContext(ctx)
+	group.SetLimit(1 + writers) // one goroutine merges, and starts the others
+	group.Go(func() error {
+		for running.Err() == nil {
+			p, err := nextMerged(t.Table, files)
+			if err != nil || p == nil {
+				return err
 			}
-		})
-	}
-	for ctx.Err() == nil {
-		p, err := nextMerged(t.Table, files)
-		if err != nil {
-			cancel(err)
+			t.watermark = max(t.watermark, p.newest())
+			group.Go(func() error {
+				if err := m.writeMerged(running, t, p); err != nil {
+					return fmt.Errorf("%s: %w", t, err)
+				}
+				return nil
+			})
 		}
-		if p == nil {
-			break
-		}
-		t.watermark = max(t.watermark, p.newest())
-		select {
-		case ready <- p:
-		case <-ctx.Done():
-		}
-	}
-	close(ready)
-	owned.Wait()
-	return context.Cause(ctx)
+		return nil
+	})
+	err := group.Wait()
+	return cmp.Or(context.Cause(ctx), err)
 }
 
 // nextMerged merges the first partition that any file has; nil: all are through.

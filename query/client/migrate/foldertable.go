@@ -11,6 +11,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/client/cells"
 	"github.com/nodedb/nodedb/query/client/sstable"
+	"github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -25,7 +26,8 @@ func (m *migration) makeFromFiles(ctx context.Context, s *snapshot) error {
 	if err != nil && !errors.Is(err, cells.ErrTable) {
 		return err
 	}
-	for _, cql := range statements(notForHere.ReplaceAllString(s.schema, "")) {
+	for _, statement := range syntax.Split(notForHere.ReplaceAllString(s.schema, "")).Statements {
+		cql := statement.Text
 		if len(there) > 0 && strings.HasPrefix(cql, "ALTER") {
 			continue
 		}

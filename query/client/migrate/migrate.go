@@ -1,5 +1,6 @@
 // Package migrate brings the keyspaces of another cluster (Cassandra, ScyllaDB, nodedb) into this one, over CQL: schema, then rows, each cell with its write time and
-// the end of its time to live. Or out of a snapshot's files. It may import query/client/cells, query/client/session, query/client/sstable, query/wire, vnodes and vnodes/types. Start reading at Run.
+// the end of its time to live. Or out of a snapshot's files. It may import query/client/cells, query/client/session, query/client/sstable, query/cql/syntax,
+// query/wire, vnodes and its packages. Start reading at Run.
 package migrate
 
 import (
@@ -299,29 +300,17 @@ func (m *migration) table(ctx context.Context, t *cells.Table) (*source, error) 
 
 // parallel works on several parts at once. The first error ends all.
 func (m *migration) parallel(ctx context.Context, todo []*part) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	next := make(chan *part)
-	var owned sync.WaitGroup
-	for range m.o.Parallel {
-		owned.Go(func() {
-			for p := range next {
-				if err := m.bring(ctx, p); err != nil {
-					cancel(fmt.Errorf("%s: %w", p.table.Table, err))
-				}
-			}
-		})
-	}
+	var tasks []func(context.Context) error
 	for _, p := range todo {
 		if p.ended {
 			continue
 		}
-		select {
-		case next <- p:
-		case <-ctx.Done():
-		}
+		tasks = append(tasks, func(ctx context.Context) error {
+			if err := m.bring(ctx, p); err != nil {
+				return fmt.Errorf("%s: %w", p.table.Table, err)
+			}
+			return nil
+		})
 	}
-	close(next)
-	owned.Wait()
-	return context.Cause(ctx)
+	return inParallel(ctx, m.o.Parallel, tasks)
 }

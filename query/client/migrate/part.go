@@ -1,9 +1,11 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
-	"sync"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/nodedb/nodedb/query/client/cells"
 	"github.com/nodedb/nodedb/query/client/session"
@@ -185,36 +187,24 @@ func (m *migration) apply(ctx context.Context, p *part, chunk []pair, known int6
 		}
 	}
 	flush()
-	if err := inParallel(ctx, all); err != nil {
+	if err := inParallel(ctx, writers, all); err != nil {
 		return err
 	}
-	return inParallel(ctx, confirms)
+	return inParallel(ctx, writers, confirms)
 }
 
-// inParallel does all, some at once. The first error ends it.
-func inParallel(ctx context.Context, all []func(context.Context) error) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	next := make(chan func(context.Context) error)
-	var owned sync.WaitGroup
-	for range min(writers, len(all)) {
-		owned.Go(func() {
-			for do := range next {
-				if err := do(ctx); err != nil {
-					cancel(err)
-				}
-			}
-		})
-	}
-	for _, do := range all {
-		select {
-		case next <- do:
-		case <-ctx.Done():
+// inParallel runs the tasks, at most limit at once. The first error cancels the rest.
+func inParallel(ctx context.Context, limit int, tasks []func(context.Context) error) error {
+	group, running := errgroup.WithContext(ctx)
+	group.SetLimit(limit)
+	for _, task := range tasks {
+		if running.Err() != nil {
+			break
 		}
+		group.Go(func() error { return task(running) })
 	}
-	close(next)
-	owned.Wait()
-	return context.Cause(ctx)
+	err := group.Wait()
+	return cmp.Or(context.Cause(ctx), err)
 }
 
 // settle makes one row what it is in the source, by what both sides have just now.

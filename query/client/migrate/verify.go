@@ -37,5 +37,5 @@ func (m *migration) compare(ctx context.Context, p *part, chunk []pair) error {
 			return nil
 		})
 	}
-	return inParallel(ctx, all)
+	return inParallel(ctx, writers, all)
 }

@@ -4,6 +4,7 @@ package unload
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/nodedb/nodedb/query/client/cells"
 	"github.com/nodedb/nodedb/query/client/formats"
@@ -174,36 +177,21 @@ func (u *unload) ranges(ctx context.Context) error {
 	if after >= through {
 		return fmt.Errorf("%w: no token lies after %d and up to %d", ErrOptions, after, through)
 	}
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	next := make(chan session.Statement)
-	var owned sync.WaitGroup
-	for range u.o.Parallel {
-		owned.Go(func() {
-			for st := range next {
-				if err := u.read(ctx, &st); err != nil {
-					cancel(err)
-				}
-			}
-		})
-	}
+	group, running := errgroup.WithContext(ctx)
+	group.SetLimit(u.o.Parallel)
 	parts := uint64(u.o.Parallel * partsEach)
 	width := (uint64(through)-uint64(after))/parts + 1
-	for at := after; at < through; {
+	for at := after; at < through && running.Err() == nil; {
 		to := through
 		if uint64(through)-uint64(at) > width {
 			to = int64(uint64(at) + width)
 		}
-		select {
-		case next <- session.Statement{CQL: u.cql, Values: [][]byte{types.AppendInt64(nil, at), types.AppendInt64(nil, to)}}:
-			at = to
-		case <-ctx.Done():
-			at = through
-		}
+		st := session.Statement{CQL: u.cql, Values: [][]byte{types.AppendInt64(nil, at), types.AppendInt64(nil, to)}}
+		group.Go(func() error { return u.read(running, &st) })
+		at = to
 	}
-	close(next)
-	owned.Wait()
-	return context.Cause(ctx)
+	err := group.Wait()
+	return cmp.Or(context.Cause(ctx), err)
 }
 
 // read writes all pages of a statement.
