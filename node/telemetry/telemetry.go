@@ -1,5 +1,6 @@
-// Package telemetry sends traced requests to a collector of OpenTelemetry, as JSON over HTTP. The SDK would bring gRPC along, for what is one message here. It may import
-// coordinator/trace, query/activity and vnodes/metrics. Start reading at Exporter.
+// Package telemetry exports request traces to an OpenTelemetry collector, as OTLP JSON over HTTP. It does not use the
+// OpenTelemetry SDK, which would add gRPC as a dependency for a single message type. It may import coordinator/trace,
+// query/activity and vnodes/metrics. Start reading at Exporter.
 package telemetry
 
 import (

@@ -1,4 +1,5 @@
-// Package auth checks names and passwords against the roles of the catalog. It may import query/wire and vnodes/schema. Start reading at Checker.
+// Package auth authenticates clients: it checks passwords against the roles in the catalog, and issues and checks
+// tokens. It may import query/wire and vnodes/schema. Start reading at Checker.
 package auth
 
 import (

@@ -1,5 +1,6 @@
-// Package cluster runs nodedb's own binary as real processes on loopback addresses, and starts, kills and watches them: for the demo, the
-// end-to-end tests and benchmarks. It may import everything below it. Start reading at Cluster.
+// Package cluster runs a cluster of real nodedb processes on loopback addresses, for the demo, the end-to-end tests and
+// benchmarks. It starts, kills and monitors the processes. It may import node, node/harness/history and lower layers.
+// Start reading at Cluster.
 package cluster
 
 import (

@@ -9,7 +9,7 @@ import (
 	"github.com/nodedb/nodedb/query/wire"
 )
 
-// Through is a node as a client of package check: one connection, made when it is first needed, and again after it broke. To every other node it prepares
+// Through is a node as a client of package history: one connection, made when it is first needed, and again after it broke. To every other node it prepares
 // statements and executes them, as drivers do; to the rest it sends their text. Safe for concurrent use.
 type Through struct {
 	node *Node

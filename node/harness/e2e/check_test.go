@@ -11,7 +11,7 @@ import (
 	"github.com/nodedb/nodedb/node/harness/history"
 )
 
-// suite is package check's suite at work on a cluster, in the background.
+// suite is package history's suite at work on a cluster, in the background.
 type suite struct {
 	t       *testing.T
 	c       *cluster.Cluster
@@ -68,7 +68,7 @@ func (s *suite) finish() string {
 	return fmt.Sprintf("suite: %d done, %d refused, %d unknown, %d violations", done, refused, unknown, wrong)
 }
 
-// TestSuite: the workloads of package check on a cluster of which one node is killed and started again.
+// TestSuite: the workloads of package history on a cluster of which one node is killed and started again.
 func TestSuite(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3)

@@ -1,6 +1,7 @@
-// Package history is the proof's other half: sessions that write and read CQL while things fail, the history of what they were told, and the judgement
-// whether it can be true. One suite runs in simulation (node/harness/sim: virtual time, one process) and on real processes (node/harness/e2e). It knows no node: it
-// may import coordinator/consistency and query/wire, for levels and error codes. Start reading at Suite.
+// Package history runs CQL workloads while faults are injected, records the history of operations and their results,
+// and checks that history against nodedb's consistency guarantees. The same suite runs in simulation (node/harness/sim:
+// virtual time, one process) and on real processes (node/harness/e2e). The package knows nothing of nodes: it may
+// import coordinator/consistency and query/wire, for consistency levels and error codes. Start reading at Suite.
 package history
 
 import (

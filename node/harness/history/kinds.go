@@ -58,7 +58,7 @@ func kindOf(name string) kind {
 			return k
 		}
 	}
-	panic("check: no workload " + name + ": there are " + strings.Join(append(Names(), AskedFor()...), ", "))
+	panic("history: no workload " + name + ": there are " + strings.Join(append(Names(), AskedFor()...), ", "))
 }
 
 // integers reads a row of whole numbers; ok is false if a value is something else.

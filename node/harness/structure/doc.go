@@ -1,3 +1,4 @@
-// Package structure holds the tests of the house rules (layout, import graph, package docs, sizes, formatting); it has no code of its own. It imports
-// nothing of nodedb. Start reading at TestImportGraph.
+// Package structure tests the structure of the repository: layout, import graph, package comments, sizes, formatting,
+// and where errors may be passed by panic. It has only tests, and imports nothing of nodedb. Start reading at
+// TestImportGraph.
 package structure

@@ -1,5 +1,6 @@
-// Package credentials is who a person's commands log in as: what flags say, then ~/.nodedb/config or else ~/.cassandra/cqlshrc and the file of credentials that it names, then what is typed on a terminal. It may import
-// query/wire. Start reading at Account.
+// Package credentials finds the user name, password and TLS settings with which a command logs in. It looks at the
+// flags first, then at ~/.nodedb/config (or else ~/.cassandra/cqlshrc and the credentials file named there), and last
+// prompts on the terminal. It may import query/wire and gossip/certs. Start reading at Account.
 package credentials
 
 import (

@@ -1,6 +1,7 @@
-// Package formats reads tables in files as people have them, and writes them. It finds out by itself how a file is written: compression, encoding, delimiter, quotes, where
-// the header is, and, for each column, how numbers and dates are typed. What allows two readings is an error that names the option which decides. It may
-// import vnodes/types. Start reading at Open, then Decide.
+// Package formats reads and writes tabular files: CSV, JSON, Parquet and spreadsheets. It detects a file's compression,
+// encoding, delimiter, quoting and header row, and the number and date format of each column. Ambiguous input is an
+// error that names the option which resolves it. The package may import vnodes/types. Start reading at Open, then
+// Decide.
 package formats
 
 import (

@@ -23,7 +23,7 @@ var (
 	ErrStopped = errors.New("load: stopped")
 )
 
-// CSV is the format of text with any delimiter: see package table for the others.
+// CSV is the format of text with any delimiter: see package formats for the others.
 const CSV = formats.CSV
 
 // Bounds and defaults.

@@ -253,7 +253,7 @@ func (o *Options) file(all []column) formats.Options {
 	return t
 }
 
-// explain gives an error of package table the kind that Run promises.
+// explain gives an error of package formats the kind that Run promises.
 func explain(err error) error {
 	if errors.Is(err, formats.ErrOption) {
 		return fmt.Errorf("%w: %w", ErrOptions, err)

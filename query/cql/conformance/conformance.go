@@ -1,6 +1,7 @@
-// Package conformance holds nodedb to what Apache Cassandra 5.0.6 answers: scripts of CQL with recorded answers (testdata/conform), the client that runs them on
-// either, and the comparison. It may import query/wire, vnodes/types and query/cql/syntax; its tests also node. Start reading at Step, then Verdict. Scripts that
-// are products of small tables come from Generated (tables*.go); query/CONFORMANCE.md says what they cover.
+// Package conformance compares nodedb's answers with those of Apache Cassandra 5.0.6. It has CQL scripts with recorded
+// answers (testdata/conform), a client that runs them on either database, and the comparison. Generated (tables*.go)
+// builds further scripts from small tables of cases; query/CONFORMANCE.md lists what they cover. The package may import
+// query/wire, vnodes/types and query/cql/syntax; its tests may also import node. Start reading at Step, then Verdict.
 package conformance
 
 import (

@@ -9,7 +9,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-// Passwords makes hashes of them; *login.Checker does.
+// Passwords makes hashes of them; *auth.Checker does.
 type Passwords interface {
 	Hash(ctx context.Context, password string) (string, error)
 }

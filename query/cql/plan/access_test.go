@@ -123,7 +123,7 @@ func prepared(t *testing.T, s *Schema, text string) *Plan {
 	return p
 }
 
-// statements are the types of package cql that have a method statement.
+// statements are the types of query/cql/syntax that have a method statement.
 func statements(t *testing.T) (kinds []string) {
 	files, err := filepath.Glob("../syntax/*.go")
 	if err != nil {

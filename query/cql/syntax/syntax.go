@@ -1,5 +1,5 @@
-// Package syntax is the lexer, AST and recursive-descent parser of CQL 3.4.7. It knows the grammar and nothing else: no schema, no types, no meaning.
-// It may import vnodes/types and vnodes/limits. Start reading at Parse, then Statement and Expr.
+// Package syntax is the lexer, AST and recursive-descent parser of CQL 3.4.7. It checks only the grammar, and knows
+// nothing of the schema. It may import vnodes/types and vnodes/limits. Start reading at Parse, then Statement and Expr.
 package syntax
 
 import (

@@ -1,5 +1,6 @@
-// Package systables is the system tables that are computed on the fly: system.*, system_schema.*, system_virtual_schema.* and what else drivers read
-// at connect. It may import vnodes and vnodes/schema. Start reading at Rows, then tables.go.
+// Package systables computes the system tables when they are read: system.*, system_schema.*, system_virtual_schema.*
+// and the others that drivers and operators query. It may import coordinator/trace, vnodes and its packages. Start
+// reading at Rows, then tables.go.
 package systables
 
 import (

@@ -1,5 +1,7 @@
-// Package udf runs the JavaScript of users' functions, by goja. That gives a script no files, no network and no way into Go, but it can't bound memory, nor stop a built-in that
-// runs long. So calls run in processes of their own, this program once more, and one that oversteps a limit is ended. It imports nothing of nodedb. Start reading at Function.Call.
+// Package udf runs user-defined functions, which are written in JavaScript, with goja. A script has no access to files,
+// the network or Go. But goja cannot limit memory or interrupt a slow built-in function, so calls run in child
+// processes of this program, and a process that exceeds a limit is killed. The package imports nothing of nodedb. Start
+// reading at Function.Call.
 package udf
 
 import (

@@ -128,7 +128,7 @@ func oneRow(s string) *query.Result {
 	return &query.Result{Kind: query.ResultRows, Columns: oneColumn, Rows: wire.AppendBytes(nil, []byte(s)), RowCount: 1}
 }
 
-// systemEngine answers what drivers ask at connect, by package virtual, and a table of one column.
+// systemEngine answers what drivers ask at connect, by package systables, and a table of one column.
 type systemEngine struct {
 	fakeEngine
 	source systemSource

@@ -1,5 +1,6 @@
-// Package distributed runs SQL on a cluster: scans and joins are cut into tasks for the nodes that own the rows, and results wait in cursors for their next page. It may
-// import query/sql, query/sql/operators, query/cql/exec, query/cql/plan, query/wire, query/cql/guardrails, query/cql/systables and lower floors. Start reading at Runner, then scan.go and move.go.
+// Package distributed runs SQL queries on a cluster. It splits scans and joins into tasks for the replicas that store
+// the rows, and keeps results in cursors until the client requests the next page. It may import query/sql and its
+// packages, the packages of query/cql, query/wire and lower layers. Start reading at Runner, then scan.go and move.go.
 package distributed
 
 import (

@@ -1,11 +1,12 @@
-// Package operators runs trees of relational operators over batches of column vectors. It knows no names, no tables and no network: rows come from a Node of
-// the caller's. It may import vnodes/types. Start reading at Node, then Run.
+// Package operators runs trees of relational operators over batches of column vectors. It knows nothing of names,
+// tables or the network: rows come from a Node that the caller supplies. It may import vnodes/types. Start reading at
+// Node, then Run.
 //
 // Invariants:
 //  1. A column has one number in the whole query, and that is its place in every Batch. Operators are told which columns are needed, and carry no others.
 //  2. A batch that was given out is never changed, and is never empty.
 //  3. What an operator keeps beyond one batch is counted in an account; where memory is tight it goes to disk.
-//  4. Errors unwind by Fail, and end at Catch.
+//  4. Errors unwind by Fail, and end at Catch. Only the packages in query/sql do this; others use convert.go.
 package operators
 
 import (
