@@ -2,8 +2,11 @@ package node
 
 import (
 	"context"
+	"net/http"
 	"time"
 
+	"github.com/nodedb/nodedb/gossip/clock"
+	"github.com/nodedb/nodedb/node/telemetry"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -39,4 +42,47 @@ func (n *Node) forgetRoundsOf(ctx context.Context, t *schema.Table) error {
 		after = next
 	}
 	return ctx.Err()
+}
+
+// keepBackups calls Options.Backup at the times of backup_at. One that passes while the node is down, or a backup runs, is left out.
+func (n *Node) keepBackups(ctx context.Context) {
+	failing := n.metrics.Gauge("nodedb_backup_failed", "1 if the last backup by backup_place failed.")
+	done := n.metrics.Gauge("nodedb_backup_done_timestamp_seconds", "When the last backup by backup_place ended well; 0: none has since the start.")
+	if n.Config.BackupPlace == "" {
+		return
+	}
+	if n.Backup == nil {
+		failing.Set(1)
+		n.logger.Error("backup_place is set, but the program that runs this node takes no backups")
+		return
+	}
+	for looked := time.Now(); clock.Sleep(ctx, time.Second) == nil; { // the times may change, and so may the clock
+		now := time.Now()
+		due, _ := n.cluster.Config().NextBackup(looked) // they were validated
+		if looked = now; now.Before(due) {
+			continue
+		}
+		if summary, err := n.Backup(ctx, n.cluster.Config()); err != nil {
+			failing.Set(1)
+			n.logger.Error("the scheduled backup failed", "why", err)
+		} else {
+			failing.Set(0)
+			done.Set(float64(time.Now().Unix()))
+			n.logger.Info("the scheduled backup is done", "what", summary)
+		}
+		looked = time.Now()
+	}
+}
+
+// exportTraces sends traced requests to a collector, if one is set. REQUIRES: the doors are not open yet.
+func (n *Node) exportTraces(life context.Context) {
+	c := n.Config
+	if c.OTLPEndpoint == "" {
+		return
+	}
+	stay := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse } // the headers are for this collector alone
+	e := telemetry.New(telemetry.Options{Endpoint: c.OTLPEndpoint, Headers: c.OTLPHeaders, Cluster: c.ClusterName, Release: n.Release, Logger: n.logger, Metrics: n.metrics,
+		Client: &http.Client{Transport: &http.Transport{Proxy: http.ProxyFromEnvironment}, CheckRedirect: stay}})
+	n.cluster.traces.Export = e.Add
+	n.goBackground(func() { e.Run(life) })
 }

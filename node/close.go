@@ -28,8 +28,8 @@ func (n *Node) Close(ctx context.Context) error {
 		errs = append(errs, n.transport.Close())
 	}
 	n.background.Wait()
-	if n.giver != nil {
-		n.giver.Close()
+	if n.topology != nil {
+		n.topology.Close()
 	}
 	if n.cluster != nil {
 		n.cluster.waits.Wait()
@@ -49,8 +49,8 @@ func (n *Node) Close(ctx context.Context) error {
 	if n.engine != nil {
 		errs = append(errs, n.engine.Close())
 	}
-	if n.audit != nil {
-		errs = append(errs, n.audit.Close())
+	if n.security != nil {
+		errs = append(errs, n.security.Close())
 	}
 	return errors.Join(errs...)
 }

@@ -7,7 +7,6 @@ import (
 	"net"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/query/cql/systables"
 	"github.com/nodedb/nodedb/query/server/native"
@@ -55,7 +55,20 @@ type cluster struct {
 	door        atomic.Pointer[native.Server]      // nil until it is open
 	sql         atomic.Pointer[distributed.Runner] // nil until then, and without SQL
 	waits       sync.WaitGroup                     // goroutines of Await
+
+	applying  sync.Mutex     // one state at a time is published
+	published *metalog.State // the newest; under applying
+	version   atomic.Uint32  // published.Version
 }
+
+// Pin returns the newest published state, and keeps newer ones from being published until release is called.
+func (c *cluster) Pin() (st *metalog.State, release func()) {
+	c.applying.Lock()
+	return c.published, c.applying.Unlock
+}
+
+// Config returns the settings in force, which nobody may write to. Node.Config stays what the node was started with.
+func (c *cluster) Config() *config.Config { return c.settings.Load() }
 
 // View is the newest view applied here.
 func (c *cluster) View() *coordinator.View { return c.view.Load() }
@@ -128,7 +141,7 @@ func (c *cluster) ReadNow(r *coordinator.ReadRequest, buf []byte) (page []byte, 
 // ChangeSchema has a change decided; it returns when it is applied here and the live nodes have applied it, or agreementTimeout later. The warning names
 // the nodes that have not.
 func (c *cluster) ChangeSchema(ctx context.Context, ch *schema.Change) (target schema.Target, warning string, err error) {
-	st, target, err := c.proposeSchema(ctx, ch)
+	st, target, err := c.ProposeSchema(ctx, ch)
 	if err != nil {
 		return schema.Target{}, "", err
 	}
@@ -138,8 +151,8 @@ func (c *cluster) ChangeSchema(ctx context.Context, ch *schema.Change) (target s
 	return target, disagreement(ch.Op, slow, down), nil
 }
 
-// proposeSchema has a schema change decided. A change of replication begins a move of ranges.
-func (c *cluster) proposeSchema(ctx context.Context, ch *schema.Change) (*metalog.State, schema.Target, error) {
+// ProposeSchema has a schema change decided. A change of replication begins a move of ranges.
+func (c *cluster) ProposeSchema(ctx context.Context, ch *schema.Change) (*metalog.State, schema.Target, error) {
 	inPlace := &metalog.Entry{Kind: metalog.EntrySchema, Change: ch.Append(nil)}
 	if ch.Op != schema.AlterKeyspace {
 		return c.log.Propose(ctx, inPlace)
@@ -172,7 +185,7 @@ func (c *cluster) agree(ctx context.Context, st *metalog.State) (slow, down []st
 			down = append(down, n.Address)
 		default:
 			all.Add(1)
-			c.askApplied(ctx, n, st.Epoch, func(err error) {
+			c.AskApplied(ctx, n, st.Epoch, func(err error) {
 				failed[i] = err != nil
 				all.Done()
 			})
@@ -204,20 +217,11 @@ func disagreement(op schema.Op, slow, down []string) string {
 	if len(late) == 1 {
 		who = "node has"
 	}
-	text := fmt.Sprintf("The change is decided, but %d %s not applied it yet: %s.", len(late), who, namesOf(late))
+	text := fmt.Sprintf("The change is decided, but %d %s not applied it yet: %s.", len(late), who, api.ListNames(late))
 	if destroys {
 		text += " What is written through them until they do may be acknowledged and go with the old data."
 	}
 	return text
-}
-
-// namesOf lists the first ten.
-func namesOf(list []string) string {
-	const most = 10
-	if len(list) <= most {
-		return strings.Join(list, ", ")
-	}
-	return fmt.Sprintf("%s and %d more", strings.Join(list[:most], ", "), len(list)-most)
 }
 
 // Traces are what traced requests did.
@@ -259,4 +263,10 @@ func (c *cluster) Topology() systables.Topology {
 		t.Nodes = append(t.Nodes, systables.NodeInfo{Node: n, Up: c.Alive(n.ID)})
 	}
 	return t
+}
+
+// foreground is what hints make way for.
+func (c *cluster) foreground() (requests int64, took time.Duration) {
+	s := c.coordinator.Stats()
+	return s.Answered.Load(), time.Duration(s.AnsweredUs.Load()) * time.Microsecond
 }

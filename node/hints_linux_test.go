@@ -181,7 +181,7 @@ func TestARefusedHintInABatch(t *testing.T) {
 	outcome := make([]error, len(batch))
 	var answers sync.WaitGroup
 	answers.Add(len(batch))
-	p.nodes[0].deliverHints(p.nodes[1].cluster.self, batch, func(i int, err error) {
+	p.nodes[0].handoff.Deliver(p.nodes[1].cluster.self, batch, func(i int, err error) {
 		outcome[i] = err
 		answers.Done()
 	})
@@ -243,7 +243,7 @@ func TestAHintForAFormerOwnerGoesToTheOwner(t *testing.T) {
 	}
 	var answers sync.WaitGroup
 	answers.Add(len(batch))
-	p.nodes[0].deliverHints(p.nodes[1].cluster.self, batch, func(i int, err error) {
+	p.nodes[0].handoff.Deliver(p.nodes[1].cluster.self, batch, func(i int, err error) {
 		if err != nil {
 			t.Errorf("hint %d: %v", i, err)
 		}

@@ -10,17 +10,11 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-// Keys in the system key space. Only append to this list: they are on disk.
+// Keys in the system key space; packages topology and peers have more. Only append to this list: they are on disk.
 const (
-	keyHostID   = "node/host_id"
-	keyCeiling  = "node/clock_ceiling"
-	keyPeers    = "gossip/peers"
-	keyReplaces = "node/replaces"
-	// keyBookmarks begins the keys that say how far ranges were copied.
-	keyBookmarks = "node/bookmarks/"
-	// keyMark is how new this directory is; keyMarksOf and a host id, how new another node's was (witness.go).
-	keyMark    = "node/mark"
-	keyMarksOf = "node/marks/"
+	keyHostID  = "node/host_id"
+	keyCeiling = "node/clock_ceiling"
+	keyPeers   = "gossip/peers"
 )
 
 // system is the store's system key space as the clock, gossip and the metadata log want it. Identity lies in the store itself, so that a
@@ -63,17 +57,6 @@ func (s system) hostID(newID func() [16]byte) (vnodes.HostID, error) {
 		return vnodes.HostID{}, fmt.Errorf("stored host id has %d bytes: %w", len(raw), storage.ErrCorrupt)
 	}
 	return vnodes.HostID(raw), nil
-}
-
-// replaces gives the member whose place this node is to take; zero: nobody's.
-func (s system) replaces() (id vnodes.HostID, err error) {
-	raw, err := s.engine.GetSystem(keyReplaces)
-	copy(id[:], raw)
-	return id, err
-}
-
-func (s system) putReplaces(id vnodes.HostID) error {
-	return s.engine.PutSystem(storage.Pair{Key: keyReplaces, Value: id[:]})
 }
 
 // ceiling reads what the clock stored last, in µs.

@@ -6,19 +6,14 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"slices"
 	"testing"
+	"time"
 
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
-
-// member is a node of a test.
-func member(i int, state vnodes.NodeState, tokens ...vnodes.Token) vnodes.Node {
-	return vnodes.Node{ID: vnodes.HostID{15: byte(i)}, Address: "10.0.0.1", DC: "dc1", Rack: "r1", Weight: len(tokens), State: state, Tokens: tokens}
-}
 
 // What drivers are told where the metadata log names no target: each keyspace that differs.
 func TestSchemaNewsOfASnapshot(t *testing.T) {
@@ -118,7 +113,7 @@ func TestRemoveOfADeadJoiner(t *testing.T) {
 			propose(&metalog.Entry{Kind: metalog.EntrySetState, Node: vnodes.Node{ID: dead.ID, State: to}, From: c.steps[j]})
 		}
 		before := n.log.State().Epoch
-		ctx, cancel := context.WithTimeout(t.Context(), removeTimeout)
+		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 		if err := n.Remove(ctx, dead.ID); err != nil {
 			t.Errorf("%v: %v", c.steps, err)
 		}
@@ -133,107 +128,7 @@ func TestRemoveOfADeadJoiner(t *testing.T) {
 	}
 }
 
-// A new owner copies all that give a range up; a quorum of the others where nobody does, or where who does is gone for good.
-func TestWhomANewOwnerCopies(t *testing.T) {
-	nodes := make([]*vnodes.Node, 6)
-	for i := range nodes {
-		n := member(i, vnodes.StateNormal, vnodes.Token(100*i))
-		n.Address = fmt.Sprint(i)
-		nodes[i] = &n
-	}
-	three, local := vnodes.Replication{Factor: 3}, vnodes.Replication{Datacenters: map[string]int{"dc1": 3}}
-	for name, c := range map[string]struct {
-		old, new, applied, want string // digits of nodes; want "": it waits, no: nothing to copy
-		rep                     vnodes.Replication
-		gone                    []string
-	}{
-		"the giver alone":                      {"123", "124", "1234", "3", three, nil},
-		"two give":                             {"123", "145", "123", "23", three, nil},
-		"others don't matter":                  {"123", "124", "3", "3", three, nil},
-		"the giver has not applied the step":   {"123", "124", "124", "", three, nil},
-		"one of two givers has not":            {"123", "145", "12", "", three, nil},
-		"the giver is gone for good":           {"123", "124", "12", "12", three, []string{"3"}},
-		"and one of the others is down":        {"123", "124", "1", "", three, []string{"3"}},
-		"the only copy is gone for good":       {"1", "2", "2", "-", vnodes.Replication{Factor: 1}, []string{"1"}},
-		"of two copies one is gone for good":   {"12", "13", "1", "1", vnodes.Replication{Factor: 2}, []string{"2"}},
-		"of two givers one is gone for good":   {"123", "145", "12", "12", three, []string{"3"}},
-		"nobody gives":                         {"12", "123", "123", "12", three, nil},
-		"nobody gives, one of two is down":     {"12", "123", "13", "", three, nil},
-		"nobody gives, one of three is down":   {"123", "1234", "12", "12", vnodes.Replication{Factor: 5}, nil},
-		"more take than give":                  {"123", "1245", "123", "123", three, nil},
-		"more give than take":                  {"123", "14", "123", "23", three, nil},
-		"one gives, nobody takes":              {"123", "12", "123", "3", three, nil},
-		"one gives that is gone":               {"123", "12", "12", "2", three, []string{"3"}},
-		"nothing moves":                        {"123", "321", "123", "no", three, nil},
-		"nobody gives, counted by datacenters": {"123", "1234", "13", "13", local, nil},
-	} {
-		pick := func(digits string) (list []*vnodes.Node) {
-			for _, d := range digits {
-				list = append(list, nodes[d-'0'])
-			}
-			return list
-		}
-		applied := map[vnodes.HostID]bool{}
-		for _, m := range pick(c.applied) {
-			applied[m.ID] = true
-		}
-		r := &vnodes.Replicas{Old: pick(c.old), New: pick(c.new)}
-		self := r.New[0]
-		for _, m := range r.New {
-			if !owns(r.Old, m.ID) {
-				self = m
-			}
-		}
-		move := vnodes.RangeMove{Replicas: r, Replication: c.rep}
-		if move.IsTarget(self) != (c.want != "no") {
-			t.Errorf("%s: %s copies: %v", name, self.Address, c.want == "no")
-		}
-		if c.want == "no" {
-			continue
-		}
-		from, err := move.Sources(self, func(m *vnodes.Node) bool { return applied[m.ID] }, func(m *vnodes.Node) bool { return slices.Contains(c.gone, m.Address) })
-		got := ""
-		for _, m := range from {
-			got += m.Address
-		}
-		if got == "" && err == nil {
-			got = "-"
-		}
-		if got != c.want {
-			t.Errorf("%s: copies %q, want %q (%v)", name, got, c.want, err)
-		}
-	}
-}
-
-// What was copied of a range counts for as long as the range has the same owners in every ring, be it cut in two; not once a ring without them came between, or one was left out.
-func TestWhatWasCopiedCounts(t *testing.T) {
-	table := &schema.Table{Storage: 7}
-	job := func(start, end vnodes.Token, sets string) takeJob {
-		return takeJob{table: table, span: vnodes.Range{Start: start, End: end}, sets: sets}
-	}
-	whole, left, right := job(0, 100, "a>b"), job(0, 40, "a>b"), job(40, 100, "a>b")
-	ring := func(jobs ...takeJob) func() []takeJob { return func() []takeJob { return jobs } }
-	for name, one := range map[string]struct {
-		then func(c *copied)
-		want bool
-	}{
-		"nothing came":           {func(*copied) {}, true},
-		"others begin":           {func(c *copied) { c.follow(2, true, ring(left, right)) }, true},
-		"other owners":           {func(c *copied) { c.follow(2, true, ring(job(0, 100, "a>c"))) }, false},
-		"called off and again":   {func(c *copied) { c.follow(2, true, ring()); c.follow(3, true, ring(whole)) }, false},
-		"called off in one part": {func(c *copied) { c.follow(2, true, ring(left)); c.follow(3, true, ring(whole)) }, false},
-		"a ring was left out":    {func(c *copied) { c.follow(3, false, ring(whole)) }, false},
-	} {
-		c := &copied{}
-		c.follow(1, true, ring(whole))
-		c.add(1, &whole)
-		if one.then(c); c.has(&whole) != one.want {
-			t.Errorf("%s: %v, want %v", name, !one.want, one.want)
-		}
-	}
-	c := &copied{}
-	c.follow(2, true, ring(whole))
-	if c.add(1, &whole); c.has(&whole) {
-		t.Error("a copy that began under an older ring counts")
-	}
+// member is a node of a test.
+func member(i int, state vnodes.NodeState, tokens ...vnodes.Token) vnodes.Node {
+	return vnodes.Node{ID: vnodes.HostID{15: byte(i)}, Address: "10.0.0.1", DC: "dc1", Rack: "r1", Weight: len(tokens), State: state, Tokens: tokens}
 }

@@ -6,20 +6,16 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"net/netip"
 	"strconv"
 	"time"
 
-	"github.com/nodedb/nodedb/coordinator"
-	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/node/resources"
+	"github.com/nodedb/nodedb/node/security"
 	"github.com/nodedb/nodedb/query"
-	"github.com/nodedb/nodedb/query/auth"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/query/server/native"
 	"github.com/nodedb/nodedb/query/server/pgwire"
-	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // doors are what clients come in by.
@@ -52,18 +48,15 @@ func (n *Node) listen(port int) (net.Listener, error) {
 }
 
 // serveDoors opens them.
-func (n *Node) serveDoors(passwords *auth.Checker) error {
+func (n *Node) serveDoors() error {
 	n.measure()
-	if n.certificate != nil {
-		passwords.Secrets = n.certificate.Secrets
-	}
 	o := query.Options{
 		ReleaseVersion: cassandraRelease, MaxPreparedCost: int64(n.Config.PreparedCacheSize), Exec: exec.Options{Now: n.Host.Wall, UUID: n.Host.NewID, Guardrails: &n.Config.Guardrails,
-			Authorizes: n.Config.Authorizer == "CassandraAuthorizer", Passwords: passwords},
+			Authorizes: n.Config.Authorizer == "CassandraAuthorizer", Passwords: n.security.Passwords},
 		Activity: &n.activity, Traces: n.cluster.traces,
 	}
-	if n.audit != nil { // not a nil *Log in an interface
-		o.Audit = n.audit
+	if n.security.Audit != nil { // not a nil *Log in an interface
+		o.Audit = n.security.Audit
 	}
 	var err error
 	if o.SQL, err = n.sqlOptions(); err != nil {
@@ -82,17 +75,17 @@ func (n *Node) serveDoors(passwords *auth.Checker) error {
 		return errors.Join(busy("http_port", err), cql.Close())
 	}
 	n.doors.nativePort = n.Config.NativeTransportPort
-	ask, askWeb := n.authenticators(passwords)
-	n.doors.native = native.New(native.Options{Authenticate: ask, Certified: n.certifiedCQL, Engine: engine, Log: n.logger, Stats: n.metrics, MaxConnections: n.Config.MaxConnections,
-		MaxRequestBytes: int(n.Config.MaxFrameSize), MaxQueuedBytes: queuedBytes(), MaxWorkers: workers(), QueueTimeout: time.Duration(n.Config.QueueTimeout),
+	ask, askWeb := n.security.Authenticators()
+	n.doors.native = native.New(native.Options{Authenticate: ask, Certified: n.security.CertifiedLogin, Engine: engine, Log: n.logger, Stats: n.metrics, MaxConnections: n.Config.MaxConnections,
+		MaxRequestBytes: int(n.Config.MaxFrameSize), MaxQueuedBytes: resources.QueuedBytes(), MaxWorkers: resources.Workers(), QueueTimeout: time.Duration(n.Config.QueueTimeout),
 		Traces: n.cluster.traces, Cork: &n.cork})
 	n.cluster.door.Store(n.doors.native)
-	n.doors.http = n.newWeb(engine, askWeb, passwords)
+	n.doors.http = n.newWeb(engine, askWeb)
 	n.goBackground(func() {
-		n.ended("CQL", native.ErrServerClosed, n.doors.native.Serve(n.encrypted(n.guardClients(cql), plainCQL)))
+		n.ended("CQL", native.ErrServerClosed, n.doors.native.Serve(n.security.ClientListener(n.files.GuardClients(cql), security.PlainCQL)))
 	})
 	n.goBackground(func() {
-		n.ended("HTTP", http.ErrServerClosed, n.doors.http.Serve(n.encrypted(n.guardClients(web), plainHTTP)))
+		n.ended("HTTP", http.ErrServerClosed, n.doors.http.Serve(n.security.ClientListener(n.files.GuardClients(web), security.PlainHTTP)))
 	})
 	return errors.Join(n.serveTLSPort(), n.servePostgres(ask))
 }
@@ -107,7 +100,7 @@ func (n *Node) serveTLSPort() error {
 		return busy("native_transport_port_ssl", err)
 	}
 	n.goBackground(func() {
-		n.ended("CQL", native.ErrServerClosed, n.doors.native.Serve(n.tlsDoor(n.guardClients(l), plainCQL, false)))
+		n.ended("CQL", native.ErrServerClosed, n.doors.native.Serve(n.security.TLSOnlyListener(n.files.GuardClients(l), security.PlainCQL)))
 	})
 	return nil
 }
@@ -136,76 +129,3 @@ func (d *doors) shutdown(ctx context.Context) error {
 	}
 	return errors.Join(errs...)
 }
-
-// notify tells drivers what changed between two views.
-func (n *Node) notify(before *coordinator.View, st *metalog.State, target schema.Target) {
-	if !n.ready.Load() {
-		return
-	}
-	for _, t := range schemaNews(before.Catalog, st.Catalog, target) {
-		n.doors.native.NotifySchema(query.Change(t))
-	}
-	for i := range st.Members {
-		m := &st.Members[i]
-		old, known := before.Ring.Node(m.ID)
-		if m.State == vnodes.StateNormal && (!known || old.State != vnodes.StateNormal) {
-			n.topology(m.Address, native.NewNode)
-		}
-	}
-	for _, old := range before.Ring.Nodes() {
-		if _, still := st.Ring.Node(old.ID); !still {
-			n.topology(old.Address, native.RemovedNode)
-		}
-	}
-}
-
-// schemaNews are the targets to tell drivers of. A snapshot of the metadata log, which a node that is far behind gets, names none: there each keyspace
-// that differs is one.
-func schemaNews(before, now *schema.Catalog, target schema.Target) (news []schema.Target) {
-	if target.Kind != "" {
-		return []schema.Target{target}
-	}
-	if before.Version == now.Version {
-		return nil
-	}
-	for name, ks := range now.Keyspaces {
-		old, known := before.Keyspaces[name]
-		switch {
-		case !known:
-			news = append(news, schema.Target{Kind: "CREATED", Object: "KEYSPACE", Keyspace: name})
-		case old.Epoch != ks.Epoch:
-			news = append(news, schema.Target{Kind: "UPDATED", Object: "KEYSPACE", Keyspace: name})
-		}
-	}
-	for name := range before.Keyspaces {
-		if _, still := now.Keyspaces[name]; !still {
-			news = append(news, schema.Target{Kind: "DROPPED", Object: "KEYSPACE", Keyspace: name})
-		}
-	}
-	return news
-}
-
-func (n *Node) topology(address string, change native.TopologyChange) {
-	if at, ok := n.doors.at(address); ok {
-		n.doors.native.NotifyTopology(at, change)
-	}
-}
-
-// at is the address that clients use for a node.
-func (d *doors) at(address string) (netip.AddrPort, bool) {
-	ip, err := netip.ParseAddr(address)
-	return netip.AddrPortFrom(ip, uint16(d.nativePort)), err == nil
-}
-
-// announce tells drivers that a node came up or went down.
-func (n *Node) announce(address string, up bool) {
-	if !n.ready.Load() {
-		return
-	}
-	if at, ok := n.doors.at(address); ok {
-		n.doors.native.NotifyStatus(at, up)
-	}
-}
-
-// Engine answers CQL in process, as the doors have it; nil before they are open.
-func (n *Node) Engine() *query.Engine { return n.doors.engine }

@@ -32,7 +32,7 @@ func TestAListIsReadFromItsReplicas(t *testing.T) {
 		var b row.Builder
 		path := binary.BigEndian.AppendUint64(nil, uint64(i)|1<<63)
 		b.Add(row.Cell{Column: table.Regulars[0].ID, Kind: row.Live, Timestamp: 1, Path: append(path, make([]byte, 8)...), Value: []byte{0, 0, 0, byte(i)}})
-		if err := n.applyWait([]row.Mutation{{Storage: table.Storage, Token: vnodes.PartitionToken(key), Key: key, Rows: []row.Entry{{Fragment: b.Append(nil)}}}}); err != nil {
+		if err := n.topology.ApplyLocally([]row.Mutation{{Storage: table.Storage, Token: vnodes.PartitionToken(key), Key: key, Rows: []row.Entry{{Fragment: b.Append(nil)}}}}); err != nil {
 			t.Fatal(err)
 		}
 	}

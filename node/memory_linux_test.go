@@ -78,15 +78,13 @@ func TestAMemoryTableIsRefilledFromAQuorum(t *testing.T) {
 		var b row.Builder
 		b.Add(row.Cell{Column: row.Marker, Timestamp: 1})
 		key := []byte{0, 0, 0, byte(i)}
-		if err := n.applyWait([]row.Mutation{{Storage: table.Storage, Token: vnodes.PartitionToken(key), Key: key, Rows: []row.Entry{{Fragment: b.Append(nil)}}}}); err != nil {
+		if err := n.topology.ApplyLocally([]row.Mutation{{Storage: table.Storage, Token: vnodes.PartitionToken(key), Key: key, Rows: []row.Entry{{Fragment: b.Append(nil)}}}}); err != nil {
 			t.Fatal(err)
 		}
 	}
 	last := nodes[2]
-	last.pending.set(table.Storage, true)
-	if err := last.refillTable(t.Context(), table, &refilled{ranges: map[vnodes.Range]bool{}}); err != nil {
-		t.Fatal(err)
-	}
+	last.topology.MarkPending(last.cluster.Catalog())
+	last.topology.Refill(t.Context())
 	if sum, err := last.Checksum(t.Context(), "k", "t"); err != nil || sum.Rows != 2 {
 		t.Errorf("refilled with %d rows, %v; want 2", sum.Rows, err)
 	}

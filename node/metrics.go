@@ -2,8 +2,15 @@ package node
 
 import (
 	"sync/atomic"
+	"time"
 
 	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/node/doctor"
+	"github.com/nodedb/nodedb/node/peers"
+	"github.com/nodedb/nodedb/node/resources"
+	"github.com/nodedb/nodedb/node/security"
+	"github.com/nodedb/nodedb/node/topology"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // cassandraRelease is the version drivers see in system.local: it decides what else they ask for. It is the release that cqlsh 6.2 was made for, so
@@ -50,7 +57,7 @@ func (n *Node) measure() {
 		return oneIf(n.clock.Trusted() != nil)
 	})
 	n.metrics.GaugeFunc("nodedb_cluster_version", "Protocol version that all members understand; 0 until all have reached version 10.", func() float64 {
-		return float64(n.clusterVersion())
+		return float64(n.cluster.protocolVersion())
 	})
 	n.metrics.GaugeFunc("nodedb_protocol_version", "Protocol version of this node's release.", func() float64 { return rpc.Version })
 	n.metrics.GaugeFunc("nodedb_metadata_epoch", "Newest metadata entry applied here.", func() float64 { return float64(n.cluster.View().Epoch) })
@@ -61,4 +68,53 @@ func oneIf(yes bool) float64 {
 		return 1
 	}
 	return 0
+}
+
+// measureHealth registers what alerts go by.
+func (n *Node) measureHealth() {
+	s := n.coordinator.Stats()
+	n.metrics.CounterFunc("nodedb_coordinator_answered_total", "Requests whose time is counted.", func() float64 { return float64(s.Answered.Load()) })
+	n.metrics.CounterFunc("nodedb_coordinator_answered_seconds_total", "The time that those took.", func() float64 { return float64(s.AnsweredUs.Load()) / 1e6 })
+	n.metrics.GaugeFunc("nodedb_members_down", "Members that this node believes down.", func() (down float64) {
+		for _, m := range n.cluster.View().Ring.Nodes() {
+			down += oneIf(n.peers.StateOf(m) == "down")
+		}
+		return down
+	})
+	n.metrics.GaugeFunc("nodedb_storage_spare_bytes", "What the disk takes until writes are refused.", func() float64 {
+		spare, _ := n.engine.Spare()
+		return float64(spare)
+	})
+}
+
+func (n *Node) report() peers.Report {
+	r := peers.Report{Load: n.engine.DiskBytes(), Hints: map[string]int64{}, Lost: map[string]int64{}, Batches: int64(n.batches.Len()), Pending: n.topology.PendingTables(),
+		Wall: n.clock.Wall(), Stamp: n.clock.Stamp(), Open: security.IsOpen(n.Config), Size: topology.MachineSize()}
+	if spare, known := n.engine.Spare(); known {
+		r.Disk = &peers.Disk{Data: n.engine.FileBytes(), Spare: spare}
+	}
+	p := n.topology.Progress()
+	r.Taken, r.Ranges, r.Copied = p.Streamed, p.Ranges, p.Done
+	for id, count := range n.hints.PendingAll() {
+		r.Hints[id.String()] = count
+	}
+	for id, count := range n.hints.Lost() {
+		r.Lost[id.String()] = count
+	}
+	return r
+}
+
+func (n *Node) vitals() *doctor.Vitals {
+	v := doctor.Machine(n.Config, n.FS)
+	v.Release, v.Schema, v.OpenFiles, v.Memory = n.Release, n.cluster.Catalog().Version, int64(resources.OpenFileLimit()), storage.MemoryBytes()
+	v.DiskFull, v.ClockRefused = n.engine.Room() != nil, n.clock.Trusted() != nil
+	_, v.CompactionDebt = n.engine.Backlog()
+	v.MoveWaits = n.topology.WaitsFor()
+	snapshots, _ := n.snapshots.Shelf.List() // those that can be read
+	for _, s := range snapshots {
+		if s.Expires.IsZero() && time.Since(s.Taken) > doctor.OldSnapshot {
+			v.OldSnapshots = append(v.OldSnapshots, s.Name)
+		}
+	}
+	return v
 }

@@ -28,53 +28,21 @@ func (n *Node) openPurge(life uint64) error {
 	return err
 }
 
-// followHorizons has storage hide what is purged under a state, unless this directory has missed a purge: then nothing of it may be shown.
-func (n *Node) followHorizons(st *metalog.State) {
-	if st.Horizons.Epoch != n.cluster.View().Horizons.Epoch {
-		if err := purge.Outdated(n.engine, n.cluster.self, st); errors.Is(err, purge.ErrOutdated) && n.Config.AcceptOutdatedData {
-			n.logger.Warn("going on, by accept_outdated_data", "why", err)
-			if err := purge.AcceptOutdated(n.engine, st); err != nil {
-				n.logger.Warn("the next start needs accept_outdated_data again", "why", err)
-			}
-		} else if err != nil {
-			err = n.wayOut(err)
-			n.outdated.Store(&err)
-			n.fatal(err)
-		}
-		if p := n.purger.Load(); p != nil {
-			p.Wake()
-		}
-	}
-	for id := range st.Horizons.Tables {
-		if t, ok := st.Catalog.TableByStorage(id); ok {
-			n.engine.Hide(id, purge.Of(st, t))
-		}
-	}
-}
-
 // reopenTimeout bounds one proposal to reopen a table. The requests that wait for it have their own deadlines.
 const reopenTimeout = 5 * time.Second
 
 // reopen is the coordinator's Reopen.
-func (n *Node) reopen(table row.StorageID, done func(error)) {
-	n.cluster.waits.Go(func() {
+func (c *cluster) reopen(table row.StorageID, done func(error)) {
+	c.waits.Go(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), reopenTimeout)
 		defer cancel()
-		st, _, err := n.log.Propose(ctx, &metalog.Entry{Kind: metalog.EntryReopen, Table: table})
+		st, _, err := c.log.Propose(ctx, &metalog.Entry{Kind: metalog.EntryReopen, Table: table})
 		if err != nil {
 			done(err)
 			return
 		}
-		n.cluster.Await(ctx, rpc.Peer{}, st.Epoch, done)
+		c.Await(ctx, rpc.Peer{}, st.Epoch, done)
 	})
-}
-
-// withheld reports whether this node's rows of a table are not whole: they are neither compared nor copied.
-func (n *Node) withheld(id row.StorageID) bool { return n.unready(id) || n.hasLostOf(id) }
-
-// unready reports whether none of them may be read.
-func (n *Node) unready(id row.StorageID) bool {
-	return n.pending.Contains(id) || n.outdated.Load() != nil
 }
 
 // purging is the node as purge.Node.
@@ -104,7 +72,7 @@ func (p purging) Backdated(recent int64) map[row.StorageID]int64 {
 	return p.coordinator.Backdated(recent)
 }
 
-func (p purging) Tidy(ring uint64) bool { return p.n.moves.clean.Load() == ring }
+func (p purging) Tidy(ring uint64) bool { return p.n.topology.CleanedUp(ring) }
 
 func (p purging) Agree(ctx context.Context, table row.StorageID, span vnodes.Range) error {
 	return p.repairer.Agree(ctx, table, span)
@@ -142,7 +110,9 @@ func (p purging) endRounds(ctx context.Context, t *schema.Table, h row.Horizon) 
 		return err
 	}
 	for _, spec := range open {
-		if _, err := p.n.readPage(ctx, nil, &coordinator.ReadRequest{Level: consistency.Serial, Table: t, Spec: spec}); err != nil {
+		done := make(chan error, 1)
+		p.Read(ctx, &coordinator.ReadRequest{Level: consistency.Serial, Table: t, Spec: spec}, func(_ []byte, err error) { done <- err })
+		if err := <-done; err != nil {
 			return fmt.Errorf("it can't finish a conditional write: %w", err)
 		}
 	}

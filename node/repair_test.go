@@ -1,8 +1,6 @@
 package node
 
 import (
-	"net/http"
-	"net/http/httptest"
 	"strings"
 	"testing"
 
@@ -62,11 +60,7 @@ func TestRepairMendsTheEntriesOfAnotherNode(t *testing.T) {
 			{"false", "3 entries checked: 1 were missing", true},
 			{"true", "3 entries checked: 0 are missing", false},
 		} {
-			w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/?verify="+step.verify, nil)
-			r.SetPathValue("keyspace", "k")
-			r.SetPathValue("table", name)
-			nodes[0].repairTable(w, r)
-			p, err := FollowRepair(w.Body, nil, false)
+			p, err := FollowRepair(callAdmin(t, nodes[0], "repair", name, "verify="+step.verify, nil), nil, false)
 			if err != nil {
 				t.Fatal(err)
 			}

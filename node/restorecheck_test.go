@@ -1,9 +1,14 @@
 package node
 
 import (
+	"encoding/json"
 	"fmt"
+	"slices"
 	"testing"
 
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node/backup/snapshot"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -18,15 +23,28 @@ func TestOneReplicaIsEnoughToHideARestoredRow(t *testing.T) {
 		name := fmt.Sprint("t", i)
 		ask("CREATE TABLE k." + name + " (p int PRIMARY KEY)")
 		table, _ := n.cluster.Catalog().Table("k", name)
-		if !n.isEmpty(t.Context(), table) {
+		hiddenOf := func(page []byte) (answer HiddenRows) {
+			layout, _ := json.Marshal(snapshot.LayoutOf(table))
+			body := callAdmin(t, n, "hiddenRows", name, "", slices.Concat(layout, []byte("\n"), page))
+			if err := json.NewDecoder(body).Decode(&answer); err != nil {
+				t.Fatal(err)
+			}
+			return answer
+		}
+		if !hiddenOf(nil).Empty {
 			t.Error("a new table is not empty")
 		}
 		ask("INSERT INTO k." + name + " (p) VALUES (1) USING TIMESTAMP 1")
 		key := []byte{0, 0, 0, 1}
 		spec := storage.ReadSpec{Storage: table.Storage, Key: key, Token: vnodes.PartitionToken(key)}
-		restored, _, err := n.readPartitions(t.Context(), table, spec)
-		if err != nil || len(restored) != 1 {
-			t.Fatal(restored, err)
+		var restored []byte
+		read := make(chan error, 1)
+		n.coordinator.Read(t.Context(), &coordinator.ReadRequest{Level: consistency.All, Table: table, Spec: spec}, func(page []byte, err error) {
+			restored = page
+			read <- err
+		})
+		if err := <-read; err != nil || hiddenOf(restored).Hidden != 0 {
+			t.Fatal("the row is hidden without a tombstone, or can't be read:", err)
 		}
 
 		deletion, done := row.Header{Deletion: 2}, make(chan error, 1)
@@ -35,8 +53,8 @@ func TestOneReplicaIsEnoughToHideARestoredRow(t *testing.T) {
 		if err := <-done; err != nil {
 			t.Fatal(err)
 		}
-		if hidden, err := n.countHidden(t.Context(), table, placeRows(restored)); hidden != 1 || err != nil {
-			t.Errorf("with the tombstone on node %d: %d rows hidden, %v", i, hidden, err)
+		if hidden := hiddenOf(restored).Hidden; hidden != 1 {
+			t.Errorf("with the tombstone on node %d: %d rows hidden", i, hidden)
 		}
 	}
 }

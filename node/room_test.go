@@ -21,15 +21,6 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
-func TestWhatAReplacementNeeds(t *testing.T) {
-	nodes := []PlanMember{{Address: "a", DC: "x", Before: .5, After: .5}, {Address: "dead", DC: "x", Before: .5}, {Address: "b", DC: "x", After: .5}}
-	for spare, want := range map[uint64]bool{999: true, 1000: false} {
-		if err := overflow(nodes, []*diskReport{{Data: 1000}, nil, {Spare: spare}}); (err != nil) != want {
-			t.Errorf("room for %d of 1000 bytes: %v", spare, err)
-		}
-	}
-}
-
 // smallDisk has so much room beyond storage's reserve.
 type smallDisk struct {
 	disk.FS
@@ -74,8 +65,8 @@ func TestAJoinWaitsForRoom(t *testing.T) {
 	}
 	defer func() { _ = n.Close(context.Background()) }()
 	log.await(t, "has room for 0 B")
-	if d, _ := n.diagnose(nil); !strings.Contains(fmt.Sprint(d.Findings), "has room for 0 B") {
-		t.Errorf("the doctor finds %v", d.Findings)
+	if d := callAdmin(t, n, "doctor", "", "", nil); !strings.Contains(d.String(), "has room for 0 B") {
+		t.Errorf("the doctor finds %v", d)
 	}
 	fs.spare.Store(1 << 20)
 	log.await(t, "to=normal")

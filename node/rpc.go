@@ -1,10 +1,8 @@
 package node
 
 import (
-	"bytes"
 	"context"
 	"encoding/binary"
-	"errors"
 	"sync"
 	"time"
 
@@ -13,16 +11,13 @@ import (
 	"github.com/nodedb/nodedb/coordinator/trace"
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/gossip/rpc"
-	"github.com/nodedb/nodedb/node/doctor"
+	"github.com/nodedb/nodedb/node/peers"
 	"github.com/nodedb/nodedb/vnodes"
 )
 
-// appliedTimeout bounds one question whether an epoch is applied; who asks asks again.
-const appliedTimeout = 5 * time.Second
-
-// askApplied asks a node to say when it has applied an epoch and ended its requests of older rings.
-func (c *cluster) askApplied(ctx context.Context, n *vnodes.Node, epoch uint64, done func(error)) {
-	timeout := appliedTimeout
+// AskApplied asks a node to say when it has applied an epoch and ended its requests of older rings.
+func (c *cluster) AskApplied(ctx context.Context, n *vnodes.Node, epoch uint64, done func(error)) {
+	timeout := peers.AppliedTimeout
 	if d, ok := ctx.Deadline(); ok {
 		timeout = min(timeout, time.Until(d))
 	}
@@ -80,77 +75,17 @@ func (c *cluster) handleTrace(in *rpc.Inbound) {
 	in.Reply(nil, nil)
 }
 
-// report is what a node tells of itself (VerbStatus).
-type report struct {
-	Load    uint64           `msgpack:"load"`
-	Hints   map[string]int64 `msgpack:"hints"`          // waiting here, by host id
-	Lost    map[string]int64 `msgpack:"lost"`           // hints not kept or given up here since the start, by host id
-	Batches int64            `msgpack:"batches"`        // logged ones kept here
-	Pending []uint32         `msgpack:"pending"`        // memory tables that wait for their rows, by storage id
-	Wall    int64            `msgpack:"wall"`           // wall clock, µs
-	Stamp   int64            `msgpack:"stamp"`          // what timestamps follow, µs
-	Taken   uint64           `msgpack:"taken"`          // the ring of which all is here that the node takes
-	Ranges  int              `msgpack:"ranges"`         // that it copies of a move
-	Copied  int              `msgpack:"copied"`         // of these
-	Open    bool             `msgpack:"open"`           // isOpen
-	Size    float64          `msgpack:"size"`           // of the machine
-	Disk    *diskReport      `msgpack:"disk,omitempty"` // nil: not known
-
-	Vitals *doctor.Vitals `msgpack:"vitals,omitempty"` // where they are asked for, and the release has them
+// gatedTransport sends no verb that is newer than the cluster version. All of a node's calls pass through it.
+type gatedTransport struct {
+	Transport
+	clusterVersion func() byte
 }
 
-func (n *Node) report() report {
-	r := report{Load: n.engine.DiskBytes(), Hints: map[string]int64{}, Lost: map[string]int64{}, Batches: int64(n.batches.Len()), Pending: n.pending.list(),
-		Wall: n.clock.Wall(), Stamp: n.clock.Stamp(), Open: isOpen(n.Config), Size: machineSize()}
-	if spare, known := n.engine.Spare(); known {
-		r.Disk = &diskReport{Data: n.engine.FileBytes(), Spare: spare}
-	}
-	if p := n.progress.Load(); p != nil {
-		r.Taken, r.Ranges, r.Copied = p.taken, p.ranges, p.done
-	}
-	for id, count := range n.hints.PendingAll() {
-		r.Hints[id.String()] = count
-	}
-	for id, count := range n.hints.Lost() {
-		r.Lost[id.String()] = count
-	}
-	return r
-}
-
-func (n *Node) handleStatus(in *rpc.Inbound) {
-	var body bytes.Buffer
-	e := msgpack.NewEncoder(&body)
-	e.SetSortMapKeys(true) // equal reports are equal bytes
-	r := n.report()
-	if string(in.Body) == withVitals {
-		r.Vitals = n.vitals()
-	}
-	err := e.Encode(r)
-	in.Reply(body.Bytes(), err)
-}
-
-// errNoAnswer marks a member that is not believed up.
-var errNoAnswer = errors.New("node is down")
-
-// askStatus gets a member's report, if it is believed up.
-func (n *Node) askStatus(to *vnodes.Node, timeout time.Duration, done func(report, error)) {
-	switch {
-	case to.ID == n.cluster.self:
-		done(n.report(), nil)
-	case !n.cluster.Alive(to.ID):
-		done(report{}, errNoAnswer)
-	default:
-		n.fetchStatus(to, timeout, done)
+func (t gatedTransport) Send(c *rpc.Call) {
+	if rpc.Gate(c, t.clusterVersion) {
+		t.Transport.Send(c)
 	}
 }
 
-// fetchStatus gets a report from another member, whatever gossip says of it.
-func (n *Node) fetchStatus(to *vnodes.Node, timeout time.Duration, done func(report, error)) {
-	n.transport.Send(&rpc.Call{To: n.cluster.Peer(to), Verb: rpc.VerbStatus, Timeout: timeout, Done: func(body []byte, err error) {
-		var r report
-		if err == nil {
-			err = msgpack.Unmarshal(body, &r)
-		}
-		done(r, err)
-	}})
-}
+// protocolVersion is the protocol version that all members understand; 0 until the first upgrade to version 10 ends.
+func (c *cluster) protocolVersion() byte { return byte(c.version.Load()) }

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/node/resources"
+	"github.com/nodedb/nodedb/node/security"
 	"github.com/nodedb/nodedb/query/cql/systables"
 	"github.com/nodedb/nodedb/query/server/pgwire"
 	"github.com/nodedb/nodedb/query/sql/distributed"
@@ -28,12 +30,12 @@ func (n *Node) sqlOptions() (*distributed.Options, error) {
 		Self: n.cluster.self, DC: c.Datacenter, Release: n.Release, Cluster: n.cluster, Transport: n.transport, Logger: n.logger, Now: n.Host.Wall,
 		Pool:    &operators.Pool{Query: cmp.Or(c.SQLQueryMemory, total/2), Total: total, Disk: c.SQLSpillSize, Create: create, CrossPairs: sqlCrossPairs},
 		Timeout: time.Duration(c.SQLRequestTimeout), BlockBytes: cmp.Or(c.SQLBlockCacheSize, share/2) >> 20 << 20, ReadOwn: n.replica.Read, Changed: n.engine.Changed,
-		Requests: n.coordinator.Stats().Answered.Load, Crowded: func() { queryGarbage.allow(total / queryGarbageShare) },
+		Requests: n.coordinator.Stats().Answered.Load, Crowded: func() { resources.AllowQueryGarbage(total) },
 	}, err
 }
 
-func (n *Node) handleSQL(in *rpc.Inbound) {
-	r := n.cluster.sql.Load()
+func (c *cluster) handleSQL(in *rpc.Inbound) {
+	r := c.sql.Load()
 	if r == nil {
 		in.Reply(nil, &rpc.RemoteError{Code: rpc.CodeNotReady, Message: "the node runs no SQL now"})
 		return
@@ -50,7 +52,7 @@ func (c *cluster) Queries() []systables.Query {
 }
 
 // servePostgres opens PostgreSQL's door, if it has a port.
-func (n *Node) servePostgres(ask authenticator) error {
+func (n *Node) servePostgres(ask security.Authenticator) error {
 	c := n.Config
 	if c.PostgresPort == 0 {
 		return nil
@@ -59,10 +61,8 @@ func (n *Node) servePostgres(ask authenticator) error {
 	if err != nil {
 		return busy("postgres_port", err)
 	}
-	o := pgwire.Options{Engine: n.doors.engine, Logger: n.logger, Authenticate: ask, Certified: n.certifiedCQL, RequireTLS: c.ClientEncryption == "required"}
-	if c.ClientEncryption != "none" {
-		o.TLS = n.certificate.ForClients(c.RequireClientAuth)
-	}
-	n.doors.postgres = pgwire.Serve(n.guardClients(l), o)
+	o := pgwire.Options{Engine: n.doors.engine, Logger: n.logger, Authenticate: ask, Certified: n.security.CertifiedLogin, RequireTLS: c.ClientEncryption == "required"}
+	o.TLS = n.security.ClientTLS()
+	n.doors.postgres = pgwire.Serve(n.files.GuardClients(l), o)
 	return nil
 }

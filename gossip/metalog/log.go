@@ -114,11 +114,21 @@ func Open(o Options) (*Log, error) {
 }
 
 // Stored gives the state in the store of a node that doesn't run; nil: it has none.
-func Stored(s Store) (*State, error) {
-	l := &Log{o: Options{Store: s}}
+func Stored(r Reader) (*State, error) {
+	l := &Log{o: Options{Store: readOnly{r}}}
 	err := l.load()
 	return l.state.Load(), err
 }
+
+// Reader is the part of Store that Stored requires.
+type Reader interface {
+	GetSystem(key string) ([]byte, error)
+	ScanSystem(prefix string, f func(key string, value []byte) bool) error
+}
+
+type readOnly struct{ Reader }
+
+func (readOnly) PutSystemMeta(map[string][]byte) error { return errors.ErrUnsupported }
 
 // Close stops background work and waits for it.
 func (l *Log) Close() error {

@@ -1,4 +1,4 @@
-package node
+package admin
 
 import (
 	"bytes"
@@ -6,42 +6,53 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"net/http"
 
 	"github.com/nodedb/nodedb/coordinator/readrepair"
+	"github.com/nodedb/nodedb/node/admin/api"
+	"github.com/nodedb/nodedb/query/server/httpapi"
+	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-// Checksum is what this node itself holds of a table: equal on replicas that hold the same.
-type Checksum struct {
-	Partitions int    `json:"partitions"`
-	Rows       int    `json:"rows"` // with tombstones
-	Digest     string `json:"digest"`
+// checksumPage is how many bytes a checksum reads at a time.
+const checksumPage = 1 << 20
+
+// replicaChecksum answers /v1/replica/KEYSPACE/TABLE: what this node itself holds, to hold replicas against each other.
+func (a *API) replicaChecksum(w http.ResponseWriter, r *http.Request) {
+	sum, err := a.Checksum(r.Context(), r.PathValue("keyspace"), r.PathValue("table"))
+	switch {
+	case errors.Is(err, schema.ErrNoTable):
+		httpapi.Refuse(w, wire.Errorf(wire.CodeInvalid, "%v", err))
+	case err != nil:
+		httpapi.Refuse(w, err)
+	default:
+		httpapi.Reply(w, sum)
+	}
 }
 
-// ErrNoTable says that a table does not exist.
-var ErrNoTable = errors.New("no such table")
-
 // Checksum reads this node's own copy of a whole table.
-func (n *Node) Checksum(ctx context.Context, keyspace, name string) (Checksum, error) {
-	t, ok := n.cluster.Catalog().Table(keyspace, name)
+func (a *API) Checksum(ctx context.Context, keyspace, name string) (api.Checksum, error) {
+	t, ok := a.Cluster.Catalog().Table(keyspace, name)
 	if !ok {
-		return Checksum{}, fmt.Errorf("%s.%s: %w", keyspace, name, ErrNoTable)
+		return api.Checksum{}, fmt.Errorf("%s.%s: %w", keyspace, name, schema.ErrNoTable)
 	}
-	return n.checksum(ctx, storage.ReadSpec{Storage: t.Storage, Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken},
-		Now: n.clock.Seconds(), ByteLimit: streamPage})
+	return a.checksum(ctx, storage.ReadSpec{Storage: t.Storage, Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken},
+		Now: a.Clock.Seconds(), ByteLimit: checksumPage})
 }
 
 // checksum reads what the spec says, page by page.
-func (n *Node) checksum(ctx context.Context, spec storage.ReadSpec) (sum Checksum, err error) {
+func (a *API) checksum(ctx context.Context, spec storage.ReadSpec) (sum api.Checksum, err error) {
 	var chain, buf, last []byte
 	for {
-		page, err := n.engine.Read(ctx, &spec, buf)
+		page, err := a.Store.Read(ctx, &spec, buf)
 		if err != nil {
 			return sum, err
 		}
-		stop, err := sum.count(page, last)
+		stop, err := countPage(&sum, page, last)
 		if err != nil {
 			return sum, err
 		}
@@ -67,8 +78,8 @@ func clonePosition(p *row.Position) *row.Position {
 	return &c
 }
 
-// count adds a page; last is the partition that the page before it stopped in.
-func (sum *Checksum) count(page, last []byte) (*row.Position, error) {
+// countPage adds a page; last is the partition that the page before it stopped in.
+func countPage(sum *api.Checksum, page, last []byte) (*row.Position, error) {
 	var r row.PageReader
 	r.Reset(page)
 	for {
@@ -89,36 +100,30 @@ func (sum *Checksum) count(page, last []byte) (*row.Position, error) {
 	}
 }
 
-// RangeChecksum is what this node itself holds of one range of a table.
-type RangeChecksum struct {
-	Range vnodes.Range
-	Checksum
-}
-
 // RangeChecksums reads this node's own copy of the ranges of a table that it owns, as of a time in unix seconds (for what expires).
-func (n *Node) RangeChecksums(ctx context.Context, keyspace, name string, now int64) ([]RangeChecksum, error) {
-	view := n.cluster.View()
+func (a *API) RangeChecksums(ctx context.Context, keyspace, name string, now int64) ([]api.RangeChecksum, error) {
+	view := a.Cluster.View()
 	t, ok := view.Catalog.Table(keyspace, name)
 	if !ok {
-		return nil, fmt.Errorf("%s.%s: %w", keyspace, name, ErrNoTable)
+		return nil, fmt.Errorf("%s.%s: %w", keyspace, name, schema.ErrNoTable)
 	}
 	place, _, _ := view.PlacementOf(t)
-	var sums []RangeChecksum
+	var sums []api.RangeChecksum
 	for _, rr := range place.Ranges() {
-		if rr.Replicas.Contains(n.cluster.self) {
-			sum, err := n.checksum(ctx, storage.ReadSpec{Storage: t.Storage, Range: rr.Range, Now: now, ByteLimit: streamPage})
+		if rr.Replicas.Contains(a.Self) {
+			sum, err := a.checksum(ctx, storage.ReadSpec{Storage: t.Storage, Range: rr.Range, Now: now, ByteLimit: checksumPage})
 			if err != nil {
 				return nil, err
 			}
-			sums = append(sums, RangeChecksum{rr.Range, sum})
+			sums = append(sums, api.RangeChecksum{Range: rr.Range, Checksum: sum})
 		}
 	}
 	return sums, nil
 }
 
 // Metadata is the newest metadata entry applied here, and a digest of the state it led to: members, ring and schema. Equal epochs have equal digests.
-func (n *Node) Metadata() (epoch uint64, digest string) {
-	st := n.log.State()
+func (a *API) Metadata() (epoch uint64, digest string) {
+	st := a.Log.State()
 	d := readrepair.Digest(st.Append(nil))
 	return st.Epoch, hex.EncodeToString(d[:])
 }

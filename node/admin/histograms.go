@@ -1,4 +1,4 @@
-package node
+package admin
 
 import (
 	"bytes"
@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"slices"
 
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -17,56 +18,35 @@ const (
 	samplePages      = 256 // of 1 MiB
 )
 
-// Histograms are of tables on one node.
-type Histograms struct {
-	Tables []TableHistograms `json:"tables"`
-}
-
-// TableHistograms has the times of requests that the node coordinated since its start, and the sizes of a sample of its partitions.
-type TableHistograms struct {
-	Keyspace string      `json:"keyspace"`
-	Table    string      `json:"table"`
-	Reads    Percentiles `json:"read_micros" doc:"of one partition; 0 of a row from the node's own cache"`
-	Writes   Percentiles `json:"write_micros" doc:"without conditions; a batch counts for its first table"`
-	Bytes    Percentiles `json:"partition_bytes" doc:"before compression"`
-	Cells    Percentiles `json:"partition_cells"`
-}
-
-// Percentiles are all 0 where nothing was counted.
-type Percentiles struct {
-	Count int64 `json:"count"`
-	P50   int64 `json:"p50"`
-	P75   int64 `json:"p75"`
-	P95   int64 `json:"p95"`
-	P98   int64 `json:"p98"`
-	P99   int64 `json:"p99"`
-	Min   int64 `json:"min"`
-	Max   int64 `json:"max"`
-}
-
-func percentiles(count int64, atRank func(int64) int64) Percentiles {
+func percentiles(count int64, atRank func(int64) int64) api.Percentiles {
 	if count == 0 {
-		return Percentiles{}
+		return api.Percentiles{}
 	}
 	at := func(percent int64) int64 { return atRank((count*percent + 99) / 100) }
-	return Percentiles{count, at(50), at(75), at(95), at(98), at(99), atRank(1), atRank(count)}
+	return api.Percentiles{
+		Count: count, P50: at(50), P75: at(75), P95: at(95), P98: at(98), P99: at(99), Min: atRank(1), Max: atRank(count),
+	}
 }
 
-func percentilesOf(values []int64) Percentiles {
+func percentilesOf(values []int64) api.Percentiles {
 	slices.Sort(values)
 	return percentiles(int64(len(values)), func(rank int64) int64 { return values[rank-1] })
 }
 
-func (n *Node) histograms(r *http.Request) (all Histograms, err error) {
-	tables, err := TablesNamed(n.cluster.Catalog(), r.URL.Query()["table"])
+func (a *API) histograms(r *http.Request) (all api.Histograms, err error) {
+	tables, err := a.Cluster.Catalog().TablesNamed(r.URL.Query()["table"])
 	for _, t := range tables {
-		s, err := n.samplePartitions(r.Context(), t.Storage)
+		s, err := a.samplePartitions(r.Context(), t.Storage)
 		if err != nil {
 			return all, err
 		}
-		times := n.coordinator.TimesOf(t.Storage)
-		all.Tables = append(all.Tables, TableHistograms{t.Keyspace, t.Name, percentiles(times.Reads.Count(), times.Reads.AtRank),
-			percentiles(times.Writes.Count(), times.Writes.AtRank), percentilesOf(s.bytes), percentilesOf(s.cells)})
+		times := a.Coordinator.TimesOf(t.Storage)
+		all.Tables = append(all.Tables, api.TableHistograms{
+			Keyspace: t.Keyspace, Table: t.Name,
+			Reads:  percentiles(times.Reads.Count(), times.Reads.AtRank),
+			Writes: percentiles(times.Writes.Count(), times.Writes.AtRank),
+			Bytes:  percentilesOf(s.bytes), Cells: percentilesOf(s.cells),
+		})
 	}
 	return all, err
 }
@@ -78,11 +58,11 @@ type partitionSample struct {
 }
 
 // samplePartitions counts the partition in which the pages run out as far as it was read: it may be the largest.
-func (n *Node) samplePartitions(ctx context.Context, table row.StorageID) (s partitionSample, err error) {
-	spec := storage.ReadSpec{Storage: table, Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}, Now: n.clock.Seconds()}
+func (a *API) samplePartitions(ctx context.Context, table row.StorageID) (s partitionSample, err error) {
+	spec := storage.ReadSpec{Storage: table, Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}, Now: a.Clock.Seconds()}
 	var page []byte
 	for range samplePages {
-		if page, err = n.engine.Read(ctx, &spec, page); err != nil {
+		if page, err = a.Store.Read(ctx, &spec, page); err != nil {
 			return s, err
 		}
 		stop, err := s.add(page)

@@ -1,6 +1,7 @@
-package node
+package admin
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"strconv"
@@ -11,6 +12,8 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/pressure"
 	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/node/admin/api"
+	"github.com/nodedb/nodedb/node/peers"
 	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
@@ -22,36 +25,18 @@ const (
 	maxHot   = 100
 )
 
-// Hot is the partitions that were asked for most, in all of the cluster.
-type Hot struct {
-	Seconds    float64        `json:"seconds"`
-	Reads      int64          `json:"reads" doc:"of all partitions; scans are not counted"`
-	Writes     int64          `json:"writes"`
-	Partitions []HotPartition `json:"partitions" doc:"the hottest first"`
-	Unheard    []string       `json:"unheard" doc:"nodes whose clients are not counted, and why"`
-}
-
-// HotPartition is one of them. Refused requests count, too.
-type HotPartition struct {
-	Table     string   `json:"table"`
-	Partition string   `json:"partition" doc:"its key, as CQL"`
-	Reads     int64    `json:"reads" doc:"at least"`
-	Writes    int64    `json:"writes" doc:"at least"`
-	Replicas  []string `json:"replicas"`
-}
-
 // Hot has all members count their clients' requests for a while.
-func (n *Node) Hot(ctx context.Context, long time.Duration, top int) Hot {
-	view := n.cluster.View()
-	members := n.log.State().Members
+func (a *API) Hot(ctx context.Context, long time.Duration, top int) api.Hot {
+	view := a.Cluster.View()
+	members := a.Log.State().Members
 	seen, failed := make([]pressure.Heat, len(members)), make([]error, len(members))
 	var all sync.WaitGroup
 	for i := range members {
-		all.Go(func() { seen[i], failed[i] = n.askHot(ctx, &members[i].Node, long) })
+		all.Go(func() { seen[i], failed[i] = a.askHot(ctx, &members[i].Node, long) })
 	}
 	all.Wait()
 	sum := pressure.Join(top, seen...)
-	hot := Hot{Seconds: long.Seconds(), Reads: sum.All.Reads, Writes: sum.All.Writes, Partitions: []HotPartition{}, Unheard: []string{}}
+	hot := api.Hot{Seconds: long.Seconds(), Reads: sum.All.Reads, Writes: sum.All.Writes, Partitions: []api.HotPartition{}, Unheard: []string{}}
 	for i, err := range failed {
 		if err != nil {
 			hot.Unheard = append(hot.Unheard, members[i].Address+": "+err.Error())
@@ -63,7 +48,7 @@ func (n *Node) Hot(ctx context.Context, long time.Duration, top int) Hot {
 			continue
 		}
 		key := []byte(h.Partition.Key)
-		p := HotPartition{Table: t.Keyspace + "." + t.Name, Partition: partitionText(t, key), Reads: h.Requests.Reads, Writes: h.Requests.Writes}
+		p := api.HotPartition{Table: t.Keyspace + "." + t.Name, Partition: partitionText(t, key), Reads: h.Requests.Reads, Writes: h.Requests.Writes}
 		place, _, _ := view.PlacementOf(t)
 		for _, m := range place.Replicas(vnodes.PartitionToken(key)).All() {
 			p.Replicas = append(p.Replicas, m.Address)
@@ -74,13 +59,13 @@ func (n *Node) Hot(ctx context.Context, long time.Duration, top int) Hot {
 }
 
 // askHot is VerbHot: a duration, answered by a pressure.Heat, both in msgpack.
-func (n *Node) askHot(ctx context.Context, m *vnodes.Node, long time.Duration) (heat pressure.Heat, _ error) {
-	if m.ID == n.cluster.self {
-		return n.coordinator.Hot.Watch(ctx, long, maxHot)
+func (a *API) askHot(ctx context.Context, m *vnodes.Node, long time.Duration) (heat pressure.Heat, _ error) {
+	if m.ID == a.Self {
+		return a.Coordinator.Hot.Watch(ctx, long, maxHot)
 	}
 	body, _ := msgpack.Marshal(long) // a number
 	done := make(chan error, 1)
-	n.transport.Send(&rpc.Call{To: n.cluster.Peer(m), Verb: rpc.VerbHot, Body: body, Timeout: long + statusTimeout, Done: func(body []byte, err error) {
+	a.Transport.Send(&rpc.Call{To: a.Cluster.Peer(m), Verb: rpc.VerbHot, Body: body, Timeout: long + peers.Timeout, Done: func(body []byte, err error) {
 		if err == nil {
 			err = msgpack.Unmarshal(body, &heat)
 		}
@@ -90,26 +75,26 @@ func (n *Node) askHot(ctx context.Context, m *vnodes.Node, long time.Duration) (
 	return heat, err
 }
 
-func (n *Node) handleHot(in *rpc.Inbound) {
+func (a *API) handleHot(in *rpc.Inbound) {
 	var long time.Duration
 	if err := msgpack.Unmarshal(in.Body, &long); err != nil {
 		in.Reply(nil, &rpc.RemoteError{Code: rpc.CodeInvalid, Message: err.Error()})
 		return
 	}
 	go func() { // few at a time: Watch refuses more
-		heat, err := n.coordinator.Hot.Watch(context.Background(), min(long, maxWatch), maxHot)
+		heat, err := a.Coordinator.Hot.Watch(context.Background(), min(long, maxWatch), maxHot)
 		body, _ := msgpack.Marshal(heat) // numbers and texts
 		in.Reply(body, err)
 	}()
 }
 
 // hot answers /v1/hot[?for=5s&top=10].
-func (n *Node) hot(w http.ResponseWriter, r *http.Request) {
-	long, _ := time.ParseDuration(orElse(r.URL.Query().Get("for"), "1s"))
-	top, _ := strconv.Atoi(orElse(r.URL.Query().Get("top"), "10"))
+func (a *API) hot(w http.ResponseWriter, r *http.Request) {
+	long, _ := time.ParseDuration(cmp.Or(r.URL.Query().Get("for"), "1s"))
+	top, _ := strconv.Atoi(cmp.Or(r.URL.Query().Get("top"), "10"))
 	if long <= 0 || long > maxWatch || top < 1 || top > maxHot {
 		httpapi.Refuse(w, wire.Errorf(wire.CodeInvalid, "for takes a duration up to %v, and top a number from 1 to %d", maxWatch, maxHot))
 		return
 	}
-	httpapi.Reply(w, n.Hot(r.Context(), long, top))
+	httpapi.Reply(w, a.Hot(r.Context(), long, top))
 }

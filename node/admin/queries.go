@@ -1,36 +1,25 @@
-package node
+package admin
 
 import (
 	"net/http"
 	"strconv"
 	"time"
 
-	"github.com/nodedb/nodedb/query/activity"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/query/wire"
 )
 
-// RunningQueries are those that one node coordinates now.
-type RunningQueries struct {
-	Queries []activity.RunningQuery `json:"queries"`
+func (a *API) runningQueries(*http.Request) (api.RunningQueries, error) {
+	return api.RunningQueries{Queries: a.Activity.Running()}, nil
 }
 
-// SlowStatements are those of one node's last 1,000 slow runs.
-type SlowStatements struct {
-	After      string                   `json:"slow_query_log_timeout"`
-	Statements []activity.SlowStatement `json:"statements"`
+func (a *API) slowStatements(*http.Request) (api.SlowStatements, error) {
+	return api.SlowStatements{After: time.Duration(a.Cluster.Config().SlowQueryTimeout).String(), Statements: a.Activity.Slow()}, nil
 }
 
-func (n *Node) runningQueries(*http.Request) (RunningQueries, error) {
-	return RunningQueries{n.activity.Running()}, nil
-}
-
-func (n *Node) slowStatements(*http.Request) (SlowStatements, error) {
-	return SlowStatements{time.Duration(n.live().SlowQueryTimeout).String(), n.activity.Slow()}, nil
-}
-
-func (n *Node) cancelQuery(r *http.Request) (httpapi.Health, error) {
-	if id, err := strconv.ParseUint(r.PathValue("id"), 10, 64); err != nil || !n.activity.Cancel(id) {
+func (a *API) cancelQuery(r *http.Request) (httpapi.Health, error) {
+	if id, err := strconv.ParseUint(r.PathValue("id"), 10, 64); err != nil || !a.Activity.Cancel(id) {
 		return wellDone, wire.Errorf(wire.CodeInvalid, "no query %.30q runs on this node; it may have ended", r.PathValue("id"))
 	}
 	return wellDone, nil

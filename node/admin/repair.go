@@ -1,6 +1,7 @@
-package node
+package admin
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -10,9 +11,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/antientropy"
-	"github.com/nodedb/nodedb/antientropy/stream"
-	"github.com/nodedb/nodedb/coordinator"
-	"github.com/nodedb/nodedb/query/cql/systables"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
@@ -20,79 +19,16 @@ import (
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-// openRepair wires anti-entropy: it reads the store itself, and writes as the request path does.
-func (n *Node) openRepair(life uint64) (err error) {
-	c := n.cluster
-	n.repairer, err = antientropy.New(antientropy.Options{
-		Self: c.self, Alive: c.Alive, Peer: c.Peer, Await: c.Await, Transport: n.transport, Store: n.engine, System: n.engine, Pending: n.withheld,
-		Requested:    n.replica.Requested,
-		Hinted:       n.replica.Hinted,
-		Live:         n.livePart,
-		AuditEntries: n.engine.Audit,
-		Version:      n.engine.Version,
-		Life:         life,
-		View: func() stream.View {
-			v := c.View()
-			return stream.View{Epoch: v.Epoch, Ring: v.Ring, Catalog: v.Catalog, Horizons: v.Horizons}
-		},
-		Apply: func(needs, ring uint64, mutations [][]byte, done func(error)) {
-			n.replica.Write(&coordinator.WriteMessage{Fence: coordinator.Fence{Needs: needs, Ring: ring}, Repair: true, Mutations: mutations}, done)
-		},
-		Now:    func() time.Time { return time.UnixMicro(n.clock.Steady()) }, // a wall clock that jumps must not make agreements old or new
-		Target: time.Duration(n.Config.AntiEntropyTarget), Grace: time.Duration(n.Config.AntiEntropyGrace), Throttle: int64(n.Config.AntiEntropyThrottle),
-		Logger: n.logger, Metrics: n.metrics,
-	})
-	if err != nil {
-		return err
-	}
-	c.repairer = n.repairer
-	n.repairer.Register(n.transport)
-	return nil
-}
-
-// lostHints has a node's ranges compared that missed writes. For this node's own full disk that would be in vain now: roomAgain does it.
-func (n *Node) lostHints(id vnodes.HostID) {
-	if id != n.cluster.self || n.engine.Room() == nil {
-		n.repairer.LostHints(id)
-	}
-}
-
-// roomAgain has this node's ranges compared: while its disk was full it missed writes, and had no room for hints of them either.
-func (n *Node) roomAgain() {
-	if n.ready.Load() {
-		n.repairer.LostHints(n.cluster.self)
-	}
-}
-
-// AntiEntropy is what system_views.anti_entropy shows.
-func (c *cluster) AntiEntropy() []systables.RangeAgreement {
-	catalog := c.Catalog()
-	var out []systables.RangeAgreement
-	for _, r := range c.repairer.Records() {
-		if t, ok := catalog.TableByStorage(r.Table); ok {
-			out = append(out, systables.RangeAgreement{
-				Keyspace: t.Keyspace, Table: t.Name, Range: r.Range, Agreed: r.Agreed, Compared: r.Compared, Problem: r.Problem,
-				Rows: int64(r.Rows), Partitions: int64(r.Partitions), Sent: int64(r.Sent), Received: int64(r.Received),
-				TotalRows: int64(r.TotalRows), TotalSent: int64(r.TotalSent), TotalReceived: int64(r.TotalReceived),
-			})
-		}
-	}
-	return out
-}
-
-// Agreements gives what this node knows of the ranges that it owns, and when all their owners last agreed.
-func (n *Node) Agreements() []systables.RangeAgreement { return n.cluster.AntiEntropy() }
-
 // repairRecordsTimeout bounds the wait for the other nodes' records.
 const repairRecordsTimeout = 10 * time.Second
 
 // repairStatus answers /v1/repair: what is known of every range, the newest record of its owners.
-func (n *Node) repairStatus(w http.ResponseWriter, r *http.Request) {
+func (a *API) repairStatus(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), repairRecordsTimeout)
 	defer cancel()
-	records, unheard := n.repairer.ClusterRecords(ctx)
-	status := RepairStatus{Now: time.UnixMicro(n.clock.Steady()).UTC(), Target: time.Duration(n.Config.AntiEntropyTarget).String(), Ranges: []RepairRange{}, Unheard: unheard}
-	catalog := n.cluster.Catalog()
+	records, unheard := a.Repairer.ClusterRecords(ctx)
+	status := api.RepairStatus{Now: time.UnixMicro(a.Clock.Steady()).UTC(), Target: time.Duration(a.Config.AntiEntropyTarget).String(), Ranges: []api.RepairRange{}, Unheard: unheard}
+	catalog := a.Cluster.Catalog()
 	for _, rec := range records {
 		if t, ok := catalog.TableByStorage(rec.Table); ok {
 			status.Ranges = append(status.Ranges, repairRange(t, &rec))
@@ -101,8 +37,8 @@ func (n *Node) repairStatus(w http.ResponseWriter, r *http.Request) {
 	httpapi.Reply(w, status)
 }
 
-func repairRange(t *schema.Table, rec *antientropy.Status) RepairRange {
-	return RepairRange{
+func repairRange(t *schema.Table, rec *antientropy.Status) api.RepairRange {
+	return api.RepairRange{
 		Keyspace: t.Keyspace, Table: t.Name, Start: token(rec.Range.Start), End: token(rec.Range.End), Agreed: stamp(rec.Agreed), Compared: stamp(rec.Compared),
 		Problem: rec.Problem, Rows: rec.Rows, Partitions: rec.Partitions, Sent: rec.Sent, Received: rec.Received,
 		TotalRows: rec.TotalRows, TotalSent: rec.TotalSent, TotalReceived: rec.TotalReceived,
@@ -124,15 +60,15 @@ func stamp(t time.Time) *time.Time {
 const lineTimeout = 30 * time.Second
 
 // repairTable answers POST /v1/repair/KEYSPACE/TABLE[?verify=true]: a line of JSON for each look at the progress, the last with ended.
-func (n *Node) repairTable(w http.ResponseWriter, r *http.Request) {
-	t, entries, ok := repaired(n.cluster.Catalog(), r.PathValue("keyspace"), r.PathValue("table"))
-	verify, err := strconv.ParseBool(orElse(r.URL.Query().Get("verify"), "false"))
+func (a *API) repairTable(w http.ResponseWriter, r *http.Request) {
+	t, entries, ok := repaired(a.Cluster.Catalog(), r.PathValue("keyspace"), r.PathValue("table"))
+	verify, err := strconv.ParseBool(cmp.Or(r.URL.Query().Get("verify"), "false"))
 	switch {
 	case err != nil:
 		httpapi.Refuse(w, wire.Errorf(wire.CodeInvalid, "verify: want true or false, got %q", r.URL.Query().Get("verify")))
 		return
 	case !ok:
-		httpapi.Refuse(w, wire.Errorf(wire.CodeInvalid, "%s.%s: %v", r.PathValue("keyspace"), r.PathValue("table"), ErrNoTable))
+		httpapi.Refuse(w, wire.Errorf(wire.CodeInvalid, "%s.%s: %v", r.PathValue("keyspace"), r.PathValue("table"), schema.ErrNoTable))
 		return
 	}
 	w.Header().Set("Content-Type", "application/x-ndjson")
@@ -140,14 +76,14 @@ func (n *Node) repairTable(w http.ResponseWriter, r *http.Request) {
 	enc := json.NewEncoder(w)
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
-	err = n.repair(ctx, t, entries, verify, func(p RepairProgress) {
+	err = a.repair(ctx, t, entries, verify, func(p api.RepairProgress) {
 		_ = control.SetWriteDeadline(time.Now().Add(lineTimeout)) // not every writer has deadlines
-		if enc.Encode(p) != nil || control.Flush() != nil || !n.ready.Load() {
+		if enc.Encode(p) != nil || control.Flush() != nil || !a.Ready() {
 			cancel() // nobody reads, or the node drains
 		}
 	})
 	if err != nil && ctx.Err() == nil {
-		_ = enc.Encode(RepairProgress{Ended: true, Problems: []string{err.Error()}})
+		_ = enc.Encode(api.RepairProgress{Ended: true, Problems: []string{err.Error()}})
 	}
 }
 
@@ -168,46 +104,41 @@ func repaired(c *schema.Catalog, keyspace, name string) (t *schema.Table, entrie
 }
 
 // repair compares the replicas of a table, and then has each node check the entries, if any are named.
-func (n *Node) repair(ctx context.Context, t *schema.Table, entries row.StorageID, verify bool, report func(RepairProgress)) error {
-	rows, err := n.repairer.Repair(ctx, n.Host.NewID(), t.Storage, verify, func(p *antientropy.Progress) {
+func (a *API) repair(ctx context.Context, t *schema.Table, entries row.StorageID, verify bool, report func(api.RepairProgress)) error {
+	rows, err := a.Repairer.Repair(ctx, a.NewID(), t.Storage, verify, func(p *antientropy.Progress) {
 		if !p.Ended || entries == 0 {
-			report(n.progressOf(t, p))
+			report(a.progressOf(t, p))
 		}
 	})
 	if err != nil || entries == 0 {
 		return err
 	}
-	_, err = n.repairer.Audit(ctx, n.Host.NewID(), entries, verify, func(p *antientropy.Progress) {
+	_, err = a.Repairer.Audit(ctx, a.NewID(), entries, verify, func(p *antientropy.Progress) {
 		rows.Ended = p.Ended
-		out := n.progressOf(t, rows)
+		out := a.progressOf(t, rows)
 		out.Problems = slices.Concat(out.Problems, p.Problems)
-		out.Entries = &RepairEntries{Checked: p.Entries, Missing: p.Missing, Stale: p.Stale}
+		out.Entries = &api.RepairEntries{Checked: p.Entries, Missing: p.Missing, Stale: p.Stale}
 		for i := 0; p.Ended && i < len(p.Differences); i++ {
 			d := &p.Differences[i]
-			out.Entries.Rows = append(out.Entries.Rows, RepairRow{n.addressOf(d.Here), partitionText(t, d.Key), clusteringText(t, d.Clustering)})
+			out.Entries.Rows = append(out.Entries.Rows, api.RepairRow{
+				Node: a.addressOf(d.Here), Partition: partitionText(t, d.Key), Clustering: clusteringText(t, d.Clustering),
+			})
 		}
 		report(out)
 	})
 	return err
 }
 
-func (n *Node) addressOf(id vnodes.HostID) string {
-	if m, ok := n.cluster.View().Ring.Node(id); ok {
+func (a *API) addressOf(id vnodes.HostID) string {
+	if m, ok := a.Cluster.View().Ring.Node(id); ok {
 		return m.Address
 	}
 	return id.String()
 }
 
-func orElse(s, otherwise string) string {
-	if s == "" {
-		return otherwise
-	}
-	return s
-}
-
 // progressOf names what a repair found in the table's own terms. The differences are told once, at the end.
-func (n *Node) progressOf(t *schema.Table, p *antientropy.Progress) RepairProgress {
-	out := RepairProgress{
+func (a *API) progressOf(t *schema.Table, p *antientropy.Progress) api.RepairProgress {
+	out := api.RepairProgress{
 		Ended: p.Ended, Ranges: p.Ranges, Done: p.Done, Rows: p.Rows, Partitions: p.Partitions, Fetched: p.Fetched, Pushed: p.Pushed,
 		Sent: p.Sent, Received: p.Received, Problems: p.Problems,
 	}
@@ -216,8 +147,8 @@ func (n *Node) progressOf(t *schema.Table, p *antientropy.Progress) RepairProgre
 	}
 	for i := range p.Differences {
 		d := &p.Differences[i]
-		out.Differences = append(out.Differences, RepairDifference{
-			Node: n.addressOf(d.There), Against: n.addressOf(d.Here), Partition: partitionText(t, d.Key), Clustering: clusteringText(t, d.Clustering), What: whatDiffers(d),
+		out.Differences = append(out.Differences, api.RepairDifference{
+			Node: a.addressOf(d.There), Against: a.addressOf(d.Here), Partition: partitionText(t, d.Key), Clustering: clusteringText(t, d.Clustering), What: whatDiffers(d),
 		})
 	}
 	return out

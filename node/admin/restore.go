@@ -1,4 +1,4 @@
-package node
+package admin
 
 import (
 	"bytes"
@@ -28,10 +28,10 @@ const restoredWrite = 256 << 10
 // restore writes rows with the timestamps that they have. The body:
 //
 //	| snapshot.Layout, a line of JSON | page (vnodes/row); nothing: only see that the layout fits |
-func (n *Node) restore(r *http.Request) (httpapi.Health, error) {
-	t, ok := n.cluster.Catalog().Table(r.PathValue("keyspace"), r.PathValue("table"))
+func (a *API) restore(r *http.Request) (httpapi.Health, error) {
+	t, ok := a.Cluster.Catalog().Table(r.PathValue("keyspace"), r.PathValue("table"))
 	if !ok {
-		return wellDone, fmt.Errorf("%s.%s: %w", r.PathValue("keyspace"), r.PathValue("table"), ErrNoTable)
+		return wellDone, fmt.Errorf("%s.%s: %w", r.PathValue("keyspace"), r.PathValue("table"), schema.ErrNoTable)
 	}
 	room := restoreBuffers.Get().(*[]byte)
 	ms, err := restoredRows(t, http.MaxBytesReader(nil, r.Body, maxRestoreBody), room)
@@ -40,7 +40,7 @@ func (n *Node) restore(r *http.Request) (httpapi.Health, error) {
 	}
 	var parts []row.Mutation
 	for len(ms) > 0 {
-		count, err := n.sendFile(r.Context(), t, ms)
+		count, err := a.sendFile(r.Context(), t, ms)
 		for i := 0; err != nil && i < count; i++ {
 			parts = ms[i].Split(parts)
 		}
@@ -55,7 +55,7 @@ func (n *Node) restore(r *http.Request) (httpapi.Health, error) {
 			size += parts[now].Size()
 		}
 		now = row.Together(parts[:now])
-		if err := n.writeToAll(r.Context(), t, parts[:now]); err != nil {
+		if err := a.writeToAll(r.Context(), t, parts[:now]); err != nil {
 			return wellDone, wire.Errorf(wire.CodeOverloaded, "a restore writes to all replicas: %v", err)
 		}
 		parts = parts[now:]
@@ -81,7 +81,7 @@ func restoredRows(t *schema.Table, from io.Reader, room *[]byte) ([]row.Mutation
 	if err := row.CheckPage(page); err != nil {
 		return nil, err
 	}
-	ms, _, err := mutationsOf(t.Storage, page)
+	ms, _, err := row.PageMutations(t.Storage, page)
 	for i := range ms {
 		m := &ms[i]
 		m.Token = vnodes.PartitionToken(m.Key)
@@ -91,12 +91,12 @@ func restoredRows(t *schema.Table, from io.Reader, room *[]byte) ([]row.Mutation
 }
 
 // writeToAll leaves no replica behind: one that lacked its own shard of a counter would count on from zero.
-func (n *Node) writeToAll(ctx context.Context, t *schema.Table, ms []row.Mutation) error {
+func (a *API) writeToAll(ctx context.Context, t *schema.Table, ms []row.Mutation) error {
 	request := coordinator.WriteRequest{Level: consistency.All, Kind: coordinator.WriteUnloggedBatch, Writes: make([]coordinator.Write, len(ms))}
 	for i := range ms {
 		request.Writes[i] = coordinator.Write{Table: t, Mutation: ms[i]}
 	}
 	done := make(chan error, 1)
-	n.coordinator.Write(ctx, &request, func(err error) { done <- err })
+	a.Coordinator.Write(ctx, &request, func(err error) { done <- err })
 	return <-done
 }

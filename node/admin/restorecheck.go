@@ -1,4 +1,4 @@
-package node
+package admin
 
 import (
 	"bytes"
@@ -9,6 +9,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/backup/snapshot"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
@@ -19,39 +20,27 @@ import (
 
 // What a restore asks a node besides writing: the schema to plan against, and afterwards how many of its rows are hidden.
 
-// StoredCatalog is the cluster's schema, as schema.DecodeCatalog reads it.
-type StoredCatalog struct {
-	Catalog []byte `json:"catalog"`
-}
-
-func (n *Node) storedCatalog(*http.Request) (StoredCatalog, error) {
-	catalog := *n.cluster.Catalog()
+func (a *API) storedCatalog(*http.Request) (api.StoredCatalog, error) {
+	catalog := *a.Cluster.Catalog()
 	catalog.Roles = nil // a restore doesn't need the password hashes
-	return StoredCatalog{catalog.Append(nil)}, nil
-}
-
-// HiddenRows is how many of some restored rows a table doesn't show as the backup had them.
-type HiddenRows struct {
-	Hidden int64 `json:"hidden"`
-	// Empty answers a request without rows: no replica has a row or a tombstone of the table, so it can hide nothing.
-	Empty bool `json:"empty,omitempty"`
+	return api.StoredCatalog{Catalog: catalog.Append(nil)}, nil
 }
 
 // hiddenRows compares outlines of rows (snapshot.Outline) with a table. The body is that of restore. It writes nothing.
-func (n *Node) hiddenRows(r *http.Request) (answer HiddenRows, err error) {
-	t, ok := n.cluster.Catalog().Table(r.PathValue("keyspace"), r.PathValue("table"))
+func (a *API) hiddenRows(r *http.Request) (answer api.HiddenRows, err error) {
+	t, ok := a.Cluster.Catalog().Table(r.PathValue("keyspace"), r.PathValue("table"))
 	if !ok {
-		return answer, fmt.Errorf("%s.%s: %w", r.PathValue("keyspace"), r.PathValue("table"), ErrNoTable)
+		return answer, fmt.Errorf("%s.%s: %w", r.PathValue("keyspace"), r.PathValue("table"), schema.ErrNoTable)
 	}
 	ms, err := restoredRows(t, http.MaxBytesReader(nil, r.Body, maxRestoreBody), new([]byte))
 	if err != nil {
 		return answer, wire.Errorf(wire.CodeInvalid, "%v", err)
 	}
 	if len(ms) == 0 {
-		answer.Empty = n.isEmpty(r.Context(), t)
+		answer.Empty = a.isEmpty(r.Context(), t)
 		return answer, nil
 	}
-	answer.Hidden, err = n.countHidden(r.Context(), t, placeRows(ms))
+	answer.Hidden, err = a.countHidden(r.Context(), t, placeRows(ms))
 	if err != nil {
 		return answer, wire.Errorf(wire.CodeOverloaded, "reading the restored rows from all replicas: %v", err)
 	}
@@ -59,11 +48,11 @@ func (n *Node) hiddenRows(r *http.Request) (answer HiddenRows, err error) {
 }
 
 // isEmpty reports whether a read of all replicas finds neither a row nor a tombstone. A read that fails proves nothing.
-func (n *Node) isEmpty(ctx context.Context, t *schema.Table) bool {
+func (a *API) isEmpty(ctx context.Context, t *schema.Table) bool {
 	all := vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}
-	spec := storage.ReadSpec{Storage: t.Storage, Range: all, Now: n.cluster.Seconds(), ByteLimit: 1}
+	spec := storage.ReadSpec{Storage: t.Storage, Range: all, Now: a.Clock.Seconds(), ByteLimit: 1}
 	for {
-		ms, stop, err := n.readPartitions(ctx, t, spec)
+		ms, stop, err := a.readPartitions(ctx, t, spec)
 		if err != nil || len(ms) > 0 {
 			return false
 		}
@@ -139,15 +128,15 @@ func (p rowPlace) passedBy(stop *row.Position) bool {
 
 // countHidden scans the table alongside outlines that are in its order. Each read starts at the next outline, and is about
 // twice as long as the last was useful, so the work grows with the outlines and not with the table.
-func (n *Node) countHidden(ctx context.Context, t *schema.Table, outlines []placedRow) (hidden int64, err error) {
+func (a *API) countHidden(ctx context.Context, t *schema.Table, outlines []placedRow) (hidden int64, err error) {
 	const leastRows = 16
-	spec := storage.ReadSpec{Storage: t.Storage, Now: n.cluster.Seconds(), RowLimit: leastRows}
+	spec := storage.ReadSpec{Storage: t.Storage, Now: a.Clock.Seconds(), RowLimit: leastRows}
 	for len(outlines) > 0 {
 		if spec.After == nil {
 			spec.After = outlines[0].start()
 			spec.Range = vnodes.Range{Start: outlines[0].token - 1, End: outlines[len(outlines)-1].token}
 		}
-		ms, stop, err := n.readPartitions(ctx, t, spec)
+		ms, stop, err := a.readPartitions(ctx, t, spec)
 		if err != nil {
 			return 0, err
 		}
@@ -183,16 +172,16 @@ func seekRow(rows []placedRow, at rowPlace) (row.View, []placedRow) {
 
 // readPartitions reads one page, with its tombstones, from all replicas. A quorum could miss a tombstone that hides a
 // restored row after the next repair: one written at ONE, or one that only some replicas have purged.
-func (n *Node) readPartitions(ctx context.Context, t *schema.Table, spec storage.ReadSpec) ([]row.Mutation, *row.Position, error) {
+func (a *API) readPartitions(ctx context.Context, t *schema.Table, spec storage.ReadSpec) ([]row.Mutation, *row.Position, error) {
 	var page []byte
 	done := make(chan error, 1)
 	request := coordinator.ReadRequest{Level: consistency.All, Table: t, Spec: spec}
-	n.coordinator.Read(ctx, &request, func(answer []byte, err error) {
+	a.Coordinator.Read(ctx, &request, func(answer []byte, err error) {
 		page = answer
 		done <- err
 	})
 	if err := <-done; err != nil {
 		return nil, nil, err
 	}
-	return mutationsOf(t.Storage, page)
+	return row.PageMutations(t.Storage, page)
 }

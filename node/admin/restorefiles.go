@@ -1,4 +1,4 @@
-package node
+package admin
 
 import (
 	"context"
@@ -40,8 +40,8 @@ var restoreBuffers = sync.Pool{New: func() any { return new([]byte) }}
 func neverPurges(t *schema.Table) bool { return t.Options.GCGraceSeconds == math.MaxInt32 }
 
 // sendFile gives the first mutations that have the same owners to all of these, and says how many those are.
-func (n *Node) sendFile(ctx context.Context, t *schema.Table, ms []row.Mutation) (count int, err error) {
-	view, admitted := n.coordinator.Admission.Enter(n.cluster)
+func (a *API) sendFile(ctx context.Context, t *schema.Table, ms []row.Mutation) (count int, err error) {
+	view, admitted := a.Coordinator.Admission.Enter(a.Cluster)
 	defer admitted.Leave()
 	place, _, ok := view.PlacementOf(t)
 	if !ok || !neverPurges(t) {
@@ -64,40 +64,40 @@ func (n *Node) sendFile(ctx context.Context, t *schema.Table, ms []row.Mutation)
 	// One after the other: a replica holds its writes up while a file goes in, and the others make the quorum meanwhile.
 	own, done := false, make(chan error, 1)
 	for _, to := range owners.Old {
-		if to.ID == n.cluster.self {
+		if to.ID == a.Self {
 			own = true
 			continue
 		}
-		n.transport.Send(&rpc.Call{To: n.cluster.Peer(to), Verb: rpc.VerbIngest, Body: *body, Timeout: ingestTimeout, Done: func(_ []byte, err error) { done <- err }})
+		a.Transport.Send(&rpc.Call{To: a.Cluster.Peer(to), Verb: rpc.VerbIngest, Body: *body, Timeout: ingestTimeout, Done: func(_ []byte, err error) { done <- err }})
 		if err := errors.Join(<-done, ctx.Err()); err != nil {
 			return count, err
 		}
 	}
 	if own { // last: it may change the bytes
-		err = n.ingest(*body)
+		err = a.ingest(*body)
 	}
 	return count, err
 }
 
-func (n *Node) handleIngest(in *rpc.Inbound) {
-	n.cluster.waits.Go(func() { in.Reply(nil, n.ingest(in.Body)) })
+func (a *API) handleIngest(in *rpc.Inbound) {
+	a.Go(func() { in.Reply(nil, a.ingest(in.Body)) })
 }
 
 // ingest takes a file durably. As a write, it counts as in flight under its ring.
-func (n *Node) ingest(body []byte) error {
+func (a *API) ingest(body []byte) error {
 	var head ingestHead
 	at, err := binary.Decode(body, binary.BigEndian, &head)
 	if err != nil || head.Version != 1 || head.Range.Start >= head.Range.End {
 		return &rpc.RemoteError{Code: rpc.CodeInvalid, Message: "no file of version 1"}
 	}
-	n.ingesting.Lock()
-	defer n.ingesting.Unlock()
-	view, admitted := n.coordinator.Admission.Enter(n.cluster)
+	a.ingesting.Lock()
+	defer a.ingesting.Unlock()
+	view, admitted := a.Coordinator.Admission.Enter(a.Cluster)
 	defer admitted.Leave()
 	if t, ok := view.Catalog.TableByStorage(head.Storage); !ok || !neverPurges(t) || view.Horizons.Of(t.Storage) != row.NoHorizon || view.Ring.Epoch() != head.Ring {
 		return errNoFiles
 	}
-	in := n.engine.NewIngest(head.Storage, head.Range, 0)
+	in := a.Store.NewIngest(head.Storage, head.Range, 0)
 	defer in.Discard()
 	if err := in.Add(body[at:]); err != nil {
 		return err

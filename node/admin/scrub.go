@@ -1,4 +1,4 @@
-package node
+package admin
 
 import (
 	"cmp"
@@ -12,46 +12,23 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-// Scrub is how far the check of a node's files is.
-type Scrub struct {
-	Files   int           `json:"files"`
-	Done    int           `json:"done"`
-	Bytes   uint64        `json:"bytes" doc:"of those that are done"`
-	Ended   bool          `json:"ended"`
-	Damaged []DamagedFile `json:"damaged" doc:"told at the end"`
-	Mended  bool          `json:"mended" doc:"the damage was cut out; the node fetches it when it starts"`
-}
-
-// DamagedFile doesn't hold what was written to it.
-type DamagedFile struct {
-	File   string         `json:"file"`
-	Why    string         `json:"why"`
-	System bool           `json:"system" doc:"it held the node's identity or votes: the node has to be replaced"`
-	Ranges []DamagedRange `json:"ranges" doc:"that can't be read"`
-}
-
-// DamagedRange is tokens of a table, both ends included.
-type DamagedRange struct {
-	Table    string  `json:"table"`
-	First    string  `json:"first"`
-	Last     string  `json:"last"`
-	Share    float64 `json:"share" doc:"of all tokens, 0 to 1"`
-	OnlyCopy bool    `json:"only_copy" doc:"the table has one replica"`
-}
-
 // scrubOf names damage by its tables. Indexes are left out: they are built anew.
-func scrubOf(so *storage.Scrubbed, st *metalog.State) (s Scrub, onlyCopy bool) {
-	s = Scrub{Files: so.Files, Done: so.Done, Bytes: so.Bytes, Ended: true, Damaged: []DamagedFile{}}
+func scrubOf(so *storage.Scrubbed, st *metalog.State) (s api.Scrub, onlyCopy bool) {
+	s = api.Scrub{Files: so.Files, Done: so.Done, Bytes: so.Bytes, Ended: true, Damaged: []api.DamagedFile{}}
 	for _, d := range so.Damage {
-		f := DamagedFile{File: d.File, Why: strings.TrimPrefix(d.Why.Error(), "pebble: file 000000: "), System: d.System, Ranges: []DamagedRange{}}
+		f := api.DamagedFile{File: d.File, Why: strings.TrimPrefix(d.Why.Error(), "pebble: file 000000: "), System: d.System, Ranges: []api.DamagedRange{}}
 		for _, span := range d.Spans {
 			if t, ok := st.Catalog.TableByStorage(span.Storage); ok {
 				alone := len(st.Ring.Place(st.Catalog.ReplicationOf(t, st.Ring)).Replicas(span.Last).Old) < 2
-				f.Ranges = append(f.Ranges, DamagedRange{t.Keyspace + "." + t.Name, token(span.First), token(span.Last), (float64(span.Last) - float64(span.First)) / (1 << 64), alone})
+				f.Ranges = append(f.Ranges, api.DamagedRange{
+					Table: t.Keyspace + "." + t.Name, First: token(span.First), Last: token(span.Last),
+					Share: (float64(span.Last) - float64(span.First)) / (1 << 64), OnlyCopy: alone,
+				})
 				onlyCopy = onlyCopy || alone
 			}
 		}
@@ -61,24 +38,24 @@ func scrubOf(so *storage.Scrubbed, st *metalog.State) (s Scrub, onlyCopy bool) {
 }
 
 // scrub answers POST /v1/scrub by a line of JSON for each file, under the throttle of anti-entropy.
-func (n *Node) scrub(w http.ResponseWriter, r *http.Request) {
+func (a *API) scrub(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	control, enc := http.NewResponseController(w), json.NewEncoder(w)
-	say := func(s Scrub) error {
+	say := func(s api.Scrub) error {
 		_ = control.SetWriteDeadline(time.Now().Add(lineTimeout)) // not every writer has deadlines
 		return errors.Join(enc.Encode(s), control.Flush())
 	}
-	so, err := n.engine.Scrub(r.Context(), func(so *storage.Scrubbed, bytes int, took time.Duration) error {
-		if !n.ready.Load() {
-			return errStarting
+	so, err := a.Store.Scrub(r.Context(), func(so *storage.Scrubbed, bytes int, took time.Duration) error {
+		if !a.Ready() {
+			return ErrStarting
 		}
-		return errors.Join(say(Scrub{Files: so.Files, Done: so.Done, Bytes: so.Bytes}), n.repairer.Pace(r.Context(), bytes, took))
+		return errors.Join(say(api.Scrub{Files: so.Files, Done: so.Done, Bytes: so.Bytes}), a.Repairer.Pace(r.Context(), bytes, took))
 	})
 	for _, d := range so.Damage {
-		n.logger.Error("a file is damaged: stop the node, and run nodedb scrub --data DIR --mend", "file", d.File, "why", d.Why)
+		a.Logger.Error("a file is damaged: stop the node, and run nodedb scrub --data DIR --mend", "file", d.File, "why", d.Why)
 	}
 	if err == nil {
-		s, _ := scrubOf(&so, n.log.State())
+		s, _ := scrubOf(&so, a.Log.State())
 		_ = say(s) // who has gone needs no answer
 	}
 }
@@ -89,11 +66,11 @@ type ScrubOptions struct {
 	FS       disk.FS // disk.Real() by default
 	Mend     bool    // cut the damage out
 	Lose     bool    // also where no other node has a copy
-	Progress func(Scrub)
+	Progress func(api.Scrub)
 }
 
 // ScrubData checks the files of a node that doesn't run. Where mending fails, what was found comes with the error.
-func ScrubData(ctx context.Context, o ScrubOptions) (s Scrub, err error) {
+func ScrubData(ctx context.Context, o ScrubOptions) (s api.Scrub, err error) {
 	defer func() {
 		switch {
 		case errors.Is(err, storage.ErrLocked):
@@ -107,13 +84,13 @@ func ScrubData(ctx context.Context, o ScrubOptions) (s Scrub, err error) {
 		return s, err
 	}
 	defer func() { err = cmp.Or(err, e.Close()) }()
-	st, err := metalog.Stored(system{e})
+	st, err := metalog.Stored(e)
 	if err != nil || st == nil {
 		return s, cmp.Or(err, fmt.Errorf("%s has never been part of a cluster", o.Data))
 	}
 	so, err := e.Scrub(ctx, func(so *storage.Scrubbed, _ int, _ time.Duration) error {
 		if o.Progress != nil {
-			o.Progress(Scrub{Files: so.Files, Done: so.Done, Bytes: so.Bytes})
+			o.Progress(api.Scrub{Files: so.Files, Done: so.Done, Bytes: so.Bytes})
 		}
 		return nil
 	})

@@ -1,4 +1,4 @@
-package node
+package handoff
 
 import (
 	"errors"
@@ -48,18 +48,18 @@ func (f *forwarding) answer(from *vnodes.Node, err error) (last bool) {
 
 // isSafe reports whether a write that some nodes have applied survives both outcomes of a move.
 func isSafe(r *vnodes.Replicas, applied []*vnodes.Node) bool {
-	has := func(m *vnodes.Node) bool { return owns(applied, m.ID) }
+	has := func(m *vnodes.Node) bool { return vnodes.Includes(applied, m.ID) }
 	returns := func(m *vnodes.Node) bool { return m.State != vnodes.StateRemoving }
 	return slices.ContainsFunc(r.New, has) && (slices.ContainsFunc(r.Old, has) || !slices.ContainsFunc(r.Old, returns))
 }
 
 // forwardHints sends hints to the live replicas of their partitions, in one message to each node.
-func (n *Node) forwardHints(view *coordinator.View, all []*forwarding, done func(i int, err error)) {
+func (d *Deliverer) forwardHints(view *coordinator.View, all []*forwarding, done func(i int, err error)) {
 	var targets []*vnodes.Node
 	byTarget := map[vnodes.HostID][]*forwarding{}
 	for _, f := range all {
 		for _, m := range f.replicas.All() {
-			if m.State == vnodes.StateRemoving || !n.cluster.Alive(m.ID) {
+			if m.State == vnodes.StateRemoving || !d.Cluster.Alive(m.ID) {
 				continue
 			}
 			if byTarget[m.ID] == nil {
@@ -78,9 +78,9 @@ func (n *Node) forwardHints(view *coordinator.View, all []*forwarding, done func
 		for i, f := range batch {
 			mutations[i] = f.mutation
 		}
-		n.coordinator.SendHints(view, to, mutations, hintTimeout, func(i int, err error) {
-			if f := batch[i]; f.answer(to, n.hintOutcome(to, &f.hint, err)) {
-				n.endForwarding(view, f, func(err error) { done(f.index, err) })
+		d.Coordinator.SendHints(view, to, mutations, hintTimeout, func(i int, err error) {
+			if f := batch[i]; f.answer(to, d.hintOutcome(to, &f.hint, err)) {
+				d.endForwarding(view, f, func(err error) { done(f.index, err) })
 			}
 		})
 	}
@@ -88,7 +88,7 @@ func (n *Node) forwardHints(view *coordinator.View, all []*forwarding, done func
 
 // endForwarding judges a hint that all live replicas have answered. The new replicas that missed it get hints of their
 // own, unless this node is leaving: then they are left to repair.
-func (n *Node) endForwarding(view *coordinator.View, f *forwarding, done func(error)) {
+func (d *Deliverer) endForwarding(view *coordinator.View, f *forwarding, done func(error)) {
 	if !isSafe(f.replicas, f.applied) {
 		if f.err == nil {
 			f.err = errNoReplicaUp
@@ -96,16 +96,16 @@ func (n *Node) endForwarding(view *coordinator.View, f *forwarding, done func(er
 		done(f.err)
 		return
 	}
-	n.moves.forwarded.Inc()
+	d.Forwarded.Inc()
 	var keep func(rest []*vnodes.Node)
 	keep = func(rest []*vnodes.Node) {
 		switch {
-		case len(rest) == 0 || view.IsLeaving(n.cluster.self):
+		case len(rest) == 0 || view.IsLeaving(d.Self):
 			done(nil)
-		case owns(f.applied, rest[0].ID):
+		case vnodes.Includes(f.applied, rest[0].ID):
 			keep(rest[1:])
 		default: // the store counts a hint that it can't keep, and tells repair
-			n.hints.Add(rest[0].ID, f.mutation, func(error) { keep(rest[1:]) })
+			d.Hints.Add(rest[0].ID, f.mutation, func(error) { keep(rest[1:]) })
 		}
 	}
 	keep(f.replicas.New)

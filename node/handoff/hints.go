@@ -1,4 +1,6 @@
-package node
+// Package handoff delivers hints. Package hints stores them and decides when to replay them; this package decides which
+// replicas get each hint under the current ring. Start reading at Deliverer.Deliver.
+package handoff
 
 import (
 	"errors"
@@ -6,16 +8,32 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/hints"
+	"github.com/nodedb/nodedb/node/peers"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/metrics"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // hintTimeout bounds the delivery of one batch of hints.
 const hintTimeout = 10 * time.Second
+
+// Deliverer sends stored hints to replicas. It keeps no state between calls.
+//
+// Invariant: a hint is reported as done only if it is obsolete, or if nodes that keep its partition have applied it.
+type Deliverer struct {
+	Self        vnodes.HostID
+	Cluster     peers.Cluster
+	Log         *metalog.Log
+	Coordinator *coordinator.Coordinator
+	Hints       *hints.Store
+	// Forwarded counts the hints that went to other replicas than their target.
+	Forwarded metrics.Counter
+}
 
 // hint is one of a batch that a replica gets.
 type hint struct {
@@ -24,9 +42,9 @@ type hint struct {
 	mutation []byte
 }
 
-// deliverHints sends mutations that a replica missed. Those that it would not keep are forwarded (forward.go).
-func (n *Node) deliverHints(to vnodes.HostID, mutations [][]byte, done func(i int, err error)) {
-	view := n.cluster.View()
+// Deliver sends mutations that a replica missed. Those that it would not keep are forwarded (forward.go).
+func (d *Deliverer) Deliver(to vnodes.HostID, mutations [][]byte, done func(i int, err error)) {
+	view := d.Cluster.View()
 	node, member := view.Ring.Node(to)
 	owned := make([]hint, 0, len(mutations))
 	var forwarded []*forwarding
@@ -45,41 +63,41 @@ func (n *Node) deliverHints(to vnodes.HostID, mutations [][]byte, done func(i in
 			}
 			continue
 		}
-		if place, _, ok := view.PlacementOf(table); ok && (!member || !n.keepsHint(view, to, place.Replicas(token))) {
+		if place, _, ok := view.PlacementOf(table); ok && (!member || !d.keepsHint(view, to, place.Replicas(token))) {
 			forwarded = append(forwarded, &forwarding{hint: hint{i, table, m}, replicas: place.Replicas(token)})
 			continue
 		}
 		owned = append(owned, hint{i, table, m})
 	}
 	if len(owned) > 0 {
-		n.sendHints(view, node, owned, done)
+		d.sendHints(view, node, owned, done)
 	}
-	n.forwardHints(view, forwarded, done)
+	d.forwardHints(view, forwarded, done)
 }
 
 // keepsHint reports whether it is enough to deliver a hint to its target.
-func (n *Node) keepsHint(view *coordinator.View, to vnodes.HostID, replicas *vnodes.Replicas) bool {
+func (d *Deliverer) keepsHint(view *coordinator.View, to vnodes.HostID, replicas *vnodes.Replicas) bool {
 	switch {
 	case fault.Planted("node/hint-sent-to-former-owner"):
 		return true
-	case view.IsLeaving(n.cluster.self) && !n.cluster.Alive(to):
+	case view.IsLeaving(d.Self) && !d.Cluster.Alive(to):
 		return false
 	case fault.Planted("node/hint-sent-to-departing-replica"):
 		return replicas.Contains(to)
 	}
-	return owns(replicas.New, to)
+	return vnodes.Includes(replicas.New, to)
 }
 
-func (n *Node) sendHints(view *coordinator.View, to *vnodes.Node, batch []hint, done func(i int, err error)) {
+func (d *Deliverer) sendHints(view *coordinator.View, to *vnodes.Node, batch []hint, done func(i int, err error)) {
 	mutations := make([][]byte, len(batch))
 	for i := range batch {
 		mutations[i] = batch[i].mutation
 	}
-	n.coordinator.SendHints(view, to, mutations, hintTimeout, func(i int, err error) { done(batch[i].index, n.hintOutcome(to, &batch[i], err)) })
+	d.Coordinator.SendHints(view, to, mutations, hintTimeout, func(i int, err error) { done(batch[i].index, d.hintOutcome(to, &batch[i], err)) })
 }
 
 // hintOutcome says in package hints' words how a delivery ended.
-func (n *Node) hintOutcome(to *vnodes.Node, h *hint, err error) error {
+func (d *Deliverer) hintOutcome(to *vnodes.Node, h *hint, err error) error {
 	var re *rpc.RemoteError
 	if !errors.As(err, &re) {
 		return err
@@ -92,23 +110,17 @@ func (n *Node) hintOutcome(to *vnodes.Node, h *hint, err error) error {
 	case rpc.CodeInvalid:
 		return fmt.Errorf("%w: %s.%s: %s", hints.ErrRefused, h.table.Keyspace, h.table.Name, re.Message)
 	case rpc.CodeNotOwner:
-		n.log.Heard(n.cluster.Peer(to), re.Epoch) // its ring is newer; the next try looks at ownership again
+		d.Log.Heard(d.Cluster.Peer(to), re.Epoch) // its ring is newer; the next try looks at ownership again
 	}
 	return err
 }
 
-// takesHints reports whether a node's hints can go anywhere now. They are forwarded if it is no member any more, is being
+// CanDeliver reports whether a node's hints can go anywhere now. They are forwarded if it is no member any more, is being
 // removed, or if this node is leaving.
-func (n *Node) takesHints(id vnodes.HostID) bool {
-	view := n.cluster.View()
+func (d *Deliverer) CanDeliver(id vnodes.HostID) bool {
+	view := d.Cluster.View()
 	if m, member := view.Ring.Node(id); !member || m.State == vnodes.StateRemoving {
 		return true
 	}
-	return n.cluster.Alive(id) || view.IsLeaving(n.cluster.self) && !fault.Planted("node/leaving-node-drops-hints")
-}
-
-// foreground is what hints make way for.
-func (n *Node) foreground() (requests int64, took time.Duration) {
-	s := n.coordinator.Stats()
-	return s.Answered.Load(), time.Duration(s.AnsweredUs.Load()) * time.Microsecond
+	return d.Cluster.Alive(id) || view.IsLeaving(d.Self) && !fault.Planted("node/leaving-node-drops-hints")
 }

@@ -1,8 +1,10 @@
-package node
+package peers
 
 import (
 	"context"
 	"fmt"
+	"log/slog"
+	"sync"
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/clock"
@@ -19,33 +21,52 @@ const (
 	skewTimeout = time.Second
 )
 
-// suspectClock has the clock judged at once. It never blocks; questions that come while one waits are one.
-func (n *Node) suspectClock() {
+// ClockWatcher compares this node's clock with the other members' clocks, and tells the clock whether to trust itself.
+type ClockWatcher struct {
+	clock     *clock.HLC
+	client    *Client
+	logger    *slog.Logger
+	suspected chan struct{} // wakes Run
+	judging   sync.Mutex    // one judgement at a time
+	verdict   clock.Verdict // the last one; under judging
+	clockSaid time.Time     // when the log told of the clock; under judging
+}
+
+// NewClockWatcher returns a watcher that records suspicions. The clock reports to it, so it exists before the clock.
+func NewClockWatcher(logger *slog.Logger) *ClockWatcher {
+	return &ClockWatcher{logger: logger, suspected: make(chan struct{}, 1)}
+}
+
+// Attach completes the watcher. It must be called before Check and Run.
+func (w *ClockWatcher) Attach(c *clock.HLC, client *Client) { w.clock, w.client = c, client }
+
+// Suspect has the clock judged at once. It never blocks; questions that come while one waits are one.
+func (w *ClockWatcher) Suspect() {
 	select {
-	case n.suspected <- struct{}{}:
+	case w.suspected <- struct{}{}:
 	default:
 	}
 }
 
-// watchClock judges the clock by the other members': now and then, and at once when the wall clock jumped, a replica refused a timestamp of this node's,
+// Run judges the clock by the other members': now and then, and at once when the wall clock jumped, a replica refused a timestamp of this node's,
 // or a member came up.
-func (n *Node) watchClock(ctx context.Context) {
+func (w *ClockWatcher) Run(ctx context.Context) {
 	tick := time.NewTicker(skewSoon)
 	defer tick.Stop()
 	var judged time.Time
-	wrong := n.clock.Trusted() != nil
+	wrong := w.clock.Trusted() != nil
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-n.suspected:
+		case <-w.suspected:
 		case <-tick.C:
-			n.clock.Check()
-			if time.Since(judged) < skewEvery && n.clock.Doubt() == nil && !wrong {
+			w.clock.Check()
+			if time.Since(judged) < skewEvery && w.clock.Doubt() == nil && !wrong {
 				continue
 			}
 		}
-		v := n.judgeClock(ctx)
+		v := w.judgeClock(ctx)
 		judged, wrong = time.Now(), v.Doubt != nil || v.Trust != nil
 		select { // suspicions come no faster than this
 		case <-ctx.Done():
@@ -56,25 +77,25 @@ func (n *Node) watchClock(ctx context.Context) {
 }
 
 // judgeClock asks the members for their clocks, settles doubt and trust by them, and says so.
-func (n *Node) judgeClock(ctx context.Context) clock.Verdict {
-	n.judging.Lock()
-	defer n.judging.Unlock()
-	others, answers := n.readClocks(ctx)
-	v := n.clock.Judge(others, answers)
+func (w *ClockWatcher) judgeClock(ctx context.Context) clock.Verdict {
+	w.judging.Lock()
+	defer w.judging.Unlock()
+	others, answers := w.readClocks(ctx)
+	v := w.clock.Judge(others, answers)
 	wrong := v.Doubt != nil || v.Trust != nil
-	changed := (v.Doubt == nil) != (n.verdict.Doubt == nil) || (v.Trust == nil) != (n.verdict.Trust == nil) || v.Adopted != 0 || v.Lifted != 0
-	n.verdict = v
-	if changed || wrong && time.Since(n.clockSaid) >= skewEvery {
-		n.clockSaid = time.Now()
-		n.sayClock(&v, "nodes", others+1, "answered", len(answers))
+	changed := (v.Doubt == nil) != (w.verdict.Doubt == nil) || (v.Trust == nil) != (w.verdict.Trust == nil) || v.Adopted != 0 || v.Lifted != 0
+	w.verdict = v
+	if changed || wrong && time.Since(w.clockSaid) >= skewEvery {
+		w.clockSaid = time.Now()
+		w.sayClock(&v, "nodes", others+1, "answered", len(answers))
 	} else if !wrong && v.Worst.Abs() > skewWarn {
-		n.logger.Warn("clocks differ; set them by NTP", "ahead_of", v.Peer, "by", v.Worst, "refused_beyond", clock.DefaultMaxSkew)
+		w.logger.Warn("clocks differ; set them by NTP", "ahead_of", v.Peer, "by", v.Worst, "refused_beyond", clock.DefaultMaxSkew)
 	}
 	return v
 }
 
-func (n *Node) sayClock(v *clock.Verdict, asked ...any) {
-	log := n.logger.With(asked...)
+func (w *ClockWatcher) sayClock(v *clock.Verdict, asked ...any) {
+	log := w.logger.With(asked...)
 	if v.Adopted != 0 {
 		log.Warn("this machine's wall clock has jumped, and the other nodes' show the same time: it is followed", "jump", v.Adopted)
 	}
@@ -94,21 +115,21 @@ func (n *Node) sayClock(v *clock.Verdict, asked ...any) {
 }
 
 // readClocks asks all other members, whatever gossip says of them, and gives what came in time.
-func (n *Node) readClocks(ctx context.Context) (others int, answers []clock.Reading) {
-	members := n.cluster.View().Ring.Nodes()
+func (w *ClockWatcher) readClocks(ctx context.Context) (others int, answers []clock.Reading) {
+	members := w.client.Cluster.View().Ring.Nodes()
 	read := make(chan *clock.Reading, len(members)) // as many as may be asked: nobody waits to answer
 	for _, m := range members {
-		if m.ID == n.cluster.self {
+		if m.ID == w.client.Self {
 			continue
 		}
 		others++
 		sent := time.Now()
-		n.fetchStatus(m, skewTimeout, func(r report, err error) {
+		w.client.Fetch(m, skewTimeout, func(r Report, err error) {
 			if err != nil {
 				read <- nil
 				return
 			}
-			reading := n.clock.Read(m.Address, r.Wall, r.Stamp, time.Since(sent)/2)
+			reading := w.clock.Read(m.Address, r.Wall, r.Stamp, time.Since(sent)/2)
 			read <- &reading
 		})
 	}
@@ -125,10 +146,10 @@ func (n *Node) readClocks(ctx context.Context) (others int, answers []clock.Read
 	return others, answers
 }
 
-// checkClock judges the clock before the first request. Who is not yet part of the ring is refused with a clock far off; who is starts all the same, and
+// Check judges the clock before the first request. Who is not yet part of the ring is refused with a clock far off; who is starts all the same, and
 // refuses to write.
-func (n *Node) checkClock(ctx context.Context, entering bool) error {
-	if v := n.judgeClock(ctx); v.Trust != nil && entering {
+func (w *ClockWatcher) Check(ctx context.Context, entering bool) error {
+	if v := w.judgeClock(ctx); v.Trust != nil && entering {
 		return fmt.Errorf("%w; set this machine's clock by NTP and start again", v.Trust)
 	}
 	return nil

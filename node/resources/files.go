@@ -1,4 +1,4 @@
-package node
+package resources
 
 import (
 	"log/slog"
@@ -25,20 +25,6 @@ const (
 	refusalsToldEvery = 10 * time.Second
 )
 
-// fileShares says who may have how many open files.
-type fileShares struct {
-	limit          int
-	clients, nodes int // connections' numbers lie below
-	tables         int
-}
-
-// shareFiles divides what a process may open. Go has raised the soft limit to the hard one.
-func shareFiles(limit uint64) fileShares {
-	n := int(min(limit, math.MaxInt32))
-	reserve := min(n/2, reservedFiles)
-	return fileShares{limit: n, clients: n - reserve, nodes: n - reserve*3/4, tables: min(n/4, maxOpenTables)}
-}
-
 // fileGuard refuses connections while too many files are open. Safe for concurrent use.
 type fileGuard struct {
 	below, limit int
@@ -50,20 +36,6 @@ type fileGuard struct {
 		since int // refused, and not told of yet
 		told  time.Time
 	}
-}
-
-func (n *Node) fileGuard(below int, whose string) *fileGuard {
-	return &fileGuard{below: below, limit: n.files.limit, whose: whose, logger: n.logger,
-		refused: n.metrics.Counter("nodedb_connections_refused_files_total", "Connections refused, of clients and nodes, because too many files were open.")}
-}
-
-// guardClients and guardNodes wrap the listeners of doors.
-func (n *Node) guardClients(l net.Listener) net.Listener {
-	return &guardedListener{l, n.fileGuard(n.files.clients, "clients")}
-}
-
-func (n *Node) guardNodes(l net.Listener) net.Listener {
-	return &guardedListener{l, n.fileGuard(n.files.nodes, "nodes")}
 }
 
 // admits reports whether a connection may stay, and closes one that may not.
@@ -113,3 +85,42 @@ func fileNumber(c net.Conn) (number int) {
 	}
 	return number
 }
+
+// Files divides the files that the process may open between clients, other nodes and the store.
+type Files struct {
+	limit          int
+	clients, nodes int // connections' numbers lie below
+	logger         *slog.Logger
+	refused        metrics.Counter
+
+	// Tables is how many SSTables the store may keep open.
+	Tables int
+}
+
+// ShareFiles divides what a process may open. Go has raised the soft limit to the hard one.
+func ShareFiles(logger *slog.Logger, registry *metrics.Registry) *Files {
+	n := int(min(OpenFileLimit(), math.MaxInt32))
+	reserve := min(n/2, reservedFiles)
+	return &Files{
+		limit: n, clients: n - reserve, nodes: n - reserve*3/4, Tables: min(n/4, maxOpenTables), logger: logger,
+		refused: registry.Counter("nodedb_connections_refused_files_total",
+			"Connections refused, of clients and nodes, because too many files were open."),
+	}
+}
+
+func (f *Files) guard(below int, whose string) *fileGuard {
+	return &fileGuard{below: below, limit: f.limit, whose: whose, logger: f.logger, refused: f.refused}
+}
+
+// GuardClients wraps a listener for clients, so that it refuses connections beyond their share.
+func (f *Files) GuardClients(l net.Listener) net.Listener {
+	return &guardedListener{l, f.guard(f.clients, "clients")}
+}
+
+// GuardNodes wraps the listener for other nodes in the same way.
+func (f *Files) GuardNodes(l net.Listener) net.Listener {
+	return &guardedListener{l, f.guard(f.nodes, "nodes")}
+}
+
+// GuardGossip returns a function that reports whether a gossip connection may stay, and closes one that may not.
+func (f *Files) GuardGossip() func(net.Conn) bool { return f.guard(f.nodes, "gossip").admits }

@@ -1,7 +1,7 @@
 //go:build !unix
 
-package node
+package resources
 
 import "math"
 
-func openFileLimit() uint64 { return math.MaxUint64 }
+func OpenFileLimit() uint64 { return math.MaxUint64 }

@@ -1,14 +1,14 @@
 //go:build unix
 
-package node
+package resources
 
 import (
 	"math"
 	"syscall"
 )
 
-// openFileLimit is how many files this process may have open.
-func openFileLimit() uint64 {
+// OpenFileLimit is how many files this process may have open.
+func OpenFileLimit() uint64 {
 	var limit syscall.Rlimit
 	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit) != nil {
 		return math.MaxUint64

@@ -1,4 +1,6 @@
-package node
+// Package resources divides what the process gets from the machine: memory, garbage collection and open files. Start
+// reading at BoundGarbage for memory, and at Files for open files.
+package resources
 
 import (
 	"context"
@@ -80,11 +82,11 @@ func (g *moreGarbage) set(percent int) {
 	}
 }
 
-// queuedBytes bounds the requests that wait at the CQL door; twice as much may wait for the disk. Each is there several times over: as a frame, a mutation, a message.
-func queuedBytes() int { return int(min(storage.MemoryBytes()/32, 256<<20)) }
+// QueuedBytes bounds the requests that wait at the CQL door; twice as much may wait for the disk. Each is there several times over: as a frame, a mutation, a message.
+func QueuedBytes() int { return int(min(storage.MemoryBytes()/32, 256<<20)) }
 
-// workers bounds the statements that run at once: each may hold a few pages of 1 MiB.
-func workers() int { return int(max(32, min(storage.MemoryBytes()>>23, 1024))) }
+// Workers bounds the statements that run at once: each may hold a few pages of 1 MiB.
+func Workers() int { return int(max(32, min(storage.MemoryBytes()>>23, 1024))) }
 
 // After a load the heap's free memory goes back to the system. Go alone would keep most of it: it gives back what lies above its next goal, and at rest no cycle
 // comes that would lower that. Caches stay as they are.
@@ -147,3 +149,6 @@ func heapFigures() (allocated, spare uint64) {
 	value := func(i int) uint64 { return figures[i].Value.Uint64() }
 	return value(0), value(1) + value(2) - min(value(2), value(3))
 }
+
+// AllowQueryGarbage puts collections off while SQL queries, which may use so many bytes together, run beside requests.
+func AllowQueryGarbage(sqlMemory int64) { queryGarbage.allow(sqlMemory / queryGarbageShare) }

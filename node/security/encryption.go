@@ -1,4 +1,4 @@
-package node
+package security
 
 import (
 	"context"
@@ -14,11 +14,14 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk/crypt"
 )
 
+// progressEvery is how often the log reports the progress of a key change.
+const progressEvery = 30 * time.Second
+
 // keyTimeout bounds encryption_key_command.
 const keyTimeout = time.Minute
 
-// dataFS gives the file system by which a node's data is read and written: fs, encrypted as the settings say. Files under another key than the first are written anew before.
-func dataFS(ctx context.Context, fs disk.FS, c *config.Config, logger *slog.Logger) (disk.FS, error) {
+// DataFS gives the file system by which a node's data is read and written: fs, encrypted as the settings say. Files under another key than the first are written anew before.
+func DataFS(ctx context.Context, fs disk.FS, c *config.Config, logger *slog.Logger) (disk.FS, error) {
 	keys, err := keysOf(ctx, c)
 	if err != nil {
 		return nil, err
@@ -27,7 +30,7 @@ func dataFS(ctx context.Context, fs disk.FS, c *config.Config, logger *slog.Logg
 	fs, err = crypt.Open(ctx, crypt.Options{
 		FS: fs, Dir: c.Data, Folders: []string{"store", "hints", "snapshots"}, Lock: fs.PathJoin(c.Data, "store", "LOCK"), Keys: keys,
 		Rewritten: func(string) {
-			if files++; time.Since(said) > sayAgain {
+			if files++; time.Since(said) > progressEvery {
 				said = time.Now()
 				logger.Info("the key has changed: files are written anew", "done", files)
 			}

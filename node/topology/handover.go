@@ -1,4 +1,4 @@
-package node
+package topology
 
 import (
 	"fmt"
@@ -6,6 +6,7 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/hints"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
@@ -19,19 +20,19 @@ type handover struct {
 // come first, because their replay leaves hints. Hints that are stored later are never the only copy: a leaving
 // coordinator does not count them as acknowledgements.
 // REQUIRES: this node's requests of older rings have ended.
-func (n *Node) handOver(st *metalog.State) error {
-	if open := n.batches.Len(); open > 0 {
+func (tm *Manager) handOver(st *metalog.State) error {
+	if open := tm.Batches.Len(); open > 0 {
 		return fmt.Errorf("%d logged batches are kept here for other coordinators, and are still to be written", open)
 	}
-	h := &n.moves.handover
+	h := &tm.handover
 	if h.ring != st.RingEpoch {
-		*h = handover{ring: st.RingEpoch, backlog: n.hints.Backlog()}
+		*h = handover{ring: st.RingEpoch, backlog: tm.Hints.Backlog()}
 	}
 	var targets []string
 	for _, id := range h.backlog.Waiting() {
 		if m, ok := st.Member(id); !ok {
 			targets = append(targets, id.String())
-		} else if n.cluster.Alive(id) || !fault.Planted("node/leaving-node-drops-hints") {
+		} else if tm.Cluster.Alive(id) || !fault.Planted("node/leaving-node-drops-hints") {
 			targets = append(targets, m.Address)
 		}
 	}
@@ -40,5 +41,5 @@ func (n *Node) handOver(st *metalog.State) error {
 	}
 	slices.Sort(targets)
 	return fmt.Errorf("hints for %s may be the only copy of a write, and no replica has taken them yet: "+
-		"start the nodes that are down, or remove them if they are permanently lost", namesOf(targets))
+		"start the nodes that are down, or remove them if they are permanently lost", api.ListNames(targets))
 }

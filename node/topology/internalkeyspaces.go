@@ -1,4 +1,4 @@
-package node
+package topology
 
 import (
 	"context"
@@ -15,13 +15,13 @@ import (
 
 // proposeStep begins the change of one member. The internal keyspaces never stand in its way: one that would lose its
 // last replica moves to the other datacenters first. That happens only once no user's keyspace refuses the step.
-func (n *Node) proposeStep(ctx context.Context, step metalog.Step) (*metalog.State, error) {
+func (tm *Manager) proposeStep(ctx context.Context, step metalog.Step) (*metalog.State, error) {
 	moved := map[string]bool{}
 	for {
-		next, _, err := n.log.Propose(ctx, &metalog.Entry{Kind: metalog.EntryMove, Steps: []metalog.Step{step}})
+		next, _, err := tm.Log.Propose(ctx, &metalog.Entry{Kind: metalog.EntryMove, Steps: []metalog.Step{step}})
 		if err == nil {
-			n.shrinkInternalKeyspace(ctx, schema.AnswersKeyspace)
-			n.shrinkInternalKeyspace(ctx, schema.ImportKeyspace)
+			tm.shrinkInternalKeyspace(ctx, schema.AnswersKeyspace)
+			tm.shrinkInternalKeyspace(ctx, schema.ImportKeyspace)
 			return next, nil
 		}
 		var stranded *metalog.StrandedError
@@ -29,7 +29,7 @@ func (n *Node) proposeStep(ctx context.Context, step metalog.Step) (*metalog.Sta
 			return nil, err
 		}
 		moved[stranded.Keyspace] = true
-		if alterErr := n.replicate(ctx, stranded.Keyspace, internalFactors(n.log.State(), step.Host)); alterErr != nil {
+		if alterErr := tm.replicate(ctx, stranded.Keyspace, internalFactors(tm.Log.State(), step.Host)); alterErr != nil {
 			return nil, fmt.Errorf("%w. Moving that internal keyspace to the other datacenters failed: %w", err, alterErr)
 		}
 	}
@@ -37,9 +37,9 @@ func (n *Node) proposeStep(ctx context.Context, step metalog.Step) (*metalog.Sta
 
 // shrinkInternalKeyspace lowers a keyspace's replication to the nodes that remain, or else its users would find no
 // quorum. It looks again after each change, because other nodes may leave at the same time.
-func (n *Node) shrinkInternalKeyspace(ctx context.Context, name string) {
+func (tm *Manager) shrinkInternalKeyspace(ctx context.Context, name string) {
 	for {
-		st := n.log.State()
+		st := tm.Log.State()
 		ks, ok := st.Catalog.Keyspace(name)
 		if !ok {
 			return
@@ -48,8 +48,8 @@ func (n *Node) shrinkInternalKeyspace(ctx context.Context, name string) {
 		if maps.Equal(factors, ks.Replication.Datacenters) {
 			return
 		}
-		if err := n.replicate(ctx, ks.Name, factors); err != nil {
-			n.logger.Warn("a keyspace has a replication factor above the number of nodes; lower it with ALTER KEYSPACE",
+		if err := tm.replicate(ctx, ks.Name, factors); err != nil {
+			tm.Logger.Warn("a keyspace has a replication factor above the number of nodes; lower it with ALTER KEYSPACE",
 				"keyspace", ks.Name, "why", err)
 			return
 		}
@@ -83,15 +83,15 @@ func internalFactors(st *metalog.State, without vnodes.HostID) map[string]int {
 }
 
 // replicate changes a keyspace's replication, as ALTER KEYSPACE does.
-func (n *Node) replicate(ctx context.Context, keyspace string, factors map[string]int) error {
+func (tm *Manager) replicate(ctx context.Context, keyspace string, factors map[string]int) error {
 	options := map[string]string{}
 	for dc, factor := range factors {
 		options[dc] = strconv.Itoa(factor)
 	}
 	change := &schema.Change{Op: schema.AlterKeyspace, Keyspace: keyspace, Class: "NetworkTopologyStrategy", Replication: options}
-	if _, _, err := n.cluster.proposeSchema(ctx, change); err != nil {
+	if _, _, err := tm.Cluster.ProposeSchema(ctx, change); err != nil {
 		return err
 	}
-	n.logger.Info("an internal keyspace follows the nodes that remain", "keyspace", keyspace, "replication", factors)
+	tm.Logger.Info("an internal keyspace follows the nodes that remain", "keyspace", keyspace, "replication", factors)
 	return nil
 }

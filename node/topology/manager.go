@@ -1,4 +1,7 @@
-package node
+// Package topology changes which ranges a node holds: bootstrap, decommission, removal and replacement, with the
+// streaming and cleanup that follow. It also fetches rows that a replica has lost. The decisions are pure functions, in
+// decide.go and tasks.go. Start reading at Manager.
+package topology
 
 import (
 	"context"
@@ -6,15 +9,27 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
+	"github.com/nodedb/nodedb/antientropy"
+	"github.com/nodedb/nodedb/antientropy/stream"
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/batchlog"
+	"github.com/nodedb/nodedb/coordinator/replica"
+	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/hints"
+	"github.com/nodedb/nodedb/node/admin/api"
+	"github.com/nodedb/nodedb/node/backup/snapshot"
+	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/node/peers"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/metrics"
 	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 const (
@@ -33,179 +48,249 @@ const (
 // ErrLeft says that this node has left its cluster, as it was asked to: others hold all that it had.
 var ErrLeft = errors.New("this node has left the cluster; its data directory can be deleted")
 
-// moves is this node's part in moving ranges.
+// Cluster is what a Manager needs of the node's view of the cluster.
+type Cluster interface {
+	peers.Cluster
+	snapshot.Cluster
+	Catalog() *schema.Catalog
+	// Await calls done once an epoch is applied on this node.
+	Await(ctx context.Context, from rpc.Peer, epoch uint64, done func(error))
+	// AskApplied calls done once another node has applied an epoch and ended its requests of older rings.
+	AskApplied(ctx context.Context, n *vnodes.Node, epoch uint64, done func(error))
+	ProposeSchema(ctx context.Context, ch *schema.Change) (*metalog.State, schema.Target, error)
+}
+
+// Options are the parts of the node that exist before its metadata log is opened.
+type Options struct {
+	Self      vnodes.HostID
+	Config    *config.Config // the settings at the start
+	Cluster   Cluster
+	Store     *storage.Engine
+	Clock     *clock.HLC
+	Transport rpc.Transport
+	Peers     *peers.Client
+	Snapshots *snapshot.Keeper
+	Logger    *slog.Logger
+	Metrics   *metrics.Registry
+	NewID     func() [16]byte
+	// FileBytes bounds the size of a streamed SSTable; 0 means stream.FileBytes.
+	FileBytes int
+	// Outdated reports whether the data directory is so old that none of its rows may be read.
+	Outdated func() bool
+	// Fatal stops the node.
+	Fatal func(error)
+}
+
+// Parts are the parts of the node that are built after the Manager, because they ask it which rows are missing.
+type Parts struct {
+	Log         *metalog.Log
+	Coordinator *coordinator.Coordinator
+	Replica     *replica.Replica
+	Repairer    *antientropy.Repairer
+	Hints       *hints.Store
+	Batches     *batchlog.Log
+}
+
+// Manager carries out this node's part in topology changes.
 //
-// Ranges move in two entries of the metadata log (vnodes/DESIGN.md): one by which new owners stand beside the old, and one by which they own alone. Any number of members begin
-// at any time, each by an entry of its own. Between the two each node takes what the new ring gives it (take.go), and says so in its status; whoever sees that all have
-// proposes the second entry. Nothing of this is kept but in the log and in the data, so a node that was stopped at any point goes on when it is back.
-type moves struct {
-	warned uint64        // the ring whose losses were logged
-	taken  uint64        // the ring of which this node has all that it takes
-	clean  atomic.Uint64 // the ring of which it holds nothing but what it owns
-	first  uint64        // the ring that was seen last, and since when
-	since  time.Time
-	member vnodes.NodeState
-	down   map[vnodes.HostID]time.Time // voters
-	copied copied
-	// resumed: this process found a move under way, of which an earlier one may have copied much.
-	resumed bool
-	held    bool // somebody called this node's join off
-	// resettling: this process has asked for the place that its settings want.
-	resettling bool
-	refused    error // why it was last refused that place, and when
+// A change takes two entries of the metadata log (vnodes/DESIGN.md). The first makes the new replicas pending: they get
+// writes beside the old ones. Then each node streams the ranges that it gains, and says so in its report. A node that
+// sees that all have finished proposes the second entry, which ends the change. Any number of members may begin changes
+// at any time.
+//
+// Invariants:
+//
+//  1. A node streams a range only from sources that have applied the new ring and ended their requests of older rings.
+//     So every write is either on a source, or was sent to the pending replica as well.
+//  2. A node reports a ring as streamed only after the data is synced to its disk. A leaving node also hands over its
+//     hints and logged batches first.
+//  3. A streamed range counts under a later ring only if its old and new replicas were the same in every ring between.
+//  4. Cleanup deletes a range only while the ring under which this node is no replica of it is still the newest.
+//  5. Rows that are known to be missing (cut out by a scrub, or lost with memory) are neither read nor streamed.
+//  6. All durable state is in the metadata log and the store, so a node that stops at any point resumes after a restart.
+type Manager struct {
+	Options
+	Parts
+
+	source   *stream.Giver   // sends SSTables to other nodes
+	received metrics.Counter // bytes of SSTables
+	ringNews chan struct{}   // wakes Run
+	mayJoin  atomic.Bool     // an operator told this node to join, although it waits by its settings or was cancelled
+	clean    atomic.Uint64   // the newest ring under which cleanup has finished
+	progress atomic.Pointer[Progress]
+	waitsFor atomic.Pointer[string] // why the last step did not finish; nil if it did
+	copied   copied
+	pending  pendingTables
+	lost     atomic.Pointer[[]storage.Span] // what a scrub has cut out, and Rebuild has yet to fetch
+
+	// The remaining fields belong to the goroutine of Run.
+	warned     uint64 // the ring whose losses were logged
+	taken      uint64 // the ring whose ranges are all streamed to this node
+	first      uint64 // the ring that was seen last, and since when
+	since      time.Time
+	member     vnodes.NodeState
+	down       map[vnodes.HostID]time.Time // metadata voters that are down, and since when
+	resumed    bool                        // this process found a change under way, so an earlier one may have streamed much
+	held       bool                        // an operator cancelled this node's join
+	resettling bool                        // this process has requested the rack and tokens that its settings name
+	refused    error                       // why that request was last refused, and when
 	refusedAt  time.Time
 	handover   handover
-	told       string // why a step isn't done yet
+	told       string // the last reason for waiting that was logged, and when
 	toldAt     time.Time
-	received   metrics.Counter        // bytes of sorted files
-	forwarded  metrics.Counter        // hints
-	waitsFor   atomic.Pointer[string] // what the last step said, for other goroutines; nil: nothing
 }
 
-// moveProgress is what a node tells of its part.
-type moveProgress struct {
-	ring, taken  uint64
-	ranges, done int
+// Progress is how far this node has streamed.
+type Progress struct {
+	Streamed     uint64 // the ring whose ranges are all streamed, or 0
+	Ranges, Done int
 }
 
-// settle does this node's part for as long as it runs.
-func (n *Node) settle(ctx context.Context) {
-	n.moves.down = map[vnodes.HostID]time.Time{}
-	if st := n.log.State(); st.Moving() {
-		m, ok := st.Member(n.cluster.self)
-		n.moves.resumed = ok && m.State != vnodes.StateWaiting
+// Open returns a Manager that knows which rows a scrub has cut out. It can follow rings and say which rows are missing;
+// everything else requires Attach.
+func Open(o Options) (*Manager, error) {
+	tm := &Manager{Options: o, ringNews: make(chan struct{}, 1)}
+	tm.progress.Store(&Progress{})
+	spans, err := o.Store.Lost()
+	tm.lost.Store(&spans)
+	return tm, err
+}
+
+// Attach completes the Manager and registers its RPC handlers. It must be called before the transport serves.
+func (tm *Manager) Attach(p Parts) error {
+	tm.Parts = p
+	tm.Transport.Handle(rpc.VerbJoin, func(in *rpc.Inbound) {
+		tm.JoinNow()
+		in.Reply(nil, nil)
+	})
+	return tm.openFiles()
+}
+
+// Close waits for the SSTables that are being sent to other nodes.
+func (tm *Manager) Close() {
+	if tm.source != nil {
+		tm.source.Close()
+	}
+}
+
+// RingChanged must be called with each applied state that has a new ring, in order. next is false if states were skipped.
+func (tm *Manager) RingChanged(st *metalog.State, next bool) {
+	tm.follow(st, next)
+	tm.wake()
+}
+
+// Progress reports how far this node has streamed.
+func (tm *Manager) Progress() Progress { return *tm.progress.Load() }
+
+// WaitsFor says why this node's part in a change is not done, or returns "".
+func (tm *Manager) WaitsFor() string {
+	if why := tm.waitsFor.Load(); why != nil {
+		return *why
+	}
+	return ""
+}
+
+func (tm *Manager) wake() {
+	select {
+	case tm.ringNews <- struct{}{}:
+	default:
+	}
+}
+
+// Run does this node's part for as long as it runs.
+func (tm *Manager) Run(ctx context.Context) {
+	tm.down = map[vnodes.HostID]time.Time{}
+	if st := tm.Log.State(); st.Moving() {
+		m, ok := st.Member(tm.Self)
+		tm.resumed = ok && m.State != vnodes.StateWaiting
 	}
 	for ctx.Err() == nil {
-		st := n.log.State()
-		m, ok := st.Member(n.cluster.self)
+		st := tm.Log.State()
+		m, ok := st.Member(tm.Self)
 		if !ok || m.State == vnodes.StateRemoving {
-			n.gone()
+			tm.gone()
 			return
 		}
-		if was := n.moves.member; was != m.State && (was.Moving() || was == vnodes.StateWaiting || m.State.Moving()) {
-			n.logger.Info("joining or leaving", "from", was, "to", m.State)
+		if was := tm.member; was != m.State && (was.Moving() || was == vnodes.StateWaiting || m.State.Moving()) {
+			tm.Logger.Info("joining or leaving", "from", was, "to", m.State)
 		}
-		if n.moves.member == vnodes.StateJoining && m.State == vnodes.StateWaiting {
-			n.moves.held = true
-			n.told.Store(false)
+		if tm.member == vnodes.StateJoining && m.State == vnodes.StateWaiting {
+			tm.held = true
+			tm.mayJoin.Store(false)
 		}
-		n.moves.member = m.State
-		if n.moves.first != st.RingEpoch {
-			n.moves.first, n.moves.since = st.RingEpoch, time.Now()
+		tm.member = m.State
+		if tm.first != st.RingEpoch {
+			tm.first, tm.since = st.RingEpoch, time.Now()
 		}
-		wait, err := n.advance(ctx, st, m)
-		n.moves.tell(ctx, n.logger, err)
+		wait, err := tm.advance(ctx, st, m)
+		tm.tell(ctx, err)
 		select {
 		case <-ctx.Done():
-		case <-n.ringNews:
+		case <-tm.ringNews:
 		case <-time.After(wait):
 		}
 	}
 }
 
 // tell logs why a step isn't done yet, unless it was said lately.
-func (m *moves) tell(ctx context.Context, logger *slog.Logger, err error) {
+func (tm *Manager) tell(ctx context.Context, err error) {
 	if err == nil {
-		m.waitsFor.Store(nil)
+		tm.waitsFor.Store(nil)
 	} else {
-		m.waitsFor.Store(new(err.Error()))
+		tm.waitsFor.Store(new(err.Error()))
 	}
-	if err == nil || ctx.Err() != nil || m.told == err.Error() && time.Since(m.toldAt) < sayAgain {
+	if err == nil || ctx.Err() != nil || tm.told == err.Error() && time.Since(tm.toldAt) < sayAgain {
 		return
 	}
-	m.told, m.toldAt = err.Error(), time.Now()
-	logger.Info("ranges move: step not done yet", "why", err)
+	tm.told, tm.toldAt = err.Error(), time.Now()
+	tm.Logger.Info("ranges move: step not done yet", "why", err)
 }
 
 // gone ends a node that is no member any more.
-func (n *Node) gone() {
-	if n.moves.member == vnodes.StateLeaving {
-		n.fatal(ErrLeft)
+func (tm *Manager) gone() {
+	if tm.member == vnodes.StateLeaving {
+		tm.Fatal(ErrLeft)
 		return
 	}
-	n.fatal(errors.New("this node was removed from the cluster; wipe its data directory to join as a new one"))
+	tm.Fatal(errors.New("this node was removed from the cluster; wipe its data directory to join as a new one"))
 }
 
 // advance does what the ring asks of this node now, and says when to look again. A node whose own change is refused
 // still does its part in the changes of others.
-func (n *Node) advance(ctx context.Context, st *metalog.State, m *metalog.Member) (wait time.Duration, err error) {
-	wait, own := n.beginOwnChange(ctx, st, m)
+func (tm *Manager) advance(ctx context.Context, st *metalog.State, m *metalog.Member) (wait time.Duration, err error) {
+	wait, own := tm.beginOwnChange(ctx, st, m)
 	switch {
-	case n.log.State().RingEpoch != st.RingEpoch:
+	case tm.Log.State().RingEpoch != st.RingEpoch:
 		return retryMove, own
 	case own != nil && fault.Planted("node/refused-change-blocks-others") && m.State == vnodes.StateNormal:
 		return wait, own
 	case m.State == vnodes.StateWaiting && st.Moving():
 		return wait, own
 	case st.Moving():
-		if err = n.take(ctx, st); err == nil {
-			err = n.end(ctx, st)
+		if err = tm.take(ctx, st); err == nil {
+			err = tm.end(ctx, st)
 		}
 		return retryMove, errors.Join(own, err)
 	}
 	if m.State != vnodes.StateWaiting {
-		if err := n.keepVoters(ctx, st); err != nil {
+		if err := tm.keepVoters(ctx, st); err != nil {
 			return wait, errors.Join(own, err)
 		}
 	}
-	n.moves.resumed = false
-	if err := n.dropForeign(ctx, st); err != nil { // a node that waits may hold ranges of a join that was cancelled
+	tm.resumed = false
+	if err := tm.cleanUp(ctx, st); err != nil { // a node that waits may hold ranges of a join that was cancelled
 		return min(wait, retryRefused), errors.Join(own, err)
 	}
 	return wait, own
 }
 
-// beginOwnChange begins the join, or the change of weight or rack, that this node's settings ask for.
-func (n *Node) beginOwnChange(ctx context.Context, st *metalog.State, m *metalog.Member) (wait time.Duration, err error) {
-	switch {
-	case m.State == vnodes.StateWaiting && (n.Config.Rebalance == "manual" || n.moves.held) && !n.told.Load():
-		return lookAgain, errors.New("this node is a member and waits for nodedb ring apply")
-	case m.State == vnodes.StateWaiting:
-		return retryMove, n.join(ctx, st, m)
-	case m.State != vnodes.StateNormal || n.placed(m):
-		return lookAgain, nil
-	case n.moves.resettling:
-		return lookAgain, n.resettle(ctx, st, m) // says that it was cancelled
-	}
-	if n.moves.refused == nil || time.Since(n.moves.refusedAt) >= retryRefused {
-		n.moves.refused = n.resettle(ctx, st, m)
-		n.moves.refusedAt = time.Now()
-	}
-	return retryRefused, n.moves.refused
-}
-
-// join begins this node's own move into the ring.
-func (n *Node) join(ctx context.Context, st *metalog.State, m *metalog.Member) error {
-	steps, err := n.replacing(st, m)
-	if err != nil {
-		return err
-	}
-	mine := metalog.Step{Host: m.ID, From: m.State, To: vnodes.StateJoining}
-	if len(steps) > 0 {
-		if replaced, _ := st.Member(steps[0].Host); replaced.State == vnodes.StateNormal && replaced.Weight > 0 {
-			place := replaced.Now()
-			mine.Place = &place
-		}
-	} else if tokens := n.wantedTokens(ctx, st); tokens != m.Weight {
-		if mine.Place = (&vnodes.Place{Rack: m.Rack, Weight: tokens}); tokens == 0 {
-			mine.To = vnodes.StateNormal
-		}
-	}
-	steps = append(steps, mine)
-	if err := n.fitsDisks(st, steps...); err != nil {
-		return err
-	}
-	_, _, err = n.log.Propose(ctx, &metalog.Entry{Kind: metalog.EntryMove, Steps: steps})
-	return err
-}
-
 // rank is how many live members come before this one: what any of them can do, the first does.
-func (n *Node) rank(st *metalog.State) (before int) {
+func (tm *Manager) rank(st *metalog.State) (before int) {
 	for i := range st.Members {
 		switch m := &st.Members[i]; {
-		case m.ID == n.cluster.self:
+		case m.ID == tm.Self:
 			return before
-		case m.State != vnodes.StateWaiting && m.State != vnodes.StateRemoving && n.cluster.Alive(m.ID):
+		case m.State != vnodes.StateWaiting && m.State != vnodes.StateRemoving && tm.Cluster.Alive(m.ID):
 			before++
 		}
 	}
@@ -213,29 +298,29 @@ func (n *Node) rank(st *metalog.State) (before int) {
 }
 
 // end proposes the entry that ends all moves of a ring, once every node has what it takes. Who takes something looks at once, and the others each a little later.
-func (n *Node) end(ctx context.Context, st *metalog.State) error {
-	taking := takers(st)
-	if time.Since(n.moves.since) < time.Duration(n.rank(st))*moveStagger && !taking[n.cluster.self] {
+func (tm *Manager) end(ctx context.Context, st *metalog.State) error {
+	taking := targets(st)
+	if time.Since(tm.since) < time.Duration(tm.rank(st))*moveStagger && !taking[tm.Self] {
 		return nil
 	}
-	if missing := n.notTaken(ctx, st, taking); len(missing) > 0 && !fault.Planted("node/moves-end-too-early") {
-		return fmt.Errorf("waiting for %s", namesOf(missing))
+	if missing := tm.notTaken(ctx, st, taking); len(missing) > 0 && !fault.Planted("node/moves-end-too-early") {
+		return fmt.Errorf("waiting for %s", api.ListNames(missing))
 	}
-	if err := n.keepVoters(ctx, st); err != nil {
+	if err := tm.keepVoters(ctx, st); err != nil {
 		return err
 	}
-	_, _, err := n.log.Propose(ctx, &metalog.Entry{Kind: metalog.EntrySettle, Ring: st.RingEpoch})
-	if errors.Is(err, metalog.ErrInvalid) && n.log.State().RingEpoch != st.RingEpoch {
+	_, _, err := tm.Log.Propose(ctx, &metalog.Entry{Kind: metalog.EntrySettle, Ring: st.RingEpoch})
+	if errors.Is(err, metalog.ErrInvalid) && tm.Log.State().RingEpoch != st.RingEpoch {
 		return nil // another was first, or more moves began
 	}
 	if err == nil {
-		n.logger.Info("ranges have moved", "ring", st.RingEpoch)
+		tm.Logger.Info("ranges have moved", "ring", st.RingEpoch)
 	}
 	return err
 }
 
 // notTaken asks those that take ranges, or hand something over, whether they are done, and names the others.
-func (n *Node) notTaken(ctx context.Context, st *metalog.State, taking map[vnodes.HostID]bool) (missing []string) {
+func (tm *Manager) notTaken(ctx context.Context, st *metalog.State, taking map[vnodes.HostID]bool) (missing []string) {
 	asked := make([]*vnodes.Node, 0, len(st.Members))
 	for i := range st.Members {
 		if m := &st.Members[i].Node; m.State != vnodes.StateNormal && m.State != vnodes.StateWaiting && m.State != vnodes.StateRemoving || taking[m.ID] {
@@ -244,7 +329,7 @@ func (n *Node) notTaken(ctx context.Context, st *metalog.State, taking map[vnode
 	}
 	done := make(chan *vnodes.Node, len(asked))
 	for _, m := range asked {
-		n.askStatus(m, statusTimeout, func(r report, err error) {
+		tm.Peers.Ask(m, peers.Timeout, func(r peers.Report, err error) {
 			if err != nil || r.Taken != st.RingEpoch {
 				done <- m
 				return
@@ -264,166 +349,4 @@ func (n *Node) notTaken(ctx context.Context, st *metalog.State, taking map[vnode
 	}
 	slices.Sort(missing)
 	return missing
-}
-
-// progressed counts a range that was copied.
-func (n *Node) progressed() {
-	for {
-		was := n.progress.Load()
-		now := *was
-		now.done++
-		if n.progress.CompareAndSwap(was, &now) {
-			return
-		}
-	}
-}
-
-// keepVoters has members become voters until there are enough, one at a time. One that leaves, or was down for long, makes place for another.
-func (n *Node) keepVoters(ctx context.Context, st *metalog.State) error {
-	for ctx.Err() == nil {
-		e, ok := metalog.NextVoter(st, n.spent(st))
-		if !ok || time.Since(n.moves.since) < time.Duration(n.rank(st))*moveStagger {
-			return nil
-		}
-		next, _, err := n.log.Propose(ctx, &e)
-		if err != nil {
-			return fmt.Errorf("voters not changed: %w", err)
-		}
-		st = next
-	}
-	return nil
-}
-
-// spent gives the voters that others should take the place of.
-func (n *Node) spent(st *metalog.State) func(vnodes.HostID) bool {
-	for _, id := range st.Voters {
-		if n.cluster.Alive(id) {
-			delete(n.moves.down, id)
-		} else if n.moves.down[id].IsZero() {
-			n.moves.down[id] = time.Now()
-		}
-	}
-	return func(id vnodes.HostID) bool {
-		since, down := n.moves.down[id]
-		return down && time.Since(since) > voterPatience || !down && !n.cluster.Alive(id)
-	}
-}
-
-// Decommission has a member leave: others take its ranges while it serves, and then it is no member any more. back calls that off.
-func (n *Node) Decommission(ctx context.Context, id vnodes.HostID, back bool) error {
-	if err := n.log.CatchUp(ctx); err != nil {
-		return err
-	}
-	st := n.log.State()
-	m, ok := st.Member(id)
-	if !ok {
-		return fmt.Errorf("%w: %s is no member", metalog.ErrInvalid, id)
-	}
-	step := metalog.Step{Host: id, From: vnodes.StateNormal, To: vnodes.StateLeaving}
-	switch {
-	case back:
-		step.From, step.To = step.To, step.From
-	case m.State == vnodes.StateLeaving:
-		return nil
-	case m.State != vnodes.StateNormal:
-		return fmt.Errorf("%w: %s is %s; one that has not joined yet is given up by remove", metalog.ErrInvalid, m.Address, m.State)
-	case !n.cluster.Alive(id):
-		return fmt.Errorf("%w: %s is down and can't hand its data over: start it again, or remove it if it is gone for good", metalog.ErrInvalid, m.Address)
-	default:
-		if err := roomWithout(st, m); err != nil && len(m.Tokens) > 0 {
-			return err
-		}
-		if err := n.fitsDisks(st, step); err != nil {
-			return err
-		}
-	}
-	_, err := n.proposeStep(ctx, step)
-	return err
-}
-
-// roomWithout refuses that a member leaves where a keyspace keeps as many copies as there are nodes: then one would be lost.
-func roomWithout(st *metalog.State, leaving *metalog.Member) error {
-	left, inDC := 0, 0
-	for i := range st.Members {
-		if m := &st.Members[i]; m.ID != leaving.ID && (m.State == vnodes.StateNormal || m.State == vnodes.StateJoining) && len(m.Then().Tokens) > 0 {
-			if left++; m.DC == leaving.DC {
-				inDC++
-			}
-		}
-	}
-	var full []string
-	for name, ks := range st.Catalog.Keyspaces {
-		copies, nodes := ks.Replication.Factor, left
-		if len(ks.Replication.Datacenters) > 0 {
-			copies, nodes = ks.Replication.Datacenters[leaving.DC], inDC
-		}
-		if copies == nodes+1 && len(ks.Tables) > 0 && !schema.IsInternalKeyspace(name) { // those follow the cluster's size
-			full = append(full, fmt.Sprintf("%s (%d)", name, copies))
-		}
-	}
-	if len(full) == 0 {
-		return nil
-	}
-	slices.Sort(full)
-	return fmt.Errorf("%w: without %s there are fewer nodes than these keyspaces keep copies: %s. Add a node first, or lower their replication by ALTER KEYSPACE",
-		metalog.ErrInvalid, leaving.Address, strings.Join(full, ", "))
-}
-
-// Remove gives a member up for good. One that has not joined yet makes place in the line; the ranges of one that has go to others, who copy them from its other replicas. Its
-// host id is never admitted again.
-func (n *Node) Remove(ctx context.Context, id vnodes.HostID) error {
-	_, err := n.remove(ctx, id)
-	return err
-}
-
-// remove is Remove, and returns what is lost with all members that are being removed.
-func (n *Node) remove(ctx context.Context, id vnodes.HostID) ([]LostKeyspace, error) {
-	if err := n.log.CatchUp(ctx); err != nil {
-		return nil, err
-	}
-	st := n.log.State()
-	m, ok := st.Member(id)
-	switch {
-	case !ok || m.State == vnodes.StateWaiting || m.State == vnodes.StateJoining:
-		_, _, err := n.log.Propose(ctx, &metalog.Entry{Kind: metalog.EntryRemoveMember, Host: id})
-		return nil, err
-	case m.State == vnodes.StateJoiningRead: // of an older log: back first
-		step := metalog.Step{Host: id, From: m.State, To: vnodes.StateWaiting}
-		if _, _, err := n.log.Propose(ctx, &metalog.Entry{Kind: metalog.EntryMove, Steps: []metalog.Step{step}}); err != nil {
-			return nil, err
-		}
-		return n.remove(ctx, id)
-	case m.State == vnodes.StateRemoving:
-		return lossesOf(st), nil
-	case n.cluster.Alive(id):
-		return nil, fmt.Errorf("%w: %s is up: it has to leave first, so that its data moves; see nodedb decommission", metalog.ErrInvalid, m.Address)
-	}
-	step := metalog.Step{Host: id, From: m.State, To: vnodes.StateRemoving}
-	if err := n.fitsDisks(st, step); err != nil {
-		return nil, err
-	}
-	next, err := n.proposeStep(ctx, step)
-	if err != nil {
-		return nil, err
-	}
-	n.warnOfLoss(next)
-	return lossesOf(next), nil
-}
-
-// replacing gives the step of the member whose place this one takes, if it was started to do so.
-func (n *Node) replacing(st *metalog.State, m *metalog.Member) ([]metalog.Step, error) {
-	id, err := system{n.engine}.replaces()
-	if err != nil || id.IsZero() {
-		return nil, err
-	}
-	old, ok := st.Member(id)
-	switch {
-	case !ok:
-		return nil, nil // removed meanwhile: its ranges are others' already
-	case n.cluster.Alive(id):
-		return nil, fmt.Errorf("%s, which this node is to replace, is up: stop it, or start this node without --replace in an empty data directory", old.Address)
-	case old.State == vnodes.StateRemoving:
-		return nil, nil
-	}
-	return []metalog.Step{{Host: id, From: old.State, To: vnodes.StateRemoving}}, nil
 }

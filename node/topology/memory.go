@@ -1,4 +1,4 @@
-package node
+package topology
 
 import (
 	"context"
@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node/peers"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -58,46 +59,46 @@ func (p *pendingTables) list() []uint32 {
 	return out
 }
 
-// markPending takes note of all memory tables when a node with data starts.
-func (n *Node) markPending(c *schema.Catalog) {
+// MarkPending takes note of all memory tables when a node with data starts.
+func (tm *Manager) MarkPending(c *schema.Catalog) {
 	for _, ks := range c.Keyspaces {
 		for _, t := range ks.Tables {
 			if t.Options.Memory {
-				n.pending.set(t.Storage, true)
+				tm.pending.set(t.Storage, true)
 			}
 		}
 	}
 }
 
-// refill fetches the pending tables from the other replicas, until none is left.
-func (n *Node) refill(ctx context.Context) {
+// Refill fetches the pending tables from the other replicas, until none is left.
+func (tm *Manager) Refill(ctx context.Context) {
 	var said time.Time
 	filled := map[uint32]*refilled{}
 	for begun := time.Now(); ctx.Err() == nil; {
-		ids := n.pending.list()
+		ids := tm.pending.list()
 		if len(ids) == 0 {
 			return
 		}
 		down := false
 		for _, id := range ids {
-			t, ok := n.cluster.Catalog().TableByStorage(row.StorageID(id))
+			t, ok := tm.Cluster.Catalog().TableByStorage(row.StorageID(id))
 			if !ok {
-				n.pending.set(row.StorageID(id), false) // dropped meanwhile
+				tm.pending.set(row.StorageID(id), false) // dropped meanwhile
 				continue
 			}
 			if filled[id] == nil {
 				filled[id] = &refilled{ranges: map[vnodes.Range]bool{}}
 			}
-			err := n.refillTable(ctx, t, filled[id])
+			err := tm.refillTable(ctx, t, filled[id])
 			down = down || errors.Is(err, errReplicasDown)
 			if err == nil {
-				n.pending.set(t.Storage, false)
+				tm.pending.set(t.Storage, false)
 			} else if time.Since(said) > sayAgain {
 				said = time.Now()
-				n.logger.Info("memory table not refilled yet", "table", t.Keyspace+"."+t.Name, "why", err)
+				tm.Logger.Info("memory table not refilled yet", "table", t.Keyspace+"."+t.Name, "why", err)
 			}
 		}
-		n.pending.blocked.Store(down && time.Since(begun) > refillGrace)
+		tm.pending.blocked.Store(down && time.Since(begun) > refillGrace)
 		select {
 		case <-ctx.Done():
 		case <-time.After(retryMove):
@@ -115,7 +116,7 @@ var errReplicasDown = errors.New("waiting for replicas that are down")
 const sayAgain = 30 * time.Second
 
 // Refilling reports whether memory tables of this node wait for their rows.
-func (n *Node) Refilling() bool { return len(n.pending.list()) > 0 }
+func (tm *Manager) Refilling() bool { return len(tm.pending.list()) > 0 }
 
 // refilled is what a table has got back so far: a range that failed is tried again, those before it are not.
 type refilled struct {
@@ -125,16 +126,16 @@ type refilled struct {
 
 // refillTable fetches the ranges of one table that this node owns, each from a read quorum. Where too many of a range's replicas restarted for one, it takes
 // what is left; with none left the range starts empty, which is all that memory tables promise.
-func (n *Node) refillTable(ctx context.Context, t *schema.Table, so *refilled) error {
-	place, _, ok := n.cluster.View().PlacementOf(t)
+func (tm *Manager) refillTable(ctx context.Context, t *schema.Table, so *refilled) error {
+	place, _, ok := tm.Cluster.View().PlacementOf(t)
 	if !ok {
 		return nil
 	}
 	for _, rr := range place.Ranges() {
-		if so.ranges[rr.Range] || !rr.Replicas.Contains(n.cluster.self) {
+		if so.ranges[rr.Range] || !rr.Replicas.Contains(tm.Self) {
 			continue
 		}
-		lost, err := n.refillRange(ctx, t, rr)
+		lost, err := tm.refillRange(ctx, t, rr)
 		if err != nil {
 			return err
 		}
@@ -142,33 +143,33 @@ func (n *Node) refillTable(ctx context.Context, t *schema.Table, so *refilled) e
 		so.empty += lost
 	}
 	if so.empty > 0 {
-		n.logger.Warn("memory table starts EMPTY where every replica was restarted", "table", t.Keyspace+"."+t.Name, "ranges", so.empty)
+		tm.Logger.Warn("memory table starts EMPTY where every replica was restarted", "table", t.Keyspace+"."+t.Name, "ranges", so.empty)
 	}
 	return nil
 }
 
 // refillRange fetches one range; lost is 1 when there is nobody left to fetch it from. As long as a read quorum has its rows it asks for that again: who
 // takes one replica's word after a lost message lacks what that one missed.
-func (n *Node) refillRange(ctx context.Context, t *schema.Table, rr vnodes.RangeReplicas) (lost int, err error) {
+func (tm *Manager) refillRange(ctx context.Context, t *schema.Table, rr vnodes.RangeReplicas) (lost int, err error) {
 	level := consistency.Quorum
 	if fault.Planted("node/memory-refilled-from-one") {
 		level = consistency.One
 	}
 	for {
-		if err = n.redoCommits(t, rr.Range, rr.Replicas.Old); err == nil {
-			err = n.fetch(ctx, streamJob{table: t, span: rr.Range, level: level, tries: 1})
+		if err = tm.redoCommits(t, rr.Range, rr.Replicas.Old); err == nil {
+			err = tm.fetch(ctx, streamJob{table: t, span: rr.Range, level: level, tries: 1})
 		}
 		if err == nil {
 			return 0, nil
 		}
-		ready, down := n.readyReplicas(t, rr.Replicas.All())
+		ready, down := tm.readyReplicas(t, rr.Replicas.All())
 		switch insteadOfQuorum(ready, down, len(rr.Replicas.Old)) {
 		case refillLater:
 			return 0, fmt.Errorf("%w; %w: %d", err, errReplicasDown, down)
 		case refillEmpty:
 			return 1, nil
 		case refillFromRest:
-			return 0, n.fetch(ctx, streamJob{table: t, span: rr.Range, level: consistency.One, tries: 1})
+			return 0, tm.fetch(ctx, streamJob{table: t, span: rr.Range, level: consistency.One, tries: 1})
 		}
 		select {
 		case <-ctx.Done():
@@ -202,15 +203,15 @@ func insteadOfQuorum(ready, down, owners int) refillStep {
 }
 
 // readyReplicas asks the other owners of a range whether they hold a memory table's rows.
-func (n *Node) readyReplicas(t *schema.Table, owners []*vnodes.Node) (ready, down int) {
+func (tm *Manager) readyReplicas(t *schema.Table, owners []*vnodes.Node) (ready, down int) {
 	var mu sync.Mutex
 	var all sync.WaitGroup
 	for _, m := range owners {
-		if m.ID == n.cluster.self {
+		if m.ID == tm.Self {
 			continue
 		}
 		all.Add(1)
-		n.askStatus(m, statusTimeout, func(r report, err error) {
+		tm.Peers.Ask(m, peers.Timeout, func(r peers.Report, err error) {
 			mu.Lock()
 			defer mu.Unlock()
 			defer all.Done()
@@ -225,3 +226,9 @@ func (n *Node) readyReplicas(t *schema.Table, owners []*vnodes.Node) (ready, dow
 	all.Wait()
 	return ready, down
 }
+
+// RefillBlocked reports whether the refill waits for replicas that are down.
+func (tm *Manager) RefillBlocked() bool { return tm.pending.blocked.Load() }
+
+// PendingTables returns the storage ids of the memory tables that wait for their rows.
+func (tm *Manager) PendingTables() []uint32 { return tm.pending.list() }

@@ -1,6 +1,8 @@
-package node
+package topology
 
-import "testing"
+import (
+	"testing"
+)
 
 // A replica's word alone is taken only where no quorum can be had any more: not after a lost message.
 func TestInsteadOfQuorum(t *testing.T) {

@@ -1,4 +1,4 @@
-package node
+package topology
 
 import (
 	"cmp"
@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/antientropy/stream"
+	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -22,30 +23,35 @@ const (
 	smallFile = 8
 )
 
+// keyBookmarks begins the keys, in the system key space, that say how far ranges were streamed.
+const keyBookmarks = "node/bookmarks/"
+
 // errNewRing ends a copy whose giver would refuse it.
 var errNewRing = errors.New("more moves have begun")
 
 // openFiles has this node give sorted files, and be ready to take some.
-func (n *Node) openFiles() error {
-	sent := n.metrics.Counter("nodedb_stream_sent_bytes_total", "Bytes of sorted files given to nodes that take ranges over.")
-	n.moves.received = n.metrics.Counter("nodedb_stream_received_bytes_total", "Bytes of sorted files taken from other nodes.")
-	n.moves.forwarded = n.metrics.Counter("nodedb_hints_forwarded_total", "Hints delivered to a partition's current replicas in place of their target.")
-	n.giver = &stream.Giver{
-		Export: n.export, Await: n.cluster.Await, Now: n.clock.Seconds,
-		Ring: func() uint64 { return n.cluster.View().Ring.Epoch() },
+func (tm *Manager) openFiles() error {
+	sent := tm.Metrics.Counter("nodedb_stream_sent_bytes_total", "Bytes of sorted files given to nodes that take ranges over.")
+	tm.received = tm.Metrics.Counter("nodedb_stream_received_bytes_total", "Bytes of sorted files taken from other nodes.")
+	tm.source = &stream.Giver{
+		Export: tm.export, Await: tm.Cluster.Await, Now: tm.Clock.Seconds,
+		Ring: func() uint64 { return tm.Cluster.View().Ring.Epoch() },
 		Gave: func(bytes int) { sent.Add(float64(bytes)) },
 	}
-	n.giver.Throttle.Store(n.Config.StreamThroughput)
-	n.giver.Register(n.transport)
-	return n.engine.DiscardStaged()
+	tm.source.Throttle.Store(tm.Config.StreamThroughput)
+	tm.source.Register(tm.Transport)
+	return tm.Store.DiscardStaged()
 }
 
+// SetThrottle limits the bytes per second that this node sends to other nodes.
+func (tm *Manager) SetThrottle(bytesPerSecond int64) { tm.source.Throttle.Store(bytesPerSecond) }
+
 // export gives a sorted file, unless the table's rows here are not to be read.
-func (n *Node) export(ctx context.Context, spec *storage.ReadSpec, dst []byte) ([]byte, *row.Position, error) {
-	if n.unready(spec.Storage) || n.hasLost(spec) {
+func (tm *Manager) export(ctx context.Context, spec *storage.ReadSpec, dst []byte) ([]byte, *row.Position, error) {
+	if tm.Unreadable(spec.Storage) || tm.HasLost(spec) {
 		return nil, nil, errors.New("this node's rows of the table are incomplete or outdated")
 	}
-	return n.engine.Export(ctx, spec, dst)
+	return tm.Store.Export(ctx, spec, dst)
 }
 
 // bookmark is how far a range was copied from one source, durably.
@@ -61,8 +67,8 @@ func bookmarkKey(j *streamJob) string {
 }
 
 // bookmark reads one. What this release can't read is none: the range is copied again.
-func (s system) bookmark(key string) (b bookmark, found bool, err error) {
-	raw, err := s.engine.GetSystem(key)
+func (tm *Manager) bookmark(key string) (b bookmark, found bool, err error) {
+	raw, err := tm.Store.GetSystem(key)
 	if err != nil || len(raw) < 9 || raw[0] != 1 {
 		return b, false, err
 	}
@@ -74,56 +80,56 @@ func (s system) bookmark(key string) (b bookmark, found bool, err error) {
 	return b, bad == nil, nil
 }
 
-func (s system) putBookmark(key string, b bookmark) error {
+func (tm *Manager) putBookmark(key string, b bookmark) error {
 	raw := binary.BigEndian.AppendUint64([]byte{1}, b.ring)
 	if b.after != nil {
 		raw = b.after.Append(raw)
 	}
-	return s.engine.PutSystem(storage.Pair{Key: key, Value: raw})
+	return tm.Store.PutSystem(storage.Pair{Key: key, Value: raw})
 }
 
 // dropBookmarks forgets those of moves that are over.
-func (s system) dropBookmarks() error {
+func (tm *Manager) dropBookmarks() error {
 	var all []storage.Pair
-	err := s.engine.ScanSystem(keyBookmarks, func(key string, _ []byte) bool {
+	err := tm.Store.ScanSystem(keyBookmarks, func(key string, _ []byte) bool {
 		all = append(all, storage.Pair{Key: key})
 		return true
 	})
 	if err != nil || len(all) == 0 {
 		return err
 	}
-	return s.engine.PutSystem(all...)
+	return tm.Store.PutSystem(all...)
 }
 
 // pull copies a range as sorted files, from where an earlier try came to. What that one copied is compared afterwards if the ring was another, under which writes may
 // have passed this node by, or if the range has rounds, which tell of commits that are newer than it.
-func (n *Node) pull(ctx context.Context, ring uint64, j *streamJob) error {
-	mark, found, err := system{n.engine}.bookmark(bookmarkKey(j))
+func (tm *Manager) pull(ctx context.Context, ring uint64, j *streamJob) error {
+	mark, found, err := tm.bookmark(bookmarkKey(j))
 	if err != nil {
 		return err
 	}
 	if !found {
-		return n.pullFrom(ctx, ring, j, bookmark{ring: ring})
+		return tm.pullFrom(ctx, ring, j, bookmark{ring: ring})
 	}
 	if mark.after != nil {
-		if err := n.pullFrom(ctx, ring, j, mark); err != nil {
+		if err := tm.pullFrom(ctx, ring, j, mark); err != nil {
 			return err
 		}
 	}
 	if mark.ring == ring && !j.rounds {
 		return nil
 	}
-	return n.exchange(ctx, ring, j)
+	return tm.exchange(ctx, ring, j)
 }
 
 // pullFrom copies what lies behind a bookmark.
-func (n *Node) pullFrom(ctx context.Context, ring uint64, j *streamJob, mark bookmark) error {
-	r := stream.FileRequest{Ring: ring, Needs: max(ring, j.table.Epoch), Table: j.table.Storage, Range: j.span, After: mark.after, Bytes: cmp.Or(n.Host.FileBytes, stream.FileBytes)}
-	in := n.engine.NewIngest(r.Table, r.Range, r.Bytes/smallFile)
+func (tm *Manager) pullFrom(ctx context.Context, ring uint64, j *streamJob, mark bookmark) error {
+	r := stream.FileRequest{Ring: ring, Needs: max(ring, j.table.Epoch), Table: j.table.Storage, Range: j.span, After: mark.after, Bytes: cmp.Or(tm.FileBytes, stream.FileBytes)}
+	in := tm.Store.NewIngest(r.Table, r.Range, r.Bytes/smallFile)
 	defer in.Discard()
 	var f stream.File
 	for files, committed := 1, time.Now(); ; files++ {
-		if err := n.pullFile(ctx, j, &r, &f, in); err != nil {
+		if err := tm.pullFile(ctx, j, &r, &f, in); err != nil {
 			return err
 		}
 		if r.After == nil && f.Stop == nil && len(f.Bytes) == 0 {
@@ -135,51 +141,40 @@ func (n *Node) pullFrom(ctx context.Context, ring uint64, j *streamJob, mark boo
 			if err := in.Commit(); err != nil {
 				return err
 			}
-			if err := (system{n.engine}).putBookmark(bookmarkKey(j), mark); err != nil {
+			if err := tm.putBookmark(bookmarkKey(j), mark); err != nil {
 				return err
 			}
 			committed = time.Now()
 		}
-		if err := pause(ctx, time.Until(due)); err != nil || f.Stop == nil {
+		if err := clock.Sleep(ctx, time.Until(due)); err != nil || f.Stop == nil {
 			return err
 		}
 	}
 }
 
 // pullFile adds the next file. One that is lost or damaged is asked for again, and smaller where it took too long.
-func (n *Node) pullFile(ctx context.Context, j *streamJob, r *stream.FileRequest, f *stream.File, in *storage.Ingest) error {
+func (tm *Manager) pullFile(ctx context.Context, j *streamJob, r *stream.FileRequest, f *stream.File, in *storage.Ingest) error {
 	for tries := j.tries; ; tries-- {
-		if view := n.cluster.View(); view.Ring.Epoch() != r.Ring {
+		if view := tm.Cluster.View(); view.Ring.Epoch() != r.Ring {
 			return errNewRing
 		} else if _, ok := view.Catalog.TableByStorage(r.Table); !ok {
 			return storage.ErrDropped
 		}
-		err := f.Fetch(n.transport, n.cluster.Peer(j.from), r, time.Duration(n.live().RangeRequestTimeout))
+		err := f.Fetch(tm.Transport, tm.Cluster.Peer(j.from), r, time.Duration(tm.Cluster.Config().RangeRequestTimeout))
 		if err == nil {
-			n.moves.received.Add(float64(len(f.Bytes)))
+			tm.received.Add(float64(len(f.Bytes)))
 			if err = in.Add(f.Bytes); !errors.Is(err, storage.ErrBadFile) {
 				return err
 			}
 		}
 		switch {
 		case errors.Is(err, storage.ErrBadFile):
-			n.logger.Warn("a streamed file was damaged, and is not taken", "from", j.from.Address, "why", err)
+			tm.Logger.Warn("a streamed file was damaged, and is not taken", "from", j.from.Address, "why", err)
 		case errors.Is(err, rpc.ErrTimeout) && r.Bytes > streamPage:
 			r.Bytes /= 2
 		}
-		if tries <= 1 || errors.Is(err, stream.ErrNoFiles) || pause(ctx, retryMove) != nil {
+		if tries <= 1 || errors.Is(err, stream.ErrNoFiles) || clock.Sleep(ctx, retryMove) != nil {
 			return err
 		}
 	}
-}
-
-// pause waits, unless ctx ends.
-func pause(ctx context.Context, d time.Duration) error {
-	if d > 0 {
-		select {
-		case <-ctx.Done():
-		case <-time.After(d):
-		}
-	}
-	return ctx.Err()
 }

@@ -1,22 +1,20 @@
-package node
+package topology
 
 import (
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
-	"strings"
-	"sync"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/nodedb/nodedb/antientropy/stream"
 	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/node/peers"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/fault"
-	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 const (
@@ -29,121 +27,43 @@ const (
 	streamStagger = time.Millisecond + 1
 )
 
-// takeJob is one range of one table to copy from all that its sources hold.
-type takeJob struct {
-	table *schema.Table
-	span  vnodes.Range
-	from  []*vnodes.Node
-	stays bool   // this node is an old owner of the range, too
-	sets  string // the owners before and after
-}
-
-// copied is what this node has copied of moves that are under way. While others begin to move, what was copied of a range stays good as long as it has the same owners before and after
-// the move in every ring: then all writes went to this node, too. So each ring is followed as it is applied, and none left out.
-type copied struct {
-	mu   sync.Mutex
-	ring uint64 // the newest
-	jobs map[copyKey][]vnodes.Range
-}
-
-type copyKey struct {
-	table row.StorageID
-	sets  string
-}
-
-func (c *copied) has(j *takeJob) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.covers(j)
-}
-
-// covers reports whether a job is done. REQUIRES: mu.
-func (c *copied) covers(j *takeJob) bool {
-	at := j.span.Start // what was one range may be several now
-	for _, r := range c.jobs[copyKey{j.table.Storage, j.sets}] {
-		if r.Start <= at && at < r.End {
-			at = r.End
-		}
-	}
-	return at >= j.span.End
-}
-
-// add notes a job that was begun and ended under one ring.
-func (c *copied) add(ring uint64, j *takeJob) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.ring == ring {
-		c.note(j)
-	}
-}
-
-// note REQUIRES: mu.
-func (c *copied) note(j *takeJob) {
-	if c.jobs == nil {
-		c.jobs = map[copyKey][]vnodes.Range{}
-	}
-	key := copyKey{j.table.Storage, j.sets}
-	c.jobs[key] = append(c.jobs[key], j.span)
-	slices.SortFunc(c.jobs[key], func(a, b vnodes.Range) int { return cmp.Compare(a.Start, b.Start) })
-}
-
-// follow takes the next ring, and keeps what is done of its jobs; nothing, if rings were left out.
-func (c *copied) follow(ring uint64, next bool, jobs func() []takeJob) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	was := copied{jobs: c.jobs}
-	c.ring, c.jobs = ring, nil
-	if fault.Planted("node/copies-of-a-called-off-move-count") {
-		c.jobs = was.jobs
-		return
-	}
-	if !next || len(was.jobs) == 0 {
-		return
-	}
-	for _, j := range jobs() {
-		if was.covers(&j) {
-			c.note(&j)
-		}
-	}
-}
-
 // take brings everything here that the new ring gives this node, and returns once that is on disk.
-func (n *Node) take(ctx context.Context, st *metalog.State) error {
-	if n.moves.taken == st.RingEpoch {
+func (tm *Manager) take(ctx context.Context, st *metalog.State) error {
+	if tm.taken == st.RingEpoch {
 		return nil
 	}
-	if n.cluster.View().Epoch < st.Epoch {
+	if tm.Cluster.View().Epoch < st.Epoch {
 		return errNotApplied
 	}
-	applied := n.whoApplied(ctx, st)
-	jobs, err := n.copyJobs(st, applied)
+	applied := tm.whoApplied(ctx, st)
+	jobs, err := streamTasks(st, tm.Self, applied, func(m *vnodes.Node) bool { return tm.isLost(st, m, applied[m.ID]) })
 	if err != nil {
 		return err
 	}
-	n.warnOfSkipped(st, applied)
-	todo := slices.DeleteFunc(slices.Clone(jobs), func(j takeJob) bool { return n.moves.copied.has(&j) })
-	n.progress.Store(&moveProgress{ring: st.RingEpoch, ranges: len(jobs), done: len(jobs) - len(todo)})
-	if err := n.stream(ctx, st.RingEpoch, todo); err != nil {
+	tm.warnOfSkipped(st, applied)
+	todo := slices.DeleteFunc(slices.Clone(jobs), func(j streamTask) bool { return tm.copied.has(&j) })
+	tm.progress.Store(&Progress{Ranges: len(jobs), Done: len(jobs) - len(todo)})
+	if err := tm.stream(ctx, st.RingEpoch, todo); err != nil {
 		return err
 	}
-	if err := n.engine.Sync(); err != nil {
+	if err := tm.Store.Sync(); err != nil {
 		return err
 	}
-	if m, ok := st.Member(n.cluster.self); ok && m.State == vnodes.StateLeaving {
+	if m, ok := st.Member(tm.Self); ok && m.State == vnodes.StateLeaving {
 		if !applied[m.ID] {
 			return errors.New("requests that this node accepted before it began to leave have not ended yet")
 		}
-		if err := n.handOver(st); err != nil {
+		if err := tm.handOver(st); err != nil {
 			return err
 		}
 	}
-	if now := n.log.State(); now.RingEpoch != st.RingEpoch {
+	if now := tm.Log.State(); now.RingEpoch != st.RingEpoch {
 		return nil // more moves began
 	}
-	n.moves.taken = st.RingEpoch
-	p := *n.progress.Load()
-	p.taken = st.RingEpoch
-	n.progress.Store(&p)
+	tm.taken = st.RingEpoch
+	p := *tm.progress.Load()
+	p.Streamed = st.RingEpoch
+	tm.progress.Store(&p)
 	return nil
 }
 
@@ -151,8 +71,8 @@ func (n *Node) take(ctx context.Context, st *metalog.State) error {
 var errNotApplied = errors.New("the newest ring is about to be applied here")
 
 // whoApplied asks all members and gives those that have applied a state's ring, and ended their requests of older ones.
-func (n *Node) whoApplied(ctx context.Context, st *metalog.State) (applied map[vnodes.HostID]bool) {
-	ctx, cancel := context.WithTimeout(ctx, appliedTimeout)
+func (tm *Manager) whoApplied(ctx context.Context, st *metalog.State) (applied map[vnodes.HostID]bool) {
+	ctx, cancel := context.WithTimeout(ctx, peers.AppliedTimeout)
 	defer cancel()
 	type answer struct {
 		of  vnodes.HostID
@@ -166,11 +86,11 @@ func (n *Node) whoApplied(ctx context.Context, st *metalog.State) (applied map[v
 			continue
 		}
 		asked++
-		if m.ID == n.cluster.self {
-			n.cluster.admission.WhenDrained(st.RingEpoch, func() { answers <- answer{m.ID, nil} })
+		if m.ID == tm.Self {
+			tm.Coordinator.Admission.WhenDrained(st.RingEpoch, func() { answers <- answer{m.ID, nil} })
 			continue
 		}
-		n.cluster.askApplied(ctx, m, st.RingEpoch, func(err error) { answers <- answer{m.ID, err} })
+		tm.Cluster.AskApplied(ctx, m, st.RingEpoch, func(err error) { answers <- answer{m.ID, err} })
 	}
 	applied = map[vnodes.HostID]bool{}
 	for range asked {
@@ -184,156 +104,68 @@ func (n *Node) whoApplied(ctx context.Context, st *metalog.State) (applied map[v
 	return applied
 }
 
-// shares lists the ranges that a node copies under a ring, in the order of names and tokens, so that a simulation repeats itself.
-func shares(ring *vnodes.Ring, catalog *schema.Catalog, self vnodes.HostID, each func(ks *schema.Keyspace, t *schema.Table, rr vnodes.RangeReplicas, self *vnodes.Node) error) error {
-	me, ok := ring.Node(self)
-	if !ok {
-		return nil
-	}
-	for _, ks := range catalog.Placed(ring) {
-		order := slices.Sorted(maps.Keys(ks.Tables))
-		for _, rr := range ring.Place(ks.Replication).Ranges() {
-			if !moveOf(ks, rr).IsTarget(me) {
-				continue
-			}
-			for _, t := range order {
-				if err := each(ks, ks.Tables[t], rr, me); err != nil {
-					return err
-				}
-			}
-		}
-	}
-	return nil
-}
-
-// copyJobs lists what to copy under a state's ring, and from whom.
-func (n *Node) copyJobs(st *metalog.State, applied map[vnodes.HostID]bool) (jobs []takeJob, err error) {
-	ready := func(m *vnodes.Node) bool { return applied[m.ID] }
-	lost := func(m *vnodes.Node) bool { return n.isLost(st, m, applied[m.ID]) }
-	err = shares(st.Ring, st.Catalog, n.cluster.self, func(ks *schema.Keyspace, t *schema.Table, rr vnodes.RangeReplicas, self *vnodes.Node) error {
-		from, err := moveOf(ks, rr).Sources(self, ready, lost)
-		if err != nil {
-			return fmt.Errorf("keyspace %s: %w", ks.Name, err)
-		}
-		if len(from) > 0 {
-			jobs = append(jobs, takeJob{t, rr.Range, from, owns(rr.Replicas.Old, self.ID), setsOf(moveOf(ks, rr))})
-		}
-		return nil
-	})
-	return jobs, err
-}
-
-// follow tells what was copied of the next ring. Called for each, in order.
-func (n *Node) follow(st *metalog.State, next bool) {
-	n.moves.copied.follow(st.RingEpoch, next, func() (jobs []takeJob) {
-		_ = shares(st.Ring, st.Catalog, n.cluster.self, func(ks *schema.Keyspace, t *schema.Table, rr vnodes.RangeReplicas, _ *vnodes.Node) error {
-			jobs = append(jobs, takeJob{table: t, span: rr.Range, sets: setsOf(moveOf(ks, rr))})
-			return nil
-		})
-		return jobs
-	})
-}
-
-func moveOf(ks *schema.Keyspace, rr vnodes.RangeReplicas) vnodes.RangeMove {
-	return vnodes.RangeMove{Replicas: rr.Replicas, Replication: ks.Replication}
-}
-
-// setsOf names all that decides the sources of a range: its replicas before and after the move, and how they are counted.
-func setsOf(r vnodes.RangeMove) string {
-	var b strings.Builder
-	fmt.Fprint(&b, r.ByDatacenter())
-	for _, side := range [][]*vnodes.Node{r.Old, r.New} {
-		ids := make([]string, len(side))
-		for i, m := range side {
-			ids[i] = string(m.ID[:])
-		}
-		slices.Sort(ids)
-		fmt.Fprintf(&b, "%d%s", len(ids), strings.Join(ids, ""))
-	}
-	return b.String()
-}
-
 // isLost reports whether this node streams without a member. The setting join_without counts only while this node
 // joins, and only for a member that doesn't answer: the setting may stay for years, and the address be another node's.
-func (n *Node) isLost(st *metalog.State, m *vnodes.Node, answers bool) bool {
+func (tm *Manager) isLost(st *metalog.State, m *vnodes.Node, answers bool) bool {
 	switch {
 	case m.State == vnodes.StateRemoving:
 		return true
-	case !slices.Contains(n.Config.JoinWithout, m.Address):
+	case !slices.Contains(tm.Config.JoinWithout, m.Address):
 		return false
 	case fault.Planted("node/join-without-outlasts-the-join"):
 		return true
 	}
-	self, ok := st.Member(n.cluster.self)
+	self, ok := st.Member(tm.Self)
 	joins := ok && (self.State == vnodes.StateJoining || self.State == vnodes.StateJoiningRead)
-	return joins && !answers && !n.cluster.Alive(m.ID)
+	return joins && !answers && !tm.Cluster.Alive(m.ID)
 }
 
-// takers gives the nodes that have anything to copy under a state's ring.
-func takers(st *metalog.State) map[vnodes.HostID]bool {
-	all := map[vnodes.HostID]bool{}
-	for _, ks := range st.Catalog.Placed(st.Ring) {
-		if len(ks.Tables) == 0 {
-			continue
-		}
-		for _, rr := range st.Ring.Place(ks.Replication).Ranges() {
-			if !rr.Replicas.Moving() {
-				continue
+// stream copies ranges, a few at a time, until a new ring requires others.
+func (tm *Manager) stream(ctx context.Context, ring uint64, tasks []streamTask) error {
+	workers, running := errgroup.WithContext(ctx)
+	workers.SetLimit(streamWorkers)
+	for i := range tasks {
+		workers.Go(func() error {
+			if i < streamWorkers {
+				time.Sleep(time.Duration(i) * streamStagger)
 			}
-			for _, m := range rr.Replicas.New {
-				if !all[m.ID] && moveOf(ks, rr).IsTarget(m) {
-					all[m.ID] = true
-				}
+			if running.Err() != nil || tm.Cluster.View().Ring.Epoch() != ring {
+				return nil
 			}
-		}
-	}
-	return all
-}
-
-func owns(nodes []*vnodes.Node, id vnodes.HostID) bool {
-	return slices.ContainsFunc(nodes, func(m *vnodes.Node) bool { return m.ID == id })
-}
-
-// stream copies ranges, a few at a time, until a new ring asks for others.
-func (n *Node) stream(ctx context.Context, ring uint64, jobs []takeJob) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	queue := make(chan takeJob, len(jobs))
-	for _, j := range jobs {
-		queue <- j
-	}
-	close(queue)
-	var workers sync.WaitGroup
-	for i := range min(streamWorkers, len(jobs)) {
-		workers.Go(func() {
-			time.Sleep(time.Duration(i) * streamStagger)
-			for j := range queue {
-				if ctx.Err() != nil || n.cluster.View().Ring.Epoch() != ring {
-					return
-				}
-				if err := n.copyRange(ctx, ring, &j); err != nil {
-					cancel(fmt.Errorf("stream of %s.%s: %w", j.table.Keyspace, j.table.Name, err))
-					return
-				}
-				n.moves.copied.add(ring, &j)
-				n.progressed()
+			task := &tasks[i]
+			if err := tm.copyRange(running, ring, task); err != nil {
+				return fmt.Errorf("stream of %s.%s: %w", task.table.Keyspace, task.table.Name, err)
 			}
+			tm.copied.add(ring, task)
+			tm.progressed()
+			return nil
 		})
 	}
-	workers.Wait()
-	return context.Cause(ctx)
+	return cmp.Or(workers.Wait(), context.Cause(ctx))
+}
+
+// progressed counts a range that was copied.
+func (tm *Manager) progressed() {
+	for {
+		was := tm.progress.Load()
+		now := *was
+		now.Done++
+		if tm.progress.CompareAndSwap(was, &now) {
+			return
+		}
+	}
 }
 
 // copyRange brings what the sources of a range hold. The first one's is copied whole, unless this node has had the range; of the others only
 // what differs moves.
-func (n *Node) copyRange(ctx context.Context, ring uint64, j *takeJob) error {
+func (tm *Manager) copyRange(ctx context.Context, ring uint64, j *streamTask) error {
 	for i, source := range j.from {
 		one := streamJob{table: j.table, span: j.span, from: source, tries: streamTries}
-		rows := func() error { return n.copyWhole(ctx, ring, &one) }
+		rows := func() error { return tm.copyWhole(ctx, ring, &one) }
 		if i > 0 || j.stays {
-			rows = func() error { return n.exchange(ctx, ring, &one) }
+			rows = func() error { return tm.exchange(ctx, ring, &one) }
 		}
-		if err := n.withRounds(ctx, &one, rows); err != nil {
+		if err := tm.withRounds(ctx, &one, rows); err != nil {
 			return err
 		}
 	}
@@ -341,28 +173,28 @@ func (n *Node) copyRange(ctx context.Context, ring uint64, j *takeJob) error {
 }
 
 // copyWhole copies a range as sorted files; page by page where it is a memory table's, or the source runs a release that gives none.
-func (n *Node) copyWhole(ctx context.Context, ring uint64, j *streamJob) error {
+func (tm *Manager) copyWhole(ctx context.Context, ring uint64, j *streamJob) error {
 	if !j.table.Options.Memory {
-		if err := n.pull(ctx, ring, j); !errors.Is(err, stream.ErrNoFiles) {
+		if err := tm.pull(ctx, ring, j); !errors.Is(err, stream.ErrNoFiles) {
 			return err
 		}
 	}
-	if n.moves.resumed {
-		return n.exchange(ctx, ring, j)
+	if tm.resumed {
+		return tm.exchange(ctx, ring, j)
 	}
-	return n.fetch(ctx, *j)
+	return tm.fetch(ctx, *j)
 }
 
 // withRounds copies what a source knows of the rounds of lightweight transactions in a range beside its rows. That is read first and taken over last: of what was committed the data
 // is here then.
-func (n *Node) withRounds(ctx context.Context, j *streamJob, rows func() error) error {
-	rounds, err := n.coordinator.RoundsFrom(j.from, j.table, j.span)
+func (tm *Manager) withRounds(ctx context.Context, j *streamJob, rows func() error) error {
+	rounds, err := tm.Coordinator.RoundsFrom(j.from, j.table, j.span)
 	for tries := j.tries; err != nil && tries > 1 && ctx.Err() == nil; tries-- {
 		select {
 		case <-ctx.Done():
 		case <-time.After(retryMove):
 		}
-		rounds, err = n.coordinator.RoundsFrom(j.from, j.table, j.span)
+		rounds, err = tm.Coordinator.RoundsFrom(j.from, j.table, j.span)
 	}
 	if err != nil {
 		return err
@@ -371,14 +203,14 @@ func (n *Node) withRounds(ctx context.Context, j *streamJob, rows func() error) 
 	if err := rows(); err != nil || len(rounds) == 0 || fault.Planted("node/joiner-forgets-rounds") {
 		return err
 	}
-	return n.replica.Adopt(rounds)
+	return tm.Replica.Adopt(rounds)
 }
 
 // exchange makes this node and a source equal in a range: only what differs moves.
-func (n *Node) exchange(ctx context.Context, ring uint64, j *streamJob) error {
+func (tm *Manager) exchange(ctx context.Context, ring uint64, j *streamJob) error {
 	for tries := j.tries; ; tries-- {
-		err := n.repairer.Exchange(ctx, j.table, j.span, ring, j.from)
-		if err == nil || tries <= 1 || ctx.Err() != nil || n.cluster.View().Ring.Epoch() != ring {
+		err := tm.Repairer.Exchange(ctx, j.table, j.span, ring, j.from)
+		if err == nil || tries <= 1 || ctx.Err() != nil || tm.Cluster.View().Ring.Epoch() != ring {
 			return err
 		}
 		select {

@@ -1,4 +1,4 @@
-package node
+package topology
 
 import (
 	"context"
@@ -9,7 +9,7 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node/config"
-	"github.com/nodedb/nodedb/query/server/native"
+	"github.com/nodedb/nodedb/node/peers"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -17,25 +17,25 @@ import (
 // leastTokens and mostTokens bound what follows from a machine's size.
 const leastTokens, mostTokens = 4, 256
 
-// machineSize is how much a machine can do beside others: its cores, or as many as its memory is enough for at 4 GiB each.
-func machineSize() float64 {
+// MachineSize is how much a machine can do beside others: its cores, or as many as its memory is enough for at 4 GiB each.
+func MachineSize() float64 {
 	return min(float64(runtime.GOMAXPROCS(0)), float64(storage.MemoryBytes())/(4<<30))
 }
 
 // wantedTokens is how many tokens this node is to have when it joins. Where no setting says so it has as many for its size as the other members have for theirs, so that machines of
 // one kind are equal whatever they are.
-func (n *Node) wantedTokens(ctx context.Context, st *metalog.State) int {
-	if tokens, ok := n.Config.Tokens(); ok {
+func (tm *Manager) wantedTokens(ctx context.Context, st *metalog.State) int {
+	if tokens, ok := tm.Config.Tokens(); ok {
 		return tokens
 	}
 	ratios := make(chan float64, len(st.Members))
 	for i := range st.Members {
 		m := &st.Members[i].Node
-		if m.ID == n.cluster.self || m.State != vnodes.StateNormal || m.Weight == 0 {
+		if m.ID == tm.Self || m.State != vnodes.StateNormal || m.Weight == 0 {
 			ratios <- 0
 			continue
 		}
-		n.askStatus(m, statusTimeout, func(r report, err error) {
+		tm.Peers.Ask(m, peers.Timeout, func(r peers.Report, err error) {
 			if err != nil || r.Size <= 0 {
 				ratios <- 0
 				return
@@ -58,54 +58,38 @@ func (n *Node) wantedTokens(ctx context.Context, st *metalog.State) int {
 		return config.UsualTokens
 	}
 	slices.Sort(known)
-	return int(math.Round(min(max(known[len(known)/2]*machineSize(), leastTokens), mostTokens)))
+	return int(math.Round(min(max(known[len(known)/2]*MachineSize(), leastTokens), mostTokens)))
 }
 
 // placed reports whether this node is where its settings want it, or on its way there.
-func (n *Node) placed(m *metalog.Member) bool {
+func (tm *Manager) placed(m *metalog.Member) bool {
 	then := m.Then()
-	tokens, ok := n.Config.Tokens()
-	return then.Rack == n.Config.Rack && (!ok || then.Weight == tokens)
+	tokens, ok := tm.Config.Tokens()
+	return then.Rack == tm.Config.Rack && (!ok || then.Weight == tokens)
 }
 
 // resettle begins to move this node to where its settings want it since it was started again: ranges go to it and from it as when a node joins or leaves.
-func (n *Node) resettle(ctx context.Context, st *metalog.State, m *metalog.Member) error {
-	if n.moves.resettling {
+func (tm *Manager) resettle(ctx context.Context, st *metalog.State, m *metalog.Member) error {
+	if tm.resettling {
 		return fmt.Errorf("this node was told to stay as it is, rack %s and %d tokens, though its settings differ: start it again to have it move", m.Rack, m.Weight)
 	}
-	place := &vnodes.Place{Rack: n.Config.Rack, Weight: m.Then().Weight}
-	if tokens, ok := n.Config.Tokens(); ok {
+	place := &vnodes.Place{Rack: tm.Config.Rack, Weight: m.Then().Weight}
+	if tokens, ok := tm.Config.Tokens(); ok {
 		place.Weight = tokens
 	}
 	if place.Weight == 0 && len(m.Tokens) > 0 {
-		if err := roomWithout(st, m); err != nil {
+		if err := checkEnoughNodes(st, m); err != nil {
 			return err
 		}
 	}
 	step := metalog.Step{Host: m.ID, From: m.State, To: m.State, Place: place}
-	if err := n.fitsDisks(st, step); err != nil {
+	if err := tm.checkDiskSpace(st, step); err != nil {
 		return err
 	}
-	_, err := n.proposeStep(ctx, step)
+	_, err := tm.proposeStep(ctx, step)
 	if err == nil {
-		n.moves.resettling = true
-		n.logger.Info("this node gets another place on the ring", "rack", place.Rack, "tokens", place.Weight, "was_rack", m.Rack, "was_tokens", m.Weight)
+		tm.resettling = true
+		tm.Logger.Info("this node gets another place on the ring", "rack", place.Rack, "tokens", place.Weight, "was_rack", m.Rack, "was_tokens", m.Weight)
 	}
 	return err
-}
-
-// movedNode tells drivers that a node's tokens are others.
-const movedNode native.TopologyChange = "MOVED_NODE"
-
-// notifyMoved tells drivers of members whose place on the ring has changed.
-func (n *Node) notifyMoved(before *vnodes.Ring, st *metalog.State) {
-	if !n.ready.Load() || before == st.Ring {
-		return
-	}
-	for i := range st.Members {
-		m := &st.Members[i].Node
-		if old, ok := before.Node(m.ID); ok && old.State == vnodes.StateNormal && m.State == vnodes.StateNormal && !old.Now().Equal(m.Now()) {
-			n.topology(m.Address, movedNode)
-		}
-	}
 }

@@ -1,7 +1,8 @@
-package node
+package api
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -75,7 +76,7 @@ func FollowMove(ctx context.Context, s *Status, member string, w io.Writer, term
 
 // askAny gets the status from a member that stays.
 func askAny(s *Status, member string, ask func(host string, s *Status) error) (err error) {
-	err = errNoAnswer
+	err = errors.New("node is down")
 	for _, n := range slices.Clone(s.Nodes) {
 		if n.State != "up" || n.Address == member || n.HostID == member {
 			continue

@@ -1,4 +1,4 @@
-package node
+package api
 
 import (
 	"cmp"
@@ -98,15 +98,15 @@ func PrintRepairStatus(w io.Writer, s *RepairStatus, ranges bool) {
 		for _, r := range s.Ranges {
 			scanned, took, read := "", "", ""
 			if r.Read != nil {
-				scanned, took, read = bytesText(r.Scanned), time.Duration(r.Seconds*float64(time.Second)).Round(100*time.Microsecond).String(), ago(s.Now, r.Read)
+				scanned, took, read = FormatBytes(r.Scanned), time.Duration(r.Seconds*float64(time.Second)).Round(100*time.Microsecond).String(), ago(s.Now, r.Read)
 			}
 			t.AppendRow(table.Row{r.Keyspace + "." + r.Table, "(" + r.Start + ", " + r.End + "]", ago(s.Now, r.Agreed), ago(s.Now, r.Compared), r.Rows,
-				bytesText(r.Sent + r.Received), scanned, took, read, r.Problem})
+				FormatBytes(r.Sent + r.Received), scanned, took, read, r.Problem})
 		}
 	} else {
 		t.AppendHeader(table.Row{"table", "ranges", "all agreed", "never agreed", "rows differed", "bytes", "problem"})
 		for _, sum := range tablesOf(s) {
-			t.AppendRow(table.Row{sum.name, sum.ranges, ago(s.Now, sum.oldest), sum.never, sum.rows, bytesText(sum.bytes), sum.problem})
+			t.AppendRow(table.Row{sum.name, sum.ranges, ago(s.Now, sum.oldest), sum.never, sum.rows, FormatBytes(sum.bytes), sum.problem})
 		}
 	}
 	t.Render()
@@ -176,7 +176,7 @@ func PrintRepair(w io.Writer, p *RepairProgress, verify bool) {
 		fmt.Fprintf(w, "%d of %d ranges compared: %d rows in %d partitions differed; %d rows were fetched and %d pushed", p.Done, p.Ranges, p.Rows, p.Partitions,
 			p.Fetched, p.Pushed)
 	}
-	fmt.Fprintf(w, "; %s exchanged\n", bytesText(p.Sent+p.Received))
+	fmt.Fprintf(w, "; %s exchanged\n", FormatBytes(p.Sent+p.Received))
 	if p.Entries != nil {
 		p.Entries.print(w, verify)
 	}

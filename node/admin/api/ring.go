@@ -1,4 +1,4 @@
-package node
+package api
 
 import (
 	"fmt"
@@ -36,13 +36,13 @@ func PrintRing(w io.Writer, p *RingPlan) {
 		}
 		dc, rack = m.DC, m.Rack
 		if p.moves() {
-			row = append(row, percent(m.After), bytesText(m.Bytes))
+			row = append(row, percent(m.After), FormatBytes(m.Bytes))
 		}
 		t.AppendRow(row)
 	}
 	t.Render()
 	for _, f := range p.Flows[:min(len(p.Flows), shownFlows)] {
-		_, _ = fmt.Fprintf(w, "%s → %s  %s\n", f.From, f.To, bytesText(f.Bytes))
+		_, _ = fmt.Fprintf(w, "%s → %s  %s\n", f.From, f.To, FormatBytes(f.Bytes))
 	}
 	if more := len(p.Flows) - shownFlows; more > 0 {
 		_, _ = fmt.Fprintf(w, "and %d smaller moves; --json has all\n", more)
@@ -59,7 +59,7 @@ func (p *RingPlan) summary() string {
 	}
 	text := fmt.Sprintf("%s in %s of %s; the one that owns most has %.2f times its share", count(len(p.Nodes), "node"), count(len(racks), "rack"), count(len(dcs), "datacenter"), p.Before)
 	if p.moves() {
-		return text + fmt.Sprintf(", then %.2f; about %s to copy", p.After, bytesText(p.Bytes))
+		return text + fmt.Sprintf(", then %.2f; about %s to copy", p.After, FormatBytes(p.Bytes))
 	}
 	return text + "; nothing moves"
 }

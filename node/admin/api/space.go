@@ -1,28 +1,17 @@
-package node
+package api
 
 import (
-	"context"
 	"fmt"
 	"io"
-	"net/http"
 	"time"
 
 	"github.com/jedib0t/go-pretty/v6/table"
 
 	"github.com/nodedb/nodedb/antientropy/purge"
-	"github.com/nodedb/nodedb/query/server/httpapi"
 )
 
 // Space is what tables take in the cluster, and what of it waits to be purged.
 type Space = purge.Space
-
-// Space asks all members what they have counted.
-func (n *Node) Space(ctx context.Context) Space { return n.purger.Load().Status(ctx) }
-
-// tables answers /v1/tables.
-func (n *Node) tables(w http.ResponseWriter, r *http.Request) {
-	httpapi.Reply(w, n.Space(r.Context()))
-}
 
 // PrintSpace writes a line for each table, and with nodes one for each of its nodes.
 func PrintSpace(w io.Writer, s *Space, nodes bool) {
@@ -56,9 +45,9 @@ func spaceRow(name string, now time.Time, nodes ...purge.NodeSpace) table.Row {
 			sum.Counted = n.Counted
 		}
 	}
-	line := table.Row{name, bytesText(sum.DiskBytes), bytesText(sum.FreeBytes)}
+	line := table.Row{name, FormatBytes(sum.DiskBytes), FormatBytes(sum.FreeBytes)}
 	if sum.Counted == nil {
 		return append(line, "", "", "", "not yet")
 	}
-	return append(line, bytesText(uint64(sum.LiveBytes)), bytesText(uint64(sum.WaitingBytes)), sum.WaitingRows, ago(now, sum.Counted))
+	return append(line, FormatBytes(uint64(sum.LiveBytes)), FormatBytes(uint64(sum.WaitingBytes)), sum.WaitingRows, ago(now, sum.Counted))
 }

@@ -1,22 +1,23 @@
-package node
+package snapshot
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"maps"
-	"net/http"
+	"log/slog"
 	"slices"
-	"strings"
 	"time"
 
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/metalog"
-	"github.com/nodedb/nodedb/node/backup/snapshot"
-	"github.com/nodedb/nodedb/query/server/httpapi"
+	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 const (
@@ -26,65 +27,70 @@ const (
 	autoSnapshotTimeout = time.Minute
 )
 
-// TablesNamed gives the tables that names such as KEYSPACE and KEYSPACE.TABLE stand for, in order; without names all that users made.
-func TablesNamed(c *schema.Catalog, names []string) (tables []*schema.Table, err error) {
-	for _, name := range names {
-		keyspace, table, one := strings.Cut(name, ".")
-		if ks, ok := c.Keyspace(keyspace); !ok || one && ks.Tables[table] == nil {
-			return nil, fmt.Errorf("%w or keyspace: %s", ErrNoTable, name)
-		}
-	}
-	for _, keyspace := range slices.Sorted(maps.Keys(c.Keyspaces)) {
-		all := c.Keyspaces[keyspace].Tables
-		for _, name := range slices.Sorted(maps.Keys(all)) {
-			if len(names) == 0 && keyspace != httpapi.AnswersKeyspace || slices.Contains(names, keyspace) || slices.Contains(names, keyspace+"."+name) {
-				tables = append(tables, all[name])
-			}
-		}
-	}
-	return tables, nil
+// Cluster is what a Keeper needs of the node's view of the cluster.
+type Cluster interface {
+	View() *coordinator.View
+	// Config returns the settings in force.
+	Config() *config.Config
+	// Pin returns the newest applied state, and keeps newer states from being applied until release is called.
+	Pin() (st *metalog.State, release func())
 }
 
-// TakeSnapshot keeps what this node holds of some tables now, for a time; 0: until it is cleared.
-func (n *Node) TakeSnapshot(ctx context.Context, name string, ttl time.Duration, names ...string) (*snapshot.Snapshot, error) {
-	ring := n.cluster.View().Ring.Epoch()
-	if err := n.engine.Flush(ctx); err != nil {
+// Keeper takes a running node's snapshots: those that operators request, and automatic ones before data is deleted.
+//
+// Invariant: the ring and schema stored with a snapshot are those under which its files were linked, because no
+// metadata is applied meanwhile.
+type Keeper struct {
+	Self    vnodes.HostID
+	Shelf   *Shelf
+	Store   *storage.Engine
+	Clock   *clock.HLC
+	Cluster Cluster
+	Logger  *slog.Logger
+	// Incomplete reports whether this node lacks rows of a table that other replicas have yet to refill.
+	Incomplete func(row.StorageID) bool
+}
+
+// Take keeps what this node holds of some tables now, for a time; 0: until it is cleared.
+func (k *Keeper) Take(ctx context.Context, name string, ttl time.Duration, names ...string) (*Snapshot, error) {
+	ring := k.Cluster.View().Ring.Epoch()
+	if err := k.Store.Flush(ctx); err != nil {
 		return nil, err
 	}
-	n.applying.Lock()
-	defer n.applying.Unlock()
-	if n.published.RingEpoch != ring { // what this node took over may not be flushed
+	st, release := k.Cluster.Pin()
+	defer release()
+	if st.RingEpoch != ring { // what this node took over may not be flushed
 		return nil, wire.Errorf(wire.CodeOverloaded, "the ring changed while the snapshot was taken; try again")
 	}
-	tables, err := TablesNamed(n.published.Catalog, names)
+	tables, err := st.Catalog.TablesNamed(names)
 	if err != nil {
 		return nil, err
 	}
 	for _, t := range tables {
-		if !t.Options.Memory && n.withheld(t.Storage) {
+		if !t.Options.Memory && k.Incomplete(t.Storage) {
 			return nil, wire.Errorf(wire.CodeBootstrapping, "this node's rows of %s.%s are incomplete until the other replicas have refilled them", t.Keyspace, t.Name)
 		}
 	}
-	return n.shelve(&snapshot.Snapshot{Name: name}, ttl, tables)
+	return k.shelve(st, &Snapshot{Name: name}, ttl, tables)
 }
 
-// shelve REQUIRES: applying.
-func (n *Node) shelve(s *snapshot.Snapshot, ttl time.Duration, tables []*schema.Table) (*snapshot.Snapshot, error) {
-	s.HostID, s.Address, s.Taken = n.cluster.self.String(), n.Config.Listen, time.UnixMicro(n.clock.Time()).UTC()
-	s.Encrypted = n.Config.EncryptionKeyFile != "" || n.Config.EncryptionKeyCommand != ""
+// shelve takes a snapshot under the state st, which the caller has pinned.
+func (k *Keeper) shelve(st *metalog.State, s *Snapshot, ttl time.Duration, tables []*schema.Table) (*Snapshot, error) {
+	s.HostID, s.Address, s.Taken = k.Self.String(), k.Cluster.Config().Listen, time.UnixMicro(k.Clock.Time()).UTC()
+	s.Encrypted = k.Cluster.Config().EncryptionKeyFile != "" || k.Cluster.Config().EncryptionKeyCommand != ""
 	if ttl > 0 {
 		s.Expires = s.Taken.Add(ttl)
 	}
-	return s, n.snapshots.Take(s, n.published, tables)
+	return s, k.Shelf.Take(s, st, tables)
 }
 
-// autoSnapshot keeps the tables that a state drops or truncates, under a name that is the same on all nodes. The change is decided: it goes on if that fails.
-// REQUIRES: applying.
-func (n *Node) autoSnapshot(next *metalog.State) {
-	if !n.live().AutoSnapshot || n.published == nil || n.published.Catalog == next.Catalog {
+// BeforeDrop keeps the tables that the next state drops or truncates, under a name that is the same on all nodes. The change is decided: it goes on if that fails.
+// st is the state applied last, or nil; the caller is about to apply next.
+func (k *Keeper) BeforeDrop(st, next *metalog.State) {
+	if !k.Cluster.Config().AutoSnapshot || st == nil || st.Catalog == next.Catalog {
 		return
 	}
-	gone, _ := TablesNamed(n.published.Catalog, nil)
+	gone, _ := st.Catalog.TablesNamed(nil)
 	gone = slices.DeleteFunc(gone, func(t *schema.Table) bool {
 		_, stays := next.Catalog.TableByStorage(t.Storage)
 		return stays || !allowsAutoSnapshot(t)
@@ -95,103 +101,67 @@ func (n *Node) autoSnapshot(next *metalog.State) {
 	ctx, cancel := context.WithTimeout(context.Background(), autoSnapshotTimeout)
 	defer cancel()
 	name := fmt.Sprintf("dropped-%s-%d", gone[0].Keyspace, gone[0].Storage)
-	err := n.engine.Flush(ctx)
+	err := k.Store.Flush(ctx)
 	if err == nil {
-		_, err = n.shelve(&snapshot.Snapshot{Name: name}, time.Duration(n.live().AutoSnapshotTTL), gone)
+		_, err = k.shelve(st, &Snapshot{Name: name}, time.Duration(k.Cluster.Config().AutoSnapshotTTL), gone)
 	}
 	if err != nil {
-		n.logger.Error("tables are dropped or truncated without a snapshot", "why", err)
+		k.Logger.Error("tables are dropped or truncated without a snapshot", "why", err)
 		return
 	}
-	n.logger.Info("a snapshot keeps what is dropped or truncated", "name", name)
+	k.Logger.Info("a snapshot keeps what is dropped or truncated", "name", name)
 }
 
 func allowsAutoSnapshot(t *schema.Table) bool {
-	return !t.Options.Memory && t.Options.Option("allow_auto_snapshot") != "false" && t.Keyspace != httpapi.AnswersKeyspace
+	return !t.Options.Memory && t.Options.Option("allow_auto_snapshot") != "false" && t.Keyspace != schema.AnswersKeyspace
 }
 
-// snapshotMoved keeps the tables of which this node is about to delete ranges, under a name that is the same on all
-// nodes. Unlike a DROP, the deletion can wait, so it does not happen if the snapshot fails.
-func (n *Node) snapshotMoved(ctx context.Context, st *metalog.State, foreign []foreignRanges) error {
-	name := fmt.Sprint(snapshot.MovedPrefix, st.RingEpoch)
-	if !n.live().AutoSnapshot || n.snapshots.Has(name) || fault.Planted("node/ranges-deleted-without-snapshot") {
+// BeforeCleanup keeps the tables of which this node is about to delete ranges, under a name that is the same on all
+// nodes. holds reports whether the node has anything of a table in those ranges. Unlike a DROP, the deletion can wait,
+// so it must not happen if the snapshot fails.
+func (k *Keeper) BeforeCleanup(ctx context.Context, st *metalog.State, all []*schema.Table, holds func(*schema.Table) (bool, error)) error {
+	name := fmt.Sprint(MovedPrefix, st.RingEpoch)
+	if !k.Cluster.Config().AutoSnapshot || k.Shelf.Has(name) || fault.Planted("node/ranges-deleted-without-snapshot") {
 		return nil
 	}
 	var tables []*schema.Table
-	for _, f := range foreign {
-		if !allowsAutoSnapshot(f.table) {
+	for _, t := range all {
+		if !allowsAutoSnapshot(t) {
 			continue
 		}
-		if holds, err := n.holdsAny(ctx, f.table, f.ranges...); err != nil {
+		if held, err := holds(t); err != nil {
 			return err
-		} else if holds {
-			tables = append(tables, f.table)
+		} else if held {
+			tables = append(tables, t)
 		}
 	}
 	if len(tables) == 0 {
 		return nil
 	}
-	if err := n.engine.Flush(ctx); err != nil {
+	if err := k.Store.Flush(ctx); err != nil {
 		return err
 	}
-	n.applying.Lock()
-	defer n.applying.Unlock()
-	if n.published.RingEpoch != st.RingEpoch || n.published.Catalog != st.Catalog {
+	now, release := k.Cluster.Pin()
+	defer release()
+	if now.RingEpoch != st.RingEpoch || now.Catalog != st.Catalog {
 		return errors.New("the ring or the schema changed while the snapshot was taken")
 	}
-	if err := n.snapshots.Clear(name); err != nil { // what a crash left of an earlier attempt
+	if err := k.Shelf.Clear(name); err != nil { // what a crash left of an earlier attempt
 		return err
 	}
-	if _, err := n.shelve(&snapshot.Snapshot{Name: name, Moved: true}, time.Duration(n.live().AutoSnapshotTTL), tables); err != nil {
+	ttl := time.Duration(k.Cluster.Config().AutoSnapshotTTL)
+	if _, err := k.shelve(now, &Snapshot{Name: name, Moved: true}, ttl, tables); err != nil {
 		return err
 	}
-	n.logger.Info("a snapshot keeps the ranges that moved to other nodes", "name", name)
+	k.Logger.Info("a snapshot keeps the ranges that moved to other nodes", "name", name)
 	return nil
 }
 
-func (n *Node) expireSnapshots(ctx context.Context) {
-	for pause(ctx, expiryPeriod) == nil {
-		if err := n.snapshots.Expire(time.UnixMicro(n.clock.Time())); err != nil {
-			n.logger.Warn("snapshots whose time is up stay", "why", err)
+// Run deletes snapshots whose time to live has passed, until ctx ends.
+func (k *Keeper) Run(ctx context.Context) {
+	for clock.Sleep(ctx, expiryPeriod) == nil {
+		if err := k.Shelf.Expire(time.UnixMicro(k.Clock.Time())); err != nil {
+			k.Logger.Warn("snapshots whose time is up stay", "why", err)
 		}
-	}
-}
-
-// Snapshots are those of one node.
-type Snapshots struct {
-	Snapshots []snapshot.Snapshot `json:"snapshots"`
-}
-
-func (n *Node) listSnapshots(*http.Request) (Snapshots, error) {
-	all, err := n.snapshots.List()
-	return Snapshots{all}, err
-}
-
-func (n *Node) takeSnapshot(r *http.Request) (*snapshot.Snapshot, error) {
-	q := r.URL.Query()
-	ttl, err := time.ParseDuration(orElse(q.Get("ttl"), "0"))
-	if err != nil || ttl < 0 {
-		return nil, wire.Errorf(wire.CodeInvalid, "ttl: want a time such as 24h, got %q", q.Get("ttl"))
-	}
-	return n.TakeSnapshot(r.Context(), r.PathValue("name"), ttl, q["table"]...)
-}
-
-func (n *Node) clearSnapshot(r *http.Request) (httpapi.Health, error) {
-	return wellDone, n.snapshots.Clear(r.PathValue("name"))
-}
-
-func (n *Node) snapshotFile(w http.ResponseWriter, r *http.Request) {
-	f, err := n.snapshots.Open(r.PathValue("name"), r.PathValue("file"))
-	if err != nil {
-		refuseOperator(w, err)
-		return
-	}
-	defer func() { _ = f.Close() }()
-	w.Header().Set("Content-Type", "application/octet-stream")
-	if info, err := f.Stat(); err == nil { // with its length, a plain file goes to the socket without a copy
-		w.Header().Set("Content-Length", fmt.Sprint(info.Size()))
-	}
-	if _, err := io.Copy(w, f); err != nil {
-		panic(http.ErrAbortHandler) // the client must see that the answer is cut short
 	}
 }

@@ -1,0 +1,93 @@
+// Package admin serves the HTTP routes for operators and commands, and collects what they report: status, repair,
+// snapshots, restores, settings and diagnostics. Their response types are in package api. Start reading at API.Routes.
+package admin
+
+import (
+	"errors"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/nodedb/nodedb/antientropy"
+	"github.com/nodedb/nodedb/antientropy/purge"
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/gossip/clock"
+	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/node/backup/snapshot"
+	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/node/peers"
+	"github.com/nodedb/nodedb/node/topology"
+	"github.com/nodedb/nodedb/query/activity"
+	"github.com/nodedb/nodedb/query/server/httpapi"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
+)
+
+// ErrStarting is what /readyz says until the node answers requests, and again while it drains.
+var ErrStarting = errors.New("the node is starting or draining")
+
+// ErrDrained says that an operator has asked this node to stop.
+var ErrDrained = errors.New("this node was asked to drain and stop")
+
+// Cluster is what the routes need of the node's view of the cluster.
+type Cluster interface {
+	coordinator.Cluster
+	Catalog() *schema.Catalog
+	// Config returns the settings in force.
+	Config() *config.Config
+	// Estimate returns how many partitions of a table this node has in a range, and their mean size.
+	Estimate(table row.StorageID, r vnodes.Range) (partitions, mean int64, err error)
+}
+
+// API serves the admin routes of one node. The node sets the exported fields before it calls Register, and they don't
+// change afterwards.
+//
+// Invariants:
+//
+//  1. A route is for superusers unless it is marked Everybody; package httpapi enforces that.
+//  2. A route that changes the ring calls package topology, so the same checks apply to every caller.
+type API struct {
+	Self        vnodes.HostID
+	Config      *config.Config // the settings at the start
+	Release     string         // nodedb's version
+	Compatible  string         // the Cassandra version that drivers are told
+	Started     time.Time
+	Cluster     Cluster
+	Store       *storage.Engine
+	Clock       *clock.HLC
+	Transport   rpc.Transport
+	Log         *metalog.Log
+	Coordinator *coordinator.Coordinator
+	Repairer    *antientropy.Repairer
+	Purger      *purge.Purger
+	Peers       *peers.Client
+	Topology    *topology.Manager
+	Snapshots   *snapshot.Keeper
+	Activity    *activity.Board
+	Logger      *slog.Logger
+	LogLevel    *slog.LevelVar // nil: log_level can't be changed
+	NewID       func() [16]byte
+	// Ready reports whether the node answers requests.
+	Ready func() bool
+	// Tune puts changed settings in force.
+	Tune func(*config.Config)
+	// Go runs a function on a goroutine that the node waits for before it closes the store.
+	Go func(func())
+	// Fatal stops the node.
+	Fatal func(error)
+
+	ingesting sync.Mutex // one restored file at a time
+	tuning    sync.Mutex // one change of a setting at a time
+}
+
+// Register adds the handlers by which the routes of other nodes reach this node.
+func (a *API) Register() {
+	a.Transport.Handle(rpc.VerbHot, a.handleHot)
+	a.Transport.Handle(rpc.VerbIngest, a.handleIngest)
+}
+
+// Routes returns all admin routes.
+func (a *API) Routes() []httpapi.Extra { return append(a.adminRoutes(), a.operatorRoutes()...) }

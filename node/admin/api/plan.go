@@ -1,0 +1,83 @@
+package api
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"net/netip"
+	"slices"
+
+	"github.com/jedib0t/go-pretty/v6/table"
+)
+
+// RingPlan is what moves now, or would if all nodes that wait joined.
+type RingPlan struct {
+	Waiting []string     `json:"waiting" nullable:"false" doc:"addresses of nodes that wait to join"`
+	Moving  []string     `json:"moving" nullable:"false" doc:"addresses of nodes that join, leave, are removed or get another share now"`
+	Nodes   []PlanMember `json:"nodes" nullable:"false"`
+	Bytes   uint64       `json:"bytes" doc:"about how much is copied, by what the node asked holds"`
+	Before  float64      `json:"before" doc:"what the node that owns most for its weight owns, as a multiple of the mean"`
+	After   float64      `json:"after"`
+	Cluster string       `json:"cluster"`
+	Flows   []Flow       `json:"flows" nullable:"false" doc:"what moves from whom to whom, the most first"`
+}
+
+// Flow is what one node takes over from another.
+type Flow struct {
+	From  string `json:"from" doc:"address"`
+	To    string `json:"to" doc:"address"`
+	Bytes uint64 `json:"bytes"`
+}
+
+// PlanMember is one node's part.
+type PlanMember struct {
+	Address string  `json:"address"`
+	Before  float64 `json:"before" doc:"share of all copies that it owns, 0 to 1"`
+	After   float64 `json:"after"`
+	Bytes   uint64  `json:"bytes" doc:"about how much it copies"`
+	DC      string  `json:"dc"`
+	Rack    string  `json:"rack"`
+	State   string  `json:"state" doc:"as in the ring; waiting: it joins once the plan is applied"`
+	Tokens  int     `json:"tokens"`
+}
+
+// moves reports whether anything changes owners, or would.
+func (p *RingPlan) moves() bool { return len(p.Flows) > 0 || len(p.Waiting)+len(p.Moving) > 0 }
+
+// byPlace gives the nodes by datacenter, rack and address.
+func (p *RingPlan) byPlace() []*PlanMember {
+	list := make([]*PlanMember, len(p.Nodes))
+	for i := range p.Nodes {
+		list[i] = &p.Nodes[i]
+	}
+	slices.SortFunc(list, func(a, b *PlanMember) int {
+		x, _ := netip.ParseAddr(a.Address)
+		y, _ := netip.ParseAddr(b.Address)
+		return cmp.Or(cmp.Compare(a.DC, b.DC), cmp.Compare(a.Rack, b.Rack), x.Compare(y))
+	})
+	return list
+}
+
+// PrintPlan writes a plan as a table.
+func PrintPlan(w io.Writer, p *RingPlan) {
+	for _, list := range []struct {
+		what string
+		who  []string
+	}{{"Waiting to join", p.Waiting}, {"Moving now", p.Moving}} {
+		if len(list.who) > 0 {
+			_, _ = fmt.Fprintf(w, "%s: %s\n", list.what, ListNames(list.who))
+		}
+	}
+	if p.Bytes == 0 && len(p.Waiting)+len(p.Moving) == 0 {
+		_, _ = fmt.Fprintln(w, "Nothing moves.")
+	}
+	t := table.NewWriter()
+	t.SetOutputMirror(w)
+	t.SetStyle(table.StyleLight)
+	t.AppendHeader(table.Row{"address", "owns", "will own", "copies"})
+	for _, m := range p.Nodes {
+		t.AppendRow(table.Row{m.Address, fmt.Sprintf("%.1f%%", 100*m.Before), fmt.Sprintf("%.1f%%", 100*m.After), FormatBytes(m.Bytes)})
+	}
+	t.Render()
+	_, _ = fmt.Fprintf(w, "About %s to copy. The node that owns most for its tokens owns %.2f times the mean, then %.2f.\n", FormatBytes(p.Bytes), p.Before, p.After)
+}

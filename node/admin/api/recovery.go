@@ -1,0 +1,53 @@
+package api
+
+import (
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/nodedb/nodedb/query/server/httpapi"
+)
+
+// Recovery is what giving up the nodes that don't answer comes to.
+type Recovery struct {
+	Survivors []string       `json:"survivors" nullable:"false" doc:"addresses of the nodes that answer"`
+	Lost      []string       `json:"lost" nullable:"false" doc:"addresses of those that don't, which would never be admitted again"`
+	Keyspaces []LostKeyspace `json:"keyspaces" nullable:"false" doc:"those of which the lost nodes hold ranges"`
+	Done      bool           `json:"done" doc:"it was carried out"`
+}
+
+// LostKeyspace is what of a keyspace goes with the nodes that are given up.
+type LostKeyspace = httpapi.LostKeyspace
+
+// PrintRecovery says what a recovery gives up, or gave up.
+func PrintRecovery(w io.Writer, r *Recovery) {
+	verb := "would go on with"
+	if r.Done {
+		verb = "goes on with"
+	}
+	_, _ = fmt.Fprintf(w, "The cluster %s %s.\nGiven up for good: %s. Their host ids are never admitted again; whatever only they had is lost,\nchanges of schema and ring among it.\n",
+		verb, strings.Join(r.Survivors, ", "), strings.Join(r.Lost, ", "))
+	for _, k := range r.Keyspaces {
+		_, _ = fmt.Fprintf(w, "  keyspace %s: no copy left of %.1f%%, fewer copies of %.1f%%, which other nodes copy again\n", k.Name, 100*k.Gone, 100*k.Reduced)
+	}
+}
+
+// printLosses says what the removal of nodes loses.
+func printLosses(w io.Writer, losses []LostKeyspace) {
+	var reduced []string
+	for _, k := range losses {
+		if k.Gone > 0 {
+			_, _ = fmt.Fprintf(w, "Data is lost: the removed nodes held the only replicas of %s of keyspace %s. Restore it from a backup.\n",
+				FormatLostShare(k.Gone), k.Name)
+		}
+		if k.Reduced > 0 {
+			reduced = append(reduced, k.Name)
+		}
+	}
+	if len(reduced) > 0 {
+		_, _ = fmt.Fprintf(w, "Other replicas remain in %s. Writes that reached only the removed nodes are lost.\n", ListNames(reduced))
+	}
+}
+
+// FormatLostShare writes a share above zero so that it never reads as zero.
+func FormatLostShare(share float64) string { return fmt.Sprintf("%.1f%%", max(100*share, 0.1)) }

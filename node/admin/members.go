@@ -1,0 +1,120 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/netip"
+	"strconv"
+	"time"
+
+	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/node/admin/api"
+	"github.com/nodedb/nodedb/node/topology"
+	"github.com/nodedb/nodedb/query/server/httpapi"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes"
+)
+
+// removeTimeout bounds a removal, which waits for other nodes. The command waits a little longer.
+const removeTimeout = 20 * time.Second
+
+// removeMember answers DELETE /v1/ring/HOST_ID.
+func (a *API) removeMember(w http.ResponseWriter, r *http.Request) {
+	a.changeMember(w, r, a.Topology.Remove)
+}
+
+// decommission answers POST /v1/ring/HOST_ID/decommission[?cancel=true].
+func (a *API) decommission(w http.ResponseWriter, r *http.Request) {
+	cancel, err := strconv.ParseBool(cmp.Or(r.URL.Query().Get("cancel"), "false"))
+	if err != nil {
+		httpapi.Refuse(w, wire.Errorf(wire.CodeInvalid, "cancel: want true or false, got %q", r.URL.Query().Get("cancel")))
+		return
+	}
+	a.changeMember(w, r, func(ctx context.Context, id vnodes.HostID) ([]api.LostKeyspace, error) {
+		return nil, a.Topology.Decommission(ctx, id, cancel)
+	})
+}
+
+// changeMember does something with the member that a path names by its host id or address, and answers with the ring.
+func (a *API) changeMember(w http.ResponseWriter, r *http.Request, change func(context.Context, vnodes.HostID) ([]api.LostKeyspace, error)) {
+	var losses []api.LostKeyspace
+	id, err := a.memberNamed(r.PathValue("host_id"))
+	if err == nil {
+		ctx, cancel := context.WithTimeout(r.Context(), removeTimeout)
+		defer cancel()
+		losses, err = change(ctx, id)
+	}
+	switch {
+	case errors.Is(err, metalog.ErrInvalid), errors.Is(err, vnodes.ErrHostID):
+		httpapi.Refuse(w, wire.Errorf(wire.CodeInvalid, "%v", err))
+	case err != nil:
+		httpapi.Refuse(w, err)
+	default:
+		s := a.Status()
+		if losses != nil { // the move may have ended already
+			s.Losses = losses
+		}
+		httpapi.Reply(w, s)
+	}
+}
+
+// memberNamed finds a member by its host id or its address. An id that nobody has is the caller's to refuse.
+func (a *API) memberNamed(name string) (vnodes.HostID, error) {
+	st := a.Log.State()
+	for i := range st.Members {
+		if m := &st.Members[i]; m.Address == name && m.State != vnodes.StateRemoving {
+			return m.ID, nil
+		}
+	}
+	if _, err := netip.ParseAddr(name); err == nil {
+		return vnodes.HostID{}, fmt.Errorf("%w: no member has the address %s", metalog.ErrInvalid, name)
+	}
+	return vnodes.ParseHostID(name)
+}
+
+// ringPlan answers /v1/ring-plan, and after POST /v1/ring-plan/apply and /cancel with what follows.
+func (a *API) ringPlan(do func(context.Context) error) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		ctx, cancel := context.WithTimeout(r.Context(), removeTimeout)
+		defer cancel()
+		var err error
+		if do != nil {
+			err = do(ctx)
+		}
+		switch {
+		case errors.Is(err, metalog.ErrInvalid):
+			httpapi.Refuse(w, wire.Errorf(wire.CodeInvalid, "%v", err))
+		case err != nil:
+			httpapi.Refuse(w, err)
+		default:
+			httpapi.Reply(w, a.Topology.Plan())
+		}
+	}
+}
+
+// recovery answers /v1/recovery: GET plans, POST carries out.
+func (a *API) recovery(w http.ResponseWriter, r *http.Request) {
+	ctx, cancel := context.WithTimeout(r.Context(), removeTimeout)
+	defer cancel()
+	plan, err := a.Log.PlanRecovery(ctx)
+	if err == nil && r.Method == http.MethodPost {
+		if lost := strconv.Itoa(len(plan.Lost)); r.URL.Query().Get("lost") != lost {
+			err = fmt.Errorf("%w: %s nodes don't answer now: look at the plan again", metalog.ErrInvalid, lost)
+		} else {
+			err = a.Log.Recover(ctx, plan)
+		}
+	}
+	switch {
+	case errors.Is(err, metalog.ErrInvalid), errors.Is(err, metalog.ErrQuorate):
+		httpapi.Refuse(w, wire.Errorf(wire.CodeInvalid, "%v", err))
+	case err != nil:
+		httpapi.Refuse(w, err)
+	default:
+		out := topology.DescribeRecovery(plan)
+		out.Done = r.Method == http.MethodPost
+		httpapi.Reply(w, out)
+	}
+}

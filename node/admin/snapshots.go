@@ -1,0 +1,48 @@
+package admin
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"net/http"
+	"time"
+
+	"github.com/nodedb/nodedb/node/admin/api"
+	"github.com/nodedb/nodedb/node/backup/snapshot"
+	"github.com/nodedb/nodedb/query/server/httpapi"
+	"github.com/nodedb/nodedb/query/wire"
+)
+
+func (a *API) listSnapshots(*http.Request) (api.Snapshots, error) {
+	all, err := a.Snapshots.Shelf.List()
+	return api.Snapshots{Snapshots: all}, err
+}
+
+func (a *API) takeSnapshot(r *http.Request) (*snapshot.Snapshot, error) {
+	q := r.URL.Query()
+	ttl, err := time.ParseDuration(cmp.Or(q.Get("ttl"), "0"))
+	if err != nil || ttl < 0 {
+		return nil, wire.Errorf(wire.CodeInvalid, "ttl: want a time such as 24h, got %q", q.Get("ttl"))
+	}
+	return a.Snapshots.Take(r.Context(), r.PathValue("name"), ttl, q["table"]...)
+}
+
+func (a *API) clearSnapshot(r *http.Request) (httpapi.Health, error) {
+	return wellDone, a.Snapshots.Shelf.Clear(r.PathValue("name"))
+}
+
+func (a *API) snapshotFile(w http.ResponseWriter, r *http.Request) {
+	f, err := a.Snapshots.Shelf.Open(r.PathValue("name"), r.PathValue("file"))
+	if err != nil {
+		refuseOperator(w, err)
+		return
+	}
+	defer func() { _ = f.Close() }()
+	w.Header().Set("Content-Type", "application/octet-stream")
+	if info, err := f.Stat(); err == nil { // with its length, a plain file goes to the socket without a copy
+		w.Header().Set("Content-Length", fmt.Sprint(info.Size()))
+	}
+	if _, err := io.Copy(w, f); err != nil {
+		panic(http.ErrAbortHandler) // the client must see that the answer is cut short
+	}
+}

@@ -1,0 +1,159 @@
+// Package peers is what a node learns by querying the other members: their status reports, whether its own clock agrees
+// with theirs, and whether its data directory is an old copy. Start reading at Client.
+package peers
+
+import (
+	"bytes"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/vmihailenco/msgpack/v5"
+
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/node/doctor"
+	"github.com/nodedb/nodedb/vnodes"
+)
+
+// Timeout is how long a request waits for each node's report.
+const Timeout = 2 * time.Second
+
+// AppliedTimeout bounds one query of whether a node has applied an epoch. The caller repeats the query.
+const AppliedTimeout = 5 * time.Second
+
+// withVitals is the body of a VerbStatus that requests the vitals too. Releases without vitals ignore it.
+const withVitals = "vitals"
+
+// Cluster is what this node knows of the cluster.
+type Cluster interface {
+	View() *coordinator.View
+	Alive(id vnodes.HostID) bool
+	Peer(n *vnodes.Node) rpc.Peer
+}
+
+// Report is what a node tells of itself (VerbStatus).
+type Report struct {
+	Load    uint64           `msgpack:"load"`
+	Hints   map[string]int64 `msgpack:"hints"`          // waiting here, by host id
+	Lost    map[string]int64 `msgpack:"lost"`           // hints not kept or given up here since the start, by host id
+	Batches int64            `msgpack:"batches"`        // logged ones kept here
+	Pending []uint32         `msgpack:"pending"`        // memory tables that wait for their rows, by storage id
+	Wall    int64            `msgpack:"wall"`           // wall clock, µs
+	Stamp   int64            `msgpack:"stamp"`          // what timestamps follow, µs
+	Taken   uint64           `msgpack:"taken"`          // the ring of which all is here that the node takes
+	Ranges  int              `msgpack:"ranges"`         // that it copies of a move
+	Copied  int              `msgpack:"copied"`         // of these
+	Open    bool             `msgpack:"open"`           // security.IsOpen
+	Size    float64          `msgpack:"size"`           // of the machine
+	Disk    *Disk            `msgpack:"disk,omitempty"` // nil: not known
+
+	Vitals *doctor.Vitals `msgpack:"vitals,omitempty"` // where they are asked for, and the release has them
+}
+
+// Disk is what a node tells of its disk.
+type Disk struct {
+	Data  uint64 `msgpack:"data"`  // bytes of sorted files
+	Spare uint64 `msgpack:"spare"` // bytes until writes are refused
+}
+
+// Client requests the reports of members, and answers their requests. It keeps no state.
+type Client struct {
+	Self      vnodes.HostID
+	Cluster   Cluster
+	Transport rpc.Transport
+	// Own and OwnVitals describe this node.
+	Own       func() Report
+	OwnVitals func() *doctor.Vitals
+}
+
+// Handle answers VerbStatus.
+func (c *Client) Handle(in *rpc.Inbound) {
+	var body bytes.Buffer
+	e := msgpack.NewEncoder(&body)
+	e.SetSortMapKeys(true) // equal reports are equal bytes
+	r := c.Own()
+	if string(in.Body) == withVitals {
+		r.Vitals = c.OwnVitals()
+	}
+	err := e.Encode(r)
+	in.Reply(body.Bytes(), err)
+}
+
+// errNoAnswer marks a member that is not believed up.
+var errNoAnswer = errors.New("node is down")
+
+// Ask gets a member's report, if it is believed up.
+func (c *Client) Ask(to *vnodes.Node, timeout time.Duration, done func(Report, error)) {
+	switch {
+	case to.ID == c.Self:
+		done(c.Own(), nil)
+	case !c.Cluster.Alive(to.ID):
+		done(Report{}, errNoAnswer)
+	default:
+		c.Fetch(to, timeout, done)
+	}
+}
+
+// Fetch gets a report from another member, whatever gossip says of it.
+func (c *Client) Fetch(to *vnodes.Node, timeout time.Duration, done func(Report, error)) {
+	c.send(to, nil, timeout, done)
+}
+
+// FetchVitals is Fetch for a report that includes the member's vitals.
+func (c *Client) FetchVitals(to *vnodes.Node, done func(Report, error)) {
+	c.send(to, []byte(withVitals), Timeout, done)
+}
+
+func (c *Client) send(to *vnodes.Node, request []byte, timeout time.Duration, done func(Report, error)) {
+	decode := func(body []byte, err error) {
+		var r Report
+		if err == nil {
+			err = msgpack.Unmarshal(body, &r)
+		}
+		done(r, err)
+	}
+	c.Transport.Send(&rpc.Call{To: c.Cluster.Peer(to), Verb: rpc.VerbStatus, Body: request, Timeout: timeout, Done: decode})
+}
+
+// All returns the reports of the members that answer. All are asked: a node that has just started has heard no gossip yet.
+func (c *Client) All(st *metalog.State) map[vnodes.HostID]Report {
+	all := map[vnodes.HostID]Report{c.Self: c.Own()}
+	var mu sync.Mutex
+	var asked sync.WaitGroup
+	for i := range st.Members {
+		m := &st.Members[i].Node
+		if m.ID == c.Self {
+			continue
+		}
+		asked.Add(1)
+		c.Fetch(m, Timeout, func(r Report, err error) {
+			defer asked.Done()
+			mu.Lock()
+			defer mu.Unlock()
+			if err == nil {
+				all[m.ID] = r
+			}
+		})
+	}
+	asked.Wait()
+	return all
+}
+
+// StateOf returns the word that nodedb status shows for a member.
+func (c *Client) StateOf(m *vnodes.Node) string {
+	if m.State == vnodes.StateRemoving {
+		return "removing"
+	}
+	if !c.Cluster.Alive(m.ID) {
+		return "down"
+	}
+	switch m.State {
+	case vnodes.StateJoining, vnodes.StateJoiningRead, vnodes.StateWaiting:
+		return "joining"
+	case vnodes.StateLeaving, vnodes.StateLeavingRead:
+		return "leaving"
+	}
+	return "up"
+}

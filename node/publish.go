@@ -1,0 +1,163 @@
+package node
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+
+	"github.com/nodedb/nodedb/antientropy/purge"
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/node/peers"
+	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/server/native"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
+)
+
+// applied publishes a state of the metadata log: storage first, so that what a view names exists.
+//
+// The log's goroutine may be ahead of the state that Start found when it opened the log: an older state changes nothing.
+func (n *Node) applied(st *metalog.State, target schema.Target) {
+	n.cluster.applying.Lock()
+	defer n.cluster.applying.Unlock()
+	if n.cluster.View().Epoch > st.Epoch {
+		return
+	}
+	n.snapshots.BeforeDrop(n.cluster.published, st)
+	n.cluster.published = st
+	n.cluster.version.Store(uint32(st.Version))
+	tables, indexes := map[row.StorageID]storage.TableKind{}, []storage.Index(nil)
+	for _, ks := range st.Catalog.Keyspaces {
+		for _, t := range ks.Tables {
+			tables[t.Storage] = kindOf(t)
+			indexes = append(indexes, indexesOf(t)...)
+		}
+	}
+	if err := n.engine.SetTables(tables, st.Catalog.Highest, indexes...); err != nil {
+		n.fatal(fmt.Errorf("apply schema of epoch %d: %w", st.Epoch, err))
+		return
+	}
+	n.followHorizons(st)
+	before, view := n.cluster.View(), coordinator.NewView(st.Epoch, st.Ring, st.Catalog)
+	view.Horizons = st.Horizons
+	n.cluster.view.Store(view)
+	if g := n.cluster.members.Load(); g != nil {
+		(*g).SetEpoch(st.Epoch)
+	}
+	n.notify(before, st, target)
+	n.notifyMoved(before.Ring, st)
+	if before.Ring.Epoch() != st.RingEpoch {
+		n.topology.RingChanged(st, st.Epoch == before.Epoch+1)
+	}
+}
+
+// followHorizons has storage hide what is purged under a state, unless this directory has missed a purge: then nothing of it may be shown.
+func (n *Node) followHorizons(st *metalog.State) {
+	if st.Horizons.Epoch != n.cluster.View().Horizons.Epoch {
+		if err := purge.Outdated(n.engine, n.cluster.self, st); errors.Is(err, purge.ErrOutdated) && n.Config.AcceptOutdatedData {
+			n.logger.Warn("going on, by accept_outdated_data", "why", err)
+			if err := purge.AcceptOutdated(n.engine, st); err != nil {
+				n.logger.Warn("the next start needs accept_outdated_data again", "why", err)
+			}
+		} else if err != nil {
+			n.stopOutdated(peers.OutdatedAdvice(err, n.Config.Listen))
+		}
+		if p := n.purger.Load(); p != nil {
+			p.Wake()
+		}
+	}
+	for id := range st.Horizons.Tables {
+		if t, ok := st.Catalog.TableByStorage(id); ok {
+			n.engine.Hide(id, purge.Of(st, t))
+		}
+	}
+}
+
+// notify tells drivers what changed between two views.
+func (n *Node) notify(before *coordinator.View, st *metalog.State, target schema.Target) {
+	if !n.ready.Load() {
+		return
+	}
+	for _, t := range schemaNews(before.Catalog, st.Catalog, target) {
+		n.doors.native.NotifySchema(query.Change(t))
+	}
+	for i := range st.Members {
+		m := &st.Members[i]
+		old, known := before.Ring.Node(m.ID)
+		if m.State == vnodes.StateNormal && (!known || old.State != vnodes.StateNormal) {
+			n.doors.topology(m.Address, native.NewNode)
+		}
+	}
+	for _, old := range before.Ring.Nodes() {
+		if _, still := st.Ring.Node(old.ID); !still {
+			n.doors.topology(old.Address, native.RemovedNode)
+		}
+	}
+}
+
+// schemaNews are the targets to tell drivers of. A snapshot of the metadata log, which a node that is far behind gets, names none: there each keyspace
+// that differs is one.
+func schemaNews(before, now *schema.Catalog, target schema.Target) (news []schema.Target) {
+	if target.Kind != "" {
+		return []schema.Target{target}
+	}
+	if before.Version == now.Version {
+		return nil
+	}
+	for name, ks := range now.Keyspaces {
+		old, known := before.Keyspaces[name]
+		switch {
+		case !known:
+			news = append(news, schema.Target{Kind: "CREATED", Object: "KEYSPACE", Keyspace: name})
+		case old.Epoch != ks.Epoch:
+			news = append(news, schema.Target{Kind: "UPDATED", Object: "KEYSPACE", Keyspace: name})
+		}
+	}
+	for name := range before.Keyspaces {
+		if _, still := now.Keyspaces[name]; !still {
+			news = append(news, schema.Target{Kind: "DROPPED", Object: "KEYSPACE", Keyspace: name})
+		}
+	}
+	return news
+}
+
+// movedNode tells drivers that a node's tokens are others.
+const movedNode native.TopologyChange = "MOVED_NODE"
+
+// notifyMoved tells drivers of members whose place on the ring has changed.
+func (n *Node) notifyMoved(before *vnodes.Ring, st *metalog.State) {
+	if !n.ready.Load() || before == st.Ring {
+		return
+	}
+	for i := range st.Members {
+		m := &st.Members[i].Node
+		if old, ok := before.Node(m.ID); ok && old.State == vnodes.StateNormal && m.State == vnodes.StateNormal && !old.Now().Equal(m.Now()) {
+			n.doors.topology(m.Address, movedNode)
+		}
+	}
+}
+
+func (d *doors) topology(address string, change native.TopologyChange) {
+	if at, ok := d.at(address); ok {
+		d.native.NotifyTopology(at, change)
+	}
+}
+
+// at is the address that clients use for a node.
+func (d *doors) at(address string) (netip.AddrPort, bool) {
+	ip, err := netip.ParseAddr(address)
+	return netip.AddrPortFrom(ip, uint16(d.nativePort)), err == nil
+}
+
+// announce tells drivers that a node came up or went down.
+func (n *Node) announce(address string, up bool) {
+	if !n.ready.Load() {
+		return
+	}
+	if at, ok := n.doors.at(address); ok {
+		n.doors.native.NotifyStatus(at, up)
+	}
+}

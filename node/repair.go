@@ -1,0 +1,71 @@
+package node
+
+import (
+	"time"
+
+	"github.com/nodedb/nodedb/antientropy"
+	"github.com/nodedb/nodedb/antientropy/stream"
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/query/cql/systables"
+	"github.com/nodedb/nodedb/vnodes"
+)
+
+// openRepair wires anti-entropy: it reads the store itself, and writes as the request path does.
+func (n *Node) openRepair(life uint64) (err error) {
+	c := n.cluster
+	n.repairer, err = antientropy.New(antientropy.Options{
+		Self: c.self, Alive: c.Alive, Peer: c.Peer, Await: c.Await, Transport: n.transport, Store: n.engine, System: n.engine, Pending: n.topology.Incomplete,
+		Requested:    n.replica.Requested,
+		Hinted:       n.replica.Hinted,
+		Live:         n.livePart,
+		AuditEntries: n.engine.Audit,
+		Version:      n.engine.Version,
+		Life:         life,
+		View: func() stream.View {
+			v := c.View()
+			return stream.View{Epoch: v.Epoch, Ring: v.Ring, Catalog: v.Catalog, Horizons: v.Horizons}
+		},
+		Apply: func(needs, ring uint64, mutations [][]byte, done func(error)) {
+			n.replica.Write(&coordinator.WriteMessage{Fence: coordinator.Fence{Needs: needs, Ring: ring}, Repair: true, Mutations: mutations}, done)
+		},
+		Now:    func() time.Time { return time.UnixMicro(n.clock.Steady()) }, // a wall clock that jumps must not make agreements old or new
+		Target: time.Duration(n.Config.AntiEntropyTarget), Grace: time.Duration(n.Config.AntiEntropyGrace), Throttle: int64(n.Config.AntiEntropyThrottle),
+		Logger: n.logger, Metrics: n.metrics,
+	})
+	if err != nil {
+		return err
+	}
+	c.repairer = n.repairer
+	n.repairer.Register(n.transport)
+	return nil
+}
+
+// lostHints has a node's ranges compared that missed writes. For this node's own full disk that would be in vain now: roomAgain does it.
+func (n *Node) lostHints(id vnodes.HostID) {
+	if id != n.cluster.self || n.engine.Room() == nil {
+		n.repairer.LostHints(id)
+	}
+}
+
+// roomAgain has this node's ranges compared: while its disk was full it missed writes, and had no room for hints of them either.
+func (n *Node) roomAgain() {
+	if n.ready.Load() {
+		n.repairer.LostHints(n.cluster.self)
+	}
+}
+
+// AntiEntropy is what system_views.anti_entropy shows.
+func (c *cluster) AntiEntropy() []systables.RangeAgreement {
+	catalog := c.Catalog()
+	var out []systables.RangeAgreement
+	for _, r := range c.repairer.Records() {
+		if t, ok := catalog.TableByStorage(r.Table); ok {
+			out = append(out, systables.RangeAgreement{
+				Keyspace: t.Keyspace, Table: t.Name, Range: r.Range, Agreed: r.Agreed, Compared: r.Compared, Problem: r.Problem,
+				Rows: int64(r.Rows), Partitions: int64(r.Partitions), Sent: int64(r.Sent), Received: int64(r.Received),
+				TotalRows: int64(r.TotalRows), TotalSent: int64(r.TotalSent), TotalReceived: int64(r.TotalReceived),
+			})
+		}
+	}
+	return out
+}

@@ -1,0 +1,69 @@
+package security
+
+import (
+	"context"
+	"crypto/rand"
+	"time"
+
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// firstAdministrator is the role that is made where nobody could log in to make another.
+const firstAdministrator = "admin"
+
+// administratorRetry is how long to wait after the metadata log couldn't decide on the first administrator.
+const administratorRetry = 2 * time.Second
+
+// EnsureAdministrator makes a first administrator where passwords are asked for and no superuser can log in. All nodes of a cluster may try: the metadata log takes one, and only who made it knows the
+// password.
+func (g *Guard) EnsureAdministrator(ctx context.Context) {
+	for ctx.Err() == nil {
+		made, err := g.makeAdministrator(ctx)
+		if made != "" && g.Administrator != nil {
+			g.Administrator(firstAdministrator, made)
+		}
+		if err == nil {
+			return
+		}
+		g.Logger.Warn("nobody can log in yet: the first administrator can't be made", "why", err)
+		select {
+		case <-time.After(administratorRetry):
+		case <-ctx.Done():
+		}
+	}
+}
+
+// makeAdministrator gives the password of one that it made, or "".
+func (g *Guard) makeAdministrator(ctx context.Context) (password string, err error) {
+	roles := g.Roles() // looked at once: an administrator that another node makes during the hashing has not lost its rights
+	if administrated(roles) {
+		return "", nil
+	}
+	password = rand.Text()
+	hash, err := g.Passwords.Hash(ctx, password)
+	if err != nil {
+		return "", err
+	}
+	yes := true
+	ch := &schema.Change{Op: schema.CreateRole, Name: firstAdministrator, IfExists: true, Role: schema.RoleDef{Hash: &hash, Login: &yes, Superuser: &yes}}
+	if _, ok := roles.Role(firstAdministrator); ok { // it lost its rights
+		ch.Op = schema.AlterRole
+	}
+	if _, _, err := g.ChangeSchema(ctx, ch); err != nil {
+		return "", err
+	}
+	if made, ok := g.Roles().Role(firstAdministrator); !ok || made.Hash != hash {
+		return "", nil // another node was first
+	}
+	return password, nil
+}
+
+// administrated says whether a superuser can log in.
+func administrated(roles *schema.Roles) bool {
+	for _, name := range roles.Names() {
+		if one, _ := roles.Role(name); one.Login && one.Hash != "" && roles.Access(name).Superuser {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,79 @@
+package security
+
+import (
+	"context"
+	"crypto/tls"
+	"net"
+
+	"github.com/nodedb/nodedb/gossip/certs"
+	"github.com/nodedb/nodedb/query/wire"
+)
+
+// openCertificate reads the node's certificate, if it has one.
+func (g *Guard) openCertificate() (err error) {
+	if g.Config.TLSCert == "" {
+		return nil
+	}
+	g.certificate, err = certs.Open(certs.Files{Cert: g.Config.TLSCert, Key: g.Config.TLSKey, CA: g.Config.TLSCA}, g.Logger)
+	if err != nil || g.Config.InternodeEncryption == "none" {
+		return err
+	}
+	g.Peering = &certs.Peering{Keeper: g.certificate, Required: g.Config.InternodeEncryption == "all", Logger: g.Logger}
+	return g.certificate.Check()
+}
+
+// PeerListener wraps the listener for other nodes.
+func (g *Guard) PeerListener(l net.Listener) net.Listener {
+	if g.Peering != nil {
+		return g.Peering.Listener(l)
+	}
+	return l
+}
+
+// PeerDialer is how other nodes are connected to; nil: by TCP alone.
+func (g *Guard) PeerDialer() func(context.Context, *net.Dialer, string) (net.Conn, error) {
+	if g.Peering == nil {
+		return nil
+	}
+	return g.Peering.Dial
+}
+
+// ClientListener puts TLS before a clients' door, as it is set. refusal is what clients without it are told.
+func (g *Guard) ClientListener(l net.Listener, refusal []byte) net.Listener {
+	if g.Config.ClientEncryption == "none" {
+		return l
+	}
+	return g.tlsListener(l, refusal, g.Config.ClientEncryption == "optional")
+}
+
+// TLSOnlyListener is ClientListener for a port that accepts nothing but TLS.
+func (g *Guard) TLSOnlyListener(l net.Listener, refusal []byte) net.Listener {
+	return g.tlsListener(l, refusal, false)
+}
+
+// ClientTLS returns the configuration for a protocol that starts TLS itself, or nil if client encryption is off.
+func (g *Guard) ClientTLS() *tls.Config {
+	if g.Config.ClientEncryption == "none" {
+		return nil
+	}
+	return g.certificate.ForClients(g.Config.RequireClientAuth)
+}
+
+func (g *Guard) tlsListener(l net.Listener, refusal []byte, plain bool) net.Listener {
+	return &certs.Door{Listener: l, Config: g.certificate.ForClients(g.Config.RequireClientAuth), Plain: plain, Refusal: refusal,
+		Refused: certs.Sometimes(func(from net.Addr, err error) {
+			g.Logger.Info("a client was refused: no TLS connection", "client", from.String(), "port", l.Addr().String(), "why", err)
+		})}
+}
+
+// What clients hear that come without TLS where it is required.
+const wantsTLS = "this port wants TLS (client_encryption: required)"
+
+// PlainCQL and PlainHTTP carry that message in each protocol.
+var (
+	PlainCQL = func() []byte {
+		h := wire.Header{Version: wire.V4, Response: true, Op: wire.OpError}
+		return wire.EndFrame(wire.Errorf(wire.CodeProtocol, wantsTLS).Append(wire.BeginFrame(nil, h), h.Version), 0)
+	}()
+	PlainHTTP = []byte("HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\nConnection: close\r\n\r\n" + wantsTLS + "\n")
+)

@@ -1,0 +1,222 @@
+package node
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/netip"
+	"path/filepath"
+	"strconv"
+	"time"
+
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/replica"
+	"github.com/nodedb/nodedb/coordinator/trace"
+	"github.com/nodedb/nodedb/gossip/clock"
+	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/hints"
+	"github.com/nodedb/nodedb/node/admin"
+	"github.com/nodedb/nodedb/node/backup/snapshot"
+	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/node/handoff"
+	"github.com/nodedb/nodedb/node/peers"
+	"github.com/nodedb/nodedb/node/resources"
+	"github.com/nodedb/nodedb/node/security"
+	"github.com/nodedb/nodedb/node/topology"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
+)
+
+func (n *Node) openSecurity() (err error) {
+	n.security, err = security.Open(security.Options{
+		Config: n.Config, Logger: n.logger, Now: n.Host.Wall, Administrator: n.Administrator,
+		Roles: func() *schema.Roles { return n.cluster.Catalog().Roles },
+		ChangeSchema: func(ctx context.Context, ch *schema.Change) (schema.Target, string, error) {
+			return n.cluster.ChangeSchema(ctx, ch)
+		},
+	})
+	return err
+}
+
+func (n *Node) openStore() error {
+	mode := storage.SyncBatch
+	if n.Config.CommitlogSync == "periodic" {
+		mode = storage.SyncPeriodic
+	}
+	engine, err := storage.Open(storage.Options{
+		FS: n.FS, Dir: filepath.Join(n.Config.Data, "store"), Sync: mode, SyncPeriod: time.Duration(n.Config.CommitlogSyncPeriod),
+		OpenTables: n.files.Tables, CacheBytes: int64(n.Config.CacheSize), RowBytes: int64(n.Config.RowCacheSize), Logger: n.logger, Fatal: n.fatal, Metrics: n.metrics, Room: n.roomAgain,
+	})
+	if err != nil {
+		return fmt.Errorf("open %s: %w", n.Config.Data, err)
+	}
+	n.engine = engine
+	sys := system{engine}
+	ceiling, err := sys.ceiling()
+	if err != nil {
+		return err
+	}
+	n.clock, err = clock.New(clock.Options{Wall: n.Host.Wall, Ceiling: ceiling, Persist: sys.putCeiling, Suspect: n.skew.Suspect})
+	return err
+}
+
+func (n *Node) openTransport() error {
+	id, err := system{n.engine}.hostID(n.Host.NewID)
+	if err != nil {
+		return err
+	}
+	n.transport, err = n.Host.Transport(net.JoinHostPort(n.Config.Listen, strconv.Itoa(n.Config.StoragePort)), rpc.Options{
+		Identity: rpc.Identity{HostID: id, ClusterName: n.Config.ClusterName}, Logger: n.logger, Cork: &n.cork, Dial: n.security.PeerDialer(),
+		Guard: func(l net.Listener) net.Listener { return n.security.PeerListener(n.files.GuardNodes(l)) },
+	})
+	if err != nil {
+		return busy("storage_port", err)
+	}
+	n.cluster = &cluster{
+		self: id, name: n.Config.ClusterName, release: cassandraRelease, clock: n.clock, store: n.engine,
+		storagePort: n.Config.StoragePort, nativePort: n.Config.NativeTransportPort,
+	}
+	n.transport = gatedTransport{n.transport, n.cluster.protocolVersion}
+	n.cluster.transport = n.transport
+	n.cluster.settings.Store(n.Config)
+	self, _ := netip.ParseAddr(n.Config.Listen)
+	n.cluster.traces = trace.New(netip.AddrPortFrom(self, uint16(n.Config.StoragePort)), n.Host.Wall, n.cluster.shareTrace)
+	n.cluster.view.Store(coordinator.NewView(0, vnodes.NewRing(0, nil), schema.Empty()))
+	return nil
+}
+
+// openTopology builds the parts that the metadata log calls as soon as it applies a state.
+func (n *Node) openTopology() (err error) {
+	c := n.cluster
+	n.peers = &peers.Client{Self: c.self, Cluster: c, Transport: n.transport, Own: n.report, OwnVitals: n.vitals}
+	n.skew.Attach(n.clock, n.peers)
+	n.snapshots = &snapshot.Keeper{
+		Self: c.self, Store: n.engine, Clock: n.clock, Cluster: c, Logger: n.logger,
+		Shelf: &snapshot.Shelf{FS: n.FS, Dir: filepath.Join(n.Config.Data, "snapshots"), Store: n.engine},
+	}
+	n.topology, err = topology.Open(topology.Options{
+		Self: c.self, Config: n.Config, Cluster: c, Store: n.engine, Clock: n.clock, Transport: n.transport,
+		Peers: n.peers, Snapshots: n.snapshots, Logger: n.logger, Metrics: n.metrics, NewID: n.Host.NewID,
+		FileBytes: n.Host.FileBytes, Fatal: n.fatal,
+		Outdated: func() bool { return n.outdated.Load() != nil },
+	})
+	n.snapshots.Incomplete = n.topology.Incomplete
+	c.fits = n.topology.CheckReplication
+	return err
+}
+
+// openCluster loads the metadata log and wires the request path; then the transport serves.
+func (n *Node) openCluster() (err error) {
+	c := n.cluster
+	n.log, err = metalog.Open(metalog.Options{
+		Self: c.self, Name: c.name, Store: system{n.engine}, Transport: n.transport, MetaPort: c.storagePort, Logger: n.logger,
+		Node:    vnodes.Node{ID: c.self, Address: n.Config.Listen, DC: n.Config.Datacenter, Rack: n.Config.Rack, Weight: n.Config.FirstTokens()},
+		Replace: n.Config.Replace, Replaces: n.topology.SetReplaces,
+		Now: n.Host.Wall, NewID: n.Host.NewID, OnApply: n.applied, Fatal: n.fatal,
+	})
+	if err != nil {
+		return err
+	}
+	c.log = n.log
+	if st := n.log.State(); st != nil {
+		if st.Name != n.Config.ClusterName {
+			return fmt.Errorf("%w: %s holds data of cluster %q, but cluster_name is %q", ErrOtherCluster, n.Config.Data, st.Name, n.Config.ClusterName)
+		}
+		n.applied(st, schema.Target{})
+		n.topology.MarkPending(st.Catalog)
+	}
+	n.handoff = &handoff.Deliverer{Self: c.self, Cluster: c, Log: n.log, Forwarded: n.metrics.Counter("nodedb_hints_forwarded_total",
+		"Hints delivered to a partition's current replicas in place of their target.")}
+	n.hints, err = hints.Open(hints.Options{
+		FS: n.FS, Dir: n.FS.PathJoin(n.Config.Data, "hints"), MaxBytes: int64(n.Config.MaxHintsSizePerHost),
+		MaxAge: time.Duration(n.Config.MaxHintWindow), BytesPerSecond: int64(n.Config.HintedHandoffRate),
+		Now:    func() time.Time { return time.UnixMicro(n.clock.Steady()) }, // a wall clock that jumps must not age hints
+		Logger: n.logger, Deliver: n.handoff.Deliver, Alive: n.handoff.CanDeliver, Foreground: c.foreground, Metrics: n.metrics, Fatal: n.fatal,
+		Room: n.engine.Room,
+		Lost: n.lostHints, // Run tells, when there is a repairer
+	})
+	if err != nil {
+		return err
+	}
+	id := n.Host.NewID()
+	incarnation := binary.BigEndian.Uint64(id[:])
+	n.replica = replica.New(replica.Options{Self: c.self, Store: n.engine, Cluster: c, Clock: n.clock, Pending: n.topology.Unreadable, Lost: n.topology.HasLost, QueuedBytes: 2 * resources.QueuedBytes(),
+		Grow: n.engine.AdmitGrowth, Admission: &c.admission, Cork: &n.cork, Incarnation: incarnation,
+		RoundsKept: time.Duration(n.Config.PaxosPurgeGracePeriod)})
+	if err := n.openBatchLog(); err != nil {
+		return err
+	}
+	n.coordinator = coordinator.New(coordinator.Options{
+		Self: c.self, DC: n.Config.Datacenter, Cluster: c, Transport: n.transport, Local: n.replica, Hints: n.hints, BatchLog: n.batches, Clock: n.clock,
+		Admission:    &c.admission,
+		Traces:       c.traces,
+		Took:         n.activity.Took,
+		Random:       n.Host.Random,
+		NewID:        n.Host.NewID,
+		Incarnation:  incarnation,
+		WriteTimeout: time.Duration(n.Config.WriteRequestTimeout), ReadTimeout: time.Duration(n.Config.ReadRequestTimeout),
+		RangeTimeout: time.Duration(n.Config.RangeRequestTimeout), Reopen: c.reopen,
+	})
+	c.coordinator = n.coordinator
+	n.handoff.Coordinator, n.handoff.Hints = n.coordinator, n.hints
+	if err := errors.Join(n.openRepair(incarnation), n.openPurge(incarnation)); err != nil {
+		return err
+	}
+	return n.serveTransport()
+}
+
+// serveTransport builds the parts that use the whole request path, and registers the remaining RPC handlers. Then the
+// transport serves.
+func (n *Node) serveTransport() error {
+	c := n.cluster
+	n.witness = &peers.Witness{
+		Config: n.Config, Store: n.engine, Clock: n.clock, Log: n.log, Peers: n.peers, Logger: n.logger, Go: c.waits.Go,
+	}
+	n.admin = &admin.API{
+		Self: c.self, Config: n.Config, Release: n.Release, Compatible: cassandraRelease, Started: n.started,
+		Cluster: c, Store: n.engine, Clock: n.clock, Transport: n.transport, Log: n.log, Coordinator: n.coordinator,
+		Repairer: n.repairer, Purger: n.purger.Load(), Peers: n.peers, Topology: n.topology, Snapshots: n.snapshots,
+		Activity: &n.activity, Logger: n.logger, LogLevel: n.LogLevel, NewID: n.Host.NewID,
+		Ready: n.ready.Load, Tune: n.tune, Go: c.waits.Go, Fatal: n.fatal,
+	}
+	n.admin.Register()
+	n.replica.Register(n.transport)
+	n.batches.Register(n.transport)
+	n.transport.Handle(rpc.VerbApplied, c.handleApplied)
+	n.transport.Handle(rpc.VerbStatus, n.peers.Handle)
+	n.transport.Handle(rpc.VerbWitness, n.witness.Handle)
+	n.transport.Handle(rpc.VerbSQL, c.handleSQL)
+	n.transport.Handle(rpc.VerbTrace, c.handleTrace)
+	n.transport.Handle(rpc.VerbPing, func(in *rpc.Inbound) { in.Reply(nil, nil) })
+	err := n.topology.Attach(topology.Parts{
+		Log: n.log, Coordinator: n.coordinator, Replica: n.replica, Repairer: n.repairer, Hints: n.hints, Batches: n.batches,
+	})
+	if err == nil {
+		n.transport.Serve()
+	}
+	return err
+}
+
+// tune hands the live settings to the parts that go by them. Calls must not overlap.
+func (n *Node) tune(c *config.Config) {
+	n.cluster.settings.Store(c)
+	n.coordinator.SetTimeouts(coordinator.Timeouts{
+		Write: time.Duration(c.WriteRequestTimeout), Read: time.Duration(c.ReadRequestTimeout), Range: time.Duration(c.RangeRequestTimeout),
+	})
+	n.hints.SetLimits(hints.Limits{MaxBytes: c.MaxHintsSizePerHost, MaxAge: time.Duration(c.MaxHintWindow), BytesPerSecond: c.HintedHandoffRate})
+	n.topology.SetThrottle(c.StreamThroughput)
+	n.batches.SetThrottle(c.BatchlogReplayRate)
+	n.repairer.SetThrottle(c.AntiEntropyThrottle)
+	n.activity.SetSlow(time.Duration(c.SlowQueryTimeout))
+	n.doors.engine.SetGuardrails(&c.Guardrails)
+	n.doors.engine.SetTraceProbability(float64(c.TraceProbability))
+	var level slog.Level
+	if n.LogLevel != nil && level.UnmarshalText([]byte(c.LogLevel)) == nil {
+		n.LogLevel.Set(level)
+	}
+}
