@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/admin/remote"
 	"github.com/nodedb/nodedb/node/backup/snapshot"
 	"github.com/nodedb/nodedb/vnodes"
@@ -162,7 +162,7 @@ func (c *rowCounter) count(ctx context.Context, n remote.Node, from *schema.Tabl
 		if !to.mayHide {
 			return context.Cause(ctx)
 		}
-		var answer node.HiddenRows
+		var answer api.HiddenRows
 		err := to.post(ctx, n, "/hidden", slices.Concat(to.layout, page), &answer)
 		if lacksRoute(err) {
 			return fmt.Errorf("%s runs an older release", n.Host)

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/nodedb/nodedb/node"
 	"github.com/nodedb/nodedb/node/admin/remote"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -90,7 +89,7 @@ func (r *reading) open(ctx context.Context, s store, o ReadOptions) (err error) 
 			return fmt.Errorf("backup %s has no %s; it has %.500s", r.ID, name, strings.Join(r.Tables, ", "))
 		}
 	}
-	r.tables, err = node.TablesNamed(r.state.Catalog, o.Tables)
+	r.tables, err = r.state.Catalog.TablesNamed(o.Tables)
 	r.tables = slices.DeleteFunc(r.tables, func(t *schema.Table) bool { return !slices.Contains(r.Tables, t.Keyspace+"."+t.Name) })
 	if err == nil && len(r.tables) == 0 {
 		return errors.New("the backup has no table of users")

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/admin/remote"
 	"github.com/nodedb/nodedb/node/backup/snapshot"
 )
@@ -15,7 +15,7 @@ import (
 // something have it, each of its own tables, and a backup of it holds those ranges alone.
 
 // hostsWithMoved returns the members that have the wanted snapshot, if it is such a one. They may own no tokens any more.
-func (t *taking) hostsWithMoved(ctx context.Context, ring *node.Status) (hosts []string, err error) {
+func (t *taking) hostsWithMoved(ctx context.Context, ring *api.Status) (hosts []string, err error) {
 	if !strings.HasPrefix(t.snapshot, snapshot.MovedPrefix) {
 		return nil, nil
 	}
@@ -23,7 +23,7 @@ func (t *taking) hostsWithMoved(ctx context.Context, ring *node.Status) (hosts [
 		if slices.Contains(t.without, m.Address) || m.State == "removing" {
 			continue
 		}
-		has, err := remote.Get[node.Snapshots](ctx, t.node.At(m.Address), "/v1/snapshots")
+		has, err := remote.Get[api.Snapshots](ctx, t.node.At(m.Address), "/v1/snapshots")
 		if err != nil {
 			return nil, fmt.Errorf("%w; start %s, or say --without %[2]s, which leaves out what it alone has", err, m.Address)
 		}

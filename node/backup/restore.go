@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/nodedb/nodedb/gossip/metalog"
-	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/admin/remote"
 	"github.com/nodedb/nodedb/node/backup/snapshot"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -74,7 +74,7 @@ func (r *restoring) run(ctx context.Context) error {
 
 // plan looks at the cluster and plans the restore, or refuses it. It changes nothing.
 func (r *restoring) plan(ctx context.Context) error {
-	ring, err := remote.Get[node.Status](ctx, r.node, "/v1/ring")
+	ring, err := remote.Get[api.Status](ctx, r.node, "/v1/ring")
 	if err != nil {
 		return err
 	}
@@ -115,7 +115,7 @@ func (r *restoring) plan(ctx context.Context) error {
 
 // liveCatalog returns the cluster's schema.
 func liveCatalog(ctx context.Context, n remote.Node) (*schema.Catalog, error) {
-	stored, err := remote.Get[node.StoredCatalog](ctx, n, "/v1/restore/catalog")
+	stored, err := remote.Get[api.StoredCatalog](ctx, n, "/v1/restore/catalog")
 	if err == nil {
 		return schema.DecodeCatalog(stored.Catalog)
 	}
@@ -218,7 +218,7 @@ func (t *target) setLayout(columns []*schema.Column) {
 
 // isEmpty reports whether the table is known to have neither rows nor tombstones.
 func (t *target) isEmpty(ctx context.Context, n remote.Node) bool {
-	var answer node.HiddenRows
+	var answer api.HiddenRows
 	return t.post(ctx, n, "/hidden", t.layout, &answer) == nil && answer.Empty
 }
 

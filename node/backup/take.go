@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/nodedb/nodedb/gossip/metalog"
-	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/admin/remote"
 	"github.com/nodedb/nodedb/node/backup/snapshot"
 	"github.com/nodedb/nodedb/vnodes"
@@ -106,7 +106,7 @@ func (m *manifest) write(ctx context.Context, s store, earlier []*manifest, copy
 }
 
 func (t *taking) hosts(ctx context.Context) (hosts []string, err error) {
-	ring, err := remote.Get[node.Status](ctx, t.node, "/v1/ring")
+	ring, err := remote.Get[api.Status](ctx, t.node, "/v1/ring")
 	if moved, err := t.hostsWithMoved(ctx, &ring); len(moved) > 0 || err != nil {
 		return moved, err
 	}
@@ -134,7 +134,7 @@ func (t *taking) takeSnapshot(ctx context.Context, n remote.Node, s *snapshot.Sn
 }
 
 func (t *taking) findSnapshot(ctx context.Context, n remote.Node, s *snapshot.Snapshot) error {
-	has, err := remote.Get[node.Snapshots](ctx, n, "/v1/snapshots")
+	has, err := remote.Get[api.Snapshots](ctx, n, "/v1/snapshots")
 	if err != nil {
 		return err
 	}
@@ -186,7 +186,7 @@ func (m *manifest) gather(snapshots []snapshot.Snapshot) error {
 
 // covers refuses a backup that could lack a write that was acknowledged at QUORUM or LOCAL_QUORUM.
 func (m *manifest) covers() error {
-	tables, err := node.TablesNamed(m.state.Catalog, m.Tables)
+	tables, err := m.state.Catalog.TablesNamed(m.Tables)
 	there := map[string]bool{}
 	for _, p := range m.Nodes {
 		there[p.HostID] = true

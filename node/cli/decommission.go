@@ -7,7 +7,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/doctor"
 )
 
@@ -56,14 +56,14 @@ func RemoveCommand() *cli.Command {
 
 // changeRing has something done with a member, and follows it until that is a member no more. What was called off ends at once.
 func changeRing(c *cli.Context, method, host, member, rest string) error {
-	var s node.Status
+	var s api.Status
 	if err := callNode(c, method, host, "/v1/ring/"+url.PathEscape(member)+rest, &s); err != nil {
 		return err
 	}
 	ctx, cancel := interruptible()
 	defer cancel()
-	stalls := node.StallReporter{Out: os.Stderr, Terminal: terminal(os.Stderr)}
-	if err := node.FollowMove(ctx, &s, member, os.Stderr, terminal(os.Stderr), func(host string, s *node.Status) error {
+	stalls := api.StallReporter{Out: os.Stderr, Terminal: terminal(os.Stderr)}
+	if err := api.FollowMove(ctx, &s, member, os.Stderr, terminal(os.Stderr), func(host string, s *api.Status) error {
 		if err := callNode(c, http.MethodGet, host, "/v1/ring", s); err != nil {
 			return err
 		}
@@ -72,6 +72,6 @@ func changeRing(c *cli.Context, method, host, member, rest string) error {
 	}); err != nil {
 		return err
 	}
-	node.PrintStatus(os.Stdout, &s)
+	api.PrintStatus(os.Stdout, &s)
 	return nil
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/mattn/go-isatty"
 	"github.com/urfave/cli/v2"
 
-	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/api"
 )
 
 // keyWidth is how much of a key people are shown.
@@ -31,7 +31,7 @@ func HotCommand() *cli.Command {
 		},
 		Action: func(c *cli.Context) error {
 			for {
-				var h node.Hot
+				var h api.Hot
 				if err := getJSON(c, c.Args().First(), fmt.Sprintf("/v1/hot?for=%dms&top=%d", c.Duration("for").Milliseconds(), c.Int("top")), &h); err != nil {
 					return err
 				}
@@ -43,7 +43,7 @@ func HotCommand() *cli.Command {
 	})
 }
 
-func printHot(h *node.Hot, anew bool) {
+func printHot(h *api.Hot, anew bool) {
 	if anew && isatty.IsTerminal(os.Stdout.Fd()) {
 		fmt.Print("\x1b[H\x1b[J")
 	}

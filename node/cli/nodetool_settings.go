@@ -10,7 +10,7 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/urfave/cli/v2"
 
-	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/admin/remote"
 	"github.com/nodedb/nodedb/node/config"
 )
@@ -125,11 +125,11 @@ func setLogLevel(c *cli.Context, n remote.Node) error {
 }
 
 func getGuardrails(c *cli.Context, n remote.Node) error {
-	all, err := remote.Get[node.Settings](c.Context, n, "/v1/settings")
+	all, err := remote.Get[api.Settings](c.Context, n, "/v1/settings")
 	if err != nil {
 		return err
 	}
-	named := slices.DeleteFunc(all.Settings, func(s node.Setting) bool {
+	named := slices.DeleteFunc(all.Settings, func(s api.Setting) bool {
 		return !config.Key{Name: s.Name}.Guardrail() || c.NArg() > 0 && s.Name != c.Args().First()
 	})
 	if len(named) == 0 {

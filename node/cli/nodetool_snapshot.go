@@ -12,7 +12,7 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/urfave/cli/v2"
 
-	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/admin/remote"
 	"github.com/nodedb/nodedb/node/backup/snapshot"
 )
@@ -34,7 +34,7 @@ func takeSnapshot(c *cli.Context, n remote.Node) error {
 }
 
 func listSnapshots(c *cli.Context, n remote.Node) error {
-	all, err := remote.Get[node.Snapshots](c.Context, n, "/v1/snapshots")
+	all, err := remote.Get[api.Snapshots](c.Context, n, "/v1/snapshots")
 	if err != nil {
 		return err
 	}
@@ -68,7 +68,7 @@ func clearSnapshots(c *cli.Context, n remote.Node) error {
 	if c.IsSet("tag") == c.Bool("all") {
 		return usageWithHelp(c, "say -t NAME or --all")
 	}
-	all, err := remote.Get[node.Snapshots](c.Context, n, "/v1/snapshots")
+	all, err := remote.Get[api.Snapshots](c.Context, n, "/v1/snapshots")
 	cleared := []string{}
 	for _, s := range all.Snapshots {
 		if c.Bool("all") || s.Name == c.String("tag") {

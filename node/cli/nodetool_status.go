@@ -12,18 +12,18 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/urfave/cli/v2"
 
-	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/admin/remote"
 )
 
 // ofInfo is a verb that prints some of what a node knows of itself and the others.
-func ofInfo(write func(*node.Info)) func(*cli.Context, remote.Node) error {
+func ofInfo(write func(*api.Info)) func(*cli.Context, remote.Node) error {
 	return func(c *cli.Context, n remote.Node) error {
-		info, err := remote.Get[node.Info](c.Context, n, "/v1/node?keyspace="+url.QueryEscape(c.Args().First()))
+		info, err := remote.Get[api.Info](c.Context, n, "/v1/node?keyspace="+url.QueryEscape(c.Args().First()))
 		if err != nil {
 			return err
 		}
-		slices.SortFunc(info.Members, func(a, b node.MemberInfo) int {
+		slices.SortFunc(info.Members, func(a, b api.MemberInfo) int {
 			return cmp.Or(cmp.Compare(a.DC, b.DC), cmp.Compare(len(a.Address), len(b.Address)), cmp.Compare(a.Address, b.Address))
 		})
 		return printResult(c, info, func() { write(&info) })
@@ -35,25 +35,25 @@ var states = map[string]struct{ status, mode string }{
 	"up": {"Up", "Normal"}, "down": {"Down", "Normal"}, "joining": {"Up", "Joining"}, "leaving": {"Up", "Leaving"}, "removing": {"Down", "Leaving"},
 }
 
-func formatLoad(m *node.MemberInfo) string {
+func formatLoad(m *api.MemberInfo) string {
 	if m.LoadBytes == 0 {
 		return "?"
 	}
 	return humanize.IBytes(m.LoadBytes)
 }
 
-func self(info *node.Info) *node.MemberInfo {
-	if i := slices.IndexFunc(info.Members, func(m node.MemberInfo) bool { return m.HostID == info.HostID }); i >= 0 {
+func self(info *api.Info) *api.MemberInfo {
+	if i := slices.IndexFunc(info.Members, func(m api.MemberInfo) bool { return m.HostID == info.HostID }); i >= 0 {
 		return &info.Members[i]
 	}
-	return &node.MemberInfo{} // it has just left
+	return &api.MemberInfo{} // it has just left
 }
 
 func printDatacenter(dc string) {
 	fmt.Printf("Datacenter: %s\n%s\n", dc, strings.Repeat("=", len("Datacenter: ")+len(dc)))
 }
 
-func printStatus(info *node.Info) {
+func printStatus(info *api.Info) {
 	const line = "%.1s%.1s  %-15s  %-10s  %-6v  %-6s  %-36s  %s\n"
 	for i, m := range info.Members {
 		if i == 0 || m.DC != info.Members[i-1].DC {
@@ -64,9 +64,9 @@ func printStatus(info *node.Info) {
 	}
 }
 
-func printRing(info *node.Info) {
+func printRing(info *api.Info) {
 	const line = "%-15s  %-10s  %-6s  %-7s  %-10s  %-7s  %v\n"
-	owners := map[int64]*node.MemberInfo{}
+	owners := map[int64]*api.MemberInfo{}
 	for i, m := range info.Members {
 		for _, text := range m.Positions {
 			token, _ := strconv.ParseInt(text, 10, 64)
@@ -85,7 +85,7 @@ func printRing(info *node.Info) {
 	}
 }
 
-func printInfo(info *node.Info) {
+func printInfo(info *api.Info) {
 	m := self(info)
 	for _, line := range [][2]any{
 		{"ID", info.HostID}, {"Gossip active", true}, {"Native Transport active", true}, // a node that answers has both
@@ -97,7 +97,7 @@ func printInfo(info *node.Info) {
 	}
 }
 
-func printCluster(info *node.Info) {
+func printCluster(info *api.Info) {
 	fmt.Printf("Cluster Information:\n\tName: %s\n\tPartitioner: org.apache.cassandra.dht.Murmur3Partitioner\n\tSchema versions:\n", info.Cluster)
 	versions := map[string][]string{}
 	for _, m := range info.Members {
@@ -109,26 +109,26 @@ func printCluster(info *node.Info) {
 	}
 }
 
-func printGossip(info *node.Info) {
+func printGossip(info *api.Info) {
 	for _, m := range info.Members {
 		fmt.Printf("/%s\n  STATUS:%s\n  LOAD:%d\n  SCHEMA:%s\n  DC:%s\n  RACK:%s\n  HOST_ID:%s\n  RPC_READY:%t\n",
 			m.Address, strings.ToUpper(states[m.State].mode), m.LoadBytes, m.Schema, m.DC, m.Rack, m.HostID, states[m.State].status == "Up")
 	}
 }
 
-func printStreams(info *node.Info) {
+func printStreams(info *api.Info) {
 	m := self(info)
 	fmt.Println("Mode:", strings.ToUpper(states[m.State].mode))
 	if m.Ranges > 0 {
 		fmt.Printf("Receiving %d ranges. Already received %d ranges\n", m.Ranges, m.Copied)
 	}
-	if !slices.ContainsFunc(info.Members, func(m node.MemberInfo) bool { return m.Ranges > 0 }) {
+	if !slices.ContainsFunc(info.Members, func(m api.MemberInfo) bool { return m.Ranges > 0 }) {
 		fmt.Println("Not sending any streams.")
 	}
 }
 
-func printCompactions(info *node.Info) {
+func printCompactions(info *api.Info) {
 	fmt.Printf("pending tasks: %d\npending bytes: %d\n", info.Compactions, info.CompactionDebt)
 }
 
-func printVersion(info *node.Info) { fmt.Println("ReleaseVersion:", info.Compatible) }
+func printVersion(info *api.Info) { fmt.Println("ReleaseVersion:", info.Compatible) }

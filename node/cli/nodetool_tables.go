@@ -15,7 +15,7 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/urfave/cli/v2"
 
-	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/admin/remote"
 	"github.com/nodedb/nodedb/query/client/migrate"
 	"github.com/nodedb/nodedb/query/client/session"
@@ -46,7 +46,7 @@ func post(path string) func(*cli.Context, remote.Node) error {
 }
 
 func tableStats(c *cli.Context, n remote.Node) error {
-	all, err := remote.Get[node.TableStats](c.Context, n, "/v1/node/tables"+tablesQuery(c.Args().Slice()))
+	all, err := remote.Get[api.TableStats](c.Context, n, "/v1/node/tables"+tablesQuery(c.Args().Slice()))
 	if err != nil {
 		return err
 	}
@@ -66,7 +66,7 @@ func tableStats(c *cli.Context, n remote.Node) error {
 }
 
 func tableHistograms(c *cli.Context, n remote.Node) error {
-	var all node.Histograms
+	var all api.Histograms
 	if err := n.Call(c.Context, http.MethodGet, "/v1/node/histograms"+tablesQuery(qualified(c.Args())), nil, &all); err != nil {
 		return err
 	}
@@ -77,7 +77,7 @@ func tableHistograms(c *cli.Context, n remote.Node) error {
 			fmt.Printf(line, "Percentile", "Read Latency", "Write Latency", "SSTables", "Partition Size", "Cell Count")
 			fmt.Printf(line, "", "(micros)", "(micros)", "", "(bytes)", "")
 			for i, label := range []string{"50%", "75%", "95%", "98%", "99%", "Min", "Max"} {
-				of := func(p node.Percentiles) int64 { return []int64{p.P50, p.P75, p.P95, p.P98, p.P99, p.Min, p.Max}[i] }
+				of := func(p api.Percentiles) int64 { return []int64{p.P50, p.P75, p.P95, p.P98, p.P99, p.Min, p.Max}[i] }
 				fmt.Printf(line, label, fmt.Sprint(of(t.Reads), ".00"), fmt.Sprint(of(t.Writes), ".00"), "NaN", of(t.Bytes), of(t.Cells))
 			}
 			fmt.Println()
@@ -90,7 +90,7 @@ func refresh(c *cli.Context, n remote.Node) error {
 	if table == "" {
 		return usageWithHelp(c, "refresh takes KEYSPACE TABLE")
 	}
-	all, err := remote.Get[node.Settings](c.Context, n, "/v1/settings")
+	all, err := remote.Get[api.Settings](c.Context, n, "/v1/settings")
 	if err != nil {
 		return err
 	}
@@ -115,7 +115,7 @@ func endpoints(c *cli.Context, n remote.Node) error {
 		return usageWithHelp(c, "getendpoints takes KEYSPACE TABLE KEY")
 	}
 	a := c.Args().Slice()
-	e, err := remote.Get[node.Endpoints](c.Context, n, "/v1/endpoints/"+url.PathEscape(a[0])+"/"+url.PathEscape(a[1])+"?key="+url.QueryEscape(a[2]))
+	e, err := remote.Get[api.Endpoints](c.Context, n, "/v1/endpoints/"+url.PathEscape(a[0])+"/"+url.PathEscape(a[1])+"?key="+url.QueryEscape(a[2]))
 	if err != nil {
 		return err
 	}
@@ -123,13 +123,13 @@ func endpoints(c *cli.Context, n remote.Node) error {
 }
 
 func nodetoolRepair(c *cli.Context, n remote.Node) error {
-	all, err := remote.Get[node.TableStats](c.Context, n, "/v1/node/tables"+tablesQuery(qualified(c.Args())))
+	all, err := remote.Get[api.TableStats](c.Context, n, "/v1/node/tables"+tablesQuery(qualified(c.Args())))
 	for _, t := range all.Tables {
 		lines, err := n.Open(c.Context, http.MethodPost, "/v1/repair/"+t.Keyspace+"/"+t.Table, nil)
 		if err != nil {
 			return err
 		}
-		p, err := node.FollowRepair(lines, os.Stderr, false)
+		p, err := api.FollowRepair(lines, os.Stderr, false)
 		if err = errors.Join(err, lines.Close()); err != nil {
 			return err
 		}
@@ -149,15 +149,15 @@ func topPartitions(c *cli.Context, n remote.Node) error {
 	if c.NArg() != 0 && c.NArg() != 3 {
 		return usageWithHelp(c, "toppartitions takes KEYSPACE TABLE MILLISECONDS, or nothing")
 	}
-	hot, err := remote.Get[node.Hot](c.Context, n, "/v1/hot?top=100&for="+url.QueryEscape(cmp.Or(c.Args().Get(2), "10000"))+"ms")
+	hot, err := remote.Get[api.Hot](c.Context, n, "/v1/hot?top=100&for="+url.QueryEscape(cmp.Or(c.Args().Get(2), "10000"))+"ms")
 	if err != nil {
 		return err
 	}
-	hot.Partitions = slices.DeleteFunc(hot.Partitions, func(p node.HotPartition) bool { return c.NArg() > 0 && p.Table != c.Args().Get(0)+"."+c.Args().Get(1) })
+	hot.Partitions = slices.DeleteFunc(hot.Partitions, func(p api.HotPartition) bool { return c.NArg() > 0 && p.Table != c.Args().Get(0)+"."+c.Args().Get(1) })
 	return printResult(c, hot, func() {
 		for i, what := range []string{"reads", "writes"} {
-			count := func(p node.HotPartition) int64 { return [...]int64{p.Reads, p.Writes}[i] }
-			slices.SortStableFunc(hot.Partitions, func(a, b node.HotPartition) int { return cmp.Compare(count(b), count(a)) })
+			count := func(p api.HotPartition) int64 { return [...]int64{p.Reads, p.Writes}[i] }
+			slices.SortStableFunc(hot.Partitions, func(a, b api.HotPartition) int { return cmp.Compare(count(b), count(a)) })
 			fmt.Printf("Frequency of %s by partition:\n\tTable\tPartition\tCount\n", what)
 			for _, p := range hot.Partitions[:min(c.Uint("k"), uint(len(hot.Partitions)))] {
 				if count(p) > 0 {

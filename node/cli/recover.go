@@ -7,7 +7,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/api"
 )
 
 // RecoverCommand is `nodedb recover`.
@@ -25,12 +25,12 @@ func RecoverCommand() *cli.Command {
 			if c.NArg() != 1 {
 				return usage("recover takes a HOST that is up")
 			}
-			var plan node.Recovery
+			var plan api.Recovery
 			if err := callNode(c, http.MethodGet, c.Args().First(), "/v1/recovery", &plan); err != nil {
 				return err
 			}
 			if !c.Bool("yes") {
-				node.PrintRecovery(os.Stderr, &plan)
+				api.PrintRecovery(os.Stderr, &plan)
 				if !confirmed(os.Stdin, os.Stderr) {
 					return cli.Exit("nothing was changed; --yes goes on without asking", exitFailed)
 				}
@@ -41,7 +41,7 @@ func RecoverCommand() *cli.Command {
 			if c.Bool("json") {
 				return printJSON(plan)
 			}
-			node.PrintRecovery(os.Stdout, &plan)
+			api.PrintRecovery(os.Stdout, &plan)
 			return nil
 		},
 	}

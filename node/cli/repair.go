@@ -9,7 +9,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/api"
 )
 
 // RepairCommand is `nodedb repair`.
@@ -57,14 +57,14 @@ func repair(c *cli.Context) error {
 }
 
 func repairStatus(c *cli.Context, host string) error {
-	var s node.RepairStatus
+	var s api.RepairStatus
 	if err := callNode(c, http.MethodGet, host, "/v1/repair", &s); err != nil {
 		return err
 	}
 	if c.Bool("json") {
 		return printJSON(s)
 	}
-	node.PrintRepairStatus(os.Stdout, &s, c.Bool("ranges"))
+	api.PrintRepairStatus(os.Stdout, &s, c.Bool("ranges"))
 	return nil
 }
 
@@ -81,14 +81,14 @@ func repairTable(c *cli.Context, host, path string) error {
 		return err
 	}
 	defer func() { _ = body.Close() }()
-	p, err := node.FollowRepair(body, os.Stderr, terminal(os.Stderr))
+	p, err := api.FollowRepair(body, os.Stderr, terminal(os.Stderr))
 	if err != nil {
 		return err
 	}
 	if c.Bool("json") {
 		err = printJSON(p)
 	} else {
-		node.PrintRepair(os.Stdout, p, verify)
+		api.PrintRepair(os.Stdout, p, verify)
 	}
 	for _, problem := range p.Problems {
 		fmt.Fprintln(os.Stderr, "nodedb: not compared:", problem)

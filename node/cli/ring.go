@@ -7,7 +7,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/api"
 )
 
 // RingCommand is `nodedb ring`.
@@ -17,14 +17,14 @@ func RingCommand() *cli.Command {
 			Name: name, Usage: use, ArgsUsage: "[HOST]", OnUsageError: usageError,
 			Flags: []cli.Flag{httpPort, &cli.BoolFlag{Name: "json", Usage: "for machines"}},
 			Action: func(c *cli.Context) error {
-				var p node.RingPlan
+				var p api.RingPlan
 				if err := callNode(c, method, c.Args().First(), path, &p); err != nil {
 					return err
 				}
 				if c.Bool("json") {
 					return printJSON(p)
 				}
-				node.PrintPlan(os.Stdout, &p)
+				api.PrintPlan(os.Stdout, &p)
 				return nil
 			},
 		}
@@ -56,7 +56,7 @@ func ringShowCommand() *cli.Command {
 			if c.IsSet("svg") && (c.String("svg") == "" || c.Bool("json")) {
 				return usage("--svg takes a FILE, and goes without --json")
 			}
-			var p node.RingPlan
+			var p api.RingPlan
 			if err := callNode(c, http.MethodGet, c.Args().First(), "/v1/ring-plan", &p); err != nil {
 				return err
 			}
@@ -64,15 +64,15 @@ func ringShowCommand() *cli.Command {
 			case c.Bool("json"):
 				return printJSON(p)
 			case c.String("svg") == "-":
-				return node.DrawRing(os.Stdout, &p)
+				return api.DrawRing(os.Stdout, &p)
 			case c.IsSet("svg"):
 				var picture bytes.Buffer
-				if err := node.DrawRing(&picture, &p); err != nil {
+				if err := api.DrawRing(&picture, &p); err != nil {
 					return err
 				}
 				return os.WriteFile(c.String("svg"), picture.Bytes(), 0o644)
 			}
-			node.PrintRing(os.Stdout, &p)
+			api.PrintRing(os.Stdout, &p)
 			return nil
 		},
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/config"
 )
 
@@ -44,8 +45,8 @@ func ScrubCommand() *cli.Command {
 	})
 }
 
-func scrub(c *cli.Context) (s node.Scrub, _ error) {
-	defer scrubProgress(node.Scrub{})
+func scrub(c *cli.Context) (s api.Scrub, _ error) {
+	defer scrubProgress(api.Scrub{})
 	switch {
 	case c.IsSet("data") && c.NArg() > 0:
 		return s, usage("scrub takes a HOST that runs, or --data of one that doesn't")
@@ -74,7 +75,7 @@ func scrub(c *cli.Context) (s node.Scrub, _ error) {
 }
 
 // scrubProgress draws a bar on a terminal; without files it takes it away.
-func scrubProgress(s node.Scrub) {
+func scrubProgress(s api.Scrub) {
 	const width = 30
 	if !isatty.IsTerminal(os.Stderr.Fd()) {
 		return
@@ -85,7 +86,7 @@ func scrubProgress(s node.Scrub) {
 	}
 }
 
-func printScrub(s *node.Scrub, mending bool) {
+func printScrub(s *api.Scrub, mending bool) {
 	fmt.Printf("%d files, %.1f MiB: %d damaged\n", s.Files, float64(s.Bytes)/(1<<20), len(s.Damaged))
 	for _, f := range s.Damaged {
 		fmt.Printf("DAMAGED %s: %s\n", f.File, f.Why)
@@ -100,7 +101,7 @@ func printScrub(s *node.Scrub, mending bool) {
 	case s.Mended:
 		fmt.Println("The damage is cut out. Start the node: it fetches what other replicas have of these ranges.")
 	case mending || len(s.Damaged) == 0:
-	case slices.ContainsFunc(s.Damaged, func(f node.DamagedFile) bool { return f.System }):
+	case slices.ContainsFunc(s.Damaged, func(f api.DamagedFile) bool { return f.System }):
 		fmt.Println("The node's identity or votes are damaged: move its data away, and start it with --replace and its address.")
 	default:
 		fmt.Println("To cut it out, and fetch what other replicas have of it: stop the node, run nodedb scrub --data DIR --mend, and start it.")

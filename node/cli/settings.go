@@ -11,7 +11,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/admin/remote"
 	"github.com/nodedb/nodedb/node/config"
 )
@@ -53,7 +53,7 @@ func SettingsCommand(p Program) *cli.Command {
 func shown(value string) string { return cmp.Or(value, `""`) }
 
 func listSettings(c *cli.Context, n remote.Node) error {
-	all, err := remote.Get[node.Settings](c.Context, n, "/v1/settings")
+	all, err := remote.Get[api.Settings](c.Context, n, "/v1/settings")
 	if err != nil {
 		return err
 	}
@@ -71,16 +71,16 @@ func listSettings(c *cli.Context, n remote.Node) error {
 	})
 }
 
-func getSetting(c *cli.Context, n remote.Node, name string) (node.Setting, error) {
-	all, err := remote.Get[node.Settings](c.Context, n, "/v1/settings")
-	i := slices.IndexFunc(all.Settings, func(s node.Setting) bool { return s.Name == name })
+func getSetting(c *cli.Context, n remote.Node, name string) (api.Setting, error) {
+	all, err := remote.Get[api.Settings](c.Context, n, "/v1/settings")
+	i := slices.IndexFunc(all.Settings, func(s api.Setting) bool { return s.Name == name })
 	if i < 0 {
-		return node.Setting{}, cmp.Or(err, config.Known(name), fmt.Errorf("the release of %s has no setting %s", n.Host, name))
+		return api.Setting{}, cmp.Or(err, config.Known(name), fmt.Errorf("the release of %s has no setting %s", n.Host, name))
 	}
 	return all.Settings[i], err
 }
 
-func setSetting(c *cli.Context, n remote.Node, name, value string) (s node.Setting, err error) {
+func setSetting(c *cli.Context, n remote.Node, name, value string) (s api.Setting, err error) {
 	if name == "" {
 		return s, usageWithHelp(c, "say which setting")
 	}

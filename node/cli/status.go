@@ -9,7 +9,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/api"
 )
 
 // StatusCommand is `nodedb status`.
@@ -24,7 +24,7 @@ func StatusCommand() *cli.Command {
 			&cli.BoolFlag{Name: "json", Usage: "for machines"},
 			&cli.IntFlag{Name: "http-port", Value: 8181, Usage: "HTTP `PORT` of the node", EnvVars: []string{"NODEDB_HTTP_PORT"}},
 		},
-		Action: tableStatusOr(show("/v1/ring", func(_ *cli.Context, s *node.Status) { node.PrintStatus(os.Stdout, s) })),
+		Action: tableStatusOr(show("/v1/ring", func(_ *cli.Context, s *api.Status) { api.PrintStatus(os.Stdout, s) })),
 	}
 }
 
@@ -53,7 +53,7 @@ func tableStatusOr(ring cli.ActionFunc) cli.ActionFunc {
 			return ring(c)
 		}
 		name := c.Args().First()
-		var s node.Space
+		var s api.Space
 		if err := getJSON(c, c.Args().Get(1), "/v1/tables", &s); err != nil {
 			return fmt.Errorf("%s is taken for a table, not a host: %w", name, err)
 		}
@@ -61,7 +61,7 @@ func tableStatusOr(ring cli.ActionFunc) cli.ActionFunc {
 			for i, t := range s.Tables {
 				if t.Keyspace+"."+t.Table == spelt {
 					s.Tables = s.Tables[i : i+1]
-					return printResult(c, s, func() { node.PrintSpace(c.App.Writer, &s, true) })
+					return printResult(c, s, func() { api.PrintSpace(c.App.Writer, &s, true) })
 				}
 			}
 		}

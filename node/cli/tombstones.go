@@ -3,7 +3,7 @@ package cli
 import (
 	"github.com/urfave/cli/v2"
 
-	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/api"
 )
 
 // TombstonesCommand is `nodedb tombstones`.
@@ -14,11 +14,11 @@ func TombstonesCommand() *cli.Command {
 		Description: "Nothing has to be run: it goes gc_grace_seconds later, once all replicas agree.\n\nExample: nodedb tombstones 127.0.0.2 --nodes",
 		Flags:       []cli.Flag{&cli.BoolFlag{Name: "nodes", Usage: "a line for each node of each table"}},
 		Action: func(c *cli.Context) error {
-			var s node.Space
+			var s api.Space
 			if err := getJSON(c, c.Args().First(), "/v1/tables", &s); err != nil {
 				return err
 			}
-			return printResult(c, s, func() { node.PrintSpace(c.App.Writer, &s, c.Bool("nodes")) })
+			return printResult(c, s, func() { api.PrintSpace(c.App.Writer, &s, c.Bool("nodes")) })
 		},
 	})
 }

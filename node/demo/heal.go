@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/harness/cluster"
 )
 
@@ -32,7 +32,7 @@ func (d *demo) outlastHints(ctx context.Context, w *cluster.Workload, enough int
 	defer w.Stop()
 	before, _ := w.Counts()
 	var pending, lost int64
-	err := d.cluster.Nodes[0].Await(ctx, func(s node.Status) bool {
+	err := d.cluster.Nodes[0].Await(ctx, func(s api.Status) bool {
 		pending, lost = hintsOf(s), 0
 		for i := range s.Nodes {
 			lost += s.Nodes[i].LostHints
@@ -98,7 +98,7 @@ func (d *demo) healed(ctx context.Context) error {
 // repaired is what anti-entropy has moved in all.
 type repaired struct{ rows, bytes uint64 }
 
-func (d *demo) repairs(ctx context.Context) (s node.RepairStatus, sum repaired, err error) {
+func (d *demo) repairs(ctx context.Context) (s api.RepairStatus, sum repaired, err error) {
 	if err = d.cluster.Nodes[0].GetJSON(ctx, "/v1/repair", &s); err != nil {
 		return s, sum, err
 	}
@@ -110,7 +110,7 @@ func (d *demo) repairs(ctx context.Context) (s node.RepairStatus, sum repaired, 
 }
 
 // agreedSince counts the ranges whose replicas all held the same at some time after a moment.
-func agreedSince(s node.RepairStatus, since time.Time) (n int) {
+func agreedSince(s api.RepairStatus, since time.Time) (n int) {
 	for i := range s.Ranges {
 		if at := s.Ranges[i].Agreed; at != nil && at.After(since) {
 			n++

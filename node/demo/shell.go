@@ -11,7 +11,7 @@ import (
 
 	"github.com/mattn/go-isatty"
 
-	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/harness/cluster"
 	"github.com/nodedb/nodedb/query/client/shell"
 )
@@ -148,7 +148,7 @@ func (d *demo) leaveCommand(ctx context.Context, out io.Writer, args []string) e
 	if !n.Running() {
 		return fmt.Errorf("node %d is not running, so it can't hand its data over: \\replace it", i)
 	}
-	if err := n.PostJSON(ctx, "/v1/ring/"+n.Address+"/decommission", &node.Status{}); err != nil {
+	if err := n.PostJSON(ctx, "/v1/ring/"+n.Address+"/decommission", &api.Status{}); err != nil {
 		return err
 	}
 	_, _ = fmt.Fprintf(out, "node %d (%s) hands its data over\n", i, n.Address)
@@ -201,7 +201,7 @@ func (d *demo) statusCommand(ctx context.Context, out io.Writer, _ []string) err
 		if err != nil {
 			return err
 		}
-		node.PrintStatus(out, &s)
+		api.PrintStatus(out, &s)
 		return nil
 	}
 	return errors.New("no node is running")

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/harness/cluster"
 )
 
@@ -167,7 +167,7 @@ func (d *demo) restart(ctx context.Context) error {
 	return d.drained(ctx)
 }
 
-func hintsOf(s node.Status) (n int64) {
+func hintsOf(s api.Status) (n int64) {
 	for i := range s.Nodes {
 		n += s.Nodes[i].PendingHints
 	}
@@ -180,7 +180,7 @@ func (d *demo) drained(ctx context.Context) error {
 	defer cancel()
 	begun := time.Now()
 	for _, n := range d.cluster.Nodes {
-		err := n.Await(ctx, func(s node.Status) bool {
+		err := n.Await(ctx, func(s api.Status) bool {
 			up := 0
 			for i := range s.Nodes {
 				if s.Nodes[i].State == "up" {
@@ -208,9 +208,9 @@ func (d *demo) compareReplicas(ctx context.Context) error {
 		tables = append(tables, s.table)
 	}
 	for _, t := range tables {
-		var first node.Checksum
+		var first api.Checksum
 		for i, n := range d.cluster.Nodes {
-			var sum node.Checksum
+			var sum api.Checksum
 			if err := n.GetJSON(ctx, "/v1/replica/"+Keyspace+"/"+t, &sum); err != nil {
 				return err
 			}

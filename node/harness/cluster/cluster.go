@@ -19,7 +19,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/query/wire"
 )
 
@@ -329,13 +329,13 @@ func (m *Node) tail() string {
 }
 
 // Status is the cluster as this node sees it.
-func (m *Node) Status(ctx context.Context) (node.Status, error) {
-	var s node.Status
+func (m *Node) Status(ctx context.Context) (api.Status, error) {
+	var s api.Status
 	return s, m.GetJSON(ctx, "/v1/ring", &s)
 }
 
 // Await polls the node's status until ok says so.
-func (m *Node) Await(ctx context.Context, ok func(node.Status) bool) error {
+func (m *Node) Await(ctx context.Context, ok func(api.Status) bool) error {
 	tick := time.NewTicker(10 * pollEvery)
 	defer tick.Stop()
 	for {
