@@ -78,11 +78,11 @@ func (d *Deliverer) Deliver(to vnodes.HostID, mutations [][]byte, done func(i in
 // keepsHint reports whether it is enough to deliver a hint to its target.
 func (d *Deliverer) keepsHint(view *coordinator.View, to vnodes.HostID, replicas *vnodes.Replicas) bool {
 	switch {
-	case fault.Planted("node/hint-sent-to-former-owner"):
+	case fault.Planted("handoff/hint-sent-to-former-owner"):
 		return true
 	case view.IsLeaving(d.Self) && !d.Cluster.Alive(to):
 		return false
-	case fault.Planted("node/hint-sent-to-departing-replica"):
+	case fault.Planted("handoff/hint-sent-to-departing-replica"):
 		return replicas.Contains(to)
 	}
 	return vnodes.Includes(replicas.New, to)
@@ -122,5 +122,5 @@ func (d *Deliverer) CanDeliver(id vnodes.HostID) bool {
 	if m, member := view.Ring.Node(id); !member || m.State == vnodes.StateRemoving {
 		return true
 	}
-	return d.Cluster.Alive(id) || view.IsLeaving(d.Self) && !fault.Planted("node/leaving-node-drops-hints")
+	return d.Cluster.Alive(id) || view.IsLeaving(d.Self) && !fault.Planted("handoff/leaving-node-keeps-hints")
 }

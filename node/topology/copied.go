@@ -67,7 +67,7 @@ func (c *copied) follow(ring uint64, next bool, jobs func() []streamTask) {
 	defer c.mu.Unlock()
 	was := copied{jobs: c.jobs}
 	c.ring, c.jobs = ring, nil
-	if fault.Planted("node/copies-of-a-called-off-move-count") {
+	if fault.Planted("topology/copies-of-a-called-off-move-count") {
 		c.jobs = was.jobs
 		return
 	}

@@ -32,7 +32,7 @@ func (tm *Manager) handOver(st *metalog.State) error {
 	for _, id := range h.backlog.Waiting() {
 		if m, ok := st.Member(id); !ok {
 			targets = append(targets, id.String())
-		} else if tm.Cluster.Alive(id) || !fault.Planted("node/leaving-node-drops-hints") {
+		} else if tm.Cluster.Alive(id) || !fault.Planted("topology/leaving-node-drops-hints") {
 			targets = append(targets, m.Address)
 		}
 	}

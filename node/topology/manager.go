@@ -262,7 +262,7 @@ func (tm *Manager) advance(ctx context.Context, st *metalog.State, m *metalog.Me
 	switch {
 	case tm.Log.State().RingEpoch != st.RingEpoch:
 		return retryMove, own
-	case own != nil && fault.Planted("node/refused-change-blocks-others") && m.State == vnodes.StateNormal:
+	case own != nil && fault.Planted("topology/refused-change-blocks-others") && m.State == vnodes.StateNormal:
 		return wait, own
 	case m.State == vnodes.StateWaiting && st.Moving():
 		return wait, own
@@ -303,7 +303,7 @@ func (tm *Manager) end(ctx context.Context, st *metalog.State) error {
 	if time.Since(tm.since) < time.Duration(tm.rank(st))*moveStagger && !taking[tm.Self] {
 		return nil
 	}
-	if missing := tm.notTaken(ctx, st, taking); len(missing) > 0 && !fault.Planted("node/moves-end-too-early") {
+	if missing := tm.notTaken(ctx, st, taking); len(missing) > 0 && !fault.Planted("topology/moves-end-too-early") {
 		return fmt.Errorf("waiting for %s", api.ListNames(missing))
 	}
 	if err := tm.keepVoters(ctx, st); err != nil {

@@ -152,7 +152,7 @@ func (tm *Manager) refillTable(ctx context.Context, t *schema.Table, so *refille
 // takes one replica's word after a lost message lacks what that one missed.
 func (tm *Manager) refillRange(ctx context.Context, t *schema.Table, rr vnodes.RangeReplicas) (lost int, err error) {
 	level := consistency.Quorum
-	if fault.Planted("node/memory-refilled-from-one") {
+	if fault.Planted("topology/memory-refilled-from-one") {
 		level = consistency.One
 	}
 	for {

@@ -18,7 +18,7 @@ import (
 
 // HasLost reports whether a read asks for rows that are not back yet.
 func (tm *Manager) HasLost(spec *storage.ReadSpec) bool {
-	return slices.ContainsFunc(*tm.lost.Load(), func(s storage.Span) bool { return s.Meets(spec) }) && !fault.Planted("node/lost-rows-answer")
+	return slices.ContainsFunc(*tm.lost.Load(), func(s storage.Span) bool { return s.Meets(spec) }) && !fault.Planted("topology/lost-rows-answer")
 }
 
 // Incomplete reports whether this node lacks rows of a table. Such a table is neither compared nor streamed.

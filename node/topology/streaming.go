@@ -112,7 +112,7 @@ func (tm *Manager) isLost(st *metalog.State, m *vnodes.Node, answers bool) bool 
 		return true
 	case !slices.Contains(tm.Config.JoinWithout, m.Address):
 		return false
-	case fault.Planted("node/join-without-outlasts-the-join"):
+	case fault.Planted("topology/join-without-outlasts-the-join"):
 		return true
 	}
 	self, ok := st.Member(tm.Self)
@@ -200,7 +200,7 @@ func (tm *Manager) withRounds(ctx context.Context, j *streamJob, rows func() err
 		return err
 	}
 	j.rounds = len(rounds) > 0
-	if err := rows(); err != nil || len(rounds) == 0 || fault.Planted("node/joiner-forgets-rounds") {
+	if err := rows(); err != nil || len(rounds) == 0 || fault.Planted("topology/joiner-forgets-rounds") {
 		return err
 	}
 	return tm.Replica.Adopt(rounds)

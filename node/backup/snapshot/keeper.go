@@ -121,7 +121,7 @@ func allowsAutoSnapshot(t *schema.Table) bool {
 // so it must not happen if the snapshot fails.
 func (k *Keeper) BeforeCleanup(ctx context.Context, st *metalog.State, all []*schema.Table, holds func(*schema.Table) (bool, error)) error {
 	name := fmt.Sprint(MovedPrefix, st.RingEpoch)
-	if !k.Cluster.Config().AutoSnapshot || k.Shelf.Has(name) || fault.Planted("node/ranges-deleted-without-snapshot") {
+	if !k.Cluster.Config().AutoSnapshot || k.Shelf.Has(name) || fault.Planted("snapshot/ranges-deleted-without-snapshot") {
 		return nil
 	}
 	var tables []*schema.Table

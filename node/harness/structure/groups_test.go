@@ -1,0 +1,84 @@
+package structure
+
+import (
+	"go/ast"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// groups lists the groups inside a top-level folder, highest first. A package may import its own group and later ones.
+// It belongs to the group with the longest matching path; the folder's own name matches only the package itself.
+var groups = map[string][]string{
+	"query": {"query/server", "query/client", "query", "query/sql", "query/cql", "query/auth", "query/activity", "query/wire"},
+	"node": {
+		"node/cli", "node/bench", "node/demo", "node/harness", "node/backup", "node", "node/admin/remote", "node/admin",
+		"node/topology", "node/handoff", "node/peers", "node/security", "node/admin/api", "node/backup/snapshot",
+		"node/doctor", "node/resources", "node/telemetry", "node/console", "node/config",
+	},
+}
+
+// clientMayImport is all that query/client may use of the rest of query: it reaches a node only over the network.
+var clientMayImport = []string{"query/wire", "query/cql/syntax"}
+
+const maxNodeMethods = 70
+
+func isIn(pkg, folder string) bool { return pkg == folder || strings.HasPrefix(pkg, folder+"/") }
+
+// groupOf returns a package's position in groups, or -1.
+func groupOf(pkg string) int {
+	top, _, _ := strings.Cut(pkg, "/")
+	order, found := groups[top], -1
+	for i, group := range order {
+		matches := pkg == group || group != top && isIn(pkg, group)
+		if matches && (found < 0 || len(group) > len(order[found])) {
+			found = i
+		}
+	}
+	return found
+}
+
+func TestGroupsImportDownward(t *testing.T) {
+	all, _ := load(t)
+	for _, s := range all {
+		top, _, _ := strings.Cut(s.pkg, "/")
+		if s.test || groups[top] == nil {
+			continue
+		}
+		if groupOf(s.pkg) < 0 {
+			t.Errorf("%s is in no group of %s: add it to groups", s.pkg, top)
+		}
+		for _, to := range s.own() {
+			switch {
+			case !isIn(to, top):
+			case groupOf(to) < groupOf(s.pkg):
+				t.Errorf("%s may not import %s, which is in a higher group", s.path, to)
+			case isIn(s.pkg, "query/client") && !isIn(to, "query/client") && !slices.Contains(clientMayImport, to):
+				t.Errorf("%s may not import %s: clients reach a node only over the network", s.path, to)
+			}
+		}
+	}
+}
+
+func TestNodeOnlyWiresItsParts(t *testing.T) {
+	all, _ := load(t)
+	methods := 0
+	for _, s := range all {
+		for _, d := range s.file.Decls {
+			f, ok := d.(*ast.FuncDecl)
+			if !ok || f.Recv == nil || s.pkg != "node" || s.test {
+				continue
+			}
+			receiver := f.Recv.List[0].Type
+			if pointer, ok := receiver.(*ast.StarExpr); ok {
+				receiver = pointer.X
+			}
+			if name, ok := receiver.(*ast.Ident); ok && name.Name == "Node" {
+				methods++
+			}
+		}
+	}
+	if t.Logf("Node has %d methods", methods); methods == 0 || methods > maxNodeMethods {
+		t.Errorf("Node has %d methods, at most %d are allowed: give the new part a type of its own", methods, maxNodeMethods)
+	}
+}
