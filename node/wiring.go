@@ -70,7 +70,7 @@ func (n *Node) openTransport() error {
 	if err != nil {
 		return err
 	}
-	n.transport, err = n.Host.Transport(net.JoinHostPort(n.Config.Listen, strconv.Itoa(n.Config.StoragePort)), rpc.Options{
+	transport, err := n.Host.Transport(net.JoinHostPort(n.Config.Listen, strconv.Itoa(n.Config.StoragePort)), rpc.Options{
 		Identity: rpc.Identity{HostID: id, ClusterName: n.Config.ClusterName}, Logger: n.logger, Cork: &n.cork, Dial: n.security.PeerDialer(),
 		Guard: func(l net.Listener) net.Listener { return n.security.PeerListener(n.files.GuardNodes(l)) },
 	})
@@ -81,7 +81,7 @@ func (n *Node) openTransport() error {
 		self: id, name: n.Config.ClusterName, release: cassandraRelease, clock: n.clock, store: n.engine,
 		storagePort: n.Config.StoragePort, nativePort: n.Config.NativeTransportPort,
 	}
-	n.transport = gatedTransport{n.transport, n.cluster.protocolVersion}
+	n.transport = gatedTransport{transport, n.cluster.protocolVersion}
 	n.cluster.transport = n.transport
 	n.cluster.settings.Store(n.Config)
 	self, _ := netip.ParseAddr(n.Config.Listen)
