@@ -15,42 +15,45 @@ import (
 )
 
 // beginOwnChange begins the join, or the change of weight or rack, that this node's settings ask for.
-func (tm *Manager) beginOwnChange(ctx context.Context, st *metalog.State, m *metalog.Member) (wait time.Duration, err error) {
+func (tm *Manager) beginOwnChange(
+	ctx context.Context, st *metalog.State, m *metalog.Member,
+) (wait time.Duration, err error) {
 	switch {
-	case m.State == vnodes.StateWaiting && (tm.Config.Rebalance == "manual" || tm.held) && !tm.mayJoin.Load():
-		return lookAgain, errors.New("this node is a member and waits for nodedb ring apply")
+	case m.State == vnodes.StateWaiting && (tm.Config.Rebalance == "manual" || tm.joinCancelled) && !tm.mayJoin.Load():
+		return idleInterval, errors.New("this node is a member and waits for nodedb ring apply")
 	case m.State == vnodes.StateWaiting:
-		return retryMove, tm.join(ctx, st, m)
-	case m.State != vnodes.StateNormal || tm.placed(m):
-		return lookAgain, nil
-	case tm.resettling:
-		return lookAgain, tm.resettle(ctx, st, m) // says that it was cancelled
+		return retryInterval, tm.join(ctx, st, m)
+	case m.State != vnodes.StateNormal || tm.matchesSettings(m):
+		return idleInterval, nil
+	case tm.relocating:
+		return idleInterval, tm.relocate(ctx, st, m) // reports that the change was cancelled
 	}
-	if tm.refused == nil || time.Since(tm.refusedAt) >= retryRefused {
-		tm.refused = tm.resettle(ctx, st, m)
+	if tm.refused == nil || time.Since(tm.refusedAt) >= refusedRetryInterval {
+		tm.refused = tm.relocate(ctx, st, m)
 		tm.refusedAt = time.Now()
 	}
-	return retryRefused, tm.refused
+	return refusedRetryInterval, tm.refused
 }
 
-// join begins this node's own move into the ring.
+// join proposes the entry that begins this node's bootstrap.
 func (tm *Manager) join(ctx context.Context, st *metalog.State, m *metalog.Member) error {
-	steps, err := tm.replacing(st, m)
+	steps, err := tm.replacementSteps(st, m)
 	if err != nil {
 		return err
 	}
-	mine := metalog.Step{Host: m.ID, From: m.State, To: vnodes.StateJoining}
+	ownStep := metalog.Step{Host: m.ID, From: m.State, To: vnodes.StateJoining}
 	if len(steps) > 0 {
 		if replaced, _ := st.Member(steps[0].Host); replaced.State == vnodes.StateNormal && replaced.Weight > 0 {
-			place := replaced.Now()
-			mine.Place = &place
+			position := replaced.Now()
+			ownStep.Place = &position
 		}
 	} else if tokens := tm.wantedTokens(ctx, st); tokens != m.Weight {
-		if mine.Place = (&vnodes.Place{Rack: m.Rack, Weight: tokens}); tokens == 0 {
-			mine.To = vnodes.StateNormal
+		ownStep.Place = &vnodes.Place{Rack: m.Rack, Weight: tokens}
+		if tokens == 0 {
+			ownStep.To = vnodes.StateNormal
 		}
 	}
-	steps = append(steps, mine)
+	steps = append(steps, ownStep)
 	if err := tm.checkDiskSpace(st, steps...); err != nil {
 		return err
 	}
@@ -58,18 +61,19 @@ func (tm *Manager) join(ctx context.Context, st *metalog.State, m *metalog.Membe
 	return err
 }
 
-// replacing gives the step of the member whose place this one takes, if it was started to do so.
-func (tm *Manager) replacing(st *metalog.State, m *metalog.Member) ([]metalog.Step, error) {
-	id, err := tm.replaces()
+// replacementSteps returns the step that removes the member that this node replaces, if there is one.
+func (tm *Manager) replacementSteps(st *metalog.State, m *metalog.Member) ([]metalog.Step, error) {
+	id, err := tm.replacedHost()
 	if err != nil || id.IsZero() {
 		return nil, err
 	}
 	old, ok := st.Member(id)
 	switch {
 	case !ok:
-		return nil, nil // removed meanwhile: its ranges are others' already
+		return nil, nil // the member was removed meanwhile, and its ranges have moved
 	case tm.Cluster.Alive(id):
-		return nil, fmt.Errorf("%s, which this node is to replace, is up: stop it, or start this node without --replace in an empty data directory", old.Address)
+		return nil, fmt.Errorf("%s, which this node is to replace, is up: "+
+			"stop it, or start this node without --replace in an empty data directory", old.Address)
 	case old.State == vnodes.StateRemoving:
 		return nil, nil
 	}
@@ -84,20 +88,21 @@ func (tm *Manager) SetReplaces(id vnodes.HostID) error {
 	return tm.Store.PutSystem(storage.Pair{Key: keyReplaces, Value: id[:]})
 }
 
-// replaces gives the member whose place this node is to take; zero: nobody's.
-func (tm *Manager) replaces() (id vnodes.HostID, err error) {
+// replacedHost returns the member that this node replaces, or the zero id.
+func (tm *Manager) replacedHost() (id vnodes.HostID, err error) {
 	raw, err := tm.Store.GetSystem(keyReplaces)
 	copy(id[:], raw)
 	return id, err
 }
 
-// JoinNow has this node join that waits.
+// JoinNow lets this node join if it is waiting.
 func (tm *Manager) JoinNow() {
 	tm.mayJoin.Store(true)
 	tm.wake()
 }
 
-// Apply has all nodes that wait join: each begins by itself, for it alone knows whether it is to take another's place. It returns once none waits.
+// Apply tells all waiting nodes to join, and returns once no node is waiting. Each node proposes its own join, because
+// only that node knows whether it replaces a member.
 func (tm *Manager) Apply(ctx context.Context) error {
 	for {
 		if err := tm.Log.CatchUp(ctx); err != nil {
@@ -112,14 +117,17 @@ func (tm *Manager) Apply(ctx context.Context) error {
 			if m.ID == tm.Self {
 				tm.JoinNow()
 			} else {
-				tm.Transport.Send(&rpc.Call{To: tm.Cluster.Peer(&m.Node), Verb: rpc.VerbJoin, Timeout: peers.Timeout, Done: func([]byte, error) {}})
+				tm.Transport.Send(&rpc.Call{
+					To: tm.Cluster.Peer(&m.Node), Verb: rpc.VerbJoin, Timeout: peers.Timeout,
+					Done: func([]byte, error) {},
+				})
 			}
 		}
 		if len(waiting) == 0 {
 			return nil
 		}
 		select {
-		case <-time.After(retryMove):
+		case <-time.After(retryInterval):
 		case <-ctx.Done():
 			return fmt.Errorf("%s waits still, and its log says why: %w", api.ListNames(waiting), ctx.Err())
 		}

@@ -16,12 +16,12 @@ import (
 )
 
 // CleanedUp reports whether this node has deleted all ranges of which it is no replica under a ring.
-func (tm *Manager) CleanedUp(ring uint64) bool { return tm.clean.Load() == ring }
+func (tm *Manager) CleanedUp(ring uint64) bool { return tm.cleanedRing.Load() == ring }
 
-// cleanUp deletes what this node holds of ranges that it owns no more. All new owners have copied it before they owned the ranges alone, and nobody asks here again: requests of
-// older rings are refused, and those that were admitted under one have ended.
+// cleanUp deletes the ranges of which this node is no longer a replica. The new replicas streamed them before the
+// change ended. No request can still need them: requests of older rings are refused, and the admitted ones have ended.
 func (tm *Manager) cleanUp(ctx context.Context, st *metalog.State) error {
-	if tm.clean.Load() == st.RingEpoch {
+	if tm.cleanedRing.Load() == st.RingEpoch {
 		return nil
 	}
 	drained := make(chan struct{})
@@ -31,29 +31,29 @@ func (tm *Manager) cleanUp(ctx context.Context, st *metalog.State) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	foreign := foreignOf(st, tm.Self)
-	if err := tm.snapshotForeign(ctx, st, foreign); err != nil {
+	unowned := unownedRangesOf(st, tm.Self)
+	if err := tm.snapshotUnowned(ctx, st, unowned); err != nil {
 		return fmt.Errorf("ranges that moved away are kept until auto_snapshot has saved them, or is turned off: %w", err)
 	}
-	for _, f := range foreign {
+	for _, f := range unowned {
 		for _, r := range f.ranges {
-			if over, err := tm.dropRange(ctx, st, f.table, r); over || err != nil {
+			if ringChanged, err := tm.dropRange(ctx, st, f.table, r); ringChanged || err != nil {
 				return err
 			}
 		}
 	}
-	if err := tm.dropBookmarks(); err != nil {
+	if err := tm.dropCheckpoints(); err != nil {
 		return err
 	}
-	tm.clean.Store(st.RingEpoch)
+	tm.cleanedRing.Store(st.RingEpoch)
 	return nil
 }
 
-// snapshotForeign takes the automatic snapshot before ranges are deleted.
-func (tm *Manager) snapshotForeign(ctx context.Context, st *metalog.State, foreign []foreignRanges) error {
+// snapshotUnowned takes the automatic snapshot before ranges are deleted.
+func (tm *Manager) snapshotUnowned(ctx context.Context, st *metalog.State, unowned []unownedRanges) error {
 	var tables []*schema.Table
 	ranges := map[*schema.Table][]vnodes.Range{}
-	for _, f := range foreign {
+	for _, f := range unowned {
 		tables = append(tables, f.table)
 		ranges[f.table] = f.ranges
 	}
@@ -61,17 +61,17 @@ func (tm *Manager) snapshotForeign(ctx context.Context, st *metalog.State, forei
 	return tm.Snapshots.BeforeCleanup(ctx, st, tables, holds)
 }
 
-// foreignRanges are the ranges of a table of which a node is no replica.
-type foreignRanges struct {
+// unownedRanges are the ranges of a table of which a node is no replica.
+type unownedRanges struct {
 	table  *schema.Table
 	ranges []vnodes.Range
 }
 
-func foreignOf(st *metalog.State, self vnodes.HostID) (all []foreignRanges) {
+func unownedRangesOf(st *metalog.State, self vnodes.HostID) (all []unownedRanges) {
 	for _, ks := range st.Catalog.Placed(st.Ring) {
-		ranges := others(st.Ring.Place(ks.Replication).Owned(self))
+		ranges := complement(st.Ring.Place(ks.Replication).Owned(self))
 		for _, name := range slices.Sorted(maps.Keys(ks.Tables)) {
-			all = append(all, foreignRanges{ks.Tables[name], ranges})
+			all = append(all, unownedRanges{ks.Tables[name], ranges})
 		}
 	}
 	return all
@@ -80,7 +80,8 @@ func foreignOf(st *metalog.State, self vnodes.HostID) (all []foreignRanges) {
 // holdsAny reports whether this node stores anything of a table in some ranges.
 func (tm *Manager) holdsAny(ctx context.Context, t *schema.Table, ranges ...vnodes.Range) (bool, error) {
 	for _, r := range ranges {
-		page, err := tm.Store.Read(ctx, &storage.ReadSpec{Storage: t.Storage, Range: r, Now: tm.Clock.Seconds(), ByteLimit: 1}, nil)
+		spec := &storage.ReadSpec{Storage: t.Storage, Range: r, Now: tm.Clock.Seconds(), ByteLimit: 1}
+		page, err := tm.Store.Read(ctx, spec, nil)
 		if errors.Is(err, storage.ErrDropped) {
 			return false, nil
 		}
@@ -95,8 +96,8 @@ func (tm *Manager) holdsAny(ctx context.Context, t *schema.Table, ranges ...vnod
 	return false, nil
 }
 
-// others gives the ranges that lie between those of a list, which ascends.
-func others(owned []vnodes.Range) (list []vnodes.Range) {
+// complement returns the token ranges that an ascending list of ranges does not cover.
+func complement(owned []vnodes.Range) (list []vnodes.Range) {
 	at := vnodes.MinToken
 	for _, r := range owned {
 		if at < r.Start {
@@ -110,25 +111,31 @@ func others(owned []vnodes.Range) (list []vnodes.Range) {
 	return list
 }
 
-// dropRounds deletes what is known of a range's conditional writes, before its rows: should the range come back, that would tell of commits whose rows are gone.
-func (tm *Manager) dropRounds(ctx context.Context, st *metalog.State, t *schema.Table, r vnodes.Range) (over bool, err error) {
+// dropPaxosState deletes the Paxos state of a range. It runs before the rows are deleted: if the range returned to this
+// node, leftover state would refer to commits whose rows are gone.
+func (tm *Manager) dropPaxosState(
+	ctx context.Context, st *metalog.State, t *schema.Table, r vnodes.Range,
+) (ringChanged bool, err error) {
 	for after := ""; ctx.Err() == nil; {
 		_, release := tm.Cluster.Pin() // no newer ring is published meanwhile
-		if over = tm.Cluster.View().Ring.Epoch() != st.RingEpoch; !over {
+		if ringChanged = tm.Cluster.View().Ring.Epoch() != st.RingEpoch; !ringChanged {
 			after, err = tm.Replica.DropRounds(t.Storage, r, after)
 		}
 		release()
-		if over || err != nil || after == "" {
-			return over, err
+		if ringChanged || err != nil || after == "" {
+			return ringChanged, err
 		}
 	}
 	return false, ctx.Err()
 }
 
-// dropRange deletes a range, if anything is there. over: the ring is another's by now, under which this node may own the range again.
-func (tm *Manager) dropRange(ctx context.Context, st *metalog.State, t *schema.Table, r vnodes.Range) (over bool, err error) {
-	if over, err := tm.dropRounds(ctx, st, t, r); over || err != nil {
-		return over, err
+// dropRange deletes a range of a table. It stops and reports ringChanged if a newer ring was applied, because this node
+// may be a replica of the range again.
+func (tm *Manager) dropRange(
+	ctx context.Context, st *metalog.State, t *schema.Table, r vnodes.Range,
+) (ringChanged bool, err error) {
+	if ringChanged, err := tm.dropPaxosState(ctx, st, t, r); ringChanged || err != nil {
+		return ringChanged, err
 	}
 	if holds, err := tm.holdsAny(ctx, t, r); !holds {
 		return false, err
@@ -140,7 +147,7 @@ func (tm *Manager) dropRange(ctx context.Context, st *metalog.State, t *schema.T
 	}
 	if t.IsCounter() {
 		id := tm.NewID()
-		tm.Replica.Renew(binary.BigEndian.Uint64(id[:])) // its shards of these counters are gone
+		tm.Replica.Renew(binary.BigEndian.Uint64(id[:])) // this node's shards of these counters are about to be deleted
 	}
 	tm.Logger.Info("deleting what other nodes own now", "table", t.Keyspace+"."+t.Name, "range", r)
 	if err := tm.Store.DeleteRange(t.Storage, r); err != nil && !errors.Is(err, storage.ErrDropped) {

@@ -12,82 +12,85 @@ import (
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-// copied is what this node has copied of moves that are under way. While others begin to move, what was copied of a range stays good as long as it has the same owners before and after
-// the move in every ring: then all writes went to this node, too. So each ring is followed as it is applied, and none left out.
-type copied struct {
-	mu   sync.Mutex
-	ring uint64 // the newest
-	jobs map[copyKey][]vnodes.Range
+// streamedRanges records what this node has streamed for the changes that are under way. When further changes begin, a
+// streamed range stays valid as long as it has the same old and new replicas in every ring, because then all writes
+// were sent to this node too. So follow must see every ring that is applied.
+type streamedRanges struct {
+	mu    sync.Mutex
+	ring  uint64 // the newest ring
+	tasks map[streamedKey][]vnodes.Range
 }
 
-type copyKey struct {
-	table row.StorageID
-	sets  string
+type streamedKey struct {
+	table       row.StorageID
+	replicaSets string
 }
 
-func (c *copied) has(j *streamTask) bool {
+func (c *streamedRanges) has(task *streamTask) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.covers(j)
+	return c.covers(task)
 }
 
-// covers reports whether a job is done. REQUIRES: mu.
-func (c *copied) covers(j *streamTask) bool {
-	at := j.span.Start // what was one range may be several now
-	for _, r := range c.jobs[copyKey{j.table.Storage, j.sets}] {
+// covers reports whether all of a task's range was streamed. REQUIRES: mu is held.
+func (c *streamedRanges) covers(task *streamTask) bool {
+	at := task.span.Start // the range may have been streamed in several parts
+	for _, r := range c.tasks[streamedKey{task.table.Storage, task.replicaSets}] {
 		if r.Start <= at && at < r.End {
 			at = r.End
 		}
 	}
-	return at >= j.span.End
+	return at >= task.span.End
 }
 
-// add notes a job that was begun and ended under one ring.
-func (c *copied) add(ring uint64, j *streamTask) {
+// add records a task that began under a ring, unless a newer ring was applied meanwhile.
+func (c *streamedRanges) add(ring uint64, task *streamTask) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.ring == ring {
-		c.note(j)
+		c.insert(task)
 	}
 }
 
-// note REQUIRES: mu.
-func (c *copied) note(j *streamTask) {
-	if c.jobs == nil {
-		c.jobs = map[copyKey][]vnodes.Range{}
+// insert records a task as streamed. REQUIRES: mu is held.
+func (c *streamedRanges) insert(task *streamTask) {
+	if c.tasks == nil {
+		c.tasks = map[streamedKey][]vnodes.Range{}
 	}
-	key := copyKey{j.table.Storage, j.sets}
-	c.jobs[key] = append(c.jobs[key], j.span)
-	slices.SortFunc(c.jobs[key], func(a, b vnodes.Range) int { return cmp.Compare(a.Start, b.Start) })
+	key := streamedKey{task.table.Storage, task.replicaSets}
+	c.tasks[key] = append(c.tasks[key], task.span)
+	slices.SortFunc(c.tasks[key], func(a, b vnodes.Range) int { return cmp.Compare(a.Start, b.Start) })
 }
 
-// follow takes the next ring, and keeps what is done of its jobs; nothing, if rings were left out.
-func (c *copied) follow(ring uint64, next bool, jobs func() []streamTask) {
+// follow moves on to a new ring, and keeps those of its tasks that are streamed already. It keeps nothing if next is
+// false, which means that rings may have been skipped.
+func (c *streamedRanges) follow(ring uint64, next bool, tasks func() []streamTask) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	was := copied{jobs: c.jobs}
-	c.ring, c.jobs = ring, nil
+	was := streamedRanges{tasks: c.tasks}
+	c.ring, c.tasks = ring, nil
 	if fault.Planted("topology/copies-of-a-called-off-move-count") {
-		c.jobs = was.jobs
+		c.tasks = was.tasks
 		return
 	}
-	if !next || len(was.jobs) == 0 {
+	if !next || len(was.tasks) == 0 {
 		return
 	}
-	for _, j := range jobs() {
-		if was.covers(&j) {
-			c.note(&j)
+	for _, task := range tasks() {
+		if was.covers(&task) {
+			c.insert(&task)
 		}
 	}
 }
 
-// follow tells what was copied of the next ring. Called for each, in order.
+// follow passes a new ring to streamedRanges. It must be called for each ring, in order.
 func (tm *Manager) follow(st *metalog.State, next bool) {
-	tm.copied.follow(st.RingEpoch, next, func() (jobs []streamTask) {
-		_ = shares(st.Ring, st.Catalog, tm.Self, func(ks *schema.Keyspace, t *schema.Table, rr vnodes.RangeReplicas, _ *vnodes.Node) error {
-			jobs = append(jobs, streamTask{table: t, span: rr.Range, sets: setsOf(moveOf(ks, rr))})
+	tm.streamedRanges.follow(st.RingEpoch, next, func() (tasks []streamTask) {
+		add := func(ks *schema.Keyspace, t *schema.Table, rr vnodes.RangeReplicas, _ *vnodes.Node) error {
+			tasks = append(tasks, streamTask{table: t, span: rr.Range, replicaSets: replicaSetsKey(moveOf(ks, rr))})
 			return nil
-		})
-		return jobs
+		}
+		_ = forEachTargetRange(st.Ring, st.Catalog, tm.Self, add) // add never fails
+		return tasks
 	})
 }

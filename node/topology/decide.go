@@ -13,12 +13,15 @@ import (
 )
 
 // These functions decide whether a change may begin. They are pure: they have no clock, I/O or goroutine. They refuse
-// what an operator would regret; what would break the ring is refused again by the metadata log (metalog/admit.go).
+// unwise changes, judged by a state that may be outdated. The metadata log has the last word on changes that would
+// break the ring (metalog/admit.go).
 
-// decommissionStep returns the step that makes a member leave, or stay if cancel is set. It returns neither a step nor
-// an error if the member is leaving already.
+// decommissionStep returns the step that makes a member leave. It returns neither a step nor an error if the member is
+// leaving already. If cancel is set, it returns the step from leaving back to normal, which the metadata log refuses
+// for a member in another state.
 //
-// Invariant: only a member that is up and in the normal state begins to leave, and only if enough nodes remain.
+// Invariant: only a member that is up and in the normal state begins to leave. If it has tokens, it must also pass
+// checkEnoughNodes.
 func decommissionStep(st *metalog.State, id vnodes.HostID, alive, cancel bool) (*metalog.Step, error) {
 	m, ok := st.Member(id)
 	switch {
@@ -41,11 +44,46 @@ func decommissionStep(st *metalog.State, id vnodes.HostID, alive, cancel bool) (
 	return &metalog.Step{Host: id, From: vnodes.StateNormal, To: vnodes.StateLeaving}, nil
 }
 
-// cancelSteps returns the steps that call off all changes that can be called off.
+// removalAction is what a request to remove a member leads to.
+type removalAction uint8
+
+const (
+	removalRefused  removalAction = iota
+	removeAtOnce                  // the host serves no reads, so nothing has to be streamed
+	revertJoinFirst               // the member is in a joining state of older releases, in which it serves reads
+	alreadyRemoving               // an earlier request began the removal
+	beginRemoval                  // the member's ranges are streamed from their other replicas
+)
+
+// decideRemoval decides how a member is removed. The step is set for revertJoinFirst and beginRemoval, and the error
+// for removalRefused. An unknown host id is left to the metadata log to judge.
 //
-// Invariant: no step brings back a member that is being removed.
+// Invariant: a member that has finished joining is never removed at once, and its removal begins only while it is down.
+func decideRemoval(st *metalog.State, id vnodes.HostID, alive bool) (removalAction, metalog.Step, error) {
+	m, ok := st.Member(id)
+	switch {
+	case !ok || m.State == vnodes.StateWaiting || m.State == vnodes.StateJoining:
+		return removeAtOnce, metalog.Step{}, nil
+	case m.State == vnodes.StateJoiningRead:
+		return revertJoinFirst, metalog.Step{Host: id, From: m.State, To: vnodes.StateWaiting}, nil
+	case m.State == vnodes.StateRemoving:
+		return alreadyRemoving, metalog.Step{}, nil
+	case alive:
+		return removalRefused, metalog.Step{}, fmt.Errorf(
+			"%w: %s is up: it has to leave first, so that its data moves; see nodedb decommission",
+			metalog.ErrInvalid, m.Address)
+	}
+	return beginRemoval, metalog.Step{Host: id, From: m.State, To: vnodes.StateRemoving}, nil
+}
+
+// cancelSteps returns the steps that cancel joins, decommissions and changes of rack or tokens.
+//
+// Invariant: no step changes the state of a member that is being removed.
 func cancelSteps(st *metalog.State) (steps []metalog.Step) {
-	back := map[vnodes.NodeState]vnodes.NodeState{vnodes.StateJoining: vnodes.StateWaiting, vnodes.StateLeaving: vnodes.StateNormal}
+	back := map[vnodes.NodeState]vnodes.NodeState{
+		vnodes.StateJoining: vnodes.StateWaiting,
+		vnodes.StateLeaving: vnodes.StateNormal,
+	}
 	for _, m := range st.Members {
 		if to, ok := back[m.State]; ok {
 			steps = append(steps, metalog.Step{Host: m.ID, From: m.State, To: to})
@@ -56,58 +94,68 @@ func cancelSteps(st *metalog.State) (steps []metalog.Step) {
 	return steps
 }
 
-// checkEnoughNodes refuses that a member leaves where a keyspace keeps as many copies as there are nodes: then one would be lost.
+// checkEnoughNodes refuses to let a member leave if a keyspace would go from as many nodes as its replication factor to
+// fewer. It ignores keyspaces that have too few nodes already, keyspaces without tables, and internal keyspaces, whose
+// replication follows the size of the cluster.
 func checkEnoughNodes(st *metalog.State, leaving *metalog.Member) error {
-	left, inDC := 0, 0
+	remaining, inDC := 0, 0
 	for i := range st.Members {
-		if m := &st.Members[i]; m.ID != leaving.ID && (m.State == vnodes.StateNormal || m.State == vnodes.StateJoining) && len(m.Then().Tokens) > 0 {
-			if left++; m.DC == leaving.DC {
+		m := &st.Members[i]
+		stays := m.State == vnodes.StateNormal || m.State == vnodes.StateJoining
+		if m.ID != leaving.ID && stays && len(m.Then().Tokens) > 0 {
+			remaining++
+			if m.DC == leaving.DC {
 				inDC++
 			}
 		}
 	}
 	var full []string
 	for name, ks := range st.Catalog.Keyspaces {
-		copies, nodes := ks.Replication.Factor, left
+		factor, nodes := ks.Replication.Factor, remaining
 		if len(ks.Replication.Datacenters) > 0 {
-			copies, nodes = ks.Replication.Datacenters[leaving.DC], inDC
+			factor, nodes = ks.Replication.Datacenters[leaving.DC], inDC
 		}
-		if copies == nodes+1 && len(ks.Tables) > 0 && !schema.IsInternalKeyspace(name) { // those follow the cluster's size
-			full = append(full, fmt.Sprintf("%s (%d)", name, copies))
+		if factor == nodes+1 && len(ks.Tables) > 0 && !schema.IsInternalKeyspace(name) {
+			full = append(full, fmt.Sprintf("%s (%d)", name, factor))
 		}
 	}
 	if len(full) == 0 {
 		return nil
 	}
 	slices.Sort(full)
-	return fmt.Errorf("%w: without %s there are fewer nodes than these keyspaces keep copies: %s. Add a node first, or lower their replication by ALTER KEYSPACE",
+	return fmt.Errorf("%w: without %s there are fewer nodes than these keyspaces keep copies: %s. "+
+		"Add a node first, or lower their replication by ALTER KEYSPACE",
 		metalog.ErrInvalid, leaving.Address, strings.Join(full, ", "))
 }
 
-// overflow names a node whose share grows by more than it has room for. What a share takes is told by those of its datacenter that answered or, in a new one, by all.
-func overflow(nodes []api.PlanMember, disks []*peers.Disk) error {
-	data, shares := map[string]float64{}, map[string]float64{}
+// checkCapacity returns an error that names a node whose ownership grows by more than its disk can hold. The bytes per
+// unit of ownership are estimated from the nodes of its datacenter that answered or, for a new datacenter, from all.
+func checkCapacity(nodes []api.PlanMember, disks []*peers.Disk) error {
+	data, ownership := map[string]float64{}, map[string]float64{}
 	for i, m := range nodes {
 		for _, dc := range []string{m.DC, ""} {
 			if disks[i] != nil && m.Before > 0 {
-				data[dc], shares[dc] = data[dc]+float64(disks[i].Data), shares[dc]+m.Before
+				data[dc], ownership[dc] = data[dc]+float64(disks[i].Data), ownership[dc]+m.Before
 			}
 		}
 	}
 	for i, m := range nodes {
-		if shares[m.DC] == 0 {
+		if ownership[m.DC] == 0 {
 			m.DC = ""
 		}
-		if disks[i] == nil || shares[m.DC] == 0 {
+		if disks[i] == nil || ownership[m.DC] == 0 {
 			continue
 		}
-		if comes := (m.After - m.Before) * data[m.DC] / shares[m.DC]; comes > float64(disks[i].Spare) {
-			return fmt.Errorf("%w: %s", metalog.ErrInvalid, noRoom(m.Address, uint64(comes), disks[i].Spare))
+		incoming := (m.After - m.Before) * data[m.DC] / ownership[m.DC]
+		if incoming > float64(disks[i].Spare) {
+			return fmt.Errorf("%w: %s", metalog.ErrInvalid, diskSpaceMessage(m.Address, uint64(incoming), disks[i].Spare))
 		}
 	}
 	return nil
 }
 
-func noRoom(address string, comes, spare uint64) string {
-	return fmt.Sprintf("%s would take over about %s, and its disk has room for %s: free some space, give it a lower weight, or add a node first", address, api.FormatBytes(comes), api.FormatBytes(spare))
+func diskSpaceMessage(address string, incoming, spare uint64) string {
+	return fmt.Sprintf("%s would take over about %s, and its disk has room for %s: "+
+		"free some space, give it a lower weight, or add a node first",
+		address, api.FormatBytes(incoming), api.FormatBytes(spare))
 }

@@ -56,8 +56,8 @@ func (tm *Manager) shrinkInternalKeyspace(ctx context.Context, name string) {
 	}
 }
 
-// shrunk limits replication factors to what is possible. If a datacenter has no node left, the result is all that is
-// possible, because the clients of that datacenter go to any of the others.
+// shrunk limits replication factors to the possible ones. If a datacenter has no node left, it returns all possible
+// factors, because the clients of that datacenter may connect to any other.
 func shrunk(factors, possible map[string]int) map[string]int {
 	limited := maps.Clone(factors)
 	for dc, factor := range factors {

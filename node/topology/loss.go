@@ -34,15 +34,17 @@ func (tm *Manager) warnOfLoss(st *metalog.State) {
 	}
 }
 
-// warnOfSkipped logs, once a ring, what this node streams without: removed members, and those of join_without.
+// warnOfSkipped logs, once for each ring, the members that this node streams without: those that are being removed, and
+// those in join_without.
 func (tm *Manager) warnOfSkipped(st *metalog.State, applied map[vnodes.HostID]bool) {
-	if tm.warned == st.RingEpoch {
+	if tm.warnedRing == st.RingEpoch {
 		return
 	}
-	tm.warned = st.RingEpoch
+	tm.warnedRing = st.RingEpoch
 	tm.warnOfLoss(st)
+	lost := tm.lostMembers(st, applied)
 	for i := range st.Members {
-		if m := &st.Members[i].Node; m.State != vnodes.StateRemoving && tm.isLost(st, m, applied[m.ID]) {
+		if m := &st.Members[i].Node; m.State != vnodes.StateRemoving && lost(m) {
 			tm.Logger.Warn("joining without a node that doesn't answer; what only it has of the ranges that move here is lost",
 				"join_without", m.Address)
 		}

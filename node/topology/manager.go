@@ -33,19 +33,19 @@ import (
 )
 
 const (
-	// retryMove is how long a node waits before it tries a step again.
-	retryMove = 500 * time.Millisecond
-	// lookAgain is how often a node looks at the ring that has nothing to do: a voter may be gone for long.
-	lookAgain = 30 * time.Second
-	// moveStagger is how long each member leaves to those before it what any of them can do.
-	moveStagger = 2 * time.Second
-	// retryRefused is how long a node waits before it asks again for a place that it was refused, or tries to clean up again.
-	retryRefused = 2 * time.Second
-	// voterPatience is how long a voter may be down before another member takes its place.
-	voterPatience = 10 * time.Minute
+	// retryInterval is how long a node waits before it retries a step.
+	retryInterval = 500 * time.Millisecond
+	// idleInterval is how often an idle node checks the ring, because a metadata voter may have been down for too long.
+	idleInterval = 30 * time.Second
+	// proposalStagger is how long a member waits, for each member ranked before it, to propose what any member may.
+	proposalStagger = 2 * time.Second
+	// refusedRetryInterval is how long a node waits before it retries a refused change of rack or tokens, or a cleanup.
+	refusedRetryInterval = 2 * time.Second
+	// voterDownTimeout is how long a metadata voter may be down before another member replaces it.
+	voterDownTimeout = 10 * time.Minute
 )
 
-// ErrLeft says that this node has left its cluster, as it was asked to: others hold all that it had.
+// ErrLeft reports that this node has been decommissioned, and that other nodes hold all of its data.
 var ErrLeft = errors.New("this node has left the cluster; its data directory can be deleted")
 
 // Cluster is what a Manager needs of the node's view of the cluster.
@@ -81,7 +81,7 @@ type Options struct {
 	Fatal func(error)
 }
 
-// Parts are the parts of the node that are built after the Manager, because they ask it which rows are missing.
+// Parts are the parts of the node that are built after the Manager, because they query it for missing rows.
 type Parts struct {
 	Log         *metalog.Log
 	Coordinator *coordinator.Coordinator
@@ -93,51 +93,57 @@ type Parts struct {
 
 // Manager carries out this node's part in topology changes.
 //
-// A change takes two entries of the metadata log (vnodes/DESIGN.md). The first makes the new replicas pending: they get
-// writes beside the old ones. Then each node streams the ranges that it gains, and says so in its report. A node that
-// sees that all have finished proposes the second entry, which ends the change. Any number of members may begin changes
-// at any time.
+// A change that moves ranges takes two entries of the metadata log (vnodes/DESIGN.md). The first makes the new replicas
+// pending: they receive writes along with the old replicas. Then each target streams its ranges, and says so in its
+// report. A node that sees that all have finished proposes the second entry, which ends the change. Any number of
+// members may begin changes at any time.
 //
 // Invariants:
 //
-//  1. A node streams a range only from sources that have applied the new ring and ended their requests of older rings.
-//     So every write is either on a source, or was sent to the pending replica as well.
+//  1. During a change, a node streams only from sources that have applied the new ring and ended their requests of older
+//     rings. So every write that a source acknowledges is either streamed, or was sent to the pending replica as well.
+//     vnodes.RangeMove states which writes the chosen sources cover.
 //  2. A node reports a ring as streamed only after the data is synced to its disk. A leaving node also hands over its
 //     hints and logged batches first.
 //  3. A streamed range counts under a later ring only if its old and new replicas were the same in every ring between.
-//  4. Cleanup deletes a range only while the ring under which this node is no replica of it is still the newest.
-//  5. Rows that are known to be missing (cut out by a scrub, or lost with memory) are neither read nor streamed.
-//  6. All durable state is in the metadata log and the store, so a node that stops at any point resumes after a restart.
+//     Otherwise it is streamed again or, if a checkpoint of the older ring remains, compared with the source.
+//  4. Cleanup deletes a range only while no change is under way in the newest ring that this node has applied, and this
+//     node is no replica of the range in that ring.
+//  5. Rows that are known to be missing (cut out by a scrub, or lost with memory) are neither read nor streamed. The
+//     Manager checks that for SSTables; the read path and repair call Unreadable, HasLost and Incomplete.
+//  6. A change that has begun resumes after a restart at any point, from the metadata log and the store. Two requests of
+//     an operator are kept in memory only: the permission to join, and the cancellation of this node's own change. After
+//     a restart the settings decide again.
 type Manager struct {
 	Options
 	Parts
 
-	source   *stream.Giver   // sends SSTables to other nodes
-	received metrics.Counter // bytes of SSTables
-	ringNews chan struct{}   // wakes Run
-	mayJoin  atomic.Bool     // an operator told this node to join, although it waits by its settings or was cancelled
-	clean    atomic.Uint64   // the newest ring under which cleanup has finished
-	progress atomic.Pointer[Progress]
-	waitsFor atomic.Pointer[string] // why the last step did not finish; nil if it did
-	copied   copied
-	pending  pendingTables
-	lost     atomic.Pointer[[]storage.Span] // what a scrub has cut out, and Rebuild has yet to fetch
+	source         *stream.Giver   // sends SSTables to other nodes
+	received       metrics.Counter // bytes of SSTables received
+	wakeup         chan struct{}   // wakes Run
+	mayJoin        atomic.Bool     // an operator told this node to join, despite its settings or a cancellation
+	cleanedRing    atomic.Uint64   // the newest ring under which cleanup has finished
+	progress       atomic.Pointer[Progress]
+	waitsFor       atomic.Pointer[string] // why the last step did not finish; nil if it did
+	streamedRanges streamedRanges
+	pending        pendingTables
+	lost           atomic.Pointer[[]storage.Span] // what a scrub has cut out, and Rebuild has yet to fetch
 
 	// The remaining fields belong to the goroutine of Run.
-	warned     uint64 // the ring whose losses were logged
-	taken      uint64 // the ring whose ranges are all streamed to this node
-	first      uint64 // the ring that was seen last, and since when
-	since      time.Time
-	member     vnodes.NodeState
-	down       map[vnodes.HostID]time.Time // metadata voters that are down, and since when
-	resumed    bool                        // this process found a change under way, so an earlier one may have streamed much
-	held       bool                        // an operator cancelled this node's join
-	resettling bool                        // this process has requested the rack and tokens that its settings name
-	refused    error                       // why that request was last refused, and when
-	refusedAt  time.Time
-	handover   handover
-	told       string // the last reason for waiting that was logged, and when
-	toldAt     time.Time
+	warnedRing    uint64 // the ring whose losses were logged
+	streamedRing  uint64 // the ring whose ranges are all streamed to this node
+	seenRing      uint64 // the newest ring that Run has seen, and when it first saw it
+	seenAt        time.Time
+	lastState     vnodes.NodeState
+	down          map[vnodes.HostID]time.Time // metadata voters that are down, and since when
+	resumed       bool                        // a change was under way at startup, so data may be here already
+	joinCancelled bool                        // an operator cancelled this node's join
+	relocating    bool                        // this process has requested the rack and tokens that its settings name
+	refused       error                       // why that request was last refused, and when
+	refusedAt     time.Time
+	handover      handover
+	loggedReason  string // the last reason for waiting that was logged, and when
+	loggedAt      time.Time
 }
 
 // Progress is how far this node has streamed.
@@ -149,7 +155,7 @@ type Progress struct {
 // Open returns a Manager that knows which rows a scrub has cut out. It can follow rings and say which rows are missing;
 // everything else requires Attach.
 func Open(o Options) (*Manager, error) {
-	tm := &Manager{Options: o, ringNews: make(chan struct{}, 1)}
+	tm := &Manager{Options: o, wakeup: make(chan struct{}, 1)}
 	tm.progress.Store(&Progress{})
 	spans, err := o.Store.Lost()
 	tm.lost.Store(&spans)
@@ -163,7 +169,7 @@ func (tm *Manager) Attach(p Parts) error {
 		tm.JoinNow()
 		in.Reply(nil, nil)
 	})
-	return tm.openFiles()
+	return tm.openStreaming()
 }
 
 // Close waits for the SSTables that are being sent to other nodes.
@@ -192,12 +198,12 @@ func (tm *Manager) WaitsFor() string {
 
 func (tm *Manager) wake() {
 	select {
-	case tm.ringNews <- struct{}{}:
+	case tm.wakeup <- struct{}{}:
 	default:
 	}
 }
 
-// Run does this node's part for as long as it runs.
+// Run carries out this node's part in topology changes until ctx ends or the node is no longer a member.
 func (tm *Manager) Run(ctx context.Context) {
 	tm.down = map[vnodes.HostID]time.Time{}
 	if st := tm.Log.State(); st.Moving() {
@@ -208,83 +214,84 @@ func (tm *Manager) Run(ctx context.Context) {
 		st := tm.Log.State()
 		m, ok := st.Member(tm.Self)
 		if !ok || m.State == vnodes.StateRemoving {
-			tm.gone()
+			tm.stopAsNonMember()
 			return
 		}
-		if was := tm.member; was != m.State && (was.Moving() || was == vnodes.StateWaiting || m.State.Moving()) {
+		if was := tm.lastState; was != m.State && (was.Moving() || was == vnodes.StateWaiting || m.State.Moving()) {
 			tm.Logger.Info("joining or leaving", "from", was, "to", m.State)
 		}
-		if tm.member == vnodes.StateJoining && m.State == vnodes.StateWaiting {
-			tm.held = true
+		if tm.lastState == vnodes.StateJoining && m.State == vnodes.StateWaiting {
+			tm.joinCancelled = true
 			tm.mayJoin.Store(false)
 		}
-		tm.member = m.State
-		if tm.first != st.RingEpoch {
-			tm.first, tm.since = st.RingEpoch, time.Now()
+		tm.lastState = m.State
+		if tm.seenRing != st.RingEpoch {
+			tm.seenRing, tm.seenAt = st.RingEpoch, time.Now()
 		}
 		wait, err := tm.advance(ctx, st, m)
-		tm.tell(ctx, err)
+		tm.recordWaitReason(ctx, err)
 		select {
 		case <-ctx.Done():
-		case <-tm.ringNews:
+		case <-tm.wakeup:
 		case <-time.After(wait):
 		}
 	}
 }
 
-// tell logs why a step isn't done yet, unless it was said lately.
-func (tm *Manager) tell(ctx context.Context, err error) {
+// recordWaitReason publishes why a step has not finished, and logs the reason unless it was logged recently.
+func (tm *Manager) recordWaitReason(ctx context.Context, err error) {
 	if err == nil {
 		tm.waitsFor.Store(nil)
 	} else {
 		tm.waitsFor.Store(new(err.Error()))
 	}
-	if err == nil || ctx.Err() != nil || tm.told == err.Error() && time.Since(tm.toldAt) < sayAgain {
+	if err == nil || ctx.Err() != nil || tm.loggedReason == err.Error() && time.Since(tm.loggedAt) < sayAgain {
 		return
 	}
-	tm.told, tm.toldAt = err.Error(), time.Now()
+	tm.loggedReason, tm.loggedAt = err.Error(), time.Now()
 	tm.Logger.Info("ranges move: step not done yet", "why", err)
 }
 
-// gone ends a node that is no member any more.
-func (tm *Manager) gone() {
-	if tm.member == vnodes.StateLeaving {
+// stopAsNonMember stops a node that was decommissioned or removed.
+func (tm *Manager) stopAsNonMember() {
+	if tm.lastState == vnodes.StateLeaving {
 		tm.Fatal(ErrLeft)
 		return
 	}
 	tm.Fatal(errors.New("this node was removed from the cluster; wipe its data directory to join as a new one"))
 }
 
-// advance does what the ring asks of this node now, and says when to look again. A node whose own change is refused
-// still does its part in the changes of others.
+// advance does what the ring requires of this node now, and returns how long to wait before the next attempt. A node
+// whose own change is refused still does its part in the changes of other nodes.
 func (tm *Manager) advance(ctx context.Context, st *metalog.State, m *metalog.Member) (wait time.Duration, err error) {
 	wait, own := tm.beginOwnChange(ctx, st, m)
 	switch {
 	case tm.Log.State().RingEpoch != st.RingEpoch:
-		return retryMove, own
+		return retryInterval, own
 	case own != nil && fault.Planted("topology/refused-change-blocks-others") && m.State == vnodes.StateNormal:
 		return wait, own
 	case m.State == vnodes.StateWaiting && st.Moving():
 		return wait, own
 	case st.Moving():
-		if err = tm.take(ctx, st); err == nil {
-			err = tm.end(ctx, st)
+		if err = tm.streamRanges(ctx, st); err == nil {
+			err = tm.finishChange(ctx, st)
 		}
-		return retryMove, errors.Join(own, err)
+		return retryInterval, errors.Join(own, err)
 	}
 	if m.State != vnodes.StateWaiting {
-		if err := tm.keepVoters(ctx, st); err != nil {
+		if err := tm.maintainVoters(ctx, st); err != nil {
 			return wait, errors.Join(own, err)
 		}
 	}
 	tm.resumed = false
-	if err := tm.cleanUp(ctx, st); err != nil { // a node that waits may hold ranges of a join that was cancelled
-		return min(wait, retryRefused), errors.Join(own, err)
+	// A waiting node cleans up too, because it may hold ranges of a cancelled join.
+	if err := tm.cleanUp(ctx, st); err != nil {
+		return min(wait, refusedRetryInterval), errors.Join(own, err)
 	}
 	return wait, own
 }
 
-// rank is how many live members come before this one: what any of them can do, the first does.
+// rank returns how many live members precede this node. The first member proposes what any member may propose.
 func (tm *Manager) rank(st *metalog.State) (before int) {
 	for i := range st.Members {
 		switch m := &st.Members[i]; {
@@ -297,21 +304,22 @@ func (tm *Manager) rank(st *metalog.State) (before int) {
 	return before
 }
 
-// end proposes the entry that ends all moves of a ring, once every node has what it takes. Who takes something looks at once, and the others each a little later.
-func (tm *Manager) end(ctx context.Context, st *metalog.State) error {
-	taking := targets(st)
-	if time.Since(tm.since) < time.Duration(tm.rank(st))*moveStagger && !taking[tm.Self] {
+// finishChange proposes the entry that ends all changes of a ring, once every node has finished streaming. Targets
+// check at once, and the other members wait according to their rank.
+func (tm *Manager) finishChange(ctx context.Context, st *metalog.State) error {
+	isTarget := targets(st)
+	if time.Since(tm.seenAt) < time.Duration(tm.rank(st))*proposalStagger && !isTarget[tm.Self] {
 		return nil
 	}
-	if missing := tm.notTaken(ctx, st, taking); len(missing) > 0 && !fault.Planted("topology/moves-end-too-early") {
+	if missing := tm.unfinishedNodes(ctx, st, isTarget); len(missing) > 0 && !fault.Planted("topology/moves-end-too-early") {
 		return fmt.Errorf("waiting for %s", api.ListNames(missing))
 	}
-	if err := tm.keepVoters(ctx, st); err != nil {
+	if err := tm.maintainVoters(ctx, st); err != nil {
 		return err
 	}
 	_, _, err := tm.Log.Propose(ctx, &metalog.Entry{Kind: metalog.EntrySettle, Ring: st.RingEpoch})
 	if errors.Is(err, metalog.ErrInvalid) && tm.Log.State().RingEpoch != st.RingEpoch {
-		return nil // another was first, or more moves began
+		return nil // another node ended the change first, or a new change began
 	}
 	if err == nil {
 		tm.Logger.Info("ranges have moved", "ring", st.RingEpoch)
@@ -319,11 +327,16 @@ func (tm *Manager) end(ctx context.Context, st *metalog.State) error {
 	return err
 }
 
-// notTaken asks those that take ranges, or hand something over, whether they are done, and names the others.
-func (tm *Manager) notTaken(ctx context.Context, st *metalog.State, taking map[vnodes.HostID]bool) (missing []string) {
+// unfinishedNodes queries the targets and the joining and leaving members. It returns the addresses of those that do
+// not report the ring as streamed.
+func (tm *Manager) unfinishedNodes(
+	ctx context.Context, st *metalog.State, isTarget map[vnodes.HostID]bool,
+) (missing []string) {
 	asked := make([]*vnodes.Node, 0, len(st.Members))
 	for i := range st.Members {
-		if m := &st.Members[i].Node; m.State != vnodes.StateNormal && m.State != vnodes.StateWaiting && m.State != vnodes.StateRemoving || taking[m.ID] {
+		m := &st.Members[i].Node
+		changing := m.State != vnodes.StateNormal && m.State != vnodes.StateWaiting && m.State != vnodes.StateRemoving
+		if changing || isTarget[m.ID] {
 			asked = append(asked, m)
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 )
 
-// Decommission makes a member leave: other nodes stream its ranges while it serves. cancel calls that off.
+// Decommission makes a member leave: other nodes stream its ranges while it serves. If cancel is set, the member stays.
 func (tm *Manager) Decommission(ctx context.Context, id vnodes.HostID, cancel bool) error {
 	if err := tm.Log.CatchUp(ctx); err != nil {
 		return err
@@ -28,30 +28,30 @@ func (tm *Manager) Decommission(ctx context.Context, id vnodes.HostID, cancel bo
 	return err
 }
 
-// Remove gives up a member that is permanently lost, or has not finished joining. Its ranges are streamed from their
+// Remove removes a member that is permanently lost, or has not finished joining. Its ranges are streamed from their
 // other replicas, and its host id is never admitted again. Remove returns what is lost with all members being removed.
 func (tm *Manager) Remove(ctx context.Context, id vnodes.HostID) ([]api.LostKeyspace, error) {
 	if err := tm.Log.CatchUp(ctx); err != nil {
 		return nil, err
 	}
 	st := tm.Log.State()
-	m, ok := st.Member(id)
-	switch {
-	case !ok || m.State == vnodes.StateWaiting || m.State == vnodes.StateJoining:
+	action, step, err := decideRemoval(st, id, tm.Cluster.Alive(id))
+	switch action {
+	case removalRefused:
+		return nil, err
+	case removeAtOnce:
 		_, _, err := tm.Log.Propose(ctx, &metalog.Entry{Kind: metalog.EntryRemoveMember, Host: id})
 		return nil, err
-	case m.State == vnodes.StateJoiningRead: // of an older log: back first
-		step := metalog.Step{Host: id, From: m.State, To: vnodes.StateWaiting}
-		if _, _, err := tm.Log.Propose(ctx, &metalog.Entry{Kind: metalog.EntryMove, Steps: []metalog.Step{step}}); err != nil {
+	case revertJoinFirst:
+		entry := &metalog.Entry{Kind: metalog.EntryMove, Steps: []metalog.Step{step}}
+		if _, _, err := tm.Log.Propose(ctx, entry); err != nil {
 			return nil, err
 		}
 		return tm.Remove(ctx, id)
-	case m.State == vnodes.StateRemoving:
+	case alreadyRemoving:
 		return Losses(st), nil
-	case tm.Cluster.Alive(id):
-		return nil, fmt.Errorf("%w: %s is up: it has to leave first, so that its data moves; see nodedb decommission", metalog.ErrInvalid, m.Address)
+	case beginRemoval:
 	}
-	step := metalog.Step{Host: id, From: m.State, To: vnodes.StateRemoving}
 	if err := tm.checkDiskSpace(st, step); err != nil {
 		return nil, err
 	}
@@ -63,14 +63,15 @@ func (tm *Manager) Remove(ctx context.Context, id vnodes.HostID) ([]api.LostKeys
 	return Losses(next), nil
 }
 
-// Cancel calls off all joins, decommissions and changes of rack or tokens. Removals and replacements go on.
+// Cancel cancels all joins, decommissions and changes of rack or tokens. Removals and replacements continue.
 func (tm *Manager) Cancel(ctx context.Context) error {
 	if err := tm.Log.CatchUp(ctx); err != nil {
 		return err
 	}
 	steps := cancelSteps(tm.Log.State())
 	if len(steps) == 0 {
-		return fmt.Errorf("%w: no node joins or leaves. To cancel a change of replication, alter the keyspace back", metalog.ErrInvalid)
+		return fmt.Errorf("%w: no node joins or leaves. To cancel a change of replication, alter the keyspace back",
+			metalog.ErrInvalid)
 	}
 	_, _, err := tm.Log.Propose(ctx, &metalog.Entry{Kind: metalog.EntryMove, Steps: steps})
 	return err

@@ -101,7 +101,7 @@ func (tm *Manager) Refill(ctx context.Context) {
 		tm.pending.blocked.Store(down && time.Since(begun) > refillGrace)
 		select {
 		case <-ctx.Done():
-		case <-time.After(retryMove):
+		case <-time.After(retryInterval):
 		}
 	}
 }
@@ -174,7 +174,7 @@ func (tm *Manager) refillRange(ctx context.Context, t *schema.Table, rr vnodes.R
 		select {
 		case <-ctx.Done():
 			return 0, ctx.Err()
-		case <-time.After(retryMove):
+		case <-time.After(retryInterval):
 		}
 	}
 }

@@ -12,15 +12,15 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-// streamJob is one range of one table to fetch: from one replica, or merged from as many as a level needs.
+// streamJob is one range of one table to fetch, either from one source or at a consistency level.
 type streamJob struct {
 	table *schema.Table
 	span  vnodes.Range
-	from  *vnodes.Node // nil: at level
+	from  *vnodes.Node // the source, or nil to read at level
 	level consistency.Level
-	tries int // of one page
-	// rounds: the source knows of lightweight transactions in the range.
-	rounds bool
+	tries int // attempts for each page
+	// hasPaxosState is set if the source has state of lightweight transactions in the range.
+	hasPaxosState bool
 }
 
 // fetch reads one range page by page and applies it here.
@@ -36,7 +36,7 @@ func (tm *Manager) fetch(ctx context.Context, j streamJob) error {
 			}
 			select {
 			case <-ctx.Done():
-			case <-time.After(retryMove):
+			case <-time.After(retryInterval):
 			}
 			continue
 		}
@@ -56,7 +56,7 @@ func (tm *Manager) fetch(ctx context.Context, j streamJob) error {
 	return ctx.Err()
 }
 
-// readPage reads from one replica, or at the request's level.
+// readPage reads from one replica or, if from is nil, at the request's consistency level.
 func (tm *Manager) readPage(ctx context.Context, from *vnodes.Node, r *coordinator.ReadRequest) ([]byte, error) {
 	type answer struct {
 		page []byte
@@ -73,7 +73,8 @@ func (tm *Manager) readPage(ctx context.Context, from *vnodes.Node, r *coordinat
 	return a.page, a.err
 }
 
-// ApplyLocally writes what was read elsewhere, as much at a time as storage takes: a row may have grown beyond that.
+// ApplyLocally writes mutations that were read from other nodes. It splits them, because a row may have grown beyond
+// what the store accepts in one write.
 func (tm *Manager) ApplyLocally(ms []row.Mutation) error {
 	parts := make([]row.Mutation, 0, len(ms))
 	for i := range ms {

@@ -11,7 +11,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-// Plan says what would move if all nodes that wait joined now.
+// Plan returns what would be streamed if all waiting nodes joined now.
 func (tm *Manager) Plan() *api.RingPlan {
 	st := tm.Log.State()
 	p := &api.RingPlan{Waiting: []string{}, Moving: []string{}, Nodes: []api.PlanMember{}, Flows: []api.Flow{}, Cluster: st.Name}
@@ -35,7 +35,7 @@ func (tm *Manager) Plan() *api.RingPlan {
 	return p
 }
 
-// planMoves adds up the ranges of all keyspaces with tables, each weighed by what a copy of it takes.
+// planMoves fills in a plan with the ownership and the streams of a ring. Each range is weighted by its estimated size.
 func (tm *Manager) planMoves(p *api.RingPlan, st *metalog.State, ring *vnodes.Ring) {
 	nodes, flows := map[vnodes.HostID]*api.PlanMember{}, flows{}
 	for _, m := range ring.Nodes() {
@@ -48,20 +48,21 @@ func (tm *Manager) planMoves(p *api.RingPlan, st *metalog.State, ring *vnodes.Ri
 	}
 	for _, ks := range keyspaces {
 		ranges := ring.Place(ks.Replication).Ranges()
-		density := tm.density(ks.Tables, ranges)
+		bytesPerReplica := tm.bytesPerReplica(ks.Tables, ranges)
 		for _, rr := range ranges {
-			size := density * rr.Range.Share()
+			size := bytesPerReplica * rr.Range.Share()
 			flows.add(rr.Replicas, size)
-			for side, owners := range [][]*vnodes.Node{rr.Replicas.Old, rr.Replicas.New} {
-				for _, m := range owners {
-					one := nodes[m.ID]
+			for side, replicas := range [][]*vnodes.Node{rr.Replicas.Old, rr.Replicas.New} {
+				for _, m := range replicas {
+					member := nodes[m.ID]
 					all[side] += size
 					if side == 0 {
-						one.Before += size
+						member.Before += size
 						continue
 					}
-					if one.After += size; !vnodes.Includes(rr.Replicas.Old, m.ID) {
-						one.Bytes += uint64(size)
+					member.After += size
+					if !vnodes.Includes(rr.Replicas.Old, m.ID) {
+						member.Bytes += uint64(size)
 						p.Bytes += uint64(size)
 					}
 				}
@@ -71,25 +72,25 @@ func (tm *Manager) planMoves(p *api.RingPlan, st *metalog.State, ring *vnodes.Ri
 		p.After = max(p.After, ring.Unevenness(ks.Replication))
 	}
 	for _, m := range ring.Nodes() {
-		one := nodes[m.ID]
-		one.Before, one.After = one.Before/max(all[0], 1), one.After/max(all[1], 1)
-		p.Nodes = append(p.Nodes, *one)
+		member := nodes[m.ID]
+		member.Before, member.After = member.Before/max(all[0], 1), member.After/max(all[1], 1)
+		p.Nodes = append(p.Nodes, *member)
 	}
 	p.Flows = flows.list()
 }
 
 func (tm *Manager) planMember(m *vnodes.Node, st *metalog.State) *api.PlanMember {
-	one := &api.PlanMember{Address: m.Address, DC: m.DC, Rack: m.Rack, State: tm.Peers.StateOf(m), Tokens: len(m.Tokens)}
+	member := &api.PlanMember{Address: m.Address, DC: m.DC, Rack: m.Rack, State: tm.Peers.StateOf(m), Tokens: len(m.Tokens)}
 	if now, ok := st.Member(m.ID); ok && now.State == vnodes.StateWaiting {
-		one.State, one.Tokens = "waiting", 0
+		member.State, member.Tokens = "waiting", 0
 	}
-	return one
+	return member
 }
 
-// flows adds up what each node takes over from each other.
+// flows holds the bytes to stream, by the addresses of source and target.
 type flows map[[2]string]float64
 
-// add counts a range that moves: each new owner takes it from one that gives it up or, where nobody does, from the first of those that have it.
+// add counts a moving range. Each new replica streams it from a departing replica or, if none departs, from an old one.
 func (f flows) add(r *vnodes.Replicas, size float64) {
 	if !r.Moving() {
 		return
@@ -103,11 +104,11 @@ func (f flows) add(r *vnodes.Replicas, size float64) {
 	if sources == nil {
 		sources = r.Old
 	}
-	taken := 0
+	assigned := 0
 	for _, m := range r.New {
 		if !vnodes.Includes(r.Old, m.ID) && len(sources) > 0 {
-			f[[2]string{sources[taken%len(sources)].Address, m.Address}] += size
-			taken++
+			f[[2]string{sources[assigned%len(sources)].Address, m.Address}] += size
+			assigned++
 		}
 	}
 }
@@ -123,8 +124,8 @@ func (f flows) list() []api.Flow {
 	return list
 }
 
-// density is how many bytes a copy of a keyspace takes, as far as can be told from what this node holds.
-func (tm *Manager) density(tables map[string]*schema.Table, ranges []vnodes.RangeReplicas) float64 {
+// bytesPerReplica estimates the size of one full replica of a keyspace from the data on this node.
+func (tm *Manager) bytesPerReplica(tables map[string]*schema.Table, ranges []vnodes.RangeReplicas) float64 {
 	held, owned := 0.0, 0.0
 	for _, rr := range ranges {
 		if vnodes.Includes(rr.Replicas.Old, tm.Self) {
@@ -136,5 +137,5 @@ func (tm *Manager) density(tables map[string]*schema.Table, ranges []vnodes.Rang
 			held += float64(size)
 		}
 	}
-	return max(held/max(owned, 1e-9), 1) // shares are told of empty tables, too
+	return max(held/max(owned, 1e-9), 1) // at least 1, so that empty tables show ownership too
 }

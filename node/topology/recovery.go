@@ -9,7 +9,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 )
 
-// DescribeRecovery says which nodes a recovery gives up, and what is lost with them.
+// DescribeRecovery returns the nodes that a recovery removes, and the data that is lost with them.
 func DescribeRecovery(plan *metalog.Recovery) *api.Recovery {
 	out := &api.Recovery{Survivors: []string{}, Lost: []string{}, Keyspaces: []api.LostKeyspace{}}
 	lost := map[vnodes.HostID]bool{}
@@ -24,7 +24,7 @@ func DescribeRecovery(plan *metalog.Recovery) *api.Recovery {
 	return out
 }
 
-// lostKeyspaces returns the keyspaces of which some members are old replicas.
+// lostKeyspaces returns the keyspaces that have an old replica on a lost member.
 func lostKeyspaces(st *metalog.State, lost map[vnodes.HostID]bool) (list []api.LostKeyspace) {
 	catalog := st.Catalog
 	for _, name := range slices.Sorted(maps.Keys(catalog.Keyspaces)) {

@@ -16,23 +16,26 @@ import (
 )
 
 const (
-	// commitFiles files, or those that came in commitPeriod, become part of the store together. A node that is killed copies them again.
+	// commitFiles and commitPeriod bound how many received SSTables are committed together, and how long they wait for
+	// that. A node that is killed streams the uncommitted ones again.
 	commitFiles  = 32
 	commitPeriod = 5 * time.Second
-	// smallFile is the part of a full file below which its rows are written one by one.
-	smallFile = 8
+	// smallFileDivisor defines a small SSTable as a fraction of a full one. The rows of a small one are written singly.
+	smallFileDivisor = 8
 )
 
-// keyBookmarks begins the keys, in the system key space, that say how far ranges were streamed.
-const keyBookmarks = "node/bookmarks/"
+// keyCheckpoints is the prefix of the checkpoints' keys in the system key space.
+const keyCheckpoints = "node/bookmarks/"
 
-// errNewRing ends a copy whose giver would refuse it.
+// errNewRing ends a stream that its source would refuse, because the ring has changed.
 var errNewRing = errors.New("more moves have begun")
 
-// openFiles has this node give sorted files, and be ready to take some.
-func (tm *Manager) openFiles() error {
-	sent := tm.Metrics.Counter("nodedb_stream_sent_bytes_total", "Bytes of sorted files given to nodes that take ranges over.")
-	tm.received = tm.Metrics.Counter("nodedb_stream_received_bytes_total", "Bytes of sorted files taken from other nodes.")
+// openStreaming prepares this node to send and receive SSTables.
+func (tm *Manager) openStreaming() error {
+	sent := tm.Metrics.Counter("nodedb_stream_sent_bytes_total",
+		"Bytes of sorted files given to nodes that take ranges over.")
+	tm.received = tm.Metrics.Counter("nodedb_stream_received_bytes_total",
+		"Bytes of sorted files taken from other nodes.")
 	tm.source = &stream.Giver{
 		Export: tm.export, Await: tm.Cluster.Await, Now: tm.Clock.Seconds,
 		Ring: func() uint64 { return tm.Cluster.View().Ring.Epoch() },
@@ -46,7 +49,7 @@ func (tm *Manager) openFiles() error {
 // SetThrottle limits the bytes per second that this node sends to other nodes.
 func (tm *Manager) SetThrottle(bytesPerSecond int64) { tm.source.Throttle.Store(bytesPerSecond) }
 
-// export gives a sorted file, unless the table's rows here are not to be read.
+// export returns an SSTable for a target, unless this node's rows of the table are incomplete or outdated.
 func (tm *Manager) export(ctx context.Context, spec *storage.ReadSpec, dst []byte) ([]byte, *row.Position, error) {
 	if tm.Unreadable(spec.Storage) || tm.HasLost(spec) {
 		return nil, nil, errors.New("this node's rows of the table are incomplete or outdated")
@@ -54,20 +57,20 @@ func (tm *Manager) export(ctx context.Context, spec *storage.ReadSpec, dst []byt
 	return tm.Store.Export(ctx, spec, dst)
 }
 
-// bookmark is how far a range was copied from one source, durably.
+// checkpoint records durably how far a range was streamed from one source.
 //
-//	| version u8 = 1 | ring u64 BE | position; nothing: to the end |
-type bookmark struct {
-	ring  uint64 // under which the copy began
+//	| version u8 = 1 | ring u64 BE | position, absent if the range is complete |
+type checkpoint struct {
+	ring  uint64 // the ring under which streaming began
 	after *row.Position
 }
 
-func bookmarkKey(j *streamJob) string {
-	return fmt.Sprintf("%s%d/%d/%d/%s", keyBookmarks, j.table.Storage, j.span.Start, j.span.End, j.from.ID)
+func checkpointKey(job *streamJob) string {
+	return fmt.Sprintf("%s%d/%d/%d/%s", keyCheckpoints, job.table.Storage, job.span.Start, job.span.End, job.from.ID)
 }
 
-// bookmark reads one. What this release can't read is none: the range is copied again.
-func (tm *Manager) bookmark(key string) (b bookmark, found bool, err error) {
+// checkpoint reads a checkpoint. One that this release can't decode counts as absent, so the range is streamed again.
+func (tm *Manager) checkpoint(key string) (b checkpoint, found bool, err error) {
 	raw, err := tm.Store.GetSystem(key)
 	if err != nil || len(raw) < 9 || raw[0] != 1 {
 		return b, false, err
@@ -80,7 +83,7 @@ func (tm *Manager) bookmark(key string) (b bookmark, found bool, err error) {
 	return b, bad == nil, nil
 }
 
-func (tm *Manager) putBookmark(key string, b bookmark) error {
+func (tm *Manager) putCheckpoint(key string, b checkpoint) error {
 	raw := binary.BigEndian.AppendUint64([]byte{1}, b.ring)
 	if b.after != nil {
 		raw = b.after.Append(raw)
@@ -88,10 +91,10 @@ func (tm *Manager) putBookmark(key string, b bookmark) error {
 	return tm.Store.PutSystem(storage.Pair{Key: key, Value: raw})
 }
 
-// dropBookmarks forgets those of moves that are over.
-func (tm *Manager) dropBookmarks() error {
+// dropCheckpoints deletes all checkpoints. It is called when no change is under way.
+func (tm *Manager) dropCheckpoints() error {
 	var all []storage.Pair
-	err := tm.Store.ScanSystem(keyBookmarks, func(key string, _ []byte) bool {
+	err := tm.Store.ScanSystem(keyCheckpoints, func(key string, _ []byte) bool {
 		all = append(all, storage.Pair{Key: key})
 		return true
 	})
@@ -101,35 +104,39 @@ func (tm *Manager) dropBookmarks() error {
 	return tm.Store.PutSystem(all...)
 }
 
-// pull copies a range as sorted files, from where an earlier try came to. What that one copied is compared afterwards if the ring was another, under which writes may
-// have passed this node by, or if the range has rounds, which tell of commits that are newer than it.
-func (tm *Manager) pull(ctx context.Context, ring uint64, j *streamJob) error {
-	mark, found, err := tm.bookmark(bookmarkKey(j))
+// streamSSTables streams a range as SSTables, and resumes at the checkpoint of an earlier attempt. After resuming, it
+// compares the range with the source in two cases. If the earlier attempt ran under another ring, this node may have
+// missed writes. If the range has Paxos state, that state may refer to commits that are newer than the streamed rows.
+func (tm *Manager) streamSSTables(ctx context.Context, ring uint64, job *streamJob) error {
+	mark, found, err := tm.checkpoint(checkpointKey(job))
 	if err != nil {
 		return err
 	}
 	if !found {
-		return tm.pullFrom(ctx, ring, j, bookmark{ring: ring})
+		return tm.streamSSTablesFrom(ctx, ring, job, checkpoint{ring: ring})
 	}
 	if mark.after != nil {
-		if err := tm.pullFrom(ctx, ring, j, mark); err != nil {
+		if err := tm.streamSSTablesFrom(ctx, ring, job, mark); err != nil {
 			return err
 		}
 	}
-	if mark.ring == ring && !j.rounds {
+	if mark.ring == ring && !job.hasPaxosState {
 		return nil
 	}
-	return tm.exchange(ctx, ring, j)
+	return tm.exchange(ctx, ring, job)
 }
 
-// pullFrom copies what lies behind a bookmark.
-func (tm *Manager) pullFrom(ctx context.Context, ring uint64, j *streamJob, mark bookmark) error {
-	r := stream.FileRequest{Ring: ring, Needs: max(ring, j.table.Epoch), Table: j.table.Storage, Range: j.span, After: mark.after, Bytes: cmp.Or(tm.FileBytes, stream.FileBytes)}
-	in := tm.Store.NewIngest(r.Table, r.Range, r.Bytes/smallFile)
+// streamSSTablesFrom streams the part of a range that follows a checkpoint.
+func (tm *Manager) streamSSTablesFrom(ctx context.Context, ring uint64, job *streamJob, mark checkpoint) error {
+	r := stream.FileRequest{
+		Ring: ring, Needs: max(ring, job.table.Epoch), Table: job.table.Storage, Range: job.span,
+		After: mark.after, Bytes: cmp.Or(tm.FileBytes, stream.FileBytes),
+	}
+	in := tm.Store.NewIngest(r.Table, r.Range, r.Bytes/smallFileDivisor)
 	defer in.Discard()
 	var f stream.File
 	for files, committed := 1, time.Now(); ; files++ {
-		if err := tm.pullFile(ctx, j, &r, &f, in); err != nil {
+		if err := tm.fetchSSTable(ctx, job, &r, &f, in); err != nil {
 			return err
 		}
 		if r.After == nil && f.Stop == nil && len(f.Bytes) == 0 {
@@ -141,7 +148,7 @@ func (tm *Manager) pullFrom(ctx context.Context, ring uint64, j *streamJob, mark
 			if err := in.Commit(); err != nil {
 				return err
 			}
-			if err := tm.putBookmark(bookmarkKey(j), mark); err != nil {
+			if err := tm.putCheckpoint(checkpointKey(job), mark); err != nil {
 				return err
 			}
 			committed = time.Now()
@@ -152,15 +159,19 @@ func (tm *Manager) pullFrom(ctx context.Context, ring uint64, j *streamJob, mark
 	}
 }
 
-// pullFile adds the next file. One that is lost or damaged is asked for again, and smaller where it took too long.
-func (tm *Manager) pullFile(ctx context.Context, j *streamJob, r *stream.FileRequest, f *stream.File, in *storage.Ingest) error {
-	for tries := j.tries; ; tries-- {
+// fetchSSTable fetches the next SSTable and adds it to the ingest. It retries if the file is lost or damaged, and
+// requests a smaller file after a timeout.
+func (tm *Manager) fetchSSTable(
+	ctx context.Context, job *streamJob, r *stream.FileRequest, f *stream.File, in *storage.Ingest,
+) error {
+	for tries := job.tries; ; tries-- {
 		if view := tm.Cluster.View(); view.Ring.Epoch() != r.Ring {
 			return errNewRing
 		} else if _, ok := view.Catalog.TableByStorage(r.Table); !ok {
 			return storage.ErrDropped
 		}
-		err := f.Fetch(tm.Transport, tm.Cluster.Peer(j.from), r, time.Duration(tm.Cluster.Config().RangeRequestTimeout))
+		timeout := time.Duration(tm.Cluster.Config().RangeRequestTimeout)
+		err := f.Fetch(tm.Transport, tm.Cluster.Peer(job.from), r, timeout)
 		if err == nil {
 			tm.received.Add(float64(len(f.Bytes)))
 			if err = in.Add(f.Bytes); !errors.Is(err, storage.ErrBadFile) {
@@ -169,11 +180,11 @@ func (tm *Manager) pullFile(ctx context.Context, j *streamJob, r *stream.FileReq
 		}
 		switch {
 		case errors.Is(err, storage.ErrBadFile):
-			tm.Logger.Warn("a streamed file was damaged, and is not taken", "from", j.from.Address, "why", err)
+			tm.Logger.Warn("a streamed file was damaged, and is not taken", "from", job.from.Address, "why", err)
 		case errors.Is(err, rpc.ErrTimeout) && r.Bytes > streamPage:
 			r.Bytes /= 2
 		}
-		if tries <= 1 || errors.Is(err, stream.ErrNoFiles) || clock.Sleep(ctx, retryMove) != nil {
+		if tries <= 1 || errors.Is(err, stream.ErrNoFiles) || clock.Sleep(ctx, retryInterval) != nil {
 			return err
 		}
 	}

@@ -21,28 +21,29 @@ const (
 	// streamWorkers is how many ranges are streamed at once; streamPage the bytes asked for at a time.
 	streamWorkers = 4
 	streamPage    = 1 << 20
-	// streamTries is how often one page is asked for, retryMove apart, before the range is left for later.
+	// streamTries is how often a page is requested, retryInterval apart, before the range is left for a later attempt.
 	streamTries = 20
 	// streamStagger is how far apart the workers begin: what begins at one instant runs out of patience at one instant, in an order that no seed repeats.
 	streamStagger = time.Millisecond + 1
 )
 
-// take brings everything here that the new ring gives this node, and returns once that is on disk.
-func (tm *Manager) take(ctx context.Context, st *metalog.State) error {
-	if tm.taken == st.RingEpoch {
+// streamRanges streams all ranges of which this node is a target, syncs them to disk, and reports the ring as streamed.
+// A leaving node hands over its hints and logged batches before it reports.
+func (tm *Manager) streamRanges(ctx context.Context, st *metalog.State) error {
+	if tm.streamedRing == st.RingEpoch {
 		return nil
 	}
 	if tm.Cluster.View().Epoch < st.Epoch {
 		return errNotApplied
 	}
-	applied := tm.whoApplied(ctx, st)
-	jobs, err := streamTasks(st, tm.Self, applied, func(m *vnodes.Node) bool { return tm.isLost(st, m, applied[m.ID]) })
+	applied := tm.appliedMembers(ctx, st)
+	tasks, err := streamTasks(st, tm.Self, applied, tm.lostMembers(st, applied))
 	if err != nil {
 		return err
 	}
 	tm.warnOfSkipped(st, applied)
-	todo := slices.DeleteFunc(slices.Clone(jobs), func(j streamTask) bool { return tm.copied.has(&j) })
-	tm.progress.Store(&Progress{Ranges: len(jobs), Done: len(jobs) - len(todo)})
+	todo := slices.DeleteFunc(slices.Clone(tasks), func(t streamTask) bool { return tm.streamedRanges.has(&t) })
+	tm.progress.Store(&Progress{Ranges: len(tasks), Done: len(tasks) - len(todo)})
 	if err := tm.stream(ctx, st.RingEpoch, todo); err != nil {
 		return err
 	}
@@ -58,20 +59,21 @@ func (tm *Manager) take(ctx context.Context, st *metalog.State) error {
 		}
 	}
 	if now := tm.Log.State(); now.RingEpoch != st.RingEpoch {
-		return nil // more moves began
+		return nil // a new change began
 	}
-	tm.taken = st.RingEpoch
+	tm.streamedRing = st.RingEpoch
 	p := *tm.progress.Load()
 	p.Streamed = st.RingEpoch
 	tm.progress.Store(&p)
 	return nil
 }
 
-// errNotApplied says that the log is a moment ahead of what this node goes by.
+// errNotApplied reports that the metadata log is briefly ahead of this node's view.
 var errNotApplied = errors.New("the newest ring is about to be applied here")
 
-// whoApplied asks all members and gives those that have applied a state's ring, and ended their requests of older ones.
-func (tm *Manager) whoApplied(ctx context.Context, st *metalog.State) (applied map[vnodes.HostID]bool) {
+// appliedMembers returns the members that have applied a state's ring and ended their requests of older rings. It does
+// not query members that are being removed.
+func (tm *Manager) appliedMembers(ctx context.Context, st *metalog.State) (applied map[vnodes.HostID]bool) {
 	ctx, cancel := context.WithTimeout(ctx, peers.AppliedTimeout)
 	defer cancel()
 	type answer struct {
@@ -97,30 +99,20 @@ func (tm *Manager) whoApplied(ctx context.Context, st *metalog.State) (applied m
 		select {
 		case a := <-answers:
 			applied[a.of] = a.err == nil
-		case <-ctx.Done(): // a stalled write of our own: asked again
+		case <-ctx.Done(): // a request of this node may be stalled; the next attempt queries again
 			return applied
 		}
 	}
 	return applied
 }
 
-// isLost reports whether this node streams without a member. The setting join_without counts only while this node
-// joins, and only for a member that doesn't answer: the setting may stay for years, and the address be another node's.
-func (tm *Manager) isLost(st *metalog.State, m *vnodes.Node, answers bool) bool {
-	switch {
-	case m.State == vnodes.StateRemoving:
-		return true
-	case !slices.Contains(tm.Config.JoinWithout, m.Address):
-		return false
-	case fault.Planted("topology/join-without-outlasts-the-join"):
-		return true
-	}
-	self, ok := st.Member(tm.Self)
-	joins := ok && (self.State == vnodes.StateJoining || self.State == vnodes.StateJoiningRead)
-	return joins && !answers && !tm.Cluster.Alive(m.ID)
+// lostMembers returns isLost for this node. A member is reachable if it has applied the ring or gossip reports it up.
+func (tm *Manager) lostMembers(st *metalog.State, applied map[vnodes.HostID]bool) func(*vnodes.Node) bool {
+	reachable := func(id vnodes.HostID) bool { return applied[id] || tm.Cluster.Alive(id) }
+	return func(m *vnodes.Node) bool { return isLost(st, tm.Self, m, tm.Config.JoinWithout, reachable) }
 }
 
-// stream copies ranges, a few at a time, until a new ring requires others.
+// stream runs tasks, a few at a time. It skips the remaining tasks once the ring changes.
 func (tm *Manager) stream(ctx context.Context, ring uint64, tasks []streamTask) error {
 	workers, running := errgroup.WithContext(ctx)
 	workers.SetLimit(streamWorkers)
@@ -133,19 +125,19 @@ func (tm *Manager) stream(ctx context.Context, ring uint64, tasks []streamTask) 
 				return nil
 			}
 			task := &tasks[i]
-			if err := tm.copyRange(running, ring, task); err != nil {
+			if err := tm.streamRange(running, ring, task); err != nil {
 				return fmt.Errorf("stream of %s.%s: %w", task.table.Keyspace, task.table.Name, err)
 			}
-			tm.copied.add(ring, task)
-			tm.progressed()
+			tm.streamedRanges.add(ring, task)
+			tm.countStreamedRange()
 			return nil
 		})
 	}
 	return cmp.Or(workers.Wait(), context.Cause(ctx))
 }
 
-// progressed counts a range that was copied.
-func (tm *Manager) progressed() {
+// countStreamedRange adds one range to the progress.
+func (tm *Manager) countStreamedRange() {
 	for {
 		was := tm.progress.Load()
 		now := *was
@@ -156,66 +148,67 @@ func (tm *Manager) progressed() {
 	}
 }
 
-// copyRange brings what the sources of a range hold. The first one's is copied whole, unless this node has had the range; of the others only
-// what differs moves.
-func (tm *Manager) copyRange(ctx context.Context, ring uint64, j *streamTask) error {
-	for i, source := range j.from {
-		one := streamJob{table: j.table, span: j.span, from: source, tries: streamTries}
-		rows := func() error { return tm.copyWhole(ctx, ring, &one) }
-		if i > 0 || j.stays {
-			rows = func() error { return tm.exchange(ctx, ring, &one) }
+// streamRange streams a range from all of its sources. The first source sends all of it, unless this node is an old
+// replica. The other sources send only the differences.
+func (tm *Manager) streamRange(ctx context.Context, ring uint64, task *streamTask) error {
+	for i, source := range task.from {
+		job := streamJob{table: task.table, span: task.span, from: source, tries: streamTries}
+		rows := func() error { return tm.streamWholeRange(ctx, ring, &job) }
+		if i > 0 || task.stays {
+			rows = func() error { return tm.exchange(ctx, ring, &job) }
 		}
-		if err := tm.withRounds(ctx, &one, rows); err != nil {
+		if err := tm.withPaxosState(ctx, &job, rows); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// copyWhole copies a range as sorted files; page by page where it is a memory table's, or the source runs a release that gives none.
-func (tm *Manager) copyWhole(ctx context.Context, ring uint64, j *streamJob) error {
-	if !j.table.Options.Memory {
-		if err := tm.pull(ctx, ring, j); !errors.Is(err, stream.ErrNoFiles) {
+// streamWholeRange streams a range as SSTables. It falls back to rows for a memory table, and for a source whose
+// release sends no SSTables.
+func (tm *Manager) streamWholeRange(ctx context.Context, ring uint64, job *streamJob) error {
+	if !job.table.Options.Memory {
+		if err := tm.streamSSTables(ctx, ring, job); !errors.Is(err, stream.ErrNoFiles) {
 			return err
 		}
 	}
 	if tm.resumed {
-		return tm.exchange(ctx, ring, j)
+		return tm.exchange(ctx, ring, job)
 	}
-	return tm.fetch(ctx, *j)
+	return tm.fetch(ctx, *job)
 }
 
-// withRounds copies what a source knows of the rounds of lightweight transactions in a range beside its rows. That is read first and taken over last: of what was committed the data
-// is here then.
-func (tm *Manager) withRounds(ctx context.Context, j *streamJob, rows func() error) error {
-	rounds, err := tm.Coordinator.RoundsFrom(j.from, j.table, j.span)
-	for tries := j.tries; err != nil && tries > 1 && ctx.Err() == nil; tries-- {
+// withPaxosState calls rows to stream a range, and transfers the source's Paxos state with it. The state is read before
+// the rows and stored after them, so the data of every commit in it is here by then.
+func (tm *Manager) withPaxosState(ctx context.Context, job *streamJob, rows func() error) error {
+	paxosState, err := tm.Coordinator.RoundsFrom(job.from, job.table, job.span)
+	for tries := job.tries; err != nil && tries > 1 && ctx.Err() == nil; tries-- {
 		select {
 		case <-ctx.Done():
-		case <-time.After(retryMove):
+		case <-time.After(retryInterval):
 		}
-		rounds, err = tm.Coordinator.RoundsFrom(j.from, j.table, j.span)
+		paxosState, err = tm.Coordinator.RoundsFrom(job.from, job.table, job.span)
 	}
 	if err != nil {
 		return err
 	}
-	j.rounds = len(rounds) > 0
-	if err := rows(); err != nil || len(rounds) == 0 || fault.Planted("topology/joiner-forgets-rounds") {
+	job.hasPaxosState = len(paxosState) > 0
+	if err := rows(); err != nil || len(paxosState) == 0 || fault.Planted("topology/joiner-forgets-rounds") {
 		return err
 	}
-	return tm.Replica.Adopt(rounds)
+	return tm.Replica.Adopt(paxosState)
 }
 
-// exchange makes this node and a source equal in a range: only what differs moves.
-func (tm *Manager) exchange(ctx context.Context, ring uint64, j *streamJob) error {
-	for tries := j.tries; ; tries-- {
-		err := tm.Repairer.Exchange(ctx, j.table, j.span, ring, j.from)
+// exchange repairs a range between this node and a source, so that only the differences are sent.
+func (tm *Manager) exchange(ctx context.Context, ring uint64, job *streamJob) error {
+	for tries := job.tries; ; tries-- {
+		err := tm.Repairer.Exchange(ctx, job.table, job.span, ring, job.from)
 		if err == nil || tries <= 1 || ctx.Err() != nil || tm.Cluster.View().Ring.Epoch() != ring {
 			return err
 		}
 		select {
 		case <-ctx.Done():
-		case <-time.After(retryMove):
+		case <-time.After(retryInterval):
 		}
 	}
 }

@@ -8,47 +8,54 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // These functions decide which node streams what from whom. They are pure: they have no clock, I/O or goroutine. The
 // rule for one range is vnodes.RangeMove.
 
-// streamTask is one range of one table to copy from all that its sources hold.
+// streamTask is one range of one table, with the sources to stream it from.
 type streamTask struct {
-	table *schema.Table
-	span  vnodes.Range
-	from  []*vnodes.Node
-	stays bool   // this node is an old owner of the range, too
-	sets  string // the owners before and after
+	table       *schema.Table
+	span        vnodes.Range
+	from        []*vnodes.Node
+	stays       bool   // this node is also an old replica of the range
+	replicaSets string // the old and new replicas, as replicaSetsKey encodes them
 }
 
 // streamTasks lists the ranges that a node streams under a state's ring, with their sources. applied holds the members
 // that have applied that ring, and lost reports those that the node must do without.
 //
 // Invariant: every source has applied the ring. If a range needs a source that has not, there is an error and no task.
-func streamTasks(st *metalog.State, self vnodes.HostID, applied map[vnodes.HostID]bool, lost func(*vnodes.Node) bool) ([]streamTask, error) {
+func streamTasks(
+	st *metalog.State, self vnodes.HostID, applied map[vnodes.HostID]bool, lost func(*vnodes.Node) bool,
+) ([]streamTask, error) {
 	var tasks []streamTask
 	ready := func(m *vnodes.Node) bool { return applied[m.ID] }
-	err := shares(st.Ring, st.Catalog, self, func(ks *schema.Keyspace, t *schema.Table, rr vnodes.RangeReplicas, me *vnodes.Node) error {
+	add := func(ks *schema.Keyspace, t *schema.Table, rr vnodes.RangeReplicas, me *vnodes.Node) error {
 		move := moveOf(ks, rr)
 		from, err := move.Sources(me, ready, lost)
 		if err != nil {
 			return fmt.Errorf("keyspace %s: %w", ks.Name, err)
 		}
 		if len(from) > 0 {
-			tasks = append(tasks, streamTask{t, rr.Range, from, vnodes.Includes(rr.Replicas.Old, self), setsOf(move)})
+			tasks = append(tasks, streamTask{t, rr.Range, from, vnodes.Includes(rr.Replicas.Old, self), replicaSetsKey(move)})
 		}
 		return nil
-	})
-	if err != nil {
+	}
+	if err := forEachTargetRange(st.Ring, st.Catalog, self, add); err != nil {
 		return nil, err
 	}
 	return tasks, nil
 }
 
-// shares lists the ranges that a node copies under a ring, in the order of names and tokens, so that a simulation repeats itself.
-func shares(ring *vnodes.Ring, catalog *schema.Catalog, self vnodes.HostID, each func(ks *schema.Keyspace, t *schema.Table, rr vnodes.RangeReplicas, self *vnodes.Node) error) error {
+// forEachTargetRange calls each for every table and range that a node streams under a ring. The order is by name and
+// token, so that simulations are deterministic.
+func forEachTargetRange(
+	ring *vnodes.Ring, catalog *schema.Catalog, self vnodes.HostID,
+	each func(ks *schema.Keyspace, t *schema.Table, rr vnodes.RangeReplicas, self *vnodes.Node) error,
+) error {
 	me, ok := ring.Node(self)
 	if !ok {
 		return nil
@@ -73,8 +80,9 @@ func moveOf(ks *schema.Keyspace, rr vnodes.RangeReplicas) vnodes.RangeMove {
 	return vnodes.RangeMove{Replicas: rr.Replicas, Replication: ks.Replication}
 }
 
-// setsOf names all that decides the sources of a range: its replicas before and after the move, and how they are counted.
-func setsOf(r vnodes.RangeMove) string {
+// replicaSetsKey encodes what decides the sources of a range: its old and new replicas, and whether they are counted
+// per datacenter.
+func replicaSetsKey(r vnodes.RangeMove) string {
 	var b strings.Builder
 	fmt.Fprint(&b, r.ByDatacenter())
 	for _, side := range [][]*vnodes.Node{r.Old, r.New} {
@@ -88,7 +96,7 @@ func setsOf(r vnodes.RangeMove) string {
 	return b.String()
 }
 
-// targets gives the nodes that have anything to copy under a state's ring.
+// targets returns the nodes that have a range to stream under a state's ring.
 func targets(st *metalog.State) map[vnodes.HostID]bool {
 	all := map[vnodes.HostID]bool{}
 	for _, ks := range st.Catalog.Placed(st.Ring) {
@@ -107,4 +115,23 @@ func targets(st *metalog.State) map[vnodes.HostID]bool {
 		}
 	}
 	return all
+}
+
+// isLost reports whether the node self streams without the member m. That is so if m is being removed, or if the
+// setting join_without names it. The setting counts only while self is joining, and only for an unreachable member,
+// because the setting may stay for years and the address may be reused by another node.
+func isLost(
+	st *metalog.State, self vnodes.HostID, m *vnodes.Node, joinWithout []string, reachable func(vnodes.HostID) bool,
+) bool {
+	switch {
+	case m.State == vnodes.StateRemoving:
+		return true
+	case !slices.Contains(joinWithout, m.Address):
+		return false
+	case fault.Planted("topology/join-without-outlasts-the-join"):
+		return true
+	}
+	me, ok := st.Member(self)
+	joining := ok && (me.State == vnodes.StateJoining || me.State == vnodes.StateJoiningRead)
+	return joining && !reachable(m.ID)
 }

@@ -14,16 +14,16 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-// leastTokens and mostTokens bound what follows from a machine's size.
-const leastTokens, mostTokens = 4, 256
+// minTokens and maxTokens bound the number of tokens that is derived from a machine's size.
+const minTokens, maxTokens = 4, 256
 
-// MachineSize is how much a machine can do beside others: its cores, or as many as its memory is enough for at 4 GiB each.
+// MachineSize returns this machine's relative capacity: its number of cores, limited to one for each 4 GiB of memory.
 func MachineSize() float64 {
 	return min(float64(runtime.GOMAXPROCS(0)), float64(storage.MemoryBytes())/(4<<30))
 }
 
-// wantedTokens is how many tokens this node is to have when it joins. Where no setting says so it has as many for its size as the other members have for theirs, so that machines of
-// one kind are equal whatever they are.
+// wantedTokens returns how many tokens this node joins with. Unless a setting gives the number, the node uses the other
+// members' median ratio of tokens to machine size, so that equal machines get equal ownership.
 func (tm *Manager) wantedTokens(ctx context.Context, st *metalog.State) int {
 	if tokens, ok := tm.Config.Tokens(); ok {
 		return tokens
@@ -58,38 +58,41 @@ func (tm *Manager) wantedTokens(ctx context.Context, st *metalog.State) int {
 		return config.UsualTokens
 	}
 	slices.Sort(known)
-	return int(math.Round(min(max(known[len(known)/2]*MachineSize(), leastTokens), mostTokens)))
+	return int(math.Round(min(max(known[len(known)/2]*MachineSize(), minTokens), maxTokens)))
 }
 
-// placed reports whether this node is where its settings want it, or on its way there.
-func (tm *Manager) placed(m *metalog.Member) bool {
+// matchesSettings reports whether this node has, or is moving to, the rack and number of tokens in its settings.
+func (tm *Manager) matchesSettings(m *metalog.Member) bool {
 	then := m.Then()
 	tokens, ok := tm.Config.Tokens()
 	return then.Rack == tm.Config.Rack && (!ok || then.Weight == tokens)
 }
 
-// resettle begins to move this node to where its settings want it since it was started again: ranges go to it and from it as when a node joins or leaves.
-func (tm *Manager) resettle(ctx context.Context, st *metalog.State, m *metalog.Member) error {
-	if tm.resettling {
-		return fmt.Errorf("this node was told to stay as it is, rack %s and %d tokens, though its settings differ: start it again to have it move", m.Rack, m.Weight)
+// relocate begins the change to the rack and number of tokens in this node's settings. Ranges are streamed as for a
+// join or a decommission. After a cancellation, relocate returns an error until the node is restarted.
+func (tm *Manager) relocate(ctx context.Context, st *metalog.State, m *metalog.Member) error {
+	if tm.relocating {
+		return fmt.Errorf("this node was told to stay as it is, rack %s and %d tokens, "+
+			"though its settings differ: start it again to have it move", m.Rack, m.Weight)
 	}
-	place := &vnodes.Place{Rack: tm.Config.Rack, Weight: m.Then().Weight}
+	position := &vnodes.Place{Rack: tm.Config.Rack, Weight: m.Then().Weight}
 	if tokens, ok := tm.Config.Tokens(); ok {
-		place.Weight = tokens
+		position.Weight = tokens
 	}
-	if place.Weight == 0 && len(m.Tokens) > 0 {
+	if position.Weight == 0 && len(m.Tokens) > 0 {
 		if err := checkEnoughNodes(st, m); err != nil {
 			return err
 		}
 	}
-	step := metalog.Step{Host: m.ID, From: m.State, To: m.State, Place: place}
+	step := metalog.Step{Host: m.ID, From: m.State, To: m.State, Place: position}
 	if err := tm.checkDiskSpace(st, step); err != nil {
 		return err
 	}
 	_, err := tm.proposeStep(ctx, step)
 	if err == nil {
-		tm.resettling = true
-		tm.Logger.Info("this node gets another place on the ring", "rack", place.Rack, "tokens", place.Weight, "was_rack", m.Rack, "was_tokens", m.Weight)
+		tm.relocating = true
+		tm.Logger.Info("this node gets another place on the ring",
+			"rack", position.Rack, "tokens", position.Weight, "was_rack", m.Rack, "was_tokens", m.Weight)
 	}
 	return err
 }

@@ -9,11 +9,12 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 )
 
-// keepVoters has members become voters until there are enough, one at a time. One that leaves, or was down for long, makes place for another.
-func (tm *Manager) keepVoters(ctx context.Context, st *metalog.State) error {
+// maintainVoters promotes members to metadata voters, one at a time, until there are enough. A voter that is leaving,
+// or has been down for voterDownTimeout, is replaced.
+func (tm *Manager) maintainVoters(ctx context.Context, st *metalog.State) error {
 	for ctx.Err() == nil {
-		e, ok := metalog.NextVoter(st, tm.spent(st))
-		if !ok || time.Since(tm.since) < time.Duration(tm.rank(st))*moveStagger {
+		e, ok := metalog.NextVoter(st, tm.unavailableVoters(st))
+		if !ok || time.Since(tm.seenAt) < time.Duration(tm.rank(st))*proposalStagger {
 			return nil
 		}
 		next, _, err := tm.Log.Propose(ctx, &e)
@@ -25,8 +26,9 @@ func (tm *Manager) keepVoters(ctx context.Context, st *metalog.State) error {
 	return nil
 }
 
-// spent gives the voters that others should take the place of.
-func (tm *Manager) spent(st *metalog.State) func(vnodes.HostID) bool {
+// unavailableVoters returns a function that reports whether a member is unfit to vote: a voter that has been down for
+// voterDownTimeout, or another member that is down now.
+func (tm *Manager) unavailableVoters(st *metalog.State) func(vnodes.HostID) bool {
 	for _, id := range st.Voters {
 		if tm.Cluster.Alive(id) {
 			delete(tm.down, id)
@@ -36,6 +38,6 @@ func (tm *Manager) spent(st *metalog.State) func(vnodes.HostID) bool {
 	}
 	return func(id vnodes.HostID) bool {
 		since, down := tm.down[id]
-		return down && time.Since(since) > voterPatience || !down && !tm.Cluster.Alive(id)
+		return down && time.Since(since) > voterDownTimeout || !down && !tm.Cluster.Alive(id)
 	}
 }
