@@ -10,7 +10,8 @@ import (
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-// forgetRounds looks now and then for partitions whose conditional writes have rested for paxos_purge_grace_period, and has their owners forget what they keep of them.
+// forgetRounds periodically finds partitions without a lightweight transaction for paxos_purge_grace_period, and makes
+// their replicas delete the Paxos state.
 func (n *Node) forgetRounds(ctx context.Context) {
 	every := min(time.Hour, time.Duration(n.Config.PaxosPurgeGracePeriod)/4)
 	every += every * time.Duration(n.cluster.self[len(n.cluster.self)-1]) / 256 // not all nodes at once
@@ -44,7 +45,8 @@ func (n *Node) forgetRoundsOf(ctx context.Context, t *schema.Table) error {
 	return ctx.Err()
 }
 
-// keepBackups calls Options.Backup at the times of backup_at. One that passes while the node is down, or a backup runs, is left out.
+// keepBackups calls Options.Backup at the times in backup_at. It skips a time that passes while the node is down or
+// another backup is running.
 func (n *Node) keepBackups(ctx context.Context) {
 	failing := n.metrics.Gauge("nodedb_backup_failed", "1 if the last backup by backup_place failed.")
 	done := n.metrics.Gauge("nodedb_backup_done_timestamp_seconds", "When the last backup by backup_place ended well; 0: none has since the start.")
@@ -74,7 +76,7 @@ func (n *Node) keepBackups(ctx context.Context) {
 	}
 }
 
-// exportTraces sends traced requests to a collector, if one is set. REQUIRES: the doors are not open yet.
+// exportTraces sends traced requests to a collector, if one is set. REQUIRES: the client ports are not open yet.
 func (n *Node) exportTraces(life context.Context) {
 	c := n.Config
 	if c.OTLPEndpoint == "" {

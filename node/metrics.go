@@ -2,15 +2,8 @@ package node
 
 import (
 	"sync/atomic"
-	"time"
 
 	"github.com/nodedb/nodedb/gossip/rpc"
-	"github.com/nodedb/nodedb/node/doctor"
-	"github.com/nodedb/nodedb/node/peers"
-	"github.com/nodedb/nodedb/node/resources"
-	"github.com/nodedb/nodedb/node/security"
-	"github.com/nodedb/nodedb/node/topology"
-	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // cassandraRelease is the version drivers see in system.local: it decides what else they ask for. It is the release that cqlsh 6.2 was made for, so
@@ -70,7 +63,7 @@ func oneIf(yes bool) float64 {
 	return 0
 }
 
-// measureHealth registers what alerts go by.
+// measureHealth registers the metrics that alerts use.
 func (n *Node) measureHealth() {
 	s := n.coordinator.Stats()
 	n.metrics.CounterFunc("nodedb_coordinator_answered_total", "Requests whose time is counted.", func() float64 { return float64(s.Answered.Load()) })
@@ -85,36 +78,4 @@ func (n *Node) measureHealth() {
 		spare, _ := n.engine.Spare()
 		return float64(spare)
 	})
-}
-
-func (n *Node) report() peers.Report {
-	r := peers.Report{Load: n.engine.DiskBytes(), Hints: map[string]int64{}, Lost: map[string]int64{}, Batches: int64(n.batches.Len()), Pending: n.topology.PendingTables(),
-		Wall: n.clock.Wall(), Stamp: n.clock.Stamp(), Open: security.IsOpen(n.Config), Size: topology.MachineSize()}
-	if spare, known := n.engine.Spare(); known {
-		r.Disk = &peers.Disk{Data: n.engine.FileBytes(), Spare: spare}
-	}
-	p := n.topology.Progress()
-	r.Taken, r.Ranges, r.Copied = p.Streamed, p.Ranges, p.Done
-	for id, count := range n.hints.PendingAll() {
-		r.Hints[id.String()] = count
-	}
-	for id, count := range n.hints.Lost() {
-		r.Lost[id.String()] = count
-	}
-	return r
-}
-
-func (n *Node) vitals() *doctor.Vitals {
-	v := doctor.Machine(n.Config, n.FS)
-	v.Release, v.Schema, v.OpenFiles, v.Memory = n.Release, n.cluster.Catalog().Version, int64(resources.OpenFileLimit()), storage.MemoryBytes()
-	v.DiskFull, v.ClockRefused = n.engine.Room() != nil, n.clock.Trusted() != nil
-	_, v.CompactionDebt = n.engine.Backlog()
-	v.MoveWaits = n.topology.WaitsFor()
-	snapshots, _ := n.snapshots.Shelf.List() // those that can be read
-	for _, s := range snapshots {
-		if s.Expires.IsZero() && time.Since(s.Taken) > doctor.OldSnapshot {
-			v.OldSnapshots = append(v.OldSnapshots, s.Name)
-		}
-	}
-	return v
 }

@@ -54,7 +54,8 @@ func (n *Node) applied(st *metalog.State, target schema.Target) {
 	}
 }
 
-// followHorizons has storage hide what is purged under a state, unless this directory has missed a purge: then nothing of it may be shown.
+// followHorizons makes the store hide what a state has purged. If this data directory has missed a purge, it stops the
+// node instead, unless accept_outdated_data is set.
 func (n *Node) followHorizons(st *metalog.State) {
 	if st.Horizons.Epoch != n.cluster.View().Horizons.Epoch {
 		if err := purge.Outdated(n.engine, n.cluster.self, st); errors.Is(err, purge.ErrOutdated) && n.Config.AcceptOutdatedData {
@@ -124,10 +125,10 @@ func schemaNews(before, now *schema.Catalog, target schema.Target) (news []schem
 	return news
 }
 
-// movedNode tells drivers that a node's tokens are others.
+// movedNode tells drivers that a node's tokens have changed.
 const movedNode native.TopologyChange = "MOVED_NODE"
 
-// notifyMoved tells drivers of members whose place on the ring has changed.
+// notifyMoved tells drivers about members whose rack or tokens have changed.
 func (n *Node) notifyMoved(before *vnodes.Ring, st *metalog.State) {
 	if !n.ready.Load() || before == st.Ring {
 		return

@@ -15,7 +15,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 )
 
-// AskApplied asks a node to say when it has applied an epoch and ended its requests of older rings.
+// AskApplied calls done once another node has applied an epoch and ended its requests of older rings, or with an error.
 func (c *cluster) AskApplied(ctx context.Context, n *vnodes.Node, epoch uint64, done func(error)) {
 	timeout := peers.AppliedTimeout
 	if d, ok := ctx.Deadline(); ok {

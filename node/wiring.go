@@ -202,7 +202,7 @@ func (n *Node) serveTransport() error {
 	return err
 }
 
-// tune hands the live settings to the parts that go by them. Calls must not overlap.
+// tune passes the live settings to the parts that use them. Calls must not overlap.
 func (n *Node) tune(c *config.Config) {
 	n.cluster.settings.Store(c)
 	n.coordinator.SetTimeouts(coordinator.Timeouts{

@@ -26,10 +26,10 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-// ErrStarting is what /readyz says until the node answers requests, and again while it drains.
+// ErrStarting is what /readyz reports until the node answers requests, and again while it drains.
 var ErrStarting = errors.New("the node is starting or draining")
 
-// ErrDrained says that an operator has asked this node to stop.
+// ErrDrained reports that an operator has asked this node to stop.
 var ErrDrained = errors.New("this node was asked to drain and stop")
 
 // Cluster is what the routes need of the node's view of the cluster.

@@ -25,7 +25,7 @@ const (
 	maxHot   = 100
 )
 
-// Hot has all members count their clients' requests for a while.
+// Hot makes all members count their clients' requests for a duration, and returns the most requested partitions.
 func (a *API) Hot(ctx context.Context, long time.Duration, top int) api.Hot {
 	view := a.Cluster.View()
 	members := a.Log.State().Members

@@ -127,7 +127,7 @@ func (a *API) drain(r *http.Request) (httpapi.Health, error) {
 	return wellDone, err
 }
 
-// Space asks all members what they have counted.
+// Space collects the disk usage of tables from all members.
 func (a *API) Space(ctx context.Context) api.Space { return a.Purger.Status(ctx) }
 
 // tables answers /v1/tables.

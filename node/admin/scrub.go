@@ -60,7 +60,7 @@ func (a *API) scrub(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// ScrubOptions of ScrubData.
+// ScrubOptions are the options of ScrubData.
 type ScrubOptions struct {
 	Data     string
 	FS       disk.FS // disk.Real() by default
@@ -69,7 +69,7 @@ type ScrubOptions struct {
 	Progress func(api.Scrub)
 }
 
-// ScrubData checks the files of a node that doesn't run. Where mending fails, what was found comes with the error.
+// ScrubData checks the files of a stopped node. If repairing them fails, it returns its findings along with the error.
 func ScrubData(ctx context.Context, o ScrubOptions) (s api.Scrub, err error) {
 	defer func() {
 		switch {

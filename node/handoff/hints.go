@@ -115,8 +115,8 @@ func (d *Deliverer) hintOutcome(to *vnodes.Node, h *hint, err error) error {
 	return err
 }
 
-// CanDeliver reports whether a node's hints can go anywhere now. They are forwarded if it is no member any more, is being
-// removed, or if this node is leaving.
+// CanDeliver reports whether a node's hints can be sent now. That is so if the node is up, or if the hints are
+// forwarded: when it is no longer a member or is being removed, or when this node is leaving.
 func (d *Deliverer) CanDeliver(id vnodes.HostID) bool {
 	view := d.Cluster.View()
 	if m, member := view.Ring.Node(id); !member || m.State == vnodes.StateRemoving {

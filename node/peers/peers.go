@@ -33,7 +33,7 @@ type Cluster interface {
 	Peer(n *vnodes.Node) rpc.Peer
 }
 
-// Report is what a node tells of itself (VerbStatus).
+// Report is a node's description of itself, the response to VerbStatus.
 type Report struct {
 	Load    uint64           `msgpack:"load"`
 	Hints   map[string]int64 `msgpack:"hints"`          // waiting here, by host id
@@ -52,7 +52,7 @@ type Report struct {
 	Vitals *doctor.Vitals `msgpack:"vitals,omitempty"` // where they are asked for, and the release has them
 }
 
-// Disk is what a node tells of its disk.
+// Disk is the disk usage in a Report.
 type Disk struct {
 	Data  uint64 `msgpack:"data"`  // bytes of sorted files
 	Spare uint64 `msgpack:"spare"` // bytes until writes are refused
@@ -84,7 +84,7 @@ func (c *Client) Handle(in *rpc.Inbound) {
 // errNoAnswer marks a member that is not believed up.
 var errNoAnswer = errors.New("node is down")
 
-// Ask gets a member's report, if it is believed up.
+// Ask requests a member's report, unless gossip reports the member as down.
 func (c *Client) Ask(to *vnodes.Node, timeout time.Duration, done func(Report, error)) {
 	switch {
 	case to.ID == c.Self:
@@ -96,7 +96,7 @@ func (c *Client) Ask(to *vnodes.Node, timeout time.Duration, done func(Report, e
 	}
 }
 
-// Fetch gets a report from another member, whatever gossip says of it.
+// Fetch requests another member's report, even if gossip reports the member as down.
 func (c *Client) Fetch(to *vnodes.Node, timeout time.Duration, done func(Report, error)) {
 	c.send(to, nil, timeout, done)
 }
@@ -117,7 +117,8 @@ func (c *Client) send(to *vnodes.Node, request []byte, timeout time.Duration, do
 	c.Transport.Send(&rpc.Call{To: c.Cluster.Peer(to), Verb: rpc.VerbStatus, Body: request, Timeout: timeout, Done: decode})
 }
 
-// All returns the reports of the members that answer. All are asked: a node that has just started has heard no gossip yet.
+// All returns the reports of the members that answer. It queries every member, because a node that has just started has
+// received no gossip yet.
 func (c *Client) All(st *metalog.State) map[vnodes.HostID]Report {
 	all := map[vnodes.HostID]Report{c.Self: c.Own()}
 	var mu sync.Mutex

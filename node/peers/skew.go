@@ -40,7 +40,7 @@ func NewClockWatcher(logger *slog.Logger) *ClockWatcher {
 // Attach completes the watcher. It must be called before Check and Run.
 func (w *ClockWatcher) Attach(c *clock.HLC, client *Client) { w.clock, w.client = c, client }
 
-// Suspect has the clock judged at once. It never blocks; questions that come while one waits are one.
+// Suspect requests an immediate check of the clock. It never blocks, and requests that are pending together are merged.
 func (w *ClockWatcher) Suspect() {
 	select {
 	case w.suspected <- struct{}{}:
@@ -48,8 +48,8 @@ func (w *ClockWatcher) Suspect() {
 	}
 }
 
-// Run judges the clock by the other members': now and then, and at once when the wall clock jumped, a replica refused a timestamp of this node's,
-// or a member came up.
+// Run compares the clock with the other members' clocks periodically. It also does so at once when the wall clock
+// jumps, a replica refuses one of this node's timestamps, or a member comes up.
 func (w *ClockWatcher) Run(ctx context.Context) {
 	tick := time.NewTicker(skewSoon)
 	defer tick.Stop()
@@ -146,8 +146,8 @@ func (w *ClockWatcher) readClocks(ctx context.Context) (others int, answers []cl
 	return others, answers
 }
 
-// Check judges the clock before the first request. Who is not yet part of the ring is refused with a clock far off; who is starts all the same, and
-// refuses to write.
+// Check compares the clock before the first request. If the clock is far off, a node that is entering the ring gets an
+// error. A node that is already in the ring starts, but refuses writes.
 func (w *ClockWatcher) Check(ctx context.Context, entering bool) error {
 	if v := w.judgeClock(ctx); v.Trust != nil && entering {
 		return fmt.Errorf("%w; set this machine's clock by NTP and start again", v.Trust)

@@ -34,7 +34,7 @@ const (
 	keyMarksOf = "node/marks/"
 )
 
-// ErrOldCopy says that other nodes have known this one with newer data.
+// ErrOldCopy reports that other nodes have seen this node with newer data.
 var ErrOldCopy = errors.New("the data directory is an old copy")
 
 // Witness detects that this node runs on an old copy of its data directory, and keeps the marks of other nodes.
@@ -68,7 +68,7 @@ func (w *Witness) putMark(key string, mark uint64) error {
 	return w.Store.PutSystem(storage.Pair{Key: key, Value: binary.BigEndian.AppendUint64(nil, mark)})
 }
 
-// Check refuses an old copy before gossip tells anybody to ask it.
+// Check refuses an old copy of the data directory. It runs before gossip announces this node.
 func (w *Witness) Check(restarted bool) (found uint64, err error) {
 	if found, err = w.mark(keyMark); err != nil || !restarted {
 		return found, err
@@ -81,8 +81,8 @@ func (w *Witness) Check(restarted bool) (found uint64, err error) {
 	return found, err
 }
 
-// Run goes on marking the directory. A witness that was down at the start may still find it old:
-// then Run calls outdated and returns.
+// Run keeps marking the data directory. A witness that was down at startup may still find that the directory is an old
+// copy; then Run calls outdated and returns.
 func (w *Witness) Run(ctx context.Context, found uint64, outdated func(error)) {
 	m := marks{Found: found, Newest: found}
 	for ok := true; ok; ok = clock.Sleep(ctx, markEvery) == nil {

@@ -97,7 +97,8 @@ type Files struct {
 	Tables int
 }
 
-// ShareFiles divides what a process may open. Go has raised the soft limit to the hard one.
+// ShareFiles divides the process's limit of open files. The Go runtime has already raised the soft limit to the hard
+// one.
 func ShareFiles(logger *slog.Logger, registry *metrics.Registry) *Files {
 	n := int(min(OpenFileLimit(), math.MaxInt32))
 	reserve := min(n/2, reservedFiles)

@@ -82,7 +82,8 @@ func (g *moreGarbage) set(percent int) {
 	}
 }
 
-// QueuedBytes bounds the requests that wait at the CQL door; twice as much may wait for the disk. Each is there several times over: as a frame, a mutation, a message.
+// QueuedBytes bounds the bytes of requests that wait at the CQL port; twice as much may wait for the disk. Each request
+// is in memory several times: as a frame, a mutation and a message.
 func QueuedBytes() int { return int(min(storage.MemoryBytes()/32, 256<<20)) }
 
 // Workers bounds the statements that run at once: each may hold a few pages of 1 MiB.

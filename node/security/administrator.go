@@ -14,8 +14,8 @@ const firstAdministrator = "admin"
 // administratorRetry is how long to wait after the metadata log couldn't decide on the first administrator.
 const administratorRetry = 2 * time.Second
 
-// EnsureAdministrator makes a first administrator where passwords are asked for and no superuser can log in. All nodes of a cluster may try: the metadata log takes one, and only who made it knows the
-// password.
+// EnsureAdministrator creates a first administrator if passwords are required and no superuser can log in. All nodes of
+// a cluster may try. The metadata log accepts one attempt, and only that node knows the password.
 func (g *Guard) EnsureAdministrator(ctx context.Context) {
 	for ctx.Err() == nil {
 		made, err := g.makeAdministrator(ctx)

@@ -11,7 +11,8 @@ import (
 	"github.com/nodedb/nodedb/node/config"
 )
 
-// SecureConfig is config.Load for `nodedb start --secure`: logins, permissions and TLS are on, where flags say nothing else. A node without a certificate makes one in DATA/tls.
+// SecureConfig is config.Load for `nodedb start --secure`: authentication, authorization and TLS are on unless flags
+// override them. A node without a certificate creates one in DATA/tls.
 func SecureConfig(file string, environ []string, flags map[string]string) (*config.Config, error) {
 	secure := map[string]string{"authenticator": "PasswordAuthenticator", "authorizer": "CassandraAuthorizer", "client_encryption": "required", "internode_encryption": "all"}
 	maps.Copy(secure, flags)

@@ -20,7 +20,8 @@ const progressEvery = 30 * time.Second
 // keyTimeout bounds encryption_key_command.
 const keyTimeout = time.Minute
 
-// DataFS gives the file system by which a node's data is read and written: fs, encrypted as the settings say. Files under another key than the first are written anew before.
+// DataFS wraps fs with the encryption that the settings specify. It first rewrites the files that are encrypted with
+// any key but the first.
 func DataFS(ctx context.Context, fs disk.FS, c *config.Config, logger *slog.Logger) (disk.FS, error) {
 	keys, err := keysOf(ctx, c)
 	if err != nil {
@@ -42,7 +43,7 @@ func DataFS(ctx context.Context, fs disk.FS, c *config.Config, logger *slog.Logg
 	return fs, err
 }
 
-// StoredFS reads the data of a node that doesn't run, by the key that it has.
+// StoredFS returns a file system that reads the data of a stopped node with that node's key.
 func StoredFS(ctx context.Context, c *config.Config) (disk.FS, error) {
 	keys, err := keysOf(ctx, c)
 	if err != nil {

@@ -60,10 +60,11 @@ func (g *Guard) Close() error {
 	return g.Audit.Close()
 }
 
-// RequiresLogin says whether clients have to log in.
+// RequiresLogin reports whether clients have to log in.
 func (g *Guard) RequiresLogin() bool { return g.Config.Authenticator == "PasswordAuthenticator" }
 
-// IsOpen says whether whoever reaches a node's ports may do everything. On a loopback address those are this machine's programs, and nobody else.
+// IsOpen reports whether other machines can reach a node's ports and do everything without logging in. A node on a
+// loopback address is not open.
 func IsOpen(c *config.Config) bool {
 	addr, err := netip.ParseAddr(c.Listen)
 	return c.Authenticator != "PasswordAuthenticator" && (err != nil || !addr.Unmap().IsLoopback())
@@ -79,10 +80,11 @@ func (g *Guard) openAudit() (err error) {
 	return err
 }
 
-// Authenticator checks logins; nil: nobody is asked.
+// Authenticator checks a login. It is nil if no login is required.
 type Authenticator func(ctx context.Context, from, user, password string) (string, error)
 
-// Authenticators are those of the CQL and the HTTP door. A connection logs in once, and is told of; a request each time, and only who is refused is.
+// Authenticators returns the authenticators for CQL and HTTP. A CQL connection logs in once, and every login is
+// audited. HTTP authenticates each request, so only failures are audited.
 func (g *Guard) Authenticators() (cql, web Authenticator) {
 	if !g.RequiresLogin() {
 		return nil, nil
@@ -102,7 +104,7 @@ func (g *Guard) Authenticators() (cql, web Authenticator) {
 	return told(true), told(false)
 }
 
-// Bearer checks tokens, and tells the audit log of those that are refused.
+// Bearer returns a function that checks bearer tokens, and records refused ones in the audit log.
 func (g *Guard) Bearer() func(from, token string) (string, error) {
 	return func(from, token string) (string, error) {
 		role, err := g.Passwords.Bearer(token)
@@ -113,7 +115,7 @@ func (g *Guard) Bearer() func(from, token string) (string, error) {
 	}
 }
 
-// Certified gives the role that a client is by its certificate; "": none.
+// Certified returns the role that a client's certificate identifies, or "".
 func (g *Guard) Certified(c net.Conn) string {
 	if !g.Config.CertificateRoles {
 		return ""
@@ -134,7 +136,7 @@ func (g *Guard) CertifiedLogin(c net.Conn) string {
 	return role
 }
 
-// Administered tells the audit log of administrators' requests; nil: there is none.
+// Administered returns a function that records admin requests in the audit log, or nil if there is no audit log.
 func (g *Guard) Administered() func(client, role, request string) {
 	if g.Audit == nil {
 		return nil

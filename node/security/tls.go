@@ -30,7 +30,7 @@ func (g *Guard) PeerListener(l net.Listener) net.Listener {
 	return l
 }
 
-// PeerDialer is how other nodes are connected to; nil: by TCP alone.
+// PeerDialer returns the function that connects to other nodes, or nil for plain TCP.
 func (g *Guard) PeerDialer() func(context.Context, *net.Dialer, string) (net.Conn, error) {
 	if g.Peering == nil {
 		return nil
@@ -38,7 +38,8 @@ func (g *Guard) PeerDialer() func(context.Context, *net.Dialer, string) (net.Con
 	return g.Peering.Dial
 }
 
-// ClientListener puts TLS before a clients' door, as it is set. refusal is what clients without it are told.
+// ClientListener wraps a listener for clients with TLS, as the settings specify. If TLS is required, a client that
+// connects without it is sent refusal.
 func (g *Guard) ClientListener(l net.Listener, refusal []byte) net.Listener {
 	if g.Config.ClientEncryption == "none" {
 		return l
@@ -66,7 +67,7 @@ func (g *Guard) tlsListener(l net.Listener, refusal []byte, plain bool) net.List
 		})}
 }
 
-// What clients hear that come without TLS where it is required.
+// wantsTLS is the message for clients that connect without TLS where it is required.
 const wantsTLS = "this port wants TLS (client_encryption: required)"
 
 // PlainCQL and PlainHTTP carry that message in each protocol.

@@ -4,7 +4,7 @@ import (
 	"github.com/nodedb/nodedb/node/backup/snapshot"
 )
 
-// Snapshots are those of one node.
+// Snapshots lists the snapshots of one node.
 type Snapshots struct {
 	Snapshots []snapshot.Snapshot `json:"snapshots"`
 }
@@ -14,7 +14,7 @@ type StoredCatalog struct {
 	Catalog []byte `json:"catalog"`
 }
 
-// HiddenRows is how many of some restored rows a table doesn't show as the backup had them.
+// HiddenRows counts the restored rows that a table does not show as they were in the backup.
 type HiddenRows struct {
 	Hidden int64 `json:"hidden"`
 	// Empty answers a request without rows: no replica has a row or a tombstone of the table, so it can hide nothing.

@@ -18,8 +18,9 @@ const (
 // eraseLine clears the progress line of a terminal.
 const eraseLine = "\r\x1b[K"
 
-// FollowMove looks at the ring, as ask gives it, until a member named by its address or host id is no member any more, or is not on its way out. s is the newest status. On a terminal
-// one line shows how far it is; else there is a line when something changed. It says what removals lose, and fails if the member stays after all.
+// FollowMove polls the status through ask until a member, named by its address or host id, has left the cluster or is
+// no longer leaving. s is the newest status. On a terminal one line shows the progress; otherwise a line is printed for
+// each change. FollowMove reports the data that removals lose, and fails if the member stays.
 func FollowMove(ctx context.Context, s *Status, member string, w io.Writer, terminal bool, ask func(host string, s *Status) error) error {
 	at := slices.IndexFunc(s.Nodes, func(n RingNode) bool {
 		return (n.Address == member || n.HostID == member) && (n.State == "leaving" || n.State == "removing")

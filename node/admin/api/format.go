@@ -12,7 +12,7 @@ func bar(done, all int) string {
 	return "[" + strings.Repeat("#", full) + strings.Repeat(".", width-full) + "]"
 }
 
-// FormatBytes writes a size as people read it.
+// FormatBytes formats a size in human-readable units.
 func FormatBytes(b uint64) string {
 	units := []string{"B", "KiB", "MiB", "GiB", "TiB"}
 	v, i := float64(b), 0
@@ -25,7 +25,7 @@ func FormatBytes(b uint64) string {
 	return fmt.Sprintf("%.1f %s", v, units[i])
 }
 
-// ListNames lists the first ten.
+// ListNames joins the first ten names of a list for a message.
 func ListNames(list []string) string {
 	const most = 10
 	if len(list) <= most {

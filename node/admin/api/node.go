@@ -6,7 +6,7 @@ import (
 	"github.com/nodedb/nodedb/query/activity"
 )
 
-// Info is a node, and the members as it knows them.
+// Info describes a node, and the members that it knows.
 type Info struct {
 	Cluster        string       `json:"cluster"`
 	HostID         string       `json:"host_id"`
@@ -21,7 +21,7 @@ type Info struct {
 	Members        []MemberInfo `json:"members"`
 }
 
-// MemberInfo is a member with its place on the ring.
+// MemberInfo describes a member and its position on the ring.
 type MemberInfo struct {
 	RingNode
 	Positions []string `json:"positions" doc:"its tokens"`
@@ -35,13 +35,13 @@ type Endpoints struct {
 	Addresses []string `json:"addresses"`
 }
 
-// Settings are those that one node runs with.
+// Settings lists the settings that one node runs with.
 type Settings struct {
 	Settings []Setting `json:"settings"`
 	Data     string    `json:"data" doc:"the absolute path of the data directory"`
 }
 
-// Setting has its values as the file of settings takes them.
+// Setting is one setting. Its values are in the syntax of the configuration file.
 type Setting struct {
 	Name    string `json:"name"`
 	Value   string `json:"value"`
@@ -50,18 +50,18 @@ type Setting struct {
 	Help    string `json:"help"`
 }
 
-// RunningQueries are those that one node coordinates now.
+// RunningQueries lists the queries that one node is coordinating.
 type RunningQueries struct {
 	Queries []activity.RunningQuery `json:"queries"`
 }
 
-// SlowStatements are those of one node's last 1,000 slow runs.
+// SlowStatements lists the statements of one node's last 1,000 slow executions.
 type SlowStatements struct {
 	After      string                   `json:"slow_query_log_timeout"`
 	Statements []activity.SlowStatement `json:"statements"`
 }
 
-// Hot is the partitions that were asked for most, in all of the cluster.
+// Hot lists the most requested partitions of the whole cluster.
 type Hot struct {
 	Seconds    float64        `json:"seconds"`
 	Reads      int64          `json:"reads" doc:"of all partitions; scans are not counted"`
@@ -70,7 +70,7 @@ type Hot struct {
 	Unheard    []string       `json:"unheard" doc:"nodes whose clients are not counted, and why"`
 }
 
-// HotPartition is one of them. Refused requests count, too.
+// HotPartition is one partition in Hot. Its counts include refused requests.
 type HotPartition struct {
 	Table     string   `json:"table"`
 	Partition string   `json:"partition" doc:"its key, as CQL"`

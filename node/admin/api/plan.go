@@ -10,7 +10,7 @@ import (
 	"github.com/jedib0t/go-pretty/v6/table"
 )
 
-// RingPlan is what moves now, or would if all nodes that wait joined.
+// RingPlan describes the data that is being streamed, or would be if all waiting nodes joined.
 type RingPlan struct {
 	Waiting []string     `json:"waiting" nullable:"false" doc:"addresses of nodes that wait to join"`
 	Moving  []string     `json:"moving" nullable:"false" doc:"addresses of nodes that join, leave, are removed or get another share now"`
@@ -22,14 +22,14 @@ type RingPlan struct {
 	Flows   []Flow       `json:"flows" nullable:"false" doc:"what moves from whom to whom, the most first"`
 }
 
-// Flow is what one node takes over from another.
+// Flow is the data that one node streams from another.
 type Flow struct {
 	From  string `json:"from" doc:"address"`
 	To    string `json:"to" doc:"address"`
 	Bytes uint64 `json:"bytes"`
 }
 
-// PlanMember is one node's part.
+// PlanMember is one node's part in a RingPlan.
 type PlanMember struct {
 	Address string  `json:"address"`
 	Before  float64 `json:"before" doc:"share of all copies that it owns, 0 to 1"`

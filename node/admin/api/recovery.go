@@ -8,7 +8,7 @@ import (
 	"github.com/nodedb/nodedb/query/server/httpapi"
 )
 
-// Recovery is what giving up the nodes that don't answer comes to.
+// Recovery describes the result of removing the unreachable nodes by force.
 type Recovery struct {
 	Survivors []string       `json:"survivors" nullable:"false" doc:"addresses of the nodes that answer"`
 	Lost      []string       `json:"lost" nullable:"false" doc:"addresses of those that don't, which would never be admitted again"`
@@ -16,10 +16,10 @@ type Recovery struct {
 	Done      bool           `json:"done" doc:"it was carried out"`
 }
 
-// LostKeyspace is what of a keyspace goes with the nodes that are given up.
+// LostKeyspace is the part of a keyspace that is lost with the removed nodes.
 type LostKeyspace = httpapi.LostKeyspace
 
-// PrintRecovery says what a recovery gives up, or gave up.
+// PrintRecovery writes the nodes and data that a recovery loses, or has lost.
 func PrintRecovery(w io.Writer, r *Recovery) {
 	verb := "would go on with"
 	if r.Done {
@@ -49,5 +49,5 @@ func printLosses(w io.Writer, losses []LostKeyspace) {
 	}
 }
 
-// FormatLostShare writes a share above zero so that it never reads as zero.
+// FormatLostShare formats a positive fraction as a percentage that is never rounded to zero.
 func FormatLostShare(share float64) string { return fmt.Sprintf("%.1f%%", max(100*share, 0.1)) }

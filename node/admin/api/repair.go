@@ -59,12 +59,13 @@ type RepairProgress struct {
 	Entries     *RepairEntries     `json:"entries,omitempty"` // of a view or an index
 }
 
-// Differs reports whether something was found that can change an answer.
+// Differs reports whether the repair found a difference that can change the result of a query.
 func (p *RepairProgress) Differs() bool {
 	return p.Rows > 0 || p.Entries != nil && p.Entries.Missing > 0
 }
 
-// RepairEntries is what all nodes found who held their entries of a view or an index against their rows.
+// RepairEntries is what the nodes found when they compared the entries of a view or an index with the base table's
+// rows.
 type RepairEntries struct {
 	Checked uint64      `json:"checked"`
 	Missing uint64      `json:"missing"`

@@ -11,7 +11,7 @@ import (
 // shownFlows is how many moves from one node to another a terminal shows.
 const shownFlows = 20
 
-// PrintRing writes who owns how much, where they stand and what moves.
+// PrintRing writes the ownership and location of each node, and the data that is being streamed.
 func PrintRing(w io.Writer, p *RingPlan) {
 	_, _ = fmt.Fprintf(w, "Cluster %s: %s\n", p.Cluster, p.summary())
 	most := 0.0

@@ -35,8 +35,8 @@ type sector struct {
 
 func (s *sector) middle() float64 { return (s.from + s.to) / 2 }
 
-// DrawRing writes the ring as an SVG picture: a sector a node, as wide as what it owns, in the colour of its datacenter and the shade of its rack, and within them what moves from whom
-// to whom.
+// DrawRing writes the ring as an SVG picture. Each node is a sector as wide as its ownership, in the colour of its
+// datacenter and the shade of its rack. The streams between nodes are drawn inside the ring.
 func DrawRing(w io.Writer, p *RingPlan) error {
 	var b bytes.Buffer
 	sectors, legend := p.sectors()

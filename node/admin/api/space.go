@@ -10,10 +10,10 @@ import (
 	"github.com/nodedb/nodedb/antientropy/purge"
 )
 
-// Space is what tables take in the cluster, and what of it waits to be purged.
+// Space is the disk usage of tables in the cluster, and how much of it is waiting to be purged.
 type Space = purge.Space
 
-// PrintSpace writes a line for each table, and with nodes one for each of its nodes.
+// PrintSpace writes a line for each table and, if nodes is set, a line for each node of the table.
 func PrintSpace(w io.Writer, s *Space, nodes bool) {
 	out := table.NewWriter()
 	out.SetOutputMirror(w)

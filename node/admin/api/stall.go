@@ -11,7 +11,7 @@ import (
 // stallAfter is how long a move may make no progress before a command says what it is waiting for.
 const stallAfter = 10 * time.Second
 
-// StallReporter tells the operator who follows a move why it makes no progress. Each reason is told once.
+// StallReporter tells an operator who follows a topology change why it makes no progress. It reports each reason once.
 type StallReporter struct {
 	Out      io.Writer
 	Terminal bool // Out shows a progress line, which has to be erased first

@@ -4,12 +4,12 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 )
 
-// TableStats is what one node holds of tables.
+// TableStats holds the statistics of the tables on one node.
 type TableStats struct {
 	Tables []TableStat `json:"tables"`
 }
 
-// TableStat is estimated from samples.
+// TableStat holds the statistics of one table, estimated from samples.
 type TableStat struct {
 	Keyspace   string `json:"keyspace"`
 	Table      string `json:"table"`
@@ -18,12 +18,13 @@ type TableStat struct {
 	MeanBytes  int64  `json:"mean_partition_bytes"`
 }
 
-// Histograms are of tables on one node.
+// Histograms holds the histograms of the tables on one node.
 type Histograms struct {
 	Tables []TableHistograms `json:"tables"`
 }
 
-// TableHistograms has the times of requests that the node coordinated since its start, and the sizes of a sample of its partitions.
+// TableHistograms holds the latencies of a table's requests that the node has coordinated since it started, and the
+// sizes of a sample of its partitions.
 type TableHistograms struct {
 	Keyspace string      `json:"keyspace"`
 	Table    string      `json:"table"`
@@ -33,7 +34,7 @@ type TableHistograms struct {
 	Cells    Percentiles `json:"partition_cells"`
 }
 
-// Percentiles are all 0 where nothing was counted.
+// Percentiles summarizes a histogram. All values are 0 if nothing was counted.
 type Percentiles struct {
 	Count int64 `json:"count"`
 	P50   int64 `json:"p50"`
@@ -58,7 +59,7 @@ type RangeChecksum struct {
 	Checksum
 }
 
-// Scrub is how far the check of a node's files is.
+// Scrub is the progress and result of a check of a node's files.
 type Scrub struct {
 	Files   int           `json:"files"`
 	Done    int           `json:"done"`
@@ -68,7 +69,7 @@ type Scrub struct {
 	Mended  bool          `json:"mended" doc:"the damage was cut out; the node fetches it when it starts"`
 }
 
-// DamagedFile doesn't hold what was written to it.
+// DamagedFile is a file whose content differs from what was written.
 type DamagedFile struct {
 	File   string         `json:"file"`
 	Why    string         `json:"why"`
@@ -76,7 +77,7 @@ type DamagedFile struct {
 	Ranges []DamagedRange `json:"ranges" doc:"that can't be read"`
 }
 
-// DamagedRange is tokens of a table, both ends included.
+// DamagedRange is a damaged token range of a table. Both ends are included.
 type DamagedRange struct {
 	Table    string  `json:"table"`
 	First    string  `json:"first"`

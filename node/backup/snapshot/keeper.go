@@ -51,7 +51,7 @@ type Keeper struct {
 	Incomplete func(row.StorageID) bool
 }
 
-// Take keeps what this node holds of some tables now, for a time; 0: until it is cleared.
+// Take snapshots this node's data of some tables. The snapshot expires after ttl, or never if ttl is 0.
 func (k *Keeper) Take(ctx context.Context, name string, ttl time.Duration, names ...string) (*Snapshot, error) {
 	ring := k.Cluster.View().Ring.Epoch()
 	if err := k.Store.Flush(ctx); err != nil {
@@ -84,8 +84,9 @@ func (k *Keeper) shelve(st *metalog.State, s *Snapshot, ttl time.Duration, table
 	return s, k.Shelf.Take(s, st, tables)
 }
 
-// BeforeDrop keeps the tables that the next state drops or truncates, under a name that is the same on all nodes. The change is decided: it goes on if that fails.
-// st is the state applied last, or nil; the caller is about to apply next.
+// BeforeDrop snapshots the tables that the next state drops or truncates, under a name that is the same on all nodes.
+// The change is already committed, so it proceeds even if the snapshot fails. st is the state applied last, or nil; the
+// caller is about to apply next.
 func (k *Keeper) BeforeDrop(st, next *metalog.State) {
 	if !k.Cluster.Config().AutoSnapshot || st == nil || st.Catalog == next.Catalog {
 		return
@@ -116,7 +117,7 @@ func allowsAutoSnapshot(t *schema.Table) bool {
 	return !t.Options.Memory && t.Options.Option("allow_auto_snapshot") != "false" && t.Keyspace != schema.AnswersKeyspace
 }
 
-// BeforeCleanup keeps the tables of which this node is about to delete ranges, under a name that is the same on all
+// BeforeCleanup snapshots the tables of which this node is about to delete ranges, under a name that is the same on all
 // nodes. holds reports whether the node has anything of a table in those ranges. Unlike a DROP, the deletion can wait,
 // so it must not happen if the snapshot fails.
 func (k *Keeper) BeforeCleanup(ctx context.Context, st *metalog.State, all []*schema.Table, holds func(*schema.Table) (bool, error)) error {
