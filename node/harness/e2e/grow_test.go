@@ -87,7 +87,7 @@ func TestADeadJoinerCanBeRemoved(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer resp.Body.Close()
+	defer func() { _ = resp.Body.Close() }()
 	if resp.StatusCode < 400 || resp.StatusCode >= 500 {
 		t.Errorf("PATCH: %s", resp.Status)
 	}
