@@ -32,6 +32,8 @@ type Input struct {
 	json   bool           // it was made JSON
 	book   *excelize.File // a workbook, whose sheet is still to be chosen
 	path   string         // of a file that can be read again, or ""
+	kept   io.ReaderAt    // the Size bytes of a stream that can be read again, or nil
+	spool  Spool
 	closes []func() error
 }
 
@@ -63,21 +65,7 @@ func OpenFile(file string) (*Input, error) {
 func OpenReader(name string, r io.Reader) (*Input, error) { return (&Input{Name: name}).begin(r) }
 
 // Keep takes bytes from a reader into a temporary file, so that they can be read again.
-func Keep(name string, r io.Reader) (*Input, error) {
-	f, err := os.CreateTemp("", "nodedb-load-")
-	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrInput, err)
-	}
-	in := &Input{Name: name, path: f.Name(), closes: []func() error{func() error { return os.Remove(f.Name()) }, f.Close}}
-	if in.Size, err = io.Copy(f, r); err == nil {
-		_, err = f.Seek(0, io.SeekStart)
-	}
-	if err != nil {
-		in.Close()
-		return nil, fmt.Errorf("%w: %s: %w", ErrInput, name, err)
-	}
-	return in.begin(f)
-}
+func Keep(name string, r io.Reader) (*Input, error) { return Spool(nil).Keep(name, r) }
 
 func (in *Input) begin(r io.Reader) (*Input, error) {
 	if err := in.decompress(r); err != nil {
@@ -171,7 +159,11 @@ func (in *Input) unzip(r io.Reader) error {
 }
 
 // seekable gives the input as a file that can be read anywhere.
-func (in *Input) seekable(r io.Reader) (*os.File, int64, error) {
+func (in *Input) seekable(r io.Reader) (io.ReaderAt, int64, error) {
+	if in.kept != nil {
+		in.Read.Store(in.Size)
+		return in.kept, in.Size, nil
+	}
 	if in.path != "" {
 		f, err := os.Open(in.path)
 		if err != nil {
@@ -181,17 +173,15 @@ func (in *Input) seekable(r io.Reader) (*os.File, int64, error) {
 		in.Read.Store(in.Size)
 		return f, in.Size, nil
 	}
-	f, err := os.CreateTemp("", "nodedb-load-")
-	if err != nil {
-		return nil, 0, err
-	}
-	in.closes = append(in.closes, func() error { return errors.Join(f.Close(), os.Remove(f.Name())) })
-	n, err := io.Copy(f, r)
-	return f, n, err
+	return in.store(r)
 }
 
 // again opens the same file anew; nil if it can't be.
 func (in *Input) again() (*Input, error) {
+	if in.kept != nil {
+		next := &Input{Name: in.Name, Size: in.Size, kept: in.kept, spool: in.spool}
+		return next.begin(io.NewSectionReader(in.kept, 0, in.Size))
+	}
 	if in.path == "" {
 		return nil, nil
 	}
@@ -203,7 +193,7 @@ const samplePause = 300 * time.Millisecond
 
 // sampleOf reads the beginning of an input, and says whether that is all of it.
 func sampleOf(in *Input) (sample []byte, rest io.Reader, whole bool, err error) {
-	if in.path != "" {
+	if in.path != "" || in.kept != nil {
 		sample = make([]byte, SampleBytes)
 		n, err := io.ReadFull(in.r, sample)
 		if err == io.EOF || err == io.ErrUnexpectedEOF {

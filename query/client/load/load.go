@@ -51,6 +51,8 @@ type Options struct {
 	File   string   // path, or - for standard input
 	Input  io.Reader
 	Name   string // of Input, for its format and messages; default File
+	// Spool creates the temporary files that Input may need; nil: in the temporary directory.
+	Spool formats.Spool
 
 	// What is known about the file and its values; the rest is found out.
 	Format    formats.Format
@@ -230,9 +232,9 @@ func (o *Options) given() formats.Given {
 func (o *Options) open() (*formats.Input, error) {
 	switch {
 	case o.Input != nil && o.Create:
-		return formats.Keep(o.Name, o.Input)
+		return o.Spool.Keep(o.Name, o.Input)
 	case o.Input != nil:
-		return formats.OpenReader(o.Name, o.Input)
+		return o.Spool.OpenReader(o.Name, o.Input)
 	case o.Create && o.File == "-":
 		return formats.Keep("standard input", os.Stdin)
 	}
