@@ -127,7 +127,12 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 	if n.FS, err = security.DataFS(ctx, n.FS, n.Config, n.logger); err != nil {
 		return nil, err
 	}
-	for _, step := range []func() error{n.openSecurity, n.openDoors, n.openStore, n.openTransport, n.openTopology, n.openCluster} {
+	recorded := false
+	checkRecord := func() (err error) {
+		recorded, err = n.security.CheckRecord(n.engine)
+		return err
+	}
+	for _, step := range []func() error{n.openSecurity, n.openDoors, n.openStore, checkRecord, n.openTransport, n.openTopology, n.openCluster} {
 		if err := step(); err != nil {
 			return nil, err
 		}
@@ -140,6 +145,9 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 	if err := n.skew.Check(ctx, ok && m.State != vnodes.StateNormal); err != nil {
 		return nil, err
 	}
+	if err := n.checkSecurity(recorded); err != nil {
+		return nil, err
+	}
 	mark, err := n.witness.Check(restarted)
 	if err != nil {
 		return nil, err
@@ -147,16 +155,12 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 	if err := n.startGossip(); err != nil {
 		return nil, err
 	}
-	n.goBackground(func() { n.hints.Run(life) })
-	n.goBackground(func() { n.topology.Run(life) })
-	n.goBackground(func() { n.topology.Refill(life) })
-	n.goBackground(func() { n.topology.Rebuild(life) })
-	n.goBackground(func() { n.skew.Run(life) })
-	n.goBackground(func() { n.repairer.Run(life) })
-	n.goBackground(func() { n.batches.Run(life) })
-	n.goBackground(func() { n.forgetRounds(life) })
-	n.goBackground(func() { n.snapshots.Run(life) })
-	n.goBackground(func() { n.keepBackups(life) })
+	for _, run := range []func(context.Context){
+		n.hints.Run, n.topology.Run, n.topology.Refill, n.topology.Rebuild, n.skew.Run, n.repairer.Run, n.batches.Run,
+		n.forgetRounds, n.snapshots.Run, n.keepBackups,
+	} {
+		n.goBackground(func() { run(life) })
+	}
 	if restarted {
 		n.catchUp(ctx)
 	}
@@ -168,9 +172,6 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 	n.exportTraces(life)
 	if err := n.serveDoors(); err != nil {
 		return nil, err
-	}
-	if security.IsOpen(n.Config) {
-		n.logger.Warn(strings.TrimSpace(fmt.Sprintf(api.OpenWarning, n.Config.Listen)))
 	}
 	if n.security.RequiresLogin() {
 		n.goBackground(func() { n.security.EnsureAdministrator(life) })
@@ -207,6 +208,25 @@ func (n *Node) fatal(err error) {
 		}
 		n.Fatal(err)
 	})
+}
+
+// checkSecurity compares a node that has no record of its protections with the other members, and writes the record.
+func (n *Node) checkSecurity(recorded bool) error {
+	if !recorded && !n.security.RequiresLogin() {
+		var requireLogin []bool
+		for id, report := range n.peers.All(n.log.State()) {
+			if id != n.cluster.self {
+				requireLogin = append(requireLogin, report.Login)
+			}
+		}
+		if err := n.security.CheckPeers(requireLogin); err != nil {
+			return err
+		}
+	}
+	if security.IsOpen(n.Config) {
+		n.logger.Warn(strings.TrimSpace(fmt.Sprintf(api.OpenWarning, n.Config.Listen)))
+	}
+	return n.security.Record(n.engine)
 }
 
 // stopOutdated stops a node whose data directory is too old to be read.

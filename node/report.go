@@ -13,7 +13,7 @@ import (
 
 func (n *Node) report() peers.Report {
 	r := peers.Report{Load: n.engine.DiskBytes(), Hints: map[string]int64{}, Lost: map[string]int64{}, Batches: int64(n.batches.Len()), Pending: n.topology.PendingTables(),
-		Wall: n.clock.Wall(), Stamp: n.clock.Stamp(), Open: security.IsOpen(n.Config), Size: topology.MachineSize()}
+		Wall: n.clock.Wall(), Stamp: n.clock.Stamp(), Open: security.IsOpen(n.Config), Login: n.security.RequiresLogin(), Size: topology.MachineSize()}
 	if spare, known := n.engine.Spare(); known {
 		r.Disk = &peers.Disk{Data: n.engine.FileBytes(), Spare: spare}
 	}

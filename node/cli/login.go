@@ -1,8 +1,11 @@
 package cli
 
 import (
+	"errors"
+	"fmt"
 	"log/slog"
 	"os"
+	"strings"
 
 	"github.com/urfave/cli/v2"
 
@@ -37,9 +40,38 @@ func WithLogin(cmd *cli.Command) *cli.Command {
 		}
 		wire.ConnectAs(found.User, found.Password, found.TLS)
 		me = found
-		return run(c)
+		return withTLSAdvice(run(c), found)
 	}
 	return cmd
+}
+
+// withTLSAdvice adds to a failed TLS handshake which flag would fix it. It goes by the text, because the failure
+// reaches this point through protocols and libraries that don't keep the error's type.
+func withTLSAdvice(err error, me credentials.Me) error {
+	if err == nil {
+		return nil
+	}
+	says := func(text string) bool { return strings.Contains(err.Error(), text) }
+	var advice string
+	switch {
+	case says("--tls-"), says("--source-"):
+		return err
+	case says("signed by unknown authority"):
+		advice = "pass the cluster's CA certificate with --tls-ca FILE"
+	case says("certificate required"), says("bad certificate"):
+		advice = "the node requires a client certificate: pass --tls-cert FILE and --tls-key FILE (nodedb cert client creates them)"
+	case me.TLS != nil && (says("does not look like a TLS handshake") || says("HTTP response to HTTPS client")):
+		advice = "the node does not use TLS: leave out --tls-ca"
+	case says("wants TLS"):
+		advice = "pass --tls-ca FILE"
+	default:
+		return err
+	}
+	status := exitFailed
+	if exit, ok := errors.AsType[cli.ExitCoder](err); ok {
+		status = exit.ExitCode()
+	}
+	return cli.Exit(fmt.Sprintf("%v; %s", err, advice), status)
 }
 
 func findLogin(c *cli.Context) (me credentials.Me, err error) {

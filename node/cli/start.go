@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"os/signal"
+	"slices"
 	"strconv"
 	"syscall"
 	"time"
@@ -19,6 +20,9 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
+// switches are the settings whose flags take no value.
+var switches = []string{"secure", "allow_insecure"}
+
 // StartCommand is `nodedb start`.
 func StartCommand() *cli.Command {
 	flags := []cli.Flag{&cli.StringFlag{Name: "config", Usage: "YAML `FILE` with the same settings", EnvVars: []string{"NODEDB_CONFIG"}}}
@@ -27,9 +31,12 @@ func StartCommand() *cli.Command {
 		if k.Default == "" {
 			usage = fmt.Sprintf("%s (%s)", k.Help, k.Variable())
 		}
-		flags = append(flags, &cli.StringFlag{Name: k.Flag(), Usage: usage})
+		if slices.Contains(switches, k.Name) {
+			flags = append(flags, &cli.BoolFlag{Name: k.Flag(), Usage: usage, DisableDefaultText: true})
+		} else {
+			flags = append(flags, &cli.StringFlag{Name: k.Flag(), Usage: usage})
+		}
 	}
-	flags = append(flags, &cli.BoolFlag{Name: "secure", Usage: "turn on logins, permissions and TLS; without --tls-cert the keys are made in DATA/tls"})
 	return &cli.Command{
 		Name:  "start",
 		Usage: "run a node",
@@ -53,11 +60,7 @@ func start(c *cli.Context) error {
 			given[k.Name] = c.String(k.Flag())
 		}
 	}
-	read := config.Load
-	if c.Bool("secure") {
-		read = node.SecureConfig
-	}
-	cfg, err := read(c.String("config"), os.Environ(), given)
+	cfg, err := config.Load(c.String("config"), os.Environ(), given)
 	if err != nil {
 		return usage("%v", err)
 	}
@@ -82,6 +85,9 @@ func start(c *cli.Context) error {
 	if err != nil {
 		if ctx.Err() != nil {
 			return cli.Exit("stopped before the node was up", exitFailed)
+		}
+		if errors.Is(err, config.ErrConfig) {
+			return usage("%v", err)
 		}
 		return err
 	}

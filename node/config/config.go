@@ -66,6 +66,11 @@ type Config struct {
 	// answered; elsewhere any is until some are given here.
 	HTTPNames []string `key:"http_names" default:"" help:"names that HTTP requests may call this node by, beside IP addresses and localhost; empty: none on a loopback address, any elsewhere"`
 
+	// Secure sets the next two settings and both kinds of encryption, in the source (file, variables or flags) that names it.
+	Secure bool `key:"secure" default:"false" help:"turn on logins, permissions and TLS; without tls_cert the keys are created in DATA/tls"`
+	// AllowInsecure is needed for one start: the node then records its new settings.
+	AllowInsecure bool `key:"allow_insecure" default:"false" help:"start although logins, permissions or TLS that this node or its cluster had are turned off"`
+
 	// Authenticator and Authorizer have Cassandra's names. Without both, whoever reaches the ports may do everything.
 	Authenticator string `key:"authenticator" default:"AllowAllAuthenticator" one:"AllowAllAuthenticator PasswordAuthenticator" help:"PasswordAuthenticator: clients log in as a role, by a password"`
 	Authorizer    string `key:"authorizer" default:"AllowAllAuthorizer" one:"AllowAllAuthorizer CassandraAuthorizer" help:"CassandraAuthorizer: roles may do what is granted to them"`
@@ -81,7 +86,7 @@ type Config struct {
 	TLSKey  string `key:"tls_key" default:"" help:"the certificate's key, PEM"`
 	TLSCA   string `key:"tls_ca" default:"" help:"certificates of the authorities that other nodes' certificates, and clients' where they need one, have to be of, PEM"`
 	// ClientEncryption is that of CQL and HTTP. With optional one port takes both, so that clients can change one after the other.
-	ClientEncryption  string `key:"client_encryption" default:"none" one:"none optional required" help:"TLS for clients; optional: without it, too"`
+	ClientEncryption  string `key:"client_encryption" default:"none" one:"none optional required" help:"TLS for clients: none, optional (with and without it) or required"`
 	RequireClientAuth bool   `key:"require_client_auth" default:"false" help:"clients need a certificate of tls_ca, too"`
 
 	CertificateRoles       bool   `key:"certificate_roles" default:"false" help:"a client whose certificate's common name is a role that may log in is that role, without a password"`
@@ -89,7 +94,7 @@ type Config struct {
 	EncryptionKeyFile      string `key:"encryption_key_file" default:"" help:"encrypt all data on disk by the key in this file's first line; former keys below it"`
 	EncryptionKeyCommand   string `key:"encryption_key_command" default:"" help:"a shell command that prints what that file would hold"`
 	// InternodeEncryption: an open cluster gets there node by node, by way of optional.
-	InternodeEncryption string `key:"internode_encryption" default:"none" one:"none optional all" help:"TLS between nodes, gossip too; optional: with those that have it, and with others"`
+	InternodeEncryption string `key:"internode_encryption" default:"none" one:"none optional all" help:"TLS between nodes, gossip too: none, optional (with the nodes that have it) or required (also written all)"`
 
 	// CommitlogSync: batch acknowledges a write once it is on disk; periodic once the operating system has it, and can lose CommitlogSyncPeriod of
 	// acknowledged writes when all replicas lose power together.
@@ -209,7 +214,7 @@ func (c *Config) Set(name, text string) error {
 	v := reflect.ValueOf(c).Elem()
 	for _, f := range fields {
 		if f.Tag.Get("key") == name {
-			text = strings.TrimSpace(text)
+			text = canonical(name, strings.TrimSpace(text))
 			err := oneOf(f.Tag.Get("one"), text)
 			if err == nil {
 				err = setField(v.FieldByIndex(f.Index), text)
@@ -377,6 +382,11 @@ func (c *Config) Validate() error {
 }
 
 func (c *Config) validateTLS() error {
+	if c.MakesOwnCertificate() {
+		withKeys := *c
+		withKeys.TLSCert, withKeys.TLSKey, withKeys.TLSCA = "own", "own", "own"
+		return withKeys.validateTLS()
+	}
 	switch {
 	case (c.TLSCert == "") != (c.TLSKey == ""):
 		return fmt.Errorf("%w: tls_cert and tls_key go together", ErrConfig)

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"strings"
@@ -15,23 +16,46 @@ const maxFile = 1 << 20
 
 // Load puts a configuration together: defaults, then the file (if a path is given), then variables of the environment, then flags.
 func Load(file string, environ []string, flags map[string]string) (*Config, error) {
-	c := Default()
-	if file != "" {
-		if err := c.readFile(file); err != nil {
+	if err := checkMistypedSecurity(environ); err != nil {
+		return nil, err
+	}
+	raw, err := readFile(file)
+	if err != nil {
+		return nil, err
+	}
+	sources := []func(*Config) error{
+		func(c *Config) error { return c.readYAML(file, raw) },
+		func(c *Config) error { return c.readEnvironment(environ) },
+		func(c *Config) error { return c.readFlags(flags) },
+	}
+	plain, secure := Default(), Default()
+	for _, read := range sources {
+		alone := Default()
+		if err := read(alone); err != nil {
+			return nil, err
+		}
+		if alone.Secure { // it overrides earlier sources, but not the source that names it
+			secure.applySecure()
+		}
+		if err := cmp.Or(read(plain), read(secure)); err != nil {
 			return nil, err
 		}
 	}
-	if err := c.readEnvironment(environ); err != nil {
-		return nil, err
+	if secure.Secure {
+		return secure, secure.Validate()
 	}
+	return plain, plain.Validate()
+}
+
+func (c *Config) readFlags(flags map[string]string) error {
 	for _, k := range Keys() {
 		if text, ok := flags[k.Name]; ok {
 			if err := c.Set(k.Name, text); err != nil {
-				return nil, fmt.Errorf("%w: flag --%s: %w", ErrConfig, k.Flag(), err)
+				return fmt.Errorf("%w: flag --%s: %w", ErrConfig, k.Flag(), err)
 			}
 		}
 	}
-	return c, c.Validate()
+	return nil
 }
 
 func (c *Config) readEnvironment(environ []string) error {
@@ -52,19 +76,22 @@ func (c *Config) readEnvironment(environ []string) error {
 	return nil
 }
 
-func (c *Config) readFile(path string) error {
+func readFile(path string) ([]byte, error) {
+	if path == "" {
+		return nil, nil
+	}
 	info, err := os.Stat(path)
 	if err != nil {
-		return fmt.Errorf("%w: %w", ErrConfig, err)
+		return nil, fmt.Errorf("%w: %w", ErrConfig, err)
 	}
 	if info.Size() > maxFile {
-		return fmt.Errorf("%w: %s has %d bytes, at most %d are allowed", ErrConfig, path, info.Size(), maxFile)
+		return nil, fmt.Errorf("%w: %s has %d bytes, at most %d are allowed", ErrConfig, path, info.Size(), maxFile)
 	}
 	raw, err := os.ReadFile(path)
 	if err != nil {
-		return fmt.Errorf("%w: %w", ErrConfig, err)
+		return nil, fmt.Errorf("%w: %w", ErrConfig, err)
 	}
-	return c.readYAML(path, raw)
+	return raw, nil
 }
 
 // readYAML takes a flat mapping of known keys; anything else is refused with its line.

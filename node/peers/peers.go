@@ -36,18 +36,19 @@ type Cluster interface {
 // Report is a node's description of itself, the response to VerbStatus.
 type Report struct {
 	Load    uint64           `msgpack:"load"`
-	Hints   map[string]int64 `msgpack:"hints"`          // waiting here, by host id
-	Lost    map[string]int64 `msgpack:"lost"`           // hints not kept or given up here since the start, by host id
-	Batches int64            `msgpack:"batches"`        // logged ones kept here
-	Pending []uint32         `msgpack:"pending"`        // memory tables that wait for their rows, by storage id
-	Wall    int64            `msgpack:"wall"`           // wall clock, µs
-	Stamp   int64            `msgpack:"stamp"`          // what timestamps follow, µs
-	Taken   uint64           `msgpack:"taken"`          // the ring of which all is here that the node takes
-	Ranges  int              `msgpack:"ranges"`         // that it copies of a move
-	Copied  int              `msgpack:"copied"`         // of these
-	Open    bool             `msgpack:"open"`           // security.IsOpen
-	Size    float64          `msgpack:"size"`           // of the machine
-	Disk    *Disk            `msgpack:"disk,omitempty"` // nil: not known
+	Hints   map[string]int64 `msgpack:"hints"`           // waiting here, by host id
+	Lost    map[string]int64 `msgpack:"lost"`            // hints not kept or given up here since the start, by host id
+	Batches int64            `msgpack:"batches"`         // logged ones kept here
+	Pending []uint32         `msgpack:"pending"`         // memory tables that wait for their rows, by storage id
+	Wall    int64            `msgpack:"wall"`            // wall clock, µs
+	Stamp   int64            `msgpack:"stamp"`           // what timestamps follow, µs
+	Taken   uint64           `msgpack:"taken"`           // the ring of which all is here that the node takes
+	Ranges  int              `msgpack:"ranges"`          // that it copies of a move
+	Copied  int              `msgpack:"copied"`          // of these
+	Open    bool             `msgpack:"open"`            // security.IsOpen
+	Login   bool             `msgpack:"login,omitempty"` // clients have to log in
+	Size    float64          `msgpack:"size"`            // of the machine
+	Disk    *Disk            `msgpack:"disk,omitempty"`  // nil: not known
 
 	Vitals *doctor.Vitals `msgpack:"vitals,omitempty"` // where they are asked for, and the release has them
 }

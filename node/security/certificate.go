@@ -11,25 +11,29 @@ import (
 	"github.com/nodedb/nodedb/node/config"
 )
 
-// SecureConfig is config.Load for `nodedb start --secure`: authentication, authorization and TLS are on unless flags
-// override them. A node without a certificate creates one in DATA/tls.
+// SecureConfig is config.Load with `secure` given as a flag. It also creates the node's certificate, if it has none.
 func SecureConfig(file string, environ []string, flags map[string]string) (*config.Config, error) {
-	secure := map[string]string{"authenticator": "PasswordAuthenticator", "authorizer": "CassandraAuthorizer", "client_encryption": "required", "internode_encryption": "all"}
+	secure := map[string]string{"secure": "true"}
 	maps.Copy(secure, flags)
-	open := maps.Clone(secure) // to learn where the node is, before it has what TLS needs
-	maps.Copy(open, map[string]string{"client_encryption": "none", "internode_encryption": "none", "require_client_auth": "false", "certificate_roles": "false", "native_transport_port_ssl": "0"})
-	c, err := config.Load(file, environ, open)
+	c, err := config.Load(file, environ, secure)
 	if err != nil {
 		return nil, err
 	}
-	if c.TLSCert == "" {
-		dir := filepath.Join(c.Data, "tls")
-		if err := ownCertificate(c, dir); err != nil {
-			return nil, err
-		}
-		secure["tls_ca"], secure["tls_cert"], secure["tls_key"] = filepath.Join(dir, certs.AuthorityCert), filepath.Join(dir, c.Listen+".pem"), filepath.Join(dir, c.Listen+".key")
+	return c, useOwnCertificate(c)
+}
+
+// useOwnCertificate points the TLS settings of a secure node without a certificate to DATA/tls, and creates the files.
+func useOwnCertificate(c *config.Config) error {
+	if !c.MakesOwnCertificate() {
+		return nil
 	}
-	return config.Load(file, environ, secure)
+	dir := filepath.Join(c.Data, "tls")
+	if err := ownCertificate(c, dir); err != nil {
+		return fmt.Errorf("%w: %w", config.ErrConfig, err)
+	}
+	c.TLSCA = filepath.Join(dir, certs.AuthorityCert)
+	c.TLSCert, c.TLSKey = filepath.Join(dir, c.Listen+".pem"), filepath.Join(dir, c.Listen+".key")
+	return nil
 }
 
 // ownCertificate makes what is missing. Only a node that is alone makes an authority: nobody else would know it.

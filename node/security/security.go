@@ -40,6 +40,9 @@ type Guard struct {
 // Open reads the node's certificate and opens its audit log, if the settings name them.
 func Open(o Options) (*Guard, error) {
 	g := &Guard{Options: o, Passwords: auth.New(o.Roles)}
+	if err := useOwnCertificate(o.Config); err != nil {
+		return nil, err
+	}
 	if err := g.openCertificate(); err != nil {
 		return nil, err
 	}

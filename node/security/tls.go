@@ -68,7 +68,7 @@ func (g *Guard) tlsListener(l net.Listener, refusal []byte, plain bool) net.List
 }
 
 // wantsTLS is the message for clients that connect without TLS where it is required.
-const wantsTLS = "this port wants TLS (client_encryption: required)"
+const wantsTLS = "this port wants TLS (client_encryption: required): turn it on in the client; nodedb's commands take --tls-ca FILE"
 
 // PlainCQL and PlainHTTP carry that message in each protocol.
 var (

@@ -1,5 +1,5 @@
 // The address's fragment names the page: #tables, or #query?cql=TEXT.
-import {html} from './kit.js';
+import {ask, html} from './kit.js';
 import {cluster} from './cluster.js';
 import {tables, activity} from './data.js';
 import {query} from './query.js';
@@ -16,5 +16,19 @@ function show() {
   document.querySelector('main')?.replaceChildren(html('h1', {}, current.text), ...pages[current.hash](new URLSearchParams(rest)));
 }
 
-addEventListener('hashchange', show);
-show();
+// warnIfOpen names, above every page, the nodes that other machines can use without a login.
+async function warnIfOpen() {
+  const banner = document.getElementById('open');
+  /** @type {{nodes: {address: string, open?: boolean}[]} | undefined} */
+  const ring = await ask('v1/ring').catch(() => undefined); // the pages report a node that doesn't answer
+  if (!banner || !ring) return;
+  const open = ring.nodes.filter(node => node.open).map(node => node.address);
+  banner.hidden = open.length === 0;
+  banner.textContent = `No login is required: anyone who can reach ${open.join(', ')} can read and change all data. ` +
+    'Start the nodes with --secure to turn on logins and TLS.';
+}
+
+for (const update of [show, warnIfOpen]) {
+  addEventListener('hashchange', update);
+  update();
+}

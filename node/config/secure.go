@@ -1,0 +1,59 @@
+package config
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/nodedb/nodedb/vnodes/spelling"
+)
+
+// securitySettings are those whose loss would leave a node less protected than its operator believes.
+var securitySettings = []string{
+	"secure", "authenticator", "authorizer", "client_encryption", "internode_encryption", "require_client_auth",
+	"certificate_roles", "tls_cert", "tls_key", "tls_ca", "encryption_key_file", "encryption_key_command", "audit_log",
+}
+
+// applySecure sets what `secure: true` stands for.
+func (c *Config) applySecure() {
+	c.Authenticator, c.Authorizer = "PasswordAuthenticator", "CassandraAuthorizer"
+	c.ClientEncryption, c.InternodeEncryption = "required", "all"
+}
+
+// MakesOwnCertificate reports whether the node creates its certificate, in DATA/tls, when it starts.
+func (c *Config) MakesOwnCertificate() bool { return c.Secure && c.TLSCert == "" && c.TLSKey == "" }
+
+// canonical lets both encryption settings take both words for "always".
+func canonical(name, value string) string {
+	switch {
+	case name == "client_encryption" && value == "all":
+		return "required"
+	case name == "internode_encryption" && value == "required":
+		return "all"
+	}
+	return value
+}
+
+// checkMistypedSecurity refuses an unknown variable that looks like a security setting. Other unknown variables only
+// get a warning, because container platforms define many that begin with a service's name.
+func checkMistypedSecurity(environ []string) error {
+	for _, variable := range Unknown(environ) {
+		name := strings.ToLower(strings.TrimPrefix(variable, "NODEDB_"))
+		for _, setting := range securitySettings {
+			if resembles(name, setting) {
+				return fmt.Errorf("%w: variable %s is not a setting; did you mean %s? Correct it or unset it",
+					ErrConfig, variable, Key{Name: setting}.Variable())
+			}
+		}
+	}
+	return nil
+}
+
+// resembles reports whether a name is a setting with a typing mistake, with another ending, cut short, or extended.
+func resembles(name, setting string) bool {
+	if strings.Contains(name, "_port") || strings.Contains(name, "service_") { // from Kubernetes or Docker links
+		return false
+	}
+	distance := spelling.Distance(name, setting, 6)
+	return distance <= 2 || distance <= 5 && strings.HasPrefix(name, setting[:5]) ||
+		len(name) >= 3 && strings.HasPrefix(setting, name) || strings.HasPrefix(name, setting)
+}
