@@ -36,8 +36,9 @@ func LoadCommand() *cli.Command {
 		OnUsageError: func(_ *cli.Context, err error, _ bool) error { return usage("%v; see nodedb load --help", err) },
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "table", Usage: "`KEYSPACE.TABLE` to load into"},
-			&cli.BoolFlag{Name: "create", Usage: "make the table, with types that fit all values"},
+			&cli.BoolFlag{Name: "create", Usage: "make the table, with types that fit all values, and its keyspace if that is missing"},
 			&cli.StringFlag{Name: "key", Usage: "`COLUMNS` of its primary key, joined by commas; the first is the partition key (default: asked for on a terminal, else row numbers)"},
+			&cli.StringFlag{Name: "names", Usage: "`STYLE` of a new table's column names: keep, or snake (Order ID becomes order_id)"},
 			&cli.BoolFlag{Name: "dry-run", Usage: "write nothing; show what was understood, the table, and the first rows as they would be stored"},
 			&cli.StringFlag{Name: "columns", Usage: "`NAMES` of the fields, in order, joined by commas"},
 			&cli.StringFlag{Name: "null", Usage: "`TEXT` that means null (default: an empty field, and NA, #N/A, NULL outside quotes)"},
@@ -66,6 +67,8 @@ func runLoad(ctx context.Context, c *cli.Context) error {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(200) // little is alive, and all rows are garbage soon
 	}
+	// Go ends a panic with status 2, which here means that some rows were rejected. This makes it SIGABRT instead.
+	debug.SetTraceback("crash")
 	files, host := filesAndHost(c.Args().Slice())
 	if len(files) == 0 || c.String("table") == "" {
 		return usage("load takes FILE (or -), --table KEYSPACE.TABLE, and a HOST; see nodedb load --help")
@@ -126,9 +129,6 @@ func loadOptions(c *cli.Context) (load.Options, error) {
 				return o, usage("--%s: %v", name, err)
 			}
 		}
-	}
-	if len(o.Key) > 0 && !o.Create {
-		return o, usage("--key is that of a table to --create")
 	}
 	if isatty.IsTerminal(os.Stdin.Fd()) && isatty.IsTerminal(os.Stderr.Fd()) {
 		o.AskKey = func(candidates []string) ([]string, error) { return askKey(os.Stdin, candidates) }

@@ -5,6 +5,7 @@
 package formats
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -51,6 +52,9 @@ type Options struct {
 	Header    Header
 	Sheet     string                                  // of a workbook
 	Known     func(name string) (column int, ok bool) // the table's column of a field's name; nil: there is no table yet
+
+	// Context ends the reading, and carries the memory account (budget.From) that it is charged to; nil: neither.
+	Context context.Context
 }
 
 // File is an input that was looked at. Its rows are read once; those of its sample as often as one likes.
@@ -70,6 +74,7 @@ type File struct {
 	skip    int   // rows before the first one of data
 	end     byte  // of a row
 	strict  bool  // every field is in quotes, so "" says no more than nothing
+	losses  map[string]*loss
 }
 
 // SampleBytes is how much of an input is looked at before its first row is read.
@@ -77,6 +82,9 @@ const SampleBytes = 1 << 20
 
 // Open looks at an input.
 func Open(in *Input, o Options) (*File, error) {
+	if o.Context == nil {
+		o.Context = context.Background()
+	}
 	f := &File{input: in, o: &o}
 	if err := f.open(); err != nil {
 		return nil, fmt.Errorf("%s: %w", in.Name, err)
@@ -151,6 +159,20 @@ func (f *File) Describe() string {
 		text += ", its columns named by: " + clip(f.Header)
 	}
 	return text
+}
+
+// Reopen opens the same input again, from its beginning. The file is nil if the input can be read only once.
+func (f *File) Reopen() (again *File, done func(), err error) {
+	in, err := f.input.again()
+	if in == nil || err != nil {
+		return nil, nil, err
+	}
+	if again, err = Open(in, *f.o); err != nil {
+		in.Close()
+		return nil, nil, err
+	}
+	again.Names = f.Names
+	return again, in.Close, nil
 }
 
 // Whole says whether the sample has every row.

@@ -1,7 +1,6 @@
 package formats
 
 import (
-	"fmt"
 	"net/netip"
 	"strings"
 
@@ -250,15 +249,8 @@ func (h *hashes) free() {
 
 // Guesses begins for the columns of a file, whose names are kept. A column without a name gets one, and so does the second one of a name.
 func Guesses(names []string) []*Guess {
-	all, taken, room := make([]*Guess, len(names)), map[string]bool{}, maxPlaces
-	for i, name := range names {
-		if name = strings.TrimSpace(name); name == "" {
-			name = fmt.Sprintf("column_%d", i+1)
-		}
-		for n, plain := 2, name; taken[name]; n++ {
-			name = fmt.Sprintf("%s_%d", plain, n)
-		}
-		taken[name] = true
+	all, room := make([]*Guess, len(names)), maxPlaces
+	for i, name := range DistinctNames(names) {
 		all[i] = NewGuess(name)
 		all[i].seen.room = &room
 	}

@@ -1,13 +1,12 @@
 package formats
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 	"testing"
 )
 
-func survey(t *testing.T, text string, key []string, given Given) (*Survey, error) {
+func survey(t *testing.T, text string, given Given) (*Survey, error) {
 	t.Helper()
 	in, err := OpenReader("x", strings.NewReader(text))
 	if err != nil {
@@ -17,7 +16,7 @@ func survey(t *testing.T, text string, key []string, given Given) (*Survey, erro
 	if err != nil {
 		t.Fatal(err)
 	}
-	return f.Survey(key, given)
+	return f.Survey(given)
 }
 
 // A column's type gives all its values back.
@@ -47,12 +46,12 @@ func TestGuess(t *testing.T) {
 		{"NA 5 -", "int"},
 		{"NA -", "text"},
 	} {
-		s, err := survey(t, "v;w\n"+strings.Join(strings.Fields(c.values), ";x\n")+";x\n", nil, Given{})
+		s, err := survey(t, "v;w\n"+strings.Join(strings.Fields(c.values), ";x\n")+";x\n", Given{})
 		if err != nil || s.Columns[0].Type(0).String() != c.want {
 			t.Errorf("%s: %s, want %s: %v", c.values, s.Columns[0].Type(0), c.want, err)
 		}
 	}
-	s, err := survey(t, `{"a": "1", "b": [1, 2], "c": 1e300, "d": [[1]], "e": "2024-01-31", "f": null}`+"\n"+`{"g": 1, "a": "x"}`+"\n", nil, Given{})
+	s, err := survey(t, `{"a": "1", "b": [1, 2], "c": 1e300, "d": [[1]], "e": "2024-01-31", "f": null}`+"\n"+`{"g": 1, "a": "x"}`+"\n", Given{})
 	var got []string
 	for _, g := range s.Columns {
 		got = append(got, g.Name+" "+g.Type(0).String())
@@ -64,8 +63,8 @@ func TestGuess(t *testing.T) {
 
 func TestKeys(t *testing.T) {
 	text := "id,day,,day,price\n,,,,EUR\n1,1,x,2,1.5\n2,1,x,3,2.5\n3,2,,3,3.5\n"
-	s, err := survey(t, text, []string{"day", "id"}, Given{})
-	if err != nil || s.Repeated != 0 || s.Rows != 3 {
+	s, err := survey(t, text, Given{})
+	if err != nil || s.Rows != 3 {
 		t.Fatal(s, err)
 	}
 	var got []string
@@ -74,12 +73,6 @@ func TestKeys(t *testing.T) {
 	}
 	if want := "id true, day false, column_3 false, day_2 false, price false"; strings.Join(got, ", ") != want {
 		t.Errorf("%s, want %s", got, want)
-	}
-	if s, err := survey(t, text, []string{"day"}, Given{}); err != nil || s.Repeated == 0 {
-		t.Errorf("a key that is there twice: %+v, %v", s, err)
-	}
-	if _, err := survey(t, text, []string{"none"}, Given{}); !errors.Is(err, ErrOption) {
-		t.Error(err)
 	}
 }
 

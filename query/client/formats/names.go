@@ -40,7 +40,8 @@ func (n *Names) Find(name string) (column int, ok bool) {
 			return i, i >= 0
 		}
 	}
-	return 0, false
+	column, ok = n.exact[Snake(name)]
+	return column, ok
 }
 
 func withoutUnit(name string) string {

@@ -20,6 +20,8 @@ type Reading struct {
 	null   *string // the only text that means null, as well as nothing for what is not text
 	words  bool    // NA and the like mean null in a text
 	strict bool    // "" is nothing, too: the file has every field in quotes
+
+	exact *types.Type // exactType(Type), once Rounded has needed it
 }
 
 // Parse reads a value; nil is null.

@@ -50,6 +50,9 @@ func (f *File) Again() (rows *Rows, done func(), err error) {
 	return g.Rows(), in.Close, nil
 }
 
+// Note returns what is to be said about the rows that were read, or "".
+func (r *Rows) Note() string { return "" }
+
 // BeforeWait has a function called whenever the next row may have to be waited for.
 func (r *Rows) BeforeWait(f func()) { r.csv.BeforeWait(f) }
 

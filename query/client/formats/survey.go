@@ -5,43 +5,31 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
-
-	"github.com/cespare/xxhash/v2"
 )
 
 // Survey is what all values of a file say about a table for it.
 type Survey struct {
 	Columns []*Guess
 	Rows    int64
-	// Repeated is the line of the first row whose key an earlier one has; 0: none. It is only looked for with a key.
-	Repeated int64
 
-	key   []int
-	keys  hashes
 	first *Record // may be one of units
 	index map[string]int
 	given Given
 	room  int // for the values of JSON's columns
 }
 
-// Survey reads the whole file, if it can be read again, or else its sample. key names the columns that are to tell rows apart, or is empty.
-func (f *File) Survey(key []string, given Given) (*Survey, error) {
+// Survey reads the whole file, if it can be read again, or else its sample.
+func (f *File) Survey(given Given) (*Survey, error) {
 	s := &Survey{index: map[string]int{}, given: given, room: maxPlaces}
 	var err error
 	if f.Format == NDJSON {
 		err = s.objects(f)
 	} else {
-		err = s.rows(f, key)
+		err = s.rows(f)
 	}
 	if err != nil {
 		return nil, err
-	}
-	for _, name := range key {
-		if !slices.ContainsFunc(s.Columns, func(g *Guess) bool { return g.Name == name }) {
-			return nil, fmt.Errorf("%w: the key's column %q isn't there", ErrOption, name)
-		}
 	}
 	return s, nil
 }
@@ -56,7 +44,7 @@ func (f *File) source() (*Rows, func(), error) {
 	return f.Sample(), func() {}, nil
 }
 
-func (s *Survey) rows(f *File, key []string) error {
+func (s *Survey) rows(f *File) error {
 	rows, done, err := f.source()
 	if err != nil {
 		return err
@@ -78,11 +66,6 @@ func (s *Survey) rows(f *File, key []string) error {
 				names = make([]string, len(rec.Fields))
 			}
 			s.Columns = Guesses(names)
-			for i, g := range s.Columns {
-				if slices.Contains(key, g.Name) {
-					s.key = append(s.key, i)
-				}
-			}
 		}
 		if s.Rows++; s.Rows == 1 {
 			s.first = rec.clone()
@@ -98,16 +81,6 @@ func (s *Survey) row(rec *Record) {
 	}
 	for i, g := range s.Columns {
 		g.Value(rec.Fields[i], rec.Quoted[i])
-	}
-	if len(s.key) == 0 || s.Repeated > 0 {
-		return
-	}
-	d := xxhash.New()
-	for _, i := range s.key {
-		_, _ = d.WriteString(rec.Fields[i] + "\x00")
-	}
-	if !s.keys.add(d.Sum64()) {
-		s.Repeated = rec.Line
 	}
 }
 

@@ -151,6 +151,7 @@ func (a *apart) close() {
 }
 
 func (a *apart) settle(ctx context.Context, w *row) {
+	defer a.l.sender.failOnPanic(nil)
 	err := context.Cause(ctx)
 	for _, r := range a.rowsOf(w) {
 		if err == nil {

@@ -23,6 +23,10 @@ type design struct {
 	number  string // the column for the row's number, which is then the key, or ""
 	key     []string
 	cql     string
+
+	keyspace   string            // CQL that creates the keyspace, or "" if it exists
+	renamed    map[string]string // the table's name for a column of the file
+	candidates []string          // columns that could be the key
 }
 
 // mustBeNew wants that a table isn't there.
@@ -37,49 +41,62 @@ func mustBeNew(err error) error {
 }
 
 // design makes a table from all values of the file.
-func (l *loader) design(f *formats.File) (*design, error) {
-	survey, err := f.Survey(l.o.Key, l.o.given())
+func (l *loader) design(ctx context.Context, conn Conn, f *formats.File) (*design, error) {
+	survey, err := f.Survey(l.o.given())
 	if err != nil {
 		return nil, explain(err)
 	}
 	if len(survey.Columns) == 0 {
 		return nil, fmt.Errorf("%w: it has no rows to make a table from", ErrInput)
 	}
-	d := &design{types: map[string]*types.Type{}, key: l.o.Key}
-	var candidates []string
-	for _, g := range survey.Columns {
-		d.types[g.Name] = g.Type(l.o.Decimal)
-		if g.IsKey() {
-			candidates = append(candidates, g.Name)
-		}
-	}
-	if survey.Repeated > 0 {
-		return nil, fmt.Errorf("%w: the row in line %d has the key (%s) of another one, and would replace it: add a column to --key, or leave --key out to number the rows%s",
-			ErrInput, survey.Repeated, strings.Join(d.key, ", "), among(candidates))
-	}
-	if len(d.key) == 0 && l.o.AskKey != nil {
-		if d.key, err = l.o.AskKey(candidates); err != nil {
-			return nil, err
-		}
-	}
-	if len(d.key) == 0 {
-		d.number = "row"
-		for d.types[d.number] != nil {
-			d.number += "_"
-		}
-		d.key = []string{d.number}
-		f.Notes = append(f.Notes, fmt.Sprintf("the rows are numbered in the column %s, which is the key%s", d.number, among(candidates)))
-	}
-	names := []string{}
+	d := &design{types: map[string]*types.Type{}}
+	var names []string
 	for _, g := range survey.Columns {
 		names = append(names, g.Name)
-		d.columns = append(d.columns, d.column(g.Name))
+		d.types[g.Name] = g.Type(l.o.Decimal)
+		if g.IsKey() {
+			d.candidates = append(d.candidates, g.Name)
+		}
 	}
 	if f.Format != formats.NDJSON {
 		f.Names = names
 	}
+	return d, l.completeDesign(ctx, conn, f, d, names)
+}
+
+// completeDesign gives a design that has its types and candidates the names, the key and the statements.
+func (l *loader) completeDesign(ctx context.Context, conn Conn, f *formats.File, d *design, names []string) (err error) {
+	if note := d.name(names, l.o.Snake); note != "" {
+		f.Notes = append(f.Notes, note)
+	}
+	key := l.o.Key
+	if len(key) == 0 && l.o.AskKey != nil {
+		if key, err = l.o.AskKey(d.otherCandidates()); err != nil {
+			return err
+		}
+	}
+	if err := d.setKey(key, names); err != nil {
+		return err
+	}
+	for _, name := range names {
+		d.columns = append(d.columns, d.column(name))
+	}
+	if len(d.key) == 0 {
+		d.number = "row"
+		for slices.ContainsFunc(names, func(name string) bool { return name == d.number || d.stored(name) == d.number }) {
+			d.number += "_"
+		}
+		d.key = []string{d.number}
+		f.Notes = append(f.Notes, fmt.Sprintf("the rows are numbered in the column %s, which is the key%s",
+			d.number, among(d.otherCandidates())))
+	} else if err := l.checkKey(f, d); err != nil {
+		return explain(err)
+	}
 	d.cql = d.statement(l.keyspace, l.table)
-	return d, nil
+	if d.keyspace, err = missingKeyspace(ctx, conn, l.keyspace); err != nil {
+		return fmt.Errorf("%w: looking for the keyspace %s: %w", ErrTable, l.keyspace, err)
+	}
+	return nil
 }
 
 func among(candidates []string) string {
@@ -106,11 +123,11 @@ func (d *design) statement(keyspace, name string) string {
 		fmt.Fprintf(&b, "    %s bigint,\n", types.QuoteName(d.number))
 	}
 	for _, c := range d.columns {
-		fmt.Fprintf(&b, "    %s %s,\n", types.QuoteName(c.name), d.types[c.name])
+		fmt.Fprintf(&b, "    %s %s,\n", types.QuoteName(d.stored(c.name)), d.types[c.name])
 	}
 	key := make([]string, len(d.key))
 	for i, name := range d.key {
-		key[i] = types.QuoteName(name)
+		key[i] = types.QuoteName(d.stored(name))
 	}
 	fmt.Fprintf(&b, "    PRIMARY KEY (%s)\n)", strings.Join(key, ", "))
 	return b.String()
@@ -128,6 +145,12 @@ func (d *design) typesOf(columns []column) []*types.Type {
 
 // create makes the table.
 func (l *loader) create(ctx context.Context, conn Conn, d *design) (*wire.Prepared, error) {
+	if d.keyspace != "" {
+		if _, err := conn.Query(ctx, d.keyspace, &wire.Params{Consistency: 1}); err != nil {
+			return nil, fmt.Errorf("%w: creating the keyspace %s: %w", ErrTable, l.keyspace, err)
+		}
+		l.result.Notes = append(l.result.Notes, "the keyspace was missing and is created: "+d.keyspace)
+	}
 	if _, err := conn.Query(ctx, d.cql, &wire.Params{Consistency: 1}); err != nil {
 		return nil, fmt.Errorf("%w %s.%s: %w", ErrTable, l.keyspace, l.table, err)
 	}
@@ -136,11 +159,12 @@ func (l *loader) create(ctx context.Context, conn Conn, d *design) (*wire.Prepar
 
 // Preview is what a dry run shows.
 type Preview struct {
-	File    string     `json:"file"`            // how it is written
-	Table   string     `json:"table,omitempty"` // CQL that makes it
-	Columns []string   `json:"columns"`         // with their types
-	Rows    [][]string `json:"rows"`            // the first ones, as CQL literals
-	Rejects []string   `json:"rejects,omitempty"`
+	File     string     `json:"file"`               // how it is written
+	Table    string     `json:"table,omitempty"`    // CQL that makes it
+	Keyspace string     `json:"keyspace,omitempty"` // CQL that creates it, if it is missing
+	Columns  []string   `json:"columns"`            // with their types
+	Rows     [][]string `json:"rows"`               // the first ones, as CQL literals
+	Rejects  []string   `json:"rejects,omitempty"`
 }
 
 // previewRows are shown by a dry run.
@@ -149,7 +173,7 @@ const previewRows = 5
 func (l *loader) preview(f *formats.File, made *design) error {
 	p := &Preview{File: f.Describe()}
 	if made != nil {
-		p.Table = made.cql
+		p.Keyspace, p.Table = made.keyspace, made.cql
 	}
 	for i, c := range l.stmt.columns {
 		p.Columns = append(p.Columns, c.name+" "+l.stmt.types[i].String())
@@ -182,6 +206,9 @@ func (l *loader) preview(f *formats.File, made *design) error {
 func (p *Preview) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s\n\n", p.File)
+	if p.Keyspace != "" {
+		fmt.Fprintf(&b, "%s;\n\n", p.Keyspace)
+	}
 	if p.Table != "" {
 		fmt.Fprintf(&b, "%s;\n\n", p.Table)
 	}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+
+	"github.com/nodedb/nodedb/vnodes/budget"
 )
 
 // RunFiles loads several files, one after the other. All are looked at before the first row of any is written.
@@ -26,6 +28,7 @@ func RunFiles(ctx context.Context, o Options, files []string) (Summary, error) {
 		}
 	}
 	var all Summary
+	o.keys = newKeySet(nil)
 	for _, file := range files {
 		one := o
 		one.File = file
@@ -39,7 +42,8 @@ func RunFiles(ctx context.Context, o Options, files []string) (Summary, error) {
 }
 
 // look finds out whether a load can begin.
-func look(ctx context.Context, o Options) error {
+func look(ctx context.Context, o Options) (err error) {
+	defer budget.Recover(&err, "looking at a file")
 	l, err := begin(&o)
 	if err != nil {
 		return err
@@ -58,6 +62,8 @@ func (s *Summary) add(one Summary, file string) {
 	s.Table, s.Hosts = one.Table, one.Hosts
 	s.Rows += one.Rows
 	s.Rejects += one.Rejects
+	s.Overwritten += one.Overwritten
+	s.Rounded += one.Rounded
 	s.Seconds += one.Seconds
 	s.Bytes += one.Bytes
 	s.Requests += one.Requests

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/budget"
 )
 
 var errNoHost = errors.New("no node is connected")
@@ -107,6 +108,8 @@ func (h *hosts) keep(ctx context.Context, one *host, conn Conn) {
 
 // connect dials and prepares; nil when that failed.
 func (h *hosts) connect(ctx context.Context, one *host) Conn {
+	var ignored error // Recover logs the panic, and the attempt counts as failed
+	defer budget.Recover(&ignored, "connecting for a load")
 	conn, err := h.o.Dial(ctx, one.addr, h.o.Connect)
 	if err != nil {
 		return nil
@@ -119,6 +122,8 @@ func (h *hosts) connect(ctx context.Context, one *host) Conn {
 }
 
 func (h *hosts) prepare(ctx context.Context, one *host, conn Conn) bool {
+	var ignored error // as in connect
+	defer budget.Recover(&ignored, "preparing a load's statement")
 	p, err := conn.Prepare(ctx, h.cql)
 	if err != nil {
 		return false

@@ -13,6 +13,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/client/formats"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/budget"
 )
 
 // Errors of Run; what it returns wraps one of them, or the context's. Rejected rows are no error: see Summary.
@@ -79,6 +80,7 @@ type Options struct {
 	Create bool     // make the table from the file
 	Key    []string // of that table, the first one is the partition key; none: AskKey, or else the number of the row
 	AskKey func(candidates []string) ([]string, error)
+	Snake  bool // name its columns in snake case
 	DryRun bool // write nothing; Summary.Preview shows what would be
 
 	Rejects     string       // path; default the file's with .rejects added, stdin.rejects for standard input
@@ -94,6 +96,9 @@ type Options struct {
 	lent        bool                                                                       // Dial was given: the connections are somebody else's
 	Progress    *os.File                                                                   // gets a progress bar, if it is a terminal
 	Now         func() time.Time                                                           // default time.Now; for write timestamps
+
+	account *budget.Account // of the request; nil: no limit
+	keys    *keySet         // shared by the files of one load; nil: Run has its own
 }
 
 // Conn is one connection to one node, as *wire.Client is.
@@ -112,6 +117,8 @@ type Summary struct {
 	Table       string   `json:"table"`
 	Rows        int64    `json:"rows"` // acknowledged
 	Rejects     int64    `json:"rejects"`
+	Overwritten int64    `json:"overwritten"`            // rows that have the primary key of an earlier row of this load
+	Rounded     int64    `json:"rounded"`                // values that are stored with less precision than the file has
 	RejectsFile string   `json:"rejects_file,omitempty"` // "" without rejects
 	Seconds     float64  `json:"seconds"`
 	RowsPerSec  float64  `json:"rows_per_second"`
@@ -126,6 +133,12 @@ type Summary struct {
 // String is the line for people.
 func (s Summary) String() string {
 	line := fmt.Sprintf("%s: %d rows, %d rejects, %.1f s, %.0f rows/s", s.Table, s.Rows, s.Rejects, s.Seconds, s.RowsPerSec)
+	if s.Overwritten > 0 {
+		line += "; " + formats.Counted(s.Overwritten, "row") + " overwritten"
+	}
+	if s.Rounded > 0 {
+		line += "; " + formats.Counted(s.Rounded, "value") + " rounded"
+	}
 	if s.RejectsFile != "" {
 		line += fmt.Sprintf(" (rejects in %s, reasons in %s)", s.RejectsFile, s.RejectsFile+".errors")
 	}
@@ -137,13 +150,20 @@ func (s Summary) String() string {
 // the attempts last, or ctx ends; the rows that were read and not acknowledged are then among the rejects.
 //
 // A repeated row wins over the earlier one: each row is written with a timestamp of its own, in the order of the file, and a retry keeps it.
-func Run(ctx context.Context, o Options) (Summary, error) {
+func Run(ctx context.Context, o Options) (_ Summary, err error) {
+	defer budget.Recover(&err, "loading a file")
+	o.account = budget.From(ctx)
+	if o.keys == nil {
+		o.keys = newKeySet(o.account)
+		defer o.keys.close()
+	}
 	l, err := begin(&o)
 	if err != nil {
 		return Summary{Table: o.Table}, err
 	}
 	defer l.in.Close()
 	err = l.run(ctx)
+	l.report()
 	return l.summary(), err
 }
 
@@ -168,6 +188,9 @@ func (o *Options) complete() (keyspace, name string, err error) {
 	if o.File == "" && o.Input == nil {
 		return "", "", fmt.Errorf("%w: give a file, or - for standard input", ErrOptions)
 	}
+	if len(o.Key) > 0 && !o.Create {
+		return "", "", fmt.Errorf("%w: --key is that of a table to --create", ErrOptions)
+	}
 	if o.Name == "" {
 		o.Name = o.File
 	}
@@ -185,6 +208,7 @@ func (o *Options) complete() (keyspace, name string, err error) {
 			*d.value = d.def
 		}
 	}
+	o.Bytes = int(min(int64(o.Bytes), o.account.Limit()/8))
 	if o.Consistency == 0 {
 		o.Consistency = localQuorum
 	}
@@ -237,6 +261,14 @@ func (o *Options) open() (*formats.Input, error) {
 		return o.Spool.OpenReader(o.Name, o.Input)
 	case o.Create && o.File == "-":
 		return formats.Keep("standard input", os.Stdin)
+	}
+	if info, err := os.Stat(o.File); err == nil && o.Create && !info.Mode().IsRegular() { // a named pipe
+		f, err := os.Open(o.File)
+		if err != nil {
+			return nil, err
+		}
+		defer func() { _ = f.Close() }()
+		return formats.Keep(o.File, f)
 	}
 	return formats.OpenFile(o.File)
 }

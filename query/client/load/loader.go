@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/nodedb/nodedb/query/client/formats"
 	"github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/budget"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -20,6 +22,7 @@ type loader struct {
 	keyspace, table string
 	started         time.Time
 
+	file    *formats.File
 	source  rowSource
 	apart   *apart // nil: one INSERT can write every row
 	stmt    *statement
@@ -31,6 +34,8 @@ type loader struct {
 	stamp   int64 // the last row's timestamp, µs
 	number  int64 // the last row read
 	result  Summary
+
+	numbered bool // the key is the row's number, which never repeats
 }
 
 func (l *loader) run(ctx context.Context) error {
@@ -84,6 +89,17 @@ func (l *loader) prepare(ctx context.Context) error {
 	return nil
 }
 
+// report adds to the result how the file was understood, and what the table doesn't hold as the file has it.
+func (l *loader) report() {
+	if l.file == nil {
+		return
+	}
+	var rounded, overwritten []string
+	l.result.Rounded, rounded = l.file.Losses()
+	l.result.Overwritten, overwritten = l.o.keys.report()
+	l.result.Notes = slices.Concat(l.file.Notes, l.result.Notes, rounded, overwritten)
+}
+
 func (l *loader) summary() Summary {
 	s := l.result
 	s.Table = l.keyspace + "." + l.table
@@ -104,7 +120,8 @@ func (l *loader) summary() Summary {
 }
 
 // read takes rows from the input to its end. Rows wait in groups until a window is full or the input would have to be waited for.
-func (l *loader) read(ctx context.Context) error {
+func (l *loader) read(ctx context.Context) (err error) {
+	defer budget.Recover(&err, "reading a file")
 	l.source.beforeWait(func() { l.flush(ctx) })
 	for ctx.Err() == nil {
 		w, bad, err := l.source.next()
@@ -140,6 +157,9 @@ func (l *loader) take(ctx context.Context, w *row, bad *reject) error {
 		}
 		return nil
 	}
+	if !l.numbered {
+		l.o.keys.add(w, l.stmt)
+	}
 	l.stamp = max(l.stamp+1, l.o.Now().UnixMicro())
 	w.set(len(w.values)-1, types.AppendInt64(make([]byte, 0, 8), l.stamp))
 	if l.apart != nil && (l.apart.times || w.onlyStatics(l.stmt.columns)) {
@@ -166,6 +186,7 @@ func (l *loader) flush(ctx context.Context) {
 
 // prepareOn does on one connection what prepare says.
 func (l *loader) prepareOn(ctx context.Context, conn Conn, addr string) (others []string, p *wire.Prepared, err error) {
+	defer budget.Recover(&err, "looking at a file")
 	all, err := tableColumns(ctx, conn, l.keyspace, l.table)
 	if l.o.Create {
 		if all, err = nil, mustBeNew(err); err != nil {
@@ -174,7 +195,7 @@ func (l *loader) prepareOn(ctx context.Context, conn Conn, addr string) (others 
 	} else if err != nil {
 		return nil, nil, err
 	}
-	file, err := formats.Open(l.in, l.o.file(all))
+	file, err := formats.Open(l.in, l.o.file(ctx, all))
 	if err != nil {
 		return nil, nil, explain(err)
 	}
@@ -183,11 +204,10 @@ func (l *loader) prepareOn(ctx context.Context, conn Conn, addr string) (others 
 			return nil, nil, err
 		}
 	}
-	l.source = newSource(&l.o, file)
-	defer func() { l.result.Notes = file.Notes }()
+	l.file, l.source = file, newSource(&l.o, file)
 	var made *design
 	if l.o.Create {
-		if made, err = l.design(file); err != nil {
+		if made, err = l.design(ctx, conn, file); err != nil {
 			return nil, nil, fmt.Errorf("%s: %w", l.in.Name, err)
 		}
 		all = made.columns
@@ -197,9 +217,10 @@ func (l *loader) prepareOn(ctx context.Context, conn Conn, addr string) (others 
 		return nil, nil, fmt.Errorf("%s into %s.%s: %w", l.in.Name, l.keyspace, l.table, err)
 	}
 	if made != nil && made.number != "" {
+		l.numbered = true
 		columns = l.source.numbered(column{made.number, "partition_key", 0})
 	}
-	l.stmt = newStatement(l.keyspace, l.table, columns, l.o.TTL)
+	l.stmt = newStatement(l.keyspace, l.table, made.storedColumns(columns), l.o.TTL)
 	if l.apart != nil && l.apart.times {
 		l.stmt = &statement{columns: columns, types: l.apart.typesOf(columns), cql: l.keyStatement(all)}
 		p, err = conn.Prepare(ctx, l.stmt.cql)
@@ -225,7 +246,7 @@ func (l *loader) prepareOn(ctx context.Context, conn Conn, addr string) (others 
 		}
 	}
 	l.groups = newGroups(columns)
-	l.rejects = &rejects{path: l.o.Rejects, header: header, most: l.o.MaxRejects, to: l.o.Rejected}
+	l.rejects = &rejects{path: l.o.Rejects, header: header, most: l.o.MaxRejects, to: l.o.Rejected, account: l.o.account}
 	for _, other := range l.o.Hosts {
 		others = append(others, withPort(other))
 	}
@@ -245,8 +266,9 @@ func (l *loader) prepareStatement(ctx context.Context, conn Conn) (*wire.Prepare
 }
 
 // file says what the options and the table tell about the file.
-func (o *Options) file(all []column) formats.Options {
+func (o *Options) file(ctx context.Context, all []column) formats.Options {
 	t := formats.Options{Format: o.Format, Delimiter: o.Delimiter, Encoding: o.Encoding, Escape: o.Escape, Sheet: o.Sheet, Columns: o.Columns, Header: o.Header}
+	t.Context = ctx
 	if all != nil {
 		t.Known = namesOf(all).Find
 	}

@@ -154,6 +154,9 @@ func (s *jsonSource) object(w *row, raw []byte) *reject {
 		if err != nil {
 			return w.reject(name, strings.Trim(string(value), `"`), err.Error())
 		}
+		if s.lost(marker, value, v) {
+			s.file.Lost(s.columns[marker].name, w.line, strings.Trim(textOf(value), `"`), s.readings[marker].Type, v)
+		}
 		if v != nil {
 			w.set(marker, v)
 		}
@@ -162,6 +165,19 @@ func (s *jsonSource) object(w *row, raw []byte) *reject {
 		return w.reject(name, "", errNull.Error())
 	}
 	return nil
+}
+
+// lost reports whether a value is stored with less than the file has.
+func (s *jsonSource) lost(marker int, raw json.RawMessage, stored []byte) bool {
+	r := &s.readings[marker]
+	if stored == nil {
+		return string(raw) == formats.BareNaN
+	}
+	return !r.Type.IsText() && r.Rounded(strings.Trim(string(raw), `"`), stored)
+}
+
+func textOf(raw json.RawMessage) string {
+	return strings.ReplaceAll(string(raw), formats.BareNaN, "NaN")
 }
 
 // markedBytes begins a string that stands for bytes.
@@ -176,8 +192,11 @@ func (s *jsonSource) value(marker int, raw json.RawMessage) ([]byte, error) {
 		}
 		return v, err
 	}
+	if string(raw) == formats.BareNaN && r.Type.Kind != types.Double && r.Type.Kind != types.Float {
+		return nil, nil // pandas writes NaN for any missing value
+	}
 	if s.o.Create && r.Type.IsText() && raw[0] != '"' && raw[0] != 'n' {
-		return []byte(formats.OneLine(raw)), nil // the column has values of several kinds, which were made text
+		return []byte(formats.OneLine([]byte(textOf(raw)))), nil // the column has values of several kinds, which were made text
 	}
 	if text, ok := scalar(r.Type, raw); ok && text != "" {
 		return r.Parse(text, true)

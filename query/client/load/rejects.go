@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/nodedb/nodedb/query/client/formats"
+	"github.com/nodedb/nodedb/vnodes/budget"
 )
 
 // rejects writes the rows that are not loaded, as they were, and beside them why: FILE.rejects begins with the input's header, so that it can be loaded
@@ -18,6 +19,8 @@ type rejects struct {
 	header string
 	most   int64        // more of them end the load; 0: any number
 	to     func(Reject) // gets them instead of the files; nil: none
+
+	account *budget.Account
 
 	mu struct {
 		sync.Mutex
@@ -45,6 +48,10 @@ func (r *rejects) add(j *reject) error {
 	defer r.mu.Unlock()
 	if r.to != nil {
 		if r.mu.count++; r.most == 0 || r.mu.count <= r.most {
+			// The receiver keeps the reject, and then its JSON, until the request ends.
+			if err := r.account.Charge(2 * int64(len(j.raw)+len(j.value)+len(j.column)+len(j.reason))); err != nil {
+				return fmt.Errorf("%w: keeping the rejected row of line %d: %w", ErrStopped, j.line, err)
+			}
 			r.to(Reject{j.number, j.line, j.column, j.value, j.reason, j.raw})
 			return nil
 		}

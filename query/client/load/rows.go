@@ -71,6 +71,12 @@ func (w *row) set(marker int, value []byte) {
 	w.size += len(value)
 }
 
+// memory estimates the bytes that a row holds until it is acknowledged.
+func (w *row) memory() int {
+	const perValue = 25 // a slice and a bool
+	return w.size + len(w.raw) + perValue*len(w.values)
+}
+
 // count sets the row's number, if the table has a column for it.
 func (w *row) count(marker int) {
 	if marker > 0 {
@@ -125,8 +131,7 @@ type csvSource struct {
 	derive   func(record []string) ([]string, error)
 	room     []byte // for values, which share an allocation with their neighbours; never used twice
 	number   int64
-	counter  int    // the marker of the row's number, or 0
-	totals   string // what was left out as such
+	counter  int // the marker of the row's number, or 0
 }
 
 func (s *csvSource) numbered(c column) []column {
@@ -137,7 +142,7 @@ func (s *csvSource) numbered(c column) []column {
 
 func (s *csvSource) beforeWait(f func()) { s.rows.BeforeWait(f) }
 
-func (s *csvSource) note() string { return s.totals }
+func (s *csvSource) note() string { return s.rows.Note() }
 
 // use studies the sample, and all of a large file where its other rows could change what is decided.
 func (s *csvSource) use(t []*types.Type) error {
@@ -203,7 +208,7 @@ func (s *csvSource) next() (*row, *reject, error) {
 	switch {
 	case !rec.Total || err != nil:
 	case bad != nil || s.counter > 0:
-		s.totals = fmt.Sprintf("line %d is a row of totals and was left out: %s", rec.Line, rec.Raw)
+		s.file.Notes = append(s.file.Notes, fmt.Sprintf("line %d is a row of totals and was left out: %.200s", rec.Line, rec.Raw))
 		return s.next()
 	case !rec.TotalInQuotes():
 		return nil, w.reject("", "", "it looks like a row of totals; if it is none, put its first text in quotes"), nil
@@ -274,6 +279,9 @@ func (s *csvSource) cell(w *row, marker int, text string, quoted bool) *reject {
 		return w.reject(s.layout.columns[marker].name, text, err.Error())
 	}
 	if v != nil {
+		if r := &s.readings[marker]; r.Rounded(text, v) {
+			s.file.Lost(s.layout.columns[marker].name, w.line, text, r.Type, v)
+		}
 		w.set(marker, v)
 	}
 	return nil
@@ -318,7 +326,9 @@ func (g *groups) add(w *row, most int) *group {
 	if of != nil && (len(of.rows) >= most || of.size+w.size > MaxBatchBytes) {
 		full = &group{rows: of.rows, size: of.size}
 		g.rows -= len(of.rows)
-		g.size -= of.size
+		for _, sent := range of.rows {
+			g.size -= sent.memory()
+		}
 		of.rows, of.size = nil, 0
 	}
 	if of == nil {
@@ -329,7 +339,7 @@ func (g *groups) add(w *row, most int) *group {
 	of.rows = append(of.rows, w)
 	of.size += w.size
 	g.rows++
-	g.size += w.size
+	g.size += w.memory()
 	return full
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/budget"
 )
 
 // job is one request on its way: rows of one partition. When the server refuses a job of several rows, they are sent one by one, so that only
@@ -21,6 +22,7 @@ type job struct {
 	size     int64 // bytes of the rows
 	single   int   // sent one by one: the next one is rows[single-1]; 0: all at once
 	attempts int
+	freed    bool
 	due      time.Time
 	host     *host
 	request  wire.Execute
@@ -74,13 +76,18 @@ func (s *sender) start(ctx context.Context) { s.owned.Go(func() { s.settle(ctx) 
 func (s *sender) submit(ctx context.Context, rows []*row) {
 	j := &job{rows: rows}
 	for _, w := range rows {
-		j.size += int64(w.size + len(w.raw))
+		j.size += int64(w.memory())
 	}
 	for ctx.Err() == nil && s.bytes.Load() > 0 && s.bytes.Load()+j.size > int64(s.o.Bytes) {
 		select {
 		case <-s.freed:
 		case <-ctx.Done():
 		}
+	}
+	if err := s.o.account.Charge(j.size); err != nil {
+		s.fail(err)
+		s.rejectAll(rows, err)
+		return
 	}
 	if ctx.Err() == nil {
 		select {
@@ -91,11 +98,17 @@ func (s *sender) submit(ctx context.Context, rows []*row) {
 		case <-ctx.Done():
 		}
 	}
+	s.o.account.Release(j.size)
 	s.rejectAll(rows, context.Cause(ctx))
 }
 
 // free ends a job.
 func (s *sender) free(j *job) {
+	if j.freed {
+		return
+	}
+	j.freed = true
+	s.o.account.Release(j.size)
 	s.bytes.Add(-j.size)
 	<-s.slots
 	select {
@@ -115,6 +128,11 @@ func (s *sender) drain() {
 
 // send sends what the job sends now; the answer, or what prevented it, goes to settle.
 func (s *sender) send(j *job) {
+	defer func() {
+		if p := recover(); p != nil {
+			s.results <- result{j, budget.Panicked(nil, p, "sending rows")}
+		}
+	}()
 	one, on := s.hosts.pick()
 	if one == nil {
 		s.results <- result{j, errNoHost}
@@ -191,6 +209,7 @@ func (s *sender) abandon(ctx context.Context) {
 // decide settles, splits or retries a job by its result.
 func (s *sender) decide(ctx context.Context, r result) {
 	j := r.job
+	defer s.failOnPanic(j)
 	switch {
 	case r.err == nil:
 		s.rows.Add(int64(len(j.part())))
@@ -215,6 +234,16 @@ func (s *sender) decide(ctx context.Context, r result) {
 	}
 }
 
+// failOnPanic, when deferred, turns a panic into the end of the load. It frees the job, if any, so that drain returns.
+func (s *sender) failOnPanic(j *job) {
+	if p := recover(); p != nil {
+		s.fail(budget.Panicked(nil, p, "writing rows"))
+		if j != nil {
+			s.free(j)
+		}
+	}
+}
+
 // advance goes to the next row of a job that is sent one by one, or frees its slot.
 func (s *sender) advance(j *job) {
 	if j.single > 0 && j.single < len(j.rows) {
@@ -227,6 +256,7 @@ func (s *sender) advance(j *job) {
 
 // giveUp rejects what the job has not settled and frees its slot.
 func (s *sender) giveUp(j *job, why error) {
+	defer s.failOnPanic(j)
 	s.rejectAll(j.rows[max(0, j.single-1):], why)
 	s.free(j)
 }
@@ -254,7 +284,7 @@ func (s *sender) rejectAll(rows []*row, why error) {
 // fatal errors would meet every row.
 func fatal(err error) bool {
 	var e *wire.Error
-	return errors.As(err, &e) && (e.Code == wire.CodeUnauthorized || e.Code == wire.CodeCredentials)
+	return errors.Is(err, budget.ErrPanic) || errors.As(err, &e) && (e.Code == wire.CodeUnauthorized || e.Code == wire.CodeCredentials)
 }
 
 // jobHeap orders jobs by when they are due.

@@ -10,7 +10,7 @@ import (
 )
 
 // OptionNames are those that Set takes: the command's flags, the parameters of an upload, and COPY's options have the same names and meaning.
-var OptionNames = []string{"columns", "create", "dates", "decimal", "delimiter", "dry-run", "encoding", "escape", "format", "key", "max-rejects", "null", "sheet",
+var OptionNames = []string{"columns", "create", "dates", "decimal", "delimiter", "dry-run", "encoding", "escape", "format", "key", "max-rejects", "names", "null", "sheet",
 	"skip-unknown"}
 
 // Set sets an option by its name from text.
@@ -49,6 +49,11 @@ func (o *Options) Set(name, value string) (err error) {
 		}
 	case "max-rejects":
 		o.MaxRejects, err = strconv.ParseInt(value, 10, 64)
+	case "names":
+		if value != "keep" && value != "snake" {
+			return fmt.Errorf("want keep or snake and not %q", value)
+		}
+		o.Snake = value == "snake"
 	case "null":
 		o.Null = &value
 	case "sheet":

@@ -54,7 +54,7 @@ func readFlights(b *testing.B, path string) (rows int) {
 		b.Fatal(err)
 	}
 	defer in.Close()
-	file, err := formats.Open(in, o.file(columns))
+	file, err := formats.Open(in, o.file(b.Context(), columns))
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -112,7 +112,7 @@ func arrange(all []column, fields, derived []string, skipUnknown bool) (*layout,
 			if skipUnknown || name == "" || name == "-" {
 				return -1, nil
 			}
-			return -1, fmt.Errorf("%w: it has no column %q; it has %s. --skip-unknown leaves out what it has no column for", ErrTable, name, columnNames(all))
+			return -1, fmt.Errorf("%w: it has no column %.200q; it has %s. --skip-unknown leaves out what it has no column for", ErrTable, name, columnNames(all))
 		}
 		c := all[i]
 		if _, again := marker[c.name]; again {

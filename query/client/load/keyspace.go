@@ -1,0 +1,61 @@
+package load
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// maxReplicas is the replication factor of a new keyspace in each data center that has so many nodes.
+const maxReplicas = 3
+
+// missingKeyspace returns the statement that creates a keyspace, or "" if the keyspace exists.
+func missingKeyspace(ctx context.Context, conn Conn, name string) (string, error) {
+	found, err := firstColumn(ctx, conn, "SELECT keyspace_name FROM system_schema.keyspaces WHERE keyspace_name = ?",
+		[]byte(name))
+	if err != nil || len(found) > 0 {
+		return "", err
+	}
+	var dataCenters []string
+	for _, table := range []string{"system.local", "system.peers"} {
+		some, err := firstColumn(ctx, conn, "SELECT data_center FROM "+table)
+		if err != nil {
+			return "", err
+		}
+		dataCenters = append(dataCenters, some...)
+	}
+	return keyspaceStatement(name, dataCenters), nil
+}
+
+// keyspaceStatement takes the data center of each node.
+func keyspaceStatement(name string, dataCenters []string) string {
+	nodes := map[string]int{}
+	for _, dc := range dataCenters {
+		nodes[dc]++
+	}
+	options := []string{"'class': 'NetworkTopologyStrategy'"}
+	for _, dc := range slices.Sorted(maps.Keys(nodes)) {
+		options = append(options, fmt.Sprintf("%s: %d", types.QuoteString(dc), min(nodes[dc], maxReplicas)))
+	}
+	return fmt.Sprintf("CREATE KEYSPACE IF NOT EXISTS %s WITH replication = {%s}",
+		types.QuoteName(name), strings.Join(options, ", "))
+}
+
+// firstColumn returns the first value of each row, without nulls.
+func firstColumn(ctx context.Context, conn Conn, cql string, values ...[]byte) (texts []string, err error) {
+	res, err := conn.Query(ctx, cql, &wire.Params{Consistency: 1, Values: values})
+	if err != nil {
+		return nil, err
+	}
+	for res.Next() {
+		if v := res.Row()[0]; v != nil {
+			texts = append(texts, string(v))
+		}
+	}
+	return texts, res.Err()
+}
