@@ -62,6 +62,10 @@ func (n *Node) serveDoors() error {
 	if o.SQL, err = n.sqlOptions(); err != nil {
 		return err
 	}
+	spool, err := openSpool(n.FS, n.Config.Data, n.engine.Room)
+	if err != nil {
+		return err
+	}
 	engine := query.NewEngine(n.cluster, o)
 	n.doors.engine = engine
 	n.tune(n.Config)
@@ -80,7 +84,7 @@ func (n *Node) serveDoors() error {
 		MaxRequestBytes: int(n.Config.MaxFrameSize), MaxQueuedBytes: resources.QueuedBytes(), MaxWorkers: resources.Workers(), QueueTimeout: time.Duration(n.Config.QueueTimeout),
 		Traces: n.cluster.traces, Cork: &n.cork})
 	n.cluster.door.Store(n.doors.native)
-	n.doors.http = n.newWeb(engine, askWeb)
+	n.doors.http = n.newWeb(engine, askWeb, spool)
 	n.goBackground(func() {
 		n.ended("CQL", native.ErrServerClosed, n.doors.native.Serve(n.security.ClientListener(n.files.GuardClients(cql), security.PlainCQL)))
 	})

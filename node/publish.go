@@ -43,6 +43,9 @@ func (n *Node) applied(st *metalog.State, target schema.Target) {
 	n.followHorizons(st)
 	before, view := n.cluster.View(), coordinator.NewView(st.Epoch, st.Ring, st.Catalog)
 	view.Horizons = st.Horizons
+	if before.Catalog != nil && before.Catalog.Roles != st.Catalog.Roles {
+		n.cluster.traces.Disown(func(role string) bool { return !st.Catalog.Roles.Continues(before.Catalog.Roles, role) })
+	}
 	n.cluster.view.Store(view)
 	if g := n.cluster.members.Load(); g != nil {
 		(*g).SetEpoch(st.Epoch)

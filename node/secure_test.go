@@ -48,14 +48,14 @@ func secured(t *testing.T, address string, settings ...string) (password string)
 	return <-made
 }
 
-// who may use the operations of the HTTP API: everybody, whoever may log in, or superusers. What the statements of a query need is another matter.
+// who may use the operations of the HTTP API: everybody, whoever may log in, roles with grants on the table, or superusers. What the statements of a query need is another matter.
 var who = map[string]string{
 	"livez": "everybody", "readyz": "everybody",
 	"queries": "superusers", "cancelQuery": "superusers", "slow": "superusers", "histograms": "superusers", "settings": "superusers", "changeSetting": "superusers",
 	"node": "logins", "nodeTables": "logins", "endpoints": "logins", "doctor": "superusers", "flush": "superusers", "compact": "superusers", "drain": "superusers",
 	"snapshots": "superusers", "takeSnapshot": "superusers", "clearSnapshot": "superusers", "snapshotFile": "superusers", "restore": "superusers",
 	"restoreCatalog": "superusers", "hiddenRows": "superusers",
-	"query": "logins", "batch": "logins", "load": "logins", "schema": "logins", "ring": "logins", "metrics": "logins", "openapi": "logins",
+	"query": "logins", "batch": "logins", "load": "grants", "schema": "logins", "ring": "logins", "metrics": "logins", "openapi": "logins",
 	"ringPlan": "logins", "planRecovery": "logins", "repairStatus": "logins", "tables": "logins", "token": "logins",
 	"replica": "superusers", "remove": "superusers", "decommission": "superusers", "applyPlan": "superusers", "cancelPlan": "superusers", "recover": "superusers", "repair": "superusers", "scrub": "superusers", "hot": "superusers",
 }
@@ -88,8 +88,13 @@ func TestWhoMayUseHTTP(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = c.Close() }()
-	if _, err := c.Query(t.Context(), "CREATE ROLE ann WITH PASSWORD = 'ann' AND LOGIN = true", nil); err != nil {
-		t.Fatal(err)
+	for _, statement := range []string{
+		"CREATE ROLE ann WITH PASSWORD = 'ann' AND LOGIN = true", "CREATE ROLE bob WITH PASSWORD = 'bob' AND LOGIN = true",
+		"GRANT ALL ON ALL KEYSPACES TO bob",
+	} {
+		if _, err := c.Query(t.Context(), statement, nil); err != nil {
+			t.Fatal(err)
+		}
 	}
 	_, body := ask(http.MethodGet, "/openapi.json", "ann", "ann")
 	var doc struct {
@@ -111,6 +116,9 @@ func TestWhoMayUseHTTP(t *testing.T) {
 				got = "everybody"
 			case known == http.StatusForbidden:
 				got = "superusers"
+				if granted, _ := ask(strings.ToUpper(method), filled, "bob", "bob"); granted != http.StatusForbidden {
+					got = "grants"
+				}
 			}
 			if got != who[op.OperationID] {
 				t.Errorf("%s %s (%s) is for %s, want %q: %d as nobody, %d as a role", method, path, op.OperationID, got, who[op.OperationID], anonymous, known)

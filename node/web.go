@@ -3,24 +3,39 @@ package node
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/netip"
 
 	"github.com/nodedb/nodedb/node/admin"
 	"github.com/nodedb/nodedb/node/console"
 	"github.com/nodedb/nodedb/node/security"
 	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/client/formats"
 	"github.com/nodedb/nodedb/query/server/httpapi"
+	"github.com/nodedb/nodedb/query/sql/distributed"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
 // errRefilling is what /readyz says while memory tables get their rows back: who restarts nodes one by one has to wait for it. Where they wait for
 // nodes that are down, the node is ready all the same.
 var errRefilling = errors.New("memory tables are being refilled from the other replicas")
 
+// openSpool returns the source of temporary files for uploads, and removes those that an earlier process has left. They
+// are in the data directory, and are encrypted if it is.
+func openSpool(fs disk.FS, data string, room func() error) (formats.Spool, error) {
+	create, err := distributed.SpillTo(fs, fs.PathJoin(data, "spool"), room)
+	if err != nil {
+		return nil, fmt.Errorf("remove the temporary files of earlier uploads: %w", err)
+	}
+	return func() (formats.SpoolFile, error) { return create() }, nil
+}
+
 // newWeb makes the HTTP door.
-func (n *Node) newWeb(engine *query.Engine, authenticate security.Authenticator) *httpapi.Server {
+func (n *Node) newWeb(engine *query.Engine, authenticate security.Authenticator, spool formats.Spool) *httpapi.Server {
 	return httpapi.New(httpapi.Options{
 		Authenticate: authenticate,
+		Spool:        spool,
 		Bearer:       n.security.Bearer(), Certified: n.security.Certified,
 		Administered: n.security.Administered(),
 		Superuser: func(role string) bool {

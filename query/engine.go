@@ -25,6 +25,7 @@ import (
 type Session struct {
 	Keyspace string // after USE
 	Identity string // the role that is asking; "" where nobody is asked for one
+	Login    *Login // how Identity was established; it is checked for each request. nil: there is nothing to check
 	Internal bool   // the node itself asks, and may do everything
 	Client   string // remote address
 }
@@ -140,14 +141,6 @@ func (e *Engine) SetGuardrails(g *guardrails.Settings) { e.exec.SetGuardrails(g)
 // audited says whether somebody hears of a statement.
 func (e *Engine) audited(s *Session) bool { return e.audit != nil && !s.Internal }
 
-// allow says whether a session's role may run a plan.
-func (e *Engine) allow(s *Session, p *plan.Plan) error {
-	if !e.secured || s.Internal {
-		return nil
-	}
-	return e.exec.Allow(s.Identity, p)
-}
-
 // keyspaceOf is the keyspace that a request's names are looked up in.
 func keyspaceOf(s *Session, override string) string {
 	if override != "" {
@@ -186,7 +179,7 @@ func (e *Engine) Again(text, keyspace string) (exec.Again, error) {
 
 // Query parses, plans and runs one statement.
 func (e *Engine) Query(ctx context.Context, s *Session, cql string, p *Params) (*Result, error) {
-	planned, err := e.plan(cql, keyspaceOf(s, p.Keyspace))
+	planned, err := e.planFor(s, cql, keyspaceOf(s, p.Keyspace))
 	if err != nil {
 		if e.audited(s) {
 			e.audit.Ran(s, err)
@@ -252,7 +245,7 @@ func (e *Engine) Prepare(ctx context.Context, s *Session, cql, keyspace string) 
 			"(prepared_statements_cache_size); bind its values", len(cql), cost, e.prepared.maxBytes)
 	}
 	keyspace = keyspaceOf(s, keyspace)
-	planned, err := e.plan(cql, keyspace)
+	planned, err := e.planFor(s, cql, keyspace)
 	if err != nil {
 		return nil, err
 	}
@@ -386,7 +379,7 @@ func (e *Engine) batchItems(s *Session, sts []BatchStatement, p *Params) ([]exec
 		if sts[i].ID != nil {
 			items[i].Plan, err = e.lookupFor(s, *sts[i].ID)
 		} else {
-			items[i].Plan, err = e.plan(sts[i].Query, keyspaceOf(s, p.Keyspace))
+			items[i].Plan, err = e.planFor(s, sts[i].Query, keyspaceOf(s, p.Keyspace))
 		}
 		if err != nil {
 			return items[:i], exec.InStatement(i, len(sts), err)

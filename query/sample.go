@@ -28,12 +28,12 @@ func (e *Engine) draw(s *Session, p *Params) bool {
 	return rand.Float64() < math.Float64frombits(share)
 }
 
-// sample runs a request with a trace of which its client learns nothing. Everybody reads system_traces, so it has no values.
+// sample runs a request with a trace of which its client learns nothing. Its client did not ask for it, so it has no values.
 func (e *Engine) sample(s *Session, text string, p *Params, run func() (*Result, error)) (*Result, error) {
 	p.Trace, p.TraceID = true, uuid.New()
 	defer func() { p.Trace, p.TraceID = false, trace.ID{} }()
 	client, _ := netip.ParseAddrPort(s.Client)
-	e.traces.Begin(trace.Session{ID: p.TraceID, Client: client, Command: "QUERY", Request: "Execute CQL3 query", Unasked: true,
+	e.traces.Begin(trace.Session{ID: p.TraceID, Client: client, Role: s.Identity, Command: "QUERY", Request: "Execute CQL3 query", Unasked: true,
 		Parameters: map[string]string{"query": activity.WithoutValues(text), "consistency_level": p.Level.String()}})
 	defer e.traces.End(p.TraceID)
 	res, err := run()

@@ -26,6 +26,7 @@ type Session struct {
 	ID          ID
 	Client      netip.AddrPort
 	Coordinator netip.AddrPort
+	Role        string // that sent the request; "": none, a dropped one, or the coordinator's release doesn't say
 	Command     string // QUERY
 	Request     string // what was done, in words
 	Parameters  map[string]string
@@ -171,6 +172,20 @@ func (r *Recorder) Sessions() []Session {
 		}
 	}
 	return all
+}
+
+// Disown clears the role of the sessions whose role was dropped, so that a later role with that name doesn't see them.
+func (r *Recorder) Disown(dropped func(role string) bool) {
+	if r == nil {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, t := range r.mu.sessions {
+		if t.Role != "" && dropped(t.Role) {
+			t.Role = ""
+		}
+	}
 }
 
 // add keeps events of a session.

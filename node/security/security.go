@@ -84,7 +84,7 @@ func (g *Guard) openAudit() (err error) {
 }
 
 // Authenticator checks a login. It is nil if no login is required.
-type Authenticator func(ctx context.Context, from, user, password string) (string, error)
+type Authenticator func(ctx context.Context, from, user, password string) (*auth.Login, error)
 
 // Authenticators returns the authenticators for CQL and HTTP. A CQL connection logs in once, and every login is
 // audited. HTTP authenticates each request, so only failures are audited.
@@ -96,47 +96,44 @@ func (g *Guard) Authenticators() (cql, web Authenticator) {
 		return g.Passwords.Check, g.Passwords.Check
 	}
 	told := func(all bool) Authenticator {
-		return func(ctx context.Context, from, user, password string) (string, error) {
-			role, err := g.Passwords.Check(ctx, from, user, password)
+		return func(ctx context.Context, from, user, password string) (*auth.Login, error) {
+			login, err := g.Passwords.Check(ctx, from, user, password)
 			if all || err != nil {
 				g.Audit.LoggedIn(from, user, err)
 			}
-			return role, err
+			return login, err
 		}
 	}
 	return told(true), told(false)
 }
 
 // Bearer returns a function that checks bearer tokens, and records refused ones in the audit log.
-func (g *Guard) Bearer() func(from, token string) (string, error) {
-	return func(from, token string) (string, error) {
-		role, err := g.Passwords.Bearer(token)
+func (g *Guard) Bearer() func(from, token string) (*auth.Login, error) {
+	return func(from, token string) (*auth.Login, error) {
+		login, err := g.Passwords.Bearer(token)
 		if err != nil && g.Audit != nil {
 			g.Audit.LoggedIn(from, "", err)
 		}
-		return role, err
+		return login, err
 	}
 }
 
-// Certified returns the role that a client's certificate identifies, or "".
-func (g *Guard) Certified(c net.Conn) string {
+// Certified returns the login of the role that a client's certificate identifies, or nil.
+func (g *Guard) Certified(c net.Conn) *auth.Login {
 	if !g.Config.CertificateRoles {
-		return ""
+		return nil
 	}
-	if role, ok := g.Roles().Role(certs.ClientName(c)); ok && role.Login {
-		return role.Name
-	}
-	return ""
+	return g.Passwords.Certified(certs.ClientName(c))
 }
 
 // CertifiedLogin is Certified for a connection that logs in once.
-func (g *Guard) CertifiedLogin(c net.Conn) string {
-	role := g.Certified(c)
-	if role != "" && g.Audit != nil {
+func (g *Guard) CertifiedLogin(c net.Conn) *auth.Login {
+	login := g.Certified(c)
+	if login != nil && g.Audit != nil {
 		from, _, _ := net.SplitHostPort(c.RemoteAddr().String())
-		g.Audit.LoggedIn(from, role, nil)
+		g.Audit.LoggedIn(from, login.Role, nil)
 	}
-	return role
+	return login
 }
 
 // Administered returns a function that records admin requests in the audit log, or nil if there is no audit log.

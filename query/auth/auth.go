@@ -74,8 +74,8 @@ func New(roles func() *schema.Roles) *Checker {
 // nobody is the hash that the passwords of roles are held against which aren't there: it takes as long, so that time doesn't tell who is.
 const nobody = "$2a$10$JSJEMFm6GeaW9XxT5JIheuEtPvat6i7uKbnTcxX3c1wshIIsGyUtG"
 
-// Check gives the role that a name and a password belong to. from is the client's address, without its port. Errors are *wire.Error, in Cassandra's words.
-func (c *Checker) Check(ctx context.Context, from, user, password string) (string, error) {
+// Check gives the login of a name and a password. from is the client's address, without its port. Errors are *wire.Error, in Cassandra's words.
+func (c *Checker) Check(ctx context.Context, from, user, password string) (*Login, error) {
 	role, ok := c.roles().Role(user)
 	hash := nobody
 	if ok = ok && role.Hash != ""; ok {
@@ -85,7 +85,7 @@ func (c *Checker) Check(ctx context.Context, from, user, password string) (strin
 	if here := c.digest(user, password, hash, from); !c.isKnown(here) {
 		good, err := c.inTurn(ctx, from, c.digest(user, password, hash), hash, password)
 		if err != nil {
-			return "", err
+			return nil, err
 		}
 		if good {
 			c.remember(here)
@@ -94,11 +94,11 @@ func (c *Checker) Check(ctx context.Context, from, user, password string) (strin
 	}
 	switch {
 	case !ok:
-		return "", wire.Errorf(wire.CodeCredentials, "Provided username %s and/or password are incorrect", user)
+		return nil, wire.Errorf(wire.CodeCredentials, "Provided username %s and/or password are incorrect", user)
 	case !role.Login:
-		return "", wire.Errorf(wire.CodeCredentials, "%s is not permitted to log in", user)
+		return nil, wire.Errorf(wire.CodeCredentials, "%s is not permitted to log in", user)
 	}
-	return role.Name, nil
+	return c.login(role), nil
 }
 
 func (c *Checker) digest(parts ...string) (sum [32]byte) {

@@ -56,8 +56,8 @@ func TestCheck(t *testing.T) {
 	check := func(user, password, want string) {
 		t.Helper()
 		role, err := c.Check(t.Context(), "127.0.0.1", user, password)
-		if refusal(err) != want || (err == nil) != (role == user) {
-			t.Errorf("%s, %s: %q, %v, want %q", user, password, role, err, want)
+		if refusal(err) != want || (err == nil) != (role != nil && role.Role == user) {
+			t.Errorf("%s, %s: %v, %v, want %q", user, password, role, err, want)
 		}
 	}
 	const wrong = "Provided username ann and/or password are incorrect"

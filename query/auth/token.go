@@ -43,15 +43,17 @@ func (c *Checker) Token(name string, end time.Time) (string, error) {
 
 var errToken = wire.Errorf(wire.CodeCredentials, "the token doesn't count here: its role has changed, or it is another node's or process's; POST /v1/token gives a new one")
 
-// Bearer gives the role of a token.
-func (c *Checker) Bearer(token string) (string, error) {
+var errExpired = wire.Errorf(wire.CodeCredentials, "the token has expired; POST /v1/token gives a new one")
+
+// Bearer gives the login of a token.
+func (c *Checker) Bearer(token string) (*Login, error) {
 	raw, err := base64.RawURLEncoding.Strict().DecodeString(token)
 	if err != nil || len(raw) < tokenHead {
-		return "", errToken
+		return nil, errToken
 	}
 	role, ok := c.roles().Role(string(raw[tokenHead:]))
 	if !ok || !role.Login {
-		return "", errToken
+		return nil, errToken
 	}
 	end := binary.BigEndian.Uint64(raw[sha256.Size:])
 	for _, secret := range c.secrets() {
@@ -59,9 +61,11 @@ func (c *Checker) Bearer(token string) (string, error) {
 			continue
 		}
 		if time.Now().Unix() >= int64(end) {
-			return "", wire.Errorf(wire.CodeCredentials, "the token has expired; POST /v1/token gives a new one")
+			return nil, errExpired
 		}
-		return role.Name, nil
+		login := c.login(role)
+		login.expires, login.hash = time.Unix(int64(end), 0), role.Hash
+		return login, nil
 	}
-	return "", errToken
+	return nil, errToken
 }

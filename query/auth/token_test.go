@@ -12,8 +12,8 @@ func TestTokens(t *testing.T) {
 	here, there := New(c.roles), New(c.roles)
 	counts := func(at *Checker, token string, want bool, why string) {
 		t.Helper()
-		if role, err := at.Bearer(token); (role == "ann") != want || (err == nil) != want {
-			t.Errorf("%s: %q, %v", why, role, err)
+		if role, err := at.Bearer(token); (role != nil && role.Role == "ann") != want || (err == nil) != want {
+			t.Errorf("%s: %v, %v", why, role, err)
 		}
 	}
 	here.Secrets = func() [][]byte { return [][]byte{[]byte("shared")} }

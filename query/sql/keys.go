@@ -41,6 +41,9 @@ func (s *Scan) Seek(x *operators.Run, columns []*operators.Expr, values []*opera
 	return &narrow
 }
 
+// Sought reports whether the scan's keys come from the rows of a join, and not from the statement.
+func (s *Scan) Sought() bool { return s.sought != nil }
+
 // Keys gives nil where the whole table has to be read.
 func (s *Scan) Keys(x *operators.Run) *Keys {
 	k := &Keys{Values: [][][]byte{nil}}

@@ -36,6 +36,9 @@ func NewFrameReader(src io.Reader, limit int) *FrameReader {
 	return &FrameReader{src: src, limit: min(limit, MaxFrameBytes), slab: minSlabBytes}
 }
 
+// SetLimit changes the limit of NewFrameReader for the frames that follow.
+func (f *FrameReader) SetLimit(limit int) { f.limit = min(limit, MaxFrameBytes) }
+
 // Compress says that STARTUP agreed on a compression.
 func (f *FrameReader) Compress(c Compression) { f.compression = c }
 

@@ -153,7 +153,7 @@ func (e *rolesEdit) create(ch *Change) error {
 	case len(e.byName) >= MaxRoles:
 		return invalid("There are %d roles, which is the most", MaxRoles)
 	}
-	one := &Role{Name: ch.Name, Granted: map[string]Permissions{}}
+	one := &Role{Name: ch.Name, Granted: map[string]Permissions{}, origin: &roleOrigin{}}
 	one.set(&ch.Role)
 	e.byName[ch.Name], e.changed = one, true
 	e.grant(ch.Owner, RoleResource(ch.Name)[0], RoleResource(ch.Name).Applicable())

@@ -69,6 +69,14 @@ func below(root, name string) Resource {
 	return Resource{root + "/" + name, root}
 }
 
+// Keyspace returns the keyspace of a resource below "data", and "" for any other resource.
+func (r Resource) Keyspace() string {
+	if len(r) < 2 || r[len(r)-1] != "data" {
+		return ""
+	}
+	return r[len(r)-2][len("data/"):]
+}
+
 // String is the resource as errors and LIST PERMISSIONS show it.
 func (r Resource) String() string { return ResourceText(r[0]) }
 
@@ -121,6 +129,8 @@ type Role struct {
 	Superuser bool
 	MemberOf  []string               // roles, by name
 	Granted   map[string]Permissions // by the name of the resource
+
+	origin *roleOrigin // see RoleIdentity
 }
 
 // Roles are all roles by name. Immutable.
@@ -192,10 +202,17 @@ func accessOf(byName map[string]*Role, name string) *Access {
 	return a
 }
 
-// May says whether one permission is there for a resource.
+// May says whether one permission is there for a resource. Permissions on all keyspaces don't cover the internal ones:
+// AnswersKeyspace is for superusers only, and ImportKeyspace requires a grant that names it.
 func (a *Access) May(p Permissions, r Resource) bool {
 	if a.Superuser {
 		return true
+	}
+	switch r.Keyspace() {
+	case AnswersKeyspace:
+		return false
+	case ImportKeyspace:
+		r = r[:len(r)-1]
 	}
 	for _, name := range r {
 		if a.granted[name]&p != 0 {
@@ -230,6 +247,7 @@ func (r *reader) roles() *Roles {
 	byName := map[string]*Role{}
 	for n := r.count("roles"); n > 0 && r.err == nil; n-- {
 		one := &Role{Name: r.string("role"), Hash: r.string("password"), Granted: map[string]Permissions{}}
+		one.origin = &roleOrigin{decoded: true, hash: one.Hash}
 		flags := r.byte("flags")
 		one.Login, one.Superuser = flags&1 != 0, flags&2 != 0
 		for m := r.count("roles"); m > 0 && r.err == nil; m-- {

@@ -180,6 +180,9 @@ func (r *request) grant(me asker, st *cql.Grant, p *plan.Access) (*Result, error
 	if schema.IsSystem(keyspace) && !st.Revoke && p.Permissions != schema.MaySelect {
 		return nil, refused("Granting permissions on system keyspaces is strictly limited, this operation is not permitted")
 	}
+	if keyspace == schema.AnswersKeyspace && !st.Revoke {
+		return nil, refuseInternal(role.Name, p.Permissions, p.On)
+	}
 	ch := &schema.Change{Op: schema.Grant, Name: role.Name, Role: schema.RoleDef{Resource: p.On[0], Permissions: p.Permissions}}
 	idle, how := p.Permissions&role.Granted[p.On[0]], "already"
 	if st.Revoke {

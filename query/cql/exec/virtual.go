@@ -67,7 +67,11 @@ func (r *request) gather(w *walk) ([]virtualRow, error) {
 		r.env.Row.Values = append(first, make([][]byte, len(t.Columns)-len(first))...)
 		return w.sel.Where.MatchFirst(&r.env, len(first))
 	}
-	err := systables.Rows(t, r.x.cluster, wanted, func(values [][]byte) error {
+	source, err := r.sourceOf(t)
+	if err != nil {
+		return nil, err
+	}
+	err = systables.Rows(t, source, wanted, func(values [][]byte) error {
 		r.env.Row.Values = values
 		ok, err := w.sel.Where.MatchAll(&r.env)
 		if !ok || err != nil {

@@ -47,6 +47,9 @@ func (c *compiler) needs(st cql.Statement) []Need {
 	case *cql.Truncate:
 		return one(schema.MayModify, table(st.Table))
 	case *cql.CreateKeyspace:
+		if schema.IsInternalKeyspace(st.Name) {
+			return one(schema.MayCreate, schema.KeyspaceResource(st.Name))
+		}
 		return one(schema.MayCreate, schema.KeyspaceResource(""))
 	case *cql.AlterKeyspace:
 		return one(schema.MayAlter, schema.KeyspaceResource(st.Name))

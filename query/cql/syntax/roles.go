@@ -3,7 +3,6 @@ package syntax
 import (
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -557,25 +556,5 @@ func (w *printer) resource(r *Resource) {
 			return
 		}
 		w.words("MBEAN ", types.QuoteString(r.Name.Name))
-	}
-}
-
-// WithoutPasswords is a statement's text for traces and logs: what stands behind PASSWORD is left out.
-func WithoutPasswords(text string) string {
-	var b strings.Builder
-	lex, from, secret := newLexer(text), 0, false
-	for {
-		t := lex.next()
-		if t.kind == tokenEnd || t.kind == tokenBad {
-			if secret { // perhaps the beginning of one
-				return b.String() + text[from:t.pos.Offset] + "…"
-			}
-			return b.String() + text[from:]
-		}
-		if secret && t.sym != "=" {
-			b.WriteString(text[from:t.pos.Offset] + "'…'")
-			from = t.pos.Offset + len(t.text)
-		}
-		secret = t.sym == "PASSWORD" || secret && t.sym == "="
 	}
 }

@@ -105,6 +105,7 @@ func ParseLimited(text string, l Limits) (p *Parsed, err error) {
 			if !ok {
 				panic(r)
 			}
+			b.err.hidePassword(text)
 			p, err = nil, b.err
 		}
 	}()

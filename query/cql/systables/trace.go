@@ -3,6 +3,7 @@ package systables
 import (
 	"encoding/binary"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/trace"
@@ -11,7 +12,19 @@ import (
 // Tracer is a Source that has a recorder: its traces are what system_traces shows.
 type Tracer interface{ Traces() *trace.Recorder }
 
+// TracesOf returns a source for the tables of system_traces that has only one role's traces.
+func TracesOf(src Source, role string) Source { return roleTraces{src, role} }
+
+type roleTraces struct {
+	Source
+	role string
+}
+
 func (e *emitter) traces() []trace.Session {
+	if own, ok := e.src.(roleTraces); ok {
+		all := (&emitter{src: own.Source}).traces()
+		return slices.DeleteFunc(all, func(s trace.Session) bool { return s.Role != own.role })
+	}
 	if t, ok := e.src.(Tracer); ok {
 		return t.Traces().Sessions()
 	}

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"log/slog"
+	"os"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -13,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/client/formats"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/systables"
 	"github.com/nodedb/nodedb/query/wire"
@@ -82,7 +84,9 @@ func realServer(t *testing.T) *Server {
 	})
 	n := &oneReplica{store: store}
 	n.catalog.Store(schema.Empty())
-	return New(Options{Engine: query.NewEngine(n, query.Options{ReleaseVersion: "4.0.11", Exec: exec.Options{Guardrails: &config.Default().Guardrails}}), Catalog: n.Catalog, Logger: slog.New(slog.DiscardHandler)})
+	dir := t.TempDir()
+	return New(Options{Engine: query.NewEngine(n, query.Options{ReleaseVersion: "4.0.11", Exec: exec.Options{Guardrails: &config.Default().Guardrails}}), Catalog: n.Catalog,
+		Spool: func() (formats.SpoolFile, error) { return os.CreateTemp(dir, "") }, Logger: slog.New(slog.DiscardHandler)})
 }
 
 // run wants a 200 and gives its rows.

@@ -1,5 +1,5 @@
 // Package httpapi is the HTTP JSON door: queries, batches, schema, ring, health, metrics, and the OpenAPI document that
-// describes them. It may import query, query/client/load, vnodes/fault, vnodes/schema, vnodes/types, query/wire and coordinator/consistency. Start reading
+// describes them. It may import query, query/client/load, query/client/formats, vnodes/fault, vnodes/schema, vnodes/types, query/wire and coordinator/consistency. Start reading
 // at Server.
 package httpapi
 
@@ -14,10 +14,12 @@ import (
 	"net/http"
 	"runtime/debug"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/client/formats"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -30,6 +32,8 @@ type Engine interface {
 	Execute(ctx context.Context, s *query.Session, id [16]byte, p *query.Params) (*query.Result, error)
 	Batch(ctx context.Context, s *query.Session, kind query.BatchKind, sts []query.BatchStatement, p *query.Params) (*query.Result, error)
 	Again(cql, keyspace string) (exec.Again, error)
+	Allow(s *query.Session, cql string) error
+	AllowLoad(s *query.Session, keyspace, table string, create bool) error
 }
 
 // Options of New. Zero limits take the defaults.
@@ -52,13 +56,15 @@ type Options struct {
 	// Names are those that requests may call the server by, beside IP addresses and localhost; nil: any.
 	Names []string
 	// Authenticate checks a login from an address and gives the role; nil: nobody is asked. Superuser, required with it, says who may use the routes of administrators.
-	Authenticate func(ctx context.Context, from, user, password string) (role string, err error)
+	Authenticate func(ctx context.Context, from, user, password string) (*query.Login, error)
 	Superuser    func(role string) bool
-	// Bearer gives a token's role, and Certified that of a connection, or ""; nil: there are none.
-	Bearer    func(from, token string) (role string, err error)
-	Certified func(net.Conn) string
+	// Bearer gives a token's login, and Certified that of a connection, or nil; nil: there are none.
+	Bearer    func(from, token string) (*query.Login, error)
+	Certified func(net.Conn) *query.Login
 	// Administered hears of the requests that only administrators may make; nil: nobody does.
 	Administered func(client, role, request string)
+	// Spool creates the temporary files of uploads; nil: uploads that need one are refused.
+	Spool formats.Spool
 	// Extra are further routes.
 	Extra  []Extra
 	Logger *slog.Logger
@@ -67,6 +73,8 @@ type Options struct {
 	Consistency consistency.Level
 	// MaxBody bounds a request's body, in bytes. Default 16 MiB.
 	MaxBody int64
+	// MaxSpool bounds the temporary files of all uploads together, in bytes. Default 32 GiB.
+	MaxSpool int64
 	// MaxConcurrent bounds the queries and batches that run at a time; beyond it they are answered 503 at once. Default
 	// 256.
 	MaxConcurrent int
@@ -100,6 +108,7 @@ func setDefault[T comparable](field *T, value T) {
 func (o *Options) setDefaults() {
 	setDefault(&o.Consistency, consistency.LocalQuorum)
 	setDefault(&o.MaxBody, 16<<20)
+	setDefault(&o.MaxSpool, 2*maxUpload)
 	setDefault(&o.MaxConcurrent, 256)
 	setDefault(&o.MaxConns, 4096)
 	setDefault(&o.HeaderTimeout, 5*time.Second)
@@ -123,6 +132,7 @@ type Server struct {
 	openapi func() ([]byte, error)
 	origins *http.CrossOriginProtection
 	answers answers
+	spooled atomic.Int64 // bytes in the temporary files of uploads
 }
 
 // New makes a server. Nil Catalog, Ring and Metrics leave their routes out.

@@ -4,26 +4,44 @@ import (
 	"context"
 	"net"
 	"net/http"
+	"time"
 
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/wire"
 )
 
-// identityKey is the key of a request's role in its context.
+// identityKey is the key of a request's login in its context.
 type identityKey struct{}
 
 // connKey is that of its connection.
 type connKey struct{}
 
+// loginOf returns a request's login, or nil where none is required.
+func loginOf(r *http.Request) *query.Login {
+	login, _ := r.Context().Value(identityKey{}).(*query.Login)
+	return login
+}
+
 // identityOf is the role that a request was sent as; "" where nobody is asked.
 func identityOf(r *http.Request) string {
-	role, _ := r.Context().Value(identityKey{}).(string)
-	return role
+	if login := loginOf(r); login != nil {
+		return login.Role
+	}
+	return ""
 }
 
 // session is a request's.
 func session(r *http.Request, keyspace string) *query.Session {
-	return &query.Session{Keyspace: keyspace, Client: r.RemoteAddr, Identity: identityOf(r)}
+	s := query.NewSession(r.RemoteAddr, loginOf(r))
+	s.Keyspace = keyspace
+	return s
+}
+
+// refuseUnread refuses a request whose body has not been read. net/http discards up to 256 KiB of such a body, and the
+// deadline keeps a client that stalls from holding the connection.
+func (s *Server) refuseUnread(w http.ResponseWriter, p *Problem) {
+	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(s.opts.HeaderTimeout)) // a test's recorder has none
+	refuse(w, p)
 }
 
 // isOpen says which routes need no login: what watches over nodes has none, and learns nothing but that they are there.
@@ -39,31 +57,31 @@ func (s *Server) authenticated(h http.Handler) http.Handler {
 			h.ServeHTTP(w, r)
 			return
 		}
-		role, err := s.login(r)
+		login, err := s.login(r)
 		if err != nil {
 			if p := problemOf(err); p.Status == http.StatusUnauthorized {
 				w.Header().Set("WWW-Authenticate", `Basic realm="nodedb", charset="UTF-8"`)
 			}
-			refuse(w, problemOf(err))
+			s.refuseUnread(w, problemOf(err))
 			return
 		}
-		h.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), identityKey{}, role)))
+		h.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), identityKey{}, login)))
 	})
 }
 
-func (s *Server) login(r *http.Request) (string, error) {
+func (s *Server) login(r *http.Request) (*query.Login, error) {
 	from, _, _ := net.SplitHostPort(r.RemoteAddr)
 	if token, ok := bearer(r); ok && s.opts.Bearer != nil {
 		return s.opts.Bearer(from, token)
 	}
 	user, password, ok := r.BasicAuth()
 	if c, known := r.Context().Value(connKey{}).(*limitConn); !ok && known && s.opts.Certified != nil {
-		if role := s.opts.Certified(c.Conn); role != "" {
-			return role, nil
+		if login := s.opts.Certified(c.Conn); login != nil {
+			return login, nil
 		}
 	}
 	if !ok {
-		return "", wire.Errorf(wire.CodeCredentials, "this node wants a user and password, as Basic authentication, or a token of /v1/token")
+		return nil, wire.Errorf(wire.CodeCredentials, "this node wants a user and password, as Basic authentication, or a token of /v1/token")
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), s.opts.HeaderTimeout)
 	defer cancel()
@@ -74,7 +92,7 @@ func (s *Server) login(r *http.Request) (string, error) {
 func (s *Server) administrators(h http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if s.opts.Authenticate != nil && !s.opts.Superuser(identityOf(r)) {
-			refuse(w, problemf(http.StatusForbidden, wire.CodeUnauthorized, "only superusers may do this"))
+			s.refuseUnread(w, problemf(http.StatusForbidden, wire.CodeUnauthorized, "only superusers may do this"))
 			return
 		}
 		if s.opts.Administered != nil {

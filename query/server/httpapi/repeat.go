@@ -125,6 +125,10 @@ func (s *Server) repeatable(w http.ResponseWriter, r *http.Request, request any,
 	case !bytes.Equal(row.request, hash[:]):
 		refuse(w, problemf(http.StatusUnprocessableEntity, wire.CodeInvalid, "%s %q was another request's: use a key of its own for each", keyHeader, key))
 	case row.status != 0:
+		if p := s.mayReplay(session(r, keyspace), texts, &row); p != nil {
+			refuse(w, p)
+			return
+		}
 		w.Header().Set(replayedHeader, "true")
 		kind := jsonType
 		if row.status != http.StatusOK {
@@ -137,6 +141,25 @@ func (s *Server) repeatable(w http.ResponseWriter, r *http.Request, request any,
 	default:
 		s.attempt(w, r, key, &row, mine, again, run)
 	}
+}
+
+// mayReplay refuses to repeat a stored answer with rows, such as those of a failed LWT, to a role that could no longer
+// run its statements. An answer without rows reveals nothing, and is repeated even if the request (DROP TABLE, say)
+// ended the permission that it needed.
+func (s *Server) mayReplay(session *query.Session, texts []string, row *kept) *Problem {
+	var stored struct{ Rows []json.RawMessage }
+	if session.Identity == "" || json.Unmarshal(row.answer, &stored) == nil && len(stored.Rows) == 0 {
+		return nil
+	}
+	for _, text := range texts {
+		if err := s.opts.Engine.Allow(session, text); err != nil {
+			p := problemOf(err)
+			p.Detail = fmt.Sprintf("the request with this %s was done earlier, but its answer can't be shown now: %s",
+				keyHeader, p.Detail)
+			return p
+		}
+	}
+	return nil
 }
 
 // checkKey refuses a request that can't have a key.

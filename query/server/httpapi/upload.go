@@ -53,7 +53,12 @@ func (s *Server) upload(w http.ResponseWriter, r *http.Request) {
 		refuse(w, problemf(http.StatusBadRequest, wire.CodeInvalid, "parameter max-rejects: want 1 to %d", maxUploadRejects))
 		return
 	}
-	var err error
+	err := s.opts.Engine.AllowLoad(session(r, ""), r.PathValue("keyspace"), r.PathValue("table"), o.Create)
+	if err != nil {
+		s.refuseUnread(w, problemOf(err))
+		return
+	}
+	o.Spool = s.spool
 	a.Summary, err = load.Run(r.Context(), o)
 	_ = control.SetReadDeadline(time.Time{}) // a test's recorder has none
 	if err != nil {

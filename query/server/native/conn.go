@@ -66,6 +66,9 @@ func newConn(s *Server, nc net.Conn) *conn {
 	c := &conn{server: s, nc: nc, version: wire.MaxVersion, room: make(chan struct{}, 1)}
 	c.ctx, c.cancel = context.WithCancelCause(pressure.WithClient(s.ctx, c))
 	c.reader = wire.NewFrameReader(nc, s.o.MaxRequestBytes)
+	if s.o.Authenticate != nil {
+		c.reader.SetLimit(min(maxLoginBytes, s.o.MaxRequestBytes))
+	}
 	c.writer = wire.NewWriter(nc, wire.WriterOptions{Timeout: s.o.WriteTimeout, Cork: s.o.Cork, Drained: func() { s.pool.unstall(c) }})
 	c.session.Store(&query.Session{Client: nc.RemoteAddr().String()})
 	return c
@@ -206,6 +209,9 @@ func (c *conn) take(h wire.Header, body []byte, tooLarge error) error {
 	case c.started && h.Version != c.version:
 		c.protocolError(wire.Header{Version: c.version, Stream: h.Stream}, "a frame of protocol v%d on a connection of v%d", h.Version, c.version)
 		return errHangUp
+	case tooLarge != nil && !c.ready && c.server.o.Authenticate != nil:
+		c.protocolError(h, "a frame may have %d bytes before the login: %v", maxLoginBytes, tooLarge)
+		return errHangUp
 	case tooLarge != nil:
 		c.refuse(h, wire.Errorf(wire.CodeInvalid, "request is too large: %v (native_transport_max_frame_size)", tooLarge))
 		return nil
@@ -220,8 +226,14 @@ func (c *conn) take(h wire.Header, body []byte, tooLarge error) error {
 			return c.malformed(h, d.Err())
 		}
 	}
+	// A connection whose login has ended is closed once it is told why, so that its driver logs in again.
+	ended := c.session.Load().Login.Check()
 	switch h.Op {
 	case wire.OpStartup, wire.OpOptions, wire.OpRegister, wire.OpAuthResponse:
+		if ended != nil {
+			c.refuse(h, asWireError(ended))
+			return errHangUp
+		}
 		return c.control(h, body)
 	case wire.OpQuery, wire.OpPrepare, wire.OpExecute, wire.OpBatch:
 		c.frames.Add(1)
@@ -230,6 +242,9 @@ func (c *conn) take(h wire.Header, body []byte, tooLarge error) error {
 			return errHangUp
 		}
 		c.burst = append(c.burst, newRequest(c, h, body))
+		if ended != nil {
+			return errHangUp // the engine refuses the request, and records that in the audit log
+		}
 		return nil
 	}
 	c.protocolError(h, "%s is not a request", h.Op)

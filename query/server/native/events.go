@@ -51,10 +51,10 @@ func eventBit(name string) uint32 {
 }
 
 // notify sends an event to who registered for it. A client that lets its answers pile up would miss it and be wrong from then on: it is cut
-// off, and learns everything when it connects again.
+// off, and learns everything when it connects again. So is a client whose login has ended.
 func (s *Server) notify(e *wire.Event) {
 	for _, c := range s.registered(eventBit(e.Type)) {
-		if c.writer.Pending() > 2*s.o.MaxPendingBytes {
+		if c.writer.Pending() > 2*s.o.MaxPendingBytes || c.session.Load().Login.Check() != nil {
 			c.nc.Close()
 			continue
 		}

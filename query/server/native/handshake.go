@@ -61,11 +61,10 @@ func (c *conn) startup(h wire.Header, body []byte) error {
 	c.version, c.started = h.Version, true
 	c.show(&m)
 	if c.server.o.Certified != nil {
-		c.session.Store(&query.Session{Client: c.nc.RemoteAddr().String(), Identity: c.server.o.Certified(c.nc)})
+		c.session.Store(query.NewSession(c.nc.RemoteAddr().String(), c.server.o.Certified(c.nc)))
 	}
 	if c.server.o.Authenticate == nil || c.session.Load().Identity != "" {
-		c.ready = true
-		c.deadline(0)
+		c.admit()
 		c.answer(h, wire.OpReady, nothing)
 	} else {
 		c.answer(h, wire.OpAuthenticate, func(dst []byte) []byte { return wire.AppendString(dst, authenticator) })
@@ -77,6 +76,16 @@ func (c *conn) startup(h wire.Header, body []byte) error {
 		c.writer.Segmented()
 	}
 	return nil
+}
+
+// maxLoginBytes bounds a frame of a client that has yet to log in.
+const maxLoginBytes = 64 << 10
+
+// admit ends the handshake, and lifts its limits.
+func (c *conn) admit() {
+	c.ready = true
+	c.deadline(0)
+	c.reader.SetLimit(c.server.o.MaxRequestBytes)
 }
 
 // show notes what system_views.clients shows of the connection. The options are a client's: they are bounded.
@@ -158,7 +167,7 @@ func (c *conn) authResponse(h wire.Header, body []byte) error {
 	from, _, _ := net.SplitHostPort(c.nc.RemoteAddr().String())
 	ctx, cancel := context.WithTimeout(c.ctx, c.server.o.HandshakeTimeout)
 	defer cancel()
-	identity, err := c.server.o.Authenticate(ctx, from, string(parts[1]), string(parts[2]))
+	login, err := c.server.o.Authenticate(ctx, from, string(parts[1]), string(parts[2]))
 	if err != nil {
 		e := wire.Errorf(wire.CodeCredentials, "%v", err)
 		_ = errors.As(err, &e)
@@ -169,9 +178,8 @@ func (c *conn) authResponse(h wire.Header, body []byte) error {
 		}
 		return nil
 	}
-	c.session.Store(&query.Session{Client: c.nc.RemoteAddr().String(), Identity: identity})
-	c.ready = true
-	c.deadline(0)
+	c.session.Store(query.NewSession(c.nc.RemoteAddr().String(), login))
+	c.admit()
 	c.answer(h, wire.OpAuthSuccess, func(dst []byte) []byte { return wire.AppendBytes(dst, nil) })
 	return nil
 }

@@ -51,10 +51,10 @@ type Options struct {
 	Cork *wake.Cork
 
 	// Authenticate checks a login from an address and gives the identity; nil: nobody is asked, and everybody is anonymous.
-	Authenticate func(ctx context.Context, from, user, password string) (identity string, err error)
+	Authenticate func(ctx context.Context, from, user, password string) (*query.Login, error)
 
-	// Certified gives the identity that a connection has without being asked; "" or nil: none.
-	Certified func(net.Conn) string
+	// Certified gives the login that a connection has without being asked; nil (the function or the login): none.
+	Certified func(net.Conn) *query.Login
 
 	// MaxConnections open at once, default 4096. One more is told so and closed. Each costs about 30 KiB while it idles.
 	MaxConnections int

@@ -322,11 +322,11 @@ func TestAuthentication(t *testing.T) {
 		Engine: &fakeEngine{query: func(_ context.Context, s *query.Session, _ string, _ *query.Params) (*query.Result, error) {
 			return oneRow(s.Identity), nil
 		}},
-		Authenticate: func(_ context.Context, _, user, password string) (string, error) {
+		Authenticate: func(_ context.Context, _, user, password string) (*query.Login, error) {
 			if password != "secret" {
-				return "", errors.New("user and password do not match")
+				return nil, errors.New("user and password do not match")
 			}
-			return "role " + user, nil
+			return &query.Login{Role: "role " + user}, nil
 		},
 	})
 	for _, v := range []wire.Version{wire.V4, wire.V5} {

@@ -20,7 +20,7 @@ func (r *request) beginTrace() {
 		return
 	}
 	r.params.TraceID = uuid.New()
-	s := trace.Session{ID: r.params.TraceID, Command: "QUERY", Client: addrPort(r.conn.nc.RemoteAddr())}
+	s := trace.Session{ID: r.params.TraceID, Role: r.session.Identity, Command: "QUERY", Client: addrPort(r.conn.nc.RemoteAddr())}
 	s.Parameters = map[string]string{"consistency_level": r.params.Level.String(), "serial_consistency_level": r.params.Serial.String()}
 	if r.params.PageSize > 0 {
 		s.Parameters["page_size"] = strconv.Itoa(r.params.PageSize)

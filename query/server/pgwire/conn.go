@@ -79,6 +79,9 @@ func (c *conn) serve() error {
 		if _, done := m.(*pgproto3.Terminate); done {
 			return nil
 		}
+		if err := c.session.Login.Check(); err != nil {
+			return coded{err, "28000"}
+		}
 		if failed && !synced {
 			continue
 		}

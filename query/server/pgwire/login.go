@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/nodedb/nodedb/gossip/certs"
+	"github.com/nodedb/nodedb/query"
 )
 
 // login leads to the first ReadyForQuery.
@@ -50,7 +51,8 @@ func (c *conn) welcome(m *pgproto3.StartupMessage) error {
 	if m.ProtocolVersion != pgproto3.ProtocolVersion30 {
 		c.Send(&pgproto3.NegotiateProtocolVersion{NewestMinorProtocol: pgproto3.ProtocolVersion30})
 	}
-	if c.session.Identity = c.server.Certified(c.socket); c.session.Identity == "" && c.server.Authenticate != nil {
+	c.session = *query.NewSession(c.session.Client, c.server.Certified(c.socket))
+	if c.session.Login == nil && c.server.Authenticate != nil {
 		if err := c.password(m.Parameters["user"]); err != nil {
 			return err
 		}
@@ -83,8 +85,10 @@ func (c *conn) password(user string) error {
 	ctx, cancel := context.WithTimeout(c.server.ctx, loginTimeout)
 	defer cancel()
 	from, _, _ := net.SplitHostPort(c.session.Client) // guesses are slowed by the machine that they come from
-	if c.session.Identity, err = c.server.Authenticate(ctx, from, user, given.Password); err != nil {
+	login, err := c.server.Authenticate(ctx, from, user, given.Password)
+	if err != nil {
 		return coded{err, "28P01"}
 	}
+	c.session = *query.NewSession(c.session.Client, login)
 	return nil
 }

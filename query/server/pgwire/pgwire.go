@@ -31,10 +31,10 @@ const (
 type Options struct {
 	Engine *query.Engine
 	Logger *slog.Logger
-	// Authenticate gives the role of a login; nil: nobody is asked.
-	Authenticate func(ctx context.Context, from, user, password string) (string, error)
-	Certified    func(net.Conn) string // the role that a client is by its certificate; "": none
-	TLS          *tls.Config           // nil: none
+	// Authenticate checks a password; nil: nobody is asked.
+	Authenticate func(ctx context.Context, from, user, password string) (*query.Login, error)
+	Certified    func(net.Conn) *query.Login // the login of a client by its certificate; nil: none
+	TLS          *tls.Config                 // nil: none
 	RequireTLS   bool
 }
 

@@ -85,6 +85,11 @@ func (c *conn) execute(ctx context.Context, p *portal, most int) error {
 	if p.suspended = false; p.plan == nil {
 		return c.own(p.words)
 	}
+	if p.params.PageState == nil { // masks, and so the permissions that it needs, may have changed since Bind
+		if err := c.renew(p.statement); err != nil {
+			return err
+		}
+	}
 	_, nothing := p.plan.Body.(*plan.Nothing)
 	if _, roles := p.plan.Body.(*plan.Access); c.transaction && !nothing && (roles || exec.AgainOf(p.plan) != exec.AgainReads) {
 		return errorf("25006", "nodedb can't roll a write back, so it takes none after BEGIN; switch autocommit on")

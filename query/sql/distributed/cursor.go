@@ -148,6 +148,21 @@ func (c *cursor) await(page uint32, before *exec.Result) wish {
 	}
 }
 
+// page returns a page, unless the role's rights have changed since the query began. That ends the query: the rows that
+// it holds were read with the old rights. The check comes last, so that it covers the time that the page took.
+func (c *cursor) page(ctx context.Context, number uint32, rows int) (*exec.Result, error) {
+	res, err := c.ask(ctx, number, rows)
+	if err != nil {
+		return nil, err
+	}
+	// An INSERT checks before it writes, and once it has written must report so.
+	if err := c.exec.CheckRights(c.rights); err != nil && c.Insert == nil {
+		c.cancel(err)
+		return nil, err
+	}
+	return &exec.Result{Rows: res.Rows, RowCount: res.RowCount, PageState: res.PageState, Warnings: c.warnings.take()}, nil
+}
+
 // ask gives a page. Who stops waiting for it ends the query.
 func (c *cursor) ask(ctx context.Context, page uint32, rows int) (*exec.Result, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, c.Timeout, fmt.Errorf("the query was ended after %v (sql_request_timeout)", c.Timeout))
@@ -212,7 +227,7 @@ func (r *Runner) resume(ctx context.Context, p *plan.Plan, params *exec.Params) 
 	if err != nil {
 		return nil, fmt.Errorf("%s keeps this result, and gave no page: %w", keeper.Address, err)
 	}
-	return &exec.Result{Rows: a.Rows, RowCount: a.Count, PageState: a.Next}, nil
+	return &exec.Result{Rows: a.Rows, RowCount: a.Count, PageState: a.Next, Warnings: a.Warnings}, nil
 }
 
 func (r *Runner) cursorOf(s pageState) *cursor {
@@ -228,7 +243,7 @@ func (r *Runner) fetch(ctx context.Context, f *fetch) (*exec.Result, error) {
 	case c.terms.Identity != f.Identity || resultMark(c.plan) != f.Result:
 		return nil, errState
 	default:
-		return c.ask(ctx, f.State.Page, f.Rows)
+		return c.page(ctx, f.State.Page, f.Rows)
 	}
 }
 

@@ -100,7 +100,8 @@ func (r *Runner) Run(ctx context.Context, p *plan.Plan, params *exec.Params) (re
 	if err != nil {
 		return nil, wireError(err)
 	}
-	return &exec.Result{Kind: exec.ResultRows, Columns: p.Columns, Rows: res.Rows, RowCount: res.RowCount, PageState: res.PageState}, nil
+	return &exec.Result{Kind: exec.ResultRows, Columns: p.Columns, Rows: res.Rows, RowCount: res.RowCount, PageState: res.PageState,
+		Warnings: res.Warnings}, nil
 }
 
 func (r *Runner) begin(ctx context.Context, p *plan.Plan, params *exec.Params) (*exec.Result, error) {
@@ -110,6 +111,12 @@ func (r *Runner) begin(ctx context.Context, p *plan.Plan, params *exec.Params) (
 	}
 	q := r.newQuery(p, terms{Level: params.Level, Identity: params.Identity, Seconds: seconds, Millis: r.Now().UnixMilli()})
 	q.stamp, q.effects = params.Timestamp, params.Effects
+	q.rights = r.exec.RightsOf(params.Identity, p)
+	warnings, err := r.exec.GuardReadLevel(params.Level)
+	if err != nil {
+		return nil, err
+	}
+	q.warnings.add(warnings)
 	for _, v := range values { // the query outlives its request
 		q.terms.Values = append(q.terms.Values, append(v[:0:0], v...))
 	}
@@ -120,7 +127,7 @@ func (r *Runner) begin(ctx context.Context, p *plan.Plan, params *exec.Params) (
 	if err != nil {
 		return nil, err
 	}
-	return c.ask(ctx, 0, params.PageSize)
+	return c.page(ctx, 0, params.PageSize)
 }
 
 // guard calls f, and gives what it fails with. A bug ends the query, not the node.

@@ -31,12 +31,14 @@ type terms struct {
 type query struct {
 	*Runner
 	*sql.Statement
-	plan    *plan.Plan
-	terms   terms
-	stamp   int64 // of an INSERT
-	effects *exec.Effects
-	planned sync.Map // the CQL of its scans, by text
-	failed  sync.Map // of the nodes that didn't answer a task: they get no more
+	plan     *plan.Plan
+	terms    terms
+	stamp    int64 // of an INSERT
+	effects  *exec.Effects
+	rights   exec.Rights // zero on a node that runs a task for another
+	warnings warnings
+	planned  sync.Map // the CQL of its scans, by text
+	failed   sync.Map // of the nodes that didn't answer a task: they get no more
 
 	// Of the goroutine that drives it:
 	reading map[*sql.Scan]*reading
@@ -96,6 +98,9 @@ func (q *query) write(ctx context.Context, columns []*operators.Vector, before i
 	}
 	until, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
+	if err := q.exec.CheckRights(q.rights); err != nil {
+		fail(err)
+	}
 	var all sync.WaitGroup
 	var next, done atomic.Int64
 	rows := int64(len(columns[0].Null))
@@ -108,7 +113,7 @@ func (q *query) write(ctx context.Context, columns []*operators.Vector, before i
 					for _, v := range columns {
 						p.Values = append(p.Values, v.Value(int(i)))
 					}
-					operators.Must(q.exec.Run(ctx, q.Insert, p))
+					q.warnings.add(operators.Must(q.exec.Run(ctx, q.Insert, p)).Warnings)
 					done.Add(1)
 				}
 			})

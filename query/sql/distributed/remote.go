@@ -43,6 +43,7 @@ type answer struct {
 	Rows, Next  []byte
 	Count, Read int
 	Cached      bool
+	Warnings    []string // of a fetched page
 
 	Joined bool // a node that knows nothing of joins says false, like one that finds the join too large
 	Beside [][]byte
@@ -161,7 +162,7 @@ func (r *Runner) serve(ctx context.Context, body []byte) []byte {
 	switch {
 	case req.Fetch != nil:
 		res := operators.Must(r.fetch(ctx, req.Fetch))
-		a = &answer{Rows: res.Rows, Count: res.RowCount, Next: res.PageState}
+		a = &answer{Rows: res.Rows, Count: res.RowCount, Next: res.PageState, Warnings: res.Warnings}
 	case req.Forget != nil:
 		r.hosted.forget(*req.Forget)
 	default:

@@ -74,7 +74,11 @@ func (s *scan) planOf(selectors []string, where string) *plan.Plan {
 	text := s.node.CQL(selectors, where)
 	p, ok := s.planned.Load(text)
 	if !ok {
-		p = sql.PlanCQL(text, &plan.Schema{Catalog: s.plan.Catalog, System: s.exec.System()}, s.plan.Session)
+		fresh := sql.PlanCQL(text, &plan.Schema{Catalog: s.plan.Catalog, System: s.exec.System()}, s.plan.Session)
+		if fresh.Masked != nil && where == s.node.ByToken() {
+			fresh.Masked.Restricted = nil // the token ranges are the scan's own: the client searches by no masked column
+		}
+		p = fresh
 		s.planned.Store(text, p)
 	}
 	return p.(*plan.Plan)
@@ -181,6 +185,11 @@ func (q *query) tasks(x *operators.Run, node *sql.Scan) (list []task, where stri
 		return []task{{key: [][]byte{}}}, ""
 	}
 	if keys := node.Keys(x); keys != nil {
+		if !node.Sought() {
+			warnings, err := q.exec.GuardPartitions(node.Table.Name, len(keys.Values))
+			operators.Check(err)
+			q.warnings.add(warnings)
+		}
 		for _, key := range keys.Values {
 			list = append(list, task{key: key})
 		}

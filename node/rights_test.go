@@ -1,0 +1,303 @@
+package node_test
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgproto3"
+	"golang.org/x/crypto/bcrypt"
+
+	"github.com/nodedb/nodedb/query/wire"
+)
+
+// rights is a secured node with the tables ks.t, of six rows, and ks.masked, of two.
+type rights struct {
+	*testing.T
+	address string
+	admin   *wire.Client
+}
+
+func newRights(t *testing.T, address string, settings ...string) rights {
+	r := rights{T: t, address: address}
+	r.admin = r.dial("admin", secured(t, address, append(settings, "postgres_port", "5432")...))
+	r.run("CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
+		"CREATE TABLE ks.t (k int PRIMARY KEY, v text)",
+		"CREATE TABLE ks.masked (email text MASKED WITH DEFAULT PRIMARY KEY, v int)",
+		"INSERT INTO ks.masked (email, v) VALUES ('a', 1)", "INSERT INTO ks.masked (email, v) VALUES ('b', 2)")
+	for k := range 6 {
+		r.run(fmt.Sprintf("INSERT INTO ks.t (k, v) VALUES (%d, 'clear')", k))
+	}
+	return r
+}
+
+func (r rights) must(err error) {
+	r.Helper()
+	if err != nil {
+		r.Fatal(err)
+	}
+}
+
+func (r rights) dial(user, password string) *wire.Client {
+	r.Helper()
+	c, err := wire.Dial(r.Context(), r.address, wire.ClientOptions{User: user, Password: password})
+	r.must(err)
+	r.Cleanup(func() { _ = c.Close() })
+	return c
+}
+
+// run runs statements as the administrator.
+func (r rights) run(statements ...string) {
+	r.Helper()
+	for _, statement := range statements {
+		if _, err := r.admin.Query(r.Context(), statement, nil); err != nil {
+			r.Fatalf("%s: %v", statement, err)
+		}
+	}
+}
+
+// recreate returns the statements that make ann a new role, with the password "ann" and some grants.
+func (r rights) recreate(grants ...string) []string {
+	hash, err := bcrypt.GenerateFromPassword([]byte("ann"), bcrypt.MinCost)
+	r.must(err)
+	all := []string{"DROP ROLE IF EXISTS ann", fmt.Sprintf("CREATE ROLE ann WITH LOGIN = true AND HASHED PASSWORD = '%s'", hash)}
+	for _, grant := range grants {
+		all = append(all, "GRANT "+grant+" TO ann")
+	}
+	return all
+}
+
+// ann connects as a new role with some grants.
+func (r rights) ann(grants ...string) *wire.Client {
+	r.run(r.recreate(grants...)...)
+	return r.dial("ann", "ann")
+}
+
+// text returns a statement's values and warnings, or its error.
+func (r rights) text(c *wire.Client, statement string) string {
+	res, err := c.Query(r.Context(), statement, nil)
+	if err != nil {
+		return err.Error()
+	}
+	rows, err := res.All()
+	r.must(err)
+	return fmt.Sprintf("%d rows %s %s", len(rows), rows, res.Warnings)
+}
+
+func (r rights) want(c *wire.Client, statement, want string) {
+	r.Helper()
+	if got := r.text(c, statement); !strings.Contains(got, want) {
+		r.Errorf("%s: got %s, want %s", statement, got, want)
+	}
+}
+
+// post sends an HTTP request as ann.
+func (r rights) post(path string, body io.Reader, header ...string) (int, string) {
+	r.Helper()
+	request, err := http.NewRequestWithContext(r.Context(), http.MethodPost, "http://"+r.address+":8181"+path, body)
+	r.must(err)
+	request.SetBasicAuth("ann", "ann")
+	for i := 0; i < len(header); i += 2 {
+		request.Header.Set(header[i], header[i+1])
+	}
+	response, err := http.DefaultClient.Do(request)
+	r.must(err)
+	defer func() { _ = response.Body.Close() }()
+	answer, err := io.ReadAll(response.Body)
+	r.must(err)
+	return response.StatusCode, string(answer)
+}
+
+// pager opens a result as ann. Each call of next returns the following page of two rows, or its error.
+type pager func(r rights, statement string) (next func() string)
+
+func nativePager(r rights, statement string) func() string {
+	c, params := r.dial("ann", "ann"), wire.Params{Consistency: 1, PageSize: 2}
+	prepared, err := c.Prepare(r.Context(), statement)
+	r.must(err)
+	return func() string {
+		res, err := c.Execute(r.Context(), prepared, &params)
+		if err != nil {
+			return "error: " + err.Error()
+		}
+		params.PageState = res.PageState
+		rows, err := res.All()
+		r.must(err)
+		return fmt.Sprintf("%s", rows)
+	}
+}
+
+func portalPager(r rights, statement string) func() string {
+	c, err := pgconn.Connect(r.Context(), "postgres://ann:ann@"+r.address+":5432/ks?sslmode=disable")
+	r.must(err)
+	r.Cleanup(func() { _ = c.Conn().Close() })
+	front := c.Frontend()
+	front.Send(&pgproto3.Parse{Query: statement})
+	front.Send(&pgproto3.Bind{})
+	return func() (page string) {
+		front.Send(&pgproto3.Execute{MaxRows: 2})
+		r.must(front.Flush())
+		for {
+			m, err := front.Receive()
+			r.must(err)
+			switch m := m.(type) {
+			case *pgproto3.DataRow:
+				page += string(m.Values[0])
+			case *pgproto3.ErrorResponse:
+				return page + "error: " + m.Message
+			case *pgproto3.PortalSuspended, *pgproto3.CommandComplete:
+				return page
+			}
+		}
+	}
+}
+
+func TestRightsApplyToTheNextPage(t *testing.T) {
+	r := newRights(t, "127.72.1.1")
+	const mask = "ALTER TABLE ks.t ALTER v MASKED WITH DEFAULT"
+	const sql = "SELECT v FROM ks.t x ORDER BY k" // all rows are read before the first page
+	for _, result := range []struct {
+		open      pager
+		statement string
+	}{{nativePager, "SELECT v FROM ks.t"}, {nativePager, sql}, {portalPager, sql}} {
+		for _, c := range []struct {
+			before, change []string
+			want           string // a page that may be masked is checked by not being clear
+		}{
+			{nil, []string{"ALTER ROLE ann WITH PASSWORD = 'rotated'"}, "clear"},
+			{nil, []string{"ALTER ROLE ann WITH LOGIN = false"}, "not permitted to log in"},
+			{nil, []string{"DROP ROLE ann"}, "doesn't exist any more"},
+			{nil, r.recreate("ALL ON KEYSPACE ks"), "created again"},
+			{nil, []string{"REVOKE SELECT ON ks.t FROM ann"}, "no SELECT permission"},
+			{nil, []string{mask}, ""},
+			{[]string{mask, "GRANT UNMASK ON ks.t TO ann"}, []string{"REVOKE UNMASK ON ks.t FROM ann"}, ""},
+		} {
+			r.run("ALTER TABLE ks.t ALTER v DROP MASKED")
+			r.run(append(r.recreate("SELECT ON ks.t"), c.before...)...)
+			next := result.open(r, result.statement)
+			if got := next(); !strings.Contains(got, "clear") {
+				t.Fatalf("%s: the first page is %s", result.statement, got)
+			}
+			r.run(c.change...)
+			if got := next(); !strings.Contains(got, c.want) || c.want != "clear" && strings.Contains(got, "clear") {
+				t.Errorf("%s, after %s: got %s, want %q", result.statement, c.change, got, c.want)
+			}
+		}
+	}
+}
+
+// TestEndedLoginClosesItsConnection: the driver has to reconnect, or it would be refused forever.
+func TestEndedLoginClosesItsConnection(t *testing.T) {
+	r := newRights(t, "127.72.2.1")
+	old := r.ann()
+	r.run(r.recreate()...)
+	r.want(old, "SELECT * FROM system_schema.no_such_table", "created again")
+	<-old.Done()
+}
+
+func TestTracesArePrivateAndHaveNoPasswords(t *testing.T) {
+	r := newRights(t, "127.72.3.1")
+	for _, statement := range []string{
+		"CREATE ROLE a WITH PASSWORD = 'hunter2'", "CREATE ROLE a WITH PASSWORD = 'hunter2'",
+		"CREATE ROLE b WITH PASSWORD 'hunter2'", "CREATE ROLE b WITH PASSWORD = hunter2",
+		`CREATE ROLE b WITH PASSWORD = "hunter2"`, "CREATE ROLE b WITH PASSWORD = 'it's hunter2'",
+		"CREATE ROLE b WITH PASSWORD = 'a'hunter2'", "CREATE ROLE b WITH PASSWORD = 'hunter2",
+		"CREATE ROLE b# WITH PASSWORD = 'hunter2'", "CREATE ROLE 'b WITH PASSWORD = 'hunter2'",
+		"CRATE ROLL b WITH PASWORD = 'hunter2'", "CREATE USER b IDENTIFIED BY 'hunter2'", "ALTER USER b 'hunter2'",
+		"SELECT 1; ALTER ROLE b WITH PASSWORD : 'hunter2'", "ALTER ROLE b WITH HASHED PASSWORD = 'hunter2'",
+		`CREATE "ROLE b WITH PASSWORD = 'hunter2'`,
+	} {
+		if _, err := r.admin.Trace(t.Context(), statement, nil); strings.Contains(fmt.Sprint(err), "hunter2") {
+			t.Errorf("%s: %v", statement, err)
+		}
+	}
+	const sessions, events = "SELECT parameters FROM system_traces.sessions", "SELECT activity FROM system_traces.events"
+	if all := r.text(r.admin, sessions) + r.text(r.admin, events); strings.Contains(all, "hunter2") {
+		t.Errorf("the traces have a password: %s", all)
+	}
+	ann := r.ann()
+	r.want(ann, events, "0 rows [] ")
+	_, err := ann.Trace(t.Context(), "SELECT key FROM system.local", nil)
+	r.must(err)
+	r.want(ann, sessions, "1 rows")
+	r.want(ann, events, "Parsed and planned")
+	r.want(ann, "SELECT s.request FROM system_traces.sessions s", "1 rows")
+	r.want(r.ann(), sessions, "0 rows [] ")
+	r.want(r.ann("SELECT ON KEYSPACE system_traces"), sessions, "17 rows")
+}
+
+func TestSQLScansMaskedPartitionKey(t *testing.T) {
+	r := newRights(t, "127.72.4.1")
+	ann := r.ann("SELECT ON KEYSPACE ks")
+	r.want(ann, "SELECT email FROM ks.masked m", "2 rows [[****] [****]]")
+	r.want(ann, "SELECT email FROM ks.masked m WHERE email = 'a'", "0 rows")
+	r.want(ann, "SELECT a.email FROM ks.masked a JOIN ks.masked b ON a.email = b.email", "4 rows")
+	r.want(ann, "SELECT v FROM ks.masked WHERE token(email) > 0", "SELECT_MASKED")
+}
+
+func TestGuardrailsInSQL(t *testing.T) {
+	r := newRights(t, "127.72.5.1", "partition_keys_in_select_warn_threshold", "1",
+		"partition_keys_in_select_fail_threshold", "2", "read_consistency_levels_warned", "ONE,LOCAL_ONE,QUORUM,LOCAL_QUORUM",
+		"column_value_size_warn_threshold", "4B")
+	r.want(r.admin, "SELECT v FROM ks.t x WHERE k = 1", "read_consistency_levels")
+	r.want(r.admin, "SELECT v FROM ks.t x WHERE k IN (1, 2)", "warning threshold of 1")
+	r.want(r.admin, "SELECT v FROM ks.t x WHERE k IN (1, 2, 3)", "failure threshold of 2")
+	r.want(r.admin, "SELECT a.v FROM ks.t a JOIN ks.t b ON a.k + 1 = b.k", "5 rows")
+	r.want(r.admin, "INSERT INTO ks.t SELECT * FROM ks.t", "column_value_size")
+}
+
+func TestInternalKeyspacesAndReplays(t *testing.T) {
+	r := newRights(t, "127.72.6.1")
+	const replication = " WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}"
+	ann := r.ann("ALL ON ALL KEYSPACES")
+	r.want(ann, "CREATE KEYSPACE nodedb_http"+replication, "Only superusers")
+	r.want(ann, "CREATE KEYSPACE nodedb_import"+replication, "GRANT ALL ON KEYSPACE nodedb_import")
+	lwt := func() (int, string) {
+		const body = `{"cql": "INSERT INTO ks.t (k, v) VALUES (1, 'other') IF NOT EXISTS"}`
+		return r.post("/v1/query", strings.NewReader(body), "Idempotency-Key", "one")
+	}
+	for range 2 {
+		if status, answer := lwt(); status != http.StatusOK || !strings.Contains(answer, "clear") {
+			t.Fatal(status, answer)
+		}
+	}
+	for _, statement := range []string{
+		"SELECT * FROM nodedb_http.answers", "SELECT * FROM nodedb_http.answers a", "TRUNCATE nodedb_http.answers",
+		"DROP TABLE nodedb_http.answers", "DROP KEYSPACE nodedb_http", "GRANT SELECT ON KEYSPACE nodedb_http TO ann",
+	} {
+		r.want(ann, statement, "Only superusers")
+	}
+	r.run("CREATE KEYSPACE nodedb_import" + replication)
+	r.want(ann, "DROP KEYSPACE nodedb_import", "no DROP permission")
+	r.run("GRANT ALL ON KEYSPACE nodedb_import TO ann", "REVOKE ALL ON ALL KEYSPACES FROM ann")
+	r.want(ann, "CREATE KEYSPACE IF NOT EXISTS nodedb_import"+replication, "0 rows")
+	if status, answer := lwt(); status != http.StatusForbidden || strings.Contains(answer, "clear") {
+		t.Errorf("a replay after REVOKE: %d %s", status, answer)
+	}
+}
+
+// unread fails the test if the server asks for the body.
+type unread struct{ t *testing.T }
+
+func (u unread) Read([]byte) (int, error) {
+	u.t.Error("the body was read")
+	return 0, io.EOF
+}
+
+func TestUploadIsAuthorizedBeforeItIsRead(t *testing.T) {
+	r := newRights(t, "127.72.7.1")
+	r.run(r.recreate("SELECT ON KEYSPACE ks")...)
+	for _, path := range []string{"/v1/load/ks/t", "/v1/load/ks/t?dry-run=true", "/v1/load/ks/new?create=true"} {
+		header := []string{"Expect", "100-continue", "Connection", "close"}
+		if status, answer := r.post(path, io.MultiReader(strings.NewReader("P"), unread{t}), header...); status != http.StatusForbidden {
+			t.Errorf("%s: %d %s", path, status, answer)
+		}
+	}
+	r.run("GRANT CREATE ON KEYSPACE ks TO ann")
+	if status, answer := r.post("/v1/load/ks/new?create=true", strings.NewReader("k\n1\n")); status != http.StatusOK {
+		t.Errorf("with CREATE: %d %s", status, answer)
+	}
+}

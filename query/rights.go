@@ -1,0 +1,70 @@
+package query
+
+import (
+	"github.com/nodedb/nodedb/query/auth"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// Login is a client's authentication: see auth.Login.
+type Login = auth.Login
+
+// NewSession returns the session of a client at a remote address. login is nil if the client has not logged in.
+func NewSession(client string, login *Login) *Session {
+	s := &Session{Client: client, Login: login}
+	if login != nil {
+		s.Identity = login.Role
+	}
+	return s
+}
+
+// allow checks that a session's login is still valid and that its role may run a plan.
+func (e *Engine) allow(s *Session, p *plan.Plan) error {
+	if s.Internal {
+		return nil
+	}
+	var refused error
+	if e.secured {
+		refused = e.exec.Allow(s.Identity, p)
+	}
+	// The login comes second, so that the permissions above can't have been those of a later role with the same name.
+	if err := s.Login.Check(); err != nil {
+		return err
+	}
+	return refused
+}
+
+// Allow checks that a session may run a statement, without running it.
+func (e *Engine) Allow(s *Session, text string) error {
+	planned, err := e.planFor(s, text, s.Keyspace)
+	if err != nil {
+		return err
+	}
+	return e.allow(s, planned)
+}
+
+// AllowLoad checks that a session may load a file into a table, or with create, may create that table. It needs no
+// byte of the file. Each statement of the load is checked again when it runs.
+func (e *Engine) AllowLoad(s *Session, keyspace, table string, create bool) error {
+	need := plan.Need{May: schema.MayModify, On: schema.TableResource(keyspace, table)}
+	if create {
+		need = plan.Need{May: schema.MayCreate, On: schema.TablesResource(keyspace)}
+	}
+	p := &plan.Plan{
+		Kind: "LOAD", Body: &plan.Write{}, Needs: []plan.Need{need},
+		Tables: []*schema.Table{{Keyspace: keyspace, Name: table}},
+	}
+	err := e.allow(s, p)
+	if err != nil && e.audited(s) {
+		e.audit.Ran(s, err, p)
+	}
+	return err
+}
+
+// planFor plans a statement, unless the session's login has ended: plans and their errors reveal the schema.
+func (e *Engine) planFor(s *Session, text, keyspace string) (*plan.Plan, error) {
+	if err := s.Login.Check(); err != nil {
+		return nil, err
+	}
+	return e.plan(text, keyspace)
+}
