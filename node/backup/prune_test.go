@@ -93,7 +93,6 @@ func (s *slowStore) remove(ctx context.Context, name string) error {
 // Backups with --keep 1 overlap in random ways, and some are killed. None of the others fails, every listed backup is whole
 // whenever a command ends, and what the killed ones left is gone once it has expired.
 func TestOverlappingBackupsStayWhole(t *testing.T) {
-	setCredentials(t)
 	for seed := range uint64(60) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -7,16 +7,13 @@ import (
 	"io"
 	"io/fs"
 	"net/http"
-	"net/url"
-	"os"
 	"path"
 	"strings"
 
 	"github.com/minio/minio-go/v7"
-	"github.com/minio/minio-go/v7/pkg/credentials"
 )
 
-// bucket is a store that speaks S3. Where it is and who asks is in the environment, and nowhere else.
+// bucket is a store that speaks S3. s3_settings.go finds its endpoint and credentials.
 //
 // Each request is retried on its own (retry.go), so a failure costs one part of an upload or one page of a listing, and
 // a download continues at the byte where it broke. The client library's own retries are turned off.
@@ -27,24 +24,24 @@ type bucket struct {
 }
 
 func openBucket(place string) (store, error) {
-	endpoint, err := url.Parse(os.Getenv("AWS_ENDPOINT_URL"))
-	if err != nil || endpoint.Host == "" || endpoint.Scheme != "http" && endpoint.Scheme != "https" {
-		return nil, fmt.Errorf("s3://%s: set AWS_ENDPOINT_URL to the store's https://HOST, and AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY", place)
+	settings, err := loadS3Settings(context.Background())
+	if err != nil {
+		return nil, fmt.Errorf("s3://%s: %w", place, err)
 	}
-	transport, err := minio.DefaultTransport(endpoint.Scheme == "https")
+	transport, err := minio.DefaultTransport(settings.endpoint.Scheme == "https")
 	if err != nil {
 		return nil, err
 	}
-	return newBucket(endpoint, place, transport)
+	return newBucket(settings, place, transport)
 }
 
-func newBucket(endpoint *url.URL, place string, transport http.RoundTripper) (*bucket, error) {
+func newBucket(settings s3Settings, place string, transport http.RoundTripper) (*bucket, error) {
 	name, prefix, _ := strings.Cut(place, "/")
 	guard := &stallGuard{next: transport}
-	client, err := minio.New(endpoint.Host, &minio.Options{
-		Creds:      credentials.NewEnvAWS(),
-		Secure:     endpoint.Scheme == "https",
-		Region:     os.Getenv("AWS_REGION"),
+	client, err := minio.New(settings.endpoint.Host, &minio.Options{
+		Creds:      settings.credentials,
+		Secure:     settings.endpoint.Scheme == "https",
+		Region:     settings.region,
 		Transport:  guard,
 		MaxRetries: 1,
 	})

@@ -20,6 +20,7 @@ import (
 	"github.com/johannesboyne/gofakes3"
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
 	"github.com/minio/minio-go/v7"
+	"github.com/minio/minio-go/v7/pkg/credentials"
 )
 
 func must(t *testing.T, err error) {
@@ -39,15 +40,9 @@ func newMockS3(t *testing.T) (*mockS3, *bucket) {
 	backend := s3mem.New()
 	must(t, backend.CreateBucket("safe"))
 	mock := &mockS3{server: gofakes3.New(backend).Server()}
-	b, err := newBucket(&url.URL{Scheme: "http", Host: "127.0.0.1:1"}, "safe/a", mock)
+	b, err := newBucket(s3Settings{&url.URL{Scheme: "http", Host: "127.0.0.1:1"}, "here", credentials.NewStaticV4("id", "secret", "")}, "safe/a", mock)
 	must(t, err)
 	return mock, b
-}
-
-func setCredentials(t *testing.T) {
-	for name, value := range map[string]string{"ACCESS_KEY_ID": "id", "SECRET_ACCESS_KEY": "secret", "SESSION_TOKEN": "", "REGION": "here"} {
-		t.Setenv("AWS_"+name, value)
-	}
 }
 
 func (m *mockS3) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -94,7 +89,6 @@ func unfinishedUploads(t *testing.T, b *bucket) int {
 }
 
 func TestS3RidesOutFaults(t *testing.T) {
-	setCredentials(t)
 	large := make([]byte, partBytes+1000)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(large)
 	hang := func(r *http.Request) error {
@@ -149,7 +143,6 @@ func TestS3RidesOutFaults(t *testing.T) {
 
 // Another command's --keep may delete a manifest while its download is broken.
 func TestManifestDeletedDuringItsDownloadIsSkipped(t *testing.T) {
-	setCredentials(t)
 	synctest.Test(t, func(t *testing.T) {
 		mock, b := newMockS3(t)
 		id := newID()
@@ -170,7 +163,6 @@ func TestManifestDeletedDuringItsDownloadIsSkipped(t *testing.T) {
 }
 
 func TestS3GivesUpAndLeavesNoUpload(t *testing.T) {
-	setCredentials(t)
 	for _, c := range []struct {
 		code        string
 		status      int
@@ -207,7 +199,6 @@ func TestS3GivesUpAndLeavesNoUpload(t *testing.T) {
 }
 
 func TestUploadOfAKilledBackupIsAborted(t *testing.T) {
-	setCredentials(t)
 	synctest.Test(t, func(t *testing.T) {
 		_, b := newMockS3(t)
 		_, err := b.client.NewMultipartUpload(t.Context(), b.name, b.key("files/"+newID()+"/x"), minio.PutObjectOptions{})

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	destinationHelp = "PLACE is a folder on this machine, or s3://BUCKET/PREFIX with AWS_ENDPOINT_URL, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.\n\n"
+	destinationHelp = "PLACE is a folder on this machine, or s3://BUCKET/PREFIX with the usual AWS settings (AWS_PROFILE, AWS_ENDPOINT_URL, …).\n\n"
 	hostHelp        = "A HOST whose name could be a keyspace's or a table's goes by --host.\n"
 	backupArguments = "PLACE [KEYSPACE[.TABLE]...]"
 )

@@ -1,0 +1,123 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	awsconfig "github.com/aws/aws-sdk-go-v2/config"
+	"github.com/aws/aws-sdk-go-v2/credentials/ec2rolecreds"
+	"github.com/aws/aws-sdk-go-v2/feature/ec2/imds"
+	"github.com/minio/minio-go/v7/pkg/credentials"
+)
+
+const (
+	// credentialsTimeout bounds one request for temporary credentials.
+	credentialsTimeout = time.Minute
+	// renewBefore is how long before their expiry temporary credentials are renewed.
+	renewBefore = 5 * time.Minute
+)
+
+// s3Settings say where a bucket is and who uses it.
+type s3Settings struct {
+	endpoint    *url.URL
+	region      string
+	credentials *credentials.Credentials
+}
+
+// loadS3Settings reads the variables and shared files as the AWS tools do. The one difference is that the instance
+// metadata service is never queried unless AWS_EC2_METADATA_DISABLED=false asks for it.
+func loadS3Settings(ctx context.Context) (s3Settings, error) {
+	metadata := imds.ClientDisabled
+	if strings.EqualFold(os.Getenv("AWS_EC2_METADATA_DISABLED"), "false") {
+		metadata = imds.ClientEnabled
+	}
+	load := func(defaultRegion string) (aws.Config, error) {
+		return awsconfig.LoadDefaultConfig(ctx,
+			awsconfig.WithDefaultRegion(defaultRegion),
+			awsconfig.WithEC2IMDSClientEnableState(metadata),
+			awsconfig.WithDefaultsMode(aws.DefaultsModeLegacy), // the mode "auto" would query the metadata service
+			awsconfig.WithCredentialsCacheOptions(func(o *aws.CredentialsCacheOptions) { o.ExpiryWindow = renewBefore }))
+	}
+	cfg, err := load("")
+	if err != nil {
+		return s3Settings{}, fmt.Errorf("reading the AWS settings: %w", err)
+	}
+	custom := customEndpoint(ctx, &cfg)
+	s := s3Settings{region: cfg.Region}
+	s.endpoint, err = url.Parse(cmp.Or(custom, awsEndpoint(cfg.Region)))
+	if err != nil || s.endpoint.Host == "" || s.endpoint.Scheme != "http" && s.endpoint.Scheme != "https" {
+		return s, errors.New("AWS_ENDPOINT_URL has to be the store's https://HOST; leave it out for Amazon S3")
+	}
+	if metadata == imds.ClientDisabled && aws.IsCredentialsProvider(cfg.Credentials, (*ec2rolecreds.Provider)(nil)) {
+		if custom != "" { // a store that requires no login
+			s.credentials = credentials.NewStatic("", "", "", credentials.SignatureAnonymous)
+			return s, nil
+		}
+		return s, errors.New("no credentials were found: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE. " +
+			"For an EC2 instance's role set AWS_EC2_METADATA_DISABLED=false, and for another store AWS_ENDPOINT_URL")
+	}
+	if cfg.Region == "" { // STS can't be called without a region
+		if cfg, err = load("us-east-1"); err != nil {
+			return s, err
+		}
+	}
+	s.credentials = credentials.New(awsCredentials{cfg.Credentials})
+	if _, err := s.credentials.GetWithContext(nil); err != nil {
+		return s, fmt.Errorf("getting AWS credentials: %w", err)
+	}
+	return s, nil
+}
+
+// customEndpoint returns the endpoint that the settings name for S3 or for all services, or "".
+func customEndpoint(ctx context.Context, cfg *aws.Config) string {
+	type perService interface {
+		GetServiceBaseEndpoint(ctx context.Context, service string) (string, bool, error)
+	}
+	if endpoint := cmp.Or(os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL")); endpoint != "" {
+		return endpoint
+	}
+	for _, source := range cfg.ConfigSources {
+		if services, ok := source.(perService); ok {
+			if endpoint, found, err := services.GetServiceBaseEndpoint(ctx, "S3"); found && err == nil {
+				return endpoint
+			}
+		}
+	}
+	return aws.ToString(cfg.BaseEndpoint)
+}
+
+func awsEndpoint(region string) string {
+	switch {
+	case region == "":
+		return "https://s3.amazonaws.com" // the client then asks for the bucket's region
+	case strings.HasPrefix(region, "cn-"):
+		return "https://s3." + region + ".amazonaws.com.cn"
+	}
+	return "https://s3." + region + ".amazonaws.com"
+}
+
+// awsCredentials gives the S3 client the credentials of the AWS SDK, which caches and renews them.
+type awsCredentials struct{ provider aws.CredentialsProvider }
+
+func (awsCredentials) IsExpired() bool { return true }
+
+func (c awsCredentials) RetrieveWithCredContext(*credentials.CredContext) (credentials.Value, error) {
+	return c.Retrieve()
+}
+
+func (c awsCredentials) Retrieve() (credentials.Value, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), credentialsTimeout)
+	defer cancel()
+	got, err := c.provider.Retrieve(ctx)
+	return credentials.Value{
+		AccessKeyID: got.AccessKeyID, SecretAccessKey: got.SecretAccessKey, SessionToken: got.SessionToken,
+		SignerType: credentials.SignatureV4,
+	}, err
+}
