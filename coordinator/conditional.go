@@ -291,7 +291,7 @@ func (p *proposer) electorate() (t *consistency.Tracker, to []*vnodes.Node, err 
 		return nil, nil, err
 	}
 	if need, live, ok := t.Available(p.c.Cluster.Alive); !ok {
-		return nil, nil, &Unavailable{Level: p.r.Serial, Required: need, Alive: live}
+		return nil, nil, &Unavailable{Level: p.r.Serial, Required: need, Alive: live, Shortage: t.Shortage()}
 	}
 	for _, n := range p.owners.All() {
 		switch {

@@ -142,7 +142,7 @@ func (op *countOp) plan() error {
 	}
 	need, live, ok := tracker.Available(op.c.Cluster.Alive)
 	if !ok {
-		return &Unavailable{Level: op.r.Level, Required: need, Alive: live}
+		return &Unavailable{Level: op.r.Level, Required: need, Alive: live, Shortage: tracker.Shortage()}
 	}
 	_, _, op.required = tracker.Counts()
 	for _, n := range owners.All() {

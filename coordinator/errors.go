@@ -17,6 +17,7 @@ type Unavailable struct {
 	Level           consistency.Level
 	Required, Alive int
 	BatchLog        bool // no other node is up that could keep the batch
+	Shortage        consistency.Shortage
 }
 
 func (e *Unavailable) Error() string {
@@ -24,9 +25,19 @@ func (e *Unavailable) Error() string {
 		return "Cannot keep the batch: no other node is up to hold its batch log. Start the nodes that are down (nodedb status names them), or send an UNLOGGED batch"
 	}
 	text := fmt.Sprintf("Cannot achieve consistency level %s: %d replicas are required, %d are alive", e.Level, e.Required, e.Alive)
-	if e.Required > 1 {
-		return text + ". Start the nodes that are down (nodedb status names them), or ask at a lower level; a keyspace with more replicas than there are nodes " +
-			"needs fewer of them"
+	where := ""
+	if e.Shortage.Datacenter != "" {
+		where = " in datacenter " + e.Shortage.Datacenter
+	}
+	switch {
+	case e.Shortage.Streaming:
+		return text + ". The data is still being streamed to its new replicas" + where +
+			" (nodedb ring plan shows the move). Until that ends, use a level that the former replicas can meet, such as ONE"
+	case e.Shortage.TooFew:
+		return fmt.Sprintf("%s. The keyspace has %d replicas of this data%s. Add nodes, change its replication with ALTER KEYSPACE, "+
+			"or use a lower consistency level", text, e.Shortage.Replicas, where)
+	case e.Required > 1:
+		return text + ". Start the nodes that are down (nodedb status names them), or ask at a lower level"
 	}
 	return text + ". Start the nodes that are down (nodedb status names them)"
 }

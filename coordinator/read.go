@@ -157,7 +157,7 @@ func (op *readOp) plan() error {
 		return err
 	}
 	if need, live, ok := tracker.Available(op.c.Cluster.Alive); !ok {
-		return &Unavailable{Level: op.r.Level, Required: need, Alive: live}
+		return &Unavailable{Level: op.r.Level, Required: need, Alive: live, Shortage: tracker.Shortage()}
 	}
 	op.mu.tracker, op.mu.candidates = tracker, op.fewCandidates[:0]
 	for _, n := range op.owners.All() {

@@ -268,7 +268,7 @@ func (op *writeOp) plan() error {
 			return err
 		}
 		if need, live, ok := t.tracker.Available(op.c.Cluster.Alive); !ok {
-			return &Unavailable{Level: op.r.Level, Required: need, Alive: live}
+			return &Unavailable{Level: op.r.Level, Required: need, Alive: live, Shortage: t.tracker.Shortage()}
 		}
 		remote := false
 		for _, n := range owners.All() {

@@ -48,7 +48,13 @@ func (tm *Manager) planMoves(p *api.RingPlan, st *metalog.State, ring *vnodes.Ri
 	}
 	for _, ks := range keyspaces {
 		ranges := ring.Place(ks.Replication).Ranges()
-		bytesPerReplica := tm.bytesPerReplica(ks.Tables, ranges)
+		bytesPerReplica, known := tm.bytesPerReplica(ks.Tables, ranges)
+		if ks.Replication.From != nil {
+			p.Keyspaces = append(p.Keyspaces, ks.Name)
+		}
+		if !known && slices.ContainsFunc(ranges, func(rr vnodes.RangeReplicas) bool { return rr.Replicas.Moving() }) {
+			p.Unsized = append(p.Unsized, ks.Name)
+		}
 		for _, rr := range ranges {
 			size := bytesPerReplica * rr.Range.Share()
 			flows.add(rr.Replicas, size)
@@ -76,6 +82,8 @@ func (tm *Manager) planMoves(p *api.RingPlan, st *metalog.State, ring *vnodes.Ri
 		member.Before, member.After = member.Before/max(all[0], 1), member.After/max(all[1], 1)
 		p.Nodes = append(p.Nodes, *member)
 	}
+	slices.Sort(p.Keyspaces)
+	slices.Sort(p.Unsized)
 	p.Flows = flows.list()
 }
 
@@ -125,7 +133,7 @@ func (f flows) list() []api.Flow {
 }
 
 // bytesPerReplica estimates the size of one full replica of a keyspace from the data on this node.
-func (tm *Manager) bytesPerReplica(tables map[string]*schema.Table, ranges []vnodes.RangeReplicas) float64 {
+func (tm *Manager) bytesPerReplica(tables map[string]*schema.Table, ranges []vnodes.RangeReplicas) (size float64, known bool) {
 	held, owned := 0.0, 0.0
 	for _, rr := range ranges {
 		if vnodes.Includes(rr.Replicas.Old, tm.Self) {
@@ -137,5 +145,8 @@ func (tm *Manager) bytesPerReplica(tables map[string]*schema.Table, ranges []vno
 			held += float64(size)
 		}
 	}
-	return max(held/max(owned, 1e-9), 1) // at least 1, so that empty tables show ownership too
+	if owned == 0 { // what it holds has been streamed to it, and says nothing of the whole
+		return 1, len(tables) == 0
+	}
+	return max(held/owned, 1), true // at least 1, so that empty tables show ownership too
 }

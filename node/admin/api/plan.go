@@ -20,6 +20,9 @@ type RingPlan struct {
 	After   float64      `json:"after"`
 	Cluster string       `json:"cluster"`
 	Flows   []Flow       `json:"flows" nullable:"false" doc:"what moves from whom to whom, the most first"`
+
+	Keyspaces []string `json:"keyspaces,omitempty" doc:"keyspaces whose replication is being changed"`
+	Unsized   []string `json:"unsized,omitempty" doc:"keyspaces that move but are not counted in bytes: the node asked is no replica"`
 }
 
 // Flow is the data that one node streams from another.
@@ -42,7 +45,9 @@ type PlanMember struct {
 }
 
 // moves reports whether anything changes owners, or would.
-func (p *RingPlan) moves() bool { return len(p.Flows) > 0 || len(p.Waiting)+len(p.Moving) > 0 }
+func (p *RingPlan) moves() bool {
+	return len(p.Flows)+len(p.Waiting)+len(p.Moving)+len(p.Keyspaces) > 0
+}
 
 // byPlace gives the nodes by datacenter, rack and address.
 func (p *RingPlan) byPlace() []*PlanMember {
@@ -63,12 +68,12 @@ func PrintPlan(w io.Writer, p *RingPlan) {
 	for _, list := range []struct {
 		what string
 		who  []string
-	}{{"Waiting to join", p.Waiting}, {"Moving now", p.Moving}} {
+	}{{"Waiting to join", p.Waiting}, {"Moving now", p.Moving}, {"Changing replication", p.Keyspaces}} {
 		if len(list.who) > 0 {
 			_, _ = fmt.Fprintf(w, "%s: %s\n", list.what, ListNames(list.who))
 		}
 	}
-	if p.Bytes == 0 && len(p.Waiting)+len(p.Moving) == 0 {
+	if !p.moves() {
 		_, _ = fmt.Fprintln(w, "Nothing moves.")
 	}
 	t := table.NewWriter()
@@ -80,4 +85,7 @@ func PrintPlan(w io.Writer, p *RingPlan) {
 	}
 	t.Render()
 	_, _ = fmt.Fprintf(w, "About %s to copy. The node that owns most for its tokens owns %.2f times the mean, then %.2f.\n", FormatBytes(p.Bytes), p.Before, p.After)
+	if len(p.Unsized) > 0 {
+		_, _ = fmt.Fprintf(w, "That leaves out %s, of which the node that was asked is no replica.\n", ListNames(p.Unsized))
+	}
 }

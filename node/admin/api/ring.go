@@ -14,6 +14,9 @@ const shownFlows = 20
 // PrintRing writes the ownership and location of each node, and the data that is being streamed.
 func PrintRing(w io.Writer, p *RingPlan) {
 	_, _ = fmt.Fprintf(w, "Cluster %s: %s\n", p.Cluster, p.summary())
+	if len(p.Keyspaces) > 0 {
+		_, _ = fmt.Fprintf(w, "Changing replication: %s\n", ListNames(p.Keyspaces))
+	}
 	most := 0.0
 	for _, m := range p.Nodes {
 		most = max(most, m.Before, m.After)
