@@ -15,6 +15,7 @@ type Rights struct {
 	plan     *plan.Plan
 	role     string // "": there is nothing to check
 	identity schema.RoleIdentity
+	login    bool // the role could log in
 	masks    string
 }
 
@@ -26,7 +27,7 @@ func (x *Executor) RightsOf(role string, p *plan.Plan) Rights {
 	catalog := x.Catalog()
 	rights := Rights{plan: p, role: role}
 	if r, ok := catalog.Roles.Role(role); ok {
-		rights.identity = r.Identity()
+		rights.identity, rights.login = r.Identity(), r.Login
 		rights.masks = masksFor(catalog.Roles.Access(role), p.Tables)
 	}
 	return rights
@@ -42,7 +43,7 @@ func (x *Executor) CheckRights(r Rights) error {
 	if !ok || !role.Is(r.identity) {
 		return noLogin(r.role)
 	}
-	if !role.Login {
+	if r.login && !role.Login {
 		return refused("%s is not permitted to log in any more", r.role)
 	}
 	if err := x.Allow(r.role, r.plan); err != nil {
