@@ -14,6 +14,8 @@ func call(body, value string) (string, error) {
 func TestValues(t *testing.T) {
 	for _, c := range [][3]string{
 		{"return a", `{"__proto__":[1.5,null,{"x":true}],"b":"é"}`, `{"__proto__":[1.5,null,{"x":true}],"b":"é"}`},
+		{"return [typeof a.constructor, typeof a.m.toString, 'valueOf' in a]", `{"m":{}}`, `["undefined","undefined",false]`},
+		{"for (const w of ['constructor', '__proto__']) a[w] = (a[w] ?? 0) + 1; return a", `{}`, `{"constructor":1,"__proto__":1}`},
 		{"return a + 2n", "9007199254740993", `"9007199254740995"`},
 		{"return new Set(a)", "[1,1,2]", "[1,2]"},
 		{"return a / 0", "1", `"Infinity"`},

@@ -166,7 +166,7 @@ func (p *program) value(d *json.Decoder) goja.Value {
 	case json.Delim:
 		o := p.vm.NewArray()
 		if t == '{' {
-			o = p.vm.NewObject()
+			o = p.vm.CreateObject(nil) // without a prototype, or "constructor" would be a key of every map
 		}
 		for i := 0; d.More(); i++ {
 			name := strconv.Itoa(i)
