@@ -13,6 +13,9 @@ func (m *mutator) put(col *schema.Column, path, value []byte) {
 	if m.r.x.guards.Load().values {
 		m.guardCell(col, path, value)
 	}
+	if col.Type.Kind == types.Vector {
+		m.checkVector(col, value)
+	}
 	m.b.Add(m.live(col.ID, path, value))
 }
 

@@ -1,6 +1,8 @@
 package plan
 
 import (
+	"math"
+	"slices"
 	"strings"
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
@@ -33,6 +35,45 @@ const similarityOption = "similarity_function"
 func isVector(x *schema.Index, col *schema.Column) bool {
 	return x.Column == col.Name && x.Class() == schema.ClassSAI && col.Type.Kind == types.Vector
 }
+
+// Searchable reports whether a column has an index by which rows can be ordered. Its vectors are of floats.
+func Searchable(t *schema.Table, col *schema.Column) bool {
+	return slices.ContainsFunc(t.Indexes, func(x *schema.Index) bool { return isVector(x, col) })
+}
+
+// Finite reports whether a vector of floats is free of NaN and infinity.
+func Finite(vector []byte) bool {
+	for ; len(vector) >= 4; vector = vector[4:] {
+		if !finite(types.Float32(vector)) {
+			return false
+		}
+	}
+	return true
+}
+
+func finite(f float32) bool { return math.Abs(float64(f)) <= math.MaxFloat32 }
+
+// rank is the similarity that a row is ordered by. Where sums of float32 overflow or underflow, it is computed from
+// float64: NaN or infinity would be the nearest to everything.
+func (n *Near) rank(a, b []float32) float32 {
+	if n.measure == sketch.Euclidean || moderate(dot(a, a)) && moderate(dot(b, b)) {
+		return n.similar(a, b)
+	}
+	var ab, aa, bb float64
+	for i := range a {
+		x, y := float64(a[i]), float64(b[i])
+		ab += x * y
+		aa += x * x
+		bb += y * y
+	}
+	if n.measure == sketch.Cosine {
+		ab /= math.Sqrt(aa * bb)
+	}
+	return float32(max(-math.MaxFloat32, min((1+ab)/2, math.MaxFloat32)))
+}
+
+// moderate reports whether the squared length of a vector is far from the limits of float32.
+func moderate(squares float32) bool { return squares > 1e-30 && squares < 1e30 }
 
 func (c *compiler) near(st *cql.Select, s *Select) (err error) {
 	o := st.OrderBy[0]
@@ -78,6 +119,9 @@ func (n *Near) Of(env *Env) ([]float32, error) {
 	if err != nil {
 		return nil, err
 	}
+	if !Finite(v) {
+		return nil, n.of.Errorf("The vector of ANN OF contains NaN or infinity; search with finite numbers")
+	}
 	of := floatsOf(v)
 	if n.measure == sketch.Cosine && zeros(of) {
 		return nil, n.of.Errorf("A vector of zeros has no direction: cosine similarity can't compare it")
@@ -99,9 +143,10 @@ func (n *Near) Nearest(of []float32, rows int) *storage.Nearest {
 
 // Key gives what the row in env is sorted by, the most similar first; nil: it has no vector that can be compared.
 func (n *Near) Key(env *Env, of []float32) ([]byte, error) {
-	have := floatsOf(env.Row.Value(n.ordinal, n.column))
-	if len(have) != len(of) || n.measure == sketch.Cosine && zeros(have) {
+	stored := env.Row.Value(n.ordinal, n.column)
+	have := floatsOf(stored)
+	if len(have) != len(of) || !Finite(stored) || n.measure == sketch.Cosine && zeros(have) {
 		return nil, nil
 	}
-	return types.FloatType.AppendKey(nil, types.AppendFloat(nil, n.similar(have, of)), true)
+	return types.FloatType.AppendKey(nil, types.AppendFloat(nil, n.rank(have, of)), true)
 }
