@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -46,6 +47,9 @@ func (s *Scan) Sought() bool { return s.sought != nil }
 
 // Keys gives nil where the whole table has to be read.
 func (s *Scan) Keys(x *operators.Run) *Keys {
+	if !fault.KeyLookup.Allowed() {
+		return nil
+	}
 	k := &Keys{Values: [][][]byte{nil}}
 	var relations []string
 	add := func(c *schema.Column, op string, most int) bool {

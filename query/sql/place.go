@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // Reduction is what is done to the rows of each page where it is read, so that fewer travel.
@@ -91,7 +92,7 @@ func below(n operators.Node) (operators.Node, func(...*operators.Expr) []*operat
 func bestOfEachPage(s *operators.Sort) {
 	bottom, over := below(s.Input)
 	page := reductionOf(bottom)
-	if page == nil || s.Top == nil || s.Top.Count == nil || s.Top.Per != nil {
+	if page == nil || s.Top == nil || s.Top.Count == nil || s.Top.Per != nil || !fault.TopPushdown.Take() {
 		return
 	}
 	page.Best = &operators.Sort{Top: s.Top}
@@ -108,7 +109,8 @@ var merges = map[string]string{"count": "sum", "sum": "sum", "avg": "sum", "min"
 func (b *binder) inTwoSteps(g *operators.Group) operators.Node {
 	bottom, over := below(g.Input)
 	page := reductionOf(bottom)
-	if page == nil || slices.ContainsFunc(g.Calls, func(c *operators.Call) bool { return c.Distinct || merges[c.Name] == "" }) {
+	if page == nil || slices.ContainsFunc(g.Calls, func(c *operators.Call) bool { return c.Distinct || merges[c.Name] == "" }) ||
+		!fault.AggregatePushdown.Take() {
 		return g
 	}
 	page.Group = &operators.Group{Keys: over(g.Keys...), As: g.As}

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 func filter(n operators.Node, where ...*operators.Expr) operators.Node {
@@ -89,8 +90,26 @@ func substituted(where []*operators.Expr, input operators.Node, as []int, exprs 
 	return in, rest
 }
 
+// belowGroup parts the conditions that can be applied to a group's input from the others. A condition that tells 1.0
+// from 1.00 stays above: below, it would take some rows out of a group and leave the rest.
+func belowGroup(where []*operators.Expr, g *operators.Group) (in, rest []*operators.Expr) {
+	for _, e := range where {
+		if !e.SameForEqual() {
+			rest = append(rest, e)
+			continue
+		}
+		down, stays := substituted([]*operators.Expr{e}, g.Input, g.As, g.Keys)
+		in = append(in, down...)
+		rest = append(rest, stays...)
+	}
+	return in, rest
+}
+
 // push gives the rows of a tree that meet some conditions, with these and its own as near to the scans as they can be.
 func (b *binder) push(n operators.Node, where []*operators.Expr) operators.Node {
+	if len(where) > 0 && !fault.FilterPushdown.Take() {
+		return filter(b.push(n, nil), where...)
+	}
 	var down []*operators.Expr
 	switch n := n.(type) {
 	case *Scan:
@@ -117,7 +136,7 @@ func (b *binder) push(n operators.Node, where []*operators.Expr) operators.Node 
 		}
 	case *operators.Group:
 		if n.Seed == nil {
-			down, where = substituted(where, n.Input, n.As, n.Keys)
+			down, where = belowGroup(where, n)
 		}
 		n.Input = b.push(n.Input, down)
 		return filter(n, where...)

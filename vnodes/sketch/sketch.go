@@ -92,6 +92,18 @@ func (q *Query) Bounds(s *Scale, codes []int8) (least, most float64) {
 	return score - doubt, score + doubt
 }
 
+// Rank is Bounds, widened by what a similarity loses as a float32. Rows are ordered by that similarity, so a vector
+// whose score is slightly lower may still tie with a better one, and come first.
+func (q *Query) Rank(s *Scale, codes []int8) (least, most float64) {
+	least, most = q.Bounds(s, codes)
+	lost := 1e-6 // in adding 1 to a product or a distance
+	if q.squares != 0 && !math.IsInf(most, 1) {
+		farthest := q.length + s.length
+		lost += 1e-5 * farthest * farthest // in summing the distance
+	}
+	return least - lost, most + lost
+}
+
 func plainDot(a []int16, b []int8) (sum int32) {
 	for i, x := range b[:len(a)] {
 		sum += int32(a[i]) * int32(x)

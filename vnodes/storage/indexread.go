@@ -8,6 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -131,6 +132,7 @@ func (r *reader) readEntries(from source, t *table) error {
 
 // readEntry reads the row at a place: its key without table and marker.
 func (r *reader) readEntry(t *table, place []byte) (err error) {
+	fault.Index.Take()
 	r.seek = append(binary.BigEndian.AppendUint32(r.seek[:0], uint32(t.id)), place...)
 	n := 0
 	if r.token, r.partitionKey, n = parseKey(r.partitionKey[:0], r.seek); n == 0 {
@@ -159,6 +161,7 @@ func (r *reader) readEntry(t *table, place []byte) (err error) {
 	r.work += entryWork
 	if r.ok && bytes.Equal(r.cur.key(), r.seek) {
 		_, err = r.row(clustering)
+		r.writeCount()
 		return err
 	}
 	r.rowTaken(clustering)

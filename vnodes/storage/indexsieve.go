@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // sieve walks the entries of ReadSpec.Also beside those that lead: both are in the table's order. To see that an entry is absent costs a fraction of reading its row.
@@ -23,7 +25,7 @@ func (m *matcher) openSieve(from source, t *table, also *Match) error {
 		return nil
 	}
 	i := slices.IndexFunc(*indexes, func(x *index) bool { return x.ID == also.Index && x.Static == m.index.Static && x.ready.Load() })
-	if i < 0 {
+	if i < 0 || !fault.IndexIntersection.Take() {
 		return nil
 	}
 	term := (*indexes)[i].appendTerm(nil, also.Value)

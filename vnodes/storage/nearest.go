@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/sketch"
 )
@@ -89,6 +90,7 @@ func (f *search) run(ctx context.Context) ([]byte, error) {
 	if f.rank(&read); f.best[0] < bar {
 		return nil, errOvertaken
 	}
+	fault.VectorSketches.Take()
 	return page, nil
 }
 
@@ -121,7 +123,7 @@ func (f *search) rank(s *sector) {
 		if r.token <= f.spec.Range.Start || r.token > f.spec.Range.End || r.expiry != row.NoExpiry && r.expiry <= f.spec.Now {
 			continue
 		}
-		least, most := f.query.Bounds(&r.Scale, s.codes[i*width:])
+		least, most := f.query.Rank(&r.Scale, s.codes[i*width:])
 		if most < f.best[0] {
 			continue
 		}

@@ -341,7 +341,7 @@ func (r *reader) partitionBounds() {
 
 // open makes the cursor. One row of a table without headers needs no iterator, which costs as much as the search does.
 func (r *reader) open(from source, t *table) error {
-	if t.memory == nil && !t.headers.Load() && r.spec.oneRow() {
+	if t.memory == nil && !t.headers.Load() && r.spec.oneRow() && fault.PointGet.Take() {
 		r.one = getCursor{from: from}
 		r.cur = &r.one
 		return nil
@@ -502,14 +502,20 @@ func (r *reader) readRows() (outside bool, err error) {
 	default:
 		outside, err = r.readForward()
 	}
-	if r.counted > 0 {
-		r.w.Count(r.counted)
-		r.counted = 0
-	}
+	r.writeCount()
 	if r.staticLive && r.partitionRows == 0 && !r.resumed && !r.stopped {
 		r.rows++
 	}
 	return outside, err
+}
+
+// writeCount puts the rows that were counted into the page. It has to come before the next partition, and the page's end.
+func (r *reader) writeCount() {
+	if r.counted > 0 {
+		r.w.Count(r.counted)
+		r.counted = 0
+		fault.CountInPlace.Take()
+	}
 }
 
 // readForward reads rows in ascending order until the partition, its slices or a limit end.

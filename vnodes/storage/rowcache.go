@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -159,7 +160,8 @@ func (e *Engine) cached(l *rowLook, buf []byte) (page []byte, ok bool) {
 	if e.failed.Load() != nil || e.closing.Load() {
 		return nil, false
 	}
-	return e.rows.get(l, buf)
+	page, ok = e.rows.get(l, buf)
+	return page, ok && fault.RowCache.Take()
 }
 
 // keep puts what a look missed, unless its partition has been written since.

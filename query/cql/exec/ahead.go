@@ -4,6 +4,7 @@ import (
 	"runtime"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -39,7 +40,7 @@ type part struct {
 
 // readAhead has the range of spec read ahead, where that is of use.
 func (w *walk) readAhead(spec *storage.ReadSpec) {
-	if most := min(runtime.GOMAXPROCS(0), maxAhead); w.sel.Grouped && most > 1 && w.sel.Table.View == nil {
+	if most := min(runtime.GOMAXPROCS(0), maxAhead); w.sel.Grouped && most > 1 && w.sel.Table.View == nil && fault.ReadAhead.Allowed() {
 		w.ahead = &ahead{w: w, most: most, begun: spec.Range.Start, part: spec.Range.End, next: spec.Range.End, end: spec.Range.End}
 		if w.after != nil {
 			w.ahead.begun = w.after.Token
@@ -51,7 +52,7 @@ func (w *walk) readAhead(spec *storage.ReadSpec) {
 // they double with each round trip, up to maxAhead.
 func (w *walk) readInWaves(spec *storage.ReadSpec) {
 	ring, ok := w.r.x.cluster.(placer)
-	if at := spec.After; ok && w.reads > 1 && spec.Key == nil && at != nil && endsAt(at, at.Token) {
+	if at := spec.After; ok && w.reads > 1 && spec.Key == nil && at != nil && endsAt(at, at.Token) && fault.ReadAhead.Allowed() {
 		a := &ahead{w: w, ring: ring, most: 2, first: true, end: spec.Range.End}
 		a.part = a.behind(at.Token)
 		a.next, w.ahead = a.part, a
@@ -121,6 +122,7 @@ func (a *ahead) behind(at vnodes.Token) vnodes.Token {
 // fill begins to read parts, as many as may be read at the same time, beside the current one.
 func (a *ahead) fill(spec *storage.ReadSpec) {
 	for len(a.queue) < a.most-1 && a.next < a.end {
+		fault.ReadAhead.Take()
 		s := *spec
 		s.After, s.Range = nil, vnodes.Range{Start: a.next, End: a.behind(a.next)}
 		a.queue = append(a.queue, part{a.w.begin(&s), s.Range.End})

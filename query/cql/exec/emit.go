@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -39,7 +40,7 @@ type layouts struct {
 
 // of gives the layout of a row; nil: it is not known.
 func (l *layouts) of(v row.View) *layout {
-	if len(l.known) == 0 {
+	if len(l.known) == 0 || !fault.RowLayouts.Take() {
 		return nil
 	}
 	if last := &l.known[l.last]; last.shape.Of(v) {
@@ -118,6 +119,7 @@ func (w *walk) laid(l *layout) (full bool, err error) {
 // picked takes live rows of the current partition of which a replica has picked what the result has of them. They are none beyond the page or LIMIT, by the
 // limits that were asked for (shape).
 func (w *walk) picked() (full bool, err error) {
+	fault.ColumnPicking.Take()
 	o, rows := w.o, w.reader.Count
 	w.sawRow = true
 	if o.full() {

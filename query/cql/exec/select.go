@@ -249,7 +249,7 @@ func (w *walk) tokens() error {
 	if spec.Range, empty, err = w.sel.Where.Range(&w.r.env); err != nil || empty {
 		return w.end(err)
 	}
-	if w.sel.Near != nil && len(w.sel.Where.Filters) == 0 && spec.Match == nil && !w.sel.Table.Options.Memory {
+	if w.sel.Near != nil && len(w.sel.Where.Filters) == 0 && spec.Match == nil && !w.sel.Table.Options.Memory && fault.VectorSketches.Allowed() {
 		spec.Nearest = w.sel.Near.Nearest(w.o.toward, w.o.left)
 	}
 	w.readAhead(&spec)
@@ -271,8 +271,8 @@ func (w *walk) specify(spec *storage.ReadSpec) (empty bool, err error) {
 		return false, err
 	}
 	*spec = storage.ReadSpec{Storage: t.Storage, NoRows: w.sel.Distinct, Reverse: w.sel.Reverse, Now: w.r.env.Now,
-		Count: w.sel.Counts && !w.dropped}
-	if w.o.straight {
+		Count: w.sel.Counts && !w.dropped && fault.CountInPlace.Allowed()}
+	if w.o.straight && fault.ColumnPicking.Allowed() {
 		spec.Columns = w.sel.Regulars
 	}
 	if err = w.lead(spec); err != nil {
@@ -397,6 +397,10 @@ func (w *walk) spend(page int, stop *row.Position) {
 // shape gives a read its limits: replicas stop early only where each live row of theirs is a row of the result.
 func (w *walk) shape(spec *storage.ReadSpec) {
 	spec.After, spec.RowLimit, spec.PartitionRows = w.after, 0, 0
+	if !fault.ReplicaLimits.Take() {
+		spec.Columns = nil // picked rows can't be cut at the end of the client's page
+		return
+	}
 	if !w.everyRow() {
 		spec.RowLimit = w.found(spec)
 		return
@@ -414,7 +418,7 @@ func (w *walk) shape(spec *storage.ReadSpec) {
 
 // lead says what replicas may look for by an index.
 func (w *walk) lead(spec *storage.ReadSpec) error {
-	if len(w.sel.Where.Filters) == 0 && w.sel.Where.Keys != nil || w.sel.Distinct {
+	if len(w.sel.Where.Filters) == 0 && w.sel.Where.Keys != nil || w.sel.Distinct || !fault.Index.Allowed() {
 		return nil
 	}
 	leads, err := w.sel.Where.Leads(&w.r.env)

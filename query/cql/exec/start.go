@@ -45,7 +45,7 @@ func (x *Executor) Start(ctx context.Context, p *plan.Plan, params *Params, done
 	case *plan.Write:
 		return body.Plain() && x.startWrite(ctx, p, body, params, done)
 	case *plan.Select:
-		return body.OneRow() && x.startRead(ctx, p, body, params, done)
+		return body.OneRow() && fault.AsyncRead.Take() && x.startRead(ctx, p, body, params, done)
 	}
 	return false
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -74,6 +75,9 @@ func (s *scan) block(ctx context.Context, t *task) (b *block, kept bool) {
 	if table.View != nil || table.Masked() { // a view's rows lie on all nodes, and a block is shown to all roles
 		return nil, false
 	}
+	if !fault.ColumnCache.Allowed() {
+		return nil, false
+	}
 	var unread error // by this replica: another may have them
 	defer operators.Catch(&unread)
 	key := blockKey{table.Storage, table.Epoch, view.Ring.Epoch(), t.Range, string(t.After)}
@@ -97,7 +101,7 @@ func (s *scan) block(ctx context.Context, t *task) (b *block, kept bool) {
 		fresh.pack(page)
 	}
 	s.blocks.put(key, &fresh)
-	return &fresh, kept
+	return &fresh, kept && fault.ColumnCache.Take()
 }
 
 // patch reads the partitions of some tokens anew; false: the whole block has to be.

@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 const (
@@ -48,7 +49,7 @@ type move struct {
 // Move implements sql.Cluster. What was read of the open inputs is read again.
 func (q *query) Move(x *operators.Run, node *sql.Join, need operators.Set, inputs []operators.Input) operators.Rows {
 	leader := q.leaderOf(node, inputs)
-	if leader < 0 {
+	if leader < 0 || !fault.JoinPushdown.Take() {
 		return nil
 	}
 	lead, m := node.Scans[leader], &move{query: q, title: "at the owners of " + node.Scans[leader].Title()}

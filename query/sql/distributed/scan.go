@@ -10,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -184,7 +185,7 @@ func (q *query) tasks(x *operators.Run, node *sql.Scan) (list []task, where stri
 	if node.Table.Virtual {
 		return []task{{key: [][]byte{}}}, ""
 	}
-	if keys := node.Keys(x); keys != nil {
+	if keys := node.Keys(x); keys != nil && fault.KeyLookup.Take() {
 		if !node.Sought() {
 			warnings, err := q.exec.GuardPartitions(node.Table.Name, len(keys.Values))
 			operators.Check(err)

@@ -55,7 +55,7 @@ func (p *Apply) Rows(x *Run, need Set, yield func(*Batch) bool) {
 		all := p.ask(x, keys.len(), &a)
 		domain.drop()
 		for b := range held.rows {
-			if !yield(p.answer(x, all, b, keys.find(x.evalAll(p.Outer, b), b.N), need)) {
+			if !yield(p.answer(x, all, b, keys.find(byForm(x.evalAll(p.Outer, b)), b.N), need)) {
 				return false
 			}
 		}
@@ -66,7 +66,7 @@ func (p *Apply) Rows(x *Run, need Set, yield func(*Batch) bool) {
 	}
 	for b := range input {
 		held.add(b)
-		if numbers, fresh := keys.add(x.evalAll(p.Outer, b), b.N, &a); len(fresh) > 0 {
+		if numbers, fresh := keys.add(byForm(x.evalAll(p.Outer, b)), b.N, &a); len(fresh) > 0 {
 			a.grow(answerBytes * len(fresh))
 			values := b.only(p.Domain.Columns).pick(fresh)
 			values.Put(p.Number.Index, vectorOf(numbers).pick(fresh))

@@ -2,6 +2,8 @@ package operators
 
 import (
 	"slices"
+
+	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // maxDictionary is how many distinct texts a vector may have to get codes.
@@ -58,7 +60,7 @@ func (e *Expr) total() bool {
 // byDictionary evaluates what is total once for each distinct text; nil: that saves nothing.
 func (x *Run) byDictionary(e *Expr, b *Batch) *Vector {
 	v := b.Cols[e.Args[0].Index]
-	if v.dictionary == nil || 2*len(v.dictionary.S) > b.N {
+	if v.dictionary == nil || 2*len(v.dictionary.S) > b.N || !fault.Dictionary.Take() {
 		return nil
 	}
 	texts := &Batch{N: len(v.dictionary.S)}

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -206,7 +207,7 @@ func (x *Run) compute(e *Expr, b *Batch) *Vector {
 		return x.in(e, b)
 	}
 	if e.Type.Kind == types.Decimal && b.N > 1 && e.isArithmetic() {
-		if v := x.fixedPoint(e, b); v != nil {
+		if v := x.fixedPoint(e, b); v != nil && fault.FixedPoint.Take() {
 			return v
 		}
 	}
@@ -214,6 +215,11 @@ func (x *Run) compute(e *Expr, b *Batch) *Vector {
 	if e.kernel == nil { // a cast that changes no value
 		same := *args[0]
 		same.Type = e.Type
+		if same.dictionary != nil { // it is compared by its own type, and timeuuid has another order than uuid
+			dictionary := *same.dictionary
+			dictionary.Type = e.Type
+			same.dictionary = &dictionary
+		}
 		return &same
 	}
 	x.alive()
@@ -314,7 +320,8 @@ func (x *Run) passing(conditions []*Expr, b *Batch) []int32 {
 // sift keeps, in place and without a copy of any value, the rows in which a column of numbers compares so with a constant. False: it is another condition.
 func (x *Run) sift(c *Expr, b *Batch, rows []int32) ([]int32, bool) {
 	gives, ok := comparisons[c.Op]
-	if !ok || len(rows) == 0 || c.Args[0].Relabelled().Op != OpColumn || !c.Args[1].Fixed() || ClassOf(c.Args[1].Type) == Strings {
+	if !ok || len(rows) == 0 || c.Args[0].Relabelled().Op != OpColumn || !c.Args[1].Fixed() || ClassOf(c.Args[1].Type) == Strings ||
+		!fault.CompareInPlace.Take() {
 		return nil, false
 	}
 	v, with, n := b.Cols[c.Args[0].Relabelled().Index], x.Scalar(c.Args[1]), int64(0)

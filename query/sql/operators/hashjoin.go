@@ -1,6 +1,10 @@
 package operators
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/nodedb/nodedb/vnodes/fault"
+)
 
 // matching says which rows of two sides belong together.
 type matching struct {
@@ -22,7 +26,7 @@ func match(on []*Expr, probe, build Set) (m matching) {
 			if !a.columns.In(probe) {
 				a, b = b, a
 			}
-			if a.columns != nil && b.columns != nil && a.columns.In(probe) && b.columns.In(build) && !e.volatile {
+			if a.columns != nil && b.columns != nil && a.columns.In(probe) && b.columns.In(build) && !e.volatile && fault.HashJoin.Take() {
 				m.probe, m.build = slices.Insert(m.probe, m.strict, a), slices.Insert(m.build, m.strict, b)
 				m.strict += int(truth(e.Op == "="))
 				continue

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"hash/maphash"
 	"slices"
+
+	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 var indexSeed = maphash.MakeSeed()
@@ -99,7 +101,7 @@ func (t *index) find(columns []*Vector, n int) []int32 {
 func numberRows(columns []*Vector, n int, of func(key []byte, row int) int32) []int32 {
 	numbers := make([]int32, n)
 	var key, above []byte
-	if codes, size := combined(columns, n); codes != nil {
+	if codes, size := combined(columns, n); codes != nil && fault.SmallCodes.Take() {
 		known := make([]int32, size) // numbers + 2
 		for i, c := range codes {
 			if known[c] == 0 {

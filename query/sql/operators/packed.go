@@ -5,6 +5,8 @@ import (
 	"math"
 	"slices"
 	"strings"
+
+	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // Packed is a vector that is kept for long. It has no pointer for each value: following those took the collector more than half of a query's time.
@@ -109,7 +111,7 @@ func (k *Block) Rows(x *Run, need Set, yield func(*Batch) bool) {
 		}
 		at += step
 		for i, e := range k.Where {
-			if len(rows) > 0 && k.outOfZone(x, e) {
+			if len(rows) > 0 && k.outOfZone(x, e) && fault.ZoneMaps.Take() {
 				return
 			}
 			passed := x.passing(k.Where[i:i+1], k.pick(rows, e.columns))

@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"github.com/cespare/xxhash/v2"
+
+	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 const (
@@ -31,7 +33,7 @@ func (x *Run) addSieve(to *side, m matching, from *Batch) {
 			s.Columns, keys = append(s.Columns, e.Index), append(keys, m.probe[i])
 		}
 	}
-	if keys == nil || from.N > maxSieveRows {
+	if keys == nil || from.N > maxSieveRows || !fault.BloomFilter.Allowed() {
 		return
 	}
 	s.Words = make([]uint64, 1<<bits.Len(uint(from.N/4)))
@@ -77,6 +79,7 @@ func hashRows(columns []*Vector, n int) []uint64 {
 
 // sift leaves some rows out, unless most of a sample pass. pick gives rows with the sieve's columns.
 func (s *Sieve) sift(rows []int32, pick func(rows []int32, columns Set) *Batch) []int32 {
+	fault.BloomFilter.Take()
 	passing := func(rows []int32) []int32 {
 		b, keys, passed := pick(rows, SetOf(s.Columns...)), []*Vector(nil), rows[:0]
 		for _, c := range s.Columns {

@@ -230,8 +230,10 @@ func appendKey(dst []byte, columns []*Vector, i int) []byte {
 			dst = v.D[i].appendKey(dst)
 		case v.Type.Kind == types.Duration:
 			dst = appendFloatKey(dst, secondsOf(v.S[i]))
+		case len(v.Type.Elems) > 0:
+			dst = appendNestedKey(dst, v.Type, []byte(v.S[i]))
 		default:
-			dst = append(binary.AppendUvarint(dst, uint64(len(v.S[i]))+1), v.S[i]...)
+			dst = appendBytesKey(dst, v.S[i])
 		}
 	}
 	return dst

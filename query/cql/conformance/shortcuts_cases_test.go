@@ -1,0 +1,54 @@
+package conformance
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/nodedb/nodedb/coordinator/consistency"
+)
+
+// expect checks the rows of a statement, separated by spaces, or a part of its error.
+func (c *comparison) expect(text, want string) {
+	c.t.Helper()
+	rows, err := c.ask(&trial{Step: Step{Statement: text}, level: consistency.One})
+	if err != nil && !strings.Contains(err.Error(), want) || err == nil && strings.Join(rows, " ") != want {
+		c.t.Errorf("%s: got %v, %v; want %s", text, rows, err, want)
+	}
+}
+
+func TestCountByAnIndexOnAKeyColumn(t *testing.T) {
+	c := &comparison{t: t, nodes: startCluster(t, 1)}
+	c.must("CREATE TABLE t (k int, c int, PRIMARY KEY (k, c))")
+	c.must("CREATE INDEX ON t (c) USING 'sai'")
+	// A read of a view waits for its build, which comes after that of the index.
+	c.must("CREATE MATERIALIZED VIEW mv AS SELECT * FROM t WHERE k IS NOT NULL AND c IS NOT NULL PRIMARY KEY (c, k)")
+	c.must("SELECT * FROM mv")
+	for _, values := range []string{"1, 1", "2, 1", "2, 2"} {
+		c.must("INSERT INTO t (k, c) VALUES (" + values + ")")
+	}
+	c.expect("SELECT count(*) FROM t WHERE c = 1", "0x0000000000000002")
+	c.expect("SELECT count(*) FROM t WHERE c >= 1", "0x0000000000000003")
+	c.expect("SELECT count(*) FROM t WHERE c >= 1 GROUP BY k", "0x0000000000000001 0x0000000000000002")
+}
+
+func TestVectorsThatAreNotFinite(t *testing.T) {
+	c := &comparison{t: t, nodes: startCluster(t, 1)}
+	for _, measure := range []string{"cosine", "euclidean", "dot_product"} {
+		c.must("CREATE TABLE t (k tinyint PRIMARY KEY, v vector<float, 2>)")
+		for _, values := range []string{"1, [1, 0]", "2, [NaN, 0]", "3, [Infinity, 0]"} {
+			c.must("INSERT INTO t (k, v) VALUES (" + values + ")")
+		}
+		c.must("CREATE INDEX ON t (v) USING 'sai' WITH OPTIONS = {'similarity_function': '" + measure + "'}")
+		c.expect("SELECT k FROM t ORDER BY v ANN OF [1, 0] LIMIT 3", "0x01")
+		c.expect("SELECT k FROM t ORDER BY v ANN OF [NaN, 0] LIMIT 1", "NaN or infinity")
+		c.expect("INSERT INTO t (k, v) VALUES (4, [0, NaN])", "NaN or infinity")
+		c.expect("UPDATE t SET v = [-Infinity, 0] WHERE k = 1 IF EXISTS", "NaN or infinity")
+		c.expect(`BEGIN BATCH INSERT INTO t JSON '{"k": 4, "v": ["NaN", 0]}' APPLY BATCH`, "NaN or infinity")
+		// These are finite, but sums of float32 underflow or overflow.
+		c.must("INSERT INTO t (k, v) VALUES (5, [1e-30, 1e-30])")
+		c.must("INSERT INTO t (k, v) VALUES (6, [-3e38, 3e38])")
+		c.expect("SELECT k FROM t ORDER BY v ANN OF [4, 2] LIMIT 1", map[bool]string{true: "0x05", false: "0x01"}[measure == "cosine"])
+		c.expect("SELECT k FROM t ORDER BY v ANN OF [1, 0] LIMIT 1", "0x01")
+		c.must("DROP TABLE t")
+	}
+}

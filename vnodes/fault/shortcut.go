@@ -1,0 +1,96 @@
+package fault
+
+import "sync/atomic"
+
+// Shortcut is a fast path that must give the answer of the slow path beside it. Tests switch it off to compare the two:
+//
+//	if applies && fault.RowCache.Take() { … }
+//
+// In production nothing writes to a Shortcut, so asking costs one load and a predictable branch. A switch holds for
+// the whole process. Safe for concurrent use.
+type Shortcut struct {
+	name  string
+	mode  atomic.Uint32
+	taken atomic.Int64
+}
+
+// The modes of a Shortcut.
+const (
+	unwatched = iota // on, as in production
+	counted          // on, and each use is counted
+	off
+)
+
+// Shortcuts lists all shortcuts. TestShortcutsChangeNoAnswer (query/cql/conformance) fails unless it takes each of them.
+var Shortcuts []*Shortcut
+
+// The shortcuts of reads, in CQL and below SQL.
+var (
+	CountInPlace      = newShortcut("count-in-place")     // a replica counts rows instead of sending them
+	ColumnPicking     = newShortcut("column-picking")     // a replica sends the selected values instead of rows
+	RowLayouts        = newShortcut("row-layouts")        // columns are found by the layout of an earlier row
+	RowCache          = newShortcut("row-cache")          // a row is read from memory
+	PointGet          = newShortcut("point-get")          // a row is read without an iterator
+	AsyncRead         = newShortcut("async-read")         // a row is read without a goroutine that waits
+	ReplicaLimits     = newShortcut("replica-limits")     // replicas apply LIMIT and the page size
+	ReadAhead         = newShortcut("read-ahead")         // several token ranges are read at the same time
+	Index             = newShortcut("index")              // a secondary index finds the rows
+	IndexIntersection = newShortcut("index-intersection") // a second index rules rows out
+	VectorSketches    = newShortcut("vector-sketches")    // rounded vectors rule rows out
+)
+
+// The shortcuts of SQL. The first three act when a statement is planned.
+var (
+	FilterPushdown    = newShortcut("filter-pushdown")    // conditions move towards the scans
+	AggregatePushdown = newShortcut("aggregate-pushdown") // replicas compute partial aggregates
+	TopPushdown       = newShortcut("top-pushdown")       // replicas apply ORDER BY … LIMIT to each page
+	JoinPushdown      = newShortcut("join-pushdown")      // a join runs on the replicas of its largest table
+	KeyLookup         = newShortcut("key-lookup")         // a scan reads by primary key or index
+	HashJoin          = newShortcut("hash-join")          // a join hashes its keys instead of comparing all pairs
+	BloomFilter       = newShortcut("bloom-filter")       // a scan leaves out rows without a partner in a join
+	ColumnCache       = newShortcut("column-cache")       // a scan reads the columnar cache
+	ZoneMaps          = newShortcut("zone-maps")          // a cached block is skipped by its minimum and maximum
+	Dictionary        = newShortcut("dictionary")         // a condition is evaluated once for each distinct text
+	SmallCodes        = newShortcut("small-codes")        // a key is hashed once for each distinct code
+	FixedPoint        = newShortcut("fixed-point")        // decimals are computed as 64-bit integers
+	CompareInPlace    = newShortcut("compare-in-place")   // numbers are compared with a constant without a copy
+)
+
+func newShortcut(name string) *Shortcut {
+	s := &Shortcut{name: name}
+	Shortcuts = append(Shortcuts, s)
+	return s
+}
+
+// String is the shortcut's name.
+func (s *Shortcut) String() string { return s.name }
+
+// Take reports whether the shortcut is on, and counts a use for a test that watches. Call it last in a condition.
+func (s *Shortcut) Take() bool {
+	mode := s.mode.Load()
+	if mode == counted {
+		s.taken.Add(1)
+	}
+	return mode != off
+}
+
+// Allowed is Take without counting, for code that prepares a shortcut which may still turn out not to apply.
+func (s *Shortcut) Allowed() bool { return s.mode.Load() != off }
+
+// Switch turns the shortcut on or off, and has its uses counted until Reset. For tests only.
+func (s *Shortcut) Switch(on bool) {
+	if on {
+		s.mode.Store(counted)
+	} else {
+		s.mode.Store(off)
+	}
+}
+
+// Taken is the number of uses that were counted.
+func (s *Shortcut) Taken() int64 { return s.taken.Load() }
+
+// Reset returns the shortcut to its state in production.
+func (s *Shortcut) Reset() {
+	s.mode.Store(unwatched)
+	s.taken.Store(0)
+}
