@@ -109,6 +109,10 @@ func (p *literalParser) nested(t *Type) ([]byte, error) {
 		if len(values) > 0 && !p.take(',') {
 			return nil, p.errorf(t, "expected %q or %q", ',', end)
 		}
+		if p.blank(); t.Kind == Tuple && p.at < len(p.text) && strings.IndexByte(",)", p.text[p.at]) >= 0 {
+			values = append(values, nil) // as in a user type
+			continue
+		}
 		v, err := p.value(t.elem(len(values)))
 		if err != nil {
 			return nil, err
@@ -157,6 +161,10 @@ func (p *literalParser) fields(t *Type) ([]byte, error) {
 		}
 		if !p.take(':') {
 			return nil, p.errorf(t, "expected ':' after the field %q", name)
+		}
+		if p.blank(); p.at < len(p.text) && strings.IndexByte(",}", p.text[p.at]) >= 0 {
+			values[i] = nil // cqlsh's COPY TO writes nothing for a null field
+			continue
 		}
 		if values[i], err = p.value(t.Elems[i]); err != nil {
 			return nil, err

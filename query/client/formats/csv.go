@@ -2,9 +2,12 @@ package formats
 
 import (
 	"bytes"
+	"context"
 	"io"
 	"slices"
 	"strings"
+
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // MaxRowBytes bounds one row of text.
@@ -12,18 +15,28 @@ const MaxRowBytes = 16 << 20
 
 // Record is one row of the input.
 type Record struct {
-	Fields []string // reused by the next Read; the strings may be kept
-	Quoted []bool   // which fields stood in quotes; reused
-	Raw    string   // the row as it is, without the end of its line
-	Line   int64    // where it begins, from 1
-	Bad    string   // why it is no CSV, or empty; then Fields is empty
-	Total  bool     // it is the last row, or followed by such only, and looks like one of totals
+	Fields     []string // reused by the next Read; the strings may be kept
+	Quoted     []bool   // which fields stood in quotes; reused
+	Raw        string   // the row as it is, without the end of its line
+	Line       int64    // where it begins, from 1
+	Bad        string   // why it is no CSV, or empty; then Fields is empty
+	AfterBlank bool     // a blank row is before it
+	Missing    int      // fields at the end that the row lacks: they were added, empty, and are null
+	Total      bool     // it is the last row, or followed by such only, and looks like one of totals
 }
 
 // TotalInQuotes says whether the word for totals is in quotes: then it may be a text like others.
 func (r *Record) TotalInQuotes() bool {
-	return r.Quoted[slices.IndexFunc(r.Fields, func(s string) bool { return strings.TrimSpace(s) != "" })]
+	at := r.firstFilled()
+	return at >= 0 && r.Quoted[at]
 }
+
+// firstFilled returns the index of the first field with more than blanks, or -1.
+func (r *Record) firstFilled() int {
+	return slices.IndexFunc(r.Fields, func(s string) bool { return strings.TrimSpace(s) != "" })
+}
+
+func (r *Record) lastLine() int64 { return r.Line + int64(strings.Count(r.Raw, "\n")) }
 
 // clone copies a record that has to outlive the next Read.
 func (r *Record) clone() *Record {
@@ -35,13 +48,14 @@ func (r *Record) clone() *Record {
 // CSVReader reads CSV as RFC 4180 has it: fields in double quotes may contain the delimiter, ends of lines, and doubled quotes. Lines may
 // end in LF or CRLF; a byte order mark and blank lines are skipped. A malformed row does not end the reading: it is given with its reason.
 type CSVReader struct {
-	lines     lineReader
-	delimiter byte
-	loose     bool   // a quote inside a field that does not begin with one is an ordinary character
-	escape    Escape // what a backslash does
-	spaced    bool   // a space after a delimiter is no part of the field
-	trimmed   int    // fields that had one
-	record    Record
+	lines      lineReader
+	delimiter  byte
+	loose      bool   // a quote inside a field that does not begin with one is an ordinary character
+	escape     Escape // what a backslash does
+	spaced     bool   // a space after a delimiter is no part of the field
+	trimmed    int    // fields that had one
+	afterBlank bool
+	record     Record
 }
 
 // BeforeWait has a function called whenever the next row may have to be waited for.
@@ -49,7 +63,7 @@ func (r *CSVReader) BeforeWait(f func()) { r.lines.beforeRead = f }
 
 // NewCSVReader makes a reader. With a tab as delimiter, quotes inside fields are ordinary characters.
 func NewCSVReader(r io.Reader, delimiter byte) *CSVReader {
-	return &CSVReader{lines: lineReader{r: r, end: '\n'}, delimiter: delimiter, loose: delimiter == '\t'}
+	return &CSVReader{lines: lineReader{r: r, end: '\n', quote: '"', delimiter: delimiter}, delimiter: delimiter, loose: delimiter == '\t'}
 }
 
 // Read gives the next row; io.EOF after the last. The record is reused.
@@ -59,17 +73,23 @@ func (r *CSVReader) Read() (*Record, error) {
 		if err != nil {
 			return nil, err
 		}
-		if len(raw) == 0 {
+		if len(raw) == 0 && bad == "" {
+			r.afterBlank = true
 			continue
 		}
 		rec := &r.record
 		rec.Raw, rec.Line, rec.Bad = string(raw), line, bad
+		rec.Missing = 0
 		rec.Fields, rec.Quoted = rec.Fields[:0], rec.Quoted[:0]
 		if bad == "" {
-			if rec.Bad = r.fields(); rec.Bad != "" {
+			if rec.Bad = r.fields(); len(rec.Fields) > MaxFields {
+				rec.Bad = "the row has more than 65,536 fields"
+			}
+			if rec.Bad != "" {
 				rec.Fields, rec.Quoted = rec.Fields[:0], rec.Quoted[:0]
 			}
 		}
+		rec.AfterBlank, r.afterBlank = r.afterBlank, rec.Bad == "" && blank(rec)
 		return rec, nil
 	}
 }
@@ -81,7 +101,7 @@ func (r *CSVReader) end(b []byte) (at int, open bool) {
 	if at >= 0 {
 		line = b[:at]
 	}
-	if bytes.IndexByte(line, '"') < 0 && (r.escape == EscapeNone || bytes.IndexByte(line, '\\') < 0) {
+	if bytes.IndexByte(line, r.lines.quote) < 0 && (r.escape == EscapeNone || bytes.IndexByte(line, '\\') < 0) {
 		return at, false
 	}
 	if r.escape != EscapeNone {
@@ -93,14 +113,14 @@ func (r *CSVReader) end(b []byte) (at int, open bool) {
 		switch {
 		case quoted:
 			// Skip to the next quote; a doubled one leaves and enters again at once.
-			next := bytes.IndexByte(b[i:], '"')
+			next := bytes.IndexByte(b[i:], r.lines.quote)
 			if next < 0 {
 				return -1, true
 			}
 			i += next
 			quoted = false
-			start = i+1 < len(b) && b[i+1] == '"'
-		case c == '"' && start:
+			start = i+1 < len(b) && b[i+1] == r.lines.quote
+		case c == r.lines.quote && start:
 			quoted, start = true, false
 		case c == r.lines.end:
 			return i, false
@@ -126,7 +146,7 @@ func (r *CSVReader) split() (bad string) {
 			s = strings.TrimLeft(s, " ")
 			r.trimmed++
 		}
-		if s == "" || s[0] != '"' {
+		if s == "" || s[0] != r.lines.quote {
 			i := strings.IndexByte(s, r.delimiter)
 			field := s
 			if i >= 0 {
@@ -142,13 +162,13 @@ func (r *CSVReader) split() (bad string) {
 			s = s[i+1:]
 			continue
 		}
-		n, doubled := closingQuote(s)
+		n, doubled := closingQuote(s, r.lines.quote)
 		if n < 0 {
 			return "a quote is never closed"
 		}
 		field := s[1:n]
 		if doubled {
-			field = strings.ReplaceAll(field, `""`, `"`)
+			field = strings.ReplaceAll(field, s[:1]+s[:1], s[:1])
 		}
 		r.field(field, true)
 		if s = s[n+1:]; s == "" {
@@ -162,17 +182,20 @@ func (r *CSVReader) split() (bad string) {
 }
 
 func (r *CSVReader) field(s string, quoted bool) {
+	if len(r.record.Fields) > MaxFields {
+		return
+	}
 	r.record.Fields = append(r.record.Fields, s)
 	r.record.Quoted = append(r.record.Quoted, quoted)
 }
 
 // closingQuote finds the quote that ends the field that begins s, -1 if there is none.
-func closingQuote(s string) (at int, doubled bool) {
+func closingQuote(s string, quote byte) (at int, doubled bool) {
 	for i := 1; i < len(s); i++ {
-		if s[i] != '"' {
+		if s[i] != quote {
 			continue
 		}
-		if i+1 < len(s) && s[i+1] == '"' {
+		if i+1 < len(s) && s[i+1] == quote {
 			doubled = true
 			i++
 			continue
@@ -192,18 +215,28 @@ type lineReader struct {
 	begun       bool
 	line        int64  // lines before start
 	beforeRead  func() // called when the next row may have to be waited for
+
+	quote, delimiter byte  // of CSV
+	nested           bool  // rows end where JSON's brackets say, not with their lines
+	skipped          int64 // bytes of rows that were too long
+
+	ctx  context.Context // ends the reading and is charged for it; nil for a sample, which is small
+	held *reserved
 }
 
 const firstBuffer = 256 << 10
 
 // next gives the next row without the end of its line, as find sees it: find gives the index of the LF that ends the row at the front, or -1,
-// and whether what it saw ends inside quotes. A row that is too long, or inside quotes at the end of the input, is cut at its first line,
-// and bad says why. The bytes hold until the next call.
+// and whether what it saw ends inside quotes. A row that is inside quotes at the end of the input is cut at its first line, and one
+// that is too long is skipped; bad says why. The bytes hold until the next call.
 func (r *lineReader) next(find func([]byte) (at int, open bool)) (raw []byte, line int64, bad string, err error) {
 	for {
 		b := r.buf[r.start:r.stop]
 		at, open := find(b)
 		switch {
+		case at > MaxRowBytes || at < 0 && len(b) > MaxRowBytes:
+			line = r.line + 1
+			return nil, line, tooLong, r.skipLong(find)
 		case at >= 0:
 			raw, line = r.take(at, at+1)
 			return raw, line, "", nil
@@ -212,8 +245,8 @@ func (r *lineReader) next(find func([]byte) (at int, open bool)) (raw []byte, li
 		case r.eof && !open:
 			raw, line = r.take(len(b), len(b))
 			return raw, line, "", nil
-		case r.eof || len(b) >= MaxRowBytes:
-			return r.cut(b, open)
+		case r.eof:
+			return r.cut(b)
 		}
 		if err := r.fill(); err != nil {
 			return nil, 0, "", err
@@ -231,17 +264,13 @@ func (r *lineReader) take(n, skip int) (raw []byte, line int64) {
 }
 
 // cut consumes the first line of a row that has no end.
-func (r *lineReader) cut(b []byte, open bool) (raw []byte, line int64, bad string, err error) {
-	bad = "the row is longer than 16 MiB"
-	if open {
-		bad = "a quote is never closed"
-	}
+func (r *lineReader) cut(b []byte) (raw []byte, line int64, bad string, err error) {
 	n, skip := len(b), len(b)
 	if i := bytes.IndexByte(b, r.end); i >= 0 {
 		n, skip = i, i+1
 	}
 	raw, line = r.take(n, skip)
-	return raw, line, bad, nil
+	return raw, line, "a quote is never closed", nil
 }
 
 // fill reads more, making room first.
@@ -252,15 +281,33 @@ func (r *lineReader) fill() error {
 		r.start = 0
 	}
 	if r.stop == len(r.buf) {
-		grown := make([]byte, max(firstBuffer, min(2*len(r.buf), MaxRowBytes+firstBuffer)))
+		size := max(firstBuffer, min(2*len(r.buf), MaxRowBytes+firstBuffer))
+		if r.ctx != nil {
+			if err := r.reserve(&r.held.buffer, rowCopies*int64(size)); err != nil {
+				return err
+			}
+		}
+		grown := make([]byte, size)
 		copy(grown, r.buf[:r.stop])
 		r.buf = grown
 	}
 	if r.beforeRead != nil {
 		r.beforeRead()
 	}
-	n, err := r.r.Read(r.buf[r.stop:])
-	r.stop += n
+	if r.ctx != nil && r.ctx.Err() != nil {
+		return context.Cause(r.ctx)
+	}
+	// The unfinished row is searched again after each fill. A long one has to double first, or that would be quadratic.
+	want := r.stop + 1
+	if r.stop >= firstBuffer {
+		want = min(2*r.stop, len(r.buf))
+	}
+	var err error
+	for r.stop < want && err == nil {
+		var n int
+		n, err = r.r.Read(r.buf[r.stop:])
+		r.stop += n
+	}
 	if err == io.EOF {
 		r.eof = true
 		err = nil
@@ -283,6 +330,7 @@ type CSVWriter struct {
 	// Names are those of the columns where there is no header: WriteNullable puts them in quotes in the first rows, which else might pass for one.
 	Names *Names
 	rows  int
+	safe  []*types.Type // see EscapeFormulas
 }
 
 // NewCSVWriter makes a writer. Rows are written when they come to 64 KiB, and by Flush.
@@ -296,7 +344,9 @@ func (w *CSVWriter) Write(fields ...string) error {
 		if i > 0 {
 			w.buf = append(w.buf, w.delimiter)
 		}
-		w.buf = AppendCSVField(w.buf, []byte(f), w.delimiter)
+		if !w.appendSafe(i, []byte(f), true) {
+			w.buf = AppendCSVField(w.buf, []byte(f), w.delimiter)
+		}
 	}
 	return w.endRow()
 }
@@ -310,6 +360,7 @@ func (w *CSVWriter) WriteNullable(fields [][]byte, null string) error {
 		switch {
 		case f == nil:
 			w.buf = append(w.buf, null...)
+		case w.appendSafe(i, f, false):
 		case string(f) == null || isSpecial(f) || w.Names != nil && w.rows < headerRows && w.isName(f):
 			w.buf = appendQuoted(w.buf, f)
 		default:
@@ -355,8 +406,11 @@ func needsQuotes(f []byte, delimiter byte) bool {
 	return len(f) == 0 || bytes.IndexByte(f, delimiter) >= 0 || bytes.ContainsAny(f, "\"\r\n") || f[0] == ' ' || f[len(f)-1] == ' '
 }
 
-// isSpecial says whether a text means something to this package outside quotes: null, totals, a line between header and rows, an escape.
+// isSpecial says whether a text means something to this package outside quotes: null, totals, a line between header and rows, an escape, a single quote.
 func isSpecial(f []byte) bool {
+	if len(f) > 0 && f[0] == '\'' {
+		return true
+	}
 	if f == nil || len(f) > 24 {
 		return bytes.IndexByte(f, '\\') >= 0 || isCqlshTime(f)
 	}

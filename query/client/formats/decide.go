@@ -11,9 +11,10 @@ import (
 
 // Decide tells how each column is read. It is an error, that names two rows and the option which decides, where values allow two readings.
 func (s *Study) Decide(f *File) ([]Reading, error) {
-	if s.units() {
-		f.skip++
-		f.note("line %d has the units and was left out: %s", s.first.Line, clip(s.first.Raw))
+	if s.units(f) {
+		f.skip = s.first.Line
+		f.note("line %d has the units and was left out: %s; --header with the header's line reads it as data",
+			s.first.Line, clip(s.first.Raw))
 	} else if s.first != nil {
 		s.add(s.first, s.bind)
 	}

@@ -14,12 +14,11 @@ type Dialect struct {
 	Delimiter byte
 	Escape    Escape
 	Spaced    bool // a space follows each delimiter
+	Quote     byte // around fields; 0 is the double quote
 }
 
-const (
-	sniffBytes = 128 << 10 // of the sample, to tell the dialect by
-	headerRows = 50        // among which the header is looked for
-)
+// sniffBytes of the sample tell the dialect.
+const sniffBytes = 128 << 10
 
 // openText finds out what the sample tells about a file of CSV.
 func (f *File) openText() error {
@@ -99,11 +98,14 @@ func (f *File) sniff() error {
 				if after && !bytes.Contains(text, []byte{delimiter, ' '}) {
 					continue
 				}
-				if c := f.try(text, Dialect{delimiter, escape, after}); c.score > best.score {
+				if c := f.try(text, Dialect{delimiter, escape, after, f.o.Quote}); c.score > best.score {
 					best = c
 				}
 			}
 		}
+	}
+	if f.o.Quote == 0 {
+		best = f.trySingleQuotes(text, best)
 	}
 	f.dialect = best.Dialect
 	f.strict = best.strict
@@ -113,56 +115,127 @@ func (f *File) sniff() error {
 	return nil
 }
 
+// trySingleQuotes prefers single quotes where no field is in double quotes, and they either make the rows more alike or
+// enclose every value of a column.
+func (f *File) trySingleQuotes(text []byte, double fit) fit {
+	if double.quoted > 0 || bytes.IndexByte(text, '\'') < 0 {
+		return double
+	}
+	d := double.Dialect
+	d.Quote = '\''
+	single := f.try(text, d)
+	better := single.score > double.score || single.score == double.score && single.quotedColumn
+	if !better || single.quoted == 0 || single.bad > double.bad {
+		return double
+	}
+	f.note(`fields are in single quotes; --quote '"' keeps these as part of the values`)
+	return single
+}
+
 // fit is how well a dialect suits a sample.
 type fit struct {
 	Dialect
-	score  float64
-	strict bool
+	score        float64
+	strict       bool
+	quoted, bad  int  // fields, and rows
+	quotedColumn bool // a column has quotes around all its values, two at least
 }
 
-func (f *File) try(text []byte, d Dialect) fit {
-	r := f.reader(bytes.NewReader(text), d)
-	widths := map[int]int{}
-	rows, bad, named, plain, needless, fields := 0, 0, 0, 0, 0, 0
-	for rec, err := r.Read(); err != io.EOF; rec, err = r.Read() {
-		if blank(rec) && rec.Bad == "" {
-			continue
+// tally counts what a dialect makes of a sample.
+type tally struct {
+	widths                  map[int]int // rows by their number of fields
+	rows, bad, named        int
+	plain, quoted, needless int   // fields: without quotes, with them, and with them for no reason
+	delimiters              int   // between fields
+	inQuotes                []int // by column, below the first row; -1 once a value has none
+
+	before int     // fields of the row before
+	titles int     // rows of one field at the top, or next to a blank line
+	titled bool    // the row before is one of them
+	steady float64 // rows of several fields; those count less that are not as wide as the row before
+}
+
+func (t *tally) add(rec *Record, delimiter byte) {
+	width := len(rec.Fields)
+	t.widths[width]++
+	t.delimiters += width - 1
+	for i, quoted := range rec.Quoted {
+		if i == len(t.inQuotes) {
+			t.inQuotes = append(t.inQuotes, 0)
 		}
-		rows++
-		if rec.Bad != "" {
-			bad++
-			continue
-		}
-		widths[len(rec.Fields)]++
-		if rows <= headerRows {
-			named = max(named, f.named(rec.Fields))
-		}
-		for i, quoted := range rec.Quoted {
-			switch {
-			case !quoted:
-				plain++
-			case !needsQuotes([]byte(rec.Fields[i]), d.Delimiter):
-				needless++
+		if !quoted {
+			t.plain++
+			if t.rows > 1 && rec.Fields[i] != "" && !textNulls[rec.Fields[i]] {
+				t.inQuotes[i] = -1
 			}
+			continue
 		}
-		fields += len(rec.Fields) - 1
+		t.quoted++
+		if t.inQuotes[i] >= 0 {
+			t.inQuotes[i]++
+		}
+		if !needsQuotes([]byte(rec.Fields[i]), delimiter) {
+			t.needless++
+		}
 	}
+	if rec.AfterBlank && t.before == 1 && !t.titled {
+		t.titles++
+	}
+	t.titled = width == 1 && (t.rows == 1 || rec.AfterBlank)
+	switch {
+	case t.titled:
+		t.titles++
+	case width > 1 && (width == t.before || t.before <= 1 && t.titles > 0 || rec.AfterBlank):
+		t.steady++
+	case width > 1:
+		t.steady += 0.6
+	}
+	t.before = width
+}
+
+// score is highest where the rows have the same number of fields, several, and one row has the names of the columns.
+func (t *tally) score() (score float64) {
 	usual, width := 0, 0
-	for w, n := range widths {
+	for w, n := range t.widths {
 		if n > usual || n == usual && w > width {
 			usual, width = n, w
 		}
 	}
-	c := fit{Dialect: d, strict: plain == 0 && needless > 0 && rows > 1}
-	if rows > 0 {
-		c.score = float64(usual-bad) / float64(rows)
+	if t.rows > 0 {
+		score = float64(usual-t.bad) / float64(t.rows)
 	}
 	if width < 2 {
-		c.score /= 2
+		score /= 2
 	}
-	c.score += 2 * float64(named)
+	// Several tables, or rows of many lengths, have no usual width. They still aren't one column.
+	if steady := t.steady / float64(max(t.rows-t.titles, 2)); steady > 0.55 {
+		score += steady / 2
+	}
+	return score + 2*float64(t.named)
+}
+
+func (f *File) try(text []byte, d Dialect) fit {
+	r := f.reader(bytes.NewReader(text), d)
+	t := tally{widths: map[int]int{}}
+	for rec, err := r.Read(); err == nil; rec, err = r.Read() {
+		if blank(rec) && rec.Bad == "" {
+			continue
+		}
+		t.rows++
+		if rec.Bad != "" {
+			t.bad++
+			continue
+		}
+		t.add(rec, d.Delimiter)
+		if t.rows <= headerRows {
+			t.named = max(t.named, f.named(rec.Fields))
+		}
+	}
+	c := fit{Dialect: d, score: t.score(), quoted: t.quoted, bad: t.bad}
+	c.strict = t.plain == 0 && t.needless > 0 && t.rows > 1
+	c.quotedColumn = slices.ContainsFunc(t.inQuotes, func(n int) bool { return n > 1 })
 	if d.Spaced {
-		if 5*r.trimmed < 4*fields { // a few texts may begin with a space; where nearly all do, it belongs to the delimiter
+		if 5*r.trimmed < 4*t.delimiters { // a few texts may begin with a space; where nearly all do, it belongs to the delimiter
 			c.score = -1
 		}
 		c.score += 0.01
@@ -266,6 +339,9 @@ func (f *File) reader(r io.Reader, d Dialect) *CSVReader {
 	if d.Escape == EscapeAuto {
 		c.escape = EscapeNone
 	}
+	if d.Quote == '\'' {
+		c.lines.quote, c.loose = d.Quote, true // apostrophes are common inside fields
+	}
 	c.lines.line, c.lines.end = f.lines, f.end
 	return c
 }
@@ -280,68 +356,10 @@ func blank(rec *Record) bool {
 	return true
 }
 
-// findHeader finds the row that names the columns: the one with the most names of the table's columns, below titles and comments.
-func (f *File) findHeader() error {
-	f.Names = f.o.Columns
-	if f.o.Header == HeaderNo || f.o.Header == HeaderAuto && len(f.o.Columns) > 0 {
-		return nil
-	}
-	best, at, most := f.bestHeader()
-	switch {
-	case f.o.Header == HeaderGuess && (best == nil || most == 0 || most < present(best) || slices.Contains(best.Quoted, true)):
-		return nil // it would have to be a header with nothing but names, none of them in quotes
-	case best == nil:
-		return fmt.Errorf("%w: it is empty, and its first row should name the columns", ErrInput)
-	case best.Bad != "":
-		return fmt.Errorf("%w: its first row, which should name the columns: %s", ErrInput, best.Bad)
-	}
-	f.skip, f.Header = at, best.Raw
-	if len(f.Names) == 0 {
-		f.Names = best.Fields
-	}
-	return nil
-}
-
-func (f *File) bestHeader() (best *Record, at, most int) {
-	r := f.reader(bytes.NewReader(f.sample), f.dialect)
-	firstOnly := f.o.Header == HeaderYes && len(f.o.Columns) > 0
-	for n := 1; n <= headerRows; n++ {
-		rec, err := r.Read()
-		if err != nil {
-			break
-		}
-		if blank(rec) && rec.Bad == "" {
-			continue
-		}
-		names := f.named(rec.Fields)
-		if f.o.Known == nil {
-			names = filled(rec)
-		}
-		// Without a table to compare with, a row with names in nearly all fields is a header, even if a later one has more.
-		if best == nil || names > most && (f.o.Known != nil || 5*most < 4*names) {
-			best, at, most = rec.clone(), n, names
-		}
-		if firstOnly || f.o.Header == HeaderGuess && present(rec) > 1 { // above a header there are titles at most
-			break
-		}
-	}
-	return best, at, most
-}
-
 // present counts the fields with anything in them.
 func present(rec *Record) (n int) {
 	for i, s := range rec.Fields {
 		if rec.Quoted[i] || strings.TrimSpace(s) != "" {
-			n++
-		}
-	}
-	return n
-}
-
-// filled counts the fields with a text that may be a name.
-func filled(rec *Record) (n int) {
-	for _, s := range rec.Fields {
-		if s = strings.TrimSpace(s); s != "" && strings.Trim(s, "0123456789.,-+ ") != "" {
 			n++
 		}
 	}

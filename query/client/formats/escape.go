@@ -25,9 +25,9 @@ func (r *CSVReader) endEscaped(b []byte) (at int, open bool) {
 		case c == '\\':
 			i++
 			start = false
-		case c == '"' && quoted && i+1 < len(b) && b[i+1] == '"':
+		case c == r.lines.quote && quoted && i+1 < len(b) && b[i+1] == r.lines.quote:
 			i++
-		case c == '"' && (quoted || start):
+		case c == r.lines.quote && (quoted || start):
 			quoted, start = !quoted, false
 		case c == r.lines.end && !quoted:
 			return i, false
@@ -47,7 +47,7 @@ func (r *CSVReader) splitEscaped() (bad string) {
 			i++
 		}
 		field = field[:0]
-		quoted := i < len(s) && s[i] == '"'
+		quoted := i < len(s) && s[i] == r.lines.quote
 		if quoted {
 			i++
 		}
@@ -58,8 +58,8 @@ func (r *CSVReader) splitEscaped() (bad string) {
 				field = r.unescape(field, s[i])
 				continue
 			}
-			if quoted && c == '"' {
-				if i+1 >= len(s) || s[i+1] != '"' {
+			if quoted && c == r.lines.quote {
+				if i+1 >= len(s) || s[i+1] != r.lines.quote {
 					break
 				}
 				i++

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -53,6 +54,12 @@ type Options struct {
 	Sheet     string                                  // of a workbook
 	Known     func(name string) (column int, ok bool) // the table's column of a field's name; nil: there is no table yet
 
+	Quote      byte  // around fields: " or '
+	HeaderLine int64 // the header's line; 0: it is looked for
+	HeaderEnd  int64 // the last line before the data, if units or the like follow the header
+	LastLine   int64 // of the table, or ToTheEnd; 0: it is looked for
+	ShortRows  *bool // whether fields that a row lacks at its end are null; nil: if many rows lack some
+
 	// Context ends the reading, and carries the memory account (budget.From) that it is charged to; nil: neither.
 	Context context.Context
 }
@@ -71,9 +78,13 @@ type File struct {
 	whole   bool   // the sample is everything
 	rest    io.Reader
 	lines   int64 // before the sample
-	skip    int   // rows before the first one of data
-	end     byte  // of a row
-	strict  bool  // every field is in quotes, so "" says no more than nothing
+	skip    int64 // the last line before the data
+	last    int64 // the table's last line; 0: the file's
+	width   int   // fields of the header
+	short   bool  // many rows have fewer
+	held    *reserved
+	end     byte // of a row
+	strict  bool // every field is in quotes, so "" says no more than nothing
 	losses  map[string]*loss
 }
 
@@ -85,7 +96,7 @@ func Open(in *Input, o Options) (*File, error) {
 	if o.Context == nil {
 		o.Context = context.Background()
 	}
-	f := &File{input: in, o: &o}
+	f := &File{input: in, o: &o, held: &reserved{}}
 	if err := f.open(); err != nil {
 		return nil, fmt.Errorf("%s: %w", in.Name, err)
 	}
@@ -155,6 +166,9 @@ func (f *File) Describe() string {
 	if f.dialect.Escape != EscapeNone && f.dialect.Escape != EscapeAuto {
 		text += ", escapes as of " + string(f.dialect.Escape)
 	}
+	if f.dialect.Quote == '\'' {
+		text += ", single quotes"
+	}
 	if f.Header != "" {
 		text += ", its columns named by: " + clip(f.Header)
 	}
@@ -171,7 +185,7 @@ func (f *File) Reopen() (again *File, done func(), err error) {
 		in.Close()
 		return nil, nil, err
 	}
-	again.Names = f.Names
+	again.Names, again.held = f.Names, f.held
 	return again, in.Close, nil
 }
 
@@ -179,5 +193,7 @@ func (f *File) Reopen() (again *File, done func(), err error) {
 func (f *File) Whole() bool { return f.whole }
 
 func (f *File) note(format string, args ...any) {
-	f.Notes = append(f.Notes, fmt.Sprintf(format, args...))
+	if note := fmt.Sprintf(format, args...); !slices.Contains(f.Notes, note) {
+		f.Notes = append(f.Notes, note)
+	}
 }

@@ -21,6 +21,7 @@ type Guess struct {
 	fraction      [2]bool // read with a decimal point, and with a comma
 	digits        [2]int  // of the longest number
 	money         bool    // a number has cents that end in a zero, which a double would drop
+	nonFinite     bool    // a value is NaN or infinite, which only a double holds
 	timed         bool    // a date has a time of day
 	bytes         bool    // all values are bytes
 	elements      *Guess  // of JSON's arrays
@@ -137,6 +138,8 @@ func (g *Guess) isDate(text string) bool {
 // Type is the column's.
 func (g *Guess) Type(given byte) *types.Type {
 	switch {
+	case g.nonFinite && g.might&aNumber != 0:
+		return types.DoubleType
 	case g.values == 0:
 		return types.VarcharType
 	case g.bytes:
@@ -191,6 +194,10 @@ const (
 	maxHashes = 4 << 20
 	// maxPlaces bounds the sets of all columns together, in 8 bytes each.
 	maxPlaces = 2 * maxHashes
+
+	firstPlaces = 1024 // of one set
+	placeBytes  = 8
+	guessBytes  = 1024 // about what a Guess takes without its set
 )
 
 // hashes is a set of hashes, with open addressing. Zero stands for a free place, and so isn't kept: one value more or less in 2^64.
@@ -224,7 +231,7 @@ func (h *hashes) add(v uint64) bool {
 
 func (h *hashes) grow() bool {
 	old := h.table
-	more := max(1024, len(old))
+	more := max(firstPlaces, len(old))
 	if h.room != nil {
 		if h.full = *h.room < more; h.full {
 			return false
@@ -247,12 +254,12 @@ func (h *hashes) free() {
 	h.table = nil
 }
 
-// Guesses begins for the columns of a file, whose names are kept. A column without a name gets one, and so does the second one of a name.
-func Guesses(names []string) []*Guess {
-	all, room := make([]*Guess, len(names)), maxPlaces
+// guesses begins for the columns of a file, whose names are kept. A column without a name gets one, and so does the second one of a name.
+func guesses(names []string, room *int) []*Guess {
+	all := make([]*Guess, len(names))
 	for i, name := range DistinctNames(names) {
 		all[i] = NewGuess(name)
-		all[i].seen.room = &room
+		all[i].seen.room = room
 	}
 	return all
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -32,14 +33,21 @@ func looksJSON(text []byte) bool {
 }
 
 // Objects reads everything, once.
-func (f *File) Objects() (*Objects, error) { return f.objects(f.sample, f.rest) }
+func (f *File) Objects() (*Objects, error) {
+	o, err := f.objects(f.sample, f.rest)
+	if err == nil {
+		o.lines.ctx, o.lines.held = f.o.Context, f.held
+	}
+	return o, err
+}
 
 // SampleObjects reads the sample's objects.
 func (f *File) SampleObjects() (*Objects, error) { return f.objects(f.sample, bytes.NewReader(nil)) }
 
 func (f *File) objects(text []byte, rest io.Reader) (*Objects, error) {
 	o := &Objects{end: endOfLine}
-	trimmed := bytes.TrimLeft(text, " \t\r\n")
+	trimmed := bytes.TrimLeft(maskNonFinite(text), " \t\r\n")
+	nested := true
 	at := len(text) - len(trimmed)
 	first, after, _ := bytes.Cut(trimmed, []byte{'\n'})
 	second, _, _ := bytes.Cut(after, []byte{'\n'})
@@ -48,7 +56,9 @@ func (f *File) objects(text []byte, rest io.Reader) (*Objects, error) {
 		o.list, o.end = true, endOfElement
 		at++
 	case len(bytes.TrimSpace(after)) > 0 && (isObject(first) || isObject(second)), len(trimmed) == 0:
-		at = 0
+		at, nested = 0, false
+	case f.o.Known == nil && f.saysLines() && isObject(first):
+		at, nested = 0, false
 	default:
 		inner, err := f.listIn(trimmed)
 		if err != nil {
@@ -59,10 +69,19 @@ func (f *File) objects(text []byte, rest io.Reader) (*Objects, error) {
 			o.list, o.inner, o.end = true, true, endOfElement
 		} else if json.NewDecoder(bytes.NewReader(trimmed)).Decode(new(json.RawMessage)) == nil {
 			o.end = endOfObject
+		} else {
+			nested = false
 		}
 	}
 	o.lines = lineReader{r: io.MultiReader(bytes.NewReader(text[at:]), rest), begun: true, end: '\n', line: int64(bytes.Count(text[:at], []byte{'\n'}))}
+	o.lines.nested = nested
 	return o, nil
+}
+
+// saysLines reports whether the options or the file's name say that each line is a row.
+func (f *File) saysLines() bool {
+	name := strings.ToLower(f.input.Name)
+	return f.o.Format == NDJSON || strings.Contains(name, ".jsonl") || strings.Contains(name, ".ndjson")
 }
 
 func isObject(line []byte) bool {
@@ -96,11 +115,16 @@ func (f *File) listIn(text []byte) (at int, err error) {
 			break // the sample ends within it
 		}
 	}
-	if _, err := d.Token(); err == nil && d.More() || f.named(own) > f.named(inner) {
+	if _, err := d.Token(); err == nil && d.More() || f.named(own) > f.named(inner) || f.named(own) == len(own) {
 		return 0, nil
 	}
 	if len(names) > 1 {
 		return 0, fmt.Errorf("%w: it has several lists of objects, %s: save the one that belongs into the table as a file of its own", ErrDoubt, strings.Join(names, " and "))
+	}
+	if len(names) == 1 && len(own) > 1 {
+		others := slices.DeleteFunc(own, func(name string) bool { return name == names[0] })
+		f.note("the rows are the elements of %s, and the members beside it are left out: %s; "+
+			"with --create, --format ndjson reads each line as one row", clip(names[0]), clip(strings.Join(others, ", ")))
 	}
 	return at, nil
 }
@@ -154,12 +178,41 @@ func (o *Objects) Next() (raw []byte, line int64, bad string, err error) {
 		if err != nil {
 			return nil, 0, "", err
 		}
+		if bad == tooLong {
+			return nil, line, bad, nil
+		}
 		o.ended = o.list && o.lines.start > 0 && o.lines.buf[o.lines.start-1] == ']'
 		if trimmed := bytes.TrimSpace(raw); len(trimmed) > 0 {
 			line += int64(bytes.Count(raw[:bytes.IndexByte(raw, trimmed[0])], []byte{'\n'}))
-			return trimmed, line, bad, nil
+			return o.checked(trimmed, line, bad)
 		}
 	}
+}
+
+// partBytes is about what one member or element takes once its object is decoded.
+const partBytes = 128
+
+// checked charges the request for decoding an object, and makes NaN and Infinity in it valid JSON.
+func (o *Objects) checked(raw []byte, line int64, bad string) ([]byte, int64, string, error) {
+	if o.lines.ctx != nil && len(raw) > 1024 {
+		if err := o.lines.reserve(&o.lines.held.parsed, partBytes*countParts(raw)); err != nil {
+			return nil, 0, "", err
+		}
+	}
+	return quoteNonFinite(raw), line, bad, nil
+}
+
+// countParts counts the commas and opening brackets outside strings: about one for each member and element.
+func countParts(text []byte) (parts int64) {
+	for i := 0; i < len(text); i++ {
+		switch text[i] {
+		case '"':
+			i += stringLength(text[i:]) - 1
+		case ',', '[', '{':
+			parts++
+		}
+	}
+	return parts
 }
 
 func endOfLine(b []byte) (at int, open bool) { return bytes.IndexByte(b, '\n'), false }

@@ -9,19 +9,27 @@ import (
 
 // Rows gives the rows of data: without titles, header, blank rows and units below the header. Totals at the end are marked.
 type Rows struct {
-	csv   *CSVReader
-	skip  int
-	held  []*Record // rows that look like totals: they are data if other rows follow
-	ready []*Record
-	ended bool
+	csv     *CSVReader
+	file    *File
+	skip    int64     // the last line before the data
+	padded  int64     // rows that were shorter than the header
+	repeats int64     // of the header
+	held    []*Record // rows that look like totals: they are data if other rows follow
+	ready   []*Record
+	ended   bool
 }
 
 // maxHeld bounds the rows that may be totals.
 const maxHeld = 16
 
+// maxTotalBytes bounds each of them.
+const maxTotalBytes = 64 << 10
+
 // Rows reads everything, once.
 func (f *File) Rows() *Rows {
-	return &Rows{csv: f.reader(io.MultiReader(bytes.NewReader(f.sample), f.rest), f.dialect), skip: f.skip}
+	csv := f.reader(io.MultiReader(bytes.NewReader(f.sample), f.rest), f.dialect)
+	csv.lines.ctx, csv.lines.held = f.o.Context, f.held
+	return &Rows{csv: csv, file: f, skip: f.skip}
 }
 
 // Sample reads the sample's rows.
@@ -30,7 +38,7 @@ func (f *File) Sample() *Rows {
 	if i := bytes.LastIndexByte(text, f.end); i >= 0 && !f.whole {
 		text = text[:i+1]
 	}
-	return &Rows{csv: f.reader(bytes.NewReader(text), f.dialect), skip: f.skip}
+	return &Rows{csv: f.reader(bytes.NewReader(text), f.dialect), file: f, skip: f.skip}
 }
 
 // Again reads everything, before Rows does. It is nil for what can be read only once.
@@ -46,12 +54,39 @@ func (f *File) Again() (rows *Rows, done func(), err error) {
 		in.Close()
 		return nil, nil, err
 	}
-	g.skip = f.skip
+	g.skip, g.held = f.skip, f.held
 	return g.Rows(), in.Close, nil
 }
 
 // Note returns what is to be said about the rows that were read, or "".
-func (r *Rows) Note() string { return "" }
+func (r *Rows) Note() string {
+	var notes []string
+	if r.padded > 0 {
+		notes = append(notes, Counted(r.padded, "row")+" had fewer fields than the header, and the missing ones are null; "+
+			"--short-rows reject rejects such rows")
+	}
+	if r.repeats > 0 {
+		notes = append(notes, "the header was repeated after a blank line, and skipped, "+Counted(r.repeats, "time"))
+	}
+	return strings.Join(notes, "; ")
+}
+
+// pad adds the fields that a short row lacks, as nulls, if the file may have such rows.
+func (r *Rows) pad(rec *Record) {
+	f := r.file
+	width, allowed := f.width, f.short
+	if f.o.ShortRows != nil {
+		width, allowed = len(f.Names), *f.o.ShortRows
+	}
+	if !allowed || len(rec.Fields) >= width || f.o.ShortRows == nil && !isShort(rec, width) {
+		return
+	}
+	r.padded++
+	rec.Missing = width - len(rec.Fields)
+	for range rec.Missing {
+		rec.Fields, rec.Quoted = append(rec.Fields, ""), append(rec.Quoted, false)
+	}
+}
 
 // BeforeWait has a function called whenever the next row may have to be waited for.
 func (r *Rows) BeforeWait(f func()) { r.csv.BeforeWait(f) }
@@ -68,7 +103,7 @@ func (r *Rows) Read() (*Record, error) {
 			return nil, io.EOF
 		}
 		rec, err := r.csv.Read()
-		if err == io.EOF {
+		if err == io.EOF || err == nil && r.file.last > 0 && rec.Line > r.file.last {
 			for _, rec := range r.held {
 				rec.Total = true
 			}
@@ -79,15 +114,17 @@ func (r *Rows) Read() (*Record, error) {
 			return nil, err
 		}
 		switch {
-		case r.skip > 0:
-			r.skip--
+		case rec.Line <= r.skip:
 		case rec.Bad != "":
 			return r.release(rec), nil
 		case strings.TrimSpace(rec.Fields[0]) == "" && blank(rec):
-		case isTotal(rec) && len(r.held) < maxHeld:
-			r.held = append(r.held, rec.clone())
+		case rec.AfterBlank && rec.Raw == r.file.Header:
+			r.repeats++
 		default:
-			return r.release(rec), nil
+			if r.pad(rec); !isTotal(rec) || len(r.held) == maxHeld {
+				return r.release(rec), nil
+			}
+			r.held = append(r.held, rec.clone())
 		}
 	}
 }
@@ -109,9 +146,9 @@ var totals = map[string]bool{"total": true, "totals": true, "grand total": true,
 
 // isTotal says whether a row looks like one of totals: its first text says so, and other fields have nothing.
 func isTotal(rec *Record) bool {
-	at := 0
-	for at < len(rec.Fields) && strings.TrimSpace(rec.Fields[at]) == "" {
-		at++
+	at := rec.firstFilled()
+	if at < 0 || len(rec.Raw) > maxTotalBytes {
+		return false
 	}
 	first := strings.Trim(rec.Fields[at], " :")
 	if len(first) > 24 || first == "" || first[0] < utf8.RuneSelf && strings.IndexByte("tsgiTSGI", first[0]) < 0 || !totals[strings.ToLower(first)] {

@@ -224,11 +224,12 @@ func (s *Study) Open() bool {
 }
 
 // units says whether the first row has the units of the columns: where others have values, it has texts without digits, or nothing but dashes.
-func (s *Study) units() bool {
-	if s.first == nil || len(s.first.Fields) < len(s.bind) {
+// A row that has a text for a text column could be data, and is taken for units only if its other words look like units.
+func (s *Study) units(f *File) bool {
+	if s.first == nil || f.Header == "" || f.o.HeaderLine > 0 || len(s.first.Fields) < len(s.bind) {
 		return false
 	}
-	found, dashes, texts := false, false, false
+	found, dashes, texts, words := false, false, false, false
 	for i, c := range s.bind {
 		text := strings.TrimSpace(s.first.Fields[i])
 		switch {
@@ -247,8 +248,14 @@ func (s *Study) units() bool {
 			if _, err := r.Parse(text, false); err == nil {
 				return false
 			}
-			found = true
+			found, words = true, words || !looksLikeUnit(text)
 		}
 	}
-	return found || dashes && !texts
+	return found && (!texts || !words) || dashes && !texts
+}
+
+// looksLikeUnit accepts known units, and words with brackets or signs: kg, EUR, (years), m/s, %.
+func looksLikeUnit(text string) bool {
+	_, unit := cutUnit("1 " + text)
+	return unit != "" || strings.ContainsAny(text, "([/%°µ²³") || slices.Contains([]string{"m", "s", "h", "l", "K"}, text)
 }

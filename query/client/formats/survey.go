@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"strings"
+
+	"github.com/nodedb/nodedb/vnodes/budget"
 )
 
 // Survey is what all values of a file say about a table for it.
@@ -21,7 +23,16 @@ type Survey struct {
 
 // Survey reads the whole file, if it can be read again, or else its sample.
 func (f *File) Survey(given Given) (*Survey, error) {
-	s := &Survey{index: map[string]int{}, given: given, room: maxPlaces}
+	account := budget.From(f.o.Context)
+	s := &Survey{index: map[string]int{}, given: given, room: int(min(maxPlaces, account.Limit()/8/placeBytes))}
+	if f.whole {
+		s.room = min(s.room, 4*len(f.sample)+firstPlaces*max(len(f.Names), 64))
+	}
+	size := int64(s.room*placeBytes + len(f.Names)*guessBytes)
+	if err := account.Charge(size); err != nil {
+		return nil, fmt.Errorf("comparing the values of its columns: %w", err)
+	}
+	defer account.Release(size)
 	var err error
 	if f.Format == NDJSON {
 		err = s.objects(f)
@@ -65,7 +76,7 @@ func (s *Survey) rows(f *File) error {
 			if len(names) == 0 {
 				names = make([]string, len(rec.Fields))
 			}
-			s.Columns = Guesses(names)
+			s.Columns = guesses(names, &s.room)
 		}
 		if s.Rows++; s.Rows == 1 {
 			s.first = rec.clone()
@@ -87,7 +98,7 @@ func (s *Survey) row(rec *Record) {
 // end looks at the first row, unless it has the units.
 func (s *Survey) end(f *File) error {
 	if s.Columns == nil {
-		s.Columns = Guesses(f.Names)
+		s.Columns = guesses(f.Names, &s.room)
 		return nil
 	}
 	study := Study{first: s.first}
@@ -95,7 +106,7 @@ func (s *Survey) end(f *File) error {
 		study.bind = append(study.bind, i)
 		study.columns = append(study.columns, evidence{Column: Column{g.Name, g.Type(s.given.Decimal)}, readable: g.values})
 	}
-	if s.Rows == 1 || !study.units() {
+	if s.Rows == 1 || !study.units(f) {
 		s.row(s.first)
 	} else {
 		s.Rows--
@@ -124,6 +135,7 @@ func (s *Survey) objects(f *File) error {
 	if err != nil {
 		return err
 	}
+	objects.lines.ctx, objects.lines.held = f.o.Context, f.held
 	for {
 		raw, _, _, err := objects.Next()
 		if err == io.EOF {
@@ -185,9 +197,9 @@ func (s *Survey) learn(raw []byte) error {
 			g.seen.room = &s.room
 			s.Columns = append(s.Columns, g)
 		}
-	}
-	if len(s.Columns) > maxColumns {
-		return fmt.Errorf("%w: its objects have more than %d different members, too many for columns", ErrInput, maxColumns)
+		if len(s.Columns) > maxColumns {
+			return fmt.Errorf("%w: its objects have more than %d different members, too many for columns", ErrInput, maxColumns)
+		}
 	}
 	return nil
 }
@@ -199,11 +211,16 @@ func (g *Guess) JSON(raw json.RawMessage) {
 		g.nulls++
 		return
 	case '"':
+		if string(raw) == BareNaN { // a double among numbers, and null among anything else
+			g.nulls++
+			g.nonFinite = true
+			return
+		}
 		var text string
 		_ = json.Unmarshal(raw, &text) // it is valid
 		if text == "NaN" || strings.TrimPrefix(text, "-") == "Infinity" {
 			g.might &= aNumber
-			g.fraction[0] = true
+			g.nonFinite = true
 			g.values++
 			return
 		}
@@ -239,6 +256,7 @@ func (g *Guess) array(raw json.RawMessage) {
 	_ = json.Unmarshal(raw, &elements)
 	if g.values == 0 {
 		g.might, g.elements = anArray, NewGuess(g.Name)
+		g.elements.Unique = false // no key, so its values need no room
 	}
 	g.values++
 	g.Unique = false

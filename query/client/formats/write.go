@@ -42,19 +42,28 @@ func NewWriter(out io.Writer, format Format, columns []Column) (Writer, error) {
 }
 
 // IsText reports whether a format has lines: parts of it can be written apart, and put one after the other.
-func IsText(format Format) bool { return format == CSV || format == TSV || format == NDJSON }
+func IsText(format Format) bool {
+	return format == CSV || format == SafeCSV || format == TSV || format == NDJSON
+}
 
 // NewRowWriter writes a part of a format with lines: rows alone.
 func NewRowWriter(out io.Writer, format Format, columns []Column) (Writer, error) {
 	switch format {
 	case CSV:
 		return &textWriter{csv: NewCSVWriter(out, ','), columns: columns}, nil
+	case SafeCSV:
+		csv, kinds := NewCSVWriter(out, ','), make([]*types.Type, len(columns))
+		for i, c := range columns {
+			kinds[i] = c.Type
+		}
+		csv.EscapeFormulas(kinds)
+		return &textWriter{csv: csv, columns: columns}, nil
 	case TSV:
 		return &textWriter{csv: NewCSVWriter(out, '\t'), columns: columns}, nil
 	case NDJSON:
 		return &jsonWriter{out: out, columns: columns}, nil
 	}
-	return nil, fmt.Errorf("%w: format %q is none of csv, tsv, ndjson, parquet, xlsx", ErrOption, format)
+	return nil, fmt.Errorf("%w: format %q is none of csv, safe-csv, tsv, ndjson, parquet, xlsx", ErrOption, format)
 }
 
 // Named tells format and compression by a file's name.

@@ -56,15 +56,20 @@ type Options struct {
 	Spool formats.Spool
 
 	// What is known about the file and its values; the rest is found out.
-	Format    formats.Format
-	Delimiter byte
-	Encoding  string
-	Escape    formats.Escape
-	Sheet     string            // of a workbook
-	Decimal   byte              // '.' or ','
-	Dates     map[string]string // as formats.ParseDates gives them
-	Columns   []string          // names in the order of the fields; "" or "-" skips one
-	Header    formats.Header    // with HeaderNo and without Columns the fields are the table's columns, in its order
+	Format     formats.Format
+	Delimiter  byte
+	Encoding   string
+	Escape     formats.Escape
+	Sheet      string            // of a workbook
+	Decimal    byte              // '.' or ','
+	Dates      map[string]string // as formats.ParseDates gives them
+	Columns    []string          // names in the order of the fields; "" or "-" skips one
+	Header     formats.Header    // with HeaderNo and without Columns the fields are the table's columns, in its order
+	Quote      byte              // these five as in formats.Options
+	HeaderLine int64
+	HeaderEnd  int64
+	LastLine   int64
+	ShortRows  *bool
 	// Unknown names in the header are skipped; else they are an error before anything is written. NDJSON: unknown members are skipped; else
 	// the row is rejected.
 	SkipUnknown bool
@@ -242,7 +247,7 @@ func (o *Options) completeFormat() error {
 	default:
 		return fmt.Errorf("%w: format %q is none of csv, tsv, ndjson", ErrOptions, o.Format)
 	}
-	if o.Delimiter == '"' || o.Delimiter == '\n' || o.Delimiter == '\r' {
+	if o.Delimiter == '"' || o.Delimiter != 0 && o.Delimiter == o.Quote || o.Delimiter == '\n' || o.Delimiter == '\r' {
 		return fmt.Errorf("%w: %q cannot be the delimiter", ErrOptions, o.Delimiter)
 	}
 	return nil

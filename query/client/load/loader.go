@@ -268,7 +268,8 @@ func (l *loader) prepareStatement(ctx context.Context, conn Conn) (*wire.Prepare
 // file says what the options and the table tell about the file.
 func (o *Options) file(ctx context.Context, all []column) formats.Options {
 	t := formats.Options{Format: o.Format, Delimiter: o.Delimiter, Encoding: o.Encoding, Escape: o.Escape, Sheet: o.Sheet, Columns: o.Columns, Header: o.Header}
-	t.Context = ctx
+	t.Context, t.Quote, t.ShortRows = ctx, o.Quote, o.ShortRows
+	t.HeaderLine, t.HeaderEnd, t.LastLine = o.HeaderLine, o.HeaderEnd, o.LastLine
 	if all != nil {
 		t.Known = namesOf(all).Find
 	}

@@ -186,6 +186,7 @@ func (s *csvSource) begin(all []column) ([]column, string, error) {
 		for _, c := range all {
 			fields = append(fields, c.name)
 		}
+		s.file.Names = fields
 	}
 	var derived []string
 	if s.o.Derive != nil {
@@ -223,10 +224,14 @@ func (s *csvSource) convert(rec *formats.Record) (*row, *reject, error) {
 		return nil, w.reject("", "", rec.Bad), nil
 	}
 	if len(rec.Fields) != len(s.layout.bind) && !emptyAfter(rec.Fields, len(s.layout.bind)) {
-		return nil, w.reject("", "", fmt.Sprintf("the row has %d fields and not %d", len(rec.Fields), len(s.layout.bind))), nil
+		reason := fmt.Sprintf("the row has %d fields and not %d", len(rec.Fields), len(s.layout.bind))
+		if len(rec.Fields) < len(s.layout.bind) {
+			reason += "; --short-rows null loads it"
+		}
+		return nil, w.reject("", "", reason), nil
 	}
 	for i, marker := range s.layout.bind {
-		if marker < 0 {
+		if marker < 0 || i >= len(rec.Fields)-rec.Missing {
 			continue
 		}
 		if r := s.cell(w, marker, rec.Fields[i], rec.Quoted[i]); r != nil {

@@ -10,8 +10,8 @@ import (
 )
 
 // OptionNames are those that Set takes: the command's flags, the parameters of an upload, and COPY's options have the same names and meaning.
-var OptionNames = []string{"columns", "create", "dates", "decimal", "delimiter", "dry-run", "encoding", "escape", "format", "key", "max-rejects", "names", "null", "sheet",
-	"skip-unknown"}
+var OptionNames = []string{"columns", "create", "dates", "decimal", "delimiter", "dry-run", "encoding", "escape", "format",
+	"header", "key", "last-line", "max-rejects", "names", "null", "quote", "sheet", "short-rows", "skip-unknown"}
 
 // Set sets an option by its name from text.
 func (o *Options) Set(name, value string) (err error) {
@@ -61,7 +61,54 @@ func (o *Options) Set(name, value string) (err error) {
 	case "skip-unknown":
 		o.SkipUnknown, err = strconv.ParseBool(value)
 	default:
-		return errors.New("there is no such option")
+		return o.setLayout(name, value)
 	}
 	return err
+}
+
+// setLayout sets the options that say where the table is in a file, and how its rows are written.
+func (o *Options) setLayout(name, value string) (err error) {
+	switch name {
+	case "header":
+		return o.setHeader(value)
+	case "last-line":
+		if value == "end" {
+			o.LastLine = formats.ToTheEnd
+		} else if o.LastLine, err = strconv.ParseInt(value, 10, 64); err != nil || o.LastLine < 1 {
+			return fmt.Errorf("want the number of a line, or end, and not %q", value)
+		}
+	case "quote":
+		if value != `"` && value != "'" {
+			return fmt.Errorf(`want " or ' and not %q`, value)
+		}
+		o.Quote = value[0]
+	case "short-rows":
+		if value != "null" && value != "reject" {
+			return fmt.Errorf("want null or reject and not %q", value)
+		}
+		allowed := value == "null"
+		o.ShortRows = &allowed
+	default:
+		return errors.New("there is no such option")
+	}
+	return nil
+}
+
+// setHeader reads none, 3, or 3-4.
+func (o *Options) setHeader(value string) error {
+	if value == "none" {
+		o.Header, o.HeaderLine, o.HeaderEnd = formats.HeaderNo, 0, 0
+		return nil
+	}
+	first, last, several := strings.Cut(value, "-")
+	if !several {
+		last = first
+	}
+	line, errLine := strconv.ParseInt(first, 10, 64)
+	end, errEnd := strconv.ParseInt(last, 10, 64)
+	if errLine != nil || errEnd != nil || line < 1 || end < line {
+		return fmt.Errorf("want the number of a line, FIRST-LAST, or none, and not %q", value)
+	}
+	o.Header, o.HeaderLine, o.HeaderEnd = formats.HeaderYes, line, end
+	return nil
 }

@@ -1,0 +1,264 @@
+package formats
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+const (
+	headerRows = 50 // among which the header is looked for
+	belowRows  = 5  // below a possible header, that it is compared with
+)
+
+// findHeader finds the row that names the columns, and then the end of its table. Every line that is left out is in a
+// note, and a line that looks like data is never left out on a guess: that is a Doubt.
+func (f *File) findHeader() error {
+	f.Names = f.o.Columns
+	if f.o.LastLine > 0 {
+		f.last = f.o.LastLine
+	}
+	if f.o.Header == HeaderNo || f.o.Header == HeaderAuto && len(f.o.Columns) > 0 {
+		return nil
+	}
+	top := f.topRows()
+	at, err := f.chooseHeader(top)
+	if at < 0 || err != nil {
+		return err
+	}
+	header := top[at]
+	if header.Bad != "" {
+		return fmt.Errorf("%w: line %d, which should name the columns: %s", ErrInput, header.Line, header.Bad)
+	}
+	f.skip, f.Header = max(header.Line, f.o.HeaderEnd), header.Raw
+	if len(f.Names) == 0 {
+		f.Names = header.Fields
+	}
+	f.width = len(f.Names)
+	switch {
+	case at > 0:
+		f.note("line %d is the header: %s; skipped above it: %s; --header LINE names another",
+			header.Line, clip(header.Raw), describeRows(top[:at]))
+	case f.o.Known == nil && f.o.HeaderLine == 0:
+		f.note("line %d is the header: %s; --header none says that it is data", header.Line, clip(header.Raw))
+	}
+	if err := f.findEnd(header); err != nil {
+		return err
+	}
+	f.allowShortRows()
+	return nil
+}
+
+// topRows returns the first rows that aren't blank, from the header's line on if that is given.
+func (f *File) topRows() (top []*shape) {
+	r := f.reader(bytes.NewReader(f.sample), f.dialect)
+	for len(top) < headerRows+belowRows {
+		rec, err := r.Read()
+		if err != nil {
+			break
+		}
+		if rec.Line >= f.o.HeaderLine && (rec.Bad != "" || !blank(rec)) {
+			top = append(top, shapeOf(rec))
+		}
+	}
+	return top
+}
+
+// chooseHeader returns the index of the header, or -1 if there is none.
+func (f *File) chooseHeader(top []*shape) (int, error) {
+	switch {
+	case f.o.HeaderLine > 0 && (len(top) == 0 || top[0].Line != f.o.HeaderLine):
+		return 0, fmt.Errorf("%w: --header %d: no row begins in that line, within the first MiB", ErrOption, f.o.HeaderLine)
+	case f.o.Header == HeaderGuess:
+		return f.headerOfNames(top), nil
+	case len(top) == 0:
+		return 0, fmt.Errorf("%w: it is empty, and its first row should name the columns", ErrInput)
+	case f.o.HeaderLine > 0 || len(f.o.Columns) > 0:
+		return 0, nil
+	case f.o.Known != nil:
+		return f.headerByNames(top)
+	}
+	return headerByShape(top)
+}
+
+// headerOfNames accepts only a row with nothing but names of columns, none in quotes, and only titles above it.
+func (f *File) headerOfNames(top []*shape) int {
+	for i, row := range top[:min(len(top), headerRows)] {
+		names, fields := f.named(row.Fields), present(row.Record)
+		if names > 0 && names == fields && !slices.Contains(row.Quoted, true) && (i == 0 || fields > 1) {
+			return i
+		}
+		if fields > 1 || i+1 < len(top) && len(row.Fields) == len(top[i+1].Fields) && row.resembles(top[i+1]) {
+			break
+		}
+	}
+	return -1
+}
+
+// headerByNames chooses the row with the most names of the table's columns.
+func (f *File) headerByNames(top []*shape) (int, error) {
+	at, most := 0, 0
+	for i, row := range top[:min(len(top), headerRows)] {
+		if names := f.named(row.Fields); names > most {
+			at, most = i, names
+		}
+	}
+	if most == 0 && len(top) > 1 && top[0].resembles(top[1]) && f.o.Header == HeaderAuto {
+		return 0, fmt.Errorf("%w: no row names the table's columns, and %s looks like data: give --columns with the "+
+			"names of its fields, or --header none if they are in the table's order", ErrDoubt, top[0].example())
+	}
+	header, next := top[at], top[min(at+1, len(top)-1)]
+	for _, row := range top[:at] {
+		if len(row.Fields) == len(header.Fields) && row.resembles(next) {
+			return 0, &Doubt{
+				Question: fmt.Sprintf("%s looks like data, but the header is below it, %s", row.example(), header.example()),
+				Choices: []Choice{headerChoice(header, "the lines above it are to be skipped"),
+					{"header", "none", "every line is data, with the table's columns in their order"}},
+			}
+		}
+	}
+	return at, nil
+}
+
+// headerByShape finds the header without a table to compare with: the first row that is no title.
+func headerByShape(top []*shape) (int, error) {
+	at := 0
+	for at < min(len(top)-1, headerRows) && isTitle(top[at], below(top, at)) {
+		at++
+	}
+	first, rest := top[at], below(top, at)
+	if len(rest) == 0 {
+		rest = []*shape{{Record: &Record{}}}
+		if first.hasValues(rest[0]) {
+			return 0, headerDoubt(first, nil)
+		}
+		return at, nil
+	}
+	if first.labels(rest[0]) {
+		return at, nil
+	}
+	later := evidentHeader(top, at+1)
+	width, filled := measure(rest)
+	fits := len(first.Fields) == width && !first.sparse(filled)
+	switch {
+	case first.resembles(rest[0]) && (fits || later < 0):
+		return 0, headerDoubt(first, nil)
+	case fits && later == at+1 && first.hasValues(rest[0]):
+		return 0, headerDoubt(first, top[later])
+	case fits:
+		return at, nil
+	case later >= 0 && !slices.ContainsFunc(top[at:later], func(row *shape) bool { return couldBeRow(row, top[later]) }):
+		return later, nil
+	case len(first.Fields) >= width && 2*first.filled >= filled && later < 0:
+		return at, nil // some columns have no name, or the rows are shorter
+	case later >= 0:
+		return 0, headerDoubt(first, top[later])
+	}
+	return 0, headerDoubt(first, rest[0])
+}
+
+// below returns the rows that a possible header is compared with: the next ones, up to a blank line after them.
+func below(top []*shape, at int) []*shape {
+	rest := top[at+1 : min(len(top), at+1+belowRows)]
+	for i := 1; i < len(rest); i++ {
+		if rest[i].Line > rest[i-1].lastLine()+1 && rest[i-1].filled > 1 {
+			return rest[:i]
+		}
+	}
+	return rest
+}
+
+// measure returns the most common number of fields, and the most fields that a row fills.
+func measure(rows []*shape) (width, filled int) {
+	counts := map[int]int{}
+	for _, row := range rows {
+		n := len(row.Fields)
+		if counts[n]++; counts[n] > counts[width] || counts[n] == counts[width] && n > width {
+			width = n
+		}
+		filled = max(filled, row.filled)
+	}
+	return width, filled
+}
+
+// isTitle reports whether a row is one text above a wider table, or a comment.
+func isTitle(row *shape, rest []*shape) bool {
+	width, filled := measure(rest)
+	if strings.HasPrefix(row.Raw, "#") && len(row.Fields) != width {
+		return true
+	}
+	if row.filled != 1 {
+		return row.Bad != "" && filled > 1 && !strings.HasPrefix(row.Raw, `"`)
+	}
+	if len(row.Fields) == 1 { // titles may follow each other; a file of one column has no wider row
+		return width > 1 || filled > 1 && rest[len(rest)-1].filled > 1
+	}
+	return row.sparse(filled)
+}
+
+// evidentHeader returns the first row from an index on that labels the next one, or -1.
+func evidentHeader(top []*shape, from int) int {
+	for i := from; i < min(len(top)-1, headerRows); i++ {
+		width, _ := measure(below(top, i))
+		if top[i].filled > 1 && top[i].labels(top[i+1]) && len(top[i].Fields) >= width && top[i].distinct() {
+			return i
+		}
+	}
+	return -1
+}
+
+// couldBeRow reports whether a row above a header is as wide as it, and as full.
+func couldBeRow(row, header *shape) bool {
+	return row.used == header.used && !row.sparse(header.filled)
+}
+
+func headerDoubt(first, other *shape) error {
+	d := &Doubt{Question: fmt.Sprintf("%s may not be the header", first.example())}
+	d.Choices = append(d.Choices, headerChoice(first, "it names the columns"))
+	if other != nil {
+		d.Choices = append(d.Choices, headerChoice(other, fmt.Sprintf("%s names them", other.example())))
+	}
+	d.Choices = append(d.Choices, Choice{"header", "none", "the file has no header (--columns then names the fields)"})
+	return d
+}
+
+func headerChoice(row *shape, meaning string) Choice {
+	return Choice{"header", strconv.FormatInt(row.Line, 10), meaning}
+}
+
+// describeRows shows the first few rows, and counts the others.
+func describeRows(rows []*shape) string {
+	const shown = 3
+	var texts []string
+	for _, row := range rows[:min(len(rows), shown)] {
+		texts = append(texts, row.example().String())
+	}
+	if len(rows) > shown {
+		texts = append(texts, "and "+Counted(int64(len(rows)-shown), "more row"))
+	}
+	return strings.Join(texts, ", ")
+}
+
+// allowShortRows decides whether a row may leave out fields at its end. Where a fifth of the sample's rows do, the file
+// is written that way. A few among many are more likely damaged, and are rejected.
+func (f *File) allowShortRows() {
+	if f.o.ShortRows != nil {
+		return
+	}
+	rows, short := 0, 0
+	sample := f.Sample()
+	for rec, err := sample.Read(); err == nil; rec, err = sample.Read() {
+		if rows++; isShort(rec, f.width) {
+			short++
+		}
+	}
+	f.short = short > 0 && 5*short >= rows
+}
+
+// isShort reports whether a row lacks fields. One text alone is a title or a footnote, and no short row.
+func isShort(rec *Record, width int) bool {
+	n := len(rec.Fields)
+	return n > 0 && n < width && (n > 1 || kindOf(rec.Fields[0]).isValue())
+}
