@@ -19,11 +19,12 @@ import (
 
 // copyPlan is a COPY, read.
 type copyPlan struct {
-	table   string // quoted, with its keyspace
-	columns []string
-	from    bool
-	file    string // "" is standard input or output
-	options copyOptions
+	table          string // quoted, with its keyspace
+	keyspace, name string
+	columns        []string
+	from           bool
+	file           string // "" is standard input or output
+	options        copyOptions
 }
 
 // copyOptions are those of WITH, named as in cqlsh.
@@ -37,6 +38,10 @@ type copyOptions struct {
 	ttl       int32
 	rejects   string
 	files     load.Options // what else is said of the file
+
+	skipColumns          []string
+	times                *timeFormat // nil: not said
+	beginToken, endToken string
 }
 
 const copyUsage = "want COPY table [(columns)] TO 'file' or FROM 'file' [WITH HEADER = true AND …]; HELP COPY tells more"
@@ -69,6 +74,7 @@ func (s *shell) copyPlan(line string) (*copyPlan, error) {
 	if keyspace == "" {
 		return nil, fmt.Errorf("there is no keyspace: USE one, or write keyspace.%s", table)
 	}
+	c.keyspace, c.name = keyspace, table
 	c.table = quote(keyspace) + "." + quote(table)
 	if w.symbol("(") {
 		c.columns = append(c.columns, w.name())
@@ -97,7 +103,7 @@ func (s *shell) copyPlan(line string) (*copyPlan, error) {
 	if w.err == nil && w.rest != "" {
 		w.err = errors.New(copyUsage)
 	}
-	return c, w.err
+	return c, cmp.Or(w.err, c.checkDirection())
 }
 
 // words reads a COPY line word by word; the first error sticks.
@@ -244,8 +250,12 @@ func (o *copyOptions) set(name, value string) (err error) {
 		flag := map[string]string{"MAXREJECTS": "max-rejects", "SKIPUNKNOWN": "skip-unknown"}
 		err = o.files.Set(cmp.Or(flag[name], strings.ToLower(name)), value)
 	default:
+		var known bool
+		if known, err = o.setOfCqlsh(name, value); known {
+			break
+		}
 		return fmt.Errorf("COPY option %s is none of HEADER, DELIMITER, NULL, PAGESIZE, MAXROWS, SKIPROWS, TTL, ERRFILE, DATES, DECIMAL, ENCODING, ESCAPE, FORMAT, SHEET, "+
-			"MAXREJECTS, SKIPUNKNOWN", name)
+			"MAXREJECTS, SKIPUNKNOWN and the other options of cqlsh", name)
 	}
 	if err != nil {
 		return fmt.Errorf("COPY option %s = %s: %w", name, value, err)
@@ -295,7 +305,11 @@ func (s *shell) copyTarget(c *copyPlan) (out io.Writer, done func(error) error, 
 
 // export streams the table as CSV.
 func (s *shell) export(ctx context.Context, c *copyPlan, out io.Writer) (rows int64, err error) {
-	statement := "SELECT " + selectList(c.columns) + " FROM " + c.table
+	where, err := s.tokenRestriction(ctx, c)
+	if err != nil {
+		return 0, err
+	}
+	statement := "SELECT " + selectList(c.columns) + " FROM " + c.table + where
 	p := s.params()
 	p.PageSize = int32(c.options.pageSize)
 	w := files.NewCSVWriter(out, cmp.Or(c.options.delimiter, ','))
@@ -318,6 +332,9 @@ func (s *shell) export(ctx context.Context, c *copyPlan, out io.Writer) (rows in
 		}
 		for res.Next() && rows != c.options.maxRows {
 			fields, buf = appendTexts(fields[:0], buf[:0], res.Columns, res.Row())
+			if c.options.times != nil {
+				c.options.times.format(fields, res.Columns, res.Row())
+			}
 			if err := w.WriteNullable(fields, c.options.null); err != nil {
 				return rows, err
 			}
@@ -373,6 +390,9 @@ func (s *shell) copyFrom(ctx context.Context, c *copyPlan) error {
 	}
 	if f, ok := s.o.Stderr.(*os.File); ok && s.o.StderrTerminal {
 		o.Progress = f
+	}
+	if err := s.applyColumnOptions(ctx, c, &o); err != nil {
+		return err
 	}
 	s.out.Flush()
 	sum, err := load.Run(ctx, o)

@@ -146,6 +146,8 @@ COPY table [(column, …)] FROM 'file' or STDIN [WITH option = value AND …]`,
 		`COPY orders (customer, placed, item) TO 'orders.csv' WITH HEADER = true`,
 		"Options: HEADER (false), DELIMITER (','), NULL (''), PAGESIZE and MAXROWS (TO); SKIPROWS, TTL, ERRFILE, DATES, DECIMAL, ENCODING, ESCAPE,\n" +
 			"FORMAT, SHEET, MAXREJECTS, SKIPUNKNOWN (FROM). FROM reads all that nodedb load reads, and finds out by itself what isn't said.\n" +
+			"As in cqlsh: DATETIMEFORMAT (of timestamp columns, in UTC), SKIPCOLS, DECIMALSEP and MAXPARSEERRORS (FROM), BEGINTOKEN and ENDTOKEN (TO).\n" +
+			"cqlsh's options that only tune, such as CHUNKSIZE, are accepted and have no effect.\n" +
 			"Rows that can't be written are in the rejects file, with their reasons."},
 	{"SHOW", "the server and its version", `SHOW VERSION
 SHOW HOST
