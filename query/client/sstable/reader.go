@@ -2,6 +2,7 @@ package sstable
 
 import (
 	"bufio"
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -19,12 +20,27 @@ import (
 const (
 	maxValue   = 256 << 20
 	readAtOnce = 1 << 20
+	maxChunk   = 16 << 20 // of compressed data, unpacked; the default is 16 KiB
 )
 
 // reader reads primitives. The first error sticks: later reads give zero values.
 type reader struct {
 	r   *bufio.Reader
 	err error
+	// left is how many bytes the row that is being read may still have. It bounds what a damaged length allocates.
+	left int64
+}
+
+func newReader(r io.Reader) *reader {
+	return &reader{r: bufio.NewReaderSize(r, 1<<14), left: math.MaxInt64}
+}
+
+// spend reports whether n more bytes may be read.
+func (r *reader) spend(n int) bool {
+	if r.left -= int64(n); r.left < 0 {
+		r.fail(fmt.Errorf("%w: a row is longer than it says", ErrDamaged))
+	}
+	return r.err == nil
 }
 
 func (r *reader) fail(err error) {
@@ -37,7 +53,7 @@ func (r *reader) fail(err error) {
 }
 
 func (r *reader) byte() byte {
-	if r.err != nil {
+	if !r.spend(1) {
 		return 0
 	}
 	b, err := r.r.ReadByte()
@@ -53,6 +69,9 @@ func (r *reader) take(n int) []byte {
 	}
 	if n < 0 || n > maxValue {
 		r.fail(fmt.Errorf("%w: a value of %d bytes", ErrDamaged, n))
+		return nil
+	}
+	if !r.spend(n) {
 		return nil
 	}
 	if n > readAtOnce { // a damaged length allocates no more than there is
@@ -146,7 +165,7 @@ type chunks struct {
 }
 
 func newChunks(file *os.File, info []byte, format string) (*chunks, error) {
-	r := &reader{r: bufio.NewReader(strings.NewReader(string(info)))}
+	r := newReader(bytes.NewReader(info))
 	class := string(r.take(r.short()))
 	for n := 2 * r.int(); n > 0 && r.err == nil; n-- {
 		r.take(r.short())
@@ -155,7 +174,7 @@ func newChunks(file *os.File, info []byte, format string) (*chunks, error) {
 	if format >= "na" {
 		c.packed = int(r.int())
 	}
-	if c.left = r.long(); c.size <= 0 || c.size > maxValue {
+	if c.left = r.long(); c.size <= 0 || c.size > maxChunk || c.left < 0 {
 		r.fail(fmt.Errorf("%w: chunks of %d bytes", ErrDamaged, c.size))
 	}
 	stat, err := file.Stat()
@@ -176,9 +195,12 @@ func newChunks(file *os.File, info []byte, format string) (*chunks, error) {
 }
 
 func (c *chunks) Read(b []byte) (int, error) {
-	if len(c.buf) == 0 {
-		if c.left <= 0 || len(c.ends) == 0 {
+	for len(c.buf) == 0 { // the last chunk may be empty
+		if c.left == 0 && (len(c.ends) == 0 || c.ends[len(c.ends)-1] == 0) {
 			return 0, io.EOF
+		}
+		if len(c.ends) == 0 {
+			return 0, fmt.Errorf("%w: its last %d bytes are missing", ErrDamaged, c.left)
 		}
 		if err := c.next(); err != nil {
 			return 0, err
@@ -191,7 +213,7 @@ func (c *chunks) Read(b []byte) (int, error) {
 
 func (c *chunks) next() error {
 	size := c.ends[0] - c.at
-	if size < 4 || size > maxValue {
+	if size < 4 || size > 2*int64(c.size)+1024 {
 		return fmt.Errorf("%w: a chunk of %d bytes", ErrDamaged, size)
 	}
 	raw := make([]byte, size)
@@ -208,10 +230,13 @@ func (c *chunks) next() error {
 	unpack := c.unpack
 	if len(body) >= c.packed { // kept as it was
 		unpack = unpackers["NoopCompressor"]
+		if len(body) == c.packed && int64(len(body)) > want && len(bytes.Trim(body[want:], "\x00")) == 0 {
+			body = body[:want] // a short last chunk is padded
+		}
 	}
 	c.buf = make([]byte, want)
 	if n, err := unpack(c.buf, body); err != nil || int64(n) != want {
-		return errors.Join(fmt.Errorf("%w: a chunk doesn't unpack to %d bytes", ErrDamaged, want), err)
+		return fmt.Errorf("%w: a chunk unpacks to %d bytes, not %d (%v)", ErrDamaged, n, want, err) // an EOF in it isn't the end
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package sstable
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -105,7 +106,10 @@ func (f *File) damage() error {
 func (f *File) Next() (any, error) {
 	r := f.r
 	flags := r.byte()
-	if flags&endOfPartition != 0 || r.err != nil {
+	if flags != endOfPartition && flags&endOfPartition != 0 {
+		r.fail(fmt.Errorf("%w: a row has the flags %#x", ErrDamaged, flags))
+	}
+	if flags == endOfPartition || r.err != nil {
 		return nil, f.damage()
 	}
 	if flags&isBound != 0 {
@@ -114,14 +118,18 @@ func (f *File) Next() (any, error) {
 	}
 	row := &Row{Marker: Cell{Time: None}, Deleted: None}
 	if flags&isExtended != 0 {
-		row.Statics = r.byte()&isStatic != 0
+		extended := r.byte()
+		if row.Statics = extended == isStatic; extended > isStatic {
+			r.fail(fmt.Errorf("%w: a row has the flags %#x of a materialized view. Import the view's base table", ErrFormat, extended))
+		}
 	}
 	if !row.Statics {
 		row.Clustering = f.clustering(len(f.Clustering))
 	}
-	r.vint() // its size
-	r.vint() // the size of what is before it
+	r.left = int64(r.count()) // its size
+	r.vint()                  // the size of what is before it
 	f.row(row, flags)
+	r.left = math.MaxInt64
 	return row, f.damage()
 }
 
@@ -229,7 +237,10 @@ func (f *File) subset(n int, all bool) func(int) bool {
 	if n < 64 {
 		return func(i int) bool { return missing>>i&1 == 0 }
 	}
-	count := n - int(missing)
+	if missing > uint64(n) {
+		f.r.fail(fmt.Errorf("%w: a row lacks %d of %d columns", ErrDamaged, missing, n))
+	}
+	count := n - int(min(missing, uint64(n)))
 	listed, there := map[int]bool{}, count < n/2
 	if !there {
 		count = int(missing)
@@ -255,7 +266,9 @@ func (f *File) cell(column int, t *types.Type, row *Row) Cell {
 		}
 	}
 	if t.IsMultiCell() {
-		c.Path = f.r.bytes()
+		if c.Path = f.r.bytes(); !validPath(t, c.Path) {
+			f.r.fail(fmt.Errorf("%w: an element of a %s has a wrong path", ErrDamaged, t))
+		}
 	}
 	if flags&cellEmpty == 0 {
 		c.Value = f.value(t, t.IsMultiCell())
@@ -266,6 +279,17 @@ func (f *File) cell(column int, t *types.Type, row *Row) Cell {
 		c.Value, c.End = nil, 0
 	}
 	return c
+}
+
+// validPath checks what is used as an index: a list element's timeuuid, and a field's number.
+func validPath(t *types.Type, path []byte) bool {
+	switch t.Kind {
+	case types.List:
+		return len(path) == 16
+	case types.UDT:
+		return len(path) == 2 && int(binary.BigEndian.Uint16(path)) < len(t.Elems)
+	}
+	return true
 }
 
 // Kinds of bounds: of those that end a deletion and begin another, both times follow.
@@ -280,7 +304,12 @@ const (
 
 func (f *File) bound() *Bound {
 	kind := f.r.byte()
-	b := &Bound{Values: f.clustering(min(f.r.short(), len(f.Clustering))), Ends: None, Begins: None}
+	n := f.r.short()
+	if n > len(f.Clustering) {
+		f.r.fail(fmt.Errorf("%w: a bound has %d values", ErrDamaged, n))
+		return nil
+	}
+	b := &Bound{Values: f.clustering(n), Ends: None, Begins: None}
 	b.After = kind == inclusiveEndExclusive || kind == inclusiveEnd || kind == exclusiveStart
 	f.r.vint()
 	f.r.vint()

@@ -2,10 +2,11 @@
 package sstable
 
 import (
-	"bufio"
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"os"
 	"path/filepath"
@@ -45,11 +46,15 @@ const (
 	timeEpoch   = 1_442_880_000_000_000
 	expiryEpoch = 1_442_880_000
 	headerKind  = 3
+
+	validationKind = 0 // the part of Statistics.db that begins with the partitioner's class
 )
 
 // File is one SSTable.
 type File struct {
 	Header
+	Checksummed bool // its data has checksums; without them, damage may go unnoticed
+
 	name   string
 	format string // they are in the order of their age
 	data   *os.File
@@ -68,8 +73,16 @@ func Named(name string) (format string, ok bool) {
 
 var formats = []string{"ma", "mb", "mc", "md", "me", "na", "nb", "oa", "da"}
 
-// Open opens an SSTable by the path of its …-Data.db.
-func Open(path string) (*File, error) {
+// ReadHeader reads no more of an SSTable than its header, by the path of its …-Data.db.
+func ReadHeader(path string) (*Header, error) {
+	f, err := openHeader(path)
+	if err != nil {
+		return nil, err
+	}
+	return &f.Header, nil
+}
+
+func openHeader(path string) (*File, error) {
 	format, _ := Named(path)
 	if !slices.Contains(formats, format) {
 		return nil, fmt.Errorf("%w: %s has the format %s, and those of Cassandra 3 to 5 can be read, %v. Start a Cassandra on these files, and import from it", ErrFormat, path, format, formats)
@@ -78,6 +91,36 @@ func Open(path string) (*File, error) {
 		format = "oa" // only their indexes differ
 	}
 	f := &File{name: path, format: format}
+	stats, err := os.ReadFile(strings.TrimSuffix(path, "Data.db") + "Statistics.db")
+	if err == nil {
+		err = f.readHeader(stats)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	return f, nil
+}
+
+// Open opens an SSTable by the path of its …-Data.db.
+func Open(path string) (*File, error) {
+	return OpenAs(path, func(c Column) *types.Type { return c.Type })
+}
+
+// OpenAs is Open for a caller that knows the table. userType returns the type of a column that the header gives as a
+// user type that is not frozen: Cassandra 3 writes frozen ones in the same way.
+func OpenAs(path string, userType func(Column) *types.Type) (*File, error) {
+	f, err := openHeader(path)
+	if err != nil {
+		return nil, err
+	}
+	for _, columns := range []*[]Column{&f.Statics, &f.Regular} {
+		for i, c := range *columns {
+			if c.Type.Kind == types.UDT && c.Type.IsMultiCell() {
+				(*columns)[i].Type = userType(c)
+			}
+		}
+		*columns = inRowOrder(*columns)
+	}
 	if err := f.open(strings.TrimSuffix(path, "Data.db")); err != nil {
 		f.Close()
 		return nil, fmt.Errorf("%s: %w", path, err)
@@ -85,34 +128,40 @@ func Open(path string) (*File, error) {
 	return f, nil
 }
 
+// inRowOrder puts simple columns before those with a cell for each element, as rows have them. Cassandra's header has
+// that order already. ScyllaDB's is ordered by name alone.
+func inRowOrder(columns []Column) []Column {
+	var simple, multiCell []Column
+	for _, c := range columns {
+		if c.Type.IsMultiCell() {
+			multiCell = append(multiCell, c)
+		} else {
+			simple = append(simple, c)
+		}
+	}
+	return append(simple, multiCell...)
+}
+
 func (f *File) open(prefix string) (err error) {
-	stats, err := os.ReadFile(prefix + "Statistics.db")
-	if err != nil {
-		return err
-	}
-	if err := f.readHeader(stats); err != nil {
-		return err
-	}
 	if f.data, err = os.Open(prefix + "Data.db"); err != nil {
 		return err
 	}
 	var plain io.Reader = f.data
 	info, err := os.ReadFile(prefix + "CompressionInfo.db")
+	toc, _ := os.ReadFile(prefix + "TOC.txt") // it is optional
 	switch {
 	case err == nil:
-		if plain, err = newChunks(f.data, info, f.format); err != nil {
-			return err
-		}
-	case !errors.Is(err, os.ErrNotExist):
-		return err
-	default:
-		if err := checkDigest(f.data, prefix+"Digest.crc32"); err != nil {
-			return err
-		}
+		f.Checksummed = true
+		plain, err = newChunks(f.data, info, f.format)
+	case errors.Is(err, os.ErrNotExist) && !bytes.Contains(toc, []byte("CompressionInfo.db")):
+		f.Checksummed, err = checkDigest(f.data, prefix+"Digest.crc32")
 	}
-	f.r = &reader{r: bufio.NewReaderSize(plain, 1<<16)}
-	return nil
+	f.r = newReader(plain)
+	return err
 }
+
+// Name is the path of the file's …-Data.db.
+func (f *File) Name() string { return f.name }
 
 // Close closes the file.
 func (f *File) Close() {
@@ -122,24 +171,61 @@ func (f *File) Close() {
 }
 
 func (f *File) readHeader(stats []byte) error {
-	if len(stats) < 8 {
-		return fmt.Errorf("%w: Statistics.db is too short", ErrDamaged)
+	parts, err := components(stats, f.format >= "na")
+	if err != nil {
+		return err
 	}
-	first := 8
-	if f.format < "na" {
-		first = 4
-	}
-	for i := range min(int(binary.BigEndian.Uint32(stats)), len(stats)) {
-		if at := first + 8*i; at+8 <= len(stats) && binary.BigEndian.Uint32(stats[at:]) == headerKind {
-			offset := int(binary.BigEndian.Uint32(stats[at+4:]))
-			if offset > len(stats) {
-				break
-			}
-			r := &reader{r: bufio.NewReader(strings.NewReader(string(stats[offset:])))}
-			return f.decode(r)
+	if part, ok := parts[validationKind]; ok {
+		r := newReader(bytes.NewReader(part))
+		class := string(r.take(r.short()))
+		if r.err != nil {
+			return r.err
+		}
+		if !strings.HasSuffix(class, "Murmur3Partitioner") {
+			return fmt.Errorf("%w: it was written with the partitioner %q, and only Murmur3Partitioner's order can be merged. "+
+				"Export the table as CSV and use nodedb load", ErrFormat, class)
 		}
 	}
-	return fmt.Errorf("%w: Statistics.db has no header", ErrDamaged)
+	if parts[headerKind] == nil {
+		return fmt.Errorf("%w: Statistics.db has no header", ErrDamaged)
+	}
+	return f.decode(newReader(bytes.NewReader(parts[headerKind])))
+}
+
+// components cuts Statistics.db into its parts, by kind. With checksums, each part ends with its own.
+func components(stats []byte, checksums bool) (map[uint32][]byte, error) {
+	damaged := fmt.Errorf("%w: Statistics.db is cut short, or its table of contents is wrong", ErrDamaged)
+	first, sumBytes := 4, 0
+	if checksums {
+		first, sumBytes = 8, 4
+	}
+	if len(stats) < first {
+		return nil, damaged
+	}
+	n := int64(binary.BigEndian.Uint32(stats))
+	if n > int64(len(stats)-first)/8 {
+		return nil, damaged
+	}
+	if toc := stats[first:][:8*n]; checksums { // its checksum goes on from that of n
+		sum := crc32.Update(crc32.ChecksumIEEE(stats[:4]), crc32.IEEETable, toc)
+		if !bytes.HasPrefix(stats[first+len(toc):], binary.BigEndian.AppendUint32(nil, sum)) {
+			return nil, damaged
+		}
+	}
+	parts, end := map[uint32][]byte{}, int64(len(stats))
+	for i := int(n) - 1; i >= 0; i-- {
+		entry := stats[first+8*i:]
+		begin := int64(binary.BigEndian.Uint32(entry[4:]))
+		if begin > end-int64(sumBytes) {
+			return nil, damaged
+		}
+		part := stats[begin : end-int64(sumBytes)]
+		if checksums && crc32.ChecksumIEEE(part) != binary.BigEndian.Uint32(stats[end-4:]) {
+			return nil, fmt.Errorf("%w: a checksum in Statistics.db is wrong", ErrDamaged)
+		}
+		parts[binary.BigEndian.Uint32(entry)], end = part, begin
+	}
+	return parts, nil
 }
 
 func (h *Header) decode(r *reader) error {
@@ -156,7 +242,18 @@ func (h *Header) decode(r *reader) error {
 			*columns = append(*columns, Column{name, r.class(string(r.bytes()))})
 		}
 	}
+	if r.err == nil && h.composite == nil && strings.Contains(class, "CompositeType(") {
+		return fmt.Errorf("%w: the partition key has no columns", ErrDamaged)
+	}
 	return r.err
+}
+
+// KeyTypes returns the types of the partition key's columns.
+func (h *Header) KeyTypes() []*types.Type {
+	if h.composite == nil {
+		return []*types.Type{h.Key}
+	}
+	return h.composite
 }
 
 // keyTypes reads the type of a partition key: one column's, or a CompositeType of several.
@@ -178,17 +275,20 @@ func keyTypes(r *reader, class string) (*types.Type, []*types.Type) {
 			depth--
 		}
 	}
+	if r.err != nil {
+		return nil, nil
+	}
 	return types.NewTuple(all...), all
 }
 
 // KeyValues gives the values of a partition key's columns. Of several each is: length [2] | value | 0 [1].
-func (h *Header) KeyValues(key []byte) (all [][]byte, err error) {
-	if h.composite == nil {
+func (f *File) KeyValues(key []byte) (all [][]byte, err error) {
+	if f.composite == nil {
 		return [][]byte{key}, nil
 	}
-	for range h.composite {
+	for range f.composite {
 		if len(key) < 3 || len(key) < 3+int(binary.BigEndian.Uint16(key)) {
-			return nil, fmt.Errorf("%w: a partition key ends early", ErrDamaged)
+			return nil, fmt.Errorf("%s: %w: a partition key ends early", f.name, ErrDamaged)
 		}
 		n := int(binary.BigEndian.Uint16(key))
 		all, key = append(all, key[2:2+n]), key[3+n:]

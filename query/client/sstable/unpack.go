@@ -20,11 +20,16 @@ import (
 // unpacker unpacks a chunk into dst, which is as long as that has to be.
 type unpacker func(dst, packed []byte) (n int, err error)
 
-var zstdDecoder = sync.OnceValues(func() (*zstd.Decoder, error) { return zstd.NewReader(nil, zstd.WithDecoderMaxMemory(maxValue)) })
+var zstdDecoder = sync.OnceValues(func() (*zstd.Decoder, error) {
+	return zstd.NewReader(nil, zstd.WithDecoderMaxMemory(maxChunk))
+})
 
 // unpackers are by Cassandra's classes.
 var unpackers = map[string]unpacker{
-	"NoopCompressor": func(dst, packed []byte) (int, error) { return copy(dst, packed), nil },
+	"NoopCompressor": func(dst, packed []byte) (int, error) {
+		copy(dst, packed)
+		return len(packed), nil
+	},
 	"LZ4Compressor": func(dst, packed []byte) (int, error) {
 		return lz4.UncompressBlock(packed[min(4, len(packed)):], dst) // behind its length
 	},
@@ -40,7 +45,12 @@ var unpackers = map[string]unpacker{
 		if err != nil {
 			return 0, err
 		}
-		return io.ReadFull(r, dst)
+		n, err := io.ReadFull(r, dst)
+		if err != nil {
+			return n, err
+		}
+		more, err := io.Copy(io.Discard, io.LimitReader(r, 1))
+		return n + int(more), err
 	},
 	"ZstdCompressor": func(dst, packed []byte) (int, error) {
 		d, err := zstdDecoder()
@@ -54,17 +64,17 @@ var unpackers = map[string]unpacker{
 }
 
 // checkDigest holds a file without chunks, and so without their checksums, to the one beside it, if there is one.
-func checkDigest(data *os.File, path string) error {
+func checkDigest(data *os.File, path string) (checked bool, err error) {
 	want, err := os.ReadFile(path)
 	if errors.Is(err, os.ErrNotExist) {
-		return nil
+		return false, nil
 	}
 	sum := crc32.NewIEEE()
 	if err == nil {
 		_, err = io.Copy(sum, io.NewSectionReader(data, 0, math.MaxInt64))
 	}
 	if err == nil && strings.TrimSpace(string(want)) != fmt.Sprint(sum.Sum32()) {
-		return fmt.Errorf("%w: its checksum isn't that in %s", ErrDamaged, path)
+		return true, fmt.Errorf("%w: its checksum isn't that in %s", ErrDamaged, path)
 	}
-	return err
+	return true, err
 }
