@@ -35,7 +35,9 @@ Counters are set to the source's values by adding what is missing; a run after o
 because they may have been counted on here.
 
 SOURCE may be a folder, too: a snapshot of one node, or the folders of several, as nodetool snapshot writes them (Cassandra 3 to 5, with any of its
-compressions). Their rows are merged by write time, deletions and ends are kept.
+compressions). Their rows are merged by write time, deletions and ends are kept. Every SSTable below the folder is read, or named in an error.
+
+A row that this cluster refuses, for example for a timestamp in nanoseconds, is named and left out. The others are imported, and the exit status is 2.
 
 Example: nodedb import 10.1.0.5 10.0.0.1 --only shop,nyc.flights --follow
          nodedb import 10.1.0.5 10.0.0.1 --only shop,nyc.flights --verify
@@ -55,6 +57,9 @@ func ImportCommand() *cli.Command {
 			&cli.BoolFlag{Name: "verify", Usage: "write nothing; compare all rows, and say where they differ"},
 			&cli.BoolFlag{Name: "counters", Usage: "set counters to the source's values, though an earlier run has brought them"},
 			&cli.BoolFlag{Name: "ignore-local-writes", Usage: "no application uses this cluster yet: delete rows that were written to it and that the source lacks"},
+			&cli.StringFlag{Name: "snapshot", Usage: "of a FOLDER, read only the snapshot with this `TAG`"},
+			&cli.StringFlag{Name: "future-timestamps", Value: string(migrate.ReportFuture),
+				Usage: "`POLICY` for a row with a timestamp over 24 hours ahead: report (leave it out) or clamp (read the timestamp as nanoseconds)"},
 			&cli.Float64Flag{Name: "rate", Usage: "read at most `N` rows a second (default: any number, and fewer while the source answers slowly)"},
 			&cli.IntFlag{Name: "parallel", Value: migrate.DefaultParallel, Usage: "`N` ranges of tokens at once"},
 			&cli.StringFlag{Name: "replication", Usage: "`MAP` of keyspaces that are made (default: the source's, as far as there are nodes)"},
@@ -80,23 +85,27 @@ func runImport(ctx context.Context, c *cli.Context) error {
 	}
 	live := isatty.IsTerminal(os.Stderr.Fd())
 	o.Progress = importProgress(os.Stderr, live)
+	o.Rejected = func(r migrate.Rejection) { fmt.Fprintln(os.Stderr, clearLine(live)+r.String()) }
 	told := 0
 	o.Passed = func(s migrate.Summary) {
 		if o.Follow {
 			for ; told < len(s.Notes); told++ {
 				fmt.Fprintln(os.Stderr, clearLine(live)+s.Notes[told])
 			}
-			fmt.Fprintf(os.Stderr, "%sin step with %s: %d rows, %d written, %d deleted\n", clearLine(live), s.InStep.Format(time.DateTime+" UTC"), s.Rows, s.Written, s.Deleted)
+			fmt.Fprintf(os.Stderr, "%sin step with %s: %d rows, %d written, %d deleted%s\n", clearLine(live), s.InStep.Format(time.DateTime+" UTC"), s.Rows, s.Written, s.Deleted,
+				rejectedRows(&s))
 		}
 	}
 	run := migrate.Run
 	if folder := c.Args().First(); isFolder(folder) {
-		if o.Follow || o.Verify {
-			return usage("--follow and --verify are for a SOURCE that runs")
+		if o.Follow {
+			return usage("--follow is for a SOURCE that runs")
 		}
 		run = func(ctx context.Context, o migrate.Options) (migrate.Summary, error) {
 			return migrate.RunFolder(ctx, o, folder)
 		}
+	} else if o.Snapshot != "" {
+		return usage("--snapshot is for a FOLDER, and %s is none", folder)
 	}
 	summary, err := run(ctx, o)
 	fmt.Fprint(os.Stderr, clearLine(live))
@@ -124,6 +133,8 @@ func runImport(ctx context.Context, c *cli.Context) error {
 		return err
 	case summary.Different > 0:
 		return cli.Exit("", exitDiffers)
+	case summary.Rejected > 0:
+		return cli.Exit("", exitRejects)
 	}
 	return nil
 }
@@ -145,7 +156,14 @@ func importSummary(s *migrate.Summary, verify bool) string {
 	if s.Kept > 0 {
 		line += fmt.Sprintf("; %d rows were changed in this cluster, and still differ from the source", s.Kept)
 	}
-	return line
+	return line + rejectedRows(s)
+}
+
+func rejectedRows(s *migrate.Summary) string {
+	if s.Rejected == 0 {
+		return ""
+	}
+	return fmt.Sprintf("; %d rows were refused, and are not imported", s.Rejected)
 }
 
 func clearLine(live bool) string {
@@ -186,6 +204,11 @@ func importOptions(c *cli.Context) (migrate.Options, error) {
 		Rate: c.Float64("rate"), Parallel: c.Int("parallel"), Replication: c.String("replication"),
 		Counters: c.Bool("counters"), Verify: c.Bool("verify"), Follow: c.Bool("follow"),
 		IgnoreLocalWrites: c.Bool("ignore-local-writes"),
+		Snapshot:          c.String("snapshot"),
+		Future:            migrate.FuturePolicy(c.String("future-timestamps")),
+	}
+	if o.Future != migrate.ReportFuture && o.Future != migrate.ClampFuture {
+		return o, usage("--future-timestamps is report or clamp, not %q", o.Future)
 	}
 	if c.String("only") != "" {
 		o.Only = strings.Split(c.String("only"), ",")

@@ -29,6 +29,7 @@ type Reader struct {
 	t      *Table
 	fields string
 	Paged  func(ctx context.Context, rows int, took time.Duration) // if set, told of each page; it may wait
+	Adjust func(*Row)                                              // if set, it may change each row that is read
 }
 
 // NewReader makes one. The table may be another cluster's, if it has the same columns here.
@@ -171,17 +172,20 @@ func (r *Reader) decode(out []Row, values [][]byte, read int64, partition *[][]b
 		row.guess(t)
 		statics.guess(t)
 	}
+	if t.clustering > 0 && values[t.partition] != nil { // else the partition has nothing but statics
+		row.Clustering = append([][]byte(nil), values[t.partition:keys]...)
+	}
+	if r.Adjust != nil {
+		r.Adjust(&row)
+		r.Adjust(&statics)
+	}
 	if !slices.EqualFunc(*partition, row.Key, bytes.Equal) {
 		*partition = row.Key
 		if len(statics.Cells) > 0 {
 			out = append(out, statics)
 		}
 	}
-	if t.clustering == 0 {
-		return append(out, row)
-	}
-	if values[t.partition] != nil { // else the partition has nothing but statics
-		row.Clustering = append([][]byte(nil), values[t.partition:keys]...)
+	if t.clustering == 0 || row.Clustering != nil {
 		out = append(out, row)
 	}
 	return out

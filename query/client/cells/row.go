@@ -19,6 +19,7 @@ type Row struct {
 	Read       int64  // when, in seconds since 1970
 	Marker     Marker // of files alone: no server tells it
 	Guessed    bool   // the server didn't reveal the timestamps of its collection elements
+	Partial    bool   // it says nothing about the columns for which it has no cells
 }
 
 // Marker says that a row is there though all its columns are null, as INSERT writes it.

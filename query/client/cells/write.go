@@ -138,7 +138,7 @@ func (w *Writer) difference(c *Change, want, have *Row, known int64) (put []Cell
 	}
 	for i := len(w.t.Key(true)); i < len(w.t.Columns); i++ {
 		a, b := want.of(i), have.of(i)
-		if slices.EqualFunc(a, b, func(a, b Cell) bool { return w.same(&a, &b) }) {
+		if want.Partial && len(a) == 0 || slices.EqualFunc(a, b, func(a, b Cell) bool { return w.same(&a, &b) }) {
 			continue
 		}
 		if t := w.t.Columns[i].Type; t.Kind == types.List && t.IsMultiCell() {

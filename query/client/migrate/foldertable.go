@@ -6,16 +6,34 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/nodedb/nodedb/query/client/cells"
-	"github.com/nodedb/nodedb/query/client/sstable"
+	"github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/query/cql/syntax"
-	"github.com/nodedb/nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-var dropInSchema = regexp.MustCompile(`(?m)^ALTER TABLE \S+ DROP ("(?:[^"]|"")+"|\w+) USING TIMESTAMP (\d+)`)
+var (
+	// compactWarning is the comment that Cassandra puts around a table with COMPACT STORAGE.
+	compactWarning = regexp.MustCompile(`(?s)/\*\s+Warning: .*?schema\)(.*)\*/`)
+	creation       = regexp.MustCompile(`(?i)^CREATE\s+(TYPE|TABLE|(?:CUSTOM\s+)?INDEX|MATERIALIZED\s+VIEW)\s+(IF\s+NOT\s+EXISTS\s+)?`)
+	schemaToken    = regexp.MustCompile(`'[^']*'|"[^"]*"|\w+|[(){}]`)
+)
+
+// essentialOptions are the first words of the table options that change what queries return, and the comment.
+var essentialOptions = []string{"clustering", "compact", "comment", "default_time_to_live", "gc_grace_seconds"}
+
+// schemaStatements splits a schema.cql.
+func schemaStatements(text string) (all []string) {
+	script := syntax.Split(compactWarning.ReplaceAllString(text, "$1"))
+	for _, statement := range append(script.Statements, script.Rest) {
+		if statement.Text != "" {
+			all = append(all, creation.ReplaceAllString(statement.Text, "CREATE $1 IF NOT EXISTS "))
+		}
+	}
+	return all
+}
 
 // makeFromFiles runs a snapshot's schema. A table that was there is not altered: that would drop a column again.
 func (m *migration) makeFromFiles(ctx context.Context, s *snapshot) error {
@@ -26,12 +44,24 @@ func (m *migration) makeFromFiles(ctx context.Context, s *snapshot) error {
 	if err != nil && !errors.Is(err, cells.ErrTable) {
 		return err
 	}
-	for _, statement := range syntax.Split(notForHere.ReplaceAllString(s.schema, "")).Statements {
-		cql := statement.Text
-		if len(there) > 0 && strings.HasPrefix(cql, "ALTER") {
-			continue
+	statements := schemaStatements(s.schema)
+	if len(statements) == 0 {
+		m.note("%s.%s: left out, because its schema.cql has only comments, as for ScyllaDB's view behind an index", s.keyspace, s.table)
+	}
+	for _, cql := range statements {
+		kind := ""
+		if words := creation.FindStringSubmatch(cql); words != nil {
+			kind = strings.ToUpper(words[1])
 		}
-		if _, err := m.to.Exec(ctx, cql); err != nil && !s.view && !strings.Contains(cql, "INDEX") {
+		switch {
+		case kind == "" && len(there) > 0:
+			continue
+		case kind == "TABLE" || strings.HasSuffix(kind, "VIEW"):
+			err = m.createWithOptions(ctx, cql)
+		default:
+			_, err = m.to.Exec(ctx, cql)
+		}
+		if err != nil && (session.Passing(err) || !s.view && !strings.HasSuffix(kind, "INDEX")) {
 			return fmt.Errorf("%w: %s.%s: %w", ErrSchema, s.keyspace, s.table, err)
 		} else if err != nil {
 			m.note("%s.%s: an index or view was not made: %v", s.keyspace, s.table, err)
@@ -40,35 +70,55 @@ func (m *migration) makeFromFiles(ctx context.Context, s *snapshot) error {
 	return nil
 }
 
-// dropped gives, of a table's columns that were dropped and added again, up to which write time files have what is gone.
-func (s *snapshot) dropped(t *cells.Table) map[int]int64 {
-	times := map[int]int64{}
-	for _, drop := range dropInSchema.FindAllStringSubmatch(s.schema, -1) {
-		at, _ := strconv.ParseInt(drop[2], 10, 64)
-		times[slices.IndexFunc(t.Columns, func(c cells.Column) bool { return c.Name == unquoted.Replace(drop[1]) })] = at
-	}
-	return times
-}
-
-// sums adds a row's shards up. A counter that was deleted stays so, as in Cassandra.
-func (r *mergedRow) sums(shadow int64) (all []cells.Cell) {
-	sums := map[int]int64{}
-	for at, c := range r.cells {
-		if deletion, deleted := r.cells[cellName{column: at.column}]; c.Time > shadow && (!deleted || deletion.Time <= shadow) {
-			sums[at.column] += c.Sum()
+// createWithOptions creates a table or a view with those of its options that this cluster accepts, and notes the rest.
+func (m *migration) createWithOptions(ctx context.Context, cql string) error {
+	head, options := splitOptions(cql)
+	var known, essential, tuning []string
+	for _, option := range options {
+		switch name := strings.ToLower(schemaToken.FindString(option)); {
+		case name == "id" || option == "CLUSTERING ORDER BY (column1 ASC)": // the hidden key of a compact table
+		case slices.Contains(essentialOptions, name):
+			known, essential = append(known, option), append(essential, option)
+		case schema.KnownOption(name):
+			known, tuning = append(known, option), append(tuning, name)
+		default:
+			m.note("left out the table option %s, which nodedb does not have", name)
 		}
 	}
-	for column, sum := range sums {
-		all = append(all, cells.Cell{Column: column, Value: types.AppendInt64(nil, sum)})
+	_, refusal := m.to.Exec(ctx, withOptions(head, known))
+	if refusal == nil || session.Passing(refusal) || len(tuning) == 0 {
+		return refusal
 	}
-	slices.SortFunc(all, func(a, b cells.Cell) int { return a.Column - b.Column })
-	return all
+	if _, err := m.to.Exec(ctx, withOptions(head, essential)); err != nil {
+		return err
+	}
+	m.note("left out the table options %s where nodedb refused one of them: %v", strings.Join(tuning, ", "), refusal)
+	return nil
 }
 
-// newer says whether a cell takes another's place.
-func (m *merged) newer(a, b *sstable.Cell) bool {
-	if m.t.Counter && string(a.Value) != string(b.Value) {
-		return string(a.Value) > string(b.Value)
+// splitOptions cuts a CREATE statement into what precedes WITH, and the options. It needs no more than the brackets
+// and quotes to be right, so it also takes options that nodedb's parser would refuse.
+func splitOptions(cql string) (head string, options []string) {
+	var pieces []string
+	depth, start, separator := 0, 0, "WITH"
+	for _, at := range schemaToken.FindAllStringIndex(cql, -1) {
+		switch token := cql[at[0]:at[1]]; {
+		case token == "(" || token == "{":
+			depth++
+		case token == ")" || token == "}":
+			depth--
+		case depth == 0 && strings.EqualFold(token, separator):
+			pieces = append(pieces, strings.TrimSpace(cql[start:at[0]]))
+			start, separator = at[1], "AND"
+		}
 	}
-	return wins(a, b)
+	pieces = append(pieces, strings.TrimSpace(cql[start:]))
+	return pieces[0], pieces[1:]
+}
+
+func withOptions(head string, options []string) string {
+	if len(options) == 0 {
+		return head
+	}
+	return head + "\nWITH " + strings.Join(options, "\nAND ")
 }

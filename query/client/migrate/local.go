@@ -167,27 +167,3 @@ func (m *migration) saveFilesMark(ctx context.Context, t *source) error {
 	}
 	return m.setMark(ctx, t, markFiles, max(t.watermark, t.mark(markFiles)))
 }
-
-// newest returns the newest plausible timestamp of a partition's cells and tombstones.
-func (p *merged) newest() (newest int64) {
-	see := func(timestamp int64) {
-		if timestamp > newest && plausible(timestamp) {
-			newest = timestamp
-		}
-	}
-	see(p.deleted)
-	for _, r := range p.ranges {
-		see(r.time)
-	}
-	for _, r := range p.order {
-		see(r.deleted)
-		see(r.marker.Time)
-		for _, timestamp := range r.covers {
-			see(timestamp)
-		}
-		for _, c := range r.cells {
-			see(c.Time)
-		}
-	}
-	return newest
-}

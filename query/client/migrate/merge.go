@@ -3,209 +3,192 @@ package migrate
 import (
 	"bytes"
 	"cmp"
+	"fmt"
 	"slices"
 
 	"github.com/nodedb/nodedb/query/client/cells"
 	"github.com/nodedb/nodedb/query/client/sstable"
-	"github.com/nodedb/nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
-// merged is a partition as several files have it together: of each cell the newest.
-type merged struct {
+// merger reads the SSTables of a table as one stream of entries, in the table's order.
+//
+//  1. It holds one row of each file, so memory does not grow with a partition.
+//  2. The deleted ranges of one file don't overlap. So the deletion that covers a position is the newest of those that
+//     are open in each file, and no range is kept after its end.
+//  3. A file is in waiting, in current, or at its end.
+type merger struct {
 	t       *cells.Table
+	all     []*file
+	waiting []*file // at the start of a partition, ordered by it
+	current []*file // within the current partition
+
+	token   int64
 	key     [][]byte
-	deleted int64
-	ranges  []deletedRange
-	rows    map[string]*mergedRow
-	order   []*mergedRow
+	deleted int64 // of the current partition
 }
 
-type deletedRange struct {
-	from, to *sstable.Bound
-	time     int64
+// entry is the start of a partition, a bound of deleted ranges, or a row.
+type entry struct {
+	token   int64
+	key     [][]byte
+	deleted int64 // the partition's deletion, or sstable.None
+
+	at     position
+	ranges int64      // the newest range deletion of the rows since the entry before, this one included
+	row    *mergedRow // nil: a bound, or the partition's start
+	starts bool       // the partition starts here
 }
 
-type mergedRow struct {
-	statics    bool
-	clustering [][]byte
-	marker     sstable.Cell
-	deleted    int64
-	cells      map[cellName]sstable.Cell
-	covers     map[int]int64
+// position is a place in a partition: a row, or the gap before or after the rows that begin with some values.
+type position struct {
+	statics bool
+	values  [][]byte
+	side    int // -1: before, 0: the row, 1: after
 }
 
-type cellName struct {
-	column int // of the table
-	path   string
-}
-
-// source is a file of the table, and where the columns of its rows are in it.
-type file struct {
-	*sstable.File
-	statics, regular []int
-	dropped          map[int]int64
-	next             *sstable.Partition
-	token            int64
-}
-
-// columnsOf finds a file's columns; -1: it was dropped since.
-func columnsOf(t *cells.Table, columns []sstable.Column) (all []int) {
-	for i, c := range columns {
-		at := slices.IndexFunc(t.Columns, func(o cells.Column) bool { return o.Name == c.Name })
-		if all = append(all, at); at >= 0 && c.Type.Kind == types.UDT && t.Columns[at].Type.Kind == types.UDT {
-			columns[i].Type = t.Columns[at].Type // Cassandra 3 doesn't say which are frozen
-		}
-	}
-	return all
-}
-
-// add reads the file's next partition into m.
-func (m *merged) add(f *file) error {
-	m.deleted = max(m.deleted, f.next.Deleted)
-	var open *sstable.Bound
-	for {
-		what, err := f.Next()
-		if err != nil || what == nil {
-			return err
-		}
-		switch x := what.(type) {
-		case *sstable.Row:
-			m.row(f, x)
-		case *sstable.Bound:
-			if x.Ends != sstable.None && open != nil {
-				m.ranges = append(m.ranges, deletedRange{open, x, x.Ends})
-			}
-			open = x
-		}
-	}
-}
-
-func (m *merged) row(f *file, r *sstable.Row) {
-	name, columns := "s", f.regular
-	if r.Statics {
-		columns = f.statics
-	} else {
-		key := []byte{'r'}
-		for _, v := range r.Clustering {
-			key = types.AppendElement(key, v)
-		}
-		name = string(key)
-	}
-	into := m.rows[name]
-	if into == nil {
-		statics := r.Statics && len(m.t.Key(true)) > len(m.t.Key(false)) // COMPACT STORAGE keeps a partition's only row so
-		into = &mergedRow{statics: statics, clustering: r.Clustering, marker: r.Marker, deleted: sstable.None, cells: map[cellName]sstable.Cell{}, covers: map[int]int64{}}
-		m.rows[name], m.order = into, append(m.order, into)
-	}
-	into.deleted = max(into.deleted, r.Deleted)
-	if r.Marker.Time > into.marker.Time || r.Marker.Time == into.marker.Time && r.Marker.End > into.marker.End {
-		into.marker = r.Marker
-	}
-	for _, c := range r.Covers {
-		if column := columns[c.Column]; column >= 0 {
-			if old, ok := into.covers[column]; !ok || c.Time > old {
-				into.covers[column] = c.Time
-			}
-		}
-	}
-	for _, c := range r.Cells {
-		if until, ok := f.dropped[columns[c.Column]]; columns[c.Column] < 0 || ok && c.Time <= until {
-			continue
-		}
-		at := cellName{columns[c.Column], string(c.Path)}
-		if old, ok := into.cells[at]; !ok || m.newer(&c, &old) {
-			into.cells[at] = c
-		}
-	}
-}
-
-// wins says which of two values of one cell stays, as Cassandra does: the later, a deletion, one that ends, the one that ends later, the larger value.
-func wins(a, b *sstable.Cell) bool {
-	dead := func(c *sstable.Cell) int {
-		switch {
-		case c.Value == nil:
-			return 2
-		case c.End != 0:
-			return 1
-		}
+func comparePositions(t *cells.Table, a, b position) int {
+	switch {
+	case a.statics && b.statics:
 		return 0
+	case a.statics:
+		return -1
+	case b.statics:
+		return 1
 	}
-	return cmp.Or(cmp.Compare(a.Time, b.Time), cmp.Compare(dead(a), dead(b)), cmp.Compare(a.End, b.End), bytes.Compare(a.Value, b.Value)) > 0
-}
-
-// covered gives the newest deletion of rows that a row lies in.
-func (m *merged) covered(clustering [][]byte) int64 {
-	newest := m.deleted
-	for i := range m.ranges {
-		if r := &m.ranges[i]; r.time > newest && m.behind(clustering, r.from) && !m.behind(clustering, r.to) {
-			newest = r.time
-		}
-	}
-	return newest
-}
-
-// behind reports whether a row lies behind a bound.
-func (m *merged) behind(clustering [][]byte, b *sstable.Bound) bool {
-	keys := m.t.Key(true)[len(m.t.Key(false)):]
-	for i, v := range b.Values {
-		c := keys[i].Type.Compare(clustering[i], v)
-		if keys[i].Desc {
+	columns := t.Key(true)[len(t.Key(false)):]
+	for i := range min(len(a.values), len(b.values), len(columns)) {
+		c := columns[i].Type.Compare(a.values[i], b.values[i])
+		if columns[i].Desc {
 			c = -c
 		}
 		if c != 0 {
-			return c > 0
+			return c
 		}
 	}
-	return !b.After
+	switch {
+	case len(a.values) < len(b.values):
+		return a.side
+	case len(a.values) > len(b.values):
+		return -b.side
+	}
+	return cmp.Compare(a.side, b.side)
 }
 
-// live gives what is left of a row; nil: nothing.
-func (m *merged) live(r *mergedRow) *cells.Row {
-	shadow := max(m.deleted, r.deleted)
-	if !r.statics {
-		shadow = max(shadow, m.covered(r.clustering))
+// file is an SSTable, and how far it has been read.
+type file struct {
+	*sstable.File
+	statics, regular []fileColumn
+
+	partition *sstable.Partition
+	token     int64
+	item      any // the next *sstable.Row or *sstable.Bound
+	at        position
+	open      int64 // the deletion of the range that item is in
+}
+
+func comparePartitions(a, b *file) int {
+	return cmp.Or(cmp.Compare(a.token, b.token), bytes.Compare(a.partition.Key, b.partition.Key))
+}
+
+func (g *merger) close() {
+	for _, f := range g.all {
+		f.Close()
 	}
-	out := &cells.Row{Key: m.key, Clustering: r.clustering, Statics: r.statics}
-	if m.t.Counter {
-		if out.Cells = r.sums(shadow); len(out.Cells) == 0 {
-			return nil
+}
+
+// nextPartition moves a file to its next partition, and queues it.
+func (g *merger) nextPartition(f *file) (err error) {
+	before := *f
+	if f.partition, err = f.NextPartition(); f.partition == nil || err != nil {
+		return err
+	}
+	f.token, f.open, f.item = int64(vnodes.PartitionToken(f.partition.Key)), sstable.None, nil
+	if before.partition != nil && comparePartitions(&before, f) >= 0 {
+		return fmt.Errorf("%s: %w: its partitions are not in the order of Murmur3Partitioner", f.Name(), sstable.ErrDamaged)
+	}
+	i, _ := slices.BinarySearchFunc(g.waiting, f, comparePartitions)
+	g.waiting = slices.Insert(g.waiting, i, f)
+	return nil
+}
+
+// advance moves a file to its next item. At the end of the partition, item is nil.
+func (g *merger) advance(f *file) (err error) {
+	before, first := f.at, f.item == nil
+	if f.item, err = f.Next(); err != nil {
+		return err
+	}
+	switch x := f.item.(type) {
+	case nil:
+		return g.nextPartition(f)
+	case *sstable.Row:
+		f.at = position{statics: x.Statics, values: x.Clustering}
+		if !x.Statics && len(x.Clustering) > len(g.t.Key(true))-len(g.t.Key(false)) {
+			return fmt.Errorf("%s: %w: it has Thrift columns that %s does not declare", f.Name(), sstable.ErrFormat, g.t)
 		}
-		return out
+	case *sstable.Bound:
+		f.at = position{values: x.Values, side: -1}
+		if x.After {
+			f.at.side = 1
+		}
 	}
-	out.Marker = cells.Marker{Known: true, There: r.marker.Time > shadow, Time: r.marker.Time, End: r.marker.End}
-	for at, c := range r.cells {
-		cover, ok := r.covers[at.column]
-		if c.Value == nil || c.Time <= shadow || ok && c.Time <= cover {
+	if !first && len(g.current) > 1 && comparePositions(g.t, before, f.at) > 0 {
+		return fmt.Errorf("%s: %w: its rows are not in the clustering order of %s", f.Name(), sstable.ErrDamaged, g.t)
+	}
+	return nil
+}
+
+// next returns the next entry, or nil at the end.
+func (g *merger) next() (*entry, error) {
+	g.current = slices.DeleteFunc(g.current, func(f *file) bool { return f.item == nil })
+	if len(g.current) == 0 {
+		return g.startPartition()
+	}
+	first := slices.MinFunc(g.current, func(a, b *file) int { return comparePositions(g.t, a.at, b.at) })
+	e := &entry{token: g.token, key: g.key, deleted: g.deleted, at: first.at, ranges: sstable.None}
+	for _, f := range g.current {
+		e.ranges = max(e.ranges, f.open)
+		if f != first && comparePositions(g.t, f.at, e.at) != 0 {
 			continue
 		}
-		cell := cells.Cell{Column: at.column, Path: c.Path, Value: c.Value, Time: c.Time, End: c.End}
-		if m.t.Columns[at.column].Type.Kind == types.Set {
-			cell.Value = nil
+		switch x := f.item.(type) {
+		case *sstable.Bound:
+			f.open = x.Begins
+		case *sstable.Row:
+			if e.row == nil {
+				e.row = newMergedRow()
+			}
+			e.row.add(f, x)
 		}
-		out.Cells = append(out.Cells, cell)
-	}
-	slices.SortFunc(out.Cells, func(a, b cells.Cell) int {
-		return cmp.Or(cmp.Compare(a.Column, b.Column), pathOrder(m.t.Columns[a.Column].Type, a.Path, b.Path))
-	})
-	for i := range out.Cells {
-		if t := m.t.Columns[out.Cells[i].Column].Type; t.Kind == types.List && t.IsMultiCell() {
-			out.Cells[i].Path = nil // its place, which is told by the order now
+		if err := g.advance(f); err != nil {
+			return nil, err
 		}
 	}
-	if len(out.Cells) == 0 && !out.Marker.There {
-		return nil
+	if e.row != nil {
+		e.row.reconcile(g.t)
 	}
-	return out
+	return e, nil
 }
 
-func pathOrder(t *types.Type, a, b []byte) int {
-	switch {
-	case !t.IsMultiCell():
-		return 0
-	case t.Kind == types.List:
-		return types.TimeuuidType.Compare(a, b)
-	case t.Kind == types.UDT:
-		return bytes.Compare(a, b)
+func (g *merger) startPartition() (e *entry, err error) {
+	if len(g.waiting) == 0 {
+		return nil, nil
 	}
-	return t.Elems[0].Compare(a, b)
+	first, n := g.waiting[0], 1
+	for n < len(g.waiting) && comparePartitions(first, g.waiting[n]) == 0 {
+		n++
+	}
+	g.current = append(g.current, g.waiting[:n]...)
+	g.waiting = slices.Delete(g.waiting, 0, n)
+	g.token, g.deleted = first.token, sstable.None
+	if g.key, err = first.KeyValues(first.partition.Key); err != nil {
+		return nil, err
+	}
+	for _, f := range g.current {
+		g.deleted = max(g.deleted, f.partition.Deleted)
+		if err := g.advance(f); err != nil {
+			return nil, err
+		}
+	}
+	return &entry{token: g.token, key: g.key, deleted: g.deleted, ranges: sstable.None, starts: true}, nil
 }

@@ -31,8 +31,6 @@ const (
 	writers         = 16  // requests of one part at once
 	chunkRows       = 500 // rows that differ, written before the next are looked at
 	chunkBytes      = 4 << 20
-	batchRows       = 50 // of one partition in one request
-	batchBytes      = 16 << 10
 	saveEvery       = 2 * time.Second  // how often a part without changes keeps how far it is
 	slack           = 5                // seconds by which ends differ where a server can't be told what time it is
 	localQuorum     = 6                // consistency
@@ -58,6 +56,10 @@ type Options struct {
 	// is treated as imported, and so is deleted if the source doesn't have it. With Follow, what is written after the
 	// first pass is protected as usual.
 	IgnoreLocalWrites bool
+
+	Future   FuturePolicy    // for timestamps that the cluster refuses as too far ahead
+	Snapshot string          // of a folder, read only the snapshot with this tag
+	Rejected func(Rejection) // called for each row that the cluster refuses, one call at a time
 }
 
 // Summary of a run.
@@ -76,6 +78,9 @@ type Summary struct {
 	Examples  []Difference   `json:"examples,omitempty"` // some of them
 	ByTable   map[string]int `json:"different_by_table,omitempty"`
 	Notes     []string       `json:"notes,omitempty"` // what was left out, or isn't exact
+
+	Rejected   int64       `json:"rejected"`             // rows that the cluster refused in the last pass
+	Rejections []Rejection `json:"rejections,omitempty"` // some of them
 }
 
 // migration is one Run.
@@ -236,7 +241,7 @@ func (m *migration) pass(ctx context.Context) error {
 	}
 	var todo []*part
 	var tables []*source
-	m.summary.Tables = 0
+	m.summary.Tables, m.summary.Rejected, m.summary.Rejections = 0, 0, nil
 	for _, k := range m.keyspaces {
 		for _, t := range k.tables {
 			one, err := m.table(ctx, t)
@@ -294,6 +299,9 @@ func (m *migration) table(ctx context.Context, t *cells.Table) (*source, error) 
 		one.writer.Slack = slack
 	}
 	one.want.Paged = m.pace.page
+	if m.o.Future == ClampFuture {
+		one.want.Adjust = func(r *cells.Row) { m.clampRow(t, r) }
+	}
 	one.weight = m.weigh(ctx, t)
 	return one, nil
 }

@@ -8,7 +8,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/nodedb/nodedb/query/client/cells"
-	"github.com/nodedb/nodedb/query/client/session"
 )
 
 // pair is a row as it is in the source (want) and here (have); nil: it isn't there.
@@ -21,10 +20,15 @@ func (p pair) row() *cells.Row {
 	return p.have
 }
 
+// rowSource yields rows in the table's order, and then nil.
+type rowSource interface {
+	Next(context.Context) (*cells.Row, error)
+}
+
 // join goes through a range of tokens on both sides at once.
 type join struct {
 	t          *cells.Table
-	left       *cells.Rows
+	left       rowSource
 	right      *cells.Rows
 	want, have *cells.Row
 	begun      bool
@@ -145,18 +149,10 @@ func (m *migration) through(ctx context.Context, p *part) error {
 	return m.save(ctx, p)
 }
 
-// apply writes the rows of a chunk: several of one partition together, and those that rest on what is there one by one.
+// apply writes the rows of a chunk: in batches, and those that rest on what is there one by one.
 func (m *migration) apply(ctx context.Context, p *part, chunk []pair, known int64) error {
 	var all, confirms []func(context.Context) error
-	var together session.Write
-	var size int
-	var partition *cells.Row
-	flush := func() {
-		if w := together; len(w.Statements) > 0 {
-			all = append(all, func(ctx context.Context) error { return m.to.Write(ctx, &w) })
-		}
-		together, size = session.Write{}, 0
-	}
+	var writes, plain []*rowWrite
 	for _, both := range chunk {
 		c := p.table.writer.Change(both.want, both.have, known)
 		local, err := m.changedLocally(ctx, p, both, &c)
@@ -169,26 +165,31 @@ func (m *migration) apply(ctx context.Context, p *part, chunk []pair, known int6
 		if c.Newer > 0 && !p.table.before { // cells from before the first import: the next pass may delete them
 			p.digest.partial = true
 		}
+		w := &rowWrite{row: both.row(), change: c}
+		writes = append(writes, w)
 		if p.table.before && len(c.Statements) > 0 && (both.want == nil) != (both.have == nil) && !p.table.Counter {
-			confirms = append(confirms, func(ctx context.Context) error { return m.confirm(ctx, p.table, both) })
+			confirms = append(confirms, func(ctx context.Context) error {
+				if w.rejected {
+					return nil
+				}
+				return m.confirm(ctx, p.table, both)
+			})
 		}
 		if c.Fragile {
-			all = append(all, func(ctx context.Context) error { return m.settle(ctx, p, both, known) })
+			all = append(all, func(ctx context.Context) error { return m.reject(p.table, w, m.settle(ctx, p, both, known)) })
 			continue
 		}
-		m.meter.changed(both.want != nil, len(c.Statements) > 0, c.Newer)
-		for _, s := range c.Statements {
-			if size += s.Size(); partition == nil || !cells.SamePartition(partition, both.want) || len(together.Statements) == batchRows || size > batchBytes || together.Now != c.Now {
-				flush()
-				size = s.Size()
-			}
-			partition, together.Now = both.want, c.Now
-			together.Statements = append(together.Statements, s)
-		}
+		plain = append(plain, w)
 	}
-	flush()
-	if err := inParallel(ctx, writers, all); err != nil {
+	if err := inParallel(ctx, writers, append(all, m.batchTasks(p.table, plain)...)); err != nil {
 		return err
+	}
+	for _, w := range writes {
+		if w.rejected {
+			p.rejected, p.digest.partial = true, true
+		} else if !w.change.Fragile {
+			m.meter.changed(true, len(w.change.Statements) > 0, w.change.Newer)
+		}
 	}
 	return inParallel(ctx, writers, confirms)
 }
@@ -217,7 +218,7 @@ func (m *migration) settle(ctx context.Context, p *part, both pair, known int64)
 		}
 		return want, err
 	})
-	m.meter.changed(out.There, out.Changed, out.Newer)
+	m.meter.changed(out.There, out.Changed && err == nil, out.Newer)
 	return err
 }
 

@@ -88,12 +88,14 @@ func (m *meter) end(p *part) {
 	m.done += p.table.weight * (1 - share(from, p.from, p.to))
 }
 
-// read counts a row of a file, which is written as it is.
-func (m *meter) read() {
+// read counts a row of a file.
+func (m *meter) read(written bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.rows++
-	m.written++
+	if written {
+		m.written++
+	}
 }
 
 // REQUIRES: mu is held.

@@ -10,14 +10,40 @@ import (
 	"github.com/nodedb/nodedb/query/client/cells"
 	"github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// own are keyspaces that a server keeps for itself.
-func own(keyspace string) bool {
-	return strings.HasPrefix(keyspace, "system") || strings.HasPrefix(keyspace, "dse_") || strings.HasPrefix(keyspace, "solr_") ||
-		slices.Contains([]string{"OpsCenter", "HiveMetaStore", "cfs", "cfs_archive", stateKeyspace, "nodedb_http"}, keyspace)
+// internalKeyspaces are those that ScyllaDB, DataStax Enterprise, newer Cassandras and nodedb keep for themselves,
+// besides the ones of schema.IsSystem.
+var internalKeyspaces = []string{
+	"system_auth_v2", "system_distributed_everywhere", "system_replicated_keys",
+	"system_cluster_metadata", "system_accord", "system_backups",
+	"dse_system", "dse_system_local", "dse_security", "dse_leases", "dse_perf", "dse_insights", "dse_insights_local",
+	"dse_analytics", "dse_advrep", "solr_admin", "OpsCenter", "HiveMetaStore", "cfs", "cfs_archive", "nodedb_http",
 }
+
+// internal reports whether a keyspace is left out as a server's own. Only can ask for one that nodedb can create.
+func (o *Options) internal(keyspace string) bool {
+	if schema.IsSystem(keyspace) || keyspace == stateKeyspace {
+		return true
+	}
+	return slices.Contains(internalKeyspaces, keyspace) && len(o.Only) == 0
+}
+
+// scyllaInternal reports whether ScyllaDB keeps a table for itself, in a user's keyspace: the state of lightweight
+// transactions, or a CDC log. cdcColumns says that it has a log's columns.
+func scyllaInternal(table string, cdcColumns bool) bool {
+	return strings.HasSuffix(table, "$paxos") || cdcColumns && strings.HasSuffix(table, "_scylla_cdc_log")
+}
+
+func (m *migration) noteInternal(keyspaces []string) {
+	if slices.Sort(keyspaces); len(keyspaces) > 0 {
+		m.note("left out the source's internal keyspaces: %s", strings.Join(slices.Compact(keyspaces), ", "))
+	}
+}
+
+const scyllaInternalNote = "%s.%s: left out, because it is an internal table of ScyllaDB"
 
 var stringMap = types.NewMap(types.VarcharType, types.VarcharType, true)
 
@@ -49,9 +75,14 @@ func (m *migration) selected(ctx context.Context) error {
 	}
 	slices.SortFunc(rows, func(a, b [][]byte) int { return strings.Compare(string(a[0]), string(b[0])) })
 	found := map[string]bool{}
+	var internal []string
 	for _, r := range rows {
 		name := string(r[0])
-		if own(name) || !m.o.wants(name, "") {
+		if !m.o.wants(name, "") {
+			continue
+		}
+		if m.o.internal(name) {
+			internal = append(internal, name)
 			continue
 		}
 		tables, err := cells.Tables(ctx, m.from, name, "")
@@ -61,13 +92,19 @@ func (m *migration) selected(ctx context.Context) error {
 		found[name] = true
 		k := &keyspace{name: name, replication: readMap(r[1])}
 		for _, t := range tables {
-			if m.o.wants(name, t.Name) {
+			cdc := slices.ContainsFunc(t.Columns, func(c cells.Column) bool { return c.Name == "cdc$stream_id" })
+			switch {
+			case !m.o.wants(name, t.Name):
+			case scyllaInternal(t.Name, cdc):
+				m.note(scyllaInternalNote, name, t.Name)
+			default:
 				k.tables = append(k.tables, t)
 				found[name+"."+t.Name] = true
 			}
 		}
 		m.keyspaces = append(m.keyspaces, k)
 	}
+	m.noteInternal(internal)
 	for _, name := range m.o.Only {
 		if !found[name] {
 			return fmt.Errorf("%w: the source has no %s", ErrOptions, name)

@@ -37,6 +37,8 @@ type part struct {
 
 	digest digest
 
+	rejected bool // the cluster refused a row: a resumed run reads the part again, and so reports the row again
+
 	// The row in parts.
 	run    int64 // µs since 1970, when the run that read it last began
 	after  int64 // this token and those before it are done
@@ -150,8 +152,13 @@ func (m *migration) partsOf(ctx context.Context, t *source) ([]*part, error) {
 
 // save keeps how far a part is. It is called before rows are written, with their newest write time: what this cluster has is never newer than it says.
 func (m *migration) save(ctx context.Context, p *part) error {
+	after, ended := p.after, p.ended
+	if p.rejected {
+		after, _ = bounds(p.number)
+		ended = false
+	}
 	return m.write(ctx, "INSERT INTO "+stateKeyspace+".parts (source, target, part, run, after, newest, ended) VALUES (?, ?, ?, ?, ?, ?, ?)", p.table.ID, p.table.target,
-		types.AppendInt32(nil, p.number), types.AppendInt64(nil, m.run), types.AppendInt64(nil, p.after), types.AppendInt64(nil, p.newest), types.AppendBool(nil, p.ended))
+		types.AppendInt32(nil, p.number), types.AppendInt64(nil, m.run), types.AppendInt64(nil, after), types.AppendInt64(nil, p.newest), types.AppendBool(nil, ended))
 }
 
 func (m *migration) write(ctx context.Context, cql string, values ...[]byte) error {

@@ -1,0 +1,136 @@
+package migrate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/nodedb/nodedb/query/client/cells"
+	"github.com/nodedb/nodedb/query/client/session"
+	"github.com/nodedb/nodedb/query/wire"
+)
+
+// Bounds of one request.
+const (
+	batchRows  = 100
+	batchBytes = 256 << 10
+)
+
+// Rejection is a row that the cluster refused. The import goes on without it.
+type Rejection struct {
+	Table  string `json:"table"`
+	Row    string `json:"row"`
+	Reason string `json:"reason"`
+}
+
+// String is the line for people.
+func (r Rejection) String() string {
+	return fmt.Sprintf("%s: %s: not imported: %s", r.Table, r.Row, r.Reason)
+}
+
+// rowWrite is the change of one row, and what became of it.
+type rowWrite struct {
+	row      *cells.Row // names the row in a report
+	change   cells.Change
+	rejected bool
+}
+
+// size estimates the bytes that the statements take in memory, which is more than in a request.
+func (w *rowWrite) size() (n int) {
+	const perValue = 32
+	for i := range w.change.Statements {
+		s := &w.change.Statements[i]
+		n += s.Size() + perValue*len(s.Values)
+	}
+	return n
+}
+
+// batches groups rows into requests. The rows of a request count their TTLs from the same second.
+func batches(rows []*rowWrite) (all [][]*rowWrite) {
+	var batch []*rowWrite
+	size := 0
+	for _, w := range rows {
+		if len(w.change.Statements) == 0 {
+			continue
+		}
+		full := len(batch) == batchRows || size+w.size() > batchBytes
+		if len(batch) > 0 && (full || batch[0].change.Now != w.change.Now) {
+			all, batch, size = append(all, batch), nil, 0
+		}
+		batch, size = append(batch, w), size+w.size()
+	}
+	if len(batch) > 0 {
+		all = append(all, batch)
+	}
+	return all
+}
+
+// batchTasks returns tasks that write the rows. They may run in any order, and more than once.
+func (m *migration) batchTasks(t *source, rows []*rowWrite) (tasks []func(context.Context) error) {
+	for _, batch := range batches(rows) {
+		tasks = append(tasks, func(ctx context.Context) error { return m.writeBatch(ctx, t, batch) })
+	}
+	return tasks
+}
+
+// writeBatch sends rows in one request. If the cluster refuses it, each row is sent alone, to find the ones at fault.
+func (m *migration) writeBatch(ctx context.Context, t *source, batch []*rowWrite) error {
+	if len(batch) == 1 {
+		return m.reject(t, batch[0], m.writeRow(ctx, batch[0]))
+	}
+	all := session.Write{Now: batch[0].change.Now}
+	for _, w := range batch {
+		all.Statements = append(all.Statements, w.change.Statements...)
+	}
+	if err := m.to.Write(ctx, &all); !refused(err) {
+		return err
+	}
+	for _, w := range batch {
+		if err := m.reject(t, w, m.writeRow(ctx, w)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// writeRow sends one row, in several requests if it is large.
+func (m *migration) writeRow(ctx context.Context, w *rowWrite) error {
+	for rest := w.change.Statements; len(rest) > 0; {
+		n, size := 1, rest[0].Size()
+		for ; n < min(len(rest), batchRows) && size+rest[n].Size() <= batchBytes; n++ {
+			size += rest[n].Size()
+		}
+		if err := m.to.Write(ctx, &session.Write{Statements: rest[:n], Now: w.change.Now}); err != nil {
+			return err
+		}
+		rest = rest[n:]
+	}
+	return nil
+}
+
+// refused reports whether a write failed for what it holds, so that other writes may succeed.
+func refused(err error) bool {
+	var answer *wire.Error
+	return errors.Is(err, wire.ErrTooLarge) || errors.As(err, &answer) && answer.Code == wire.CodeInvalid
+}
+
+// reject reports a row if err is the cluster's refusal of it. It returns any other error, with the row's key.
+func (m *migration) reject(t *source, w *rowWrite, err error) error {
+	if err == nil {
+		return nil
+	}
+	if !refused(err) {
+		return fmt.Errorf("%s: %w", t.RowName(w.row), err)
+	}
+	w.rejected = true
+	r := Rejection{Table: t.String(), Row: t.RowName(w.row), Reason: err.Error() + futureHint(err)}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.summary.Rejected++; len(m.summary.Rejections) < mostExamples {
+		m.summary.Rejections = append(m.summary.Rejections, r)
+	}
+	if m.o.Rejected != nil {
+		m.o.Rejected(r)
+	}
+	return nil
+}
