@@ -22,6 +22,13 @@ func RunFolder(ctx context.Context, o Options, folder string) (Summary, error) {
 		return m.summary, err
 	}
 	defer m.to.Close()
+	made := map[string]bool{}
+	for _, s := range all {
+		if err == nil && !o.Verify && !made[s.keyspace] {
+			made[s.keyspace] = true
+			err = m.makeKeyspaceFromFiles(ctx, s.keyspace, all)
+		}
+	}
 	for _, views := range []bool{false, true} {
 		for _, s := range all {
 			if err == nil && s.view == views && !o.Verify {
@@ -49,6 +56,7 @@ func (m *migration) readFiles(ctx context.Context, s *snapshot) error {
 		return err
 	}
 	defer files.close()
+	m.noteDecimalKeys(t.Table)
 	for _, f := range files.all {
 		if !f.Checksummed {
 			m.note("%s: it is not compressed and has no Digest.crc32, so damage to it may go unnoticed", f.Name())

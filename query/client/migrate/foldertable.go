@@ -37,9 +37,6 @@ func schemaStatements(text string) (all []string) {
 
 // makeFromFiles runs a snapshot's schema. A table that was there is not altered: that would drop a column again.
 func (m *migration) makeFromFiles(ctx context.Context, s *snapshot) error {
-	if err := m.makeKeyspace(ctx, &keyspace{name: s.keyspace, replication: map[string]string{"replication_factor": "3"}}); err != nil {
-		return err
-	}
 	there, err := cells.Tables(ctx, m.to, s.keyspace, s.table)
 	if err != nil && !errors.Is(err, cells.ErrTable) {
 		return err
@@ -54,7 +51,7 @@ func (m *migration) makeFromFiles(ctx context.Context, s *snapshot) error {
 			kind = strings.ToUpper(words[1])
 		}
 		switch {
-		case kind == "" && len(there) > 0:
+		case kind == "TYPE" || kind == "" && len(there) > 0: // makeKeyspaceFromFiles has made the types
 			continue
 		case kind == "TABLE" || strings.HasSuffix(kind, "VIEW"):
 			err = m.createWithOptions(ctx, cql)
@@ -62,7 +59,7 @@ func (m *migration) makeFromFiles(ctx context.Context, s *snapshot) error {
 			_, err = m.to.Exec(ctx, cql)
 		}
 		if err != nil && (session.Passing(err) || !s.view && !strings.HasSuffix(kind, "INDEX")) {
-			return fmt.Errorf("%w: %s.%s: %w", ErrSchema, s.keyspace, s.table, err)
+			return fmt.Errorf("%w: %s.%s: %w%s", ErrSchema, s.keyspace, s.table, err, typeHint(err))
 		} else if err != nil {
 			m.note("%s.%s: an index or view was not made: %v", s.keyspace, s.table, err)
 		}

@@ -298,6 +298,7 @@ func (m *migration) table(ctx context.Context, t *cells.Table) (*source, error) 
 	if !m.from.TellsNow() || !m.to.TellsNow() {
 		one.writer.Slack = slack
 	}
+	m.noteDecimalKeys(t)
 	one.want.Paged = m.pace.page
 	if m.o.Future == ClampFuture {
 		one.want.Adjust = func(r *cells.Row) { m.clampRow(t, r) }

@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/query/client/sstable"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // snapshot is a table as folders have it: of one node, or of several.
@@ -22,7 +23,8 @@ type snapshot struct {
 	schema          string
 	files           []string
 	manifests       []string
-	view            bool // a view or an index: it is built from its table, and its files are not read
+	userTypes       []*types.Type // as the headers of its files have them
+	view            bool          // a view or an index: it is built from its table, and its files are not read
 }
 
 const namePattern = `"(?:[^"]|"")+"|[\w$]+`
@@ -241,9 +243,11 @@ func (s *snapshot) check() error {
 	}
 	found := map[string]bool{}
 	for _, path := range s.files {
-		if _, err := sstable.ReadHeader(path); err != nil {
+		header, err := sstable.ReadHeader(path)
+		if err != nil {
 			return err
 		}
+		s.learnTypes(header)
 		found[filepath.Base(path)] = true
 	}
 	for _, path := range s.manifests {
