@@ -1,4 +1,5 @@
 // Rows as a table, with bars for one column of numbers.
+import {download} from './csv.js';
 import {html, svg, table} from './kit.js';
 
 const numeric = /^(tinyint|smallint|int|bigint|varint|counter|float|double|decimal)$/;
@@ -40,5 +41,6 @@ export function result(columns, rows) {
   const charts = columns.filter(c => numeric.test(c.type)).map(c => new Option(`Chart of ${c.name}`, c.name));
   /** @type {HTMLSelectElement} */
   const view = html('select', {'aria-label': 'View', onchange: () => shown.replaceChildren(view.value ? chart(names[0], view.value, rows) : plain)}, new Option('Table', ''), charts);
-  return charts.length ? [view, shown] : [shown];
+  const save = download(columns, rows);
+  return charts.length ? [view, shown, save] : [shown, save];
 }

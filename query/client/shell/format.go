@@ -14,7 +14,7 @@ import (
 )
 
 // Formats are the values of Options.Format.
-var Formats = []string{"table", "vertical", "csv", "json", "ndjson", "markdown"}
+var Formats = []string{"table", "vertical", "csv", "safe-csv", "json", "ndjson", "markdown"}
 
 // formatter writes one result. Rows come page by page; a row's values are only lent.
 type formatter interface {
@@ -43,6 +43,8 @@ func newFormatter(format string, out *output) formatter {
 		return &vertical{out: out}
 	case "csv":
 		return &csvFormat{out: out}
+	case string(files.SafeCSV):
+		return &csvFormat{out: out, safe: true}
 	case "json":
 		return &jsonFormat{out: out}
 	case "ndjson":
@@ -72,6 +74,7 @@ func rightAligned(t *types.Type) bool {
 // csvFormat is RFC 4180 with a header line. Null is nothing, the empty text is "".
 type csvFormat struct {
 	out     *output
+	safe    bool // for spreadsheets: see files.SafeCSV
 	w       *files.CSVWriter
 	columns []wire.Column
 	fields  [][]byte
@@ -82,6 +85,11 @@ func (f *csvFormat) begin(columns []wire.Column) {
 	f.columns = columns
 	f.fields, f.buf = make([][]byte, len(columns)), make([]byte, 0, rowBytes)
 	f.w = files.NewCSVWriter(f.out, ',')
+	if f.safe {
+		f.w.EscapeFormulas(columnTypes(columns))
+		_ = f.w.Write(columnNames(columns)...) // output keeps its error
+		return
+	}
 	for i, c := range columns {
 		f.fields[i] = []byte(c.Name)
 	}
@@ -91,6 +99,14 @@ func (f *csvFormat) begin(columns []wire.Column) {
 func (f *csvFormat) row(values [][]byte) {
 	f.fields, f.buf = appendTexts(f.fields[:0], f.buf[:0], f.columns, values)
 	_ = f.w.WriteNullable(f.fields, "")
+}
+
+func columnTypes(columns []wire.Column) []*types.Type {
+	all := make([]*types.Type, len(columns))
+	for i, c := range columns {
+		all[i] = c.Type
+	}
+	return all
 }
 
 // rowBytes is room for the texts of a usual row.
