@@ -64,6 +64,14 @@ func TestEqualValuesGroupAndJoinAcrossNodes(t *testing.T) {
 	}
 }
 
+func TestDecimalsOfExtremeScalesCompare(t *testing.T) {
+	c := start(t, 1, 1)[0]
+	const text = "SELECT a > b, a = b FROM (SELECT CAST('1e100000' AS decimal) a, CAST('1e-100000' AS decimal) b)"
+	if got := c.must("%s", text); got != "true | false" {
+		t.Errorf("got %s", got)
+	}
+}
+
 func TestEqualValuesGroupAndJoinInSpills(t *testing.T) {
 	c := start(t, 1, 1, "sql_query_memory=4MiB")[0]
 	c.fillEqual()

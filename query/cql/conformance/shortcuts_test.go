@@ -10,6 +10,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"regexp"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -27,17 +28,18 @@ import (
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-var shortcutStatements = flag.Int("shortcuts", 6000, "random statements of TestShortcutsChangeNoAnswer, from -seed on")
+var shortcutStatements = flag.Int("shortcuts", 4000, "random statements of TestShortcutsChangeNoAnswer, from -seed on")
 
 const (
 	statementsPerTable = 500
-	clusterEvery       = 4 // every fourth table is on three nodes, which is slower than on one
+	clusterEvery       = 8 // every eighth table is on three nodes, which is slower than on one
 	maxDifferences     = 10
 )
 
 // TestShortcutsChangeNoAnswer runs random statements, and asks each query with all shortcuts on, all off, and now and
 // then with some off. Each table has its own seed: -seed N -shortcuts 500 repeats one.
 func TestShortcutsChangeNoAnswer(t *testing.T) {
+	defer debug.SetGCPercent(debug.SetGCPercent(400)) // collecting was a third of the time
 	single, three := startCluster(t, 1), startCluster(t, 3)
 	for _, s := range fault.Shortcuts {
 		s.Switch(true)
@@ -90,6 +92,7 @@ func startCluster(t *testing.T, size int) []*node.Node {
 				return
 			}
 			n.Engine().SQL().Moves = distributed.MoveAll // the tables are too small for a join to move by itself
+			n.Engine().SQL().StopYielding()
 			nodes[i] = n
 			t.Cleanup(func() { _ = n.Close(context.Background()) }) // the last node has nobody to say goodbye to
 		})

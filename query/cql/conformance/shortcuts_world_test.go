@@ -157,6 +157,8 @@ func (w *richWorld) change() trial {
 		return statement("dropped column", "ALTER TABLE t DROP %s", c.name)
 	case n < 9 && w.view == nil:
 		return w.createView()
+	case n < 12 && len(w.clustering) > 0:
+		return w.createIndex(w.clustering[0])
 	case n < 15:
 		return w.createIndex(w.of(w.key()))
 	}
@@ -228,7 +230,11 @@ func (w *richWorld) read() trial {
 		return w.filterQuery(what)
 	case n < 5:
 		return statement("query", "SELECT %s FROM t WHERE %s", what, strings.Join(w.equalities(w.key(), 20), " AND "))
-	case n < 6:
+	case n < 6 && len(w.clustering) > 0: // no filter is left: replicas count, pick and limit what an index finds
+		c := w.clustering[0]
+		where := c.name + w.one(" = ", " = ", " >= ", " < ") + w.literal(c)
+		return statement("query", "SELECT %s FROM t WHERE %s%s ALLOW FILTERING", w.one(what, "count(*)"), where, w.limits())
+	case n < 7:
 		where := w.where()
 		return statement("query", "SELECT %s FROM t%s%s%s", what, where, w.limits(), w.filtering(where))
 	}

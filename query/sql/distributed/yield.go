@@ -45,6 +45,9 @@ func newWorkers(cores int, requests func() int64, crowded func()) *workers {
 	return w
 }
 
+// StopYielding lets queries run at full speed on a busy node. For tests only. REQUIRES: no query has begun.
+func (r *Runner) StopYielding() { r.workers.requests = func() int64 { return 0 } }
+
 func (w *workers) busy() bool {
 	last := w.look.Load()
 	if looks := int64(time.Since(last.at) / busyLook); looks > 0 {

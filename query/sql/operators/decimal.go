@@ -115,7 +115,15 @@ func (d Decimal) remainder(o Decimal) Decimal {
 
 func (d Decimal) sign() int64 { return int64(d.compare(Decimal{scale: d.scale})) }
 
+// encoded gives the CQL bytes.
+func (d Decimal) encoded() []byte {
+	return types.AppendVarint(types.AppendInt32(nil, d.scale), d.unscaled())
+}
+
 func (d Decimal) compare(o Decimal) int {
+	if max(d.scale-o.scale, o.scale-d.scale) > smallDigits { // widening may exceed what a decimal can hold
+		return types.DecimalType.Compare(d.encoded(), o.encoded())
+	}
 	if d.scale != o.scale {
 		d, o = d.widen(o.scale), o.widen(d.scale)
 	}
