@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/netip"
 	"strconv"
 	"sync"
 	"time"
@@ -30,9 +31,11 @@ type Store interface {
 
 // Options of Start.
 type Options struct {
-	Self      vnodes.HostID
-	Address   string   // IP that others reach us at
-	Port      int      // gossip port (7001 by default: TCP and UDP)
+	Self    vnodes.HostID
+	Address string // IP that others reach us at
+	Port    int    // gossip port (7001 by default: TCP and UDP); 0: a free one
+	// Bind is the IP:PORT to listen on, where that differs from Address and Port.
+	Bind      netip.AddrPort
 	ClusterID [16]byte // memberlist's label: others are not heard
 	Seeds     []string // IPs: last known peers and the metadata log's members
 	Store     Store
@@ -44,6 +47,7 @@ type Options struct {
 	// OnEpoch tells that a peer has seen a metadata epoch, from the same goroutine.
 	OnEpoch func(id vnodes.HostID, epoch uint64)
 	// Members gives the current addresses of the metadata log's members: the re-join loop tries those that are not seen.
+	// An address has a port only if that differs from this node's.
 	Members func() map[vnodes.HostID]string
 
 	// Timing: zero fields take the defaults.
@@ -133,11 +137,12 @@ func Start(o Options) (*Members, error) {
 		if conf.Transport, err = newTransport(o.Wire, o.Address, o.Port); err != nil {
 			return nil, err
 		}
-	case ip != nil && o.Port != 0:
+	case ip != nil:
 		if conf.Transport, err = newSockets(conf, o.Admit, o.Peering); err != nil {
-			return nil, fmt.Errorf("gossip: listen on %s: %w", net.JoinHostPort(o.Address, strconv.Itoa(o.Port)), err)
+			return nil, fmt.Errorf("gossip: listen on %s: %w", net.JoinHostPort(conf.BindAddr, strconv.Itoa(conf.BindPort)), err)
 		}
 	}
+	m.view.port = uint16(conf.AdvertisePort)
 	if m.list, err = memberlist.Create(conf); err != nil {
 		return nil, fmt.Errorf("gossip: listen on %s: %w", net.JoinHostPort(o.Address, strconv.Itoa(o.Port)), err)
 	}
@@ -154,6 +159,9 @@ func (m *Members) config() *memberlist.Config {
 	c.Label = hex.EncodeToString(o.ClusterID[:])
 	c.BindAddr, c.AdvertiseAddr = o.Address, o.Address
 	c.BindPort, c.AdvertisePort = o.Port, o.Port
+	if o.Bind.IsValid() {
+		c.BindAddr, c.BindPort = o.Bind.Addr().String(), int(o.Bind.Port())
+	}
 	c.ProbeInterval, c.ProbeTimeout = t.Probe, t.ProbeTimeout
 	c.GossipInterval, c.GossipToTheDeadTime = t.Gossip, t.ToTheDead
 	c.PushPullInterval, c.TCPTimeout = t.PushPull, t.Stream

@@ -107,7 +107,7 @@ func (m *Members) own() string {
 	return net.JoinHostPort(self.Addr.String(), strconv.Itoa(int(self.Port)))
 }
 
-// withPort adds the gossip port, which all nodes of a cluster share, to an IP without one.
+// withPort adds this node's gossip port to an IP without one.
 func (m *Members) withPort(addr string) string {
 	if _, _, err := net.SplitHostPort(addr); err == nil {
 		return addr

@@ -27,11 +27,21 @@ type sockets struct {
 
 var _ memberlist.NodeAwareTransport = (*sockets)(nil)
 
-// newSockets opens the sockets of a configuration with an address and a port.
+// freePortTries bounds the search for a port that is free for both TCP and UDP.
+const freePortTries = 10
+
+// newSockets opens the sockets of a configuration. If that has port 0, it gets the port that was chosen.
 func newSockets(c *memberlist.Config, admit func(net.Conn) bool, peering *certs.Peering) (*sockets, error) {
-	t, err := memberlist.NewNetTransport(&memberlist.NetTransportConfig{BindAddrs: []string{c.BindAddr}, BindPort: c.BindPort, Logger: c.Logger})
+	bind := &memberlist.NetTransportConfig{BindAddrs: []string{c.BindAddr}, BindPort: c.BindPort, Logger: c.Logger}
+	t, err := memberlist.NewNetTransport(bind)
+	for try := 1; err != nil && c.BindPort == 0 && try < freePortTries; try++ {
+		t, err = memberlist.NewNetTransport(bind)
+	}
 	if err != nil {
 		return nil, err
+	}
+	if c.BindPort == 0 {
+		c.BindPort, c.AdvertisePort = t.GetAutoBindPort(), t.GetAutoBindPort()
 	}
 	s := &sockets{NetTransport: t, peering: peering, packets: make(chan *memberlist.Packet), admitted: make(chan net.Conn), done: make(chan struct{})}
 	if ip := net.ParseIP(c.BindAddr); ip.IsLoopback() {

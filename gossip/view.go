@@ -30,6 +30,7 @@ type doubting func(id vnodes.HostID, number uint64, n memberlist.Node)
 // view notes what memberlist and the newsroom tell. Its methods never block: memberlist calls them under its lock.
 type view struct {
 	self   vnodes.HostID
+	port   uint16 // addresses with this port are given without it
 	logger *slog.Logger
 	alive  atomic.Pointer[map[vnodes.HostID]struct{}] // others that are up; replaced, never changed
 	wake   chan struct{}
@@ -213,7 +214,9 @@ func (v *view) set(n *memberlist.Node, up bool) {
 	}
 	v.change(id, func(x *fact) bool {
 		delete(v.mu.doubts, id)
-		x.address, x.up = n.Addr.String(), up
+		if x.address, x.up = n.Addr.String(), up; n.Port != v.port {
+			x.address = n.Address()
+		}
 		return true
 	})
 }

@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -14,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/antientropy"
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/trace"
+	"github.com/nodedb/nodedb/gossip/address"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/gossip/rpc"
@@ -36,11 +35,9 @@ type cluster struct {
 	self        vnodes.HostID
 	name        string
 	release     string
-	storagePort int
-	nativePort  int
+	book        *address.Book
 	view        atomic.Pointer[coordinator.View]
 	members     atomic.Pointer[Membership] // nil until gossip runs
-	addrs       sync.Map                   // of nodes' RPC, by their addresses
 	log         *metalog.Log
 	transport   rpc.Transport
 	clock       *clock.HLC
@@ -85,15 +82,8 @@ func (c *cluster) Alive(id vnodes.HostID) bool {
 	return m != nil && (*m).Alive(id)
 }
 
-// Peer gives a node's RPC address: all nodes use one port. Each request to another node asks, so what was joined is kept.
-func (c *cluster) Peer(n *vnodes.Node) rpc.Peer {
-	if addr, ok := c.addrs.Load(n.Address); ok {
-		return rpc.Peer{ID: n.ID, Addr: addr.(string)}
-	}
-	addr := net.JoinHostPort(n.Address, strconv.Itoa(c.storagePort))
-	c.addrs.Store(n.Address, addr)
-	return rpc.Peer{ID: n.ID, Addr: addr}
-}
+// Peer gives a node's RPC address.
+func (c *cluster) Peer(n *vnodes.Node) rpc.Peer { return rpc.Peer{ID: n.ID, Addr: c.book.Of(n).Peer} }
 
 // Await calls done once epoch is applied here.
 func (c *cluster) Await(ctx context.Context, from rpc.Peer, epoch uint64, done func(error)) {
@@ -258,9 +248,12 @@ func (c *cluster) Settings() map[string]string { return c.settings.Load().Values
 // Topology describes the cluster for the system tables.
 func (c *cluster) Topology() systables.Topology {
 	v := c.View()
-	t := systables.Topology{ClusterName: c.name, ReleaseVersion: c.release, Self: c.self, Ring: v.Ring, NativePort: c.nativePort, StoragePort: c.storagePort}
+	t := systables.Topology{ClusterName: c.name, ReleaseVersion: c.release, Self: c.self, Ring: v.Ring}
 	for _, n := range v.Ring.Nodes() {
-		t.Nodes = append(t.Nodes, systables.NodeInfo{Node: n, Up: c.Alive(n.ID)})
+		at := c.book.Of(n)
+		t.Nodes = append(t.Nodes, systables.NodeInfo{
+			Node: n, Up: c.Alive(n.ID), Peer: vnodes.ParseAddress(at.Peer), Client: vnodes.ParseAddress(at.CQL),
+		})
 	}
 	return t
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/nodedb/nodedb/gossip"
 	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/node/network"
 	"github.com/nodedb/nodedb/vnodes"
 )
 
@@ -23,6 +24,8 @@ type Host struct {
 	Membership func(o gossip.Options) (Membership, error)
 	// Listen opens a client's door at host:port. Default: TCP.
 	Listen func(addr string) (net.Listener, error)
+	// Lookup resolves a name. Default: the hosts file and DNS.
+	Lookup network.Lookup
 	// NewID gives an id that is never given again: of hosts, clusters, proposals, tables. Default: a random UUID.
 	NewID func() [16]byte
 	// Random gives a number below n, for choices that only have to vary. Default: math/rand.
@@ -63,6 +66,9 @@ func (h Host) withDefaults() Host {
 	}
 	if h.Listen == nil {
 		h.Listen = func(addr string) (net.Listener, error) { return net.Listen("tcp", addr) }
+	}
+	if h.Lookup == nil {
+		h.Lookup = network.SystemLookup
 	}
 	if h.NewID == nil {
 		h.NewID = func() [16]byte { return uuid.New() }

@@ -20,21 +20,29 @@ import (
 
 // doors are what clients come in by.
 type doors struct {
-	engine     *query.Engine
-	native     *native.Server
-	http       *httpapi.Server
-	postgres   *pgwire.Server // nil: it has no port
-	nativePort int
+	engine   *query.Engine
+	native   *native.Server
+	http     *httpapi.Server
+	postgres *pgwire.Server // nil: it has no port
+	// early holds the listeners on ports that were chosen at startup, until they are served. Other ports are bound only
+	// then, so that a starting node refuses connections.
+	early map[int]net.Listener
 }
 
 // openDoors makes sure, before anything is started, that the clients' ports can be had.
 func (n *Node) openDoors() error {
-	for setting, port := range map[string]int{
-		"native_transport_port": n.Config.NativeTransportPort, "http_port": n.Config.HTTPPort, "gossip_port": n.Config.GossipPort,
+	n.doors.early = map[int]net.Listener{}
+	for setting, port := range map[string]*int{
+		"native_transport_port": &n.Config.NativeTransportPort, "http_port": &n.Config.HTTPPort, "gossip_port": &n.Config.GossipPort,
 	} {
-		l, err := n.listen(port)
+		l, err := n.listen(*port)
 		if err != nil {
 			return busy(setting, err)
+		}
+		if *port == 0 && setting != "gossip_port" { // gossip chooses one that is free for UDP too
+			*port = portOf(l.Addr())
+			n.doors.early[*port] = l
+			continue
 		}
 		if err := l.Close(); err != nil {
 			return err
@@ -44,6 +52,10 @@ func (n *Node) openDoors() error {
 }
 
 func (n *Node) listen(port int) (net.Listener, error) {
+	if l, ok := n.doors.early[port]; ok {
+		delete(n.doors.early, port)
+		return l, nil
+	}
 	return n.Host.Listen(net.JoinHostPort(n.Config.Listen, strconv.Itoa(port)))
 }
 
@@ -78,7 +90,6 @@ func (n *Node) serveDoors() error {
 	if err != nil {
 		return errors.Join(busy("http_port", err), cql.Close())
 	}
-	n.doors.nativePort = n.Config.NativeTransportPort
 	ask, askWeb := n.security.Authenticators()
 	n.doors.native = native.New(native.Options{Authenticate: ask, Certified: n.security.CertifiedLogin, Engine: engine, Log: n.logger, Stats: n.metrics, MaxConnections: n.Config.MaxConnections,
 		MaxRequestBytes: int(n.Config.MaxFrameSize), MaxQueuedBytes: resources.QueuedBytes(), MaxWorkers: resources.Workers(), QueueTimeout: time.Duration(n.Config.QueueTimeout),
@@ -119,6 +130,10 @@ func (n *Node) ended(door string, expected, err error) {
 // shutdown stops taking requests and finishes those in flight.
 func (d *doors) shutdown(ctx context.Context) error {
 	var errs []error
+	for port, l := range d.early {
+		delete(d.early, port)
+		errs = append(errs, l.Close())
+	}
 	if d.native != nil {
 		errs = append(errs, d.native.Shutdown(ctx))
 	}

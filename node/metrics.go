@@ -17,6 +17,7 @@ func (n *Node) measure() {
 		name, help string
 		value      *atomic.Int64
 	}{
+		{"nodedb_member_address_changes_total", "Times that another member advertised new addresses.", &n.addressChanges},
 		{"nodedb_coordinator_writes_total", "Write requests coordinated.", &s.Writes},
 		{"nodedb_coordinator_logged_batches_total", "Batches coordinated that went by the batch log.", &s.Batches},
 		{"nodedb_coordinator_reads_total", "Reads of one partition coordinated.", &s.Reads},

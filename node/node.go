@@ -8,8 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -21,7 +19,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/batchlog"
 	"github.com/nodedb/nodedb/coordinator/replica"
-	"github.com/nodedb/nodedb/gossip"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/gossip/rpc"
@@ -32,6 +29,7 @@ import (
 	"github.com/nodedb/nodedb/node/backup/snapshot"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/handoff"
+	"github.com/nodedb/nodedb/node/network"
 	"github.com/nodedb/nodedb/node/peers"
 	"github.com/nodedb/nodedb/node/resources"
 	"github.com/nodedb/nodedb/node/security"
@@ -97,6 +95,7 @@ type Node struct {
 	cluster     *cluster
 	gossip      Membership
 	metrics     *metrics.Registry
+	network     *network.Addresses
 	doors       doors
 	cork        wake.Cork // of all that hands bursts on: doors, transport, replica
 	files       *resources.Files
@@ -106,6 +105,8 @@ type Node struct {
 	stop        context.CancelFunc
 	background  sync.WaitGroup
 	fatalOnce   sync.Once
+
+	addressChanges atomic.Int64 // of other members
 }
 
 // Start opens the node's data, founds or joins its cluster, and opens the doors. It returns once requests are answered, or with the reason why not;
@@ -124,7 +125,7 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 			err = errors.Join(err, n.Close(context.Background()))
 		}
 	}()
-	if n.FS, err = security.DataFS(ctx, n.FS, n.Config, n.logger); err != nil {
+	if err := n.prepare(ctx); err != nil {
 		return nil, err
 	}
 	recorded := false
@@ -152,12 +153,12 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := n.startGossip(); err != nil {
+	if err := n.startGossip(ctx); err != nil {
 		return nil, err
 	}
 	for _, run := range []func(context.Context){
 		n.hints.Run, n.topology.Run, n.topology.Refill, n.topology.Rebuild, n.skew.Run, n.repairer.Run, n.batches.Run,
-		n.forgetRounds, n.snapshots.Run, n.keepBackups,
+		n.forgetRounds, n.snapshots.Run, n.keepBackups, n.cluster.keepAddresses,
 	} {
 		n.goBackground(func() { run(life) })
 	}
@@ -235,36 +236,20 @@ func (n *Node) stopOutdated(why error) {
 	n.fatal(why)
 }
 
-// resolve turns the founding list into addresses; a name that doesn't resolve is an error.
-func (n *Node) resolve(ctx context.Context) ([]rpc.Peer, error) {
-	var peers []rpc.Peer
-	for _, name := range n.Config.Join {
-		ips, err := net.DefaultResolver.LookupHost(ctx, name)
-		if err != nil {
-			return nil, fmt.Errorf("--join %s does not resolve: %w", name, err)
-		}
-		if ips[0] == n.Config.Listen {
-			continue
-		}
-		peers = append(peers, rpc.Peer{Addr: net.JoinHostPort(ips[0], strconv.Itoa(n.Config.StoragePort))})
-	}
-	return peers, nil
-}
-
 // enter founds or joins a cluster, unless the node belongs to one already.
 func (n *Node) enter(ctx context.Context) error {
 	if n.log.State() == nil {
-		peers, err := n.resolve(ctx) // a member starts also where a founder's name is gone
-		if err != nil {
+		if err := n.refuseNeighbor(ctx); err != nil {
 			return err
 		}
-		if tokens, ok := n.Config.Tokens(); ok && tokens == 0 && len(peers) == 0 {
+		seeds := n.seeds(ctx)
+		if tokens, ok := n.Config.Tokens(); ok && tokens == 0 && len(seeds.Addresses)+len(seeds.Missing) == 1 {
 			return errors.New("a node of weight 0 owns nothing, so it can't be the first: name others by --join, or give it a weight")
 		}
 		if tokens, ok := n.Config.Tokens(); ok && tokens == 0 && n.Config.Replace != "" { // a member ignores replace
 			return fmt.Errorf("%w: replace: a node of weight 0 can't replace another: give it a weight", config.ErrConfig)
 		}
-		if err := n.log.FoundOrJoin(ctx, peers, n.Progress); err != nil {
+		if err := n.log.FoundOrJoin(ctx, seeds, n.Progress); err != nil {
 			return err
 		}
 	}
@@ -272,7 +257,11 @@ func (n *Node) enter(ctx context.Context) error {
 	if err := n.settled(st); err != nil {
 		return err
 	}
-	return n.transport.SetIdentity(rpc.Identity{HostID: n.cluster.self, ClusterName: st.Name, ClusterID: st.ClusterID})
+	err := n.transport.SetIdentity(rpc.Identity{HostID: n.cluster.self, ClusterName: st.Name, ClusterID: st.ClusterID})
+	if err == nil {
+		n.log.Locate(ctx)
+	}
+	return err
 }
 
 // settled refuses settings that were decided when the node joined and that this release can't change: ignoring them would hide a mistake.
@@ -288,49 +277,21 @@ func (n *Node) settled(st *metalog.State) error {
 	return nil
 }
 
-func (n *Node) startGossip() error {
-	st := n.log.State()
-	var seeds []string
-	for i := range st.Members {
-		if st.Members[i].ID != n.cluster.self {
-			seeds = append(seeds, st.Members[i].Address)
-		}
-	}
-	g, err := n.Host.Membership(gossip.Options{
-		Self: n.cluster.self, Address: n.Config.Listen, Port: n.Config.GossipPort, ClusterID: st.ClusterID, Seeds: seeds,
-		Store: system{n.engine}, Logger: n.logger, OnChange: n.changed, OnEpoch: n.heard, Members: n.addresses,
-		Admit: n.files.GuardGossip(), Peering: n.security.Peering,
-	})
-	if err != nil {
-		return busy("gossip_port", err)
-	}
-	n.gossip = g
-	n.cluster.members.Store(&g)
-	g.SetEpoch(n.log.State().Epoch)
-	return nil
-}
-
-func (n *Node) addresses() map[vnodes.HostID]string {
-	st := n.log.State()
-	out := make(map[vnodes.HostID]string, len(st.Members))
-	for i := range st.Members {
-		out[st.Members[i].ID] = st.Members[i].Address
-	}
-	return out
-}
-
 // changed takes gossip's news of a node.
 func (n *Node) changed(id vnodes.HostID, address string, up bool) {
 	n.logger.Info("node seen", "host_id", id, "address", address, "up", up)
+	m, member := n.log.State().Member(id)
 	if up {
-		if m, ok := n.log.State().Member(id); ok {
+		if member {
 			n.transport.Retry(n.cluster.Peer(&m.Node))
 		}
 		n.hints.Wake(id)
 		n.repairer.Suspect(id)
 		n.skew.Suspect() // its clock may differ
 	}
-	n.announce(address, up)
+	if member && n.ready.Load() {
+		n.cluster.notifyStatus(&m.Node, up)
+	}
 }
 
 // heard takes gossip's news of an epoch.

@@ -3,7 +3,6 @@ package node
 import (
 	"errors"
 	"fmt"
-	"net/netip"
 
 	"github.com/nodedb/nodedb/antientropy/purge"
 	"github.com/nodedb/nodedb/coordinator"
@@ -67,7 +66,7 @@ func (n *Node) followHorizons(st *metalog.State) {
 				n.logger.Warn("the next start needs accept_outdated_data again", "why", err)
 			}
 		} else if err != nil {
-			n.stopOutdated(peers.OutdatedAdvice(err, n.Config.Listen))
+			n.stopOutdated(peers.OutdatedAdvice(err, nameIn(st, n.cluster.self)))
 		}
 		if p := n.purger.Load(); p != nil {
 			p.Wake()
@@ -92,12 +91,12 @@ func (n *Node) notify(before *coordinator.View, st *metalog.State, target schema
 		m := &st.Members[i]
 		old, known := before.Ring.Node(m.ID)
 		if m.State == vnodes.StateNormal && (!known || old.State != vnodes.StateNormal) {
-			n.doors.topology(m.Address, native.NewNode)
+			n.cluster.notifyTopology(&m.Node, native.NewNode)
 		}
 	}
 	for _, old := range before.Ring.Nodes() {
 		if _, still := st.Ring.Node(old.ID); !still {
-			n.doors.topology(old.Address, native.RemovedNode)
+			n.cluster.notifyTopology(old, native.RemovedNode)
 		}
 	}
 }
@@ -139,29 +138,7 @@ func (n *Node) notifyMoved(before *vnodes.Ring, st *metalog.State) {
 	for i := range st.Members {
 		m := &st.Members[i].Node
 		if old, ok := before.Node(m.ID); ok && old.State == vnodes.StateNormal && m.State == vnodes.StateNormal && !old.Now().Equal(m.Now()) {
-			n.doors.topology(m.Address, movedNode)
+			n.cluster.notifyTopology(m, movedNode)
 		}
-	}
-}
-
-func (d *doors) topology(address string, change native.TopologyChange) {
-	if at, ok := d.at(address); ok {
-		d.native.NotifyTopology(at, change)
-	}
-}
-
-// at is the address that clients use for a node.
-func (d *doors) at(address string) (netip.AddrPort, bool) {
-	ip, err := netip.ParseAddr(address)
-	return netip.AddrPortFrom(ip, uint16(d.nativePort)), err == nil
-}
-
-// announce tells drivers that a node came up or went down.
-func (n *Node) announce(address string, up bool) {
-	if !n.ready.Load() {
-		return
-	}
-	if at, ok := n.doors.at(address); ok {
-		n.doors.native.NotifyStatus(at, up)
 	}
 }

@@ -51,7 +51,7 @@ func (n *Node) newWeb(engine *query.Engine, authenticate security.Authenticator,
 			case n.Refilling() && !n.topology.RefillBlocked():
 				return errRefilling
 			}
-			return nil
+			return n.cluster.checkContact()
 		},
 		Copies: n.cluster.nodesOf, Stamp: n.cluster.Timestamp,
 		Names: n.webNames(), Console: console.Serve,

@@ -6,10 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
-	"net/netip"
 	"path/filepath"
-	"strconv"
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator"
@@ -70,22 +67,18 @@ func (n *Node) openTransport() error {
 	if err != nil {
 		return err
 	}
-	transport, err := n.Host.Transport(net.JoinHostPort(n.Config.Listen, strconv.Itoa(n.Config.StoragePort)), rpc.Options{
-		Identity: rpc.Identity{HostID: id, ClusterName: n.Config.ClusterName}, Logger: n.logger, Cork: &n.cork, Dial: n.security.PeerDialer(),
-		Guard: func(l net.Listener) net.Listener { return n.security.PeerListener(n.files.GuardNodes(l)) },
-	})
+	transport, book, err := n.bindTransport(id)
 	if err != nil {
-		return busy("storage_port", err)
+		return err
 	}
 	n.cluster = &cluster{
 		self: id, name: n.Config.ClusterName, release: cassandraRelease, clock: n.clock, store: n.engine,
-		storagePort: n.Config.StoragePort, nativePort: n.Config.NativeTransportPort,
+		book: book,
 	}
 	n.transport = gatedTransport{transport, n.cluster.protocolVersion}
 	n.cluster.transport = n.transport
 	n.cluster.settings.Store(n.Config)
-	self, _ := netip.ParseAddr(n.Config.Listen)
-	n.cluster.traces = trace.New(netip.AddrPortFrom(self, uint16(n.Config.StoragePort)), n.Host.Wall, n.cluster.shareTrace)
+	n.cluster.traces = trace.New(vnodes.ParseAddress(book.Own().Peer), n.Host.Wall, n.cluster.shareTrace)
 	n.cluster.view.Store(coordinator.NewView(0, vnodes.NewRing(0, nil), schema.Empty()))
 	return nil
 }
@@ -114,8 +107,9 @@ func (n *Node) openTopology() (err error) {
 func (n *Node) openCluster() (err error) {
 	c := n.cluster
 	n.log, err = metalog.Open(metalog.Options{
-		Self: c.self, Name: c.name, Store: system{n.engine}, Transport: n.transport, MetaPort: c.storagePort, Logger: n.logger,
-		Node:    vnodes.Node{ID: c.self, Address: n.Config.Listen, DC: n.Config.Datacenter, Rack: n.Config.Rack, Weight: n.Config.FirstTokens()},
+		Self: c.self, Name: c.name, Store: system{n.engine}, Transport: n.transport, Logger: n.logger,
+		Book: c.book, Seeds: n.seeds, OnAddress: n.readdressed,
+		Node:    vnodes.Node{ID: c.self, Address: n.network.Peer.String(), DC: n.Config.Datacenter, Rack: n.Config.Rack, Weight: n.Config.FirstTokens()},
 		Replace: n.Config.Replace, Replaces: n.topology.SetReplaces,
 		Now: n.Host.Wall, NewID: n.Host.NewID, OnApply: n.applied, Fatal: n.fatal,
 	})

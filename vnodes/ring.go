@@ -57,7 +57,7 @@ func (s NodeState) inNew() bool {
 // Node is a member of the cluster as the metadata log knows it.
 type Node struct {
 	ID      HostID
-	Address string // IP, without a port: all nodes of a cluster use the same ports
+	Address string // its name for operators: IP or IP:PORT. Package gossip/address knows where it is reached
 	DC      string
 	Rack    string
 	Weight  int // number of tokens asked for

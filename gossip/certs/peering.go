@@ -6,6 +6,7 @@ import (
 	"crypto/cipher"
 	"crypto/rand"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"log/slog"
 	"net"
@@ -65,7 +66,7 @@ func (p *Peering) Dial(ctx context.Context, d *net.Dialer, addr string) (net.Con
 		return nil, err
 	}
 	s := &socket{Conn: plain}
-	c := tls.Client(s, p.Keeper.To(host))
+	c := tls.Client(s, p.Keeper.toNode(host))
 	if err = c.HandshakeContext(ctx); err == nil {
 		return afterHandshake(c, s), nil
 	}
@@ -77,6 +78,26 @@ func (p *Peering) Dial(ctx context.Context, d *net.Dialer, addr string) (net.Con
 		p.Logger.Info("another node doesn't speak TLS with this one; it is spoken to without (internode_encryption: optional)", "node", addr, "why", err)
 	}
 	return d.DialContext(ctx, "tcp", addr)
+}
+
+// toNode is To for a connection to another node. That node needs a node's certificate of the CA, but for any address:
+// addresses change, and the accepting side checks no more than this either. The host id is checked by package rpc.
+func (k *Keeper) toNode(host string) *tls.Config {
+	c := k.To(host)
+	roots := c.RootCAs
+	c.InsecureSkipVerify = true // VerifyConnection makes the same checks, except that of the name
+	c.VerifyConnection = func(s tls.ConnectionState) error {
+		if err := isNode(s); err != nil {
+			return err
+		}
+		o := x509.VerifyOptions{Roots: roots, Intermediates: x509.NewCertPool()}
+		for _, cert := range s.PeerCertificates[1:] {
+			o.Intermediates.AddCert(cert)
+		}
+		_, err := s.PeerCertificates[0].Verify(o)
+		return err
+	}
+	return c
 }
 
 // A sealed packet: | sealedPacket | nonce, 12 | AES-GCM of the packet |. No packet of memberlist with a label begins so.

@@ -114,7 +114,7 @@ func TestVoterFinishesAnEpochAheadOfIt(t *testing.T) {
 	simulate(t, 3, 1, simnet.Faults{}, func(w *world) {
 		w.foundAll(3)
 		w.agree()
-		w.net.Partition([]string{address(3), address(200)}, []string{address(1), address(2)})
+		w.net.Partition([]string{rpcAddress(3), rpcAddress(200)}, []string{rpcAddress(1), rpcAddress(2)})
 		if _, _, err := w.machines[1].log.Propose(context.Background(), keyspace("b")); err != nil {
 			t.Fatal(err)
 		}

@@ -3,9 +3,7 @@ package metalog
 import (
 	"context"
 	"fmt"
-	"net"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -29,10 +27,10 @@ const (
 )
 
 // FoundOrJoin brings an empty node into a cluster (DESIGN.md, Founding): alone without a list; joins any cluster found
-// among peers (it is then a member in StateWaiting, or whatever state it had reached); else founds one with a majority
-// of peers and self. progress gets a line every 5 s: who is missing or has another list. It returns once State() is not
+// among seeds (it is then a member in StateWaiting, or whatever state it had reached); else founds one with a majority
+// of seeds and self. Options.Seeds renews the list. progress gets a line every 5 s: who is missing or has another list. It returns once State() is not
 // nil and contains us. Errors at once: ErrOtherName, ErrRemoved. Anything else is waited for, until ctx ends.
-func (l *Log) FoundOrJoin(ctx context.Context, peers []rpc.Peer, progress func(string)) error {
+func (l *Log) FoundOrJoin(ctx context.Context, seeds Seeds, progress func(string)) error {
 	if st := l.state.Load(); st != nil {
 		if _, ok := st.Member(l.o.Self); !ok {
 			return ErrRemoved
@@ -43,19 +41,22 @@ func (l *Log) FoundOrJoin(ctx context.Context, peers []rpc.Peer, progress func(s
 		return invalid("num_tokens is %d; want 1 to %d", w, maxTokens)
 	}
 	f := &founder{log: l, progress: progress, answers: make(chan heardHello, 2*maxSet), views: map[string]*view{}}
-	f.self = l.address(l.o.Node.Address)
-	if err := f.settle(peers); err != nil {
+	f.self, f.resolved, f.unresolved = l.o.Book.Own().Peer, time.Now(), seeds.Problem
+	if err := f.settle(f.wanted(seeds)); err != nil {
 		return err
-	}
-	if len(f.set) == 1 {
-		return l.own(func() error { return l.apply(1, f.entry([]vnodes.Node{l.o.Node}).Append(nil)) })
 	}
 	l.founder.Store(f)
 	defer l.founder.Store(nil)
 	return f.run(ctx)
 }
 
-func (l *Log) address(ip string) string { return net.JoinHostPort(ip, strconv.Itoa(l.o.MetaPort)) }
+// addressOf returns where the sender of a hello says that it is. Older releases have this node's port.
+func (l *Log) addressOf(h *hello) string {
+	if h.Peer != "" {
+		return h.Peer
+	}
+	return l.o.Book.Of(&vnodes.Node{Address: h.Address}).Peer
+}
 
 // founder is one call of FoundOrJoin.
 //
@@ -70,6 +71,10 @@ type founder struct {
 	listed   []string // what --join and self come to, where an earlier vote binds this node to another set; else nil
 	answers  chan heardHello
 	views    map[string]*view // of the others
+	bound    bool             // this node has accepted a value for set
+
+	resolved   time.Time // when the join list was resolved last
+	unresolved string    // Seeds.Problem
 
 	ready    time.Time // since when there are enough to found
 	nextTry  time.Time // of a founding round, or to join
@@ -97,35 +102,6 @@ type heardHello struct {
 	err     error
 }
 
-// settle decides on the set: the list and oneself, unless an earlier vote binds to another.
-func (f *founder) settle(peers []rpc.Peer) error {
-	f.set = []string{f.self}
-	for _, p := range peers {
-		f.set = append(f.set, p.Addr)
-	}
-	slices.Sort(f.set)
-	f.set = slices.Compact(f.set)
-	if len(f.set) > maxSet {
-		return fmt.Errorf("metadata log: the --join list has %d addresses, at most %d are allowed", len(f.set), maxSet)
-	}
-	votes, err := f.log.founderVotes()
-	if err != nil {
-		return err
-	}
-	for _, v := range votes {
-		if v.acceptor.Accepted != nil && !slices.Equal(v.set, f.set) {
-			f.listed, f.set = f.set, v.set
-			break
-		}
-	}
-	for _, address := range f.set {
-		if address != f.self {
-			f.views[address] = &view{}
-		}
-	}
-	return nil
-}
-
 func (f *founder) run(ctx context.Context) error {
 	tick, report := time.NewTicker(foundTick), time.NewTicker(reportEvery)
 	defer tick.Stop()
@@ -133,6 +109,13 @@ func (f *founder) run(ctx context.Context) error {
 	for {
 		if f.log.state.Load() != nil {
 			return nil
+		}
+		var err error
+		if f, err = f.follow(ctx); err != nil {
+			return err
+		}
+		if len(f.set) == 1 {
+			return f.log.own(func() error { return f.log.apply(1, f.entry(f.present()).Append(nil)) })
 		}
 		f.ask()
 		if err := f.act(ctx); err != nil {
@@ -204,6 +187,7 @@ func (f *founder) note(h heardHello) {
 	v.err = h.err
 	if h.err == nil {
 		v.hello, v.heard = h.hello, time.Now()
+		f.log.learnAddresses(h.hello)
 	}
 }
 
@@ -214,7 +198,11 @@ func (l *Log) hello() *hello {
 	if st := l.state.Load(); st != nil {
 		h.Cluster, h.Epoch, h.Name = st.ClusterID, st.Epoch, st.Name
 	} else if f := l.founder.Load(); f != nil {
-		h.Set = f.set
+		h.Set, h.Bound = f.set, f.bound
+	}
+	h.Peer, h.Digest = l.o.Book.Own().Peer, digest(l.memberRecords())
+	if own, ok := l.o.Book.Record(l.o.Self); ok && l.greeter.public.Load() {
+		h.Records = append(h.Records, own)
 	}
 	return h
 }
@@ -226,9 +214,14 @@ func (l *Log) handleHello(in *rpc.Inbound) {
 		return
 	}
 	if f := l.founder.Load(); f != nil {
-		f.hand(heardHello{address: l.address(h.Address), hello: h})
+		f.hand(heardHello{address: l.addressOf(h), hello: h})
 	}
-	in.Reply(encode(l.hello()), nil)
+	l.learnAddresses(h)
+	answer := l.hello()
+	if h.Peer != "" && h.Digest != answer.Digest {
+		answer.Records = append(answer.Records, l.memberRecords()...)
+	}
+	in.Reply(encode(answer), nil)
 }
 
 // act does what the views call for: join, found, or nothing yet.
@@ -275,15 +268,18 @@ func (f *founder) enough(present int) bool {
 	return present == len(f.set) || time.Since(f.ready) >= latePatience
 }
 
-// present gives the nodes, by address, that would found with this set now, itself included.
+// present gives the nodes, by address with port, that would found with this set now, itself included.
 func (f *founder) present() []vnodes.Node {
 	var list []vnodes.Node
 	for _, address := range f.set {
 		if address == f.self {
 			list = append(list, f.log.o.Node)
-		} else if v := f.views[address]; f.agrees(v) {
-			list = append(list, v.hello.node())
+		} else if f.agrees(address) {
+			list = append(list, f.views[address].hello.node())
+		} else {
+			continue
 		}
+		list[len(list)-1].Address = address
 	}
 	return list
 }
@@ -298,7 +294,7 @@ func (f *founder) findRival(present []vnodes.Node) string {
 		}
 		free := 0
 		for _, other := range v.hello.Set {
-			if !slices.ContainsFunc(present, func(n vnodes.Node) bool { return f.log.address(n.Address) == other }) {
+			if !slices.ContainsFunc(present, func(n vnodes.Node) bool { return n.Address == other }) {
 				free++
 			}
 		}
@@ -309,8 +305,12 @@ func (f *founder) findRival(present []vnodes.Node) string {
 	return ""
 }
 
-func (f *founder) agrees(v *view) bool {
-	return v.hello != nil && time.Since(v.heard) <= helloFresh && !v.hello.clustered() && slices.Equal(v.hello.Set, f.set) && v.hello.Host != f.log.o.Self
+func (f *founder) agrees(address string) bool {
+	v := f.views[address]
+	if v == nil || v.hello == nil || f.log.addressOf(v.hello) != address {
+		return false
+	}
+	return time.Since(v.heard) <= helloFresh && !v.hello.clustered() && slices.Equal(v.hello.Set, f.set) && v.hello.Host != f.log.o.Self
 }
 
 // report says who is missing and who has another list.
@@ -319,13 +319,17 @@ func (f *founder) report() string {
 	for _, address := range f.set {
 		v := f.views[address]
 		switch {
-		case v == nil || f.agrees(v):
+		case isPlaceholder(address):
+			missing = append(missing, address)
+		case v == nil || f.agrees(address):
 		case v.hello == nil || time.Since(v.heard) > helloFresh:
 			missing = append(missing, fmt.Sprintf("%s (%s)", address, why(v.err)))
 		case v.hello.Host == f.log.o.Self:
 			others = append(others, fmt.Sprintf("%s is this node itself, which listens on %s", address, f.self))
 		case v.hello.clustered():
 			others = append(others, address+" belongs to a cluster, which this node tries to join")
+		case f.log.addressOf(v.hello) != address:
+			others = append(others, fmt.Sprintf("the node at %s advertises %s, which the --join lists have to name", address, f.log.addressOf(v.hello)))
 		case len(v.hello.Set) == 0:
 			others = append(others, address+" is starting")
 		default:
@@ -340,6 +344,9 @@ func (f *founder) report() string {
 	}
 	if len(missing) > 0 {
 		text += "; missing: " + strings.Join(missing, ", ")
+	}
+	if f.unresolved != "" {
+		text += "; " + f.unresolved
 	}
 	if len(others) > 0 {
 		text += "; " + strings.Join(others, "; ")

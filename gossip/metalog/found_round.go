@@ -19,7 +19,7 @@ func (f *founder) entry(nodes []vnodes.Node) *Entry {
 	seed, _ := hashSet(f.set)
 	founding := &Founding{ClusterID: f.log.o.NewID(), Name: f.log.o.Name}
 	for _, n := range nodes {
-		n.State = vnodes.StateNormal
+		n.State, n.Address = vnodes.StateNormal, f.firstName(n.Address)
 		n.Tokens = vnodes.ChooseTokens(vnodes.NewRing(1, founding.Nodes), &n, seed)
 		founding.Nodes = append(founding.Nodes, n)
 	}
@@ -118,6 +118,11 @@ func (f *founder) send(answers chan<- foundAnswer, step uint8, b paxos.Ballot, v
 			answers <- a
 			continue
 		}
+		if isPlaceholder(address) {
+			a.err = rpc.ErrUnreachable
+			answers <- a
+			continue
+		}
 		f.log.o.Transport.Send(&rpc.Call{To: rpc.Peer{Addr: address}, Verb: rpc.VerbFound, Body: body, Timeout: callTimeout, Done: func(raw []byte, err error) {
 			if a.err = err; err == nil {
 				a.err = decode(raw, &a.vote)
@@ -210,12 +215,19 @@ func (f *founder) joinVia(ctx context.Context, to rpc.Peer) error {
 		return err
 	}
 	if !joined {
+		st, err := DecodeState(raw)
+		if err != nil {
+			return err
+		}
 		if f.addition == nil {
-			replaced, err := f.replaced(ctx, raw)
+			replaced, err := f.replaced(ctx, st)
 			if err != nil {
 				return err
 			}
 			f.addition = &Entry{Kind: EntryAddMember, ID: f.log.o.NewID(), Node: f.log.o.Node, Host: replaced}
+		}
+		if f.addition.Node.Address, err = f.log.joiningName(st, f.addition.Host, to); err != nil {
+			return err
 		}
 		v := verdict{}
 		if err := f.log.call(ctx, to, rpc.VerbMetaPropose, joinTimeout, f.addition.Append(nil), &v); err != nil {
@@ -259,20 +271,15 @@ func (f *founder) fetch(ctx context.Context, from rpc.Peer) (raw []byte, joined 
 }
 
 // replaced finds the member whose place this node takes, makes sure that it fits and doesn't answer, and has its id kept. Zero: nobody's.
-func (f *founder) replaced(ctx context.Context, raw []byte) (id vnodes.HostID, err error) {
+func (f *founder) replaced(ctx context.Context, st *State) (id vnodes.HostID, err error) {
 	o := &f.log.o
 	if o.Replace == "" {
 		return id, nil
 	}
-	st, err := DecodeState(raw)
-	if err != nil {
-		return id, err
-	}
-	i := slices.IndexFunc(st.Members, func(m Member) bool { return m.Address == o.Replace && m.ID != o.Self })
-	if i < 0 {
+	m, ok := o.Book.Find(st.Ring.Nodes(), o.Replace)
+	if !ok {
 		return id, fmt.Errorf("%w %s: no member of the cluster has this address; leave --replace out to join as a further node", ErrReplace, o.Replace)
 	}
-	m := &st.Members[i]
 	switch {
 	case m.State != vnodes.StateNormal && m.State != vnodes.StateLeaving:
 		return id, fmt.Errorf("%w %s: it is %s; leave --replace out to join as a further node", ErrReplace, o.Replace, m.State)
@@ -280,7 +287,7 @@ func (f *founder) replaced(ctx context.Context, raw []byte) (id vnodes.HostID, e
 		return id, fmt.Errorf("%w %s: it has datacenter %s and rack %s, which this node needs, too", ErrReplace, o.Replace, m.DC, m.Rack)
 	}
 	h := &hello{}
-	if f.log.call(ctx, f.log.peer(&m.Node), rpc.VerbHello, callTimeout, encode(f.log.hello()), h) == nil && h.Host == m.ID {
+	if f.log.call(ctx, f.log.peer(m), rpc.VerbHello, callTimeout, encode(f.log.hello()), h) == nil && h.Host == m.ID {
 		return id, fmt.Errorf("%w %s: it is up; stop it first, or have it leave by nodedb decommission", ErrReplace, o.Replace)
 	}
 	return m.ID, o.Replaces(m.ID)

@@ -37,15 +37,15 @@ func (f *founding) disturb(cuts bool) {
 		var sides [2][]string
 		for k := 1; k <= n; k++ {
 			side := f.rng.IntN(2)
-			sides[side] = append(sides[side], address(k))
+			sides[side] = append(sides[side], rpcAddress(k))
 		}
 		f.net.Partition(sides[:]...)
 	case what == 2 && cuts:
-		f.net.Cut(address(i), address(1+f.rng.IntN(n)))
+		f.net.Cut(rpcAddress(i), rpcAddress(1+f.rng.IntN(n)))
 	case what == 3:
 		f.net.HealAll()
 	case what == 4 && cuts:
-		f.net.Stall(address(i), time.Duration(f.rng.Int64N(int64(4*time.Second))))
+		f.net.Stall(rpcAddress(i), time.Duration(f.rng.Int64N(int64(4*time.Second))))
 	case what < 7:
 		m.store.crashIn(1+f.rng.IntN(4), f.rng.IntN(2) == 0)
 	default:

@@ -15,10 +15,10 @@ import (
 
 // send calls a machine from a bare node of the network at address 10.0.0.200.
 func (w *world) send(to *machine, verb rpc.Verb, body []byte, reply any) error {
-	from := w.net.Node(address(200), rpc.Identity{HostID: host(200), ClusterName: "test", ClusterID: to.identity().ClusterID})
+	from := w.net.Node(rpcAddress(200), rpc.Identity{HostID: host(200), ClusterName: "test", ClusterID: to.identity().ClusterID})
 	defer from.Close()
 	done := make(chan error, 1)
-	from.Send(&rpc.Call{To: rpc.Peer{Addr: address(to.i)}, Verb: verb, Body: body, Timeout: time.Second, Done: func(b []byte, err error) {
+	from.Send(&rpc.Call{To: rpc.Peer{Addr: rpcAddress(to.i)}, Verb: verb, Body: body, Timeout: time.Second, Done: func(b []byte, err error) {
 		if err == nil && reply != nil {
 			err = decode(b, reply)
 		}
@@ -40,7 +40,7 @@ func TestFoundingVoteIsForOneSet(t *testing.T) {
 		m := w.machines[2]
 		m.on(1, 2, 3)
 		time.Sleep(time.Second)
-		ours, theirs := []string{address(1), address(2), address(3)}, []string{address(1), address(2)}
+		ours, theirs := []string{rpcAddress(1), rpcAddress(2), rpcAddress(3)}, []string{rpcAddress(1), rpcAddress(2)}
 		value := (&Entry{Kind: EntryFound, ID: proposalID(1), Found: &Founding{Name: "test", Nodes: []vnodes.Node{{ID: m.host, Address: ip(2), Weight: 1}}}}).Append(nil)
 		for _, step := range []uint8{foundPrepare, foundAccept, foundLearn} {
 			v := foundVote{}
@@ -222,10 +222,10 @@ func TestOverloadIsRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Millisecond)
-		from := w.net.Node(address(200), rpc.Identity{HostID: host(200), ClusterName: "test", ClusterID: m.identity().ClusterID})
+		from := w.net.Node(rpcAddress(200), rpc.Identity{HostID: host(200), ClusterName: "test", ClusterID: m.identity().ClusterID})
 		results := make(chan error, maxTasks+5)
 		for range maxTasks + 5 {
-			from.Send(&rpc.Call{To: rpc.Peer{Addr: address(1)}, Verb: rpc.VerbMetaPull, Body: encode(&pull{From: 1}), Timeout: time.Minute,
+			from.Send(&rpc.Call{To: rpc.Peer{Addr: rpcAddress(1)}, Verb: rpc.VerbMetaPull, Body: encode(&pull{From: 1}), Timeout: time.Minute,
 				Done: func(_ []byte, err error) { results <- err }})
 		}
 		for range 5 {
@@ -248,8 +248,8 @@ func TestOverloadIsRefused(t *testing.T) {
 func TestProposeEndsWithItsContext(t *testing.T) {
 	simulate(t, 3, 1, simnet.Faults{}, func(w *world) {
 		w.foundAll(3)
-		w.net.Cut(address(2), address(1)) // requests arrive, answers don't
-		w.net.Cut(address(3), address(1))
+		w.net.Cut(rpcAddress(2), rpcAddress(1)) // requests arrive, answers don't
+		w.net.Cut(rpcAddress(3), rpcAddress(1))
 		ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
 		defer cancel()
 		_, _, err := w.machines[1].log.Propose(ctx, keyspace("a"))

@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -38,6 +36,7 @@ type Log struct {
 	state    atomic.Pointer[State]
 	founder  atomic.Pointer[founder] // while FoundOrJoin runs
 	versions memberVersions
+	greeter  greeter
 
 	ctx    context.Context // ends with Close
 	cancel context.CancelFunc
@@ -100,6 +99,9 @@ func Open(o Options) (*Log, error) {
 	l.mu.changed = make(chan struct{})
 	l.mu.waiting = map[[16]byte]chan outcome{}
 	if err := l.load(); err != nil {
+		return nil, err
+	}
+	if err := l.loadAddresses(); err != nil {
 		return nil, err
 	}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
@@ -298,7 +300,7 @@ func seenOutcome(st *State, ok bool) outcome {
 
 // peer is where a member's log answers.
 func (l *Log) peer(n *vnodes.Node) rpc.Peer {
-	return rpc.Peer{ID: n.ID, Addr: net.JoinHostPort(n.Address, strconv.Itoa(l.o.MetaPort))}
+	return rpc.Peer{ID: n.ID, Addr: l.o.Book.Of(n).Peer}
 }
 
 // call sends a request and waits for the answer.
@@ -329,25 +331,4 @@ func (l *Log) sleep(ctx context.Context, d time.Duration) bool {
 	case <-l.ctx.Done():
 	}
 	return false
-}
-
-// keepAddress records where this node is now, if it restarted at another address.
-func (l *Log) keepAddress() {
-	for {
-		st := l.state.Load()
-		if st == nil {
-			return
-		}
-		m, ok := st.Member(l.o.Self)
-		if !ok || m.Address == l.o.Node.Address {
-			return
-		}
-		_, _, err := l.Propose(l.ctx, &Entry{Kind: EntryAddress, Host: l.o.Self, Node: vnodes.Node{Address: l.o.Node.Address}})
-		if err != nil && !errors.Is(err, ErrClosed) {
-			l.logger.Warn("the cluster doesn't know this node's new address yet", "address", l.o.Node.Address, "why", err)
-		}
-		if !l.sleep(l.ctx, maxBackoff) {
-			return
-		}
-	}
 }

@@ -221,7 +221,7 @@ func TestCatchUp(t *testing.T) {
 		}
 		away.on(1, 2, 3)
 		epoch := m.log.State().Epoch
-		if err := away.log.WaitFor(context.Background(), rpc.Peer{ID: m.host, Addr: address(1)}, epoch); err != nil {
+		if err := away.log.WaitFor(context.Background(), rpc.Peer{ID: m.host, Addr: rpcAddress(1)}, epoch); err != nil {
 			t.Fatal(err)
 		}
 		w.agree()
@@ -242,7 +242,7 @@ func TestCatchUp(t *testing.T) {
 func TestProposeJudgesByTheNewestState(t *testing.T) {
 	simulate(t, 3, 1, simnet.Faults{}, func(w *world) {
 		w.foundAll(3)
-		w.net.Partition([]string{address(3)}, []string{address(1), address(2)})
+		w.net.Partition([]string{rpcAddress(3)}, []string{rpcAddress(1), rpcAddress(2)})
 		if _, _, err := w.machines[1].log.Propose(context.Background(), keyspace("a")); err != nil {
 			t.Fatal(err)
 		}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/nodedb/nodedb/gossip/address"
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
@@ -113,6 +114,12 @@ type hello struct {
 	Epoch   uint64
 	Version byte     // of the sender's release; 0 before version 10
 	Set     []string // addresses with ports, ascending; empty: not founding (or in a cluster)
+
+	// From version 11 on (addresses.go, seeds.go):
+	Bound   bool             `msgpack:",omitempty"` // the sender has accepted a value for Set
+	Peer    string           `msgpack:",omitempty"` // the sender's address with its port
+	Digest  uint64           `msgpack:",omitempty"` // of the members' records that the sender has
+	Records []address.Record `msgpack:",omitempty"`
 }
 
 func (h *hello) clustered() bool { return h.Cluster != [16]byte{} }

@@ -5,10 +5,12 @@
 package metalog
 
 import (
+	"context"
 	"errors"
 	"log/slog"
 	"time"
 
+	"github.com/nodedb/nodedb/gossip/address"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/limits"
@@ -79,14 +81,19 @@ const (
 // Options of Open.
 type Options struct {
 	Self      vnodes.HostID
-	Node      vnodes.Node // our address, DC, rack, weight
+	Node      vnodes.Node // our IP address, DC, rack, weight
 	Name      string      // cluster_name
 	Store     Store
 	Transport rpc.Transport
-	MetaPort  int // RPC port of all nodes: a voter's address + this port
+	// Book has this node's endpoints. The log fills in those of the other members.
+	Book *address.Book
+	// Seeds resolves the join list, for the bootstrap and whenever members are missing. May be nil.
+	Seeds func(context.Context) Seeds
+	// OnAddress is called, from any goroutine, when another node's endpoints have changed. It must not block. May be nil.
+	OnAddress func(vnodes.HostID)
 	Now       func() time.Time
 	NewID     func() [16]byte // random ids, injected
-	// Replace is the address of a member that is gone, whose place this node takes when it joins; Replaces is told its id, before it does. "" is nobody's.
+	// Replace is the address or host id of a member that is gone, whose place this node takes when it joins; Replaces is told its id, before it does. "" is nobody's.
 	Replace  string
 	Replaces func(vnodes.HostID) error
 	// MaxSchema is where the schema may not grow any more, in bytes. Default limits.Schema.

@@ -129,8 +129,8 @@ var (
 
 const testPort = 7000
 
-func ip(i int) string      { return fmt.Sprintf("10.0.%d.%d", i>>8, i&255) }
-func address(i int) string { return fmt.Sprintf("%s:%d", ip(i), testPort) }
+func ip(i int) string         { return fmt.Sprintf("10.0.%d.%d", i>>8, i&255) }
+func rpcAddress(i int) string { return fmt.Sprintf("%s:%d", ip(i), testPort) }
 
 // machine is a node's disk and, while it runs, its log.
 type machine struct {
@@ -218,7 +218,7 @@ func (m *machine) identity() rpc.Identity {
 
 // on starts the machine with a --join list (numbers of machines), in the background.
 func (m *machine) on(join ...int) {
-	m.net = m.w.net.Node(address(m.i), m.identityOff())
+	m.net = m.w.net.Node(rpcAddress(m.i), m.identityOff())
 	m.died = make(chan struct{})
 	var once sync.Once
 	died := m.died
@@ -226,7 +226,7 @@ func (m *machine) on(join ...int) {
 	m.store.restart(die)
 	var err error
 	m.log, err = Open(Options{
-		Self: m.host, Name: m.name, Store: m.store, Transport: m.net, MetaPort: testPort, Now: time.Now, NewID: m.newID,
+		Self: m.host, Name: m.name, Store: m.store, Transport: m.net, Book: bookAt(m.host, m.net.Addr()), Now: time.Now, NewID: m.newID,
 		Node:   vnodes.Node{ID: m.host, Address: ip(m.i), DC: "dc", Rack: fmt.Sprint("rack", m.i%3), Weight: 4},
 		Jitter: m.jitter, MaxSchema: m.w.maxSchema, Version: m.version,
 		OnApply: func(s *State, _ schema.Target) { m.mu.Lock(); m.epochs = append(m.epochs, s.Epoch); m.mu.Unlock() },
@@ -239,7 +239,7 @@ func (m *machine) on(join ...int) {
 	var peers []rpc.Peer
 	for _, j := range join {
 		if j != m.i {
-			peers = append(peers, rpc.Peer{Addr: address(j)})
+			peers = append(peers, rpc.Peer{Addr: rpcAddress(j)})
 		}
 	}
 	ctx, cancel := context.WithCancel(context.Background())
@@ -247,7 +247,7 @@ func (m *machine) on(join ...int) {
 	_ = m.net.SetIdentity(m.identity())
 	log, net, entered := m.log, m.net, m.entered
 	go func() {
-		err := log.FoundOrJoin(ctx, peers, m.say)
+		err := log.FoundOrJoin(ctx, seedsAt(peers), m.say)
 		if st := log.State(); err == nil && st != nil {
 			_ = net.SetIdentity(rpc.Identity{HostID: m.host, ClusterName: m.name, ClusterID: st.ClusterID})
 		}
@@ -356,7 +356,7 @@ func (w *world) gossip(newest uint64) {
 		}
 		for _, m := range w.machines[1:] {
 			if m.log != nil && m.log.State() != nil {
-				m.log.Heard(rpc.Peer{ID: from.host, Addr: address(from.i)}, newest)
+				m.log.Heard(rpc.Peer{ID: from.host, Addr: rpcAddress(from.i)}, newest)
 			}
 		}
 		return

@@ -17,10 +17,12 @@ import (
 //	metalog/entry/<epoch>       an entry, the epoch in 16 hex digits; contiguous up to the newest
 //	metalog/acceptor/<epoch>    a Paxos acceptor of an epoch not decided yet, as far as known here
 //	metalog/founding/<set>      this node's vote in the founding of a set (found_store.go)
+//	metalog/addresses           where the members were last reached (addresses.go)
 const (
 	keySnapshot    = "metalog/snapshot"
 	prefixEntry    = "metalog/entry/"
 	prefixAcceptor = "metalog/acceptor/"
+	keyAddresses   = "metalog/addresses"
 	prefixFounding = "metalog/founding/"
 )
 

@@ -238,7 +238,7 @@ func (s *storm) rage() {
 			s.split()
 		case 2:
 			s.meet("one-way cut")
-			s.net.Cut(address(i), address(1+s.rng.IntN(n)))
+			s.net.Cut(rpcAddress(i), rpcAddress(1+s.rng.IntN(n)))
 		case 3, 4, 10, 11:
 			s.net.HealAll()
 		case 5, 6:
@@ -249,7 +249,7 @@ func (s *storm) rage() {
 			s.power(i, s.fierce)
 		case 8:
 			s.meet("stall")
-			s.net.Stall(address(i), time.Duration(s.rng.Int64N(int64(6*time.Second))))
+			s.net.Stall(rpcAddress(i), time.Duration(s.rng.Int64N(int64(6*time.Second))))
 		case 9:
 			s.meet("full disk")
 			s.machines[i].store.fillAfter(1 + s.rng.IntN(5))
@@ -276,7 +276,7 @@ func (s *storm) split() {
 	var sides [2][]string
 	for i := range s.machines[1:] {
 		side := s.rng.IntN(2)
-		sides[side] = append(sides[side], address(i+1))
+		sides[side] = append(sides[side], rpcAddress(i+1))
 	}
 	s.net.Partition(sides[:]...)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/loopback"
 
 	"github.com/google/uuid"
 )
@@ -25,7 +26,7 @@ func tcpNode(t *testing.T, i int) (*Log, *rpc.TCP) {
 		t.Fatal(err)
 	}
 	l, err := Open(Options{
-		Self: id.HostID, Name: "tcp", Store: newStore(), Transport: transport, MetaPort: tcpPort, Now: time.Now,
+		Self: id.HostID, Name: "tcp", Store: newStore(), Transport: transport, Book: bookAt(id.HostID, transport.Addr().String()), Now: time.Now,
 		NewID: func() [16]byte { return uuid.New() }, Node: vnodes.Node{Address: tcpHost(i), DC: "dc", Rack: "r", Weight: 8},
 	})
 	if err != nil {
@@ -40,9 +41,9 @@ func tcpNode(t *testing.T, i int) (*Log, *rpc.TCP) {
 func enter(ctx context.Context, l *Log, transport *rpc.TCP, list ...int) error {
 	var peers []rpc.Peer
 	for _, i := range list {
-		peers = append(peers, rpc.Peer{Addr: l.address(tcpHost(i))})
+		peers = append(peers, rpc.Peer{Addr: l.peer(&vnodes.Node{Address: tcpHost(i)}).Addr})
 	}
-	if err := l.FoundOrJoin(ctx, peers, nil); err != nil {
+	if err := l.FoundOrJoin(ctx, seedsAt(peers), nil); err != nil {
 		return err
 	}
 	return transport.SetIdentity(rpc.Identity{HostID: l.o.Self, ClusterName: "tcp", ClusterID: l.State().ClusterID})
@@ -50,6 +51,7 @@ func enter(ctx context.Context, l *Log, transport *rpc.TCP, list ...int) error {
 
 // The same code over real connections: three nodes found a cluster, a fourth joins, all propose.
 func TestOverTCP(t *testing.T) {
+	loopback.Require(t)
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
 	logs := make([]*Log, 4)

@@ -246,7 +246,7 @@ func firstAddresses(list []string) string {
 func (f *founder) foundingVersion(nodes []vnodes.Node) byte {
 	version := f.log.o.Version
 	for i := range nodes {
-		if v := f.views[f.log.address(nodes[i].Address)]; v != nil {
+		if v := f.views[nodes[i].Address]; v != nil {
 			version = min(version, v.hello.Version)
 		}
 	}

@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/wake"
+	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/limits"
 )
 
@@ -19,6 +21,7 @@ type Options struct {
 	// Identity is what our hellos say until SetIdentity.
 	Identity Identity
 	// Advertise is the host:port that others call us back at (Inbound.From). Default: the address listened on.
+	// Port 0 stands for the port listened on.
 	Advertise string
 	// DialTimeout bounds connecting, hello included. Default 2 s.
 	DialTimeout time.Duration
@@ -146,6 +149,9 @@ func Listen(addr string, o Options) (*TCP, error) {
 		ln = o.Guard(ln)
 	}
 	setDefault(&o.Advertise, ln.Addr().String())
+	if host, ok := strings.CutSuffix(o.Advertise, ":0"); ok {
+		o.Advertise = fmt.Sprintf("%s:%d", host, vnodes.ParseAddress(ln.Addr().String()).Port())
+	}
 	hello, err := newHello(o.Identity, &o)
 	if err != nil {
 		return nil, errors.Join(err, ln.Close())

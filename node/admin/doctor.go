@@ -40,5 +40,13 @@ func (a *API) examine() []doctor.Member {
 
 func (a *API) diagnose(*http.Request) (doctor.Diagnosis, error) {
 	st := a.Log.State()
-	return doctor.Diagnose(&doctor.Cluster{Self: a.Peers.OwnVitals(), Address: a.Config.Listen, Members: a.examine(), Ring: st.Ring, Catalog: st.Catalog}), nil
+	own := a.Log.Book().Own()
+	c := &doctor.Cluster{
+		Self: a.Peers.OwnVitals(), Address: own.Peer, Peer: own.Peer, HTTP: own.HTTP, Stranded: a.Log.Stranded(),
+		Members: a.examine(), Ring: st.Ring, Catalog: st.Catalog,
+	}
+	if m, ok := st.Member(a.Self); ok {
+		c.Address = m.Address
+	}
+	return doctor.Diagnose(c), nil
 }

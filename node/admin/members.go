@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"net/netip"
 	"strconv"
 	"time"
 
@@ -63,13 +62,10 @@ func (a *API) changeMember(w http.ResponseWriter, r *http.Request, change func(c
 
 // memberNamed finds a member by its host id or its address. An id that nobody has is the caller's to refuse.
 func (a *API) memberNamed(name string) (vnodes.HostID, error) {
-	st := a.Log.State()
-	for i := range st.Members {
-		if m := &st.Members[i]; m.Address == name && m.State != vnodes.StateRemoving {
-			return m.ID, nil
-		}
+	if m, ok := a.Log.MemberNamed(name); ok {
+		return m.ID, nil
 	}
-	if _, err := netip.ParseAddr(name); err == nil {
+	if vnodes.ParseAddress(name).Addr().IsValid() {
 		return vnodes.HostID{}, fmt.Errorf("%w: no member has the address %s", metalog.ErrInvalid, name)
 	}
 	return vnodes.ParseHostID(name)

@@ -12,14 +12,16 @@ import (
 // Status asks every live member for its load and hints, and puts the cluster together.
 func (a *API) Status() api.Status {
 	st := a.Log.State()
-	s := api.Status{Cluster: st.Name, Epoch: st.Epoch, Nodes: make([]httpapi.RingNode, len(st.Members))}
+	s := api.Status{Cluster: st.Name, Self: a.Self.String(), Epoch: st.Epoch, Nodes: make([]httpapi.RingNode, len(st.Members))}
 	pending, lost := map[string]int64{}, map[string]int64{}
 	var mu sync.Mutex
 	var all sync.WaitGroup
 	for i := range st.Members {
 		m := &st.Members[i]
+		at := a.Log.Book().Of(&m.Node)
 		s.Nodes[i] = httpapi.RingNode{
 			HostID: m.ID.String(), Address: m.Address, DC: m.DC, Rack: m.Rack, State: a.Peers.StateOf(&m.Node), Tokens: len(m.Tokens),
+			PeerAddress: at.Peer, CQLAddress: at.CQL, HTTPAddress: at.HTTP,
 		}
 		all.Add(1)
 		a.Peers.Ask(&m.Node, peers.Timeout, func(r peers.Report, err error) {

@@ -23,7 +23,7 @@ func (t *taking) hostsWithMoved(ctx context.Context, ring *api.Status) (hosts []
 		if slices.Contains(t.without, m.Address) || m.State == "removing" {
 			continue
 		}
-		has, err := remote.Get[api.Snapshots](ctx, t.node.At(m.Address), "/v1/snapshots")
+		has, err := remote.Get[api.Snapshots](ctx, t.members[m.HostID], "/v1/snapshots")
 		if err != nil {
 			return nil, fmt.Errorf("%w; start %s, or say --without %[2]s, which leaves out what it alone has", err, m.Address)
 		}

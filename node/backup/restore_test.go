@@ -22,6 +22,7 @@ import (
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/loopback"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -35,8 +36,8 @@ type cluster struct {
 
 func startCluster(t *testing.T) *cluster {
 	c := config.Default()
-	c.Listen, c.Data = fmt.Sprintf("127.0.53.%d", 101+os.Getpid()%150), "data"
-	c.Join = []string{c.Listen}
+	c.Listen, c.Data = loopback.Or(fmt.Sprintf("127.0.53.%d", 101+os.Getpid()%150)), "data"
+	c.NativeTransportPort, c.HTTPPort, c.StoragePort, c.GossipPort = 0, 0, 0, 0
 	must(t, c.Set("num_tokens", "4"))
 	n, err := node.Start(t.Context(), node.Options{
 		Config:   c,
@@ -72,7 +73,7 @@ var RunCommand func(ctx context.Context, out io.Writer, args []string) error
 
 func (c *cluster) command(args ...string) (s Summary, err error) {
 	var out bytes.Buffer
-	flags := []string{args[0], "--json", "--host", c.node.Config.Listen}
+	flags := []string{args[0], "--json", "--host", c.node.Endpoints().HTTP}
 	if args[0] == "verify" {
 		flags = []string{"backup", "verify", "--json"}
 	}
@@ -250,7 +251,7 @@ func TestRestoreCountsHiddenRows(t *testing.T) {
 	if s.Counts["ks.t"] != (RowCounts{440, 204}) || s.Counts["ks.n"] != (RowCounts{40, 1}) || *s.RowCounts != (RowCounts{480, 205}) {
 		t.Fatalf("counted %+v: %q", s.Counts, s.Notes)
 	}
-	if advice := "nodedb restore " + place + " --host " + c.node.Config.Listen + " ks.t --id " + s.ID + " --as ks.t_restored"; !strings.HasSuffix(s.Notes[1], advice) {
+	if advice := "nodedb restore " + place + " --host " + c.node.Endpoints().HTTP + " ks.t --id " + s.ID + " --as ks.t_restored"; !strings.HasSuffix(s.Notes[1], advice) {
 		t.Errorf("the notes are %q", s.Notes)
 	}
 	if s := c.mustCommand("restore", "--as", "ks.t_restored", place, "ks.t"); *s.RowCounts != (RowCounts{440, 0}) || s.Notes != nil {

@@ -17,7 +17,7 @@ func Scheduled(ctx context.Context, c *config.Config) (summary string, err error
 	if err != nil {
 		return "", err
 	}
-	cmd := exec.CommandContext(ctx, self, "backup", "--host", c.Listen, "--http-port", fmt.Sprint(c.HTTPPort), "--keep", fmt.Sprint(c.BackupKeep), "--", c.BackupPlace)
+	cmd := exec.CommandContext(ctx, self, "backup", "--host", c.LocalHost(), "--http-port", fmt.Sprint(c.HTTPPort), "--keep", fmt.Sprint(c.BackupKeep), "--", c.BackupPlace)
 	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(os.Interrupt) }, 5*time.Second
 	if c.ClientEncryption != "none" && c.TLSCA != "" {
 		cmd.Env = append(os.Environ(), "NODEDB_TLS_CA="+c.TLSCA, "NODEDB_TLS_CERT="+c.TLSCert, "NODEDB_TLS_KEY="+c.TLSKey)

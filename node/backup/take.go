@@ -33,6 +33,7 @@ const (
 
 // taking is a backup under way.
 type taking struct {
+	members  map[string]remote.Node // by address and by host id
 	node     remote.Node
 	store    store
 	tables   []string // nil: all
@@ -62,9 +63,12 @@ func (t *taking) run(ctx context.Context) (*manifest, error) {
 	snapshots := make([]snapshot.Snapshot, len(hosts))
 	var all errgroup.Group
 	for i, host := range hosts {
-		all.Go(func() error { return get(ctx, t.node.At(host), &snapshots[i]) })
+		all.Go(func() error { return get(ctx, t.members[host], &snapshots[i]) })
 	}
 	if err := all.Wait(); err != nil {
+		return nil, err
+	}
+	if err := t.checkSenders(hosts, snapshots); err != nil {
 		return nil, err
 	}
 	if _, isSealed := t.store.(sealed); !isSealed && !t.plain && slices.ContainsFunc(snapshots, func(s snapshot.Snapshot) bool { return s.Encrypted }) {
@@ -107,6 +111,13 @@ func (m *manifest) write(ctx context.Context, s store, earlier []*manifest, copy
 
 func (t *taking) hosts(ctx context.Context) (hosts []string, err error) {
 	ring, err := remote.Get[api.Status](ctx, t.node, "/v1/ring")
+	t.members = map[string]remote.Node{}
+	for _, m := range ring.Nodes {
+		t.members[m.HostID] = t.node.Member(&ring, &m)
+		if m.State != "removing" { // its replacement may have the address
+			t.members[m.Address] = t.members[m.HostID]
+		}
+	}
 	if moved, err := t.hostsWithMoved(ctx, &ring); len(moved) > 0 || err != nil {
 		return moved, err
 	}
@@ -123,6 +134,16 @@ func (t *taking) hosts(ctx context.Context) (hosts []string, err error) {
 		err = errors.New("no node is left to copy")
 	}
 	return hosts, err
+}
+
+// checkSenders refuses snapshots that came from other nodes than those that were asked.
+func (t *taking) checkSenders(hosts []string, snapshots []snapshot.Snapshot) error {
+	for i, host := range hosts {
+		if id := snapshots[i].HostID; t.members[id].Host != host {
+			return fmt.Errorf("no backup was made: the node %s answers at the HTTP address of %s; correct advertise_http there", id, host)
+		}
+	}
+	return nil
 }
 
 func (t *taking) path() string { return "/v1/snapshots/" + url.PathEscape(t.snapshot) }
@@ -151,7 +172,7 @@ func (t *taking) clearSnapshots(ctx context.Context, hosts []string) {
 	defer cancel()
 	var all sync.WaitGroup
 	for _, host := range hosts {
-		all.Go(func() { _ = t.node.At(host).Call(ctx, http.MethodDelete, t.path(), nil, nil) }) // else it expires
+		all.Go(func() { _ = t.members[host].Call(ctx, http.MethodDelete, t.path(), nil, nil) }) // else it expires
 	}
 	all.Wait()
 }
@@ -320,7 +341,7 @@ func (t *taking) openFile(ctx context.Context, p *part, o *object) (io.ReadClose
 	ctx, cancel := context.WithCancelCause(ctx)
 	silence := time.AfterFunc(patience, func() { cancel(stalled(patience)) })
 	defer silence.Stop()
-	body, err := t.node.At(p.Address).Open(ctx, http.MethodGet, t.path()+"/files/"+o.Name, nil)
+	body, err := t.members[p.HostID].Open(ctx, http.MethodGet, t.path()+"/files/"+o.Name, nil)
 	if err != nil {
 		cancel(nil)
 		return nil, err

@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"slices"
 
 	"github.com/urfave/cli/v2"
 
@@ -29,7 +30,11 @@ func DecommissionCommand() *cli.Command {
 			if c.Bool("cancel") {
 				query += "?cancel=true"
 			}
-			return changeRing(c, http.MethodPost, c.Args().First(), c.Args().First(), query)
+			member, err := memberAt(c, c.Args().First())
+			if err != nil {
+				return err
+			}
+			return changeRing(c, http.MethodPost, c.Args().First(), member, query)
 		},
 	}
 }
@@ -59,6 +64,10 @@ func changeRing(c *cli.Context, method, host, member, rest string) error {
 	var s api.Status
 	if err := callNode(c, method, host, "/v1/ring/"+url.PathEscape(member)+rest, &s); err != nil {
 		return err
+	}
+	if i := slices.IndexFunc(s.Nodes, func(n api.RingNode) bool { return n.PeerAddress == member }); i >= 0 &&
+		!slices.ContainsFunc(s.Nodes, func(n api.RingNode) bool { return n.Address == member }) {
+		member = s.Nodes[i].Address
 	}
 	ctx, cancel := interruptible()
 	defer cancel()

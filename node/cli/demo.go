@@ -14,7 +14,8 @@ func DemoCommand(flights fs.FS) *cli.Command {
 	return &cli.Command{
 		Name:  "demo",
 		Usage: "three nodes, a year of real flights, and a shell on them",
-		Description: "Starts real nodes on 127.0.0.1, .2 and .3, loads every flight that left New York City in 2013, and opens a shell in which\n" +
+		Description: "Starts real nodes on 127.0.0.1, .2 and .3 (or on ports of 127.0.0.1, if that is the only loopback address),\n" +
+			"loads every flight that left New York City in 2013, and opens a shell in which\n" +
 			"\\kill 2, \\start 2, \\add and \\status act on the nodes. With --batch it plays the whole story by itself (load, same\n" +
 			"answers everywhere, kill -9 under load, hints, a node down for longer than hints reach and repaired by anti-entropy,\n" +
 			"kill -9 of all) and exits 0 only if every step held.\n\n" +

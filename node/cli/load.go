@@ -7,12 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"os"
 	"path/filepath"
 	"runtime/debug"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/mattn/go-isatty"
@@ -78,7 +76,7 @@ func runLoad(ctx context.Context, c *cli.Context) error {
 		return err
 	}
 	o.Table = c.String("table")
-	o.Hosts = []string{net.JoinHostPort(host, strconv.Itoa(c.Int("port")))}
+	o.Hosts = []string{cqlAddress(c, host)}
 	summary, err := load.RunFiles(ctx, o, files)
 	if errors.Is(err, load.ErrOptions) {
 		return usage("%v", err)
@@ -109,7 +107,7 @@ func runLoad(ctx context.Context, c *cli.Context) error {
 func filesAndHost(args []string) (files []string, host string) {
 	last := len(args) - 1
 	if last < 1 || looksLikeFile(args[last]) {
-		return args, "127.0.0.1"
+		return args, ""
 	}
 	return args[:last], args[last]
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"net"
 	"net/http"
 	"net/url"
 	"os"
@@ -97,7 +96,7 @@ func refresh(c *cli.Context, n remote.Node) error {
 	var to session.Options
 	for _, s := range all.Settings {
 		if s.Name == "native_transport_port" {
-			to.Hosts = []string{net.JoinHostPort(n.Host, s.Value)}
+			to.Hosts = []string{n.WithPort(s.Value)}
 		}
 	}
 	folder := cmp.Or(c.Args().Get(2), filepath.Join(all.Data, "upload", keyspace, table))

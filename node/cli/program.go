@@ -1,13 +1,14 @@
 package cli
 
 import (
-	"cmp"
 	"context"
+	"fmt"
 	"net"
 	"net/http"
 	"os"
 	"os/signal"
 	"regexp"
+	"strings"
 	"syscall"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 
 	"github.com/nodedb/nodedb/node/admin/remote"
 	"github.com/nodedb/nodedb/query/client/credentials"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 // Program is what commands have of the program that runs them.
@@ -34,7 +36,7 @@ const SharedProcess = "shared process"
 
 // nodeCommand gives a command the flags that name a node, and an action whose context ends with a signal.
 func (p Program) nodeCommand(cmd *cli.Command, action func(*cli.Context, remote.Node) error) *cli.Command {
-	cmd.Flags = append(cmd.Flags, &cli.StringFlag{Name: "host", Usage: "`ADDRESS` of a node (default: 127.0.0.1)"},
+	cmd.Flags = append(cmd.Flags, &cli.StringFlag{Name: "host", Usage: "`HOST[:PORT]` of a node (default: the node on this machine)"},
 		&cli.IntFlag{Name: "http-port", Value: 8181, Usage: "HTTP `PORT` of the nodes", EnvVars: []string{"NODEDB_HTTP_PORT"}})
 	return p.localCommand(cmd, func(c *cli.Context) error {
 		dial := p.Dial
@@ -43,7 +45,11 @@ func (p Program) nodeCommand(cmd *cli.Command, action func(*cli.Context, remote.
 		}
 		client := &http.Client{Transport: &http.Transport{TLSClientConfig: p.Me.TLS, MaxIdleConnsPerHost: 8, DialContext: dial}}
 		defer client.CloseIdleConnections()
-		return action(c, remote.New(cmp.Or(c.String("host"), "127.0.0.1"), c.Int("http-port"), *p.Me, client))
+		host := c.String("host")
+		if host == "" {
+			host = strings.TrimSuffix(nodeAddress(c, ""), fmt.Sprint(":", c.Int("http-port")))
+		}
+		return action(c, remote.New(host, c.Int("http-port"), *p.Me, client))
 	})
 }
 
@@ -67,7 +73,7 @@ func trailingHost(c *cli.Context, n remote.Node, args []string, own *regexp.Rege
 		return n, nil, nil
 	}
 	last := args[len(args)-1]
-	switch isHost := net.ParseIP(last) != nil || !own.MatchString(last) || last == "localhost" && !c.IsSet("host"); {
+	switch isHost := vnodes.ParseAddress(last).Addr().IsValid() || !own.MatchString(last) || last == "localhost" && !c.IsSet("host"); {
 	case !isHost:
 		return n, args, nil
 	case c.IsSet("host"):

@@ -5,9 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
-	"strconv"
 	"strings"
 	"time"
 
@@ -19,7 +17,7 @@ const statusTimeout = 25 * time.Second
 
 var httpPort = &cli.IntFlag{Name: "http-port", Value: 8181, Usage: "HTTP `PORT` of the nodes", EnvVars: []string{"NODEDB_HTTP_PORT"}}
 
-// callNode asks a node's HTTP API; host "" is 127.0.0.1.
+// callNode asks a node's HTTP API; host "" is the node on this machine.
 func callNode(c *cli.Context, method, host, path string, into any) error {
 	ctx, cancel := context.WithTimeout(context.Background(), statusTimeout)
 	defer cancel()
@@ -32,13 +30,6 @@ func callNode(c *cli.Context, method, host, path string, into any) error {
 		return fmt.Errorf("the answer of %s: %w", nodeAddress(c, host), err)
 	}
 	return nil
-}
-
-func nodeAddress(c *cli.Context, host string) string {
-	if host == "" {
-		host = "127.0.0.1"
-	}
-	return net.JoinHostPort(host, strconv.Itoa(c.Int("http-port")))
 }
 
 // maxProblem bounds what is read of an error, in bytes.
@@ -85,7 +76,7 @@ func getJSON(c *cli.Context, host, path string, into any) error {
 // withHostArgument gives a command one optional HOST argument, --json and --http-port.
 func withHostArgument(cmd *cli.Command) *cli.Command {
 	action := cmd.Action
-	cmd.ArgsUsage = "[HOST]"
+	cmd.ArgsUsage = "[HOST[:PORT]]"
 	cmd.Flags = append(cmd.Flags, jsonFlag(),
 		&cli.IntFlag{Name: "http-port", Value: 8181, Usage: "HTTP `PORT` of the node", EnvVars: []string{"NODEDB_HTTP_PORT"}})
 	cmd.OnUsageError = func(_ *cli.Context, err error, _ bool) error {

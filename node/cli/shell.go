@@ -58,6 +58,10 @@ func runShell(c *cli.Context) error {
 	if c.NArg() > 1 {
 		o.Port = c.Args().Get(1)
 	}
+	if len(o.Hosts) == 0 {
+		local := localSettings()
+		o.Hosts, o.Port = []string{local.LocalHost()}, cmp.Or(o.Port, strconv.Itoa(local.NativeTransportPort))
+	}
 	if _, err := strconv.ParseUint(o.Port, 10, 16); o.Port != "" && err != nil {
 		return usage("shell: want a port from 1 to 65535, got %q", o.Port)
 	}

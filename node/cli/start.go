@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"syscall"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/nodedb/nodedb/gossip/certs"
 	"github.com/nodedb/nodedb/node"
 	"github.com/nodedb/nodedb/node/backup"
 	"github.com/nodedb/nodedb/node/config"
@@ -41,7 +43,7 @@ func StartCommand() *cli.Command {
 		Name:  "start",
 		Usage: "run a node",
 		Description: "Without --join it founds a cluster of one. With --join it joins the cluster it finds there, or founds one together with\n" +
-			"a majority of the list. A node that has data knows its cluster and ignores --join.\n\n" +
+			"a majority of the list. A node that has data knows its cluster, and uses --join to find members that have moved.\n\n" +
 			"Example: nodedb start --listen 127.0.0.2 --data d2 --join 127.0.0.1",
 		Flags:        flags,
 		OnUsageError: usageError,
@@ -91,7 +93,9 @@ func start(c *cli.Context) error {
 		}
 		return err
 	}
-	logger.Info("node is up", "listen", cfg.Listen, "cql", cfg.NativeTransportPort, "http", cfg.HTTPPort, "commitlog_sync", cfg.CommitlogSync, "after", time.Since(begun).Round(time.Millisecond))
+	logger.Info("node is up", "listen", n.Config.Listen, "cql", n.Config.NativeTransportPort, "http", n.Config.HTTPPort,
+		"advertise", n.Endpoints().Peer, "advertise_client", n.Endpoints().CQL,
+		"commitlog_sync", cfg.CommitlogSync, "after", time.Since(begun).Round(time.Millisecond))
 	select {
 	case err := <-failed:
 		if errors.Is(err, node.ErrLeft) || errors.Is(err, node.ErrDrained) {
@@ -109,9 +113,12 @@ func start(c *cli.Context) error {
 
 // showAdministrator tells who started the node, and no log, how to log in.
 func showAdministrator(c *config.Config, name, password string) {
-	to := c.Listen
-	if c.ClientEncryption != "none" && c.TLSCA != "" {
-		to += " --tls-ca " + strconv.Quote(c.TLSCA)
+	to, ca := c.LocalHost(), c.TLSCA
+	if c.MakesOwnCertificate() {
+		ca = filepath.Join(c.Data, "tls", certs.AuthorityCert)
+	}
+	if c.ClientEncryption != "none" && ca != "" {
+		to += " --tls-ca " + strconv.Quote(ca)
 	}
 	fmt.Printf("\nThe first administrator is %s, the password %s\nIt is shown this once. To change it: nodedb shell %s -u %s -e \"ALTER ROLE %s WITH PASSWORD = '…'\"\n\n", name, password, to, name, name)
 }

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"net"
 	"os"
 	"strconv"
 	"strings"
@@ -59,11 +58,11 @@ func runUnload(ctx context.Context, c *cli.Context) error {
 	if len(args) < 1 || len(args) > 2 {
 		return usage("unload takes FILE (or -), and a HOST; see nodedb unload --help")
 	}
-	host := "127.0.0.1"
+	host := ""
 	if len(args) == 2 {
 		host = args[1]
 	}
-	o := unload.Options{To: session.Options{Hosts: []string{net.JoinHostPort(host, strconv.Itoa(c.Int("port")))}}, Query: c.String("query"), Times: c.Bool("times"), Parallel: c.Int("parallel")}
+	o := unload.Options{To: session.Options{Hosts: []string{cqlAddress(c, host)}}, Query: c.String("query"), Times: c.Bool("times"), Parallel: c.Int("parallel")}
 	var err error
 	if name := c.String("table"); name != "" {
 		if o.Keyspace, o.Table, err = load.SplitTable(name); err != nil {

@@ -1,5 +1,5 @@
 // Package config is the validated configuration of a node: one strict YAML file, flags and NODEDB_* variables, all with the same names. It
-// may import query/cql/guardrails and vnodes/spelling. Start reading at Config.
+// may import query/cql/guardrails, vnodes and vnodes/spelling. Start reading at Config.
 package config
 
 import (
@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"net/netip"
 	"net/url"
 	"reflect"
 	"slices"
@@ -16,6 +15,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/query/cql/guardrails"
+	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/spelling"
 )
 
@@ -38,15 +38,21 @@ type Guardrails = guardrails.Settings
 // variable is NODEDB_ and the key in capitals. A flag wins over a variable, a variable over the file, the file over the default.
 type Config struct {
 	ClusterName string `key:"cluster_name" default:"nodedb" help:"name of the cluster; nodes of another name are refused"`
-	Listen      string `key:"listen" default:"127.0.0.1" help:"IP address this node listens on and is known by to the others"`
+	Listen      string `key:"listen" default:"127.0.0.1" help:"where this node listens: an IP address, a name, an interface, or 0.0.0.0 or :: for all"`
+	// Advertise and the next two are what other nodes, drivers and commands connect to: see docs/networking.md.
+	Advertise       string `key:"advertise" default:"" help:"HOST[:PORT] at which other nodes reach this one; empty: the listen address, or for 0.0.0.0 the one that routes to the seed nodes"`
+	AdvertiseClient string `key:"advertise_client" default:"" help:"HOST[:PORT] at which drivers reach this node; empty: the host of advertise"`
+	AdvertiseHTTP   string `key:"advertise_http" default:"" help:"HOST[:PORT] at which commands such as backup reach this node; empty: the host of advertise"`
 	// Data holds everything that outlives the process. It is locked while a node runs on it.
 	Data string `key:"data" default:"./nodedb-data" help:"data directory"`
-	// Join is the founding list: see DESIGN.md of gossip/metalog. Ignored once the node has data.
-	Join []string `key:"join" default:"" help:"addresses of other nodes, to join their cluster or found one with them"`
+	// Join is the founding list: see DESIGN.md of gossip/metalog. A member uses it to find members that have moved.
+	Join []string `key:"join" default:"" help:"HOST[:PORT] of seed nodes, to join their cluster or bootstrap one with them; a name may have several addresses"`
+	// BootstrapExpect keeps nodes that each resolve a service's name to a part of its addresses from bootstrapping several clusters.
+	BootstrapExpect int `key:"bootstrap_expect" default:"0" help:"number of seed nodes, of which a majority bootstraps the cluster; 0: as many as join names, or 3 if that is one name"`
 	// JoinWithout: what only these have is lost, of what this node takes over. It waits for them otherwise.
 	JoinWithout []string `key:"join_without" default:"" help:"addresses of nodes that are gone for good, when this one joins: what only they had is lost"`
 	// Replace: the one that is gone must be a member still; this node takes its tokens, and may have its address.
-	Replace string `key:"replace" default:"" help:"address of a node that is gone for good, whose place this one takes"`
+	Replace string `key:"replace" default:"" help:"address or host id of a node that is gone for good, whose place this one takes"`
 	// Rebalance: with manual this node waits, once it is a member, until somebody applies the plan.
 	Rebalance  string `key:"rebalance" default:"auto" one:"auto manual" help:"auto: this node takes its share of the data as it joins; manual: it waits for nodedb ring apply"`
 	Datacenter string `key:"datacenter" default:"datacenter1" help:"data centre this node stands in"`
@@ -56,10 +62,10 @@ type Config struct {
 	// NumTokens is Weight in tokens: UsualTokens are one.
 	NumTokens int `key:"num_tokens" default:"0" help:"tokens on the ring (1 to 1024), 16 for a weight of 1; wins over weight; 0: by weight"`
 
-	NativeTransportPort int `key:"native_transport_port" default:"9042" help:"port of the CQL binary protocol"`
-	StoragePort         int `key:"storage_port" default:"7000" help:"port between nodes (TCP)"`
-	GossipPort          int `key:"gossip_port" default:"7001" help:"port of the failure detector (TCP and UDP)"`
-	HTTPPort            int `key:"http_port" default:"8181" help:"port of the HTTP JSON API"`
+	NativeTransportPort int `key:"native_transport_port" default:"9042" help:"port of the CQL binary protocol; 0: a free one"`
+	StoragePort         int `key:"storage_port" default:"7000" help:"port between nodes (TCP); 0: a free one"`
+	GossipPort          int `key:"gossip_port" default:"7001" help:"port of the failure detector (TCP and UDP); 0: a free one"`
+	HTTPPort            int `key:"http_port" default:"8181" help:"port of the HTTP JSON API; 0: a free one"`
 	PostgresPort        int `key:"postgres_port" default:"0" help:"port for psql, JDBC and other clients of PostgreSQL, usually 5432; 0: none"`
 
 	// HTTPNames keep web pages out whose own name is pointed at this node's address: a browser would let them read the answers. On a loopback address no other name is
@@ -344,12 +350,7 @@ func nearest(name string) string {
 
 // Validate checks what a single setting can't tell.
 func (c *Config) Validate() error {
-	addr, err := netip.ParseAddr(c.Listen)
 	switch {
-	case err != nil:
-		return fmt.Errorf("%w: listen: want an IP address that the other nodes can reach, got %q", ErrConfig, c.Listen)
-	case addr.IsUnspecified():
-		return fmt.Errorf("%w: listen: %s is every address; name the one that the other nodes reach this one by", ErrConfig, c.Listen)
 	case c.ClusterName == "":
 		return fmt.Errorf("%w: cluster_name is empty", ErrConfig)
 	case c.Data == "":
@@ -357,7 +358,7 @@ func (c *Config) Validate() error {
 	case c.Datacenter == "" || c.Rack == "":
 		return fmt.Errorf("%w: datacenter and rack must not be empty", ErrConfig)
 	case c.Replace != "" && !isAddress(c.Replace):
-		return fmt.Errorf("%w: replace: want the IP address of the node that is gone, got %q", ErrConfig, c.Replace)
+		return fmt.Errorf("%w: replace: want the IP address of the node that is gone, as nodedb status shows it, or its host id, got %q", ErrConfig, c.Replace)
 	case c.Replace != "" && len(c.Join) == 0:
 		return fmt.Errorf("%w: replace needs join as well: the address of a node of the cluster that is up", ErrConfig)
 	case c.NumTokens < 0 || c.NumTokens > maxTokens:
@@ -375,7 +376,7 @@ func (c *Config) Validate() error {
 	case c.PreparedCacheSize < 1<<20:
 		return fmt.Errorf("%w: prepared_statements_cache_size: want 1MiB or more, got %d bytes", ErrConfig, c.PreparedCacheSize)
 	}
-	if err := cmp.Or(c.validateTLS(), c.validateOTLP(), c.validateBackup()); err != nil {
+	if err := cmp.Or(c.validateAddresses(), c.validateTLS(), c.validateOTLP(), c.validateBackup()); err != nil {
 		return err
 	}
 	return c.validatePorts()
@@ -417,8 +418,8 @@ func (c *Config) validateOTLP() error {
 }
 
 func isAddress(text string) bool {
-	_, err := netip.ParseAddr(text)
-	return err == nil
+	_, err := vnodes.ParseHostID(text)
+	return err == nil || vnodes.ParseAddress(text).Addr().IsValid()
 }
 
 func (c *Config) validatePorts() error {
@@ -430,8 +431,11 @@ func (c *Config) validatePorts() error {
 		{"native_transport_port", c.NativeTransportPort}, {"storage_port", c.StoragePort},
 		{"gossip_port", c.GossipPort}, {"http_port", c.HTTPPort},
 	} {
+		if p.port == 0 {
+			continue
+		}
 		if p.port < 1 || p.port > 65535 {
-			return fmt.Errorf("%w: %s: want a port from 1 to 65535, got %d", ErrConfig, p.name, p.port)
+			return fmt.Errorf("%w: %s: want a port from 1 to 65535, or 0 for a free one, got %d", ErrConfig, p.name, p.port)
 		}
 		if other, ok := seen[p.port]; ok {
 			return fmt.Errorf("%w: %s and %s are both %d", ErrConfig, other, p.name, p.port)

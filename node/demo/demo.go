@@ -103,7 +103,11 @@ func since(t time.Time) time.Duration { return time.Since(t).Round(time.Millisec
 func (d *demo) addresses() string {
 	var all []string
 	for _, n := range d.cluster.Nodes {
-		all = append(all, n.Address)
+		if d.cluster.OneAddress {
+			all = append(all, n.CQL())
+		} else {
+			all = append(all, n.Address)
+		}
 	}
 	return strings.Join(all, ", ")
 }

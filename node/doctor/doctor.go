@@ -3,6 +3,7 @@
 package doctor
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -42,11 +43,14 @@ type Finding struct {
 
 // Cluster is what one node sees.
 type Cluster struct {
-	Address string
-	Self    *Vitals
-	Members []Member
-	Ring    *vnodes.Ring
-	Catalog *schema.Catalog
+	Address    string
+	Peer, HTTP string // the node's endpoints
+	// Stranded says that the node's address has changed and it has not reached a majority of the voters since.
+	Stranded bool
+	Self     *Vitals
+	Members  []Member
+	Ring     *vnodes.Ring
+	Catalog  *schema.Catalog
 }
 
 // Member is one that was asked.
@@ -81,8 +85,12 @@ func Diagnose(c *Cluster) Diagnosis {
 			}
 		}
 	}
-	d.check("voters", 2*lost >= voters, Fault, "The cluster", fmt.Sprintf("lacks %d of its %d voters: schema and ring can't change", lost, voters),
-		"Start them; if they are gone for good: nodedb recover "+c.Address)
+	fix := "Start them; if they are gone for good: nodedb recover " + cmp.Or(strings.TrimSuffix(c.HTTP, ":8181"), c.Address)
+	if c.Stranded {
+		fix = c.findAdvice()
+	}
+	d.check("moved", c.Stranded && lost > 0, Fault, c.Address, "now runs at "+c.Peer+", and has not found the other nodes since it moved", fix)
+	d.check("voters", 2*lost >= voters, Fault, "The cluster", fmt.Sprintf("lacks %d of its %d voters: schema and ring can't change", lost, voters), fix)
 	for _, name := range slices.Sorted(maps.Keys(c.Catalog.Keyspaces)) {
 		if ks := c.Catalog.Keyspaces[name]; name != httpapi.AnswersKeyspace && len(ks.Tables) > 0 {
 			d.keyspace(c.Ring, ks, gone)
@@ -92,9 +100,20 @@ func Diagnose(c *Cluster) Diagnosis {
 	return d
 }
 
+// findAdvice is the fix for missing members after a change of address. It must not suggest giving any data up.
+func (c *Cluster) findAdvice() string {
+	return "Start the other nodes with --join " + c.Peer + ", or this node with --join and a new address of theirs. " +
+		"A change of addresses loses no data."
+}
+
 func (d *Diagnosis) member(c *Cluster, m *Member) {
 	at, v := m.Address, m.Vitals
-	d.check("down", m.State == "down", Fault, at, "is down", "Start it. If it is gone for good, start a new machine with --replace "+at+", or: nodedb remove "+at)
+	fix := "Start it; if it runs at a new address, give it --join " + cmp.Or(c.Peer, c.Address) +
+		". If it is gone for good, start a new machine with --replace " + at + ", or: nodedb remove " + at
+	if c.Stranded {
+		fix = c.findAdvice()
+	}
+	d.check("down", m.State == "down", Fault, at, "is down", fix)
 	d.check("silent", m.Silent, Fault, at, "is believed up, but doesn't answer "+c.Address, "If it runs, open storage_port between the nodes, and look at its load.")
 	if m.gone() || m.Silent {
 		return
@@ -118,7 +137,7 @@ func (d *Diagnosis) member(c *Cluster, m *Member) {
 	d.check("swap", v.Swapped > 16<<20, Warning, at, "has "+humanize.IBytes(uint64(v.Swapped))+" in swap: requests wait for the disk", "Turn swap off, or set MemorySwapMax=0 in its unit.")
 	d.check("compaction", v.CompactionDebt > 16<<30, Warning, at, "is "+humanize.IBytes(v.CompactionDebt)+" behind with compactions", "Write less, or add nodes or faster disks.")
 	d.check("move", v.MoveWaits != "", Warning, at, "has a move that isn't done: "+v.MoveWaits, "nodedb ring plan shows what moves; nodedb ring cancel calls it off.")
-	d.check("snapshots", len(v.OldSnapshots) > 0, Warning, at, "keeps snapshots older than 30 days: "+strings.Join(v.OldSnapshots, ", "), "Free their space: nodedb clearsnapshot -t NAME --host "+at)
+	d.check("snapshots", len(v.OldSnapshots) > 0, Warning, at, "keeps snapshots older than 30 days: "+strings.Join(v.OldSnapshots, ", "), "Free their space: nodedb clearsnapshot -t NAME --host "+cmp.Or(strings.TrimSuffix(m.HTTPAddress, ":8181"), at))
 	d.machine(at, v)
 }
 

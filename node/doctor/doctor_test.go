@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/loopback"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -43,6 +44,7 @@ func TestEachCheckFindsItsFault(t *testing.T) {
 		"down":          func(p *patient) { p.State = "down" },
 		"quorum":        func(p *patient) { p.State = "down" },
 		"voters":        func(p *patient) { p.State, p.Members[2].State = "down", "down" },
+		"moved":         func(p *patient) { p.State, p.Stranded = "down", true },
 		"silent":        func(p *patient) { p.Silent = true },
 		"clock":         func(p *patient) { p.Skew = time.Second },
 		"hints":         func(p *patient) { p.PendingHints = 1e6 },
@@ -81,6 +83,7 @@ func TestEachCheckFindsItsFault(t *testing.T) {
 }
 
 func TestAPortIsTaken(t *testing.T) {
+	loopback.Require(t)
 	c := config.Default()
 	c.Listen, c.Data = "127.73.200.1", t.TempDir()+"/not/yet"
 	l, err := net.Listen("tcp", c.Listen+":7000")

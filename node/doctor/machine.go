@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"context"
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
@@ -8,12 +9,14 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
 	"time"
 
 	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/node/network"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
@@ -36,12 +39,15 @@ type Vitals struct {
 }
 
 // shared are settings by which a cluster misbehaves if its nodes differ.
-var shared = []string{"authenticator", "authorizer", "auto_snapshot", "http_port", "native_transport_port", "purge"}
+var shared = []string{"authenticator", "authorizer", "auto_snapshot", "purge"}
+
+// onceShared are settings that older releases still compare.
+var onceShared = []string{"http_port", "native_transport_port"}
 
 // Machine reads the vitals that need no running node.
 func Machine(c *config.Config, fs disk.FS) *Vitals {
 	v, all := &Vitals{Shared: map[string]string{}}, c.Values()
-	for _, name := range shared {
+	for _, name := range slices.Concat(shared, onceShared) {
 		v.Shared[name] = all[name]
 	}
 	v.PlainPasswords = c.Authenticator == "PasswordAuthenticator" && c.ClientEncryption == "none" && !net.ParseIP(c.Listen).IsLoopback()
@@ -90,8 +96,13 @@ func fileSystemOf(dir, mounts string) (kind string) {
 func BeforeStart(c *config.Config) Diagnosis {
 	d := Diagnosis{Findings: []Finding{}}
 	d.machine(c.Listen, Machine(c, disk.Real()))
+	bind, err := network.Bind(context.Background(), c, network.SystemLookup)
+	if err != nil {
+		d.check("address", true, Fault, c.Listen, "is no address, interface or name of this machine", "Set listen to one that is, or to 0.0.0.0.")
+		return d
+	}
 	for _, port := range []int{c.NativeTransportPort, c.HTTPPort, c.StoragePort, c.GossipPort} {
-		l, err := net.Listen("tcp", net.JoinHostPort(c.Listen, strconv.Itoa(port)))
+		l, err := net.Listen("tcp", net.JoinHostPort(bind.String(), strconv.Itoa(port)))
 		if err == nil {
 			err = l.Close()
 		}
@@ -99,7 +110,7 @@ func BeforeStart(c *config.Config) Diagnosis {
 			d.check("address", true, Fault, c.Listen, "is no address of this machine", "Set listen to one that the other nodes reach.")
 			break
 		}
-		d.check("port", err != nil, Fault, c.Listen, fmt.Sprintf("can't have port %d: %v", port, errors.Unwrap(err)), "Stop what has it (ss -ltnp), or set another port on all nodes.")
+		d.check("port", err != nil, Fault, c.Listen, fmt.Sprintf("can't have port %d: %v", port, errors.Unwrap(err)), "Stop what has it (ss -ltnp), or set another port.")
 	}
 	f, err := os.CreateTemp(nearest(c.Data), ".doctor-")
 	if err == nil {

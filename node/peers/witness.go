@@ -115,7 +115,7 @@ func (w *Witness) tellWitnesses(m marks) (objection error) {
 				return
 			}
 			at := time.UnixMicro(int64(binary.BigEndian.Uint64(body))).UTC()
-			answers <- OutdatedAdvice(fmt.Errorf("%w, from before %s, when %s heard from this node", ErrOldCopy, at.Format(time.RFC3339), to.Address), w.Config.Listen)
+			answers <- OutdatedAdvice(fmt.Errorf("%w, from before %s, when %s heard from this node", ErrOldCopy, at.Format(time.RFC3339), to.Address), members[self].Address)
 		}})
 	}
 	for range cap(answers) {

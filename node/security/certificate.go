@@ -1,14 +1,21 @@
 package security
 
 import (
+	"context"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/nodedb/nodedb/gossip/certs"
 	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/node/network"
 )
 
 // SecureConfig is config.Load with `secure` given as a flag. It also creates the node's certificate, if it has none.
@@ -22,32 +29,75 @@ func SecureConfig(file string, environ []string, flags map[string]string) (*conf
 	return c, useOwnCertificate(c)
 }
 
-// useOwnCertificate points the TLS settings of a secure node without a certificate to DATA/tls, and creates the files.
+// wildcardName is the name of the files of a node that listens on all addresses.
+const wildcardName = "node"
+
+// useOwnCertificate is UseOwnCertificate for settings whose addresses have not been resolved.
 func useOwnCertificate(c *config.Config) error {
 	if !c.MakesOwnCertificate() {
 		return nil
 	}
-	dir := filepath.Join(c.Data, "tls")
-	if err := ownCertificate(c, dir); err != nil {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	at, err := network.Resolve(ctx, c, network.SystemLookup, nil)
+	if err != nil {
+		return err
+	}
+	return UseOwnCertificate(c, at)
+}
+
+// UseOwnCertificate points the TLS settings of a secure node without a certificate to DATA/tls, and creates the files.
+func UseOwnCertificate(c *config.Config, at *network.Addresses) error {
+	if !c.MakesOwnCertificate() {
+		return nil
+	}
+	dir, name := filepath.Join(c.Data, "tls"), at.Bind.String()
+	if at.Bind.IsUnspecified() {
+		name = wildcardName
+	}
+	if err := ownCertificate(c, dir, name, at.Hosts()); err != nil {
 		return fmt.Errorf("%w: %w", config.ErrConfig, err)
 	}
 	c.TLSCA = filepath.Join(dir, certs.AuthorityCert)
-	c.TLSCert, c.TLSKey = filepath.Join(dir, c.Listen+".pem"), filepath.Join(dir, c.Listen+".key")
+	c.TLSCert, c.TLSKey = filepath.Join(dir, name+".pem"), filepath.Join(dir, name+".key")
 	return nil
 }
 
-// ownCertificate makes what is missing. Only a node that is alone makes an authority: nobody else would know it.
-func ownCertificate(c *config.Config, dir string) error {
-	if _, err := os.Stat(filepath.Join(dir, c.Listen+".pem")); err == nil {
+// ownCertificate creates what is missing. A certificate that lacks one of the hosts is issued anew, if the CA's key is
+// there. Only a node that is alone creates a CA: no other node would know it.
+func ownCertificate(c *config.Config, dir, name string, hosts []string) error {
+	cert, key := filepath.Join(dir, name+".pem"), filepath.Join(dir, name+".key")
+	if exists(cert) && exists(key) && (covers(cert, hosts) || !exists(filepath.Join(dir, certs.AuthorityKey))) {
 		return nil
 	}
-	if _, err := os.Stat(filepath.Join(dir, certs.AuthorityCert)); err != nil {
-		if slices.ContainsFunc(c.Join, func(other string) bool { return other != c.Listen }) {
+	if !exists(filepath.Join(dir, certs.AuthorityCert)) {
+		if slices.ContainsFunc(c.Join, func(other string) bool { return !slices.Contains(hosts, other) }) {
 			return fmt.Errorf("--secure with --join needs the cluster's authority: copy ca.pem and ca.key into %s, from the folder tls of the first node's data or from nodedb cert authority", dir)
 		}
 		if err := certs.Found(dir); err != nil {
 			return err
 		}
 	}
-	return certs.IssueNode(dir, c.Listen)
+	for _, file := range []string{cert, key} {
+		if err := os.Rename(file, file+".old"); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return certs.IssueNode(dir, name, slices.DeleteFunc(hosts, func(host string) bool { return host == name })...)
+}
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
+}
+
+// covers reports whether a certificate is valid for all hosts. One that can't be read is left for certs.Open to report.
+func covers(path string, hosts []string) bool {
+	text, _ := os.ReadFile(path)
+	block, _ := pem.Decode(text)
+	if block == nil {
+		return true
+	}
+	cert, err := x509.ParseCertificate(block.Bytes)
+	return err != nil || !slices.ContainsFunc(hosts, func(host string) bool { return cert.VerifyHostname(host) != nil })
 }

@@ -126,7 +126,7 @@ func isLost(
 	switch {
 	case m.State == vnodes.StateRemoving:
 		return true
-	case !slices.Contains(joinWithout, m.Address):
+	case !slices.Contains(joinWithout, m.Address) && !slices.Contains(joinWithout, m.ID.String()):
 		return false
 	case fault.Planted("topology/join-without-outlasts-the-join"):
 		return true

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -83,7 +84,7 @@ func askAny(s *Status, member string, ask func(host string, s *Status) error) (e
 			continue
 		}
 		var now Status
-		if err = ask(n.Address, &now); err == nil {
+		if err = ask(cmp.Or(n.HTTPAddress, n.Address), &now); err == nil {
 			if now.Epoch >= s.Epoch { // a node that is behind may not know of the change yet
 				*s = now
 			}

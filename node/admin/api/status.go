@@ -5,6 +5,7 @@ package api
 import (
 	"fmt"
 	"io"
+	"net"
 
 	"github.com/jedib0t/go-pretty/v6/table"
 
@@ -20,6 +21,18 @@ type RingNode = httpapi.RingNode
 // OpenWarning is the format of the warning about nodes that require no login and can be reached from other machines.
 const OpenWarning = "Whoever reaches the ports of %s may read and change everything: no password is asked for. nodedb start --secure ends that.\n"
 
+// printEndpoints says where the members are reached whose address alone doesn't tell.
+func printEndpoints(w io.Writer, nodes []RingNode) {
+	for _, n := range nodes {
+		usual := func(endpoint, port string) bool {
+			return endpoint == "" || endpoint == net.JoinHostPort(n.Address, port)
+		}
+		if !usual(n.PeerAddress, "7000") || !usual(n.CQLAddress, "9042") || !usual(n.HTTPAddress, "8181") {
+			_, _ = fmt.Fprintf(w, "%s: peers %s, CQL %s, HTTP %s\n", n.Address, n.PeerAddress, n.CQLAddress, n.HTTPAddress)
+		}
+	}
+}
+
 // PrintStatus writes a status as a table.
 func PrintStatus(w io.Writer, s *Status) {
 	_, _ = fmt.Fprintf(w, "Cluster %s, metadata epoch %d\n", s.Cluster, s.Epoch)
@@ -31,6 +44,7 @@ func PrintStatus(w io.Writer, s *Status) {
 		t.AppendRow(table.Row{n.State, n.Address, n.DC, n.Rack, n.Tokens, FormatBytes(n.LoadBytes), n.PendingHints, n.LostHints, n.HostID})
 	}
 	t.Render()
+	printEndpoints(w, s.Nodes)
 	for _, n := range s.Nodes {
 		if n.Ranges > 0 {
 			_, _ = fmt.Fprintf(w, "%s takes over ranges: %s %d of %d\n", n.Address, bar(n.Copied, n.Ranges), n.Copied, n.Ranges)

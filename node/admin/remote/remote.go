@@ -1,5 +1,5 @@
-// Package remote is the client of a node's HTTP API, for commands and backups. It may import query/client/credentials
-// and query/server/httpapi. Start reading at Node.
+// Package remote is the client of a node's HTTP API, for commands and backups. It may import query/client/credentials,
+// query/server/httpapi and node/config. Start reading at Node.
 package remote
 
 import (
@@ -12,10 +12,10 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"strconv"
 	"strings"
 	"time"
 
+	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/query/client/credentials"
 	"github.com/nodedb/nodedb/query/server/httpapi"
 )
@@ -29,21 +29,38 @@ const (
 
 // Node is one to ask.
 type Node struct {
-	Host   string
+	Host   string // as the user or the ring names it
+	addr   string // HOST:PORT of its HTTP API
 	port   int
 	me     credentials.Me
 	client *http.Client
 }
 
-// New returns the node whose HTTP API is at host and port. Requests go through client, with the login of me.
+// New returns the node whose HTTP API is at host, which may have a port of its own. Requests go through client, with the login of me.
 func New(host string, port int, me credentials.Me, client *http.Client) Node {
-	return Node{Host: host, port: port, me: me, client: client}
+	return Node{port: port, me: me, client: client}.At(host)
 }
 
 // At is another node of the same cluster.
 func (n Node) At(host string) Node {
-	n.Host = host
+	n.Host, n.addr = host, config.WithPort(host, n.port)
 	return n
+}
+
+// Member is the node m of the ring that n has reported. n itself stays at the address that is known to work, which
+// behind a port mapping is not the one that it advertises. Older releases advertise none, and share n's port.
+func (n Node) Member(ring *httpapi.Ring, m *httpapi.RingNode) Node {
+	if n.Host = m.Address; m.HostID != ring.Self {
+		_, port, _ := config.SplitAddress(n.addr)
+		n.addr = config.WithPort(cmp.Or(m.HTTPAddress, m.Address), port)
+	}
+	return n
+}
+
+// WithPort returns the address of another port on the node's host.
+func (n Node) WithPort(port string) string {
+	host, _, _ := config.SplitAddress(n.addr)
+	return net.JoinHostPort(host, port)
 }
 
 // Refusal is an answer other than OK.
@@ -56,7 +73,7 @@ func (r *Refusal) Error() string { return r.Host + ": " + r.Detail }
 
 // Open gives the body of a good answer.
 func (n Node) Open(ctx context.Context, method, path string, body []byte) (io.ReadCloser, error) {
-	addr := net.JoinHostPort(n.Host, strconv.Itoa(n.port))
+	addr := n.addr
 	r, err := http.NewRequestWithContext(ctx, method, "http://"+addr+path, bytes.NewReader(body))
 	if err != nil {
 		return nil, err

@@ -77,6 +77,9 @@ func (k *Keeper) Take(ctx context.Context, name string, ttl time.Duration, names
 // shelve takes a snapshot under the state st, which the caller has pinned.
 func (k *Keeper) shelve(st *metalog.State, s *Snapshot, ttl time.Duration, tables []*schema.Table) (*Snapshot, error) {
 	s.HostID, s.Address, s.Taken = k.Self.String(), k.Cluster.Config().Listen, time.UnixMicro(k.Clock.Time()).UTC()
+	if m, ok := k.Cluster.View().Ring.Node(k.Self); ok {
+		s.Address = m.Address
+	}
 	s.Encrypted = k.Cluster.Config().EncryptionKeyFile != "" || k.Cluster.Config().EncryptionKeyCommand != ""
 	if ttl > 0 {
 		s.Expires = s.Taken.Add(ttl)

@@ -19,8 +19,10 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/nodedb/nodedb/node/admin"
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/loopback"
 )
 
 const (
@@ -41,6 +43,9 @@ type Options struct {
 	Prefix string            // first three numbers of the addresses: "127.0.0" gives 127.0.0.1, .2, …
 	Flags  map[string]string // more flags of start, without dashes, for every node
 	Ports  map[string]int    // by setting name; the defaults where absent
+	// OneAddress runs all nodes on Prefix.1, each with ports of its own. New sets it, with the prefix 127.0.0, on a
+	// machine whose only loopback address is 127.0.0.1.
+	OneAddress bool
 	// Connect is how nodes are connected to, over CQL and HTTP: the role and its password, and TLS.
 	Connect wire.ClientOptions
 }
@@ -54,8 +59,9 @@ type Cluster struct {
 
 // Node is one node, running or not.
 type Node struct {
-	Index   int // from 1
-	Address string
+	Index   int    // from 1
+	Address string // as other nodes and the ring name it: IP, or IP:PORT with OneAddress
+	IP      string
 	Dir     string
 	Flags   map[string]string // of this node alone, beside the cluster's
 	cluster *Cluster
@@ -65,6 +71,9 @@ type Node struct {
 
 // New plans a cluster of n founders; nothing runs yet.
 func New(o Options, n int) *Cluster {
+	if !loopback.Has(o.Prefix + ".2") {
+		o.Prefix, o.OneAddress = "127.0.0", true
+	}
 	c := &Cluster{Options: o}
 	for range n {
 		c.Plan()
@@ -79,6 +88,10 @@ func New(o Options, n int) *Cluster {
 func (c *Cluster) Plan() *Node {
 	i := len(c.Nodes) + 1
 	m := &Node{Index: i, Address: fmt.Sprintf("%s.%d", c.Prefix, i), Dir: filepath.Join(c.Dir, fmt.Sprintf("node%d", i)), cluster: c}
+	if m.IP = m.Address; c.OneAddress {
+		m.IP = c.Prefix + ".1"
+		m.Address = m.Endpoint("storage_port")
+	}
 	c.Nodes = append(c.Nodes, m)
 	return m
 }
@@ -94,8 +107,8 @@ func (c *Cluster) Port(setting string) int {
 // CheckFree reports the first address and port, of any node, that something else listens on.
 func (c *Cluster) CheckFree() error {
 	for _, m := range c.Nodes {
-		for _, s := range []string{"native_transport_port", "storage_port", "gossip_port", "http_port"} {
-			addr := net.JoinHostPort(m.Address, strconv.Itoa(c.Port(s)))
+		for _, s := range portSettings {
+			addr := m.Endpoint(s)
 			l, err := net.Listen("tcp", addr)
 			if err != nil {
 				return fmt.Errorf("%s is in use (%w): stop what listens there, or choose other addresses", addr, err)
@@ -186,7 +199,7 @@ func (m *Node) Launch() error {
 }
 
 func (m *Node) arguments() []string {
-	args := []string{"start", "--listen", m.Address, "--data", filepath.Join(m.Dir, "data"), "--join", strings.Join(m.cluster.join, ",")}
+	args := []string{"start", "--listen", m.IP, "--data", filepath.Join(m.Dir, "data"), "--join", strings.Join(m.cluster.join, ",")}
 	for name, value := range m.cluster.Flags {
 		args = append(args, "--"+name, value)
 	}
@@ -195,6 +208,11 @@ func (m *Node) arguments() []string {
 	}
 	for name, port := range m.cluster.Ports {
 		args = append(args, "--"+strings.ReplaceAll(name, "_", "-"), strconv.Itoa(port))
+	}
+	if m.cluster.OneAddress {
+		for _, name := range portSettings {
+			args = append(args, "--"+strings.ReplaceAll(name, "_", "-"), strconv.Itoa(m.Port(name)))
+		}
 	}
 	return args
 }
@@ -261,7 +279,7 @@ func (m *Node) Exited() <-chan struct{} { return m.exited }
 
 // CQL is the node's CQL address.
 func (m *Node) CQL() string {
-	return net.JoinHostPort(m.Address, strconv.Itoa(m.cluster.Port("native_transport_port")))
+	return m.Endpoint("native_transport_port")
 }
 
 // URL is a path of the node's HTTP API.
@@ -270,7 +288,7 @@ func (m *Node) URL(path string) string {
 	if m.cluster.Connect.TLS != nil {
 		scheme = "https://"
 	}
-	return scheme + net.JoinHostPort(m.Address, strconv.Itoa(m.cluster.Port("http_port"))) + path
+	return scheme + m.Endpoint("http_port") + path
 }
 
 // AwaitReady polls /readyz until the node answers, ends, or takes too long.
@@ -315,8 +333,10 @@ func (m *Node) answers(ctx context.Context) bool {
 	if err != nil {
 		return false
 	}
+	text, _ := io.ReadAll(io.LimitReader(resp.Body, logTail))
 	_ = resp.Body.Close()
-	return resp.StatusCode == http.StatusOK
+	// Nodes are also started one at a time, so one that only waits for the others has started.
+	return resp.StatusCode == http.StatusOK || strings.Contains(string(text), admin.ErrNoContact.Error())
 }
 
 // tail is the end of the node's log.

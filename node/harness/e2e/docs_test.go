@@ -23,6 +23,9 @@ var scenes = map[string]scene{
 			p.enter(`nodedb shell 10.0.0.1 -e "CREATE TABLE IF NOT EXISTS shop.hits (page int PRIMARY KEY, n counter)"`)
 		},
 	}},
+	"networking.md": {before: map[string]func(*typist){
+		"nodedb status": func(p *typist) { p.until("nodedb status 10.0.0.2:8182") },
+	}},
 	"topology.md": {
 		replace: []string{"decommission 10.0.0.2", "decommission 10.0.0.4", `'\''east'\'': 5`, `'\''datacenter1'\'': 1`,
 			"shop.t ", "shop.people "},

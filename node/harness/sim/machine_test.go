@@ -113,7 +113,7 @@ func (l *life) options() node.Options {
 		Config: l.m.config(), FS: l.fs, Logger: w.logger(l.m.i, l.number), Release: "sim", Progress: func(text string) { w.logger(l.m.i, l.number).Info(text) }, Fatal: l.fatal,
 		Host: node.Host{
 			FileBytes: 512 << (l.m.i % 3 * 3),
-			Transport: l.listen, Membership: l.join, Listen: l.listenForClients,
+			Transport: l.listen, Membership: l.join, Listen: l.listenForClients, Lookup: l.lookup,
 			NewID: l.newID, Random: l.random, Wall: func() time.Time { return time.Now().Add(time.Duration(l.m.skew.Load())) },
 		},
 	}

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"encoding/binary"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/nodedb/nodedb/gossip"
 	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/vnodes"
 )
 
@@ -82,7 +84,9 @@ func (m *members) send() {
 	}
 	slices.Sort(addresses)
 	for _, a := range addresses {
-		m.l.net.Send(&rpc.Call{To: rpc.Peer{Addr: a + address(0)[strings.Index(address(0), ":"):]}, Verb: verbBeat, Body: body, Timeout: beatEvery,
+		at := netip.MustParseAddrPort(config.WithPort(a, m.o.Port))
+		to := netip.AddrPortFrom(at.Addr(), at.Port()-1) // the storage port is the one below the gossip port
+		m.l.net.Send(&rpc.Call{To: rpc.Peer{Addr: to.String()}, Verb: verbBeat, Body: body, Timeout: beatEvery,
 			Done: func(answer []byte, err error) {
 				if err == nil {
 					m.hear(answer)
@@ -95,7 +99,7 @@ func (m *members) send() {
 func (m *members) message() []byte {
 	b := append([]byte(nil), m.o.Self[:]...)
 	b = binary.BigEndian.AppendUint64(b, m.mu.epoch)
-	return append(b, m.o.Address...)
+	return append(b, config.WithPort(m.o.Address, m.o.Port)...)
 }
 
 func (m *members) handle(in *rpc.Inbound) {

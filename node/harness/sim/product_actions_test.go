@@ -121,6 +121,7 @@ var productActions = []*productAction{
 	{"lossy", groupFaults, 1, "", "fill", (*productRun).lossy},
 	{"heal", groupFaults, 2, "", "", (*productRun).healStep},
 	{"power-loss", groupFaults, 1, "", "", (*productRun).powerLoss},
+	{"readdress", groupFaults, 1, "", "", (*productRun).readdress},
 
 	{"purge", groupPurge, 5, argTable, "insert fill restore import old-disk", (*productRun).purgeStep},
 	{"copy-disk", groupPurge, 1, argNode, "purge", (*productRun).copyDisk},

@@ -38,6 +38,7 @@ type productNode struct {
 	tokens          int
 	join, without   []int
 	replace         int
+	portShift       int // of storage_port and gossip_port
 	manual          bool
 	acceptsOutdated bool
 	autoSnapshot    bool
@@ -56,7 +57,8 @@ func (r *productRun) configure(m *machine, c *config.Config) {
 	n := r.nodes.all[m.i]
 	*c = *config.Default()
 	c.Listen, c.Data, c.ClusterName, c.CacheSize = ip(m.i), "/data", "sim", 8<<20
-	c.Join, c.JoinWithout = addresses(n.join), addresses(n.without)
+	c.Join, c.JoinWithout = r.seedsOf(n.join), addresses(n.without)
+	c.StoragePort, c.GossipPort = c.StoragePort+n.portShift, c.GossipPort+n.portShift
 	c.Datacenter, c.Rack, c.NumTokens = n.dc, n.rack, n.tokens
 	c.AcceptOutdatedData, c.AutoSnapshot = n.acceptsOutdated, n.autoSnapshot
 	c.PurgeInterval = config.Duration(2 * time.Second)

@@ -76,6 +76,8 @@ type world struct {
 
 	// configure changes a machine's settings each time its node starts; nil: they are conf's.
 	configure func(*machine, *config.Config)
+	// resolve returns the numbers of the addresses that a name has for a machine; nil: no name resolves.
+	resolve func(m *machine, name string) []int
 	// ports are the CQL and HTTP ports of the nodes, for clients that connect in memory.
 	ports clientPorts
 

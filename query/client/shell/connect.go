@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/netip"
 	"slices"
 	"time"
 
+	cqlsession "github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -108,15 +108,9 @@ func (s *shell) takeKeyspace(ctx context.Context) error {
 
 // learnPeers adds the cluster's other nodes to the hosts that are tried when this connection is lost. What can't be learned isn't missed.
 func (s *shell) learnPeers(ctx context.Context) {
-	res, err := s.conn.Query(ctx, "SELECT rpc_address FROM system.peers", s.params())
-	if err != nil {
-		return
-	}
-	for res.Next() && len(s.hosts) < maxHosts {
-		value := res.Row()[0]
-		addr, ok := netip.AddrFromSlice(value)
-		if ok && !addr.IsUnspecified() && !slices.Contains(s.hosts, addr.String()) {
-			s.hosts = append(s.hosts, addr.String())
+	for _, addr := range cqlsession.Peers(ctx, s.conn, s.conn.Addr()) {
+		if len(s.hosts) < maxHosts && !slices.Contains(s.hosts, addr) {
+			s.hosts = append(s.hosts, addr)
 		}
 	}
 }

@@ -31,7 +31,8 @@ func newFake(t *testing.T) *fake {
 	f := &fake{t: t, answers: make(map[string]func(*wire.Params) (*wire.Result, error)), done: make(chan struct{})}
 	f.rows("SELECT cluster_name, release_version, cql_version FROM system.local WHERE key = 'local'", columns("cluster_name", types.VarcharType,
 		"release_version", types.VarcharType, "cql_version", types.VarcharType), []any{"test", "5.0.6", "3.4.7"})
-	f.rows("SELECT rpc_address FROM system.peers", columns("rpc_address", types.InetType), []any{"127.0.0.9"})
+	f.rows("SELECT native_address, native_port FROM system.peers_v2", columns("native_address", types.InetType, "native_port", types.IntType),
+		[]any{"127.0.0.9", "9043"})
 	return f
 }
 
@@ -457,7 +458,7 @@ func TestReconnect(t *testing.T) {
 		s.dial = func(_ context.Context, addr string) (session, error) {
 			dialled = append(dialled, addr)
 			switch {
-			case addr == "127.0.0.9:9042":
+			case addr == "127.0.0.9:9043":
 				return second, nil
 			case first.down:
 				return nil, errors.New("refused")
@@ -470,7 +471,7 @@ func TestReconnect(t *testing.T) {
 		if out.String() != "k\r\n1\r\n" || !strings.Contains(errs.String(), "now connected to") {
 			t.Errorf("%s: %q, %q", c.script, out.String(), errs.String())
 		}
-		if !slices.Equal(dialled, []string{"127.0.0.1:9042", "127.0.0.1:9042", "127.0.0.9:9042"}) || !slices.Contains(second.asked, "USE ks") {
+		if !slices.Equal(dialled, []string{"127.0.0.1:9042", "127.0.0.1:9042", "127.0.0.9:9043"}) || !slices.Contains(second.asked, "USE ks") {
 			t.Errorf("%s: dialled %v, second asked %v", c.script, dialled, second.asked)
 		}
 		if slices.Contains(second.asked, "INSERT 1") {

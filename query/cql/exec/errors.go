@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/netip"
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -77,7 +77,7 @@ func failureError(f *coordinator.Failure, err error) error {
 	e.Consistency, e.Received, e.BlockFor, e.Failures = uint16(f.Level), int32(f.Received), int32(f.BlockFor), int32(f.Failed)
 	e.WriteType, e.DataPresent = string(f.Kind), f.DataPresent
 	for _, n := range f.Nodes {
-		if a, err := netip.ParseAddr(n); err == nil {
+		if a := vnodes.ParseAddress(n).Addr(); a.IsValid() {
 			e.Reasons = append(e.Reasons, wire.FailureReason{Address: a, Code: reasonUnknown})
 		}
 	}

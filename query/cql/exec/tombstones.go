@@ -2,9 +2,9 @@ package exec
 
 import (
 	"fmt"
-	"net/netip"
 
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 // reasonTombstones is the failure code of section 9 for reads that met too many tombstones.
@@ -26,7 +26,7 @@ func (w *walk) buried(n int) error {
 	topology := w.r.x.cluster.Topology()
 	for i := range topology.Nodes {
 		if n := &topology.Nodes[i]; n.ID == topology.Self {
-			if a, err := netip.ParseAddr(n.Address); err == nil {
+			if a := vnodes.ParseAddress(n.Address).Addr(); a.IsValid() {
 				e.Reasons = append(e.Reasons, wire.FailureReason{Address: a, Code: reasonTombstones})
 			}
 		}

@@ -1,6 +1,8 @@
 package systables
 
 import (
+	"cmp"
+	"net/netip"
 	"strconv"
 
 	"github.com/nodedb/nodedb/vnodes"
@@ -13,11 +15,12 @@ func localRows(e *emitter) error {
 		if n.ID != top.Self {
 			continue
 		}
+		n = top.located(n)
 		return e.row(fields{
 			"key": text("local"), "bootstrapped": text("COMPLETED"), "cluster_name": text(top.ClusterName),
-			"broadcast_address": inet(n.Address), "broadcast_port": integer(int32(top.StoragePort)),
-			"listen_address": inet(n.Address), "listen_port": integer(int32(top.StoragePort)),
-			"rpc_address": inet(n.Address), "rpc_port": integer(int32(top.NativePort)),
+			"broadcast_address": address(n.Peer), "broadcast_port": portOf(n.Peer),
+			"listen_address": address(n.Peer), "listen_port": portOf(n.Peer),
+			"rpc_address": address(n.Client), "rpc_port": portOf(n.Client),
 			"cql_version": text(CQLVersion), "native_protocol_version": text("5"), "partitioner": text(Partitioner),
 			"data_center": text(n.DC), "rack": text(n.Rack), "host_id": uuid(n.ID), "tokens": tokenSet(n.Tokens),
 			"release_version": text(top.ReleaseVersion), "schema_version": uuid(e.src.Catalog().Version),
@@ -26,13 +29,23 @@ func localRows(e *emitter) error {
 	return nil
 }
 
+// located fills in the endpoints of a node that has none.
+func (t *Topology) located(n NodeInfo) NodeInfo {
+	ip := vnodes.ParseAddress(n.Address).Addr()
+	n.Peer = cmp.Or(n.Peer, netip.AddrPortFrom(ip, uint16(t.StoragePort)))
+	n.Client = cmp.Or(n.Client, netip.AddrPortFrom(ip, uint16(t.NativePort)))
+	return n
+}
+
+func portOf(a netip.AddrPort) []byte { return integer(int32(a.Port())) }
+
 // peers gives the other nodes that clients may use: those that own ranges. Drivers drop rows without tokens anyway, and warn.
 func (e *emitter) peers() []NodeInfo {
 	top := e.src.Topology()
 	var peers []NodeInfo
 	for _, n := range top.Nodes {
 		if n.ID != top.Self && ownsRanges(n.State) && len(n.Tokens) > 0 {
-			peers = append(peers, n)
+			peers = append(peers, top.located(n))
 		}
 	}
 	return peers
@@ -45,7 +58,7 @@ func ownsRanges(s vnodes.NodeState) bool {
 func peerRows(e *emitter) error {
 	for _, n := range e.peers() {
 		f := e.peer(n)
-		f["rpc_address"] = inet(n.Address)
+		f["rpc_address"] = address(n.Client)
 		if err := e.row(f); err != nil {
 			return err
 		}
@@ -54,11 +67,10 @@ func peerRows(e *emitter) error {
 }
 
 func peerV2Rows(e *emitter) error {
-	top := e.src.Topology()
 	for _, n := range e.peers() {
 		f := e.peer(n)
-		f["peer_port"], f["preferred_port"] = integer(int32(top.StoragePort)), integer(int32(top.StoragePort))
-		f["native_address"], f["native_port"] = inet(n.Address), integer(int32(top.NativePort))
+		f["peer_port"], f["preferred_port"] = portOf(n.Peer), portOf(n.Peer)
+		f["native_address"], f["native_port"] = address(n.Client), portOf(n.Client)
 		if err := e.row(f); err != nil {
 			return err
 		}
@@ -70,7 +82,7 @@ func peerV2Rows(e *emitter) error {
 // up before it answers a request at the newer epoch.
 func (e *emitter) peer(n NodeInfo) fields {
 	return fields{
-		"peer": inet(n.Address), "preferred_ip": inet(n.Address), "data_center": text(n.DC), "rack": text(n.Rack), "host_id": uuid(n.ID),
+		"peer": address(n.Peer), "preferred_ip": address(n.Peer), "data_center": text(n.DC), "rack": text(n.Rack), "host_id": uuid(n.ID),
 		"release_version": text(e.src.Topology().ReleaseVersion), "schema_version": uuid(e.src.Catalog().Version), "tokens": tokenSet(n.Tokens),
 	}
 }

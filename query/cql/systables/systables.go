@@ -5,6 +5,7 @@ package systables
 
 import (
 	"fmt"
+	"net/netip"
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -30,14 +31,16 @@ type Topology struct {
 	Self           vnodes.HostID
 	Nodes          []NodeInfo // all members, oneself included
 	Ring           *vnodes.Ring
-	NativePort     int
-	StoragePort    int // between nodes; no driver uses it
+	NativePort     int // of nodes without NodeInfo.Client
+	StoragePort    int // of nodes without NodeInfo.Peer
 }
 
 // NodeInfo is one member and what is known of it.
 type NodeInfo struct {
 	*vnodes.Node
 	Up bool
+	// Peer and Client are what the node advertises to other nodes and to drivers. Zero: its Address.
+	Peer, Client netip.AddrPort
 }
 
 // CQLVersion is the version of the language that system.local and SUPPORTED name: Cassandra 5's.

@@ -16,6 +16,8 @@ type Ring struct {
 	Epoch   uint64     `json:"epoch" doc:"number of the newest metadata entry that this node has applied"`
 	Nodes   []RingNode `json:"nodes" nullable:"false"`
 
+	Self string `json:"self,omitempty" doc:"host id of the node that answers"`
+
 	ClusterVersion int `json:"cluster_version,omitempty" doc:"the protocol version that all members understand; missing while any runs a release before version 10"`
 
 	Losses []LostKeyspace `json:"losses,omitempty" doc:"what is lost with the nodes that are being removed or replaced"`
@@ -43,6 +45,10 @@ type RingNode struct {
 	Ranges       int    `json:"ranges_to_copy" doc:"of tables, that it takes over while nodes join, leave or are removed, or replication changes"`
 	Copied       int    `json:"ranges_copied" doc:"of these"`
 	Open         bool   `json:"open,omitempty" doc:"whoever reaches its ports from other machines may do everything: it asks for no password"`
+
+	PeerAddress string `json:"peer_address,omitempty" doc:"IP:PORT that it advertises to other nodes"`
+	CQLAddress  string `json:"cql_address,omitempty" doc:"IP:PORT that it advertises to drivers"`
+	HTTPAddress string `json:"http_address,omitempty" doc:"IP:PORT of its HTTP API"`
 }
 
 func (s *Server) ring(w http.ResponseWriter, r *http.Request) {

@@ -1,0 +1,207 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/nodedb/nodedb/gossip"
+	"github.com/nodedb/nodedb/gossip/address"
+	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/node/admin"
+	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/node/network"
+	"github.com/nodedb/nodedb/node/security"
+	"github.com/nodedb/nodedb/query/server/native"
+	"github.com/nodedb/nodedb/vnodes"
+)
+
+// Endpoints returns the addresses that the node advertises. Where a setting asked for port 0, they have the port that
+// was chosen, and so has Node.Config.
+func (n *Node) Endpoints() address.Endpoints { return n.cluster.book.Own() }
+
+// prepare resolves the addresses, and gets the keys for TLS and the disk. It gives the node a copy of its settings, in
+// which listen is an IP address. The ports of 0 in that copy are replaced as they are bound.
+func (n *Node) prepare(ctx context.Context) (err error) {
+	if n.network, err = network.Resolve(ctx, n.Config, n.Host.Lookup, n.Progress); err != nil {
+		return err
+	}
+	c := *n.Config
+	if n.network.Bind.IsLoopback() && net.ParseIP(c.Listen) == nil { // on loopback, HTTP answers to known names only
+		c.HTTPNames = append(slices.Clone(c.HTTPNames), c.Listen)
+	}
+	c.Listen, n.Config = n.network.Bind.String(), &c
+	if n.FS, err = security.DataFS(ctx, n.FS, n.Config, n.logger); err != nil {
+		return err
+	}
+	return security.UseOwnCertificate(n.Config, n.network)
+}
+
+// portOf returns the port of a listener's address.
+func portOf(a net.Addr) int { return int(vnodes.ParseAddress(a.String()).Port()) }
+
+// bindTransport opens the storage port, and the address book with it.
+func (n *Node) bindTransport(id vnodes.HostID) (Transport, *address.Book, error) {
+	c := n.Config
+	o := rpc.Options{
+		Identity: rpc.Identity{HostID: id, ClusterName: c.ClusterName}, Logger: n.logger, Cork: &n.cork,
+		Dial: n.security.PeerDialer(), Advertise: n.network.Endpoints(c).Peer,
+		Guard: func(l net.Listener) net.Listener { return n.security.PeerListener(n.files.GuardNodes(l)) },
+	}
+	transport, err := n.Host.Transport(net.JoinHostPort(c.Listen, strconv.Itoa(c.StoragePort)), o)
+	if err != nil {
+		return nil, nil, busy("storage_port", err)
+	}
+	if bound, ok := transport.(interface{ Addr() net.Addr }); ok && c.StoragePort == 0 {
+		c.StoragePort = portOf(bound.Addr())
+	}
+	return transport, address.NewBook(id, n.network.Endpoints(c)), nil
+}
+
+// seeds resolves the join list.
+func (n *Node) seeds(ctx context.Context) metalog.Seeds {
+	return n.network.Seeds(ctx, n.Endpoints().Peer)
+}
+
+// refuseNeighbor refuses to bootstrap a cluster beside the node that the join list was probably meant to name.
+func (n *Node) refuseNeighbor(ctx context.Context) error {
+	at, ok := n.network.Neighbor(ctx)
+	if !ok {
+		return nil
+	}
+	answered := make(chan error, 1)
+	n.transport.Send(&rpc.Call{
+		To: rpc.Peer{Addr: at}, Verb: rpc.VerbPing, Timeout: time.Second, Done: func(_ []byte, err error) { answered <- err },
+	})
+	if <-answered != nil {
+		return nil
+	}
+	return fmt.Errorf("%w: join: an address without a port has this node's storage_port, so the list names this node itself, "+
+		"but another node runs at %s: write --join %[2]s to join that node, or add :%d to bootstrap a separate cluster",
+		config.ErrConfig, at, n.Config.StoragePort)
+}
+
+// startGossip starts failure detection. Then all ports are known, and the node tells the members where it is.
+func (n *Node) startGossip(ctx context.Context) error {
+	c, own := n.Config, vnodes.ParseAddress(n.Endpoints().Gossip)
+	g, err := n.Host.Membership(gossip.Options{
+		Self: n.cluster.self, Address: own.Addr().String(), Port: int(own.Port()),
+		Bind: netip.AddrPortFrom(n.network.Bind, uint16(c.GossipPort)), ClusterID: n.log.State().ClusterID,
+		Store: system{n.engine}, Logger: n.logger, OnChange: n.changed, OnEpoch: n.heard, Members: n.cluster.gossipAddresses,
+		Admit: n.files.GuardGossip(), Peering: n.security.Peering,
+	})
+	if err != nil {
+		return busy("gossip_port", err)
+	}
+	if bound, ok := g.(interface{ Port() int }); ok && c.GossipPort == 0 {
+		c.GossipPort = bound.Port()
+		n.cluster.book.SetOwn(n.network.Endpoints(c))
+	}
+	n.gossip = g
+	n.cluster.members.Store(&g)
+	g.SetEpoch(n.log.State().Epoch)
+	n.log.Announce(ctx)
+	return nil
+}
+
+// keepAddresses looks for members that may have moved, until ctx ends.
+func (c *cluster) keepAddresses(ctx context.Context) { c.log.KeepAddresses(ctx, c.Alive) }
+
+// gossipAddresses returns where the members gossip. An address has a port only if that differs from this node's.
+func (c *cluster) gossipAddresses() map[vnodes.HostID]string {
+	members, port := c.log.State().Members, vnodes.ParseAddress(c.book.Own().Gossip).Port()
+	out := make(map[vnodes.HostID]string, len(members))
+	for i := range members {
+		m := &members[i].Node
+		out[m.ID] = c.book.Of(m).Gossip
+		if at := vnodes.ParseAddress(out[m.ID]); at.Port() == port {
+			out[m.ID] = at.Addr().String()
+		}
+	}
+	return out
+}
+
+// readdressed takes the news that a node advertises other endpoints. NEW_NODE makes drivers read system.peers again.
+// There is no REMOVED_NODE for the former address, because another member may have that by now.
+func (n *Node) readdressed(id vnodes.HostID) {
+	m, ok := n.cluster.View().Ring.Node(id)
+	if !ok || !n.ready.Load() {
+		return
+	}
+	n.addressChanges.Add(1)
+	n.logger.Info("a member advertises new addresses", "host_id", id, "endpoints", n.cluster.book.Of(m))
+	if m.State == vnodes.StateNormal {
+		n.cluster.notifyTopology(m, native.NewNode)
+	}
+}
+
+// clientAddress returns the address that drivers use for a member.
+func (c *cluster) clientAddress(m *vnodes.Node) netip.AddrPort {
+	return vnodes.ParseAddress(c.book.Of(m).CQL)
+}
+
+// notifyTopology tells drivers about a change of a member. REQUIRES: the node is ready.
+func (c *cluster) notifyTopology(m *vnodes.Node, change native.TopologyChange) {
+	if at := c.clientAddress(m); at.IsValid() {
+		c.door.Load().NotifyTopology(at, change)
+	}
+}
+
+// notifyStatus tells drivers that a member came up or went down. REQUIRES: the node is ready.
+func (c *cluster) notifyStatus(m *vnodes.Node, up bool) {
+	if at := c.clientAddress(m); at.IsValid() {
+		c.door.Load().NotifyStatus(at, up)
+	}
+}
+
+// checkContact returns an error if the node reaches too few members to serve requests.
+func (c *cluster) checkContact() error {
+	return contactProblem(c.View().Ring.Nodes(), c.Config().Datacenter, c.Alive, c.log.Stranded())
+}
+
+// contactProblem requires half of the nodes that own tokens in a datacenter to be up, or of all such nodes if it has
+// none. Half, and not a majority: the loss of one node of two must not take the other out of service. A stranded node
+// also has to have found another one.
+func contactProblem(members []*vnodes.Node, dc string, alive func(vnodes.HostID) bool, stranded bool) error {
+	var local, all struct{ up, total int }
+	reached := 0
+	for _, m := range members {
+		up := 0
+		if alive(m.ID) {
+			up = 1
+		}
+		reached += up
+		if !m.OnOldRing() || m.State == vnodes.StateRemoving {
+			continue
+		}
+		all.up, all.total = all.up+up, all.total+1
+		if m.DC == dc {
+			local.up, local.total = local.up+up, local.total+1
+		}
+	}
+	if local.total == 0 {
+		local = all
+	}
+	var err error
+	if 2*local.up < local.total || stranded && reached == 1 && all.up < all.total {
+		err = fmt.Errorf("%w: %d of %d are up", admin.ErrNoContact, local.up, local.total)
+	}
+	if err != nil && stranded {
+		err = errors.Join(err, errors.New("this node's address has changed; if the others' have too, set join to one of their new addresses"))
+	}
+	return err
+}
+
+// nameIn returns the address under which a state lists a node, or else the node's host id.
+func nameIn(st *metalog.State, id vnodes.HostID) string {
+	if m, ok := st.Member(id); ok {
+		return m.Address
+	}
+	return id.String()
+}

@@ -1,0 +1,89 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/http"
+	"net/netip"
+	"os"
+	"slices"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/nodedb/nodedb/node/admin/api"
+	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/node/network"
+	"github.com/nodedb/nodedb/vnodes"
+)
+
+// installedConfig is where the packages put the node's settings.
+const installedConfig = "/etc/nodedb/nodedb.yaml"
+
+// localSettings returns the settings of the node on this machine: those of NODEDB_CONFIG or of the installed file, and
+// of the environment.
+func localSettings() *config.Config {
+	file := os.Getenv("NODEDB_CONFIG")
+	if _, err := os.Stat(installedConfig); file == "" && !errors.Is(err, fs.ErrNotExist) {
+		file = installedConfig
+	}
+	settings, err := config.Load(file, os.Environ(), nil)
+	if settings == nil { // otherwise only validation failed, and the node may have had flags for that
+		fmt.Fprintf(os.Stderr, "nodedb: looking for the node at the default address: %v\n", err)
+		return config.Default()
+	}
+	return settings
+}
+
+// addressOf returns HOST:PORT for a command's HOST argument. A port in host wins over the flag. Without a host it is
+// the node on this machine, of whose settings port selects one.
+func addressOf(c *cli.Context, host, flag string, port func(*config.Config) int) string {
+	if host != "" {
+		return config.WithPort(host, c.Int(flag))
+	}
+	local := localSettings()
+	if c.IsSet(flag) {
+		return config.WithPort(local.LocalHost(), c.Int(flag))
+	}
+	return config.WithPort(local.LocalHost(), port(local))
+}
+
+// nodeAddress is addressOf for the HTTP API.
+func nodeAddress(c *cli.Context, host string) string {
+	return addressOf(c, host, "http-port", func(s *config.Config) int { return s.HTTPPort })
+}
+
+// cqlAddress is addressOf for CQL.
+func cqlAddress(c *cli.Context, host string) string {
+	return addressOf(c, host, "port", func(s *config.Config) int { return s.NativeTransportPort })
+}
+
+// memberAt returns the address under which the ring lists the node that answers at host. It fails unless host
+// stands for this one node: the name of a service must not decommission whichever node happens to answer.
+func memberAt(c *cli.Context, host string) (string, error) {
+	var s api.Status
+	if err := callNode(c, http.MethodGet, host, "/v1/ring", &s); err != nil {
+		return "", err
+	}
+	i := slices.IndexFunc(s.Nodes, func(n api.RingNode) bool { return n.HostID == s.Self })
+	name, _, _ := config.SplitAddress(host)
+	if i < 0 { // an older release
+		return name, nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), statusTimeout)
+	defer cancel()
+	ips, err := network.SystemLookup(ctx, name)
+	if err != nil {
+		return "", err
+	}
+	self := s.Nodes[i]
+	isOther := func(ip netip.Addr) bool {
+		has := func(endpoint string) bool { return vnodes.ParseAddress(endpoint).Addr() == ip.Unmap() }
+		return !ip.IsLoopback() && !slices.ContainsFunc([]string{self.PeerAddress, self.CQLAddress, self.HTTPAddress}, has)
+	}
+	if slices.ContainsFunc(ips, isOther) {
+		return "", usage("%s may stand for several nodes: name one by the HTTP address that it advertises, such as %s", host, self.HTTPAddress)
+	}
+	return self.Address, nil
+}
