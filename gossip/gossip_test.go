@@ -9,6 +9,7 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/rpc/simnet"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/loopback"
 )
 
 func hostID(i int) vnodes.HostID { return vnodes.HostID{0: byte(i), 1: byte(i >> 8), 15: 1} }
@@ -251,6 +252,7 @@ func TestNoFalseDeathsUnderLoss(t *testing.T) {
 
 // Over real sockets: two nodes find each other by a seed, and a goodbye is heard.
 func TestSockets(t *testing.T) {
+	loopback.Require(t)
 	type change struct {
 		id vnodes.HostID
 		up bool

@@ -4,10 +4,13 @@ import (
 	"net"
 	"testing"
 	"time"
+
+	"github.com/nodedb/nodedb/vnodes/loopback"
 )
 
 // TestDialsFromItsOwnAddress: on loopback addresses a peer, or a firewall, sees which node a connection is of.
 func TestDialsFromItsOwnAddress(t *testing.T) {
+	loopback.Require(t)
 	l, err := net.Listen("tcp", "127.0.77.2:0")
 	if err != nil {
 		t.Fatal(err)

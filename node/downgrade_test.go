@@ -11,11 +11,13 @@ import (
 
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/security"
+	"github.com/nodedb/nodedb/vnodes/loopback"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // startWith starts a node on a real directory with settings written as NAME=VALUE.
 func startWith(t *testing.T, address, data string, settings ...string) (*Node, error) {
+	loopback.Require(t)
 	t.Helper()
 	flags := map[string]string{"listen": address, "data": data}
 	for _, setting := range settings {

@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/hints"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/loopback"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -66,6 +67,7 @@ func (p *hintPair) create(name string) *schema.Change {
 }
 
 func (p *hintPair) start(i int) {
+	loopback.Require(p.t)
 	n, err := Start(p.t.Context(), Options{
 		Config: p.conf[i], Logger: slog.New(slog.DiscardHandler), Progress: func(string) {}, Fatal: func(err error) { p.t.Errorf("a node stopped: %v", err) },
 	})

@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/loopback"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -60,6 +61,7 @@ func TestSchemaNewsOfASnapshot(t *testing.T) {
 
 // startOn runs a node until the test ends.
 func startOn(t *testing.T, address string, log *slog.Logger, join ...string) *Node {
+	loopback.Require(t)
 	t.Helper()
 	c := config.Default()
 	c.Listen, c.Data, c.Join = address, t.TempDir(), join

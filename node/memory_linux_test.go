@@ -11,12 +11,14 @@ import (
 
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/loopback"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // startThree starts three founders in this process, on addresses of their own.
 func startThree(t *testing.T) (nodes [3]*Node) {
+	loopback.Require(t)
 	t.Helper()
 	prefix := fmt.Sprintf("127.233.%d", 1+os.Getpid()%250)
 	var all sync.WaitGroup

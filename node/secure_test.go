@@ -20,10 +20,12 @@ import (
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/loopback"
 )
 
 // secured runs a node that asks for passwords, and gives its address and the first administrator's password.
 func secured(t *testing.T, address string, settings ...string) (password string) {
+	loopback.Require(t)
 	t.Helper()
 	c := config.Default()
 	for i := 0; i < len(settings); i += 2 {

@@ -11,10 +11,12 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/vnodes/loopback"
 )
 
 // A start that finds a port in use names the setting, and releases all that it had opened.
 func TestStartWithAPortInUse(t *testing.T) {
+	loopback.Require(t)
 	c := config.Default()
 	c.Listen, c.Data = fmt.Sprintf("127.234.%d.1", 1+os.Getpid()%250), t.TempDir()
 	o := Options{

@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/wake"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/limits"
+	"github.com/nodedb/nodedb/vnodes/loopback"
 )
 
 var quiet = slog.New(slog.DiscardHandler)
@@ -35,7 +36,7 @@ func newTCP(t testing.TB, o Options) *TCP {
 		o.Logger = quiet
 	}
 	o.Cork = new(wake.Cork)
-	tr, err := Listen("127.61.1.1:0", o)
+	tr, err := Listen(loopback.Or("127.61.1.1")+":0", o)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -300,7 +301,7 @@ func TestStats(t *testing.T) {
 
 func TestRefusedConnectionBacksOffAndRecovers(t *testing.T) {
 	a := newTCP(t, Options{Identity: identity(1, 9), Backoff: time.Hour})
-	ln, err := net.Listen("tcp", "127.61.1.1:0")
+	ln, err := net.Listen("tcp", loopback.Or("127.61.1.1")+":0")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -349,7 +350,7 @@ func TestRetryEndsThePause(t *testing.T) {
 func testEndOfPause(t *testing.T, news func(a, b *TCP)) {
 	t.Helper()
 	a := newTCP(t, Options{Identity: identity(1, 9), Backoff: time.Hour})
-	ln, err := net.Listen("tcp", "127.61.1.1:0")
+	ln, err := net.Listen("tcp", loopback.Or("127.61.1.1")+":0")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -397,7 +398,7 @@ func TestPeerDiesFailsCallsAtOnce(t *testing.T) {
 
 // A peer that was cut off silently: bytes vanish, nothing is reset.
 func TestSilenceFailsCalls(t *testing.T) {
-	ln, err := net.Listen("tcp", "127.61.1.1:0")
+	ln, err := net.Listen("tcp", loopback.Or("127.61.1.1")+":0")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,12 +9,13 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/gossip/wake"
+	"github.com/nodedb/nodedb/vnodes/loopback"
 )
 
 // tcpPair gives both ends of a connection.
 func tcpPair(t *testing.T) (near, far *net.TCPConn) {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.61.1.2:0")
+	l, err := net.Listen("tcp", loopback.Or("127.61.1.2")+":0")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/server/native"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/loopback"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -36,6 +37,7 @@ func (e *lateEngine) Query(_ context.Context, _ *query.Session, cql string, _ *q
 
 // No load is put on before all nodes have the table: a peer's nodes refuse what they haven't heard of, and drivers wait, too.
 func TestSchemasAgreeBeforeLoad(t *testing.T) {
+	loopback.Require(t)
 	l, err := net.Listen("tcp", prefix(88)+".1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -8,11 +8,9 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
-	"net"
 	"os"
 	"reflect"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -27,13 +25,15 @@ import (
 	"github.com/nodedb/nodedb/node/harness/cluster"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/loopback"
 )
 
 // startNode runs a node in this process, its disk in memory, and gives its CQL address. The second number of the address keeps two runs on one machine apart.
 func startNode(t *testing.T, last int) string {
 	t.Helper()
 	c := config.Default()
-	c.Listen, c.Data = fmt.Sprintf("127.%d.71.%d", 100+os.Getpid()%100, last), "data"
+	c.Listen, c.Data = loopback.Or(fmt.Sprintf("127.%d.71.%d", 100+os.Getpid()%100, last)), "data"
+	c.NativeTransportPort, c.HTTPPort, c.StoragePort, c.GossipPort = 0, 0, 0, 0
 	n, err := node.Start(t.Context(), node.Options{
 		Config: c, FS: disk.Crashable(), Logger: slog.New(slog.DiscardHandler), Release: "test", Progress: func(string) {}, Fatal: func(err error) { t.Error(err) },
 	})
@@ -45,7 +45,7 @@ func startNode(t *testing.T, last int) string {
 			t.Error(err)
 		}
 	})
-	return net.JoinHostPort(c.Listen, strconv.Itoa(c.NativeTransportPort))
+	return n.Endpoints().CQL
 }
 
 // ask gives the rows of a statement.

@@ -13,6 +13,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/nodedb/nodedb/vnodes/loopback"
 )
 
 // buildNodedb gives the path of nodedb, built when a test first needs it, and removed by TestMain.
@@ -84,6 +86,7 @@ func peerCommand(t *testing.T, text, at string) (dir, script string) {
 
 // TestCompare: two real systems, each on its own, in both orders; what was started is gone at the end.
 func TestCompare(t *testing.T) {
+	loopback.Require(t)
 	at := prefix(81)
 	dir, script := peerCommand(t, peerScript, at)
 	var said bytes.Buffer
@@ -130,6 +133,7 @@ func TestCompare(t *testing.T) {
 
 // TestPeerThatFails: what a peer's command says when it fails is in the error.
 func TestPeerThatFails(t *testing.T) {
+	loopback.Require(t)
 	s := &peerSystem{command: "sh -c", prefix: prefix(82)}
 	if _, err := s.run(t.Context(), "echo no java here; exit 3"); err == nil || !strings.Contains(err.Error(), "no java here") {
 		t.Error(err)
@@ -163,6 +167,7 @@ func TestRatios(t *testing.T) {
 
 // TestCompareFlights: each system loads the flights its own way, latencies are measured at half of the peer's rate, and what is on disk is compared.
 func TestCompareFlights(t *testing.T) {
+	loopback.Require(t)
 	const flights = 3000
 	at := prefix(84)
 	dir, script := peerCommand(t, peerScript, at)
@@ -193,6 +198,7 @@ func TestCompareFlights(t *testing.T) {
 
 // TestCompareAtHalf: the rate of the open loop is half of what the peer reached, on both.
 func TestCompareAtHalf(t *testing.T) {
+	loopback.Require(t)
 	at := prefix(85)
 	_, script := peerCommand(t, peerScript, at)
 	c, err := Compare(t.Context(), CompareOptions{
@@ -213,6 +219,7 @@ func TestCompareAtHalf(t *testing.T) {
 
 // TestCompareKeepsWhatItHas: the peer's second workload fails in its first pass, and later the peer is gone; what was measured is there, with the failure.
 func TestCompareKeepsWhatItHas(t *testing.T) {
+	loopback.Require(t)
 	at := prefix(86)
 	failing := strings.Replace(peerScript, "copy) [ $# -gt 1 ] || exit 0", "copy) [ $# -gt 1 ] || exit 0; echo the disk is full >&2; exit 1 ;;\nnever) ", 1)
 	_, script := peerCommand(t, failing, at)
@@ -262,6 +269,7 @@ func TestVerdicts(t *testing.T) {
 
 // TestLimits: every limit and what nodedb does of it is measured, and nothing is left.
 func TestLimits(t *testing.T) {
+	loopback.Require(t)
 	dir, progress := t.TempDir(), bytes.Buffer{}
 	limits, err := Limits(t.Context(), LimitOptions{Binary: nodedb(t), Prefix: prefix(83), Dir: dir, Seconds: 50 * time.Millisecond, InFlight: 64, rows: 1000,
 		Files: someFlights(t, 1000), Progress: &progress})
@@ -292,6 +300,7 @@ func TestLimits(t *testing.T) {
 
 // TestLimitsBeforeAnError: what was measured before a stage that fails is given beside the error.
 func TestLimitsBeforeAnError(t *testing.T) {
+	loopback.Require(t)
 	limits, err := Limits(t.Context(), LimitOptions{Binary: "/no/such/nodedb", Prefix: prefix(83), Dir: t.TempDir(), Seconds: time.Millisecond, InFlight: 1})
 	if err == nil || len(limits) < storageRead {
 		t.Fatalf("%d figures, %v", len(limits), err)

@@ -12,10 +12,12 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/vnodes/loopback"
 )
 
 // TestGrowth: each size is measured on nodes of its own, and a ratio is to the first.
 func TestGrowth(t *testing.T) {
+	loopback.Require(t)
 	before := dimensions
 	defer func() { dimensions = before }()
 	dimensions = []dimension{
@@ -69,6 +71,7 @@ func TestDeepRows(t *testing.T) {
 
 // TestVolume: what is written comes to the disk at least once, starts find it, and a node that idles is watched.
 func TestVolume(t *testing.T) {
+	loopback.Require(t)
 	dir := t.TempDir()
 	o := VolumeOptions{
 		Binary: nodedb(t), Prefix: prefix(84), Dir: dir, Sync: "batch", Bytes: 4 << 20, Steps: 2, InFlight: 32, Idle: 100 * time.Millisecond, Quiet: 200 * time.Millisecond,

@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/loopback"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -33,13 +34,15 @@ type client struct {
 func start(t testing.TB, nodes, replicas int, settings ...string) []*client {
 	var addresses []string
 	for i := range nodes {
-		addresses = append(addresses, fmt.Sprintf("127.71.%d.%d", 1+os.Getpid()%250, 1+i))
+		addresses = append(addresses, fmt.Sprintf("%s:%d", loopback.Or(fmt.Sprintf("127.71.%d.%d", 1+os.Getpid()%250, 1+i)), 27000+2*i))
 	}
 	list := make([]*client, nodes)
 	var all sync.WaitGroup
 	for i, address := range addresses {
 		c := config.Default()
-		c.Listen, c.Join, c.Data = address, addresses, "data"
+		c.Listen, c.StoragePort, _ = config.SplitAddress(address)
+		c.Join, c.Data = addresses, "data"
+		c.NativeTransportPort, c.HTTPPort, c.GossipPort = 0, 0, c.StoragePort+1
 		for _, s := range settings {
 			name, value, _ := strings.Cut(s, "=")
 			if err := c.Set(name, value); err != nil {

@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/nodedb/nodedb/vnodes/loopback"
 )
 
 // appTests are an application's own tests of its storage.
@@ -48,6 +50,7 @@ func TestApps(t *testing.T) {
 var testEnded = regexp.MustCompile(`^\s*--- (PASS|FAIL|SKIP): (\S+)`)
 
 func (a *appTests) test(t *testing.T) {
+	loopback.Require(t)
 	source := a.dir(t, a.name)
 	program := supplied(t, "apps-binaries", *appsBinaries, a.name+".test", "the compiled tests of "+a.folder)
 	prefix := newPrefix()

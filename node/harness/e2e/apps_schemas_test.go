@@ -11,6 +11,7 @@ import (
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/loopback"
 )
 
 // source says which source of an application the checks were written for.
@@ -133,6 +134,7 @@ var createKeyspace = regexp.MustCompile(`(?i)CREATE KEYSPACE (?:IF NOT EXISTS )?
 
 // TestAppSchemas builds the schemas of applications and prepares the statements that their sources spell out.
 func TestAppSchemas(t *testing.T) {
+	loopback.Require(t)
 	appsOnly(t)
 	server := appServer(t, newPrefix(), 1)
 	for _, a := range appSchemas {

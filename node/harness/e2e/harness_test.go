@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/node"
 	"github.com/nodedb/nodedb/node/harness/cluster"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/loopback"
 )
 
 // binary is nodedb, built once for the whole package.
@@ -56,6 +57,7 @@ func newCluster(t *testing.T, n int, flags map[string]string) *cluster.Cluster {
 
 // newClusterAt is newCluster on addresses that begin with prefix.
 func newClusterAt(t *testing.T, prefix string, n int, flags map[string]string) *cluster.Cluster {
+	loopback.Require(t)
 	t.Helper()
 	c := cluster.New(cluster.Options{
 		Binary: binary, Dir: t.TempDir(), Prefix: prefix, Flags: flags,

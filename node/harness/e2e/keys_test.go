@@ -21,6 +21,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/certs"
 	"github.com/nodedb/nodedb/query/client/credentials"
 	"github.com/nodedb/nodedb/query/server/httpapi"
+	"github.com/nodedb/nodedb/vnodes/loopback"
 )
 
 // holding lists the files of a folder that have a text.
@@ -99,6 +100,7 @@ func startSecure(t *testing.T, address, data, pattern string, flags ...string) (
 
 // TestSecureFromTheStart: one flag makes a node's keys; a second node has its authority; tokens and certificates stand for passwords.
 func TestSecureFromTheStart(t *testing.T) {
+	loopback.Require(t)
 	t.Parallel()
 	prefix, data, more := newPrefix(), t.TempDir(), t.TempDir()
 	a, b, keys := prefix+".1", prefix+".2", filepath.Join(data, "tls")
@@ -140,6 +142,7 @@ func TestSecureFromTheStart(t *testing.T) {
 
 // TestDriversLogIn by TLS and a password: gocql, and those that -clients names.
 func TestDriversLogIn(t *testing.T) {
+	loopback.Require(t)
 	t.Parallel()
 	const name, refusal = "behind-a-password", "Provided username admin and/or password are incorrect"
 	address, data := newPrefix()+".1", t.TempDir()

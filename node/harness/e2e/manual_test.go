@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/nodedb/nodedb/vnodes/loopback"
 )
 
 var wholeManual = flag.Bool("manual", false, "run the pages that start clusters of their own, too; they need openssl and psql")
@@ -52,6 +54,7 @@ type typist struct {
 }
 
 func newTypist(t *testing.T) *typist {
+	loopback.Require(t)
 	t.Setenv("PATH", filepath.Dir(binary)+":"+os.Getenv("PATH"))
 	return &typist{t, t.TempDir(), newPrefix(), map[string]*exec.Cmd{}}
 }

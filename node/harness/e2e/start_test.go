@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node"
 	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/vnodes/loopback"
 )
 
 // run runs nodedb to its end and gives what it printed and its exit status.
@@ -218,7 +219,7 @@ func TestSIGTERMDrains(t *testing.T) {
 
 // TestASilentPortIsNoNode: a status of something else that listens says so.
 func TestASilentPortIsNoNode(t *testing.T) {
-	l, err := net.Listen("tcp", "127.45.1.1:0")
+	l, err := net.Listen("tcp", loopback.Or("127.45.1.1")+":0")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -226,7 +227,7 @@ func TestASilentPortIsNoNode(t *testing.T) {
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
-	out, status := run(t, nil, "status", "127.45.1.1", "--http-port", itoa(port))
+	out, status := run(t, nil, "status", loopback.Or("127.45.1.1"), "--http-port", itoa(port))
 	if status != 1 || !strings.Contains(out, "no node answers") {
 		t.Errorf("status %d: %s", status, out)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/nodedb/nodedb/node"
 	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/vnodes/loopback"
 )
 
 // TestAnotherWeight: nodes that are started again with another weight or rack get their share while clients write at QUORUM, and nothing acknowledged is lost; one of weight 0 owns
@@ -59,6 +60,7 @@ func TestAnotherWeight(t *testing.T) {
 
 // TestWeightsThatCannotBe: a weight that leaves too few nodes for the copies is not taken, and the log says why; the first node has to own something.
 func TestWeightsThatCannotBe(t *testing.T) {
+	loopback.Require(t)
 	c := startCluster(t, 3)
 	exec1(t, dial(t, c.Nodes[0]), "CREATE KEYSPACE ks"+simpleRF3, "CREATE TABLE ks.t (k int PRIMARY KEY)")
 	n := c.Nodes[2]

@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/loopback"
 )
 
 var (
@@ -44,7 +45,8 @@ func startNode(t *testing.T, settings string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.Listen, c.Data = fmt.Sprintf("127.45.%d.%d", 1+os.Getpid()%250, 1+len(settings)), "data"
+	c.Listen, c.Data = loopback.Or(fmt.Sprintf("127.45.%d.%d", 1+os.Getpid()%250, 1+len(settings))), "data"
+	c.NativeTransportPort, c.HTTPPort, c.StoragePort, c.GossipPort = 0, 0, 0, 0
 	administrator := make(chan string, 1)
 	n, err := node.Start(t.Context(), node.Options{
 		Administrator: func(_, password string) { administrator <- password },
@@ -59,7 +61,7 @@ func startNode(t *testing.T, settings string) string {
 			t.Error(err)
 		}
 	})
-	addr := fmt.Sprintf("%s:%d", c.Listen, c.NativeTransportPort)
+	addr := n.Endpoints().CQL
 	if c.Authenticator == "PasswordAuthenticator" {
 		takeOver(t, addr, <-administrator)
 	}

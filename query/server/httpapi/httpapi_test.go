@@ -21,6 +21,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/loopback"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -474,7 +475,7 @@ func TestPanicIsAProblem(t *testing.T) {
 // serve starts a real server on an address of this package's own.
 func serve(t *testing.T, s *Server) string {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.63.1.1:0")
+	l, err := net.Listen("tcp", loopback.Or("127.63.1.1")+":0")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -582,7 +583,7 @@ func TestConnectionLimit(t *testing.T) {
 // A stream that would never end does, with a line that says why, when the node drains.
 func TestShutdownEndsStreams(t *testing.T) {
 	s := newServer(t, pages(t, 1<<30, 0), nil)
-	l, err := net.Listen("tcp", "127.63.1.1:0")
+	l, err := net.Listen("tcp", loopback.Or("127.63.1.1")+":0")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,10 +12,12 @@ import (
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
 	"github.com/apache/cassandra-gocql-driver/v2/lz4"
 	"github.com/apache/cassandra-gocql-driver/v2/snappy"
+
+	"github.com/nodedb/nodedb/vnodes/loopback"
 )
 
 // driverAddress is this test's own: drivers connect to what system.local says, so it must be one that nobody else uses.
-const driverAddress = "127.3.9.1"
+var driverAddress = loopback.Or("127.3.9.1")
 
 // TestGocql drives the server by Apache's Go driver, unmodified: version negotiation, discovery, prepared statements, many at once, errors, in both versions
 // with and without compression.

@@ -24,6 +24,7 @@ import (
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/loopback"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -118,6 +119,7 @@ func (n *oneReplica) ChangeSchema(_ context.Context, ch *schema.Change) (schema.
 
 // startReal serves the real engine over one replica.
 func startReal(t testing.TB, address string) (*oneReplica, string) {
+	address = loopback.Or(address)
 	n := newOneReplica(t, address)
 	s, addr := startOn(t, Options{Engine: query.NewEngine(n, query.Options{ReleaseVersion: "4.0.11", Exec: exec.Options{Guardrails: &config.Default().Guardrails}}), Traces: n.traces}, address+":0")
 	n.server.Store(s)
