@@ -8,9 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"os"
-	"strconv"
 	"strings"
 	"time"
 
@@ -194,13 +192,13 @@ func importOptions(c *cli.Context) (migrate.Options, error) {
 	if len(args) < 1 || len(args) > 2 {
 		return migrate.Options{}, usage("import takes a SOURCE, and a HOST of this cluster; see nodedb import --help")
 	}
-	host := "127.0.0.1"
+	host := ""
 	if len(args) == 2 {
 		host = args[1]
 	}
 	o := migrate.Options{
 		From: session.Options{Hosts: args[:1], Connect: wire.ClientOptions{Stranger: true, User: c.String("source-user"), Password: c.String("source-password")}},
-		To:   session.Options{Hosts: []string{net.JoinHostPort(host, strconv.Itoa(c.Int("port")))}},
+		To:   session.Options{Hosts: []string{cqlAddress(c, host)}},
 		Rate: c.Float64("rate"), Parallel: c.Int("parallel"), Replication: c.String("replication"),
 		Counters: c.Bool("counters"), Verify: c.Bool("verify"), Follow: c.Bool("follow"),
 		IgnoreLocalWrites: c.Bool("ignore-local-writes"),
