@@ -1,6 +1,6 @@
 // Package budget keeps one request from taking a node down. Each request has an Account, which it charges before it
 // allocates memory whose size a client's data decides. All accounts of a node draw on one Pool. Recover turns a panic
-// into the error of the request that caused it.
+// into the error of the request that caused it. Start reading at Account, then Meter.
 //
 //	account := pool.Open()
 //	defer account.Close()
@@ -37,6 +37,9 @@ type Pool struct {
 
 	// RequestSetting and TotalSetting name the two limits in errors.
 	RequestSetting, TotalSetting string
+
+	// Reclaim, if not nil, is called when the pool has refused a charge. It may end idle work that holds memory.
+	Reclaim func()
 
 	used, refused atomic.Int64
 }
@@ -100,6 +103,9 @@ func (a *Account) Charge(bytes int64) error {
 		if more > 0 && p.used.Add(more) > p.Total {
 			p.used.Add(-more)
 			p.refused.Add(1)
+			if p.Reclaim != nil {
+				p.Reclaim()
+			}
 			return fmt.Errorf("%w (%s); try again later", ErrBusy, describe(p.TotalSetting, p.Total))
 		}
 		if a.held.CompareAndSwap(held, held+bytes) {

@@ -65,3 +65,26 @@ func TestRecover(t *testing.T) {
 		t.Errorf("error %v, %d panics", err, Panics()-before)
 	}
 }
+
+func TestMeter(t *testing.T) {
+	p := &Pool{Request: 1 << 20, Total: 1 << 20}
+	var small Meter
+	small.Open(context.Background(), p)
+	if n := testing.AllocsPerRun(10, func() { _ = small.Charge(100) }); n > 0 || small.own.Held() > 0 {
+		t.Errorf("small charges made %v allocations, and the account holds %d bytes", n, small.own.Held())
+	}
+	first := NewMeter(context.Background(), p)
+	if err := first.Charge(600 << 10); err != nil {
+		t.Fatal(err)
+	}
+	second := NewMeter(first.Share(context.Background()), p)
+	if err := second.Charge(600 << 10); !errors.Is(err, ErrLimit) {
+		t.Errorf("two meters of one request: %v", err)
+	}
+	if err := second.Charge(1); !errors.Is(err, ErrLimit) {
+		t.Errorf("a charge after a failure: %v", err)
+	}
+	if first.Reset(); p.Used() != 0 {
+		t.Errorf("the pool has lent %d bytes", p.Used())
+	}
+}

@@ -16,6 +16,9 @@ var panics atomic.Int64
 // Panics returns the number of panics that this process has turned into errors.
 func Panics() int64 { return panics.Load() }
 
+// CountPanic counts a panic that the caller logs and reports itself.
+func CountPanic() { panics.Add(1) }
+
 // Recover turns a panic into *err. Defer it directly, on every goroutine that works on a client's data:
 //
 //	defer budget.Recover(&err, "reading a Parquet file")
@@ -31,7 +34,7 @@ func Panicked(log *slog.Logger, p any, doing string) error {
 	if log == nil {
 		log = slog.Default()
 	}
-	panics.Add(1)
+	CountPanic()
 	log.Error("a request failed with a panic", "while", doing, "panic", p, "stack", string(debug.Stack()))
 	return fmt.Errorf("%w while %s: %v", ErrPanic, doing, p)
 }

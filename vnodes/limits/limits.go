@@ -40,8 +40,8 @@ const (
 const (
 	// Before bounds what a statement reads before it writes, as for the index of a list's element.
 	Before = Row + Mutation
-	// Statement bounds the text of a CQL statement.
-	Statement = 1 * mib
+	// Statement bounds the text of a statement, in CQL or SQL, as in Cassandra.
+	Statement = 16 * mib
 	// Batch bounds the mutations of a CQL batch together.
 	Batch = Mutation
 	// BatchEntry bounds a batch in the batch log: its mutations, and a few bytes for each.
@@ -50,6 +50,10 @@ const (
 	Result = 64 * mib
 	// ClientFrame bounds a frame of the CQL protocol, as in Cassandra.
 	ClientFrame = 256 * mib
+	// OneRequest is the least default of request_memory_limit: room for the largest statement or result, in all the forms
+	// that it takes. AllRequests is the least default of request_memory.
+	OneRequest  = 3 * Result
+	AllRequests = OneRequest + Result
 )
 
 // The cluster's metadata.

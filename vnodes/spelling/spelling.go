@@ -2,10 +2,14 @@
 // nodedb. Start reading at Distance.
 package spelling
 
+// maxName is the length of the longest name that is compared, in bytes.
+const maxName = 256
+
 // Distance counts the bytes to add, drop, change or swap with a neighbour to get from a to b (optimal string
-// alignment). A result below limit is exact. Any other result only means that the distance is at least limit.
+// alignment). A result below limit is exact. Any other result only means that the distance is at least limit, or that
+// a text is too long to be a mistyped name: the work grows with the square of the length.
 func Distance(a, b string, limit int) int {
-	if len(a)-len(b) >= limit || len(b)-len(a) >= limit {
+	if len(a)-len(b) >= limit || len(b)-len(a) >= limit || len(a) > maxName {
 		return limit
 	}
 	before, last, row := make([]int, len(b)+1), make([]int, len(b)+1), make([]int, len(b)+1)
