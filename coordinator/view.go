@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/budget"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -62,7 +63,8 @@ func (v *viewRead) answer(done func([]byte, error)) {
 	done(page, err)
 }
 
-func (v *viewRead) page() ([]byte, error) {
+func (v *viewRead) page() (_ []byte, failed error) {
+	defer budget.Recover(&failed, "reading a materialized view")
 	wanted := min(cmp.Or(v.r.Spec.RowLimit, viewRows), viewRows)
 	requests, err := v.cut(wanted)
 	if err != nil {
@@ -150,6 +152,7 @@ func inParallel(n int, f func(i int) error) error {
 	var all sync.WaitGroup
 	for lane := range errs {
 		all.Go(func() {
+			defer budget.Recover(&errs[lane], "reading a materialized view")
 			for i := lane; i < n && errs[lane] == nil; i += len(errs) {
 				errs[lane] = f(i)
 			}

@@ -63,7 +63,7 @@ func (n *Node) listen(port int) (net.Listener, error) {
 func (n *Node) serveDoors() error {
 	n.measure()
 	o := query.Options{
-		ReleaseVersion: cassandraRelease, MaxPreparedCost: int64(n.Config.PreparedCacheSize), Exec: exec.Options{Now: n.Host.Wall, UUID: n.Host.NewID, Guardrails: &n.Config.Guardrails,
+		ReleaseVersion: cassandraRelease, Exec: exec.Options{Now: n.Host.Wall, UUID: n.Host.NewID, Guardrails: &n.Config.Guardrails,
 			Authorizes: n.Config.Authorizer == "CassandraAuthorizer", Passwords: n.security.Passwords},
 		Activity: &n.activity, Traces: n.cluster.traces,
 	}
@@ -78,7 +78,11 @@ func (n *Node) serveDoors() error {
 	if err != nil {
 		return err
 	}
+	limitMemory(&o, n.Config, n.metrics)
 	engine := query.NewEngine(n.cluster, o)
+	if engine.SQL() != nil {
+		engine.Memory().Reclaim = engine.SQL().Reclaim
+	}
 	n.doors.engine = engine
 	n.tune(n.Config)
 	n.cluster.sql.Store(engine.SQL())
@@ -93,7 +97,7 @@ func (n *Node) serveDoors() error {
 	ask, askWeb := n.security.Authenticators()
 	n.doors.native = native.New(native.Options{Authenticate: ask, Certified: n.security.CertifiedLogin, Engine: engine, Log: n.logger, Stats: n.metrics, MaxConnections: n.Config.MaxConnections,
 		MaxRequestBytes: int(n.Config.MaxFrameSize), MaxQueuedBytes: resources.QueuedBytes(), MaxWorkers: resources.Workers(), QueueTimeout: time.Duration(n.Config.QueueTimeout),
-		Traces: n.cluster.traces, Cork: &n.cork})
+		Traces: n.cluster.traces, Cork: &n.cork, Memory: engine.Memory()})
 	n.cluster.door.Store(n.doors.native)
 	n.doors.http = n.newWeb(engine, askWeb, spool)
 	n.goBackground(func() {

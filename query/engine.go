@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/distributed"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/budget"
 )
 
 // Session is one client's state: a door keeps one a connection. Not safe for concurrent use unless Keyspace is left
@@ -150,8 +151,8 @@ func keyspaceOf(s *Session, override string) string {
 }
 
 // planCQL parses and plans a statement.
-func (e *Engine) planCQL(text, keyspace string) (*plan.Plan, error) {
-	parsed, err := cql.Parse(text)
+func (e *Engine) planCQL(m *budget.Meter, text, keyspace string) (*plan.Plan, error) {
+	parsed, err := cql.ParseLimited(text, cql.Limits{Memory: m})
 	if err != nil {
 		var refused *cql.Error
 		if errors.As(err, &refused) && refused.Refused {
@@ -159,7 +160,7 @@ func (e *Engine) planCQL(text, keyspace string) (*plan.Plan, error) {
 		}
 		return nil, wire.Errorf(wire.CodeSyntax, "%v", err)
 	}
-	p, err := plan.Prepare(parsed, e.exec.Schema(), keyspace)
+	p, err := plan.Prepare(parsed, e.schemaFor(m), keyspace)
 	if err != nil {
 		return nil, err
 	}
@@ -170,7 +171,7 @@ func (e *Engine) planCQL(text, keyspace string) (*plan.Plan, error) {
 
 // Again says what a second attempt at a statement would do.
 func (e *Engine) Again(text, keyspace string) (exec.Again, error) {
-	planned, err := e.plan(text, keyspace)
+	planned, err := e.planAlone(text, keyspace)
 	if err != nil {
 		return 0, err
 	}
@@ -179,7 +180,10 @@ func (e *Engine) Again(text, keyspace string) (exec.Again, error) {
 
 // Query parses, plans and runs one statement.
 func (e *Engine) Query(ctx context.Context, s *Session, cql string, p *Params) (*Result, error) {
-	planned, err := e.planFor(s, cql, keyspaceOf(s, p.Keyspace))
+	m := e.meter(ctx)
+	defer m.Reset()
+	planned, err := e.planFor(m, s, cql, keyspaceOf(s, p.Keyspace))
+	ctx = m.Share(ctx)
 	if err != nil {
 		if e.audited(s) {
 			e.audit.Ran(s, err)
@@ -240,17 +244,20 @@ func (e *Engine) Prepare(ctx context.Context, s *Session, cql, keyspace string) 
 	if err := ctx.Err(); err != nil {
 		return nil, wire.Errorf(wire.CodeServer, "The request ended before its answer: %v", err)
 	}
-	if cost := costOf(len(cql)); cost > e.prepared.maxBytes {
-		return nil, wire.Errorf(wire.CodeInvalid, "A prepared statement of %d bytes would cost %d bytes of memory, the limit is %d "+
-			"(prepared_statements_cache_size); bind its values", len(cql), cost, e.prepared.maxBytes)
-	}
+	m := e.meter(ctx)
+	defer m.Reset()
 	keyspace = keyspaceOf(s, keyspace)
-	planned, err := e.planFor(s, cql, keyspace)
+	planned, err := e.planFor(m, s, cql, keyspace)
 	if err != nil {
 		return nil, err
 	}
+	st := newStatement(cql, keyspace, planned)
+	if st.bytes > e.prepared.maxBytes {
+		return nil, wire.Errorf(wire.CodeInvalid, "A prepared statement of %d bytes would cost %d bytes of memory, the limit is %d "+
+			"(prepared_statements_cache_size); bind its values", len(cql), st.bytes, e.prepared.maxBytes)
+	}
 	id := e.idFor(s, planned)
-	e.prepared.put(id, newStatement(cql, keyspace, planned))
+	e.prepared.put(id, st)
 	return describePrepared(id, planned), nil
 }
 
@@ -324,7 +331,7 @@ func (e *Engine) lookup(id [16]byte) (*plan.Plan, error) {
 		st.plan.Store(&fresh)
 		return &fresh, nil
 	}
-	planned, err := e.plan(st.text, st.keyspace)
+	planned, err := e.planAlone(st.text, st.keyspace)
 	if err != nil {
 		return nil, err
 	}
@@ -355,7 +362,10 @@ func (e *Engine) Batch(ctx context.Context, s *Session, kind BatchKind, sts []Ba
 	if !ok {
 		return nil, wire.Errorf(wire.CodeProtocol, "Unknown batch type %d", kind)
 	}
-	items, err := e.batchItems(s, sts, p)
+	m := e.meter(ctx)
+	defer m.Reset()
+	items, err := e.batchItems(m, s, sts, p)
+	ctx = m.Share(ctx)
 	var res *Result
 	if err == nil {
 		res, err = e.exec.Batch(ctx, k, items, p)
@@ -371,7 +381,7 @@ func (e *Engine) Batch(ctx context.Context, s *Session, kind BatchKind, sts []Ba
 }
 
 // batchItems gives the plans of a batch's statements: with an error, those before it, and the one that isn't allowed.
-func (e *Engine) batchItems(s *Session, sts []BatchStatement, p *Params) ([]exec.BatchItem, error) {
+func (e *Engine) batchItems(m *budget.Meter, s *Session, sts []BatchStatement, p *Params) ([]exec.BatchItem, error) {
 	items := make([]exec.BatchItem, len(sts))
 	for i := range sts {
 		items[i].Values, items[i].Unset = sts[i].Values, sts[i].Unset
@@ -379,7 +389,7 @@ func (e *Engine) batchItems(s *Session, sts []BatchStatement, p *Params) ([]exec
 		if sts[i].ID != nil {
 			items[i].Plan, err = e.lookupFor(s, *sts[i].ID)
 		} else {
-			items[i].Plan, err = e.planFor(s, sts[i].Query, keyspaceOf(s, p.Keyspace))
+			items[i].Plan, err = e.planFor(m, s, sts[i].Query, keyspaceOf(s, p.Keyspace))
 		}
 		if err != nil {
 			return items[:i], exec.InStatement(i, len(sts), err)

@@ -24,10 +24,13 @@ const (
 )
 
 // costOf is what keeping a statement of so many bytes is taken to cost.
-func costOf(text int) int64 { return statementBytes + statementPerByte*int64(text) }
+func costOf(text int) int64 { return statementBytes + statementPerByte*int64(min(text, denseBytes)) }
+
+// denseBytes is where costOf stops growing. A longer statement may be one large literal, so its plan's Cost decides.
+const denseBytes = 1 << 20
 
 func newStatement(text, keyspace string, p *plan.Plan) *statement {
-	s := &statement{text: text, keyspace: keyspace, bytes: costOf(len(text))}
+	s := &statement{text: text, keyspace: keyspace, bytes: max(costOf(len(text)), int64(p.Cost))}
 	s.plan.Store(p)
 	return s
 }

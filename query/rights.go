@@ -1,8 +1,11 @@
 package query
 
 import (
+	"context"
+
 	"github.com/nodedb/nodedb/query/auth"
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/vnodes/budget"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -36,7 +39,9 @@ func (e *Engine) allow(s *Session, p *plan.Plan) error {
 
 // Allow checks that a session may run a statement, without running it.
 func (e *Engine) Allow(s *Session, text string) error {
-	planned, err := e.planFor(s, text, s.Keyspace)
+	m := e.meter(context.Background())
+	defer m.Reset()
+	planned, err := e.planFor(m, s, text, s.Keyspace)
 	if err != nil {
 		return err
 	}
@@ -62,9 +67,9 @@ func (e *Engine) AllowLoad(s *Session, keyspace, table string, create bool) erro
 }
 
 // planFor plans a statement, unless the session's login has ended: plans and their errors reveal the schema.
-func (e *Engine) planFor(s *Session, text, keyspace string) (*plan.Plan, error) {
+func (e *Engine) planFor(m *budget.Meter, s *Session, text, keyspace string) (*plan.Plan, error) {
 	if err := s.Login.Check(); err != nil {
 		return nil, err
 	}
-	return e.plan(text, keyspace)
+	return e.plan(m, text, keyspace)
 }

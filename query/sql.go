@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql/distributed"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/budget"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -16,12 +17,16 @@ import (
 func (e *Engine) SQL() *distributed.Runner { return e.sql }
 
 // plan plans a statement as CQL, and only what that refuses as SQL.
-func (e *Engine) plan(text, keyspace string) (*plan.Plan, error) {
-	p, err := e.planCQL(text, keyspace)
-	if err != nil && e.sql != nil {
-		return sql.Instead(err, text, e.exec.Schema(), keyspace)
-	}
-	return p, err
+func (e *Engine) plan(m *budget.Meter, text, keyspace string) (*plan.Plan, error) {
+	return metered(m, text, func() (*plan.Plan, error) {
+		mark := m.Used()
+		p, err := e.planCQL(m, text, keyspace)
+		if err == nil || e.sql == nil || m.Err() != nil {
+			return p, err
+		}
+		m.ReleaseTo(mark)
+		return sql.Instead(err, text, e.schemaFor(m), keyspace)
+	})
 }
 
 func (e *Engine) runSQL(ctx context.Context, s *Session, planned *plan.Plan, body *sql.Statement, p *Params) (res *Result, err error) {
@@ -49,14 +54,21 @@ func (e *Engine) PlanSQL(s *Session, text string, hints []*types.Type) (*plan.Pl
 }
 
 func (e *Engine) planSQL(text, keyspace string, hints []*types.Type) (*plan.Plan, error) {
+	m := e.meter(context.Background())
+	defer m.Reset()
+	return metered(m, text, func() (*plan.Plan, error) { return e.planEither(m, text, keyspace, hints) })
+}
+
+// planEither plans a query as SQL, and any other statement as CQL.
+func (e *Engine) planEither(m *budget.Meter, text, keyspace string, hints []*types.Type) (*plan.Plan, error) {
 	parsed, bad := syntax.Parse(text)
 	switch {
 	case bad == nil:
-		return sql.Prepare(text, parsed, e.exec.Schema(), keyspace, hints)
+		return sql.Prepare(text, parsed, e.schemaFor(m), keyspace, hints)
 	case bad.Evident || slices.Contains(syntax.Words(text, 1), "select"):
 		return nil, wire.Errorf(wire.CodeSyntax, "%v", bad)
 	}
-	return e.planCQL(syntax.NameMarkers(text), keyspace)
+	return e.planCQL(m, syntax.NameMarkers(text), keyspace)
 }
 
 // Renew gives a plan of PlanSQL as it is under the newest schema.
@@ -67,7 +79,7 @@ func (e *Engine) Renew(p *plan.Plan) (*plan.Plan, error) {
 	if body, ok := p.Body.(*sql.Statement); ok {
 		return e.planSQL(p.Text, p.Session, body.Hints)
 	}
-	return e.plan(p.Text, p.Session)
+	return e.planAlone(p.Text, p.Session)
 }
 
 // Run runs a plan of PlanSQL.

@@ -19,6 +19,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/gossip/wake"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/budget"
 	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -365,7 +366,8 @@ func (r *Replica) push(j readJob) error {
 	return r.readers.push(j)
 }
 
-func (r *Replica) read(ctx context.Context, m *coordinator.ReadMessage, buf []byte) (*coordinator.ReadReply, error) {
+func (r *Replica) read(ctx context.Context, m *coordinator.ReadMessage, buf []byte) (_ *coordinator.ReadReply, failed error) {
+	defer budget.Recover(&failed, "reading from a replica")
 	if err := r.answersReads(m.Ring, &m.Spec); err != nil {
 		return nil, err
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 )
@@ -15,6 +16,7 @@ const (
 	MaxSessions = 1000      // the oldest go first
 	MaxEvents   = 256       // of one session; later ones are dropped
 	MaxAge      = time.Hour // since its begin; older sessions go when new ones come, and are not shown
+	MaxQuery    = 16 << 10  // bytes of a statement's text
 	maxActivity = 1024      // bytes of an event's text
 )
 
@@ -86,6 +88,9 @@ func New(self netip.AddrPort, now func() time.Time, share func(Session)) *Record
 func (r *Recorder) Begin(s Session) {
 	if r == nil || s.ID == (ID{}) {
 		return
+	}
+	if text, ok := s.Parameters["query"]; ok && len(text) > MaxQuery {
+		s.Parameters["query"] = strings.ToValidUTF8(text[:MaxQuery], "") + "…"
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -242,7 +247,7 @@ func (s *Span) Addf(format string, args ...any) {
 
 func (s *Span) add(activity string) {
 	now := s.now()
-	e := Event{At: now, Activity: activity[:min(len(activity), maxActivity)], Elapsed: now.Sub(s.begun), Thread: s.thread}
+	e := Event{At: now, Activity: strings.Clone(activity[:min(len(activity), maxActivity)]), Elapsed: now.Sub(s.begun), Thread: s.thread}
 	if s.recorder != nil {
 		e.Source = s.recorder.self
 		s.recorder.add(s.id, e)

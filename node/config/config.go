@@ -154,8 +154,11 @@ type Config struct {
 
 	MaxConnections int `key:"native_transport_max_concurrent_connections" default:"4096" help:"CQL connections accepted at once"`
 	// MaxFrameSize of a request, uncompressed, in 4KiB to 256MiB. A node keeps up to 32MiB of one connection's requests and of all a 32nd of its memory, at most 256MiB, or one more.
-	MaxFrameSize Size     `key:"native_transport_max_frame_size" default:"16MiB" help:"a larger CQL request is refused"`
-	QueueTimeout Duration `key:"native_transport_timeout" default:"400ms" help:"a CQL request that has not begun by then, since all workers are busy, is answered OVERLOADED"`
+	MaxFrameSize       Size     `key:"native_transport_max_frame_size" default:"16MiB" help:"a larger CQL request is refused"`
+	QueueTimeout       Duration `key:"native_transport_timeout" default:"400ms" help:"a CQL request that has not begun by then, since all workers are busy, is answered OVERLOADED"`
+	RequestMemory      Size     `key:"request_memory" default:"0" help:"memory of all requests on this node, on all ports; 0: a quarter of what the machine allows, and at least 256MiB"`
+	RequestMemoryLimit Size     `key:"request_memory_limit" default:"0" help:"memory of one request; 0: half of request_memory, and at least 192MiB"`
+
 	// PreparedCacheSize: a statement is taken to cost 4KiB and 64 bytes a character; at most 10,000 are kept. Clients prepare again what was dropped.
 	PreparedCacheSize Size `key:"prepared_statements_cache_size" default:"256MiB" help:"memory of prepared statements; beyond it the least recently used are dropped"`
 
@@ -373,6 +376,8 @@ func (c *Config) Validate() error {
 		return fmt.Errorf("%w: batch_size_fail_threshold: want 1B to 16MiB, got %d bytes", ErrConfig, c.BatchSizeFail)
 	case time.Duration(c.PaxosPurgeGracePeriod) < time.Minute:
 		return fmt.Errorf("%w: paxos_purge_grace_period: want 1m or more, got %s", ErrConfig, time.Duration(c.PaxosPurgeGracePeriod))
+	case c.RequestMemory != 0 && c.RequestMemory < 1<<20, c.RequestMemoryLimit != 0 && c.RequestMemoryLimit < 1<<20:
+		return fmt.Errorf("%w: request_memory and request_memory_limit: want 0, or 1MiB or more", ErrConfig)
 	case c.PreparedCacheSize < 1<<20:
 		return fmt.Errorf("%w: prepared_statements_cache_size: want 1MiB or more, got %d bytes", ErrConfig, c.PreparedCacheSize)
 	}

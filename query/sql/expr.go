@@ -29,6 +29,7 @@ func (k *block) as(e *syntax.Expr, t *types.Type) *operators.Expr {
 }
 
 func (k *block) expr(e *syntax.Expr) *operators.Expr {
+	k.charge(exprBytes + len(k.columns)/8)
 	switch k.at = e.At; e.Kind {
 	case syntax.Name:
 		return k.name(e)

@@ -56,6 +56,9 @@ func functionNames() []string {
 
 // function applies a scalar function or an operator.
 func (b *binder) function(name string, args ...*operators.Expr) *operators.Expr {
+	for _, a := range args {
+		b.charge(termBytes * a.Terms())
+	}
 	args = slices.Clone(args)
 	if f, ok := forms[name]; ok {
 		takes(name, len(args), f.least, f.most)

@@ -84,7 +84,11 @@ func Prepare(text string, parsed *syntax.Statement, s *plan.Schema, keyspace str
 	b := newBinder(text, s, keyspace)
 	b.Explain, b.Analyze, b.Hints = parsed.Explain, parsed.Analyze, hints
 	b.plan.Hash = b.plan.HashIn(keyspace)
-	if err := b.statement(parsed); err != nil {
+	err := b.statement(parsed)
+	if failed := s.Memory.Err(); failed != nil {
+		return nil, plan.MemoryError(failed)
+	}
+	if err != nil {
 		return nil, wire.Errorf(wire.CodeInvalid, "%v", &syntax.Error{Source: text, At: min(b.at, len(text)), Message: err.Error()})
 	}
 	return b.plan, nil
@@ -96,6 +100,7 @@ func (b *binder) statement(st *syntax.Statement) (err error) {
 		b.changeView(st)
 		return nil
 	}
+	b.charge(exprBytes * len(st.Markers))
 	for i := range st.Markers {
 		m := &operators.Expr{Op: operators.OpParam, Type: text, Index: i}
 		if b.loose[m] = i >= len(b.Hints) || b.Hints[i] == nil; !b.loose[m] {
@@ -129,13 +134,23 @@ func (b *binder) spec(name string, t *types.Type) plan.ColumnSpec {
 	if len(name) > 1024 {
 		operators.Failf("a name may have 1024 bytes")
 	}
-	return plan.ColumnSpec{Name: name, Type: t}
+	b.charge(t.Extent().Bytes())
+	return plan.ColumnSpec{Name: strings.Clone(name), Type: t} // caches of metadata must not keep the whole text
 }
+
+// What binding is charged, in bytes.
+const (
+	exprBytes = 384 // a node of the syntax tree, and its Expr
+	termBytes = 16  // each term below a function: later passes visit every use of a shared one
+)
+
+// charge reserves memory for the plan, or fails.
+func (b *binder) charge(bytes int) { operators.Check(b.schema.Memory.Charge(bytes)) }
 
 // PlanCQL plans a statement of CQL, or fails.
 func PlanCQL(text string, s *plan.Schema, keyspace string) *plan.Plan {
 	var p *plan.Plan
-	parsed, err := cql.Parse(text)
+	parsed, err := cql.ParseLimited(text, cql.Limits{Memory: s.Memory})
 	if err == nil {
 		p, err = plan.Prepare(parsed, s, keyspace)
 	}
@@ -147,7 +162,9 @@ func PlanCQL(text string, s *plan.Schema, keyspace string) *plan.Plan {
 
 // use plans CQL that the statement runs: who may not run that may not run this.
 func (b *binder) use(format string, args ...any) *plan.Plan {
-	p := PlanCQL(fmt.Sprintf(format, args...), b.schema, b.plan.Session)
+	statement := fmt.Sprintf(format, args...)
+	b.charge(len(statement))
+	p := PlanCQL(statement, b.schema, b.plan.Session)
 	b.plan.Needs, b.plan.Tables, b.plan.Qualified = append(b.plan.Needs, p.Needs...), append(b.plan.Tables, p.Tables...), b.plan.Qualified && p.Qualified
 	return p
 }
@@ -207,6 +224,7 @@ func (b *binder) column(name string, t *types.Type) *operators.Expr {
 	if len(b.columns) == MaxColumns {
 		operators.Failf("a statement may have %d columns in all its tables and select lists", MaxColumns)
 	}
+	b.charge(exprBytes + len(name) + t.Extent().Bytes())
 	b.columns = append(b.columns, operators.Column(len(b.columns), name, t))
 	return b.columns[len(b.columns)-1]
 }

@@ -58,6 +58,11 @@ func (b *binder) convert(e *operators.Expr, t *types.Type) *operators.Expr {
 		e.Type = t
 		return b.settle(e)
 	case b.loose[e]:
+		size := len(e.Value.S[0]) // a text is only checked, but that takes time, too
+		if len(t.Elems) > 0 {
+			size = types.ParseBytes(t, e.Value.S[0])
+		}
+		b.charge(size)
 		return constant(t, e.Value.S[0])
 	}
 	cast := operators.Cast(e, t)

@@ -76,6 +76,7 @@ func (b *binder) stored(k *schema.Keyspace, name string) (r relation, err error)
 	defer operators.Catch(&err)
 	defer func(source string) { b.source = source }(b.source)
 	b.source = "CREATE VIEW " + quote(name) + " " + k.SQLViews[name]
+	b.charge(len(b.source))
 	b.Views = append(b.Views, b.source)
 	st, bad := syntax.Parse(b.source)
 	if bad != nil {

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+
+	"github.com/nodedb/nodedb/vnodes/budget"
 )
 
 // Sizes of the reader's buffer, in bytes. It starts small, since most connections idle, and grows with what arrives.
@@ -21,6 +23,7 @@ type FrameReader struct {
 	limit       int // of a body, in bytes
 	compression Compression
 	segmented   bool
+	memory      *budget.Account // nil: frames are not charged
 
 	buf  []byte
 	r, w int // buf[r:w] is what has been read and not been given out
@@ -51,6 +54,7 @@ func (f *FrameReader) Next() (Header, []byte, error) {
 	var h Header
 	var body []byte
 	var err error
+	f.release()
 	if f.segmented {
 		h, body, err = f.nextSegmented()
 	} else {
@@ -58,6 +62,9 @@ func (f *FrameReader) Next() (Header, []byte, error) {
 	}
 	if err != nil || h.Flags&FlagCompressed == 0 || f.segmented {
 		return h, body, err
+	}
+	if err := f.reserve(len(body) + min(claimedBytes(body, f.compression), f.limit)); err != nil {
+		return h, nil, err
 	}
 	body, err = decompressBody(body, f.compression, f.limit)
 	h.Flags &^= FlagCompressed
@@ -97,8 +104,8 @@ func (f *FrameReader) nextPlain() (Header, []byte, error) {
 		}
 		return h, nil, tooLarge(uint64(h.Length), f.limit)
 	}
-	if err := f.fill(h.Length); err != nil {
-		return h, nil, unexpected(err)
+	if err := f.fillBody(h.Length); err != nil {
+		return h, nil, err
 	}
 	return h, f.take(h.Length), nil
 }
@@ -201,6 +208,10 @@ func (f *FrameReader) addPart(part []byte) (h Header, done bool, err error) {
 		f.skip = missing
 		return h, false, tooLarge(uint64(h.Length), f.limit)
 	default:
+		if err := f.reserve(2 * len(f.large)); err != nil {
+			f.skip = missing
+			return h, false, err
+		}
 		return h, missing == 0, nil
 	}
 }

@@ -25,12 +25,13 @@ const MaxBatchStatements = 65535
 // Batch runs a protocol-level batch of INSERT, UPDATE and DELETE. Errors are *wire.Error.
 func (x *Executor) Batch(ctx context.Context, kind cql.BatchKind, items []BatchItem, params *Params) (*Result, error) {
 	r := request{x: x, ctx: ctx, params: params}
+	defer r.closeMemory()
 	if span := r.traced(); span != nil {
 		span.Addf("Parsed and planned: BATCH of %d statement(s)", len(items))
 	}
 	res, err := r.batch(kind, items)
 	if err != nil {
-		return nil, wireError(err)
+		return nil, wireError(r.memoryFirst(err))
 	}
 	res.TraceID = r.trace
 	res.Warnings = append(res.Warnings, r.warnings...)

@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/cql/systables"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/budget"
 	"github.com/nodedb/nodedb/vnodes/limits"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -124,6 +125,7 @@ type Executor struct {
 	rooms   rooms
 	results sync.Pool // of *[]byte: memory of results' rows
 	started starts
+	memory  *budget.Pool
 	guards  atomic.Pointer[guards]
 
 	authorizes bool
@@ -136,8 +138,9 @@ type Options struct {
 	Now            func() time.Time     // default time.Now: what now() and currentTimestamp() show
 	UUID           func() [16]byte      // random ids; default crypto/rand
 	ReleaseVersion string
-	Authorizes     bool      // permissions count
-	Passwords      Passwords // nil: no role gets one
+	Authorizes     bool         // permissions count
+	Passwords      Passwords    // nil: no role gets one
+	Memory         *budget.Pool // of all requests; nil: they have no limit
 }
 
 // New makes an executor.
@@ -154,7 +157,7 @@ func New(c Cluster, o Options) *Executor {
 		panic(err)
 	}
 	x := &Executor{
-		cluster: c, system: systables.Keyspaces(), release: o.ReleaseVersion,
+		cluster: c, system: systables.Keyspaces(), release: o.ReleaseVersion, memory: o.Memory,
 		authorizes: o.Authorizes, passwords: o.Passwords,
 		sources: plan.Sources{Now: o.Now, UUID: o.UUID, Timeuuid: generator.Next},
 	}
@@ -202,6 +205,7 @@ func (x *Executor) Catalog() *schema.Catalog { return x.cluster.Catalog() }
 // Run runs a plan. Errors are *wire.Error.
 func (x *Executor) Run(ctx context.Context, p *plan.Plan, params *Params) (*Result, error) {
 	r := request{x: x, ctx: ctx, plan: p, params: params}
+	defer r.closeMemory()
 	if err := r.bind(p, params.Values, params.Unset, params.Names); err != nil {
 		return nil, err
 	}
@@ -211,7 +215,7 @@ func (x *Executor) Run(ctx context.Context, p *plan.Plan, params *Params) (*Resu
 	}
 	res, err := r.run()
 	if err != nil {
-		return nil, wireError(err)
+		return nil, wireError(r.memoryFirst(err))
 	}
 	if span != nil && res.Kind == ResultRows {
 		span.Addf("Made a page of %d row(s), %d bytes", res.RowCount, len(res.Rows))
@@ -236,6 +240,8 @@ type request struct {
 	attempts   *attempts
 
 	warnings []string // of guardrails
+
+	scratch, retained budget.Meter // of env
 }
 
 // traced gives a request that wants it a trace's id, and the span for the engine's own steps.
@@ -276,6 +282,7 @@ func (r *request) run() (*Result, error) {
 
 // bind takes a statement's values: checked against the markers' types, and canonical.
 func (r *request) bind(p *plan.Plan, values [][]byte, unset []bool, names []string) error {
+	r.openMemory()
 	r.env.Sources = r.sources()
 	if p.Calls {
 		r.env.Ended = r.ctx.Done()
@@ -303,13 +310,25 @@ func (r *request) bind(p *plan.Plan, values [][]byte, unset []bool, names []stri
 	copied := false
 	for i, v := range values {
 		m := &p.Markers[i]
+		if len(names) > 0 { // one value may stand for thousands of markers
+			if err := r.env.Retain(len(v)); err != nil {
+				return err
+			}
+		}
 		if err := m.Type.Validate(v); err != nil {
 			return p.Places[i].Errorf("Invalid value of type %s: %v", m.Type, err)
 		}
 		if len(v) == 0 || len(m.Type.Elems) == 0 {
 			continue
 		}
-		if c := m.Type.Canonical(v); len(c) == 0 || &c[0] != &v[0] {
+		c, err := r.env.Canonical(m.Type, v)
+		if err != nil {
+			return err
+		}
+		if len(c) == 0 || &c[0] != &v[0] {
+			if err := r.env.Retain(len(c)); err != nil {
+				return err
+			}
 			if !copied {
 				values, copied = append([][]byte(nil), values...), true
 			}

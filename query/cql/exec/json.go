@@ -1,6 +1,7 @@
 package exec
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"strings"
@@ -19,6 +20,9 @@ func (r *request) fromJSON(w *plan.Write) (*plan.Write, error) {
 	if v == nil || plan.IsUnset(v) {
 		return nil, w.JSON.Errorf("Got null for INSERT JSON values")
 	}
+	if err := r.env.Charge(len(v) + memberBytes*min(bytes.Count(v, []byte(":")), len(v)/5)); err != nil {
+		return nil, err
+	}
 	var doc map[string]json.RawMessage
 	if err := json.Unmarshal(v, &doc); err != nil {
 		return nil, w.JSON.Errorf("Could not decode JSON string as a map: %s. (String was: %s)", jsonProblem(err), shorten(v))
@@ -29,7 +33,7 @@ func (r *request) fromJSON(w *plan.Write) (*plan.Write, error) {
 		if !ok {
 			return nil, w.JSON.Errorf("JSON values map contains unrecognized column: %s", name)
 		}
-		if values[col], err = col.Type.FromJSON(raw); err != nil {
+		if values[col], err = r.env.FromJSON(col.Type, raw); err != nil {
 			return nil, w.JSON.Errorf("Error decoding JSON value for %s: %v", col.Name, err)
 		}
 	}

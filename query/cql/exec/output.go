@@ -4,7 +4,6 @@ import (
 	"bytes"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
-	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -16,6 +15,7 @@ type output struct {
 	env *plan.Env
 
 	rows     []byte
+	charged  int // the size of rows that the request is charged for
 	count    int
 	wanted   int // rows of this page; -1: not paged
 	left     int // rows that LIMIT allows still; -1: no limit
@@ -73,6 +73,7 @@ func (o *output) skipsPartition() bool { return o.perLimit >= 0 && o.emitted >= 
 // add takes the row in env. prefix is its encoded clustering prefix as long as GROUP BY needs. before says that the
 // page is full without the row: it has to come again on the next page.
 func (o *output) add(prefix []byte) (before bool, err error) {
+	defer o.env.Scratch.ReleaseTo(o.env.Scratch.Used())
 	ok, err := o.sel.Where.Match(o.env)
 	if !ok || err != nil {
 		return false, err
@@ -174,6 +175,7 @@ func (o *output) finish() error {
 
 // emit appends the row in env (or the group's results) to the result, to be sorted by order.
 func (o *output) emit(order []byte) error {
+	defer o.env.Scratch.ReleaseTo(o.env.Scratch.Used())
 	from := len(o.rows)
 	if l := o.layouts.of(o.view); l != nil {
 		o.appendLaid(l, o.view)
@@ -198,7 +200,12 @@ const nearSlack = 100
 // given counts the rows that were just appended.
 func (o *output) given(rows int) error {
 	if len(o.rows) > MaxResult {
-		return wire.Errorf(wire.CodeInvalid, "The result is larger than %d MiB: page through it, or give a LIMIT", MaxResult>>20)
+		return errResultSize()
+	}
+	if len(o.rows) > o.charged {
+		if err := o.chargeRows(len(o.rows) + len(o.rows)/8); err != nil {
+			return err
+		}
 	}
 	o.count += rows
 	o.emitted += rows
@@ -215,12 +222,15 @@ func (o *output) appendRow() error {
 	}
 	for _, x := range o.sel.Exprs {
 		v, err := x.Eval(o.env)
+		if err == nil {
+			err = o.reserve(4 + len(v))
+		}
 		if err != nil {
 			return err
 		}
 		o.rows = types.AppendElement(o.rows, v)
 	}
-	if o.count >= emitFrom && !o.sel.Grouped {
+	if o.count >= emitFrom && !o.sel.Grouped && !o.sel.Repeats {
 		o.layouts.learn(o.sel, o.view)
 	}
 	return nil
@@ -228,12 +238,17 @@ func (o *output) appendRow() error {
 
 // appendDocument appends the row in env as SELECT JSON gives it.
 func (o *output) appendDocument() error {
+	size := 0
 	for i, x := range o.sel.Exprs {
 		v, err := x.Eval(o.env)
 		if err != nil {
 			return err
 		}
 		o.json[i] = v
+		size += 2*len(o.sel.Names[i]) + 8 + o.ts[i].TextBytes(v)
+		if err := o.chargeRows(len(o.rows) + size); err != nil {
+			return err
+		}
 	}
 	var mark int
 	o.rows, mark = types.BeginElement(o.rows)

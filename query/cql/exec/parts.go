@@ -8,7 +8,7 @@ import (
 
 // With gives an executor like this one on another cluster and with other guardrails: for the SELECTs that are parts of a query of SQL.
 func (x *Executor) With(c Cluster, g *guardrails.Settings) *Executor {
-	other := &Executor{cluster: c, system: x.system, sources: x.sources, release: x.release, traces: x.traces, authorizes: x.authorizes}
+	other := &Executor{cluster: c, system: x.system, sources: x.sources, release: x.release, traces: x.traces, authorizes: x.authorizes, memory: x.memory}
 	other.SetGuardrails(g)
 	return other
 }
@@ -16,6 +16,7 @@ func (x *Executor) With(c Cluster, g *guardrails.Settings) *Executor {
 // Bind checks a read that is run elsewhere. It gives its values in the markers' order, and its time in seconds.
 func (x *Executor) Bind(p *plan.Plan, params *Params) (values [][]byte, now int64, err error) {
 	r := request{x: x, plan: p, params: params}
+	defer r.closeMemory()
 	if err := r.bind(p, params.Values, params.Unset, params.Names); err != nil {
 		return nil, 0, err
 	}

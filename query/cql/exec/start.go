@@ -21,6 +21,8 @@ const (
 	maxStartedReads  = 512
 	// maxStartedBytes bounds the values of a write that is started, which is one of one partition: together such writes stay below half of the replica's queue.
 	maxStartedBytes = 16 << 10
+	// maxStartedMemory bounds what such a write is charged: literals and functions add to its values.
+	maxStartedMemory = 2 * mutationCopies * maxStartedBytes
 )
 
 // Panicked is the error of a started statement whose end panicked: no goroutine of the caller's was there to recover.
@@ -110,6 +112,7 @@ func newStartedWrite() *startedWrite {
 
 // open works out what to write. False: the statement is refused.
 func (s *startedWrite) open(w *plan.Write) bool {
+	defer s.closeMemory()
 	if s.bind(s.plan, s.params.Values, s.params.Unset, s.params.Names) != nil {
 		return false
 	}
@@ -117,7 +120,7 @@ func (s *startedWrite) open(w *plan.Write) bool {
 	var err error
 	s.req.Writes, err = s.mutations(s.one[:0], w, s.timestamp())
 	s.room = s.env.Room
-	return err == nil
+	return err == nil && s.retained.Used() <= maxStartedMemory
 }
 
 func (s *startedWrite) release() {
@@ -164,6 +167,7 @@ func newStartedRead() *startedRead {
 const maxKeptRows = 32 << 10
 
 func (s *startedRead) release() {
+	s.closeMemory()
 	rows, page := s.walk.output.rows, s.page
 	if cap(rows) > maxKeptRows {
 		rows = nil

@@ -88,16 +88,35 @@ type Accumulator struct {
 	plain float64  // the simple sum: right where infinities are in it
 	big   *big.Int // varint, and the unscaled value of decimal
 	scale int32
+
+	charged int // the most bytes that it has held, in any group
 }
 
 // Reset begins a group.
 func (s *Accumulator) Reset(a *Aggregate) {
 	value := s.value[:0]
-	*s = Accumulator{a: a, value: value, state: a.Initial}
+	*s = Accumulator{a: a, value: value, state: a.Initial, charged: s.charged}
 }
 
 // Add takes the row in env.
 func (s *Accumulator) Add(env *Env) error {
+	mark := env.Scratch.Used()
+	if err := s.take(env); err != nil {
+		return err
+	}
+	env.Scratch.ReleaseTo(mark)
+	held := cap(s.value) + len(s.state)
+	if s.big != nil {
+		held += s.big.BitLen() / 8
+	}
+	if more := held - s.charged; more > 0 {
+		s.charged = held
+		return env.Retain(more)
+	}
+	return nil
+}
+
+func (s *Accumulator) take(env *Env) error {
 	if s.a.Kind == AggCountRows {
 		s.count++
 		return nil

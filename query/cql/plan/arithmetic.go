@@ -62,8 +62,13 @@ func (c *compiler) binary(e *cql.Binary, want *types.Type) (*Expr, error) {
 	if operate == nil {
 		return nil, at(e, "the '%c' operation is not supported between %s and %s", e.Op, cql.ColumnName(e.Left), cql.ColumnName(e.Right))
 	}
-	x.Func = &Function{Name: x.Name, Call: func(_ *Env, x *Expr, args [][]byte) ([]byte, error) {
+	x.Func = &Function{Name: x.Name, Call: func(env *Env, x *Expr, args [][]byte) ([]byte, error) {
+		mark := env.Scratch.Used()
+		if err := env.Charge(len(args[0]) + len(args[1])); err != nil { // texts are joined
+			return nil, err
+		}
 		v, err := operate(args[0], args[1])
+		env.Scratch.ReleaseTo(mark)
 		if err != nil {
 			failed := wire.Errorf(wire.CodeFunctionFailure, "%sthe operation '%s %c %s' failed: %v", where(x.at), left.Type, e.Op, right.Type, err)
 			failed.Keyspace, failed.Function, failed.ArgTypes = "system", operatorNames[e.Op], []string{left.Type.String(), right.Type.String()}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -40,6 +41,9 @@ func (c *compiler) untyped(e cql.Expr, want *types.Type, name string) (*Expr, er
 		return nil, at(e, "Expression is nested deeper than %d levels", MaxDepth)
 	}
 	defer func() { c.depth-- }()
+	if err := c.charge(exprBytes + len(name)); err != nil {
+		return nil, err
+	}
 	switch e := e.(type) {
 	case *cql.Constant:
 		return c.constant(e, want, name)
@@ -56,6 +60,9 @@ func (c *compiler) untyped(e cql.Expr, want *types.Type, name string) (*Expr, er
 	}
 	x, err := c.computed(e, want, name)
 	if err != nil {
+		return nil, err
+	}
+	if err := c.chargeType(x.Type); err != nil {
 		return nil, err
 	}
 	if want != nil && !assignable(want, x.Type) {
@@ -145,6 +152,9 @@ func (c *compiler) constant(e *cql.Constant, want *types.Type, name string) (*Ex
 	if !ok {
 		return nil, at(e, "Invalid %s constant (%s) for \"%s\" of type %s%s", constantNames[e.Type], shorten(e.Text), name, want, expected(want))
 	}
+	if err := c.charge(len(e.Text)); err != nil {
+		return nil, err
+	}
 	v, err := want.ParseText(e.Text)
 	if err != nil {
 		return nil, at(e, "Invalid %s constant (%s) for \"%s\" of type %s: %v", constantNames[e.Type], shorten(e.Text), name, want, err)
@@ -212,7 +222,7 @@ func preferred(e *cql.Constant) *types.Type {
 
 // typeName resolves a type as written.
 func (c *compiler) typeName(n *cql.TypeName) (*types.Type, error) {
-	t, err := types.Parse(n.String(), func(ks, name string) (*types.Type, error) {
+	t, err := schema.ParseBounded(n.String(), func(ks, name string) (*types.Type, error) {
 		if ks == "" {
 			if ks = c.keyspace; c.table != nil {
 				ks = c.table.Keyspace
@@ -228,7 +238,7 @@ func (c *compiler) typeName(n *cql.TypeName) (*types.Type, error) {
 	if err != nil {
 		return nil, at(n, "%v", err)
 	}
-	return t, nil
+	return t, c.chargeType(t)
 }
 
 func (c *compiler) typeHint(e *cql.TypeHint, want *types.Type, name string) (*Expr, error) {
@@ -283,7 +293,7 @@ func (c *compiler) fold(x *Expr) (*Expr, error) {
 			return x, nil
 		}
 	}
-	v, err := x.collect(&Env{})
+	v, err := x.collect(&Env{Scratch: c.schema.Memory})
 	if err != nil {
 		return nil, err
 	}
@@ -418,6 +428,9 @@ func (c *compiler) tupleLiteral(x *Expr, lit *cql.TupleLiteral) error {
 func (c *compiler) udtLiteral(x *Expr, lit *cql.UDTLiteral) error {
 	if x.Type.Kind != types.UDT {
 		return wrongLiteral(lit, "user type", x)
+	}
+	if err := c.charge(exprBytes * len(x.Type.Fields)); err != nil {
+		return err
 	}
 	given := map[string]cql.Expr{}
 	for _, f := range lit.Fields {

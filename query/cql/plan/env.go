@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/budget"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -35,11 +36,16 @@ type Env struct {
 	Aggregates [][]byte // results of a group
 	// Room, where it is not nil, is memory that keys and rows are appended to which otherwise would have memory of their own.
 	Room []byte
+	// Scratch and Retained are charged by Charge and Retain; nil: there is no limit.
+	Scratch, Retained *budget.Meter
 }
 
 // Keep has add append a key or a row, to the room if there is one, and gives what was appended. On an error the room stays as it was.
 func (e *Env) Keep(add func(dst []byte) ([]byte, error)) ([]byte, error) {
 	out, err := add(e.Room)
+	if err == nil {
+		err = e.Charge(len(out) - len(e.Room))
+	}
 	if err != nil || e.Room == nil {
 		return out, err
 	}

@@ -55,11 +55,14 @@ func (e *Expr) Eval(env *Env) ([]byte, error) {
 	case OpMarker:
 		return env.marker(e.Index), nil
 	case OpColumn:
+		if e.Column.Type.IsMultiCell() { // it is put together anew
+			return env.made(env.Row.Value(e.Index, e.Column), nil)
+		}
 		return env.Row.Value(e.Index, e.Column), nil
 	case OpAggregate:
 		return env.Aggregates[e.Index], nil
 	case OpWriteTime, OpMaxWriteTime, OpTTL:
-		return e.stamps(env)
+		return env.made(e.stamps(env))
 	case OpToken:
 		return e.token(env)
 	case OpCollect:
@@ -69,14 +72,14 @@ func (e *Expr) Eval(env *Env) ([]byte, error) {
 	case OpField:
 		return e.field(env)
 	case OpSlice:
-		return e.slice(env)
+		return env.made(e.slice(env))
 	}
 	return e.call(env)
 }
 
 func (e *Expr) call(env *Env) ([]byte, error) {
 	var fixed [4][]byte
-	args := fixed[:0]
+	args, mark := fixed[:0], env.Scratch.Used()
 	for _, a := range e.Args {
 		v, err := a.Eval(env)
 		if err != nil {
@@ -90,12 +93,20 @@ func (e *Expr) call(env *Env) ([]byte, error) {
 		}
 		args = append(args, v)
 	}
-	return e.Func.Call(env, e, args)
+	v, err := e.Func.Call(env, e, args)
+	if err != nil {
+		return nil, err
+	}
+	// The result replaces the arguments, unless it is shorter and may be a part of them.
+	if 2*len(v) >= env.Scratch.Used()-mark {
+		env.Scratch.ReleaseTo(mark)
+	}
+	return v, env.Charge(len(v))
 }
 
 // collect puts a collection together in its canonical form.
 func (e *Expr) collect(env *Env) ([]byte, error) {
-	values := make([][]byte, len(e.Args))
+	values, size := make([][]byte, len(e.Args)), 0
 	for i, a := range e.Args {
 		v, err := a.Eval(env)
 		if err != nil {
@@ -108,8 +119,16 @@ func (e *Expr) collect(env *Env) ([]byte, error) {
 			return nil, a.Errorf("null is not supported inside collections: %s", e.Name)
 		}
 		values[i] = v
+		size += 4 + len(v)
 	}
-	return e.Type.Canonical(buildValue(e.Type, values)), nil
+	if err := env.Charge(size); err != nil {
+		return nil, err
+	}
+	v, err := env.Canonical(e.Type, buildValue(e.Type, values))
+	if err == nil && len(v) > size+4 { // missing fields were filled in
+		err = env.Charge(len(v) - size)
+	}
+	return v, err
 }
 
 // mayBeNull reports whether part i of a collection, tuple or user type may be null.

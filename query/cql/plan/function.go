@@ -95,6 +95,26 @@ func (c *compiler) suits(a cql.Expr, t *types.Type) fit {
 	case *cql.Constant:
 		return constantSuits(a, t)
 	}
+	// Each call tries its arguments before it compiles them. Without this record, nested calls take exponential time.
+	f, known := c.suited[trial{a, t}]
+	if !known {
+		f = c.try(a, t)
+		if c.suited == nil {
+			c.suited = map[trial]fit{}
+		}
+		c.suited[trial{a, t}] = f
+	}
+	return f
+}
+
+// trial is a term and a type that it may suit.
+type trial struct {
+	term cql.Expr
+	as   *types.Type
+}
+
+// try compiles a term to see how it suits a type.
+func (c *compiler) try(a cql.Expr, t *types.Type) fit {
 	defer c.attempt()()
 	if own := c.ownType(a); own != nil && t.Equal(own) {
 		return exact

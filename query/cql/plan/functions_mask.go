@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"bytes"
 	"crypto/md5"
 	"crypto/sha1"
 	"crypto/sha256"
@@ -84,7 +85,7 @@ func registerPartial(name string, inner bool) {
 			return [...]*types.Type{nil, types.IntType, types.IntType, types.VarcharType}[i]
 		},
 		make: func(kinds []*types.Type) *Function {
-			return &Function{Result: kinds[0], Nulls: true, Call: func(_ *Env, e *Expr, args [][]byte) ([]byte, error) {
+			return &Function{Result: kinds[0], Nulls: true, Call: func(env *Env, e *Expr, args [][]byte) ([]byte, error) {
 				if args[0] == nil {
 					return nil, nil
 				}
@@ -93,6 +94,9 @@ func registerPartial(name string, inner bool) {
 					if pad = []rune(string(args[3])); len(pad) != 1 {
 						return nil, e.Errorf("The padding argument for function system.%s should be single-character, but '%s' has %d characters.", name, args[3], len(pad))
 					}
+				}
+				if err := env.Charge(len(args[0]) * utf8.RuneLen(pad[0])); err != nil {
+					return nil, err
 				}
 				return maskPart(args[0], margin(args[1]), margin(args[2]), pad[0], inner), nil
 			}}
@@ -110,12 +114,13 @@ func margin(v []byte) int {
 
 // maskPart replaces what lies between the margins (inner), or the margins themselves.
 func maskPart(v []byte, begin, end int, pad rune, inner bool) []byte {
-	text := []rune(string(v))
+	i, length := 0, utf8.RuneCount(v)
 	out := make([]byte, 0, len(v))
-	for i, r := range text {
-		if between := i >= begin && i < len(text)-end; between == inner {
+	for _, r := range string(v) {
+		if between := i >= begin && i < length-end; between == inner {
 			r = pad
 		}
+		i++
 		out = utf8.AppendRune(out, r)
 	}
 	return out
@@ -157,11 +162,7 @@ func maskedValue(t *types.Type) []byte {
 		}
 		return buildValue(t, values)
 	case types.Vector:
-		values := make([][]byte, t.Dim)
-		for i := range values {
-			values[i] = maskedValue(t.Elems[0])
-		}
-		return buildValue(t, values)
+		return bytes.Repeat(buildValue(t, [][]byte{maskedValue(t.Elems[0])}), t.Dim)
 	}
 	return []byte{}
 }

@@ -76,6 +76,9 @@ func (c *compiler) mask(d *cql.ColumnDef, t *types.Type) (*schema.Mask, error) {
 	if !strings.HasPrefix(name, "mask_") || factories[name] == nil || cmp.Or(call.Name.Keyspace, "system") != "system" {
 		return nil, at(call, "Unable to find masking function for %s; there are mask_default, mask_null, mask_replace, mask_inner, mask_outer and mask_hash", d.Name.Name)
 	}
+	if err := c.chargeMasked(t); err != nil {
+		return nil, err
+	}
 	call.Args = append([]cql.Expr{c.standIn(call.Pos, &Expr{Op: OpConst, Type: t, Value: maskedValue(t), Name: d.Name.Name})}, call.Args...)
 	x, err := c.expr(&call, nil, d.Name.Name)
 	if err != nil {
@@ -91,6 +94,6 @@ func (c *compiler) mask(d *cql.ColumnDef, t *types.Type) (*schema.Mask, error) {
 		}
 		m.Args = append(m.Args, schema.MaskArg{Type: a.Type.String(), Text: call.Args[i+1].String(), Value: a.Value})
 	}
-	_, err = x.Eval(&Env{}) // what it would refuse at each row
+	_, err = x.Eval(&Env{Scratch: c.schema.Memory}) // what it would refuse at each row
 	return m, err
 }

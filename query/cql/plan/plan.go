@@ -4,6 +4,7 @@
 package plan
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strconv"
@@ -13,6 +14,7 @@ import (
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/budget"
 	"github.com/nodedb/nodedb/vnodes/limits"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -36,6 +38,7 @@ type ColumnSpec struct {
 type Schema struct {
 	Catalog *schema.Catalog
 	System  map[string]*schema.Keyspace
+	Memory  *budget.Meter // what planning is charged to; nil: it has no limit
 }
 
 // Keyspace finds a keyspace of either kind.
@@ -80,6 +83,8 @@ type Plan struct {
 	Text string
 	// Hash is HashIn(Session).
 	Hash uint64
+	// Cost is the memory that planning was charged, in bytes. Whoever keeps the plan charges as much.
+	Cost int
 	// Warnings for the client.
 	Warnings []string
 }
@@ -124,7 +129,13 @@ func Prepare(parsed *cql.Parsed, s *Schema, keyspace string) (*Plan, error) {
 	p := &Plan{Kind: parsed.Statement.Kind(), Catalog: s.Catalog, Session: keyspace, Qualified: cql.Qualified(parsed.Statement), Markers: make([]ColumnSpec, len(parsed.Markers)),
 		Places: make([]MarkerPlace, len(parsed.Markers))}
 	c := &compiler{schema: s, keyspace: keyspace, plan: p}
-	if err := c.statement(parsed.Statement); err != nil {
+	err := c.statement(parsed.Statement)
+	for _, list := range [][]ColumnSpec{p.Markers, p.Columns} {
+		for i := 0; i < len(list) && err == nil; i++ {
+			err = c.chargeSpec(&list[i])
+		}
+	}
+	if err := cmp.Or(MemoryError(s.Memory.Err()), err); err != nil {
 		return nil, err
 	}
 	for i, m := range p.Markers {
@@ -154,7 +165,7 @@ func (c *compiler) statement(st cql.Statement) (err error) {
 	case *cql.Batch:
 		p.Body, err = c.batch(st)
 	case *cql.Use:
-		p.Body = &Use{Keyspace: st.Keyspace}
+		p.Body = &Use{Keyspace: strings.Clone(st.Keyspace)} // the session must not keep the whole text
 		if _, ok := c.schema.Keyspace(st.Keyspace); !ok {
 			err = at(st.NameAt, "Keyspace '%s' does not exist%s", st.Keyspace, c.nearKeyspace(st.Keyspace))
 		}
@@ -228,6 +239,7 @@ type compiler struct {
 	idle       map[*cql.Cast]bool // casts to the type that their value has
 	depth      int
 	standIns   map[*cql.Column]*Expr // terms that are compiled already
+	suited     map[trial]fit         // what suits has answered
 	masking    bool                  // the select list sees columns through their masks
 
 	conditional bool // the statement has conditions: its row is read, and may be counted on
@@ -263,6 +275,9 @@ func (c *compiler) lookup(n cql.Name) (*schema.Table, error) {
 func (c *compiler) use(n cql.Name) error {
 	t, err := c.lookup(n)
 	if err != nil {
+		return err
+	}
+	if err := c.charge(statementBytes + columnBytes*len(t.Columns)); err != nil {
 		return err
 	}
 	c.table = t

@@ -2,6 +2,7 @@ package plan
 
 import (
 	"slices"
+	"strings"
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -39,6 +40,8 @@ type Select struct {
 	UsesKey        bool
 	// Counts says that of a partition's rows only their number matters: count(*), of partitions or of everything.
 	Counts bool
+	// Repeats says that a column is selected twice, so a row of the result can be far larger than the stored row.
+	Repeats bool
 	// Regulars are the columns of a select list that is nothing but regular columns, in its order; nil of any other.
 	Regulars []row.ColumnID
 }
@@ -132,7 +135,7 @@ func (c *compiler) selection(st *cql.Select, s *Select) error {
 		if err != nil {
 			return err
 		}
-		name := sel.Alias
+		name := strings.Clone(sel.Alias) // caches of results' metadata must not keep the whole text
 		if name == "" {
 			name = cql.ColumnNameIn(c.table.Keyspace, c.idle, sel.Expr)
 		}
@@ -445,12 +448,27 @@ func (c *compiler) finish(s *Select) {
 	}
 	s.UsesClustering = s.UsesClustering || s.Sort != nil || s.GroupCall != nil
 	s.Counts = s.onlyCounts()
+	s.Repeats = s.repeatsColumn()
 	s.Regulars = s.onlyRegulars()
 	c.plan.PartitionKey = routing(s.Where)
 }
 
+func (s *Select) repeatsColumn() bool {
+	seen := make([]bool, len(s.Table.Columns))
+	for _, x := range s.Exprs {
+		if x.Op != OpColumn {
+			continue
+		}
+		if seen[x.Index] {
+			return true
+		}
+		seen[x.Index] = true
+	}
+	return false
+}
+
 func (s *Select) onlyRegulars() (columns []row.ColumnID) {
-	if s.JSON || s.Grouped || s.Distinct {
+	if s.Repeats || s.JSON || s.Grouped || s.Distinct {
 		return nil
 	}
 	for _, x := range s.Exprs {

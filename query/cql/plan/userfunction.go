@@ -64,6 +64,11 @@ func (c *compiler) userCall(e *cql.Call, k *schema.Keyspace, own []*schema.Funct
 		if list[i], err = callable(k, f); err != nil {
 			return nil, at(e, "%v", err)
 		}
+		for _, t := range append([]*types.Type{list[i].Result}, list[i].Args...) {
+			if err := c.chargeType(t); err != nil {
+				return nil, err
+			}
+		}
 	}
 	if own[0].Aggregate { // all of a name are, or none
 		if c.aggregates == nil || c.inside || !c.grouping {
@@ -144,11 +149,14 @@ func callable(k *schema.Keyspace, f *schema.Function) (fn *Function, err error) 
 	fn.Call = func(env *Env, e *Expr, args [][]byte) ([]byte, error) {
 		given := make([]json.RawMessage, len(args))
 		for i, v := range args {
-			given[i] = fn.Args[i].AppendJSON(nil, v)
+			var err error
+			if given[i], err = env.toJSON(fn.Args[i], v); err != nil {
+				return nil, err
+			}
 		}
 		v, err := code.Call(env.Ended, given)
 		if err == nil {
-			v, err = fn.Result.FromJSON(v)
+			v, err = env.FromJSON(fn.Result, v)
 		}
 		if err != nil {
 			failed := wire.Errorf(wire.CodeFunctionFailure, "%sexecution of %s failed: %s", where(e.at), code.Name, shorten(err.Error()))

@@ -15,7 +15,10 @@ func (c *compiler) typeIn(keyspace string, n *cql.TypeName) (*types.Type, error)
 	if !ok {
 		return nil, at(n, "Keyspace '%s' doesn't exist", keyspace)
 	}
-	t, err := k.Type(n.String())
+	t, err := k.BoundedType(n.String())
+	if err == nil {
+		err = c.chargeType(t)
+	}
 	if err != nil {
 		return nil, at(n, "%v", err)
 	}

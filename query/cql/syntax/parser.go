@@ -25,6 +25,9 @@ type parser struct {
 	nWanted int
 }
 
+// tokenBytes is the memory that a token takes in the tree, on average.
+const tokenBytes = 64
+
 // maxWanted bounds the alternatives that an error lists.
 const maxWanted = 12
 
@@ -49,6 +52,9 @@ func (p *parser) restore(s place) {
 func (p *parser) next() {
 	p.nWanted = 0
 	p.tok = p.lex.next()
+	if err := p.limits.Memory.Charge(tokenBytes); err != nil {
+		p.refuse(p.tok.pos, "", "%v", err)
+	}
 	if p.tok.kind == tokenBad {
 		p.failAt(p.tok.pos, p.tok.text, p.lex.problem, "")
 	}

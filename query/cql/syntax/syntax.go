@@ -7,14 +7,17 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/nodedb/nodedb/vnodes/budget"
 	"github.com/nodedb/nodedb/vnodes/limits"
 )
 
 // Limits of a statement. A hostile one gets an error that names the limit; it never overflows the stack or memory.
 type Limits struct {
-	Bytes   int // length of the statement; default 1 MiB
+	Bytes   int // length of the statement; default 16 MiB
 	Depth   int // nesting of literals, expressions and types, and operators in one expression; default 100
 	Markers int // bind markers; default 65535, which is what the binary protocol can count
+
+	Memory *budget.Meter // is charged for the tree; nil: it has no limit
 }
 
 // DefaultLimits are what Parse uses.

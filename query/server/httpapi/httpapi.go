@@ -22,6 +22,7 @@ import (
 	"github.com/nodedb/nodedb/query/client/formats"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/budget"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -68,6 +69,8 @@ type Options struct {
 	// Extra are further routes.
 	Extra  []Extra
 	Logger *slog.Logger
+	// Memory gives each request its account; nil: requests have no limit.
+	Memory *budget.Pool
 
 	// Consistency of requests that name none. Default LOCAL_QUORUM.
 	Consistency consistency.Level
@@ -210,7 +213,7 @@ func (s *Server) Handler() http.Handler {
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		refuse(w, problemf(http.StatusNotFound, wire.CodeProtocol, "there is nothing at %s; /openapi.json lists what there is", r.URL.Path))
 	})
-	return s.recovered(s.named(s.authenticated(keyChecked(mux))))
+	return s.recovered(s.accounted(s.named(s.authenticated(keyChecked(mux)))))
 }
 
 // Health is what /livez and /readyz answer.
@@ -282,6 +285,7 @@ func (s *Server) recovered(h http.Handler) http.Handler {
 			if p == http.ErrAbortHandler {
 				panic(p)
 			}
+			budget.CountPanic()
 			s.opts.Logger.Error("panic in an HTTP request", "path", r.URL.Path, "panic", p, "stack", string(debug.Stack()))
 			if w.begun {
 				panic(http.ErrAbortHandler) // the client must see that the answer is cut short

@@ -57,9 +57,12 @@ func (s *Server) read(w http.ResponseWriter, r *http.Request, v any) *Problem {
 	if r.ContentLength > s.opts.MaxBody {
 		return s.tooLarge()
 	}
-	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, s.opts.MaxBody))
+	m := meterOf(r)
+	body, err := io.ReadAll(meteredReader{http.MaxBytesReader(w, r.Body, s.opts.MaxBody), m})
 	var tooLarge *http.MaxBytesError
 	switch {
+	case m.Err() != nil:
+		return charge(m, 0)
 	case errors.As(err, &tooLarge):
 		return s.tooLarge()
 	case errors.Is(err, os.ErrDeadlineExceeded):
@@ -69,6 +72,10 @@ func (s *Server) read(w http.ResponseWriter, r *http.Request, v any) *Problem {
 	}
 	// Only now: before it answers an error, net/http reads what is left of the body, and that must end too.
 	_ = control.SetReadDeadline(time.Time{})
+	defer m.ReleaseTo(len(body))
+	if p := charge(m, itemBytes*countOutsideStrings(body, ",")); p != nil {
+		return p
+	}
 	return decode(body, v)
 }
 

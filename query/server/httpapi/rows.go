@@ -7,6 +7,8 @@ import (
 	"strconv"
 
 	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/vnodes/budget"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -31,15 +33,29 @@ type rowWriter struct {
 	columns []Column
 	names   [][]byte // each `"name":`, with the brace or comma before it
 	types   []*types.Type
+	memory  *budget.Meter
+	charged int // the length of the buffer that memory is charged for
 }
 
-func newRowWriter(specs []query.ColumnSpec) *rowWriter {
+// reserve charges for a buffer of a size: twice, because it is copied when it grows.
+func (w *rowWriter) reserve(size int) error {
+	more := size - w.charged
+	if more <= 0 {
+		return nil
+	}
+	w.charged = size
+	return plan.MemoryError(w.memory.Charge(2 * more))
+}
+
+func newRowWriter(m *budget.Meter, specs []query.ColumnSpec) *rowWriter {
 	w := &rowWriter{columns: make([]Column, len(specs)), names: make([][]byte, len(specs)), types: make([]*types.Type, len(specs))}
-	seen := map[string]bool{}
+	w.memory = m
+	seen, repeats := map[string]bool{}, map[string]int{}
 	for i := range specs {
 		name := specs[i].Name
-		for n := 2; seen[name]; n++ {
-			name = specs[i].Name + "_" + strconv.Itoa(n)
+		for seen[name] {
+			repeats[specs[i].Name]++
+			name = specs[i].Name + "_" + strconv.Itoa(1+repeats[specs[i].Name])
 		}
 		seen[name] = true
 		mark := byte(',')
@@ -68,14 +84,21 @@ func (w *rowWriter) append(dst, rows []byte) (out, rest []byte, err error) {
 			}
 			value, rows = rows[:n:n], rows[n:]
 		}
+		size := len(dst) + len(name)
+		if len(value) > smallValue || len(w.types[i].Elems) > 0 {
+			size += w.types[i].TextBytes(value)
+		}
+		if err := w.reserve(size); err != nil {
+			return dst, nil, err
+		}
 		dst = w.types[i].AppendClientJSON(append(dst, name...), value)
 	}
 	return append(dst, '}'), rows, nil
 }
 
 // appendAnswer appends a whole result.
-func appendAnswer(dst []byte, r *query.Result) ([]byte, error) {
-	w := newRowWriter(r.Columns)
+func appendAnswer(m *budget.Meter, dst []byte, r *query.Result) ([]byte, error) {
+	w := newRowWriter(m, r.Columns)
 	columns, err := marshal(w.columns)
 	if err != nil {
 		return nil, err

@@ -8,7 +8,9 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/budget"
 )
 
 // flushSize is how many bytes of a stream are collected before they are sent.
@@ -44,7 +46,7 @@ func (s *Server) runQuery(w http.ResponseWriter, r *http.Request, q *QueryReques
 	case stream:
 		s.stream(w, r, run, params, res)
 	default:
-		s.answerResult(w, res)
+		s.answerResult(w, r, res)
 	}
 }
 
@@ -62,7 +64,7 @@ func (s *Server) runner(r *http.Request, q *QueryRequest, params *query.Params) 
 		return nil, problemOf(err)
 	}
 	var p *Problem
-	if params.Values, p = bind(prepared.Markers, q.Params); p != nil {
+	if params.Values, p = bind(meterOf(r), prepared.Markers, q.Params); p != nil {
 		return nil, p
 	}
 	return func(ctx context.Context, p *query.Params) (*query.Result, error) {
@@ -85,11 +87,16 @@ func unprepared(err error) bool {
 }
 
 // answerResult answers one page as a JSON object.
-func (s *Server) answerResult(w http.ResponseWriter, res *query.Result) {
+func (s *Server) answerResult(w http.ResponseWriter, r *http.Request, res *query.Result) {
 	if res.Kind == query.ResultSetKeyspace {
 		res.Warnings = append(res.Warnings, `USE ends with its request over HTTP; send "keyspace" with each`)
 	}
-	body, err := appendAnswer(make([]byte, 0, 256+2*len(res.Rows)), res)
+	m := meterOf(r)
+	if p := charge(m, len(res.Rows)); p != nil {
+		refuse(w, p)
+		return
+	}
+	body, err := appendAnswer(m, make([]byte, 0, 256+2*min(len(res.Rows), 1<<20)), res)
 	if err != nil {
 		refuse(w, problemOf(err))
 		return
@@ -107,9 +114,10 @@ func (s *Server) stream(w http.ResponseWriter, r *http.Request, run func(context
 	h.Set("X-Content-Type-Options", "nosniff")
 	control := http.NewResponseController(w)
 	buf := make([]byte, 0, flushSize+flushSize/4)
+	m := meterOf(r)
 	for {
 		var err error
-		if buf, err = s.streamPage(w, control, buf, res); err != nil {
+		if buf, err = s.streamPage(m, w, control, buf, res); err != nil {
 			s.lastLine(w, control, buf, problemOf(err))
 			return
 		}
@@ -131,8 +139,12 @@ func (s *Server) stream(w http.ResponseWriter, r *http.Request, run func(context
 }
 
 // streamPage writes a page's rows and sends them.
-func (s *Server) streamPage(w http.ResponseWriter, control *http.ResponseController, buf []byte, res *query.Result) ([]byte, error) {
-	rw := newRowWriter(res.Columns)
+func (s *Server) streamPage(m *budget.Meter, w http.ResponseWriter, control *http.ResponseController, buf []byte, res *query.Result) ([]byte, error) {
+	defer m.Reset()
+	if err := m.Charge(len(res.Rows)); err != nil {
+		return buf[:0], plan.MemoryError(err)
+	}
+	rw := newRowWriter(m, res.Columns)
 	rows := res.Rows
 	var err error
 	for range res.RowCount {
@@ -188,7 +200,7 @@ func (s *Server) batch(w http.ResponseWriter, r *http.Request) {
 			refuse(w, p)
 			return
 		}
-		s.answerResult(w, res)
+		s.answerResult(w, r, res)
 	})
 }
 
@@ -214,9 +226,9 @@ func (s *Server) runBatch(r *http.Request, q *BatchRequest, a try) (*query.Resul
 	}
 	session := session(r, q.Keyspace)
 	sts := make([]query.BatchStatement, len(q.Statements))
-	known := map[string]*query.Prepared{}
+	known, m := map[string]*query.Prepared{}, meterOf(r)
 	for i := range q.Statements {
-		if p := s.batchStatement(r.Context(), session, &q.Statements[i], &sts[i], known); p != nil {
+		if p := s.batchStatement(r.Context(), m, session, &q.Statements[i], &sts[i], known); p != nil {
 			p.Detail = fmt.Sprintf("statements[%d]: %s", i, p.Detail)
 			return nil, p
 		}
@@ -229,7 +241,7 @@ func (s *Server) runBatch(r *http.Request, q *BatchRequest, a try) (*query.Resul
 }
 
 // batchStatement binds a statement's values; statements with one text are prepared once.
-func (s *Server) batchStatement(ctx context.Context, session *query.Session, in *BatchStatement, out *query.BatchStatement,
+func (s *Server) batchStatement(ctx context.Context, m *budget.Meter, session *query.Session, in *BatchStatement, out *query.BatchStatement,
 	known map[string]*query.Prepared) *Problem {
 	out.Query = in.CQL
 	if in.CQL == "" {
@@ -247,6 +259,6 @@ func (s *Server) batchStatement(ctx context.Context, session *query.Session, in 
 		known[in.CQL] = prepared
 	}
 	var p *Problem
-	out.Values, p = bind(prepared.Markers, in.Params)
+	out.Values, p = bind(m, prepared.Markers, in.Params)
 	return p
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/client/load"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/budget"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -75,7 +76,11 @@ const maxUploadRejects = 10_000
 func uploadProblem(err error, rows int64) *Problem {
 	var e *wire.Error
 	p := problemOf(err)
-	if !errors.As(err, &e) {
+	switch {
+	case errors.As(err, &e), errors.Is(err, budget.ErrPanic):
+	case errors.Is(err, budget.ErrBusy):
+		p = newProblem(http.StatusServiceUnavailable, wire.CodeOverloaded, err.Error())
+	default:
 		p = newProblem(http.StatusBadRequest, wire.CodeInvalid, err.Error())
 	}
 	if rows > 0 {
@@ -112,7 +117,12 @@ func (c *engineConn) Send(req wire.Request, done func(wire.Response, error)) err
 	return nil
 }
 
-func (c *engineConn) run(req wire.Request) error {
+func (c *engineConn) run(req wire.Request) (failed error) {
+	defer func() {
+		if p := recover(); p != nil {
+			failed = wire.Errorf(wire.CodeServer, "%v", budget.Panicked(nil, p, "writing an upload's rows"))
+		}
+	}()
 	switch m := req.(type) {
 	case *wire.Execute:
 		_, err := c.engine.Execute(c.ctx, c.session, [16]byte(m.ID), paramsOf(&m.Params))

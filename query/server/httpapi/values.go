@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/vnodes/budget"
 )
 
 // given reports whether params has values to bind: an empty array or object, null and nothing have none.
@@ -23,17 +25,17 @@ func given(params json.RawMessage) bool {
 }
 
 // bind turns params into values of the markers' types.
-func bind(markers []query.ColumnSpec, params json.RawMessage) ([][]byte, *Problem) {
+func bind(m *budget.Meter, markers []query.ColumnSpec, params json.RawMessage) ([][]byte, *Problem) {
 	switch raw := bytes.TrimLeft(params, " \t\r\n"); raw[0] {
 	case '[':
-		return bindArray(markers, raw)
+		return bindArray(m, markers, raw)
 	case '{':
-		return bindObject(markers, raw)
+		return bindObject(m, markers, raw)
 	}
 	return nil, invalidf("params: want an array of values, or an object of values by name")
 }
 
-func bindArray(markers []query.ColumnSpec, raw json.RawMessage) ([][]byte, *Problem) {
+func bindArray(m *budget.Meter, markers []query.ColumnSpec, raw json.RawMessage) ([][]byte, *Problem) {
 	var items []json.RawMessage
 	if err := json.Unmarshal(raw, &items); err != nil {
 		return nil, invalidf("params: %v", err)
@@ -43,7 +45,7 @@ func bindArray(markers []query.ColumnSpec, raw json.RawMessage) ([][]byte, *Prob
 	}
 	values := make([][]byte, len(items))
 	for i, item := range items {
-		v, p := bindOne(fmt.Sprintf("params[%d]", i), &markers[i], item)
+		v, p := bindOne(m, fmt.Sprintf("params[%d]", i), &markers[i], item)
 		if p != nil {
 			return nil, p
 		}
@@ -53,7 +55,7 @@ func bindArray(markers []query.ColumnSpec, raw json.RawMessage) ([][]byte, *Prob
 }
 
 // bindObject gives every marker of a name the value of that name; a `?` has its column's.
-func bindObject(markers []query.ColumnSpec, raw json.RawMessage) ([][]byte, *Problem) {
+func bindObject(m *budget.Meter, markers []query.ColumnSpec, raw json.RawMessage) ([][]byte, *Problem) {
 	var items map[string]json.RawMessage
 	if err := json.Unmarshal(raw, &items); err != nil {
 		return nil, invalidf("params: %v", err)
@@ -66,7 +68,7 @@ func bindObject(markers []query.ColumnSpec, raw json.RawMessage) ([][]byte, *Pro
 		if !ok {
 			return nil, invalidf("params has no value for the bind marker %q", name)
 		}
-		v, p := bindOne(fmt.Sprintf("params.%s", name), &markers[i], item)
+		v, p := bindOne(m, fmt.Sprintf("params.%s", name), &markers[i], item)
 		if p != nil {
 			return nil, p
 		}
@@ -85,8 +87,11 @@ func bindObject(markers []query.ColumnSpec, raw json.RawMessage) ([][]byte, *Pro
 	return values, nil
 }
 
-func bindOne(place string, marker *query.ColumnSpec, item json.RawMessage) ([]byte, *Problem) {
-	v, err := marker.Type.FromJSON(item)
+func bindOne(m *budget.Meter, place string, marker *query.ColumnSpec, item json.RawMessage) ([]byte, *Problem) {
+	v, err := (&plan.Env{Scratch: m}).FromJSON(marker.Type, item)
+	if m.Err() != nil {
+		return nil, charge(m, 0)
+	}
 	if err != nil {
 		return nil, invalidf("%s, for %q of type %s: %v", place, marker.Name, marker.Type, err)
 	}

@@ -19,6 +19,9 @@ func (r *request) answer(res *query.Result, id *[16]byte) error {
 		return wire.Errorf(wire.CodeInvalid, "the result has %d bytes, and a frame carries at most %d: ask for pages or for less", len(res.Rows), maxResultBytes)
 	}
 	c := r.conn
+	if err := c.chargeAnswer(res); err != nil {
+		return err
+	}
 	r.endTrace(nil)
 	if res.Kind == query.ResultSetKeyspace {
 		s := *c.session.Load()
@@ -122,11 +125,15 @@ func columnsOf(specs []query.ColumnSpec) []wire.Column {
 // maxMetaEntries bounds the cache of encoded metadata; beyond it, it begins anew.
 const maxMetaEntries = 16384
 
+// maxMetaBytes bounds its encoded bytes in the same way.
+const maxMetaBytes = 8 << 20
+
 // metaCache keeps the encoded column specs of prepared statements. An entry is right as long as the engine gives the very same slice of columns, as it
 // does until it plans the statement anew.
 type metaCache struct {
 	mu      sync.RWMutex
 	entries [wire.MaxVersion + 1]map[[16]byte]*metaEntry // by the protocol's version
+	bytes   [wire.MaxVersion + 1]int
 }
 
 type metaEntry struct {
@@ -149,9 +156,10 @@ func (m *metaCache) entry(id [16]byte, columns []query.ColumnSpec, v wire.Versio
 	e.id = metadataID(e.meta)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.entries[v] == nil || len(m.entries[v]) >= maxMetaEntries {
-		m.entries[v] = make(map[[16]byte]*metaEntry)
+	if m.entries[v] == nil || len(m.entries[v]) >= maxMetaEntries || m.bytes[v] > maxMetaBytes {
+		m.entries[v], m.bytes[v] = make(map[[16]byte]*metaEntry), 0
 	}
+	m.bytes[v] += len(e.meta.Bytes())
 	m.entries[v][id] = e
 	return e
 }

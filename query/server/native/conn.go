@@ -13,8 +13,10 @@ import (
 	"github.com/nodedb/nodedb/coordinator/pressure"
 	"github.com/nodedb/nodedb/coordinator/trace"
 	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/cql/systables"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/budget"
 )
 
 // maxBurst is how many requests the reader hands to the pool at once; maxHeld is how many of them are started before those who go on with them are woken.
@@ -51,6 +53,8 @@ type conn struct {
 	frames  atomic.Int64                     // requests that came
 	lane    lane                             // under the pool's mutex
 	burst   []*request
+
+	arriving, unsent *budget.Account // the frame that is being read; large answers that the client has not taken
 }
 
 // errHangUp ends a connection once its answers are out: the client has been told why.
@@ -69,7 +73,9 @@ func newConn(s *Server, nc net.Conn) *conn {
 	if s.o.Authenticate != nil {
 		c.reader.SetLimit(min(maxLoginBytes, s.o.MaxRequestBytes))
 	}
-	c.writer = wire.NewWriter(nc, wire.WriterOptions{Timeout: s.o.WriteTimeout, Cork: s.o.Cork, Drained: func() { s.pool.unstall(c) }})
+	c.writer = wire.NewWriter(nc, wire.WriterOptions{Timeout: s.o.WriteTimeout, Cork: s.o.Cork, Drained: c.drained})
+	c.arriving, c.unsent = s.o.Memory.Open(), s.o.Memory.Open()
+	c.reader.ChargeTo(c.arriving)
 	c.session.Store(&query.Session{Client: nc.RemoteAddr().String()})
 	return c
 }
@@ -77,6 +83,8 @@ func newConn(s *Server, nc net.Conn) *conn {
 // serve is the connection's life, on its reader's goroutine.
 func (c *conn) serve() {
 	defer c.server.forget(c)
+	defer c.arriving.Close()
+	defer c.unsent.Close()
 	writerEnded := make(chan struct{})
 	go func() {
 		defer close(writerEnded)
@@ -125,7 +133,12 @@ func (c *conn) deadline(d time.Duration) {
 func (c *conn) stopReading() { _ = c.nc.SetReadDeadline(time.Unix(1, 0)) }
 
 // read reads frames until the connection ends, and gives the reason.
-func (c *conn) read() error {
+func (c *conn) read() (failed error) {
+	defer func() {
+		if p := recover(); p != nil {
+			failed = budget.Panicked(c.server.o.Log, p, "reading a CQL frame")
+		}
+	}()
 	for {
 		h, body, err := c.reader.Next()
 		if err == nil || errors.Is(err, wire.ErrTooLarge) {
@@ -212,6 +225,9 @@ func (c *conn) take(h wire.Header, body []byte, tooLarge error) error {
 	case tooLarge != nil && !c.ready && c.server.o.Authenticate != nil:
 		c.protocolError(h, "a frame may have %d bytes before the login: %v", maxLoginBytes, tooLarge)
 		return errHangUp
+	case errors.Is(tooLarge, budget.ErrBusy), errors.Is(tooLarge, budget.ErrLimit):
+		c.refuse(h, asWireError(plan.MemoryError(tooLarge)))
+		return nil
 	case tooLarge != nil:
 		c.refuse(h, wire.Errorf(wire.CodeInvalid, "request is too large: %v (native_transport_max_frame_size)", tooLarge))
 		return nil

@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/wake"
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/budget"
 	"github.com/nodedb/nodedb/vnodes/metrics"
 )
 
@@ -46,6 +47,9 @@ type Options struct {
 
 	// Traces gets a session for each traced request; nil: none are kept. What serves system_traces must show the same log.
 	Traces *trace.Recorder
+
+	// Memory is charged for large frames and answers; nil: it has no limit.
+	Memory *budget.Pool
 
 	// Cork holds wake-ups back while a burst of requests or answers is under way; nil: nothing does.
 	Cork *wake.Cork

@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/budget"
 )
 
 // request is one QUERY, PREPARE, EXECUTE or BATCH on its way. Requests are reused; the bytes of their bodies are not.
@@ -102,6 +103,7 @@ func (r *request) handle() (err error) {
 }
 
 func (r *request) panicked(p any) {
+	budget.CountPanic()
 	r.conn.server.o.Log.Error("a CQL request panicked", "op", r.header.Op.String(), "panic", fmt.Sprint(p), "stack", string(debug.Stack()))
 }
 
@@ -175,6 +177,7 @@ func (r *request) end(res *query.Result, err error) {
 	if err == nil {
 		err = r.answer(res, &r.id)
 	} else if p := (*query.Panicked)(nil); errors.As(err, &p) {
+		budget.CountPanic()
 		c.server.o.Log.Error("a CQL request panicked", "op", r.header.Op.String(), "panic", fmt.Sprint(p.Value), "stack", string(p.Stack))
 	}
 	if err != nil {

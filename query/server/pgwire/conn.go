@@ -11,7 +11,9 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/vnodes/budget"
 )
 
 // conn is one client. Its messages are answered one after the other.
@@ -27,6 +29,10 @@ type conn struct {
 	portals     map[string]*portal
 	cancel      atomic.Pointer[context.CancelCauseFunc] // of the message at hand
 	broken      error                                   // of a write
+
+	account *budget.Account // of the message at hand
+	message budget.Meter    // of account: the message itself, and the rows that answer it
+	kept    *budget.Account // of statements and portals
 }
 
 func newConn(s *Server, socket net.Conn) *conn {
@@ -34,12 +40,14 @@ func newConn(s *Server, socket net.Conn) *conn {
 	_, _ = rand.Read(key[:]) // it never fails
 	c := &conn{server: s, key: string(key[:]), session: query.Session{Client: socket.RemoteAddr().String()}, level: consistency.LocalQuorum,
 		statements: map[string]*statement{}, portals: map[string]*portal{}}
+	c.account, c.kept = s.Engine.Memory().Open(), s.Engine.Memory().Open()
+	c.message.Open(budget.With(s.ctx, c.account), nil)
 	c.speakOn(socket)
 	return c
 }
 
 func (c *conn) speakOn(socket net.Conn) {
-	c.socket, c.Backend = socket, pgproto3.NewBackend(socket, socket)
+	c.socket, c.Backend = socket, pgproto3.NewBackend(meteredReader{socket, &c.message}, socket)
 	c.SetMaxBodyLen(maxLogin)
 }
 
@@ -70,7 +78,11 @@ func (c *conn) ready() error {
 func (c *conn) serve() error {
 	defer c.closePortals()
 	for failed := false; ; { // after an error, messages are skipped up to a Sync
+		c.message.Reset()
 		m, err := c.Receive()
+		if failed := c.message.Err(); failed != nil {
+			return plan.MemoryError(failed)
+		}
 		if err != nil {
 			return coded{err, "08P01"}
 		}
@@ -100,8 +112,13 @@ func (c *conn) serve() error {
 	}
 }
 
-func (c *conn) handle(m pgproto3.FrontendMessage) error {
-	ctx, cancel := context.WithCancelCause(c.server.ctx)
+func (c *conn) handle(m pgproto3.FrontendMessage) (failed error) {
+	defer func() {
+		if p := recover(); p != nil {
+			failed = coded{budget.Panicked(c.server.Logger, p, "answering a PostgreSQL message"), "XX000"}
+		}
+	}()
+	ctx, cancel := context.WithCancelCause(budget.With(c.server.ctx, c.account))
 	defer cancel(nil)
 	c.cancel.Store(&cancel)
 	switch m := m.(type) {
@@ -118,7 +135,7 @@ func (c *conn) handle(m pgproto3.FrontendMessage) error {
 		return c.handleExecute(ctx, m)
 	case *pgproto3.Close:
 		if m.ObjectType == 'S' {
-			delete(c.statements, m.Name)
+			c.forget(m.Name)
 		} else {
 			c.closePortal(m.Name)
 		}
@@ -195,11 +212,11 @@ func find[T any](all map[string]*T, name string) (*T, error) {
 // script runs the statements of a simple query.
 func (c *conn) script(ctx context.Context, text string) error {
 	defer c.closePortal("")
-	split := cql.Split(text)
-	if split.Rest.Text != "" || len(split.Statements) == 0 {
-		split.Statements = append(split.Statements, split.Rest)
-	}
-	for _, piece := range split.Statements {
+	for split, first := cql.NewSplitter(text), true; ; first = false {
+		piece, open := split.Statement()
+		if piece.Text == "" && !first {
+			return nil
+		}
 		st, err := c.prepare(piece.Text, nil)
 		if err != nil {
 			return err
@@ -214,9 +231,8 @@ func (c *conn) script(ctx context.Context, text string) error {
 		if err := c.execute(ctx, p, 0); err != nil {
 			return err
 		}
-		if err := c.flush(); err != nil {
+		if err := c.flush(); err != nil || open != "" {
 			return err
 		}
 	}
-	return nil
 }

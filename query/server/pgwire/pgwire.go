@@ -8,11 +8,12 @@ import (
 	"errors"
 	"log/slog"
 	"net"
-	"runtime/debug"
 	"sync"
 	"time"
 
 	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/vnodes/budget"
+	"github.com/nodedb/nodedb/vnodes/limits"
 )
 
 // Limits of the door, and of one connection.
@@ -20,9 +21,9 @@ const (
 	MaxConnections = 512
 	MaxStatements  = 1024
 	MaxPortals     = 16
-	maxMessage     = 16 << 20 // bytes
-	maxLogin       = 4 << 10  // bytes of a message before the login
-	maxPrepared    = 2 << 20  // bytes of all its statements' texts
+	maxMessage     = limits.Statement + limits.Overhead // bytes
+	maxLogin       = 4 << 10                            // bytes of a message before the login
+	maxPrepared    = 2 * limits.Statement               // bytes of all its statements' texts
 	loginTimeout   = 10 * time.Second
 	writeTimeout   = 30 * time.Second
 )
@@ -84,10 +85,12 @@ func (s *Server) answer(socket net.Conn) {
 	defer context.AfterFunc(s.ctx, hangUp)()
 	defer func() {
 		if p := recover(); p != nil {
-			s.Logger.Error("a connection of PostgreSQL's door has panicked", "panic", p, "stack", string(debug.Stack()))
+			_ = budget.Panicked(s.Logger, p, "serving a PostgreSQL connection") // the connection just ends
 		}
 	}()
 	c := newConn(s, socket)
+	defer c.kept.Close()
+	defer c.account.Close()
 	defer s.conns.Delete(c.key)
 	err := errorf("53300", "this node takes %d connections at PostgreSQL's door", MaxConnections)
 	select {

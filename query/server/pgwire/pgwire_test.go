@@ -27,7 +27,7 @@ import (
 var address = fmt.Sprintf("127.71.%d.9", 1+os.Getpid()%250)
 
 // start runs a node, and gives where its administrator's password comes.
-func start(t *testing.T, c *config.Config) chan string {
+func start(t testing.TB, c *config.Config) chan string {
 	c.Listen, c.Data, c.PostgresPort = address, "data", 15432
 	password := make(chan string, 1)
 	n := operators.Must(node.Start(t.Context(), node.Options{Config: c, FS: disk.Crashable(), Logger: slog.New(slog.DiscardHandler), Progress: func(string) {},

@@ -21,6 +21,7 @@ type portal struct {
 	params    query.Params
 	formats   []int16
 	suspended bool
+	retained  int64 // of conn.kept: its values, and its plan, which may outlive the statement
 }
 
 // formatOf reads a list of formats: none is text for all, one is that for all.
@@ -44,12 +45,22 @@ func (c *conn) bind(st *statement, m *pgproto3.Bind) (*portal, error) {
 		}
 	}
 	p := &portal{statement: new(*st), formats: slices.Clone(m.ResultFormatCodes), params: query.Params{Level: c.level, Timestamp: query.NoTimestamp}}
+	mark := c.message.Used()
+	defer c.message.ReleaseTo(mark)
+	p.retained = st.cost()
 	for i, at := range st.places {
+		if err := c.charge(types.ParseBytes(st.plan.Markers[i].Type, m.Parameters[at])); err != nil {
+			return nil, err
+		}
 		value, err := decode(m.Parameters[at], st.oids[at], formatOf(m.ParameterFormatCodes, at), st.plan.Markers[i].Type)
 		if err != nil {
 			return nil, err
 		}
 		p.params.Values = append(p.params.Values, value)
+		p.retained += int64(len(value))
+	}
+	if err := c.retain(p.retained); err != nil {
+		return nil, err
 	}
 	c.portals[m.DestinationPortal] = p
 	return p, nil
@@ -58,6 +69,9 @@ func (c *conn) bind(st *statement, m *pgproto3.Bind) (*portal, error) {
 func (c *conn) closePortal(name string) {
 	if p := c.portals[name]; p != nil && p.params.PageState != nil {
 		c.server.Engine.SQL().Abandon(p.params.PageState)
+	}
+	if p := c.portals[name]; p != nil {
+		c.kept.Release(p.retained)
 	}
 	delete(c.portals, name)
 }
@@ -157,12 +171,26 @@ func vectors(res *query.Result) ([]*operators.Vector, error) {
 }
 
 func (c *conn) sendRows(p *portal, res *query.Result) error {
+	defer c.message.ReleaseTo(c.message.Used())
+	if err := c.charge(2 * len(res.Rows)); err != nil {
+		return err
+	}
 	columns, err := vectors(res)
 	if err != nil {
 		return err
 	}
 	row := &pgproto3.DataRow{Values: make([][]byte, len(columns))}
+	mark := c.message.Used()
 	for i := range res.RowCount {
+		if c.message.Used()-mark > rowCopies*flushBytes {
+			if err := c.flush(); err != nil {
+				return err
+			}
+			c.message.ReleaseTo(mark)
+		}
+		if err := c.charge(rowCopies * rowBytes(columns, i)); err != nil {
+			return err
+		}
 		for j, v := range columns {
 			if row.Values[j], err = encode(v, i, formatOf(p.formats, j)); err != nil {
 				return err

@@ -20,6 +20,7 @@ type statement struct {
 	oids    []uint32 // of $1, $2, …
 	places  []int    // for each of the plan's markers, which of those it is
 	bytes   int
+	charged int64 // to conn.kept
 }
 
 const maxWords = 16
@@ -65,7 +66,7 @@ func (c *conn) prepare(text string, oids []uint32) (*statement, error) {
 }
 
 func (c *conn) keep(name string, st *statement) error {
-	delete(c.statements, name)
+	c.forget(name)
 	st.bytes += len(name)
 	bytes := st.bytes
 	for _, other := range c.statements {
@@ -74,6 +75,10 @@ func (c *conn) keep(name string, st *statement) error {
 	if len(c.statements) == MaxStatements || bytes > maxPrepared {
 		return errorf("54000", "a connection may keep %d prepared statements of %d MiB together; close some", MaxStatements, maxPrepared>>20)
 	}
+	if err := c.retain(st.cost()); err != nil {
+		return err
+	}
+	st.charged = st.cost()
 	c.statements[name] = st
 	return nil
 }

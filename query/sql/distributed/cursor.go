@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/budget"
 )
 
 // Limits of the queries that one node was asked.
@@ -50,7 +51,8 @@ type cursor struct {
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 	wishes chan wish
-	idle   atomic.Int64 // since when it waits for its client, in ns; 0: it works
+	memory *budget.Account // of the query, on this node
+	idle   atomic.Int64    // since when it waits for its client, in ns; 0: it works
 }
 
 // wish is for a page.
@@ -72,12 +74,13 @@ func (r *Runner) open(q *query) (*cursor, error) {
 	if r.Pool.Used() > r.Pool.Total-r.Pool.Total/4 {
 		r.evict()
 	}
-	c := &cursor{query: q, wishes: make(chan wish)}
+	c := &cursor{query: q, wishes: make(chan wish), memory: r.Pool.Memory.Open()}
 	_, _ = rand.Read(c.id[:]) // it never fails
-	c.ctx, c.cancel = context.WithCancelCause(r.life)
+	c.ctx, c.cancel = context.WithCancelCause(budget.With(r.life, c.memory))
 	r.mu.cursors[c.id] = c
 	r.running.Go(func() {
 		err := r.guard(c.serve)
+		c.memory.Close()
 		r.mu.Lock()
 		delete(r.mu.cursors, c.id)
 		r.mu.Unlock()
@@ -107,6 +110,8 @@ func (r *Runner) evict() bool {
 
 func (c *cursor) serve() {
 	w, page := c.await(0, nil), &exec.Result{}
+	c.chargeStatement()
+	rows := budget.NewMeter(c.ctx, nil) // twice the largest page: it is copied when it grows
 	c.run(c.ctx, func(columns ...*operators.Vector) {
 		for i := range columns[0].Null {
 			if w.rows > 0 && (page.RowCount == w.rows || len(page.Rows) >= pageBytes) {
@@ -119,6 +124,7 @@ func (c *cursor) serve() {
 				if page.Rows = v.AppendElement(page.Rows, i); len(page.Rows) > exec.MaxResult {
 					operators.Failf("the result is larger than %d MiB; ask for it in pages", exec.MaxResult>>20)
 				}
+				operators.Check(rows.Charge(max(0, 2*len(page.Rows)-rows.Used())))
 			}
 			page.RowCount++
 		}

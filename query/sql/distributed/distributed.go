@@ -8,7 +8,6 @@ import (
 	"errors"
 	"log/slog"
 	"runtime"
-	"runtime/debug"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -21,6 +20,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/budget"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -134,8 +134,7 @@ func (r *Runner) begin(ctx context.Context, p *plan.Plan, params *exec.Params) (
 func (r *Runner) guard(f func()) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
-			r.Logger.Error("a query has panicked", "panic", p, "stack", string(debug.Stack()))
-			err = wire.Errorf(wire.CodeServer, "internal error: %v", p)
+			err = wire.Errorf(wire.CodeServer, "%v", budget.Panicked(r.Logger, p, "running a SQL query"))
 		}
 	}()
 	defer operators.Catch(&err)

@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/budget"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -133,6 +134,9 @@ func (r *Runner) Handle(in *rpc.Inbound) {
 		defer func() { <-r.guests; r.running.Done() }()
 		ctx, cancel := context.WithDeadline(r.life, in.Deadline)
 		defer cancel()
+		account := r.Pool.Memory.Open()
+		defer account.Close()
+		ctx = budget.With(ctx, account)
 		var body []byte
 		err := r.guard(func() {
 			body = r.serve(ctx, in.Body)
@@ -166,7 +170,7 @@ func (r *Runner) serve(ctx context.Context, body []byte) []byte {
 	case req.Forget != nil:
 		r.hosted.forget(*req.Forget)
 	default:
-		a = r.newQuery(r.planFor(&req), req.Terms).answer(ctx, &req)
+		a = r.newQuery(r.planFor(ctx, &req), req.Terms).answer(ctx, &req)
 	}
 	return operators.Must(msgpack.Marshal(a))
 }
@@ -194,6 +198,7 @@ func (q *query) answer(ctx context.Context, req *request) *answer {
 	o, columns := s.here(ctx, t), t.gives().List()
 	a := &answer{Next: o.next, Read: o.read, Cached: o.cached, Joined: o.joined, Beside: o.beside}
 	for _, b := range o.batches {
+		operators.Check(budget.From(ctx).Charge(3 * int64(b.Bytes()))) // as vectors, as rows, and in the message
 		a.Rows, a.Count = b.AppendRows(a.Rows, columns), a.Count+b.N
 	}
 	return a
@@ -231,7 +236,7 @@ func (q *query) check(t *task) error {
 	return nil
 }
 
-func (r *Runner) planFor(req *request) *plan.Plan {
+func (r *Runner) planFor(ctx context.Context, req *request) *plan.Plan {
 	r.mu.Lock()
 	p := r.mu.plans[req.Fingerprint]
 	r.mu.Unlock()
@@ -242,8 +247,14 @@ func (r *Runner) planFor(req *request) *plan.Plan {
 	if err != nil {
 		operators.Fail(err)
 	}
-	if p = operators.Must(sql.Prepare(req.Text, parsed, r.exec.Schema(), req.Keyspace, req.Hints)); r.fingerprint(p) != req.Fingerprint {
+	names := r.exec.Schema()
+	names.Memory = budget.NewMeter(ctx, nil) // released with the account
+	operators.Check(names.Memory.Charge(len(req.Text)))
+	if p = operators.Must(sql.Prepare(req.Text, parsed, names, req.Keyspace, req.Hints)); r.fingerprint(p) != req.Fingerprint {
 		operators.Failf("this node has another schema or release")
+	}
+	if names.Memory.Used() > maxKeptCost {
+		return p
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -10,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/budget"
 	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -140,11 +141,17 @@ func (s *scan) each(x *operators.Run, todo []task, complete func(*task), take fu
 	type begun struct {
 		task
 		outcome
-		done chan error
+		done   chan error
+		memory budget.Meter
 	}
 	var queue []*begun
 	var all sync.WaitGroup
-	defer all.Wait()
+	defer func() {
+		all.Wait()
+		for _, b := range queue {
+			b.memory.Reset()
+		}
+	}()
 	ctx, cancel := context.WithCancel(x.Ctx)
 	defer cancel()
 	s.known.Add(int64(len(todo)))
@@ -156,12 +163,19 @@ func (s *scan) each(x *operators.Run, todo []task, complete func(*task), take fu
 			complete(&b.task)
 			x.Pace.Rest()
 			queue = append(queue, b)
-			all.Go(func() { b.done <- s.guard(func() { b.outcome = s.anywhere(ctx, &b.task) }) })
+			all.Go(func() {
+				b.done <- s.guard(func() {
+					b.outcome = s.anywhere(ctx, &b.task)
+					chargeOutcome(ctx, &b.memory, &b.outcome)
+				})
+			})
 		}
 		b := queue[0]
 		queue = slices.Delete(queue, 0, 1)
 		x.Pace.Wait(func() { operators.Check(<-b.done) })
-		if s.count(b.outcome); !take(&b.task, &b.outcome) {
+		s.count(b.outcome)
+		more := take(&b.task, &b.outcome)
+		if b.memory.Reset(); !more {
 			return false
 		}
 		if b.next != nil {
@@ -260,7 +274,7 @@ func (s *scan) here(ctx context.Context, t *task) outcome {
 	}
 	p := s.page(ctx, t)
 	x.Pace.Rest()
-	p.batches = slices.Collect(x.Rows(s.node.Reduce(p.rows(t.Sieves)), t.Need))
+	p.batches = x.Collect(s.node.Reduce(p.rows(t.Sieves)), t.Need)
 	return p.outcome
 }
 

@@ -70,7 +70,10 @@ func (f *buffer) write(b *Batch) {
 			f.columns, f.types = append(f.columns, c), append(f.types, v.Type)
 		}
 	}
-	data := b.AppendRows(make([]byte, 0, b.Bytes()), f.columns)
+	defer f.x.scratch.ReleaseTo(f.x.scratch.Used())
+	size := b.Bytes()
+	f.x.charge(size)
+	data := b.AppendRows(make([]byte, 0, size), f.columns)
 	x := f.x
 	x.alive()
 	f.extents = append(f.extents, extent{x.spilled, len(data), b.N, xxhash.Sum64(data)})
@@ -92,6 +95,9 @@ func (f *buffer) write(b *Batch) {
 
 func (f *buffer) read(e extent) *Batch {
 	f.x.alive()
+	mark := f.x.scratch.Used()
+	f.x.charge(2 * e.bytes)
+	defer f.x.scratch.ReleaseTo(mark)
 	data := make([]byte, e.bytes)
 	if n, err := f.x.file.ReadAt(data, e.at); n < len(data) {
 		Failf("%w: %w", ErrSpill, err)
@@ -109,7 +115,7 @@ func (f *buffer) read(e extent) *Batch {
 // rows gives all, as often as it is called.
 func (f *buffer) rows(yield func(*Batch) bool) {
 	for _, e := range f.extents {
-		if !yield(f.read(e)) {
+		if !f.x.handOnPart(f.read(e), yield) {
 			return
 		}
 	}

@@ -46,10 +46,19 @@ func Cast(e *Expr, to *types.Type) *Expr {
 		k = of1(func(day int64) int64 { return day * dayMillis })
 	case Widens(from, to) && ClassOf(from) == ClassOf(to):
 	case to.Kind == types.Varchar:
-		k = func(out *Vector, args []*Vector) { strict(out, args, func(i int) { out.S[i] = args[0].Text(i) }) }
+		k = func(out *Vector, args []*Vector) {
+			strict(out, args, func(i int) {
+				out.needs(2 * args[0].TextBytes(i))
+				out.S[i] = args[0].Text(i)
+			})
+		}
 	case from.IsText() || from.Kind == types.UUID && to.Kind == types.Timeuuid:
 		k = func(out *Vector, args []*Vector) {
-			strict(out, args, func(i int) { out.set(i, Parse(to, args[0].Text(i)), 0) })
+			strict(out, args, func(i int) {
+				s := args[0].Text(i)
+				out.needs(types.ParseBytes(to, s))
+				out.set(i, Parse(to, s), 0)
+			})
 		}
 	case (IsNumber(from) || from.Kind == types.Boolean || from.Kind == types.Timestamp) && IsNumber(to), IsNumber(from) && to.Kind == types.Timestamp:
 		k = castNumber(from, to)

@@ -2,7 +2,6 @@ package operators
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -94,13 +93,30 @@ func (e *Expr) Equal(o *Expr) bool {
 		return e == o
 	}
 	return e.Op == o.Op && e.Index == o.Index && e.terms == o.terms && !e.volatile && e.Type.Equal(o.Type) &&
-		(e.Op != OpValue || e.String() == o.String()) && slices.EqualFunc(e.Args, o.Args, (*Expr).Equal)
+		(e.Op != OpValue || sameConstant(e.Value, o.Value)) && slices.EqualFunc(e.Args, o.Args, (*Expr).Equal)
 }
 
 // Replace gives the expression with the outermost parts replaced for which f gives something.
 func (e *Expr) Replace(f func(*Expr) *Expr) *Expr {
+	var done map[*Expr]*Expr
+	if e != nil && e.terms > sharedFrom {
+		done = map[*Expr]*Expr{}
+	}
+	return e.replace(f, done)
+}
+
+// sharedFrom is the number of terms from which Replace keeps shared subexpressions shared, instead of copying each use.
+const sharedFrom = 256
+
+// Terms counts the terms, with each use of a shared one.
+func (e *Expr) Terms() int { return e.terms }
+
+func (e *Expr) replace(f func(*Expr) *Expr, done map[*Expr]*Expr) *Expr {
 	if e == nil {
 		return nil
+	}
+	if known := done[e]; known != nil {
+		return known
 	}
 	if other := f(e); other != nil {
 		return other
@@ -110,39 +126,13 @@ func (e *Expr) Replace(f func(*Expr) *Expr) *Expr {
 	}
 	args := make([]*Expr, len(e.Args))
 	for i, a := range e.Args {
-		args[i] = a.Replace(f)
+		args[i] = a.replace(f, done)
 	}
-	return call(e.Op, e.Type, e.kernel, args...)
-}
-
-// String is for EXPLAIN and errors.
-func (e *Expr) String() string {
-	switch {
-	case e.Op == OpColumn:
-		return e.Name
-	case e.Op == OpParam:
-		return "?"
-	case e.Op == OpValue:
-		return string(e.Type.AppendLiteral(nil, e.Value.Value(0)))
-	case e.Op == OpCast:
-		return e.Args[0].String()
-	case e.Op == OpIn:
-		return e.Args[0].String() + " IN (" + List(e.Args[1:]) + ")"
-	case len(e.Args) == 2 && e.Op == strings.ToUpper(e.Op):
-		return "(" + e.Args[0].String() + " " + e.Op + " " + e.Args[1].String() + ")"
+	out := call(e.Op, e.Type, e.kernel, args...)
+	if done != nil {
+		done[e] = out
 	}
-	return e.Op + "(" + List(e.Args) + ")"
-}
-
-// List writes the expressions that aren't nil.
-func List(list []*Expr) string {
-	var texts []string
-	for _, e := range list {
-		if e != nil {
-			texts = append(texts, e.String())
-		}
-	}
-	return strings.Join(texts, ", ")
+	return out
 }
 
 // Scalar gives the one value of an expression without columns.
@@ -176,6 +166,7 @@ func zeros(n int) []int32 {
 }
 
 func (x *Run) evalAll(list []*Expr, b *Batch) []*Vector {
+	x.chargeSlots(len(list), b.N)
 	out := make([]*Vector, len(list))
 	for i, e := range list {
 		out[i] = x.eval(e, b)
@@ -196,15 +187,20 @@ func (x *Run) compute(e *Expr, b *Batch) *Vector {
 	case OpValue:
 		return e.Value
 	case OpParam:
+		x.charge(len(x.Params[e.Index]))
 		return ValueOf(e.Type, x.Params[e.Index])
 	case OpNow:
 		return ValueOf(e.Type, types.AppendTimestamp(nil, x.Now))
+	}
+	mark := x.scratch.Used()
+	switch e.Op {
 	case OpAnd, OpOr:
-		return x.logic(e, b)
+		return x.settle(x.logic(e, b), mark, 0)
 	case OpCase, OpCoalesce:
-		return x.choose(e, b)
+		out := x.choose(e, b)
+		return x.settle(out, mark, x.scratch.Used()-mark)
 	case OpIn:
-		return x.in(e, b)
+		return x.settle(x.in(e, b), mark, 0)
 	}
 	if e.Type.Kind == types.Decimal && b.N > 1 && e.isArithmetic() {
 		if v := x.fixedPoint(e, b); v != nil && fault.FixedPoint.Take() {
@@ -224,8 +220,11 @@ func (x *Run) compute(e *Expr, b *Batch) *Vector {
 	}
 	x.alive()
 	out := NewVector(e.Type, b.N)
+	ofArgs := x.scratch.Used() - mark
+	out.maker = x
 	e.kernel(out, args)
-	return out
+	out.maker = nil
+	return x.settle(out, mark, ofArgs)
 }
 
 // logic is AND and OR of three values. A row that is decided isn't looked at again.
@@ -280,9 +279,13 @@ func (x *Run) choose(e *Expr, b *Batch) *Vector {
 func (x *Run) in(e *Expr, b *Batch) *Vector {
 	known, ok := x.constants.Load(e)
 	if !ok {
-		list := map[string]bool{}
+		list, held := map[string]bool{}, account{x: x}
 		for _, a := range e.Args[1:] {
-			list[string(appendKey(nil, []*Vector{x.Scalar(a)}, 0))] = true
+			key := appendKey(nil, []*Vector{x.Scalar(a)}, 0)
+			if len(key) > chargeEvery/64 { // the statement's tokens bound the others
+				held.grow(len(key))
+			}
+			list[string(key)] = true
 		}
 		known, _ = x.constants.LoadOrStore(e, list)
 	}
@@ -301,6 +304,7 @@ func (x *Run) in(e *Expr, b *Batch) *Vector {
 
 // passing gives the rows for which all conditions are true.
 func (x *Run) passing(conditions []*Expr, b *Batch) []int32 {
+	defer x.scratch.ReleaseTo(x.scratch.Used())
 	rows := upTo(b.N)
 	for _, c := range conditions {
 		if kept, ok := x.sift(c, b, rows); ok {

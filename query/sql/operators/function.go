@@ -65,16 +65,31 @@ func nullsOf(out *Vector, args []*Vector) {
 // strict calls f for each row without a NULL, and makes the others NULL.
 func strict(out *Vector, args []*Vector, f func(i int)) {
 	nullsOf(out, args)
-	made := 0
+	made, uncharged := 0, 0
 	for i, null := range out.Null {
 		if null {
 			continue
 		}
-		if f(i); out.S != nil {
-			if made += len(out.S[i]); made > MaxBatchText {
-				Failf("a function may make %d MiB of text for %d rows", MaxBatchText>>20, len(out.S))
-			}
+		f(i)
+		if out.S != nil {
+			uncharged += len(out.S[i])
+		} else if out.D != nil {
+			uncharged += out.D[i].largeBytes()
 		}
+		if uncharged < chargeEvery {
+			continue
+		}
+		if made += uncharged; made > MaxBatchText {
+			Failf("a function may make %d MiB of text for %d rows", MaxBatchText>>20, len(out.Null))
+		}
+		if out.maker != nil {
+			out.maker.alive()
+			out.maker.charge(uncharged)
+		}
+		uncharged = 0
+	}
+	if uncharged > 0 {
+		out.maker.charge(uncharged)
 	}
 }
 
@@ -88,7 +103,7 @@ func of1[A, R value](f func(A) R) kernel {
 func of2[A, B, R value](f func(A, B) R) kernel {
 	return func(out *Vector, args []*Vector) {
 		r, a, b := valuesOf[R](out), valuesOf[A](args[0]), valuesOf[B](args[1])
-		if out.Class == Strings {
+		if out.Class == Strings || out.Class == Decimals {
 			strict(out, args, func(i int) { r[i] = f(a[i], b[i]) })
 			return
 		}
@@ -172,6 +187,11 @@ func elementsOf(v *Vector, i int) []*Vector {
 	return Decode(b[4:], types.Count(b[:4]), v.Type.Elems)
 }
 
+// elementsBytes estimates the memory of elementsOf.
+func elementsBytes(v *Vector, i int) int {
+	return 2*len(v.S[i]) + slotBytes*len(v.Type.Elems)*types.Count([]byte(v.S[i][:4]))
+}
+
 // Elements gives those of one collection, of a map its values; of NULL none.
 func Elements(v *Vector) *Vector {
 	last := len(v.Type.Elems) - 1
@@ -187,6 +207,7 @@ func Contains(op string, collection, element *Expr, part int) *Expr {
 		var list *Vector
 		strict(out, args, func(i int) {
 			if list == nil || !collection.Fixed() {
+				out.needs(elementsBytes(args[0], i))
 				list = elementsOf(args[0], i)[part]
 			}
 			for j, null := range list.Null {

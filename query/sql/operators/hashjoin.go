@@ -59,6 +59,7 @@ type hashTable struct {
 }
 
 func (x *Run) hash(rows *Batch, m matching, a *account) *hashTable {
+	defer x.scratch.ReleaseTo(x.scratch.Used())
 	h, keys := &hashTable{by: m.build}, x.evalAll(m.build, rows)
 	numbers := make([]int32, 0, rows.N)
 	x.inSteps(&Batch{rows.N, keys}, func(b *Batch) bool {
@@ -156,10 +157,15 @@ func (h *hashJoin) inPartitions(stream Rows, yield func(*Batch) bool) bool {
 
 // pairs joins one batch.
 func (h *hashJoin) pairs(b *Batch, yield func(*Batch) bool) bool {
+	defer h.x.scratch.ReleaseTo(h.x.scratch.Used())
 	left, right, matched := make([]int32, 0, b.N), make([]int32, 0, b.N), make([]bool, b.N)
 	step := h.x.step()
-	both := func(need Set) *Batch { return b.only(need).pick(left).beside(h.table.memory.only(need).pick(right)) }
+	both := func(need Set) *Batch {
+		h.x.chargeSlots(need.Len(), len(left))
+		return b.only(need).pick(left).beside(h.table.memory.only(need).pick(right))
+	}
 	flush := func() bool {
+		defer h.x.scratch.ReleaseTo(h.x.scratch.Used())
 		h.x.alive()
 		if h.x.pairs += len(left); h.x.MaxPairs > 0 && h.x.pairs > h.x.MaxPairs {
 			Fail(ErrPairs)

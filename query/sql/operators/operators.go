@@ -108,6 +108,14 @@ func (s Set) And(o Set) Set { return s.Without(s.Without(o)) }
 // Empty reports whether there is no column.
 func (s Set) Empty() bool { return !slices.ContainsFunc(s, func(w uint64) bool { return w != 0 }) }
 
+// Len counts the columns.
+func (s Set) Len() (n int) {
+	for _, w := range s {
+		n += bits.OnesCount64(w)
+	}
+	return n
+}
+
 // In reports whether all columns are in o.
 func (s Set) In(o Set) bool { return s.Without(o).Empty() }
 

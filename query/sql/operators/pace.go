@@ -45,7 +45,7 @@ func (x *Run) step() int {
 // inSteps gives rows a step at a time, and reports whether more are wanted.
 func (x *Run) inSteps(b *Batch, yield func(*Batch) bool) bool {
 	for at, step := 0, x.step(); at < b.N; at += step {
-		if x.alive(); !yield(b.Slice(at, min(at+step, b.N))) {
+		if x.alive(); !x.handOnPart(b.Slice(at, min(at+step, b.N)), yield) {
 			return false
 		}
 	}

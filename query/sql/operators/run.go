@@ -8,18 +8,22 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/nodedb/nodedb/vnodes/budget"
 )
 
 // Errors of this package that callers tell apart.
 var (
-	ErrMemory = errors.New("the query needs more memory than it may have")
-	ErrBusy   = errors.New("the queries on this node need more memory than they may have together")
+	ErrMemory = budget.ErrLimit
+	ErrBusy   = budget.ErrBusy
 	ErrSpill  = errors.New("the query can't put its rows on disk")
 	ErrPairs  = errors.New("the joins have tried more pairs of rows than they may")
 )
 
-// Pool is the memory and disk that the queries of one node share, in bytes.
+// Pool is the memory and disk that the queries of one node share, in bytes. Query and Total are the part of Memory
+// that operators may keep before they spill.
 type Pool struct {
+	Memory       *budget.Pool // of all requests; nil: it has no limit
 	Query, Total int64
 	Disk         int64                // 0: nothing is spilled
 	Create       func() (File, error) // makes a file that is gone when it is closed
@@ -50,6 +54,11 @@ type Run struct {
 	stats      map[Node]*stat
 	file       File
 	spilled    int64
+
+	// See memory.go.
+	held, scratch, collected budget.Meter
+	metered                  bool
+	floor                    int
 }
 
 type stat struct {
@@ -59,6 +68,9 @@ type stat struct {
 
 // Close gives memory and disk back. REQUIRES: no operator runs any more.
 func (x *Run) Close() {
+	x.held.Reset()
+	x.scratch.Reset()
+	x.collected.Reset()
 	x.Pool.used.Add(-x.used)
 	x.Pool.spilled.Add(-x.spilled)
 	if x.file != nil {
@@ -81,9 +93,9 @@ func (x *Run) Rows(n Node, need Set) Rows {
 		}
 		n.Rows(x, need, func(b *Batch) bool {
 			if x.alive(); b.N > shortRows && x.step() == shortRows {
-				return x.inSteps(b.only(need), yield)
+				return x.handOn(b.only(need), func(b *Batch) bool { return x.inSteps(b, yield) })
 			}
-			return b.N == 0 || yield(b.only(need))
+			return x.handOn(b.only(need), func(b *Batch) bool { return b.N == 0 || yield(b) })
 		})
 	}
 }
@@ -122,6 +134,7 @@ func (x *Run) Explain(root Node, need Set) (lines []string) {
 			if st := x.stats[n]; st != nil {
 				line += fmt.Sprintf(" [%d rows, %.1f ms]", st.rows, st.time.Seconds()*1e3)
 			}
+			x.charge(2*depth + len(line))
 			lines = append(lines, strings.Repeat("  ", depth)+line)
 			depth++
 		}
@@ -163,6 +176,11 @@ func (a *account) grow(bytes int) {
 		Failf("%w (sql_query_memory: %d MiB); ask for fewer rows or columns, or raise it", ErrMemory, x.Pool.Query>>20)
 	case all > x.Pool.Total:
 		Failf("%w (sql_memory: %d MiB); try again later", ErrBusy, x.Pool.Total>>20)
+	}
+	if n > 0 {
+		x.chargeHeld()
+	} else {
+		x.held.ReleaseTo(int(x.used))
 	}
 }
 

@@ -3,6 +3,8 @@ package operators
 import (
 	"math/rand/v2"
 	"slices"
+
+	"github.com/nodedb/nodedb/vnodes/budget"
 )
 
 // Order is one key of a sort.
@@ -118,16 +120,24 @@ func (s *Sort) Rows(x *Run, need Set, yield func(*Batch) bool) {
 // head is where a run is being read.
 type head struct {
 	run, at int
+	bytes   int // the most that a batch of the run has taken
 	batch   *Batch
 	keys    []*Vector
 }
 
 func (s *Sort) merge(x *Run, runs []*buffer, yield func(*Batch) bool) {
-	var heads []*head // the least last
+	var heads []*head       // the least last
+	var memory budget.Meter // of their batches
+	memory.OpenBeside(&x.held)
+	defer memory.Reset()
 	enter := func(h *head) {
 		if run := runs[h.run]; h.at == h.batch.N {
 			if len(run.extents) == 0 {
 				return
+			}
+			if more := run.extents[0].bytes - h.bytes; more > 0 {
+				h.bytes += more
+				Check(memory.Charge(more))
 			}
 			h.batch, h.at, run.extents = run.read(run.extents[0]), 0, run.extents[1:]
 			h.keys = x.evalAll(keysOf(s.Order), h.batch)

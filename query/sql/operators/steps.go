@@ -65,6 +65,7 @@ func (p *Project) below(need Set) Set {
 func (p *Project) Rows(x *Run, need Set, yield func(*Batch) bool) {
 	x.Rows(p.Input, p.below(need))(func(b *Batch) bool {
 		out := b.only(need)
+		x.chargeSlots(len(p.Exprs), b.N)
 		for i, e := range p.Exprs {
 			if need.Has(p.As[i]) {
 				out.Put(p.As[i], x.eval(e, b))
@@ -250,12 +251,16 @@ func (e *Expand) Rows(x *Run, need Set, yield func(*Batch) bool) {
 	x.Rows(e.Input, below(e, need))(func(b *Batch) bool {
 		args, values, rows := x.evalAll(e.Args, b), NewVector(e.As.Type, 0), []int32(nil)
 		flush := func() bool {
+			x.chargeSlots(need.Len(), len(rows))
 			out := b.only(need).pick(rows)
 			out.Put(e.As.Index, values)
 			values, rows = NewVector(e.As.Type, 0), rows[:0]
 			return yield(out)
 		}
 		for i := range b.N {
+			if len(args) == 1 && !args[0].Null[i] {
+				(&Vector{maker: x}).needs(elementsBytes(args[0], i))
+			}
 			if !anyNull(args, i) && !expand(args, i, func(v *Vector, j int) bool {
 				values.push(v, j)
 				rows = append(rows, int32(i))

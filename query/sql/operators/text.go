@@ -46,7 +46,7 @@ func defineText() {
 	}
 	for name, f := range map[string]func(s, set string) string{"trim": strings.Trim, "ltrim": strings.TrimLeft, "rtrim": strings.TrimRight} {
 		define(name, of1(func(s string) string { return f(s, " ") }), text, text)
-		define(name, of2(f), text, text, text)
+		define(name, of2(func(s, set string) string { patternFits(set); return f(s, set) }), text, text, text)
 	}
 	for name, f := range map[string]func(s, part string) bool{"starts_with": strings.HasPrefix, "ends_with": strings.HasSuffix, "contains": strings.Contains} {
 		define(name, of2(func(s, part string) int64 { return truth(f(s, part)) }), boolean, text, text)
@@ -77,13 +77,7 @@ func defineText() {
 	}), text, text, text, text)
 	define("repeat", of2(repeat), text, text, bigint)
 	define("reverse", of1(func(s string) string { r := []rune(s); slices.Reverse(r); return string(r) }), text, text)
-	define("split_part", of3(func(s, by string, n int64) string {
-		parts := strings.Split(s, by)
-		if n += truth(n < 0) * int64(len(parts)+1); n < 1 || n > int64(len(parts)) {
-			return ""
-		}
-		return parts[n-1]
-	}), text, text, text, bigint)
+	define("split_part", of3(splitPart), text, text, text, bigint)
 }
 
 func repeat(s string, n int64) string {
@@ -134,7 +128,12 @@ func patterned[P any](option int, compile func(pattern, option string) P, f func
 				now[1] = args[option].S[i]
 			}
 			if !known || now != last {
+				patternFits(now[0])
+				patternFits(now[1])
 				compiled, last, known = compile(now[0], now[1]), now, true
+			}
+			if out.maker != nil && len(args[0].S[i])+len(now[0]) > 1024 {
+				out.maker.alive()
 			}
 			f(compiled, out, args, i)
 		})
@@ -150,20 +149,23 @@ func definePatterns() {
 				out.I[i] = truth(matches(args[0].S[i]))
 			}), boolean, text, text, text)
 	}
-	matches := patterned(2, regular, func(re *regexp.Regexp, out *Vector, args []*Vector, i int) {
-		out.I[i] = truth(re.MatchString(args[0].S[i]))
+	matches := patterned(2, regular, func(re pattern, out *Vector, args []*Vector, i int) {
+		out.I[i] = truth(re.on(args[0].S[i]).MatchString(args[0].S[i]))
 	})
 	define("regexp_like", matches, boolean, text, text)
 	define("regexp_like", matches, boolean, text, text, text)
-	define("regexp_extract", patterned(2, regular, func(re *regexp.Regexp, out *Vector, args []*Vector, i int) { out.S[i] = re.FindString(args[0].S[i]) }), text, text, text)
-	replace := patterned(3, regular, func(re *regexp.Regexp, out *Vector, args []*Vector, i int) {
+	define("regexp_extract", patterned(2, regular, func(re pattern, out *Vector, args []*Vector, i int) {
+		out.S[i] = re.on(args[0].S[i]).FindString(args[0].S[i])
+	}), text, text, text)
+	replace := patterned(3, regular, func(re pattern, out *Vector, args []*Vector, i int) {
+		out.needs(8 * len(args[2].S[i]))
 		s, with, most := args[0].S[i], backReference.ReplaceAllString(strings.ReplaceAll(args[2].S[i], "$", "$$"), "$${$1}"), 1
 		if len(args) > 3 && strings.Contains(args[3].S[i], "g") {
 			most = -1
 		}
 		var made []byte
 		at := 0
-		for _, m := range re.FindAllStringSubmatchIndex(s, most) {
+		for _, m := range re.matches(out, s, most) {
 			textFits(int64(len(made) + strings.Count(with, "${")*(m[1]-m[0])))
 			made, at = re.ExpandString(append(made, s[at:m[0]]...), with, s, m), m[1]
 		}
@@ -171,10 +173,6 @@ func definePatterns() {
 	})
 	define("regexp_replace", replace, text, text, text, text)
 	define("regexp_replace", replace, text, text, text, text, text)
-}
-
-func regular(pattern, flags string) *regexp.Regexp {
-	return Must(regexp.Compile("(?s" + strings.ReplaceAll(flags, "g", "") + ")" + pattern))
 }
 
 // like compiles a pattern of LIKE.
@@ -209,5 +207,6 @@ func like(pattern, escape, flags string) func(string) bool {
 	if escaped {
 		Failf("a pattern of LIKE can't end with its escape character")
 	}
-	return regular("^"+re.String()+"$", flags).MatchString
+	compiled := regular("^"+re.String()+"$", flags)
+	return func(s string) bool { return compiled.on(s).MatchString(s) }
 }

@@ -47,6 +47,8 @@ type Vector struct {
 	// Texts that repeat have numbers besides, by which they are hashed and compared once: their places in dictionary, whose first is NULL.
 	codes      []int32
 	dictionary *Vector
+
+	maker *Run // is charged while a kernel fills the vector; nil otherwise
 }
 
 // NewVector makes n zero values, none of them NULL.
@@ -112,7 +114,7 @@ func pick[T any](from []T, rows []int32, absent T) []T {
 // pick gives the values of some rows; a negative one is NULL.
 func (v *Vector) pick(rows []int32) *Vector {
 	out := &Vector{v.Type, v.Class, pick(v.Null, rows, true), pick(v.I, rows, 0), pick(v.F, rows, 0), pick(v.S, rows, ""), pick(v.D, rows, Decimal{}),
-		pick(v.codes, rows, 0), v.dictionary}
+		pick(v.codes, rows, 0), v.dictionary, nil}
 	out.checkTexts()
 	return out
 }
@@ -136,7 +138,7 @@ func cut[T any](list []T, from, to int) []T {
 }
 
 func (v *Vector) slice(from, to int) *Vector {
-	return &Vector{v.Type, v.Class, cut(v.Null, from, to), cut(v.I, from, to), cut(v.F, from, to), cut(v.S, from, to), cut(v.D, from, to), cut(v.codes, from, to), v.dictionary}
+	return &Vector{v.Type, v.Class, cut(v.Null, from, to), cut(v.I, from, to), cut(v.F, from, to), cut(v.S, from, to), cut(v.D, from, to), cut(v.codes, from, to), v.dictionary, nil}
 }
 
 // set copies value j of o.

@@ -96,6 +96,9 @@ func Words(source string, n int) (list []string) {
 
 // NameMarkers writes $1 as :p1, which CQL reads.
 func NameMarkers(source string) string {
+	if !strings.Contains(source, "$") {
+		return source
+	}
 	var out strings.Builder
 	at := 0
 	for t := scan(source, 0); t.kind != end; t = scan(source, t.end) {

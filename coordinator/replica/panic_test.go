@@ -1,0 +1,19 @@
+package replica
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/vnodes/budget"
+)
+
+func TestAPanicFailsOnlyItsRead(t *testing.T) {
+	before := budget.Panics()
+	var got error
+	withoutStore := &Replica{}
+	withoutStore.run(&readJob{ctx: t.Context(), m: &coordinator.ReadMessage{}, done: func(_ *coordinator.ReadReply, err error) { got = err }})
+	if !errors.Is(got, budget.ErrPanic) || budget.Panics() == before {
+		t.Errorf("got %v, and %d more panics", got, budget.Panics()-before)
+	}
+}

@@ -1,0 +1,48 @@
+package query
+
+import (
+	"context"
+
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/vnodes/budget"
+)
+
+// textCopies is how often a statement's text is charged: for itself, and for the values of its literals.
+const textCopies = 2
+
+// Memory returns the pool of the node's requests; nil: they have no limit.
+func (e *Engine) Memory() *budget.Pool { return e.exec.Memory() }
+
+// meter returns a meter for planning. The caller must reset it when it no longer needs the plans.
+func (e *Engine) meter(ctx context.Context) *budget.Meter { return budget.NewMeter(ctx, e.Memory()) }
+
+// schemaFor returns the newest schema, for planning that is charged to m.
+func (e *Engine) schemaFor(m *budget.Meter) *plan.Schema {
+	s := e.exec.Schema()
+	s.Memory = m
+	return s
+}
+
+// metered charges for a text, has build plan it, and notes in the plan what that cost.
+func metered(m *budget.Meter, text string, build func() (*plan.Plan, error)) (*plan.Plan, error) {
+	before := m.Used()
+	if err := m.Charge(textCopies * len(text)); err != nil {
+		return nil, plan.MemoryError(err)
+	}
+	p, err := build()
+	if m.Err() != nil {
+		return nil, plan.MemoryError(m.Err())
+	}
+	if err != nil {
+		return nil, err
+	}
+	p.Cost = m.Used() - before
+	return p, nil
+}
+
+// planAlone plans a statement outside of any request's account.
+func (e *Engine) planAlone(text, keyspace string) (*plan.Plan, error) {
+	m := e.meter(context.Background())
+	defer m.Reset()
+	return e.plan(m, text, keyspace)
+}

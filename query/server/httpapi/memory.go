@@ -1,0 +1,72 @@
+package httpapi
+
+import (
+	"bytes"
+	"io"
+	"net/http"
+
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/vnodes/budget"
+)
+
+const (
+	// bodyCopies is how often a body is charged while it is decoded: two buffers that grow, and the decoded strings.
+	bodyCopies = 5
+	// itemBytes is charged for each element or member of decoded JSON.
+	itemBytes = 96
+	// smallValue is the length up to which a scalar is charged after it is written as JSON, and not before.
+	smallValue = 4 << 10
+)
+
+// accounted gives each request a memory account, in its context.
+func (s *Server) accounted(h http.Handler) http.Handler {
+	if s.opts.Memory == nil {
+		return h
+	}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		account := s.opts.Memory.Open()
+		defer account.Close()
+		h.ServeHTTP(w, r.WithContext(budget.With(r.Context(), account)))
+	})
+}
+
+// meterOf returns a meter of the request's account, which releases what remains when the request ends.
+func meterOf(r *http.Request) *budget.Meter { return budget.NewMeter(r.Context(), nil) }
+
+// charge reserves memory, or says why it can't.
+func charge(m *budget.Meter, bytes int) *Problem {
+	if err := m.Charge(bytes); err != nil {
+		return problemOf(plan.MemoryError(err))
+	}
+	return nil
+}
+
+// meteredReader charges for a body as it arrives, so a length that is only announced takes nothing from others.
+type meteredReader struct {
+	io.Reader
+	meter *budget.Meter
+}
+
+func (r meteredReader) Read(p []byte) (int, error) {
+	n, err := r.Reader.Read(p)
+	if failed := r.meter.Charge(bodyCopies * n); failed != nil {
+		return 0, failed
+	}
+	return n, err
+}
+
+// countOutsideStrings counts the bytes of a JSON text that are among some and not inside a string.
+func countOutsideStrings(text []byte, among string) (n int) {
+	quoted := false
+	for i := 0; i < len(text); i++ {
+		switch c := text[i]; {
+		case c == '"':
+			quoted = !quoted
+		case quoted && c == '\\':
+			i++
+		case !quoted && bytes.IndexByte([]byte(among), c) >= 0:
+			n++
+		}
+	}
+	return n
+}
