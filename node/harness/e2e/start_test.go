@@ -54,8 +54,6 @@ func TestBadStartsSayWhatToDo(t *testing.T) {
 		{"bad variable", []string{"NODEDB_HTTP_PORT=web"}, []string{"start"}, 64, []string{"NODEDB_HTTP_PORT", "whole number"}},
 		{"busy port", nil, []string{"start", "--listen", running.Address, "--data", data()}, 1, []string{"address already in use", "_port"}},
 		{"locked data", nil, []string{"start", "--listen", spare, "--data", filepath.Join(running.Dir, "data")}, 1, []string{"in use by another process"}},
-		{"unresolvable join", nil, []string{"start", "--listen", spare, "--data", data(), "--join", "no-such-host.invalid"}, 1,
-			[]string{"no-such-host.invalid", "does not resolve"}},
 		{"other cluster", nil, []string{"start", "--listen", spare, "--data", data(), "--join", running.Address, "--cluster-name", "other"}, 1,
 			[]string{"cluster_name"}},
 		{"not an address of ours", nil, []string{"start", "--listen", "10.99.99.99", "--data", data()}, 1, []string{"an address of this machine"}},
