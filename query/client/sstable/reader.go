@@ -21,6 +21,7 @@ const (
 	maxValue   = 256 << 20
 	readAtOnce = 1 << 20
 	maxChunk   = 16 << 20 // of compressed data, unpacked; the default is 16 KiB
+	emptyChunk = 16       // the most bytes that a compressor makes of none
 )
 
 // reader reads primitives. The first error sticks: later reads give zero values.
@@ -235,7 +236,11 @@ func (c *chunks) next() error {
 		}
 	}
 	c.buf = make([]byte, want)
-	if n, err := unpack(c.buf, body); err != nil || int64(n) != want {
+	n, err := unpack(c.buf, body)
+	if want == 0 && n == 0 && len(body) <= emptyChunk { // compaction writes one at the end, and not every decoder takes it
+		return nil
+	}
+	if err != nil || int64(n) != want {
 		return fmt.Errorf("%w: a chunk unpacks to %d bytes, not %d (%v)", ErrDamaged, n, want, err) // an EOF in it isn't the end
 	}
 	return nil
