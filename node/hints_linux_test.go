@@ -32,6 +32,7 @@ type hintPair struct {
 }
 
 func newHintPair(t *testing.T) *hintPair {
+	loopback.Require(t)
 	t.Helper()
 	p := &hintPair{t: t}
 	prefix := fmt.Sprintf("127.232.%d", 1+os.Getpid()%250)
@@ -67,7 +68,6 @@ func (p *hintPair) create(name string) *schema.Change {
 }
 
 func (p *hintPair) start(i int) {
-	loopback.Require(p.t)
 	n, err := Start(p.t.Context(), Options{
 		Config: p.conf[i], Logger: slog.New(slog.DiscardHandler), Progress: func(string) {}, Fatal: func(err error) { p.t.Errorf("a node stopped: %v", err) },
 	})
