@@ -322,6 +322,9 @@ func (s *shell) export(ctx context.Context, c *copyPlan, out io.Writer) (rows in
 		if err != nil {
 			return rows, err
 		}
+		if first && c.options.files.Format == files.SafeCSV {
+			w.EscapeFormulas(columnTypes(res.Columns))
+		}
 		header := c.options.header != nil && *c.options.header
 		if first && !header {
 			w.Names = files.NewNames(columnNames(res.Columns))

@@ -1,0 +1,308 @@
+package load
+
+import (
+	"bytes"
+	"compress/gzip"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/klauspost/compress/zstd"
+
+	"github.com/nodedb/nodedb/query/client/formats"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/budget"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// emptyCluster is a connection to four nodes in one data center and one in another, which have no keyspace.
+type emptyCluster struct{ Conn }
+
+func (emptyCluster) Close() error { return nil }
+
+func (emptyCluster) Query(_ context.Context, cql string, _ *wire.Params) (*wire.Result, error) {
+	texts := map[string][]string{
+		"SELECT data_center FROM system.local": {"east"},
+		"SELECT data_center FROM system.peers": {"east", "west", "east", "east"},
+	}[cql]
+	var rows []byte
+	for _, text := range texts {
+		rows = wire.AppendBytes(rows, []byte(text))
+	}
+	meta := wire.EncodeMetadata([]wire.Column{{Name: "c", Type: types.VarcharType}}, wire.V4)
+	r := wire.Response{Header: wire.Header{Op: wire.OpResult, Version: wire.V4}}
+	r.Body = meta.AppendRows(nil, wire.RowsOptions{}, len(texts), rows)
+	return r.Result(nil)
+}
+
+// dryRun shows the table that --create makes of a file. flags are name=value, with spaces between them.
+func dryRun(ctx context.Context, file []byte, flags string) (Summary, error) {
+	o := Options{Table: "ks.t", Input: bytes.NewReader(file), Create: true, DryRun: true}
+	o.Dial = func(context.Context, string, wire.ClientOptions) (Conn, error) { return emptyCluster{}, nil }
+	o.Spool = func() (formats.SpoolFile, error) { return &memorySpool{}, nil }
+	for flag := range strings.FieldsSeq(flags) {
+		name, value, _ := strings.Cut(flag, "=")
+		if err := o.Set(name, value); err != nil {
+			return Summary{}, err
+		}
+	}
+	return Run(ctx, o)
+}
+
+type memorySpool struct{ bytes.Buffer }
+
+func (*memorySpool) Close() error { return nil }
+
+func (s *memorySpool) ReadAt(b []byte, at int64) (int, error) {
+	return bytes.NewReader(s.Bytes()).ReadAt(b, at)
+}
+
+// shown writes a preview as columns and rows with bars between them, without the column of row numbers.
+func shown(p *Preview) string {
+	n := len(p.Columns)
+	if p.Columns[n-1] == "row bigint" {
+		n--
+	}
+	lines := []string{strings.Join(p.Columns[:n], ",")}
+	for _, row := range p.Rows {
+		lines = append(lines, strings.Join(row[:n], ","))
+	}
+	return strings.Join(append(lines, p.Rejects...), "|")
+}
+
+const twoTables = "id,name\n1,Ada\n2,Bo\n\nOrders\nitem,count,price\nnut,5,1.5\nbolt,7,2.5\nnail,9,3.5\n"
+
+// createCases have the table that a file gives, or "" if it is refused, and a part of the notes or of the error.
+var createCases = []struct{ name, file, flags, want, says string }{
+	{"years as names", "region,2023,2024\nnorth,1,2\nsouth,closed,closed\n", "",
+		"region text,2023 text,2024 text|'north','1','2'|'south','closed','closed'", "line 1 is the header"},
+	{"words in the first row are no units", "region,2023,2024\nsouth,closed,closed\nnorth,1,2\n", "",
+		"region text,2023 text,2024 text|'south','closed','closed'|'north','1','2'", ""},
+	{"units", "name,mass\n,kg\nAda,5\n", "", "name text,mass int|'Ada',5", "line 2 has the units"},
+	{"units as data", "name,mass\n,kg\nAda,5\n", "header=1", "name text,mass text|null,'kg'|'Ada','5'", ""},
+	{"units by option", "name,mass\nwho,heavy\nAda,5\n", "header=1-2", "name text,mass int|'Ada',5", ""},
+	{"no header", "1,Ada\n2,Bo\n", "", "", "--header none"},
+	{"no header, one row", "1,Ada\n", "", "", "--header none"},
+	{"no header, years", "Ada,1990\nBo,1985\n", "", "", "--header none"},
+	{"no header, said", "1,Ada\n2,Bo\n", "header=none", "column_1 int,column_2 text|1,'Ada'|2,'Bo'", ""},
+	{"only words", "a,b\nc,d\n", "", "a text,b text|'c','d'", "line 1 is the header: a,b; --header none"},
+	{"a wider title", "By the lab,Saturday, May 4 2024\nwave,level\n4000,98\n3999,97\n", "",
+		"wave int,level int|4000,98|3999,97", "skipped above it: By the lab"},
+	{"a title as wide", "Exported,2024-01-01\nid,name\n1,Ada\n", "", "", "--header 2 if id,name"},
+	{"titles", "Report\n# today\n\nid,name\n1,Ada\n", "", "id int,name text|1,'Ada'", "# today (line 2)"},
+	{"groups", "who,,when,\nid,name,day,n\n1,Ada,2024-01-01,2\n", "",
+		"id int,name text,day date,n int|1,'Ada','2024-01-01',2", "line 2 is the header"},
+	{"pandas", ",a\nx,y\nz,w\n", "", "column_1 text,a text|'x','y'|'z','w'", ""},
+	{"short rows", "id,name,score,why\n1,Ada,3\n2,Bo\n", "",
+		"id int,name text,score int,why text|1,'Ada',3,null|2,'Bo',null,null", ""},
+	{"short rows, rejected", "id,name,score\n1,Ada,3\n2,Bo\n", "short-rows=reject",
+		"id int,name text,score int|1,'Ada',3|line 3: the row has 2 fields and not 3; --short-rows null loads it", ""},
+	{"single quotes", "id,word\n1,'tea'\n2,'milk, cold'\n3,'it''s'\n", "",
+		"id int,word text|1,'tea'|2,'milk, cold'|3,'it''s'", "single quotes"},
+	{"apostrophes", "id,word\n1,'tis\n2,dogs'\n3,'a'\n", "", "id int,word text|1,'''tis'|2,'dogs'''|3,'''a'''", ""},
+	{"empty quoted fields", "\"id\",\"name\"\n\"1\",\"Ada\"\n\"\",\"\"\n", "", "id int,name text|1,'Ada'|null,null", ""},
+	{"two tables", twoTables, "", "id int,name text|1,'Ada'|2,'Bo'", "--header 6 loads the next"},
+	{"the second table", twoTables, "header=6",
+		"item text,count int,price double|'nut',5,1.5|'bolt',7,2.5|'nail',9,3.5", ""},
+	{"three tables", "a,b\n1,2\n\nc,d,e\n3,4,5\n\nf,g,h,i\n6,7,8,9\n", "", "a int,b int|1,2", "several tables"},
+	{"tables of one width", "id,name\n1,Ada\n\ncode,city\n7,Oslo\n", "", "id int,name text|1,'Ada'", "several tables"},
+	{"perhaps two tables", "name,n\nAda,1\n\nBo,absent\nCy,3\n", "", "", "--last-line 2 if"},
+	{"one table, said", "name,n\nAda,1\n\nBo,absent\nCy,3\n", "last-line=end",
+		"name text,n text|'Ada','1'|'Bo','absent'|'Cy','3'", ""},
+	{"blank lines", "a,b\n1,x\n\n2,y\n3,z\n\na,b\n4,w\n", "", "a int,b text|1,'x'|2,'y'|3,'z'|4,'w'", ""},
+	{"NaN", `{"a": NaN, "b": NaN, "c": "NaN x"}` + "\n" + `{"a": 0.12345678901234568, "b": "x", "c": [-Infinity]}`, "",
+		`a double,b text,c text|NaN,null,'NaN x'|0.12345678901234568,'x','["-Infinity"]'`, "b: 1 value lost"},
+	{"a list in one object", `{"id": 7, "items": [{"n": 1}]}`, "", "n int|1", "left out: id"},
+	{"a list in one line", `{"id": 7, "items": [{"n": 1}]}`, "format=ndjson", `id int,items text|7,'[{"n": 1}]'`, ""},
+	{"keys in microseconds", "at,v\n2024-03-01T10:00:00.123456Z,1\n2024-03-01T10:00:00.123789Z,2\n", "key=at", "",
+		"line 3 (at = '2024-03-01 10:00:00.123+0000') has the key of an earlier row"},
+	{"keys that are equal decimals", "k,c\n1,1.50\n1,1.5\n", "key=k,c", "", "has the key of an earlier row"},
+	{"keys in JSON", `{"k": 1}` + "\n" + `{"k": 1}`, "key=k", "", "has the key of an earlier row"},
+	{"no such key", "k\n1\n", "key=x", "", `"x" isn't there`},
+	{"names that need quotes", "Order ID\n1\n", "", "Order ID int|1", "--names snake would call it order_id"},
+	{"snake", "Order ID,Total ($),total,2023,Order,größeInCm,%\n1,2,3,4,5,6,7\n", "names=snake key=order_id",
+		"order_id int,total int,total_2 int,c_2023 int,order_ int,grosse_in_cm int,column_7 int|1,2,3,4,5,6,7", ""},
+	{"snake in JSON", `{"a b": 1, "aB": 2}`, "names=snake", "a_b int,a_b_2 int|1,2", ""},
+}
+
+func TestCreateFromFiles(t *testing.T) {
+	for _, c := range createCases {
+		t.Run(c.name, func(t *testing.T) {
+			sum, err := dryRun(t.Context(), []byte(c.file), c.flags)
+			got, said := "", strings.Join(sum.Notes, "\n")
+			if err != nil {
+				said = err.Error()
+			} else {
+				got = shown(sum.Preview)
+			}
+			if got != c.want || !strings.Contains(said, c.says) {
+				t.Errorf("got  %s\nwant %s\nsaid %s\nwant %s", got, c.want, said, c.says)
+			}
+		})
+	}
+}
+
+func TestKeyspaceFitsTheCluster(t *testing.T) {
+	sum, err := dryRun(t.Context(), []byte("k\n1\n"), "")
+	want := "CREATE KEYSPACE IF NOT EXISTS ks WITH replication = {'class': 'NetworkTopologyStrategy', 'east': 3, 'west': 1}"
+	if err != nil || sum.Preview.Keyspace != want {
+		t.Errorf("%+v, %v", sum.Preview, err)
+	}
+}
+
+func TestDataAboveTheHeader(t *testing.T) {
+	s := newServer(t, "k partition_key int", "v regular text")
+	_, err := Run(t.Context(), options(t, s, "1,a\nk,v\n2,b\n"))
+	if doubt := (*formats.Doubt)(nil); !errors.As(err, &doubt) || len(s.dump()) > 0 {
+		t.Errorf("%v, and rows are %v", err, s.dump())
+	}
+}
+
+func TestOverwrittenAndRounded(t *testing.T) {
+	s := newServer(t, "at partition_key timestamp", "d regular double", "f regular float", "l regular list<float>")
+	const file = "at,d,f,l\n" +
+		"2024-03-01T10:00:00.123456Z,0.10000000000000001,0.1,[0.5]\n" +
+		"2024-03-01T10:00:00.123000Z,9007199254740993,16777217,\"[1, 0.123456789012]\"\n" +
+		"2024-03-01T10:00:01Z,1e-999,1e10,\n"
+	sum := mustLoad(t, options(t, s, file), 3, 0)
+	notes := strings.Join(sum.Notes, "\n")
+	for _, want := range []string{"at: 1 value lost", "d: 2 values lost", "16777217 (line 3) is stored as", "l: 1 value",
+		"1 row overwrote an earlier row with the same primary key; the first is line 3"} {
+		if !strings.Contains(notes, want) {
+			t.Errorf("no %q in\n%s", want, notes)
+		}
+	}
+	if sum.Overwritten != 1 || sum.Rounded != 5 {
+		t.Errorf("%+v", sum)
+	}
+}
+
+// A key set that may not grow still finds repeats, reports none that aren't, and says that it checked only some.
+func TestKeySetIsBounded(t *testing.T) {
+	account := (&budget.Pool{Request: 1 << 20, Total: 1 << 20}).Open()
+	keys := newKeySet(account)
+	stmt := &statement{columns: []column{{"k", "partition_key", 0}}, types: []*types.Type{types.IntType}}
+	const rows = 100_000
+	for i := range int32(2 * rows) {
+		w := newRow(0, 0, "", 1)
+		w.set(0, types.AppendInt32(nil, i%rows))
+		if keys.add(w, stmt) && i < rows {
+			t.Fatalf("key %d is new", i)
+		}
+	}
+	repeats, notes := keys.report()
+	if repeats < rows/20 || len(notes) != 2 || account.Held() > account.Limit()/8 {
+		t.Errorf("%d repeats, %d bytes, %q", repeats, account.Held(), notes)
+	}
+}
+
+func TestCqlshNullFields(t *testing.T) {
+	s := newServer(t, "k partition_key int", "h regular int", "p regular frozen<tuple<int, int, int>>")
+	s.table[1].Type = &types.Type{Kind: types.UDT, Keyspace: "ks", Name: "a", Frozen: true, Fields: []string{"road", "zip"},
+		Elems: []*types.Type{types.VarcharType, types.IntType}}
+	mustLoad(t, options(t, s, "k,h,p\n1,\"{road: , zip: 5}\",\"(, 2, )\"\n2,\"{road: 'x', zip: }\",\n"), 2, 0)
+	wantRows(t, s, "k=1 h={road: null, zip: 5} p=(null, 2, null)", "k=2 h={road: 'x', zip: null}")
+}
+
+// Nothing of a row over the limit is written.
+func TestLongRows(t *testing.T) {
+	long := strings.Repeat("H", formats.MaxRowBytes+1<<20)
+	for name, c := range map[string]struct {
+		row   string
+		stops bool
+	}{
+		"plain":                 {long + "TAIL,2", false},
+		"in quotes":             {`"` + long + `,""x",2`, false},
+		"lines in quotes":       {"\"x\n" + long + "\nTAIL,2\n\",4", true},
+		"lines after the limit": {`"` + long + "\nTAIL,2\n\",4", true},
+	} {
+		s := newServer(t, "id partition_key int", "v regular text")
+		sum, err := Run(t.Context(), options(t, s, "v,id\na,1\n"+c.row+"\nc,3\n"))
+		if c.stops {
+			if err == nil || !strings.Contains(err.Error(), "line 3 is longer than 16 MiB") {
+				t.Errorf("%s: %v", name, err)
+			}
+			wantRows(t, s, "id=1 v=a")
+			continue
+		}
+		if err != nil || sum.Rejects != 1 {
+			t.Errorf("%s: %v, %v", name, sum, err)
+		}
+		wantRows(t, s, "id=1 v=a", "id=3 v=c")
+	}
+}
+
+// repeated gives a compressed file of a beginning and then a gibibyte of one text, as frames that follow each other.
+func repeated(t *testing.T, compress func(io.Writer) io.WriteCloser, begin, text string) []byte {
+	frame := func(text string) []byte {
+		var b bytes.Buffer
+		z := compress(&b)
+		if _, err := io.WriteString(z, text); err != nil || z.Close() != nil {
+			t.Fatal(err)
+		}
+		return b.Bytes()
+	}
+	return append(frame(begin), bytes.Repeat(frame(strings.Repeat(text, 1<<20/len(text))), 1<<10)...)
+}
+
+func TestExpandingUploadsAreRefused(t *testing.T) {
+	gz := func(w io.Writer) io.WriteCloser { return gzip.NewWriter(w) }
+	zst := func(w io.Writer) io.WriteCloser {
+		z, _ := zstd.NewWriter(w) // fails only for wrong options
+		return z
+	}
+	for name, file := range map[string][]byte{
+		"gzip of one line": repeated(t, gz, "k,v\n1,", "x"),
+		"zstd of one line": repeated(t, zst, "k,v\n1,", "x"),
+		"nested JSON":      repeated(t, gz, `[{"k": 1, "v": `, "["),
+		"many elements":    fmt.Appendf(nil, `{"k": 1, "v": [%s1]}`, strings.Repeat("1,", 400_000)),
+	} {
+		pool := &budget.Pool{Request: 32 << 20, Total: 32 << 20}
+		s := newServer(t, "k partition_key int", "v regular text")
+		o := options(t, s, string(file))
+		o.Format = ""
+		if _, err := Run(budget.With(t.Context(), pool.Open()), o); !errors.Is(err, budget.ErrLimit) {
+			t.Errorf("%s: %.300v", name, err)
+		}
+		if _, err := dryRun(budget.With(t.Context(), pool.Open()), file, ""); !errors.Is(err, budget.ErrLimit) &&
+			!errors.Is(err, budget.ErrBusy) {
+			t.Errorf("%s, for a new table: %.300v", name, err)
+		}
+	}
+	s := newServer(t, "k partition_key int", "v regular text")
+	_, err := Run(t.Context(), options(t, s, string(repeated(t, zst, "k,v\n1,", "x"))))
+	if err == nil || !strings.Contains(err.Error(), "its end is not in sight") {
+		t.Errorf("without an account: %.300v", err)
+	}
+}
+
+type panickingConn struct{ Conn }
+
+func (panickingConn) Send(wire.Request, func(wire.Response, error)) error { panic("in the connection") }
+
+func TestPanicFailsOnlyTheLoad(t *testing.T) {
+	for name, change := range map[string]func(*Options, *server){
+		"reading": func(o *Options, _ *server) { o.Now = func() time.Time { panic("in a row") } },
+		"sending": func(o *Options, _ *server) {
+			o.Dial = func(ctx context.Context, addr string, c wire.ClientOptions) (Conn, error) {
+				conn, err := wire.Dial(ctx, addr, c)
+				return panickingConn{conn}, err
+			}
+		},
+		"settling": func(o *Options, s *server) {
+			s.mu.fault = func(int, []map[string][]byte) *wire.Error { return wire.Errorf(wire.CodeInvalid, "no") }
+			o.Rejected = func(Reject) { panic("in a reject") }
+		},
+	} {
+		s := newServer(t, flights...)
+		o := options(t, s, many(3))
+		change(&o, s)
+		if _, err := Run(t.Context(), o); !errors.Is(err, budget.ErrPanic) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
