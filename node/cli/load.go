@@ -39,6 +39,10 @@ func LoadCommand() *cli.Command {
 			&cli.StringFlag{Name: "names", Usage: "`STYLE` of a new table's column names: keep, or snake (Order ID becomes order_id)"},
 			&cli.BoolFlag{Name: "dry-run", Usage: "write nothing; show what was understood, the table, and the first rows as they would be stored"},
 			&cli.StringFlag{Name: "columns", Usage: "`NAMES` of the fields, in order, joined by commas"},
+			&cli.StringFlag{Name: "header", Usage: "`LINE` that names the columns; 3-4 also skips line 4, as for units; none if there is no header"},
+			&cli.StringFlag{Name: "last-line", Usage: "last `LINE` of the table, or end (default: where a second table begins)"},
+			&cli.StringFlag{Name: "short-rows", Usage: "rows with fewer fields than the header: null|reject (default: null if a fifth of the rows are short)"},
+			&cli.StringFlag{Name: "quote", Usage: "`CHARACTER` around fields, \" or '"},
 			&cli.StringFlag{Name: "null", Usage: "`TEXT` that means null (default: an empty field, and NA, #N/A, NULL outside quotes)"},
 			&cli.StringFlag{Name: "dates", Usage: "`ORDER` of days and months, dmy|mdy|ymd, or what dates are that are numbers, " +
 				"digits|seconds|millis|micros|nanos|serial|raw; for single columns born=dmy,seen=seconds"},
@@ -77,7 +81,7 @@ func runLoad(ctx context.Context, c *cli.Context) error {
 	}
 	o.Table = c.String("table")
 	o.Hosts = []string{cqlAddress(c, host)}
-	summary, err := load.RunFiles(ctx, o, files)
+	summary, err := loadAsking(ctx, o, files)
 	if errors.Is(err, load.ErrOptions) {
 		return usage("%v", err)
 	}

@@ -40,7 +40,7 @@ func UnloadCommand() *cli.Command {
 			&cli.StringFlag{Name: "query", Usage: "`SELECT` whose answer to write"},
 			&cli.StringFlag{Name: "tokens", Usage: "only the table's rows with tokens in `FIRST:LAST`"},
 			&cli.BoolFlag{Name: "times", Usage: "also when each value was written, and when it ends"},
-			&cli.StringFlag{Name: "format", Usage: "csv|tsv|ndjson|parquet|xlsx (default: as FILE ends, else csv)"},
+			&cli.StringFlag{Name: "format", Usage: "csv|safe-csv|tsv|ndjson|parquet|xlsx (default: as FILE ends, else csv); safe-csv keeps text from running as a formula"},
 			&cli.IntFlag{Name: "parallel", Value: unload.DefaultParallel, Usage: "`N` ranges of tokens at once"},
 			&cli.IntFlag{Name: "port", Value: 9042, Usage: "CQL `PORT`", EnvVars: []string{"NODEDB_NATIVE_TRANSPORT_PORT", "CQLSH_PORT"}},
 			&cli.BoolFlag{Name: "json", Usage: "print the summary as JSON, on standard error where FILE is -"},
