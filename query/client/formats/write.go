@@ -136,12 +136,22 @@ func (w *jsonWriter) Write(values [][]byte) error {
 			w.buf[len(w.buf)-1] = '{'
 		}
 		w.buf = append(types.AppendJSONString(w.buf, []byte(w.columns[i].Name)), ':')
-		w.buf = w.columns[i].Type.AppendClientJSON(w.buf, v)
+		w.buf = appendJSON(w.buf, w.columns[i].Type, v)
 	}
 	if w.buf = append(w.buf, "}\n"...); len(w.buf) < 64<<10 {
 		return nil
 	}
 	return w.Flush()
+}
+
+// appendJSON writes every timestamp as a date. As a number, one of a distant year could count anything.
+func appendJSON(dst []byte, t *types.Type, v []byte) []byte {
+	if t.Kind == types.Timestamp && len(v) == 8 {
+		if year := types.DecodeTimestamp(v).Year(); year < 1 || year > 9999 {
+			return append(AppendField(append(dst, '"'), t, v), '"')
+		}
+	}
+	return t.AppendClientJSON(dst, v)
 }
 
 func (w *jsonWriter) Flush() error {
