@@ -278,9 +278,13 @@ func (s *Span) Merge(from string, body []byte) {
 		s.Addf("The events of %s can't be read: %v", from, err)
 		return
 	}
-	address, _ := netip.ParseAddr(from)
+	source, err := netip.ParseAddrPort(from)
+	if err != nil {
+		address, _ := netip.ParseAddr(from)
+		source = netip.AddrPortFrom(address, s.recorder.self.Port())
+	}
 	for i := range events {
-		events[i].Source = netip.AddrPortFrom(address, s.recorder.self.Port())
+		events[i].Source = source
 	}
 	s.recorder.add(s.id, events...)
 }

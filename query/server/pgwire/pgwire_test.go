@@ -22,13 +22,15 @@ import (
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/loopback"
 )
 
-var address = fmt.Sprintf("127.71.%d.9", 1+os.Getpid()%250)
+var address = loopback.Or(fmt.Sprintf("127.71.%d.9", 1+os.Getpid()%250))
 
 // start runs a node, and gives where its administrator's password comes.
 func start(t testing.TB, c *config.Config) chan string {
 	c.Listen, c.Data, c.PostgresPort = address, "data", 15432
+	c.NativeTransportPort, c.HTTPPort, c.StoragePort, c.GossipPort = 0, 0, 0, 0
 	password := make(chan string, 1)
 	n := operators.Must(node.Start(t.Context(), node.Options{Config: c, FS: disk.Crashable(), Logger: slog.New(slog.DiscardHandler), Progress: func(string) {},
 		Fatal: func(err error) { t.Error(err) }, Administrator: func(_, p string) { password <- p }}))
