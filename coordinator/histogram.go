@@ -41,6 +41,18 @@ func (h *Histogram) AtRank(rank int64) int64 {
 // TableTimes are those of a table's writes, and reads of one partition, that this node coordinated since its start or the table's last TRUNCATE.
 type TableTimes struct{ Reads, Writes Histogram }
 
+// TimesOfAll returns the sum of the times of all tables.
+func (c *Coordinator) TimesOfAll() *TableTimes {
+	sum := new(TableTimes)
+	for _, t := range *c.times.Load() {
+		for i := range t.Reads.buckets {
+			sum.Reads.buckets[i].Add(t.Reads.buckets[i].Load())
+			sum.Writes.buckets[i].Add(t.Writes.buckets[i].Load())
+		}
+	}
+	return sum
+}
+
 // TimesOf gives a table's. The map is copied when a table is first used, and then loses those that are gone, so that requests take no lock.
 func (c *Coordinator) TimesOf(table row.StorageID) *TableTimes {
 	for {

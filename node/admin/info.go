@@ -33,6 +33,11 @@ func (a *API) info(r *http.Request) (api.Info, error) {
 	info := api.Info{Cluster: st.Name, HostID: a.Self.String(), Release: a.Release, Compatible: a.Compatible, Started: a.Started.UTC(),
 		Uptime: int64(time.Since(a.Started).Seconds()), Heap: memory.HeapAlloc, Memory: storage.MemoryBytes()}
 	info.Compactions, info.CompactionDebt = a.Store.Backlog()
+	info.Moving = st.Catalog.Moving()
+	info.Reads, info.Writes = a.latencies()
+	if r.URL.Query().Get("ranges") == "true" {
+		info.Ranges = tokenRanges(st.Ring.Place(replication))
+	}
 	for _, seen := range a.examine() {
 		one := api.MemberInfo{RingNode: seen.RingNode}
 		id, _ := vnodes.ParseHostID(seen.HostID)
@@ -50,6 +55,23 @@ func (a *API) info(r *http.Request) (api.Info, error) {
 		info.Members = append(info.Members, one)
 	}
 	return info, nil
+}
+
+func tokenRanges(place *vnodes.Placement) (list []api.TokenRange) {
+	for _, r := range place.Ranges() {
+		one := api.TokenRange{Start: fmt.Sprint(int64(r.Range.Start)), End: fmt.Sprint(int64(r.Range.End)), Replicas: []string{}}
+		for _, n := range r.Replicas.Old {
+			one.Replicas = append(one.Replicas, n.ID.String())
+		}
+		list = append(list, one)
+	}
+	return list
+}
+
+// latencies sums the histograms of all tables.
+func (a *API) latencies() (reads, writes api.Percentiles) {
+	sum := a.Coordinator.TimesOfAll()
+	return percentiles(sum.Reads.Count(), sum.Reads.AtRank), percentiles(sum.Writes.Count(), sum.Writes.AtRank)
 }
 
 func (a *API) tableStats(r *http.Request) (all api.TableStats, err error) {

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 
@@ -17,7 +18,7 @@ type verbMaker func(name, args, usage string, action func(*cli.Context, remote.N
 // verbs are nodetool's. Each acts on the node that is asked.
 func verbs(p Program) []*cli.Command {
 	verb := func(name, args, usage string, action func(*cli.Context, remote.Node) error, flags ...cli.Flag) *cli.Command {
-		return p.nodeCommand(&cli.Command{Name: name, ArgsUsage: args, Usage: usage, Flags: flags}, func(c *cli.Context, n remote.Node) error {
+		return p.nodeCommand(&cli.Command{Name: name, ArgsUsage: args, Usage: usage, Flags: append(flags, commonOptions()...)}, func(c *cli.Context, n remote.Node) error {
 			if !strings.Contains(args, "...") && c.NArg() > len(strings.Fields(args)) {
 				return usageWithHelp(c, "%s takes no %q; a node is named by --host", name, c.Args().Get(c.NArg()-1))
 			}
@@ -26,38 +27,46 @@ func verbs(p Program) []*cli.Command {
 	}
 	tag := &cli.StringFlag{Name: "tag", Aliases: []string{"t"}, Usage: "the snapshot's `NAME`"}
 	all := []*cli.Command{
-		verb("status", "[KEYSPACE]", "the members: state, load, share", ofInfo(printStatus)),
-		verb("ring", "[KEYSPACE]", "all tokens", ofInfo(printRing)),
-		verb("info", "", "the node: id, load, uptime, memory", ofInfo(printInfo)),
+		verb("status", "[KEYSPACE]", "the members: state, load, share", ofInfo(printStatus), resolveOption()),
+		verb("ring", "[KEYSPACE]", "all tokens", ofInfo(printRing), resolveOption()),
+		verb("info", "", "the node: id, load, uptime, memory", ofInfo(printInfo), switchOption("tokens T", "list its tokens"),
+			switchOption("out-of-range-ops O", noEffect("a node serves no token outside its ranges"))),
 		verb("describecluster", "", "the cluster's name and schema versions", ofInfo(printCluster)),
-		verb("gossipinfo", "", "what the node knows of each member", ofInfo(printGossip)),
-		verb("netstats", "", "the ranges that the node copies", ofInfo(printStreams)),
-		verb("compactionstats", "", "compactions that run, and how far they are behind", ofInfo(printCompactions)),
-		verb("version", "", "the release of Cassandra that drivers are told", ofInfo(printVersion)),
-		verb("tablestats", "[KEYSPACE[.TABLE]...]", "what the node holds of tables", tableStats, &cli.BoolFlag{Name: "human-readable", Aliases: []string{"H"}, Usage: "sizes with units"}),
+		verb("gossipinfo", "", "what the node knows of each member", ofInfo(printGossip), resolveOption()),
+		verb("netstats", "", "the ranges that the node copies", ofInfo(printStreams), switchOption("human-readable H", noEffect("no sizes are shown"))),
+		verb("compactionstats", "", "compactions that run, and how far they are behind", ofInfo(printCompactions),
+			humanOption(), switchOption("vtable V", noEffect("single compactions are not listed"))),
+		verb("version", "", "the release of Cassandra that drivers are told", ofInfo(printVersion), switchOption("verbose v", "nodedb's release too")),
+		verb("statusbinary", "", "whether the node serves CQL", ofInfo(printRunning)),
+		verb("statusgossip", "", "whether the node gossips", ofInfo(printRunning)),
+		verb("statushandoff", "", "whether the node keeps hints", handoffStatus),
+		verb("proxyhistograms", "", "percentiles of the requests that the node coordinated", ofInfo(printProxyHistograms)),
+		verb("tablestats", "[KEYSPACE[.TABLE]...]", "what the node holds of tables", tableStats, tableStatsOptions()...),
+		verb("cfstats", "[KEYSPACE[.TABLE]...]", "the older name of tablestats", tableStats, tableStatsOptions()...),
+		verb("cfhistograms", "[KEYSPACE TABLE]", "the older name of tablehistograms", tableHistograms),
 		verb("tablehistograms", "[KEYSPACE TABLE]", "percentiles of a table's latencies and partitions", tableHistograms),
 		verb("refresh", "KEYSPACE TABLE [FOLDER]", "load Cassandra's SSTables from FOLDER, or DATA/upload/KEYSPACE/TABLE, on this machine", refresh),
 		verb("getendpoints", "KEYSPACE TABLE KEY", "the replicas of a partition", endpoints),
-		verb("toppartitions", "[KEYSPACE TABLE MILLISECONDS]", "the most used of the cluster's 100 hottest partitions", topPartitions, &cli.UintFlag{Name: "k", Value: 10, Usage: "name `N`"}),
+		verb("toppartitions", "[KEYSPACE TABLE MILLISECONDS]", "the most used of the cluster's 100 hottest partitions", topPartitions, &cli.UintFlag{Name: "k", Value: 10, Usage: "name `N`"},
+			valueOption("a", "`SAMPLERS`: READS, WRITES or both"), valueOption("s", noEffect("the sampler has one size")),
+			refusedValue("interval i", "there are no scheduled jobs; run the command from cron"),
+			switchOption("list l", "list the scheduled jobs: none"), switchOption("stop t", "stop the scheduled jobs: none")),
 		verb("flush", keyspaceAndTables, "write the memtable, which all tables share, to sorted files", post("/v1/flush")),
-		verb("compact", keyspaceAndTables, "merge the sorted files of tables", post("/v1/compact")),
+		verb("compact", keyspaceAndTables, "merge the sorted files of tables", post("/v1/compact"), compactOptions()...),
 		verb("drain", "", "have the node finish its requests and stop", post("/v1/drain")),
-		verb("repair", keyspaceAndTables, "compare all replicas of tables now, and repair them", nodetoolRepair,
-			&cli.BoolFlag{Name: "full", Usage: "each repair is"}, &cli.BoolFlag{Name: "partitioner-range", Aliases: []string{"pr"}, Usage: "no effect: one run repairs all ranges"}),
+		verb("repair", keyspaceAndTables, "compare all replicas of tables now, and repair them", nodetoolRepair, repairOptions()...),
 		verb("snapshot", "[KEYSPACE[.TABLE]...]", "keep what the node holds now, as hard links", takeSnapshot, tag,
-			&cli.StringFlag{Name: "table", Aliases: []string{"cf"}, Usage: "only this `TABLE` of the keyspace"}, &cli.DurationFlag{Name: "ttl", Usage: "delete it after this `TIME`"}),
-		verb("listsnapshots", "", "the node's snapshots", listSnapshots),
-		verb("clearsnapshot", "", "delete snapshots of the node", clearSnapshots, tag, &cli.BoolFlag{Name: "all", Usage: "all of them"}),
+			valueOption("table cf column-family", "only this `TABLE` of the keyspace"), valueOption("ttl", "delete it after this `TIME`"),
+			valueOption("kt-list kt kc kc.list", "only these `TABLES`: KEYSPACE.TABLE, with commas between them"),
+			switchOption("skip-flush sf", noEffect("a snapshot always has all writes"))),
+		verb("listsnapshots", "", "the node's snapshots", listSnapshots, switchOption("no-ttl nt", "only those that don't expire"),
+			switchOption("ephemeral e", noEffect("there are no ephemeral snapshots"))),
+		verb("clearsnapshot", "[KEYSPACE...]", "delete snapshots of the node", clearSnapshots, tag, &cli.BoolFlag{Name: "all", Usage: "all of them"},
+			valueOption("older-than", "only those older than this `TIME`"), valueOption("older-than-timestamp", "only those taken before this `TIME` (RFC 3339)")),
 	}
-	all = append(all, settingVerbs(verb)...)
+	all = slices.Concat(all, ringVerbs(verb), settingVerbs(verb))
 	for _, v := range needless {
-		all = append(all, &cli.Command{Name: v[0], Usage: "not needed here", SkipFlagParsing: true, Action: func(*cli.Context) error {
-			fmt.Printf("%s does nothing in nodedb: %s.\n", v[0], v[1])
-			return nil
-		}})
-	}
-	for _, v := range missing {
-		all = append(all, &cli.Command{Name: v[0], Hidden: true, SkipFlagParsing: true, Action: func(*cli.Context) error { return fmt.Errorf("there is no nodetool %s: %s", v[0], v[1]) }})
+		all = append(all, needlessVerb(v[0], v[1]))
 	}
 	for _, cmd := range all {
 		WithLogin(cmd)
@@ -65,23 +74,29 @@ func verbs(p Program) []*cli.Command {
 	return all
 }
 
-// needless verbs succeed, so that scripts go on; missing ones fail, for a script would rely on them.
-var (
-	needless = [][2]string{
-		{"cleanup", "a node deletes what it owns no more by itself"},
-		{"garbagecollect", "deleted data is purged by itself; see nodedb tombstones"},
-		{"upgradesstables", "files of earlier releases are read as they are"},
-		{"disableautocompaction", "compactions always run"},
-		{"enableautocompaction", "compactions always run"},
-		{"setcompactionthroughput", "compactions have no throttle"},
-		{"getcompactionthroughput", "compactions have no throttle"},
-		{"tpstats", "there are no thread pools; /metrics counts requests and those that were shed"},
-	}
-	missing = [][2]string{
-		{"removenode", "use nodedb remove"},
-		{"decommission", "use nodedb decommission HOST"},
-	}
-)
+func needlessVerb(name, why string) *cli.Command {
+	return &cli.Command{Name: name, Usage: "not needed here", SkipFlagParsing: true, Action: func(c *cli.Context) error {
+		out := os.Stdout
+		if slices.ContainsFunc(c.Args().Slice(), func(arg string) bool { return arg == "-F" || strings.HasPrefix(arg, "--format") }) {
+			fmt.Println("{}") // in JSON and YAML alike
+			out = os.Stderr
+		}
+		_, err := fmt.Fprintf(out, "%s does nothing in nodedb: %s.\n", name, why)
+		return err
+	}}
+}
+
+// needless verbs succeed, so that scripts go on.
+var needless = [][2]string{
+	{"cleanup", "a node deletes what it owns no more by itself"},
+	{"garbagecollect", "deleted data is purged by itself; see nodedb tombstones"},
+	{"upgradesstables", "files of earlier releases are read as they are"},
+	{"disableautocompaction", "compactions always run"},
+	{"enableautocompaction", "compactions always run"},
+	{"setcompactionthroughput", "compactions have no throttle"},
+	{"getcompactionthroughput", "compactions have no throttle"},
+	{"tpstats", "there are no thread pools; /metrics counts requests and those that were shed"},
+}
 
 // addNodetoolVerbs makes nodetool's verbs commands of app, where it has none of their name. Only nodetool's help lists
 // them.
@@ -115,19 +130,13 @@ func NodetoolCommand(p Program) *cli.Command {
 
 // respell gives nodetool's arguments, whose options stand anywhere, as the verb, our flags, and the rest.
 func respell(all []*cli.Command, args []string) []string {
-	valued := []string{"h", "pw", "port"}
-	for _, verb := range all {
-		for _, f := range verb.Flags {
-			if _, alone := f.(*cli.BoolFlag); !alone {
-				valued = append(valued, f.Names()...)
-			}
-		}
-	}
+	valued := valuedOptions(all, args)
 	var flags, words []string
 	for i := 0; i < len(args); i++ {
 		switch name := strings.TrimLeft(args[i], "-"); {
 		case args[i] == "--":
 			words, i = append(words, args[i+1:]...), len(args)
+		case strings.HasPrefix(args[i], "--port="):
 		case name == args[i] || strings.Trim(name, "0123456789.") == "": // a negative number is no option
 			words = append(words, args[i])
 		case !slices.Contains(valued, name) || i+1 == len(args):

@@ -23,14 +23,17 @@ type numericSetting struct {
 	says          string  // what get prints
 }
 
-const milliseconds = "MILLISECONDS"
+const (
+	milliseconds = "MILLISECONDS"
+	megabits     = "MEGABITS"
+)
 
 var numericSettings = []numericSetting{
 	{"traceprobability", "trace_probability", "PROBABILITY", 0, "Current trace probability: %s"},
 	{"maxhintwindow", "max_hint_window", milliseconds, 0, "Current max hint window: %s ms"},
 	{"hintedhandoffthrottlekb", "hinted_handoff_throttle", "KIB", 1 << 10, "Hinted handoff throttle: %s KB/s"},
 	{"batchlogreplaythrottle", "batchlog_replay_throttle", "KIB", 1 << 10, "Batchlog replay throttle: %s KB/s"},
-	{"streamthroughput", "stream_throughput_outbound", "MEGABITS", 1e6 / 8, "Current stream throughput: %s Mb/s"},
+	{"streamthroughput", "stream_throughput_outbound", megabits, 1e6 / 8, "Current stream throughput: %s Mb/s"},
 }
 
 func settingVerbs(verb verbMaker) []*cli.Command {
@@ -39,11 +42,19 @@ func settingVerbs(verb verbMaker) []*cli.Command {
 		verb("settimeout", "read|range|write "+milliseconds, "change a timeout of requests", ofTimeout(numericSetting.set)),
 		verb("getlogginglevels", "", "show log_level", getLogLevel),
 		verb("setlogginglevel", "[root LEVEL]", "change log_level; without arguments to what the node was started with", setLogLevel),
-		verb("getguardrailsconfig", "[NAME]", "show guardrails", getGuardrails),
+		verb("getguardrailsconfig", "[NAME]", "show guardrails", getGuardrails,
+			valueOption("category c", "only `KIND`: thresholds, flags, values or others"), switchOption("expand", noEffect("names are always whole"))),
 		verb("setguardrailsconfig", "NAME VALUE", "change a guardrail, by its name among the settings", setGuardrail),
 	}
 	for _, k := range numericSettings {
-		all = append(all, verb("get"+k.verb, "", "show "+k.setting, k.get), verb("set"+k.verb, k.unit, "change "+k.setting, k.set))
+		var get, set []cli.Flag
+		if k.unit == megabits {
+			get = []cli.Flag{switchOption("mib m", "in MiB/s"), switchOption("precise-mbit d", "with all digits"),
+				switchOption("entire-sstable-throughput e", "in MiB/s: all streams share one limit")}
+			set = []cli.Flag{switchOption("mib m", "the value is in MiB/s"),
+				refusedSwitch("entire-sstable-throughput e", "all streams share one limit; set it with -m")}
+		}
+		all = append(all, verb("get"+k.verb, "", "show "+k.setting, k.get, get...), verb("set"+k.verb, k.unit, "change "+k.setting, k.set, set...))
 	}
 	return all
 }
@@ -53,16 +64,25 @@ func (k numericSetting) get(c *cli.Context, n remote.Node) error {
 	if err != nil {
 		return err
 	}
-	number := s.Value
+	number, digits := s.Value, 3
+	if c.Bool("precise-mbit") {
+		digits = 6
+	}
+	if c.Bool("mib") || c.Bool("entire-sstable-throughput") {
+		k.bytes, k.says = 1<<20, "Current stream throughput: %s MiB/s"
+	}
 	if d, err := time.ParseDuration(s.Value); err == nil && k.unit == milliseconds {
 		number = fmt.Sprint(d.Milliseconds())
 	} else if size, err := humanize.ParseBytes(s.Value); err == nil && k.bytes > 0 {
-		number = humanize.FtoaWithDigits(float64(size)/k.bytes, 3)
+		number = humanize.FtoaWithDigits(float64(size)/k.bytes, digits)
 	}
 	return printResult(c, s, func() { fmt.Printf(k.says+"\n", number) })
 }
 
 func (k numericSetting) set(c *cli.Context, n remote.Node) error {
+	if c.Bool("mib") {
+		k.bytes = 1 << 20
+	}
 	value := c.Args().Get(max(0, c.NArg()-1))
 	number, err := strconv.ParseFloat(value, 64)
 	switch {
@@ -135,11 +155,32 @@ func getGuardrails(c *cli.Context, n remote.Node) error {
 	if len(named) == 0 {
 		return usageWithHelp(c, "%q is no guardrail; without a name all are listed", c.Args().First())
 	}
+	if category := c.String("category"); category != "" {
+		if !slices.Contains([]string{"thresholds", "flags", "values", "others"}, category) {
+			return usageWithHelp(c, "--category takes thresholds, flags, values or others, got %q", category)
+		}
+		named = slices.DeleteFunc(named, func(s api.Setting) bool { return guardrailCategory(s) != category })
+	}
 	return printResult(c, named, func() {
 		for _, s := range named {
 			fmt.Printf("%-48s %s\n", s.Name, shown(s.Value))
 		}
 	})
+}
+
+func guardrailCategory(s api.Setting) string {
+	switch s.Name[strings.LastIndex(s.Name, "_")+1:] {
+	case "threshold":
+		return "thresholds"
+	case "warned", "disallowed", "ignored":
+		if s.Value != "true" && s.Value != "false" {
+			return "values"
+		}
+		return "flags"
+	case "enabled":
+		return "flags"
+	}
+	return "others"
 }
 
 func setGuardrail(c *cli.Context, n remote.Node) error {

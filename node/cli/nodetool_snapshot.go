@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -25,8 +26,18 @@ func takeSnapshot(c *cli.Context, n remote.Node) error {
 		}
 		tables[0] += "." + c.String("table")
 	}
+	if c.IsSet("kt-list") {
+		if len(tables) > 0 {
+			return usageWithHelp(c, "--kt-list names the tables: give no KEYSPACE beside it")
+		}
+		tables = strings.Split(c.String("kt-list"), ",")
+	}
+	ttl, err := parsePeriod(c, "ttl")
+	if err != nil {
+		return err
+	}
 	var s snapshot.Snapshot
-	if err := n.Call(c.Context, http.MethodPost, "/v1/snapshots/"+url.PathEscape(name)+"/take"+tablesQuery(tables)+"&ttl="+c.Duration("ttl").String(), nil, &s); err != nil {
+	if err := n.Call(c.Context, http.MethodPost, "/v1/snapshots/"+url.PathEscape(name)+"/take"+tablesQuery(tables)+"&ttl="+ttl.String(), nil, &s); err != nil {
 		return err
 	}
 	s.State = nil
@@ -37,6 +48,9 @@ func listSnapshots(c *cli.Context, n remote.Node) error {
 	all, err := remote.Get[api.Snapshots](c.Context, n, "/v1/snapshots")
 	if err != nil {
 		return err
+	}
+	if c.Bool("no-ttl") {
+		all.Snapshots = slices.DeleteFunc(all.Snapshots, func(s snapshot.Snapshot) bool { return !s.Expires.IsZero() })
 	}
 	for i := range all.Snapshots {
 		all.Snapshots[i].State = nil // it has the hashes of passwords
@@ -64,16 +78,58 @@ func listSnapshots(c *cli.Context, n remote.Node) error {
 	})
 }
 
+// clearBefore returns the time before which snapshots are cleared; the zero time if no option gives one.
+func clearBefore(c *cli.Context) (time.Time, error) {
+	switch {
+	case c.IsSet("older-than") && c.IsSet("older-than-timestamp"):
+		return time.Time{}, usageWithHelp(c, "give only one of --older-than and --older-than-timestamp")
+	case c.IsSet("older-than"):
+		age, err := parsePeriod(c, "older-than")
+		return time.Now().Add(-age), err
+	case c.IsSet("older-than-timestamp"):
+		before, err := time.Parse(time.RFC3339, c.String("older-than-timestamp"))
+		if err != nil {
+			return before, usageWithHelp(c, "--older-than-timestamp requires a time such as 2022-12-03T10:15:30Z")
+		}
+		return before, nil
+	}
+	return time.Time{}, nil
+}
+
+// snapshotsToClear returns the names that the options select. A snapshot is deleted as a whole, so it refuses one that
+// has tables of other keyspaces beside those that are named.
+func snapshotsToClear(c *cli.Context, n remote.Node) ([]string, error) {
+	before, err := clearBefore(c)
+	if err != nil {
+		return nil, err
+	}
+	all, err := remote.Get[api.Snapshots](c.Context, n, "/v1/snapshots")
+	names := []string{}
+	for _, s := range all.Snapshots {
+		others := slices.DeleteFunc(slices.Clone(s.Tables), func(table string) bool {
+			keyspace, _, _ := strings.Cut(table, ".")
+			return c.NArg() == 0 || slices.Contains(c.Args().Slice(), keyspace)
+		})
+		switch {
+		case !c.Bool("all") && s.Name != c.String("tag"):
+		case !before.IsZero() && !s.Taken.Before(before):
+		case c.NArg() > 0 && len(others) == len(s.Tables):
+		case len(others) > 0:
+			return nil, fmt.Errorf("nothing was cleared: snapshot %s also holds %s, and is deleted as a whole; name no keyspace", s.Name, others[0])
+		default:
+			names = append(names, s.Name)
+		}
+	}
+	return names, err
+}
+
 func clearSnapshots(c *cli.Context, n remote.Node) error {
 	if c.IsSet("tag") == c.Bool("all") {
 		return usageWithHelp(c, "say -t NAME or --all")
 	}
-	all, err := remote.Get[api.Snapshots](c.Context, n, "/v1/snapshots")
-	cleared := []string{}
-	for _, s := range all.Snapshots {
-		if c.Bool("all") || s.Name == c.String("tag") {
-			cleared, err = append(cleared, s.Name), errors.Join(err, n.Call(c.Context, http.MethodDelete, "/v1/snapshots/"+s.Name, nil, nil))
-		}
+	cleared, err := snapshotsToClear(c, n)
+	for _, name := range cleared {
+		err = errors.Join(err, n.Call(c.Context, http.MethodDelete, "/v1/snapshots/"+name, nil, nil))
 	}
 	if err != nil {
 		return err

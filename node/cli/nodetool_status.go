@@ -17,7 +17,7 @@ import (
 )
 
 // ofInfo is a verb that prints some of what a node knows of itself and the others.
-func ofInfo(write func(*api.Info)) func(*cli.Context, remote.Node) error {
+func ofInfo(write func(*cli.Context, *api.Info)) func(*cli.Context, remote.Node) error {
 	return func(c *cli.Context, n remote.Node) error {
 		info, err := remote.Get[api.Info](c.Context, n, "/v1/node?keyspace="+url.QueryEscape(c.Args().First()))
 		if err != nil {
@@ -26,7 +26,14 @@ func ofInfo(write func(*api.Info)) func(*cli.Context, remote.Node) error {
 		slices.SortFunc(info.Members, func(a, b api.MemberInfo) int {
 			return cmp.Or(cmp.Compare(a.DC, b.DC), cmp.Compare(len(a.Address), len(b.Address)), cmp.Compare(a.Address, b.Address))
 		})
-		return printResult(c, info, func() { write(&info) })
+		show, err := addressFormat(c, n)
+		if err != nil {
+			return err
+		}
+		for i := range info.Members {
+			info.Members[i].Address = show(info.Members[i].Address)
+		}
+		return printResult(c, info, func() { write(c, &info) })
 	}
 }
 
@@ -53,7 +60,7 @@ func printDatacenter(dc string) {
 	fmt.Printf("Datacenter: %s\n%s\n", dc, strings.Repeat("=", len("Datacenter: ")+len(dc)))
 }
 
-func printStatus(info *api.Info) {
+func printStatus(_ *cli.Context, info *api.Info) {
 	const line = "%.1s%.1s  %-15s  %-10s  %-6v  %-6s  %-36s  %s\n"
 	for i, m := range info.Members {
 		if i == 0 || m.DC != info.Members[i-1].DC {
@@ -64,7 +71,7 @@ func printStatus(info *api.Info) {
 	}
 }
 
-func printRing(info *api.Info) {
+func printRing(_ *cli.Context, info *api.Info) {
 	const line = "%-15s  %-10s  %-6s  %-7s  %-10s  %-7s  %v\n"
 	owners := map[int64]*api.MemberInfo{}
 	for i, m := range info.Members {
@@ -85,7 +92,7 @@ func printRing(info *api.Info) {
 	}
 }
 
-func printInfo(info *api.Info) {
+func printInfo(c *cli.Context, info *api.Info) {
 	m := self(info)
 	for _, line := range [][2]any{
 		{"ID", info.HostID}, {"Gossip active", true}, {"Native Transport active", true}, // a node that answers has both
@@ -95,9 +102,14 @@ func printInfo(info *api.Info) {
 	} {
 		fmt.Printf("%-23s: %v\n", line[0], line[1])
 	}
+	if c.Bool("tokens") {
+		for _, token := range m.Positions {
+			fmt.Printf("%-23s: %s\n", "Token", token)
+		}
+	}
 }
 
-func printCluster(info *api.Info) {
+func printCluster(_ *cli.Context, info *api.Info) {
 	fmt.Printf("Cluster Information:\n\tName: %s\n\tPartitioner: org.apache.cassandra.dht.Murmur3Partitioner\n\tSchema versions:\n", info.Cluster)
 	versions := map[string][]string{}
 	for _, m := range info.Members {
@@ -109,14 +121,14 @@ func printCluster(info *api.Info) {
 	}
 }
 
-func printGossip(info *api.Info) {
+func printGossip(_ *cli.Context, info *api.Info) {
 	for _, m := range info.Members {
 		fmt.Printf("/%s\n  STATUS:%s\n  LOAD:%d\n  SCHEMA:%s\n  DC:%s\n  RACK:%s\n  HOST_ID:%s\n  RPC_READY:%t\n",
 			m.Address, strings.ToUpper(states[m.State].mode), m.LoadBytes, m.Schema, m.DC, m.Rack, m.HostID, states[m.State].status == "Up")
 	}
 }
 
-func printStreams(info *api.Info) {
+func printStreams(_ *cli.Context, info *api.Info) {
 	m := self(info)
 	fmt.Println("Mode:", strings.ToUpper(states[m.State].mode))
 	if m.Ranges > 0 {
@@ -127,8 +139,13 @@ func printStreams(info *api.Info) {
 	}
 }
 
-func printCompactions(info *api.Info) {
-	fmt.Printf("pending tasks: %d\npending bytes: %d\n", info.Compactions, info.CompactionDebt)
+func printCompactions(c *cli.Context, info *api.Info) {
+	fmt.Printf("pending tasks: %d\npending bytes: %s\n", info.Compactions, formatSize(c, info.CompactionDebt))
 }
 
-func printVersion(info *api.Info) { fmt.Println("ReleaseVersion:", info.Compatible) }
+func printVersion(c *cli.Context, info *api.Info) {
+	fmt.Println("ReleaseVersion:", info.Compatible)
+	if c.Bool("verbose") {
+		fmt.Println("nodedb:", info.Release)
+	}
+}

@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/dustin/go-humanize"
 	"github.com/urfave/cli/v2"
 
 	"github.com/nodedb/nodedb/node/admin/api"
@@ -42,26 +41,6 @@ func post(path string) func(*cli.Context, remote.Node) error {
 		}
 		return printResult(c, answer, func() {})
 	}
-}
-
-func tableStats(c *cli.Context, n remote.Node) error {
-	all, err := remote.Get[api.TableStats](c.Context, n, "/v1/node/tables"+tablesQuery(c.Args().Slice()))
-	if err != nil {
-		return err
-	}
-	return printResult(c, all, func() {
-		fmt.Println("Total number of tables:", len(all.Tables))
-		for i, t := range all.Tables {
-			if i == 0 || t.Keyspace != all.Tables[i-1].Keyspace {
-				fmt.Println("----------------\nKeyspace:", t.Keyspace)
-			}
-			used := fmt.Sprint(t.Bytes)
-			if c.Bool("human-readable") {
-				used = humanize.IBytes(t.Bytes)
-			}
-			fmt.Printf("\t\tTable: %s\n\t\tSpace used (live): %s\n\t\tNumber of partitions (estimate): %d\n\t\tCompacted partition mean bytes: %d\n\n", t.Table, used, t.Partitions, t.MeanBytes)
-		}
-	})
 }
 
 func tableHistograms(c *cli.Context, n remote.Node) error {
@@ -118,13 +97,41 @@ func endpoints(c *cli.Context, n remote.Node) error {
 	if err != nil {
 		return err
 	}
+	show, err := addressFormat(c, n)
+	if err != nil {
+		return err
+	}
+	for i := range e.Addresses {
+		e.Addresses[i] = show(e.Addresses[i])
+	}
 	return printResult(c, e, func() { fmt.Println(strings.Join(e.Addresses, "\n")) })
 }
 
 func nodetoolRepair(c *cli.Context, n remote.Node) error {
-	all, err := remote.Get[api.TableStats](c.Context, n, "/v1/node/tables"+tablesQuery(qualified(c.Args())))
+	info, err := nodeInfo(c, n)
+	if err != nil {
+		return err
+	}
+	if err := checkRepairScope(c, &info); err != nil {
+		return err
+	}
+	if c.Bool("paxos-only") {
+		fmt.Println("Nothing to repair: lightweight transactions need no repair of their own in nodedb.")
+		return nil
+	}
+	someDown := slices.ContainsFunc(info.Members, func(m api.MemberInfo) bool { return states[m.State].status == "Down" })
+	return repairTables(c, n, qualified(c.Args()), c.Bool("force") && someDown)
+}
+
+// repairTables repairs tables one after the other. If partly is set, replicas that weren't compared are only reported.
+func repairTables(c *cli.Context, n remote.Node, names []string, partly bool) error {
+	query, done := "", "Repair completed successfully"
+	if c.Bool("preview") || c.Bool("validate") {
+		query, done = "?verify=true", "Preview completed, nothing was changed"
+	}
+	all, err := remote.Get[api.TableStats](c.Context, n, "/v1/node/tables"+tablesQuery(names))
 	for _, t := range all.Tables {
-		lines, err := n.Open(c.Context, http.MethodPost, "/v1/repair/"+t.Keyspace+"/"+t.Table, nil)
+		lines, err := n.Open(c.Context, http.MethodPost, "/v1/repair/"+t.Keyspace+"/"+t.Table+query, nil)
 		if err != nil {
 			return err
 		}
@@ -133,10 +140,14 @@ func nodetoolRepair(c *cli.Context, n remote.Node) error {
 			return err
 		}
 		if len(p.Problems) > 0 {
-			return fmt.Errorf("%s.%s: not all replicas were compared: %s", t.Keyspace, t.Table, p.Problems[0])
+			problem := fmt.Errorf("%s.%s: not all replicas were compared: %s", t.Keyspace, t.Table, p.Problems[0])
+			if !partly {
+				return problem
+			}
+			fmt.Fprintln(os.Stderr, problem)
 		}
 		if err := printResult(c, p, func() {
-			fmt.Printf("Repair completed successfully: %s.%s, %d rows differed\n", t.Keyspace, t.Table, p.Rows)
+			fmt.Printf("%s: %s.%s, %d rows differed\n", done, t.Keyspace, t.Table, p.Rows)
 		}); err != nil {
 			return err
 		}
@@ -145,6 +156,14 @@ func nodetoolRepair(c *cli.Context, n remote.Node) error {
 }
 
 func topPartitions(c *cli.Context, n remote.Node) error {
+	if c.Bool("list") || c.Bool("stop") {
+		fmt.Println("There are no scheduled sampling jobs.")
+		return nil
+	}
+	samplers := strings.Split(strings.ToLower(cmp.Or(c.String("a"), "reads,writes")), ",")
+	if slices.ContainsFunc(samplers, func(s string) bool { return s != "reads" && s != "writes" }) {
+		return notSupported("a "+c.String("a"), "the samplers are READS and WRITES")
+	}
 	if c.NArg() != 0 && c.NArg() != 3 {
 		return usageWithHelp(c, "toppartitions takes KEYSPACE TABLE MILLISECONDS, or nothing")
 	}
@@ -155,6 +174,9 @@ func topPartitions(c *cli.Context, n remote.Node) error {
 	hot.Partitions = slices.DeleteFunc(hot.Partitions, func(p api.HotPartition) bool { return c.NArg() > 0 && p.Table != c.Args().Get(0)+"."+c.Args().Get(1) })
 	return printResult(c, hot, func() {
 		for i, what := range []string{"reads", "writes"} {
+			if !slices.Contains(samplers, what) {
+				continue
+			}
 			count := func(p api.HotPartition) int64 { return [...]int64{p.Reads, p.Writes}[i] }
 			slices.SortStableFunc(hot.Partitions, func(a, b api.HotPartition) int { return cmp.Compare(count(b), count(a)) })
 			fmt.Printf("Frequency of %s by partition:\n\tTable\tPartition\tCount\n", what)

@@ -19,6 +19,17 @@ type Info struct {
 	Compactions    int64        `json:"compactions" doc:"that run"`
 	CompactionDebt uint64       `json:"compaction_debt_bytes"`
 	Members        []MemberInfo `json:"members"`
+	Reads          Percentiles  `json:"read_micros" doc:"of one partition, coordinated by this node, in all tables"`
+	Writes         Percentiles  `json:"write_micros" doc:"without conditions"`
+	Moving         bool         `json:"replication_changing" doc:"a change of replication is streaming data"`
+	Ranges         []TokenRange `json:"ranges,omitempty" doc:"with ranges=true in the query"`
+}
+
+// TokenRange is the tokens after Start up to End, and the nodes that hold them.
+type TokenRange struct {
+	Start    string   `json:"start"`
+	End      string   `json:"end"`
+	Replicas []string `json:"replicas" doc:"host ids"`
 }
 
 // MemberInfo describes a member and its position on the ring.

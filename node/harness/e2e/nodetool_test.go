@@ -52,6 +52,10 @@ func TestNodetool(t *testing.T) {
 		{"refresh shop t", 1, "no SSTables.*upload/shop/t"},
 		{"tablehistograms shop n", 0, `shop/n histograms\n.*\n.*\n50% +0.00 +[1-9]\d*.00 +NaN +\d\d+ +1\n`},
 		{"tablehistograms shop.nothing", 1, "shop.nothing"},
+		{"describering shop", 0, `(.*endpoints:\[127\S+, 127\S+\], rpc.*\n){32}`},
+		{"proxyhistograms", 0, `Max +\S+ +[1-9]`},
+		{"rebuild -ks shop", 0, "shop.t, 0 rows"},
+		{"decommission -f", 1, "shop"},
 		{"frobnicate", 64, "no verb"},
 	} {
 		operate(t, v.status, v.says, append([]string{"nodetool", "-h", a.Address}, strings.Fields(v.line)...)...)

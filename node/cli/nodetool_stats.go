@@ -1,0 +1,148 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/dustin/go-humanize"
+	"github.com/goccy/go-yaml"
+	"github.com/urfave/cli/v2"
+
+	"github.com/nodedb/nodedb/node/admin/api"
+	"github.com/nodedb/nodedb/node/admin/remote"
+)
+
+func tableStatsOptions() []cli.Flag {
+	return []cli.Flag{
+		humanOption(), valueOption("format F", "print `json` or yaml"), switchOption("i", "show all tables but those named"),
+		valueOption("sort s", "sort by `KEY`: "+sortKeyNames()), &cli.UintFlag{Name: "top", Aliases: []string{"t"}, Usage: "the first `N` by --sort"},
+		switchOption("sstable-location-check l", noEffect("there is one data directory")),
+	}
+}
+
+func byBytes(a, b api.TableStat) int { return cmp.Compare(b.Bytes, a.Bytes) }
+
+// sortKeys are those of Cassandra's keys whose figures exist here. Figures descend.
+var sortKeys = map[string]func(a, b api.TableStat) int{
+	"space_used_live":                byBytes,
+	"space_used_total":               byBytes,
+	"number_of_partitions_estimate":  func(a, b api.TableStat) int { return cmp.Compare(b.Partitions, a.Partitions) },
+	"compacted_partition_mean_bytes": func(a, b api.TableStat) int { return cmp.Compare(b.MeanBytes, a.MeanBytes) },
+	"table_name":                     func(a, b api.TableStat) int { return cmp.Compare(a.Table, b.Table) },
+	"full_name":                      func(a, b api.TableStat) int { return cmp.Compare(fullName(a), fullName(b)) },
+}
+
+func sortKeyNames() string { return strings.Join(slices.Sorted(maps.Keys(sortKeys)), ", ") }
+
+func fullName(t api.TableStat) string { return t.Keyspace + "." + t.Table }
+
+// chosenTables returns the tables that the arguments and options of tablestats select, in their order.
+func chosenTables(c *cli.Context, n remote.Node) ([]api.TableStat, error) {
+	order, names := sortKeys[c.String("sort")], c.Args().Slice()
+	switch {
+	case c.IsSet("sort") && order == nil:
+		return nil, notSupported("sort "+c.String("sort"), "the keys are "+sortKeyNames())
+	case c.IsSet("top") && order == nil:
+		return nil, usageWithHelp(c, "--top requires --sort")
+	case c.Bool("i"):
+		names = nil
+	}
+	all, err := remote.Get[api.TableStats](c.Context, n, "/v1/node/tables"+tablesQuery(names))
+	if c.Bool("i") {
+		all.Tables = slices.DeleteFunc(all.Tables, func(t api.TableStat) bool {
+			return slices.Contains(c.Args().Slice(), t.Keyspace) || slices.Contains(c.Args().Slice(), fullName(t))
+		})
+	}
+	if order != nil {
+		slices.SortStableFunc(all.Tables, order)
+	}
+	if top := c.Uint("top"); top > 0 && top < uint(len(all.Tables)) {
+		all.Tables = all.Tables[:top]
+	}
+	return all.Tables, err
+}
+
+func formatSize(c *cli.Context, bytes uint64) string {
+	if c.Bool("human-readable") {
+		return humanize.IBytes(bytes)
+	}
+	return fmt.Sprint(bytes)
+}
+
+func tableStats(c *cli.Context, n remote.Node) error {
+	format := c.String("format")
+	if format != "" && format != "json" && format != "yaml" {
+		return usageWithHelp(c, "--format takes json or yaml, got %q", format)
+	}
+	tables, err := chosenTables(c, n)
+	switch {
+	case err != nil:
+		return err
+	case format == "json":
+		return printJSON(statsDocument(c, tables))
+	case format == "yaml":
+		return yaml.NewEncoder(os.Stdout).Encode(statsDocument(c, tables))
+	}
+	return printResult(c, api.TableStats{Tables: tables}, func() {
+		fmt.Println("Total number of tables:", len(tables))
+		for i, t := range tables {
+			if i == 0 || t.Keyspace != tables[i-1].Keyspace {
+				fmt.Println("----------------\nKeyspace:", t.Keyspace)
+			}
+			fmt.Printf("\t\tTable: %s\n\t\tSpace used (live): %s\n", t.Table, formatSize(c, t.Bytes))
+			fmt.Printf("\t\tNumber of partitions (estimate): %d\n\t\tCompacted partition mean bytes: %d\n\n", t.Partitions, t.MeanBytes)
+		}
+	})
+}
+
+// statsDocument has the structure and the names of Cassandra's tablestats -F.
+func statsDocument(c *cli.Context, tables []api.TableStat) map[string]any {
+	document := map[string]any{"total_number_of_tables": len(tables)}
+	byKeyspace := map[string]map[string]any{}
+	for _, t := range tables {
+		if byKeyspace[t.Keyspace] == nil {
+			byKeyspace[t.Keyspace] = map[string]any{}
+			document[t.Keyspace] = map[string]any{"tables": byKeyspace[t.Keyspace]}
+		}
+		byKeyspace[t.Keyspace][t.Table] = map[string]any{
+			"space_used_live": formatSize(c, t.Bytes), "space_used_total": formatSize(c, t.Bytes),
+			"number_of_partitions_estimate": t.Partitions, "compacted_partition_mean_bytes": t.MeanBytes,
+		}
+	}
+	return document
+}
+
+func printProxyHistograms(_ *cli.Context, info *api.Info) {
+	const line = "%-10s%19v%19v%19v%19v%19v%19v\n"
+	const unit = "(micros)"
+	fmt.Println("proxy histograms")
+	fmt.Printf(line, "Percentile", "Read Latency", "Write Latency", "Range Latency", "CAS Read Latency", "CAS Write Latency", "View Write Latency")
+	fmt.Printf(line, "", unit, unit, unit, unit, unit, unit)
+	for i, label := range []string{"50%", "75%", "95%", "98%", "99%", "Min", "Max"} {
+		of := func(p api.Percentiles) string {
+			return fmt.Sprint([]int64{p.P50, p.P75, p.P95, p.P98, p.P99, p.Min, p.Max}[i], ".00")
+		}
+		fmt.Printf(line, label, of(info.Reads), of(info.Writes), "NaN", "NaN", "NaN", "NaN")
+	}
+	fmt.Println()
+}
+
+// printRunning answers for a service that runs for as long as the node answers.
+func printRunning(*cli.Context, *api.Info) { fmt.Println("running") }
+
+func handoffStatus(c *cli.Context, n remote.Node) error {
+	s, err := getSetting(c, n, "max_hint_window")
+	if err != nil {
+		return err
+	}
+	state := "running"
+	if window, err := time.ParseDuration(s.Value); err == nil && window == 0 {
+		state = "not running"
+	}
+	return printResult(c, state, func() { fmt.Println("Hinted handoff is", state) })
+}
