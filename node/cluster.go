@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/node/peers"
 	"github.com/nodedb/nodedb/query/cql/systables"
 	"github.com/nodedb/nodedb/query/server/native"
 	"github.com/nodedb/nodedb/query/sql/distributed"
@@ -40,6 +41,7 @@ type cluster struct {
 	members     atomic.Pointer[Membership] // nil until gossip runs
 	log         *metalog.Log
 	transport   rpc.Transport
+	peers       *peers.Client
 	clock       *clock.HLC
 	coordinator *coordinator.Coordinator
 	repairer    *antientropy.Repairer

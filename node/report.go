@@ -34,6 +34,7 @@ func (n *Node) vitals() *doctor.Vitals {
 	v.Release, v.Schema, v.OpenFiles, v.Memory = n.Release, n.cluster.Catalog().Version, int64(resources.OpenFileLimit()), storage.MemoryBytes()
 	v.DiskFull, v.ClockRefused = n.engine.Room() != nil, n.clock.Trusted() != nil
 	_, v.CompactionDebt = n.engine.Backlog()
+	v.BuiltViews = n.cluster.ownBuiltViews()
 	v.MoveWaits = n.topology.WaitsFor()
 	snapshots, _ := n.snapshots.Shelf.List() // those that can be read
 	for _, s := range snapshots {

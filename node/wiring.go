@@ -87,6 +87,7 @@ func (n *Node) openTransport() error {
 func (n *Node) openTopology() (err error) {
 	c := n.cluster
 	n.peers = &peers.Client{Self: c.self, Cluster: c, Transport: n.transport, Own: n.report, OwnVitals: n.vitals}
+	c.peers = n.peers
 	n.skew.Attach(n.clock, n.peers)
 	n.snapshots = &snapshot.Keeper{
 		Self: c.self, Store: n.engine, Clock: n.clock, Cluster: c, Logger: n.logger,

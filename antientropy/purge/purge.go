@@ -139,11 +139,7 @@ func Of(st *metalog.State, t *schema.Table) row.Purge {
 	if fault.Planted("purge/sealed-is-enough") {
 		p.Horizon = st.Horizons.Of(t.Storage).Sealed
 	}
-	for id := row.Marker + 1; id < t.NextColumn; id++ {
-		if _, ok := t.ColumnByID(id); !ok {
-			p.Dropped = append(p.Dropped, id)
-		}
-	}
+	p.Dropped, p.Hidden = t.Purgeable()
 	return p
 }
 

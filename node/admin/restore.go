@@ -85,6 +85,7 @@ func restoredRows(t *schema.Table, from io.Reader, room *[]byte) ([]row.Mutation
 	for i := range ms {
 		m := &ms[i]
 		m.Token = vnodes.PartitionToken(m.Key)
+		layout.DropHidden(m)
 		ids.Apply(m)
 	}
 	return slices.DeleteFunc(ms, func(m row.Mutation) bool { return len(m.Header)+len(m.Rows) == 0 }), err

@@ -103,7 +103,7 @@ func fitColumns(from, to *schema.Table) (columns []*schema.Column, err error) {
 			}
 		}
 		renumbered := *other
-		renumbered.ID = c.ID
+		renumbered.ID, renumbered.HiddenUpTo = c.ID, c.HiddenUpTo
 		columns = append(columns, &renumbered)
 	}
 	return columns, nil

@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/network"
 	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // Vitals are what a node tells of itself and its machine. Zero: not known. Fields travel by their names: only add.
@@ -36,6 +37,7 @@ type Vitals struct {
 	PlainPasswords      bool
 	MoveWaits           string
 	OldSnapshots        []string
+	BuiltViews          []row.StorageID
 }
 
 // shared are settings by which a cluster misbehaves if its nodes differ.

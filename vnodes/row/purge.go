@@ -11,6 +11,7 @@ import (
 type Purge struct {
 	Horizon int64      // Horizon.Agreed
 	Dropped []ColumnID // ascending
+	Hidden  Hidden     // of the columns that lose only their older cells
 	// Loose orders the paths of the columns that may have outdated elements (Index.Outdated).
 	Loose map[ColumnID]func(a, b []byte) int
 }
@@ -21,7 +22,7 @@ const microsPerSecond = 1_000_000
 func (p *Purge) due(c *Cell) int64 {
 	_, dropped := slices.BinarySearch(p.Dropped, c.Column)
 	switch {
-	case dropped, c.Kind == Tombstone, c.Kind == ComplexTombstone:
+	case dropped, c.Kind == Tombstone, c.Kind == ComplexTombstone, p.Hidden.hides(c):
 		return c.Timestamp
 	case c.Expiry == NoExpiry || c.Expiry > Never/microsPerSecond:
 		return Never
@@ -33,7 +34,7 @@ func (p *Purge) due(c *Cell) int64 {
 
 // Due gives the lowest horizon at which anything of a row goes, and the lowest at which that is worth an agreement: the tombstone that is written with each whole collection isn't. Never: none.
 func (p *Purge) Due(v View) (first, worthwhile int64) {
-	if len(v) < 2 || v[1]&(flagDeletion|flagAttributes) == 0 && len(p.Dropped) == 0 {
+	if len(v) < 2 || v[1]&(flagDeletion|flagAttributes) == 0 && len(p.Dropped)+len(p.Hidden) == 0 {
 		return Never, Never
 	}
 	x := v.Index()
@@ -44,7 +45,7 @@ func (p *Purge) Due(v View) (first, worthwhile int64) {
 	var c Cell
 	for i := range x.n {
 		x.decode(i, &c)
-		due := p.due(&c)
+		due := p.dueIn(&x, &c)
 		if first = min(first, due); c.Kind != ComplexTombstone || i+1 == x.n || x.Column(i+1) != c.Column {
 			worthwhile = min(worthwhile, due)
 		}
@@ -65,7 +66,7 @@ func (p *Purge) Newest(v View) int64 {
 	var c Cell
 	for i := range x.n {
 		x.decode(i, &c)
-		if due := p.due(&c); due <= p.Horizon {
+		if due := p.dueIn(&x, &c); due <= p.Horizon {
 			newest = max(newest, due)
 		}
 	}
@@ -98,7 +99,7 @@ func (p *Purge) Row(dst []byte, v View) []byte {
 	m := mergers.Get().(*merger)
 	defer m.release()
 	m.add(&x, NoDeletion)
-	m.from = slices.DeleteFunc(p.withoutOutdated(&x, m.from), func(c Cell) bool { return p.due(&c) <= p.Horizon })
+	m.from = slices.DeleteFunc(p.withoutOutdated(&x, m.from), func(c Cell) bool { return p.dueIn(&x, &c) <= p.Horizon })
 	if x.deletion <= p.Horizon {
 		x.deletion = NoDeletion
 	}

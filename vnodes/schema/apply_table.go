@@ -244,7 +244,11 @@ func (e *edit) add(k *Keyspace, t *Table) error {
 			return invalid("Table '%s' has had %d columns, which is the limit: create a new one", t.Name, maxColumnID)
 		}
 		c := &Column{Name: d.Name, ID: t.NextColumn, Kind: d.Kind, Position: -1, Type: ct, Rules: e.rulesOf(d.Name)}
-		t.NextColumn++
+		if kept, err := t.readd(c); err != nil {
+			return about(d.Name, err)
+		} else if !kept {
+			t.NextColumn++
+		}
 		switch {
 		case d.Kind == Regular:
 			t.Regulars = append(t.Regulars, c)
@@ -293,6 +297,7 @@ func (e *edit) drop(_ *Keyspace, t *Table) error {
 		if len(t.Views) > 0 {
 			return about(name, invalid("Cannot drop column %s on base table %s with materialized views", name, t.Name))
 		}
+		t.recordDrop(c, e.ch.More.Drop)
 		gone := func(o *Column) bool { return o == c }
 		t.Statics, t.Regulars = slices.DeleteFunc(t.Statics, gone), slices.DeleteFunc(t.Regulars, gone)
 		t.Index()

@@ -17,11 +17,14 @@ import (
 //	more:    see More; from version 4 on, which changes have that say any of it
 //
 // Version 5 has the same layout. It is that of views of SQL, and of an index of words, to which older nodes would give other entries. So has 6, that of the options in lookup.go.
-const changeVersion = 6
+// So has 7, that of a DROP of columns with its timestamp.
+const changeVersion = 7
 
 // Version is the first byte of the change's bytes.
 func (c *Change) Version() byte {
 	switch {
+	case c.More.Drop != nil:
+		return 7
 	case hasSQLOption(c.Options):
 		return 6
 	case c.Op >= CreateSQLView, c.Op == CreateIndex && (&Index{Using: c.Index.Using, Options: c.Index.Options}).HasWords():

@@ -81,13 +81,16 @@ func (t *Table) Create(internals bool) string {
 		t.createView(&b)
 		return t.createOptions(&b, internals)
 	}
+	if internals && len(t.Dropped) > 0 {
+		return t.createWithDropped()
+	}
 	if t.Virtual {
 		b.WriteString("/*\nWarning: Table " + t.Keyspace + "." + t.Name + " is a virtual table and cannot be recreated with CQL.\nStructure, for reference:\nVIRTUAL TABLE ")
 	} else {
 		b.WriteString("CREATE TABLE ")
 	}
 	fmt.Fprintf(&b, "%s.%s (\n", types.QuoteName(t.Keyspace), types.QuoteName(t.Name))
-	t.createColumns(&b)
+	t.createColumns(&b, nil)
 	if t.Virtual {
 		fmt.Fprintf(&b, ") WITH %scomment = %s;\n*/", t.createOrder(), types.QuoteString(t.Options.Comment))
 		return b.String()
@@ -124,28 +127,38 @@ func (t *Table) createOptions(b *strings.Builder, internals bool) string {
 	return b.String()
 }
 
-func (t *Table) createColumns(b *strings.Builder) {
+// createColumns writes the columns and the key. dropped, if any, are the definitions of the columns in t.Dropped.
+func (t *Table) createColumns(b *strings.Builder, dropped []string) {
 	// Without a clustering key and with one partition key column the key is told in its line.
 	single := len(t.PartitionKey) == 1 && len(t.Clustering) == 0
-	list := slices.Concat(t.PartitionKey, t.Clustering, singleFirst(t.Statics), singleFirst(t.Regulars))
-	for i, c := range list {
-		fmt.Fprintf(b, "    %s %s", types.QuoteName(c.Name), c.Type)
-		if c.Kind == Static {
-			b.WriteString(" static")
+	var list []string
+	for _, c := range slices.Concat(t.PartitionKey, t.Clustering, singleFirst(t.Statics), singleFirst(t.Regulars)) {
+		if definition := c.definition(single && c.Kind == PartitionKey); !slices.Contains(dropped, definition) {
+			list = append(list, definition)
 		}
-		c.createMask(b)
-		if single && c.Kind == PartitionKey {
-			b.WriteString(" PRIMARY KEY")
-		}
-		c.createChecks(b)
-		if !single || i < len(list)-1 {
-			b.WriteString(",")
-		}
+	}
+	b.WriteString("    " + strings.Join(append(list, dropped...), ",\n    "))
+	if single {
 		b.WriteString("\n")
+		return
 	}
-	if !single {
-		t.createKey(b)
+	b.WriteString(",\n")
+	t.createKey(b)
+}
+
+// definition is the column as CREATE TABLE and ALTER TABLE … ADD declare it.
+func (c *Column) definition(primaryKey bool) string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "%s %s", types.QuoteName(c.Name), c.Type)
+	if c.Kind == Static {
+		b.WriteString(" static")
 	}
+	c.createMask(&b)
+	if primaryKey {
+		b.WriteString(" PRIMARY KEY")
+	}
+	c.createChecks(&b)
+	return b.String()
 }
 
 func (t *Table) createKey(b *strings.Builder) {

@@ -3,6 +3,8 @@ package schema
 import (
 	"encoding/binary"
 	"slices"
+
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // MaxKey bounds a serialized partition key, one of its components, and the sum of a row's clustering values, in bytes
@@ -60,6 +62,9 @@ func tooLong(n int) error {
 func (t *Table) SplitPartitionKey(dst [][]byte, key []byte) ([][]byte, error) {
 	dst = dst[:0]
 	if len(t.PartitionKey) == 1 {
+		if t.isEmptyViewKey(key) {
+			key = key[:0]
+		}
 		return append(dst, key), nil
 	}
 	rest := key
@@ -78,6 +83,19 @@ func (t *Table) SplitPartitionKey(dst [][]byte, key []byte) ([][]byte, error) {
 		return nil, t.badKey(key)
 	}
 	return dst, nil
+}
+
+// emptyViewKey stands for the empty text as the whole partition key of a view, because no stored key is empty. It is no
+// valid text.
+const emptyViewKey = "\xff"
+
+func (t *Table) hasTextViewKey() bool {
+	kind := t.PartitionKey[0].Type.Kind
+	return t.View != nil && len(t.PartitionKey) == 1 && (kind == types.Varchar || kind == types.Ascii)
+}
+
+func (t *Table) isEmptyViewKey(key []byte) bool {
+	return string(key) == emptyViewKey && t.hasTextViewKey()
 }
 
 func (t *Table) badKey(key []byte) error {
@@ -118,6 +136,10 @@ func (t *Table) SplitClusteringInto(dst [][]byte, arena, key []byte) (values [][
 	dst = dst[:0]
 	for _, c := range t.Clustering {
 		var v []byte
+		if len(key) == 0 && len(dst) > 0 { // a row of a dense table, written with a prefix of its key
+			dst = append(dst, nil)
+			continue
+		}
 		if v, arena, key, err = c.Type.DecodeKeyInto(arena, key, c.Desc); err != nil {
 			return nil, arena, invalid("Clustering key of %s.%s, column %s: %v", t.Keyspace, t.Name, c.Name, err)
 		}

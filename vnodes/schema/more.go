@@ -20,6 +20,7 @@ type More struct {
 	Rules     []ColumnRules // of new columns, or of the one that is altered
 	SetMask   bool          // AlterTable: its mask is replaced
 	SetChecks bool          // AlterTable: its checks are
+	Drop      *Drop         `msgpack:",omitempty"` // AlterTable, from version 7 on
 }
 
 // ColumnRules are the rules of a column by its name.
@@ -34,16 +35,17 @@ type tableMore struct {
 	Compact bool
 	Rules   []ColumnRules
 	Views   []*View
+	Dropped []DroppedColumn `msgpack:",omitempty"` // from version 8 on
 }
 
 func (t *Table) more() (m tableMore, some bool) {
-	m = tableMore{Compact: t.Compact, Views: append([]*View(nil), t.Views...)}
+	m = tableMore{Compact: t.Compact, Views: append([]*View(nil), t.Views...), Dropped: t.Dropped}
 	for _, c := range t.Columns {
 		if !c.none() {
 			m.Rules = append(m.Rules, ColumnRules{Column: c.Name, Rules: c.Rules})
 		}
 	}
-	return m, m.Compact || len(m.Rules)+len(m.Views) > 0
+	return m, m.Compact || len(m.Rules)+len(m.Views)+len(m.Dropped) > 0
 }
 
 func (k *Keyspace) hasMore() bool {
@@ -77,6 +79,7 @@ func (r *reader) tableMore(t *Table) {
 	var m tableMore
 	r.packed("views and rules", &m)
 	t.Compact, t.Views = m.Compact, m.Views
+	t.setDropped(m.Dropped)
 	for _, one := range m.Rules {
 		if c := t.byName[one.Column]; c != nil {
 			c.Rules = one.Rules

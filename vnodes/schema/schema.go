@@ -98,12 +98,14 @@ func (k ColumnKind) String() string {
 // Column of a table.
 type Column struct {
 	Name     string
-	ID       row.ColumnID // 1.. for static and regular columns, never reused; 0 for key columns
+	ID       row.ColumnID // 1.. for static and regular columns, reused only by DroppedColumn; 0 for key columns
 	Kind     ColumnKind
 	Position int // in the partition key or the clustering key; -1 else
 	Type     *types.Type
 	Desc     bool // clustering order
 	Rules
+	// HiddenUpTo is set if the column was dropped USING TIMESTAMP and added again: cells up to it don't count.
+	HiddenUpTo *int64
 }
 
 // Table is one version of a table. Immutable.
@@ -123,8 +125,9 @@ type Table struct {
 	Indexes      []*Index // by name
 	Virtual      bool     // system tables computed on the fly
 	NextColumn   row.ColumnID
-	Compact      bool    // WITH COMPACT STORAGE: a row is there as long as one of its values is
-	Views        []*View // by name
+	Compact      bool            // WITH COMPACT STORAGE: a row is there as long as one of its values is
+	Views        []*View         // by name
+	Dropped      []DroppedColumn // by name
 
 	// Of a view, which is in no keyspace's Tables (View.Of); else nil.
 	Base *Table
@@ -132,6 +135,9 @@ type Table struct {
 
 	byName map[string]*Column // nil until index
 	byID   []*Column          // nil where there is none
+
+	hidden    row.Hidden
+	spellings bool
 }
 
 // TableOptions are the WITH options we keep; Extra holds known Cassandra options that have no effect here and aren't the
@@ -193,6 +199,8 @@ func (t *Table) Index() *Table {
 	t.Columns = slices.Concat(t.PartitionKey, t.Clustering, t.Statics, t.Regulars)
 	t.byName = make(map[string]*Column, len(t.Columns))
 	t.byID = nil
+	t.hidden = HiddenOf(t.Columns)
+	t.spellings = slices.ContainsFunc(t.Clustering, func(c *Column) bool { return hasSpellings(c.Type) })
 	for _, c := range t.Columns {
 		t.byName[c.Name] = c
 		if c.ID == row.Marker {

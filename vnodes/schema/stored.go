@@ -35,7 +35,7 @@ func (r *storedRow) value(c *Column) (v []byte) {
 	if r.split[c.Kind] == nil {
 		return nil
 	}
-	return orEmpty(r.split[c.Kind][c.Position])
+	return r.split[c.Kind][c.Position]
 }
 
 func orEmpty(v []byte) []byte {
@@ -70,7 +70,7 @@ func (r *storedRow) fails(c Condition) bool {
 
 // IndexValues gives what an index finds a row by at a time (unix seconds). An entry of a map is found by its value: its key is looked at on the row.
 func (t *Table) IndexValues(x *Index, key, clustering []byte, v row.View, now int64) (values [][]byte) {
-	r := storedRow{t: t, key: key, clustering: clustering, cells: v.Index(), now: now}
+	r := storedRow{t: t, key: key, clustering: clustering, cells: t.hidden.Visible(v).Index(), now: now}
 	c := t.byName[x.Column]
 	if x.Cuts() {
 		for _, term := range x.Terms(string(r.value(c))) {

@@ -24,7 +24,7 @@ var (
 )
 
 // laterFields has, for each field that was added since, a change that uses it.
-var laterFields = map[string]*Change{}
+var laterFields = map[string]*Change{"More.Drop": {Op: AlterTable, More: More{Drop: &Drop{}}}}
 
 func TestNewSchemaFeaturesHaveANewVersion(t *testing.T) {
 	later := map[string]*Change{}

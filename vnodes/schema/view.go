@@ -134,7 +134,7 @@ func (k *Keyspace) Views() (list []*Table) {
 // Place says where a row of the base table stands in the view t at a time (unix seconds); false: nowhere. All of the place but one cell is in the row's key, so a row
 // has no place that one of the fragments written to it did not have.
 func (t *Table) Place(key, clustering []byte, v row.View, now int64) (at row.Position, ok bool) {
-	r := storedRow{t: t.Base, key: key, clustering: clustering, cells: v.Index(), now: now}
+	r := storedRow{t: t.Base, key: key, clustering: clustering, cells: t.Base.hidden.Visible(v).Index(), now: now}
 	n := len(t.PartitionKey)
 	values := make([][]byte, n+len(t.Clustering))
 	for i := range values {
@@ -144,6 +144,9 @@ func (t *Table) Place(key, clustering []byte, v row.View, now int64) (at row.Pos
 	}
 	if !r.live() || slices.ContainsFunc(t.View.Where, r.fails) {
 		return at, false
+	}
+	if len(values[0]) == 0 && t.hasTextViewKey() {
+		values[0] = []byte(emptyViewKey)
 	}
 	var err error
 	if at.Key, err = t.AppendPartitionKey(nil, values[:n]); err != nil {

@@ -116,8 +116,8 @@ func (e *Engine) Sweep(ctx context.Context, id row.StorageID, p row.Purge, now, 
 		return last.Census, nil
 	}
 	lower, upper := tableSpan(id)
-	s := sweep{e: e, purge: p, dead: row.Purge{Horizon: now, Dropped: p.Dropped}, census: EmptyCensus, ends: row.Never, from: lower}
-	s.due = row.Purge{Horizon: limit, Dropped: p.Dropped}
+	s := sweep{e: e, purge: p, dead: row.Purge{Horizon: now, Dropped: p.Dropped, Hidden: p.Hidden}, census: EmptyCensus, ends: row.Never, from: lower}
+	s.due = row.Purge{Horizon: limit, Dropped: p.Dropped, Hidden: p.Hidden}
 	e.sweeps.Add(1)
 	defer e.sweeps.Add(-1)
 	for barren := true; s.from != nil; { // nothing stayed of the last step

@@ -13,12 +13,13 @@ import (
 // Layout is what the bytes of a table's rows mean. Rows fit into any table that has their key and their columns, whatever ids those have there.
 type Layout struct {
 	Key     []string                `json:"key"`
-	Columns map[string]row.ColumnID `json:"columns"` // by name, kind and type
+	Columns map[string]row.ColumnID `json:"columns"`          // by name, kind and type
+	Hidden  row.Hidden              `json:"hidden,omitempty"` // cells that are not to be restored
 }
 
 // LayoutOf gives a table's.
 func LayoutOf(t *schema.Table) Layout {
-	l := Layout{Columns: map[string]row.ColumnID{}}
+	l := Layout{Columns: map[string]row.ColumnID{}, Hidden: schema.HiddenOf(t.Columns)}
 	for _, c := range t.Columns {
 		text := fmt.Sprintf("%s %s (%s)", types.QuoteName(c.Name), spelled(c.Type), c.Kind)
 		if c.Desc {
@@ -50,6 +51,21 @@ func spelled(t *types.Type) string {
 	}
 	fields(t)
 	return t.String() + b.String()
+}
+
+// DropHidden takes the hidden cells out of a sound mutation.
+func (l Layout) DropHidden(m *row.Mutation) {
+	if len(l.Hidden) == 0 {
+		return
+	}
+	if len(m.Header) > 0 {
+		h, _ := row.DecodeHeader(m.Header)
+		h.Static = l.Hidden.Visible(h.Static)
+		m.Header = h.Append(nil)
+	}
+	for i := range m.Rows {
+		m.Rows[i].Fragment = l.Hidden.Visible(m.Rows[i].Fragment)
+	}
 }
 
 // Renumbering gives the ids of one table's columns in another.

@@ -239,7 +239,7 @@ func (c *conditional) decide(page []byte, stamp int64) (*row.Mutation, error) {
 // take keeps what a round found.
 func (c *conditional) take(page []byte) error {
 	c.before, c.order = before{rows: map[string]row.View{}}, nil
-	stop, err := c.before.take(page)
+	stop, err := c.before.take(c.table, page)
 	if err != nil {
 		return err
 	}
@@ -292,6 +292,7 @@ func (c *conditional) look(env *plan.Env, clustering []byte, view row.View) (err
 		if at.Clustering, _, err = c.table.SplitClusteringInto(nil, nil, clustering); err != nil {
 			return err
 		}
+		c.table.Respell(at.Clustering, view)
 	}
 	at.KeyValues, err = c.table.SplitPartitionKey(nil, c.partition.Key)
 	return err

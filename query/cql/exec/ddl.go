@@ -44,6 +44,12 @@ func (r *request) change(c *plan.Change) (*Result, error) {
 			}
 		}
 	}
+	if c.Ignored {
+		return ignoredChange(c, ch)
+	}
+	if len(ch.Dropped) > 0 && ch.More.Drop == nil && r.clusterHas(keysVersion) {
+		ch.More.Drop = &schema.Drop{Timestamp: r.x.cluster.Timestamp()}
+	}
 	if err := r.guardChange(&ch); err != nil {
 		return nil, err
 	}
@@ -60,6 +66,25 @@ func (r *request) change(c *plan.Change) (*Result, error) {
 		res.Warnings = []string{warning}
 	}
 	return res, nil
+}
+
+// ignoredChange answers ALTER KEYSPACE of a system keyspace. Its options are checked as those of a new keyspace.
+func ignoredChange(c *plan.Change, ch schema.Change) (*Result, error) {
+	name := ch.Keyspace
+	if ch.Class != "" {
+		ch.Op, ch.Keyspace = schema.CreateKeyspace, "altered_"+name
+		if len(ch.Replication) == 0 {
+			ch.Replication = map[string]string{"replication_factor": "1"}
+			ch.Class = strings.Replace(ch.Class, "NetworkTopologyStrategy", "SimpleStrategy", 1)
+		}
+		if _, _, err := schema.Empty().Apply(&ch, 1); err != nil {
+			return nil, placed(c, err)
+		}
+	}
+	warning := fmt.Sprintf("Keyspace %s was not changed: its tables are computed when they are read and have no replication to "+
+		"set. Every node has all roles and permissions.", name)
+	target := schema.Target{Kind: "UPDATED", Object: "KEYSPACE", Keyspace: name}
+	return &Result{Kind: ResultSchemaChange, Change: Change(target), Warnings: []string{warning}}, nil
 }
 
 // placed points a judgement on a change at what it is about in the text.

@@ -54,14 +54,14 @@ func (m *mutator) read(p plan.Partition) error {
 		if size += len(page); size > MaxBefore {
 			return invalid("The rows whose lists the statement changes have more than %d bytes: name fewer of them", MaxBefore)
 		}
-		if spec.After, err = m.before.take(page); err != nil || spec.After == nil {
+		if spec.After, err = m.before.take(t, page); err != nil || spec.After == nil {
 			return err
 		}
 	}
 }
 
 // take keeps what a page has, and gives where it stopped early; nil: nowhere. The page is nobody else's.
-func (b *before) take(page []byte) (stop *row.Position, err error) {
+func (b *before) take(t *schema.Table, page []byte) (stop *row.Position, err error) {
 	var reader row.PageReader
 	reader.Reset(page)
 	for {
@@ -71,9 +71,9 @@ func (b *before) take(page []byte) (stop *row.Position, err error) {
 		}
 		switch event {
 		case row.PagePartition:
-			b.static = reader.Header.Static
+			b.static = t.Hidden().Visible(reader.Header.Static)
 		case row.PageRow:
-			b.rows[string(reader.Clustering)] = reader.Row
+			b.rows[string(reader.Clustering)] = t.Hidden().Visible(reader.Row)
 		case row.PageEnd:
 			return reader.Stop(), nil
 		}

@@ -263,7 +263,7 @@ func (w *walk) tokens() error {
 // specify says what is read of each partition. empty: nothing of any.
 func (w *walk) specify(spec *storage.ReadSpec) (empty bool, err error) {
 	t := w.sel.Table
-	w.dropped = int(t.NextColumn)-1 != len(t.Statics)+len(t.Regulars)
+	w.dropped = int(t.NextColumn)-1 != len(t.Statics)+len(t.Regulars) || t.Hidden() != nil
 	w.wantKey, w.wantRows = w.sel.UsesKey, w.sel.UsesClustering
 	w.o.straight = w.everyRow() && !w.sel.Distinct && w.o.perLimit < 0
 	w.r.env.Row.Table, w.r.env.Row.Now = t, w.r.env.Now
@@ -564,8 +564,9 @@ func (w *walk) enter() (full bool, err error) {
 	w.key = w.reader.Key
 	r := &w.r.env.Row
 	r.Token, r.Key, r.Clustering = w.token, w.key, nil
-	r.Static = w.reader.Header.Static.Index()
-	w.statics = w.live(&r.Static, w.reader.Header.Static)
+	static := w.sel.Table.Hidden().Visible(w.reader.Header.Static)
+	r.Static = static.Index()
+	w.statics = w.live(&r.Static, static)
 	if w.wantKey {
 		r.KeyValues, err = w.sel.Table.SplitPartitionKey(r.KeyValues, w.key)
 	}
@@ -614,6 +615,9 @@ func (w *walk) row() (full bool, err error) {
 		}
 	}
 	r := &w.r.env.Row
+	if w.dropped {
+		w.reader.Row = w.sel.Table.Hidden().Visible(w.reader.Row)
+	}
 	w.o.view = w.reader.Row
 	r.Cells.Reset(w.reader.Row)
 	if !w.live(&r.Cells, w.reader.Row) {
@@ -675,6 +679,9 @@ func (w *walk) splitClustering() (err error) {
 	if w.wantRows {
 		r := &w.r.env.Row
 		r.Clustering, w.arena, err = w.sel.Table.SplitClusteringInto(r.Clustering, w.arena[:0], w.reader.Clustering)
+		if err == nil && w.sel.Table.HasSpellings() {
+			w.sel.Table.Respell(r.Clustering, w.reader.Row)
+		}
 	}
 	return err
 }
@@ -730,6 +737,9 @@ func (w *walk) groupPrefix() ([]byte, error) {
 func prefixOf(t *schema.Table, key []byte, n int) ([]byte, error) {
 	rest := key
 	for _, c := range t.Clustering[:n] {
+		if len(rest) == 0 { // a row of a dense table, written with a prefix of its key
+			break
+		}
 		var err error
 		if _, rest, err = c.Type.DecodeKey(rest, c.Desc); err != nil {
 			return nil, err
@@ -743,7 +753,7 @@ func (w *walk) live(x *row.Index, v row.View) bool {
 	if len(v) == 0 {
 		return false
 	}
-	if !w.dropped {
+	if !w.dropped || w.sel.Table.View != nil { // cells that a view doesn't select keep its rows live
 		return x.LiveAt(w.r.env.Now)
 	}
 	for i := range x.Len() {

@@ -128,6 +128,7 @@ type mutator struct {
 	index     int
 	arrival   int64 // µs by the cluster's clock: the place of list elements
 	b         *row.Builder
+	repeats   int      // how many more times counters and lists are written (staticFragment)
 	collected int      // bytes of the collection that is being written, for the guardrails
 	refused   error    // by a guardrail of values
 	before    before   // of the partition, where lists are looked into
@@ -228,7 +229,7 @@ func (m *mutator) partition(p plan.Partition) (row.Mutation, error) {
 	h := row.EmptyHeader
 	if len(m.w.Statics) > 0 {
 		m.now = m.before.static
-		static, err := m.fragment(m.w.Statics, false)
+		static, err := m.staticFragment()
 		if err != nil {
 			return out, err
 		}
@@ -241,7 +242,9 @@ func (m *mutator) partition(p plan.Partition) (row.Mutation, error) {
 	case m.w.Remove == plan.RemoveRange:
 		err = m.ranges(&h)
 	case m.w.Remove == plan.RemoveRows || len(m.w.Cells) > 0 || m.w.Marker:
-		out.Rows, err = m.rows()
+		if out.Rows, err = m.rows(); err == nil {
+			err = m.finishKeys(out.Rows)
+		}
 	}
 	if err == nil && m.w.Checks != nil {
 		err = check(m.w, &out, h.Static, m.r.env.Now)
@@ -388,6 +391,7 @@ func (m *mutator) increment(c *plan.Cell, v []byte) error {
 		}
 		by = -by
 	}
+	by *= int64(m.repeats + 1)
 	m.r.increments++
 	m.b.Add(row.Cell{Column: c.Column.ID, Kind: row.Counter, Value: row.AppendShard(nil, row.Increment(m.r.increments, m.stamp, by))})
 	return nil
@@ -435,7 +439,12 @@ func (m *mutator) complex(c *plan.Cell, v []byte) error {
 }
 
 // elements adds a collection's elements, or a user type's fields, as cells of their own.
-func (m *mutator) elements(col *schema.Column, v []byte, prepend bool) error {
+func (m *mutator) elements(col *schema.Column, v []byte, prepend bool) (err error) {
+	if col.Type.Kind == types.List {
+		if v, err = m.repeated(v); err != nil {
+			return err
+		}
+	}
 	n := 0
 	if prepend {
 		n = types.Count(v)

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
@@ -22,10 +23,15 @@ type Change struct {
 	Expand bool
 	// AssignID says that the executor gives the new table its id.
 	AssignID bool
+	// Ignored says that the change is checked and answered with a warning, but not made.
+	Ignored bool
 
 	at     cql.Pos            // of the name of what is changed
 	places map[string]cql.Pos // of what it names, by what schema.Error.About calls it
 }
+
+// replicatedInCassandra are the system keyspaces whose replication setup scripts change.
+var replicatedInCassandra = []string{"system_auth", "system_distributed", "system_traces"}
 
 // At puts the place of what an error is about (schema.Error.About) before its text: of what is changed where the
 // statement doesn't name that.
@@ -96,7 +102,8 @@ func (c *compiler) change(st cql.Statement) (*Change, error) {
 	if err != nil {
 		return nil, err
 	}
-	if schema.IsSystem(ch.Keyspace) {
+	ch.Ignored = ch.Op == schema.AlterKeyspace && slices.Contains(replicatedInCassandra, ch.Keyspace)
+	if schema.IsSystem(ch.Keyspace) && !ch.Ignored {
 		if ch.Op == schema.CreateKeyspace {
 			return nil, at(ch.at, "System keyspace '%s' is not user-modifiable", ch.Keyspace)
 		}
@@ -333,6 +340,13 @@ func (c *compiler) alterTable(ch *Change, st *cql.AlterTable) error {
 	for _, id := range st.Drop {
 		ch.note(id.Name, id.Pos)
 		ch.Dropped = append(ch.Dropped, id.Name)
+	}
+	if st.DropTimestamp != nil {
+		timestamp, err := strconv.ParseInt(st.DropTimestamp.String(), 10, 64)
+		if err != nil {
+			return syntax(st.DropTimestamp, "The timestamp of DROP must be a constant of type bigint, not %s", st.DropTimestamp)
+		}
+		ch.More.Drop = &schema.Drop{Timestamp: timestamp, KeepNewer: true}
 	}
 	for _, r := range st.Rename {
 		ch.note(r.To.Name, r.To.Pos)

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -200,10 +201,12 @@ func (c *compiler) fromJSON(e *cql.Call, want *types.Type) (*Expr, error) {
 	case len(e.Args) != 1:
 		return nil, at(e, "Invalid number of arguments in call to function system.%s: 1 required but %d provided", e.Name.Name, len(e.Args))
 	}
-	f := &Function{Name: "from_json", Args: []*types.Type{types.VarcharType}, Result: want, Call: func(_ *Env, e *Expr, args [][]byte) ([]byte, error) {
+	f := &Function{Name: "fromjson", Args: []*types.Type{types.VarcharType}, Result: want, Call: func(_ *Env, e *Expr, args [][]byte) ([]byte, error) {
 		v, err := want.FromJSON(args[0])
 		if err != nil {
-			return nil, e.Errorf("Error decoding JSON value for %s: %v", want, err)
+			failed := wire.Errorf(wire.CodeFunctionFailure, "%sError decoding JSON value for %s: %v", where(e.at), want, err)
+			failed.Keyspace, failed.Function, failed.ArgTypes = "system", "fromjson", []string{"text"}
+			return nil, failed
 		}
 		return v, nil
 	}}

@@ -32,6 +32,9 @@ func (c *compiler) createIndex(ch *Change, st *cql.CreateIndex) error {
 		return at(st.Targets[1].Column, "An index cannot be created over multiple columns: make one for each")
 	}
 	on := st.Targets[0]
+	if err := c.checkCompactIndex(st, on.Column); err != nil {
+		return err
+	}
 	ch.Index = schema.IndexDef{Name: st.Index.Name, Column: on.Column.Name, Target: indexTargets[on.Of], Using: st.Using}
 	ch.note("INDEX "+st.Index.Name, st.Index.Pos)
 	ch.note(on.Column.Name, on.Column.Pos)

@@ -301,7 +301,7 @@ func (w *Where) Slices(env *Env) (out []storage.Slice, empty bool, err error) {
 	}
 	if len(rest) == 0 {
 		end := after
-		if len(w.Clustering) == len(w.Table.Clustering) {
+		if len(w.Clustering) == len(w.Table.Clustering) || w.ShortRows {
 			end = exactly
 		}
 		return []storage.Slice{{Start: point, End: end(point)}}, false, nil
@@ -327,7 +327,7 @@ func (w *Where) Slices(env *Env) (out []storage.Slice, empty bool, err error) {
 		return out, len(out) == 0, nil
 	}
 	end := after
-	if w.restricted() == len(w.Table.Clustering) {
+	if w.restricted() == len(w.Table.Clustering) || w.ShortRows {
 		end = exactly
 	}
 	out = make([]storage.Slice, len(prefixes))

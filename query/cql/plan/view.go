@@ -30,6 +30,9 @@ func (c *compiler) createView(ch *Change, st *cql.CreateView) error {
 	if c.table.View != nil {
 		return at(from, "Materialized views cannot be created against other materialized views")
 	}
+	if t := c.table; t.Compact && !isDense(t) && (!ch.IfExists || len(t.Views) == 0) { // earlier releases made such views
+		return at(from, "Cannot create a materialized view on a COMPACT STORAGE table without clustering columns; %s", dropCompact)
+	}
 	v := &ch.More.View
 	for _, s := range st.Select.Selectors {
 		ref, ok := s.Expr.(*cql.Column)

@@ -22,6 +22,8 @@ type Where struct {
 	// OnRows says that something restricts rows, not partitions: a partition that has nothing but statics is no answer
 	// then.
 	OnRows bool
+	// ShortRows says that Clustering names rows whose keys end after these columns, not all rows that begin so.
+	ShortRows bool
 }
 
 // Restriction is one step along the clustering key: the relations on columns that begin at position From. Several only

@@ -175,7 +175,7 @@ func (c *compiler) insertKeys(w *Write, keys []*Relation, place cql.Node) (err e
 	}
 	given := len(w.Where.Clustering)
 	onlyStatics := given == 0 && len(w.Where.Filters) == 0 && len(w.Statics) > 0 && len(w.Cells) == 0
-	if given < len(w.Table.Clustering) && !onlyStatics {
+	if given < len(w.Table.Clustering) && !onlyStatics && !w.takesPrefix() {
 		return w.missingKeys(place, w.missing())
 	}
 	if w.Table.Compact && len(w.Table.Regulars) > 0 {
@@ -267,7 +267,7 @@ func (c *compiler) update(st *cql.Update) (*Write, error) {
 	if n := len(w.Where.Clustering); n > 0 && w.Where.Clustering[n-1].Slice() {
 		return nil, at(w.Where.Clustering[n-1].Relations[0].text, "Slice restrictions are not supported on the clustering columns in UPDATE statements")
 	}
-	if missing := w.missing(); len(missing) > 0 && (len(w.Cells) > 0 || w.onRow()) {
+	if missing := w.missing(); len(missing) > 0 && (len(w.Cells) > 0 || w.onRow()) && !w.takesPrefix() {
 		return nil, w.missingKeys(st.Where[0], missing)
 	}
 	return w, nil

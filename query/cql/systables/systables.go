@@ -89,8 +89,10 @@ func init() { // not in the declaration: the rows of system_schema go through ke
 		"system_views.sql_queries":      queryRows,
 		"system_virtual_schema.columns": virtualColumnRows,
 
-		"system_virtual_schema.keyspaces": virtualKeyspaceRows,
-		"system_virtual_schema.tables":    virtualTableRows,
+		"system_distributed.view_build_status": viewBuildStatusRows,
+		"system_schema.dropped_columns":        droppedColumnRows,
+		"system_virtual_schema.keyspaces":      virtualKeyspaceRows,
+		"system_virtual_schema.tables":         virtualTableRows,
 	}
 }
 

@@ -291,10 +291,16 @@ var definitions = []definition{
 		role text partition_key
 		resource text clustering
 		permissions set<text>`},
+
+	{"system_distributed", "view_build_status", "Materialized View build status", `
+		keyspace_name text partition_key
+		view_name text partition_key
+		host_id uuid clustering
+		status text`},
 }
 
 // replicationClass is the class that drivers are told for a system keyspace.
-var replicationClass = map[string]string{"system_traces": "SimpleStrategy", "system_auth": "SimpleStrategy"}
+var replicationClass = map[string]string{"system_traces": "SimpleStrategy", "system_auth": "SimpleStrategy", "system_distributed": "SimpleStrategy"}
 
 // virtualKeyspace says that Cassandra's own tables of this keyspace are virtual: system_virtual_schema tells of them, and system_schema doesn't.
 func virtualKeyspace(name string) bool {
