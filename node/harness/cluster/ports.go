@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"net"
+	"net/netip"
 	"strconv"
 )
 
@@ -18,12 +19,25 @@ func (m *Node) Port(setting string) int {
 		return port
 	}
 	if setting != "storage_port" && setting != "gossip_port" {
-		return port + m.Index - 1
+		return port + m.slot()
 	}
-	if _, given := m.cluster.Ports[setting]; !given {
-		port += sharedPortShift
+	return m.cluster.firstPeerPort(setting) + 2*m.slot()
+}
+
+// firstPeerPort returns the first node's storage_port or gossip_port, where all nodes are on one address.
+func (c *Cluster) firstPeerPort(setting string) int {
+	if port, given := c.Ports[setting]; given {
+		return port
 	}
-	return port + 2*(m.Index-1)
+	return c.Port(setting) + sharedPortShift
+}
+
+// slot numbers the node's set of ports, from 0. Once Address has a port it goes by that, because the demo changes Index.
+func (m *Node) slot() int {
+	if at, err := netip.ParseAddrPort(m.Address); err == nil {
+		return (int(at.Port()) - m.cluster.firstPeerPort("storage_port")) / 2
+	}
+	return m.Index - 1
 }
 
 // Endpoint returns the node's IP:PORT for a setting such as http_port.
