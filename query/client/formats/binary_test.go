@@ -120,16 +120,16 @@ func TestParquet(t *testing.T) {
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
-	in, err := OpenReader("x.parquet", &b)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer in.Close()
-	got, err := io.ReadAll(in.r)
-	want := `{"id":9007199254740993,"name":"Zoë","price":12.50,"born":"1980-03-04","seen":"2024-05-06T07:08:09.123456Z","tags":["a","b"],"plain":[1,2],` +
-		`"pos":{"x":1,"y":0.5},"many":[{"x":1,"y":null},{"x":2,"y":0.5}],"attrs":{"k":7},"raw":"\u00000x00ff"}` + "\n" +
-		`{"id":-1,"name":null,"price":-0.01,"born":"1969-12-31","seen":"1970-01-01T00:00:00Z","tags":[],"plain":[],"pos":null,"many":[],"attrs":{},"raw":"\u00000x"}` + "\n"
-	if err != nil || string(got) != want {
+	kinds, got, err := readParquet(t.Context(), b.Bytes())
+	want := []string{`9007199254740993|"Zoë"|12.50|"1980-03-04"|"2024-05-06T07:08:09.123456Z"|["a","b"]|[1,2]|` +
+		`{"x":1,"y":0.5}|[{"x":1,"y":null},{"x":2,"y":0.5}]|{"k":7}|"0x00ff"`,
+		`-1|null|-0.01|"1969-12-31"|"1970-01-01T00:00:00Z"|[]|[]|null|[]|{}|"0x"`}
+	if err != nil || !slices.Equal(got, want) {
 		t.Errorf("%v\n%s\nwant\n%s", err, got, want)
+	}
+	wantKinds := "bigint|text|decimal|date|timestamp|list<text>|list<int>|{x int,y double}|list<{x int,y double}>|" +
+		"map<text,bigint>|blob"
+	if kinds != wantKinds {
+		t.Errorf("types %s, want %s", kinds, wantKinds)
 	}
 }

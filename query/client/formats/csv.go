@@ -17,6 +17,7 @@ const MaxRowBytes = 16 << 20
 type Record struct {
 	Fields     []string // reused by the next Read; the strings may be kept
 	Quoted     []bool   // which fields stood in quotes; reused
+	Typed      []bool   // of a workbook: see IsTyped; else nil
 	Raw        string   // the row as it is, without the end of its line
 	Line       int64    // where it begins, from 1
 	Bad        string   // why it is no CSV, or empty; then Fields is empty
@@ -55,6 +56,7 @@ type CSVReader struct {
 	spaced     bool   // a space after a delimiter is no part of the field
 	trimmed    int    // fields that had one
 	afterBlank bool
+	sheet      bool // the text is sheetReader's
 	record     Record
 }
 
@@ -88,6 +90,9 @@ func (r *CSVReader) Read() (*Record, error) {
 			if rec.Bad != "" {
 				rec.Fields, rec.Quoted = rec.Fields[:0], rec.Quoted[:0]
 			}
+		}
+		if r.sheet {
+			rec.fromSheet()
 		}
 		rec.AfterBlank, r.afterBlank = r.afterBlank, rec.Bad == "" && blank(rec)
 		return rec, nil

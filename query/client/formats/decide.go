@@ -24,10 +24,10 @@ func (s *Study) Decide(f *File) ([]Reading, error) {
 	decimal := s.decimal()
 	for i := range s.columns {
 		c, r := &s.columns[i], &all[i]
-		*r = Reading{Type: c.Type, null: s.given.Null, words: true, strict: f.strict}
+		*r = Reading{Type: c.Type, null: s.given.Null, words: f.sheet == nil, strict: f.strict}
 		var doubt string
 		switch {
-		case c.Type.IsText():
+		case c.Type.IsText() && r.words:
 			doubt = s.nulls(c)
 		case isNumber(c.Type):
 			r.Decimal, doubt = s.number(c, decimal, f.dialect.Delimiter)

@@ -336,6 +336,7 @@ func isCqlshTime(s []byte) bool {
 func (f *File) reader(r io.Reader, d Dialect) *CSVReader {
 	c := NewCSVReader(r, d.Delimiter)
 	c.escape, c.spaced = d.Escape, d.Spaced
+	c.sheet = f.sheet != nil
 	if d.Escape == EscapeAuto {
 		c.escape = EscapeNone
 	}

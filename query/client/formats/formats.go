@@ -1,6 +1,6 @@
 // Package formats reads and writes tabular files: CSV, JSON, Parquet and spreadsheets. It detects a file's compression,
 // encoding, delimiter, quoting and header row, and the number and date format of each column. Ambiguous input is an
-// error that names the option which resolves it. The package may import vnodes/types. Start reading at Open, then
+// error that names the option which resolves it. The package may import vnodes/types and vnodes/budget. Start reading at Open, then
 // Decide.
 package formats
 
@@ -86,6 +86,7 @@ type File struct {
 	end     byte // of a row
 	strict  bool // every field is in quotes, so "" says no more than nothing
 	losses  map[string]*loss
+	sheet   *sheetReader // of a workbook, or nil
 }
 
 // SampleBytes is how much of an input is looked at before its first row is read.
@@ -104,6 +105,9 @@ func Open(in *Input, o Options) (*File, error) {
 }
 
 func (f *File) open() error {
+	if f.input.parquet != nil {
+		return f.openParquet()
+	}
 	if f.input.book != nil {
 		if err := f.openSheet(); err != nil {
 			return err
@@ -118,9 +122,7 @@ func (f *File) open() error {
 	}
 	f.whole = whole
 	f.Format = f.o.Format
-	if f.input.json {
-		f.Format = NDJSON
-	} else if f.input.book != nil {
+	if f.input.book != nil {
 		f.Format = CSV
 	} else if f.Format == "" {
 		f.Format = formatOf(f.input.Name, f.sample)
@@ -157,12 +159,18 @@ func (f *File) Describe() string {
 	if f.Format == NDJSON {
 		return "JSON"
 	}
+	if f.Format == Parquet {
+		return "Parquet"
+	}
 	names := map[byte]string{',': "commas", ';': "semicolons", '\t': "tabs", '|': "bars"}
 	between := names[f.dialect.Delimiter]
 	if between == "" {
 		between = strconv.QuoteRune(rune(f.dialect.Delimiter))
 	}
 	text := "CSV with " + between
+	if f.sheet != nil {
+		text = "the sheet " + clip(f.o.Sheet) + " of a workbook"
+	}
 	if f.dialect.Escape != EscapeNone && f.dialect.Escape != EscapeAuto {
 		text += ", escapes as of " + string(f.dialect.Escape)
 	}

@@ -26,6 +26,9 @@ type Guess struct {
 	bytes         bool    // all values are bytes
 	elements      *Guess  // of JSON's arrays
 	seen          hashes
+
+	declared     *types.Type // by Parquet's schema, or nil
+	sheet, typed bool        // the values are a workbook's; some are not text
 }
 
 // form is a way that values can be written.
@@ -137,6 +140,9 @@ func (g *Guess) isDate(text string) bool {
 
 // Type is the column's.
 func (g *Guess) Type(given byte) *types.Type {
+	if t := g.fixedType(); t != nil {
+		return t
+	}
 	switch {
 	case g.nonFinite && g.might&aNumber != 0:
 		return types.DoubleType

@@ -16,7 +16,8 @@ import (
 
 	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/zstd"
-	"github.com/xuri/excelize/v2"
+
+	"github.com/nodedb/nodedb/query/client/formats/xlsx"
 )
 
 // MaxWindow bounds the memory that a .zst file may ask for.
@@ -29,12 +30,14 @@ type Input struct {
 	Read atomic.Int64 // of them
 
 	r      io.Reader
-	json   bool           // it was made JSON
-	book   *excelize.File // a workbook, whose sheet is still to be chosen
-	path   string         // of a file that can be read again, or ""
-	kept   io.ReaderAt    // the Size bytes of a stream that can be read again, or nil
+	path   string      // of a file that can be read again, or ""
+	kept   io.ReaderAt // the Size bytes of a stream that can be read again, or nil
 	spool  Spool
 	closes []func() error
+
+	parquet  *io.SectionReader // a Parquet file, or nil
+	book     *zip.Reader       // a workbook, whose sheet is still to be chosen, or nil
+	bookSize int64
 }
 
 // Close ends the reading.
@@ -110,8 +113,10 @@ func (in *Input) decompress(r io.Reader) error {
 		in.r = z
 	case string(magic) == "PK\x03\x04":
 		return in.unzip(buffered)
-	case string(magic) == "PAR1":
-		return in.openParquet(buffered)
+	case string(magic) == "PAR1", string(magic) == "PARE" && isEncryptedParquet(buffered):
+		f, size, err := in.seekable(buffered)
+		in.parquet = io.NewSectionReader(f, 0, size)
+		return err
 	case string(magic) == "\xD0\xCF\x11\xE0":
 		return errors.New("an Excel workbook of the format before 2007 (.xls): save it as .xlsx or CSV")
 	case string(magic) == "%PDF":
@@ -126,12 +131,13 @@ func (in *Input) unzip(r io.Reader) error {
 	if err != nil {
 		return err
 	}
-	z, err := zip.NewReader(f, size)
+	z, err := openZip(f, size)
 	if err != nil {
 		return err
 	}
-	if slices.ContainsFunc(z.File, func(m *zip.File) bool { return m.Name == "xl/workbook.xml" }) {
-		return in.openWorkbook(io.NewSectionReader(f, 0, size))
+	if slices.ContainsFunc(z.File, func(m *zip.File) bool { return m.Name == xlsx.MainPart }) {
+		in.book, in.bookSize = z, size
+		return nil
 	}
 	var found []*zip.File
 	var names []string
@@ -193,7 +199,7 @@ const samplePause = 300 * time.Millisecond
 
 // sampleOf reads the beginning of an input, and says whether that is all of it.
 func sampleOf(in *Input) (sample []byte, rest io.Reader, whole bool, err error) {
-	if in.path != "" || in.kept != nil {
+	if in.path != "" || in.kept != nil || in.book != nil {
 		sample = make([]byte, SampleBytes)
 		n, err := io.ReadFull(in.r, sample)
 		if err == io.EOF || err == io.ErrUnexpectedEOF {

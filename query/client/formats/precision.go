@@ -41,7 +41,7 @@ func (f *File) Losses() (count int64, notes []string) {
 			l.column, Counted(l.count, "value"), l.first, l.stored))
 	}
 	slices.Sort(notes)
-	return count, notes
+	return count, append(notes, f.sheet.notes()...)
 }
 
 // Counted writes a number with its noun: 1 row, 2 rows.

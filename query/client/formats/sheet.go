@@ -1,178 +1,223 @@
 package formats
 
 import (
-	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"strings"
 
-	"github.com/xuri/excelize/v2"
+	"github.com/nodedb/nodedb/query/client/formats/xlsx"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// maxUnzipped bounds what is unpacked of a workbook; beyond 16 MiB a sheet is kept in a temporary file.
-const maxUnzipped = 8 << 30
-
-// openWorkbook opens an .xlsx. Its sheet is chosen once the table's columns are known.
-func (in *Input) openWorkbook(r io.Reader) error {
-	book, err := excelize.OpenReader(r, excelize.Options{UnzipSizeLimit: maxUnzipped})
+// openSheet opens a workbook, and makes the input the rows of one sheet.
+func (f *File) openSheet() error {
+	in := f.input
+	book, err := xlsx.Open(f.typedContext(), in.book, in.bookSize)
 	if err != nil {
-		return err
+		return fmt.Errorf("%w: %w", ErrInput, err)
 	}
-	in.book = book
-	in.closes = append(in.closes, book.Close)
-	return plainFormats(book)
-}
-
-// datesFormat shows all that a date has, whatever the workbook shows of it.
-const datesFormat = "yyyy-mm-dd hh:mm:ss.000"
-
-// plainFormats has numbers and dates come as they are stored, and not as they are shown: 12.3456 may be shown as 12.35.
-func plainFormats(book *excelize.File) error {
-	if _, err := book.GetStyle(0); err != nil { // reads the styles
-		return err
-	}
-	styles := book.Styles
-	if styles == nil || styles.CellXfs == nil {
+	in.closes = append(in.closes, func() error {
+		book.Close()
 		return nil
-	}
-	format := datesFormat
-	date, err := book.NewStyle(&excelize.Style{CustomNumFmt: &format})
+	})
+	sheet, err := f.chooseSheet(book)
 	if err != nil {
 		return err
 	}
-	codes := map[int]string{}
-	if styles.NumFmts != nil {
-		for _, f := range styles.NumFmts.NumFmt {
-			codes[f.NumFmtID] = f.FormatCode
-		}
+	if err := book.Verify(sheet); err != nil {
+		return fmt.Errorf("%w: %w", ErrInput, err)
 	}
-	dates, general := *styles.CellXfs.Xf[date].NumFmtID, 0
-	for i := range styles.CellXfs.Xf {
-		xf := &styles.CellXfs.Xf[i]
-		if xf.NumFmtID == nil {
-			continue
-		}
-		if id := *xf.NumFmtID; id == dates || isDateFormat(id, codes[id]) {
-			xf.NumFmtID = &dates
-		} else {
-			xf.NumFmtID = &general
-		}
+	rows, err := book.Rows(sheet)
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrInput, err)
 	}
+	in.closes = append(in.closes, func() error {
+		rows.Close()
+		return nil
+	})
+	f.sheet = &sheetReader{rows: rows}
+	in.r = f.sheet
+	f.o.Quote = '"'
+	f.o.Sheet, f.o.Delimiter, f.o.Escape, f.o.Encoding = sheet.Name, ',', EscapeNone, "utf-8"
 	return nil
 }
 
-var notInFormat = regexp.MustCompile(`"[^"]*"|\\.|_.|\[[^\]]*\]`)
-
-// elapsed are times that may be longer than a day, and so are no time of day: [h]:mm.
-var elapsed = regexp.MustCompile(`\[[hmsHMS]+\]`)
-
-// isDateFormat tells formats of dates and times: those built in, and those with letters for units of time outside quotes.
-func isDateFormat(id int, code string) bool {
-	if code == "" {
-		return id >= 14 && id <= 22 || id >= 27 && id <= 36 || id == 45 || id == 47 || id >= 50 && id <= 58
+// chooseSheet chooses the sheet by its name, or by the names of columns that it has.
+func (f *File) chooseSheet(book *xlsx.Book) (none xlsx.Sheet, err error) {
+	var visible, best []xlsx.Sheet
+	for _, s := range book.Sheets {
+		if f.o.Sheet != "" && s.Name == f.o.Sheet {
+			return s, nil
+		}
+		if !s.Hidden {
+			visible = append(visible, s)
+		}
 	}
-	return !elapsed.MatchString(code) && strings.ContainsAny(strings.ToLower(notInFormat.ReplaceAllString(code, "")), "ymdhs") && !strings.Contains(code, "General")
-}
-
-// openSheet chooses the sheet by its name, or by the names of columns that it has.
-func (f *File) openSheet() error {
-	book := f.input.book
-	var visible, best []string
+	if f.o.Sheet != "" {
+		return none, fmt.Errorf("%w: there is no sheet %q; there are %s", ErrOption, f.o.Sheet, sheetNames(visible))
+	}
 	most := -1
-	for _, name := range book.GetSheetList() {
-		if ok, err := book.GetSheetVisible(name); err == nil && !ok && name != f.o.Sheet {
-			continue
-		}
-		named, filled, err := f.lookAtSheet(name)
+	for _, s := range visible {
+		named, filled, err := f.lookAtSheet(book, s)
 		if err != nil {
-			return fmt.Errorf("%w: sheet %s: %w", ErrInput, name, err)
+			return none, fmt.Errorf("%w: sheet %s: %w", ErrInput, clip(s.Name), err)
 		}
-		visible = append(visible, name)
-		if !filled {
-			continue
-		}
-		if named > most {
+		if filled && named > most {
 			most, best = named, nil
 		}
-		if named == most {
-			best = append(best, name)
+		if filled && named == most {
+			best = append(best, s)
 		}
 	}
 	switch {
-	case f.o.Sheet != "" && !slices.Contains(visible, f.o.Sheet):
-		return fmt.Errorf("%w: there is no sheet %q; there are %s", ErrOption, f.o.Sheet, strings.Join(visible, ", "))
-	case f.o.Sheet != "":
-		best = []string{f.o.Sheet}
 	case len(best) == 0:
-		return fmt.Errorf("%w: its sheets are empty", ErrInput)
+		return none, fmt.Errorf("%w: its sheets are empty", ErrInput)
 	case len(best) > 1:
-		return fmt.Errorf("%w: any of its sheets %s may be the table: --sheet decides", ErrDoubt, strings.Join(best, ", "))
+		return none, fmt.Errorf("%w: any of its sheets %s may be the table: --sheet decides", ErrDoubt, sheetNames(best))
 	case len(visible) > 1:
-		f.note("the sheet %s is read", best[0])
+		f.note("the sheet %s is read", clip(best[0].Name))
 	}
-	rows, err := book.Rows(best[0])
-	if err != nil {
-		return err
+	return best[0], nil
+}
+
+func sheetNames(sheets []xlsx.Sheet) string {
+	var names []string
+	for _, s := range sheets {
+		names = append(names, clip(s.Name))
 	}
-	f.o.Sheet = best[0]
-	f.input.closes = append(f.input.closes, rows.Close)
-	f.input.r = &sheetReader{rows: rows}
-	f.o.Delimiter, f.o.Escape, f.o.Encoding = ',', EscapeNone, "utf-8"
-	return nil
+	return strings.Join(names, ", ")
 }
 
 // lookAtSheet gives how many names of columns a row at the top of a sheet has, and whether there is anything.
-func (f *File) lookAtSheet(name string) (named int, filled bool, err error) {
-	rows, err := f.input.book.Rows(name)
+func (f *File) lookAtSheet(book *xlsx.Book, s xlsx.Sheet) (named int, filled bool, err error) {
+	rows, err := book.Rows(s)
 	if err != nil {
 		return 0, false, err
 	}
-	for n := 0; n < headerRows && rows.Next(); n++ {
-		cells, err := rows.Columns()
-		if err != nil {
-			return 0, false, errors.Join(err, rows.Close())
+	defer rows.Close()
+	for n := 0; n < headerRows; {
+		cells, _, err := rows.Next()
+		if err == io.EOF {
+			break
+		} else if err != nil {
+			return 0, false, err
 		}
-		named = max(named, f.named(cells))
-		filled = filled || strings.TrimSpace(strings.Join(cells, "")) != ""
+		if !slices.ContainsFunc(cells, hasValue) {
+			continue
+		}
+		texts := make([]string, len(cells))
+		for i, c := range cells {
+			texts[i] = c.Text
+		}
+		named, filled = max(named, f.named(texts)), true
+		n++
 	}
-	return named, filled, rows.Close()
+	return named, filled, nil
 }
 
-// sheetReader makes CSV of a sheet.
+func hasValue(c xlsx.Cell) bool { return c.Text != "" }
+
+// sheetReader makes CSV of a sheet, so that titles, headers and totals are found as in any table. Exactly the cells
+// that store a text are in quotes: see Record.fromSheet.
 type sheetReader struct {
-	rows  *excelize.Rows
+	rows  *xlsx.Rows
 	buf   []byte
 	given int // of buf
 	width int // fields of the widest row so far: a sheet leaves out empty cells at the ends of rows
+	last  int // the number of the last row
+
+	uncomputed      int64 // formulas without a result
+	firstUncomputed int   // the row of the first
 }
 
 func (s *sheetReader) Read(b []byte) (int, error) {
 	for s.given == len(s.buf) {
-		if !s.rows.Next() {
-			if err := s.rows.Error(); err != nil {
-				return 0, err
-			}
-			return 0, io.EOF
-		}
-		cells, err := s.rows.Columns()
+		cells, number, err := s.rows.Next()
 		if err != nil {
 			return 0, err
 		}
 		s.buf, s.given = s.buf[:0], 0
-		s.width = max(s.width, len(cells))
-		for i := range s.width {
-			if i > 0 {
-				s.buf = append(s.buf, ',')
-			}
-			if i < len(cells) && cells[i] != "" {
-				s.buf = AppendCSVField(s.buf, []byte(strings.TrimPrefix(strings.TrimSuffix(cells[i], " 00:00:00.000"), "1900-01-00 ")), ',')
-			}
+		s.countUncomputed(cells, number)
+		for s.last++; s.last < number; s.last++ {
+			s.buf = append(s.buf, '\n')
+		}
+		if slices.ContainsFunc(cells, hasValue) {
+			s.appendRow(cells)
 		}
 		s.buf = append(s.buf, '\n')
 	}
 	n := copy(b, s.buf[s.given:])
 	s.given += n
 	return n, nil
+}
+
+func (s *sheetReader) appendRow(cells []xlsx.Cell) {
+	s.width = max(s.width, len(cells))
+	for i := range s.width {
+		if i > 0 {
+			s.buf = append(s.buf, ',')
+		}
+		if i < len(cells) && cells[i].Kind == xlsx.Text {
+			s.buf = appendQuoted(s.buf, []byte(cells[i].Text))
+		} else if i < len(cells) {
+			s.buf = append(s.buf, cells[i].Text...)
+		}
+	}
+}
+
+func (s *sheetReader) countUncomputed(cells []xlsx.Cell, row int) {
+	for _, c := range cells {
+		if c.Kind != xlsx.Uncomputed {
+			continue
+		}
+		if s.uncomputed == 0 {
+			s.firstUncomputed = row
+		}
+		s.uncomputed++
+	}
+}
+
+// notes tells what was read as null although the sheet has something there. s may be nil.
+func (s *sheetReader) notes() []string {
+	if s == nil || s.uncomputed == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("%s without a stored result, the first in row %d, read as null: "+
+		"open and save the workbook in a spreadsheet to compute the results", Counted(s.uncomputed, "formula"), s.firstUncomputed)}
+}
+
+// fromSheet turns the quotes of sheetReader into Typed. A text counts as quoted where CSV would need quotes.
+func (r *Record) fromSheet() {
+	r.Typed = make([]bool, len(r.Fields))
+	for i, text := range r.Fields {
+		r.Typed[i] = !r.Quoted[i] && text != ""
+		r.Quoted[i] = r.Quoted[i] && (needsQuotes([]byte(text), ',') || strings.TrimSpace(text) == "")
+	}
+}
+
+// IsTyped reports whether a field is a number, a date or a boolean of a workbook. Its decimal sign is a point.
+func (r *Record) IsTyped(field int) bool { return field < len(r.Typed) && r.Typed[field] }
+
+// cell looks at a cell of a workbook.
+func (g *Guess) cell(text string, typed bool) {
+	g.sheet = true
+	g.typed = g.typed || typed
+	if typed && g.might&aNumber != 0 && strings.ContainsAny(text, ".e") && strings.Trim(text, "0123456789.e+-") == "" {
+		g.fraction = [2]bool{true, true} // a double, however many digits it takes to write
+		g.money = g.money || strings.HasSuffix(text, "0") && !strings.Contains(text, "e") && !strings.HasSuffix(text, ".0")
+		g.values++
+		g.once(text)
+		return
+	}
+	g.Value(text, false)
+}
+
+// fixedType returns the type that the file itself gives a column, or nil. In a workbook, a column of texts stays one,
+// whatever they look like. It may still hold what a cell has no type for.
+func (g *Guess) fixedType() *types.Type {
+	if g.sheet && !g.typed && g.might&(aUUID|anAddress) == 0 {
+		return types.VarcharType
+	}
+	return g.declared
 }

@@ -117,7 +117,9 @@ func (s *Study) add(rec *Record, bind []int) {
 		return
 	}
 	for i, c := range bind {
-		if c >= 0 {
+		if c >= 0 && rec.IsTyped(i) && isNumber(s.columns[c].Type) {
+			s.columns[c].readable++ // and no evidence of how texts write numbers
+		} else if c >= 0 {
 			s.Value(c, Example{rec.Line, rec.Fields[i]}, rec.Quoted[i])
 		}
 	}

@@ -36,6 +36,8 @@ func (f *File) Survey(given Given) (*Survey, error) {
 	var err error
 	if f.Format == NDJSON {
 		err = s.objects(f)
+	} else if f.Format == Parquet {
+		err = s.parquet(f)
 	} else {
 		err = s.rows(f)
 	}
@@ -91,7 +93,11 @@ func (s *Survey) row(rec *Record) {
 		return
 	}
 	for i, g := range s.Columns {
-		g.Value(rec.Fields[i], rec.Quoted[i])
+		if rec.Typed != nil {
+			g.cell(rec.Fields[i], rec.IsTyped(i))
+		} else {
+			g.Value(rec.Fields[i], rec.Quoted[i])
+		}
 	}
 }
 

@@ -1,24 +1,35 @@
 package formats
 
 import (
+	"encoding/json"
+	"errors"
+	"fmt"
 	"io"
+	"slices"
+	"strconv"
 
 	"github.com/parquet-go/parquet-go"
 	"github.com/parquet-go/parquet-go/compress/zstd"
 
+	reader "github.com/nodedb/nodedb/query/client/formats/parquet"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// parquetRows is how many rows a group has at most: they are kept until it is written.
-const parquetRows = 50_000
+// The most rows and bytes of a row group, which is kept in memory until it is written.
+const (
+	parquetRows  = 50_000
+	parquetBytes = 64 << 20
+)
 
-// parquetWriter writes Parquet: numbers, dates, times, lists and maps as such; what Parquet has no exact type for as text.
+// parquetWriter writes Parquet: numbers, dates, times, lists, maps and structs as such; what Parquet has no
+// exact type for as text. The file's metadata lists the CQL types, for a table that is created from it.
 type parquetWriter struct {
 	w       *parquet.GenericWriter[any]
 	columns []Column
 	row     parquet.Row
-	leaf    int
-	rows    int
+	leaves  [][]parquet.Value // of the current row
+	rows    int               // of the current group
+	bytes   int
 }
 
 // ordered is a group whose fields stay in their order: parquet.Group sorts them by name.
@@ -50,7 +61,33 @@ func newParquetWriter(out io.Writer, columns []Column) *parquetWriter {
 	for i, c := range columns {
 		names[i], nodes[i] = c.Name, parquet.Optional(nodeOf(c.Type))
 	}
-	return &parquetWriter{columns: columns, w: parquet.NewGenericWriter[any](out, parquet.NewSchema("rows", group(names, nodes)), parquet.Compression(&zstd.Codec{}))}
+	names = DistinctNames(names) // a query may select a column twice
+	cql := map[string]string{}
+	for i, c := range columns {
+		cql[names[i]] = c.Type.String()
+	}
+	listed, _ := json.Marshal(cql) // strings can't fail
+	schema := parquet.NewSchema("rows", group(names, nodes))
+	w := parquet.NewGenericWriter[any](out, schema, parquet.Compression(&zstd.Codec{}),
+		parquet.KeyValueMetadata(reader.TypesKey, string(listed)))
+	return &parquetWriter{w: w, columns: columns, leaves: make([][]parquet.Value, len(schema.Columns()))}
+}
+
+// writtenAs reports whether a column of a CQL type is read back from Parquet with the type read. Another program may
+// have changed a column and kept the metadata.
+func writtenAs(t, read *types.Type) bool {
+	kind := t.Kind
+	switch t.Kind {
+	case types.Ascii, types.Decimal, types.Varint, types.Inet, types.Duration:
+		kind = types.Varchar
+	case types.Timeuuid:
+		kind = types.UUID
+	case types.Set, types.Vector:
+		kind = types.List
+	case types.Tuple:
+		kind = types.UDT
+	}
+	return kind == read.Kind && kind != types.Custom && slices.EqualFunc(t.Elems, read.Elems, writtenAs)
 }
 
 func nodeOf(t *types.Type) parquet.Node {
@@ -81,51 +118,122 @@ func nodeOf(t *types.Type) parquet.Node {
 		return parquet.Leaf(parquet.ByteArrayType)
 	case types.List, types.Set, types.Vector:
 		return parquet.List(parquet.Optional(nodeOf(t.Elems[0])))
+	case types.Map:
+		return parquet.Map(nodeOf(t.Elems[0]), parquet.Optional(nodeOf(t.Elems[1])))
+	case types.Tuple, types.UDT:
+		names, nodes := make([]string, len(t.Elems)), make([]parquet.Node, len(t.Elems))
+		for i, e := range t.Elems {
+			names[i], nodes[i] = "_"+strconv.Itoa(i+1), parquet.Optional(nodeOf(e))
+		}
+		copy(names, t.Fields)
+		return group(names, nodes)
 	}
 	return parquet.String()
 }
 
+// leafCount is how many physical columns a type takes.
+func leafCount(t *types.Type) (n int) {
+	for _, e := range t.Elems {
+		n += leafCount(e)
+	}
+	return max(n, 1)
+}
+
+// place is where a value goes: its first physical column, and its levels.
+type place struct {
+	leaf     int
+	rep      int // the repetition level of its first entry
+	depth    int // lists and maps around it
+	def      int // the definition level of null
+	required bool
+}
+
+var errEmptyKey = errors.New("a map has an empty key that isn't text, which Parquet can't store; write JSON")
+
 func (w *parquetWriter) Write(values [][]byte) error {
-	w.row, w.leaf = w.row[:0], 0
+	at := place{}
 	for i, v := range values {
-		w.append(w.columns[i].Type, v, 0, 0, 0)
+		if err := w.append(w.columns[i].Type, v, at); err != nil {
+			return fmt.Errorf("%w: %s: %w", ErrOption, w.columns[i].Name, err)
+		}
+		at.leaf += leafCount(w.columns[i].Type)
+		w.bytes += len(v)
+	}
+	w.row = w.row[:0]
+	for i, leaf := range w.leaves {
+		w.row, w.leaves[i] = append(w.row, leaf...), leaf[:0]
 	}
 	if _, err := w.w.WriteRows([]parquet.Row{w.row}); err != nil {
 		return err
 	}
-	if w.rows++; w.rows%parquetRows == 0 {
-		return w.w.Flush()
+	w.rows++
+	if w.rows < parquetRows && w.bytes < parquetBytes {
+		return nil
 	}
+	w.rows, w.bytes = 0, 0
+	return w.w.Flush()
+}
+
+// append appends a value that may be null.
+func (w *parquetWriter) append(t *types.Type, v []byte, at place) error {
+	if v == nil || len(v) == 0 && !t.IsText() && !t.IsCollection() && t.Kind != types.Blob && t.Kind != types.Custom {
+		if at.required {
+			return errEmptyKey
+		}
+		w.appendNull(t, at)
+		return nil
+	}
+	if !at.required {
+		at.def++
+	}
+	at.required = false
+	switch t.Kind {
+	case types.List, types.Set, types.Vector, types.Map:
+		return w.appendElements(t, v, at)
+	case types.Tuple, types.UDT:
+		it := t.Elements(v)
+		for _, e := range t.Elems {
+			var field []byte // those at the end may be missing
+			if it.Next() {
+				field = it.Value()
+			}
+			if err := w.append(e, field, at); err != nil {
+				return err
+			}
+			at.leaf += leafCount(e)
+		}
+		return it.Err()
+	}
+	w.leaves[at.leaf] = append(w.leaves[at.leaf], scalarOf(t, v).Level(at.rep, at.def, at.leaf))
 	return nil
 }
 
-// append appends a value that may be null. rep is its repetition level, inner that of its elements after the first, def that of null.
-func (w *parquetWriter) append(t *types.Type, v []byte, rep, inner, def int) {
-	list := t.Kind == types.List || t.Kind == types.Set || t.Kind == types.Vector
-	switch {
-	case v == nil || !list && !t.IsText() && t.Kind != types.Blob && t.Kind != types.Custom && len(v) == 0:
-		w.put(parquet.NullValue(), rep, def)
-	case !list:
-		w.put(scalarOf(t, v), rep, def+1)
-	default:
-		it, n, leaf := t.Elements(v), 0, w.leaf
-		for it.Next() {
-			if w.leaf = leaf; n > 0 {
-				rep = inner + 1
-			}
-			w.append(it.Type(), it.Value(), rep, inner+1, def+2)
-			n++
-		}
-		if n == 0 {
-			w.put(parquet.NullValue(), rep, def+1)
-		}
+func (w *parquetWriter) appendNull(t *types.Type, at place) {
+	for leaf := at.leaf; leaf < at.leaf+leafCount(t); leaf++ {
+		w.leaves[leaf] = append(w.leaves[leaf], parquet.NullValue().Level(at.rep, at.def, leaf))
 	}
 }
 
-// put appends a value of the next column: each of our types has one.
-func (w *parquetWriter) put(v parquet.Value, rep, def int) {
-	w.row = append(w.row, v.Level(rep, def, w.leaf))
-	w.leaf++
+func (w *parquetWriter) appendElements(t *types.Type, v []byte, at place) error {
+	it, empty := t.Elements(v), true
+	for it.Next() {
+		inner := place{leaf: at.leaf, rep: at.rep, depth: at.depth + 1, def: at.def + 1}
+		if it.Index() >= len(t.Elems) {
+			inner.rep = inner.depth
+		}
+		inner.required = t.Kind == types.Map && it.Index()%2 == 0
+		if t.Kind == types.Map && !inner.required {
+			inner.leaf += leafCount(t.Elems[0])
+		}
+		if err := w.append(it.Type(), it.Value(), inner); err != nil {
+			return err
+		}
+		empty = false
+	}
+	if empty {
+		w.appendNull(t, at)
+	}
+	return it.Err()
 }
 
 func scalarOf(t *types.Type, v []byte) parquet.Value {

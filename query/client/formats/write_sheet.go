@@ -1,94 +1,84 @@
 package formats
 
 import (
+	"errors"
 	"fmt"
 	"io"
-	"math"
+	"strings"
+	"time"
 
-	"github.com/xuri/excelize/v2"
-
+	"github.com/nodedb/nodedb/query/client/formats/xlsx"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// Bounds of a workbook, which are Excel's.
-const (
-	sheetRows = 1 << 20
-	cellText  = 32767 // characters
-	exactInt  = 1 << 53
-)
-
-// sheetWriter writes a workbook of one sheet. Numbers that Excel keeps exactly are numbers, all else is text.
+// sheetWriter writes a workbook of one sheet. What a spreadsheet keeps exactly as a number, a date or a boolean is
+// stored as one; all else is text.
 type sheetWriter struct {
-	out     io.Writer
-	book    *excelize.File
-	stream  *excelize.StreamWriter
+	w       *xlsx.Writer
 	columns []Column
-	cells   []any
-	rows    int
 }
 
 func newSheetWriter(out io.Writer, columns []Column) (*sheetWriter, error) {
-	w := &sheetWriter{out: out, book: excelize.NewFile(), columns: columns}
-	var err error
-	if w.stream, err = w.book.NewStreamWriter("Sheet1"); err != nil {
+	w, err := xlsx.NewWriter(out)
+	if err != nil {
 		return nil, err
 	}
 	for _, c := range columns {
-		w.cells = append(w.cells, c.Name)
+		if err := w.Text(c.Name); err != nil {
+			return nil, explainSheet(err)
+		}
 	}
-	return w, w.endRow()
+	return &sheetWriter{w: w, columns: columns}, explainSheet(w.EndRow())
 }
 
-func (w *sheetWriter) endRow() error {
-	if w.rows++; w.rows > sheetRows {
-		return fmt.Errorf("%w: a sheet of a workbook has %d rows at most; write another format", ErrOption, sheetRows)
+func explainSheet(err error) error {
+	if errors.Is(err, xlsx.ErrTooLarge) {
+		return fmt.Errorf("%w: %w; write another format", ErrOption, err)
 	}
-	err := w.stream.SetRow(fmt.Sprintf("A%d", w.rows), w.cells)
-	w.cells = w.cells[:0]
 	return err
 }
 
 func (w *sheetWriter) Write(values [][]byte) error {
 	for i, v := range values {
-		c, err := cellOf(w.columns[i].Type, v)
-		if err != nil {
-			return fmt.Errorf("%s: %w", w.columns[i].Name, err)
+		t := w.columns[i].Type
+		if v == nil || len(v) == 0 && !t.IsText() && t.Kind != types.Blob {
+			w.w.Empty()
+		} else if !w.typed(t, v) {
+			if err := w.w.Text(string(AppendField(nil, t, v))); err != nil {
+				return fmt.Errorf("%s: %w", w.columns[i].Name, explainSheet(err))
+			}
 		}
-		w.cells = append(w.cells, c)
 	}
-	return w.endRow()
+	return explainSheet(w.w.EndRow())
 }
 
-func cellOf(t *types.Type, v []byte) (any, error) {
-	if len(v) == 0 {
-		return nil, nil
-	}
+// typed adds a value as a cell that isn't text, if it can.
+func (w *sheetWriter) typed(t *types.Type, v []byte) bool {
 	switch t.Kind {
-	case types.Tinyint, types.Smallint, types.Int, types.Bigint, types.Counter:
-		if n := types.Integer(v); n < exactInt && n > -exactInt {
-			return n, nil
-		}
-	case types.Double:
-		if f := types.Float64(v); !math.IsNaN(f) && !math.IsInf(f, 0) {
-			return f, nil
-		}
+	case types.Boolean:
+		w.w.Boolean(types.Bool(v))
+		return true
+	case types.Date:
+		days := int64(types.Uint32(v)) - types.DateCenter
+		return w.w.Date(time.Unix(days*86400, 0))
+	case types.Timestamp:
+		return w.w.Timestamp(types.DecodeTimestamp(v))
+	case types.Time:
+		return w.w.Clock(time.Duration(types.Int64(v)))
 	}
-	text := string(AppendField(nil, t, v))
-	if len(text) > cellText {
-		return nil, fmt.Errorf("%w: a cell of a workbook has %d characters at most; write another format", ErrOption, cellText)
+	if !isNumber(t) {
+		return false
 	}
-	return text, nil
+	text := TypedText(t, v)
+	_, _, exact := floatOf(t, v)
+	if read, ok := xlsx.NumberText(text); !exact && ok && read == text && !strings.ContainsAny(text, "eE") {
+		exact = len(strings.TrimLeft(strings.Replace(text, ".", "", 1), "-0")) <= xlsx.ExactDigits
+	}
+	if exact {
+		w.w.Number(text)
+	}
+	return exact
 }
 
 func (w *sheetWriter) Flush() error { return nil }
-
-func (w *sheetWriter) Close() error {
-	err := w.stream.Flush()
-	if err == nil {
-		err = w.book.Write(w.out)
-	}
-	if e := w.book.Close(); err == nil {
-		err = e
-	}
-	return err
-}
+func (w *sheetWriter) Close() error { return w.w.Close() }

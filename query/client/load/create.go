@@ -151,8 +151,10 @@ func (l *loader) create(ctx context.Context, conn Conn, d *design) (*wire.Prepar
 		}
 		l.result.Notes = append(l.result.Notes, "the keyspace was missing and is created: "+d.keyspace)
 	}
-	if _, err := conn.Query(ctx, d.cql, &wire.Params{Consistency: 1}); err != nil {
-		return nil, fmt.Errorf("%w %s.%s: %w", ErrTable, l.keyspace, l.table, err)
+	for _, cql := range append(d.typeStatements(l.keyspace), d.cql) {
+		if _, err := conn.Query(ctx, cql, &wire.Params{Consistency: 1}); err != nil {
+			return nil, fmt.Errorf("%w %s.%s: %w", ErrTable, l.keyspace, l.table, err)
+		}
 	}
 	return l.prepareStatement(ctx, conn)
 }
@@ -173,7 +175,8 @@ const previewRows = 5
 func (l *loader) preview(f *formats.File, made *design) error {
 	p := &Preview{File: f.Describe()}
 	if made != nil {
-		p.Keyspace, p.Table = made.keyspace, made.cql
+		p.Keyspace = made.keyspace
+		p.Table = strings.Join(append(made.typeStatements(l.keyspace), made.cql), ";\n\n")
 	}
 	for i, c := range l.stmt.columns {
 		p.Columns = append(p.Columns, c.name+" "+l.stmt.types[i].String())

@@ -22,7 +22,7 @@ var (
 
 // TestRoundTrip writes random tables as unload does, and loads them: the rows are equal, and nothing is reported lost.
 func TestRoundTrip(t *testing.T) {
-	for _, format := range []formats.Format{formats.CSV, formats.TSV, formats.NDJSON} {
+	for _, format := range []formats.Format{formats.CSV, formats.TSV, formats.NDJSON, formats.Parquet, formats.Workbook} {
 		t.Run(string(format), func(t *testing.T) {
 			s := newServer(t)
 			for i := range uint64(*roundTripTables) {

@@ -54,6 +54,9 @@ func newSource(o *Options, f *formats.File) rowSource {
 	if f.Format == formats.NDJSON {
 		return &jsonSource{o: o, file: f}
 	}
+	if f.Format == formats.Parquet {
+		return &parquetSource{o: o, file: f}
+	}
 	return &csvSource{o: o, file: f}
 }
 
@@ -234,7 +237,7 @@ func (s *csvSource) convert(rec *formats.Record) (*row, *reject, error) {
 		if marker < 0 || i >= len(rec.Fields)-rec.Missing {
 			continue
 		}
-		if r := s.cell(w, marker, rec.Fields[i], rec.Quoted[i]); r != nil {
+		if r := s.field(w, marker, rec, i); r != nil {
 			return nil, r, nil
 		}
 	}
@@ -268,6 +271,16 @@ func emptyAfter(fields []string, n int) bool {
 
 // roomBytes are allocated for values at a time, when less than leastRoom is left.
 const roomBytes, leastRoom = 4096, 64
+
+// field converts a field of a record. A workbook's own numbers have a decimal point, whatever its texts have.
+func (s *csvSource) field(w *row, marker int, rec *formats.Record, i int) *reject {
+	if r := &s.readings[marker]; rec.IsTyped(i) && r.Decimal != '.' {
+		decided := r.Decimal
+		r.Decimal = '.'
+		defer func() { r.Decimal = decided }()
+	}
+	return s.cell(w, marker, rec.Fields[i], rec.Quoted[i])
+}
 
 // cell converts one field.
 func (s *csvSource) cell(w *row, marker int, text string, quoted bool) *reject {
