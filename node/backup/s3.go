@@ -32,6 +32,9 @@ func openBucket(place string) (store, error) {
 	if err != nil {
 		return nil, err
 	}
+	if settings.roots != nil && transport.TLSClientConfig != nil {
+		transport.TLSClientConfig.RootCAs = settings.roots
+	}
 	return newBucket(settings, place, transport)
 }
 

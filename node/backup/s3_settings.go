@@ -3,6 +3,7 @@ package backup
 import (
 	"cmp"
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"net/url"
@@ -11,9 +12,12 @@ import (
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
+	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
 	awsconfig "github.com/aws/aws-sdk-go-v2/config"
 	"github.com/aws/aws-sdk-go-v2/credentials/ec2rolecreds"
+	"github.com/aws/aws-sdk-go-v2/credentials/stscreds"
 	"github.com/aws/aws-sdk-go-v2/feature/ec2/imds"
+	"github.com/aws/aws-sdk-go-v2/service/sts"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 )
 
@@ -29,28 +33,26 @@ type s3Settings struct {
 	endpoint    *url.URL
 	region      string
 	credentials *credentials.Credentials
+	roots       *x509.CertPool // nil: those of the system
 }
 
 // loadS3Settings reads the variables and shared files as the AWS tools do. The one difference is that the instance
 // metadata service is never queried unless AWS_EC2_METADATA_DISABLED=false asks for it.
-func loadS3Settings(ctx context.Context) (s3Settings, error) {
+func loadS3Settings(ctx context.Context, options ...func(*awsconfig.LoadOptions) error) (s3Settings, error) {
 	metadata := imds.ClientDisabled
 	if strings.EqualFold(os.Getenv("AWS_EC2_METADATA_DISABLED"), "false") {
 		metadata = imds.ClientEnabled
 	}
-	load := func(defaultRegion string) (aws.Config, error) {
-		return awsconfig.LoadDefaultConfig(ctx,
-			awsconfig.WithDefaultRegion(defaultRegion),
-			awsconfig.WithEC2IMDSClientEnableState(metadata),
-			awsconfig.WithDefaultsMode(aws.DefaultsModeLegacy), // the mode "auto" would query the metadata service
-			awsconfig.WithCredentialsCacheOptions(func(o *aws.CredentialsCacheOptions) { o.ExpiryWindow = renewBefore }))
-	}
-	cfg, err := load("")
+	options = append(options,
+		awsconfig.WithEC2IMDSClientEnableState(metadata),
+		awsconfig.WithDefaultsMode(aws.DefaultsModeLegacy), // the mode "auto" would query the metadata service
+		awsconfig.WithCredentialsCacheOptions(func(o *aws.CredentialsCacheOptions) { o.ExpiryWindow = renewBefore }))
+	cfg, err := awsconfig.LoadDefaultConfig(ctx, options...)
 	if err != nil {
 		return s3Settings{}, fmt.Errorf("reading the AWS settings: %w", err)
 	}
 	custom := customEndpoint(ctx, &cfg)
-	s := s3Settings{region: cfg.Region}
+	s := s3Settings{region: cfg.Region, roots: caBundle(&cfg)}
 	s.endpoint, err = url.Parse(cmp.Or(custom, awsEndpoint(cfg.Region)))
 	if err != nil || s.endpoint.Host == "" || s.endpoint.Scheme != "http" && s.endpoint.Scheme != "https" {
 		return s, errors.New("AWS_ENDPOINT_URL has to be the store's https://HOST; leave it out for Amazon S3")
@@ -63,16 +65,47 @@ func loadS3Settings(ctx context.Context) (s3Settings, error) {
 		return s, errors.New("no credentials were found: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE. " +
 			"For an EC2 instance's role set AWS_EC2_METADATA_DISABLED=false, and for another store AWS_ENDPOINT_URL")
 	}
-	if cfg.Region == "" { // STS can't be called without a region
-		if cfg, err = load("us-east-1"); err != nil {
-			return s, err
-		}
+	if cfg, err = awsconfig.LoadDefaultConfig(ctx, append(options, stsOptions(cfg.BaseEndpoint)...)...); err != nil {
+		return s, fmt.Errorf("reading the AWS settings: %w", err)
 	}
 	s.credentials = credentials.New(awsCredentials{cfg.Credentials})
 	if _, err := s.credentials.GetWithContext(nil); err != nil {
 		return s, fmt.Errorf("getting AWS credentials: %w", err)
 	}
 	return s, nil
+}
+
+// stsOptions make roles be assumed at the endpoint for all services, unless STS has one of its own. The SDK creates its
+// STS client before it reads that setting, and would send the token that is meant for another store to Amazon.
+func stsOptions(endpoint *string) []func(*awsconfig.LoadOptions) error {
+	redirect := func(client *sts.Client) *sts.Client {
+		return sts.New(client.Options(), func(o *sts.Options) { o.BaseEndpoint = cmp.Or(o.BaseEndpoint, endpoint) })
+	}
+	return []func(*awsconfig.LoadOptions) error{
+		awsconfig.WithDefaultRegion("us-east-1"), // STS can't be called without a region
+		awsconfig.WithWebIdentityRoleCredentialOptions(func(o *stscreds.WebIdentityRoleOptions) {
+			if client, ok := o.Client.(*sts.Client); ok {
+				o.Client = redirect(client)
+			}
+		}),
+		awsconfig.WithAssumeRoleCredentialOptions(func(o *stscreds.AssumeRoleOptions) {
+			if client, ok := o.Client.(*sts.Client); ok {
+				o.Client = redirect(client)
+			}
+		}),
+	}
+}
+
+// caBundle returns the certificates of AWS_CA_BUNDLE or of a profile's ca_bundle, or nil.
+func caBundle(cfg *aws.Config) *x509.CertPool {
+	client, ok := cfg.HTTPClient.(*awshttp.BuildableClient)
+	if !ok {
+		return nil
+	}
+	if config := client.GetTransport().TLSClientConfig; config != nil {
+		return config.RootCAs
+	}
+	return nil
 }
 
 // customEndpoint returns the endpoint that the settings name for S3 or for all services, or "".

@@ -2,7 +2,10 @@ package backup
 
 import (
 	"cmp"
+	"context"
+	"encoding/pem"
 	"fmt"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -10,6 +13,9 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+
+	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
+	awsconfig "github.com/aws/aws-sdk-go-v2/config"
 )
 
 // mockAWS points every service that could give credentials to a server of the test. That server is an STS which accepts
@@ -37,7 +43,8 @@ func mockAWS(t *testing.T) (dir string, others *atomic.Int32) {
 	for name, text := range map[string]string{
 		"credentials": "[work]\naws_access_key_id = work\naws_secret_access_key = s\n",
 		"config": "[profile work]\nregion = eu-west-1\n" +
-			"[profile store]\naws_access_key_id = store\naws_secret_access_key = s\nendpoint_url = http://127.0.0.1:1\n",
+			"[profile store]\naws_access_key_id = store\naws_secret_access_key = s\nendpoint_url = http://127.0.0.1:1\n" +
+			"[profile role]\nrole_arn = arn:aws:iam::123456789012:role/backup\nsource_profile = work\n",
 		"good": "good token", "bad": "bad token",
 	} {
 		must(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
@@ -80,4 +87,42 @@ func TestS3SettingsFollowTheAWSConventions(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestRolesAreAssumedAtTheEndpointForAllServices(t *testing.T) {
+	for _, profile := range []string{"", "role"} {
+		dir, _ := mockAWS(t)
+		must(t, os.Unsetenv("AWS_ENDPOINT_URL_STS"))
+		t.Setenv("AWS_ENDPOINT_URL", "http://127.0.0.1:1")
+		t.Setenv("AWS_PROFILE", profile)
+		if profile == "" {
+			t.Setenv("AWS_ROLE_ARN", "arn:aws:iam::123456789012:role/backup")
+			t.Setenv("AWS_WEB_IDENTITY_TOKEN_FILE", filepath.Join(dir, "good"))
+		}
+		offline := awshttp.NewBuildableClient().WithTransportOptions(func(transport *http.Transport) {
+			transport.Proxy = nil
+			transport.DialContext = func(_ context.Context, _, address string) (net.Conn, error) {
+				return nil, fmt.Errorf("dialed %s", address)
+			}
+		})
+		_, err := loadS3Settings(t.Context(), awsconfig.WithHTTPClient(offline), awsconfig.WithRetryMaxAttempts(1))
+		if !strings.Contains(fmt.Sprint(err), "dialed 127.0.0.1:1") {
+			t.Errorf("profile %q: %v", profile, err)
+		}
+	}
+}
+
+func TestS3TrustsTheCABundle(t *testing.T) {
+	dir, _ := mockAWS(t)
+	server := httptest.NewTLSServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	defer server.Close()
+	bundle := filepath.Join(dir, "ca.pem")
+	must(t, os.WriteFile(bundle, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600))
+	t.Setenv("AWS_CA_BUNDLE", bundle)
+	t.Setenv("AWS_ENDPOINT_URL", server.URL)
+	t.Setenv("AWS_PROFILE", "work")
+	opened, err := openBucket("safe/a")
+	must(t, err)
+	_, err = opened.(*bucket).client.BucketExists(t.Context(), "safe")
+	must(t, err)
 }

@@ -40,7 +40,10 @@ func newMockS3(t *testing.T) (*mockS3, *bucket) {
 	backend := s3mem.New()
 	must(t, backend.CreateBucket("safe"))
 	mock := &mockS3{server: gofakes3.New(backend).Server()}
-	b, err := newBucket(s3Settings{&url.URL{Scheme: "http", Host: "127.0.0.1:1"}, "here", credentials.NewStaticV4("id", "secret", "")}, "safe/a", mock)
+	b, err := newBucket(s3Settings{
+		endpoint: &url.URL{Scheme: "http", Host: "127.0.0.1:1"}, region: "here",
+		credentials: credentials.NewStaticV4("id", "secret", ""),
+	}, "safe/a", mock)
 	must(t, err)
 	return mock, b
 }
