@@ -2,10 +2,8 @@ package cli
 
 import (
 	"errors"
-	"fmt"
 	"log/slog"
 	"os"
-	"strings"
 
 	"github.com/urfave/cli/v2"
 
@@ -45,33 +43,20 @@ func WithLogin(cmd *cli.Command) *cli.Command {
 	return cmd
 }
 
-// withTLSAdvice adds to a failed TLS handshake which flag would fix it. It goes by the text, because the failure
-// reaches this point through protocols and libraries that don't keep the error's type.
+// withTLSAdvice adds to a failed TLS handshake which flag would fix it.
 func withTLSAdvice(err error, me credentials.Me) error {
 	if err == nil {
 		return nil
 	}
-	says := func(text string) bool { return strings.Contains(err.Error(), text) }
-	var advice string
-	switch {
-	case says("--tls-"), says("--source-"):
-		return err
-	case says("signed by unknown authority"):
-		advice = "pass the cluster's CA certificate with --tls-ca FILE"
-	case says("certificate required"), says("bad certificate"):
-		advice = "the node requires a client certificate: pass --tls-cert FILE and --tls-key FILE (nodedb cert client creates them)"
-	case me.TLS != nil && (says("does not look like a TLS handshake") || says("HTTP response to HTTPS client")):
-		advice = "the node does not use TLS: leave out --tls-ca"
-	case says("wants TLS"):
-		advice = "pass --tls-ca FILE"
-	default:
+	advice := credentials.Advice(err, me.TLS != nil)
+	if advice == "" {
 		return err
 	}
 	status := exitFailed
 	if exit, ok := errors.AsType[cli.ExitCoder](err); ok {
 		status = exit.ExitCode()
 	}
-	return cli.Exit(fmt.Sprintf("%v; %s", err, advice), status)
+	return cli.Exit(err.Error()+advice, status)
 }
 
 func findLogin(c *cli.Context) (me credentials.Me, err error) {
@@ -87,6 +72,9 @@ func findLogin(c *cli.Context) (me credentials.Me, err error) {
 	}
 	if !me.Account.TLS {
 		return me, nil
+	}
+	if me.Cert != "" && me.Key == "" {
+		return me, errors.New("a client certificate needs its key: pass --tls-key FILE")
 	}
 	keeper, err := certs.Open(certs.Files{Cert: me.Cert, Key: me.Key, CA: me.CA}, slog.New(slog.DiscardHandler))
 	if err == nil {

@@ -1,5 +1,5 @@
 // Package shell is the interactive shell and its batch mode, for any server that speaks the CQL binary protocol. It may import query/wire, query/cql/syntax,
-// vnodes/types, query/client/load and coordinator/consistency. Start reading at Run.
+// vnodes/types, query/client/load, query/client/credentials and coordinator/consistency. Start reading at Run.
 package shell
 
 import (
@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/client/credentials"
 	"github.com/nodedb/nodedb/query/wire"
 )
 
@@ -176,7 +177,7 @@ func (s *shell) run(ctx context.Context) int {
 		return ExitFailed
 	}
 	if err := s.connect(ctx); err != nil {
-		s.complain("%v", err)
+		s.complain("%v%s", err, credentials.Advice(err, s.o.TLS != nil))
 		return ExitNoConnection
 	}
 	defer func() { s.conn.Close() }()

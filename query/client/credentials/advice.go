@@ -1,0 +1,35 @@
+package credentials
+
+import "strings"
+
+// Advice returns what to append to a command's error to name the flag that would fix its TLS handshake, or "". It goes
+// by the text, because the failure passes through protocols and libraries that don't keep the error's type.
+func Advice(err error, usesTLS bool) string {
+	says := func(text string) bool { return strings.Contains(err.Error(), text) }
+	untrusted := says("signed by unknown authority")
+	plain := says("does not look like a TLS handshake") || says("HTTP response to HTTPS client")
+	switch {
+	case says("s3://") || says("bucket "): // the flags are for nodes, not for a backup's store
+		if untrusted {
+			return "; set AWS_CA_BUNDLE to the file with the store's CA certificate"
+		}
+	case says("the source: "):
+		if untrusted || says("wants TLS") {
+			return "; for the source, pass its CA certificate with --source-ca FILE"
+		}
+		if plain {
+			return "; the source does not use TLS: leave out --source-tls and --source-ca"
+		}
+	case says("--tls-"), says("--source-"):
+	case untrusted:
+		return "; pass the cluster's CA certificate with --tls-ca FILE"
+	case says("certificate required"), says("bad certificate"), says("unknown certificate authority"):
+		return "; the node requires a client certificate from its cluster's CA: pass --tls-cert FILE and --tls-key FILE " +
+			"(nodedb cert client creates them)"
+	case usesTLS && plain:
+		return "; the node does not use TLS: leave out --tls-ca"
+	case says("wants TLS"):
+		return "; pass --tls-ca FILE"
+	}
+	return ""
+}
