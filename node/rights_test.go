@@ -189,6 +189,25 @@ func TestRightsApplyToTheNextPage(t *testing.T) {
 	}
 }
 
+func TestRevokeEndsARunningInsertSelect(t *testing.T) {
+	r := newRights(t, "127.72.8.1")
+	r.run("CREATE TABLE ks.copy (k int PRIMARY KEY)")
+	ann, answer := r.ann("SELECT ON ks.t", "MODIFY ON ks.copy"), make(chan error, 1)
+	go func() { // 1.7 million rows
+		_, err := ann.Query(t.Context(),
+			"INSERT INTO ks.copy (k) SELECT a.k FROM ks.t a, ks.t b, ks.t c, ks.t d, ks.t e, ks.t f, ks.t g, ks.t h", nil)
+		answer <- err
+	}()
+	for len(answer) == 0 && strings.HasPrefix(r.text(r.admin, "SELECT k FROM ks.copy LIMIT 1"), "0 rows") {
+		continue // until it has begun to write
+	}
+	r.run("REVOKE SELECT ON ks.t FROM ann")
+	got := fmt.Sprint(<-answer)
+	if !strings.Contains(got, "no SELECT permission") || !strings.Contains(got, "rows were written, and stay") {
+		t.Error(got)
+	}
+}
+
 // TestEndedLoginClosesItsConnection: the driver has to reconnect, or it would be refused forever.
 func TestEndedLoginClosesItsConnection(t *testing.T) {
 	r := newRights(t, "127.72.2.1")

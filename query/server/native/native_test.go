@@ -345,6 +345,19 @@ func TestAuthentication(t *testing.T) {
 	r.send(wire.Header{Version: 4, Stream: 1, Op: wire.OpQuery}, nil)
 	r.expect(wire.OpError, 1, "expecting AUTH_RESPONSE")
 	r.expectEnd()
+
+	// Large frames are for clients that have logged in.
+	large := strings.Repeat("x", maxLoginBytes)
+	r = dialRaw(t, addr)
+	r.send(wire.Header{Version: 4, Op: wire.OpOptions}, []byte(large+"x"))
+	r.expect(wire.OpError, 0, "before the login")
+	r.expectEnd()
+	for _, v := range []wire.Version{wire.V4, wire.V5} {
+		c := dial(t, addr, wire.ClientOptions{Version: v, User: "ann", Password: "secret"})
+		if _, err := c.Query(t.Context(), large+large+large, nil); err != nil {
+			t.Error(err)
+		}
+	}
 }
 
 // TestEvents: clients get the events that they registered for, and no others.
