@@ -18,6 +18,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/nodedb/nodedb/query/client/formats/xlsx"
+	"github.com/nodedb/nodedb/vnodes/budget"
 )
 
 // MaxWindow bounds the memory that a .zst file may ask for.
@@ -254,9 +255,12 @@ func (a *ahead) ask() {
 	}
 	a.asked = true
 	go func() {
+		var c chunk
+		defer func() { a.got <- c }()
+		defer budget.Recover(&c.err, "reading a file")
 		b := make([]byte, 64<<10)
 		n, err := a.r.Read(b)
-		a.got <- chunk{b[:n], err}
+		c = chunk{b[:n], err}
 	}()
 }
 

@@ -36,6 +36,9 @@ type conditional struct {
 	table     *schema.Table
 	partition plan.Partition
 
+	rounds int
+	marks  [2]int // of the request's meters before the first round: a round discards what the last one made
+
 	// What the last round found.
 	before  before
 	order   []string // keys of before.rows, in their order
@@ -197,6 +200,11 @@ func (c *conditional) spec() storage.ReadSpec {
 
 // decide looks whether all conditions hold, and gives what is to be written if they do.
 func (c *conditional) decide(page []byte, stamp int64) (*row.Mutation, error) {
+	if c.rounds++; c.rounds == 1 {
+		c.marks = [2]int{c.r.scratch.Used(), c.r.retained.Used()}
+	}
+	c.r.scratch.ReleaseTo(c.marks[0])
+	c.r.retained.ReleaseTo(c.marks[1])
 	if err := c.take(page); err != nil {
 		return nil, err
 	}

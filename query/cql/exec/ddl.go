@@ -50,6 +50,9 @@ func (r *request) change(c *plan.Change) (*Result, error) {
 	if len(ch.Dropped) > 0 && ch.More.Drop == nil && r.clusterHas(keysVersion) {
 		ch.More.Drop = &schema.Drop{Timestamp: r.x.cluster.Timestamp()}
 	}
+	if err := r.x.cluster.Catalog().CheckExpansion(&ch); err != nil {
+		return nil, placed(c, err)
+	}
 	if err := r.guardChange(&ch); err != nil {
 		return nil, err
 	}

@@ -72,6 +72,7 @@ func (r *request) send(req *coordinator.WriteRequest) error {
 func (r *request) mutations(dst []coordinator.Write, w *plan.Write, stamp int64) ([]coordinator.Write, error) {
 	m := mutator{r: r, w: w, stamp: stamp, b: builders.Get().(*row.Builder)}
 	defer m.release()
+	defer r.scratch.ReleaseTo(r.scratch.Used())
 	if w.JSON != nil {
 		planned, err := r.fromJSON(w)
 		if err != nil {
@@ -104,15 +105,21 @@ func (r *request) mutations(dst []coordinator.Write, w *plan.Write, stamp int64)
 
 // append appends one partition's mutation, if it comes to anything.
 func (m *mutator) append(dst []coordinator.Write, p plan.Partition) ([]coordinator.Write, error) {
+	mark := m.r.scratch.Used()
 	mutation, err := m.partition(p)
+	m.r.scratch.ReleaseTo(mark)
 	if err != nil {
 		return nil, err
 	}
 	if mutation.Header == nil && len(mutation.Rows) == 0 {
 		return dst, nil
 	}
-	if size := mutation.Size(); size > MaxMutation {
+	size := mutation.Size()
+	if size > MaxMutation {
 		return nil, wire.Errorf(wire.CodeInvalid, "Mutation of %d bytes is too large for the maximum size of %d", size, MaxMutation)
+	}
+	if err := m.r.env.Retain(mutationCopies * size); err != nil {
+		return nil, err
 	}
 	return append(dst, coordinator.Write{Table: m.w.Table, Mutation: mutation}), nil
 }
@@ -362,6 +369,9 @@ func (m *mutator) cell(c *plan.Cell) error {
 	}
 	if plan.IsUnset(v) {
 		return nil
+	}
+	if err := m.chargeCells(c.Column.Type, v); err != nil {
+		return err
 	}
 	if m.w.Counter {
 		return m.increment(c, v)

@@ -82,6 +82,11 @@ func (c *compiler) fromFactory(e *cql.Call, f *factory) (*Expr, error) {
 			return nil, at(e, "%s", wrong)
 		}
 	}
+	if f.name == "mask_default" {
+		if err := c.chargeMasked(kinds[0]); err != nil {
+			return nil, err
+		}
+	}
 	x.Func = f.make(kinds)
 	x.Func.Name, x.Type = f.name, x.Func.Result
 	return x, nil
@@ -126,9 +131,9 @@ func kindOf(t *types.Type, kinds ...types.Kind) bool {
 
 func init() {
 	registerFactory(&factory{name: "to_json", params: []string{"any"}, make: func(kinds []*types.Type) *Function {
-		return &Function{Result: types.VarcharType, Nulls: true, Call: func(_ *Env, _ *Expr, args [][]byte) ([]byte, error) {
+		return &Function{Result: types.VarcharType, Nulls: true, Call: func(env *Env, _ *Expr, args [][]byte) ([]byte, error) {
 			if t := kinds[0]; t.IsText() || t.Kind == types.Blob || len(args[0]) > 0 {
-				return t.AppendJSON(nil, args[0]), nil
+				return env.toJSON(t, args[0])
 			}
 			return []byte("null"), nil // Cassandra's functions take the empty value of an int for null
 		}}
@@ -201,8 +206,8 @@ func (c *compiler) fromJSON(e *cql.Call, want *types.Type) (*Expr, error) {
 	case len(e.Args) != 1:
 		return nil, at(e, "Invalid number of arguments in call to function system.%s: 1 required but %d provided", e.Name.Name, len(e.Args))
 	}
-	f := &Function{Name: "fromjson", Args: []*types.Type{types.VarcharType}, Result: want, Call: func(_ *Env, e *Expr, args [][]byte) ([]byte, error) {
-		v, err := want.FromJSON(args[0])
+	f := &Function{Name: "fromjson", Args: []*types.Type{types.VarcharType}, Result: want, Call: func(env *Env, e *Expr, args [][]byte) ([]byte, error) {
+		v, err := env.FromJSON(want, args[0])
 		if err != nil {
 			failed := wire.Errorf(wire.CodeFunctionFailure, "%sError decoding JSON value for %s: %v", where(e.at), want, err)
 			failed.Keyspace, failed.Function, failed.ArgTypes = "system", "fromjson", []string{"text"}

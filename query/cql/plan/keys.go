@@ -96,6 +96,13 @@ func (r *Relation) points(env *Env) ([][][]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	if len(list) >= 4 {
+		mark := env.Scratch.Used()
+		if err := env.Charge(sliceBytes * len(r.Columns) * min(types.Count(list), len(list)/4)); err != nil {
+			return nil, err
+		}
+		defer env.Scratch.ReleaseTo(mark) // callers refuse a long list, or reduce it
+	}
 	var out [][][]byte
 	for it := r.ListOf.Type.Elements(list); it.Next(); {
 		v := it.Value()
@@ -411,6 +418,9 @@ func (w *Where) extend(env *Env, r *Restriction, prefixes [][]byte) ([][]byte, e
 	for _, p := range prefixes {
 		for _, values := range points {
 			key, err := w.encode(p, r.From, values)
+			if err == nil {
+				err = env.Charge(2 * len(key)) // as the start and the end of a slice
+			}
 			if err != nil {
 				return nil, err
 			}
@@ -446,6 +456,9 @@ func (w *Where) encode(prefix []byte, from int, values [][]byte) ([]byte, error)
 func (w *Where) intervals(env *Env, r *Restriction, prefix []byte) ([]storage.Slice, error) {
 	list := []storage.Slice{{Start: prefix, End: after(prefix)}}
 	for _, rel := range r.Relations {
+		if err := env.Charge(sliceBytes * (len(list) - 1)); err != nil { // each relation copies the list
+			return nil, err
+		}
 		if rel.gap() {
 			runs, err := w.around(env, rel, r.From, prefix)
 			if err != nil {
@@ -462,6 +475,9 @@ func (w *Where) intervals(env *Env, r *Restriction, prefix []byte) ([]storage.Sl
 		for i := range values {
 			inclusive := i == len(values)-1 && (rel.Op == cql.GreaterEq || rel.Op == cql.LessEq)
 			s, err := w.beyond(prefix, r.From, values[:i+1], low(rel.Op), inclusive)
+			if err == nil {
+				err = env.Charge(len(s.Start) + len(s.End))
+			}
 			if err != nil {
 				return nil, err
 			}
@@ -484,6 +500,9 @@ func (w *Where) around(env *Env, rel *Relation, from int, prefix []byte) ([]stor
 	var holes, runs []storage.Slice
 	for _, values := range points {
 		key, err := w.encode(prefix, from, values)
+		if err == nil {
+			err = env.Charge(2 * len(key))
+		}
 		if err != nil {
 			return nil, err
 		}
