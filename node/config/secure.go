@@ -37,7 +37,7 @@ func canonical(name, value string) string {
 // get a warning, because container platforms define many that begin with a service's name.
 func checkMistypedSecurity(environ []string) error {
 	for _, variable := range Unknown(environ) {
-		name := strings.ToLower(strings.TrimPrefix(variable, "NODEDB_"))
+		name := strings.ReplaceAll(strings.ToLower(strings.TrimPrefix(variable, "NODEDB_")), "ssl", "tls")
 		for _, setting := range securitySettings {
 			if resembles(name, setting) {
 				return fmt.Errorf("%w: variable %s is not a setting; did you mean %s? Correct it or unset it",

@@ -38,7 +38,7 @@ func TestSecureIsASettingLikeAnyOther(t *testing.T) {
 }
 
 func TestAMistypedSecurityVariableIsAnError(t *testing.T) {
-	for _, name := range strings.Fields("SECUER SECURITY secure SECURE_MODE AUTH AUTHENTICATION AUTHORIZATION TLS TLS_CERT_FILE " +
+	for _, name := range strings.Fields("SECUER SECURITY secure SECURE_MODE AUTH AUTHENTICATION AUTHORIZATION TLS SSL SSL_CERT TLS_CERT_FILE " +
 		"CLIENT_ENCRYPT ENCRYPTION_KEY INTERNODE_ENCRIPTION") {
 		if _, err := Load("", []string{"NODEDB_" + name + "=true"}, nil); err == nil || !strings.Contains(err.Error(), "did you mean") {
 			t.Errorf("NODEDB_%s: %v", name, err)
