@@ -1,7 +1,6 @@
 package bench
 
 import (
-	"syscall"
 	"time"
 )
 
@@ -12,9 +11,7 @@ type meter struct{ pids []int }
 type usage struct{ server, client time.Duration }
 
 func (m *meter) read() usage {
-	var u syscall.Rusage
-	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &u)
-	return usage{server: serverCPU(m.pids), client: time.Duration(u.Utime.Nano() + u.Stime.Nano())}
+	return usage{server: serverCPU(m.pids), client: ownCPU()}
 }
 
 func (u usage) since(before usage) usage {

@@ -11,7 +11,7 @@ import (
 	"github.com/mattn/go-runewidth"
 	"github.com/reeflective/readline"
 	"github.com/reeflective/readline/inputrc"
-	"golang.org/x/sys/unix"
+	"golang.org/x/term"
 )
 
 // editor is the line editor on the process's terminal.
@@ -124,8 +124,8 @@ func (e *editor) rows(text []rune, width int) int {
 
 // terminalWidth in columns; 80 where it isn't known.
 func terminalWidth() int {
-	if size, err := unix.IoctlGetWinsize(int(os.Stdout.Fd()), unix.TIOCGWINSZ); err == nil && size.Col > 0 {
-		return int(size.Col)
+	if width, _, err := term.GetSize(int(os.Stdout.Fd())); err == nil && width > 0 {
+		return width
 	}
 	return 80
 }
