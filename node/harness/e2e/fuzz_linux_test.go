@@ -1,0 +1,230 @@
+package e2e
+
+import (
+	"bytes"
+	"context"
+	bin "encoding/binary"
+	"flag"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/query/cql/conformance"
+	"github.com/nodedb/nodedb/query/wire"
+)
+
+var (
+	fuzzTime = flag.Duration("fuzz-time", 0, "TestFuzzedNode: how long to fuzz all ports and upload formats at once; 0: a few inputs each")
+	fuzzSeed = flag.Uint64("fuzz-seed", 1, "TestFuzzedNode: seed of the inputs")
+)
+
+const (
+	fuzzMemoryLimit  = "512MiB"
+	fuzzMostResident = 1 << 30
+	// fuzzFewInputs are sent to each target without -fuzz-time.
+	fuzzFewInputs = 40
+	// fuzzPatience is how long a connection waits for its answer. Then it hangs up, and the node has to drop the work.
+	fuzzPatience = time.Second
+	// fuzzRound is how often the keyspace is created anew, because the statements alter and drop its tables.
+	fuzzRound = time.Minute
+)
+
+const fuzzColumns = `(k int, c int, v int, s text, b blob, f double, de decimal, vi varint, ts timestamp, id uuid, l list<int>,
+	m map<text, int>, u frozen<u>, ve vector<float, 3>, PRIMARY KEY (k, c))`
+
+// TestFuzzedNode sends mutated requests to every port, and mutated files in every upload format, all at once. The node
+// has to stay alive, within its memory, and without a panic, even one that it recovers from.
+func TestFuzzedNode(t *testing.T) {
+	t.Setenv("GOMEMLIMIT", fuzzMemoryLimit)
+	c := newCluster(t, 1, map[string]string{"postgres-port": "5432"})
+	start(t, c, c.Nodes...)
+	n := c.Nodes[0]
+	resetFuzzKeyspace(t, n)
+	statements := fuzzStatements(t)
+	var fuzzers []*fuzzer
+	for _, target := range fuzzTargets(fuzzFiles(t, n)) {
+		var name [8]byte
+		copy(name[:], strings.TrimPrefix(target.name, "upload "))
+		random := rand.New(rand.NewPCG(*fuzzSeed, bin.BigEndian.Uint64(name[:])))
+		fuzzers = append(fuzzers, &fuzzer{fuzzTarget: target, mutator: &mutator{random, statements}})
+	}
+	for end := time.Now().Add(*fuzzTime); ; resetFuzzKeyspace(t, n) {
+		ctx, cancel := context.WithTimeout(t.Context(), min(fuzzRound, time.Until(end)))
+		var all sync.WaitGroup
+		for _, f := range fuzzers {
+			all.Go(func() { f.run(ctx, n) })
+		}
+		all.Wait()
+		cancel()
+		checkFuzzedNode(t, n, fuzzers)
+		if time.Now().After(end) {
+			break
+		}
+	}
+	for _, f := range fuzzers {
+		if t.Logf("%-14s %7d inputs, %6d succeeded, %5d unanswered", f.name, f.sent, f.succeeded, f.unanswered); f.succeeded == 0 {
+			t.Errorf("no input of %s reached beyond the decoder", f.name)
+		}
+	}
+	wantRows(t, ask(t, n, consistency.One, "SELECT key FROM system.local"), []string{"'local'"})
+}
+
+// fuzzer feeds one target, over one connection at a time.
+type fuzzer struct {
+	fuzzTarget
+	*mutator
+	sent, succeeded, unanswered int
+	recent                      [4][]byte
+}
+
+// run stops early once the node has failed, so that the inputs which did that are still in recent.
+func (f *fuzzer) run(ctx context.Context, n *cluster.Node) {
+	for (f.sent < fuzzFewInputs || ctx.Err() == nil) && residentPeak(n) < fuzzMostResident {
+		conn, err := net.Dial("tcp", net.JoinHostPort(n.Address, f.port))
+		if err != nil {
+			return
+		}
+		input := f.input(f.mutator)
+		f.recent[f.sent%len(f.recent)] = input
+		f.sent++
+		_ = conn.SetDeadline(time.Now().Add(fuzzPatience))
+		_, _ = conn.Write(input) // the node may refuse it before its end
+		answer, err := f.read(conn)
+		_ = conn.Close()
+		if bytes.Contains(answer, []byte(f.success)) {
+			f.succeeded++
+		} else if os.IsTimeout(err) {
+			f.unanswered++
+		}
+	}
+}
+
+// readUntilClosed returns the beginning of the answer of a protocol that hangs up after it.
+func readUntilClosed(conn net.Conn) ([]byte, error) {
+	answer, err := io.ReadAll(io.LimitReader(conn, 1<<20))
+	if err == nil {
+		_, err = io.Copy(io.Discard, conn)
+	}
+	return answer, err
+}
+
+// readCQL returns the opcodes of the answers to STARTUP and one request.
+func readCQL(conn net.Conn) (opcodes []byte, err error) {
+	frames := wire.NewFrameReader(conn, 256<<20)
+	for range 2 {
+		h, _, err := frames.Next()
+		if err != nil {
+			return opcodes, err
+		}
+		opcodes = append(opcodes, h.Op.String()...)
+	}
+	return opcodes, nil
+}
+
+var highWaterMark = regexp.MustCompile(`VmHWM:\s*(\d+)`)
+
+// residentPeak is the most memory that the node has held, in bytes; 0 if it has ended.
+func residentPeak(n *cluster.Node) (peak int) {
+	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.Pid()))
+	if found := highWaterMark.FindSubmatch(status); found != nil {
+		_, _ = fmt.Sscan(string(found[1]), &peak)
+	}
+	return peak << 10
+}
+
+var panicLine = regexp.MustCompile(`(?m)^.*(level=ERROR.*panic|^panic: |^fatal error: ).*$`)
+
+// checkFuzzedNode ends the test if the node has failed, and saves its log and the last inputs.
+func checkFuzzedNode(t *testing.T, n *cluster.Node, fuzzers []*fuzzer) {
+	t.Helper()
+	log, peak := readLog(t, n), residentPeak(n)
+	panicked := panicLine.FindString(log)
+	t.Logf("at most %d MiB resident", peak>>20)
+	if peak > 0 && peak < fuzzMostResident && panicked == "" {
+		return
+	}
+	dir, err := os.MkdirTemp("", "nodedb-fuzz-")
+	if err != nil {
+		t.Fatal(err)
+	}
+	saved := map[string][]byte{"log": []byte(log)}
+	for _, f := range fuzzers {
+		for i, input := range f.recent {
+			saved[fmt.Sprint(strings.TrimPrefix(f.name, "upload "), "-", i)] = input
+		}
+	}
+	for name, content := range saved {
+		if err := os.WriteFile(filepath.Join(dir, name), content, 0o600); err != nil {
+			t.Error(err)
+		}
+	}
+	t.Fatalf("the node died, passed its memory limit or panicked; its log and the last inputs are in %s\n%.2000s", dir, panicked)
+}
+
+func resetFuzzKeyspace(t *testing.T, n *cluster.Node) {
+	t.Helper()
+	c := dial(t, n)
+	exec1(t, c, "DROP KEYSPACE IF EXISTS fuzz", "CREATE KEYSPACE fuzz WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
+		"CREATE TYPE fuzz.u (a int, b text)", "CREATE TABLE fuzz.t "+fuzzColumns, "CREATE TABLE fuzz.uploads "+fuzzColumns, "CREATE INDEX ON fuzz.t (v)")
+	for i := range 20 {
+		exec1(t, c, fmt.Sprintf(`INSERT INTO fuzz.t (k, c, v, s, b, f, de, vi, ts, id, l, m, u, ve) VALUES (%d, %d, %[2]d, 'a "b", c', 0xcafe, 1.5, 1.50,
+			12345678901234567890123, '2024-02-29', uuid(), [1, 2], {'x': 7}, {a: 1, b: 'b'}, [1, 2, 3])`, i%3, i))
+	}
+	_ = c.Close()
+}
+
+// fuzzFiles returns the table in each file format.
+func fuzzFiles(t *testing.T, n *cluster.Node) map[string][]byte {
+	files := map[string][]byte{}
+	for _, ending := range []string{"csv", "tsv", "json", "parquet", "xlsx"} {
+		path := filepath.Join(t.TempDir(), "t."+ending)
+		operate(t, 0, "", "unload", path, n.Address, "--table", "fuzz.t")
+		content, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		files[ending] = content
+	}
+	return files
+}
+
+var (
+	statementLine = regexp.MustCompile(`(?m)^(?:> )?(\(?(?:SELECT|WITH|EXPLAIN|INSERT|UPDATE|DELETE|BEGIN|DESCRIBE|CREATE (?:TABLE|TYPE|INDEX|FUNCTION)) .{1,600})$`)
+	tableName     = regexp.MustCompile(`\b(FROM|JOIN|INTO|UPDATE|TABLE|TYPE|ON|FUNCTION) ([a-z]\w*)\b( |$|\))`)
+)
+
+// fuzzStatements returns the statements of the SQL and conformance tests, aimed at the keyspace fuzz. SQL's are repeated,
+// because there are fewer of them.
+func fuzzStatements(t *testing.T) (statements []string) {
+	for pattern, times := range map[string]int{"sql/*.txt": 20, "conform/*.txt": 1} {
+		files, _ := filepath.Glob("../../../testdata/" + pattern)
+		for _, file := range files {
+			text, err := os.ReadFile(file)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, found := range statementLine.FindAllSubmatch(text, 40*times) {
+				statements = append(statements, slices.Repeat([]string{string(found[1])}, times)...)
+			}
+		}
+	}
+	for _, step := range conformance.Random(1, 200) {
+		statements = append(statements, step.Statement)
+	}
+	for i, s := range statements {
+		statements[i] = tableName.ReplaceAllString(s, "$1 fuzz.$2$3")
+	}
+	slices.Sort(statements)
+	return statements
+}
