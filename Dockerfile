@@ -1,11 +1,19 @@
-# A static binary on an empty image: docker build -t nodedb . && docker run -v data:/data nodedb start --data /data
-FROM golang:1.26 AS build
+# docker build -t nodedb . && docker run -p 9042:9042 -p 8181:8181 -v nodedb:/data nodedb
+# docs/containers.md explains the image.
+FROM --platform=$BUILDPLATFORM golang:1.26 AS build
+ARG TARGETARCH
 WORKDIR /src
+COPY go.mod go.sum ./
+RUN go mod download
 COPY . .
-RUN CGO_ENABLED=0 go build -buildvcs=true -trimpath -o /nodedb .
+RUN GOARCH=$TARGETARCH node/packaging/rootfs /rootfs
 
 FROM scratch
-COPY --from=build /nodedb /nodedb
+COPY --from=build /rootfs /
+ENV PATH=/usr/local/bin HOME=/tmp NODEDB_LISTEN=0.0.0.0 NODEDB_DATA=/data NODEDB_INIT_SCRIPTS=/docker-entrypoint-initdb.d
+USER 999:999
 VOLUME /data
 EXPOSE 9042 7000 7001 7001/udp 8181
+HEALTHCHECK --interval=5s --timeout=5s --start-period=2m CMD ["/nodedb", "health"]
 ENTRYPOINT ["/nodedb"]
+CMD ["start"]

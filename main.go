@@ -29,6 +29,7 @@ func main() {
 		cli.StartCommand(),
 		cli.DemoCommand(flightFiles()),
 		cli.CertCommand(),
+		cli.HealthCommand(),
 		login(cli.StatusCommand()),
 		login(cli.RemoveCommand()),
 		login(cli.DecommissionCommand()),

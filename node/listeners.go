@@ -60,7 +60,7 @@ func (n *Node) listen(port int) (net.Listener, error) {
 }
 
 // serveDoors opens them.
-func (n *Node) serveDoors() error {
+func (n *Node) serveDoors(ctx context.Context) error {
 	n.measure()
 	o := query.Options{
 		ReleaseVersion: cassandraRelease, Exec: exec.Options{Now: n.Host.Wall, UUID: n.Host.NewID, Guardrails: &n.Config.Guardrails,
@@ -86,6 +86,9 @@ func (n *Node) serveDoors() error {
 	n.doors.engine = engine
 	n.tune(n.Config)
 	n.cluster.sql.Store(engine.SQL())
+	if err := n.initScripts().Run(ctx, engine); err != nil {
+		return err
+	}
 	cql, err := n.listen(n.Config.NativeTransportPort)
 	if err != nil {
 		return busy("native_transport_port", err)

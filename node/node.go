@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -29,6 +30,7 @@ import (
 	"github.com/nodedb/nodedb/node/backup/snapshot"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/handoff"
+	"github.com/nodedb/nodedb/node/initscripts"
 	"github.com/nodedb/nodedb/node/network"
 	"github.com/nodedb/nodedb/node/peers"
 	"github.com/nodedb/nodedb/node/resources"
@@ -171,7 +173,7 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 	n.goBackground(func() { n.witness.Run(life, mark, n.stopOutdated) })
 	n.goBackground(func() { n.purger.Load().Run(life) })
 	n.exportTraces(life)
-	if err := n.serveDoors(); err != nil {
+	if err := n.serveDoors(ctx); err != nil {
 		return nil, err
 	}
 	if n.security.RequiresLogin() {
@@ -252,6 +254,11 @@ func (n *Node) enter(ctx context.Context) error {
 		if err := n.log.FoundOrJoin(ctx, seeds, n.Progress); err != nil {
 			return err
 		}
+		if isFirstSeed(n.log.State(), n.cluster.self) {
+			if err := n.initScripts().Schedule(); err != nil {
+				return err
+			}
+		}
 	}
 	st := n.log.State()
 	if err := n.settled(st); err != nil {
@@ -262,6 +269,16 @@ func (n *Node) enter(ctx context.Context) error {
 		n.log.Locate(ctx)
 	}
 	return err
+}
+
+// isFirstSeed is true for exactly one of the nodes that have just bootstrapped a cluster, and for no node that joins.
+func isFirstSeed(st *metalog.State, self vnodes.HostID) bool {
+	first := slices.IndexFunc(st.Members, func(m metalog.Member) bool { return m.State == vnodes.StateNormal })
+	return first >= 0 && st.Members[first].ID == self
+}
+
+func (n *Node) initScripts() initscripts.Scripts {
+	return initscripts.Scripts{Dir: n.Config.InitScripts, Store: n.engine, Logger: n.logger}
 }
 
 // settled refuses settings that were decided when the node joined and that this release can't change: ignoring them would hide a mistake.

@@ -21,8 +21,14 @@ func DecommissionCommand() *cli.Command {
 		Description: "The other nodes take over its ranges while it goes on serving; then it ends by itself, and its data directory can be deleted. The command\n" +
 			"follows that; if it is stopped, the node leaves all the same. Any number of nodes can leave at once.\n\nExample: nodedb decommission 127.0.0.3",
 		OnUsageError: usageError,
-		Flags:        []cli.Flag{httpPort, &cli.BoolFlag{Name: "cancel", Usage: "call it off: the node stays"}},
+		Flags: []cli.Flag{
+			httpPort, &cli.BoolFlag{Name: "cancel", Usage: "call it off: the node stays"},
+			&cli.BoolFlag{Name: "if-scaled-down", Usage: "for a Kubernetes preStop hook, without HOST: only if the StatefulSet no longer includes this pod"},
+		},
 		Action: func(c *cli.Context) error {
+			if c.Bool("if-scaled-down") {
+				return decommissionPod(c)
+			}
 			if c.NArg() != 1 {
 				return usage("decommission takes the HOST that leaves")
 			}

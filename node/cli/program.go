@@ -43,12 +43,16 @@ func (p Program) nodeCommand(cmd *cli.Command, action func(*cli.Context, remote.
 		if dial == nil {
 			dial = (&net.Dialer{Timeout: 5 * time.Second}).DialContext
 		}
-		client := &http.Client{Transport: &http.Transport{TLSClientConfig: p.Me.TLS, MaxIdleConnsPerHost: 8, DialContext: dial}}
-		defer client.CloseIdleConnections()
 		host := c.String("host")
 		if host == "" {
 			host = strings.TrimSuffix(nodeAddress(c, ""), fmt.Sprint(":", c.Int("http-port")))
 		}
+		transport := &http.Transport{MaxIdleConnsPerHost: 8, DialContext: dial}
+		if p.Me.TLS != nil {
+			transport.DialTLSContext = remote.DialMembers(dial, p.Me.TLS, host)
+		}
+		client := &http.Client{Transport: transport}
+		defer client.CloseIdleConnections()
 		return action(c, remote.New(host, c.Int("http-port"), *p.Me, client))
 	})
 }

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -19,6 +20,7 @@ import (
 	"github.com/nodedb/nodedb/node"
 	"github.com/nodedb/nodedb/node/backup"
 	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
@@ -39,6 +41,7 @@ func StartCommand() *cli.Command {
 			flags = append(flags, &cli.StringFlag{Name: k.Flag(), Usage: usage})
 		}
 	}
+	flags = append(flags, &cli.BoolFlag{Name: "ephemeral", Usage: "for tests: keep all data in memory, take free ports, and print them as JSON"})
 	return &cli.Command{
 		Name:  "start",
 		Usage: "run a node",
@@ -62,10 +65,24 @@ func start(c *cli.Context) error {
 			given[k.Name] = c.String(k.Flag())
 		}
 	}
-	cfg, err := config.Load(c.String("config"), os.Environ(), given)
+	environ, fs := os.Environ(), disk.Real()
+	if c.Bool("ephemeral") {
+		keys, err := os.MkdirTemp("", "nodedb-") // a secure node writes its keys to the real disk
+		if err != nil {
+			return err
+		}
+		defer func() { _ = os.RemoveAll(keys) }()
+		environ, fs, given["data"] = append(config.Ephemeral(), environ...), disk.Memory(), keys
+	}
+	cfg, err := config.Load(c.String("config"), environ, given)
 	if err != nil {
 		return usage("%v", err)
 	}
+	return runNode(cfg, fs, c.Bool("ephemeral"))
+}
+
+// runNode runs a node until a signal arrives or the node stops itself.
+func runNode(cfg *config.Config, fs disk.FS, printPorts bool) error {
 	logger, level := newLogger(cfg)
 	for _, name := range config.Unknown(os.Environ()) {
 		logger.Warn("this variable is no setting; see nodedb start --help", "variable", name)
@@ -79,7 +96,7 @@ func start(c *cli.Context) error {
 	resting := node.RestAfterLoad(ctx)
 	defer func() { cancel(); <-resting }()
 	n, err := node.Start(ctx, node.Options{
-		Config: cfg, Logger: logger, LogLevel: level, Release: version(), Backup: backup.Scheduled,
+		Config: cfg, FS: fs, Logger: logger, LogLevel: level, Release: version(), Backup: backup.Scheduled,
 		Progress:      func(line string) { logger.Info(line) },
 		Fatal:         func(err error) { failed <- err },
 		Administrator: func(name, password string) { showAdministrator(cfg, name, password) },
@@ -96,6 +113,9 @@ func start(c *cli.Context) error {
 	logger.Info("node is up", "listen", n.Config.Listen, "cql", n.Config.NativeTransportPort, "http", n.Config.HTTPPort,
 		"advertise", n.Endpoints().Peer, "advertise_client", n.Endpoints().CQL,
 		"commitlog_sync", cfg.CommitlogSync, "after", time.Since(begun).Round(time.Millisecond))
+	if printPorts {
+		showPorts(n.Config)
+	}
 	select {
 	case err := <-failed:
 		if errors.Is(err, node.ErrLeft) || errors.Is(err, node.ErrDrained) {
@@ -109,6 +129,18 @@ func start(c *cli.Context) error {
 	cancel() // a second signal ends the process at once
 	logger.Info("draining")
 	return n.Close(context.Background())
+}
+
+// showPorts writes the line of JSON that a test suite reads.
+func showPorts(c *config.Config) {
+	line, _ := json.Marshal(struct { // texts and numbers
+		Host     string `json:"host"`
+		CQL      int    `json:"cql_port"`
+		HTTP     int    `json:"http_port"`
+		Storage  int    `json:"storage_port"`
+		Postgres int    `json:"postgres_port,omitempty"`
+	}{c.LocalHost(), c.NativeTransportPort, c.HTTPPort, c.StoragePort, c.PostgresPort})
+	fmt.Println(string(line))
 }
 
 // showAdministrator tells who started the node, and no log, how to log in.

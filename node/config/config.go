@@ -72,6 +72,8 @@ type Config struct {
 	// answered; elsewhere any is until some are given here.
 	HTTPNames []string `key:"http_names" default:"" help:"names that HTTP requests may call this node by, beside IP addresses and localhost; empty: none on a loopback address, any elsewhere"`
 
+	InitScripts string `key:"init_scripts" default:"" help:"folder whose *.cql files run once, when a new cluster starts"`
+
 	// Secure sets the next two settings and both kinds of encryption, in the source (file, variables or flags) that names it.
 	Secure bool `key:"secure" default:"false" help:"turn on logins, permissions and TLS; without tls_cert the keys are created in DATA/tls"`
 	// AllowInsecure is needed for one start: the node then records its new settings.

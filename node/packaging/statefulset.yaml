@@ -1,12 +1,18 @@
-# Three nodes, from the image that the Dockerfile makes.
-# Members know each other by address, and would not find each other if all got new ones at once: so pods have their machines' addresses. Use local volumes, which
-# keep each pod on its machine. Whoever reaches these machines may do everything: see node/SECURITY.md. Before scaling down, decommission the last pod's node.
+# Three nodes, from the image that the Dockerfile builds. They require no login until you add the Secret nodedb-env.
+# docs/containers.md explains that, and scaling.
 apiVersion: v1
 kind: Service
 metadata: {name: nodedb}
 spec:
   clusterIP: None
-  publishNotReadyAddresses: true # founders find each other before any is ready
+  publishNotReadyAddresses: true # nodes find each other before any is ready
+  selector: {app: nodedb}
+  ports: [{name: cql, port: 9042}, {name: http, port: 8181}]
+---
+apiVersion: v1
+kind: Service
+metadata: {name: nodedb-client} # the contact point for applications: ready nodes only
+spec:
   selector: {app: nodedb}
   ports: [{name: cql, port: 9042}, {name: http, port: 8181}]
 ---
@@ -16,6 +22,22 @@ metadata: {name: nodedb}
 spec:
   maxUnavailable: 1
   selector: {matchLabels: {app: nodedb}}
+---
+# A pod that stops reads its StatefulSet, to tell a scale-down from a restart.
+apiVersion: v1
+kind: ServiceAccount
+metadata: {name: nodedb}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata: {name: nodedb}
+rules: [{apiGroups: [apps], resources: [statefulsets], resourceNames: [nodedb], verbs: [get]}]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata: {name: nodedb}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: nodedb}
+subjects: [{kind: ServiceAccount, name: nodedb}]
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -28,23 +50,44 @@ spec:
   template:
     metadata: {labels: {app: nodedb}}
     spec:
-      hostNetwork: true
-      dnsPolicy: ClusterFirstWithHostNet
+      serviceAccountName: nodedb
       enableServiceLinks: false
-      securityContext: {runAsUser: 999, runAsGroup: 999, fsGroup: 999, runAsNonRoot: true}
+      terminationGracePeriodSeconds: 86400 # for a decommission; any other stop takes seconds
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 999
+        runAsGroup: 999
+        fsGroup: 999
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: {type: RuntimeDefault}
+      topologySpreadConstraints:
+        - {maxSkew: 1, topologyKey: kubernetes.io/hostname, whenUnsatisfiable: ScheduleAnyway, labelSelector: {matchLabels: {app: nodedb}}}
       containers:
         - name: nodedb
           image: nodedb
           imagePullPolicy: IfNotPresent
-          args: [start, --data, /data/nodedb, --join, "nodedb-0.nodedb,nodedb-1.nodedb,nodedb-2.nodedb"]
           env:
-            - {name: NODEDB_LISTEN, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
+            - {name: NODEDB_DATA, value: /data/nodedb}
+            - {name: NODEDB_JOIN, value: "nodedb-0.nodedb,nodedb-1.nodedb,nodedb-2.nodedb"}
+            - {name: NODEDB_ADVERTISE, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
+          envFrom: [{secretRef: {name: nodedb-env, optional: true}}]
           ports: [{name: cql, containerPort: 9042}, {name: http, containerPort: 8181}]
-          startupProbe: {httpGet: {path: /livez, port: http}, periodSeconds: 2, failureThreshold: 900}
-          livenessProbe: {httpGet: {path: /livez, port: http}, timeoutSeconds: 5, failureThreshold: 6}
-          readinessProbe: {httpGet: {path: /readyz, port: http}, periodSeconds: 5}
+          # The probes run a command, so they work under TLS and with client certificates too.
+          startupProbe: {exec: {command: [/nodedb, health, --live]}, periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 900}
+          livenessProbe: {exec: {command: [/nodedb, health, --live]}, timeoutSeconds: 5, failureThreshold: 6}
+          readinessProbe: {exec: {command: [/nodedb, health]}, periodSeconds: 5, timeoutSeconds: 5}
+          lifecycle: {preStop: {exec: {command: [/nodedb, decommission, --if-scaled-down]}}}
           resources: {requests: {cpu: "1"}, limits: {memory: 2Gi}}
-          volumeMounts: [{name: data, mountPath: /data}]
+          securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
+          volumeMounts:
+            - {name: data, mountPath: /data}
+            - {name: tmp, mountPath: /tmp}
+            - {name: tls, mountPath: /etc/nodedb/tls, readOnly: true}
+            - {name: init, mountPath: /docker-entrypoint-initdb.d, readOnly: true}
+      volumes:
+        - {name: tmp, emptyDir: {}}
+        - {name: tls, secret: {secretName: nodedb-tls, optional: true, defaultMode: 0440}}
+        - {name: init, configMap: {name: nodedb-init, optional: true}}
   volumeClaimTemplates:
     - metadata: {name: data}
       spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 50Gi}}}

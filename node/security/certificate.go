@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -61,6 +62,19 @@ func UseOwnCertificate(c *config.Config, at *network.Addresses) error {
 	c.TLSCA = filepath.Join(dir, certs.AuthorityCert)
 	c.TLSCert, c.TLSKey = filepath.Join(dir, name+".pem"), filepath.Join(dir, name+".key")
 	return nil
+}
+
+// CertificateFiles returns where a node with these settings has its certificate and key, or would have its own ones.
+func CertificateFiles(c *config.Config) (cert, key string) {
+	if c.TLSCert != "" {
+		return c.TLSCert, c.TLSKey
+	}
+	name := c.Listen
+	if ip, err := netip.ParseAddr(name); err == nil && ip.IsUnspecified() {
+		name = wildcardName
+	}
+	base := filepath.Join(c.Data, "tls", name)
+	return base + ".pem", base + ".key"
 }
 
 // ownCertificate creates what is missing. A certificate that lacks one of the hosts is issued anew, if the CA's key is

@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -17,8 +18,8 @@ import (
 
 var wholeManual = flag.Bool("manual", false, "run the pages that start clusters of their own, too; they need openssl and psql")
 
-// elsewhere are the commands of pages that are tests and measurements themselves, and the demo's, which node/demo plays.
-var elsewhere = regexp.MustCompile(`^(go |\.ci/|node/|nodedb@|nodedb bench (limits|growth|volume|compare))`)
+// elsewhere are the commands of pages that are tests and measurements themselves, need a container engine, or have a test of their own, and the demo's, which node/demo plays.
+var elsewhere = regexp.MustCompile(`^(go |docker |kubectl |  --from-|nodedb start --ephemeral|\.ci/|node/|nodedb@|nodedb bench (limits|growth|volume|compare))`)
 
 // needsNoNode are the commands that connect to no node.
 var needsNoNode = regexp.MustCompile(`^nodedb (version|backup (list|verify) [\w ]+)$`)
@@ -30,7 +31,7 @@ func pageCommands(t *testing.T, page string) (all []string) {
 		t.Fatal(err)
 	}
 	for _, block := range regexp.MustCompile("(?ms)^```(\\w*)\n(.*?)\n```").FindAllStringSubmatch(string(text), -1) {
-		if block[1] == "text" { // output
+		if slices.Contains([]string{"text", "json", "go"}, block[1]) { // output, or a program
 			continue
 		}
 		if block[1] == "sql" {

@@ -131,8 +131,8 @@ func (s *site) cql(i int) string {
 
 func mappedHTTP(i int) string { return fmt.Sprintf("%s:%d", gateway, 8180+i) }
 
-// run starts node i in a new container, with the data that the node had before.
-func (s *site) run(i int, ip string, flags ...string) {
+// container creates the network namespace of node i, and maps its ports.
+func (s *site) container(i int, ip string) string {
 	s.devices++
 	host, port, _ := strings.Cut(s.cql(i), ":")
 	container, device := s.namespace(), fmt.Sprint("v", s.devices)
@@ -140,6 +140,12 @@ func (s *site) run(i int, ip string, flags ...string) {
 		fmt.Sprintf("nft insert rule ip nat ports ip daddr %s tcp dport %s dnat to %s:9042", host, port, ip),
 		fmt.Sprintf("nft insert rule ip nat ports ip daddr %s tcp dport %d dnat to %s:8181", gateway, 8180+i, ip))
 	s.shell(container, "ip addr add "+ip+"/16 dev eth0", "ip link set eth0 up", "ip route add default via 10.9.0.1")
+	return container
+}
+
+// run starts node i in a new container, with the data that the node had before.
+func (s *site) run(i int, ip string, flags ...string) {
+	container := s.container(i, ip)
 	const enter = `mount --bind hosts /etc/hosts && mount --bind nsswitch.conf /etc/nsswitch.conf && exec "$@" >>"$0" 2>&1`
 	args := []string{"-t", container, "-n", "unshare", "-m", "sh", "-c", enter, fmt.Sprint("log", i),
 		binary, "start", "--listen", "0.0.0.0", "--data", fmt.Sprint("data", i)}

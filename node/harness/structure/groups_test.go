@@ -12,8 +12,8 @@ import (
 var groups = map[string][]string{
 	"query": {"query/server", "query/client", "query", "query/sql", "query/cql", "query/auth", "query/activity", "query/wire"},
 	"node": {
-		"node/cli", "node/bench", "node/demo", "node/harness", "node/backup", "node", "node/admin/remote", "node/admin",
-		"node/topology", "node/handoff", "node/peers", "node/security", "node/admin/api", "node/backup/snapshot",
+		"node/cli", "node/nodetest", "node/bench", "node/demo", "node/harness", "node/backup", "node", "node/admin/remote", "node/admin",
+		"node/initscripts", "node/topology", "node/handoff", "node/peers", "node/security", "node/admin/api", "node/backup/snapshot",
 		"node/doctor", "node/resources", "node/telemetry", "node/console", "node/network", "node/config",
 	},
 }

@@ -1,0 +1,83 @@
+package cli
+
+import (
+	"context"
+	"crypto/tls"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/node/security"
+)
+
+// healthTimeout is less than what the packaged probes allow.
+const healthTimeout = 4 * time.Second
+
+// HealthCommand is `nodedb health`.
+func HealthCommand() *cli.Command {
+	return &cli.Command{
+		Name:  "health",
+		Usage: "exit with 0 if the node on this machine is ready; for container probes",
+		Description: "It finds the node, and its certificate under TLS, by the node's own settings: NODEDB_CONFIG or the installed\n" +
+			"file, and NODEDB_ variables. It needs no login.\n\nExample: nodedb health --live",
+		OnUsageError: usageError,
+		Flags:        []cli.Flag{jsonFlag(), &cli.BoolFlag{Name: "live", Usage: "check only that the process answers (/livez, not /readyz)"}},
+		Action: func(c *cli.Context) error {
+			if c.Args().Present() {
+				return usageWithHelp(c, "health takes no arguments")
+			}
+			path := "/readyz"
+			if c.Bool("live") {
+				path = "/livez"
+			}
+			if err := probe(c.Context, localSettings(), path); err != nil {
+				return err
+			}
+			return printResult(c, map[string]string{"status": "ok"}, func() { fmt.Println("ok") })
+		},
+	}
+}
+
+// probe requests a path of the local node. It tries TLS if the node refuses plain HTTP, because the node may have got
+// that setting by a flag.
+func probe(ctx context.Context, settings *config.Config, path string) error {
+	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
+	defer cancel()
+	address := config.WithPort(settings.LocalHost(), settings.HTTPPort)
+	// The server is not verified: the request holds no secret, and the certificate need not name the loopback address.
+	secure := &tls.Config{InsecureSkipVerify: true}
+	if certificate, err := tls.LoadX509KeyPair(security.CertificateFiles(settings)); err == nil {
+		secure.Certificates = []tls.Certificate{certificate}
+	}
+	client := &http.Client{Transport: &http.Transport{TLSClientConfig: secure, DisableKeepAlives: true}}
+	status, body, err := fetch(ctx, client, "http://"+address+path)
+	if status == http.StatusBadRequest {
+		status, body, err = fetch(ctx, client, "https://"+address+path)
+	}
+	switch {
+	case err != nil:
+		return fmt.Errorf("no node answers at %s: %w", address, err)
+	case status != http.StatusOK:
+		return fmt.Errorf("the node at %s is not ready: %s", address, strings.TrimSpace(string(body)))
+	}
+	return nil
+}
+
+func fetch(ctx context.Context, client *http.Client, url string) (status int, body []byte, err error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		return 0, nil, err
+	}
+	answer, err := client.Do(request)
+	if err != nil {
+		return 0, nil, err
+	}
+	defer func() { _ = answer.Body.Close() }()
+	body, err = io.ReadAll(io.LimitReader(answer.Body, maxProblem))
+	return answer.StatusCode, body, err
+}

@@ -1,0 +1,73 @@
+package nodetest_test
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+	"testing"
+	"time"
+
+	gocql "github.com/apache/cassandra-gocql-driver/v2"
+
+	"github.com/nodedb/nodedb/node/nodetest"
+)
+
+// TestOrders is the example of docs/testing.md.
+func TestOrders(t *testing.T) {
+	t.Parallel()
+	db := nodetest.Start(t)
+	db.Exec(`CREATE KEYSPACE shop WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1};
+		CREATE TABLE shop.orders (id int PRIMARY KEY, item text);
+		INSERT INTO shop.orders (id, item) VALUES (1, 'tea')`)
+
+	session, err := gocql.NewCluster(db.Hosts()...).CreateSession()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer session.Close()
+
+	var item string
+	if err := session.Query("SELECT item FROM shop.orders WHERE id = ?", 1).Scan(&item); err != nil || item != "tea" {
+		t.Fatal(item, err)
+	}
+}
+
+func TestParallelClustersShareNothing(t *testing.T) {
+	for i, nodes := range []int{1, 1, 3, 3} {
+		t.Run(fmt.Sprint(nodes, " nodes"), func(t *testing.T) {
+			t.Parallel()
+			db := nodetest.Start(t, nodetest.Nodes(nodes), nodetest.Setting("cluster_name", "the same"))
+			db.Exec(fmt.Sprintf(`CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': %d};
+				USE k; CREATE TABLE t (k int PRIMARY KEY); INSERT INTO t (k) VALUES (%d);`, nodes, i))
+			session, err := gocql.NewCluster(db.Hosts()[nodes-1]).CreateSession()
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer session.Close()
+			var count, k int
+			err = session.Query("SELECT count(*), max(k) FROM k.t").Consistency(gocql.All).Scan(&count, &k)
+			if err != nil || count != 1 || k != i || len(session.GetHosts()) != nodes {
+				t.Errorf("%d rows up to %d on %d hosts: %v", count, k, len(session.GetHosts()), err)
+			}
+			answer, err := http.Get(db.URL() + "/readyz")
+			if err != nil || answer.Body.Close() != nil || answer.StatusCode != http.StatusOK {
+				t.Error(answer, err)
+			}
+		})
+	}
+}
+
+// The best of several starts is compared, because other tests share the machine.
+func TestOneNodeStartsInUnder100ms(t *testing.T) {
+	var took []time.Duration
+	for range 10 {
+		t.Run("start", func(t *testing.T) {
+			begun := time.Now()
+			nodetest.Start(t)
+			took = append(took, time.Since(begun))
+		})
+	}
+	if t.Log(took); slices.Min(took) > 100*time.Millisecond {
+		t.Error("no start took less than 100 ms")
+	}
+}
