@@ -13,6 +13,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/nodedb/nodedb/vnodes/budget"
 )
 
 // Errors of this package; what it returns wraps one of them.
@@ -105,6 +107,11 @@ func Open(in *Input, o Options) (*File, error) {
 }
 
 func (f *File) open() error {
+	if f.input.zstd != nil {
+		if err := f.input.openZstd(f.input.zstd, budget.From(f.o.Context)); err != nil {
+			return err
+		}
+	}
 	if f.input.parquet != nil {
 		return f.openParquet()
 	}

@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"github.com/klauspost/compress/gzip"
-	"github.com/klauspost/compress/zstd"
 
 	"github.com/nodedb/nodedb/query/client/formats/xlsx"
 	"github.com/nodedb/nodedb/vnodes/budget"
@@ -34,6 +33,7 @@ type Input struct {
 	path   string      // of a file that can be read again, or ""
 	kept   io.ReaderAt // the Size bytes of a stream that can be read again, or nil
 	spool  Spool
+	zstd   *bufio.Reader // compressed bytes, until Open knows the memory account
 	closes []func() error
 
 	parquet  *io.SectionReader // a Parquet file, or nil
@@ -106,12 +106,7 @@ func (in *Input) decompress(r io.Reader) error {
 		}
 		in.r = z
 	case bytes.Equal(magic, []byte{0x28, 0xB5, 0x2F, 0xFD}):
-		z, err := zstd.NewReader(buffered, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(MaxWindow))
-		if err != nil {
-			return err
-		}
-		in.closes = append(in.closes, z.IOReadCloser().Close)
-		in.r = z
+		in.zstd = buffered
 	case string(magic) == "PK\x03\x04":
 		return in.unzip(buffered)
 	case string(magic) == "PAR1", string(magic) == "PARE" && isEncryptedParquet(buffered):

@@ -260,6 +260,7 @@ func TestExpandingUploadsAreRefused(t *testing.T) {
 		"zstd of one line": repeated(t, zst, "k,v\n1,", "x"),
 		"nested JSON":      repeated(t, gz, `[{"k": 1, "v": `, "["),
 		"many elements":    fmt.Appendf(nil, `{"k": 1, "v": [%s1]}`, strings.Repeat("1,", 400_000)),
+		"a large window":   {0x28, 0xB5, 0x2F, 0xFD, 0, 17 << 3, 1, 0, 0},
 	} {
 		pool := &budget.Pool{Request: 32 << 20, Total: 32 << 20}
 		s := newServer(t, "k partition_key int", "v regular text")
@@ -280,13 +281,18 @@ func TestExpandingUploadsAreRefused(t *testing.T) {
 	}
 }
 
+type panickingReader struct{}
+
+func (panickingReader) Read([]byte) (int, error) { panic("in the input") }
+
 type panickingConn struct{ Conn }
 
 func (panickingConn) Send(wire.Request, func(wire.Response, error)) error { panic("in the connection") }
 
 func TestPanicFailsOnlyTheLoad(t *testing.T) {
 	for name, change := range map[string]func(*Options, *server){
-		"reading": func(o *Options, _ *server) { o.Now = func() time.Time { panic("in a row") } },
+		"sampling": func(o *Options, _ *server) { o.Input = io.MultiReader(o.Input, panickingReader{}) },
+		"reading":  func(o *Options, _ *server) { o.Now = func() time.Time { panic("in a row") } },
 		"sending": func(o *Options, _ *server) {
 			o.Dial = func(ctx context.Context, addr string, c wire.ClientOptions) (Conn, error) {
 				conn, err := wire.Dial(ctx, addr, c)
