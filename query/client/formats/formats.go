@@ -89,6 +89,9 @@ type File struct {
 	strict  bool // every field is in quotes, so "" says no more than nothing
 	losses  map[string]*loss
 	sheet   *sheetReader // of a workbook, or nil
+
+	openEnded *shape // the header of a table that goes on beyond the sample, and may end before the file does
+	unloaded  bool   // a workbook as Writer left it: a header, and then nothing but data
 }
 
 // SampleBytes is how much of an input is looked at before its first row is read.
@@ -203,6 +206,9 @@ func (f *File) Reopen() (again *File, done func(), err error) {
 	again.Names, again.held = f.Names, f.held
 	return again, in.Close, nil
 }
+
+// IsRejects reports whether the file is named as the rejects of a load are.
+func (f *File) IsRejects() bool { return strings.HasSuffix(f.input.Name, ".rejects") }
 
 // Whole says whether the sample has every row.
 func (f *File) Whole() bool { return f.whole }

@@ -41,7 +41,7 @@ func (f *File) findHeader() error {
 	case at > 0:
 		f.note("line %d is the header: %s; skipped above it: %s; --header LINE names another",
 			header.Line, clip(header.Raw), describeRows(top[:at]))
-	case f.o.Known == nil && f.o.HeaderLine == 0:
+	case f.o.Known == nil && f.o.HeaderLine == 0 && !f.unloaded:
 		f.note("line %d is the header: %s; --header none says that it is data", header.Line, clip(header.Raw))
 	}
 	if err := f.findEnd(header); err != nil {
@@ -75,7 +75,7 @@ func (f *File) chooseHeader(top []*shape) (int, error) {
 		return f.headerOfNames(top), nil
 	case len(top) == 0:
 		return 0, fmt.Errorf("%w: it is empty, and its first row should name the columns", ErrInput)
-	case f.o.HeaderLine > 0 || len(f.o.Columns) > 0:
+	case f.o.HeaderLine > 0 || len(f.o.Columns) > 0 || f.unloaded:
 		return 0, nil
 	case f.o.Known != nil:
 		return f.headerByNames(top)

@@ -23,7 +23,6 @@ type Guess struct {
 	money         bool    // a number has cents that end in a zero, which a double would drop
 	nonFinite     bool    // a value is NaN or infinite, which only a double holds
 	timed         bool    // a date has a time of day
-	bytes         bool    // all values are bytes
 	elements      *Guess  // of JSON's arrays
 	seen          hashes
 
@@ -148,8 +147,6 @@ func (g *Guess) Type(given byte) *types.Type {
 		return types.DoubleType
 	case g.values == 0:
 		return types.VarcharType
-	case g.bytes:
-		return types.BlobType
 	case g.might&anArray != 0:
 		return types.NewList(g.elements.Type(given), false)
 	case g.might&aNumber != 0:

@@ -17,6 +17,11 @@ type Rows struct {
 	held    []*Record // rows that look like totals: they are data if other rows follow
 	ready   []*Record
 	ended   bool
+
+	scan               *tableScan // nil if the table's end is known
+	undecided, decided []*Record  // rows that may begin a second table, and those that have waited with them
+	failed             error      // follows them
+	ahead              bool       // the rows are read before the load
 }
 
 // maxHeld bounds the rows that may be totals.
@@ -29,7 +34,11 @@ const maxTotalBytes = 64 << 10
 func (f *File) Rows() *Rows {
 	csv := f.reader(io.MultiReader(bytes.NewReader(f.sample), f.rest), f.dialect)
 	csv.lines.ctx, csv.lines.held = f.o.Context, f.held
-	return &Rows{csv: csv, file: f, skip: f.skip}
+	rows := &Rows{csv: csv, file: f, skip: f.skip}
+	if f.openEnded != nil {
+		rows.scan = newTableScan(f.openEnded)
+	}
+	return rows
 }
 
 // Sample reads the sample's rows.
@@ -55,7 +64,9 @@ func (f *File) Again() (rows *Rows, done func(), err error) {
 		return nil, nil, err
 	}
 	g.skip, g.held = f.skip, f.held
-	return g.Rows(), in.Close, nil
+	rows = g.Rows()
+	rows.ahead = true
+	return rows, in.Close, nil
 }
 
 // Note returns what is to be said about the rows that were read, or "".
@@ -102,7 +113,7 @@ func (r *Rows) Read() (*Record, error) {
 		if r.ended {
 			return nil, io.EOF
 		}
-		rec, err := r.csv.Read()
+		rec, err := r.scanned()
 		if err == io.EOF || err == nil && r.file.last > 0 && rec.Line > r.file.last {
 			for _, rec := range r.held {
 				rec.Total = true
@@ -121,7 +132,7 @@ func (r *Rows) Read() (*Record, error) {
 		case rec.AfterBlank && rec.Raw == r.file.Header:
 			r.repeats++
 		default:
-			if r.pad(rec); !isTotal(rec) || len(r.held) == maxHeld {
+			if r.pad(rec); r.file.unloaded || !isTotal(rec) || len(r.held) == maxHeld {
 				return r.release(rec), nil
 			}
 			r.held = append(r.held, rec.clone())

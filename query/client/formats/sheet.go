@@ -37,6 +37,7 @@ func (f *File) openSheet() error {
 		return nil
 	})
 	f.sheet = &sheetReader{rows: rows}
+	f.unloaded = in.book.Comment == xlsx.Signature
 	in.r = f.sheet
 	f.o.Quote = '"'
 	f.o.Sheet, f.o.Delimiter, f.o.Escape, f.o.Encoding = sheet.Name, ',', EscapeNone, "utf-8"

@@ -228,7 +228,7 @@ func (s *Study) Open() bool {
 // units says whether the first row has the units of the columns: where others have values, it has texts without digits, or nothing but dashes.
 // A row that has a text for a text column could be data, and is taken for units only if its other words look like units.
 func (s *Study) units(f *File) bool {
-	if s.first == nil || f.Header == "" || f.o.HeaderLine > 0 || len(s.first.Fields) < len(s.bind) {
+	if s.first == nil || f.Header == "" || f.o.HeaderLine > 0 || f.unloaded || len(s.first.Fields) < len(s.bind) {
 		return false
 	}
 	found, dashes, texts, words := false, false, false, false

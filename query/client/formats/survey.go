@@ -230,11 +230,6 @@ func (g *Guess) JSON(raw json.RawMessage) {
 			g.values++
 			return
 		}
-		if g.bytes = strings.HasPrefix(text, BytesMark) && (g.bytes || g.values == 0); g.bytes {
-			g.might = 0
-			g.values++
-			return
-		}
 		g.might &= aDate | aClock | aUUID
 		g.Value(text, true)
 		return

@@ -48,7 +48,3 @@ func (d *directoryReader) ReadAt(b []byte, offset int64) (int, error) {
 	}
 	return d.file.ReadAt(b, offset)
 }
-
-// BytesMark begins a string of JSON that stands for bytes, in hexadecimal digits. Earlier versions wrote it into the
-// rejects files of Parquet.
-const BytesMark = "\x000x"

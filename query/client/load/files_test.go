@@ -111,6 +111,7 @@ var createCases = []struct{ name, file, flags, want, says string }{
 	{"three tables", "a,b\n1,2\n\nc,d,e\n3,4,5\n\nf,g,h,i\n6,7,8,9\n", "", "a int,b int|1,2", "several tables"},
 	{"tables of one width", "id,name\n1,Ada\n\ncode,city\n7,Oslo\n", "", "id int,name text|1,'Ada'", "several tables"},
 	{"perhaps two tables", "name,n\nAda,1\n\nBo,absent\nCy,3\n", "", "", "--last-line 2 if"},
+	{"a lone word among words", "a,b,c\nx,y,z\n\nw,,\np,q,\nr,s,\n", "", "", "--last-line 2 if"},
 	{"one table, said", "name,n\nAda,1\n\nBo,absent\nCy,3\n", "last-line=end",
 		"name text,n text|'Ada','1'|'Bo','absent'|'Cy','3'", ""},
 	{"blank lines", "a,b\n1,x\n\n2,y\n3,z\n\na,b\n4,w\n", "", "a int,b text|1,'x'|2,'y'|3,'z'|4,'w'", ""},
@@ -144,6 +145,63 @@ func TestCreateFromFiles(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestSecondTableBeyondTheSample(t *testing.T) {
+	const rows = 1100
+	var first strings.Builder
+	for i := range rows {
+		fmt.Fprintf(&first, "%d,%s\n", i, strings.Repeat("x", 1000))
+	}
+	for _, c := range []struct {
+		rest          string
+		more, rejects int64
+		says          string
+		doubt         bool
+	}{
+		{"\nOrders\ncode,city\n1,Oslo\n2,Rome\n", 0, 0, "up to line 1101", false},
+		{"\nsoon,y\nnever,z\n-1,z\n", 1, 2, "may be the header of a second table", true},
+		{"\n-1,y\n-2,z\n\n-3,w\n", 3, 0, "", false},
+	} {
+		file := "k,v\n" + first.String() + c.rest
+		s := newServer(t, "k partition_key int", "v regular text")
+		sum := mustLoad(t, options(t, s, file), rows+c.more, c.rejects)
+		if !strings.Contains(strings.Join(sum.Notes, "\n"), c.says) {
+			t.Errorf("%q: notes are %q", c.rest, sum.Notes)
+		}
+		sum, err := dryRun(t.Context(), []byte(file), "")
+		if c.doubt != errors.Is(err, formats.ErrDoubt) || !c.doubt && (err != nil || sum.Preview.Columns[0] != "k int") {
+			t.Errorf("%q, for a new table: %v", c.rest, err)
+		}
+	}
+}
+
+func TestBytesInRejectsOfEarlierVersions(t *testing.T) {
+	for name, want := range map[string]string{"a.parquet.rejects": "A", "a.json": "\x000x41"} {
+		s := newServer(t, "k partition_key int", "b regular blob", "v regular text")
+		o := options(t, s, `{"k": 1, "b": "\u00000x42", "v": "\u00000x41"}`)
+		o.Name, o.Format = name, ""
+		sum := mustLoad(t, o, 1, 0)
+		wantRows(t, s, "k=1 b=0x42 v="+want)
+		if len(sum.Notes) != 1 {
+			t.Errorf("%s: notes are %q", name, sum.Notes)
+		}
+	}
+}
+
+func TestUnloadedWorkbookIsAllData(t *testing.T) {
+	s := newServer(t, "k partition_key text", "v regular int")
+	var file bytes.Buffer
+	columns := []formats.Column{{Name: "k", Type: types.VarcharType}, {Name: "v", Type: types.IntType}}
+	w, err := formats.NewWriter(&file, formats.Workbook, columns)
+	if err != nil {
+		t.Fatal(err)
+	}
+	err = errors.Join(w.Write([][]byte{[]byte("---"), nil}), w.Write([][]byte{[]byte("Total"), nil}), w.Close())
+	if err != nil {
+		t.Fatal(err)
+	}
+	mustLoad(t, options(t, s, file.String()), 2, 0)
 }
 
 func TestKeyspaceFitsTheCluster(t *testing.T) {

@@ -13,6 +13,9 @@ import (
 // MaxCellCharacters is Excel's limit for a text.
 const MaxCellCharacters = 32767
 
+// Signature is the zip comment of the workbooks that Writer writes. A spreadsheet that saves one drops it.
+const Signature = "nodedb table"
+
 // ErrTooLarge is in the error for what a sheet has no room for.
 var ErrTooLarge = errors.New("too large for a workbook")
 
@@ -67,6 +70,9 @@ type Writer struct {
 // NewWriter begins a workbook.
 func NewWriter(out io.Writer) (*Writer, error) {
 	w := &Writer{zip: zip.NewWriter(out)}
+	if err := w.zip.SetComment(Signature); err != nil {
+		return nil, err
+	}
 	for _, p := range fixedParts {
 		var err error
 		if w.sheet, err = w.zip.Create(p[0]); err != nil {
