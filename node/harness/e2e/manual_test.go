@@ -136,7 +136,8 @@ func TestManualOfQueries(t *testing.T) {
 	p.untilUp("1")
 	p.furnish()
 	here := strings.NewReplacer(`mysql -B -e "SELECT * FROM people" shop`, `tr , '\t' <people.csv`, "--escape backslash", "--escape backslash 10.0.0.1")
-	for _, page := range []string{"MODELLING", "TABLES", "VIEWS", "FUNCTIONS", "sql/README", "httpapi/README", "load/FILES"} {
+	for _, page := range []string{"MODELLING", "TABLES", "VIEWS", "FUNCTIONS", "sql/README",
+		"server/httpapi/README", "client/load/FILES"} {
 		for _, line := range pageCommands(t, "query/"+page+".md") {
 			p.enter(here.Replace(line))
 		}
