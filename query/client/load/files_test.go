@@ -239,6 +239,15 @@ func TestOverwrittenAndRounded(t *testing.T) {
 	}
 }
 
+func TestNaNIsNotRounded(t *testing.T) {
+	s := newServer(t, "k partition_key int", "d regular double", "l regular list<double>")
+	o := options(t, s, `{"k": 1, "d": NaN, "l": [NaN, -Infinity]}`)
+	o.Format = formats.NDJSON
+	if sum := mustLoad(t, o, 1, 0); sum.Rounded != 0 {
+		t.Errorf("%q", sum.Notes)
+	}
+}
+
 // A key set that may not grow still finds repeats, reports none that aren't, and says that it checked only some.
 func TestKeySetIsBounded(t *testing.T) {
 	account := (&budget.Pool{Request: 1 << 20, Total: 1 << 20}).Open()

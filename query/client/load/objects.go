@@ -171,10 +171,10 @@ func (s *jsonSource) object(w *row, raw []byte) *reject {
 // lost reports whether a value is stored with less than the file has.
 func (s *jsonSource) lost(marker int, raw json.RawMessage, stored []byte) bool {
 	r := &s.readings[marker]
-	if stored == nil {
-		return string(raw) == formats.BareNaN
+	if string(raw) == formats.BareNaN {
+		return stored == nil
 	}
-	return !r.Type.IsText() && r.Rounded(strings.Trim(string(raw), `"`), stored)
+	return stored != nil && !r.Type.IsText() && r.Rounded(strings.Trim(string(raw), `"`), stored)
 }
 
 func textOf(raw json.RawMessage) string {
