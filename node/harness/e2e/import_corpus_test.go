@@ -34,7 +34,7 @@ var corpusFormats = []struct{ name, settings string }{
 	{"da", "-Dcassandra.settings.storage_compatibility_mode=NONE -Dcassandra.settings.sstable.selected_format=bti"},
 }
 
-// corpusAnswer is what Cassandra answered to a query at a given second. It is stored in answers.json.
+// corpusAnswer is what Cassandra answered to a query at a given second. Each format's folder has an answers.json.
 type corpusAnswer struct {
 	Query string
 	Now   int32
@@ -45,19 +45,18 @@ type corpusAnswer struct {
 // and TTL with Cassandra's own answers. It uses plain queries for that, none of the import's code.
 func TestImportRandomSchemas(t *testing.T) {
 	t.Parallel()
-	file := filepath.Join(*corpusFolder, "answers.json")
-	if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) && *corpusScript != "" {
-		makeCorpus(t, file)
-	}
-	var answers []corpusAnswer
-	text, err := os.ReadFile(file)
-	if err := errors.Join(err, json.Unmarshal(text, &answers)); err != nil {
-		t.Fatal(err)
+	if _, err := os.Stat(*corpusFolder); errors.Is(err, fs.ErrNotExist) && *corpusScript != "" {
+		makeCorpus(t)
 	}
 	for _, format := range corpusFormats {
 		t.Run(format.name, func(t *testing.T) {
 			to := startCluster(t, 1).Nodes[0]
 			folder := filepath.Join(*corpusFolder, format.name)
+			var answers []corpusAnswer
+			text, err := os.ReadFile(filepath.Join(folder, "answers.json"))
+			if err := errors.Join(err, json.Unmarshal(text, &answers)); err != nil {
+				t.Fatal(err)
+			}
 			s := corpusSession(t, to.CQL())
 			for _, flags := range [][]string{nil, {"--verify"}, nil} { // the second import changes nothing
 				args := append([]string{"import", folder, to.Address}, flags...)
@@ -143,15 +142,13 @@ func runCassandra(t *testing.T, settings string, args ...string) {
 	t.Log(time.Now().Format(time.TimeOnly), args)
 }
 
-// makeCorpus fills Cassandra, and has it rewrite the SSTables in each format.
-func makeCorpus(t *testing.T, file string) {
+// makeCorpus fills Cassandra, and has it rewrite the SSTables in each format. Cassandra is asked again each time:
+// rewriting turns an expired cell into a tombstone, which then wins over a live cell with the same timestamp.
+func makeCorpus(t *testing.T) {
 	t.Helper()
 	runCassandra(t, "", "start")
 	defer runCassandra(t, "", "stop")
-	text, err := json.Marshal(fillCassandra(t))
-	if err != nil {
-		t.Fatal(err)
-	}
+	tables := fillCassandra(t)
 	for i, format := range corpusFormats {
 		if i > 0 {
 			runCassandra(t, "", "stop")
@@ -171,19 +168,30 @@ func makeCorpus(t *testing.T, file string) {
 		if files, _ := filepath.Glob(filepath.Join(*corpusFolder, format.name, "*", format.name+"-*-Data.db")); len(files) == 0 {
 			t.Fatalf("Cassandra wrote no SSTable of the format %s", format.name)
 		}
-		if err := os.WriteFile(file+".new", text, 0o644); err != nil {
-			t.Fatal(err)
-		}
+		saveAnswers(t, tables, filepath.Join(*corpusFolder, format.name, "answers.json"))
 	}
-	if err := os.Rename(file+".new", file); err != nil {
+}
+
+func saveAnswers(t *testing.T, tables []*randomTable, file string) {
+	t.Helper()
+	s := corpusSession(t, *importSource)
+	var answers []corpusAnswer
+	for _, g := range tables {
+		answer, err := answerOf(t, s, g.query(), int32(time.Now().Unix())+1) // when TTLs of 1 s have ended
+		if err != nil {
+			t.Fatalf("%s: %v", g.name, err)
+		}
+		answers = append(answers, answer)
+	}
+	text, err := json.Marshal(answers)
+	if err := errors.Join(err, os.WriteFile(file, text, 0o644)); err != nil {
 		t.Fatal(err)
 	}
 }
 
 // fillCassandra writes three SSTables for each random table.
-func fillCassandra(t *testing.T) (answers []corpusAnswer) {
+func fillCassandra(t *testing.T) []*randomTable {
 	t.Helper()
-	s := corpusSession(t, *importSource)
 	sent, refused := 0, 0
 	client, err := wire.Dial(t.Context(), *importSource, wire.ClientOptions{})
 	if err != nil {
@@ -220,13 +228,5 @@ func fillCassandra(t *testing.T) (answers []corpusAnswer) {
 	if t.Logf("Cassandra refused %d of %d statements", refused, sent); refused > sent/5 {
 		t.Fatal("too many statements were refused")
 	}
-	for _, g := range tables {
-		answer, err := answerOf(t, s, g.query(), int32(time.Now().Unix())+1) // when TTLs of 1 s have ended
-		if err != nil {
-			t.Errorf("Cassandra does not answer for %s: %v", g.name, err)
-			continue
-		}
-		answers = append(answers, answer)
-	}
-	return answers
+	return tables
 }
