@@ -14,7 +14,7 @@ func Refresh(ctx context.Context, to session.Options, keyspace, table, folder st
 	m, s := &migration{o: &Options{}}, &snapshot{keyspace: keyspace, table: table}
 	dirs, err := listFolders(folder)
 	if err != nil {
-		return m.summary, fmt.Errorf("no SSTables to load: %w", err)
+		return m.summary, fmt.Errorf("no SSTables to load from %s: %w", folder, err)
 	}
 	s.files = dirs[0].files
 	for _, d := range dirs[1:] {
