@@ -288,6 +288,7 @@ func (e *Engine) Start(ctx context.Context, s *Session, id [16]byte, p *Params, 
 	if err == nil && e.audited(s) && e.audit.Wants(s, planned) {
 		return false // it is told of when it has ended
 	}
+	p.Identity = s.Identity
 	return err == nil && e.allow(s, planned) == nil && e.exec.Start(ctx, planned, p, done)
 }
 
@@ -368,6 +369,7 @@ func (e *Engine) Batch(ctx context.Context, s *Session, kind BatchKind, sts []Ba
 	ctx = m.Share(ctx)
 	var res *Result
 	if err == nil {
+		p.Identity = s.Identity
 		res, err = e.exec.Batch(ctx, k, items, p)
 	}
 	if e.audited(s) {

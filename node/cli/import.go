@@ -57,7 +57,8 @@ func ImportCommand() *cli.Command {
 			&cli.BoolFlag{Name: "ignore-local-writes", Usage: "no application uses this cluster yet: delete rows that were written to it and that the source lacks"},
 			&cli.StringFlag{Name: "snapshot", Usage: "of a FOLDER, read only the snapshot with this `TAG`"},
 			&cli.StringFlag{Name: "future-timestamps", Value: string(migrate.ReportFuture),
-				Usage: "`POLICY` for a row with a timestamp over 24 hours ahead: report (leave it out) or clamp (read the timestamp as nanoseconds)"},
+				Usage: "`POLICY` for a row with a timestamp over 24 hours ahead: report (leave it out), clamp (read the timestamp as nanoseconds) " +
+					"or keep (store it as it is: later writes to its cells lose)"},
 			&cli.Float64Flag{Name: "rate", Usage: "read at most `N` rows a second (default: any number, and fewer while the source answers slowly)"},
 			&cli.IntFlag{Name: "parallel", Value: migrate.DefaultParallel, Usage: "`N` ranges of tokens at once"},
 			&cli.StringFlag{Name: "replication", Usage: "`MAP` of keyspaces that are made (default: the source's, as far as there are nodes)"},
@@ -205,8 +206,8 @@ func importOptions(c *cli.Context) (migrate.Options, error) {
 		Snapshot:          c.String("snapshot"),
 		Future:            migrate.FuturePolicy(c.String("future-timestamps")),
 	}
-	if o.Future != migrate.ReportFuture && o.Future != migrate.ClampFuture {
-		return o, usage("--future-timestamps is report or clamp, not %q", o.Future)
+	if o.Future != migrate.ReportFuture && o.Future != migrate.ClampFuture && o.Future != migrate.KeepFuture {
+		return o, usage("--future-timestamps is report, clamp or keep, not %q", o.Future)
 	}
 	if c.String("only") != "" {
 		o.Only = strings.Split(c.String("only"), ",")

@@ -39,6 +39,8 @@ type ClientOptions struct {
 	OnEvent         func(Event)   // runs on the connection's reader: it must not block
 	Driver          string        // DRIVER_NAME told to the server; default nodedb
 	Dial            func(ctx context.Context, network, addr string) (net.Conn, error)
+
+	FutureTimestamps bool // send OptionFutureTimestamps
 }
 
 // ambient is what this process's connections have in common.

@@ -14,6 +14,9 @@ import (
 // handshake says STARTUP and answers what the server asks, on a connection that nothing else uses yet.
 func (c *Client) handshake() error {
 	options := map[string]string{"CQL_VERSION": "3.0.0", "DRIVER_NAME": c.o.Driver}
+	if c.o.FutureTimestamps {
+		options[OptionFutureTimestamps] = "true"
+	}
 	if c.o.Compression != NoCompression {
 		options["COMPRESSION"] = string(c.o.Compression)
 	}

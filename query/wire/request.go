@@ -13,6 +13,10 @@ type Request interface {
 // Startup begins a connection: CQL_VERSION, COMPRESSION, DRIVER_NAME and what else; unknown keys are ignored.
 type Startup struct{ Options map[string]string }
 
+// OptionFutureTimestamps is nodedb's own option of Startup. With the value "true", a superuser's writes on the
+// connection may have timestamps far in the future.
+const OptionFutureTimestamps = "NODEDB_FUTURE_TIMESTAMPS"
+
 // Options asks for SUPPORTED.
 type Options struct{}
 

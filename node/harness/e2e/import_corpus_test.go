@@ -71,9 +71,6 @@ func TestImportRandomSchemas(t *testing.T) {
 	}
 }
 
-// decimalsInKeys is the one known difference: see canonical-values in query/CONFORMANCE.md. The import reports it.
-var decimalsInKeys = strings.NewReplacer("12.50", "12.5", "1E+10", "10000000000")
-
 func compareAnswers(t *testing.T, s *session.Session, answers []corpusAnswer) {
 	t.Helper()
 	compared := 0
@@ -90,9 +87,6 @@ func compareAnswers(t *testing.T, s *session.Session, answers []corpusAnswer) {
 		}
 		for i, row := range want.Rows {
 			for j, cell := range row {
-				if strings.HasPrefix(cell, "c") { // a clustering column
-					cell = decimalsInKeys.Replace(cell)
-				}
 				if compared++; got.Rows[i][j] != cell {
 					t.Errorf("%s, row %d: %s, and in Cassandra %s", table, i, got.Rows[i][j], cell)
 				}

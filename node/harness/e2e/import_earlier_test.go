@@ -97,4 +97,19 @@ func TestImportFolderWithKeyspacePermissions(t *testing.T) {
 	if err != nil || summary.Rows == 0 || !strings.Contains(strings.Join(summary.Notes, "\n"), "nodedb_import") {
 		t.Errorf("got %+v, %v; want rows and a note on nodedb_import", summary, err)
 	}
+
+	// But only a superuser may keep a timestamp in the future.
+	dir := t.TempDir()
+	putSchema(t, dir, "formats.future", "v int")
+	handmade{dir: dir}.write(t, func(h *handmade) { // a batch first, and each alone if that is refused
+		h.row(1, writtenAt*1000, 0, intValue(1))
+		h.row(2, writtenAt*1000, 0, intValue(2))
+	})
+	for role, mayKeep := range map[string]bool{"app": false, "root": true} {
+		to.Connect = wire.ClientOptions{User: role, Password: role}
+		summary, err := migrate.RunFolder(t.Context(), migrate.Options{To: to, Future: migrate.KeepFuture}, dir)
+		if err != nil || (summary.Written > 0) != mayKeep || (summary.Rejected == 0) != mayKeep {
+			t.Errorf("keep as %s: got %+v, %v", role, summary, err)
+		}
+	}
 }

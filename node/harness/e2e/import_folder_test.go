@@ -1,10 +1,12 @@
 package e2e
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node/harness/cluster"
@@ -43,6 +45,7 @@ func TestImportFolderCases(t *testing.T) {
 		"every SSTable is read or named": importEverySSTable,
 		"ScyllaDB":                       importScylla,
 		"future timestamps":              importFuture,
+		"future timestamps kept":         importFutureKept,
 		"another partitioner":            importOtherPartitioner,
 		"types of Cassandra 3":           importTypesTwice,
 		"ranges and verify":              importRanges,
@@ -111,6 +114,29 @@ func importFuture(c folderCase) {
 	c.imports(0, " 0 differ", "--verify", "--future-timestamps", "clamp")
 }
 
+func importFutureKept(c folderCase) {
+	putSchema(c.T, c.dir, "kept.t", "v int")
+	handmade{dir: c.dir}.write(c.T, func(h *handmade) {
+		h.row(1, writtenAt, 0, intValue(1))
+		h.row(2, writtenAt*1000, 0, intValue(2))
+		h.row(3, 1<<62+1, 0, intValue(3))
+	})
+	c.imports(2, "c = 3: not imported.*2 written.*1 rows were refused", "--future-timestamps", "keep")
+	client := dial(c.T, c.node)
+	exec1(c.T, client, "UPDATE kept.t SET v = 9 WHERE k = 1 AND c IN (1, 2)")
+	c.has("SELECT v FROM kept.t", "9", "2")
+	c.has("SELECT writetime(v) FROM kept.t WHERE k = 1 AND c = 2", "1700000000000000000")
+	exec1(c.T, client, "UPDATE kept.t SET v = 8 WHERE k = 1 AND c = 2 IF EXISTS")
+	c.has("SELECT v FROM kept.t", "9", "8")
+
+	// The node's clock has not followed, and other connections are still refused.
+	soon := time.Now().Add(time.Hour).UnixMicro()
+	exec1(c.T, client, "INSERT INTO kept.t (k, c, v) VALUES (2, 1, 1)",
+		fmt.Sprintf("DELETE FROM kept.t USING TIMESTAMP %d WHERE k = 2", soon))
+	c.has("SELECT v FROM kept.t WHERE k = 2")
+	c.imports(2, "2 rows were refused")
+}
+
 func importOtherPartitioner(c folderCase) {
 	putSchema(c.T, c.dir, "ordered.t", "v int")
 	handmade{dir: c.dir, partitioner: "RandomPartitioner"}.write(c.T, rowsAt(1))
@@ -149,7 +175,7 @@ func importRanges(c folderCase) {
 		h.deleteRange(4, 5, writtenAt)
 	})
 	c.imports(3, "c = 3: .v: source 33.* 8 differ", "--verify")
-	c.imports(0, "1 written")
+	c.imports(0, "me-1-big-Data.db is missing.*1 written")
 	c.has("SELECT v FROM ranges.t", "1", "33", "6", "7", "8")
 }
 

@@ -123,7 +123,7 @@ func (m *migration) reject(t *source, w *rowWrite, err error) error {
 		return fmt.Errorf("%s: %w", t.RowName(w.row), err)
 	}
 	w.rejected = true
-	r := Rejection{Table: t.String(), Row: t.RowName(w.row), Reason: err.Error() + futureHint(err)}
+	r := Rejection{Table: t.String(), Row: t.RowName(w.row), Reason: err.Error() + m.futureHint(err)}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.summary.Rejected++; len(m.summary.Rejections) < mostExamples {

@@ -18,6 +18,7 @@ func RunFolder(ctx context.Context, o Options, folder string) (Summary, error) {
 		return m.summary, err
 	}
 	o.To.Consistency = localQuorum
+	o.To.Connect.FutureTimestamps = o.Future == KeepFuture
 	if m.to, err = session.Open(ctx, o.To); err != nil {
 		return m.summary, err
 	}
@@ -56,7 +57,6 @@ func (m *migration) readFiles(ctx context.Context, s *snapshot) error {
 		return err
 	}
 	defer files.close()
-	m.noteDecimalKeys(t.Table)
 	for _, f := range files.all {
 		if !f.Checksummed {
 			m.note("%s: it is not compressed and has no Digest.crc32, so damage to it may go unnoticed", f.Name())

@@ -8,13 +8,14 @@ import (
 )
 
 // FuturePolicy says what becomes of a row with a timestamp far in the future, such as one in nanoseconds. Nothing
-// could overwrite or delete such a cell, so the cluster refuses it.
+// could overwrite or delete such a cell, so the cluster refuses it unless it is asked to keep it.
 type FuturePolicy string
 
 // The policies. The zero value is ReportFuture.
 const (
 	ReportFuture FuturePolicy = "report" // leave the row out, and report it
 	ClampFuture  FuturePolicy = "clamp"  // import the row with a lower timestamp: see clamped
+	KeepFuture   FuturePolicy = "keep"   // import the row as it is, which only a superuser may do
 )
 
 // futureLimit is how far ahead of its clock the cluster accepts a timestamp.
@@ -48,9 +49,13 @@ func (m *migration) clampRow(t *cells.Table, r *cells.Row) {
 }
 
 // futureHint is the way out of a refusal, if that is about a timestamp in the future.
-func futureHint(refusal error) string {
+func (m *migration) futureHint(refusal error) string {
 	if !strings.Contains(refusal.Error(), "ahead of now") {
 		return ""
 	}
-	return ". nodedb import --future-timestamps clamp imports it with a lower timestamp"
+	if m.o.Future == KeepFuture {
+		return ". --future-timestamps keep needs a superuser, upgraded nodes and a timestamp up to 2^62; " +
+			"clamp imports the row with a lower timestamp"
+	}
+	return ". nodedb import --future-timestamps clamp imports it with a lower timestamp, and keep as it is"
 }

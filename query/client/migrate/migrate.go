@@ -152,6 +152,7 @@ func (m *migration) open(ctx context.Context) (err error) {
 		return fmt.Errorf("%w: a verification has an end", ErrOptions)
 	}
 	m.o.From.Consistency, m.o.To.Consistency = localQuorum, localQuorum
+	m.o.To.Connect.FutureTimestamps = m.o.Future == KeepFuture
 	for _, c := range []*wire.ClientOptions{&m.o.From.Connect, &m.o.To.Connect} {
 		if c.ConnectTimeout == 0 {
 			c.ConnectTimeout = connectTimeout
@@ -298,7 +299,6 @@ func (m *migration) table(ctx context.Context, t *cells.Table) (*source, error) 
 	if !m.from.TellsNow() || !m.to.TellsNow() {
 		one.writer.Slack = slack
 	}
-	m.noteDecimalKeys(t)
 	one.want.Paged = m.pace.page
 	if m.o.Future == ClampFuture {
 		one.want.Adjust = func(r *cells.Row) { m.clampRow(t, r) }

@@ -387,16 +387,3 @@ func (m *migration) noteAbsent(ctx context.Context, keyspace string) {
 		}
 	}
 }
-
-// noteDecimalKeys says so if a table's clustering key has decimals: nodedb stores their value there, not their scale.
-func (m *migration) noteDecimalKeys(t *cells.Table) {
-	for _, c := range t.Key(true)[len(t.Key(false)):] {
-		if hasDecimal(c.Type) {
-			m.note("%s: decimals in the clustering column %s keep their value but not their scale: 12.50 becomes 12.5", t, c.Name)
-		}
-	}
-}
-
-func hasDecimal(t *types.Type) bool {
-	return t.Kind == types.Decimal || slices.ContainsFunc(t.Elems, hasDecimal)
-}

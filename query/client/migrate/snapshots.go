@@ -50,6 +50,7 @@ func parseSnapshot(schema string) *snapshot {
 type directory struct {
 	path  string
 	files []string // its …-Data.db
+	lost  []string // the …-Data.db that are missing from its other components
 	// What the path says, if it is KEYSPACE/TABLE-ID, or that with /snapshots/TAG or /backups:
 	keyspace, table, tag string
 	identity             string // the same for the table's folders in all data directories
@@ -110,6 +111,10 @@ func listFolders(root string) (all []*directory, err error) {
 				queue = append(queue, path)
 			} else if _, ok := sstable.Named(path); ok {
 				d.files = append(d.files, path)
+			} else if prefix, ok := strings.CutSuffix(path, "-Statistics.db"); ok {
+				if _, err := os.Stat(prefix + "-Data.db"); err != nil {
+					d.lost = append(d.lost, prefix+"-Data.db")
+				}
 			}
 		}
 		all = append(all, d)
@@ -208,6 +213,9 @@ func (f *finder) add(d *directory, s *snapshot) {
 	}
 	f.all[i].files = append(f.all[i].files, d.files...)
 	f.all[i].manifests = append(f.all[i].manifests, filepath.Join(d.path, "manifest.json"))
+	for _, path := range d.lost {
+		f.m.note("%s is missing, though other files of its SSTable are there: its rows and deletions are not imported", path)
+	}
 	if d.tag != "" {
 		f.tags[d.tag] = true
 	}

@@ -65,6 +65,8 @@ type Params struct {
 	Attempt        *Attempt // nil: the request is made once
 	Effects        *Effects // nil: nobody asks whether a failed request wrote something
 	Identity       string   // the role that asks, as the engine sets it; "": nobody is asked for one, or the node itself asks
+
+	FutureTimestamps bool // the client asks to write beyond MaxAhead: see keepsFuture
 }
 
 // ResultKind as numbered in the binary protocol.

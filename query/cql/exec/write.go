@@ -198,7 +198,7 @@ func (m *mutator) checkStamp() error {
 	if m.stamp == m.r.stamp {
 		return nil
 	}
-	if now := m.r.x.cluster.Seconds(); m.stamp > now*1e6+MaxAhead.Microseconds() {
+	if now := m.r.x.cluster.Seconds(); m.stamp > now*1e6+MaxAhead.Microseconds() && !m.r.keepsFuture(m.stamp) {
 		return m.badTimestamp("Timestamp %d (microseconds) lies more than %s ahead of now, which is second %d: nothing could overwrite or "+
 			"delete what it writes", m.stamp, MaxAhead, now)
 	}

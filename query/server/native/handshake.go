@@ -59,6 +59,7 @@ func (c *conn) startup(h wire.Header, body []byte) error {
 		return errHangUp
 	}
 	c.version, c.started = h.Version, true
+	c.future = m.Options[wire.OptionFutureTimestamps] == "true"
 	c.show(&m)
 	if c.server.o.Certified != nil {
 		c.session.Store(query.NewSession(c.nc.RemoteAddr().String(), c.server.o.Certified(c.nc)))
