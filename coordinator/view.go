@@ -193,7 +193,8 @@ func (op *readOp) settleView() {
 	op.finish(page, err)
 }
 
-func (v *viewRead) settle(pages [][]byte) ([]byte, error) {
+func (v *viewRead) settle(pages [][]byte) (_ []byte, failed error) {
+	defer budget.Recover(&failed, "merging the pages of a materialized view")
 	parts := make([]viewPart, len(pages))
 	for i, page := range pages {
 		if err := cmp.Or(row.CheckPage(page), parts[i].add(page)); err != nil {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/budget"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -21,6 +22,7 @@ const maxOpenRows = 1000
 // found, and alike, is in the page; the others are open, and have to be read by their keys. The page ends where any replica stopped early, and behind so many partitions with open rows.
 // What it gives aliases the pages.
 func Agree(pages [][]byte, reverse bool, most int) (page []byte, open []Open, err error) {
+	defer budget.Recover(&err, "comparing the pages of replicas")
 	w := walk{order: order{reverse}, cursors: make([]cursor, len(pages))}
 	if err := w.start(pages); err != nil {
 		return nil, nil, err

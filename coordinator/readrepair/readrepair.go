@@ -1,5 +1,5 @@
 // Package readrepair merges the pages that replicas answered, and says what each of them lacks. It is pure. It may import vnodes,
-// vnodes/row and vnodes/limits. Start reading at Merge.
+// vnodes/budget, vnodes/row and vnodes/limits. Start reading at Merge.
 package readrepair
 
 import (
@@ -8,6 +8,7 @@ import (
 	"fmt"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/budget"
 	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
@@ -29,7 +30,8 @@ type Answer struct {
 //
 // REQUIRES: a page that goes on inside a partition repeats the partition's header, or a deletion that one replica lacks would be
 // missed; and no page leaves rows out in the middle (PER PARTITION LIMIT and DISTINCT apply after the merge).
-func Merge(storage row.StorageID, pages [][]byte, reverse bool) (*Answer, error) {
+func Merge(storage row.StorageID, pages [][]byte, reverse bool) (_ *Answer, failed error) {
+	defer budget.Recover(&failed, "merging the pages of replicas")
 	answer := &Answer{Repairs: make([][]row.Mutation, len(pages))}
 	if len(pages) == 0 {
 		return answer, nil

@@ -8,6 +8,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/nodedb/nodedb/vnodes/budget"
 	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/limits"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -117,8 +118,10 @@ func (w *write) drop() {
 	w.release()
 }
 
-// prepare checks the mutations and encodes those for the disk into one batch.
-func (e *Engine) prepare(w *write, ms []row.Mutation) error {
+// prepare checks the mutations and encodes those for the disk into one batch. It holds no lock and applies nothing,
+// so a panic in it only refuses the write.
+func (e *Engine) prepare(w *write, ms []row.Mutation) (failed error) {
+	defer budget.Recover(&failed, "encoding a write")
 	if err := e.space.admit(); err != nil {
 		return err
 	}

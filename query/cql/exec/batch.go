@@ -57,6 +57,9 @@ func (r *request) batch(kind cql.BatchKind, items []BatchItem) (*Result, error) 
 		if writes, err = r.mutations(writes, w, r.timestamp()); err != nil {
 			return nil, InStatement(i, len(items), err)
 		}
+		if err := r.ctx.Err(); err != nil {
+			return nil, err
+		}
 	}
 	if why := plan.CheckBatch(kind, false, planned); why != "" {
 		return nil, wire.Errorf(wire.CodeInvalid, "%s", why)
@@ -122,6 +125,9 @@ func (r *request) batchStatement(b *plan.Batch) (*Result, error) {
 	for _, w := range b.Writes {
 		var err error
 		if writes, err = r.mutations(writes, w, stamp); err != nil {
+			return nil, err
+		}
+		if err := r.ctx.Err(); err != nil {
 			return nil, err
 		}
 	}

@@ -2,6 +2,7 @@ package exec
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"slices"
 
@@ -9,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/budget"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -35,6 +37,9 @@ type conditional struct {
 	items     []guardedWrite
 	table     *schema.Table
 	partition plan.Partition
+	// The first conditions on each row, by its clustering key, and on the statics. Later ones must go with these.
+	onRows    map[string]*plan.Conditions
+	onStatics *plan.Conditions
 
 	rounds int
 	marks  [2]int // of the request's meters before the first round: a round discards what the last one made
@@ -98,13 +103,27 @@ func (c *conditional) add(w *plan.Write) error {
 	if err := item.place(what); err != nil {
 		return err
 	}
-	for i := range c.items {
-		if err := beside(&c.items[i], &item); err != nil {
+	if c.batch && w.If != nil {
+		if err := beside(c.firstConditions(&item), w.If); err != nil {
 			return err
 		}
 	}
 	c.items = append(c.items, item)
-	return nil
+	return r.ctx.Err()
+}
+
+// firstConditions returns the first conditions that the batch has on a statement's row, which may be its own.
+func (c *conditional) firstConditions(g *guardedWrite) *plan.Conditions {
+	if g.row == nil {
+		c.onStatics = cmp.Or(c.onStatics, g.w.If)
+		return c.onStatics
+	}
+	if c.onRows == nil {
+		c.onRows = map[string]*plan.Conditions{}
+	}
+	first := cmp.Or(c.onRows[string(g.row)], g.w.If)
+	c.onRows[string(g.row)] = first
+	return first
 }
 
 // place finds the row that the conditions are about.
@@ -127,11 +146,7 @@ func (g *guardedWrite) place(what string) error {
 }
 
 // beside refuses conditions on one row that can't hold together.
-func beside(a, b *guardedWrite) error {
-	if a.w.If == nil || b.w.If == nil || !bytes.Equal(a.row, b.row) || (a.row == nil) != (b.row == nil) {
-		return nil
-	}
-	x, y := a.w.If, b.w.If
+func beside(x, y *plan.Conditions) error {
 	switch {
 	case x.Exists == y.Exists && x.NotExists == y.NotExists:
 		return nil
@@ -199,7 +214,8 @@ func (c *conditional) spec() storage.ReadSpec {
 }
 
 // decide looks whether all conditions hold, and gives what is to be written if they do.
-func (c *conditional) decide(page []byte, stamp int64) (*row.Mutation, error) {
+func (c *conditional) decide(page []byte, stamp int64) (_ *row.Mutation, failed error) {
+	defer budget.Recover(&failed, "checking a statement's conditions") // the round may be another request's too
 	if c.rounds++; c.rounds == 1 {
 		c.marks = [2]int{c.r.scratch.Used(), c.r.retained.Used()}
 	}
@@ -256,7 +272,10 @@ func (c *conditional) take(page []byte) error {
 	}
 	asked := c.spec().Slices
 	for key, v := range c.before.rows {
-		if len(asked) > 0 && !slices.ContainsFunc(asked, func(s storage.Slice) bool { return string(s.Start) == key }) {
+		_, found := slices.BinarySearchFunc(asked, []byte(key), func(s storage.Slice, key []byte) int {
+			return bytes.Compare(s.Start, key)
+		})
+		if len(asked) > 0 && !found {
 			continue // of another statement that is decided in the same round
 		}
 		if v.LiveAt(c.r.env.Now) {
@@ -324,16 +343,23 @@ func (c *conditional) result() (*Result, error) {
 		statics = slices.ContainsFunc(c.items, func(g guardedWrite) bool { return len(g.w.Statics) > 0 })
 		regulars = slices.ContainsFunc(c.items, func(g guardedWrite) bool { return g.row != nil || g.w.If == nil && len(g.w.Cells) > 0 })
 	}
+	ordinals := make([]int, len(columns))
+	for i, col := range columns {
+		ordinals[i] = slices.Index(c.table.Columns, col)
+	}
 	env := c.r.env
 	emit := func(clustering []byte, view row.View) error {
 		if err := c.look(&env, clustering, view); err != nil {
 			return err
 		}
 		res.Rows = types.AppendElement(res.Rows, []byte{0})
-		for _, col := range columns {
+		for i, col := range columns {
 			var v []byte
 			if (statics || col.Kind != schema.Static) && (regulars || col.Kind != schema.Regular) {
-				v = env.Row.Value(slices.Index(c.table.Columns, col), col)
+				v = env.Row.Value(ordinals[i], col)
+			}
+			if err := env.Retain(2 * (4 + len(v))); err != nil {
+				return err
 			}
 			res.Rows = types.AppendElement(res.Rows, v)
 		}

@@ -26,7 +26,7 @@ func (r *request) openMemory() {
 	}
 	r.retained.Open(r.ctx, r.x.memory)
 	r.scratch.OpenBeside(&r.retained)
-	r.env.Scratch, r.env.Retained = &r.scratch, &r.retained
+	r.env.Scratch, r.env.Retained, r.env.Context = &r.scratch, &r.retained, r.ctx
 }
 
 // closeMemory releases all that the request has charged.

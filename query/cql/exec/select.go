@@ -509,13 +509,19 @@ func (w *walk) await(r reading) ([]byte, error) {
 	return page, err
 }
 
+// eventsPerCheck is how often a walk looks whether its client is gone: a long statement may take milliseconds a row.
+const eventsPerCheck = 64
+
 // page walks one page. stop is where it ended early; full says that the client's page ends here.
 func (w *walk) page(page []byte) (stop *row.Position, full bool, err error) {
 	w.reader.Reset(page)
 	if w.o.rows == nil && !w.sel.Grouped {
 		w.o.rows = w.roomForRows(w.o.sizeOf(page))
 	}
-	for !full && err == nil {
+	for events := 1; !full && err == nil; events++ {
+		if events%eventsPerCheck == 0 && w.r.ctx.Err() != nil {
+			return nil, false, w.r.ctx.Err()
+		}
 		var event row.Event
 		if event, err = w.reader.Next(); err != nil {
 			break

@@ -50,6 +50,9 @@ func (c *Change) note(name string, p cql.Pos) {
 }
 
 func (c *compiler) change(st cql.Statement) (*Change, error) {
+	if n := longestList(st); n > schema.MaxColumns {
+		return nil, at(st, "The statement lists %d columns, fields or arguments, more than the limit of %d", n, schema.MaxColumns)
+	}
 	ch := &Change{}
 	var err error
 	switch st := st.(type) {
@@ -110,6 +113,28 @@ func (c *compiler) change(st cql.Statement) (*Change, error) {
 		return nil, coded(wire.CodeUnauthorized, ch.at, "%s keyspace is not user-modifiable.", ch.Keyspace)
 	}
 	return ch, nil
+}
+
+// longestList returns the length of the longest list of names in a schema statement. It is checked first, because
+// planning and applying the change compare the names with each other.
+func longestList(st cql.Statement) int {
+	switch st := st.(type) {
+	case *cql.CreateTable:
+		return len(st.Columns)
+	case *cql.AlterTable:
+		return max(len(st.Add), len(st.Drop), len(st.Rename))
+	case *cql.CreateType:
+		return len(st.Fields)
+	case *cql.AlterType:
+		return max(len(st.Add), len(st.Rename))
+	case *cql.CreateIndex:
+		return len(st.Targets)
+	case *cql.CreateView:
+		return max(len(st.Select.Selectors), len(st.View.PartitionKey), len(st.View.Clustering))
+	case *cql.CreateFunction:
+		return len(st.Args)
+	}
+	return 0
 }
 
 // named resolves the table or type that a change is about.

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"context"
 	"math"
 	"slices"
 	"time"
@@ -38,6 +39,8 @@ type Env struct {
 	Room []byte
 	// Scratch and Retained are charged by Charge and Retain; nil: there is no limit.
 	Scratch, Retained *budget.Meter
+	// Context, if not nil, fails large charges once it has ended, so that work on large values stops within a row.
+	Context context.Context
 }
 
 // Keep has add append a key or a row, to the room if there is one, and gives what was appended. On an error the room stays as it was.

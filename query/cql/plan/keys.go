@@ -455,16 +455,14 @@ func (w *Where) encode(prefix []byte, from int, values [][]byte) ([]byte, error)
 // one bound on several columns can leave several runs: (a, b) > (1, 2) is a = 1 and b > 2, or a > 1.
 func (w *Where) intervals(env *Env, r *Restriction, prefix []byte) ([]storage.Slice, error) {
 	list := []storage.Slice{{Start: prefix, End: after(prefix)}}
+	var holes []storage.Slice
 	for _, rel := range r.Relations {
-		if err := env.Charge(sliceBytes * (len(list) - 1)); err != nil { // each relation copies the list
-			return nil, err
-		}
 		if rel.gap() {
-			runs, err := w.around(env, rel, r.From, prefix)
+			more, err := w.holes(env, rel, r.From, prefix)
 			if err != nil {
 				return nil, err
 			}
-			list = intersect(list, runs)
+			holes = append(holes, more...)
 			continue
 		}
 		values, err := rel.Operand.eval(env, rel.Columns)
@@ -485,11 +483,14 @@ func (w *Where) intervals(env *Env, r *Restriction, prefix []byte) ([]storage.Sl
 		}
 		list = intersect(list, join(bound))
 	}
+	if len(holes) > 0 {
+		list = intersect(list, around(holes, prefix))
+	}
 	return list, nil
 }
 
-// around gives the runs of keys with a prefix that != and NOT IN leave: what lies between the values.
-func (w *Where) around(env *Env, rel *Relation, from int, prefix []byte) ([]storage.Slice, error) {
+// holes returns the runs of keys with a prefix that != or NOT IN leaves out.
+func (w *Where) holes(env *Env, rel *Relation, from int, prefix []byte) ([]storage.Slice, error) {
 	points, err := rel.allPoints(env)
 	if err != nil {
 		return nil, err
@@ -497,23 +498,29 @@ func (w *Where) around(env *Env, rel *Relation, from int, prefix []byte) ([]stor
 	if len(points) > MaxProduct {
 		return nil, tooMany(rel, len(points))
 	}
-	var holes, runs []storage.Slice
+	var holes []storage.Slice
 	for _, values := range points {
 		key, err := w.encode(prefix, from, values)
 		if err == nil {
-			err = env.Charge(2 * len(key))
+			err = env.Charge(sliceBytes + 2*len(key))
 		}
 		if err != nil {
 			return nil, err
 		}
 		holes = append(holes, storage.Slice{Start: key, End: after(key)})
 	}
+	return holes, nil
+}
+
+// around returns the runs of keys with a prefix that lie between the holes.
+func around(holes []storage.Slice, prefix []byte) []storage.Slice {
+	var runs []storage.Slice
 	start := prefix
 	for _, hole := range join(holes) {
 		runs = append(runs, storage.Slice{Start: start, End: hole.Start})
 		start = hole.End
 	}
-	return join(append(runs, storage.Slice{Start: start, End: after(prefix)})), nil
+	return join(append(runs, storage.Slice{Start: start, End: after(prefix)}))
 }
 
 // beyond gives the keys that share all but the last value and lie beyond it: above for a low bound, below for a high

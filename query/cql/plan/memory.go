@@ -18,6 +18,9 @@ const (
 	sliceBytes     = 96   // a slice of one value in a list that grows
 )
 
+// largeCharge is a size whose work costs far more than a look at the context.
+const largeCharge = 4 << 10
+
 // MemoryError returns a failed charge as a client gets it.
 func MemoryError(err error) error {
 	switch {
@@ -58,7 +61,12 @@ func (c *compiler) chargeMasked(t *types.Type) error {
 }
 
 // Charge reserves memory for values that are needed until the current row or mutation is done.
-func (e *Env) Charge(bytes int) error { return MemoryError(e.Scratch.Charge(bytes)) }
+func (e *Env) Charge(bytes int) error {
+	if bytes >= largeCharge && e.Context != nil && e.Context.Err() != nil {
+		return e.Context.Err()
+	}
+	return MemoryError(e.Scratch.Charge(bytes))
+}
 
 // Retain reserves memory for values that are needed until the request ends.
 func (e *Env) Retain(bytes int) error { return MemoryError(e.Retained.Charge(bytes)) }

@@ -24,6 +24,7 @@ import (
 const (
 	MaxProduct   = 10_000       // partitions, or clustering slices, that the IN relations of one statement may multiply to
 	MaxSlices    = 40_000       // clustering slices that one statement may read of each partition
+	MaxRelations = 10_000       // relations of one WHERE clause; each is checked against those before it
 	MaxBatchSize = limits.Batch // bytes of one batch's mutations: refused
 	MaxDepth     = 100          // nesting of expressions; the parser holds it too
 )

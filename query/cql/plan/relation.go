@@ -40,6 +40,10 @@ func (r *Relation) plain() bool { return r.Key == nil && r.Field < 0 && !r.Token
 
 // relations compiles WHERE. BETWEEN becomes two relations.
 func (c *compiler) relations(list []cql.Relation) ([]*Relation, error) {
+	if len(list) > MaxRelations {
+		return nil, at(&list[MaxRelations], "The WHERE clause has %d relations, more than the limit of %d: use IN or NOT IN, "+
+			"or send several statements", len(list), MaxRelations)
+	}
 	var out []*Relation
 	for i := range list {
 		r := &list[i]

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"slices"
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
@@ -127,7 +128,7 @@ func (a *analysis) sort(r *Relation) error {
 		}
 		a.byColumn[col] = append(a.byColumn[col], r)
 	default:
-		if err := beside(slices.Concat(a.byColumn[col], a.w.Filters), r); err != nil {
+		if err := cmp.Or(beside(a.byColumn[col], r), beside(a.w.Filters, r)); err != nil {
 			return err
 		}
 		a.w.Filters = append(a.w.Filters, r)
@@ -137,11 +138,18 @@ func (a *analysis) sort(r *Relation) error {
 
 // overlap refuses a relation on clustering columns that an earlier one restricts, too, unless both leave ranges that begin at the same column.
 func (a *analysis) overlap(r *Relation) error {
-	earlier := slices.Clone(a.tuples)
+	err := overlap(a.tuples, r)
 	for _, col := range r.Columns {
-		earlier = append(earlier, a.byColumn[col]...)
+		err = cmp.Or(err, overlap(a.byColumn[col], r))
 	}
+	return err
+}
+
+func overlap(earlier []*Relation, r *Relation) error {
 	for _, b := range earlier {
+		if b.gap() && r.gap() && b.Columns[0] == r.Columns[0] {
+			continue // any number of these go together
+		}
 		common := slices.DeleteFunc(slices.Clone(r.Columns), func(col *schema.Column) bool { return !slices.Contains(b.Columns, col) })
 		if len(common) == 0 {
 			continue

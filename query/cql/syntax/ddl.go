@@ -1,5 +1,7 @@
 package syntax
 
+import "strconv"
+
 // create reads what follows CREATE.
 func (p *parser) create(at Pos) Statement {
 	switch {
@@ -155,9 +157,15 @@ func (p *parser) properties() []Property {
 	return props
 }
 
+// maxOptions bounds the options of one statement. There are fewer than 30 kinds, and none may be given twice.
+const maxOptions = 256
+
 // property reads name = constant, word or map; seen are those read before.
 func (p *parser) property(seen []Property) Property {
 	name := p.name("an option")
+	if len(seen) == maxOptions {
+		p.failAt(name.Pos, name.Name, "more options than the limit of "+strconv.Itoa(maxOptions), "")
+	}
 	for _, s := range seen {
 		if s.Name == name.Name {
 			p.failAt(name.Pos, name.Name, "Multiple definitions for property '"+name.Name+"'", "")

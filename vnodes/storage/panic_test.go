@@ -1,0 +1,16 @@
+package storage
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/nodedb/nodedb/vnodes/budget"
+	"github.com/nodedb/nodedb/vnodes/row"
+)
+
+func TestAPanicWhileEncodingRefusesTheWrite(t *testing.T) {
+	var broken *Engine
+	if err := broken.prepare(new(write), []row.Mutation{{}}); !errors.Is(err, budget.ErrPanic) {
+		t.Errorf("got %v", err)
+	}
+}
