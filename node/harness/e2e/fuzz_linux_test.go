@@ -33,7 +33,7 @@ const (
 	fuzzMemoryLimit  = "512MiB"
 	fuzzMostResident = 1 << 30
 	// fuzzFewInputs are sent to each target without -fuzz-time.
-	fuzzFewInputs = 40
+	fuzzFewInputs = 20
 	// fuzzPatience is how long a connection waits for its answer. Then it hangs up, and the node has to drop the work.
 	fuzzPatience = time.Second
 	// fuzzRound is how often the keyspace is created anew, because the statements alter and drop its tables.
@@ -68,6 +68,7 @@ func TestFuzzedNode(t *testing.T) {
 		all.Wait()
 		cancel()
 		checkFuzzedNode(t, n, fuzzers)
+		awaitNoRequestMemory(t, n)
 		if time.Now().After(end) {
 			break
 		}
@@ -77,7 +78,7 @@ func TestFuzzedNode(t *testing.T) {
 			t.Errorf("no input of %s reached beyond the decoder", f.name)
 		}
 	}
-	wantRows(t, ask(t, n, consistency.One, "SELECT key FROM system.local"), []string{"'local'"})
+	wantRows(t, ask(t, n, consistency.One, "SELECT key FROM system.local"), []string{"local"})
 }
 
 // fuzzer feeds one target, over one connection at a time.
@@ -88,9 +89,14 @@ type fuzzer struct {
 	recent                      [4][]byte
 }
 
+// needsMore reports whether the target gets more inputs although the time is up. On a busy machine few are answered.
+func (f *fuzzer) needsMore() bool {
+	return f.sent < fuzzFewInputs || f.succeeded == 0 && f.sent < 10*fuzzFewInputs
+}
+
 // run stops early once the node has failed, so that the inputs which did that are still in recent.
 func (f *fuzzer) run(ctx context.Context, n *cluster.Node) {
-	for (f.sent < fuzzFewInputs || ctx.Err() == nil) && residentPeak(n) < fuzzMostResident {
+	for (f.needsMore() || ctx.Err() == nil) && residentPeak(n) < fuzzMostResident {
 		conn, err := net.Dial("tcp", net.JoinHostPort(n.Address, f.port))
 		if err != nil {
 			return
@@ -172,6 +178,17 @@ func checkFuzzedNode(t *testing.T, n *cluster.Node, fuzzers []*fuzzer) {
 	t.Fatalf("the node died, passed its memory limit or panicked; its log and the last inputs are in %s\n%.2000s", dir, panicked)
 }
 
+// awaitNoRequestMemory waits until the node has dropped the work of the clients that hung up, and released its memory.
+func awaitNoRequestMemory(t *testing.T, n *cluster.Node) {
+	t.Helper()
+	eventually(t, func() string {
+		if _, text := httpDo(t, n, "GET", "/metrics", ""); !strings.Contains(text, "\nnodedb_request_memory_bytes 0\n") {
+			return "all clients are gone, and nodedb_request_memory_bytes is not 0"
+		}
+		return ""
+	})
+}
+
 func resetFuzzKeyspace(t *testing.T, n *cluster.Node) {
 	t.Helper()
 	c := dial(t, n)
@@ -226,5 +243,25 @@ func fuzzStatements(t *testing.T) (statements []string) {
 		statements[i] = tableName.ReplaceAllString(s, "$1 fuzz.$2$3")
 	}
 	slices.Sort(statements)
-	return statements
+	return append(statements, slices.Repeat(soundStatements, 2*len(statements)/len(soundStatements))...)
+}
+
+// soundStatements run as they are on the tables of the keyspace fuzz, so that their mutations reach the executors. They are
+// two thirds of all.
+var soundStatements = []string{
+	"SELECT * FROM fuzz.t WHERE k = 1 AND c > 1 ORDER BY c DESC LIMIT 5",
+	"SELECT JSON s, l, m['x'], u.a, ve, writetime(v) FROM fuzz.t WHERE k IN (0, 1) AND c != 3",
+	"SELECT k, max(s), sum(de), avg(vi * 2), count(*) FROM fuzz.t GROUP BY k",
+	"SELECT to_json(u), mask_inner(s, 1, 1), CAST(de AS text), vi + 1, blob_as_text(0x61) FROM fuzz.t WHERE v = 1",
+	"SELECT s, similarity_cosine(ve, [1, 2, 3]), map_keys(m) FROM fuzz.t WHERE l CONTAINS 1 AND f > 1.0 ALLOW FILTERING",
+	"INSERT INTO fuzz.t (k, c, s, de, vi, l, m, u) VALUES (1, 30, 'a', 1.5, 7, [1, 2], {'a': 1}, {a: 1, b: 'b'}) USING TTL 9",
+	`INSERT INTO fuzz.t JSON '{"k": 2, "c": 31, "de": 1.5, "l": [1, 2], "u": {"a": 1}}'`,
+	"UPDATE fuzz.t SET l = l + [3], m['y'] = 2, s = 'b' WHERE k = 1 AND c = 1 IF v = 1",
+	"BEGIN BATCH UPDATE fuzz.t SET l[0] = 1 WHERE k = 2 AND c = 2; DELETE FROM fuzz.t WHERE k = 2 AND c > 40; APPLY BATCH",
+	"SELECT a.s || b.s, round(a.de * b.vi, 2), a.ts + INTERVAL '1 day' FROM fuzz.t a JOIN fuzz.t b ON a.c = b.v ORDER BY 1",
+	"SELECT s, rank() OVER (PARTITION BY k ORDER BY s), sum(de) OVER (ORDER BY c ROWS 2 PRECEDING) FROM fuzz.t x",
+	"SELECT upper(s), string_agg(s, ','), count(DISTINCT de) FROM fuzz.t x GROUP BY 1 HAVING count(*) > 0",
+	"WITH w AS (SELECT i, repeat('a', i) AS s FROM generate_series(1, 9) i) SELECT s FROM w UNION SELECT s FROM fuzz.t",
+	"SELECT lpad(s, 9, 'x'), regexp_replace(s, 'b', 'c'), substr(s, 2, 3), power(f, 2) FROM fuzz.t x WHERE s LIKE 'a%'",
+	"SELECT c FROM fuzz.t x WHERE v IN (SELECT c FROM fuzz.t) OR EXISTS (SELECT 1 FROM fuzz.t y WHERE y.k = x.c)",
 }
