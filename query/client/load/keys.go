@@ -166,8 +166,8 @@ func (l *loader) checkKey(f *formats.File, d *design) error {
 			return err
 		case bad == nil && keys.add(w, stmt):
 			return fmt.Errorf("the row in %s has the key of an earlier row, as the table stores it%s, and would replace "+
-				"that row: add a column to --key, or leave --key out to number the rows%s",
-				keys.first, precisionHint(stmt), among(d.otherCandidates()))
+				"that row: add a column to --key (%s), or leave --key out to number the rows%s",
+				keys.first, precisionHint(stmt), strings.Join(d.key, ", "), among(d.otherCandidates()))
 		}
 	}
 }
