@@ -8,10 +8,12 @@ import (
 	"net/http"
 	"net/netip"
 	"os"
+	"path/filepath"
 	"slices"
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/nodedb/nodedb/gossip/certs"
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/network"
@@ -36,13 +38,33 @@ func localSettings() *config.Config {
 	return settings
 }
 
+// localNode is localSettings for a command that connects to that node. If the node requires TLS and the user has set up
+// none, it also has the command trust the node's CA.
+func localNode() *config.Config {
+	settings := localSettings()
+	if me.TLS != nil || settings.ClientEncryption != "required" {
+		return settings
+	}
+	found := me
+	found.CA, found.Account.TLS = settings.TLSCA, true
+	if settings.MakesOwnCertificate() {
+		found.CA = filepath.Join(settings.Data, "tls", certs.AuthorityCert)
+	}
+	if err := openTLS(&found); err != nil {
+		fmt.Fprintf(os.Stderr, "nodedb: the settings of the node on this machine require TLS, but connecting without: %v\n", err)
+		return settings
+	}
+	useLogin(found)
+	return settings
+}
+
 // addressOf returns HOST:PORT for a command's HOST argument. A port in host wins over the flag. Without a host it is
 // the node on this machine, of whose settings port selects one.
 func addressOf(c *cli.Context, host, flag string, port func(*config.Config) int) string {
 	if host != "" {
 		return config.WithPort(host, c.Int(flag))
 	}
-	local := localSettings()
+	local := localNode()
 	if c.IsSet(flag) {
 		return config.WithPort(local.LocalHost(), c.Int(flag))
 	}

@@ -36,11 +36,17 @@ func WithLogin(cmd *cli.Command) *cli.Command {
 		if err != nil {
 			return err
 		}
-		wire.ConnectAs(found.User, found.Password, found.TLS)
-		me = found
-		return withTLSAdvice(run(c), found)
+		useLogin(found)
+		err = run(c) // may turn on TLS, see localNode
+		return withTLSAdvice(err, me)
 	}
 	return cmd
+}
+
+// useLogin sets the login of the process's HTTP requests and CQL connections.
+func useLogin(login credentials.Me) {
+	wire.ConnectAs(login.User, login.Password, login.TLS)
+	me = login
 }
 
 // withTLSAdvice adds to a failed TLS handshake which flag would fix it.
@@ -73,12 +79,18 @@ func findLogin(c *cli.Context) (me credentials.Me, err error) {
 	if !me.Account.TLS {
 		return me, nil
 	}
+	err = openTLS(&me)
+	return me, err
+}
+
+// openTLS reads the files that a login names.
+func openTLS(me *credentials.Me) error {
 	if me.Cert != "" && me.Key == "" {
-		return me, errors.New("a client certificate needs its key: pass --tls-key FILE")
+		return errors.New("a client certificate needs its key: pass --tls-key FILE")
 	}
 	keeper, err := certs.Open(certs.Files{Cert: me.Cert, Key: me.Key, CA: me.CA}, slog.New(slog.DiscardHandler))
 	if err == nil {
 		me.TLS = keeper.To("")
 	}
-	return me, err
+	return err
 }

@@ -39,22 +39,40 @@ func (p Program) nodeCommand(cmd *cli.Command, action func(*cli.Context, remote.
 	cmd.Flags = append(cmd.Flags, &cli.StringFlag{Name: "host", Usage: "`HOST[:PORT]` of a node (default: the node on this machine)"},
 		&cli.IntFlag{Name: "http-port", Value: 8181, Usage: "HTTP `PORT` of the nodes", EnvVars: []string{"NODEDB_HTTP_PORT"}})
 	return p.localCommand(cmd, func(c *cli.Context) error {
-		dial := p.Dial
-		if dial == nil {
-			dial = (&net.Dialer{Timeout: 5 * time.Second}).DialContext
-		}
-		host := c.String("host")
+		given, host := *p.Me, c.String("host")
 		if host == "" {
 			host = strings.TrimSuffix(nodeAddress(c, ""), fmt.Sprint(":", c.Int("http-port")))
 		}
-		transport := &http.Transport{MaxIdleConnsPerHost: 8, DialContext: dial}
-		if p.Me.TLS != nil {
-			transport.DialTLSContext = remote.DialMembers(dial, p.Me.TLS, host)
+		var clients []*http.Client
+		defer func() {
+			for _, client := range clients {
+				client.CloseIdleConnections()
+			}
+		}()
+		connect := func(host string, login credentials.Me) remote.Node {
+			clients = append(clients, p.client(host, login))
+			return remote.New(host, c.Int("http-port"), login, clients[len(clients)-1])
 		}
-		client := &http.Client{Transport: transport}
-		defer client.CloseIdleConnections()
-		return action(c, remote.New(host, c.Int("http-port"), *p.Me, client))
+		c.Context = context.WithValue(c.Context, namedNode{}, func(host string) remote.Node { return connect(host, given) })
+		return action(c, connect(host, *p.Me))
 	})
+}
+
+// namedNode is the context key of a nodeCommand's function that returns the node at a HOST argument. That node gets
+// the login as the user gave it, without the CA of the node on this machine.
+type namedNode struct{}
+
+// client returns the HTTP client for the cluster of host.
+func (p Program) client(host string, login credentials.Me) *http.Client {
+	dial := p.Dial
+	if dial == nil {
+		dial = (&net.Dialer{Timeout: 5 * time.Second}).DialContext
+	}
+	transport := &http.Transport{MaxIdleConnsPerHost: 8, DialContext: dial}
+	if login.TLS != nil {
+		transport.DialTLSContext = remote.DialMembers(dial, login.TLS, host)
+	}
+	return &http.Client{Transport: transport}
 }
 
 // localCommand is nodeCommand for one that asks no node.
@@ -83,7 +101,8 @@ func trailingHost(c *cli.Context, n remote.Node, args []string, own *regexp.Rege
 	case c.IsSet("host"):
 		return n, nil, usageWithHelp(c, "%q and --host both name a node", last)
 	}
-	return n.At(last), args[:len(args)-1], nil
+	at := c.Context.Value(namedNode{}).(func(string) remote.Node)
+	return at(last), args[:len(args)-1], nil
 }
 
 // interruptible ends with SIGINT, SIGTERM, or SIGHUP: a terminal that is closed. nohup's word stands.

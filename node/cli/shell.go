@@ -59,7 +59,8 @@ func runShell(c *cli.Context) error {
 		o.Port = c.Args().Get(1)
 	}
 	if len(o.Hosts) == 0 {
-		local := localSettings()
+		local := localNode()
+		o.TLS = me.TLS
 		o.Hosts, o.Port = []string{local.LocalHost()}, cmp.Or(o.Port, strconv.Itoa(local.NativeTransportPort))
 	}
 	if _, err := strconv.ParseUint(o.Port, 10, 16); o.Port != "" && err != nil {
