@@ -2,18 +2,27 @@ package certs
 
 import (
 	"crypto/tls"
+	"crypto/x509"
+	"log/slog"
 	"net"
+	"strings"
 	"testing"
 )
 
 func TestANodesCertificateHoldsAtAnyAddress(t *testing.T) {
 	ours, other := authority(t), authority(t)
+	web := template("web", certYears)
+	web.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
+	if err := issue(ours, "web", web, false); err != nil {
+		t.Fatal(err)
+	}
 	for name, c := range map[string]struct {
 		server *Keeper
 		want   bool
 	}{
 		"a node that has moved": {open(t, ours, "127.0.0.1"), true},
 		"a node of another CA":  {open(t, other, "127.0.0.1"), false},
+		"a web server":          {open(t, ours, "web"), false},
 		"a client":              {open(t, ours, "ann"), false},
 	} {
 		near, far := net.Pipe()
@@ -25,6 +34,17 @@ func TestANodesCertificateHoldsAtAnyAddress(t *testing.T) {
 		}
 		_ = near.Close()
 		<-ended
+	}
+}
+
+func TestACertificateForAnotherAddressIsReportedOnce(t *testing.T) {
+	var log strings.Builder
+	p := &Peering{Keeper: open(t, authority(t), "127.0.0.1"), Logger: slog.New(slog.NewTextHandler(&log, nil))}
+	for _, host := range []string{"127.0.0.1", "10.0.0.9", "10.0.0.9"} {
+		p.reportOtherName(host, p.Keeper.current().cert.Leaf)
+	}
+	if strings.Count(log.String(), "\n") != 1 || !strings.Contains(log.String(), "address=10.0.0.9") {
+		t.Error(log.String())
 	}
 }
 

@@ -22,8 +22,9 @@ type Peering struct {
 	Required bool
 	Logger   *slog.Logger
 
-	sealed sync.Map // addresses, whose packets have come sealed
-	told   sometimes
+	sealed   sync.Map // addresses, whose packets have come sealed
+	misnamed sync.Map // hosts and serial numbers that reportOtherName has told of
+	told     sometimes
 }
 
 // ErrNoSecret says that a node's key file isn't one that `nodedb cert node` made.
@@ -68,6 +69,7 @@ func (p *Peering) Dial(ctx context.Context, d *net.Dialer, addr string) (net.Con
 	s := &socket{Conn: plain}
 	c := tls.Client(s, p.Keeper.toNode(host))
 	if err = c.HandshakeContext(ctx); err == nil {
+		p.reportOtherName(host, c.ConnectionState().PeerCertificates[0])
 		return afterHandshake(c, s), nil
 	}
 	_ = plain.Close() // it never worked
@@ -80,8 +82,20 @@ func (p *Peering) Dial(ctx context.Context, d *net.Dialer, addr string) (net.Con
 	return d.DialContext(ctx, "tcp", addr)
 }
 
-// toNode is To for a connection to another node. That node needs a node's certificate of the CA, but for any address:
-// addresses change, and the accepting side checks no more than this either. The host id is checked by package rpc.
+// reportOtherName tells the operator, once for each host, that a node was accepted there whose certificate doesn't name it.
+func (p *Peering) reportOtherName(host string, cert *x509.Certificate) {
+	if cert.VerifyHostname(host) == nil {
+		return
+	}
+	if _, told := p.misnamed.LoadOrStore(host+" "+cert.SerialNumber.String(), true); !told {
+		p.Logger.Warn("a node's certificate does not name its address; it is accepted, as any node certificate of tls_ca is",
+			"address", host, "subject", cert.Subject.String(), "issuer", cert.Issuer.String())
+	}
+}
+
+// toNode is To for a connection to another node. That node needs a node's certificate of the CA, but for any address,
+// because addresses change. It has to be valid for clients too, so that only a certificate passes that the accepting
+// side admits as well, and not that of any web server of the same CA. The host id is checked by package rpc.
 func (k *Keeper) toNode(host string) *tls.Config {
 	c := k.To(host)
 	roots := c.RootCAs
@@ -94,8 +108,13 @@ func (k *Keeper) toNode(host string) *tls.Config {
 		for _, cert := range s.PeerCertificates[1:] {
 			o.Intermediates.AddCert(cert)
 		}
-		_, err := s.PeerCertificates[0].Verify(o)
-		return err
+		for _, usage := range []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth} {
+			o.KeyUsages = []x509.ExtKeyUsage{usage} // of several, one would be enough
+			if _, err := s.PeerCertificates[0].Verify(o); err != nil {
+				return err
+			}
+		}
+		return nil
 	}
 	return c
 }
