@@ -59,6 +59,8 @@ type Seeds struct {
 	Missing []string
 	// Problem says why some are missing.
 	Problem string
+	// OnlySelf is true if the whole list has resolved, and to this node alone.
+	OnlySelf bool
 }
 
 // loadAddresses reads the stored book. A node without a cluster advertises itself at once; a member waits for Announce.
@@ -106,6 +108,26 @@ func (l *Log) Locate(ctx context.Context) {
 	if l.Stranded() {
 		l.greet(ctx, l.greetTargets(ctx, func(vnodes.HostID) bool { return false }))
 	}
+	// A node that has just joined may stop before Announce. Its next start has to reach the members for its checks, and
+	// the log doesn't say which ports they have.
+	port := vnodes.ParseAddress(l.o.Book.Own().Peer).Port()
+	otherPort := func(r address.Record) bool { return vnodes.ParseAddress(r.Endpoints.Peer).Port() != port }
+	if l.greeter.stored == "" && slices.ContainsFunc(l.memberRecords(), otherPort) {
+		l.storeBook(l.encodeBook())
+	}
+}
+
+func (l *Log) encodeBook() []byte {
+	return encode(&storedBook{Version: 1, Records: l.memberRecords(), Stranded: l.Stranded()})
+}
+
+// storeBook reports whether it has succeeded. If not, the next round of greetings tries again.
+func (l *Log) storeBook(raw []byte) bool {
+	err := l.o.Store.PutSystemMeta(map[string][]byte{keyAddresses: raw})
+	if err != nil {
+		l.logger.Warn("the members' addresses were not stored; trying again", "why", err)
+	}
+	return err == nil
 }
 
 // Announce tells the members where this node is, and waits for their answers if that is news to them.
@@ -154,15 +176,9 @@ func (l *Log) greetMembers(ctx context.Context, alive func(vnodes.HostID) bool) 
 		g.stranded.Store(false)
 	}
 	l.o.Book.Retain(func(id vnodes.HostID) bool { return !slices.Contains(st.Removed, id) })
-	raw := encode(&storedBook{Version: 1, Records: l.memberRecords(), Stranded: l.Stranded()})
-	if string(raw) == g.stored || ctx.Err() != nil {
-		return
+	if raw := l.encodeBook(); string(raw) != g.stored && ctx.Err() == nil && l.storeBook(raw) {
+		g.stored = string(raw)
 	}
-	if err := l.o.Store.PutSystemMeta(map[string][]byte{keyAddresses: raw}); err != nil {
-		l.logger.Warn("the members' addresses were not stored; trying again", "why", err)
-		return
-	}
-	g.stored = string(raw)
 }
 
 // greetTargets returns the addresses to greet in this round, sorted. There are none while all is well.

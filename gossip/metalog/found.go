@@ -75,6 +75,7 @@ type founder struct {
 
 	resolved   time.Time // when the join list was resolved last
 	unresolved string    // Seeds.Problem
+	caller     *view     // a node without a cluster that has this node in its set (noteCaller); may be nil
 
 	ready    time.Time // since when there are enough to found
 	nextTry  time.Time // of a founding round, or to join
@@ -177,6 +178,9 @@ func (f *founder) hand(h heardHello) {
 }
 
 func (f *founder) note(h heardHello) {
+	if !h.asked {
+		f.noteCaller(h.hello)
+	}
 	v := f.views[h.address]
 	if v == nil {
 		return

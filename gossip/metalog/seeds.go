@@ -54,7 +54,23 @@ func (f *founder) wanted(seeds Seeds) []string {
 			return v.hello.Set
 		}
 	}
+	// The name may be this node's own, given to all nodes. It then never leads here to the others, so take the set of
+	// one of them. It has to be of the same size, or the majority would be another.
+	if v := f.caller; seeds.OnlySelf && v != nil && time.Since(v.heard) <= helloFresh && len(v.hello.Set) == 1+len(seeds.Missing) {
+		return v.hello.Set
+	}
 	return slices.Concat(seeds.Addresses, seeds.Missing)
+}
+
+// noteCaller remembers the sender of a hello if it waits for this node and for seed nodes without an address. It stays
+// with one such node for as long as that keeps calling.
+func (f *founder) noteCaller(h *hello) {
+	if h.Name != f.log.o.Name || !slices.Contains(h.Set, f.self) || !slices.ContainsFunc(h.Set, isPlaceholder) {
+		return
+	}
+	if v := f.caller; v == nil || v.hello.Host == h.Host || time.Since(v.heard) > helloFresh {
+		f.caller = &view{hello: h, heard: time.Now()}
+	}
 }
 
 // settle decides on the set: the list and oneself, unless an earlier vote binds to another.

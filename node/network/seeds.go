@@ -62,10 +62,11 @@ func (a *Addresses) Seeds(ctx context.Context, own string) metalog.Seeds {
 	}
 	slices.Sort(out.Addresses)
 	out.Addresses = slices.Compact(out.Addresses)
+	out.OnlySelf = len(out.Addresses)+len(out.Missing) == 1
 	expected := a.expectedSeeds(list)
 	if len(out.Addresses) < expected {
 		problems = append(problems, fmt.Sprintf("--join stands for %d seed nodes, of which %d have an address; "+
-			"for another number, set bootstrap_expect", expected, len(out.Addresses)))
+			"for another number, set bootstrap_expect (to 1 for a cluster of this node alone)", expected, len(out.Addresses)))
 	}
 	for n := len(out.Addresses) + len(out.Missing); n < expected; n++ {
 		out.Missing = append(out.Missing, fmt.Sprintf("seed node %d", n+1))

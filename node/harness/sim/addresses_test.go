@@ -154,6 +154,21 @@ func TestOneNameBootstrapsOneCluster(t *testing.T) {
 	})
 }
 
+// Every node has the first one's name in join, which so resolves on that node to itself alone.
+func TestOneSeedsNameBootstrapsOneCluster(t *testing.T) {
+	tell(t, 3, 1<<20, func(s story) {
+		for _, m := range s.machines {
+			m.crash(disk.Cut{})
+			m.disk.mu.mem = newDisk(m).mu.mem
+		}
+		s.resolve = func(*machine, string) []int { return []int{1} }
+		all := []string{ip(1), ip(2), ip(3)}
+		s.restartAt("seed", all...)
+		time.Sleep(time.Minute)
+		s.wantListed(all...)
+	})
+}
+
 // get requests a path of a node's HTTP API.
 func (s story) get(host, path string) (status int, body string) {
 	client := http.Client{Transport: &http.Transport{DialContext: s.ports.dial, DisableKeepAlives: true}}
