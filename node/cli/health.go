@@ -51,7 +51,7 @@ func probe(ctx context.Context, settings *config.Config, path string) error {
 	address := config.WithPort(settings.LocalHost(), settings.HTTPPort)
 	// The server is not verified: the request holds no secret, and the certificate need not name the loopback address.
 	secure := &tls.Config{InsecureSkipVerify: true}
-	if certificate, err := tls.LoadX509KeyPair(security.CertificateFiles(settings)); err == nil {
+	if certificate, err := tls.LoadX509KeyPair(security.CertificateFiles(ctx, settings)); err == nil {
 		secure.Certificates = []tls.Certificate{certificate}
 	}
 	client := &http.Client{Transport: &http.Transport{TLSClientConfig: secure, DisableKeepAlives: true}}

@@ -33,6 +33,14 @@ func SecureConfig(file string, environ []string, flags map[string]string) (*conf
 // wildcardName is the name of the files of a node that listens on all addresses.
 const wildcardName = "node"
 
+// fileName returns the name, without an extension, of the own certificate and key of a node that listens on ip.
+func fileName(ip netip.Addr) string {
+	if ip.IsUnspecified() {
+		return wildcardName
+	}
+	return ip.String()
+}
+
 // useOwnCertificate is UseOwnCertificate for settings whose addresses have not been resolved.
 func useOwnCertificate(c *config.Config) error {
 	if !c.MakesOwnCertificate() {
@@ -52,10 +60,7 @@ func UseOwnCertificate(c *config.Config, at *network.Addresses) error {
 	if !c.MakesOwnCertificate() {
 		return nil
 	}
-	dir, name := filepath.Join(c.Data, "tls"), at.Bind.String()
-	if at.Bind.IsUnspecified() {
-		name = wildcardName
-	}
+	dir, name := filepath.Join(c.Data, "tls"), fileName(at.Bind)
 	if err := ownCertificate(c, dir, name, at.Hosts()); err != nil {
 		return fmt.Errorf("%w: %w", config.ErrConfig, err)
 	}
@@ -65,13 +70,13 @@ func UseOwnCertificate(c *config.Config, at *network.Addresses) error {
 }
 
 // CertificateFiles returns where a node with these settings has its certificate and key, or would have its own ones.
-func CertificateFiles(c *config.Config) (cert, key string) {
+func CertificateFiles(ctx context.Context, c *config.Config) (cert, key string) {
 	if c.TLSCert != "" {
 		return c.TLSCert, c.TLSKey
 	}
 	name := c.Listen
-	if ip, err := netip.ParseAddr(name); err == nil && ip.IsUnspecified() {
-		name = wildcardName
+	if ip, err := network.Bind(ctx, c, network.SystemLookup); err == nil {
+		name = fileName(ip)
 	}
 	base := filepath.Join(c.Data, "tls", name)
 	return base + ".pem", base + ".key"
