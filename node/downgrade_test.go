@@ -11,15 +11,13 @@ import (
 
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/security"
-	"github.com/nodedb/nodedb/vnodes/loopback"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // startWith starts a node on a real directory with settings written as NAME=VALUE.
 func startWith(t *testing.T, address, data string, settings ...string) (*Node, error) {
-	loopback.Require(t)
 	t.Helper()
-	flags := map[string]string{"listen": address, "data": data}
+	flags := map[string]string{"data": data}
 	for _, setting := range settings {
 		name, value, _ := strings.Cut(setting, "=")
 		flags[name] = value
@@ -28,6 +26,7 @@ func startWith(t *testing.T, address, data string, settings ...string) (*Node, e
 	if err != nil {
 		t.Fatal(err)
 	}
+	placeAt(c, address)
 	return Start(t.Context(), Options{Config: c, Logger: slog.New(slog.DiscardHandler), Progress: func(string) {}, Fatal: func(error) {}})
 }
 
@@ -67,18 +66,18 @@ func TestASecureNodeRefusesToStartOpen(t *testing.T) {
 }
 
 func TestAnOpenNodeCannotJoinAClusterWithLogins(t *testing.T) {
-	first, err := startWith(t, "127.68.42.2", t.TempDir(), "authenticator=PasswordAuthenticator")
+	first, err := startWith(t, "127.68.42.2", t.TempDir(), "authenticator=PasswordAuthenticator", "storage_port=0") // the log has no ports
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = first.Close(context.Background()) }()
 	data := t.TempDir()
 	for range 2 { // the refusal must not leave a record that lets the next start pass
-		if _, err := startWith(t, "127.68.42.3", data, "join=127.68.42.2"); !errors.Is(err, security.ErrInsecure) {
+		if _, err := startWith(t, "127.68.42.3", data, "join="+first.Endpoints().Peer); !errors.Is(err, security.ErrInsecure) {
 			t.Fatal(err)
 		}
 	}
-	second, err := startWith(t, "127.68.42.3", data, "join=127.68.42.2", "authenticator=PasswordAuthenticator")
+	second, err := startWith(t, "127.68.42.3", data, "join="+first.Endpoints().Peer, "authenticator=PasswordAuthenticator")
 	if err != nil {
 		t.Fatal(err)
 	}

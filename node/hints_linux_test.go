@@ -16,7 +16,6 @@ import (
 	"github.com/nodedb/nodedb/hints"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/loopback"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -32,14 +31,10 @@ type hintPair struct {
 }
 
 func newHintPair(t *testing.T) *hintPair {
-	loopback.Require(t)
 	t.Helper()
 	p := &hintPair{t: t}
 	prefix := fmt.Sprintf("127.232.%d", 1+os.Getpid()%250)
-	for i := range p.conf {
-		p.conf[i] = config.Default()
-		p.conf[i].Listen, p.conf[i].Data, p.conf[i].Join = fmt.Sprintf("%s.%d", prefix, i+1), t.TempDir(), []string{prefix + ".1", prefix + ".2"}
-	}
+	copy(p.conf[:], seedConfigs(prefix, len(p.conf), t.TempDir))
 	var both sync.WaitGroup
 	for i := range p.conf {
 		both.Go(func() { p.start(i) })

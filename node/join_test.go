@@ -12,7 +12,6 @@ import (
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/loopback"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -61,10 +60,10 @@ func TestSchemaNewsOfASnapshot(t *testing.T) {
 
 // startOn runs a node until the test ends.
 func startOn(t *testing.T, address string, log *slog.Logger, join ...string) *Node {
-	loopback.Require(t)
 	t.Helper()
 	c := config.Default()
-	c.Listen, c.Data, c.Join = address, t.TempDir(), join
+	c.Data, c.Join = t.TempDir(), join
+	placeAt(c, address)
 	n, err := Start(t.Context(), Options{
 		Config: c, Logger: log, Progress: func(string) {}, Fatal: func(err error) { t.Errorf("the node stopped: %v", err) },
 	})

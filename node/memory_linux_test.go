@@ -9,22 +9,17 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/loopback"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // startThree starts three founders in this process, on addresses of their own.
 func startThree(t *testing.T) (nodes [3]*Node) {
-	loopback.Require(t)
 	t.Helper()
 	prefix := fmt.Sprintf("127.233.%d", 1+os.Getpid()%250)
 	var all sync.WaitGroup
-	for i := range nodes {
-		c := config.Default()
-		c.Listen, c.Data, c.Join = fmt.Sprintf("%s.%d", prefix, i+1), t.TempDir(), []string{prefix + ".1", prefix + ".2", prefix + ".3"}
+	for i, c := range seedConfigs(prefix, len(nodes), t.TempDir) {
 		all.Go(func() {
 			n, err := Start(t.Context(), Options{
 				Config: c, Logger: slog.New(slog.DiscardHandler), Progress: func(string) {}, Fatal: func(err error) { t.Errorf("a node stopped: %v", err) },

@@ -12,7 +12,7 @@ import (
 
 // asker gives what runs statements on a node at ALL, and counts the rows of the last.
 func asker(t *testing.T, n *Node) func(...string) int {
-	c, err := wire.Dial(t.Context(), n.Config.Listen+":"+wire.DefaultPort, wire.ClientOptions{})
+	c, err := wire.Dial(t.Context(), n.Endpoints().CQL, wire.ClientOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -56,7 +56,7 @@ func TestRepairMendsTheEntriesOfAnotherNode(t *testing.T) {
 			verify, want string
 			differs      bool
 		}{
-			{"true", nodes[2].Config.Listen + ": p = 1 AND c = 2 (no entry)", true},
+			{"true", nameIn(nodes[0].log.State(), nodes[2].cluster.self) + ": p = 1 AND c = 2 (no entry)", true},
 			{"false", "3 entries checked: 1 were missing", true},
 			{"true", "3 entries checked: 0 are missing", false},
 		} {

@@ -23,7 +23,7 @@ type rights struct {
 
 func newRights(t *testing.T, address string, settings ...string) rights {
 	r := rights{T: t, address: address}
-	r.admin = r.dial("admin", secured(t, address, append(settings, "postgres_port", "5432")...))
+	r.admin = r.dial("admin", secured(t, address, append(settings, "postgres_port", fmt.Sprint(sqlPort))...))
 	r.run("CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
 		"CREATE TABLE ks.t (k int PRIMARY KEY, v text)",
 		"CREATE TABLE ks.masked (email text MASKED WITH DEFAULT PRIMARY KEY, v int)",
@@ -43,7 +43,7 @@ func (r rights) must(err error) {
 
 func (r rights) dial(user, password string) *wire.Client {
 	r.Helper()
-	c, err := wire.Dial(r.Context(), r.address, wire.ClientOptions{User: user, Password: password})
+	c, err := wire.Dial(r.Context(), at(r.address, cqlPort), wire.ClientOptions{User: user, Password: password})
 	r.must(err)
 	r.Cleanup(func() { _ = c.Close() })
 	return c
@@ -97,7 +97,7 @@ func (r rights) want(c *wire.Client, statement, want string) {
 // post sends an HTTP request as ann.
 func (r rights) post(path string, body io.Reader, header ...string) (int, string) {
 	r.Helper()
-	request, err := http.NewRequestWithContext(r.Context(), http.MethodPost, "http://"+r.address+":8181"+path, body)
+	request, err := http.NewRequestWithContext(r.Context(), http.MethodPost, "http://"+at(r.address, httpPort)+path, body)
 	r.must(err)
 	request.SetBasicAuth("ann", "ann")
 	for i := 0; i < len(header); i += 2 {
@@ -131,7 +131,7 @@ func nativePager(r rights, statement string) func() string {
 }
 
 func portalPager(r rights, statement string) func() string {
-	c, err := pgconn.Connect(r.Context(), "postgres://ann:ann@"+r.address+":5432/ks?sslmode=disable")
+	c, err := pgconn.Connect(r.Context(), "postgres://ann:ann@"+at(r.address, sqlPort)+"/ks?sslmode=disable")
 	r.must(err)
 	r.Cleanup(func() { _ = c.Conn().Close() })
 	front := c.Frontend()

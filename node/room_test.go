@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -58,7 +59,8 @@ func TestAJoinWaitsForRoom(t *testing.T) {
 	if err := first.engine.Flush(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	c.Listen, c.Data, c.Join = first.Config.Listen+"1", "data", []string{first.Config.Listen}
+	c.Data, c.Join = "data", []string{first.Endpoints().Peer}
+	placeAt(c, fmt.Sprintf("127.231.%d.11", 1+os.Getpid()%250))
 	n, err := Start(t.Context(), Options{Config: c, FS: fs, Logger: slog.New(slog.NewTextHandler(log, nil)), Progress: func(string) {}, Fatal: func(err error) { t.Error(err) }})
 	if err != nil {
 		t.Fatal(err)

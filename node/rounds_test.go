@@ -3,7 +3,9 @@ package node
 import (
 	"context"
 	"encoding/binary"
+	"fmt"
 	"log/slog"
+	"os"
 	"strings"
 	"testing"
 
@@ -56,7 +58,7 @@ func TestAJoinerTakesRoundsOver(t *testing.T) {
 		}
 	}
 	news := joined{make(chan struct{})}
-	second := startOn(t, strings.TrimSuffix(n.Config.Listen, "1")+"2", slog.New(news), n.Config.Listen)
+	second := startOn(t, fmt.Sprintf("127.231.%d.2", 1+os.Getpid()%250), slog.New(news), n.Endpoints().Peer)
 	<-news.done
 	place, _, _ := second.cluster.View().Placement("k")
 	owned, known := 0, map[string]bool{}

@@ -23,9 +23,18 @@ import (
 	"github.com/nodedb/nodedb/vnodes/loopback"
 )
 
+// The ports of the nodes that secured starts. Their tests run one at a time, so they can share them on 127.0.0.1.
+var (
+	cqlPort  = loopback.Ports()
+	httpPort = cqlPort + 1
+	sqlPort  = cqlPort + 2
+)
+
+// at returns IP:PORT of the node that secured has started for an address.
+func at(address string, port int) string { return fmt.Sprint(loopback.Or(address), ":", port) }
+
 // secured runs a node that asks for passwords, and gives its address and the first administrator's password.
 func secured(t *testing.T, address string, settings ...string) (password string) {
-	loopback.Require(t)
 	t.Helper()
 	c := config.Default()
 	for i := 0; i < len(settings); i += 2 {
@@ -33,7 +42,8 @@ func secured(t *testing.T, address string, settings ...string) (password string)
 			t.Fatal(err)
 		}
 	}
-	c.Listen, c.Data, c.Authenticator, c.Authorizer = address, "data", "PasswordAuthenticator", "CassandraAuthorizer"
+	c.Listen, c.Data, c.Authenticator, c.Authorizer = loopback.Or(address), "data", "PasswordAuthenticator", "CassandraAuthorizer"
+	c.NativeTransportPort, c.HTTPPort, c.StoragePort, c.GossipPort = cqlPort, httpPort, 0, 0
 	made := make(chan string, 1)
 	n, err := node.Start(t.Context(), node.Options{
 		Config: c, FS: disk.Crashable(), Logger: slog.New(slog.DiscardHandler), Administrator: func(_, password string) { made <- password },
@@ -67,7 +77,7 @@ func TestWhoMayUseHTTP(t *testing.T) {
 	const address = "127.46.1.1"
 	password := secured(t, address)
 	ask := func(method, path, user, password string) (int, []byte) {
-		r, err := http.NewRequestWithContext(t.Context(), method, "http://"+address+":8181"+path, strings.NewReader(""))
+		r, err := http.NewRequestWithContext(t.Context(), method, "http://"+at(address, httpPort)+path, strings.NewReader(""))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -85,7 +95,7 @@ func TestWhoMayUseHTTP(t *testing.T) {
 		}
 		return resp.StatusCode, body
 	}
-	c, err := wire.Dial(t.Context(), address, wire.ClientOptions{User: "admin", Password: password})
+	c, err := wire.Dial(t.Context(), at(address, cqlPort), wire.ClientOptions{User: "admin", Password: password})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -142,7 +152,7 @@ func TestWhoMayUseHTTP(t *testing.T) {
 func TestDriverLogsIn(t *testing.T) {
 	const address = "127.46.2.1"
 	connect := func(user, password string) (*gocql.Session, error) {
-		cluster := gocql.NewCluster(address)
+		cluster := gocql.NewCluster(at(address, cqlPort))
 		cluster.Authenticator = gocql.PasswordAuthenticator{Username: user, Password: password}
 		cluster.Logger = quiet{}
 		return cluster.CreateSession()
@@ -199,7 +209,7 @@ func TestAudit(t *testing.T) {
 	const address = "127.46.3.1"
 	file := filepath.Join(t.TempDir(), "audit.json")
 	password := secured(t, address, "audit_log", file, "audit_keyspaces", "ks", "audit_categories", "QUERY,DML,DDL,DCL,AUTH,ERROR,ADMIN")
-	c, err := wire.Dial(t.Context(), address, wire.ClientOptions{User: "admin", Password: password})
+	c, err := wire.Dial(t.Context(), at(address, cqlPort), wire.ClientOptions{User: "admin", Password: password})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -219,7 +229,7 @@ func TestAudit(t *testing.T) {
 	if _, err := c.Execute(t.Context(), insert, &wire.Params{Consistency: 1, Values: [][]byte{{0, 0, 0, 1}, []byte("secret")}}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := wire.Dial(t.Context(), address, wire.ClientOptions{User: "ann", Password: "wrong secret"}); err == nil {
+	if _, err := wire.Dial(t.Context(), at(address, cqlPort), wire.ClientOptions{User: "ann", Password: "wrong secret"}); err == nil {
 		t.Error("a wrong password")
 	}
 	text, err := os.ReadFile(file)

@@ -11,14 +11,13 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/node/config"
-	"github.com/nodedb/nodedb/vnodes/loopback"
 )
 
 // A start that finds a port in use names the setting, and releases all that it had opened.
 func TestStartWithAPortInUse(t *testing.T) {
-	loopback.Require(t)
 	c := config.Default()
-	c.Listen, c.Data = fmt.Sprintf("127.234.%d.1", 1+os.Getpid()%250), t.TempDir()
+	c.Data = t.TempDir()
+	placeAt(c, fmt.Sprintf("127.234.%d.1", 1+os.Getpid()%250))
 	o := Options{
 		Config: c, Logger: slog.New(slog.DiscardHandler), Progress: func(string) {},
 		Fatal: func(err error) { t.Errorf("the node stopped: %v", err) },

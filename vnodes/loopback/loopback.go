@@ -5,6 +5,9 @@ package loopback
 import (
 	"errors"
 	"net"
+	"os"
+	"strconv"
+	"sync/atomic"
 	"syscall"
 )
 
@@ -25,9 +28,45 @@ func Or(ip string) string {
 	return "127.0.0.1"
 }
 
+// Alone reports whether 127.0.0.1 is the machine's only loopback address.
+func Alone() bool { return !Has("127.0.0.2") }
+
+// Ports hands out blocks of ports from below the range that systems use for outgoing connections.
+const (
+	BlockSize = 64
+	firstPort = 10240
+	blocks    = 340
+)
+
+// blocksTried counts the blocks that Ports has looked at.
+var blocksTried atomic.Int64
+
+// Ports returns the first of BlockSize consecutive ports that are free on 127.0.0.1, for nodes that have to know their
+// ports before they start. Each process begins at another block. It returns 0 if no block is free.
+func Ports() int {
+	for range blocks {
+		first := firstPort + (os.Getpid()*131+int(blocksTried.Add(1)))%blocks*BlockSize
+		if isFree(first) {
+			return first
+		}
+	}
+	return 0
+}
+
+func isFree(first int) bool {
+	for port := first; port < first+BlockSize; port++ {
+		l, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(port)))
+		if err != nil {
+			return false
+		}
+		_ = l.Close() // it was never used
+	}
+	return true
+}
+
 // Require skips a test that requires a second loopback address, if the machine has none. t is a testing.TB.
 func Require(t interface{ Skip(...any) }) {
-	if !Has("127.0.0.2") {
+	if Alone() {
 		t.Skip("requires all of 127.0.0.0/8 on the loopback interface, as on Linux")
 	}
 }

@@ -33,7 +33,7 @@ func operate(t *testing.T, status int, says string, args ...string) string {
 	return string(out[found[0]:found[1]])
 }
 
-func hostFlag(n *cluster.Node) string { return "--host=" + n.Address }
+func hostFlag(n *cluster.Node) string { return "--host=" + httpHost(n) }
 
 // stockShop writes all kinds of cells, under column ids that a new table would not have.
 func stockShop(t *testing.T, n *cluster.Node, copies int) {

@@ -32,6 +32,6 @@ func TestCopyOptionsOfCqlsh(t *testing.T) {
 		if c.fails {
 			status = 2
 		}
-		operate(t, status, c.says, "shell", n.Address, "-e", c.statement)
+		operate(t, status, c.says, "shell", cqlHost(n), "-e", c.statement)
 	}
 }

@@ -70,7 +70,7 @@ const copyTimeout = 5 * time.Minute
 
 func copyByShell(t *testing.T, c *cluster.Cluster, statement string) {
 	t.Helper()
-	cmd := exec.CommandContext(deadline(t, copyTimeout), binary, "shell", c.Nodes[0].Address, "-e", "CONSISTENCY QUORUM; "+statement)
+	cmd := exec.CommandContext(deadline(t, copyTimeout), binary, "shell", cqlHost(c.Nodes[0]), "-e", "CONSISTENCY QUORUM; "+statement)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%s: %v\n%s", statement, err, out)
 	}
@@ -139,7 +139,7 @@ func TestCopyBack(t *testing.T) {
 	}
 	file := filepath.Join(t.TempDir(), "out.csv")
 	copyByShell(t, c, "COPY cb.one TO '"+file+"' WITH HEADER = true")
-	if out, status := run(t, nil, "load", file, "--table", "cb.three", n.Address); status != 0 {
+	if out, status := run(t, nil, "load", file, "--table", "cb.three", cqlHost(n)); status != 0 {
 		t.Errorf("status %d: %s", status, out)
 	}
 	wantRows(t, ask(t, n, consistency.One, "SELECT * FROM cb.three"), want)

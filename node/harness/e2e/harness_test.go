@@ -15,7 +15,6 @@ import (
 	"github.com/nodedb/nodedb/node"
 	"github.com/nodedb/nodedb/node/harness/cluster"
 	"github.com/nodedb/nodedb/query/wire"
-	"github.com/nodedb/nodedb/vnodes/loopback"
 )
 
 // binary is nodedb, built once for the whole package.
@@ -57,10 +56,9 @@ func newCluster(t *testing.T, n int, flags map[string]string) *cluster.Cluster {
 
 // newClusterAt is newCluster on addresses that begin with prefix.
 func newClusterAt(t *testing.T, prefix string, n int, flags map[string]string) *cluster.Cluster {
-	loopback.Require(t)
 	t.Helper()
 	c := cluster.New(cluster.Options{
-		Binary: binary, Dir: t.TempDir(), Prefix: prefix, Flags: flags,
+		Binary: binary, Dir: t.TempDir(), Prefix: prefix, Flags: flags, Ports: ownPorts(t),
 	}, n)
 	t.Cleanup(func() {
 		for _, m := range c.Nodes {
@@ -241,7 +239,7 @@ func loadRows(t *testing.T, n *cluster.Node, table, csv string) {
 	if err := os.WriteFile(file, []byte(csv), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if out, status := run(t, nil, "load", file, "--table", table, n.Address); status != 0 {
+	if out, status := run(t, nil, "load", file, "--table", table, cqlHost(n)); status != 0 {
 		t.Fatalf("load: status %d: %s", status, out)
 	}
 }

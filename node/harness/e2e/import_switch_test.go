@@ -17,7 +17,7 @@ func TestImportAroundTheSwitch(t *testing.T) {
 	t.Parallel()
 	from, to := startCluster(t, 1).Nodes[0], startCluster(t, 1).Nodes[0]
 	source, app := dial(t, from), dial(t, to)
-	options := migrate.Options{From: session.Options{Hosts: []string{from.Address}}, To: session.Options{Hosts: []string{to.Address}}}
+	options := migrate.Options{From: session.Options{Hosts: []string{cqlHost(from)}}, To: session.Options{Hosts: []string{cqlHost(to)}}}
 	// run imports. With further steps it follows the source, and runs one step between two passes.
 	run := func(o migrate.Options, steps ...func()) migrate.Summary {
 		t.Helper()

@@ -159,7 +159,7 @@ func TestImport(t *testing.T) {
 	exec1(t, client, importSchema...)
 	exec1(t, client, "CREATE MATERIALIZED VIEW shop.by_c AS SELECT * FROM shop.keys WHERE k IS NOT NULL AND c > '' PRIMARY KEY (c, k) WITH CLUSTERING ORDER BY (k DESC)")
 	importChanges(t, client, 1, *importRows, 1)()
-	args := []string{source, target.Address, "--only", "shop"}
+	args := []string{source, cqlHost(target), "--only", "shop"}
 
 	stop := importChanges(t, client, 2, 100, 1)
 	for n := range 2 { // killed while rows arrive
@@ -196,7 +196,7 @@ func TestImportOfAListThatEndsMeanwhile(t *testing.T) {
 	t.Parallel()
 	n, ctx := startCluster(t, 1).Nodes[0], t.Context()
 	exec1(t, dial(t, n), importSchema[0], "CREATE TABLE shop.t (k int PRIMARY KEY, l list<int>)")
-	s, err := session.Open(ctx, session.Options{Hosts: []string{n.Address}, Consistency: uint16(consistency.One)})
+	s, err := session.Open(ctx, session.Options{Hosts: []string{cqlHost(n)}, Consistency: uint16(consistency.One)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -229,7 +229,7 @@ func importFrom(t *testing.T) (string, *wire.Client) {
 	t.Helper()
 	if *importSource == "" {
 		n := startCluster(t, 1).Nodes[0]
-		return n.Address, dial(t, n)
+		return cqlHost(n), dial(t, n)
 	}
 	client, err := wire.Dial(t.Context(), *importSource, wire.ClientOptions{})
 	if err != nil {
@@ -297,12 +297,12 @@ func TestImportFolder(t *testing.T) {
 		}
 	}
 	for _, file := range []string{"data1.cql", "data2.cql", "data3.cql"} {
-		command("shell", from.Address, "-f", folder+file)
+		command("shell", cqlHost(from), "-f", folder+file)
 	}
-	command("shell", to.Address, "-f", folder+"data1.cql")
+	command("shell", cqlHost(to), "-f", folder+"data1.cql")
 	for range 2 { // the second time changes nothing
-		command("import", folder+"snapshot", to.Address)
-		if summary, status := importRun(t, nil, from.Address, to.Address, "--verify", "--only", "files.every,files.plain"); status != 0 || summary["rows"].(float64) < 100 {
+		command("import", folder+"snapshot", cqlHost(to))
+		if summary, status := importRun(t, nil, cqlHost(from), cqlHost(to), "--verify", "--only", "files.every,files.plain"); status != 0 || summary["rows"].(float64) < 100 {
 			t.Errorf("the files have something else than the statements say: %v", summary)
 		}
 	}
@@ -317,11 +317,11 @@ func TestImportFormats(t *testing.T) {
 	t.Parallel()
 	const folder = "../../../query/client/sstable/testdata/"
 	from := startCluster(t, 1).Nodes[0]
-	says(t, 0, "", "shell", from.Address, "-f", folder+"formats.cql")
+	says(t, 0, "", "shell", cqlHost(from), "-f", folder+"formats.cql")
 	for _, format := range []string{"oa", "da", "me"} {
 		to := startCluster(t, 1).Nodes[0]
 		for range 2 { // the second time changes nothing
-			says(t, 0, "", "import", folder+format+".snapshot", to.Address)
+			says(t, 0, "", "import", folder+format+".snapshot", cqlHost(to))
 			for _, what := range []string{"* FROM wide", "c, writetime(v) FROM wide", "* FROM snappy", "* FROM deflate", "* FROM zstd", "* FROM old", "* FROM altered", "* FROM hits"} {
 				cql := "SELECT " + strings.Replace(what, "FROM ", "FROM formats.", 1)
 				wantRows(t, ask(t, to, consistency.One, cql), ask(t, from, consistency.One, cql))

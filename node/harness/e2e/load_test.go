@@ -117,7 +117,7 @@ func runLoad(t *testing.T, n *cluster.Node, table, file string, content []byte, 
 	} else {
 		path = writeFile(t, file, content)
 	}
-	cmd.Args, cmd.Dir = append(append(cmd.Args, "load", path, n.Address, "--table", table), args...), t.TempDir()
+	cmd.Args, cmd.Dir = append(append(cmd.Args, "load", path, cqlHost(n), "--table", table), args...), t.TempDir()
 	out, err := cmd.CombinedOutput()
 	if cmd.ProcessState == nil {
 		t.Fatal(err)
@@ -143,7 +143,7 @@ func TestLoadRejects(t *testing.T) {
 		",2013-01-07,7,no key\n"+
 		"2147483648,2013-01-08,8,too big\n"+
 		"9,2013-01-09,9,good as well\n"))
-	out, status := run(t, nil, "load", file, "--table", table, n.Address)
+	out, status := run(t, nil, "load", file, "--table", table, cqlHost(n))
 	if status != 2 || !strings.Contains(out, table+": 2 rows, 7 rejects") || !strings.Contains(out, file+".rejects") {
 		t.Errorf("status %d: %s", status, out)
 	}
@@ -249,7 +249,7 @@ func TestLoadCreates(t *testing.T) {
 			want: []string{`1|1|['a']|{"b": 1}|null`, "2|2|null|2|True"}},
 	} {
 		table := cmp.Or(tc.table, "l.t")
-		cmd := exec.CommandContext(deadline(t, wait), binary, append([]string{"load", "--create", "--table", table}, append(tc.args, n.Address)...)...)
+		cmd := exec.CommandContext(deadline(t, wait), binary, append([]string{"load", "--create", "--table", table}, append(tc.args, cqlHost(n))...)...)
 		cmd.Stdin = strings.NewReader(tc.std)
 		out, err := cmd.CombinedOutput()
 		if cmd.ProcessState == nil {

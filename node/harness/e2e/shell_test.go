@@ -13,7 +13,7 @@ import (
 // shellRun runs `nodedb shell` without a terminal.
 func shellRun(t *testing.T, n *cluster.Node, stdin string, args ...string) (stdout, stderr string, status int) {
 	t.Helper()
-	return shellAt(t, n.Address, stdin, args...)
+	return shellAt(t, cqlHost(n), stdin, args...)
 }
 
 func shellAt(t *testing.T, host, stdin string, args ...string) (stdout, stderr string, status int) {

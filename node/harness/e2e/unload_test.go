@@ -33,8 +33,8 @@ func TestUnload(t *testing.T) {
 			for _, table := range tables {
 				exec1(t, target, "TRUNCATE "+table)
 				file := filepath.Join(t.TempDir(), "rows."+run.ending)
-				command(t, append([]string{"unload", file, from.Address, "--table", table}, run.times...)...)
-				command(t, "load", file, to.Address, "--table", table, "--max-rejects", "1")
+				command(t, append([]string{"unload", file, cqlHost(from), "--table", table}, run.times...)...)
+				command(t, "load", file, cqlHost(to), "--table", table, "--max-rejects", "1")
 				want, got := ask(t, from, consistency.Quorum, "SELECT * FROM "+table), ask(t, to, consistency.Quorum, "SELECT * FROM "+table)
 				if len(want) == 0 {
 					t.Fatalf("%s is empty", table)
@@ -42,7 +42,7 @@ func TestUnload(t *testing.T) {
 				wantRows(t, got, want)
 			}
 			if run.times != nil {
-				if summary, status := importRun(t, nil, from.Address, to.Address, "--verify", "--only", strings.Join(tables, ",")); status != 0 {
+				if summary, status := importRun(t, nil, cqlHost(from), cqlHost(to), "--verify", "--only", strings.Join(tables, ",")); status != 0 {
 					t.Errorf("cells differ: %v", summary)
 				}
 			}
