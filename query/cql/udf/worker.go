@@ -96,7 +96,15 @@ const wrapper = `(names, body) => {
 type program struct {
 	vm   *goja.Runtime
 	call goja.Callable
+	maps *goja.Object // their prototype
 }
+
+// mapPrototype makes the prototype of maps. It has no names, or "constructor" would be a key of every map; only a body
+// that calls hasOwnProperty gets that. Maps can still be turned into text.
+const mapPrototype = `body => Object.create(null, {
+	[Symbol.toPrimitive]: {value: () => '[object Object]'},
+	...(/\.\s*hasOwnProperty\s*\(/.test(body) && {hasOwnProperty: {value: Object.prototype.hasOwnProperty, writable: true}}),
+})`
 
 // compiled are programs by name, arguments and body.
 type compiled map[[3]string]*program
@@ -105,14 +113,23 @@ func compile(f *Function) (*program, error) {
 	vm := goja.New()
 	vm.SetMaxCallStackSize(maxDepth)
 	vm.SetParserOptions(parser.WithDisableSourceMaps) // or a comment could name a file to read
-	v, err := vm.RunString(wrapper)
+	maps, err := apply(vm, mapPrototype, vm.ToValue(f.Body))
 	if err != nil {
 		return nil, err
 	}
-	wrap, _ := goja.AssertFunction(v)
-	v, err = wrap(goja.Undefined(), vm.ToValue(append([]string{}, f.Args...)), vm.ToValue(f.Body))
+	v, err := apply(vm, wrapper, vm.ToValue(append([]string{}, f.Args...)), vm.ToValue(f.Body))
 	call, _ := goja.AssertFunction(v)
-	return &program{vm, call}, thrown(err)
+	return &program{vm, call, maps.ToObject(vm)}, thrown(err)
+}
+
+// apply calls the function that a script evaluates to.
+func apply(vm *goja.Runtime, script string, args ...goja.Value) (goja.Value, error) {
+	v, err := vm.RunString(script)
+	if err != nil {
+		return nil, err
+	}
+	f, _ := goja.AssertFunction(v)
+	return f(goja.Undefined(), args...)
 }
 
 // thrown is what a script threw, without the wrapper's lines.
@@ -166,7 +183,7 @@ func (p *program) value(d *json.Decoder) goja.Value {
 	case json.Delim:
 		o := p.vm.NewArray()
 		if t == '{' {
-			o = p.vm.CreateObject(nil) // without a prototype, or "constructor" would be a key of every map
+			o = p.vm.CreateObject(p.maps)
 		}
 		for i := 0; d.More(); i++ {
 			name := strconv.Itoa(i)
