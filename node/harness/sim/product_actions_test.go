@@ -85,10 +85,11 @@ var productActions = []*productAction{
 	{"create-keyspace", groupSchema, 1, argKeyspace + argReplication, "create-table", (*productRun).createKeyspace},
 	{"drop-keyspace", groupSchema, 1, argKeyspace, "create-keyspace restore", (*productRun).dropKeyspace},
 	{"create-table", groupSchema, 2, argKeyspace + argGrace + " kind=plain|plain|plain|keys|counter|counter like=no|no|yes" +
-		argStatic + " lookup=no|no|no|no|yes", "fill", (*productRun).createTable},
+		argStatic + " lookup=no|no|no|no|yes decimal=no|no|yes", "fill", (*productRun).createTable},
 	{"drop-table", groupSchema, 1, argTable, "create-table restore", (*productRun).dropTable},
 	{"truncate", groupSchema, 1, argTable, "fill fill restore", (*productRun).truncate},
 	{"column", groupSchema, 2, argTable + argStatic, "update", (*productRun).toggleColumn},
+	{"readd-column", groupSchema, 2, argRow + argStatic + " seconds=0|15", "backup", (*productRun).readdColumn},
 	{"rename-column", groupSchema, 1, argTable, "", (*productRun).renameColumn},
 	{"options", groupSchema, 1, argTable + argGrace + " compression=LZ4|Zstd|Snappy", "", (*productRun).tableOptions},
 	{"index", groupSchema, 2, argTable, "fill", (*productRun).toggleIndex},

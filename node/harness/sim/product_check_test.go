@@ -111,11 +111,11 @@ func (r *productRun) checkSchema(via int) {
 	}
 }
 
-var numberPattern = regexp.MustCompile(`-?\d+`)
+var numberPattern = regexp.MustCompile(`-?\d+(\.0)?`)
 
 func numbersIn(text string) (numbers []int) {
 	for _, digits := range numberPattern.FindAllString(text, -1) {
-		n, _ := strconv.Atoi(digits) // the pattern matched
+		n, _ := strconv.Atoi(strings.TrimSuffix(digits, ".0")) // the pattern matched
 		numbers = append(numbers, n)
 	}
 	return numbers
@@ -145,6 +145,9 @@ func (r *productRun) checkRows(via int, t *model.Table) {
 	for _, line := range rows {
 		fields := strings.Split(line, "|")
 		k := model.Key{P: numbersIn(fields[0])[0], C: append(numbersIn(fields[1]), model.Static)[0]}
+		if k.C != model.Static && fields[1] != t.Written(k.C) {
+			r.failf("wrong data", "%s through node %d shows the key %s as %s", t.FullName(), via, t.Written(k.C), fields[1])
+		}
 		row, unique := parseCells(t.Columns, fields[2:])
 		if value, ok := row[columnZ]; ok {
 			statics[k.P] = append(statics[k.P], value)

@@ -25,11 +25,10 @@ var excused = map[string]string{
 	"AlterType.Alter":        "ALTER ... TYPE is always refused",
 	"AlterTable.DropCompact": "the model has no COMPACT STORAGE tables; query/cql/conformance compares them with Cassandra",
 
-	"AlterTable.DropTimestamp": "it serves schemas that Cassandra has dumped; query/cql/conformance tests it",
-	"SQL.Explain":              "it returns a plan, and the model has none",
-	"SQL.Analyze":              "it returns timings, and the model has none",
-	"SQL.Markers":              "bind parameters do not reach storage; query/sql tests them",
-	"SQL.Key":                  "CREATE TABLE ... AS runs as CREATE TABLE and INSERT ... SELECT, which are drawn",
+	"SQL.Explain": "it returns a plan, and the model has none",
+	"SQL.Analyze": "it returns timings, and the model has none",
+	"SQL.Markers": "bind parameters do not reach storage; query/sql tests them",
+	"SQL.Key":     "CREATE TABLE ... AS runs as CREATE TABLE and INSERT ... SELECT, which are drawn",
 
 	"GET /livez":                         "it reads no data",
 	"GET /readyz":                        "it reads no data",

@@ -131,7 +131,7 @@ func (r *productRun) load(s productStep, t *model.Table) stepOutcome {
 	}
 	k, value, begun := keyOf(s), r.next(), time.Now()
 	route := fmt.Sprintf("POST /v1/load/%s/%s", t.Keyspace, t.Name)
-	file := fmt.Sprintf("p,%s,v\n%d,%d,%d\n", t.Clustering, k.P, k.C, value)
+	file := fmt.Sprintf("p,%s,v\n%d,%s,%d\n", t.Clustering, k.P, t.Written(k.C), value)
 	r.judge(model.Accept, route, r.request(r.coordinator(s), route, file, "").err())
 	r.apply(r.insertion(t, k, value, "v"), time.Now().UnixMicro(), 0, begun, false)
 	return stepRan
@@ -148,7 +148,7 @@ func (r *productRun) insertSelect(s productStep) stepOutcome {
 	if !ok || !view.Exact() {
 		return stepSkipped
 	}
-	if r.level(from) != r.level(into) {
+	if r.level(from) != r.level(into) || from.Decimal != into.Decimal {
 		into = from
 	}
 	offset := 1000 * r.next()

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/node/harness/sim/model"
 )
 
@@ -107,6 +108,9 @@ func (r *productRun) createTable(s productStep) stepOutcome {
 		t.Columns = append(t.Columns, model.StaticColumn)
 		cql = strings.Replace(cql, "PRIMARY KEY", "z int STATIC, PRIMARY KEY", 1)
 	}
+	if t.Decimal = s.is("decimal"); t.Decimal {
+		cql = strings.Replace(cql, "c int", "c decimal", 1)
+	}
 	if t.Everywhere = s.is("lookup"); t.Everywhere {
 		cql += " AND " + lookupOption
 	}
@@ -174,6 +178,29 @@ func (r *productRun) toggleColumn(s productStep) stepOutcome {
 			return r.addOrDrop(t, model.StaticColumn, "int STATIC")
 		}
 		return r.addOrDrop(t, "x", "int")
+	})
+}
+
+// readdColumn drops a column USING TIMESTAMP and adds it again. The only cell that is old enough to be dropped is one
+// that it writes first, so the model doesn't change: that cell must never show, and all others must stay.
+func (r *productRun) readdColumn(s productStep) stepOutcome {
+	const old = 100 // below all other timestamps
+	return r.onTable(s, plainTable, func(t *model.Table) stepOutcome {
+		column, kind, where := "x", "int", whereKey(t, keyOf(s))
+		if s.is("static") {
+			column, kind, where = model.StaticColumn, "int STATIC", fmt.Sprint("WHERE p = ", s.number("p"))
+		}
+		if t.Has[model.MaterializedView] {
+			return stepSkipped
+		}
+		if !t.HasColumn(column) {
+			r.addOrDrop(t, column, kind)
+		}
+		cql := fmt.Sprintf("UPDATE %s USING TIMESTAMP %d SET %s = %d %s", t.FullName(), old, column, r.next(), where)
+		r.insist(r.coordinator(s), t, history.Statement{CQL: cql, Level: r.level(t)})
+		r.ddl(model.Accept, "ALTER TABLE %s DROP %s USING TIMESTAMP %d", t.FullName(), column, old)
+		r.sleep(time.Duration(s.number("seconds")) * time.Second)
+		return r.ddl(model.Accept, "ALTER TABLE %s ADD %s %s", t.FullName(), column, kind)
 	})
 }
 

@@ -43,7 +43,7 @@ func optionsOf(s productStep) writeOptions {
 func keyOf(s productStep) model.Key { return model.Key{P: s.number("p"), C: s.number("c")} }
 
 func whereKey(t *model.Table, k model.Key) string {
-	return fmt.Sprintf("WHERE p = %d AND %s = %d", k.P, t.Clustering, k.C)
+	return fmt.Sprintf("WHERE p = %d AND %s = %s", k.P, t.Clustering, t.Written(k.C))
 }
 
 func cellRecord(k model.Key, column string, element, value int) model.Record {
@@ -67,7 +67,7 @@ func (r *productRun) literal(t *model.Table, column string, value int) string {
 // insertion writes a row's marker, and one value to some columns.
 func (r *productRun) insertion(t *model.Table, k model.Key, value int, columns ...string) tableWrite {
 	w := tableWrite{table: t, records: []model.Record{cellRecord(k, model.Marker, 0, 0)}}
-	names, values := "p, "+t.Clustering, fmt.Sprintf("%d, %d", k.P, k.C)
+	names, values := "p, "+t.Clustering, fmt.Sprintf("%d, %s", k.P, t.Written(k.C))
 	for _, column := range columns {
 		if t.HasColumn(column) {
 			names, values = names+", "+column, values+", "+r.literal(t, column, value)

@@ -7,6 +7,9 @@ func RestoreVerdict(backedUp *Keyspace, from *Table, k *Keyspace, into *Table, m
 	if into != nil && !merge {
 		return Refuse
 	}
+	if into != nil && into.Decimal != from.Decimal {
+		return Refuse
+	}
 	if into != nil {
 		lacks := slices.ContainsFunc(from.Columns, func(column string) bool { return !into.HasColumn(column) })
 		if lacks || into.Clustering != from.Clustering {

@@ -21,6 +21,7 @@ type Table struct {
 	TypeColumn           int  // changes when column u is made, also by a restore or by LIKE
 	Everywhere           bool // it is a lookup table
 	Clustering           string
+	Decimal              bool            // the clustering column is a decimal, which is written as 1.0 and has to be read so
 	Columns              []string        // those outside the key
 	Has                  map[string]bool // which of Index, MaterializedView, Mask and Check it has
 	Rows                 Rows
@@ -37,6 +38,14 @@ const (
 
 // FullName is KEYSPACE.TABLE.
 func (t *Table) FullName() string { return t.Keyspace + "." + t.Name }
+
+// Written is a value of the clustering column as statements write it.
+func (t *Table) Written(c int) string {
+	if t.Decimal {
+		return fmt.Sprint(c, ".0")
+	}
+	return fmt.Sprint(c)
+}
 
 // HasColumn reports whether the table has a column outside its key.
 func (t *Table) HasColumn(name string) bool { return slices.Contains(t.Columns, name) }
