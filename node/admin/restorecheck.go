@@ -37,7 +37,7 @@ func (a *API) hiddenRows(r *http.Request) (answer api.HiddenRows, err error) {
 		return answer, wire.Errorf(wire.CodeInvalid, "%v", err)
 	}
 	if len(ms) == 0 {
-		answer.Empty = a.isEmpty(r.Context(), t)
+		answer.Empty = t.Hidden() == nil && a.isEmpty(r.Context(), t) // a DROP … USING TIMESTAMP hides as a tombstone does
 		return answer, nil
 	}
 	answer.Hidden, err = a.countHidden(r.Context(), t, placeRows(ms))
@@ -144,7 +144,7 @@ func (a *API) countHidden(ctx context.Context, t *schema.Table, outlines []place
 		for ; passed < len(outlines) && outlines[passed].passedBy(stop); passed++ {
 			var cells row.View
 			cells, actual = seekRow(actual, outlines[passed].rowPlace)
-			if snapshot.Hides(cells, outlines[passed].cells, spec.Now) {
+			if snapshot.Hides(t.Hidden().Visible(cells), outlines[passed].cells, spec.Now) {
 				hidden++
 			}
 		}

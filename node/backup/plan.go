@@ -257,6 +257,11 @@ func (k *keyspacePlanner) completeTable(from *schema.Table, early bool) error {
 		return err
 	}
 	to.setLayout(columns)
+	for _, d := range from.Dropped {
+		if _, added := from.ColumnByID(d.ID); d.ID != 0 && !added {
+			k.note("Column %s of %s was dropped USING TIMESTAMP before the backup. The newer values that it kept are not restored.", d.Name, to)
+		}
+	}
 	for _, c := range from.Columns {
 		if live.ID == from.ID && counterpart(c, live).ID != c.ID {
 			k.note("Column %s of %s was dropped and added again since the backup, and gets the backup's values.", c.Name, to)

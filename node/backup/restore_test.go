@@ -273,6 +273,36 @@ func TestTombstonesAloneHideRows(t *testing.T) {
 	}
 }
 
+func TestRestoreAroundADropWithATimestamp(t *testing.T) {
+	c, before, dropped, added := startCluster(t), t.TempDir(), t.TempDir(), t.TempDir()
+	c.exec("CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
+		"CREATE TABLE ks.t (p int PRIMARY KEY, w int)",
+		"INSERT INTO ks.t (p, w) VALUES (1, 1) USING TIMESTAMP 1000", "INSERT INTO ks.t (p, w) VALUES (2, 2) USING TIMESTAMP 3000")
+	c.mustCommand("backup", before)
+	c.exec("ALTER TABLE ks.t DROP w USING TIMESTAMP 2000")
+	c.mustCommand("backup", dropped)
+	c.exec("ALTER TABLE ks.t ADD w int")
+	c.mustCommand("backup", added)
+
+	if s := c.mustCommand("restore", "--as", "ks.d", dropped, "ks.t"); len(s.Notes) != 1 || !strings.Contains(s.Notes[0], "not restored") {
+		t.Errorf("the kept values are left out with the notes %q", s.Notes)
+	}
+	if s := c.mustCommand("restore", "--as", "ks.a", added, "ks.t"); s.Notes != nil {
+		t.Errorf("the notes are %q", s.Notes)
+	}
+	for w, want := range []int{0, 0, 1} {
+		if res, err := c.query(fmt.Sprintf("SELECT p FROM ks.a WHERE w = %d ALLOW FILTERING", w)); err != nil || int(res.RowCount) != want {
+			t.Errorf("restored rows with w = %d: %+v, %v", w, res, err)
+		}
+	}
+	for _, table := range []string{"full", "empty"} {
+		if s := c.mustCommand("restore", "--merge", before); *s.RowCounts != (RowCounts{2, 1}) {
+			t.Errorf("into the %s table: %+v", table, s.RowCounts)
+		}
+		c.exec("TRUNCATE ks.t")
+	}
+}
+
 // What holds no rows of its own is no reason to refuse a restore.
 func TestRestoreReportsWhatItLeavesOut(t *testing.T) {
 	c, place := startCluster(t), t.TempDir()

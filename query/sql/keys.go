@@ -72,7 +72,11 @@ func (s *Scan) Keys(x *operators.Run) *Keys {
 		}
 	}
 	if len(s.Table.PartitionKey) == 1 { // no row has an empty key, and CQL refuses to look
-		k.Values = slices.DeleteFunc(k.Values, func(v [][]byte) bool { return len(v[0]) == 0 })
+		empty := func(v [][]byte) bool { return len(v[0]) == 0 }
+		if s.Table.View != nil && slices.ContainsFunc(k.Values, empty) { // but a view may have one, which only a scan finds
+			return nil
+		}
+		k.Values = slices.DeleteFunc(k.Values, empty)
 	}
 	for _, c := range s.Table.Clustering {
 		if n := len(k.Values); !add(c, "=", n) {

@@ -1,6 +1,12 @@
 package row
 
-import "slices"
+import (
+	"math"
+	"slices"
+)
+
+// Ever is a time at which no cell has expired. Entries of indexes and views are kept by it.
+const Ever = math.MinInt64 / 2
 
 // Hidden holds, for columns that were dropped USING TIMESTAMP, the timestamp up to which their cells don't count.
 type Hidden map[ColumnID]int64

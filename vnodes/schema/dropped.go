@@ -2,6 +2,7 @@ package schema
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -117,6 +118,21 @@ func HiddenOf(columns []*Column) (hidden row.Hidden) {
 
 // Hidden is HiddenOf the table's columns. Whoever reads cells has to leave these out.
 func (t *Table) Hidden() row.Hidden { return t.hidden }
+
+// Unreadable is Hidden with all cells of the columns that are dropped.
+func (t *Table) Unreadable() row.Hidden {
+	if int(t.NextColumn)-1 == len(t.Statics)+len(t.Regulars) {
+		return t.hidden
+	}
+	all := row.Hidden{}
+	maps.Copy(all, t.hidden)
+	for id := row.Marker + 1; id < t.NextColumn; id++ {
+		if _, exists := t.ColumnByID(id); !exists {
+			all[id] = row.Never
+		}
+	}
+	return all
+}
 
 // Purgeable returns the ids of the columns that have no cell worth keeping, ascending, and the old cells of those that were
 // dropped USING TIMESTAMP.

@@ -52,8 +52,17 @@ func (r *storedRow) live() bool {
 		if _, known := r.t.ColumnByID(cell.Column); (known || cell.Column == row.Marker || cell.Column >= r.t.NextColumn) && cell.LiveAt(r.now) {
 			return true
 		}
+		// A kept cell brings its row back when the column is added again, and nothing writes the row's entries then.
+		if r.now == row.Ever && r.t.keepsForLater(&cell) && cell.LiveAt(r.now) {
+			return true
+		}
 	}
 	return false
+}
+
+// keepsForLater reports whether a cell has outlived a DROP … USING TIMESTAMP of its column.
+func (t *Table) keepsForLater(c *row.Cell) bool {
+	return slices.ContainsFunc(t.Dropped, func(d DroppedColumn) bool { return d.ID == c.Column && c.Timestamp > d.Timestamp })
 }
 
 // fails reports whether a condition keeps the row out of a view. IS NOT NULL keeps none out but by the view's key, as in Cassandra.

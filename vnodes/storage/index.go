@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"math"
 	"sync/atomic"
 	"time"
 
@@ -74,7 +73,7 @@ func addEntries(b *pebble.Batch, indexes []*index, static bool, key, prefix, par
 }
 
 // ever is a time at which no cell has expired. Entries are kept by it: a reader may name any time.
-const ever = math.MinInt64 / 2
+const ever = row.Ever
 
 // values appends what an index finds a row by.
 func (x *index) values(dst [][]byte, partition, clustering []byte, v row.View, now int64) [][]byte {

@@ -64,6 +64,7 @@ func (m *mutator) read(p plan.Partition) error {
 func (b *before) take(t *schema.Table, page []byte) (stop *row.Position, err error) {
 	var reader row.PageReader
 	reader.Reset(page)
+	unreadable := t.Unreadable() // such cells make no row exist for a condition
 	for {
 		event, err := reader.Next()
 		if err != nil {
@@ -71,9 +72,9 @@ func (b *before) take(t *schema.Table, page []byte) (stop *row.Position, err err
 		}
 		switch event {
 		case row.PagePartition:
-			b.static = t.Hidden().Visible(reader.Header.Static)
+			b.static = unreadable.Visible(reader.Header.Static)
 		case row.PageRow:
-			b.rows[string(reader.Clustering)] = t.Hidden().Visible(reader.Row)
+			b.rows[string(reader.Clustering)] = unreadable.Visible(reader.Row)
 		case row.PageEnd:
 			return reader.Stop(), nil
 		}

@@ -131,7 +131,7 @@ func (n *Near) Of(env *Env) ([]float32, error) {
 
 // Nearest lets replicas skip what can't be among so many rows; nil: they can't tell.
 func (n *Near) Nearest(of []float32, rows int) *storage.Nearest {
-	if n.column.Kind != schema.Regular {
+	if n.column.Kind != schema.Regular || n.column.HiddenUpTo != nil { // hidden vectors would outrank visible ones
 		return nil
 	}
 	vector := make([]byte, 0, 4*len(of))
