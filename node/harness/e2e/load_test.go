@@ -244,7 +244,7 @@ func TestLoadCreates(t *testing.T) {
 		{args: []string{file, "--key", "no"}, says: "2 rows", query: `SELECT no, "Since", amount FROM l.t`, want: []string{"007|2013-12-31|1250.50", "008|2014-02-01|12.00"}},
 		{args: []string{file}, status: 1, says: "there already", query: "SELECT no FROM l.t", want: []string{"007", "008"}},
 		{args: []string{file, "--key", "nobody"}, status: 64, says: "nobody", table: "l.u"},
-		{args: []string{writeFile(t, "twice.csv", []byte("k,v\n1,2\n1,3\n")), "--key", "k"}, status: 1, says: "(k = 1)", table: "l.u"},
+		{args: []string{writeFile(t, "twice.csv", []byte("k,v\n1,2\n1,3\n")), "--key", "k"}, status: 1, says: "(k)", table: "l.u"},
 		{args: []string{"-"}, std: lines, says: "numbered", table: "l.v", query: `SELECT row, id, tags, any, late FROM l.v`,
 			want: []string{`1|1|['a']|{"b": 1}|null`, "2|2|null|2|True"}},
 	} {
