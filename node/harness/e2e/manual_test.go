@@ -18,8 +18,10 @@ import (
 
 var wholeManual = flag.Bool("manual", false, "run the pages that start clusters of their own, too; they need openssl and psql")
 
-// elsewhere are the commands of pages that are tests and measurements themselves, need a container engine, or have a test of their own, and the demo's, which node/demo plays.
-var elsewhere = regexp.MustCompile(`^(go |docker |kubectl |  --from-|nodedb start --ephemeral|\.ci/|node/|nodedb@|nodedb bench (limits|growth|volume|compare))`)
+// elsewhere are the commands of pages that are tests and measurements themselves, need a container engine,
+// or have a test of their own; and the demo's, which node/demo plays.
+var elsewhere = regexp.MustCompile(`^(docker |kubectl |  --from-|nodedb cert .* nodedb-client|nodedb start --ephemeral|` +
+	`go |\.ci/|node/|nodedb@|nodedb bench (limits|growth|volume|compare))`)
 
 // needsNoNode are the commands that connect to no node.
 var needsNoNode = regexp.MustCompile(`^nodedb (version|backup (list|verify) [\w ]+)$`)
