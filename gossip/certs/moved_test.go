@@ -33,7 +33,9 @@ func TestANodesCertificateHoldsAtAnyAddress(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 		_ = near.Close()
-		<-ended
+		if serverErr := <-ended; c.want && serverErr != nil {
+			t.Logf("%s: the server: %v", name, serverErr)
+		}
 	}
 }
 

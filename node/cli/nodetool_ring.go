@@ -151,8 +151,8 @@ func rebuild(c *cli.Context, n remote.Node) error {
 			fmt.Fprintln(os.Stderr, "Waiting for a change of replication to stream its data; nodedb status shows the progress.")
 		}
 		select {
-		case <-c.Context.Done():
-			return c.Context.Err()
+		case <-c.Done():
+			return c.Err()
 		case <-time.After(rebuildPoll):
 		}
 	}

@@ -177,7 +177,7 @@ func PrintRepair(w io.Writer, p *RepairProgress, verify bool) {
 		fmt.Fprintf(w, "%d of %d ranges compared: %d rows in %d partitions differed; %d rows were fetched and %d pushed", p.Done, p.Ranges, p.Rows, p.Partitions,
 			p.Fetched, p.Pushed)
 	}
-	fmt.Fprintf(w, "; %s exchanged\n", FormatBytes(p.Sent+p.Received))
+	_, _ = fmt.Fprintf(w, "; %s exchanged\n", FormatBytes(p.Sent+p.Received))
 	if p.Entries != nil {
 		p.Entries.print(w, verify)
 	}

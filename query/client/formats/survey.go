@@ -34,11 +34,12 @@ func (f *File) Survey(given Given) (*Survey, error) {
 	}
 	defer account.Release(size)
 	var err error
-	if f.Format == NDJSON {
+	switch f.Format {
+	case NDJSON:
 		err = s.objects(f)
-	} else if f.Format == Parquet {
+	case Parquet:
 		err = s.parquet(f)
-	} else {
+	default:
 		err = s.rows(f)
 	}
 	if err != nil {

@@ -2,6 +2,7 @@
 
 Exits with status 3 if pyarrow refuses the file.
 """
+import math
 import struct
 import sys
 from typing import Any
@@ -48,7 +49,7 @@ def exact(v: Any) -> str:
         return str(v.value)
     value = v.as_py()
     if kind in ("float", "double"):
-        return "NaN" if value != value else struct.pack(">d", value).hex()
+        return "NaN" if math.isnan(value) else struct.pack(">d", value).hex()
     if kind == "decimal":
         sign, digits, exponent = value.as_tuple()
         return f"{int('-' * sign + ''.join(map(str, digits)))}e{exponent}"
