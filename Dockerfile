@@ -1,5 +1,5 @@
 # docker build -t nodedb . && docker run -p 9042:9042 -p 8181:8181 -v nodedb:/data nodedb
-# docs/containers.md explains the image.
+# docs/operating/containers.md explains the image.
 FROM --platform=$BUILDPLATFORM golang:1.26 AS build
 ARG TARGETARCH
 WORKDIR /src

@@ -39,7 +39,7 @@ type Guardrails = guardrails.Settings
 type Config struct {
 	ClusterName string `key:"cluster_name" default:"nodedb" help:"name of the cluster; nodes of another name are refused"`
 	Listen      string `key:"listen" default:"127.0.0.1" help:"where this node listens: an IP address, a name, an interface, or 0.0.0.0 or :: for all"`
-	// Advertise and the next two are what other nodes, drivers and commands connect to: see docs/networking.md.
+	// Advertise and the next two are what other nodes, drivers and commands connect to: see docs/operating/networking.md.
 	Advertise       string `key:"advertise" default:"" help:"HOST[:PORT] at which other nodes reach this one; empty: the listen address, or for 0.0.0.0 the one that routes to the seed nodes"`
 	AdvertiseClient string `key:"advertise_client" default:"" help:"HOST[:PORT] at which drivers reach this node; empty: the host of advertise"`
 	AdvertiseHTTP   string `key:"advertise_http" default:"" help:"HOST[:PORT] at which commands such as backup reach this node; empty: the host of advertise"`
@@ -164,7 +164,7 @@ type Config struct {
 	// PreparedCacheSize: a statement is taken to cost 4KiB and 64 bytes a character; at most 10,000 are kept. Clients prepare again what was dropped.
 	PreparedCacheSize Size `key:"prepared_statements_cache_size" default:"256MiB" help:"memory of prepared statements; beyond it the least recently used are dropped"`
 
-	// SQLEnabled: see query/sql/README.md.
+	// SQLEnabled: see docs/reference/sql.md.
 	SQLEnabled        bool     `key:"sql_enabled" default:"true" help:"answer joins, subqueries and what else of SQL that CQL refuses"`
 	SQLMemory         Size     `key:"sql_memory" default:"0" help:"memory of all queries of SQL on this node; 0: an eighth of what the machine allows"`
 	SQLQueryMemory    Size     `key:"sql_query_memory" default:"0" help:"memory of one query of SQL, which goes on on disk as it gets near; 0: half of sql_memory"`

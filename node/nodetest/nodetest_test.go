@@ -12,7 +12,7 @@ import (
 	"github.com/nodedb/nodedb/node/nodetest"
 )
 
-// TestOrders is the example of docs/testing.md.
+// TestOrders is the example of docs/developing/testing.md.
 func TestOrders(t *testing.T) {
 	t.Parallel()
 	db := nodetest.Start(t)

@@ -1,5 +1,5 @@
 # Three nodes on one machine, for drivers on that machine: docker compose -f node/packaging/compose.yaml up --wait
-# They require no login, so the ports are published on the loopback address only. See docs/containers.md.
+# They require no login, so the ports are published on the loopback address only. See docs/operating/containers.md.
 name: nodedb
 
 x-node: &node

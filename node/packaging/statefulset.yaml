@@ -1,5 +1,5 @@
 # Three nodes, from the image that the Dockerfile builds. They require no login until you add the Secret nodedb-env.
-# docs/containers.md explains that, and scaling.
+# docs/operating/containers.md explains that, and scaling.
 apiVersion: v1
 kind: Service
 metadata: {name: nodedb}

@@ -6,7 +6,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// A view of SQL is a query with a name (query/sql/README.md). The catalog keeps its definition, which is all that follows the name in CREATE VIEW, as a text.
+// A view of SQL is a query with a name (docs/reference/sql.md). The catalog keeps its definition, which is all that follows the name in CREATE VIEW, as a text.
 const (
 	// DefinitionOption is where a change has it, among its Options.
 	DefinitionOption = "definition"

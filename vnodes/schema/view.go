@@ -10,7 +10,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// View is a materialized view as its table keeps it: another order of the table's rows (query/VIEWS.md). Immutable.
+// View is a materialized view as its table keeps it: another order of the table's rows (docs/developing/views.md). Immutable.
 type View struct {
 	Name         string
 	ID           [16]byte

@@ -13,7 +13,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-const fromCassandra = "../../../query/client/migrate/FROM_CASSANDRA.md"
+const fromCassandra = "../../../docs/getting-started/from-cassandra.md"
 
 // tableCommand is a command in a table of the page.
 var tableCommand = regexp.MustCompile("`nodedb ([^`]+)`")

@@ -155,7 +155,7 @@ func ofWholeManual(t *testing.T) *typist {
 
 func TestManualOfPostgres(t *testing.T) {
 	p := ofWholeManual(t)
-	lines := pageCommands(t, "query/server/pgwire/README.md")
+	lines := pageCommands(t, "docs/developing/postgresql-clients.md")
 	p.enter(lines[0] + " --listen 10.0.0.1")
 	p.untilUp("1")
 	p.furnish()
@@ -166,7 +166,7 @@ func TestManualOfPostgres(t *testing.T) {
 
 func TestManualOfSecurity(t *testing.T) {
 	p, started := ofWholeManual(t), 0
-	for _, line := range pageCommands(t, "node/SECURITY.md") {
+	for _, line := range pageCommands(t, "docs/operating/security.md") {
 		line = strings.ReplaceAll(line, "/etc/nodedb", p.dir)
 		switch {
 		case strings.Contains(line, "--join"):

@@ -114,7 +114,7 @@ func TestOldWritesDuringAMove(t *testing.T) {
 	})
 }
 
-// A limit that docs/tombstones.md states: a replica that was down before its sweep still has the tombstone, and that wins on all replicas.
+// A limit that docs/operating/repair-and-tombstones.md states: a replica that was down before its sweep still has the tombstone, and that wins on all replicas.
 func TestUnsweptTombstoneHidesAnOlderWriteEverywhere(t *testing.T) {
 	tell(t, 3, 1<<20, func(s story) {
 		disable, err := faults.Enable("storage/sweep-looked", func() error { return errors.New("not yet") })

@@ -243,7 +243,7 @@ func TestVet(t *testing.T) {
 
 func TestTopLevelIsTheUsers(t *testing.T) {
 	allowed := []string{"main.go", "node", "gossip", "vnodes", "coordinator", "query", "hints", "antientropy", "testdata", "go.mod", "go.sum",
-		"README.md", "ARCHITECTURE.md", "CHANGELOG.md", "LICENSE", "Dockerfile", "docs"}
+		"README.md", "ARCHITECTURE.md", "CHANGELOG.md", "CONTRIBUTING.md", "LICENSE", "Dockerfile", "docs"}
 	out, err := exec.Command("git", "-C", "../../..", "ls-files").Output()
 	if err != nil {
 		t.Skip("not a git checkout")

@@ -1,6 +1,6 @@
 // Package conformance compares nodedb's answers with those of Apache Cassandra 5.0.6. It has CQL scripts with recorded
 // answers (testdata/conform), a client that runs them on either database, and the comparison. Generated (tables*.go)
-// builds further scripts from small tables of cases; query/CONFORMANCE.md lists what they cover. The package may import
+// builds further scripts from small tables of cases; docs/reference/cassandra-differences.md lists what they cover. The package may import
 // query/wire, vnodes/types and query/cql/syntax; its tests may also import node. Start reading at Step, then Verdict.
 package conformance
 
@@ -35,7 +35,7 @@ type Step struct {
 	Local     []string // nodedb's answer, when there is a Reason
 }
 
-// The reasons that are no entry of query/CONFORMANCE.md.
+// The reasons that are no entry of docs/reference/cassandra-differences.md.
 const (
 	// Words: the same error code in other words.
 	Words = "words"

@@ -323,9 +323,9 @@ func TestScriptsReadBack(t *testing.T) {
 	}
 }
 
-// TestReasonsAreGiven: every difference on purpose is explained in query/CONFORMANCE.md, and nothing else is.
+// TestReasonsAreGiven: every difference on purpose is explained in docs/reference/cassandra-differences.md, and nothing else is.
 func TestReasonsAreGiven(t *testing.T) {
-	text, err := os.ReadFile("../../CONFORMANCE.md")
+	text, err := os.ReadFile("../../../docs/reference/cassandra-differences.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -342,7 +342,7 @@ func TestReasonsAreGiven(t *testing.T) {
 	}
 	for _, reason := range randomReasons {
 		if _, ok := explained[reason]; !ok {
-			t.Errorf("the reason %q is not in query/CONFORMANCE.md", reason)
+			t.Errorf("the reason %q is not in docs/reference/cassandra-differences.md", reason)
 		}
 		explained[reason] = true
 	}
@@ -354,21 +354,21 @@ func TestReasonsAreGiven(t *testing.T) {
 				continue
 			}
 			if _, ok := explained[reason]; !ok {
-				t.Errorf("%s: %s: the reason %q is not in query/CONFORMANCE.md", name, steps[i].Statement, reason)
+				t.Errorf("%s: %s: the reason %q is not in docs/reference/cassandra-differences.md", name, steps[i].Statement, reason)
 			}
 			explained[reason] = true
 		}
 	}
 	for reason, used := range explained {
 		if !used {
-			t.Errorf("query/CONFORMANCE.md explains %q, which no script has", reason)
+			t.Errorf("docs/reference/cassandra-differences.md explains %q, which no script has", reason)
 		}
 	}
 }
 
-// TestSurvey: the survey in query/CONFORMANCE.md names scripts that exist, and leaves none out.
+// TestSurvey: the survey in docs/reference/cassandra-differences.md names scripts that exist, and leaves none out.
 func TestSurvey(t *testing.T) {
-	text, err := os.ReadFile("../../CONFORMANCE.md")
+	text, err := os.ReadFile("../../../docs/reference/cassandra-differences.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -436,7 +436,7 @@ func checkTests(t *testing.T, text string) {
 			source, err := os.ReadFile(file)
 			return err == nil && bytes.Contains(source, []byte("\nfunc "+name[2]+"("))
 		}) {
-			t.Errorf("query/CONFORMANCE.md names %s.%s, which is no test", name[1], name[2])
+			t.Errorf("docs/reference/cassandra-differences.md names %s.%s, which is no test", name[1], name[2])
 		}
 	}
 }

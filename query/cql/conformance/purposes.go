@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// purpose is a difference on purpose that its answers tell; others are marked by hand. query/CONFORMANCE.md says why.
+// purpose is a difference on purpose that its answers tell; others are marked by hand. docs/reference/cassandra-differences.md says why.
 type purpose struct {
 	reason                       string
 	statement, cassandra, nodedb *regexp.Regexp // nil: any

@@ -17,7 +17,7 @@ const (
 	Placed
 	// Worded: an error with Cassandra's code in words of our own, or the same result with a warning in words of our own.
 	Worded
-	// Different in anything else: on purpose (with a reason in query/CONFORMANCE.md), or a mistake.
+	// Different in anything else: on purpose (with a reason in docs/reference/cassandra-differences.md), or a mistake.
 	Different
 )
 
