@@ -33,7 +33,7 @@ func backupIDFlag() cli.Flag {
 }
 
 func scratchFlag() cli.Flag {
-	return &cli.StringFlag{Name: "scratch", Usage: "`FOLDER` with room for one node's files (default: the temporary one)"}
+	return &cli.StringFlag{Name: "temp-dir", Aliases: []string{"scratch"}, Usage: "`FOLDER` with room for one node's files (default: the temporary one)"}
 }
 
 // BackupCommand is `nodedb backup`.
@@ -42,10 +42,10 @@ func BackupCommand(p Program) *cli.Command {
 		Name: "backup", Usage: "copy a running cluster to a folder or an S3 bucket; list and verify what is there", ArgsUsage: backupArguments + " [HOST]",
 		Description: "All nodes take a snapshot. Files that PLACE doesn't have yet are copied, and read back.\n" + hostHelp + destinationHelp + "Example: nodedb backup /mnt/backups 127.0.0.2 --keep 7",
 		Flags: []cli.Flag{keyFileFlag(), throttleFlag(),
-			&cli.BoolFlag{Name: "plain", Usage: "without a key, though the nodes encrypt their data"},
+			&cli.BoolFlag{Name: "no-encryption", Aliases: []string{"plain"}, Usage: "without a key, though the nodes encrypt their data"},
 			&cli.UintFlag{Name: "keep", Usage: "afterwards delete all but the newest `N` backups", DefaultText: "keep all"},
 			&cli.StringFlag{Name: "snapshot", Usage: "copy the snapshot `NAME` that the nodes have, instead of a new one"},
-			&cli.StringSliceFlag{Name: "without", Usage: "leave out the node at `ADDRESS`, which is down"}},
+			&cli.StringSliceFlag{Name: "exclude-node", Aliases: []string{"without"}, Usage: "leave out the node at `ADDRESS`, which is down"}},
 		Subcommands: []*cli.Command{
 			p.localCommand(&cli.Command{Name: "list", Usage: "show the backups in a place", ArgsUsage: "PLACE", Description: destinationHelp + "Example: nodedb backup list /mnt/backups", Flags: []cli.Flag{keyFileFlag()}}, listBackups),
 			p.localCommand(&cli.Command{Name: "verify", Usage: "a restore drill without a cluster: check all files of a backup, read all rows, and plan its schema", ArgsUsage: backupArguments,
@@ -95,8 +95,8 @@ func takeBackup(c *cli.Context, n remote.Node) error {
 		return usageWithHelp(c, "a snapshot is copied whole: name tables when you restore")
 	}
 	s, err := d.Take(c.Context, n, backup.TakeOptions{
-		Tables: names, Snapshot: c.String("snapshot"), Without: c.StringSlice("without"),
-		Plain: c.Bool("plain"), Throttle: throttle,
+		Tables: names, Snapshot: c.String("snapshot"), Without: c.StringSlice("exclude-node"),
+		Plain: c.Bool("no-encryption"), Throttle: throttle,
 	})
 	if err != nil {
 		return err
@@ -127,7 +127,7 @@ func listBackups(c *cli.Context) error {
 }
 
 func readOptions(c *cli.Context, tables []string, throttle int64) backup.ReadOptions {
-	return backup.ReadOptions{ID: c.String("id"), Tables: tables, Scratch: c.String("scratch"), Throttle: throttle}
+	return backup.ReadOptions{ID: c.String("id"), Tables: tables, Scratch: c.String("temp-dir"), Throttle: throttle}
 }
 
 func verifyBackup(c *cli.Context) error {

@@ -47,7 +47,7 @@ func workloadFlags() []cli.Flag {
 		&cli.StringFlag{Name: "only", Usage: "`WORKLOADS` to run, by name, joined by commas", Value: "insert,read"},
 		&cli.BoolFlag{Name: "list", Usage: "show the workloads and leave"},
 		&cli.Float64Flag{Name: "seconds", Usage: "`SECONDS` to measure each", Value: bench.DefaultSeconds.Seconds()},
-		&cli.Float64Flag{Name: "warm", Usage: "`SECONDS` of the same load before it is measured", Value: 2},
+		&cli.Float64Flag{Name: "warmup", Aliases: []string{"warm"}, Usage: "`SECONDS` of the same load before it is measured", Value: 2},
 		&cli.Int64Flag{Name: "ops", Usage: "end after `N` operations, if that is earlier"},
 		&cli.Int64Flag{Name: "rows", Usage: "`N` rows to write before (default: the workload's own number)"},
 		&cli.IntSliceFlag{
@@ -61,7 +61,7 @@ func workloadFlags() []cli.Flag {
 		&cli.StringFlag{Name: "consistency", Usage: "`LEVEL` of reads and writes", Value: "QUORUM"},
 		&cli.IntFlag{Name: "replication", Usage: "`FACTOR` (default: 3, or the number of hosts named if that is less)"},
 		&cli.StringFlag{Name: "keyspace", Usage: "`NAME` of the keyspace; its tables of the workloads' names are dropped", Value: bench.DefaultKeyspace},
-		&cli.BoolFlag{Name: "keep", Usage: "use the rows of an earlier run with the same --rows"},
+		&cli.BoolFlag{Name: "reuse-data", Aliases: []string{"keep"}, Usage: "use the rows of an earlier run with the same --rows"},
 		&cli.IntSliceFlag{Name: "pid", Usage: "`PID` of a server process, for its CPU time (default: who listens on the hosts, on this machine)"},
 		&cli.BoolFlag{Name: "json", Usage: "for machines"},
 		&cli.BoolFlag{Name: "quiet", Usage: "no live progress"},
@@ -85,8 +85,8 @@ func benchOptions(c *cli.Context, files fs.FS) (bench.Options, error) {
 	o := bench.Options{
 		Hosts: c.Args().Slice(), Workloads: strings.Split(c.String("only"), ","), Driver: c.String("driver"), Version: wire.Version(c.Int("protocol")),
 		Conns: c.Int("connections"), InFlight: c.IntSlice("in-flight"), Rate: c.Float64("rate"), Seconds: bench.Seconds(c.Float64("seconds")), Ops: c.Int64("ops"),
-		Warm: bench.Seconds(c.Float64("warm")), Rows: c.Int64("rows"), Keys: c.String("keys"), Replication: c.Int("replication"), Consistency: level,
-		Keyspace: c.String("keyspace"), Keep: c.Bool("keep"), Pids: c.IntSlice("pid"), Files: files,
+		Warm: bench.Seconds(c.Float64("warmup")), Rows: c.Int64("rows"), Keys: c.String("keys"), Replication: c.Int("replication"), Consistency: level,
+		Keyspace: c.String("keyspace"), Keep: c.Bool("reuse-data"), Pids: c.IntSlice("pid"), Files: files,
 	}
 	if len(o.Pids) == 0 {
 		o.Pids = nil

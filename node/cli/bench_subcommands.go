@@ -30,7 +30,7 @@ const (
 
 func benchCompareCommand(files fs.FS) *cli.Command {
 	// What compare says itself: where it runs, and what is warmed.
-	own := []string{"warm", "pid", "keep", "list"}
+	own := []string{"warmup", "pid", "reuse-data", "list"}
 	flags := slices.DeleteFunc(workloadFlags(), func(f cli.Flag) bool { return slices.Contains(own, f.Names()[0]) })
 	return &cli.Command{
 		Name:  "compare",
@@ -40,11 +40,11 @@ func benchCompareCommand(files fs.FS) *cli.Command {
 			"peer's command copy does. Where all workloads are over the flights, what they take on disk is compared, too. Exit status 1: something failed; what there is\n" +
 			"is printed nonetheless.\n\n" +
 			"A system that was started is warmed with each workload, 64 in flight, until it is steady: until its CPU time an operation, by windows of 10 s, has not got 5% less for four\n" +
-			"windows. --warm and --own-warm are the most of that for each workload; what is below 50 s is too short to tell, and is used up. The output says how long each was warmed,\n" +
+			"windows. --peer-warmup and --nodedb-warmup are the most of that for each workload; what is below 50 s is too short to tell, and is used up. The output says how long each was warmed,\n" +
 			"and whether it became steady. Then all are measured, each on a new table, once the system rests (it has flushed and compacted what it was given: less than 8% of a core for\n" +
 			"9 s, 90 s at most), after 8 s of its load to fill the caches of both systems alike.\n\n" +
 			"Example: nodedb bench compare --peer node/bench/peer/cassandra --only insert,read,a,b,c,d,e,f --seconds 4   (up to 50 minutes, most of them to warm the peer)\n" +
-			"         nodedb bench compare --peer node/bench/peer/cassandra --nodes 3 --only insert,read --seconds 20 --half\n" +
+			"         nodedb bench compare --peer node/bench/peer/cassandra --nodes 3 --only insert,read --seconds 20 --half-rate\n" +
 			"         nodedb bench compare --peer node/bench/peer/cassandra --only insert,read --in-flight 1,4,16,64,256,1024 --seconds 3",
 		OnUsageError: benchUsageError,
 		Flags: append(flags, addressFlag(),
@@ -52,9 +52,9 @@ func benchCompareCommand(files fs.FS) *cli.Command {
 			&cli.IntFlag{Name: "nodes", Usage: "`N` nodes of each", Value: 1},
 			&cli.StringFlag{Name: "sync", Usage: "nodedb's commitlog_sync: batch (synced before the answer) or periodic", Value: "batch"},
 			&cli.StringFlag{Name: "peer-sync", Usage: "the peer's: periodic or batch", Value: "periodic"},
-			&cli.Float64Flag{Name: "warm", Usage: "at most so many `SECONDS` of each workload on the peer before any is measured; 0: none", Value: defaultPeerWarm},
-			&cli.BoolFlag{Name: "half", Usage: "then each workload at half of the rate that the peer reached, in an open loop: latencies at the same load"},
-			&cli.Float64Flag{Name: "own-warm", Usage: "the same on nodedb, which is compiled already", Value: defaultOwnWarm},
+			&cli.Float64Flag{Name: "peer-warmup", Aliases: []string{"warm"}, Usage: "at most so many `SECONDS` of each workload on the peer before any is measured; 0: none", Value: defaultPeerWarm},
+			&cli.BoolFlag{Name: "half-rate", Aliases: []string{"half"}, Usage: "then each workload at half of the rate that the peer reached, in an open loop: latencies at the same load"},
+			&cli.Float64Flag{Name: "nodedb-warmup", Aliases: []string{"own-warm"}, Usage: "the same on nodedb, which is compiled already", Value: defaultOwnWarm},
 		),
 		Action: func(c *cli.Context) error { return runCompare(c, files) },
 	}
@@ -85,7 +85,7 @@ func runCompare(c *cli.Context, files fs.FS) error {
 	defer cancel()
 	result, err := bench.Compare(ctx, bench.CompareOptions{
 		Load: load, Binary: binary, Peer: c.String("peer"), Prefix: c.String("addresses"), Nodes: c.Int("nodes"), Sync: c.String("sync"),
-		PeerSync: c.String("peer-sync"), Warm: bench.Seconds(c.Float64("own-warm")), PeerWarm: bench.Seconds(c.Float64("warm")), Half: c.Bool("half"),
+		PeerSync: c.String("peer-sync"), Warm: bench.Seconds(c.Float64("nodedb-warmup")), PeerWarm: bench.Seconds(c.Float64("peer-warmup")), Half: c.Bool("half-rate"),
 	})
 	switch {
 	case errors.Is(err, bench.ErrOptions):
@@ -133,18 +133,18 @@ func benchGrowthCommand() *cli.Command {
 		Name:  "growth",
 		Usage: "whether a request costs more as nodes, tables, tokens, partitions, a partition or its tombstones grow",
 		Description: "Starts nodes for each size, and puts the same load on. A ratio of 1 says that the cost doesn't grow. All of it takes half an hour and 5 GB of disk;\n" +
-			"--only and --most make it less.\n\nExample: nodedb bench growth --only tables,vnodes --seconds 5",
+			"--only and --max-size make it less.\n\nExample: nodedb bench growth --only tables,vnodes --seconds 5",
 		OnUsageError: benchUsageError,
 		Flags: []cli.Flag{
 			addressFlag(), dataFlag(), jsonFlag(), quietFlag(),
 			&cli.StringFlag{Name: "only", Usage: "`THINGS` that grow, joined by commas: " + strings.Join(bench.DimensionNames(), ", ") + " (default: all)"},
-			&cli.Int64Flag{Name: "most", Usage: "leave out sizes above `N`"},
+			&cli.Int64Flag{Name: "max-size", Aliases: []string{"most"}, Usage: "leave out sizes above `N`"},
 			&cli.Float64Flag{Name: "seconds", Usage: "`SECONDS` for each figure", Value: 5},
 			&cli.IntFlag{Name: "in-flight", Usage: "`N` operations under way at once, for the fewest nodes; more where nodes grow", Value: bench.DefaultInFlight},
 		},
 		Action: func(c *cli.Context) error {
 			o := bench.GrowthOptions{
-				Prefix: c.String("addresses"), Dir: c.String("data"), Most: c.Int64("most"), Seconds: bench.Seconds(c.Float64("seconds")), InFlight: c.Int("in-flight"),
+				Prefix: c.String("addresses"), Dir: c.String("data"), Most: c.Int64("max-size"), Seconds: bench.Seconds(c.Float64("seconds")), InFlight: c.Int("in-flight"),
 			}
 			if c.IsSet("only") {
 				o.Only = strings.Split(c.String("only"), ",")
@@ -174,13 +174,13 @@ func benchVolumeCommand() *cli.Command {
 			&cli.IntFlag{Name: "steps", Usage: "`N` figures on the way", Value: 10},
 			&cli.IntFlag{Name: "in-flight", Usage: "`N` writes under way at once", Value: bench.DefaultFillInFlight},
 			&cli.Float64Flag{Name: "idle", Usage: "`SECONDS` to watch the node while nothing is asked of it", Value: 30},
-			&cli.Float64Flag{Name: "quiet-for", Usage: "`SECONDS` without writes to the disk after which it has settled", Value: 10},
+			&cli.Float64Flag{Name: "settle", Aliases: []string{"quiet-for"}, Usage: "`SECONDS` without writes to the disk after which it has settled", Value: 10},
 			&cli.StringFlag{Name: "sync", Usage: "commitlog_sync: batch or periodic", Value: "batch"},
 		},
 		Action: func(c *cli.Context) error {
 			o := bench.VolumeOptions{
 				Prefix: c.String("addresses"), Dir: c.String("data"), Sync: c.String("sync"), Bytes: int64(c.Float64("gb") * 1e9), Steps: c.Int("steps"),
-				InFlight: c.Int("in-flight"), Idle: bench.Seconds(c.Float64("idle")), Quiet: bench.Seconds(c.Float64("quiet-for")),
+				InFlight: c.Int("in-flight"), Idle: bench.Seconds(c.Float64("idle")), Quiet: bench.Seconds(c.Float64("settle")),
 			}
 			return ownNodes(c, func(ctx context.Context, binary string, progress io.Writer) (any, func(io.Writer) error, error) {
 				o.Binary, o.Progress = binary, progress

@@ -34,16 +34,16 @@ func CertCommand() *cli.Command {
 			"Copy ca.pem and a node's own two files to it, and start it with --tls-ca ca.pem --tls-cert 10.0.0.1.pem --tls-key 10.0.0.1.key. Files that take the\n" +
 			"place of these are used within a second or so, without a restart. Clients need ca.pem.",
 		Subcommands: []*cli.Command{
-			{Name: "authority", Usage: "make the authority that signs the others", Flags: []cli.Flag{dir}, Action: func(c *cli.Context) error {
+			{Name: "ca", Aliases: []string{"authority"}, Usage: "make the authority that signs the others", Flags: []cli.Flag{dir}, Action: func(c *cli.Context) error {
 				if err := certs.Found(c.String("dir")); err != nil {
 					return err
 				}
 				fmt.Printf("%s, for everybody, and %s, for nobody else\n", filepath.Join(c.String("dir"), certs.AuthorityCert), filepath.Join(c.String("dir"), certs.AuthorityKey))
 				return nil
 			}},
-			{Name: "node", Usage: "make certificates of nodes", ArgsUsage: "ADDRESS …", Flags: []cli.Flag{dir, &cli.StringSliceFlag{Name: "also", Usage: "`NAME` or address that clients call them by, too"}},
+			{Name: "node", Usage: "make certificates of nodes", ArgsUsage: "ADDRESS …", Flags: []cli.Flag{dir, &cli.StringSliceFlag{Name: "san", Aliases: []string{"also"}, Usage: "`NAME` or address that clients call them by, too"}},
 				Action: func(c *cli.Context) error {
-					return each(c, "the ADDRESS of each node", func(dir, name string) error { return certs.IssueNode(dir, name, c.StringSlice("also")...) })
+					return each(c, "the ADDRESS of each node", func(dir, name string) error { return certs.IssueNode(dir, name, c.StringSlice("san")...) })
 				}},
 			{Name: "client", Usage: "make certificates of clients, for nodes that want one", ArgsUsage: "NAME …", Flags: []cli.Flag{dir},
 				Action: func(c *cli.Context) error { return each(c, "a NAME for each client", certs.IssueClient) }},

@@ -25,14 +25,14 @@ func HotCommand() *cli.Command {
 		Usage:       "show the partitions that are read and written most, now, in all of the cluster",
 		Description: "Nodes count only while somebody looks.\n\nExample: nodedb hot 127.0.0.2 --watch",
 		Flags: []cli.Flag{
-			&cli.DurationFlag{Name: "for", Value: 2 * time.Second, Usage: "count for this `TIME`, at most 20s"},
+			&cli.DurationFlag{Name: "duration", Aliases: []string{"for"}, Value: 2 * time.Second, Usage: "count for this `TIME`, at most 20s"},
 			&cli.IntFlag{Name: "top", Value: 10, Usage: "name `N` partitions, at most 100"},
 			&cli.BoolFlag{Name: "watch", Usage: "again and again, until Ctrl-C"},
 		},
 		Action: func(c *cli.Context) error {
 			for {
 				var h api.Hot
-				if err := getJSON(c, c.Args().First(), fmt.Sprintf("/v1/hot?for=%dms&top=%d", c.Duration("for").Milliseconds(), c.Int("top")), &h); err != nil {
+				if err := getJSON(c, c.Args().First(), fmt.Sprintf("/v1/hot?for=%dms&top=%d", c.Duration("duration").Milliseconds(), c.Int("top")), &h); err != nil {
 					return err
 				}
 				if err := printResult(c, h, func() { printHot(&h, c.Bool("watch")) }); err != nil || !c.Bool("watch") {

@@ -40,6 +40,9 @@ func StartCommand() *cli.Command {
 		} else {
 			flags = append(flags, &cli.StringFlag{Name: k.Flag(), Usage: usage})
 		}
+		if k.Alias != "" { // a flag of its own, so that config.Load can compare the two values
+			flags = append(flags, &cli.StringFlag{Name: config.Key{Name: k.Alias}.Flag(), Hidden: true})
+		}
 	}
 	flags = append(flags, &cli.BoolFlag{Name: "ephemeral", Usage: "for tests: keep all data in memory, take free ports, and print them as JSON"})
 	return &cli.Command{
@@ -61,8 +64,10 @@ func start(c *cli.Context) error {
 	storage.HugePages()
 	given := map[string]string{}
 	for _, k := range config.Keys() {
-		if c.IsSet(k.Flag()) {
-			given[k.Name] = c.String(k.Flag())
+		for _, name := range k.Names() {
+			if flag := (config.Key{Name: name}).Flag(); c.IsSet(flag) {
+				given[name] = c.String(flag)
+			}
 		}
 	}
 	environ, fs := os.Environ(), disk.Real()

@@ -31,7 +31,7 @@ func UnloadCommand() *cli.Command {
 		ArgsUsage: "FILE|- [HOST]",
 		Description: "FILE's ending says how: .csv, .tsv, .json (an object a line), .parquet or .xlsx; text also with .gz or .zst behind it. What is written\n" +
 			"is read back equal by nodedb load; a workbook has no place for empty texts. Rows of a table come in no order.\n\n" +
-			"--times adds columns that say when each value, and each element of a collection, was written and when it ends. nodedb load keeps to them.\n\n" +
+			"--timestamps adds columns that say when each value, and each element of a collection, was written and when it ends. nodedb load keeps to them.\n\n" +
 			"Example: nodedb unload people.csv.zst --table shop.people 10.0.0.1\n" +
 			"         nodedb unload old.parquet --query \"SELECT name, born FROM shop.people WHERE born < '1950-01-01' ALLOW FILTERING\"",
 		OnUsageError: func(_ *cli.Context, err error, _ bool) error { return usage("%v; see nodedb unload --help", err) },
@@ -39,7 +39,7 @@ func UnloadCommand() *cli.Command {
 			&cli.StringFlag{Name: "table", Usage: "`KEYSPACE.TABLE` to write"},
 			&cli.StringFlag{Name: "query", Usage: "`SELECT` whose answer to write"},
 			&cli.StringFlag{Name: "tokens", Usage: "only the table's rows with tokens in `FIRST:LAST`"},
-			&cli.BoolFlag{Name: "times", Usage: "also when each value was written, and when it ends"},
+			&cli.BoolFlag{Name: "timestamps", Aliases: []string{"times"}, Usage: "also when each value was written, and when it ends"},
 			&cli.StringFlag{Name: "format", Usage: "csv|safe-csv|tsv|ndjson|parquet|xlsx (default: as FILE ends, else csv); safe-csv keeps text from running as a formula"},
 			&cli.IntFlag{Name: "parallel", Value: unload.DefaultParallel, Usage: "`N` ranges of tokens at once"},
 			&cli.IntFlag{Name: "port", Value: 9042, Usage: "CQL `PORT`", EnvVars: []string{"NODEDB_NATIVE_TRANSPORT_PORT", "CQLSH_PORT"}},
@@ -62,7 +62,7 @@ func runUnload(ctx context.Context, c *cli.Context) error {
 	if len(args) == 2 {
 		host = args[1]
 	}
-	o := unload.Options{To: session.Options{Hosts: []string{cqlAddress(c, host)}}, Query: c.String("query"), Times: c.Bool("times"), Parallel: c.Int("parallel")}
+	o := unload.Options{To: session.Options{Hosts: []string{cqlAddress(c, host)}}, Query: c.String("query"), Times: c.Bool("timestamps"), Parallel: c.Int("parallel")}
 	var err error
 	if name := c.String("table"); name != "" {
 		if o.Keyspace, o.Table, err = load.SplitTable(name); err != nil {

@@ -50,7 +50,7 @@ type Config struct {
 	// BootstrapExpect keeps nodes that each resolve a service's name to a part of its addresses from bootstrapping several clusters.
 	BootstrapExpect int `key:"bootstrap_expect" default:"0" help:"number of seed nodes, of which a majority bootstraps the cluster; 0: as many as join names, or 3 if that is one name"`
 	// JoinWithout: what only these have is lost, of what this node takes over. It waits for them otherwise.
-	JoinWithout []string `key:"join_without" default:"" help:"addresses of nodes that are gone for good, when this one joins: what only they had is lost"`
+	JoinWithout []string `key:"ignore_dead_nodes" alias:"join_without" default:"" help:"addresses of nodes that are gone for good, when this one joins: what only they had is lost"`
 	// Replace: the one that is gone must be a member still; this node takes its tokens, and may have its address.
 	Replace string `key:"replace" default:"" help:"address or host id of a node that is gone for good, whose place this one takes"`
 	// Rebalance: with manual this node waits, once it is a member, until somebody applies the plan.
@@ -70,7 +70,7 @@ type Config struct {
 
 	// HTTPNames keep web pages out whose own name is pointed at this node's address: a browser would let them read the answers. On a loopback address no other name is
 	// answered; elsewhere any is until some are given here.
-	HTTPNames []string `key:"http_names" default:"" help:"names that HTTP requests may call this node by, beside IP addresses and localhost; empty: none on a loopback address, any elsewhere"`
+	HTTPNames []string `key:"http_allowed_hosts" alias:"http_names" default:"" help:"names that HTTP requests may call this node by, beside IP addresses and localhost; empty: none on a loopback address, any elsewhere"`
 
 	InitScripts string `key:"init_scripts" default:"" help:"folder whose *.cql files run once, when a new cluster starts"`
 
@@ -128,7 +128,7 @@ type Config struct {
 	AutoSnapshotTTL Duration `key:"auto_snapshot_ttl" live:"yes" default:"168h" help:"how long such a snapshot is kept"`
 
 	// BackupPlace is for one node of a cluster: each that has it copies all.
-	BackupPlace string   `key:"backup_place" default:"" help:"folder or s3://BUCKET/PREFIX to which this node backs the whole cluster up; set it on one node"`
+	BackupPlace string   `key:"backup_destination" alias:"backup_place" default:"" help:"folder or s3://BUCKET/PREFIX to which this node backs the whole cluster up; set it on one node"`
 	BackupAt    []string `key:"backup_at" live:"yes" default:"03:00" help:"times of day for that, in UTC"`
 	BackupKeep  int      `key:"backup_keep" live:"yes" default:"7" help:"how many backups stay there; 0: all"`
 
@@ -169,7 +169,7 @@ type Config struct {
 	SQLMemory         Size     `key:"sql_memory" default:"0" help:"memory of all queries of SQL on this node; 0: an eighth of what the machine allows"`
 	SQLQueryMemory    Size     `key:"sql_query_memory" default:"0" help:"memory of one query of SQL, which goes on on disk as it gets near; 0: half of sql_memory"`
 	SQLSpillSize      Size     `key:"sql_spill_size" default:"16GiB" help:"disk that all queries of SQL on this node may use; 0: none"`
-	SQLBlockCacheSize Size     `key:"sql_block_cache_size" default:"0" help:"memory of the columns that SQL has read; 0: a 16th of what the machine allows; less than 1MiB: none"`
+	SQLBlockCacheSize Size     `key:"sql_columnar_cache_size" alias:"sql_block_cache_size" default:"0" help:"memory of the columns that SQL has read; 0: a 16th of what the machine allows; less than 1MiB: none"`
 	SQLRequestTimeout Duration `key:"sql_request_timeout" default:"10m" help:"how long a query of SQL may work on one page of its result"`
 
 	SlowQueryTimeout Duration `key:"slow_query_log_timeout" live:"yes" default:"500ms" help:"a statement that takes so long is listed as slow"`
@@ -189,6 +189,8 @@ type Config struct {
 type Key struct {
 	Name, Default, Help string
 	List                bool
+	// Alias is an older name that is accepted wherever Name is, or empty.
+	Alias string
 }
 
 // Flag is the setting's command-line name.
@@ -204,9 +206,21 @@ var fields = slices.DeleteFunc(reflect.VisibleFields(reflect.TypeFor[Config]()),
 func Keys() []Key {
 	var keys []Key
 	for _, f := range fields {
-		keys = append(keys, Key{f.Tag.Get("key"), f.Tag.Get("default"), f.Tag.Get("help"), f.Type.Kind() == reflect.Slice})
+		keys = append(keys, keyOf(f))
 	}
 	return keys
+}
+
+func keyOf(f reflect.StructField) Key {
+	return Key{
+		Name: f.Tag.Get("key"), Default: f.Tag.Get("default"), Help: f.Tag.Get("help"), Alias: f.Tag.Get("alias"),
+		List: f.Type.Kind() == reflect.Slice,
+	}
+}
+
+// isNamed reports whether a field is the setting with this name or alias.
+func isNamed(f reflect.StructField, name string) bool {
+	return name != "" && (f.Tag.Get("key") == name || f.Tag.Get("alias") == name)
 }
 
 // Default is the configuration that nothing was said about.
@@ -224,7 +238,7 @@ func Default() *Config {
 func (c *Config) Set(name, text string) error {
 	v := reflect.ValueOf(c).Elem()
 	for _, f := range fields {
-		if f.Tag.Get("key") == name {
+		if isNamed(f, name) {
 			text = canonical(name, strings.TrimSpace(text))
 			err := oneOf(f.Tag.Get("one"), text)
 			if err == nil {
@@ -239,11 +253,13 @@ func (c *Config) Set(name, text string) error {
 	return Known(name)
 }
 
-// Values gives all settings by name, as Set takes them.
+// Values returns all settings by name and by alias, in the form that Set accepts.
 func (c *Config) Values() map[string]string {
 	values, v := map[string]string{}, reflect.ValueOf(c).Elem()
 	for _, f := range fields {
-		values[f.Tag.Get("key")] = textOf(v.FieldByIndex(f.Index).Interface())
+		for _, name := range keyOf(f).Names() {
+			values[name] = textOf(v.FieldByIndex(f.Index).Interface())
+		}
 	}
 	if c.EncryptionKeyCommand != "" {
 		values["encryption_key_command"] = "<REDACTED>" // it may hold a secret
@@ -468,7 +484,9 @@ func oneOf(choices, got string) error {
 func Unknown(environ []string) (names []string) {
 	known := map[string]bool{"NODEDB_CONFIG": true, "NODEDB_USERNAME": true, "NODEDB_PASSWORD": true, "NODEDB_BACKUP_KEY_FILE": true}
 	for _, k := range Keys() {
-		known[k.Variable()] = true
+		for _, name := range k.Names() {
+			known[Key{Name: name}.Variable()] = true
+		}
 	}
 	for _, e := range environ {
 		name, _, _ := strings.Cut(e, "=")

@@ -19,7 +19,7 @@ func (k Key) Guardrail() bool {
 // field is the zero one of a name that no setting has.
 func (k Key) field() reflect.StructField {
 	for _, f := range fields {
-		if f.Tag.Get("key") == k.Name {
+		if isNamed(f, k.Name) {
 			return f
 		}
 	}

@@ -48,10 +48,15 @@ func Load(file string, environ []string, flags map[string]string) (*Config, erro
 }
 
 func (c *Config) readFlags(flags map[string]string) error {
+	from := newSource(c)
 	for _, k := range Keys() {
-		if text, ok := flags[k.Name]; ok {
-			if err := c.Set(k.Name, text); err != nil {
-				return fmt.Errorf("%w: flag --%s: %w", ErrConfig, k.Flag(), err)
+		for _, name := range k.Names() {
+			text, ok := flags[name]
+			if !ok {
+				continue
+			}
+			if err := from.set(name, text); err != nil {
+				return fmt.Errorf("%w: flag --%s: %w", ErrConfig, Key{Name: name}.Flag(), err)
 			}
 		}
 	}
@@ -61,15 +66,18 @@ func (c *Config) readFlags(flags map[string]string) error {
 func (c *Config) readEnvironment(environ []string) error {
 	byName := map[string]string{}
 	for _, k := range Keys() {
-		byName[k.Variable()] = k.Name
+		for _, name := range k.Names() {
+			byName[Key{Name: name}.Variable()] = name
+		}
 	}
+	from := newSource(c)
 	for _, e := range environ {
 		name, value, _ := strings.Cut(e, "=")
 		key, ok := byName[name]
 		if !ok {
 			continue
 		}
-		if err := c.Set(key, value); err != nil {
+		if err := from.set(key, value); err != nil {
 			return fmt.Errorf("%w: variable %s: %w", ErrConfig, name, err)
 		}
 	}
@@ -100,6 +108,7 @@ func (c *Config) readYAML(path string, raw []byte) error {
 	if err != nil {
 		return fmt.Errorf("%w: %s: %w", ErrConfig, path, err)
 	}
+	from := newSource(c)
 	for _, doc := range file.Docs {
 		if doc.Body == nil {
 			continue
@@ -109,7 +118,7 @@ func (c *Config) readYAML(path string, raw []byte) error {
 			return refuse(path, doc.Body.GetToken(), "want lines of the form key: value")
 		}
 		for _, e := range entries {
-			if err := c.readEntry(path, e); err != nil {
+			if err := from.readEntry(path, e); err != nil {
 				return err
 			}
 		}
@@ -127,13 +136,13 @@ func mappingOf(n ast.Node) ([]*ast.MappingValueNode, bool) {
 	return nil, false
 }
 
-func (c *Config) readEntry(path string, e *ast.MappingValueNode) error {
+func (s source) readEntry(path string, e *ast.MappingValueNode) error {
 	key := e.Key.GetToken()
 	text, ok := scalarOf(e.Value)
 	if !ok {
 		return refuse(path, key, fmt.Sprintf("%s: want a plain value or a list of them; is the file complete?", key.Value))
 	}
-	if err := c.Set(key.Value, text); err != nil {
+	if err := s.set(key.Value, text); err != nil {
 		return refuse(path, key, err.Error())
 	}
 	return nil
