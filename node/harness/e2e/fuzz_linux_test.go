@@ -15,12 +15,14 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node/harness/cluster"
 	"github.com/nodedb/nodedb/query/cql/conformance"
+	"github.com/nodedb/nodedb/query/sql/distributed"
 	"github.com/nodedb/nodedb/query/wire"
 )
 
@@ -59,6 +61,11 @@ func TestFuzzedNode(t *testing.T) {
 		random := rand.New(rand.NewPCG(*fuzzSeed, bin.BigEndian.Uint64(name[:])))
 		fuzzers = append(fuzzers, &fuzzer{fuzzTarget: target, mutator: &mutator{random, statements}})
 	}
+	defer func() {
+		if t.Failed() {
+			saveEvidence(t, n, fuzzers)
+		}
+	}()
 	for end := time.Now().Add(*fuzzTime); ; resetFuzzKeyspace(t, n) {
 		ctx, cancel := context.WithTimeout(t.Context(), min(fuzzRound, time.Until(end)))
 		var all sync.WaitGroup
@@ -67,7 +74,8 @@ func TestFuzzedNode(t *testing.T) {
 		}
 		all.Wait()
 		cancel()
-		checkFuzzedNode(t, n, fuzzers)
+		checkFuzzedNode(t, n)
+		evictWaitingResults(t, n)
 		awaitNoRequestMemory(t, n)
 		if time.Now().After(end) {
 			break
@@ -151,20 +159,28 @@ func residentPeak(n *cluster.Node) (peak int) {
 
 var panicLine = regexp.MustCompile(`(?m)^.*(level=ERROR.*panic|^panic: |^fatal error: ).*$`)
 
-// checkFuzzedNode ends the test if the node has failed, and saves its log and the last inputs.
-func checkFuzzedNode(t *testing.T, n *cluster.Node, fuzzers []*fuzzer) {
+// checkFuzzedNode ends the test if the node has failed.
+func checkFuzzedNode(t *testing.T, n *cluster.Node) {
 	t.Helper()
 	log, peak := readLog(t, n), residentPeak(n)
 	panicked := panicLine.FindString(log)
 	t.Logf("at most %d MiB resident", peak>>20)
-	if peak > 0 && peak < fuzzMostResident && panicked == "" {
-		return
+	if peak == 0 || peak >= fuzzMostResident || panicked != "" {
+		t.Fatalf("the node died, passed its memory limit or panicked\n%.2000s", panicked)
+	}
+}
+
+// saveEvidence saves the last inputs, and the node's log with the stacks of its goroutines.
+func saveEvidence(t *testing.T, n *cluster.Node, fuzzers []*fuzzer) {
+	t.Helper()
+	if n.Running() && syscall.Kill(n.Pid(), syscall.SIGQUIT) == nil {
+		<-n.Exited()
 	}
 	dir, err := os.MkdirTemp("", "nodedb-fuzz-")
 	if err != nil {
 		t.Fatal(err)
 	}
-	saved := map[string][]byte{"log": []byte(log)}
+	saved := map[string][]byte{"log": []byte(readLog(t, n))}
 	for _, f := range fuzzers {
 		for i, input := range f.recent {
 			saved[fmt.Sprint(strings.TrimPrefix(f.name, "upload "), "-", i)] = input
@@ -175,7 +191,21 @@ func checkFuzzedNode(t *testing.T, n *cluster.Node, fuzzers []*fuzzer) {
 			t.Error(err)
 		}
 	}
-	t.Fatalf("the node died, passed its memory limit or panicked; its log and the last inputs are in %s\n%.2000s", dir, panicked)
+	t.Logf("the node's log and the last inputs are in %s", dir)
+}
+
+// evictWaitingResults ends the SQL results whose first page a CQL client has taken. They rightly outlive its connection,
+// because a driver may ask for the next page on another. Results that hold next to no memory take all their places.
+func evictWaitingResults(t *testing.T, n *cluster.Node) {
+	t.Helper()
+	c := dial(t, n)
+	defer func() { _ = c.Close() }()
+	for range distributed.MaxQueries {
+		res, err := c.Query(t.Context(), "SELECT * FROM generate_series(1, 2)", &wire.Params{Consistency: 1, PageSize: 1})
+		if err != nil || res.PageState == nil {
+			t.Fatal("no result that waits: ", err)
+		}
+	}
 }
 
 // awaitNoRequestMemory waits until the node has dropped the work of the clients that hung up, and released its memory.

@@ -114,3 +114,5 @@ func appendValue(dst, v []byte) []byte {
 	}
 	return append(binary.BigEndian.AppendUint32(dst, uint32(len(v))), v...)
 }
+
+func (*fake) Abandon([]byte) {}

@@ -35,6 +35,7 @@ type Engine interface {
 	Again(cql, keyspace string) (exec.Again, error)
 	Allow(s *query.Session, cql string) error
 	AllowLoad(s *query.Session, keyspace, table string, create bool) error
+	Abandon(pageState []byte)
 }
 
 // Options of New. Zero limits take the defaults.

@@ -115,8 +115,11 @@ func (s *Server) stream(w http.ResponseWriter, r *http.Request, run func(context
 	control := http.NewResponseController(w)
 	buf := make([]byte, 0, flushSize+flushSize/4)
 	m := meterOf(r)
+	var rest []byte // nobody else has this paging state, so a query that is left unfinished would only wait
+	defer func() { s.opts.Engine.Abandon(rest) }()
 	for {
 		var err error
+		rest = res.PageState
 		if buf, err = s.streamPage(m, w, control, buf, res); err != nil {
 			s.lastLine(w, control, buf, problemOf(err))
 			return

@@ -20,7 +20,7 @@ import (
 type conn struct {
 	*pgproto3.Backend
 	server      *Server
-	socket      net.Conn
+	socket      *watchedSocket
 	key         string // 8 random bytes
 	session     query.Session
 	level       consistency.Level
@@ -47,7 +47,8 @@ func newConn(s *Server, socket net.Conn) *conn {
 }
 
 func (c *conn) speakOn(socket net.Conn) {
-	c.socket, c.Backend = socket, pgproto3.NewBackend(meteredReader{socket, &c.message}, socket)
+	c.socket = &watchedSocket{Conn: socket}
+	c.Backend = pgproto3.NewBackend(meteredReader{c.socket, &c.message}, socket)
 	c.SetMaxBodyLen(maxLogin)
 }
 
@@ -121,6 +122,7 @@ func (c *conn) handle(m pgproto3.FrontendMessage) (failed error) {
 	ctx, cancel := context.WithCancelCause(budget.With(c.server.ctx, c.account))
 	defer cancel(nil)
 	c.cancel.Store(&cancel)
+	defer c.socket.watch(cancel)()
 	switch m := m.(type) {
 	case *pgproto3.Sync, *pgproto3.Flush:
 	case *pgproto3.Query:

@@ -67,10 +67,8 @@ func (c *conn) bind(st *statement, m *pgproto3.Bind) (*portal, error) {
 }
 
 func (c *conn) closePortal(name string) {
-	if p := c.portals[name]; p != nil && p.params.PageState != nil {
-		c.server.Engine.SQL().Abandon(p.params.PageState)
-	}
 	if p := c.portals[name]; p != nil {
+		c.server.Engine.Abandon(p.params.PageState)
 		c.kept.Release(p.retained)
 	}
 	delete(c.portals, name)
@@ -114,6 +112,7 @@ func (c *conn) execute(ctx context.Context, p *portal, most int) error {
 		if err != nil {
 			return cmp.Or(context.Cause(ctx), err)
 		}
+		p.params.PageState = res.PageState // so that closing the portal ends the query, also if the rows can't be sent
 		for _, w := range res.Warnings {
 			c.Send(&pgproto3.NoticeResponse{Severity: "WARNING", Code: "01000", Message: plain(w)})
 		}
@@ -128,7 +127,7 @@ func (c *conn) execute(ctx context.Context, p *portal, most int) error {
 		if err := c.sendRows(p, res); err != nil {
 			return err
 		}
-		if sent, p.params.PageState = sent+res.RowCount, res.PageState; res.PageState == nil {
+		if sent += res.RowCount; res.PageState == nil {
 			c.complete("SELECT " + strconv.Itoa(sent))
 			return nil
 		}
