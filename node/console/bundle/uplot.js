@@ -1,0 +1,2 @@
+// The chart library. After a change, run ./build.
+export {default} from 'uplot';

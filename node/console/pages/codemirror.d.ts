@@ -1,0 +1,2 @@
+// The types of the generated codemirror.js.
+export * from '../bundle/codemirror.js';

@@ -1,0 +1,2 @@
+// The types of the generated uplot.js.
+export {default} from 'uplot';
