@@ -20,7 +20,7 @@ func SplitAddress(text string) (host string, port int, err error) {
 	host, digits, err := net.SplitHostPort(text)
 	number, badNumber := strconv.ParseUint(digits, 10, 16)
 	if err != nil || badNumber != nil || number == 0 || host == "" {
-		return "", 0, fmt.Errorf("want HOST or HOST:PORT with a port from 1 to 65535, got %q", text)
+		return "", 0, fmt.Errorf("expected HOST or HOST:PORT with a port from 1 to 65535, got %q", text)
 	}
 	return host, int(number), nil
 }
@@ -68,7 +68,7 @@ func InterfaceAddress(name string) (found netip.Addr, ok bool) {
 
 func (c *Config) validateAddresses() error {
 	if _, port, err := SplitAddress(c.Listen); err != nil || port != 0 || c.Listen == "" {
-		return fmt.Errorf("%w: listen: want an IP address, a name or an interface, without a port, got %q", ErrConfig, c.Listen)
+		return fmt.Errorf("%w: listen: expected an IP address, a host name or an interface, without a port, got %q", ErrConfig, c.Listen)
 	}
 	for _, s := range [][2]string{
 		{"advertise", c.Advertise}, {"advertise_client", c.AdvertiseClient}, {"advertise_http", c.AdvertiseHTTP},
@@ -78,17 +78,17 @@ func (c *Config) validateAddresses() error {
 			return fmt.Errorf("%w: %s: %w", ErrConfig, s[0], err)
 		}
 		if net.ParseIP(host).IsUnspecified() {
-			return fmt.Errorf("%w: %s: nobody can connect to %s: name one address, or leave the setting out", ErrConfig, s[0], host)
+			return fmt.Errorf("%w: %s: %s is not an address that others can connect to; set a specific address, or remove the setting", ErrConfig, s[0], host)
 		}
 	}
 	if _, port, _ := SplitAddress(c.Advertise); port != 0 {
 		if gossip := c.AdvertisedGossipPort(); c.StoragePort == 0 || c.GossipPort == 0 || gossip < 1 || gossip > 65535 {
-			return fmt.Errorf("%w: advertise: gossip is advertised as far from port %d as gossip_port (%d) is from storage_port (%d), "+
-				"and that is no port", ErrConfig, port, c.GossipPort, c.StoragePort)
+			return fmt.Errorf("%w: advertise: the advertised gossip port, %d + gossip_port (%d) - storage_port (%d), is not valid; "+
+				"set fixed ports that put it between 1 and 65535", ErrConfig, port, c.GossipPort, c.StoragePort)
 		}
 	}
 	if c.BootstrapExpect < 0 || c.BootstrapExpect > maxSeeds || c.BootstrapExpect > 1 && len(c.Join) == 0 {
-		return fmt.Errorf("%w: bootstrap_expect: want 0 to %d, and more than 1 only with join, got %d", ErrConfig, maxSeeds, c.BootstrapExpect)
+		return fmt.Errorf("%w: bootstrap_expect: expected 0 to %d, got %d; a value above 1 also requires join", ErrConfig, maxSeeds, c.BootstrapExpect)
 	}
 	return nil
 }

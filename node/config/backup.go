@@ -13,7 +13,7 @@ func (c *Config) NextBackup(after time.Time) (next time.Time, err error) {
 			at, err = time.Parse(time.TimeOnly, text)
 		}
 		if err != nil {
-			return next, fmt.Errorf("%w: backup_at: want times of day in UTC, such as 03:00, got %q", ErrConfig, text)
+			return next, fmt.Errorf("%w: backup_at: expected times of day in UTC, such as 03:00, got %q", ErrConfig, text)
 		}
 		year, month, day := after.UTC().Date()
 		if at = time.Date(year, month, day, at.Hour(), at.Minute(), at.Second(), 0, time.UTC); !at.After(after) {
@@ -29,9 +29,9 @@ func (c *Config) NextBackup(after time.Time) (next time.Time, err error) {
 func (c *Config) validateBackup() error {
 	switch {
 	case c.BackupKeep < 0:
-		return fmt.Errorf("%w: backup_keep: want a number of backups, or 0 for all, got %d", ErrConfig, c.BackupKeep)
+		return fmt.Errorf("%w: backup_keep: expected a number of backups, or 0 to keep all, got %d", ErrConfig, c.BackupKeep)
 	case c.BackupPlace != "" && len(c.BackupAt) == 0:
-		return fmt.Errorf("%w: backup_place needs backup_at, such as 03:00", ErrConfig)
+		return fmt.Errorf("%w: backup_destination is set but backup_at is empty; set a time such as 03:00", ErrConfig)
 	}
 	_, err := c.NextBackup(time.Time{})
 	return err

@@ -36,151 +36,153 @@ type Guardrails = guardrails.Settings
 
 // Config is everything a node can be told. Names and units are Cassandra's where the meaning is the same; a flag is the key with hyphens, a
 // variable is NODEDB_ and the key in capitals. A flag wins over a variable, a variable over the file, the file over the default.
+//
+// A topic tag applies to its field and to the following ones, up to the next such tag.
 type Config struct {
-	ClusterName string `key:"cluster_name" default:"nodedb" help:"name of the cluster; nodes of another name are refused"`
-	Listen      string `key:"listen" default:"127.0.0.1" help:"where this node listens: an IP address, a name, an interface, or 0.0.0.0 or :: for all"`
+	ClusterName string `key:"cluster_name" default:"nodedb" topic:"Cluster" help:"name of the cluster; a node with another cluster name cannot join"`
+	Listen      string `key:"listen" default:"127.0.0.1" topic:"Network" help:"address to listen on: an IP address, a host name, a network interface, or 0.0.0.0 or :: for all"`
 	// Advertise and the next two are what other nodes, drivers and commands connect to: see docs/operating/networking.md.
-	Advertise       string `key:"advertise" default:"" help:"HOST[:PORT] at which other nodes reach this one; empty: the listen address, or for 0.0.0.0 the one that routes to the seed nodes"`
-	AdvertiseClient string `key:"advertise_client" default:"" help:"HOST[:PORT] at which drivers reach this node; empty: the host of advertise"`
-	AdvertiseHTTP   string `key:"advertise_http" default:"" help:"HOST[:PORT] at which commands such as backup reach this node; empty: the host of advertise"`
+	Advertise       string `key:"advertise" default:"" help:"HOST[:PORT] that other nodes connect to; if empty, the listen address, or for 0.0.0.0 the address that routes to the seed nodes"`
+	AdvertiseClient string `key:"advertise_client" default:"" help:"HOST[:PORT] that drivers connect to; if empty, the host of advertise"`
+	AdvertiseHTTP   string `key:"advertise_http" default:"" help:"HOST[:PORT] that commands such as nodedb backup connect to; if empty, the host of advertise"`
 	// Data holds everything that outlives the process. It is locked while a node runs on it.
-	Data string `key:"data" default:"./nodedb-data" help:"data directory"`
+	Data string `key:"data" default:"./nodedb-data" topic:"Storage" help:"data directory; it is created if it does not exist"`
 	// Join is the founding list: see DESIGN.md of gossip/metalog. A member uses it to find members that have moved.
-	Join []string `key:"join" default:"" help:"HOST[:PORT] of seed nodes, to join their cluster or bootstrap one with them; a name may have several addresses"`
+	Join []string `key:"join" default:"" topic:"Cluster" help:"seed nodes, each HOST[:PORT]; the node joins their cluster, or bootstraps a new one with them; a host name may resolve to several nodes"`
 	// BootstrapExpect keeps nodes that each resolve a service's name to a part of its addresses from bootstrapping several clusters.
-	BootstrapExpect int `key:"bootstrap_expect" default:"0" help:"number of seed nodes, of which a majority bootstraps the cluster; 0: as many as join names, or 3 if that is one name"`
+	BootstrapExpect int `key:"bootstrap_expect" default:"0" help:"number of seed nodes, a majority of which must be up to bootstrap a cluster; 0 means the number of entries in join, or 3 if join is a single host name"`
 	// JoinWithout: what only these have is lost, of what this node takes over. It waits for them otherwise.
-	JoinWithout []string `key:"ignore_dead_nodes" alias:"join_without" default:"" help:"addresses of nodes that are gone for good, when this one joins: what only they had is lost"`
+	JoinWithout []string `key:"ignore_dead_nodes" alias:"join_without" default:"" help:"addresses of permanently lost nodes that this node does not wait for while it joins; data that only they had is lost"`
 	// Replace: the one that is gone must be a member still; this node takes its tokens, and may have its address.
-	Replace string `key:"replace" default:"" help:"address or host id of a node that is gone for good, whose place this one takes"`
+	Replace string `key:"replace" default:"" help:"address or host ID of a permanently lost node that this node replaces"`
 	// Rebalance: with manual this node waits, once it is a member, until somebody applies the plan.
-	Rebalance  string `key:"rebalance" default:"auto" one:"auto manual" help:"auto: this node takes its share of the data as it joins; manual: it waits for nodedb ring apply"`
-	Datacenter string `key:"datacenter" default:"datacenter1" help:"data centre this node stands in"`
-	Rack       string `key:"rack" default:"rack1" help:"rack this node stands in"`
+	Rebalance  string `key:"rebalance" default:"auto" one:"auto manual" help:"when a new node streams its data: as soon as it joins (auto), or after nodedb ring apply (manual)"`
+	Datacenter string `key:"datacenter" default:"datacenter1" help:"datacenter of this node"`
+	Rack       string `key:"rack" default:"rack1" help:"rack of this node"`
 	// Weight: a machine twice as big takes twice the data and requests. By default a node that joins has as much for its cores and memory as the others have for theirs, and keeps that.
-	Weight string `key:"weight" default:"" help:"how much this node owns beside others: 1 is usual, 2 twice as much, 0 nothing (it only coordinates); empty: by its cores and memory when it joins"`
+	Weight string `key:"weight" default:"" help:"ownership relative to other nodes: 1 is normal, 2 is twice the data, 0 is a coordinator without data; if empty, it is derived from CPU cores and memory when the node joins"`
 	// NumTokens is Weight in tokens: UsualTokens are one.
-	NumTokens int `key:"num_tokens" default:"0" help:"tokens on the ring (1 to 1024), 16 for a weight of 1; wins over weight; 0: by weight"`
+	NumTokens int `key:"num_tokens" default:"0" help:"number of tokens (vnodes), 1 to 1024, where 16 equals a weight of 1; overrides weight unless it is 0"`
 
-	NativeTransportPort int `key:"native_transport_port" default:"9042" help:"port of the CQL binary protocol; 0: a free one"`
-	StoragePort         int `key:"storage_port" default:"7000" help:"port between nodes (TCP); 0: a free one"`
-	GossipPort          int `key:"gossip_port" default:"7001" help:"port of the failure detector (TCP and UDP); 0: a free one"`
-	HTTPPort            int `key:"http_port" default:"8181" help:"port of the HTTP JSON API; 0: a free one"`
-	PostgresPort        int `key:"postgres_port" default:"0" help:"port for psql, JDBC and other clients of PostgreSQL, usually 5432; 0: none"`
+	NativeTransportPort int `key:"native_transport_port" default:"9042" topic:"Network" help:"port for CQL drivers; 0 picks a free port"`
+	StoragePort         int `key:"storage_port" default:"7000" help:"TCP port for traffic between nodes; 0 picks a free port"`
+	GossipPort          int `key:"gossip_port" default:"7001" help:"TCP and UDP port for gossip and failure detection; 0 picks a free port"`
+	HTTPPort            int `key:"http_port" default:"8181" help:"port for the HTTP API, the web console and metrics; 0 picks a free port"`
+	PostgresPort        int `key:"postgres_port" default:"0" help:"port for PostgreSQL clients such as psql and JDBC, usually 5432; 0 disables it"`
 
 	// HTTPNames keep web pages out whose own name is pointed at this node's address: a browser would let them read the answers. On a loopback address no other name is
 	// answered; elsewhere any is until some are given here.
-	HTTPNames []string `key:"http_allowed_hosts" alias:"http_names" default:"" help:"names that HTTP requests may call this node by, beside IP addresses and localhost; empty: none on a loopback address, any elsewhere"`
+	HTTPNames []string `key:"http_allowed_hosts" alias:"http_names" default:"" help:"host names accepted in the Host header of HTTP requests, besides IP addresses and localhost; if empty, a node on a loopback address accepts no other name, and other nodes accept any"`
 
-	InitScripts string `key:"init_scripts" default:"" help:"folder whose *.cql files run once, when a new cluster starts"`
+	InitScripts string `key:"init_scripts" default:"" topic:"Cluster" help:"directory whose *.cql files run once, when a new cluster starts"`
 
 	// Secure sets the next two settings and both kinds of encryption, in the source (file, variables or flags) that names it.
-	Secure bool `key:"secure" default:"false" help:"turn on logins, permissions and TLS; without tls_cert the keys are created in DATA/tls"`
+	Secure bool `key:"secure" default:"false" topic:"Security" help:"enable authentication, authorization and TLS; without tls_cert, certificates are created in DATA/tls"`
 	// AllowInsecure is needed for one start: the node then records its new settings.
-	AllowInsecure bool `key:"allow_insecure" default:"false" help:"start although logins, permissions or TLS that this node or its cluster had are turned off"`
+	AllowInsecure bool `key:"allow_insecure" default:"false" help:"allow one start with authentication, authorization or TLS turned off after this node or its cluster had them on"`
 
 	// Authenticator and Authorizer have Cassandra's names. Without both, whoever reaches the ports may do everything.
-	Authenticator string `key:"authenticator" default:"AllowAllAuthenticator" one:"AllowAllAuthenticator PasswordAuthenticator" help:"PasswordAuthenticator: clients log in as a role, by a password"`
-	Authorizer    string `key:"authorizer" default:"AllowAllAuthorizer" one:"AllowAllAuthorizer CassandraAuthorizer" help:"CassandraAuthorizer: roles may do what is granted to them"`
+	Authenticator string `key:"authenticator" default:"AllowAllAuthenticator" one:"AllowAllAuthenticator PasswordAuthenticator" help:"how clients are authenticated; PasswordAuthenticator requires a role name and a password"`
+	Authorizer    string `key:"authorizer" default:"AllowAllAuthorizer" one:"AllowAllAuthorizer CassandraAuthorizer" help:"how requests are authorized; CassandraAuthorizer enforces the permissions set with GRANT"`
 
 	// AuditLog has a line of JSON for each event: who, when, from where, what kind, of which tables, and the error's name. Statements that are kept cost more: each is told of when it has ended.
-	AuditLog        string   `key:"audit_log" default:"" help:"file that says who did what, without values; empty: none"`
-	AuditRoles      []string `key:"audit_roles" default:"" help:"roles whose events are kept; empty: all"`
-	AuditKeyspaces  []string `key:"audit_keyspaces" default:"" help:"keyspaces of which events are kept; empty: all"`
-	AuditCategories []string `key:"audit_categories" default:"" help:"kinds of events that are kept, of QUERY, DML, DDL, DCL, AUTH, OTHER, ERROR and ADMIN; empty: all"`
+	AuditLog        string   `key:"audit_log" default:"" help:"file for the audit log, which records who did what but no values; empty disables it"`
+	AuditRoles      []string `key:"audit_roles" default:"" help:"roles to audit; if empty, all"`
+	AuditKeyspaces  []string `key:"audit_keyspaces" default:"" help:"keyspaces to audit; if empty, all"`
+	AuditCategories []string `key:"audit_categories" default:"" help:"categories to audit, from QUERY, DML, DDL, DCL, AUTH, OTHER, ERROR and ADMIN; if empty, all"`
 
 	// TLSCert and the other files are read again when they change. A node has one certificate for clients and nodes.
-	TLSCert string `key:"tls_cert" default:"" help:"this node's certificate, PEM; nodedb cert makes one"`
-	TLSKey  string `key:"tls_key" default:"" help:"the certificate's key, PEM"`
-	TLSCA   string `key:"tls_ca" default:"" help:"certificates of the authorities that other nodes' certificates, and clients' where they need one, have to be of, PEM"`
+	TLSCert string `key:"tls_cert" default:"" help:"PEM file with this node's certificate; nodedb cert creates one"`
+	TLSKey  string `key:"tls_key" default:"" help:"PEM file with the private key of tls_cert"`
+	TLSCA   string `key:"tls_ca" default:"" help:"PEM file with the CA certificates that verify other nodes and client certificates"`
 	// ClientEncryption is that of CQL and HTTP. With optional one port takes both, so that clients can change one after the other.
-	ClientEncryption  string `key:"client_encryption" default:"none" one:"none optional required" help:"TLS for clients: none, optional (with and without it) or required"`
-	RequireClientAuth bool   `key:"require_client_auth" default:"false" help:"clients need a certificate of tls_ca, too"`
+	ClientEncryption  string `key:"client_encryption" default:"none" one:"none optional required" help:"TLS for clients; optional accepts connections with and without TLS on the same port"`
+	RequireClientAuth bool   `key:"require_client_auth" default:"false" help:"require clients to present a certificate signed by tls_ca (mutual TLS)"`
 
-	CertificateRoles       bool   `key:"certificate_roles" default:"false" help:"a client whose certificate's common name is a role that may log in is that role, without a password"`
-	NativeTransportPortSSL int    `key:"native_transport_port_ssl" default:"0" help:"a second CQL port, for TLS alone, such as 9142; 0: none"`
-	EncryptionKeyFile      string `key:"encryption_key_file" default:"" help:"encrypt all data on disk by the key in this file's first line; former keys below it"`
-	EncryptionKeyCommand   string `key:"encryption_key_command" default:"" help:"a shell command that prints what that file would hold"`
+	CertificateRoles       bool   `key:"certificate_roles" default:"false" help:"log a client in without a password, as the role named by its certificate's common name"`
+	NativeTransportPortSSL int    `key:"native_transport_port_ssl" default:"0" help:"second CQL port that accepts only TLS, such as 9142; 0 disables it"`
+	EncryptionKeyFile      string `key:"encryption_key_file" default:"" help:"enable encryption at rest with the key on the first line of this file; previous keys go on the following lines"`
+	EncryptionKeyCommand   string `key:"encryption_key_command" default:"" help:"shell command that prints the keys, as an alternative to encryption_key_file"`
 	// InternodeEncryption: an open cluster gets there node by node, by way of optional.
-	InternodeEncryption string `key:"internode_encryption" default:"none" one:"none optional all" help:"TLS between nodes, gossip too: none, optional (with the nodes that have it) or required (also written all)"`
+	InternodeEncryption string `key:"internode_encryption" default:"none" one:"none optional all" help:"TLS between nodes, including gossip; optional uses TLS with the nodes that support it; required is a synonym of all"`
 
 	// CommitlogSync: batch acknowledges a write once it is on disk; periodic once the operating system has it, and can lose CommitlogSyncPeriod of
 	// acknowledged writes when all replicas lose power together.
-	CommitlogSync       string   `key:"commitlog_sync" default:"batch" one:"batch periodic" help:"batch: a write is acknowledged once synced; periodic: once the operating system has it"`
-	CommitlogSyncPeriod Duration `key:"commitlog_sync_period" default:"10s" help:"how often periodic syncs"`
-	CacheSize           Size     `key:"cache_size" default:"0" help:"block cache; 0: sized from the memory that the machine, container or GOMEMLIMIT allows"`
+	CommitlogSync       string   `key:"commitlog_sync" default:"batch" one:"batch periodic" topic:"Storage" help:"when a write is acknowledged: after the commit log is synced to disk (batch), or once the operating system has it (periodic), which can lose recent writes in a power failure"`
+	CommitlogSyncPeriod Duration `key:"commitlog_sync_period" default:"10s" help:"interval between syncs when commitlog_sync is periodic"`
+	CacheSize           Size     `key:"cache_size" default:"0" help:"size of the block cache; 0 derives it from the memory limit of the machine, the container or GOMEMLIMIT"`
 	// RowCacheSize: by default a 64th of the memory, at most 128MiB. It fills as rows are read.
-	RowCacheSize Size `key:"row_cache_size" default:"0" help:"cache of rows that are read one by one; 0: sized as cache_size; less than 1MiB: none"`
+	RowCacheSize Size `key:"row_cache_size" default:"0" help:"size of the cache for single-row reads; 0 means 1/64 of memory, at most 128MiB; any other value below 1MiB disables it"`
 
-	WriteRequestTimeout Duration `key:"write_request_timeout" live:"yes" default:"2s" help:"how long a coordinator waits for a write"`
-	ReadRequestTimeout  Duration `key:"read_request_timeout" live:"yes" default:"5s" help:"how long a coordinator waits for a read of one partition"`
-	RangeRequestTimeout Duration `key:"range_request_timeout" live:"yes" default:"10s" help:"how long a coordinator waits for a page of a range"`
+	WriteRequestTimeout Duration `key:"write_request_timeout" live:"yes" default:"2s" topic:"Requests" help:"how long a coordinator waits for replicas to acknowledge a write"`
+	ReadRequestTimeout  Duration `key:"read_request_timeout" live:"yes" default:"5s" help:"how long a coordinator waits for a single-partition read"`
+	RangeRequestTimeout Duration `key:"range_request_timeout" live:"yes" default:"10s" help:"how long a coordinator waits for one page of a range scan"`
 
-	MaxHintWindow       Duration `key:"max_hint_window" live:"yes" default:"3h" help:"older hints are dropped"`
-	MaxHintsSizePerHost Size     `key:"max_hints_size_per_host" live:"yes" default:"1GiB" help:"more hints for one dead node are dropped"`
-	HintedHandoffRate   Size     `key:"hinted_handoff_throttle" live:"yes" default:"32MiB" help:"bytes a second of replay to one node"`
+	MaxHintWindow       Duration `key:"max_hint_window" live:"yes" default:"3h" topic:"Hints, streaming and repair" help:"how long hints for an unreachable node are kept; older hints are dropped"`
+	MaxHintsSizePerHost Size     `key:"max_hints_size_per_host" live:"yes" default:"1GiB" help:"maximum size of the hints for one unreachable node; further hints are dropped"`
+	HintedHandoffRate   Size     `key:"hinted_handoff_throttle" live:"yes" default:"32MiB" help:"maximum rate of hint replay to one node, in bytes per second"`
 
 	// StreamThroughput bounds the sorted files that this node gives to all that take ranges over. More ends a move sooner, and leaves requests less of disk and network.
-	StreamThroughput Size `key:"stream_throughput_outbound" live:"yes" default:"256MiB" help:"bytes a second that this node sends to nodes that take ranges over; 0: no bound"`
+	StreamThroughput Size `key:"stream_throughput_outbound" live:"yes" default:"256MiB" help:"maximum rate at which this node streams data to other nodes, in bytes per second; 0 means unlimited"`
 
 	// AutoSnapshot keeps the space of what is dropped until AutoSnapshotTTL has passed. A table opts out by allow_auto_snapshot = false.
-	AutoSnapshot    bool     `key:"auto_snapshot" live:"yes" default:"false" help:"take a snapshot of tables that are dropped or truncated"`
-	AutoSnapshotTTL Duration `key:"auto_snapshot_ttl" live:"yes" default:"168h" help:"how long such a snapshot is kept"`
+	AutoSnapshot    bool     `key:"auto_snapshot" live:"yes" default:"false" topic:"Backup" help:"take a snapshot of a table before it is dropped or truncated"`
+	AutoSnapshotTTL Duration `key:"auto_snapshot_ttl" live:"yes" default:"168h" help:"how long an automatic snapshot is kept"`
 
 	// BackupPlace is for one node of a cluster: each that has it copies all.
-	BackupPlace string   `key:"backup_destination" alias:"backup_place" default:"" help:"folder or s3://BUCKET/PREFIX to which this node backs the whole cluster up; set it on one node"`
-	BackupAt    []string `key:"backup_at" live:"yes" default:"03:00" help:"times of day for that, in UTC"`
-	BackupKeep  int      `key:"backup_keep" live:"yes" default:"7" help:"how many backups stay there; 0: all"`
+	BackupPlace string   `key:"backup_destination" alias:"backup_place" default:"" help:"directory or s3://BUCKET/PREFIX for scheduled backups of the whole cluster; set it on one node only; empty disables them"`
+	BackupAt    []string `key:"backup_at" live:"yes" default:"03:00" help:"times of day for scheduled backups, as HH:MM in UTC"`
+	BackupKeep  int      `key:"backup_keep" live:"yes" default:"7" help:"number of scheduled backups to keep; 0 keeps all"`
 
 	// BatchlogReplayRate bounds what this node writes again of logged batches whose coordinators died.
-	BatchlogReplayRate Size `key:"batchlog_replay_throttle" live:"yes" default:"1MiB" help:"bytes a second of logged batches written again for coordinators that died"`
+	BatchlogReplayRate Size `key:"batchlog_replay_throttle" live:"yes" default:"1MiB" topic:"Hints, streaming and repair" help:"maximum rate at which logged batches of failed coordinators are replayed, in bytes per second"`
 
 	// PaxosPurgeGracePeriod: what replicas keep of a partition's conditional writes goes once it has rested so long. Half of it is also how old a proposal may become, and how far
 	// clocks may differ: seconds are enough for that.
-	PaxosPurgeGracePeriod Duration `key:"paxos_purge_grace_period" default:"24h" help:"how long the state of a partition's conditional writes is kept after the last one; at least 1m"`
+	PaxosPurgeGracePeriod Duration `key:"paxos_purge_grace_period" default:"24h" topic:"Storage" help:"how long a partition's Paxos state is kept after its last lightweight transaction; at least 1m"`
 
 	// AntiEntropyTarget: every range of every table is compared with its other owners once in about this time. Smaller finds differences sooner; a comparison
 	// reads the whole table on each owner.
-	AntiEntropyTarget Duration `key:"anti_entropy_target" default:"24h" help:"time in which all replicas are compared and, where they differ, repaired"`
+	AntiEntropyTarget Duration `key:"anti_entropy_target" default:"24h" topic:"Hints, streaming and repair" help:"period within which background repair compares and repairs all replicas"`
 	// AntiEntropyGrace: sooner, a comparison would move what hints are about to bring; later, the node lacks for longer what hints don't.
-	AntiEntropyGrace Duration `key:"anti_entropy_grace" default:"10s" help:"how long after a node came up its replicas are compared; hints come first"`
+	AntiEntropyGrace Duration `key:"anti_entropy_grace" default:"10s" help:"delay before a node that came back up is repaired, so that hints are replayed first"`
 	// AntiEntropyThrottle bounds what this node reads for comparisons, its own and others'. Beside requests it reads less: for a twentieth of one processor's time.
-	AntiEntropyThrottle Size `key:"anti_entropy_throttle" live:"yes" default:"32MiB" help:"bytes a second read to compare replicas; 0: as fast as it goes"`
+	AntiEntropyThrottle Size `key:"anti_entropy_throttle" live:"yes" default:"32MiB" help:"maximum rate at which repair reads data on this node, in bytes per second; 0 means unlimited"`
 
 	// Purge: off on one node stops it in the whole cluster. What is purged stays so.
-	Purge string `key:"purge" default:"on" one:"on off" help:"on: deleted and expired data leaves the disk, gc_grace_seconds later and once all replicas agree"`
+	Purge string `key:"purge" default:"on" one:"on off" topic:"Storage" help:"whether tombstones and expired rows are removed from disk after gc_grace_seconds and a repair; off on one node stops purging in the whole cluster"`
 	// PurgeInterval has to be more than clients' clocks lag and their writes take: a write that is older may have to reopen its table.
-	PurgeInterval Duration `key:"purge_interval" default:"1m" help:"how often tables are looked at for what to purge; also the least gc_grace_seconds"`
+	PurgeInterval Duration `key:"purge_interval" default:"1m" help:"how often tables are checked for data to purge; also the minimum effective gc_grace_seconds"`
 	// AcceptOutdatedData is for a disaster in which an old copy of a directory is all there is.
-	AcceptOutdatedData bool `key:"accept_outdated_data" default:"false" help:"start from an old copy of the data directory; writes may be missing until a repair, and deleted rows may come back"`
+	AcceptOutdatedData bool `key:"accept_outdated_data" default:"false" help:"allow a start from an old copy of the data directory; writes may be missing until a repair, and deleted rows may reappear"`
 
-	MaxConnections int `key:"native_transport_max_concurrent_connections" default:"4096" help:"CQL connections accepted at once"`
+	MaxConnections int `key:"native_transport_max_concurrent_connections" default:"4096" topic:"Requests" help:"maximum number of open CQL connections"`
 	// MaxFrameSize of a request, uncompressed, in 4KiB to 256MiB. A node keeps up to 32MiB of one connection's requests and of all a 32nd of its memory, at most 256MiB, or one more.
-	MaxFrameSize       Size     `key:"native_transport_max_frame_size" default:"16MiB" help:"a larger CQL request is refused"`
-	QueueTimeout       Duration `key:"native_transport_timeout" default:"400ms" help:"a CQL request that has not begun by then, since all workers are busy, is answered OVERLOADED"`
-	RequestMemory      Size     `key:"request_memory" default:"0" help:"memory of all requests on this node, on all ports; 0: a quarter of what the machine allows, and at least 256MiB"`
-	RequestMemoryLimit Size     `key:"request_memory_limit" default:"0" help:"memory of one request; 0: half of request_memory, and at least 192MiB"`
+	MaxFrameSize       Size     `key:"native_transport_max_frame_size" default:"16MiB" help:"maximum uncompressed size of a CQL request, 4KiB to 256MiB"`
+	QueueTimeout       Duration `key:"native_transport_timeout" default:"400ms" help:"how long a CQL request may wait for a free worker before it fails with OVERLOADED"`
+	RequestMemory      Size     `key:"request_memory" default:"0" help:"memory for all requests on this node, over all protocols; 0 means a quarter of memory, at least 256MiB"`
+	RequestMemoryLimit Size     `key:"request_memory_limit" default:"0" help:"memory for one request; 0 means half of request_memory, at least 192MiB"`
 
 	// PreparedCacheSize: a statement is taken to cost 4KiB and 64 bytes a character; at most 10,000 are kept. Clients prepare again what was dropped.
-	PreparedCacheSize Size `key:"prepared_statements_cache_size" default:"256MiB" help:"memory of prepared statements; beyond it the least recently used are dropped"`
+	PreparedCacheSize Size `key:"prepared_statements_cache_size" default:"256MiB" help:"memory for prepared statements; the least recently used are evicted"`
 
 	// SQLEnabled: see docs/reference/sql.md.
-	SQLEnabled        bool     `key:"sql_enabled" default:"true" help:"answer joins, subqueries and what else of SQL that CQL refuses"`
-	SQLMemory         Size     `key:"sql_memory" default:"0" help:"memory of all queries of SQL on this node; 0: an eighth of what the machine allows"`
-	SQLQueryMemory    Size     `key:"sql_query_memory" default:"0" help:"memory of one query of SQL, which goes on on disk as it gets near; 0: half of sql_memory"`
-	SQLSpillSize      Size     `key:"sql_spill_size" default:"16GiB" help:"disk that all queries of SQL on this node may use; 0: none"`
-	SQLBlockCacheSize Size     `key:"sql_columnar_cache_size" alias:"sql_block_cache_size" default:"0" help:"memory of the columns that SQL has read; 0: a 16th of what the machine allows; less than 1MiB: none"`
-	SQLRequestTimeout Duration `key:"sql_request_timeout" default:"10m" help:"how long a query of SQL may work on one page of its result"`
+	SQLEnabled        bool     `key:"sql_enabled" default:"true" topic:"SQL" help:"enable the SQL engine, which runs joins, subqueries and other queries that CQL does not support"`
+	SQLMemory         Size     `key:"sql_memory" default:"0" help:"memory for all SQL queries on this node; 0 means an eighth of memory"`
+	SQLQueryMemory    Size     `key:"sql_query_memory" default:"0" help:"memory for one SQL query, which spills to disk near this limit; 0 means half of sql_memory"`
+	SQLSpillSize      Size     `key:"sql_spill_size" default:"16GiB" help:"disk space that all SQL queries on this node may spill to; 0 disables spilling"`
+	SQLBlockCacheSize Size     `key:"sql_columnar_cache_size" alias:"sql_block_cache_size" default:"0" help:"size of the columnar cache for SQL scans; 0 means 1/16 of memory; any other value below 1MiB disables it"`
+	SQLRequestTimeout Duration `key:"sql_request_timeout" default:"10m" help:"how long a SQL query may run to produce one page of its result"`
 
-	SlowQueryTimeout Duration `key:"slow_query_log_timeout" live:"yes" default:"500ms" help:"a statement that takes so long is listed as slow"`
+	SlowQueryTimeout Duration `key:"slow_query_log_timeout" live:"yes" default:"500ms" topic:"Logging and tracing" help:"duration from which a statement is recorded in the slow query log"`
 
 	// TraceProbability: a traced request takes none of the fast paths, so a busy node wants a thousandth or less.
-	TraceProbability Share    `key:"trace_probability" live:"yes" default:"0" help:"share of statements, 0 to 1, that are traced though no client asks for it"`
-	OTLPEndpoint     string   `key:"otlp_endpoint" default:"" help:"URL of an OpenTelemetry collector that gets traced requests over HTTP, such as http://127.0.0.1:4318; empty: none"`
-	OTLPHeaders      []string `key:"otlp_headers" default:"" help:"headers for that collector, each NAME=VALUE"`
+	TraceProbability Share    `key:"trace_probability" live:"yes" default:"0" help:"fraction of statements, 0 to 1, that are traced without a client requesting it"`
+	OTLPEndpoint     string   `key:"otlp_endpoint" default:"" help:"URL of an OpenTelemetry collector that receives traces over HTTP, such as http://127.0.0.1:4318; empty disables the export"`
+	OTLPHeaders      []string `key:"otlp_headers" default:"" help:"HTTP headers for otlp_endpoint, each NAME=VALUE"`
 
-	LogLevel  string `key:"log_level" live:"yes" default:"info" one:"debug info warn error" help:"debug, info, warn or error"`
-	LogFormat string `key:"log_format" default:"text" one:"text json" help:"text or json"`
+	LogLevel  string `key:"log_level" live:"yes" default:"info" one:"debug info warn error" help:"lowest severity that is logged"`
+	LogFormat string `key:"log_format" default:"text" one:"text json" help:"format of the log, which is written to standard error"`
 
 	Guardrails
 }
@@ -297,13 +299,13 @@ func setField(f reflect.Value, text string) error {
 	case *int:
 		n, err := strconv.Atoi(text)
 		if err != nil {
-			return fmt.Errorf("want a whole number, got %q", text)
+			return fmt.Errorf("expected a whole number, got %q", text)
 		}
 		*p = n
 	case *Share:
 		x, err := strconv.ParseFloat(text, 64)
 		if err != nil || math.IsNaN(x) || x < 0 || x > 1 {
-			return fmt.Errorf("want a number from 0 to 1, got %q", text)
+			return fmt.Errorf("expected a number from 0 to 1, got %q", text)
 		}
 		*p = Share(x)
 	case *bool:
@@ -321,7 +323,7 @@ func setField(f reflect.Value, text string) error {
 	case *Duration:
 		d, err := time.ParseDuration(text)
 		if err != nil || d <= 0 {
-			return fmt.Errorf("want a duration such as 10s, 500ms or 3h, got %q", text)
+			return fmt.Errorf("expected a duration such as 10s, 500ms or 3h, got %q", text)
 		}
 		*p = Duration(d)
 	case *Size:
@@ -352,7 +354,7 @@ func parseSize(text string) (Size, error) {
 		}
 		return Size(n * u.bytes), nil
 	}
-	return 0, fmt.Errorf("want a size such as 64MiB, 1024KiB or 1GiB, got %q", text)
+	return 0, fmt.Errorf("expected a size such as 64MiB, 1024KiB or 1GiB, got %q", text)
 }
 
 // nearest suggests the setting a wrong name may have meant.
@@ -373,31 +375,31 @@ func nearest(name string) string {
 func (c *Config) Validate() error {
 	switch {
 	case c.ClusterName == "":
-		return fmt.Errorf("%w: cluster_name is empty", ErrConfig)
+		return fmt.Errorf("%w: cluster_name is empty; set a name, the same on every node", ErrConfig)
 	case c.Data == "":
-		return fmt.Errorf("%w: data is empty: name a directory", ErrConfig)
+		return fmt.Errorf("%w: data is empty; set it to the data directory", ErrConfig)
 	case c.Datacenter == "" || c.Rack == "":
 		return fmt.Errorf("%w: datacenter and rack must not be empty", ErrConfig)
 	case c.Replace != "" && !isAddress(c.Replace):
-		return fmt.Errorf("%w: replace: want the IP address of the node that is gone, as nodedb status shows it, or its host id, got %q", ErrConfig, c.Replace)
+		return fmt.Errorf("%w: replace: expected the IP address or host ID of the lost node, as nodedb status shows it, got %q", ErrConfig, c.Replace)
 	case c.Replace != "" && len(c.Join) == 0:
-		return fmt.Errorf("%w: replace needs join as well: the address of a node of the cluster that is up", ErrConfig)
+		return fmt.Errorf("%w: replace requires join; set join to the address of a running node", ErrConfig)
 	case c.NumTokens < 0 || c.NumTokens > maxTokens:
-		return fmt.Errorf("%w: num_tokens: want 1 to %d, or 0 to go by weight, got %d", ErrConfig, maxTokens, c.NumTokens)
+		return fmt.Errorf("%w: num_tokens: expected 1 to %d, or 0 to use weight, got %d", ErrConfig, maxTokens, c.NumTokens)
 	case !c.goodWeight():
-		return fmt.Errorf("%w: weight: want 0, or %g to %d: 1 is usual, 2 twice as much; got %q", ErrConfig, 1.0/UsualTokens, maxTokens/UsualTokens, c.Weight)
+		return fmt.Errorf("%w: weight: expected 0, or %g to %d (1 is normal, 2 is twice the data), got %q", ErrConfig, 1.0/UsualTokens, maxTokens/UsualTokens, c.Weight)
 	case c.Authorizer == "CassandraAuthorizer" && c.Authenticator == "AllowAllAuthenticator":
-		return fmt.Errorf("%w: authorizer: CassandraAuthorizer needs the authenticator PasswordAuthenticator: nobody is known otherwise", ErrConfig)
+		return fmt.Errorf("%w: authorizer: CassandraAuthorizer requires authentication; set authenticator to PasswordAuthenticator", ErrConfig)
 	case c.MaxFrameSize < 4<<10 || c.MaxFrameSize > 256<<20:
-		return fmt.Errorf("%w: native_transport_max_frame_size: want 4KiB to 256MiB, got %d bytes", ErrConfig, c.MaxFrameSize)
+		return fmt.Errorf("%w: native_transport_max_frame_size: expected 4KiB to 256MiB, got %d bytes", ErrConfig, c.MaxFrameSize)
 	case c.BatchSizeFail < 1 || c.BatchSizeFail > 16<<20:
-		return fmt.Errorf("%w: batch_size_fail_threshold: want 1B to 16MiB, got %d bytes", ErrConfig, c.BatchSizeFail)
+		return fmt.Errorf("%w: batch_size_fail_threshold: expected 1B to 16MiB, got %d bytes", ErrConfig, c.BatchSizeFail)
 	case time.Duration(c.PaxosPurgeGracePeriod) < time.Minute:
-		return fmt.Errorf("%w: paxos_purge_grace_period: want 1m or more, got %s", ErrConfig, time.Duration(c.PaxosPurgeGracePeriod))
+		return fmt.Errorf("%w: paxos_purge_grace_period: expected 1m or more, got %s", ErrConfig, time.Duration(c.PaxosPurgeGracePeriod))
 	case c.RequestMemory != 0 && c.RequestMemory < 1<<20, c.RequestMemoryLimit != 0 && c.RequestMemoryLimit < 1<<20:
-		return fmt.Errorf("%w: request_memory and request_memory_limit: want 0, or 1MiB or more", ErrConfig)
+		return fmt.Errorf("%w: request_memory and request_memory_limit: expected 0, or 1MiB or more", ErrConfig)
 	case c.PreparedCacheSize < 1<<20:
-		return fmt.Errorf("%w: prepared_statements_cache_size: want 1MiB or more, got %d bytes", ErrConfig, c.PreparedCacheSize)
+		return fmt.Errorf("%w: prepared_statements_cache_size: expected 1MiB or more, got %d bytes", ErrConfig, c.PreparedCacheSize)
 	}
 	if err := cmp.Or(c.validateAddresses(), c.validateTLS(), c.validateOTLP(), c.validateBackup()); err != nil {
 		return err
@@ -413,17 +415,17 @@ func (c *Config) validateTLS() error {
 	}
 	switch {
 	case (c.TLSCert == "") != (c.TLSKey == ""):
-		return fmt.Errorf("%w: tls_cert and tls_key go together", ErrConfig)
+		return fmt.Errorf("%w: only one of tls_cert and tls_key is set; set both or neither", ErrConfig)
 	case c.ClientEncryption != "none" && c.TLSCert == "":
-		return fmt.Errorf("%w: client_encryption: %s needs tls_cert and tls_key; nodedb cert makes them", ErrConfig, c.ClientEncryption)
+		return fmt.Errorf("%w: client_encryption: %s requires tls_cert and tls_key; create them with nodedb cert", ErrConfig, c.ClientEncryption)
 	case c.InternodeEncryption != "none" && (c.TLSCert == "" || c.TLSCA == ""):
-		return fmt.Errorf("%w: internode_encryption: %s needs tls_cert, tls_key and tls_ca; nodedb cert makes them", ErrConfig, c.InternodeEncryption)
+		return fmt.Errorf("%w: internode_encryption: %s requires tls_cert, tls_key and tls_ca; create them with nodedb cert", ErrConfig, c.InternodeEncryption)
 	case c.CertificateRoles && !c.RequireClientAuth:
-		return fmt.Errorf("%w: certificate_roles needs require_client_auth", ErrConfig)
+		return fmt.Errorf("%w: certificate_roles requires require_client_auth: true", ErrConfig)
 	case c.NativeTransportPortSSL < 0 || c.NativeTransportPortSSL > 65535 || c.NativeTransportPortSSL != 0 && c.TLSCert == "":
-		return fmt.Errorf("%w: native_transport_port_ssl takes a port, and needs tls_cert and tls_key", ErrConfig)
+		return fmt.Errorf("%w: native_transport_port_ssl must be a port from 1 to 65535, and requires tls_cert and tls_key", ErrConfig)
 	case c.RequireClientAuth && (c.ClientEncryption != "required" || c.TLSCA == ""):
-		return fmt.Errorf("%w: require_client_auth needs client_encryption: required, and tls_ca", ErrConfig)
+		return fmt.Errorf("%w: require_client_auth requires client_encryption: required, and tls_ca", ErrConfig)
 	}
 	return nil
 }
@@ -432,10 +434,10 @@ func (c *Config) validateTLS() error {
 func (c *Config) validateOTLP() error {
 	u, err := url.Parse(c.OTLPEndpoint)
 	if c.OTLPEndpoint != "" && (err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.User != nil || u.RawQuery != "") {
-		return fmt.Errorf("%w: otlp_endpoint: want a URL such as http://127.0.0.1:4318; a login goes into otlp_headers", ErrConfig)
+		return fmt.Errorf("%w: otlp_endpoint: expected a URL such as http://127.0.0.1:4318; put credentials in otlp_headers", ErrConfig)
 	}
 	if slices.ContainsFunc(c.OTLPHeaders, func(h string) bool { return strings.Index(h, "=") < 1 }) {
-		return fmt.Errorf("%w: otlp_headers: want NAME=VALUE", ErrConfig)
+		return fmt.Errorf("%w: otlp_headers: expected NAME=VALUE", ErrConfig)
 	}
 	return nil
 }
@@ -458,15 +460,15 @@ func (c *Config) validatePorts() error {
 			continue
 		}
 		if p.port < 1 || p.port > 65535 {
-			return fmt.Errorf("%w: %s: want a port from 1 to 65535, or 0 for a free one, got %d", ErrConfig, p.name, p.port)
+			return fmt.Errorf("%w: %s: expected a port from 1 to 65535, or 0 for any free port, got %d", ErrConfig, p.name, p.port)
 		}
 		if other, ok := seen[p.port]; ok {
-			return fmt.Errorf("%w: %s and %s are both %d", ErrConfig, other, p.name, p.port)
+			return fmt.Errorf("%w: %s and %s are both %d; give each its own port", ErrConfig, other, p.name, p.port)
 		}
 		seen[p.port] = p.name
 	}
 	if p := c.PostgresPort; p < 0 || p > 65535 || seen[p] != "" || p > 0 && !c.SQLEnabled {
-		return fmt.Errorf("%w: postgres_port: want 0, or with sql_enabled a port up to 65535 that no other setting has, got %d", ErrConfig, p)
+		return fmt.Errorf("%w: postgres_port: expected 0, or a port up to 65535 that no other setting uses, got %d; a port also requires sql_enabled", ErrConfig, p)
 	}
 	return nil
 }
@@ -477,7 +479,7 @@ func oneOf(choices, got string) error {
 	if len(words) == 0 || slices.Contains(words, got) {
 		return nil
 	}
-	return fmt.Errorf("want %s, got %q", strings.Join(words, " or "), got)
+	return fmt.Errorf("expected %s, got %q", strings.Join(words, " or "), got)
 }
 
 // Unknown lists the variables of the environment that look like settings and are none: mistyped, perhaps.

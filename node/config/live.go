@@ -40,7 +40,7 @@ func (c *Config) Changed(name, text string) (*Config, error) {
 		return nil, err
 	}
 	if k := (Key{Name: name}); !k.Live() {
-		return nil, fmt.Errorf("%s needs a restart: set it in the file of settings, or by --%s", name, k.Flag())
+		return nil, fmt.Errorf("changing %s needs a restart; set it in the configuration file or with --%s", name, k.Flag())
 	}
 	next := *c
 	if err := next.Set(name, text); err != nil {

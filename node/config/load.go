@@ -93,7 +93,7 @@ func readFile(path string) ([]byte, error) {
 		return nil, fmt.Errorf("%w: %w", ErrConfig, err)
 	}
 	if info.Size() > maxFile {
-		return nil, fmt.Errorf("%w: %s has %d bytes, at most %d are allowed", ErrConfig, path, info.Size(), maxFile)
+		return nil, fmt.Errorf("%w: %s is too large for a configuration file: %d bytes, limit %d", ErrConfig, path, info.Size(), maxFile)
 	}
 	raw, err := os.ReadFile(path)
 	if err != nil {
@@ -115,7 +115,7 @@ func (c *Config) readYAML(path string, raw []byte) error {
 		}
 		entries, ok := mappingOf(doc.Body)
 		if !ok {
-			return refuse(path, doc.Body.GetToken(), "want lines of the form key: value")
+			return refuse(path, doc.Body.GetToken(), "expected lines of the form key: value")
 		}
 		for _, e := range entries {
 			if err := from.readEntry(path, e); err != nil {
@@ -140,7 +140,7 @@ func (s source) readEntry(path string, e *ast.MappingValueNode) error {
 	key := e.Key.GetToken()
 	text, ok := scalarOf(e.Value)
 	if !ok {
-		return refuse(path, key, fmt.Sprintf("%s: want a plain value or a list of them; is the file complete?", key.Value))
+		return refuse(path, key, fmt.Sprintf("%s: expected a value or a list of values; check that the file is complete", key.Value))
 	}
 	if err := s.set(key.Value, text); err != nil {
 		return refuse(path, key, err.Error())

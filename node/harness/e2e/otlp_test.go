@@ -17,7 +17,7 @@ import (
 func TestTraceProbability(t *testing.T) {
 	n := startCluster(t, 1).Nodes[0]
 	stockShop(t, n, 1)
-	operate(t, 1, "want a number from 0 to 1", "nodetool", "settraceprobability", "1.5", hostFlag(n))
+	operate(t, 1, "expected a number from 0 to 1", "nodetool", "settraceprobability", "1.5", hostFlag(n))
 	operate(t, 0, "^$", "nodetool", "settraceprobability", "0.5", hostFlag(n))
 	operate(t, 0, "probability: 0.5\n", "nodetool", "gettraceprobability", hostFlag(n))
 	reads := []string{"SELECT a FROM shop.t WHERE p = 0 AND c = 0", "SELECT s FROM shop.t WHERE p = 0"} // without a worker, and with one
@@ -48,7 +48,7 @@ func TestTracesReachACollector(t *testing.T) {
 		_, _ = io.Copy(&got, r.Body)
 	}))
 	defer collector.Close()
-	operate(t, 64, "otlp_endpoint: want", "start", "--data", t.TempDir(), "--listen", newPrefix()+".1", "--otlp-endpoint", collector.Listener.Addr().String())
+	operate(t, 64, "otlp_endpoint: expected", "start", "--data", t.TempDir(), "--listen", newPrefix()+".1", "--otlp-endpoint", collector.Listener.Addr().String())
 	c := newCluster(t, 2, map[string]string{"otlp-endpoint": collector.URL, "otlp-headers": "X-Key=hush="})
 	start(t, c, c.Nodes...)
 	n := c.Nodes[0]

@@ -71,7 +71,7 @@ func TestWeightsThatCannotBe(t *testing.T) {
 		return not(strings.Contains(readLog(t, n), "fewer nodes than these keyspaces keep copies"), "the reason in the log")
 	})
 	alone := cluster.New(cluster.Options{Binary: binary, Dir: t.TempDir(), Prefix: newPrefix()}, 1).Nodes[0]
-	for weight, want := range map[string]string{"0": "can't be the first", "1e9": "1 is usual"} {
+	for weight, want := range map[string]string{"0": "can't be the first", "1e9": "1 is normal"} {
 		if out, status := run(t, nil, "start", "--listen", alone.Address, "--data", t.TempDir(), "--weight", weight); status == 0 || !strings.Contains(out, want) {
 			t.Errorf("weight %s: status %d: %s", weight, status, fmt.Sprint(out))
 		}
