@@ -29,6 +29,8 @@ type Session struct {
 	Login    *Login // how Identity was established; it is checked for each request. nil: there is nothing to check
 	Internal bool   // the node itself asks, and may do everything
 	Client   string // remote address
+
+	Language Language // which engine answers a SELECT
 }
 
 // Params are a request's options: see exec.Params.
@@ -170,8 +172,8 @@ func (e *Engine) planCQL(m *budget.Meter, text, keyspace string) (*plan.Plan, er
 }
 
 // Again says what a second attempt at a statement would do.
-func (e *Engine) Again(text, keyspace string) (exec.Again, error) {
-	planned, err := e.planAlone(text, keyspace)
+func (e *Engine) Again(language Language, text, keyspace string) (exec.Again, error) {
+	planned, err := e.planAlone(language, text, keyspace)
 	if err != nil {
 		return 0, err
 	}
@@ -209,8 +211,15 @@ func (e *Engine) runAllowed(ctx context.Context, s *Session, planned *plan.Plan,
 		return nil, err
 	}
 	p.Identity = s.Identity
-	if body, ok := planned.Body.(*sql.Statement); ok {
-		return e.runSQL(ctx, s, planned, body, p)
+	switch body := planned.Body.(type) {
+	case *sql.Statement:
+		res, err := e.runSQL(ctx, s, planned, body, p)
+		if err == nil {
+			res.SQL = true
+		}
+		return res, err
+	case setLanguage:
+		return body.run(s), nil
 	}
 	var warnings []string
 	if change, ok := planned.Body.(*plan.Change); ok {
@@ -232,9 +241,10 @@ func statementID(keyspace, text string) [16]byte { return md5.Sum([]byte(keyspac
 // idFor names a statement for a client that prepares it. One whose names are all full keeps its id after USE: the session's keyspace isn't in it. Nodes of before had it in, and a driver that
 // has such an id gives up on the statement when it gets another one: so it gets the id again that it has just asked for in vain.
 func (e *Engine) idFor(s *Session, p *plan.Plan) [16]byte {
-	id := statementID(p.Session, p.Text)
+	language := preparedLanguage(s, p)
+	id := idIn(language, p.Session, p.Text)
 	if p.Qualified && p.Session != "" && !e.missed.has(s.Client, id) {
-		return statementID("", p.Text)
+		return idIn(language, "", p.Text)
 	}
 	return id
 }
@@ -252,6 +262,7 @@ func (e *Engine) Prepare(ctx context.Context, s *Session, cql, keyspace string) 
 		return nil, err
 	}
 	st := newStatement(cql, keyspace, planned)
+	st.language = preparedLanguage(s, planned)
 	if st.bytes > e.prepared.maxBytes {
 		return nil, wire.Errorf(wire.CodeInvalid, "A prepared statement of %d bytes would cost %d bytes of memory, the limit is %d "+
 			"(prepared_statements_cache_size); bind its values", len(cql), st.bytes, e.prepared.maxBytes)
@@ -332,7 +343,7 @@ func (e *Engine) lookup(id [16]byte) (*plan.Plan, error) {
 		st.plan.Store(&fresh)
 		return &fresh, nil
 	}
-	planned, err := e.planAlone(st.text, st.keyspace)
+	planned, err := e.planAlone(st.language, st.text, st.keyspace)
 	if err != nil {
 		return nil, err
 	}

@@ -41,8 +41,8 @@ func metered(m *budget.Meter, text string, build func() (*plan.Plan, error)) (*p
 }
 
 // planAlone plans a statement outside of any request's account.
-func (e *Engine) planAlone(text, keyspace string) (*plan.Plan, error) {
+func (e *Engine) planAlone(language Language, text, keyspace string) (*plan.Plan, error) {
 	m := e.meter(context.Background())
 	defer m.Reset()
-	return e.plan(m, text, keyspace)
+	return e.planIn(m, language, text, keyspace)
 }

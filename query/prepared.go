@@ -11,6 +11,7 @@ import (
 // statement is a prepared statement: its text, and the newest plan of it.
 type statement struct {
 	text, keyspace string
+	language       Language
 	plan           atomic.Pointer[plan.Plan]
 	used           atomic.Int64 // the cache's tick when it was last asked for
 	bytes          int64        // what it is taken to cost in memory

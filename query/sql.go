@@ -44,8 +44,21 @@ func (e *Engine) runSQL(ctx context.Context, s *Session, planned *plan.Plan, bod
 	return res, nil
 }
 
-// PlanSQL plans for a door whose queries are all SQL, and that keeps its plans itself. Other statements are CQL's. The markers $1, $2 are named p1, p2.
+// PlanSQL plans a statement for the PostgreSQL protocol, whose connections keep their own plans. The session's language
+// decides which engine answers a SELECT. The bind parameters $1, $2 are named p1, p2.
 func (e *Engine) PlanSQL(s *Session, text string, hints []*types.Type) (*plan.Plan, error) {
+	if s.Language == LanguageAuto && slices.Contains(syntax.Words(text, 1), "select") {
+		p, err := e.planAlone(LanguageAuto, syntax.NameMarkers(text), s.Keyspace)
+		if err != nil {
+			if e.audited(s) {
+				e.audit.Ran(s, err)
+			}
+			return nil, err
+		}
+		if _, isSQL := p.Body.(*sql.Statement); !isSQL { // SQL is planned again below, with the hints
+			return p, nil
+		}
+	}
 	p, err := e.planSQL(text, s.Keyspace, hints)
 	if err != nil && e.audited(s) {
 		e.audit.Ran(s, err)
@@ -61,11 +74,14 @@ func (e *Engine) planSQL(text, keyspace string, hints []*types.Type) (*plan.Plan
 
 // planEither plans a query as SQL, and any other statement as CQL.
 func (e *Engine) planEither(m *budget.Meter, text, keyspace string, hints []*types.Type) (*plan.Plan, error) {
+	if slices.Contains(syntax.Words(text, 1), "select") {
+		return e.planSelect(m, text, keyspace, hints)
+	}
 	parsed, bad := syntax.Parse(text)
 	switch {
 	case bad == nil:
 		return sql.Prepare(text, parsed, e.schemaFor(m), keyspace, hints)
-	case bad.Evident || slices.Contains(syntax.Words(text, 1), "select"):
+	case bad.Evident:
 		return nil, wire.Errorf(wire.CodeSyntax, "%v", bad)
 	}
 	return e.planCQL(m, syntax.NameMarkers(text), keyspace)
@@ -79,7 +95,7 @@ func (e *Engine) Renew(p *plan.Plan) (*plan.Plan, error) {
 	if body, ok := p.Body.(*sql.Statement); ok {
 		return e.planSQL(p.Text, p.Session, body.Hints)
 	}
-	return e.planAlone(p.Text, p.Session)
+	return e.planAlone(LanguageAuto, p.Text, p.Session)
 }
 
 // Run runs a plan of PlanSQL.

@@ -41,6 +41,7 @@ type ClientOptions struct {
 	Dial            func(ctx context.Context, network, addr string) (net.Conn, error)
 
 	FutureTimestamps bool // send OptionFutureTimestamps
+	ReportEngine     bool // send OptionReportEngine
 }
 
 // ambient is what this process's connections have in common.

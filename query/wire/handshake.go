@@ -17,6 +17,9 @@ func (c *Client) handshake() error {
 	if c.o.FutureTimestamps {
 		options[OptionFutureTimestamps] = "true"
 	}
+	if c.o.ReportEngine {
+		options[OptionReportEngine] = "true"
+	}
 	if c.o.Compression != NoCompression {
 		options["COMPRESSION"] = string(c.o.Compression)
 	}

@@ -13,6 +13,13 @@ type Request interface {
 // Startup begins a connection: CQL_VERSION, COMPRESSION, DRIVER_NAME and what else; unknown keys are ignored.
 type Startup struct{ Options map[string]string }
 
+// OptionReportEngine is nodedb's own option of Startup. With the value "true", each result with rows has a custom payload
+// whose key PayloadEngine names the engine that answered: "cql" or "sql". Other servers ignore the option.
+const (
+	OptionReportEngine = "NODEDB_REPORT_ENGINE"
+	PayloadEngine      = "nodedb-engine"
+)
+
 // OptionFutureTimestamps is nodedb's own option of Startup. With the value "true", a superuser's writes on the
 // connection may have timestamps far in the future.
 const OptionFutureTimestamps = "NODEDB_FUTURE_TIMESTAMPS"

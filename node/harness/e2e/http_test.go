@@ -71,7 +71,7 @@ func TestHTTP(t *testing.T) {
 func httpParameters(t *testing.T, c *cluster.Cluster) {
 	t.Helper()
 	const columns = `"columns":[{"name":"id","type":"bigint"},{"name":"name","type":"text"},{"name":"v","type":"double"},{"name":"n","type":"varint"}]`
-	const none = `{"columns":[],"rows":[],"page_state":null,"warnings":[]}` + "\n"
+	const none = `{"columns":[],"rows":[],"page_state":null,"warnings":[],"engine":"cql"}` + "\n"
 	for _, tc := range []struct{ name, write, read, row string }{
 		{"an array", `{"cql":"INSERT INTO h.t (id, name, v, n) VALUES (?, ?, ?, ?)","params":[9223372036854775807,"a \"b\" ü","NaN",123456789012345678901234567890],"consistency":"QUORUM"}`,
 			`{"cql":"SELECT id, name, v, n FROM h.t WHERE id = ?","params":[9223372036854775807],"consistency":"QUORUM"}`,
@@ -87,7 +87,7 @@ func httpParameters(t *testing.T, c *cluster.Cluster) {
 				t.Errorf("the write is answered %s", got)
 			}
 			for _, n := range c.Nodes {
-				if got, want := httpQuery(t, n, tc.read), "{"+columns+`,"rows":[`+tc.row+`],"page_state":null,"warnings":[]}`+"\n"; got != want {
+				if got, want := httpQuery(t, n, tc.read), "{"+columns+`,"rows":[`+tc.row+`],"page_state":null,"warnings":[],"engine":"cql"}`+"\n"; got != want {
 					t.Errorf("node %d answers\n%s want\n%s", n.Index, got, want)
 				}
 			}

@@ -95,6 +95,9 @@ type Result struct {
 	Change    Change // SchemaChange
 	TraceID   [16]byte
 
+	SQL         bool // the SQL engine produced the result
+	SetLanguage bool // the statement changed the session's language
+
 	home *sync.Pool // where the memory of Rows goes
 	lent *[]byte    // where it came from; nil: nowhere
 }

@@ -147,7 +147,7 @@ func (o *output) openGroup(prefix []byte) {
 
 func (o *output) closeGroup() error {
 	for i := range o.accumulators {
-		o.env.Aggregates[i] = o.accumulators[i].Result()
+		o.env.Aggregates[i] = o.accumulators[i].Result(o.env, "sum")
 	}
 	o.open = false
 	return o.emit(o.groupOrder)

@@ -35,6 +35,8 @@ type Env struct {
 	Ended      <-chan struct{} // closed when nobody waits for the request any more; set where it calls functions of users
 	Row        Row
 	Aggregates [][]byte // results of a group
+	// Wrapped is the warning about the first integer sum that overflowed, or "".
+	Wrapped string
 	// Room, where it is not nil, is memory that keys and rows are appended to which otherwise would have memory of their own.
 	Room []byte
 	// Scratch and Retained are charged by Charge and Retain; nil: there is no limit.

@@ -138,7 +138,7 @@ func init() {
 			return []byte("null"), nil // Cassandra's functions take the empty value of an int for null
 		}}
 	}})
-	collection := func(name, params, needed string, kinds []types.Kind, numbers bool, result func(*types.Type) *types.Type, call func(t *types.Type, v []byte) []byte) {
+	collection := func(name, params, needed string, kinds []types.Kind, numbers bool, result func(*types.Type) *types.Type, call collectionCall) {
 		registerFactory(&factory{
 			name: name, params: []string{params},
 			check: func(_ int, t *types.Type) string {
@@ -149,18 +149,18 @@ func init() {
 			},
 			make: func(args []*types.Type) *Function {
 				t := args[0]
-				return &Function{Result: result(t), Call: func(_ *Env, _ *Expr, args [][]byte) ([]byte, error) { return call(t, args[0]), nil }}
+				return &Function{Result: result(t), Call: func(env *Env, _ *Expr, args [][]byte) ([]byte, error) { return call(env, t, args[0]), nil }}
 			},
 		})
 	}
 	lists := []types.Kind{types.List, types.Set}
 	element := func(t *types.Type) *types.Type { return t.Elems[0] }
 	collection("map_keys", "map", "a map", []types.Kind{types.Map}, false, func(t *types.Type) *types.Type { return types.NewSet(t.Elems[0], false) },
-		func(t *types.Type, v []byte) []byte { return everySecond(t, v, 0) })
+		func(_ *Env, t *types.Type, v []byte) []byte { return everySecond(t, v, 0) })
 	collection("map_values", "map", "a map", []types.Kind{types.Map}, false, func(t *types.Type) *types.Type { return types.NewList(t.Elems[1], false) },
-		func(t *types.Type, v []byte) []byte { return everySecond(t, v, 1) })
+		func(_ *Env, t *types.Type, v []byte) []byte { return everySecond(t, v, 1) })
 	collection("collection_count", "collection", "a collection", []types.Kind{types.List, types.Set, types.Map}, false, func(*types.Type) *types.Type { return types.IntType },
-		func(_ *types.Type, v []byte) []byte { return types.AppendInt32(nil, int32(types.Count(v))) })
+		func(_ *Env, _ *types.Type, v []byte) []byte { return types.AppendInt32(nil, int32(types.Count(v))) })
 	for name, kind := range map[string]AggKind{"min": AggMin, "max": AggMax} {
 		collection("collection_"+name, "numeric_set_or_list", "a set or list", lists, false, element, aggregated(kind))
 	}
@@ -168,6 +168,9 @@ func init() {
 		collection("collection_"+name, "numeric_set_or_list", "a numeric set/list", lists, true, element, aggregated(kind))
 	}
 }
+
+// collectionCall computes a function of the collection v, which has the type t.
+type collectionCall func(env *Env, t *types.Type, v []byte) []byte
 
 // everySecond gives a map's keys (0) or values (1) as a set or list.
 func everySecond(t *types.Type, v []byte, which int) []byte {
@@ -181,8 +184,8 @@ func everySecond(t *types.Type, v []byte, which int) []byte {
 }
 
 // aggregated computes an aggregate over a collection's elements.
-func aggregated(kind AggKind) func(t *types.Type, v []byte) []byte {
-	return func(t *types.Type, v []byte) []byte {
+func aggregated(kind AggKind) collectionCall {
+	return func(env *Env, t *types.Type, v []byte) []byte {
 		arg := &Expr{Op: OpConst, Type: t.Elems[0]}
 		var sum Accumulator
 		sum.Reset(&Aggregate{Kind: kind, Arg: arg, Type: t.Elems[0]})
@@ -192,7 +195,7 @@ func aggregated(kind AggKind) func(t *types.Type, v []byte) []byte {
 				return nil
 			}
 		}
-		return sum.Result()
+		return sum.Result(env, "collection_sum")
 	}
 }
 

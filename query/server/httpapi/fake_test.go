@@ -70,7 +70,7 @@ func (f *fake) Allow(*query.Session, string) error { return nil }
 func (f *fake) AllowLoad(*query.Session, string, string, bool) error { return nil }
 
 // Again says that all that isn't a SELECT writes the same cells again.
-func (f *fake) Again(cql, _ string) (exec.Again, error) {
+func (f *fake) Again(_ query.Language, cql, _ string) (exec.Again, error) {
 	if strings.HasPrefix(cql, "SELECT") {
 		return exec.AgainReads, nil
 	}

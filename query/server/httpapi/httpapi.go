@@ -32,7 +32,7 @@ type Engine interface {
 	Prepare(ctx context.Context, s *query.Session, cql, keyspace string) (*query.Prepared, error)
 	Execute(ctx context.Context, s *query.Session, id [16]byte, p *query.Params) (*query.Result, error)
 	Batch(ctx context.Context, s *query.Session, kind query.BatchKind, sts []query.BatchStatement, p *query.Params) (*query.Result, error)
-	Again(cql, keyspace string) (exec.Again, error)
+	Again(language query.Language, cql, keyspace string) (exec.Again, error)
 	Allow(s *query.Session, cql string) error
 	AllowLoad(s *query.Session, keyspace, table string, create bool) error
 	Abandon(pageState []byte)

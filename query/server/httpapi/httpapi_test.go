@@ -84,7 +84,7 @@ func TestQueryWithoutValues(t *testing.T) {
 	s := newServer(t, f, nil)
 	w := do(s, "POST", "/v1/query", `{"cql":"SELECT","params":[ ],"consistency":"quorum","keyspace":"ks","page_size":2,"page_state":"AQI"}`)
 	want := `{"columns":[{"name":"id","type":"int"},{"name":"we\"ird","type":"list<text>"},{"name":"id_2","type":"bigint"}],` +
-		`"rows":[{"id":1,"we\"ird":["a\n"],"id_2":9007199254740993},{"id":2,"we\"ird":null,"id_2":-1}],"page_state":"_wEC","warnings":["slow"]}` + "\n"
+		`"rows":[{"id":1,"we\"ird":["a\n"],"id_2":9007199254740993},{"id":2,"we\"ird":null,"id_2":-1}],"page_state":"_wEC","warnings":["slow"],"engine":"cql"}` + "\n"
 	if w.Code != 200 || w.Header().Get("Content-Type") != jsonType || w.Body.String() != want {
 		t.Fatalf("%d %s\n%s\nwant\n%s", w.Code, w.Header(), w.Body, want)
 	}
@@ -107,7 +107,7 @@ func TestVoidAndUse(t *testing.T) {
 		},
 	}}
 	s := newServer(t, f, nil)
-	if w := do(s, "POST", "/v1/query", `{"cql":"INSERT"}`); w.Body.String() != `{"columns":[],"rows":[],"page_state":null,"warnings":[]}`+"\n" {
+	if w := do(s, "POST", "/v1/query", `{"cql":"INSERT"}`); w.Body.String() != `{"columns":[],"rows":[],"page_state":null,"warnings":[],"engine":"cql"}`+"\n" {
 		t.Error(w.Body)
 	}
 	if w := do(s, "POST", "/v1/query", `{"cql":"USE"}`); !strings.Contains(w.Body.String(), `USE ends with its request`) || !json.Valid(w.Body.Bytes()) {

@@ -85,7 +85,7 @@ func keyChecked(mux *http.ServeMux) http.Handler {
 }
 
 // repeatable has run do a request, once if it has a key. run gets what all attempts have in common, if that is needed.
-func (s *Server) repeatable(w http.ResponseWriter, r *http.Request, request any, keyspace string, texts []string, run func(http.ResponseWriter, try)) {
+func (s *Server) repeatable(w http.ResponseWriter, r *http.Request, request any, asker *query.Session, texts []string, run func(http.ResponseWriter, try)) {
 	key := r.Header.Get(keyHeader)
 	if key == "" {
 		run(w, try{})
@@ -95,7 +95,7 @@ func (s *Server) repeatable(w http.ResponseWriter, r *http.Request, request any,
 		refuse(w, p)
 		return
 	}
-	again, p := s.againOf(keyspace, texts)
+	again, p := s.againOf(asker, texts)
 	switch {
 	case again == exec.AgainSecret:
 		refuse(w, invalidf("a statement with a password does not support the %s header, and nothing was done. Send it without", keyHeader))
@@ -125,7 +125,7 @@ func (s *Server) repeatable(w http.ResponseWriter, r *http.Request, request any,
 	case !bytes.Equal(row.request, hash[:]):
 		refuse(w, problemf(http.StatusUnprocessableEntity, wire.CodeInvalid, "%s %q was another request's: use a key of its own for each", keyHeader, key))
 	case row.status != 0:
-		if p := s.mayReplay(session(r, keyspace), texts, &row); p != nil {
+		if p := s.mayReplay(asker, texts, &row); p != nil {
 			refuse(w, p)
 			return
 		}
@@ -176,9 +176,9 @@ func (s *Server) checkKey(r *http.Request, key string) *Problem {
 }
 
 // againOf says what a second attempt at the statements would do.
-func (s *Server) againOf(keyspace string, texts []string) (again exec.Again, p *Problem) {
+func (s *Server) againOf(asker *query.Session, texts []string) (again exec.Again, p *Problem) {
 	for _, text := range texts {
-		one, err := s.opts.Engine.Again(text, keyspace)
+		one, err := s.opts.Engine.Again(asker.Language, text, asker.Keyspace)
 		if err != nil {
 			return again, problemOf(err)
 		}

@@ -19,7 +19,9 @@ type partial struct {
 	kept   atomic.Int32
 }
 
-func (e *partial) Again(string, string) (exec.Again, error) { return exec.AgainMore, nil }
+func (e *partial) Again(query.Language, string, string) (exec.Again, error) {
+	return exec.AgainMore, nil
+}
 
 func (e *partial) Query(ctx context.Context, s *query.Session, cql string, p *query.Params) (*query.Result, error) {
 	if strings.HasPrefix(cql, "UPDATE answers") {

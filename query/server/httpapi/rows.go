@@ -24,6 +24,7 @@ type QueryAnswer struct {
 	Rows      []map[string]any `json:"rows" nullable:"false" doc:"the text of numbers is exact, also of varints and bigints beyond 2^53, which readers of doubles round; decimals, NaN, Infinity and -Infinity are strings, as are map keys"`
 	PageState *string          `json:"page_state" doc:"send it to get what follows; null: nothing does"`
 	Warnings  []string         `json:"warnings" nullable:"false"`
+	Engine    string           `json:"engine" enum:"cql,sql" doc:"the engine that answered; a stream has it in the Nodedb-Engine header"`
 }
 
 var errRows = errors.New("httpapi: the engine's rows are cut short")
@@ -127,5 +128,6 @@ func appendAnswer(m *budget.Meter, dst []byte, r *query.Result) ([]byte, error) 
 		}
 		dst = types.AppendJSONString(dst, []byte(text))
 	}
-	return append(dst, "]}\n"...), nil
+	dst = append(append(dst, `],"engine":"`...), query.EngineOf(r)...)
+	return append(dst, "\"}\n"...), nil
 }

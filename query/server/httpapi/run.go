@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +17,9 @@ import (
 // flushSize is how many bytes of a stream are collected before they are sent.
 const flushSize = 64 << 10
 
+// engineHeader names the engine that answered, for streams, which have no place for it in the body.
+const engineHeader = "Nodedb-Engine"
+
 // query answers POST /v1/query.
 func (s *Server) query(w http.ResponseWriter, r *http.Request) {
 	var q QueryRequest
@@ -23,10 +27,16 @@ func (s *Server) query(w http.ResponseWriter, r *http.Request) {
 		refuse(w, p)
 		return
 	}
-	s.repeatable(w, r, &q, q.Keyspace, []string{q.CQL}, func(w http.ResponseWriter, a try) { s.runQuery(w, r, &q, a) })
+	asker := session(r, q.Keyspace)
+	var err error
+	if asker.Language, err = query.ParseLanguage(cmp.Or(q.Language, "auto")); err != nil {
+		refuse(w, problemOf(err))
+		return
+	}
+	s.repeatable(w, r, &q, asker, []string{q.CQL}, func(w http.ResponseWriter, a try) { s.runQuery(w, r, asker, &q, a) })
 }
 
-func (s *Server) runQuery(w http.ResponseWriter, r *http.Request, q *QueryRequest, a try) {
+func (s *Server) runQuery(w http.ResponseWriter, r *http.Request, asker *query.Session, q *QueryRequest, a try) {
 	stream, _ := accepts(r)
 	params, p := s.params(q, stream)
 	if p != nil {
@@ -34,7 +44,7 @@ func (s *Server) runQuery(w http.ResponseWriter, r *http.Request, q *QueryReques
 		return
 	}
 	params.Attempt, params.Effects = a.common, a.effects
-	run, p := s.runner(r, q, params)
+	run, p := s.runner(r, asker, q, params)
 	if p != nil {
 		refuse(w, p)
 		return
@@ -52,8 +62,7 @@ func (s *Server) runQuery(w http.ResponseWriter, r *http.Request, q *QueryReques
 
 // runner gives a function that runs the statement, page after page. A statement with values is prepared, so that they
 // are read as their markers' types.
-func (s *Server) runner(r *http.Request, q *QueryRequest, params *query.Params) (func(context.Context, *query.Params) (*query.Result, error), *Problem) {
-	session := session(r, q.Keyspace)
+func (s *Server) runner(r *http.Request, session *query.Session, q *QueryRequest, params *query.Params) (func(context.Context, *query.Params) (*query.Result, error), *Problem) {
 	if !given(q.Params) {
 		return func(ctx context.Context, p *query.Params) (*query.Result, error) {
 			return s.opts.Engine.Query(ctx, session, q.CQL, p)
@@ -91,6 +100,10 @@ func (s *Server) answerResult(w http.ResponseWriter, r *http.Request, res *query
 	if res.Kind == query.ResultSetKeyspace {
 		res.Warnings = append(res.Warnings, `USE ends with its request over HTTP; send "keyspace" with each`)
 	}
+	if res.SetLanguage {
+		res.Warnings = []string{`SET language has no effect over HTTP: send "language" with each request`}
+	}
+	w.Header().Set(engineHeader, query.EngineOf(res))
 	m := meterOf(r)
 	if p := charge(m, len(res.Rows)); p != nil {
 		refuse(w, p)
@@ -110,6 +123,7 @@ func (s *Server) stream(w http.ResponseWriter, r *http.Request, run func(context
 	res *query.Result) {
 	h := w.Header()
 	h.Set("Content-Type", ndjsonType)
+	h.Set(engineHeader, query.EngineOf(res))
 	h.Set("Cache-Control", "no-store")
 	h.Set("X-Content-Type-Options", "nosniff")
 	control := http.NewResponseController(w)
@@ -197,7 +211,7 @@ func (s *Server) batch(w http.ResponseWriter, r *http.Request) {
 	for i := range texts {
 		texts[i] = q.Statements[i].CQL
 	}
-	s.repeatable(w, r, &q, q.Keyspace, texts, func(w http.ResponseWriter, a try) {
+	s.repeatable(w, r, &q, session(r, q.Keyspace), texts, func(w http.ResponseWriter, a try) {
 		res, p := s.runBatch(r, &q, a)
 		if p != nil {
 			refuse(w, p)

@@ -28,12 +28,21 @@ func (r *request) answer(res *query.Result, id *[16]byte) error {
 		s.Keyspace = res.Keyspace
 		c.session.Store(&s)
 	}
+	if res.SetLanguage {
+		s := *c.session.Load()
+		s.Language = r.session.Language
+		c.session.Store(&s)
+	}
+	var payload map[string][]byte
+	if c.reports && res.Kind == query.ResultRows {
+		payload = map[string][]byte{wire.PayloadEngine: []byte(query.EngineOf(res))}
+	}
 	var meta *wire.Metadata
 	var o wire.RowsOptions
 	if res.Kind == query.ResultRows {
 		meta, o = r.metadata(res, id)
 	}
-	buf := c.begin(r.header, res.TraceID, res.Warnings)
+	buf := c.begin(r.header, res.TraceID, res.Warnings, payload)
 	switch res.Kind {
 	case query.ResultRows:
 		buf = c.writer.Reserve(buf, len(res.Rows)+len(res.PageState)+len(meta.Bytes())+rowsHeadBytes)
@@ -54,8 +63,9 @@ func (r *request) answer(res *query.Result, id *[16]byte) error {
 // rowsHeadBytes is more than what a ROWS result has beside its rows, its page state and its metadata.
 const rowsHeadBytes = 128
 
-// begin begins the answer's frame with what stands before the message: tracing id, then warnings, which v3 can't carry.
-func (c *conn) begin(h wire.Header, id trace.ID, warnings []string) []byte {
+// begin begins the answer's frame with what stands before the message: tracing id, then warnings and
+// custom payload, which v3 can't carry.
+func (c *conn) begin(h wire.Header, id trace.ID, warnings []string, payload map[string][]byte) []byte {
 	h = wire.Header{Version: h.Version, Response: true, Stream: h.Stream, Op: wire.OpResult}
 	traced, warned := id != trace.ID{}, len(warnings) > 0 && h.Version >= wire.V4
 	if traced {
@@ -64,12 +74,18 @@ func (c *conn) begin(h wire.Header, id trace.ID, warnings []string) []byte {
 	if warned {
 		h.Flags |= wire.FlagWarning
 	}
+	if payload != nil {
+		h.Flags |= wire.FlagCustomPayload
+	}
 	buf := c.writer.Begin(h)
 	if traced {
 		buf = append(buf, id[:]...)
 	}
 	if warned {
 		buf = wire.AppendStringList(buf, warnings)
+	}
+	if payload != nil {
+		buf = wire.AppendBytesMap(buf, payload)
 	}
 	return buf
 }
@@ -110,7 +126,7 @@ func (r *request) answerPrepared(p *query.Prepared) error {
 	}
 	body := m.Append(nil, r.header.Version) // not between Begin and End: a panic there would leave the writer locked
 	r.endTrace(nil)
-	_ = c.writer.End(append(c.begin(r.header, r.params.TraceID, nil), body...))
+	_ = c.writer.End(append(c.begin(r.header, r.params.TraceID, nil, nil), body...))
 	return nil
 }
 

@@ -44,6 +44,7 @@ type conn struct {
 	version wire.Version
 	started bool // STARTUP has been answered
 	ready   bool // and authenticated
+	reports bool // STARTUP had wire.OptionReportEngine
 	future  bool // STARTUP had wire.OptionFutureTimestamps
 
 	session atomic.Pointer[query.Session]    // replaced by USE

@@ -60,6 +60,7 @@ func (c *conn) startup(h wire.Header, body []byte) error {
 	}
 	c.version, c.started = h.Version, true
 	c.future = m.Options[wire.OptionFutureTimestamps] == "true"
+	c.reports = m.Options[wire.OptionReportEngine] == "true" && h.Version >= wire.V4
 	c.show(&m)
 	if c.server.o.Certified != nil {
 		c.session.Store(query.NewSession(c.nc.RemoteAddr().String(), c.server.o.Certified(c.nc)))

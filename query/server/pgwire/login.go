@@ -58,6 +58,7 @@ func (c *conn) welcome(m *pgproto3.StartupMessage) error {
 		}
 	}
 	c.session.Keyspace = m.Parameters["database"]
+	c.session.Language = query.LanguageSQL
 	c.Send(&pgproto3.AuthenticationOk{})
 	for _, s := range fixed {
 		c.Send(&pgproto3.ParameterStatus{Name: s[0], Value: s[1]})

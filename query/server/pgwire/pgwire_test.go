@@ -113,6 +113,24 @@ func TestStatements(t *testing.T) {
 	says(t, c, "SELECT * FROM t WHERE k = $1", "SELECT 1", 1)
 }
 
+func TestLanguage(t *testing.T) {
+	c := open(t)
+	says(t, c, "INSERT INTO t (k) SELECT * FROM generate_series(1, 2)", "INSERT 0 2")
+	for _, step := range [][2]string{
+		{"SHOW language", "sql"}, {"SELECT avg(k) FROM t", "1.5"}, {"SELECT JSON k FROM t WHERE k = 1", `{"k": 1}`},
+		{"SET language = 'auto'"}, {"SHOW language", "auto"}, {"SELECT avg(k) FROM t", "1"}, {"SELECT avg(k) FROM t x", "1.5"},
+		{"SET language TO sql"}, {"SELECT avg(k) FROM t", "1.5"},
+	} {
+		results, err := c.PgConn().Exec(t.Context(), step[0]).ReadAll()
+		if err != nil || step[1] != "" && string(results[0].Rows[0][0]) != step[1] {
+			t.Errorf("%s: got %+v, %v; want %s", step[0], results, err, step[1])
+		}
+	}
+	says(t, c, "SELECT JSON k FROM t WHERE k = $1", "SELECT 1", 1)
+	says(t, c, "SET language = auto", "SET")
+	says(t, c, "SELECT k FROM t WHERE k = $1", "SELECT 1", 1)
+}
+
 func TestPortalsAndCancel(t *testing.T) {
 	c := open(t).PgConn()
 	f := c.Frontend()

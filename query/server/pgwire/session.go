@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/sql"
 )
 
@@ -71,6 +72,12 @@ func (c *conn) set(name, value string) error {
 			return err
 		}
 		c.level = level
+	case name == "language":
+		language, err := query.ParseLanguage(value)
+		if err != nil {
+			return err
+		}
+		c.session.Language = language
 	case name == "search_path":
 		c.session.Keyspace = value
 	case !slices.Contains(idle, name):
@@ -87,9 +94,10 @@ func (c *conn) set(name, value string) error {
 
 func (c *conn) setting(name string) (string, error) {
 	all := append([][2]string{{"consistency", c.level.String()}, {"search_path", c.session.Keyspace}}, fixed...)
+	all = append(all, [2]string{"language", c.session.Language.String()})
 	i := slices.IndexFunc(all, func(s [2]string) bool { return strings.EqualFold(s[0], name) })
 	if i < 0 {
-		return "", errorf("42704", "there is no setting %q; consistency and search_path can be set", name)
+		return "", errorf("42704", "there is no setting %q; consistency, language and search_path can be set", name)
 	}
 	return all[i][1], nil
 }

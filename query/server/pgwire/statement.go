@@ -46,7 +46,7 @@ func (c *conn) prepare(text string, oids []uint32) (*statement, error) {
 		if !body.Writes() {
 			st.columns = st.plan.Columns
 		}
-	case *plan.Describe:
+	case *plan.Select, *plan.Describe:
 		st.columns = st.plan.Columns
 	case *plan.Access:
 		if st.words[0] == "list" {

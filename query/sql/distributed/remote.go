@@ -44,7 +44,7 @@ type answer struct {
 	Rows, Next  []byte
 	Count, Read int
 	Cached      bool
-	Warnings    []string // of a fetched page
+	Warnings    []string // of a fetched page, or of a task
 
 	Joined bool // a node that knows nothing of joins says false, like one that finds the join too large
 	Beside [][]byte
@@ -102,6 +102,7 @@ func (s *scan) there(ctx context.Context, n *vnodes.Node, t *task) (outcome, err
 	if err != nil {
 		return outcome{}, err
 	}
+	s.warnings.add(a.Warnings)
 	if s.received.Add(int64(len(a.Rows))); t.Join != nil && (!a.Joined || len(a.Beside) != len(t.Join.Beside)) {
 		return outcome{}, nil
 	}
@@ -197,6 +198,7 @@ func (q *query) answer(ctx context.Context, req *request) *answer {
 	}
 	o, columns := s.here(ctx, t), t.gives().List()
 	a := &answer{Next: o.next, Read: o.read, Cached: o.cached, Joined: o.joined, Beside: o.beside}
+	a.Warnings = q.warnings.take()
 	for _, b := range o.batches {
 		operators.Check(budget.From(ctx).Charge(3 * int64(b.Bytes()))) // as vectors, as rows, and in the message
 		a.Rows, a.Count = b.AppendRows(a.Rows, columns), a.Count+b.N

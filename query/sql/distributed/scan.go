@@ -3,6 +3,7 @@ package distributed
 import (
 	"context"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/nodedb/nodedb/query/cql/exec"
@@ -319,6 +320,11 @@ func (s *scan) read(ctx context.Context, x *exec.Executor, p *plan.Plan, values 
 	res := operators.Must(x.Run(ctx, p, &exec.Params{Values: values, Level: s.terms.Level, PageSize: pageRows, PageState: after, HasNow: true, NowSeconds: s.terms.Seconds,
 		Identity: s.terms.Identity}))
 	defer res.Release()
+	for i, warning := range res.Warnings { // of collection_sum; CQL's guardrails for pages don't apply to SQL
+		if strings.HasPrefix(warning, plan.WrapWarningPrefix) {
+			s.warnings.add(res.Warnings[i : i+1])
+		}
+	}
 	var of []*types.Type
 	for _, c := range res.Columns {
 		of = append(of, c.Type)
