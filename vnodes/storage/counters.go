@@ -19,28 +19,28 @@ func (e *Engine) showCounts(r *metrics.Registry) {
 	show := func(name, help string, v *atomic.Uint64) {
 		r.CounterFunc(name, help, func() float64 { return float64(v.Load()) })
 	}
-	show("nodedb_storage_writes_total", "Calls of Apply that became visible.", &c.writes)
-	show("nodedb_storage_refused_writes_total", "Calls of Apply refused: dropped table, full disk, too large.", &c.refused)
-	show("nodedb_storage_slowed_writes_total", "Calls of Apply that waited because flushes or compactions are behind.", &e.pace.slept)
-	show("nodedb_storage_hot_collapses_total", "Hot keys whose chain of operands was put as one value.", &c.collapses)
-	show("nodedb_storage_reads_total", "Pages read, but for those that the row cache gave.", &c.reads)
-	show("nodedb_storage_entries_total", "Rows and partition headers looked at by reads, dead ones included.", &c.entries)
-	show("nodedb_storage_slow_disk_total", "Writes and syncs of the store's files that took a second or longer.", &e.slow.slow)
-	r.GaugeFunc("nodedb_storage_indexes_building", "Secondary indexes that aren't built yet: replicas look at all rows for them.", func() float64 { return float64(e.building()) })
-	show("nodedb_storage_reads_in_doubt_total", "Pages that waited until what they show was synced.", &c.doubts)
+	show("nodedb_storage_writes_total", "Writes applied to the local store.", &c.writes)
+	show("nodedb_storage_refused_writes_total", "Writes refused by the local store because the table was dropped, the disk is full or the write is too large.", &c.refused)
+	show("nodedb_storage_slowed_writes_total", "Writes that were delayed because flushes or compactions are behind.", &e.pace.slept)
+	show("nodedb_storage_hot_collapses_total", "Times that the pending updates of a frequently written row were merged into one value.", &c.collapses)
+	show("nodedb_storage_reads_total", "Pages read from the local store, excluding row cache hits.", &c.reads)
+	show("nodedb_storage_entries_total", "Rows and partition headers examined by reads, including tombstones and expired rows.", &c.entries)
+	show("nodedb_storage_slow_disk_total", "Disk writes and syncs that took one second or longer.", &e.slow.slow)
+	r.GaugeFunc("nodedb_storage_indexes_building", "Secondary indexes that are still being built. Queries that need one scan all rows meanwhile.", func() float64 { return float64(e.building()) })
+	show("nodedb_storage_reads_in_doubt_total", "Reads that waited for the rows they return to be synced to disk.", &c.doubts)
 }
 
 // show shows the row cache's figures.
 func (c *rowCache) show(r *metrics.Registry) {
-	r.CounterFunc("nodedb_storage_row_cache_hits_total", "Rows that the row cache gave.", func() float64 {
+	r.CounterFunc("nodedb_storage_row_cache_hits_total", "Row cache hits.", func() float64 {
 		hits, _, _ := c.figures()
 		return float64(hits)
 	})
-	r.CounterFunc("nodedb_storage_row_cache_misses_total", "Times that the row cache was asked for a row in vain; a read may ask twice.", func() float64 {
+	r.CounterFunc("nodedb_storage_row_cache_misses_total", "Row cache misses. One read can miss twice.", func() float64 {
 		_, misses, _ := c.figures()
 		return float64(misses)
 	})
-	r.GaugeFunc("nodedb_storage_row_cache_bytes", "Rows in the row cache, old ones included.", func() float64 {
+	r.GaugeFunc("nodedb_storage_row_cache_bytes", "Size of the row cache, including stale rows.", func() float64 {
 		_, _, bytes := c.figures()
 		return float64(bytes)
 	})
@@ -57,20 +57,24 @@ func (e *Engine) showPebble(r *metrics.Registry) {
 			return value(e.db.Metrics())
 		})
 	}
-	show("nodedb_storage_disk_bytes", "What the store takes on disk.", func(m *pebble.Metrics) float64 { return float64(m.DiskSpaceUsage()) })
-	show("nodedb_storage_memtable_bytes", "Memtables, flushing ones included.", func(m *pebble.Metrics) float64 { return float64(m.MemTable.Size) })
-	show("nodedb_storage_cache_bytes", "The block cache.", func(m *pebble.Metrics) float64 { return float64(m.BlockCache.Size) })
-	show("nodedb_storage_cache_hits", "Block cache hits since the start.", func(m *pebble.Metrics) float64 { return float64(m.BlockCache.Hits) })
-	show("nodedb_storage_cache_misses", "Block cache misses since the start.", func(m *pebble.Metrics) float64 { return float64(m.BlockCache.Misses) })
-	show("nodedb_storage_read_amplification", "Sorted runs that a read may look into.", func(m *pebble.Metrics) float64 { return float64(m.ReadAmp()) })
-	show("nodedb_storage_written_bytes", "What was written to disk since the start: log, flushes and compactions.", func(m *pebble.Metrics) float64 {
+	show("nodedb_storage_disk_bytes", "Disk space used by the store: SSTables, the commit log and files that await deletion.", func(m *pebble.Metrics) float64 { return float64(m.DiskSpaceUsage()) })
+	show("nodedb_storage_data_bytes", "Disk space used by live SSTables.",
+		func(m *pebble.Metrics) float64 { return float64(usageOf(m).Data) })
+	show("nodedb_storage_commit_log_bytes", "Disk space used by the commit log, including files kept for reuse.",
+		func(m *pebble.Metrics) float64 { return float64(usageOf(m).CommitLog) })
+	show("nodedb_storage_memtable_bytes", "Size of the memtables, including those being flushed.", func(m *pebble.Metrics) float64 { return float64(m.MemTable.Size) })
+	show("nodedb_storage_cache_bytes", "Size of the block cache.", func(m *pebble.Metrics) float64 { return float64(m.BlockCache.Size) })
+	show("nodedb_storage_cache_hits", "Block cache hits since the node started.", func(m *pebble.Metrics) float64 { return float64(m.BlockCache.Hits) })
+	show("nodedb_storage_cache_misses", "Block cache misses since the node started.", func(m *pebble.Metrics) float64 { return float64(m.BlockCache.Misses) })
+	show("nodedb_storage_read_amplification", "Largest number of SSTables that a read of one row may have to consult.", func(m *pebble.Metrics) float64 { return float64(m.ReadAmp()) })
+	show("nodedb_storage_written_bytes", "Bytes written by the commit log, flushes and compactions since the node started.", func(m *pebble.Metrics) float64 {
 		n := m.WAL.BytesWritten
 		for i := range m.Levels {
 			n += m.Levels[i].TableBytesFlushed + m.Levels[i].TableBytesCompacted
 		}
 		return float64(n)
 	})
-	show("nodedb_storage_compaction_debt_bytes", "Bytes that compactions are behind.", func(m *pebble.Metrics) float64 {
+	show("nodedb_storage_compaction_debt_bytes", "Estimated bytes that compaction has to rewrite to catch up.", func(m *pebble.Metrics) float64 {
 		return float64(m.Compact.EstimatedDebt)
 	})
 }

@@ -1,0 +1,28 @@
+package storage
+
+import "github.com/cockroachdb/pebble/v2"
+
+// Usage divides the store's disk space by purpose. Only Data follows the amount of data. Pebble keeps commit log files
+// for reuse, so their size depends on how much a node has written since it started, and differs between equal replicas.
+type Usage struct {
+	Total     uint64 // also counts SSTables that await deletion, and the output of running compactions
+	Data      uint64 // live SSTables
+	CommitLog uint64
+}
+
+func usageOf(m *pebble.Metrics) Usage {
+	return Usage{
+		Total:     m.DiskSpaceUsage(),
+		Data:      m.Table.Local.LiveSize + m.BlobFiles.Local.LiveSize,
+		CommitLog: m.WAL.PhysicalSize + m.WAL.ObsoletePhysicalSize,
+	}
+}
+
+// Usage returns the store's disk space; all zero once the store is closed.
+func (e *Engine) Usage() Usage {
+	if e.enter() != nil {
+		return Usage{}
+	}
+	defer e.leave()
+	return usageOf(e.db.Metrics())
+}
