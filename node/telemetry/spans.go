@@ -95,12 +95,13 @@ func spansOf(s *trace.Session) map[netip.AddrPort]*span {
 	return all
 }
 
-// message is an ExportTraceServiceRequest with a resource for each node.
-func (e *Exporter) message(batch []trace.Session) object {
+// message is an ExportTraceServiceRequest with a resource for each node. It also returns the number of spans.
+func (e *Exporter) message(batch []trace.Session) (request object, count int) {
 	byNode := map[netip.AddrPort][]*span{}
 	for i := range batch {
 		for node, s := range spansOf(&batch[i]) {
 			byNode[node] = append(byNode[node], s)
+			count++
 		}
 	}
 	var resources []object
@@ -110,5 +111,5 @@ func (e *Exporter) message(batch []trace.Session) object {
 			"scopeSpans": []object{{"scope": object{"name": "nodedb", "version": e.o.Release}, "spans": spans}},
 		})
 	}
-	return object{"resourceSpans": resources}
+	return object{"resourceSpans": resources}, count
 }

@@ -4,11 +4,8 @@
 package telemetry
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"fmt"
-	"io"
 	"log/slog"
 	"net/http"
 	"strings"
@@ -21,9 +18,7 @@ import (
 const (
 	maxQueued   = 2048 // sessions; more are dropped
 	maxBatch    = 256  // sessions of one message
-	maxAnswer   = 64 << 10
 	gatherFor   = 200 * time.Millisecond
-	sendTimeout = 5 * time.Second
 	lastTimeout = time.Second // for all that is left when the node stops
 )
 
@@ -37,20 +32,27 @@ type Options struct {
 	Metrics          *metrics.Registry
 }
 
-// Exporter never has a request wait: what the collector doesn't take at the first try, or in time, is counted and dropped.
+// Exporter sends traces in batches, one batch at a time. It never delays a request: while it waits to retry a batch, new
+// traces are queued, and those beyond maxQueued are counted and dropped.
 type Exporter struct {
-	o             Options
-	queue         chan trace.Session
-	sent, dropped metrics.Counter
-	failing       bool // Run's: the log tells of the first failure of many
+	o     Options
+	queue chan trace.Session
+
+	sent, dropped, rejectedSpans, retries metrics.Counter
+
+	failing, warned bool // of Run, which logs only the first of consecutive failures and of consecutive warnings
 }
 
 // New makes an exporter; Run has it send.
 func New(o Options) *Exporter {
 	o.Endpoint = strings.TrimSuffix(strings.TrimSuffix(o.Endpoint, "/"), "/v1/traces") + "/v1/traces"
 	return &Exporter{o: o, queue: make(chan trace.Session, maxQueued),
-		sent:    o.Metrics.Counter("nodedb_traces_exported_total", "Traced requests that the collector took."),
-		dropped: o.Metrics.Counter("nodedb_traces_dropped_total", "Traced requests that the collector didn't take, or not fast enough.")}
+		sent:          o.Metrics.Counter("nodedb_traces_exported_total", "Traces that the OTLP collector accepted."),
+		rejectedSpans: o.Metrics.Counter("nodedb_traces_rejected_spans_total", "Spans that the OTLP collector rejected in a partial success response."),
+		retries:       o.Metrics.Counter("nodedb_traces_retries_total", "Times that a batch of traces was sent to the OTLP collector again."),
+		dropped: o.Metrics.Counter("nodedb_traces_dropped_total",
+			"Traces lost because the OTLP collector rejected them, was unreachable or was too slow."),
+	}
 }
 
 // Add takes a session that has ended. It doesn't block.
@@ -73,16 +75,35 @@ func (e *Exporter) Run(ctx context.Context) {
 		if len(batch) == 0 {
 			continue
 		}
-		err := e.send(sending, batch)
-		if err != nil && !e.failing {
-			e.o.Logger.Warn("traces are dropped until the collector takes them", "why", err)
-		}
-		if e.failing = err != nil; e.failing {
-			e.dropped.Add(float64(len(batch)))
-		} else {
-			e.sent.Add(float64(len(batch)))
+		e.export(sending, ctx.Done(), batch)
+	}
+}
+
+// export sends a batch and counts the outcome.
+func (e *Exporter) export(ctx context.Context, stopping <-chan struct{}, batch []trace.Session) {
+	message, spans := e.message(batch)
+	partial, err := e.send(ctx, stopping, message)
+	lost := len(batch)
+	if err == nil {
+		// The collector does not say which spans it rejected, so traces are counted as lost in proportion, rounded up.
+		rejected := int(min(max(partial.Rejected, 0), rejectedCount(spans)))
+		lost = (rejected*len(batch) + spans - 1) / spans
+		e.rejectedSpans.Add(float64(rejected))
+		if rejected > 0 {
+			err = fmt.Errorf("the collector rejected %d of %d spans: %s", rejected, spans, partial.Message)
 		}
 	}
+	e.dropped.Add(float64(lost))
+	e.sent.Add(float64(len(batch) - lost))
+
+	warning := err == nil && partial.Message != ""
+	switch {
+	case err != nil && !e.failing:
+		e.o.Logger.Warn("traces are being dropped; check the OTLP collector", "why", err)
+	case warning && !e.warned:
+		e.o.Logger.Warn("the OTLP collector accepted the traces with a warning", "warning", partial.Message)
+	}
+	e.failing, e.warned = err != nil, warning
 }
 
 func (e *Exporter) gather(ctx context.Context) (batch []trace.Session) {
@@ -99,32 +120,4 @@ func (e *Exporter) gather(ctx context.Context) (batch []trace.Session) {
 		}
 	}
 	return batch
-}
-
-func (e *Exporter) send(ctx context.Context, batch []trace.Session) error {
-	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
-	defer cancel()
-	body, err := json.Marshal(e.message(batch))
-	if err != nil {
-		return err
-	}
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, e.o.Endpoint, bytes.NewReader(body))
-	if err != nil {
-		return err
-	}
-	for _, h := range e.o.Headers {
-		name, value, _ := strings.Cut(h, "=")
-		r.Header.Set(name, value)
-	}
-	r.Header.Set("Content-Type", "application/json")
-	answer, err := e.o.Client.Do(r)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = answer.Body.Close() }()
-	_, _ = io.CopyN(io.Discard, answer.Body, maxAnswer) // so that the connection is used again
-	if answer.StatusCode/100 != 2 {
-		return fmt.Errorf("%s answers %s", e.o.Endpoint, answer.Status)
-	}
-	return nil
 }

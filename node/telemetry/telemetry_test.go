@@ -22,7 +22,7 @@ func (c collector) RoundTrip(r *http.Request) (*http.Response, error) {
 		<-r.Context().Done()
 		return nil, r.Context().Err()
 	}
-	return &http.Response{StatusCode: int(c), Body: http.NoBody}, nil
+	return &http.Response{StatusCode: int(c), Header: http.Header{}, Body: http.NoBody}, nil
 }
 
 func TestNoCollectorHoldsANodeUp(t *testing.T) {
