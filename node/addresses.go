@@ -135,7 +135,7 @@ func (n *Node) readdressed(id vnodes.HostID) {
 		return
 	}
 	n.addressChanges.Add(1)
-	n.logger.Info("a member advertises new addresses", "host_id", id, "endpoints", n.cluster.book.Of(m))
+	n.logger.Info("a node advertises new addresses", "host_id", id, "endpoints", n.cluster.book.Of(m))
 	if m.State == vnodes.StateNormal {
 		n.cluster.notifyTopology(m, native.NewNode)
 	}
@@ -193,7 +193,8 @@ func contactProblem(members []*vnodes.Node, dc string, alive func(vnodes.HostID)
 		err = fmt.Errorf("%w: %d of %d are up", admin.ErrNoContact, local.up, local.total)
 	}
 	if err != nil && stranded {
-		err = errors.Join(err, errors.New("this node's address has changed; if the others' have too, set join to one of their new addresses"))
+		err = errors.Join(err, errors.New("this node's address has changed; if the other nodes' addresses have "+
+			"changed too, set join to one of their new addresses"))
 	}
 	return err
 }

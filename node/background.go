@@ -26,7 +26,8 @@ func (n *Node) forgetRounds(ctx context.Context) {
 		for _, ks := range n.cluster.View().Catalog.Keyspaces {
 			for _, t := range ks.Tables {
 				if err := n.forgetRoundsOf(ctx, t); err != nil && ctx.Err() == nil {
-					n.logger.Warn("what is kept of conditional writes can't be read", "keyspace", t.Keyspace, "table", t.Name, "why", err)
+					n.logger.Warn("cannot read the Paxos state of lightweight transactions",
+						"keyspace", t.Keyspace, "table", t.Name, "why", err)
 				}
 			}
 		}
@@ -55,7 +56,7 @@ func (n *Node) keepBackups(ctx context.Context) {
 	}
 	if n.Backup == nil {
 		failing.Set(1)
-		n.logger.Error("backup_place is set, but the program that runs this node takes no backups")
+		n.logger.Error("backup_destination is set, but the program that embeds this node does not support scheduled backups")
 		return
 	}
 	for looked := time.Now(); clock.Sleep(ctx, time.Second) == nil; { // the times may change, and so may the clock
@@ -66,11 +67,11 @@ func (n *Node) keepBackups(ctx context.Context) {
 		}
 		if summary, err := n.Backup(ctx, n.cluster.Config()); err != nil {
 			failing.Set(1)
-			n.logger.Error("the scheduled backup failed", "why", err)
+			n.logger.Error("scheduled backup failed", "why", err)
 		} else {
 			failing.Set(0)
 			done.Set(float64(time.Now().Unix()))
-			n.logger.Info("the scheduled backup is done", "what", summary)
+			n.logger.Info("scheduled backup completed", "what", summary)
 		}
 		looked = time.Now()
 	}

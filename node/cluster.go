@@ -209,9 +209,9 @@ func disagreement(op schema.Op, slow, down []string) string {
 	if len(late) == 1 {
 		who = "node has"
 	}
-	text := fmt.Sprintf("The change is decided, but %d %s not applied it yet: %s.", len(late), who, api.ListNames(late))
+	text := fmt.Sprintf("The schema change is committed, but %d %s not applied it yet: %s.", len(late), who, api.ListNames(late))
 	if destroys {
-		text += " What is written through them until they do may be acknowledged and go with the old data."
+		text += " Until then, writes coordinated by those nodes may be acknowledged and then deleted with the old data."
 	}
 	return text
 }

@@ -61,9 +61,10 @@ func (n *Node) applied(st *metalog.State, target schema.Target) {
 func (n *Node) followHorizons(st *metalog.State) {
 	if st.Horizons.Epoch != n.cluster.View().Horizons.Epoch {
 		if err := purge.Outdated(n.engine, n.cluster.self, st); errors.Is(err, purge.ErrOutdated) && n.Config.AcceptOutdatedData {
-			n.logger.Warn("going on, by accept_outdated_data", "why", err)
+			n.logger.Warn("continuing with outdated data, because accept_outdated_data is set", "why", err)
 			if err := purge.AcceptOutdated(n.engine, st); err != nil {
-				n.logger.Warn("the next start needs accept_outdated_data again", "why", err)
+				n.logger.Warn("cannot record that the outdated data was accepted; the next start requires "+
+					"accept_outdated_data again", "why", err)
 			}
 		} else if err != nil {
 			n.stopOutdated(peers.OutdatedAdvice(err, nameIn(st, n.cluster.self)))

@@ -89,11 +89,11 @@ func (p purging) Sweep(ctx context.Context, table row.StorageID, what row.Purge,
 
 func (p purging) Delivered(ctx context.Context, t *schema.Table, h row.Horizon) error {
 	if awaited, err := p.n.batches.Awaited(t.Storage, h); err != nil || awaited {
-		return cmp.Or(err, errors.New("it keeps a logged batch that isn't written yet"))
+		return cmp.Or(err, errors.New("a logged batch in the batch log has not been written yet"))
 	}
 	for _, count := range p.n.hints.PendingAll() {
 		if count > 0 { // at ANY a hint may be all there is of a write
-			return errors.New("it has hints to deliver")
+			return errors.New("hints are waiting to be delivered")
 		}
 	}
 	return p.endRounds(ctx, t, h)
@@ -113,10 +113,10 @@ func (p purging) endRounds(ctx context.Context, t *schema.Table, h row.Horizon) 
 		done := make(chan error, 1)
 		p.Read(ctx, &coordinator.ReadRequest{Level: consistency.Serial, Table: t, Spec: spec}, func(_ []byte, err error) { done <- err })
 		if err := <-done; err != nil {
-			return fmt.Errorf("it can't finish a conditional write: %w", err)
+			return fmt.Errorf("cannot complete an unfinished lightweight transaction: %w", err)
 		}
 	}
-	return errors.New("it finishes conditional writes")
+	return errors.New("unfinished lightweight transactions are being completed")
 }
 
 // livePart is the purger's Live. Repair is wired before it.

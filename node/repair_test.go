@@ -57,7 +57,7 @@ func TestRepairMendsTheEntriesOfAnotherNode(t *testing.T) {
 			differs      bool
 		}{
 			{"true", nameIn(nodes[0].log.State(), nodes[2].cluster.self) + ": p = 1 AND c = 2 (no entry)", true},
-			{"false", "3 entries checked: 1 were missing", true},
+			{"false", "3 entries checked: 1 missing entries were written", true},
 			{"true", "3 entries checked: 0 are missing", false},
 		} {
 			p, err := FollowRepair(callAdmin(t, nodes[0], "repair", name, "verify="+step.verify, nil), nil, false)

@@ -66,8 +66,8 @@ func TestAJoinWaitsForRoom(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = n.Close(context.Background()) }()
-	log.await(t, "has room for 0 B")
-	if d := callAdmin(t, n, "doctor", "", "", nil); !strings.Contains(d.String(), "has room for 0 B") {
+	log.await(t, "has room for only 0 B")
+	if d := callAdmin(t, n, "doctor", "", "", nil); !strings.Contains(d.String(), "has room for only 0 B") {
 		t.Errorf("the doctor finds %v", d)
 	}
 	fs.spare.Store(1 << 20)

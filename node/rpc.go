@@ -31,7 +31,7 @@ func (c *cluster) AskApplied(ctx context.Context, n *vnodes.Node, epoch uint64, 
 // an older ring is in flight.
 func (c *cluster) handleApplied(in *rpc.Inbound) {
 	if len(in.Body) != 8 {
-		in.Reply(nil, &rpc.RemoteError{Code: rpc.CodeInvalid, Message: "applied: want an epoch of 8 bytes"})
+		in.Reply(nil, &rpc.RemoteError{Code: rpc.CodeInvalid, Message: "applied: expected an epoch of 8 bytes"})
 		return
 	}
 	epoch := binary.BigEndian.Uint64(in.Body)

@@ -37,7 +37,7 @@ func (n *Node) sqlOptions() (*distributed.Options, error) {
 func (c *cluster) handleSQL(in *rpc.Inbound) {
 	r := c.sql.Load()
 	if r == nil {
-		in.Reply(nil, &rpc.RemoteError{Code: rpc.CodeNotReady, Message: "the node runs no SQL now"})
+		in.Reply(nil, &rpc.RemoteError{Code: rpc.CodeNotReady, Message: "the node is not ready to run SQL queries"})
 		return
 	}
 	r.Handle(in)

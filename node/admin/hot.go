@@ -93,7 +93,8 @@ func (a *API) hot(w http.ResponseWriter, r *http.Request) {
 	long, _ := time.ParseDuration(cmp.Or(r.URL.Query().Get("for"), "1s"))
 	top, _ := strconv.Atoi(cmp.Or(r.URL.Query().Get("top"), "10"))
 	if long <= 0 || long > maxWatch || top < 1 || top > maxHot {
-		httpapi.Refuse(w, wire.Errorf(wire.CodeInvalid, "for takes a duration up to %v, and top a number from 1 to %d", maxWatch, maxHot))
+		httpapi.Refuse(w, wire.Errorf(wire.CodeInvalid,
+			`the parameter "for" must be a duration of at most %v, and "top" a number from 1 to %d`, maxWatch, maxHot))
 		return
 	}
 	httpapi.Reply(w, a.Hot(r.Context(), long, top))

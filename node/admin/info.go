@@ -24,7 +24,7 @@ func (a *API) info(r *http.Request) (api.Info, error) {
 	if name := r.URL.Query().Get("keyspace"); name != "" {
 		ks, ok := st.Catalog.Keyspace(name)
 		if !ok {
-			return api.Info{}, wire.Errorf(wire.CodeInvalid, "there is no keyspace %s", name)
+			return api.Info{}, wire.Errorf(wire.CodeInvalid, "keyspace %s does not exist", name)
 		}
 		replication = ks.Replication
 	}
@@ -104,7 +104,8 @@ func (a *API) endpoints(r *http.Request) (e api.Endpoints, err error) {
 	}
 	texts := strings.SplitN(r.URL.Query().Get("key"), ":", len(t.PartitionKey))
 	if len(texts) != len(t.PartitionKey) {
-		return e, wire.Errorf(wire.CodeInvalid, "the key has %d columns: put colons between them", len(t.PartitionKey))
+		return e, wire.Errorf(wire.CodeInvalid, "the partition key has %d columns: separate their values with colons",
+			len(t.PartitionKey))
 	}
 	values := make([][]byte, len(texts))
 	for i, c := range t.PartitionKey {

@@ -29,7 +29,7 @@ func (a *API) removeMember(w http.ResponseWriter, r *http.Request) {
 func (a *API) decommission(w http.ResponseWriter, r *http.Request) {
 	cancel, err := strconv.ParseBool(cmp.Or(r.URL.Query().Get("cancel"), "false"))
 	if err != nil {
-		httpapi.Refuse(w, wire.Errorf(wire.CodeInvalid, "cancel: want true or false, got %q", r.URL.Query().Get("cancel")))
+		httpapi.Refuse(w, wire.Errorf(wire.CodeInvalid, "cancel: expected true or false, got %q", r.URL.Query().Get("cancel")))
 		return
 	}
 	a.changeMember(w, r, func(ctx context.Context, id vnodes.HostID) ([]api.LostKeyspace, error) {
@@ -66,7 +66,7 @@ func (a *API) memberNamed(name string) (vnodes.HostID, error) {
 		return m.ID, nil
 	}
 	if vnodes.ParseAddress(name).Addr().IsValid() {
-		return vnodes.HostID{}, fmt.Errorf("%w: no member has the address %s", metalog.ErrInvalid, name)
+		return vnodes.HostID{}, fmt.Errorf("%w: no node in the cluster has the address %s", metalog.ErrInvalid, name)
 	}
 	return vnodes.ParseHostID(name)
 }
@@ -98,7 +98,8 @@ func (a *API) recovery(w http.ResponseWriter, r *http.Request) {
 	plan, err := a.Log.PlanRecovery(ctx)
 	if err == nil && r.Method == http.MethodPost {
 		if lost := strconv.Itoa(len(plan.Lost)); r.URL.Query().Get("lost") != lost {
-			err = fmt.Errorf("%w: %s nodes don't answer now: look at the plan again", metalog.ErrInvalid, lost)
+			err = fmt.Errorf("%w: the number of unreachable nodes is now %s: review the recovery plan again",
+				metalog.ErrInvalid, lost)
 		} else {
 			err = a.Log.Recover(ctx, plan)
 		}

@@ -20,7 +20,8 @@ func (a *API) slowStatements(*http.Request) (api.SlowStatements, error) {
 
 func (a *API) cancelQuery(r *http.Request) (httpapi.Health, error) {
 	if id, err := strconv.ParseUint(r.PathValue("id"), 10, 64); err != nil || !a.Activity.Cancel(id) {
-		return wellDone, wire.Errorf(wire.CodeInvalid, "no query %.30q runs on this node; it may have ended", r.PathValue("id"))
+		return wellDone, wire.Errorf(wire.CodeInvalid, "query %.30q is not running on this node; it may have finished",
+			r.PathValue("id"))
 	}
 	return wellDone, nil
 }

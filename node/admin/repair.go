@@ -65,7 +65,7 @@ func (a *API) repairTable(w http.ResponseWriter, r *http.Request) {
 	verify, err := strconv.ParseBool(cmp.Or(r.URL.Query().Get("verify"), "false"))
 	switch {
 	case err != nil:
-		httpapi.Refuse(w, wire.Errorf(wire.CodeInvalid, "verify: want true or false, got %q", r.URL.Query().Get("verify")))
+		httpapi.Refuse(w, wire.Errorf(wire.CodeInvalid, "verify: expected true or false, got %q", r.URL.Query().Get("verify")))
 		return
 	case !ok:
 		httpapi.Refuse(w, wire.Errorf(wire.CodeInvalid, "%s.%s: %v", r.PathValue("keyspace"), r.PathValue("table"), schema.ErrNoTable))

@@ -56,7 +56,7 @@ func (a *API) restore(r *http.Request) (httpapi.Health, error) {
 		}
 		now = row.Together(parts[:now])
 		if err := a.writeToAll(r.Context(), t, parts[:now]); err != nil {
-			return wellDone, wire.Errorf(wire.CodeOverloaded, "a restore writes to all replicas: %v", err)
+			return wellDone, wire.Errorf(wire.CodeOverloaded, "a restore must write to all replicas: %v", err)
 		}
 		parts = parts[now:]
 	}
@@ -72,7 +72,7 @@ func restoredRows(t *schema.Table, from io.Reader, room *[]byte) ([]row.Mutation
 	head, page, _ := bytes.Cut(*room, []byte("\n"))
 	var layout snapshot.Layout
 	if err := json.Unmarshal(head, &layout); err != nil {
-		return nil, fmt.Errorf("the first line: %w", err)
+		return nil, fmt.Errorf("invalid table layout in the first line: %w", err)
 	}
 	ids, err := layout.Into(t)
 	if err != nil || len(page) == 0 {

@@ -32,7 +32,7 @@ const (
 	ingestTimeout     = 10 * time.Second
 )
 
-var errNoFiles = errors.New("the table takes no files now")
+var errNoFiles = errors.New("the table cannot ingest SSTables now")
 
 // restoreBuffers hold a page or a file.
 var restoreBuffers = sync.Pool{New: func() any { return new([]byte) }}
@@ -89,7 +89,7 @@ func (a *API) ingest(body []byte) error {
 	var head ingestHead
 	at, err := binary.Decode(body, binary.BigEndian, &head)
 	if err != nil || head.Version != 1 || head.Range.Start >= head.Range.End {
-		return &rpc.RemoteError{Code: rpc.CodeInvalid, Message: "no file of version 1"}
+		return &rpc.RemoteError{Code: rpc.CodeInvalid, Message: "invalid SSTable ingest request: expected version 1"}
 	}
 	a.ingesting.Lock()
 	defer a.ingesting.Unlock()

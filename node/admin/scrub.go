@@ -52,7 +52,7 @@ func (a *API) scrub(w http.ResponseWriter, r *http.Request) {
 		return errors.Join(say(api.Scrub{Files: so.Files, Done: so.Done, Bytes: so.Bytes}), a.Repairer.Pace(r.Context(), bytes, took))
 	})
 	for _, d := range so.Damage {
-		a.Logger.Error("a file is damaged: stop the node, and run nodedb scrub --data DIR --mend", "file", d.File, "why", d.Why)
+		a.Logger.Error("a file is corrupt: stop the node and run nodedb scrub --data DIR --repair", "file", d.File, "why", d.Why)
 	}
 	if err == nil {
 		s, _ := scrubOf(&so, a.Log.State())
@@ -74,9 +74,11 @@ func ScrubData(ctx context.Context, o ScrubOptions) (s api.Scrub, err error) {
 	defer func() {
 		switch {
 		case errors.Is(err, storage.ErrLocked):
-			err = fmt.Errorf("a node runs on %s: stop it, or have it check itself by nodedb scrub HOST", o.Data)
+			err = fmt.Errorf("a running node is using %s: stop it, or check it online with nodedb scrub HOST", o.Data)
 		case errors.Is(err, storage.ErrCorrupt):
-			err = fmt.Errorf("%w\nThis can't be mended: move %s away, and start the node with --replace and its address, or restore a backup", err, o.Data)
+			err = fmt.Errorf("%w\n"+
+				"This cannot be repaired: move %s away and start the node with --replace and its own address, or "+
+				"restore a backup", err, o.Data)
 		}
 	}()
 	e, err := storage.OpenToScrub(storage.Options{FS: o.FS, Dir: filepath.Join(o.Data, "store")})
@@ -102,7 +104,8 @@ func ScrubData(ctx context.Context, o ScrubOptions) (s api.Scrub, err error) {
 	case !o.Mend || len(so.Damage) == 0:
 		return s, nil
 	case onlyCopy && !o.Lose:
-		return s, errors.New("nothing was cut out, since no other node has these rows: restore a backup, or give them up by --lose")
+		return s, errors.New("nothing was removed, because no other node has the corrupt rows: restore a backup, or " +
+			"discard them with --accept-data-loss")
 	}
 	err = e.Mend(ctx, so.Damage)
 	s.Mended = err == nil

@@ -33,9 +33,10 @@ func (a *API) changeSetting(r *http.Request) (api.Setting, error) {
 	name, query := r.PathValue("name"), r.URL.Query()
 	switch {
 	case !query.Has("value"):
-		return api.Setting{}, wire.Errorf(wire.CodeInvalid, "say the new value in the query: ?value=…")
+		return api.Setting{}, wire.Errorf(wire.CodeInvalid, "missing parameter: pass the new value as ?value=…")
 	case name == "log_level" && a.LogLevel == nil:
-		return api.Setting{}, wire.Errorf(wire.CodeInvalid, "log_level: the program that runs this node keeps the log")
+		return api.Setting{}, wire.Errorf(wire.CodeInvalid,
+			"log_level cannot be changed: the program that embeds this node controls logging")
 	}
 	a.tuning.Lock()
 	defer a.tuning.Unlock()
@@ -43,7 +44,8 @@ func (a *API) changeSetting(r *http.Request) (api.Setting, error) {
 	if err != nil {
 		return api.Setting{}, wire.Errorf(wire.CodeInvalid, "%v", err)
 	}
-	a.Logger.Warn("a setting is changed until the next start", "name", name, "from", a.Cluster.Config().Values()[name], "to", next.Values()[name])
+	a.Logger.Warn("setting changed until the next restart",
+		"name", name, "from", a.Cluster.Config().Values()[name], "to", next.Values()[name])
 	a.Tune(next)
 	all := a.describeSettings()
 	return all[slices.IndexFunc(all, func(s api.Setting) bool { return s.Name == name })], nil

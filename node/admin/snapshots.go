@@ -22,7 +22,7 @@ func (a *API) takeSnapshot(r *http.Request) (*snapshot.Snapshot, error) {
 	q := r.URL.Query()
 	ttl, err := time.ParseDuration(cmp.Or(q.Get("ttl"), "0"))
 	if err != nil || ttl < 0 {
-		return nil, wire.Errorf(wire.CodeInvalid, "ttl: want a time such as 24h, got %q", q.Get("ttl"))
+		return nil, wire.Errorf(wire.CodeInvalid, "ttl: expected a duration such as 24h, got %q", q.Get("ttl"))
 	}
 	return a.Snapshots.Take(r.Context(), r.PathValue("name"), ttl, q["table"]...)
 }

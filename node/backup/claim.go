@@ -39,7 +39,7 @@ const clockSlack = time.Hour
 
 // withDeadline bounds a command that makes a claim.
 func withDeadline(ctx context.Context) (context.Context, context.CancelFunc) {
-	return context.WithTimeoutCause(ctx, longest-clockSlack, fmt.Errorf("it took longer than %v", longest-clockSlack))
+	return context.WithTimeoutCause(ctx, longest-clockSlack, fmt.Errorf("the operation timed out after %v", longest-clockSlack))
 }
 
 // expired reports whether a command that began at a time, written as a backup's ID is, cannot be running any more.

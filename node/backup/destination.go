@@ -86,13 +86,13 @@ func (r *reading) open(ctx context.Context, s store, o ReadOptions) (err error) 
 	}
 	for _, name := range o.Tables {
 		if !slices.ContainsFunc(r.Tables, func(has string) bool { return strings.HasPrefix(has+".", name+".") }) {
-			return fmt.Errorf("backup %s has no %s; it has %.500s", r.ID, name, strings.Join(r.Tables, ", "))
+			return fmt.Errorf("backup %s does not contain %s; it contains %.500s", r.ID, name, strings.Join(r.Tables, ", "))
 		}
 	}
 	r.tables, err = r.state.Catalog.TablesNamed(o.Tables)
 	r.tables = slices.DeleteFunc(r.tables, func(t *schema.Table) bool { return !slices.Contains(r.Tables, t.Keyspace+"."+t.Name) })
 	if err == nil && len(r.tables) == 0 {
-		return errors.New("the backup has no table of users")
+		return errors.New("the backup contains no user tables")
 	}
 	return err
 }

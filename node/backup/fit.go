@@ -86,7 +86,8 @@ func fieldsOf(t *types.Type) string {
 // backup; or why the rows don't fit. The user types are known to fit (fitType).
 func fitColumns(from, to *schema.Table) (columns []*schema.Column, err error) {
 	if !sameKey(from, to) {
-		return nil, fmt.Errorf("the key of %s.%s is %s, that of the backup %s", to.Keyspace, to.Name, keyOf(to), keyOf(from))
+		return nil, fmt.Errorf("the primary key of %s.%s is %s, but in the backup it is %s",
+			to.Keyspace, to.Name, keyOf(to), keyOf(from))
 	}
 	for _, c := range from.Columns {
 		other := counterpart(c, to)

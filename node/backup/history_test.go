@@ -137,7 +137,7 @@ func (h *history) next(catalog *schema.Catalog) []string {
 // describe is the schema of a keyspace, without what the notes of a restore say was left out.
 func describe(k *schema.Keyspace, notes []string) (list []string) {
 	add := func(name, create string) {
-		if !slices.ContainsFunc(notes, func(note string) bool { return strings.Contains(note, k.Name+"."+name+" is left out") }) {
+		if !slices.ContainsFunc(notes, func(note string) bool { return strings.Contains(note, k.Name+"."+name+" is skipped") }) {
 			list = append(list, create)
 		}
 	}

@@ -102,10 +102,12 @@ func load(ctx context.Context, s store, id string) (*manifest, error) {
 func (m *manifest) decode(raw []byte) (err error) {
 	var e envelope
 	if json.Unmarshal(raw, &e) != nil || fmt.Sprintf("%x", sha256.Sum256(e.Backup)) != e.SHA256 {
-		return errors.New("it is encrypted, and needs --key-file; or it is damaged: then move it away to go on with the other backups")
+		return errors.New("the manifest is encrypted or damaged: pass --key-file, or move a damaged manifest " +
+			"away to use the other backups")
 	}
 	if err := json.Unmarshal(e.Backup, m); m.Version != Version || err != nil {
-		return errors.Join(fmt.Errorf("it has format %d, and this release reads %d: use a newer nodedb", m.Version, Version), err)
+		return errors.Join(fmt.Errorf("the backup has format version %d, but this release reads "+
+			"version %d: use a newer nodedb", m.Version, Version), err)
 	}
 	for _, p := range m.Nodes {
 		for _, o := range p.Files {
@@ -121,7 +123,7 @@ func (m *manifest) decode(raw []byte) (err error) {
 // check refuses names that would lead out of a folder.
 func (p *part) check(o *object) error {
 	if !snapshot.IsName(p.HostID) || !snapshot.IsName(o.Backup) || !snapshot.IsName(o.Name) {
-		return fmt.Errorf("%q is no name of a file", p.nameOf(o))
+		return fmt.Errorf("%q is not a valid file name", p.nameOf(o))
 	}
 	return nil
 }
@@ -159,11 +161,12 @@ func choose(ctx context.Context, s store, id string) (*manifest, error) {
 	case err != nil:
 		return nil, err
 	case len(list) == 0:
-		return nil, errors.New("there is no finished backup in this place")
+		return nil, errors.New("there is no completed backup at this destination")
 	case id == "":
 		id = list[len(list)-1]
 	case !slices.Contains(list, id):
-		return nil, fmt.Errorf("there is no backup %q; the newest is %s, and nodedb backup list shows all", id, list[len(list)-1])
+		return nil, fmt.Errorf("backup %q does not exist; the newest is %s, and nodedb backup list shows all backups",
+			id, list[len(list)-1])
 	}
 	m, err := load(ctx, s, id)
 	if err != nil {
@@ -179,7 +182,7 @@ func (m *manifest) complete(ctx context.Context, s store) error {
 	}
 	for name, size := range m.objects() {
 		if got, ok := stored[name]; !ok || got != size {
-			return fmt.Errorf("backup %s is not whole: %s is missing or cut off", m.ID, name)
+			return fmt.Errorf("backup %s is incomplete: %s is missing or truncated", m.ID, name)
 		}
 	}
 	return nil
@@ -197,7 +200,7 @@ func (p *part) fetch(ctx context.Context, s store, o *object, to io.Writer) erro
 	sum := sha256.New()
 	_, err = io.Copy(io.MultiWriter(to, sum), r)
 	if err = cmp.Or(err, r.Close(), ctx.Err()); err == nil && fmt.Sprintf("%x", sum.Sum(nil)) != o.SHA256 {
-		return fmt.Errorf("%s is damaged: its checksum is wrong. Delete it, so that no later backup builds on it", p.nameOf(o))
+		return fmt.Errorf("%s is damaged: checksum mismatch. Delete the file, so that later backups do not reuse it", p.nameOf(o))
 	}
 	return err
 }

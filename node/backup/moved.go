@@ -25,7 +25,8 @@ func (t *taking) hostsWithMoved(ctx context.Context, ring *api.Status) (hosts []
 		}
 		has, err := remote.Get[api.Snapshots](ctx, t.members[m.HostID], "/v1/snapshots")
 		if err != nil {
-			return nil, fmt.Errorf("%w; start %s, or say --without %[2]s, which leaves out what it alone has", err, m.Address)
+			return nil, fmt.Errorf("%w; start %s, or pass --exclude-node %[2]s to skip the data that only this node has",
+				err, m.Address)
 		}
 		if slices.ContainsFunc(has.Snapshots, func(s snapshot.Snapshot) bool { return s.Moved && s.Name == t.snapshot }) {
 			hosts = append(hosts, m.Address)

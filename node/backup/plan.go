@@ -52,7 +52,8 @@ type planner struct {
 func planRestore(r request) (*restorePlan, error) {
 	keyspace, name, _ := strings.Cut(r.as, ".")
 	if name != "" && len(r.tables) > 1 || keyspace != "" && r.tables[0].Keyspace != r.tables[len(r.tables)-1].Keyspace {
-		return nil, errors.New("--as KEYSPACE is for the tables of one keyspace, --as KEYSPACE.TABLE for one table: name them")
+		return nil, errors.New("--as KEYSPACE requires tables from a single keyspace, and --as KEYSPACE.TABLE a " +
+			"single table: name the tables to restore")
 	}
 	p := &planner{request: r, catalog: r.live}
 	p.targets = map[*schema.Table]*target{}
@@ -89,7 +90,7 @@ func (p *planner) add(list *[]string, statement string) error {
 // addOrLeaveOut is add for something that holds no data of its own, and so is no reason to withhold the rows.
 func (p *planner) addOrLeaveOut(list *[]string, what, statement string) {
 	if err := p.add(list, statement); err != nil {
-		p.note("%s is left out: %v.", what, errors.Unwrap(err))
+		p.note("%s is skipped: %v.", what, errors.Unwrap(err))
 	}
 }
 
@@ -181,7 +182,7 @@ func (k *keyspacePlanner) createKeyspace() error {
 		ks.Options = fitReplication(&ks, k.nodes)
 	}
 	if !maps.Equal(ks.Options, k.from.Options) {
-		k.note("The replication is fitted to this cluster: %s", ks.Create())
+		k.note("The replication was adjusted to this cluster: %s", ks.Create())
 	}
 	return k.add(&k.before, ks.Create())
 }
@@ -196,10 +197,11 @@ func (k *keyspacePlanner) chooseTarget(from *schema.Table) error {
 	to.existed = live != nil
 	to.incomplete = live == nil || live.Options.Comment == k.incompleteComment(from)
 	if !to.incomplete && !k.merge {
-		return fmt.Errorf("%s exists: restore beside it by --as, drop it first, or say --merge, by which its newer writes and deletions stay", to)
+		return fmt.Errorf("%s already exists: restore under another name with --as, drop it first, or pass --merge, "+
+			"which keeps its newer writes and deletions", to)
 	}
 	if from.Options.Memory {
-		k.note("%s is kept in memory: no backup has its rows.", to)
+		k.note("%s is a memory table: backups do not contain its rows.", to)
 	}
 	k.targets[from] = to
 	return nil
@@ -297,7 +299,7 @@ func (k *keyspacePlanner) createIndexes(from, to *schema.Table) {
 		case other == nil:
 			k.addOrLeaveOut(&k.after, "Index "+k.name+"."+x.Name, unlessThere("INDEX", x.Create(to)))
 		case other.Create(table) != x.Create(to):
-			k.note("Index %s.%s is left out, because an index on %s has its name. Create it under another name: %s",
+			k.note("Index %s.%s is skipped, because an index on %s has the same name. Create it under another name: %s",
 				k.name, x.Name, table.Name, x.Create(to))
 		}
 	}
@@ -311,7 +313,7 @@ func (k *keyspacePlanner) createViews(from, to *schema.Table) {
 		case slices.ContainsFunc(to.Views, func(made *schema.View) bool { return made.Name == v.Name }):
 			// made by the restore that was cut off
 		case ks.View(v.Name) != nil || ks.Tables[v.Name] != nil || ks.SQLViews[v.Name] != "":
-			k.note("Materialized view %s.%s is left out, because its name is taken. Create it under another name: %s",
+			k.note("Materialized view %s.%s is skipped, because its name is already in use. Create it under another name: %s",
 				k.name, v.Name, v.Create(false))
 		default:
 			k.addOrLeaveOut(&k.after, "Materialized view "+k.name+"."+v.Name, unlessThere("VIEW", v.Create(false)))

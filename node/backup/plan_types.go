@@ -124,7 +124,7 @@ func (k *keyspacePlanner) createFunction(f *schema.Function) {
 	what := f.Kind() + " " + k.name + "." + f.Signature()
 	for _, text := range append(f.StateArgs(), f.Returns) {
 		if t, err := k.from.Type(text); err == nil && k.misfitIn(t) != nil {
-			k.note("%s is left out: %v.", what, k.misfitIn(t))
+			k.note("%s is skipped: %v.", what, k.misfitIn(t))
 			return
 		}
 	}
@@ -132,6 +132,6 @@ func (k *keyspacePlanner) createFunction(f *schema.Function) {
 	if live := k.keyspace().Function(f.Name, f.Args); live == nil {
 		k.addOrLeaveOut(&k.before, what, unlessThere(strings.ToUpper(f.Kind()), create))
 	} else if live.Create(k.keyspace()) != create {
-		k.note("%s differs from the backup's, and stays as it is.", what)
+		k.note("%s differs from the one in the backup, and is left unchanged.", what)
 	}
 }

@@ -66,7 +66,8 @@ func (r *restoring) run(ctx context.Context) error {
 		err = r.execute(ctx, r.after)
 	}
 	if err != nil {
-		return fmt.Errorf("%w\nThe tables are incomplete. Once the cause is gone, the same command with --id %s completes them", err, r.ID)
+		return fmt.Errorf("%w\n"+
+			"The tables are incomplete. Fix the cause, then run the same command with --id %s to complete them", err, r.ID)
 	}
 	r.count(ctx, counter)
 	return nil
@@ -79,12 +80,13 @@ func (r *restoring) plan(ctx context.Context) error {
 		return err
 	}
 	if r.state.Name != cmp.Or(r.cluster, ring.Cluster) {
-		return fmt.Errorf("the backup is of cluster %q, and this is %q: if that is meant, say --from-cluster %[1]q", r.state.Name, ring.Cluster)
+		return fmt.Errorf("the backup is from cluster %q, but this cluster is %q: to restore it anyway, "+
+			"pass --from-cluster %[1]q", r.state.Name, ring.Cluster)
 	}
 	asked := request{id: r.ID, backup: r.state.Catalog, tables: r.tables, as: r.as, merge: r.merge, nodes: map[string]int{}}
 	for _, n := range ring.Nodes {
 		if n.State == "down" || n.State == "removing" {
-			return fmt.Errorf("a restore writes to all replicas, and %s is %s", n.Address, n.State)
+			return fmt.Errorf("a restore must write to all replicas, but %s is %s", n.Address, n.State)
 		}
 		if n.Tokens > 0 {
 			asked.nodes[n.DC]++

@@ -37,7 +37,7 @@ func (r *restoring) restoreRoles(ctx context.Context) error {
 	for _, grant := range grants {
 		err := r.node.Execute(ctx, grant)
 		if refusal, ok := errors.AsType[*remote.Refusal](err); ok && refusal.Status == http.StatusBadRequest { // of a table that isn't restored, or granted already
-			r.notes = append(r.notes, fmt.Sprintf("Left out: %s: %s", grant, refusal.Detail))
+			r.notes = append(r.notes, fmt.Sprintf("Skipped: %s: %s", grant, refusal.Detail))
 		} else if err != nil {
 			return err
 		}

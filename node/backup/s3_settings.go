@@ -55,7 +55,7 @@ func loadS3Settings(ctx context.Context, options ...func(*awsconfig.LoadOptions)
 	s := s3Settings{region: cfg.Region, roots: caBundle(&cfg)}
 	s.endpoint, err = url.Parse(cmp.Or(custom, awsEndpoint(cfg.Region)))
 	if err != nil || s.endpoint.Host == "" || s.endpoint.Scheme != "http" && s.endpoint.Scheme != "https" {
-		return s, errors.New("AWS_ENDPOINT_URL has to be the store's https://HOST; leave it out for Amazon S3")
+		return s, errors.New("AWS_ENDPOINT_URL must be the object store's URL, such as https://HOST; unset it for Amazon S3")
 	}
 	if metadata == imds.ClientDisabled && aws.IsCredentialsProvider(cfg.Credentials, (*ec2rolecreds.Provider)(nil)) {
 		if custom != "" { // a store that requires no login

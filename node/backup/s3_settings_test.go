@@ -68,7 +68,7 @@ func TestS3SettingsFollowTheAWSConventions(t *testing.T) {
 		role + "bad":                           "getting AWS credentials",
 		"":                                     "no credentials were found",
 		"ENDPOINT_URL=http://127.0.0.1:2":      "127.0.0.1:2  unsigned",
-		keys + "ENDPOINT_URL_S3=store.example": "has to be the store's https://HOST",
+		keys + "ENDPOINT_URL_S3=store.example": "must be the object store's URL",
 	} {
 		t.Run(variables, func(t *testing.T) {
 			dir, others := mockAWS(t)

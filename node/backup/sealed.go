@@ -28,7 +28,7 @@ func seal(s store, keyFile string) (store, error) {
 	}
 	secret, err := hex.DecodeString(strings.TrimSpace(string(text)))
 	if err != nil || len(secret) != keyBytes {
-		return nil, fmt.Errorf("%s: want one key of 64 hexadecimal digits, as openssl rand -hex 32 prints", keyFile)
+		return nil, fmt.Errorf("%s: expected one key of 64 hexadecimal digits; create one with openssl rand -hex 32", keyFile)
 	}
 	return sealed{s, secret}, nil
 }
@@ -67,7 +67,7 @@ type unsealed struct {
 func (u unsealed) Read(p []byte) (int, error) {
 	n, err := u.plain.Read(p)
 	if _, ok := err.(sio.Error); ok {
-		err = fmt.Errorf("%s was not encrypted by this key, or is damaged: %w", u.name, err)
+		err = fmt.Errorf("%s was not encrypted with this key, or is damaged: %w", u.name, err)
 	}
 	return n, err
 }

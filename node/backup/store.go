@@ -43,7 +43,7 @@ func openStore(place string) (store, error) {
 	case scheme == "s3":
 		return openBucket(rest)
 	}
-	return nil, fmt.Errorf("want a folder or s3://BUCKET/PREFIX, got %q", place)
+	return nil, fmt.Errorf("the destination must be a directory or s3://BUCKET/PREFIX, got %q", place)
 }
 
 // copyBytes are written at a time.

@@ -71,8 +71,9 @@ func (r *restoring) report(command string) (s Summary, advice []string) {
 			if slices.ContainsFunc(from.Columns, func(c *schema.Column) bool { return c.Type.Kind == types.Counter }) {
 				how = "add the values that you want with UPDATE"
 			}
-			advice = append(advice, fmt.Sprintf("%s hides %s of the backup's rows. To get them back, restore beside it, and %s:\n"+
-				"  %s %s.%s --id %s --as %[1]s_restored", to, humanize.Comma(counts.Hidden), how, command, from.Keyspace, from.Name, r.ID))
+			advice = append(advice, fmt.Sprintf("Newer writes or deletes in %s hide %s of the backup's rows. To get "+
+				"them back, restore under another name, and %s:\n  %s %s.%s --id %s --as %[1]s_restored",
+				to, humanize.Comma(counts.Hidden), how, command, from.Keyspace, from.Name, r.ID))
 		}
 	}
 	return s, advice

@@ -72,17 +72,19 @@ func (t *taking) run(ctx context.Context) (*manifest, error) {
 		return nil, err
 	}
 	if _, isSealed := t.store.(sealed); !isSealed && !t.plain && slices.ContainsFunc(snapshots, func(s snapshot.Snapshot) bool { return s.Encrypted }) {
-		return nil, errors.New("the nodes encrypt their data: have the backup encrypted by --key-file, or say --plain")
+		return nil, errors.New("the nodes use encryption at rest: pass --key-file to encrypt the backup, or " +
+			"--no-encryption to store it unencrypted")
 	}
 	m.noteMoved(snapshots)
 	if err := m.gather(snapshots); err != nil {
 		return nil, err
 	}
 	if len(earlier) > 0 && earlier[0].Moved != m.Moved { // or restore and --keep would take it for the newest full backup
-		return nil, errors.New("a backup of moved ranges holds only a part of the rows: give it a destination of its own")
+		return nil, errors.New("a backup of moved ranges contains only some of the rows: use a separate destination for it")
 	}
 	if len(earlier) > 0 && earlier[0].state.ClusterID != m.state.ClusterID {
-		return nil, fmt.Errorf("this place has backups of another cluster (%s, id %x): give each cluster its own", earlier[0].state.Name, earlier[0].state.ClusterID)
+		return nil, fmt.Errorf("this destination has backups of another cluster (%s, id %x): use a separate "+
+			"destination for each cluster", earlier[0].state.Name, earlier[0].state.ClusterID)
 	}
 	return m, m.write(ctx, t.store, earlier, func() error { return t.copyAll(ctx, m) })
 }
@@ -125,13 +127,14 @@ func (t *taking) hosts(ctx context.Context) (hosts []string, err error) {
 		switch {
 		case slices.Contains(t.without, m.Address) || m.State == "removing" || m.Tokens == 0:
 		case m.State == "down":
-			return nil, fmt.Errorf("%s is down: start it, or say --without %[1]s, which leaves out what it alone has", m.Address)
+			return nil, fmt.Errorf("%s is down: start it, or pass --exclude-node %[1]s to skip the "+
+				"data that only this node has", m.Address)
 		default:
 			hosts = append(hosts, m.Address)
 		}
 	}
 	if err == nil && len(hosts) == 0 {
-		err = errors.New("no node is left to copy")
+		err = errors.New("no node is left to back up")
 	}
 	return hosts, err
 }
@@ -164,7 +167,7 @@ func (t *taking) findSnapshot(ctx context.Context, n remote.Node, s *snapshot.Sn
 			return nil
 		}
 	}
-	return fmt.Errorf("%s has no snapshot %q: see nodedb listsnapshots, or say --without %[1]s", n.Host, t.snapshot)
+	return fmt.Errorf("%s has no snapshot %q: see nodedb listsnapshots, or pass --exclude-node %[1]s", n.Host, t.snapshot)
 }
 
 func (t *taking) clearSnapshots(ctx context.Context, hosts []string) {
@@ -185,7 +188,7 @@ func (m *manifest) gather(snapshots []snapshot.Snapshot) error {
 			return fmt.Errorf("the snapshot of %s: %w", s.Address, err)
 		}
 		if m.state != nil && (m.state.RingEpoch != st.RingEpoch || !slices.Equal(m.Tables, s.Tables)) {
-			return errors.New("the nodes' snapshots are of different rings or tables: these changed meanwhile; try again")
+			return errors.New("the ring or the set of tables changed while the nodes took their snapshots; try again")
 		}
 		if m.state == nil || m.state.Epoch < st.Epoch {
 			m.state, m.State, m.Tables = st, s.State, s.Tables
@@ -216,7 +219,8 @@ func (m *manifest) covers() error {
 		replication := m.state.Catalog.ReplicationOf(t, m.state.Ring)
 		for _, r := range m.state.Ring.Place(replication).Ranges() {
 			if lacksQuorum(r.Replicas.Old, there) {
-				return fmt.Errorf("the nodes that are left out are most of the replicas of a range of keyspace %s: the backup would lack acknowledged writes", t.Keyspace)
+				return fmt.Errorf("the excluded nodes are a majority of the replicas of a range of keyspace %s: the "+
+					"backup could miss acknowledged writes", t.Keyspace)
 			}
 		}
 	}

@@ -18,9 +18,9 @@ func (p *planner) createSQLViews() {
 		for _, name := range slices.Sorted(maps.Keys(ks.SQLViews)) {
 			switch live := p.live.SQLView(ks.Name, name); {
 			case p.as != "" || live == "":
-				left[ks.CreateSQLView(name)] = errors.New("its query has the names from before --as")
+				left[ks.CreateSQLView(name)] = errors.New("its query uses the original names, which --as changes")
 			case live != ks.SQLViews[name]:
-				p.note("View %s.%s differs from the backup's, and stays as it is.", ks.Name, name)
+				p.note("View %s.%s differs from the one in the backup, and is left unchanged.", ks.Name, name)
 			}
 		}
 	}
@@ -34,6 +34,6 @@ func (p *planner) createSQLViews() {
 		}
 	}
 	for _, cql := range slices.Sorted(maps.Keys(left)) {
-		p.note("A view is left out (%v): %s", left[cql], cql)
+		p.note("A view is skipped (%v): %s", left[cql], cql)
 	}
 }

@@ -22,7 +22,7 @@ import (
 var (
 	ErrOptions = errors.New("bench: invalid option")
 	ErrServer  = errors.New("bench: the server")
-	ErrWrong   = errors.New("bench: a read gave what was not written")
+	ErrWrong   = errors.New("bench: a read returned data that was not written")
 )
 
 // Bounds and defaults.
@@ -122,25 +122,25 @@ func (o *Options) check() error {
 	}
 	switch {
 	case !slices.Contains(drivers, o.Driver):
-		return refuse("no driver %q: want one of %s", o.Driver, strings.Join(drivers, ", "))
+		return refuse("unknown driver %q: expected one of %s", o.Driver, strings.Join(drivers, ", "))
 	case o.Version < wire.MinVersion || o.Version > wire.MaxVersion:
-		return refuse("no protocol v%d: want 3 to 5", o.Version)
+		return refuse("unsupported protocol v%d: expected 3 to 5", o.Version)
 	case o.Conns < 1 || o.Conns > MaxConns:
-		return refuse("%d connections: want 1 to %d", o.Conns, MaxConns)
+		return refuse("%d connections: expected 1 to %d", o.Conns, MaxConns)
 	case slices.Min(o.InFlight) < 1 || slices.Max(o.InFlight) > MaxInFlight:
-		return refuse("%v in flight: want 1 to %d", o.InFlight, MaxInFlight)
+		return refuse("%v in flight: expected 1 to %d", o.InFlight, MaxInFlight)
 	case o.Rate < 0 || o.Seconds < 0 || o.Warm < 0 || o.Ops < 0:
 		return refuse("rate, seconds, warm and ops can't be negative")
 	case o.Rate > MaxRate:
-		return refuse("%.0f operations a second: at most %d", o.Rate, MaxRate)
+		return refuse("%.0f operations a second: the maximum is %d", o.Rate, MaxRate)
 	case o.Rows < 0 || o.Rows > MaxRows:
-		return refuse("%d rows: want 1 to %d", o.Rows, int64(MaxRows))
+		return refuse("%d rows: expected 1 to %d", o.Rows, int64(MaxRows))
 	case o.Keys != "" && !slices.Contains(distributions, o.Keys):
-		return refuse("no distribution of keys %q: want one of %s", o.Keys, strings.Join(distributions, ", "))
+		return refuse("unknown key distribution %q: expected one of %s", o.Keys, strings.Join(distributions, ", "))
 	case o.Replication < 1:
-		return refuse("replication factor %d", o.Replication)
+		return refuse("replication factor %d: expected at least 1", o.Replication)
 	case strings.ContainsAny(o.Keyspace, `"'; `):
-		return refuse("no name of a keyspace: %q", o.Keyspace)
+		return refuse("invalid keyspace name %q", o.Keyspace)
 	}
 	return nil
 }
@@ -148,7 +148,7 @@ func (o *Options) check() error {
 // workloads finds those that are named.
 func (o *Options) workloads() (list []*Workload, err error) {
 	if len(o.Workloads) == 0 {
-		return nil, fmt.Errorf("%w: no workload named: want some of %s", ErrOptions, strings.Join(Names(), ", "))
+		return nil, fmt.Errorf("%w: no workload specified: expected one or more of %s", ErrOptions, strings.Join(Names(), ", "))
 	}
 	for _, name := range o.Workloads {
 		w, err := find(name)
@@ -156,7 +156,7 @@ func (o *Options) workloads() (list []*Workload, err error) {
 			return nil, err
 		}
 		if w.Table.fill != nil && o.Files == nil {
-			return nil, fmt.Errorf("%w: %s: no files of flights", ErrOptions, name)
+			return nil, fmt.Errorf("%w: %s: the flights data files are missing", ErrOptions, name)
 		}
 		list = append(list, w)
 	}
@@ -295,7 +295,8 @@ func awaitAgreement(ctx context.Context, admin *wire.Client) error {
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("%w: the nodes have %d schemas after %s: %w", ErrServer, len(versions), schemaTimeout, ctx.Err())
+			return fmt.Errorf("%w: no schema agreement: the nodes have %d schema versions after %s: %w",
+				ErrServer, len(versions), schemaTimeout, ctx.Err())
 		case <-tick.C:
 		}
 	}

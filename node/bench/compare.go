@@ -28,13 +28,13 @@ type CompareOptions struct {
 // With an error, the comparison has what there is nonetheless.
 func Compare(ctx context.Context, o CompareOptions) (*Comparison, error) {
 	if o.Nodes < 1 || o.Nodes > maxNodes {
-		return nil, fmt.Errorf("%w: %d nodes: want 1 to %d", ErrOptions, o.Nodes, maxNodes)
+		return nil, fmt.Errorf("%w: %d nodes: expected 1 to %d", ErrOptions, o.Nodes, maxNodes)
 	}
 	if o.Peer == "" {
-		return nil, fmt.Errorf("%w: no command of a peer", ErrOptions)
+		return nil, fmt.Errorf("%w: no command specified for the peer database", ErrOptions)
 	}
 	if o.Warm < 0 || o.PeerWarm < 0 {
-		return nil, fmt.Errorf("%w: warm for %s and %s: want no less than 0", ErrOptions, o.Warm, o.PeerWarm)
+		return nil, fmt.Errorf("%w: warm-up times of %s and %s: they cannot be negative", ErrOptions, o.Warm, o.PeerWarm)
 	}
 	if _, err := o.Load.withDefaults(); err != nil {
 		return nil, err
@@ -90,7 +90,7 @@ func (c *Comparison) turn(ctx context.Context, o *CompareOptions, t *turn) (err 
 	if err != nil {
 		return err
 	}
-	say("%d nodes answer after %.1f s", o.Nodes, time.Since(begun).Seconds())
+	say("%d nodes are ready after %.1f s", o.Nodes, time.Since(begun).Seconds())
 	load := o.Load
 	load.Hosts, load.Pids, load.Copy = hosts, pids, t.s.copier()
 	if load.Consistency == 0 {

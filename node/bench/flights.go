@@ -67,7 +67,7 @@ func overFlights(name string, statement int, each func(o *op, row [][]byte) erro
 			return true, nil
 		}
 		if rows, sum := want(o.w.run.flights); o.rows != rows || o.sum != sum {
-			return false, fmt.Errorf("%w: %d rows of sum %d, want %d of %d", ErrWrong, o.rows, o.sum, rows, sum)
+			return false, fmt.Errorf("%w: %d rows with sum %d, expected %d with sum %d", ErrWrong, o.rows, o.sum, rows, sum)
 		}
 		return false, nil
 	}}
@@ -76,7 +76,7 @@ func overFlights(name string, statement int, each func(o *op, row [][]byte) erro
 // add adds an integer of so many bytes to the sum.
 func (o *op) add(value []byte, size int) error {
 	if len(value) != size {
-		return fmt.Errorf("%w: an integer of %d bytes, want %d", ErrWrong, len(value), size)
+		return fmt.Errorf("%w: an integer of %d bytes, expected %d", ErrWrong, len(value), size)
 	}
 	n := int64(0)
 	if size == 4 {

@@ -57,13 +57,15 @@ const (
 )
 
 var dimensions = []dimension{
-	{name: "nodes", about: "nodes, of which three hold each row, at QUORUM, each under the same load; CPU of all", sizes: []int64{3, 6}, list: pointLoads, nodes: func(n int64) int { return int(n) }},
-	{name: "tables", about: "tables of the cluster", sizes: []int64{1, 1000}, list: pointLoads, before: crowd},
-	{name: "vnodes", about: "tokens of a node", sizes: []int64{16, 256}, list: func(int64) []*Workload {
+	{name: "nodes", about: "nodes, with replication factor 3 at QUORUM and the same load per node; total CPU",
+		sizes: []int64{3, 6}, list: pointLoads, nodes: func(n int64) int { return int(n) }},
+	{name: "tables", about: "tables in the cluster", sizes: []int64{1, 1000}, list: pointLoads, before: crowd},
+	{name: "vnodes", about: "tokens per node", sizes: []int64{16, 256}, list: func(int64) []*Workload {
 		return append(pointLoads(0), named("e", smallRows))
 	}, flags: func(n int64) map[string]string { return map[string]string{"num-tokens": strconv.FormatInt(n, 10)} }},
 	{name: "partitions", about: "partitions on disk", sizes: []int64{smallRows, 10_000_000}, list: func(n int64) []*Workload { return []*Workload{named("read", n)} }, settle: true},
-	{name: "partition", about: "rows of a partition, a million rows in all", sizes: []int64{100, 10_000, deepRows}, list: deepLoads},
+	{name: "partition", about: "rows per partition, a million rows in total",
+		sizes: []int64{100, 10_000, deepRows}, list: deepLoads},
 	{name: "tombstones", about: "deleted rows before the first live one; an operation is a page", sizes: []int64{0, 10_000, 100_000, 1_000_000}, list: graveLoads,
 		flags: func(int64) map[string]string { return map[string]string{"tombstone-failure-threshold": "-1"} }}, // by default a node refuses such pages
 }
@@ -125,7 +127,7 @@ var firstPage = &kind{"page", func(o *op) {
 		return false, err
 	}
 	if got < graveRows && o.call.pageState == nil {
-		return false, fmt.Errorf("%w: the partition ends after %d rows, want %d", ErrWrong, got, graveRows)
+		return false, fmt.Errorf("%w: the partition ends after %d rows, expected %d", ErrWrong, got, graveRows)
 	}
 	return false, nil
 }}
@@ -147,11 +149,12 @@ func crowd(ctx context.Context, admin *wire.Client, size int64) error {
 // MeasureGrowth measures requests at each size of each dimension, on nodes of their own.
 func MeasureGrowth(ctx context.Context, o GrowthOptions) (list []Growth, err error) {
 	if o.Seconds <= 0 || o.InFlight < 1 || o.InFlight > MaxInFlight {
-		return nil, fmt.Errorf("%w: want some seconds, and 1 to %d in flight", ErrOptions, MaxInFlight)
+		return nil, fmt.Errorf("%w: expected a positive duration, and 1 to %d in flight", ErrOptions, MaxInFlight)
 	}
 	for _, name := range o.Only {
 		if !slices.ContainsFunc(dimensions, func(d dimension) bool { return d.name == name }) {
-			return nil, fmt.Errorf("%w: nothing called %q grows: want some of %s", ErrOptions, name, strings.Join(DimensionNames(), ", "))
+			return nil, fmt.Errorf("%w: unknown dimension %q: expected one or more of %s",
+				ErrOptions, name, strings.Join(DimensionNames(), ", "))
 		}
 	}
 	for i := range dimensions {

@@ -82,7 +82,7 @@ func (o *op) every(a answer, step, end, limit int64) error {
 		}
 		n := numberOf(o.key)
 		if n < o.row || n >= end || (n-o.row)%step != 0 || seen[n] {
-			return fmt.Errorf("%w: row number %d was not asked for, or comes twice", ErrWrong, n)
+			return fmt.Errorf("%w: row number %d was not requested, or was returned twice", ErrWrong, n)
 		}
 		seen[n] = true
 	}

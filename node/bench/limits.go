@@ -44,7 +44,7 @@ type Limit struct {
 // comes; with an error, those that were measured before it are given.
 func Limits(ctx context.Context, o LimitOptions) (limits []Limit, err error) {
 	if o.Seconds <= 0 || o.InFlight < 1 || o.InFlight > MaxInFlight {
-		return nil, fmt.Errorf("%w: want some seconds, and 1 to %d in flight", ErrOptions, MaxInFlight)
+		return nil, fmt.Errorf("%w: expected a positive duration, and 1 to %d in flight", ErrOptions, MaxInFlight)
 	}
 	dir, err := os.MkdirTemp(o.Dir, "nodedb-limits-")
 	if err != nil {

@@ -32,7 +32,7 @@ func (m *meter) settle(ctx context.Context, name string, say func(format string,
 	var rest resting
 	tick := time.NewTicker(restWindow)
 	defer tick.Stop()
-	say("%s: waiting until the server is at rest", name)
+	say("%s: waiting until the server is idle", name)
 	before, at := m.read(), time.Now()
 	for begun := at; at.Sub(begun) < mostSettle; {
 		select {
@@ -46,7 +46,7 @@ func (m *meter) settle(ctx context.Context, name string, say func(format string,
 		}
 		before, at = used, now
 	}
-	say("%s: the server is still busy after %.0f s, and is measured nonetheless", name, mostSettle.Seconds())
+	say("%s: the server is still busy after %.0f s; measuring anyway", name, mostSettle.Seconds())
 	return nil
 }
 

@@ -167,12 +167,12 @@ func (s *peerSystem) start(ctx context.Context, n int) (hosts []string, pids []i
 	for _, word := range strings.Fields(text) {
 		pid, err := strconv.Atoi(word)
 		if err != nil {
-			return nil, nil, fmt.Errorf("%s pids: %q is no process id", s.command, word)
+			return nil, nil, fmt.Errorf("%s pids: %q is not a process ID", s.command, word)
 		}
 		pids = append(pids, pid)
 	}
 	if len(pids) != n {
-		return nil, nil, fmt.Errorf("%s pids: %d processes, want %d", s.command, len(pids), n)
+		return nil, nil, fmt.Errorf("%s pids: %d processes, expected %d", s.command, len(pids), n)
 	}
 	return hosts, pids, nil
 }
@@ -216,7 +216,7 @@ func (s *peerSystem) copier() copier {
 func (s *peerSystem) number(command, text string) (int64, error) {
 	n, err := strconv.ParseInt(strings.TrimSpace(text), 10, 64)
 	if err != nil {
-		err = fmt.Errorf("%s %s: %q is no number", s.command, command, text)
+		err = fmt.Errorf("%s %s: %q is not a number", s.command, command, text)
 	}
 	return n, err
 }

@@ -82,7 +82,8 @@ const (
 func MeasureVolume(ctx context.Context, o VolumeOptions) (v *Volume, err error) {
 	rows := o.Bytes / rowBytes
 	if o.Steps < 1 || rows < int64(o.Steps) || o.InFlight < 1 || o.InFlight > MaxInFlight || o.Idle <= 0 || o.Quiet <= 0 {
-		return nil, fmt.Errorf("%w: want at least one row a step, 1 to %d in flight, and some time to settle and to idle", ErrOptions, MaxInFlight)
+		return nil, fmt.Errorf("%w: expected at least one row per step, 1 to %d in flight, and "+
+			"positive settle and idle times", ErrOptions, MaxInFlight)
 	}
 	s := &ownSystem{binary: o.Binary, prefix: o.Prefix, sync: o.Sync, parent: o.Dir}
 	defer func() { err = errors.Join(err, s.wipe()) }()
@@ -166,7 +167,7 @@ func (s *ownSystem) written(ctx context.Context) (int64, error) {
 	line, _, _ := strings.Cut(after, "\n")
 	n, err := strconv.ParseFloat(line, 64)
 	if err != nil {
-		return 0, fmt.Errorf("the node's metrics don't tell %s: %w", writtenMetric, err)
+		return 0, fmt.Errorf("the node's metrics do not include %s: %w", writtenMetric, err)
 	}
 	return int64(n), nil
 }
@@ -203,7 +204,7 @@ func (s *ownSystem) settle(ctx context.Context, quiet time.Duration) error {
 	for time.Since(since) < quiet {
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("the node still writes to its disk after %s: %w", settleWithin, ctx.Err())
+			return fmt.Errorf("the node is still writing to its disk after %s: %w", settleWithin, ctx.Err())
 		case <-tick.C:
 		}
 		now := serverWritten(pids)

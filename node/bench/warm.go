@@ -54,13 +54,13 @@ func (c *Comparison) warmUp(ctx context.Context, system string, load Options, mo
 		}
 		load.Workloads, load.Keep = []string{name}, searched && searchesIndexes(workload)
 		searched = searchesIndexes(workload)
-		say("warming with %s until its cost is steady, for %.0f s at most", name, most.Seconds())
+		say("warming up with %s until its cost is steady, for at most %.0f s", name, most.Seconds())
 		w := Warming{System: system, Workload: name}
 		err = w.until(most, func(d time.Duration) (*Result, error) {
 			load.Seconds = d
 			r, err := Run(ctx, load)
 			if errors.Is(err, ErrServer) && ctx.Err() == nil {
-				say("while it was warmed: %v", err)
+				say("during warm-up: %v", err)
 				err = nil
 			}
 			if err != nil || len(r.Results) == 0 {
@@ -117,6 +117,6 @@ func (c *Comparison) printWarmed(out io.Writer) {
 		for len(rest) > 0 && rest[0].System == system {
 			texts, rest = append(texts, rest[0].String()), rest[1:]
 		}
-		fmt.Fprintf(out, "warmed before, %s: %s\n", system, strings.Join(texts, "; "))
+		fmt.Fprintf(out, "warm-up, %s: %s\n", system, strings.Join(texts, "; "))
 	}
 }

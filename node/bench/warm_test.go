@@ -84,7 +84,7 @@ func TestPrintWarmed(t *testing.T) {
 	long := []float64{3, 2, 2, 2, 2, 2, 2}
 	c := Comparison{Warmed: []Warming{{"nodedb", "insert", 10, false, []float64{3}}, {"nodedb", "read", 10, false, nil}, {"peer", "insert", 70, true, long}}}
 	c.printWarmed(&out)
-	want := "warmed before, nodedb: insert 10 s, too short to tell; read 10 s, too short to tell\nwarmed before, peer: insert 70 s, steady (3.0 to 2.0 µs)\n"
+	want := "warm-up, nodedb: insert 10 s, too short to tell; read 10 s, too short to tell\nwarm-up, peer: insert 70 s, steady (3.0 to 2.0 µs)\n"
 	if out.String() != want {
 		t.Errorf("%q", out.String())
 	}

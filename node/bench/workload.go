@@ -52,15 +52,15 @@ var Workloads = []*Workload{
 	{"d", "YCSB D: 95% reads of the latest rows, 5% inserts", userTable, 100_000, latest, []Share{{95, read}, {5, insert}}, 0, nil},
 	{"e", "YCSB E: 95% scans of 1 to 100 rows, 5% inserts", userTable, 100_000, zipfian, []Share{{95, scan}, {5, insert}}, 0, nil},
 	{"f", "YCSB F: half reads, half read-modify-writes", userTable, 100_000, zipfian, []Share{{50, read}, {50, modify}}, 0, nil},
-	{"partition", "read partitions of 100 rows whole", scanTable, 100_000, uniform, []Share{{100, partition}}, 0, nil},
+	{"partition", "read whole partitions of 100 rows", scanTable, 100_000, uniform, []Share{{100, partition}}, 0, nil},
 	{"wide", "partitions of 10,000 rows: half slices of 100 rows, half inserts", wideTable, 100_000, uniform, []Share{{50, slice}, {50, insert}}, 0, nil},
 	{"series", "1,000 sensors: 90% new readings, 10% the newest 100 of one", seriesTable, 100_000, uniform, []Share{{90, insert}, {10, newest}}, 0, nil},
 	{"batch", "unlogged batches of 10 rows of one partition", listTable, 0, uniform, []Share{{100, batch}}, 0, nil},
-	{"logged", "logged batches of 10 rows of as many partitions", rowsTable, 0, uniform, []Share{{100, logged}}, 0, nil},
+	{"logged", "logged batches of 10 rows in 10 partitions", rowsTable, 0, uniform, []Share{{100, logged}}, 0, nil},
 	{"lwt", "insert rows of 100 bytes IF NOT EXISTS", claimTable, 0, uniform, []Share{{100, insert}}, 0, nil},
-	{"lwt-hot", "update one row IF EXISTS, all at once", claimTable, 1, uniform, []Share{{100, update}}, 0, nil},
+	{"lwt-hot", "update a single contended row IF EXISTS", claimTable, 1, uniform, []Share{{100, update}}, 0, nil},
 	{"counter", "add 1 to one of 100,000 counters", countTable, 100_000, zipfian, []Share{{100, increment}}, 0, nil},
-	{"counter-hot", "add 1 to one counter, all at once", countTable, 1, uniform, []Share{{100, increment}}, 0, nil},
+	{"counter-hot", "add 1 to a single contended counter", countTable, 1, uniform, []Share{{100, increment}}, 0, nil},
 	{"index-insert", "insert rows of 100 bytes into a table with three indexes", indexTable, 0, uniform, []Share{{100, insert}}, 0, nil},
 	{"index-1k", "the first 100 rows by an index of 1,000 values", indexTable, indexRows, uniform, []Share{{100, findFew}}, 0, nil},
 	{"index-1m", "one row by an index of 1,000,000 values", indexTable, indexRows, uniform, []Share{{100, findOwn}}, 0, nil},
@@ -88,7 +88,7 @@ func find(name string) (*Workload, error) {
 			return w, nil
 		}
 	}
-	return nil, fmt.Errorf("%w: no workload %q: want one of %s", ErrOptions, name, strings.Join(Names(), ", "))
+	return nil, fmt.Errorf("%w: unknown workload %q: expected one of %s", ErrOptions, name, strings.Join(Names(), ", "))
 }
 
 // The kinds of operation.
@@ -241,7 +241,7 @@ func (o *op) exactly(a answer, n int) error {
 			return err
 		}
 		if want, _ := o.w.run.w.Table.key(o.expect[:0], o.row+int64(got)); !bytes.Equal(o.key, want) {
-			return fmt.Errorf("%w: row %d of the answer has key %x, want %x", ErrWrong, got, o.key, want)
+			return fmt.Errorf("%w: row %d of the result has key %x, expected %x", ErrWrong, got, o.key, want)
 		}
 	}
 	if err := a.Err(); err != nil {
@@ -265,7 +265,7 @@ func (o *op) atMost(a answer) error {
 		return err
 	}
 	if got < 1 || got > o.want {
-		return fmt.Errorf("%w: %d rows, asked for %d", ErrWrong, got, o.want)
+		return fmt.Errorf("%w: %d rows, requested %d", ErrWrong, got, o.want)
 	}
 	return nil
 }

@@ -85,12 +85,15 @@ func Diagnose(c *Cluster) Diagnosis {
 			}
 		}
 	}
-	fix := "Start them; if they are gone for good: nodedb recover " + cmp.Or(strings.TrimSuffix(c.HTTP, ":8181"), c.Address)
+	fix := "Start the nodes that are down. If they are permanently lost, run: nodedb recover " +
+		cmp.Or(strings.TrimSuffix(c.HTTP, ":8181"), c.Address)
 	if c.Stranded {
 		fix = c.findAdvice()
 	}
-	d.check("moved", c.Stranded && lost > 0, Fault, c.Address, "now runs at "+c.Peer+", and has not found the other nodes since it moved", fix)
-	d.check("voters", 2*lost >= voters, Fault, "The cluster", fmt.Sprintf("lacks %d of its %d voters: schema and ring can't change", lost, voters), fix)
+	d.check("moved", c.Stranded && lost > 0, Fault, c.Address,
+		"now runs at "+c.Peer+", and has not reached the other nodes since its address changed", fix)
+	d.check("voters", 2*lost >= voters, Fault, "The cluster",
+		fmt.Sprintf("cannot reach %d of its %d metadata voters: schema and topology changes are blocked", lost, voters), fix)
 	for _, name := range slices.Sorted(maps.Keys(c.Catalog.Keyspaces)) {
 		if ks := c.Catalog.Keyspaces[name]; name != httpapi.AnswersKeyspace && len(ks.Tables) > 0 {
 			d.keyspace(c.Ring, ks, gone)
@@ -102,54 +105,85 @@ func Diagnose(c *Cluster) Diagnosis {
 
 // findAdvice is the fix for missing members after a change of address. It must not suggest giving any data up.
 func (c *Cluster) findAdvice() string {
-	return "Start the other nodes with --join " + c.Peer + ", or this node with --join and a new address of theirs. " +
-		"A change of addresses loses no data."
+	return "Start the other nodes with --join " + c.Peer + ", or start this node with --join and the new address of " +
+		"another node. Changing addresses loses no data."
 }
 
 func (d *Diagnosis) member(c *Cluster, m *Member) {
 	at, v := m.Address, m.Vitals
-	fix := "Start it; if it runs at a new address, give it --join " + cmp.Or(c.Peer, c.Address) +
-		". If it is gone for good, start a new machine with --replace " + at + ", or: nodedb remove " + at
+	fix := "Start the node; if its address has changed, add --join " + cmp.Or(c.Peer, c.Address) +
+		". If it is permanently lost, start a new node with --replace " + at + ", or run: nodedb remove " + at
 	if c.Stranded {
 		fix = c.findAdvice()
 	}
 	d.check("down", m.State == "down", Fault, at, "is down", fix)
-	d.check("silent", m.Silent, Fault, at, "is believed up, but doesn't answer "+c.Address, "If it runs, open storage_port between the nodes, and look at its load.")
+	d.check("silent", m.Silent, Fault, at,
+		"is up according to gossip, but does not respond to "+c.Address,
+		"If the node is running, open storage_port between the nodes and check its load.")
 	if m.gone() || m.Silent {
 		return
 	}
-	d.check("clock", m.Skew > 100*time.Millisecond, Warning, at, fmt.Sprintf("has a clock %v off that of %s: an earlier write can win over a later one", m.Skew.Round(time.Millisecond), c.Address),
+	d.check("clock", m.Skew > 100*time.Millisecond, Warning, at,
+		fmt.Sprintf("has a clock that differs by %v from the clock of %s: an earlier write can overwrite a later one",
+			m.Skew.Round(time.Millisecond), c.Address),
 		"Run chrony or another NTP service on all machines.")
-	d.check("hints", m.PendingHints > 10_000, Warning, at, fmt.Sprintf("is up, and %d writes behind", m.PendingHints), "Wait before you stop another node. If it grows, look at its disk.")
-	d.check("open", m.Open, Warning, at, "lets everybody who reaches it do everything", "Start all nodes with --secure.")
-	d.check("release", v == nil || v.Release != c.Self.Release, Warning, at, "runs another release than "+c.Address, "Finish the upgrade, node by node.")
+	d.check("hints", m.PendingHints > 10_000, Warning, at,
+		fmt.Sprintf("is up, but %d hints are still waiting to be delivered to it", m.PendingHints),
+		"Wait before you stop another node. If the number grows, check this node's disk.")
+	d.check("open", m.Open, Warning, at,
+		"has authentication disabled: anyone who can connect has full access",
+		"Start all nodes with --secure.")
+	d.check("release", v == nil || v.Release != c.Self.Release, Warning, at,
+		"runs a different release from "+c.Address,
+		"Finish the rolling upgrade, one node at a time.")
 	if v == nil {
 		return
 	}
-	d.check("schema", v.Schema != c.Self.Schema, Warning, at, "has another schema than "+c.Address, "If that lasts for more than seconds, see that it reaches the voters.")
+	d.check("schema", v.Schema != c.Self.Schema, Warning, at,
+		"has a different schema version from "+c.Address,
+		"If this lasts more than a few seconds, check that the node can reach the metadata voters.")
 	for _, name := range shared {
-		d.check("settings", v.Shared[name] != c.Self.Shared[name], Warning, at, fmt.Sprintf("has %s %s, and %s has %s", name, v.Shared[name], c.Address, c.Self.Shared[name]),
-			"Set the same on all nodes.")
+		d.check("settings", v.Shared[name] != c.Self.Shared[name], Warning, at,
+			fmt.Sprintf("has %s set to %s, but %s has %s", name, v.Shared[name], c.Address, c.Self.Shared[name]),
+			"Use the same value on all nodes.")
 	}
-	d.check("clock-refused", v.ClockRefused, Fault, at, "refuses writes: its clock is far from the others'", "Set its clock; writes go on by themselves.")
-	d.check("open-files", v.OpenFiles > 0 && v.OpenFiles < 16384, Warning, at, fmt.Sprintf("may open only %d files and connections", v.OpenFiles), "Raise LimitNOFILE, or ulimit -Hn, to 100000.")
-	d.check("memory", v.Memory > 0 && v.Memory < 512<<20, Warning, at, "has only "+humanize.IBytes(uint64(v.Memory))+" of memory", "Give it 1 GiB or more.")
-	d.check("swap", v.Swapped > 16<<20, Warning, at, "has "+humanize.IBytes(uint64(v.Swapped))+" in swap: requests wait for the disk", "Turn swap off, or set MemorySwapMax=0 in its unit.")
-	d.check("compaction", v.CompactionDebt > 16<<30, Warning, at, "is "+humanize.IBytes(v.CompactionDebt)+" behind with compactions", "Write less, or add nodes or faster disks.")
-	d.check("move", v.MoveWaits != "", Warning, at, "has a move that isn't done: "+v.MoveWaits, "nodedb ring plan shows what moves; nodedb ring cancel calls it off.")
-	d.check("snapshots", len(v.OldSnapshots) > 0, Warning, at, "keeps snapshots older than 30 days: "+strings.Join(v.OldSnapshots, ", "), "Free their space: nodedb clearsnapshot -t NAME --host "+cmp.Or(strings.TrimSuffix(m.HTTPAddress, ":8181"), at))
+	d.check("clock-refused", v.ClockRefused, Fault, at,
+		"refuses writes: its clock differs too much from the other nodes' clocks",
+		"Synchronize its clock with NTP; writes then resume automatically.")
+	d.check("open-files", v.OpenFiles > 0 && v.OpenFiles < 16384, Warning, at,
+		fmt.Sprintf("has a limit of only %d open files and connections", v.OpenFiles),
+		"Raise LimitNOFILE, or ulimit -Hn, to 100000.")
+	d.check("memory", v.Memory > 0 && v.Memory < 512<<20, Warning, at,
+		"has only "+humanize.IBytes(uint64(v.Memory))+" of memory",
+		"Give the node at least 1 GiB.")
+	d.check("swap", v.Swapped > 16<<20, Warning, at,
+		"has "+humanize.IBytes(uint64(v.Swapped))+" in swap: requests wait for the disk",
+		"Turn swap off, or set MemorySwapMax=0 in its systemd unit.")
+	d.check("compaction", v.CompactionDebt > 16<<30, Warning, at,
+		"is "+humanize.IBytes(v.CompactionDebt)+" behind on compaction",
+		"Reduce the write rate, add nodes, or use faster disks.")
+	d.check("move", v.MoveWaits != "", Warning, at,
+		"has an unfinished topology change: "+v.MoveWaits,
+		"Run nodedb ring plan to see the pending streams, or nodedb ring cancel to cancel the change.")
+	d.check("snapshots", len(v.OldSnapshots) > 0, Warning, at,
+		"has snapshots older than 30 days: "+strings.Join(v.OldSnapshots, ", "),
+		"Delete them to free disk space: nodedb clearsnapshot -t NAME --host "+cmp.Or(strings.TrimSuffix(m.HTTPAddress, ":8181"), at))
 	d.machine(at, v)
 }
 
 func (d *Diagnosis) machine(at string, v *Vitals) {
-	const room = "Free some space (nodedb listsnapshots, nodedb tombstones), or add a node."
+	const room = "Free disk space (see nodedb listsnapshots and nodedb tombstones), or add a node."
 	d.check("disk-full", v.DiskFull, Fault, at, "refuses writes: its disk is full", room)
 	d.check("disk", !v.DiskFull && v.DiskFree < v.DiskBytes*15/100, Warning, at, fmt.Sprintf("has %s of %s free on its disk", humanize.IBytes(v.DiskFree), humanize.IBytes(v.DiskBytes)), room)
 	d.check("file-system", slices.Contains([]string{"tmpfs", "ramfs", "overlay", "nfs", "nfs4", "cifs"}, v.FileSystem), Warning, at,
-		"keeps its data on "+v.FileSystem+", which is no disk of its own that outlasts it", "Set data to a local volume with ext4 or XFS.")
-	d.check("certificate", !v.CertificateEnds.IsZero() && time.Until(v.CertificateEnds) < 30*24*time.Hour, Warning, at, "has a certificate that ends on "+v.CertificateEnds.Format(time.DateOnly),
-		"Make a new one by nodedb cert; it is read without a restart.")
-	d.check("plain-passwords", v.PlainPasswords, Warning, at, "takes passwords without TLS", "Set tls_cert, tls_key and client_encryption.")
+		"stores its data on "+v.FileSystem+", which is not a persistent local file system",
+		"Set data to a directory on a local ext4 or XFS volume.")
+	d.check("certificate", !v.CertificateEnds.IsZero() && time.Until(v.CertificateEnds) < 30*24*time.Hour, Warning, at,
+		"has a TLS certificate that expires on "+v.CertificateEnds.Format(time.DateOnly),
+		"Create a new certificate with nodedb cert; the node loads it without a restart.")
+	d.check("plain-passwords", v.PlainPasswords, Warning, at,
+		"accepts passwords without TLS",
+		"Set tls_cert, tls_key and client_encryption.")
 }
 
 func (d *Diagnosis) keyspace(ring *vnodes.Ring, ks *schema.Keyspace, gone map[string]bool) {
@@ -167,10 +201,20 @@ func (d *Diagnosis) keyspace(ring *vnodes.Ring, ks *schema.Keyspace, gone map[st
 		}
 		fewest, unavailable = min(fewest, len(r.Replicas.Old)), unavailable || up < len(r.Replicas.Old) && up <= want/2
 	}
-	d.check("quorum", unavailable, Fault, subject, "has ranges without a quorum of replicas up", "Start the nodes that are down.")
-	d.check("too-few-nodes", fewest < want, Warning, subject, fmt.Sprintf("wants %d copies, and there are nodes for %d", want, fewest), "Add nodes, or lower its replication by ALTER KEYSPACE.")
-	d.check("one-copy", want == 1 && len(ring.Nodes()) > 1, Warning, subject, "has one copy: a lost disk loses rows", "Raise its replication to 3 by ALTER KEYSPACE; the data moves by itself.")
-	d.check("racks", len(ks.Replication.Datacenters) == 0 && len(racks) > 1, Warning, subject, "ignores racks and datacenters", "ALTER KEYSPACE to NetworkTopologyStrategy.")
+	d.check("quorum", unavailable, Fault, subject,
+		"has token ranges without a quorum of live replicas",
+		"Start the nodes that are down.")
+	d.check("too-few-nodes", fewest < want, Warning, subject,
+		fmt.Sprintf("has replication factor %d, but only enough nodes for %d", want, fewest),
+		"Add nodes, or lower the replication factor with ALTER KEYSPACE.")
+	d.check("one-copy", want == 1 && len(ring.Nodes()) > 1, Warning, subject,
+		"has replication factor 1: losing one disk loses data",
+		"Raise the replication factor to 3 with ALTER KEYSPACE; the data is streamed automatically.")
+	d.check("racks", len(ks.Replication.Datacenters) == 0 && len(racks) > 1, Warning, subject,
+		"uses SimpleStrategy, which ignores racks and datacenters",
+		"Switch to NetworkTopologyStrategy with ALTER KEYSPACE.")
 	uneven := ring.Unevenness(ks.Replication)
-	d.check("balance", uneven > 1.3, Warning, subject, fmt.Sprintf("gives one node %.1f times its share", uneven), "See nodedb ring show: racks want equal weights, nodes 16 tokens or more.")
+	d.check("balance", uneven > 1.3, Warning, subject,
+		fmt.Sprintf("is unbalanced: one node owns %.1f times its fair share", uneven),
+		"See nodedb ring show. Give all racks the same total weight, and each node at least 16 tokens.")
 }

@@ -100,7 +100,9 @@ func BeforeStart(c *config.Config) Diagnosis {
 	d.machine(c.Listen, Machine(c, disk.Real()))
 	bind, err := network.Bind(context.Background(), c, network.SystemLookup)
 	if err != nil {
-		d.check("address", true, Fault, c.Listen, "is no address, interface or name of this machine", "Set listen to one that is, or to 0.0.0.0.")
+		d.check("address", true, Fault, c.Listen,
+			"is not an address, interface or host name of this machine",
+			"Set listen to an address of this machine, or to 0.0.0.0.")
 		return d
 	}
 	for _, port := range []int{c.NativeTransportPort, c.HTTPPort, c.StoragePort, c.GossipPort} {
@@ -109,15 +111,21 @@ func BeforeStart(c *config.Config) Diagnosis {
 			err = l.Close()
 		}
 		if errors.Is(err, syscall.EADDRNOTAVAIL) {
-			d.check("address", true, Fault, c.Listen, "is no address of this machine", "Set listen to one that the other nodes reach.")
+			d.check("address", true, Fault, c.Listen,
+				"is not an address of this machine",
+				"Set listen to an address of this machine that the other nodes can reach.")
 			break
 		}
-		d.check("port", err != nil, Fault, c.Listen, fmt.Sprintf("can't have port %d: %v", port, errors.Unwrap(err)), "Stop what has it (ss -ltnp), or set another port.")
+		d.check("port", err != nil, Fault, c.Listen,
+			fmt.Sprintf("cannot listen on port %d: %v", port, errors.Unwrap(err)),
+			"Stop the process that uses the port (see ss -ltnp), or configure another port.")
 	}
 	f, err := os.CreateTemp(nearest(c.Data), ".doctor-")
 	if err == nil {
 		err = errors.Join(f.Sync(), f.Close(), os.Remove(f.Name()))
 	}
-	d.check("data-directory", err != nil, Fault, c.Data, fmt.Sprintf("can't be written: %v", err), "Give it to the user that runs the node, or set data.")
+	d.check("data-directory", err != nil, Fault, c.Data,
+		fmt.Sprintf("is not writable: %v", err),
+		"Make the directory writable for the user that runs the node, or set data to another directory.")
 	return d
 }

@@ -59,7 +59,7 @@ func (d *Deliverer) Deliver(to vnodes.HostID, mutations [][]byte, done func(i in
 			if id <= view.Catalog.Highest {
 				done(i, hints.ErrObsolete)
 			} else {
-				done(i, errors.New("the hint's table is not known here yet"))
+				done(i, errors.New("this node does not know the hint's table yet"))
 			}
 			continue
 		}

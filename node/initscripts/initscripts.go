@@ -69,7 +69,7 @@ func (s Scripts) Run(ctx context.Context, engine *query.Engine) error {
 		switch name := f.Name(); {
 		case strings.HasPrefix(name, "."): // Kubernetes keeps a volume's versions under such names
 		case !strings.EqualFold(filepath.Ext(name), ".cql"):
-			s.Logger.Warn("init_scripts: a file is not run, because its name doesn't end in .cql", "file", name)
+			s.Logger.Warn("init_scripts: skipping a file whose name does not end in .cql", "file", name)
 		default:
 			if err := s.runFile(ctx, engine, name); err != nil {
 				return fmt.Errorf("init_scripts: %s: %w", filepath.Join(s.Dir, name), err)

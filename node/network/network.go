@@ -71,7 +71,8 @@ func Bind(ctx context.Context, c *config.Config, lookup Lookup) (netip.Addr, err
 	a := &Addresses{lookup: lookup}
 	ips, err := a.resolve(ctx, strings.Trim(c.Listen, "[]"), true)
 	if err != nil {
-		return netip.Addr{}, fmt.Errorf("%w: listen: %q is no IP address, no interface with an address, and no name that resolves: %w",
+		return netip.Addr{}, fmt.Errorf("%w: listen: %q is not an IP address, an interface with an address, or a "+
+			"host name that resolves: %w",
 			config.ErrConfig, c.Listen, err)
 	}
 	if i := slices.IndexFunc(ips, isLocal); len(ips) > 1 && i >= 0 {

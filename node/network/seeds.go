@@ -65,8 +65,8 @@ func (a *Addresses) Seeds(ctx context.Context, own string) metalog.Seeds {
 	out.OnlySelf = len(out.Addresses)+len(out.Missing) == 1
 	expected := a.expectedSeeds(list)
 	if len(out.Addresses) < expected {
-		problems = append(problems, fmt.Sprintf("--join stands for %d seed nodes, of which %d have an address; "+
-			"for another number, set bootstrap_expect (to 1 for a cluster of this node alone)", expected, len(out.Addresses)))
+		problems = append(problems, fmt.Sprintf("--join implies %d seed nodes, but only %d have an address; to "+
+			"expect a different number, set bootstrap_expect (1 for a single-node cluster)", expected, len(out.Addresses)))
 	}
 	for n := len(out.Addresses) + len(out.Missing); n < expected; n++ {
 		out.Missing = append(out.Missing, fmt.Sprintf("seed node %d", n+1))

@@ -89,7 +89,8 @@ func (w *ClockWatcher) judgeClock(ctx context.Context) clock.Verdict {
 		w.clockSaid = time.Now()
 		w.sayClock(&v, "nodes", others+1, "answered", len(answers))
 	} else if !wrong && v.Worst.Abs() > skewWarn {
-		w.logger.Warn("clocks differ; set them by NTP", "ahead_of", v.Peer, "by", v.Worst, "refused_beyond", clock.DefaultMaxSkew)
+		w.logger.Warn("clock skew between nodes; synchronize the clocks with NTP",
+			"ahead_of", v.Peer, "by", v.Worst, "refused_beyond", clock.DefaultMaxSkew)
 	}
 	return v
 }
@@ -97,20 +98,23 @@ func (w *ClockWatcher) judgeClock(ctx context.Context) clock.Verdict {
 func (w *ClockWatcher) sayClock(v *clock.Verdict, asked ...any) {
 	log := w.logger.With(asked...)
 	if v.Adopted != 0 {
-		log.Warn("this machine's wall clock has jumped, and the other nodes' show the same time: it is followed", "jump", v.Adopted)
+		log.Warn("this machine's wall clock jumped; using the new time, because the other nodes agree with it", "jump", v.Adopted)
 	}
 	if v.Lifted != 0 {
-		log.Warn("the other nodes' timestamps are ahead of their clocks, which were set back: this node's go on from there", "ahead", v.Lifted)
+		log.Warn("the other nodes' clocks were set back and their timestamps are ahead; advancing this "+
+			"node's timestamps to match", "ahead", v.Lifted)
 	}
 	if v.Doubt != nil {
-		log.Error("this machine's wall clock has jumped, and no majority of the other nodes' shows the same time: timestamps go on as if it had not. "+
-			"Set this machine's clock by NTP (chronyc makestep), and find out what sets it wrong", "why", v.Doubt)
+		log.Error("this machine's wall clock jumped, and no majority of the other nodes confirms the new time; "+
+			"timestamps ignore the jump. Synchronize the clock with NTP (chronyc makestep), and find out what "+
+			"changed it", "why", v.Doubt)
 	}
 	if v.Trust != nil {
-		log.Error("writes through this node are refused: its clock differs too much from the other nodes'. Set the clocks by NTP", "why", v.Trust)
+		log.Error("refusing to coordinate writes: this node's clock differs too much from the other nodes' clocks. "+
+			"Synchronize the clocks with NTP", "why", v.Trust)
 	}
 	if v.Doubt == nil && v.Trust == nil {
-		log.Info("the clock agrees with the other nodes'; writes through this node are stamped by it")
+		log.Info("this node's clock agrees with the other nodes, and is used for write timestamps")
 	}
 }
 
@@ -150,7 +154,7 @@ func (w *ClockWatcher) readClocks(ctx context.Context) (others int, answers []cl
 // error. A node that is already in the ring starts, but refuses writes.
 func (w *ClockWatcher) Check(ctx context.Context, entering bool) error {
 	if v := w.judgeClock(ctx); v.Trust != nil && entering {
-		return fmt.Errorf("%w; set this machine's clock by NTP and start again", v.Trust)
+		return fmt.Errorf("%w; synchronize this machine's clock with NTP and start again", v.Trust)
 	}
 	return nil
 }

@@ -75,7 +75,7 @@ func (w *Witness) Check(restarted bool) (found uint64, err error) {
 	}
 	err = w.tellWitnesses(marks{Found: found, First: math.MaxUint64})
 	if err != nil && w.Config.AcceptOutdatedData {
-		w.Logger.Warn("going on, by accept_outdated_data", "why", err)
+		w.Logger.Warn("continuing with outdated data, because accept_outdated_data is set", "why", err)
 		return found, nil
 	}
 	return found, err
@@ -115,7 +115,8 @@ func (w *Witness) tellWitnesses(m marks) (objection error) {
 				return
 			}
 			at := time.UnixMicro(int64(binary.BigEndian.Uint64(body))).UTC()
-			answers <- OutdatedAdvice(fmt.Errorf("%w, from before %s, when %s heard from this node", ErrOldCopy, at.Format(time.RFC3339), to.Address), members[self].Address)
+			answers <- OutdatedAdvice(fmt.Errorf("%w, from before %s, when %s was in contact with this node",
+				ErrOldCopy, at.Format(time.RFC3339), to.Address), members[self].Address)
 		}})
 	}
 	for range cap(answers) {
@@ -130,7 +131,7 @@ func (w *Witness) tellWitnesses(m marks) (objection error) {
 func (w *Witness) Handle(in *rpc.Inbound) {
 	var m marks
 	if _, err := binary.Decode(in.Body, binary.BigEndian, &m); err != nil || m.Version != 1 {
-		in.Reply(nil, &rpc.RemoteError{Code: rpc.CodeInvalid, Message: "no marks of version 1"})
+		in.Reply(nil, &rpc.RemoteError{Code: rpc.CodeInvalid, Message: "invalid witness request: expected version 1"})
 		return
 	}
 	w.Go(func() {
@@ -148,6 +149,6 @@ func (w *Witness) Handle(in *rpc.Inbound) {
 
 // OutdatedAdvice adds to an error what to do about an outdated data directory.
 func OutdatedAdvice(why error, address string) error {
-	return fmt.Errorf("%w: empty it, and start with --replace %s; "+
-		"if it has the only copy of something, start with --accept-outdated-data true", why, address)
+	return fmt.Errorf("%w: empty the data directory and start with --replace %s; if it has the only copy of some "+
+		"data, start with --accept-outdated-data true", why, address)
 }

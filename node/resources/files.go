@@ -49,7 +49,8 @@ func (g *fileGuard) admits(c net.Conn) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.mu.since++; time.Since(g.mu.told) >= refusalsToldEvery {
-		g.logger.Warn("refused connections: too many files are open, and what is left is kept for the data. Raise the limit (ulimit -n, LimitNOFILE), or close connections",
+		g.logger.Warn("refused connections: too many open files; the remaining file descriptors are reserved for "+
+			"storage. Raise the limit (ulimit -n, LimitNOFILE), or close connections",
 			"of", g.whose, "refused", g.mu.since, "last_from", from.String(), "limit", g.limit)
 		g.mu.since, g.mu.told = 0, time.Now()
 	}

@@ -25,7 +25,7 @@ func (g *Guard) EnsureAdministrator(ctx context.Context) {
 		if err == nil {
 			return
 		}
-		g.Logger.Warn("nobody can log in yet: the first administrator can't be made", "why", err)
+		g.Logger.Warn("cannot create the initial superuser yet, so nobody can log in; retrying", "why", err)
 		select {
 		case <-time.After(administratorRetry):
 		case <-ctx.Done():

@@ -91,7 +91,8 @@ func ownCertificate(c *config.Config, dir, name string, hosts []string) error {
 	}
 	if !exists(filepath.Join(dir, certs.AuthorityCert)) {
 		if slices.ContainsFunc(c.Join, func(other string) bool { return !slices.Contains(hosts, other) }) {
-			return fmt.Errorf("--secure with --join needs the cluster's authority: copy ca.pem and ca.key into %s, from the folder tls of the first node's data or from nodedb cert authority", dir)
+			return fmt.Errorf("--secure with --join requires the cluster's certificate authority (CA): copy ca.pem "+
+				"and ca.key into %s, from the tls directory in the first node's data directory or from nodedb cert ca", dir)
 		}
 		if err := certs.Found(dir); err != nil {
 			return err

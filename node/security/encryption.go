@@ -33,12 +33,13 @@ func DataFS(ctx context.Context, fs disk.FS, c *config.Config, logger *slog.Logg
 		Rewritten: func(string) {
 			if files++; time.Since(said) > progressEvery {
 				said = time.Now()
-				logger.Info("the key has changed: files are written anew", "done", files)
+				logger.Info("the encryption key has changed: rewriting files", "done", files)
 			}
 		},
 	})
 	if errors.Is(err, crypt.ErrKey) {
-		err = fmt.Errorf("%w: give it by encryption_key_file or encryption_key_command; a former key stands in a line below the new one", err)
+		err = fmt.Errorf("%w: set encryption_key_file or encryption_key_command; after a key rotation, put the "+
+			"previous key on a line below the new key", err)
 	}
 	return fs, err
 }
@@ -56,7 +57,7 @@ func keysOf(ctx context.Context, c *config.Config) (keys []crypt.Key, err error)
 	setting, text := "encryption_key_file", []byte(nil)
 	switch {
 	case c.EncryptionKeyFile != "" && c.EncryptionKeyCommand != "":
-		err = errors.New("it goes without encryption_key_command")
+		err = errors.New("cannot be combined with encryption_key_command")
 	case c.EncryptionKeyFile != "":
 		text, err = os.ReadFile(c.EncryptionKeyFile)
 	case c.EncryptionKeyCommand != "":

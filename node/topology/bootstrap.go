@@ -20,7 +20,7 @@ func (tm *Manager) beginOwnChange(
 ) (wait time.Duration, err error) {
 	switch {
 	case m.State == vnodes.StateWaiting && (tm.Config.Rebalance == "manual" || tm.joinCancelled) && !tm.mayJoin.Load():
-		return idleInterval, errors.New("this node is a member and waits for nodedb ring apply")
+		return idleInterval, errors.New("this node is waiting to join the ring: run nodedb ring apply")
 	case m.State == vnodes.StateWaiting:
 		return retryInterval, tm.join(ctx, st, m)
 	case m.State != vnodes.StateNormal || tm.matchesSettings(m):
@@ -72,8 +72,8 @@ func (tm *Manager) replacementSteps(st *metalog.State, m *metalog.Member) ([]met
 	case !ok:
 		return nil, nil // the member was removed meanwhile, and its ranges have moved
 	case tm.Cluster.Alive(id):
-		return nil, fmt.Errorf("%s, which this node is to replace, is up: "+
-			"stop it, or start this node without --replace in an empty data directory", old.Address)
+		return nil, fmt.Errorf("cannot replace %s, because it is up: stop it, or start this node without --replace "+
+			"in an empty data directory", old.Address)
 	case old.State == vnodes.StateRemoving:
 		return nil, nil
 	}
@@ -129,7 +129,8 @@ func (tm *Manager) Apply(ctx context.Context) error {
 		select {
 		case <-time.After(retryInterval):
 		case <-ctx.Done():
-			return fmt.Errorf("%s waits still, and its log says why: %w", api.ListNames(waiting), ctx.Err())
+			return fmt.Errorf("still waiting for %s to start joining (see the log there for the reason): %w",
+				api.ListNames(waiting), ctx.Err())
 		}
 	}
 }

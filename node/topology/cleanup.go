@@ -33,7 +33,8 @@ func (tm *Manager) cleanUp(ctx context.Context, st *metalog.State) error {
 	}
 	unowned := unownedRangesOf(st, tm.Self)
 	if err := tm.snapshotUnowned(ctx, st, unowned); err != nil {
-		return fmt.Errorf("ranges that moved away are kept until auto_snapshot has saved them, or is turned off: %w", err)
+		return fmt.Errorf("cannot snapshot the ranges that this node no longer owns; cleanup waits until that "+
+			"succeeds or auto_snapshot is turned off: %w", err)
 	}
 	for _, f := range unowned {
 		for _, r := range f.ranges {
@@ -149,7 +150,7 @@ func (tm *Manager) dropRange(
 		id := tm.NewID()
 		tm.Replica.Renew(binary.BigEndian.Uint64(id[:])) // this node's shards of these counters are about to be deleted
 	}
-	tm.Logger.Info("deleting what other nodes own now", "table", t.Keyspace+"."+t.Name, "range", r)
+	tm.Logger.Info("cleanup: deleting a range that this node no longer owns", "table", t.Keyspace+"."+t.Name, "range", r)
 	if err := tm.Store.DeleteRange(t.Storage, r); err != nil && !errors.Is(err, storage.ErrDropped) {
 		return false, err
 	}

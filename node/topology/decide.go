@@ -26,16 +26,18 @@ func decommissionStep(st *metalog.State, id vnodes.HostID, alive, cancel bool) (
 	m, ok := st.Member(id)
 	switch {
 	case !ok:
-		return nil, fmt.Errorf("%w: %s is no member", metalog.ErrInvalid, id)
+		return nil, fmt.Errorf("%w: %s is not a member of the cluster", metalog.ErrInvalid, id)
 	case cancel:
 		return &metalog.Step{Host: id, From: vnodes.StateLeaving, To: vnodes.StateNormal}, nil
 	case m.State == vnodes.StateLeaving:
 		return nil, nil
 	case m.State != vnodes.StateNormal:
-		return nil, fmt.Errorf("%w: %s is %s; one that has not joined yet is given up by remove",
+		return nil, fmt.Errorf("%w: %s is %s and cannot be decommissioned; use nodedb remove for a node "+
+			"that has not finished joining",
 			metalog.ErrInvalid, m.Address, m.State)
 	case !alive:
-		return nil, fmt.Errorf("%w: %s is down and can't hand its data over: start it again, or remove it if it is gone for good",
+		return nil, fmt.Errorf("%w: %s is down and cannot stream its data: start it again, or use nodedb remove "+
+			"if it is permanently lost",
 			metalog.ErrInvalid, m.Address)
 	}
 	if err := checkEnoughNodes(st, m); err != nil && len(m.Tokens) > 0 {
@@ -70,7 +72,7 @@ func decideRemoval(st *metalog.State, id vnodes.HostID, alive bool) (removalActi
 		return alreadyRemoving, metalog.Step{}, nil
 	case alive:
 		return removalRefused, metalog.Step{}, fmt.Errorf(
-			"%w: %s is up: it has to leave first, so that its data moves; see nodedb decommission",
+			"%w: %s is up: use nodedb decommission, which streams its data to the other nodes first",
 			metalog.ErrInvalid, m.Address)
 	}
 	return beginRemoval, metalog.Step{Host: id, From: m.State, To: vnodes.StateRemoving}, nil
@@ -123,8 +125,8 @@ func checkEnoughNodes(st *metalog.State, leaving *metalog.Member) error {
 		return nil
 	}
 	slices.Sort(full)
-	return fmt.Errorf("%w: without %s there are fewer nodes than these keyspaces keep copies: %s. "+
-		"Add a node first, or lower their replication by ALTER KEYSPACE",
+	return fmt.Errorf("%w: without %s there would be fewer nodes than the replication factor of these keyspaces: %s. "+
+		"Add a node first, or lower the replication factor with ALTER KEYSPACE",
 		metalog.ErrInvalid, leaving.Address, strings.Join(full, ", "))
 }
 
@@ -155,7 +157,7 @@ func checkCapacity(nodes []api.PlanMember, disks []*peers.Disk) error {
 }
 
 func diskSpaceMessage(address string, incoming, spare uint64) string {
-	return fmt.Sprintf("%s would take over about %s, and its disk has room for %s: "+
-		"free some space, give it a lower weight, or add a node first",
+	return fmt.Sprintf("%s would receive about %s, but its disk has room for only %s: free disk space, lower its "+
+		"weight, or add a node first",
 		address, api.FormatBytes(incoming), api.FormatBytes(spare))
 }

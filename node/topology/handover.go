@@ -22,7 +22,7 @@ type handover struct {
 // REQUIRES: this node's requests of older rings have ended.
 func (tm *Manager) handOver(st *metalog.State) error {
 	if open := tm.Batches.Len(); open > 0 {
-		return fmt.Errorf("%d logged batches are kept here for other coordinators, and are still to be written", open)
+		return fmt.Errorf("this node's batch log still has %d logged batches to write for other coordinators", open)
 	}
 	h := &tm.handover
 	if h.ring != st.RingEpoch {
@@ -40,6 +40,6 @@ func (tm *Manager) handOver(st *metalog.State) error {
 		return nil
 	}
 	slices.Sort(targets)
-	return fmt.Errorf("hints for %s may be the only copy of a write, and no replica has taken them yet: "+
+	return fmt.Errorf("hints for %s may be the only copy of a write, and have not been delivered to any replica yet: "+
 		"start the nodes that are down, or remove them if they are permanently lost", api.ListNames(targets))
 }

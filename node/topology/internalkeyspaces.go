@@ -92,6 +92,7 @@ func (tm *Manager) replicate(ctx context.Context, keyspace string, factors map[s
 	if _, _, err := tm.Cluster.ProposeSchema(ctx, change); err != nil {
 		return err
 	}
-	tm.Logger.Info("an internal keyspace follows the nodes that remain", "keyspace", keyspace, "replication", factors)
+	tm.Logger.Info("adjusted the replication of an internal keyspace to the remaining nodes",
+		"keyspace", keyspace, "replication", factors)
 	return nil
 }

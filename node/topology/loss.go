@@ -45,7 +45,7 @@ func (tm *Manager) warnOfSkipped(st *metalog.State, applied map[vnodes.HostID]bo
 	lost := tm.lostMembers(st, applied)
 	for i := range st.Members {
 		if m := &st.Members[i].Node; m.State != vnodes.StateRemoving && lost(m) {
-			tm.Logger.Warn("joining without a node that doesn't answer; what only it has of the ranges that move here is lost",
+			tm.Logger.Warn("joining without an unreachable node; data in the streamed ranges that only that node has is lost",
 				"join_without", m.Address)
 		}
 	}

@@ -218,7 +218,7 @@ func (tm *Manager) Run(ctx context.Context) {
 			return
 		}
 		if was := tm.lastState; was != m.State && (was.Moving() || was == vnodes.StateWaiting || m.State.Moving()) {
-			tm.Logger.Info("joining or leaving", "from", was, "to", m.State)
+			tm.Logger.Info("this node's ring state changed", "from", was, "to", m.State)
 		}
 		if tm.lastState == vnodes.StateJoining && m.State == vnodes.StateWaiting {
 			tm.joinCancelled = true
@@ -249,7 +249,7 @@ func (tm *Manager) recordWaitReason(ctx context.Context, err error) {
 		return
 	}
 	tm.loggedReason, tm.loggedAt = err.Error(), time.Now()
-	tm.Logger.Info("ranges move: step not done yet", "why", err)
+	tm.Logger.Info("topology change in progress", "why", err)
 }
 
 // stopAsNonMember stops a node that was decommissioned or removed.
@@ -258,7 +258,7 @@ func (tm *Manager) stopAsNonMember() {
 		tm.Fatal(ErrLeft)
 		return
 	}
-	tm.Fatal(errors.New("this node was removed from the cluster; wipe its data directory to join as a new one"))
+	tm.Fatal(errors.New("this node was removed from the cluster; delete its data directory to join as a new node"))
 }
 
 // advance does what the ring requires of this node now, and returns how long to wait before the next attempt. A node
@@ -322,7 +322,7 @@ func (tm *Manager) finishChange(ctx context.Context, st *metalog.State) error {
 		return nil // another node ended the change first, or a new change began
 	}
 	if err == nil {
-		tm.Logger.Info("ranges have moved", "ring", st.RingEpoch)
+		tm.Logger.Info("topology change complete: ranges have moved", "ring", st.RingEpoch)
 	}
 	return err
 }
@@ -357,7 +357,7 @@ func (tm *Manager) unfinishedNodes(
 				missing = append(missing, m.Address)
 			}
 		case <-ctx.Done():
-			return append(missing, "an answer")
+			return append(missing, "a response")
 		}
 	}
 	slices.Sort(missing)

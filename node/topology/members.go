@@ -70,7 +70,8 @@ func (tm *Manager) Cancel(ctx context.Context) error {
 	}
 	steps := cancelSteps(tm.Log.State())
 	if len(steps) == 0 {
-		return fmt.Errorf("%w: no node joins or leaves. To cancel a change of replication, alter the keyspace back",
+		return fmt.Errorf("%w: no node is joining or leaving. To cancel a replication change, restore the previous "+
+			"replication with ALTER KEYSPACE",
 			metalog.ErrInvalid)
 	}
 	_, _, err := tm.Log.Propose(ctx, &metalog.Entry{Kind: metalog.EntryMove, Steps: steps})

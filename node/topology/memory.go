@@ -95,7 +95,8 @@ func (tm *Manager) Refill(ctx context.Context) {
 				tm.pending.set(t.Storage, false)
 			} else if time.Since(said) > sayAgain {
 				said = time.Now()
-				tm.Logger.Info("memory table not refilled yet", "table", t.Keyspace+"."+t.Name, "why", err)
+				tm.Logger.Info("memory table has not been refilled from other replicas yet",
+					"table", t.Keyspace+"."+t.Name, "why", err)
 			}
 		}
 		tm.pending.blocked.Store(down && time.Since(begun) > refillGrace)
@@ -143,7 +144,8 @@ func (tm *Manager) refillTable(ctx context.Context, t *schema.Table, so *refille
 		so.empty += lost
 	}
 	if so.empty > 0 {
-		tm.Logger.Warn("memory table starts EMPTY where every replica was restarted", "table", t.Keyspace+"."+t.Name, "ranges", so.empty)
+		tm.Logger.Warn("memory table is EMPTY in the ranges whose replicas were all restarted",
+			"table", t.Keyspace+"."+t.Name, "ranges", so.empty)
 	}
 	return nil
 }

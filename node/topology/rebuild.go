@@ -47,7 +47,7 @@ func (tm *Manager) Rebuild(ctx context.Context) {
 				tm.Repairer.LostHints(tm.Self)
 			} else if time.Since(loggedAt) > sayAgain {
 				loggedAt = time.Now()
-				tm.Logger.Warn("damaged rows are not rebuilt yet; other replicas answer for them", "why", err)
+				tm.Logger.Warn("corrupt rows have not been rebuilt yet; other replicas serve reads of them", "why", err)
 			}
 		}
 	}
@@ -75,15 +75,15 @@ func (tm *Manager) Regain(ctx context.Context, s storage.Span) error {
 				return fmt.Errorf("%s: %w", name, err)
 			}
 			if sources == 0 {
-				tm.Logger.Error("damaged rows are LOST: no other replica gave them",
+				tm.Logger.Error("corrupt rows are LOST: no other replica could supply them",
 					"table", name, "after_token", part.Start, "to_token", part.End)
 			}
 		}
 	}
 	if tm.Cluster.View().Ring.Epoch() != view.Ring.Epoch() {
-		return fmt.Errorf("%s: the ring changed meanwhile", name)
+		return fmt.Errorf("%s: the ring changed during the rebuild", name)
 	}
-	tm.Logger.Warn("damaged rows are rebuilt from all replicas that have them",
+	tm.Logger.Warn("rebuilt corrupt rows from all replicas that have them",
 		"table", name, "from_token", s.First, "to_token", s.Last)
 	return tm.Store.Regained(s)
 }
@@ -112,7 +112,7 @@ func (tm *Manager) redoCommits(t *schema.Table, span vnodes.Range, replicas []*v
 				continue
 			}
 			if err != nil {
-				return fmt.Errorf("rounds of %s: %w", from.Address, err)
+				return fmt.Errorf("reading the Paxos state of %s: %w", from.Address, err)
 			}
 		}
 	}

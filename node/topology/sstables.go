@@ -28,7 +28,7 @@ const (
 const keyCheckpoints = "node/bookmarks/"
 
 // errNewRing ends a stream that its source would refuse, because the ring has changed.
-var errNewRing = errors.New("more moves have begun")
+var errNewRing = errors.New("another topology change has started")
 
 // openStreaming prepares this node to send and receive SSTables.
 func (tm *Manager) openStreaming() error {
@@ -180,7 +180,7 @@ func (tm *Manager) fetchSSTable(
 		}
 		switch {
 		case errors.Is(err, storage.ErrBadFile):
-			tm.Logger.Warn("a streamed file was damaged, and is not taken", "from", job.from.Address, "why", err)
+			tm.Logger.Warn("discarded a streamed SSTable that was corrupt", "from", job.from.Address, "why", err)
 		case errors.Is(err, rpc.ErrTimeout) && r.Bytes > streamPage:
 			r.Bytes /= 2
 		}

@@ -52,7 +52,7 @@ func (tm *Manager) streamRanges(ctx context.Context, st *metalog.State) error {
 	}
 	if m, ok := st.Member(tm.Self); ok && m.State == vnodes.StateLeaving {
 		if !applied[m.ID] {
-			return errors.New("requests that this node accepted before it began to leave have not ended yet")
+			return errors.New("waiting for requests that this node accepted before it began to leave")
 		}
 		if err := tm.handOver(st); err != nil {
 			return err
@@ -69,7 +69,7 @@ func (tm *Manager) streamRanges(ctx context.Context, st *metalog.State) error {
 }
 
 // errNotApplied reports that the metadata log is briefly ahead of this node's view.
-var errNotApplied = errors.New("the newest ring is about to be applied here")
+var errNotApplied = errors.New("this node has not applied the latest ring yet")
 
 // appliedMembers returns the members that have applied a state's ring and ended their requests of older rings. It does
 // not query members that are being removed.
@@ -126,7 +126,7 @@ func (tm *Manager) stream(ctx context.Context, ring uint64, tasks []streamTask) 
 			}
 			task := &tasks[i]
 			if err := tm.streamRange(running, ring, task); err != nil {
-				return fmt.Errorf("stream of %s.%s: %w", task.table.Keyspace, task.table.Name, err)
+				return fmt.Errorf("streaming %s.%s: %w", task.table.Keyspace, task.table.Name, err)
 			}
 			tm.streamedRanges.add(ring, task)
 			tm.countStreamedRange()

@@ -72,8 +72,8 @@ func (tm *Manager) matchesSettings(m *metalog.Member) bool {
 // join or a decommission. After a cancellation, relocate returns an error until the node is restarted.
 func (tm *Manager) relocate(ctx context.Context, st *metalog.State, m *metalog.Member) error {
 	if tm.relocating {
-		return fmt.Errorf("this node was told to stay as it is, rack %s and %d tokens, "+
-			"though its settings differ: start it again to have it move", m.Rack, m.Weight)
+		return fmt.Errorf("the relocation was cancelled, so this node keeps rack %s and %d tokens although its "+
+			"settings differ: restart it to apply them", m.Rack, m.Weight)
 	}
 	position := &vnodes.Place{Rack: tm.Config.Rack, Weight: m.Then().Weight}
 	if tokens, ok := tm.Config.Tokens(); ok {
@@ -91,7 +91,7 @@ func (tm *Manager) relocate(ctx context.Context, st *metalog.State, m *metalog.M
 	_, err := tm.proposeStep(ctx, step)
 	if err == nil {
 		tm.relocating = true
-		tm.Logger.Info("this node gets another place on the ring",
+		tm.Logger.Info("changing this node's rack or number of tokens",
 			"rack", position.Rack, "tokens", position.Weight, "was_rack", m.Rack, "was_tokens", m.Weight)
 	}
 	return err

@@ -19,7 +19,7 @@ func (tm *Manager) maintainVoters(ctx context.Context, st *metalog.State) error 
 		}
 		next, _, err := tm.Log.Propose(ctx, &e)
 		if err != nil {
-			return fmt.Errorf("voters not changed: %w", err)
+			return fmt.Errorf("cannot change the metadata voters: %w", err)
 		}
 		st = next
 	}

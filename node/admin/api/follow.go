@@ -54,7 +54,8 @@ func FollowMove(ctx context.Context, s *Status, member string, w io.Writer, term
 			}
 			return nil
 		}
-		if line := fmt.Sprintf("%s hands over its ranges: %s %d of %d", member, bar(copied, ranges), copied, ranges); ranges > 0 && line != said {
+		if line := fmt.Sprintf("%s: streaming ranges: %s %d of %d",
+			member, bar(copied, ranges), copied, ranges); ranges > 0 && line != said {
 			said = line
 			if terminal {
 				line = eraseLine + line
@@ -65,13 +66,13 @@ func FollowMove(ctx context.Context, s *Status, member string, w io.Writer, term
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("stopped looking; the ranges go on moving, see nodedb status")
+			return fmt.Errorf("stopped waiting; streaming continues in the background, see nodedb status")
 		case <-time.After(followEvery):
 		}
 		if err := askAny(s, member, ask); err == nil {
 			heard = time.Now()
 		} else if time.Since(heard) > followPatience {
-			return fmt.Errorf("no node answers any more: %w", err)
+			return fmt.Errorf("lost contact with all nodes: %w", err)
 		}
 	}
 }

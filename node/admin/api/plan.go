@@ -68,24 +68,25 @@ func PrintPlan(w io.Writer, p *RingPlan) {
 	for _, list := range []struct {
 		what string
 		who  []string
-	}{{"Waiting to join", p.Waiting}, {"Moving now", p.Moving}, {"Changing replication", p.Keyspaces}} {
+	}{{"Waiting to join", p.Waiting}, {"Streaming now", p.Moving}, {"Changing replication", p.Keyspaces}} {
 		if len(list.who) > 0 {
 			_, _ = fmt.Fprintf(w, "%s: %s\n", list.what, ListNames(list.who))
 		}
 	}
 	if !p.moves() {
-		_, _ = fmt.Fprintln(w, "Nothing moves.")
+		_, _ = fmt.Fprintln(w, "No data to stream.")
 	}
 	t := table.NewWriter()
 	t.SetOutputMirror(w)
 	t.SetStyle(table.StyleLight)
-	t.AppendHeader(table.Row{"address", "owns", "will own", "copies"})
+	t.AppendHeader(table.Row{"address", "owns", "will own", "to stream"})
 	for _, m := range p.Nodes {
 		t.AppendRow(table.Row{m.Address, fmt.Sprintf("%.1f%%", 100*m.Before), fmt.Sprintf("%.1f%%", 100*m.After), FormatBytes(m.Bytes)})
 	}
 	t.Render()
-	_, _ = fmt.Fprintf(w, "About %s to copy. The node that owns most for its tokens owns %.2f times the mean, then %.2f.\n", FormatBytes(p.Bytes), p.Before, p.After)
+	_, _ = fmt.Fprintf(w, "About %s to stream. Highest ownership per token: %.2f times the mean now, %.2f afterwards.\n",
+		FormatBytes(p.Bytes), p.Before, p.After)
 	if len(p.Unsized) > 0 {
-		_, _ = fmt.Fprintf(w, "That leaves out %s, of which the node that was asked is no replica.\n", ListNames(p.Unsized))
+		_, _ = fmt.Fprintf(w, "The estimate excludes %s, for which the queried node is not a replica.\n", ListNames(p.Unsized))
 	}
 }

@@ -21,14 +21,18 @@ type LostKeyspace = httpapi.LostKeyspace
 
 // PrintRecovery writes the nodes and data that a recovery loses, or has lost.
 func PrintRecovery(w io.Writer, r *Recovery) {
-	verb := "would go on with"
+	verb := "would continue with"
 	if r.Done {
-		verb = "goes on with"
+		verb = "continues with"
 	}
-	_, _ = fmt.Fprintf(w, "The cluster %s %s.\nGiven up for good: %s. Their host ids are never admitted again; whatever only they had is lost,\nchanges of schema and ring among it.\n",
+	_, _ = fmt.Fprintf(w, "The cluster %s %s.\n"+
+		"Permanently removed: %s. These host IDs can never rejoin.\n"+
+		"Data, schema changes and topology changes that only these nodes had are lost.\n",
 		verb, strings.Join(r.Survivors, ", "), strings.Join(r.Lost, ", "))
 	for _, k := range r.Keyspaces {
-		_, _ = fmt.Fprintf(w, "  keyspace %s: no copy left of %.1f%%, fewer copies of %.1f%%, which other nodes copy again\n", k.Name, 100*k.Gone, 100*k.Reduced)
+		_, _ = fmt.Fprintf(w,
+			"  keyspace %s: %.1f%% has no replica left; %.1f%% has fewer replicas and is streamed to other nodes\n",
+			k.Name, 100*k.Gone, 100*k.Reduced)
 	}
 }
 

@@ -95,7 +95,8 @@ func PrintRepairStatus(w io.Writer, s *RepairStatus, ranges bool) {
 	t.SetOutputMirror(w)
 	t.SetStyle(table.StyleLight)
 	if ranges {
-		t.AppendHeader(table.Row{"table", "range", "all agreed", "compared", "rows differed", "bytes", "bytes read", "took", "last read", "problem"})
+		t.AppendHeader(table.Row{"table", "range", "last repaired",
+			"last compared", "rows differed", "bytes", "bytes read", "took", "last read", "problem"})
 		for _, r := range s.Ranges {
 			scanned, took, read := "", "", ""
 			if r.Read != nil {
@@ -105,15 +106,16 @@ func PrintRepairStatus(w io.Writer, s *RepairStatus, ranges bool) {
 				FormatBytes(r.Sent + r.Received), scanned, took, read, r.Problem})
 		}
 	} else {
-		t.AppendHeader(table.Row{"table", "ranges", "all agreed", "never agreed", "rows differed", "bytes", "problem"})
+		t.AppendHeader(table.Row{"table", "ranges", "last repaired", "never repaired", "rows differed", "bytes", "problem"})
 		for _, sum := range tablesOf(s) {
 			t.AppendRow(table.Row{sum.name, sum.ranges, ago(s.Now, sum.oldest), sum.never, sum.rows, FormatBytes(sum.bytes), sum.problem})
 		}
 	}
 	t.Render()
-	fmt.Fprintf(w, "Every range is compared once in about %s. Rows and bytes: %s.\n", s.Target, map[bool]string{true: "of the last comparison", false: "of all comparisons"}[ranges])
+	fmt.Fprintf(w, "Every range is repaired about once every %s. Rows and bytes are %s.\n",
+		s.Target, map[bool]string{true: "from the last comparison", false: "totals of all comparisons"}[ranges])
 	for _, u := range s.Unheard {
-		fmt.Fprintln(w, "Not heard:", u)
+		fmt.Fprintln(w, "No response from", u)
 	}
 }
 
@@ -161,7 +163,7 @@ func ago(now time.Time, at *time.Time) string {
 // PrintRepair writes what a repair or verification found.
 func PrintRepair(w io.Writer, p *RepairProgress, verify bool) {
 	for _, d := range p.Differences {
-		_, _ = fmt.Fprintf(w, "%s: %s (%s, held against %s)\n", d.Node, rowText(d.Partition, d.Clustering), d.What, d.Against)
+		_, _ = fmt.Fprintf(w, "%s: %s (%s, compared with %s)\n", d.Node, rowText(d.Partition, d.Clustering), d.What, d.Against)
 	}
 	if more := p.Rows - min(p.Rows, uint64(len(p.Differences))); verify && more > 0 && len(p.Differences) > 0 {
 		fmt.Fprintf(w, "... and %d more\n", more)
@@ -185,13 +187,15 @@ func PrintRepair(w io.Writer, p *RepairProgress, verify bool) {
 
 func (e *RepairEntries) print(w io.Writer, verify bool) {
 	if !verify {
-		_, _ = fmt.Fprintf(w, "%d entries checked: %d were missing and are written; %d stale ones were swept\n", e.Checked, e.Missing, e.Stale)
+		_, _ = fmt.Fprintf(w, "%d entries checked: %d missing entries were written; %d stale entries were removed\n",
+			e.Checked, e.Missing, e.Stale)
 		return
 	}
 	for _, r := range e.Rows {
 		_, _ = fmt.Fprintf(w, "%s: %s (no entry)\n", r.Node, rowText(r.Partition, r.Clustering))
 	}
-	_, _ = fmt.Fprintf(w, "%d entries checked: %d are missing; %d stale ones change no answer\n", e.Checked, e.Missing, e.Stale)
+	_, _ = fmt.Fprintf(w, "%d entries checked: %d are missing; %d are stale, which does not affect query results\n",
+		e.Checked, e.Missing, e.Stale)
 }
 
 func rowText(partition, clustering string) string {
@@ -214,7 +218,7 @@ func FollowRepair(lines io.Reader, out io.Writer, bar bool) (*RepairProgress, er
 	for !p.Ended {
 		p = RepairProgress{}
 		if err := dec.Decode(&p); err != nil {
-			return nil, fmt.Errorf("the repair's progress ended early (it goes on for half a minute at most): %w", err)
+			return nil, fmt.Errorf("lost the repair's progress stream (the repair stops within 30 seconds): %w", err)
 		}
 		if shown != nil {
 			shown.SetTotal(int64(p.Ranges)).SetCurrent(int64(p.Done)).Set("found", fmt.Sprintf("%d rows differ", p.Rows))

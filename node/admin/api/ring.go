@@ -26,7 +26,7 @@ func PrintRing(w io.Writer, p *RingPlan) {
 	t.SetStyle(table.StyleLight)
 	header := table.Row{"datacenter", "rack", "address", "state", "tokens", "owns", ""}
 	if moves := p.moves(); moves {
-		header = append(header, "will own", "copies")
+		header = append(header, "will own", "to stream")
 	}
 	t.AppendHeader(header)
 	dc, rack := "", ""
@@ -48,7 +48,7 @@ func PrintRing(w io.Writer, p *RingPlan) {
 		_, _ = fmt.Fprintf(w, "%s → %s  %s\n", f.From, f.To, FormatBytes(f.Bytes))
 	}
 	if more := len(p.Flows) - shownFlows; more > 0 {
-		_, _ = fmt.Fprintf(w, "and %d smaller moves; --json has all\n", more)
+		_, _ = fmt.Fprintf(w, "and %d smaller streams; --json lists them all\n", more)
 	}
 }
 
@@ -60,11 +60,12 @@ func (p *RingPlan) summary() string {
 	for _, m := range p.Nodes {
 		racks[[2]string{m.DC, m.Rack}], dcs[m.DC] = true, true
 	}
-	text := fmt.Sprintf("%s in %s of %s; the one that owns most has %.2f times its share", count(len(p.Nodes), "node"), count(len(racks), "rack"), count(len(dcs), "datacenter"), p.Before)
+	text := fmt.Sprintf("%s in %s of %s; highest ownership is %.2f times the fair share",
+		count(len(p.Nodes), "node"), count(len(racks), "rack"), count(len(dcs), "datacenter"), p.Before)
 	if p.moves() {
-		return text + fmt.Sprintf(", then %.2f; about %s to copy", p.After, FormatBytes(p.Bytes))
+		return text + fmt.Sprintf(", %.2f afterwards; about %s to stream", p.After, FormatBytes(p.Bytes))
 	}
-	return text + "; nothing moves"
+	return text + "; no data to stream"
 }
 
 func count(n int, what string) string {

@@ -18,7 +18,8 @@ func PrintSpace(w io.Writer, s *Space, nodes bool) {
 	out := table.NewWriter()
 	out.SetOutputMirror(w)
 	out.SetStyle(table.StyleLight)
-	out.AppendHeader(table.Row{"table", "on disk", "free", "live", "dead", "in rows", "counted", "grace", "purged up to", "waits for"})
+	out.AppendHeader(table.Row{"table", "on disk", "free", "live", "dead", "dead rows",
+		"counted", "gc grace", "purged up to", "waiting for"})
 	for _, t := range s.Tables {
 		out.AppendRow(append(spaceRow(t.Keyspace+"."+t.Table, s.Now, t.Nodes...), time.Duration(t.Grace)*time.Second, ago(s.Now, t.Purged), t.WaitsFor))
 		for i := 0; nodes && i < len(t.Nodes); i++ {
@@ -26,9 +27,10 @@ func PrintSpace(w io.Writer, s *Space, nodes bool) {
 		}
 	}
 	out.Render()
-	_, _ = fmt.Fprintln(w, "Sizes are of all replicas together. Dead is what was deleted or has expired; live and dead are not compressed.")
+	_, _ = fmt.Fprintln(w, "Sizes are totals over all replicas. Dead means tombstones and expired data. Live and "+
+		"dead sizes are uncompressed.")
 	for _, why := range s.HeldBy {
-		_, _ = fmt.Fprintln(w, "Purging waits for", why)
+		_, _ = fmt.Fprintln(w, "Tombstone purging is waiting for", why)
 	}
 }
 

@@ -39,7 +39,7 @@ func (r *StallReporter) Observe(s *Status, diagnose func(*doctor.Diagnosis) erro
 	r.since = time.Now()
 	var d doctor.Diagnosis
 	if err := diagnose(&d); err != nil {
-		r.tell("The move", "makes no progress, and nodedb doctor failed: "+err.Error())
+		r.tell("The topology change", "is making no progress, and nodedb doctor failed: "+err.Error())
 	}
 	for _, f := range d.Findings {
 		if f.Check == "move" {

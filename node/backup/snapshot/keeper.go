@@ -110,10 +110,10 @@ func (k *Keeper) BeforeDrop(st, next *metalog.State) {
 		_, err = k.shelve(st, &Snapshot{Name: name}, time.Duration(k.Cluster.Config().AutoSnapshotTTL), gone)
 	}
 	if err != nil {
-		k.Logger.Error("tables are dropped or truncated without a snapshot", "why", err)
+		k.Logger.Error("automatic snapshot failed; the tables are dropped or truncated without a snapshot", "why", err)
 		return
 	}
-	k.Logger.Info("a snapshot keeps what is dropped or truncated", "name", name)
+	k.Logger.Info("took an automatic snapshot before DROP or TRUNCATE", "name", name)
 }
 
 func allowsAutoSnapshot(t *schema.Table) bool {
@@ -157,7 +157,7 @@ func (k *Keeper) BeforeCleanup(ctx context.Context, st *metalog.State, all []*sc
 	if _, err := k.shelve(now, &Snapshot{Name: name, Moved: true}, ttl, tables); err != nil {
 		return err
 	}
-	k.Logger.Info("a snapshot keeps the ranges that moved to other nodes", "name", name)
+	k.Logger.Info("took an automatic snapshot of the ranges that moved to other nodes", "name", name)
 	return nil
 }
 
@@ -165,7 +165,7 @@ func (k *Keeper) BeforeCleanup(ctx context.Context, st *metalog.State, all []*sc
 func (k *Keeper) Run(ctx context.Context) {
 	for clock.Sleep(ctx, expiryPeriod) == nil {
 		if err := k.Shelf.Expire(time.UnixMicro(k.Clock.Time())); err != nil {
-			k.Logger.Warn("snapshots whose time is up stay", "why", err)
+			k.Logger.Warn("cannot delete expired snapshots", "why", err)
 		}
 	}
 }

@@ -78,13 +78,14 @@ type Shelf struct {
 // Take links what is flushed of some tables, and completes s. REQUIRES: st stays the node's state meanwhile.
 func (h *Shelf) Take(s *Snapshot, st *metalog.State, tables []*schema.Table) error {
 	if !IsName(s.Name) {
-		return fmt.Errorf("%w %q: want a name of at most 128 letters, digits, _, . and -", ErrInvalid, s.Name)
+		return fmt.Errorf("%w %q: a name must have at most 128 characters, all of them letters, digits, _, . or -",
+			ErrInvalid, s.Name)
 	}
 	h.changing.Lock()
 	defer h.changing.Unlock()
 	dir := h.FS.PathJoin(h.Dir, s.Name)
 	if _, err := h.FS.Stat(dir); err == nil {
-		return fmt.Errorf("%w %s exists already", ErrInvalid, s.Name)
+		return fmt.Errorf("%w %s already exists", ErrInvalid, s.Name)
 	}
 	s.Version, s.State = Version, st.Append(nil)
 	var ids []row.StorageID
@@ -141,7 +142,7 @@ func (h *Shelf) Open(name, file string) (vfs.File, error) {
 			return f, err
 		}
 	}
-	return nil, fmt.Errorf("%w %q is not here, or has no file %q", ErrInvalid, name, file)
+	return nil, fmt.Errorf("%w %q does not exist on this node, or has no file %q", ErrInvalid, name, file)
 }
 
 func (h *Shelf) read(name string) (s Snapshot, err error) {
@@ -150,7 +151,7 @@ func (h *Shelf) read(name string) (s Snapshot, err error) {
 		return s, err
 	}
 	if err := errors.Join(json.NewDecoder(f).Decode(&s), f.Close()); err != nil {
-		return s, fmt.Errorf("the description of snapshot %s: %w", name, err)
+		return s, fmt.Errorf("reading the metadata of snapshot %s: %w", name, err)
 	}
 	return s, nil
 }
@@ -181,7 +182,7 @@ func (h *Shelf) List() ([]Snapshot, error) {
 // Clear deletes a snapshot, if it is there.
 func (h *Shelf) Clear(name string) error {
 	if !IsName(name) {
-		return fmt.Errorf("%w %q: none has such a name", ErrInvalid, name)
+		return fmt.Errorf("%w %q: invalid name", ErrInvalid, name)
 	}
 	h.changing.Lock()
 	defer h.changing.Unlock()

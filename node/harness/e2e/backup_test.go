@@ -65,7 +65,7 @@ func TestBackupOfThreeRestoredOnOne(t *testing.T) {
 		"CREATE FUNCTION shop.twice(n int) CALLED ON NULL INPUT RETURNS int LANGUAGE javascript AS 'return 2 * n'")
 	old := shopRows(t, a, "shop.t")
 	first := operate(t, 0, `\d{8}T\S+Z`, "backup", place, hostFlag(a))
-	operate(t, 1, "would lack acknowledged", "backup", place, hostFlag(a), "--without", c.Nodes[1].Address, "--without", c.Nodes[2].Address)
+	operate(t, 1, "could miss acknowledged", "backup", place, hostFlag(a), "--without", c.Nodes[1].Address, "--without", c.Nodes[2].Address)
 	for i, behind := range c.Nodes { // no replica has all
 		kill(t, behind)
 		other := c.Nodes[(i+1)%3]
@@ -84,8 +84,8 @@ func TestBackupOfThreeRestoredOnOne(t *testing.T) {
 		wantRows(t, ask(t, one, consistency.One, cql), ask(t, a, consistency.Quorum, cql))
 	}
 	operate(t, 1, "another cluster", "backup", place, hostFlag(one))
-	operate(t, 1, "shop.n exists", "restore", place, hostFlag(a))
-	operate(t, 1, "the key of shop.n", "restore", place, "shop.t", "--as", "shop.n", "--merge", hostFlag(a))
+	operate(t, 1, "shop.n already exists", "restore", place, hostFlag(a))
+	operate(t, 1, "the primary key of shop.n", "restore", place, "shop.t", "--as", "shop.n", "--merge", hostFlag(a))
 	operate(t, 0, "shop.old", "restore", place, "shop.t", "--as", "shop.old", "--id", first, a.Address)
 	wantRows(t, shopRows(t, a, "shop.old"), old)
 
@@ -99,11 +99,11 @@ func TestBackupOfThreeRestoredOnOne(t *testing.T) {
 func TestBackupIsIncrementalAndChecked(t *testing.T) {
 	n, place := startCluster(t, 1).Nodes[0], t.TempDir()
 	stockShop(t, n, 1)
-	operate(t, 1, "no finished backup", "restore", place, hostFlag(n))
+	operate(t, 1, "no completed backup", "restore", place, hostFlag(n))
 	operate(t, 0, "", "compact", hostFlag(n))
 	first := operate(t, 0, `\d{8}T\S+Z`, "backup", place, hostFlag(n))
 	operate(t, 0, "", "backup", place, hostFlag(n), "--keep", "1")
-	operate(t, 1, "there is no backup", "backup", "verify", place, "--id", first)
+	operate(t, 1, "does not exist; the newest is", "backup", "verify", place, "--id", first)
 	operate(t, 0, " 56 rows", "backup", "verify", place)
 	shared, _ := filepath.Glob(filepath.Join(place, "files", first, "*"))
 	if len(shared) == 0 || !strings.HasSuffix(shared[len(shared)-1], ".sst") {
@@ -114,7 +114,7 @@ func TestBackupIsIncrementalAndChecked(t *testing.T) {
 		content []byte
 		status  int
 		says    string
-	}{{whole[1:], 1, "cut off"}, {make([]byte, len(whole)), 1, "(?s)damaged.*incomplete"}, {whole, 0, "Restored"}} {
+	}{{whole[1:], 1, "missing or truncated"}, {make([]byte, len(whole)), 1, "(?s)damaged.*incomplete"}, {whole, 0, "Restored"}} {
 		if err != nil || os.WriteFile(shared[0], c.content, 0o600) != nil {
 			t.Fatal(shared[0], err)
 		}
@@ -194,8 +194,8 @@ func TestBackupOfASecuredNode(t *testing.T) {
 	operate(t, 1, "--key-file", "backup", place, hostFlag(old))
 	operate(t, 0, "2 tables", "backup", place, hostFlag(old), "--key-file", key)
 	n := secured()
-	operate(t, 1, "needs --key-file", "restore", place, hostFlag(n))
-	operate(t, 1, "not encrypted by this key", "restore", place, hostFlag(n), "--key-file", wrong)
+	operate(t, 1, "pass --key-file", "restore", place, hostFlag(n))
+	operate(t, 1, "not encrypted with this key", "restore", place, hostFlag(n), "--key-file", wrong)
 	operate(t, 0, "^Restored", "restore", place, hostFlag(n), "--key-file", key, "--roles")
 	wantRows(t, ask(t, n, consistency.One, "LIST ALL PERMISSIONS"), ask(t, old, consistency.One, "LIST ALL PERMISSIONS"))
 	operate(t, 0, "55", "shell", n.Address, "-u", "o'neil", "-p", "hers", "-e", "SELECT count(*) FROM shop.t")

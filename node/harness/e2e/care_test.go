@@ -33,7 +33,7 @@ func damageRows(t *testing.T, n *cluster.Node, copies int) (data string) {
 	loadRows(t, n, "k.t", string(csv))
 	wantRows(t, ask(t, n, consistency.All, "SELECT count(*) FROM k.t"), []string{"3000"})
 	data = filepath.Join(n.Dir, "data")
-	says(t, 1, "a node runs on", "scrub", "--data", data)
+	says(t, 1, "a running node is using", "scrub", "--data", data)
 	if err := n.Drain(); err != nil {
 		t.Fatal(err)
 	}
@@ -68,7 +68,7 @@ func TestDamageIsRebuiltFromOtherReplicas(t *testing.T) {
 		t.Errorf("it answers %v before it has its rows back", rows)
 	}
 	start(t, c, other)
-	eventually(t, func() string { return not(strings.Contains(readLog(t, n), "damaged rows are rebuilt"), "the rebuild") })
+	eventually(t, func() string { return not(strings.Contains(readLog(t, n), "rebuilt corrupt rows"), "the rebuild") })
 	if got := replica(t, n, "k", "t"); got != want {
 		t.Errorf("%+v, want %+v", got, want)
 	}
@@ -80,7 +80,7 @@ func TestTheOnlyCopyIsGivenUpOnlyWhenAsked(t *testing.T) {
 	c := startCluster(t, 1)
 	n := c.Nodes[0]
 	data := damageRows(t, n, 1)
-	says(t, 1, "--lose", "scrub", "--data", data, "--mend")
+	says(t, 1, "--accept-data-loss", "scrub", "--data", data, "--mend")
 	says(t, 0, "NO OTHER NODE", "scrub", "--data", data, "--mend", "--lose")
 	start(t, c, n)
 	eventually(t, func() string {
@@ -119,5 +119,5 @@ func TestHotPartitionIsFoundAndItsDeletionPurged(t *testing.T) {
 		t.Errorf("a write below the horizon: %v", err)
 	}
 	kill(t, c.Nodes[2])
-	says(t, 0, "Purging waits for "+c.Nodes[2].Address, "tombstones", n.Address)
+	says(t, 0, "Tombstone purging is waiting for "+c.Nodes[2].Address, "tombstones", n.Address)
 }

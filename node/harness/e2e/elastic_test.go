@@ -121,7 +121,7 @@ func (e *elastic) leave(t *testing.T, stay int, victims ...*cluster.Node) {
 	left := leaving[len(leaving)-1]
 	launch(t, left)
 	<-left.Exited()
-	if log := readLog(t, left); !strings.Contains(log, "removed from the cluster; wipe") {
+	if log := readLog(t, left); !strings.Contains(log, "removed from the cluster; delete") {
 		t.Errorf("a node that left was started again, and says: %s", log)
 	}
 }

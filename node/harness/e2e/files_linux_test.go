@@ -46,7 +46,7 @@ func TestConnectionsLeaveFilesForTheData(t *testing.T) {
 		}
 		idle = append(idle, l)
 	}
-	awaitLog(t, deadline(t, wait), n, "refused connections: too many files are open")
+	awaitLog(t, deadline(t, wait), n, "refused connections: too many open files")
 	value := strings.Repeat("v", 64<<10)
 	for i := range 160 { // through several logs: the first are small
 		exec1(t, client, fmt.Sprintf("INSERT INTO k.t (k, v) VALUES (%d, '%s')", i, value))

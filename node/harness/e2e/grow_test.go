@@ -73,7 +73,7 @@ func TestADeadJoinerCanBeRemoved(t *testing.T) {
 		if strings.Contains(out, joiner.Address) {
 			t.Errorf("removed, and still there: %s", out)
 		}
-	case !strings.Contains(out, "has to leave first"):
+	case !strings.Contains(out, "is up: use nodedb decommission"):
 		t.Errorf("remove of a node that was %s: status %d: %s", state, status, out)
 	}
 	if out, status := run(t, nil, "remove", "not-a-host-id", c.Nodes[0].Address); status != 1 || !strings.Contains(out, "want a UUID") {
@@ -116,7 +116,7 @@ func TestRingPlan(t *testing.T) {
 		t.Errorf("status %d: %s", status, out)
 	}
 	allUp(t, ctx, c.Nodes[0], 3)
-	if out, status := run(t, nil, "ring", "cancel", c.Nodes[0].Address); status != 1 || !strings.Contains(out, "no node joins or leaves") {
+	if out, status := run(t, nil, "ring", "cancel", c.Nodes[0].Address); status != 1 || !strings.Contains(out, "no node is joining or leaving") {
 		t.Errorf("nothing to call off: status %d: %s", status, out)
 	}
 }

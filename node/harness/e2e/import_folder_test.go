@@ -69,14 +69,14 @@ func importEverySSTable(c folderCase) {
 		c.Fatal(err)
 	}
 	handmade{dir: c.dir + "/disk1/system/local" + tableID + "/snapshots/monday"}.write(c.T, rowsAt(8))
-	c.imports(0, `by_v: not read.*internal keyspaces: system\b`)
+	c.imports(0, `by_v: skipped.*internal keyspaces: system\b`)
 	c.has("SELECT c FROM disks.t", "1", "2")
 
 	handmade{dir: c.dir + "/disk1" + table, generation: "3"}.write(c.T, rowsAt(3))
 	c.imports(1, "no schema.cql says.*me-3-big-Data.db")
 	c.imports(0, "2 rows read", "--snapshot", "monday")
-	c.imports(64, "has no disks.other", "--snapshot", "monday", "--only", "disks.other")
-	operate(c.T, 1, "is in a subfolder", "nodetool", "refresh", "disks", "t", c.dir+"/disk1"+table, hostFlag(c.node))
+	c.imports(64, "has no keyspace or table disks.other", "--snapshot", "monday", "--only", "disks.other")
+	operate(c.T, 1, "is in a subdirectory", "nodetool", "refresh", "disks", "t", c.dir+"/disk1"+table, hostFlag(c.node))
 }
 
 func importScylla(c folderCase) {
@@ -91,7 +91,7 @@ WITH ID = 3c6a1be0-695c-11f0-92a0-bcaee570fab9 AND CLUSTERING ORDER BY (c ASC) A
 	putSchema(c.T, c.dir+"/paxos", `scylla."t$paxos"`, "v int")
 	putSchema(c.T, c.dir+"/log", "scylla.t_scylla_cdc_log", `"cdc$stream_id" blob`)
 	handmade{dir: c.dir + "/log", partitioner: "CDCPartitioner"}.write(c.T, rowsAt(1))
-	c.imports(0, `t_scylla_cdc_log: left out.*t\$paxos: left out.*tombstone_gc`)
+	c.imports(0, `t_scylla_cdc_log: skipped.*t\$paxos: skipped.*tombstone_gc`)
 	c.has("SELECT b, d FROM scylla.t", "null|5")
 	c.has("SELECT table_name, comment, gc_grace_seconds FROM system_schema.tables WHERE keyspace_name = 'scylla'", "t|this AND that|77")
 }

@@ -158,7 +158,7 @@ func TestLoadRejects(t *testing.T) {
 	}
 	wantReasons(t, file+".rejects.errors", [][]string{
 		{"row", "line", "column", "value", "reason"}, {"2", "3", "k", "x", "integer"}, {"3", "5", "day", "2013-02-30", "date"},
-		{"4", "6", "", "", "2 fields and not 4"}, {"5", "7", "v", "five", "number"}, {"6", "8", "", "", "quote inside"},
+		{"4", "6", "", "", "2 fields, expected 4"}, {"5", "7", "v", "five", "number"}, {"6", "8", "", "", "contains a quote"},
 		{"7", "9", "k", "", "cannot be null"}, {"8", "10", "k", "2147483648", "range"},
 	})
 	fixed := string(rejects)
@@ -242,7 +242,7 @@ func TestLoadCreates(t *testing.T) {
 	}{
 		{args: []string{file, "--dry-run"}, says: "'007'", query: "SELECT table_name FROM system_schema.tables WHERE keyspace_name = 'l'"},
 		{args: []string{file, "--key", "no"}, says: "2 rows", query: `SELECT no, "Since", amount FROM l.t`, want: []string{"007|2013-12-31|1250.50", "008|2014-02-01|12.00"}},
-		{args: []string{file}, status: 1, says: "there already", query: "SELECT no FROM l.t", want: []string{"007", "008"}},
+		{args: []string{file}, status: 1, says: "already exists", query: "SELECT no FROM l.t", want: []string{"007", "008"}},
 		{args: []string{file, "--key", "nobody"}, status: 64, says: "nobody", table: "l.u"},
 		{args: []string{writeFile(t, "twice.csv", []byte("k,v\n1,2\n1,3\n")), "--key", "k"}, status: 1, says: "(k)", table: "l.u"},
 		{args: []string{"-"}, std: lines, says: "numbered", table: "l.v", query: `SELECT row, id, tags, any, late FROM l.v`,

@@ -26,7 +26,7 @@ func TestRowsThatAMoveDeletedAreRestored(t *testing.T) {
 		})
 	}
 	operate(t, 0, "on 2 nodes", "backup", full, hostFlag(n))
-	operate(t, 1, "destination of its own", "backup", full, "--snapshot", name, hostFlag(n))
+	operate(t, 1, "separate destination", "backup", full, "--snapshot", name, hostFlag(n))
 	exec1(t, dial(t, n), "TRUNCATE shop.t")
 	operate(t, 0, "on 2 nodes", "backup", undo, "--snapshot", name, hostFlag(n))
 	operate(t, 0, "Restored", "restore", undo, "shop.t", "--as", "shop.t_moved", hostFlag(n))

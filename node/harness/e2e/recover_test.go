@@ -31,7 +31,7 @@ func TestRecover(t *testing.T) {
 	if out, status := run(t, nil, "recover", c.Nodes[0].Address); status != 1 || !strings.Contains(out, "nothing was changed") || !strings.Contains(out, c.Nodes[2].Address) {
 		t.Errorf("recovery without a yes: status %d: %s", status, out)
 	}
-	if out, status := run(t, nil, "recover", c.Nodes[0].Address, "--yes"); status != 0 || !strings.Contains(out, "goes on with "+c.Nodes[0].Address) {
+	if out, status := run(t, nil, "recover", c.Nodes[0].Address, "--yes"); status != 0 || !strings.Contains(out, "continues with "+c.Nodes[0].Address) {
 		t.Fatalf("recovery: status %d: %s", status, out)
 	}
 	exec1(t, client, "CREATE TABLE ks.u (k int PRIMARY KEY)", "ALTER KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")

@@ -60,8 +60,8 @@ func TestRepairCommand(t *testing.T) {
 		t.Fatalf("verify exits %d\n%s%s", status, out, errs)
 	}
 	for _, want := range []string{"k = 'new partition' AND c = 7", "k = 'key 3' AND c = 1", "k = 'key 4'", "k = 'key 5'", "k = 'key 6'", "k = 'key 7' AND c = 0", "k = 'key 8' AND c = 9"} {
-		if !strings.Contains(out, c.Nodes[2].Address+": "+want+" (") && !strings.Contains(out, want+" (different, held against "+c.Nodes[2].Address) &&
-			!strings.Contains(out, want+" (extra, held against "+c.Nodes[2].Address) && !strings.Contains(out, want+" (missing, held against "+c.Nodes[2].Address) {
+		if !strings.Contains(out, c.Nodes[2].Address+": "+want+" (") && !strings.Contains(out, want+" (different, compared with "+c.Nodes[2].Address) &&
+			!strings.Contains(out, want+" (extra, compared with "+c.Nodes[2].Address) && !strings.Contains(out, want+" (missing, compared with "+c.Nodes[2].Address) {
 			t.Errorf("verify does not name %s:\n%s", want, out)
 		}
 	}

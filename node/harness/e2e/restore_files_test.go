@@ -30,7 +30,7 @@ func TestScheduledBackupRestoredAsFiles(t *testing.T) {
 		soon = append(soon, time.Now().Add(time.Duration(i)*2*time.Second).UTC().Format(time.TimeOnly))
 	}
 	operate(t, 0, "", "settings", "backup_at="+strings.Join(soon, ","), hostFlag(a))
-	eventually(t, func() string { return not(strings.Contains(readLog(t, a), "the scheduled backup is done"), "a backup") })
+	eventually(t, func() string { return not(strings.Contains(readLog(t, a), "scheduled backup completed"), "a backup") })
 	operate(t, 0, "", "settings", "backup_at="+soon[0], hostFlag(a))
 
 	exec1(t, dial(t, b), "CREATE KEYSPACE k"+strings.Replace(simpleRF3, "3", "2", 1))

@@ -170,7 +170,7 @@ func TestSlowNodeIsNamed(t *testing.T) {
 	if err := syscall.Kill(three.Pid(), syscall.SIGCONT); err != nil {
 		t.Fatal(err)
 	}
-	if !strings.Contains(w, "1 node has not applied it yet: "+three.Address) || !strings.Contains(w, "go with the old data") {
+	if !strings.Contains(w, "1 node has not applied it yet: "+three.Address) || !strings.Contains(w, "deleted with the old data") {
 		t.Errorf("while node 3 stands still: %q", w)
 	}
 	kill(t, three)

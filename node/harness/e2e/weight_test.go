@@ -68,10 +68,10 @@ func TestWeightsThatCannotBe(t *testing.T) {
 	n.Flags = map[string]string{"weight": "0"}
 	launch(t, n)
 	eventually(t, func() string {
-		return not(strings.Contains(readLog(t, n), "fewer nodes than these keyspaces keep copies"), "the reason in the log")
+		return not(strings.Contains(readLog(t, n), "fewer nodes than the replication factor"), "the reason in the log")
 	})
 	alone := cluster.New(cluster.Options{Binary: binary, Dir: t.TempDir(), Prefix: newPrefix()}, 1).Nodes[0]
-	for weight, want := range map[string]string{"0": "can't be the first", "1e9": "1 is normal"} {
+	for weight, want := range map[string]string{"0": "cannot bootstrap a cluster", "1e9": "1 is normal"} {
 		if out, status := run(t, nil, "start", "--listen", alone.Address, "--data", t.TempDir(), "--weight", weight); status == 0 || !strings.Contains(out, want) {
 			t.Errorf("weight %s: status %d: %s", weight, status, fmt.Sprint(out))
 		}

@@ -188,7 +188,7 @@ func (r *productRun) restoreInto(via int, b productBackup, from *model.Table, ta
 	}
 	r.awaitContact()
 	// Functions of a type that does not fit may be left out, but not silently.
-	leftOut := k != nil && !model.TypeFits(b.db[from.Keyspace], k) && strings.Contains(out, "kept(int) is left out")
+	leftOut := k != nil && !model.TypeFits(b.db[from.Keyspace], k) && strings.Contains(out, "kept(int) is skipped")
 	k = r.restoreKeyspace(b.db[from.Keyspace], keyspace)
 	k.Aggregate = k.Aggregate || b.db[from.Keyspace].Aggregate && !leftOut
 	if into != nil {

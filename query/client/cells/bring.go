@@ -52,7 +52,7 @@ func (w *Writer) Bring(ctx context.Context, s *session.Session, here *Reader, li
 			known = max(known, want.Newest()) // of what may have been written now
 		}
 	}
-	return out, fmt.Errorf("a row isn't what it should be after %d attempts: %w", attempts, unknown)
+	return out, fmt.Errorf("a row still differs from the source after %d attempts: %w", attempts, unknown)
 }
 
 // once does what must not be done twice. What is too large for one request goes in several, in their order.

@@ -83,7 +83,7 @@ func (t *Table) RowName(r *Row) string {
 		parts = append(parts, types.QuoteName(t.Columns[i].Name)+" = "+value(t.Columns[i].Type, v))
 	}
 	if r.Statics {
-		parts = append(parts, "its statics")
+		parts = append(parts, "static columns")
 	}
 	return strings.Join(parts, ", ")
 }

@@ -54,7 +54,7 @@ func (c *conversion) append(dst []byte, to, from *types.Type, v []byte) ([]byte,
 		return c.appendScalar(dst, to, from, v)
 	case to.IsText():
 		if !validTexts(from, v) {
-			return nil, errors.New("it has a text that is not UTF-8")
+			return nil, errors.New("the value contains text that is not UTF-8")
 		}
 		return AppendTypedJSON(dst, from, v), nil
 	case from.Kind == types.List && isList, from.Kind == types.Map && to.Kind == types.Map:
@@ -95,7 +95,7 @@ func (c *conversion) appendElement(dst []byte, to, from *types.Type, v []byte) (
 		return nil, err
 	}
 	if len(dst) > MaxRowBytes {
-		return nil, fmt.Errorf("it is over the limit of %d MiB as %s", MaxRowBytes>>20, to)
+		return nil, fmt.Errorf("the value is over the limit of %d MiB as %s", MaxRowBytes>>20, to)
 	}
 	types.EndElement(dst, mark)
 	return dst, nil
@@ -106,7 +106,7 @@ func (c *conversion) appendCollection(dst []byte, to, from *types.Type, v []byte
 	dst = types.AppendCount(dst, types.Count(v))
 	for it := from.Elements(v); it.Next(); {
 		if it.Value() == nil {
-			return nil, errors.New("it has a null element, which CQL can't store; a text column takes it as JSON")
+			return nil, errors.New("the value has a null element, which CQL can't store; a text column accepts it as JSON")
 		}
 		if dst, err = c.appendElement(dst, to.Elems[it.Index()%len(to.Elems)], it.Type(), it.Value()); err != nil {
 			return nil, err
@@ -125,7 +125,7 @@ func (c *conversion) appendCollection(dst []byte, to, from *types.Type, v []byte
 
 func (c *conversion) appendVector(dst []byte, to, from *types.Type, v []byte) ([]byte, error) {
 	if types.Count(v) != to.Dim {
-		return nil, fmt.Errorf("it has %d elements, and the vector %d", types.Count(v), to.Dim)
+		return nil, fmt.Errorf("the value has %d elements, but the vector type has %d", types.Count(v), to.Dim)
 	}
 	list := types.NewList(to.Elems[0], true)
 	elements, err := c.appendCollection(nil, list, from, v)
@@ -145,7 +145,7 @@ func (c *conversion) appendVector(dst []byte, to, from *types.Type, v []byte) ([
 func (c *conversion) appendTuple(dst []byte, to, from *types.Type, v []byte) (_ []byte, err error) {
 	for it := from.Elements(v); it.Next(); {
 		if it.Index() == len(to.Elems) {
-			return nil, fmt.Errorf("it has more than the %d fields of the tuple", len(to.Elems))
+			return nil, fmt.Errorf("the value has more than the %d fields of the tuple", len(to.Elems))
 		}
 		if dst, err = c.appendElement(dst, to.Elems[it.Index()], it.Type(), it.Value()); err != nil {
 			return nil, err

@@ -158,7 +158,7 @@ func (r *CSVReader) split() (bad string) {
 				field = s[:i]
 			}
 			if !r.loose && strings.IndexByte(field, '"') >= 0 {
-				return "a quote inside a field that does not begin with one"
+				return "an unquoted field contains a quote"
 			}
 			r.field(field, false)
 			if i < 0 {

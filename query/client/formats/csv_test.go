@@ -41,7 +41,7 @@ func TestCSVReader(t *testing.T) {
 		{"no newline at the end", "a,b", ',', [][]string{{"a", "b"}}, nil},
 		{"CRLF, mark and blank lines", "\xEF\xBB\xBFa,b\r\n\r\n\n1,2\r\n", ',', [][]string{{"a", "b"}, {"1", "2"}}, nil},
 		{"quotes", "\"a,\n\"\"b\"\"\",,\"\"\nx,y,z\n", ',', [][]string{{"a,\n\"b\"", "", ""}, {"x", "y", "z"}}, nil},
-		{"bare quote", "1,5\" pipe\n2,x\n", ',', [][]string{{"2", "x"}}, []string{"1,5\" pipe: a quote inside a field that does not begin with one"}},
+		{"bare quote", "1,5\" pipe\n2,x\n", ',', [][]string{{"2", "x"}}, []string{"1,5\" pipe: an unquoted field contains a quote"}},
 		{"after a quote", "\"a\"b,c\n2,x\n", ',', [][]string{{"2", "x"}}, []string{"\"a\"b,c: characters follow a closing quote"}},
 		{"never closed", "1,\"a\n2,x\n3,y", ',', [][]string{{"2", "x"}, {"3", "y"}}, []string{"1,\"a: a quote is never closed"}},
 		{"tabs", "1\t5\" pipe\t\"a\tb\"\n", '\t', [][]string{{"1", "5\" pipe", "a\tb"}}, nil},

@@ -13,7 +13,7 @@ import (
 func (s *Study) Decide(f *File) ([]Reading, error) {
 	if s.units(f) {
 		f.skip = s.first.Line
-		f.note("line %d has the units and was left out: %s; --header with the header's line reads it as data",
+		f.note("line %d contains units and was skipped: %s; to read it as data, pass --header with the header's line number",
 			s.first.Line, clip(s.first.Raw))
 	} else if s.first != nil {
 		s.add(s.first, s.bind)
@@ -33,7 +33,7 @@ func (s *Study) Decide(f *File) ([]Reading, error) {
 			r.Decimal, doubt = s.number(c, decimal, f.dialect.Delimiter)
 			if len(c.units) == 1 {
 				r.Unit = slices.Collect(maps.Keys(c.units))[0]
-				f.note("%s: the unit %s beside the numbers is left out", c.Name, r.Unit)
+				f.note("%s: the unit %s next to the numbers is dropped", c.Name, r.Unit)
 			}
 		case c.Type.Kind == types.Date, c.Type.Kind == types.Timestamp:
 			doubt = s.date(f, c, r)
@@ -56,7 +56,8 @@ func (s *Study) nulls(c *evidence) string {
 	if s.missing || len(c.nulls) == 0 || c.texts || !c.codes || s.given.Null != nil {
 		return ""
 	}
-	return fmt.Sprintf("%s may be a code like the others, or mean null: --null NA says that it does, --null '' that it doesn't", c.nulls[0])
+	return fmt.Sprintf("%s may be a code like the other values, or mean null: pass --null NA to read it as "+
+		"null, or --null '' to keep it", c.nulls[0])
 }
 
 // decimal finds the decimal sign that the whole file has, or 0.
@@ -80,7 +81,8 @@ func (s *Study) number(c *evidence, file, delimiter byte) (decimal byte, doubt s
 	case s.given.Decimal != 0:
 		return s.given.Decimal, ""
 	case len(c.points) > 0 && len(c.commas) > 0:
-		return 0, fmt.Sprintf("%s has a decimal point and %s a decimal comma: --decimal . or --decimal , decides", c.points[0], c.commas[0])
+		return 0, fmt.Sprintf("%s has a decimal point and %s a decimal comma: pass --decimal . or --decimal , to choose",
+			c.points[0], c.commas[0])
 	case len(c.points) > 0:
 		return '.', ""
 	case len(c.commas) > 0:
@@ -96,7 +98,7 @@ func (s *Study) number(c *evidence, file, delimiter byte) (decimal byte, doubt s
 	}
 	point, _ := numberAs(c.Type, c.either[0].Text, '.')
 	comma, _ := numberAs(c.Type, c.either[0].Text, ',')
-	return 0, fmt.Sprintf("%s can be %s or %s: --decimal . or --decimal , decides", examples(c.either), point, comma)
+	return 0, fmt.Sprintf("%s can be %s or %s: pass --decimal . or --decimal , to choose", examples(c.either), point, comma)
 }
 
 func (s *Study) date(f *File, c *evidence, r *Reading) (doubt string) {
@@ -118,10 +120,12 @@ func (s *Study) date(f *File, c *evidence, r *Reading) (doubt string) {
 	}
 	first := c.numbers.some[0]
 	if r.Count = c.numbers.count(c.Type.Kind == types.Date); r.Count == "" {
-		return fmt.Sprintf("%s are numbers, and nothing tells what they count: --dates %s decides", examples(c.numbers.some), joined(counts))
+		return fmt.Sprintf("%s are numbers, and their time unit is unknown: pass --dates with one of %s",
+			examples(c.numbers.some), joined(counts))
 	}
 	if t, ok := r.Count.at(first.Text); ok && r.Count != Digits && r.Count != Raw {
-		f.note("%s is read as %s: %s is %s; --dates tells if it is something else", c.Name, r.Count, first.Text, t.Format("2006-01-02 15:04:05"))
+		f.note("%s is read as %s: %s is %s; pass --dates to override this",
+			c.Name, r.Count, first.Text, t.Format("2006-01-02 15:04:05"))
 	}
 	return ""
 }
@@ -137,13 +141,13 @@ func (s *Study) order(c *evidence, r *Reading) (doubt string) {
 	case len(found) == 1:
 		r.Order = found[0]
 	case len(found) > 1:
-		return fmt.Sprintf("%s is a date in the order %s and %s in the order %s: --dates %s or --dates %s decides",
+		return fmt.Sprintf("%s is a date in the order %s and %s in the order %s: pass --dates %s or --dates %s to choose",
 			c.order[found[0]][0], found[0], c.order[found[1]][0], found[1], found[0], found[1])
 	case len(c.open) == 0:
 	case c.dots:
 		r.Order = DMY
 	default:
-		return fmt.Sprintf("%s have the day first or the month: --dates dmy or --dates mdy decides", examples(c.open))
+		return fmt.Sprintf("%s may have the day or the month first: pass --dates dmy or --dates mdy to choose", examples(c.open))
 	}
 	return ""
 }

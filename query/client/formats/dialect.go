@@ -31,7 +31,7 @@ func (f *File) openText() error {
 	switch f.dialect.Escape {
 	case EscapeAuto, EscapeNone, EscapeBackslash, EscapeCqlsh:
 	default:
-		return fmt.Errorf("%w: escape %q is none of none, backslash, cqlsh", ErrOption, f.dialect.Escape)
+		return fmt.Errorf("%w: unknown escape %q: expected none, backslash or cqlsh", ErrOption, f.dialect.Escape)
 	}
 	if err := f.sniff(); err != nil {
 		return err
@@ -270,7 +270,8 @@ func (f *File) judgeBackslashes(text []byte) error {
 	}
 	times, escapes, tabs := f.bare(text)
 	if tabs && !times && f.dialect.Escape == EscapeNone {
-		return fmt.Errorf("%w: its backslashes may be escapes, as mysql and Postgres write them between tabs: give --escape backslash, or --escape none if they mean what they say", ErrDoubt)
+		return fmt.Errorf("%w: its backslashes may be escapes, as in the tab-separated output of MySQL and "+
+			"PostgreSQL: pass --escape backslash, or --escape none to read them literally", ErrDoubt)
 	}
 	escaped := f.dialect.Escape == EscapeBackslash
 	byCqlsh := bytes.Contains(text, []byte("True")) || bytes.Contains(text, []byte("False"))
@@ -294,9 +295,11 @@ func (f *File) judgeBackslashes(text []byte) error {
 	case times || escaped && byCqlsh:
 		f.dialect.Escape = EscapeCqlsh
 	case escaped:
-		return fmt.Errorf("%w: it has %s, which is a backslash to most programs and part of an escape to cqlsh: give --escape backslash or --escape cqlsh", ErrDoubt, `\\`)
+		return fmt.Errorf("%w: it contains %s, which is a backslash to most programs and part of an escape to cqlsh: "+
+			"pass --escape backslash or --escape cqlsh", ErrDoubt, `\\`)
 	case escapes:
-		return fmt.Errorf("%w: it has %s, which is the end of a line if cqlsh wrote it: give --escape cqlsh, or --escape none if it means what it says", ErrDoubt, `\\n`)
+		return fmt.Errorf("%w: it contains %s, which is a line break if cqlsh wrote it: pass --escape cqlsh, or "+
+			"--escape none to read it literally", ErrDoubt, `\\n`)
 	}
 	return nil
 }

@@ -23,7 +23,7 @@ func (d *Doubt) Error() string {
 	for i, c := range d.Choices {
 		texts[i] = fmt.Sprintf("--%s %s if %s", c.Option, c.Value, c.Meaning)
 	}
-	return fmt.Sprintf("%v: %s: give %s", ErrDoubt, d.Question, strings.Join(texts, ", or "))
+	return fmt.Sprintf("%v: %s: pass %s", ErrDoubt, d.Question, strings.Join(texts, ", or "))
 }
 
 // Unwrap returns ErrDoubt.

@@ -34,7 +34,7 @@ func (f *File) decode(raw []byte, rest io.Reader, whole bool) ([]byte, io.Reader
 		return raw, rest, nil
 	}
 	if label != "" {
-		f.note("the text is read as %s; --encoding tells if it is another", label)
+		f.note("the text is read as %s; pass --encoding to override this", label)
 	}
 	if whole {
 		text, err := enc.NewDecoder().Bytes(raw)
@@ -58,7 +58,8 @@ func (f *File) encodingOf(raw []byte) (enc encoding.Encoding, label string, mark
 	case f.o.Encoding != "":
 		enc, err := htmlindex.Get(f.o.Encoding)
 		if err != nil {
-			return nil, "", 0, fmt.Errorf("%w: no encoding is called %q; there are utf-8, utf-16le, windows-1250 to -1258, iso-8859-1 to -16, macintosh, shift_jis, gb18030 and others",
+			return nil, "", 0, fmt.Errorf("%w: unknown encoding %q; supported are utf-8, utf-16le, windows-1250 to "+
+				"-1258, iso-8859-1 to -16, macintosh, shift_jis, gb18030 and others",
 				ErrOption, f.o.Encoding)
 		}
 		if enc == encoding.Encoding(utf.UTF8) {
@@ -173,7 +174,7 @@ func western(raw []byte) error {
 		some = some[:firstHigh(some)+i]
 	}
 	some = some[bytes.LastIndexAny(some[:firstHigh(some)], "\r\n\t")+1:]
-	return fmt.Errorf("%w: its text is neither UTF-8 nor Western European. Say what it is: %s", ErrDoubt, readings(some))
+	return fmt.Errorf("%w: its text is neither UTF-8 nor Western European. Specify the encoding: %s", ErrDoubt, readings(some))
 }
 
 // readings shows a text in some code pages.

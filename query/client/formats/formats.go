@@ -21,7 +21,7 @@ import (
 var (
 	ErrInput  = errors.New("cannot read the input")
 	ErrOption = errors.New("invalid option")
-	ErrDoubt  = errors.New("the input can be read in two ways")
+	ErrDoubt  = errors.New("the input is ambiguous")
 )
 
 // Format of a file.
@@ -143,7 +143,7 @@ func (f *File) open() error {
 	case NDJSON:
 		return nil
 	}
-	return fmt.Errorf("%w: format %q is none of csv, tsv, ndjson", ErrOption, f.Format)
+	return fmt.Errorf("%w: unknown format %q: expected csv, tsv or ndjson", ErrOption, f.Format)
 }
 
 // formatOf tells the format by what the text begins with, then by the name.
@@ -182,13 +182,13 @@ func (f *File) Describe() string {
 		text = "the sheet " + clip(f.o.Sheet) + " of a workbook"
 	}
 	if f.dialect.Escape != EscapeNone && f.dialect.Escape != EscapeAuto {
-		text += ", escapes as of " + string(f.dialect.Escape)
+		text += ", escape style " + string(f.dialect.Escape)
 	}
 	if f.dialect.Quote == '\'' {
 		text += ", single quotes"
 	}
 	if f.Header != "" {
-		text += ", its columns named by: " + clip(f.Header)
+		text += ", header: " + clip(f.Header)
 	}
 	return text
 }

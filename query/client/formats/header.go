@@ -30,7 +30,7 @@ func (f *File) findHeader() error {
 	}
 	header := top[at]
 	if header.Bad != "" {
-		return fmt.Errorf("%w: line %d, which should name the columns: %s", ErrInput, header.Line, header.Bad)
+		return fmt.Errorf("%w: invalid header in line %d: %s", ErrInput, header.Line, header.Bad)
 	}
 	f.skip, f.Header = max(header.Line, f.o.HeaderEnd), header.Raw
 	if len(f.Names) == 0 {
@@ -39,10 +39,10 @@ func (f *File) findHeader() error {
 	f.width = len(f.Names)
 	switch {
 	case at > 0:
-		f.note("line %d is the header: %s; skipped above it: %s; --header LINE names another",
+		f.note("line %d is the header: %s; skipped above it: %s; --header LINE selects another line",
 			header.Line, clip(header.Raw), describeRows(top[:at]))
 	case f.o.Known == nil && f.o.HeaderLine == 0 && !f.unloaded:
-		f.note("line %d is the header: %s; --header none says that it is data", header.Line, clip(header.Raw))
+		f.note("line %d is the header: %s; --header none reads it as data", header.Line, clip(header.Raw))
 	}
 	if err := f.findEnd(header); err != nil {
 		return err
@@ -70,11 +70,12 @@ func (f *File) topRows() (top []*shape) {
 func (f *File) chooseHeader(top []*shape) (int, error) {
 	switch {
 	case f.o.HeaderLine > 0 && (len(top) == 0 || top[0].Line != f.o.HeaderLine):
-		return 0, fmt.Errorf("%w: --header %d: no row begins in that line, within the first MiB", ErrOption, f.o.HeaderLine)
+		return 0, fmt.Errorf("%w: --header %d: no row starts on that line within the first MiB of the file",
+			ErrOption, f.o.HeaderLine)
 	case f.o.Header == HeaderGuess:
 		return f.headerOfNames(top), nil
 	case len(top) == 0:
-		return 0, fmt.Errorf("%w: it is empty, and its first row should name the columns", ErrInput)
+		return 0, fmt.Errorf("%w: the file is empty; expected a header row with the column names", ErrInput)
 	case f.o.HeaderLine > 0 || len(f.o.Columns) > 0 || f.unloaded:
 		return 0, nil
 	case f.o.Known != nil:
@@ -106,7 +107,7 @@ func (f *File) headerByNames(top []*shape) (int, error) {
 		}
 	}
 	if most == 0 && len(top) > 1 && top[0].resembles(top[1]) && f.o.Header == HeaderAuto {
-		return 0, fmt.Errorf("%w: no row names the table's columns, and %s looks like data: give --columns with the "+
+		return 0, fmt.Errorf("%w: no row names the table's columns, and %s looks like data: pass --columns with the "+
 			"names of its fields, or --header none if they are in the table's order", ErrDoubt, top[0].example())
 	}
 	header, next := top[at], top[min(at+1, len(top)-1)]

@@ -114,9 +114,10 @@ func (in *Input) decompress(r io.Reader) error {
 		in.parquet = io.NewSectionReader(f, 0, size)
 		return err
 	case string(magic) == "\xD0\xCF\x11\xE0":
-		return errors.New("an Excel workbook of the format before 2007 (.xls): save it as .xlsx or CSV")
+		return errors.New("Excel workbooks in the format from before 2007 (.xls) are not supported: " +
+			"save the file as .xlsx or CSV")
 	case string(magic) == "%PDF":
-		return errors.New("a PDF has no rows: export the table as CSV or .xlsx")
+		return errors.New("PDF files are not supported: export the table as CSV or .xlsx")
 	}
 	return nil
 }
@@ -145,11 +146,12 @@ func (in *Input) unzip(r io.Reader) error {
 	}
 	switch {
 	case len(found) == 0:
-		return errors.New("the zip has no file")
+		return errors.New("the zip archive contains no files")
 	case z.File[0].Name == "mimetype":
-		return errors.New("an OpenDocument file: save it as .xlsx or CSV")
+		return errors.New("OpenDocument files are not supported: save the file as .xlsx or CSV")
 	case len(found) > 1:
-		return fmt.Errorf("the zip has %d files: unpack it and name those that belong into the table: %s", len(found), strings.Join(names[:min(len(names), 8)], ", "))
+		return fmt.Errorf("the zip archive contains %d files: extract it and name the files to load: %s",
+			len(found), strings.Join(names[:min(len(names), 8)], ", "))
 	}
 	member, err := found[0].Open()
 	if err != nil {

@@ -119,12 +119,13 @@ func (f *File) listIn(text []byte) (at int, err error) {
 		return 0, nil
 	}
 	if len(names) > 1 {
-		return 0, fmt.Errorf("%w: it has several lists of objects, %s: save the one that belongs into the table as a file of its own", ErrDoubt, strings.Join(names, " and "))
+		return 0, fmt.Errorf("%w: it has several lists of objects, %s: save the list to load as a separate file",
+			ErrDoubt, strings.Join(names, " and "))
 	}
 	if len(names) == 1 && len(own) > 1 {
 		others := slices.DeleteFunc(own, func(name string) bool { return name == names[0] })
-		f.note("the rows are the elements of %s, and the members beside it are left out: %s; "+
-			"with --create, --format ndjson reads each line as one row", clip(names[0]), clip(strings.Join(others, ", ")))
+		f.note("the rows are the elements of %s, and the other members are ignored: %s; with --create, --format "+
+			"ndjson reads each line as one row", clip(names[0]), clip(strings.Join(others, ", ")))
 	}
 	return at, nil
 }

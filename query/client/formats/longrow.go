@@ -39,7 +39,7 @@ func (r *lineReader) skipLong(find func([]byte) (at int, open bool)) error {
 			keep--
 		}
 		if r.skipped += int64(keep); r.skipped > MaxSkippedBytes || len(b)-keep >= MaxRowBytes {
-			return r.endless("and its end is not in sight")
+			return r.endless("and its end was not found")
 		}
 		if _, open := find(b[:keep+1]); open {
 			b[keep] = r.quote
@@ -54,7 +54,7 @@ func (r *lineReader) skipLong(find func([]byte) (at int, open bool)) error {
 func (r *lineReader) skipTo(n int) error {
 	r.skipped += int64(n)
 	if r.skipped > MaxSkippedBytes {
-		return r.endless("like too many others")
+		return r.endless("and too many such rows were skipped")
 	}
 	r.take(n, n)
 	return nil

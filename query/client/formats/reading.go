@@ -116,7 +116,7 @@ func (r *Reading) number(text string) ([]byte, error) {
 		point, okPoint := numberAs(r.Type, text, '.')
 		comma, okComma := numberAs(r.Type, text, ',')
 		if okPoint && okComma && point != comma {
-			return nil, fmt.Errorf("%q is %s or %s: --decimal . or --decimal , decides", text, point, comma)
+			return nil, fmt.Errorf("%q can be %s or %s: pass --decimal . or --decimal , to choose", text, point, comma)
 		}
 		if decimal = '.'; !okPoint {
 			decimal = ','
@@ -129,17 +129,18 @@ func (r *Reading) number(text string) ([]byte, error) {
 	return r.Type.ParseText(n)
 }
 
-var errClock = errors.New("it has a time of day, and the column is a date")
+var errClock = errors.New("the value has a time of day, but the column is a date")
 
 // date reads a date, or a time of a day, as it was decided for the column.
 func (r *Reading) date(text string) ([]byte, error) {
 	if isCount(text) {
 		if r.Count == "" {
-			return nil, fmt.Errorf("%q is a number, and nothing tells what it counts: --dates %s decides", text, joined(counts))
+			return nil, fmt.Errorf("%q is a number, and its time unit is unknown: pass --dates with one of %s",
+				text, joined(counts))
 		}
 		t, ok := r.Count.at(text)
 		if !ok {
-			return nil, fmt.Errorf("%q is no date as %s", text, r.Count)
+			return nil, fmt.Errorf("%q is not a valid date when read as %s", text, r.Count)
 		}
 		return r.moment(t, t.Truncate(24*time.Hour) != t)
 	}
@@ -156,7 +157,8 @@ func (r *Reading) date(text string) ([]byte, error) {
 			}
 		}
 		if len(fits) != 1 {
-			return nil, fmt.Errorf("%q is a date whose order nothing tells: --dates %s decides", text, joined(orders))
+			return nil, fmt.Errorf("%q is a date with an ambiguous order of day, month and year: "+
+				"pass --dates with one of %s", text, joined(orders))
 		}
 		order = fits[0]
 	}

@@ -56,7 +56,7 @@ func (f *File) chooseSheet(book *xlsx.Book) (none xlsx.Sheet, err error) {
 		}
 	}
 	if f.o.Sheet != "" {
-		return none, fmt.Errorf("%w: there is no sheet %q; there are %s", ErrOption, f.o.Sheet, sheetNames(visible))
+		return none, fmt.Errorf("%w: there is no sheet %q; the sheets are %s", ErrOption, f.o.Sheet, sheetNames(visible))
 	}
 	most := -1
 	for _, s := range visible {
@@ -73,11 +73,11 @@ func (f *File) chooseSheet(book *xlsx.Book) (none xlsx.Sheet, err error) {
 	}
 	switch {
 	case len(best) == 0:
-		return none, fmt.Errorf("%w: its sheets are empty", ErrInput)
+		return none, fmt.Errorf("%w: all sheets are empty", ErrInput)
 	case len(best) > 1:
-		return none, fmt.Errorf("%w: any of its sheets %s may be the table: --sheet decides", ErrDoubt, sheetNames(best))
+		return none, fmt.Errorf("%w: any of the sheets %s may be the table: choose one with --sheet", ErrDoubt, sheetNames(best))
 	case len(visible) > 1:
-		f.note("the sheet %s is read", clip(best[0].Name))
+		f.note("reading the sheet %s", clip(best[0].Name))
 	}
 	return best[0], nil
 }

@@ -32,7 +32,8 @@ func ParseDates(s string) (map[string]string, error) {
 		}
 		how = strings.ToLower(strings.TrimSpace(how))
 		if !oneOf(orders, how) && !oneOf(counts, how) {
-			return nil, fmt.Errorf("%w: dates %q is none of %s, %s", ErrOption, how, joined(orders), joined(counts))
+			return nil, fmt.Errorf("%w: unknown date format %q: expected one of %s, %s",
+				ErrOption, how, joined(orders), joined(counts))
 		}
 		dates[strings.TrimSpace(column)] = how
 	}

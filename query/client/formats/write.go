@@ -63,7 +63,7 @@ func NewRowWriter(out io.Writer, format Format, columns []Column) (Writer, error
 	case NDJSON:
 		return &jsonWriter{out: out, columns: columns}, nil
 	}
-	return nil, fmt.Errorf("%w: format %q is none of csv, safe-csv, tsv, ndjson, parquet, xlsx", ErrOption, format)
+	return nil, fmt.Errorf("%w: unknown format %q: expected csv, safe-csv, tsv, ndjson, parquet or xlsx", ErrOption, format)
 }
 
 // Named tells format and compression by a file's name.

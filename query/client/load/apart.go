@@ -68,7 +68,7 @@ func (l *loader) keyStatement(all []column) string {
 // openApart learns the table's types. Uploads through a node's own door have no session.
 func (l *loader) openApart(ctx context.Context, times bool) (*apart, error) {
 	if l.o.lent {
-		return nil, fmt.Errorf("%w: write times are loaded by the command nodedb load alone", ErrOptions)
+		return nil, fmt.Errorf("%w: write times can be loaded only with the nodedb load command", ErrOptions)
 	}
 	a := &apart{l: l, times: times, seed: maphash.MakeSeed()}
 	var err error

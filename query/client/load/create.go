@@ -33,7 +33,7 @@ type design struct {
 func mustBeNew(err error) error {
 	switch {
 	case err == nil:
-		return errors.New("it is there already: leave out --create")
+		return errors.New("the table already exists: omit --create")
 	case errors.Is(err, errNoTable):
 		return nil
 	}
@@ -47,7 +47,7 @@ func (l *loader) design(ctx context.Context, conn Conn, f *formats.File) (*desig
 		return nil, explain(err)
 	}
 	if len(survey.Columns) == 0 {
-		return nil, fmt.Errorf("%w: it has no rows to make a table from", ErrInput)
+		return nil, fmt.Errorf("%w: the file has no rows from which to infer a table", ErrInput)
 	}
 	d := &design{types: map[string]*types.Type{}}
 	var names []string
@@ -87,14 +87,14 @@ func (l *loader) completeDesign(ctx context.Context, conn Conn, f *formats.File,
 			d.number += "_"
 		}
 		d.key = []string{d.number}
-		f.Notes = append(f.Notes, fmt.Sprintf("the rows are numbered in the column %s, which is the key%s",
+		f.Notes = append(f.Notes, fmt.Sprintf("the rows are numbered in the column %s, which is the primary key%s",
 			d.number, among(d.otherCandidates())))
 	} else if err := l.checkKey(f, d); err != nil {
 		return explain(err)
 	}
 	d.cql = d.statement(l.keyspace, l.table)
 	if d.keyspace, err = missingKeyspace(ctx, conn, l.keyspace); err != nil {
-		return fmt.Errorf("%w: looking for the keyspace %s: %w", ErrTable, l.keyspace, err)
+		return fmt.Errorf("%w: looking up the keyspace %s: %w", ErrTable, l.keyspace, err)
 	}
 	return nil
 }
@@ -103,7 +103,7 @@ func among(candidates []string) string {
 	if len(candidates) == 0 {
 		return ""
 	}
-	return "; no two rows have the same " + strings.Join(candidates[:min(len(candidates), 3)], ", nor the same ")
+	return "; columns with unique values: " + strings.Join(candidates[:min(len(candidates), 3)], ", ")
 }
 
 func (d *design) column(name string) column {
@@ -149,7 +149,7 @@ func (l *loader) create(ctx context.Context, conn Conn, d *design) (*wire.Prepar
 		if _, err := conn.Query(ctx, d.keyspace, &wire.Params{Consistency: 1}); err != nil {
 			return nil, fmt.Errorf("%w: creating the keyspace %s: %w", ErrTable, l.keyspace, err)
 		}
-		l.result.Notes = append(l.result.Notes, "the keyspace was missing and is created: "+d.keyspace)
+		l.result.Notes = append(l.result.Notes, "the keyspace did not exist and was created: "+d.keyspace)
 	}
 	for _, cql := range append(d.typeStatements(l.keyspace), d.cql) {
 		if _, err := conn.Query(ctx, cql, &wire.Params{Consistency: 1}); err != nil {

@@ -15,11 +15,12 @@ func RunFiles(ctx context.Context, o Options, files []string) (Summary, error) {
 		return Run(ctx, o)
 	}
 	if o.Create || o.DryRun {
-		return Summary{Table: o.Table}, fmt.Errorf("%w: a table is made from one file, and a dry run shows one: begin with that, then load the others", ErrOptions)
+		return Summary{Table: o.Table}, fmt.Errorf("%w: --create and --dry-run accept only one file: run with one "+
+			"file first, then load the others", ErrOptions)
 	}
 	for _, file := range files {
 		if file == "-" {
-			return Summary{Table: o.Table}, fmt.Errorf("%w: standard input is loaded alone", ErrOptions)
+			return Summary{Table: o.Table}, fmt.Errorf("%w: standard input cannot be combined with other files", ErrOptions)
 		}
 		one := o
 		one.File = file
@@ -43,7 +44,7 @@ func RunFiles(ctx context.Context, o Options, files []string) (Summary, error) {
 
 // look finds out whether a load can begin.
 func look(ctx context.Context, o Options) (err error) {
-	defer budget.Recover(&err, "looking at a file")
+	defer budget.Recover(&err, "inspecting a file")
 	l, err := begin(&o)
 	if err != nil {
 		return err
@@ -72,7 +73,7 @@ func (s *Summary) add(one Summary, file string) {
 		s.Notes = append(s.Notes, file+": "+note)
 	}
 	if one.RejectsFile != "" && s.RejectsFile != "" {
-		s.Notes = append(s.Notes, "rejects also in "+one.RejectsFile)
+		s.Notes = append(s.Notes, "more rejected rows are in "+one.RejectsFile)
 	} else if one.RejectsFile != "" {
 		s.RejectsFile = one.RejectsFile
 	}

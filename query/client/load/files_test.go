@@ -82,7 +82,7 @@ var createCases = []struct{ name, file, flags, want, says string }{
 		"region text,2023 text,2024 text|'north','1','2'|'south','closed','closed'", "line 1 is the header"},
 	{"words in the first row are no units", "region,2023,2024\nsouth,closed,closed\nnorth,1,2\n", "",
 		"region text,2023 text,2024 text|'south','closed','closed'|'north','1','2'", ""},
-	{"units", "name,mass\n,kg\nAda,5\n", "", "name text,mass int|'Ada',5", "line 2 has the units"},
+	{"units", "name,mass\n,kg\nAda,5\n", "", "name text,mass int|'Ada',5", "line 2 contains units"},
 	{"units as data", "name,mass\n,kg\nAda,5\n", "header=1", "name text,mass text|null,'kg'|'Ada','5'", ""},
 	{"units by option", "name,mass\nwho,heavy\nAda,5\n", "header=1-2", "name text,mass int|'Ada',5", ""},
 	{"no header", "1,Ada\n2,Bo\n", "", "", "--header none"},
@@ -100,7 +100,7 @@ var createCases = []struct{ name, file, flags, want, says string }{
 	{"short rows", "id,name,score,why\n1,Ada,3\n2,Bo\n", "",
 		"id int,name text,score int,why text|1,'Ada',3,null|2,'Bo',null,null", ""},
 	{"short rows, rejected", "id,name,score\n1,Ada,3\n2,Bo\n", "short-rows=reject",
-		"id int,name text,score int|1,'Ada',3|line 3: the row has 2 fields and not 3; --short-rows null loads it", ""},
+		"id int,name text,score int|1,'Ada',3|line 3: the row has 2 fields, expected 3; --short-rows null loads it", ""},
 	{"single quotes", "id,word\n1,'tea'\n2,'milk, cold'\n3,'it''s'\n", "",
 		"id int,word text|1,'tea'|2,'milk, cold'|3,'it''s'", "single quotes"},
 	{"apostrophes", "id,word\n1,'tis\n2,dogs'\n3,'a'\n", "", "id int,word text|1,'''tis'|2,'dogs'''|3,'''a'''", ""},
@@ -117,14 +117,14 @@ var createCases = []struct{ name, file, flags, want, says string }{
 	{"blank lines", "a,b\n1,x\n\n2,y\n3,z\n\na,b\n4,w\n", "", "a int,b text|1,'x'|2,'y'|3,'z'|4,'w'", ""},
 	{"NaN", `{"a": NaN, "b": NaN, "c": "NaN x"}` + "\n" + `{"a": 0.12345678901234568, "b": "x", "c": [-Infinity]}`, "",
 		`a double,b text,c text|NaN,null,'NaN x'|0.12345678901234568,'x','["-Infinity"]'`, "b: 1 value lost"},
-	{"a list in one object", `{"id": 7, "items": [{"n": 1}]}`, "", "n int|1", "left out: id"},
+	{"a list in one object", `{"id": 7, "items": [{"n": 1}]}`, "", "n int|1", "ignored: id"},
 	{"a list in one line", `{"id": 7, "items": [{"n": 1}]}`, "format=ndjson", `id int,items text|7,'[{"n": 1}]'`, ""},
 	{"keys in microseconds", "at,v\n2024-03-01T10:00:00.123456Z,1\n2024-03-01T10:00:00.123789Z,2\n", "key=at", "",
-		"line 3 (at = '2024-03-01 10:00:00.123+0000') has the key of an earlier row"},
-	{"keys that are equal decimals", "k,c\n1,1.50\n1,1.5\n", "key=k,c", "", "has the key of an earlier row"},
-	{"keys in JSON", `{"k": 1}` + "\n" + `{"k": 1}`, "key=k", "", "has the key of an earlier row"},
-	{"no such key", "k\n1\n", "key=x", "", `"x" isn't there`},
-	{"names that need quotes", "Order ID\n1\n", "", "Order ID int|1", "--names snake would call it order_id"},
+		"line 3 (at = '2024-03-01 10:00:00.123+0000') has the same primary key as an earlier row"},
+	{"keys that are equal decimals", "k,c\n1,1.50\n1,1.5\n", "key=k,c", "", "has the same primary key as an earlier row"},
+	{"keys in JSON", `{"k": 1}` + "\n" + `{"k": 1}`, "key=k", "", "has the same primary key as an earlier row"},
+	{"no such key", "k\n1\n", "key=x", "", `"x" is not in the file`},
+	{"names that need quotes", "Order ID\n1\n", "", "Order ID int|1", "--names snake would name it order_id"},
 	{"snake", "Order ID,Total ($),total,2023,Order,größeInCm,%\n1,2,3,4,5,6,7\n", "names=snake key=order_id",
 		"order_id int,total int,total_2 int,c_2023 int,order_ int,grosse_in_cm int,column_7 int|1,2,3,4,5,6,7", ""},
 	{"snake in JSON", `{"a b": 1, "aB": 2}`, "names=snake", "a_b int,a_b_2 int|1,2", ""},
@@ -343,7 +343,7 @@ func TestExpandingUploadsAreRefused(t *testing.T) {
 	}
 	s := newServer(t, "k partition_key int", "v regular text")
 	_, err := Run(t.Context(), options(t, s, string(repeated(t, zst, "k,v\n1,", "x"))))
-	if err == nil || !strings.Contains(err.Error(), "its end is not in sight") {
+	if err == nil || !strings.Contains(err.Error(), "its end was not found") {
 		t.Errorf("without an account: %.300v", err)
 	}
 }

@@ -165,8 +165,8 @@ func (l *loader) checkKey(f *formats.File, d *design) error {
 		case err != nil:
 			return err
 		case bad == nil && keys.add(w, stmt):
-			return fmt.Errorf("the row in %s has the key of an earlier row, as the table stores it%s, and would replace "+
-				"that row: add a column to --key (%s), or leave --key out to number the rows%s",
+			return fmt.Errorf("the row in %s has the same primary key as an earlier row once stored%s, and would "+
+				"overwrite that row: add a column to --key (%s), or omit --key to number the rows%s",
 				keys.first, precisionHint(stmt), strings.Join(d.key, ", "), among(d.otherCandidates()))
 		}
 	}
@@ -175,7 +175,7 @@ func (l *loader) checkKey(f *formats.File, d *design) error {
 func precisionHint(stmt *statement) string {
 	for i, c := range stmt.columns {
 		if c.isKey() && stmt.types[i].Kind == types.Timestamp {
-			return " (a timestamp keeps milliseconds)"
+			return " (timestamps have millisecond precision)"
 		}
 	}
 	return ""

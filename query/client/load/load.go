@@ -191,10 +191,10 @@ func (o *Options) complete() (keyspace, name string, err error) {
 		return "", "", err
 	}
 	if o.File == "" && o.Input == nil {
-		return "", "", fmt.Errorf("%w: give a file, or - for standard input", ErrOptions)
+		return "", "", fmt.Errorf("%w: specify a file, or - for standard input", ErrOptions)
 	}
 	if len(o.Key) > 0 && !o.Create {
-		return "", "", fmt.Errorf("%w: --key is that of a table to --create", ErrOptions)
+		return "", "", fmt.Errorf("%w: --key requires --create", ErrOptions)
 	}
 	if o.Name == "" {
 		o.Name = o.File
@@ -232,7 +232,7 @@ func (o *Options) complete() (keyspace, name string, err error) {
 		o.Rejects = rejectsPath(o.Name)
 	}
 	if o.Rejects == o.File {
-		return "", "", fmt.Errorf("%w: the rejects would overwrite %s", ErrOptions, o.File)
+		return "", "", fmt.Errorf("%w: the rejects file would overwrite %s", ErrOptions, o.File)
 	}
 	return keyspace, name, nil
 }
@@ -242,10 +242,10 @@ func (o *Options) completeFormat() error {
 	case "", formats.CSV, formats.TSV:
 	case formats.NDJSON:
 		if o.Derive != nil {
-			return fmt.Errorf("%w: columns are derived for csv and tsv only", ErrOptions)
+			return fmt.Errorf("%w: derived columns are supported only for csv and tsv", ErrOptions)
 		}
 	default:
-		return fmt.Errorf("%w: format %q is none of csv, tsv, ndjson", ErrOptions, o.Format)
+		return fmt.Errorf("%w: unknown format %q: expected csv, tsv or ndjson", ErrOptions, o.Format)
 	}
 	if o.Delimiter == '"' || o.Delimiter != 0 && o.Delimiter == o.Quote || o.Delimiter == '\n' || o.Delimiter == '\r' {
 		return fmt.Errorf("%w: %q cannot be the delimiter", ErrOptions, o.Delimiter)
@@ -293,7 +293,7 @@ func SplitTable(s string) (keyspace, table string, err error) {
 			return keyspace, table, nil
 		}
 	}
-	return "", "", fmt.Errorf("%w: %q is no table: give KEYSPACE.TABLE", ErrOptions, s)
+	return "", "", fmt.Errorf("%w: invalid table name %q: expected KEYSPACE.TABLE", ErrOptions, s)
 }
 
 // identifier reads a CQL identifier from the front: lower-cased, unless in double quotes.

@@ -62,7 +62,7 @@ func TestLoadCSV(t *testing.T) {
 	// Null is no cell at all; the empty text is one; in quotes NA is a text.
 	wantRows(t, s, "origin=EWR day=2013-01-01 dep=517 carrier=UA delay=2.5 note= tags=['a', 'b']", "origin=JFK day=2013-01-02 dep=7 carrier=AA note=NA")
 	wantFile(t, sum.RejectsFile, "carrier,origin,Day,dep,delay,note,tags\nAA,JFK,2013-01-02,NA,1,x,\n")
-	wantFile(t, sum.RejectsFile+".errors", "row,line,column,value,reason\n2,3,dep,\"\",a column of the primary key cannot be null\n")
+	wantFile(t, sum.RejectsFile+".errors", "row,line,column,value,reason\n2,3,dep,\"\",a primary key column cannot be null\n")
 }
 
 func wantFile(t testing.TB, path, want string) {
@@ -105,7 +105,7 @@ func TestRejects(t *testing.T) {
 	}
 	slices.SortFunc(rows[1:], func(a, b []string) int { return strings.Compare(a[0], b[0]) })
 	want := [][]string{{"2", "3", "day", "2013-02-30", "not a date"}, {"3", "4", "", "", "poisonous"}, {"4", "5", "dep", "x", "not an integer"},
-		{"5", "7", "", "", "has 3 fields and not 6"}, {"6", "8", "", "", "a quote inside"}, {"7", "9", "delay", "1e999", "beyond the range"}}
+		{"5", "7", "", "", "has 3 fields, expected 6"}, {"6", "8", "", "", "contains a quote"}, {"7", "9", "delay", "1e999", "beyond the range"}}
 	for i, w := range want {
 		if got := rows[i+1]; !slices.Equal(got[:4], w[:4]) || !strings.Contains(got[4], w[4]) {
 			t.Errorf("reject %q, want %q", got, w)
@@ -151,7 +151,7 @@ func TestLoadNDJSON(t *testing.T) {
 	sum := mustLoad(t, o, 1, 6)
 	wantRows(t, s, "origin=EWR day=2013-01-01 dep=5 carrier=UA delay=NaN tags=['x']")
 	errorsFile, _ := os.ReadFile(sum.RejectsFile + ".errors")
-	for _, want := range []string{"2,3,dep,5.5,", "3,4,dep,\"\",", "4,5,speed,1,", "5,6,\"\",\"\",the line is no JSON object", "7,8,\"\",\"\",the line is no JSON object: null"} {
+	for _, want := range []string{"2,3,dep,5.5,", "3,4,dep,\"\",", "4,5,speed,1,", "5,6,\"\",\"\",the line is not a JSON object", "7,8,\"\",\"\",the line is not a JSON object: null"} {
 		if !bytes.Contains(errorsFile, []byte("\n"+want)) {
 			t.Errorf("no %q among\n%s", want, errorsFile)
 		}
@@ -209,14 +209,14 @@ func TestCannotBegin(t *testing.T) {
 		kind   error
 		says   string
 	}{
-		{"no such table", func(o *Options) { o.Table = "ks.u" }, ErrTable, "no such table"},
+		{"no such table", func(o *Options) { o.Table = "ks.u" }, ErrTable, "the table does not exist"},
 		{"no keyspace", func(o *Options) { o.Table = "t" }, ErrOptions, "KEYSPACE.TABLE"},
-		{"unknown column", func(o *Options) { o.Input = strings.NewReader("origin,speed\n") }, ErrTable, `no column "speed"; it has origin, day, dep`},
+		{"unknown column", func(o *Options) { o.Input = strings.NewReader("origin,speed\n") }, ErrTable, `no column "speed"; its columns are origin, day, dep`},
 		{"twice", func(o *Options) { o.Input = strings.NewReader("origin,ORIGIN\n") }, ErrTable, "given twice"},
-		{"key missing", func(o *Options) { o.Input = strings.NewReader("origin,dep\n") }, ErrTable, "day, carrier of the primary key"},
-		{"empty", func(o *Options) { o.Input = strings.NewReader("") }, ErrInput, "should name the columns"},
+		{"key missing", func(o *Options) { o.Input = strings.NewReader("origin,dep\n") }, ErrTable, "primary key column day, carrier"},
+		{"empty", func(o *Options) { o.Input = strings.NewReader("") }, ErrInput, "expected a header row"},
 		{"no such file", func(o *Options) { o.Input, o.File = nil, "/nonexistent/x.csv" }, ErrInput, "/nonexistent/x.csv"},
-		{"format unknown", func(o *Options) { o.Format = "xml" }, ErrOptions, "none of csv"},
+		{"format unknown", func(o *Options) { o.Format = "xml" }, ErrOptions, "expected csv"},
 		{"odd delimiter", func(o *Options) { o.Delimiter = '"' }, ErrOptions, "delimiter"},
 		{"nobody there", func(o *Options) { o.Hosts = []string{"127.93.1.1:1"} }, ErrStopped, "127.93.1.1:1"},
 	} {

@@ -186,7 +186,7 @@ func (l *loader) flush(ctx context.Context) {
 
 // prepareOn does on one connection what prepare says.
 func (l *loader) prepareOn(ctx context.Context, conn Conn, addr string) (others []string, p *wire.Prepared, err error) {
-	defer budget.Recover(&err, "looking at a file")
+	defer budget.Recover(&err, "inspecting a file")
 	all, err := tableColumns(ctx, conn, l.keyspace, l.table)
 	if l.o.Create {
 		if all, err = nil, mustBeNew(err); err != nil {

@@ -20,7 +20,7 @@ func (d *design) name(fields []string, snake bool) (note string) {
 		if snake {
 			d.renamed[field] = names[i]
 		} else if types.QuoteName(field) != field && types.QuoteName(names[i]) == names[i] {
-			return fmt.Sprintf("the column %.60s needs its quotes in every statement; --names snake would call it %.60s",
+			return fmt.Sprintf("the column %.60s must be quoted in every statement; --names snake would name it %.60s",
 				types.QuoteName(field), names[i])
 		}
 	}
@@ -55,7 +55,7 @@ func (d *design) setKey(key, fields []string) error {
 			i = slices.IndexFunc(fields, func(field string) bool { return d.stored(field) == name })
 		}
 		if i < 0 {
-			return fmt.Errorf("%w: the key's column %q isn't there", ErrOptions, name)
+			return fmt.Errorf("%w: the primary key column %q is not in the file", ErrOptions, name)
 		}
 		d.key = append(d.key, fields[i])
 	}

@@ -137,9 +137,9 @@ func (s *jsonSource) object(w *row, raw []byte) *reject {
 	}
 	if err := json.Unmarshal(raw, &members); err != nil || members == nil {
 		if err == nil {
-			return w.reject("", "", "the line is no JSON object: null")
+			return w.reject("", "", "the line is not a JSON object: null")
 		}
-		return w.reject("", "", "the line is no JSON object: "+err.Error())
+		return w.reject("", "", "the line is not a JSON object: "+err.Error())
 	}
 	for name, value := range members {
 		marker := s.find(name)
@@ -147,7 +147,7 @@ func (s *jsonSource) object(w *row, raw []byte) *reject {
 		case marker < 0 && s.o.SkipUnknown:
 			continue
 		case marker < 0:
-			return w.reject(name, string(value), "there is no such column to load; --skip-unknown leaves it out")
+			return w.reject(name, string(value), "there is no such column to load; --skip-unknown ignores it")
 		case !w.unset[marker]:
 			return w.reject(name, "", "the column is given twice, in different case")
 		}

@@ -77,7 +77,8 @@ func (r *rejects) add(j *reject) error {
 }
 
 func (r *rejects) tooMany(j *reject) error {
-	return fmt.Errorf("%w: more than %d rows can't be loaded; this one, in line %d, since %s. --max-rejects allows more", ErrStopped, r.most, j.line, j.because())
+	return fmt.Errorf("%w: more than %d rows were rejected, the last in line %d: %s. Raise --max-rejects to allow more",
+		ErrStopped, r.most, j.line, j.because())
 }
 
 func (r *rejects) open() (err error) {

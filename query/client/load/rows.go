@@ -212,10 +212,10 @@ func (s *csvSource) next() (*row, *reject, error) {
 	switch {
 	case !rec.Total || err != nil:
 	case bad != nil || s.counter > 0:
-		s.file.Notes = append(s.file.Notes, fmt.Sprintf("line %d is a row of totals and was left out: %.200s", rec.Line, rec.Raw))
+		s.file.Notes = append(s.file.Notes, fmt.Sprintf("line %d is a row of totals and was skipped: %.200s", rec.Line, rec.Raw))
 		return s.next()
 	case !rec.TotalInQuotes():
-		return nil, w.reject("", "", "it looks like a row of totals; if it is none, put its first text in quotes"), nil
+		return nil, w.reject("", "", "the row looks like a row of totals; if it is data, put its first text field in quotes"), nil
 	}
 	return w, bad, err
 }
@@ -227,7 +227,7 @@ func (s *csvSource) convert(rec *formats.Record) (*row, *reject, error) {
 		return nil, w.reject("", "", rec.Bad), nil
 	}
 	if len(rec.Fields) != len(s.layout.bind) && !emptyAfter(rec.Fields, len(s.layout.bind)) {
-		reason := fmt.Sprintf("the row has %d fields and not %d", len(rec.Fields), len(s.layout.bind))
+		reason := fmt.Sprintf("the row has %d fields, expected %d", len(rec.Fields), len(s.layout.bind))
 		if len(rec.Fields) < len(s.layout.bind) {
 			reason += "; --short-rows null loads it"
 		}
@@ -247,7 +247,8 @@ func (s *csvSource) convert(rec *formats.Record) (*row, *reject, error) {
 			return nil, w.reject("", "", err.Error()), nil
 		}
 		if len(values) != len(s.layout.derived) {
-			return nil, w.reject("", "", fmt.Sprintf("%d values were derived and not %d", len(values), len(s.layout.derived))), nil
+			return nil, w.reject("", "", fmt.Sprintf("%d values were derived, expected %d",
+				len(values), len(s.layout.derived))), nil
 		}
 		for i, marker := range s.layout.derived {
 			if marker < 0 {

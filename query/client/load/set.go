@@ -24,7 +24,7 @@ func (o *Options) Set(name, value string) (err error) {
 		o.Dates, err = formats.ParseDates(value)
 	case "decimal":
 		if value != "." && value != "," {
-			return fmt.Errorf("want . or , and not %q", value)
+			return fmt.Errorf("expected . or , but got %q", value)
 		}
 		o.Decimal = value[0]
 	case "delimiter":
@@ -32,7 +32,7 @@ func (o *Options) Set(name, value string) (err error) {
 			value = "\t"
 		}
 		if len(value) != 1 {
-			return fmt.Errorf("want one character, got %q", value)
+			return fmt.Errorf("expected one character, got %q", value)
 		}
 		o.Delimiter = value[0]
 	case "dry-run":
@@ -51,7 +51,7 @@ func (o *Options) Set(name, value string) (err error) {
 		o.MaxRejects, err = strconv.ParseInt(value, 10, 64)
 	case "names":
 		if value != "keep" && value != "snake" {
-			return fmt.Errorf("want keep or snake and not %q", value)
+			return fmt.Errorf("expected keep or snake, got %q", value)
 		}
 		o.Snake = value == "snake"
 	case "null":
@@ -75,21 +75,21 @@ func (o *Options) setLayout(name, value string) (err error) {
 		if value == "end" {
 			o.LastLine = formats.ToTheEnd
 		} else if o.LastLine, err = strconv.ParseInt(value, 10, 64); err != nil || o.LastLine < 1 {
-			return fmt.Errorf("want the number of a line, or end, and not %q", value)
+			return fmt.Errorf("expected a line number or end, got %q", value)
 		}
 	case "quote":
 		if value != `"` && value != "'" {
-			return fmt.Errorf(`want " or ' and not %q`, value)
+			return fmt.Errorf(`expected " or ', got %q`, value)
 		}
 		o.Quote = value[0]
 	case "short-rows":
 		if value != "null" && value != "reject" {
-			return fmt.Errorf("want null or reject and not %q", value)
+			return fmt.Errorf("expected null or reject, got %q", value)
 		}
 		allowed := value == "null"
 		o.ShortRows = &allowed
 	default:
-		return errors.New("there is no such option")
+		return errors.New("unknown option")
 	}
 	return nil
 }
@@ -107,7 +107,7 @@ func (o *Options) setHeader(value string) error {
 	line, errLine := strconv.ParseInt(first, 10, 64)
 	end, errEnd := strconv.ParseInt(last, 10, 64)
 	if errLine != nil || errEnd != nil || line < 1 || end < line {
-		return fmt.Errorf("want the number of a line, FIRST-LAST, or none, and not %q", value)
+		return fmt.Errorf("expected a line number, FIRST-LAST or none, got %q", value)
 	}
 	o.Header, o.HeaderLine, o.HeaderEnd = formats.HeaderYes, line, end
 	return nil

@@ -26,20 +26,21 @@ func tableColumns(ctx context.Context, conn Conn, keyspace, table string) ([]col
 	res, err := conn.Query(ctx, "SELECT column_name, kind, position, type FROM system_schema.columns WHERE keyspace_name = ? AND table_name = ?",
 		&wire.Params{Consistency: 1, Values: [][]byte{[]byte(keyspace), []byte(table)}})
 	if err != nil {
-		return nil, fmt.Errorf("%w %s.%s: its columns: %w", ErrTable, keyspace, table, err)
+		return nil, fmt.Errorf("%w %s.%s: reading its columns: %w", ErrTable, keyspace, table, err)
 	}
 	var columns []column
 	for res.Next() {
 		if row := res.Row(); len(row) == 4 {
 			if string(row[3]) == "counter" {
-				return nil, fmt.Errorf("%w %s.%s: %s is a counter. Rows are written again where the outcome of a write is unknown, and an increment would count twice: "+
-					"load a table with a bigint", ErrTable, keyspace, table, row[0])
+				return nil, fmt.Errorf("%w %s.%s: %s is a counter. A load retries writes whose outcome is unknown, "+
+					"so an increment could count twice: load into a table with a bigint column instead",
+					ErrTable, keyspace, table, row[0])
 			}
 			columns = append(columns, column{string(row[0]), string(row[1]), types.Int32(row[2])})
 		}
 	}
 	if err := res.Err(); err != nil {
-		return nil, fmt.Errorf("%w %s.%s: its columns: %w", ErrTable, keyspace, table, err)
+		return nil, fmt.Errorf("%w %s.%s: reading its columns: %w", ErrTable, keyspace, table, err)
 	}
 	if len(columns) == 0 {
 		return nil, fmt.Errorf("%w %s.%s: %w", ErrTable, keyspace, table, errNoTable)
@@ -85,7 +86,8 @@ func newStatement(keyspace, table string, columns []column, ttl int32) *statemen
 // adopt takes the markers' types from a node that prepared the statement.
 func (s *statement) adopt(p *wire.Prepared) error {
 	if len(p.Markers) != len(s.columns)+1 {
-		return fmt.Errorf("%w: the node sees %d values in %q, not %d", ErrTable, len(p.Markers), s.cql, len(s.columns)+1)
+		return fmt.Errorf("%w: the node reports %d bind parameters in %q, expected %d",
+			ErrTable, len(p.Markers), s.cql, len(s.columns)+1)
 	}
 	s.types = make([]*types.Type, len(s.columns))
 	for i := range s.columns {
@@ -112,7 +114,8 @@ func arrange(all []column, fields, derived []string, skipUnknown bool) (*layout,
 			if skipUnknown || name == "" || name == "-" {
 				return -1, nil
 			}
-			return -1, fmt.Errorf("%w: it has no column %.200q; it has %s. --skip-unknown leaves out what it has no column for", ErrTable, name, columnNames(all))
+			return -1, fmt.Errorf("%w: the table has no column %.200q; its columns are %s. --skip-unknown ignores "+
+				"fields that have no column", ErrTable, name, columnNames(all))
 		}
 		c := all[i]
 		if _, again := marker[c.name]; again {
@@ -162,7 +165,8 @@ func (a *layout) checkKey(all []column) error {
 		}
 	}
 	if len(missing) > 0 {
-		return fmt.Errorf("%w: the input has no field for %s of the primary key; its fields are %s", ErrTable, strings.Join(missing, ", "),
+		return fmt.Errorf("%w: the input has no field for the primary key column %s; its fields are %s",
+			ErrTable, strings.Join(missing, ", "),
 			strings.Join(a.names, ", "))
 	}
 	return nil
@@ -184,7 +188,7 @@ func columnNames(all []column) string {
 	return strings.Join(names, ", ")
 }
 
-var errNoTable = errors.New("there is no such table; --create makes it")
+var errNoTable = errors.New("the table does not exist; --create creates it")
 
 // errNull says that a key column has no value.
-var errNull = errors.New("a column of the primary key cannot be null")
+var errNull = errors.New("a primary key column cannot be null")

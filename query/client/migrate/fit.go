@@ -72,7 +72,7 @@ func (f *file) fit(t *cells.Table, drops map[string]int64) (err error) {
 	}
 	fits := func(a *types.Type, c cells.Column) bool { return alike(a, c.Type) }
 	if len(f.KeyTypes()) != len(t.Key(false)) || !slices.EqualFunc(slices.Concat(f.KeyTypes(), clustering), t.Key(true), fits) {
-		return fmt.Errorf("%s has another primary key than %s", f.Name(), t)
+		return fmt.Errorf("%s has a different primary key from %s", f.Name(), t)
 	}
 	if f.statics, err = f.place(t, f.Statics, staticKind, drops); err == nil {
 		f.regular, err = f.place(t, regular, cells.Regular, drops)
@@ -95,7 +95,8 @@ func (f *file) place(t *cells.Table, columns []sstable.Column, kind cells.Kind, 
 		case c.Type.Kind == types.Custom && strings.HasSuffix(c.Type.Name, "EmptyType"):
 			i = markerColumn
 		default:
-			return nil, fmt.Errorf("%s has a column %s %s, and %s has not: add it with ALTER TABLE, or drop the table and import again",
+			return nil, fmt.Errorf("%s has a column %s %s that %s lacks: add it with ALTER TABLE, or drop "+
+				"the table and import again",
 				f.Name(), c.Name, c.Type, t)
 		}
 		all = append(all, fileColumn{index: i, dropped: until})

@@ -59,7 +59,7 @@ func (m *migration) readFiles(ctx context.Context, s *snapshot) error {
 	defer files.close()
 	for _, f := range files.all {
 		if !f.Checksummed {
-			m.note("%s: it is not compressed and has no Digest.crc32, so damage to it may go unnoticed", f.Name())
+			m.note("%s: the SSTable is not compressed and has no Digest.crc32, so corruption may go undetected", f.Name())
 		}
 	}
 	if t.have, err = cells.NewReader(ctx, m.to, t.Table); err != nil {
@@ -74,7 +74,8 @@ func (m *migration) readFiles(ctx context.Context, s *snapshot) error {
 		return err
 	}
 	if t.Counter && !m.o.Counters && len(rows) > 0 {
-		m.note("%s: left as it is, since it has counters, which may have been counted on here. --counters sets them to the files' values, as it has to be after a run that was cut off", t)
+		m.note("%s: skipped, because the table already has counters, which may have been updated in this cluster. "+
+			"--counters overwrites them with the files' values; use it after an interrupted import", t)
 		return nil
 	}
 	m.summary.Tables++

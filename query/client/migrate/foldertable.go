@@ -43,7 +43,8 @@ func (m *migration) makeFromFiles(ctx context.Context, s *snapshot) error {
 	}
 	statements := schemaStatements(s.schema)
 	if len(statements) == 0 {
-		m.note("%s.%s: left out, because its schema.cql has only comments, as for ScyllaDB's view behind an index", s.keyspace, s.table)
+		m.note("%s.%s: skipped, because its schema.cql has only comments, as for the view behind a ScyllaDB index",
+			s.keyspace, s.table)
 	}
 	for _, cql := range statements {
 		kind := ""
@@ -61,7 +62,7 @@ func (m *migration) makeFromFiles(ctx context.Context, s *snapshot) error {
 		if err != nil && (session.Passing(err) || !s.view && !strings.HasSuffix(kind, "INDEX")) {
 			return fmt.Errorf("%w: %s.%s: %w%s", ErrSchema, s.keyspace, s.table, err, typeHint(err))
 		} else if err != nil {
-			m.note("%s.%s: an index or view was not made: %v", s.keyspace, s.table, err)
+			m.note("%s.%s: an index or view was not created: %v", s.keyspace, s.table, err)
 		}
 	}
 	return nil
@@ -79,7 +80,7 @@ func (m *migration) createWithOptions(ctx context.Context, cql string) error {
 		case schema.KnownOption(name):
 			known, tuning = append(known, option), append(tuning, name)
 		default:
-			m.note("left out the table option %s, which nodedb does not have", name)
+			m.note("skipped the table option %s, which nodedb does not support", name)
 		}
 	}
 	_, refusal := m.to.Exec(ctx, withOptions(head, known))
@@ -89,7 +90,7 @@ func (m *migration) createWithOptions(ctx context.Context, cql string) error {
 	if _, err := m.to.Exec(ctx, withOptions(head, essential)); err != nil {
 		return err
 	}
-	m.note("left out the table options %s where nodedb refused one of them: %v", strings.Join(tuning, ", "), refusal)
+	m.note("skipped the table options %s where nodedb refused one of them: %v", strings.Join(tuning, ", "), refusal)
 	return nil
 }
 

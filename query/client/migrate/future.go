@@ -57,5 +57,5 @@ func (m *migration) futureHint(refusal error) string {
 		return ". --future-timestamps keep needs a superuser, upgraded nodes and a timestamp up to 2^62; " +
 			"clamp imports the row with a lower timestamp"
 	}
-	return ". nodedb import --future-timestamps clamp imports it with a lower timestamp, and keep as it is"
+	return ". nodedb import --future-timestamps clamp imports the row with a lower timestamp; keep imports it unchanged"
 }

@@ -22,7 +22,7 @@ import (
 var (
 	ErrOptions = errors.New("import: invalid option")
 	ErrSource  = errors.New("import: the source")
-	ErrSchema  = errors.New("import: the schema can't be brought")
+	ErrSchema  = errors.New("import: cannot import the schema")
 )
 
 // Bounds and defaults.
@@ -149,7 +149,7 @@ func (m *migration) open(ctx context.Context) (err error) {
 		m.o.Parallel = DefaultParallel
 	}
 	if m.o.Verify && m.o.Follow {
-		return fmt.Errorf("%w: a verification has an end", ErrOptions)
+		return fmt.Errorf("%w: --verify cannot be combined with --follow", ErrOptions)
 	}
 	m.o.From.Consistency, m.o.To.Consistency = localQuorum, localQuorum
 	m.o.To.Connect.FutureTimestamps = m.o.Future == KeepFuture
@@ -176,7 +176,7 @@ func (m *migration) all(ctx context.Context) error {
 		return fmt.Errorf("%w: system.local: %w", ErrSource, err)
 	}
 	if !strings.HasSuffix(string(rows[0][0]), "Murmur3Partitioner") {
-		return fmt.Errorf("%w has the partitioner %s, by which tokens can't be compared: only Murmur3Partitioner can be read", ErrSource, rows[0][0])
+		return fmt.Errorf("%w uses the partitioner %s, but only Murmur3Partitioner is supported", ErrSource, rows[0][0])
 	}
 	if err := m.differ(ctx); err != nil {
 		return err
@@ -190,7 +190,7 @@ func (m *migration) all(ctx context.Context) error {
 			return err
 		}
 		if err := m.makeState(ctx); err != nil {
-			return fmt.Errorf("where the import keeps how far it is: %w", err)
+			return fmt.Errorf("creating the tables that record the import's progress: %w", err)
 		}
 	}
 	for {
@@ -227,7 +227,7 @@ func (m *migration) differ(ctx context.Context) error {
 	}
 	for _, r := range rows {
 		if bytes.Equal(r[0], source[0][0]) {
-			return fmt.Errorf("%w: SOURCE is a node of the cluster to write to: import takes SOURCE, then HOST", ErrOptions)
+			return fmt.Errorf("%w: SOURCE is a node of the target cluster: the arguments are SOURCE, then HOST", ErrOptions)
 		}
 	}
 	return nil
@@ -278,7 +278,8 @@ func (m *migration) leaves(t *source) bool {
 		return m.left[t.String()]
 	}
 	m.left[t.String()] = true
-	m.note("%s: its counters were brought by an earlier run and are left as they are, since they may have been counted on here. --counters sets them to the source's values", t.Table)
+	m.note("%s: skipped, because an earlier run imported its counters, which may have been updated in this cluster "+
+		"since. --counters overwrites them with the source's values", t.Table)
 	return true
 }
 
@@ -293,8 +294,8 @@ func (m *migration) table(ctx context.Context, t *cells.Table) (*source, error) 
 		return nil, fmt.Errorf("%s, here: %w", t, err)
 	}
 	if one.want.Guesses {
-		m.note("%s: the source doesn't tell write time and time to live of single elements, as Cassandra before 5: they get those of the row's newest other column, "+
-			"or a timestamp just above the last one imported", t)
+		m.note("%s: the source does not report the write time and TTL of collection elements (Cassandra before 5.0): "+
+			"they get those of the row's newest other column, or a timestamp just above the last one imported", t)
 	}
 	if !m.from.TellsNow() || !m.to.TellsNow() {
 		one.writer.Slack = slack

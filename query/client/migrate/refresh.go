@@ -19,7 +19,8 @@ func Refresh(ctx context.Context, to session.Options, keyspace, table, folder st
 	s.files = dirs[0].files
 	for _, d := range dirs[1:] {
 		if len(d.files) > 0 && !d.index() {
-			return m.summary, fmt.Errorf("%s is in a subfolder, and would not be loaded: move it into %s or out of it", d.files[0], folder)
+			return m.summary, fmt.Errorf("%s is in a subdirectory, and would not be loaded: move it into %s or out of it",
+				d.files[0], folder)
 		}
 	}
 	if len(s.files) == 0 {
@@ -38,9 +39,10 @@ func Refresh(ctx context.Context, to session.Options, keyspace, table, folder st
 	switch {
 	case err != nil:
 	case m.summary.Tables == 0:
-		err = fmt.Errorf("%s.%s has counters already, which the files would replace: nodedb import --counters does that", keyspace, table)
+		err = fmt.Errorf("%s.%s already has counters, which the files would overwrite: use nodedb "+
+			"import --counters to do that", keyspace, table)
 	case m.summary.Rejected > 0:
-		err = fmt.Errorf("%d rows were loaded and %d refused, so keep the files. The first: %s",
+		err = fmt.Errorf("%d rows were loaded and %d rejected, so keep the files. First rejected row: %s",
 			m.summary.Written, m.summary.Rejected, m.summary.Rejections[0])
 	}
 	return m.summary, err

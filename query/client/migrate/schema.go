@@ -39,11 +39,11 @@ func scyllaInternal(table string, cdcColumns bool) bool {
 
 func (m *migration) noteInternal(keyspaces []string) {
 	if slices.Sort(keyspaces); len(keyspaces) > 0 {
-		m.note("left out the source's internal keyspaces: %s", strings.Join(slices.Compact(keyspaces), ", "))
+		m.note("skipped the source's internal keyspaces: %s", strings.Join(slices.Compact(keyspaces), ", "))
 	}
 }
 
-const scyllaInternalNote = "%s.%s: left out, because it is an internal table of ScyllaDB"
+const scyllaInternalNote = "%s.%s: skipped, because it is an internal table of ScyllaDB"
 
 var stringMap = types.NewMap(types.VarcharType, types.VarcharType, true)
 
@@ -107,7 +107,7 @@ func (m *migration) selected(ctx context.Context) error {
 	m.noteInternal(internal)
 	for _, name := range m.o.Only {
 		if !found[name] {
-			return fmt.Errorf("%w: the source has no %s", ErrOptions, name)
+			return fmt.Errorf("%w: the source has no keyspace or table %s", ErrOptions, name)
 		}
 	}
 	return nil
@@ -203,7 +203,8 @@ func (m *migration) replication(ctx context.Context, source map[string]string) (
 			copies = most // SimpleStrategy, or a datacenter of another name
 		}
 		if copies > count {
-			note = fmt.Sprintf("%d copies, as there are %d nodes; the source has %d. ALTER KEYSPACE makes more of them later", count, count, copies)
+			note = fmt.Sprintf("replication factor %d, because there are %d nodes; the source has %d. Raise it "+
+				"later with ALTER KEYSPACE", count, count, copies)
 			copies = count
 		}
 		if copies > 0 {
@@ -295,7 +296,7 @@ func (m *migration) makeTable(ctx context.Context, t *cells.Table) error {
 	rows, err := m.from.Rows(ctx, "SELECT comment, default_time_to_live, gc_grace_seconds FROM system_schema.tables WHERE keyspace_name = ? AND table_name = ?",
 		[]byte(t.Keyspace), []byte(t.Name))
 	if err != nil || len(rows) == 0 {
-		return fmt.Errorf("%s: its options: %w", t, err)
+		return fmt.Errorf("%s: reading its options: %w", t, err)
 	}
 	with := []string{"comment = " + types.QuoteString(string(rows[0][0]))}
 	for i, name := range []string{"default_time_to_live", "gc_grace_seconds"} {
@@ -315,14 +316,15 @@ func (m *migration) makeTable(ctx context.Context, t *cells.Table) error {
 // fit adds the columns that a table lacks, and refuses one that is another.
 func (m *migration) fit(ctx context.Context, source, there *cells.Table) error {
 	if len(source.Key(true)) != len(there.Key(true)) || len(source.Key(false)) != len(there.Key(false)) {
-		return fmt.Errorf("%s is there, with another primary key", source)
+		return fmt.Errorf("%s already exists with a different primary key", source)
 	}
 	for i, c := range source.Columns {
 		at := slices.IndexFunc(there.Columns, func(o cells.Column) bool { return o.Name == c.Name })
 		if at >= 0 {
 			o := there.Columns[at]
 			if o.Kind != c.Kind || o.Type.String() != c.Type.String() || o.Desc != c.Desc || i < len(source.Key(true)) && at != i {
-				return fmt.Errorf("%s is there, and its column %s is another: %s, not %s", source, c.Name, o.Type, c.Type)
+				return fmt.Errorf("%s already exists, and its column %s is defined differently: %s, not %s",
+					source, c.Name, o.Type, c.Type)
 			}
 			continue
 		}
@@ -331,7 +333,7 @@ func (m *migration) fit(ctx context.Context, source, there *cells.Table) error {
 			definition += " STATIC"
 		}
 		if i < len(source.Key(true)) {
-			return fmt.Errorf("%s is there, with another primary key", source)
+			return fmt.Errorf("%s already exists with a different primary key", source)
 		}
 		if _, err := m.to.Exec(ctx, "ALTER TABLE "+source.String()+" ADD "+definition); err != nil {
 			return fmt.Errorf("%s: %w", source, err)
@@ -364,7 +366,7 @@ func (m *migration) makeIndexes(ctx context.Context, k *keyspace) error {
 			if session.Passing(err) {
 				return err
 			}
-			m.note("%s.%s: the index %s was not made: %v", k.name, table, name, err)
+			m.note("%s.%s: the index %s was not created: %v", k.name, table, name, err)
 		}
 	}
 	return nil
@@ -373,17 +375,17 @@ func (m *migration) makeIndexes(ctx context.Context, k *keyspace) error {
 // noteAbsent says what is not brought.
 func (m *migration) noteAbsent(ctx context.Context, keyspace string) {
 	for _, kind := range []struct{ table, column, what string }{
-		{"column_masks", "column_name", "the mask of the column %s: set it by ALTER TABLE"},
+		{"column_masks", "column_name", "the mask of the column %s: set it with ALTER TABLE"},
 		{"functions", "function_name", "the function %s: create it with LANGUAGE javascript"},
-		{"aggregates", "aggregate_name", "the aggregate %s: create it when its functions are there"},
-		{"triggers", "trigger_name", "the trigger %s: nodedb has none"},
+		{"aggregates", "aggregate_name", "the aggregate %s: create it after its functions"},
+		{"triggers", "trigger_name", "the trigger %s: nodedb does not support triggers"},
 	} {
 		res, err := m.from.Exec(ctx, "SELECT "+kind.column+" FROM system_schema."+kind.table+" WHERE keyspace_name = "+types.QuoteString(keyspace))
 		if err != nil || res.Kind != wire.KindRows {
 			continue
 		}
 		for res.Next() {
-			m.note("%s: left out "+kind.what, keyspace, string(res.Row()[0]))
+			m.note("%s: skipped "+kind.what, keyspace, string(res.Row()[0]))
 		}
 	}
 }

@@ -150,12 +150,13 @@ func (m *migration) findSnapshots(root string) ([]*snapshot, error) {
 			return nil, err
 		}
 		if own[d] = parseSnapshot(string(text)); own[d] == nil {
-			return nil, fmt.Errorf("%w: %s makes no table", ErrSchema, path)
+			return nil, fmt.Errorf("%w: %s has no CREATE TABLE statement", ErrSchema, path)
 		}
 		shared[d.identity] = own[d]
 	}
 	if len(own) == 0 {
-		return nil, fmt.Errorf("%w: below %s is no schema.cql, which nodetool snapshot writes beside a table's files%s",
+		return nil, fmt.Errorf("%w: found no schema.cql under %s; nodetool snapshot writes that file next "+
+			"to each table's SSTables%s",
 			ErrOptions, root, ofTag(m.o.Snapshot))
 	}
 	f := finder{m: m, tags: map[string]bool{}}
@@ -195,7 +196,7 @@ func (f *finder) skips(keyspace, table string, cdcColumns bool) bool {
 // leavesOut reports whether the files of a folder without a schema are not needed.
 func (f *finder) leavesOut(d *directory) bool {
 	if d.index() {
-		f.m.note("%s: not read, because an index is built from its table", d.path)
+		f.m.note("%s: skipped, because indexes are rebuilt from their tables", d.path)
 		return true
 	}
 	return d.table != "" && f.skips(d.keyspace, d.table, false)
@@ -214,7 +215,7 @@ func (f *finder) add(d *directory, s *snapshot) {
 	f.all[i].files = append(f.all[i].files, d.files...)
 	f.all[i].manifests = append(f.all[i].manifests, filepath.Join(d.path, "manifest.json"))
 	for _, path := range d.lost {
-		f.m.note("%s is missing, though other files of its SSTable are there: its rows and deletions are not imported", path)
+		f.m.note("%s is missing, though other files of its SSTable exist: its rows and deletions are not imported", path)
 	}
 	if d.tag != "" {
 		f.tags[d.tag] = true
@@ -224,7 +225,7 @@ func (f *finder) add(d *directory, s *snapshot) {
 // check refuses what would give an incomplete or a wrong table, before anything is written.
 func (f *finder) check(root string, orphans []string) error {
 	if len(f.tags) > 1 { // an older one may have what was deleted since, and the deletion be gone
-		return fmt.Errorf("%w: below %s are several snapshots (%s): choose one with --snapshot",
+		return fmt.Errorf("%w: %s contains several snapshots (%s): choose one with --snapshot",
 			ErrOptions, root, strings.Join(slices.Sorted(maps.Keys(f.tags)), ", "))
 	}
 	if len(orphans) > 0 {
@@ -233,7 +234,7 @@ func (f *finder) check(root string, orphans []string) error {
 	}
 	for _, name := range f.m.o.Only {
 		if !slices.ContainsFunc(f.all, func(s *snapshot) bool { return name == s.keyspace || name == s.keyspace+"."+s.table }) {
-			return fmt.Errorf("%w: %s has no %s", ErrOptions, root, name)
+			return fmt.Errorf("%w: %s has no keyspace or table %s", ErrOptions, root, name)
 		}
 	}
 	for _, s := range f.all {

@@ -29,7 +29,7 @@ func (m *migration) makeViews(ctx context.Context, k *keyspace) error {
 			if session.Passing(err) {
 				return err
 			}
-			m.note("%s: the materialized view %s was not made: %v", k.name, v[0], err)
+			m.note("%s: the materialized view %s was not created: %v", k.name, v[0], err)
 		}
 	}
 	return nil

@@ -22,12 +22,13 @@ func (f *File) shards(c Cell) (all []Cell) {
 	n := int(int16(binary.BigEndian.Uint16(c.Value)))
 	head := 2 + 2*max(n, -n)
 	if head > len(c.Value) || (len(c.Value)-head)%shardBytes != 0 {
-		f.r.fail(fmt.Errorf("%w: a counter of %d bytes", ErrDamaged, len(c.Value)))
+		f.r.fail(fmt.Errorf("%w: invalid counter size of %d bytes", ErrDamaged, len(c.Value)))
 		return nil
 	}
 	for at := 2; at < head; at += 2 {
 		if int8(c.Value[at]) >= 0 {
-			f.r.fail(fmt.Errorf("%w: counters from before Cassandra 2.1. Start a Cassandra on these files, and import from it", ErrFormat))
+			f.r.fail(fmt.Errorf("%w: counters from before Cassandra 2.1. Start Cassandra on these files, and "+
+				"import from the running cluster", ErrFormat))
 		}
 	}
 	for rest := c.Value[head:]; len(rest) > 0; rest = rest[shardBytes:] {

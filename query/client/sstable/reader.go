@@ -39,7 +39,7 @@ func newReader(r io.Reader) *reader {
 // spend reports whether n more bytes may be read.
 func (r *reader) spend(n int) bool {
 	if r.left -= int64(n); r.left < 0 {
-		r.fail(fmt.Errorf("%w: a row is longer than it says", ErrDamaged))
+		r.fail(fmt.Errorf("%w: a row is longer than its declared size", ErrDamaged))
 	}
 	return r.err == nil
 }
@@ -47,7 +47,7 @@ func (r *reader) spend(n int) bool {
 func (r *reader) fail(err error) {
 	if r.err == nil {
 		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-			err = fmt.Errorf("%w: it ends early", ErrDamaged)
+			err = fmt.Errorf("%w: unexpected end of file", ErrDamaged)
 		}
 		r.err = err
 	}
@@ -69,7 +69,7 @@ func (r *reader) take(n int) []byte {
 		return nil
 	}
 	if n < 0 || n > maxValue {
-		r.fail(fmt.Errorf("%w: a value of %d bytes", ErrDamaged, n))
+		r.fail(fmt.Errorf("%w: invalid value size of %d bytes", ErrDamaged, n))
 		return nil
 	}
 	if !r.spend(n) {
@@ -135,7 +135,7 @@ func (r *reader) bytes() []byte { return r.take(r.count()) }
 func (r *reader) count() int {
 	n := r.vint()
 	if n > maxValue {
-		r.fail(fmt.Errorf("%w: a count of %d", ErrDamaged, n))
+		r.fail(fmt.Errorf("%w: invalid count %d", ErrDamaged, n))
 		return 0
 	}
 	return int(n)
@@ -176,7 +176,7 @@ func newChunks(file *os.File, info []byte, format string) (*chunks, error) {
 		c.packed = int(r.int())
 	}
 	if c.left = r.long(); c.size <= 0 || c.size > maxChunk || c.left < 0 {
-		r.fail(fmt.Errorf("%w: chunks of %d bytes", ErrDamaged, c.size))
+		r.fail(fmt.Errorf("%w: invalid chunk length of %d bytes", ErrDamaged, c.size))
 	}
 	stat, err := file.Stat()
 	if err != nil {
@@ -189,8 +189,9 @@ func newChunks(file *os.File, info []byte, format string) (*chunks, error) {
 		}
 	}
 	if c.ends = append(c.ends, stat.Size()); r.err == nil && c.unpack == nil {
-		return nil, fmt.Errorf("%w: it is compressed by %s, which is none of Cassandra's own. ALTER TABLE … WITH compression and nodetool upgradesstables -a rewrite it; "+
-			"or start a Cassandra on these files, and import from it", ErrFormat, class)
+		return nil, fmt.Errorf("%w: the compressor %s is not built into Cassandra. Rewrite the files with ALTER "+
+			"TABLE … WITH compression and nodetool upgradesstables -a, or start Cassandra on these files and import "+
+			"from the running cluster", ErrFormat, class)
 	}
 	return c, r.err
 }
@@ -215,7 +216,7 @@ func (c *chunks) Read(b []byte) (int, error) {
 func (c *chunks) next() error {
 	size := c.ends[0] - c.at
 	if size < 4 || size > 2*int64(c.size)+1024 {
-		return fmt.Errorf("%w: a chunk of %d bytes", ErrDamaged, size)
+		return fmt.Errorf("%w: invalid chunk size of %d bytes", ErrDamaged, size)
 	}
 	raw := make([]byte, size)
 	if _, err := io.ReadFull(c.file, raw); err != nil {
@@ -241,7 +242,7 @@ func (c *chunks) next() error {
 		return nil
 	}
 	if err != nil || int64(n) != want {
-		return fmt.Errorf("%w: a chunk unpacks to %d bytes, not %d (%v)", ErrDamaged, n, want, err) // an EOF in it isn't the end
+		return fmt.Errorf("%w: a chunk decompresses to %d bytes, expected %d (%v)", ErrDamaged, n, want, err) // an EOF in it isn't the end
 	}
 	return nil
 }

@@ -107,7 +107,7 @@ func (f *File) Next() (any, error) {
 	r := f.r
 	flags := r.byte()
 	if flags != endOfPartition && flags&endOfPartition != 0 {
-		r.fail(fmt.Errorf("%w: a row has the flags %#x", ErrDamaged, flags))
+		r.fail(fmt.Errorf("%w: a row has invalid flags %#x", ErrDamaged, flags))
 	}
 	if flags == endOfPartition || r.err != nil {
 		return nil, f.damage()
@@ -267,7 +267,7 @@ func (f *File) cell(column int, t *types.Type, row *Row) Cell {
 	}
 	if t.IsMultiCell() {
 		if c.Path = f.r.bytes(); !validPath(t, c.Path) {
-			f.r.fail(fmt.Errorf("%w: an element of a %s has a wrong path", ErrDamaged, t))
+			f.r.fail(fmt.Errorf("%w: an element of a %s has an invalid cell path", ErrDamaged, t))
 		}
 	}
 	if flags&cellEmpty == 0 {
@@ -306,7 +306,7 @@ func (f *File) bound() *Bound {
 	kind := f.r.byte()
 	n := f.r.short()
 	if n > len(f.Clustering) {
-		f.r.fail(fmt.Errorf("%w: a bound has %d values", ErrDamaged, n))
+		f.r.fail(fmt.Errorf("%w: a range tombstone bound has too many values (%d)", ErrDamaged, n))
 		return nil
 	}
 	b := &Bound{Values: f.clustering(n), Ends: None, Begins: None}
@@ -321,7 +321,7 @@ func (f *File) bound() *Bound {
 	case exclusiveEndInclusive, inclusiveEndExclusive:
 		b.Ends, b.Begins = f.deletion(), f.deletion()
 	default:
-		f.r.fail(fmt.Errorf("%w: a bound of kind %d", ErrDamaged, kind))
+		f.r.fail(fmt.Errorf("%w: a range tombstone bound has the unknown kind %d", ErrDamaged, kind))
 	}
 	return b
 }

@@ -18,7 +18,7 @@ import (
 
 // Errors of this package; what it returns wraps one of them.
 var (
-	ErrFormat  = errors.New("sstable: not read yet")
+	ErrFormat  = errors.New("sstable: unsupported format")
 	ErrDamaged = errors.New("sstable: damaged")
 )
 
@@ -85,7 +85,8 @@ func ReadHeader(path string) (*Header, error) {
 func openHeader(path string) (*File, error) {
 	format, _ := Named(path)
 	if !slices.Contains(formats, format) {
-		return nil, fmt.Errorf("%w: %s has the format %s, and those of Cassandra 3 to 5 can be read, %v. Start a Cassandra on these files, and import from it", ErrFormat, path, format, formats)
+		return nil, fmt.Errorf("%w: %s has format %s, but only the formats of Cassandra 3 to 5 are supported: %v. "+
+			"Start Cassandra on these files, and import from the running cluster", ErrFormat, path, format, formats)
 	}
 	if format == "da" {
 		format = "oa" // only their indexes differ
@@ -182,8 +183,8 @@ func (f *File) readHeader(stats []byte) error {
 			return r.err
 		}
 		if !strings.HasSuffix(class, "Murmur3Partitioner") {
-			return fmt.Errorf("%w: it was written with the partitioner %q, and only Murmur3Partitioner's order can be merged. "+
-				"Export the table as CSV and use nodedb load", ErrFormat, class)
+			return fmt.Errorf("%w: the file was written with the partitioner %q, but only Murmur3Partitioner is "+
+				"supported. Export the table as CSV and use nodedb load", ErrFormat, class)
 		}
 	}
 	if parts[headerKind] == nil {
@@ -194,7 +195,7 @@ func (f *File) readHeader(stats []byte) error {
 
 // components cuts Statistics.db into its parts, by kind. With checksums, each part ends with its own.
 func components(stats []byte, checksums bool) (map[uint32][]byte, error) {
-	damaged := fmt.Errorf("%w: Statistics.db is cut short, or its table of contents is wrong", ErrDamaged)
+	damaged := fmt.Errorf("%w: Statistics.db is truncated, or its table of contents is invalid", ErrDamaged)
 	first, sumBytes := 4, 0
 	if checksums {
 		first, sumBytes = 8, 4
@@ -288,7 +289,7 @@ func (f *File) KeyValues(key []byte) (all [][]byte, err error) {
 	}
 	for range f.composite {
 		if len(key) < 3 || len(key) < 3+int(binary.BigEndian.Uint16(key)) {
-			return nil, fmt.Errorf("%s: %w: a partition key ends early", f.name, ErrDamaged)
+			return nil, fmt.Errorf("%s: %w: a partition key is truncated", f.name, ErrDamaged)
 		}
 		n := int(binary.BigEndian.Uint16(key))
 		all, key = append(all, key[2:2+n]), key[3+n:]

@@ -100,7 +100,7 @@ func TestDamage(t *testing.T) {
 // What isn't read yet says so, and what to do.
 func TestFormats(t *testing.T) {
 	for _, name := range []string{"la-1-big-Data.db", "pa-7-big-Data.db"} {
-		if _, err := Open(name); !errors.Is(err, ErrFormat) || !strings.Contains(err.Error(), name[:2]) || !strings.Contains(err.Error(), "import from it") {
+		if _, err := Open(name); !errors.Is(err, ErrFormat) || !strings.Contains(err.Error(), name[:2]) || !strings.Contains(err.Error(), "import from the running cluster") {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

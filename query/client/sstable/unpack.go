@@ -74,7 +74,7 @@ func checkDigest(data *os.File, path string) (checked bool, err error) {
 		_, err = io.Copy(sum, io.NewSectionReader(data, 0, math.MaxInt64))
 	}
 	if err == nil && strings.TrimSpace(string(want)) != fmt.Sprint(sum.Sum32()) {
-		return true, fmt.Errorf("%w: its checksum isn't that in %s", ErrDamaged, path)
+		return true, fmt.Errorf("%w: its checksum does not match %s", ErrDamaged, path)
 	}
 	return true, err
 }

@@ -105,9 +105,10 @@ func Run(ctx context.Context, o Options, out io.Writer) (Summary, error) {
 func (u *unload) begin(ctx context.Context) error {
 	switch {
 	case (u.o.Query == "") == (u.o.Table == ""):
-		return fmt.Errorf("%w: give a table or a query", ErrOptions)
+		return fmt.Errorf("%w: specify either a table or a query", ErrOptions)
 	case u.o.Query != "" && u.o.Times:
-		return fmt.Errorf("%w: a query names the times that it wants itself: writetime(v), ttl(v)", ErrOptions)
+		return fmt.Errorf("%w: write times cannot be added to a query: select writetime(v) and ttl(v) in the query itself",
+			ErrOptions)
 	case u.o.Query != "":
 		u.cql = u.o.Query
 	default:
@@ -120,7 +121,7 @@ func (u *unload) begin(ctx context.Context) error {
 		return err
 	}
 	if len(p.Columns) == 0 {
-		return fmt.Errorf("%w: the query gives no rows", ErrOptions)
+		return fmt.Errorf("%w: the statement does not return rows", ErrOptions)
 	}
 	u.columns = p.Columns
 	for i, c := range p.Columns {
@@ -153,7 +154,7 @@ func (u *unload) table(ctx context.Context) error {
 		}
 	}
 	if u.keys = len(t.Key(true)); u.o.Times && t.Counter {
-		return fmt.Errorf("%w: counters have no times", ErrOptions)
+		return fmt.Errorf("%w: counters have no write times or TTLs", ErrOptions)
 	}
 	if u.o.Times && u.keys == len(t.Columns) {
 		u.note = t.String() + " has only primary key columns, whose write times CQL doesn't reveal. " +
@@ -175,7 +176,7 @@ func (u *unload) ranges(ctx context.Context) error {
 		after, through = math.MinInt64, math.MaxInt64
 	}
 	if after >= through {
-		return fmt.Errorf("%w: no token lies after %d and up to %d", ErrOptions, after, through)
+		return fmt.Errorf("%w: the token range (%d, %d] is empty", ErrOptions, after, through)
 	}
 	group, running := errgroup.WithContext(ctx)
 	group.SetLimit(u.o.Parallel)

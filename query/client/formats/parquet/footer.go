@@ -77,7 +77,7 @@ func (r *Reader) readFooter() (*footer, error) {
 	}
 	length := int64(binary.LittleEndian.Uint32(tail[:]))
 	if string(tail[4:]) != "PAR1" || length > r.size-12 {
-		return nil, damaged("it has no footer, and may have been cut off")
+		return nil, damaged("it has no footer, and may be truncated")
 	}
 	var buf []byte
 	defer r.free(&buf)

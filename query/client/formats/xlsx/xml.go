@@ -57,7 +57,7 @@ func (p *part) token() (xml.Token, error) {
 	}
 	switch {
 	case p.depth < 0:
-		err = errors.New("an element ends that never began")
+		err = errors.New("an XML end tag has no start tag")
 	case err == nil, err == io.EOF && p.depth == 0, errors.Is(err, errLongText):
 		return token, err
 	case err == io.EOF:
