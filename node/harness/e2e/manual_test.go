@@ -1,228 +1,171 @@
 package e2e
 
 import (
-	"bufio"
-	"flag"
+	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
-	"syscall"
 	"testing"
-	"time"
-
-	"github.com/nodedb/nodedb/vnodes/loopback"
 )
 
-var wholeManual = flag.Bool("manual", false, "run the pages that start clusters of their own, too; they need openssl and psql")
+const repository = "../../.."
 
-// elsewhere are the commands of pages that are tests and measurements themselves, need a container engine,
-// or have a test of their own; and the demo's, which node/demo plays.
-var elsewhere = regexp.MustCompile(`^(docker |kubectl |  --from-|nodedb cert .* nodedb-client|nodedb start --ephemeral|` +
-	`go |\.ci/|node/|nodedb@|nodedb bench (limits|growth|volume|compare))`)
+// scene is what a page needs beyond one node at 10.0.0.1 with the tables of furnish.
+type scene struct {
+	empty   bool                       // no node runs at first: the page starts its own
+	needs   []string                   // programs without which the page is skipped
+	setup   func(p *typist)            // runs before the first command
+	replace []string                   // pairs: words of the page, and what the test types in their place
+	before  map[string]func(p *typist) // by words of a command: what has happened when that command is typed
+}
 
-// needsNoNode are the commands that connect to no node.
-var needsNoNode = regexp.MustCompile(`^nodedb (version|backup (list|verify) [\w ]+)$`)
+// scenes are by the page's path in the repository. The files manual_*_test.go fill it.
+var scenes = map[string]scene{}
 
-// pageCommands gives the lines of a page's blocks, and for each block of SQL one that runs it.
-func pageCommands(t *testing.T, page string) (all []string) {
-	text, err := os.ReadFile("../../../" + page)
+// elsewhere are the commands that need a container engine or a compiler, or are tests and measurements themselves.
+// TestNetworks, TestClients and node/packaging/check run the former, and node/demo plays the demo.
+var elsewhere = regexp.MustCompile(`^(docker |kubectl |nodedb cert .* nodedb-client|nodedb start --ephemeral|nodedb demo|` +
+	`go |pip |npm |mvn |sudo |\.ci/|node/|nodedb bench (limits|growth|volume|compare))`)
+
+var (
+	fencedBlock = regexp.MustCompile("(?ms)^( *)```(\\w*)\n(.*?)\n *```")
+	useKeyspace = regexp.MustCompile(`(?m)^USE (\w+);`)
+	hereDoc     = regexp.MustCompile(`<<'?(\w+)'?`)
+)
+
+// TestManual types the commands of the README and of every page in docs/, in their order. The language of a fenced
+// block says what happens to it:
+//
+//	sh      each command runs in bash and has to succeed
+//	sql     the statements run in nodedb shell
+//	output  each line has to be in what the block before it printed
+//
+// Other blocks are syntax, settings or programs, and are not typed.
+func TestManual(t *testing.T) {
+	pages := []string{"README.md"}
+	err := fs.WalkDir(os.DirFS(repository), "docs", func(page string, _ fs.DirEntry, err error) error {
+		if filepath.Ext(page) == ".md" {
+			pages = append(pages, page)
+		}
+		return err
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, block := range regexp.MustCompile("(?ms)^```(\\w*)\n(.*?)\n```").FindAllStringSubmatch(string(text), -1) {
-		if slices.Contains([]string{"text", "json", "go"}, block[1]) { // output, or a program
-			continue
-		}
-		if block[1] == "sql" {
-			all = append(all, "nodedb shell 10.0.0.1 -e 'USE ks; "+strings.ReplaceAll(block[2], "'", `'\''`)+"'")
-			continue
-		}
-		for line := range strings.SplitSeq(block[2], "\n") {
-			if line, _, _ = strings.Cut(line, " #"); !elsewhere.MatchString(line) {
-				all = append(all, strings.TrimSpace(strings.TrimPrefix(line, "./")))
-			}
+	for page := range scenes {
+		if _, err := os.Stat(filepath.Join(repository, page)); err != nil {
+			t.Error("a scene has no page: ", err)
 		}
 	}
-	return all
-}
-
-// typist types commands into a shell in a folder of its own. 10.0.0.N is the test's Nth address.
-type typist struct {
-	*testing.T
-	dir, prefix string
-	nodes       map[string]*exec.Cmd // by N
-}
-
-func newTypist(t *testing.T) *typist {
-	loopback.Require(t)
-	t.Setenv("PATH", filepath.Dir(binary)+":"+os.Getenv("PATH"))
-	return &typist{t, t.TempDir(), newPrefix(), map[string]*exec.Cmd{}}
-}
-
-func (p *typist) command(line string) *exec.Cmd {
-	if regexp.MustCompile(`(^|\| )(nodedb|curl|psql) `).MatchString(line) && !strings.Contains(line, "10.0.0.") && !needsNoNode.MatchString(line) {
-		p.Fatalf("%s: names none of the test's nodes", line)
+	for _, page := range pages {
+		t.Run(strings.TrimSuffix(filepath.Base(page), ".md"), func(t *testing.T) {
+			t.Parallel()
+			typePage(t, page)
+		})
 	}
-	cmd := exec.CommandContext(deadline(p.T, 5*time.Minute), "bash", "-ec", strings.NewReplacer("10.0.0.", p.prefix+".", "curl ", "curl --noproxy '*' --fail-with-body ").Replace(line))
-	cmd.Dir = p.dir
-	return cmd
 }
 
-func (p *typist) try(line string) (failure string) {
-	out, err := p.command(line).CombinedOutput()
-	return not(err == nil, line+"\n"+string(out))
-}
-
-// enter runs commands, which have to succeed. A node is left running, in a folder N; what goes on until it is stopped is stopped once it has shown something.
-func (p *typist) enter(lines ...string) {
-	p.Helper()
-	for _, line := range lines {
-		switch {
-		case strings.HasPrefix(line, "nodedb start"):
-			n := regexp.MustCompile(`--listen 10\.0\.0\.(\d+)`).FindStringSubmatch(line)[1]
-			p.nodes[n] = p.command("mkdir -p " + n + "; cd " + n + "; exec " + line + " >log 2>&1")
-			if err := p.nodes[n].Start(); err != nil {
-				p.Fatal(err)
+func typePage(t *testing.T, page string) {
+	text, err := os.ReadFile(filepath.Join(repository, page))
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := reader{t: t, scene: scenes[page], keyspace: "ks"}
+	if r.empty {
+		r.keyspace = "system"
+	}
+	printed := ""
+	for _, block := range fencedBlock.FindAllStringSubmatch(string(text), -1) {
+		language, body := block[2], strings.ReplaceAll("\n"+block[3], "\n"+block[1], "\n")[1:]
+		switch language {
+		case "":
+			t.Errorf("this block names no language:\n%s", body)
+		case "sh":
+			printed = ""
+			for _, command := range splitCommands(body) {
+				printed += r.enter(command)
 			}
-			p.Cleanup(func() { p.kill(n) })
-		case strings.Contains(line, "--watch"), strings.Contains(line, "--follow"):
-			cmd := p.command("exec " + line + " 2>&1")
-			out, _ := cmd.StdoutPipe()
-			if err := cmd.Start(); err != nil {
-				p.Fatal(err)
+		case "sql":
+			printed = r.enter("nodedb shell -f /dev/stdin <<'END_OF_BLOCK'\nUSE " + r.keyspace + ";\n" + body + "\nEND_OF_BLOCK")
+			for _, use := range useKeyspace.FindAllStringSubmatch(body, -1) {
+				r.keyspace = use[1]
 			}
-			first, _ := bufio.NewReader(out).ReadString('\n')
-			_ = cmd.Process.Signal(syscall.SIGTERM) // SIGINT is ignored where a shell runs the tests in the background
-			if err := cmd.Wait(); cmd.ProcessState.ExitCode() > 0 || first == "" || strings.HasPrefix(first, "nodedb:") {
-				p.Fatal(line, ": ", first, err)
-			}
+		case "output":
+			wantPrinted(t, printed, body)
 		default:
-			if failure := p.try(line); failure != "" {
-				p.Fatal(failure)
+			if strings.Contains("\n"+body, "\nnodedb ") && page != "docs/reference/commands.md" {
+				t.Errorf("this block has a command that no test would run; make it an sh block:\n%s", body)
 			}
 		}
 	}
-}
-
-func (p *typist) kill(n string) { _, _ = p.nodes[n].Process.Kill(), p.nodes[n].Wait() }
-
-func (p *typist) until(line string) { eventually(p.T, func() string { return p.try(line) }) }
-
-func (p *typist) untilUp(n string) { p.until("cat " + n + "/log; grep -q 'node is up' " + n + "/log") }
-
-// untilRing waits until the first node sees so many members up.
-func (p *typist) untilRing(up int) {
-	p.until("nodedb nodetool -h 10.0.0.1 status >ring; cat ring; test $(grep -c ^UN ring) = " + itoa(up))
-}
-
-// furnish makes the tables and files that the pages take for granted.
-func (p *typist) furnish() {
-	for _, ks := range []string{"ks", "shop", "nyc"} {
-		p.enter(`nodedb shell 10.0.0.1 -e "CREATE KEYSPACE ` + ks + ` WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}"`)
+	if r.typist != nil {
+		r.typist.awaitStarts()
 	}
-	p.enter(`nodedb shell 10.0.0.1 -e "CREATE TABLE ks.t (id int PRIMARY KEY); CREATE TABLE shop.people (id int PRIMARY KEY, name text, born date);
-		CREATE TABLE shop.sales (day date PRIMARY KEY, n int); CREATE TABLE nyc.airlines (carrier text PRIMARY KEY, name text);
-		CREATE TABLE nyc.flights (carrier text PRIMARY KEY, origin text, dest text, dep_delay int, air_time int); INSERT INTO shop.people (id, name) VALUES (1, 'ann')"`,
-		`printf 'id,name,born\n2,bo,1990-01-31\n' >people.csv; printf 'day,n\n01/02/2020,3\n' | gzip | tee jan.csv.gz >feb.csv.gz`, "nodedb unload people.xlsx --table shop.people 10.0.0.1")
 }
 
-func TestManualOfQueries(t *testing.T) {
-	if _, err := exec.LookPath("curl"); err != nil {
-		t.Skip(err)
+// reader follows one page. It sets the scene when it meets the first command.
+type reader struct {
+	scene
+	t        *testing.T
+	typist   *typist
+	keyspace string // of the last USE
+}
+
+func (r *reader) enter(command string) (printed string) {
+	if elsewhere.MatchString(command) {
+		return ""
 	}
-	p := newTypist(t)
-	p.enter("nodedb start --listen 10.0.0.1")
-	p.untilUp("1")
-	p.furnish()
-	here := strings.NewReplacer(`mysql -B -e "SELECT * FROM people" shop`, `tr , '\t' <people.csv`, "--escape backslash", "--escape backslash 10.0.0.1")
-	for _, page := range []string{"MODELLING", "TABLES", "VIEWS", "FUNCTIONS", "sql/README",
-		"server/httpapi/README", "client/load/FILES"} {
-		for _, line := range pageCommands(t, "query/"+page+".md") {
-			p.enter(here.Replace(line))
+	if r.typist == nil {
+		r.typist = newTypist(r.t, r.needs...)
+		if !r.empty {
+			r.typist.enter("nodedb start --listen 10.0.0.1 --data 1")
+			r.typist.furnish()
+		}
+		if r.setup != nil {
+			r.setup(r.typist)
 		}
 	}
-}
-
-func ofWholeManual(t *testing.T) *typist {
-	if !*wholeManual {
-		t.Skip("needs -manual")
-	}
-	return newTypist(t)
-}
-
-func TestManualOfPostgres(t *testing.T) {
-	p := ofWholeManual(t)
-	lines := pageCommands(t, "docs/developing/postgresql-clients.md")
-	p.enter(lines[0] + " --listen 10.0.0.1")
-	p.untilUp("1")
-	p.furnish()
-	for _, line := range lines[1:] {
-		p.enter(strings.ReplaceAll(line, "127.0.0.1", "10.0.0.1"))
-	}
-}
-
-func TestManualOfSecurity(t *testing.T) {
-	p, started := ofWholeManual(t), 0
-	for _, line := range pageCommands(t, "docs/operating/security.md") {
-		line = strings.ReplaceAll(line, "/etc/nodedb", p.dir)
-		switch {
-		case strings.Contains(line, "--join"):
-			p.until("grep 'the password' 1/log")
-			p.enter("mkdir -p 2/d/tls; cp 1/d/tls/ca.* 2/d/tls; cp 1/d/tls/ca.pem .")
-		case strings.Contains(line, "-u admin"):
-			line = "export NODEDB_PASSWORD=$(sed -n 's/.*, the password //p' 1/log); " + line
-			p.enter(`NODEDB_PASSWORD=$(sed -n 's/.*, the password //p' 1/log) nodedb shell 10.0.0.1 --tls-ca ca.pem -u admin -e "CREATE KEYSPACE ks` + simpleRF3 + `"`)
-		case strings.HasPrefix(line, "nodedb cert"):
-			line += "; mkdir 3; cp certs/ca.pem certs/10.0.0.3.* 3"
-		case strings.HasSuffix(line, "…"):
-			self := "10.0.0." + itoa(started+1)
-			line = strings.NewReplacer("10.0.0.1", self, "…", "--listen "+self).Replace(line)
-		}
-		if p.enter(line); strings.HasPrefix(line, "nodedb start") {
-			started++
-			p.untilUp(itoa(started))
+	for words, happen := range r.before {
+		if strings.Contains(command, words) {
+			happen(r.typist)
 		}
 	}
+	return r.typist.enter(strings.NewReplacer(r.replace...).Replace(command))
 }
 
-func TestManualOfReadme(t *testing.T) {
-	p := ofWholeManual(t)
-	source := startCluster(t, 1).Nodes[0]
-	exec1(t, dial(t, source), "CREATE KEYSPACE old WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}", "CREATE TABLE old.t (id int PRIMARY KEY)")
-	here := strings.NewReplacer("/var/lib/nodedb", "data", "10.1.0.5", source.Address, "insert,read,a", "insert,read,a --seconds 0.2 --warm 0 --rows 100",
-		"10.0.0.1 …", "10.0.0.1 --listen 10.0.0.4", "--replace 10.0.0.3 …", "--replace 10.0.0.4 --listen 10.0.0.5", "remove 10.0.0.3", "remove 10.0.0.5",
-		"recover 10.0.0.1", "recover 10.0.0.1 --yes", "--weight 2 …", "--weight 2 --listen 10.0.0.6 --join 10.0.0.1")
-	before := map[string]func(){ // what has happened when a command is called for
-		"start --join 10.0.0.1 …": func() { p.untilRing(3) },
-		"decommission":            func() { p.untilRing(4) },
-		"--replace":               func() { p.kill("4"); p.untilRing(2) },
-		"remove":                  func() { p.untilRing(3); p.kill("5"); p.untilRing(2) },
-		"recover": func() {
-			p.until("nodedb status 10.0.0.1 >ring; ! grep -F 10.0.0.5 ring")
-			p.enter("nodedb start --listen 10.0.0.7 --join 10.0.0.1")
-			p.untilRing(3)
-			p.kill("2")
-			p.kill("7")
-			p.untilRing(1)
-		},
-		"ring show": func() {
-			p.untilRing(2)
-			p.enter("rm -r 2", "nodedb start --listen 10.0.0.2 --join 10.0.0.1")
-			p.untilRing(3)
-			p.furnish()
-			p.enter(`nodedb shell 10.0.0.1 -e "CREATE TABLE ks.people LIKE shop.people"`)
-		},
-	}
-	for _, line := range pageCommands(t, "README.md") {
-		for words, happen := range before {
-			if strings.Contains(line, words) {
-				happen()
+// splitCommands returns the commands of an sh block without comments. A command goes on after a backslash, and to the
+// end of a here-document.
+func splitCommands(block string) (commands []string) {
+	lines := strings.Split(block, "\n")
+	for i := 0; i < len(lines); i++ {
+		command, _, _ := strings.Cut(lines[i], "  #")
+		for strings.HasSuffix(command, `\`) && i+1 < len(lines) {
+			i++
+			command = strings.TrimSuffix(command, `\`) + strings.TrimSpace(lines[i])
+		}
+		if end := hereDoc.FindStringSubmatch(command); end != nil {
+			for lines[i] != end[1] && i+1 < len(lines) {
+				i++
+				command += "\n" + lines[i]
 			}
 		}
-		t.Log(line)
-		p.enter(here.Replace(line))
+		if command = strings.TrimSpace(strings.TrimPrefix(command, "./")); command != "" && command[0] != '#' {
+			commands = append(commands, command)
+		}
+	}
+	return commands
+}
+
+// wantPrinted compares without regard to spacing. An ellipsis in a wanted line stands for any text.
+func wantPrinted(t *testing.T, printed, want string) {
+	t.Helper()
+	squeeze := func(s string) string { return strings.Join(strings.Fields(s), " ") }
+	for line := range strings.Lines(want) {
+		pattern := strings.ReplaceAll(regexp.QuoteMeta(squeeze(line)), "…", ".*")
+		if !regexp.MustCompile(pattern).MatchString(squeeze(printed)) {
+			t.Errorf("the page shows %q, but the output was:\n%s", strings.TrimSpace(line), printed)
+			return
+		}
 	}
 }

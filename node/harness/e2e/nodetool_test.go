@@ -130,24 +130,3 @@ func TestGeneratedFiles(t *testing.T) {
 		}
 	}
 }
-
-// The commands in the manual's blocks, one after the other.
-func TestOperatingManual(t *testing.T) {
-	manual, err := os.ReadFile("../../OPERATING.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	n := startCluster(t, 1).Nodes[0]
-	stockShop(t, n, 1)
-	t.Chdir(t.TempDir())
-	local := regexp.MustCompile(`generate|backup (list|verify)`)
-	for _, line := range regexp.MustCompile(`(?m)^nodedb [^#\n]*`).FindAllString(string(manual), -1) {
-		args := strings.Fields(line)[1:]
-		if args[0] == "status" || args[0] == "tombstones" || args[0] == "repair" {
-			args = append(args, n.Address)
-		} else if !local.MatchString(line) {
-			args = append(args, hostFlag(n))
-		}
-		operate(t, 0, "", args...)
-	}
-}

@@ -1,0 +1,158 @@
+package e2e
+
+import (
+	"bufio"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/nodedb/nodedb/vnodes/loopback"
+)
+
+// typist types commands into bash, in a folder of its own. 10.0.0.N is the test's Nth address. localhost, 127.0.0.1 and
+// a command that names no node go to the first.
+type typist struct {
+	*testing.T
+	dir, prefix string
+	exports     string               // the export commands so far
+	nodes       map[string]*exec.Cmd // by N
+	starting    []string             // nodes that nobody has waited for yet
+}
+
+func newTypist(t *testing.T, needs ...string) *typist {
+	loopback.Require(t)
+	for _, program := range append(needs, "bash", "curl") {
+		if _, err := exec.LookPath(program); err != nil {
+			t.Skip(err)
+		}
+	}
+	return &typist{T: t, dir: t.TempDir(), prefix: newPrefix(), nodes: map[string]*exec.Cmd{}}
+}
+
+func (p *typist) command(line string) *exec.Cmd {
+	first := p.prefix + ".1"
+	here := strings.NewReplacer("10.0.0.", p.prefix+".", "localhost", first, "127.0.0.1", first,
+		"curl ", "curl --noproxy '*' --fail-with-body ")
+	cmd := exec.CommandContext(deadline(p.T, 5*time.Minute), "bash", "-eo", "pipefail", "-c", here.Replace(p.exports+line))
+	cmd.Dir = p.dir
+	cmd.Env = append(os.Environ(), "HOME="+p.dir, "NODEDB_LISTEN="+first, "PATH="+filepath.Dir(binary)+":"+os.Getenv("PATH"))
+	return cmd
+}
+
+// enter runs commands, which have to succeed, and returns what they printed.
+func (p *typist) enter(lines ...string) (printed string) {
+	p.Helper()
+	for _, line := range lines {
+		if strings.HasPrefix(line, "nodedb start") && !strings.Contains(line, "--help") {
+			p.start(line)
+			continue
+		}
+		p.awaitStarts()
+		switch {
+		case strings.HasPrefix(line, "export "):
+			p.exports += line + "\n"
+		case strings.Contains(line, "--watch"), strings.Contains(line, "--follow"):
+			p.glance(line)
+		default:
+			out, err := p.command(line).CombinedOutput()
+			if err != nil {
+				p.Fatalf("%s\n%v\n%s", line, err, out)
+			}
+			printed += string(out)
+		}
+	}
+	return printed
+}
+
+// nodeName is the N of a node's address, or of a data directory nodeN.
+var nodeName = regexp.MustCompile(`(?:--listen 10\.0\.0\.|--data node)(\d+)`)
+
+// start leaves a node running, with its log in N.log. A node that already has that name is stopped first.
+func (p *typist) start(line string) {
+	n := "1"
+	if found := nodeName.FindStringSubmatch(line); found != nil {
+		n = found[1]
+	}
+	if running := p.nodes[n]; running != nil {
+		p.awaitStarts()
+		_, _ = running.Process.Signal(syscall.SIGTERM), running.Wait()
+	}
+	line = strings.ReplaceAll(strings.TrimSuffix(line, "&"), "/var/lib/nodedb", n)
+	p.write(n+".log", "")
+	cmd := p.command("exec " + line + " >>" + n + ".log 2>&1")
+	if err := cmd.Start(); err != nil {
+		p.Fatal(err)
+	}
+	p.nodes[n], p.starting = cmd, append(p.starting, n)
+	p.Cleanup(func() { _, _ = cmd.Process.Kill(), cmd.Wait() })
+}
+
+func (p *typist) awaitStarts() {
+	starting := p.starting
+	p.starting = nil
+	for _, n := range starting {
+		p.until("cat " + n + ".log; grep -q 'node is up' " + n + ".log")
+	}
+}
+
+// glance runs a command that goes on until it is stopped, and stops it once it has shown something.
+func (p *typist) glance(line string) {
+	cmd := p.command("exec " + line + " 2>&1")
+	out, _ := cmd.StdoutPipe()
+	if err := cmd.Start(); err != nil {
+		p.Fatal(err)
+	}
+	first, _ := bufio.NewReader(out).ReadString('\n')
+	_ = cmd.Process.Signal(syscall.SIGTERM) // SIGINT is ignored where a shell runs the tests in the background
+	if err := cmd.Wait(); cmd.ProcessState.ExitCode() > 0 || first == "" || strings.HasPrefix(first, "nodedb:") {
+		p.Fatal(line, ": ", first, err)
+	}
+}
+
+func (p *typist) write(name, content string) {
+	if err := os.WriteFile(filepath.Join(p.dir, name), []byte(content), 0o600); err != nil {
+		p.Fatal(err)
+	}
+}
+
+func (p *typist) kill(n string) {
+	p.awaitStarts()
+	_, _ = p.nodes[n].Process.Kill(), p.nodes[n].Wait()
+}
+
+// until repeats a command until it succeeds.
+func (p *typist) until(line string) {
+	p.Helper()
+	eventually(p.T, func() string {
+		out, err := p.command(line).CombinedOutput()
+		return not(err == nil, line+"\n"+string(out))
+	})
+}
+
+// untilRing waits until the first node sees so many members up and normal.
+func (p *typist) untilRing(up int) {
+	p.Helper()
+	p.until("nodedb nodetool status >ring; cat ring; test $(grep -c ^UN ring) = " + itoa(up))
+}
+
+// furnish makes the tables and files that the pages take for granted.
+func (p *typist) furnish() {
+	schema := ""
+	for _, ks := range []string{"ks", "shop", "nyc"} {
+		schema += "CREATE KEYSPACE " + ks + " WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1};\n"
+	}
+	p.write("schema.cql", schema+`CREATE TABLE ks.t (id int PRIMARY KEY);
+		CREATE TABLE shop.people (id int PRIMARY KEY, name text, born date);
+		CREATE TABLE shop.sales (day date PRIMARY KEY, n int);
+		CREATE TABLE nyc.airlines (carrier text PRIMARY KEY, name text);
+		CREATE TABLE nyc.flights (carrier text PRIMARY KEY, origin text, dest text, dep_delay int, air_time int);
+		INSERT INTO shop.people (id, name) VALUES (1, 'ann');`)
+	p.write("people.csv", "id,name,born\n2,bo,1990-01-31\n")
+	p.enter("nodedb shell -f schema.cql", `printf 'day,n\n01/02/2020,3\n' | gzip | tee jan.csv.gz >feb.csv.gz`,
+		"nodedb unload people.xlsx --table shop.people")
+}
