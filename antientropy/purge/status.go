@@ -26,6 +26,9 @@ type TableSpace struct {
 	Closed   *time.Time  `json:"closed" doc:"a write with a timestamp up to this reopens the table first; null: none does"`
 	WaitsFor string      `json:"waits_for" doc:"empty: nothing waits"`
 	Nodes    []NodeSpace `json:"nodes" doc:"those that answered"`
+
+	Unreported []string `json:"unreported,omitempty" doc:"nodes that did not answer, and are missing from every sum over nodes"`
+	Partial    bool     `json:"partial,omitempty" doc:"a node did not answer or has not counted its rows yet, so sums of live and waiting data are too low"`
 }
 
 // NodeSpace is what one node has counted of a table.
@@ -68,6 +71,9 @@ func (p *Purger) tableStatus(st *metalog.State, t *schema.Table, reports []repor
 		if c := &r.Census; reports[i].Life != 0 {
 			s.Nodes = append(s.Nodes, NodeSpace{address, r.Disk, reports[i].Free, dateOf(cmp.Or(r.Counted, row.NoDeletion)), c.Bytes - c.DeadBytes, c.Waiting, c.DeadBytes})
 			waiting += c.Waiting
+			s.Partial = s.Partial || r.Counted == 0
+		} else {
+			s.Unreported, s.Partial = append(s.Unreported, address), true
 		}
 		if r.Problem != "" {
 			problem = address + ": " + r.Problem

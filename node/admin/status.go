@@ -29,7 +29,12 @@ func (a *API) Status() api.Status {
 			defer mu.Unlock()
 			defer all.Done()
 			if err != nil {
+				s.Nodes[i].Unreported = true
 				return
+			}
+			s.Nodes[i].DataBytes = r.Load
+			if r.Parts != nil {
+				s.Nodes[i].DataBytes, s.Nodes[i].LogBytes = r.Parts.Data, r.Parts.CommitLog
 			}
 			s.Nodes[i].LoadBytes, s.Nodes[i].OpenBatches, s.Nodes[i].Open = r.Load, r.Batches, r.Open
 			if st.Moving() && r.Taken != st.RingEpoch {

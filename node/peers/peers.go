@@ -50,7 +50,15 @@ type Report struct {
 	Size    float64          `msgpack:"size"`            // of the machine
 	Disk    *Disk            `msgpack:"disk,omitempty"`  // nil: not known
 
+	Parts *LoadParts `msgpack:"parts,omitempty"` // nil: the release reports only Load
+
 	Vitals *doctor.Vitals `msgpack:"vitals,omitempty"` // where they are asked for, and the release has them
+}
+
+// LoadParts are the main parts of a Report's Load, in bytes.
+type LoadParts struct {
+	Data      uint64 `msgpack:"data"`
+	CommitLog uint64 `msgpack:"log"`
 }
 
 // Disk is the disk usage in a Report.

@@ -38,13 +38,17 @@ type RingNode struct {
 	Rack         string `json:"rack"`
 	State        string `json:"state" enum:"up,down,joining,leaving,removing"`
 	Tokens       int    `json:"tokens" doc:"how many"`
-	LoadBytes    uint64 `json:"load_bytes"`
+	LoadBytes    uint64 `json:"load_bytes" doc:"all disk space of the store: data, commit log, and files that await deletion"`
 	PendingHints int64  `json:"pending_hints" doc:"that wait, on all nodes that answered, to be delivered to it"`
 	LostHints    int64  `json:"lost_hints" doc:"that overflowed, expired, were damaged or refused since those nodes started: left to anti-entropy"`
 	OpenBatches  int64  `json:"open_batches" doc:"logged batches that it keeps until they are written"`
 	Ranges       int    `json:"ranges_to_copy" doc:"of tables, that it takes over while nodes join, leave or are removed, or replication changes"`
 	Copied       int    `json:"ranges_copied" doc:"of these"`
 	Open         bool   `json:"open,omitempty" doc:"whoever reaches its ports from other machines may do everything: it asks for no password"`
+
+	DataBytes  uint64 `json:"data_bytes" doc:"live SSTables; the newest writes are only in the commit log"`
+	LogBytes   uint64 `json:"commit_log_bytes" doc:"including files kept for reuse; 0 for a node that reports only load_bytes"`
+	Unreported bool   `json:"unreported,omitempty" doc:"the node did not answer: its sizes are unknown, and the sums of hints are partial"`
 
 	PeerAddress string `json:"peer_address,omitempty" doc:"IP:PORT that it advertises to other nodes"`
 	CQLAddress  string `json:"cql_address,omitempty" doc:"IP:PORT that it advertises to drivers"`
