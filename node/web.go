@@ -54,7 +54,7 @@ func (n *Node) newWeb(engine *query.Engine, authenticate security.Authenticator,
 			return n.cluster.checkContact()
 		},
 		Copies: n.cluster.nodesOf, Stamp: n.cluster.Timestamp,
-		Names: n.webNames(), Console: console.Serve,
+		Names: n.webNames(), Console: console.Serve, Requests: n.metrics.Requests(),
 		Extra: append(n.admin.Routes(), httpapi.TokenRoute(n.security.Passwords.Token)),
 	})
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql/distributed"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/budget"
+	"github.com/nodedb/nodedb/vnodes/metrics"
 )
 
 // Session is one client's state: a door keeps one a connection. Not safe for concurrent use unless Keyspace is left
@@ -196,6 +197,9 @@ func (e *Engine) Query(ctx context.Context, s *Session, cql string, p *Params) (
 }
 
 func (e *Engine) run(ctx context.Context, s *Session, planned *plan.Plan, p *Params) (*Result, error) {
+	if p.Operation == metrics.OpOther { // the steps of a statement keep its operation
+		p.Operation = operationOf(planned)
+	}
 	if e.draw(s, p) {
 		return e.sample(s, planned.Text, p, func() (*Result, error) { return e.run(ctx, s, planned, p) })
 	}
@@ -299,8 +303,11 @@ func (e *Engine) Start(ctx context.Context, s *Session, id [16]byte, p *Params, 
 	if err == nil && e.audited(s) && e.audit.Wants(s, planned) {
 		return false // it is told of when it has ended
 	}
-	p.Identity = s.Identity
-	return err == nil && e.allow(s, planned) == nil && e.exec.Start(ctx, planned, p, done)
+	if err != nil {
+		return false
+	}
+	p.Identity, p.Operation = s.Identity, operationOf(planned)
+	return e.allow(s, planned) == nil && e.exec.Start(ctx, planned, p, done)
 }
 
 // Execute runs a prepared statement; an unknown id gives an UNPREPARED error. A statement whose table changed is
@@ -377,6 +384,7 @@ func (e *Engine) Batch(ctx context.Context, s *Session, kind BatchKind, sts []Ba
 	m := e.meter(ctx)
 	defer m.Reset()
 	items, err := e.batchItems(m, s, sts, p)
+	p.Operation = operationOfBatch(items)
 	ctx = m.Share(ctx)
 	var res *Result
 	if err == nil {

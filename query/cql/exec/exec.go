@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/budget"
 	"github.com/nodedb/nodedb/vnodes/limits"
+	"github.com/nodedb/nodedb/vnodes/metrics"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -65,6 +66,8 @@ type Params struct {
 	Attempt        *Attempt // nil: the request is made once
 	Effects        *Effects // nil: nobody asks whether a failed request wrote something
 	Identity       string   // the role that asks, as the engine sets it; "": nobody is asked for one, or the node itself asks
+
+	Operation metrics.Operation // set by the engine, for the protocol server's metrics
 
 	FutureTimestamps bool // the client asks to write beyond MaxAhead: see keepsFuture
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/budget"
+	"github.com/nodedb/nodedb/vnodes/metrics"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -53,6 +54,8 @@ type Options struct {
 	Stamp func() int64
 	// Metrics answers /metrics.
 	Metrics http.Handler
+	// Requests records the requests that run statements; nil: they are not recorded.
+	Requests *metrics.Requests
 	// Console answers / and /console/{file}; nil: there is none.
 	Console http.HandlerFunc
 	// Names are those that requests may call the server by, beside IP addresses and localhost; nil: any.
@@ -214,7 +217,7 @@ func (s *Server) Handler() http.Handler {
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		refuse(w, problemf(http.StatusNotFound, wire.CodeProtocol, "there is nothing at %s; /openapi.json lists what there is", r.URL.Path))
 	})
-	return s.recovered(s.accounted(s.named(s.authenticated(keyChecked(mux)))))
+	return s.measured(s.recovered(s.accounted(s.named(s.authenticated(keyChecked(mux))))))
 }
 
 // Health is what /livez and /readyz answer.

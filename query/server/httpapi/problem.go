@@ -110,6 +110,7 @@ func problemOf(err error) *Problem {
 
 // refuse answers a problem.
 func refuse(w http.ResponseWriter, p *Problem) {
+	outcomeOf(w).fail(p)
 	body, err := marshal(p)
 	if err != nil {
 		panic(err) // strings and numbers only

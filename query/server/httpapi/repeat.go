@@ -199,7 +199,7 @@ func (s *Server) attempt(w http.ResponseWriter, r *http.Request, key string, row
 			return
 		}
 	}
-	told := &recorder{header: http.Header{}}
+	told := &recorder{outcome: outcomeOf(w), header: http.Header{}}
 	run(told, this)
 	wrote := this.effects.Some() && !fault.Planted("httpapi/key-released-after-partial-write")
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), s.opts.WriteTimeout) // also for a client that has gone
@@ -268,9 +268,10 @@ func nothingDone(problem []byte) bool {
 
 // recorder keeps an answer.
 type recorder struct {
-	header http.Header
-	status int
-	body   bytes.Buffer
+	header  http.Header
+	status  int
+	body    bytes.Buffer
+	outcome *outcome // of the request whose answer is recorded
 }
 
 // Header implements http.ResponseWriter.

@@ -50,6 +50,7 @@ func (s *Server) runQuery(w http.ResponseWriter, r *http.Request, asker *query.S
 		return
 	}
 	res, err := run(r.Context(), params)
+	outcomeOf(w).operation = params.Operation
 	switch {
 	case err != nil:
 		refuse(w, problemOf(err))
@@ -188,6 +189,7 @@ func (s *Server) send(w http.ResponseWriter, control *http.ResponseController, b
 
 // lastLine ends a stream with {"error": problem}.
 func (s *Server) lastLine(w http.ResponseWriter, control *http.ResponseController, buf []byte, p *Problem) {
+	outcomeOf(w).fail(p)
 	line, err := marshal(StreamError{p})
 	if err != nil {
 		panic(err) // strings and numbers only
@@ -212,7 +214,7 @@ func (s *Server) batch(w http.ResponseWriter, r *http.Request) {
 		texts[i] = q.Statements[i].CQL
 	}
 	s.repeatable(w, r, &q, session(r, q.Keyspace), texts, func(w http.ResponseWriter, a try) {
-		res, p := s.runBatch(r, &q, a)
+		res, p := s.runBatch(r, &q, a, outcomeOf(w))
 		if p != nil {
 			refuse(w, p)
 			return
@@ -225,7 +227,7 @@ var batchKinds = map[string]query.BatchKind{
 	"": query.BatchLogged, "logged": query.BatchLogged, "unlogged": query.BatchUnlogged, "counter": query.BatchCounter,
 }
 
-func (s *Server) runBatch(r *http.Request, q *BatchRequest, a try) (*query.Result, *Problem) {
+func (s *Server) runBatch(r *http.Request, q *BatchRequest, a try, o *outcome) (*query.Result, *Problem) {
 	kind, ok := batchKinds[q.Type]
 	if !ok {
 		return nil, invalidf("type: want logged, unlogged or counter, got %q", q.Type)
@@ -251,6 +253,7 @@ func (s *Server) runBatch(r *http.Request, q *BatchRequest, a try) (*query.Resul
 		}
 	}
 	res, err := s.opts.Engine.Batch(r.Context(), session, kind, sts, params)
+	o.operation = params.Operation
 	if err != nil {
 		return nil, problemOf(err)
 	}

@@ -42,6 +42,7 @@ func (r *request) answer(res *query.Result, id *[16]byte) error {
 	if res.Kind == query.ResultRows {
 		meta, o = r.metadata(res, id)
 	}
+	r.observe()
 	buf := c.begin(r.header, res.TraceID, res.Warnings, payload)
 	switch res.Kind {
 	case query.ResultRows:
@@ -126,6 +127,7 @@ func (r *request) answerPrepared(p *query.Prepared) error {
 	}
 	body := m.Append(nil, r.header.Version) // not between Begin and End: a panic there would leave the writer locked
 	r.endTrace(nil)
+	r.observe()
 	_ = c.writer.End(append(c.begin(r.header, r.params.TraceID, nil, nil), body...))
 	return nil
 }

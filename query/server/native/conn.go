@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/systables"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/budget"
+	"github.com/nodedb/nodedb/vnodes/metrics"
 )
 
 // maxBurst is how many requests the reader hands to the pool at once; maxHeld is how many of them are started before those who go on with them are woken.
@@ -164,6 +165,10 @@ func (c *conn) submit() {
 	if len(c.burst) == 0 {
 		return
 	}
+	received := metrics.Now() // one clock reading serves the whole burst
+	for _, r := range c.burst {
+		r.received = received
+	}
 	admitted, shed := c.server.pool.admit(c, c.burst)
 	for _, r := range shed {
 		c.server.stats.overloaded.Add(1)
@@ -289,11 +294,15 @@ func (c *conn) protocolError(h wire.Header, format string, args ...any) {
 }
 
 // refuse answers a frame by an error.
-func (c *conn) refuse(h wire.Header, e *wire.Error) { c.refuseTraced(h, e, trace.ID{}) }
+func (c *conn) refuse(h wire.Header, e *wire.Error) {
+	c.server.requests.Observe(metrics.CQL, metrics.OpOther, 0)
+	c.refuseTraced(h, e, trace.ID{})
+}
 
 // refuseTraced answers a frame by an error and the id of its trace, if it has one.
 func (c *conn) refuseTraced(h wire.Header, e *wire.Error, id trace.ID) {
 	c.server.stats.errors.Add(1)
+	c.server.requests.Failed(metrics.CQL, query.ErrorKindOf(e.Code))
 	out := wire.Header{Version: h.Version, Response: true, Stream: h.Stream, Op: wire.OpError}
 	if id == (trace.ID{}) {
 		_ = c.writer.End(e.Append(c.writer.Begin(out), h.Version))

@@ -113,11 +113,12 @@ func (o Options) withDefaults() Options {
 //
 // Every bound pushes back where it can (the reader stops reading, the client's send buffer fills) and sheds by an error where it can't.
 type Server struct {
-	o       Options
-	starter Starter // Options.Engine, when it is one
-	pool    *pool
-	metas   metaCache
-	stats   stats
+	o        Options
+	starter  Starter // Options.Engine, when it is one
+	pool     *pool
+	metas    metaCache
+	stats    stats
+	requests *metrics.Requests
 
 	ctx    context.Context // of all requests
 	cancel context.CancelFunc
@@ -141,7 +142,7 @@ type stats struct {
 // New makes a server; Serve starts it.
 func New(o Options) *Server {
 	s := &Server{o: o.withDefaults()}
-	s.pool = newPool(s.o)
+	s.pool, s.requests = newPool(s.o), s.o.Stats.Requests()
 	s.starter, _ = s.o.Engine.(Starter)
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.mu.listeners = make(map[net.Listener]struct{})
@@ -158,10 +159,10 @@ func (s *Server) register(r *metrics.Registry) {
 		help  string
 		value *atomic.Int64
 	}{
-		"nodedb_cql_connections_refused_total": {"CQL connections over the limit.", &s.stats.refused},
-		"nodedb_cql_requests_total":            {"CQL requests run.", &s.stats.requests},
-		"nodedb_cql_errors_total":              {"CQL requests answered by an error.", &s.stats.errors},
-		"nodedb_cql_overloaded_total":          {"CQL requests shed by overload.", &s.stats.overloaded},
+		"nodedb_cql_connections_refused_total": {"CQL connections refused because the node had reached its connection limit.", &s.stats.refused},
+		"nodedb_cql_requests_total":            {"CQL requests that were admitted and answered.", &s.stats.requests},
+		"nodedb_cql_errors_total":              {"CQL requests answered with an error.", &s.stats.errors},
+		"nodedb_cql_overloaded_total":          {"CQL requests refused because the node was overloaded.", &s.stats.overloaded},
 		"nodedb_cql_protocol_errors_total":     {"Malformed or unexpected CQL frames.", &s.stats.protocolErrors},
 	} {
 		r.CounterFunc(name, c.help, func() float64 { return float64(c.value.Load()) })

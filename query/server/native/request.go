@@ -12,15 +12,17 @@ import (
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/budget"
+	"github.com/nodedb/nodedb/vnodes/metrics"
 )
 
 // request is one QUERY, PREPARE, EXECUTE or BATCH on its way. Requests are reused; the bytes of their bodies are not.
 type request struct {
-	conn    *conn
-	header  wire.Header
-	body    []byte
-	arrived time.Time // zero when there was a worker for it at once
-	late    bool      // it has waited too long to be run
+	conn     *conn
+	header   wire.Header
+	body     []byte
+	arrived  time.Time       // zero when there was a worker for it at once
+	received metrics.Instant // when its burst was read
+	late     bool            // it has waited too long to be run
 
 	session query.Session // a copy: USE may replace the connection's meanwhile
 	params  query.Params
@@ -276,7 +278,13 @@ func levelOf(v uint16) (consistency.Level, error) {
 func (r *request) fail(err error) {
 	e := asWireError(err)
 	r.endTrace(e)
+	r.observe()
 	r.conn.refuseTraced(r.header, e, r.params.TraceID)
+}
+
+// observe records the request in the metrics, just before its response is written.
+func (r *request) observe() {
+	r.conn.server.requests.Observe(metrics.CQL, r.params.Operation, r.received.Elapsed())
 }
 
 // asWireError gives the error that a client is told.

@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/vnodes/budget"
+	"github.com/nodedb/nodedb/vnodes/metrics"
 )
 
 // conn is one client. Its messages are answered one after the other.
@@ -30,6 +31,9 @@ type conn struct {
 	cancel      atomic.Pointer[context.CancelCauseFunc] // of the message at hand
 	broken      error                                   // of a write
 
+	arrived   metrics.Instant   // when the current statement began
+	operation metrics.Operation // of the current statement
+
 	account *budget.Account // of the message at hand
 	message budget.Meter    // of account: the message itself, and the rows that answer it
 	kept    *budget.Account // of statements and portals
@@ -42,6 +46,7 @@ func newConn(s *Server, socket net.Conn) *conn {
 		statements: map[string]*statement{}, portals: map[string]*portal{}}
 	c.account, c.kept = s.Engine.Memory().Open(), s.Engine.Memory().Open()
 	c.message.Open(budget.With(s.ctx, c.account), nil)
+	c.arrived = metrics.Now()
 	c.speakOn(socket)
 	return c
 }
@@ -81,6 +86,7 @@ func (c *conn) serve() error {
 	for failed := false; ; { // after an error, messages are skipped up to a Sync
 		c.message.Reset()
 		m, err := c.Receive()
+		c.arrived = metrics.Now()
 		if failed := c.message.Err(); failed != nil {
 			return plan.MemoryError(failed)
 		}

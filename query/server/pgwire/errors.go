@@ -36,6 +36,9 @@ func (c *conn) complain(severity string, err error) {
 	} else if e, ok := errors.AsType[*wire.Error](err); ok {
 		state = cmp.Or(states[e.Code], "58000")
 	}
+	if severity == "ERROR" || state != "08P01" { // a connection that just ends is not a request
+		c.observeError(err, state)
+	}
 	c.Send(&pgproto3.ErrorResponse{Severity: severity, SeverityUnlocalized: severity, Code: state, Message: plain(err.Error())})
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/vnodes/budget"
 	"github.com/nodedb/nodedb/vnodes/limits"
+	"github.com/nodedb/nodedb/vnodes/metrics"
 )
 
 // Limits of the door, and of one connection.
@@ -30,8 +31,9 @@ const (
 
 // Options of Serve.
 type Options struct {
-	Engine *query.Engine
-	Logger *slog.Logger
+	Engine   *query.Engine
+	Logger   *slog.Logger
+	Requests *metrics.Requests // nil: requests are not recorded
 	// Authenticate checks a password; nil: nobody is asked.
 	Authenticate func(ctx context.Context, from, user, password string) (*query.Login, error)
 	Certified    func(net.Conn) *query.Login // the login of a client by its certificate; nil: none

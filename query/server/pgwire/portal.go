@@ -94,6 +94,14 @@ func (c *conn) describe(p *portal) {
 
 // execute sends so many rows; 0: all.
 func (c *conn) execute(ctx context.Context, p *portal, most int) error {
+	err := c.executePages(ctx, p, most)
+	if c.operation = p.params.Operation; err == nil { // complain records the errors
+		c.observe()
+	}
+	return err
+}
+
+func (c *conn) executePages(ctx context.Context, p *portal, most int) error {
 	if p.suspended = false; p.plan == nil {
 		return c.own(p.words)
 	}
