@@ -24,32 +24,5 @@ func flightFiles() fs.FS {
 }
 
 func main() {
-	p, login := cli.ThisProcess(), cli.WithLogin
-	os.Exit(cli.Run(os.Args,
-		cli.StartCommand(),
-		cli.DemoCommand(flightFiles()),
-		cli.CertCommand(),
-		cli.HealthCommand(),
-		login(cli.StatusCommand()),
-		login(cli.RemoveCommand()),
-		login(cli.DecommissionCommand()),
-		login(cli.RecoverCommand()),
-		login(cli.RingCommand()),
-		login(cli.RepairCommand()),
-		login(cli.ShellCommand()),
-		login(cli.LoadCommand()),
-		login(cli.UnloadCommand()),
-		login(cli.ImportCommand()),
-		login(cli.BenchCommand(flightFiles())),
-		login(cli.TombstonesCommand()),
-		login(cli.HotCommand()),
-		login(cli.ScrubCommand()),
-		login(cli.BackupCommand(p)),
-		login(cli.RestoreCommand(p)),
-		login(cli.DoctorCommand(p)),
-		login(cli.SettingsCommand(p)),
-		cli.NodetoolCommand(p),
-		cli.GenerateCommand(),
-		cli.VersionCommand(p),
-	))
+	os.Exit(cli.Run(os.Args, cli.Commands(flightFiles())...))
 }

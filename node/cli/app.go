@@ -1,11 +1,12 @@
 // Package cli holds all commands of the nodedb binary: their flags, help, output and exit statuses. The work is done by
 // libraries such as node/backup, node/bench and query/client, or by a node over HTTP. A file is named after the
-// commands in it, and main.go lists them.
+// commands in it, and commands.go lists them.
 //
 // Invariants:
 //  1. A command returns its error. Only Run prints that error and turns it into an exit status.
 //  2. A command that connects to a node is wrapped in WithLogin, which sets the login before the command runs.
-//  3. Only main and tests import this package, and no library declares a command or a flag.
+//  3. Each command's Description ends with "Examples:" and one command on each line. A test parses them.
+//  4. Only main and tests import this package, and no library declares a command or a flag.
 //
 // In this package, the name cli refers to github.com/urfave/cli. Start reading at Run.
 package cli
@@ -33,52 +34,54 @@ const (
 // Run runs the command that args name, prints its error, and returns the exit status. The help lists the commands in
 // the order given.
 func Run(args []string, commands ...*cli.Command) int {
+	cli.HelpPrinter = printHelp
 	app := newApp(commands)
-	addNodetoolVerbs(app, ThisProcess())
-	err := app.Run(flagsFirst(app, args))
-	var exit cli.ExitCoder
-	switch {
-	case err == nil:
-		return 0
-	case errors.As(err, &exit):
-		if exit.Error() != "" {
-			fmt.Fprintln(os.Stderr, "nodedb:", exit.Error())
-		}
-		return exit.ExitCode()
-	default:
-		fmt.Fprintln(os.Stderr, "nodedb:", err)
-		return exitFailed
+	if len(args) > 1 && args[1] == "help" {
+		args = slices.Concat(args[:1], args[2:], []string{"--help"})
 	}
+	hint, err := checkCommand(app, args[min(1, len(args)):])
+	if err == nil {
+		err = app.Run(flagsFirst(app, args))
+	}
+	if err == nil {
+		return 0
+	}
+	for _, line := range []string{err.Error(), hint} {
+		if line != "" {
+			fmt.Fprintln(os.Stderr, "nodedb:", line)
+		}
+	}
+	if exit, ok := errors.AsType[cli.ExitCoder](err); ok {
+		return exit.ExitCode()
+	}
+	return exitFailed
 }
 
 func newApp(commands []*cli.Command) *cli.App {
-	return &cli.App{
+	app := &cli.App{
 		Name:            "nodedb",
-		Usage:           "a peer-to-peer, wide-column database: one binary, no master",
+		HelpName:        "nodedb",
+		Usage:           "a peer-to-peer, wide-column database in a single binary",
+		UsageText:       "nodedb COMMAND [FLAGS] [ARGUMENTS]",
 		Version:         version(),
 		HideHelpCommand: true,
 		ExitErrHandler:  func(*cli.Context, error) {}, // Run prints and exits
 		OnUsageError:    usageError,
-		Description: "Try it:          nodedb demo\n" +
-			"One node:        nodedb start --data d1\n" +
-			"Another:         nodedb start --listen 127.0.0.2 --data d2 --join 127.0.0.1\n" +
-			"Ask any of them: nodedb shell 127.0.0.2 -e \"SELECT cluster_name FROM system.local\"",
-		Action: func(c *cli.Context) error {
-			if c.Args().Present() {
-				return usage("%q is not a command; see nodedb --help", c.Args().First())
-			}
-			return cli.ShowAppHelp(c)
-		},
+		Description: `Examples:
+  nodedb demo                                                  # try a cluster with sample data
+  nodedb start --data d1                                       # start a node
+  nodedb start --listen 127.0.0.2 --data d2 --join 127.0.0.1   # add a second node
+  nodedb shell 127.0.0.2                                       # run queries`,
+		Action:   chooseCommand,
 		Commands: commands,
 	}
+	addNodetoolVerbs(app, ThisProcess())
+	explainMistakes(app.Commands)
+	return app
 }
 
 func usage(format string, args ...any) error {
 	return cli.Exit(fmt.Sprintf(format, args...), exitUsage)
-}
-
-func usageError(_ *cli.Context, err error, _ bool) error {
-	return usage("%v; see nodedb --help", err)
 }
 
 // usageWithHelp ends a command that was called wrongly, and points to its help.
@@ -121,7 +124,7 @@ func flagsFirst(app *cli.App, args []string) []string {
 		}
 	}
 	out := append(slices.Clone(args[:at+1]), flags...)
-	if len(rest) > 0 {
+	if len(rest) > 0 && !slices.Contains(flags, "--help") { // the library would read them as a help topic
 		out = append(append(out, "--"), rest...)
 	}
 	return out

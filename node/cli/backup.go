@@ -12,49 +12,63 @@ import (
 )
 
 const (
-	destinationHelp = "PLACE is a folder on this machine, or s3://BUCKET/PREFIX with the usual AWS settings (AWS_PROFILE, AWS_ENDPOINT_URL, …).\n\n"
-	hostHelp        = "A HOST whose name could be a keyspace's or a table's goes by --host.\n"
-	backupArguments = "PLACE [KEYSPACE[.TABLE]...]"
+	destinationHelp = "DESTINATION is a directory on this machine, or s3://BUCKET/PREFIX. S3 uses the usual AWS settings, " +
+		"such as AWS_PROFILE and AWS_ENDPOINT_URL.\n\n"
+	hostHelp        = "If the name of the HOST could also be a keyspace or a table, pass it with --host.\n\n"
+	backupArguments = "DESTINATION [KEYSPACE[.TABLE]...]"
 )
 
 // tableName matches KEYSPACE[.TABLE].
 var tableName = regexp.MustCompile(`^\w*(\.\w*)?$`)
 
 func throttleFlag() cli.Flag {
-	return &cli.StringFlag{Name: "throttle", Value: "128MiB", Usage: "at most so many `BYTES` a second; 0: no bound"}
+	return &cli.StringFlag{Name: "throttle", Value: "128MiB",
+		Usage: "limit the transfer to `SIZE` per second; 0 means unlimited"}
 }
 
 func keyFileFlag() cli.Flag {
-	return &cli.StringFlag{Name: "key-file", Usage: "all in PLACE is encrypted by the key in `FILE`: 64 hexadecimal digits", EnvVars: []string{"NODEDB_BACKUP_KEY_FILE"}}
+	return &cli.StringFlag{Name: "key-file",
+		Usage: "`FILE` with the key that encrypts the backups: 64 hexadecimal digits", EnvVars: []string{"NODEDB_BACKUP_KEY_FILE"}}
 }
 
 func backupIDFlag() cli.Flag {
-	return &cli.StringFlag{Name: "id", Usage: "the backup with this `ID` (default: the newest)"}
+	return &cli.StringFlag{Name: "id", Usage: "use the backup with this `ID` (default: the newest)"}
 }
 
 func scratchFlag() cli.Flag {
-	return &cli.StringFlag{Name: "temp-dir", Aliases: []string{"scratch"}, Usage: "`FOLDER` with room for one node's files (default: the temporary one)"}
+	return &cli.StringFlag{Name: "temp-dir", Aliases: []string{"scratch"},
+		Usage: "`DIR` with space for one node's files (default: the system's temporary directory)"}
 }
 
 // BackupCommand is `nodedb backup`.
 func BackupCommand(p Program) *cli.Command {
 	return p.nodeCommand(&cli.Command{
-		Name: "backup", Usage: "copy a running cluster to a folder or an S3 bucket; list and verify what is there", ArgsUsage: backupArguments + " [HOST]",
-		Description: "All nodes take a snapshot. Files that PLACE doesn't have yet are copied, and read back.\n" + hostHelp + destinationHelp + "Example: nodedb backup /mnt/backups 127.0.0.2 --keep 7",
+		Name: "backup", Usage: "back up a running cluster to a directory or S3; list and verify backups", ArgsUsage: backupArguments + " [HOST]",
+		Description: `Every node takes a snapshot. The command copies the files that the destination does not have yet,
+and reads them back to verify them. An interrupted backup is discarded.
+
+` + destinationHelp + hostHelp + `Examples:
+  nodedb backup /mnt/backups 127.0.0.2 --keep 7
+  nodedb backup s3://acme-backups/nodedb shop --key-file backup.key`,
 		Flags: []cli.Flag{keyFileFlag(), throttleFlag(),
-			&cli.BoolFlag{Name: "no-encryption", Aliases: []string{"plain"}, Usage: "without a key, though the nodes encrypt their data"},
-			&cli.UintFlag{Name: "keep", Usage: "afterwards delete all but the newest `N` backups", DefaultText: "keep all"},
-			&cli.StringFlag{Name: "snapshot", Usage: "copy the snapshot `NAME` that the nodes have, instead of a new one"},
-			&cli.StringSliceFlag{Name: "exclude-node", Aliases: []string{"without"}, Usage: "leave out the node at `ADDRESS`, which is down"}},
+			&cli.BoolFlag{Name: "no-encryption", Aliases: []string{"plain"},
+				Usage: "allow an unencrypted backup of nodes that use encryption at rest"},
+			&cli.UintFlag{Name: "keep",
+				Usage: "after the backup, delete all but the newest `N` backups", DefaultText: "keep all"},
+			&cli.StringFlag{Name: "snapshot", Usage: "copy the existing snapshot `NAME` instead of taking a new one"},
+			&cli.StringSliceFlag{Name: "exclude-node", Aliases: []string{"without"},
+				Usage: "skip the node at `ADDRESS`, which is down; can be repeated"}},
 		Subcommands: []*cli.Command{
-			p.localCommand(&cli.Command{Name: "list", Usage: "show the backups in a place", ArgsUsage: "PLACE", Description: destinationHelp + "Example: nodedb backup list /mnt/backups", Flags: []cli.Flag{keyFileFlag()}}, listBackups),
-			p.localCommand(&cli.Command{Name: "verify", Usage: "a restore drill without a cluster: check all files of a backup, read all rows, and plan its schema", ArgsUsage: backupArguments,
+			p.localCommand(&cli.Command{Name: "list", Usage: "list the backups in a destination", ArgsUsage: "DESTINATION",
+				Description: destinationHelp + "Example: nodedb backup list /mnt/backups", Flags: []cli.Flag{keyFileFlag()}}, listBackups),
+			p.localCommand(&cli.Command{Name: "verify", Usage: "check a backup's files, rows and schema, without a cluster",
+				ArgsUsage:   backupArguments,
 				Description: destinationHelp + "Example: nodedb backup verify /mnt/backups", Flags: []cli.Flag{backupIDFlag(), keyFileFlag(), scratchFlag(), throttleFlag()}}, verifyBackup),
 		},
 	}, takeBackup)
 }
 
-// openDestination opens the PLACE of a command, with its key if it has one.
+// openDestination opens the DESTINATION of a command, with its key if it has one.
 func openDestination(c *cli.Context) (backup.Destination, error) {
 	d, err := backup.OpenDestination(c.Args().First())
 	if err == nil && c.IsSet("key-file") {
@@ -74,7 +88,7 @@ func prepareTransfer(c *cli.Context) (backup.Destination, int64, error) {
 	}
 	throttle, err := humanize.ParseBytes(c.String("throttle"))
 	if err != nil || throttle > 0 && throttle < 4<<10 {
-		return d, 0, usageWithHelp(c, "--throttle: want 0, or a size from 4KiB such as 64MiB, got %q", c.String("throttle"))
+		return d, 0, usageWithHelp(c, "--throttle: expected 0, or a size of at least 4KiB such as 64MiB, got %q", c.String("throttle"))
 	}
 	if c.App.Metadata[SharedProcess] != true {
 		backup.LowerPriority()
@@ -92,7 +106,7 @@ func takeBackup(c *cli.Context, n remote.Node) error {
 		return err
 	}
 	if c.String("snapshot") != "" && len(names) > 0 {
-		return usageWithHelp(c, "a snapshot is copied whole: name tables when you restore")
+		return usageWithHelp(c, "--snapshot copies the whole snapshot; remove the table names, and select tables when you restore")
 	}
 	s, err := d.Take(c.Context, n, backup.TakeOptions{
 		Tables: names, Snapshot: c.String("snapshot"), Without: c.StringSlice("exclude-node"),
@@ -140,7 +154,7 @@ func verifyBackup(c *cli.Context) error {
 		return err
 	}
 	return printResult(c, s, func() {
-		fmt.Printf("Backup %s\nAll files are whole; %s rows of all replicas were read. The schema can be restored.\n", s, humanize.Comma(s.Rows))
+		fmt.Printf("Backup %s\nAll files are intact; %s rows were read, counting every replica. The schema can be restored.\n", s, humanize.Comma(s.Rows))
 		for _, note := range s.Notes {
 			fmt.Println(note)
 		}

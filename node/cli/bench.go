@@ -20,51 +20,63 @@ import (
 	"github.com/nodedb/nodedb/query/wire"
 )
 
-func benchUsageError(_ *cli.Context, err error, _ bool) error {
-	return usage("%v; see nodedb bench --help", err)
-}
-
 // BenchCommand is `nodedb bench`; files hold the flights.
 func BenchCommand(files fs.FS) *cli.Command {
 	return &cli.Command{
 		Name:      "bench",
-		Usage:     "put load on a cluster, nodedb's or Cassandra's, and say what it cost",
+		Usage:     "benchmark a nodedb or Cassandra cluster",
 		ArgsUsage: "[HOST[:PORT] …]",
-		Description: "Every value derives from its row's key, so every read is checked. The tables are made in a keyspace of their own, and made anew each time.\n" +
-			"--list shows the workloads. Exit status 1: an operation failed, or a read gave what was not written.\n\n" +
-			"Example: nodedb bench 127.0.0.1 --only insert,read,a --seconds 10\n" +
-			"         nodedb bench 127.0.0.1 127.0.0.2 127.0.0.3 --only insert --rate 20000",
-		OnUsageError: benchUsageError,
-		Flags:        workloadFlags(),
-		Action:       func(c *cli.Context) error { return runBench(c, files) },
-		Subcommands:  []*cli.Command{benchCompareCommand(files), benchLimitsCommand(files), benchGrowthCommand(), benchVolumeCommand(), benchNullCommand()},
+		Description: `Runs workloads against a cluster, and reports throughput, latency and CPU time. Each run drops and
+recreates its tables, in a keyspace of its own. Values are derived from their row's key, so every
+read is verified.
+
+The exit status is 1 if an operation failed or a read returned a wrong value.
+
+Examples:
+  nodedb bench --list
+  nodedb bench 127.0.0.1 --only insert,read,a --seconds 10
+  nodedb bench 127.0.0.1 127.0.0.2 127.0.0.3 --only insert --rate 20000`,
+		Flags:       workloadFlags(),
+		Action:      func(c *cli.Context) error { return runBench(c, files) },
+		Subcommands: []*cli.Command{benchCompareCommand(files), benchLimitsCommand(files), benchGrowthCommand(), benchVolumeCommand(), benchNullCommand()},
 	}
 }
 
 // workloadFlags are those that say what load is put on.
 func workloadFlags() []cli.Flag {
 	return []cli.Flag{
-		&cli.StringFlag{Name: "only", Usage: "`WORKLOADS` to run, by name, joined by commas", Value: "insert,read"},
-		&cli.BoolFlag{Name: "list", Usage: "show the workloads and leave"},
-		&cli.Float64Flag{Name: "seconds", Usage: "`SECONDS` to measure each", Value: bench.DefaultSeconds.Seconds()},
-		&cli.Float64Flag{Name: "warmup", Aliases: []string{"warm"}, Usage: "`SECONDS` of the same load before it is measured", Value: 2},
-		&cli.Int64Flag{Name: "ops", Usage: "end after `N` operations, if that is earlier"},
-		&cli.Int64Flag{Name: "rows", Usage: "`N` rows to write before (default: the workload's own number)"},
+		&cli.StringFlag{Name: "only", Usage: "comma-separated `WORKLOADS` to run", Value: "insert,read"},
+		&cli.BoolFlag{Name: "list", Usage: "list the workloads and exit"},
+		&cli.Float64Flag{Name: "seconds",
+			Usage: "measure each workload for this many `SECONDS`", Value: bench.DefaultSeconds.Seconds()},
+		&cli.Float64Flag{Name: "warmup", Aliases: []string{"warm"},
+			Usage: "run each workload for this many `SECONDS` before measuring it", Value: 2},
+		&cli.Int64Flag{Name: "ops", Usage: "stop after `N` operations, even if time is left"},
+		&cli.Int64Flag{Name: "rows", Usage: "write `N` rows before the workload (default: depends on the workload)"},
 		&cli.IntSliceFlag{
-			Name: "in-flight", Usage: "`N` operations under way at once, of all connections together; 1,8,64 measures each", Value: cli.NewIntSlice(bench.DefaultInFlight),
+			Name:  "in-flight",
+			Usage: "run `N` operations concurrently, over all connections; a list such as 1,8,64 measures each", Value: cli.NewIntSlice(bench.DefaultInFlight),
 		},
-		&cli.IntFlag{Name: "connections", Usage: "`N` connections, over all hosts in turn (default: one a host)"},
-		&cli.Float64Flag{Name: "rate", Usage: "`N` operations a second, latencies from when each should have begun (default: the next as soon as one ends)"},
-		&cli.StringFlag{Name: "keys", Usage: strings.Join(bench.Distributions(), "|") + " (default: the workload's own)"},
-		&cli.StringFlag{Name: "driver", Usage: strings.Join(bench.Drivers(), "|"), Value: bench.DefaultDriver},
-		&cli.IntFlag{Name: "protocol", Usage: "version of the CQL binary protocol, 3 to 5", Value: 4},
-		&cli.StringFlag{Name: "consistency", Usage: "`LEVEL` of reads and writes", Value: "QUORUM"},
-		&cli.IntFlag{Name: "replication", Usage: "`FACTOR` (default: 3, or the number of hosts named if that is less)"},
-		&cli.StringFlag{Name: "keyspace", Usage: "`NAME` of the keyspace; its tables of the workloads' names are dropped", Value: bench.DefaultKeyspace},
-		&cli.BoolFlag{Name: "reuse-data", Aliases: []string{"keep"}, Usage: "use the rows of an earlier run with the same --rows"},
-		&cli.IntSliceFlag{Name: "pid", Usage: "`PID` of a server process, for its CPU time (default: who listens on the hosts, on this machine)"},
-		&cli.BoolFlag{Name: "json", Usage: "for machines"},
-		&cli.BoolFlag{Name: "quiet", Usage: "no live progress"},
+		&cli.IntFlag{Name: "connections", Usage: "open `N` connections, spread over the hosts (default: one per host)"},
+		&cli.Float64Flag{Name: "rate",
+			Usage: "send `N` operations per second, and measure latency from each one's scheduled start (default: as " +
+				"fast as possible)"},
+		&cli.StringFlag{Name: "keys",
+			Usage: "key `DISTRIBUTION`: " + strings.Join(bench.Distributions(), ", ") + " (default: depends on the workload)"},
+		&cli.StringFlag{Name: "driver",
+			Usage: "`NAME` of the client: " + strings.Join(bench.Drivers(), ", "), Value: bench.DefaultDriver},
+		&cli.IntFlag{Name: "protocol", Usage: "`VERSION` of the CQL protocol, 3 to 5", Value: 4},
+		&cli.StringFlag{Name: "consistency", Usage: "consistency `LEVEL` of reads and writes", Value: "QUORUM"},
+		&cli.IntFlag{Name: "replication", Usage: "replication `FACTOR` (default: 3, or the number of hosts if that is lower)"},
+		&cli.StringFlag{Name: "keyspace",
+			Usage: "`NAME` of the keyspace; tables in it that are named after a workload are dropped", Value: bench.DefaultKeyspace},
+		&cli.BoolFlag{Name: "reuse-data", Aliases: []string{"keep"},
+			Usage: "reuse the rows of an earlier run with the same --rows"},
+		&cli.IntSliceFlag{Name: "pid",
+			Usage: "`PID` of a server process whose CPU time is measured (default: the local processes that listen " +
+				"on the hosts)"},
+		jsonFlag(),
+		&cli.BoolFlag{Name: "quiet", Usage: "do not show progress"},
 	}
 }
 
@@ -72,7 +84,7 @@ func workloadFlags() []cli.Flag {
 func benchOptions(c *cli.Context, files fs.FS) (bench.Options, error) {
 	for _, name := range []string{"seconds", "ops", "rows", "connections", "rate", "replication"} {
 		if n := fmt.Sprint(c.Value(name)); c.IsSet(name) && (n == "0" || strings.HasPrefix(n, "-")) {
-			return bench.Options{}, usage("--%s: want more than 0, got %s", name, n)
+			return bench.Options{}, usage("--%s: expected a number greater than 0, got %s", name, n)
 		}
 	}
 	level, err := consistency.ParseLevel(c.String("consistency"))
@@ -80,7 +92,7 @@ func benchOptions(c *cli.Context, files fs.FS) (bench.Options, error) {
 		return bench.Options{}, usage("--consistency: %v", err)
 	}
 	if level == consistency.Any {
-		return bench.Options{}, usage("--consistency: nothing can be read at ANY")
+		return bench.Options{}, usage("--consistency: ANY is not valid for reads; use ONE or higher")
 	}
 	o := bench.Options{
 		Hosts: c.Args().Slice(), Workloads: strings.Split(c.String("only"), ","), Driver: c.String("driver"), Version: wire.Version(c.Int("protocol")),

@@ -18,7 +18,8 @@ import (
 
 // addressFlag is where nodes are started.
 func addressFlag() cli.Flag {
-	return &cli.StringFlag{Name: "addresses", Usage: "first three numbers of the nodes' addresses", Value: "127.0.0"}
+	return &cli.StringFlag{Name: "addresses",
+		Usage: "`PREFIX` of the nodes' IPv4 addresses: the first three numbers", Value: "127.0.0"}
 }
 
 // Defaults of compare.
@@ -34,27 +35,36 @@ func benchCompareCommand(files fs.FS) *cli.Command {
 	flags := slices.DeleteFunc(workloadFlags(), func(f cli.Flag) bool { return slices.Contains(own, f.Names()[0]) })
 	return &cli.Command{
 		Name:  "compare",
-		Usage: "the same load on nodedb and on a peer, one at a time, in both orders; one table of ratios",
-		Description: "The peer's command takes start N, wipe, pids, copy and disk; SYNC in its environment is --peer-sync. node/bench/peer/cassandra in nodedb's\n" +
-			"repository is one (it needs java 17, mvn, and python3 for cqlsh). Order: nodedb, peer, peer, nodedb. The workload load is each system's own: `nodedb load`, and what the\n" +
-			"peer's command copy does. Where all workloads are over the flights, what they take on disk is compared, too. Exit status 1: something failed; what there is\n" +
-			"is printed nonetheless.\n\n" +
-			"A system that was started is warmed with each workload, 64 in flight, until it is steady: until its CPU time an operation, by windows of 10 s, has not got 5% less for four\n" +
-			"windows. --peer-warmup and --nodedb-warmup are the most of that for each workload; what is below 50 s is too short to tell, and is used up. The output says how long each was warmed,\n" +
-			"and whether it became steady. Then all are measured, each on a new table, once the system rests (it has flushed and compacted what it was given: less than 8% of a core for\n" +
-			"9 s, 90 s at most), after 8 s of its load to fill the caches of both systems alike.\n\n" +
-			"Example: nodedb bench compare --peer node/bench/peer/cassandra --only insert,read,a,b,c,d,e,f --seconds 4   (up to 50 minutes, most of them to warm the peer)\n" +
-			"         nodedb bench compare --peer node/bench/peer/cassandra --nodes 3 --only insert,read --seconds 20 --half-rate\n" +
-			"         nodedb bench compare --peer node/bench/peer/cassandra --only insert,read --in-flight 1,4,16,64,256,1024 --seconds 3",
-		OnUsageError: benchUsageError,
+		Usage: "run the same workloads on nodedb and another database, and compare them",
+		Description: `Starts one system at a time, in the order nodedb, peer, peer, nodedb, and prints a table of ratios.
+A full run takes up to 50 minutes, mostly to warm up the peer. The exit status is 1 if anything
+failed; partial results are still printed.
+
+--peer names a script that accepts the commands "start N", "wipe", "pids", "copy" and "disk", and
+reads --peer-sync from the variable SYNC. The repository has one for Cassandra,
+node/bench/peer/cassandra, which requires Java 17, Maven and Python 3. The workload "load" uses each
+system's own loader. If all workloads use the flights data set, disk usage is compared too.
+
+After a start, each workload runs with 64 concurrent operations until its CPU time per operation has
+not fallen by 5% for four windows of 10 s. --peer-warmup and --nodedb-warmup limit that time; a
+limit below 50 s is always used in full. Each workload is then measured on a new table, once the
+system is idle (below 8% of a core for 9 s, waiting at most 90 s) and after 8 s of load to fill the
+caches.
+
+Examples:
+  nodedb bench compare --peer node/bench/peer/cassandra --only insert,read,a,b --seconds 4
+  nodedb bench compare --peer node/bench/peer/cassandra --nodes 3 --seconds 20 --half-rate`,
 		Flags: append(flags, addressFlag(),
-			&cli.StringFlag{Name: "peer", Usage: "`COMMAND` that starts and stops the peer"},
-			&cli.IntFlag{Name: "nodes", Usage: "`N` nodes of each", Value: 1},
-			&cli.StringFlag{Name: "sync", Usage: "nodedb's commitlog_sync: batch (synced before the answer) or periodic", Value: "batch"},
-			&cli.StringFlag{Name: "peer-sync", Usage: "the peer's: periodic or batch", Value: "periodic"},
-			&cli.Float64Flag{Name: "peer-warmup", Aliases: []string{"warm"}, Usage: "at most so many `SECONDS` of each workload on the peer before any is measured; 0: none", Value: defaultPeerWarm},
-			&cli.BoolFlag{Name: "half-rate", Aliases: []string{"half"}, Usage: "then each workload at half of the rate that the peer reached, in an open loop: latencies at the same load"},
-			&cli.Float64Flag{Name: "nodedb-warmup", Aliases: []string{"own-warm"}, Usage: "the same on nodedb, which is compiled already", Value: defaultOwnWarm},
+			&cli.StringFlag{Name: "peer", Usage: "`COMMAND` that starts and stops the other database"},
+			&cli.IntFlag{Name: "nodes", Usage: "start `N` nodes of each system", Value: 1},
+			&cli.StringFlag{Name: "sync", Usage: "commit log sync `MODE` of nodedb: batch or periodic", Value: "batch"},
+			&cli.StringFlag{Name: "peer-sync", Usage: "commit log sync `MODE` of the peer: batch or periodic", Value: "periodic"},
+			&cli.Float64Flag{Name: "peer-warmup", Aliases: []string{"warm"},
+				Usage: "warm up the peer for at most this many `SECONDS` per workload; 0 skips the warm-up", Value: defaultPeerWarm},
+			&cli.BoolFlag{Name: "half-rate", Aliases: []string{"half"},
+				Usage: "also run each workload at half of the peer's throughput, to compare latencies at equal load"},
+			&cli.Float64Flag{Name: "nodedb-warmup", Aliases: []string{"own-warm"},
+				Usage: "warm up nodedb for at most this many `SECONDS` per workload", Value: defaultOwnWarm},
 		),
 		Action: func(c *cli.Context) error { return runCompare(c, files) },
 	}
@@ -62,14 +72,14 @@ func benchCompareCommand(files fs.FS) *cli.Command {
 
 func runCompare(c *cli.Context, files fs.FS) error {
 	if c.Args().Present() {
-		return usage("compare starts its own nodes, and takes no HOST; got %q", c.Args().First())
+		return usageWithHelp(c, "unexpected argument %q: compare starts its own nodes", c.Args().First())
 	}
 	if c.String("peer") == "" {
-		return usage("compare: say with what: --peer COMMAND; see nodedb bench compare --help")
+		return usageWithHelp(c, "compare requires --peer COMMAND")
 	}
 	for _, name := range []string{"sync", "peer-sync"} {
 		if s := c.String(name); s != "batch" && s != "periodic" {
-			return usage("--%s: want batch or periodic, got %q", name, s)
+			return usage("--%s: expected batch or periodic, got %q", name, s)
 		}
 	}
 	load, err := benchOptions(c, files)
@@ -101,14 +111,17 @@ func runCompare(c *cli.Context, files fs.FS) error {
 
 func benchLimitsCommand(files fs.FS) *cli.Command {
 	return &cli.Command{
-		Name:         "limits",
-		Usage:        "what this machine can do (raw Pebble, loopback, a CQL server that does nothing), and nodedb beside it",
-		Description:  "Example: nodedb bench limits --seconds 5",
-		OnUsageError: benchUsageError,
+		Name:  "limits",
+		Usage: "compare nodedb with the limits of this machine",
+		Description: `Measures the storage engine (Pebble) alone, the loopback network, and a CQL server that does no
+work, and shows nodedb next to each.
+
+Examples:
+  nodedb bench limits --seconds 5`,
 		Flags: []cli.Flag{
 			addressFlag(), dataFlag(), jsonFlag(), quietFlag(),
-			&cli.Float64Flag{Name: "seconds", Usage: "`SECONDS` for each figure", Value: 3},
-			&cli.IntFlag{Name: "in-flight", Usage: "`N` CQL operations under way at once", Value: bench.DefaultInFlight},
+			&cli.Float64Flag{Name: "seconds", Usage: "run each measurement for this many `SECONDS`", Value: 3},
+			&cli.IntFlag{Name: "in-flight", Usage: "run `N` CQL operations concurrently", Value: bench.DefaultInFlight},
 		},
 		Action: func(c *cli.Context) error { return runLimits(c, files) },
 	}
@@ -131,16 +144,20 @@ func runLimits(c *cli.Context, files fs.FS) error {
 func benchGrowthCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "growth",
-		Usage: "whether a request costs more as nodes, tables, tokens, partitions, a partition or its tombstones grow",
-		Description: "Starts nodes for each size, and puts the same load on. A ratio of 1 says that the cost doesn't grow. All of it takes half an hour and 5 GB of disk;\n" +
-			"--only and --max-size make it less.\n\nExample: nodedb bench growth --only tables,vnodes --seconds 5",
-		OnUsageError: benchUsageError,
+		Usage: "measure how the cost of a request changes as the cluster or the data grows",
+		Description: `Starts nodes for each size and runs the same load on them. A ratio of 1 means that the cost does not
+grow. A full run takes half an hour and 5 GB of disk; --only and --max-size shorten it.
+
+Examples:
+  nodedb bench growth --only tables,vnodes --seconds 5`,
 		Flags: []cli.Flag{
 			addressFlag(), dataFlag(), jsonFlag(), quietFlag(),
-			&cli.StringFlag{Name: "only", Usage: "`THINGS` that grow, joined by commas: " + strings.Join(bench.DimensionNames(), ", ") + " (default: all)"},
-			&cli.Int64Flag{Name: "max-size", Aliases: []string{"most"}, Usage: "leave out sizes above `N`"},
-			&cli.Float64Flag{Name: "seconds", Usage: "`SECONDS` for each figure", Value: 5},
-			&cli.IntFlag{Name: "in-flight", Usage: "`N` operations under way at once, for the fewest nodes; more where nodes grow", Value: bench.DefaultInFlight},
+			&cli.StringFlag{Name: "only",
+				Usage: "comma-separated `DIMENSIONS` to grow: " + strings.Join(bench.DimensionNames(), ", ") + " (default: all)"},
+			&cli.Int64Flag{Name: "max-size", Aliases: []string{"most"}, Usage: "skip sizes above `N`"},
+			&cli.Float64Flag{Name: "seconds", Usage: "run each measurement for this many `SECONDS`", Value: 5},
+			&cli.IntFlag{Name: "in-flight",
+				Usage: "run `N` operations concurrently on the smallest cluster, and more on larger ones", Value: bench.DefaultInFlight},
 		},
 		Action: func(c *cli.Context) error {
 			o := bench.GrowthOptions{
@@ -164,18 +181,21 @@ func benchGrowthCommand() *cli.Command {
 func benchVolumeCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "volume",
-		Usage: "fill a node: write amplification, then how soon it answers after a start, and what it costs while idle",
-		Description: "Rows of 1 KB, in random order of their tokens. What goes to the disk is the node's own count (nodedb_storage_written_bytes): log, flushes and compactions.\n\n" +
-			"Example: nodedb bench volume --gb 10",
-		OnUsageError: benchUsageError,
+		Usage: "fill a node, and measure write amplification, startup time and idle cost",
+		Description: `Writes rows of 1 KB in random token order. Disk writes are taken from the metric
+nodedb_storage_written_bytes, which covers the commit log, flushes and compactions.
+
+Examples:
+  nodedb bench volume --gb 10`,
 		Flags: []cli.Flag{
 			addressFlag(), dataFlag(), jsonFlag(), quietFlag(),
-			&cli.Float64Flag{Name: "gb", Usage: "`GB` of rows to write, in 10^9 bytes", Value: 10},
-			&cli.IntFlag{Name: "steps", Usage: "`N` figures on the way", Value: 10},
-			&cli.IntFlag{Name: "in-flight", Usage: "`N` writes under way at once", Value: bench.DefaultFillInFlight},
-			&cli.Float64Flag{Name: "idle", Usage: "`SECONDS` to watch the node while nothing is asked of it", Value: 30},
-			&cli.Float64Flag{Name: "settle", Aliases: []string{"quiet-for"}, Usage: "`SECONDS` without writes to the disk after which it has settled", Value: 10},
-			&cli.StringFlag{Name: "sync", Usage: "commitlog_sync: batch or periodic", Value: "batch"},
+			&cli.Float64Flag{Name: "gb", Usage: "write `N` gigabytes (10^9 bytes) of rows", Value: 10},
+			&cli.IntFlag{Name: "steps", Usage: "report `N` intermediate results", Value: 10},
+			&cli.IntFlag{Name: "in-flight", Usage: "run `N` writes concurrently", Value: bench.DefaultFillInFlight},
+			&cli.Float64Flag{Name: "idle", Usage: "observe the idle node for this many `SECONDS`", Value: 30},
+			&cli.Float64Flag{Name: "settle", Aliases: []string{"quiet-for"},
+				Usage: "consider the node settled after this many `SECONDS` without disk writes", Value: 10},
+			&cli.StringFlag{Name: "sync", Usage: "commit log sync `MODE`: batch or periodic", Value: "batch"},
 		},
 		Action: func(c *cli.Context) error {
 			o := bench.VolumeOptions{
@@ -195,18 +215,19 @@ func benchVolumeCommand() *cli.Command {
 }
 
 func dataFlag() cli.Flag {
-	return &cli.StringFlag{Name: "data", Usage: "`DIR` to make stores in, and remove them (default: a temporary folder)"}
+	return &cli.StringFlag{Name: "data",
+		Usage: "create the temporary data in `DIR` (default: the system's temporary directory)"}
 }
 
 func quietFlag() cli.Flag {
-	return &cli.BoolFlag{Name: "quiet", Usage: "don't say what is being measured"}
+	return &cli.BoolFlag{Name: "quiet", Usage: "do not show progress"}
 }
 
 // ownNodes runs a subcommand that starts nodes of its own, and prints what it gave, with an error too: what was measured before it took its time. print is nil
 // where that is nothing.
 func ownNodes(c *cli.Context, run func(ctx context.Context, binary string, progress io.Writer) (result any, print func(io.Writer) error, err error)) error {
 	if c.Args().Present() {
-		return usage("%s starts its own nodes, and takes no arguments; got %q", c.Command.Name, c.Args().First())
+		return usageWithHelp(c, "unexpected argument %q: %s starts its own nodes", c.Args().First(), c.Command.Name)
 	}
 	binary, err := os.Executable()
 	if err != nil {
@@ -233,11 +254,15 @@ func ownNodes(c *cli.Context, run func(ctx context.Context, binary string, progr
 
 func benchNullCommand() *cli.Command {
 	return &cli.Command{
-		Name:         "null",
-		Usage:        "a CQL server that answers VOID to everything: what a client and the protocol cost",
-		Description:  "Example: nodedb bench null --listen 127.0.0.9:9042, and then nodedb bench 127.0.0.9 --only insert",
-		OnUsageError: benchUsageError,
-		Flags:        []cli.Flag{&cli.StringFlag{Name: "listen", Usage: "`HOST:PORT`", Value: "127.0.0.1:9042"}},
+		Name:  "null",
+		Usage: "run a CQL server that does no work, to measure the client and the protocol",
+		Description: `The server answers every statement with an empty result. Point nodedb bench at it from another
+terminal.
+
+Examples:
+  nodedb bench null --listen 127.0.0.9:9042
+  nodedb bench 127.0.0.9 --only insert`,
+		Flags: []cli.Flag{&cli.StringFlag{Name: "listen", Usage: "listen on `HOST:PORT`", Value: "127.0.0.1:9042"}},
 		Action: func(c *cli.Context) error {
 			ctx, cancel := benchInterruptible()
 			defer cancel()

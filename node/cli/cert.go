@@ -11,42 +11,56 @@ import (
 
 // CertCommand is `nodedb cert`.
 func CertCommand() *cli.Command {
-	dir := &cli.StringFlag{Name: "dir", Value: "certs", Usage: "`FOLDER` of the authority and of what it makes"}
+	dir := &cli.StringFlag{Name: "dir", Value: "certs", Usage: "`DIR` that holds the CA and the new certificates"}
 	each := func(c *cli.Context, what string, issue func(dir, name string) error) error {
 		if !c.Args().Present() {
-			return cli.Exit("cert "+c.Command.Name+" takes "+what+"; see nodedb cert --help", exitUsage)
+			return usageWithHelp(c, "cert %s requires %s", c.Command.Name, what)
 		}
 		for _, name := range c.Args().Slice() {
 			if err := issue(c.String("dir"), name); err != nil {
 				return err
 			}
 			base := filepath.Join(c.String("dir"), name)
-			fmt.Printf("%s.pem and %s.key\n", base, base)
+			fmt.Printf("Created %s.pem and %s.key\n", base, base)
 		}
 		return nil
 	}
 	return &cli.Command{
 		Name:  "cert",
-		Usage: "make certificates for a cluster: authority, node, client",
-		Description: "Two commands make what all nodes need:\n\n" +
-			"   nodedb cert authority                          # certs/ca.pem, and certs/ca.key, which stays where certificates are made\n" +
-			"   nodedb cert node 10.0.0.1 10.0.0.2 10.0.0.3    # a certificate and a key for each\n\n" +
-			"Copy ca.pem and a node's own two files to it, and start it with --tls-ca ca.pem --tls-cert 10.0.0.1.pem --tls-key 10.0.0.1.key. Files that take the\n" +
-			"place of these are used within a second or so, without a restart. Clients need ca.pem.",
+		Usage: "create TLS certificates: a certificate authority (CA), nodes and clients",
+		Description: `Create the CA once, then a certificate for each node. Copy ca.pem and the node's two files to each
+node, and start it with --tls-ca, --tls-cert and --tls-key. Clients need ca.pem. Keep ca.key on the
+machine where you create certificates.
+
+A running node reloads these files within about a second when they are replaced.
+
+Examples:
+  nodedb cert ca
+  nodedb cert node 10.0.0.1 10.0.0.2 10.0.0.3
+  nodedb start --secure --tls-ca ca.pem --tls-cert 10.0.0.1.pem --tls-key 10.0.0.1.key`,
 		Subcommands: []*cli.Command{
-			{Name: "ca", Aliases: []string{"authority"}, Usage: "make the authority that signs the others", Flags: []cli.Flag{dir}, Action: func(c *cli.Context) error {
-				if err := certs.Found(c.String("dir")); err != nil {
-					return err
-				}
-				fmt.Printf("%s, for everybody, and %s, for nobody else\n", filepath.Join(c.String("dir"), certs.AuthorityCert), filepath.Join(c.String("dir"), certs.AuthorityKey))
-				return nil
-			}},
-			{Name: "node", Usage: "make certificates of nodes", ArgsUsage: "ADDRESS …", Flags: []cli.Flag{dir, &cli.StringSliceFlag{Name: "san", Aliases: []string{"also"}, Usage: "`NAME` or address that clients call them by, too"}},
+			{Name: "ca", Aliases: []string{"authority"}, Usage: "create the CA that signs the other certificates",
+				Description: "Writes ca.pem and ca.key. The older name of this command is authority.\n\nExample: nodedb cert ca",
+				Flags:       []cli.Flag{dir}, Action: func(c *cli.Context) error {
+					if err := certs.Found(c.String("dir")); err != nil {
+						return err
+					}
+					fmt.Printf("Created %s (copy it to nodes and clients) and %s (keep it secret)\n",
+						filepath.Join(c.String("dir"), certs.AuthorityCert), filepath.Join(c.String("dir"), certs.AuthorityKey))
+					return nil
+				}},
+			{Name: "node", Usage: "create a certificate and a key for each node", ArgsUsage: "ADDRESS …",
+				Description: "Example: nodedb cert node 10.0.0.1 10.0.0.2 --san db.example.com",
+				Flags: []cli.Flag{dir, &cli.StringSliceFlag{Name: "san", Aliases: []string{"also"},
+					Usage: "another host `NAME` or address that clients use for the nodes (subject alternative name); can be " +
+						"repeated"}},
 				Action: func(c *cli.Context) error {
 					return each(c, "the ADDRESS of each node", func(dir, name string) error { return certs.IssueNode(dir, name, c.StringSlice("san")...) })
 				}},
-			{Name: "client", Usage: "make certificates of clients, for nodes that want one", ArgsUsage: "NAME …", Flags: []cli.Flag{dir},
-				Action: func(c *cli.Context) error { return each(c, "a NAME for each client", certs.IssueClient) }},
+			{Name: "client", Usage: "create client certificates for mutual TLS", ArgsUsage: "NAME …",
+				Description: "Example: nodedb cert client app",
+				Flags:       []cli.Flag{dir},
+				Action:      func(c *cli.Context) error { return each(c, "a NAME for each client", certs.IssueClient) }},
 		},
 	}
 }

@@ -16,21 +16,27 @@ import (
 func DecommissionCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "decommission",
-		Usage:     "have a node hand its data over and leave the cluster",
+		Usage:     "stream a running node's data to the others and remove it from the cluster",
 		ArgsUsage: "HOST",
-		Description: "The other nodes take over its ranges while it goes on serving; then it ends by itself, and its data directory can be deleted. The command\n" +
-			"follows that; if it is stopped, the node leaves all the same. Any number of nodes can leave at once.\n\nExample: nodedb decommission 127.0.0.3",
-		OnUsageError: usageError,
+		Description: `The node keeps serving requests while it streams its data. It then exits, and you can delete its
+data directory. The command shows the progress; interrupting the command does not stop the
+decommission. Several nodes can leave at the same time.
+
+Examples:
+  nodedb decommission 127.0.0.3
+  nodedb decommission 127.0.0.3 --cancel`,
 		Flags: []cli.Flag{
-			httpPort, &cli.BoolFlag{Name: "cancel", Usage: "call it off: the node stays"},
-			&cli.BoolFlag{Name: "if-scaled-down", Usage: "for a Kubernetes preStop hook, without HOST: only if the StatefulSet no longer includes this pod"},
+			httpPort, &cli.BoolFlag{Name: "cancel", Usage: "cancel the decommission; the node stays in the cluster"},
+			&cli.BoolFlag{Name: "if-scaled-down",
+				Usage: "for a Kubernetes preStop hook: decommission the local node only if its StatefulSet no longer " +
+					"includes this pod"},
 		},
 		Action: func(c *cli.Context) error {
 			if c.Bool("if-scaled-down") {
 				return decommissionPod(c)
 			}
 			if c.NArg() != 1 {
-				return usage("decommission takes the HOST that leaves")
+				return usageWithHelp(c, "decommission requires one HOST: the node that leaves")
 			}
 			query := "/decommission"
 			if c.Bool("cancel") {
@@ -49,16 +55,21 @@ func DecommissionCommand() *cli.Command {
 func RemoveCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "remove",
-		Usage:     "give up a node that is gone for good",
+		Usage:     "remove a permanently lost node from the cluster",
 		ArgsUsage: "ADDRESS|HOST_ID [HOST]",
-		Description: "Others take over the ranges of a node that died, and copy them from its other replicas; what it alone had is lost. One that died while it\n" +
-			"joined makes place in the line. Its host id is never admitted again. To put a new machine in its place, start that with\n" +
-			"--replace ADDRESS instead: then only one node copies.\n\nExample: nodedb remove 127.0.0.3 127.0.0.1",
-		OnUsageError: usageError,
-		Flags:        []cli.Flag{httpPort},
+		Description: `The remaining nodes stream the lost node's token ranges from the other replicas. Data that only the
+lost node had is lost, and its host ID can never rejoin. The command also removes a node that died
+while it was joining. HOST is any running node.
+
+To put a new machine in the lost node's place, start it with --replace ADDRESS instead. Then only
+the new node receives data.
+
+Examples:
+  nodedb remove 127.0.0.3 127.0.0.1`,
+		Flags: []cli.Flag{httpPort},
 		Action: func(c *cli.Context) error {
 			if c.NArg() < 1 || c.NArg() > 2 {
-				return usage("remove takes an ADDRESS or HOST_ID, as status shows it, and a HOST to ask")
+				return usageWithHelp(c, "remove requires the lost node's ADDRESS or HOST_ID, as nodedb status shows it, and accepts one HOST")
 			}
 			return changeRing(c, http.MethodDelete, c.Args().Get(1), c.Args().First(), "")
 		},

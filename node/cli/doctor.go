@@ -15,9 +15,15 @@ import (
 // DoctorCommand is `nodedb doctor`.
 func DoctorCommand(p Program) *cli.Command {
 	return p.nodeCommand(&cli.Command{
-		Name: "doctor", Usage: "find what is wrong with a cluster or a machine, and say what to do", ArgsUsage: "[HOST]",
-		Description: "Exits with 3 if there is a fault; warnings alone leave 0.\n\nExample: nodedb doctor 127.0.0.2",
-		Flags:       []cli.Flag{&cli.StringFlag{Name: "config", Usage: "ask no node: see whether one with the settings in `FILE` could start on this machine"}},
+		Name: "doctor", Usage: "check a cluster or a machine for problems, and suggest fixes", ArgsUsage: "[HOST]",
+		Description: `The exit status is 3 if a fault is found, and 0 if there are only warnings.
+
+Examples:
+  nodedb doctor 127.0.0.2
+  nodedb doctor --config /etc/nodedb/nodedb.yaml`,
+		Flags: []cli.Flag{&cli.StringFlag{Name: "config",
+			Usage: "check whether a node with the configuration `FILE` could start on this machine, without " +
+				"connecting to a node"}},
 	}, func(c *cli.Context, n remote.Node) error {
 		d, err := diagnose(c, n)
 		if err != nil {
@@ -27,7 +33,7 @@ func DoctorCommand(p Program) *cli.Command {
 			for _, f := range d.Findings {
 				fmt.Printf("%-8s %s %s.\n         %s\n", f.Severity, f.Subject, f.Problem, f.Fix)
 			}
-			fmt.Printf("%d checks made, %d found.\n", len(d.Checks), len(d.Findings))
+			fmt.Printf("Checks run: %d. Problems found: %d.\n", len(d.Checks), len(d.Findings))
 		})
 		if err == nil && slices.ContainsFunc(d.Findings, func(f doctor.Finding) bool { return f.Severity == doctor.Fault }) {
 			return cli.Exit("", exitFault)
@@ -39,7 +45,7 @@ func DoctorCommand(p Program) *cli.Command {
 func diagnose(c *cli.Context, n remote.Node) (d doctor.Diagnosis, err error) {
 	switch {
 	case c.NArg() > 1:
-		return d, usageWithHelp(c, "doctor takes one HOST")
+		return d, usageWithHelp(c, "doctor accepts only one HOST")
 	case c.IsSet("config"):
 		settings, err := config.Load(c.String("config"), os.Environ(), nil)
 		if err != nil {

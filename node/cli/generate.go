@@ -12,7 +12,7 @@ import (
 // GenerateCommand is `nodedb generate`.
 func GenerateCommand() *cli.Command {
 	file := func(name, usage string, text func(*cli.App) (string, error)) *cli.Command {
-		return &cli.Command{Name: name, Usage: usage, Action: func(c *cli.Context) error {
+		return &cli.Command{Name: name, Usage: usage, Description: "Example: nodedb generate " + name, Action: func(c *cli.Context) error {
 			out, err := text(c.App)
 			if err == nil {
 				_, err = fmt.Println(strings.TrimSpace(out))
@@ -21,36 +21,43 @@ func GenerateCommand() *cli.Command {
 		}}
 	}
 	return &cli.Command{
-		Name: "generate", Usage: "print a file of settings, the man page, completions, alert rules or a dashboard", HideHelpCommand: true,
-		Description: "Example: nodedb generate config > nodedb.yaml",
+		Name: "generate", Usage: "print a configuration file, the man page, completions, alerts or a dashboard", HideHelpCommand: true,
+		Description: `Examples:
+  nodedb generate config > nodedb.yaml`,
 		Action: func(c *cli.Context) error {
-			return usageWithHelp(c, "say config, man, bash, zsh, fish, alerts or dashboard")
+			return usageWithHelp(c, "generate requires a command: config, man, bash, zsh, fish, alerts or dashboard")
 		},
 		Subcommands: []*cli.Command{
-			file("config", "all settings with their defaults, commented out", settingsFile),
-			file("man", "the man page", func(app *cli.App) (string, error) { return app.ToManWithSection(1) }),
-			file("bash", "completion for bash", func(app *cli.App) (string, error) { return bashCompletion(app), nil }),
-			file("zsh", "completion for zsh, to be sourced", func(app *cli.App) (string, error) {
+			file("config", "print a configuration file with all settings and their defaults, commented out", settingsFile),
+			file("man", "print the man page", func(app *cli.App) (string, error) { return app.ToManWithSection(1) }),
+			file("bash", "print the completion script for bash", func(app *cli.App) (string, error) { return bashCompletion(app), nil }),
+			file("zsh", "print the completion script for zsh, to be sourced", func(app *cli.App) (string, error) {
 				return "autoload -U bashcompinit && bashcompinit\n" + bashCompletion(app), nil
 			}),
-			file("fish", "completion for fish", (*cli.App).ToFishCompletion),
-			file("alerts", "rules for Prometheus", alertRules),
-			file("dashboard", "a dashboard for Grafana", dashboard),
+			file("fish", "print the completion script for fish", (*cli.App).ToFishCompletion),
+			file("alerts", "print alerting rules for Prometheus", alertRules),
+			file("dashboard", "print a dashboard for Grafana", dashboard),
 		},
 	}
 }
 
 func settingsFile(*cli.App) (string, error) {
 	var b strings.Builder
-	b.WriteString("## Settings of a node, with their defaults. A flag or a NODEDB_ variable wins over this file.\n")
-	for _, k := range config.Keys() {
-		switch {
-		case k.List:
-			k.Default = "[" + k.Default + "]"
-		case k.Default == "":
-			k.Default = `""`
+	b.WriteString("## Settings of a node, with their defaults. Flags and NODEDB_ variables override this file.\n")
+	for _, topic := range config.Topics() {
+		fmt.Fprintf(&b, "\n#### %s\n", topic.Name)
+		for _, k := range topic.Keys {
+			switch {
+			case k.List:
+				k.Default = "[" + k.Default + "]"
+			case k.Default == "":
+				k.Default = `""`
+			}
+			if choices := k.Choices(); len(choices) > 0 {
+				k.Help += " (one of: " + strings.Join(choices, ", ") + ")"
+			}
+			fmt.Fprintf(&b, "\n%s# %s: %s\n", wrap(k.Help, "## ", "## "), k.Name, k.Default)
 		}
-		fmt.Fprintf(&b, "\n## %s\n# %s: %s\n", k.Help, k.Name, k.Default)
 	}
 	return b.String(), nil
 }
@@ -63,7 +70,7 @@ func bashCompletion(app *cli.App) string {
 		var words []string
 		for _, c := range commands {
 			words = append(words, c.Name)
-			add(path+c.Name+" ", c.Subcommands, c.Flags)
+			add(path+c.Name+" ", c.Subcommands, c.VisibleFlags())
 		}
 		for _, f := range flags {
 			words = append(words, "--"+f.Names()[0])

@@ -22,14 +22,19 @@ const healthTimeout = 4 * time.Second
 func HealthCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "health",
-		Usage: "exit with 0 if the node on this machine is ready; for container probes",
-		Description: "It finds the node, and its certificate under TLS, by the node's own settings: NODEDB_CONFIG or the installed\n" +
-			"file, and NODEDB_ variables. It needs no login.\n\nExample: nodedb health --live",
-		OnUsageError: usageError,
-		Flags:        []cli.Flag{jsonFlag(), &cli.BoolFlag{Name: "live", Usage: "check only that the process answers (/livez, not /readyz)"}},
+		Usage: "check that the local node is ready, for container probes",
+		Description: `The exit status is 0 if the node is ready. The command reads the node's address and certificate from
+the node's own settings: the file in NODEDB_CONFIG or /etc/nodedb/nodedb.yaml, and NODEDB_
+variables. It needs no login.
+
+Examples:
+  nodedb health
+  nodedb health --live`,
+		Flags: []cli.Flag{jsonFlag(), &cli.BoolFlag{Name: "live",
+			Usage: "check only that the process responds (/livez instead of /readyz)"}},
 		Action: func(c *cli.Context) error {
 			if c.Args().Present() {
-				return usageWithHelp(c, "health takes no arguments")
+				return usageWithHelp(c, "health accepts no arguments: it checks the node on this machine")
 			}
 			path := "/readyz"
 			if c.Bool("live") {

@@ -21,13 +21,17 @@ const keyWidth = 60
 // HotCommand is `nodedb hot`.
 func HotCommand() *cli.Command {
 	return withHostArgument(&cli.Command{
-		Name:        "hot",
-		Usage:       "show the partitions that are read and written most, now, in all of the cluster",
-		Description: "Nodes count only while somebody looks.\n\nExample: nodedb hot 127.0.0.2 --watch",
+		Name:  "hot",
+		Usage: "show the most read and written partitions in the cluster",
+		Description: `Nodes sample their requests only while this command runs.
+
+Examples:
+  nodedb hot 127.0.0.2 --watch`,
 		Flags: []cli.Flag{
-			&cli.DurationFlag{Name: "duration", Aliases: []string{"for"}, Value: 2 * time.Second, Usage: "count for this `TIME`, at most 20s"},
-			&cli.IntFlag{Name: "top", Value: 10, Usage: "name `N` partitions, at most 100"},
-			&cli.BoolFlag{Name: "watch", Usage: "again and again, until Ctrl-C"},
+			&cli.DurationFlag{Name: "duration", Aliases: []string{"for"}, Value: 2 * time.Second,
+				Usage: "sample for this `DURATION`, at most 20s"},
+			&cli.IntFlag{Name: "top", Value: 10, Usage: "show `N` partitions, at most 100"},
+			&cli.BoolFlag{Name: "watch", Usage: "repeat until Ctrl-C"},
 		},
 		Action: func(c *cli.Context) error {
 			for {
@@ -48,10 +52,10 @@ func printHot(h *api.Hot, anew bool) {
 		fmt.Print("\x1b[H\x1b[J")
 	}
 	rate := func(n int64) int64 { return int64(float64(n)/h.Seconds + 0.5) }
-	fmt.Printf("%d reads and %d writes a second, over %g s\n", rate(h.Reads), rate(h.Writes), h.Seconds)
+	fmt.Printf("%d reads and %d writes per second, over %g s\n", rate(h.Reads), rate(h.Writes), h.Seconds)
 	out := table.NewWriter()
 	out.SetStyle(table.StyleLight)
-	out.AppendHeader(table.Row{"table", "partition", "reads/s", "writes/s", "of all", "replicas"})
+	out.AppendHeader(table.Row{"table", "partition", "reads/s", "writes/s", "share", "replicas"})
 	for _, p := range h.Partitions {
 		share := 100 * float64(p.Reads+p.Writes) / float64(h.Reads+h.Writes)
 		key := text.Snip(strings.Map(printable, p.Partition), keyWidth, "…")

@@ -20,53 +20,67 @@ import (
 	"github.com/nodedb/nodedb/query/wire"
 )
 
-const importDescription = `From a running Cassandra, ScyllaDB or nodedb, over its own protocol: keyspaces, types, tables and indexes, then the rows, in parallel. Values keep
-their write time and the end of their time to live, elements of collections too (from Cassandra 5 and nodedb; older servers don't tell them).
-SOURCE is one of its nodes, HOST one of this cluster's (default 127.0.0.1).
+const importDescription = `Copies keyspaces, types, tables and indexes, then the rows, in parallel. SOURCE is a node of the
+source cluster. HOST is a node of the target cluster (default: the node on this machine). Values
+keep their write time and TTL. So do collection elements, if the source is Cassandra 5 or nodedb.
 
-Stopped or killed, the same command goes on where it was. Run again after its end, it writes what has changed, and deletes what the source has no
-more. What an application has written or deleted here since stays. --follow does that until it is stopped; --verify writes nothing, and exits with 3 if anything differs.
+An interrupted import resumes when you run the same command again. After a complete import, another
+run copies what has changed and deletes rows that the source no longer has. Writes and deletes that
+applications made in the target are kept. --follow repeats the import until you stop it.
 
-Not brought, since no server tells them over its protocol: when a row's key was written (it gets the time of its oldest value; a row without values gets
-a timestamp just above the last one imported, never the current time), and tombstones of what is gone.
-Counters are set to the source's values by adding what is missing; a run after one that ended leaves them alone unless --counters is given,
-because they may have been counted on here.
+CQL does not expose tombstones or the write time of a primary key, so these are not copied. A row's
+key gets the time of its oldest value; a row without values gets a timestamp just above the last one
+imported. Counters are set to the source's values. Later runs leave counters alone unless you pass
+--counters, because applications may have updated them in the target.
 
-SOURCE may be a folder, too: a snapshot of one node, or the folders of several, as nodetool snapshot writes them (Cassandra 3 to 5, with any of its
-compressions). Their rows are merged by write time, deletions and ends are kept. Every SSTable below the folder is read, or named in an error.
+The source can also be a directory with the snapshots of one or more nodes, as nodetool snapshot
+writes them (Cassandra 3 to 5, any compression). Rows are merged by write time, and tombstones and
+TTLs are kept. Every SSTable in the directory is read, or reported in an error.
 
-A row that this cluster refuses, for example for a timestamp in nanoseconds, is named and left out. The others are imported, and the exit status is 2.
+A row that the target rejects, for example for a timestamp in nanoseconds, is reported and skipped,
+and the exit status is 2. With --verify, the exit status is 3 if any row differs.
 
-Example: nodedb import 10.1.0.5 10.0.0.1 --only shop,nyc.flights --follow
-         nodedb import 10.1.0.5 10.0.0.1 --only shop,nyc.flights --verify
-         nodedb import /backup/monday 10.0.0.1`
+Examples:
+  nodedb import 10.1.0.5 10.0.0.1 --only shop,nyc.flights --follow
+  nodedb import 10.1.0.5 10.0.0.1 --only shop,nyc.flights --verify
+  nodedb import /backup/monday 10.0.0.1`
 
 // ImportCommand is `nodedb import`.
 func ImportCommand() *cli.Command {
 	return &cli.Command{
-		Name:         "import",
-		Usage:        "bring keyspaces from a running Cassandra, ScyllaDB or nodedb",
-		ArgsUsage:    "SOURCE|FOLDER [HOST]",
-		Description:  importDescription,
-		OnUsageError: func(_ *cli.Context, err error, _ bool) error { return usage("%v; see nodedb import --help", err) },
+		Name:        "import",
+		Usage:       "copy keyspaces from Cassandra, ScyllaDB, nodedb or Cassandra snapshots",
+		ArgsUsage:   "SOURCE|DIR [HOST]",
+		Description: importDescription,
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "only", Usage: "`NAMES` of keyspaces, and of tables as KEYSPACE.TABLE, joined by commas (default: all)"},
-			&cli.BoolFlag{Name: "follow", Usage: "go on bringing what changes, until stopped"},
-			&cli.BoolFlag{Name: "verify", Usage: "write nothing; compare all rows, and say where they differ"},
-			&cli.BoolFlag{Name: "counters", Usage: "set counters to the source's values, though an earlier run has brought them"},
-			&cli.BoolFlag{Name: "ignore-local-writes", Usage: "no application uses this cluster yet: delete rows that were written to it and that the source lacks"},
-			&cli.StringFlag{Name: "snapshot", Usage: "of a FOLDER, read only the snapshot with this `TAG`"},
+			&cli.StringFlag{Name: "only",
+				Usage: "comma-separated `NAMES` to import, each KEYSPACE or KEYSPACE.TABLE (default: all)"},
+			&cli.BoolFlag{Name: "follow", Usage: "keep importing changes until stopped"},
+			&cli.BoolFlag{Name: "verify", Usage: "compare all rows and report the differences, without writing"},
+			&cli.BoolFlag{Name: "counters", Usage: "set counters to the source's values even if an earlier run imported them"},
+			&cli.BoolFlag{Name: "ignore-local-writes",
+				Usage: "also delete rows that were written to the target and are missing in the source; use it only " +
+					"before applications use the target"},
+			&cli.StringFlag{Name: "snapshot", Usage: "in a directory, read only the snapshot with this `TAG`"},
 			&cli.StringFlag{Name: "future-timestamps", Value: string(migrate.ReportFuture),
-				Usage: "`POLICY` for a row with a timestamp over 24 hours ahead: report (leave it out), clamp (read the timestamp as nanoseconds) " +
-					"or keep (store it as it is: later writes to its cells lose)"},
-			&cli.Float64Flag{Name: "rate", Usage: "read at most `N` rows a second (default: any number, and fewer while the source answers slowly)"},
-			&cli.IntFlag{Name: "parallel", Value: migrate.DefaultParallel, Usage: "`N` ranges of tokens at once"},
-			&cli.StringFlag{Name: "replication", Usage: "`MAP` of keyspaces that are made (default: the source's, as far as there are nodes)"},
-			&cli.StringFlag{Name: "source-user", Usage: "log in to the source as `NAME`", EnvVars: []string{"NODEDB_SOURCE_USERNAME"}},
-			&cli.StringFlag{Name: "source-password", Usage: "with `PASSWORD`; better given as the variable", EnvVars: []string{"NODEDB_SOURCE_PASSWORD"}},
-			&cli.BoolFlag{Name: "source-tls", Usage: "the source wants TLS"},
-			&cli.StringFlag{Name: "source-ca", Usage: "`FILE` with the certificate that signed the source's, if the system doesn't know it; implies --source-tls"},
-			&cli.IntFlag{Name: "port", Value: 9042, Usage: "CQL `PORT` of HOST; the source's is given as SOURCE:PORT", EnvVars: []string{"NODEDB_NATIVE_TRANSPORT_PORT", "CQLSH_PORT"}},
+				Usage: "`POLICY` for a row with a timestamp over 24 hours ahead: report (skip it), clamp (read the " +
+					"timestamp as nanoseconds) or keep (store it unchanged; later writes to its cells have no effect)"},
+			&cli.Float64Flag{Name: "rate",
+				Usage: "read at most `N` rows per second (default: unlimited, but slower while the source responds " +
+					"slowly)"},
+			&cli.IntFlag{Name: "parallel", Value: migrate.DefaultParallel, Usage: "read `N` token ranges in parallel"},
+			&cli.StringFlag{Name: "replication",
+				Usage: "replication `MAP` for new keyspaces (default: the source's, limited by the number of nodes)"},
+			&cli.StringFlag{Name: "source-user",
+				Usage: "log in to the source as `NAME`", EnvVars: []string{"NODEDB_SOURCE_USERNAME"}},
+			&cli.StringFlag{Name: "source-password",
+				Usage: "`PASSWORD` for the source; the variable is safer than the flag", EnvVars: []string{"NODEDB_SOURCE_PASSWORD"}},
+			&cli.BoolFlag{Name: "source-tls", Usage: "connect to the source with TLS"},
+			&cli.StringFlag{Name: "source-ca",
+				Usage: "`FILE` with the CA certificate of the source, if the system does not trust it; implies " +
+					"--source-tls"},
+			&cli.IntFlag{Name: "port", Value: 9042,
+				Usage: "CQL `PORT` of HOST; for the source, use SOURCE:PORT", EnvVars: []string{"NODEDB_NATIVE_TRANSPORT_PORT", "CQLSH_PORT"}},
 			&cli.BoolFlag{Name: "json", Usage: "print the summary as JSON on standard output"},
 		},
 		Action: func(c *cli.Context) error {
@@ -98,13 +112,13 @@ func runImport(ctx context.Context, c *cli.Context) error {
 	run := migrate.Run
 	if folder := c.Args().First(); isFolder(folder) {
 		if o.Follow {
-			return usage("--follow is for a SOURCE that runs")
+			return usage("--follow requires a running SOURCE, not a directory")
 		}
 		run = func(ctx context.Context, o migrate.Options) (migrate.Summary, error) {
 			return migrate.RunFolder(ctx, o, folder)
 		}
 	} else if o.Snapshot != "" {
-		return usage("--snapshot is for a FOLDER, and %s is none", folder)
+		return usage("--snapshot requires a directory as the source, but %s is not a directory", folder)
 	}
 	summary, err := run(ctx, o)
 	fmt.Fprint(os.Stderr, clearLine(live))
@@ -127,7 +141,7 @@ func runImport(ctx context.Context, c *cli.Context) error {
 	}
 	switch {
 	case err != nil && ctx.Err() != nil:
-		return cli.Exit("stopped; the same command goes on from here", 1)
+		return cli.Exit("import interrupted; run the same command to resume", 1)
 	case err != nil:
 		return err
 	case summary.Different > 0:
@@ -150,7 +164,7 @@ func importSummary(s *migrate.Summary, verify bool) string {
 	}
 	line := fmt.Sprintf("%d tables, %d rows read in %.1f s, %d written, %d deleted", s.Tables, s.Rows, s.Seconds, s.Written, s.Deleted)
 	if s.Newer > 0 {
-		line += fmt.Sprintf("; %d values were written here by others, and stay", s.Newer)
+		line += fmt.Sprintf("; %d values written by other clients of this cluster were kept", s.Newer)
 	}
 	if s.Kept > 0 {
 		line += fmt.Sprintf("; %d rows were changed in this cluster, and still differ from the source", s.Kept)
@@ -162,7 +176,7 @@ func rejectedRows(s *migrate.Summary) string {
 	if s.Rejected == 0 {
 		return ""
 	}
-	return fmt.Sprintf("; %d rows were refused, and are not imported", s.Rejected)
+	return fmt.Sprintf("; %d rows were rejected and not imported", s.Rejected)
 }
 
 func clearLine(live bool) string {
@@ -191,7 +205,7 @@ func importProgress(w io.Writer, live bool) func(migrate.Progress) {
 func importOptions(c *cli.Context) (migrate.Options, error) {
 	args := c.Args().Slice()
 	if len(args) < 1 || len(args) > 2 {
-		return migrate.Options{}, usage("import takes a SOURCE, and a HOST of this cluster; see nodedb import --help")
+		return migrate.Options{}, usageWithHelp(c, "import requires a SOURCE, and accepts one HOST of the target cluster")
 	}
 	host := ""
 	if len(args) == 2 {
@@ -207,7 +221,7 @@ func importOptions(c *cli.Context) (migrate.Options, error) {
 		Future:            migrate.FuturePolicy(c.String("future-timestamps")),
 	}
 	if o.Future != migrate.ReportFuture && o.Future != migrate.ClampFuture && o.Future != migrate.KeepFuture {
-		return o, usage("--future-timestamps is report, clamp or keep, not %q", o.Future)
+		return o, usage("--future-timestamps: expected report, clamp or keep, got %q", o.Future)
 	}
 	if c.String("only") != "" {
 		o.Only = strings.Split(c.String("only"), ",")
@@ -222,7 +236,7 @@ func importOptions(c *cli.Context) (migrate.Options, error) {
 		}
 		o.From.Connect.TLS.RootCAs = x509.NewCertPool()
 		if !o.From.Connect.TLS.RootCAs.AppendCertsFromPEM(pem) {
-			return o, usage("--source-ca: %s has no certificate", file)
+			return o, usage("--source-ca: %s contains no PEM certificate", file)
 		}
 	}
 	return o, nil

@@ -26,7 +26,7 @@ const serviceAccountDir = "/var/run/secrets/kubernetes.io/serviceaccount"
 // only that node, because a certificate can't name the other pods' addresses.
 func decommissionPod(c *cli.Context) error {
 	if c.Args().Present() || c.Bool("cancel") {
-		return usageWithHelp(c, "--if-scaled-down takes neither a HOST nor --cancel")
+		return usageWithHelp(c, "--if-scaled-down cannot be combined with a HOST or --cancel")
 	}
 	p, err := thisPod()
 	if err != nil {

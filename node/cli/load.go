@@ -23,37 +23,51 @@ import (
 func LoadCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "load",
-		Usage:     "load files into a table, as people have them",
+		Usage:     "load CSV, JSON, Excel or Parquet files into a table",
 		ArgsUsage: "FILE …|- [HOST]",
-		Description: "CSV with any delimiter, TSV, JSON (objects in lines or in an array), .xlsx and Parquet; plain, .gz, .zst or .zip. How a file is written, where its\n" +
-			"header is, and how numbers and dates are typed is found out; what can be read in two ways is asked about before anything is written.\n" +
-			"The header names the columns, unless --columns does. Rows that can't be taken go to FILE.rejects, their reasons to\n" +
-			"FILE.rejects.errors, and the exit status is 2. --create makes the table from the file's values.\n\n" +
-			"Example: nodedb load flights.csv.zst --table nyc.flights --null NA 127.0.0.2\n" +
-			"         nodedb load people.csv --table shop.people --create --key id --dry-run",
-		OnUsageError: func(_ *cli.Context, err error, _ bool) error { return usage("%v; see nodedb load --help", err) },
+		Description: `Reads CSV with any delimiter, TSV, JSON (one object per line, or an array), .xlsx and Parquet,
+optionally compressed as .gz, .zst or .zip. Use - for standard input. The format, the header line,
+and the style of numbers and dates are detected. If the file is ambiguous, the command asks, or
+stops and names the flag to set, before it writes anything.
+
+The header names the columns, unless you pass --columns. Rejected rows are written to FILE.rejects
+and the reasons to FILE.rejects.errors; the exit status is then 2.
+
+Examples:
+  nodedb load flights.csv.zst --table nyc.flights --null NA 127.0.0.2
+  nodedb load people.csv --table shop.people --create --key id --dry-run`,
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "table", Usage: "`KEYSPACE.TABLE` to load into"},
-			&cli.BoolFlag{Name: "create", Usage: "make the table, with types that fit all values, and its keyspace if that is missing"},
-			&cli.StringFlag{Name: "key", Usage: "`COLUMNS` of its primary key, joined by commas; the first is the partition key (default: asked for on a terminal, else row numbers)"},
+			&cli.BoolFlag{Name: "create",
+				Usage: "create the table, with types inferred from the values, and its keyspace if needed"},
+			&cli.StringFlag{Name: "key",
+				Usage: "comma-separated `COLUMNS` of a new table's primary key, partition key first (default: a prompt " +
+					"on a terminal, otherwise row numbers)"},
 			&cli.StringFlag{Name: "names", Usage: "`STYLE` of a new table's column names: keep, or snake (Order ID becomes order_id)"},
-			&cli.BoolFlag{Name: "dry-run", Usage: "write nothing; show what was understood, the table, and the first rows as they would be stored"},
-			&cli.StringFlag{Name: "columns", Usage: "`NAMES` of the fields, in order, joined by commas"},
-			&cli.StringFlag{Name: "header", Usage: "`LINE` that names the columns; 3-4 also skips line 4, as for units; none if there is no header"},
-			&cli.StringFlag{Name: "last-line", Usage: "last `LINE` of the table, or end (default: where a second table begins)"},
-			&cli.StringFlag{Name: "short-rows", Usage: "rows with fewer fields than the header: null|reject (default: null if a fifth of the rows are short)"},
-			&cli.StringFlag{Name: "quote", Usage: "`CHARACTER` around fields, \" or '"},
-			&cli.StringFlag{Name: "null", Usage: "`TEXT` that means null (default: an empty field, and NA, #N/A, NULL outside quotes)"},
-			&cli.StringFlag{Name: "dates", Usage: "`ORDER` of days and months, dmy|mdy|ymd, or what dates are that are numbers, " +
-				"digits|seconds|millis|micros|nanos|serial|raw; for single columns born=dmy,seen=seconds"},
-			&cli.StringFlag{Name: "decimal", Usage: "decimal `SIGN`, . or ,"},
-			&cli.StringFlag{Name: "sheet", Usage: "`NAME` of a workbook's sheet"},
-			&cli.StringFlag{Name: "format", Usage: "csv|tsv|ndjson"},
-			&cli.StringFlag{Name: "delimiter", Usage: "`CHARACTER` between fields"},
-			&cli.StringFlag{Name: "encoding", Usage: "`NAME` of the text's encoding, as windows-1251"},
-			&cli.StringFlag{Name: "escape", Usage: "what a backslash is: none|backslash|cqlsh"},
-			&cli.BoolFlag{Name: "skip-unknown", Usage: "skip fields that the table has no column for"},
-			&cli.Int64Flag{Name: "max-rejects", Value: load.DefaultMaxRejects, Usage: "stop when more than `N` rows can't be taken; 0: never"},
+			&cli.BoolFlag{Name: "dry-run", Usage: "show the detected format, the table and the first rows, without writing"},
+			&cli.StringFlag{Name: "columns", Usage: "comma-separated column `NAMES`, in the order of the fields"},
+			&cli.StringFlag{Name: "header",
+				Usage: "number of the header `LINE`, or none; 3-4 uses line 3 and skips line 4, such as a line of units"},
+			&cli.StringFlag{Name: "last-line",
+				Usage: "number of the last `LINE` to load, or end (default: stop where a second table begins)"},
+			&cli.StringFlag{Name: "short-rows",
+				Usage: "`POLICY` for rows with fewer fields than the header: null or reject (default: null if a fifth of " +
+					"the rows are short)"},
+			&cli.StringFlag{Name: "quote", Usage: "quote `CHARACTER`: \" or '"},
+			&cli.StringFlag{Name: "null",
+				Usage: "`TEXT` that means null (default: an empty field, and unquoted NA, #N/A and NULL)"},
+			&cli.StringFlag{Name: "dates",
+				Usage: "date `FORMAT`: dmy, mdy or ymd; for numeric dates digits, seconds, millis, micros, nanos, serial " +
+					"or raw; per column as in born=dmy,seen=seconds"},
+			&cli.StringFlag{Name: "decimal", Usage: "decimal `SEPARATOR`: a point or a comma"},
+			&cli.StringFlag{Name: "sheet", Usage: "`NAME` of the sheet in an Excel workbook"},
+			&cli.StringFlag{Name: "format", Usage: "file `FORMAT`: csv, tsv or ndjson (default: detected)"},
+			&cli.StringFlag{Name: "delimiter", Usage: "`CHARACTER` between fields (default: detected)"},
+			&cli.StringFlag{Name: "encoding", Usage: "`NAME` of the text encoding, such as windows-1251"},
+			&cli.StringFlag{Name: "escape", Usage: "`STYLE` of backslash escapes: none, backslash or cqlsh"},
+			&cli.BoolFlag{Name: "skip-unknown", Usage: "skip fields that have no column in the table"},
+			&cli.Int64Flag{Name: "max-rejects", Value: load.DefaultMaxRejects,
+				Usage: "stop after more than `N` rejected rows; 0 means no limit"},
 			&cli.IntFlag{Name: "port", Value: 9042, Usage: "CQL `PORT`", EnvVars: []string{"NODEDB_NATIVE_TRANSPORT_PORT", "CQLSH_PORT"}},
 			&cli.BoolFlag{Name: "json", Usage: "print the summary as JSON on standard output"},
 		},
@@ -73,7 +87,7 @@ func runLoad(ctx context.Context, c *cli.Context) error {
 	debug.SetTraceback("crash")
 	files, host := filesAndHost(c.Args().Slice())
 	if len(files) == 0 || c.String("table") == "" {
-		return usage("load takes FILE (or -), --table KEYSPACE.TABLE, and a HOST; see nodedb load --help")
+		return usageWithHelp(c, "load requires a FILE (or -) and --table KEYSPACE.TABLE")
 	}
 	o, err := loadOptions(c)
 	if err != nil {
@@ -140,9 +154,9 @@ func loadOptions(c *cli.Context) (load.Options, error) {
 
 // askKey asks a person for the key of a new table.
 func askKey(in io.Reader, candidates []string) ([]string, error) {
-	fmt.Fprintln(os.Stderr, "What tells the rows apart? Columns, joined by commas, or nothing to number the rows.")
+	fmt.Fprintln(os.Stderr, "Which columns form the primary key? Separate them with commas, or press Enter to number the rows.")
 	if len(candidates) > 0 {
-		fmt.Fprintln(os.Stderr, "No two rows have the same:", strings.Join(candidates, ", "))
+		fmt.Fprintln(os.Stderr, "Unique in this file:", strings.Join(candidates, ", "))
 	}
 	fmt.Fprint(os.Stderr, "key: ")
 	line, err := bufio.NewReader(in).ReadString('\n')

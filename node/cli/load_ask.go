@@ -39,7 +39,7 @@ func askChoice(in io.Reader, out io.Writer, doubt *formats.Doubt) (_ formats.Cho
 	for i, c := range doubt.Choices {
 		prompt += fmt.Sprintf("  %d: if %s (--%s %s)\n", i+1, c.Meaning, c.Option, c.Value)
 	}
-	_, _ = io.WriteString(out, prompt+"Which? Anything else stops: ")
+	_, _ = io.WriteString(out, prompt+"Enter a number, or anything else to cancel: ")
 	var answer string
 	_, _ = fmt.Fscanln(in, &answer) // without one, answer stays empty
 	n, err := strconv.Atoi(answer)

@@ -32,7 +32,7 @@ func localSettings() *config.Config {
 	}
 	settings, err := config.Load(file, os.Environ(), nil)
 	if settings == nil { // otherwise only validation failed, and the node may have had flags for that
-		fmt.Fprintf(os.Stderr, "nodedb: looking for the node at the default address: %v\n", err)
+		fmt.Fprintf(os.Stderr, "nodedb: cannot read the local node's settings, so the default address is used: %v\n", err)
 		return config.Default()
 	}
 	return settings
@@ -51,7 +51,7 @@ func localNode() *config.Config {
 		found.CA = filepath.Join(settings.Data, "tls", certs.AuthorityCert)
 	}
 	if err := openTLS(&found); err != nil {
-		fmt.Fprintf(os.Stderr, "nodedb: the settings of the node on this machine require TLS, but connecting without: %v\n", err)
+		fmt.Fprintf(os.Stderr, "nodedb: the local node requires TLS, but its certificates cannot be read; trying without TLS: %v\n", err)
 		return settings
 	}
 	useLogin(found)
@@ -105,7 +105,7 @@ func memberAt(c *cli.Context, host string) (string, error) {
 		return !ip.IsLoopback() && !slices.ContainsFunc([]string{self.PeerAddress, self.CQLAddress, self.HTTPAddress}, has)
 	}
 	if slices.ContainsFunc(ips, isOther) {
-		return "", usage("%s may stand for several nodes: name one by the HTTP address that it advertises, such as %s", host, self.HTTPAddress)
+		return "", usage("%s may refer to several nodes; use the advertised HTTP address of one node, such as %s", host, self.HTTPAddress)
 	}
 	return self.Address, nil
 }

@@ -12,6 +12,8 @@ import (
 	"github.com/nodedb/nodedb/query/wire"
 )
 
+const loginFlagsTitle = "Login and TLS"
+
 // me is who the command's person is to the nodes.
 var me credentials.Me
 
@@ -19,11 +21,21 @@ var me credentials.Me
 // requests and CQL connections are set up to use them.
 func WithLogin(cmd *cli.Command) *cli.Command {
 	cmd.Flags = append(cmd.Flags,
-		&cli.StringFlag{Name: "username", Aliases: []string{"u", "user"}, Usage: "log in as `NAME` (default: as ~/.nodedb/config or ~/.cassandra/cqlshrc says)", EnvVars: []string{"NODEDB_USERNAME"}},
-		&cli.StringFlag{Name: "password", Aliases: []string{"p"}, Usage: "with `PASSWORD` (default: asked for on a terminal)", EnvVars: []string{"NODEDB_PASSWORD"}},
-		&cli.StringFlag{Name: "tls-ca", Usage: "connect by TLS to nodes whose certificates are of the authority in `FILE`", EnvVars: []string{"NODEDB_TLS_CA"}},
-		&cli.StringFlag{Name: "tls-cert", Usage: "`FILE` of a certificate of one's own, where nodes want one", EnvVars: []string{"NODEDB_TLS_CERT"}},
-		&cli.StringFlag{Name: "tls-key", Usage: "`FILE` of its key", EnvVars: []string{"NODEDB_TLS_KEY"}})
+		&cli.StringFlag{Name: "username", Category: loginFlagsTitle, Aliases: []string{"u", "user"},
+			Usage:   "log in as the role `NAME` (default: from ~/.nodedb/config or ~/.cassandra/cqlshrc)",
+			EnvVars: []string{"NODEDB_USERNAME"}},
+		&cli.StringFlag{Name: "password", Category: loginFlagsTitle, Aliases: []string{"p"},
+			Usage:   "`PASSWORD` of the role (default: a prompt on a terminal)",
+			EnvVars: []string{"NODEDB_PASSWORD"}},
+		&cli.StringFlag{Name: "tls-ca", Category: loginFlagsTitle,
+			Usage:   "connect with TLS, and verify nodes with the CA certificate in `FILE`",
+			EnvVars: []string{"NODEDB_TLS_CA"}},
+		&cli.StringFlag{Name: "tls-cert", Category: loginFlagsTitle,
+			Usage:   "`FILE` with a client certificate, for nodes that require one",
+			EnvVars: []string{"NODEDB_TLS_CERT"}},
+		&cli.StringFlag{Name: "tls-key", Category: loginFlagsTitle,
+			Usage:   "`FILE` with the private key of the client certificate",
+			EnvVars: []string{"NODEDB_TLS_KEY"}})
 	for _, sub := range cmd.Subcommands {
 		WithLogin(sub)
 	}
@@ -86,7 +98,7 @@ func findLogin(c *cli.Context) (me credentials.Me, err error) {
 // openTLS reads the files that a login names.
 func openTLS(me *credentials.Me) error {
 	if me.Cert != "" && me.Key == "" {
-		return errors.New("a client certificate needs its key: pass --tls-key FILE")
+		return errors.New("a client certificate needs its key; pass --tls-key FILE")
 	}
 	keeper, err := certs.Open(certs.Files{Cert: me.Cert, Key: me.Key, CA: me.CA}, slog.New(slog.DiscardHandler))
 	if err == nil {

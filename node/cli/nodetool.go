@@ -18,50 +18,52 @@ type verbMaker func(name, args, usage string, action func(*cli.Context, remote.N
 // verbs are nodetool's. Each acts on the node that is asked.
 func verbs(p Program) []*cli.Command {
 	verb := func(name, args, usage string, action func(*cli.Context, remote.Node) error, flags ...cli.Flag) *cli.Command {
-		return p.nodeCommand(&cli.Command{Name: name, ArgsUsage: args, Usage: usage, Flags: append(flags, commonOptions()...)}, func(c *cli.Context, n remote.Node) error {
+		return p.nodeCommand(&cli.Command{
+			Name: name, ArgsUsage: args, Usage: usage, Description: verbExample(name), Flags: append(flags, commonOptions()...),
+		}, func(c *cli.Context, n remote.Node) error {
 			if !strings.Contains(args, "...") && c.NArg() > len(strings.Fields(args)) {
-				return usageWithHelp(c, "%s takes no %q; a node is named by --host", name, c.Args().Get(c.NArg()-1))
+				return usageWithHelp(c, "unexpected argument %q for %s; select a node with --host", c.Args().Get(c.NArg()-1), name)
 			}
 			return action(c, n)
 		})
 	}
 	tag := &cli.StringFlag{Name: "tag", Aliases: []string{"t"}, Usage: "the snapshot's `NAME`"}
 	all := []*cli.Command{
-		verb("status", "[KEYSPACE]", "the members: state, load, share", ofInfo(printStatus), resolveOption()),
-		verb("ring", "[KEYSPACE]", "all tokens", ofInfo(printRing), resolveOption()),
-		verb("info", "", "the node: id, load, uptime, memory", ofInfo(printInfo), switchOption("tokens T", "list its tokens"),
+		verb("status", "[KEYSPACE]", "show the state, load and ownership of each node", ofInfo(printStatus), resolveOption()),
+		verb("ring", "[KEYSPACE]", "list all tokens and their nodes", ofInfo(printRing), resolveOption()),
+		verb("info", "", "show the node's ID, load, uptime and memory", ofInfo(printInfo), switchOption("tokens T", "list the node's tokens"),
 			switchOption("out-of-range-ops O", noEffect("a node serves no token outside its ranges"))),
-		verb("describecluster", "", "the cluster's name and schema versions", ofInfo(printCluster)),
-		verb("gossipinfo", "", "what the node knows of each member", ofInfo(printGossip), resolveOption()),
-		verb("netstats", "", "the ranges that the node copies", ofInfo(printStreams), switchOption("human-readable H", noEffect("no sizes are shown"))),
-		verb("compactionstats", "", "compactions that run, and how far they are behind", ofInfo(printCompactions),
+		verb("describecluster", "", "show the cluster's name and schema versions", ofInfo(printCluster)),
+		verb("gossipinfo", "", "show the gossip state of each node", ofInfo(printGossip), resolveOption()),
+		verb("netstats", "", "show the ranges being streamed", ofInfo(printStreams), switchOption("human-readable H", noEffect("no sizes are shown"))),
+		verb("compactionstats", "", "show running compactions and their backlog", ofInfo(printCompactions),
 			humanOption(), switchOption("vtable V", noEffect("single compactions are not listed"))),
-		verb("version", "", "the release of Cassandra that drivers are told", ofInfo(printVersion), switchOption("verbose v", "nodedb's release too")),
-		verb("statusbinary", "", "whether the node serves CQL", ofInfo(printRunning)),
-		verb("statusgossip", "", "whether the node gossips", ofInfo(printRunning)),
-		verb("statushandoff", "", "whether the node keeps hints", handoffStatus),
-		verb("proxyhistograms", "", "percentiles of the requests that the node coordinated", ofInfo(printProxyHistograms)),
-		verb("tablestats", "[KEYSPACE[.TABLE]...]", "what the node holds of tables", tableStats, tableStatsOptions()...),
+		verb("version", "", "show the Cassandra version that is reported to drivers", ofInfo(printVersion), switchOption("verbose v", "also show the nodedb release")),
+		verb("statusbinary", "", "show whether the node serves CQL", ofInfo(printRunning)),
+		verb("statusgossip", "", "show whether gossip is running", ofInfo(printRunning)),
+		verb("statushandoff", "", "show whether hinted handoff is running", handoffStatus),
+		verb("proxyhistograms", "", "show coordinator latency percentiles", ofInfo(printProxyHistograms)),
+		verb("tablestats", "[KEYSPACE[.TABLE]...]", "show table statistics of the node", tableStats, tableStatsOptions()...),
 		verb("cfstats", "[KEYSPACE[.TABLE]...]", "the older name of tablestats", tableStats, tableStatsOptions()...),
 		verb("cfhistograms", "[KEYSPACE TABLE]", "the older name of tablehistograms", tableHistograms),
-		verb("tablehistograms", "[KEYSPACE TABLE]", "percentiles of a table's latencies and partitions", tableHistograms),
-		verb("refresh", "KEYSPACE TABLE [FOLDER]", "load Cassandra's SSTables from FOLDER, or DATA/upload/KEYSPACE/TABLE, on this machine", refresh),
-		verb("getendpoints", "KEYSPACE TABLE KEY", "the replicas of a partition", endpoints),
-		verb("toppartitions", "[KEYSPACE TABLE MILLISECONDS]", "the most used of the cluster's 100 hottest partitions", topPartitions, &cli.UintFlag{Name: "k", Value: 10, Usage: "name `N`"},
-			valueOption("a", "`SAMPLERS`: READS, WRITES or both"), valueOption("s", noEffect("the sampler has one size")),
+		verb("tablehistograms", "[KEYSPACE TABLE]", "show percentiles of a table's latencies and partition sizes", tableHistograms),
+		verb("refresh", "KEYSPACE TABLE [DIR]", "load Cassandra SSTables from a local DIR (default: DATA/upload/KEYSPACE/TABLE)", refresh),
+		verb("getendpoints", "KEYSPACE TABLE KEY", "show the replicas of a partition", endpoints),
+		verb("toppartitions", "[KEYSPACE TABLE MILLISECONDS]", "show the most used partitions, out of the cluster's top 100", topPartitions, &cli.UintFlag{Name: "k", Value: 10, Usage: "show `N` partitions"},
+			valueOption("a", "the `SAMPLERS` to use: READS, WRITES or both"), valueOption("s", noEffect("the sampler has one size")),
 			refusedValue("interval i", "there are no scheduled jobs; run the command from cron"),
 			switchOption("list l", "list the scheduled jobs: none"), switchOption("stop t", "stop the scheduled jobs: none")),
-		verb("flush", keyspaceAndTables, "write the memtable, which all tables share, to sorted files", post("/v1/flush")),
-		verb("compact", keyspaceAndTables, "merge the sorted files of tables", post("/v1/compact"), compactOptions()...),
-		verb("drain", "", "have the node finish its requests and stop", post("/v1/drain")),
-		verb("repair", keyspaceAndTables, "compare all replicas of tables now, and repair them", nodetoolRepair, repairOptions()...),
-		verb("snapshot", "[KEYSPACE[.TABLE]...]", "keep what the node holds now, as hard links", takeSnapshot, tag,
+		verb("flush", keyspaceAndTables, "flush the memtable, which all tables share, to SSTables", post("/v1/flush")),
+		verb("compact", keyspaceAndTables, "compact the SSTables of tables", post("/v1/compact"), compactOptions()...),
+		verb("drain", "", "finish running requests and stop the node", post("/v1/drain")),
+		verb("repair", keyspaceAndTables, "repair all replicas of tables now", nodetoolRepair, repairOptions()...),
+		verb("snapshot", "[KEYSPACE[.TABLE]...]", "take a snapshot of the node's data, as hard links", takeSnapshot, tag,
 			valueOption("table cf column-family", "only this `TABLE` of the keyspace"), valueOption("ttl", "delete it after this `TIME`"),
 			valueOption("kt-list kt kc kc.list", "only these `TABLES`: KEYSPACE.TABLE, with commas between them"),
 			switchOption("skip-flush sf", noEffect("a snapshot always has all writes"))),
-		verb("listsnapshots", "", "the node's snapshots", listSnapshots, switchOption("no-ttl nt", "only those that don't expire"),
+		verb("listsnapshots", "", "list the node's snapshots", listSnapshots, switchOption("no-ttl nt", "only those that don't expire"),
 			switchOption("ephemeral e", noEffect("there are no ephemeral snapshots"))),
-		verb("clearsnapshot", "[KEYSPACE...]", "delete snapshots of the node", clearSnapshots, tag, &cli.BoolFlag{Name: "all", Usage: "all of them"},
+		verb("clearsnapshot", "[KEYSPACE...]", "delete snapshots of the node", clearSnapshots, tag, &cli.BoolFlag{Name: "all", Usage: "delete all snapshots"},
 			valueOption("older-than", "only those older than this `TIME`"), valueOption("older-than-timestamp", "only those taken before this `TIME` (RFC 3339)")),
 	}
 	all = slices.Concat(all, ringVerbs(verb), settingVerbs(verb))
@@ -75,7 +77,7 @@ func verbs(p Program) []*cli.Command {
 }
 
 func needlessVerb(name, why string) *cli.Command {
-	return &cli.Command{Name: name, Usage: "not needed here", SkipFlagParsing: true, Action: func(c *cli.Context) error {
+	return &cli.Command{Name: name, Usage: "does nothing: " + why, SkipFlagParsing: true, Description: verbExample(name), Action: func(c *cli.Context) error {
 		out := os.Stdout
 		if slices.ContainsFunc(c.Args().Slice(), func(arg string) bool { return arg == "-F" || strings.HasPrefix(arg, "--format") }) {
 			fmt.Println("{}") // in JSON and YAML alike
@@ -88,9 +90,9 @@ func needlessVerb(name, why string) *cli.Command {
 
 // needless verbs succeed, so that scripts go on.
 var needless = [][2]string{
-	{"cleanup", "a node deletes what it owns no more by itself"},
-	{"garbagecollect", "deleted data is purged by itself; see nodedb tombstones"},
-	{"upgradesstables", "files of earlier releases are read as they are"},
+	{"cleanup", "nodes automatically delete data that they no longer own"},
+	{"garbagecollect", "deleted data is purged automatically; see nodedb tombstones"},
+	{"upgradesstables", "files of earlier releases need no conversion"},
 	{"disableautocompaction", "compactions always run"},
 	{"enableautocompaction", "compactions always run"},
 	{"setcompactionthroughput", "compactions have no throttle"},
@@ -109,22 +111,52 @@ func addNodetoolVerbs(app *cli.App, p Program) {
 	}
 }
 
+// exampleArguments are the arguments in the examples of those verbs that require some.
+var exampleArguments = map[string]string{
+	"clearsnapshot": "-t monday", "snapshot": "-t monday shop", "describering": "shop", "removenode": "status",
+	"getendpoints": "shop orders 42", "refresh": "shop orders /backup/orders", "gettimeout": "read", "settimeout": "read 8000",
+	"setlogginglevel": "root DEBUG", "setguardrailsconfig": "tables_warn_threshold 150", "settraceprobability": "0.001",
+	"setmaxhintwindow": "3600000", "sethintedhandoffthrottlekb": "1024", "setbatchlogreplaythrottle": "1024",
+	"setstreamthroughput": "200",
+}
+
+func verbExample(name string) string {
+	return strings.TrimSpace("Example: nodedb nodetool -h 127.0.0.2 " + name + " " + exampleArguments[name])
+}
+
+const (
+	nodetoolName  = "nodetool"
+	nodetoolUsage = "run Cassandra's nodetool commands, such as snapshot, flush, drain and info"
+)
+
+func newNodetool(p Program) *cli.App {
+	tool := &cli.App{
+		Name: "nodedb nodetool", HelpName: "nodedb nodetool",
+		Usage:     nodetoolUsage,
+		UsageText: "nodedb nodetool [-h HOST] [-u USER -pw PASSWORD] COMMAND [ARGUMENTS]",
+		Description: `The commands accept nodetool's options and print its output, so existing scripts keep working. The
+JMX port, -p, is ignored. You can leave out "nodetool" if nodedb has no command of the same name.
+
+Examples:
+  nodedb nodetool -h 127.0.0.2 status
+  nodedb flush --host 127.0.0.2`,
+		Commands: verbs(p),
+		Action:   chooseCommand,
+	}
+	explainMistakes(tool.Commands)
+	return tool
+}
+
 // NodetoolCommand is `nodedb nodetool`.
 func NodetoolCommand(p Program) *cli.Command {
-	all := verbs(p)
-	const usage = "snapshot, flush, drain, info and more, as nodetool spells and prints them; also as nodedb VERB"
-	return &cli.Command{Name: "nodetool", Usage: usage, SkipFlagParsing: true, HideHelp: true, Action: func(c *cli.Context) error {
-		tool := &cli.App{
-			Name: "nodedb nodetool", HelpName: "nodedb nodetool", Usage: usage, UsageText: "nodedb nodetool [-h HOST] [-u USER -pw PASSWORD] VERB [ARGUMENTS]",
-			Description: "JMX's port, -p, is ignored.\n\nExample: nodedb nodetool -h 127.0.0.2 status", Commands: all, ExitErrHandler: c.App.ExitErrHandler,
-			Action: func(c *cli.Context) error {
-				if c.Args().Present() {
-					return usageWithHelp(c, "%q is no verb", c.Args().First())
-				}
-				return cli.ShowAppHelp(c)
-			},
+	return &cli.Command{Name: nodetoolName, Usage: nodetoolUsage, SkipFlagParsing: true, HideHelp: true, Action: func(c *cli.Context) error {
+		tool := newNodetool(p)
+		tool.ExitErrHandler = c.App.ExitErrHandler
+		args := respell(tool.Commands, c.Args().Slice())
+		if _, err := checkCommand(tool, args); err != nil {
+			return err
 		}
-		return tool.Run(append([]string{tool.Name}, respell(all, c.Args().Slice())...))
+		return tool.Run(append([]string{tool.Name}, args...))
 	}}
 }
 

@@ -20,8 +20,8 @@ import (
 func ringVerbs(verb verbMaker) []*cli.Command {
 	const whole = "whole keyspaces are rebuilt, from all replicas; leave the option out"
 	return []*cli.Command{
-		verb("describering", "KEYSPACE", "the token ranges of a keyspace and their replicas", describeRing),
-		verb("decommission", "", "have the node stream its data to the others and leave", decommissionSelf,
+		verb("describering", "KEYSPACE", "show the token ranges of a keyspace and their replicas", describeRing),
+		verb("decommission", "", "stream the node's data to the others and leave the cluster", decommissionSelf,
 			switchOption("force f", "accepted, but a decommission that leaves too few replicas is still refused")),
 		verb("removenode", "HOST_ID|status|force", "remove a dead node, or show the removals in progress", removeNode),
 		verb("rebuild", "[DATACENTER]", "wait until changes of replication have streamed their data, then repair", rebuild,
@@ -62,7 +62,7 @@ func addressFormat(c *cli.Context, n remote.Node) (func(address string) string, 
 
 func describeRing(c *cli.Context, n remote.Node) error {
 	if c.NArg() != 1 {
-		return usageWithHelp(c, "describering takes a KEYSPACE")
+		return usageWithHelp(c, "describering requires a KEYSPACE")
 	}
 	info, err := remote.Get[api.Info](c.Context, n, "/v1/node?ranges=true&keyspace="+url.QueryEscape(c.Args().First()))
 	if err != nil {
@@ -106,7 +106,7 @@ func removeNode(c *cli.Context, n remote.Node) error {
 	what := c.Args().First()
 	switch what {
 	case "":
-		return usageWithHelp(c, "removenode takes a HOST_ID, or status")
+		return usageWithHelp(c, "removenode requires a HOST_ID, or status")
 	case "status", "force":
 	default:
 		return changeRing(c, http.MethodDelete, c.String("host"), what, "")

@@ -38,13 +38,13 @@ var numericSettings = []numericSetting{
 
 func settingVerbs(verb verbMaker) []*cli.Command {
 	all := []*cli.Command{
-		verb("gettimeout", "read|range|write", "show a timeout of requests", ofTimeout(numericSetting.get)),
-		verb("settimeout", "read|range|write "+milliseconds, "change a timeout of requests", ofTimeout(numericSetting.set)),
+		verb("gettimeout", "read|range|write", "show a request timeout", ofTimeout(numericSetting.get)),
+		verb("settimeout", "read|range|write "+milliseconds, "change a request timeout", ofTimeout(numericSetting.set)),
 		verb("getlogginglevels", "", "show log_level", getLogLevel),
-		verb("setlogginglevel", "[root LEVEL]", "change log_level; without arguments to what the node was started with", setLogLevel),
+		verb("setlogginglevel", "[root LEVEL]", "change log_level; without arguments, reset it to its value at startup", setLogLevel),
 		verb("getguardrailsconfig", "[NAME]", "show guardrails", getGuardrails,
 			valueOption("category c", "only `KIND`: thresholds, flags, values or others"), switchOption("expand", noEffect("names are always whole"))),
-		verb("setguardrailsconfig", "NAME VALUE", "change a guardrail, by its name among the settings", setGuardrail),
+		verb("setguardrailsconfig", "NAME VALUE", "change a guardrail; NAME is the name of its setting", setGuardrail),
 	}
 	for _, k := range numericSettings {
 		var get, set []cli.Flag
@@ -87,7 +87,7 @@ func (k numericSetting) set(c *cli.Context, n remote.Node) error {
 	number, err := strconv.ParseFloat(value, 64)
 	switch {
 	case err != nil || number < 0:
-		return usageWithHelp(c, "%s takes %s", c.Command.Name, c.Command.ArgsUsage)
+		return usageWithHelp(c, "%s requires %s", c.Command.Name, c.Command.ArgsUsage)
 	case number == 0 && k.unit == "KIB": // no bound to nodetool, but the default to these settings
 		value = "1024GiB"
 	case k.unit == milliseconds:
@@ -110,7 +110,7 @@ func ofTimeout(do func(numericSetting, *cli.Context, remote.Node) error) func(*c
 	return func(c *cli.Context, n remote.Node) error {
 		kind := c.Args().First()
 		if !slices.Contains([]string{"read", "range", "write"}, kind) {
-			return usageWithHelp(c, "want read, range or write, got %q", kind)
+			return usageWithHelp(c, "expected read, range or write, got %q", kind)
 		}
 		return do(numericSetting{setting: kind + "_request_timeout", unit: milliseconds, says: "Current timeout for type " + kind + ": %s ms"}, c, n)
 	}
@@ -128,7 +128,7 @@ func getLogLevel(c *cli.Context, n remote.Node) error {
 
 func setLogLevel(c *cli.Context, n remote.Node) error {
 	if !slices.Contains([]string{"", "root", "org.apache.cassandra"}, strings.ToLower(c.Args().First())) {
-		return usageWithHelp(c, "the whole log has one level: say root LEVEL")
+		return usageWithHelp(c, "the log has a single level; pass root LEVEL")
 	}
 	level := strings.ToLower(c.Args().Get(1))
 	switch level {
@@ -153,11 +153,11 @@ func getGuardrails(c *cli.Context, n remote.Node) error {
 		return !config.Key{Name: s.Name}.Guardrail() || c.NArg() > 0 && s.Name != c.Args().First()
 	})
 	if len(named) == 0 {
-		return usageWithHelp(c, "%q is no guardrail; without a name all are listed", c.Args().First())
+		return usageWithHelp(c, "%q is not a guardrail; leave out the name to list all guardrails", c.Args().First())
 	}
 	if category := c.String("category"); category != "" {
 		if !slices.Contains([]string{"thresholds", "flags", "values", "others"}, category) {
-			return usageWithHelp(c, "--category takes thresholds, flags, values or others, got %q", category)
+			return usageWithHelp(c, "--category accepts thresholds, flags, values or others, got %q", category)
 		}
 		named = slices.DeleteFunc(named, func(s api.Setting) bool { return guardrailCategory(s) != category })
 	}
@@ -185,7 +185,7 @@ func guardrailCategory(s api.Setting) string {
 
 func setGuardrail(c *cli.Context, n remote.Node) error {
 	if k := (config.Key{Name: c.Args().First()}); c.NArg() != 2 || !k.Guardrail() {
-		return usageWithHelp(c, "setguardrailsconfig takes a NAME that getguardrailsconfig lists, and a VALUE")
+		return usageWithHelp(c, "setguardrailsconfig requires a NAME that getguardrailsconfig lists, and a VALUE")
 	}
 	return setQuietly(c, n, c.Args().First(), c.Args().Get(1))
 }

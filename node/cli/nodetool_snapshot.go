@@ -22,13 +22,13 @@ func takeSnapshot(c *cli.Context, n remote.Node) error {
 	name, tables := cmp.Or(c.String("tag"), fmt.Sprint(time.Now().UnixMilli())), c.Args().Slice()
 	if c.IsSet("table") {
 		if len(tables) != 1 {
-			return usageWithHelp(c, "--table goes with one KEYSPACE")
+			return usageWithHelp(c, "--table requires exactly one KEYSPACE")
 		}
 		tables[0] += "." + c.String("table")
 	}
 	if c.IsSet("kt-list") {
 		if len(tables) > 0 {
-			return usageWithHelp(c, "--kt-list names the tables: give no KEYSPACE beside it")
+			return usageWithHelp(c, "--kt-list cannot be combined with a KEYSPACE argument")
 		}
 		tables = strings.Split(c.String("kt-list"), ",")
 	}
@@ -125,7 +125,7 @@ func snapshotsToClear(c *cli.Context, n remote.Node) ([]string, error) {
 
 func clearSnapshots(c *cli.Context, n remote.Node) error {
 	if c.IsSet("tag") == c.Bool("all") {
-		return usageWithHelp(c, "say -t NAME or --all")
+		return usageWithHelp(c, "clearsnapshot requires -t NAME or --all")
 	}
 	cleared, err := snapshotsToClear(c, n)
 	for _, name := range cleared {

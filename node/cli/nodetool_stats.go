@@ -19,7 +19,7 @@ import (
 
 func tableStatsOptions() []cli.Flag {
 	return []cli.Flag{
-		humanOption(), valueOption("format F", "print `json` or yaml"), switchOption("i", "show all tables but those named"),
+		humanOption(), valueOption("format F", "output `FORMAT`: json or yaml"), switchOption("i", "show all tables but those named"),
 		valueOption("sort s", "sort by `KEY`: "+sortKeyNames()), &cli.UintFlag{Name: "top", Aliases: []string{"t"}, Usage: "the first `N` by --sort"},
 		switchOption("sstable-location-check l", noEffect("there is one data directory")),
 	}
@@ -77,7 +77,7 @@ func formatSize(c *cli.Context, bytes uint64) string {
 func tableStats(c *cli.Context, n remote.Node) error {
 	format := c.String("format")
 	if format != "" && format != "json" && format != "yaml" {
-		return usageWithHelp(c, "--format takes json or yaml, got %q", format)
+		return usageWithHelp(c, "--format accepts json or yaml, got %q", format)
 	}
 	tables, err := chosenTables(c, n)
 	switch {

@@ -66,7 +66,7 @@ func tableHistograms(c *cli.Context, n remote.Node) error {
 func refresh(c *cli.Context, n remote.Node) error {
 	keyspace, table := c.Args().Get(0), c.Args().Get(1)
 	if table == "" {
-		return usageWithHelp(c, "refresh takes KEYSPACE TABLE")
+		return usageWithHelp(c, "refresh requires KEYSPACE TABLE")
 	}
 	all, err := remote.Get[api.Settings](c.Context, n, "/v1/settings")
 	if err != nil {
@@ -90,7 +90,7 @@ func refresh(c *cli.Context, n remote.Node) error {
 
 func endpoints(c *cli.Context, n remote.Node) error {
 	if c.NArg() != 3 {
-		return usageWithHelp(c, "getendpoints takes KEYSPACE TABLE KEY")
+		return usageWithHelp(c, "getendpoints requires KEYSPACE TABLE KEY")
 	}
 	a := c.Args().Slice()
 	e, err := remote.Get[api.Endpoints](c.Context, n, "/v1/endpoints/"+url.PathEscape(a[0])+"/"+url.PathEscape(a[1])+"?key="+url.QueryEscape(a[2]))
@@ -165,7 +165,7 @@ func topPartitions(c *cli.Context, n remote.Node) error {
 		return notSupported("a "+c.String("a"), "the samplers are READS and WRITES")
 	}
 	if c.NArg() != 0 && c.NArg() != 3 {
-		return usageWithHelp(c, "toppartitions takes KEYSPACE TABLE MILLISECONDS, or nothing")
+		return usageWithHelp(c, "toppartitions accepts KEYSPACE TABLE MILLISECONDS, or no arguments")
 	}
 	hot, err := remote.Get[api.Hot](c.Context, n, "/v1/hot?top=100&for="+url.QueryEscape(cmp.Or(c.Args().Get(2), "10000"))+"ms")
 	if err != nil {

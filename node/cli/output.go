@@ -9,7 +9,7 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-func jsonFlag() cli.Flag { return &cli.BoolFlag{Name: "json", Usage: "for machines"} }
+func jsonFlag() cli.Flag { return &cli.BoolFlag{Name: "json", Usage: "print the result as JSON"} }
 
 // printResult prints an answer as JSON with --json, and calls forPeople without it.
 func printResult(c *cli.Context, answer any, forPeople func()) error {

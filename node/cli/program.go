@@ -78,8 +78,7 @@ func (p Program) client(host string, login credentials.Me) *http.Client {
 // localCommand is nodeCommand for one that asks no node.
 func (p Program) localCommand(cmd *cli.Command, action cli.ActionFunc) *cli.Command {
 	cmd.HideHelpCommand = true
-	cmd.Flags = append(cmd.Flags, &cli.BoolFlag{Name: "json", Usage: "for machines"})
-	cmd.OnUsageError = func(c *cli.Context, err error, _ bool) error { return usageWithHelp(c, "%v", err) }
+	cmd.Flags = append(cmd.Flags, jsonFlag())
 	cmd.Action = func(c *cli.Context) error {
 		ctx, cancel := p.Interruptible()
 		defer cancel()
@@ -99,7 +98,7 @@ func trailingHost(c *cli.Context, n remote.Node, args []string, own *regexp.Rege
 	case !isHost:
 		return n, args, nil
 	case c.IsSet("host"):
-		return n, nil, usageWithHelp(c, "%q and --host both name a node", last)
+		return n, nil, usageWithHelp(c, "%q and --host both name a node; use only one of them", last)
 	}
 	at := c.Context.Value(namedNode{}).(func(string) remote.Node)
 	return at(last), args[:len(args)-1], nil

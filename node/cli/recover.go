@@ -14,16 +14,23 @@ import (
 func RecoverCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "recover",
-		Usage:     "go on without nodes that are gone for good, when they were most of the voters",
+		Usage:     "recover a cluster that has permanently lost most of its metadata voters",
 		ArgsUsage: "HOST",
-		Description: "Without a majority of its voters a cluster reads and writes, and refuses changes of schema and ring. This ends that: it shows which nodes\n" +
-			"don't answer and what goes with them, and asks. Run it on one side only: two groups of nodes that can't see each other, both recovered, are\n" +
-			"two clusters. If any of the lost nodes can still be started, start it instead.\n\nExample: nodedb recover 127.0.0.1",
-		OnUsageError: usageError,
-		Flags:        []cli.Flag{httpPort, &cli.BoolFlag{Name: "yes", Usage: "don't ask"}, &cli.BoolFlag{Name: "json", Usage: "for machines"}},
+		Description: `Metadata voters are the nodes that agree on changes to the schema and the ring. Without a majority
+of them, a cluster still serves reads and writes, but rejects those changes. This command lists the
+unreachable nodes and the data lost with them, asks for confirmation, and continues without them.
+HOST is any running node.
+
+If a lost node can still be started, start it instead. Never run this command on both sides of a
+network partition: that creates two separate clusters.
+
+Examples:
+  nodedb recover 127.0.0.1`,
+		Flags: []cli.Flag{httpPort, &cli.BoolFlag{Name: "yes",
+			Usage: "do not ask for confirmation"}, jsonFlag()},
 		Action: func(c *cli.Context) error {
 			if c.NArg() != 1 {
-				return usage("recover takes a HOST that is up")
+				return usageWithHelp(c, "recover requires one HOST: a running node")
 			}
 			var plan api.Recovery
 			if err := callNode(c, http.MethodGet, c.Args().First(), "/v1/recovery", &plan); err != nil {
@@ -32,7 +39,7 @@ func RecoverCommand() *cli.Command {
 			if !c.Bool("yes") {
 				api.PrintRecovery(os.Stderr, &plan)
 				if !confirmed(os.Stdin, os.Stderr) {
-					return cli.Exit("nothing was changed; --yes goes on without asking", exitFailed)
+					return cli.Exit("nothing was changed; pass --yes to recover without confirmation", exitFailed)
 				}
 			}
 			if err := callNode(c, http.MethodPost, c.Args().First(), fmt.Sprintf("/v1/recovery/run?lost=%d", len(plan.Lost)), &plan); err != nil {
@@ -52,7 +59,7 @@ func confirmed(in, out *os.File) bool {
 	if !terminal(in) {
 		return false
 	}
-	_, _ = fmt.Fprint(out, "Go on? Type yes: ")
+	_, _ = fmt.Fprint(out, "Type yes to continue: ")
 	var answer string
 	_, _ = fmt.Fscanln(in, &answer)
 	return answer == "yes"

@@ -16,17 +16,23 @@ import (
 func RepairCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "repair",
-		Usage:     "show when replicas last agreed, or compare them now",
+		Usage:     "show when tables were last repaired, or repair a table now",
 		ArgsUsage: "status [HOST] | KEYSPACE.TABLE --now|--verify [HOST]",
-		Description: "Nodes compare and repair their replicas by themselves, once in anti_entropy_target: nothing has to be run. status shows when all\n" +
-			"replicas of each table last agreed; --now compares a table at once and repairs what differs; --verify only says what does, and\n" +
-			"exits with 3 if anything does. Name a materialized view or an index, and each node also checks its entries against its rows.\n\nExample: nodedb repair nyc.flights --verify 127.0.0.2",
-		OnUsageError: usageError,
+		Description: `Nodes repair their replicas in the background, once per anti_entropy_target, so you do not need to
+schedule repairs. "status" shows when each table was last repaired. For a materialized view or an
+index, each node also checks the entries against the base table.
+
+With --verify, the exit status is 3 if replicas differ.
+
+Examples:
+  nodedb repair status 127.0.0.2
+  nodedb repair nyc.flights --now 127.0.0.2
+  nodedb repair nyc.flights --verify 127.0.0.2`,
 		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "now", Usage: "compare all replicas of the table and repair them"},
-			&cli.BoolFlag{Name: "verify", Usage: "compare all replicas of the table, change nothing"},
-			&cli.BoolFlag{Name: "ranges", Usage: "status: a line for each range"},
-			&cli.BoolFlag{Name: "json", Usage: "for machines"},
+			&cli.BoolFlag{Name: "now", Usage: "compare all replicas of the table and repair the differences"},
+			&cli.BoolFlag{Name: "verify", Usage: "compare all replicas of the table and only report the differences"},
+			&cli.BoolFlag{Name: "ranges", Usage: "with status: show each token range"},
+			jsonFlag(),
 			&cli.IntFlag{Name: "http-port", Value: 8181, Usage: "HTTP `PORT` of the node", EnvVars: []string{"NODEDB_HTTP_PORT"}},
 		},
 		Action: repair,
@@ -36,22 +42,24 @@ func RepairCommand() *cli.Command {
 func repair(c *cli.Context) error {
 	what, host := c.Args().Get(0), c.Args().Get(1)
 	if c.NArg() < 1 || c.NArg() > 2 {
-		return usage("repair takes status or KEYSPACE.TABLE, and a HOST to ask; see nodedb repair --help")
+		return usageWithHelp(c, "repair requires status or KEYSPACE.TABLE, and accepts one HOST")
 	}
 	if what == "status" {
 		if c.Bool("now") || c.Bool("verify") {
-			return usage("repair status takes neither --now nor --verify")
+			return usage("--now and --verify require a KEYSPACE.TABLE instead of status")
 		}
 		return repairStatus(c, host)
 	}
 	keyspace, name, ok := strings.Cut(what, ".")
 	switch {
+	case !ok && closest(what, []string{"status"}) != "":
+		return usage("unknown command %q; did you mean \"nodedb repair status\"?", what)
 	case !ok || keyspace == "" || name == "":
-		return usage("repair: want KEYSPACE.TABLE, got %q", what)
+		return usage("repair: expected status or KEYSPACE.TABLE, got %q", what)
 	case c.Bool("now") == c.Bool("verify"):
-		return usage("repair %s: say --now to repair it, or --verify to look only", what)
+		return usage("repair %s: pass either --now to repair the table or --verify to only report differences", what)
 	case c.Bool("ranges"):
-		return usage("--ranges belongs to repair status")
+		return usage("--ranges is valid only with repair status")
 	}
 	return repairTable(c, host, "/v1/repair/"+url.PathEscape(keyspace)+"/"+url.PathEscape(name))
 }
@@ -99,7 +107,7 @@ func repairTable(c *cli.Context, host, path string) error {
 	case verify && p.Differs():
 		return cli.Exit("", exitDiffers)
 	case len(p.Problems) > 0:
-		return cli.Exit("not all replicas were compared", exitFailed)
+		return cli.Exit("not all replicas were compared; check nodedb status, and run the command again", exitFailed)
 	}
 	return nil
 }

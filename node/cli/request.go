@@ -27,7 +27,7 @@ func callNode(c *cli.Context, method, host, path string, into any) error {
 	}
 	defer func() { _ = body.Close() }()
 	if err := json.NewDecoder(body).Decode(into); err != nil {
-		return fmt.Errorf("the answer of %s: %w", nodeAddress(c, host), err)
+		return fmt.Errorf("cannot read the response of %s: %w", nodeAddress(c, host), err)
 	}
 	return nil
 }
@@ -44,7 +44,7 @@ func openNode(ctx context.Context, c *cli.Context, method, host, path string) (i
 	}
 	resp, err := me.Do(req)
 	if err != nil {
-		return nil, fmt.Errorf("no node answers at %s: %w", addr, err)
+		return nil, fmt.Errorf("no node answers at %s: %w; check the address, and that the node is running", addr, err)
 	}
 	if resp.StatusCode == http.StatusOK {
 		return resp.Body, nil
@@ -58,7 +58,7 @@ func openNode(ctx context.Context, c *cli.Context, method, host, path string) (i
 	if len(text) > 0 && resp.StatusCode == http.StatusBadRequest { // a port that wants TLS
 		return nil, fmt.Errorf("%s: %s", addr, strings.TrimSpace(string(text)))
 	}
-	return nil, fmt.Errorf("%s answered %s: is it a nodedb node?", addr, resp.Status)
+	return nil, fmt.Errorf("%s responded with %s; check that this is the HTTP port of a nodedb node", addr, resp.Status)
 }
 
 // getJSON is callNode for a GET that ends with the command's context.
@@ -79,12 +79,9 @@ func withHostArgument(cmd *cli.Command) *cli.Command {
 	cmd.ArgsUsage = "[HOST[:PORT]]"
 	cmd.Flags = append(cmd.Flags, jsonFlag(),
 		&cli.IntFlag{Name: "http-port", Value: 8181, Usage: "HTTP `PORT` of the node", EnvVars: []string{"NODEDB_HTTP_PORT"}})
-	cmd.OnUsageError = func(_ *cli.Context, err error, _ bool) error {
-		return usage("%v; see nodedb %s --help", err, cmd.Name)
-	}
 	cmd.Action = func(c *cli.Context) error {
 		if c.NArg() > 1 {
-			return usage("%s takes one HOST, got %q as well", cmd.Name, c.Args().Get(1))
+			return usageWithHelp(c, "unexpected argument %q: %s accepts only one HOST", c.Args().Get(1), cmd.Name)
 		}
 		return action(c)
 	}

@@ -16,14 +16,18 @@ import (
 // RestoreCommand is `nodedb restore`.
 func RestoreCommand(p Program) *cli.Command {
 	return p.nodeCommand(&cli.Command{
-		Name: "restore", Usage: "write a backup's tables into a cluster of any size", ArgsUsage: backupArguments + " [HOST]",
-		Description: "Makes keyspaces, types, tables and indexes, and writes the rows with their timestamps and TTLs. If it is cut off, run it again.\n" + hostHelp + destinationHelp +
-			"Example: nodedb restore /mnt/backups shop.orders --as shop.orders_before",
+		Name: "restore", Usage: "restore a backup into a cluster of any size", ArgsUsage: backupArguments + " [HOST]",
+		Description: `Creates the keyspaces, types, tables and indexes, and writes the rows with their original timestamps
+and TTLs. If a restore is interrupted, run the same command again.
+
+` + destinationHelp + hostHelp + `Examples:
+  nodedb restore /mnt/backups 127.0.0.2
+  nodedb restore /mnt/backups shop.orders --as shop.orders_before`,
 		Flags: []cli.Flag{backupIDFlag(), keyFileFlag(), scratchFlag(), throttleFlag(),
-			&cli.StringFlag{Name: "as", Usage: "under another `NAME`: KEYSPACE, or KEYSPACE.TABLE"},
-			&cli.BoolFlag{Name: "merge", Usage: "into tables that exist, whose newer writes and deletions stay"},
-			&cli.BoolFlag{Name: "roles", Usage: "roles and their permissions, too; one that exists keeps its password"},
-			&cli.StringFlag{Name: "from-cluster", Usage: "the backup is of another cluster, with this `NAME`"}},
+			&cli.StringFlag{Name: "as", Usage: "restore under another `NAME`: KEYSPACE or KEYSPACE.TABLE"},
+			&cli.BoolFlag{Name: "merge", Usage: "restore into existing tables; their newer writes and deletes are kept"},
+			&cli.BoolFlag{Name: "roles", Usage: "also restore roles and permissions; an existing role keeps its password"},
+			&cli.StringFlag{Name: "from-cluster", Usage: "accept a backup of another cluster, which has this `NAME`"}},
 	}, restore)
 }
 
@@ -33,7 +37,7 @@ func restore(c *cli.Context, n remote.Node) error {
 		return err
 	}
 	if c.Bool("roles") && c.String("as") != "" {
-		return usageWithHelp(c, "--roles goes without --as: permissions are for the names that tables had")
+		return usageWithHelp(c, "--roles cannot be combined with --as, because permissions refer to the original table names")
 	}
 	d, throttle, err := prepareTransfer(c)
 	if err != nil {

@@ -14,8 +14,8 @@ import (
 func RingCommand() *cli.Command {
 	command := func(name, use, method, path string) *cli.Command {
 		return &cli.Command{
-			Name: name, Usage: use, ArgsUsage: "[HOST]", OnUsageError: usageError,
-			Flags: []cli.Flag{httpPort, &cli.BoolFlag{Name: "json", Usage: "for machines"}},
+			Name: name, Usage: use, ArgsUsage: "[HOST]", Description: "Example: nodedb ring " + name + " 127.0.0.1",
+			Flags: []cli.Flag{httpPort, jsonFlag()},
 			Action: func(c *cli.Context) error {
 				var p api.RingPlan
 				if err := callNode(c, method, c.Args().First(), path, &p); err != nil {
@@ -31,30 +31,34 @@ func RingCommand() *cli.Command {
 	}
 	return &cli.Command{
 		Name:  "ring",
-		Usage: "who owns what, and what moves between nodes: show, plan, apply, cancel",
-		Description: "Nodes take their share of the data as they join. Those that are started with --rebalance manual wait: plan shows what would move and how even\n" +
-			"the ring is before and after, apply has them join.\n\nExample: nodedb ring plan 127.0.0.1",
-		OnUsageError: usageError,
+		Usage: "show token ownership, and plan, apply or cancel data movement",
+		Description: `By default, a new node streams its data as soon as it joins. A node started with --rebalance manual
+waits instead: "plan" shows what would move and the ownership before and after, and "apply" starts
+the streaming.
+
+Examples:
+  nodedb ring plan 127.0.0.1
+  nodedb ring apply 127.0.0.1`,
 		Subcommands: []*cli.Command{
 			ringShowCommand(),
-			command("plan", "show who owns how much, what moves, and what would if the nodes that wait joined", http.MethodGet, "/v1/ring-plan"),
-			command("apply", "have the nodes that wait join", http.MethodPost, "/v1/ring-plan/apply"),
-			command("cancel", "have nodes that join wait again, and those that leave stay", http.MethodPost, "/v1/ring-plan/cancel"),
+			command("plan", "show the ownership now and after the waiting nodes have joined", http.MethodGet, "/v1/ring-plan"),
+			command("apply", "start streaming to the waiting nodes", http.MethodPost, "/v1/ring-plan/apply"),
+			command("cancel", "cancel joins and decommissions; joining nodes go back to waiting", http.MethodPost, "/v1/ring-plan/cancel"),
 		},
 	}
 }
 
 func ringShowCommand() *cli.Command {
 	return &cli.Command{
-		Name: "show", Usage: "show where the nodes stand, who owns how much and what moves; --svg draws it", ArgsUsage: "[HOST]", OnUsageError: usageError,
+		Name: "show", Usage: "show the nodes, their ownership and the data being streamed", ArgsUsage: "[HOST]",
 		Description: "Example: nodedb ring show 127.0.0.1 --svg ring.svg",
-		Flags:       []cli.Flag{httpPort, &cli.BoolFlag{Name: "json", Usage: "for machines"}, &cli.StringFlag{Name: "svg", Usage: "write a picture to `FILE`; - is standard output"}},
+		Flags:       []cli.Flag{httpPort, jsonFlag(), &cli.StringFlag{Name: "svg", Usage: "draw the ring as SVG into `FILE`; - is standard output"}},
 		Action: func(c *cli.Context) error {
 			if c.NArg() > 1 {
-				return usage("ring show takes one HOST, got %q as well", c.Args().Get(1))
+				return usageWithHelp(c, "unexpected argument %q: ring show accepts only one HOST", c.Args().Get(1))
 			}
 			if c.IsSet("svg") && (c.String("svg") == "" || c.Bool("json")) {
-				return usage("--svg takes a FILE, and goes without --json")
+				return usage("--svg requires a FILE, and cannot be combined with --json")
 			}
 			var p api.RingPlan
 			if err := callNode(c, http.MethodGet, c.Args().First(), "/v1/ring-plan", &p); err != nil {

@@ -21,16 +21,27 @@ import (
 func ScrubCommand() *cli.Command {
 	return withHostArgument(&cli.Command{
 		Name:  "scrub",
-		Usage: "check all checksums of a node's files; --repair has damaged rows rebuilt from other replicas",
-		Description: "A node that runs checks itself, throttled; one that is stopped is checked by --data. The exit status is 3 where there is damage.\n" +
-			"--repair cuts the damaged token ranges out. When the node starts it fetches them from all other replicas, which answer for them\n" +
-			"until then. What it alone had of them is lost.\n\nExamples: nodedb scrub 127.0.0.2\n          nodedb scrub --data /var/lib/nodedb --repair",
+		Usage: "verify the checksums of a node's files, and repair damage",
+		Description: `A running node checks its own files, at a limited rate. To check a stopped node, pass its data
+directory with --data. The exit status is 3 if damage is found.
+
+--repair removes the damaged token ranges from a stopped node. At its next start, the node streams
+them from the other replicas, which serve those ranges until then. Data that only this node had in
+those ranges is lost.
+
+Examples:
+  nodedb scrub 127.0.0.2
+  nodedb scrub --data /var/lib/nodedb --repair`,
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "data", Usage: "the data `DIR` of a node that is stopped; run this as that node's user"},
-			&cli.StringFlag{Name: "encryption-key-file", Usage: "with --data: the node's `FILE`", EnvVars: []string{"NODEDB_ENCRYPTION_KEY_FILE"}},
-			&cli.StringFlag{Name: "encryption-key-command", Usage: "with --data: the node's `COMMAND`", EnvVars: []string{"NODEDB_ENCRYPTION_KEY_COMMAND"}},
-			&cli.BoolFlag{Name: "repair", Aliases: []string{"mend"}, Usage: "with --data: cut the damage out"},
-			&cli.BoolFlag{Name: "accept-data-loss", Aliases: []string{"lose"}, Usage: "with --repair: also of tables with one replica, whose rows in these ranges are lost"},
+			&cli.StringFlag{Name: "data", Usage: "data `DIR` of a stopped node; run the command as that node's user"},
+			&cli.StringFlag{Name: "encryption-key-file",
+				Usage: "with --data: the node's encryption key `FILE`", EnvVars: []string{"NODEDB_ENCRYPTION_KEY_FILE"}},
+			&cli.StringFlag{Name: "encryption-key-command",
+				Usage: "with --data: the `COMMAND` that prints the node's encryption key", EnvVars: []string{"NODEDB_ENCRYPTION_KEY_COMMAND"}},
+			&cli.BoolFlag{Name: "repair", Aliases: []string{"mend"},
+				Usage: "with --data: remove the damaged ranges, to be rebuilt from other replicas"},
+			&cli.BoolFlag{Name: "accept-data-loss", Aliases: []string{"lose"},
+				Usage: "with --repair: also remove damaged ranges that have no other replica, and lose their rows"},
 		},
 		Action: func(c *cli.Context) error {
 			s, err := scrub(c)
@@ -49,9 +60,9 @@ func scrub(c *cli.Context) (s api.Scrub, _ error) {
 	defer scrubProgress(api.Scrub{})
 	switch {
 	case c.IsSet("data") && c.NArg() > 0:
-		return s, usage("scrub takes a HOST that runs, or --data of one that doesn't")
+		return s, usage("pass either the HOST of a running node or --data for a stopped node, not both")
 	case c.Bool("accept-data-loss") && !c.Bool("repair"):
-		return s, usage("--accept-data-loss goes with --repair")
+		return s, usage("--accept-data-loss requires --repair")
 	case c.IsSet("data"):
 		fs, err := node.StoredFS(c.Context, &config.Config{Data: c.String("data"), EncryptionKeyFile: c.String("encryption-key-file"), EncryptionKeyCommand: c.String("encryption-key-command")})
 		if err != nil {
@@ -59,7 +70,7 @@ func scrub(c *cli.Context) (s api.Scrub, _ error) {
 		}
 		return node.ScrubData(c.Context, node.ScrubOptions{FS: fs, Data: c.String("data"), Mend: c.Bool("repair"), Lose: c.Bool("accept-data-loss"), Progress: scrubProgress})
 	case c.Bool("repair"):
-		return s, usage("--repair goes with --data: stop the node first")
+		return s, usage("--repair requires --data; stop the node and pass its data directory")
 	}
 	body, err := openNode(c.Context, c, http.MethodPost, c.Args().First(), "/v1/scrub")
 	if err != nil {
@@ -68,7 +79,7 @@ func scrub(c *cli.Context) (s api.Scrub, _ error) {
 	defer func() { _ = body.Close() }()
 	for lines := json.NewDecoder(body); !s.Ended; scrubProgress(s) {
 		if err := lines.Decode(&s); err != nil {
-			return s, fmt.Errorf("the node stopped answering after %d of %d files: %w", s.Done, s.Files, err)
+			return s, fmt.Errorf("the node stopped responding after %d of %d files: %w", s.Done, s.Files, err)
 		}
 	}
 	return s, nil
@@ -91,19 +102,19 @@ func printScrub(s *api.Scrub, mending bool) {
 	for _, f := range s.Damaged {
 		fmt.Printf("DAMAGED %s: %s\n", f.File, f.Why)
 		for _, r := range f.Ranges {
-			fmt.Printf("  %s, tokens %s to %s, %.3g%% of all\n", r.Table, r.First, r.Last, 100*r.Share)
+			fmt.Printf("  %s, tokens %s to %s, %.3g%% of the ring\n", r.Table, r.First, r.Last, 100*r.Share)
 			if r.OnlyCopy {
-				fmt.Println("  NO OTHER NODE has a copy of that")
+				fmt.Println("  NO OTHER NODE has a replica of this range")
 			}
 		}
 	}
 	switch {
 	case s.Mended:
-		fmt.Println("The damage is cut out. Start the node: it fetches what other replicas have of these ranges.")
+		fmt.Println("The damaged ranges were removed. Start the node to stream them from the other replicas.")
 	case mending || len(s.Damaged) == 0:
 	case slices.ContainsFunc(s.Damaged, func(f api.DamagedFile) bool { return f.System }):
-		fmt.Println("The node's identity or votes are damaged: move its data away, and start it with --replace and its address.")
+		fmt.Println("The node's identity or metadata log is damaged. Move its data directory away, and start it with --replace and its own address.")
 	default:
-		fmt.Println("To cut it out, and fetch what other replicas have of it: stop the node, run nodedb scrub --data DIR --repair, and start it.")
+		fmt.Println("To rebuild these ranges from other replicas: stop the node, run nodedb scrub --data DIR --repair, and start it.")
 	}
 }

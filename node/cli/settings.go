@@ -22,15 +22,20 @@ var settingOrValue = regexp.MustCompile(`=|^[^.]*$|^\d*\.\d+\w*$`)
 // SettingsCommand is `nodedb settings`.
 func SettingsCommand(p Program) *cli.Command {
 	return p.nodeCommand(&cli.Command{
-		Name: "settings", Usage: "show a node's settings, or change one while it runs", ArgsUsage: "[NAME[=VALUE]] [HOST]",
-		Description: "A change holds on that node until it starts again. A setting that needs a restart says so.\n\nExample: nodedb settings read_request_timeout=8s 127.0.0.2",
+		Name: "settings", Usage: "show a node's settings, or change one while the node runs", ArgsUsage: "[NAME[=VALUE]] [HOST]",
+		Description: `A change applies to one node, and lasts until that node restarts. The list shows which settings can
+be changed this way ("live") and which need a restart.
+
+Examples:
+  nodedb settings 127.0.0.2
+  nodedb settings read_request_timeout=8s 127.0.0.2`,
 	}, func(c *cli.Context, n remote.Node) error {
 		n, args, err := trailingHost(c, n, c.Args().Slice(), settingOrValue)
 		switch {
 		case err != nil:
 			return err
 		case len(args) > 1:
-			return usageWithHelp(c, "settings takes one NAME or NAME=VALUE, and one HOST; a host without dots goes by --host")
+			return usageWithHelp(c, "settings accepts one NAME or NAME=VALUE, and one HOST; pass a host name without dots with --host")
 		case len(args) == 0:
 			return listSettings(c, n)
 		}
@@ -40,7 +45,7 @@ func SettingsCommand(p Program) *cli.Command {
 			if err != nil {
 				return err
 			}
-			return printResult(c, s, func() { fmt.Printf("%s is %s on %s, until it starts again.\n", s.Name, shown(s.Value), n.Host) })
+			return printResult(c, s, func() { fmt.Printf("%s is %s on %s until the node restarts.\n", s.Name, shown(s.Value), n.Host) })
 		}
 		s, err := getSetting(c, n, name)
 		if err != nil {
@@ -81,14 +86,14 @@ func getSetting(c *cli.Context, n remote.Node, name string) (api.Setting, error)
 		i = slices.IndexFunc(all.Settings, func(s api.Setting) bool { return s.Name == k.Alias })
 	}
 	if i < 0 {
-		return api.Setting{}, cmp.Or(err, config.Known(name), fmt.Errorf("the release of %s has no setting %s", n.Host, name))
+		return api.Setting{}, cmp.Or(err, config.Known(name), fmt.Errorf("%s runs an older release that has no setting %s", n.Host, name))
 	}
 	return all.Settings[i], err
 }
 
 func setSetting(c *cli.Context, n remote.Node, name, value string) (s api.Setting, err error) {
 	if name == "" {
-		return s, usageWithHelp(c, "say which setting")
+		return s, usageWithHelp(c, "the name of the setting is missing before =")
 	}
 	err = n.Call(c.Context, http.MethodPost, "/v1/settings/"+url.PathEscape(name)+"?value="+url.QueryEscape(value), nil, &s)
 	return s, err

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -11,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"syscall"
 	"time"
 
@@ -27,39 +29,83 @@ import (
 // switches are the settings whose flags take no value.
 var switches = []string{"secure", "allow_insecure"}
 
+const commonFlagsTitle = "Common flags"
+
+// commonSettings come first in the help, in this order.
+var commonSettings = []string{
+	"data", "listen", "advertise", "join", "cluster_name", "datacenter", "rack", "secure",
+	"native_transport_port", "http_port", "postgres_port",
+}
+
+// valueNames name the values of flags in the help, where the setting's type says too little.
+var valueNames = map[string]string{
+	"data": "DIR", "init_scripts": "DIR", "listen": "ADDRESS", "replace": "ADDRESS", "weight": "NUMBER",
+	"advertise": "ADDRESS", "advertise_client": "ADDRESS", "advertise_http": "ADDRESS",
+	"cluster_name": "NAME", "datacenter": "NAME", "rack": "NAME", "otlp_endpoint": "URL",
+	"audit_log": "FILE", "tls_cert": "FILE", "tls_key": "FILE", "tls_ca": "FILE", "encryption_key_file": "FILE",
+}
+
 // StartCommand is `nodedb start`.
 func StartCommand() *cli.Command {
-	flags := []cli.Flag{&cli.StringFlag{Name: "config", Usage: "YAML `FILE` with the same settings", EnvVars: []string{"NODEDB_CONFIG"}}}
-	for _, k := range config.Keys() {
-		usage := fmt.Sprintf("%s (default: %s; %s)", k.Help, k.Default, k.Variable())
-		if k.Default == "" {
-			usage = fmt.Sprintf("%s (%s)", k.Help, k.Variable())
-		}
-		if slices.Contains(switches, k.Name) {
-			flags = append(flags, &cli.BoolFlag{Name: k.Flag(), Usage: usage, DisableDefaultText: true})
-		} else {
-			flags = append(flags, &cli.StringFlag{Name: k.Flag(), Usage: usage})
-		}
-		if k.Alias != "" { // a flag of its own, so that config.Load can compare the two values
-			flags = append(flags, &cli.StringFlag{Name: config.Key{Name: k.Alias}.Flag(), Hidden: true})
-		}
-	}
-	flags = append(flags, &cli.BoolFlag{Name: "ephemeral", Usage: "for tests: keep all data in memory, take free ports, and print them as JSON"})
 	return &cli.Command{
 		Name:  "start",
 		Usage: "run a node",
-		Description: "Without --join it founds a cluster of one. With --join it joins the cluster it finds there, or founds one together with\n" +
-			"a majority of the list. A node that has data knows its cluster, and uses --join to find members that have moved.\n\n" +
-			"Example: nodedb start --listen 127.0.0.2 --data d2 --join 127.0.0.1",
-		Flags:        flags,
-		OnUsageError: usageError,
-		Action:       start,
+		Description: `Without --join, the node bootstraps a new cluster. With --join, it joins the cluster of those seed
+nodes, or bootstraps one together with a majority of them. A node that already has data remembers
+its cluster, and uses --join only to find members whose address has changed.
+
+Each setting is a flag (--cluster-name), an environment variable (NODEDB_CLUSTER_NAME) and a key in
+the configuration file (cluster_name). A flag overrides a variable, and a variable overrides the
+file. Write a SIZE as 64MiB, a DURATION as 10s, a LIST with commas, and a BOOLEAN as true or false.
+
+Examples:
+  nodedb start --data d1
+  nodedb start --listen 127.0.0.2 --data d2 --join 127.0.0.1
+  nodedb start --config /etc/nodedb/nodedb.yaml`,
+		Flags:  startFlags(),
+		Action: start,
 	}
+}
+
+func startFlags() []cli.Flag {
+	flags := []cli.Flag{&cli.StringFlag{
+		Name: "config", Category: commonFlagsTitle, Usage: "read settings from this YAML `FILE`", EnvVars: []string{"NODEDB_CONFIG"},
+	}}
+	for _, name := range commonSettings {
+		k, _ := config.Lookup(name)
+		flags = append(flags, settingFlag(k, commonFlagsTitle))
+	}
+	flags = append(flags, &cli.BoolFlag{
+		Name: "ephemeral", Category: commonFlagsTitle, Usage: "for tests: keep all data in memory, pick free ports, and print them as JSON",
+	})
+	for _, topic := range config.Topics() {
+		for _, k := range topic.Keys {
+			if !slices.Contains(commonSettings, k.Name) {
+				flags = append(flags, settingFlag(k, topic.Name))
+			}
+			if k.Alias != "" { // a flag of its own, so that config.Load can compare the two values
+				flags = append(flags, &cli.StringFlag{Name: config.Key{Name: k.Alias}.Flag(), Hidden: true})
+			}
+		}
+	}
+	return flags
+}
+
+func settingFlag(k config.Key, category string) cli.Flag {
+	if slices.Contains(switches, k.Name) {
+		return &cli.BoolFlag{Name: k.Flag(), Category: category, Usage: k.Help}
+	}
+	value := cmp.Or(valueNames[k.Name], strings.Join(k.Choices(), "|"), strings.ToUpper(k.Type()))
+	usage := fmt.Sprintf("`%s`: %s", value, k.Help)
+	if k.Default != "" {
+		usage += " (default: " + k.Default + ")"
+	}
+	return &cli.StringFlag{Name: k.Flag(), Category: category, Usage: usage}
 }
 
 func start(c *cli.Context) error {
 	if c.Args().Present() {
-		return usage("start takes no arguments, got %q; see nodedb start --help", c.Args().First())
+		return usageWithHelp(c, "unexpected argument %q: start accepts only flags", c.Args().First())
 	}
 	storage.HugePages()
 	given := map[string]string{}
@@ -90,7 +136,7 @@ func start(c *cli.Context) error {
 func runNode(cfg *config.Config, fs disk.FS, printPorts bool) error {
 	logger, level := newLogger(cfg)
 	for _, name := range config.Unknown(os.Environ()) {
-		logger.Warn("this variable is no setting; see nodedb start --help", "variable", name)
+		logger.Warn("ignoring an environment variable that is not a setting; see nodedb start --help", "variable", name)
 	}
 	signal.Ignore(syscall.SIGPIPE) // who read the log has gone: no reason to end
 	ctx, cancel := interruptible()
@@ -157,7 +203,7 @@ func showAdministrator(c *config.Config, name, password string) {
 	if c.ClientEncryption != "none" && ca != "" {
 		to += " --tls-ca " + strconv.Quote(ca)
 	}
-	fmt.Printf("\nThe first administrator is %s, the password %s\nIt is shown this once. To change it: nodedb shell %s -u %s -e \"ALTER ROLE %s WITH PASSWORD = '…'\"\n\n", name, password, to, name, name)
+	fmt.Printf("\nThe first administrator is %s, the password %s\nThe password is shown only once. To change it: nodedb shell %s -u %s -e \"ALTER ROLE %s WITH PASSWORD = '…'\"\n\n", name, password, to, name, name)
 }
 
 func newLogger(cfg *config.Config) (*slog.Logger, *slog.LevelVar) {

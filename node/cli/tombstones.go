@@ -9,10 +9,14 @@ import (
 // TombstonesCommand is `nodedb tombstones`.
 func TombstonesCommand() *cli.Command {
 	return withHostArgument(&cli.Command{
-		Name:        "tombstones",
-		Usage:       "show what tables take, what of it is deleted or expired, and what its purging waits for",
-		Description: "Nothing has to be run: it goes gc_grace_seconds later, once all replicas agree.\n\nExample: nodedb tombstones 127.0.0.2 --nodes",
-		Flags:       []cli.Flag{&cli.BoolFlag{Name: "nodes", Usage: "a line for each node of each table"}},
+		Name:  "tombstones",
+		Usage: "show table sizes, tombstones and expired rows, and what delays their purging",
+		Description: `Nodes purge tombstones and expired rows automatically, once gc_grace_seconds has passed and the
+replicas have been repaired.
+
+Examples:
+  nodedb tombstones 127.0.0.2 --nodes`,
+		Flags: []cli.Flag{&cli.BoolFlag{Name: "nodes", Usage: "show each node separately"}},
 		Action: func(c *cli.Context) error {
 			var s api.Space
 			if err := getJSON(c, c.Args().First(), "/v1/tables", &s); err != nil {

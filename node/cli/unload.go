@@ -27,23 +27,30 @@ import (
 func UnloadCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "unload",
-		Usage:     "write a table, or a query's answer, to a file",
+		Usage:     "export a table or a query result to a file",
 		ArgsUsage: "FILE|- [HOST]",
-		Description: "FILE's ending says how: .csv, .tsv, .json (an object a line), .parquet or .xlsx; text also with .gz or .zst behind it. What is written\n" +
-			"is read back equal by nodedb load; a workbook has no place for empty texts. Rows of a table come in no order.\n\n" +
-			"--timestamps adds columns that say when each value, and each element of a collection, was written and when it ends. nodedb load keeps to them.\n\n" +
-			"Example: nodedb unload people.csv.zst --table shop.people 10.0.0.1\n" +
-			"         nodedb unload old.parquet --query \"SELECT name, born FROM shop.people WHERE born < '1950-01-01' ALLOW FILTERING\"",
-		OnUsageError: func(_ *cli.Context, err error, _ bool) error { return usage("%v; see nodedb unload --help", err) },
+		Description: `The file extension selects the format: .csv, .tsv, .json (one object per line), .parquet or .xlsx.
+Add .gz or .zst to compress a text format. Use - for standard output. The rows of a table are
+written in no particular order.
+
+nodedb load reads the file back unchanged, except that an Excel workbook cannot store empty strings.
+With --timestamps, it also restores the write time and TTL of every value.
+
+Examples:
+  nodedb unload people.csv.zst --table shop.people 10.0.0.1
+  nodedb unload names.parquet --query "SELECT name, born FROM shop.people"`,
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "table", Usage: "`KEYSPACE.TABLE` to write"},
-			&cli.StringFlag{Name: "query", Usage: "`SELECT` whose answer to write"},
-			&cli.StringFlag{Name: "tokens", Usage: "only the table's rows with tokens in `FIRST:LAST`"},
-			&cli.BoolFlag{Name: "timestamps", Aliases: []string{"times"}, Usage: "also when each value was written, and when it ends"},
-			&cli.StringFlag{Name: "format", Usage: "csv|safe-csv|tsv|ndjson|parquet|xlsx (default: as FILE ends, else csv); safe-csv keeps text from running as a formula"},
-			&cli.IntFlag{Name: "parallel", Value: unload.DefaultParallel, Usage: "`N` ranges of tokens at once"},
+			&cli.StringFlag{Name: "table", Usage: "`KEYSPACE.TABLE` to export"},
+			&cli.StringFlag{Name: "query", Usage: "`SELECT` statement whose result is exported"},
+			&cli.StringFlag{Name: "tokens", Usage: "with --table: export only the token range `FIRST:LAST`"},
+			&cli.BoolFlag{Name: "timestamps", Aliases: []string{"times"},
+				Usage: "add columns with the write time and expiry of each value and collection element"},
+			&cli.StringFlag{Name: "format",
+				Usage: "file `FORMAT`: csv, safe-csv, tsv, ndjson, parquet or xlsx; safe-csv keeps spreadsheets from running " +
+					"text as a formula (default: by the file extension, otherwise csv)"},
+			&cli.IntFlag{Name: "parallel", Value: unload.DefaultParallel, Usage: "read `N` token ranges in parallel"},
 			&cli.IntFlag{Name: "port", Value: 9042, Usage: "CQL `PORT`", EnvVars: []string{"NODEDB_NATIVE_TRANSPORT_PORT", "CQLSH_PORT"}},
-			&cli.BoolFlag{Name: "json", Usage: "print the summary as JSON, on standard error where FILE is -"},
+			&cli.BoolFlag{Name: "json", Usage: "print the summary as JSON; on standard error if FILE is -"},
 		},
 		Action: func(c *cli.Context) error {
 			ctx, cancel := interruptible()
@@ -56,7 +63,7 @@ func UnloadCommand() *cli.Command {
 func runUnload(ctx context.Context, c *cli.Context) error {
 	args := c.Args().Slice()
 	if len(args) < 1 || len(args) > 2 {
-		return usage("unload takes FILE (or -), and a HOST; see nodedb unload --help")
+		return usageWithHelp(c, "unload requires a FILE (or -), and accepts one HOST")
 	}
 	host := ""
 	if len(args) == 2 {
@@ -71,7 +78,7 @@ func runUnload(ctx context.Context, c *cli.Context) error {
 	}
 	if tokens := c.String("tokens"); tokens != "" {
 		if o.After, o.Through, err = parseTokens(tokens); err != nil || o.Table == "" {
-			return usage("--tokens: want FIRST:LAST, two numbers, and a --table; got %q", tokens)
+			return usage("--tokens requires --table and two numbers, FIRST:LAST; got %q", tokens)
 		}
 	}
 	var compression string

@@ -15,7 +15,10 @@ import (
 
 // VersionCommand is `nodedb version`.
 func VersionCommand(p Program) *cli.Command {
-	return p.localCommand(&cli.Command{Name: "version", Usage: "show this binary's commit, and the newest formats that it reads"}, func(c *cli.Context) error {
+	return p.localCommand(&cli.Command{
+		Name: "version", Usage: "show the release, and the newest data formats that it can read",
+		Description: "Example: nodedb version --json",
+	}, func(c *cli.Context) error {
 		formats := map[string]int{"storage": storage.Format, "metadata": int(metalog.EntryVersion), "backup": backup.Version}
 		return printResult(c, map[string]any{"release": c.App.Version, "formats": formats}, func() {
 			fmt.Printf("nodedb %s\nformats: storage %d, metadata %d, backup %d\n", c.App.Version, formats["storage"], formats["metadata"], formats["backup"])

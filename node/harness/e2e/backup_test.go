@@ -157,7 +157,7 @@ func TestBackupUndoesATruncateByS3(t *testing.T) {
 	wantRows(t, shopRows(t, n, "shop.t"), want)
 	full.Store(true)
 	operate(t, 1, "quota", "backup", "s3://safe/a/b", "--keep", "1", n.Address)
-	operate(t, 0, "All files are whole", "backup", "verify", "s3://safe/a/b")
+	operate(t, 0, "All files are intact", "backup", "verify", "s3://safe/a/b")
 	s3.Close()
 	operate(t, 1, "refused", "backup", "s3://safe/a/b", n.Address)
 }

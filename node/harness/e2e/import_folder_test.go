@@ -105,7 +105,7 @@ func importFuture(c folderCase) {
 		h.row(4, writtenAt*1000, 0, intValue(4))
 	})
 	handmade{dir: c.dir, generation: "2"}.write(c.T, func(h *handmade) { h.deleteRange(4, 4, writtenAt+5) })
-	c.imports(2, "k = 1, c = 2: not imported.*--future-timestamps clamp.*2 written.*2 rows were refused")
+	c.imports(2, "k = 1, c = 2: not imported.*--future-timestamps clamp.*2 written.*2 rows were rejected")
 	c.has("SELECT c FROM future.t", "1", "3")
 	operate(c.T, 1, "keep the files", "nodetool", "refresh", "future", "t", c.dir, hostFlag(c.node))
 	c.imports(3, "2 differ", "--verify")
@@ -121,7 +121,7 @@ func importFutureKept(c folderCase) {
 		h.row(2, writtenAt*1000, 0, intValue(2))
 		h.row(3, 1<<62+1, 0, intValue(3))
 	})
-	c.imports(2, "c = 3: not imported.*2 written.*1 rows were refused", "--future-timestamps", "keep")
+	c.imports(2, "c = 3: not imported.*2 written.*1 rows were rejected", "--future-timestamps", "keep")
 	client := dial(c.T, c.node)
 	exec1(c.T, client, "UPDATE kept.t SET v = 9 WHERE k = 1 AND c IN (1, 2)")
 	c.has("SELECT v FROM kept.t", "9", "2")
@@ -134,7 +134,7 @@ func importFutureKept(c folderCase) {
 	exec1(c.T, client, "INSERT INTO kept.t (k, c, v) VALUES (2, 1, 1)",
 		fmt.Sprintf("DELETE FROM kept.t USING TIMESTAMP %d WHERE k = 2", soon))
 	c.has("SELECT v FROM kept.t WHERE k = 2")
-	c.imports(2, "2 rows were refused")
+	c.imports(2, "2 rows were rejected")
 }
 
 func importOtherPartitioner(c folderCase) {

@@ -48,7 +48,7 @@ func TestNodetool(t *testing.T) {
 		{"listsnapshots", 0, `time\nmine +shop +t .*\n$`},
 		{"clearsnapshot", 64, "--all"},
 		{"clearsnapshot --all", 0, "mine"},
-		{"cleanup -j 2 shop", 0, "by itself"},
+		{"cleanup -j 2 shop", 0, "automatically"},
 		{"refresh shop t", 1, "no SSTables.*upload/shop/t"},
 		{"tablehistograms shop n", 0, `shop/n histograms\n.*\n.*\n50% +0.00 +[1-9]\d*.00 +NaN +\d\d+ +1\n`},
 		{"tablehistograms shop.nothing", 1, "shop.nothing"},
@@ -56,11 +56,11 @@ func TestNodetool(t *testing.T) {
 		{"proxyhistograms", 0, `Max +\S+ +[1-9]`},
 		{"rebuild -ks shop", 0, "shop.t, 0 rows"},
 		{"decommission -f", 1, "shop"},
-		{"frobnicate", 64, "no verb"},
+		{"frobnicate", 64, "unknown command"},
 	} {
 		operate(t, v.status, v.says, append([]string{"nodetool", "-h", a.Address}, strings.Fields(v.line)...)...)
 	}
-	operate(t, 0, "checks made", "doctor", a.Address)
+	operate(t, 0, "Checks run", "doctor", a.Address)
 	operate(t, 0, "", "drain", hostFlag(b))
 	<-b.Exited()
 	operate(t, 3, "fault +"+b.Address, "doctor", a.Address)

@@ -94,8 +94,8 @@ func TestRepairCommand(t *testing.T) {
 		want string
 		exit int
 	}{
-		{[]string{"r.none", "--now", host}, "no such table", 1}, {[]string{"r.t", host}, "say --now", 64}, {[]string{"t", "--now", host}, "want KEYSPACE.TABLE", 64},
-		{[]string{"status", "--now", host}, "neither", 64}, {[]string{"r.t", "--now", "--verify", host}, "say --now", 64},
+		{[]string{"r.none", "--now", host}, "no such table", 1}, {[]string{"r.t", host}, "either --now", 64}, {[]string{"t", "--now", host}, "expected status or KEYSPACE.TABLE", 64},
+		{[]string{"status", "--now", host}, "instead of status", 64}, {[]string{"r.t", "--now", "--verify", host}, "either --now", 64},
 	} {
 		if out, errs, status := repairRun(t, refused.args...); status != refused.exit || !strings.Contains(errs, refused.want) {
 			t.Errorf("%v exits %d: %s%s", refused.args, status, out, errs)

@@ -53,5 +53,5 @@ func TestScheduledBackupRestoredAsFiles(t *testing.T) {
 	}
 	const all = "SELECT p, c, s, v, writetime(v) FROM k.t"
 	wantRows(t, ask(t, b, consistency.One, all), ask(t, a, consistency.One, all))
-	operate(t, 0, "All files are whole", "backup", "verify", place)
+	operate(t, 0, "All files are intact", "backup", "verify", place)
 }

@@ -14,7 +14,7 @@ import (
 func setLive(t *testing.T, n *cluster.Node, settings ...string) {
 	t.Helper()
 	for _, s := range settings {
-		operate(t, 0, "until it starts again", "settings", s, httpHost(n))
+		operate(t, 0, "until the node restarts", "settings", s, httpHost(n))
 	}
 }
 

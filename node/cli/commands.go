@@ -1,0 +1,33 @@
+package cli
+
+import (
+	"io/fs"
+	"slices"
+
+	"github.com/urfave/cli/v2"
+)
+
+// Commands returns all commands of the binary, grouped and ordered as the help lists them. flights holds the data set
+// of the demo.
+func Commands(flights fs.FS) []*cli.Command {
+	p, login := ThisProcess(), WithLogin
+	return slices.Concat(
+		group("Run and query", StartCommand(), DemoCommand(flights), login(ShellCommand())),
+		group("Move data", login(LoadCommand()), login(UnloadCommand()), login(ImportCommand()),
+			login(BackupCommand(p)), login(RestoreCommand(p))),
+		group("Inspect a cluster", login(StatusCommand()), login(DoctorCommand(p)), HealthCommand(),
+			login(HotCommand()), login(TombstonesCommand())),
+		group("Add and remove nodes", login(RingCommand()), login(DecommissionCommand()), login(RemoveCommand()),
+			login(RecoverCommand())),
+		group("Maintain a cluster", login(RepairCommand()), login(ScrubCommand()), login(SettingsCommand(p)),
+			CertCommand(), NodetoolCommand(p)),
+		group("Tools", login(BenchCommand(flights)), GenerateCommand(), VersionCommand(p)),
+	)
+}
+
+func group(name string, commands ...*cli.Command) []*cli.Command {
+	for _, cmd := range commands {
+		cmd.Category = name
+	}
+	return commands
+}
