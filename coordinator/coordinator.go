@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/budget"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -161,6 +162,7 @@ type Options struct {
 	Clock        *clock.HLC
 	Traces       *trace.Recorder // nil: traced requests leave none
 	Admission    *Admission      // shared with this node's replica
+	Memory       *budget.Pool    // of requests; nil: they have no limit
 	WriteTimeout time.Duration   // write_request_timeout, 2 s
 	ReadTimeout  time.Duration   // read_request_timeout, 5 s
 	RangeTimeout time.Duration   // range_request_timeout, 10 s

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/vmihailenco/msgpack/v5"
 
@@ -51,6 +52,8 @@ type ReadMessage struct {
 	Trace  *trace.Span // as in WriteMessage
 	// Room, of a read of this node's own, is what the page may lie in; it does not travel.
 	Room []byte
+	// Until is when the coordinator stops waiting for a read of this node's own; zero: never. It does not travel.
+	Until time.Time
 }
 
 // ReadReply answers VerbRead: a page, or its digest.

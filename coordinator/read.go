@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -13,7 +14,9 @@ import (
 	"github.com/nodedb/nodedb/coordinator/trace"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/budget"
 	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/limits"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -36,9 +39,10 @@ type readOp struct {
 	attempt  int
 	until    time.Time
 	admitted Admitted
-	span     *trace.Span // nil: not traced
-	deadline deadline    // in deadlines()
-	patience deadline    // in c.sparing
+	span     *trace.Span    // nil: not traced
+	deadline deadline       // in deadlines()
+	patience deadline       // in c.sparing
+	memory   budget.Account // of the large pages that wait for other replicas' answers
 	// single says that one answer is enough for the level: there is nothing to compare, so pages need no digest. Set before anybody is asked.
 	single        bool
 	fewCandidates [3]*vnodes.Node // room of mu.candidates
@@ -118,6 +122,7 @@ func (c *Coordinator) startRead(ctx context.Context, r *ReadRequest, until time.
 	op := &readOp{c: c, ctx: ctx, r: r, spec: r.Spec, attempt: attempt, until: until, span: c.Traces.Span(r.Trace, "coordinator")}
 	op.view, op.admitted = c.Admission.Enter(c.Cluster)
 	op.mu.done = done
+	op.memory.Init(c.Memory)
 	if err := op.plan(); err != nil {
 		op.admitted.Leave()
 		done(nil, err)
@@ -378,6 +383,7 @@ func (r *replicaRead) own(spec *storage.ReadSpec) {
 	}
 	r.begun = time.Now()
 	m := &ReadMessage{Fence: op.fence(), Digest: r.digest, Spec: *spec, Serial: op.serial(), Trace: op.span.On("replica")}
+	m.Until = op.until
 	if op.single && op.attempt == 1 { // else the page may go into repairs that outlive the answer, or an earlier read may still write there
 		m.Room = op.r.Room
 	}
@@ -388,8 +394,19 @@ func (r *replicaRead) finish(reply *ReadReply, err error) {
 	traceAnswer(r.op.span, r.node, readKind(r.digest), r.begun, err)
 	if err == nil {
 		r.op.c.latency.observe(r.node.ID, time.Since(r.begun))
+		r.op.hold(reply.Page)
 	}
 	r.done(reply, err)
+}
+
+// hold charges for a large page that has to wait for other replicas, and fails the read if there is no memory for it.
+func (op *readOp) hold(page []byte) {
+	if len(page) <= limits.LargePage || op.single {
+		return
+	}
+	if err := op.memory.Charge(int64(len(page))); errors.Is(err, budget.ErrBusy) || errors.Is(err, budget.ErrLimit) {
+		op.fail(&Overloaded{What: "reading a large row: " + err.Error()})
+	}
 }
 
 func (op *readOp) fence() Fence { return op.c.readFence(op.view, op.r.Table) }
@@ -515,6 +532,7 @@ func (op *readOp) finish(page []byte, err error) {
 // end makes this attempt answered, and gives whom to tell. REQUIRES: op.mu.
 func (op *readOp) end() (done func([]byte, error)) {
 	op.mu.phase = answeredPhase
+	op.memory.Close()
 	op.deadlines().remove(&op.deadline)
 	if op.mu.hurries {
 		op.c.sparing.remove(&op.patience)

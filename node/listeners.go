@@ -78,7 +78,7 @@ func (n *Node) serveDoors(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	limitMemory(&o, n.Config, n.metrics)
+	limitMemory(&o, n.memory, n.Config, n.metrics)
 	engine := query.NewEngine(n.cluster, o)
 	if engine.SQL() != nil {
 		engine.Memory().Reclaim = engine.SQL().Reclaim

@@ -31,8 +31,7 @@ func preparedCacheBytes(c *config.Config, machine int64) int64 {
 }
 
 // limitMemory completes an engine's options, and registers the metrics of requests' memory and panics.
-func limitMemory(o *query.Options, c *config.Config, r *metrics.Registry) {
-	pool := requestPool(c, storage.MemoryBytes())
+func limitMemory(o *query.Options, pool *budget.Pool, c *config.Config, r *metrics.Registry) {
 	o.Exec.Memory, o.MaxPreparedCost = pool, preparedCacheBytes(c, storage.MemoryBytes())
 	if o.SQL != nil {
 		o.SQL.Pool.Memory = pool

@@ -38,6 +38,7 @@ import (
 	"github.com/nodedb/nodedb/node/topology"
 	"github.com/nodedb/nodedb/query/activity"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/budget"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/metrics"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -101,6 +102,7 @@ type Node struct {
 	doors       doors
 	cork        wake.Cork // of all that hands bursts on: doors, transport, replica
 	files       *resources.Files
+	memory      *budget.Pool // of requests
 	activity    activity.Board
 	started     time.Time
 	ready       atomic.Bool

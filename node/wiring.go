@@ -140,8 +140,10 @@ func (n *Node) openCluster() (err error) {
 	}
 	id := n.Host.NewID()
 	incarnation := binary.BigEndian.Uint64(id[:])
+	n.memory = requestPool(n.Config, storage.MemoryBytes())
 	n.replica = replica.New(replica.Options{Self: c.self, Store: n.engine, Cluster: c, Clock: n.clock, Pending: n.topology.Unreadable, Lost: n.topology.HasLost, QueuedBytes: 2 * resources.QueuedBytes(),
 		Grow: n.engine.AdmitGrowth, Admission: &c.admission, Cork: &n.cork, Incarnation: incarnation,
+		LargestRow: n.engine.LargestRow, LargeReadBytes: n.memory.Total / 2,
 		RoundsKept: time.Duration(n.Config.PaxosPurgeGracePeriod)})
 	if err := n.openBatchLog(); err != nil {
 		return err
@@ -149,6 +151,7 @@ func (n *Node) openCluster() (err error) {
 	n.coordinator = coordinator.New(coordinator.Options{
 		Self: c.self, DC: n.Config.Datacenter, Cluster: c, Transport: n.transport, Local: n.replica, Hints: n.hints, BatchLog: n.batches, Clock: n.clock,
 		Admission:    &c.admission,
+		Memory:       n.memory,
 		Traces:       c.traces,
 		Took:         n.activity.Took,
 		Random:       n.Host.Random,

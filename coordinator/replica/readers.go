@@ -6,6 +6,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes/storage"
 	"github.com/nodedb/nodedb/vnodes/workers"
 )
 
@@ -16,24 +17,42 @@ type readJob struct {
 	ctx  context.Context
 	done func(*coordinator.ReadReply, error) // own
 	turn func()
+
+	spec  *storage.ReadSpec // what it reads; nil: no rows
+	large bool              // it has waited in the queue of large reads
+	bytes int64             // its part of readers.mu.held
 }
 
 // readers run reads on a bounded set of goroutines. There are more of them than a machine has use for while reads find all in memory, since one that
 // waits for the disk, or for the sync of what it read, holds its reader.
+//
+// So many reads of large rows would take too much memory. A read that may meet such a row moves to a second queue, and
+// waits there, without holding a reader, until its estimated memory fits. It cannot deadlock, because a read that runs
+// needs nothing more. Other reads pass it.
+//
+// Invariants:
+//  1. held is at most mostBytes, unless only one large read runs.
+//  2. While large reads wait, one of them runs or a reader is awake. A reader looks at both queues after each job.
 type readers struct {
-	run       func(*readJob)
-	mostQueue int // jobs
-	workers   *workers.Set
+	run        func(*readJob)
+	mostQueue  int                         // jobs in both queues
+	largestRow func(*storage.ReadSpec) int // nil: no read is large
+	mostBytes  int64
+	workers    *workers.Set
 
 	mu struct {
 		sync.Mutex
-		queue workers.Queue[readJob]
+		queue, large workers.Queue[readJob]
+		held         int64 // bytes, by the large reads that run
 	}
 }
 
-func newReaders(run func(*readJob), most, mostQueue int) *readers {
-	p := &readers{run: run, mostQueue: mostQueue}
-	p.workers = workers.New(&p.mu.Mutex, most, most, p.work)
+// rowCopies is how often a read holds a row: in the store's block, in its merge, in the page, and in the answer.
+const rowCopies = 4
+
+func newReaders(run func(*readJob), o *Options) *readers {
+	p := &readers{run: run, mostQueue: o.Queue, largestRow: o.LargestRow, mostBytes: o.LargeReadBytes}
+	p.workers = workers.New(&p.mu.Mutex, o.Readers, o.Readers, p.work)
 	return p
 }
 
@@ -44,7 +63,7 @@ func (p *readers) push(j readJob) error {
 	if p.workers.Closed() {
 		return errClosing
 	}
-	if p.mu.queue.Len() >= p.mostQueue {
+	if p.mu.queue.Len()+p.mu.large.Len() >= p.mostQueue {
 		return &rpc.RemoteError{Code: rpc.CodeOverloaded, Message: "too many reads wait on the replica"}
 	}
 	p.mu.queue.Push(j)
@@ -54,24 +73,58 @@ func (p *readers) push(j readJob) error {
 
 // work is a reader's life.
 func (p *readers) work(w *workers.Worker) {
-	for j, ok := p.next(w); ok; j, ok = p.next(w) {
-		p.run(&j)
+	for j, ok := p.next(w, 0); ok; j, ok = p.next(w, j.bytes) {
+		if j.large || p.memoryOf(&j) == 0 {
+			p.run(&j)
+			continue
+		}
+		j.large = true
+		p.mu.Lock()
+		p.mu.large.Push(j)
+		p.mu.Unlock()
 	}
 }
 
-// next waits for a job. False: the reader shall end.
-func (p *readers) next(w *workers.Worker) (readJob, bool) {
+// memoryOf estimates the memory of a large read. It returns 0 for any other job.
+func (p *readers) memoryOf(j *readJob) int64 {
+	if j.spec == nil || p.largestRow == nil {
+		return 0
+	}
+	return rowCopies * int64(p.largestRow(j.spec))
+}
+
+// next releases the memory of a reader's last job, and waits for another. False: the reader shall end.
+func (p *readers) next(w *workers.Worker, release int64) (readJob, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for p.mu.queue.Len() == 0 {
-		if !p.workers.Park(w) {
-			return readJob{}, false
+	p.mu.held -= release
+	for {
+		j, ok := p.takeLarge()
+		if !ok {
+			j, ok = p.mu.queue.Take()
+		}
+		if ok && (p.mu.queue.Len() > 0 || j.large && p.mu.large.Len() > 0) {
+			p.workers.Wake()
+		}
+		if ok || !p.workers.Park(w) {
+			return j, ok
 		}
 	}
-	if p.mu.queue.Len() > 1 {
-		p.workers.Wake()
+}
+
+// takeLarge takes the first large read if its memory fits. REQUIRES: mu is held.
+func (p *readers) takeLarge() (readJob, bool) {
+	if p.mu.large.Len() == 0 {
+		return readJob{}, false
 	}
-	return p.mu.queue.Take()
+	bytes := p.memoryOf(p.mu.large.First()) // the reads before it may have changed the estimate
+	if bytes > 0 && p.mu.held > 0 && p.mu.held+bytes > p.mostBytes {
+		return readJob{}, false
+	}
+	p.mu.held += bytes
+	j, _ := p.mu.large.Take()
+	j.bytes = bytes
+	return j, true
 }
 
 // close refuses what comes from now on, and waits for what is queued.

@@ -56,6 +56,10 @@ type Options struct {
 	// Readers is how many reads run at once; default 16 a core. Queue is how many may wait for one; default 2,048, well over what this node's own engine
 	// asks for at once: more are refused as overload.
 	Readers, Queue int
+	// LargestRow returns the size of the largest row that a read may meet, or 0 if all rows are small; nil: they are.
+	// Reads of large rows run in LargeReadBytes of memory together, and wait for it in the queue.
+	LargestRow     func(*storage.ReadSpec) int
+	LargeReadBytes int64
 	// Cork holds wake-ups back while a burst of requests or answers is under way; nil: nothing does.
 	Cork *wake.Cork
 	// Incarnation names this process's shards of counters; never 0, and never given again (count.go).
@@ -94,7 +98,7 @@ func New(o Options) *Replica {
 	if o.QueuedBytes > 0 {
 		r.writer.mostBytes = min(o.QueuedBytes, maxQueuedBytes)
 	}
-	r.readers = newReaders(r.run, o.Readers, o.Queue)
+	r.readers = newReaders(r.run, &o)
 	return r
 }
 
@@ -175,13 +179,17 @@ func (r *Replica) run(j *readJob) {
 		r.answer(j.in, j.m)
 		return
 	}
+	if j.large && (j.ctx.Err() != nil || !j.m.Until.IsZero() && time.Now().After(j.m.Until)) {
+		j.done(nil, errReadExpired)
+		return
+	}
 	if j.m.Room != nil {
 		j.done(r.read(j.ctx, j.m, j.m.Room[:0]))
 		return
 	}
 	buf := buffers.Get().(*[]byte) // a page that grew from nothing would leave four times its size as garbage
 	reply, err := r.read(j.ctx, j.m, (*buf)[:0])
-	if err == nil {
+	if err == nil && cap(reply.Page) <= maxPooled { // a larger page has left the buffer
 		keepGrown(buf, reply.Page)
 		reply.Page = bytes.Clone(reply.Page)
 	}
@@ -191,17 +199,19 @@ func (r *Replica) run(j *readJob) {
 
 // enqueue hands a remote read to a reader, or sheds it.
 func (r *Replica) enqueue(in *rpc.Inbound, m *coordinator.ReadMessage) {
-	if err := r.push(readJob{m: m, in: in}); err != nil {
+	if err := r.push(readJob{m: m, spec: &m.Spec, in: in}); err != nil {
 		in.Reply(nil, err)
 	}
 }
+
+var errReadExpired = &rpc.RemoteError{Code: rpc.CodeExpired, Message: "read expired while it waited"}
 
 // answer reads for another node.
 func (r *Replica) answer(in *rpc.Inbound, m *coordinator.ReadMessage) {
 	ctx, cancel := context.WithDeadline(context.Background(), in.Deadline)
 	defer cancel()
 	if ctx.Err() != nil {
-		in.Reply(nil, &rpc.RemoteError{Code: rpc.CodeExpired, Message: "read expired while it waited"})
+		in.Reply(nil, errReadExpired)
 		return
 	}
 	buf := buffers.Get().(*[]byte)
@@ -341,7 +351,7 @@ func (r *Replica) Requested() bool { return r.writer.touched(time.Now()) }
 // Read answers a message of this node's own coordinator, on a reader: a disk that stalls must hold up neither the coordinator's caller nor the connection
 // on whose reader an answer came. The page is the caller's to keep.
 func (r *Replica) Read(ctx context.Context, m *coordinator.ReadMessage, done func(*coordinator.ReadReply, error)) {
-	if err := r.push(readJob{m: m, ctx: ctx, done: done}); err != nil {
+	if err := r.push(readJob{m: m, spec: &m.Spec, ctx: ctx, done: done}); err != nil {
 		done(nil, err)
 	}
 }

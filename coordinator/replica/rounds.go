@@ -154,6 +154,7 @@ type turns struct {
 type turn struct {
 	run    func(end func()) // calls end when the next may run
 	refuse func(error)
+	reads  *storage.ReadSpec // nil: no rows
 }
 
 // maxTurns bounds what waits for one partition.
@@ -184,7 +185,7 @@ func (r *Replica) take(name string, t turn) {
 
 func (r *Replica) begin(name string, t turn) {
 	end := func() { r.next(name) }
-	if err := r.push(readJob{turn: func() { t.run(end) }}); err != nil {
+	if err := r.push(readJob{spec: t.reads, turn: func() { t.run(end) }}); err != nil {
 		t.refuse(err)
 		end()
 	}
@@ -208,7 +209,7 @@ func (r *Replica) next(name string) {
 func (r *Replica) Prepare(m *coordinator.PrepareMessage, done func(*coordinator.PrepareReply, error)) {
 	spec := &m.Read.Spec
 	name := roundName(spec.Storage, int64(spec.Token), spec.Key)
-	r.take(name, turn{refuse: func(err error) { done(nil, err) }, run: func(end func()) {
+	r.take(name, turn{reads: spec, refuse: func(err error) { done(nil, err) }, run: func(end func()) {
 		reply, err := r.prepare(name, m)
 		end()
 		done(reply, err)

@@ -24,6 +24,8 @@ const (
 const (
 	// Part is the size of the mutations that a larger row, or partition, is cut into where it travels. A larger cell goes alone.
 	Part = 4 * mib
+	// LargePage is the size above which a page of a read has a large row: other pages end soon after 1 MiB.
+	LargePage = 2 * mib
 	// Items bounds the mutations of one message.
 	Items = 1 << 16
 	// Message bounds the mutations of one message between nodes, in bytes, unless there is only one.

@@ -137,6 +137,7 @@ func (e *Engine) prepare(w *write, ms []row.Mutation) (failed error) {
 		if err := ms[i].CheckSize(); err != nil {
 			return fmt.Errorf("%w: %w", ErrTooLarge, err)
 		}
+		t.seeRows(&ms[i])
 		if t.memory != nil {
 			w.memory = true
 			memory += ms[i].Size()
@@ -159,6 +160,7 @@ func (e *Engine) encode(w *write, t *table, m *row.Mutation) {
 	if w.batch == nil {
 		w.batch = e.db.NewBatch()
 	}
+	w.logRowSize(t)
 	w.prefix = appendPrefix(w.prefix[:0], m.Storage, m.Token, m.Key)
 	partition := partitionHash(m.Storage, m.Token)
 	w.slots = append(w.slots, slotOf(partition))

@@ -142,7 +142,8 @@ type Engine struct {
 	mu struct {
 		sync.Mutex
 		snapshots map[*Snapshot]struct{}
-		headers   map[row.StorageID]bool // which tables have a header entry in the engine's own space
+		headers   map[row.StorageID]bool   // which tables have a header entry in the engine's own space
+		rowSizes  map[row.StorageID]uint32 // in MiB, as stored when the engine opened
 	}
 }
 
@@ -230,7 +231,7 @@ func (e *Engine) open(o *Options) (err error) {
 	if f := e.failed.Load(); f != nil {
 		return errors.Join(fmt.Errorf("storage: open %s: %w", o.Dir, *f), e.db.Close())
 	}
-	if err = e.loadHeaderFlags(); err != nil {
+	if err = errors.Join(e.loadHeaderFlags(), e.loadRowSizes()); err != nil {
 		return errors.Join(err, e.db.Close())
 	}
 	return nil

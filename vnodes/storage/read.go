@@ -168,6 +168,7 @@ type reader struct {
 	picker row.Picker
 	match  *matcher   // nil: all rows are wanted
 	purge  *row.Purge // nil: nothing is
+	size   *rowSize   // of the table
 
 	// The limits, with defaults filled in.
 	byteLimit, workLimit, partitionLimit int
@@ -218,6 +219,7 @@ func (r *reader) release() {
 // read gives the page. The result of w aliases buf, not the reader.
 func (r *reader) read(ctx context.Context, from source, t *table, spec *ReadSpec, buf []byte) (page []byte, err error) {
 	r.ctx, r.spec, r.purge = ctx, spec, t.purge.Load()
+	r.size = &t.rowSize
 	r.w.Reset(buf)
 	if r.picking = len(spec.Columns) > 0 && !spec.oneRow(); r.picking { // one row is given as the row cache has it
 		r.picker.Reset(spec.Columns)
@@ -246,6 +248,7 @@ func (r *reader) read(ctx context.Context, from source, t *table, spec *ReadSpec
 	if err != nil {
 		return nil, err
 	}
+	r.size.noteRead()
 	if r.stopped {
 		return r.w.Finish(&r.stop), nil
 	}
@@ -466,6 +469,7 @@ func (r *reader) beginPartition() error {
 		if err != nil {
 			return err
 		}
+		r.size.see(len(value))
 		r.work++
 		r.clean = false
 		r.headerBytes = append(r.headerBytes, value...)
@@ -621,6 +625,7 @@ func (r *reader) row(clustering []byte) (done bool, err error) {
 	if err != nil {
 		return true, err
 	}
+	r.size.see(len(value))
 	if r.shadowing {
 		if deletion := r.header.Covering(clustering); deletion != row.NoDeletion {
 			r.shadow = row.Shadow(r.shadow[:0], value, deletion)

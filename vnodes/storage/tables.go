@@ -46,6 +46,7 @@ type table struct {
 	run     atomic.Pointer[run]       // that a sweep looks at; nil: none
 	counted atomic.Pointer[lastCensus]
 	version version
+	rowSize rowSize
 
 	// headers says that some partition may have a header, so that reads look for it; without, a read deep inside a
 	// partition is one seek. It is set before the first header is visible and read after an iterator is made.
@@ -132,6 +133,8 @@ func (e *Engine) newTable(id row.StorageID, kind TableKind) *table {
 	}
 	t.headers.Store(t.memory != nil || e.mu.headers[id])
 	t.headersLogged.Store(e.mu.headers[id])
+	t.rowSize.largest.Store(e.mu.rowSizes[id])
+	t.rowSize.logged.Store(e.mu.rowSizes[id])
 	return t
 }
 
@@ -246,6 +249,7 @@ func (e *Engine) dropStored(id row.StorageID) error {
 	_ = b.DeleteRange(lower, upper, nil) // batches that are not indexed take anything
 	_ = b.Delete(appendSystemKey(nil, spaceEngine, headersName(id)), nil)
 	_ = b.Delete(appendSystemKey(nil, spaceEngine, indexName(id)), nil)
+	_ = b.DeleteRange(appendSystemKey(nil, spaceEngine, rowSizeName(id)), appendSystemKey(nil, spaceEngine, rowSizeName(id+1)), nil)
 	_ = b.DeleteRange(appendSystemKey(nil, spaceSystem, TableEntry(id, "")), appendSystemKey(nil, spaceSystem, TableEntry(id+1, "")), nil)
 	if err := e.rewrite(b); err != nil {
 		return fmt.Errorf("storage: drop the data of storage id %d: %w", id, err)

@@ -19,6 +19,9 @@ func (q *Queue[T]) Push(v T) {
 	q.items = append(q.items, v)
 }
 
+// First returns the first item, which stays in the queue. REQUIRES: the queue is not empty.
+func (q *Queue[T]) First() *T { return &q.items[q.head] }
+
 // Take removes and returns the first item. It returns false if the queue is empty.
 func (q *Queue[T]) Take() (v T, ok bool) {
 	if q.head == len(q.items) {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/limits"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -29,6 +30,7 @@ type ahead struct {
 	next  vnodes.Token
 	end   vnodes.Token
 	queue []part
+	large bool   // a page had a large row: only one part is read ahead from then on
 	ring  placer // of waves: parts end where owners change
 }
 
@@ -61,6 +63,12 @@ func (w *walk) readInWaves(spec *storage.ReadSpec) {
 
 // fetch gives the next page: of the current part, or the first of the next one. spec says where the walk is.
 func (a *ahead) fetch(spec *storage.ReadSpec) ([]byte, error) {
+	page, err := a.nextPage(spec)
+	a.large = a.large || len(page) > limits.LargePage
+	return page, err
+}
+
+func (a *ahead) nextPage(spec *storage.ReadSpec) ([]byte, error) {
 	if !a.first {
 		a.first = true
 		return a.w.await(a.w.begin(spec))
@@ -121,7 +129,7 @@ func (a *ahead) behind(at vnodes.Token) vnodes.Token {
 
 // fill begins to read parts, as many as may be read at the same time, beside the current one.
 func (a *ahead) fill(spec *storage.ReadSpec) {
-	for len(a.queue) < a.most-1 && a.next < a.end {
+	for len(a.queue) < a.most-1 && a.next < a.end && (!a.large || len(a.queue) == 0) {
 		fault.ReadAhead.Take()
 		s := *spec
 		s.After, s.Range = nil, vnodes.Range{Start: a.next, End: a.behind(a.next)}
