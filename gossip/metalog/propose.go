@@ -62,6 +62,7 @@ func (l *Log) whyEnded(ctx context.Context) error {
 type proposer struct {
 	log     *Log
 	entry   Entry
+	change  *schema.Change // of an EntrySchema
 	result  <-chan outcome
 	highest paxos.Ballot // seen in any round
 	offered bool         // some voter may have accepted our entry
@@ -80,9 +81,11 @@ func (p *proposer) check() error {
 	case EntryFound:
 		return invalid("the cluster is founded already")
 	case EntrySchema:
-		if _, err := schema.DecodeChange(e.Change); err != nil {
+		change, err := schema.DecodeChange(e.Change)
+		if err != nil {
 			return invalid("%v", err)
 		}
+		p.change = change
 	}
 	raw := e.Append(nil)
 	if len(raw) > maxEntryBytes {
@@ -198,7 +201,7 @@ func (p *proposer) entryAt(st *State) *Entry {
 // round plays one Paxos round for the epoch after st.
 func (p *proposer) round(ctx context.Context, st *State) (ending, error) {
 	e := p.entryAt(st)
-	next, _, invalid := Apply(st, e)
+	next, invalid := p.try(st, e)
 	if next != nil && invalid == nil && e.Kind == EntrySchema {
 		invalid = p.log.roomFor(st.Catalog, next.Catalog)
 	}
@@ -215,6 +218,18 @@ func (p *proposer) round(ctx context.Context, st *State) (ending, error) {
 	}
 	p.verdict = invalid
 	return p.play(ctx, st, e.Append(nil), func() bool { return invalid == nil && effect(st, next) })
+}
+
+// try returns the state that the entry would make of st. A change whose types would expand too far is refused before
+// they are built. Only the proposer can check that, because only it knows the state that the entry would follow.
+func (p *proposer) try(st *State, e *Entry) (*State, error) {
+	if p.change != nil {
+		if err := st.Catalog.CheckExpansion(p.change); err != nil {
+			return nil, err
+		}
+	}
+	next, _, err := Apply(st, e)
+	return next, err
 }
 
 // play plays one round with a value, and keeps what was learned of the voters.

@@ -52,9 +52,9 @@ func (k *Keyspace) BoundedType(text string) (*types.Type, error) {
 	return ParseBounded(text, k.resolve)
 }
 
-// CheckExpansion refuses a change whose types would expand beyond the limits. The coordinator calls it before it
-// proposes the change. Apply does not, because stored entries must apply as they always did. Other faults of the change
-// are left to Apply.
+// CheckExpansion refuses a change whose types would expand beyond the limits. The metadata log calls it for each
+// state at which it proposes the change. Apply does not, because stored entries must apply as they always did. Other
+// faults of the change are left to Apply.
 func (c *Catalog) CheckExpansion(ch *Change) error {
 	k := c.Keyspaces[ch.Keyspace]
 	if k == nil {
