@@ -11,7 +11,15 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/nodedb/nodedb/query/client/formats/parquet"
+	"github.com/nodedb/nodedb/vnodes/budget"
 	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// An uploaded Parquet file may have MaxRowsPerByte rows for each of its bytes, or FreeRows. Run-length encoding lets a
+// hundred bytes declare billions of rows, and each row costs the node time and, in a new table, disk space.
+const (
+	MaxRowsPerByte = 1000
+	FreeRows       = 10_000_000
 )
 
 // openParquet reads the names of the columns.
@@ -21,6 +29,11 @@ func (f *File) openParquet() error {
 		return err
 	}
 	defer r.Close()
+	size, uploaded := f.input.parquet.Size(), budget.From(f.o.Context) != nil
+	if uploaded && r.Rows > max(FreeRows, MaxRowsPerByte*size) {
+		return fmt.Errorf("%w: the Parquet file declares %d rows in %d bytes, and an upload may have %d rows for each byte; "+
+			"load it with nodedb load, or write it with smaller row groups", ErrInput, r.Rows, size, MaxRowsPerByte)
+	}
 	f.Format, f.whole = Parquet, true
 	for _, c := range r.Columns {
 		f.Names = append(f.Names, c.Name)

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 
 	"github.com/nodedb/nodedb/vnodes/budget"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -49,6 +50,7 @@ type Column struct {
 type Reader struct {
 	Columns  []Column
 	CQLTypes string // the value of TypesKey, or ""
+	Rows     int64  // that its row groups declare; math.MaxInt64 if there are more
 
 	ctx     context.Context
 	account *budget.Account
@@ -101,10 +103,10 @@ func (r *Reader) open() (err error) {
 		if len(g.chunks) != len(r.leaves) || g.rows < 0 {
 			return damaged("a row group does not match the schema")
 		}
-		f.rows -= g.rows
+		r.Rows += min(g.rows, math.MaxInt64-r.Rows)
 	}
-	if f.rows > 0 { // some writers count too few
-		return damaged("%d of its rows are in no row group", f.rows)
+	if f.rows > r.Rows { // some writers count too few
+		return damaged("%d of its rows are in no row group", f.rows-r.Rows)
 	}
 	for _, n := range r.nodes {
 		r.Columns = append(r.Columns, Column{n.name, n.typ})
