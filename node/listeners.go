@@ -130,7 +130,7 @@ func (n *Node) serveTLSPort() error {
 // ended takes note of a door that closed by itself.
 func (n *Node) ended(door string, expected, err error) {
 	if err != nil && !errors.Is(err, expected) {
-		n.fatal(fmt.Errorf("the %s door closed: %w", door, err))
+		n.fatal(fmt.Errorf("the %s listener closed unexpectedly: %w", door, err))
 	}
 }
 

@@ -194,7 +194,8 @@ func (n *Node) catchUp(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
 	if err := n.log.CatchUp(ctx); err != nil {
-		n.logger.Warn("the schema and the ring here may be old until other nodes are heard", "epoch", n.log.State().Epoch, "why", err)
+		n.logger.Warn("cannot fetch the latest cluster metadata; this node's schema and ring may be stale "+
+			"until it reaches other nodes", "epoch", n.log.State().Epoch, "why", err)
 	}
 }
 
@@ -209,7 +210,7 @@ func (n *Node) goBackground(f func()) {
 func (n *Node) fatal(err error) {
 	n.fatalOnce.Do(func() {
 		if !errors.Is(err, ErrLeft) && !errors.Is(err, ErrDrained) {
-			n.logger.Error("the node can't go on", "why", err)
+			n.logger.Error("fatal error; the node is stopping", "why", err)
 		}
 		n.Fatal(err)
 	})
@@ -248,10 +249,11 @@ func (n *Node) enter(ctx context.Context) error {
 		}
 		seeds := n.seeds(ctx)
 		if tokens, ok := n.Config.Tokens(); ok && tokens == 0 && len(seeds.Addresses)+len(seeds.Missing) == 1 {
-			return errors.New("a node of weight 0 owns nothing, so it can't be the first: name others by --join, or give it a weight")
+			return errors.New("a node with weight 0 owns no data, so it cannot bootstrap a cluster: list other nodes " +
+				"with --join, or raise its weight")
 		}
 		if tokens, ok := n.Config.Tokens(); ok && tokens == 0 && n.Config.Replace != "" { // a member ignores replace
-			return fmt.Errorf("%w: replace: a node of weight 0 can't replace another: give it a weight", config.ErrConfig)
+			return fmt.Errorf("%w: replace: a node with weight 0 cannot replace another node: raise its weight", config.ErrConfig)
 		}
 		if err := n.log.FoundOrJoin(ctx, seeds, n.Progress); err != nil {
 			return err
@@ -290,7 +292,8 @@ func (n *Node) settled(st *metalog.State) error {
 		return nil
 	}
 	if m.DC != n.Config.Datacenter {
-		return fmt.Errorf("datacenter is %s, but this node joined with %s, and that can't be changed: set it back, or join as a new node with an empty data directory",
+		return fmt.Errorf("datacenter is %s, but this node joined in %s, and a node cannot change datacenter: "+
+			"restore the setting, or join as a new node with an empty data directory",
 			n.Config.Datacenter, m.DC)
 	}
 	return nil
@@ -298,7 +301,7 @@ func (n *Node) settled(st *metalog.State) error {
 
 // changed takes gossip's news of a node.
 func (n *Node) changed(id vnodes.HostID, address string, up bool) {
-	n.logger.Info("node seen", "host_id", id, "address", address, "up", up)
+	n.logger.Info("peer status changed", "host_id", id, "address", address, "up", up)
 	m, member := n.log.State().Member(id)
 	if up {
 		if member {
@@ -323,7 +326,7 @@ func (n *Node) heard(id vnodes.HostID, epoch uint64) {
 // busy says what to do when a port can't be had.
 func busy(setting string, err error) error {
 	if errors.Is(err, syscall.EADDRNOTAVAIL) {
-		return fmt.Errorf("%w (listen has to be an address of this machine)", err)
+		return fmt.Errorf("%w (listen must be an address of this machine)", err)
 	}
 	return fmt.Errorf("%w (is another nodedb running here? set %s, or listen on another address)", err, setting)
 }

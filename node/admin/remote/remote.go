@@ -86,7 +86,7 @@ func (n Node) Open(ctx context.Context, method, path string, body []byte) (io.Re
 	}
 	answer, err := n.client.Do(r)
 	if err != nil {
-		return nil, fmt.Errorf("cannot reach a node at %s: %w", addr, errors.Unwrap(err))
+		return nil, fmt.Errorf("no node answers at %s: %w", addr, errors.Unwrap(err))
 	}
 	if answer.StatusCode == http.StatusOK {
 		return answer.Body, nil

@@ -32,7 +32,7 @@ func TestEphemeralNodePrintsItsPortsAndLeavesNoFile(t *testing.T) {
 	if err := cmd.Process.Signal(syscall.SIGTERM); err != nil || cmd.Wait() != nil {
 		t.Fatal("it doesn't stop with status 0", err)
 	}
-	operate(t, 1, "cannot reach a node", "health", "--live")
+	operate(t, 1, "no node answers", "health", "--live")
 	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
 		t.Error(left, err)
 	}

@@ -86,7 +86,7 @@ func TestMemoryTableIsRefilled(t *testing.T) {
 		wantRows(t, ask(t, n, consistency.Quorum, "SELECT k, c, v FROM m.disk"), rows)
 	}
 	logs := readLog(t, one) + readLog(t, two) + readLog(t, three)
-	if !strings.Contains(logs, "level=WARN msg=\"memory table starts EMPTY") { // from the first that was sure; the others took that over
+	if !strings.Contains(logs, "level=WARN msg=\"memory table is EMPTY") { // from the first that was sure; the others took that over
 		t.Error("no node warned that the table starts empty")
 	}
 	exec1(t, dial(t, three), "INSERT INTO m.t (k, c, v) VALUES (1, 2, 'again')")

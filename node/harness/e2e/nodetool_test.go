@@ -44,7 +44,7 @@ func TestNodetool(t *testing.T) {
 		{"repair -full shop", 0, "shop.t, 0 rows"},
 		{"snapshot shop -cf t -t mine", 0, "directory: mine"},
 		{"snapshot -t mine", 1, "exists"},
-		{"snapshot -t ../store", 1, "want a name"},
+		{"snapshot -t ../store", 1, "a name must have"},
 		{"listsnapshots", 0, `time\nmine +shop +t .*\n$`},
 		{"clearsnapshot", 64, "--all"},
 		{"clearsnapshot --all", 0, "mine"},
@@ -97,8 +97,8 @@ func TestRefresh(t *testing.T) {
 		operate(t, 0, "Loaded [1-9]", "nodetool", "refresh", "files", table, hostFlag(n))
 		wantRows(t, ask(t, n, consistency.One, all), want)
 	}
-	operate(t, 1, "has counters already", "refresh", "files", "hits", hostFlag(n))
-	operate(t, 1, "another primary key", "refresh", "files", "plain", upload+"/every", hostFlag(n))
+	operate(t, 1, "already has counters", "refresh", "files", "hits", hostFlag(n))
+	operate(t, 1, "different primary key", "refresh", "files", "plain", upload+"/every", hostFlag(n))
 	operate(t, 1, "nothing", "refresh", "files", "nothing", upload+"/plain", hostFlag(n))
 	exec1(t, dial(t, n), "ALTER TABLE files.plain DROP v")
 	operate(t, 1, "has a column v", "refresh", "files", "plain", hostFlag(n))

@@ -58,7 +58,7 @@ func TestBadStartsSayWhatToDo(t *testing.T) {
 			[]string{"cluster_name"}},
 		{"not an address of ours", nil, []string{"start", "--listen", "10.99.99.99", "--data", data()}, 1, []string{"an address of this machine"}},
 		{"no such command", nil, []string{"begin"}, 64, []string{"begin", "--help"}},
-		{"no such node", nil, []string{"status", spare}, 1, []string{"cannot reach a node at " + spare}},
+		{"no such node", nil, []string{"status", spare}, 1, []string{"no node answers at " + spare}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			out, status := run(t, tc.env, tc.args...)
@@ -226,7 +226,7 @@ func TestASilentPortIsNoNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	out, status := run(t, nil, "status", loopback.Or("127.45.1.1"), "--http-port", itoa(port))
-	if status != 1 || !strings.Contains(out, "cannot reach a node") {
+	if status != 1 || !strings.Contains(out, "no node answers") {
 		t.Errorf("status %d: %s", status, out)
 	}
 }

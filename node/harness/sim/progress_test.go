@@ -32,7 +32,7 @@ func TestANewDatacenterIsToldWhatItWaitsFor(t *testing.T) {
 			var text strings.Builder
 			api.PrintPlan(&text, s.node(asked).Plan())
 			api.PrintRing(&text, s.node(asked).Plan())
-			if got := text.String(); !strings.Contains(got, "Changing replication: check") || strings.Contains(strings.ToLower(got), "nothing moves") {
+			if got := text.String(); !strings.Contains(got, "Changing replication: check") || strings.Contains(strings.ToLower(got), "no data to stream") {
 				s.t.Error(got)
 			}
 		}
