@@ -149,19 +149,22 @@ func (r *Repairer) measure() {
 		name, help string
 		value      *atomic.Uint64
 	}{
-		{"nodedb_anti_entropy_sessions_total", "Ranges compared with their other owners, driven by this node.", &r.stats.sessions},
-		{"nodedb_anti_entropy_agreed_total", "Of those, the ones after which all owners agreed.", &r.stats.agreed},
-		{"nodedb_anti_entropy_unchanged_total", "Of those, the ones that read nothing, since no owner had changed.", &r.stats.unread},
-		{"nodedb_anti_entropy_failed_total", "Of those, the ones in which some owner could not be compared.", &r.stats.failed},
-		{"nodedb_anti_entropy_rows_total", "Rows and partition headers that differed.", &r.stats.rows},
-		{"nodedb_anti_entropy_fetched_total", "Rows and headers written here that another owner had.", &r.stats.fetched},
-		{"nodedb_anti_entropy_pushed_total", "Rows and headers written to other owners.", &r.stats.pushed},
-		{"nodedb_anti_entropy_sent_bytes_total", "Bytes sent in sessions driven by this node.", &r.stats.sent},
-		{"nodedb_anti_entropy_received_bytes_total", "Bytes received in sessions driven by this node.", &r.stats.received},
-		{"nodedb_anti_entropy_scanned_bytes_total", "Bytes read here in sessions driven by this node.", &r.stats.scanned},
+		{"nodedb_anti_entropy_sessions_total", "Repair sessions that this node started. A session compares one token range of a table between its replicas.", &r.stats.sessions},
+		{"nodedb_anti_entropy_agreed_total", "Repair sessions after which all replicas had the same data.", &r.stats.agreed},
+		{"nodedb_anti_entropy_unchanged_total", "Repair sessions that read no data because no replica had changed.", &r.stats.unread},
+		{"nodedb_anti_entropy_failed_total", "Repair sessions in which a replica could not be compared.", &r.stats.failed},
+		{"nodedb_anti_entropy_rows_total", "Rows and partition headers that repair found to differ between replicas.", &r.stats.rows},
+		{"nodedb_anti_entropy_fetched_total", "Rows and partition headers that repair copied to this node.", &r.stats.fetched},
+		{"nodedb_anti_entropy_pushed_total", "Rows and partition headers that repair copied from this node to other replicas.", &r.stats.pushed},
+		{"nodedb_anti_entropy_sent_bytes_total", "Bytes sent in repair sessions that this node started.", &r.stats.sent},
+		{"nodedb_anti_entropy_received_bytes_total", "Bytes received in repair sessions that this node started.", &r.stats.received},
+		{"nodedb_anti_entropy_scanned_bytes_total", "Bytes read locally in repair sessions that this node started.", &r.stats.scanned},
 	} {
 		r.Metrics.CounterFunc(m.name, m.help, func() float64 { return float64(m.value.Load()) })
 	}
+	r.Metrics.GaugeFunc("nodedb_repair_age_seconds", "Time since the last successful repair of this node's least recently repaired token range.",
+		func() float64 { return r.Age().Seconds() })
+	r.Metrics.GaugeFunc("nodedb_repair_target_seconds", "Period within which all data should be repaired (anti_entropy_target).", r.Target.Seconds)
 }
 
 // count counts a session: compared says that all owners were, agreed that they hold the same now. A verification may be the one and not the other.

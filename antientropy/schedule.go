@@ -20,20 +20,21 @@ type taskKey struct {
 
 // task is one range of one table that this node owns with others.
 type task struct {
-	key    taskKey
-	table  *schema.Table
-	rng    vnodes.Range
-	owners []*vnodes.Node // ring order, this node among them
-	record Record
-	cost   Cost          // of the record's session, if this node drove it
-	equal  stream.Stamps // behind which that session found all owners equal; nil: it didn't
-	tried  time.Time     // when this node last drove it, also in vain
-	urgent time.Time     // from when on it comes first; zero: it doesn't
-	latest time.Time     // the newest suspicion: only a session that began since settles it
-	rest   time.Time     // until when no suspicion makes it urgent
-	busy   bool          // in a session
-	mine   bool          // this node drives it, as of the agenda's view of who is up
-	at     [2]int        // where it lies in the agenda's queues, from 1; 0: not there
+	key     taskKey
+	table   *schema.Table
+	rng     vnodes.Range
+	owners  []*vnodes.Node // ring order, this node among them
+	record  Record
+	adopted time.Time     // when this process learned of the range and its replicas
+	cost    Cost          // of the record's session, if this node drove it
+	equal   stream.Stamps // behind which that session found all owners equal; nil: it didn't
+	tried   time.Time     // when this node last drove it, also in vain
+	urgent  time.Time     // from when on it comes first; zero: it doesn't
+	latest  time.Time     // the newest suspicion: only a session that began since settles it
+	rest    time.Time     // until when no suspicion makes it urgent
+	busy    bool          // in a session
+	mine    bool          // this node drives it, as of the agenda's view of who is up
+	at      [2]int        // where it lies in the agenda's queues, from 1; 0: not there
 }
 
 // suspect makes a task urgent from a moment on. A suspicion that comes while another waits doesn't put it off, or an owner that loses hints all the time
@@ -134,6 +135,7 @@ func (r *Repairer) refresh() {
 
 // adopt makes a task, with what is known of its range. REQUIRES: mu.
 func (r *Repairer) adopt(old map[taskKey]*task, t *task) {
+	t.adopted = r.Now()
 	t.record = Record{Table: t.key.table, Range: t.rng, Owners: ownersOf(t.owners)}
 	if before := old[t.key]; before != nil && before.rng == t.rng && sameOwners(before.owners, t.owners) {
 		t = before // the very one: a job or a session may be at it

@@ -44,18 +44,18 @@ func (s *Store) show(r *metrics.Registry) {
 		name, help string
 		value      *atomic.Int64
 	}{
-		{"nodedb_hints_added_total", "Hints stored and synced.", &s.stats.added},
+		{"nodedb_hints_added_total", "Hints stored and synced to disk.", &s.stats.added},
 		{"nodedb_hints_delivered_total", "Hints that their replica applied.", &s.stats.delivered},
-		{"nodedb_hints_expired_total", "Hints dropped at the age limit, left to repair.", &s.stats.expired},
-		{"nodedb_hints_obsolete_total", "Hints dropped because their table is gone.", &s.stats.obsolete},
-		{"nodedb_hints_full_total", "Hints refused because their peer's reached the size limit, left to repair.", &s.stats.full},
-		{"nodedb_hints_busy_total", "Hints refused because too many waited for the disk, left to repair.", &s.stats.busy},
-		{"nodedb_hints_unwritten_total", "Hints that the disk did not take (full, or failed), left to repair.", &s.stats.unwritten},
-		{"nodedb_hints_dropped_total", "Hints given up: their replica kept refusing them, or was removed.", &s.stats.dropped},
-		{"nodedb_hints_failures_total", "Deliveries of hints that failed.", &s.stats.failures},
-		{"nodedb_hints_shed_total", "Hints that their replica had no room for beside its requests, sent again later.", &s.stats.shed},
-		{"nodedb_hints_corrupt_segments_total", "Segments with damaged records, set aside.", &s.stats.corrupt},
-		{"nodedb_hints_torn_segments_total", "Segments whose tail a crash tore.", &s.stats.torn},
+		{"nodedb_hints_expired_total", "Hints dropped because they were older than max_hint_window. Repair delivers their writes.", &s.stats.expired},
+		{"nodedb_hints_obsolete_total", "Hints dropped because their table no longer exists.", &s.stats.obsolete},
+		{"nodedb_hints_full_total", "Hints refused because their replica had reached max_hints_size_per_host. Repair delivers their writes.", &s.stats.full},
+		{"nodedb_hints_busy_total", "Hints refused because too many were waiting for the disk. Repair delivers their writes.", &s.stats.busy},
+		{"nodedb_hints_unwritten_total", "Hints lost because the disk was full or failed. Repair delivers their writes.", &s.stats.unwritten},
+		{"nodedb_hints_dropped_total", "Hints dropped because their replica kept refusing them or was removed.", &s.stats.dropped},
+		{"nodedb_hints_failures_total", "Failed attempts to deliver hints.", &s.stats.failures},
+		{"nodedb_hints_shed_total", "Hints that an overloaded replica refused. They are sent again later.", &s.stats.shed},
+		{"nodedb_hints_corrupt_segments_total", "Hint files with damaged records that were set aside.", &s.stats.corrupt},
+		{"nodedb_hints_torn_segments_total", "Hint files whose last record was incomplete after a crash.", &s.stats.torn},
 	} {
 		r.CounterFunc(m.name, m.help, func() float64 { return float64(m.value.Load()) })
 	}

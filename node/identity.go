@@ -15,6 +15,8 @@ const (
 	keyHostID  = "node/host_id"
 	keyCeiling = "node/clock_ceiling"
 	keyPeers   = "gossip/peers"
+
+	keyLastBackup = "node/last_backup"
 )
 
 // system is the store's system key space as the clock, gossip and the metadata log want it. Identity lies in the store itself, so that a

@@ -36,10 +36,10 @@ func limitMemory(o *query.Options, pool *budget.Pool, c *config.Config, r *metri
 	if o.SQL != nil {
 		o.SQL.Pool.Memory = pool
 	}
-	r.GaugeFunc("nodedb_request_memory_bytes", "Memory that requests hold of request_memory.",
+	r.GaugeFunc("nodedb_request_memory_bytes", "Memory that running requests have reserved from request_memory.",
 		func() float64 { return float64(pool.Used()) })
 	r.CounterFunc("nodedb_request_memory_refusals_total", "Times that a request was refused memory.",
 		func() float64 { return float64(pool.Refused()) })
-	r.CounterFunc("nodedb_request_panics_total", "Requests that failed with a panic, which is a bug; the log has the stack.",
+	r.CounterFunc("nodedb_request_panics_total", "Requests that failed with a panic, which is a bug. The log has the stack trace.",
 		func() float64 { return float64(budget.Panics()) })
 }

@@ -17,44 +17,45 @@ func (n *Node) measure() {
 		name, help string
 		value      *atomic.Int64
 	}{
-		{"nodedb_member_address_changes_total", "Times that another member advertised new addresses.", &n.addressChanges},
-		{"nodedb_coordinator_writes_total", "Write requests coordinated.", &s.Writes},
-		{"nodedb_coordinator_logged_batches_total", "Batches coordinated that went by the batch log.", &s.Batches},
-		{"nodedb_coordinator_reads_total", "Reads of one partition coordinated.", &s.Reads},
-		{"nodedb_coordinator_owned_total", "Writes, and reads of one partition, that came to an owner: what token-aware clients reach.", &s.Owned},
-		{"nodedb_coordinator_conditional_total", "Requests with conditions coordinated, and serial reads that had to end a round.", &s.Conditional},
-		{"nodedb_coordinator_contended_total", "Rounds of conditional writes that were lost to another coordinator's.", &s.Contended},
-		{"nodedb_coordinator_rounds_forgotten_total", "Partitions whose past conditional writes this node had all replicas forget.", &s.Forgotten},
-		{"nodedb_coordinator_range_reads_total", "Pages of token ranges coordinated.", &s.Ranges},
-		{"nodedb_coordinator_hinted_total", "Mutations kept as hints for replicas that missed them.", &s.Hinted},
-		{"nodedb_coordinator_digest_mismatches_total", "Reads whose replicas differed.", &s.Mismatches},
-		{"nodedb_coordinator_read_repairs_total", "Replicas repaired before a read was answered.", &s.Repaired},
-		{"nodedb_coordinator_speculative_reads_total", "Reads that asked a spare replica.", &s.Speculated},
-		{"nodedb_coordinator_retried_total", "Requests begun anew because the ring had moved.", &s.Retried},
-		{"nodedb_coordinator_shed_total", "Requests refused because too many were in flight.", &s.Shed},
+		{"nodedb_member_address_changes_total", "Times that another node advertised new addresses.", &n.addressChanges},
+		{"nodedb_coordinator_writes_total", "Write requests that this node coordinated.", &s.Writes},
+		{"nodedb_coordinator_logged_batches_total", "Batches that this node coordinated through the batch log.", &s.Batches},
+		{"nodedb_coordinator_reads_total", "Single-partition reads that this node coordinated.", &s.Reads},
+		{"nodedb_coordinator_owned_total", "Writes and single-partition reads for which the coordinator was a replica. Token-aware drivers raise it.", &s.Owned},
+		{"nodedb_coordinator_conditional_total", "Lightweight transactions that this node coordinated, and serial reads that had to finish a Paxos round.", &s.Conditional},
+		{"nodedb_coordinator_contended_total", "Paxos rounds of lightweight transactions that were lost to another coordinator.", &s.Contended},
+		{"nodedb_coordinator_rounds_forgotten_total", "Partitions whose old Paxos state this node had the replicas delete.", &s.Forgotten},
+		{"nodedb_coordinator_range_reads_total", "Pages of token range scans that this node coordinated.", &s.Ranges},
+		{"nodedb_coordinator_hinted_total", "Writes stored as hints for replicas that missed them.", &s.Hinted},
+		{"nodedb_coordinator_digest_mismatches_total", "Reads for which the replicas returned different data.", &s.Mismatches},
+		{"nodedb_coordinator_read_repairs_total", "Replicas updated by read repair.", &s.Repaired},
+		{"nodedb_coordinator_speculative_reads_total", "Reads that queried an additional replica because one was slow.", &s.Speculated},
+		{"nodedb_coordinator_retried_total", "Requests that were restarted because the token ring had changed.", &s.Retried},
+		{"nodedb_coordinator_shed_total", "Requests that the coordinator refused because too many were in flight.", &s.Shed},
 	} {
 		n.metrics.CounterFunc(c.name, c.help, func() float64 { return float64(c.value.Load()) })
 	}
 	n.measureHealth()
-	n.metrics.GaugeFunc("nodedb_storage_bytes", "Bytes the store takes on disk.", func() float64 { return float64(n.engine.DiskBytes()) })
-	n.metrics.GaugeFunc("nodedb_hints_pending", "Hints that wait here to be delivered.", func() float64 {
+	n.security.Measure(n.metrics)
+	n.metrics.GaugeFunc("nodedb_storage_bytes", "Disk space used by the store. The same as nodedb_storage_disk_bytes.", func() float64 { return float64(n.engine.DiskBytes()) })
+	n.metrics.GaugeFunc("nodedb_hints_pending", "Hints on this node that are waiting to be delivered.", func() float64 {
 		var sum int64
 		for _, count := range n.hints.PendingAll() {
 			sum += count
 		}
 		return float64(sum)
 	})
-	n.metrics.GaugeFunc("nodedb_clock_doubt", "1 while this machine's wall clock has jumped and is not followed.", func() float64 {
+	n.metrics.GaugeFunc("nodedb_clock_doubt", "1 while the node ignores a jump of the machine's wall clock, otherwise 0.", func() float64 {
 		return oneIf(n.clock.Doubt() != nil)
 	})
-	n.metrics.GaugeFunc("nodedb_clock_distrust", "1 while writes are refused because this node's clock differs from the others'.", func() float64 {
+	n.metrics.GaugeFunc("nodedb_clock_distrust", "1 while the node refuses writes because its clock differs from the other nodes' clocks, otherwise 0.", func() float64 {
 		return oneIf(n.clock.Trusted() != nil)
 	})
-	n.metrics.GaugeFunc("nodedb_cluster_version", "Protocol version that all members understand; 0 until all have reached version 10.", func() float64 {
+	n.metrics.GaugeFunc("nodedb_cluster_version", "Internode protocol version that all nodes support, or 0 until all have reached version 10.", func() float64 {
 		return float64(n.cluster.protocolVersion())
 	})
-	n.metrics.GaugeFunc("nodedb_protocol_version", "Protocol version of this node's release.", func() float64 { return rpc.Version })
-	n.metrics.GaugeFunc("nodedb_metadata_epoch", "Newest metadata entry applied here.", func() float64 { return float64(n.cluster.View().Epoch) })
+	n.metrics.GaugeFunc("nodedb_protocol_version", "Internode protocol version of this node's release.", func() float64 { return rpc.Version })
+	n.metrics.GaugeFunc("nodedb_metadata_epoch", "Number of the newest metadata log entry that this node has applied.", func() float64 { return float64(n.cluster.View().Epoch) })
 }
 
 func oneIf(yes bool) float64 {
@@ -67,15 +68,22 @@ func oneIf(yes bool) float64 {
 // measureHealth registers the metrics that alerts use.
 func (n *Node) measureHealth() {
 	s := n.coordinator.Stats()
-	n.metrics.CounterFunc("nodedb_coordinator_answered_total", "Requests whose time is counted.", func() float64 { return float64(s.Answered.Load()) })
-	n.metrics.CounterFunc("nodedb_coordinator_answered_seconds_total", "The time that those took.", func() float64 { return float64(s.AnsweredUs.Load()) / 1e6 })
-	n.metrics.GaugeFunc("nodedb_members_down", "Members that this node believes down.", func() (down float64) {
+	n.metrics.CounterFunc("nodedb_coordinator_answered_total", "Writes and single-partition reads that this node finished coordinating.", func() float64 { return float64(s.Answered.Load()) })
+	n.metrics.CounterFunc("nodedb_coordinator_answered_seconds_total", "Total time spent coordinating writes and single-partition reads.", func() float64 { return float64(s.AnsweredUs.Load()) / 1e6 })
+	n.metrics.GaugeFunc("nodedb_members_down", "Nodes that this node sees as down.", func() (down float64) {
 		for _, m := range n.cluster.View().Ring.Nodes() {
 			down += oneIf(n.peers.StateOf(m) == "down")
 		}
 		return down
 	})
-	n.metrics.GaugeFunc("nodedb_storage_spare_bytes", "What the disk takes until writes are refused.", func() float64 {
+	n.metrics.GaugeFunc("nodedb_stream_pending_ranges", "Token ranges of tables that this node still has to receive in the current topology change.", func() float64 {
+		st, p := n.log.State(), n.topology.Progress()
+		if !st.Moving() || p.Streamed == st.RingEpoch {
+			return 0
+		}
+		return float64(p.Ranges - p.Done)
+	})
+	n.metrics.GaugeFunc("nodedb_storage_spare_bytes", "Disk space left until the node refuses writes.", func() float64 {
 		spare, _ := n.engine.Spare()
 		return float64(spare)
 	})

@@ -106,7 +106,7 @@ func ShareFiles(logger *slog.Logger, registry *metrics.Registry) *Files {
 	return &Files{
 		limit: n, clients: n - reserve, nodes: n - reserve*3/4, Tables: min(n/4, maxOpenTables), logger: logger,
 		refused: registry.Counter("nodedb_connections_refused_files_total",
-			"Connections refused, of clients and nodes, because too many files were open."),
+			"Client and internode connections refused because too many files were open."),
 	}
 }
 

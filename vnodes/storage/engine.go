@@ -171,7 +171,7 @@ func Open(o Options) (*Engine, error) {
 	e.hot.large.queue = make(chan hotKey, maxLarge)
 	e.compression.look = make(chan struct{}, 1)
 	e.pace.look = make(chan struct{}, 1)
-	e.counts.stalls = o.Metrics.Counter("nodedb_storage_write_stalls_total", "Times that writes waited for flushes or compactions.")
+	e.counts.stalls = o.Metrics.Counter("nodedb_storage_write_stalls_total", "Times that writes were stopped until a flush or compaction finished.")
 	if err := e.open(&o); err != nil {
 		return nil, err
 	}

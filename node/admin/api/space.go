@@ -3,6 +3,7 @@ package api
 import (
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/jedib0t/go-pretty/v6/table"
@@ -21,35 +22,59 @@ func PrintSpace(w io.Writer, s *Space, nodes bool) {
 	out.AppendHeader(table.Row{"table", "on disk", "free", "live", "dead", "dead rows",
 		"counted", "gc grace", "purged up to", "waiting for"})
 	for _, t := range s.Tables {
-		out.AppendRow(append(spaceRow(t.Keyspace+"."+t.Table, s.Now, t.Nodes...), time.Duration(t.Grace)*time.Second, ago(s.Now, t.Purged), t.WaitsFor))
+		out.AppendRow(append(spaceRow(t.Keyspace+"."+t.Table, s.Now, len(t.Unreported), t.Nodes...),
+			time.Duration(t.Grace)*time.Second, ago(s.Now, t.Purged), t.WaitsFor))
 		for i := 0; nodes && i < len(t.Nodes); i++ {
-			out.AppendRow(spaceRow("  "+t.Nodes[i].Address, s.Now, t.Nodes[i]))
+			out.AppendRow(spaceRow("  "+t.Nodes[i].Address, s.Now, 0, t.Nodes[i]))
+		}
+		for i := 0; nodes && i < len(t.Unreported); i++ {
+			out.AppendRow(table.Row{"  " + t.Unreported[i], "?", "?", "?", "?", "?", "no answer"})
 		}
 	}
 	out.Render()
 	_, _ = fmt.Fprintln(w, "Sizes are totals over all replicas. Dead means tombstones and expired data. Live and "+
 		"dead sizes are uncompressed.")
+	if slices.ContainsFunc(s.Tables, func(t purge.TableSpace) bool { return t.Partial }) {
+		_, _ = fmt.Fprintln(w, atLeast+"marks a partial sum: a node did not answer, or has not counted the table's rows yet.")
+	}
 	for _, why := range s.HeldBy {
 		_, _ = fmt.Fprintln(w, "Tombstone purging is waiting for", why)
 	}
 }
 
-// spaceRow adds nodes up.
-func spaceRow(name string, now time.Time, nodes ...purge.NodeSpace) table.Row {
+// atLeast precedes a sum that lacks some nodes.
+const atLeast = "≥ "
+
+// spaceRow adds nodes up. It marks the sums that lack the unreported nodes, or nodes that have not counted yet.
+func spaceRow(name string, now time.Time, unreported int, nodes ...purge.NodeSpace) table.Row {
 	var sum purge.NodeSpace
+	counted, all := 0, len(nodes)+unreported
 	for _, n := range nodes {
 		sum.DiskBytes += n.DiskBytes
 		sum.FreeBytes += n.FreeBytes
 		sum.LiveBytes += n.LiveBytes
 		sum.WaitingBytes += n.WaitingBytes
 		sum.WaitingRows += n.WaitingRows
-		if n.Counted != nil && (sum.Counted == nil || n.Counted.Before(*sum.Counted)) {
+		if n.Counted == nil {
+			continue
+		}
+		counted++
+		if sum.Counted == nil || n.Counted.Before(*sum.Counted) {
 			sum.Counted = n.Counted
 		}
 	}
-	line := table.Row{name, FormatBytes(sum.DiskBytes), FormatBytes(sum.FreeBytes)}
-	if sum.Counted == nil {
+	mark := ""
+	if unreported > 0 {
+		mark = atLeast
+	}
+	line := table.Row{name, mark + FormatBytes(sum.DiskBytes), mark + FormatBytes(sum.FreeBytes)}
+	if counted == 0 {
 		return append(line, "", "", "", "not yet")
 	}
-	return append(line, FormatBytes(uint64(sum.LiveBytes)), FormatBytes(uint64(sum.WaitingBytes)), sum.WaitingRows, ago(now, sum.Counted))
+	when := ago(now, sum.Counted)
+	if counted < all {
+		mark, when = atLeast, fmt.Sprintf("%d of %d nodes", counted, all)
+	}
+	return append(line, mark+FormatBytes(uint64(sum.LiveBytes)), mark+FormatBytes(uint64(sum.WaitingBytes)),
+		mark+fmt.Sprint(sum.WaitingRows), when)
 }

@@ -1,0 +1,27 @@
+package antientropy
+
+import (
+	"testing"
+	"time"
+)
+
+func TestAgeGrowsWhileAReplicaIsDown(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, c *cluster) {
+		r := c.nodes[0].repairer
+		c.setDead(2, true)
+		time.Sleep(2 * target)
+		if age := r.Age(); age != 2*target {
+			t.Errorf("ranges that were never repaired have the age %s, want %s", age, 2*target)
+		}
+		c.setDead(2, false)
+		time.Sleep(2 * target)
+		if age := r.Age(); age <= 0 || age > target {
+			t.Errorf("with all replicas up, the age is %s", age)
+		}
+		c.setDead(2, true)
+		time.Sleep(2 * target)
+		if age := r.Age(); age < 2*target || age > 3*target {
+			t.Errorf("after two targets without a replica, the age is %s", age)
+		}
+	})
+}
