@@ -19,7 +19,7 @@ func (r *Repairer) Audit(ctx context.Context, id [16]byte, index row.StorageID, 
 		if r.Alive(n.ID) {
 			live = append(live, n)
 		} else {
-			start.problem(n.Address + " is down: its entries were not checked")
+			start.problem(n.Address + " is down: its index and view entries were not checked")
 		}
 	}
 	return r.follow(ctx, runRequest{Op: runAudit, Job: id, Needs: view.Epoch, Table: index, Verify: verify}, live, start, progress)
@@ -46,7 +46,7 @@ func (r *Repairer) audit(ctx context.Context, j *job, index row.StorageID, verif
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if errors.Is(err, storage.ErrBuilding) {
-		j.mu.progress.problem(name + " is still building its entries: try again later")
+		j.mu.progress.problem(name + " is still being built: try again later")
 	} else if err != nil {
 		j.mu.progress.problem(fmt.Sprintf("the entries of %s: %v", name, err))
 	}

@@ -66,7 +66,7 @@ func (r *Repairer) handleRun(in *rpc.Inbound) {
 	var q runRequest
 	err := msgpack.Unmarshal(in.Body, &q)
 	if err == nil && q.Version != runVersion {
-		err = fmt.Errorf("message version %d, want %d: mixed nodedb versions?", q.Version, runVersion)
+		err = fmt.Errorf("message version %d, expected %d: mixed nodedb versions?", q.Version, runVersion)
 	}
 	if err == nil && (len(q.Down) > maxDown || q.After < 0) {
 		err = fmt.Errorf("%d hosts, %d records", len(q.Down), q.After)
@@ -106,7 +106,7 @@ func (r *Repairer) run(q *runRequest) (*runReply, error) {
 	switch q.Op {
 	case runBegin:
 		if epoch := r.View().Ring.Epoch(); epoch != q.Ring {
-			return nil, &rpc.RemoteError{Code: rpc.CodeNotOwner, Message: fmt.Sprintf("the ring is that of epoch %d", epoch), Epoch: r.View().Epoch}
+			return nil, &rpc.RemoteError{Code: rpc.CodeNotOwner, Message: fmt.Sprintf("this node has the ring of epoch %d", epoch), Epoch: r.View().Epoch}
 		}
 		return &runReply{}, r.begin(q.Job, q.Table, q.Verify, q.Down)
 	case runAudit:
@@ -120,7 +120,8 @@ func (r *Repairer) run(q *runRequest) (*runReply, error) {
 		}
 		r.jobs.mu.Unlock()
 		if j == nil {
-			return nil, &rpc.RemoteError{Code: rpc.CodeInvalid, Message: "the repair is not known here: was the node restarted?"}
+			return nil, &rpc.RemoteError{Code: rpc.CodeInvalid, Message: "this node does not know the repair; " +
+				"it may have been restarted"}
 		}
 		j.mu.Lock()
 		defer j.mu.Unlock()
@@ -144,7 +145,7 @@ func (r *Repairer) run(q *runRequest) (*runReply, error) {
 		}
 		return reply, nil
 	}
-	return nil, &rpc.RemoteError{Code: rpc.CodeInvalid, Message: fmt.Sprintf("repair: no operation %d", q.Op)}
+	return nil, &rpc.RemoteError{Code: rpc.CodeInvalid, Message: fmt.Sprintf("repair: unknown operation %d", q.Op)}
 }
 
 // ask sends a question to a node, this one included.
@@ -183,7 +184,7 @@ func decodeRunReply(body []byte) (*runReply, error) {
 		return nil, fmt.Errorf("malformed answer: %w", err)
 	}
 	if reply.Version != runVersion {
-		return nil, fmt.Errorf("answer of version %d, want %d: mixed nodedb versions?", reply.Version, runVersion)
+		return nil, fmt.Errorf("response of version %d, expected %d: mixed nodedb versions?", reply.Version, runVersion)
 	}
 	return reply, nil
 }
@@ -273,17 +274,18 @@ func (r *Repairer) survey(view *stream.View, rep vnodes.Replication, q *runReque
 	for _, n := range view.Ring.Nodes() {
 		if down[n.ID] {
 			q.Down = append(q.Down, n.ID)
-			start.problem(n.Address + " is down: its replicas were not compared")
+			start.problem(n.Address + " is down: its replicas were not repaired")
 		}
 		if driving[n.ID] {
 			*drivers = append(*drivers, n)
 		}
 	}
 	if moving > 0 {
-		start.problem(fmt.Sprintf("%d ranges are moving between nodes: they are compared once they have moved", moving))
+		start.problem(fmt.Sprintf("%d ranges are being streamed between nodes: "+
+			"they will be repaired when streaming finishes", moving))
 	}
 	if dead > 0 {
-		start.problem(fmt.Sprintf("%d ranges have no owner that is up", dead))
+		start.problem(fmt.Sprintf("%d ranges have no live replica", dead))
 	}
 	return start
 }
@@ -298,7 +300,8 @@ type follower struct {
 // lose gives a node up.
 func (f *follower) lose(err error) {
 	f.last.Ended = true
-	f.last.problem(fmt.Sprintf("%s does not answer, so the ranges that it drives were not all compared: %v", f.node.Address, err))
+	f.last.problem(fmt.Sprintf("%s is not responding, so some of the ranges that it coordinates were "+
+		"not repaired: %v", f.node.Address, err))
 }
 
 // poll asks each node that is still at it.

@@ -136,7 +136,7 @@ func (r *Repairer) startJob(id [16]byte, ranges int, work func(context.Context, 
 	case r.jobs.closed:
 		return &rpc.RemoteError{Code: rpc.CodeNotReady, Message: "the node is shutting down"}
 	case len(r.jobs.byID) >= maxJobs:
-		return &rpc.RemoteError{Code: rpc.CodeOverloaded, Message: fmt.Sprintf("%d repairs run on the node already", maxJobs)}
+		return &rpc.RemoteError{Code: rpc.CodeOverloaded, Message: fmt.Sprintf("%d repairs are already running on the node", maxJobs)}
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	j := &job{cancel: cancel}

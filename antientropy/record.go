@@ -76,7 +76,7 @@ func DecodeRecord(b []byte) (r Record, err error) {
 		return r, fmt.Errorf("%w: %d bytes", errRecord, len(b))
 	}
 	if b[0] != recordVersion {
-		return r, fmt.Errorf("%w: version %d, want %d", errRecord, b[0], recordVersion)
+		return r, fmt.Errorf("%w: version %d, expected %d", errRecord, b[0], recordVersion)
 	}
 	le := binary.LittleEndian
 	r.Table = row.StorageID(le.Uint32(b[1:]))
@@ -88,7 +88,7 @@ func DecodeRecord(b []byte) (r Record, err error) {
 	for _, v := range []*uint64{&r.Rows, &r.Partitions, &r.Sent, &r.Received, &r.TotalRows, &r.TotalSent, &r.TotalReceived, &length} {
 		n := 0
 		if *v, n = binary.Uvarint(b); n <= 0 {
-			return r, fmt.Errorf("%w: cut short", errRecord)
+			return r, fmt.Errorf("%w: truncated", errRecord)
 		}
 		b = b[n:]
 	}
@@ -130,7 +130,7 @@ func (r *Repairer) load() error {
 	return r.System.ScanSystem(recordPrefix, func(key string, value []byte) bool {
 		rec, err := DecodeRecord(value)
 		if err != nil {
-			r.Logger.Warn("an anti-entropy record can't be read; its range counts as never compared", "key", key, "why", err)
+			r.Logger.Warn("cannot read a repair record; its range is treated as never repaired", "key", key, "why", err)
 			return true
 		}
 		r.mu.records[taskKey{rec.Table, rec.Range.Start}] = rec
@@ -156,7 +156,7 @@ func (r *Repairer) store() {
 			}
 			r.mu.Unlock()
 			if !errors.Is(err, storage.ErrClosed) {
-				r.Logger.Warn("anti-entropy records not stored yet", "why", err)
+				r.Logger.Warn("cannot store repair records yet", "why", err)
 			}
 			return
 		}

@@ -100,7 +100,8 @@ func (r *Repairer) drive(ctx context.Context, t *task, report func(stream.Differ
 	}
 	r.count(out, err == nil, agreed)
 	if err != nil {
-		r.Logger.Info("anti-entropy: a range was not compared with all its owners", "table", t.name(), "range", t.rng, "why", err)
+		r.Logger.Info("anti-entropy: a range could not be repaired on "+
+			"all its replicas", "table", t.name(), "range", t.rng, "why", err)
 	} else if out.Rows > 0 && report == nil {
 		r.Logger.Info("anti-entropy: replicas differed and were repaired", "table", t.name(), "range", t.rng, "rows", out.Rows,
 			"partitions", out.Partitions, "bytes", out.Sent+out.Received)
@@ -176,7 +177,7 @@ func (r *Repairer) session(ctx context.Context, t *task, begun time.Time, peers 
 		return &stream.Outcome{}, nil, errMoved
 	}
 	if r.Pending(t.key.table) {
-		return &stream.Outcome{}, nil, errors.New("this node waits for the memory table's rows")
+		return &stream.Outcome{}, nil, errors.New("this node is still reloading the memory table's rows")
 	}
 	s := stream.Session{
 		Table: t.key.table, Range: t.rng, Needs: max(view.Ring.Epoch(), t.table.Epoch, view.Horizons.Of(t.key.table).Needs()), Ring: view.Ring.Epoch(), Now: begun.Unix(),

@@ -92,7 +92,8 @@ func (c *Coordinator) startBatch(ctx context.Context, r *WriteRequest, until tim
 	}
 	if len(mutations) > maxBatchMutations || size > MaxBatchBytes {
 		op.admitted.Leave() // each holder would refuse it
-		done(fmt.Errorf("%w: a logged batch of %d partitions and %d bytes, at most %d and %d are allowed; send it in parts, or UNLOGGED",
+		done(fmt.Errorf("%w: the logged batch has %d partitions and %d bytes, but at most %d and %d are allowed; split it, "+
+			"or use an UNLOGGED batch",
 			row.ErrTooLarge, len(mutations), size, maxBatchMutations, MaxBatchBytes))
 		return
 	}
@@ -161,7 +162,7 @@ func (b *batchOp) end() {
 // ask sends a node the entry.
 func (b *batchOp) ask(n *vnodes.Node) {
 	if b.op.span != nil {
-		b.op.span.Addf("Keeping the batch on /%s", n.Address)
+		b.op.span.Addf("Writing the batch log to /%s", n.Address)
 	}
 	sent := time.Now()
 	answer := func(err error) {

@@ -40,10 +40,10 @@ func appendBatchEntry(dst []byte, mutations [][]byte) []byte {
 // DecodeBatchEntry gives an entry's mutations, in place: they alias b. It checks them, so that nothing is kept that no replica takes.
 func DecodeBatchEntry(b []byte) (mutations [][]byte, err error) {
 	if len(b) < 2 || len(b) > MaxBatchBytes {
-		return nil, fmt.Errorf("batch log entry of %d bytes, want 2 to %d", len(b), MaxBatchBytes)
+		return nil, fmt.Errorf("batch log entry of %d bytes, expected 2 to %d", len(b), MaxBatchBytes)
 	}
 	if b[0] != batchEntryVersion {
-		return nil, fmt.Errorf("batch log entry of version %d, want %d: written by a newer nodedb?", b[0], batchEntryVersion)
+		return nil, fmt.Errorf("batch log entry of version %d, expected %d: written by a newer nodedb?", b[0], batchEntryVersion)
 	}
 	var m row.Mutation
 	for rest := b[1:]; len(rest) > 0; {
@@ -98,7 +98,7 @@ func DecodeBatchDone(body []byte) (ids []BatchID, err error) {
 
 func (d *decoder) batchID() (id BatchID) {
 	if b := d.bytes(); d.err == nil && copy(id[:], b) != len(b) || len(b) != len(id) && d.err == nil {
-		d.err = fmt.Errorf("batch id of %d bytes, want %d", len(b), len(id))
+		d.err = fmt.Errorf("batch id of %d bytes, expected %d", len(b), len(id))
 	}
 	return id
 }

@@ -74,7 +74,7 @@ type proposer struct {
 }
 
 // errContended says that another round won.
-var errContended = errors.New("another conditional statement on the partition came first")
+var errContended = errors.New("preempted by another lightweight transaction on the partition")
 
 // ringMoved says that a replica knows a newer ring.
 type ringMoved struct {
@@ -82,7 +82,7 @@ type ringMoved struct {
 	epoch uint64
 }
 
-func (*ringMoved) Error() string { return "the ring has moved" }
+func (*ringMoved) Error() string { return "the token ring has changed" }
 
 // Conditional runs a request. Those for one partition that come meanwhile share the next rounds (group.go).
 func (c *Coordinator) Conditional(ctx context.Context, r *ConditionalRequest) error {
@@ -141,7 +141,7 @@ func (p *proposer) run() error {
 		var moved *ringMoved
 		switch {
 		case errors.As(err, &moved):
-			p.span.Add("The ring has moved: beginning again")
+			p.span.Add("The token ring has changed: retrying")
 			if err := p.follow(moved); err != nil {
 				return p.timeout(0, 0)
 			}
@@ -256,7 +256,7 @@ func (p *proposer) round() (done bool, err error) {
 type promises []*PrepareReply
 
 func (p *proposer) prepare(ballot paxos.Ballot) (list promises, err error) {
-	p.span.Addf("Preparing a round of %s, with what the partition holds", p.r.Serial)
+	p.span.Addf("Preparing a Paxos round at %s and reading the partition", p.r.Serial)
 	m := &PrepareMessage{Ballot: ballot, Whole: p.whole, Read: ReadMessage{Fence: p.c.readFence(p.view, p.r.Table), Spec: specOf(p.group)}}
 	if p.proposed {
 		m.Lost = p.mine
@@ -359,13 +359,13 @@ func (p *proposer) catchUp(list promises, newest paxos.Ballot) (ok bool, err err
 	if value == nil {
 		return true, nil // those that accepted it have accepted later ones, whose proposers brought it to a quorum
 	}
-	p.span.Addf("%d replica(s) lack what was committed last: bringing it to them", behind)
+	p.span.Addf("%d replica(s) missed the most recent Paxos commit: repairing them", behind)
 	return true, p.commit(newest, value, p.r.Serial)
 }
 
 // finish has another's value, which may be decided already, accepted under this round's ballot and committed. done: it is this request's own.
 func (p *proposer) finish(ballot paxos.Ballot, value []byte) (done bool, err error) {
-	p.span.Add("Finishing a round that somebody left")
+	p.span.Add("Finishing an incomplete Paxos round")
 	was, _, err := DecodeProposal(value)
 	if err != nil {
 		return false, err

@@ -55,7 +55,7 @@ const (
 // startCounting counts a request's partitions, each by itself: none of it is atomic, as in Cassandra. Levels are looked at for all of them before anything is done.
 func (c *Coordinator) startCounting(ctx context.Context, r *WriteRequest, until time.Time, done func(error)) {
 	if r.Level == consistency.Any {
-		done(fmt.Errorf("%w: an increment has to be read before it is written; use ONE", consistency.ErrLevelRefused))
+		done(fmt.Errorf("%w: a counter update requires a read before the write; use ONE", consistency.ErrLevelRefused))
 		return
 	}
 	b := &countBatch{ops: make([]*countOp, len(r.Writes)), done: done}
@@ -185,7 +185,7 @@ func (op *countOp) lead() {
 		if op.attempt == 1 {
 			op.c.stats.Owned.Add(1)
 		}
-		op.span.Add("Counting on the own replica")
+		op.span.Add("Applying the counter update on the local replica")
 		m.Decoded, m.Trace = &op.w.Mutation, op.span.On("replica")
 		op.c.Local.Count(m, op.led)
 		return
@@ -292,7 +292,7 @@ func (op *countOp) startAnew(epoch uint64) {
 		return
 	}
 	op.c.stats.Retried.Add(1)
-	op.span.Add("The ring has moved: beginning again")
+	op.span.Add("The token ring has changed: retrying")
 	op.c.afterMove(op.until, op.attempt, op.c.Cluster.Peer(op.leaders[op.next]), epoch, func(err error) {
 		if err != nil {
 			op.done(&Timeout{Write: true, Kind: op.r.Kind, Level: op.r.Level, BlockFor: op.required})

@@ -70,7 +70,7 @@ func decodeCountReply(body []byte) (*CountReply, error) {
 		return nil, d.err
 	}
 	if _, err := r.Mutation.Decode(append([]byte(nil), b...)); err != nil {
-		return nil, fmt.Errorf("the cells that a leader counted: %w", err)
+		return nil, fmt.Errorf("the cells returned by the counter leader: %w", err)
 	}
 	return r, nil
 }

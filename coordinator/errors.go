@@ -22,7 +22,8 @@ type Unavailable struct {
 
 func (e *Unavailable) Error() string {
 	if e.BatchLog {
-		return "Cannot keep the batch: no other node is up to hold its batch log. Start the nodes that are down (nodedb status names them), or send an UNLOGGED batch"
+		return "Cannot write the batch log: no other node is up to store it. " +
+			"Start the nodes that are down (nodedb status lists them), or send an UNLOGGED batch"
 	}
 	text := fmt.Sprintf("Cannot achieve consistency level %s: %d replicas are required, %d are alive", e.Level, e.Required, e.Alive)
 	where := ""
@@ -32,14 +33,15 @@ func (e *Unavailable) Error() string {
 	switch {
 	case e.Shortage.Streaming:
 		return text + ". The data is still being streamed to its new replicas" + where +
-			" (nodedb ring plan shows the move). Until that ends, use a level that the former replicas can meet, such as ONE"
+			" (see nodedb ring plan). Until streaming finishes, use a consistency level that the previous replicas can " +
+			"meet, such as ONE"
 	case e.Shortage.TooFew:
-		return fmt.Sprintf("%s. The keyspace has %d replicas of this data%s. Add nodes, change its replication with ALTER KEYSPACE, "+
-			"or use a lower consistency level", text, e.Shortage.Replicas, where)
+		return fmt.Sprintf("%s. The keyspace has %d replicas of this data%s. Add nodes, "+
+			"change the replication factor with ALTER KEYSPACE, or use a lower consistency level", text, e.Shortage.Replicas, where)
 	case e.Required > 1:
-		return text + ". Start the nodes that are down (nodedb status names them), or ask at a lower level"
+		return text + ". Start the nodes that are down (nodedb status lists them), or use a lower consistency level"
 	}
-	return text + ". Start the nodes that are down (nodedb status names them)"
+	return text + ". Start the nodes that are down (nodedb status lists them)"
 }
 
 // Timeout: the level was not met in time.
@@ -54,12 +56,13 @@ type Timeout struct {
 func (e *Timeout) Error() string {
 	text := fmt.Sprintf("Operation timed out: %d of %d replicas answered at %s", e.Received, e.BlockFor, e.Level)
 	if e.Kind == WriteCounter {
-		return text + ". The increment may be counted or not: read the counter before you repeat it, or it may count twice"
+		return text + ". The counter update may or may not have been applied: read the counter before you retry, " +
+			"or it may be applied twice"
 	}
 	if e.Write {
-		return text + ". The write may be done or not: repeat it with the same timestamp, or read what is there"
+		return text + ". The write may or may not have been applied: retry it with the same timestamp, or read the data to check"
 	}
-	return text + ". Nothing was changed: ask again, for less at a time (a page size, a LIMIT) if that is slow too"
+	return text + ". Nothing was changed: retry, with a smaller page size or a LIMIT if it times out again"
 }
 
 // Failure: too many replicas failed.
@@ -76,7 +79,7 @@ type Failure struct {
 func (e *Failure) Error() string {
 	where := ""
 	if len(e.Nodes) > 0 {
-		where = " (" + strings.Join(e.Nodes, ", ") + ", whose logs say more)"
+		where = " (" + strings.Join(e.Nodes, ", ") + "; see their logs)"
 	}
 	return fmt.Sprintf("Operation failed: %d replicas failed%s, %d of %d answered at %s: %s", e.Failed, where, e.Received, e.BlockFor, e.Level, e.Reason)
 }
@@ -90,7 +93,7 @@ func (e *Overloaded) Error() string { return "Overloaded: " + e.What }
 type ClockSkew struct{ Why error }
 
 func (e *ClockSkew) Error() string {
-	return fmt.Sprintf("Nothing was written: %v. Set its clock by NTP; until then write through another node", e.Why)
+	return fmt.Sprintf("Nothing was written: %v. Synchronize its clock with NTP; until then, write through another node", e.Why)
 }
 
 func (e *ClockSkew) Unwrap() error { return e.Why }

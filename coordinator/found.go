@@ -63,7 +63,7 @@ func (op *readOp) settle() {
 		op.finish(agreed, nil)
 		return
 	}
-	op.span.Addf("Rows of %d partition(s) are not found alike everywhere: reading them by their keys", len(open))
+	op.span.Addf("Replicas disagree on the matching rows of %d partition(s): reading those rows by primary key", len(open))
 	op.deadlines().remove(&op.deadline) // these reads have the same, and tell who is missing
 	s := &settling{op: op, agreed: agreed}
 	s.mu.left, s.mu.pages = len(open), make([][]byte, len(open))

@@ -138,7 +138,7 @@ func decide(group []*member, page []byte, stamp int64) (*row.Mutation, error) {
 			continue
 		}
 		if size += mutation.Size(); size > maxGroupBytes && len(all) > 0 {
-			m.err = &Overloaded{What: "too much is written to one partition at once"}
+			m.err = &Overloaded{What: "too many concurrent writes to one partition"}
 			continue
 		}
 		all = append(all, mutation)

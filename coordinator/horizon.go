@@ -110,7 +110,7 @@ func (c *Coordinator) reopenFor(err error, until time.Time, done func(error)) bo
 		return false
 	}
 	if c.Reopen == nil || fault.Planted("coordinator/old-timestamps-refused") {
-		done(closed.refusal(errors.New("this node does not reopen tables")))
+		done(closed.refusal(errors.New("this node cannot reopen tables for writes with old timestamps")))
 		return true
 	}
 	var answered atomic.Bool
@@ -122,7 +122,7 @@ func (c *Coordinator) reopenFor(err error, until time.Time, done func(error)) bo
 			done(err)
 		}
 	}
-	timer := time.AfterFunc(time.Until(until), func() { answer(errors.New("the metadata log did not decide in time")) })
+	timer := time.AfterFunc(time.Until(until), func() { answer(errors.New("the metadata change timed out")) })
 	c.awaitReopening(closed.table.Storage, func(err error) {
 		if timer.Stop() {
 			answer(err)

@@ -30,7 +30,7 @@ func (p *proposer) writeNothing(ballot paxos.Ballot, list promises) (done bool, 
 
 // decideNothing has a mutation without content decided. No earlier proposal can be from then on, and no later one was until then.
 func (p *proposer) decideNothing(ballot paxos.Ballot, stamp int64) error {
-	p.span.Add("An earlier round may not have ended: ending it")
+	p.span.Add("An earlier Paxos round may be incomplete: finishing it")
 	value := p.nothing(ballot, stamp)
 	if err := p.accept(ballot, value); err != nil {
 		return err

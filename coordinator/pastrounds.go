@@ -172,7 +172,7 @@ func (p *proposer) states(m *PastMessage) ([]RoundState, error) {
 		select {
 		case a := <-answers:
 			if a.err == nil && len(a.reply) != len(lowest) {
-				a.err = fmt.Errorf("%d answers to %d rounds: %w", len(a.reply), len(lowest), row.ErrCorrupt)
+				a.err = fmt.Errorf("%d responses for %d Paxos rounds: %w", len(a.reply), len(lowest), row.ErrCorrupt)
 			}
 			if a.err != nil {
 				return nil, a.err

@@ -34,7 +34,7 @@ func DecodeProposal(b []byte) (p Proposal, m row.Mutation, err error) {
 	}
 	p = Proposal{Origin: origin, Stamp: int64(binary.BigEndian.Uint64(rest)), Mutation: rest[8:]}
 	if m, rest, err = row.DecodeMutation(p.Mutation); err == nil && len(rest) > 0 {
-		err = fmt.Errorf("proposal with %d bytes behind its mutation: %w", len(rest), row.ErrCorrupt)
+		err = fmt.Errorf("proposal with %d extra bytes after its mutation: %w", len(rest), row.ErrCorrupt)
 	}
 	return p, m, err
 }

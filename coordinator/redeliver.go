@@ -12,10 +12,10 @@ import (
 )
 
 // errNotKnownYet says that a batch is for a table that this node has not heard of yet.
-var errNotKnownYet = errors.New("a table of the batch is not known here yet")
+var errNotKnownYet = errors.New("a table in the batch is not yet known to this node")
 
 // errNoOwner says that all owners of one of a batch's mutations are down.
-var errNoOwner = errors.New("no owner of a part of the batch has taken it yet")
+var errNoOwner = errors.New("no replica has accepted one of the batch's mutations yet")
 
 // redelivery brings a batch, whose coordinator did not say that it was written, to everybody.
 //

@@ -21,7 +21,7 @@ func (op *readOp) resolve() {
 		return
 	}
 	if op.r.Level.IsSerial() && op.spec.Key != nil && !op.r.inRound {
-		op.handOver("A conditional statement may come between their answers: reading inside a round", op.readInRound)
+		op.handOver("A lightweight transaction may have run between the responses: reading within a Paxos round", op.readInRound)
 		return
 	}
 	op.c.stats.Mismatches.Add(1)

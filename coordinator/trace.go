@@ -25,7 +25,7 @@ func traceEnd(s *trace.Span, what string, err error) {
 	case err != nil:
 		s.Addf("The %s failed: %v", what, err)
 	default:
-		s.Addf("The %s is answered", what)
+		s.Addf("The %s is complete", what)
 	}
 }
 

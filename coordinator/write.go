@@ -343,7 +343,7 @@ func (op *writeOp) send() {
 		if op.attempt == 1 && len(op.nodes[self].targets) == len(op.targets) {
 			op.c.stats.Owned.Add(1)
 		}
-		op.span.Add("Writing to the own replica")
+		op.span.Add("Writing to the local replica")
 		op.writeOwn(self, &fence)
 	}
 }
@@ -602,7 +602,7 @@ func (op *writeOp) expire() {
 func (op *writeOp) hint(n *nodeWrite, countsAs bool) {
 	op.kept.Store(true)
 	if op.span != nil {
-		op.span.Addf("Leaving %d hint(s) for /%s", len(n.targets), n.node.Address)
+		op.span.Addf("Storing %d hint(s) for /%s", len(n.targets), n.node.Address)
 	}
 	to := n.node.ID
 	if fault.Planted("coordinator/hint-for-another-node") {
@@ -652,7 +652,7 @@ func (op *writeOp) again(n *nodeWrite, epoch uint64) {
 	op.mu.Unlock()
 	op.admitted.Leave()
 	op.c.stats.Retried.Add(1)
-	op.span.Add("The ring has moved: beginning again")
+	op.span.Add("The token ring has changed: retrying")
 	op.c.afterMove(op.until, op.attempt, op.c.Cluster.Peer(n.node), epoch, func(err error) {
 		if err != nil {
 			op.hintAll()
@@ -668,7 +668,7 @@ func (op *writeOp) again(n *nodeWrite, epoch uint64) {
 }
 
 // errTooManyMoves says that the ring went on faster than a request could follow.
-var errTooManyMoves = errors.New("the ring moved too often")
+var errTooManyMoves = errors.New("the token ring changed too many times during the request")
 
 // afterMove waits until a newer epoch is applied here.
 func (c *Coordinator) afterMove(until time.Time, attempt int, from rpc.Peer, epoch uint64, done func(error)) {

@@ -211,7 +211,7 @@ func (m *Members) Leave() error {
 	}
 	m.news.update(func(n *news) { n.extra = []byte{flagLeaving} }, true)
 	if err := m.list.Leave(leaveTimeout); err != nil {
-		m.opts.Logger.Debug("gossip: goodbye not sent", "error", err)
+		m.opts.Logger.Debug("gossip: cannot announce the shutdown to other nodes", "error", err)
 	}
 	return m.Stop()
 }

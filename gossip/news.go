@@ -45,7 +45,7 @@ const (
 // leaving reports whether the node says goodbye.
 func (n *news) leaving() bool { return len(n.extra) > 0 && n.extra[0]&flagLeaving != 0 }
 
-var errNews = errors.New("gossip: malformed news")
+var errNews = errors.New("gossip: malformed state message")
 
 func appendEntry(dst []byte, n *news) []byte {
 	dst = append(dst, n.id[:]...)
@@ -233,7 +233,7 @@ func (r *newsroom) MergeRemoteState(b []byte, _ bool) { r.receive(b) }
 
 func (r *newsroom) receive(b []byte) {
 	if err := decodeNews(b, r.hear); err != nil {
-		r.view.logger.Debug("gossip: news not understood", "error", err)
+		r.view.logger.Debug("gossip: cannot decode a state message", "error", err)
 	}
 }
 

@@ -132,7 +132,7 @@ func (m *Members) remember(known, stored map[vnodes.HostID]string) map[vnodes.Ho
 		return stored
 	}
 	if err := m.opts.Store.PutPeers(encodePeers(known)); err != nil {
-		m.opts.Logger.Warn("gossip: peer list not stored; trying again", "error", err)
+		m.opts.Logger.Warn("gossip: cannot store the peer list; retrying", "error", err)
 		return stored
 	}
 	return maps.Clone(known)
@@ -145,7 +145,7 @@ func compareIDs(x, y vnodes.HostID) int { return bytes.Compare(x[:], y[:]) }
 //	| version u8 = 1 | (host id 16 B | length u8 | address) … |
 const peersVersion = 1
 
-var errPeers = errors.New("gossip: the stored peer list is damaged or of a newer nodedb")
+var errPeers = errors.New("gossip: the stored peer list is damaged or was written by a newer nodedb")
 
 func encodePeers(peers map[vnodes.HostID]string) []byte {
 	b := []byte{peersVersion}

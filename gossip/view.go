@@ -227,7 +227,7 @@ func (v *view) NotifyAlive(n *memberlist.Node) error {
 	return err
 }
 
-var errTwice = errors.New("one host id at two addresses; was a data directory copied?")
+var errTwice = errors.New("two addresses have the same host id; was a data directory copied?")
 
 // NotifyConflict implements memberlist.ConflictDelegate: memberlist keeps to the address that it knew, and so the other
 // isn't heard.
@@ -238,7 +238,7 @@ func (v *view) NotifyConflict(existing, other *memberlist.Node) {
 	v.mu.warned = where
 	v.mu.Unlock()
 	if !again {
-		v.logger.Warn("gossip: node not heard", "error", errTwice, "host_id", existing.Name, "known", existing.Address(), "other", other.Address())
+		v.logger.Warn("gossip: ignoring a node with a duplicate host id", "error", errTwice, "host_id", existing.Name, "known", existing.Address(), "other", other.Address())
 	}
 }
 

@@ -44,7 +44,7 @@ var _ memberlist.Transport = (*transport)(nil)
 func newTransport(open OpenWire, address string, port int) (*transport, error) {
 	t := &transport{ip: net.ParseIP(address), port: port, packets: make(chan *memberlist.Packet, maxPackets), streams: make(chan net.Conn, maxStreams)}
 	if t.ip == nil {
-		return nil, fmt.Errorf("gossip: %q is no IP", address)
+		return nil, fmt.Errorf("gossip: %q is not an IP address", address)
 	}
 	if v4 := t.ip.To4(); v4 != nil {
 		t.ip = v4

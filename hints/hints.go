@@ -22,16 +22,16 @@ import (
 // Sentinel errors; operations wrap them with what they did.
 var (
 	// ErrFull says that a peer's hints reached their bound; the hint is dropped, counted, and left to repair.
-	ErrFull = errors.New("hints: full")
+	ErrFull = errors.New("hints: the size limit is reached")
 	// ErrBusy says that too many hints wait for the disk; the hint is dropped, counted, and left to repair.
-	ErrBusy = errors.New("hints: too many wait for the disk")
+	ErrBusy = errors.New("hints: too many hints are waiting for the disk")
 	// ErrTooLarge says that a hint exceeds MaxHintBytes, or is empty.
 	ErrTooLarge = errors.New("hints: not a mutation of 1 byte to 16 MiB")
 	// ErrRefused, given to Deliver's done, says that the peer can never take the hint: it is dropped and counted. Any other failure is tried
 	// again until MaxAge.
-	ErrRefused = errors.New("hints: refused for good")
+	ErrRefused = errors.New("hints: permanently refused")
 	// ErrOverloaded, given to Deliver's done, says that the peer sheds hints: they go on after a pause, more slowly. It is no failure.
-	ErrOverloaded = errors.New("hints: the peer has no room for hints now")
+	ErrOverloaded = errors.New("hints: the peer is too busy to accept hints now")
 	// ErrObsolete, given to Deliver's done, says that the hint need not be kept (its table is gone). Add's done gets it for a peer that was
 	// forgotten meanwhile.
 	ErrObsolete = errors.New("hints: obsolete")

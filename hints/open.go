@@ -68,7 +68,7 @@ func (s *Store) loadAll() error {
 	for _, name := range names {
 		if strings.HasSuffix(name, tmpSuffix) {
 			if err := s.o.FS.Remove(s.o.FS.PathJoin(s.o.Dir, name)); err != nil {
-				return fmt.Errorf("hints: remove a file that a crash left: %w", err)
+				return fmt.Errorf("hints: remove a file left by a crash: %w", err)
 			}
 			continue
 		}
@@ -121,7 +121,8 @@ func (s *Store) loadPeer(id vnodes.HostID, f *found) error {
 			return fmt.Errorf("%s: %w", s.progressPath(id), err)
 		}
 		if err != nil {
-			s.o.Logger.Warn("hints: a replay begins again", "file", s.progressPath(id), "error", err)
+			s.o.Logger.Warn("hints: cannot read the replay progress; "+
+				"replaying from the start", "file", s.progressPath(id), "error", err)
 		}
 	}
 	p.nextSeq = p.acked.seq + 1
@@ -173,7 +174,8 @@ func (s *Store) loadSegment(p *peer, seq uint64, newest bool) (*segment, error) 
 	if torn {
 		s.stats.torn.Add(1)
 		s.lose(p.id, 1)
-		s.o.Logger.Warn("hints: a crash tore a segment's tail, it is cut", "file", name, "from", content.end, "size", len(b))
+		s.o.Logger.Warn("hints: truncating a segment that was partly "+
+			"written before a crash", "file", name, "from", content.end, "size", len(b))
 	}
 	seg := newSegment(seq, content, from)
 	if seg.settled == seg.records {
@@ -212,7 +214,7 @@ func (s *Store) setAside(p *peer, seq uint64, b []byte, content scanned, from in
 			good = append(good, b[r.start:r.end]...)
 		}
 	}
-	s.o.Logger.Error("hints: a segment is damaged: it is set aside, its replica is left to repair",
+	s.o.Logger.Error("hints: a damaged segment was set aside; repair will restore the missed writes",
 		"file", name+corruptSuffix, "hints kept", len(kept.records))
 	if err := s.replaceFile(name+corruptSuffix, b); err != nil {
 		s.o.Logger.Warn("hints: the damaged segment could not be kept", "file", name+corruptSuffix, "error", err)

@@ -38,7 +38,7 @@ func decodeProgress(b []byte) (position, error) {
 		return position{}, fmt.Errorf("%w: progress version %d, this nodedb knows %d", ErrVersion, b[0], progressVersion)
 	}
 	if len(b) != progressBytes {
-		return position{}, fmt.Errorf("progress of %d bytes, want %d", len(b), progressBytes)
+		return position{}, fmt.Errorf("progress of %d bytes, expected %d", len(b), progressBytes)
 	}
 	if crc32.Checksum(b[:17], castagnoli) != binary.LittleEndian.Uint32(b[17:]) {
 		return position{}, errChecksum

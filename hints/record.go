@@ -31,7 +31,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // Reasons why bytes are not a record.
 var (
-	errShort    = errors.New("record is cut short")
+	errShort    = errors.New("record is truncated")
 	errLength   = errors.New("record has an impossible length")
 	errChecksum = errors.New("record's checksum does not match")
 )

@@ -58,7 +58,7 @@ func (s *Store) expire() {
 		if n := p.expireBefore(cutoff); n > 0 {
 			s.stats.expired.Add(n)
 			s.lose(id, n)
-			s.o.Logger.Warn("hints expired, their replica is left to repair", "host_id", id, "hints", n)
+			s.o.Logger.Warn("hints expired; repair will restore the missed writes", "host_id", id, "hints", n)
 			s.markDirty(p)
 		}
 	}
@@ -298,7 +298,7 @@ func (s *Store) answered(p *peer, b *batch, i int, err error) {
 		p.settle(e)
 		s.stats.dropped.Add(1)
 		s.lose(p.id, 1)
-		s.o.Logger.Warn("a hint is dropped: its replica can never take it", "host_id", p.id, "why", err)
+		s.o.Logger.Warn("dropped a hint that its replica permanently refuses", "host_id", p.id, "why", err)
 		s.advance(p)
 	case errors.Is(err, ErrOverloaded):
 		e.state, p.shed = waiting, true
@@ -332,7 +332,7 @@ func (s *Store) unreadable(p *peer, at place, reason error) {
 		}
 		reason = err
 	}
-	s.o.Logger.Error("hints: a segment could not be read, its replay is tried again later", "file", name, "error", reason)
+	s.o.Logger.Error("hints: cannot read a segment; its replay will be retried", "file", name, "error", reason)
 	s.mu.Lock()
 	p.unreadable = true
 	s.mu.Unlock()
@@ -372,7 +372,7 @@ func (s *Store) skipDamage(p *peer, at place, b []byte, reason error) {
 	at.seg.damaged = true
 	s.stats.dropped.Add(lost)
 	s.lose(p.id, max(lost, 1))
-	s.o.Logger.Error("hints: a segment went bad, its replica is left to repair",
+	s.o.Logger.Error("hints: a segment is corrupt; repair will restore the missed writes",
 		"file", s.segmentPath(p.id, at.seg.seq), "offset", at.off, "hints", lost, "error", reason)
 	s.advance(p)
 }

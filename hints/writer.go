@@ -231,7 +231,7 @@ func (s *Store) cutTail(p *peer) error {
 		return s.fail(name, err)
 	}
 	if err != nil && !errors.Is(err, os.ErrNotExist) { // delivered meanwhile
-		s.o.Logger.Warn("hints: the tail of a failed write stays", "file", name, "error", err)
+		s.o.Logger.Warn("hints: cannot truncate a segment after a failed write", "file", name, "error", err)
 	}
 	return nil
 }
@@ -261,7 +261,7 @@ func (s *Store) fail(name string, err error) error {
 	}
 	s.mu.Unlock()
 	if first {
-		s.o.Logger.Error("hints: a sync failed, no hints are taken until a restart", "file", name, "error", err)
+		s.o.Logger.Error("hints: a sync failed; no hints will be stored until the node is restarted", "file", name, "error", err)
 		if s.o.Fatal != nil {
 			s.o.Fatal(err)
 		}
@@ -283,7 +283,7 @@ func (s *Store) removeSegment(p *peer, seg *segment) {
 		err = s.o.FS.Remove(name)
 	}
 	if err != nil {
-		s.o.Logger.Warn("hints: a delivered segment stays", "file", name, "error", err)
+		s.o.Logger.Warn("hints: cannot remove a delivered segment", "file", name, "error", err)
 	}
 }
 

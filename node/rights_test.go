@@ -203,7 +203,7 @@ func TestRevokeEndsARunningInsertSelect(t *testing.T) {
 	}
 	r.run("REVOKE SELECT ON ks.t FROM ann")
 	got := fmt.Sprint(<-answer)
-	if !strings.Contains(got, "no SELECT permission") || !strings.Contains(got, "rows were written, and stay") {
+	if !strings.Contains(got, "no SELECT permission") || !strings.Contains(got, "rows were already written and are not rolled back") {
 		t.Error(got)
 	}
 }

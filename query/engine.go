@@ -256,7 +256,7 @@ func (e *Engine) idFor(s *Session, p *plan.Plan) [16]byte {
 // Prepare plans a statement for Execute.
 func (e *Engine) Prepare(ctx context.Context, s *Session, cql, keyspace string) (*Prepared, error) {
 	if err := ctx.Err(); err != nil {
-		return nil, wire.Errorf(wire.CodeServer, "The request ended before its answer: %v", err)
+		return nil, wire.Errorf(wire.CodeServer, "The request was cancelled or timed out before it completed: %v", err)
 	}
 	m := e.meter(ctx)
 	defer m.Reset()
@@ -268,8 +268,9 @@ func (e *Engine) Prepare(ctx context.Context, s *Session, cql, keyspace string) 
 	st := newStatement(cql, keyspace, planned)
 	st.language = preparedLanguage(s, planned)
 	if st.bytes > e.prepared.maxBytes {
-		return nil, wire.Errorf(wire.CodeInvalid, "A prepared statement of %d bytes would cost %d bytes of memory, the limit is %d "+
-			"(prepared_statements_cache_size); bind its values", len(cql), st.bytes, e.prepared.maxBytes)
+		return nil, wire.Errorf(wire.CodeInvalid, "A prepared statement of %d bytes would use %d bytes of memory, "+
+			"the limit is %d (prepared_statements_cache_size); "+
+			"use bind parameters for its values", len(cql), st.bytes, e.prepared.maxBytes)
 	}
 	id := e.idFor(s, planned)
 	e.prepared.put(id, st)
@@ -374,7 +375,8 @@ func (e *Engine) Batch(ctx context.Context, s *Session, kind BatchKind, sts []Ba
 		return e.sample(s, "BATCH", p, func() (*Result, error) { return e.Batch(ctx, s, kind, sts, p) })
 	}
 	if len(sts) > exec.MaxBatchStatements {
-		return nil, wire.Errorf(wire.CodeInvalid, "A batch may have %d statements, this one has %d", exec.MaxBatchStatements, len(sts))
+		return nil, wire.Errorf(wire.CodeInvalid, "A batch may have at most %d statements, "+
+			"but this one has %d", exec.MaxBatchStatements, len(sts))
 	}
 	kinds := map[BatchKind]cql.BatchKind{BatchLogged: cql.Logged, BatchUnlogged: cql.Unlogged, BatchCounter: cql.CounterBatch}
 	k, ok := kinds[kind]

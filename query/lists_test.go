@@ -131,7 +131,7 @@ func TestListReadsAreBounded(t *testing.T) {
 	}
 	_, err := e.Query(context.Background(), s, strings.Replace(text, "SET ", "SET l[2] = 9, ", 1), testParams())
 	var we *wire.Error
-	if !errors.As(err, &we) || we.Code != wire.CodeInvalid || !strings.Contains(we.Message, "256 times") {
+	if !errors.As(err, &we) || we.Code != wire.CodeInvalid || !strings.Contains(we.Message, "256 list operations") {
 		t.Error(err)
 	}
 }

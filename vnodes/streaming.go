@@ -103,8 +103,8 @@ func (m RangeMove) Sources(target *Node, ready, lost func(*Node) bool) ([]*Node,
 		case lost(n):
 			anyLost = true
 		case !ready(n) && !fault.Planted("vnodes/joiner-copies-too-early"):
-			return nil, fmt.Errorf("%s has data that is still to be streamed, and doesn't answer: start it again or, "+
-				"if it is permanently lost, remove it, which loses what only that node has", n.Address)
+			return nil, fmt.Errorf("%s has data that must still be streamed, but is not responding: start it again or, "+
+				"if it is permanently lost, remove it, which loses the data that only that node has", n.Address)
 		default:
 			departing = append(departing, n)
 		}
@@ -115,7 +115,8 @@ func (m RangeMove) Sources(target *Node, ready, lost func(*Node) bool) ([]*Node,
 	}
 	sources := slices.DeleteFunc(slices.Clone(m.Old), func(n *Node) bool { return !ready(n) || lost(n) })
 	if missing := m.missingForMajorities(sources, lost); len(missing) > 0 {
-		return nil, fmt.Errorf("too few replicas of a range answer to stream it; waiting for %s", strings.Join(missing, ", "))
+		return nil, fmt.Errorf("too few replicas of a range are reachable to stream "+
+			"it; waiting for %s", strings.Join(missing, ", "))
 	}
 	return slices.DeleteFunc(sources, func(n *Node) bool { return n.ID == target.ID }), nil
 }

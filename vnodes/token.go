@@ -32,7 +32,7 @@ func (r Range) Contains(t Token) bool {
 type HostID [16]byte
 
 // ErrHostID says that a text is not a UUID.
-var ErrHostID = errors.New("host id: want a UUID such as 6f1a…-…")
+var ErrHostID = errors.New("host id: expected a UUID such as 6f1a…-…")
 
 // String gives the UUID form, 8-4-4-4-12.
 func (h HostID) String() string {

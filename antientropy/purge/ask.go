@@ -63,13 +63,13 @@ func (p *Purger) ask(ctx context.Context, st *metalog.State, q question) ([]repo
 		case m.ID == p.Self:
 			*r = p.answer(ctx, p.Node.Peer(m), &q)
 		case !p.Node.Alive(m.ID):
-			r.err = errors.New("it is down: start, replace or remove it")
+			r.err = errors.New("the node is down: start, replace or remove it")
 		default:
 			all.Add(1)
 			p.Transport.Send(&rpc.Call{To: p.Node.Peer(m), Verb: rpc.VerbPurge, Body: body, Timeout: askTimeout, Done: func(body []byte, err error) {
 				defer all.Done()
 				if re := (*rpc.RemoteError)(nil); errors.As(err, &re) && (re.Code == rpc.CodeNoHandler || re.Code == rpc.CodeInvalid) {
-					err = errors.New("it runs an older release")
+					err = errors.New("the node runs an older release")
 				}
 				if r.err = err; err == nil {
 					r.err = decode(messageVersion, body, r)
@@ -86,7 +86,7 @@ func (p *Purger) ask(ctx context.Context, st *metalog.State, q question) ([]repo
 			r.byTable[t.Table] = t
 		}
 		if r.Off {
-			r.err = errors.New("it is started with purge: off")
+			r.err = errors.New("the node runs with the setting purge: off")
 		}
 		if r.err != nil {
 			failed = append(failed, fmt.Errorf("%s: %w", st.Members[i].Address, r.err))
@@ -105,7 +105,7 @@ func (p *Purger) serve(ctx context.Context) {
 			var q question
 			if err := decode(messageVersion, in.Body, &q); err != nil {
 				if errors.Is(err, row.ErrVersion) {
-					err = errors.New("purging waits until all nodes run the same release")
+					err = errors.New("tombstone purging is paused until all nodes run the same release")
 				}
 				in.Reply(nil, &rpc.RemoteError{Code: rpc.CodeInvalid, Message: err.Error()})
 				continue

@@ -17,7 +17,7 @@ import (
 )
 
 // ErrOutdated says that a data directory is a copy from before a purge: it may hold rows whose deletions are gone everywhere else.
-var ErrOutdated = errors.New("this data directory is older than the cluster's last purge of deletions")
+var ErrOutdated = errors.New("this data directory is older than the cluster's last tombstone purge")
 
 // ledger is what a node keeps of purging. It is two system entries, written together; older releases know only the first:
 //
@@ -222,7 +222,7 @@ func Outdated(s System, self vnodes.HostID, st *metalog.State) error {
 	}
 	for _, t := range tablesOf(st) {
 		if h := st.Horizons.Of(t.Storage); max(m.Joined, accepted) < h.Epoch && !l[t.Storage].witnessed(h) {
-			return fmt.Errorf("%w, of %s.%s, and would bring deleted rows back", ErrOutdated, t.Keyspace, t.Name)
+			return fmt.Errorf("%w (table %s.%s), and would bring deleted rows back", ErrOutdated, t.Keyspace, t.Name)
 		}
 	}
 	return nil

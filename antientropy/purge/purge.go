@@ -116,7 +116,7 @@ func New(o Options) (*Purger, error) {
 		select {
 		case p.asked <- in:
 		default:
-			in.Reply(nil, &rpc.RemoteError{Code: rpc.CodeOverloaded, Message: "too many questions about tombstones wait"})
+			in.Reply(nil, &rpc.RemoteError{Code: rpc.CodeOverloaded, Message: "too many tombstone purge requests are waiting"})
 		}
 	})
 	return p, nil

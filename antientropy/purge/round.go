@@ -28,7 +28,7 @@ func (p *Purger) drive(ctx context.Context) {
 		}
 		if st := p.Log.State(); st.Members[0].ID == p.Self && !st.Moving() && !p.Off {
 			if raised, err := p.advance(ctx, st); err != nil {
-				p.Logger.Debug("purging waits", "why", err)
+				p.Logger.Debug("tombstone purging is delayed", "why", err)
 			} else if raised {
 				wait = p.Interval / soonShare
 			}
@@ -45,7 +45,7 @@ func (p *Purger) reopenFuture(ctx context.Context, st *metalog.State) {
 			continue
 		}
 		if _, _, err := p.Log.Propose(ctx, &metalog.Entry{Kind: metalog.EntryReopen, Table: t.Storage}); err != nil {
-			p.Logger.Debug("a horizon in the future stays", "keyspace", t.Keyspace, "table", t.Name, "why", err)
+			p.Logger.Debug("cannot reset a purge horizon that is in the future", "keyspace", t.Keyspace, "table", t.Name, "why", err)
 			return
 		}
 	}
@@ -109,7 +109,7 @@ func (p *Purger) next(t *schema.Table, h row.Horizon, reports []report) (to int6
 	for i := range reports {
 		r, ok := reports[i].byTable[t.Storage]
 		if !ok || r.Swept < h.Epoch {
-			return 0, "the sweep"
+			return 0, "the tombstone sweep"
 		}
 		to, due, step = min(to, r.Limit), min(due, r.Census.Due), max(step, rest(&r.Census))
 		newest, newestDue = max(newest, r.Census.Newest), max(newestDue, r.Census.NewestDue)

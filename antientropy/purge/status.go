@@ -54,7 +54,7 @@ func (p *Purger) Status(ctx context.Context) Space {
 		}
 	}
 	if st.Moving() {
-		held, s.HeldBy = "ranges that move", append(s.HeldBy, "ranges that move")
+		held, s.HeldBy = "range streaming", append(s.HeldBy, "range streaming")
 	}
 	for _, t := range tablesOf(st) {
 		s.Tables = append(s.Tables, p.tableStatus(st, t, reports, held))
@@ -81,7 +81,7 @@ func (p *Purger) tableStatus(st *metalog.State, t *schema.Table, reports []repor
 	}
 	switch _, why := p.next(t, h, reports); {
 	case h.Agreed < h.Closed:
-		s.WaitsFor = cmp.Or(held, problem, "the comparison of its replicas")
+		s.WaitsFor = cmp.Or(held, problem, "a repair of its replicas")
 	case waiting > 0 || problem != "":
 		s.WaitsFor = cmp.Or(held, problem, why, "the next round")
 	}

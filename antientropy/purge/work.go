@@ -131,7 +131,7 @@ func (p *Purger) reach(ctx context.Context, st *metalog.State, s *schema.Table, 
 		return p.Node.Delivered(ctx, s, g.From)
 	}
 	if !p.Node.Tidy(g.ring) && !fault.Planted("purge/former-owner-keeps-rows") {
-		return errors.New("it has yet to delete ranges that it gave up")
+		return errors.New("the node has not yet cleaned up ranges that it no longer owns")
 	}
 	lifeOf := make(map[vnodes.HostID]uint64, len(g.lives))
 	for i, life := range g.lives {

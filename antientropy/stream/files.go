@@ -36,7 +36,7 @@ const (
 )
 
 // ErrNoFiles says that a node runs a release that gives no sorted files.
-var ErrNoFiles = errors.New("stream: the node gives no sorted files")
+var ErrNoFiles = errors.New("stream: the node's release cannot stream SSTables")
 
 // FileRequest asks for the next file of a range.
 type FileRequest struct {
@@ -68,7 +68,7 @@ func (r *FileRequest) encode() []byte {
 
 func (r *FileRequest) decode(b []byte) (err error) {
 	if len(b) < fileAskBytes || b[0] != fileVersion {
-		return errors.New("no request for a file of version 1")
+		return errors.New("not a version 1 file request")
 	}
 	be := binary.BigEndian
 	r.Ring, r.Needs, r.Table = be.Uint64(b[1:]), be.Uint64(b[9:]), row.StorageID(be.Uint32(b[17:]))
@@ -178,7 +178,7 @@ func (g *Giver) give(in *rpc.Inbound, buf []byte) ([]byte, error) {
 	case g.turns <- struct{}{}:
 		defer func() { <-g.turns }()
 	case <-ctx.Done():
-		return nil, &rpc.RemoteError{Code: rpc.CodeExpired, Message: "stream: the request expired while it waited"}
+		return nil, &rpc.RemoteError{Code: rpc.CodeExpired, Message: "stream: the request timed out in the queue"}
 	}
 	if rate := g.Throttle.Load(); rate > 0 {
 		r.Bytes = int(min(int64(r.Bytes), rate)) // no burst of more than a second
@@ -188,7 +188,7 @@ func (g *Giver) give(in *rpc.Inbound, buf []byte) ([]byte, error) {
 		return nil, err
 	}
 	if ring := g.Ring(); ring != r.Ring { // behind the read: under another ring the range may have been deleted here
-		return nil, &rpc.RemoteError{Code: rpc.CodeNotOwner, Epoch: ring, Message: fmt.Sprintf("stream: the ring here is that of epoch %d", ring)}
+		return nil, &rpc.RemoteError{Code: rpc.CodeNotOwner, Epoch: ring, Message: fmt.Sprintf("stream: this node has the ring of epoch %d", ring)}
 	}
 	g.Gave(len(file))
 	return (&File{Bytes: file, Stop: stop, Pause: g.pause(len(file))}).encode(in.Body), nil

@@ -79,7 +79,7 @@ func decodeRequest(body []byte) (*Request, []merkle.Interval, error) {
 		return nil, nil, err
 	}
 	if r.Version != messageVersion {
-		return nil, nil, fmt.Errorf("message version %d, want %d: mixed nodedb versions?", r.Version, messageVersion)
+		return nil, nil, fmt.Errorf("message version %d, expected %d: mixed nodedb versions?", r.Version, messageVersion)
 	}
 	if r.Op == OpSuspect {
 		if len(r.Record) != len(vnodes.HostID{}) {
@@ -108,7 +108,7 @@ func decodeRequest(body []byte) (*Request, []merkle.Interval, error) {
 		}
 	}
 	if r.Skip < 0 || r.Skip > things {
-		return nil, nil, fmt.Errorf("a request that goes on at %d of %d", r.Skip, things)
+		return nil, nil, fmt.Errorf("a request that resumes at %d of %d", r.Skip, things)
 	}
 	return r, ivs, nil
 }
@@ -119,7 +119,7 @@ func decodeReply(body []byte) (*Reply, error) {
 		return nil, fmt.Errorf("malformed answer: %w", err)
 	}
 	if r.Version != messageVersion {
-		return nil, fmt.Errorf("answer of version %d, want %d: mixed nodedb versions?", r.Version, messageVersion)
+		return nil, fmt.Errorf("response of version %d, expected %d: mixed nodedb versions?", r.Version, messageVersion)
 	}
 	return r, nil
 }

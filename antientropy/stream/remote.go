@@ -110,12 +110,12 @@ func (r *remote) pages(ctx context.Context, verb rpc.Verb, q Request, things int
 		}
 		if p.Skip < 0 {
 			if q.Op != OpFetch && got != things-from {
-				return fmt.Errorf("an answer about %d of %d", got, things-from)
+				return fmt.Errorf("a response that covers %d of %d", got, things-from)
 			}
 			return nil
 		}
 		if p.Skip < from || p.Skip > things || (p.Skip == from && (len(p.After) == 0 || bytes.Equal(p.After, q.After))) {
-			return fmt.Errorf("an answer that gets nowhere: at %d of %d", p.Skip, things)
+			return fmt.Errorf("a response that makes no progress: at %d of %d", p.Skip, things)
 		}
 		q.Skip, q.After = p.Skip, p.After
 	}
@@ -219,7 +219,7 @@ func (r *remote) fetch(ctx context.Context, ivs []merkle.Interval, want [][]uint
 func checkMutation(b []byte, table row.StorageID) error {
 	m, rest, err := row.DecodeMutation(b)
 	if err == nil && (len(rest) > 0 || m.Storage != table) {
-		err = fmt.Errorf("not one for storage %d", table)
+		err = fmt.Errorf("not a mutation for storage %d", table)
 	}
 	return err
 }

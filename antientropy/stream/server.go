@@ -170,13 +170,15 @@ func (s *Server) admitted(in *rpc.Inbound, r *Request, ivs []merkle.Interval) {
 func (s *Server) owns(r *Request) error {
 	view := s.View()
 	if view.Ring.Epoch() > r.Ring {
-		return &rpc.RemoteError{Code: rpc.CodeNotOwner, Epoch: view.Epoch, Message: fmt.Sprintf("not the owner under the ring of epoch %d", view.Ring.Epoch())}
+		return &rpc.RemoteError{Code: rpc.CodeNotOwner, Epoch: view.Epoch, Message: fmt.Sprintf("not a replica of this "+
+			"range in the ring of epoch %d", view.Ring.Epoch())}
 	}
 	if _, ok := view.Catalog.TableByStorage(r.Storage); !ok {
 		return &rpc.RemoteError{Code: rpc.CodeDropped, Message: fmt.Sprintf("the table (storage %d) was dropped or truncated", r.Storage)}
 	}
 	if s.Pending != nil && s.Pending(r.Storage) {
-		return &rpc.RemoteError{Code: rpc.CodeNotReady, Message: "the replica was restarted and waits for the memory table's rows"}
+		return &rpc.RemoteError{Code: rpc.CodeNotReady, Message: "the replica was restarted and is still reloading the " +
+			"memory table's rows"}
 	}
 	return nil
 }
@@ -201,7 +203,8 @@ func (s *Server) enqueue(in *rpc.Inbound, r *Request, ivs []merkle.Interval) {
 	select {
 	case s.jobs <- job:
 	default:
-		in.Reply(nil, &rpc.RemoteError{Code: rpc.CodeOverloaded, Message: "too many anti-entropy requests wait on the replica"})
+		in.Reply(nil, &rpc.RemoteError{Code: rpc.CodeOverloaded, Message: "too many anti-entropy requests are " +
+			"waiting on the replica"})
 	}
 }
 
@@ -311,7 +314,7 @@ func (a *answer) interval(ctx context.Context, index int, iv *merkle.Interval, p
 	}
 	if after != nil {
 		if after.Compare(&rest.Lower) < 0 || after.Compare(&iv.Upper) > 0 {
-			return nil, 0, invalid(errors.New("a request that goes on outside its interval"))
+			return nil, 0, invalid(errors.New("a request that resumes outside its interval"))
 		}
 		rest.Lower = *after
 	}

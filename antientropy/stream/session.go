@@ -180,7 +180,7 @@ func (s *Session) applyPart(ctx context.Context, mutations [][]byte) error {
 	select {
 	case err := <-ch:
 		if err != nil {
-			return &ownError{fmt.Errorf("write what a peer had: %w", err)}
+			return &ownError{fmt.Errorf("write the rows received from a peer: %w", err)}
 		}
 		return nil
 	case <-ctx.Done():

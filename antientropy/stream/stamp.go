@@ -79,7 +79,7 @@ func (r *remote) stamp(ctx context.Context) (Stamp, error) {
 	}
 	lists, err := merkle.DecodeLists(p.Lists)
 	if err != nil || len(lists) != 1 || len(lists[0]) != 2 {
-		return Stamp{}, fmt.Errorf("an answer that is no stamp: %x", p.Lists)
+		return Stamp{}, fmt.Errorf("the response is not a change stamp: %x", p.Lists)
 	}
 	return Stamp{Life: lists[0][0], Version: lists[0][1]}, nil
 }
@@ -87,7 +87,7 @@ func (r *remote) stamp(ctx context.Context) (Stamp, error) {
 // stamp answers OpStamp.
 func (s *Server) stamp(r *Request, ivs []merkle.Interval) ([]byte, error) {
 	if s.Stamp == nil || len(ivs) != 1 || !ivs[0].Tokens() {
-		return nil, invalid(errors.New("no stamp is kept of that"))
+		return nil, invalid(errors.New("no change stamp is kept for the requested interval"))
 	}
 	stamp, err := s.Stamp(r.Storage, vnodes.Range{Start: ivs[0].Lower.Token, End: ivs[0].Upper.Token})
 	if err != nil {

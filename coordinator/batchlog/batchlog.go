@@ -138,7 +138,7 @@ func Open(o Options) (*Log, error) {
 func idOf(key string) (id coordinator.BatchID, err error) {
 	raw, err := hex.DecodeString(strings.TrimPrefix(key, keyPrefix))
 	if err != nil || len(raw) != len(id) {
-		return id, fmt.Errorf("%w: %q is no key of a batch", storage.ErrCorrupt, key)
+		return id, fmt.Errorf("%w: %q is not a batch log key", storage.ErrCorrupt, key)
 	}
 	return coordinator.BatchID(raw), nil
 }

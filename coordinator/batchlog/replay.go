@@ -20,7 +20,7 @@ const (
 
 // errVanished says that an entry is not in the store: not yet, or not any more. Once it was there, its batch had ended before: of a message that came twice
 // the second was taken for a new entry, whose key went with the deletion of the first.
-var errVanished = errors.New("its bytes are not in the store")
+var errVanished = errors.New("the batch log entry is missing from storage")
 
 // SetThrottle changes Options.BytesPerSecond, from the next second on.
 func (l *Log) SetThrottle(bytesPerSecond int64) { l.rate.Store(cmp.Or(bytesPerSecond, 1<<20)) }
@@ -104,7 +104,7 @@ func (l *Log) tried(e *entry, err error) {
 	}
 	l.stats.failed.Inc()
 	if e.tries++; e.tries%warnEvery == 0 {
-		l.Logger.Warn("a logged batch could not be written yet", "batch", keyOf(e.id), "tries", e.tries, "why", err)
+		l.Logger.Warn("cannot replay a logged batch yet; will retry", "batch", keyOf(e.id), "tries", e.tries, "why", err)
 	}
 	e.due = time.Now().Add(l.After)
 	l.mu.due = append(l.mu.due, e)

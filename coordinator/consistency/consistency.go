@@ -47,7 +47,7 @@ func ParseLevel(s string) (Level, error) {
 			return Level(i), nil
 		}
 	}
-	return 0, fmt.Errorf("%w %q: want one of %s", ErrUnknownLevel, s, strings.Join(names[:], ", "))
+	return 0, fmt.Errorf("%w %q: expected one of %s", ErrUnknownLevel, s, strings.Join(names[:], ", "))
 }
 
 // String is the name in capitals.

@@ -62,7 +62,7 @@ func (t *Tracker) StartWrite(l Level, r *vnodes.Replicas, rep vnodes.Replication
 		return err
 	}
 	if l.IsSerial() {
-		return fmt.Errorf("%w: %s is for conditional updates (IF); use QUORUM or LOCAL_QUORUM to write", ErrLevelRefused, l)
+		return fmt.Errorf("%w: %s is for lightweight transactions (IF); use QUORUM or LOCAL_QUORUM to write", ErrLevelRefused, l)
 	}
 	t.start(l, r, rep, localDC)
 	return nil
@@ -71,7 +71,7 @@ func (t *Tracker) StartWrite(l Level, r *vnodes.Replicas, rep vnodes.Replication
 // NewSerial tracks a round of a lightweight transaction among all of r.All(), at SERIAL or LOCAL_SERIAL.
 func NewSerial(l Level, r *vnodes.Replicas, rep vnodes.Replication, localDC string) (*Tracker, error) {
 	if !l.IsSerial() {
-		return nil, fmt.Errorf("%w: a conditional update needs SERIAL or LOCAL_SERIAL, not %s", ErrLevelRefused, l)
+		return nil, fmt.Errorf("%w: a lightweight transaction requires SERIAL or LOCAL_SERIAL, not %s", ErrLevelRefused, l)
 	}
 	if fault.Planted("consistency/read-met-by-old-owners") {
 		r = &vnodes.Replicas{Old: r.Old, New: r.Old}
@@ -88,7 +88,7 @@ func NewRead(l Level, r *vnodes.Replicas, rep vnodes.Replication, localDC string
 		return nil, err
 	}
 	if l == Any {
-		return nil, fmt.Errorf("%w: ANY is for writes; use ONE to read", ErrLevelRefused)
+		return nil, fmt.Errorf("%w: ANY is only for writes; use ONE to read", ErrLevelRefused)
 	}
 	t := new(Tracker)
 	t.start(l, r, rep, localDC)

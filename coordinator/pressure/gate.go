@@ -55,7 +55,7 @@ type holder struct {
 var shares = [...]struct {
 	part  int64
 	whose string
-}{{2, "of this connection"}, {8, "to this keyspace"}, {4, "to this partition"}}
+}{{2, "from this connection"}, {8, "to this keyspace"}, {4, "to this partition"}}
 
 type clientKey struct{}
 
@@ -77,7 +77,7 @@ func (g *Gate) Enter(ctx context.Context, keyspace string, token vnodes.Token) (
 	p := Place{[...]holder{{client: cmp.Or[any](ctx.Value(clientKey{}), clientKey{})}, {keyspace: keyspace}, {token: token}}}
 	if whose := g.take(&p, others); whose != "" {
 		g.Leave()
-		return nil, "too many requests " + whose + " wait on this coordinator; nothing was done, try again later"
+		return nil, "too many requests " + whose + " are waiting on this coordinator; nothing was done, try again later"
 	}
 	return new(p), ""
 }
@@ -85,7 +85,7 @@ func (g *Gate) Enter(ctx context.Context, keyspace string, token vnodes.Token) (
 func (g *Gate) take(p *Place, others int64) (whose string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	free, most, whose := g.limit(others)-others, int64(0), "of all clients"
+	free, most, whose := g.limit(others)-others, int64(0), "from all clients"
 	for i, h := range p.holders {
 		if h == (holder{}) || fault.Planted("pressure/first-come-takes-all") {
 			continue

@@ -20,7 +20,7 @@ const (
 )
 
 // ErrWatched refuses one watch too many.
-var ErrWatched = errors.New("too many are looking for hot partitions here")
+var ErrWatched = errors.New("too many requests are already sampling hot partitions on this node")
 
 // Partition names one.
 type Partition struct {

@@ -22,7 +22,7 @@ func (c *cursor) open(page []byte) (stop *row.Position, err error) {
 			return nil, err
 		}
 		if c.event == row.PageCount {
-			return nil, fmt.Errorf("%w: rows were asked for, a page has their number", row.ErrCorrupt)
+			return nil, fmt.Errorf("%w: rows were requested, but a page has only a row count", row.ErrCorrupt)
 		}
 	}
 	stop = c.reader.Stop()

@@ -326,7 +326,7 @@ func TestLargeRepairsAreSplit(t *testing.T) {
 	got, headers := 0, 0
 	for _, m := range answer.Repairs[1] {
 		if m.Size() > limits.Part || m.CheckSize() != nil {
-			t.Errorf("a repair of %d bytes, want at most %d", m.Size(), limits.Part)
+			t.Errorf("a repair of %d bytes, expected at most %d", m.Size(), limits.Part)
 		}
 		got += len(m.Rows)
 		if m.Header != nil {

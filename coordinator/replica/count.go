@@ -59,9 +59,10 @@ func (r *Replica) handleCount(in *rpc.Inbound) {
 	case err != nil:
 		err = &rpc.RemoteError{Code: rpc.CodeInvalid, Message: "count: " + err.Error()}
 	case m.Life != r.Incarnation:
-		err = &rpc.RemoteError{Code: rpc.CodeOtherLife, Epoch: r.Incarnation, Message: "the request to count is for an earlier process of this node"}
+		err = &rpc.RemoteError{Code: rpc.CodeOtherLife, Epoch: r.Incarnation, Message: "the counter update was sent before " +
+			"this node restarted"}
 	case !r.counts.first(m.Sender, m.Number):
-		err = &rpc.RemoteError{Code: rpc.CodeInternal, Message: "the request to count came twice"}
+		err = &rpc.RemoteError{Code: rpc.CodeInternal, Message: "the counter update was received twice"}
 	}
 	if err != nil {
 		in.Reply(nil, err)
@@ -113,7 +114,8 @@ func (c *counts) enter(r *Replica, one *counted) (*countLane, error) {
 	defer c.mu.Unlock()
 	if lane := c.lanes[key]; lane != nil {
 		if len(lane.waiting) == maxCountWaiting {
-			return nil, &rpc.RemoteError{Code: rpc.CodeOverloaded, Message: "too many increments wait for one partition"}
+			return nil, &rpc.RemoteError{Code: rpc.CodeOverloaded, Message: "too many counter updates are waiting " +
+				"for one partition"}
 		}
 		lane.waiting = append(lane.waiting, one)
 		return nil, nil
@@ -176,7 +178,7 @@ func (l *countLane) round() {
 	for _, one := range l.take() {
 		err := r.owns(view, &one.m.Fence, one.in.Storage)
 		if err == nil && now.After(one.m.Until) {
-			err = &rpc.RemoteError{Code: rpc.CodeExpired, Message: "the request to count expired while it waited"}
+			err = &rpc.RemoteError{Code: rpc.CodeExpired, Message: "the counter update timed out in the queue"}
 		}
 		if err == nil && r.Grow != nil { // before it counts: a cell that the other owners refuse would be counted here alone
 			err = r.Grow([]row.Mutation{*one.in})
@@ -202,7 +204,7 @@ func (l *countLane) round() {
 				one.done(nil, err)
 				continue
 			}
-			one.m.Trace.Add("Counted, synced as commitlog_sync asks")
+			one.m.Trace.Add("Applied the counter update, synced according to commitlog_sync")
 			one.done(&one.out, nil)
 		}
 	}})

@@ -61,7 +61,8 @@ func stale(h row.Horizon, admitted uint64) int64 {
 // checkReopened refuses a mutation that this replica can neither write nor ignore. Its sender tries again.
 func (r *Replica) checkReopened(view *coordinator.View, m *coordinator.WriteMessage, mutation *row.Mutation) error {
 	if mutation.Admitted > view.Epoch { // a logged batch, from a node that doesn't know of the reopening either
-		return &rpc.RemoteError{Code: rpc.CodeStale, Epoch: view.Epoch, Message: "the replica does not know yet that the table was reopened"}
+		return &rpc.RemoteError{Code: rpc.CodeStale, Epoch: view.Epoch, Message: "the replica has not yet learned that the " +
+			"table was reopened for old timestamps"}
 	}
 	if !m.Repair {
 		return nil
@@ -69,7 +70,8 @@ func (r *Replica) checkReopened(view *coordinator.View, m *coordinator.WriteMess
 	// A repair that was read before the last agreement may hold purged rows as well as writes into the reopened past.
 	h := view.Horizons.Of(mutation.Storage)
 	if m.Needs < h.Epoch && mutation.MinTimestamp() <= stale(h, 0) {
-		return &rpc.RemoteError{Code: rpc.CodeNotOwner, Epoch: view.Epoch, Message: "the repair was read before the table's last purge"}
+		return &rpc.RemoteError{Code: rpc.CodeNotOwner, Epoch: view.Epoch, Message: "the repair data was read before the " +
+			"table's last tombstone purge"}
 	}
 	return nil
 }

@@ -41,7 +41,7 @@ func traceWrite(m *coordinator.WriteMessage, err error) {
 		m.Trace.Addf("Applying %d mutation(s), %d bytes, failed: %v", n, size, err)
 		return
 	}
-	m.Trace.Addf("Applied %d mutation(s), %d bytes, synced as commitlog_sync asks", n, size)
+	m.Trace.Addf("Applied %d mutation(s), %d bytes, synced according to commitlog_sync", n, size)
 }
 
 func traceRead(m *coordinator.ReadMessage, page []byte) {

@@ -68,9 +68,9 @@ func TestTrace(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		wantSteps(t, steps, "10.0.0.1 Leaving 1 hint(s) for /10.0.0.3")
+		wantSteps(t, steps, "10.0.0.1 Storing 1 hint(s) for /10.0.0.3")
 		wantSteps(t, steps, "10.0.0.1 Sending WRITE of 1 mutation(s) to /10.0.0.2", "10.0.0.2 WRITE message received from /10.0.0.1",
-			"10.0.0.2 Applied 1 mutation(s)", "10.0.0.1 WRITE answered by /10.0.0.2 after 1ms", "10.0.0.1 The write is answered")
+			"10.0.0.2 Applied 1 mutation(s)", "10.0.0.1 WRITE answered by /10.0.0.2 after 1ms", "10.0.0.1 The write is complete")
 		if _, err := c.nodes[0].tracedRead(consistency.All, "k"); err == nil {
 			t.Error("ALL with a dead replica")
 		}
@@ -82,7 +82,7 @@ func TestTrace(t *testing.T) {
 		}
 		wantSteps(t, steps, "digests of the others: /10.0.0.", "Sending READ of DIGEST to /10.0.0.", "10.0.0.3 READ message received from /10.0.0.1",
 			"10.0.0.3 Read 0 row(s)", "The digests differ", "Sending READ of DATA to /10.0.0.3", "Sending REPAIR of 1 mutation(s) to /10.0.0.3",
-			"10.0.0.3 WRITE message received", "10.0.0.3 Applied 1 mutation(s)", "REPAIR answered by /10.0.0.3", "The read is answered")
+			"10.0.0.3 WRITE message received", "10.0.0.3 Applied 1 mutation(s)", "REPAIR answered by /10.0.0.3", "The read is complete")
 
 		c.nodes[2].store.fail = storage.ErrDiskFull
 		if steps, err = c.nodes[0].tracedWrite(consistency.All, mutation("k", 2, "b", 11)); err == nil {
@@ -114,6 +114,6 @@ func TestTraceSpeculation(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		wantSteps(t, steps, "Sending READ of DATA", "speculative retry", "Sending READ of DATA", "DATA answered by", "The read is answered")
+		wantSteps(t, steps, "Sending READ of DATA", "speculative retry", "Sending READ of DATA", "DATA answered by", "The read is complete")
 	})
 }

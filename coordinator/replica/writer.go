@@ -131,7 +131,7 @@ func (w *writer) pushBackground(q *queued) error {
 	case w.background <- *q:
 		return nil
 	default:
-		return &rpc.RemoteError{Code: rpc.CodeOverloaded, Message: "too many hints wait for the replica's disk"}
+		return &rpc.RemoteError{Code: rpc.CodeOverloaded, Message: "too many hints are waiting for the replica's disk"}
 	}
 }
 
@@ -147,7 +147,7 @@ func (w *writer) push(q *queued) error {
 	waiting := len(w.mu.queue) - w.mu.head
 	if waiting >= maxQueuedWrites || waiting > 0 && w.mu.bytes+q.size > w.mostBytes {
 		w.mu.Unlock()
-		return &rpc.RemoteError{Code: rpc.CodeOverloaded, Message: "too many writes wait for the replica's disk"}
+		return &rpc.RemoteError{Code: rpc.CodeOverloaded, Message: "too many writes are waiting for the replica's disk"}
 	}
 	if waiting == 0 {
 		w.touch()

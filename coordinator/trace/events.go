@@ -37,7 +37,7 @@ func Encode(dst []byte, events []Event) []byte {
 // Decode reads events. Errors are ErrMalformed.
 func Decode(body []byte) ([]Event, error) {
 	if len(body) < 3 || body[0] != version {
-		return nil, fmt.Errorf("%w: want version %d and a count", ErrMalformed, version)
+		return nil, fmt.Errorf("%w: expected version %d and a count", ErrMalformed, version)
 	}
 	n, body := int(binary.LittleEndian.Uint16(body[1:])), body[3:]
 	if n > MaxEvents {
@@ -47,7 +47,7 @@ func Decode(body []byte) ([]Event, error) {
 	for i := range events {
 		e := &events[i]
 		if len(body) < eventSize {
-			return nil, fmt.Errorf("%w: cut short in event %d of %d", ErrMalformed, i+1, n)
+			return nil, fmt.Errorf("%w: truncated in event %d of %d", ErrMalformed, i+1, n)
 		}
 		e.At = time.UnixMicro(int64(binary.LittleEndian.Uint64(body)))
 		e.Elapsed = time.Duration(binary.LittleEndian.Uint32(body[8:])) * time.Microsecond
@@ -62,7 +62,7 @@ func Decode(body []byte) ([]Event, error) {
 		body = body[eventSize+thread+activity:]
 	}
 	if len(body) != 0 {
-		return nil, fmt.Errorf("%w: %d bytes behind the last event", ErrMalformed, len(body))
+		return nil, fmt.Errorf("%w: %d extra bytes after the last event", ErrMalformed, len(body))
 	}
 	return events, nil
 }

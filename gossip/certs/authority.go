@@ -84,7 +84,7 @@ func write(dir, name string, t, parent *x509.Certificate, key, by *ecdsa.Private
 func create(name string, text []byte, mode fs.FileMode) error {
 	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
 	if errors.Is(err, fs.ErrExist) {
-		return fmt.Errorf("%s is there already: move it away if another one shall take its place", name)
+		return fmt.Errorf("%s already exists: move it away to create a new one", name)
 	}
 	if err != nil {
 		return err
@@ -116,15 +116,15 @@ func IssueClient(dir, name string) error {
 
 func issue(dir, name string, t *x509.Certificate, node bool) error {
 	if name == "" || name != filepath.Base(name) || name == "ca" {
-		return fmt.Errorf("%q can't be the name of a certificate's files", name)
+		return fmt.Errorf("%q is not a valid file name for a certificate", name)
 	}
 	authority, err := load(Files{Cert: filepath.Join(dir, AuthorityCert), Key: filepath.Join(dir, AuthorityKey)})
 	if err != nil {
-		return fmt.Errorf("there is no authority in %s (nodedb cert authority makes one): %w", dir, err)
+		return fmt.Errorf("there is no certificate authority (CA) in %s (create one with nodedb cert authority): %w", dir, err)
 	}
 	by, ok := authority.cert.PrivateKey.(*ecdsa.PrivateKey)
 	if !ok || !authority.cert.Leaf.IsCA {
-		return fmt.Errorf("%s is no authority that nodedb cert made", filepath.Join(dir, AuthorityCert))
+		return fmt.Errorf("%s is not a certificate authority (CA) created by nodedb cert", filepath.Join(dir, AuthorityCert))
 	}
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {

@@ -93,10 +93,10 @@ func load(f Files) (*loaded, error) {
 	if f.CA != "" {
 		text, err := read(f.CA)
 		if err != nil {
-			return nil, fmt.Errorf("the authorities' certificates: %w", err)
+			return nil, fmt.Errorf("the CA certificates: %w", err)
 		}
 		if l.authorities = x509.NewCertPool(); !l.authorities.AppendCertsFromPEM(text) {
-			return nil, fmt.Errorf("%s holds no certificate", f.CA)
+			return nil, fmt.Errorf("%s contains no certificate", f.CA)
 		}
 	}
 	if f.Cert != "" || f.Key != "" {
@@ -133,7 +133,7 @@ func (l *loaded) configure() {
 }
 
 // ErrNoNode is why a node refuses a certificate of its own authority.
-var ErrNoNode = errors.New("the certificate is a client's, not a node's")
+var ErrNoNode = errors.New("the certificate is a client certificate, not a node certificate")
 
 // isNode tells nodes from people that have a certificate of the same authority: only nodes' are for servers, too.
 func isNode(s tls.ConnectionState) error {
@@ -158,7 +158,7 @@ func (k *Keeper) current() *loaded {
 	k.seen = seen
 	fresh, err := load(k.files)
 	if err != nil { // half of them may be there: the other half changes the stamps again
-		k.logger.Warn("the certificate's files changed and can't be used: the former ones stay in use", "why", err)
+		k.logger.Warn("cannot load the changed certificate files; the previous certificate stays in use", "why", err)
 		return k.now
 	}
 	k.now = fresh
@@ -169,7 +169,7 @@ func (k *Keeper) current() *loaded {
 
 func (k *Keeper) watchEnd() {
 	if leaf := k.now.cert.Leaf; leaf != nil && time.Until(leaf.NotAfter) < warnBefore {
-		k.logger.Warn("the certificate ends soon, or has ended", "file", k.files.Cert, "end", leaf.NotAfter)
+		k.logger.Warn("the certificate expires soon, or has expired", "file", k.files.Cert, "end", leaf.NotAfter)
 	}
 }
 

@@ -108,7 +108,7 @@ func TestDoors(t *testing.T) {
 		{Door{Config: node.ForClients(false)}, open(t, ours, "").To("localhost"), "hello", "", ""},
 		{Door{Config: node.ForClients(false)}, open(t, ours, "").To("10.0.0.9"), "", "not 10.0.0.9", "bad certificate"},
 		{Door{Config: node.ForClients(false)}, open(t, other, "").To("127.0.0.1"), "", "unknown authority", "bad certificate"},
-		{Door{Config: node.ForClients(false), Refusal: []byte("TLS!!")}, nil, "TLS!!", "", "doesn't speak TLS"},
+		{Door{Config: node.ForClients(false), Refusal: []byte("TLS!!")}, nil, "TLS!!", "", "does not use TLS"},
 		{Door{Config: node.ForClients(false), Plain: true}, nil, "hello", "", ""},
 		{Door{Config: node.ForClients(false), Plain: true}, open(t, ours, "").To("127.0.0.1"), "hello", "", ""},
 		{Door{Config: node.ForClients(true)}, open(t, ours, "ann").To("127.0.0.1"), "hello", "", ""},
@@ -171,11 +171,11 @@ func TestAuthority(t *testing.T) {
 		err  error
 		want string
 	}{
-		{Found(dir), "is there already"},
-		{IssueNode(dir, "127.0.0.1"), "is there already"},
-		{IssueNode(dir, "../x"), "can't be the name"},
-		{IssueClient(dir, "ca"), "can't be the name"},
-		{IssueNode(t.TempDir(), "10.0.0.1"), "nodedb cert authority makes one"},
+		{Found(dir), "already exists"},
+		{IssueNode(dir, "127.0.0.1"), "already exists"},
+		{IssueNode(dir, "../x"), "is not a valid file name"},
+		{IssueClient(dir, "ca"), "is not a valid file name"},
+		{IssueNode(t.TempDir(), "10.0.0.1"), "create one with nodedb cert authority"},
 	} {
 		if !strings.Contains(fmt.Sprint(c.err), c.want) {
 			t.Errorf("%v, want %s", c.err, c.want)

@@ -25,8 +25,8 @@ type Door struct {
 
 // Errors of a Door's connections.
 var (
-	ErrPlain = errors.New("the other side doesn't speak TLS, which this port wants")
-	errEarly = errors.New("nothing was heard yet")
+	ErrPlain = errors.New("the peer does not use TLS, which this port requires")
+	errEarly = errors.New("no data was received yet")
 )
 
 // Accept implements net.Listener.

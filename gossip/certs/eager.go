@@ -14,7 +14,7 @@ const (
 	maxHeld    = 1 << 20  // reached only by a peer that asks for new keys, and doesn't read
 )
 
-var errUnread = errors.New("the other side doesn't read what it asks TLS for")
+var errUnread = errors.New("the peer is not reading the TLS responses that it requested")
 
 // socket lies below TLS, which can't take up a write that was cut short. So after the handshake none is: what the kernel has no room for is held.
 type socket struct {

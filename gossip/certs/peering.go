@@ -28,7 +28,8 @@ type Peering struct {
 }
 
 // ErrNoSecret says that a node's key file isn't one that `nodedb cert node` made.
-var ErrNoSecret = errors.New("the key's file has no " + secretBlock + ", which all nodes of a cluster share: nodedb cert node puts it there")
+var ErrNoSecret = errors.New("the key file has no " + secretBlock + ", which all nodes of a cluster share: " +
+	"create the key file with nodedb cert node")
 
 // Check says why a Keeper's files aren't enough for a Peering.
 func (k *Keeper) Check() error {
@@ -45,7 +46,7 @@ func (p *Peering) Accepted(c net.Conn) net.Conn {
 
 func (p *Peering) refused(from net.Addr, err error) {
 	if p.told.now() {
-		p.Logger.Warn("a connection that should be another node's was refused", "from", from.String(), "why", err)
+		p.Logger.Warn("refused a connection on the internode port", "from", from.String(), "why", err)
 	}
 }
 
@@ -77,7 +78,8 @@ func (p *Peering) Dial(ctx context.Context, d *net.Dialer, addr string) (net.Con
 		return nil, err
 	}
 	if p.told.now() {
-		p.Logger.Info("another node doesn't speak TLS with this one; it is spoken to without (internode_encryption: optional)", "node", addr, "why", err)
+		p.Logger.Info("another node does not use TLS; connecting to it without encryption "+
+			"(internode_encryption: optional)", "node", addr, "why", err)
 	}
 	return d.DialContext(ctx, "tcp", addr)
 }
@@ -88,7 +90,8 @@ func (p *Peering) reportOtherName(host string, cert *x509.Certificate) {
 		return
 	}
 	if _, told := p.misnamed.LoadOrStore(host+" "+cert.SerialNumber.String(), true); !told {
-		p.Logger.Warn("a node's certificate does not name its address; it is accepted, as any node certificate of tls_ca is",
+		p.Logger.Warn("a node's certificate does not include its address; accepting it because it is a node certificate "+
+			"signed by tls_ca",
 			"address", host, "subject", cert.Subject.String(), "issuer", cert.Issuer.String())
 	}
 }

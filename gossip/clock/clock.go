@@ -17,7 +17,7 @@ import (
 var ErrSkew = errors.New("clock: timestamp too far in the future")
 
 // errSlow is what Err says while the disk takes longer than patience to store a ceiling.
-var errSlow = errors.New("clock: the ceiling is not stored yet: the disk is slow")
+var errSlow = errors.New("clock: the timestamp ceiling is not stored yet because the disk is slow")
 
 const (
 	// DefaultMaxSkew is how far ahead of its own time other nodes may push a clock, and how far its wall clock may jump.
@@ -151,7 +151,8 @@ func (c *HLC) Now() int64 {
 func (c *HLC) Update(seen int64) error {
 	if ahead := seen - c.Stamp(); ahead > c.maxSkew.Microseconds() {
 		c.suspect()
-		return fmt.Errorf("%w: %v ahead of this node's clock, at most %v are allowed; set the clocks of both nodes (NTP)",
+		return fmt.Errorf("%w: %v ahead of this node's clock, at most %v are allowed; "+
+			"synchronize the clocks of both nodes with NTP",
 			ErrSkew, time.Duration(ahead)*time.Microsecond, c.maxSkew)
 	}
 	c.lift(seen)

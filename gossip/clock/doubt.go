@@ -55,7 +55,8 @@ func (c *HLC) compare() (suspect bool) {
 	if d := c.doubt.Load(); d != nil && within(jump-d.jump, c.maxSkew) {
 		return false
 	}
-	c.doubt.Store(&doubt{jump: jump, err: fmt.Errorf("this machine's wall clock has jumped by %s; timestamps go on from before the jump", span(jump))})
+	c.doubt.Store(&doubt{jump: jump, err: fmt.Errorf("this machine's wall clock has jumped by %s; "+
+		"timestamps continue from the time before the jump", span(jump))})
 	return true
 }
 

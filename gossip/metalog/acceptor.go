@@ -89,7 +89,7 @@ func (l *Log) accept(m *ask) (*vote, error) {
 		return v, err
 	}
 	if len(m.Value) == 0 || len(m.Value) > maxEntryBytes {
-		return nil, fmt.Errorf("%w: an entry of %d bytes; want 1 to %d", ErrCorrupt, len(m.Value), maxEntryBytes)
+		return nil, fmt.Errorf("%w: an entry of %d bytes; expected 1 to %d", ErrCorrupt, len(m.Value), maxEntryBytes)
 	}
 	v := &vote{}
 	err := l.vote(m.Epoch, func(a *paxos.Acceptor) (changed bool) {
@@ -161,7 +161,8 @@ func (l *Log) handlePropose(in *rpc.Inbound) {
 	e, err := DecodeEntry(in.Body)
 	switch {
 	case err == nil && e.Kind != EntryAddMember:
-		err = fmt.Errorf("%w: an entry of %s; only new members are proposed for others", ErrCorrupt, e.Kind)
+		err = fmt.Errorf("%w: an entry of %s; only the addition of a member can be proposed on behalf "+
+			"of another node", ErrCorrupt, e.Kind)
 	case err == nil && l.stopped() != nil:
 		err = l.stopped()
 	}

@@ -125,7 +125,7 @@ func (l *Log) encodeBook() []byte {
 func (l *Log) storeBook(raw []byte) bool {
 	err := l.o.Store.PutSystemMeta(map[string][]byte{keyAddresses: raw})
 	if err != nil {
-		l.logger.Warn("the members' addresses were not stored; trying again", "why", err)
+		l.logger.Warn("cannot store the members' addresses; retrying", "why", err)
 	}
 	return err == nil
 }
@@ -340,8 +340,8 @@ func (l *Log) joiningName(st *State, replaces vnodes.HostID, via rpc.Peer) (stri
 	name, _ := l.o.Book.Name("", others)
 	samePort := vnodes.ParseAddress(own).Port() == vnodes.ParseAddress(via.Addr).Port()
 	if st.Version < endpointsVersion && (!isIP(name) || !samePort) {
-		return "", fmt.Errorf("this node is at %s, and until all members run a release of protocol version %d, each needs "+
-			"an IP address of its own and the same ports: finish the upgrade first", own, endpointsVersion)
+		return "", fmt.Errorf("this node is at %s, but until all members run a release of protocol version %d, "+
+			"each node must have its own IP address and the same ports: finish the upgrade first", own, endpointsVersion)
 	}
 	return name, nil
 }

@@ -54,7 +54,7 @@ func (l *Log) admit(ctx context.Context, st, next *State, e *Entry) error {
 	before := unsafeInVersion9(st)
 	for _, name := range unsafeInVersion9(next) {
 		if !slices.Contains(before, name) {
-			what := fmt.Sprintf("Taking replicas of keyspace %s out of one of its datacenters", name)
+			what := fmt.Sprintf("Removing replicas of keyspace %s from one of its datacenters", name)
 			return l.checkMembers(ctx, need{what: what, version: streamingVersion}, next.Members)
 		}
 	}
@@ -70,8 +70,8 @@ func keepsReplicas(st, next *State, e *Entry) error {
 		"or cancel the change that is under way: alter the keyspace back, or run nodedb ring cancel for a join or decommission"
 	before := stranded(st)
 	if e.Kind == EntrySettle && len(before) > 0 {
-		return &StrandedError{before[0], fmt.Sprintf("The move can't end, because keyspace %s would lose its last replica: "+
-			"no node would own tokens in its datacenters. %s", before[0], wayOut)}
+		return &StrandedError{before[0], fmt.Sprintf("The topology change cannot finish, because keyspace %s would lose "+
+			"its last replica: no node would own tokens in its datacenters. %s", before[0], wayOut)}
 	}
 	for _, name := range stranded(next) {
 		if !slices.Contains(before, name) {

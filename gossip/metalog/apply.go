@@ -60,7 +60,7 @@ func remember(recent []proposal, p proposal) []proposal {
 // found makes the first state.
 func found(e *Entry) (*State, error) {
 	if e.Kind != EntryFound || e.Found == nil || len(e.Found.Nodes) == 0 {
-		return nil, fmt.Errorf("%w: epoch 1 has to found the cluster, got %s", ErrCorrupt, e.Kind)
+		return nil, fmt.Errorf("%w: epoch 1 must bootstrap the cluster, got %s", ErrCorrupt, e.Kind)
 	}
 	s := &State{
 		Epoch: 1, RingEpoch: 1, ClusterID: e.Found.ClusterID, Name: e.Found.Name, Catalog: schema.Empty(),
@@ -85,7 +85,7 @@ func invalid(format string, args ...any) error {
 func change(s *State, e *Entry) (next *State, target schema.Target, err error) {
 	switch e.Kind {
 	case EntryFound:
-		err = invalid("the cluster is founded already")
+		err = invalid("the cluster is already bootstrapped")
 	case EntryAddMember:
 		next, err = addMember(s, &e.Node, e.Host)
 	case EntrySetState:
@@ -131,7 +131,7 @@ func addMember(s *State, n *vnodes.Node, replaces vnodes.HostID) (*State, error)
 	case n.ID.IsZero() || n.Address == "" || n.DC == "" || n.Rack == "":
 		return nil, invalid("a member needs a host id, an address, a datacenter and a rack; got %q, %q, %q, %q", n.ID, n.Address, n.DC, n.Rack)
 	case n.Weight < 1 || n.Weight > maxTokens:
-		return nil, invalid("num_tokens is %d; want 1 to %d", n.Weight, maxTokens)
+		return nil, invalid("num_tokens is %d; expected 1 to %d", n.Weight, maxTokens)
 	}
 	if err := addressFree(s, n.ID, n.Address, replaces); err != nil {
 		return nil, err
@@ -166,7 +166,7 @@ var nextStates = map[vnodes.NodeState][]vnodes.NodeState{
 func setState(s *State, n *vnodes.Node, from vnodes.NodeState) (*State, error) {
 	i, ok := s.search(n.ID)
 	if !ok {
-		return nil, invalid("%s is no member", n.ID)
+		return nil, invalid("%s is not a member of the cluster", n.ID)
 	}
 	m := &s.Members[i]
 	if m.State != from {
@@ -204,25 +204,25 @@ func mayMove(s *State, m *Member) error {
 	for i := range s.Members {
 		other := &s.Members[i]
 		if other.State.Moving() {
-			return invalid("%s is %s; %s waits in line until it is done", other.Address, other.State, m.Address)
+			return invalid("%s is %s; %s must wait until that finishes", other.Address, other.State, m.Address)
 		}
 		if other.State == vnodes.StateNormal && other.ID != m.ID {
 			normal++
 		}
 	}
 	if m.State == vnodes.StateNormal && normal == 0 {
-		return invalid("%s is the last normal member: there is nobody to take its ranges", m.Address)
+		return invalid("%s is the last normal member: no other node can take over the token ranges", m.Address)
 	}
 	return nil
 }
 
 func checkTokens(s *State, tokens []vnodes.Token, want int) error {
 	if len(tokens) != want {
-		return invalid("%d tokens for a member that asked for %d", len(tokens), want)
+		return invalid("%d tokens for a member that requested %d", len(tokens), want)
 	}
 	for i, t := range tokens {
 		if t == vnodes.MinToken || i > 0 && tokens[i-1] >= t {
-			return invalid("tokens have to ascend, and the smallest of all belongs to nobody")
+			return invalid("tokens must be in ascending order and greater than the minimum token")
 		}
 	}
 	for i := range s.Members {
@@ -239,14 +239,15 @@ func checkTokens(s *State, tokens []vnodes.Token, want int) error {
 func removeMember(s *State, id vnodes.HostID) (*State, error) {
 	i, ok := s.search(id)
 	if !ok {
-		return nil, invalid("%s is no member", id)
+		return nil, invalid("%s is not a member of the cluster", id)
 	}
 	m := &s.Members[i]
 	if m.State == vnodes.StateNormal || m.State == vnodes.StateLeaving || m.State == vnodes.StateRemoving {
-		return nil, invalid("%s is %s: it has to leave first, so that its data moves", m.Address, m.State)
+		return nil, invalid("%s is %s: decommission it first, so that its data is streamed to other nodes", m.Address, m.State)
 	}
 	if m.State == vnodes.StateJoiningRead {
-		return nil, invalid("%s is %s: set it back to %s first, and wait until the owners of its ranges have applied that, so that nobody reads from it any more",
+		return nil, invalid("%s is %s: set it back to %s first, and wait until the replicas of its ranges have applied "+
+			"that change, so that no reads go to it",
 			m.Address, m.State, vnodes.StateJoining)
 	}
 	next := s.topology()
@@ -268,9 +269,9 @@ func changeVoters(s *State, id vnodes.HostID, drop bool) (*State, error) {
 		i := slices.Index(s.Voters, id)
 		switch {
 		case i < 0:
-			return nil, invalid("%s is no voter", id)
+			return nil, invalid("%s is not a metadata voter", id)
 		case len(s.Voters) == 1:
-			return nil, invalid("%s is the only voter", id)
+			return nil, invalid("%s is the only metadata voter", id)
 		}
 		next.Voters = slices.Delete(slices.Clone(s.Voters), i, i+1)
 		return &next, nil
@@ -278,13 +279,13 @@ func changeVoters(s *State, id vnodes.HostID, drop bool) (*State, error) {
 	m, ok := s.Member(id)
 	switch {
 	case !ok:
-		return nil, invalid("%s is no member", id)
+		return nil, invalid("%s is not a member of the cluster", id)
 	case s.IsVoter(id):
-		return nil, invalid("%s is a voter already", m.Address)
+		return nil, invalid("%s is already a metadata voter", m.Address)
 	case m.State != vnodes.StateNormal:
-		return nil, invalid("%s is %s; only normal members vote", m.Address, m.State)
+		return nil, invalid("%s is %s; only normal members can be metadata voters", m.Address, m.State)
 	case len(s.Voters) >= MaxVoters:
-		return nil, invalid("there are %d voters already", len(s.Voters))
+		return nil, invalid("there are already %d metadata voters", len(s.Voters))
 	}
 	next.Voters = append(s.Voters[:len(s.Voters):len(s.Voters)], id)
 	return &next, nil
@@ -294,7 +295,7 @@ func changeAddress(s *State, id vnodes.HostID, address string) (*State, error) {
 	i, ok := s.search(id)
 	switch {
 	case !ok:
-		return nil, invalid("%s is no member", id)
+		return nil, invalid("%s is not a member of the cluster", id)
 	case address == "":
 		return nil, invalid("%s: an empty address", id)
 	}
@@ -344,8 +345,9 @@ func mayReplicate(s *State, catalog *schema.Catalog, keyspace string) error {
 	before, after := ring.Place(was.Replication), ring.Place(is.Replication)
 	for _, rr := range before.Ranges() {
 		if !sameOwners(rr.Replicas.All(), after.Replicas(rr.Range.End).All()) {
-			return fmt.Errorf("%w: the new replication of keyspace %s gives its data other owners, and this release does not move it to them: "+
-				"drop its %d tables first, or create another keyspace and copy them", schema.ErrInvalid, keyspace, len(was.Tables))
+			return fmt.Errorf("%w: the new replication of keyspace %s assigns its data to other replicas, "+
+				"and this release does not stream it to them: drop its %d tables first, "+
+				"or create another keyspace and copy them", schema.ErrInvalid, keyspace, len(was.Tables))
 		}
 	}
 	return nil

@@ -43,7 +43,7 @@ func (l *Log) WaitFor(ctx context.Context, from rpc.Peer, epoch uint64) error {
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return fmt.Errorf("metadata log: epoch %d did not get here in time (this node is at %d): %w", epoch, applied, ctx.Err())
+			return fmt.Errorf("metadata log: timed out waiting for epoch %d (this node is at %d): %w", epoch, applied, ctx.Err())
 		case <-l.ctx.Done():
 			return ErrClosed
 		}
@@ -103,7 +103,7 @@ func (l *Log) otherThan(from rpc.Peer, attempt int) rpc.Peer {
 }
 
 // errNothingNew says that a peer knows no more than this node.
-var errNothingNew = errors.New("metadata log: the peer knows nothing newer")
+var errNothingNew = errors.New("metadata log: the peer has no newer entries")
 
 // pullFrom fetches one page from a peer and applies it.
 func (l *Log) pullFrom(ctx context.Context, from rpc.Peer) error {

@@ -100,7 +100,7 @@ func (l *Log) finish() {
 			continue
 		}
 		if highest, err = l.finishOne(o, highest); err != nil {
-			l.logger.Info("a change that was begun is not decided yet", "epoch", o.epoch, "why", err)
+			l.logger.Info("an incomplete metadata change is not decided yet", "epoch", o.epoch, "why", err)
 		}
 	}
 }
@@ -127,7 +127,7 @@ func (l *Log) finishOne(o open, highest paxos.Ballot) (paxos.Ballot, error) {
 	return highest, err
 }
 
-var errLostRound = errors.New("metadata log: a majority did not agree to the round")
+var errLostRound = errors.New("metadata log: a majority of the metadata voters did not accept the Paxos round")
 
 // CatchUp returns once this node has applied everything that was decided before the call, as a majority of the voters
 // confirms; it finishes what was begun. When ctx ends first the error (ErrNoQuorum names the voters that are missing)

@@ -38,7 +38,7 @@ func (l *Log) FoundOrJoin(ctx context.Context, seeds Seeds, progress func(string
 		return nil
 	}
 	if w := l.o.Node.Weight; w < 1 || w > maxTokens {
-		return invalid("num_tokens is %d; want 1 to %d", w, maxTokens)
+		return invalid("num_tokens is %d; expected 1 to %d", w, maxTokens)
 	}
 	f := &founder{log: l, progress: progress, answers: make(chan heardHello, 2*maxSet), views: map[string]*view{}}
 	f.self, f.resolved, f.unresolved = l.o.Book.Own().Peer, time.Now(), seeds.Problem
@@ -236,7 +236,8 @@ func (f *founder) act(ctx context.Context) error {
 			continue
 		}
 		if v.hello.Name != f.log.o.Name {
-			return fmt.Errorf("%w: the node at %s has cluster_name %q, this one %q", ErrOtherName, address, v.hello.Name, f.log.o.Name)
+			return fmt.Errorf("%w: the node at %s has cluster_name %q, "+
+				"but this node has %q", ErrOtherName, address, v.hello.Name, f.log.o.Name)
 		}
 		if v.hello.clustered() && time.Now().After(f.nextTry) {
 			return f.join(ctx, address, v.hello)
@@ -331,19 +332,22 @@ func (f *founder) report() string {
 		case v.hello.Host == f.log.o.Self:
 			others = append(others, fmt.Sprintf("%s is this node itself, which listens on %s", address, f.self))
 		case v.hello.clustered():
-			others = append(others, address+" belongs to a cluster, which this node tries to join")
+			others = append(others, address+" belongs to a cluster, which this node is trying to join")
 		case f.log.addressOf(v.hello) != address:
-			others = append(others, fmt.Sprintf("the node at %s advertises %s, which the --join lists have to name", address, f.log.addressOf(v.hello)))
+			others = append(others, fmt.Sprintf("the node at %s advertises %s; "+
+				"use that address in the --join lists", address, f.log.addressOf(v.hello)))
 		case len(v.hello.Set) == 0:
 			others = append(others, address+" is starting")
 		default:
-			others = append(others, fmt.Sprintf("%s has another --join list: with itself it has [%s], this node has [%s]",
+			others = append(others, fmt.Sprintf("%s has a different --join list: including itself it has [%s], this node has [%s]",
 				address, strings.Join(v.hello.Set, " "), strings.Join(f.set, " ")))
 		}
 	}
-	text := fmt.Sprintf("waiting for the nodes of the --join list: %d of %d are here, %d needed", len(f.present()), len(f.set), len(f.set)/2+1)
+	text := fmt.Sprintf("waiting for the seed nodes in the --join list: "+
+		"%d of %d are up, %d needed", len(f.present()), len(f.set), len(f.set)/2+1)
 	if f.rival != "" {
-		text = fmt.Sprintf("not founding yet, though %d of %d nodes of the --join list are here: by the list of %s another cluster could be founded beside it. "+
+		text = fmt.Sprintf("not bootstrapping yet, although %d of %d seed nodes in the --join list are up: "+
+			"the list of %s could bootstrap a second cluster. "+
 			"Make the --join lists the same", len(f.present()), len(f.set), f.rival)
 	}
 	if len(missing) > 0 {
@@ -356,8 +360,8 @@ func (f *founder) report() string {
 		text += "; " + strings.Join(others, "; ")
 	}
 	if f.listed != nil {
-		text += fmt.Sprintf("; this node has voted to found a cluster with [%s] and has to learn the outcome before it can do anything with its present list [%s]"+
-			" (or wipe its data directory)", strings.Join(f.set, " "), strings.Join(f.listed, " "))
+		text += fmt.Sprintf("; this node has voted to bootstrap a cluster with [%s] and must learn the outcome before it "+
+			"can use its current list [%s] (or wipe its data directory)", strings.Join(f.set, " "), strings.Join(f.listed, " "))
 	}
 	if f.trouble != "" {
 		text += "; " + f.trouble

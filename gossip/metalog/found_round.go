@@ -70,7 +70,7 @@ func (f *founder) found(ctx context.Context, present []vnodes.Node) {
 	}
 	f.highest = max(f.highest, round.Highest().Time)
 	if round.Phase() != paxos.Decided {
-		f.trouble = fmt.Sprintf("a founding round was %s", round.Phase())
+		f.trouble = fmt.Sprintf("a bootstrap round was %s", round.Phase())
 		f.pause()
 		return
 	}
@@ -191,7 +191,7 @@ func (l *Log) foundStep(m *foundAsk) (*foundVote, error) {
 		}
 		return v, l.apply(1, m.Value)
 	}
-	return nil, fmt.Errorf("%w: founding step %d", ErrUnknown, m.Step)
+	return nil, fmt.Errorf("%w: bootstrap step %d", ErrUnknown, m.Step)
 }
 
 // join takes the cluster's state from a member, once it contains this node; if it doesn't, it asks to be added first.
@@ -261,7 +261,8 @@ func (f *founder) fetch(ctx context.Context, from rpc.Peer) (raw []byte, joined 
 		return nil, false, fmt.Errorf("the state of %s: %w", from.Addr, err)
 	}
 	if st.Name != f.log.o.Name {
-		return nil, false, fmt.Errorf("%w: the node at %s has cluster_name %q, this one %q", ErrOtherName, from.Addr, st.Name, f.log.o.Name)
+		return nil, false, fmt.Errorf("%w: the node at %s has cluster_name %q, "+
+			"but this node has %q", ErrOtherName, from.Addr, st.Name, f.log.o.Name)
 	}
 	if slices.Contains(st.Removed, f.log.o.Self) {
 		return nil, false, fmt.Errorf("%w (%s)", ErrRemoved, f.log.o.Self)
@@ -278,17 +279,19 @@ func (f *founder) replaced(ctx context.Context, st *State) (id vnodes.HostID, er
 	}
 	m, ok := o.Book.Find(st.Ring.Nodes(), o.Replace)
 	if !ok {
-		return id, fmt.Errorf("%w %s: no member of the cluster has this address; leave --replace out to join as a further node", ErrReplace, o.Replace)
+		return id, fmt.Errorf("%w %s: no member of the cluster has this address; "+
+			"omit --replace to join as an additional node", ErrReplace, o.Replace)
 	}
 	switch {
 	case m.State != vnodes.StateNormal && m.State != vnodes.StateLeaving:
-		return id, fmt.Errorf("%w %s: it is %s; leave --replace out to join as a further node", ErrReplace, o.Replace, m.State)
+		return id, fmt.Errorf("%w %s: it is %s; omit --replace to join as an additional node", ErrReplace, o.Replace, m.State)
 	case m.DC != o.Node.DC || m.Rack != o.Node.Rack:
-		return id, fmt.Errorf("%w %s: it has datacenter %s and rack %s, which this node needs, too", ErrReplace, o.Replace, m.DC, m.Rack)
+		return id, fmt.Errorf("%w %s: it is in datacenter %s and rack %s; "+
+			"start this node with the same datacenter and rack", ErrReplace, o.Replace, m.DC, m.Rack)
 	}
 	h := &hello{}
 	if f.log.call(ctx, f.log.peer(m), rpc.VerbHello, callTimeout, encode(f.log.hello()), h) == nil && h.Host == m.ID {
-		return id, fmt.Errorf("%w %s: it is up; stop it first, or have it leave by nodedb decommission", ErrReplace, o.Replace)
+		return id, fmt.Errorf("%w %s: it is up; stop it first, or remove it with nodedb decommission", ErrReplace, o.Replace)
 	}
 	return m.ID, o.Replaces(m.ID)
 }

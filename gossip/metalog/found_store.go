@@ -37,19 +37,19 @@ func (v *founderVote) append(dst []byte) []byte {
 func decodeFounderVote(b []byte) (*founderVote, error) {
 	r := reader{b: b}
 	if v := r.byte(); r.err == nil && v != founderVersion {
-		return nil, fmt.Errorf("%w: founding vote of version %d, this nodedb knows %d", ErrUnknown, v, founderVersion)
+		return nil, fmt.Errorf("%w: bootstrap vote of version %d, this nodedb knows %d", ErrUnknown, v, founderVersion)
 	}
 	v := &founderVote{}
 	for n := r.count(); n > 0 && r.err == nil; n-- {
 		v.set = append(v.set, r.text())
 	}
 	raw := r.text()
-	if err := r.end("founding vote"); err != nil {
+	if err := r.end("bootstrap vote"); err != nil {
 		return nil, err
 	}
 	a, err := paxos.DecodeAcceptor([]byte(raw))
 	if err != nil {
-		return nil, fmt.Errorf("%w: founding vote: %w", ErrCorrupt, err)
+		return nil, fmt.Errorf("%w: bootstrap vote: %w", ErrCorrupt, err)
 	}
 	v.acceptor = *a
 	return v, nil
@@ -83,7 +83,7 @@ func (l *Log) founderVotes() (votes []*founderVote, err error) {
 		err = bad
 	}
 	if err != nil {
-		return nil, fmt.Errorf("metadata log: read founding votes: %w", err)
+		return nil, fmt.Errorf("metadata log: read bootstrap votes: %w", err)
 	}
 	return votes, nil
 }
@@ -100,13 +100,13 @@ func (l *Log) foundVote(set []string, change func(a *paxos.Acceptor) bool) error
 		err = fmt.Errorf("%w: the vote stored for %v is for %v", ErrCorrupt, set, v.set)
 	}
 	if err != nil {
-		return l.halt(fmt.Errorf("metadata log: read founding vote: %w", err))
+		return l.halt(fmt.Errorf("metadata log: read bootstrap vote: %w", err))
 	}
 	if !change(&v.acceptor) {
 		return nil
 	}
 	if err := l.o.Store.PutSystemMeta(map[string][]byte{key: v.append(nil)}); err != nil {
-		return fmt.Errorf("metadata log: store founding vote: %w", err)
+		return fmt.Errorf("metadata log: store bootstrap vote: %w", err)
 	}
 	return nil
 }

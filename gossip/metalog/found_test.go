@@ -148,7 +148,7 @@ func TestDifferentListsWaitAndSay(t *testing.T) {
 		}
 		for _, m := range []*machine{one, two} {
 			said := m.lastSaid()
-			for _, part := range []string{"another --join list", "10.0.0.1:7000 10.0.0.2:7000]", "10.0.0.1:7000 10.0.0.2:7000 10.0.0.3:7000]"} {
+			for _, part := range []string{"a different --join list", "10.0.0.1:7000 10.0.0.2:7000]", "10.0.0.1:7000 10.0.0.2:7000 10.0.0.3:7000]"} {
 				if !strings.Contains(said, part) {
 					t.Errorf("machine %d does not say %q: %s", m.i, part, said)
 				}
@@ -184,7 +184,7 @@ func TestVoteBinds(t *testing.T) {
 		one.off()
 		two.on() // alone, says the operator
 		time.Sleep(20 * time.Second)
-		if len(w.clusters()) != 0 || !strings.Contains(two.lastSaid(), "has voted to found") {
+		if len(w.clusters()) != 0 || !strings.Contains(two.lastSaid(), "has voted to bootstrap") {
 			t.Fatalf("%v, %q", w.clusters(), two.lastSaid())
 		}
 		one.on(1, 2, 3)

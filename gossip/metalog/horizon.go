@@ -26,11 +26,11 @@ func raise(s *State, e *Entry) (*State, error) {
 	for _, r := range e.Raises {
 		h := s.Horizons.Of(r.Table)
 		if h != r.From {
-			return nil, invalid("the horizon of storage %d has changed", r.Table)
+			return nil, invalid("the purge horizon of storage %d has changed", r.Table)
 		}
 		h, ok := h.Raise(r.To, s.Epoch+1)
 		if !ok {
-			return nil, invalid("the horizon of storage %d can't go to %d", r.Table, r.To)
+			return nil, invalid("the purge horizon of storage %d cannot be set to %d", r.Table, r.To)
 		}
 		next.Horizons.Tables[r.Table] = h
 	}

@@ -157,7 +157,7 @@ func (l *Log) halt(err error) error {
 	}
 	l.mu.Unlock()
 	if first {
-		l.logger.Error("the metadata log can't go on", "why", err)
+		l.logger.Error("the metadata log has stopped after an error", "why", err)
 		l.cancel()
 		if l.o.Fatal != nil {
 			l.o.Fatal(err)
@@ -295,7 +295,7 @@ func seenOutcome(st *State, ok bool) outcome {
 	if ok {
 		return outcome{state: st}
 	}
-	return outcome{st, schema.Target{}, fmt.Errorf("%w: it was refused when it was decided", ErrInvalid)}
+	return outcome{st, schema.Target{}, fmt.Errorf("%w: it was rejected when it was applied", ErrInvalid)}
 }
 
 // peer is where a member's log answers.

@@ -278,7 +278,7 @@ func TestJoinAndLeave(t *testing.T) {
 		if err := move(m3, vnodes.StateWaiting, vnodes.StateJoining); err != nil {
 			t.Fatal(err)
 		}
-		if err := move(m4, vnodes.StateWaiting, vnodes.StateJoining); !errors.Is(err, ErrInvalid) || !strings.Contains(err.Error(), "waits in line") {
+		if err := move(m4, vnodes.StateWaiting, vnodes.StateJoining); !errors.Is(err, ErrInvalid) || !strings.Contains(err.Error(), "must wait until") {
 			t.Errorf("two at once: %v", err)
 		}
 		for _, s := range [][2]vnodes.NodeState{{vnodes.StateJoining, vnodes.StateJoiningRead}, {vnodes.StateJoiningRead, vnodes.StateNormal}} {

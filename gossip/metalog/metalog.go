@@ -19,24 +19,25 @@ import (
 
 // Errors.
 var (
-	ErrNoQuorum    = errors.New("metadata log: no majority of the voters answers")
+	ErrNoQuorum    = errors.New("metadata log: a majority of the metadata voters is not reachable")
 	ErrInvalid     = errors.New("metadata log: the change is not valid any more")
 	ErrNoCluster   = errors.New("metadata log: this node belongs to no cluster yet")
-	ErrOtherName   = errors.New("metadata log: another cluster_name")
-	ErrAddressUsed = errors.New("metadata log: the address belongs to another host id; start with --replace and this address to take that node's place, or remove it first")
+	ErrOtherName   = errors.New("metadata log: cluster_name mismatch")
+	ErrAddressUsed = errors.New("metadata log: the address belongs to another host id; " +
+		"start with --replace and this address to replace that node, or remove it first")
 	// ErrReplace says why a node can't take another's place.
 	ErrReplace = errors.New("metadata log: can't replace")
 	ErrUnknown = errors.New("metadata log: unknown entry or version; this nodedb is too old")
 	// ErrRemoved says that the node was removed from the cluster for good.
 	ErrRemoved = errors.New("metadata log: this host id was removed from the cluster; wipe the data directory to join as a new node")
 	// ErrUncertain says that the time was up before the change was decided. It may be decided yet.
-	ErrUncertain = errors.New("metadata log: not decided in time; the change may or may not take effect")
+	ErrUncertain = errors.New("metadata log: timed out; the change may or may not take effect")
 	// ErrCorrupt says that stored or received bytes are no entry, snapshot or vote.
 	ErrCorrupt = errors.New("metadata log: corrupt bytes")
 	// ErrClosed says that the log was closed, or stopped after an error that it can't go on from.
 	ErrClosed = errors.New("metadata log: stopped")
 	// ErrOverloaded says that too many changes wait already.
-	ErrOverloaded = errors.New("metadata log: too many requests wait")
+	ErrOverloaded = errors.New("metadata log: too many requests are waiting")
 )
 
 // Bounds.

@@ -31,7 +31,7 @@ func move(s *State, e *Entry) (next *State, target schema.Target, err error) {
 	}
 	if len(e.Change) == 0 {
 		if len(e.Steps) == 0 {
-			return nil, target, invalid("a move of nothing")
+			return nil, target, invalid("the topology change has no steps")
 		}
 		return next, target, nil
 	}
@@ -40,7 +40,7 @@ func move(s *State, e *Entry) (next *State, target schema.Target, err error) {
 	case err != nil:
 		return nil, target, fmt.Errorf("%w: change at epoch %d: %w", ErrUnknown, s.Epoch+1, err)
 	case ch.Op != schema.AlterKeyspace:
-		return nil, target, invalid("only the replication of a keyspace moves ranges")
+		return nil, target, invalid("ALTER KEYSPACE is the only schema change that can move token ranges")
 	}
 	before, known := s.Catalog.Keyspace(ch.Keyspace)
 	catalog, target, err := s.Catalog.Apply(ch, s.Epoch+1)
@@ -62,7 +62,7 @@ func move(s *State, e *Entry) (next *State, target schema.Target, err error) {
 func (s *State) step(step *Step) error {
 	i, ok := s.search(step.Host)
 	if !ok {
-		return invalid("%s is no member", step.Host)
+		return invalid("%s is not a member of the cluster", step.Host)
 	}
 	m := &s.Members[i]
 	switch {
@@ -73,7 +73,7 @@ func (s *State) step(step *Step) error {
 	case !slices.Contains(moveSteps[m.State], step.To):
 		return invalid("%s can't go from %s to %s", m.Address, m.State, step.To)
 	case step.To != vnodes.StateJoining && len(step.Tokens) > 0:
-		return invalid("%s gets tokens, and does not join", m.Address)
+		return invalid("%s is assigned tokens but is not joining", m.Address)
 	}
 	m.State, m.Next = step.To, nil
 	switch step.To {
@@ -81,7 +81,7 @@ func (s *State) step(step *Step) error {
 		m.Tokens = nil
 	case vnodes.StateJoining:
 		if len(step.Tokens) != m.Weight {
-			return invalid("%d tokens for a member that asked for %d", len(step.Tokens), m.Weight)
+			return invalid("%d tokens for a member that requested %d", len(step.Tokens), m.Weight)
 		}
 		m.Tokens = step.Tokens
 	}
@@ -100,7 +100,7 @@ func (m *Member) resettle(step *Step) error {
 		}
 		return nil
 	case step.From != vnodes.StateWaiting || step.To != vnodes.StateJoining && (step.To != vnodes.StateNormal || p.Weight > 0):
-		return invalid("%s can't go from %s to %s and get a place", m.Address, step.From, step.To)
+		return invalid("%s can't go from %s to %s while its rack or weight is set", m.Address, step.From, step.To)
 	}
 	m.State, m.Rack, m.Weight, m.Tokens = step.To, p.Rack, p.Weight, p.Tokens
 	return nil
@@ -122,7 +122,7 @@ func (s *State) checkNew() error {
 			tokens := m.Then().Tokens
 			for k, t := range tokens {
 				if t == vnodes.MinToken || k > 0 && tokens[k-1] >= t {
-					return invalid("tokens have to ascend, and the smallest of all belongs to nobody")
+					return invalid("tokens must be in ascending order and greater than the minimum token")
 				}
 				if other, taken := owner[t]; taken && (!leaving || !other.next) {
 					return invalid("token %d belongs to %s and to %s", t, other.address, m.Address)
@@ -132,7 +132,7 @@ func (s *State) checkNew() error {
 		}
 	}
 	if !slices.ContainsFunc(s.Members, func(m Member) bool { return m.State == vnodes.StateNormal && len(m.Then().Tokens) > 0 }) && !s.replacesAllReplicas() {
-		return invalid("no normal member would be left: there is nobody to take the ranges")
+		return invalid("no normal member would be left to take over the token ranges")
 	}
 	return nil
 }
@@ -158,9 +158,9 @@ func (s *State) Moving() bool {
 func settle(s *State, ring uint64) (*State, error) {
 	switch {
 	case !s.Moving():
-		return nil, invalid("nothing moves")
+		return nil, invalid("no topology change is in progress")
 	case ring != s.RingEpoch:
-		return nil, invalid("the ring is that of epoch %d, not %d", s.RingEpoch, ring)
+		return nil, invalid("the ring is at epoch %d, not %d", s.RingEpoch, ring)
 	}
 	next := s.topology()
 	next.Members = next.Members[:0]
@@ -185,7 +185,7 @@ func settle(s *State, ring uint64) (*State, error) {
 		}
 	}
 	if len(next.Voters) == 0 {
-		return nil, invalid("no voter would be left: others have to become voters first")
+		return nil, invalid("no metadata voter would be left: other nodes must become metadata voters first")
 	}
 	next.Catalog = s.Catalog.Moved(s.Epoch + 1)
 	return next, nil

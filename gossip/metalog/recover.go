@@ -11,7 +11,8 @@ import (
 )
 
 // ErrQuorate says that there is nothing to recover from.
-var ErrQuorate = errors.New("metadata log: a majority of the voters answers, so there is nothing to recover: remove or replace the nodes that are gone")
+var ErrQuorate = errors.New("metadata log: a majority of the metadata voters is reachable, so there is nothing to recover: " +
+	"remove or replace the lost nodes")
 
 // recoveredEpochs is by how much a recovery numbers its epoch higher than the newest that a survivor knows: those that are gone may have decided some since, and no number is given twice.
 const recoveredEpochs = 1 << 20
@@ -114,7 +115,7 @@ func (r *Recovery) plan(here map[vnodes.HostID]bool) error {
 		next.Voters = append(next.Voters, e.Host)
 	}
 	if len(next.Voters) == 0 {
-		return fmt.Errorf("%w: none of the nodes that answer has finished joining", ErrInvalid)
+		return fmt.Errorf("%w: none of the reachable nodes has finished joining", ErrInvalid)
 	}
 	r.Next = next.withRing()
 	return nil
@@ -135,7 +136,8 @@ func (l *Log) Recover(ctx context.Context, r *Recovery) error {
 			select {
 			case err := <-answered:
 				if err != nil {
-					l.logger.Warn("a node was not told of the recovery; it learns of it by itself", "address", n.Address, "why", err)
+					l.logger.Warn("cannot notify a node of the recovery; "+
+						"it will find out on its own", "address", n.Address, "why", err)
 				}
 			case <-ctx.Done():
 				return ctx.Err()

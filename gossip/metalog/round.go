@@ -123,7 +123,7 @@ func (r *metaRound) offer() (ending, bool, error) {
 func (r *metaRound) decided() (ending, bool, error) {
 	epoch, value := r.state.Epoch+1, r.paxos.Value()
 	if err := r.log.own(func() error { return r.log.apply(epoch, value) }); err != nil {
-		return lost, true, fmt.Errorf("metadata log: entry %d is decided, but this node can't take it: %w", epoch, err)
+		return lost, true, fmt.Errorf("metadata log: entry %d is decided, but this node can't apply it: %w", epoch, err)
 	}
 	body := encode(&learn{Generation: r.state.Generation, Epoch: epoch, Entry: value})
 	for i := range r.state.Members {

@@ -195,10 +195,10 @@ func (l *Log) install(raw []byte) error {
 	}
 	st := l.state.Load()
 	if st != nil && (next.ClusterID != st.ClusterID || next.Generation < st.Generation) {
-		return fmt.Errorf("%w: the snapshot is of another cluster, or from before a recovery", ErrCorrupt)
+		return fmt.Errorf("%w: the snapshot belongs to another cluster, or predates a recovery", ErrCorrupt)
 	}
 	if m, ok := next.Member(l.o.Self); st != nil && next.Generation > st.Generation && (!ok || m.State == vnodes.StateRemoving) {
-		return l.halt(fmt.Errorf("%w: the cluster was recovered without it", ErrRemoved))
+		return l.halt(fmt.Errorf("%w: the cluster was recovered without this node", ErrRemoved))
 	}
 	if st != nil && next.Epoch <= st.Epoch {
 		return nil

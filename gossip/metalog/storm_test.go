@@ -55,7 +55,7 @@ func fateOf(err error) fate {
 	switch {
 	case err == nil:
 		return done
-	case isVerdict(err), errors.Is(err, ErrNoQuorum) && !strings.Contains(err.Error(), "may take effect yet"),
+	case isVerdict(err), errors.Is(err, ErrNoQuorum) && !strings.Contains(err.Error(), "may still take effect"),
 		strings.Contains(err.Error(), "did not take effect"), strings.Contains(err.Error(), "waiting for this node's other changes"):
 		return refused
 	}

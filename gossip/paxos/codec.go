@@ -48,7 +48,7 @@ func (b Ballot) Append(dst []byte) []byte {
 // DecodeBallot reads the ballot that b starts with, and gives what follows it.
 func DecodeBallot(b []byte) (ballot Ballot, rest []byte, err error) {
 	if len(b) < ballotBytes {
-		return ballot, nil, fmt.Errorf("%w: %d bytes, a ballot takes %d", ErrCorrupt, len(b), ballotBytes)
+		return ballot, nil, fmt.Errorf("%w: %d bytes, a ballot requires %d", ErrCorrupt, len(b), ballotBytes)
 	}
 	ballot.Time = binary.BigEndian.Uint64(b)
 	copy(ballot.Node[:], b[8:])
@@ -72,7 +72,7 @@ func DecodeAcceptor(b []byte) (*Acceptor, error) {
 		return a, nil
 	}
 	if len(b) == 0 || b[0] != 1 {
-		return nil, fmt.Errorf("%w: want 0 and the end, or 1 and what was accepted", ErrCorrupt)
+		return nil, fmt.Errorf("%w: expected 0 and the end, or 1 and the accepted value", ErrCorrupt)
 	}
 	a.Accepted = &Accepted{}
 	if a.Accepted.Ballot, b, err = DecodeBallot(b[1:]); err != nil {

@@ -57,11 +57,11 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // Errors of a connection; it is closed. They reach callers wrapped in ErrUnreachable.
 var (
 	errMagic   = errors.New("not a nodedb node: wrong first bytes")
-	errVersion = errors.New("another version of the protocol between nodes")
+	errVersion = errors.New("incompatible internode protocol version")
 	errFrame   = errors.New("malformed frame")
-	errCRC     = errors.New("frame damaged on the way: checksum differs")
-	errSilent  = errors.New("nothing heard for too long")
-	errIdle    = errors.New("connection not used for a while")
+	errCRC     = errors.New("frame corrupted in transit: checksum mismatch")
+	errSilent  = errors.New("timed out waiting for data from the peer")
+	errIdle    = errors.New("connection was idle")
 	errBacklog = errors.New("peer does not read its responses")
 )
 
@@ -101,7 +101,8 @@ func checkPreamble(b []byte) error {
 		return errMagic
 	}
 	if b[4] != protocolVersion {
-		return fmt.Errorf("%w: it speaks %d, this node %d; run the same nodedb on both", errVersion, b[4], protocolVersion)
+		return fmt.Errorf("%w: the peer uses version %d, this node %d; "+
+			"run the same nodedb release on both", errVersion, b[4], protocolVersion)
 	}
 	return nil
 }
@@ -249,7 +250,7 @@ func decodeHello(b []byte) (helloFrame, error) {
 
 func shortString(b []byte) (string, []byte, error) {
 	if len(b) < 1 || len(b) < 1+int(b[0]) {
-		return "", nil, fmt.Errorf("%w: hello cut short", errFrame)
+		return "", nil, fmt.Errorf("%w: truncated hello", errFrame)
 	}
 	n := 1 + int(b[0])
 	return string(b[1:n]), b[n:], nil

@@ -129,7 +129,8 @@ func (l *link) checkPeer(us, h *helloFrame) error {
 		return fmt.Errorf("%w: host id %s answers at %s, not %s", ErrWrongPeer, h.HostID, l.to.Addr, l.to.ID)
 	}
 	if otherCluster(us, h) {
-		return fmt.Errorf("%w: the node at %s is of cluster %q, this one of cluster %q, with another id", ErrWrongPeer, l.to.Addr,
+		return fmt.Errorf("%w: the node at %s belongs to cluster %q and this node to cluster %q, "+
+			"which has a different cluster id", ErrWrongPeer, l.to.Addr,
 			h.ClusterName, us.ClusterName)
 	}
 	return nil

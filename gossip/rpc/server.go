@@ -66,7 +66,8 @@ func (t *TCP) admit(nc net.Conn) bool {
 		}
 		<-t.hellos
 	default:
-		t.opts.Logger.Warn("refused a connection: too many have not said hello", "from", nc.RemoteAddr(), "limit", t.opts.MaxHellos)
+		t.opts.Logger.Warn("refused a connection: too many connections have not "+
+			"completed the handshake", "from", nc.RemoteAddr(), "limit", t.opts.MaxHellos)
 	}
 	t.leave()
 	return false
@@ -172,7 +173,8 @@ func (c *serverConn) heard(f *frame) error {
 		return err
 	}
 	if us := c.t.ident.Load(); otherCluster(us, &h) {
-		return fmt.Errorf("%w: %s is of cluster %q, this node of cluster %q, with another id", ErrWrongPeer, h.addr, h.ClusterName, us.ClusterName)
+		return fmt.Errorf("%w: %s belongs to cluster %q and this node to cluster %q, "+
+			"which has a different cluster id", ErrWrongPeer, h.addr, h.ClusterName, us.ClusterName)
 	}
 	c.peer.Store(&h)
 	c.t.Retry(Peer{ID: h.HostID, Addr: h.addr}) // who dials us is up
@@ -232,11 +234,11 @@ func (c *serverConn) request(f *frame, fr *frameReader) {
 	case h == nil:
 		code, text = CodeNoHandler, fmt.Sprintf("%s (verb %d) is not known to this node", verb, uint8(verb))
 	case f.left <= 0 || now.After(deadline):
-		code, text = CodeExpired, verb.String()+" came to its turn after its deadline"
+		code, text = CodeExpired, verb.String()+" timed out in the queue"
 	case c.running.Load() >= int64(c.t.opts.InFlight):
-		code, text = CodeOverloaded, fmt.Sprintf("%d requests of this peer are running", c.t.opts.InFlight)
+		code, text = CodeOverloaded, fmt.Sprintf("%d requests from this peer are running", c.t.opts.InFlight)
 	case fr.held.Load() > int64(c.t.opts.HeldBytes):
-		code, text = CodeOverloaded, fmt.Sprintf("requests of this peer hold %d bytes", c.t.opts.HeldBytes)
+		code, text = CodeOverloaded, fmt.Sprintf("requests from this peer hold %d bytes", c.t.opts.HeldBytes)
 	}
 	if code != 0 {
 		c.t.stats.refused(code)
@@ -296,7 +298,8 @@ func (c *serverConn) respond(id uint64, code Code, epoch uint64, body []byte) {
 	case ok:
 	case len(body) > maxErrorText:
 		c.t.stats.refused(CodeOverloaded)
-		c.respond(id, CodeOverloaded, 0, fmt.Appendf(nil, "an answer of %d bytes has to wait for too many others", len(body)))
+		c.respond(id, CodeOverloaded, 0, fmt.Appendf(nil, "cannot queue a response of %d bytes: "+
+			"too many responses are waiting to be sent", len(body)))
 	default:
 		c.log(errBacklog)
 		c.abort(errBacklog)

@@ -169,7 +169,8 @@ func Listen(addr string, o Options) (*TCP, error) {
 func newHello(id Identity, o *Options) (*helloFrame, error) {
 	addr := o.Advertise
 	if len(id.ClusterName) > 255 || len(addr) > 255 {
-		return nil, fmt.Errorf("rpc: cluster_name and address may have 255 bytes each, got %d and %d", len(id.ClusterName), len(addr))
+		return nil, fmt.Errorf("rpc: cluster_name and address may have at most 255 bytes "+
+			"each, got %d and %d", len(id.ClusterName), len(addr))
 	}
 	return &helloFrame{Identity: id, addr: addr, answers: uint32(o.MaxAnswer)}, nil
 }

@@ -177,7 +177,7 @@ func (c *Checker) compare(ctx context.Context, digest [32]byte, hash, password s
 }
 
 // busy is answered to who is one too many.
-var busy = wire.Errorf(wire.CodeOverloaded, "too many passwords are being checked: try again later")
+var busy = wire.Errorf(wire.CodeOverloaded, "too many logins are in progress: try again later")
 
 func (c *Checker) enter(from string) (*client, error) {
 	c.mu.Lock()
@@ -208,7 +208,8 @@ func (c *Checker) leave(from string, one *client) {
 // Hash makes a password's hash. It waits for a slot.
 func (c *Checker) Hash(ctx context.Context, password string) (string, error) {
 	if len(password) > MaxPassword {
-		return "", wire.Errorf(wire.CodeInvalid, "A password may have %d bytes, this one has %d", MaxPassword, len(password))
+		return "", wire.Errorf(wire.CodeInvalid, "A password may have at most %d bytes, "+
+			"but this one has %d", MaxPassword, len(password))
 	}
 	select {
 	case c.slots <- struct{}{}:

@@ -88,7 +88,7 @@ func TestGuessing(t *testing.T) {
 		var busy atomic.Int64
 		for range 2 * maxWaiting {
 			all.Go(func() {
-				if _, err := c.Check(ctx, "127.0.0.3", "ann", "guess"); refusal(err) == "too many passwords are being checked: try again later" {
+				if _, err := c.Check(ctx, "127.0.0.3", "ann", "guess"); refusal(err) == "too many logins are in progress: try again later" {
 					busy.Add(1)
 				}
 			})

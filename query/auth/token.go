@@ -35,15 +35,16 @@ func signature(secret []byte, role *schema.Role, end uint64) []byte {
 func (c *Checker) Token(name string, end time.Time) (string, error) {
 	role, ok := c.roles().Role(name)
 	if !ok || role.Hash == "" { // nothing would tell it from a later role of that name
-		return "", wire.Errorf(wire.CodeUnauthorized, "only a role with a password gets a token")
+		return "", wire.Errorf(wire.CodeUnauthorized, "tokens are issued only to roles that have a password")
 	}
 	raw := binary.BigEndian.AppendUint64(signature(c.secrets()[0], role, uint64(end.Unix())), uint64(end.Unix()))
 	return base64.RawURLEncoding.EncodeToString(append(raw, role.Name...)), nil
 }
 
-var errToken = wire.Errorf(wire.CodeCredentials, "the token doesn't count here: its role has changed, or it is another node's or process's; POST /v1/token gives a new one")
+var errToken = wire.Errorf(wire.CodeCredentials, "the token is not valid on this node: its role has changed, "+
+	"or it was issued by another node or before a restart; get a new token with POST /v1/token")
 
-var errExpired = wire.Errorf(wire.CodeCredentials, "the token has expired; POST /v1/token gives a new one")
+var errExpired = wire.Errorf(wire.CodeCredentials, "the token has expired; get a new token with POST /v1/token")
 
 // Bearer gives the login of a token.
 func (c *Checker) Bearer(token string) (*Login, error) {

@@ -12,12 +12,12 @@ import (
 
 func (k *block) aggregate(name string, e *syntax.Expr) *operators.Expr {
 	if k.clause == overRows {
-		operators.Failf("the aggregate %s can't stand in WHERE, ON, GROUP BY or another aggregate", e.Text)
+		operators.Failf("aggregate function %s is not allowed in WHERE, ON, GROUP BY or another aggregate", e.Text)
 	}
 	defer k.enter(k.enter(overRows))
 	c := k.fold(name, e)
 	if of := operators.ColumnsOf(c.Args...); !of.Empty() && of.And(operators.Outputs(k.node)).Empty() {
-		operators.Failf("an aggregate in a subquery has to look at a column of that subquery")
+		operators.Failf("an aggregate in a subquery must reference a column of that subquery")
 	}
 	if i := slices.IndexFunc(k.group.Calls, c.Equal); i >= 0 {
 		return k.group.Calls[i].As
@@ -51,11 +51,11 @@ func (k *block) fold(name string, e *syntax.Expr) *operators.Call {
 		}
 	case name == "ts_change_count" && c.Order == nil:
 		if len(c.Args) != 2 {
-			operators.Failf("ts_change_count takes a value and its time")
+			operators.Failf("ts_change_count requires two arguments: a value and its time")
 		}
 		c.Args, c.Order = c.Args[:1], []operators.Order{{By: k.settle(c.Args[1])}}
 	case name == "any_value" && c.Order != nil:
-		operators.Failf("any_value takes no ORDER BY; there are min_by and max_by")
+		operators.Failf("any_value does not accept ORDER BY; use min_by or max_by")
 	}
 	var signatures [][]*types.Type
 	for _, o := range operators.FoldOf(name).Overloads {
@@ -63,7 +63,7 @@ func (k *block) fold(name string, e *syntax.Expr) *operators.Call {
 	}
 	t := operators.FoldOf(name).Overloads[k.overload(e.Text, signatures, c.Args)][0]
 	if (ranks || name == "string_agg") && len(c.Args) > 1 && !c.Args[1].Fixed() {
-		operators.Failf("%s wants a constant or a marker in the place of %s", e.Text, c.Args[1])
+		operators.Failf("%s requires a constant or a bind parameter instead of %s", e.Text, c.Args[1])
 	}
 	if ranks {
 		c.Order = []operators.Order{{By: c.Args[0], Desc: c.Order != nil && c.Order[0].Desc}}
@@ -79,7 +79,8 @@ func (k *block) fold(name string, e *syntax.Expr) *operators.Call {
 
 func (k *block) window(name string, e *syntax.Expr) *operators.Expr {
 	if k.countPart(); k.clause != overWindows {
-		operators.Failf("a window function stands in the select list or in ORDER BY, and in no other window or aggregate")
+		operators.Failf("window functions are allowed only in the select list and ORDER BY, " +
+			"and not inside another window function or aggregate")
 	}
 	if e.Distinct {
 		operators.Failf("DISTINCT isn't supported with OVER")
@@ -108,7 +109,7 @@ func (k *block) based(w syntax.Window) syntax.Window {
 	for steps := 0; w.Base != ""; steps++ {
 		base := k.windows[w.Base]
 		if base == nil || steps > len(k.windows) {
-			operators.Failf("WINDOW doesn't define %s", w.Base)
+			operators.Failf("window %s is not defined in the WINDOW clause", w.Base)
 			break
 		}
 		w.Base, w.Partition, w.Order = base.Base, slices.Concat(base.Partition, w.Partition), slices.Concat(base.Order, w.Order)
@@ -124,7 +125,7 @@ func (k *block) bound(w *operators.Window, b syntax.Bound) operators.Bound {
 		return operators.Bound{Side: b.Side, Offset: k.rowCount(b.Offset)}
 	}
 	if len(w.Order) != 1 {
-		operators.Failf("RANGE with an offset needs one key in ORDER BY")
+		operators.Failf("RANGE with an offset requires exactly one ORDER BY column")
 	}
 	key := &w.Order[0]
 	reach := k.function("+", key.By, k.expr(b.Offset))
@@ -142,7 +143,8 @@ func (k *block) positional(name string, e *syntax.Expr) *operators.Call {
 	args, t := k.exprs(e.Args), bigint
 	counts, ok := operators.WindowArgs[name]
 	if k.at = e.At; !ok || e.Filter != nil || e.Order != nil {
-		operators.Failf("OVER follows an aggregate, or a window function without FILTER and ORDER BY; %s is neither here", name)
+		operators.Failf("OVER requires an aggregate, or a window function without FILTER or ORDER BY; "+
+			"this call of %s is neither", name)
 	}
 	switch takes(name, len(args), counts[0], counts[1]); name {
 	case "percent_rank", "cume_dist":

@@ -57,7 +57,7 @@ func holdAnswers(t *testing.T, c *client, most int) {
 				t.Errorf("%s\npolicy %d: %v\n got %.300s\nwant %.300s", step.SQL, policy, err, fmt.Sprint(len(got), got), fmt.Sprint(len(step.Rows), step.Rows))
 			}
 		}
-		if strings.Contains(c.must("EXPLAIN ANALYZE %s", step.SQL), "at the owners") {
+		if strings.Contains(c.must("EXPLAIN ANALYZE %s", step.SQL), "on the replicas") {
 			moved++
 		}
 	}

@@ -113,7 +113,8 @@ func (b *binder) catalog(f *syntax.From) (r relation, ok bool) {
 		return r, false
 	}
 	if !ok {
-		operators.Failf("of PostgreSQL's catalog there are only %s", strings.Join(slices.Sorted(maps.Keys(catalogs)), ", "))
+		operators.Failf("this PostgreSQL catalog table is not supported; "+
+			"the supported tables are %s", strings.Join(slices.Sorted(maps.Keys(catalogs)), ", "))
 	}
 	var rows [][]any
 	b.catalogRows(f.Name, func(table string, values ...any) {

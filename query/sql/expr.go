@@ -23,7 +23,7 @@ func (k *block) exprs(list []*syntax.Expr) (out []*operators.Expr) {
 func (k *block) as(e *syntax.Expr, t *types.Type) *operators.Expr {
 	x := k.expr(e)
 	if k.at = e.At; !k.fits(x, t) {
-		operators.Failf("%s is of type %s, where %s is wanted", x, x.Type, t)
+		operators.Failf("%s is of type %s, but %s is required", x, x.Type, t)
 	}
 	return k.convert(x, t)
 }
@@ -34,7 +34,7 @@ func (k *block) expr(e *syntax.Expr) *operators.Expr {
 	case syntax.Name:
 		return k.name(e)
 	case syntax.Star:
-		operators.Failf("* stands alone in a select list")
+		operators.Failf("* is allowed only as an item of a select list")
 	case syntax.Number:
 		if n, err := strconv.ParseInt(e.Text, 10, 64); err == nil {
 			return operators.Integer(n)
@@ -105,11 +105,11 @@ func (k *block) call(e *syntax.Expr) *operators.Expr {
 	case name == "[]" && e.Args[0].Text == "current_schemas" && e.Args[1].Text == "1": // as JDBC asks
 		return k.function("current_schema")
 	case isWindow:
-		operators.Failf("%s needs OVER (…)", name)
+		operators.Failf("window function %s requires an OVER clause", name)
 	case operators.FoldOf(name) != nil && len(e.Path) == 0:
 		return k.aggregate(name, e)
 	case e.Distinct || e.Order != nil || e.Filter != nil:
-		operators.Failf("%s is no aggregate: it takes no DISTINCT, ORDER BY or FILTER", name)
+		operators.Failf("%s is not an aggregate function, so DISTINCT, ORDER BY and FILTER are not allowed", name)
 	case len(e.Path) > 0 || !isForm && operators.Overloads(name) == nil:
 		return k.selector(e)
 	}
@@ -142,7 +142,8 @@ func (k *block) selector(e *syntax.Expr) *operators.Expr {
 	case err != nil:
 		operators.Fail(err)
 	case p == nil || p.Body.(*plan.Select).Grouped:
-		operators.Failf("SQL doesn't have %s; what CQL has takes constants and the columns of one table, row by row", k.title(e))
+		operators.Failf("%s is not supported in SQL; CQL functions can be used only as scalar functions of constants and "+
+			"the columns of one table", k.title(e))
 	}
 	c := k.column(k.title(e), p.Columns[0].Type)
 	scan.Selectors = append(scan.Selectors, Selector{Expr: c, CQL: written, Computed: true})

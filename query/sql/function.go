@@ -73,7 +73,7 @@ func (b *binder) function(name string, args ...*operators.Expr) *operators.Expr 
 
 func takes(name string, n, least, most int) {
 	if n < least || n > most {
-		operators.Failf("%s doesn't take %d arguments", name, n)
+		operators.Failf("%s does not accept %d arguments", name, n)
 	}
 }
 
@@ -135,10 +135,10 @@ func (b *binder) contains(op string, args []*operators.Expr) *operators.Expr {
 		part--
 	}
 	if !t.IsCollection() || part < 0 {
-		operators.Failf("%s doesn't take %s", op, t)
+		operators.Failf("%s does not accept %s", op, t)
 	}
 	if operators.ClassOf(b.common(args[1], operators.Constant(t.Elems[part], nil))) != operators.ClassOf(t.Elems[part]) {
-		operators.Failf("%s holds no %s", t, args[1].Type)
+		operators.Failf("%s cannot contain a value of type %s", t, args[1].Type)
 	}
 	return operators.Contains(op, args[0], b.convert(args[1], t.Elems[part]), part)
 }

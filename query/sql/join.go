@@ -159,5 +159,5 @@ func (j *Join) Explain(x *operators.Run, need operators.Set) string {
 	if places == nil {
 		return line + " on this node" + j.explain(x, need)
 	}
-	return line + " at the owners of " + strings.Join(places, " or ") + ", if all else is small" + j.explain(x, need)
+	return line + " on the replicas of " + strings.Join(places, " or ") + ", if the other inputs are small" + j.explain(x, need)
 }

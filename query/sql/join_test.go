@@ -43,7 +43,7 @@ func (c *client) moves(policy distributed.JoinPolicy, text, pattern string) (her
 	c.t.Helper()
 	want, here := c.under(distributed.MoveNone, text)
 	got, there := c.under(policy, text)
-	if !slices.Equal(got, want) || !regexp.MustCompile(pattern).MatchString(there) || strings.Contains(here, "at the owners") {
+	if !slices.Equal(got, want) || !regexp.MustCompile(pattern).MatchString(there) || strings.Contains(here, "on the replicas") {
 		c.t.Errorf("%s: got %d rows %.200s\nwant %d rows %.200s\nand %s in\n%s", text, len(got), fmt.Sprint(got), len(want), fmt.Sprint(want), pattern, there)
 	}
 	return here, there
@@ -70,14 +70,14 @@ func TestJoinsRunAtTheOwners(t *testing.T) {
 	nodes := shop(t, 2)
 	c := nodes[0]
 	for text, where := range map[string]string{
-		byName: `at the owners of ks.t, with 8 rows broadcast; of each page: Group(?s:.*) [1-9]\d* bytes of rows sent`,
-		"SELECT DISTINCT name, t.s FROM t JOIN names ON t.v = names.v AND c > id":                  "at the owners of ks.t, with 8 rows broadcast",
-		"SELECT c, id FROM names JOIN t USING (v) ORDER BY id - c, c LIMIT 3":                      "at the owners of ks.t, with 8 rows broadcast; of each page the first",
-		"SELECT sum(c), count(*) FROM t LEFT JOIN names USING (v) WHERE name IS NULL":              "Left join .* at the owners of ks.t, with 8 rows broadcast",
-		"SELECT name, max(c) FROM t LEFT JOIN copies ON copies.v = t.v GROUP BY name":              `with their own ks.copies(?s:.*) 0 bytes of rows sent`,
-		"SELECT kind, sum(c) FROM heads JOIN t USING (k) GROUP BY kind":                            `at the owners of ks.t, range by range with ks.heads;(?s:.*) 0 bytes of rows sent`,
-		"SELECT kind, sum(c) FROM t LEFT JOIN heads USING (k) GROUP BY kind":                       "at the owners of ks.t, range by range with ks.heads;",
-		"SELECT kind, name, sum(c) FROM t JOIN heads USING (k) JOIN names USING (v) GROUP BY 1, 2": "range by range with ks.heads, with 8 rows broadcast",
+		byName: `on the replicas of ks.t, with 8 rows broadcast; of each page: Group(?s:.*) [1-9]\d* bytes of rows sent`,
+		"SELECT DISTINCT name, t.s FROM t JOIN names ON t.v = names.v AND c > id":                  "on the replicas of ks.t, with 8 rows broadcast",
+		"SELECT c, id FROM names JOIN t USING (v) ORDER BY id - c, c LIMIT 3":                      "on the replicas of ks.t, with 8 rows broadcast; of each page the first",
+		"SELECT sum(c), count(*) FROM t LEFT JOIN names USING (v) WHERE name IS NULL":              "Left join .* on the replicas of ks.t, with 8 rows broadcast",
+		"SELECT name, max(c) FROM t LEFT JOIN copies ON copies.v = t.v GROUP BY name":              `with their local copy of ks.copies(?s:.*) 0 bytes of rows sent`,
+		"SELECT kind, sum(c) FROM heads JOIN t USING (k) GROUP BY kind":                            `on the replicas of ks.t, co-located with ks.heads;(?s:.*) 0 bytes of rows sent`,
+		"SELECT kind, sum(c) FROM t LEFT JOIN heads USING (k) GROUP BY kind":                       "on the replicas of ks.t, co-located with ks.heads;",
+		"SELECT kind, name, sum(c) FROM t JOIN heads USING (k) JOIN names USING (v) GROUP BY 1, 2": "co-located with ks.heads, with 8 rows broadcast",
 	} {
 		if here, there := c.moves(distributed.MoveWhatPays, text, where); 2*received(there) > received(here) {
 			t.Errorf("as much travels:\n%s\n%s", here, there)
@@ -90,7 +90,7 @@ func TestJoinsRunAtTheOwners(t *testing.T) {
 		"SELECT count(*) FROM t JOIN names ON k = id",
 		"SELECT count(*) FROM t JOIN (SELECT n, repeat('x', 9000) AS wide FROM generate_series(1, 1000) n) w ON c = n AND wide > s",
 	} {
-		if _, plan := c.moves(distributed.MoveWhatPays, text, ""); strings.Contains(plan, "at the owners") {
+		if _, plan := c.moves(distributed.MoveWhatPays, text, ""); strings.Contains(plan, "on the replicas") {
 			t.Error(plan)
 		}
 	}
@@ -108,7 +108,7 @@ func TestJoinsRangeByRangeOverManyPages(t *testing.T) {
 	c.must("CREATE TABLE a PRIMARY KEY (k, c) AS SELECT k, c FROM %s ON c <= CASE place WHEN 3 THEN 20000 ELSE 9000 END", keys)
 	c.must("CREATE TABLE b PRIMARY KEY (k, c) AS SELECT k, c FROM %s ON c <= CASE place WHEN 2 THEN 5000 ELSE 17000 END", keys)
 	for _, from := range []string{"a JOIN b", "a LEFT JOIN b", "b LEFT JOIN a"} {
-		c.moves(distributed.MoveAll, "SELECT count(*), sum(a.c), sum(b.c) FROM "+from+" ON a.k = b.k AND a.c = b.c", "range by range")
+		c.moves(distributed.MoveAll, "SELECT count(*), sum(a.c), sum(b.c) FROM "+from+" ON a.k = b.k AND a.c = b.c", "co-located")
 	}
 }
 
@@ -122,7 +122,7 @@ func TestRandomJoinsAreTheSameWhereverTheyRun(t *testing.T) {
 			oneOf("", "", " JOIN heads h ON h.k = t.k", " JOIN copies y ON y.v = x.v", " LEFT JOIN names y ON y.v = t.v") + oneOf("", " WHERE t.s > 's1'", " WHERE x.v IS NULL OR t.c < 900")
 		text := fmt.Sprintf(oneOf("SELECT x.name, count(*), avg(t.c), min(t.s) FROM %s GROUP BY 1", "SELECT count(x.v), sum(t.c) FROM %s", "SELECT DISTINCT t.s, x.v FROM %s",
 			"SELECT t.c, x.v FROM %s ORDER BY 1 DESC, 2 LIMIT 9", "SELECT t.c, x.name FROM %s", "SELECT count(DISTINCT t.c + x.v) FROM %s"), from)
-		if _, plan := c.moves(distributed.MoveAll, text, ""); strings.Contains(plan, "at the owners") {
+		if _, plan := c.moves(distributed.MoveAll, text, ""); strings.Contains(plan, "on the replicas") {
 			moved++
 		}
 	}
@@ -141,14 +141,14 @@ func TestJoinsWhileOwnersFail(t *testing.T) {
 	pool := nodes[1].Engine().SQL().Pool
 	most := pool.Query
 	pool.Query = 100 // it has no room for the small side
-	if got, plan := c.under(distributed.MoveAll, byName); !slices.Equal(got, want) || strings.Contains(plan, " 0 asked for again") {
+	if got, plan := c.under(distributed.MoveAll, byName); !slices.Equal(got, want) || strings.Contains(plan, " 0 retried") {
 		t.Errorf("beside an owner without memory: %v\n%s", got, plan)
 	}
 	pool.Query = most
 	freed(t, nodes)
 
 	nodes[1].Engine().SQL().Release = "another"
-	if got, plan := c.under(distributed.MoveAll, byName+" "); !slices.Equal(got, want) || strings.Contains(plan, " 0 asked for again") {
+	if got, plan := c.under(distributed.MoveAll, byName+" "); !slices.Equal(got, want) || strings.Contains(plan, " 0 retried") {
 		t.Errorf("beside another release: %v\n%s", got, plan)
 	}
 
@@ -198,7 +198,7 @@ func TestOwnersJoinWhatMasksShow(t *testing.T) {
 	a := *c
 	a.session = query.Session{Keyspace: "ks", Identity: "a"}
 	const text = "SELECT DISTINCT name, s FROM t JOIN copies ON copies.v + 0 = t.v"
-	if rows, plan := a.under(distributed.MoveAll, text); fmt.Sprint(rows) != "[**** | ****]" || !strings.Contains(plan, "their own ks.copies") {
+	if rows, plan := a.under(distributed.MoveAll, text); fmt.Sprint(rows) != "[**** | ****]" || !strings.Contains(plan, "their local copy of ks.copies") {
 		t.Errorf("%v\n%s", rows, plan)
 	}
 	if rows, _ := a.under(distributed.MoveAll, "SELECT count(*) FROM t JOIN heads USING (k)"); rows[0] != "12000" { // each key shows as 0, which four rows have

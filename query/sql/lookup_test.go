@@ -20,7 +20,7 @@ func TestLookupTables(t *testing.T) {
 	if got := c.must("DESCRIBE TABLE l"); !strings.Contains(got, "replicated = 'everywhere'") || strings.Contains(got, "column_blocks") {
 		t.Error(got)
 	}
-	c.refuses("ALTER TABLE l WITH replicated = 'keyspace'", nil, "when a table is made")
+	c.refuses("ALTER TABLE l WITH replicated = 'keyspace'", nil, "only in CREATE TABLE")
 	c.refuses("CREATE TABLE m (k int PRIMARY KEY) WITH replicated = 'often'", nil, "'everywhere' or 'keyspace'")
 	c.refuses("CREATE MATERIALIZED VIEW v AS SELECT * FROM l WHERE k IS NOT NULL PRIMARY KEY (k)", nil, "use an index")
 	c.params.Level = consistency.One
@@ -30,7 +30,7 @@ func TestLookupTables(t *testing.T) {
 		for range 3 {
 			plan = c.must("EXPLAIN ANALYZE SELECT * FROM l")
 		}
-		if !strings.Contains(plan, "; 0 of them on other") || strings.Contains(plan, " 0 from column blocks") == blocks {
+		if !strings.Contains(plan, "; 0 of them on other") || strings.Contains(plan, " 0 from the columnar cache") == blocks {
 			t.Error(plan)
 		}
 	}

@@ -52,7 +52,7 @@ func (b *binder) recursion(f *syntax.From, with []*definition) relation {
 	for _, c := range first.exprs() {
 		delete(b.loose, c) // later rounds put values there
 	}
-	last := &operators.Given{Name: "Last round of " + f.Alias, Columns: operators.ColumnsOf(first.exprs()...)}
+	last := &operators.Given{Name: "Previous iteration of " + f.Alias, Columns: operators.ColumnsOf(first.exprs()...)}
 	self := &definition{From: f, relation: relation{last, first.fields}.named(f)}
 	next := b.query(f.Query.Right, &scope{with: append(slices.Clip(with), self)})
 	if !self.read {
@@ -61,7 +61,8 @@ func (b *binder) recursion(f *syntax.From, with []*definition) relation {
 	sameWidth(first, next)
 	for i, c := range first.fields {
 		if t := b.common(c.Expr, next.fields[i].Expr); operators.ClassOf(t) != operators.ClassOf(c.Type) {
-			operators.Failf("%s begins as %s and goes on as %s; cast the first", c.name, c.Type, t)
+			operators.Failf("recursive query column %s has type %s in the non-recursive term but %s in the recursive term; "+
+				"cast the non-recursive term", c.name, c.Type, t)
 		}
 	}
 	return relation{&operators.Recursion{First: first.node, Next: b.into(first, next), Last: last, Columns: first.exprs(), Distinct: !f.Query.All}, first.fields}
@@ -72,7 +73,7 @@ func (b *binder) read(d *definition) relation {
 	if shared, ok := d.node.(*operators.Shared); ok {
 		b.readers[shared]++
 	} else if b.defines != d.From {
-		operators.Failf("%s can't be read in a WITH inside of its own definition", d.Alias)
+		operators.Failf("recursive reference to %s must not appear in a nested WITH clause", d.Alias)
 	}
 	d.read = true
 	r := b.project(d.relation)
@@ -95,7 +96,8 @@ func (b *binder) values(rows [][]*syntax.Expr, s *scope) relation {
 
 func sameWidth(a, b relation) {
 	if len(a.fields) != len(b.fields) {
-		operators.Failf("rows of %d and of %d columns can't be put together", len(a.fields), len(b.fields))
+		operators.Failf("both sides of UNION, INTERSECT or EXCEPT must have the same number of "+
+			"columns, got %d and %d", len(a.fields), len(b.fields))
 	}
 }
 

@@ -33,7 +33,7 @@ func TestPagesOfAnyNodeWhileOneGoes(t *testing.T) {
 	a.fill(4200, 500)
 	a.params.Level, a.params.PageSize = consistency.One, 10
 	const text = "SELECT k, c, v FROM t x"
-	if plan := a.must("EXPLAIN ANALYZE " + text); strings.Contains(plan, "; 0 of them on other") || !strings.Contains(plan, ", 0 asked for again") {
+	if plan := a.must("EXPLAIN ANALYZE " + text); strings.Contains(plan, "; 0 of them on other") || !strings.Contains(plan, ", 0 retried") {
 		t.Errorf("the owners don't do the work:\n%s", plan)
 	}
 	if got := a.must("SELECT c FROM t ORDER BY v DESC, -c LIMIT 2 OFFSET 1") + " " + a.must("SELECT count(*), avg(v) FROM (SELECT DISTINCT v, s FROM t)"); got != "4192\n4185 35 | 3" {
@@ -44,7 +44,7 @@ func TestPagesOfAnyNodeWhileOneGoes(t *testing.T) {
 		t.Fatal(err)
 	}
 	nodes[2].Engine().SQL().Close() // it is believed alive, and answers no task
-	if plan := a.must("EXPLAIN ANALYZE " + text); strings.Contains(plan, ", 0 asked for again") || !strings.Contains(plan, ": 4200 rows") {
+	if plan := a.must("EXPLAIN ANALYZE " + text); strings.Contains(plan, ", 0 retried") || !strings.Contains(plan, ": 4200 rows") {
 		t.Errorf("no task was repeated:\n%s", plan)
 	}
 	if _, err := a.page(text, first.PageState); err != nil { // the client loses this page, and asks another node
@@ -56,7 +56,7 @@ func TestPagesOfAnyNodeWhileOneGoes(t *testing.T) {
 	if got := sorted(lines(append(cells(first), rest...))); err != nil || !slices.Equal(got, sorted(b.must("SELECT k, c, v FROM t"))) {
 		t.Errorf("%d rows, %v", len(got), err)
 	}
-	b.refuses(text, first.PageState, "isn't kept any more")
+	b.refuses(text, first.PageState, "paging state has expired")
 	b.params.Level = consistency.All
 	b.refuses(text, nil, "ALL")
 }
@@ -83,7 +83,7 @@ func TestBlocksAreNeverStale(t *testing.T) {
 					t.Fatalf("step %d differs", step)
 				}
 			}
-			if plan := c.must("EXPLAIN ANALYZE SELECT v FROM t"); strings.Contains(plan, " 0 from column blocks") {
+			if plan := c.must("EXPLAIN ANALYZE SELECT v FROM t"); strings.Contains(plan, " 0 from the columnar cache") {
 				t.Error(plan)
 			}
 			if c.must("TRUNCATE t"); c.must("SELECT count(*) FROM t x") != "0" {
@@ -134,7 +134,7 @@ func TestLittleMemory(t *testing.T) {
 		}
 	}
 	c.refuses("WITH a AS (SELECT * FROM generate_series(1, 500000) n) SELECT max(a.n + b.n) FROM a, a b", nil, "sql_query_memory")
-	c.refuses("SELECT DISTINCT n, repeat('x', 9000000) FROM generate_series(1, 9000) n", nil, "a column may have")
+	c.refuses("SELECT DISTINCT n, repeat('x', 9000000) FROM generate_series(1, 9000) n", nil, "a column may hold")
 	pool := c.Engine().SQL().Pool
 	pool.Disk = 1 << 10
 	c.refuses(with+"SELECT * FROM a ORDER BY 2", nil, "sql_spill_size")
@@ -181,7 +181,7 @@ func TestEnds(t *testing.T) {
 	if got := c.must("SELECT count(*) FROM system_views.sql_queries WHERE waits_for_client = true AND rows_read > 0 ALLOW FILTERING"); got != "128" {
 		t.Errorf("%s results are shown", got)
 	}
-	c.refuses("SELECT v FROM t x", states[0], "isn't kept any more")
+	c.refuses("SELECT v FROM t x", states[0], "paging state has expired")
 	c.must("ALTER TABLE t DROP s")
 	c.refuses("SELECT v FROM t x", states[129], "was altered")
 	c.Engine().SQL().Timeout = 20 * time.Millisecond

@@ -34,7 +34,7 @@ func (r relation) exprs() (list []*operators.Expr) {
 // named applies aliases.
 func (r relation) named(as *syntax.From) relation {
 	if len(as.Columns) > len(r.fields) {
-		operators.Failf("%s has %d columns, and %d names for them", as.Alias, len(r.fields), len(as.Columns))
+		operators.Failf("%s has %d columns, but %d column names were given", as.Alias, len(r.fields), len(as.Columns))
 	}
 	r.fields = slices.Clone(r.fields)
 	for i := range r.fields {

@@ -14,7 +14,7 @@ func (k *block) subquery(e *syntax.Expr) *operators.Expr {
 	switch k.at = e.At; {
 	case a.Test == operators.Exists:
 	case len(r.fields) != 1:
-		operators.Failf("this subquery has to give one column, and gives %d", len(r.fields))
+		operators.Failf("the subquery must return exactly one column, but returns %d", len(r.fields))
 	case a.Test == operators.Single:
 		a.Value, t = r.fields[0].Expr, r.fields[0].Type
 	default:
@@ -62,7 +62,7 @@ func (b *binder) forEach(a *operators.Apply, n operators.Node) operators.Node {
 		return n
 	case *operators.OuterJoin:
 		if n.Full {
-			operators.Failf("a FULL JOIN can't look at the columns of a query around it")
+			operators.Failf("a FULL JOIN cannot reference columns of an outer query")
 		}
 		n.On = append(n.On, b.bothSides(a, &n.Left, &n.Right)...)
 		return n

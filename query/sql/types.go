@@ -27,7 +27,7 @@ var typeNames = map[string]string{
 func typeNamed(name string) *types.Type {
 	t, err := types.Parse(cmp.Or(typeNames[name], name), func(_, _ string) (*types.Type, error) { return nil, types.ErrType })
 	if err != nil {
-		operators.Failf("there is no type %s to cast to", name)
+		operators.Failf("cannot cast to unknown type %s", name)
 	}
 	return t
 }
@@ -67,7 +67,7 @@ func (b *binder) convert(e *operators.Expr, t *types.Type) *operators.Expr {
 	}
 	cast := operators.Cast(e, t)
 	if cast == nil {
-		operators.Failf("%s is of type %s, and can't become %s", e, e.Type, t)
+		operators.Failf("%s is of type %s and cannot be cast to %s", e, e.Type, t)
 	}
 	return cast
 }
@@ -84,7 +84,7 @@ func (b *binder) common(list ...*operators.Expr) (t *types.Type) {
 		case t == nil || operators.Widens(t, e.Type):
 			t = e.Type
 		case !operators.Widens(e.Type, t):
-			operators.Failf("%s and %s don't go together; cast one of them", t, e.Type)
+			operators.Failf("types %s and %s cannot be matched; cast one of them", t, e.Type)
 		}
 	}
 	if t != nil && t.Kind == types.Float && slices.ContainsFunc(list, func(e *operators.Expr) bool { return !e.Fixed() && e.Type.Kind != types.Float }) {
@@ -119,7 +119,7 @@ func (b *binder) overload(name string, signatures [][]*types.Type, args []*opera
 	for _, e := range args {
 		given = append(given, e.Type)
 	}
-	operators.Failf("%s doesn't take %s; it takes %s", name, typeList(given), strings.Join(known, ", "))
+	operators.Failf("%s does not accept %s; it accepts %s", name, typeList(given), strings.Join(known, ", "))
 	return 0
 }
 

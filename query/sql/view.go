@@ -29,7 +29,7 @@ func (b *binder) changeView(st *syntax.Statement) {
 		return
 	}
 	if len(st.Markers) > 0 {
-		operators.Failf("CREATE VIEW takes no markers")
+		operators.Failf("bind parameters are not allowed in CREATE VIEW")
 	}
 	b.plan.Kind, b.plan.Needs = "CREATE VIEW", append(b.plan.Needs, plan.Need{May: schema.MayCreate, On: schema.TablesResource(keyspace)})
 	ch.Op, ch.More.Replace, ch.Options = schema.CreateSQLView, v.Replace, map[string]string{schema.DefinitionOption: b.source[v.Definition:st.End]}
@@ -46,7 +46,7 @@ func (b *binder) changeView(st *syntax.Statement) {
 func (b *binder) defined(keyspace string, st *syntax.Statement) relation {
 	name := quote(keyspace, st.View.Name)
 	if slices.Contains(b.within, name) {
-		operators.Failf("a view can't read itself")
+		operators.Failf("a view cannot reference itself")
 	}
 	defer func(session string, qualified bool, within []string) {
 		b.plan.Session, b.plan.Qualified, b.within = session, qualified, within

@@ -65,7 +65,7 @@ func (c *Client) Prepare(ctx context.Context, cql string) (*Prepared, error) {
 		return nil, err
 	}
 	if r.Prepared == nil {
-		return nil, fmt.Errorf("%w: PREPARE was answered by a result of kind %d", ErrMalformed, r.Kind)
+		return nil, fmt.Errorf("%w: unexpected result kind %d in response to PREPARE", ErrMalformed, r.Kind)
 	}
 	return r.Prepared, nil
 }

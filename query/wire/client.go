@@ -390,7 +390,7 @@ func (c *Client) readLoop() {
 		}
 		done, known := c.release(h.Stream)
 		if !known {
-			c.fail(fmt.Errorf("%w: an answer on stream %d, which was not asked on", ErrMalformed, h.Stream))
+			c.fail(fmt.Errorf("%w: a response on stream %d, which has no pending request", ErrMalformed, h.Stream))
 			return
 		}
 		if done != nil {

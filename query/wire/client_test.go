@@ -130,7 +130,7 @@ func TestClientAllModes(t *testing.T) {
 		for _, compression := range []Compression{NoCompression, LZ4, Snappy} {
 			o := ClientOptions{Version: v, Compression: compression, User: "ann", Password: "secret"}
 			if v == V5 && compression == Snappy {
-				if _, err := Dial(t.Context(), f.Addr().String(), o); err == nil || !strings.Contains(err.Error(), "lz4 only") {
+				if _, err := Dial(t.Context(), f.Addr().String(), o); err == nil || !strings.Contains(err.Error(), "only lz4") {
 					t.Error(err)
 				}
 				continue
@@ -152,7 +152,7 @@ func TestClientAllModes(t *testing.T) {
 		!strings.Contains(err.Error(), "bad credentials: wrong password") {
 		t.Error(err)
 	}
-	if _, err := Dial(t.Context(), f.Addr().String(), ClientOptions{}); err == nil || !strings.Contains(err.Error(), "wants a user and password") {
+	if _, err := Dial(t.Context(), f.Addr().String(), ClientOptions{}); err == nil || !strings.Contains(err.Error(), "requires a user and password") {
 		t.Error(err)
 	}
 }

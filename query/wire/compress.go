@@ -37,7 +37,7 @@ func ParseCompression(s string) (Compression, error) {
 	case "snappy", "SNAPPY":
 		return Snappy, nil
 	}
-	return NoCompression, fmt.Errorf("unknown compression algorithm %q: want lz4 or snappy", s)
+	return NoCompression, fmt.Errorf("unknown compression algorithm %q: expected lz4 or snappy", s)
 }
 
 // compressFrame compresses the body of the v4 frame at dst[start:] in place when that makes it smaller, and sets the flag.
@@ -97,7 +97,7 @@ func decompressBody(body []byte, c Compression, limit int) ([]byte, error) {
 		}
 		return out, nil
 	default:
-		return nil, fmt.Errorf("%w: a compressed frame, but STARTUP agreed on no compression", ErrMalformed)
+		return nil, fmt.Errorf("%w: a compressed frame, but STARTUP negotiated no compression", ErrMalformed)
 	}
 }
 

@@ -141,7 +141,7 @@ func (e *Error) decodeReasons(d *Decoder, v Version) {
 func (e *Error) decodeID(d *Decoder) {
 	id := d.ShortBytes()
 	if d.err == nil && len(id) != len(e.ID) {
-		d.fail("a prepared id of %d bytes, want %d", len(id), len(e.ID))
+		d.fail("a prepared id of %d bytes, expected %d", len(id), len(e.ID))
 	}
 	copy(e.ID[:], id)
 }

@@ -21,7 +21,7 @@ var (
 	// ErrBusy says that no request can be taken now: all streams are in use, or too many bytes wait to be sent.
 	ErrBusy = errors.New("too many requests in flight on this connection")
 	// ErrTimeout says that the server didn't answer in time.
-	ErrTimeout = errors.New("no answer in time")
+	ErrTimeout = errors.New("timed out waiting for a response")
 )
 
 // Version is a version of the binary protocol.
@@ -128,7 +128,7 @@ func (h Header) Append(dst []byte) []byte {
 // DecodeHeader reads a header from the first 9 bytes of b. It checks neither version nor length against limits: the caller knows them.
 func DecodeHeader(b []byte) (Header, error) {
 	if len(b) < HeaderBytes {
-		return Header{}, fmt.Errorf("%w: a header takes %d bytes, got %d", ErrMalformed, HeaderBytes, len(b))
+		return Header{}, fmt.Errorf("%w: a header requires %d bytes, got %d", ErrMalformed, HeaderBytes, len(b))
 	}
 	h := Header{
 		Version:  Version(b[0] & 0x7F),

@@ -24,7 +24,7 @@ func (c *Client) handshake() error {
 		options["COMPRESSION"] = string(c.o.Compression)
 	}
 	if c.o.Version >= V5 && c.o.Compression == Snappy {
-		return errors.New("protocol v5 compresses with lz4 only")
+		return errors.New("protocol v5 supports only lz4 compression")
 	}
 	c.reader.Compress(c.o.Compression) // Cassandra compresses its very answer to STARTUP in v4
 	answer, err := c.exchange(&Startup{Options: options})
@@ -42,7 +42,7 @@ func (c *Client) handshake() error {
 	case OpAuthenticate:
 		return c.authenticate(answer)
 	default:
-		return fmt.Errorf("%w: STARTUP was answered by %s", ErrMalformed, answer.Op)
+		return fmt.Errorf("%w: unexpected response %s to STARTUP", ErrMalformed, answer.Op)
 	}
 }
 
@@ -51,14 +51,14 @@ func (c *Client) authenticate(answer Response) error {
 	d := NewDecoder(answer.Body)
 	method := d.String()
 	if c.o.User == "" {
-		return Errorf(CodeCredentials, "the server wants a user and password (%s)", method)
+		return Errorf(CodeCredentials, "the server requires a user and password (%s)", method)
 	}
 	answer, err := c.exchange(&AuthResponse{Token: []byte("\x00" + c.o.User + "\x00" + c.o.Password)})
 	if err != nil {
 		return err
 	}
 	if answer.Op != OpAuthSuccess {
-		return fmt.Errorf("%w: the password was answered by %s", ErrMalformed, answer.Op)
+		return fmt.Errorf("%w: unexpected response %s to the password", ErrMalformed, answer.Op)
 	}
 	return nil
 }

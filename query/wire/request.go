@@ -245,7 +245,7 @@ func decodeBatchStatement(d *Decoder, v Version) (s BatchStatement) {
 	case 1:
 		s.ID = d.ShortBytes()
 	default:
-		d.fail("batch statement of kind %d, want 0 (text) or 1 (prepared)", kind)
+		d.fail("batch statement of kind %d, expected 0 (text) or 1 (prepared)", kind)
 	}
 	n := d.fits(int(d.Short()), 4, "values")
 	if n > 0 {

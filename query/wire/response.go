@@ -56,7 +56,7 @@ func (r *Response) Result(columns []Column) (*Result, error) {
 		return nil, err
 	}
 	if r.Op != OpResult {
-		return nil, fmt.Errorf("%w: got %s, want RESULT", ErrMalformed, r.Op)
+		return nil, fmt.Errorf("%w: got %s, expected RESULT", ErrMalformed, r.Op)
 	}
 	x, body, err := r.message()
 	if err != nil {

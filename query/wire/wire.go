@@ -61,7 +61,7 @@ var codeNames = map[ErrorCode]string{
 	CodeServer: "server error", CodeProtocol: "protocol error", CodeCredentials: "bad credentials", CodeUnavailable: "unavailable",
 	CodeOverloaded: "overloaded", CodeBootstrapping: "bootstrapping", CodeTruncate: "truncate error", CodeWriteTimeout: "write timeout",
 	CodeReadTimeout: "read timeout", CodeReadFailure: "read failure", CodeFunctionFailure: "function failure",
-	CodeWriteFailure: "write failure", CodeCDCWriteFailure: "CDC write failure", CodeCASUnknown: "conditional write of unknown outcome",
+	CodeWriteFailure: "write failure", CodeCDCWriteFailure: "CDC write failure", CodeCASUnknown: "lightweight transaction with unknown outcome",
 	CodeSyntax: "syntax error", CodeUnauthorized: "unauthorized", CodeInvalid: "invalid request", CodeConfig: "configuration error",
 	CodeAlreadyExists: "already exists", CodeUnprepared: "unprepared",
 }

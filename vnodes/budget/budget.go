@@ -22,8 +22,8 @@ import (
 
 // Errors of Charge. Repeating a request that failed with ErrBusy may succeed; with ErrLimit it will not.
 var (
-	ErrLimit = errors.New("the request needs more memory than it may have")
-	ErrBusy  = errors.New("the requests on this node need more memory than they may have together")
+	ErrLimit = errors.New("the request exceeds its memory limit")
+	ErrBusy  = errors.New("the requests on this node exceed their combined memory limit")
 )
 
 // step is the unit in which an account draws on its pool. An account that holds less never touches the pool, so small
@@ -96,7 +96,7 @@ func (a *Account) Charge(bytes int64) error {
 		}
 		if bytes < 0 || bytes > p.Request-held {
 			p.refused.Add(1)
-			return fmt.Errorf("%w (%s); ask for or send less at a time, or raise the limit",
+			return fmt.Errorf("%w (%s); read or write less data per request, or raise the limit",
 				ErrLimit, describe(p.RequestSetting, p.Request))
 		}
 		more := drawn(held+bytes) - drawn(held)

@@ -142,7 +142,7 @@ func canonicalShards(value []byte) []byte {
 // checkShards says whether a value is whole shards, strictly ascending by key.
 func checkShards(value []byte) error {
 	if len(value) == 0 || len(value)%shardBytes != 0 {
-		return corrupt("counter of %d bytes, want shards of %d", len(value), shardBytes)
+		return corrupt("counter of %d bytes, expected shards of %d", len(value), shardBytes)
 	}
 	for i := shardBytes; i < len(value); i += shardBytes {
 		if bytes.Compare(value[i-shardBytes:][:shardKeyBytes], value[i:][:shardKeyBytes]) >= 0 {

@@ -317,7 +317,7 @@ func (r *PageReader) end(tag byte) (Event, error) {
 		r.stop, r.rest = &stop, rest
 	}
 	if len(r.rest) > 0 {
-		return r.fail(corrupt("%d bytes behind the end of a page", len(r.rest)))
+		return r.fail(corrupt("%d extra bytes after the end of a page", len(r.rest)))
 	}
 	r.state = ended
 	return PageEnd, nil

@@ -252,7 +252,7 @@ func TestPageOrderOfEntries(t *testing.T) {
 		{"picked rows before any partition", []byte{pageVersion, tagPicked, 1, tagEnd}, "tag 5 in a page"},
 		{"an unknown tag", []byte{pageVersion, 9}, "tag 9 in a page"},
 		{"a newer page", []byte{9, 0}, "unknown version 9 of a page, this nodedb knows 1"},
-		{"bytes behind the end", []byte{pageVersion, tagEnd, 1}, "1 bytes behind the end of a page"},
+		{"bytes behind the end", []byte{pageVersion, tagEnd, 1}, "1 extra bytes after the end of a page"},
 	} {
 		_, err := pageString(test.page)
 		if (err == nil) != (test.want == "") || (err != nil && !strings.Contains(err.Error(), test.want)) {

@@ -44,7 +44,7 @@ func Concat(pages [][]byte) ([]byte, error) {
 				w.Row(r.Clustering, r.Row)
 				continue
 			case event != PageEnd:
-				return nil, corrupt("a page with something else than rows")
+				return nil, corrupt("a page contains something other than rows")
 			}
 			break
 		}

@@ -49,7 +49,7 @@ func takeLong(b []byte, limit int, what string) (taken, rest []byte, err error) 
 	case size == 0:
 		return nil, nil, corrupt("length of %s is not a number", what)
 	case n > uint64(limit):
-		return nil, nil, corrupt("%s of %d bytes, want at most %d", what, n, limit)
+		return nil, nil, corrupt("%s of %d bytes, expected at most %d", what, n, limit)
 	case n > uint64(len(b)-size):
 		return nil, nil, corrupt("%s of %d bytes, but only %d are left", what, n, len(b)-size)
 	}

@@ -127,7 +127,7 @@ func (e *edit) apply() (Target, error) {
 	case DropSQLView:
 		return e.dropSQLView()
 	}
-	return Target{}, invalid("Unknown schema change %d: this nodedb is too old for it", e.ch.Op)
+	return Target{}, invalid("Unknown schema change %d: upgrade nodedb on this node", e.ch.Op)
 }
 
 // own gives the keyspace's copy that this edit may change.
@@ -184,7 +184,8 @@ func replication(keyspace, class string, options map[string]string) (vnodes.Repl
 	case topologyStrategy:
 		return topology(options)
 	}
-	return rep, badOption("Unable to find replication strategy class '%s%s'; there are SimpleStrategy and NetworkTopologyStrategy", locatorPackage, class)
+	return rep, badOption("Unable to find replication strategy class '%s%s'; "+
+		"use SimpleStrategy or NetworkTopologyStrategy", locatorPackage, class)
 }
 
 func topology(options map[string]string) (rep vnodes.Replication, err error) {
@@ -205,7 +206,7 @@ func topology(options map[string]string) (rep vnodes.Replication, err error) {
 		total += n
 	}
 	if total == 0 {
-		return rep, badOption("At least one datacenter needs a replication factor over 0")
+		return rep, badOption("At least one datacenter must have a replication factor greater than 0")
 	}
 	return rep, nil
 }

@@ -151,7 +151,7 @@ func (e *rolesEdit) create(ch *Change) error {
 	case ch.Role.Hash != nil && len(*ch.Role.Hash) > maxHash:
 		return invalid("A password's hash must not be more than %d bytes long (got %d)", maxHash, len(*ch.Role.Hash))
 	case len(e.byName) >= MaxRoles:
-		return invalid("There are %d roles, which is the most", MaxRoles)
+		return invalid("Cannot create the role: the limit of %d roles is reached", MaxRoles)
 	}
 	one := &Role{Name: ch.Name, Granted: map[string]Permissions{}, origin: &roleOrigin{}}
 	one.set(&ch.Role)

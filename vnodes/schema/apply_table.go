@@ -42,7 +42,7 @@ func (e *edit) createTable() (Target, error) {
 		return Target{}, err
 	}
 	if e.idTaken(t.ID) {
-		return Target{}, invalid("There is a table with the id %x already", t.ID)
+		return Target{}, invalid("A table with the id %x already exists", t.ID)
 	}
 	e.next.Highest++
 	t.Storage = e.next.Highest
@@ -91,7 +91,7 @@ func (e *edit) addColumns(k *Keyspace, t *Table) error {
 		case Regular:
 			t.Regulars = append(t.Regulars, c)
 		default:
-			return about(d.Name, invalid("Column %s is of the unknown kind %d: this nodedb is too old for it", d.Name, d.Kind))
+			return about(d.Name, invalid("Column %s is of the unknown kind %d: upgrade nodedb on this node", d.Name, d.Kind))
 		}
 	}
 	byPosition := func(a, b *Column) int { return a.Position - b.Position }
@@ -342,10 +342,12 @@ func (e *edit) alterOptions(_ *Keyspace, t *Table) error {
 		return err
 	}
 	if t.Options.Everywhere() != everywhere {
-		return about("WITH replicated", badOption("replicated is said when a table is made: make another, and fill it by INSERT INTO … SELECT"))
+		return about("WITH replicated", badOption("The replicated option can be set only in CREATE TABLE: "+
+			"create a new table and fill it with INSERT INTO … SELECT"))
 	}
 	if t.Options.Memory != memory {
-		return about("WITH memory", badOption("Cannot alter memory of table '%s.%s': create a new table", t.Keyspace, t.Name))
+		return about("WITH memory", badOption("Cannot alter the memory option of table '%s.%s': "+
+			"create a new table", t.Keyspace, t.Name))
 	}
 	return t.checkColumns()
 }

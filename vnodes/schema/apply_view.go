@@ -81,7 +81,8 @@ func (v *View) check(base *Table) error {
 		return err
 	}
 	if o.DefaultTTL != 0 {
-		return about("WITH default_time_to_live", invalid("Cannot set default_time_to_live for a materialized view: its rows expire with those of its table"))
+		return about("WITH default_time_to_live", invalid("Cannot set default_time_to_live for a materialized view: "+
+			"its rows expire with those of its base table"))
 	}
 	if hasSQLOption(o.Extra) {
 		return invalid("replicated and column_blocks are options of tables, not of materialized views")

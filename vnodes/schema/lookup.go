@@ -22,7 +22,7 @@ func hasSQLOption(options map[string]string) bool {
 
 func readReplicated(_, value string) (string, error) {
 	if value = strings.ToLower(value); value != "everywhere" && value != "keyspace" {
-		return "", badOption("replicated is 'everywhere' or 'keyspace', got '%s'", value)
+		return "", badOption("The replicated option must be 'everywhere' or 'keyspace', got '%s'", value)
 	}
 	return value, nil
 }

@@ -166,7 +166,7 @@ func (o *TableOptions) create(given map[string]string, id *[16]byte) error {
 func parseID(text string, id *[16]byte) error {
 	raw, err := hex.DecodeString(strings.ReplaceAll(text, "-", ""))
 	if err != nil || len(raw) != 16 || len(text) != 36 {
-		return badOption("Invalid table id %s: want a UUID", text)
+		return badOption("Invalid table id %s: expected a UUID", text)
 	}
 	copy(id[:], raw)
 	return nil

@@ -17,7 +17,7 @@ const (
 func decodeMap(name, value string) (map[string]string, error) {
 	m := map[string]string{}
 	if json.Unmarshal([]byte(value), &m) != nil {
-		return nil, malformed("Invalid value for property '%s'. It should be a map of texts.", name)
+		return nil, malformed("Invalid value for property '%s'. It should be a map of strings.", name)
 	}
 	return m, nil
 }

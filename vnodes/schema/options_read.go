@@ -77,7 +77,7 @@ func javaDouble(f float64) string { return string(types.AppendJavaFloat(nil, f, 
 func readReadRepair(name, value string) (string, error) {
 	v := strings.ToUpper(value)
 	if v != "BLOCKING" && v != "NONE" {
-		return "", badOption("Invalid value %s for '%s': want BLOCKING or NONE", value, name)
+		return "", badOption("Invalid value %s for '%s': expected BLOCKING or NONE", value, name)
 	}
 	return v, nil
 }
@@ -110,7 +110,7 @@ func readSpeculation(name, value string) (string, error) {
 			}
 		}
 	}
-	return "", badOption("Invalid value %s for option '%s': want NEVER, ALWAYS, 99p, 50ms or MIN(99p, 50ms)", value, name)
+	return "", badOption("Invalid value %s for option '%s': expected NEVER, ALWAYS, 99p, 50ms or MIN(99p, 50ms)", value, name)
 }
 
 // pairOf reads what MIN and MAX choose from: a percentile and a time, shown in this order. "" without an error: it is no such pair.

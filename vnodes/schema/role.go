@@ -260,7 +260,7 @@ func (r *reader) roles() *Roles {
 	}
 	for _, one := range byName {
 		if slices.ContainsFunc(one.MemberOf, func(m string) bool { return byName[m] == nil }) {
-			r.fail("role " + one.Name + ": a member of what isn't there")
+			r.fail("role " + one.Name + ": member of a role that does not exist")
 		}
 	}
 	return newRoles(byName)

@@ -124,7 +124,7 @@ func (e *edit) alterRules(_ *Keyspace, t *Table) error {
 	case c == nil:
 		return about(r.Column, invalid("Column with name '%s' doesn't exist on table '%s'", r.Column, t.Name))
 	case c.Type.String() != r.Type:
-		return about(r.Column, invalid("Column '%s' has changed meanwhile: try again", r.Column))
+		return about(r.Column, invalid("Column '%s' was altered concurrently: try again", r.Column))
 	case m.SetMask:
 		c.Mask = r.Rules.Mask
 	default:

@@ -22,7 +22,7 @@ var (
 	ErrInvalid  = errors.New("invalid schema change")
 	ErrConfig   = errors.New("invalid schema option")
 	ErrSyntax   = errors.New("malformed schema option")
-	ErrFormat   = errors.New("schema: corrupt or newer bytes")
+	ErrFormat   = errors.New("schema: the data is corrupt or was written by a newer nodedb")
 )
 
 // Error is a refused change or key: one of the sentinels and a sentence for people.

@@ -45,7 +45,8 @@ func (e *edit) createSQLView() (Target, error) {
 	case old != "" && !e.ch.More.Replace:
 		return Target{}, &Error{Kind: ErrExists, Msg: "View " + k.Name + "." + name + " already exists", Keyspace: k.Name, Table: name}
 	case definition == "" || len(definition) > MaxDefinitionBytes:
-		return Target{}, invalid("The query of a view may have %d bytes, and has %d", MaxDefinitionBytes, len(definition))
+		return Target{}, invalid("The query of a view may have at most %d bytes, "+
+			"but this one has %d", MaxDefinitionBytes, len(definition))
 	case old == "" && len(k.SQLViews) >= MaxSQLViews:
 		return Target{}, invalid("Keyspace %s has %d views already, which is the limit", k.Name, MaxSQLViews)
 	}
@@ -77,7 +78,8 @@ func (e *edit) notOfSQLView() error {
 	switch e.ch.Op {
 	case CreateTable, AlterTable, DropTable, TruncateTable, CreateIndex, CreateView, AlterView, DropView:
 		if e.next.SQLView(e.ch.Keyspace, e.ch.Name) != "" {
-			return invalid("%s.%s is a view: CREATE OR REPLACE VIEW changes it, and DROP VIEW drops it", e.ch.Keyspace, e.ch.Name)
+			return invalid("%s.%s is a view: use CREATE OR REPLACE VIEW to change it, "+
+				"or DROP VIEW to drop it", e.ch.Keyspace, e.ch.Name)
 		}
 	}
 	return nil

@@ -107,7 +107,8 @@ func (e *Engine) recompressTables() {
 		e.compression.altered.Range(func(id, _ any) bool {
 			e.compression.altered.Delete(id)
 			if err := e.recompress(ctx, id.(row.StorageID)); err != nil && !e.closing.Load() && e.failed.Load() == nil {
-				e.logger.Warn("storage: files keep their compression until they are compacted", "storage_id", id, "err", err)
+				e.logger.Warn("storage: cannot recompress SSTables; they keep their compression until "+
+					"they are compacted", "storage_id", id, "err", err)
 			}
 			return ctx.Err() == nil
 		})

@@ -24,7 +24,7 @@ import (
 // It is written anew, not one of the store's own files: those hold other ranges and tables too, and Sets, which would cover what the taker was sent meanwhile.
 
 // ErrBadFile says that a sorted file was damaged on its way, or holds what wasn't asked for. Nothing of it was taken.
-var ErrBadFile = errors.New("storage: bad sorted file")
+var ErrBadFile = errors.New("storage: invalid SSTable")
 
 var exportPages = sync.Pool{New: func() any { return new([]byte) }}
 
@@ -135,7 +135,7 @@ func eachOperand(table []byte, each func(key, value []byte) error) (err error) {
 	}
 	defer func() { err = errors.Join(err, r.Close()) }()
 	if r.Attributes.Intersects(sstable.AttributeRangeDels | sstable.AttributeRangeKeySets | sstable.AttributeRangeKeyUnsets | sstable.AttributeRangeKeyDels | sstable.AttributeBlobValues) {
-		return errors.New("it holds more than rows")
+		return errors.New("it contains data other than rows")
 	}
 	it, err := r.NewIter(sstable.NoTransforms, nil, nil, sstable.AssertNoBlobHandles)
 	if err != nil {

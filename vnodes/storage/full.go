@@ -16,7 +16,7 @@ import (
 // limits.Row are remembered here. Nothing is added to them until they have become smaller.
 
 // ErrFull says that a row, or what a partition holds beside its rows, may not grow any more.
-var ErrFull = errors.New("storage: no room")
+var ErrFull = errors.New("storage: size limit reached")
 
 // maxFull bounds the keys that are remembered: some 200 GiB of rows.
 const maxFull = 4096
@@ -93,14 +93,16 @@ func (e *Engine) AdmitGrowth(ms []row.Mutation) error {
 		prefix := len(key)
 		if len(m.Header) > 0 {
 			if size := e.hot.full.admit(xxhash.Sum64(append(key, markerHeader)), row.HeaderAdds(m.Header)); size > 0 {
-				return fmt.Errorf("%w: the partition's static columns and range deletions take %d bytes, and may not grow beyond %d; delete the partition, or what it needs no more of them",
+				return fmt.Errorf("%w: the partition's static columns and range tombstones have %d bytes and may not grow "+
+					"beyond %d; delete the partition, or the static values that it no longer needs",
 					ErrFull, size, limits.Row)
 			}
 		}
 		for _, entry := range m.Rows {
 			key = append(append(key[:prefix], markerRow), entry.Clustering...)
 			if size := e.hot.full.admit(xxhash.Sum64(key), row.View(entry.Fragment).Adds()); size > 0 {
-				return fmt.Errorf("%w: the row takes %d bytes, and may not grow beyond %d; delete some of it, or spread it over more rows", ErrFull, size, limits.Row)
+				return fmt.Errorf("%w: the row has %d bytes and may not grow beyond %d; delete some of its values, "+
+					"or spread them over more rows", ErrFull, size, limits.Row)
 			}
 		}
 	}

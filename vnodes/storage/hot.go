@@ -168,7 +168,7 @@ func (e *Engine) collapse(k *hotKey) {
 	}
 	if err != nil {
 		err = e.readError(fmt.Sprintf("read the hot key %v", keyFormatter(k.key)), err)
-		e.logger.Error("storage: a hot key keeps its chain", "err", err)
+		e.logger.Error("storage: cannot merge the pending updates of a hot key", "err", err)
 		return
 	}
 	e.hot.learn(k.hash, len(value))
@@ -180,7 +180,7 @@ func (e *Engine) collapse(k *hotKey) {
 		err = errors.Join(err, b.Close())
 	}
 	if err != nil {
-		e.logger.Error("storage: a hot key keeps its chain", "err", err)
+		e.logger.Error("storage: cannot merge the pending updates of a hot key", "err", err)
 	}
 }
 

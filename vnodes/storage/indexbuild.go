@@ -92,7 +92,7 @@ func (b *build) run() {
 			return
 		case err != nil:
 			if rest = buildRetry; !b.waits {
-				e.logger.Warn("storage: the build of an index waits", "index", x.ID, "err", err)
+				e.logger.Warn("storage: an index build failed and will be retried", "index", x.ID, "err", err)
 			}
 		case now != seen:
 			rest = min(buildRest*time.Since(started), maxBuildRest)
@@ -285,14 +285,14 @@ func indexEntry(stop *row.Position) []byte {
 // parseIndexEntry reads what indexEntry wrote.
 func parseIndexEntry(b []byte) (ready bool, after *row.Position, err error) {
 	if len(b) < 2 || b[0] != indexVersion || b[1] > 1 {
-		return false, nil, fmt.Errorf("%w: %x says nothing of an index", row.ErrCorrupt, b)
+		return false, nil, fmt.Errorf("%w: %x is not a valid index state", row.ErrCorrupt, b)
 	}
 	if len(b) == 2 {
 		return b[1] == 1, nil, nil
 	}
 	p, rest, err := row.DecodePosition(b[2:])
 	if err == nil && len(rest) > 0 {
-		err = fmt.Errorf("%w: %d bytes behind the position of an index", row.ErrCorrupt, len(rest))
+		err = fmt.Errorf("%w: %d extra bytes after the position of an index", row.ErrCorrupt, len(rest))
 	}
 	return false, &p, err
 }

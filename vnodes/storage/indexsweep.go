@@ -69,7 +69,7 @@ func (e *Engine) sweepEntries() {
 			timer.Reset(rest)
 		}
 		if err != nil && !errors.Is(err, ErrClosed) && e.failed.Load() == nil {
-			e.logger.Warn("storage: stale entries of an index stay", "err", err)
+			e.logger.Warn("storage: cannot remove stale index entries", "err", err)
 		}
 	}
 }

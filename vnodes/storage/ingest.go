@@ -183,7 +183,7 @@ func (in *Ingest) stage(table []byte) error {
 }
 
 // errIndexed says that staged files can't be ingested any more.
-var errIndexed = errors.New("the table has got an index meanwhile")
+var errIndexed = errors.New("an index was created on the table in the meantime")
 
 // Commit returns once all that was added is visible and survives a power loss.
 func (in *Ingest) Commit() error {

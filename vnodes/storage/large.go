@@ -87,7 +87,7 @@ func (e *Engine) collapseLargeKeys() {
 		case k := <-e.hot.large.queue:
 			if !e.closing.Load() && e.failed.Load() == nil {
 				if err := e.lookAtLarge(&k); err != nil && e.failed.Load() == nil {
-					e.logger.Error("storage: a hot key keeps its chain", "err", err)
+					e.logger.Error("storage: cannot merge the pending updates of a hot key", "err", err)
 				}
 			}
 			e.leave()

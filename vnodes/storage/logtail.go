@@ -85,7 +85,7 @@ func (e *Engine) witnessSync() {
 	}
 	var buf [witnessBytes]byte
 	if err := e.db.LogData(appendWitness(buf[:0], state.number, synced), pebble.NoSync); err != nil {
-		e.logger.Warn("storage: the log goes without a witness", "err", err)
+		e.logger.Warn("storage: cannot record the synced position in the commit log", "err", err)
 	}
 }
 

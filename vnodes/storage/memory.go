@@ -87,7 +87,7 @@ func (t *memTable) merge(key []byte, header bool, fragment []byte) {
 		value, err = mergeFragments(nil, header, [][]byte{fragment})
 	}
 	if err != nil {
-		panic("storage: a memory table was given bytes that are no row: " + err.Error())
+		panic("storage: a memory table was given an invalid row: " + err.Error())
 	}
 	t.tree.ReplaceOrInsert(memItem{key: key, value: value})
 	if len(value) >= limits.Row || t.full.n.Load() > 0 {

@@ -103,7 +103,7 @@ func (e *Engine) Mend(ctx context.Context, damage []Damage) error {
 	var spans []Span
 	for _, d := range damage {
 		if d.System {
-			return fmt.Errorf("%w: %s held this node's identity or votes, of which there is no copy", ErrCorrupt, d.File)
+			return fmt.Errorf("%w: %s held this node's identity or votes, which no other node can restore", ErrCorrupt, d.File)
 		}
 		spans = append(spans, d.Spans...)
 	}
@@ -119,7 +119,7 @@ func (e *Engine) Mend(ctx context.Context, damage []Damage) error {
 	}
 	for _, cut := range joined(spans) {
 		if err := e.db.Excise(ctx, cut); err != nil {
-			return fmt.Errorf("storage: cut damage out: %w", err)
+			return fmt.Errorf("storage: remove damaged data: %w", err)
 		}
 	}
 	files, err := e.files()

@@ -31,8 +31,8 @@ const (
 )
 
 var (
-	errScan      = errors.New("sketches can't answer")
-	errOvertaken = errors.New("the nearest rows changed meanwhile")
+	errScan      = errors.New("the vector sketches cannot answer this query")
+	errOvertaken = errors.New("the nearest rows changed during the search")
 )
 
 // search is one attempt at a read by Nearest.

@@ -133,7 +133,7 @@ func (e *Engine) eventListener() *pebble.EventListener {
 			case isNoSpace(err):
 				e.space.ranOut()
 			default:
-				e.logger.Error("storage: background work failed, it is tried again", "err", err, "dir", e.dir)
+				e.logger.Error("storage: background work failed and will be retried", "err", err, "dir", e.dir)
 			}
 		},
 		WALCreated:    func(pebble.WALCreateInfo) { e.logCreated() },
@@ -142,7 +142,7 @@ func (e *Engine) eventListener() *pebble.EventListener {
 		CompactionEnd: func(pebble.CompactionInfo) { e.compression.ended(); e.pace.changed() },
 		WriteStallBegin: func(info pebble.WriteStallBeginInfo) {
 			e.counts.stalls.Inc()
-			e.logger.Debug("storage: writes wait", "reason", info.Reason)
+			e.logger.Debug("storage: writes are stalled", "reason", info.Reason)
 		},
 	}
 }
@@ -194,10 +194,11 @@ func checkVersion(path string, text []byte) error {
 	rest, ok := bytes.CutPrefix(text, []byte(formatPrefix))
 	version, err := strconv.Atoi(strings.TrimSpace(string(rest)))
 	if !ok || err != nil || version < 1 {
-		return fmt.Errorf("%w: %s: want %q and a number, got %q", ErrCorrupt, path, formatPrefix, text)
+		return fmt.Errorf("%w: %s: expected %q and a number, got %q", ErrCorrupt, path, formatPrefix, text)
 	}
 	if version > formatVersion {
-		return fmt.Errorf("%w: %s has format %d, this binary knows formats to %d; start the newer binary", ErrTooNew, path, version, formatVersion)
+		return fmt.Errorf("%w: %s has format %d, but this binary supports formats up to %d; "+
+			"start the newer binary", ErrTooNew, path, version, formatVersion)
 	}
 	return nil
 }

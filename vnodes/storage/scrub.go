@@ -36,7 +36,7 @@ func OpenToScrub(o Options) (*Engine, error) {
 	o.scrubbing, o.Fatal = true, func(error) {} // whoever asks is told
 	o = o.withDefaults()
 	if _, err := o.FS.Stat(o.FS.PathJoin(o.Dir, formatFile)); err != nil {
-		return nil, fmt.Errorf("storage: %s is no store of a node: %w", o.Dir, err)
+		return nil, fmt.Errorf("storage: %s is not a node's data store: %w", o.Dir, err)
 	}
 	for last := ""; ; {
 		e, err := Open(o)

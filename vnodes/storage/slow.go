@@ -68,7 +68,8 @@ func (s *slowDisk) look() {
 			continue
 		}
 		if f := c.file.Load(); f != nil {
-			s.logger.Warn("storage: the disk does not answer; writes wait", "file", f.name, "since", age.Round(time.Millisecond))
+			s.logger.Warn("storage: the disk is not responding; "+
+				"writes are stalled", "file", f.name, "since", age.Round(time.Millisecond))
 		}
 	}
 }

@@ -60,7 +60,8 @@ func (s *spaceGuard) watch(e *Engine) {
 		case <-s.look:
 		}
 		if was, now := s.full.Load(), s.check(); was != now {
-			e.logger.Warn("storage: free space crossed the floor", "writes_refused", now, "free_bytes", s.free.Load(), "floor_bytes", s.floor, "dir", s.dir)
+			e.logger.Warn("storage: free disk space crossed the "+
+				"reserve threshold", "writes_refused", now, "free_bytes", s.free.Load(), "floor_bytes", s.floor, "dir", s.dir)
 			if !now && s.room != nil {
 				s.room()
 			}
@@ -96,7 +97,8 @@ func (s *spaceGuard) admit() error {
 	if !s.full.Load() {
 		return nil
 	}
-	return fmt.Errorf("%w: %d MiB are free under %s, %d MiB are kept in reserve; free some space, writes go on by themselves",
+	return fmt.Errorf("%w: %d MiB are free under %s, %d MiB are kept in reserve; "+
+		"free some space and writes will resume automatically",
 		ErrDiskFull, s.free.Load()>>20, s.dir, (s.floor+s.floor/4)>>20)
 }
 

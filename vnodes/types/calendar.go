@@ -194,7 +194,7 @@ func digits(s string, least, most int) (v int64, rest string, ok bool) {
 func ParseTime(s string) (int64, error) {
 	if v, err := strconv.ParseInt(s, 10, 64); err == nil {
 		if v < 0 || v >= dayNanos {
-			return 0, fmt.Errorf("%w: %s ns is no time of day: it has 0 to %d", ErrValue, s, int64(dayNanos-1))
+			return 0, fmt.Errorf("%w: %s ns is not a time of day: expected 0 to %d", ErrValue, s, int64(dayNanos-1))
 		}
 		return v, nil
 	}

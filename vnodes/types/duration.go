@@ -32,11 +32,12 @@ func DecodeDuration(b []byte) (d DurationValue, err error) {
 	case n+m+o != len(b):
 		return d, fmt.Errorf("%w for duration: %d bytes follow the three vints", ErrValue, len(b)-n-m-o)
 	case months != int64(int32(months)) || days != int64(int32(days)):
-		return d, fmt.Errorf("%w for duration: months and days are 32 bits, these are %d and %d", ErrValue, months, days)
+		return d, fmt.Errorf("%w for duration: months and days must fit in 32 bits, got %d and %d", ErrValue, months, days)
 	}
 	d = DurationValue{int32(months), int32(days), nanos}
 	if !d.oneSign() {
-		return d, fmt.Errorf("%w for duration: months, days and nanoseconds need one sign, these are %d, %d, %d", ErrValue, months, days, nanos)
+		return d, fmt.Errorf("%w for duration: months, days and nanoseconds must have the same "+
+			"sign, got %d, %d, %d", ErrValue, months, days, nanos)
 	}
 	return d, nil
 }

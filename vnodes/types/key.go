@@ -82,7 +82,7 @@ func (t *Type) appendKey(dst, b []byte) ([]byte, error) {
 		return append(dst, keyEmpty), nil
 	}
 	if s := t.Kind.scalar(); s != nil && s.width > 0 && len(b) != s.width || t.Kind == Decimal && len(b) < 5 {
-		return dst, t.valueError("%d bytes are no value of it", len(b))
+		return dst, t.valueError("%d bytes are not a valid value of this type", len(b))
 	}
 	dst = append(dst, keyValue)
 	switch t.Kind {
@@ -298,7 +298,7 @@ func (r *keyReader) value(dst []byte, t *Type) ([]byte, error) {
 	case marker == keyEmpty && t.AllowsEmpty():
 		return dst, nil
 	case marker != keyValue:
-		return dst, r.damaged(fmt.Sprintf("%#02x is no marker", marker))
+		return dst, r.damaged(fmt.Sprintf("%#02x is not a valid marker byte", marker))
 	}
 	at := len(dst)
 	switch t.Kind {
@@ -395,7 +395,7 @@ func (r *keyReader) bytes(dst []byte) ([]byte, error) {
 		case c == keyEscapedZero:
 			dst = append(dst, 0)
 		default:
-			return dst, r.damaged(fmt.Sprintf("%#02x is no escape", c))
+			return dst, r.damaged(fmt.Sprintf("%#02x is not a valid escape byte", c))
 		}
 	}
 }
@@ -452,7 +452,7 @@ func (r *keyReader) decimal(dst []byte) ([]byte, error) {
 		r.mask ^= 0xFF
 		return dst, err
 	}
-	return dst, r.damaged(fmt.Sprintf("%#02x is no sign", head))
+	return dst, r.damaged(fmt.Sprintf("%#02x is not a valid sign byte", head))
 }
 
 // digits reads exponent and digits of a decimal that is not zero.

@@ -202,9 +202,9 @@ func (t *Type) field(name string) int {
 func (t *Type) assemble(values [][]byte) ([]byte, error) {
 	switch {
 	case t.Kind == Vector && len(values) != t.Dim:
-		return nil, t.valueError("it has %d dimensions, these are %d values", t.Dim, len(values))
+		return nil, t.valueError("it has %d dimensions, but %d values were given", t.Dim, len(values))
 	case t.Kind == Tuple && len(values) > len(t.Elems):
-		return nil, t.valueError("it has %d fields, these are %d values", len(t.Elems), len(values))
+		return nil, t.valueError("it has %d fields, but %d values were given", len(t.Elems), len(values))
 	}
 	if t.Kind != Tuple && t.Kind != UDT {
 		for i, v := range values {

@@ -190,7 +190,7 @@ func ParseDecimal(s string) (DecimalValue, error) {
 	if i := strings.IndexAny(s, "eE"); i >= 0 {
 		var err error
 		if exponent, err = strconv.ParseInt(s[i+1:], 10, 32); err != nil {
-			return DecimalValue{}, fmt.Errorf("%w: %q is not a decimal: its exponent is no integer of 32 bits", ErrValue, clip(s))
+			return DecimalValue{}, fmt.Errorf("%w: %q is not a decimal: its exponent is not a 32-bit integer", ErrValue, clip(s))
 		}
 		mantissa = s[:i]
 	}
@@ -200,7 +200,8 @@ func ParseDecimal(s string) (DecimalValue, error) {
 	}
 	v, err := ParseVarint(whole + fraction)
 	if err != nil {
-		return DecimalValue{}, fmt.Errorf("%w: %q is not a decimal: digits with an optional sign, fraction and exponent, within %d bytes", ErrValue, clip(s),
+		return DecimalValue{}, fmt.Errorf("%w: %q is not a decimal: expected digits with an optional sign, "+
+			"fraction and exponent, within %d bytes", ErrValue, clip(s),
 			MaxVarintBytes)
 	}
 	scale := int64(len(fraction)) - exponent

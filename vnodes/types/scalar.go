@@ -151,11 +151,11 @@ func appendBlob(dst, b []byte) []byte { return hex.AppendEncode(append(dst, "0x"
 // parseBlob reads what appendBlob writes.
 func parseBlob(s string) ([]byte, error) {
 	if len(s) < 2 || s[0] != '0' || s[1] != 'x' && s[1] != 'X' {
-		return nil, fmt.Errorf("%w: a blob starts with 0x, this is %q", ErrValue, clip(s))
+		return nil, fmt.Errorf("%w: a blob must start with 0x, got %q", ErrValue, clip(s))
 	}
 	b, err := hex.AppendDecode(make([]byte, 0, len(s)/2), []byte(s[2:]))
 	if err != nil {
-		return nil, fmt.Errorf("%w: %q is not a blob: an even number of hexadecimal digits follows 0x", ErrValue, clip(s))
+		return nil, fmt.Errorf("%w: %q is not a blob: expected an even number of hexadecimal digits after 0x", ErrValue, clip(s))
 	}
 	return b, nil
 }

@@ -18,7 +18,7 @@ func (t *Type) Validate(b []byte) error {
 	case len(b) == 0 && s.empty:
 		return nil
 	case s.width > 0 && len(b) != s.width:
-		return t.valueError("it has %d bytes and not %d", s.width, len(b))
+		return t.valueError("expected %d bytes, got %d", s.width, len(b))
 	}
 	return t.validateScalar(b)
 }
@@ -38,15 +38,15 @@ func (t *Type) validateScalar(b []byte) error {
 		}
 	case Timeuuid:
 		if b[6]>>4 != 1 {
-			return t.valueError("it is a UUID of version 1, this one has version %d", b[6]>>4)
+			return t.valueError("expected a version 1 UUID, got version %d", b[6]>>4)
 		}
 	case Inet:
 		if len(b) != 4 && len(b) != 16 {
-			return t.valueError("an address has 4 or 16 bytes and not %d", len(b))
+			return t.valueError("an address must have 4 or 16 bytes, got %d", len(b))
 		}
 	case Time:
 		if n := Int64(b); n < 0 || n >= dayNanos {
-			return t.valueError("%d ns is no time of day: it has 0 to %d", n, int64(dayNanos-1))
+			return t.valueError("%d ns is not a time of day: expected 0 to %d", n, int64(dayNanos-1))
 		}
 	case Varint:
 		if len(b) > MaxVarintBytes {

@@ -124,7 +124,7 @@ func (r *optionReader) option(depth int) (*Type, error) {
 		}
 	case Tuple:
 	default:
-		return nil, fmt.Errorf("%w: %#04x is no type of the binary protocol", ErrType, id)
+		return nil, fmt.Errorf("%w: %#04x is not a type of the binary protocol", ErrType, id)
 	}
 	n, err := r.uint16()
 	if err != nil {

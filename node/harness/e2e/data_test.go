@@ -146,7 +146,7 @@ func TestRow9AWipedNodeIsRefused(t *testing.T) {
 	if err := wiped.Launch(); err != nil {
 		t.Fatal(err)
 	}
-	awaitLog(t, deadline(t, wait), wiped, "the address belongs to another host id; start with --replace and this address to take that node's place, or remove it first ("+wiped.Address+" is ")
+	awaitLog(t, deadline(t, wait), wiped, "the address belongs to another host id; start with --replace and this address to replace that node, or remove it first ("+wiped.Address+" is ")
 	for i, n := range []int{0, 2} {
 		exec1(t, dial(t, c.Nodes[n]), fmt.Sprintf("INSERT INTO w.t (k, v) VALUES (%d, 'more')", 10+i),
 			fmt.Sprintf("CREATE TABLE w.after%d (k int PRIMARY KEY)", i))

@@ -116,7 +116,7 @@ func TestRow7WhatAFullDiskMissed(t *testing.T) {
 	client := dial(t, full)
 	exec1(t, client, "CREATE KEYSPACE f"+simpleRF3, "CREATE TABLE f.t (k int PRIMARY KEY, v text)")
 	d.leave(reserve / 2)
-	awaitLog(t, deadline(t, wait), full, "free space crossed the floor")
+	awaitLog(t, deadline(t, wait), full, "free disk space crossed the reserve threshold")
 	for i := range 100 {
 		if _, err := cluster.Ask(deadline(t, wait), client, consistency.Quorum, fmt.Sprintf("INSERT INTO f.t (k, v) VALUES (%d, 'missed')", i)); err != nil {
 			t.Fatal(err)
@@ -147,7 +147,7 @@ func TestRow7WritesFillTheDisk(t *testing.T) {
 	w.Nodes = c.Nodes[:2]
 	w.Start(context.Background())
 	ctx := deadline(t, 2*wait)
-	awaitLog(t, ctx, full, "free space crossed the floor")
+	awaitLog(t, ctx, full, "free disk space crossed the reserve threshold")
 	if err := w.AwaitAcked(ctx, 3000); err != nil {
 		t.Fatal(err)
 	}

@@ -76,7 +76,7 @@ func TestADeadJoinerCanBeRemoved(t *testing.T) {
 	case !strings.Contains(out, "is up: use nodedb decommission"):
 		t.Errorf("remove of a node that was %s: status %d: %s", state, status, out)
 	}
-	if out, status := run(t, nil, "remove", "not-a-host-id", c.Nodes[0].Address); status != 1 || !strings.Contains(out, "want a UUID") {
+	if out, status := run(t, nil, "remove", "not-a-host-id", c.Nodes[0].Address); status != 1 || !strings.Contains(out, "expected a UUID") {
 		t.Errorf("status %d: %s", status, out)
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodPatch, c.Nodes[0].URL("/v1/ring/"+id), nil)

@@ -147,7 +147,7 @@ func httpProblems(t *testing.T, c *cluster.Cluster) {
 	wantProblem(t, n, "GET", "/v2/query", "", 404, "protocol-error", "/v2/query")
 	wantProblem(t, n, "POST", "/v1/query", "cql: x", 415, "protocol-error", "yaml", "Content-Type", "application/yaml")
 	wantProblem(t, n, "POST", "/v1/query", `{"cql":"x"}`, 406, "protocol-error", "xml", "Accept", "text/xml")
-	wantProblem(t, n, "POST", "/v1/query", `{"cql":"x"}`, 403, "unauthorized", "other sites", "Origin", "http://evil.example", "Sec-Fetch-Site", "cross-site")
+	wantProblem(t, n, "POST", "/v1/query", `{"cql":"x"}`, 403, "unauthorized", "cross-origin requests", "Origin", "http://evil.example", "Sec-Fetch-Site", "cross-site")
 	wantProblem(t, n, "GET", "/v1/replica/h/none", "", 400, "invalid-request", "none")
 }
 

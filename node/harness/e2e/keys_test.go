@@ -75,8 +75,8 @@ func TestEncryptionAtRest(t *testing.T) {
 	drained(t, deadline(t, wait), c)
 	wantRows(t, ask(t, n, consistency.All, "SELECT v FROM k.t"), []string{secret, secret, secret})
 	kill(t, n)
-	says(t, 1, "a key that wasn't given", "start", "--listen", n.Address, "--data", data)
-	says(t, 1, "a key that wasn't given", "start", "--listen", n.Address, "--data", data, "--encryption-key-command", "echo "+first)
+	says(t, 1, "a key that was not provided", "start", "--listen", n.Address, "--data", data)
+	says(t, 1, "a key that was not provided", "start", "--listen", n.Address, "--data", data, "--encryption-key-command", "echo "+first)
 	says(t, 0, " 0 damaged", "scrub", "--data", data, "--encryption-key-command", "echo "+second)
 }
 
@@ -118,8 +118,8 @@ func TestSecureFromTheStart(t *testing.T) {
 	says(t, 0, "app", as("app", "shell", b, "-e", "LIST ROLES")...)
 	says(t, 0, a, as("app", "status", b)...)
 	says(t, 1, "only superusers", as("app", "hot", b)...)
-	says(t, 1, "wants a user and password", as("team", "status", b)...)
-	says(t, 1, "wants a user and password", as("app", "status", a)...)
+	says(t, 1, "authentication is required", as("team", "status", b)...)
+	says(t, 1, "authentication is required", as("app", "status", a)...)
 
 	keeper, err := certs.Open(certs.Files{CA: ca, Cert: filepath.Join(keys, "team.pem"), Key: filepath.Join(keys, "team.key")}, slog.Default())
 	if err != nil {

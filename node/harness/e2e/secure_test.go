@@ -106,7 +106,7 @@ func strangers(t *testing.T, c *cluster.Cluster, dir string) {
 		t.Error("a superuser, by TLS:", err)
 	}
 	for _, s := range []struct{ user, password, want string }{
-		{"", "", "the server wants a user and password"}, {"app", "app", "Provided username app and/or password are incorrect"}, {"app", "new", ""},
+		{"", "", "the server requires a user and password"}, {"app", "app", "Provided username app and/or password are incorrect"}, {"app", "new", ""},
 	} {
 		c.Connect.User, c.Connect.Password = s.user, s.password
 		conn, err := c.Nodes[0].Dial(t.Context())
@@ -123,7 +123,7 @@ func strangers(t *testing.T, c *cluster.Cluster, dir string) {
 	}
 	refused := func() bool {
 		log, err := os.ReadFile(c.Nodes[0].LogFile())
-		return err == nil && strings.Contains(string(log), "a connection that should be another node's was refused")
+		return err == nil && strings.Contains(string(log), "refused a connection on the internode port")
 	}
 	until(t, "a node without a certificate is refused", refused)
 	if s, err := c.Nodes[0].Status(t.Context()); err == nil && len(s.Nodes) != 3 {

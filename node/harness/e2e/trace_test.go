@@ -25,7 +25,7 @@ func TestTrace(t *testing.T) {
 	for _, n := range c.Nodes[1:] {
 		wantEvent(t, events, c.Nodes[0].Address, "Sending WRITE of 1 mutation(s) to /"+n.Address)
 	}
-	wantEvent(t, events, c.Nodes[0].Address, "The write is answered")
+	wantEvent(t, events, c.Nodes[0].Address, "The write is complete")
 	wantReplicas(t, events, "Applied 1 mutation(s)", 2)
 
 	impatient := func(e traceEvent) bool { return strings.Contains(e.activity, "speculative retry") }
@@ -48,7 +48,7 @@ func TestTrace(t *testing.T) {
 	kill(t, c.Nodes[2])
 	awaitDown(t, c.Nodes[0], 2)
 	events = traced(t, client, "INSERT INTO tr.t (k, v) VALUES (1, 'y')")
-	wantEvent(t, events, c.Nodes[0].Address, "Leaving 1 hint(s) for /"+c.Nodes[2].Address)
+	wantEvent(t, events, c.Nodes[0].Address, "Storing 1 hint(s) for /"+c.Nodes[2].Address)
 
 	// A driver asks whichever node it likes.
 	s := gocqlSession(t, c.Nodes[0], "tr")

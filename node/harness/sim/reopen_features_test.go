@@ -97,7 +97,7 @@ func TestOldWritesDuringAMove(t *testing.T) {
 		}
 		s.machines[3].turnOn()
 		<-time.After(10 * time.Second)
-		if held := s.node(1).Space(s.t.Context()).HeldBy; !slices.Contains(held, "ranges that move") {
+		if held := s.node(1).Space(s.t.Context()).HeldBy; !slices.Contains(held, "range streaming") {
 			s.t.Fatalf("no move is under way: %v", held)
 		}
 		for p := range 20 {

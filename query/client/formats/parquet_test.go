@@ -110,7 +110,7 @@ func TestParquetThatExpands(t *testing.T) {
 	}{
 		"a large page":      {expands, "a page expands to"},
 		"a long list":       {withFooter(schema, many), "damaged"},
-		"many fields":       {withFooter(schema, many, strings.Repeat("\x00", 1<<20)), "more memory"},
+		"many fields":       {withFooter(schema, many, strings.Repeat("\x00", 1<<20)), "memory limit"},
 		"deep metadata":     {withFooter("\x9c", strings.Repeat("\x1c", 1<<20)), "malformed"},
 		"a deep schema":     {withFooter(schema, "\x64", strings.Repeat("\x55\x02\x00", 100), "\x00"), "nested deeper"},
 		"an encrypted file": {[]byte("PARE\x00\x00\x00\x00\x00\x00\x00\x00PARE"), "encrypted"},

@@ -162,10 +162,10 @@ func TestWorkbookThatExpands(t *testing.T) {
 		want string
 	}{
 		"a large part":     {rawBook{styles: strings.Repeat(" ", xlsx.FreeExpansion)}, "times its size"},
-		"many styles":      {rawBook{styles: "<cellXfs>" + strings.Repeat("<xf/>", 1<<19)}, "more memory"},
-		"many strings":     {rawBook{strings: strings.Repeat("<si/>", 1<<19)}, "more memory"},
+		"many styles":      {rawBook{styles: "<cellXfs>" + strings.Repeat("<xf/>", 1<<19)}, "memory limit"},
+		"many strings":     {rawBook{strings: strings.Repeat("<si/>", 1<<19)}, "memory limit"},
 		"a long tag":       {rawBook{rows: "<" + strings.Repeat("x", 2<<20)}, "over the limit"},
-		"a repeated text":  {rawBook{rows: "<row>" + strings.Repeat(`<c t="s"><v>0</v></c>`, 9999), strings: long}, "more memory"},
+		"a repeated text":  {rawBook{rows: "<row>" + strings.Repeat(`<c t="s"><v>0</v></c>`, 9999), strings: long}, "memory limit"},
 		"a distant column": {rawBook{rows: `<row><c r="ZZZZZZZZZZZZZZZZ1"><v>1</v></c></row>`}, "beyond column"},
 		"deep nesting":     {rawBook{rows: strings.Repeat("<a>", 1<<17)}, "damaged"},
 	} {

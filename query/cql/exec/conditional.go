@@ -174,7 +174,7 @@ func (c *conditional) run() (*Result, error) {
 	}
 	cluster, ok := c.r.x.cluster.(conditioner)
 	if !ok {
-		return nil, wire.Errorf(wire.CodeServer, "this node cannot run conditional statements")
+		return nil, wire.Errorf(wire.CodeServer, "this node cannot run lightweight transactions")
 	}
 	err := cluster.Conditional(c.r.ctx, &coordinator.ConditionalRequest{
 		Serial: serial, Level: p.Level, Table: c.table, Spec: c.spec(), Trace: c.r.trace, Decide: c.decide,
@@ -268,7 +268,7 @@ func (c *conditional) take(page []byte) error {
 		return err
 	}
 	if stop != nil && len(c.items) > 0 && c.spec().RowLimit == 0 {
-		return invalid("The rows that the conditions look at are too large to be read at once")
+		return invalid("The rows that the IF conditions reference are too large to be read at once")
 	}
 	asked := c.spec().Slices
 	for key, v := range c.before.rows {

@@ -84,8 +84,8 @@ func ignoredChange(c *plan.Change, ch schema.Change) (*Result, error) {
 			return nil, placed(c, err)
 		}
 	}
-	warning := fmt.Sprintf("Keyspace %s was not changed: its tables are computed when they are read and have no replication to "+
-		"set. Every node has all roles and permissions.", name)
+	warning := fmt.Sprintf("Keyspace %s was not changed: its tables are virtual and have no replication factor. "+
+		"Every node stores all roles and permissions.", name)
 	target := schema.Target{Kind: "UPDATED", Object: "KEYSPACE", Keyspace: name}
 	return &Result{Kind: ResultSchemaChange, Change: Change(target), Warnings: []string{warning}}, nil
 }

@@ -127,7 +127,7 @@ func (w *walk) picked() (full bool, err error) {
 		return true, nil
 	}
 	if o.wanted >= 0 && rows > o.wanted-o.count || o.left >= 0 && rows > o.left {
-		return false, fmt.Errorf("%w: a page of %d picked rows, more than were asked for", row.ErrCorrupt, rows)
+		return false, fmt.Errorf("%w: a page has %d selected rows, more than were requested", row.ErrCorrupt, rows)
 	}
 	o.rows = append(o.rows, w.reader.Values...)
 	if err := o.given(rows); err != nil {

@@ -41,7 +41,7 @@ func wireError(err error) error {
 	case errors.Is(err, storage.ErrTooLarge), errors.Is(err, row.ErrTooLarge):
 		return wire.Errorf(wire.CodeInvalid, "%v", err)
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
-		return wire.Errorf(wire.CodeServer, "The request ended before its answer: %v", err)
+		return wire.Errorf(wire.CodeServer, "The request was cancelled or timed out before it completed: %v", err)
 	}
 	return schemaError(err)
 }

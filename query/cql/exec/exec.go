@@ -369,7 +369,8 @@ func wanted(markers []plan.ColumnSpec) string {
 // byName puts named values into the markers' order.
 func byName(p *plan.Plan, values [][]byte, unset []bool, names []string) ([][]byte, []bool, error) {
 	if len(names) != len(values) {
-		return nil, nil, wire.Errorf(wire.CodeProtocol, "%d names for %d values", len(names), len(values))
+		return nil, nil, wire.Errorf(wire.CodeProtocol, "The request has %d bind variable "+
+			"names but %d values", len(names), len(values))
 	}
 	index := make(map[string]int, len(names))
 	for i, n := range names {

@@ -15,7 +15,7 @@ func (x *Executor) GuardReadLevel(level consistency.Level) (warnings []string, e
 // GuardPartitions applies the guardrails of IN restrictions to the number of a table's partitions that a query names.
 func (x *Executor) GuardPartitions(table string, partitions int) (warnings []string, err error) {
 	r, g := request{x: x}, x.guards.Load()
-	warning, failure := exceeds("The query names %d partitions of table %s", partitions, table)
+	warning, failure := exceeds("The query selects %d partitions of table %s", partitions, table)
 	err = r.guard("in_select_cartesian_product", partitions, g.ProductWarn, g.ProductFail, warning, failure)
 	if err == nil {
 		err = r.guard("partition_keys_in_select", partitions, g.PartitionsWarn, g.PartitionsFail, warning, failure)

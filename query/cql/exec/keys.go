@@ -84,8 +84,8 @@ func (m *mutator) repeated(v []byte) ([]byte, error) {
 	}
 	times, head := m.repeats+1, len(types.AppendCount(nil, 0))
 	if times*types.Count(v) > maxRepeatedElements || times*len(v) > MaxMutation {
-		return nil, invalid("The static list would be written once for each of %d rows, which is more than %d elements or %d bytes: "+
-			"write it in a statement of its own", times, maxRepeatedElements, MaxMutation)
+		return nil, invalid("The static list would be written once for each of %d rows, "+
+			"which exceeds %d elements or %d bytes: write it in a separate statement", times, maxRepeatedElements, MaxMutation)
 	}
 	return slices.Concat(types.AppendCount(nil, times*types.Count(v)), bytes.Repeat(v[head:], times)), nil
 }

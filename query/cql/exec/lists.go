@@ -52,7 +52,8 @@ func (m *mutator) read(p plan.Partition) error {
 			return err
 		}
 		if size += len(page); size > MaxBefore {
-			return invalid("The rows whose lists the statement changes have more than %d bytes: name fewer of them", MaxBefore)
+			return invalid("The rows whose lists this statement modifies exceed %d bytes: "+
+				"modify fewer rows per statement", MaxBefore)
 		}
 		if spec.After, err = m.before.take(t, page); err != nil || spec.After == nil {
 			return err

@@ -79,5 +79,5 @@ func (o *output) chargeRows(size int) error {
 }
 
 func errResultSize() error {
-	return wire.Errorf(wire.CodeInvalid, "The result is larger than %d MiB: page through it, or give a LIMIT", MaxResult>>20)
+	return wire.Errorf(wire.CodeInvalid, "The result is larger than %d MiB: fetch it in pages, or add a LIMIT", MaxResult>>20)
 }

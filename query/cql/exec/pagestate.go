@@ -65,7 +65,8 @@ func (s *pageState) append(dst []byte) []byte {
 }
 
 func badState(why string) error {
-	return wire.Errorf(wire.CodeInvalid, "Invalid value for the paging state: %s. Give back exactly what the page before carried, or none to begin anew", why)
+	return wire.Errorf(wire.CodeInvalid, "Invalid value for the paging state: %s. Send the previous page's paging state "+
+		"unchanged, or omit it to start over", why)
 }
 
 // decodePageState reads a state, whose position aliases b. Whether it is good for a statement is another question: see goesOn.
@@ -78,7 +79,7 @@ func decodePageState(b []byte) (*pageState, error) {
 		return nil, badState("its bytes are damaged")
 	}
 	if body[0] != pageVersion {
-		return nil, badState("it is of another version of nodedb")
+		return nil, badState("it was created by a different version of nodedb")
 	}
 	s := &pageState{statement: binary.BigEndian.Uint64(body[1:]), left: -1}
 	flags, rest := body[9], body[10:]

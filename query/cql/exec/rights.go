@@ -112,7 +112,7 @@ func (r *request) sourceOf(t *schema.Table) (systables.Source, error) {
 func refuseInternal(role string, p schema.Permissions, on schema.Resource) error {
 	switch on.Keyspace() {
 	case schema.AnswersKeyspace:
-		return refused("Only superusers may use the keyspace %s, which stores the answers to other roles' requests",
+		return refused("Only superusers may use the keyspace %s, which stores the responses to other roles' requests",
 			schema.AnswersKeyspace)
 	case schema.ImportKeyspace:
 		return refused("User %s has no %s permission on %s, and permissions on all keyspaces "+

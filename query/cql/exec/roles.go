@@ -125,9 +125,10 @@ func (r *request) roleOptions(ch *schema.Change, o *cql.RoleOptions, user bool) 
 	}
 	switch {
 	case o.Custom != nil:
-		return invalid("nodedb has no OPTIONS of roles")
+		return invalid("Role OPTIONS are not supported")
 	case o.Datacenters != nil || o.CIDRs != nil:
-		return invalid("nodedb can't restrict a role to datacenters or addresses yet; only ACCESS TO ALL DATACENTERS and FROM ALL CIDRS are there")
+		return invalid("Restricting a role to datacenters or addresses is not supported; " +
+			"only ACCESS TO ALL DATACENTERS and ACCESS FROM ALL CIDRS are accepted")
 	case ch.Op == schema.AlterRole && o.Password == nil && o.Hashed == nil && o.Login == nil && o.Superuser == nil && !o.Access:
 		return invalid("ALTER [ROLE|USER] can't be empty")
 	case o.Hashed != nil:
@@ -136,7 +137,7 @@ func (r *request) roleOptions(ch *schema.Change, o *cql.RoleOptions, user bool) 
 	case o.Password == nil:
 		return nil
 	case r.x.passwords == nil:
-		return wire.Errorf(wire.CodeServer, "this node makes no passwords")
+		return wire.Errorf(wire.CodeServer, "this node cannot hash passwords")
 	}
 	hash, err := r.x.passwords.Hash(r.ctx, *o.Password)
 	d.Hash = &hash

@@ -25,7 +25,8 @@ func (r *request) selectRows(sel *plan.Select) (*Result, error) {
 		return nil, err
 	}
 	if sel.Table.View != nil && r.params.Level.IsSerial() {
-		return nil, invalid("A materialized view cannot be read at %s: read its table", r.params.Level)
+		return nil, invalid("A materialized view cannot be read at consistency level %s: "+
+			"query its base table instead", r.params.Level)
 	}
 	if err := r.guardSelect(sel); err != nil {
 		return nil, err
@@ -339,7 +340,7 @@ func (w *walk) remaining(list []plan.Partition) ([]plan.Partition, error) {
 	}
 	i := slices.IndexFunc(list, func(p plan.Partition) bool { return bytes.Equal(p.Key, w.after.Key) })
 	if i < 0 {
-		return nil, badState("it names a partition that the statement doesn't")
+		return nil, badState("it refers to a partition that the statement does not select")
 	}
 	if w.after.Done {
 		w.after = nil

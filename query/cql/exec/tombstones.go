@@ -20,8 +20,9 @@ func (w *walk) buried(n int) error {
 	if most := w.r.x.guards.Load().TombstonesFail; most <= 0 || w.tombstones <= most {
 		return nil
 	}
-	e := wire.Errorf(wire.CodeReadFailure, "The page meets more than %d tombstones (deleted or expired rows) on its way through %s.%s: name fewer rows, or raise "+
-		"tombstone_failure_threshold", w.r.x.guards.Load().TombstonesFail, w.sel.Table.Keyspace, w.sel.Table.Name)
+	e := wire.Errorf(wire.CodeReadFailure, "Scanned over %d tombstones (deleted or expired rows) for one page of a query "+
+		"on %s.%s: narrow the query, "+
+		"or raise tombstone_failure_threshold", w.r.x.guards.Load().TombstonesFail, w.sel.Table.Keyspace, w.sel.Table.Name)
 	e.Consistency, e.BlockFor, e.Failures = uint16(w.r.params.Level), 1, 1
 	topology := w.r.x.cluster.Topology()
 	for i := range topology.Nodes {

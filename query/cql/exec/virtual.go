@@ -78,7 +78,8 @@ func (r *request) gather(w *walk) ([]virtualRow, error) {
 			return err
 		}
 		if len(rows) == MaxVirtual {
-			return wire.Errorf(wire.CodeInvalid, "%s.%s has more than %d rows that match: restrict the statement", t.Keyspace, t.Name, MaxVirtual)
+			return wire.Errorf(wire.CodeInvalid, "%s.%s has more than %d matching rows: "+
+				"narrow the query with a WHERE clause", t.Keyspace, t.Name, MaxVirtual)
 		}
 		v := virtualRow{values: slices.Clone(values)}
 		n := len(t.PartitionKey)

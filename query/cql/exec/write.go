@@ -199,11 +199,11 @@ func (m *mutator) checkStamp() error {
 		return nil
 	}
 	if now := m.r.x.cluster.Seconds(); m.stamp > now*1e6+MaxAhead.Microseconds() && !m.r.keepsFuture(m.stamp) {
-		return m.badTimestamp("Timestamp %d (microseconds) lies more than %s ahead of now, which is second %d: nothing could overwrite or "+
-			"delete what it writes", m.stamp, MaxAhead, now)
+		return m.badTimestamp("Timestamp %d (microseconds) is more than %s ahead of now (%d seconds since 1970): "+
+			"later writes could not overwrite or delete this data", m.stamp, MaxAhead, now)
 	}
 	if m.stamp == math.MinInt64 {
-		return m.badTimestamp("Timestamp %d is out of range: it has to be over it", m.stamp)
+		return m.badTimestamp("Timestamp %d is out of range: it must be greater than this value", m.stamp)
 	}
 	return nil
 }

@@ -10,7 +10,7 @@ type Nothing struct{}
 func (c *compiler) unsupported(st *cql.Unsupported) (*Nothing, error) {
 	a := st.Absent
 	if a == nil {
-		return nil, at(st, "%s is not part of this release of nodedb", st.What)
+		return nil, at(st, "%s is not supported by this release of nodedb", st.What)
 	}
 	name, missing := a.Name.Name, absentWords[st.What]
 	if missing == "" { // of a keyspace

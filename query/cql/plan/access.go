@@ -84,7 +84,7 @@ func (c *compiler) needs(st cql.Statement) []Need {
 	case *cql.CreateRole, *cql.AlterRole, *cql.DropRole, *cql.GrantRole, *cql.Grant, *cql.ListRoles, *cql.ListPermissions: // see Access
 		return nil
 	}
-	panic(fmt.Sprintf("plan: nobody has said who may run a %s", st.Kind())) // TestNeeds has all statements
+	panic(fmt.Sprintf("plan: no permission rule is defined for %s", st.Kind())) // TestNeeds has all statements
 }
 
 // in is the keyspace that a name is in.
@@ -200,7 +200,7 @@ func (c *compiler) resource(r *cql.Resource) (schema.Resource, error) {
 		}
 		return nil, at(r, "Function %s doesn't exist", r.Name)
 	case cql.ManagementBean:
-		return nil, at(r, "nodedb has no management beans to grant permissions on")
+		return nil, at(r, "Permissions on MBeans are not supported: nodedb has no JMX")
 	}
 	if c.in(r.Name) == "" {
 		return nil, at(r, noKeyspace)

@@ -42,7 +42,7 @@ func isAggregate(name string) bool {
 func (c *compiler) aggregate(e *cql.Call) (*Expr, error) {
 	kind := aggregateKinds[e.Name.Name]
 	if c.aggregates == nil {
-		return nil, at(e, "Aggregate function %s cannot stand here", e.Name.Name)
+		return nil, at(e, "Aggregate function %s is not allowed here", e.Name.Name)
 	}
 	if c.inside {
 		return nil, at(e, "aggregate functions cannot be used as arguments of aggregate functions")

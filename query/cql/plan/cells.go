@@ -22,7 +22,7 @@ func (c *compiler) cellCall(e *cql.Call) (*Expr, error) {
 		ref, ok = a.Of.(*cql.Column)
 	}
 	if !ok {
-		return nil, at(e, "Cannot use function %s on %s: it takes a column", e.Name.Name, arg)
+		return nil, at(e, "Cannot use function %s on %s: the argument must be a column", e.Name.Name, arg)
 	}
 	col, err := c.cellOf(e, ref)
 	if err != nil {

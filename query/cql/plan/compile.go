@@ -49,7 +49,7 @@ func (c *compiler) untyped(e cql.Expr, want *types.Type, name string) (*Expr, er
 		return c.constant(e, want, name)
 	case *cql.Marker:
 		if want == nil {
-			return nil, at(e, "Cannot infer type for term %s: give it one, as in (int)?", e)
+			return nil, at(e, "Cannot infer type for term %s: add a type hint, as in (int)?", e)
 		}
 		about := c.bind(e, name, want)
 		return &Expr{Op: OpMarker, Type: want, Index: e.Index, Name: name, about: about}, nil
@@ -94,7 +94,7 @@ func (c *compiler) computed(e cql.Expr, want *types.Type, name string) (*Expr, e
 	case *cql.Slice:
 		return c.sliceRef(e)
 	}
-	return nil, at(e, "%s cannot stand here", e)
+	return nil, at(e, "%s is not allowed here", e)
 }
 
 // assignable reports whether a value of type got may go where want is expected: the bytes are taken as they are.
@@ -138,7 +138,7 @@ func thawed(t *types.Type) *types.Type {
 func (c *compiler) constant(e *cql.Constant, want *types.Type, name string) (*Expr, error) {
 	if want == nil {
 		if want = preferred(e); want == nil {
-			return nil, at(e, "Cannot infer type for term %s: give it one, as in (int) null", e)
+			return nil, at(e, "Cannot infer type for term %s: add a type hint, as in (int) null", e)
 		}
 	}
 	x := &Expr{Op: OpConst, Type: want, Name: name}
@@ -352,7 +352,7 @@ func (c *compiler) inferLiteral(e cql.Expr) (*types.Type, error) {
 		}
 		return types.NewTuple(fields...), nil
 	}
-	return nil, at(e, "Cannot infer type for term %s: give it one, as in (list<int>) []", e)
+	return nil, at(e, "Cannot infer type for term %s: add a type hint, as in (list<int>) []", e)
 }
 
 func wrongLiteral(e cql.Expr, what string, x *Expr) error {
@@ -462,7 +462,7 @@ func (c *compiler) columnRef(e *cql.Column) (*Expr, error) {
 		return x, nil
 	}
 	if !c.inRow {
-		return nil, at(e, "Column %s cannot stand here: a value is expected", e.Name)
+		return nil, at(e, "Column %s is not allowed here: a value is expected", e.Name)
 	}
 	col, err := c.column(e.Ident)
 	if err != nil {

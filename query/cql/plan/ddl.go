@@ -100,7 +100,7 @@ func (c *compiler) change(st cql.Statement) (*Change, error) {
 		ch.Op, ch.IfExists = schema.DropIndex, st.IfExists
 		err = c.named(ch, st.Index)
 	default:
-		return nil, at(st, "%s is not part of this release of nodedb", st.Kind())
+		return nil, at(st, "%s is not supported by this release of nodedb", st.Kind())
 	}
 	if err != nil {
 		return nil, err

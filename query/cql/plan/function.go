@@ -237,7 +237,7 @@ func (c *compiler) overload(e *cql.Call, f *Function) (*Expr, error) {
 // tokenCall compiles token(…): of the row's own key (its columns, in order), or of values.
 func (c *compiler) tokenCall(e *cql.Call) (*Expr, error) {
 	if c.table == nil {
-		return nil, at(e, "%s cannot stand here", e)
+		return nil, at(e, "%s is not allowed here", e)
 	}
 	x := &Expr{Op: OpToken, Type: types.BigintType, Name: "token"}
 	if len(e.Args) != len(c.table.PartitionKey) {

@@ -102,7 +102,7 @@ func decimalMath(name string, n number, f func(*apd.Context, *apd.Decimal, *apd.
 	precision := min(max(digits, leastDigits), mostDigits)
 	x := apd.NewWithBigInt(new(apd.BigInt).SetMathBigInt(n.big), -n.scale)
 	if name != "exp" && x.Sign() <= 0 {
-		return d, "the logarithm of a number that isn't greater than 0"
+		return d, "cannot take the logarithm of zero or a negative number"
 	}
 	var result apd.Decimal
 	c := apd.BaseContext.WithPrecision(uint32(precision + guardDigits))

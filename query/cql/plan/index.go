@@ -25,11 +25,11 @@ func (c *compiler) createIndex(ch *Change, st *cql.CreateIndex) error {
 	case len(st.Targets) == 0 && !st.Custom:
 		return at(st.Table, "Only CUSTOM indexes can be created without specifying a target column")
 	case len(st.Targets) == 0:
-		return at(st.Table, "An index needs a column")
+		return at(st.Table, "An index requires a target column")
 	case len(st.Targets) > 1 && !st.Custom:
 		return at(st.Targets[1].Column, "Only CUSTOM indexes support multiple columns")
 	case len(st.Targets) > 1:
-		return at(st.Targets[1].Column, "An index cannot be created over multiple columns: make one for each")
+		return at(st.Targets[1].Column, "An index cannot be created over multiple columns: create one index per column")
 	}
 	on := st.Targets[0]
 	if err := c.checkCompactIndex(st, on.Column); err != nil {
@@ -42,7 +42,8 @@ func (c *compiler) createIndex(ch *Change, st *cql.CreateIndex) error {
 	var err error
 	switch {
 	case !ok || st.Using == "" && st.UsingAt != (cql.Pos{}):
-		return coded(wire.CodeConfig, st.UsingAt, "Unable to find custom indexer class '%s'; there are sai and SASIIndex", st.Using)
+		return coded(wire.CodeConfig, st.UsingAt, "Unable to find custom indexer class '%s'; "+
+			"the supported classes are sai and SASIIndex", st.Using)
 	case class == "":
 		ch.Index.Using = ""
 	}
@@ -90,14 +91,16 @@ func checkSAI(p cql.Property, m map[string]string) error {
 			}
 		case "optimize_for":
 			if !strings.EqualFold(m[name], "latency") && !strings.EqualFold(m[name], "recall") {
-				return at(p, "optimize_for '%s' was not recognized; there are LATENCY and RECALL", m[name])
+				return at(p, "optimize_for '%s' was not recognized; valid values are LATENCY and RECALL", m[name])
 			}
 		case similarityOption:
 			if similarities[strings.ToLower(m[name])] == nil {
-				return at(p, "Similarity function %s was not recognized; there are %s", m[name], strings.Join(slices.Sorted(maps.Keys(similarities)), ", "))
+				return at(p, "Similarity function %s was not recognized; "+
+					"valid values are %s", m[name], strings.Join(slices.Sorted(maps.Keys(similarities)), ", "))
 			}
 		default:
-			return coded(wire.CodeConfig, p, "Properties specified [%s] are not understood by StorageAttachedIndex; there are ascii, case_sensitive, normalize and similarity_function", name)
+			return coded(wire.CodeConfig, p, "Properties specified [%s] are not understood by StorageAttachedIndex; "+
+				"valid options are ascii, case_sensitive, normalize and similarity_function", name)
 		}
 	}
 	return nil
@@ -107,7 +110,7 @@ func checkSASI(p cql.Property, m map[string]string) error {
 	switch mode := m["mode"]; strings.ToUpper(mode) {
 	case "", "PREFIX", "CONTAINS", "SPARSE":
 	default:
-		return coded(wire.CodeConfig, p, "Incorrect index mode: %s; there are PREFIX, CONTAINS and SPARSE", mode)
+		return coded(wire.CodeConfig, p, "Incorrect index mode: %s; valid modes are PREFIX, CONTAINS and SPARSE", mode)
 	}
 	if m["case_sensitive"] != "" && m["normalize_lowercase"]+m["normalize_uppercase"] != "" {
 		return coded(wire.CodeConfig, p, "case_sensitive option cannot be specified together with either normalize_lowercase or normalize_uppercase")
@@ -117,7 +120,8 @@ func checkSASI(p cql.Property, m map[string]string) error {
 	}
 	known := []string{schema.WordAnalyser, schema.WholeValueAnalyser, schema.DelimiterAnalyser}
 	if class := m["analyzer_class"]; class != "" && !slices.Contains(known, class) && !strings.EqualFold(m["analyzed"], "false") {
-		return coded(wire.CodeConfig, p, "Invalid analyzer class option specified [%s]; there are %s", class, strings.Join(known, ", "))
+		return coded(wire.CodeConfig, p, "Invalid analyzer class option specified [%s]; "+
+			"the supported classes are %s", class, strings.Join(known, ", "))
 	}
 	return nil
 }

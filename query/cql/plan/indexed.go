@@ -82,7 +82,8 @@ func (w *Where) checkIndexes() error {
 		}
 	}
 	last := list[len(list)-1]
-	return at(last.text, "%s (one index serves a query, and %s needs another one; storage-attached ones, USING 'sai', serve it together)", needFiltering, names(last.Columns))
+	return at(last.text, "%s (a query can use only one index, and %s requires a second; storage-attached indexes, "+
+		"USING 'sai', can be combined)", needFiltering, names(last.Columns))
 }
 
 func (w *Where) answered(group []*schema.Index, list []*Relation) bool {

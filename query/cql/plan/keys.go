@@ -123,7 +123,8 @@ func (r *Relation) points(env *Env) ([][][]byte, error) {
 }
 
 func tooMany(r *Relation, n int) error {
-	return at(r.text, "The IN relations multiply to %d combinations, more than the limit of %d: ask for fewer at a time", n, MaxProduct)
+	return at(r.text, "The IN relations produce %d combinations, more than the limit of %d: "+
+		"use fewer values per statement", n, MaxProduct)
 }
 
 // Partitions gives the partitions that Keys name, sorted by their values and each once. Those that token() relations

@@ -74,7 +74,8 @@ func (c *compiler) mask(d *cql.ColumnDef, t *types.Type) (*schema.Mask, error) {
 	}
 	name := call.Name.Name
 	if !strings.HasPrefix(name, "mask_") || factories[name] == nil || cmp.Or(call.Name.Keyspace, "system") != "system" {
-		return nil, at(call, "Unable to find masking function for %s; there are mask_default, mask_null, mask_replace, mask_inner, mask_outer and mask_hash", d.Name.Name)
+		return nil, at(call, "Unable to find masking function for %s; the masking functions are mask_default, mask_null, "+
+			"mask_replace, mask_inner, mask_outer and mask_hash", d.Name.Name)
 	}
 	if err := c.chargeMasked(t); err != nil {
 		return nil, err
@@ -90,7 +91,7 @@ func (c *compiler) mask(d *cql.ColumnDef, t *types.Type) (*schema.Mask, error) {
 	m := &schema.Mask{Function: name}
 	for i, a := range x.Args[1:] {
 		if !a.Constant() {
-			return nil, at(call.Args[i+1], "The arguments of a mask are literals")
+			return nil, at(call.Args[i+1], "The arguments of a masking function must be literals")
 		}
 		m.Args = append(m.Args, schema.MaskArg{Type: a.Type.String(), Text: call.Args[i+1].String(), Value: a.Value})
 	}

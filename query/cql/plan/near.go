@@ -124,7 +124,7 @@ func (n *Near) Of(env *Env) ([]float32, error) {
 	}
 	of := floatsOf(v)
 	if n.measure == sketch.Cosine && zeros(of) {
-		return nil, n.of.Errorf("A vector of zeros has no direction: cosine similarity can't compare it")
+		return nil, n.of.Errorf("Cosine similarity is undefined for an all-zero vector; search with a non-zero vector")
 	}
 	return of, nil
 }

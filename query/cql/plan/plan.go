@@ -264,7 +264,7 @@ func (c *compiler) lookup(n cql.Name) (*schema.Table, error) {
 		t = k.View(n.Name)
 	}
 	if t == nil && k.SQLViews[n.Name] != "" {
-		return nil, at(n, "%s.%s is a view: it can only be read, by SQL's SELECT", ks, n.Name)
+		return nil, at(n, "%s.%s is a view: it can only be read, with a SQL SELECT", ks, n.Name)
 	}
 	if t == nil {
 		return nil, at(n, "table %s.%s does not exist%s", ks, n.Name, meant(n.Name, slices.Collect(maps.Keys(k.Tables))))
@@ -296,7 +296,7 @@ func (c *compiler) writable(n cql.Name) error {
 		return at(n, "Cannot directly modify a materialized view")
 	}
 	if c.table.Virtual || schema.IsSystem(c.table.Keyspace) {
-		return coded(wire.CodeUnauthorized, n, "%s.%s is a system table: it can be read only", c.table.Keyspace, c.table.Name)
+		return coded(wire.CodeUnauthorized, n, "%s.%s is a system table and is read-only", c.table.Keyspace, c.table.Name)
 	}
 	return nil
 }

@@ -182,7 +182,7 @@ func (c *compiler) partRelation(r *cql.Relation, rel *Relation) (err error) {
 		return at(r.Field, "%s of type %s has no field %s; its fields are %s", col.Name, col.Type, r.Field.Name, strings.Join(col.Type.Fields, ", "))
 	}
 	if col.Type.Kind != types.Map {
-		return at(r, "Column '%s' of type %s cannot be restricted by an element: only maps can", col.Name, col.Type)
+		return at(r, "Column '%s' of type %s cannot be restricted by an element: only map columns can", col.Name, col.Type)
 	}
 	switch {
 	case r.Op != cql.Eq && r.Op != cql.NotEq:

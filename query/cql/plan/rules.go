@@ -61,7 +61,7 @@ func (c *compiler) check(k cql.Check, column string, t *types.Type) (out schema.
 	if k.Value != nil {
 		out.Text = k.Value.String()
 		if out.Value, err = c.fixed(k.Value, operand, column); out.Value == nil {
-			return out, cmp.Or(err, at(k.Value, "A CHECK cannot compare with null: write NOT NULL"))
+			return out, cmp.Or(err, at(k.Value, "A CHECK constraint cannot compare with null: use NOT NULL"))
 		}
 	}
 	if _, err := out.Test(t); err != nil {

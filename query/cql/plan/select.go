@@ -398,7 +398,8 @@ func (c *compiler) orderBy(st *cql.Select, s *Select) error {
 		next++
 		reverse := o.Desc != col.Desc
 		if !first && reverse != s.Reverse {
-			return at(o.Column, "Unsupported order by relation: the order is that of the table (CLUSTERING ORDER BY) or its reverse in all columns")
+			return at(o.Column, "Unsupported order by relation: all columns must follow the table's CLUSTERING ORDER BY, "+
+				"or all must reverse it")
 		}
 		s.Reverse, first = reverse, false
 		s.Sort = append(s.Sort, col.Position)

@@ -72,7 +72,7 @@ func (c *compiler) userCall(e *cql.Call, k *schema.Keyspace, own []*schema.Funct
 	}
 	if own[0].Aggregate { // all of a name are, or none
 		if c.aggregates == nil || c.inside || !c.grouping {
-			return nil, at(e, "Aggregate function %s cannot stand here", e.Name)
+			return nil, at(e, "Aggregate function %s is not allowed here", e.Name)
 		}
 		c.inside = true
 		defer func() { c.inside = false }()

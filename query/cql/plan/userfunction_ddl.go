@@ -70,7 +70,8 @@ func (c *compiler) createFunction(ch *Change, st *cql.CreateFunction) error {
 		f.ArgNames = append(f.ArgNames, id.Name)
 	}
 	if f.Language != "javascript" {
-		return at(st.Language, "nodedb doesn't run %s: write LANGUAGE javascript, with a body such as 'return a + b;'", f.Language)
+		return at(st.Language, "Language %s is not supported: use LANGUAGE javascript, "+
+			"with a body such as 'return a + b;'", f.Language)
 	}
 	ch.note("BODY", st.BodyAt)
 	return nil

@@ -81,7 +81,8 @@ func (c *compiler) viewCondition(r *cql.Relation) (out schema.Condition, err err
 	case r.On == cql.OnToken:
 		return out, at(r, "Cannot use token relation when defining a materialized view")
 	case r.On > cql.OnTuple || r.Op > cql.In && r.Op != cql.IsNotNull:
-		return out, at(r, "A materialized view restricts whole columns by =, !=, <, <=, >, >=, IN or IS NOT NULL")
+		return out, at(r, "The WHERE clause of a materialized view can only restrict whole columns with =, !=, <, <=, >, "+
+			">=, IN or IS NOT NULL")
 	}
 	var columns []*schema.Column
 	for _, id := range r.Columns {
@@ -124,7 +125,7 @@ func (c *compiler) fixed(e cql.Expr, t *types.Type, name string) ([]byte, error)
 		return nil, err
 	}
 	if !x.Constant() {
-		return nil, at(e, "%s cannot stand here: a literal is expected", e)
+		return nil, at(e, "%s is not allowed here: a literal is expected", e)
 	}
 	return x.Value, nil
 }

@@ -332,7 +332,8 @@ func (w *Write) put(cell Cell, id cql.Ident) error {
 	}
 	if cell.Op.Reads() {
 		if w.ListReads++; w.ListReads > MaxListReads {
-			return at(id, "The statement looks into lists more than %d times: set the lists as a whole, or send several statements", MaxListReads)
+			return at(id, "The statement has more than %d list operations that require a read before write: "+
+				"set the lists as a whole, or send several statements", MaxListReads)
 		}
 	}
 	*list = append(*list, cell)

@@ -41,10 +41,11 @@ func (p *parser) check(column string) Check {
 			return k
 		}
 		if k.Of != "LENGTH" && k.Of != "OCTET_LENGTH" && k.Of != "REGEXP" {
-			p.refuse(name.Pos, name.Name, "Unknown constraint %s(); there are LENGTH(), OCTET_LENGTH(), REGEXP() and JSON()", name.Name)
+			p.refuse(name.Pos, name.Name, "Unknown constraint %s(); the constraint functions are LENGTH(), OCTET_LENGTH(), "+
+				"REGEXP() and JSON()", name.Name)
 		}
 	} else if name.Name != column {
-		p.refuse(name.Pos, name.Name, "A CHECK of column %s cannot look at %s", column, name.Name)
+		p.refuse(name.Pos, name.Name, "A CHECK constraint on column %s cannot reference %s", column, name.Name)
 	}
 	for _, op := range operatorText[:In] {
 		if p.accept(op) {

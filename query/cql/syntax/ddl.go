@@ -121,7 +121,7 @@ func (p *parser) mask() Expr {
 	}
 	e := p.value()
 	if _, ok := e.(*Call); !ok {
-		p.failAt(at, e.String(), "a mask is a function call", "")
+		p.failAt(at, e.String(), "a mask must be a function call", "")
 	}
 	return e
 }
@@ -195,7 +195,7 @@ func (p *parser) propertyText() string {
 		return text
 	}
 	if p.atMarker() {
-		p.failMsg("schema statements take no bind markers")
+		p.failMsg("bind markers are not allowed in schema statements")
 	}
 	c := p.constant()
 	if c == nil || sign != "" && !isNumber(c) {

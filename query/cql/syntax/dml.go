@@ -31,7 +31,7 @@ func (p *parser) parseStatement() Statement {
 	}
 	p.nWanted = 0
 	if p.tok.kind == tokenEnd {
-		p.failAt(at, "", "there is no statement here", "")
+		p.failAt(at, "", "empty statement", "")
 	}
 	for _, w := range [...]string{"SELECT", "INSERT", "UPDATE", "DELETE", "BEGIN", "CREATE", "ALTER", "DROP", "TRUNCATE", "USE", "DESCRIBE"} {
 		p.expected(w)
@@ -206,7 +206,7 @@ func (p *parser) assigned(a *Assignment) {
 	next := p.peek()
 	if isName(p.tok) && next.sym != "(" && next.sym != "." {
 		if next.sym != "+" && next.sym != "-" {
-			p.failMsg("a value is expected here, not a name; strings stand in 'single quotes'")
+			p.failMsg("a value is expected here, not a name; put strings in 'single quotes'")
 		}
 		p.sameColumn(a)
 		a.Op = Append
@@ -219,7 +219,8 @@ func (p *parser) assigned(a *Assignment) {
 	}
 	a.Value = p.sum(inSet)
 	if p.is("-") {
-		p.failMsg("only %s = value + %s is possible here, or %s = %s - value", a.Column.Name, a.Column.Name, a.Column.Name, a.Column.Name)
+		p.failMsg("only %s = value + %s or %s = %s - value "+
+			"is allowed here", a.Column.Name, a.Column.Name, a.Column.Name, a.Column.Name)
 	}
 	if p.accept("+") {
 		p.sameColumn(a)
@@ -230,7 +231,7 @@ func (p *parser) assigned(a *Assignment) {
 // sameColumn reads the assignment's own column again.
 func (p *parser) sameColumn(a *Assignment) {
 	if nameValue(p.tok) != a.Column.Name {
-		p.failMsg("only the column that is set, %s, can stand here", a.Column.Name)
+		p.failMsg("only the column being set, %s, is allowed here", a.Column.Name)
 	}
 	p.next()
 }
@@ -255,7 +256,7 @@ func (p *parser) delete(at Pos) Statement {
 func (p *parser) deleteTarget() DeleteTarget {
 	t := DeleteTarget{Pos: p.tok.pos}
 	if p.is("*") {
-		p.failMsg("DELETE takes no *: leave it out to delete whole rows")
+		p.failMsg("DELETE does not accept *: omit it to delete whole rows")
 	}
 	t.Column = p.name("a column")
 	switch {
@@ -282,7 +283,7 @@ func (p *parser) batch(at Pos) Statement {
 	p.using(&st.Using, true)
 	for !p.at("APPLY") {
 		if p.is("SELECT") {
-			p.failMsg("a batch holds INSERT, UPDATE and DELETE only")
+			p.failMsg("only INSERT, UPDATE and DELETE statements are allowed in a batch")
 		}
 		if p.tok.kind == tokenEnd {
 			p.fail()

@@ -240,7 +240,8 @@ var cellFunctions = map[string]bool{"writetime": true, "maxwritetime": true, "tt
 
 func (p *parser) cellCall(sc scope, c *Call) Expr {
 	if sc != inSelector || c.Name.Keyspace != "" {
-		p.failAt(c.Pos, c.Name.Name, "a value is expected here; "+c.Name.Name+" is of a column, in the selection of a SELECT", "")
+		p.failAt(c.Pos, c.Name.Name, "a value is expected here; "+c.Name.Name+" applies to a column and is allowed only in "+
+			"the select list of a SELECT", "")
 	}
 	p.expect("(")
 	if !isName(p.tok) || p.peek().sym == "(" {
@@ -275,9 +276,9 @@ func (p *parser) column(sc scope, start token) Expr {
 	case sc == inSelector:
 		return &Column{p.name("a column")}
 	case start.kind == tokenQuoted:
-		p.failMsg("a value is expected here; strings stand in 'single quotes', names in double ones")
+		p.failMsg("a value is expected here; put strings in 'single quotes' and names in double quotes")
 	}
-	p.failMsg("a value is expected here, not a name; strings stand in 'single quotes'")
+	p.failMsg("a value is expected here, not a name; put strings in 'single quotes'")
 	return nil
 }
 
@@ -324,7 +325,7 @@ func (p *parser) parens(sc scope) Expr {
 	}
 	elems := p.elements("(", ")", sc)
 	if len(elems) == 0 {
-		p.failAt(at, "()", "a tuple has at least one element", "")
+		p.failAt(at, "()", "a tuple must have at least one element", "")
 	}
 	return &TupleLiteral{Pos: at, Elems: elems}
 }

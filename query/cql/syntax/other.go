@@ -92,7 +92,7 @@ func (p *parser) unsupported(at Pos, verb string) Statement {
 			}
 		case ")", "]", "}":
 			if len(open) == 0 || closing[open[len(open)-1].sym] != p.tok.sym {
-				p.failMsg("this bracket closes nothing")
+				p.failMsg("unmatched closing bracket")
 			}
 			open = open[:len(open)-1]
 		}

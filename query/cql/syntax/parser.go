@@ -221,12 +221,12 @@ func (p *parser) name(what string) Ident {
 		switch {
 		case p.tok.reserved:
 			p.expected(what)
-			note := fmt.Sprintf(` (as a name, the reserved word %s is quoted: "%s")`, p.tok.sym, strings.ToLower(p.tok.text))
+			note := fmt.Sprintf(` (to use the reserved word %s as a name, quote it: "%s")`, p.tok.sym, strings.ToLower(p.tok.text))
 			p.failAt(p.tok.pos, p.tok.text, "", p.alternatives()+note)
 		case p.is("?") || p.is(":"):
 			p.failMsg("%s can't be a bind marker", what)
 		case p.tok.kind == tokenString:
-			p.failMsg(`%s stands in "double quotes" or none, not in 'single' ones`, what)
+			p.failMsg(`%s must be unquoted or in "double quotes", not in 'single quotes'`, what)
 		}
 		p.failWant(what)
 	}
@@ -313,7 +313,7 @@ func (p *parser) typeName() *TypeName {
 	}
 	want, ok := map[string]int{"LIST": 1, "SET": 1, "FROZEN": 1, "VECTOR": 1, "MAP": 2, "TUPLE": 0}[sym]
 	if !ok {
-		p.failMsg("only list, set, map, tuple, frozen and vector take types in <>, not %s", t.Name)
+		p.failMsg("only list, set, map, tuple, frozen and vector accept type parameters in <>, not %s", t.Name)
 	}
 	p.typeArgs(t, want)
 	return t

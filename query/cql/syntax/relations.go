@@ -13,11 +13,11 @@ func (p *parser) where() []Relation {
 func (p *parser) checkWhere(r *Relation) {
 	switch {
 	case r.On == OnElement && r.Op > GreaterEq:
-		p.failAt(r.Pos, "", "an element is compared with =; "+r.Op.String()+" can't be used of it", "")
+		p.failAt(r.Pos, "", "a collection element can be compared with =; "+r.Op.String()+" is not supported on an element", "")
 	case r.On != OnTuple:
 		return
 	case r.Op > NotIn && r.Op != Between && r.Op != NotBetween:
-		p.failAt(r.Pos, "", r.Op.String()+" can't be used of several columns", "")
+		p.failAt(r.Pos, "", r.Op.String()+" is not supported in a multi-column relation", "")
 	}
 	sides := r.Values
 	if r.Value != nil {
@@ -27,7 +27,7 @@ func (p *parser) checkWhere(r *Relation) {
 		switch e.(type) {
 		case *TupleLiteral, *Marker:
 		default:
-			p.failAt(e.Position(), "", "several columns are compared with a tuple such as (1, 2), or a bind marker", "")
+			p.failAt(e.Position(), "", "a multi-column relation requires a tuple such as (1, 2), or a bind marker", "")
 		}
 	}
 }

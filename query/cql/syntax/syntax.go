@@ -120,7 +120,7 @@ func ParseLimited(text string, l Limits) (p *Parsed, err error) {
 		semicolon = true
 	}
 	if semicolon && ps.tok.kind != tokenEnd {
-		ps.failMsg("one statement at a time: there is text after the semicolon")
+		ps.failMsg("only one statement is allowed per request: there is text after the semicolon")
 	}
 	if ps.tok.kind != tokenEnd {
 		ps.expected("end of statement")

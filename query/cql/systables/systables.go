@@ -131,7 +131,7 @@ func (e *emitter) row(f fields) error {
 		values[i] = value
 	}
 	if found != len(f) {
-		return fmt.Errorf("%s.%s: a row has a field that is no column: %v", e.table.Keyspace, e.table.Name, f)
+		return fmt.Errorf("%s.%s: a row has a field that is not a column: %v", e.table.Keyspace, e.table.Name, f)
 	}
 	return e.emit(values)
 }

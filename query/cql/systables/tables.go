@@ -227,7 +227,7 @@ var definitions = []definition{
 	{"system_views", "settings", "current settings", `
 		name text partition_key
 		value text`},
-	{"system_views", "sql_queries", "queries of SQL that this node was asked, and how far they are", `
+	{"system_views", "sql_queries", "SQL queries running on this coordinator, and their progress", `
 		id bigint partition_key
 		age_ms bigint
 		pages_known bigint
@@ -236,14 +236,14 @@ var definitions = []definition{
 		statement text
 		username text
 		waits_for_client boolean`},
-	{"system_views", "index_builds", "how far this node has built each index and materialized view", `
+	{"system_views", "index_builds", "build progress of each index and materialized view on this node", `
 		keyspace_name text partition_key
 		table_name text clustering
 		name text clustering
 		kind text clustering
 		built boolean
 		percent int`},
-	{"system_views", "anti_entropy", "when all replicas of this node's ranges last agreed, and what differed", `
+	{"system_views", "anti_entropy", "when each of this node's token ranges was last repaired, and what differed", `
 		keyspace_name text partition_key
 		table_name text partition_key
 		range_start text clustering

@@ -32,9 +32,9 @@ const (
 
 // Why a call was ended.
 var (
-	ErrTime   = fmt.Errorf("it ran for more than %s", MaxTime)
-	ErrMemory = fmt.Errorf("it took more than %d MiB of memory", MaxMemory>>20)
-	ErrEnded  = errors.New("the request has ended")
+	ErrTime   = fmt.Errorf("the function ran for more than %s", MaxTime)
+	ErrMemory = fmt.Errorf("the function used more than %d MiB of memory", MaxMemory>>20)
+	ErrEnded  = errors.New("the request was cancelled or timed out")
 )
 
 // Function is the text of one. Those that differ in anything share no globals.
@@ -71,7 +71,7 @@ func (f *Function) Call(ended <-chan struct{}, values []json.RawMessage) ([]byte
 	}
 	w, err := takeWorker()
 	if err != nil {
-		return nil, fmt.Errorf("start a process for functions: %w", err)
+		return nil, fmt.Errorf("start a process for user-defined functions: %w", err)
 	}
 	r, err := w.ask(request{f, values}, MaxTime)
 	if err != nil {
@@ -139,6 +139,6 @@ func (w *worker) ask(q request, limit time.Duration) (r reply, err error) {
 	case !inTime:
 		return r, ErrTime
 	default:
-		return r, fmt.Errorf("its process ended: %w", cmp.Or(ended, err))
+		return r, fmt.Errorf("the function's process exited: %w", cmp.Or(ended, err))
 	}
 }

@@ -37,7 +37,7 @@ func TestLimits(t *testing.T) {
 		{"const all = []; for (;;) all.push(new ArrayBuffer(1 << 27))", ErrMemory.Error()},
 		{"const f = () => f(); f()", "nested deeper"},
 		{"throw new Error('no')", "Error: no"},
-		{"throw ''", "it threw"},
+		{"throw ''", "the function threw"},
 		{"return )", "SyntaxError"},
 	} {
 		if _, err := call(c[0], "1"); err == nil || !strings.Contains(err.Error(), c[1]) {

@@ -135,10 +135,10 @@ func apply(vm *goja.Runtime, script string, args ...goja.Value) (goja.Value, err
 // thrown is what a script threw, without the wrapper's lines.
 func thrown(err error) error {
 	if _, deep := errors.AsType[*goja.StackOverflowError](err); deep {
-		return fmt.Errorf("its calls are nested deeper than %d", maxDepth)
+		return fmt.Errorf("the function's calls are nested deeper than %d levels", maxDepth)
 	}
 	if e, ok := errors.AsType[*goja.Exception](err); ok {
-		return errors.New(cmp.Or(e.Value().String(), "it threw"))
+		return errors.New(cmp.Or(e.Value().String(), "the function threw an exception"))
 	}
 	return err
 }
@@ -166,7 +166,7 @@ func (c compiled) run(q *request) (value []byte, err error) {
 		return nil, thrown(err)
 	}
 	if value = []byte(result.String()); len(value) > MaxResult {
-		return nil, fmt.Errorf("its result has %d bytes, the limit is %d", len(value), MaxResult)
+		return nil, fmt.Errorf("the function's result has %d bytes, the limit is %d", len(value), MaxResult)
 	}
 	return value, nil
 }

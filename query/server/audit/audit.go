@@ -59,7 +59,8 @@ const tellEvery = 10 * time.Second
 func Open(o Options) (*Log, error) {
 	for _, c := range o.Categories {
 		if !slices.Contains(Categories, c) {
-			return nil, fmt.Errorf("audit_categories: there is no %q; there are %s", c, strings.Join(Categories, ", "))
+			return nil, fmt.Errorf("audit_categories: unknown category %q; "+
+				"valid categories are %s", c, strings.Join(Categories, ", "))
 		}
 	}
 	f, err := os.OpenFile(o.File, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
@@ -187,6 +188,6 @@ func (l *Log) add(e *Event, err error) {
 	defer l.mu.Unlock()
 	if _, err = l.mu.file.Write(append(line, '\n')); err != nil && time.Since(l.mu.told) > tellEvery {
 		l.mu.told = time.Now()
-		l.o.Logger.Error("the audit log can't be written: what is done goes on, and isn't in it", "file", l.o.File, "why", err)
+		l.o.Logger.Error("cannot write the audit log; requests continue to run but are not audited", "file", l.o.File, "why", err)
 	}
 }

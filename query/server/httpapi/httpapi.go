@@ -166,7 +166,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	s.once.Do(func() { close(s.closing) })
 	err := s.http.Shutdown(ctx)
 	if err != nil {
-		err = errors.Join(fmt.Errorf("httpapi: requests cut off: %w", err), s.http.Close())
+		err = errors.Join(fmt.Errorf("httpapi: running requests were interrupted: %w", err), s.http.Close())
 	}
 	return err
 }
@@ -215,7 +215,7 @@ func (s *Server) Handler() http.Handler {
 		}
 	}
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
-		refuse(w, problemf(http.StatusNotFound, wire.CodeProtocol, "there is nothing at %s; /openapi.json lists what there is", r.URL.Path))
+		refuse(w, problemf(http.StatusNotFound, wire.CodeProtocol, "no such route: %s; /openapi.json lists the routes", r.URL.Path))
 	})
 	return s.measured(s.recovered(s.accounted(s.named(s.authenticated(keyChecked(mux))))))
 }
@@ -248,7 +248,7 @@ func only(h http.HandlerFunc, methods ...string) http.Handler {
 			}
 		}
 		w.Header().Set("Allow", methods[0])
-		refuse(w, problemf(http.StatusMethodNotAllowed, wire.CodeProtocol, "%s is not for %s; use %s", r.URL.Path, r.Method, methods[0]))
+		refuse(w, problemf(http.StatusMethodNotAllowed, wire.CodeProtocol, "%s does not support the method %s; use %s", r.URL.Path, r.Method, methods[0]))
 	})
 }
 
@@ -257,7 +257,7 @@ func only(h http.HandlerFunc, methods ...string) http.Handler {
 func (s *Server) ownPages(h http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if err := s.origins.Check(r); err != nil {
-			refuse(w, problemf(http.StatusForbidden, wire.CodeUnauthorized, "requests of other sites' pages are refused: %v", err))
+			refuse(w, problemf(http.StatusForbidden, wire.CodeUnauthorized, "cross-origin requests are refused: %v", err))
 			return
 		}
 		h(w, r)
@@ -272,7 +272,8 @@ func (s *Server) limited(h http.HandlerFunc) http.HandlerFunc {
 			defer func() { <-s.slots }()
 			h(w, r)
 		default:
-			refuse(w, problemf(http.StatusServiceUnavailable, wire.CodeOverloaded, "%d queries are running over HTTP; try again", s.opts.MaxConcurrent))
+			refuse(w, problemf(http.StatusServiceUnavailable, wire.CodeOverloaded, "the limit of %d concurrent HTTP "+
+				"queries is reached; try again later", s.opts.MaxConcurrent))
 		}
 	})
 }
@@ -294,7 +295,8 @@ func (s *Server) recovered(h http.Handler) http.Handler {
 			if w.begun {
 				panic(http.ErrAbortHandler) // the client must see that the answer is cut short
 			}
-			refuse(w, problemf(http.StatusInternalServerError, wire.CodeServer, "a bug in nodedb; its log has the details"))
+			refuse(w, problemf(http.StatusInternalServerError, wire.CodeServer, "internal error in nodedb; "+
+				"see the node's log for details"))
 		}()
 		h.ServeHTTP(w, r)
 	})

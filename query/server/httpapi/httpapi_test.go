@@ -110,7 +110,7 @@ func TestVoidAndUse(t *testing.T) {
 	if w := do(s, "POST", "/v1/query", `{"cql":"INSERT"}`); w.Body.String() != `{"columns":[],"rows":[],"page_state":null,"warnings":[],"engine":"cql"}`+"\n" {
 		t.Error(w.Body)
 	}
-	if w := do(s, "POST", "/v1/query", `{"cql":"USE"}`); !strings.Contains(w.Body.String(), `USE ends with its request`) || !json.Valid(w.Body.Bytes()) {
+	if w := do(s, "POST", "/v1/query", `{"cql":"USE"}`); !strings.Contains(w.Body.String(), `USE has no lasting effect`) || !json.Valid(w.Body.Bytes()) {
 		t.Error(w.Body)
 	}
 	if w := do(s, "POST", "/v1/query", `{"cql":"INSERT"}`, "Accept", ndjsonType); w.Code != 200 || w.Body.Len() != 0 || w.Header().Get("Content-Type") != ndjsonType {
@@ -187,8 +187,8 @@ func TestWrongValues(t *testing.T) {
 		`{"id":1}`:                   `no value for the bind marker "n"`,
 		`{"id":1,"n":"a","m":[]}`:    "params has m, but",
 		`{"id":[1],"n":"a"}`:         `params.id, for "id" of type int`,
-		`"id"`:                       "want an array of values, or an object",
-		`7`:                          "want an array of values, or an object",
+		`"id"`:                       "expected an array of values, or an object",
+		`7`:                          "expected an array of values, or an object",
 		`{"id":1,"n":"\ud800-half"}`: "surrogate",
 	} {
 		w := do(s, "POST", "/v1/query", `{"cql":"`+cql+`","params":`+params+`}`)
@@ -221,21 +221,21 @@ func TestBadRequests(t *testing.T) {
 	}{
 		{"nothing", " \n", 1, 1, "empty"},
 		{"not JSON", "{\n  \"cql\": SELECT\n}", 2, 10, "not JSON: invalid character 'S'"},
-		{"cut", `{"cql":"SEL`, 1, 12, "ends too early"},
-		{"unknown member", "{\"cql\":\"S\",\n \"parms\":[]}", 2, 2, `no member "parms"`},
-		{"wrong type", "{\"cql\":\n7}", 2, 1, `"cql" can't be a number; want a string`},
-		{"page_size is text", `{"cql":"S","page_size":"5"}`, 1, 26, `"page_size" can't be a string; want a whole number`},
-		{"wrong kind", `{"cql":["S"]}`, 1, 8, `"cql" can't be an array; want a string`},
-		{"truth", `{"cql":true}`, 1, 11, `"cql" can't be true or false; want a string`},
-		{"array", `["S"]`, 1, 1, "want a JSON object, got an array"},
-		{"number", `7`, 1, 1, "want a JSON object, got a number"},
+		{"cut", `{"cql":"SEL`, 1, 12, "unexpected end of input"},
+		{"unknown member", "{\"cql\":\"S\",\n \"parms\":[]}", 2, 2, `unknown member "parms"`},
+		{"wrong type", "{\"cql\":\n7}", 2, 1, `"cql" can't be a number; expected a string`},
+		{"page_size is text", `{"cql":"S","page_size":"5"}`, 1, 26, `"page_size" can't be a string; expected a whole number`},
+		{"wrong kind", `{"cql":["S"]}`, 1, 8, `"cql" can't be an array; expected a string`},
+		{"truth", `{"cql":true}`, 1, 11, `"cql" can't be true or false; expected a string`},
+		{"array", `["S"]`, 1, 1, "expected a JSON object, got an array"},
+		{"number", `7`, 1, 1, "expected a JSON object, got a number"},
 		{"repeated", "{\"cql\":\"S\",\n \"cql\":\"S\"}", 2, 2, `the member "cql" is given twice`},
 		{"repeated in another case", `{"cql":"S", "CQL":"S"}`, 1, 13, `the member "cql" is given twice`},
 		{"repeated with escapes", `{"cql":"S", "c\u0071l":"S"}`, 1, 13, `the member "cql" is given twice`},
 		{"repeated params", `{"cql":"S","params":[],"params":[]}`, 1, 24, `the member "params" is given twice`},
 		{"repeated name", `{"cql":"S","params":{"a":1,"b":2, "a":1}}`, 1, 35, `the member "a" is given twice`},
 		{"repeated key of a map", `{"cql":"S","params":[1, {"x":{"1":2,"1":2}}]}`, 1, 37, `the member "1" is given twice`},
-		{"two values", `{"cql":"S"} {"cql":"T"}`, 1, 13, "something follows"},
+		{"two values", `{"cql":"S"} {"cql":"T"}`, 1, 13, "unexpected data after"},
 		{"bad UTF-8", "{\"cql\":\"\xff\"}", 1, 9, "not UTF-8"},
 	} {
 		p := problem(t, do(s, "POST", "/v1/query", c.body), 400, wire.CodeProtocol)
@@ -244,9 +244,9 @@ func TestBadRequests(t *testing.T) {
 		}
 	}
 	for body, want := range map[string]string{
-		`{}`: `"cql" is missing`, `{"cql":"S","consistency":"MOST"}`: `unknown consistency level "MOST"`, `{"cql":"S","page_size":-1}`: "want 1 to 10000",
-		`{"cql":"S","page_size":10001}`: "want 1 to 10000", `{"cql":"S","page_state":"not base64!"}`: "page_state", `{"cql":"S","page_state":""}`: "page_state",
-		`{"cql":"S","serial_consistency":"ONE"}`: "want SERIAL or LOCAL_SERIAL",
+		`{}`: `"cql" is missing`, `{"cql":"S","consistency":"MOST"}`: `unknown consistency level "MOST"`, `{"cql":"S","page_size":-1}`: "expected 1 to 10000",
+		`{"cql":"S","page_size":10001}`: "expected 1 to 10000", `{"cql":"S","page_state":"not base64!"}`: "page_state", `{"cql":"S","page_state":""}`: "page_state",
+		`{"cql":"S","serial_consistency":"ONE"}`: "expected SERIAL or LOCAL_SERIAL",
 	} {
 		if p := problem(t, do(s, "POST", "/v1/query", body), 400, wire.CodeInvalid); !strings.Contains(p.Detail, want) {
 			t.Errorf("%s: %q, want %q", body, p.Detail, want)
@@ -301,7 +301,7 @@ func TestErrorsOfTheEngine(t *testing.T) {
 		{wire.Errorf(wire.CodeReadFailure, "broken"), 500, wire.CodeReadFailure, `"failures":0`},
 		{wire.Errorf(wire.CodeUnauthorized, "no"), 403, wire.CodeUnauthorized, "no"},
 		{fmt.Errorf("odd"), 500, wire.CodeServer, "odd"},
-		{context.DeadlineExceeded, 504, wire.CodeServer, "out of time"},
+		{context.DeadlineExceeded, 504, wire.CodeServer, "timed out"},
 	} {
 		f := &fake{run: map[string]func(*query.Session, *query.Params) (*query.Result, error){
 			"S": func(*query.Session, *query.Params) (*query.Result, error) { return nil, c.err },
@@ -431,7 +431,7 @@ func TestBatch(t *testing.T) {
 		t.Fatalf("%+v", sts)
 	}
 	for body, want := range map[string]string{
-		`{"statements":[]}`: "want 1 to 65535", `{"statements":[{"cql":"DELETE"}],"type":"fast"}`: "want logged, unlogged or counter",
+		`{"statements":[]}`: "expected 1 to 65535", `{"statements":[{"cql":"DELETE"}],"type":"fast"}`: "expected logged, unlogged or counter",
 		`{"statements":[{"cql":"DELETE"},{"cql":"INSERT ?","params":["x"]}]}`: "statements[1]: params[0]", `{"statements":[{}]}`: `"cql" is missing`,
 	} {
 		if p := problem(t, do(s, "POST", "/v1/batch", body), 400, wire.CodeInvalid); !strings.Contains(p.Detail, want) {

@@ -81,7 +81,8 @@ func (s *Server) login(r *http.Request) (*query.Login, error) {
 		}
 	}
 	if !ok {
-		return nil, wire.Errorf(wire.CodeCredentials, "this node wants a user and password, as Basic authentication, or a token of /v1/token")
+		return nil, wire.Errorf(wire.CodeCredentials, "authentication is required: send a user and password with Basic "+
+			"authentication, or a token from /v1/token")
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), s.opts.HeaderTimeout)
 	defer cancel()

@@ -19,7 +19,8 @@ func (s *Server) named(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if name := hostName(r.Host); !s.answersTo(name) {
 			refuse(w, problemf(http.StatusForbidden, wire.CodeUnauthorized,
-				"this node is not called %q: ask it by an IP address or localhost, or add the name to its setting http_names", name))
+				"the host name %q is not allowed: connect by IP address or localhost, "+
+					"or add the name to this node's http_names setting", name))
 			return
 		}
 		h.ServeHTTP(w, r)

@@ -84,7 +84,7 @@ func problemOf(err error) *Problem {
 	switch {
 	case errors.As(err, &e):
 	case errors.Is(err, context.DeadlineExceeded):
-		return problemf(http.StatusGatewayTimeout, wire.CodeServer, "out of time: %v", err)
+		return problemf(http.StatusGatewayTimeout, wire.CodeServer, "timed out: %v", err)
 	default:
 		return newProblem(http.StatusInternalServerError, wire.CodeServer, err.Error())
 	}

@@ -123,7 +123,8 @@ func (s *Server) repeatable(w http.ResponseWriter, r *http.Request, request any,
 	case err != nil:
 		refuse(w, problemOf(err))
 	case !bytes.Equal(row.request, hash[:]):
-		refuse(w, problemf(http.StatusUnprocessableEntity, wire.CodeInvalid, "%s %q was another request's: use a key of its own for each", keyHeader, key))
+		refuse(w, problemf(http.StatusUnprocessableEntity, wire.CodeInvalid, "%s %q was already used for a different "+
+			"request: use a unique key for each request", keyHeader, key))
 	case row.status != 0:
 		if p := s.mayReplay(asker, texts, &row); p != nil {
 			refuse(w, p)
@@ -136,8 +137,9 @@ func (s *Server) repeatable(w http.ResponseWriter, r *http.Request, request any,
 		}
 		answer(w, int(row.status), kind, row.answer)
 	case again == exec.AgainMore && !mine:
-		refuse(w, problemf(http.StatusConflict, wire.CodeServer, "an earlier request with this %s goes on, or nobody knows how it ended: "+
-			"a second one could do it twice. Ask again later, and if nothing changes, look at the data", keyHeader))
+		refuse(w, problemf(http.StatusConflict, wire.CodeServer, "an earlier request with this %s is still running, "+
+			"or its outcome is unknown, so running it again could apply it twice. Retry later; "+
+			"if this error persists, check the data", keyHeader))
 	default:
 		s.attempt(w, r, key, &row, mine, again, run)
 	}
@@ -154,7 +156,7 @@ func (s *Server) mayReplay(session *query.Session, texts []string, row *kept) *P
 	for _, text := range texts {
 		if err := s.opts.Engine.Allow(session, text); err != nil {
 			p := problemOf(err)
-			p.Detail = fmt.Sprintf("the request with this %s was done earlier, but its answer can't be shown now: %s",
+			p.Detail = fmt.Sprintf("the request with this %s already completed, but its response cannot be returned now: %s",
 				keyHeader, p.Detail)
 			return p
 		}
@@ -166,11 +168,11 @@ func (s *Server) mayReplay(session *query.Session, texts []string, row *kept) *P
 func (s *Server) checkKey(r *http.Request, key string) *Problem {
 	switch stream, _ := accepts(r); {
 	case s.opts.Copies == nil:
-		return invalidf("%s is not for this server", keyHeader)
+		return invalidf("this server does not support the %s header", keyHeader)
 	case len(key) > maxKey:
 		return invalidf("%s: at most %d bytes, got %d", keyHeader, maxKey, len(key))
 	case stream:
-		return invalidf("%s is for one answer, not for a stream", keyHeader)
+		return invalidf("the %s header is not supported with a streamed response", keyHeader)
 	}
 	return nil
 }
@@ -214,7 +216,8 @@ func (s *Server) attempt(w http.ResponseWriter, r *http.Request, key string, row
 		err = s.keep(ctx, key, unfinished(told))
 	}
 	if err != nil {
-		s.opts.Logger.Warn("the answer to an HTTP request with a key was not kept: a second one does it again, or hears that nobody knows", "why", err)
+		s.opts.Logger.Warn("cannot store the response to an HTTP request with an Idempotency-Key; "+
+			"a retry will run it again or report an unknown outcome", "why", err)
 	}
 	maps.Copy(w.Header(), told.header)
 	w.WriteHeader(told.status)

@@ -81,23 +81,25 @@ func (s *Server) read(w http.ResponseWriter, r *http.Request, v any) *Problem {
 }
 
 func (s *Server) tooLarge() *Problem {
-	return problemf(http.StatusRequestEntityTooLarge, wire.CodeInvalid, "the body may have %d bytes; split the batch, or load files with `nodedb load`",
+	return problemf(http.StatusRequestEntityTooLarge, wire.CodeInvalid, "the body may have at most %d bytes; "+
+		"split the batch, or load files with `nodedb load`",
 		s.opts.MaxBody)
 }
 
 // checkHeaders refuses bodies that say they are no JSON, and clients that take none. A form is what curl says its -d is.
 func checkHeaders(r *http.Request) *Problem {
 	if e := r.Header.Get("Content-Encoding"); e != "" && !strings.EqualFold(e, "identity") {
-		return problemf(http.StatusUnsupportedMediaType, wire.CodeProtocol, "Content-Encoding %q is not understood; send the body as it is", e)
+		return problemf(http.StatusUnsupportedMediaType, wire.CodeProtocol, "Content-Encoding %q is not supported; "+
+			"send the body uncompressed", e)
 	}
 	if ct := r.Header.Get("Content-Type"); ct != "" {
 		kind, _, err := mime.ParseMediaType(ct)
 		if err != nil || kind != jsonType && kind != "text/json" && kind != "application/x-www-form-urlencoded" && !strings.HasSuffix(kind, "+json") {
-			return problemf(http.StatusUnsupportedMediaType, wire.CodeProtocol, "Content-Type %q is not understood; want %s", ct, jsonType)
+			return problemf(http.StatusUnsupportedMediaType, wire.CodeProtocol, "Content-Type %q is not supported; use %s", ct, jsonType)
 		}
 	}
 	if _, ok := accepts(r); !ok {
-		return problemf(http.StatusNotAcceptable, wire.CodeProtocol, "Accept %q: there are %s and %s", r.Header.Get("Accept"), jsonType, ndjsonType)
+		return problemf(http.StatusNotAcceptable, wire.CodeProtocol, "Accept %q is not supported; use %s or %s", r.Header.Get("Accept"), jsonType, ndjsonType)
 	}
 	return nil
 }
@@ -126,7 +128,7 @@ func accepts(r *http.Request) (stream, ok bool) {
 // decode reads JSON strictly: unknown and repeated members, a second value and bytes that are not UTF-8 are errors with their place.
 func decode(body []byte, v any) *Problem {
 	if len(bytes.TrimSpace(body)) == 0 {
-		return badJSON(body, 0, `the body is empty; want a JSON object such as {"cql": "SELECT …"}`)
+		return badJSON(body, 0, `the body is empty; expected a JSON object such as {"cql": "SELECT …"}`)
 	}
 	if at := invalidUTF8(body); at >= 0 {
 		return badJSON(body, at, "the body is not UTF-8")
@@ -139,7 +141,7 @@ func decode(body []byte, v any) *Problem {
 	}
 	end := int(d.InputOffset())
 	if rest := bytes.TrimLeft(body[end:], " \t\r\n"); len(rest) > 0 {
-		return badJSON(body, len(body)-len(rest), "something follows the JSON object")
+		return badJSON(body, len(body)-len(rest), "unexpected data after the JSON object")
 	}
 	return repeated(body)
 }
@@ -165,14 +167,14 @@ func decodeProblem(body []byte, err error) *Problem {
 	case errors.As(err, &syntax):
 		return badJSON(body, int(syntax.Offset)-1, "not JSON: "+text)
 	case errors.As(err, &kind) && kind.Field == "":
-		return badJSON(body, int(kind.Offset)-1, fmt.Sprintf("want a JSON object, got %s", withArticle(kind.Value)))
+		return badJSON(body, int(kind.Offset)-1, fmt.Sprintf("expected a JSON object, got %s", withArticle(kind.Value)))
 	case errors.As(err, &kind):
-		return badJSON(body, int(kind.Offset)-1, fmt.Sprintf("%q can't be %s; want %s", kind.Field, withArticle(kind.Value), jsonName(kind)))
+		return badJSON(body, int(kind.Offset)-1, fmt.Sprintf("%q can't be %s; expected %s", kind.Field, withArticle(kind.Value), jsonName(kind)))
 	case errors.Is(err, io.ErrUnexpectedEOF):
-		return badJSON(body, len(body), "not JSON: it ends too early")
+		return badJSON(body, len(body), "not JSON: unexpected end of input")
 	}
 	if name, ok := strings.CutPrefix(text, "unknown field "); ok {
-		return badJSON(body, bytes.Index(body, []byte(name)), fmt.Sprintf("there is no member %s; see /openapi.json", name))
+		return badJSON(body, bytes.Index(body, []byte(name)), fmt.Sprintf("unknown member %s; see /openapi.json", name))
 	}
 	return badJSON(body, 0, text)
 }
@@ -223,7 +225,7 @@ func (s *Server) levels(level, serial string) (l, sl consistency.Level, p *Probl
 	}
 	if serial != "" {
 		if sl, err = consistency.ParseLevel(serial); err != nil || sl != consistency.Serial && sl != consistency.LocalSerial {
-			return l, sl, invalidf("serial_consistency: want SERIAL or LOCAL_SERIAL, got %q", serial)
+			return l, sl, invalidf("serial_consistency: expected SERIAL or LOCAL_SERIAL, got %q", serial)
 		}
 	}
 	return l, sl, nil
@@ -232,19 +234,19 @@ func (s *Server) levels(level, serial string) (l, sl consistency.Level, p *Probl
 // params gives a query's options, without its values.
 func (s *Server) params(q *QueryRequest, stream bool) (*query.Params, *Problem) {
 	if strings.TrimSpace(q.CQL) == "" {
-		return nil, invalidf(`"cql" is missing: it is the statement to run`)
+		return nil, invalidf(`"cql" is missing: set it to the statement to run`)
 	}
 	level, serial, p := s.levels(q.Consistency, q.Serial)
 	if p != nil {
 		return nil, p
 	}
 	if q.PageSize < 0 || q.PageSize > maxPageSize {
-		return nil, invalidf("page_size: want 1 to %d, got %d", maxPageSize, q.PageSize)
+		return nil, invalidf("page_size: expected 1 to %d, got %d", maxPageSize, q.PageSize)
 	}
 	out := &query.Params{Level: level, Serial: serial, PageSize: q.PageSize, Timestamp: query.NoTimestamp}
 	switch {
 	case q.Unpaged && q.PageSize > 0:
-		return nil, invalidf("unpaged and page_size exclude each other")
+		return nil, invalidf("unpaged and page_size cannot be used together")
 	case q.Unpaged:
 	case q.PageSize == 0 && stream:
 		out.PageSize = s.opts.StreamPage
@@ -254,7 +256,7 @@ func (s *Server) params(q *QueryRequest, stream bool) (*query.Params, *Problem) 
 	if q.PageState != nil {
 		state, err := base64.RawURLEncoding.DecodeString(*q.PageState)
 		if err != nil || len(state) == 0 {
-			return nil, invalidf("page_state: want one that an earlier answer gave, as it was")
+			return nil, invalidf("page_state: expected the unchanged page_state of an earlier response")
 		}
 		out.PageState = state
 	}

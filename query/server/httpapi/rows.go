@@ -27,7 +27,7 @@ type QueryAnswer struct {
 	Engine    string           `json:"engine" enum:"cql,sql" doc:"the engine that answered; a stream has it in the Nodedb-Engine header"`
 }
 
-var errRows = errors.New("httpapi: the engine's rows are cut short")
+var errRows = errors.New("httpapi: the engine returned truncated rows")
 
 // rowWriter appends rows as JSON objects.
 type rowWriter struct {

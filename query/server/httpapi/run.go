@@ -99,7 +99,7 @@ func unprepared(err error) bool {
 // answerResult answers one page as a JSON object.
 func (s *Server) answerResult(w http.ResponseWriter, r *http.Request, res *query.Result) {
 	if res.Kind == query.ResultSetKeyspace {
-		res.Warnings = append(res.Warnings, `USE ends with its request over HTTP; send "keyspace" with each`)
+		res.Warnings = append(res.Warnings, `USE has no lasting effect over HTTP; send "keyspace" with each request`)
 	}
 	if res.SetLanguage {
 		res.Warnings = []string{`SET language has no effect over HTTP: send "language" with each request`}
@@ -230,10 +230,10 @@ var batchKinds = map[string]query.BatchKind{
 func (s *Server) runBatch(r *http.Request, q *BatchRequest, a try, o *outcome) (*query.Result, *Problem) {
 	kind, ok := batchKinds[q.Type]
 	if !ok {
-		return nil, invalidf("type: want logged, unlogged or counter, got %q", q.Type)
+		return nil, invalidf("type: expected logged, unlogged or counter, got %q", q.Type)
 	}
 	if len(q.Statements) == 0 || len(q.Statements) > maxStatements {
-		return nil, invalidf("statements: want 1 to %d, got %d", maxStatements, len(q.Statements))
+		return nil, invalidf("statements: expected 1 to %d, got %d", maxStatements, len(q.Statements))
 	}
 	level, serial, p := s.levels(q.Consistency, q.Serial)
 	if p != nil {

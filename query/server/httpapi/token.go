@@ -35,9 +35,10 @@ func TokenRoute(issue func(role string, end time.Time) (string, error)) Extra {
 		token, err := issue(identityOf(r), end)
 		switch _, byToken := bearer(r); {
 		case life < time.Second || life > maxTokenLife:
-			Refuse(w, wire.Errorf(wire.CodeInvalid, "for takes a duration from 1s to %v", maxTokenLife))
+			Refuse(w, wire.Errorf(wire.CodeInvalid, `the parameter "for" must be a duration from 1s to %v`, maxTokenLife))
 		case byToken:
-			Refuse(w, wire.Errorf(wire.CodeUnauthorized, "a token gives no other: send the name and password"))
+			Refuse(w, wire.Errorf(wire.CodeUnauthorized, "a token cannot be used to get another token: "+
+				"send the user name and password"))
 		case err != nil:
 			Refuse(w, err)
 		default:

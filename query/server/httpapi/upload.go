@@ -51,7 +51,7 @@ func (s *Server) upload(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	if o.MaxRejects <= 0 || o.MaxRejects > maxUploadRejects {
-		refuse(w, problemf(http.StatusBadRequest, wire.CodeInvalid, "parameter max-rejects: want 1 to %d", maxUploadRejects))
+		refuse(w, problemf(http.StatusBadRequest, wire.CodeInvalid, "parameter max-rejects: expected 1 to %d", maxUploadRejects))
 		return
 	}
 	err := s.opts.Engine.AllowLoad(session(r, ""), r.PathValue("keyspace"), r.PathValue("table"), o.Create)
@@ -84,7 +84,7 @@ func uploadProblem(err error, rows int64) *Problem {
 		p = newProblem(http.StatusBadRequest, wire.CodeInvalid, err.Error())
 	}
 	if rows > 0 {
-		p.Detail = fmt.Sprintf("%d rows are written. %s", rows, p.Detail)
+		p.Detail = fmt.Sprintf("%d rows were written. %s", rows, p.Detail)
 	}
 	return p
 }
@@ -135,7 +135,7 @@ func (c *engineConn) run(req wire.Request) (failed error) {
 		_, err := c.engine.Batch(c.ctx, c.session, query.BatchKind(m.Kind), all, paramsOf(&m.Params))
 		return err
 	}
-	return wire.Errorf(wire.CodeProtocol, "a load sends no %T", req)
+	return wire.Errorf(wire.CodeProtocol, "unexpected request of type %T during a load", req)
 }
 
 func paramsOf(p *wire.Params) *query.Params {

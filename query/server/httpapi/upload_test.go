@@ -31,7 +31,7 @@ func TestUpload(t *testing.T) {
 	upload("T", "k,day\n4,01/02/2013\n", 400, "--dates")
 	upload("T?dates=dmy", "k,day\n4,01/02/2013\n", 200, `"rows":1`)
 	upload("T?speed=1", "k\n5\n", 400, "speed")
-	upload("none", "k\n5\n", 400, "no such table")
+	upload("none", "k\n5\n", 400, "the table does not exist")
 	upload("made?create=true&key=id&dry-run=1", `[{"id": 1, "tags": ["a"]}]`, 200, "CREATE TABLE")
 	upload("made?create=true&key=id", `[{"id": 1, "tags": ["a"]}]`, 200, `"rows":1`)
 	if rows := run(t, s, `{"cql":"SELECT * FROM ks.made"}`); len(rows) != 1 || string(rows[0]["tags"]) != `["a"]` {

@@ -32,7 +32,7 @@ func bind(m *budget.Meter, markers []query.ColumnSpec, params json.RawMessage) (
 	case '{':
 		return bindObject(m, markers, raw)
 	}
-	return nil, invalidf("params: want an array of values, or an object of values by name")
+	return nil, invalidf("params: expected an array of values, or an object of values by name")
 }
 
 func bindArray(m *budget.Meter, markers []query.ColumnSpec, raw json.RawMessage) ([][]byte, *Problem) {

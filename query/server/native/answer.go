@@ -16,7 +16,8 @@ const maxResultBytes = wire.MaxFrameBytes - 1<<20
 // answer sends a result. id is the prepared statement's, or nil.
 func (r *request) answer(res *query.Result, id *[16]byte) error {
 	if len(res.Rows) > maxResultBytes {
-		return wire.Errorf(wire.CodeInvalid, "the result has %d bytes, and a frame carries at most %d: ask for pages or for less", len(res.Rows), maxResultBytes)
+		return wire.Errorf(wire.CodeInvalid, "the result has %d bytes, but a frame can hold at most %d: "+
+			"use paging or select less data", len(res.Rows), maxResultBytes)
 	}
 	c := r.conn
 	if err := c.chargeAnswer(res); err != nil {

@@ -61,13 +61,14 @@ type conn struct {
 }
 
 // errHangUp ends a connection once its answers are out: the client has been told why.
-var errHangUp = errors.New("protocol error answered")
+var errHangUp = errors.New("sent a protocol error to a client")
 
 // errBacklog refuses a request that would wait too long.
-var errBacklog = wire.Errorf(wire.CodeOverloaded, "overloaded: more requests come than the node ends, and this connection has its part of them waiting; nothing was done, try again later")
+var errBacklog = wire.Errorf(wire.CodeOverloaded, "overloaded: requests are arriving faster than the node completes them, "+
+	"and this connection's share of the queue is full; nothing was done, try again later")
 
 // errClientGone is why requests of a lost connection are cancelled.
-var errClientGone = errors.New("the client is gone")
+var errClientGone = errors.New("the client disconnected")
 
 func newConn(s *Server, nc net.Conn) *conn {
 	c := &conn{server: s, nc: nc, version: wire.MaxVersion, room: make(chan struct{}, 1)}
@@ -172,7 +173,8 @@ func (c *conn) submit() {
 	admitted, shed := c.server.pool.admit(c, c.burst)
 	for _, r := range shed {
 		c.server.stats.overloaded.Add(1)
-		c.refuse(r.header, wire.Errorf(wire.CodeOverloaded, "overloaded: too many requests are in flight, of which the node takes %d, and %d MiB; try again later", c.server.o.MaxQueued, c.server.o.MaxQueuedBytes>>20))
+		c.refuse(r.header, wire.Errorf(wire.CodeOverloaded, "overloaded: too many requests are in flight (the limits are "+
+			"%d requests and %d MiB); try again later", c.server.o.MaxQueued, c.server.o.MaxQueuedBytes>>20))
 		r.release()
 	}
 	if c.server.starter != nil {
@@ -224,13 +226,13 @@ func (c *conn) broken(h wire.Header, err error) error {
 func (c *conn) take(h wire.Header, body []byte, tooLarge error) error {
 	switch {
 	case h.Response:
-		c.protocolError(h, "%s: a response where a request is expected", h.Op)
+		c.protocolError(h, "%s: received a response frame where a request was expected", h.Op)
 		return errHangUp
 	case c.started && h.Version != c.version:
-		c.protocolError(wire.Header{Version: c.version, Stream: h.Stream}, "a frame of protocol v%d on a connection of v%d", h.Version, c.version)
+		c.protocolError(wire.Header{Version: c.version, Stream: h.Stream}, "received a protocol v%d frame on a v%d connection", h.Version, c.version)
 		return errHangUp
 	case tooLarge != nil && !c.ready && c.server.o.Authenticate != nil:
-		c.protocolError(h, "a frame may have %d bytes before the login: %v", maxLoginBytes, tooLarge)
+		c.protocolError(h, "a frame may have at most %d bytes before authentication: %v", maxLoginBytes, tooLarge)
 		return errHangUp
 	case errors.Is(tooLarge, budget.ErrBusy), errors.Is(tooLarge, budget.ErrLimit):
 		c.refuse(h, asWireError(plan.MemoryError(tooLarge)))

@@ -323,7 +323,7 @@ func TestFailedTrace(t *testing.T) {
 		t.Errorf("%q", row)
 	}
 	res, err = c.Query(t.Context(), "SELECT activity FROM system_traces.events WHERE session_id = ?", &wire.Params{Consistency: 1, Values: [][]byte{row[0]}})
-	if err != nil || !res.Next() || !strings.Contains(string(res.Row()[0]), "Answering an error: ") {
+	if err != nil || !res.Next() || !strings.Contains(string(res.Row()[0]), "Returning an error: ") {
 		t.Errorf("%v, %v", res, err)
 	}
 }

@@ -143,7 +143,7 @@ func checkStartup(m *wire.Startup, h wire.Header, body []byte) (wire.Compression
 	}
 	compression, err := wire.ParseCompression(m.Options["COMPRESSION"])
 	if err == nil && h.Version >= wire.V5 && compression == wire.Snappy {
-		err = fmt.Errorf("protocol v5 compresses with lz4 only, not snappy")
+		err = fmt.Errorf("protocol v5 supports only lz4 compression, not snappy")
 	}
 	return compression, err
 }
@@ -163,7 +163,8 @@ func (c *conn) authResponse(h wire.Header, body []byte) error {
 	}
 	parts := bytes.Split(m.Token, []byte{0})
 	if len(parts) != 3 {
-		c.refuse(h, wire.Errorf(wire.CodeCredentials, "the SASL PLAIN token has %d parts, want 3: id, user, password", len(parts)))
+		c.refuse(h, wire.Errorf(wire.CodeCredentials, "the SASL PLAIN token has %d parts, expected 3: "+
+			"id, user, password", len(parts)))
 		return nil
 	}
 	from, _, _ := net.SplitHostPort(c.nc.RemoteAddr().String())

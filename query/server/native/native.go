@@ -237,7 +237,8 @@ func (s *Server) refuse(nc net.Conn) {
 	if s.stats.refused.Add(1)%1000 == 1 {
 		s.o.Log.Warn("too many CQL connections", "limit", s.o.MaxConnections, "client", nc.RemoteAddr().String())
 	}
-	e := wire.Errorf(wire.CodeOverloaded, "too many connections: this node takes %d (native_transport_max_concurrent_connections)", s.o.MaxConnections)
+	e := wire.Errorf(wire.CodeOverloaded, "too many connections: this node accepts at most %d "+
+		"(native_transport_max_concurrent_connections)", s.o.MaxConnections)
 	h := wire.Header{Version: wire.V4, Response: true, Op: wire.OpError}
 	_ = nc.SetWriteDeadline(time.Now().Add(time.Millisecond))
 	_, _ = nc.Write(wire.EndFrame(e.Append(wire.BeginFrame(nil, h), h.Version), 0))

@@ -267,13 +267,13 @@ func TestHostileFrames(t *testing.T) {
 		{"register before startup", false, wire.Header{Version: 4, Stream: 3, Op: wire.OpRegister}, nil, "Unexpected message REGISTER", true, 3},
 		{"no CQL_VERSION", false, wire.Header{Version: 4, Op: wire.OpStartup}, startup(), "CQL_VERSION", true, 0},
 		{"unknown compression", false, wire.Header{Version: 4, Op: wire.OpStartup}, startup("CQL_VERSION", "3.0.0", "COMPRESSION", "zip"), "zip", true, 0},
-		{"v5 snappy", false, wire.Header{Version: 5, Op: wire.OpStartup}, startup("CQL_VERSION", "3.0.0", "COMPRESSION", "snappy"), "lz4 only", true, 0},
+		{"v5 snappy", false, wire.Header{Version: 5, Op: wire.OpStartup}, startup("CQL_VERSION", "3.0.0", "COMPRESSION", "snappy"), "only lz4", true, 0},
 		{"a response", true, wire.Header{Version: 4, Response: true, Stream: 3, Op: wire.OpReady}, nil, "a response", true, 3},
 		{"not a request", true, wire.Header{Version: 4, Stream: 3, Op: wire.OpResult}, nil, "RESULT is not a request", true, 3},
 		{"unknown opcode", true, wire.Header{Version: 4, Stream: 3, Op: 0x77}, nil, "opcode 0x77", true, 3},
 		{"startup again", true, wire.Header{Version: 4, Stream: 3, Op: wire.OpStartup}, startup("CQL_VERSION", "3.0.0"), "STARTUP", true, 3},
 		{"auth unasked", true, wire.Header{Version: 4, Stream: 3, Op: wire.OpAuthResponse}, nil, "AUTH_RESPONSE", true, 3},
-		{"another version", true, wire.Header{Version: 5, Stream: 3, Op: wire.OpOptions}, nil, "protocol v5 on a connection of v4", true, 3},
+		{"another version", true, wire.Header{Version: 5, Stream: 3, Op: wire.OpOptions}, nil, "protocol v5 frame on a v4 connection", true, 3},
 		{"compressed unasked", true, wire.Header{Version: 4, Flags: wire.FlagCompressed, Stream: 3, Op: wire.OpQuery}, []byte("xxxx"), "compress", true, 3},
 		{"cut query", true, wire.Header{Version: 4, Stream: 3, Op: wire.OpQuery}, []byte{0, 0, 0, 9, 'x'}, "QUERY: malformed", false, 3},
 		{"cut execute", true, wire.Header{Version: 4, Stream: 3, Op: wire.OpExecute}, []byte{0, 9}, "EXECUTE: malformed", false, 3},
@@ -350,7 +350,7 @@ func TestAuthentication(t *testing.T) {
 	large := strings.Repeat("x", maxLoginBytes)
 	r = dialRaw(t, addr)
 	r.send(wire.Header{Version: 4, Op: wire.OpOptions}, []byte(large+"x"))
-	r.expect(wire.OpError, 0, "before the login")
+	r.expect(wire.OpError, 0, "before authentication")
 	r.expectEnd()
 	for _, v := range []wire.Version{wire.V4, wire.V5} {
 		c := dial(t, addr, wire.ClientOptions{Version: v, User: "ann", Password: "secret"})

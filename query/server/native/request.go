@@ -232,7 +232,7 @@ func (r *request) runBatch() error {
 
 func preparedID(b []byte) (id [16]byte, err error) {
 	if len(b) != len(id) {
-		return id, wire.Errorf(wire.CodeInvalid, "a prepared statement's id has %d bytes here, got %d", len(id), len(b))
+		return id, wire.Errorf(wire.CodeInvalid, "a prepared statement id must have %d bytes, got %d", len(id), len(b))
 	}
 	return [16]byte(b), nil
 }

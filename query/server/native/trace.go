@@ -67,7 +67,7 @@ func (r *request) endTrace(err error) {
 	}
 	traces := r.conn.server.o.Traces
 	if err != nil {
-		traces.Span(r.params.TraceID, "native").Addf("Answering an error: %v", err)
+		traces.Span(r.params.TraceID, "native").Addf("Returning an error: %v", err)
 		traces.Fail(r.params.TraceID, asWireError(err).Code.String())
 	}
 	traces.End(r.params.TraceID)

@@ -149,7 +149,7 @@ func (c *conn) handle(m pgproto3.FrontendMessage) (failed error) {
 		}
 		c.Send(&pgproto3.CloseComplete{})
 	default:
-		return errorf("0A000", "messages of the kind %T aren't supported", m)
+		return errorf("0A000", "messages of type %T aren't supported", m)
 	}
 	return nil
 }

@@ -12,7 +12,7 @@ import (
 )
 
 var (
-	errDone      = errors.New("the client wants no more")
+	errDone      = errors.New("the client stopped fetching rows")
 	errCancelled = errorf("57014", "the statement was cancelled")
 )
 

@@ -30,7 +30,7 @@ func (c *conn) login() error {
 			return errDone
 		case *pgproto3.StartupMessage:
 			if c.server.RequireTLS && !encrypted {
-				return errorf("28000", "this port wants TLS (client_encryption: required)")
+				return errorf("28000", "this port requires TLS (client_encryption: required)")
 			}
 			return c.welcome(m)
 		}
@@ -81,7 +81,7 @@ func (c *conn) password(user string) error {
 	m, err := c.Receive()
 	given, ok := m.(*pgproto3.PasswordMessage)
 	if err != nil || !ok {
-		return errorf("28P01", "a password is wanted")
+		return errorf("28P01", "a password is required")
 	}
 	ctx, cancel := context.WithTimeout(c.server.ctx, loginTimeout)
 	defer cancel()

@@ -65,7 +65,7 @@ func Serve(l net.Listener, o Options) *Server {
 			case errors.Is(err, net.ErrClosed):
 				return
 			case err != nil:
-				s.Logger.Warn("PostgreSQL's door can't accept a client", "why", err)
+				s.Logger.Warn("cannot accept a connection on the PostgreSQL port", "why", err)
 				time.Sleep(time.Second)
 			default:
 				s.running.Go(func() { s.answer(socket) })
@@ -94,7 +94,7 @@ func (s *Server) answer(socket net.Conn) {
 	defer c.kept.Close()
 	defer c.account.Close()
 	defer s.conns.Delete(c.key)
-	err := errorf("53300", "this node takes %d connections at PostgreSQL's door", MaxConnections)
+	err := errorf("53300", "too many connections: this node accepts at most %d on the PostgreSQL port", MaxConnections)
 	select {
 	case s.places <- struct{}{}:
 		defer func() { <-s.places }()

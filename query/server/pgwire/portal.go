@@ -34,10 +34,10 @@ func formatOf(list []int16, i int) int16 {
 
 func (c *conn) bind(st *statement, m *pgproto3.Bind) (*portal, error) {
 	if c.closePortal(m.DestinationPortal); len(c.portals) == MaxPortals {
-		return nil, errorf("54000", "a connection may have %d results open", MaxPortals)
+		return nil, errorf("54000", "a connection may have at most %d open portals; close some", MaxPortals)
 	}
 	if len(m.Parameters) != len(st.oids) {
-		return nil, errorf("08P01", "the statement has %d parameters, and got %d values", len(st.oids), len(m.Parameters))
+		return nil, errorf("08P01", "the statement has %d parameters, but %d values were supplied", len(st.oids), len(m.Parameters))
 	}
 	if st.plan != nil {
 		if err := c.renew(st); err != nil {
@@ -112,7 +112,7 @@ func (c *conn) executePages(ctx context.Context, p *portal, most int) error {
 	}
 	_, nothing := p.plan.Body.(*plan.Nothing)
 	if _, roles := p.plan.Body.(*plan.Access); c.transaction && !nothing && (roles || exec.AgainOf(p.plan) != exec.AgainReads) {
-		return errorf("25006", "nodedb can't roll a write back, so it takes none after BEGIN; switch autocommit on")
+		return errorf("25006", "writes are not allowed after BEGIN, because nodedb cannot roll them back; turn autocommit on")
 	}
 	for sent := 0; most == 0 || sent < most; {
 		p.params.PageSize = min(cmp.Or(max(0, most-sent), operators.BatchRows), operators.BatchRows)

@@ -30,7 +30,7 @@ func (c *conn) own(words []string) error {
 		return nil
 	}
 	if slices.Contains(words, "serializable") || slices.Contains(words, "repeatable") {
-		return errorf("0A000", "nodedb has no snapshots: the only isolation is READ COMMITTED")
+		return errorf("0A000", "the only supported isolation level is READ COMMITTED")
 	}
 	rest := slices.DeleteFunc(slices.Clone(words[1:]), func(w string) bool { return w == "session" || w == "to" || w == "=" || w == "prepare" })
 	rest = append(rest, "", "", "")
@@ -86,7 +86,7 @@ func (c *conn) set(name, value string) error {
 			return err
 		}
 		if !strings.EqualFold(current, value) {
-			return errorf("55P02", "%s is always %s", name, current)
+			return errorf("55P02", "parameter %s cannot be changed; it is always %s", name, current)
 		}
 	}
 	return nil
@@ -97,7 +97,7 @@ func (c *conn) setting(name string) (string, error) {
 	all = append(all, [2]string{"language", c.session.Language.String()})
 	i := slices.IndexFunc(all, func(s [2]string) bool { return strings.EqualFold(s[0], name) })
 	if i < 0 {
-		return "", errorf("42704", "there is no setting %q; consistency, language and search_path can be set", name)
+		return "", errorf("42704", "unrecognized configuration parameter %q; consistency, language and search_path can be set", name)
 	}
 	return all[i][1], nil
 }

@@ -50,13 +50,13 @@ func (c *conn) prepare(text string, oids []uint32) (*statement, error) {
 		st.columns = st.plan.Columns
 	case *plan.Access:
 		if st.words[0] == "list" {
-			return nil, errorf("0A000", "LIST is answered at CQL's door; here, read the tables of system_auth")
+			return nil, errorf("0A000", "LIST is available only over the CQL protocol; query the tables in system_auth instead")
 		}
 	}
 	for _, m := range st.plan.Markers {
 		n, err := strconv.Atoi(strings.TrimPrefix(m.Name, "p"))
 		if err != nil || n < 1 || n > syntax.MaxMarkers {
-			return nil, errorf("42601", "parameters are written $1, $2, …")
+			return nil, errorf("42601", "bind parameters must be written as $1, $2, …")
 		}
 		st.oids = append(st.oids, make([]uint32, max(0, n-len(st.oids)))...)
 		st.oids[n-1], st.places = cmp.Or(st.oids[n-1], oidOf(m.Type)), append(st.places, n-1)
@@ -73,7 +73,8 @@ func (c *conn) keep(name string, st *statement) error {
 		bytes += other.bytes
 	}
 	if len(c.statements) == MaxStatements || bytes > maxPrepared {
-		return errorf("54000", "a connection may keep %d prepared statements of %d MiB together; close some", MaxStatements, maxPrepared>>20)
+		return errorf("54000", "a connection may keep at most %d prepared statements, "+
+			"of %d MiB in total; close some", MaxStatements, maxPrepared>>20)
 	}
 	if err := c.retain(st.cost()); err != nil {
 		return err

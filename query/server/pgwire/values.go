@@ -100,7 +100,7 @@ func decode(b []byte, oid uint32, format int16, to *types.Type) ([]byte, error) 
 	case isText:
 		return operators.ParseValue(to, string(b))
 	case from == nil:
-		return nil, fmt.Errorf("parameters of PostgreSQL's type %d aren't supported in binary; send a text", oid)
+		return nil, fmt.Errorf("parameters of PostgreSQL type %d aren't supported in binary format; use text format", oid)
 	}
 	value, err := fromBinary(b, from)
 	if err != nil {
@@ -108,7 +108,7 @@ func decode(b []byte, oid uint32, format int16, to *types.Type) ([]byte, error) 
 	}
 	value, err = operators.CastValue(value, from, to)
 	if errors.Is(err, operators.ErrNoCast) {
-		return nil, fmt.Errorf("a parameter of type %s can't become %s", from, to)
+		return nil, fmt.Errorf("a parameter of type %s cannot be converted to %s", from, to)
 	}
 	return value, err
 }
@@ -148,7 +148,7 @@ func fromBinary(b []byte, t *types.Type) ([]byte, error) {
 	}
 	switch {
 	case len(b) == 0 && t.Kind != types.Blob:
-		return nil, fmt.Errorf("a parameter of type %s has no bytes", t)
+		return nil, fmt.Errorf("a parameter of type %s cannot be empty", t)
 	case t.Kind == types.Date:
 		return types.AppendUint32(nil, uint32(int64(types.Int32(b))+epochDays+types.DateCenter)), nil
 	case t.Kind == types.Time:

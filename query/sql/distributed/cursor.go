@@ -40,8 +40,9 @@ type pageState struct {
 
 var (
 	stateHead = [2]byte{'S', 1}
-	errGone   = wire.Errorf(wire.CodeInvalid, "The rest of this result isn't kept any more: its pages are read once, in order, at most %v apart; run the query again", MaxIdle)
-	errState  = wire.Errorf(wire.CodeProtocol, "Invalid value for the paging state: it belongs to another statement")
+	errGone   = wire.Errorf(wire.CodeInvalid, "The paging state has expired: the pages of a result must be fetched once, "+
+		"in order, at most %v apart; run the query again", MaxIdle)
+	errState = wire.Errorf(wire.CodeProtocol, "Invalid value for the paging state: it belongs to another statement")
 )
 
 // cursor is a query on a goroutine of its own, which stands still between pages.
@@ -69,7 +70,8 @@ func (r *Runner) open(q *query) (*cursor, error) {
 		return nil, errClosed
 	}
 	if len(r.mu.cursors) >= MaxQueries && !r.evict() {
-		return nil, wire.Errorf(wire.CodeOverloaded, "this node runs %d queries of SQL, which is its limit; try again later", MaxQueries)
+		return nil, wire.Errorf(wire.CodeOverloaded, "this node is already running its limit of %d SQL queries; "+
+			"try again later", MaxQueries)
 	}
 	if r.Pool.Used() > r.Pool.Total-r.Pool.Total/4 {
 		r.evict()
@@ -122,7 +124,7 @@ func (c *cursor) serve() {
 			}
 			for _, v := range columns {
 				if page.Rows = v.AppendElement(page.Rows, i); len(page.Rows) > exec.MaxResult {
-					operators.Failf("the result is larger than %d MiB; ask for it in pages", exec.MaxResult>>20)
+					operators.Failf("the result is larger than %d MiB; fetch it in pages or add a LIMIT", exec.MaxResult>>20)
 				}
 				operators.Check(rows.Charge(max(0, 2*len(page.Rows)-rows.Used())))
 			}
@@ -171,7 +173,7 @@ func (c *cursor) page(ctx context.Context, number uint32, rows int) (*exec.Resul
 
 // ask gives a page. Who stops waiting for it ends the query.
 func (c *cursor) ask(ctx context.Context, page uint32, rows int) (*exec.Result, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, c.Timeout, fmt.Errorf("the query was ended after %v (sql_request_timeout)", c.Timeout))
+	ctx, cancel := context.WithTimeoutCause(ctx, c.Timeout, fmt.Errorf("the query timed out after %v (sql_request_timeout)", c.Timeout))
 	defer cancel()
 	w := wish{page, rows, make(chan *exec.Result, 1)}
 	for wishes := c.wishes; ; {
@@ -231,7 +233,7 @@ func (r *Runner) resume(ctx context.Context, p *plan.Plan, params *exec.Params) 
 	}
 	a, err := r.call(ctx, keeper, &request{Fetch: f}, r.Timeout+time.Second)
 	if err != nil {
-		return nil, fmt.Errorf("%s keeps this result, and gave no page: %w", keeper.Address, err)
+		return nil, fmt.Errorf("cannot fetch the next page from %s, the node that holds this result: %w", keeper.Address, err)
 	}
 	return &exec.Result{Rows: a.Rows, RowCount: a.Count, PageState: a.Next, Warnings: a.Warnings}, nil
 }

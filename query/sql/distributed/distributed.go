@@ -149,7 +149,7 @@ func wireError(err error) *wire.Error {
 	case errors.Is(err, operators.ErrBusy):
 		return wire.Errorf(wire.CodeOverloaded, "%v", err)
 	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
-		return wire.Errorf(wire.CodeServer, "The request ended before its answer: %v", err)
+		return wire.Errorf(wire.CodeServer, "The request was cancelled or timed out before it completed: %v", err)
 	}
 	return wire.Errorf(wire.CodeInvalid, "%v", err)
 }

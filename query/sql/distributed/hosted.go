@@ -106,7 +106,7 @@ func (h *hosted) enter(id joinID, fresh *guest) *guest {
 		h.byID[id] = g
 	case fresh != nil:
 		if fresh.tables.Close(); g == nil {
-			operators.Fail(errors.New("the node takes no more joins"))
+			operators.Fail(errors.New("the node cannot accept more distributed joins"))
 		}
 	}
 	g.tasks++

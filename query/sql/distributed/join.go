@@ -16,7 +16,7 @@ const (
 	maxBesidePages = 16      // of each table that lies beside the leading one
 )
 
-var errTooLarge = errors.New("the join of a page is too large for one answer")
+var errTooLarge = errors.New("the joined rows of one page are too large for one response")
 
 // joinID names one run of a join. It is random.
 type joinID [16]byte

@@ -52,16 +52,16 @@ func (q *query) Move(x *operators.Run, node *sql.Join, need operators.Set, input
 	if leader < 0 || !fault.JoinPushdown.Take() {
 		return nil
 	}
-	lead, m := node.Scans[leader], &move{query: q, title: "at the owners of " + node.Scans[leader].Title()}
+	lead, m := node.Scans[leader], &move{query: q, title: "on the replicas of " + node.Scans[leader].Title()}
 	_, _ = rand.Read(m.id[:]) // it never fails
 	first := task{Scan: lead.Number, Need: q.reading[lead].need, Sieves: x.Sieves(lead), Join: &joinTask{ID: m.id, Number: node.Number, Need: need}}
 	for i, s := range node.Scans {
 		switch {
 		case inputs[i].All == nil && i != leader:
 			first.Join.Beside = append(first.Join.Beside, part{Scan: s.Number, Need: q.reading[s].need, Sieves: x.Sieves(s)})
-			m.title += ", range by range with " + s.Title()
+			m.title += ", co-located with " + s.Title()
 		case inputs[i].All != nil && q.hasCopies(s):
-			m.title += ", with their own " + s.Title()
+			m.title += ", with their local copy of " + s.Title()
 		case inputs[i].All != nil:
 			m.title += fmt.Sprintf(", with %d rows broadcast", inputs[i].Rows)
 		}
@@ -172,7 +172,7 @@ func (m *move) call(ctx context.Context, to *vnodes.Node, req *request) (a *answ
 		return a, err
 	}
 	if _, failed := m.failed.Load(to.ID); failed {
-		return nil, errors.New("it hasn't answered the task before")
+		return nil, errors.New("the node already failed to answer this task")
 	}
 	if a, err = m.query.call(ctx, to, req, taskTimeout); err == nil && a.Lacks {
 		withSmall()

@@ -83,9 +83,10 @@ func (q *query) run(ctx context.Context, give func(columns ...*operators.Vector)
 	if q.Explain {
 		lines := x.Explain(q.Root, need)
 		if q.Analyze {
-			lines = append(lines, fmt.Sprintf("Read at %s: %d rows in %d pages; %d of them on other nodes, %d from column blocks, %d asked for again",
+			lines = append(lines, fmt.Sprintf("Read at %s: %d rows in %d pages; %d of them on other nodes, "+
+				"%d from the columnar cache, %d retried",
 				q.terms.Level, q.rows.Load(), q.pages.Load(), q.remote.Load(), q.cached.Load(), q.repeated.Load()),
-				fmt.Sprintf("Between nodes: %d bytes of rows sent, %d received", q.sent.Load(), q.received.Load()))
+				fmt.Sprintf("Network: %d bytes of rows sent, %d received", q.sent.Load(), q.received.Load()))
 		}
 		give(&operators.Vector{Type: types.VarcharType, Null: make([]bool, len(lines)), S: lines})
 	}
@@ -125,7 +126,8 @@ func (q *query) write(ctx context.Context, columns []*operators.Vector, before i
 	all.Wait()
 	if err := context.Cause(until); err != nil {
 		e := *wireError(err)
-		e.Message = fmt.Sprintf("%s; %d rows were written, and stay", sql.Unplaced(e.Message), int64(before)+done.Load())
+		e.Message = fmt.Sprintf("%s; %d rows were already written and are "+
+			"not rolled back", sql.Unplaced(e.Message), int64(before)+done.Load())
 		operators.Fail(&e)
 	}
 }

@@ -128,7 +128,7 @@ func (q *query) decode(rows []byte, n int, columns operators.Set) *operators.Bat
 // Handle is the handler of rpc.VerbSQL.
 func (r *Runner) Handle(in *rpc.Inbound) {
 	if !r.admit() {
-		in.Reply(nil, &rpc.RemoteError{Code: rpc.CodeOverloaded, Message: "the node takes no more parts of queries"})
+		in.Reply(nil, &rpc.RemoteError{Code: rpc.CodeOverloaded, Message: "the node cannot accept more query fragments"})
 		return
 	}
 	go func() {
@@ -206,7 +206,7 @@ func (q *query) answer(ctx context.Context, req *request) *answer {
 	return a
 }
 
-var errTask = errors.New("the task is of no part of its statement")
+var errTask = errors.New("the task does not match any part of its statement")
 
 // check reports a task that names what the statement hasn't.
 func (q *query) check(t *task) error {
@@ -253,7 +253,7 @@ func (r *Runner) planFor(ctx context.Context, req *request) *plan.Plan {
 	names.Memory = budget.NewMeter(ctx, nil) // released with the account
 	operators.Check(names.Memory.Charge(len(req.Text)))
 	if p = operators.Must(sql.Prepare(req.Text, parsed, names, req.Keyspace, req.Hints)); r.fingerprint(p) != req.Fingerprint {
-		operators.Failf("this node has another schema or release")
+		operators.Failf("this node has a different schema or nodedb version")
 	}
 	if names.Memory.Used() > maxKeptCost {
 		return p

@@ -212,7 +212,8 @@ func (q *query) tasks(x *operators.Run, node *sql.Scan) (list []task, where stri
 		return list, keys.Where
 	}
 	if !q.exec.Guardrails().AllowFiltering {
-		operators.Failf("guardrail allow_filtering violated: the query would read all of %s (allow_filtering_enabled); name its partitions", node.Table.Name)
+		operators.Failf("guardrail allow_filtering violated: the query would read all of %s (allow_filtering_enabled); "+
+			"restrict the partition key", node.Table.Name)
 	}
 	if node.Table.View != nil { // each of its pages asks the whole ring
 		return []task{{Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}}}, node.ByToken()
@@ -243,7 +244,7 @@ func (s *scan) anywhere(ctx context.Context, t *task) outcome {
 			s.remote.Add(1)
 			return o
 		}
-		s.Logger.Debug("a part of a query is run elsewhere", "node", n.Address, "why", err)
+		s.Logger.Debug("a query fragment failed on a node; running it on another node", "node", n.Address, "why", err)
 		s.failed.Store(n.ID, true)
 		s.repeated.Add(1)
 	}

@@ -282,7 +282,7 @@ func makeList(out *Vector, i int, values, _ *Vector) {
 func fraction(v *Vector) float64 {
 	f := v.F[0]
 	if math.IsNaN(f) || f < 0 || f > 1 {
-		Failf("a percentile lies between 0 and 1, got %v", f)
+		Failf("a percentile must be between 0 and 1, got %v", f)
 	}
 	return f
 }

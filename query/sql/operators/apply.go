@@ -108,7 +108,7 @@ func (p *Apply) ask(x *Run, n int, a *account) *answers {
 		numbers := x.eval(p.Number, b)
 		for _, k := range numbers.I {
 			if p.Test == Single && s.any[k] {
-				Failf("a subquery that stands for a value gave more than one row")
+				Failf("more than one row returned by a subquery used as an expression")
 			}
 			s.any[k] = true
 		}

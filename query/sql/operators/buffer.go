@@ -79,7 +79,7 @@ func (f *buffer) write(b *Batch) {
 	f.extents = append(f.extents, extent{x.spilled, len(data), b.N, xxhash.Sum64(data)})
 	x.spilled += int64(len(data))
 	if x.Pool.spilled.Add(int64(len(data))) > x.Pool.Disk {
-		Failf("%w: queries may spill %d MiB together (sql_spill_size)", ErrSpill, x.Pool.Disk>>20)
+		Failf("%w: the queries on this node may spill at most %d MiB in total (sql_spill_size)", ErrSpill, x.Pool.Disk>>20)
 	}
 	var err error
 	if x.file == nil {
@@ -103,7 +103,7 @@ func (f *buffer) read(e extent) *Batch {
 		Failf("%w: %w", ErrSpill, err)
 	}
 	if xxhash.Sum64(data) != e.sum {
-		Failf("%w: they came back changed", ErrSpill)
+		Failf("%w: the spill file failed its checksum", ErrSpill)
 	}
 	b := &Batch{N: e.rows}
 	for i, v := range Decode(data, e.rows, f.types) {

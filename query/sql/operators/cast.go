@@ -139,7 +139,7 @@ func Parse(t *types.Type, s string) *Vector {
 	}
 	switch s = strings.TrimSpace(s); {
 	case s == "":
-		Failf("an empty text is no %s", t)
+		Failf("an empty string is not a valid %s", t)
 	case t.Kind == types.Duration:
 		return ValueOf(t, []byte(parseInterval(s)))
 	case t.Kind == types.Boolean && len(s) == 1:

@@ -61,7 +61,7 @@ func CheckRows(rows []byte, n int, of []*types.Type) error {
 	return nil
 }
 
-var errRows = errors.New("the bytes of some rows don't go with their number")
+var errRows = errors.New("the encoded rows do not match their row count")
 
 // AppendRows appends some columns as Decode reads them.
 func (b *Batch) AppendRows(dst []byte, columns []int) []byte {

@@ -66,7 +66,7 @@ func call(op string, t *types.Type, k kernel, args ...*Expr) *Expr {
 		e.volatile = e.volatile || a.volatile
 	}
 	if e.terms > MaxTerms {
-		Failf("an expression may have %d terms", MaxTerms)
+		Failf("an expression may have at most %d terms", MaxTerms)
 	}
 	return e
 }

@@ -80,7 +80,7 @@ func strict(out *Vector, args []*Vector, f func(i int)) {
 			continue
 		}
 		if made += uncharged; made > MaxBatchText {
-			Failf("a function may make %d MiB of text for %d rows", MaxBatchText>>20, len(out.Null))
+			Failf("a function may produce at most %d MiB of text per %d rows", MaxBatchText>>20, len(out.Null))
 		}
 		if out.maker != nil {
 			out.maker.alive()

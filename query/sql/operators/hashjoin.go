@@ -171,7 +171,8 @@ func (h *hashJoin) pairs(b *Batch, yield func(*Batch) bool) bool {
 			Fail(ErrPairs)
 		}
 		if h.tried += int64(len(left)); len(h.build) == 0 && h.x.Pool.CrossPairs > 0 && h.tried > h.x.Pool.CrossPairs {
-			Failf("a join without an equality between its tables has tried more than %d pairs of rows; add one (ON a.x = b.x), or filter the tables first", h.x.Pool.CrossPairs)
+			Failf("a join without an equality condition has compared more than %d pairs of rows; add one (ON a.x = b.x), "+
+				"or filter the tables first", h.x.Pool.CrossPairs)
 		}
 		if len(h.rest) > 0 {
 			rows := h.x.passing(h.rest, both(ColumnsOf(h.rest...)))

@@ -25,14 +25,14 @@ type pattern struct {
 
 func patternFits(text string) {
 	if len(text) > MaxPattern {
-		Failf("a pattern may have %d KiB, this one has %d bytes; use a shorter one", MaxPattern>>10, len(text))
+		Failf("a pattern may have at most %d KiB, but this one has %d bytes; use a shorter pattern", MaxPattern>>10, len(text))
 	}
 }
 
 func regular(text, flags string) pattern {
 	text = "(?s" + strings.ReplaceAll(flags, "g", "") + ")" + text
 	if strings.Count(text, `\p`)+strings.Count(text, `\P`) > maxClasses {
-		Failf("a pattern may have %d Unicode classes; use a simpler one", maxClasses)
+		Failf("a pattern may have at most %d Unicode classes; use a simpler pattern", maxClasses)
 	}
 	tree := Must(syntax.Parse(text, syntax.Perl))
 	size := instructions(tree)
@@ -61,7 +61,7 @@ func instructions(re *syntax.Regexp) int {
 // on returns the expression for use on a text, or fails if that could take minutes.
 func (p pattern) on(s string) *regexp.Regexp {
 	if int64(len(s))*int64(p.size) > MaxPatternWork {
-		Failf("a pattern of %d instructions may be matched with %d bytes, the text has %d; use a simpler pattern",
+		Failf("a pattern of %d instructions can be matched against at most %d bytes, but the text has %d; use a simpler pattern",
 			p.size, MaxPatternWork/p.size, len(s))
 	}
 	return p.Regexp

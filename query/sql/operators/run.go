@@ -16,8 +16,8 @@ import (
 var (
 	ErrMemory = budget.ErrLimit
 	ErrBusy   = budget.ErrBusy
-	ErrSpill  = errors.New("the query can't put its rows on disk")
-	ErrPairs  = errors.New("the joins have tried more pairs of rows than they may")
+	ErrSpill  = errors.New("the query cannot spill rows to disk")
+	ErrPairs  = errors.New("the joins have compared more pairs of rows than the limit allows")
 )
 
 // Pool is the memory and disk that the queries of one node share, in bytes. Query and Total are the part of Memory
@@ -154,7 +154,7 @@ func (x *Run) Explain(root Node, need Set) (lines []string) {
 	}
 	walk(root, need, 0)
 	if x.Analyze {
-		lines = append(lines, fmt.Sprintf("Memory: %d KiB at most; spilled: %d KiB", x.peak>>10, x.spilled>>10))
+		lines = append(lines, fmt.Sprintf("Peak memory: %d KiB; spilled: %d KiB", x.peak>>10, x.spilled>>10))
 	}
 	return lines
 }
@@ -173,7 +173,7 @@ func (a *account) grow(bytes int) {
 	switch all := x.Pool.used.Add(n); {
 	case n <= 0:
 	case x.used > x.Pool.Query:
-		Failf("%w (sql_query_memory: %d MiB); ask for fewer rows or columns, or raise it", ErrMemory, x.Pool.Query>>20)
+		Failf("%w (sql_query_memory: %d MiB); select fewer rows or columns, or raise the setting", ErrMemory, x.Pool.Query>>20)
 	case all > x.Pool.Total:
 		Failf("%w (sql_memory: %d MiB); try again later", ErrBusy, x.Pool.Total>>20)
 	}

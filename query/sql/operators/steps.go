@@ -9,7 +9,7 @@ import (
 type One struct{ _ byte } // of a size, so that each is another key of a map
 
 // Shape implements Node.
-func (*One) Shape() Shape { return Shape{Name: "One row"} }
+func (*One) Shape() Shape { return Shape{Name: "Single row"} }
 
 // Rows implements Node.
 func (*One) Rows(_ *Run, _ Set, yield func(*Batch) bool) { yield(&Batch{N: 1}) }
@@ -129,7 +129,7 @@ func (x *Run) count(e *Expr, absent int) int {
 		return absent
 	}
 	if v.I[0] < 0 {
-		Failf("a number of rows can't be negative, got %d", v.I[0])
+		Failf("LIMIT and OFFSET must not be negative, got %d", v.I[0])
 	}
 	return int(min(v.I[0], unlimited))
 }
@@ -171,7 +171,7 @@ type Shared struct {
 
 // Shape implements Node.
 func (s *Shared) Shape() Shape {
-	return Shape{Name: "Once " + s.Name, Aside: s.Input, Makes: s.Columns}
+	return Shape{Name: "Materialize " + s.Name, Aside: s.Input, Makes: s.Columns}
 }
 
 // Rows implements Node.
@@ -231,7 +231,7 @@ func (r *Recursion) Rows(x *Run, _ Set, yield func(*Batch) bool) {
 		last.drop()
 		last, made, x.kept[r.Last] = made, x.newBuffer(), made
 	}
-	Failf("WITH RECURSIVE hasn't ended after %d rounds", MaxRounds)
+	Failf("WITH RECURSIVE did not finish within %d iterations", MaxRounds)
 }
 
 // Expand repeats each row for the values of a series (Args: first, last, step; bigints, or timestamps and a duration) or the elements of a list or set (Args: it).
@@ -291,7 +291,7 @@ func expand(args []*Vector, i int, yield func(*Vector, int) bool) bool {
 	}
 	v, last, step := NewVector(args[0].Type, 1), args[1].I[i], next(0)
 	if step == 0 {
-		Failf("the step of a series can't be zero")
+		Failf("the step of generate_series cannot be zero")
 	}
 	for at := args[0].I[i]; at == last || (at < last) == (step > 0); at = next(at) {
 		if v.I[0] = at; !yield(v, 0) {

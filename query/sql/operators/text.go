@@ -18,7 +18,7 @@ func init() {
 
 func textFits(bytes int64) {
 	if bytes > MaxText {
-		Failf("a function may make a text of %d MiB", MaxText>>20)
+		Failf("a function may return at most %d MiB of text", MaxText>>20)
 	}
 }
 
@@ -178,7 +178,7 @@ func definePatterns() {
 // like compiles a pattern of LIKE.
 func like(pattern, escape, flags string) func(string) bool {
 	if characters(escape) > 1 {
-		Failf("ESCAPE takes one character")
+		Failf("ESCAPE must be a single character")
 	}
 	if parts := strings.Split(pattern, "%"); flags == "" && len(parts) > 1 && !strings.ContainsAny(pattern, "_"+escape) {
 		return func(s string) bool {
@@ -205,7 +205,7 @@ func like(pattern, escape, flags string) func(string) bool {
 		}
 	}
 	if escaped {
-		Failf("a pattern of LIKE can't end with its escape character")
+		Failf("a LIKE pattern must not end with the escape character")
 	}
 	compiled := regular("^"+re.String()+"$", flags)
 	return func(s string) bool { return compiled.on(s).MatchString(s) }

@@ -26,7 +26,7 @@ var units = map[string]span{
 func unitOf(name string) span {
 	u, ok := units[strings.TrimSuffix(strings.ToLower(name), "s")]
 	if !ok {
-		Failf("%q is no unit of time; there are year, quarter, month, week, day, hour, minute, second, millisecond", name)
+		Failf("unknown time unit %q; use year, quarter, month, week, day, hour, minute, second or millisecond", name)
 	}
 	return u
 }
@@ -38,7 +38,7 @@ func spanOf(value string) span {
 
 func (s span) value() string {
 	if min(s[0], s[1], s[2]) < 0 && max(s[0], s[1], s[2]) > 0 {
-		Failf("the months, days and hours of a duration must have one sign")
+		Failf("the months, days and hours of a duration must have the same sign")
 	}
 	return string(types.AppendDuration(nil, types.DurationValue{Months: int32(narrow(s[0], duration)), Days: int32(narrow(s[1], duration)), Nanos: s[2]}))
 }
@@ -70,7 +70,7 @@ func parseInterval(s string) string {
 	for ; len(words) > 0; words = words[2:] {
 		n, err := strconv.ParseInt(words[0], 10, 64)
 		if err != nil {
-			Failf("%q is no interval: want whole numbers with units, as in '1 day 12 hours'", s)
+			Failf("invalid interval %q: expected whole numbers with units, as in '1 day 12 hours'", s)
 		}
 		sum = sum.plus(unitOf(words[1]), n)
 	}
@@ -102,7 +102,7 @@ func bucket(width span, ms int64) (number, start int64) {
 		return number, time.Date(0, time.Month(number*width[0]+1), 1, 0, 0, 0, 0, time.UTC).UnixMilli()
 	}
 	if width[0] != 0 || width.millis() <= 0 {
-		Failf("a bucket is some months wide, or a millisecond and more")
+		Failf("a bucket width must be either a whole number of months, or at least one millisecond with no months")
 	}
 	number = floorDiv(ms-firstMonday, width.millis())
 	return number, number*width.millis() + firstMonday
@@ -137,7 +137,8 @@ func datePart(part string, ms int64) int64 {
 	case "epoch":
 		return t.Unix()
 	}
-	Failf("%q is no part of a time; there are year, quarter, month, week, day, dow, isodow, doy, hour, minute, second, epoch", part)
+	Failf("unknown date or time field %q; use year, quarter, month, week, day, dow, isodow, doy, hour, minute, "+
+		"second or epoch", part)
 	return 0
 }
 
@@ -179,7 +180,7 @@ func defineTime() {
 	define("date_part", of2(func(part string, ns int64) int64 { return datePart(part, ns/1e6) }), bigint, text, types.TimeType)
 	define("date_part", of2(func(part, d string) float64 {
 		if !strings.EqualFold(part, "epoch") {
-			Failf("of a duration only epoch, its seconds, can be extracted")
+			Failf("only epoch (the total seconds) can be extracted from a duration")
 		}
 		return secondsOf(d)
 	}), double, text, duration)
@@ -196,7 +197,7 @@ func defineTime() {
 	define("make_date", of3(func(year, month, day int64) int64 {
 		t := time.Date(int(year), time.Month(month), int(day), 0, 0, 0, 0, time.UTC)
 		if int64(t.Year()) != year || int64(t.Month()) != month || int64(t.Day()) != day {
-			Failf("there is no day %d-%d-%d", year, month, day)
+			Failf("the date %d-%d-%d does not exist", year, month, day)
 		}
 		return narrow(floorDiv(t.Unix(), 86400), date)
 	}), date, bigint, bigint, bigint)

@@ -126,7 +126,7 @@ func (v *Vector) checkTexts() {
 		size += len(s)
 	}
 	if size > MaxBatchText*(1+(len(v.S)-1)/BatchRows) {
-		Failf("a column may have %d MiB in %d rows", MaxBatchText>>20, BatchRows)
+		Failf("a column may hold at most %d MiB per %d rows", MaxBatchText>>20, BatchRows)
 	}
 }
 

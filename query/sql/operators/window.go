@@ -128,7 +128,7 @@ func (f *frames) bound(end, i, g int) int {
 	switch {
 	case f.reach[end] != nil:
 		if f.Order[0].compare(f.reach[end], i, f.keys[0], i)*[2]int{f.Start.Side, f.End.Side}[end] < 0 {
-			Failf("the offset of a frame can't be negative")
+			Failf("a window frame offset must not be negative")
 		}
 		return f.from + sort.Search(f.to-f.from, func(j int) bool { return f.Order[0].compare(f.keys[0], f.from+j, f.reach[end], i) >= end })
 	case f.Unit == "rows":
@@ -173,7 +173,7 @@ func (f *frames) row(i, g int) {
 
 func (f *frames) positive(arg, i int) int {
 	if f.args[arg].I[i] < 1 {
-		Failf("%s wants a number above zero", f.Call.Name)
+		Failf("the argument of %s must be greater than zero", f.Call.Name)
 	}
 	return int(min(f.args[arg].I[i], unlimited))
 }

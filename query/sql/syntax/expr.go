@@ -212,14 +212,14 @@ func (p *parser) primary() *Expr {
 func (p *parser) marker() *Expr {
 	name, numbered, i := p.token.text[1:], p.token.text[0] == '$', len(p.markers)
 	if i > 0 && numbered != p.numbered {
-		p.failf("markers are all like $1, or none is")
+		p.failf("numbered bind parameters ($1) cannot be mixed with other kinds in one statement")
 	}
 	if p.numbered = numbered; numbered {
 		n, _ := strconv.Atoi(name) // the largest int, where it is larger
 		i, name = n-1, ""
 	}
 	if i < 0 || i >= MaxMarkers {
-		p.failf("markers are counted from 1 to %d", MaxMarkers)
+		p.failf("bind parameter numbers must be between 1 and %d", MaxMarkers)
 	}
 	for len(p.markers) <= i {
 		p.markers = append(p.markers, name)
@@ -270,7 +270,7 @@ func (p *parser) named() *Expr {
 		return &Expr{Kind: Name, Path: path}
 	}
 	if strings.Contains(p.source[at:p.last], `"`) { // so no call is taken for an operator, and its name is a word
-		p.failf("a function's name is written without quotes")
+		p.failf("a function name must not be quoted")
 	}
 	e := p.arguments(path[len(path)-1])
 	if p.expect(")"); e.Kind != Call {

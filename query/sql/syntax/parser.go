@@ -50,7 +50,7 @@ type parser struct {
 // Parse reads one statement.
 func Parse(source string) (s *Statement, err *Error) {
 	if len(source) > limits.Statement {
-		return nil, &Error{Message: fmt.Sprintf("a statement may have %d bytes", limits.Statement)}
+		return nil, &Error{Message: fmt.Sprintf("a statement may have at most %d bytes", limits.Statement)}
 	}
 	defer func() {
 		switch r := recover().(type) {
@@ -113,7 +113,7 @@ func (p *parser) view() *View {
 func (p *parser) primaryKey() string {
 	at := p.token.at
 	if p.evident = p.accept("as"); p.evident {
-		p.failf("a table needs a key: CREATE TABLE name PRIMARY KEY (columns) AS SELECT …")
+		p.failf("a primary key is required: CREATE TABLE name PRIMARY KEY (columns) AS SELECT …")
 	}
 	if p.expect("primary", "key", "("); p.is("(") {
 		p.names()
@@ -143,11 +143,11 @@ func (p *parser) next() string {
 	t := p.token
 	p.evident = p.evident || t.kind == word && (slices.Contains(telling, t.text) || t.text == "select" && p.last > 0)
 	if p.last, p.token = t.end, scan(p.source, t.end); p.token.kind == unclosed {
-		p.failf("this quote or comment isn't closed")
+		p.failf("unterminated quoted string, quoted name or comment")
 	}
 	if p.tokens++; p.tokens > MaxTokens {
 		p.evident = true
-		p.failf("a statement of SQL may have %d words, values and signs; bind long lists, as in IN ?", MaxTokens)
+		p.failf("a SQL statement may have at most %d tokens; pass long lists as a bind parameter, as in IN ?", MaxTokens)
 	}
 	return t.text
 }
@@ -193,7 +193,7 @@ func (p *parser) oneOf(words ...string) string {
 // deeper counts a level of the tree, and gives the depth to come back to.
 func (p *parser) deeper() int {
 	if p.depth++; p.depth > MaxDepth {
-		p.failf("a statement may be nested %d deep", MaxDepth)
+		p.failf("a statement may be nested at most %d levels deep", MaxDepth)
 	}
 	return p.depth - 1
 }

@@ -160,7 +160,7 @@ func (p *parser) table() *From {
 	f := &From{At: p.token.at}
 	switch {
 	case p.is("lateral", "("):
-		p.failf("LATERAL isn't supported; use a correlated subquery, or a window")
+		p.failf("LATERAL isn't supported; use a correlated subquery or a window function")
 	case p.isSubquery():
 		f.Query = p.subquery()
 	case p.accept("("):
@@ -207,7 +207,7 @@ func (p *parser) window() *Window {
 			w.End = p.bound()
 		}
 		if w.Start.Side > w.End.Side || w.Start == (Bound{Side: 1}) || w.End == (Bound{Side: -1}) {
-			p.failf("this frame ends before it begins")
+			p.failf("the window frame ends before it starts")
 		}
 	}
 	p.expect(")")

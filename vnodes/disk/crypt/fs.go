@@ -16,7 +16,7 @@ import (
 )
 
 // errRewrite: two texts under one key stream give each other away.
-var errRewrite = errors.New("crypt: no place of an encrypted file is written twice")
+var errRewrite = errors.New("crypt: an encrypted file cannot be overwritten in place")
 
 // encrypted has all files under one key.
 type encrypted struct {

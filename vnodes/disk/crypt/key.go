@@ -17,7 +17,7 @@ import (
 
 // Errors of opening.
 var (
-	ErrKey    = errors.New("it is encrypted by a key that wasn't given")
+	ErrKey    = errors.New("it is encrypted with a key that was not provided")
 	ErrHeader = errors.New("its encryption header is damaged")
 )
 
@@ -37,12 +37,13 @@ func ParseKeys(text string) (keys []Key, _ error) {
 			continue
 		}
 		if Key(line) != None && (len(line) < leastKey || strings.ContainsFunc(line, func(r rune) bool { return r <= ' ' || r > '~' })) {
-			return nil, fmt.Errorf("line %d is no key: want %d or more random ASCII characters without spaces, as `openssl rand -hex 32` prints them", i+1, leastKey)
+			return nil, fmt.Errorf("line %d is not a valid key: expected %d or more random ASCII characters without "+
+				"spaces, such as the output of `openssl rand -hex 32`", i+1, leastKey)
 		}
 		keys = append(keys, Key(line))
 	}
 	if len(keys) == 0 {
-		return nil, errors.New("there is no key in it")
+		return nil, errors.New("it contains no key")
 	}
 	return keys, nil
 }

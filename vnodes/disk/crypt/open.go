@@ -51,7 +51,7 @@ func Open(ctx context.Context, o Options) (disk.FS, error) {
 		}
 	}
 	if o.AsItIs {
-		return nil, fmt.Errorf("%s is between two keys: start its node, which ends that", o.Dir)
+		return nil, fmt.Errorf("%s has an unfinished encryption key rotation: start its node to finish the rotation", o.Dir)
 	}
 	if !slices.Equal(had, []string{o.Keys[0].String()}) {
 		err = o.change(ctx, had)
