@@ -32,6 +32,8 @@ type Host struct {
 	Random func(n int) int
 	// Wall is the wall clock. Default: time.Now.
 	Wall func() time.Time
+	// Process returns the CPU time and the resident memory of the process. Default: as the operating system reports them.
+	Process func() (cpuSeconds, residentBytes float64)
 }
 
 // Transport is what a node needs of its way to the others; rpc.TCP is one.

@@ -35,6 +35,7 @@ import (
 	"github.com/nodedb/nodedb/node/peers"
 	"github.com/nodedb/nodedb/node/resources"
 	"github.com/nodedb/nodedb/node/security"
+	"github.com/nodedb/nodedb/node/timeline"
 	"github.com/nodedb/nodedb/node/topology"
 	"github.com/nodedb/nodedb/query/activity"
 	"github.com/nodedb/nodedb/vnodes"
@@ -98,6 +99,7 @@ type Node struct {
 	cluster     *cluster
 	gossip      Membership
 	metrics     *metrics.Registry
+	history     *timeline.Recorder
 	network     *network.Addresses
 	doors       doors
 	cork        wake.Cork // of all that hands bursts on: doors, transport, replica
@@ -162,7 +164,7 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 	}
 	for _, run := range []func(context.Context){
 		n.hints.Run, n.topology.Run, n.topology.Refill, n.topology.Rebuild, n.skew.Run, n.repairer.Run, n.batches.Run,
-		n.forgetRounds, n.snapshots.Run, n.keepBackups, n.cluster.keepAddresses,
+		n.forgetRounds, n.snapshots.Run, n.keepBackups, n.cluster.keepAddresses, n.history.Run,
 	} {
 		n.goBackground(func() { run(life) })
 	}
@@ -243,7 +245,8 @@ func (n *Node) stopOutdated(why error) {
 
 // enter founds or joins a cluster, unless the node belongs to one already.
 func (n *Node) enter(ctx context.Context) error {
-	if n.log.State() == nil {
+	restarted := n.log.State() != nil
+	if !restarted {
 		if err := n.refuseNeighbor(ctx); err != nil {
 			return err
 		}
@@ -267,6 +270,9 @@ func (n *Node) enter(ctx context.Context) error {
 	st := n.log.State()
 	if err := n.settled(st); err != nil {
 		return err
+	}
+	if m, ok := st.Member(n.cluster.self); ok {
+		n.history.Note(startEvent(m, restarted))
 	}
 	err := n.transport.SetIdentity(rpc.Identity{HostID: n.cluster.self, ClusterName: st.Name, ClusterID: st.ClusterID})
 	if err == nil {
@@ -313,6 +319,7 @@ func (n *Node) changed(id vnodes.HostID, address string, up bool) {
 	}
 	if member && n.ready.Load() {
 		n.cluster.notifyStatus(&m.Node, up)
+		n.history.Note(livenessEvent(m, up))
 	}
 }
 

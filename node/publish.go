@@ -85,6 +85,9 @@ func (n *Node) notify(before *coordinator.View, st *metalog.State, target schema
 	if !n.ready.Load() {
 		return
 	}
+	for _, e := range metadataEvents(before, st, target) {
+		n.history.Note(e)
+	}
 	for _, t := range schemaNews(before.Catalog, st.Catalog, target) {
 		n.doors.native.NotifySchema(query.Change(t))
 	}

@@ -68,7 +68,7 @@ var who = map[string]string{
 	"snapshots": "superusers", "takeSnapshot": "superusers", "clearSnapshot": "superusers", "snapshotFile": "superusers", "restore": "superusers",
 	"restoreCatalog": "superusers", "hiddenRows": "superusers",
 	"query": "logins", "batch": "logins", "load": "grants", "schema": "logins", "ring": "logins", "metrics": "logins", "openapi": "logins",
-	"ringPlan": "logins", "planRecovery": "logins", "repairStatus": "logins", "tables": "logins", "token": "logins",
+	"ringPlan": "logins", "planRecovery": "logins", "repairStatus": "logins", "tables": "logins", "history": "logins", "token": "logins",
 	"replica": "superusers", "remove": "superusers", "decommission": "superusers", "applyPlan": "superusers", "cancelPlan": "superusers", "recover": "superusers", "repair": "superusers", "scrub": "superusers", "hot": "superusers",
 }
 

@@ -86,7 +86,11 @@ func (n *Node) openTransport() error {
 // openTopology builds the parts that the metadata log calls as soon as it applies a state.
 func (n *Node) openTopology() (err error) {
 	c := n.cluster
-	n.peers = &peers.Client{Self: c.self, Cluster: c, Transport: n.transport, Own: n.report, OwnVitals: n.vitals}
+	n.history = openHistory(n)
+	n.peers = &peers.Client{
+		Self: c.self, Cluster: c, Transport: n.transport, Own: n.report, OwnVitals: n.vitals,
+		OwnHistory: n.history.Excerpt, Go: c.waits.Go,
+	}
 	c.peers = n.peers
 	n.skew.Attach(n.clock, n.peers)
 	n.snapshots = &snapshot.Keeper{
@@ -179,7 +183,7 @@ func (n *Node) serveTransport() error {
 		Self: c.self, Config: n.Config, Release: n.Release, Compatible: cassandraRelease, Started: n.started,
 		Cluster: c, Store: n.engine, Clock: n.clock, Transport: n.transport, Log: n.log, Coordinator: n.coordinator,
 		Repairer: n.repairer, Purger: n.purger.Load(), Peers: n.peers, Topology: n.topology, Snapshots: n.snapshots,
-		Activity: &n.activity, Logger: n.logger, LogLevel: n.LogLevel, NewID: n.Host.NewID,
+		Activity: &n.activity, Logger: n.logger, LogLevel: n.LogLevel, NewID: n.Host.NewID, Wall: n.Host.Wall,
 		Ready: n.ready.Load, Tune: n.tune, Go: c.waits.Go, Fatal: n.fatal,
 	}
 	n.admin.Register()

@@ -73,6 +73,7 @@ type API struct {
 	Logger      *slog.Logger
 	LogLevel    *slog.LevelVar // nil: log_level can't be changed
 	NewID       func() [16]byte
+	Wall        func() time.Time
 	// Ready reports whether the node answers requests.
 	Ready func() bool
 	// Tune puts changed settings in force.
@@ -93,4 +94,6 @@ func (a *API) Register() {
 }
 
 // Routes returns all admin routes.
-func (a *API) Routes() []httpapi.Extra { return append(a.adminRoutes(), a.operatorRoutes()...) }
+func (a *API) Routes() []httpapi.Extra {
+	return append(append(a.adminRoutes(), a.operatorRoutes()...), a.historyRoute())
+}

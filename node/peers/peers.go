@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/vmihailenco/msgpack/v5"
@@ -14,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/node/doctor"
+	"github.com/nodedb/nodedb/node/timeline"
 	"github.com/nodedb/nodedb/vnodes"
 )
 
@@ -67,7 +69,7 @@ type Disk struct {
 	Spare uint64 `msgpack:"spare"` // bytes until writes are refused
 }
 
-// Client requests the reports of members, and answers their requests. It keeps no state.
+// Client requests the reports of members, and answers their requests.
 type Client struct {
 	Self      vnodes.HostID
 	Cluster   Cluster
@@ -75,10 +77,20 @@ type Client struct {
 	// Own and OwnVitals describe this node.
 	Own       func() Report
 	OwnVitals func() *doctor.Vitals
+	// OwnHistory returns a part of this node's history.
+	OwnHistory func(timeline.Query) timeline.Excerpt
+	// Go runs a function on a goroutine that the node waits for.
+	Go func(func())
+
+	answering atomic.Int32 // requests for history
 }
 
 // Handle answers VerbStatus.
 func (c *Client) Handle(in *rpc.Inbound) {
+	if request, ok := bytes.CutPrefix(in.Body, []byte(withHistory)); ok {
+		c.answerHistory(in, request)
+		return
+	}
 	var body bytes.Buffer
 	e := msgpack.NewEncoder(&body)
 	e.SetSortMapKeys(true) // equal reports are equal bytes

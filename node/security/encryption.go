@@ -29,7 +29,7 @@ func DataFS(ctx context.Context, fs disk.FS, c *config.Config, logger *slog.Logg
 	}
 	files, said := 0, time.Time{}
 	fs, err = crypt.Open(ctx, crypt.Options{
-		FS: fs, Dir: c.Data, Folders: []string{"store", "hints", "snapshots"}, Lock: fs.PathJoin(c.Data, "store", "LOCK"), Keys: keys,
+		FS: fs, Dir: c.Data, Folders: []string{"store", "hints", "snapshots", "history"}, Lock: fs.PathJoin(c.Data, "store", "LOCK"), Keys: keys,
 		Rewritten: func(string) {
 			if files++; time.Since(said) > progressEvery {
 				said = time.Now()

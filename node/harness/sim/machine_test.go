@@ -114,7 +114,8 @@ func (l *life) options() node.Options {
 		Host: node.Host{
 			FileBytes: 512 << (l.m.i % 3 * 3),
 			Transport: l.listen, Membership: l.join, Listen: l.listenForClients, Lookup: l.lookup,
-			NewID: l.newID, Random: l.random, Wall: func() time.Time { return time.Now().Add(time.Duration(l.m.skew.Load())) },
+			Process: func() (cpuSeconds, residentBytes float64) { return 0, 64 << 20 }, // the real ones differ from run to run
+			NewID:   l.newID, Random: l.random, Wall: func() time.Time { return time.Now().Add(time.Duration(l.m.skew.Load())) },
 		},
 	}
 }

@@ -90,11 +90,12 @@ func (r *productRun) maintain(s productStep) stepOutcome {
 		r.admin(via, "POST /v1/settings/auto_snapshot?value=true")
 		r.admin(via, "GET /v1/settings")
 	case "inspect":
-		for _, path := range strings.Fields("ring schema tables repair node node/tables node/histograms queries slow") {
+		for _, path := range strings.Fields("ring schema tables repair node node/tables node/histograms queries slow history") {
 			r.admin(via, "GET /v1/%s", path)
 		}
 		for _, t := range r.db.Tables() {
 			r.admin(via, "GET /v1/endpoints/%s/%s?key=0", t.Keyspace, t.Name)
+			r.admin(via, "GET /v1/history?last=24h&table=%s.%s", t.Keyspace, t.Name)
 			r.local(via, "DESCRIBE TABLE "+t.FullName())
 		}
 	default:
