@@ -6,16 +6,24 @@ type Children = Child | Child[];
 type Attributes = Record<string, string | number | boolean | (() => unknown)>;
 
 // The members of the routes' answers that the pages read. openapi.json has all of them.
-interface Member {
+interface RingNode {
+  host_id: string;
   address: string;
   dc: string;
   rack: string;
   state: string;
-  owns: number;
-  load_bytes?: number;
+  tokens: number;
+  data_bytes: number;
+  commit_log_bytes: number;
+  unreported?: boolean;
   pending_hints: number;
-  positions?: number[];
+  ranges_copied: number;
+  ranges_to_copy?: number;
+  open?: boolean;
+  cql_address?: string;
+  http_address?: string;
 }
+interface Member extends RingNode { owns: number; positions?: number[] }
 interface NodeAnswer { cluster: string; members: Member[] }
 interface DoctorAnswer {
   checks: unknown[];
@@ -24,20 +32,43 @@ interface DoctorAnswer {
 
 interface TableName { keyspace: string; table: string }
 type SpaceMeasure = 'disk_bytes' | 'live_bytes' | 'waiting_bytes';
+interface NodeSpace extends Record<SpaceMeasure, number> { address: string; counted?: string }
 interface TablesAnswer {
-  tables: (TableName & {nodes?: (Record<SpaceMeasure, number> & {counted?: unknown})[]; waits_for?: string})[];
+  now: string;
+  tables: (TableName & {nodes?: NodeSpace[]; unreported?: string[]; waits_for?: string})[];
   held_by: string[];
 }
+interface TableDefinition {
+  name: string;
+  columns: {name: string; type: string; kind: string; clustering_order: string}[];
+  comment: string;
+  default_time_to_live: number;
+  gc_grace_seconds: number;
+  memory: boolean;
+}
+interface DefinitionsAnswer { keyspaces: {name: string; replication: Record<string, string>; tables: TableDefinition[]}[] }
 interface HotAnswer {
   seconds: number;
   reads: number;
   writes: number;
+  unheard: string[];
   partitions?: {table: string; partition: string; reads: number; writes: number; replicas: string[]}[];
 }
-interface RingAnswer { nodes: {address: string; state: string; ranges_copied: number; ranges_to_copy?: number}[] }
-interface RepairAnswer {
-  anti_entropy_target: string;
-  ranges?: (TableName & {agreed_at?: string; total_rows_differed: number; problem?: string})[];
+interface RingAnswer { cluster: string; self?: string; nodes: RingNode[] }
+interface RepairRange extends TableName { agreed_at?: string; total_rows_differed: number; problem?: string }
+interface RepairAnswer { now: string; anti_entropy_target: string; ranges?: RepairRange[]; unheard?: string[] }
+
+type Series = Record<string, (number | null)[] | undefined>;
+interface HistoryEvent { time: string; kind: string; subject: string; detail?: string; seen_by: number }
+interface HistoryAnswer {
+  from: number;
+  to: number;
+  step_seconds: number;
+  times: number[];
+  partial: boolean[];
+  series: Series;
+  nodes: {address: string; status: string; series?: Series}[];
+  events: HistoryEvent[];
 }
 
 interface Statement { statement: string; keyspace?: string; seconds: number }

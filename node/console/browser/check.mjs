@@ -1,7 +1,7 @@
 // Drives the console of three real nodes in Chromium, under load:
 //
 //   npm install      # also requires chromium and zstd
-//   node check.mjs NODEDB [FOLDER FOR SCREENSHOTS] [--only query,cluster] [--addresses 127.73.201] [--every 10]
+//   node check.mjs NODEDB [FOLDER FOR SCREENSHOTS] [--only query,tables] [--addresses 127.73.201] [--every 10]
 //
 // Each script in `scripts` is a file of this folder whose default export gets the object that is built below.
 import assert from 'node:assert/strict';
@@ -11,7 +11,7 @@ import {chromium} from 'playwright-core';
 import axe from 'axe-core';
 import {keepBusy, loadFlights, startCluster} from './cluster.mjs';
 
-const scripts = ['query', 'activity', 'overview'];
+const scripts = ['query', 'activity', 'tables', 'overview'];
 
 const {values: options, positionals: [binary, shots]} = parseArgs({allowPositionals: true, options: {
   only: {type: 'string', default: scripts.join()},

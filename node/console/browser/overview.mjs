@@ -1,15 +1,74 @@
-// The overview, while a node is killed.
+// The overview and the pages of nodes, while a node is killed and started again.
 import assert from 'node:assert/strict';
 
-export default async function ({page, hosts, kill, start, see, open, inspect}) {
-  await open('Cluster');
-  await see('3 of 3 up');
+export default async function ({page, hosts, kill, start, post, see, open, inspect}) {
+  // drawn returns the lines of a chart, as the chart library has them.
+  const drawn = name => page.locator('nodedb-plot').filter({has: page.getByRole('img', {name})}).evaluate(({chart}) =>
+    Object.fromEntries(chart.series.map(({label}, i) => [label, chart.data[i]])));
+  const legend = (name, text) => page.locator('section', {has: page.getByRole('img', {name})}).getByText(text).first().waitFor();
+  const figure = title => page.locator('.figures div', {hasText: title});
+  const choose = name => page.getByRole('button', {name, exact: true}).press('Enter');
+  const victim = hosts[2];
+
+  await open('Overview');
+  await choose('2 min');
+  await figure('Nodes responding').getByText('3 of 3').waitFor();
+  await figure('Requests per second').getByText(/^[1-9]/).waitFor();
+  await figure('p99').getByText(/^[\d.]+ (µs|ms|s)$/).waitFor();
+  await see('table nyc.flights created');
+  await post('SELECT * FROM nyc.nothing');
+  await legend('Errors', 'invalid');
+  assert.equal(await page.locator('.tag').count(), 0);
+  await inspect('overview');
+
+  await open('Nodes');
+  await see('3 of 3 nodes up');
   const killed = Date.now();
   await kill(2);
-  await page.locator('strong.down').waitFor();
+  await page.locator('.rack', {hasText: 'rack3'}).locator('strong.down').waitFor();
   const noticed = Date.now() - killed;
   assert(noticed < 5000, `a killed node was red after ${noticed} ms`);
-  await see(`nodedb remove ${hosts[2]}`);
-  await inspect('cluster');
+  await inspect('nodes');
+  await open('Tables');
+  await page.getByRole('cell', {name: /^≥ .*2 of 3 nodes$/}).first().waitFor();
+
+  await open('Overview');
+  await see(`No response from ${victim}.`);
+  await see(`Node ${victim} went down, as seen by 2 nodes`);
+  await figure('Requests per second').getByText('partial').waitFor();
+  await see(`nodedb remove ${victim}`);
+  await inspect('overview-down');
+
+  const restarted = Date.now();
   await start(2);
+  await see(`Node ${victim} restarted`);
+  await see(`Node ${victim} is up again`);
+  await figure('Requests per second').getByText('partial').waitFor({state: 'detached'});
+  await see('Shaded periods are partial');
+  const lines = await drawn('Requests by node');
+  const during = (from, to) => lines[victim].filter((_, i) => from < 1000 * lines.Time[i] && 1000 * lines.Time[i] < to);
+  assert(during(killed - 6000, killed).some(rate => rate > 0), 'the samples from before the kill are lost');
+  assert.deepEqual([...new Set(during(killed + 1000, restarted))], [null], 'the line has no gap');
+  await inspect('overview-back');
+
+  const plot = await page.locator('.u-over').first().boundingBox();
+  await page.mouse.move(plot.x + plot.width / 2, plot.y + 20);
+  await page.mouse.down();
+  await page.mouse.move(plot.x + plot.width - 10, plot.y + 20, {steps: 3});
+  await page.mouse.up();
+  await see(/^Until /);
+  await page.reload();
+  await see(/^Until /);
+  await choose('1 d');
+  await see('Live, in steps of 5 min');
+  await choose('2 min');
+  await choose('Earlier');
+  await see(/^Until .* in steps of 2 s/);
+
+  await open('Nodes');
+  await page.getByRole('link', {name: victim}).press('Enter');
+  await page.getByRole('heading', {name: victim}).and(page.locator(':focus')).waitFor();
+  await see(`Node ${victim} went down`);
+  await page.getByRole('link', {name: 'nyc.flights'}).waitFor();
+  await inspect('node');
 }

@@ -1,32 +1,63 @@
-// The ring, its nodes, and what is wrong.
-import {html, svg, table, live, bytes} from './kit.js';
+// The nodes by datacenter and rack, and the page of one node.
+import {html, svg, section, following, live, note, facts, table, bytes, nodeLink, partial} from './kit.js';
+import {sizeHeads, sizes, tableLink} from './data.js';
+import {graphs} from './graphs.js';
+import {nodeCharts, nodeFigures} from './overview.js';
 
-export const cluster = () => [live('Nodes', 'v1/node', 1, nodes), live('What is wrong', 'v1/doctor', 3, findings)];
+export const nodes = () => [following('v1/node', 1, datacenters)];
+
+/** @param {URLSearchParams} parameters */
+export function node(parameters) {
+  const address = parameters.get('address') ?? '';
+  if (!address) return nodes();
+  return [
+    live('Status', 'v1/node', 2, (/** @type {NodeAnswer} */ answer) => status(address, answer)),
+    ...graphs(parameters, {filter: {node: address}, figures: nodeFigures, charts: nodeCharts}),
+    live('Tables on this node', 'v1/tables', 10, (/** @type {TablesAnswer} */ answer) => tablesOn(address, answer)),
+  ];
+}
 
 /** @param {Member} m */
 const place = m => `${m.dc} ${m.rack} ${m.address}`;
-/** @param {Member} m */
+/** @param {{state: string}} m */
 const gone = m => m.state === 'down' || m.state === 'removing';
+/** @param {Member} m */
+const state = m => html('strong', {class: `state ${m.state}`}, m.state);
+/** @param {Member} m */
+const ownership = m => `${(100 * m.owns).toFixed(1)}%`;
+/** @type {(m: Member, size: number) => string} */
+const reported = (m, size) => m.unreported ? 'unknown' : bytes(size);
 
 // Red is kept for nodes that are gone.
 /** @type {(m: Member, i: number) => Attributes} */
 const paint = (m, i) => gone(m) ? {class: 'down'} : {color: `oklch(${[.58, .76, .66][i % 3]} .12 ${140 + (110 + i * 105) % 170})`};
 
 /** @param {NodeAnswer} answer */
-function nodes({cluster, members}) {
+function datacenters({members}) {
   members.sort((a, b) => place(a).localeCompare(place(b), 'en', {numeric: true}));
-  return html('div', {class: 'beside'}, ring(cluster, members), table('Nodes', ['Address', 'State', 'Datacenter', 'Rack', 'Share', 'On disk', 'Hints for it'],
-    members.map((m, i) => [
-      [svg('svg', {class: 'swatch', viewBox: '-1 -1 2 2', 'aria-hidden': true}, svg('circle', {r: 1, ...paint(m, i)})), m.address],
-      html('strong', {class: m.state}, m.state), m.dc, m.rack, `${(100 * m.owns).toFixed(1)}%`, m.load_bytes ? bytes(m.load_bytes) : '–', m.pending_hints,
-    ])));
+  const sections = [...Map.groupBy(members, m => m.dc)].map(([dc, all]) => {
+    const racks = [...Map.groupBy(all, m => m.rack)].map(([rack, some]) =>
+      html('div', {class: 'rack'}, html('h3', {}, `Rack: ${rack}`), some.map(m => card(m, members.indexOf(m)))));
+    const size = bytes(all.reduce((sum, m) => sum + m.data_bytes, 0));
+    const summary = note(`${all.filter(m => !gone(m)).length} of ${all.length} nodes up, ${size} of data`);
+    if (all.some(m => m.unreported)) summary.append(partial());
+    return section(`Datacenter: ${dc}`, summary, html('div', {class: 'racks'}, racks));
+  });
+  const legend = note('Each arc is a token range, in the color of the node that owns it.');
+  return html('div', {class: 'split'}, html('div', {}, sections), section('Token ring', ring(members), legend));
 }
 
-/**
- * @param {string} name
- * @param {Member[]} members
- */
-function ring(name, members) {
+/** @type {(m: Member, i: number) => HTMLElement} */
+const card = (m, i) => html('div', {class: gone(m) ? 'node gone' : 'node'},
+  html('p', {}, svg('svg', {class: 'swatch', viewBox: '-1 -1 2 2', 'aria-hidden': true}, svg('circle', {r: 1, ...paint(m, i)})),
+    nodeLink(m.address), state(m)),
+  facts([
+    ['Ownership', ownership(m)], ['Data', reported(m, m.data_bytes)], ['Commit log', reported(m, m.commit_log_bytes)],
+    ['Pending hints', m.pending_hints.toLocaleString('en')],
+  ]));
+
+/** @param {Member[]} members */
+function ring(members) {
   const ends = members.flatMap((m, owner) => (m.positions ?? []).map(token => ({owner, angle: Math.PI * (token / 2 ** 63 + 1)}))).sort((a, b) => a.angle - b.angle);
   /** @param {number} angle */
   const point = angle => `${80 * Math.sin(angle)} ${-80 * Math.cos(angle)}`;
@@ -37,14 +68,32 @@ function ring(name, members) {
     arcs[owner] += `M${point(from)}A80 80 0 ${+(to - from > Math.PI)} 1 ${point(to)}`;
   });
   const up = `${members.filter(m => !gone(m)).length} of ${members.length} up`;
-  return svg('svg', {class: 'ring', viewBox: '-100 -100 200 200', role: 'img', 'aria-label': `The ring of ${name}: ${up}`},
+  return svg('svg', {class: 'ring', viewBox: '-100 -100 200 200', role: 'img', 'aria-label': `The token ring: ${up}`},
     members.map((m, i) => svg('path', {d: arcs[i], ...paint(m, i)}, svg('title', {}, m.address))),
-    svg('text', {'font-size': 18, 'font-weight': 600}, up), svg('text', {y: 20, 'font-size': 11}, name.slice(0, 20)));
+    svg('text', {y: 6, 'font-size': 18, 'font-weight': 600}, up));
 }
 
-/** @param {DoctorAnswer} answer */
-function findings({checks, findings}) {
-  if (!findings.length) return html('p', {class: 'up'}, `Nothing, by ${checks.length} checks.`);
-  return findings.map(f => html('div', {class: `finding ${f.severity}`},
-    html('p', {}, html('strong', {}, f.severity), html('span', {}, ` ${f.subject} ${f.problem}.`)), html('p', {class: 'quiet'}, f.fix)));
+/**
+ * @param {string} address
+ * @param {NodeAnswer} answer
+ */
+function status(address, {members}) {
+  const m = members.find(m => m.address === address);
+  if (!m) return note('This node is not a member of the cluster.');
+  return facts([
+    ['State', state(m)], ['Datacenter', m.dc], ['Rack', m.rack], ['Ownership', `${ownership(m)}, ${m.tokens} tokens`],
+    ['Data', reported(m, m.data_bytes)], ['Commit log', reported(m, m.commit_log_bytes)],
+    ['Pending hints', m.pending_hints.toLocaleString('en')], ['CQL address', m.cql_address ?? 'unknown'],
+    ['HTTP address', m.http_address ?? 'unknown'], ['Host ID', m.host_id],
+  ]);
+}
+
+/**
+ * @param {string} address
+ * @param {TablesAnswer} answer
+ */
+function tablesOn(address, {tables}) {
+  if (!tables.length) return note('There are no tables yet.');
+  const rows = tables.flatMap(t => (t.nodes ?? []).filter(n => n.address === address).map(n => [tableLink(t), ...sizes([n])]));
+  return rows.length ? table('Table sizes', ['Table', ...sizeHeads], rows) : note('The node does not respond.');
 }

@@ -1,53 +1,180 @@
-// Tables, and what goes on with them.
-import {html, table, live, note, bytes, progress, quoted} from './kit.js';
+// The list of tables, the page of one table, and the activity page.
+import {html, table, live, note, facts, link, nodeLink, partial, bytes, duration, number, progress, quoted} from './kit.js';
+import {graphs} from './graphs.js';
 import {statements} from './statements.js';
 
-export const tables = () => [live('Space, of all replicas together', 'v1/tables', 5, space)];
-export const activity = () => [...statements(), live('Hot partitions', 'v1/hot', 2, hot), live('Moves', 'v1/ring', 1, moves), live('Repair', 'v1/repair', 5, repair)];
+export const tables = () => [live('Size, summed over all replicas', 'v1/tables', 5, space)];
+export const activity = () => [
+  ...statements(), live('Hot partitions', 'v1/hot', 2, hot), live('Streaming', 'v1/ring', 1, streaming),
+  live('Repair', 'v1/repair', 5, repair),
+];
+
+/** @param {URLSearchParams} parameters */
+export function oneTable(parameters) {
+  const name = parameters.get('name') ?? '';
+  if (!name) return tables();
+  /** @type {(series: string, title: string) => import('./graphs.js').Chart} */
+  const rate = (series, title) =>
+    ({title, unit: 'per second', format: number, lines: history => [{label: series, values: history.series[series]}]});
+  const [figures, picker, notice, charts, events] = graphs(parameters, {
+    filter: {table: name},
+    figures: [
+      {title: 'Reads per second', series: 'reads', format: number},
+      {title: 'Writes per second', series: 'writes', format: number},
+    ],
+    charts: [rate('reads', 'Reads'), rate('writes', 'Writes')],
+  });
+  return [
+    figures, picker, notice, charts,
+    live('Size by node', 'v1/tables', 5, (/** @type {TablesAnswer} */ answer) => spaceByNode(name, answer)),
+    live('Repair', 'v1/repair', 10, (/** @type {RepairAnswer} */ answer) => repairOf(name, answer)),
+    live('Schema', 'v1/schema', 10, (/** @type {DefinitionsAnswer} */ answer) => definition(name, answer)),
+    events,
+  ];
+}
 
 /** @param {TableName} t */
 const nameOf = t => `${t.keyspace}.${t.table}`;
+/** @param {TableName} t */
+export const tableLink = t => link('table', {name: nameOf(t)}, nameOf(t));
+/** @type {(keyspace: string, name: string, text: string) => HTMLElement} */
+const browse = (keyspace, name, text) => link('query', {cql: `SELECT * FROM ${quoted(keyspace)}.${quoted(name)} LIMIT 100`}, text);
+/** @type {(now: string, then: string) => string} */
+const ago = (now, then) => `${duration(Math.max(1, Math.round((Date.parse(now) - Date.parse(then)) / 1000)))} ago`;
+/** @type {(what: string, nodes?: string[]) => Node[]} */
+const lacking = (what, nodes) => (nodes ?? []).map(why => html('p', {class: 'warning'}, `${what} ${why}`));
+
+export const sizeHeads = ['SSTables', 'Live data', 'Tombstones and expired rows'];
+const sizeNote = 'Recent writes are in memtables, and not yet in SSTables. ' +
+  'Live data and tombstones are measured periodically, before compression.';
+
+// sizes returns the cells under sizeHeads, summed over nodes.
+/**
+ * @param {NodeSpace[]} nodes
+ * @param {string[]} [unreported] the nodes that are missing from the list
+ */
+export function sizes(nodes, unreported = []) {
+  const expected = nodes.length + unreported.length;
+  /** @type {(some: NodeSpace[], measure: SpaceMeasure) => Children} */
+  function sum(some, measure) {
+    if (!some.length) return 'not measured yet';
+    const total = bytes(some.reduce((all, node) => all + node[measure], 0));
+    return some.length < expected ? [`≥ ${total}`, partial(`${some.length} of ${expected} nodes`)] : total;
+  }
+  const measured = nodes.filter(node => node.counted);
+  return [sum(nodes, 'disk_bytes'), sum(measured, 'live_bytes'), sum(measured, 'waiting_bytes')];
+}
+
+// measuredAt is the age of the oldest measurement in a sum.
+/** @type {(now: string, nodes?: NodeSpace[]) => string} */
+function measuredAt(now, nodes = []) {
+  const [oldest] = nodes.flatMap(node => node.counted || []).sort();
+  return oldest ? ago(now, oldest) : '–';
+}
 
 /** @param {TablesAnswer} answer */
-function space({tables, held_by}) {
-  if (!tables.length) return note('There is no table yet. Make one under Query.');
-  const rows = tables.map(t => {
-    const nodes = t.nodes ?? [];
-    /** @param {SpaceMeasure} member */
-    const sum = member => bytes(nodes.reduce((all, node) => all + node[member], 0));
-    /** @param {SpaceMeasure} member */
-    const counted = member => nodes.some(node => node.counted) ? sum(member) : 'not counted yet';
-    const look = new URLSearchParams({cql: `SELECT * FROM ${quoted(t.keyspace)}.${quoted(t.table)} LIMIT 100`});
-    return [html('a', {href: `#query?${look}`}, nameOf(t)), sum('disk_bytes'), counted('live_bytes'), counted('waiting_bytes'), t.waits_for || '–'];
-  });
-  return [table('Tables', ['Table', 'In files', 'Live', 'Deleted or expired', 'Purging waits for'], rows),
-    note('The newest writes are in no file yet. Live and deleted data are counted now and then, before compression.'), ...held_by.map(why => note(`Purging waits for ${why}`))];
+function space({now, tables, held_by}) {
+  if (!tables.length) return note('There are no tables yet. Create one on the Query page.');
+  const rows = tables.map(t => [
+    tableLink(t), ...sizes(t.nodes ?? [], t.unreported), measuredAt(now, t.nodes), t.waits_for || '–',
+    browse(t.keyspace, t.table, 'Browse'),
+  ]);
+  return [
+    table('Tables', ['Table', ...sizeHeads, 'Measured', 'Tombstone purge waits for', 'Rows'], rows), note(sizeNote),
+    ...lacking('Tombstone purge waits for', held_by),
+  ];
+}
+
+/**
+ * @param {string} name
+ * @param {TablesAnswer} answer
+ */
+function spaceByNode(name, {now, tables}) {
+  const {nodes, unreported} = tables.find(t => nameOf(t) === name) ?? {};
+  if (!nodes) return note('No node reports a size for this table.');
+  nodes.sort((a, b) => a.address.localeCompare(b.address, 'en', {numeric: true}));
+  const rows = nodes.map(n => [nodeLink(n.address), ...sizes([n]), measuredAt(now, [n])]);
+  rows.push(['All replicas', ...sizes(nodes, unreported), measuredAt(now, nodes)]);
+  return [table('Size by node', ['Node', ...sizeHeads, 'Measured'], rows), note(sizeNote), ...lacking('No response from', unreported)];
+}
+
+/**
+ * @param {string} name
+ * @param {DefinitionsAnswer} answer
+ */
+function definition(name, {keyspaces}) {
+  const keyspace = keyspaces.find(k => name.startsWith(`${k.name}.`));
+  const t = keyspace?.tables.find(t => `${keyspace.name}.${t.name}` === name);
+  if (!keyspace || !t) return note('This table does not exist.');
+  const factors = Object.entries(keyspace.replication).filter(([key]) => key !== 'class')
+    .map(([dc, factor]) => dc === 'replication_factor' ? factor : `${factor} in ${dc}`);
+  /** @type {Record<string, string>} */
+  const kinds = {partition_key: 'partition key', clustering: 'clustering key', static: 'static', regular: ''};
+  const columns = t.columns.map(c =>
+    [c.name, c.type, kinds[c.kind] + (c.clustering_order === 'none' ? '' : `, ${c.clustering_order.toUpperCase()}`)]);
+  return [
+    html('p', {}, t.comment),
+    facts([
+      ['Replication factor', factors.join(', ')], ['Default TTL', t.default_time_to_live ? duration(t.default_time_to_live) : 'none'],
+      ['gc_grace_seconds', duration(t.gc_grace_seconds)], ['Stored', t.memory ? 'in memory only' : 'on disk'],
+      ['Rows', browse(keyspace.name, t.name, 'Browse')],
+    ]),
+    table('Columns', ['Column', 'Type', 'Kind'], columns),
+  ];
 }
 
 /** @param {HotAnswer} answer */
-function hot({seconds, reads, writes, partitions}) {
+function hot({seconds, reads, writes, partitions, unheard}) {
   /** @param {number} n */
-  const rate = n => Math.round(n / seconds).toLocaleString();
-  const all = note(`${rate(reads)} reads and ${rate(writes)} writes a second.`);
+  const rate = n => number(n / seconds);
+  const all = [note(`${rate(reads)} reads and ${rate(writes)} writes per second.`), ...lacking('Not counted:', unheard)];
   if (!partitions?.length) return all;
-  return [all, table('Hot partitions', ['Table', 'Partition', 'Reads/s', 'Writes/s', 'Replicas'],
-    partitions.map(p => [p.table, p.partition, rate(p.reads), rate(p.writes), p.replicas.join(' ')]))];
+  return [...all, table('Hot partitions', ['Table', 'Partition', 'Reads/s', 'Writes/s', 'Replicas'], partitions.map(p =>
+    [link('table', {name: p.table}, p.table), p.partition, rate(p.reads), rate(p.writes), p.replicas.join(', ')]))];
 }
 
 /** @param {RingAnswer} answer */
-function moves({nodes}) {
+function streaming({nodes}) {
   const moving = nodes.filter(n => n.ranges_to_copy || !['up', 'down'].includes(n.state));
-  if (!moving.length) return note('Nothing moves.');
-  return table('Moves', ['Node', 'State', 'Ranges copied'], moving.map(n => [n.address, n.state, n.ranges_to_copy ? progress(n.address, n.ranges_copied, n.ranges_to_copy) : '–']));
+  if (!moving.length) return note('No node is joining, leaving or streaming.');
+  return table('Streaming', ['Node', 'State', 'Ranges streamed'], moving.map(n =>
+    [nodeLink(n.address), n.state, n.ranges_to_copy ? progress(n.address, n.ranges_copied, n.ranges_to_copy) : '–']));
+}
+
+const repairHeads = ['Ranges repaired', 'Last repaired in full', 'Rows that differed', 'Problem'];
+
+// repairCells returns the cells under repairHeads. A table was last repaired in full when its oldest range was.
+/**
+ * @param {string} now
+ * @param {RepairRange[]} ranges of one table
+ */
+function repairCells(now, ranges) {
+  const repaired = ranges.flatMap(r => r.agreed_at || []).sort();
+  return [
+    progress(`Ranges of ${nameOf(ranges[0])} repaired`, repaired.length, ranges.length),
+    repaired.length === ranges.length ? ago(now, repaired[0]) : 'not yet',
+    number(ranges.reduce((sum, r) => sum + r.total_rows_differed, 0)), ranges.find(r => r.problem)?.problem ?? 'none',
+  ];
 }
 
 /** @param {RepairAnswer} answer */
-function repair({ranges, anti_entropy_target}) {
-  const rows = [...Map.groupBy(ranges ?? [], nameOf)].map(([name, all]) => {
-    const agreed = all.flatMap(r => r.agreed_at || []).sort();
-    return [name, progress(name, agreed.length, all.length), agreed.length === all.length ? new Date(agreed[0]).toLocaleString() : 'not yet',
-      all.reduce((sum, r) => sum + r.total_rows_differed, 0), all.find(r => r.problem)?.problem ?? '–'];
-  });
-  const how = note(`Replicas are compared by themselves, once in ${anti_entropy_target}.`);
-  return rows.length ? [how, table('Repair', ['Table', 'Ranges that have agreed', 'All agreed as of', 'Rows repaired', 'Problem'], rows)] : how;
+function repairNotes({anti_entropy_target, unheard}) {
+  const interval = anti_entropy_target.replace(/(?<=[hm])(0m)?0s$/, '');
+  return [note(`Repair is automatic. It compares the replicas of each range every ${interval}.`), ...lacking('Not counted:', unheard)];
+}
+
+/** @param {RepairAnswer} answer */
+function repair(answer) {
+  const rows = [...Map.groupBy(answer.ranges ?? [], nameOf).values()].map(all => [tableLink(all[0]), ...repairCells(answer.now, all)]);
+  return [...repairNotes(answer), ...rows.length ? [table('Repair', ['Table', ...repairHeads], rows)] : []];
+}
+
+/**
+ * @param {string} name
+ * @param {RepairAnswer} answer
+ */
+function repairOf(name, answer) {
+  const ranges = (answer.ranges ?? []).filter(r => nameOf(r) === name);
+  if (!ranges.length) return note('This table has no ranges to repair.');
+  return [facts(repairCells(answer.now, ranges).map((cell, i) => [repairHeads[i], cell])), ...repairNotes(answer)];
 }

@@ -43,6 +43,31 @@ export function bytes(n) {
   return `${(n / 1024 ** power).toFixed(power ? 1 : 0)} ${['B', 'KiB', 'MiB', 'GiB', 'TiB'][power]}`;
 }
 
+// facts is a list of names with their values.
+/** @param {[string, Children][]} pairs */
+export const facts = pairs => html('dl', {class: 'facts'},
+  pairs.map(([name, value]) => html('div', {}, html('dt', {}, name), html('dd', {}, value))));
+
+/** @type {(page: string, parameters: Record<string, string>, text: string) => HTMLElement} */
+export const link = (page, parameters, text) => html('a', {href: `#${page}?${new URLSearchParams(parameters)}`}, text);
+/** @param {string} address */
+export const nodeLink = address => link('node', {address}, address);
+
+// partial marks a sum that lacks a part.
+export const partial = (text = 'partial') => html('span', {class: 'tag'}, text);
+
+const threeDigits = new Intl.NumberFormat('en', {maximumSignificantDigits: 3});
+/** @param {number} n */
+export const number = n => n < 1000 ? threeDigits.format(n) : Math.round(n).toLocaleString('en');
+
+/** @param {number} seconds */
+export function duration(seconds) {
+  /** @type {[number, string][]} */
+  const units = [[86400, 'd'], [3600, 'h'], [60, 'min'], [1, 's'], [1e-3, 'ms'], [1e-6, 'µs']];
+  const [size, unit] = units.find(([size]) => seconds >= size) ?? [1, 's'];
+  return `${size > 1 ? +(seconds / size).toFixed(1) : number(seconds / size)} ${unit}`;
+}
+
 /** @param {string} name */
 export const quoted = name => `"${name.replaceAll('"', '""')}"`;
 
@@ -56,7 +81,7 @@ export const quoted = name => `"${name.replaceAll('"', '""')}"`;
 export async function ask(path, {signal = AbortSignal.timeout(15000), body, reviver} = {}) {
   const post = body && {method: 'POST', headers: {'Content-Type': 'application/json'}, body: JSON.stringify(body)};
   const answer = await fetch(location.origin + location.pathname + path, {signal, ...post}).catch(error => {
-    throw error.name === 'AbortError' ? error : new Error('This node does not answer. Any other node has the same console.');
+    throw error.name === 'AbortError' ? error : new Error('This node does not respond. Open the console of another node.');
   });
   const value = JSON.parse(await answer.text(), reviver);
   if (!answer.ok) throw Object.assign(new Error(value.detail), {status: answer.status});
@@ -68,7 +93,7 @@ export async function ask(path, {signal = AbortSignal.timeout(15000), body, revi
  * @param {Node} parent
  * @param {Node[]} wanted
  */
-function patch(parent, wanted) {
+export function patch(parent, wanted) {
   wanted.forEach((next, i) => {
     const now = parent.childNodes[i];
     if (!now) parent.appendChild(next);
@@ -78,26 +103,46 @@ function patch(parent, wanted) {
   while (parent.childNodes.length > wanted.length) parent.lastChild?.remove();
 }
 
-// live is a section that shows a route's answer again and again while it can be seen.
+// repeat calls work every few seconds, while an element is on a page that can be seen.
+/**
+ * @param {Element} element
+ * @param {() => number} seconds
+ * @param {() => Promise<unknown>} work
+ */
+export function repeat(element, seconds, work) {
+  async function next() {
+    if (!element.isConnected) return;
+    if (!document.hidden) await work();
+    setTimeout(next, document.hidden ? 1000 : 1000 * seconds());
+  }
+  setTimeout(next);
+}
+
+// section is a card with a heading.
+/** @type {(title: string, ...children: Children[]) => HTMLElement} */
+export const section = (title, ...children) => html('section', {}, html('h2', {}, title), ...children);
+
+// following is an element that shows a route's current response.
 /**
  * @template T
- * @param {string} title
  * @param {string} path
  * @param {number} seconds
  * @param {(answer: T) => Node | Node[]} draw
  */
-export function live(title, path, seconds, draw) {
+export function following(path, seconds, draw) {
   const body = html('div', {}, note('Loading…'));
-  async function refresh() {
-    if (!body.isConnected) return;
+  repeat(body, () => seconds, async () => {
     try {
-      if (!document.hidden) patch(body, [draw(await ask(path))].flat());
+      patch(body, [draw(await ask(path))].flat());
     } catch (error) {
-      if (error instanceof Error && 'status' in error && error.status === 403) return patch(body, [note('Only superusers see this.')]);
-      patch(body, [problem(error)]);
+      const forbidden = error instanceof Error && 'status' in error && error.status === 403;
+      patch(body, [forbidden ? note('Only superusers can see this.') : problem(error)]);
+      if (forbidden) seconds = 3600;
     }
-    setTimeout(refresh, 1000 * seconds);
-  }
-  setTimeout(refresh);
-  return html('section', {}, html('h2', {}, title), body);
+  });
+  return body;
 }
+
+// live is a section that shows a route's current response.
+/** @type {<T>(title: string, path: string, seconds: number, draw: (answer: T) => Node | Node[]) => HTMLElement} */
+export const live = (title, path, seconds, draw) => section(title, following(path, seconds, draw));

@@ -1,15 +1,15 @@
-// What this node coordinates: queries that run, and statements that were slow.
+// The running queries and slow statements that this node coordinates.
 import {html, table, live, note, ask} from './kit.js';
 
 export function statements() {
-  const section = live('Running on this node', 'v1/queries', 1, running);
+  const section = live('Running queries on this node', 'v1/queries', 1, running);
   const status = html('p', {class: 'quiet', role: 'status'});
   section.append(status);
   section.onclick = async ({target}) => {
     const query = target instanceof HTMLElement && target.dataset.query;
-    if (query) status.textContent = await ask(`v1/queries/${query}/cancel`, {body: {}}).then(() => `Query ${query} is cancelled.`, error => error.message);
+    if (query) status.textContent = await ask(`v1/queries/${query}/cancel`, {body: {}}).then(() => `Query ${query} was cancelled.`, error => error.message);
   };
-  return [section, live('Slow on this node', 'v1/slow', 3, slow)];
+  return [section, live('Slow statements on this node', 'v1/slow', 3, slow)];
 }
 
 /** @param {number} seconds */
@@ -19,14 +19,14 @@ const text = ({statement}) => html('code', {}, statement);
 
 /** @param {QueriesAnswer} answer */
 function running({queries}) {
-  if (!queries.length) return note('No query runs. Writes, and plain reads of one partition, are not listed.');
-  return table('Running queries', ['Query', 'Statement', 'For', 'Keyspace', 'Role', 'Client'], queries.map(q => [
+  if (!queries.length) return note('No query is running. Writes and single-partition reads are not listed.');
+  return table('Running queries', ['Query', 'Statement', 'Running for', 'Keyspace', 'Role', 'Client'], queries.map(q => [
     html('button', {'data-query': q.id}, `Cancel ${q.id}`), text(q), time(q.seconds), q.keyspace || '–', q.role || '–', q.client]));
 }
 
 /** @param {SlowAnswer} answer */
 function slow({statements, slow_query_log_timeout}) {
   if (!statements.length) return note(`No statement took ${slow_query_log_timeout} or longer.`);
-  return [note(`Of the last 1,000 runs that took ${slow_query_log_timeout} or longer.`), table('Slow statements', ['Statement', 'Keyspace', 'Times', 'Mean', 'Longest', 'Last'],
+  return [note(`A summary of the last 1,000 executions that took ${slow_query_log_timeout} or longer.`), table('Slow statements', ['Statement', 'Keyspace', 'Count', 'Mean', 'Longest', 'Last run'],
     statements.map(s => [text(s), s.keyspace || '–', s.times, time(s.seconds / s.times), time(s.most_seconds), new Date(s.last).toLocaleString()]))];
 }

@@ -14,6 +14,7 @@ import {Plot} from './plot.js';
  * @property {number[]} times Unix seconds, ascending
  * @property {{label: string, values: (number | null)[]}[]} series null is a gap
  * @property {[number, number]} [range]
+ * @property {boolean[]} [partial] shades the step that ends at each time for which it is true
  * @property {{time: number, text: string, kind?: string}[]} [events] kind is bad, warn, good or quiet
  *
  * @typedef {import('./uplot.js').default} Chart
@@ -23,6 +24,10 @@ const eventReachPixels = 6;
 const powersOfTwo = Array.from({length: 53}, (_, power) => 2 ** power);
 const plainNumber = new Intl.NumberFormat('en', {maximumFractionDigits: 2});
 
+/** @type {(chart: Chart, ticks: number[], axis: number, space: number, step: number) => string[]} */
+const timesOfDay = (_chart, ticks, _axis, _space, step) => ticks.map(tick =>
+  new Date(1000 * tick).toLocaleTimeString('en', {timeStyle: step < 60 ? 'medium' : 'short', hourCycle: 'h23'}));
+
 /** @param {TimeChartOptions} options */
 export function timeChart({label, format, height = 180, sync, binary, onZoom}) {
   const plot = new Plot();
@@ -31,6 +36,20 @@ export function timeChart({label, format, height = 180, sync, binary, onZoom}) {
   let shown = {times: [], series: []};
   /** @returns {import('./uplot.js').default.AlignedData} */
   const columns = () => [shown.times, ...shown.series.map(series => series.values)];
+
+  /** @param {Chart} chart */
+  function shadePartial(chart) {
+    const {ctx, bbox} = chart;
+    /** @param {number} time */
+    const x = time => Math.round(Math.min(Math.max(chart.valToPos(time, 'x', true), bbox.left), bbox.left + bbox.width));
+    ctx.save();
+    Object.assign(ctx, {fillStyle: plot.color('warn'), globalAlpha: .12});
+    shown.times.forEach((time, i) => {
+      const left = x(shown.times[i - 1] ?? time);
+      if (shown.partial?.[i]) ctx.fillRect(left, bbox.top, x(time) - left, bbox.height);
+    });
+    ctx.restore();
+  }
 
   /** @param {Chart} chart */
   function drawEvents(chart) {
@@ -82,10 +101,13 @@ export function timeChart({label, format, height = 180, sync, binary, onZoom}) {
     data: columns(),
     options: {
       height,
-      scales: {y: {range: (_, __, max) => [0, max > 0 ? 1.08 * max : 1]}},
-      axes: [{...plot.axis(), space: 70, size: 40}, {...plot.valueAxis(format), ...binary && {incrs: powersOfTwo}}],
+      scales: {y: {range: (_, __, max) => [0, max > 0 ? 1.08 * max : binary ? 2 ** 20 : 1]}},
+      axes: [
+        {...plot.axis(), space: 70, size: 28, values: timesOfDay},
+        {...plot.valueAxis(format), space: 24, ...binary && {incrs: powersOfTwo}},
+      ],
       series: [
-        {label: 'Time', value: (_, time) => time ? new Date(1000 * time).toLocaleTimeString() : 'latest'},
+        {label: 'Time', value: (_, time) => time ? new Date(1000 * time).toLocaleTimeString('en', {hourCycle: 'h23'}) : 'latest'},
         ...shown.series.map(({label}, i) => ({label, stroke: plot.seriesColor(i), width: 1.5, value: legendValue})),
       ],
       legend: {markers: {width: 0, fill: (_, series) => plot.seriesColor(series - 1)}},
@@ -94,7 +116,7 @@ export function timeChart({label, format, height = 180, sync, binary, onZoom}) {
         drag: {setScale: !onZoom},
         ...sync && {sync: {key: sync, filters: {pub: type => type !== 'mousedown' && type !== 'mouseup'}}},
       },
-      hooks: {init: [ready], ready: [setRange], draw: [drawEvents], setCursor: [describeEvents], setSelect: [zoom]},
+      hooks: {init: [ready], ready: [setRange], draw: [shadePartial, drawEvents], setCursor: [describeEvents], setSelect: [zoom]},
     },
   });
 

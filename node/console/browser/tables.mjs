@@ -1,0 +1,25 @@
+// The list of tables, and the page of a table whose schema has markup in it.
+import assert from 'node:assert/strict';
+
+export default async function ({page, errors, execute, see, open, inspect}) {
+  const markup = '<img src=x onerror=alert(1)>';
+  await execute(`ALTER TABLE nyc.bookings ADD "${markup}" text`);
+  await execute(`ALTER TABLE nyc.bookings WITH comment = '<b>Seats</b> that were sold'`);
+  await open('Tables');
+  await page.getByRole('link', {name: 'nyc.bookings'}).waitFor();
+  await inspect('tables');
+
+  await page.getByRole('link', {name: 'nyc.bookings'}).press('Enter');
+  await page.locator('.figures div', {hasText: 'Writes per second'}).getByText(/^[1-9]/).waitFor();
+  await page.getByRole('cell', {name: markup}).waitFor();
+  for (const text of ['<b>Seats</b>', 'table nyc.bookings updated', 'All replicas', 'Last repaired in full']) await see(text);
+  assert.equal(await page.getByText('table nyc.flights created').count(), 0);
+  await inspect('table');
+
+  await page.goto(`${page.url().split('#')[0]}#table?${new URLSearchParams({name: markup})}`);
+  await page.getByRole('heading', {name: markup}).waitFor();
+  await page.getByRole('alert').getByText('does not exist').waitFor();
+  assert.equal(await page.locator('main img').count(), 0);
+  await open('Tables');
+  for (const error of errors.splice(0)) assert.match(error, /status of 400/);
+}

@@ -1,0 +1,180 @@
+// Figures, charts and events from /v1/history, under one time range picker.
+import {ask, html, note, partial, patch, problem, repeat, section, duration} from './kit.js';
+import {timeChart} from './timechart.js';
+
+/**
+ * @typedef {object} Chart
+ * @property {string} title
+ * @property {string} unit
+ * @property {(value: number) => string} format
+ * @property {boolean} [binary]
+ * @property {(history: HistoryAnswer) => {label: string, values?: (number | null)[]}[]} lines
+ * @property {(history: HistoryAnswer) => boolean} [unsummed] true if each line is one node's, and so is never partial
+ *
+ * @typedef {{title: string, series: string, format: (value: number) => string}} Figure
+ * @typedef {{last: number, to?: number}} Range seconds, and the Unix time at which they end; without it, now
+ */
+
+const day = 86400;
+const presets = [120, 600, 3600, 6 * 3600, day];
+const shortestRange = 20;
+let preferred = 600; // the preset that was chosen last, on any page
+
+/**
+ * @param {URLSearchParams} parameters of the page's address, which keeps the time range
+ * @param {object} content
+ * @param {Record<string, string>} content.filter
+ * @param {Figure[]} content.figures
+ * @param {(history: HistoryAnswer) => Node} [content.firstFigure]
+ * @param {Chart[]} content.charts
+ */
+export function graphs(parameters, {filter, figures, firstFigure, charts}) {
+  const page = location.hash.split('?')[0] || '#cluster';
+  const summary = html('dl', {class: 'figures'});
+  const notice = html('div', {class: 'notice', role: 'status'}, note('Loading…'));
+  const events = html('div', {});
+  let range = rangeOf(parameters);
+  let shown = {to: Date.now() / 1000, step: 2};
+  let newestRequest = 0;
+
+  /** @param {Range} wanted */
+  function choose(wanted) {
+    range = wanted;
+    parameters.set('last', String(range.last));
+    if (range.to) parameters.set('to', String(range.to));
+    else parameters.delete('to');
+    history.replaceState(null, '', `${page}?${parameters}`);
+    picker.mark(range);
+    refresh();
+  }
+  /** @type {(from: number, to: number) => void} */
+  const onZoom = (from, to) => choose({last: Math.max(shortestRange, Math.round(to - from)), to: Math.round(to)});
+  const picker = rangePicker(choose, () => ({last: range.last, to: range.to ?? shown.to}));
+  const plots = charts.map(({title, unit, format, binary}) =>
+    timeChart({label: `${title}, ${unit}`, format, binary, onZoom, sync: 'history', height: 170}));
+
+  async function refresh() {
+    const request = ++newestRequest;
+    const query = new URLSearchParams({...filter, last: `${range.last}s`});
+    if (range.to) query.set('to', new Date(1000 * range.to).toISOString());
+    /** @type {HistoryAnswer | Error} */
+    const answer = await ask(`v1/history?${query}`).catch(error => error);
+    if (request !== newestRequest) return;
+    if (answer instanceof Error) return patch(notice, [problem(answer)]);
+    shown = {to: answer.to, step: answer.step_seconds};
+    patch(summary, [firstFigure?.(answer) ?? [], figures.map(f => figure(f, answer))].flat());
+    patch(notice, caveats(answer));
+    patch(events, [eventList(answer)]);
+    picker.caption.textContent = `${range.to ? `Until ${clock(1000 * answer.to)}` : 'Live'}, ` +
+      `in steps of ${duration(answer.step_seconds)}. Drag across a graph to zoom.`;
+    charts.forEach((chart, i) => plots[i].update(chartData(chart, answer, range)));
+  }
+
+  picker.mark(range);
+  repeat(notice, () => Math.min(shown.step, 10), refresh);
+  const cards = charts.map(({title, unit}, i) =>
+    html('section', {}, html('h2', {}, `${title} `, html('span', {class: 'quiet'}, unit)), plots[i].element));
+  return [summary, picker.element, notice, html('div', {class: 'charts'}, cards), section('Events', events)];
+}
+
+/**
+ * @param {URLSearchParams} parameters
+ * @returns {Range}
+ */
+function rangeOf(parameters) {
+  const [last, to] = ['last', 'to'].map(name => Math.round(Number(parameters.get(name))));
+  return {last: last >= shortestRange && last <= day ? last : preferred, to: to > 0 && to < 2 ** 36 ? to : undefined};
+}
+
+/**
+ * @param {(range: Range) => void} choose
+ * @param {() => Required<Range>} current
+ */
+function rangePicker(choose, current) {
+  const lengths = presets.map(last => html('button', {onclick: () => choose({last: preferred = last})}, duration(last)));
+  /** @param {number} direction */
+  function shift(direction) {
+    const {last} = current();
+    const now = Date.now() / 1000;
+    const to = Math.round(Math.max(current().to + direction * last / 2, now - day + last));
+    choose({last, to: to < now - 1 ? to : undefined});
+  }
+  const moves = [
+    html('button', {onclick: () => shift(-1)}, 'Earlier'),
+    html('button', {onclick: () => shift(1)}, 'Later'),
+    html('button', {onclick: () => choose({last: current().last})}, 'Now'),
+  ];
+  const caption = note('');
+  const element = html('div', {class: 'ranges'},
+    html('div', {class: 'buttons', role: 'group', 'aria-label': 'Time range'}, lengths),
+    html('div', {class: 'buttons', role: 'group', 'aria-label': 'Move the time range'}, moves), caption);
+  /** @param {Range} range */
+  function mark(range) {
+    lengths.forEach((button, i) => button.ariaPressed = String(presets[i] === range.last));
+    moves[2].ariaPressed = String(!range.to);
+  }
+  return {element, caption, mark};
+}
+
+// figure shows a series' value in the last step.
+/** @type {(figure: Figure, history: HistoryAnswer) => Node} */
+function figure({title, series, format}, history) {
+  const value = history.series[series]?.at(-1) ?? null;
+  const shown = value === null ? '–' : [html('span', {}, format(value)), history.partial.at(-1) ? partial() : ''];
+  return html('div', {}, html('dt', {}, title), html('dd', {}, shown));
+}
+
+// caveats says what the graphs lack.
+/** @param {HistoryAnswer} history */
+function caveats({nodes, partial}) {
+  const reasons = {no_answer: 'No response from', too_old: 'No history, because of an older release, on'};
+  const missing = Object.entries(reasons).flatMap(([status, reason]) => {
+    const addresses = nodes.filter(node => node.status === status).map(node => node.address);
+    const more = addresses.length > 5 ? ` and ${addresses.length - 5} more` : '';
+    return addresses.length ? `${reason} ${addresses.slice(0, 5).join(', ')}${more}.` : [];
+  });
+  if (!partial.includes(true)) return [];
+  const shading = nodes.length > 1 ? 'Shaded periods are partial: some samples are missing from the sums.' : 'Shaded periods lack samples.';
+  return [html('p', {}, html('strong', {}, missing.join(' ')), ` ${shading}`)];
+}
+
+/** @type {(chart: Chart, history: HistoryAnswer, range: Range) => import('./timechart.js').TimeChartData} */
+const chartData = (chart, history, range) => ({
+  times: history.times,
+  range: [history.to - range.last, history.to],
+  series: chart.lines(history).map(({label, values}) => ({label, values: values ?? history.times.map(() => null)})),
+  partial: chart.unsummed?.(history) ? undefined : history.partial,
+  events: history.events.map(e => ({time: Date.parse(e.time) / 1000, text: describe(e), kind: looks[e.kind]?.color})),
+});
+
+/** @type {Record<string, {text: string, color: string, style: string} | undefined>} */
+const looks = {
+  down: {text: 'went down', color: 'bad', style: 'down'},
+  up: {text: 'is up again', color: 'good', style: 'up'},
+  start: {text: 'started for the first time', color: 'good', style: 'up'},
+  restart: {text: 'restarted', color: 'warn', style: 'warning'},
+  join: {text: 'joined the cluster', color: 'good', style: 'up'},
+  leave: {text: 'left the cluster', color: 'warn', style: 'warning'},
+};
+
+/** @param {HistoryEvent} event */
+function describe({kind, subject, detail, seen_by}) {
+  if (kind === 'schema') return `Schema change: ${detail?.replace(' ', () => ` ${subject} `)}`;
+  const witnesses = kind === 'down' ? `, as seen by ${seen_by} ${seen_by === 1 ? 'node' : 'nodes'}` : '';
+  return `Node ${subject} ${looks[kind]?.text ?? kind}${witnesses}`;
+}
+
+// clock shows a time of day, with the weekday unless it is today.
+/** @param {string | number} time */
+function clock(time) {
+  const date = new Date(time);
+  const today = date.toDateString() === new Date().toDateString();
+  return date.toLocaleTimeString('en', {hourCycle: 'h23', weekday: today ? undefined : 'short'});
+}
+
+/** @param {HistoryAnswer} history */
+function eventList({events}) {
+  if (!events.length) return note('There were no events in this time range.');
+  return html('ul', {class: 'events', tabindex: 0, 'aria-label': 'Events, the newest first'}, events.toReversed().map(e =>
+    html('li', {class: looks[e.kind]?.style ?? 'quiet'}, html('time', {datetime: e.time}, clock(e.time)), html('span', {}, describe(e)))));
+}
