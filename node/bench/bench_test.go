@@ -273,18 +273,18 @@ func TestOptions(t *testing.T) {
 		t.Fatal(err)
 	}
 	for want, change := range map[string]func(*Options){
-		`no workload "x": want one of insert`:  func(o *Options) { o.Workloads = []string{"x"} },
-		"no workload specified":                func(o *Options) { o.Workloads = nil },
-		`no driver "x"`:                        func(o *Options) { o.Driver = "x" },
-		"unsupported protocol v2":              func(o *Options) { o.Version = 2 },
-		"5000 connections":                     func(o *Options) { o.Conns = 5000 },
-		"[8 0] in flight: expected 1 to 32768": func(o *Options) { o.InFlight = []int{8, 0} },
-		"can't be negative":                    func(o *Options) { o.Rate = -1 },
-		"at most 10000000":                     func(o *Options) { o.Rate = 1e9 },
-		"want 1 to":                            func(o *Options) { o.Rows = -1 },
-		`unknown key distribution "x"`:         func(o *Options) { o.Keys = "x" },
-		"replication factor -1":                func(o *Options) { o.Replication = -1 },
-		"invalid keyspace name":                func(o *Options) { o.Keyspace = `a"b` },
+		`unknown workload "x": expected one of insert`: func(o *Options) { o.Workloads = []string{"x"} },
+		"no workload specified":                        func(o *Options) { o.Workloads = nil },
+		`unknown driver "x"`:                           func(o *Options) { o.Driver = "x" },
+		"unsupported protocol v2":                      func(o *Options) { o.Version = 2 },
+		"5000 connections":                             func(o *Options) { o.Conns = 5000 },
+		"[8 0] in flight: expected 1 to 32768":         func(o *Options) { o.InFlight = []int{8, 0} },
+		"can't be negative":                            func(o *Options) { o.Rate = -1 },
+		"the maximum is 10000000":                      func(o *Options) { o.Rate = 1e9 },
+		"expected 1 to":                                func(o *Options) { o.Rows = -1 },
+		`unknown key distribution "x"`:                 func(o *Options) { o.Keys = "x" },
+		"replication factor -1":                        func(o *Options) { o.Replication = -1 },
+		"invalid keyspace name":                        func(o *Options) { o.Keyspace = `a"b` },
 	} {
 		o := good
 		change(&o)

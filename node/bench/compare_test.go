@@ -121,7 +121,7 @@ func TestCompare(t *testing.T) {
 			t.Errorf("%+v", w)
 		}
 	}
-	if got := strings.Join(warmed, ", "); got != "peer insert, peer read" || !strings.Contains(said.String(), "peer: warming with read") {
+	if got := strings.Join(warmed, ", "); got != "peer insert, peer read" || !strings.Contains(said.String(), "peer: warming up with read") {
 		t.Errorf("warmed %s; said %q", got, said.String())
 	}
 	l, err := net.Listen("tcp", at+".1:9042")
