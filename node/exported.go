@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/systables"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/metrics"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -198,3 +199,6 @@ func FollowRepair(lines io.Reader, out io.Writer, bar bool) (*RepairProgress, er
 func FollowMove(ctx context.Context, s *Status, member string, w io.Writer, terminal bool, ask func(host string, s *Status) error) error {
 	return api.FollowMove(ctx, s, member, w, terminal, ask)
 }
+
+// DescribeMetrics lists the metrics of a node, including labelled ones that have no series yet.
+func DescribeMetrics(n *Node) []metrics.Description { return n.metrics.Descriptions() }

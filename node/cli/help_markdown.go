@@ -78,8 +78,9 @@ func writeNodetool(b *strings.Builder) {
 	}
 }
 
-// codeWord matches what a description means as code: a flag, an identifier with an underscore, a URL or a pattern.
-var codeWord = regexp.MustCompile(`\B--[a-z][\w-]*|\b\w+://[\w./:]*\w|~?[\w/.]*\w_\w+|~/[\w./]*\w|\*\.\w+|\B\\[a-z]+`)
+// codeWord matches what a description means as code: NAME=VALUE, a flag, a URL, a name with an underscore or a pattern.
+var codeWord = regexp.MustCompile(`\b[a-z]+=\w+(?:\[\.\w+\])?|` +
+	`\B--[a-z][\w-]*|\b\w+://[\w./:]*\w|~?[\w/.]*\w_\w+|~/[\w./]*\w|\*\.\w+|\B\\[a-z]+`)
 
 // MarkdownText formats plain text for one line of Markdown, such as a table cell.
 func MarkdownText(text string) string {

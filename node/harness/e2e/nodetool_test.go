@@ -27,7 +27,7 @@ func TestNodetool(t *testing.T) {
 		says   string
 	}{
 		{"-p 7199 status shop", 0, `(?m)^UN  ` + b.Address + ` +[\d.]+ \w+ +16 +100.0% +\S{36} +rack1$`},
-		{"status nothing", 1, "no keyspace nothing"},
+		{"status nothing", 1, "keyspace nothing does not exist"},
 		{"ring", 0, `(.* Up +Normal .*\d\n){32}$`},
 		{"info", 0, `Data Center +: datacenter1`},
 		{"describecluster", 0, `\S{36}: \[` + a.Address + ", " + b.Address},

@@ -20,14 +20,14 @@ type Ring struct {
 
 	ClusterVersion int `json:"cluster_version,omitempty" doc:"the protocol version that all members understand; missing while any runs a release before version 10"`
 
-	Losses []LostKeyspace `json:"losses,omitempty" doc:"what is lost with the nodes that are being removed or replaced"`
+	Losses []LostKeyspace `json:"losses,omitempty" doc:"data lost with the nodes that are being removed or replaced"`
 }
 
 // LostKeyspace is what of a keyspace goes with the nodes that are given up.
 type LostKeyspace struct {
 	Name    string  `json:"name"`
-	Gone    float64 `json:"gone" doc:"share of the ring of which no copy is left, 0 to 1"`
-	Reduced float64 `json:"reduced" doc:"share of which some copies are left: what was acknowledged by lost nodes alone is gone"`
+	Gone    float64 `json:"gone" doc:"fraction of the ring that has no replica left, 0 to 1"`
+	Reduced float64 `json:"reduced" doc:"fraction that has lost some replicas; writes that only lost nodes acknowledged are lost"`
 }
 
 // RingNode is one member.
@@ -37,14 +37,14 @@ type RingNode struct {
 	DC           string `json:"dc"`
 	Rack         string `json:"rack"`
 	State        string `json:"state" enum:"up,down,joining,leaving,removing"`
-	Tokens       int    `json:"tokens" doc:"how many"`
+	Tokens       int    `json:"tokens" doc:"number of tokens"`
 	LoadBytes    uint64 `json:"load_bytes" doc:"all disk space of the store: data, commit log, and files that await deletion"`
-	PendingHints int64  `json:"pending_hints" doc:"that wait, on all nodes that answered, to be delivered to it"`
-	LostHints    int64  `json:"lost_hints" doc:"that overflowed, expired, were damaged or refused since those nodes started: left to anti-entropy"`
-	OpenBatches  int64  `json:"open_batches" doc:"logged batches that it keeps until they are written"`
-	Ranges       int    `json:"ranges_to_copy" doc:"of tables, that it takes over while nodes join, leave or are removed, or replication changes"`
-	Copied       int    `json:"ranges_copied" doc:"of these"`
-	Open         bool   `json:"open,omitempty" doc:"whoever reaches its ports from other machines may do everything: it asks for no password"`
+	PendingHints int64  `json:"pending_hints" doc:"hints for this node that are stored on the nodes that responded"`
+	LostHints    int64  `json:"lost_hints" doc:"hints for this node that were dropped since those nodes started; repair delivers that data"`
+	OpenBatches  int64  `json:"open_batches" doc:"logged batches in this node's batch log"`
+	Ranges       int    `json:"ranges_to_copy" doc:"table ranges to stream to this node for a change of topology or replication"`
+	Copied       int    `json:"ranges_copied" doc:"how many of ranges_to_copy have been streamed"`
+	Open         bool   `json:"open,omitempty" doc:"the node is reachable from other machines and requires no authentication"`
 
 	DataBytes  uint64 `json:"data_bytes" doc:"live SSTables; the newest writes are only in the commit log"`
 	LogBytes   uint64 `json:"commit_log_bytes" doc:"including files kept for reuse; 0 for a node that reports only load_bytes"`

@@ -30,23 +30,25 @@ type Extra struct {
 }
 
 var allRoutes = []Route{
-	{http.MethodPost, "/v1/query", "query", "Run a CQL statement",
-		"Values are JSON as cqlsh writes them. The text of numbers is exact: read bigint, counter and varint beyond 2^53 with a parser that keeps it. " +
-			"Decimals are strings, as are keys of maps, NaN and the infinities; null is null. Parameters take a decimal or varint as a number or as a string. " +
-			"Answers one page as an object; with Accept: application/x-ndjson all pages as a stream, a row object a line. " +
-			`A stream that fails ends with a line {"error": problem}.`,
+	{http.MethodPost, "/v1/query", "query", "Run a CQL or SQL statement",
+		"Returns one page as a JSON object. With Accept: application/x-ndjson, it streams all rows, one " +
+			"per line; a failed stream ends with a line {\"error\": problem}. Integers are exact, so read " +
+			"values beyond 2^53 with a parser that preserves them. Decimals, map keys, NaN and infinities are " +
+			"strings. A decimal or varint parameter can be a number or a string.",
 		QueryRequest{}, QueryAnswer{}, map[string]any{}, []int{400, 403, 406, 408, 409, 413, 415, 422, 500, 503, 504}},
 	{http.MethodPost, "/v1/batch", "batch", "Run a batch of statements", "Applies INSERT, UPDATE and DELETE statements together.",
 		BatchRequest{}, QueryAnswer{}, nil, []int{400, 403, 406, 408, 409, 413, 415, 422, 500, 503, 504}},
 	{http.MethodPost, "/v1/load/{keyspace}/{table}", "load", "Load a file into a table",
-		"The body is a file as people have it: CSV, JSON, .xlsx or Parquet, also compressed. How it is written is found out; what can be read in two ways is refused before anything is written, " +
-			"with the name of the parameter that decides.", nil, Upload{}, nil, []int{400, 403, 500, 503, 504}},
-	{http.MethodGet, "/v1/schema", "schema", "Keyspaces, tables and types", "", nil, Schema{}, nil, nil},
-	{http.MethodGet, "/v1/ring", "ring", "The nodes of the cluster", "", nil, Ring{}, nil, []int{500, 503}},
-	{http.MethodGet, "/livez", "livez", "Whether the process lives", "", nil, Health{}, nil, nil},
-	{http.MethodGet, "/readyz", "readyz", "Whether the node answers queries", "", nil, Health{}, nil, []int{503}},
-	{http.MethodGet, "/metrics", "metrics", "Metrics in Prometheus' text format", "", nil, nil, nil, nil},
-	{http.MethodGet, "/openapi.json", "openapi", "This document", "", nil, map[string]any{}, nil, nil},
+		"The body is a CSV, JSON, .xlsx or Parquet file, optionally compressed. Its format is detected. " +
+			"An ambiguous file is rejected before anything is written, and the error names the parameter to " +
+			"set.",
+		nil, Upload{}, nil, []int{400, 403, 500, 503, 504}},
+	{http.MethodGet, "/v1/schema", "schema", "List keyspaces, tables and types", "", nil, Schema{}, nil, nil},
+	{http.MethodGet, "/v1/ring", "ring", "List the nodes of the cluster", "", nil, Ring{}, nil, []int{500, 503}},
+	{http.MethodGet, "/livez", "livez", "Liveness probe: succeeds while the process is running", "", nil, Health{}, nil, nil},
+	{http.MethodGet, "/readyz", "readyz", "Readiness probe: succeeds while the node serves queries", "", nil, Health{}, nil, []int{503}},
+	{http.MethodGet, "/metrics", "metrics", "Get this node's metrics in Prometheus format", "", nil, nil, nil, nil},
+	{http.MethodGet, "/openapi.json", "openapi", "Get the OpenAPI description of this API", "", nil, map[string]any{}, nil, nil},
 }
 
 // pathParameter finds the parameters of a path.
@@ -94,10 +96,11 @@ func (r *Route) operation(registry huma.Registry) *huma.Operation {
 	}
 	if r.Body != nil { // queries and batches alone have one
 		op.Parameters = append(op.Parameters, &huma.Param{Name: keyHeader, In: "header", Schema: &huma.Schema{Type: huma.TypeString},
-			Description: "A text of the client's own, such as a UUID: the request is done once, however often and to whichever nodes it is sent within a day, and its answer is given again"})
+			Description: "A unique text chosen by the client, such as a UUID. For one day, a repeated request with the " +
+				"same key is not run again on any node, and gets the first response."})
 		op.RequestBody = &huma.RequestBody{Required: true, Content: map[string]*huma.MediaType{jsonType: {Schema: schemaOf(r.Body)}}}
 	}
-	ok := &huma.Response{Description: "Done", Content: map[string]*huma.MediaType{}}
+	ok := &huma.Response{Description: "Success", Content: map[string]*huma.MediaType{}}
 	if r.Answer != nil {
 		ok.Content[jsonType] = &huma.MediaType{Schema: schemaOf(r.Answer)}
 	}

@@ -1,0 +1,54 @@
+package systables
+
+// Describe returns what a system table contains, for docs/reference/system-tables.md. The tables' own comments are
+// Cassandra's, and too short for that.
+func Describe(keyspace, table string) string {
+	name := keyspace + "." + table
+	if contents[name] == nil {
+		return descriptions[name] + " It exists for compatibility, and is always empty."
+	}
+	return descriptions[name]
+}
+
+var descriptions = map[string]string{
+	"system.local":               "This node: cluster name, addresses, datacenter, rack, tokens and schema version.",
+	"system.peers":               "The other nodes, for older drivers. It has no ports.",
+	"system.peers_v2":            "The other nodes, with their addresses, ports and tokens. Drivers discover the cluster from it.",
+	"system.size_estimates":      "Estimated partition count and mean partition size of each table, by primary token range of this node.",
+	"system.table_estimates":     "The same estimates as size_estimates, by type of range.",
+	"system.available_ranges":    "Ranges that Cassandra has streamed during a bootstrap.",
+	"system.available_ranges_v2": "Ranges that Cassandra has streamed during a bootstrap.",
+	"system.built_views":         "Materialized views that have been built.",
+	"system.IndexInfo":           "Secondary indexes that have been built.",
+
+	"system_schema.keyspaces":       "Keyspaces and their replication.",
+	"system_schema.tables":          "Tables and their options.",
+	"system_schema.views":           "Materialized views, their base tables and their options.",
+	"system_schema.columns":         "Columns of tables and views, with their types and positions in the primary key.",
+	"system_schema.column_masks":    "Masks that are attached to columns.",
+	"system_schema.dropped_columns": "Columns that were dropped, and when.",
+	"system_schema.triggers":        "Triggers, which nodedb does not support.",
+	"system_schema.indexes":         "Secondary indexes and their options.",
+	"system_schema.types":           "User-defined types and their fields.",
+	"system_schema.functions":       "User-defined functions and their source.",
+	"system_schema.aggregates":      "User-defined aggregates.",
+
+	"system_virtual_schema.keyspaces": "Virtual keyspaces, which system_schema does not list.",
+	"system_virtual_schema.tables":    "Tables of the virtual keyspaces.",
+	"system_virtual_schema.columns":   "Columns of the virtual tables.",
+
+	"system_views.clients":      "Clients that are connected to this node.",
+	"system_views.settings":     "Current settings of this node. Secrets are redacted.",
+	"system_views.sql_queries":  "SQL queries that this node coordinates, and their progress.",
+	"system_views.index_builds": "Progress of building each index and materialized view on this node.",
+	"system_views.anti_entropy": "When each token range of this node was last repaired, and what differed.",
+
+	"system_traces.sessions": "One row for each traced request.",
+	"system_traces.events":   "The steps of each traced request.",
+
+	"system_auth.roles":            "Roles, and whether each may log in or is a superuser.",
+	"system_auth.role_members":     "The members of each role.",
+	"system_auth.role_permissions": "Permissions that are granted to each role, by resource.",
+
+	"system_distributed.view_build_status": "Build status of each materialized view on each node.",
+}

@@ -1,0 +1,177 @@
+package sql
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/nodedb/nodedb/query/cql/plan"
+)
+
+// FunctionDocs describes all built-in functions of SQL, for docs/reference/functions.md. A test compares it with the
+// registries.
+func FunctionDocs() (topics []plan.FunctionTopic) {
+	for _, t := range functionDocs {
+		topic := plan.FunctionTopic{Title: t.title, Note: t.note}
+		for _, f := range t.functions {
+			topic.Functions = append(topic.Functions, plan.FunctionDoc{Signatures: f[0], Description: f[1] + synonymsOf(f[0])})
+		}
+		topics = append(topics, topic)
+	}
+	return topics
+}
+
+// synonymsOf returns a sentence with the other names of a function, or "" if it has none.
+func synonymsOf(signature string) string {
+	var names []string
+	for _, name := range slices.Sorted(maps.Keys(synonyms)) {
+		if strings.HasPrefix(signature, synonyms[name]+"(") && name != "median" { // which has other arguments
+			names = append(names, "`"+name+"`")
+		}
+	}
+	if names == nil {
+		return ""
+	}
+	return " Synonyms: " + strings.Join(names, ", ") + "."
+}
+
+var functionDocs = []struct {
+	title, note string
+	functions   [][2]string // signatures and description
+}{
+	{"Aggregates", "Aggregates ignore NULLs, and accept DISTINCT, ORDER BY, FILTER and OVER.", [][2]string{
+		{"count(value) → bigint", "Number of non-NULL values. `count(*)` counts rows."},
+		{"sum(number) → bigint, decimal or double", "Sum. Integer overflow is an error."},
+		{"avg(number) → double", "Mean."},
+		{"min(value) → same type", "Smallest value."},
+		{"max(value) → same type", "Largest value."},
+		{"min_by(value, key) → type of value", "Value of the row with the smallest key."},
+		{"max_by(value, key) → type of value", "Value of the row with the largest key."},
+		{"any_value(value) → same type", "Any one of the values."},
+		{"bool_and(boolean) → boolean", "True if all values are true."},
+		{"bool_or(boolean) → boolean", "True if any value is true."},
+		{"string_agg(value[, separator]) → text", "Joins the values. The default separator is a comma."},
+		{"array_agg(value) → list", "Collects the values in a list."},
+		{"approx_count_distinct(value) → bigint", "Estimated number of distinct values (HyperLogLog)."},
+		{"median(number) → double", "Middle value, interpolated."},
+		{"percentile_cont(number, fraction) → double",
+			"Interpolated percentile, for a fraction from 0 to 1. It also accepts WITHIN GROUP."},
+		{"percentile_disc(value, fraction) → same type",
+			"First value at or above the percentile. It also accepts WITHIN GROUP."},
+		{"mode(value) → same type", "Most frequent value."},
+		{"stddev_samp(number) → double", "Sample standard deviation."},
+		{"stddev_pop(number) → double", "Population standard deviation."},
+		{"var_samp(number) → double", "Sample variance."},
+		{"var_pop(number) → double", "Population variance."},
+		{"covar_samp(y, x) → double", "Sample covariance."},
+		{"covar_pop(y, x) → double", "Population covariance."},
+		{"corr(y, x) → double", "Pearson correlation coefficient."},
+		{"ts_change_count(value, time) → bigint", "Number of times the value changes, in the order of `time`."},
+	}},
+	{"Window functions", "These functions require OVER.", [][2]string{
+		{"row_number() → bigint", "Number of the row in its partition, from 1."},
+		{"rank() → bigint", "Rank, with gaps after ties."},
+		{"dense_rank() → bigint", "Rank, without gaps."},
+		{"percent_rank() → double", "(rank - 1) / (rows - 1)."},
+		{"cume_dist() → double", "Fraction of the rows that precede or tie with this row."},
+		{"ntile(buckets) → bigint", "Number of the row's bucket, from 1, with buckets of nearly equal size."},
+		{"lag(value[, offset[, default]]) → same type", "Value `offset` rows before this row (1 by default)."},
+		{"lead(value[, offset[, default]]) → same type", "Value `offset` rows after this row (1 by default)."},
+		{"first_value(value) → same type", "Value in the first row of the frame."},
+		{"last_value(value) → same type", "Value in the last row of the frame."},
+		{"nth_value(value, n) → same type", "Value in row `n` of the frame."},
+	}},
+	{"Conditionals", "", [][2]string{
+		{"coalesce(value, …) → common type", "First argument that is not NULL."},
+		{"nullif(a, b) → common type", "NULL if the arguments are equal, otherwise `a`."},
+		{"least(value, …) → common type", "Smallest argument, ignoring NULLs."},
+		{"greatest(value, …) → common type", "Largest argument, ignoring NULLs."},
+	}},
+	{"Text", "Positions and lengths count characters, from 1.", [][2]string{
+		{"length(text) → bigint", "Number of characters."},
+		{"octet_length(text_or_blob) → bigint", "Number of bytes."},
+		{"lower(text) → text", "Converts to lower case."},
+		{"upper(text) → text", "Converts to upper case."},
+		{"concat(value, …) → text", "Joins the arguments, ignoring NULLs."},
+		{"concat_ws(separator, value, …) → text", "Joins the arguments with a separator, ignoring NULLs."},
+		{"substring(text, start[, length]) → text", "Part of a text. Also `substring(text FROM start FOR length)`."},
+		{"left(text, n) → text", "First `n` characters; for a negative `n`, all but the last ones."},
+		{"right(text, n) → text", "Last `n` characters; for a negative `n`, all but the first ones."},
+		{"trim(text[, characters]) → text", "Removes spaces, or the given characters, from both ends."},
+		{"ltrim(text[, characters]) → text", "Trims the start only."},
+		{"rtrim(text[, characters]) → text", "Trims the end only."},
+		{"lpad(text, length[, fill]) → text", "Pads on the left to `length`, or truncates a longer text."},
+		{"rpad(text, length[, fill]) → text", "Pads on the right to `length`, or truncates a longer text."},
+		{"strpos(text, part) → bigint", "Position of `part`, or 0. Also `position(part IN text)`."},
+		{"starts_with(text, prefix) → boolean", "Whether the text starts with `prefix`."},
+		{"ends_with(text, suffix) → boolean", "Whether the text ends with `suffix`."},
+		{"contains(text, part) → boolean", "Whether the text contains `part`."},
+		{"replace(text, old, new) → text", "Replaces every occurrence of `old`."},
+		{"repeat(text, n) → text", "Repeats the text `n` times."},
+		{"reverse(text) → text", "Reverses the characters."},
+		{"split_part(text, delimiter, n) → text", "Field number `n` after splitting at `delimiter`."},
+		{"md5(text_or_blob) → text", "MD5 hash in hexadecimal."},
+	}},
+	{"Regular expressions", "Patterns use RE2 syntax. The flag `i` ignores case.", [][2]string{
+		{"regexp_like(text, pattern[, flags]) → boolean",
+			"Whether the pattern matches anywhere. Also the operators `~` and `~*`."},
+		{"regexp_extract(text, pattern) → text", "First match, or an empty text."},
+		{"regexp_replace(text, pattern, replacement[, flags]) → text",
+			"Replaces the first match, or all matches with the flag `g`. `\\1` is the first group."},
+	}},
+	{"Numbers", "Angles are in radians.", [][2]string{
+		{"abs(number) → same type", "Absolute value."},
+		{"sign(number) → bigint", "-1, 0 or 1."},
+		{"round(number[, places]) → number", "Rounds to the nearest value, and halves away from zero."},
+		{"trunc(number[, places]) → number", "Rounds toward zero."},
+		{"floor(number[, places]) → number", "Rounds down."},
+		{"ceil(number[, places]) → number", "Rounds up."},
+		{"mod(a, b) → number", "Remainder of a division. Also `a % b`."},
+		{"power(base, exponent) → double", "Raises to a power."},
+		{"sqrt(number) → double", "Square root."},
+		{"cbrt(number) → double", "Cube root."},
+		{"exp(number) → double", "e raised to the number."},
+		{"ln(number) → double", "Natural logarithm."},
+		{"log10(number) → double", "Base-10 logarithm."},
+		{"log2(number) → double", "Base-2 logarithm."},
+		{"sin(angle) → double\ncos(angle) → double\ntan(angle) → double", "Trigonometric functions."},
+		{"asin(number) → double\nacos(number) → double\natan(number) → double", "Inverse trigonometric functions."},
+		{"atan2(y, x) → double", "Angle of the point (x, y)."},
+		{"radians(degrees) → double", "Converts degrees to radians."},
+		{"degrees(radians) → double", "Converts radians to degrees."},
+		{"pi() → double", "The constant π."},
+		{"random() → double", "Random number, at least 0 and below 1."},
+	}},
+	{"Dates and times", "Times are in UTC. A `unit` is `'year'`, `'quarter'`, `'month'`, `'week'`, " +
+		"`'day'`, `'hour'`, `'minute'`, `'second'` or `'millisecond'`. Weeks start on Monday.", [][2]string{
+		{"current_timestamp() → timestamp", "Current date and time."},
+		{"current_date() → date", "Current date."},
+		{"current_time() → time", "Current time of day."},
+		{"date_part(part, value) → number",
+			"Part of a timestamp or time: a unit from year to second, `dow`, `isodow`, `doy` or `epoch`. " +
+				"Of a duration, only `epoch`. Also `extract(part FROM value)`."},
+		{"year(timestamp) → bigint\nquarter(timestamp) → bigint\nmonth(timestamp) → bigint\nweek(timestamp) → bigint\n" +
+			"day(timestamp) → bigint\nhour(timestamp) → bigint\nminute(timestamp) → bigint\nsecond(timestamp) → bigint",
+			"Short forms of `date_part`."},
+		{"date_trunc(unit, timestamp) → timestamp", "Start of the unit that contains the timestamp."},
+		{"time_bucket(duration, timestamp) → timestamp",
+			"Start of the interval of that width that contains the timestamp."},
+		{"date_diff(unit, start, end) → bigint", "Number of unit boundaries between two timestamps."},
+		{"make_date(year, month, day) → date", "Builds a date."},
+		{"from_unixtime(seconds) → timestamp", "Converts seconds since 1970."},
+		{"to_char(timestamp, format) → text", "Formats a timestamp, as in `'YYYY-MM-DD HH24:MI:SS'`."},
+	}},
+	{"Table functions", "These functions are used in FROM.", [][2]string{
+		{"unnest(list_or_set) → rows", "One row for each element."},
+		{"generate_series(first, last[, step]) → rows",
+			"Integers or timestamps from `first` to `last`. Timestamps require a duration as `step`."},
+	}},
+	{"PostgreSQL compatibility", "psql and drivers call these functions.", [][2]string{
+		{"version() → text", "PostgreSQL version that nodedb reports."},
+		{"current_schema() → text", "Keyspace of the session."},
+		{"current_database() → text\ncurrent_catalog() → text", "Always `nodedb`."},
+		{"format_type(oid, modifier) → text", "PostgreSQL name of a type."},
+		{"pg_table_is_visible(oid) → boolean", "Whether a table is in the session's keyspace; true if none is selected."},
+		{"pg_get_userbyid(oid) → text\npg_get_expr(expression, oid) → text", "Always NULL: tables have no owners, and columns have no defaults."},
+	}},
+}
