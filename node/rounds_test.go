@@ -25,7 +25,7 @@ func (j joined) WithAttrs([]slog.Attr) slog.Handler     { return j }
 func (j joined) WithGroup(string) slog.Handler          { return j }
 func (j joined) Handle(_ context.Context, r slog.Record) error {
 	r.Attrs(func(a slog.Attr) bool {
-		if strings.HasPrefix(r.Message, "joining") && a.Key == "to" && a.Value.String() == vnodes.StateNormal.String() {
+		if strings.HasSuffix(r.Message, "ring state changed") && a.Key == "to" && a.Value.String() == vnodes.StateNormal.String() {
 			close(j.done)
 		}
 		return true
