@@ -233,7 +233,7 @@ func newDecoder(body []byte) *decoder {
 	d.all, d.err = body, nil
 	d.r.Reset(body)
 	if v := d.uint(); d.err == nil && v != messageVersion {
-		d.err = fmt.Errorf("message version %d, want %d: mixed nodedb versions?", v, messageVersion)
+		d.err = fmt.Errorf("message version %d, expected %d: mixed nodedb versions?", v, messageVersion)
 	}
 	return d
 }
@@ -277,7 +277,7 @@ func (d *decoder) bytes() []byte {
 	}
 	at := len(d.all) - d.r.Len()
 	if n > d.r.Len() {
-		d.err = fmt.Errorf("message cut short: %d bytes announced, %d left", n, d.r.Len())
+		d.err = fmt.Errorf("truncated message: %d bytes announced, %d left", n, d.r.Len())
 		return nil
 	}
 	if _, d.err = d.r.Seek(int64(n), 1); d.err != nil {

@@ -64,7 +64,7 @@ func (p *readers) push(j readJob) error {
 		return errClosing
 	}
 	if p.mu.queue.Len()+p.mu.large.Len() >= p.mostQueue {
-		return &rpc.RemoteError{Code: rpc.CodeOverloaded, Message: "too many reads wait on the replica"}
+		return &rpc.RemoteError{Code: rpc.CodeOverloaded, Message: "too many reads are waiting on the replica"}
 	}
 	p.mu.queue.Push(j)
 	p.workers.Wake()

@@ -204,7 +204,7 @@ func (r *Replica) enqueue(in *rpc.Inbound, m *coordinator.ReadMessage) {
 	}
 }
 
-var errReadExpired = &rpc.RemoteError{Code: rpc.CodeExpired, Message: "read expired while it waited"}
+var errReadExpired = &rpc.RemoteError{Code: rpc.CodeExpired, Message: "the read timed out in the queue"}
 
 // answer reads for another node.
 func (r *Replica) answer(in *rpc.Inbound, m *coordinator.ReadMessage) {
@@ -331,7 +331,7 @@ func (r *Replica) owns(view *coordinator.View, f *coordinator.Fence, id row.Stor
 
 func (r *Replica) notOwner(view *coordinator.View) error {
 	return &rpc.RemoteError{Code: rpc.CodeNotOwner, Epoch: view.Epoch,
-		Message: fmt.Sprintf("not the owner under the ring of epoch %d", view.Ring.Epoch())}
+		Message: fmt.Sprintf("not a replica of this range in the ring of epoch %d", view.Ring.Epoch())}
 }
 
 func (r *Replica) exists(view *coordinator.View, id row.StorageID) error {
@@ -398,12 +398,13 @@ func (r *Replica) read(ctx context.Context, m *coordinator.ReadMessage, buf []by
 }
 
 // ErrLost refuses a read: see Options.Lost.
-var ErrLost = &rpc.RemoteError{Code: rpc.CodeNotReady, Message: "the replica rebuilds damaged rows"}
+var ErrLost = &rpc.RemoteError{Code: rpc.CodeNotReady, Message: "the replica is rebuilding damaged rows"}
 
 // answersReads checks that a read was sent under a ring as new as this node's, and that what it asks for is here.
 func (r *Replica) answersReads(ring uint64, spec *storage.ReadSpec) error {
 	if r.Pending != nil && r.Pending(spec.Storage) && !fault.Planted("replica/pending-answers-reads") {
-		return &rpc.RemoteError{Code: rpc.CodeNotReady, Message: "the replica was restarted and waits for the memory table's rows"}
+		return &rpc.RemoteError{Code: rpc.CodeNotReady, Message: "the replica was restarted and is still reloading the " +
+			"memory table's rows"}
 	}
 	if r.Lost != nil && r.Lost(spec) {
 		return ErrLost

@@ -84,7 +84,7 @@ func decodeRound(promised, accepted []byte) (s *round, err error) {
 			s.committed, promised, err = paxos.DecodeBallot(promised)
 		}
 		if err != nil || len(promised) < 8 {
-			return nil, fmt.Errorf("state of a partition's rounds: %w (%v)", row.ErrCorrupt, err)
+			return nil, fmt.Errorf("Paxos state of a partition: %w (%v)", row.ErrCorrupt, err)
 		}
 		s.stamp, promised = int64(binary.BigEndian.Uint64(promised)), promised[8:]
 	}
@@ -104,7 +104,7 @@ func decodeRound(promised, accepted []byte) (s *round, err error) {
 
 func roundBallot(raw []byte) (b paxos.Ballot, rest []byte, err error) {
 	if len(raw) == 0 || raw[0] != roundVersion {
-		return b, nil, fmt.Errorf("state of a partition's rounds of an unknown version: %w", row.ErrCorrupt)
+		return b, nil, fmt.Errorf("Paxos state of a partition has an unknown version: %w", row.ErrCorrupt)
 	}
 	return paxos.DecodeBallot(raw[1:])
 }
@@ -166,7 +166,8 @@ func (r *Replica) take(name string, t turn) {
 	list, busy := r.turns.waiting[name]
 	if len(list) >= maxTurns {
 		r.turns.mu.Unlock()
-		t.refuse(&rpc.RemoteError{Code: rpc.CodeOverloaded, Message: "too many conditional statements wait for one partition"})
+		t.refuse(&rpc.RemoteError{Code: rpc.CodeOverloaded, Message: "too many lightweight transactions are waiting " +
+			"for one partition"})
 		return
 	}
 	if r.turns.waiting == nil {
@@ -363,7 +364,8 @@ func (r *Replica) unfinished(spec *storage.ReadSpec) error {
 		return asRemote(err)
 	}
 	if !r.settled(name, s) && !fault.Planted("replica/serial-read-skips-open-rounds") {
-		return &rpc.RemoteError{Code: rpc.CodeUnfinished, Message: "a conditional statement on the partition isn't finished"}
+		return &rpc.RemoteError{Code: rpc.CodeUnfinished, Message: "a lightweight transaction on the partition is " +
+			"still in progress"}
 	}
 	return nil
 }

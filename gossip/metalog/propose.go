@@ -79,7 +79,7 @@ func (p *proposer) check() error {
 	e := &p.entry
 	switch e.Kind {
 	case EntryFound:
-		return invalid("the cluster is founded already")
+		return invalid("the cluster is already bootstrapped")
 	case EntrySchema:
 		change, err := schema.DecodeChange(e.Change)
 		if err != nil {
@@ -89,7 +89,7 @@ func (p *proposer) check() error {
 	}
 	raw := e.Append(nil)
 	if len(raw) > maxEntryBytes {
-		return &schema.Error{Kind: schema.ErrInvalid, Msg: fmt.Sprintf("The change takes %d bytes, at most %d are allowed", len(raw), maxEntryBytes)}
+		return &schema.Error{Kind: schema.ErrInvalid, Msg: fmt.Sprintf("The change has %d bytes, at most %d are allowed", len(raw), maxEntryBytes)}
 	}
 	if _, err := DecodeEntry(raw); err != nil {
 		return invalid("%v", err)
@@ -165,7 +165,7 @@ func (l *Log) ballotAbove(highest paxos.Ballot) paxos.Ballot {
 func (p *proposer) noQuorum() error {
 	yet := ""
 	if p.offered {
-		yet = "; the change may take effect yet"
+		yet = "; the change may still take effect"
 	}
 	return fmt.Errorf("%w; missing: %s%s", ErrNoQuorum, strings.Join(p.silent, ", "), yet)
 }
@@ -258,7 +258,8 @@ const smallChange = 256
 // roomFor refuses a change that takes the schema beyond MaxSchema. Only proposers ask: what is decided is applied by all, whatever it is.
 func (l *Log) roomFor(was, next *schema.Catalog) error {
 	if size := next.Size(); size > l.o.MaxSchema && size > was.Size()+smallChange {
-		return &schema.Error{Kind: schema.ErrInvalid, Msg: fmt.Sprintf("The schema would take %d bytes, at most %d are allowed: drop tables, columns or types that nobody needs", size, l.o.MaxSchema)}
+		return &schema.Error{Kind: schema.ErrInvalid, Msg: fmt.Sprintf("The schema would have %d bytes, "+
+			"at most %d are allowed: drop unused tables, columns or types", size, l.o.MaxSchema)}
 	}
 	return nil
 }
@@ -303,7 +304,7 @@ func (p *proposer) heardResult(ctx context.Context, st, next *State) error {
 		}
 	}
 	if count <= len(next.Voters)/2 {
-		return fmt.Errorf("the voters would change: %w", p.noQuorum())
+		return fmt.Errorf("the metadata voters would change: %w", p.noQuorum())
 	}
 	return nil
 }

@@ -248,7 +248,8 @@ func lockError(dir string, err error) error {
 // openError says what is wrong with the directory.
 func (e *Engine) openError(err error) error {
 	if pebble.IsCorruptionError(err) {
-		return fmt.Errorf("%w: open %s: %w; the files can't be trusted: see what nodedb scrub --data says, replace this node, or restore its directory", ErrCorrupt, e.dir, err)
+		return fmt.Errorf("%w: open %s: %w; the files can't be trusted: run nodedb scrub --data to inspect them, "+
+			"replace this node, or restore its directory", ErrCorrupt, e.dir, err)
 	}
 	return fmt.Errorf("storage: open %s: %w", e.dir, err)
 }
@@ -358,7 +359,7 @@ func (e *Engine) fail(err error) {
 	if !e.failed.CompareAndSwap(nil, &err) {
 		return
 	}
-	e.logger.Error("storage: the engine stops", "err", err, "dir", e.dir)
+	e.logger.Error("storage: the engine is stopping after an error", "err", err, "dir", e.dir)
 	e.fatal(err)
 }
 

@@ -278,7 +278,7 @@ func (r *reader) setBounds() (empty bool, err error) {
 		return after != nil && after.Done, nil
 	}
 	if s.Range.Start >= s.Range.End {
-		return false, fmt.Errorf("range (%d, %d] wraps: cut it in two", s.Range.Start, s.Range.End)
+		return false, fmt.Errorf("range (%d, %d] wraps around the ring: split it in two", s.Range.Start, s.Range.End)
 	}
 	r.lower, r.upper = appendRangeBounds(r.lower, r.upper, s.Storage, s.Range)
 	r.endUntil(s.Until)
@@ -444,7 +444,7 @@ func (r *reader) readRange() error {
 }
 
 func unknownMarker(key []byte) error {
-	return fmt.Errorf("%w: the key %v is no row and no header", row.ErrCorrupt, keyFormatter(key))
+	return fmt.Errorf("%w: the key %v is neither a row nor a partition header", row.ErrCorrupt, keyFormatter(key))
 }
 
 // leavePartition goes to the first entry of the next partition.

@@ -100,7 +100,7 @@ func (e *Engine) SetTables(tables map[row.StorageID]TableKind, highest row.Stora
 	next := &tableSet{kinds: make(map[row.StorageID]*table, len(tables)), highest: highest}
 	for id, kind := range tables {
 		if id == 0 || id > min(highest, maxStorageID) {
-			return fmt.Errorf("storage: SetTables: storage id %d, want 1 to the highest, %d", id, min(highest, maxStorageID))
+			return fmt.Errorf("storage: SetTables: storage id %d, expected 1 to the highest, %d", id, min(highest, maxStorageID))
 		}
 		t := old.kinds[id]
 		if t == nil {
@@ -165,7 +165,8 @@ func (e *Engine) dropTables() {
 		case <-e.drop:
 		}
 		if err := e.dropAbsent(); err != nil && e.failed.Load() == nil && !e.closing.Load() {
-			e.logger.Error("storage: dropped tables keep their space until the next schema change", "err", err, "dir", e.dir)
+			e.logger.Error("storage: cannot delete the data of dropped tables; "+
+				"retrying at the next schema change", "err", err, "dir", e.dir)
 		}
 	}
 }
