@@ -19,18 +19,22 @@ import (
 func ShellCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "shell",
-		Usage:     "ask any node, in CQL",
+		Usage:     "run CQL and SQL statements, interactively or from a script",
 		ArgsUsage: "[HOST [PORT]]",
-		Description: "Without -e or -f, and on a terminal, it is interactive: HELP lists what it knows.\n\n" +
+		Description: "On a terminal, without -e or -f, the shell is interactive: type HELP for statements and \\? for commands.\n\n" +
 			"Example: nodedb shell 127.0.0.2 -e \"SELECT * FROM ks.t LIMIT 10\" --format json",
 		OnUsageError: usageError,
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "e", Aliases: []string{"execute"}, Usage: "run `STATEMENTS` and leave"},
-			&cli.StringFlag{Name: "f", Aliases: []string{"file"}, Usage: "run the statements of `FILE` and leave; - is standard input"},
+			&cli.StringFlag{Name: "e", Aliases: []string{"execute"}, Usage: "run `STATEMENTS` and exit"},
+			&cli.StringFlag{Name: "f", Aliases: []string{"file"}, Usage: "run the statements in `FILE` and exit; - is standard input"},
 			&cli.StringFlag{Name: "k", Aliases: []string{"keyspace"}, Usage: "use `KEYSPACE`"},
-			&cli.StringFlag{Name: "format", Usage: strings.Join(shell.Formats, "|"), Value: "table"},
+			&cli.StringFlag{Name: "format", Usage: "output `FORMAT`: " + strings.Join(shell.Formats, ", "), Value: "table"},
+			&cli.StringFlag{
+				Name: "language", Value: "auto",
+				Usage: "`LANGUAGE` of SELECT: auto (CQL answers what it can, and SQL the rest) or sql",
+			},
 			&cli.DurationFlag{Name: "connect-timeout", Value: 5 * time.Second, Usage: "how long to wait for the connection"},
-			&cli.DurationFlag{Name: "request-timeout", Value: 30 * time.Second, Usage: "how long to wait for a page of an answer"},
+			&cli.DurationFlag{Name: "request-timeout", Value: 30 * time.Second, Usage: "how long to wait for each page of a result"},
 		},
 		Action: runShell,
 	}
@@ -38,13 +42,13 @@ func ShellCommand() *cli.Command {
 
 func runShell(c *cli.Context) error {
 	if c.NArg() > 2 {
-		return usage("shell takes HOST and PORT, got %q as well", c.Args().Get(2))
+		return usage("unexpected argument %q: shell accepts only HOST and PORT", c.Args().Get(2))
 	}
 	o := shell.Options{
 		Port: os.Getenv("CQLSH_PORT"), Keyspace: c.String("k"), Execute: c.String("e"), File: c.String("f"), Format: c.String("format"),
 		User: me.User, Password: me.Password, TLS: me.TLS, ConnectTimeout: c.Duration("connect-timeout"), RequestTimeout: c.Duration("request-timeout"),
 		Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, StdinTerminal: terminal(os.Stdin), StdoutTerminal: terminal(os.Stdout),
-		StderrTerminal: terminal(os.Stderr), NoColor: os.Getenv("NO_COLOR") != "", Version: version(),
+		StderrTerminal: terminal(os.Stderr), NoColor: os.Getenv("NO_COLOR") != "", Version: version(), Language: c.String("language"),
 	}
 	if o.Port == "" {
 		o.Port = me.Port
@@ -64,7 +68,7 @@ func runShell(c *cli.Context) error {
 		o.Hosts, o.Port = []string{local.LocalHost()}, cmp.Or(o.Port, strconv.Itoa(local.NativeTransportPort))
 	}
 	if _, err := strconv.ParseUint(o.Port, 10, 16); o.Port != "" && err != nil {
-		return usage("shell: want a port from 1 to 65535, got %q", o.Port)
+		return usage("invalid port %q: use a number from 1 to 65535", o.Port)
 	}
 	if c.IsSet("e") && o.Execute == "" {
 		return nil

@@ -25,7 +25,7 @@ var commandNames = []string{
 // command finds the command that a word begins. Whatever begins with a backslash is one, if only an unknown one.
 func (s *shell) command(word string) (command, bool) {
 	if strings.HasPrefix(word, `\`) {
-		return command{s.extra}, true
+		return command{s.backslashCommand}, true
 	}
 	var run func(ctx context.Context, line string) error
 	switch strings.ToUpper(word) {
@@ -42,7 +42,7 @@ func (s *shell) command(word string) (command, bool) {
 	case "TRACING":
 		run = func(_ context.Context, line string) error { return s.toggle(line, "Tracing", &s.tracing) }
 	case "EXPAND":
-		run = func(_ context.Context, line string) error { return s.toggle(line, "Expanded output", &s.expanded) }
+		run = s.expandCommand
 	case "SOURCE":
 		run = s.sourceCommand
 	case "COPY":
@@ -61,6 +61,9 @@ func (s *shell) command(word string) (command, bool) {
 
 // complete says whether all statements and commands of a text are complete: whether Return ends the input.
 func (s *shell) complete(text string) bool {
+	if _, _, ok := commandAfterUnfinished(text); ok {
+		return true
+	}
 	sp := cql.NewSplitter(text)
 	for {
 		word := sp.Word()
@@ -77,21 +80,26 @@ func (s *shell) complete(text string) bool {
 	}
 }
 
-// extra runs a command that the caller of Run added.
-func (s *shell) extra(ctx context.Context, line string) error {
-	args := strings.Fields(line)
-	i := slices.IndexFunc(s.o.Commands, func(c Command) bool { return c.Name == args[0] })
-	if i < 0 {
-		return fmt.Errorf("%s is no command here; HELP lists them", args[0])
+// commandAfterUnfinished splits an input whose last line is a backslash command, if the statement above it has no
+// semicolon. Without this, a user who forgot one would find that not even \q works.
+func commandAfterUnfinished(text string) (before, command string, ok bool) {
+	i := strings.LastIndexByte(text, '\n') + 1
+	before, command = text[:i], strings.TrimSpace(text[i:])
+	if !strings.HasPrefix(command, `\`) {
+		return "", "", false
 	}
-	c := s.o.Commands[i]
-	s.out.Flush()
-	err := c.Run(ctx, s.out, args[1:])
-	s.out.Flush()
-	if c.Hosts != nil {
-		s.hosts = c.Hosts()
+	for sp := cql.NewSplitter(before); ; {
+		switch word := sp.Word(); {
+		case word == "":
+			return "", "", false
+		case strings.HasPrefix(word, `\`) || word == "?" || slices.Contains(commandNames, strings.ToUpper(word)):
+			sp.Line()
+		default:
+			if p, open := sp.Statement(); open != "" {
+				return before[:p.Pos.Offset], command, open == "statement"
+			}
+		}
 	}
-	return err
 }
 
 // arguments are the words behind a command's own n words, in capitals.
@@ -119,20 +127,20 @@ func (s *shell) consistency(_ context.Context, line string) error {
 		s.level = level
 		return s.say("Consistency level set to %s.", level)
 	}
-	return fmt.Errorf("CONSISTENCY takes one level, such as CONSISTENCY QUORUM")
+	return fmt.Errorf("CONSISTENCY accepts one level, as in CONSISTENCY QUORUM")
 }
 
 func (s *shell) serialConsistency(_ context.Context, line string) error {
 	args := arguments(line, 1)
 	if len(args) == 0 || args[0] != "CONSISTENCY" || len(args) > 2 {
-		return fmt.Errorf("want SERIAL CONSISTENCY [SERIAL or LOCAL_SERIAL]")
+		return fmt.Errorf("usage: SERIAL CONSISTENCY [SERIAL | LOCAL_SERIAL]")
 	}
 	if len(args) == 1 {
 		return s.say("Current serial consistency level is %s.", s.serial)
 	}
 	level, err := consistency.ParseLevel(args[1])
 	if err != nil || !level.IsSerial() {
-		return fmt.Errorf("%s is no serial consistency level: want SERIAL or LOCAL_SERIAL", args[1])
+		return fmt.Errorf("%s is not a serial consistency level: use SERIAL or LOCAL_SERIAL", args[1])
 	}
 	s.serial, s.serialGiven = level, true
 	return s.say("Serial consistency level set to %s.", level)
@@ -143,7 +151,7 @@ func (s *shell) pagingCommand(_ context.Context, line string) error {
 	switch {
 	case len(args) == 0:
 	case len(args) > 1:
-		return fmt.Errorf("want PAGING, PAGING ON, PAGING OFF or PAGING rows")
+		return fmt.Errorf("usage: PAGING [ON | OFF | rows]")
 	case args[0] == "ON":
 		s.paging = true
 	case args[0] == "OFF":
@@ -151,14 +159,14 @@ func (s *shell) pagingCommand(_ context.Context, line string) error {
 	default:
 		n, err := strconv.Atoi(args[0])
 		if err != nil || n < 1 || n > maxPageSize {
-			return fmt.Errorf("PAGING %s: want ON, OFF, or rows a page from 1 to %d", args[0], maxPageSize)
+			return fmt.Errorf("invalid value %s for PAGING: use ON, OFF, or a page size from 1 to %d", args[0], maxPageSize)
 		}
 		s.paging, s.pageSize = true, n
 	}
 	if !s.paging {
-		return s.say("Paging is off: results are shown without a stop.")
+		return s.say("Paging is off: results are shown without pausing.")
 	}
-	return s.say("Paging is on, %d rows a page.", s.pageSize)
+	return s.say("Paging is on, %d rows per page.", s.pageSize)
 }
 
 // toggle is ON, OFF, or a question.
@@ -171,7 +179,7 @@ func (s *shell) toggle(line, what string, value *bool) error {
 	case len(args) == 1 && args[0] == "OFF":
 		*value = false
 	default:
-		return fmt.Errorf("want ON or OFF")
+		return fmt.Errorf("invalid value %s: use ON or OFF", strings.Join(args, " "))
 	}
 	if *value {
 		return s.say("%s is on.", what)
@@ -185,14 +193,14 @@ const maxSources = 16
 func (s *shell) sourceCommand(ctx context.Context, line string) error {
 	file, rest, err := quotedFile(strings.TrimSpace(line[len("SOURCE"):]))
 	if err != nil || rest != "" {
-		return fmt.Errorf("want SOURCE 'file'")
+		return fmt.Errorf("usage: SOURCE 'file'")
 	}
 	path, err := filepath.Abs(file)
 	if err != nil {
 		return err
 	}
 	if slices.Contains(s.source, path) || len(s.source) == maxSources {
-		return fmt.Errorf("%s: files that SOURCE each other, or %d deep", file, maxSources)
+		return fmt.Errorf("cannot run %s: files SOURCE each other, or are nested more than %d deep", file, maxSources)
 	}
 	script, err := readScript(file)
 	if err != nil {
@@ -207,7 +215,7 @@ func (s *shell) sourceCommand(ctx context.Context, line string) error {
 // quotedFile reads a file's name, in single quotes or plain, off the front of a text.
 func quotedFile(text string) (file, rest string, err error) {
 	if text == "" {
-		return "", "", fmt.Errorf("a file's name is missing")
+		return "", "", fmt.Errorf("the file name is missing")
 	}
 	if text[0] != '\'' {
 		file, rest, _ = strings.Cut(text, " ")
@@ -223,13 +231,13 @@ func quotedFile(text string) (file, rest string, err error) {
 		}
 		return strings.ReplaceAll(text[1:i], "''", "'"), strings.TrimSpace(text[i+1:]), nil
 	}
-	return "", "", fmt.Errorf("the file's name is not closed by a quote")
+	return "", "", fmt.Errorf("the file name has no closing quote")
 }
 
 func (s *shell) showCommand(ctx context.Context, line string) error {
 	args := arguments(line, 1)
 	if len(args) == 0 {
-		return fmt.Errorf("want SHOW VERSION, SHOW HOST or SHOW SESSION trace-id")
+		return fmt.Errorf("usage: SHOW VERSION, SHOW HOST or SHOW SESSION trace-id")
 	}
 	switch {
 	case args[0] == "VERSION" && len(args) == 1:
@@ -249,12 +257,12 @@ func (s *shell) showCommand(ctx context.Context, line string) error {
 		}
 		return s.showTrace(ctx, id)
 	}
-	return fmt.Errorf("SHOW %s: want SHOW VERSION, SHOW HOST or SHOW SESSION trace-id", strings.Join(args, " "))
+	return fmt.Errorf("cannot show %s: use SHOW VERSION, SHOW HOST or SHOW SESSION trace-id", strings.Join(args, " "))
 }
 
 func (s *shell) clusterName() string {
 	if s.server.cluster == "" {
-		return "a cluster without a name"
+		return "an unnamed cluster"
 	}
 	return s.server.cluster
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
@@ -17,6 +18,10 @@ type catalog struct {
 	indexes map[string][]string        // by keyspace
 	columns map[string]map[string]bool // by keyspace.table
 	read    time.Time
+
+	views     map[string][]string // by keyspace; both kinds
+	functions map[string][]string // by keyspace; user-defined, with aggregates
+	roles     func() []string     // asks the server at its first call; a refusal may be audited, so it is not asked in vain
 }
 
 const (
@@ -34,6 +39,7 @@ func (s *shell) catalogNow(ctx context.Context) *catalog {
 	ctx, cancel := context.WithTimeout(ctx, catalogWait)
 	defer cancel()
 	c := &catalog{tables: make(map[string][]string), columns: make(map[string]map[string]bool), read: time.Now()}
+	c.roles = sync.OnceValue(s.roleNames)
 	s.names = c
 	_, keyspaces, err := s.rows(ctx, "SELECT keyspace_name FROM system_schema.keyspaces")
 	if err != nil {
@@ -46,7 +52,30 @@ func (s *shell) catalogNow(ctx context.Context) *catalog {
 	if err != nil {
 		return c
 	}
-	for _, r := range columns {
+	c.addColumns(columns)
+	c.indexes = s.namesByKeyspace(ctx, "SELECT keyspace_name, index_name FROM system_schema.indexes")
+	c.functions = s.namesByKeyspace(ctx, "SELECT keyspace_name, function_name FROM system_schema.functions",
+		"SELECT keyspace_name, aggregate_name FROM system_schema.aggregates")
+	c.views = s.namesByKeyspace(ctx, relationQueries[kindView])
+	if len(c.views) > 0 {
+		_, columns, _ := s.rows(ctx, viewColumnsQuery) // without them, the views' names are still completed
+		c.addColumns(columns)
+	}
+	for keyspace, names := range s.namesByKeyspace(ctx, relationQueries[kindMaterialized]) {
+		c.views[keyspace] = append(c.views[keyspace], names...)
+	}
+	for keyspace, names := range c.views {
+		c.tables[keyspace] = append(c.tables[keyspace], names...)
+	}
+	return c
+}
+
+const viewColumnsQuery = "SELECT table_schema, table_name, column_name FROM information_schema.columns " +
+	"JOIN information_schema.tables USING (table_schema, table_name) WHERE table_type = 'VIEW'"
+
+// addColumns takes rows of keyspace, table and column.
+func (c *catalog) addColumns(rows [][][]byte) {
+	for _, r := range rows {
 		keyspace, table := string(r[0]), string(r[1])
 		key := keyspace + "." + table
 		if c.columns[key] == nil {
@@ -55,38 +84,59 @@ func (s *shell) catalogNow(ctx context.Context) *catalog {
 		}
 		c.columns[key][string(r[2])] = true
 	}
-	_, indexes, err := s.rows(ctx, "SELECT keyspace_name, index_name FROM system_schema.indexes")
-	if err != nil {
-		return c
-	}
-	c.indexes = make(map[string][]string)
-	for _, r := range indexes {
-		c.indexes[string(r[0])] = append(c.indexes[string(r[0])], string(r[1]))
-	}
-	return c
 }
 
-// completion gives what may stand at the end of a text, and the start of it that is there already.
-func (s *shell) completion(c *catalog, text string) (candidates []string, typed string) {
+// namesByKeyspace runs queries for a keyspace and a name. A query that fails adds no names.
+func (s *shell) namesByKeyspace(ctx context.Context, queries ...string) map[string][]string {
+	names := make(map[string][]string)
+	for _, query := range queries {
+		_, rows, _ := s.rows(ctx, query)
+		for _, r := range rows {
+			names[string(r[0])] = append(names[string(r[0])], string(r[1]))
+		}
+	}
+	return names
+}
+
+// roleNames lists the roles that the user may see.
+func (s *shell) roleNames() (names []string) {
+	ctx, cancel := context.WithTimeout(context.Background(), catalogWait)
+	defer cancel()
+	_, rows, _ := s.rows(ctx, "LIST ROLES") // a refusal means no names
+	for _, r := range rows {
+		names = append(names, quote(string(r[0])))
+	}
+	return names
+}
+
+// completion returns the candidates for the word that ends a text, and the part of the word that is typed already.
+// after is the input behind the cursor, which may name the tables.
+func (s *shell) completion(c *catalog, text, after string) (candidates []string, typed string) {
 	at := len(text)
 	for at > 0 && (isWordByte(text[at-1]) || text[at-1] == '.' || text[at-1] == '"' || text[at-1] == '\\') {
 		at--
 	}
 	typed = text[at:]
-	words := strings.FieldsFunc(strings.ToUpper(text[:at]), func(r rune) bool { return r != '_' && r != '.' && r != '"' && !isWordByte(byte(r)) })
 	if open := cql.Split(text[:at]).Open; open == "string" || open == "comment" {
 		return nil, typed
 	}
-	// Only the last statement counts.
-	if i := strings.LastIndexByte(text[:at], ';'); i >= 0 {
-		words = strings.FieldsFunc(strings.ToUpper(text[i:at]), func(r rune) bool { return r != '_' && r != '.' && r != '"' && !isWordByte(byte(r)) })
-	}
-	for _, w := range s.possible(c, words, text, typed) {
+	from := strings.LastIndexByte(text[:at], ';') + 1 // only the statement at the cursor counts
+	after, _, _ = strings.Cut(after, ";")
+	words := wordsOf(strings.ToUpper(text[from:at]))
+	for _, w := range s.possible(c, words, text[from:]+after, typed) {
+		if printable(w) != w { // a name must not send control characters to the terminal
+			continue
+		}
 		if len(w) > len(typed) && strings.EqualFold(w[:len(typed)], typed) {
 			candidates = append(candidates, sameCase(w, typed))
 		}
 	}
 	return unique(candidates), typed
+}
+
+// wordsOf splits a text into keywords, commands and names with their qualifiers.
+func wordsOf(text string) []string {
+	return strings.FieldsFunc(text, func(r rune) bool { return !strings.ContainsRune(`_."\`, r) && !isWordByte(byte(r)) })
 }
 
 // unique drops what comes a second time.
@@ -112,18 +162,31 @@ func (s *shell) possible(c *catalog, words []string, text, typed string) []strin
 	if len(words) == 0 {
 		return s.beginnings()
 	}
-	last := words[len(words)-1]
+	if names, ok := s.possibleForRoles(c, words, typed); ok {
+		return names
+	}
+	first, last := words[0], words[len(words)-1]
 	switch last {
 	case "USE", "KEYSPACE":
 		return append(c.keyspaces(), "IF")
-	case "FROM", "INTO", "UPDATE", "TABLE", "TRUNCATE", "COPY", "DESCRIBE", "DESC":
+	case `\DT`, `\DV`:
+		return c.keyspaces()
+	case "DESC":
+		if len(words) > 1 { // of ORDER BY
+			break
+		}
+		fallthrough
+	case "FROM", "JOIN", "INTO", "UPDATE", "TABLE", "TRUNCATE", "COPY", "DESCRIBE", `\D`:
 		return append(s.namesIn(c.tables, typed), behind[last]...)
-	case "INDEX":
-		if words[0] != "CREATE" {
-			return append(s.namesIn(c.indexes, typed), "IF")
+	case "INDEX", "VIEW", "FUNCTION", "AGGREGATE":
+		if first != "CREATE" {
+			all := map[string]map[string][]string{"INDEX": c.indexes, "VIEW": c.views, "FUNCTION": c.functions, "AGGREGATE": c.functions}
+			return append(s.namesIn(all[last], typed), "IF")
 		}
 	case "ON":
-		return s.namesIn(c.tables, typed)
+		if !slices.Contains(words, "JOIN") && slices.Contains(words, "INDEX") {
+			return s.namesIn(c.tables, typed)
+		}
 	case "CONSISTENCY":
 		return levels()
 	case "HELP":
@@ -132,39 +195,97 @@ func (s *shell) possible(c *catalog, words []string, text, typed string) []strin
 	if list, ok := behind[last]; ok && (len(words) == 1 || last == "INDEX") {
 		return list
 	}
-	return slices.Concat(c.columnsIn(s.keyspace, text), functions, keywords)
+	if dot := strings.LastIndexByte(typed, '.'); dot >= 0 {
+		return append(c.qualifiedColumns(s.keyspace, text, typed[:dot]), s.functionCalls(c, typed)...)
+	}
+	return slices.Concat(c.columnsIn(s.keyspace, text), s.functionCalls(c, typed), functions, keywords)
+}
+
+// possibleForRoles completes the statements about roles and permissions; ok is false for other statements.
+func (s *shell) possibleForRoles(c *catalog, words []string, typed string) (names []string, ok bool) {
+	first, last := words[0], words[len(words)-1]
+	if len(words) == 2 && (last == "ROLE" || last == "USER") && (first == "ALTER" || first == "DROP") {
+		return append(slices.Clone(c.roles()), "IF"), true
+	}
+	if first != "GRANT" && first != "REVOKE" && first != "LIST" {
+		return nil, false
+	}
+	permissions := strings.Split(permissionList, ", ")
+	switch last {
+	case "TO", "FROM", "OF", "ROLE":
+		return c.roles(), true
+	case "ON":
+		return append(s.namesIn(c.tables, typed), "ALL", "FUNCTION", "KEYSPACE", "ROLE", "TABLE"), true
+	case "KEYSPACE", "TABLE", "FUNCTION":
+		return nil, false
+	case "ALL":
+		return []string{"FUNCTIONS", "KEYSPACES", "ON", "PERMISSIONS", "ROLES"}, true
+	case "LIST":
+		return append(permissions, "ROLES", "USERS"), true
+	case "GRANT", "REVOKE":
+		return append(permissions, c.roles()...), true
+	}
+	return append(permissions, "FROM", "NORECURSIVE", "OF", "ON", "TO"), true
+}
+
+// functionCalls are the user-defined functions of the keyspace that is typed or in use.
+func (s *shell) functionCalls(c *catalog, typed string) (calls []string) {
+	for _, name := range s.namesIn(c.functions, typed) {
+		if !strings.HasSuffix(name, ".") {
+			calls = append(calls, name+"(")
+		}
+	}
+	return calls
 }
 
 // keywords that are worth completing; the statements' first words are in beginnings.
-var keywords = strings.Fields(`ADD ALLOW AND APPLY AS ASC BATCH BEGIN BETWEEN BY CAST CLUSTERING CONTAINS COUNTER DELETE DESC DISTINCT DROP EXISTS
-FILTERING FROM FROZEN GROUP IF IN INSERT INTO IS JSON KEY KEYSPACE LIKE LIMIT LIST MAP NOT NULL ORDER PARTITION PER PRIMARY RENAME SELECT SET STATIC TABLE
-TEXT TIMESTAMP TO TTL TYPE UNLOGGED UPDATE USING VALUES VECTOR WHERE WITH
-ascii bigint blob boolean date decimal double duration float inet int smallint text time timestamp timeuuid tinyint uuid varchar varint`)
+var keywords = strings.Fields(`ADD ALL ALLOW ANALYZE AND ANN APPLY AS ASC BATCH BEGIN BETWEEN BY CALLED CASE CAST CLUSTERING
+CONTAINS COUNTER CROSS DELETE DESC DISTINCT DROP ELSE END EXCEPT EXISTS FILTERING FINALFUNC FROM FROZEN FULL FUNCTION GROUP
+HAVING IF ILIKE IN INITCOND INNER INPUT INSERT INTERSECT INTO IS JOIN JSON KEY KEYSPACE LANGUAGE LEFT LIKE LIMIT LIST LOGIN
+MAP NOT NULL OFFSET ON OR ORDER OVER PARTITION PASSWORD PER PRIMARY RECURSIVE RENAME RETURNS RIGHT SELECT SET SFUNC STATIC
+STYPE SUPERUSER TABLE TEXT THEN TIMESTAMP TO TTL TYPE UNION UNLOGGED UPDATE USING VALUES VECTOR VIEW WHEN WHERE WITH
+ascii bigint blob boolean date decimal double duration float inet int javascript smallint text time timestamp timeuuid
+tinyint uuid varchar varint`)
+
+var describable = strings.Fields(`AGGREGATE AGGREGATES CLUSTER FULL FUNCTION FUNCTIONS INDEX KEYSPACE KEYSPACES
+MATERIALIZED SCHEMA TABLE TABLES TYPE TYPES`)
 
 // behind are words that follow another.
 var behind = map[string][]string{
-	"DESCRIBE": {"CLUSTER", "FULL", "INDEX", "KEYSPACE", "KEYSPACES", "SCHEMA", "TABLE", "TABLES", "TYPE", "TYPES"},
-	"DESC":     {"CLUSTER", "FULL", "INDEX", "KEYSPACE", "KEYSPACES", "SCHEMA", "TABLE", "TABLES", "TYPE", "TYPES"},
+	"DESCRIBE": describable,
+	"DESC":     describable,
 	"TABLE":    {"IF"},
 	"TRUNCATE": {"TABLE"},
 	"PAGING":   {"ON", "OFF"},
 	"TRACING":  {"ON", "OFF"},
-	"EXPAND":   {"ON", "OFF"},
+	"EXPAND":   {"ON", "OFF", "AUTO"},
 	"SERIAL":   {"CONSISTENCY"},
 	"SHOW":     {"HOST", "SESSION", "VERSION"},
-	"CREATE":   {"CUSTOM INDEX", "INDEX", "KEYSPACE", "TABLE", "TYPE"},
-	"INDEX":    {"IF", "ON"},
-	"ALTER":    {"KEYSPACE", "TABLE", "TYPE"},
-	"DROP":     {"INDEX", "KEYSPACE", "TABLE", "TYPE"},
+	"EXPLAIN":  {"ANALYZE", "SELECT", "WITH"},
+	"CREATE": {
+		"AGGREGATE", "CUSTOM INDEX", "FUNCTION", "INDEX", "KEYSPACE", "MATERIALIZED VIEW", "OR REPLACE", "ROLE", "TABLE", "TYPE", "VIEW",
+	},
+	"INDEX":     {"IF", "ON"},
+	"ALTER":     {"KEYSPACE", "MATERIALIZED VIEW", "ROLE", "TABLE", "TYPE"},
+	"DROP":      {"AGGREGATE", "FUNCTION", "INDEX", "KEYSPACE", "MATERIALIZED VIEW", "ROLE", "TABLE", "TYPE", "VIEW"},
+	`\X`:        {"on", "off", "auto"},
+	`\TIMING`:   {"on", "off"},
+	`\FORMAT`:   Formats,
+	`\LANGUAGE`: Languages,
 }
 
 // functions that are often typed; the parenthesis is part of what is completed.
-var functions = []string{"avg(", "count(", "max(", "min(", "now()", "sum(", "token(", "ttl(", "uuid()", "writetime("}
+var functions = strings.Fields(`abs( array_agg( avg( coalesce( count( date_trunc( dense_rank() extract( lag( lead( length(
+lower( max( median( min( now() nullif( percentile_cont( rank() replace( round( row_number() stddev( string_agg( substr(
+sum( token( ttl( unnest( upper( uuid() writetime(`)
 
 // beginnings are the words that begin a statement or command.
 func (s *shell) beginnings() []string {
-	words := []string{"ALTER", "BEGIN", "CREATE", "DELETE", "DROP", "INSERT", "SELECT", "TRUNCATE", "UPDATE", "USE"}
+	words := strings.Fields("ALTER BEGIN CREATE DELETE DROP EXPLAIN GRANT INSERT LIST REVOKE SELECT TRUNCATE UPDATE USE WITH")
 	words = append(words, commandNames...)
+	for _, b := range s.backslashes() {
+		words = append(words, b.name)
+	}
 	for _, c := range s.o.Commands {
 		words = append(words, c.Name)
 	}
@@ -207,16 +328,53 @@ func (s *shell) namesIn(all map[string][]string, typed string) []string {
 	return names
 }
 
+// tableNamed returns the key in columns of the table that a word names.
+func (c *catalog) tableNamed(keyspace, word string) (key string, ok bool) {
+	parts := strings.Split(word, ".")
+	for i, part := range parts {
+		if parts[i] = unquoted(part); parts[i] == part {
+			parts[i] = strings.ToLower(part)
+		}
+	}
+	if len(parts) == 1 {
+		parts = []string{keyspace, parts[0]}
+	}
+	key = strings.Join(parts, ".")
+	_, ok = c.columns[key]
+	return key, ok
+}
+
+// qualifiedColumns returns qualifier.column for each column of the table that a statement calls qualifier: by an
+// alias, or by its name.
+func (c *catalog) qualifiedColumns(keyspace, statement, qualifier string) (names []string) {
+	found, _ := c.tableNamed(keyspace, qualifier)
+	words := slices.DeleteFunc(wordsOf(statement), func(w string) bool { return strings.EqualFold(w, "AS") })
+	for i, w := range words {
+		key, ok := c.tableNamed(keyspace, w)
+		if !ok {
+			continue
+		}
+		if strings.EqualFold(w[strings.LastIndexByte(w, '.')+1:], qualifier) {
+			found = key
+			break
+		}
+		if i+1 < len(words) && strings.EqualFold(words[i+1], qualifier) {
+			found = key
+		}
+	}
+	for name := range c.columns[found] {
+		names = append(names, qualifier+"."+quote(name))
+	}
+	slices.Sort(names)
+	return names
+}
+
 // columnsIn are the columns of the tables that a text names, or of all of the keyspace in use when it names none.
 func (c *catalog) columnsIn(keyspace, text string) []string {
 	named := make(map[string]bool)
-	for _, w := range strings.FieldsFunc(text, func(r rune) bool { return r != '_' && r != '.' && r != '"' && !isWordByte(byte(r)) }) {
-		w = strings.ToLower(strings.ReplaceAll(w, `"`, ""))
-		if _, ok := c.columns[w]; ok {
-			named[w] = true
-		}
-		if _, ok := c.columns[keyspace+"."+w]; ok {
-			named[keyspace+"."+w] = true
+	for _, w := range wordsOf(text) {
+		if key, ok := c.tableNamed(keyspace, w); ok {
+			named[key] = true
 		}
 	}
 	var names []string

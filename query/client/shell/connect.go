@@ -42,6 +42,7 @@ type server struct {
 func (s *shell) dialWire(ctx context.Context, addr string) (session, error) {
 	c, err := wire.Dial(ctx, addr, wire.ClientOptions{
 		User: s.o.User, Password: s.o.Password, TLS: s.o.TLS, ConnectTimeout: s.o.ConnectTimeout, Driver: "nodedb shell",
+		ReportEngine: true,
 	})
 	if err != nil {
 		return nil, err // not a nil *Client in an interface
@@ -63,13 +64,13 @@ func (s *shell) address(host string) string {
 // connect connects to the first host that answers, of the preferred ones and then of the others known. The error is that of the first host.
 func (s *shell) connect(ctx context.Context) error {
 	if len(s.hosts) == 0 {
-		return errors.New("there is no host to connect to")
+		return errors.New("no host to connect to")
 	}
 	var first error
 	for _, host := range s.hosts {
 		conn, err := s.dial(ctx, s.address(host))
 		if err == nil {
-			s.conn = conn
+			s.conn, s.inSQL = conn, false
 			s.learn(ctx)
 			return nil
 		}
@@ -125,7 +126,7 @@ func (s *shell) connected(ctx context.Context) error {
 	old := s.conn.Addr()
 	s.conn.Close()
 	if err := s.connect(ctx); err != nil {
-		return fmt.Errorf("the connection to %s is lost, and no other node answers: %w", old, err)
+		return fmt.Errorf("lost the connection to %s, and no other node is reachable: %w", old, err)
 	}
 	if !s.hungUp || old != s.conn.Addr() {
 		s.note("The connection to %s was lost; now connected to %s.", old, s.conn.Addr())

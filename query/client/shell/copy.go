@@ -44,7 +44,7 @@ type copyOptions struct {
 	beginToken, endToken string
 }
 
-const copyUsage = "want COPY table [(columns)] TO 'file' or FROM 'file' [WITH HEADER = true AND …]; HELP COPY tells more"
+const copyUsage = "usage: COPY table [(columns)] TO | FROM 'file' [WITH HEADER = true AND …]; see HELP COPY"
 
 func (s *shell) copyCommand(ctx context.Context, line string) error {
 	plan, err := s.copyPlan(line)
@@ -72,7 +72,7 @@ func (s *shell) copyPlan(line string) (*copyPlan, error) {
 		return nil, errors.New(copyUsage)
 	}
 	if keyspace == "" {
-		return nil, fmt.Errorf("there is no keyspace: USE one, or write keyspace.%s", table)
+		return nil, fmt.Errorf("no keyspace is selected: run USE, or write keyspace.%s", table)
 	}
 	c.keyspace, c.name = keyspace, table
 	c.table = quote(keyspace) + "." + quote(table)
@@ -184,7 +184,7 @@ func (w *words) quoted(q byte) string {
 		b.WriteByte(w.rest[i])
 	}
 	if w.err == nil {
-		w.err = fmt.Errorf("a quote is not closed")
+		w.err = fmt.Errorf("COPY has a string without a closing quote")
 	}
 	w.rest = ""
 	return ""
@@ -198,7 +198,7 @@ func (w *words) options(o *copyOptions) {
 			return
 		}
 		if !w.symbol("=") {
-			w.err = fmt.Errorf("COPY option %s: want %s = value", name, name)
+			w.err = fmt.Errorf("COPY option %s has no value: write %s = value", name, name)
 			return
 		}
 		if err := o.set(name, w.value()); err != nil {
@@ -222,7 +222,7 @@ func (o *copyOptions) set(name, value string) (err error) {
 			value = "\t"
 		}
 		if len(value) != 1 {
-			err = errors.New("want one character")
+			err = errors.New("expected one character")
 		} else {
 			o.delimiter = value[0]
 		}
@@ -231,7 +231,7 @@ func (o *copyOptions) set(name, value string) (err error) {
 	case "PAGESIZE":
 		o.pageSize, err = strconv.Atoi(value)
 		if err == nil && (o.pageSize < 1 || o.pageSize > maxPageSize) {
-			err = fmt.Errorf("want 1 to %d", maxPageSize)
+			err = fmt.Errorf("expected a number from 1 to %d", maxPageSize)
 		}
 	case "MAXROWS":
 		o.maxRows, err = strconv.ParseInt(value, 10, 64)
@@ -254,8 +254,7 @@ func (o *copyOptions) set(name, value string) (err error) {
 		if known, err = o.setOfCqlsh(name, value); known {
 			break
 		}
-		return fmt.Errorf("COPY option %s is none of HEADER, DELIMITER, NULL, PAGESIZE, MAXROWS, SKIPROWS, TTL, ERRFILE, DATES, DECIMAL, ENCODING, ESCAPE, FORMAT, SHEET, "+
-			"MAXREJECTS, SKIPUNKNOWN and the other options of cqlsh", name)
+		return fmt.Errorf("unknown COPY option %s: HELP COPY lists the options", name)
 	}
 	if err != nil {
 		return fmt.Errorf("COPY option %s = %s: %w", name, value, err)
@@ -409,7 +408,7 @@ func (s *shell) copyFrom(ctx context.Context, c *copyPlan) error {
 		return fmt.Errorf("%d of %d rows were rejected", sum.Rejects, sum.Rows+sum.Rejects)
 	}
 	if errors.Is(err, files.ErrDoubt) {
-		return fmt.Errorf("%w (with COPY: WITH DATES = 'dmy', DECIMAL = ',' and so on)", err)
+		return fmt.Errorf("%w (in COPY, write these as options, such as WITH DATES = 'dmy' AND DECIMAL = ',')", err)
 	}
 	return err
 }

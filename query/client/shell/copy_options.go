@@ -106,7 +106,7 @@ func (s *shell) tokenRestriction(ctx context.Context, c *copyPlan) (string, erro
 		}
 	}
 	if len(byPosition) == 0 {
-		return "", errors.Join(res.Err(), fmt.Errorf("there is no table %s", c.table))
+		return "", errors.Join(res.Err(), fmt.Errorf("table %s does not exist", c.table))
 	}
 	var key, bounds []string
 	for i := range len(byPosition) {
@@ -144,7 +144,7 @@ func (s *shell) applyColumnOptions(ctx context.Context, c *copyPlan, o *load.Opt
 	for _, name := range skipped {
 		i := slices.Index(o.Columns, name)
 		if i < 0 {
-			return fmt.Errorf("SKIPCOLS names %s, which is none of the columns %s", name, strings.Join(o.Columns, ", "))
+			return fmt.Errorf("SKIPCOLS names %s, which is not one of the columns %s", name, strings.Join(o.Columns, ", "))
 		}
 		o.Columns[i] = "-"
 	}

@@ -42,7 +42,7 @@ func parseTimeFormat(text string) (*timeFormat, error) {
 				layouts, ok = directives[text[i]]
 			}
 			if !ok {
-				return nil, fmt.Errorf("the directives are %s", "%Y %y %m %d %j %H %I %M %S %f %p %b %B %a %A %z %F %T %%")
+				return nil, fmt.Errorf("unknown directive: use %s", "%Y %y %m %d %j %H %I %M %S %f %p %b %B %a %A %z %F %T %%")
 			}
 		}
 		f.written += layouts[0]

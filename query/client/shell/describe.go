@@ -25,7 +25,7 @@ const (
 func (s *shell) describe(ctx context.Context, line string) error {
 	parsed, err := cql.Parse(line)
 	if err != nil {
-		return fmt.Errorf("%w; HELP DESCRIBE tells more", err)
+		return fmt.Errorf("%w; see HELP DESCRIBE", err)
 	}
 	if err := s.connected(ctx); err != nil {
 		return err
@@ -175,7 +175,7 @@ func (s *shell) describeHere(ctx context.Context, d *cql.Describe) error {
 			keyspace = d.Name.Name
 		}
 		if keyspace == "" {
-			return errors.New("there is no keyspace: USE one, or name it")
+			return errors.New("no keyspace is selected: run USE, or name the keyspace")
 		}
 		return s.describeKeyspace(ctx, keyspace, d.Only)
 	case "TABLE":
@@ -185,7 +185,7 @@ func (s *shell) describeHere(ctx context.Context, d *cql.Describe) error {
 	case "":
 		return s.describeAny(ctx, d, keyspace)
 	}
-	return fmt.Errorf("this server doesn't answer DESCRIBE, and the shell itself can't describe %s", strings.ToLower(d.What))
+	return fmt.Errorf("cannot describe %s: the server does not support DESCRIBE; query system_schema instead", strings.ToLower(d.What))
 }
 
 // listOf lists the names that a statement gives, of one keyspace or ("") of all.
@@ -218,7 +218,7 @@ func (s *shell) describeAny(ctx context.Context, d *cql.Describe, keyspace strin
 		err = s.describeType(ctx, keyspace, d.Name.Name)
 	}
 	if errors.Is(err, errNotFound) {
-		return fmt.Errorf("%s is no keyspace, table or type", d.Name)
+		return fmt.Errorf("no keyspace, table or type is named %s", d.Name)
 	}
 	return err
 }

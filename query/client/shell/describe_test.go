@@ -69,8 +69,8 @@ func TestDescribeHere(t *testing.T) {
 	}
 	golden(t, "describe", stdout)
 	for statement, want := range map[string]string{
-		"DESCRIBE TABLE nyc.nope": "table nyc.nope: not found", "DESCRIBE KEYSPACE nope": "keyspace nope: not found", "DESCRIBE nope": "nope is no keyspace, table or type",
-		"DESCRIBE INDEX i": "the shell itself can't describe index", "DESCRIBE KEYSPACE": "there is no keyspace", "DESCRIBE SELECT": "HELP DESCRIBE",
+		"DESCRIBE TABLE nyc.nope": "table nyc.nope: not found", "DESCRIBE KEYSPACE nope": "keyspace nope: not found", "DESCRIBE nope": "no keyspace, table or type is named nope",
+		"DESCRIBE INDEX i": "cannot describe index", "DESCRIBE KEYSPACE": "no keyspace is selected", "DESCRIBE SELECT": "HELP DESCRIBE",
 	} {
 		if strings.HasSuffix(statement, " nope") && !strings.Contains(statement, "KEYSPACE ") {
 			statement = "USE nyc; " + statement
@@ -145,17 +145,17 @@ func TestCopyPlan(t *testing.T) {
 		t.Errorf("%+v", c)
 	}
 	for line, want := range map[string]string{
-		"COPY": "want COPY", "COPY t": "want COPY", "COPY t TO": "want COPY", "COPY t (a TO 'x'": "want COPY", "COPY t TO 'x": "not closed",
-		"COPY t TO STDIN x": "want COPY", "COPY t TO 'x' WITH": "want COPY", "COPY t TO 'x' WITH HEADER": "want HEADER = value",
-		"COPY t TO 'x' WITH HEADER = maybe": "HEADER = maybe", "COPY t TO 'x' WITH DELIMITER = 'ab'": "one character", "COPY t TO 'x' WITH FROB = 1": "FROB is none of",
-		"COPY t TO 'x' WITH PAGESIZE = 0": "want 1 to", "COPY t TO 'x' trailing": "want COPY", "COPY select.t TO 'x' y": "want COPY",
+		"COPY": "usage: COPY", "COPY t": "usage: COPY", "COPY t TO": "usage: COPY", "COPY t (a TO 'x'": "usage: COPY", "COPY t TO 'x": "closing quote",
+		"COPY t TO STDIN x": "usage: COPY", "COPY t TO 'x' WITH": "usage: COPY", "COPY t TO 'x' WITH HEADER": "write HEADER = value",
+		"COPY t TO 'x' WITH HEADER = maybe": "HEADER = maybe", "COPY t TO 'x' WITH DELIMITER = 'ab'": "one character", "COPY t TO 'x' WITH FROB = 1": "unknown COPY option FROB",
+		"COPY t TO 'x' WITH PAGESIZE = 0": "from 1 to", "COPY t TO 'x' trailing": "usage: COPY", "COPY select.t TO 'x' y": "usage: COPY",
 	} {
 		if _, err := s.copyPlan(line); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", line, err)
 		}
 	}
 	s.keyspace = ""
-	if _, err := s.copyPlan("COPY t TO 'x'"); err == nil || !strings.Contains(err.Error(), "USE one") {
+	if _, err := s.copyPlan("COPY t TO 'x'"); err == nil || !strings.Contains(err.Error(), "run USE") {
 		t.Errorf("without a keyspace: %v", err)
 	}
 }

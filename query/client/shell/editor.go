@@ -57,7 +57,7 @@ func newEditor(s *shell) *editor {
 	e.rl.Completer = e.completions
 	h, err := openHistory(s.o.HistoryFile)
 	if err != nil {
-		s.note("The history is not kept: %v", err)
+		s.note("Cannot save the command history: %v", err)
 		h.file = ""
 	}
 	e.rl.History.Add("nodedb", h)
@@ -65,8 +65,9 @@ func newEditor(s *shell) *editor {
 }
 
 func (e *editor) completions(line []rune, cursor int) readline.Completions {
-	text := string(line[:min(cursor, len(line))])
-	candidates, typed := e.shell.completion(e.shell.catalogNow(context.Background()), text)
+	cursor = min(cursor, len(line))
+	text := string(line[:cursor])
+	candidates, typed := e.shell.completion(e.shell.catalogNow(context.Background()), text, string(line[cursor:]))
 	// readline matches against all that stands behind the last blank: (na in SELECT max(na.
 	before := text[strings.LastIndexAny(text, " \t\n")+1:]
 	before = before[:max(0, len(before)-len(typed))]
@@ -81,7 +82,6 @@ func (e *editor) completions(line []rune, cursor int) readline.Completions {
 func (e *editor) Input(prompt, continuation string) (string, error) {
 	e.first, e.more = prompt, continuation
 	e.takeKeys()
-	_ = e.rl.Config.Set("multiline-column-custom", continuation)
 	e.rl.Line().Set()
 	e.beginLine()
 	e.below, e.row = 1, 0
@@ -103,8 +103,13 @@ func (e *editor) beginLine() { fmt.Fprint(os.Stdout, "\r\x1b[K\n\x1b[A") }
 // row where there is none; without the probe it doesn't know. It is called at the beginning of every frame, which is written at its end, so the cursor
 // still stands where the last frame left it. Index (ESC D) goes down, scrolls at the bottom, and keeps the column.
 func (e *editor) reserve() {
-	width := terminalWidth()
+	width, _ := terminalSize()
 	text := *e.rl.Line()
+	marks := e.more
+	if e.rows(text, width) > strings.Count(string(text), "\n") {
+		marks = "" // readline would draw the continuation marks over the text of a line that wraps
+	}
+	_ = e.rl.Config.Set("multiline-column-custom", marks)
 	if need := e.rows(text, width) + 1; need > e.below {
 		n := need - e.row
 		fmt.Fprintf(os.Stdout, "%s\x1b[%dA", strings.Repeat("\x1bD", n), n)
@@ -122,12 +127,12 @@ func (e *editor) rows(text []rune, width int) int {
 	return n
 }
 
-// terminalWidth in columns; 80 where it isn't known.
-func terminalWidth() int {
-	if width, _, err := term.GetSize(int(os.Stdout.Fd())); err == nil && width > 0 {
-		return width
+// terminalSize returns the terminal's size in characters, or 80 by 24 if it is unknown.
+func terminalSize() (width, height int) {
+	if width, height, err := term.GetSize(int(os.Stdout.Fd())); err == nil && width > 0 && height > 0 {
+		return width, height
 	}
-	return 80
+	return 80, 24
 }
 
 // More asks whether to go on: Return or the space bar goes on; q, Ctrl-C and Ctrl-D end. What else is typed, or was typed or pasted before, is the

@@ -39,6 +39,7 @@ func TestEditorChild(t *testing.T) {
 	}
 	f.pages("SELECT many", one, many, many, many)
 	s := newShell(Options{Stdout: os.Stdout, Stderr: os.Stderr, StdinTerminal: true, StdoutTerminal: true, NoColor: true, HistoryFile: t.TempDir() + "/h"})
+	s.timing = false // the tests compare screens
 	s.dial = func(context.Context, string) (session, error) { return teller{f, asked, answer}, nil }
 	s.run(t.Context())
 }
@@ -360,6 +361,16 @@ func (s *screen) move(what string, n int) {
 	s.line()
 }
 
+// TestWrappedLineIsNotOverwritten: continuation marks once replaced the start of a wrapped line's second row.
+func TestWrappedLineIsNotOverwritten(t *testing.T) {
+	y := newTerminal(t)
+	y.until("nodedb> ", "SELECT "+strings.Repeat("a", 130)+"\r1,\r2;\rEXIT\r")
+	<-y.rest()
+	if strings.Contains(y.seen.String(), "│") {
+		t.Errorf("the editor drew a mark: %q", y.seen.String())
+	}
+}
+
 // TestBottom: at the bottom of the screen the line editor overwrites nothing.
 func TestBottom(t *testing.T) {
 	y := newTerminal(t)
@@ -376,7 +387,7 @@ func TestBottom(t *testing.T) {
 		}
 	}
 	want := []string{
-		"nodedb> HELP USE", "USE: the keyspace that tables without one are in", "    USE name;", "Example:", "    USE shop;",
+		"nodedb> HELP USE", "USE: set the keyspace for table names that have none", "    USE name;", "Example:", "    USE shop;",
 		"nodedb> SELECT", "│     1,", "    ... 2;", "nodedb> SELECT 1;", "    ... SELECT 2;", "nodedb> SELECT 3;",
 	}
 	want = append(slices.Repeat(want, times), "nodedb> EXIT")

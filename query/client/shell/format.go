@@ -59,7 +59,7 @@ func checkFormat(format string) error {
 	if format == "" || slices.Contains(Formats, format) {
 		return nil
 	}
-	return fmt.Errorf("--format %s: want one of %s", format, strings.Join(Formats, ", "))
+	return fmt.Errorf("unknown format %q: use one of %s", format, strings.Join(Formats, ", "))
 }
 
 // rightAligned are the types whose values read better with their ends in line.

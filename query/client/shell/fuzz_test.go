@@ -15,10 +15,11 @@ func FuzzTyped(f *testing.F) {
 		f.Add(s)
 	}
 	c := &catalog{tables: map[string][]string{"ks": {"t", "Ü"}}, columns: map[string]map[string]bool{"ks.t": {"k": true}, "ks.Ü": {"é": true}}}
+	c.roles = func() []string { return []string{"app"} }
 	f.Fuzz(func(t *testing.T, text string) {
 		s := newShell(Options{})
 		s.keyspace = "ks"
-		candidates, typed := s.completion(c, text)
+		candidates, typed := s.completion(c, text, text)
 		if !strings.HasSuffix(text, typed) {
 			t.Fatalf("%q: typed is %q", text, typed)
 		}
@@ -36,7 +37,7 @@ func FuzzTyped(f *testing.F) {
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel() // nothing is sent
 		s.conn = &fake{t: t, done: make(chan struct{})}
-		for _, run := range []func(context.Context, string) error{s.helpCommand, s.consistency, s.serialConsistency, s.pagingCommand, s.extra} {
+		for _, run := range []func(context.Context, string) error{s.helpCommand, s.consistency, s.serialConsistency, s.pagingCommand, s.backslashCommand} {
 			if len(text) >= len("CONSISTENCY") && strings.TrimSpace(text) != "" {
 				_ = run(ctx, text)
 			}

@@ -7,14 +7,29 @@ import (
 	"strings"
 )
 
-// topic is one page of the offline help.
+// topic is one page of the offline help. Its syntax and example fit textWidth; more is wrapped.
 type topic struct {
-	name    string // in capitals
+	name    string // in upper case
 	summary string
 	syntax  string
 	example string
 	more    string
 }
+
+// sections are the parts of the overview.
+var sections = []struct {
+	title  string
+	topics []topic
+}{
+	{"Schema", schemaTopics},
+	{"Reading and writing", dataTopics},
+	{"SQL", sqlTopics},
+	{"Roles and permissions", roleTopics},
+	{"Reference", referenceTopics},
+	{"Shell commands", commandTopics},
+}
+
+var topics = slices.Concat(schemaTopics, dataTopics, sqlTopics, roleTopics, referenceTopics, commandTopics)
 
 // topicNames lists the topics, for completion.
 func topicNames() []string {
@@ -27,8 +42,12 @@ func topicNames() []string {
 
 func (s *shell) helpCommand(_ context.Context, line string) error {
 	wanted := strings.Join(arguments(line, 1), " ")
-	if wanted == "" {
+	switch {
+	case wanted == "":
 		s.helpOverview()
+		return nil
+	case strings.HasPrefix(wanted, `\`):
+		s.helpBackslashes()
 		return nil
 	}
 	var found []topic
@@ -37,12 +56,13 @@ func (s *shell) helpCommand(_ context.Context, line string) error {
 			found = []topic{t}
 			break
 		}
-		if strings.HasPrefix(t.name, wanted) || slices.Contains(strings.Fields(t.name), wanted) {
+		// HELP ROLES and HELP VIEWS find CREATE ROLE and CREATE VIEW.
+		if strings.HasPrefix(t.name, wanted) || strings.Contains(t.name+" ", " "+strings.TrimSuffix(wanted, "S")+" ") {
 			found = append(found, t)
 		}
 	}
 	if len(found) == 0 {
-		return fmt.Errorf("there is no help on %s; HELP lists the topics", wanted)
+		return fmt.Errorf("no help on %s: HELP lists the topics", wanted)
 	}
 	for _, t := range found {
 		s.helpOn(t)
@@ -58,7 +78,7 @@ func (s *shell) helpOn(t topic) {
 		fmt.Fprintf(s.out, "\nExample:\n\n%s\n", indent(t.example))
 	}
 	if t.more != "" {
-		fmt.Fprintf(s.out, "\n%s\n", t.more)
+		fmt.Fprintf(s.out, "\n%s\n", wrap(t.more, textWidth))
 	}
 	s.out.WriteByte('\n')
 }
@@ -67,36 +87,40 @@ func indent(text string) string {
 	return "    " + strings.ReplaceAll(strings.TrimSpace(text), "\n", "\n    ")
 }
 
-// helpOverview lists the topics and commands.
+// helpOverview lists the topics by name, so that they fit one screen.
 func (s *shell) helpOverview() {
-	s.out.WriteString("\nStatements end with a semicolon and may go over several lines; commands of the shell end with their line.\n" +
-		"HELP topic shows how a statement is written, with an example. Tab completes, Ctrl-R searches the history, Ctrl-C cancels, Ctrl-D leaves.\n")
-	s.helpList("CQL statements", func(t topic) bool { return !isCommand(t.name) && !isReference(t.name) })
-	s.helpList("CQL in general", func(t topic) bool { return isReference(t.name) })
-	s.helpList("Commands of the shell", func(t topic) bool { return isCommand(t.name) })
-	if len(s.o.Commands) > 0 {
-		s.out.WriteString("\nMore commands here:\n")
-		for _, c := range s.o.Commands {
-			fmt.Fprintf(s.out, "    %-20s  %s\n", strings.TrimSpace(c.Name+" "+c.Args), c.Help)
+	var b strings.Builder
+	b.WriteString("\nA statement ends with a semicolon. A shell command ends with its line.\n" +
+		"HELP followed by a topic shows its syntax and an example, as in HELP JOIN.\n\n")
+	for _, section := range sections {
+		var names []string
+		for _, t := range section.topics {
+			names = append(names, strings.ReplaceAll(t.name, " ", "_")) // a name stays on one line
 		}
+		list := strings.ReplaceAll(wrap(strings.Join(names, ", "), textWidth-4), "_", " ")
+		fmt.Fprintf(&b, "%s:\n%s\n", section.title, indent(list))
 	}
-	s.out.WriteByte('\n')
-}
-
-func (s *shell) helpList(title string, want func(topic) bool) {
-	fmt.Fprintf(s.out, "\n%s:\n", title)
-	for _, t := range topics {
-		if want(t) {
-			fmt.Fprintf(s.out, "    %-20s  %s\n", t.name, t.summary)
-		}
+	var names []string
+	for _, c := range s.o.Commands {
+		names = append(names, c.Name)
 	}
+	names = append(names, `\d`, `\x`, `\timing`, `\q`)
+	b.WriteString("\n" + wrap(`\? lists more commands, such as `+strings.Join(names, ", ")+".", textWidth) + "\n\n")
+	_, _ = s.out.WriteString(b.String()) // output keeps its error
 }
 
-func isCommand(name string) bool {
-	return slices.Contains(commandNames, strings.Fields(name)[0])
-}
-
-// isReference says whether a topic is about no single statement: those are plural or a concept.
-func isReference(name string) bool {
-	return slices.Contains([]string{"TYPES", "FUNCTIONS", "KEYS", "WHERE", "TTL", "LITERALS", "OPTIONS"}, name)
+// helpBackslashes is \?.
+func (s *shell) helpBackslashes() {
+	var b strings.Builder
+	line := func(name, args, help string) { fmt.Fprintf(&b, "  %-22s %s\n", name+" "+args, help) }
+	b.WriteString("\n")
+	for _, c := range s.backslashes() {
+		line(c.name, c.args, c.help)
+	}
+	for _, c := range s.o.Commands {
+		line(c.Name, c.Args, c.Help)
+	}
+	b.WriteString("\nTab completes, Ctrl-R searches the history, Ctrl-C cancels, Ctrl-D quits.\n" +
+		"HELP lists the statements and the cqlsh commands.\n\n")
+	_, _ = s.out.WriteString(b.String()) // output keeps its error
 }

@@ -59,7 +59,7 @@ func (s *shell) interact(ctx context.Context) int {
 			fmt.Fprintln(s.o.Stderr)
 			s.quit = true
 		case err != nil:
-			s.complain("reading the terminal: %v", err)
+			s.complain("cannot read from the terminal: %v", err)
 			return ExitFailed
 		default:
 			s.typed(ctx, text)
@@ -73,19 +73,27 @@ func (s *shell) greeting() {
 		s.note("%s", s.o.Banner)
 		return
 	}
-	s.note("Connected to %s at %s (Cassandra %s, CQL %s). HELP lists what there is, Tab completes, Ctrl-D ends.",
-		s.clusterName(), s.conn.Addr(), s.server.release, s.server.cql)
+	s.note("Connected to %s at %s (Cassandra %s, CQL %s).", s.clusterName(), s.conn.Addr(), s.server.release, s.server.cql)
+	s.note(`Type HELP for statements, \? for commands, \q to quit. Tab completes.`)
 }
 
 func (s *shell) prompt() string {
-	if s.keyspace == "" {
-		return "nodedb> "
+	prompt := "nodedb"
+	if s.keyspace != "" {
+		prompt += "@" + printable(s.keyspace)
 	}
-	return "nodedb@" + printable(s.keyspace) + "> "
+	if s.language == languageSQL {
+		prompt += " (sql)"
+	}
+	return prompt + "> "
 }
 
 // typed runs what was typed. The first that fails ends it.
 func (s *shell) typed(ctx context.Context, text string) {
+	if before, command, ok := commandAfterUnfinished(text); ok {
+		s.note("The unfinished statement was not run: it has no semicolon. Press Up to edit it.")
+		text = before + command
+	}
 	sp := cql.NewSplitter(text)
 	for !s.quit && ctx.Err() == nil {
 		word := sp.Word()

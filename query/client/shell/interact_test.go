@@ -56,6 +56,7 @@ func interact(t *testing.T, f *fake, y *typist, o Options) (s *shell, stdout, st
 	o.Stdout, o.Stderr, o.StdinTerminal, o.StdoutTerminal, o.NoColor = &out, &errs, true, true, true
 	s = newShell(o)
 	s.read = y
+	s.size = func() (int, int) { return 80, 24 }
 	s.dial = func(context.Context, string) (session, error) { return f, nil }
 	if code := s.run(t.Context()); code != ExitDone {
 		t.Errorf("exit %d", code)
@@ -70,7 +71,7 @@ func TestInteractive(t *testing.T) {
 	f.fails("SELECT a FORM t", wire.Errorf(wire.CodeSyntax, `line 1:9 unexpected "FORM", expected FROM`))
 	y := &typist{inputs: []any{"USE ks; SELECT 1", "SELECT a FORM t; SELECT 1", errInterrupted, "help help", "", "exit; SELECT 1", "SELECT 1"}}
 	_, stdout, stderr := interact(t, f, y, Options{})
-	if strings.Count(stdout, "(1 rows)") != 1 || !strings.Contains(stdout, "HELP: this help") {
+	if strings.Count(stdout, "(1 rows)") != 1 || !strings.Contains(stdout, "HELP: show help") {
 		t.Errorf("stdout %q", stdout)
 	}
 	for _, want := range []string{"Connected to test at 127.0.0.1:9042", "expected FROM (syntax error, 0x2000)\n    SELECT a FORM t\n             ^\n"} {
@@ -80,6 +81,16 @@ func TestInteractive(t *testing.T) {
 	}
 	if len(y.prompts) != 6 || y.prompts[0] != "nodedb> |    ... "+"" || y.prompts[1] != "nodedb@ks> |       ... " {
 		t.Errorf("prompts %q", y.prompts)
+	}
+}
+
+func TestBackslashEndsAnUnfinishedStatement(t *testing.T) {
+	f := newFake(t)
+	f.void("INSERT 1")
+	y := &typist{inputs: []any{"INSERT 1; DELETE FROM t\n\\q", "INSERT 2"}}
+	_, _, stderr := interact(t, f, y, Options{})
+	if f.asked[len(f.asked)-1] != "INSERT 1" || !strings.Contains(stderr, "was not run") {
+		t.Errorf("asked %q; stderr %q", f.asked, stderr)
 	}
 }
 
@@ -121,6 +132,7 @@ func TestComplete(t *testing.T) {
 		"": true, "  \n": true, "SELECT 1;": true, "SELECT 1": false, "SELECT 1; SELECT": false, "help": true, "HELP;": true, "describe tables": true,
 		"USE ks": false, "SELECT 'a;": false, "SELECT 'a;\n';": true, "BEGIN BATCH INSERT INTO t (a) VALUES (1);": false,
 		"BEGIN BATCH INSERT INTO t (a) VALUES (1); APPLY BATCH;": true, `\kill 2`: true, "-- comment": true, "/* open": false, "SELECT 1; exit": true, "exit": true,
+		"SELECT 1\n\\q": true, "SELECT 'a\n\\q": false, "SELECT /*\n\\q": false,
 	} {
 		if got := s.complete(text); got != want {
 			t.Errorf("complete(%q) = %v", text, got)
@@ -215,6 +227,12 @@ func schemaFake(t *testing.T) *fake {
 		[]any{"nyc", "airports", "faa"}, []any{"nyc", "airports", "Name"}, []any{"system", "local", "key"})
 	f.rows("SELECT keyspace_name, index_name FROM system_schema.indexes", columns("keyspace_name", name, "index_name", name),
 		[]any{"nyc", "flights_dest_idx"}, []any{"other", "flights_too"})
+	pair := columns("keyspace_name", name, "name", name)
+	f.rows(relationQueries[kindView], pair, []any{"nyc", "late"})
+	f.rows(relationQueries[kindMaterialized], pair, []any{"nyc", "by_dest"}, []any{"nyc", "bell\a"})
+	f.rows(viewColumnsQuery, columns("k", name, "t", name, "c", name), []any{"nyc", "late", "minutes"})
+	f.rows("SELECT keyspace_name, function_name FROM system_schema.functions", pair, []any{"nyc", "tally"})
+	f.rows("LIST ROLES", columns("role", name), []any{"app"})
 	return f
 }
 
@@ -251,8 +269,31 @@ func TestCompletion(t *testing.T) {
 		{"SELECT 'SEL", "", "SELECT"},
 		{"SELECT 1; SEL", "SELECT", ""},
 		{"-- comment\nSEL", "SELECT", ""},
+		{"SELECT * FROM flights f JO", "JOIN", ""},
+		{"SELECT * FROM flights f LEFT JOIN ", "airports late by_dest nyc.", "dest \"bell\a\""},
+		{"SELECT * FROM flights f JOIN airports AS a ON a.", `a.faa a."Name"`, "a.dest"},
+		{"SELECT * FROM flights f JOIN airports a ON ", "dest faa", "flights"},
+		{"SELECT F.d| FROM nyc.flights f, airports a", "F.day F.dest", "dest"},
+		{"SELECT * FROM flights, airports WHERE airports.", "airports.faa", "airports.dest"},
+		{"SELECT * FROM flights a; SELECT a.| FROM airports a; SELECT * FROM flights a", "a.faa", "a.dest"},
+		{"SELECT * FROM late l WHERE l.", "l.minutes", ""},
+		{"SELECT * FROM flights ORDER BY day DESC L", "LIMIT", "late"},
+		{"DROP VIEW ", "late", "flights"},
+		{"DROP FUNCTION ", "tally", "flights"},
+		{"SELECT ta", "tally(", ""},
+		{"SELECT nyc.t", "nyc.tally(", ""},
+		{"SELECT date_", "date_trunc(", ""},
+		{"GRANT ", "SELECT MODIFY app", "flights"},
+		{"REVOKE SELECT ON flights FROM ", "app", "flights"},
+		{"GRANT SELECT ON KEYSPACE ", "nyc", "app"},
+		{"DROP ROLE a", "app", "airports"},
+		{`\d fl`, "flights", ""},
+		{`\ti`, `\timing`, ""},
+		{`\format `, "csv markdown", "SELECT"},
+		{`\language s`, "sql", "select"},
 	} {
-		got, _ := s.completion(c, x.text)
+		before, after, _ := strings.Cut(x.text, "|") // the cursor
+		got, _ := s.completion(c, before, after)
 		for _, w := range strings.Split(x.want, " ") {
 			if w != "" && !slices.ContainsFunc(got, func(g string) bool { return g == w || strings.Contains(g, " ") && strings.Contains(g, w) }) {
 				t.Errorf("%q: no %s in %q", x.text, w, got)
@@ -277,7 +318,7 @@ func TestCompletionWithoutServer(t *testing.T) {
 	f.fails("SELECT keyspace_name FROM system_schema.keyspaces", errors.New("lost"))
 	s := newShell(Options{})
 	s.conn = f
-	if got, _ := s.completion(s.catalogNow(t.Context()), "SELECT * FROM t WH"); !slices.Equal(got, []string{"WHERE"}) {
+	if got, _ := s.completion(s.catalogNow(t.Context()), "SELECT * FROM t WH", ""); !slices.Equal(got, []string{"WHEN", "WHERE"}) {
 		t.Errorf("%q", got)
 	}
 }

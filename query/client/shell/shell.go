@@ -1,9 +1,10 @@
-// Package shell is the interactive shell and its batch mode, for any server that speaks the CQL binary protocol. It may import query/wire, query/cql/syntax,
-// vnodes/types, query/client/load, query/client/credentials and coordinator/consistency. Start reading at Run.
+// Package shell is the interactive shell and its batch mode, for any server that speaks the CQL binary protocol. It reaches the
+// server only over the network. Start reading at Run.
 package shell
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -35,6 +36,8 @@ type Options struct {
 	Execute string // -e: run these statements and leave
 	File    string // -f: run this file and leave; - is Stdin
 	Format  string // table (default), vertical, csv, json, ndjson or markdown
+
+	Language string // auto (default) or sql: which engine answers a SELECT
 
 	User, Password string
 	TLS            *tls.Config
@@ -98,20 +101,26 @@ type shell struct {
 	errColour   bool
 	interactive bool
 	dial        func(ctx context.Context, addr string) (session, error)
-	read        lineReader // interactive only
+	read        lineReader                 // interactive only
+	size        func() (width, height int) // of the terminal
 
 	hosts  []string
 	conn   session
 	server server
 	names  *catalog // of the server's schema, for completion; nil: not read, or out of date
 
-	keyspace          string
-	level, serial     consistency.Level
-	serialGiven       bool
-	paging            bool
-	pageSize          int
-	tracing, expanded bool
-	describes         describer
+	keyspace        string
+	level, serial   consistency.Level
+	serialGiven     bool
+	paging          bool
+	pageSize        int
+	tracing, timing bool
+	expand          string
+	explainedWide   bool          // the user knows why a table is shown vertically
+	language        string        // the user's choice
+	inSQL           bool          // the connection is in the language sql now
+	elapsed         time.Duration // spent waiting for the server during the current statement
+	describes       describer
 
 	source []string // files being read by SOURCE, the innermost last
 	failed bool     // a statement failed
@@ -130,12 +139,13 @@ func newShell(o Options) *shell {
 	s := &shell{
 		o: o, hosts: o.Hosts, keyspace: o.Keyspace, level: consistency.One, serial: consistency.Serial, paging: true, pageSize: batchPage,
 		out: newOutput(o.Stdout, colour && o.StdoutTerminal), errColour: colour && o.StderrTerminal,
+		expand: expandOff, language: languageAuto,
 		interactive: o.StdinTerminal && o.StdoutTerminal && o.Execute == "" && o.File == "",
 	}
 	if s.interactive {
-		s.pageSize = interactivePage
+		s.pageSize, s.expand, s.timing = interactivePage, expandAuto, true
 	}
-	s.dial = s.dialWire
+	s.dial, s.size = s.dialWire, terminalSize
 	return s
 }
 
@@ -159,12 +169,15 @@ func Run(ctx context.Context, o Options) (exitCode int) {
 
 func checkOptions(o Options) error {
 	if o.Execute != "" && o.File != "" {
-		return errors.New("-e and -f can't both be given")
+		return errors.New("-e and -f cannot be used together")
 	}
 	for _, c := range o.Commands {
 		if !strings.HasPrefix(c.Name, `\`) || c.Run == nil {
 			return fmt.Errorf("command %q must begin with a backslash and have a Run", c.Name)
 		}
+	}
+	if err := checkLanguage(cmp.Or(o.Language, languageAuto)); err != nil {
+		return err
 	}
 	return checkFormat(o.Format)
 }
@@ -182,6 +195,10 @@ func (s *shell) run(ctx context.Context) int {
 	}
 	defer func() { s.conn.Close() }()
 	if err := s.takeKeyspace(ctx); err != nil {
+		s.complain("%v", err)
+		return ExitNoConnection
+	}
+	if err := s.chooseLanguage(ctx, cmp.Or(s.o.Language, languageAuto)); err != nil {
 		s.complain("%v", err)
 		return ExitNoConnection
 	}
@@ -208,7 +225,7 @@ func (s *shell) script() (script, name string, err error) {
 	}
 	b, err := io.ReadAll(io.LimitReader(s.o.Stdin, maxScript+1))
 	if err == nil && len(b) > maxScript {
-		err = fmt.Errorf("more than %d MiB of statements on standard input; use COPY or nodedb load for data", maxScript>>20)
+		err = fmt.Errorf("standard input exceeds %d MiB: split the script, or import data with nodedb load", maxScript>>20)
 	}
 	return string(b), "", err
 }
@@ -222,7 +239,7 @@ func readScript(file string) (string, error) {
 		return "", err
 	}
 	if info.Size() > maxScript {
-		return "", fmt.Errorf("%s: more than %d MiB; use COPY or nodedb load for data", file, maxScript>>20)
+		return "", fmt.Errorf("%s exceeds %d MiB: split the script, or import data with nodedb load", file, maxScript>>20)
 	}
 	b, err := os.ReadFile(file)
 	return string(b), err

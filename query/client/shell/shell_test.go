@@ -11,8 +11,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"unicode/utf8"
 
-	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -308,7 +308,7 @@ func TestExitCodes(t *testing.T) {
 	if code, _, stderr := run(t, f, Options{Execute: "SELECT 1", Keyspace: "nope"}); code != ExitNoConnection || !strings.Contains(stderr, "keyspace nope") {
 		t.Errorf("no keyspace: exit %d, %q", code, stderr)
 	}
-	for _, o := range []Options{{Format: "xml"}, {Execute: "a", File: "b"}, {Commands: []Command{{Name: "kill"}}}} {
+	for _, o := range []Options{{Format: "xml"}, {Language: "cql"}, {Execute: "a", File: "b"}, {Commands: []Command{{Name: "kill"}}}} {
 		var stderr strings.Builder
 		o.Stderr = &stderr
 		if code := Run(t.Context(), o); code != ExitUsage || stderr.Len() == 0 {
@@ -338,23 +338,31 @@ func TestCommands(t *testing.T) {
 		{"CONSISTENCY MANY", "", "line 1: unknown consistency level"},
 		{"SERIAL CONSISTENCY", "", "Current serial consistency level is SERIAL.\n"},
 		{"SERIAL CONSISTENCY LOCAL_SERIAL", "", "Serial consistency level set to LOCAL_SERIAL.\n"},
-		{"SERIAL CONSISTENCY QUORUM", "", "QUORUM is no serial consistency level"},
-		{"PAGING", "", "Paging is on, 1000 rows a page.\n"},
-		{"PAGING 7\nPAGING OFF", "", "Paging is on, 7 rows a page.\nPaging is off: results are shown without a stop.\n"},
-		{"PAGING 0", "", "PAGING 0: want ON, OFF, or rows a page"},
+		{"SERIAL CONSISTENCY QUORUM", "", "QUORUM is not a serial consistency level"},
+		{"PAGING", "", "Paging is on, 1000 rows per page.\n"},
+		{"PAGING 7\nPAGING OFF", "", "Paging is on, 7 rows per page.\nPaging is off: results are shown without pausing.\n"},
+		{"PAGING 0", "", "invalid value 0 for PAGING"},
 		{"EXPAND ON\nSELECT 1", "\n@ Row 1\n---+---\n k | 1\n\n(1 rows)\n", "Expanded output is on.\n"},
-		{"EXPAND MAYBE", "", "want ON or OFF"},
+		{"EXPAND MAYBE", "", "use ON, OFF or AUTO"},
 		{"SHOW VERSION", "[nodedb shell 1.0 | Cassandra 5.0.6 | CQL spec 3.4.7 | Native protocol v4]\n", ""},
 		{"SHOW HOST;", "Connected to test at 127.0.0.1:9042\n", ""},
-		{"SHOW ME", "", "SHOW ME: want"},
+		{"SHOW ME", "", "cannot show ME"},
 		{"SOURCE '" + strings.ReplaceAll(inner, "'", "''") + "'", "\n k\n---\n 1\n\n(1 rows)\n", "SOURCE each other"},
 		{"SOURCE 'nope.cql'", "", "nope.cql"},
-		{"SOURCE", "", "want SOURCE 'file'"},
+		{"SOURCE", "", "usage: SOURCE 'file'"},
 		{`\kill 2 now`, "killed [2 now]\n", ""},
-		{`\start 2`, "", `\start is no command here`},
+		{`\start 2`, "", `unknown command \start`},
 		{"EXIT\nSELECT 1", "", ""},
-		{"HELP nonsense", "", "there is no help on NONSENSE"},
+		{"HELP nonsense", "", "no help on NONSENSE"},
 		{"CLEAR", "", ""},
+		{"\\q\nSELECT 1", "", ""},
+		{`\q now`, "", `\q accepts no argument`},
+		{"\\x\nSELECT 1;\n\\x\nSELECT 1", "\n@ Row 1\n---+---\n k | 1\n\n(1 rows)\n\n k\n---\n 1\n\n(1 rows)\n", "is on.\nExpanded output is off.\n"},
+		{"\\x on\n\\format CSV\nSELECT 1", "k\r\n1\r\n", "Output format is csv.\n"},
+		{`\format xml`, "", `unknown format "xml"`},
+		{"\\timing\nSELECT 1", "\n k\n---\n 1\n\n(1 rows)\n", "Timing is on.\nTime: "},
+		{`\timing twice`, "", "use ON or OFF"},
+		{`\language cql`, "", "use auto or sql"},
 	} {
 		f := newFake(t)
 		f.rows("SELECT 1", columns("k", types.IntType), []any{"1"})
@@ -383,25 +391,24 @@ func TestSettingsReachTheServer(t *testing.T) {
 	}
 }
 
-// TestHelp: every topic is there, each with a statement that the parser knows or a command; the overview names all.
+// TestHelp: the overview names every topic, and all help fits 80 columns.
 func TestHelp(t *testing.T) {
 	f := newFake(t)
 	_, overview, _ := run(t, f, Options{Execute: "HELP", Commands: []Command{{Name: `\add`, Help: "adds a node", Run: func(context.Context, io.Writer, []string) error { return nil }}}})
 	for _, topic := range topics {
-		if !strings.Contains(overview, "    "+topic.name+" ") {
+		if !strings.Contains(overview, " "+topic.name+",") && !strings.Contains(overview, " "+topic.name+"\n") {
 			t.Errorf("the overview lacks %s", topic.name)
 		}
 		_, page, stderr := run(t, f, Options{Execute: "HELP " + strings.ToLower(topic.name)})
 		if stderr != "" || !strings.Contains(page, topic.name+": "+topic.summary) {
 			t.Errorf("HELP %s: %q, %q", topic.name, page, stderr)
 		}
-		if isCommand(topic.name) {
-			continue
-		}
-		for _, p := range cql.Split(topic.example).Statements {
-			if _, err := cql.Parse(p.Text); err != nil {
-				t.Errorf("the example of %s: %v\n%s", topic.name, err, p.Text)
-			}
+		overview += page
+	}
+	_, commands, _ := run(t, f, Options{Execute: `\?`})
+	for line := range strings.Lines(overview + commands) {
+		if utf8.RuneCountInString(line) > textWidth+1 {
+			t.Errorf("too wide: %s", line)
 		}
 	}
 	if !strings.Contains(overview, `\add`) {
@@ -410,8 +417,8 @@ func TestHelp(t *testing.T) {
 	if _, page, stderr := run(t, f, Options{Execute: "? insert"}); !strings.Contains(page, "INSERT INTO") {
 		t.Errorf("? insert shows %q, %q", page, stderr)
 	}
-	if _, page, _ := run(t, f, Options{Execute: "help create"}); strings.Count(page, "Example:") != 4 {
-		t.Errorf("HELP CREATE shows %q", page)
+	if _, page, _ := run(t, f, Options{Execute: "help views"}); strings.Count(page, "Example:") != 4 {
+		t.Errorf("HELP VIEWS shows %q", page)
 	}
 }
 

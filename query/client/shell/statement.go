@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
@@ -15,15 +16,20 @@ import (
 
 // statement runs one CQL statement and shows its result.
 func (s *shell) statement(ctx context.Context, text string) error {
+	if name, ok := languageSetBy(text); ok {
+		return s.languageCommand(ctx, name)
+	}
 	if err := s.connected(ctx); err != nil {
 		return err
 	}
+	defer s.leaveSQL(ctx)
+	s.elapsed = 0
 	p := s.params()
-	res, err := s.request(ctx, text, p)
+	res, err := s.firstPage(ctx, text, p)
 	if lost(err) && ctx.Err() == nil && !s.hungUp && reads(text) {
 		// The node may have gone a moment ago, unnoticed. To ask again changes nothing.
 		if err = s.connected(ctx); err == nil {
-			res, err = s.request(ctx, text, p)
+			res, err = s.firstPage(ctx, text, p)
 		}
 	}
 	if err != nil {
@@ -41,10 +47,15 @@ func (s *shell) statement(ctx context.Context, text string) error {
 	case wire.KindSchemaChange:
 		s.names = nil
 	}
-	if err == nil && trace != [16]byte{} {
-		err = s.showTrace(ctx, trace)
+	if err != nil {
+		return err
 	}
-	return err
+	s.summarize(text, res)
+	if trace == [16]byte{} {
+		return nil
+	}
+	s.leaveSQL(ctx)
+	return s.showTrace(ctx, trace)
 }
 
 // reads says whether a statement only reads.
@@ -52,10 +63,23 @@ func reads(text string) bool {
 	return slices.Contains([]string{"SELECT", "WITH", "EXPLAIN"}, strings.ToUpper(cql.NewSplitter(text).Word())) || strings.HasPrefix(text, "(")
 }
 
+// firstPage sends one of the user's statements in the user's language.
+func (s *shell) firstPage(ctx context.Context, text string, p *wire.Params) (*wire.Result, error) {
+	if s.language == languageSQL && reads(text) {
+		if err := s.enterSQL(ctx); err != nil {
+			return nil, err
+		}
+	}
+	return s.request(ctx, text, p)
+}
+
 // request sends a statement and awaits one page.
 func (s *shell) request(ctx context.Context, text string, p *wire.Params) (*wire.Result, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, s.o.RequestTimeout, fmt.Errorf("no answer within %v", s.o.RequestTimeout))
+	ctx, cancel := context.WithTimeoutCause(ctx, s.o.RequestTimeout,
+		fmt.Errorf("no answer within %v: use --request-timeout to wait longer", s.o.RequestTimeout))
 	defer cancel()
+	begun := time.Now()
+	defer func() { s.elapsed += time.Since(begun) }()
 	defer func() {
 		if ctx.Err() != nil && reads(text) { // the protocol has no other way to end a long query
 			s.hungUp = true
@@ -77,6 +101,11 @@ func (s *shell) request(ctx context.Context, text string, p *wire.Params) (*wire
 // show writes a result page by page. On a terminal it asks before it goes on.
 func (s *shell) show(ctx context.Context, text string, p *wire.Params, res *wire.Result) error {
 	f := newFormatter(s.format(), s.out)
+	fit := s.newViewport()
+	if t, ok := f.(*table); ok {
+		t.screen = fit
+	}
+	warned := slices.Clone(res.Warnings)
 	f.begin(res.Columns)
 	shown := 0 // rows since the last question; pages may be short, or empty
 	for {
@@ -93,12 +122,12 @@ func (s *shell) show(ctx context.Context, text string, p *wire.Params, res *wire
 		}
 		if s.interactive && s.paging && shown >= s.pageSize {
 			f.endPage()
-			if !s.read.More(morePrompt) {
+			if fit != nil && (fit.stopped || !fit.more()) || fit == nil && !s.read.More(morePrompt) {
 				return s.out.Flush()
 			}
 			shown = 0
 		}
-		if err := s.out.failed(); err != nil {
+		if err := s.out.failed(); err != nil || fit != nil && fit.stopped {
 			return err
 		}
 		p.PageState = res.PageState
@@ -107,11 +136,20 @@ func (s *shell) show(ctx context.Context, text string, p *wire.Params, res *wire
 			f.endPage()
 			return err
 		}
+		for _, w := range res.Warnings { // a sum may overflow on any page
+			if strings.HasPrefix(w, overflowWarning) && !slices.Contains(warned, w) {
+				warned = append(warned, w)
+				s.note("Warning: %s", w)
+			}
+		}
 	}
 }
 
+// overflowWarning begins the server's warning about a sum that wrapped around.
+const overflowWarning = "Integer overflow: "
+
 // morePrompt begins as in cqlsh.
-const morePrompt = "---MORE--- (Return goes on, q ends) "
+const morePrompt = "---MORE--- (Enter for more, q to stop) "
 
 // failed tells whether what was written went anywhere: a closed pipe ends a long result.
 func (o *output) failed() error {
@@ -120,7 +158,7 @@ func (o *output) failed() error {
 }
 
 func (s *shell) format() string {
-	if s.expanded {
+	if s.expand == expandOn {
 		return "vertical"
 	}
 	return s.o.Format
@@ -142,7 +180,7 @@ func (s *shell) batch(ctx context.Context, name, script string) {
 		} else {
 			var open string
 			if p, open = sp.Statement(); open != "" && open != "statement" {
-				err = fmt.Errorf("the text ends inside a %s", open)
+				err = fmt.Errorf("unterminated %s at the end of the input", open)
 			} else {
 				err = s.statement(ctx, p.Text)
 			}

@@ -105,6 +105,9 @@ type table struct {
 	rows    int
 	headed  bool
 	bare    bool // without the line that counts the rows
+
+	screen *viewport // nil: the table may have any width
+	wide   *vertical // shows the remaining rows, once a page was too wide for the screen
 }
 
 func (f *table) begin(columns []wire.Column) {
@@ -136,12 +139,20 @@ func (f *table) row(values [][]byte) {
 const tablePage = 5000
 
 func (f *table) endPage() {
-	if !f.headed {
-		f.header()
-		f.headed = true
+	if f.wide == nil && f.screen != nil && len(f.page) > 0 && f.screen.tooWide(f.widths) {
+		f.wide = &vertical{out: f.out, rows: f.rows, maxWidth: f.screen.width}
+		f.wide.begin(f.columns)
 	}
-	for _, cells := range f.page {
-		f.line(cells, func(i int) bool { return rightAligned(f.columns[i].Type) })
+	if f.wide != nil {
+		f.screen.show(f.wide, f.page)
+	} else {
+		if !f.headed {
+			f.header()
+			f.headed = true
+		}
+		for _, cells := range f.page {
+			f.line(cells, func(i int) bool { return rightAligned(f.columns[i].Type) })
+		}
 	}
 	f.rows += len(f.page)
 	f.page = f.page[:0]
@@ -175,7 +186,7 @@ func (f *table) end() {
 	if len(f.page) > 0 || !f.headed && f.rows == 0 {
 		f.endPage()
 	}
-	if !f.bare {
+	if !f.bare && (f.screen == nil || !f.screen.stopped) {
 		f.out.WriteString(countLine(f.rows))
 	}
 }
@@ -192,6 +203,8 @@ type vertical struct {
 	names   []cell
 	width   int
 	rows    int
+
+	maxWidth int // of the rule above a row; 0: only maxRule bounds it
 }
 
 func (f *vertical) begin(columns []wire.Column) {
@@ -205,14 +218,24 @@ func (f *vertical) begin(columns []wire.Column) {
 }
 
 func (f *vertical) row(values [][]byte) {
-	f.rows++
 	cells := make([]cell, len(values))
-	widest := 0
 	for i, v := range values {
 		cells[i] = newCell(f.columns[i].Type, v)
-		widest = max(widest, cells[i].width)
 	}
-	fmt.Fprintf(f.out, "\n@ Row %d\n%s+%s\n", f.rows, strings.Repeat("-", f.width+2), strings.Repeat("-", min(widest, maxRule)+2))
+	f.write(cells)
+}
+
+func (f *vertical) write(cells []cell) {
+	f.rows++
+	widest := 0
+	for _, c := range cells {
+		widest = max(widest, c.width)
+	}
+	rule := strings.Repeat("-", f.width+2) + "+" + strings.Repeat("-", min(widest, maxRule)+2)
+	if f.maxWidth > 0 {
+		rule = rule[:min(len(rule), f.maxWidth)]
+	}
+	fmt.Fprintf(f.out, "\n@ Row %d\n%s\n", f.rows, rule)
 	for i, c := range cells {
 		f.out.WriteByte(' ')
 		f.out.pad(f.names[i], f.width, false, false)

@@ -1,157 +1,312 @@
 package shell
 
-// topics are the offline help: every statement with an example, what the statements have in common, and the shell's own commands.
-var topics = []topic{
-	{"CREATE KEYSPACE", "a namespace for tables, and how often its rows are kept",
-		`CREATE KEYSPACE [IF NOT EXISTS] name WITH replication = {'class': …} [AND durable_writes = true];`,
-		`CREATE KEYSPACE shop WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 3};`,
-		"replication_factor is how many nodes of each data center keep a row. {'class': 'NetworkTopologyStrategy', 'dc1': 3, 'dc2': 2} says it for each."},
-	{"ALTER KEYSPACE", "change how often rows are kept",
+// The offline help. The examples run in the order of the sections, except those that begin with DROP: see
+// TestHelpExamplesRun.
+
+var schemaTopics = []topic{
+	{"CREATE KEYSPACE", "create a namespace and set its replication factor",
+		`CREATE KEYSPACE [IF NOT EXISTS] name WITH replication = {'class': …}
+  [AND durable_writes = true];`,
+		`CREATE KEYSPACE shop WITH replication =
+  {'class': 'NetworkTopologyStrategy', 'replication_factor': 3};`,
+		"The replication factor is the number of replicas of each row in each datacenter. To set it for each " +
+			"datacenter, write {'class': 'NetworkTopologyStrategy', 'dc1': 3, 'dc2': 2}."},
+	{"ALTER KEYSPACE", "change the replication factor",
 		`ALTER KEYSPACE [IF EXISTS] name WITH replication = {…};`,
-		`ALTER KEYSPACE shop WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 5};`, ""},
-	{"DROP KEYSPACE", "remove a keyspace with all its tables and rows",
+		`ALTER KEYSPACE shop WITH replication =
+  {'class': 'NetworkTopologyStrategy', 'replication_factor': 1};`, ""},
+	{"DROP KEYSPACE", "delete a keyspace with all its tables and rows",
 		`DROP KEYSPACE [IF EXISTS] name;`, `DROP KEYSPACE IF EXISTS shop;`, ""},
-	{"USE", "the keyspace that tables without one are in",
-		`USE name;`, `USE shop;`, ""},
-	{"CREATE TABLE", "a table, and above all its key",
+	{"USE", "set the keyspace for table names that have none", `USE name;`, `USE shop;`, ""},
+	{"CREATE TABLE", "create a table",
 		`CREATE TABLE [IF NOT EXISTS] [keyspace.]name (
   column type [STATIC] [PRIMARY KEY], …
   [, PRIMARY KEY ((partition key), clustering key)]
 ) [WITH CLUSTERING ORDER BY (column DESC) AND option = value];`,
-		`CREATE TABLE orders (
-  customer uuid, placed timestamp, item text, price decimal,
+		`CREATE TABLE customers (id int PRIMARY KEY, name text);
+CREATE TABLE orders (
+  customer int, placed timestamp, item text, price decimal,
   PRIMARY KEY ((customer), placed, item)
-) WITH CLUSTERING ORDER BY (placed DESC);`,
-		"The partition key decides on which nodes a row is; rows of one partition lie together, in the order of the clustering key. Ask for what you\n" +
-			"will query by. WITH memory = true keeps the table in memory, on all its replicas. See HELP KEYS, HELP TYPES, HELP OPTIONS."},
-	{"ALTER TABLE", "add, drop and rename columns, change options",
+) WITH CLUSTERING ORDER BY (placed DESC, item ASC);`,
+		"The partition key decides which nodes store a row. The rows of a partition are stored together, sorted by " +
+			"the clustering key. Choose the key to match your most frequent query.\nSee HELP KEYS, HELP TYPES and HELP OPTIONS."},
+	{"ALTER TABLE", "add, drop or rename columns, or change options",
 		`ALTER TABLE [IF EXISTS] name ADD [IF NOT EXISTS] column type [STATIC], …;
 ALTER TABLE [IF EXISTS] name DROP [IF EXISTS] column, …;
 ALTER TABLE [IF EXISTS] name RENAME [IF EXISTS] key_column TO new [AND …];
 ALTER TABLE [IF EXISTS] name WITH option = value [AND …];`,
-		`ALTER TABLE orders ADD gift boolean;`, "Only key columns can be renamed; a column's type stays."},
-	{"DROP TABLE", "remove a table with its rows", `DROP TABLE [IF EXISTS] name;`, `DROP TABLE IF EXISTS orders;`, ""},
-	{"TRUNCATE", "remove all rows of a table", `TRUNCATE [TABLE] name;`, `TRUNCATE orders;`, ""},
-	{"CREATE INDEX", "find rows by other columns than the key",
+		`ALTER TABLE orders ADD gift boolean;`, "Only primary key columns can be renamed. A column's type cannot be changed."},
+	{"DROP TABLE", "delete a table and its rows", `DROP TABLE [IF EXISTS] name;`, `DROP TABLE IF EXISTS orders;`, ""},
+	{"CREATE INDEX", "create a secondary index",
 		`CREATE INDEX [IF NOT EXISTS] [name] ON table (column);
-CREATE INDEX … ON table (values(c));   or keys(m), entries(m), full(frozen collection)
+CREATE INDEX … ON table (values(c));      or keys(m), entries(m), full(c)
 CREATE CUSTOM INDEX … ON table (column) USING 'sai' [WITH OPTIONS = {…}];`,
 		`CREATE INDEX ON orders (item);`,
-		"A query that an index answers needs no ALLOW FILTERING. 'sai' also answers < and >, and several columns together; its options are\n" +
-			"case_sensitive, normalize and ascii. 'SASIIndex' answers LIKE. DESCRIBE TABLE shows the indexes there are."},
-	{"DROP INDEX", "remove an index", `DROP INDEX [IF EXISTS] [keyspace.]name;`, `DROP INDEX IF EXISTS orders_item_idx;`, ""},
-	{"CREATE TYPE", "a type with named fields",
-		`CREATE TYPE [IF NOT EXISTS] [keyspace.]name (field type, …);`, `CREATE TYPE address (street text, city text, zip int);`,
-		"A value is written {street: 'Main St', city: 'York', zip: 17401}; a column of it is address or frozen<address>."},
-	{"ALTER TYPE", "add and rename fields",
+		"A query that uses an index does not need ALLOW FILTERING. A 'sai' index also supports < and >, and " +
+			"conditions on several columns. Its options are case_sensitive, normalize and ascii. A 'SASIIndex' supports " +
+			"LIKE. DESCRIBE TABLE shows a table's indexes."},
+	{"DROP INDEX", "delete an index",
+		`DROP INDEX [IF EXISTS] [keyspace.]name;`, `DROP INDEX IF EXISTS orders_item_idx;`, ""},
+	{"CREATE TYPE", "create a user-defined type",
+		`CREATE TYPE [IF NOT EXISTS] [keyspace.]name (field type, …);`,
+		`CREATE TYPE address (street text, city text, zip int);`,
+		"Declare a column as address or frozen<address>. Write a value as {street: 'Main St', city: 'York', zip: 17401}."},
+	{"ALTER TYPE", "add or rename the fields of a user-defined type",
 		`ALTER TYPE [IF EXISTS] name ADD [IF NOT EXISTS] field type;
 ALTER TYPE [IF EXISTS] name RENAME field TO new [AND …];`, `ALTER TYPE address ADD country text;`, ""},
-	{"DROP TYPE", "remove a type that nothing uses", `DROP TYPE [IF EXISTS] name;`, `DROP TYPE IF EXISTS address;`, ""},
+	{"DROP TYPE", "delete an unused type", `DROP TYPE [IF EXISTS] name;`, `DROP TYPE IF EXISTS address;`, ""},
+	{"CREATE MATERIALIZED VIEW", "query a table by another primary key",
+		`CREATE MATERIALIZED VIEW [IF NOT EXISTS] name AS SELECT columns FROM table
+  WHERE key_column IS NOT NULL AND … PRIMARY KEY (…);`,
+		`CREATE MATERIALIZED VIEW by_name AS SELECT * FROM customers
+  WHERE name IS NOT NULL AND id IS NOT NULL PRIMARY KEY (name, id);`,
+		"The view's primary key must include the table's. To save a query under a name, see HELP CREATE VIEW."},
+	{"DROP MATERIALIZED VIEW", "delete a materialized view",
+		`DROP MATERIALIZED VIEW [IF EXISTS] name;`, `DROP MATERIALIZED VIEW by_name;`, ""},
+	{"CREATE FUNCTION", "create a user-defined function in JavaScript",
+		`CREATE [OR REPLACE] FUNCTION [IF NOT EXISTS] name (argument type, …)
+  CALLED ON NULL INPUT | RETURNS NULL ON NULL INPUT
+  RETURNS type LANGUAGE javascript AS $$ body $$;`,
+		`CREATE FUNCTION plus(a int, b int) RETURNS NULL ON NULL INPUT
+  RETURNS int LANGUAGE javascript AS $$ return a + b $$;`,
+		`\df lists the user-defined functions. HELP FUNCTIONS lists the built-in ones.`},
+	{"DROP FUNCTION", "delete a user-defined function",
+		`DROP FUNCTION [IF EXISTS] name [(type, …)];`, `DROP FUNCTION plus;`, ""},
+	{"CREATE AGGREGATE", "create a user-defined aggregate",
+		`CREATE [OR REPLACE] AGGREGATE [IF NOT EXISTS] name (type, …)
+  SFUNC function STYPE type [FINALFUNC function] [INITCOND value];`,
+		`CREATE AGGREGATE total(int) SFUNC plus STYPE int INITCOND 0;`,
+		"SFUNC is called for each row with the state and the row's values, and returns the new state."},
+	{"DROP AGGREGATE", "delete a user-defined aggregate",
+		`DROP AGGREGATE [IF EXISTS] name [(type, …)];`, `DROP AGGREGATE total;`, ""},
+}
+
+var dataTopics = []topic{
 	{"SELECT", "read rows",
-		`SELECT [JSON] [DISTINCT] * or selector [AS alias], … FROM table
-  [WHERE relation AND …] [GROUP BY key columns] [ORDER BY clustering column [DESC]]
+		`SELECT [JSON] [DISTINCT] * | selector [AS alias], … FROM table
+  [WHERE condition AND …] [GROUP BY key columns]
+  [ORDER BY clustering column [DESC] | vector column ANN OF vector]
   [PER PARTITION LIMIT n] [LIMIT n] [ALLOW FILTERING];`,
 		`SELECT placed, item, price FROM orders
-WHERE customer = 6ab09bec-e68e-48d9-a5f8-97e6fb4c9b47 AND placed >= '2024-01-01' LIMIT 10;`,
-		"A selector is a column, count(*), a function, CAST(x AS type), writetime(column), ttl(column) or token(partition key).\n" +
-			"JOIN, subqueries, WITH, OVER, and GROUP BY or ORDER BY of any column are answered as SQL; EXPLAIN [ANALYZE] SELECT … shows how.\n" +
-			"See HELP WHERE and HELP FUNCTIONS. EXPAND ON shows wide rows one column a line."},
+WHERE customer = 1 AND placed >= '2024-01-01' LIMIT 10;`,
+		"A selector is a column, count(*), a function call, CAST(x AS type), writetime(column), ttl(column) or " +
+			"token(partition key).\nThis is CQL's SELECT. For joins, subqueries, and GROUP BY or ORDER BY on any column, " +
+			"see HELP SQL. See also HELP WHERE and HELP FUNCTIONS."},
 	{"INSERT", "write a row",
-		`INSERT INTO table (column, …) VALUES (value, …) [IF NOT EXISTS] [USING TTL seconds AND TIMESTAMP micros];
-INSERT INTO table JSON '{…}' [DEFAULT UNSET] [IF NOT EXISTS] [USING …];`,
-		`INSERT INTO orders (customer, placed, item, price) VALUES (uuid(), toTimestamp(now()), 'lamp', 12.50) USING TTL 86400;`,
-		"INSERT and UPDATE both write without looking: what is there is replaced, column by column."},
+		`INSERT INTO table (column, …) VALUES (value, …) [IF NOT EXISTS]
+  [USING TTL seconds AND TIMESTAMP microseconds];
+INSERT INTO table JSON '{…}' [DEFAULT UNSET] [IF NOT EXISTS] [USING …];
+INSERT INTO table [(column, …)] SELECT …;`,
+		`INSERT INTO orders (customer, placed, item, price)
+VALUES (1, toTimestamp(now()), 'lamp', 12.50) USING TTL 86400;`,
+		"INSERT and UPDATE are both upserts: they overwrite the named columns without reading the row. " +
+			"IF NOT EXISTS makes the statement a lightweight transaction (LWT)."},
 	{"UPDATE", "write columns of a row",
-		`UPDATE table [USING TTL seconds AND TIMESTAMP micros] SET column = value, … WHERE key = value AND …
-  [IF EXISTS or IF column = value AND …];`,
-		`UPDATE orders SET price = 11.00 WHERE customer = 6ab09bec-e68e-48d9-a5f8-97e6fb4c9b47 AND placed = '2024-05-01' AND item = 'lamp';`,
-		"Collections and counters: c = c + value, c = value + c, c = c - value, c += value, m['key'] = value, udt.field = value."},
-	{"DELETE", "remove columns, rows, ranges of rows or partitions",
-		`DELETE [column, …] FROM table [USING TIMESTAMP micros] WHERE key = value AND … [IF EXISTS or IF …];`,
-		`DELETE FROM orders WHERE customer = 6ab09bec-e68e-48d9-a5f8-97e6fb4c9b47 AND placed < '2020-01-01';`, ""},
-	{"BATCH", "several writes, done together",
-		`BEGIN [UNLOGGED] BATCH [USING TIMESTAMP micros]
+		`UPDATE table [USING TTL seconds AND TIMESTAMP microseconds]
+  SET column = value, … WHERE key = value AND …
+  [IF EXISTS | IF column = value AND …];`,
+		`UPDATE orders SET price = 11.00
+WHERE customer = 1 AND placed = '2024-05-01' AND item = 'lamp';`,
+		"For collections, counters and user-defined types: c = c + value, c = value + c, c = c - value, c += value, " +
+			"m['key'] = value, udt.field = value.\nIF makes the statement a lightweight transaction (LWT)."},
+	{"DELETE", "delete columns, rows, ranges of rows or partitions",
+		`DELETE [column, …] FROM table [USING TIMESTAMP microseconds]
+  WHERE key = value AND … [IF EXISTS | IF column = value AND …];`,
+		`DELETE FROM orders WHERE customer = 1 AND placed < '2020-01-01';`, ""},
+	{"BATCH", "apply several writes together",
+		`BEGIN [UNLOGGED | COUNTER] BATCH [USING TIMESTAMP microseconds]
   INSERT …; UPDATE …; DELETE …;
 APPLY BATCH;`,
 		`BEGIN BATCH
-  INSERT INTO orders (customer, placed, item) VALUES (6ab09bec-e68e-48d9-a5f8-97e6fb4c9b47, '2024-05-01', 'lamp');
-  INSERT INTO orders (customer, placed, item) VALUES (6ab09bec-e68e-48d9-a5f8-97e6fb4c9b47, '2024-05-01', 'bulb');
-APPLY BATCH;`, "Batches are for writes that belong together, not for speed; in one partition they are atomic."},
+  INSERT INTO customers (id, name) VALUES (2, 'Ann');
+  INSERT INTO orders (customer, placed, item) VALUES (2, 0, 'bulb');
+APPLY BATCH;`, "Use a batch for writes that belong together, not for speed. A batch in one partition is atomic."},
+	{"TRUNCATE", "delete all rows of a table", `TRUNCATE [TABLE] name;`, `TRUNCATE orders;`, ""},
+}
 
-	{"KEYS", "partition key, clustering key, static columns",
-		`PRIMARY KEY (a)              a is the partition key
-PRIMARY KEY (a, b, c)        a is the partition key, b and c the clustering key
-PRIMARY KEY ((a, b), c)      a and b together are the partition key`,
-		`CREATE TABLE weather (city text, day date, hour int, temp float, country text STATIC, PRIMARY KEY ((city, day), hour));`,
-		"A STATIC column has one value a partition."},
-	{"WHERE", "which rows",
-		`column = value                   every partition key column, or IN (…), or token(…)
+var sqlTopics = []topic{
+	{"SQL", "joins, subqueries, groups and window functions",
+		`[WITH name AS (query), …]
+SELECT [DISTINCT] expression [AS alias], … FROM table [alias] [JOIN …]
+  [WHERE condition] [GROUP BY expression, …] [HAVING condition]
+  [UNION | INTERSECT | EXCEPT query]
+  [ORDER BY expression [DESC], …] [LIMIT n] [OFFSET n];`,
+		`SELECT item, sum(price) AS revenue FROM orders
+GROUP BY item ORDER BY revenue DESC LIMIT 5;`,
+		"By default, SQL answers only the queries that CQL cannot answer. See HELP LANGUAGE."},
+	{"LANGUAGE", "choose whether CQL or SQL answers a SELECT",
+		`\language auto     CQL answers what it can, and SQL the rest (the default)
+\language sql      SQL answers every SELECT`,
+		`SET language = 'sql';
+SELECT avg(id) FROM customers;
+SET language = 'auto';`,
+		"The engines differ. In CQL the average of integers is an integer, and a sum wraps around when it " +
+			"overflows. In SQL the average is a double, and a query needs no ALLOW FILTERING.\n" +
+			"CQL always answers SELECT JSON, PER PARTITION LIMIT and ANN OF. The line below a result names the engine."},
+	{"JOIN", "combine the rows of several tables",
+		`FROM table [alias] [INNER | LEFT | RIGHT | FULL | SEMI | ANTI] JOIN
+  table [alias] ON condition | USING (column, …)
+FROM table CROSS JOIN table`,
+		`SELECT c.name, count(*) AS orders FROM orders o
+JOIN customers c ON c.id = o.customer GROUP BY c.name;`, ""},
+	{"WITH", "name a subquery (common table expression)",
+		`WITH [RECURSIVE] name [(column, …)] AS (query), … SELECT …;`,
+		`WITH spent AS (SELECT customer, sum(price) AS total FROM orders GROUP BY 1)
+SELECT * FROM spent WHERE total > 100;`, ""},
+	{"OVER", "window functions",
+		`function(…) OVER ([PARTITION BY expression, …] [ORDER BY expression, …]
+  [ROWS | RANGE | GROUPS BETWEEN … AND …])`,
+		`SELECT item, rank() OVER (PARTITION BY customer ORDER BY price DESC)
+FROM orders;`,
+		"The function is an aggregate, or row_number, rank, dense_rank, percent_rank, cume_dist, ntile, lag, lead, " +
+			"first_value, last_value or nth_value."},
+	{"EXPLAIN", "show the SQL plan of a query",
+		`EXPLAIN [ANALYZE] query;`, `EXPLAIN ANALYZE SELECT item, count(*) FROM orders GROUP BY item;`,
+		"ANALYZE runs the query and reports what each step did."},
+	{"CREATE VIEW", "save a SQL query under a name",
+		`CREATE [OR REPLACE] VIEW [IF NOT EXISTS] name [(column, …)] AS query;`,
+		`CREATE VIEW revenue AS
+SELECT item, sum(price) AS total FROM orders GROUP BY item;`,
+		`A view stores no rows: its query runs each time the view is read. \dv lists the views.`},
+	{"DROP VIEW", "delete a view", `DROP VIEW [IF EXISTS] name;`, `DROP VIEW revenue;`, ""},
+}
+
+var roleTopics = []topic{
+	{"CREATE ROLE", "create a user, or a group of permissions",
+		`CREATE ROLE [IF NOT EXISTS] name
+  [WITH LOGIN = true AND PASSWORD = 'text' AND SUPERUSER = true];`,
+		`CREATE ROLE app WITH LOGIN = true AND PASSWORD = 'choose your own';`,
+		"Roles are enforced only when authentication and authorization are enabled, as by nodedb start --secure."},
+	{"ALTER ROLE", "change a role's password or options",
+		`ALTER ROLE [IF EXISTS] name WITH option = value [AND …];`, `ALTER ROLE app WITH LOGIN = false;`, ""},
+	{"DROP ROLE", "delete a role", `DROP ROLE [IF EXISTS] name;`, `DROP ROLE app;`, ""},
+	{"GRANT", "give permissions or another role to a role",
+		`GRANT permission, … ON resource TO role;
+GRANT role TO role;`, `GRANT SELECT, MODIFY ON KEYSPACE shop TO app;`,
+		"Permissions: " + permissionList + ".\nResources include ALL KEYSPACES, KEYSPACE name, TABLE name, " +
+			"ALL ROLES, ROLE name, ALL FUNCTIONS and FUNCTION name(type, …)."},
+	{"REVOKE", "remove permissions or another role from a role",
+		`REVOKE permission, … ON resource FROM role;
+REVOKE role FROM role;`, `REVOKE MODIFY ON KEYSPACE shop FROM app;`, ""},
+	{"LIST ROLES", "list roles", `LIST ROLES [OF role] [NORECURSIVE];`, `LIST ROLES;`, `\du is short for LIST ROLES.`},
+	{"LIST PERMISSIONS", "list granted permissions",
+		`LIST ALL PERMISSIONS | permission [ON resource] [OF role] [NORECURSIVE];`, `LIST ALL PERMISSIONS OF app;`, ""},
+}
+
+const permissionList = "ALL, ALTER, AUTHORIZE, CREATE, DESCRIBE, DROP, EXECUTE, MODIFY, SELECT, SELECT_MASKED, UNMASK"
+
+var referenceTopics = []topic{
+	{"KEYS", "partition key, clustering key and static columns",
+		`PRIMARY KEY (a)           a is the partition key
+PRIMARY KEY (a, b, c)     a is the partition key; b, c the clustering key
+PRIMARY KEY ((a, b), c)   a and b together are the partition key`,
+		`CREATE TABLE weather (
+  city text, day date, hour int, temp float, country text STATIC,
+  PRIMARY KEY ((city, day), hour));`,
+		"A STATIC column has one value for each partition."},
+	{"WHERE", "the conditions of a CQL query",
+		`column = value                for each partition key column
 column IN (value, …)
 clustering > value AND clustering <= value
-(c1, c2) > (1, 'x')              several clustering columns together
-token(key) > value               a slice of the whole ring
+(c1, c2) > (1, 'x')           several clustering columns together
+token(key) > value            a token range
 column CONTAINS value, column CONTAINS KEY value, column LIKE 'x%'`,
-		`SELECT * FROM weather WHERE city = 'York' AND day IN ('2024-05-01', '2024-05-02') AND hour >= 6;`,
-		"Other columns need ALLOW FILTERING: then every row that the key leaves is read and looked at."},
-	{"TYPES", "the types of columns",
-		`text ascii            'it''s', $$it's$$
-int bigint smallint tinyint varint      42
-float double decimal  1.5, 1e10, NaN, Infinity
-boolean               true
-uuid timeuuid         6ab09bec-e68e-48d9-a5f8-97e6fb4c9b47, uuid(), now()
-timestamp             '2024-05-01 12:30:00+0200', ms since 1970
-date time duration    '2024-05-01', '12:30:00.5', 1y2mo3d4h
-inet blob             '127.0.0.1', 0xcafe
-list<t> set<t> map<k, v>      [1, 2]  {1, 2}  {'a': 1}
-tuple<t, …> vector<float, n>  (1, 'a')  [0.1, 0.2]
-frozen<t>             a collection or user type as one value
-counter               only counted up and down`, "", ""},
-	{"LITERALS", "how values are written",
-		`'text'  $$text$$  42  -1.5e3  true  null  0xcafe  6ab09bec-e68e-48d9-a5f8-97e6fb4c9b47  1h30m  PT1H30M
-[1, 2]  {1, 2}  {'k': 1}  (1, 'x')  {field: 1}  (int) 3  f(x)
-names: lower case unless in "Double Quotes"; strings in single ones`, `INSERT INTO t (k, "Name") VALUES (1, 'it''s');`, ""},
-	{"FUNCTIONS", "what can be computed",
-		`count(*) min(x) max(x) sum(x) avg(x)         over all rows, or each group of GROUP BY
-writetime(column) ttl(column) token(key)
-now() uuid() toTimestamp(x) toDate(x) toUnixTimestamp(x) minTimeuuid(x) maxTimeuuid(x)
-CAST(x AS type)  a + b, a - b, a * b, a / b, a % b`,
-		`SELECT customer, count(*), sum(price) FROM orders GROUP BY customer;`, ""},
-	{"TTL", "values that end by themselves",
-		`INSERT … USING TTL seconds;  UPDATE … USING TTL seconds …;  CREATE TABLE … WITH default_time_to_live = seconds;`,
+		`SELECT * FROM weather
+WHERE city = 'York' AND day IN ('2024-05-01', '2024-05-02') AND hour >= 6;`,
+		"A condition on any other column requires an index or ALLOW FILTERING. ALLOW FILTERING reads every row that " +
+			"the key conditions select, which may be the whole table."},
+	{"TYPES", "column types, with example values",
+		`text ascii                     'it''s', $$it's$$
+int bigint smallint tinyint    42
+varint                         an integer of any size
+float double decimal           1.5, 1e10; NaN, Infinity (not decimal)
+boolean                        true
+uuid timeuuid                  6ab09bec-e68e-48d9-a5f8-97e6fb4c9b47, now()
+timestamp                      '2024-05-01 12:30:00+0200', ms since 1970
+date time duration             '2024-05-01', '12:30:00.5', 1y2mo3d4h
+inet blob                      '127.0.0.1', 0xcafe
+list<t> set<t> map<k, v>       [1, 2]  {1, 2}  {'a': 1}
+tuple<t, …> vector<float, n>   (1, 'a')  [0.1, 0.2]
+frozen<t>                      a collection or user type as a single value
+counter                        can only be incremented and decremented`, "", ""},
+	{"LITERALS", "how to write values and names",
+		`'text'  $$text$$  42  -1.5e3  true  null  0xcafe  1h30m  PT1H30M
+6ab09bec-e68e-48d9-a5f8-97e6fb4c9b47
+[1, 2]  {1, 2}  {'k': 1}  (1, 'x')  {field: 1}  (int) 3`,
+		`INSERT INTO customers (id, "name") VALUES (3, 'O''Brien');`,
+		`Strings are in single quotes. Names are converted to lower case unless they are in "Double Quotes".`},
+	{"FUNCTIONS", "the most common built-in functions",
+		`CQL and SQL:
+  count(*) min(x) max(x) sum(x) avg(x)
+  writetime(column) ttl(column) token(key) now() uuid()
+  toTimestamp(x) toDate(x) toUnixTimestamp(x) minTimeuuid(x) maxTimeuuid(x)
+  CAST(x AS type)   a + b, a - b, a * b, a / b, a % b
+SQL:
+  median(x) stddev(x) string_agg(x, ',') array_agg(x) count(DISTINCT x)
+  coalesce(a, b) nullif(a, b) round(x, digits) CASE WHEN … THEN … END
+  lower(s) upper(s) length(s) substr(s, from, n) replace(s, a, b) a || b
+  date_trunc('month', t) extract(year FROM t)`,
+		`SELECT customer, count(*), sum(price) FROM orders GROUP BY customer;
+SELECT upper(substr(item, 1, 3)), date_trunc('month', placed) FROM orders;`,
+		"docs/reference/functions.md lists all functions. See also HELP OVER and HELP CREATE FUNCTION."},
+	{"TTL", "make values expire (time to live)",
+		`INSERT … USING TTL seconds;
+UPDATE table USING TTL seconds SET …;
+CREATE TABLE … WITH default_time_to_live = seconds;`,
 		`SELECT ttl(price) FROM orders LIMIT 1;`, ""},
-	{"OPTIONS", "options of CREATE TABLE and ALTER TABLE … WITH",
-		`comment = 'text'                 default_time_to_live = seconds
-gc_grace_seconds = seconds       memory = true
-CLUSTERING ORDER BY (column DESC)`,
-		`ALTER TABLE orders WITH comment = 'what was bought' AND default_time_to_live = 31536000;`,
-		"Other options of Cassandra are kept and shown, and have no effect in nodedb."},
+	{"OPTIONS", "table options for CREATE TABLE and ALTER TABLE",
+		`comment = 'text'
+default_time_to_live = seconds   the TTL of writes that set none
+gc_grace_seconds = seconds       the minimum time to keep tombstones
+compression = {'class': name}    LZ4Compressor, SnappyCompressor or
+                                 ZstdCompressor; or {'enabled': false}
+memory = true                    keep the table in memory on its replicas
+column_blocks = false            turn SQL's columnar cache off
+replicated = 'everywhere'        a copy on every node (CREATE TABLE only)
+CLUSTERING ORDER BY (c DESC)     the order of rows (CREATE TABLE only)`,
+		`ALTER TABLE orders WITH compression = {'class': 'ZstdCompressor'}
+  AND default_time_to_live = 31536000;`,
+		"After a change of compression, each node rewrites the table's SSTables in the background. LZ4Compressor, " +
+			"the default, selects nodedb's own fast compression, not LZ4.\nCassandra's other options, such as compaction " +
+			"and caching, are stored and shown, but have no effect."},
+}
 
-	{"HELP", "this help", `HELP [topic]`, `HELP CREATE TABLE`, ""},
+var commandTopics = []topic{
+	{"HELP", "show help", `HELP [topic]`, `HELP CREATE TABLE`, ""},
 	{"DESCRIBE", "show the schema",
-		`DESCRIBE KEYSPACES, TABLES or TYPES
-DESCRIBE [ONLY] KEYSPACE [name], TABLE name, TYPE name, or name
+		`DESCRIBE KEYSPACES | TABLES | TYPES | FUNCTIONS | AGGREGATES
+DESCRIBE [ONLY] KEYSPACE [name]
+DESCRIBE [TABLE | TYPE | INDEX | MATERIALIZED VIEW | FUNCTION] name
 DESCRIBE [FULL] SCHEMA
-DESCRIBE CLUSTER`, `DESCRIBE TABLE orders`, "DESC is the same. What is shown can be run again."},
-	{"CONSISTENCY", "how many replicas must answer",
-		`CONSISTENCY [ANY ONE TWO THREE QUORUM ALL LOCAL_ONE LOCAL_QUORUM EACH_QUORUM SERIAL LOCAL_SERIAL]`, `CONSISTENCY QUORUM`,
-		"Without a level it shows the one in use, which is ONE at first."},
-	{"SERIAL CONSISTENCY", "consistency of the condition in IF", `SERIAL CONSISTENCY [SERIAL or LOCAL_SERIAL]`, `SERIAL CONSISTENCY LOCAL_SERIAL`, ""},
-	{"PAGING", "stop after each page of a result", `PAGING [ON or OFF or rows]`, `PAGING 50`, "At ---MORE--- Return goes on and q ends."},
-	{"TRACING", "show what each statement did, on which node, and when", `TRACING [ON or OFF]`, `TRACING ON`, ""},
-	{"EXPAND", "show rows one column a line", `EXPAND [ON or OFF]`, `EXPAND ON`, ""},
-	{"SOURCE", "run a file", `SOURCE 'file'`, `SOURCE 'schema.cql'`, "What fails is told with its line, and the rest goes on."},
-	{"COPY", "a table to CSV, and from files of many kinds",
-		`COPY table [(column, …)] TO 'file' or STDOUT [WITH option = value AND …]
-COPY table [(column, …)] FROM 'file' or STDIN [WITH option = value AND …]`,
+DESCRIBE CLUSTER`, `DESCRIBE TABLE orders`,
+		`DESC and \d are short forms. The output for a keyspace, table, type or view is the statement that creates it.`},
+	{"CONSISTENCY", "set the consistency level",
+		`CONSISTENCY [ANY | ONE | TWO | THREE | QUORUM | ALL | LOCAL_ONE |
+  LOCAL_QUORUM | EACH_QUORUM | SERIAL | LOCAL_SERIAL]`, `CONSISTENCY QUORUM`,
+		"The consistency level is how many replicas must answer. The default is ONE. Without an argument, the command " +
+			"shows the current level."},
+	{"SERIAL CONSISTENCY", "set the level of lightweight transactions",
+		`SERIAL CONSISTENCY [SERIAL | LOCAL_SERIAL]`, `SERIAL CONSISTENCY LOCAL_SERIAL`, ""},
+	{"PAGING", "pause after each page of a result", `PAGING [ON | OFF | rows]`, `PAGING 50`,
+		"At ---MORE---, press Enter to continue or q to stop."},
+	{"TRACING", "show the steps of each statement on each node", `TRACING [ON | OFF]`, `TRACING ON`, ""},
+	{"EXPAND", "show rows vertically, one column on each line", `EXPAND [ON | OFF | AUTO]`, `EXPAND ON`,
+		`AUTO, the default on a terminal, expands only tables that are too wide for it. \x is a short form.`},
+	{"SOURCE", "run the statements in a file", `SOURCE 'file'`, `SOURCE 'schema.cql'`,
+		"A statement that fails is reported with its line number, and the rest of the file still runs."},
+	{"COPY", "export a table to CSV, or import a file",
+		`COPY table [(column, …)] TO 'file' | STDOUT [WITH option = value AND …]
+COPY table [(column, …)] FROM 'file' | STDIN [WITH option = value AND …]`,
 		`COPY orders (customer, placed, item) TO 'orders.csv' WITH HEADER = true`,
-		"Options: HEADER (false), DELIMITER (','), NULL (''), PAGESIZE and MAXROWS (TO); SKIPROWS, TTL, ERRFILE, DATES, DECIMAL, ENCODING, ESCAPE,\n" +
-			"FORMAT, SHEET, MAXREJECTS, SKIPUNKNOWN (FROM). FROM reads all that nodedb load reads, and finds out by itself what isn't said.\n" +
-			"As in cqlsh: DATETIMEFORMAT (of timestamp columns, in UTC), SKIPCOLS, DECIMALSEP and MAXPARSEERRORS (FROM), BEGINTOKEN and ENDTOKEN (TO).\n" +
-			"cqlsh's options that only tune, such as CHUNKSIZE, are accepted and have no effect.\n" +
-			"Rows that can't be written are in the rejects file, with their reasons."},
-	{"SHOW", "the server and its version", `SHOW VERSION
+		"Options: HEADER (false), DELIMITER (','), NULL (''), DATETIMEFORMAT (in UTC).\n" +
+			"COPY TO: PAGESIZE, MAXROWS, BEGINTOKEN, ENDTOKEN.\n" +
+			"COPY FROM: SKIPROWS, SKIPCOLS, SKIPUNKNOWN, TTL, ERRFILE, MAXREJECTS, MAXPARSEERRORS, FORMAT, SHEET, " +
+			"ENCODING, ESCAPE, DATES, DECIMAL, DECIMALSEP.\n\n" +
+			"COPY FROM reads the same formats as nodedb load, and detects the options that you omit. It saves rejected " +
+			"rows to a file, with the reasons. cqlsh's tuning options, such as CHUNKSIZE, are accepted and have no effect."},
+	{"SHOW", "show the server's version or address, or a trace", `SHOW VERSION
 SHOW HOST
 SHOW SESSION trace-id`, `SHOW VERSION`, ""},
 	{"CLEAR", "clear the screen", `CLEAR`, "", ""},
-	{"EXIT", "leave", `EXIT or QUIT, or Ctrl-D`, "", ""},
+	{"EXIT", "quit the shell", `EXIT, QUIT, \q or Ctrl-D`, "", ""},
 }

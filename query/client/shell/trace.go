@@ -20,7 +20,7 @@ const (
 func parseUUID(s string) ([16]byte, error) {
 	id, err := uuid.Parse(s)
 	if err != nil {
-		return id, fmt.Errorf("%s is no trace id, which is a UUID", s)
+		return id, fmt.Errorf("invalid trace id %s: expected a UUID", s)
 	}
 	return id, nil
 }
@@ -67,7 +67,7 @@ func (s *shell) awaitTrace(ctx context.Context, session string) ([]wire.Column, 
 		}
 		select {
 		case <-ctx.Done():
-			return nil, nil, fmt.Errorf("the trace %s is not there after %v; SHOW SESSION %s asks again", session, traceWait, session)
+			return nil, nil, fmt.Errorf("trace %s was not available within %v: run SHOW SESSION %s to try again", session, traceWait, session)
 		case <-time.After(traceEvery):
 		}
 	}

@@ -1,0 +1,196 @@
+package shell
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// backslash is a built-in command that begins with a backslash. Most have the names that psql uses.
+type backslash struct {
+	name, args, help string
+	run              func(ctx context.Context, argument string) error // argument is the rest of the line
+}
+
+func (s *shell) backslashes() []backslash {
+	describe := func(what string) func(context.Context, string) error {
+		return func(ctx context.Context, _ string) error { return s.describe(ctx, "DESCRIBE "+what) }
+	}
+	list := func(kinds ...string) func(context.Context, string) error {
+		return func(ctx context.Context, keyspace string) error { return s.listRelations(ctx, keyspace, kinds...) }
+	}
+	return []backslash{
+		{`\?`, "", "list these commands", func(context.Context, string) error { s.helpBackslashes(); return nil }},
+		{`\q`, "", "quit", func(context.Context, string) error { s.quit = true; return nil }},
+		{`\d`, "[NAME]", "list tables and views, or describe one", func(ctx context.Context, name string) error {
+			if name == "" {
+				return s.listRelations(ctx, "", kindTable, kindView, kindMaterialized)
+			}
+			return s.describe(ctx, "DESCRIBE "+name)
+		}},
+		{`\dt`, "[KEYSPACE]", "list tables", list(kindTable)},
+		{`\dv`, "[KEYSPACE]", "list views and materialized views", list(kindView, kindMaterialized)},
+		{`\df`, "", "list user-defined functions", describe("FUNCTIONS")},
+		{`\du`, "", "list roles", func(ctx context.Context, _ string) error { return s.statement(ctx, "LIST ROLES") }},
+		{`\l`, "", "list keyspaces", describe("KEYSPACES")},
+		{`\x`, "[on|off|auto]", "show rows vertically; auto: if they are too wide", s.expandShortcut},
+		{`\format`, "[NAME]", "show or change the output format", s.formatCommand},
+		{`\timing`, "[on|off]", "show how long each statement takes", s.timingCommand},
+		{`\language`, "[auto|sql]", "choose the engine that answers SELECT", s.languageCommand},
+	}
+}
+
+// backslashCommand runs a built-in command, or one that the caller of Run added.
+func (s *shell) backslashCommand(ctx context.Context, line string) error {
+	words := strings.Fields(line)
+	for _, b := range s.backslashes() {
+		if b.name != words[0] {
+			continue
+		}
+		if b.args == "" && len(words) > 1 {
+			return fmt.Errorf("%s accepts no argument", b.name)
+		}
+		return b.run(ctx, strings.TrimSpace(strings.TrimPrefix(line, b.name)))
+	}
+	i := slices.IndexFunc(s.o.Commands, func(c Command) bool { return c.Name == words[0] })
+	if i < 0 {
+		return fmt.Errorf(`unknown command %s: \? lists the commands`, printable(words[0]))
+	}
+	c := s.o.Commands[i]
+	_ = s.out.Flush() // output keeps its error
+	err := c.Run(ctx, s.out, words[1:])
+	_ = s.out.Flush()
+	if c.Hosts != nil {
+		s.hosts = c.Hosts()
+	}
+	return err
+}
+
+// expandShortcut is \x. Without an argument it switches between on and the default.
+func (s *shell) expandShortcut(ctx context.Context, argument string) error {
+	switch {
+	case argument != "":
+	case s.expand != expandOn:
+		argument = expandOn
+	case s.interactive:
+		argument = expandAuto
+	default:
+		argument = expandOff
+	}
+	return s.expandCommand(ctx, "EXPAND "+argument)
+}
+
+// The values of EXPAND.
+const (
+	expandOff  = "OFF"
+	expandOn   = "ON"
+	expandAuto = "AUTO" // only in an interactive shell does it differ from OFF
+)
+
+func (s *shell) expandCommand(_ context.Context, line string) error {
+	switch mode := strings.Join(arguments(line, 1), " "); mode {
+	case "":
+	case expandOn, expandOff, expandAuto:
+		s.expand = mode
+	default:
+		return fmt.Errorf("invalid value %s: use ON, OFF or AUTO", mode)
+	}
+	if s.expand == expandAuto {
+		return s.say("Expanded output is automatic: on for tables wider than the terminal.")
+	}
+	return s.say("Expanded output is %s.", strings.ToLower(s.expand))
+}
+
+func (s *shell) timingCommand(_ context.Context, argument string) error {
+	if argument == "" {
+		s.timing = !s.timing
+	}
+	return s.toggle("TIMING "+argument, "Timing", &s.timing)
+}
+
+func (s *shell) formatCommand(_ context.Context, name string) error {
+	if name == "" {
+		return s.say("Output format is %s.\nFormats: %s.", cmp.Or(s.format(), "table"), strings.Join(Formats, ", "))
+	}
+	name = strings.ToLower(name)
+	if err := checkFormat(name); err != nil {
+		return err
+	}
+	s.o.Format = name
+	if s.expand == expandOn { // it would override the format
+		s.expand = expandAuto
+	}
+	return s.say("Output format is %s.", name)
+}
+
+// The kinds of relation.
+const (
+	kindTable        = "table"
+	kindView         = "view"
+	kindMaterialized = "materialized view"
+)
+
+// relationQueries list the keyspace and name of each relation. The alias makes the query for views SQL.
+var relationQueries = map[string]string{
+	kindTable:        "SELECT keyspace_name, table_name FROM system_schema.tables",
+	kindMaterialized: "SELECT keyspace_name, view_name FROM system_schema.views",
+	kindView:         "SELECT table_schema, table_name FROM information_schema.tables t WHERE table_type = 'VIEW'",
+}
+
+// relations lists the relations of one kind.
+func (s *shell) relations(ctx context.Context, kind string) ([]item, error) {
+	_, rows, err := s.rows(ctx, relationQueries[kind])
+	if refusal, ok := errors.AsType[*wire.Error](err); ok && kind == kindView && refusal.Code == wire.CodeSyntax {
+		return nil, nil // a server without SQL has no views
+	}
+	items := make([]item, len(rows))
+	for i, r := range rows {
+		items[i] = item{string(r[0]), string(r[1])}
+	}
+	return items, err
+}
+
+// listRelations shows the relations of a keyspace: the named one, else the current one, else all but the system's.
+func (s *shell) listRelations(ctx context.Context, keyspace string, kinds ...string) error {
+	if err := s.connected(ctx); err != nil {
+		return err
+	}
+	if !strings.HasPrefix(keyspace, `"`) {
+		keyspace = strings.ToLower(keyspace)
+	}
+	keyspace = cmp.Or(unquoted(keyspace), s.keyspace)
+	var rows [][]string
+	for _, kind := range kinds {
+		items, err := s.relations(ctx, kind)
+		if err != nil {
+			return err
+		}
+		for _, it := range items {
+			if it.keyspace == keyspace || keyspace == "" && !isSystemKeyspace(it.keyspace) {
+				rows = append(rows, []string{it.keyspace, it.name, kind})
+			}
+		}
+	}
+	if len(rows) == 0 && keyspace != "" {
+		return s.say(`No %ss found in keyspace %s. \l lists the keyspaces.`, kinds[0], printable(quote(keyspace)))
+	}
+	slices.SortFunc(rows, slices.Compare)
+	f := newFormatter(s.format(), s.out)
+	name := types.VarcharType
+	f.begin([]wire.Column{{Name: "keyspace", Type: name}, {Name: "name", Type: name}, {Name: "type", Type: name}})
+	for _, r := range rows {
+		f.row([][]byte{[]byte(r[0]), []byte(r[1]), []byte(r[2])})
+	}
+	f.end()
+	return s.out.Flush()
+}
+
+func isSystemKeyspace(name string) bool {
+	return name == "system" || strings.HasPrefix(name, "system_")
+}

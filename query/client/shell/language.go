@@ -1,0 +1,178 @@
+package shell
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// The choice of engine. The shell's own queries (COPY TO, traces, completion) need CQL's meaning, so the connection is
+// in the language sql only while one of the user's queries runs: see enterSQL and leaveSQL.
+
+const (
+	languageAuto = "auto"
+	languageSQL  = "sql"
+)
+
+// Languages are the values of Options.Language.
+var Languages = []string{languageAuto, languageSQL}
+
+func checkLanguage(name string) error {
+	if slices.Contains(Languages, strings.ToLower(name)) {
+		return nil
+	}
+	return fmt.Errorf("unknown language %q: use auto or sql", name)
+}
+
+// languageCommand is \language [auto|sql].
+func (s *shell) languageCommand(ctx context.Context, argument string) error {
+	if argument != "" {
+		if err := s.chooseLanguage(ctx, argument); err != nil {
+			return err
+		}
+	}
+	if s.language == languageSQL {
+		return s.say("Language is sql: SQL answers every SELECT.")
+	}
+	return s.say("Language is auto: CQL answers what it can, and SQL answers the rest.")
+}
+
+// chooseLanguage changes the language, if the server supports it.
+func (s *shell) chooseLanguage(ctx context.Context, name string) error {
+	if err := checkLanguage(name); err != nil {
+		return err
+	}
+	if name = strings.ToLower(name); name == languageSQL {
+		if err := s.connected(ctx); err != nil {
+			return err
+		}
+		if err := s.enterSQL(ctx); err != nil {
+			return err
+		}
+		s.leaveSQL(ctx)
+	}
+	s.language = name
+	return nil
+}
+
+// languageSetBy recognizes SET language = 'name'. The shell runs that as \language, so that it outlasts a reconnect.
+func languageSetBy(text string) (name string, ok bool) {
+	if !strings.EqualFold(cql.NewSplitter(text).Word(), "SET") {
+		return "", false
+	}
+	m := setLanguageStatement.FindStringSubmatch(comments.ReplaceAllString(text, " "))
+	if m == nil {
+		return "", false
+	}
+	return strings.Trim(m[1], `'"$ `), true
+}
+
+var (
+	setLanguageStatement = regexp.MustCompile(`(?is)^\s*set\s*['"]?language\b['"]?\s*(?:=|to\b)?\s*(.*)`)
+	comments             = regexp.MustCompile(`(?s:/\*.*?\*/)|(--|//).*`)
+)
+
+// enterSQL has SQL answer the connection's queries.
+func (s *shell) enterSQL(ctx context.Context) error {
+	if s.inSQL {
+		return nil
+	}
+	s.inSQL = true // also if the outcome is unknown
+	err := s.setLanguage(ctx, languageSQL)
+	refusal, refused := errors.AsType[*wire.Error](err)
+	switch {
+	case refused && refusal.Code == wire.CodeSyntax:
+		s.inSQL = false
+		return fmt.Errorf("the server at %s does not support the language sql: it is Cassandra or an older nodedb. "+
+			"Use the language auto; on nodedb, a SELECT in parentheses runs as SQL", s.conn.Addr())
+	case refused:
+		s.inSQL = false
+	case err != nil:
+		s.leaveSQL(ctx)
+	}
+	return err
+}
+
+// leaveSQL undoes enterSQL. If that fails, it closes the connection: the next one starts in the language auto.
+func (s *shell) leaveSQL(ctx context.Context) {
+	if !s.inSQL {
+		return
+	}
+	s.inSQL = false
+	if s.setLanguage(context.WithoutCancel(ctx), languageAuto) != nil {
+		_ = s.conn.Close() // it is of no further use
+	}
+}
+
+func (s *shell) setLanguage(ctx context.Context, name string) error {
+	ctx, cancel := context.WithTimeout(ctx, s.o.ConnectTimeout)
+	defer cancel()
+	_, err := s.conn.Query(ctx, "SET language = '"+name+"'", s.params())
+	return err
+}
+
+// summarize prints the engine and the time below a statement's result. Scripts get neither unless they set \timing.
+func (s *shell) summarize(text string, res *wire.Result) {
+	engine := strings.ToUpper(printable(string(res.Payload[wire.PayloadEngine])))
+	var parts []string
+	if engine != "" && reads(text) && (s.interactive || s.timing) {
+		parts = append(parts, "Engine: "+engine)
+	}
+	if s.timing {
+		parts = append(parts, "Time: "+formatElapsed(s.elapsed))
+	}
+	if len(parts) > 0 {
+		s.note("%s", strings.Join(parts, "   "))
+	}
+	if !s.interactive {
+		return
+	}
+	if argument, ok := integerAverage(text, res.Columns); ok {
+		advice := fmt.Sprintf("write avg(CAST(%s AS double))", argument)
+		if engine != "" {
+			advice += `, or run \language sql`
+		}
+		s.explainToUser("Note: in CQL the average of integers is an integer. To keep the fraction, " + advice + ".")
+	}
+}
+
+func formatElapsed(d time.Duration) string {
+	if d < time.Second {
+		return fmt.Sprintf("%.1f ms", d.Seconds()*1000)
+	}
+	return fmt.Sprintf("%.2f s", d.Seconds())
+}
+
+// integerAverage returns the argument of a selected avg() whose result is an integer. In SQL it never is.
+func integerAverage(text string, columns []wire.Column) (argument string, ok bool) {
+	if len(columns) == 0 {
+		return "", false
+	}
+	parsed, err := cql.Parse(text)
+	if err != nil {
+		return "", false
+	}
+	sel, ok := parsed.Statement.(*cql.Select)
+	if !ok || len(sel.Selectors) != len(columns) {
+		return "", false
+	}
+	for i, selector := range sel.Selectors {
+		call, ok := selector.Expr.(*cql.Call)
+		if !ok || call.Name.Name != "avg" || len(call.Args) != 1 {
+			continue
+		}
+		switch columns[i].Type.Kind {
+		case types.Tinyint, types.Smallint, types.Int, types.Bigint, types.Varint, types.Counter:
+			return printable(fmt.Sprint(call.Args[0])), true
+		}
+	}
+	return "", false
+}
