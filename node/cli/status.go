@@ -16,12 +16,12 @@ import (
 func StatusCommand() *cli.Command {
 	return &cli.Command{
 		Name:         "status",
-		Usage:        "show the ring: who is up, load, schema epoch, pending hints; or what a table takes on each node",
+		Usage:        "show each node's state, data size and pending hints, or a table's size on each node",
 		ArgsUsage:    "[KEYSPACE.TABLE] [HOST]",
 		Description:  "Example: nodedb status 127.0.0.2 --json",
 		OnUsageError: usageError,
 		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "json", Usage: "for machines"},
+			&cli.BoolFlag{Name: "json", Usage: "print JSON"},
 			&cli.IntFlag{Name: "http-port", Value: 8181, Usage: "HTTP `PORT` of the node", EnvVars: []string{"NODEDB_HTTP_PORT"}},
 		},
 		Action: tableStatusOr(show("/v1/ring", func(_ *cli.Context, s *api.Status) { api.PrintStatus(os.Stdout, s) })),
@@ -32,7 +32,7 @@ func StatusCommand() *cli.Command {
 func show[T any](path string, write func(*cli.Context, *T)) cli.ActionFunc {
 	return func(c *cli.Context) error {
 		if c.NArg() > 1 {
-			return usage("%s takes one HOST, got %q as well", c.Command.Name, c.Args().Get(1))
+			return usage("unexpected argument %q: %s accepts only one HOST", c.Args().Get(1), c.Command.Name)
 		}
 		var s T
 		if err := callNode(c, http.MethodGet, c.Args().First(), path, &s); err != nil {
@@ -55,17 +55,17 @@ func tableStatusOr(ring cli.ActionFunc) cli.ActionFunc {
 		name := c.Args().First()
 		var s api.Space
 		if err := getJSON(c, c.Args().Get(1), "/v1/tables", &s); err != nil {
-			return fmt.Errorf("%s is taken for a table, not a host: %w", name, err)
+			return fmt.Errorf("cannot get the status of table %s (if you meant a host, its name does not resolve): %w", name, err)
 		}
 		for _, spelt := range []string{strings.ReplaceAll(name, `"`, ""), strings.ToLower(name)} {
 			for i, t := range s.Tables {
 				if t.Keyspace+"."+t.Table == spelt {
 					s.Tables = s.Tables[i : i+1]
-					return printResult(c, s, func() { api.PrintSpace(c.App.Writer, &s, true) })
+					return printResult(c, s, func() { api.PrintTableStatus(c.App.Writer, &s) })
 				}
 			}
 		}
-		return fmt.Errorf("there is no table %s; nodedb tombstones lists all", name)
+		return fmt.Errorf("table %s does not exist: nodedb tombstones lists all tables", name)
 	}
 }
 

@@ -25,12 +25,12 @@ func TestOpenNodesAreToldOf(t *testing.T) {
 	}
 	var out strings.Builder
 	api.PrintStatus(&out, &s)
-	if !strings.Contains(out.String(), "Whoever reaches the ports of 10.0.0.1, fd00::1 may read and change everything") {
+	if !strings.Contains(out.String(), "Authentication is off on 10.0.0.1, fd00::1: anyone") {
 		t.Error(out.String())
 	}
 	out.Reset()
 	api.PrintStatus(&out, &api.Status{Nodes: []api.RingNode{{Address: "127.0.0.1"}}})
-	if strings.Contains(out.String(), "Whoever") {
+	if strings.Contains(out.String(), "Authentication") {
 		t.Error(out.String())
 	}
 }

@@ -6,8 +6,13 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
 
-	"github.com/jedib0t/go-pretty/v6/table"
+	"github.com/jedib0t/go-pretty/v6/text"
+	"golang.org/x/term"
 
 	"github.com/nodedb/nodedb/query/server/httpapi"
 )
@@ -19,45 +24,184 @@ type Status = httpapi.Ring
 type RingNode = httpapi.RingNode
 
 // OpenWarning is the format of the warning about nodes that require no login and can be reached from other machines.
-const OpenWarning = "Whoever reaches the ports of %s may read and change everything: no password is asked for. nodedb start --secure ends that.\n"
+const OpenWarning = "Authentication is off on %s: anyone who can connect can read and change all data. " +
+	"Enable it with nodedb start --secure.\n"
 
-// printEndpoints says where the members are reached whose address alone doesn't tell.
-func printEndpoints(w io.Writer, nodes []RingNode) {
-	for _, n := range nodes {
-		usual := func(endpoint, port string) bool {
-			return endpoint == "" || endpoint == net.JoinHostPort(n.Address, port)
+// The columns that a status may take: never more, and on a narrow terminal no fewer.
+const (
+	maxStatusWidth = 100
+	minStatusWidth = 72
+)
+
+// StatusWidthOf returns the width for a status that is written to w: less than usual if w is a narrow terminal.
+func StatusWidthOf(w io.Writer) int {
+	if f, ok := w.(*os.File); ok {
+		if width, _, err := term.GetSize(int(f.Fd())); err == nil && width > 0 {
+			return min(max(width, minStatusWidth), maxStatusWidth)
 		}
-		if !usual(n.PeerAddress, "7000") || !usual(n.CQLAddress, "9042") || !usual(n.HTTPAddress, "8181") {
-			_, _ = fmt.Fprintf(w, "%s: peers %s, CQL %s, HTTP %s\n", n.Address, n.PeerAddress, n.CQLAddress, n.HTTPAddress)
+	}
+	return maxStatusWidth
+}
+
+// PrintStatus writes a table of nodes for each datacenter, and notes on whatever needs attention.
+func PrintStatus(w io.Writer, s *Status) { PrintStatusWithin(w, s, StatusWidthOf(w)) }
+
+// PrintStatusWithin is PrintStatus for a given number of columns.
+func PrintStatusWithin(w io.Writer, s *Status, width int) {
+	printWrapped(w, width, fmt.Sprintf("Cluster %s, metadata epoch %d", s.Cluster, s.Epoch))
+	layout := fitNodes(s.Nodes, width)
+	var datacenters []string
+	for _, n := range s.Nodes {
+		if !slices.Contains(datacenters, n.DC) {
+			datacenters = append(datacenters, n.DC)
+		}
+	}
+	for _, dc := range datacenters {
+		printWrapped(w, width, "\nDatacenter "+dc+"\n"+layout.line(layout.header()))
+		for i := range s.Nodes {
+			if n := &s.Nodes[i]; n.DC == dc {
+				if layout.twoLines {
+					printWrapped(w, width, n.Address+", rack "+n.Rack)
+				}
+				printWrapped(w, width, layout.line(layout.cells(n)))
+			}
+		}
+	}
+	var notes strings.Builder
+	for i := range s.Nodes {
+		printNodeNotes(&notes, &s.Nodes[i])
+	}
+	printLosses(&notes, s.Losses)
+	printClusterNotes(&notes, s.Nodes)
+	if layout.shortIDs {
+		notes.WriteString("Host IDs are shortened; nodedb status --json has them in full.\n")
+	}
+	if notes.Len() > 0 {
+		printWrapped(w, width, "\n"+notes.String())
+	}
+}
+
+// printWrapped writes lines, and breaks those that are wider than width.
+func printWrapped(w io.Writer, width int, lines string) {
+	for line := range strings.Lines(lines) {
+		if line = strings.TrimSuffix(line, "\n"); text.StringWidth(line) > width {
+			line = text.WrapSoft(line, width)
+		}
+		for part := range strings.SplitSeq(line, "\n") {
+			_, _ = fmt.Fprintln(w, strings.TrimRight(part, " "))
 		}
 	}
 }
 
-// PrintStatus writes a status as a table.
-func PrintStatus(w io.Writer, s *Status) {
-	_, _ = fmt.Fprintf(w, "Cluster %s, metadata epoch %d\n", s.Cluster, s.Epoch)
-	t := table.NewWriter()
-	t.SetOutputMirror(w)
-	t.SetStyle(table.StyleLight)
-	t.AppendHeader(table.Row{"state", "address", "dc", "rack", "tokens", "load", "hints for it", "lost", "host id"})
-	for _, n := range s.Nodes {
-		t.AppendRow(table.Row{n.State, n.Address, n.DC, n.Rack, n.Tokens, FormatBytes(n.LoadBytes), n.PendingHints, n.LostHints, n.HostID})
-	}
-	t.Render()
-	printEndpoints(w, s.Nodes)
-	for _, n := range s.Nodes {
-		if n.Ranges > 0 {
-			_, _ = fmt.Fprintf(w, "%s takes over ranges: %s %d of %d\n", n.Address, bar(n.Copied, n.Ranges), n.Copied, n.Ranges)
+// nodeLayout is how the table of nodes is drawn.
+type nodeLayout struct {
+	shortIDs bool
+	twoLines bool // address and rack are on a line of their own
+	widths   []int
+}
+
+// fitNodes returns the most detailed layout that fits a width.
+func fitNodes(nodes []RingNode, width int) (l nodeLayout) {
+	for _, l = range []nodeLayout{{}, {shortIDs: true}, {twoLines: true}, {twoLines: true, shortIDs: true}} {
+		for _, name := range l.header() {
+			l.widths = append(l.widths, len(name))
+		}
+		for i := range nodes {
+			for j, cell := range l.cells(&nodes[i]) {
+				l.widths[j] = max(l.widths[j], text.StringWidth(cell))
+			}
+		}
+		total := len(columnGap) * len(l.widths) // the last gap is the indent of twoLines
+		for _, column := range l.widths {
+			total += column
+		}
+		if total <= width || !l.twoLines && total-len(columnGap) <= width {
+			break
 		}
 	}
-	printLosses(w, s.Losses)
-	var open []string
-	for _, n := range s.Nodes {
-		if n.Open {
-			open = append(open, n.Address)
+	return l
+}
+
+const columnGap = "  "
+
+func (l *nodeLayout) header() []string {
+	return l.visible("STATE", "ADDRESS", "RACK", "TOKENS", "DATA", "COMMIT LOG", "HINTS", "HOST ID")
+}
+
+func (l *nodeLayout) cells(n *RingNode) []string {
+	data, log := FormatBytes(n.DataBytes), FormatBytes(n.LogBytes)
+	switch {
+	case n.Unreported:
+		data, log = "?", "?"
+	case reportsOnlyLoad(n):
+		data, log = FormatBytes(n.LoadBytes), "?"
+	}
+	id := n.HostID
+	if l.shortIDs {
+		id, _, _ = strings.Cut(id, "-")
+	}
+	return l.visible(n.State, n.Address, n.Rack, strconv.Itoa(n.Tokens), data, log, strconv.FormatInt(n.PendingHints, 10), id)
+}
+
+// visible returns the cells that are in the table.
+func (l *nodeLayout) visible(state, address, rack string, rest ...string) []string {
+	if l.twoLines {
+		return append([]string{state}, rest...)
+	}
+	return append([]string{state, address, rack}, rest...)
+}
+
+// line aligns cells. The four before the host ID are numbers.
+func (l *nodeLayout) line(cells []string) string {
+	for i, cell := range cells {
+		fill := strings.Repeat(" ", l.widths[i]-text.StringWidth(cell))
+		if fromEnd := len(cells) - 1 - i; fromEnd >= 1 && fromEnd <= 4 {
+			cells[i] = fill + cell
+		} else {
+			cells[i] = cell + fill
 		}
 	}
-	if len(open) > 0 {
-		_, _ = fmt.Fprintf(w, OpenWarning, ListNames(open))
+	if l.twoLines {
+		return columnGap + strings.Join(cells, columnGap)
 	}
+	return strings.Join(cells, columnGap)
+}
+
+// reportsOnlyLoad is true for a node of an older release, which does not tell its commit log from its data.
+func reportsOnlyLoad(n *RingNode) bool {
+	return !n.Unreported && n.LogBytes == 0 && n.LoadBytes > 0 && (n.DataBytes == 0 || n.DataBytes == n.LoadBytes)
+}
+
+func printNodeNotes(w io.Writer, n *RingNode) {
+	usual := func(endpoint, port string) bool {
+		return endpoint == "" || endpoint == net.JoinHostPort(n.Address, port)
+	}
+	if !usual(n.PeerAddress, "7000") || !usual(n.CQLAddress, "9042") || !usual(n.HTTPAddress, "8181") {
+		_, _ = fmt.Fprintf(w, "%s: peers %s, CQL %s, HTTP %s\n", n.Address, n.PeerAddress, n.CQLAddress, n.HTTPAddress)
+	}
+	if n.Ranges > 0 {
+		_, _ = fmt.Fprintf(w, "%s is streaming ranges: %s %d of %d\n", n.Address, bar(n.Copied, n.Ranges), n.Copied, n.Ranges)
+	}
+	if n.LostHints > 0 {
+		_, _ = fmt.Fprintf(w, "%s: %d hints were dropped. Automatic repair delivers those writes instead.\n",
+			n.Address, n.LostHints)
+	}
+}
+
+func printClusterNotes(w io.Writer, nodes []RingNode) {
+	note := func(format string, applies func(*RingNode) bool) {
+		var addresses []string
+		for i := range nodes {
+			if applies(&nodes[i]) {
+				addresses = append(addresses, nodes[i].Address)
+			}
+		}
+		if len(addresses) > 0 {
+			_, _ = fmt.Fprintf(w, format, ListNames(addresses))
+		}
+	}
+	note("No response from %s: sizes are unknown (?), and hint counts may be too low.\n",
+		func(n *RingNode) bool { return n.Unreported })
+	note("DATA includes the commit log for %s (reported by an older release).\n", reportsOnlyLoad)
+	note(OpenWarning, func(n *RingNode) bool { return n.Open })
 }
