@@ -46,10 +46,10 @@ type demo struct {
 // CheckOptions says what is wrong with the numbers that a person gave.
 func CheckOptions(nodes int, batch bool) error {
 	if nodes < 1 || nodes > maxNodes {
-		return fmt.Errorf("--nodes: want 1 to %d, got %d", maxNodes, nodes)
+		return fmt.Errorf("--nodes must be from 1 to %d, got %d", maxNodes, nodes)
 	}
 	if batch && nodes < 3 {
-		return errors.New("--batch kills a node and goes on at QUORUM: it needs --nodes 3 or more")
+		return errors.New("--batch requires --nodes 3 or more, because it kills a node and continues at QUORUM")
 	}
 	return nil
 }
@@ -90,7 +90,7 @@ func (d *demo) prepare(ctx context.Context) error {
 	if err := d.cluster.Start(ctx); err != nil {
 		return err
 	}
-	d.say("%d nodes are up after %s: %s", d.Nodes, since(begun), d.addresses())
+	d.say("started %d nodes in %s: %s", d.Nodes, since(begun), d.addresses())
 	return d.load(ctx)
 }
 

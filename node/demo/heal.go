@@ -43,7 +43,7 @@ func (d *demo) outlastHints(ctx context.Context, w *cluster.Workload, enough int
 		return err
 	}
 	acked, _ := w.Counts()
-	d.say("  node %d is down; %d writes acknowledged without it: %d hints wait, %d more did not fit into their %s", victim, acked-before, pending, lost,
+	d.say("  node %d is down; %d writes acknowledged without it: %d hints are pending, %d were dropped at the limit of %s", victim, acked-before, pending, lost,
 		settings["max-hints-size-per-host"])
 	return nil
 }
@@ -76,7 +76,7 @@ func (d *demo) healed(ctx context.Context) error {
 		}
 		agreed := agreedSince(status, back.Now)
 		if agreed != said {
-			d.say("  anti-entropy: all replicas agree in %d of %d ranges; %d rows repaired, %.1f MB moved", agreed, len(status.Ranges), now.rows-before.rows,
+			d.say("  repair: %d of %d ranges are in sync; %d rows repaired, %.1f MB streamed", agreed, len(status.Ranges), now.rows-before.rows,
 				float64(now.bytes-before.bytes)/1e6)
 			said = agreed
 		}
@@ -84,12 +84,12 @@ func (d *demo) healed(ctx context.Context) error {
 			if agreed == 0 || now.rows <= before.rows {
 				return errNothingRepaired
 			}
-			d.say("  repaired, without anybody's doing, %s after the hints were delivered", since(begun))
+			d.say("  automatic repair finished %s after the hints were delivered", since(begun))
 			return nil
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("the replicas agree in %d of %d ranges only: %w", agreed, len(status.Ranges), ctx.Err())
+			return fmt.Errorf("only %d of %d ranges were repaired: %w", agreed, len(status.Ranges), ctx.Err())
 		case <-tick.C:
 		}
 	}

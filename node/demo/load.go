@@ -15,7 +15,7 @@ import (
 // load makes the tables and loads every file, unless a kept data directory has them.
 func (d *demo) load(ctx context.Context) error {
 	if _, err := os.Stat(d.loadedMark()); err == nil {
-		d.say("%s holds the flights already", d.Dir)
+		d.say("the flights are already loaded in %s", d.Dir)
 		return nil
 	}
 	if err := d.createSchema(ctx); err != nil {
@@ -29,12 +29,15 @@ func (d *demo) load(ctx context.Context) error {
 			return fmt.Errorf("load %s: %w", s.file, err)
 		}
 		if summary.Rejects > 0 || summary.Rows != int64(s.rows) {
-			return fmt.Errorf("load %s: %d rows and %d rejects, want %d rows and none", s.file, summary.Rows, summary.Rejects, s.rows)
+			return fmt.Errorf("load %s: %d rows loaded and %d rejected, expected %d rows and no rejects", s.file, summary.Rows, summary.Rejects, s.rows)
 		}
-		d.say("  %s", summary)
+		if !isTerminal(d.Stdout) || !isTerminal(d.Stderr) { // else the progress line has said it
+			d.say("  %s", summary)
+		}
 		rows += summary.Rows
 	}
-	d.say("loaded %d rows in %s, three copies of each synced to disk: %.0f rows/s", rows, since(begun), float64(rows)/time.Since(begun).Seconds())
+	d.say("loaded %d rows in %s at replication factor %d: %.0f rows/s",
+		rows, since(begun), min(3, d.Nodes), float64(rows)/time.Since(begun).Seconds())
 	return os.WriteFile(d.loadedMark(), nil, 0o644)
 }
 
@@ -64,7 +67,7 @@ func DeriveDay(header []string) ([]string, func([]string) ([]string, error)) {
 	out := make([]string, 1)
 	return []string{"day"}, func(record []string) ([]string, error) {
 		if min(year, month, day) < 0 || max(year, month, day) >= len(record) {
-			return nil, errors.New("no year, month and day to make the date from")
+			return nil, errors.New("the record has no year, month and day columns")
 		}
 		out[0] = dayOf(record[year], record[month], record[day])
 		return out, nil

@@ -26,16 +26,16 @@ func (d *demo) shell(ctx context.Context) error {
 		StdinTerminal: isTerminal(d.Stdin), StdoutTerminal: isTerminal(d.Stdout), StderrTerminal: isTerminal(d.Stderr),
 		NoColor: os.Getenv("NO_COLOR") != "", Banner: d.banner(),
 		Commands: []shell.Command{
-			{Name: `\kill`, Args: "N", Help: "kill -9 node N", Run: d.killCommand, Hosts: d.hosts},
-			{Name: `\start`, Args: "N", Help: "start node N again", Run: d.startCommand, Hosts: d.hosts},
-			{Name: `\add`, Args: "[HOW MANY]", Help: "start one more node, or several; they join and take their share", Run: d.addCommand, Hosts: d.hosts},
-			{Name: `\decommission`, Args: "N", Help: "node N hands its data over and leaves", Run: d.leaveCommand, Hosts: d.hosts},
-			{Name: `\replace`, Args: "N", Help: "node N is gone for good; a new one takes its place", Run: d.replaceCommand, Hosts: d.hosts},
-			{Name: `\status`, Help: "the ring as a running node sees it", Run: d.statusCommand},
+			{Name: `\kill`, Args: "N", Help: "kill node N with SIGKILL", Run: d.killCommand, Hosts: d.hosts},
+			{Name: `\start`, Args: "N", Help: "restart node N", Run: d.startCommand, Hosts: d.hosts},
+			{Name: `\add`, Args: "[COUNT]", Help: "add nodes to the cluster", Run: d.addCommand, Hosts: d.hosts},
+			{Name: `\decommission`, Args: "N", Help: "stream node N's data to the others and remove it", Run: d.leaveCommand, Hosts: d.hosts},
+			{Name: `\replace`, Args: "N", Help: "kill node N and replace it with a new node", Run: d.replaceCommand, Hosts: d.hosts},
+			{Name: `\status`, Help: "show the state of all nodes", Run: d.statusCommand},
 		},
 	})
 	if code != shell.ExitDone {
-		return fmt.Errorf("the shell ended with status %d", code)
+		return fmt.Errorf("the shell exited with status %d", code)
 	}
 	return nil
 }
@@ -45,15 +45,38 @@ func isTerminal(stream any) bool {
 	return ok && isatty.IsTerminal(f.Fd())
 }
 
+// The banner's queries.
+const (
+	sampleLookup = `SELECT flight, dest, dep_delay FROM flights
+  WHERE origin = 'JFK' AND day = '2013-07-04' LIMIT 5;`
+	sampleJoin = `SELECT a.name, count(*) AS flights, round(avg(f.dep_delay), 1) AS delay
+  FROM flights f JOIN airlines a USING (carrier)
+  GROUP BY a.name ORDER BY delay DESC LIMIT 5;`
+)
+
+// banner fits 80 columns.
 func (d *demo) banner() string {
 	return fmt.Sprintf(`
-%d nodes at %s hold a year of flights, three copies of everything. Try:
-  SELECT flight, dest, dep_delay FROM flights WHERE origin = 'JFK' AND day = '2013-07-04' ORDER BY sched_dep_time DESC LIMIT 5;
-  \kill 2      then ask again: the answer is the same
-  \start 2     it gets what it missed
-  \replace 2   it is gone for good, and a new node takes its place
-  \status      the ring;  \add 2  two more nodes;  HELP  everything else;  EXIT  stops the nodes
-`, len(d.cluster.Nodes), d.addresses())
+The keyspace nyc has every flight that left New York City in 2013.
+Web console: %s
+
+Read one partition with CQL, or join two tables with SQL:
+  %s
+
+  %s
+
+%s
+`, d.cluster.Nodes[0].URL("/"), sampleLookup, sampleJoin, d.commandsToTry())
+}
+
+func (d *demo) commandsToTry() string {
+	const others = `\status shows the nodes, \d the tables, \? all commands. \q stops the demo.`
+	if d.Nodes < 2 {
+		return `\add 2 adds two nodes.` + "\n" + others
+	}
+	return `\kill 2 kills a node: run the query again, and the answer is the same.
+\start 2 restarts it, and it catches up. \add 2 adds two nodes.
+` + others
 }
 
 // hosts are the running nodes' CQL addresses.
@@ -74,7 +97,7 @@ func (d *demo) numbered(command string, args []string) (int, error) {
 			return i, nil
 		}
 	}
-	return 0, fmt.Errorf("%s takes a node's number, 1 to %d", command, len(d.cluster.Nodes))
+	return 0, fmt.Errorf("%s requires a node number from 1 to %d", command, len(d.cluster.Nodes))
 }
 
 func (d *demo) killCommand(_ context.Context, out io.Writer, args []string) error {
@@ -83,7 +106,7 @@ func (d *demo) killCommand(_ context.Context, out io.Writer, args []string) erro
 		return err
 	}
 	if len(d.hosts()) == 1 && d.cluster.Nodes[i-1].Running() {
-		return errors.New("that is the last running node; start another first")
+		return errors.New(`cannot kill the last running node: \start or \add another node first`)
 	}
 	if err := d.cluster.Nodes[i-1].Kill(); err != nil {
 		return err
@@ -103,7 +126,7 @@ func (d *demo) startCommand(ctx context.Context, out io.Writer, args []string) e
 	if err := d.cluster.Nodes[i-1].Start(ctx); err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "node %d (%s) answers again after %s\n", i, d.cluster.Nodes[i-1].Address, since(begun))
+	fmt.Fprintf(out, "node %d (%s) restarted in %s\n", i, d.cluster.Nodes[i-1].Address, since(begun))
 	return nil
 }
 
@@ -112,11 +135,11 @@ func (d *demo) addCommand(ctx context.Context, out io.Writer, args []string) err
 	if len(args) > 0 {
 		var err error
 		if more, err = strconv.Atoi(args[0]); err != nil || len(args) > 1 || more < 1 {
-			return errors.New(`\add takes how many nodes, or nothing for one`)
+			return errors.New(`usage: \add [COUNT], where COUNT is 1 or more`)
 		}
 	}
 	if len(d.cluster.Nodes)+more > maxNodes {
-		return fmt.Errorf("%d nodes were started already, and there are addresses for %d", len(d.cluster.Nodes), maxNodes)
+		return fmt.Errorf("cannot add %d nodes: the demo has started %d, and its limit is %d", more, len(d.cluster.Nodes), maxNodes)
 	}
 	ctx, cancel := context.WithTimeout(ctx, actionTimeout)
 	defer cancel()
@@ -133,7 +156,8 @@ func (d *demo) addCommand(ctx context.Context, out io.Writer, args []string) err
 		if err := n.AwaitReady(ctx); err != nil {
 			return err
 		}
-		_, _ = fmt.Fprintf(out, "node %d (%s) answers after %s and is taking its share of the data: \\status shows when it is up\n", n.Index, n.Address, since(begun))
+		_, _ = fmt.Fprintf(out, "node %d (%s) started in %s and is joining; \\status shows its progress\n",
+			n.Index, n.Address, since(begun))
 	}
 	return nil
 }
@@ -146,18 +170,18 @@ func (d *demo) leaveCommand(ctx context.Context, out io.Writer, args []string) e
 	}
 	n, begun := d.cluster.Nodes[i-1], time.Now()
 	if !n.Running() {
-		return fmt.Errorf("node %d is not running, so it can't hand its data over: \\replace it", i)
+		return fmt.Errorf("cannot decommission node %d because it is not running: \\start it or \\replace it", i)
 	}
 	if err := n.PostJSON(ctx, "/v1/ring/"+n.Address+"/decommission", &api.Status{}); err != nil {
 		return err
 	}
-	_, _ = fmt.Fprintf(out, "node %d (%s) hands its data over\n", i, n.Address)
+	_, _ = fmt.Fprintf(out, "node %d (%s) is streaming its data to the other nodes\n", i, n.Address)
 	select {
 	case <-n.Exited():
-		_, _ = fmt.Fprintf(out, "node %d has left after %s\n", i, since(begun))
+		_, _ = fmt.Fprintf(out, "node %d was decommissioned in %s\n", i, since(begun))
 		return nil
 	case <-ctx.Done():
-		return errors.New("it goes on leaving; \\status shows how far it is")
+		return errors.New("stopped waiting, but the decommission continues; \\status shows its progress")
 	}
 }
 
@@ -177,7 +201,7 @@ func (d *demo) replaceCommand(ctx context.Context, out io.Writer, args []string)
 	if err != nil {
 		return err
 	}
-	_, _ = fmt.Fprintf(out, "node %d (%s) takes the place of node %d: \\status shows when it has all its data\n", n.Index, n.Address, i)
+	_, _ = fmt.Fprintf(out, "node %d (%s) is replacing node %d; \\status shows its progress\n", n.Index, n.Address, i)
 	return nil
 }
 
@@ -201,8 +225,8 @@ func (d *demo) statusCommand(ctx context.Context, out io.Writer, _ []string) err
 		if err != nil {
 			return err
 		}
-		api.PrintStatus(out, &s)
+		api.PrintStatusWithin(out, &s, api.StatusWidthOf(d.Stdout))
 		return nil
 	}
-	return errors.New("no node is running")
+	return errors.New(`no node is running: \start one`)
 }

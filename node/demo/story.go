@@ -27,28 +27,28 @@ func (d *demo) story(ctx context.Context) error {
 		play func(context.Context) error
 	}{
 		{"start the nodes and load the flights", d.prepare},
-		{"the same answers from every node, equal to those computed from the CSV", d.askAll},
-		{"kill -9 of a node while writes go on", func(ctx context.Context) error { return d.killUnderLoad(ctx, w) }},
-		{"with a node down: reads and writes at QUORUM", func(ctx context.Context) error { return d.withNodeDown(ctx, w) }},
-		{"start it again: hints are delivered", d.restart},
-		{"replicas are identical", d.compareReplicas},
-		{"kill -9 of a node for longer than hints reach", func(ctx context.Context) error { return d.outlastHints(ctx, w, lostHints) }},
-		{"start it again: anti-entropy finds what is missing and repairs it", d.healed},
-		{"replicas are identical again", d.compareReplicas},
-		{"a node is gone for good: a new one takes its place, while writes go on", func(ctx context.Context) error { return d.replaceUnderLoad(ctx, w) }},
-		{"replicas are identical, the new node's among them", d.compareReplicas},
-		{"kill -9 of all nodes at once, while writes go on; start them again", func(ctx context.Context) error { return d.killAll(ctx, w) }},
-		{"everything is there", func(ctx context.Context) error { return d.everything(ctx, w) }},
+		{"query every node, and compare the results with the CSV files", d.askAll},
+		{"kill -9 a node during writes", func(ctx context.Context) error { return d.killUnderLoad(ctx, w) }},
+		{"read and write at QUORUM with a node down", func(ctx context.Context) error { return d.withNodeDown(ctx, w) }},
+		{"restart the node, and wait for its hints to be delivered", d.restart},
+		{"check that the replicas are identical", d.compareReplicas},
+		{"kill -9 a node, and keep it down until its hints overflow", func(ctx context.Context) error { return d.outlastHints(ctx, w, lostHints) }},
+		{"restart the node, and wait for automatic repair", d.healed},
+		{"check that the replicas are identical again", d.compareReplicas},
+		{"replace a permanently lost node during writes", func(ctx context.Context) error { return d.replaceUnderLoad(ctx, w) }},
+		{"check that the new node's replicas are identical too", d.compareReplicas},
+		{"kill -9 all nodes during writes, and restart them", func(ctx context.Context) error { return d.killAll(ctx, w) }},
+		{"check that no acknowledged write was lost", func(ctx context.Context) error { return d.everything(ctx, w) }},
 	}
 	for i, s := range steps {
 		d.say("STEP %d: %s", i+1, s.name)
 		begun := time.Now()
 		if err := s.play(ctx); err != nil {
-			return fmt.Errorf("step %d (%s) did not hold: %w", i+1, s.name, err)
+			return fmt.Errorf("step %d (%s) failed: %w", i+1, s.name, err)
 		}
-		d.say("held, in %s", since(begun))
+		d.say("passed in %s", since(begun))
 	}
-	d.say("every step held")
+	d.say("all steps passed")
 	return nil
 }
 
@@ -70,7 +70,7 @@ func (d *demo) askAll(ctx context.Context) error {
 		if err := ask(ctx, n, questions); err != nil {
 			return err
 		}
-		d.say("  node %d: %d questions at QUORUM, all answers equal to the CSV's, in %s", n.Index, len(questions), since(begun))
+		d.say("  node %d: %d queries at QUORUM match the CSV files (%s)", n.Index, len(questions), since(begun))
 	}
 	return nil
 }
@@ -123,7 +123,7 @@ func (d *demo) killUnderLoad(ctx context.Context, w *cluster.Workload) error {
 	if err := d.cluster.Nodes[victim-1].Kill(); err != nil {
 		return err
 	}
-	d.say("  node %d killed after %d acknowledged writes; the writes go on through the others", victim, before)
+	d.say("  node %d killed after %d acknowledged writes; writes continue on the other nodes", victim, before)
 	return w.AwaitAcked(ctx, storyWrites)
 }
 
@@ -132,7 +132,7 @@ func (d *demo) withNodeDown(ctx context.Context, w *cluster.Workload) error {
 	if err := d.askAll(ctx); err != nil {
 		return err
 	}
-	d.say("  %d writes acknowledged so far, %d unknown", acked, unknown)
+	d.say("  %d writes acknowledged so far, %d with an unknown outcome", acked, unknown)
 	return d.verify(ctx, w)
 }
 
@@ -149,7 +149,7 @@ func (d *demo) verify(ctx context.Context, w *cluster.Workload) error {
 		if lost > 0 {
 			return fmt.Errorf("node %d: %d of %d acknowledged writes are lost, for example %v", n.Index, lost, acked, examples)
 		}
-		d.say("  node %d: all %d acknowledged writes are there", n.Index, acked)
+		d.say("  node %d: all %d acknowledged writes are present", n.Index, acked)
 	}
 	return nil
 }
@@ -158,12 +158,12 @@ func (d *demo) restart(ctx context.Context) error {
 	n := d.cluster.Nodes[victim-1]
 	begun := time.Now()
 	if s, err := d.cluster.Nodes[0].Status(ctx); err == nil {
-		d.say("  %d hints wait for node %d", hintsOf(s), victim)
+		d.say("  %d hints are pending for node %d", hintsOf(s), victim)
 	}
 	if err := n.Start(ctx); err != nil {
 		return err
 	}
-	d.say("  node %d answers again after %s", victim, since(begun))
+	d.say("  node %d restarted in %s", victim, since(begun))
 	return d.drained(ctx)
 }
 
@@ -200,7 +200,7 @@ func (d *demo) drained(ctx context.Context) error {
 // compareReplicas holds the nodes' own copies of every table against each other: with as many nodes as replicas they are equal.
 func (d *demo) compareReplicas(ctx context.Context) error {
 	if d.Nodes > 3 {
-		d.say("  %d nodes hold different ranges; compared where all hold all: with three nodes", d.Nodes)
+		d.say("  skipped: with %d nodes, each node stores different ranges", d.Nodes)
 		return nil
 	}
 	tables := []string{"story"}
@@ -220,7 +220,7 @@ func (d *demo) compareReplicas(ctx context.Context) error {
 				return fmt.Errorf("replicas of %s differ: node 1 has %+v, node %d has %+v", t, first, n.Index, sum)
 			}
 		}
-		d.say("  %-9s %7d rows in %5d partitions, the same bytes on all nodes (%s)", t, first.Rows, first.Partitions, first.Digest[:16])
+		d.say("  %-9s %7d rows in %5d partitions, identical on all nodes (%s)", t, first.Rows, first.Partitions, first.Digest[:16])
 	}
 	return nil
 }
@@ -248,7 +248,7 @@ func (d *demo) replaceUnderLoad(ctx context.Context, w *cluster.Workload) error 
 	if err := d.drained(ctx); err != nil {
 		return err
 	}
-	d.say("  %s has taken the place of %s, with all its data, after %s", n.Address, old.Address, since(begun))
+	d.say("  %s replaced %s and streamed all its data in %s", n.Address, old.Address, since(begun))
 	return nil
 }
 
@@ -267,12 +267,12 @@ func (d *demo) killAll(ctx context.Context, w *cluster.Workload) error {
 	}
 	w.Stop()
 	acked, unknown := w.Counts()
-	d.say("  all %d nodes killed; %d writes acknowledged, %d unknown", d.Nodes, acked, unknown)
+	d.say("  all %d nodes killed; %d writes acknowledged, %d with an unknown outcome", d.Nodes, acked, unknown)
 	begun := time.Now()
 	if err := d.cluster.Start(ctx); err != nil {
 		return err
 	}
-	d.say("  all nodes answer again after %s", since(begun))
+	d.say("  all nodes restarted in %s", since(begun))
 	return d.drained(ctx)
 }
 
