@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -76,11 +77,20 @@ func (c *client) run(ctx context.Context, s *history.Statement) history.Result {
 	return out
 }
 
+// chooseSQL, in front of a statement, is sent first in the same session.
+const chooseSQL = "SET language = 'sql'; "
+
 // ask gives done a statement's answer, once, maybe from another goroutine.
 func (c *client) ask(ctx context.Context, e *query.Engine, cql string, p *query.Params, done func(*query.Result, error)) {
 	s := &query.Session{}
+	if strings.HasPrefix(cql, chooseSQL) {
+		if _, err := e.Query(ctx, s, chooseSQL, &query.Params{}); err != nil {
+			done(nil, err)
+			return
+		}
+	}
 	if !c.prepares {
-		done(e.Query(ctx, s, cql, p))
+		done(e.Query(ctx, s, strings.TrimPrefix(cql, chooseSQL), p))
 		return
 	}
 	for anew := false; ; anew = true {
@@ -108,7 +118,7 @@ func (c *client) prepare(ctx context.Context, e *query.Engine, s *query.Session,
 	if known && !anew {
 		return id, nil
 	}
-	p, err := e.Prepare(ctx, s, cql, "")
+	p, err := e.Prepare(ctx, s, strings.TrimPrefix(cql, chooseSQL), "")
 	if err != nil {
 		return id, err
 	}
