@@ -49,7 +49,7 @@ export const nodeFigures = [
   {title: 'Latency, p50', series: 'p50_seconds', format: duration},
   {title: 'Latency, p99', series: 'p99_seconds', format: duration},
   {title: 'Errors per second', series: 'errors', format: number},
-  {title: 'Data on disk', series: 'data_bytes', format: bytes},
+  {title: 'Data in SSTables', series: 'data_bytes', format: bytes},
 ];
 
 /** @param {URLSearchParams} parameters */
