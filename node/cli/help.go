@@ -19,7 +19,8 @@ const (
 )
 
 // olderFlags are aliases that keep scripts working. The reference mentions them, and the help doesn't.
-var olderFlags = strings.Fields("also for half keep lose mend most own-warm plain quiet-for scratch times warm without")
+var olderFlags = strings.Fields(
+	"--also --for --half --keep --lose --mend --most --own-warm --plain --quiet-for --scratch --times --warm --without")
 
 // helpPage is the help of one command, from which both --help and the reference are printed.
 type helpPage struct {
@@ -116,7 +117,7 @@ var placeholder = regexp.MustCompile("^`([^`]*)`: |`([^`]*)`")
 func flagEntry(f cli.Flag) (e helpEntry) {
 	var names []string
 	for i, name := range f.Names() {
-		if i > 0 && slices.Contains(olderFlags, name) {
+		if i > 0 && slices.Contains(olderFlags, dashed(name)) {
 			e.olderName = dashed(name)
 		} else {
 			names = append(names, dashed(name))
