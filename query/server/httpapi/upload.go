@@ -61,6 +61,11 @@ func (s *Server) upload(w http.ResponseWriter, r *http.Request) {
 	}
 	o.Spool = s.spool
 	a.Summary, err = load.Run(r.Context(), o)
+	if r.Header.Get("Origin") != "" {
+		// A dry run or an error leaves the body unread. A browser reads no response until it has sent the whole body, so
+		// it would report only a reset connection. The load's outcome stands even if this read fails.
+		_, _ = io.Copy(io.Discard, o.Input)
+	}
 	_ = control.SetReadDeadline(time.Time{}) // a test's recorder has none
 	if err != nil {
 		refuse(w, uploadProblem(err, a.Rows))
