@@ -83,7 +83,6 @@ interface SchemaTable { name: string; columns: Column[] }
 interface SchemaAnswer { keyspaces: {name: string; tables: SchemaTable[]}[] }
 
 type Row = Record<string, unknown>;
-interface QueryRequest { cql: string; consistency: string; page_size: number; page_state?: string }
 interface QueryAnswer { columns: Column[]; rows: Row[]; warnings: string[]; page_state?: string }
 
 // JSON source text access, which TypeScript's own declarations lack.

@@ -1,62 +1,262 @@
-// The editor: one statement, its answer page by page, and the statements of this tab.
-import {html, note, problem, ask} from './kit.js';
-import {completion} from './complete.js';
-import {result, exact} from './result.js';
+// The query page: joins the editor, the toolbar, the side panel, the results and the dialog that loads a file.
+import {html} from './kit.js';
+import {completion} from './query-complete.js';
+import {labelled, picker, switcher} from './query-controls.js';
+import {createEditor} from './query-editor.js';
+import {historyList, keepDraft, keepForTab, recall, savedList} from './query-library.js';
+import {LoadDialog} from './query-load.js';
+import {Runner} from './query-run.js';
+import {SchemaTree} from './query-schema.js';
+import {written} from './query-text.js';
+import {stylesheet} from './stylesheet.js';
 
-const pageRows = 200;
-const maxHistory = 50;
+stylesheet('query.css');
 
-/** @returns {string[]} */
-const past = () => JSON.parse(sessionStorage.history ?? '[]');
+const firstStatement = 'SELECT keyspace_name, table_name FROM system_schema.tables';
+const previewRows = 100;
+const languages = [
+  ['sql', 'SQL'],
+  ['auto', 'CQL first'],
+];
+const levels = ['LOCAL_QUORUM', 'QUORUM', 'LOCAL_ONE', 'ONE', 'ALL'];
 
-/** @param {string} cql */
-function remember(cql) {
-  if (!/password/i.test(cql) && cql.length < 10000) sessionStorage.history = JSON.stringify([...new Set([cql, ...past()])].slice(0, maxHistory));
-}
+class QueryPage {
+  /** @type {Partial<QuerySettings>} */
+  #chosen = recall('sessionStorage', 'settings', {});
+  #keyspace = picker([], '', keyspace => this.#choose({keyspace}));
+  #cancel = html('button', {disabled: '', onclick: () => this.#runner.cancel()}, 'Cancel');
 
-// A statement in the address is only shown: a link must not run anything.
-/** @param {URLSearchParams} address */
-export function query(address) {
-  const editor = html('textarea', {rows: 5, spellcheck: false, autocapitalize: 'off', 'aria-label': 'Statement'},
-    address.get('cql') ?? past()[0] ?? 'SELECT keyspace_name, table_name FROM system_schema.tables');
-  const level = html('select', {'aria-label': 'Consistency'}, ['LOCAL_QUORUM', 'QUORUM', 'ONE', 'ALL'].map(name => html('option', {}, name)));
-  /** @type {HTMLSelectElement} */
-  const history = html('select', {'aria-label': 'History', onchange: () => editor.value = history.value || editor.value});
-  const listHistory = () => history.replaceChildren(new Option('History', ''), ...past().map(cql => new Option(cql.slice(0, 100), cql)));
-  const start = html('button', {class: 'first', onclick: () => run({cql: editor.value, consistency: level.value, page_size: pageRows}, 0)}, 'Run');
-  const cancel = html('button', {disabled: ''}, 'Cancel');
-  const status = html('p', {class: 'quiet', role: 'status'}, 'Ctrl+Enter runs the statement. Ctrl+Space completes a word.');
-  const output = html('div');
+  editor = createEditor({
+    text: recall('sessionStorage', 'draft', firstStatement),
+    complete: completion(() => ({catalog: this.schema.catalog, keyspace: this.#settings().keyspace})),
+    onChange: keepDraft,
+    keys: {
+      'Mod-Enter': () => this.#run(this.editor.chosen()),
+      'Shift-Mod-Enter': () => this.#run(this.editor.all()),
+      'Mod-s': () => this.#startSaving(),
+    },
+  });
 
-  /**
-   * @param {QueryRequest} body
-   * @param {number} before
-   */
-  async function run(body, before) {
-    if (!cancel.disabled) return;
-    const running = new AbortController(), begun = performance.now();
-    Object.assign(cancel, {disabled: false, onclick: () => running.abort()});
-    status.textContent = 'Running…';
-    output.replaceChildren();
-    try {
-      remember(body.cql);
-      listHistory();
-      /** @type {QueryAnswer} */
-      const {columns, rows, warnings, page_state} = await ask('v1/query', {body, signal: running.signal, reviver: exact});
-      const what = rows.length ? `Rows ${before + 1} to ${before + rows.length}` : columns.length ? 'No rows' : 'Done';
-      status.textContent = `${what}, in ${Math.round(performance.now() - begun)} ms.`;
-      output.append(...warnings.map(note), ...result(columns, rows));
-      if (page_state) output.append(html('p', {}, html('button', {onclick: () => run({...body, page_state}, before + rows.length)}, 'Next page')));
-    } catch (error) {
-      status.textContent = running.signal.aborted ? 'Cancelled. A write may have been done all the same.' : '';
-      if (!running.signal.aborted) output.append(problem(error));
-    }
-    cancel.disabled = true;
+  /** @type {SchemaTree} */
+  schema = new SchemaTree({
+    insert: text => this.editor.insert(text),
+    preview: table => this.#preview(table),
+    onChange: () => this.#listKeyspaces(),
+  });
+
+  /** @type {Runner} */
+  #runner = new Runner({
+    settings: () => this.#settings(),
+    onBusy: busy => this.#showBusy(busy),
+    onUse: keyspace => this.#choose({keyspace}),
+    onSchemaChange: () => this.schema.refresh(),
+    moveTo: position => this.editor.moveTo(position),
+  });
+
+  #history = historyList(text => this.editor.add(text));
+  #saved = savedList(
+    () => ({
+      text: this.editor
+        .chosen()
+        .map(piece => piece.text)
+        .join(';\n'),
+      keyspace: this.#settings().keyspace,
+    }),
+    ({text, keyspace}) => {
+      this.#choose({keyspace});
+      this.editor.add(text);
+    },
+  );
+
+  #panel = html('div');
+  #panels = switcher('Side panel', ['Schema', 'Saved', 'History'], name =>
+    this.#panel.replaceChildren(
+      (name === 'Schema' ? this.schema : name === 'Saved' ? this.#saved : this.#history).element,
+    ),
+  );
+
+  #runButtons = [
+    html(
+      'button',
+      {
+        class: 'first',
+        title: 'Run the statement at the cursor, or the selection (Ctrl+Enter)',
+        onclick: () => this.#run(this.editor.chosen()),
+      },
+      'Run',
+    ),
+    html(
+      'button',
+      {title: 'Run every statement (Ctrl+Shift+Enter)', onclick: () => this.#run(this.editor.all())},
+      'Run all',
+    ),
+    html(
+      'button',
+      {title: 'Show the plan without running the query', onclick: () => this.#run(this.editor.chosen(), 'EXPLAIN ')},
+      'Explain',
+    ),
+    html(
+      'button',
+      {
+        title: 'Run the query, and show its plan with rows and time',
+        onclick: () => this.#run(this.editor.chosen(), 'EXPLAIN ANALYZE '),
+      },
+      'Analyze',
+    ),
+  ];
+
+  constructor() {
+    const {language, consistency} = this.#settings();
+    const file = html('input', {
+      type: 'file',
+      hidden: '',
+      onchange: () => {
+        this.#load(file.files?.[0]);
+        file.value = '';
+      },
+    });
+    const settings = html(
+      'div',
+      {class: 'controls settings'},
+      labelled('Keyspace', this.#keyspace),
+      labelled(
+        'Language',
+        picker(languages, language, language => this.#choose({language})),
+      ),
+      labelled(
+        'Consistency',
+        picker(
+          levels.map(level => [level, level]),
+          consistency,
+          consistency => this.#choose({consistency}),
+        ),
+      ),
+    );
+    const load = html('button', {class: 'last', onclick: () => file.click()}, 'Load a file…');
+    /** @type {HTMLElement} */
+    this.element = html(
+      'div',
+      {class: 'query-page'},
+      html(
+        'section',
+        {class: 'script', 'aria-label': 'Editor'},
+        settings,
+        this.editor.element,
+        html('div', {class: 'controls'}, this.#runButtons, this.#cancel, load, file),
+      ),
+      this.#runner.element,
+      html(
+        'section',
+        {class: 'side', 'aria-label': 'Schema, saved queries and history'},
+        this.#panels.element,
+        this.#panel,
+      ),
+    );
+    this.#panels.choose('Schema');
+    this.#listKeyspaces();
+    this.#acceptDrops();
   }
 
-  editor.addEventListener('keydown', event => {
-    if (event.key === 'Enter' && (event.ctrlKey || event.metaKey)) start.click();
-  });
-  listHistory();
-  return [html('section', {}, editor, completion(editor), html('div', {class: 'beside'}, start, cancel, level, history)), html('section', {}, status, output)];
+  /** @returns {QuerySettings} */
+  #settings() {
+    const {keyspaces} = this.schema.catalog;
+    return {
+      keyspace: keyspaces.length === 1 ? keyspaces[0] : '',
+      language: 'sql',
+      consistency: levels[0],
+      ...this.#chosen,
+    };
+  }
+
+  /** @param {Partial<QuerySettings>} change */
+  #choose(change) {
+    keepForTab('settings', Object.assign(this.#chosen, change));
+    this.#listKeyspaces();
+  }
+
+  #listKeyspaces() {
+    const {keyspace} = this.#settings();
+    if (keyspace) this.#chosen.keyspace = keyspace; // a second keyspace must not undo the default
+    const names = new Set(['', ...this.schema.catalog.keyspaces, keyspace]);
+    this.#keyspace.replaceChildren(...[...names].map(name => new Option(name || 'None', name)));
+    this.#keyspace.value = keyspace;
+  }
+
+  /** @param {boolean} busy */
+  #showBusy(busy) {
+    this.#cancel.disabled = !busy;
+    this.element.classList.toggle('busy', busy);
+    for (const button of this.#runButtons) button.ariaDisabled = String(busy); // a disabled button would lose the focus
+  }
+
+  /**
+   * @param {Piece[]} pieces
+   * @param {string} [prefix]
+   */
+  #run(pieces, prefix) {
+    if (!this.#cancel.disabled) return;
+    this.#history.add(pieces.map(piece => piece.text));
+    this.#runner.run(pieces, prefix);
+  }
+
+  /** @param {{keyspace: string, name: string}} table */
+  #preview({keyspace, name}) {
+    const text = `SELECT * FROM ${written(keyspace)}.${written(name)} LIMIT ${previewRows}`;
+    this.editor.add(text);
+    // Not editor.chosen(): after an unfinished batch or string, that would include the user's own text.
+    const from = this.editor.text().lastIndexOf(text);
+    this.#run([{text, from, to: from + text.length}]);
+  }
+
+  #startSaving() {
+    this.#panels.choose('Saved');
+    this.#saved.focus();
+  }
+
+  /** @param {File | undefined} file */
+  async #load(file) {
+    if (!file) return;
+    await this.schema.refresh();
+    if (!this.element.isConnected || this.element.querySelector('dialog')) return;
+    const {element} = new LoadDialog(file, {
+      catalog: this.schema.catalog,
+      keyspace: this.#settings().keyspace,
+      onWritten: () => this.schema.refresh(),
+      preview: table => this.#preview(table),
+    });
+    this.element.append(element);
+    element.showModal();
+  }
+
+  #acceptDrops() {
+    for (const type of /** @type {const} */ (['dragover', 'dragleave', 'drop'])) {
+      addEventListener(type, event => {
+        if (!this.element.isConnected || !event.dataTransfer?.types.includes('Files')) return;
+        event.preventDefault();
+        const single = event.dataTransfer.items.length <= 1 && !this.element.querySelector('dialog');
+        event.dataTransfer.dropEffect = single ? 'copy' : 'none';
+        this.element.dataset.drop =
+          type !== 'dragover' ? '' : single ? 'Drop the file to preview it' : 'Load one file at a time';
+        if (type === 'drop' && single) this.#load(event.dataTransfer.files[0]);
+      });
+    }
+  }
+}
+
+/** @type {QueryPage | undefined} It outlives visits to other pages, with its results. */
+let page;
+
+/**
+ * A statement in the address is only shown: a link must not run anything.
+ * @param {URLSearchParams} address
+ */
+export function query(address) {
+  page ??= new QueryPage();
+  page.schema.refresh();
+  const linked = address.get('cql');
+  if (linked !== null) {
+    page.editor.replace(linked);
+    history.replaceState(null, '', '#query'); // so that a reload keeps later edits
+  }
+  return [page.element];
 }

@@ -1,0 +1,76 @@
+// The rows of one statement, fetched page by page.
+import {ask} from './kit.js';
+import {exact, sorted} from './query-values.js';
+
+const pageRows = 5000;
+/** The page keeps at most this many rows of a result. Browsers cannot scroll a much taller table. */
+export const maxRows = 500_000;
+
+export class Rows {
+  /** @type {Column[]} */
+  columns = [];
+  /** @type {Values[]} in the server's order */
+  loaded = [];
+  /** @type {Set<string>} */
+  warnings = new Set();
+  engine = '';
+  complete = false;
+  /** @type {{index: number, direction: number} | undefined} */
+  order;
+  /** @type {string | undefined} */
+  #pageState;
+
+  /**
+   * @param {string} cql
+   * @param {QuerySettings} settings
+   */
+  constructor(cql, settings) {
+    this.cql = cql;
+    this.settings = settings;
+  }
+
+  /**
+   * Fetches the next page without keeping its rows. The first call runs the statement.
+   * @param {AbortSignal} signal
+   * @returns {Promise<Values[]>}
+   */
+  async nextPage(signal) {
+    /** @type {(paging: object) => Promise<PageAnswer>} */
+    const post = paging =>
+      ask('v1/query', {body: {cql: this.cql, ...this.settings, ...paging}, signal, reviver: exact});
+    const paging = {page_size: pageRows, page_state: this.#pageState};
+    const answer = await post(paging).catch(error => {
+      // CQL refuses to page ORDER BY with IN on the partition key. The message is Cassandra's.
+      if (error.status === 400 && error.message.startsWith('Cannot page queries')) return post({unpaged: true});
+      if (error.status !== 400 || !/^SQL .*sql_enabled: false/.test(error.message)) throw error;
+      this.settings = {...this.settings, language: 'auto'};
+      this.warnings.add('SQL is disabled on this node, so CQL answered. Choose the language "CQL first".');
+      return post(paging);
+    });
+    if (answer.columns.length) this.columns = answer.columns;
+    for (const warning of answer.warnings) this.warnings.add(warning);
+    this.engine = answer.engine;
+    this.#pageState = answer.page_state ?? undefined;
+    this.complete = !answer.page_state;
+    return answer.rows.map(row => this.columns.map(({name}) => row[name]));
+  }
+
+  /**
+   * Fetches pages until a number of rows is loaded, or all are. A page can be short or empty.
+   * @param {AbortSignal} signal
+   * @param {number} [count]
+   * @param {() => void} [onPage]
+   */
+  async load(signal, count = pageRows, onPage) {
+    while (!this.complete && this.loaded.length < count) {
+      for (const row of await this.nextPage(signal)) this.loaded.push(row);
+      onPage?.();
+    }
+  }
+
+  /** Returns the loaded rows in the order that the user chose. */
+  ordered() {
+    if (!this.order) return this.loaded;
+    return sorted(this.loaded, this.columns[this.order.index], this.order.index, this.order.direction);
+  }
+}

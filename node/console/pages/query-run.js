@@ -1,0 +1,154 @@
+// Runs statements one after another, and shows the outcome of each. The first error stops a script.
+import {html, problem} from './kit.js';
+import {resultView} from './query-result.js';
+import {Rows} from './query-rows.js';
+import {codeTokens, nameOf, wordOf} from './query-text.js';
+import {counted} from './query-values.js';
+
+const shownCharacters = 200;
+const schemaChanges = new Set(['create', 'alter', 'drop']);
+
+/**
+ * @typedef {object} Host what the runner requires of the page
+ * @property {() => QuerySettings} settings
+ * @property {(busy: boolean) => void} onBusy
+ * @property {(keyspace: string) => void} onUse
+ * @property {() => void} onSchemaChange
+ * @property {(position: number) => void} moveTo
+ *
+ * @typedef {{summary: () => string, draw: () => HTMLElement, failed?: boolean}} Outcome
+ */
+
+/**
+ * Returns the offset in a statement that an error names as "line 2:13", or 0.
+ * @param {string} statement
+ * @param {unknown} error
+ */
+function errorOffset(statement, error) {
+  const [, line = 1, column = 0] = (error instanceof Error && error.message.match(/^line (\d+):(\d+) /)) || [];
+  const above = statement.split('\n').slice(0, Number(line) - 1);
+  return above.reduce((sum, text) => sum + text.length + 1, Number(column));
+}
+
+export class Runner {
+  #status = html(
+    'p',
+    {class: 'quiet', role: 'status'},
+    'Ctrl+Enter runs the statement at the cursor, or the selection. Ctrl+Space completes a word.',
+  );
+  #list = html('ol', {class: 'outcomes', 'aria-label': 'Outcomes', hidden: ''});
+  #output = html('div');
+  element = html('section', {class: 'results', 'aria-label': 'Result'}, this.#list, this.#status, this.#output);
+  /** @type {AbortController | undefined} */
+  #running;
+  #host;
+
+  /** @param {Host} host */
+  constructor(host) {
+    this.#host = host;
+  }
+
+  cancel() {
+    this.#running?.abort();
+  }
+
+  /** @type {import('./query-result.js').Exclusive} */
+  #exclusive = async work => {
+    if (this.#running) return;
+    this.#running = new AbortController();
+    this.#host.onBusy(true);
+    try {
+      await work(this.#running.signal);
+    } finally {
+      this.#running = undefined;
+      this.#host.onBusy(false);
+    }
+  };
+
+  /**
+   * @param {Piece[]} pieces
+   * @param {string} [prefix] goes before each statement, such as "EXPLAIN "
+   */
+  run(pieces, prefix = '') {
+    return this.#exclusive(async signal => {
+      this.#output.replaceChildren();
+      this.#list.replaceChildren();
+      this.#list.hidden = pieces.length < 2;
+      this.#status.textContent = 'There is no statement to run.';
+      for (const [i, piece] of pieces.entries()) {
+        this.#status.textContent = pieces.length > 1 ? `Running statement ${i + 1} of ${pieces.length}…` : 'Running…';
+        const outcome = await this.#execute(piece, prefix, signal);
+        const show = this.#record(piece, outcome);
+        const left = pieces.length - i - 1;
+        if (left && !outcome.failed) continue;
+        show();
+        if (left) this.#status.append(` ${counted(left, 'later statement')} did not run.`);
+        this.#list.scrollTop = this.#list.scrollHeight;
+        break;
+      }
+      if (pieces.some(({text}) => schemaChanges.has(wordOf(codeTokens(text)[0])))) this.#host.onSchemaChange();
+    });
+  }
+
+  /**
+   * @param {Piece} piece
+   * @param {string} prefix
+   * @param {AbortSignal} signal
+   * @returns {Promise<Outcome>}
+   */
+  async #execute(piece, prefix, signal) {
+    const [verb, name] = codeTokens(piece.text);
+    if (wordOf(verb) === 'explain') prefix = '';
+    const rows = new Rows(prefix + piece.text, this.#host.settings()),
+      begun = performance.now();
+    try {
+      await rows.load(signal);
+    } catch (error) {
+      if (signal.aborted)
+        return {
+          failed: true,
+          summary: () => 'Cancelled. A write may still have been applied.',
+          draw: () => html('div'),
+        };
+      const onclick = () => this.#host.moveTo(piece.from + Math.max(0, errorOffset(rows.cql, error) - prefix.length));
+      const draw = () => html('div', {}, problem(error), html('button', {onclick}, 'Show in the editor'));
+      return {failed: true, summary: () => 'Failed.', draw};
+    }
+    const time = `${Math.round(performance.now() - begun).toLocaleString('en')} ms`,
+      firstRows = rows.loaded.length;
+    if (wordOf(verb) === 'use') {
+      this.#host.onUse(nameOf(name));
+      rows.warnings.clear(); // that USE ends with its request: the page sends the keyspace from now on
+    }
+    function summary() {
+      const warnings = rows.warnings.size ? ` ${counted(rows.warnings.size, 'warning')}.` : '';
+      if (!rows.columns.length) return `Done in ${time}.${warnings}`;
+      const count = `${rows.complete ? '' : 'First '}${counted(rows.loaded.length, 'row')}`;
+      const engine = `Answered by the ${rows.engine.toUpperCase()} engine.`;
+      return `${count}${rows.loaded.length === firstRows ? ` in ${time}` : ''}. ${engine}${warnings}`;
+    }
+    return {summary, draw: () => resultView(rows, this.#exclusive, () => (this.#status.textContent = summary()))};
+  }
+
+  /**
+   * Adds an outcome to the list, and returns the function that shows it.
+   * @param {Piece} piece
+   * @param {Outcome} outcome
+   */
+  #record(piece, outcome) {
+    const show = () => {
+      this.#list.querySelector('[aria-current]')?.removeAttribute('aria-current');
+      button.ariaCurrent = 'true';
+      this.#status.textContent = outcome.summary();
+      this.#output.replaceChildren(outcome.draw());
+    };
+    const button = html(
+      'button',
+      {onclick: show},
+      html('code', {}, piece.text.slice(0, shownCharacters)),
+      html('span', {class: outcome.failed ? 'fault' : 'quiet'}, outcome.summary()),
+    );
+    this.#list.append(html('li', {}, button));
+    return show;
+  }
+}
