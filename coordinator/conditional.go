@@ -97,6 +97,7 @@ func (c *Coordinator) Conditional(ctx context.Context, r *ConditionalRequest) er
 	defer c.release()
 	defer c.gate.Free(place)
 	c.stats.Conditional.Add(1)
+	c.TimesOf(r.Spec.Storage).MoreWrites.Add(1)
 	ctx, cancel := context.WithDeadline(ctx, endOf(ctx, time.Now(), c.timeouts.Load().Write))
 	defer cancel()
 	p := &proposer{c: c, r: r, span: c.Traces.Span(r.Trace, "coordinator"), name: partitionName(r.Spec.Storage, r.Spec.Key)}

@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/budget"
+	"github.com/nodedb/nodedb/vnodes/metrics"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -270,9 +271,9 @@ func (c *Coordinator) admit(ctx context.Context, t *schema.Table, token vnodes.T
 func (c *Coordinator) release() { c.gate.Leave() }
 
 // answered measures a request that ended. It is what background work goes by: how long a scan takes says nothing of the others.
-func (c *Coordinator) answered(h *Histogram, t *schema.Table, statement string, begun time.Time) {
+func (c *Coordinator) answered(h *metrics.Latency, t *schema.Table, statement string, begun time.Time) {
 	took := time.Since(begun)
-	h.add(took)
+	h.Observe(took)
 	c.stats.Answered.Add(1)
 	c.stats.AnsweredUs.Add(took.Microseconds())
 	if statement != "" && c.Took != nil {

@@ -99,6 +99,7 @@ func (c *Coordinator) Read(ctx context.Context, r *ReadRequest, done func(page [
 	if r.Spec.Key == nil {
 		timeout = c.timeouts.Load().Range
 		c.stats.Ranges.Add(1)
+		c.TimesOf(r.Table.Storage).Scans.Add(1)
 	} else {
 		c.stats.Reads.Add(1)
 	}

@@ -25,7 +25,7 @@ func (c *Coordinator) ReadNow(r *ReadRequest, buf []byte) (page []byte, ok bool)
 		c.stats.Reads.Add(1)
 		c.stats.Owned.Add(1)
 		c.stats.Answered.Add(1)
-		c.TimesOf(r.Table.Storage).Reads.add(0)
+		c.TimesOf(r.Table.Storage).Reads.Observe(0)
 	}
 	return page, ok
 }

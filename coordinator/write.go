@@ -146,6 +146,9 @@ func (c *Coordinator) writeAdmitted(ctx context.Context, r *WriteRequest, done f
 // answer ends a write that was admitted.
 func (c *Coordinator) answer(r *WriteRequest, begun time.Time, done func(error), err error) {
 	c.release()
+	for i := 1; i < len(r.Writes); i++ {
+		c.TimesOf(r.Writes[i].Table.Storage).MoreWrites.Add(1)
+	}
 	t := r.Writes[0].Table
 	c.answered(&c.TimesOf(t.Storage).Writes, t, r.Statement, begun)
 	done(err)

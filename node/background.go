@@ -49,8 +49,12 @@ func (n *Node) forgetRoundsOf(ctx context.Context, t *schema.Table) error {
 // keepBackups calls Options.Backup at the times in backup_at. It skips a time that passes while the node is down or
 // another backup is running.
 func (n *Node) keepBackups(ctx context.Context) {
-	failing := n.metrics.Gauge("nodedb_backup_failed", "1 if the last backup by backup_place failed.")
-	done := n.metrics.Gauge("nodedb_backup_done_timestamp_seconds", "When the last backup by backup_place ended well; 0: none has since the start.")
+	failing := n.metrics.Gauge("nodedb_backup_failed", "1 if the last scheduled backup failed, otherwise 0.")
+	last := &lastBackup{store: n.engine}
+	if err := last.load(); err != nil {
+		n.logger.Warn("cannot read the time of the last scheduled backup; its age counts from now", "why", err)
+	}
+	last.register(n.metrics, n.Config.BackupPlace != "")
 	if n.Config.BackupPlace == "" {
 		return
 	}
@@ -70,7 +74,9 @@ func (n *Node) keepBackups(ctx context.Context) {
 			n.logger.Error("scheduled backup failed", "why", err)
 		} else {
 			failing.Set(0)
-			done.Set(float64(time.Now().Unix()))
+			if err := last.set(time.Now()); err != nil {
+				n.logger.Warn("cannot store the time of the scheduled backup; its age will be wrong after a restart", "why", err)
+			}
 			n.logger.Info("scheduled backup completed", "what", summary)
 		}
 		looked = time.Now()

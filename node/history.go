@@ -39,8 +39,8 @@ func readMetrics(n *Node) timeline.Point {
 		for _, t := range ks.Tables {
 			times := n.coordinator.TimesOf(t.Storage)
 			name := t.Keyspace + "." + t.Name
-			read, written := &times.Reads, &times.Writes
-			reads[name], writes[name] = read.Count(), written.Count()
+			reads[name] = new(times.Reads.Snapshot()).Count()
+			writes[name] = new(times.Writes.Snapshot()).Count() + times.MoreWrites.Load()
 		}
 	}
 	process := n.Host.Process

@@ -37,6 +37,7 @@ func (n *Node) measure() {
 	}
 	n.measureHealth()
 	n.security.Measure(n.metrics)
+	tableMetrics{n.cluster.Catalog, n.coordinator.TimesOfUsed, n.engine.Size}.register(n.metrics)
 	n.metrics.GaugeFunc("nodedb_storage_bytes", "Disk space used by the store. The same as nodedb_storage_disk_bytes.", func() float64 { return float64(n.engine.DiskBytes()) })
 	n.metrics.GaugeFunc("nodedb_hints_pending", "Hints on this node that are waiting to be delivered.", func() float64 {
 		var sum int64

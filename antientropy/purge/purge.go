@@ -180,8 +180,8 @@ func (p *Purger) Live(id row.StorageID) float64 {
 }
 
 func (p *Purger) measure() {
-	p.freed = p.Metrics.Counter("nodedb_purge_freed_bytes_total", "Bytes of deleted and expired data removed here, not compressed.").Add
-	p.reopened = p.Metrics.Counter("nodedb_purge_reopenings_total", "Times that a table was reopened for a write with an old timestamp.").Inc
+	p.freed = p.Metrics.Counter("nodedb_purge_freed_bytes_total", "Uncompressed bytes of tombstones and expired data purged on this node.").Add
+	p.reopened = p.Metrics.Counter("nodedb_purge_reopenings_total", "Times that purging of a table was reset to accept a write with an old timestamp.").Inc
 	sum := func(of func(*storage.Census) int64) func() float64 {
 		return func() (total float64) {
 			p.mu.Lock()
@@ -192,6 +192,6 @@ func (p *Purger) measure() {
 			return total
 		}
 	}
-	p.Metrics.GaugeFunc("nodedb_purge_waiting_rows", "Rows here with something deleted or expired, as last counted.", sum(func(c *storage.Census) int64 { return c.Waiting }))
-	p.Metrics.GaugeFunc("nodedb_purge_waiting_bytes", "What is deleted or expired of them, not compressed.", sum(func(c *storage.Census) int64 { return c.DeadBytes }))
+	p.Metrics.GaugeFunc("nodedb_purge_waiting_rows", "Rows on this node with tombstones or expired data, as of the last count.", sum(func(c *storage.Census) int64 { return c.Waiting }))
+	p.Metrics.GaugeFunc("nodedb_purge_waiting_bytes", "Uncompressed bytes of tombstones and expired data on this node, as of the last count.", sum(func(c *storage.Census) int64 { return c.DeadBytes }))
 }

@@ -145,11 +145,11 @@ func idOf(key string) (id coordinator.BatchID, err error) {
 
 func (l *Log) measure() {
 	r := l.Metrics
-	l.stats.kept = r.Counter("nodedb_batchlog_kept_total", "Batches kept for coordinators.")
-	l.stats.refused = r.Counter("nodedb_batchlog_refused_total", "Batches not kept: too many, or no room on the disk.")
-	l.stats.replayed = r.Counter("nodedb_batchlog_replayed_total", "Batches written again in full, because their coordinator did not say that they were.")
-	l.stats.failed = r.Counter("nodedb_batchlog_failed_total", "Tries to write a batch again that failed; each is tried again.")
-	r.GaugeFunc("nodedb_batchlog_entries", "Batches kept now.", func() float64 { return float64(l.Len()) })
+	l.stats.kept = r.Counter("nodedb_batchlog_kept_total", "Batches stored in this node's batch log.")
+	l.stats.refused = r.Counter("nodedb_batchlog_refused_total", "Batches that the batch log refused because it was full or the disk was full.")
+	l.stats.replayed = r.Counter("nodedb_batchlog_replayed_total", "Batches replayed because their coordinator did not confirm them.")
+	l.stats.failed = r.Counter("nodedb_batchlog_failed_total", "Failed attempts to replay a batch. Each is retried.")
+	r.GaugeFunc("nodedb_batchlog_entries", "Batches currently in this node's batch log.", func() float64 { return float64(l.Len()) })
 }
 
 // Register sets the verbs' handlers.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/metrics"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -28,6 +29,11 @@ func percentiles(count int64, atRank func(int64) int64) api.Percentiles {
 	}
 }
 
+// microseconds returns the percentiles of latencies. Each is the upper bound of its bucket.
+func microseconds(d *metrics.Distribution) api.Percentiles {
+	return percentiles(d.Count(), func(rank int64) int64 { return d.AtRank(rank).Microseconds() })
+}
+
 func percentilesOf(values []int64) api.Percentiles {
 	slices.Sort(values)
 	return percentiles(int64(len(values)), func(rank int64) int64 { return values[rank-1] })
@@ -43,8 +49,8 @@ func (a *API) histograms(r *http.Request) (all api.Histograms, err error) {
 		times := a.Coordinator.TimesOf(t.Storage)
 		all.Tables = append(all.Tables, api.TableHistograms{
 			Keyspace: t.Keyspace, Table: t.Name,
-			Reads:  percentiles(times.Reads.Count(), times.Reads.AtRank),
-			Writes: percentiles(times.Writes.Count(), times.Writes.AtRank),
+			Reads:  microseconds(new(times.Reads.Snapshot())),
+			Writes: microseconds(new(times.Writes.Snapshot())),
 			Bytes:  percentilesOf(s.bytes), Cells: percentilesOf(s.cells),
 		})
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/metrics"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -70,8 +71,12 @@ func tokenRanges(place *vnodes.Placement) (list []api.TokenRange) {
 
 // latencies sums the histograms of all tables.
 func (a *API) latencies() (reads, writes api.Percentiles) {
-	sum := a.Coordinator.TimesOfAll()
-	return percentiles(sum.Reads.Count(), sum.Reads.AtRank), percentiles(sum.Writes.Count(), sum.Writes.AtRank)
+	var allReads, allWrites metrics.Distribution
+	for _, t := range a.Coordinator.TimesOfUsed() {
+		allReads.Add(new(t.Reads.Snapshot()))
+		allWrites.Add(new(t.Writes.Snapshot()))
+	}
+	return microseconds(&allReads), microseconds(&allWrites)
 }
 
 func (a *API) tableStats(r *http.Request) (all api.TableStats, err error) {

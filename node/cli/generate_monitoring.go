@@ -2,6 +2,7 @@ package cli
 
 import (
 	"encoding/json"
+	"fmt"
 
 	"github.com/goccy/go-yaml"
 	"github.com/urfave/cli/v2"
@@ -9,59 +10,147 @@ import (
 
 type object = map[string]any
 
+// errorRatio is the fraction of each protocol's requests that fail with the kinds of error that a matcher selects.
+func errorRatio(matcher string) string {
+	return "sum without (kind) (rate(nodedb_request_errors_total{" + matcher + "}[5m]))" +
+		" / sum without (operation) (rate(nodedb_requests_total[5m]))"
+}
+
+// alerts are the rules of `nodedb generate alerts`. Each summary follows the words "Node INSTANCE".
 var alerts = []struct{ name, when, lasting, severity, summary string }{
-	{"NodedbUnreachable", `up{job="nodedb"} == 0`, "2m", "critical", "does not answer Prometheus"},
-	{"NodedbMemberDown", "nodedb_members_down > 0", "5m", "critical", "believes a member down; nodedb doctor says which"},
-	{"NodedbDiskFull", "nodedb_storage_spare_bytes == 0", "1m", "critical", "refuses writes: its disk is full"},
-	{"NodedbDiskFilling", "predict_linear(nodedb_storage_spare_bytes[6h], 86400) < 0", "1h", "warning", "fills its disk within a day"},
-	{"NodedbClock", "nodedb_clock_distrust > 0", "1m", "critical", "refuses writes: its clock differs from the others'"},
-	{"NodedbOverloaded", "rate(nodedb_cql_overloaded_total[5m]) + rate(nodedb_coordinator_shed_total[5m]) > 0", "10m", "warning", "sheds requests"},
-	{"NodedbErrors", "rate(nodedb_cql_errors_total[5m]) / rate(nodedb_cql_requests_total[5m]) > 0.05", "10m", "warning", "answers over 5% of requests with an error"},
-	{"NodedbSlowDisk", "increase(nodedb_storage_slow_disk_total[10m]) > 3", "10m", "warning", "waits for its disk for seconds"},
-	{"NodedbHintsWait", "nodedb_hints_pending > 0", "1h", "warning", "keeps writes that another node has missed"},
-	{"NodedbBackupFailed", "nodedb_backup_failed > 0", "1m", "warning", "could not take its last backup; its log says why"},
-	{"NodedbRepairFails", "increase(nodedb_anti_entropy_failed_total[1h]) > 0", "6h", "warning", "can't compare replicas; see nodedb repair status"},
+	{"NodedbUnreachable", `up{job="nodedb"} == 0`, "2m", "critical",
+		"cannot be scraped by Prometheus"},
+	{"NodedbMemberDown", "nodedb_members_down > 0", "5m", "critical",
+		"sees another node as down; run nodedb status"},
+	{"NodedbDiskFull", "nodedb_storage_spare_bytes == 0", "1m", "critical",
+		"refuses writes because its disk is full"},
+	{"NodedbClock", "nodedb_clock_distrust > 0", "1m", "critical",
+		"refuses writes because its clock differs from the other nodes' clocks"},
+	{"NodedbRequestsFail", errorRatio(`kind=~"unavailable|timeout|server"`) + " > 0.01", "5m", "critical",
+		"fails over 1% of its {{ $labels.protocol }} requests with unavailable, timeout or server errors; run nodedb doctor"},
+	{"NodedbErrors", errorRatio(`kind!="unprepared"`) + " > 0.05", "10m", "warning",
+		"answers over 5% of its {{ $labels.protocol }} requests with an error"},
+	{"NodedbOverloaded",
+		`sum without (kind, protocol) (rate(nodedb_request_errors_total{kind="overloaded"}[5m])) > 0`, "10m", "warning",
+		"refuses requests because it is overloaded"},
+	{"NodedbHighLatency",
+		`histogram_quantile(0.99, rate(nodedb_request_duration_seconds_bucket{operation=~"read|write"}[5m])) > 0.5`,
+		"10m", "warning",
+		"has a p99 {{ $labels.operation }} latency above 500 ms over {{ $labels.protocol }}"},
+	{"NodedbDiskFilling", "predict_linear(nodedb_storage_spare_bytes[6h], 86400) < 0", "1h", "warning",
+		"will fill its disk within a day at the current rate"},
+	{"NodedbSlowDisk", "increase(nodedb_storage_slow_disk_total[10m]) > 3", "10m", "warning",
+		"has disk writes that take a second or longer"},
+	{"NodedbCompactionBehind", "nodedb_storage_compaction_debt_bytes > 16 * 2^30", "1h", "warning",
+		"has over 16 GiB of compaction debt; reduce the write load or add nodes"},
+	{"NodedbHintsWait", "nodedb_hints_pending > 0", "1h", "warning",
+		"has had undelivered hints for an hour"},
+	{"NodedbStreamingStalled",
+		"nodedb_stream_pending_ranges > 0 and changes(nodedb_stream_pending_ranges[15m]) == 0" +
+			" and rate(nodedb_stream_received_bytes_total[15m]) == 0", "15m", "warning",
+		"has token ranges to stream but receives no data; run nodedb doctor"},
+	{"NodedbRepairFails", "increase(nodedb_anti_entropy_failed_total[1h]) > 0", "6h", "warning",
+		"has repair sessions that keep failing; run nodedb repair status"},
+	{"NodedbRepairOverdue", "nodedb_repair_age_seconds > 2 * nodedb_repair_target_seconds", "1h", "warning",
+		"has data that was not repaired within twice anti_entropy_target; run nodedb repair status"},
+	{"NodedbBackupFailed", "nodedb_backup_failed > 0", "1m", "warning",
+		"failed to take the last scheduled backup; its log has the reason"},
+	{"NodedbBackupOverdue", "nodedb_backup_age_seconds > 36 * 3600", "10m", "warning",
+		"has not completed a scheduled backup for 36 hours"},
+	{"NodedbCertificateExpires", "nodedb_certificate_expiry_timestamp_seconds - time() < 30 * 86400", "10m", "warning",
+		"uses a {{ $labels.certificate }} certificate that has expired or expires within 30 days"},
 }
 
 func alertRules(*cli.App) (string, error) {
 	var rules []object
 	for _, a := range alerts {
-		rules = append(rules, object{"alert": a.name, "expr": a.when, "for": a.lasting, "labels": object{"severity": a.severity},
-			"annotations": object{"summary": "Node {{ $labels.instance }} " + a.summary}})
+		rules = append(rules, object{
+			"alert": a.name, "expr": a.when, "for": a.lasting, "labels": object{"severity": a.severity},
+			"annotations": object{"summary": "Node {{ $labels.instance }} " + a.summary},
+		})
 	}
 	text, err := yaml.Marshal(object{"groups": []object{{"name": "nodedb", "rules": rules}}})
 	return string(text), err
 }
 
-func rate(counter string) string { return "rate(" + counter + "[$__rate_interval])" }
+// selected limits a metric to the nodes that are selected in the dashboard.
+func selected(metric string) string { return metric + `{instance=~"$instance"}` }
 
-var panels = []struct{ title, unit, query string }{
-	{"Reads", "reqps", rate("nodedb_coordinator_reads_total")},
-	{"Writes", "reqps", rate("nodedb_coordinator_writes_total")},
-	{"Mean latency", "s", rate("nodedb_coordinator_answered_seconds_total") + " / " + rate("nodedb_coordinator_answered_total")},
-	{"Errors", "reqps", rate("nodedb_cql_errors_total")},
-	{"Connections", "short", "nodedb_cql_connections"},
-	{"Members believed down", "short", "nodedb_members_down"},
-	{"On disk", "bytes", "nodedb_storage_disk_bytes"},
-	{"Room on disk", "bytes", "nodedb_storage_spare_bytes"},
-	{"Compactions behind", "bytes", "nodedb_storage_compaction_debt_bytes"},
-	{"Hints waiting", "short", "nodedb_hints_pending"},
-	{"Rows repaired", "rowsps", rate("nodedb_anti_entropy_rows_total")},
-	{"Ranges taken over", "Bps", rate("nodedb_stream_received_bytes_total")},
+func rate(counter string) string { return "rate(" + selected(counter) + "[$__rate_interval])" }
+
+func sumBy(labels, query string) string { return "sum by (" + labels + ") (" + query + ")" }
+
+func latencyBy(labels string, quantile float64) string {
+	return fmt.Sprintf("histogram_quantile(%v, %s)", quantile, sumBy("le, "+labels, rate("nodedb_request_duration_seconds_bucket")))
+}
+
+func topTables(query string) string { return "topk(10, " + sumBy("keyspace, table", query) + ")" }
+
+const (
+	byNode      = "{{instance}}"
+	byOperation = "{{protocol}} {{operation}}"
+	byTable     = "{{keyspace}}.{{table}}"
+)
+
+// panels are the graphs of `nodedb generate dashboard`, three in a row.
+var panels = []struct{ title, unit, query, legend string }{
+	{"Requests", "reqps", sumBy("protocol, operation", rate("nodedb_requests_total")) + " > 0", byOperation},
+	{"Errors", "reqps", sumBy("protocol, kind", rate("nodedb_request_errors_total")) + " > 0", "{{protocol}} {{kind}}"},
+	{"Requests by node", "reqps", sumBy("instance", rate("nodedb_requests_total")), byNode},
+
+	{"Latency, p50", "s", latencyBy("protocol, operation", 0.5), byOperation},
+	{"Latency, p99", "s", latencyBy("protocol, operation", 0.99), byOperation},
+	{"Latency by node, p99", "s", latencyBy("instance", 0.99), byNode},
+
+	{"Reads, top tables", "reqps", topTables(rate("nodedb_table_reads_total")), byTable},
+	{"Writes, top tables", "reqps", topTables(rate("nodedb_table_writes_total")), byTable},
+	{"Size of all replicas, top tables", "bytes", topTables(selected("nodedb_table_size_bytes")), byTable},
+
+	{"CPU cores used", "short", rate("process_cpu_seconds_total"), byNode},
+	{"Memory", "bytes", selected("process_resident_memory_bytes"), byNode},
+	{"CQL connections", "short", selected("nodedb_cql_connections"), byNode},
+
+	{"Data on disk", "bytes", selected("nodedb_storage_data_bytes"), byNode},
+	{"Commit log", "bytes", selected("nodedb_storage_commit_log_bytes"), byNode},
+	{"Disk space left for writes", "bytes", selected("nodedb_storage_spare_bytes"), byNode},
+
+	{"Compaction debt", "bytes", selected("nodedb_storage_compaction_debt_bytes"), byNode},
+	{"Streaming, received", "Bps", rate("nodedb_stream_received_bytes_total"), byNode},
+	{"Streaming, ranges left", "short", selected("nodedb_stream_pending_ranges"), byNode},
+
+	{"Nodes seen as down", "short", selected("nodedb_members_down"), byNode},
+	{"Pending hints", "short", selected("nodedb_hints_pending"), byNode},
+	{"Rows repaired", "rowsps", rate("nodedb_anti_entropy_rows_total"), byNode},
+
+	{"Age of the oldest repair", "s", selected("nodedb_repair_age_seconds"), byNode},
+	{"Age of the last scheduled backup", "s", selected("nodedb_backup_age_seconds"), byNode},
+	{"Time until certificates expire", "s", selected("nodedb_certificate_expiry_timestamp_seconds") + " - time()",
+		"{{instance}} {{certificate}}"},
 }
 
 func dashboard(*cli.App) (string, error) {
+	source := object{"type": "prometheus", "uid": "${source}"}
 	var all []object
 	for i, p := range panels {
 		all = append(all, object{
-			"id": i + 1, "type": "timeseries", "title": p.title, "gridPos": object{"x": i % 3 * 8, "y": i / 3 * 8, "w": 8, "h": 8},
-			"datasource": object{"type": "prometheus", "uid": "${source}"}, "fieldConfig": object{"defaults": object{"unit": p.unit, "min": 0}, "overrides": []object{}},
-			"targets": []object{{"refId": "A", "expr": p.query, "legendFormat": "{{instance}}"}},
+			"id": i + 1, "type": "timeseries", "title": p.title, "datasource": source,
+			"gridPos":     object{"x": i % 3 * 8, "y": i / 3 * 8, "w": 8, "h": 8},
+			"fieldConfig": object{"defaults": object{"unit": p.unit, "min": 0}, "overrides": []object{}},
+			"targets":     []object{{"refId": "A", "expr": p.query, "legendFormat": p.legend}},
 		})
 	}
+	const onTimeRangeChange = 2
+	variables := []object{
+		{"name": "source", "label": "Data source", "type": "datasource", "query": "prometheus"},
+		{
+			"name": "instance", "label": "Nodes", "type": "query", "datasource": source, "refresh": onTimeRangeChange,
+			"query": "label_values(nodedb_protocol_version, instance)", "multi": true, "includeAll": true,
+			"current": object{"text": "All", "value": "$__all"},
+		},
+	}
 	text, err := json.MarshalIndent(object{
-		"uid": "nodedb", "title": "nodedb", "schemaVersion": 39, "refresh": "30s", "time": object{"from": "now-3h", "to": "now"}, "panels": all,
-		"templating": object{"list": []object{{"name": "source", "type": "datasource", "query": "prometheus"}}},
+		"uid": "nodedb", "title": "nodedb", "schemaVersion": 39, "refresh": "30s", "panels": all,
+		"time": object{"from": "now-3h", "to": "now"}, "templating": object{"list": variables},
 	}, "", "  ")
 	return string(text), err
 }

@@ -33,9 +33,9 @@ var errNewRing = errors.New("another topology change has started")
 // openStreaming prepares this node to send and receive SSTables.
 func (tm *Manager) openStreaming() error {
 	sent := tm.Metrics.Counter("nodedb_stream_sent_bytes_total",
-		"Bytes of sorted files given to nodes that take ranges over.")
+		"Bytes of SSTables streamed to other nodes.")
 	tm.received = tm.Metrics.Counter("nodedb_stream_received_bytes_total",
-		"Bytes of sorted files taken from other nodes.")
+		"Bytes of SSTables streamed from other nodes.")
 	tm.source = &stream.Giver{
 		Export: tm.export, Await: tm.Cluster.Await, Now: tm.Clock.Seconds,
 		Ring: func() uint64 { return tm.Cluster.View().Ring.Epoch() },

@@ -3,12 +3,9 @@ package e2e
 import (
 	"errors"
 	"fmt"
-	"io"
-	"net/http"
 	"os"
 	"path/filepath"
 	"reflect"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -117,16 +114,5 @@ func TestGeneratedFiles(t *testing.T) {
 	}
 	for _, what := range []string{"man", "bash", "zsh", "fish"} {
 		operate(t, 0, "from-cluster", "generate", what)
-	}
-	answer, err := http.Get(startCluster(t, 1).Nodes[0].URL("/metrics"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = answer.Body.Close() }()
-	metrics, _ := io.ReadAll(answer.Body)
-	for _, name := range regexp.MustCompile(`nodedb_\w+`).FindAllString(generate("alerts")+generate("dashboard"), -1) {
-		if !strings.Contains(string(metrics), "\n"+name+" ") {
-			t.Errorf("no node has the metric %s", name)
-		}
 	}
 }
