@@ -33,6 +33,7 @@ var (
 	PointGet          = newShortcut("point-get")          // a row is read without an iterator
 	AsyncRead         = newShortcut("async-read")         // a row is read without a goroutine that waits
 	ReplicaLimits     = newShortcut("replica-limits")     // replicas apply LIMIT and the page size
+	FirstRowOnly      = newShortcut("first-row-only")     // for DISTINCT, replicas read one live row of a partition
 	ReadAhead         = newShortcut("read-ahead")         // several token ranges are read at the same time
 	Index             = newShortcut("index")              // a secondary index finds the rows
 	IndexIntersection = newShortcut("index-intersection") // a second index rules rows out

@@ -31,6 +31,16 @@ func TestCountByAnIndexOnAKeyColumn(t *testing.T) {
 	c.expect("SELECT count(*) FROM t WHERE c >= 1 GROUP BY k", "0x0000000000000001 0x0000000000000002")
 }
 
+func TestDistinctAfterADroppedColumn(t *testing.T) {
+	c := &comparison{t: t, nodes: startCluster(t, 1)}
+	c.must("CREATE TABLE t (k tinyint, c int, s int static, dropped int, v int, PRIMARY KEY (k, c))")
+	c.must("UPDATE t SET dropped = 1 WHERE k IN (1, 3) AND c = 1")
+	c.must("UPDATE t SET s = 1 WHERE k = 2")
+	c.must("UPDATE t SET v = 1 WHERE k IN (1, 2) AND c = 2")
+	c.must("ALTER TABLE t DROP (dropped, s)")
+	c.expect("SELECT DISTINCT k FROM t WHERE k IN (1, 2, 3)", "0x01 0x02")
+}
+
 func TestVectorsThatAreNotFinite(t *testing.T) {
 	c := &comparison{t: t, nodes: startCluster(t, 1)}
 	for _, measure := range []string{"cosine", "euclidean", "dot_product"} {

@@ -274,8 +274,10 @@ func (w *walk) specify(spec *storage.ReadSpec) (empty bool, err error) {
 	if err := w.goOnInside(); err != nil {
 		return false, err
 	}
-	*spec = storage.ReadSpec{Storage: t.Storage, NoRows: w.sel.Distinct, Reverse: w.sel.Reverse, Now: w.r.env.Now,
+	*spec = storage.ReadSpec{Storage: t.Storage, Reverse: w.sel.Reverse, Now: w.r.env.Now,
 		Count: w.sel.Counts && !w.dropped && fault.CountInPlace.Allowed()}
+	// A replica takes a row for live that has only cells of dropped columns, and would skip the rows after it.
+	spec.NoRows = w.sel.Distinct && !w.dropped && fault.FirstRowOnly.Take()
 	if w.o.straight && fault.ColumnPicking.Allowed() {
 		spec.Columns = w.sel.Regulars
 	}
