@@ -72,6 +72,22 @@ func TestDecimalsOfExtremeScalesCompare(t *testing.T) {
 	}
 }
 
+func TestDurationsCompareExactly(t *testing.T) {
+	c := start(t, 1, 1)[0]
+	const text = "WITH p AS (SELECT CAST('%s' AS duration) a, CAST('%s' AS duration) b) " +
+		"SELECT a < b, a = b, (SELECT count(*) FROM (SELECT a FROM p UNION SELECT b FROM p)) FROM p"
+	for _, pair := range [][3]string{
+		{"1y", "1y1ns", "true | false | 2"},
+		{"-200d1ns", "-200d", "true | false | 2"},
+		{"-25h", "-1d", "true | false | 2"},
+		{"107d999999999ns", "2568h999999999ns", "false | true | 1"},
+	} {
+		if got := c.must(text, pair[0], pair[1]); got != pair[2] {
+			t.Errorf("%s and %s: got %s, want %s", pair[0], pair[1], got, pair[2])
+		}
+	}
+}
+
 func TestEqualValuesGroupAndJoinInSpills(t *testing.T) {
 	c := start(t, 1, 1, "sql_query_memory=4MiB")[0]
 	c.fillEqual()

@@ -60,6 +60,14 @@ func secondsOf(value string) float64 {
 	return float64((s[0]*30+s[1])*86400) + float64(s[2])/1e9
 }
 
+// lengthOf is the exact length of a duration, a month being 30 days: whole days, and the nanoseconds of less than a day.
+// Both have the duration's sign.
+func lengthOf(value string) (days, nanos int64) {
+	const dayNanos = dayMillis * 1_000_000
+	s := spanOf(value)
+	return s[0]*30 + s[1] + s[2]/dayNanos, s[2] % dayNanos
+}
+
 // parseInterval reads "1 year 2 days", and CQL's forms.
 func parseInterval(s string) string {
 	words := strings.Fields(s)

@@ -213,7 +213,9 @@ func compare(a *Vector, i int, b *Vector, j int) int {
 	case types.Varchar, types.Ascii, types.Blob:
 		return strings.Compare(a.S[i], b.S[j])
 	case types.Duration:
-		return cmp.Compare(secondsOf(a.S[i]), secondsOf(b.S[j]))
+		aDays, aNanos := lengthOf(a.S[i])
+		bDays, bNanos := lengthOf(b.S[j])
+		return cmp.Or(cmp.Compare(aDays, bDays), cmp.Compare(aNanos, bNanos))
 	}
 	return a.Type.Compare([]byte(a.S[i]), []byte(b.S[j]))
 }
@@ -231,7 +233,8 @@ func appendKey(dst []byte, columns []*Vector, i int) []byte {
 		case v.Class == Decimals:
 			dst = v.D[i].appendKey(dst)
 		case v.Type.Kind == types.Duration:
-			dst = appendFloatKey(dst, secondsOf(v.S[i]))
+			days, nanos := lengthOf(v.S[i])
+			dst = binary.AppendVarint(binary.AppendVarint(append(dst, 1), days), nanos)
 		case len(v.Type.Elems) > 0:
 			dst = appendNestedKey(dst, v.Type, []byte(v.S[i]))
 		default:
