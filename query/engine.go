@@ -173,8 +173,8 @@ func (e *Engine) planCQL(m *budget.Meter, text, keyspace string) (*plan.Plan, er
 }
 
 // Again says what a second attempt at a statement would do.
-func (e *Engine) Again(language Language, text, keyspace string) (exec.Again, error) {
-	planned, err := e.planAlone(language, text, keyspace)
+func (e *Engine) Again(ctx context.Context, language Language, text, keyspace string) (exec.Again, error) {
+	planned, err := e.planAlone(ctx, language, text, keyspace)
 	if err != nil {
 		return 0, err
 	}
@@ -351,7 +351,7 @@ func (e *Engine) lookup(id [16]byte) (*plan.Plan, error) {
 		st.plan.Store(&fresh)
 		return &fresh, nil
 	}
-	planned, err := e.planAlone(st.language, st.text, st.keyspace)
+	planned, err := e.planAlone(context.Background(), st.language, st.text, st.keyspace) // for all its clients
 	if err != nil {
 		return nil, err
 	}

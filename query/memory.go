@@ -13,8 +13,12 @@ const textCopies = 2
 // Memory returns the pool of the node's requests; nil: they have no limit.
 func (e *Engine) Memory() *budget.Pool { return e.exec.Memory() }
 
-// meter returns a meter for planning. The caller must reset it when it no longer needs the plans.
-func (e *Engine) meter(ctx context.Context) *budget.Meter { return budget.NewMeter(ctx, e.Memory()) }
+// meter returns a meter for planning, which ends with ctx. The caller must reset it when it no longer needs the plans.
+func (e *Engine) meter(ctx context.Context) *budget.Meter {
+	m := budget.NewMeter(ctx, e.Memory())
+	m.Watch(ctx)
+	return m
+}
 
 // schemaFor returns the newest schema, for planning that is charged to m.
 func (e *Engine) schemaFor(m *budget.Meter) *plan.Schema {
@@ -40,9 +44,9 @@ func metered(m *budget.Meter, text string, build func() (*plan.Plan, error)) (*p
 	return p, nil
 }
 
-// planAlone plans a statement outside of any request's account.
-func (e *Engine) planAlone(language Language, text, keyspace string) (*plan.Plan, error) {
-	m := e.meter(context.Background())
+// planAlone plans a statement whose plan is not charged afterwards.
+func (e *Engine) planAlone(ctx context.Context, language Language, text, keyspace string) (*plan.Plan, error) {
+	m := e.meter(ctx)
 	defer m.Reset()
 	return e.planIn(m, language, text, keyspace)
 }

@@ -38,8 +38,8 @@ func (e *Engine) allow(s *Session, p *plan.Plan) error {
 }
 
 // Allow checks that a session may run a statement, without running it.
-func (e *Engine) Allow(s *Session, text string) error {
-	m := e.meter(context.Background())
+func (e *Engine) Allow(ctx context.Context, s *Session, text string) error {
+	m := e.meter(ctx)
 	defer m.Reset()
 	planned, err := e.planFor(m, s, text, s.Keyspace)
 	if err != nil {

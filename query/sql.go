@@ -46,9 +46,9 @@ func (e *Engine) runSQL(ctx context.Context, s *Session, planned *plan.Plan, bod
 
 // PlanSQL plans a statement for the PostgreSQL protocol, whose connections keep their own plans. The session's language
 // decides which engine answers a SELECT. The bind parameters $1, $2 are named p1, p2.
-func (e *Engine) PlanSQL(s *Session, text string, hints []*types.Type) (*plan.Plan, error) {
+func (e *Engine) PlanSQL(ctx context.Context, s *Session, text string, hints []*types.Type) (*plan.Plan, error) {
 	if s.Language == LanguageAuto && slices.Contains(syntax.Words(text, 1), "select") {
-		p, err := e.planAlone(LanguageAuto, syntax.NameMarkers(text), s.Keyspace)
+		p, err := e.planAlone(ctx, LanguageAuto, syntax.NameMarkers(text), s.Keyspace)
 		if err != nil {
 			if e.audited(s) {
 				e.audit.Ran(s, err)
@@ -59,15 +59,15 @@ func (e *Engine) PlanSQL(s *Session, text string, hints []*types.Type) (*plan.Pl
 			return p, nil
 		}
 	}
-	p, err := e.planSQL(text, s.Keyspace, hints)
+	p, err := e.planSQL(ctx, text, s.Keyspace, hints)
 	if err != nil && e.audited(s) {
 		e.audit.Ran(s, err)
 	}
 	return p, err
 }
 
-func (e *Engine) planSQL(text, keyspace string, hints []*types.Type) (*plan.Plan, error) {
-	m := e.meter(context.Background())
+func (e *Engine) planSQL(ctx context.Context, text, keyspace string, hints []*types.Type) (*plan.Plan, error) {
+	m := e.meter(ctx)
 	defer m.Reset()
 	return metered(m, text, func() (*plan.Plan, error) { return e.planEither(m, text, keyspace, hints) })
 }
@@ -88,14 +88,14 @@ func (e *Engine) planEither(m *budget.Meter, text, keyspace string, hints []*typ
 }
 
 // Renew gives a plan of PlanSQL as it is under the newest schema.
-func (e *Engine) Renew(p *plan.Plan) (*plan.Plan, error) {
+func (e *Engine) Renew(ctx context.Context, p *plan.Plan) (*plan.Plan, error) {
 	if p.Valid(e.exec.Schema()) {
 		return p, nil
 	}
 	if body, ok := p.Body.(*sql.Statement); ok {
-		return e.planSQL(p.Text, p.Session, body.Hints)
+		return e.planSQL(ctx, p.Text, p.Session, body.Hints)
 	}
-	return e.planAlone(LanguageAuto, p.Text, p.Session)
+	return e.planAlone(ctx, LanguageAuto, p.Text, p.Session)
 }
 
 // Run runs a plan of PlanSQL.

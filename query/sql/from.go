@@ -100,7 +100,7 @@ func (b *binder) join(f *syntax.From, s *scope) relation {
 		return relation{filter(a, a.As), left.fields}
 	}
 	if f.On != nil {
-		on = conjuncts(k.as(f.On, boolean))
+		on = k.conjuncts(k.as(f.On, boolean))
 	}
 	if !free(k.node).And(operators.Outputs(left.node)).Empty() {
 		operators.Failf("a subquery in ON of an outer join can't look at the side whose rows are all kept")

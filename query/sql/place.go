@@ -48,6 +48,7 @@ func reductionOf(n operators.Node) *Reduction {
 
 // place gives a tree in which the owners of tables do what they can. REQUIRES: its conditions were pushed.
 func (b *binder) place(n operators.Node, seen map[*operators.Shared]bool) operators.Node {
+	b.check()
 	for _, in := range n.Shape().Inputs {
 		*in = b.place(*in, seen)
 	}

@@ -19,18 +19,21 @@ func filter(n operators.Node, where ...*operators.Expr) operators.Node {
 }
 
 // conjuncts gives conditions that are all true where e is. What all branches of an OR ask for is one of them: it may be a join's key.
-func conjuncts(e *operators.Expr) (list []*operators.Expr) {
+func (b *binder) conjuncts(e *operators.Expr) (list []*operators.Expr) {
 	switch e.Op {
 	case operators.OpAnd:
 		for _, a := range e.Args {
-			list = append(list, conjuncts(a)...)
+			list = append(list, b.conjuncts(a)...)
 		}
 		return list
 	case operators.OpOr:
-		list = conjuncts(e.Args[0])
+		list = b.conjuncts(e.Args[0])
 		for _, a := range e.Args[1:] {
-			branch := conjuncts(a)
-			list = slices.DeleteFunc(list, func(c *operators.Expr) bool { return !slices.ContainsFunc(branch, c.Equal) })
+			branch := b.conjuncts(a)
+			list = slices.DeleteFunc(list, func(c *operators.Expr) bool {
+				b.check()
+				return !slices.ContainsFunc(branch, c.Equal)
+			})
 		}
 	}
 	return append(list, e)
@@ -49,14 +52,15 @@ func within(where []*operators.Expr, columns operators.Set) (in, rest []*operato
 }
 
 // implied gives what follows for some columns from ORs of which each branch says something of them.
-func implied(where []*operators.Expr, columns operators.Set) (list []*operators.Expr) {
+func (b *binder) implied(where []*operators.Expr, columns operators.Set) (list []*operators.Expr) {
 	for _, e := range where {
 		if e.Op != operators.OpOr {
 			continue
 		}
+		b.check()
 		var branches []*operators.Expr
 		for _, a := range e.Args {
-			if own, _ := within(conjuncts(a), columns); own != nil {
+			if own, _ := within(b.conjuncts(a), columns); own != nil {
 				branches = append(branches, operators.Form(operators.OpAnd, boolean, own...))
 			}
 		}
@@ -77,9 +81,10 @@ func substitute(e *operators.Expr, as []int, exprs []*operators.Expr) *operators
 }
 
 // substituted parts the conditions that can be said of an operator's input, where columns stand for expressions, from the others.
-func substituted(where []*operators.Expr, input operators.Node, as []int, exprs []*operators.Expr) (in, rest []*operators.Expr) {
+func (b *binder) substituted(where []*operators.Expr, input operators.Node, as []int, exprs []*operators.Expr) (in, rest []*operators.Expr) {
 	columns := operators.Outputs(input)
 	for _, e := range where {
+		b.check()
 		said := substitute(e, as, exprs)
 		if operators.ColumnsOf(said).In(columns) && !said.Volatile() {
 			in = append(in, said)
@@ -92,13 +97,14 @@ func substituted(where []*operators.Expr, input operators.Node, as []int, exprs 
 
 // belowGroup parts the conditions that can be applied to a group's input from the others. A condition that tells 1.0
 // from 1.00 stays above: below, it would take some rows out of a group and leave the rest.
-func belowGroup(where []*operators.Expr, g *operators.Group) (in, rest []*operators.Expr) {
+func (b *binder) belowGroup(where []*operators.Expr, g *operators.Group) (in, rest []*operators.Expr) {
 	for _, e := range where {
+		b.check()
 		if !e.SameForEqual() {
 			rest = append(rest, e)
 			continue
 		}
-		down, stays := substituted([]*operators.Expr{e}, g.Input, g.As, g.Keys)
+		down, stays := b.substituted([]*operators.Expr{e}, g.Input, g.As, g.Keys)
 		in = append(in, down...)
 		rest = append(rest, stays...)
 	}
@@ -107,6 +113,7 @@ func belowGroup(where []*operators.Expr, g *operators.Group) (in, rest []*operat
 
 // push gives the rows of a tree that meet some conditions, with these and its own as near to the scans as they can be.
 func (b *binder) push(n operators.Node, where []*operators.Expr) operators.Node {
+	b.check()
 	if len(where) > 0 && !fault.FilterPushdown.Take() {
 		return filter(b.push(n, nil), where...)
 	}
@@ -136,12 +143,12 @@ func (b *binder) push(n operators.Node, where []*operators.Expr) operators.Node 
 		}
 	case *operators.Group:
 		if n.Seed == nil {
-			down, where = belowGroup(where, n)
+			down, where = b.belowGroup(where, n)
 		}
 		n.Input = b.push(n.Input, down)
 		return filter(n, where...)
 	case *operators.Project:
-		down, where = substituted(where, n.Input, n.As, n.Exprs)
+		down, where = b.substituted(where, n.Input, n.As, n.Exprs)
 	case *operators.Apply:
 		return b.pushApply(n, where)
 	case *operators.Expand:
@@ -201,7 +208,7 @@ func (b *binder) pushJoin(n *operators.Join, where []*operators.Expr) operators.
 	for i, in := range all.Inputs {
 		var own []*operators.Expr
 		own, all.On = within(all.On, operators.Outputs(in))
-		all.Inputs[i] = b.push(in, append(own, implied(all.On, operators.Outputs(in))...))
+		all.Inputs[i] = b.push(in, append(own, b.implied(all.On, operators.Outputs(in))...))
 	}
 	return filter(all, where...)
 }

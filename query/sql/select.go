@@ -128,7 +128,7 @@ func (k *block) where(e *syntax.Expr) {
 			sub, value := k.computed(a.Sub, a.Value)
 			k.node, holds = &operators.Join{Inputs: []operators.Node{a.Input, distinct(sub, value)}}, operators.Compare("=", a.Left, value)
 		}
-		k.node = filter(k.node, conjuncts(holds)...)
+		k.node = filter(k.node, k.conjuncts(holds)...)
 	}
 }
 
@@ -200,7 +200,7 @@ func (k *block) grouping(sel *syntax.Select, items []field) lifter {
 		g.Keys, g.As, k.Groups = append(g.Keys, key), append(g.As, as.Index), true
 	}
 	if k.enter(overGroups); sel.Having != nil {
-		having := &operators.Filter{Where: conjuncts(k.as(sel.Having, boolean))}
+		having := &operators.Filter{Where: k.conjuncts(k.as(sel.Having, boolean))}
 		k.later = append(k.later, having)
 	}
 	lift := lifter{block: k}
@@ -230,6 +230,7 @@ func (l lifter) all(places ...**operators.Expr) {
 	}
 	for _, p := range places {
 		*p = (*p).Replace(func(e *operators.Expr) *operators.Expr {
+			l.check()
 			if i := slices.IndexFunc(l.group.Keys, e.Equal); i >= 0 {
 				return l.columns[l.group.As[i]]
 			}

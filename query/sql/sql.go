@@ -147,6 +147,9 @@ const (
 // charge reserves memory for the plan, or fails.
 func (b *binder) charge(bytes int) { operators.Check(b.schema.Memory.Charge(bytes)) }
 
+// check fails if planning has to stop. Loops that may run long without a charge call it.
+func (b *binder) check() { operators.Check(b.schema.Memory.Check()) }
+
 // PlanCQL plans a statement of CQL, or fails.
 func PlanCQL(text string, s *plan.Schema, keyspace string) *plan.Plan {
 	var p *plan.Plan

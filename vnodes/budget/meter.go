@@ -2,7 +2,10 @@ package budget
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"math"
+	"time"
 )
 
 // meterStep is the unit in which a meter charges its account.
@@ -19,6 +22,34 @@ type Meter struct {
 	own     Account
 	used    int64
 	err     error
+	watched context.Context // nil: see Watch
+	until   time.Time       // when watched work has had its time; zero before the first Check
+}
+
+// MaxPlanning is how long the work of a watched meter may take. Real statements need milliseconds.
+const MaxPlanning = 30 * time.Second
+
+// ErrSlow is the error of planning that has taken MaxPlanning.
+var ErrSlow = errors.New("planning the statement took too long")
+
+// Watch makes the meter stop planning: once ctx has ended or MaxPlanning has passed, Check fails, and so does a charge
+// that reaches the account. A small statement never gets that far, and pays nothing.
+func (m *Meter) Watch(ctx context.Context) { m.watched = ctx }
+
+// Check returns the error that ends the meter's work, if there is one. Loops that take time but no memory call it.
+func (m *Meter) Check() error {
+	if m == nil || m.err != nil || m.watched == nil {
+		return m.Err()
+	}
+	switch {
+	case m.watched.Err() != nil:
+		m.err = fmt.Errorf("planning was stopped: %w", m.watched.Err())
+	case m.until.IsZero():
+		m.until = time.Now().Add(MaxPlanning)
+	case time.Until(m.until) < 0:
+		m.err = fmt.Errorf("%w (limit: %v); simplify it or split it up", ErrSlow, MaxPlanning)
+	}
+	return m.err
 }
 
 // NewMeter returns a meter as Open prepares it. The caller must call Reset at the end.
@@ -64,6 +95,9 @@ func (m *Meter) Charge(bytes int) error {
 		n = math.MaxInt64 / 4
 	}
 	if more := paid(m.used+n) - paid(m.used); more > 0 {
+		if err := m.Check(); err != nil {
+			return err
+		}
 		if m.err = m.account.Charge(more); m.err != nil {
 			return m.err
 		}

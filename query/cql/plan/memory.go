@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"context"
 	"errors"
 
 	"github.com/nodedb/nodedb/query/wire"
@@ -28,6 +29,8 @@ func MemoryError(err error) error {
 		return nil
 	case errors.Is(err, budget.ErrBusy):
 		return wire.Errorf(wire.CodeOverloaded, "%v", err)
+	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded): // the statement is not at fault
+		return wire.Errorf(wire.CodeServer, "%v", err)
 	}
 	return wire.Errorf(wire.CodeInvalid, "%v", err)
 }

@@ -65,12 +65,12 @@ func (f *fake) Batch(_ context.Context, _ *query.Session, kind query.BatchKind, 
 	return f.batch(kind, sts, p)
 }
 
-func (f *fake) Allow(*query.Session, string) error { return nil }
+func (f *fake) Allow(context.Context, *query.Session, string) error { return nil }
 
 func (f *fake) AllowLoad(*query.Session, string, string, bool) error { return nil }
 
 // Again says that all that isn't a SELECT writes the same cells again.
-func (f *fake) Again(_ query.Language, cql, _ string) (exec.Again, error) {
+func (f *fake) Again(_ context.Context, _ query.Language, cql, _ string) (exec.Again, error) {
 	if strings.HasPrefix(cql, "SELECT") {
 		return exec.AgainReads, nil
 	}

@@ -33,8 +33,8 @@ type Engine interface {
 	Prepare(ctx context.Context, s *query.Session, cql, keyspace string) (*query.Prepared, error)
 	Execute(ctx context.Context, s *query.Session, id [16]byte, p *query.Params) (*query.Result, error)
 	Batch(ctx context.Context, s *query.Session, kind query.BatchKind, sts []query.BatchStatement, p *query.Params) (*query.Result, error)
-	Again(language query.Language, cql, keyspace string) (exec.Again, error)
-	Allow(s *query.Session, cql string) error
+	Again(ctx context.Context, language query.Language, cql, keyspace string) (exec.Again, error)
+	Allow(ctx context.Context, s *query.Session, cql string) error
 	AllowLoad(s *query.Session, keyspace, table string, create bool) error
 	Abandon(pageState []byte)
 }

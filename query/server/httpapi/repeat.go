@@ -95,7 +95,7 @@ func (s *Server) repeatable(w http.ResponseWriter, r *http.Request, request any,
 		refuse(w, p)
 		return
 	}
-	again, p := s.againOf(asker, texts)
+	again, p := s.againOf(r.Context(), asker, texts)
 	switch {
 	case again == exec.AgainSecret:
 		refuse(w, invalidf("a statement with a password does not support the %s header, and nothing was done. Send it without", keyHeader))
@@ -126,7 +126,7 @@ func (s *Server) repeatable(w http.ResponseWriter, r *http.Request, request any,
 		refuse(w, problemf(http.StatusUnprocessableEntity, wire.CodeInvalid, "%s %q was already used for a different "+
 			"request: use a unique key for each request", keyHeader, key))
 	case row.status != 0:
-		if p := s.mayReplay(asker, texts, &row); p != nil {
+		if p := s.mayReplay(r.Context(), asker, texts, &row); p != nil {
 			refuse(w, p)
 			return
 		}
@@ -148,13 +148,13 @@ func (s *Server) repeatable(w http.ResponseWriter, r *http.Request, request any,
 // mayReplay refuses to repeat a stored answer with rows, such as those of a failed LWT, to a role that could no longer
 // run its statements. An answer without rows reveals nothing, and is repeated even if the request (DROP TABLE, say)
 // ended the permission that it needed.
-func (s *Server) mayReplay(session *query.Session, texts []string, row *kept) *Problem {
+func (s *Server) mayReplay(ctx context.Context, session *query.Session, texts []string, row *kept) *Problem {
 	var stored struct{ Rows []json.RawMessage }
 	if session.Identity == "" || json.Unmarshal(row.answer, &stored) == nil && len(stored.Rows) == 0 {
 		return nil
 	}
 	for _, text := range texts {
-		if err := s.opts.Engine.Allow(session, text); err != nil {
+		if err := s.opts.Engine.Allow(ctx, session, text); err != nil {
 			p := problemOf(err)
 			p.Detail = fmt.Sprintf("the request with this %s already completed, but its response cannot be returned now: %s",
 				keyHeader, p.Detail)
@@ -178,9 +178,9 @@ func (s *Server) checkKey(r *http.Request, key string) *Problem {
 }
 
 // againOf says what a second attempt at the statements would do.
-func (s *Server) againOf(asker *query.Session, texts []string) (again exec.Again, p *Problem) {
+func (s *Server) againOf(ctx context.Context, asker *query.Session, texts []string) (again exec.Again, p *Problem) {
 	for _, text := range texts {
-		one, err := s.opts.Engine.Again(asker.Language, text, asker.Keyspace)
+		one, err := s.opts.Engine.Again(ctx, asker.Language, text, asker.Keyspace)
 		if err != nil {
 			return again, problemOf(err)
 		}

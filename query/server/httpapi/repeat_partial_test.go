@@ -19,7 +19,7 @@ type partial struct {
 	kept   atomic.Int32
 }
 
-func (e *partial) Again(query.Language, string, string) (exec.Again, error) {
+func (e *partial) Again(context.Context, query.Language, string, string) (exec.Again, error) {
 	return exec.AgainMore, nil
 }
 

@@ -134,9 +134,9 @@ func (c *conn) handle(m pgproto3.FrontendMessage) (failed error) {
 	case *pgproto3.Query:
 		return c.script(ctx, m.String)
 	case *pgproto3.Parse:
-		return c.handleParse(m)
+		return c.handleParse(ctx, m)
 	case *pgproto3.Bind:
-		return c.handleBind(m)
+		return c.handleBind(ctx, m)
 	case *pgproto3.Describe:
 		return c.handleDescribe(m)
 	case *pgproto3.Execute:
@@ -154,8 +154,8 @@ func (c *conn) handle(m pgproto3.FrontendMessage) (failed error) {
 	return nil
 }
 
-func (c *conn) handleParse(m *pgproto3.Parse) error {
-	st, err := c.prepare(m.Query, m.ParameterOIDs)
+func (c *conn) handleParse(ctx context.Context, m *pgproto3.Parse) error {
+	st, err := c.prepare(ctx, m.Query, m.ParameterOIDs)
 	if err != nil {
 		return err
 	}
@@ -166,12 +166,12 @@ func (c *conn) handleParse(m *pgproto3.Parse) error {
 	return nil
 }
 
-func (c *conn) handleBind(m *pgproto3.Bind) error {
+func (c *conn) handleBind(ctx context.Context, m *pgproto3.Bind) error {
 	st, err := find(c.statements, m.PreparedStatement)
 	if err != nil {
 		return err
 	}
-	if _, err := c.bind(st, m); err != nil {
+	if _, err := c.bind(ctx, st, m); err != nil {
 		return err
 	}
 	c.Send(&pgproto3.BindComplete{})
@@ -225,11 +225,11 @@ func (c *conn) script(ctx context.Context, text string) error {
 		if piece.Text == "" && !first {
 			return nil
 		}
-		st, err := c.prepare(piece.Text, nil)
+		st, err := c.prepare(ctx, piece.Text, nil)
 		if err != nil {
 			return err
 		}
-		p, err := c.bind(st, &pgproto3.Bind{})
+		p, err := c.bind(ctx, st, &pgproto3.Bind{})
 		if err != nil {
 			return err
 		}

@@ -146,9 +146,30 @@ func TestPortalsAndCancel(t *testing.T) {
 		}
 	}
 	operators.Check(c.CancelRequest(t.Context()))
-	operators.Must(f.Receive()) // the columns
-	if e, ok := operators.Must(f.Receive()).(*pgproto3.ErrorResponse); !ok || e.Code != "57014" {
-		t.Error(e)
+	m := operators.Must(f.Receive())
+	if _, planned := m.(*pgproto3.RowDescription); planned { // else it was cancelled while it was planned
+		m = operators.Must(f.Receive())
+	}
+	if e, ok := m.(*pgproto3.ErrorResponse); !ok || e.Code != "57014" {
+		t.Error(m)
+	}
+}
+
+func TestCancelStopsPlanning(t *testing.T) {
+	c := open(t).PgConn()
+	f := c.Frontend()
+	var terms []string
+	for i := range 12_000 { // planning compares each term of one branch with each of the other, for seconds
+		terms = append(terms, fmt.Sprint("k=", i))
+	}
+	f.Send(&pgproto3.Query{String: "SET consistency = one; SELECT k FROM t WHERE (" +
+		strings.Join(terms[:6000], " AND ") + ") OR (" + strings.Join(terms[6000:], " AND ") + ")"})
+	operators.Check(f.Flush())
+	operators.Must(f.Receive()) // SET is done
+	operators.Check(c.CancelRequest(t.Context()))
+	m := operators.Must(f.Receive())
+	if e, ok := m.(*pgproto3.ErrorResponse); !ok || e.Code != "57014" {
+		t.Errorf("got %T %v, want the cancellation before the columns", m, m)
 	}
 }
 

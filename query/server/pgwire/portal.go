@@ -32,7 +32,7 @@ func formatOf(list []int16, i int) int16 {
 	return list[min(i, len(list)-1)]
 }
 
-func (c *conn) bind(st *statement, m *pgproto3.Bind) (*portal, error) {
+func (c *conn) bind(ctx context.Context, st *statement, m *pgproto3.Bind) (*portal, error) {
 	if c.closePortal(m.DestinationPortal); len(c.portals) == MaxPortals {
 		return nil, errorf("54000", "a connection may have at most %d open portals; close some", MaxPortals)
 	}
@@ -40,7 +40,7 @@ func (c *conn) bind(st *statement, m *pgproto3.Bind) (*portal, error) {
 		return nil, errorf("08P01", "the statement has %d parameters, but %d values were supplied", len(st.oids), len(m.Parameters))
 	}
 	if st.plan != nil {
-		if err := c.renew(st); err != nil {
+		if err := c.renew(ctx, st); err != nil {
 			return nil, err
 		}
 	}
@@ -106,7 +106,7 @@ func (c *conn) executePages(ctx context.Context, p *portal, most int) error {
 		return c.own(p.words)
 	}
 	if p.params.PageState == nil { // masks, and so the permissions that it needs, may have changed since Bind
-		if err := c.renew(p.statement); err != nil {
+		if err := c.renew(ctx, p.statement); err != nil {
 			return err
 		}
 	}

@@ -2,6 +2,7 @@ package pgwire
 
 import (
 	"cmp"
+	"context"
 	"slices"
 	"strconv"
 	"strings"
@@ -25,7 +26,7 @@ type statement struct {
 
 const maxWords = 16
 
-func (c *conn) prepare(text string, oids []uint32) (*statement, error) {
+func (c *conn) prepare(ctx context.Context, text string, oids []uint32) (*statement, error) {
 	st := &statement{bytes: len(text) + 4*len(oids), oids: slices.Clone(oids), words: slices.DeleteFunc(syntax.Words(text, maxWords), func(w string) bool { return w == ";" })}
 	if st.isOwn() {
 		if len(st.words) > 1 && st.words[0] == "show" {
@@ -38,8 +39,8 @@ func (c *conn) prepare(text string, oids []uint32) (*statement, error) {
 		hints = append(hints, hintOf(oid))
 	}
 	var err error
-	if st.plan, err = c.server.Engine.PlanSQL(&c.session, text, hints); err != nil {
-		return nil, err
+	if st.plan, err = c.server.Engine.PlanSQL(ctx, &c.session, text, hints); err != nil {
+		return nil, cmp.Or(context.Cause(ctx), err)
 	}
 	switch body := st.plan.Body.(type) {
 	case plan.SQL:
@@ -85,10 +86,10 @@ func (c *conn) keep(name string, st *statement) error {
 }
 
 // renew plans anew after the schema has changed.
-func (c *conn) renew(st *statement) error {
-	p, err := c.server.Engine.Renew(st.plan)
+func (c *conn) renew(ctx context.Context, st *statement) error {
+	p, err := c.server.Engine.Renew(ctx, st.plan)
 	if err != nil {
-		return err
+		return cmp.Or(context.Cause(ctx), err)
 	}
 	if !slices.EqualFunc(p.Columns, st.plan.Columns, func(a, b query.ColumnSpec) bool { return a.Name == b.Name && a.Type.Equal(b.Type) }) {
 		return errorf("0A000", "cached plan must not change result type") // drivers know these words, and prepare anew

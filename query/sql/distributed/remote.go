@@ -251,6 +251,7 @@ func (r *Runner) planFor(ctx context.Context, req *request) *plan.Plan {
 	}
 	names := r.exec.Schema()
 	names.Memory = budget.NewMeter(ctx, nil) // released with the account
+	names.Memory.Watch(ctx)
 	operators.Check(names.Memory.Charge(len(req.Text)))
 	if p = operators.Must(sql.Prepare(req.Text, parsed, names, req.Keyspace, req.Hints)); r.fingerprint(p) != req.Fingerprint {
 		operators.Failf("this node has a different schema or nodedb version")
