@@ -236,7 +236,7 @@ func (op *readOp) ask() {
 		op.c.sparing.add(&op.patience, time.Now().Add(op.c.patience(first, op.c.SpeculateAfter)), (*impatience)(op))
 	}
 	op.mu.Unlock()
-	traceReplicas(op.span, "Data is asked of the first, digests of the others:", first)
+	traceReplicas(op.span, "Requesting data from the first replica and digests from the others:", first)
 	// Remote ones first: the local one may answer before its call returns.
 	for i := len(first) - 1; i >= 0; i-- {
 		if first[i].ID != op.c.Self {
@@ -256,7 +256,7 @@ type impatience readOp
 func (i *impatience) expire() {
 	op := (*readOp)(i)
 	op.c.stats.Speculated.Add(1)
-	op.span.Add("The replicas asked are slow: asking one more (speculative retry)")
+	op.span.Add("The replicas are slow: querying one more (speculative retry)")
 	op.mu.Lock()
 	var quick []*vnodes.Node
 	for _, n := range op.mu.candidates[:op.mu.next] {
@@ -442,7 +442,7 @@ func (op *readOp) answer(n *vnodes.Node, digest bool, reply *ReadReply, err erro
 		if d != op.mu.digest && !fault.Planted("coordinator/digest-mismatch-ignored") {
 			op.mu.phase = resolving
 			op.mu.Unlock()
-			op.span.Add("The digests differ: asking every live owner for its data")
+			op.span.Add("Digest mismatch: requesting data from every live replica")
 			op.resolve()
 			return
 		}
@@ -457,7 +457,7 @@ func (op *readOp) refused(n *vnodes.Node, err error) {
 		return
 	}
 	if isUnfinished(err) {
-		op.handOver("A conditional statement isn't finished: finishing it", op.readAfterRounds)
+		op.handOver("Finishing an incomplete lightweight transaction", op.readAfterRounds)
 		return
 	}
 	op.c.latency.observe(n.ID, op.c.timeouts.Load().Read/4)
@@ -564,7 +564,7 @@ func (op *readOp) again(n *vnodes.Node, epoch uint64) {
 	op.mu.Unlock()
 	op.admitted.Leave()
 	op.c.stats.Retried.Add(1)
-	op.span.Add("The ring has moved: beginning again")
+	op.span.Add("The token ring has changed: retrying")
 	op.c.afterMove(op.until, op.attempt, op.c.Cluster.Peer(n), epoch, func(err error) {
 		if err != nil {
 			done(nil, &Timeout{Level: op.r.Level, BlockFor: 1})

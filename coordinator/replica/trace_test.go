@@ -80,8 +80,8 @@ func TestTrace(t *testing.T) {
 		if steps, err = c.nodes[0].tracedRead(consistency.All, "k"); err != nil {
 			t.Fatal(err)
 		}
-		wantSteps(t, steps, "digests of the others: /10.0.0.", "Sending READ of DIGEST to /10.0.0.", "10.0.0.3 READ message received from /10.0.0.1",
-			"10.0.0.3 Read 0 row(s)", "The digests differ", "Sending READ of DATA to /10.0.0.3", "Sending REPAIR of 1 mutation(s) to /10.0.0.3",
+		wantSteps(t, steps, "digests from the others: /10.0.0.", "Sending READ of DIGEST to /10.0.0.", "10.0.0.3 READ message received from /10.0.0.1",
+			"10.0.0.3 Read 0 row(s)", "Digest mismatch", "Sending READ of DATA to /10.0.0.3", "Sending REPAIR of 1 mutation(s) to /10.0.0.3",
 			"10.0.0.3 WRITE message received", "10.0.0.3 Applied 1 mutation(s)", "REPAIR answered by /10.0.0.3", "The read is complete")
 
 		c.nodes[2].store.fail = storage.ErrDiskFull

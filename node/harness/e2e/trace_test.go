@@ -119,7 +119,7 @@ func wantReplicas(t *testing.T, events []traceEvent, activity string, least int)
 func askedReplicas(t *testing.T, events []traceEvent) (asked []string) {
 	t.Helper()
 	for _, e := range events {
-		if _, list, ok := strings.Cut(e.activity, "digests of the others:"); ok {
+		if _, list, ok := strings.Cut(e.activity, "digests from the others:"); ok {
 			for _, name := range strings.Fields(list) {
 				asked = append(asked, strings.TrimPrefix(name, "/"))
 			}
