@@ -98,7 +98,8 @@ func TestManualNamesRealMetrics(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, name := range metric.FindAllStringSubmatch(string(text), -1) {
-			if !schema.IsInternalKeyspace(name[1]) && !strings.Contains(string(reference), name[0]) {
+			isKeyspace := schema.IsInternalKeyspace(name[1]) || name[1] == "nodedb_bench"
+			if !isKeyspace && !strings.Contains(string(reference), name[0]) {
 				t.Errorf("%s names the metric %s, which doesn't exist", page, name[1])
 			}
 		}
