@@ -19,7 +19,7 @@ func PrintSpace(w io.Writer, s *Space, nodes bool) {
 	out := table.NewWriter()
 	out.SetOutputMirror(w)
 	out.SetStyle(table.StyleLight)
-	out.AppendHeader(table.Row{"table", "on disk", "free", "live", "dead", "dead rows",
+	out.AppendHeader(table.Row{"table", "on disk", "free", "live", "dead", "rows to purge",
 		"counted", "gc grace", "purged up to", "waiting for"})
 	for _, t := range s.Tables {
 		out.AppendRow(append(spaceRow(t.Keyspace+"."+t.Table, s.Now, len(t.Unreported), t.Nodes...),
