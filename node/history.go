@@ -35,9 +35,8 @@ func readMetrics(n *Node) timeline.Point {
 	}
 	reads, writes := map[string]int64{}, map[string]int64{}
 	catalog := n.cluster.Catalog()
-	for _, ks := range catalog.Keyspaces {
-		for _, t := range ks.Tables {
-			times := n.coordinator.TimesOf(t.Storage)
+	for id, times := range n.coordinator.TimesOfUsed() {
+		if t, ok := catalog.TableByStorage(id); ok {
 			name := t.Keyspace + "." + t.Name
 			reads[name] = new(times.Reads.Snapshot()).Count()
 			writes[name] = new(times.Writes.Snapshot()).Count() + times.MoreWrites.Load()
