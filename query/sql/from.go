@@ -65,7 +65,7 @@ func (b *binder) expand(left relation, f *syntax.From, s *scope) relation {
 		b.overload(f.Name, [][]*types.Type{{bigint, bigint, bigint}, {timestamp, timestamp, types.DurationType}}, args)
 		t = args[0].Type
 	default:
-		operators.Failf("the functions of FROM are unnest(list or set) and generate_series(first, last, step)")
+		operators.Failf("the only functions allowed in FROM are unnest(list or set) and generate_series(first, last, step)")
 	}
 	as := b.column(cmp.Or(f.Alias, f.Name), t)
 	made := relation{fields: []field{{Expr: as, name: as.Name}}}.named(f)
@@ -103,7 +103,7 @@ func (b *binder) join(f *syntax.From, s *scope) relation {
 		on = k.conjuncts(k.as(f.On, boolean))
 	}
 	if !free(k.node).And(operators.Outputs(left.node)).Empty() {
-		operators.Failf("a subquery in ON of an outer join can't look at the side whose rows are all kept")
+		operators.Failf("a subquery in the ON clause of an outer join cannot reference the side whose rows are preserved")
 	}
 	return relation{&operators.OuterJoin{Left: left.node, Right: k.node, On: on, Full: f.Join == "full", Column: func(c int) *operators.Expr { return b.columns[c] }}, fields}
 }
@@ -119,7 +119,7 @@ func (b *binder) using(f *syntax.From, left, right []field) (fields []field, on 
 	for _, name := range names {
 		l, r := lookup(left, name), lookup(right, name)
 		if l == nil || r == nil {
-			operators.Failf("column %s of USING isn't on both sides", name)
+			operators.Failf("column %s in the USING clause must exist on both sides of the join", name)
 		}
 		both := field{Expr: l.Expr, name: name}
 		switch f.Join {

@@ -70,9 +70,9 @@ func TestJoinsRunAtTheOwners(t *testing.T) {
 	nodes := shop(t, 2)
 	c := nodes[0]
 	for text, where := range map[string]string{
-		byName: `on the replicas of ks.t, with 8 rows broadcast; of each page: Group(?s:.*) [1-9]\d* bytes of rows sent`,
+		byName: `on the replicas of ks.t, with 8 rows broadcast; per page: Group(?s:.*) [1-9]\d* bytes of rows sent`,
 		"SELECT DISTINCT name, t.s FROM t JOIN names ON t.v = names.v AND c > id":                  "on the replicas of ks.t, with 8 rows broadcast",
-		"SELECT c, id FROM names JOIN t USING (v) ORDER BY id - c, c LIMIT 3":                      "on the replicas of ks.t, with 8 rows broadcast; of each page the first",
+		"SELECT c, id FROM names JOIN t USING (v) ORDER BY id - c, c LIMIT 3":                      "on the replicas of ks.t, with 8 rows broadcast; per page: Top-N",
 		"SELECT sum(c), count(*) FROM t LEFT JOIN names USING (v) WHERE name IS NULL":              "Left join .* on the replicas of ks.t, with 8 rows broadcast",
 		"SELECT name, max(c) FROM t LEFT JOIN copies ON copies.v = t.v GROUP BY name":              `with their local copy of ks.copies(?s:.*) 0 bytes of rows sent`,
 		"SELECT kind, sum(c) FROM heads JOIN t USING (k) GROUP BY kind":                            `on the replicas of ks.t, co-located with ks.heads;(?s:.*) 0 bytes of rows sent`,

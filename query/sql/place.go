@@ -27,10 +27,10 @@ func (r *Reduction) Reduce(n operators.Node) operators.Node {
 
 func (r *Reduction) explain(x *operators.Run, need operators.Set) (text string) {
 	if r.Group != nil {
-		text += "; of each page: " + r.Group.Explain(x, need)
+		text += "; per page: " + r.Group.Explain(x, need)
 	}
 	if r.Best != nil {
-		text += "; of each page the first by " + operators.List(r.Best.Shape().Exprs)
+		text += "; per page: Top-N by " + operators.List(r.Best.Shape().Exprs)
 	}
 	return text
 }

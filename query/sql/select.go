@@ -71,7 +71,7 @@ func (b *binder) selection(q *syntax.Query, sel *syntax.Select, from relation, s
 		if at := slices.IndexFunc(items, func(f field) bool { return f.Equal(o.By) }); at >= 0 {
 			order[i].By = r.fields[at].Expr
 		} else if sel.Distinct {
-			operators.Failf("with DISTINCT, ORDER BY takes what the select list has; %s isn't there", o.By)
+			operators.Failf("for SELECT DISTINCT, ORDER BY expressions must appear in the select list; %s does not", o.By)
 		} else {
 			r.node, order[i].By = b.computed(r.node, o.By)
 		}
@@ -110,7 +110,7 @@ func (k *block) rowCount(e *syntax.Expr) *operators.Expr {
 	}
 	n := k.as(e, bigint)
 	if !n.Fixed() {
-		operators.Failf("a number of rows is a constant or a marker")
+		operators.Failf("LIMIT and OFFSET must be constants or bind parameters")
 	}
 	return n
 }
@@ -145,10 +145,10 @@ func (k *block) items(list []syntax.Item) (fields []field) {
 			}
 		}
 		if k.at = item.At; len(fields) == before {
-			operators.Failf("FROM has no table for %s", strings.Join(append(item.Path, "*"), "."))
+			operators.Failf("no table in the FROM clause matches %s", strings.Join(append(item.Path, "*"), "."))
 		}
 		if len(fields) > MaxColumns {
-			operators.Failf("a select list may have %d columns", MaxColumns)
+			operators.Failf("a select list may have at most %d columns", MaxColumns)
 		}
 	}
 	return fields
@@ -170,7 +170,7 @@ func (k *block) key(e *syntax.Expr, items []field) *operators.Expr {
 	if k.at = e.At; e.Kind == syntax.Number {
 		n, err := strconv.Atoi(e.Text)
 		if err != nil || n < 1 || n > len(items) {
-			operators.Failf("the select list has no column number %s", e.Text)
+			operators.Failf("position %s is not in the select list", e.Text)
 		}
 		return k.settle(items[n-1].Expr)
 	}
@@ -194,7 +194,7 @@ func (k *block) grouping(sel *syntax.Select, items []field) lifter {
 			made = made.Or(n.Shape().Makes)
 		}
 		if !operators.ColumnsOf(key).And(made).Empty() {
-			operators.Failf("GROUP BY can't name an aggregate, window or subquery of the select list")
+			operators.Failf("GROUP BY cannot refer to an aggregate, window function or subquery in the select list")
 		}
 		_, as := k.computed(nil, key)
 		g.Keys, g.As, k.Groups = append(g.Keys, key), append(g.As, as.Index), true
@@ -235,7 +235,8 @@ func (l lifter) all(places ...**operators.Expr) {
 				return l.columns[l.group.As[i]]
 			}
 			if e.Op == operators.OpColumn && l.rows.Has(e.Index) {
-				operators.Failf("column %s has to be in GROUP BY or in an aggregate, such as any_value(%[1]s)", e.Name)
+				operators.Failf("column %s must appear in GROUP BY or be used in an aggregate function, "+
+					"such as any_value(%[1]s)", e.Name)
 			}
 			return nil
 		})

@@ -43,7 +43,7 @@ type Statement struct {
 // TypesOf gives those of some columns, or fails.
 func (s *Statement) TypesOf(columns operators.Set) (list []*types.Type) {
 	if len(columns) > 1+MaxColumns/64 {
-		operators.Failf("no statement has so many columns")
+		operators.Failf("the request names more columns than a statement can have")
 	}
 	for _, c := range columns.List() {
 		if c >= len(s.columns) {
@@ -132,7 +132,7 @@ func (b *binder) statement(st *syntax.Statement) (err error) {
 // spec names no table: drivers would take the table's columns for those of the result.
 func (b *binder) spec(name string, t *types.Type) plan.ColumnSpec {
 	if len(name) > 1024 {
-		operators.Failf("a name may have 1024 bytes")
+		operators.Failf("a name may have at most 1024 bytes")
 	}
 	b.charge(t.Extent().Bytes())
 	return plan.ColumnSpec{Name: strings.Clone(name), Type: t} // caches of metadata must not keep the whole text
@@ -186,7 +186,7 @@ func quote(path ...string) string {
 // insert fills the named columns, or those that are called as the query's are: a table's columns have no order that its maker chose.
 func (b *binder) insert(into *syntax.From, r relation) relation {
 	if b.at = into.At; into.Columns != nil && len(into.Columns) != len(r.fields) {
-		operators.Failf("INSERT names %d columns, and its query gives %d", len(into.Columns), len(r.fields))
+		operators.Failf("INSERT has %d target columns, but its query returns %d", len(into.Columns), len(r.fields))
 	}
 	var names []string
 	for _, f := range r.named(into).fields {
@@ -207,7 +207,7 @@ func (b *binder) insert(into *syntax.From, r relation) relation {
 
 func (b *binder) create(st *syntax.Statement, r relation) {
 	if b.at = st.Into.At; len(b.markers) > 0 {
-		operators.Failf("CREATE TABLE … AS takes no markers")
+		operators.Failf("bind parameters are not allowed in CREATE TABLE … AS")
 	}
 	name := quote(st.Into.Keyspace, st.Into.Name)
 	create := "CREATE TABLE " + name + " ("
@@ -225,7 +225,7 @@ func (b *binder) create(st *syntax.Statement, r relation) {
 // column makes a new one.
 func (b *binder) column(name string, t *types.Type) *operators.Expr {
 	if len(b.columns) == MaxColumns {
-		operators.Failf("a statement may have %d columns in all its tables and select lists", MaxColumns)
+		operators.Failf("a statement may have at most %d columns across all its tables and select lists", MaxColumns)
 	}
 	b.charge(exprBytes + len(name) + t.Extent().Bytes())
 	b.columns = append(b.columns, operators.Column(len(b.columns), name, t))
@@ -241,6 +241,6 @@ func (b *binder) columnsOf(s operators.Set) (list []*operators.Expr) {
 
 func (b *binder) countPart() {
 	if b.parts++; b.parts > MaxParts {
-		operators.Failf("a statement may have %d tables, subqueries and windows", MaxParts)
+		operators.Failf("a statement may have at most %d tables, subqueries and windows", MaxParts)
 	}
 }
