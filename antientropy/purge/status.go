@@ -13,7 +13,7 @@ import (
 // Space is what tables take in the cluster, and what of it waits to be purged.
 type Space struct {
 	Now    time.Time    `json:"now"`
-	HeldBy []string     `json:"held_by" doc:"what holds all tables up: nodes that are down, ranges that move"`
+	HeldBy []string     `json:"held_by" doc:"what delays purging of all tables, such as nodes that are down or range streaming"`
 	Tables []TableSpace `json:"tables"`
 }
 
@@ -22,10 +22,10 @@ type TableSpace struct {
 	Keyspace string      `json:"keyspace"`
 	Table    string      `json:"table"`
 	Grace    int64       `json:"grace_seconds"`
-	Purged   *time.Time  `json:"purged" doc:"what was deleted or had expired by then is purged; null: nothing is"`
-	Closed   *time.Time  `json:"closed" doc:"a write with a timestamp up to this reopens the table first; null: none does"`
-	WaitsFor string      `json:"waits_for" doc:"empty: nothing waits"`
-	Nodes    []NodeSpace `json:"nodes" doc:"those that answered"`
+	Purged   *time.Time  `json:"purged" doc:"data deleted or expired before this time is purged; null if nothing is purged yet"`
+	Closed   *time.Time  `json:"closed" doc:"the purge horizon: a write with a timestamp up to it reopens the table; null if there is none"`
+	WaitsFor string      `json:"waits_for" doc:"what delays purging of this table; empty if nothing does"`
+	Nodes    []NodeSpace `json:"nodes" doc:"the nodes that answered"`
 
 	Unreported []string `json:"unreported,omitempty" doc:"nodes that did not answer, and are missing from every sum over nodes"`
 	Partial    bool     `json:"partial,omitempty" doc:"a node did not answer or has not counted its rows yet, so sums of live and waiting data are too low"`
@@ -34,12 +34,12 @@ type TableSpace struct {
 // NodeSpace is what one node has counted of a table.
 type NodeSpace struct {
 	Address      string     `json:"address"`
-	DiskBytes    uint64     `json:"disk_bytes" doc:"in files, now; the newest writes are in none yet"`
-	FreeBytes    uint64     `json:"free_bytes" doc:"on its disk"`
-	Counted      *time.Time `json:"counted" doc:"when what follows was; null: not yet"`
-	LiveBytes    int64      `json:"live_bytes" doc:"not compressed"`
+	DiskBytes    uint64     `json:"disk_bytes" doc:"size of the SSTables, without writes that are not flushed yet"`
+	FreeBytes    uint64     `json:"free_bytes" doc:"free space on the node's disk"`
+	Counted      *time.Time `json:"counted" doc:"when the live and waiting figures were counted; null if not yet"`
+	LiveBytes    int64      `json:"live_bytes" doc:"uncompressed size"`
 	WaitingRows  int64      `json:"waiting_rows" doc:"rows and partitions with something deleted or expired"`
-	WaitingBytes int64      `json:"waiting_bytes" doc:"not compressed"`
+	WaitingBytes int64      `json:"waiting_bytes" doc:"uncompressed size"`
 }
 
 // Status asks all members.

@@ -120,7 +120,7 @@ func issue(dir, name string, t *x509.Certificate, node bool) error {
 	}
 	authority, err := load(Files{Cert: filepath.Join(dir, AuthorityCert), Key: filepath.Join(dir, AuthorityKey)})
 	if err != nil {
-		return fmt.Errorf("there is no certificate authority (CA) in %s (create one with nodedb cert authority): %w", dir, err)
+		return fmt.Errorf("there is no certificate authority (CA) in %s (create one with nodedb cert ca): %w", dir, err)
 	}
 	by, ok := authority.cert.PrivateKey.(*ecdsa.PrivateKey)
 	if !ok || !authority.cert.Leaf.IsCA {

@@ -175,7 +175,7 @@ func TestAuthority(t *testing.T) {
 		{IssueNode(dir, "127.0.0.1"), "already exists"},
 		{IssueNode(dir, "../x"), "is not a valid file name"},
 		{IssueClient(dir, "ca"), "is not a valid file name"},
-		{IssueNode(t.TempDir(), "10.0.0.1"), "create one with nodedb cert authority"},
+		{IssueNode(t.TempDir(), "10.0.0.1"), "create one with nodedb cert ca"},
 	} {
 		if !strings.Contains(fmt.Sprint(c.err), c.want) {
 			t.Errorf("%v, want %s", c.err, c.want)

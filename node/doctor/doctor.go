@@ -28,7 +28,7 @@ const OldSnapshot = 30 * 24 * time.Hour
 
 // Diagnosis is all that was found.
 type Diagnosis struct {
-	Checks   []string  `json:"checks" doc:"the names of those that were made"`
+	Checks   []string  `json:"checks" doc:"names of the checks that ran"`
 	Findings []Finding `json:"findings" doc:"faults first"`
 }
 

@@ -32,7 +32,7 @@ type History struct {
 	Times   []int64       `json:"times" doc:"Unix seconds at which each step ends"`
 	Partial []bool        `json:"partial" doc:"for each step: the values lack a part, such as that of a node"`
 	Series  Series        `json:"series" doc:"one value for each step; null where nothing is known"`
-	Nodes   []HistoryNode `json:"nodes" doc:"those that the series are of"`
+	Nodes   []HistoryNode `json:"nodes" doc:"the nodes that the series cover"`
 	Events  []Event       `json:"events" doc:"the oldest first"`
 }
 
@@ -42,7 +42,7 @@ type HistoryNode struct {
 	Address string `json:"address"`
 	Status  string `json:"status" enum:"ok,no_answer,too_old" doc:"too_old: its release keeps no history"`
 	Error   string `json:"error,omitempty"`
-	Series  Series `json:"series,omitempty" doc:"its own, in clusters of up to 8 nodes"`
+	Series  Series `json:"series,omitempty" doc:"the node's own series, in clusters of up to 8 nodes"`
 }
 
 // Merger adds up the excerpts of nodes as they arrive, so its memory does not grow with their points.

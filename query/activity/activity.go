@@ -34,7 +34,7 @@ type SlowStatement struct {
 	Statement   string    `json:"statement" doc:"with ? for each value"`
 	Keyspace    string    `json:"keyspace"`
 	Times       int       `json:"times"`
-	Seconds     float64   `json:"seconds" doc:"of all together"`
+	Seconds     float64   `json:"seconds" doc:"total time of all runs"`
 	MostSeconds float64   `json:"most_seconds"`
 	Last        time.Time `json:"last"`
 }

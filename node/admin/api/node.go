@@ -11,18 +11,18 @@ type Info struct {
 	Cluster        string       `json:"cluster"`
 	HostID         string       `json:"host_id"`
 	Release        string       `json:"release"`
-	Compatible     string       `json:"compatible" doc:"the release of Cassandra that drivers are told"`
+	Compatible     string       `json:"compatible" doc:"the Cassandra version that is reported to drivers"`
 	Started        time.Time    `json:"started"`
 	Uptime         int64        `json:"uptime_seconds"`
 	Heap           uint64       `json:"heap_bytes"`
-	Memory         int64        `json:"memory_bytes" doc:"that it may use"`
-	Compactions    int64        `json:"compactions" doc:"that run"`
+	Memory         int64        `json:"memory_bytes" doc:"memory that the node may use"`
+	Compactions    int64        `json:"compactions" doc:"running compactions"`
 	CompactionDebt uint64       `json:"compaction_debt_bytes"`
 	Members        []MemberInfo `json:"members"`
-	Reads          Percentiles  `json:"read_micros" doc:"of one partition, coordinated by this node, in all tables"`
-	Writes         Percentiles  `json:"write_micros" doc:"without conditions"`
+	Reads          Percentiles  `json:"read_micros" doc:"latency of single-partition reads that this node coordinated, in all tables"`
+	Writes         Percentiles  `json:"write_micros" doc:"latency of writes, without lightweight transactions"`
 	Moving         bool         `json:"replication_changing" doc:"a change of replication is streaming data"`
-	Ranges         []TokenRange `json:"ranges,omitempty" doc:"with ranges=true in the query"`
+	Ranges         []TokenRange `json:"ranges,omitempty" doc:"token ranges; present with ranges=true in the query string"`
 }
 
 // TokenRange is the tokens after Start up to End, and the nodes that hold them.
@@ -35,9 +35,9 @@ type TokenRange struct {
 // MemberInfo describes a member and its position on the ring.
 type MemberInfo struct {
 	RingNode
-	Positions []string `json:"positions" doc:"its tokens"`
-	Owns      float64  `json:"owns" doc:"the share of the ring of which it has a copy"`
-	Schema    string   `json:"schema_version" doc:"empty: it didn't tell"`
+	Positions []string `json:"positions" doc:"the node's tokens"`
+	Owns      float64  `json:"owns" doc:"fraction of the ring for which the node is a replica"`
+	Schema    string   `json:"schema_version" doc:"empty if the node did not report it"`
 }
 
 // Endpoints are the replicas of a partition.
@@ -57,7 +57,7 @@ type Setting struct {
 	Name    string `json:"name"`
 	Value   string `json:"value"`
 	AtStart string `json:"at_start"`
-	Live    bool   `json:"live" doc:"it can be changed without a restart"`
+	Live    bool   `json:"live" doc:"the setting can be changed without a restart"`
 	Help    string `json:"help"`
 	AliasOf string `json:"alias_of,omitempty" doc:"set if name is an older name of this other setting"`
 }
@@ -76,17 +76,17 @@ type SlowStatements struct {
 // Hot lists the most requested partitions of the whole cluster.
 type Hot struct {
 	Seconds    float64        `json:"seconds"`
-	Reads      int64          `json:"reads" doc:"of all partitions; scans are not counted"`
+	Reads      int64          `json:"reads" doc:"reads of all partitions; scans are not counted"`
 	Writes     int64          `json:"writes"`
 	Partitions []HotPartition `json:"partitions" doc:"the hottest first"`
-	Unheard    []string       `json:"unheard" doc:"nodes whose clients are not counted, and why"`
+	Unheard    []string       `json:"unheard" doc:"nodes whose requests are not counted, with the reason"`
 }
 
 // HotPartition is one partition in Hot. Its counts include refused requests.
 type HotPartition struct {
 	Table     string   `json:"table"`
-	Partition string   `json:"partition" doc:"its key, as CQL"`
-	Reads     int64    `json:"reads" doc:"at least"`
-	Writes    int64    `json:"writes" doc:"at least"`
+	Partition string   `json:"partition" doc:"the partition key, as CQL"`
+	Reads     int64    `json:"reads" doc:"a lower bound"`
+	Writes    int64    `json:"writes" doc:"a lower bound"`
 	Replicas  []string `json:"replicas"`
 }

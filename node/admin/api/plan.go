@@ -13,16 +13,16 @@ import (
 // RingPlan describes the data that is being streamed, or would be if all waiting nodes joined.
 type RingPlan struct {
 	Waiting []string     `json:"waiting" nullable:"false" doc:"addresses of nodes that wait to join"`
-	Moving  []string     `json:"moving" nullable:"false" doc:"addresses of nodes that join, leave, are removed or get another share now"`
+	Moving  []string     `json:"moving" nullable:"false" doc:"addresses of nodes that are joining, leaving, being removed or changing their ownership"`
 	Nodes   []PlanMember `json:"nodes" nullable:"false"`
-	Bytes   uint64       `json:"bytes" doc:"about how much is copied, by what the node asked holds"`
-	Before  float64      `json:"before" doc:"what the node that owns most for its weight owns, as a multiple of the mean"`
+	Bytes   uint64       `json:"bytes" doc:"bytes to stream, estimated from the data of the node that answers"`
+	Before  float64      `json:"before" doc:"the largest ownership per weight, as a multiple of the mean"`
 	After   float64      `json:"after"`
 	Cluster string       `json:"cluster"`
-	Flows   []Flow       `json:"flows" nullable:"false" doc:"what moves from whom to whom, the most first"`
+	Flows   []Flow       `json:"flows" nullable:"false" doc:"streams from source to target, the largest first"`
 
 	Keyspaces []string `json:"keyspaces,omitempty" doc:"keyspaces whose replication is being changed"`
-	Unsized   []string `json:"unsized,omitempty" doc:"keyspaces that move but are not counted in bytes: the node asked is no replica"`
+	Unsized   []string `json:"unsized,omitempty" doc:"keyspaces that move but are not counted in bytes, because the node that answers is not a replica"`
 }
 
 // Flow is the data that one node streams from another.
@@ -35,12 +35,12 @@ type Flow struct {
 // PlanMember is one node's part in a RingPlan.
 type PlanMember struct {
 	Address string  `json:"address"`
-	Before  float64 `json:"before" doc:"share of all copies that it owns, 0 to 1"`
+	Before  float64 `json:"before" doc:"the node's fraction of all replicas, 0 to 1"`
 	After   float64 `json:"after"`
-	Bytes   uint64  `json:"bytes" doc:"about how much it copies"`
+	Bytes   uint64  `json:"bytes" doc:"estimated bytes that the node streams"`
 	DC      string  `json:"dc"`
 	Rack    string  `json:"rack"`
-	State   string  `json:"state" doc:"as in the ring; waiting: it joins once the plan is applied"`
+	State   string  `json:"state" doc:"the node's state in the ring, or waiting if it joins when the plan is applied"`
 	Tokens  int     `json:"tokens"`
 }
 

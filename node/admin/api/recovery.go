@@ -11,9 +11,9 @@ import (
 // Recovery describes the result of removing the unreachable nodes by force.
 type Recovery struct {
 	Survivors []string       `json:"survivors" nullable:"false" doc:"addresses of the nodes that answer"`
-	Lost      []string       `json:"lost" nullable:"false" doc:"addresses of those that don't, which would never be admitted again"`
-	Keyspaces []LostKeyspace `json:"keyspaces" nullable:"false" doc:"those of which the lost nodes hold ranges"`
-	Done      bool           `json:"done" doc:"it was carried out"`
+	Lost      []string       `json:"lost" nullable:"false" doc:"addresses of the nodes that do not answer; after the recovery they can never rejoin"`
+	Keyspaces []LostKeyspace `json:"keyspaces" nullable:"false" doc:"keyspaces that have replicas on the lost nodes"`
+	Done      bool           `json:"done" doc:"the recovery was carried out"`
 }
 
 // LostKeyspace is the part of a keyspace that is lost with the removed nodes.

@@ -13,7 +13,7 @@ type TableStats struct {
 type TableStat struct {
 	Keyspace   string `json:"keyspace"`
 	Table      string `json:"table"`
-	Bytes      uint64 `json:"bytes" doc:"in sorted files"`
+	Bytes      uint64 `json:"bytes" doc:"size of the SSTables"`
 	Partitions int64  `json:"partitions"`
 	MeanBytes  int64  `json:"mean_partition_bytes"`
 }
@@ -28,9 +28,9 @@ type Histograms struct {
 type TableHistograms struct {
 	Keyspace string      `json:"keyspace"`
 	Table    string      `json:"table"`
-	Reads    Percentiles `json:"read_micros" doc:"of one partition; 0 of a row from the node's own cache"`
-	Writes   Percentiles `json:"write_micros" doc:"without conditions; a batch counts for its first table"`
-	Bytes    Percentiles `json:"partition_bytes" doc:"before compression"`
+	Reads    Percentiles `json:"read_micros" doc:"latency of single-partition reads; a hit in the node's row cache counts as 0"`
+	Writes   Percentiles `json:"write_micros" doc:"latency of writes, without lightweight transactions; a batch counts for its first table"`
+	Bytes    Percentiles `json:"partition_bytes" doc:"partition sizes before compression"`
 	Cells    Percentiles `json:"partition_cells"`
 }
 
@@ -63,18 +63,18 @@ type RangeChecksum struct {
 type Scrub struct {
 	Files   int           `json:"files"`
 	Done    int           `json:"done"`
-	Bytes   uint64        `json:"bytes" doc:"of those that are done"`
+	Bytes   uint64        `json:"bytes" doc:"size of the files checked so far"`
 	Ended   bool          `json:"ended"`
-	Damaged []DamagedFile `json:"damaged" doc:"told at the end"`
-	Mended  bool          `json:"mended" doc:"the damage was cut out; the node fetches it when it starts"`
+	Damaged []DamagedFile `json:"damaged" doc:"damaged files; reported when the scrub ends"`
+	Mended  bool          `json:"mended" doc:"the damaged ranges were removed; the node streams them when it starts"`
 }
 
 // DamagedFile is a file whose content differs from what was written.
 type DamagedFile struct {
 	File   string         `json:"file"`
 	Why    string         `json:"why"`
-	System bool           `json:"system" doc:"it held the node's identity or votes: the node has to be replaced"`
-	Ranges []DamagedRange `json:"ranges" doc:"that can't be read"`
+	System bool           `json:"system" doc:"the file held the node's identity or votes, so the node has to be replaced"`
+	Ranges []DamagedRange `json:"ranges" doc:"token ranges that cannot be read"`
 }
 
 // DamagedRange is a damaged token range of a table. Both ends are included.
@@ -82,6 +82,6 @@ type DamagedRange struct {
 	Table    string  `json:"table"`
 	First    string  `json:"first"`
 	Last     string  `json:"last"`
-	Share    float64 `json:"share" doc:"of all tokens, 0 to 1"`
+	Share    float64 `json:"share" doc:"fraction of all tokens, 0 to 1"`
 	OnlyCopy bool    `json:"only_copy" doc:"the table has one replica"`
 }

@@ -45,8 +45,8 @@ type Snapshot struct {
 	Taken     time.Time `json:"taken"`
 	Expires   time.Time `json:"expires,omitzero" required:"false"`
 	Tables    []string  `json:"tables" doc:"KEYSPACE.TABLE"`
-	Encrypted bool      `json:"encrypted" doc:"on the node's disk; its files are served plain"`
-	Moved     bool      `json:"moved,omitempty" doc:"it keeps the ranges that moved to other nodes, and a backup of it has only those"`
+	Encrypted bool      `json:"encrypted" doc:"the snapshot is encrypted on the node's disk; its files are served decrypted"`
+	Moved     bool      `json:"moved,omitempty" doc:"the snapshot keeps ranges that moved to other nodes; a backup of it has only those"`
 	Files     []File    `json:"files"`
 	State     []byte    `json:"state,omitempty" doc:"ring and schema, as the metadata log stores them"`
 }

@@ -115,7 +115,7 @@ func wantProblem(t *testing.T, n *cluster.Node, method, path, body string, statu
 
 func httpProblems(t *testing.T, c *cluster.Cluster) {
 	t.Helper()
-	wantProblem(t, c.Nodes[0], "GET", "/v1/schema", "", 403, "unauthorized", "http_names", "Host", "page.example.com")
+	wantProblem(t, c.Nodes[0], "GET", "/v1/schema", "", 403, "unauthorized", "http_allowed_hosts", "Host", "page.example.com")
 	n := c.Nodes[2]
 	for _, tc := range []struct {
 		name, body   string

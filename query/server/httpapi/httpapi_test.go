@@ -655,7 +655,7 @@ func TestOnlyOwnNamesAreAnswered(t *testing.T) {
 		}
 	}
 	for _, host := range []string{"evil.example.com:8181", "127.0.0.1.evil.example.com", "localhost.example.com", "xdb.example.org"} {
-		if p := problem(t, ask(own, host), http.StatusForbidden, wire.CodeUnauthorized); !strings.Contains(p.Detail, "http_names") {
+		if p := problem(t, ask(own, host), http.StatusForbidden, wire.CodeUnauthorized); !strings.Contains(p.Detail, "http_allowed_hosts") {
 			t.Errorf("%q: %s", host, p.Detail)
 		}
 	}

@@ -20,7 +20,7 @@ func (s *Server) named(h http.Handler) http.Handler {
 		if name := hostName(r.Host); !s.answersTo(name) {
 			refuse(w, problemf(http.StatusForbidden, wire.CodeUnauthorized,
 				"the host name %q is not allowed: connect by IP address or localhost, "+
-					"or add the name to this node's http_names setting", name))
+					"or add the name to this node's http_allowed_hosts setting", name))
 			return
 		}
 		h.ServeHTTP(w, r)

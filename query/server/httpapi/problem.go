@@ -21,18 +21,18 @@ type Problem struct {
 	Detail string `json:"detail" doc:"what happened, where, and what was expected"`
 	Code   int32  `json:"code" doc:"the error code of the CQL binary protocol, section 9"`
 
-	Line   int `json:"line,omitempty" doc:"in the body, where it is not the JSON that was expected; from 1"`
-	Column int `json:"column,omitempty" doc:"in bytes, from 1"`
+	Line   int `json:"line,omitempty" doc:"line of the request body at which the JSON is invalid, from 1"`
+	Column int `json:"column,omitempty" doc:"byte position in that line, from 1"`
 
-	Consistency string `json:"consistency,omitempty" doc:"unavailable, timeouts, failures: the level that was not met"`
+	Consistency string `json:"consistency,omitempty" doc:"unavailable, timeouts, failures: the consistency level that was not met"`
 	Required    *int32 `json:"required,omitempty" doc:"unavailable: replicas needed"`
 	Alive       *int32 `json:"alive,omitempty" doc:"unavailable: replicas up"`
-	Received    *int32 `json:"received,omitempty" doc:"timeouts, failures: answers that came"`
-	BlockFor    *int32 `json:"block_for,omitempty" doc:"timeouts, failures: answers needed"`
+	Received    *int32 `json:"received,omitempty" doc:"timeouts, failures: responses received"`
+	BlockFor    *int32 `json:"block_for,omitempty" doc:"timeouts, failures: responses required"`
 	Failures    *int32 `json:"failures,omitempty" doc:"failures: replicas that failed"`
 	WriteType   string `json:"write_type,omitempty" doc:"write timeouts and failures"`
-	Keyspace    string `json:"keyspace,omitempty" doc:"already exists"`
-	Table       string `json:"table,omitempty" doc:"already exists"`
+	Keyspace    string `json:"keyspace,omitempty" doc:"set if the object already exists"`
+	Table       string `json:"table,omitempty" doc:"set if the object already exists"`
 }
 
 const (

@@ -22,14 +22,14 @@ import (
 // QueryRequest is the body of POST /v1/query.
 type QueryRequest struct {
 	CQL         string          `json:"cql" doc:"one CQL statement" example:"SELECT * FROM nyc.airports WHERE faa = ?"`
-	Params      json.RawMessage `json:"params,omitempty" doc:"values of the bind markers: an array in their order, or an object by their names; numbers of any size and strings of them are read exactly"`
+	Params      json.RawMessage `json:"params,omitempty" doc:"bind parameters, as an array or an object by name; numbers of any size are read exactly, also from strings"`
 	Consistency string          `json:"consistency,omitempty" doc:"consistency level; LOCAL_QUORUM by default" example:"QUORUM"`
-	Serial      string          `json:"serial_consistency,omitempty" doc:"SERIAL (the default) or LOCAL_SERIAL, for conditions"`
-	Keyspace    string          `json:"keyspace,omitempty" doc:"keyspace of tables that name none"`
+	Serial      string          `json:"serial_consistency,omitempty" doc:"SERIAL (the default) or LOCAL_SERIAL, for lightweight transactions"`
+	Keyspace    string          `json:"keyspace,omitempty" doc:"default keyspace for table names"`
 	Language    string          `json:"language,omitempty" enum:"auto,sql" doc:"auto (the default): CQL answers what it can, and SQL the rest; sql: SQL answers every SELECT"`
-	PageSize    int             `json:"page_size,omitempty" minimum:"1" maximum:"10000" doc:"rows a page at most; 5000 by default"`
-	Unpaged     bool            `json:"unpaged,omitempty" doc:"all rows in one answer, as ORDER BY with IN on the partition key needs it"`
-	PageState   *string         `json:"page_state,omitempty" doc:"page_state of the answer before, to go on behind it"`
+	PageSize    int             `json:"page_size,omitempty" minimum:"1" maximum:"10000" doc:"maximum rows per page; 5000 by default"`
+	Unpaged     bool            `json:"unpaged,omitempty" doc:"return all rows in one response, as ORDER BY with IN on the partition key requires"`
+	PageState   *string         `json:"page_state,omitempty" doc:"page_state of the previous response, to get the next page"`
 }
 
 // BatchRequest is the body of POST /v1/batch.
@@ -37,15 +37,15 @@ type BatchRequest struct {
 	Statements  []BatchStatement `json:"statements" nullable:"false" maxItems:"65535" doc:"INSERT, UPDATE and DELETE statements, applied together"`
 	Type        string           `json:"type,omitempty" enum:"logged,unlogged,counter" doc:"logged by default"`
 	Consistency string           `json:"consistency,omitempty" doc:"consistency level; LOCAL_QUORUM by default"`
-	Serial      string           `json:"serial_consistency,omitempty" doc:"SERIAL (the default) or LOCAL_SERIAL, for conditions"`
-	Keyspace    string           `json:"keyspace,omitempty" doc:"keyspace of tables that name none"`
-	Timestamp   *int64           `json:"timestamp,omitempty" doc:"of the writes, in µs since 1970; the server's clock by default"`
+	Serial      string           `json:"serial_consistency,omitempty" doc:"SERIAL (the default) or LOCAL_SERIAL, for lightweight transactions"`
+	Keyspace    string           `json:"keyspace,omitempty" doc:"default keyspace for table names"`
+	Timestamp   *int64           `json:"timestamp,omitempty" doc:"write timestamp in µs since 1970; the server's clock by default"`
 }
 
 // BatchStatement is one statement of a batch.
 type BatchStatement struct {
 	CQL    string          `json:"cql" doc:"one CQL statement"`
-	Params json.RawMessage `json:"params,omitempty" doc:"values of the bind markers: an array in their order, or an object by their names; numbers of any size and strings of them are read exactly"`
+	Params json.RawMessage `json:"params,omitempty" doc:"bind parameters, as an array or an object by name; numbers of any size are read exactly, also from strings"`
 }
 
 // read reads a request's body into v, strictly.

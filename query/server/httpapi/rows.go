@@ -14,7 +14,7 @@ import (
 
 // Column is a result's column.
 type Column struct {
-	Name string `json:"name" doc:"the member of the row objects; a second column of one name has _2 behind it"`
+	Name string `json:"name" doc:"the member's name in each row; a repeated column name gets the suffix _2"`
 	Type string `json:"type" doc:"CQL type"`
 }
 
@@ -22,7 +22,7 @@ type Column struct {
 type QueryAnswer struct {
 	Columns   []Column         `json:"columns" nullable:"false" doc:"in the statement's order; empty where there are no rows"`
 	Rows      []map[string]any `json:"rows" nullable:"false" doc:"the text of numbers is exact, also of varints and bigints beyond 2^53, which readers of doubles round; decimals, NaN, Infinity and -Infinity are strings, as are map keys"`
-	PageState *string          `json:"page_state" doc:"send it to get what follows; null: nothing does"`
+	PageState *string          `json:"page_state" doc:"send it to get the next page; null on the last page"`
 	Warnings  []string         `json:"warnings" nullable:"false"`
 	Engine    string           `json:"engine" enum:"cql,sql" doc:"the engine that answered; a stream has it in the Nodedb-Engine header"`
 }

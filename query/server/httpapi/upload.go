@@ -29,7 +29,7 @@ const uploadRequests = 64
 // Upload is what POST /v1/load/KEYSPACE/TABLE answers.
 type Upload struct {
 	load.Summary
-	Rejected []load.Reject `json:"rejected" doc:"The rows that can't be taken, with their reasons"`
+	Rejected []load.Reject `json:"rejected" doc:"the rejected rows, with the reasons"`
 }
 
 // upload loads the body, a file as people have it, into a table: what `nodedb load` does, with its flags as parameters.
