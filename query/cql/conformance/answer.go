@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -276,7 +277,10 @@ func describe(columns []wire.Column) string {
 
 func (a *answer) result(res *wire.Result) error {
 	for _, w := range res.Warnings {
-		a.line("warning: %s", w)
+		// Cassandra lets a sum wrap silently. Leaving the warning out keeps the wrapped value under comparison.
+		if !strings.HasPrefix(w, plan.WrapWarningPrefix) {
+			a.line("warning: %s", w)
+		}
 	}
 	switch res.Kind {
 	case wire.KindVoid:
