@@ -7,8 +7,6 @@ import (
 	"flag"
 	"fmt"
 	"math"
-	"os"
-	"os/exec"
 	"slices"
 	"strings"
 	"sync"
@@ -22,7 +20,7 @@ var (
 	only    = flag.String("bug", "", "the planted bug to run, or several, with commas between; list: name them all")
 	e2e     = flag.Bool("e2e", true, "let real processes look for what nothing else catches")
 	runners = flag.Int("runners", 2, "how many bugs are looked for at once; a suite is about one core's work")
-	record  = flag.Bool("record", false, "write what caught each bug to testdata/sightings, and, of all bugs, the figures to node/harness/sim/PLANTED.md")
+	record  = flag.Bool("record", false, "write what caught each bug to testdata/sightings")
 )
 
 // TestPlanted looks for each planted bug with the test that caught it before, and if that doesn't now with every suite that its code is linked into: the bug's own
@@ -35,7 +33,7 @@ func TestPlanted(t *testing.T) {
 		}
 		return
 	}
-	at, on := planted(t), commit(t)
+	at := planted(t)
 	var bugs []fault.Bug
 	for _, b := range fault.Bugs {
 		if *only == "" || slices.Contains(strings.Split(*only, ","), b.Name) {
@@ -81,22 +79,8 @@ func TestPlanted(t *testing.T) {
 	all.Wait()
 	report(t, bugs, caught)
 	if *record {
-		save(t, on, known, bugs, caught)
+		save(t, known, bugs, caught)
 	}
-}
-
-// commit names what is tested, for the record; "-dirty" behind it says that files were changed since.
-func commit(t *testing.T) string {
-	if !*record {
-		return ""
-	}
-	cmd := exec.Command("git", "describe", "--always", "--dirty", "--exclude=*")
-	cmd.Dir = root
-	out, err := cmd.Output()
-	if err != nil {
-		t.Fatal("git describe: ", err)
-	}
-	return strings.TrimSpace(string(out))
 }
 
 // verdict is what became of one bug.
@@ -116,21 +100,6 @@ func (v *verdict) row(b fault.Bug) string {
 	}
 	return fmt.Sprintf("| %s | %s | %s | %s | %s |\n", b.Name, b.Mistake, by, after, v.simulated)
 }
-
-// document is node/harness/sim/PLANTED.md.
-const document = `# Planted bugs
-
-%d mistakes that the tag "planted" compiles into the product, one at a time (vnodes/fault/bugs.go). planted/testdata/sightings says what fails on each. %d are missed, %d are caught
-in simulation. All of this file is written, at commit %s, by
-
-    go test ./node/harness/sim/planted -tags planted -run TestPlanted -timeout 0 -v -record
-
-Each bug meets the test that caught it when it was last recorded. If that is silent now, or there is none, it meets the tests of its own package, then
-those of every package that links it, small ones first, until one fails and fails again by itself; each suite passes first with the tag and no bug. Then whole nodes run in
-simulation, in the family that caught the bug when it was last recorded, seed by seed from the first until one fails. What fails has to pass without the
-bug. -search looks in all families (or -families) for the bugs that no seed has caught yet, with so many seeds as -seeds says; with -bug NAME,… -record keeps what caught these and leaves
-this page alone. Some never will be: what a family doesn't do (found a cluster under faults, conditions) has tests that go for it. The run prints a line for each bug.
-`
 
 func report(t *testing.T, bugs []fault.Bug, caught []verdict) {
 	missed, bySeeds := summary(caught)
@@ -156,22 +125,14 @@ func summary(caught []verdict) (missed, bySeeds int) {
 	return missed, bySeeds
 }
 
-// save writes the sightings, and the document unless -bug chose some: their figures would pass for those of all.
-func save(t *testing.T, on string, now map[string]sighting, bugs []fault.Bug, caught []verdict) {
+// save writes the sightings.
+func save(t *testing.T, now map[string]sighting, bugs []fault.Bug, caught []verdict) {
 	for i := range bugs {
 		k := caught[i].simulated.sighting
 		k.suite, k.test = caught[i].suite, top(caught[i].test)
 		now[bugs[i].Name] = k
 	}
 	if err := writeSightings(now); err != nil {
-		t.Error(err)
-	}
-	if len(bugs) != len(fault.Bugs) {
-		return
-	}
-	missed, bySeeds := summary(caught)
-	text := fmt.Sprintf(document, len(bugs), missed, bySeeds, on)
-	if err := os.WriteFile(root+"/node/harness/sim/PLANTED.md", []byte(text), 0o644); err != nil {
 		t.Error(err)
 	}
 }
