@@ -134,6 +134,7 @@ func TestClients(t *testing.T) {
 		t.Parallel()
 		run, short := clientAsked("gocql")
 		runGocql(t, run && !short)
+		t.Run("manual", runGoExample)
 	})
 	for _, c := range clients {
 		t.Run(c.name, func(t *testing.T) {
@@ -144,6 +145,9 @@ func TestClients(t *testing.T) {
 			t.Parallel()
 			c.prepare(t, *clientsFlag == "smoke")
 			runClient(t, &c, short)
+			if example, ok := driverExamples[c.name]; ok {
+				t.Run("manual", func(t *testing.T) { example.run(t, &c) })
+			}
 		})
 	}
 }

@@ -1,6 +1,6 @@
 // Package conformance compares nodedb's answers with those of Apache Cassandra 5.0.6. It has CQL scripts with recorded
 // answers (testdata/conform), a client that runs them on either database, and the comparison. Generated (tables*.go)
-// builds further scripts from small tables of cases; docs/reference/cassandra-differences.md lists what they cover. The package may import
+// builds further scripts from small tables of cases; DESIGN.md lists what they cover. The package may import
 // query/wire, vnodes/types and query/cql/syntax; its tests may also import node. Start reading at Step, then Verdict.
 package conformance
 

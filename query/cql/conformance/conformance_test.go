@@ -330,12 +330,8 @@ func TestReasonsAreGiven(t *testing.T) {
 		t.Fatal(err)
 	}
 	explained := map[string]bool{}
-	_, list, _ := strings.Cut(string(text), "## Different on purpose")
-	list, _, _ = strings.Cut(list, "\n## ")
-	for line := range strings.Lines(list) {
-		if cells := strings.Split(line, "|"); len(cells) > 2 && strings.Contains(cells[1], "`") {
-			explained[strings.Trim(cells[1], " `")] = false
-		}
+	for _, id := range regexp.MustCompile("(?m)\\| `([a-z0-9-]+)` \\|$").FindAllStringSubmatch(string(text), -1) {
+		explained[id[1]] = false // the last cell of a row
 	}
 	for _, e := range effects {
 		explained[e.reason] = true
@@ -366,9 +362,9 @@ func TestReasonsAreGiven(t *testing.T) {
 	}
 }
 
-// TestSurvey: the survey in docs/reference/cassandra-differences.md names scripts that exist, and leaves none out.
+// TestSurvey: the survey in DESIGN.md names scripts that exist, and leaves none out.
 func TestSurvey(t *testing.T) {
-	text, err := os.ReadFile("../../../docs/reference/cassandra-differences.md")
+	text, err := os.ReadFile("DESIGN.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -436,7 +432,7 @@ func checkTests(t *testing.T, text string) {
 			source, err := os.ReadFile(file)
 			return err == nil && bytes.Contains(source, []byte("\nfunc "+name[2]+"("))
 		}) {
-			t.Errorf("docs/reference/cassandra-differences.md names %s.%s, which is no test", name[1], name[2])
+			t.Errorf("DESIGN.md names %s.%s, which is no test", name[1], name[2])
 		}
 	}
 }
