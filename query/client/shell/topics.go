@@ -31,8 +31,8 @@ CREATE TABLE orders (
 		"The partition key decides which nodes store a row. The rows of a partition are stored together, sorted by " +
 			"the clustering key. Choose the key to match your most frequent query.\nSee HELP KEYS, HELP TYPES and HELP OPTIONS."},
 	{"ALTER TABLE", "add, drop or rename columns, or change options",
-		`ALTER TABLE [IF EXISTS] name ADD [IF NOT EXISTS] column type [STATIC], …;
-ALTER TABLE [IF EXISTS] name DROP [IF EXISTS] column, …;
+		`ALTER TABLE [IF EXISTS] name ADD [IF NOT EXISTS] (column type [STATIC], …);
+ALTER TABLE [IF EXISTS] name DROP [IF EXISTS] (column, …);
 ALTER TABLE [IF EXISTS] name RENAME [IF EXISTS] key_column TO new [AND …];
 ALTER TABLE [IF EXISTS] name WITH option = value [AND …];`,
 		`ALTER TABLE orders ADD gift boolean;`, "Only primary key columns can be renamed. A column's type cannot be changed."},
