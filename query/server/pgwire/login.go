@@ -38,7 +38,7 @@ func (c *conn) login() error {
 			_, err = c.socket.Write([]byte{'N'})
 		} else {
 			_, err = c.socket.Write([]byte{'S'})
-			c.speakOn((&certs.Door{Config: c.server.TLS}).Wrap(c.socket)) // what was read ahead in the clear is dropped
+			c.speakOn((&certs.Door{Config: c.server.TLS}).Wrap(c.socket.Conn)) // what was read ahead in the clear is dropped
 			encrypted = true
 		}
 		if err != nil {
@@ -51,7 +51,7 @@ func (c *conn) welcome(m *pgproto3.StartupMessage) error {
 	if m.ProtocolVersion != pgproto3.ProtocolVersion30 {
 		c.Send(&pgproto3.NegotiateProtocolVersion{NewestMinorProtocol: pgproto3.ProtocolVersion30})
 	}
-	c.session = *query.NewSession(c.session.Client, c.server.Certified(c.socket))
+	c.session = *query.NewSession(c.session.Client, c.server.Certified(c.socket.Conn))
 	if c.session.Login == nil && c.server.Authenticate != nil {
 		if err := c.password(m.Parameters["user"]); err != nil {
 			return err

@@ -173,6 +173,21 @@ func TestCancelStopsPlanning(t *testing.T) {
 	}
 }
 
+func TestLoginByCertificate(t *testing.T) {
+	dir, c := t.TempDir(), config.Default()
+	operators.Check(errors.Join(certs.Found(dir), certs.IssueNode(dir, address), certs.IssueClient(dir, "admin")))
+	c.Authenticator, c.ClientEncryption = "PasswordAuthenticator", "required"
+	c.RequireClientAuth, c.CertificateRoles, c.TLSCA = true, true, filepath.Join(dir, "ca.pem")
+	c.TLSCert, c.TLSKey = filepath.Join(dir, address+".pem"), filepath.Join(dir, address+".key")
+	<-start(t, c)
+	admin, err := connect(t, fmt.Sprintf("sslmode=verify-full sslrootcert=%s sslcert=%[2]s.pem sslkey=%[2]s.key",
+		c.TLSCA, filepath.Join(dir, "admin")))
+	if err != nil {
+		t.Fatal(err)
+	}
+	says(t, admin, "SELECT * FROM system_auth.roles", "SELECT 1")
+}
+
 func TestLoginsAndTLS(t *testing.T) {
 	dir, c := t.TempDir(), config.Default()
 	operators.Check(errors.Join(certs.Found(dir), certs.IssueNode(dir, address)))
