@@ -160,7 +160,7 @@ func (e *Engine) encode(w *write, t *table, m *row.Mutation) {
 	if w.batch == nil {
 		w.batch = e.db.NewBatch()
 	}
-	w.logRowSize(t)
+	w.logRowSize(t, m.Token)
 	w.prefix = appendPrefix(w.prefix[:0], m.Storage, m.Token, m.Key)
 	partition := partitionHash(m.Storage, m.Token)
 	w.slots = append(w.slots, slotOf(partition))

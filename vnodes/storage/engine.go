@@ -142,8 +142,8 @@ type Engine struct {
 	mu struct {
 		sync.Mutex
 		snapshots map[*Snapshot]struct{}
-		headers   map[row.StorageID]bool   // which tables have a header entry in the engine's own space
-		rowSizes  map[row.StorageID]uint32 // in MiB, as stored when the engine opened
+		headers   map[row.StorageID]bool         // which tables have a header entry in the engine's own space
+		rowSizes  map[row.StorageID]*sizeBuckets // of the tables that had large rows when the engine opened
 	}
 }
 

@@ -469,7 +469,7 @@ func (r *reader) beginPartition() error {
 		if err != nil {
 			return err
 		}
-		r.size.see(len(value))
+		r.size.see(r.token, len(value))
 		r.work++
 		r.clean = false
 		r.headerBytes = append(r.headerBytes, value...)
@@ -625,7 +625,7 @@ func (r *reader) row(clustering []byte) (done bool, err error) {
 	if err != nil {
 		return true, err
 	}
-	r.size.see(len(value))
+	r.size.see(r.token, len(value))
 	if r.shadowing {
 		if deletion := r.header.Covering(clustering); deletion != row.NoDeletion {
 			r.shadow = row.Shadow(r.shadow[:0], value, deletion)

@@ -5,38 +5,72 @@ import (
 	"math"
 	"sync/atomic"
 
+	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/limits"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // Pebble copies a row before a read can see its size. To bound the memory of reads before they begin, each table
-// therefore remembers its largest row, as writes and reads have shown it. The size survives a restart in entries of the
-// engine's own space, which have no value. A table may have several of them, and the largest counts:
+// therefore remembers its largest rows, as writes and reads have shown them. It does so for each of 4,096 equal token
+// ranges, called buckets, so that a large row does not slow the reads of the rest of its table.
 //
-//	| "rowsize/" | storage id u32 | MiB u8 |          (big-endian)
+// The sizes survive a restart in entries of the engine's own space, which have no value. A bucket may have several of
+// them, and the largest counts:
+//
+//	| "rowsize/" | storage id u32 | bucket u16 | MiB u8 |          (big-endian)
 const rowSizePrefix = "rowsize/"
 
-// largeRow is the size above which a row is remembered, and the unit of what is remembered.
-const largeRow = 1 << 20
+const (
+	// largeRow is the size above which a row is remembered, and the unit of what is remembered.
+	largeRow       = 1 << 20
+	sizeBucketBits = 12
+)
 
-// rowSize is what is known of the size of a table's rows and partition headers.
-type rowSize struct {
+// sizeBucket is what is known of the rows and partition headers in one token range.
+type sizeBucket struct {
 	largest atomic.Uint32 // in MiB, rounded up; 0: no large row was seen. It never falls.
 	logged  atomic.Uint32 // the largest that was put into an entry
-	read    atomic.Bool   // the table has been read since the engine opened
 }
 
-// see notes a row's size.
-func (s *rowSize) see(bytes int) {
+// sizeBuckets are in token order.
+type sizeBuckets [1 << sizeBucketBits]sizeBucket
+
+func sizeBucketOf(t vnodes.Token) int { return int((uint64(t) ^ 1<<63) >> (64 - sizeBucketBits)) }
+
+// rowSize is what is known of the size of a table's rows.
+type rowSize struct {
+	buckets atomic.Pointer[sizeBuckets] // nil: no large row was seen
+	asked   atomic.Bool                 // LargestRow has been called since the engine opened
+	read    atomic.Bool                 // a read has ended since the engine opened
+}
+
+// see notes the size of a row in the partition with a token.
+func (s *rowSize) see(token vnodes.Token, bytes int) {
 	if bytes > largeRow {
-		s.raise(uint32(min((bytes+largeRow-1)/largeRow, math.MaxUint8)))
+		s.raise(token, uint32(min((bytes+largeRow-1)/largeRow, math.MaxUint8)))
 	}
 }
 
-func (s *rowSize) raise(mib uint32) {
-	for old := s.largest.Load(); old < mib && !s.largest.CompareAndSwap(old, mib); {
-		old = s.largest.Load()
+func (s *rowSize) raise(token vnodes.Token, mib uint32) {
+	if s.buckets.Load() == nil {
+		s.buckets.CompareAndSwap(nil, new(sizeBuckets))
 	}
+	largest := &s.buckets.Load()[sizeBucketOf(token)].largest
+	for old := largest.Load(); old < mib && !largest.CompareAndSwap(old, mib); {
+		old = largest.Load()
+	}
+}
+
+// largestIn returns the size of the largest row that is known in the buckets from one token to another, in bytes.
+func (s *rowSize) largestIn(first, last vnodes.Token) int {
+	buckets, mib := s.buckets.Load(), uint32(0)
+	if buckets == nil {
+		return 0
+	}
+	for i, end := sizeBucketOf(first), sizeBucketOf(last); i <= end; i++ {
+		mib = max(mib, buckets[i].largest.Load())
+	}
+	return int(mib) * largeRow
 }
 
 // noteRead notes that a read has ended. It writes only once, so readers share no cache line.
@@ -46,20 +80,26 @@ func (s *rowSize) noteRead() {
 	}
 }
 
-// LargestRow returns the size of the largest row that a read may meet, or 0 if its table is not known to have a row of
-// more than 1 MiB. It is an estimate: rows that were streamed, or that grew by small writes, are unknown until they
-// are read. For that reason a table is assumed to have large rows until its first read has ended.
+// LargestRow returns the size of the largest row that a read may meet, or 0 if no row of more than 1 MiB is known
+// there. It is an estimate: rows that were streamed, or that grew by small writes, are unknown until they are read. For
+// that reason, reads that begin during a table's first read are assumed to meet large rows. The first read is not, or
+// it would wait behind the large reads of other tables.
 func (e *Engine) LargestRow(spec *ReadSpec) int {
-	id := spec.Storage
-	if spec.Among != nil {
-		id = spec.Base
+	id, first, last := spec.Storage, spec.Range.Start, spec.Range.End
+	switch {
+	case spec.Among != nil: // a view's rows may lie anywhere in its base table
+		id, first, last = spec.Base, vnodes.MinToken, vnodes.MaxToken
+	case spec.Key != nil:
+		first, last = spec.Token, spec.Token
+	case spec.After != nil:
+		first = max(first, spec.After.Token)
 	}
 	t := e.tables.Load().kinds[id]
 	if t == nil {
 		return 0
 	}
-	size := int(t.rowSize.largest.Load()) * largeRow
-	if !t.rowSize.read.Load() {
+	size := t.rowSize.largestIn(first, last)
+	if !t.rowSize.read.Load() && t.rowSize.asked.Swap(true) {
 		return max(size, limits.Mutation)
 	}
 	return size
@@ -67,17 +107,22 @@ func (e *Engine) LargestRow(spec *ReadSpec) int {
 
 // seeRows notes the sizes in a mutation.
 func (t *table) seeRows(m *row.Mutation) {
-	t.rowSize.see(len(m.Header))
+	t.rowSize.see(m.Token, len(m.Header))
 	for i := range m.Rows {
-		t.rowSize.see(len(m.Rows[i].Fragment))
+		t.rowSize.see(m.Token, len(m.Rows[i].Fragment))
 	}
 }
 
-// logRowSize adds a table's entry to a write if the size has risen. If the write fails, only the estimate suffers.
-func (w *write) logRowSize(t *table) {
-	if mib := t.rowSize.largest.Load(); mib > t.rowSize.logged.Load() {
-		t.rowSize.logged.Store(mib)
-		name := rowSizeName(t.id) + string([]byte{byte(mib)})
+// logRowSize adds the entry of a token's bucket to a write if its size has risen. If the write fails, only the estimate
+// suffers.
+func (w *write) logRowSize(t *table, token vnodes.Token) {
+	buckets, i := t.rowSize.buckets.Load(), sizeBucketOf(token)
+	if buckets == nil {
+		return
+	}
+	if mib := buckets[i].largest.Load(); mib > buckets[i].logged.Load() {
+		buckets[i].logged.Store(mib)
+		name := rowSizeName(t.id) + string([]byte{byte(i >> 8), byte(i), byte(mib)})
 		_ = w.batch.Set(appendSystemKey(nil, spaceEngine, name), nil, nil) // fails only for indexed batches
 	}
 }
@@ -87,13 +132,21 @@ func rowSizeName(id row.StorageID) string {
 	return rowSizePrefix + string(binary.BigEndian.AppendUint32(nil, uint32(id)))
 }
 
-// loadRowSizes reads the entries of all tables. Those of one table ascend.
+// loadRowSizes reads the entries of all tables. Those of one bucket ascend.
 func (e *Engine) loadRowSizes() error {
-	e.mu.rowSizes = make(map[row.StorageID]uint32)
+	e.mu.rowSizes = make(map[row.StorageID]*sizeBuckets)
 	return e.scanSpace(spaceEngine, rowSizePrefix, "", func(name string, _ []byte) bool {
-		if rest := []byte(name[len(rowSizePrefix):]); len(rest) == storageBytes+1 {
-			e.mu.rowSizes[row.StorageID(binary.BigEndian.Uint32(rest))] = uint32(rest[storageBytes])
+		rest := []byte(name[len(rowSizePrefix):])
+		if len(rest) != storageBytes+3 {
+			return true
 		}
+		id, mib := row.StorageID(binary.BigEndian.Uint32(rest)), uint32(rest[storageBytes+2])
+		if e.mu.rowSizes[id] == nil {
+			e.mu.rowSizes[id] = new(sizeBuckets)
+		}
+		bucket := &e.mu.rowSizes[id][binary.BigEndian.Uint16(rest[storageBytes:])%(1<<sizeBucketBits)]
+		bucket.largest.Store(mib)
+		bucket.logged.Store(mib)
 		return true
 	})
 }

@@ -133,8 +133,7 @@ func (e *Engine) newTable(id row.StorageID, kind TableKind) *table {
 	}
 	t.headers.Store(t.memory != nil || e.mu.headers[id])
 	t.headersLogged.Store(e.mu.headers[id])
-	t.rowSize.largest.Store(e.mu.rowSizes[id])
-	t.rowSize.logged.Store(e.mu.rowSizes[id])
+	t.rowSize.buckets.Store(e.mu.rowSizes[id])
 	return t
 }
 
@@ -257,6 +256,7 @@ func (e *Engine) dropStored(id row.StorageID) error {
 	}
 	e.mu.Lock()
 	delete(e.mu.headers, id)
+	delete(e.mu.rowSizes, id)
 	e.mu.Unlock()
 	e.logger.Info("storage: data of a dropped table or index deleted", "storage_id", id)
 	size, err := e.db.EstimateDiskUsage(lower, upper)
