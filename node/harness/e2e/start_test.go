@@ -80,7 +80,7 @@ func TestDataOfAnotherClusterIsRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	for flag, want := range map[string]string{
-		"--cluster-name=other": "belongs to another cluster", "--datacenter=dcX": "joined with datacenter1",
+		"--cluster-name=other": "belongs to another cluster", "--datacenter=dcX": "joined in datacenter1",
 	} {
 		out, status := run(t, nil, "start", "--listen", c.Nodes[0].Address, "--data", filepath.Join(c.Nodes[0].Dir, "data"), flag)
 		if status != 1 || !strings.Contains(out, want) {
