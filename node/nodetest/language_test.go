@@ -138,7 +138,8 @@ func post(t *testing.T, db *nodetest.Cluster, accept, body string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return res.Header.Get("Nodedb-Engine") + " " + string(text)
+	return res.Header.Get("Nodedb-Engine") + " " + string(text) + res.Header.Get("Nodedb-Warning") +
+		res.Trailer.Get("Nodedb-Warning")
 }
 
 func TestLanguageOverHTTP(t *testing.T) {
@@ -195,6 +196,24 @@ func TestWrappedSumsWarn(t *testing.T) {
 			if !strings.Contains(got, want) {
 				t.Errorf("row %d: got %s, want %s", k, got, want)
 			}
+		}
+	}
+}
+
+func TestWrappedSumsWarnInStreams(t *testing.T) {
+	db := nodetest.Start(t)
+	db.Exec(languageData)
+	db.Exec(`CREATE TABLE ks.g (p int, g int, c int, v int, PRIMARY KEY (p, g, c));
+		INSERT INTO ks.g (p, g, c, v) VALUES (0, 1, 1, 1);
+		INSERT INTO ks.g (p, g, c, v) VALUES (0, 2, 1, 1);
+		INSERT INTO ks.g (p, g, c, v) VALUES (0, 2, 2, 2147483647);`)
+	for body, warns := range map[string]bool{
+		`{"cql": "SELECT sum(v) FROM ks.g"}`:                               true,
+		`{"cql": "SELECT sum(v) FROM ks.g GROUP BY p, g", "page_size": 1}`: true, // on the second page
+		`{"cql": "SELECT sum(c) FROM ks.g"}`:                               false,
+	} {
+		if got := post(t, db, "application/x-ndjson", body); strings.Contains(got, "Integer overflow") != warns {
+			t.Errorf("%s: %s", body, got)
 		}
 	}
 }

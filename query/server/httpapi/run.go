@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/nodedb/nodedb/query"
@@ -19,6 +20,10 @@ const flushSize = 64 << 10
 
 // engineHeader names the engine that answered, for streams, which have no place for it in the body.
 const engineHeader = "Nodedb-Engine"
+
+// warningHeader carries the warning about a sum that wrapped around, for the same reason. It is a trailer if that
+// happens after the first page.
+const warningHeader = "Nodedb-Warning"
 
 // query answers POST /v1/query.
 func (s *Server) query(w http.ResponseWriter, r *http.Request) {
@@ -132,7 +137,12 @@ func (s *Server) stream(w http.ResponseWriter, r *http.Request, run func(context
 	m := meterOf(r)
 	var rest []byte // nobody else has this paging state, so a query that is left unfinished would only wait
 	defer func() { s.opts.Engine.Abandon(rest) }()
-	for {
+	for field := warningHeader; ; field = http.TrailerPrefix + warningHeader {
+		for _, warning := range res.Warnings {
+			if strings.HasPrefix(warning, plan.WrapWarningPrefix) {
+				h.Set(field, warning)
+			}
+		}
 		var err error
 		rest = res.PageState
 		if buf, err = s.streamPage(m, w, control, buf, res); err != nil {
