@@ -1,6 +1,7 @@
 package shell
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,7 +12,6 @@ import (
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
-	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // The choice of engine. The shell's own queries (COPY TO, traces, completion) need CQL's meaning, so the connection is
@@ -120,7 +120,7 @@ func (s *shell) setLanguage(ctx context.Context, name string) error {
 }
 
 // summarize prints the engine and the time below a statement's result. Scripts get neither unless they set \timing.
-func (s *shell) summarize(text string, res *wire.Result) {
+func (s *shell) summarize(ctx context.Context, text string, res *wire.Result) {
 	engine := strings.ToUpper(printable(string(res.Payload[wire.PayloadEngine])))
 	var parts []string
 	if engine != "" && reads(text) && (s.interactive || s.timing) {
@@ -132,10 +132,10 @@ func (s *shell) summarize(text string, res *wire.Result) {
 	if len(parts) > 0 {
 		s.note("%s", strings.Join(parts, "   "))
 	}
-	if !s.interactive {
+	if !s.interactive || engine == "SQL" {
 		return
 	}
-	if argument, ok := integerAverage(text, res.Columns); ok {
+	if argument, ok := s.integerAverage(ctx, text, res.Columns); ok {
 		advice := fmt.Sprintf("write avg(CAST(%s AS double))", argument)
 		if engine != "" {
 			advice += `, or run \language sql`
@@ -151,8 +151,11 @@ func formatElapsed(d time.Duration) string {
 	return fmt.Sprintf("%.2f s", d.Seconds())
 }
 
+// integerTypes are the types whose average is an integer in CQL.
+var integerTypes = []string{"tinyint", "smallint", "int", "bigint", "varint", "counter"}
+
 // integerAverage returns the argument of a selected avg() whose result is an integer. In SQL it never is.
-func integerAverage(text string, columns []wire.Column) (argument string, ok bool) {
+func (s *shell) integerAverage(ctx context.Context, text string, columns []wire.Column) (argument string, ok bool) {
 	if len(columns) == 0 {
 		return "", false
 	}
@@ -161,18 +164,53 @@ func integerAverage(text string, columns []wire.Column) (argument string, ok boo
 		return "", false
 	}
 	sel, ok := parsed.Statement.(*cql.Select)
-	if !ok || len(sel.Selectors) != len(columns) {
+	if !ok || !sel.JSON && len(sel.Selectors) != len(columns) {
 		return "", false
 	}
 	for i, selector := range sel.Selectors {
-		call, ok := selector.Expr.(*cql.Call)
-		if !ok || call.Name.Name != "avg" || len(call.Args) != 1 {
-			continue
-		}
-		switch columns[i].Type.Kind {
-		case types.Tinyint, types.Smallint, types.Int, types.Bigint, types.Varint, types.Counter:
-			return printable(fmt.Sprint(call.Args[0])), true
+		for _, call := range averagesIn(selector.Expr) {
+			var result string
+			if call == selector.Expr && !sel.JSON {
+				result = columns[i].Type.String()
+			} else if column, ok := call.Args[0].(*cql.Column); ok { // as in CAST(avg(n) AS double), which comes too late
+				result = s.columnType(ctx, sel.Table, column.Name)
+			}
+			if slices.Contains(integerTypes, result) {
+				return printable(call.Args[0].String()), true
+			}
 		}
 	}
 	return "", false
+}
+
+// averagesIn returns the calls of avg() in a selector's arithmetic, casts and function arguments.
+func averagesIn(e cql.Expr) (calls []*cql.Call) {
+	switch e := e.(type) {
+	case *cql.Call:
+		if e.Name.Name == "avg" && len(e.Args) == 1 {
+			return []*cql.Call{e}
+		}
+		for _, arg := range e.Args {
+			calls = append(calls, averagesIn(arg)...)
+		}
+	case *cql.Binary:
+		return append(averagesIn(e.Left), averagesIn(e.Right)...)
+	case *cql.Negate:
+		return averagesIn(e.Value)
+	case *cql.Cast:
+		return averagesIn(e.Value)
+	}
+	return calls
+}
+
+// columnType asks the server for the type of a column. It returns "" if that fails.
+func (s *shell) columnType(ctx context.Context, table cql.Name, column string) string {
+	escape := strings.NewReplacer("'", "''").Replace
+	_, rows, err := s.rows(ctx, fmt.Sprintf(
+		"SELECT type FROM system_schema.columns WHERE keyspace_name = '%s' AND table_name = '%s' AND column_name = '%s'",
+		escape(cmp.Or(table.Keyspace, s.keyspace)), escape(table.Name), escape(column)))
+	if err != nil || len(rows) != 1 {
+		return ""
+	}
+	return string(rows[0][0])
 }

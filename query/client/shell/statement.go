@@ -50,7 +50,7 @@ func (s *shell) statement(ctx context.Context, text string) error {
 	if err != nil {
 		return err
 	}
-	s.summarize(text, res)
+	s.summarize(ctx, text, res)
 	if trace == [16]byte{} {
 		return nil
 	}

@@ -126,3 +126,18 @@ func TestOverflowOnALaterPageIsShownOnce(t *testing.T) {
 		t.Errorf("stderr %q", stderr)
 	}
 }
+
+func TestIntegerAverageInsideASelector(t *testing.T) {
+	const lookup = "SELECT type FROM system_schema.columns WHERE keyspace_name = 'k' AND table_name = 't' AND column_name = 'n'"
+	for _, selector := range []string{"CAST(avg(n) AS double)", "-avg(n) * 1.0", "JSON avg(n), max(n)", "f(avg(n))"} {
+		for of, noted := range map[string]bool{"bigint": true, "double": false} {
+			f, query := newFake(t), "SELECT "+selector+" FROM k.t"
+			f.rows(query, columns("a", types.DoubleType), []any{"12"})
+			f.rows(lookup, columns("type", types.VarcharType), []any{of})
+			_, _, stderr := interact(t, f, &typist{inputs: []any{query}}, Options{})
+			if strings.Contains(stderr, "avg(CAST(n AS double))") != noted {
+				t.Errorf("%s of %s: %s", selector, of, stderr)
+			}
+		}
+	}
+}
