@@ -120,6 +120,8 @@ func TestLanguage(t *testing.T) {
 		{"SHOW language", "sql"}, {"SELECT avg(k) FROM t", "1.5"}, {"SELECT JSON k FROM t WHERE k = 1", `{"k": 1}`},
 		{"SET language = 'auto'"}, {"SHOW language", "auto"}, {"SELECT avg(k) FROM t", "1"}, {"SELECT avg(k) FROM t x", "1.5"},
 		{"SET language TO sql"}, {"SELECT avg(k) FROM t", "1.5"},
+		{"SET language = auto"}, {"DEALLOCATE ALL"}, {"SHOW language", "auto"}, {"DISCARD ALL"}, {"SHOW language", "sql"},
+		{"SET language = auto"}, {"SET language TO DEFAULT"}, {"SHOW language", "sql"},
 	} {
 		results, err := c.PgConn().Exec(t.Context(), step[0]).ReadAll()
 		if err != nil || step[1] != "" && string(results[0].Rows[0][0]) != step[1] {

@@ -49,6 +49,9 @@ func (c *conn) own(words []string) error {
 		if delete(c.statements, rest[0]); rest[0] == "all" {
 			clear(c.statements)
 		}
+		if words[0] == "discard" && rest[0] == "all" { // a pooler is about to give the connection to another client
+			c.session.Language = query.LanguageSQL
+		}
 	case "set":
 		if err := c.set(rest[0], rest[1]); err != nil {
 			return err
@@ -72,6 +75,8 @@ func (c *conn) set(name, value string) error {
 			return err
 		}
 		c.level = level
+	case name == "language" && value == "default":
+		c.session.Language = query.LanguageSQL
 	case name == "language":
 		language, err := query.ParseLanguage(value)
 		if err != nil {
