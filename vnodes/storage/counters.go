@@ -57,7 +57,7 @@ func (e *Engine) showPebble(r *metrics.Registry) {
 			return value(e.db.Metrics())
 		})
 	}
-	show("nodedb_storage_disk_bytes", "Disk space used by the store: SSTables, the commit log and files that await deletion.", func(m *pebble.Metrics) float64 { return float64(m.DiskSpaceUsage()) })
+	show("nodedb_storage_disk_bytes", "Disk space used by the store: SSTables, the commit log and files that await deletion.", func(m *pebble.Metrics) float64 { return float64(usageOf(m).Total) })
 	show("nodedb_storage_data_bytes", "Disk space used by live SSTables.",
 		func(m *pebble.Metrics) float64 { return float64(usageOf(m).Data) })
 	show("nodedb_storage_commit_log_bytes", "Disk space used by the commit log, including files kept for reuse.",

@@ -347,5 +347,5 @@ func (e *Engine) DiskBytes() uint64 {
 		return 0
 	}
 	defer e.leave()
-	return e.db.Metrics().DiskSpaceUsage()
+	return usageOf(e.db.Metrics()).Total
 }

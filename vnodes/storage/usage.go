@@ -11,10 +11,12 @@ type Usage struct {
 }
 
 func usageOf(m *pebble.Metrics) Usage {
+	// Pebble's physical size counts the open commit log file as it was when it was opened.
+	grown := max(m.WAL.Size, m.WAL.PhysicalSize) - m.WAL.PhysicalSize
 	return Usage{
-		Total:     m.DiskSpaceUsage(),
+		Total:     m.DiskSpaceUsage() + grown,
 		Data:      m.Table.Local.LiveSize + m.BlobFiles.Local.LiveSize,
-		CommitLog: m.WAL.PhysicalSize + m.WAL.ObsoletePhysicalSize,
+		CommitLog: m.WAL.PhysicalSize + grown + m.WAL.ObsoletePhysicalSize,
 	}
 }
 
