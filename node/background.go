@@ -50,11 +50,7 @@ func (n *Node) forgetRoundsOf(ctx context.Context, t *schema.Table) error {
 // another backup is running.
 func (n *Node) keepBackups(ctx context.Context) {
 	failing := n.metrics.Gauge("nodedb_backup_failed", "1 if the last scheduled backup failed, otherwise 0.")
-	last := &lastBackup{store: n.engine}
-	if err := last.load(); err != nil {
-		n.logger.Warn("cannot read the time of the last scheduled backup; its age counts from now", "why", err)
-	}
-	last.register(n.metrics, n.Config.BackupPlace != "")
+	n.backups.register(n.metrics, n.Config.BackupPlace != "")
 	if n.Config.BackupPlace == "" {
 		return
 	}
@@ -74,7 +70,7 @@ func (n *Node) keepBackups(ctx context.Context) {
 			n.logger.Error("scheduled backup failed", "why", err)
 		} else {
 			failing.Set(0)
-			if err := last.set(time.Now()); err != nil {
+			if err := n.backups.scheduled.set(time.Now()); err != nil {
 				n.logger.Warn("cannot store the time of the scheduled backup; its age will be wrong after a restart", "why", err)
 			}
 			n.logger.Info("scheduled backup completed", "what", summary)

@@ -16,7 +16,8 @@ const (
 	keyCeiling = "node/clock_ceiling"
 	keyPeers   = "gossip/peers"
 
-	keyLastBackup = "node/last_backup"
+	keyLastBackup     = "node/last_backup"
+	keyLastFullBackup = "node/last_full_backup"
 )
 
 // system is the store's system key space as the clock, gossip and the metadata log want it. Identity lies in the store itself, so that a

@@ -2,6 +2,7 @@ package node
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -10,7 +11,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-// The value of keyLastBackup:
+// The values of keyLastBackup and keyLastFullBackup:
 //
 //	| version u8 = 1 | Unix seconds i64, big-endian |
 const (
@@ -18,15 +19,28 @@ const (
 	lastBackupBytes   = 9
 )
 
-// lastBackup is the time of the last scheduled backup that succeeded. It is stored, since otherwise each restart would
-// make an old backup look recent.
+// backupTimes holds when backups last succeeded.
+type backupTimes struct {
+	scheduled lastBackup // one that this node ran
+	full      lastBackup // one of all tables that included this node, whoever ran it
+}
+
+// open reads the stored times. One that cannot be read counts as none.
+func (b *backupTimes) open(store *storage.Engine) error {
+	b.scheduled.store, b.scheduled.key = store, keyLastBackup
+	b.full.store, b.full.key = store, keyLastFullBackup
+	return errors.Join(b.scheduled.load(), b.full.load())
+}
+
+// lastBackup is the time of a backup. It is stored, since otherwise each restart would make an old backup look recent.
 type lastBackup struct {
 	store *storage.Engine
+	key   string
 	unix  atomic.Int64 // 0: none
 }
 
 func (b *lastBackup) load() error {
-	value, err := b.store.GetSystem(keyLastBackup)
+	value, err := b.store.GetSystem(b.key)
 	if err != nil || value == nil {
 		return err
 	}
@@ -40,22 +54,22 @@ func (b *lastBackup) load() error {
 func (b *lastBackup) set(at time.Time) error {
 	b.unix.Store(at.Unix())
 	value := binary.BigEndian.AppendUint64([]byte{lastBackupVersion}, uint64(at.Unix()))
-	return b.store.PutSystem(storage.Pair{Key: keyLastBackup, Value: value})
+	return b.store.PutSystem(storage.Pair{Key: b.key, Value: value})
 }
 
-func (b *lastBackup) register(r *metrics.Registry, scheduled bool) {
+func (b *backupTimes) register(r *metrics.Registry, scheduled bool) {
 	started := time.Now()
 	r.GaugeFunc("nodedb_backup_done_timestamp_seconds", "Unix time of the last successful scheduled backup, or 0 if there was none.",
-		func() float64 { return float64(b.unix.Load()) })
+		func() float64 { return float64(b.scheduled.unix.Load()) })
 	r.GaugeVecFunc("nodedb_backup_age_seconds",
-		"Time since the last successful scheduled backup, or since the node started if there was none. Absent without backup_destination.",
+		"Time since the last successful backup of all tables. Before the first, it is absent, or with backup_destination "+
+			"the time since the node started.",
 		nil, func(emit metrics.Emit) {
-			switch unix := b.unix.Load(); {
-			case !scheduled:
-			case unix == 0:
-				emit(time.Since(started).Seconds())
-			default:
+			switch unix := max(b.scheduled.unix.Load(), b.full.unix.Load()); {
+			case unix != 0:
 				emit(time.Since(time.Unix(unix, 0)).Seconds())
+			case scheduled:
+				emit(time.Since(started).Seconds())
 			}
 		})
 }

@@ -92,6 +92,7 @@ type Node struct {
 	skew        *peers.ClockWatcher
 	witness     *peers.Witness
 	snapshots   *snapshot.Keeper
+	backups     backupTimes
 	topology    *topology.Manager
 	handoff     *handoff.Deliverer
 	admin       *admin.API

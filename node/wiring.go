@@ -179,12 +179,15 @@ func (n *Node) serveTransport() error {
 	n.witness = &peers.Witness{
 		Config: n.Config, Store: n.engine, Clock: n.clock, Log: n.log, Peers: n.peers, Logger: n.logger, Go: c.waits.Go,
 	}
+	if err := n.backups.open(n.engine); err != nil {
+		n.logger.Warn("cannot read the time of the last backup; the backup age ignores it", "why", err)
+	}
 	n.admin = &admin.API{
 		Self: c.self, Config: n.Config, Release: n.Release, Compatible: cassandraRelease, Started: n.started,
 		Cluster: c, Store: n.engine, Clock: n.clock, Transport: n.transport, Log: n.log, Coordinator: n.coordinator,
 		Repairer: n.repairer, Purger: n.purger.Load(), Peers: n.peers, Topology: n.topology, Snapshots: n.snapshots,
 		Activity: &n.activity, Logger: n.logger, LogLevel: n.LogLevel, NewID: n.Host.NewID, Wall: n.Host.Wall,
-		Ready: n.ready.Load, Tune: n.tune, Go: c.waits.Go, Fatal: n.fatal,
+		Ready: n.ready.Load, Tune: n.tune, Go: c.waits.Go, Fatal: n.fatal, BackedUp: n.backups.full.set,
 	}
 	n.admin.Register()
 	n.replica.Register(n.transport)

@@ -80,6 +80,8 @@ type API struct {
 	Tune func(*config.Config)
 	// Go runs a function on a goroutine that the node waits for before it closes the store.
 	Go func(func())
+	// BackedUp records when a backup of all tables succeeded.
+	BackedUp func(time.Time) error
 	// Fatal stops the node.
 	Fatal func(error)
 

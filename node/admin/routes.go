@@ -53,7 +53,8 @@ func (a *API) operatorRoutes() []httpapi.Extra {
 	return []httpapi.Extra{
 		jsonRoute(http.MethodGet, "/v1/snapshots", "snapshots", "List this node's snapshots", "", a.listSnapshots),
 		jsonRoute(http.MethodPost, "/v1/snapshots/{name}/take", "takeSnapshot", "Take a snapshot on this node", tables+" With ttl=DURATION, the snapshot expires.", a.takeSnapshot),
-		jsonRoute(http.MethodDelete, "/v1/snapshots/{name}", "clearSnapshot", "Delete a snapshot on this node", "", a.clearSnapshot),
+		jsonRoute(http.MethodDelete, "/v1/snapshots/{name}", "clearSnapshot", "Delete a snapshot on this node",
+			"nodedb backup adds backed_up=true after a backup of all tables, which resets the backup age.", a.clearSnapshot),
 		{Route: httpapi.Route{Method: http.MethodGet, Path: "/v1/snapshots/{name}/files/{file}", ID: "snapshotFile", Summary: "Download a file of a snapshot", Errors: []int{400, 403}},
 			Handler: a.snapshotFile},
 		jsonRoute(http.MethodPost, "/v1/restore/{keyspace}/{table}", "restore", "Write rows of a backup to all replicas", "Used by nodedb restore.", a.restore),

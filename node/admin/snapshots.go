@@ -28,7 +28,11 @@ func (a *API) takeSnapshot(r *http.Request) (*snapshot.Snapshot, error) {
 }
 
 func (a *API) clearSnapshot(r *http.Request) (httpapi.Health, error) {
-	return wellDone, a.Snapshots.Shelf.Clear(r.PathValue("name"))
+	err := a.Snapshots.Shelf.Clear(r.PathValue("name"))
+	if err == nil && r.URL.Query().Get("backed_up") == "true" {
+		err = a.BackedUp(time.Now())
+	}
+	return wellDone, err
 }
 
 func (a *API) snapshotFile(w http.ResponseWriter, r *http.Request) {

@@ -43,7 +43,7 @@ type taking struct {
 	meter    *meter
 }
 
-func (t *taking) run(ctx context.Context) (*manifest, error) {
+func (t *taking) run(ctx context.Context) (_ *manifest, err error) {
 	ctx, cancel := withDeadline(ctx)
 	defer cancel()
 	earlier, err := loadAll(ctx, t.store)
@@ -58,7 +58,9 @@ func (t *taking) run(ctx context.Context) (*manifest, error) {
 	get := t.findSnapshot
 	if t.snapshot == "" {
 		t.snapshot, get = "backup-"+m.ID, t.takeSnapshot
-		defer t.clearSnapshots(context.WithoutCancel(ctx), hosts)
+		defer func() {
+			t.clearSnapshots(context.WithoutCancel(ctx), hosts, err == nil && len(t.tables) == 0 && !m.Moved)
+		}()
 	}
 	snapshots := make([]snapshot.Snapshot, len(hosts))
 	var all errgroup.Group
@@ -170,12 +172,14 @@ func (t *taking) findSnapshot(ctx context.Context, n remote.Node, s *snapshot.Sn
 	return fmt.Errorf("%s has no snapshot %q: see nodedb listsnapshots, or pass --exclude-node %[1]s", n.Host, t.snapshot)
 }
 
-func (t *taking) clearSnapshots(ctx context.Context, hosts []string) {
+// clearSnapshots also tells the nodes, for their metrics, whether all tables were backed up. Older releases ignore that.
+func (t *taking) clearSnapshots(ctx context.Context, hosts []string, backedUp bool) {
+	path := fmt.Sprintf("%s?backed_up=%t", t.path(), backedUp)
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	var all sync.WaitGroup
 	for _, host := range hosts {
-		all.Go(func() { _ = t.members[host].Call(ctx, http.MethodDelete, t.path(), nil, nil) }) // else it expires
+		all.Go(func() { _ = t.members[host].Call(ctx, http.MethodDelete, path, nil, nil) }) // else it expires
 	}
 	all.Wait()
 }

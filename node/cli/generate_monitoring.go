@@ -55,8 +55,9 @@ var alerts = []struct{ name, when, lasting, severity, summary string }{
 		"has data that was not repaired within twice anti_entropy_target; run nodedb repair status"},
 	{"NodedbBackupFailed", "nodedb_backup_failed > 0", "1m", "warning",
 		"failed to take the last scheduled backup; its log has the reason"},
-	{"NodedbBackupOverdue", "nodedb_backup_age_seconds > 36 * 3600", "10m", "warning",
-		"has not completed a scheduled backup for 36 hours"},
+	{"NodedbBackupOverdue", // backups skip some nodes, such as those without tokens, so any node's recent backup counts
+		"nodedb_backup_age_seconds > 36 * 3600 unless ignoring (instance) nodedb_backup_age_seconds <= 36 * 3600",
+		"10m", "warning", "has not been backed up for 36 hours"},
 	{"NodedbCertificateExpires", "nodedb_certificate_expiry_timestamp_seconds - time() < 30 * 86400", "10m", "warning",
 		"uses a {{ $labels.certificate }} certificate that has expired or expires within 30 days"},
 }
@@ -123,7 +124,7 @@ var panels = []struct{ title, unit, query, legend string }{
 	{"Rows repaired", "rowsps", rate("nodedb_anti_entropy_rows_total"), byNode},
 
 	{"Age of the oldest repair", "s", selected("nodedb_repair_age_seconds"), byNode},
-	{"Age of the last scheduled backup", "s", selected("nodedb_backup_age_seconds"), byNode},
+	{"Age of the last backup", "s", selected("nodedb_backup_age_seconds"), byNode},
 	{"Time until certificates expire", "s", selected("nodedb_certificate_expiry_timestamp_seconds") + " - time()",
 		"{{instance}} {{certificate}}"},
 }

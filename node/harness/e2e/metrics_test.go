@@ -68,6 +68,18 @@ func TestMonitoring(t *testing.T) {
 	}
 	t.Run("promtool", func(t *testing.T) { checkWithPromtool(t, page, alerts, dashboard) })
 
+	t.Run("the commit log before the first flush", func(t *testing.T) {
+		const size = "nodedb_storage_commit_log_bytes"
+		if out := operate(t, 0, "(?s).+", "status", strings.TrimPrefix(hostFlag(n), "--host=")); strings.Contains(out, "older release") {
+			t.Errorf("the status is\n%s", out)
+		}
+		before := counterOf(t, n, size)
+		exec1(t, dial(t, n), "INSERT INTO k.t (p) VALUES (2)")
+		if after := counterOf(t, n, size); after <= before {
+			t.Errorf("a write took the commit log from %v to %v bytes", before, after)
+		}
+	})
+
 	t.Run("commit log and data", func(t *testing.T) {
 		operate(t, 0, "", "flush", hostFlag(n))
 		status, err := n.Status(deadline(t, wait))
@@ -201,5 +213,24 @@ func TestP99MatchesBench(t *testing.T) {
 	}
 	if server > 1.1*client || server < 0.9*(client-network) {
 		t.Error("the two differ by more than 10%")
+	}
+}
+
+func TestBackupAgeCountsTheBackupCommand(t *testing.T) {
+	const age = "nodedb_backup_age_seconds"
+	c := newCluster(t, 1, nil)
+	start(t, c, c.Nodes...)
+	n, destination := c.Nodes[0], t.TempDir()
+	operate(t, 1, "", "backup", destination, hostFlag(n)) // there is no table yet
+	exec1(t, dial(t, n), "CREATE KEYSPACE k"+strings.Replace(simpleRF3, "3", "1", 1), "CREATE TABLE k.t (p int PRIMARY KEY)")
+	operate(t, 0, "", "backup", destination, "k.t", hostFlag(n))
+	if strings.Contains(metricsPage(t, n), "\n"+age) {
+		t.Error("a failed backup or a backup of one table counts")
+	}
+	operate(t, 0, "", "backup", destination, hostFlag(n))
+	kill(t, n)
+	start(t, c, n)
+	if !strings.Contains(metricsPage(t, n), "\n"+age) || counterOf(t, n, "nodedb_backup_done_timestamp_seconds") != 0 {
+		t.Error("the backup has no age after a restart, or it counts as scheduled")
 	}
 }

@@ -74,7 +74,9 @@ tests:
         values: 86400x70
       - series: 'nodedb_backup_age_seconds{instance="bad"}'
         values: 130000x70
-      - series: 'nodedb_backup_age_seconds{instance="good"}'
+      - series: 'nodedb_backup_age_seconds{instance="skipped",job="another"}'
+        values: 130000x70
+      - series: 'nodedb_backup_age_seconds{instance="good",job="another"}'
         values: 90000x70
       - series: 'nodedb_certificate_expiry_timestamp_seconds{instance="bad",certificate="node"}'
         values: 864000x70
