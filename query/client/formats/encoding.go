@@ -190,6 +190,9 @@ func readings(some []byte) string {
 			all = append(all, fmt.Sprintf("--encoding %s reads %q", c.name, text))
 		}
 	}
+	if len(all) == 0 {
+		return "pass its name to --encoding. No common encoding fits, so the file may not be text"
+	}
 	return strings.Join(all, ", ")
 }
 

@@ -250,6 +250,13 @@ func TestTabs(t *testing.T) {
 	}
 }
 
+func TestUnknownEncodingHasAdvice(t *testing.T) {
+	_, _, err := loadText(t, "id,name\n1,\x98\xff\xa4\xff\xa7\xff\xb1\xff\n", people, Options{}, Given{})
+	if !errors.Is(err, ErrDoubt) || !strings.Contains(err.Error(), "No common encoding fits") {
+		t.Errorf("got %v", err)
+	}
+}
+
 // A text in a code page that isn't Western European is never read as one.
 func TestCodePages(t *testing.T) {
 	for _, c := range []struct {
