@@ -19,10 +19,10 @@ export async function startCluster(binary, prefix) {
   });
   for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exit(1));
 
-  const start = i => new Promise((up, failed) => {
+  const start = (i, ...settings) => new Promise((up, failed) => {
     const flags = ['--listen', hosts[i], '--data', `${dir}/${i}`, '--rack', `rack${i + 1}`, '--join', hosts.join()];
     let log = '';
-    processes[i] = spawn(binary, ['start', ...flags], {stdio: ['ignore', 'ignore', 'pipe']});
+    processes[i] = spawn(binary, ['start', ...flags, ...settings], {stdio: ['ignore', 'ignore', 'pipe']});
     processes[i].stderr.on('data', text => {
       log = log.slice(-4000) + text;
       if (log.includes('node is up')) up();

@@ -1,6 +1,20 @@
 // The overview and the pages of nodes, while a node is killed and started again.
 import assert from 'node:assert/strict';
 
+// loneValueIsDrawn charts what an idle cluster has after one slow request, and looks for it on the canvas.
+const loneValueIsDrawn = page => page.evaluate(async () => {
+  const {timeChart} = await import(`${globalThis.location.origin}/console/timechart.js`);
+  const {element, update} = timeChart({label: 'One value'});
+  const times = Array.from({length: 300}, (_, i) => 1700000000 + 2 * i);
+  globalThis.document.body.append(element);
+  update({times, series: [{label: 'p99', values: times.map((_, i) => i === 77 ? 21 : null)}]});
+  while (element.chart?.status !== 1) await new Promise(globalThis.requestAnimationFrame);
+  const {ctx, valToPos} = element.chart;
+  const [, , , opacity] = ctx.getImageData(valToPos(times[77], 'x', true), valToPos(21, 'y', true), 1, 1).data;
+  element.remove();
+  return opacity > 0;
+});
+
 export default async function ({page, hosts, kill, start, post, see, open, inspect}) {
   // drawn returns the lines of a chart, as the chart library has them.
   const drawn = name => page.locator('nodedb-plot').filter({has: page.getByRole('img', {name})}).evaluate(({chart}) =>
@@ -15,11 +29,13 @@ export default async function ({page, hosts, kill, start, post, see, open, inspe
   await figure('Nodes responding').getByText('3 of 3').waitFor();
   await figure('Requests per second').getByText(/^[1-9]/).waitFor();
   await figure('p99').getByText(/^[\d.]+ (µs|ms|s)$/).waitFor();
-  await see('table nyc.flights created');
+  await post('CREATE TABLE nyc.gates (id int PRIMARY KEY)'); // the earlier changes may be older than the time range
+  await see('table nyc.gates created');
   await post('SELECT * FROM nyc.nothing');
   await legend('Errors', 'invalid');
   assert.equal(await page.locator('.tag').count(), 0);
   await inspect('overview');
+  assert(await loneValueIsDrawn(page), 'a value between two gaps is invisible');
 
   await open('Nodes');
   await see('3 of 3 nodes up');

@@ -5,7 +5,7 @@ import {readFileSync, writeFileSync} from 'node:fs';
 const markup = '<img src=x onerror=alert(1)>';
 
 // helpers adds the steps that all parts of this script share.
-function helpers(context) {
+export function helpers(context) {
   const {page, errors, see} = context;
   const editor = page.getByRole('textbox', {name: 'Statement'});
   const result = page.getByRole('region', {name: 'Result'});
@@ -87,7 +87,10 @@ TRUNCATE stock`,
     /rows/,
   );
   await refused(/CQL engine/); // the attempt with pages
-  await page.getByLabel('Language').selectOption('sql');
+  await run("SET language = 'SQL'; SELECT avg(change) FROM stock", /SQL engine/, 'Control+Shift+Enter');
+  assert.equal(await page.getByLabel('Language').inputValue(), 'sql');
+  await run("SELECT CAST('-0' AS double)", /^1 row/);
+  assert.deepEqual(await column(1), ['-0']);
 
   const running = async () => (await execute('SELECT * FROM system_views.sql_queries')).rows.length;
   const before = await running();
@@ -188,6 +191,9 @@ async function charts({page, result, button, idle, type, run, chart, inspect, se
     Array.from({length: 365}, (_, i) => Date.UTC(2013, 0, 1 + i) / 1000),
   );
   await inspect('query-line');
+  await run("SELECT day, count(*) FROM flights WHERE day <= '2013-01-03' GROUP BY day", /^3 rows/);
+  const labels = await result.locator('nodedb-plot').evaluate(plot => plot.chart.axes[0]._values);
+  assert.deepEqual(labels, ['Jan 1\n2013', 'Jan 2', 'Jan 3']);
 
   const join = 'FROM flights f JOIN airlines a ON a.carrier = f.carrier';
   for (const [statement, expected, name] of [
@@ -202,6 +208,9 @@ async function charts({page, result, button, idle, type, run, chart, inspect, se
       'bar',
     ],
     ['SELECT distance, air_time, origin FROM flights LIMIT 3000', /^scatter chart of .* by distance/, 'scatter'],
+    // Ranges that are narrow next to their values:
+    ['SELECT 9007199254740992 + hour % 3 AS id, count(*) FROM flights GROUP BY 1', /^line chart of count by id/],
+    ['SELECT hour % 2 AS odd, 9007199254740992 + hour % 3 AS id FROM flights LIMIT 500', /^scatter chart of id by odd/],
     ['SELECT dest, day, count(*) FROM flights GROUP BY 1, 2 LIMIT 4000', /^line chart/],
   ]) {
     await run(statement, /rows/);
@@ -230,7 +239,7 @@ async function files({page, result, button, execute, refused, see, inspect, dir}
   const text = `id,born,${markup}\n1,01/02/2020,${markup}\n2,03/04/2020,b\n3,05/06/2020,c,d,e\n4,07/08/2020,f\n`;
   const dataTransfer = await page.evaluateHandle(text => {
     const transfer = new globalThis.DataTransfer();
-    transfer.items.add(new File([text], 'Our People.csv'));
+    transfer.items.add(new File([text], 'Our Péople.csv'));
     return transfer;
   }, text);
   await page.locator('.cm-content').dispatchEvent('drop', {dataTransfer});
@@ -251,6 +260,11 @@ async function files({page, result, button, execute, refused, see, inspect, dir}
   await inspect('query-loaded');
   await button('Show rows').click();
   await result.getByRole('gridcell', {name: '2020-04-03'}).waitFor();
+
+  await page.locator('input[type=file]').setInputFiles({name: 'a.csv', mimeType: 'text/csv', buffer: Buffer.of()});
+  await refused(/^the file is empty/);
+  await button('Close').click();
+  await dialog.waitFor({state: 'detached'});
 
   // The node answers a dry run for an existing table long before a large file has arrived.
   writeFileSync(`${dir}/airlines.csv`, `carrier,name\n${'ZZ,A name that makes the file large\n'.repeat(1_000_000)}`);

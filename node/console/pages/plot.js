@@ -13,6 +13,22 @@ export const seriesColors = 10;
 
 /** @typedef {{options: Omit<uPlot.Options, 'width'>, data: uPlot.AlignedData}} Drawing */
 
+/**
+ * Returns the dots of a line. Where the values are too dense for a dot each, a value between two gaps still gets one,
+ * since no line reaches it.
+ * @param {string} color
+ * @returns {uPlot.Series.Points}
+ */
+export const dots = color => ({
+  fill: color,
+  filter(chart, series, sparse) {
+    const values = chart.data[series];
+    /** @param {number} i */
+    const has = i => typeof values[i] === 'number';
+    return sparse ? null : [...values.keys()].filter(i => has(i) && !has(i - 1) && !has(i + 1));
+  },
+});
+
 export class Plot extends HTMLElement {
   /** @type {uPlot | undefined} */
   chart;

@@ -1,7 +1,7 @@
 // A result as a line, bar or scatter chart, with controls for its axes and series.
 import uPlot from './uplot.js';
 import {html, note} from './kit.js';
-import {Plot} from './plot.js';
+import {Plot, dots} from './plot.js';
 import {labelled, picker} from './query-controls.js';
 import {buildSeries, chooseChart} from './query-series.js';
 import {counted, isNumeric, isTime} from './query-values.js';
@@ -10,11 +10,39 @@ const height = 340;
 const characterPixels = 6.5;
 const maxLabelCharacters = 22;
 const barsShare = 0.8; // of the distance between two positions
+const narrowestRange = 1e-12; // as a share of the values
+const day = 86400;
+// From which distance between ticks a label applies, and what it gains in a new year, month, day, hour, minute or second.
+const timeLabels = [
+  [365 * day, '{YYYY}', null, null, null, null, null, null, 1],
+  [28 * day, '{MMM}', '\n{YYYY}', null, null, null, null, null, 1],
+  [day, '{MMM} {D}', '\n{YYYY}', null, null, null, null, null, 1],
+  [60, '{HH}:{mm}', '\n{MMM} {D}, {YYYY}', null, '\n{MMM} {D}', null, null, null, 1],
+  [1, '{HH}:{mm}:{ss}', '\n{MMM} {D}, {YYYY}', null, '\n{MMM} {D}', null, null, null, 1],
+  [0, '{mm}:{ss}.{fff}', '\n{MMM} {D}, {HH}:{mm}', null, null, '\n{HH}:{mm}', null, null, 1],
+];
 const number = new Intl.NumberFormat('en', {
   maximumFractionDigits: 2,
   maximumSignificantDigits: 4,
   roundingPriority: 'morePrecision',
 });
+
+/**
+ * Widens a range whose ends a double can barely tell apart. uPlot would never finish counting its ticks.
+ * @param {number} min
+ * @param {number} max
+ * @returns {[number, number]}
+ */
+function wideEnough(min, max) {
+  const missing = Math.max(0, narrowestRange * Math.max(Math.abs(min), Math.abs(max)) - (max - min));
+  return [min - missing / 2, max + missing / 2];
+}
+
+/** @type {uPlot.Range.Function} */
+function aroundValues(_, min, max) {
+  const [low, high] = uPlot.rangeNum(min, max, 0.1, true);
+  return wideEnough(low ?? 0, high ?? 1);
+}
 
 /** @param {number[]} xs */
 function smallestStep(xs) {
@@ -49,6 +77,24 @@ function categoryAxis(plot, categories) {
 }
 
 /**
+ * Returns a horizontal axis of times or numbers.
+ * @param {Plot} plot
+ * @param {Column | undefined} column
+ * @param {number[]} xs
+ * @returns {uPlot.Axis}
+ */
+function scaleAxis(plot, column, xs) {
+  if (column && isTime(column)) {
+    const finest = column.type === 'date' ? 0.75 * day : 0; // no ticks between two dates
+    /** @type {uPlot.Axis.Space} */
+    const space = (_, __, min, max, pixels) => Math.max(70, (pixels * finest) / (max - min));
+    return {...plot.axis(), space, values: timeLabels};
+  }
+  const digits = Math.max(...[xs[0], xs[xs.length - 1]].map(x => String(Math.round(x)).length));
+  return {...plot.axis(), space: Math.max(70, 1.3 * characterPixels * digits), values: (_, ticks) => ticks.map(String)};
+}
+
+/**
  * @param {string} kind
  * @param {ChartData} data
  * @param {number} index of the series
@@ -56,7 +102,8 @@ function categoryAxis(plot, categories) {
  * @returns {uPlot.Series}
  */
 function seriesStyle(kind, {xs, series}, index, color) {
-  if (kind === 'line') return {stroke: color, width: 1.5, spanGaps: series.length > 1, points: {fill: color}};
+  if (kind === 'line' && series.length === 1) return {stroke: color, width: 1.5, points: dots(color)};
+  if (kind === 'line') return {stroke: color, width: 1.5, spanGaps: true, points: {fill: color}};
   if (kind === 'scatter')
     return {stroke: color, paths: () => null, points: {show: true, size: 5, width: 0, fill: color}};
   const width = (barsShare * smallestStep(xs)) / series.length;
@@ -86,7 +133,7 @@ function drawing(plot, column, kind, data) {
   /** @type {uPlot.Range.Function} */
   function withMargin(_, min, max) {
     const room = margin || (kind === 'scatter' ? 0.02 * (max - min) : 0);
-    return [min - room, max + room];
+    return wideEnough(min - room, max + room);
   }
   const label = `${kind} chart of ${series.map(one => one.label).join(', ')} by ${column?.name ?? 'row'}, ${counted(xs.length, 'point')}`;
   /** @param {number} x */
@@ -97,16 +144,14 @@ function drawing(plot, column, kind, data) {
   }
   /** @type {uPlot.Range.Function} */
   const fromZero = (_, min, max) => (min || max ? [1.05 * Math.min(0, min), 1.05 * Math.max(0, max)] : [0, 1]);
-  /** @type {uPlot.Axis} */
-  const numbers = {...plot.axis(), space: 70, ...(!time && {values: (_, ticks) => ticks.map(String)})};
   return {
     data: [xs, ...series.map(one => one.values)],
     options: {
       height,
       tzDate: seconds => uPlot.tzDate(new Date(1000 * seconds), 'Etc/UTC'),
-      scales: {x: {time, range: withMargin}, y: kind === 'scatter' ? {} : {range: fromZero}},
+      scales: {x: {time, range: withMargin}, y: {range: kind === 'scatter' ? aroundValues : fromZero}},
       padding: [null, null, null, named?.leftPadding ?? null],
-      axes: [named?.axis ?? numbers, plot.valueAxis()],
+      axes: [named?.axis ?? scaleAxis(plot, column, xs), plot.valueAxis()],
       series: [
         {label: column?.name ?? 'row', value: (_, x) => (x === null ? '–' : describeX(x))},
         ...series.map(

@@ -39,10 +39,19 @@ const upload = (path, file, signal, progress) =>
     request.send(file);
   });
 
+/**
+ * Removes the loader's prefixes, which call the file "the body".
+ * @param {string} message
+ */
+const withoutPrefixes = message =>
+  message.replace(/^(\d+ rows were written\. )?(?:(?:load|the body[^:]*|cannot read the input): )+/, '$1');
+
 /** @param {string} fileName */
 function tableName(fileName) {
   const name = fileName
     .split('.')[0]
+    .normalize('NFKD')
+    .replace(/\p{Mark}/gu, '')
     .toLowerCase()
     .replace(/[^a-z0-9]+/g, '_')
     .replace(/^_|_$/g, '');
@@ -198,7 +207,7 @@ export class LoadDialog {
     return html(
       'div',
       {class: 'suggestion'},
-      show(text.replace(/^the body[^:]*: (load: )?/, '')),
+      show(withoutPrefixes(text)),
       this.#options.suggestions(text),
     );
   }
@@ -230,6 +239,7 @@ export class LoadDialog {
 
   async #load() {
     const {signal} = (this.#request = new AbortController());
+    const numbered = !this.#target().exists && !this.#key.value.trim(); // no file can be added to such a table
     this.#writing = this.#form.disabled = this.#start.hidden = true;
     this.#close.textContent = 'Cancel';
     this.#close.focus();
@@ -251,8 +261,11 @@ export class LoadDialog {
       );
     } catch (error) {
       this.#output.replaceChildren(
-        problem(signal.aborted ? 'Cancelled.' : error),
-        note('The table and the rows that were already written remain. To try again, choose the file again.'),
+        problem(signal.aborted ? 'Cancelled.' : withoutPrefixes(error instanceof Error ? error.message : String(error))),
+        note(
+          'The table and the rows that were already written remain. ' +
+            `To try again, ${numbered ? 'drop the table and ' : ''}choose the file again.`,
+        ),
       );
     }
     this.#writing = false;

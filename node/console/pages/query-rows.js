@@ -42,10 +42,7 @@ export class Rows {
     const answer = await post(paging).catch(error => {
       // CQL refuses to page ORDER BY with IN on the partition key. The message is Cassandra's.
       if (error.status === 400 && error.message.startsWith('Cannot page queries')) return post({unpaged: true});
-      if (error.status !== 400 || !/^SQL .*sql_enabled: false/.test(error.message)) throw error;
-      this.settings = {...this.settings, language: 'auto'};
-      this.warnings.add('SQL is disabled on this node, so CQL answered. Choose the language "CQL first".');
-      return post(paging);
+      throw error;
     });
     if (answer.columns.length) this.columns = answer.columns;
     for (const warning of answer.warnings) this.warnings.add(warning);

@@ -12,7 +12,7 @@ const schemaChanges = new Set(['create', 'alter', 'drop']);
  * @typedef {object} Host what the runner requires of the page
  * @property {() => QuerySettings} settings
  * @property {(busy: boolean) => void} onBusy
- * @property {(keyspace: string) => void} onUse
+ * @property {(change: Partial<QuerySettings>) => void} onChoose
  * @property {() => void} onSchemaChange
  * @property {(position: number) => void} moveTo
  *
@@ -28,6 +28,17 @@ function errorOffset(statement, error) {
   const [, line = 1, column = 0] = (error instanceof Error && error.message.match(/^line (\d+):(\d+) /)) || [];
   const above = statement.split('\n').slice(0, Number(line) - 1);
   return above.reduce((sum, text) => sum + text.length + 1, Number(column));
+}
+
+/**
+ * Returns what USE or SET language changes, if the node accepts the statement.
+ * @param {Token[]} tokens
+ * @returns {Partial<QuerySettings> | undefined}
+ */
+function settingOf(tokens) {
+  if (wordOf(tokens[0]) === 'use') return {keyspace: nameOf(tokens[1])};
+  if (wordOf(tokens[0]) !== 'set' || wordOf(tokens[1]) !== 'language') return undefined;
+  return {language: /sql/i.test(tokens[tokens.length - 1].text) ? 'sql' : 'auto'};
 }
 
 export class Runner {
@@ -97,8 +108,9 @@ export class Runner {
    * @returns {Promise<Outcome>}
    */
   async #execute(piece, prefix, signal) {
-    const [verb, name] = codeTokens(piece.text);
-    if (wordOf(verb) === 'explain') prefix = '';
+    const tokens = codeTokens(piece.text);
+    const change = settingOf(tokens);
+    if (wordOf(tokens[0]) === 'explain') prefix = '';
     const rows = new Rows(prefix + piece.text, this.#host.settings()),
       begun = performance.now();
     try {
@@ -116,9 +128,9 @@ export class Runner {
     }
     const time = `${Math.round(performance.now() - begun).toLocaleString('en')} ms`,
       firstRows = rows.loaded.length;
-    if (wordOf(verb) === 'use') {
-      this.#host.onUse(nameOf(name));
-      rows.warnings.clear(); // that USE ends with its request: the page sends the keyspace from now on
+    if (change) {
+      this.#host.onChoose(change);
+      rows.warnings.clear(); // that the statement ends with its request: the page sends the setting from now on
     }
     function summary() {
       const warnings = rows.warnings.size ? ` ${counted(rows.warnings.size, 'warning')}.` : '';

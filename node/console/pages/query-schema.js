@@ -13,7 +13,7 @@ const keyKinds = {partition_key: 'partition key', clustering: 'clustering column
 /** @returns {Promise<Relation[]>} */
 async function fetchViews() {
   /** @type {{rows: Record<string, string>[]}} */
-  const {rows} = await ask('v1/query', {body: {cql: viewColumns, unpaged: true}});
+  const {rows} = await ask('v1/query', {body: {cql: viewColumns, language: 'sql', unpaged: true}});
   return [...Map.groupBy(rows, row => `${row.table_schema}.${row.table_name}`).values()].map(same => ({
     keyspace: same[0].table_schema,
     name: same[0].table_name,
@@ -25,6 +25,8 @@ async function fetchViews() {
 export class SchemaTree {
   /** @type {Catalog} */
   catalog = {keyspaces: [], relations: []};
+  /** False once the node has refused SQL. It is not asked again, since each refusal counts as a failed request. */
+  sqlEnabled = true;
   #filter = html('input', {
     type: 'search',
     placeholder: 'Filter',
@@ -61,10 +63,13 @@ export class SchemaTree {
       /** @type {[SchemaAnswer, Relation[]]} */
       const [{keyspaces}, views] = await Promise.all([
         ask('v1/schema'),
-        fetchViews().catch(error => {
-          problems.push(note(`Views are not listed: ${error.message}`));
-          return [];
-        }),
+        this.sqlEnabled
+          ? fetchViews().catch(error => {
+              if (error.message.includes('sql_enabled: false')) this.sqlEnabled = false;
+              else problems.push(note(`Views are not listed: ${error.message}`));
+              return [];
+            })
+          : [],
       ]);
       const tables = keyspaces.flatMap(({name: keyspace, tables}) =>
         tables.map(({name, columns}) => ({keyspace, name, columns, view: false})),

@@ -6,10 +6,11 @@ export const isNumeric = ({type}) => /^(tinyint|smallint|int|bigint|varint|count
 export const isTime = ({type}) => type === 'date' || type === 'timestamp';
 
 /**
- * Keeps the digits of integers that a double cannot hold. Decimals arrive as strings.
+ * Keeps the digits of integers that a double cannot hold, and the sign of -0. Decimals arrive as strings.
  * @type {Reviver}
  */
 export function exact(_, value, context) {
+  if (context && Object.is(value, -0)) return JSON.rawJSON('-0');
   if (typeof value !== 'number' || Math.abs(value) <= Number.MAX_SAFE_INTEGER) return value;
   return context ? JSON.rawJSON(context.source) : `about ${value}`;
 }

@@ -1,5 +1,5 @@
 // The query page: joins the editor, the toolbar, the side panel, the results and the dialog that loads a file.
-import {html} from './kit.js';
+import {html, note} from './kit.js';
 import {completion} from './query-complete.js';
 import {labelled, picker, switcher} from './query-controls.js';
 import {createEditor} from './query-editor.js';
@@ -24,6 +24,8 @@ class QueryPage {
   /** @type {Partial<QuerySettings>} */
   #chosen = recall('sessionStorage', 'settings', {});
   #keyspace = picker([], '', keyspace => this.#choose({keyspace}));
+  #language = picker(languages, '', language => this.#choose({language}));
+  #noSQL = note('SQL is disabled on this node (sql_enabled: false), so there are no joins, views or query plans.');
   #cancel = html('button', {disabled: '', onclick: () => this.#runner.cancel()}, 'Cancel');
 
   editor = createEditor({
@@ -41,14 +43,14 @@ class QueryPage {
   schema = new SchemaTree({
     insert: text => this.editor.insert(text),
     preview: table => this.#preview(table),
-    onChange: () => this.#listKeyspaces(),
+    onChange: () => this.#showSettings(),
   });
 
   /** @type {Runner} */
   #runner = new Runner({
     settings: () => this.#settings(),
     onBusy: busy => this.#showBusy(busy),
-    onUse: keyspace => this.#choose({keyspace}),
+    onChoose: change => this.#choose(change),
     onSchemaChange: () => this.schema.refresh(),
     moveTo: position => this.editor.moveTo(position),
   });
@@ -90,6 +92,9 @@ class QueryPage {
       {title: 'Run every statement (Ctrl+Shift+Enter)', onclick: () => this.#run(this.editor.all())},
       'Run all',
     ),
+  ];
+
+  #planButtons = [
     html(
       'button',
       {title: 'Show the plan without running the query', onclick: () => this.#run(this.editor.chosen(), 'EXPLAIN ')},
@@ -106,7 +111,7 @@ class QueryPage {
   ];
 
   constructor() {
-    const {language, consistency} = this.#settings();
+    const {consistency} = this.#settings();
     const file = html('input', {
       type: 'file',
       hidden: '',
@@ -119,10 +124,7 @@ class QueryPage {
       'div',
       {class: 'controls settings'},
       labelled('Keyspace', this.#keyspace),
-      labelled(
-        'Language',
-        picker(languages, language, language => this.#choose({language})),
-      ),
+      labelled('Language', this.#language),
       labelled(
         'Consistency',
         picker(
@@ -141,8 +143,9 @@ class QueryPage {
         'section',
         {class: 'script', 'aria-label': 'Editor'},
         settings,
+        this.#noSQL,
         this.editor.element,
-        html('div', {class: 'controls'}, this.#runButtons, this.#cancel, load, file),
+        html('div', {class: 'controls'}, this.#runButtons, this.#planButtons, this.#cancel, load, file),
       ),
       this.#runner.element,
       html(
@@ -153,7 +156,7 @@ class QueryPage {
       ),
     );
     this.#panels.choose('Schema');
-    this.#listKeyspaces();
+    this.#showSettings();
     this.#acceptDrops();
   }
 
@@ -165,28 +168,33 @@ class QueryPage {
       language: 'sql',
       consistency: levels[0],
       ...this.#chosen,
+      ...(!this.schema.sqlEnabled && {language: 'auto'}),
     };
   }
 
   /** @param {Partial<QuerySettings>} change */
   #choose(change) {
     keepForTab('settings', Object.assign(this.#chosen, change));
-    this.#listKeyspaces();
+    this.#showSettings();
   }
 
-  #listKeyspaces() {
-    const {keyspace} = this.#settings();
+  #showSettings() {
+    const {keyspace, language} = this.#settings();
     if (keyspace) this.#chosen.keyspace = keyspace; // a second keyspace must not undo the default
     const names = new Set(['', ...this.schema.catalog.keyspaces, keyspace]);
     this.#keyspace.replaceChildren(...[...names].map(name => new Option(name || 'None', name)));
     this.#keyspace.value = keyspace;
+    this.#language.value = language;
+    this.#noSQL.hidden = this.schema.sqlEnabled;
+    for (const control of [this.#language, ...this.#planButtons]) control.disabled = !this.schema.sqlEnabled;
   }
 
   /** @param {boolean} busy */
   #showBusy(busy) {
     this.#cancel.disabled = !busy;
     this.element.classList.toggle('busy', busy);
-    for (const button of this.#runButtons) button.ariaDisabled = String(busy); // a disabled button would lose the focus
+    // A disabled button would lose the focus.
+    for (const button of [...this.#runButtons, ...this.#planButtons]) button.ariaDisabled = String(busy);
   }
 
   /**

@@ -1,5 +1,5 @@
 // A line chart of measurements over time, with events marked.
-import {Plot} from './plot.js';
+import {Plot, dots} from './plot.js';
 
 /**
  * @typedef {object} TimeChartOptions
@@ -108,7 +108,8 @@ export function timeChart({label, format, height = 180, sync, binary, onZoom}) {
       ],
       series: [
         {label: 'Time', value: (_, time) => time ? new Date(1000 * time).toLocaleTimeString('en', {hourCycle: 'h23'}) : 'latest'},
-        ...shown.series.map(({label}, i) => ({label, stroke: plot.seriesColor(i), width: 1.5, value: legendValue})),
+        ...shown.series.map(({label}, i) =>
+          ({label, stroke: plot.seriesColor(i), width: 1.5, points: dots(plot.seriesColor(i)), value: legendValue})),
       ],
       legend: {markers: {width: 0, fill: (_, series) => plot.seriesColor(series - 1)}},
       cursor: {
