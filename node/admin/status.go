@@ -32,7 +32,7 @@ func (a *API) Status() api.Status {
 				s.Nodes[i].Unreported = true
 				return
 			}
-			s.Nodes[i].DataBytes = r.Load
+			s.Nodes[i].DataBytes, s.Nodes[i].HasParts = r.Load, r.Parts != nil
 			if r.Parts != nil {
 				s.Nodes[i].DataBytes, s.Nodes[i].LogBytes = r.Parts.Data, r.Parts.CommitLog
 			}

@@ -169,7 +169,7 @@ func (l *nodeLayout) line(cells []string) string {
 
 // reportsOnlyLoad is true for a node of an older release, which does not tell its commit log from its data.
 func reportsOnlyLoad(n *RingNode) bool {
-	return !n.Unreported && n.LogBytes == 0 && n.LoadBytes > 0 && (n.DataBytes == 0 || n.DataBytes == n.LoadBytes)
+	return !n.HasParts && n.LoadBytes > 0 && n.LogBytes == 0
 }
 
 func printNodeNotes(w io.Writer, n *RingNode) {

@@ -42,6 +42,17 @@ DATA includes the commit log for 10.0.1.1 (reported by an older release).
 	}
 }
 
+func TestStatusDoesNotTakeAnEmptyCommitLogForAnOlderRelease(t *testing.T) {
+	for _, older := range []bool{false, true} {
+		var out strings.Builder
+		node := RingNode{State: "up", Address: "10.0.0.1", LoadBytes: 3000, HasParts: !older}
+		PrintStatus(&out, &Status{Nodes: []RingNode{node}})
+		if strings.Contains(out.String(), "older release") != older {
+			t.Errorf("older release: %v, but the status is\n%s", older, out.String())
+		}
+	}
+}
+
 func TestStatusShortensHostIDsOnANarrowTerminal(t *testing.T) {
 	var out strings.Builder
 	PrintStatusWithin(&out, &Status{Nodes: []RingNode{{State: "up", Address: "10.0.0.1", HostID: someHostID}}}, 80)

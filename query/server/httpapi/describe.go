@@ -48,6 +48,7 @@ type RingNode struct {
 
 	DataBytes  uint64 `json:"data_bytes" doc:"live SSTables; the newest writes are only in the commit log"`
 	LogBytes   uint64 `json:"commit_log_bytes" doc:"including files kept for reuse; 0 for a node that reports only load_bytes"`
+	HasParts   bool   `json:"has_load_parts,omitempty" doc:"the node reports data_bytes and commit_log_bytes apart; an older release does not"`
 	Unreported bool   `json:"unreported,omitempty" doc:"the node did not answer: its sizes are unknown, and the sums of hints are partial"`
 
 	PeerAddress string `json:"peer_address,omitempty" doc:"IP:PORT that it advertises to other nodes"`
