@@ -39,7 +39,9 @@ func (c *conn) complain(severity string, err error) {
 	if severity == "ERROR" || state != "08P01" { // a connection that just ends is not a request
 		c.observeError(err, state)
 	}
-	c.Send(&pgproto3.ErrorResponse{Severity: severity, SeverityUnlocalized: severity, Code: state, Message: plain(err.Error())})
+	c.Send(&pgproto3.ErrorResponse{
+		Severity: severity, SeverityUnlocalized: severity, Code: state, Message: plain(err.Error()), Hint: hintOfError(err),
+	})
 }
 
 // plain makes a text fit for a field that a zero byte ends.

@@ -40,7 +40,7 @@ func (c *conn) prepare(ctx context.Context, text string, oids []uint32) (*statem
 	}
 	var err error
 	if st.plan, err = c.server.Engine.PlanSQL(ctx, &c.session, text, hints); err != nil {
-		return nil, cmp.Or(context.Cause(ctx), err)
+		return nil, cmp.Or(context.Cause(ctx), withHint(err, text))
 	}
 	switch body := st.plan.Body.(type) {
 	case plan.SQL:

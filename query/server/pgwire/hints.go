@@ -1,0 +1,66 @@
+package pgwire
+
+import (
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/query/wire"
+)
+
+// hinted is an error with advice, which psql prints as HINT.
+type hinted struct {
+	error
+	hint string
+}
+
+func (e hinted) Unwrap() error { return e.error }
+
+// maxHintWords is how many words of a refused statement are searched for PostgreSQL's syntax.
+const maxHintWords = 1024
+
+const tableHint = "Tables are defined in CQL. Its types include int, bigint, decimal, double, text, blob, timestamp " +
+	"and uuid, without a length or precision. There is no serial, DEFAULT, UNIQUE or REFERENCES."
+
+// hintOfError returns the advice for an error, or "".
+func hintOfError(err error) string {
+	if e, ok := errors.AsType[hinted](err); ok {
+		return e.hint
+	}
+	if strings.Contains(err.Error(), "Unknown type ") { // found when a schema change runs, not when it is parsed
+		return tableHint
+	}
+	return ""
+}
+
+// withHint adds advice to the syntax error of a statement that is written for PostgreSQL and has another form in CQL.
+func withHint(err error, statement string) error {
+	refusal, ok := errors.AsType[*wire.Error](err)
+	if !ok || refusal.Code != wire.CodeSyntax {
+		return err
+	}
+	if hint := hintFor(syntax.Words(statement, maxHintWords)); hint != "" {
+		return hinted{err, hint}
+	}
+	return err
+}
+
+func hintFor(words []string) string {
+	begins := func(first ...string) bool { return len(words) >= len(first) && slices.Equal(words[:len(first)], first) }
+	switch {
+	case begins("copy"):
+		return "COPY is not supported. Use the commands nodedb load and nodedb unload."
+	case begins("create", "database"), begins("create", "schema"):
+		return "Use CREATE KEYSPACE name WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 1}, " +
+			"or a factor of 3 on three nodes or more."
+	case begins("create", "table"), begins("alter", "table"):
+		return tableHint
+	case begins("insert") && slices.Contains(words, "values"):
+		return "INSERT lists its columns and writes one row: INSERT INTO t (a, b) VALUES (1, 2). " +
+			"It overwrites a row with the same primary key. There is no ON CONFLICT or RETURNING."
+	case (begins("update") || begins("delete")) && !slices.Contains(words, "where"):
+		return "UPDATE and DELETE require a WHERE clause with the primary key. TRUNCATE deletes all rows."
+	}
+	return ""
+}

@@ -1,0 +1,33 @@
+package pgwire_test
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/jackc/pgx/v5/pgconn"
+)
+
+func TestPostgreSQLHabitsGetAHint(t *testing.T) {
+	c := open(t)
+	for statement, want := range map[string]string{
+		"COPY t FROM STDIN":                              "nodedb load",
+		"CREATE DATABASE shop":                           "CREATE KEYSPACE",
+		"CREATE TABLE u (k serial PRIMARY KEY)":          "defined in CQL",
+		"CREATE TABLE u (k varchar(20) PRIMARY KEY)":     "without a length",
+		"INSERT INTO t VALUES (1, 'a')":                  "lists its columns",
+		"INSERT INTO t (k, v) VALUES (1, 'a'), (2, 'b')": "one row",
+		"DELETE FROM t":                                  "WHERE",
+		"INSERT INTO missing (k, v) VALUES (1, 'a')":     "",
+		"SELECT FROM WHERE":                              "",
+	} {
+		_, err := c.Exec(t.Context(), statement)
+		got, ok := errors.AsType[*pgconn.PgError](err)
+		if !ok {
+			t.Errorf("%s: got %v, want an error from the server", statement, err)
+		} else if !strings.Contains(got.Hint, want) || want == "" && got.Hint != "" {
+			t.Errorf("%s: got the hint %q, want %q", statement, got.Hint, want)
+		}
+	}
+	says(t, c, "COPY t FROM STDIN", "42601")
+}
