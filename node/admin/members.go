@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/metalog"
@@ -48,7 +49,7 @@ func (a *API) changeMember(w http.ResponseWriter, r *http.Request, change func(c
 	}
 	switch {
 	case errors.Is(err, metalog.ErrInvalid), errors.Is(err, vnodes.ErrHostID):
-		httpapi.Refuse(w, wire.Errorf(wire.CodeInvalid, "%v", err))
+		refuseChange(w, err)
 	case err != nil:
 		httpapi.Refuse(w, err)
 	default:
@@ -58,6 +59,13 @@ func (a *API) changeMember(w http.ResponseWriter, r *http.Request, change func(c
 		}
 		httpapi.Reply(w, s)
 	}
+}
+
+// refuseChange answers with the reason why a topology change is refused. It leaves out the text of metalog.ErrInvalid,
+// which says nothing to an operator.
+func refuseChange(w http.ResponseWriter, err error) {
+	reason := strings.TrimPrefix(err.Error(), metalog.ErrInvalid.Error()+": ")
+	httpapi.Refuse(w, wire.Errorf(wire.CodeInvalid, "%s", reason))
 }
 
 // memberNamed finds a member by its host id or its address. An id that nobody has is the caller's to refuse.
@@ -82,7 +90,7 @@ func (a *API) ringPlan(do func(context.Context) error) http.HandlerFunc {
 		}
 		switch {
 		case errors.Is(err, metalog.ErrInvalid):
-			httpapi.Refuse(w, wire.Errorf(wire.CodeInvalid, "%v", err))
+			refuseChange(w, err)
 		case err != nil:
 			httpapi.Refuse(w, err)
 		default:
@@ -106,7 +114,7 @@ func (a *API) recovery(w http.ResponseWriter, r *http.Request) {
 	}
 	switch {
 	case errors.Is(err, metalog.ErrInvalid), errors.Is(err, metalog.ErrQuorate):
-		httpapi.Refuse(w, wire.Errorf(wire.CodeInvalid, "%v", err))
+		refuseChange(w, err)
 	case err != nil:
 		httpapi.Refuse(w, err)
 	default:

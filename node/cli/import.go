@@ -105,8 +105,8 @@ func runImport(ctx context.Context, c *cli.Context) error {
 			for ; told < len(s.Notes); told++ {
 				fmt.Fprintln(os.Stderr, clearLine(live)+s.Notes[told])
 			}
-			fmt.Fprintf(os.Stderr, "%sin step with %s: %d rows, %d written, %d deleted%s\n", clearLine(live), s.InStep.Format(time.DateTime+" UTC"), s.Rows, s.Written, s.Deleted,
-				rejectedRows(&s))
+			fmt.Fprintf(os.Stderr, "%scaught up with %s: so far %d rows read, %d written, %d deleted%s\n",
+				clearLine(live), s.InStep.Format(time.DateTime+" UTC"), s.Rows, s.Written, s.Deleted, rejectedRows(&s))
 		}
 	}
 	run := migrate.Run
@@ -117,6 +117,8 @@ func runImport(ctx context.Context, c *cli.Context) error {
 		run = func(ctx context.Context, o migrate.Options) (migrate.Summary, error) {
 			return migrate.RunFolder(ctx, o, folder)
 		}
+	} else if strings.ContainsAny(folder, `/\`) {
+		return usage("%s is not a directory; the source must be a host, or a directory with a snapshot", folder)
 	} else if o.Snapshot != "" {
 		return usage("--snapshot requires a directory as the source, but %s is not a directory", folder)
 	}

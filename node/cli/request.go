@@ -2,11 +2,15 @@ package cli
 
 import (
 	"context"
+	"crypto/tls"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -44,7 +48,7 @@ func openNode(ctx context.Context, c *cli.Context, method, host, path string) (i
 	}
 	resp, err := me.Do(req)
 	if err != nil {
-		return nil, fmt.Errorf("no node answers at %s: %w; check the address, and that the node is running", addr, err)
+		return nil, requestError(addr, err)
 	}
 	if resp.StatusCode == http.StatusOK {
 		return resp.Body, nil
@@ -59,6 +63,24 @@ func openNode(ctx context.Context, c *cli.Context, method, host, path string) (i
 		return nil, fmt.Errorf("%s: %s", addr, strings.TrimSpace(string(text)))
 	}
 	return nil, fmt.Errorf("%s responded with %s; check that this is the HTTP port of a nodedb node", addr, resp.Status)
+}
+
+// requestError explains why a request got no HTTP response.
+func requestError(addr string, err error) error {
+	if failed, ok := errors.AsType[*url.Error](err); ok {
+		err = failed.Err // without the method and URL, which the user did not choose
+	}
+	if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
+		return fmt.Errorf("cannot verify the certificate of %s: %w", addr, err)
+	}
+	const wrongPort = "check that this is the node's HTTP port (8181 by default)"
+	switch {
+	case strings.Contains(err.Error(), "malformed HTTP"): // net/http has no type for this error
+		return fmt.Errorf("%s does not speak HTTP; %s", addr, wrongPort)
+	case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET):
+		return fmt.Errorf("no node answers at %s: the connection was closed (%w); %s", addr, err, wrongPort)
+	}
+	return fmt.Errorf("no node answers at %s: %w; check the address, and that the node is running", addr, err)
 }
 
 // getJSON is callNode for a GET that ends with the command's context.

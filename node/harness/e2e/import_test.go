@@ -272,7 +272,7 @@ func importFollow(t *testing.T, change func(), args ...string) {
 	var said bytes.Buffer
 	heard := io.TeeReader(told, &said)
 	for lines := bufio.NewScanner(heard); lines.Scan(); {
-		if _, since, ok := strings.Cut(lines.Text(), "in step with "); ok && since[:len(changed)] > changed {
+		if _, since, ok := strings.Cut(lines.Text(), "caught up with "); ok && since[:len(changed)] > changed {
 			break
 		}
 	}

@@ -2,10 +2,12 @@ package credentials
 
 import "strings"
 
-// Advice returns what to append to a command's error to name the flag that would fix its TLS handshake, or "". It goes
-// by the text, because the failure passes through protocols and libraries that don't keep the error's type.
+// Advice returns what to append to a command's error to name the flag that would fix its TLS handshake or login,
+// or "". It goes by the text, because the failure passes through protocols and libraries that don't keep the error's
+// type.
 func Advice(err error, usesTLS bool) string {
 	says := func(text string) bool { return strings.Contains(err.Error(), text) }
+	noLogin := says("authentication is required") || says("requires a user and password")
 	untrusted := says("signed by unknown authority")
 	plain := says("does not look like a TLS handshake") || says("HTTP response to HTTPS client")
 	switch {
@@ -17,10 +19,15 @@ func Advice(err error, usesTLS bool) string {
 		if untrusted || says("wants TLS") {
 			return "; for the source, pass its CA certificate with --source-ca FILE"
 		}
+		if noLogin {
+			return "; log in to the source with --source-user NAME"
+		}
 		if plain {
 			return "; the source does not use TLS: leave out --source-tls and --source-ca"
 		}
 	case says("--tls-"), says("--source-"):
+	case noLogin:
+		return "; log in with --user NAME, or set NODEDB_USERNAME and NODEDB_PASSWORD"
 	case untrusted:
 		return "; pass the cluster's CA certificate with --tls-ca FILE"
 	case says("certificate required"), says("bad certificate"), says("unknown certificate authority"):

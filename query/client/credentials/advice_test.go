@@ -15,6 +15,8 @@ func TestAdviceNamesTheFlagOfTheRightPeer(t *testing.T) {
 		"import: the source: this port wants TLS; --tls-ca":   "--source-ca",
 		"remote error: tls: unknown certificate authority":    "--tls-cert",
 		"bucket b: server gave HTTP response to HTTPS client": "",
+		"a:8181: authentication is required":                  "--user",
+		"the source: the server requires a user and password": "--source-user",
 		"connection refused":                                  "",
 	} {
 		if got := Advice(errors.New(text), true); !strings.Contains(got, want) || want == "" && got != "" {

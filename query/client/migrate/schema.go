@@ -203,8 +203,8 @@ func (m *migration) replication(ctx context.Context, source map[string]string) (
 			copies = most // SimpleStrategy, or a datacenter of another name
 		}
 		if copies > count {
-			note = fmt.Sprintf("replication factor %d, because there are %d nodes; the source has %d. Raise it "+
-				"later with ALTER KEYSPACE", count, count, copies)
+			note = fmt.Sprintf("replication factor %d instead of the source's %d, because there are too few nodes. "+
+				"Raise it later with ALTER KEYSPACE", count, copies)
 			copies = count
 		}
 		if copies > 0 {
