@@ -84,7 +84,7 @@ func decodeRound(promised, accepted []byte) (s *round, err error) {
 			s.committed, promised, err = paxos.DecodeBallot(promised)
 		}
 		if err != nil || len(promised) < 8 {
-			return nil, fmt.Errorf("Paxos state of a partition: %w (%v)", row.ErrCorrupt, err)
+			return nil, fmt.Errorf("the Paxos state of a partition: %w (%v)", row.ErrCorrupt, err)
 		}
 		s.stamp, promised = int64(binary.BigEndian.Uint64(promised)), promised[8:]
 	}
@@ -104,7 +104,7 @@ func decodeRound(promised, accepted []byte) (s *round, err error) {
 
 func roundBallot(raw []byte) (b paxos.Ballot, rest []byte, err error) {
 	if len(raw) == 0 || raw[0] != roundVersion {
-		return b, nil, fmt.Errorf("Paxos state of a partition has an unknown version: %w", row.ErrCorrupt)
+		return b, nil, fmt.Errorf("the Paxos state of a partition has an unknown version: %w", row.ErrCorrupt)
 	}
 	return paxos.DecodeBallot(raw[1:])
 }

@@ -147,7 +147,7 @@ func (c *Comparison) Print(out io.Writer) error {
 		return err
 	}
 	if len(c.Half) > 0 {
-		fmt.Fprintf(out, "\n"+
+		_, _ = fmt.Fprintf(out, "\n"+
 			"at half of the rate that %s reached, with latency measured from each operation's scheduled start; one "+
 			"pass\n", c.PeerName)
 		if err := c.printRows(out, c.Half, "rate", func(r *Row) string { return rate(r.Rate) }); err != nil {

@@ -117,6 +117,6 @@ func (c *Comparison) printWarmed(out io.Writer) {
 		for len(rest) > 0 && rest[0].System == system {
 			texts, rest = append(texts, rest[0].String()), rest[1:]
 		}
-		fmt.Fprintf(out, "warm-up, %s: %s\n", system, strings.Join(texts, "; "))
+		_, _ = fmt.Fprintf(out, "warm-up, %s: %s\n", system, strings.Join(texts, "; "))
 	}
 }

@@ -15,6 +15,7 @@ interface RingNode {
   tokens: number;
   data_bytes: number;
   commit_log_bytes: number;
+  has_load_parts?: boolean;
   unreported?: boolean;
   pending_hints: number;
   ranges_copied: number;

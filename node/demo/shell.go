@@ -126,7 +126,7 @@ func (d *demo) startCommand(ctx context.Context, out io.Writer, args []string) e
 	if err := d.cluster.Nodes[i-1].Start(ctx); err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "node %d (%s) restarted in %s\n", i, d.cluster.Nodes[i-1].Address, since(begun))
+	_, _ = fmt.Fprintf(out, "node %d (%s) restarted in %s\n", i, d.cluster.Nodes[i-1].Address, since(begun))
 	return nil
 }
 

@@ -112,10 +112,10 @@ func PrintRepairStatus(w io.Writer, s *RepairStatus, ranges bool) {
 		}
 	}
 	t.Render()
-	fmt.Fprintf(w, "Every range is repaired about once every %s. Rows and bytes are %s.\n",
+	_, _ = fmt.Fprintf(w, "Every range is repaired about once every %s. Rows and bytes are %s.\n",
 		s.Target, map[bool]string{true: "from the last comparison", false: "totals of all comparisons"}[ranges])
 	for _, u := range s.Unheard {
-		fmt.Fprintln(w, "No response from", u)
+		_, _ = fmt.Fprintln(w, "No response from", u)
 	}
 }
 

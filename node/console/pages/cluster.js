@@ -27,6 +27,8 @@ const state = m => html('strong', {class: `state ${m.state}`}, m.state);
 const ownership = m => `${(100 * m.owns).toFixed(1)}%`;
 /** @type {(m: Member, size: number) => string} */
 const reported = (m, size) => m.unreported ? 'unknown' : bytes(size);
+/** @param {Member} m */
+const commitLog = m => m.has_load_parts || m.unreported ? reported(m, m.commit_log_bytes) : 'counted as data';
 
 // Red is kept for nodes that are gone.
 /** @type {(m: Member, i: number) => Attributes} */
@@ -52,7 +54,7 @@ const card = (m, i) => html('div', {class: gone(m) ? 'node gone' : 'node'},
   html('p', {}, svg('svg', {class: 'swatch', viewBox: '-1 -1 2 2', 'aria-hidden': true}, svg('circle', {r: 1, ...paint(m, i)})),
     nodeLink(m.address), state(m)),
   facts([
-    ['Ownership', ownership(m)], ['Data', reported(m, m.data_bytes)], ['Commit log', reported(m, m.commit_log_bytes)],
+    ['Ownership', ownership(m)], ['Data', reported(m, m.data_bytes)], ['Commit log', commitLog(m)],
     ['Pending hints', m.pending_hints.toLocaleString('en')],
   ]));
 
@@ -82,7 +84,7 @@ function status(address, {members}) {
   if (!m) return note('This node is not a member of the cluster.');
   return facts([
     ['State', state(m)], ['Datacenter', m.dc], ['Rack', m.rack], ['Ownership', `${ownership(m)}, ${m.tokens} tokens`],
-    ['Data', reported(m, m.data_bytes)], ['Commit log', reported(m, m.commit_log_bytes)],
+    ['Data', reported(m, m.data_bytes)], ['Commit log', commitLog(m)],
     ['Pending hints', m.pending_hints.toLocaleString('en')], ['CQL address', m.cql_address ?? 'unknown'],
     ['HTTP address', m.http_address ?? 'unknown'], ['Host ID', m.host_id],
   ]);

@@ -114,7 +114,7 @@ func (in *Input) decompress(r io.Reader) error {
 		in.parquet = io.NewSectionReader(f, 0, size)
 		return err
 	case string(magic) == "\xD0\xCF\x11\xE0":
-		return errors.New("Excel workbooks in the format from before 2007 (.xls) are not supported: " +
+		return errors.New("workbooks in Excel's format from before 2007 (.xls) are not supported: " +
 			"save the file as .xlsx or CSV")
 	case string(magic) == "%PDF":
 		return errors.New("PDF files are not supported: export the table as CSV or .xlsx")

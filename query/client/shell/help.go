@@ -71,16 +71,16 @@ func (s *shell) helpCommand(_ context.Context, line string) error {
 }
 
 func (s *shell) helpOn(t topic) {
-	s.out.WriteByte('\n')
+	_ = s.out.WriteByte('\n')
 	s.out.paint(colourName, t.name)
-	fmt.Fprintf(s.out, ": %s\n\n%s\n", t.summary, indent(t.syntax))
+	_, _ = fmt.Fprintf(s.out, ": %s\n\n%s\n", t.summary, indent(t.syntax))
 	if t.example != "" {
-		fmt.Fprintf(s.out, "\nExample:\n\n%s\n", indent(t.example))
+		_, _ = fmt.Fprintf(s.out, "\nExample:\n\n%s\n", indent(t.example))
 	}
 	if t.more != "" {
-		fmt.Fprintf(s.out, "\n%s\n", wrap(t.more, textWidth))
+		_, _ = fmt.Fprintf(s.out, "\n%s\n", wrap(t.more, textWidth))
 	}
-	s.out.WriteByte('\n')
+	_ = s.out.WriteByte('\n')
 }
 
 func indent(text string) string {

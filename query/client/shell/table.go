@@ -235,7 +235,7 @@ func (f *vertical) write(cells []cell) {
 	if f.maxWidth > 0 {
 		rule = rule[:min(len(rule), f.maxWidth)]
 	}
-	fmt.Fprintf(f.out, "\n@ Row %d\n%s\n", f.rows, rule)
+	_, _ = fmt.Fprintf(f.out, "\n@ Row %d\n%s\n", f.rows, rule)
 	for i, c := range cells {
 		f.out.WriteByte(' ')
 		f.out.pad(f.names[i], f.width, false, false)
