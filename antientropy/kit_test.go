@@ -151,7 +151,7 @@ func (m *testNode) start() {
 		Self: m.id, View: func() stream.View { return *c.view.Load() }, Alive: func(id vnodes.HostID) bool { return id == m.id || c.alive(id) },
 		Peer:      func(n *vnodes.Node) rpc.Peer { return rpc.Peer{ID: n.ID, Addr: n.Address + ":7000"} },
 		Await:     func(_ context.Context, _ rpc.Peer, _ uint64, done func(error)) { done(context.DeadlineExceeded) },
-		Transport: m.net, Store: m, Version: m.version, Life: m.lives, AuditEntries: engine.Audit, System: engine, Apply: m.apply, Pending: func(row.StorageID) bool { return m.pending.Load() },
+		Transport: m.net, Store: m, Version: m.versionIn(engine), Life: m.lives, AuditEntries: engine.Audit, System: engine, Apply: m.apply, Pending: func(row.StorageID) bool { return m.pending.Load() },
 		Hinted: m.hinted.Load, Now: time.Now, Target: target, Throttle: 1 << 30,
 	})
 	if err != nil {
@@ -172,11 +172,14 @@ func (m *testNode) Read(ctx context.Context, spec *storage.ReadSpec, buf []byte)
 	return m.engine.Read(ctx, spec, buf)
 }
 
-func (m *testNode) version(id row.StorageID, r vnodes.Range) (uint64, error) {
-	if v := m.frozen.Load(); v != nil {
-		return *v, nil
+// versionIn holds on to the engine, because the simulated network may still run a handler while the node closes.
+func (m *testNode) versionIn(engine *storage.Engine) func(row.StorageID, vnodes.Range) (uint64, error) {
+	return func(id row.StorageID, r vnodes.Range) (uint64, error) {
+		if v := m.frozen.Load(); v != nil {
+			return *v, nil
+		}
+		return engine.Version(id, r)
 	}
-	return m.engine.Version(id, r)
 }
 
 func (m *testNode) close() {
