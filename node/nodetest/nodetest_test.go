@@ -3,7 +3,9 @@ package nodetest_test
 import (
 	"fmt"
 	"net/http"
+	"os"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -29,6 +31,22 @@ func TestOrders(t *testing.T) {
 	var item string
 	if err := session.Query("SELECT item FROM shop.orders WHERE id = ?", 1).Scan(&item); err != nil || item != "tea" {
 		t.Fatal(item, err)
+	}
+}
+
+func TestTheManualShowsTestOrders(t *testing.T) {
+	page, err := os.ReadFile("../../docs/developing/testing.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	source, err := os.ReadFile("nodetest_test.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, example, found := strings.Cut(string(page), "```go\n")
+	example, _, _ = strings.Cut(example, "```")
+	if !found || !strings.Contains(string(source), example) {
+		t.Errorf("the page's example differs from TestOrders:\n%s", example)
 	}
 }
 

@@ -25,7 +25,7 @@ var scenes = map[string]scene{}
 
 // elsewhere are the commands that need a container engine or a compiler, or are tests and measurements themselves.
 // TestNetworks, TestClients and node/packaging/check run the former, and node/demo plays the demo.
-var elsewhere = regexp.MustCompile(`^(docker |kubectl |nodedb cert .* nodedb-client|nodedb start --ephemeral|nodedb demo|` +
+var elsewhere = regexp.MustCompile(`^(docker |kubectl |nodedb start --ephemeral|nodedb demo|` +
 	`go |pip |npm |mvn |sudo |\.ci/|node/|nodedb bench (limits|growth|volume|compare))`)
 
 var (
