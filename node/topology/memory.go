@@ -24,12 +24,16 @@ type pendingTables struct {
 		sync.Mutex
 		ids map[row.StorageID]bool
 	}
+	count atomic.Int64 // len(mu.ids). Every read asks, and it is almost always 0.
 	// blocked: replicas that may hold rows are down. Who waits for this node to be ready (an ordered start of a whole cluster, say) must not wait for them.
 	blocked atomic.Bool
 }
 
 // Contains reports whether reads of a table have to be refused.
 func (p *pendingTables) Contains(id row.StorageID) bool {
+	if p.count.Load() == 0 {
+		return false
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.mu.ids[id]
@@ -46,6 +50,7 @@ func (p *pendingTables) set(id row.StorageID, pending bool) {
 	} else {
 		delete(p.mu.ids, id)
 	}
+	p.count.Store(int64(len(p.mu.ids)))
 }
 
 func (p *pendingTables) list() []uint32 {

@@ -118,6 +118,14 @@ type rowLook struct {
 	slot *partitionSlot
 	word uint64
 	era  uint64
+
+	loaded bool // word and era are set
+}
+
+// load reads the slot.
+func (l *rowLook) load() {
+	l.word = l.slot.word.Load() // before era: see partitionSlot
+	l.era, l.loaded = l.slot.era.Load(), true
 }
 
 // atRest reports whether nothing of the slot was in doubt.
@@ -131,16 +139,23 @@ func (s *ReadSpec) oneRow() bool {
 
 // look begins a look; false: the cache has nothing to do with such a read.
 func (e *Engine) look(spec *ReadSpec) (l rowLook, ok bool) {
+	if ok = e.locate(spec, &l); ok {
+		l.load()
+	}
+	return l, ok
+}
+
+// locate is look without the reading of the slot.
+func (e *Engine) locate(spec *ReadSpec, l *rowLook) bool {
 	if e.rows == nil || !spec.oneRow() {
-		return l, false
+		return false
 	}
 	if t := e.tables.Load().kinds[spec.Storage]; t == nil || t.memory != nil {
-		return l, false // memory tables are their own cache, and their writes change no slot
+		return false // memory tables are their own cache, and their writes change no slot
 	}
 	h := partitionHash(spec.Storage, spec.Token)
-	slot := &e.doubt.slots[slotOf(h)]
-	word := slot.word.Load() // before era: see partitionSlot
-	return rowLook{spec: spec, hash: rowHash(h, spec.Slices[0].Start), slot: slot, word: word, era: slot.era.Load()}, true
+	l.spec, l.hash, l.slot = spec, rowHash(h, spec.Slices[0].Start), &e.doubt.slots[slotOf(h)]
+	return true
 }
 
 // ReadCached gives a row, appended to buf[:0], where that takes no disk and no waiting. False: it has to be asked for by Read.
@@ -148,8 +163,8 @@ func (e *Engine) look(spec *ReadSpec) (l rowLook, ok bool) {
 // It gives what Read would, but for writes that are not acknowledged yet: Read waits until they are durable, ReadCached leaves them out, as long as no Read has
 // shown them. So who reads in order to write must use Read.
 func (e *Engine) ReadCached(spec *ReadSpec, buf []byte) (page []byte, ok bool) {
-	l, ok := e.look(spec)
-	if !ok {
+	var l rowLook
+	if !e.locate(spec, &l) {
 		return nil, false
 	}
 	return e.cached(&l, buf)
@@ -185,6 +200,10 @@ func (c *rowCache) get(l *rowLook, buf []byte) (page []byte, ok bool) {
 	s := c.shard(l.hash)
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	// The slot and the map are both likely to miss the CPU's cache. With no lock between them, the misses overlap.
+	if !l.loaded {
+		l.load()
+	}
 	place, ok := s.places[l.hash]
 	if !ok {
 		s.misses++

@@ -64,8 +64,8 @@ func (x *Executor) startWrite(ctx context.Context, p *plan.Plan, w *plan.Write, 
 		return false
 	}
 	s := newStartedWrite()
-	s.request, s.done = request{x: x, ctx: ctx, plan: p, params: params, rows: s.row[:0]}, done
-	s.env.Room = s.room
+	s.x, s.ctx, s.plan, s.params, s.done = x, ctx, p, params, done // the rest of the request is zero
+	s.rows, s.env.Room = s.row[:0], s.room
 	if !s.open(w) {
 		s.release()
 		return false
@@ -128,7 +128,10 @@ func (s *startedWrite) release() {
 	if cap(room) > maxKeptRoom {
 		room = make([]byte, 0, firstRoom)
 	}
-	*s = startedWrite{room: room, onEnd: s.onEnd, onSpent: s.onSpent}
+	// Cleared in place: a literal with fields would be built on the stack and copied.
+	onEnd, onSpent := s.onEnd, s.onSpent
+	*s = startedWrite{}
+	s.room, s.onEnd, s.onSpent = room, onEnd, onSpent
 	startedWrites.Put(s)
 }
 
@@ -175,8 +178,9 @@ func (s *startedRead) release() {
 	if cap(page) > maxKeptRows {
 		page = nil
 	}
-	*s = startedRead{onPage: s.onPage, page: page}
-	s.walk.rows = rows[:0]
+	onPage := s.onPage
+	*s = startedRead{}
+	s.onPage, s.page, s.walk.rows = onPage, page, rows[:0]
 	startedReads.Put(s)
 }
 
@@ -185,7 +189,7 @@ func (x *Executor) startRead(ctx context.Context, p *plan.Plan, sel *plan.Select
 		return false
 	}
 	s := newStartedRead()
-	s.request, s.done = request{x: x, ctx: ctx, plan: p, params: params}, done
+	s.x, s.ctx, s.plan, s.params, s.done = x, ctx, p, params, done // the rest of the request is zero
 	if !s.open(sel) {
 		s.release()
 		return false

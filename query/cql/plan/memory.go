@@ -24,9 +24,14 @@ const largeCharge = 4 << 10
 
 // MemoryError returns a failed charge as a client gets it.
 func MemoryError(err error) error {
+	if err == nil {
+		return nil // kept apart, so that it is inlined into every charge
+	}
+	return refusalOf(err)
+}
+
+func refusalOf(err error) error {
 	switch {
-	case err == nil:
-		return nil
 	case errors.Is(err, budget.ErrBusy):
 		return wire.Errorf(wire.CodeOverloaded, "%v", err)
 	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded): // the statement is not at fault
