@@ -71,6 +71,9 @@ type Instant time.Duration
 // Now reads the monotonic clock.
 func Now() Instant { return Instant(time.Since(processStart)) }
 
+// InstantOf converts a result of time.Now.
+func InstantOf(t time.Time) Instant { return Instant(t.Sub(processStart)) }
+
 // Elapsed returns the time since the reading.
 func (i Instant) Elapsed() time.Duration { return time.Duration(Now() - i) }
 

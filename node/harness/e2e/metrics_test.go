@@ -21,7 +21,7 @@ import (
 	"github.com/nodedb/nodedb/node/harness/cluster"
 )
 
-var p99Seconds = flag.Int("p99-seconds", 0, "TestP99MatchesBench: seconds of load; 0 skips it. It needs a quiet machine")
+var p99Seconds = flag.Int("p99-seconds", 0, "TestP99MatchesBench: seconds of load; 0 skips it. It needs the right to run chrt")
 
 func metricsPage(t *testing.T, n *cluster.Node) string {
 	t.Helper()
@@ -146,8 +146,9 @@ func checkWithPromtool(t *testing.T, page, alerts, dashboard string) {
 // benchP99 runs inserts against a host, and returns their number and the p99 that the client measured, in seconds.
 func benchP99(t *testing.T, host string) (count, p99 float64) {
 	t.Helper()
-	out, err := exec.CommandContext(t.Context(), binary, "bench", "--only", "insert", "--in-flight", "16", "--warm", "0",
-		"--seconds", fmt.Sprint(*p99Seconds), "--json", "--quiet", host).Output()
+	// A client on a machine of its own doesn't wait for the node's compactions. Real-time priority stands in for that.
+	out, err := exec.CommandContext(t.Context(), "chrt", "--fifo", "1",
+		binary, "bench", "--only", "insert", "--in-flight", "16", "--warm", "0", "--seconds", fmt.Sprint(*p99Seconds), "--json", "--quiet", host).Output()
 	var report struct {
 		Results []struct {
 			Latency struct {

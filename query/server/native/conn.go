@@ -36,6 +36,7 @@ const (
 type conn struct {
 	server *Server
 	nc     net.Conn
+	socket *socketReader
 	reader *wire.FrameReader
 	writer *wire.Writer
 	ctx    context.Context
@@ -72,8 +73,10 @@ var errClientGone = errors.New("the client disconnected")
 
 func newConn(s *Server, nc net.Conn) *conn {
 	c := &conn{server: s, nc: nc, version: wire.MaxVersion, room: make(chan struct{}, 1)}
-	c.ctx, c.cancel = context.WithCancelCause(pressure.WithClient(s.ctx, c))
-	c.reader = wire.NewFrameReader(nc, s.o.MaxRequestBytes)
+	// Each request has a memory account of its own. Saying so here ends its search through the context early.
+	c.ctx, c.cancel = context.WithCancelCause(budget.With(pressure.WithClient(s.ctx, c), nil))
+	c.socket = newSocketReader(nc)
+	c.reader = wire.NewFrameReader(c.socket, s.o.MaxRequestBytes)
 	if s.o.Authenticate != nil {
 		c.reader.SetLimit(min(maxLoginBytes, s.o.MaxRequestBytes))
 	}
@@ -166,7 +169,7 @@ func (c *conn) submit() {
 	if len(c.burst) == 0 {
 		return
 	}
-	received := metrics.Now() // one clock reading serves the whole burst
+	received := c.socket.arrival() // one clock reading serves the whole burst
 	for _, r := range c.burst {
 		r.received = received
 	}

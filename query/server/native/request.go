@@ -21,7 +21,7 @@ type request struct {
 	header   wire.Header
 	body     []byte
 	arrived  time.Time       // zero when there was a worker for it at once
-	received metrics.Instant // when its burst was read
+	received metrics.Instant // when its burst reached this machine
 	late     bool            // it has waited too long to be run
 
 	session query.Session // a copy: USE may replace the connection's meanwhile
