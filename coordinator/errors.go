@@ -25,7 +25,7 @@ func (e *Unavailable) Error() string {
 		return "Cannot write the batch log: no other node is up to store it. " +
 			"Start the nodes that are down (nodedb status lists them), or send an UNLOGGED batch"
 	}
-	text := fmt.Sprintf("Cannot achieve consistency level %s: %d replicas are required, %d are alive", e.Level, e.Required, e.Alive)
+	text := fmt.Sprintf("Cannot achieve consistency level %s (replicas required: %d, alive: %d)", e.Level, e.Required, e.Alive)
 	where := ""
 	if e.Shortage.Datacenter != "" {
 		where = " in datacenter " + e.Shortage.Datacenter

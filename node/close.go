@@ -10,8 +10,13 @@ import (
 const drainTimeout = 10 * time.Second
 
 // Close drains the node: the doors stop taking requests and finish those in flight, the others are told goodbye, and what is buffered is
-// synced. It is also right for a node that started only in part.
+// synced. It is also right for a node that started only in part. A second call waits for the first, and returns its error.
 func (n *Node) Close(ctx context.Context) error {
+	n.closeOnce.Do(func() { n.closeErr = n.close(ctx) })
+	return n.closeErr
+}
+
+func (n *Node) close(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, drainTimeout)
 	defer cancel()
 	n.ready.Store(false)

@@ -135,7 +135,7 @@ func (c *cluster) ReadNow(r *coordinator.ReadRequest, buf []byte) (page []byte, 
 func (c *cluster) ChangeSchema(ctx context.Context, ch *schema.Change) (target schema.Target, warning string, err error) {
 	st, target, err := c.ProposeSchema(ctx, ch)
 	if err != nil {
-		return schema.Target{}, "", err
+		return schema.Target{}, "", unavailableVoters(err)
 	}
 	wait, cancel := context.WithTimeout(ctx, agreementTimeout)
 	defer cancel()

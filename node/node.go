@@ -112,6 +112,8 @@ type Node struct {
 	stop        context.CancelFunc
 	background  sync.WaitGroup
 	fatalOnce   sync.Once
+	closeOnce   sync.Once
+	closeErr    error
 
 	addressChanges atomic.Int64 // of other members
 }

@@ -163,12 +163,26 @@ func (l *Log) ballotAbove(highest paxos.Ballot) paxos.Ballot {
 
 // noQuorum names the voters that are missing.
 func (p *proposer) noQuorum() error {
-	yet := ""
-	if p.offered {
-		yet = "; the change may still take effect"
-	}
-	return fmt.Errorf("%w; missing: %s%s", ErrNoQuorum, strings.Join(p.silent, ", "), yet)
+	return &NoQuorumError{Missing: p.silent, Voters: len(p.log.state.Load().Voters), Offered: p.offered}
 }
+
+// NoQuorumError is ErrNoQuorum with its details.
+type NoQuorumError struct {
+	Missing []string // the address of each voter that did not answer, with the reason
+	Voters  int
+	Offered bool // a voter may have accepted the change, so it may still take effect
+}
+
+func (e *NoQuorumError) Error() string {
+	text := fmt.Sprintf("%v; missing: %s", ErrNoQuorum, strings.Join(e.Missing, ", "))
+	if e.Offered {
+		text += "; the change may still take effect"
+	}
+	return text
+}
+
+// Unwrap returns ErrNoQuorum.
+func (e *NoQuorumError) Unwrap() error { return ErrNoQuorum }
 
 // ended is the error when ctx is over.
 func (p *proposer) ended(ctx context.Context) error {

@@ -188,6 +188,9 @@ func (r *metaRound) missing() []string {
 			continue
 		}
 		err := r.silent[m.ID]
+		if err == nil && m.ID == r.log.o.Self {
+			continue // the round failed before this node's own vote was counted
+		}
 		if err == nil {
 			err = errNoAnswer
 		}
