@@ -100,5 +100,6 @@ func (e *Engine) Renew(ctx context.Context, p *plan.Plan) (*plan.Plan, error) {
 
 // Run runs a plan of PlanSQL.
 func (e *Engine) Run(ctx context.Context, s *Session, planned *plan.Plan, p *Params) (*Result, error) {
+	p.SQLValues = true
 	return e.run(ctx, s, planned, p)
 }

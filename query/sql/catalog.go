@@ -48,6 +48,9 @@ func PostgresTypeOf(t *types.Type) *PostgresType {
 			return &PostgresTypes[i]
 		}
 	}
+	if stored := operators.Stored(t); stored != t {
+		return PostgresTypeOf(stored)
+	}
 	return &PostgresTypes[min(len(t.Elems), 1)]
 }
 

@@ -24,7 +24,13 @@ var typeNames = map[string]string{
 	"bool": "boolean", "char": "text", "character": "text", "name": "text", "bytea": "blob", "timestamptz": "timestamp", "interval": "duration",
 }
 
+// sqlTypes are the SQL-only types, by their names in casts.
+var sqlTypes = map[string]*types.Type{}
+
 func typeNamed(name string) *types.Type {
+	if t := sqlTypes[name]; t != nil {
+		return t
+	}
 	t, err := types.Parse(cmp.Or(typeNames[name], name), func(_, _ string) (*types.Type, error) { return nil, types.ErrType })
 	if err != nil {
 		operators.Failf("cannot cast to unknown type %s", name)

@@ -70,6 +70,7 @@ type Params struct {
 	Operation metrics.Operation // set by the engine, for the protocol server's metrics
 
 	FutureTimestamps bool // the client asks to write beyond MaxAhead: see keepsFuture
+	SQLValues        bool // parameters and results have SQL-only types, not their stored ones: see operators.SQLType
 }
 
 // ResultKind as numbered in the binary protocol.

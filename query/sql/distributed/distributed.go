@@ -105,12 +105,12 @@ func (r *Runner) Run(ctx context.Context, p *plan.Plan, params *exec.Params) (re
 }
 
 func (r *Runner) begin(ctx context.Context, p *plan.Plan, params *exec.Params) (*exec.Result, error) {
-	values, seconds, err := r.exec.Bind(p, params)
+	values, seconds, err := r.bind(p, params)
 	if err != nil {
 		return nil, err
 	}
 	q := r.newQuery(p, terms{Level: params.Level, Identity: params.Identity, Seconds: seconds, Millis: r.Now().UnixMilli()})
-	q.stamp, q.effects = params.Timestamp, params.Effects
+	q.stamp, q.effects, q.sqlValues = params.Timestamp, params.Effects, params.SQLValues
 	q.rights = r.exec.RightsOf(params.Identity, p)
 	warnings, err := r.exec.GuardReadLevel(params.Level)
 	if err != nil {

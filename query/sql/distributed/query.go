@@ -40,6 +40,8 @@ type query struct {
 	planned  sync.Map // the CQL of its scans, by text
 	failed   sync.Map // of the nodes that didn't answer a task: they get no more
 
+	sqlValues bool // see exec.Params.SQLValues
+
 	// Of the goroutine that drives it:
 	reading map[*sql.Scan]*reading
 	moved   map[*sql.Join]*move // the last of each
@@ -73,7 +75,7 @@ func (q *query) run(ctx context.Context, give func(columns ...*operators.Vector)
 				x.Pace.Wait(func() { q.write(ctx, columns, written) })
 				written += b.N
 			} else if !q.Explain {
-				x.Pace.Wait(func() { give(columns...) })
+				x.Pace.Wait(func() { give(q.forClient(columns)...) })
 			}
 		}
 	}

@@ -44,7 +44,7 @@ func Cast(e *Expr, to *types.Type) *Expr {
 		return e
 	case from.Kind == types.Date && to.Kind == types.Timestamp:
 		k = of1(func(day int64) int64 { return day * dayMillis })
-	case Widens(from, to) && ClassOf(from) == ClassOf(to):
+	case Widens(from, to) && ClassOf(from) == ClassOf(to), relabels(from, to):
 	case to.Kind == types.Varchar:
 		k = func(out *Vector, args []*Vector) {
 			strict(out, args, func(i int) {

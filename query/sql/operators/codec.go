@@ -48,7 +48,7 @@ func CheckRows(rows []byte, n int, of []*types.Type) error {
 		if rows = rows[4:]; size > len(rows) {
 			return errRows
 		}
-		if size > 0 {
+		if size > 0 && !hasIntervals(of[i%len(of)]) {
 			if err := of[i%len(of)].Validate(rows[:size]); err != nil {
 				return err
 			}

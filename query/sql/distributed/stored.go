@@ -1,0 +1,52 @@
+package distributed
+
+import (
+	"slices"
+
+	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// CQL drivers and HTTP know only the stored types. This file converts their parameters to SQL-only types, and the
+// results back.
+
+// bind checks a request's parameters, and returns them as values of their markers' types, with the time in seconds.
+func (r *Runner) bind(p *plan.Plan, params *exec.Params) (values [][]byte, seconds int64, err error) {
+	if !slices.ContainsFunc(p.Markers, func(m plan.ColumnSpec) bool { return operators.IsRecoded(m.Type) }) {
+		return r.exec.Bind(p, params)
+	}
+	if params.SQLValues { // the server has made these values itself, and CQL's checks don't know them
+		unchecked := *p
+		unchecked.Markers = slices.Clone(p.Markers)
+		for i, m := range p.Markers {
+			if operators.IsRecoded(m.Type) {
+				unchecked.Markers[i].Type = types.BlobType
+			}
+		}
+		return r.exec.Bind(&unchecked, params)
+	}
+	if values, seconds, err = r.exec.Bind(p, params); err != nil {
+		return nil, 0, err
+	}
+	values = slices.Clone(values)
+	for i, m := range p.Markers {
+		if values[i], err = operators.FromStored(m.Type, values[i]); err != nil {
+			return nil, 0, err
+		}
+	}
+	return values, seconds, nil
+}
+
+// forClient returns result columns as the query's client reads them.
+func (q *query) forClient(columns []*operators.Vector) []*operators.Vector {
+	if q.sqlValues {
+		return columns
+	}
+	stored := make([]*operators.Vector, len(columns))
+	for i, v := range columns {
+		stored[i] = v.Stored()
+	}
+	return stored
+}
