@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/guardrails"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/settings"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/distributed"
 	"github.com/nodedb/nodedb/query/wire"
@@ -32,6 +33,8 @@ type Session struct {
 	Client   string // remote address
 
 	Language Language // which engine answers a SELECT
+
+	Settings *settings.Session // of a PostgreSQL connection; nil: the defaults
 }
 
 // Params are a request's options: see exec.Params.
@@ -154,7 +157,7 @@ func keyspaceOf(s *Session, override string) string {
 }
 
 // planCQL parses and plans a statement.
-func (e *Engine) planCQL(m *budget.Meter, text, keyspace string) (*plan.Plan, error) {
+func (e *Engine) planCQL(m *budget.Meter, in *settings.Session, text, keyspace string) (*plan.Plan, error) {
 	parsed, err := cql.ParseLimited(text, cql.Limits{Memory: m})
 	if err != nil {
 		var refused *cql.Error
@@ -163,7 +166,7 @@ func (e *Engine) planCQL(m *budget.Meter, text, keyspace string) (*plan.Plan, er
 		}
 		return nil, wire.Errorf(wire.CodeSyntax, "%v", err)
 	}
-	p, err := plan.Prepare(parsed, e.schemaFor(m), keyspace)
+	p, err := plan.Prepare(parsed, e.schemaIn(m, in), keyspace)
 	if err != nil {
 		return nil, err
 	}
@@ -174,7 +177,7 @@ func (e *Engine) planCQL(m *budget.Meter, text, keyspace string) (*plan.Plan, er
 
 // Again says what a second attempt at a statement would do.
 func (e *Engine) Again(ctx context.Context, language Language, text, keyspace string) (exec.Again, error) {
-	planned, err := e.planAlone(ctx, language, text, keyspace)
+	planned, err := e.planAlone(ctx, nil, language, text, keyspace)
 	if err != nil {
 		return 0, err
 	}
@@ -211,6 +214,10 @@ func (e *Engine) run(ctx context.Context, s *Session, planned *plan.Plan, p *Par
 }
 
 func (e *Engine) runAllowed(ctx context.Context, s *Session, planned *plan.Plan, p *Params) (*Result, error) {
+	planned, err := e.personalize(ctx, s, planned)
+	if err != nil {
+		return nil, err
+	}
 	if err := e.allow(s, planned); err != nil {
 		return nil, err
 	}
@@ -351,7 +358,7 @@ func (e *Engine) lookup(id [16]byte) (*plan.Plan, error) {
 		st.plan.Store(&fresh)
 		return &fresh, nil
 	}
-	planned, err := e.planAlone(context.Background(), st.language, st.text, st.keyspace) // for all its clients
+	planned, err := e.planAlone(context.Background(), nil, st.language, st.text, st.keyspace) // for all its clients
 	if err != nil {
 		return nil, err
 	}

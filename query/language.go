@@ -8,6 +8,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/settings"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
@@ -57,16 +58,16 @@ func errSQLDisabled() error {
 }
 
 // planIn plans a statement in a language.
-func (e *Engine) planIn(m *budget.Meter, language Language, text, keyspace string) (*plan.Plan, error) {
+func (e *Engine) planIn(m *budget.Meter, in *settings.Session, language Language, text, keyspace string) (*plan.Plan, error) {
 	if language == LanguageSQL {
 		if e.sql == nil {
 			return nil, errSQLDisabled()
 		}
 		if slices.Contains(syntax.Words(text, 1), "select") {
-			return metered(m, text, func() (*plan.Plan, error) { return e.planSelect(m, text, keyspace, nil) })
+			return metered(m, text, func() (*plan.Plan, error) { return e.planSelect(m, in, text, keyspace, nil) })
 		}
 	}
-	p, err := e.plan(m, text, keyspace)
+	p, err := e.plan(m, in, text, keyspace)
 	if err != nil {
 		if words := syntax.Words(text, maxSetWords); len(words) > 1 && words[0] == "set" && words[1] == "language" {
 			return e.planSetLanguage(words[2:], text, keyspace)
@@ -77,13 +78,13 @@ func (e *Engine) planIn(m *budget.Meter, language Language, text, keyspace strin
 
 // planSelect plans a SELECT as SQL. If SQL refuses it and it has a clause that only CQL has, CQL answers instead,
 // unless the statement aggregates: CQL's aggregates have the meaning that the session chose to avoid.
-func (e *Engine) planSelect(m *budget.Meter, text, keyspace string, hints []*types.Type) (*plan.Plan, error) {
+func (e *Engine) planSelect(m *budget.Meter, in *settings.Session, text, keyspace string, hints []*types.Type) (*plan.Plan, error) {
 	mark := m.Used()
 	var refusal error
 	if parsed, bad := syntax.Parse(text); bad != nil {
 		refusal = wire.Errorf(wire.CodeSyntax, "%v", bad)
 	} else {
-		p, err := sql.Prepare(text, parsed, e.schemaFor(m), keyspace, hints)
+		p, err := sql.Prepare(text, parsed, e.schemaIn(m, in), keyspace, hints)
 		if err == nil || m.Err() != nil {
 			return p, err
 		}
@@ -93,7 +94,7 @@ func (e *Engine) planSelect(m *budget.Meter, text, keyspace string, hints []*typ
 	text = syntax.NameMarkers(text)
 	clause := cqlOnlyClause(m, text)
 	m.ReleaseTo(mark)
-	p, err := e.planCQL(m, text, keyspace)
+	p, err := e.planCQL(m, in, text, keyspace)
 	switch {
 	case err != nil && clause != "":
 		return nil, err

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/settings"
 	"github.com/nodedb/nodedb/vnodes/budget"
 )
 
@@ -20,10 +21,10 @@ func (e *Engine) meter(ctx context.Context) *budget.Meter {
 	return m
 }
 
-// schemaFor returns the newest schema, for planning that is charged to m.
-func (e *Engine) schemaFor(m *budget.Meter) *plan.Schema {
+// schemaIn returns the newest schema with a session's settings, for planning that is charged to m.
+func (e *Engine) schemaIn(m *budget.Meter, in *settings.Session) *plan.Schema {
 	s := e.exec.Schema()
-	s.Memory = m
+	s.Memory, s.Settings = m, in
 	return s
 }
 
@@ -45,8 +46,8 @@ func metered(m *budget.Meter, text string, build func() (*plan.Plan, error)) (*p
 }
 
 // planAlone plans a statement whose plan is not charged afterwards.
-func (e *Engine) planAlone(ctx context.Context, language Language, text, keyspace string) (*plan.Plan, error) {
+func (e *Engine) planAlone(ctx context.Context, in *settings.Session, language Language, text, keyspace string) (*plan.Plan, error) {
 	m := e.meter(ctx)
 	defer m.Reset()
-	return e.planIn(m, language, text, keyspace)
+	return e.planIn(m, in, language, text, keyspace)
 }

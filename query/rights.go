@@ -71,5 +71,5 @@ func (e *Engine) planFor(m *budget.Meter, s *Session, text, keyspace string) (*p
 	if err := s.Login.Check(); err != nil {
 		return nil, err
 	}
-	return e.planIn(m, s.Language, text, keyspace)
+	return e.planIn(m, s.Settings, s.Language, text, keyspace)
 }

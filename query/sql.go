@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/settings"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/distributed"
 	"github.com/nodedb/nodedb/query/sql/syntax"
@@ -17,15 +18,15 @@ import (
 func (e *Engine) SQL() *distributed.Runner { return e.sql }
 
 // plan plans a statement as CQL, and only what that refuses as SQL.
-func (e *Engine) plan(m *budget.Meter, text, keyspace string) (*plan.Plan, error) {
+func (e *Engine) plan(m *budget.Meter, in *settings.Session, text, keyspace string) (*plan.Plan, error) {
 	return metered(m, text, func() (*plan.Plan, error) {
 		mark := m.Used()
-		p, err := e.planCQL(m, text, keyspace)
+		p, err := e.planCQL(m, in, text, keyspace)
 		if err == nil || e.sql == nil || m.Err() != nil {
 			return p, err
 		}
 		m.ReleaseTo(mark)
-		return sql.Instead(err, text, e.schemaFor(m), keyspace)
+		return sql.Instead(err, text, e.schemaIn(m, in), keyspace)
 	})
 }
 
@@ -48,7 +49,7 @@ func (e *Engine) runSQL(ctx context.Context, s *Session, planned *plan.Plan, bod
 // decides which engine answers a SELECT. The bind parameters $1, $2 are named p1, p2.
 func (e *Engine) PlanSQL(ctx context.Context, s *Session, text string, hints []*types.Type) (*plan.Plan, error) {
 	if s.Language == LanguageAuto && slices.Contains(syntax.Words(text, 1), "select") {
-		p, err := e.planAlone(ctx, LanguageAuto, syntax.NameMarkers(text), s.Keyspace)
+		p, err := e.planAlone(ctx, s.Settings, LanguageAuto, syntax.NameMarkers(text), s.Keyspace)
 		if err != nil {
 			if e.audited(s) {
 				e.audit.Ran(s, err)
@@ -59,32 +60,32 @@ func (e *Engine) PlanSQL(ctx context.Context, s *Session, text string, hints []*
 			return p, nil
 		}
 	}
-	p, err := e.planSQL(ctx, text, s.Keyspace, hints)
+	p, err := e.planSQL(ctx, s.Settings, text, s.Keyspace, hints)
 	if err != nil && e.audited(s) {
 		e.audit.Ran(s, err)
 	}
 	return p, err
 }
 
-func (e *Engine) planSQL(ctx context.Context, text, keyspace string, hints []*types.Type) (*plan.Plan, error) {
+func (e *Engine) planSQL(ctx context.Context, in *settings.Session, text, keyspace string, hints []*types.Type) (*plan.Plan, error) {
 	m := e.meter(ctx)
 	defer m.Reset()
-	return metered(m, text, func() (*plan.Plan, error) { return e.planEither(m, text, keyspace, hints) })
+	return metered(m, text, func() (*plan.Plan, error) { return e.planEither(m, in, text, keyspace, hints) })
 }
 
 // planEither plans a query as SQL, and any other statement as CQL.
-func (e *Engine) planEither(m *budget.Meter, text, keyspace string, hints []*types.Type) (*plan.Plan, error) {
+func (e *Engine) planEither(m *budget.Meter, in *settings.Session, text, keyspace string, hints []*types.Type) (*plan.Plan, error) {
 	if slices.Contains(syntax.Words(text, 1), "select") {
-		return e.planSelect(m, text, keyspace, hints)
+		return e.planSelect(m, in, text, keyspace, hints)
 	}
 	parsed, bad := syntax.Parse(text)
 	switch {
 	case bad == nil:
-		return sql.Prepare(text, parsed, e.schemaFor(m), keyspace, hints)
+		return sql.Prepare(text, parsed, e.schemaIn(m, in), keyspace, hints)
 	case bad.Evident:
 		return nil, wire.Errorf(wire.CodeSyntax, "%v", bad)
 	}
-	return e.planCQL(m, syntax.NameMarkers(text), keyspace)
+	return e.planCQL(m, in, syntax.NameMarkers(text), keyspace)
 }
 
 // Renew gives a plan of PlanSQL as it is under the newest schema.
@@ -93,9 +94,19 @@ func (e *Engine) Renew(ctx context.Context, p *plan.Plan) (*plan.Plan, error) {
 		return p, nil
 	}
 	if body, ok := p.Body.(*sql.Statement); ok {
-		return e.planSQL(ctx, p.Text, p.Session, body.Hints)
+		return e.planSQL(ctx, p.Settings, p.Text, p.Session, body.Hints)
 	}
-	return e.planAlone(ctx, LanguageAuto, p.Text, p.Session)
+	return e.planAlone(ctx, p.Settings, LanguageAuto, p.Text, p.Session)
+}
+
+// personalize plans a statement again for its user if it asks who that is. Outside the PostgreSQL port, statements are
+// planned without a session, and all clients share the prepared ones.
+func (e *Engine) personalize(ctx context.Context, s *Session, p *plan.Plan) (*plan.Plan, error) {
+	body, ok := p.Body.(*sql.Statement)
+	if !ok || !body.Personal || p.Settings != nil || s.Identity == "" {
+		return p, nil
+	}
+	return e.planSQL(ctx, &settings.Session{User: s.Identity, Database: settings.DefaultDatabase}, p.Text, p.Session, body.Hints)
 }
 
 // Run runs a plan of PlanSQL.

@@ -4,7 +4,6 @@ package sql
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -14,6 +13,7 @@ import (
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/query/sqlstate"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -36,6 +36,7 @@ type Statement struct {
 	Insert           *plan.Plan // takes each row; nil: they are the result
 	Steps            []string   // of CREATE TABLE … AS: the statements to run in its place
 	Views            []string   // the definitions of those that it reads
+	Personal         bool       // it depends on more of its session than settings.Session.Shared
 
 	columns []*operators.Expr // all, by their numbers
 }
@@ -76,6 +77,7 @@ type binder struct {
 func newBinder(text string, s *plan.Schema, keyspace string) *binder {
 	b := &binder{Statement: &Statement{}, schema: s, source: text, loose: map[*operators.Expr]bool{}, readers: map[*operators.Shared]int{}}
 	b.plan = &plan.Plan{Body: b.Statement, Kind: "SELECT", Catalog: s.Catalog, Session: keyspace, Qualified: true, Text: text}
+	b.plan.Settings = s.Settings
 	return b
 }
 
@@ -89,7 +91,9 @@ func Prepare(text string, parsed *syntax.Statement, s *plan.Schema, keyspace str
 		return nil, plan.MemoryError(failed)
 	}
 	if err != nil {
-		return nil, wire.Errorf(wire.CodeInvalid, "%v", &syntax.Error{Source: text, At: min(b.at, len(text)), Message: err.Error()})
+		placed := wire.From(wire.CodeInvalid, err)
+		placed.Message = (&syntax.Error{Source: text, At: min(b.at, len(text)), Message: err.Error()}).Error()
+		return nil, placed
 	}
 	return b.plan, nil
 }
@@ -158,7 +162,7 @@ func PlanCQL(text string, s *plan.Schema, keyspace string) *plan.Plan {
 		p, err = plan.Prepare(parsed, s, keyspace)
 	}
 	if err != nil {
-		operators.Fail(errors.New(Unplaced(messageOf(err))))
+		operators.FailAs(sqlstate.Of(err), "%s", Unplaced(messageOf(err)))
 	}
 	return p
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/settings"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -51,6 +52,8 @@ func (b *binder) defined(keyspace string, st *syntax.Statement) relation {
 	defer func(session string, qualified bool, within []string) {
 		b.plan.Session, b.plan.Qualified, b.within = session, qualified, within
 	}(b.plan.Session, b.plan.Qualified, b.within)
+	defer func(s *settings.Session) { b.schema.Settings = s }(b.schema.Settings)
+	b.schema.Settings = withoutPath(b.schema.Settings)
 	b.plan.Session, b.within = keyspace, append(b.within, name)
 	r := b.query(st.Query, &scope{})
 	b.at = st.View.At
@@ -59,13 +62,13 @@ func (b *binder) defined(keyspace string, st *syntax.Statement) relation {
 
 // view gives the rows of a view; false: f names none.
 func (b *binder) view(f *syntax.From) (relation, bool) {
-	keyspace := cmp.Or(f.Keyspace, b.plan.Session)
+	keyspace := b.keyspaceOf(f.Keyspace, f.Name)
 	if b.schema.Catalog.SQLView(keyspace, f.Name) == "" {
 		return relation{}, false
 	}
 	r, err := b.stored(b.schema.Catalog.Keyspaces[keyspace], f.Name)
 	if b.at = f.At; err != nil {
-		operators.Failf("in view %s.%s: %v", keyspace, f.Name, err)
+		operators.Failf("in view %s.%s: %w", keyspace, f.Name, err)
 	}
 	b.plan.Qualified = b.plan.Qualified && f.Keyspace != ""
 	return r, true

@@ -35,6 +35,8 @@ type Error struct {
 	Code    ErrorCode
 	Message string
 
+	State, Hint string // for the PostgreSQL port: the SQLSTATE, if it is more exact than Code, and advice
+
 	Consistency        uint16 // Unavailable, timeouts, failures
 	Required, Alive    int32  // Unavailable
 	Received, BlockFor int32  // timeouts, failures

@@ -13,6 +13,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/settings"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/budget"
 	"github.com/nodedb/nodedb/vnodes/limits"
@@ -40,6 +41,8 @@ type Schema struct {
 	Catalog *schema.Catalog
 	System  map[string]*schema.Keyspace
 	Memory  *budget.Meter // what planning is charged to; nil: it has no limit
+
+	Settings *settings.Session // nil: the defaults
 }
 
 // Keyspace finds a keyspace of either kind.
@@ -78,6 +81,8 @@ type Plan struct {
 	Catalog *schema.Catalog
 	// Session is the keyspace the names were resolved in.
 	Session string
+	// Settings are those of the session that it was planned for; nil: the defaults.
+	Settings *settings.Session
 	// Qualified says that every table has its keyspace before its name: the statement means the same after USE.
 	Qualified bool
 	// Text is the statement's. Page states are tied to its hash (HashIn).
@@ -104,6 +109,9 @@ func (p *Plan) Valid(s *Schema) bool {
 	if p.Catalog == s.Catalog {
 		return true
 	}
+	if p.Settings != nil && len(p.Settings.Path) > 1 && !p.Qualified {
+		return false // a new table may hide one that is later on the search path
+	}
 	switch p.Body.(type) {
 	case *Change, *Access, *Nothing, SQL:
 		return false // types and tables it looked at may be others now
@@ -129,6 +137,7 @@ func (p *Plan) Valid(s *Schema) bool {
 func Prepare(parsed *cql.Parsed, s *Schema, keyspace string) (*Plan, error) {
 	p := &Plan{Kind: parsed.Statement.Kind(), Catalog: s.Catalog, Session: keyspace, Qualified: cql.Qualified(parsed.Statement), Markers: make([]ColumnSpec, len(parsed.Markers)),
 		Places: make([]MarkerPlace, len(parsed.Markers))}
+	p.Settings = s.Settings
 	c := &compiler{schema: s, keyspace: keyspace, plan: p}
 	err := c.statement(parsed.Statement)
 	for _, list := range [][]ColumnSpec{p.Markers, p.Columns} {
@@ -250,7 +259,7 @@ type compiler struct {
 func (c *compiler) lookup(n cql.Name) (*schema.Table, error) {
 	ks := n.Keyspace
 	if ks == "" {
-		ks = c.keyspace
+		ks = c.schema.Resolve(c.keyspace, n.Name)
 	}
 	if ks == "" {
 		return nil, at(n, noKeyspace)

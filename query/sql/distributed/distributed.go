@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/guardrails"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sqlstate"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/budget"
@@ -151,5 +152,5 @@ func wireError(err error) *wire.Error {
 	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
 		return wire.Errorf(wire.CodeServer, "The request was cancelled or timed out before it completed: %v", err)
 	}
-	return wire.Errorf(wire.CodeInvalid, "%v", err)
+	return wire.From(wire.CodeInvalid, sqlstate.Default(sqlstate.DataException, err))
 }

@@ -57,7 +57,10 @@ func (r *Runner) newQuery(p *plan.Plan, t terms) *query {
 }
 
 func (q *query) newRun(ctx context.Context) *operators.Run {
-	return &operators.Run{Ctx: ctx, Pool: q.Pool, Params: q.terms.Values, Now: time.UnixMilli(q.terms.Millis), Source: q, Analyze: q.Analyze, Pace: q.workers.newPace()}
+	return &operators.Run{
+		Ctx: ctx, Pool: q.Pool, Params: q.terms.Values, Now: time.UnixMilli(q.terms.Millis), Session: q.plan.Settings,
+		Source: q, Analyze: q.Analyze, Pace: q.workers.newPace(),
+	}
 }
 
 // run gives the result, batch by batch, with its columns in their order.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/settings"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
@@ -34,6 +35,7 @@ type request struct {
 	Task           *task
 	Text, Keyspace string
 	Hints          []*types.Type
+	Settings       *settings.Session
 	Fingerprint    uint64
 	Terms          terms
 	Small          []smallInput // of the task's join, one for each of its inputs; nil: the node is believed to have them
@@ -51,9 +53,18 @@ type answer struct {
 	Lacks  bool // the join's small inputs: nothing was done
 }
 
+// settingsOf returns what a replica needs of the session to plan and run a statement as its coordinator does.
+func settingsOf(p *plan.Plan) *settings.Session {
+	if p.Body.(*sql.Statement).Personal {
+		return p.Settings
+	}
+	return p.Settings.Shared()
+}
+
 // fingerprint is the same on two nodes that have planned alike.
 func (r *Runner) fingerprint(p *plan.Plan) uint64 {
-	b := fmt.Appendf(nil, "%q %d %v", r.Release, p.Hash, p.Markers)
+	b := fmt.Appendf(nil, "%q %d %d %v", r.Release, sql.Semantics, p.Hash, p.Markers)
+	b = settingsOf(p).AppendKey(b)
 	for _, t := range p.Tables {
 		b = fmt.Append(b, t.ID, t.Epoch)
 	}
@@ -92,6 +103,7 @@ func (r *Runner) call(ctx context.Context, to *vnodes.Node, req *request, timeou
 // there runs a task on another node.
 func (s *scan) there(ctx context.Context, n *vnodes.Node, t *task) (outcome, error) {
 	req := &request{Task: t, Text: s.plan.Text, Keyspace: s.plan.Session, Hints: s.Hints, Fingerprint: s.fingerprint(s.plan), Terms: s.terms}
+	req.Settings = settingsOf(s.plan)
 	var a *answer
 	var err error
 	if t.Join == nil {
@@ -249,7 +261,9 @@ func (r *Runner) planFor(ctx context.Context, req *request) *plan.Plan {
 	if err != nil {
 		operators.Fail(err)
 	}
+	operators.Check(req.Settings.Check())
 	names := r.exec.Schema()
+	names.Settings = req.Settings
 	names.Memory = budget.NewMeter(ctx, nil) // released with the account
 	names.Memory.Watch(ctx)
 	operators.Check(names.Memory.Charge(len(req.Text)))

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/nodedb/nodedb/query/settings"
 	"github.com/nodedb/nodedb/vnodes/budget"
 )
 
@@ -41,10 +42,11 @@ type Run struct {
 	Pool     *Pool
 	Params   [][]byte
 	Now      time.Time
-	Source   any  // for the caller's own operators
-	Analyze  bool // rows and times are noted
-	MaxPairs int  // of rows that joins may try; 0: any number
-	Pace     Pace // nil: it never rests
+	Session  *settings.Session // nil: the defaults
+	Source   any               // for the caller's own operators
+	Analyze  bool              // rows and times are noted
+	MaxPairs int               // of rows that joins may try; 0: any number
+	Pace     Pace              // nil: it never rests
 
 	used, peak int64
 	pairs      int
