@@ -46,6 +46,10 @@ func (t *Type) appendJSON(dst, value []byte, style jsonStyle) []byte {
 		}
 	}
 	switch t.Kind {
+	case JSON:
+		if t.Validate(value) == nil {
+			return appendDocument(dst, value)
+		}
 	case Boolean:
 		return appendBool(dst, value, literal)
 	case Timestamp:
@@ -188,6 +192,9 @@ func (t *Type) fromJSON(raw []byte) ([]byte, error) {
 	raw = trimJSON(raw)
 	if raw[0] == 'n' {
 		return nil, nil
+	}
+	if t.Kind == JSON {
+		return parseDocument(string(raw))
 	}
 	if t.Kind.scalar() == nil && t.Kind != Custom {
 		return t.nestedFromJSON(raw)

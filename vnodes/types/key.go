@@ -109,6 +109,8 @@ func (t *Type) appendKey(dst, b []byte) ([]byte, error) {
 		return appendDecimalKey(dst, b), nil
 	case List, Set, Map, Tuple, UDT, Vector:
 		return t.appendNestedKey(dst, b)
+	case JSON:
+		return dst, t.valueError("it cannot be part of a key")
 	}
 	return appendBytesKey(dst, b), nil
 }

@@ -131,6 +131,8 @@ func (p *nameParser) parse(depth int) (*Type, error) {
 	switch p.token {
 	case "frozen":
 		return p.parseFrozen(depth)
+	case "json", "jsonb":
+		return p.jsonOrUser(p.token)
 	case "list", "set", "map", "tuple", "vector":
 		if word := p.token; p.peek("<") {
 			return p.parseGeneric(word, depth)

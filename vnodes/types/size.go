@@ -1,5 +1,7 @@
 package types
 
+import "github.com/nodedb/nodedb/vnodes/types/jsontree"
+
 // This file estimates what a type or value expands to, so that callers can charge for it or refuse it beforehand.
 
 // Limits of a type with its user types written out. They apply to new schema changes and to statements, not to Parse,
@@ -101,6 +103,9 @@ func (t *Type) padded(b []byte) (elements, size int) {
 
 // ParseBytes estimates the memory that FromJSON or ParseText needs for a text.
 func ParseBytes[T ~string | ~[]byte](t *Type, text T) int {
+	if t.Kind == JSON {
+		return jsontree.ParseBytes(text)
+	}
 	if len(t.Elems) == 0 {
 		return 2 * len(text)
 	}
@@ -135,6 +140,8 @@ func (t *Type) TextBytes(b []byte) int {
 		return quotedBytes(b)
 	case len(t.Elems) == 0 && (t.Kind == Blob || t.Kind == Custom):
 		return 4 + 2*len(b)
+	case t.Kind == JSON:
+		return documentTextBytes(b)
 	case t.Kind == Duration:
 		return 96
 	case len(t.Elems) == 0:

@@ -38,6 +38,10 @@ func (t *Type) appendStyled(dst, b []byte, st style) []byte {
 		return t.appendNested(dst, b, st)
 	case len(b) == 0:
 		return appendEmpty(dst, s.name, st)
+	case t.Kind == JSON && st == plain:
+		return appendDocument(dst, b)
+	case t.Kind == JSON:
+		return appendQuoted(dst, appendDocument(nil, b))
 	case s.quoted && st != plain:
 		return append(t.appendScalar(append(dst, '\''), b, st), '\'')
 	}
@@ -209,6 +213,8 @@ func (t *Type) parseScalar(s string) (b []byte, err error) {
 		return u[:], t.Validate(u[:])
 	case Inet:
 		return parseInet(s)
+	case JSON:
+		return parseDocument(s)
 	case Varint:
 		v, err := ParseVarint(s)
 		if err != nil {

@@ -1,5 +1,5 @@
 // Package types owns CQL types and their value codecs: binary, text, JSON, and the order-preserving encoding of keys. Values are
-// always CQL binary-protocol bytes; a nil slice is null. It imports nothing of nodedb. Start reading at Type.
+// CQL binary-protocol bytes, except those of json (document.go); a nil slice is null. It imports only jsontree. Start reading at Type.
 package types
 
 import (
@@ -39,6 +39,7 @@ const (
 	UDT       Kind = 0x0030
 	Tuple     Kind = 0x0031
 	Vector    Kind = 0x8001 // on the wire a Custom with Cassandra's VectorType class name
+	JSON      Kind = 0x8002 // on the wire a Varchar
 )
 
 // Type is a CQL type. Scalars are shared values; compare with Equal.
@@ -134,6 +135,9 @@ func (k Kind) scalar() *scalar {
 	if int(k) < len(scalars) && scalars[k].typ != nil {
 		return &scalars[k]
 	}
+	if k == JSON {
+		return &jsonScalar
+	}
 	return nil
 }
 
@@ -197,6 +201,17 @@ func (t *Type) Freeze() *Type {
 func NewList(elem *Type, frozen bool) *Type {
 	return &Type{Kind: List, Frozen: frozen, Elems: []*Type{elem}}
 }
+
+// arrayName is the Name of a list that is an array.
+const arrayName = "array"
+
+// NewArray makes the type of an array of SQL: a frozen list that may hold null elements. No column has this type.
+func NewArray(elem *Type) *Type {
+	return &Type{Kind: List, Frozen: true, Elems: []*Type{elem.Freeze()}, Name: arrayName}
+}
+
+// IsArray reports whether NewArray made the type.
+func (t *Type) IsArray() bool { return t.Kind == List && t.Name == arrayName }
 
 // NewSet makes a set type.
 func NewSet(elem *Type, frozen bool) *Type {

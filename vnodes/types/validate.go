@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"math"
 	"unicode/utf8"
+
+	"github.com/nodedb/nodedb/vnodes/types/jsontree"
 )
 
 // Validate checks that b is a value of the type, exactly. Nil is valid (null).
@@ -62,6 +64,10 @@ func (t *Type) validateScalar(b []byte) error {
 	case Duration:
 		_, err := DecodeDuration(b)
 		return err
+	case JSON:
+		if err := jsontree.Validate(string(b)); err != nil {
+			return t.valueError("%v", err)
+		}
 	}
 	return nil
 }
@@ -73,7 +79,7 @@ func (t *Type) validateNested(b []byte) error {
 	case len(t.Elems) == 0 && t.Kind != Tuple && t.Kind != UDT:
 		return t.valueError("the type has no element types")
 	}
-	nulls := t.Kind == Tuple || t.Kind == UDT
+	nulls := t.Kind == Tuple || t.Kind == UDT || t.IsArray()
 	it := t.Elements(b)
 	for it.Next() {
 		v := it.Value()
@@ -107,6 +113,8 @@ func (t *Type) Compare(a, b []byte) int {
 		return compareVarint(a, b)
 	case Decimal:
 		return compareDecimal(a, b)
+	case JSON:
+		return jsontree.Compare(jsontree.Root(string(a)), jsontree.Root(string(b)))
 	case UUID, Timeuuid:
 		if len(a) < 16 || len(b) < 16 {
 			return bytes.Compare(a, b)

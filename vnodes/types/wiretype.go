@@ -32,6 +32,8 @@ func (t *Type) AppendWireType(dst []byte, version int) []byte {
 	switch {
 	case t.Kind == Custom:
 		return appendShortString(append(dst, 0, 0), t.Name)
+	case t.Kind == JSON:
+		return VarcharType.AppendWireType(dst, version)
 	case t.Kind == Vector, version < newestTypes && version < wireSince[t.Kind]:
 		return appendShortString(append(dst, 0, 0), t.ClassName())
 	}
@@ -100,7 +102,7 @@ func (r *optionReader) option(depth int) (*Type, error) {
 	if err != nil {
 		return nil, err
 	}
-	if s := Kind(id).scalar(); s != nil {
+	if s := Kind(id).scalar(); s != nil && Kind(id) != JSON {
 		return s.typ, nil
 	}
 	t := &Type{Kind: Kind(id)}
