@@ -8,7 +8,7 @@ import (
 // Protocol versions. They also number the formats of metadata entries (gossip/metalog/version.go).
 const (
 	// Version is the protocol version of this release.
-	Version = 11
+	Version = 12
 	// FirstGatedVersion is the first version whose verbs wait for the cluster version. An older verb is always sent,
 	// and a node that lacks it answers CodeNoHandler.
 	FirstGatedVersion = 10

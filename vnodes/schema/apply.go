@@ -157,7 +157,7 @@ func (e *edit) createKeyspace() (Target, error) {
 	durable := e.ch.Durable == nil || *e.ch.Durable
 	e.next.Keyspaces[name] = &Keyspace{
 		Name: name, Class: class, Options: maps.Clone(e.ch.Replication), Replication: rep, DurableWrites: durable,
-		Tables: map[string]*Table{}, Types: map[string]*types.Type{}, Epoch: e.next.Epoch,
+		Tables: map[string]*Table{}, Types: map[string]*types.Type{}, Epoch: e.next.Epoch, SQL: e.ch.sql().Schema,
 	}
 	return Target{"CREATED", "KEYSPACE", name, "", ""}, nil
 }
@@ -269,6 +269,9 @@ func (e *edit) dropKeyspace() (Target, error) {
 			return Target{}, nil
 		}
 		return Target{}, missing("Keyspace '%s' doesn't exist", name)
+	}
+	if err := e.checkEmpty(e.next.Keyspaces[name]); err != nil {
+		return Target{}, err
 	}
 	delete(e.next.Keyspaces, name)
 	return Target{"DROPPED", "KEYSPACE", name, "", ""}, nil

@@ -256,6 +256,8 @@ func (c *Catalog) follow(ch *Change) *Roles {
 		}
 	case DropFunction:
 		e.forget(ch.More.Function.Resource(ch.Keyspace)[0])
+	case AlterTable:
+		e.followRename(ch)
 	case DropTable, DropView:
 		e.forget(TableResource(ch.Keyspace, ch.Name)[0])
 	}

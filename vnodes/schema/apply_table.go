@@ -32,13 +32,14 @@ func (e *edit) createTable() (Target, error) {
 		return Target{}, invalid("There are %d tables already, which is the limit", MaxTables)
 	}
 	t := &Table{Keyspace: k.Name, Name: name, ID: e.ch.ID, Epoch: e.next.Epoch, Options: TableOptions{GCGraceSeconds: DefaultGCGrace}, Compact: e.ch.More.Compact}
+	t.SQL = k.SQL
 	if err := t.Options.create(e.ch.Options, &t.ID); err != nil {
 		return Target{}, err
 	}
 	if err := e.addColumns(k, t); err != nil {
 		return Target{}, err
 	}
-	if err := cmp.Or(t.checkCreated(), t.checkCompact()); err != nil {
+	if err := cmp.Or(t.checkCreated(), t.checkCompact(), t.checkHidden()); err != nil {
 		return Target{}, err
 	}
 	if e.idTaken(t.ID) {
@@ -65,7 +66,7 @@ func (e *edit) idTaken(id [16]byte) bool {
 // addColumns puts a new table's columns into their lists.
 func (e *edit) addColumns(k *Keyspace, t *Table) error {
 	seen := map[string]bool{}
-	for _, d := range e.ch.Columns {
+	for i, d := range e.ch.Columns {
 		if seen[d.Name] {
 			return about(d.Name, invalid("Duplicate column '%s' declaration for table '%s'", d.Name, t.Name))
 		}
@@ -75,6 +76,11 @@ func (e *edit) addColumns(k *Keyspace, t *Table) error {
 			return about("TYPE "+d.Name, err)
 		}
 		c := &Column{Name: d.Name, Kind: d.Kind, Position: -1, Type: ct, Rules: e.rulesOf(d.Name)}
+		if e.ch.More.SQL != nil {
+			if err := e.declare(c, i+1); err != nil {
+				return err
+			}
+		}
 		switch d.Kind {
 		case PartitionKey, Clustering:
 			c.Position, c.Desc = d.Position, d.Desc && d.Kind == Clustering
@@ -215,11 +221,15 @@ func (e *edit) alterTable() (Target, error) {
 	}
 	t := old.rebuilt(e.next.Epoch, func(*Column) {})
 	t.Options.Extra = maps.Clone(t.Options.Extra)
-	for _, step := range []func(*Keyspace, *Table) error{e.alterCompact, e.alterRules, e.add, e.drop, e.rename, e.alterOptions} {
+	steps := []func(*Keyspace, *Table) error{e.alterCompact, e.alterRules, e.add, e.drop, e.rename, e.alterOptions, e.alterDeclared}
+	for _, step := range steps {
 		if err := step(k, t); err != nil {
 			return Target{}, err
 		}
 		t.Index()
+	}
+	if e.ch.sql().RenameTo != "" {
+		return e.renameTable(k, t)
 	}
 	if bytes.Equal(t.at(old.Epoch).append(nil, catalogVersion), old.append(nil, catalogVersion)) {
 		return Target{}, nil // ADD IF NOT EXISTS of what is there, an option that has this value already …
@@ -244,6 +254,9 @@ func (e *edit) add(k *Keyspace, t *Table) error {
 			return invalid("Table '%s' has had %d columns, which is the limit: create a new one", t.Name, maxColumnID)
 		}
 		c := &Column{Name: d.Name, ID: t.NextColumn, Kind: d.Kind, Position: -1, Type: ct, Rules: e.rulesOf(d.Name)}
+		if err := e.declare(c, t.nextOrder()); err != nil {
+			return err
+		}
 		if kept, err := t.readd(c); err != nil {
 			return about(d.Name, err)
 		} else if !kept {
@@ -314,7 +327,11 @@ func (e *edit) rename(_ *Keyspace, t *Table) error {
 			}
 			return about(p[0], invalid("Undefined column name %s in table %s.%s; it has %s", p[0], t.Keyspace, t.Name, t.columnNames()))
 		}
-		if c.Kind != PartitionKey && c.Kind != Clustering {
+		if e.ch.sql().RenameAny {
+			if err := t.prepareRename(c, p[1]); err != nil {
+				return err
+			}
+		} else if c.Kind != PartitionKey && c.Kind != Clustering {
 			return about(p[0], invalid("Cannot rename non PRIMARY KEY column %s", p[0]))
 		}
 		if _, ok := t.Column(p[1]); ok {

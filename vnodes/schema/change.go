@@ -18,11 +18,14 @@ import (
 //
 // Version 5 has the same layout. It is that of views of SQL, and of an index of words, to which older nodes would give other entries. So has 6, that of the options in lookup.go.
 // So has 7, that of a DROP of columns with its timestamp.
-const changeVersion = 7
+// So has 8, that of More.SQL.
+const changeVersion = 8
 
 // Version is the first byte of the change's bytes.
 func (c *Change) Version() byte {
 	switch {
+	case c.More.SQL != nil:
+		return 8
 	case c.More.Drop != nil:
 		return 7
 	case hasSQLOption(c.Options):

@@ -16,7 +16,11 @@ func (k *Keyspace) Create() string {
 	for _, o := range slices.Sorted(maps.Keys(k.Options)) {
 		fmt.Fprintf(&b, ", %s: %s", types.QuoteString(o), types.QuoteString(k.Options[o]))
 	}
-	fmt.Fprintf(&b, "}  AND durable_writes = %t;", k.DurableWrites)
+	fmt.Fprintf(&b, "}  AND durable_writes = %t", k.DurableWrites)
+	if k.SQL {
+		b.WriteString(" AND " + SQLSchemaOption + " = true")
+	}
+	b.WriteString(";")
 	return b.String()
 }
 
@@ -75,7 +79,13 @@ var printed = slices.SortedFunc(maps.Keys(options), func(a, b string) int {
 
 // Create is the CREATE TABLE statement, as DESCRIBE prints it; with internals it names the table's id too. A virtual
 // table's is a comment.
-func (t *Table) Create(internals bool) string {
+func (t *Table) Create(internals bool) string { return t.create(internals, t.UsesSQL()) }
+
+// CreateInOrder is Create with the columns in their declared order. Create lists those of a plain CQL table as
+// Cassandra does.
+func (t *Table) CreateInOrder() string { return t.create(false, t.hasDeclared()) }
+
+func (t *Table) create(internals, inOrder bool) string {
 	var b strings.Builder
 	if t.View != nil {
 		t.createView(&b)
@@ -90,7 +100,7 @@ func (t *Table) Create(internals bool) string {
 		b.WriteString("CREATE TABLE ")
 	}
 	fmt.Fprintf(&b, "%s.%s (\n", types.QuoteName(t.Keyspace), types.QuoteName(t.Name))
-	t.createColumns(&b, nil)
+	t.createColumns(&b, nil, inOrder)
 	if t.Virtual {
 		fmt.Fprintf(&b, ") WITH %scomment = %s;\n*/", t.createOrder(), types.QuoteString(t.Options.Comment))
 		return b.String()
@@ -128,11 +138,15 @@ func (t *Table) createOptions(b *strings.Builder, internals bool) string {
 }
 
 // createColumns writes the columns and the key. dropped, if any, are the definitions of the columns in t.Dropped.
-func (t *Table) createColumns(b *strings.Builder, dropped []string) {
+func (t *Table) createColumns(b *strings.Builder, dropped []string, inOrder bool) {
 	// Without a clustering key and with one partition key column the key is told in its line.
 	single := len(t.PartitionKey) == 1 && len(t.Clustering) == 0
 	var list []string
-	for _, c := range slices.Concat(t.PartitionKey, t.Clustering, singleFirst(t.Statics), singleFirst(t.Regulars)) {
+	columns := slices.Concat(t.PartitionKey, t.Clustering, singleFirst(t.Statics), singleFirst(t.Regulars))
+	if inOrder {
+		columns = t.inOrder()
+	}
+	for _, c := range columns {
 		if definition := c.definition(single && c.Kind == PartitionKey); !slices.Contains(dropped, definition) {
 			list = append(list, definition)
 		}
@@ -153,6 +167,7 @@ func (c *Column) definition(primaryKey bool) string {
 	if c.Kind == Static {
 		b.WriteString(" static")
 	}
+	c.createDeclaration(&b)
 	c.createMask(&b)
 	if primaryKey {
 		b.WriteString(" PRIMARY KEY")

@@ -163,6 +163,9 @@ func (t *Table) createWithDropped() string {
 		if exists && c.Kind < Static {
 			continue // a key column was renamed to it
 		}
+		if exists && t.UsesSQL() && c.HiddenUpTo == nil {
+			continue // adding it again would change its place, and no cell depends on the record
+		}
 		fmt.Fprintf(&alter, "\nALTER TABLE %s DROP %s USING TIMESTAMP %d;", name, types.QuoteName(d.Name), d.Timestamp)
 		if exists {
 			last = append(last, c.definition(false))
@@ -176,7 +179,7 @@ func (t *Table) createWithDropped() string {
 		last = append(last, definition)
 	}
 	fmt.Fprintf(&create, "CREATE TABLE %s (\n", name)
-	t.createColumns(&create, last)
+	t.createColumns(&create, last, t.UsesSQL())
 	create.WriteString(")")
 	return t.createOptions(&create, true) + alter.String()
 }

@@ -21,6 +21,7 @@ type More struct {
 	SetMask   bool          // AlterTable: its mask is replaced
 	SetChecks bool          // AlterTable: its checks are
 	Drop      *Drop         `msgpack:",omitempty"` // AlterTable, from version 7 on
+	SQL       *SQLChange    `msgpack:",omitempty"` // from version 8 on
 }
 
 // ColumnRules are the rules of a column by its name.

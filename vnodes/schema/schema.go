@@ -103,7 +103,9 @@ type Column struct {
 	Position int // in the partition key or the clustering key; -1 else
 	Type     *types.Type
 	Desc     bool // clustering order
+	Order    int  // 1.. as declared, with gaps where columns were dropped; 0 in tables from before protocol version 12
 	Rules
+	Declaration
 	// HiddenUpTo is set if the column was dropped USING TIMESTAMP and added again: cells up to it don't count.
 	HiddenUpTo *int64
 }
@@ -128,6 +130,8 @@ type Table struct {
 	Compact      bool            // WITH COMPACT STORAGE: a row is there as long as one of its values is
 	Views        []*View         // by name
 	Dropped      []DroppedColumn // by name
+	SQL          bool            // its keyspace's
+	ReadOnly     bool            // while its rows are copied to a table with another key
 
 	// Of a view, which is in no keyspace's Tables (View.Of); else nil.
 	Base *Table
@@ -136,6 +140,7 @@ type Table struct {
 	byName map[string]*Column // nil until index
 	byID   []*Column          // nil where there is none
 
+	declared  []*Column // nil if it is Columns
 	hidden    row.Hidden
 	spellings bool
 }
@@ -199,6 +204,7 @@ func (t *Table) Index() *Table {
 	t.Columns = slices.Concat(t.PartitionKey, t.Clustering, t.Statics, t.Regulars)
 	t.byName = make(map[string]*Column, len(t.Columns))
 	t.byID = nil
+	t.indexDeclared()
 	t.hidden = HiddenOf(t.Columns)
 	t.spellings = slices.ContainsFunc(t.Clustering, func(c *Column) bool { return hasSpellings(c.Type) })
 	for _, c := range t.Columns {
@@ -225,6 +231,7 @@ type Keyspace struct {
 	Tables        map[string]*Table
 	Types         map[string]*types.Type // user types
 	Functions     []*Function            // and aggregates, by signature
+	SQL           bool                   // made by CREATE SCHEMA: PostgreSQL's meanings hold
 	SQLViews      map[string]string      // definitions, by name
 	Epoch         uint64
 }

@@ -22,7 +22,7 @@ import (
 //	column:   | name | id | kind | position+1 | desc | type |
 //	index:    | name | storage id | column | target | using | options map |
 //
-// The first byte is the version: 8, laid out as 6, where a table has records of dropped columns.
+// The first byte is the version: 9 where there is what declared.go has. 8, laid out as 6, where a table has records of dropped columns.
 // 7, laid out as 6, where a table has an option of lookup.go. 6 where there are views of SQL: a map of them follows the functions of each keyspace.
 // 5 where there is what more.go has: then a table ends with | 1 | tableMore | or | 0 |, and a keyspace with its functions.
 // 4 where there are roles (Roles.append has their bytes), which are missing below it. 3 where replicas move because of a change of replication; below it keyspaces have no former. 1 where no table has an index, and then
@@ -30,7 +30,7 @@ import (
 //
 // Lists are a count and their members by name, columns in the order of SELECT *. The Version is not written: it is a
 // hash of these bytes without the roles, which are nothing that drivers have to read again.
-const catalogVersion = 8
+const catalogVersion = 9
 
 // Append writes the whole catalog (versioned, canonical); DecodeCatalog reads it. For the metadata log's snapshots.
 func (c *Catalog) Append(dst []byte) []byte {
@@ -53,6 +53,9 @@ func (c *Catalog) appendKeyspaces(dst []byte, version byte) []byte {
 }
 
 func (c *Catalog) version() byte {
+	if c.hasDeclared() {
+		return 9
+	}
 	for _, k := range c.Keyspaces {
 		for _, t := range k.Tables {
 			if len(t.Dropped) > 0 {
@@ -121,6 +124,9 @@ func (k *Keyspace) append(dst []byte, version byte) []byte {
 	if version >= 6 {
 		dst = appendMap(dst, k.SQLViews)
 	}
+	if version >= 9 {
+		dst = appendBool(dst, k.SQL)
+	}
 	return dst
 }
 
@@ -156,6 +162,9 @@ func (t *Table) append(dst []byte, version byte) []byte {
 		if dst = appendBool(dst, some); some {
 			dst = appendPacked(dst, &m)
 		}
+	}
+	if version >= 9 {
+		dst = t.appendDeclared(dst)
 	}
 	return dst
 }
@@ -217,6 +226,9 @@ func (r *reader) keyspace(version byte) *Keyspace {
 		if version >= 5 {
 			r.tableMore(t)
 		}
+		if version >= 9 {
+			r.declared(t)
+		}
 		k.Tables[t.Name] = t
 	}
 	if version >= 5 {
@@ -224,6 +236,12 @@ func (r *reader) keyspace(version byte) *Keyspace {
 	}
 	if version >= 6 {
 		k.SQLViews = r.stringMap("views")
+	}
+	if version >= 9 {
+		k.SQL = r.bool("SQL schema")
+		for _, t := range k.Tables {
+			t.SQL = k.SQL
+		}
 	}
 	return k
 }

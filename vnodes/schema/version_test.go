@@ -24,7 +24,10 @@ var (
 )
 
 // laterFields has, for each field that was added since, a change that uses it.
-var laterFields = map[string]*Change{"More.Drop": {Op: AlterTable, More: More{Drop: &Drop{}}}}
+var laterFields = map[string]*Change{
+	"More.Drop": {Op: AlterTable, More: More{Drop: &Drop{}}},
+	"More.SQL":  {Op: CreateTable, More: More{SQL: &SQLChange{}}},
+}
 
 func TestNewSchemaFeaturesHaveANewVersion(t *testing.T) {
 	later := map[string]*Change{}
