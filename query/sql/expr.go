@@ -72,10 +72,10 @@ func (k *block) name(e *syntax.Expr) *operators.Expr {
 			return k.expr(all[i].Expr)
 		}
 	}
-	if _, ok := forms[name]; !ok || !strings.HasPrefix(name, "current_") {
+	if !slices.Contains(bareFunctions, name) {
 		k.scope.unknown(e.Path)
 	}
-	return k.function(name)
+	return k.call(&syntax.Expr{Kind: syntax.Call, At: e.At, End: e.End, Text: name})
 }
 
 func (k *block) cast(e *syntax.Expr, args []*operators.Expr) *operators.Expr {
@@ -96,6 +96,10 @@ func (k *block) cast(e *syntax.Expr, args []*operators.Expr) *operators.Expr {
 }
 
 func (k *block) call(e *syntax.Expr) *operators.Expr {
+	e = positional(e)
+	if x := k.construct(e); x != nil {
+		return x
+	}
 	name := cmp.Or(synonyms[e.Text], e.Text)
 	_, isForm := forms[name]
 	_, isWindow := operators.WindowArgs[name]

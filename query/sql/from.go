@@ -1,13 +1,11 @@
 package sql
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
-	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 func (b *binder) from(f *syntax.From, s *scope) relation {
@@ -19,9 +17,11 @@ func (b *binder) from(f *syntax.From, s *scope) relation {
 	}
 	b.at = f.At
 	switch b.countPart(); {
+	case f.Sample != nil:
+		operators.FailAs("0A000", "TABLESAMPLE is not supported")
 	case f.Query != nil:
 		return b.query(f.Query, s).named(f)
-	case f.Call != nil:
+	case f.Calls != nil:
 		return b.expand(relation{node: &operators.One{}}, f, s)
 	}
 	for _, d := range slices.Backward(s.with) {
@@ -50,31 +50,9 @@ func (b *binder) table(f *syntax.From) relation {
 	return r
 }
 
-// expand is a function in FROM, which sees the tables before it.
-func (b *binder) expand(left relation, f *syntax.From, s *scope) relation {
-	k := b.newBlock(left, s)
-	args := k.exprs(f.Call.Args)
-	t := args[0].Type
-	switch b.at = f.At; {
-	case f.Name == "unnest" && len(args) == 1 && (t.Kind == types.List || t.Kind == types.Set):
-		t = t.Elems[0]
-	case f.Name == "generate_series":
-		if len(args) == 2 {
-			args = append(args, operators.Integer(1))
-		}
-		b.overload(f.Name, [][]*types.Type{{bigint, bigint, bigint}, {timestamp, timestamp, types.DurationType}}, args)
-		t = args[0].Type
-	default:
-		operators.Failf("the only functions allowed in FROM are unnest(list or set) and generate_series(first, last, step)")
-	}
-	as := b.column(cmp.Or(f.Alias, f.Name), t)
-	made := relation{fields: []field{{Expr: as, name: as.Name}}}.named(f)
-	return relation{&operators.Expand{Input: k.node, Args: args, As: as}, slices.Concat(left.fields, made.fields)}
-}
-
 func (b *binder) join(f *syntax.From, s *scope) relation {
 	left := b.from(f.Left, s)
-	if f.Right.Call != nil && f.Join == "inner" && f.Using == nil && !f.Natural {
+	if f.Right.Calls != nil && f.Join == "inner" && f.Using == nil && !f.Natural {
 		k := b.newBlock(b.expand(left, f.Right, s), s)
 		k.where(f.On)
 		return relation{k.node, k.scope.fields}

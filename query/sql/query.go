@@ -21,6 +21,8 @@ func (b *binder) query(q *syntax.Query, s *scope) (r relation) {
 		s.with = append(slices.Clip(s.with), b.define(f, q.Recursive, s.with))
 	}
 	switch {
+	case q.Ties:
+		operators.FailAs("0A000", "WITH TIES is not supported")
 	case q.Select != nil:
 		return b.selection(q, q.Select, b.from(q.Select.From, s), s)
 	case q.Values != nil:
@@ -160,5 +162,6 @@ func (b *binder) combine(q *syntax.Query, left, right relation) relation {
 	if q.Op == "except" {
 		times = b.function("-", counts...)
 	}
-	return relation{&operators.Expand{Input: g, Args: []*operators.Expr{one, times, one}, As: b.column("copy", bigint)}, r.fields[:n]}
+	copies, _ := b.repeated(g, times)
+	return relation{copies, r.fields[:n]}
 }

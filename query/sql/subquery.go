@@ -8,7 +8,9 @@ import (
 )
 
 func (k *block) subquery(e *syntax.Expr) *operators.Expr {
-	k.countPart()
+	if k.countPart(); e.Text == "array" {
+		operators.FailAs("0A000", "ARRAY(query) is not supported")
+	}
 	left, r := k.exprs(e.Args), k.query(e.Query, k.scope)
 	a, t := &operators.Apply{Sub: r.node, Test: e.Text}, boolean
 	switch k.at = e.At; {

@@ -22,6 +22,7 @@ var (
 var typeNames = map[string]string{
 	"integer": "int", "int2": "smallint", "int4": "int", "int8": "bigint", "oid": "bigint", "regclass": "bigint", "regtype": "bigint", "real": "float", "float4": "float", "float8": "double", "numeric": "decimal",
 	"bool": "boolean", "char": "text", "character": "text", "name": "text", "bytea": "blob", "timestamptz": "timestamp", "interval": "duration",
+	"timestamp without time zone": "timestamp", "timetz": "time", `"char"`: "text",
 }
 
 // sqlTypes are the SQL-only types, by their names in casts.

@@ -19,6 +19,7 @@ const (
 	blob
 	marker
 	unclosed // a text, name or comment
+	badEscape
 )
 
 type token struct {
@@ -27,17 +28,20 @@ type token struct {
 	at, end int
 }
 
+// operatorBytes are what operators are made of, besides the question mark: see parser.operator.
+const operatorBytes = "+-*/<>=~!@#%^&|"
+
 // patterns are tried in this order.
 var patterns = []struct {
 	kind tokenKind
 	*regexp.Regexp
 }{
 	{uuid, regexp.MustCompile(`^[[:xdigit:]]{8}(?:-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12}`)},
-	{word, regexp.MustCompile(`^[A-Za-z_]\w*`)},
+	{word, regexp.MustCompile(`^[\pL_][\pL\pM\w$]*`)},
 	{blob, regexp.MustCompile(`^0[xX]\w*`)},
 	{number, regexp.MustCompile(`^(?:\d+\.?\d*|\.\d+)(?:[eE][-+]\d)?\w*`)},
 	{marker, regexp.MustCompile(`^(?:\?|\$\d+|:[A-Za-z_]\w*)`)},
-	{symbol, regexp.MustCompile(`^(?:<[=>]|[>!]=|::|\|\||!?~\*?)`)},
+	{symbol, regexp.MustCompile(`^:[:=]`)},
 }
 
 // scan gives the first token from a place on.
@@ -47,29 +51,51 @@ func scan(source string, at int) token {
 	switch {
 	case s == "":
 		return token{end, "", at, at}
-	case s[0] == '\'' || s[0] == '"':
-		for i := 1; i < len(s); i++ {
-			if s[i] != s[0] {
-				continue
-			}
-			if i++; i == len(s) || s[i] != s[0] {
-				return token{map[byte]tokenKind{'\'': text, '"': quoted}[s[0]], strings.ReplaceAll(s[1:i-1], s[:1]+s[:1], s[:1]), at, at + i}
-			}
-		}
-	case strings.HasPrefix(s, "$$"):
-		if inside, _, ok := strings.Cut(s[2:], "$$"); ok {
-			return token{text, inside, at, at + len(inside) + 4}
-		}
-	case !strings.HasPrefix(s, "/*"):
-		for _, p := range patterns {
-			if m := p.FindString(s); m != "" {
-				return token{p.kind, strings.ToLower(m), at, at + len(m)}
-			}
-		}
-		_, n := utf8.DecodeRuneInString(s)
-		return token{symbol, s[:n], at, at + n}
+	case strings.HasPrefix(s, "/*"):
+		return token{unclosed, "", at, len(source)}
+	case strings.IndexByte("(),;[]", s[0]) >= 0:
+		return token{symbol, s[:1], at, at + 1}
+	case strings.IndexByte(operatorBytes, s[0]) >= 0:
+		op := scanOperator(s)
+		return token{symbol, op, at, at + len(op)}
 	}
-	return token{unclosed, "", at, len(source)}
+	if kind, value, n := scanQuoted(s); n > 0 {
+		return token{kind, value, at, at + n}
+	}
+	for _, p := range patterns {
+		if m := p.FindString(s); m != "" {
+			return token{p.kind, strings.Map(lowerASCII, m), at, at + len(m)}
+		}
+	}
+	_, n := utf8.DecodeRuneInString(s)
+	return token{symbol, s[:n], at, at + n}
+}
+
+// lowerASCII folds names as PostgreSQL does: other letters keep their case.
+func lowerASCII(r rune) rune {
+	if 'A' <= r && r <= 'Z' {
+		return r + 'a' - 'A'
+	}
+	return r
+}
+
+// maxOperator is the length of the longest operator, in bytes.
+const maxOperator = 8
+
+// scanOperator returns the operator at the start of s. It ends before a comment, and before the sign of a number.
+func scanOperator(s string) string {
+	n := 1
+	for n < min(len(s), maxOperator) && strings.IndexByte(operatorBytes, s[n]) >= 0 && !isComment(s[n:]) {
+		n++
+	}
+	if s[:n] == "#-" || s[:n] == "-|-" {
+		return s[:n]
+	}
+	return s[:max(1, len(strings.TrimRight(s[:n], "+-")))]
+}
+
+func isComment(s string) bool {
+	return strings.HasPrefix(s, "--") || strings.HasPrefix(s, "//") || strings.HasPrefix(s, "/*")
 }
 
 // skip leaves out space and comments.
@@ -79,11 +105,31 @@ func skip(s string) string {
 		case strings.HasPrefix(s, "--"), strings.HasPrefix(s, "//"):
 			_, s, _ = strings.Cut(s, "\n")
 		case strings.HasPrefix(s, "/*") && strings.Contains(s[2:], "*/"):
-			_, s, _ = strings.Cut(s[2:], "*/")
+			s = afterComment(s)
 		default:
 			return s
 		}
 	}
+}
+
+// maxCommentDepth is how deeply comments nest.
+const maxCommentDepth = 8
+
+// afterComment skips a comment with the comments inside it. If they are not balanced, the comment ends at the first
+// */, as in CQL.
+func afterComment(s string) string {
+	for i, open := 2, 1; i+1 < len(s) && open <= maxCommentDepth; i++ {
+		switch s[i : i+2] {
+		case "/*":
+			open, i = open+1, i+1
+		case "*/":
+			if open, i = open-1, i+1; open == 0 {
+				return s[i+1:]
+			}
+		}
+	}
+	_, rest, _ := strings.Cut(s[2:], "*/")
+	return rest
 }
 
 // Words gives the first n tokens of a text: words in small letters, texts and names without their quotes.

@@ -45,6 +45,8 @@ type parser struct {
 	markers  []string
 	numbered bool // they are $1, $2
 	evident  bool
+	inExists bool     // the next SELECT is that of EXISTS
+	stops    []string // words that are no aliases without AS in this statement
 }
 
 // Parse reads one statement.
@@ -144,6 +146,8 @@ func (p *parser) next() string {
 	p.evident = p.evident || t.kind == word && (slices.Contains(telling, t.text) || t.text == "select" && p.last > 0)
 	if p.last, p.token = t.end, scan(p.source, t.end); p.token.kind == unclosed {
 		p.failf("unterminated quoted string, quoted name or comment")
+	} else if p.token.kind == badEscape {
+		p.failf("invalid escape in a string: it must give valid UTF-8 without a zero byte")
 	}
 	if p.tokens++; p.tokens > MaxTokens {
 		p.evident = true
@@ -151,6 +155,9 @@ func (p *parser) next() string {
 	}
 	return t.text
 }
+
+// peek returns the token after the next one.
+func (p *parser) peek() token { return scan(p.source, p.token.end) }
 
 // is reports whether these words and symbols come next.
 func (p *parser) is(words ...string) bool {
@@ -213,9 +220,18 @@ func (p *parser) name() string {
 
 func (p *parser) names() []string { return enclosed(p, p.name) }
 
+// label reads a name where even a reserved word is one: after AS or a dot.
+func (p *parser) label() string {
+	if p.token.kind == word {
+		return p.next()
+	}
+	return p.name()
+}
+
 func (p *parser) alias() string {
-	if p.accept("as") || p.isName() && (p.token.kind == quoted || !slices.Contains(clauses, p.token.text)) {
-		return p.name()
+	isKeyword := slices.Contains(clauses, p.token.text) || slices.Contains(p.stops, p.token.text)
+	if p.accept("as") || p.isName() && (p.token.kind == quoted || !isKeyword) {
+		return p.label()
 	}
 	return ""
 }

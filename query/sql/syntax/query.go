@@ -1,14 +1,27 @@
 package syntax
 
-import "cmp"
+import (
+	"slices"
+	"strings"
+)
 
 func (p *parser) query() *Query {
 	defer p.back(p.deeper())
-	at, recursive := p.token.at, p.accept("with", "recursive")
-	var with []*From
-	if recursive || p.accept("with") {
-		with = list(p, p.definition)
+	at := p.token.at
+	with, recursive := p.with()
+	return p.queryAfter(at, with, recursive)
+}
+
+// with reads a WITH clause, if one comes.
+func (p *parser) with() (definitions []*From, recursive bool) {
+	if recursive = p.accept("with", "recursive"); recursive || p.accept("with") {
+		definitions = list(p, p.definition)
 	}
+	return definitions, recursive
+}
+
+// queryAfter reads a query whose WITH clause has been read.
+func (p *parser) queryAfter(at int, with []*From, recursive bool) *Query {
 	q := p.combined(func() *Query { return p.combined(p.term, "intersect") }, "union", "except")
 	q.At, q.With, q.Recursive, q.Order = at, with, recursive, p.orderBy()
 	for {
@@ -17,15 +30,29 @@ func (p *parser) query() *Query {
 		case q.Limit == nil && p.accept("limit"):
 			q.Limit = p.expr()
 		case q.Limit == nil && (p.accept("fetch", "first") || p.accept("fetch", "next")):
-			q.Limit = p.expr()
-			p.oneOf("row", "rows")
-			p.expect("only")
+			p.fetch(q)
 		case q.Offset == nil && p.accept("offset"):
 			q.Offset = p.expr()
 			p.oneOf("row", "rows")
+		case p.is("for", "update"), p.is("for", "share"), p.is("for", "no", "key"), p.is("for", "key"):
+			p.evident = true
+			p.failf("FOR UPDATE and FOR SHARE are not supported, because rows cannot be locked; " +
+				"use a lightweight transaction (UPDATE … IF) instead")
 		default:
 			return q
 		}
+	}
+}
+
+func (p *parser) fetch(q *Query) {
+	if q.Limit = p.number("1"); p.oneOf("row", "rows") == "" {
+		q.Limit = p.expr()
+		p.oneOf("row", "rows")
+	}
+	if q.Ties = p.accept("with", "ties"); !q.Ties {
+		p.expect("only")
+	} else if q.Order == nil {
+		p.failf("WITH TIES requires an ORDER BY clause")
 	}
 }
 
@@ -35,7 +62,9 @@ func (p *parser) definition() *From {
 	if f.Alias = p.name(); p.is("(") {
 		f.Columns = p.names()
 	}
-	p.expect("as")
+	if p.expect("as"); !p.accept("not", "materialized") { // either way, the rows are the same
+		p.accept("materialized")
+	}
 	f.Query = p.subquery()
 	return f
 }
@@ -51,19 +80,37 @@ func (p *parser) combined(term func() *Query, ops ...string) *Query {
 
 // isSubquery reports whether a query in parentheses comes. Of ((SELECT …) … only what follows the inner one tells.
 func (p *parser) isSubquery() bool {
-	if !p.is("(", "(", "select") {
-		return p.is("(", "select") || p.is("(", "with") || p.is("(", "values", "(")
+	if !p.is("(") {
+		return false
 	}
-	ahead := *p
-	ahead.accept("(", "(")
-	for open := 1; open > 0 && ahead.token.kind != end; ahead.next() {
+	const most = 4 // parentheses before the first word; more are taken for those of an expression
+	ahead, leading := *p, 0
+	for leading < most && ahead.accept("(") {
+		leading++
+	}
+	if !ahead.is("select") && !ahead.is("with") && !ahead.is("values", "(") && !ahead.isTable() {
+		return false
+	}
+	continues := []string{"union", "intersect", "except", "order", "limit", "offset", "fetch", ")"}
+	for open := leading; leading > 1 && ahead.token.kind != end; {
 		if ahead.is("(") {
 			open++
 		} else if ahead.is(")") {
 			open--
 		}
+		if ahead.next(); open < leading {
+			if leading = open; !slices.ContainsFunc(continues, func(w string) bool { return ahead.is(w) }) {
+				return false
+			}
+		}
 	}
-	return ahead.oneOf("union", "intersect", "except", "order", "limit", ")") != ""
+	return true
+}
+
+// isTable reports whether TABLE name comes.
+func (p *parser) isTable() bool {
+	ahead := *p
+	return ahead.accept("table") && ahead.isName()
 }
 
 func (p *parser) subquery() *Query {
@@ -80,6 +127,10 @@ func (p *parser) term() *Query {
 		q.Left = p.subquery()
 	case p.accept("values"):
 		q.Values = list(p, func() []*Expr { return enclosed(p, p.expr) })
+	case p.isTable():
+		p.next()
+		p.evident = true
+		q.Select = &Select{Items: []Item{{Expr: &Expr{Kind: Star, At: q.At}}}, From: p.tableName()}
 	default:
 		q.Select = p.selection()
 	}
@@ -87,29 +138,31 @@ func (p *parser) term() *Query {
 }
 
 func (p *parser) selection() *Select {
+	inExists := p.inExists
+	p.inExists = false
 	s := &Select{Windows: map[string]*Window{}}
 	if p.expect("select"); p.accept("distinct", "on") {
 		s.DistinctOn = enclosed(p, p.expr)
 	} else {
 		s.Distinct = p.oneOf("distinct", "all") == "distinct"
 	}
-	s.Items = list(p, func() Item {
-		if at := p.token.at; p.accept("*") {
-			return Item{Expr: &Expr{Kind: Star, At: at}}
-		}
-		return Item{p.expr(), p.alias()}
-	})
+	if p.is("from") && inExists { // nobody sees the columns
+		s.Items = []Item{{Expr: p.number("1")}}
+	} else {
+		s.Items = p.items()
+	}
 	if p.accept("from") {
-		for s.From = p.joins(); p.accept(","); p.deeper() {
-			s.From = &From{Join: "inner", Left: s.From, Right: p.joins()}
-		}
+		s.From = p.fromList()
 	}
 	p.evident = p.evident || s.From != nil && (s.From.Join != "" || s.From.Alias != "" && (p.is("where") || p.is("order") || p.is("limit") || p.is(";") || p.token.kind == end))
 	if p.accept("where") {
 		s.Where = p.expr()
 	}
 	if p.accept("group", "by") {
-		s.Group = list(p, p.expr)
+		if after := p.peek(); after.kind == quoted || after.text == "(" || after.kind == word && !slices.Contains(clauses, after.text) && !slices.Contains(reserved, after.text) {
+			s.GroupDistinct = p.oneOf("distinct", "all") == "distinct"
+		}
+		s.Group = list(p, p.groupingElement)
 	}
 	if p.accept("having") {
 		s.Having = p.expr()
@@ -122,60 +175,29 @@ func (p *parser) selection() *Select {
 	return s
 }
 
-func (p *parser) joins() *From {
+// items reads a select list.
+func (p *parser) items() []Item {
+	return list(p, func() Item {
+		if at := p.token.at; p.accept("*") {
+			return Item{Expr: &Expr{Kind: Star, At: at}}
+		}
+		return Item{p.expr(), p.alias()}
+	})
+}
+
+// groupingElement reads an item of GROUP BY.
+func (p *parser) groupingElement() *Expr {
 	defer p.back(p.deeper())
-	for f := p.table(); ; p.deeper() {
-		at, natural := p.token.at, p.accept("natural")
-		kind := p.oneOf("inner", "cross", "left", "right", "full", "semi", "anti")
-		if kind == "" && !natural && !p.is("join") {
-			return f
-		}
-		p.accept("outer")
-		p.expect("join")
-		switch f = (&From{At: at, Join: cmp.Or(kind, "inner"), Left: f, Right: p.table()}); {
-		case kind == "cross" && natural:
-			p.failf("a CROSS JOIN can't be NATURAL")
-		case natural:
-			f.Natural = true
-		case kind == "cross":
-			f.Join = "inner"
-		case p.accept("using"):
-			f.Using = p.names()
-		default:
-			p.expect("on")
-			f.On = p.expr()
-		}
+	switch at := p.token.at; {
+	case p.accept("(", ")"):
+		return p.call(at, "ROW")
+	case p.is("rollup", "("), p.is("cube", "("):
+		p.evident = true
+		return p.call(at, strings.ToUpper(p.next()), enclosed(p, p.expr)...)
+	case p.accept("grouping", "sets"):
+		return p.call(at, "GROUPING SETS", enclosed(p, p.groupingElement)...)
 	}
-}
-
-func (p *parser) tableName() *From {
-	f := &From{At: p.token.at}
-	if f.Name = p.name(); p.accept(".") {
-		f.Keyspace, f.Name = f.Name, p.name()
-	}
-	return f
-}
-
-func (p *parser) table() *From {
-	f := &From{At: p.token.at}
-	switch {
-	case p.is("lateral", "("):
-		p.failf("LATERAL isn't supported; use a correlated subquery or a window function")
-	case p.isSubquery():
-		f.Query = p.subquery()
-	case p.accept("("):
-		f = p.joins()
-		p.expect(")")
-		return f
-	default:
-		if f = p.tableName(); p.is("(") {
-			f.Call = p.call(f.At, f.Name, enclosed(p, p.expr)...)
-		}
-	}
-	if f.Alias = p.alias(); f.Alias != "" && p.is("(") {
-		f.Columns = p.names()
-	}
-	return f
+	return p.expr()
 }
 
 func (p *parser) orderBy() []Order {
@@ -183,7 +205,8 @@ func (p *parser) orderBy() []Order {
 		return nil
 	}
 	return list(p, func() Order {
-		o := Order{Expr: p.expr(), Desc: p.oneOf("asc", "desc") == "desc"}
+		o := Order{Expr: p.expr(), Desc: p.accept("using", ">") || p.oneOf("asc", "desc") == "desc"}
+		p.accept("using", "<")
 		o.NullsFirst = p.accept("nulls", "first") || !p.accept("nulls", "last") && o.Desc
 		return o
 	})
@@ -209,6 +232,9 @@ func (p *parser) window() *Window {
 		if w.Start.Side > w.End.Side || w.Start == (Bound{Side: 1}) || w.End == (Bound{Side: -1}) {
 			p.failf("the window frame ends before it starts")
 		}
+		if !p.accept("exclude", "no", "others") && p.is("exclude") {
+			p.failf("EXCLUDE is not supported in window frames")
+		}
 	}
 	p.expect(")")
 	return w
@@ -219,7 +245,7 @@ func (p *parser) bound() (b Bound) {
 		return b
 	}
 	if !p.accept("unbounded") {
-		b.Offset = p.arithmetic(0)
+		b.Offset = p.restricted()
 	}
 	if b.Side = map[string]int{"preceding": -1, "following": 1}[p.oneOf("preceding", "following")]; b.Side == 0 {
 		p.expected("PRECEDING or FOLLOWING")

@@ -35,6 +35,7 @@ type Query struct {
 
 	Order         []Order
 	Limit, Offset *Expr
+	Ties          bool // FETCH … WITH TIES
 }
 
 // Select is SELECT up to HAVING.
@@ -44,7 +45,8 @@ type Select struct {
 	Items         []Item
 	From          *From
 	Where, Having *Expr
-	Group         []*Expr
+	Group         []*Expr // may hold the calls ROLLUP, CUBE, GROUPING SETS and ROW
+	GroupDistinct bool    // equal grouping sets count once
 	Windows       map[string]*Window
 }
 
@@ -54,12 +56,15 @@ type Item struct {
 	Alias string
 }
 
-// From is a table, a Query, a Call, or a Join.
+// From is a table, a Query, Calls, or a Join.
 type From struct {
 	At             int
 	Keyspace, Name string
 	Query          *Query
-	Call           *Expr
+	Lateral        bool    // Query may refer to the tables before it
+	Calls          []*Expr // of functions, whose rows are put side by side
+	Ordinality     bool    // those rows are numbered
+	Sample, Seed   *Expr   // TABLESAMPLE's percentage, and REPEATABLE
 	Alias          string
 	Columns        []string
 
@@ -97,14 +102,14 @@ type Kind uint8
 // The kinds, and the members that they use.
 const (
 	Name     Kind = iota // Path
-	Star                 // Path: the table, if any
+	Star                 // Path: the table, if any; or Args: the row value
 	Number               // Text
 	String               // Text
 	Null                 //
 	Marker               // Index
-	Cast                 // Text: the type; Args: the value, then the numbers behind the type
+	Cast                 // Text: the type; Args: the value, then the numbers behind the type; Path: an interval's fields
 	Call                 // Text: the function, or the operator in capitals; Path: its keyspace, if any
-	Subquery             // Query; Text: "value", "exists", or how Args[0] compares with any of its values
+	Subquery             // Query; Text: "value", "exists", "array", or how Args[0] compares with any of its values
 )
 
 // Expr is an expression.
@@ -117,9 +122,19 @@ type Expr struct {
 	Args    []*Expr
 	Query   *Query
 
+	Operator string   // of the calls ANY and ALL; "any" in an IS NULL that any field of a row makes true
+	Names    []string // of a call's last arguments
+	Title    string   // PostgreSQL's name for the result column, where that is not Text
+
 	Distinct bool
 	Within   bool // Order is that of WITHIN GROUP
 	Order    []Order
 	Filter   *Expr
 	Over     *Window
 }
+
+// Untitled is PostgreSQL's name for a result column that has none.
+const Untitled = "?column?"
+
+// IsRow reports whether the expression is a row constructor.
+func (e *Expr) IsRow() bool { return e.Kind == Call && e.Text == "ROW" }

@@ -1,0 +1,127 @@
+package sql
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// setFunction binds a call of a set-returning function. It returns nil if it does not accept the arguments.
+type setFunction func(b *binder, args []*operators.Expr) *operators.Generator
+
+var (
+	// setFunctions is filled by init functions only.
+	setFunctions = map[string][]setFunction{}
+	// basicSetFunctions are tried after the setFunctions of the same name.
+	basicSetFunctions = map[string]setFunction{"unnest": (*binder).unnestCollection, "generate_series": (*binder).series}
+)
+
+func defineSet(name string, bind setFunction) { setFunctions[name] = append(setFunctions[name], bind) }
+
+func isSetFunction(e *syntax.Expr) bool {
+	return e.Kind == syntax.Call && len(e.Path) == 0 && (setFunctions[e.Text] != nil || basicSetFunctions[e.Text] != nil)
+}
+
+func (b *binder) unnestCollection(args []*operators.Expr) *operators.Generator {
+	if len(args) != 1 || args[0].Type.Kind != types.List && args[0].Type.Kind != types.Set {
+		return nil
+	}
+	return operators.Unnest(args[0])
+}
+
+func (b *binder) series(args []*operators.Expr) *operators.Generator {
+	if len(args) == 2 {
+		args = append(args, operators.Integer(1))
+	}
+	signatures := [][]*types.Type{{bigint, bigint, bigint}, {timestamp, timestamp, types.DurationType}}
+	b.overload("generate_series", signatures, args)
+	return operators.Series(args[0], args[1], args[2])
+}
+
+// generator binds the call of a set-returning function, and gives it columns. A single one is called name.
+func (k *block) generator(e *syntax.Expr, name string) *operators.Generator {
+	if e.Distinct || e.Order != nil || e.Filter != nil || e.Over != nil {
+		operators.FailAs("42809", "%s is not an aggregate or window function", e.Text)
+	}
+	args := k.exprs(positional(e).Args)
+	k.at = e.At
+	for _, bind := range append(slices.Clip(setFunctions[e.Text]), basicSetFunctions[e.Text]) {
+		if bind == nil {
+			break
+		}
+		g := bind(k.binder, slices.Clone(args))
+		if g == nil {
+			continue
+		}
+		for i, t := range g.Types {
+			if g.Names != nil {
+				name = g.Names[i]
+			}
+			g.As = append(g.As, k.column(name, t))
+		}
+		return g
+	}
+	var given []*types.Type
+	for _, a := range args {
+		given = append(given, a.Type)
+	}
+	operators.FailAs("42883", "%s does not accept %s", e.Text, typeList(given))
+	return nil
+}
+
+// expand binds the functions of an item of FROM, which see the tables before it.
+func (b *binder) expand(left relation, f *syntax.From, s *scope) relation {
+	k, n := b.newBlock(left, s), &operators.Expand{}
+	var made relation
+	calls := splitUnnest(f.Calls)
+	for _, call := range calls {
+		name := call.Text
+		if len(calls) == 1 {
+			name = cmp.Or(f.Alias, name)
+		}
+		var g *operators.Generator
+		if isSetFunction(call) {
+			g = k.generator(call, name)
+		} else {
+			g = operators.Once(k.settle(k.expr(call)))
+			g.As = []*operators.Expr{k.column(name, g.Types[0])}
+		}
+		n.Calls = append(n.Calls, g)
+		for _, c := range g.As {
+			made.fields = append(made.fields, field{Expr: c, name: c.Name})
+		}
+	}
+	if f.Ordinality {
+		n.Ordinal = b.column("ordinality", bigint)
+		made.fields = append(made.fields, field{Expr: n.Ordinal, name: n.Ordinal.Name})
+	}
+	b.at, n.Input = f.At, k.node
+	return relation{n, slices.Concat(left.fields, made.named(f).fields)}
+}
+
+// splitUnnest writes unnest(a, b) as unnest(a), unnest(b).
+func splitUnnest(calls []*syntax.Expr) (out []*syntax.Expr) {
+	for _, call := range calls {
+		if call.Text != "unnest" || len(call.Args) < 2 {
+			out = append(out, call)
+			continue
+		}
+		for _, a := range call.Args {
+			one := *call
+			one.Args = []*syntax.Expr{a}
+			out = append(out, &one)
+		}
+	}
+	return out
+}
+
+// repeated gives each row of n as many times as an expression says, and a column that numbers the copies from 1.
+func (b *binder) repeated(n operators.Node, times *operators.Expr) (*operators.Expand, *operators.Expr) {
+	one := operators.Integer(1)
+	g := operators.Series(one, b.convert(times, bigint), one)
+	g.As = []*operators.Expr{b.column("copy", bigint)}
+	return &operators.Expand{Input: n, Calls: []*operators.Generator{g}}, g.As[0]
+}

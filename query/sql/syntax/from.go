@@ -1,0 +1,134 @@
+package syntax
+
+import "cmp"
+
+// fromList reads the tables of FROM, with the commas between them.
+func (p *parser) fromList() *From {
+	f := p.joins()
+	for ; p.accept(","); p.deeper() {
+		f = &From{At: p.token.at, Join: "inner", Left: f, Right: p.joins()}
+	}
+	return f
+}
+
+func (p *parser) joins() *From {
+	defer p.back(p.deeper())
+	f := p.table()
+	for ; p.isJoin(); p.deeper() {
+		f = p.join(f)
+	}
+	return f
+}
+
+var joinKinds = []string{"inner", "cross", "left", "right", "full", "semi", "anti"}
+
+func (p *parser) isJoin() bool {
+	for _, kind := range joinKinds {
+		if p.is(kind) {
+			return true
+		}
+	}
+	return p.is("natural") || p.is("join")
+}
+
+func (p *parser) join(left *From) *From {
+	defer p.back(p.deeper())
+	at, natural := p.token.at, p.accept("natural")
+	kind := p.oneOf(joinKinds...)
+	p.accept("outer")
+	p.expect("join")
+	f := &From{At: at, Join: cmp.Or(kind, "inner"), Left: left, Right: p.table(), Natural: natural}
+	switch {
+	case kind == "cross" && natural:
+		p.failf("a CROSS JOIN can't be NATURAL")
+	case natural:
+		return f
+	case kind == "cross":
+		f.Join = "inner"
+		return f
+	}
+	for ; p.isJoin(); p.deeper() { // a JOIN b JOIN c ON … ON …
+		f.Right = p.join(f.Right)
+	}
+	if p.accept("using") {
+		f.Using = p.names()
+	} else {
+		p.expect("on")
+		f.On = p.expr()
+	}
+	return f
+}
+
+func (p *parser) tableName() *From {
+	f := &From{At: p.token.at}
+	if f.Name = p.name(); p.accept(".") {
+		f.Keyspace, f.Name = f.Name, p.label()
+	}
+	return f
+}
+
+// isKeywordBeforeTable reports whether a word comes that could also be the name of a table with an alias.
+func (p *parser) isKeywordBeforeTable(keyword string) bool {
+	if !p.is(keyword) {
+		return false
+	}
+	t := p.peek()
+	after := scan(p.source, t.end).text
+	return t.text == "(" || (t.kind == word || t.kind == quoted) && (after == "(" || after == "." || t.text == "rows")
+}
+
+func (p *parser) table() *From {
+	f := &From{At: p.token.at}
+	lateral := p.isKeywordBeforeTable("lateral") && p.accept("lateral")
+	if p.is("only") && p.peek().text != "(" && p.isKeywordBeforeTable("only") { // no table inherits from another
+		p.next()
+	}
+	switch {
+	case p.isSubquery():
+		f.Query, f.Lateral = p.subquery(), lateral
+	case p.accept("("):
+		f = p.joins()
+		if p.expect(")"); f.Join == "" {
+			return f
+		}
+	case p.accept("rows", "from"):
+		f.Calls = enclosed(p, p.primary)
+		f.Name = f.Calls[0].Text
+	default:
+		if f = p.tableName(); p.is("(") {
+			call := p.function([]string{f.Name})
+			call.At, call.End = f.At, p.last
+			if f.Calls = []*Expr{call}; f.Keyspace != "" && f.Keyspace != "pg_catalog" {
+				call.Path = []string{f.Keyspace}
+			}
+		}
+	}
+	f.Ordinality = f.Calls != nil && p.accept("with", "ordinality")
+	if p.isSample() {
+		p.sample(f)
+	} else if alias := p.alias(); alias != "" {
+		if f.Alias = alias; p.is("(") {
+			f.Columns = p.names()
+		}
+		if p.isSample() {
+			p.sample(f)
+		}
+	}
+	return f
+}
+
+func (p *parser) isSample() bool {
+	return p.peek().kind == word && p.isKeywordBeforeTable("tablesample")
+}
+
+func (p *parser) sample(f *From) {
+	if f.Name == "" || f.Calls != nil {
+		p.failf("TABLESAMPLE can be applied only to a table")
+	}
+	if p.next(); p.oneOf("bernoulli", "system") == "" {
+		p.expected("BERNOULLI or SYSTEM")
+	}
+	if f.Sample = p.operandInParentheses(); p.accept("repeatable") {
+		f.Seed = p.operandInParentheses()
+	}
+}
