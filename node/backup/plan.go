@@ -238,13 +238,16 @@ func (k *keyspacePlanner) createTable(from *schema.Table, withMasks bool) error 
 		*list = slices.Clone(*list)
 		for i, c := range *list {
 			c = k.inCluster(c)
+			if k.keyspace().SQL {
+				c.Declaration = c.InSQLSchema()
+			}
 			if !withMasks {
 				c.Mask = nil
 			}
 			(*list)[i] = c
 		}
 	}
-	return k.add(&k.before, t.Index().Create(false))
+	return k.add(&k.before, t.Index().CreateInOrder())
 }
 
 // completeTable plans all of a table that needs its types whole. An early table was created before they were (cuts).

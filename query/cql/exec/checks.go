@@ -42,7 +42,7 @@ func checkRow(w *plan.Write, r *plan.Row) error {
 			_, written = r.Static.Find(k.Column.ID)
 		}
 		if written && !k.Passes(v) {
-			return plan.At(k.At, "The value of column %s of %s.%s does not satisfy CHECK %s", k.Column.Name, w.Table.Keyspace, w.Table.Name, k.Text)
+			return k.Violated(w.Table, v)
 		}
 	}
 	return nil

@@ -24,6 +24,7 @@ func (r *request) change(c *plan.Change) (*Result, error) {
 			return nil, invalid("%s", c.At("BODY", "The body does not compile: "+err.Error()))
 		}
 	}
+	r.recordOrder(&ch)
 	if c.AssignID {
 		ch.ID = r.x.sources.Timeuuid()
 	}
@@ -95,7 +96,7 @@ func placed(c *plan.Change, err error) error {
 	se := (*schema.Error)(nil)
 	if errors.As(err, &se) {
 		e := *se
-		e.Msg = c.At(se.About, se.Msg)
+		e.Msg = c.At(se.About, se.Msg+unknownTypeHint(c, se.Msg))
 		return &e
 	}
 	if errors.Is(err, schema.ErrInvalid) || errors.Is(err, schema.ErrConfig) || errors.Is(err, schema.ErrNotFound) {

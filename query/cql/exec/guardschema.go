@@ -37,7 +37,7 @@ func (r *request) guardChange(ch *schema.Change) error {
 	case schema.CreateKeyspace, schema.AlterKeyspace:
 		return r.guardReplication(ch, next.Keyspaces[ch.Keyspace])
 	case schema.CreateTable, schema.AlterTable:
-		t, _ := next.Table(ch.Keyspace, ch.Name)
+		t, _ := next.Table(ch.Keyspace, target.Name)
 		return r.guardTable(ch, t)
 	case schema.CreateType, schema.AlterType:
 		return r.guardType(ch, next.Keyspaces[ch.Keyspace].Types[ch.Name])

@@ -39,7 +39,7 @@ func (r *request) fromJSON(w *plan.Write) (*plan.Write, error) {
 	}
 	if !w.DefaultUnset {
 		for _, col := range w.Table.Columns {
-			if _, ok := values[col]; !ok && (col.Kind == schema.Regular || col.Kind == schema.Static) {
+			if _, ok := values[col]; !ok && col.Default == "" && (col.Kind == schema.Regular || col.Kind == schema.Static) {
 				values[col] = nil
 			}
 		}

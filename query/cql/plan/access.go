@@ -128,6 +128,8 @@ func readable(keyspace, table string) bool {
 	switch keyspace {
 	case "system_schema", "system_virtual_schema", "system_traces":
 		return true
+	case "system_views":
+		return table == "declared_columns"
 	case "system":
 		return table == "local" || table == "peers" || table == "peers_v2" || table == "size_estimates" || table == "table_estimates"
 	}

@@ -178,6 +178,14 @@ func (c *compiler) keyspaceOptions(ch *Change, list []cql.Property) error {
 				return syntax(p, "%v", err)
 			}
 			ch.Durable = &v
+		case p.Name == schema.SQLSchemaOption && !p.IsMap && ch.Op == schema.CreateKeyspace:
+			v, err := schema.ParseBool(p.Name, p.Text)
+			if err != nil {
+				return syntax(p, "%v", err)
+			}
+			if v {
+				ch.SQL().Schema = true
+			}
 		default:
 			return syntax(p, "Unknown property '%s'", p.Name)
 		}
@@ -230,7 +238,10 @@ func (c *compiler) tableOptions(ch *Change, list []cql.Property) error {
 
 func (c *compiler) columns(ch *Change, list []cql.ColumnDef) error {
 	for _, d := range list {
-		if err := c.newRules(ch, &d); err != nil {
+		if c.inSQLSchema(ch) {
+			d = withSQLMeaning(d)
+		}
+		if err := cmp.Or(c.newRules(ch, &d), c.declare(ch, &d)); err != nil {
 			return err
 		}
 		def := schema.ColumnDef{Name: d.Name.Name, Type: d.Type.String(), Kind: schema.Regular, Position: -1}
@@ -286,7 +297,13 @@ func (c *compiler) copyTable(ch *Change, from cql.Name) error {
 	if t.View != nil || t.Virtual {
 		return at(from, "Cannot use CREATE TABLE LIKE on a materialized view or a system table")
 	}
-	for _, col := range t.Columns {
+	inOrder := slices.SortedStableFunc(slices.Values(t.Columns), func(a, b *schema.Column) int { return a.Order - b.Order })
+	for _, col := range inOrder {
+		if c.inSQLSchema(ch) {
+			ch.declare(col.Name, col.InSQLSchema())
+		} else {
+			ch.declare(col.Name, col.Declaration)
+		}
 		ch.Columns = append(ch.Columns, schema.ColumnDef{Name: col.Name, Type: col.Type.String(), Kind: col.Kind, Position: col.Position, Desc: col.Desc})
 		if col.Mask != nil || col.Checks != nil {
 			ch.More.Rules = append(ch.More.Rules, schema.ColumnRules{Column: col.Name, Rules: col.Rules})
@@ -378,7 +395,7 @@ func (c *compiler) alterTable(ch *Change, st *cql.AlterTable) error {
 		ch.note(r.From.Name, r.From.Pos)
 		ch.Renamed = append(ch.Renamed, [2]string{r.From.Name, r.To.Name})
 	}
-	if err := c.mixing(st); err != nil {
+	if err := cmp.Or(c.mixing(st), refuseAddedDefault(st.Add)); err != nil {
 		return err
 	}
 	if err := c.columns(ch, st.Add); err != nil {

@@ -23,6 +23,7 @@ const (
 	OpElement                // Args[0][Args[1]] of a map or set
 	OpField                  // field Index of Args[0]
 	OpSlice                  // the elements of Args[0], a set or map, from Args[1] to Args[2]
+	OpFit                    // Args[0] as the declared type of its column keeps it; an unset value stays unset
 )
 
 // Expr is a compiled expression: a tree without names, evaluated against bound values and, where columns stand in it, a
@@ -71,6 +72,8 @@ func (e *Expr) Eval(env *Env) ([]byte, error) {
 		return e.element(env)
 	case OpField:
 		return e.field(env)
+	case OpFit:
+		return e.fit(env)
 	case OpSlice:
 		return env.made(e.slice(env))
 	}

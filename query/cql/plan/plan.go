@@ -304,6 +304,10 @@ func (c *compiler) writable(n cql.Name) error {
 	if c.table.View != nil {
 		return at(n, "Cannot directly modify a materialized view")
 	}
+	if t := c.table; t.ReadOnly {
+		return at(n, "%[1]s.%[2]s is read-only while ADD PRIMARY KEY copies its rows. If that statement was interrupted, "+
+			"run it again, or run ALTER TABLE %[1]s.%[2]s RESET (read_only)", t.Keyspace, t.Name)
+	}
 	if c.table.Virtual || schema.IsSystem(c.table.Keyspace) {
 		return coded(wire.CodeUnauthorized, n, "%s.%s is a system table and is read-only", c.table.Keyspace, c.table.Name)
 	}

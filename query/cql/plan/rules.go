@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/sqlstate"
+	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -17,8 +19,21 @@ type Check struct {
 	At     cql.Pos // of the table in the statement
 }
 
+// Violated is the error for a value that does not pass.
+func (k *Check) Violated(t *schema.Table, value []byte) error {
+	state := "23514" // check_violation
+	if value == nil {
+		state = sqlstate.NotNullViolation
+	}
+	return wire.Errorf(wire.CodeInvalid, "%sThe value of column %s of %s.%s does not satisfy CHECK %s",
+		where(k.At), k.Column.Name, t.Keyspace, t.Name, k.Text).As(state)
+}
+
 func checksOf(t *schema.Table, at cql.Pos) (list []Check) {
 	for _, col := range t.Columns {
+		if col.Kind < schema.Static && col.HasLimit() {
+			list = append(list, limitCheck(col, at))
+		}
 		for _, k := range col.Checks {
 			passes, _ := k.Test(col.Type) // tried when it was declared
 			list = append(list, Check{col, k.CQL(col.Name), passes, at})

@@ -121,8 +121,8 @@ func (c *compiler) selection(st *cql.Select, s *Select) error {
 	}
 	s.Grouped = c.grouping
 	defer func() { c.inRow, c.aggregates, c.grouping, c.masking = false, nil, false, false }()
-	for i := 0; i < len(c.table.Columns) && len(st.Selectors) == 0; i++ {
-		col := c.table.Columns[i]
+	for i := 0; i < len(c.table.Star()) && len(st.Selectors) == 0; i++ {
+		col := c.table.Star()[i]
 		x, err := c.seen(col)
 		if err != nil {
 			return err
@@ -507,8 +507,8 @@ func routing(w *Where) []uint16 {
 				continue
 			}
 			for _, o := range slices.Concat(r.List, []Operand{r.Operand}) {
-				if len(o.Parts) == 1 && o.Parts[0].Op == OpMarker {
-					last = max(last, o.Parts[0].Index)
+				if len(o.Parts) == 1 && o.Parts[0].routed().Op == OpMarker {
+					last = max(last, o.Parts[0].routed().Index)
 				}
 			}
 		}

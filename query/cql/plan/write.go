@@ -152,14 +152,10 @@ func (c *compiler) insert(st *cql.Insert) (*Write, error) {
 		if err != nil {
 			return nil, err
 		}
-		switch col.Kind {
-		case schema.PartitionKey, schema.Clustering:
-			keys = append(keys, &Relation{Columns: []*schema.Column{col}, Op: cql.Eq, Operand: Operand{Parts: []*Expr{v}}, Field: -1, text: id})
-		case schema.Static:
-			w.Statics = append(w.Statics, Cell{Column: col, Value: v})
-		default:
-			w.Cells = append(w.Cells, Cell{Column: col, Value: v})
-		}
+		keys = w.give(keys, col, v, id)
+	}
+	if keys, err = c.giveDefaults(w, keys, func(col *schema.Column) bool { return seen[col] }, st.Columns[0]); err != nil {
+		return nil, err
 	}
 	return w, c.insertKeys(w, keys, st.Columns[0])
 }
@@ -360,6 +356,9 @@ func (c *compiler) assignment(a *cql.Assignment, w *Write) (err error) {
 	}
 	if err != nil {
 		return err
+	}
+	if cell.Op == CellSet {
+		cell.Value = fitted(col, cell.Value)
 	}
 	return w.put(cell, a.Column)
 }
@@ -606,7 +605,7 @@ func (p *Plan) oneTable() bool {
 // place. It has no USING.
 func Values(t *schema.Table, values map[*schema.Column][]byte, document *Expr) (*Write, error) {
 	place := document.at
-	c := &compiler{table: t, plan: &Plan{}}
+	c := &compiler{schema: builtInsOnly, table: t, plan: &Plan{}}
 	w := &Write{Table: t, Marker: true}
 	var keys []*Relation
 	for _, col := range t.Columns {
@@ -615,14 +614,15 @@ func Values(t *schema.Table, values map[*schema.Column][]byte, document *Expr) (
 			continue
 		}
 		x := &Expr{Op: OpConst, Type: col.Type, Value: v, Name: col.Name, at: place}
-		switch col.Kind {
-		case schema.PartitionKey, schema.Clustering:
-			keys = append(keys, &Relation{Columns: []*schema.Column{col}, Op: cql.Eq, Operand: Operand{Parts: []*Expr{x}}, Field: -1, text: place})
-		case schema.Static:
-			w.Statics = append(w.Statics, Cell{Column: col, Value: x})
-		default:
-			w.Cells = append(w.Cells, Cell{Column: col, Value: x})
-		}
+		keys = w.give(keys, col, x, place)
+	}
+	given := func(col *schema.Column) bool {
+		_, ok := values[col]
+		return ok
+	}
+	keys, err := c.giveDefaults(w, keys, given, place)
+	if err != nil {
+		return nil, err
 	}
 	return w, c.insertKeys(w, keys, place)
 }

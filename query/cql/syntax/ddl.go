@@ -73,6 +73,7 @@ func (p *parser) tableItem(st *CreateTable) {
 	if p.accept("STATIC") {
 		c.Static = true
 	}
+	c.Declaration = p.declaration()
 	c.Mask, c.Checks = p.mask(), p.checks(c.Name.Name)
 	if p.at("PRIMARY") {
 		p.onlyKey(st)
@@ -290,6 +291,7 @@ func (p *parser) alterTable(st *AlterTable) {
 		p.maybeBracketed(func() {
 			c := p.columnDef()
 			c.Static = p.accept("STATIC")
+			c.Declaration = p.declaration()
 			c.Mask, c.Checks = p.mask(), p.checks(c.Name.Name)
 			st.Add = append(st.Add, c)
 		})

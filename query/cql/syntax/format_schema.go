@@ -105,6 +105,7 @@ func (w *printer) columnDefs(cs []ColumnDef) {
 		w.words(" ")
 		w.typeName(c.Type)
 		w.when(c.Static, " STATIC")
+		w.declaration(&c.Declaration)
 		w.mask(c.Mask)
 		w.checks(c)
 	})

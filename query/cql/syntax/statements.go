@@ -35,6 +35,7 @@ type ColumnDef struct {
 	Static bool
 	Mask   Expr // MASKED WITH f(…): the *Call, or a null *Constant for MASKED WITH DEFAULT written bare; nil without
 	Checks []Check
+	Declaration
 }
 
 // CreateTable is CREATE TABLE. The key is in PartitionKey and Clustering however it was written (also `k int PRIMARY KEY`).

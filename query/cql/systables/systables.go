@@ -90,6 +90,7 @@ func init() { // not in the declaration: the rows of system_schema go through ke
 		"system_virtual_schema.columns": virtualColumnRows,
 
 		"system_distributed.view_build_status": viewBuildStatusRows,
+		"system_views.declared_columns":        declaredColumnRows,
 		"system_schema.dropped_columns":        droppedColumnRows,
 		"system_virtual_schema.keyspaces":      virtualKeyspaceRows,
 		"system_virtual_schema.tables":         virtualTableRows,

@@ -236,6 +236,17 @@ var definitions = []definition{
 		statement text
 		username text
 		waits_for_client boolean`},
+	{"system_views", "declared_columns", "columns in their declared order, with their defaults and SQL types", `
+		keyspace_name text partition_key
+		table_name text clustering
+		position int clustering
+		column_name text
+		comment text
+		default_value text
+		hidden boolean
+		not_null boolean
+		sql_schema boolean
+		sql_type text`},
 	{"system_views", "index_builds", "build progress of each index and materialized view on this node", `
 		keyspace_name text partition_key
 		table_name text clustering

@@ -1,0 +1,37 @@
+package exec
+
+import (
+	"strings"
+
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// declaredVersion is the protocol version from which tables record the order of their columns.
+const declaredVersion = 12
+
+// recordOrder makes a new table record the order of its columns, unless a member could not follow that.
+func (r *request) recordOrder(ch *schema.Change) {
+	if ch.Op == schema.CreateTable && r.clusterHas(declaredVersion) {
+		ch.SQL()
+	}
+}
+
+// unknownTypeHint returns advice for the error of a change that names one of PostgreSQL's types, or "".
+func unknownTypeHint(c *plan.Change, message string) string {
+	if name, ok := strings.CutPrefix(message, "Unknown type "+c.Keyspace+"."); ok {
+		return plan.TypeHint(name)
+	}
+	return ""
+}
+
+// NodesByDatacenter counts the members that hold data.
+func (x *Executor) NodesByDatacenter() map[string]int {
+	count := map[string]int{}
+	for _, n := range x.cluster.Topology().Nodes {
+		if len(n.Tokens) > 0 {
+			count[n.DC]++
+		}
+	}
+	return count
+}

@@ -1,0 +1,30 @@
+package systables
+
+import (
+	"slices"
+
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+func declaredColumnRows(e *emitter) error {
+	return e.eachTable(func(t *schema.Table) error {
+		if schema.IsSystem(t.Keyspace) {
+			return nil
+		}
+		columns := t.Declared()
+		if key := t.HiddenKey(); key != nil {
+			columns = append(slices.Clone(columns), key)
+		}
+		for i, c := range columns {
+			err := e.row(fields{
+				"keyspace_name": text(t.Keyspace), "table_name": text(t.Name), "position": integer(int32(i)),
+				"column_name": text(c.Name), "sql_type": text(c.SQLType), "default_value": text(c.Default),
+				"comment": text(c.Comment), "not_null": boolean(c.NotNull()), "hidden": boolean(c.Hidden), "sql_schema": boolean(t.SQL),
+			})
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
