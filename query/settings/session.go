@@ -19,6 +19,7 @@ type Session struct {
 	User     string // "": the node has no logins, and the client named no user
 	Database string
 	PID      int32             // 0: not a PostgreSQL connection
+	Postgres bool              // the client uses the PostgreSQL port, and so gets PostgreSQL's types for computed numbers
 	Path     []string          // search_path, with $user replaced; some of the keyspaces may not exist
 	Values   map[string]string // by Definition.Name; a setting that is absent has its default
 }
@@ -73,7 +74,7 @@ func (s *Session) Shared() *Session {
 	if s == nil {
 		return nil
 	}
-	shared := &Session{Path: s.Path, Values: map[string]string{}}
+	shared := &Session{Postgres: s.Postgres, Path: s.Path, Values: map[string]string{}}
 	for name, value := range s.Values {
 		if Find(name).changesResults {
 			shared.Values[name] = value
@@ -87,5 +88,5 @@ func (s *Session) AppendKey(b []byte) []byte {
 	if s == nil {
 		return b
 	}
-	return fmt.Appendf(b, "%q %q %d %q %q", s.User, s.Database, s.PID, s.Path, s.Values) // fmt sorts a map's keys
+	return fmt.Appendf(b, "%q %q %d %t %q %q", s.User, s.Database, s.PID, s.Postgres, s.Path, s.Values) // fmt sorts a map's keys
 }

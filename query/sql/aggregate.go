@@ -57,6 +57,8 @@ func (k *block) fold(name string, e *syntax.Expr) *operators.Call {
 	case name == "any_value" && c.Order != nil:
 		operators.Failf("any_value does not accept ORDER BY; use min_by or max_by")
 	}
+	given := slices.Clone(c.Args)
+	k.widened(name, c.Args)
 	var signatures [][]*types.Type
 	for _, o := range operators.FoldOf(name).Overloads {
 		signatures = append(signatures, o[1:])
@@ -74,6 +76,7 @@ func (k *block) fold(name string, e *syntax.Expr) *operators.Call {
 		t = c.Args[0].Type
 	}
 	c.As = k.column(k.title(e), t)
+	c.As.Reported = k.typeToReport(name, t, given)
 	return c
 }
 
@@ -150,7 +153,9 @@ func (k *block) positional(name string, e *syntax.Expr) *operators.Call {
 	case "percent_rank", "cume_dist":
 		t = double
 	case "ntile":
-		k.overload(name, [][]*types.Type{{bigint}}, args)
+		if k.overload(name, [][]*types.Type{{bigint}}, args); k.onPostgresPort() {
+			t = types.IntType
+		}
 	case "lag", "lead":
 		args = append(args, []*operators.Expr{nil, operators.Integer(1), operators.Constant(args[0].Type, nil)}[len(args):]...)
 		t = k.common(args[0], args[2])
@@ -159,5 +164,7 @@ func (k *block) positional(name string, e *syntax.Expr) *operators.Call {
 		k.overload(name, [][]*types.Type{{nil}, {nil, bigint}}, args)
 		t = args[0].Type
 	}
-	return &operators.Call{Name: name, Args: args, As: k.column(name, t)}
+	as := k.column(name, t)
+	as.Reported = k.typeToReport(name, t, args)
+	return &operators.Call{Name: name, Args: args, As: as}
 }

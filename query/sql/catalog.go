@@ -34,6 +34,7 @@ var PostgresTypes = []PostgresType{
 	{23, "int4", "integer", []*types.Type{types.IntType}},
 	{700, "float4", "real", []*types.Type{types.FloatType}},
 	{701, "float8", "double precision", []*types.Type{double}},
+	{1042, "bpchar", "character", []*types.Type{operators.Bpchar}},
 	{1082, "date", "date", []*types.Type{types.DateType}},
 	{1083, "time", "time without time zone", []*types.Type{types.TimeType}},
 	{1184, "timestamptz", "timestamp with time zone", []*types.Type{timestamp}},

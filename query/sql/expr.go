@@ -3,7 +3,6 @@ package sql
 import (
 	"cmp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
@@ -36,13 +35,7 @@ func (k *block) expr(e *syntax.Expr) *operators.Expr {
 	case syntax.Star:
 		operators.Failf("* is allowed only as an item of a select list")
 	case syntax.Number:
-		if n, err := strconv.ParseInt(e.Text, 10, 64); err == nil {
-			return operators.Integer(n)
-		}
-		if strings.Contains(e.Text, "e") {
-			return constant(double, e.Text)
-		}
-		return constant(decimal, e.Text)
+		return k.number(e.Text)
 	case syntax.String, syntax.Null:
 		x := constant(text, e.Text)
 		x.Value.Null[0], k.loose[x] = e.Kind == syntax.Null, true
@@ -50,7 +43,7 @@ func (k *block) expr(e *syntax.Expr) *operators.Expr {
 	case syntax.Marker:
 		return k.markers[e.Index]
 	case syntax.Cast:
-		return k.cast(e, k.exprs(e.Args))
+		return declared(k.cast(e, k.exprs(e.Args)))
 	case syntax.Subquery:
 		return k.subquery(e)
 	}
@@ -85,14 +78,10 @@ func (k *block) cast(e *syntax.Expr, args []*operators.Expr) *operators.Expr {
 		k.plan.Qualified = false
 		return operators.Integer(objectID(path[len(path)-2:]...))
 	}
-	x := k.convert(args[0], typeNamed(e.Text))
-	switch {
-	case len(args) > 1 && x.Type.Kind == types.Decimal:
-		return k.function("round", x, append(args, operators.Integer(0))[2])
-	case len(args) > 1 && x.Type.IsText():
-		return k.function("left", x, args[1])
+	if x := k.scalarCast(e, args); x != nil {
+		return x
 	}
-	return x
+	return k.convert(args[0], typeNamed(e.Text))
 }
 
 func (k *block) call(e *syntax.Expr) *operators.Expr {

@@ -42,8 +42,11 @@ func init() {
 		return b.function("AND", b.function(">=", a[0], a[1]), b.function("<=", a[0], a[2]))
 	}, "BETWEEN")
 	define(2, 2, func(b *binder, _ string, a []*operators.Expr) *operators.Expr {
-		a = b.alike(a...)
-		return b.function("CASE", b.function("=", a...), operators.Constant(a[0].Type, nil), a[0])
+		first := b.alike(a...)[0]
+		if b.onPostgresPort() && operators.Widens(first.Type, bigint) && !b.loose[a[0]] { // integers are compared as they are
+			first = a[0]
+		}
+		return b.function("CASE", b.function("=", a...), operators.Constant(first.Type, nil), first)
 	}, "nullif")
 	define(0, 0, func(_ *binder, name string, _ []*operators.Expr) *operators.Expr {
 		return operators.Cast(operators.Form(operators.OpNow, timestamp), typeNamed(name[len("current_"):]))
@@ -59,7 +62,11 @@ func (b *binder) function(name string, args ...*operators.Expr) *operators.Expr 
 	for _, a := range args {
 		b.charge(termBytes * a.Terms())
 	}
-	args = slices.Clone(args)
+	return b.reported(name, args, func(args []*operators.Expr) *operators.Expr { return b.resolve(name, args) })
+}
+
+// resolve chooses the form or overload of a name. It changes args.
+func (b *binder) resolve(name string, args []*operators.Expr) *operators.Expr {
 	if f, ok := forms[name]; ok {
 		takes(name, len(args), f.least, f.most)
 		return f.bind(b, name, args)
@@ -85,7 +92,11 @@ func (b *binder) logic(op string, args []*operators.Expr) *operators.Expr {
 }
 
 func (b *binder) ofOneType(op string, args []*operators.Expr) *operators.Expr {
-	switch args = b.alike(args...); op {
+	convert := b.comparable
+	if choosing[op] || op == "IN" && len(args) > 2 {
+		convert = b.alike
+	}
+	switch args = convert(args...); op {
 	case "SAME":
 		return operators.Same(args[0], args[1])
 	case "IS NULL":

@@ -123,7 +123,9 @@ func (b *binder) inTwoSteps(g *operators.Group) operators.Node {
 			t := c.As.Type
 			if name == "count" {
 				t = bigint
-			} else if name == "sum" && c.Args[0].Type.Kind != double.Kind {
+			} else if name == "sum" && operators.ClassOf(t) == operators.Floats {
+				t = double
+			} else if name == "sum" && operators.IsNumber(t) {
 				t = decimal // only the whole sum has to fit
 			}
 			part := &operators.Call{Name: name, Args: over(c.Args...), Filter: over(c.Filter)[0], As: b.column(name+"("+operators.List(c.Args)+")", t)}

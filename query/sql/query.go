@@ -119,7 +119,7 @@ func (b *binder) union(list ...relation) (out relation) {
 			sameWidth(list[0], r)
 			all = append(all, r.fields[i].Expr)
 		}
-		out.fields = append(out.fields, field{Expr: b.column(f.name, b.common(all...)), name: f.name})
+		out.fields = append(out.fields, field{Expr: b.columnFor(f.name, b.common(all...), all...), name: f.name})
 	}
 	u := &operators.Union{Columns: operators.ColumnsOf(out.exprs()...)}
 	for _, r := range list {

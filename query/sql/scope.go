@@ -50,7 +50,7 @@ func (b *binder) project(r relation) relation {
 	p := &operators.Project{Input: r.node}
 	out := relation{node: p}
 	for _, f := range r.fields {
-		c := b.column(f.name, b.settle(f.Expr).Type)
+		c := b.columnFor(f.name, b.settle(f.Expr).Type, f.Expr)
 		b.loose[c] = b.isNull(f.Expr)
 		p.Exprs, p.As, out.fields = append(p.Exprs, f.Expr), append(p.As, c.Index), append(out.fields, field{Expr: c, name: f.name})
 	}

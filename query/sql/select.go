@@ -100,7 +100,7 @@ func (b *binder) computed(n operators.Node, e *operators.Expr) (operators.Node, 
 	if e.Op == operators.OpColumn {
 		return n, e
 	}
-	c := b.column(e.String(), e.Type)
+	c := b.columnFor(e.String(), e.Type, e)
 	return &operators.Project{Input: n, Exprs: []*operators.Expr{e}, As: []int{c.Index}}, c
 }
 

@@ -115,12 +115,13 @@ func (b *binder) statement(st *syntax.Statement) (err error) {
 	r := b.query(st.Query, &scope{})
 	switch {
 	case st.Key != "":
-		b.create(st, r)
+		b.create(st, b.report(r))
 	case st.Into != nil:
 		r = b.insert(st.Into, r)
 	case st.Explain:
 		b.plan.Columns = []plan.ColumnSpec{b.spec("plan", text)}
 	default:
+		r = b.report(r)
 		for _, f := range r.fields {
 			b.plan.Columns = append(b.plan.Columns, b.spec(f.name, f.Type))
 		}

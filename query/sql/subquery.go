@@ -20,10 +20,10 @@ func (k *block) subquery(e *syntax.Expr) *operators.Expr {
 	case a.Test == operators.Single:
 		a.Value, t = r.fields[0].Expr, r.fields[0].Type
 	default:
-		both := k.alike(left[0], r.fields[0].Expr)
+		both := k.comparable(left[0], r.fields[0].Expr)
 		a.Left, a.Value = both[0], both[1]
 	}
-	a.As = k.column("subquery", t)
+	a.As = k.columnFor("subquery", t, r.exprs()...)
 	if k.apply(a); k.clause == overRows {
 		a.Input, k.node = k.node, a
 	} else {

@@ -94,7 +94,8 @@ func (b *binder) common(list ...*operators.Expr) (t *types.Type) {
 			operators.Failf("types %s and %s cannot be matched; cast one of them", t, e.Type)
 		}
 	}
-	if t != nil && t.Kind == types.Float && slices.ContainsFunc(list, func(e *operators.Expr) bool { return !e.Fixed() && e.Type.Kind != types.Float }) {
+	if t != nil && t.Kind == types.Float && !b.onPostgresPort() &&
+		slices.ContainsFunc(list, func(e *operators.Expr) bool { return !e.Fixed() && e.Type.Kind != types.Float }) {
 		return double // a float has too few digits for other columns
 	}
 	return cmp.Or(t, text)
@@ -109,18 +110,24 @@ func (b *binder) alike(list ...*operators.Expr) (out []*operators.Expr) {
 	return out
 }
 
-// overload chooses the first signature that takes the arguments, and converts them in place. A nil type takes any.
+// overload chooses the first of the signatures that has the most of the arguments' own types, and converts the arguments
+// in place. A nil type takes any.
 func (b *binder) overload(name string, signatures [][]*types.Type, args []*operators.Expr) int {
-	var known []string
+	best, most := 0, -1
 	for n, signature := range signatures {
-		if !slices.EqualFunc(args, signature, func(e *operators.Expr, t *types.Type) bool { return t == nil || b.fits(e, t) }) {
-			known = append(known, typeList(signature))
-			continue
+		if matches := b.exactMatches(signature, args); matches > most {
+			best, most = n, matches
 		}
-		for i, t := range signature {
+	}
+	if most >= 0 {
+		for i, t := range signatures[best] {
 			args[i] = b.convert(args[i], cmp.Or(t, args[i].Type))
 		}
-		return n
+		return best
+	}
+	var known []string
+	for _, signature := range signatures {
+		known = append(known, typeList(signature))
 	}
 	var given []*types.Type
 	for _, e := range args {

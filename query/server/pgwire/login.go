@@ -59,6 +59,8 @@ func (c *conn) welcome(m *pgproto3.StartupMessage) error {
 	}
 	c.session.Keyspace = m.Parameters["database"]
 	c.session.Language = query.LanguageSQL
+	c.session.Settings = c.session.Settings.Clone()
+	c.session.Settings.Postgres = true
 	c.Send(&pgproto3.AuthenticationOk{})
 	for _, s := range fixed {
 		c.Send(&pgproto3.ParameterStatus{Name: s[0], Value: s[1]})

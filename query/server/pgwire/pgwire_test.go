@@ -74,7 +74,7 @@ func TestValuesComeBack(t *testing.T) {
 		text  string
 	}{
 		{"boolean", true, "true"}, {"tinyint", int16(-3), "-3"}, {"bigint", int64(1 << 40), "1099511627776"}, {"float", float32(1.1), "1.1"}, {"double", 1e20, "1e+20"},
-		{"text", "'; é $1", "'; é $1"}, {"text", "", ""}, {"blob", []byte{0, 255}, "0x00ff"}, {"decimal", number, "-123456789012345678901.05"},
+		{"text", "'; é $1", "'; é $1"}, {"text", "", ""}, {"blob", []byte{0, 255}, `\x00ff`}, {"decimal", number, "-123456789012345678901.05"},
 		{"date", time.Date(1969, 7, 20, 0, 0, 0, 0, time.UTC), "1969-07-20"}, {"timestamp", time.UnixMilli(1500), "1970-01-01 00:00:01.5"},
 		{"time", pgtype.Time{Microseconds: 61e6, Valid: true}, "00:01:01.000000000"}, {"uuid", [16]byte{1}, "01000000-0000-0000-0000-000000000000"}, {"list<int>", []int{1, 2}, "[1, 2]"},
 	} {
@@ -117,9 +117,9 @@ func TestLanguage(t *testing.T) {
 	c := open(t)
 	says(t, c, "INSERT INTO t (k) SELECT * FROM generate_series(1, 2)", "INSERT 0 2")
 	for _, step := range [][2]string{
-		{"SHOW language", "sql"}, {"SELECT avg(k) FROM t", "1.5"}, {"SELECT JSON k FROM t WHERE k = 1", `{"k": 1}`},
-		{"SET language = 'auto'"}, {"SHOW language", "auto"}, {"SELECT avg(k) FROM t", "1"}, {"SELECT avg(k) FROM t x", "1.5"},
-		{"SET language TO sql"}, {"SELECT avg(k) FROM t", "1.5"},
+		{"SHOW language", "sql"}, {"SELECT avg(k) FROM t", "1.5000000000000000"}, {"SELECT JSON k FROM t WHERE k = 1", `{"k": 1}`},
+		{"SET language = 'auto'"}, {"SHOW language", "auto"}, {"SELECT avg(k) FROM t", "1"}, {"SELECT avg(k) FROM t x", "1.5000000000000000"},
+		{"SET language TO sql"}, {"SELECT avg(k) FROM t", "1.5000000000000000"},
 		{"SET language = auto"}, {"DEALLOCATE ALL"}, {"SHOW language", "auto"}, {"DISCARD ALL"}, {"SHOW language", "sql"},
 		{"SET language = auto"}, {"SET language TO DEFAULT"}, {"SHOW language", "sql"},
 	} {

@@ -38,21 +38,17 @@ func init() {
 	type overloads = [][]*types.Type
 	newSum := func(_ *Run, c *Call) state { return &sum{mean: c.Name == "avg"} }
 	folds["count"] = &Fold{overloads{{bigint}, {bigint, nil}}, 24, func(*Run, *Call) state { return new(counter) }}
-	folds["sum"] = &Fold{overloads{{bigint, bigint}, {decimal, decimal}, {double, double}}, 64, newSum}
-	folds["avg"] = &Fold{overloads{{double, bigint}, {double, decimal}, {double, double}}, 64, newSum}
+	folds["sum"] = &Fold{overloads{
+		{bigint, types.IntType}, {decimal, bigint}, {decimal, decimal}, {types.FloatType, types.FloatType}, {double, double},
+	}, 64, newSum}
+	folds["avg"] = &Fold{overloads{{decimal, bigint}, {decimal, decimal}, {double, double}}, 64, newSum}
 	folds["approx_count_distinct"] = &Fold{overloads{{bigint, nil}}, 256, func(*Run, *Call) state { return &sketch{of: hyperloglog.New14()} }}
 	for name, direction := range map[string]int{"min": -1, "max": 1, "any_value": 0, "bool_and": -1, "bool_or": 1, "min_by": -1, "max_by": 1} {
 		folds[name] = &Fold{overloads{{nil, nil}}, 208, func(*Run, *Call) state { return &extreme{direction: direction} }}
 	}
 	folds["bool_and"].Overloads, folds["bool_or"].Overloads = overloads{{boolean, boolean}}, overloads{{boolean, boolean}}
 	folds["min_by"].Overloads, folds["max_by"].Overloads = overloads{{nil, nil, nil}}, overloads{{nil, nil, nil}}
-	newMoments := func(_ *Run, c *Call) state { return &moments{name: c.Name} }
-	for _, name := range []string{"var_samp", "var_pop", "stddev_samp", "stddev_pop"} {
-		folds[name] = &Fold{overloads{{double, double}}, 80, newMoments}
-	}
-	for _, name := range []string{"covar_samp", "covar_pop", "corr"} {
-		folds[name] = &Fold{overloads{{double, double, double}}, 80, newMoments}
-	}
+	defineStatistics()
 	whole := func(name string, f func(out *Vector, i int, values, option *Vector), signature ...*types.Type) {
 		folds[name] = &Fold{overloads{signature}, 512, func(x *Run, c *Call) state { return &ordered{x: x, call: c, finish: f} }}
 	}
@@ -87,7 +83,7 @@ type sum struct {
 func (s *sum) add(args []*Vector, i int) int {
 	switch v := args[0]; {
 	case v.Class == Floats:
-		s.float += v.F[i]
+		s.float = addFloats(s.float, v.F[i])
 	case v.Class == Decimals && s.exact.isNear(&v.D[i]):
 		s.exact.small += v.D[i].small
 	case v.Class == Decimals:
@@ -103,15 +99,19 @@ func (s *sum) add(args []*Vector, i int) int {
 
 func (s *sum) merge(other state) {
 	o := other.(*sum)
-	s.exact, s.float, s.n = s.exact.add(o.exact), s.float+o.float, s.n+o.n
+	s.exact, s.float, s.n = s.exact.add(o.exact), addFloats(s.float, o.float), s.n+o.n
 }
 
 func (s *sum) result(out *Vector, i int) {
 	switch {
 	case s.n == 0:
 		out.Null[i] = true
+	case s.mean && out.Class == Decimals:
+		out.D[i] = s.exact.quotient(Decimal{small: s.n})
 	case s.mean:
-		out.F[i] = (s.float + s.exact.float()) / float64(s.n)
+		out.F[i] = s.float / float64(s.n)
+	case out.Type.Kind == types.Float: // reals are added as doubles, so that a long sum doesn't stall
+		out.F[i] = single(s.float)
 	case out.Class == Floats:
 		out.F[i] = s.float
 	case out.Class == Decimals:
@@ -152,42 +152,6 @@ func (e *extreme) merge(other state) {
 func (e *extreme) result(out *Vector, i int) {
 	if out.Null[i] = e.best == nil; e.best != nil {
 		out.set(i, e.best[0], 0)
-	}
-}
-
-// moments are means, and sums of products of deviations from them: unlike sums of squares they lose no digits to a large mean.
-type moments struct {
-	name                string
-	n, x, y, xx, yy, xy float64
-}
-
-func (m *moments) add(args []*Vector, i int) int {
-	m.merge(&moments{n: 1, x: args[0].F[i], y: args[len(args)-1].F[i]})
-	return 0
-}
-
-func (m *moments) merge(other state) {
-	o := other.(*moments)
-	if o.n == 0 {
-		return
-	}
-	dx, dy, share := o.x-m.x, o.y-m.y, o.n/(m.n+o.n)
-	m.xx, m.yy, m.xy = m.xx+o.xx+dx*dx*m.n*share, m.yy+o.yy+dy*dy*m.n*share, m.xy+o.xy+dx*dy*m.n*share
-	m.n, m.x, m.y = m.n+o.n, m.x+dx*share, m.y+dy*share
-}
-
-func (m *moments) result(out *Vector, i int) {
-	by := m.n - float64(truth(strings.HasSuffix(m.name, "_samp")))
-	if m.name == "corr" {
-		by = math.Sqrt(m.xx * m.yy)
-	}
-	switch {
-	case by <= 0:
-		out.Null[i] = true
-	case strings.HasPrefix(m.name, "stddev"):
-		out.F[i] = math.Sqrt(m.xy / by)
-	default:
-		out.F[i] = m.xy / by
 	}
 }
 
@@ -282,7 +246,7 @@ func makeList(out *Vector, i int, values, _ *Vector) {
 func fraction(v *Vector) float64 {
 	f := v.F[0]
 	if math.IsNaN(f) || f < 0 || f > 1 {
-		Failf("a percentile must be between 0 and 1, got %v", f)
+		outOfRange("a percentile must be between 0 and 1, got %v", f)
 	}
 	return f
 }

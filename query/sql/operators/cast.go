@@ -2,7 +2,6 @@ package operators
 
 import (
 	"math"
-	"math/big"
 	"strconv"
 	"strings"
 
@@ -19,6 +18,9 @@ func IsNumber(t *types.Type) bool { return ranks[t.Kind] > 0 }
 func Widens(from, to *types.Type) bool {
 	if IsNumber(from) {
 		return ranks[from.Kind] <= ranks[to.Kind]
+	}
+	if from.Equal(Bpchar) && to.Equal(text) {
+		return true
 	}
 	switch [2]types.Kind{from.Kind, to.Kind} {
 	case [2]types.Kind{types.Ascii, types.Varchar}, [2]types.Kind{types.Timeuuid, types.UUID}, [2]types.Kind{types.Date, types.Timestamp}:
@@ -37,6 +39,9 @@ func (e *Expr) Relabelled() *Expr {
 
 // Cast converts to a type; nil: there is no such cast.
 func Cast(e *Expr, to *types.Type) *Expr {
+	if cast := castScalar(e, to); cast != nil {
+		return cast
+	}
 	from := e.Type
 	var k kernel
 	switch {
@@ -76,37 +81,6 @@ func Cast(e *Expr, to *types.Type) *Expr {
 	return call(OpCast, to, k, e)
 }
 
-func castNumber(from, to *types.Type) kernel {
-	float := func(f float64) float64 {
-		if to.Kind == types.Float {
-			return float64(float32(f))
-		}
-		return f
-	}
-	exact := func(d Decimal) Decimal {
-		if to.Kind != types.Decimal {
-			return d.round(0, big.ToNearestAway)
-		}
-		return d
-	}
-	return map[[2]Class]kernel{
-		{Ints, Ints}:         of1(func(n int64) int64 { return narrow(n, to) }),
-		{Ints, Floats}:       of1(func(n int64) float64 { return float(float64(n)) }),
-		{Ints, Decimals}:     of1(func(n int64) Decimal { return Decimal{small: n} }),
-		{Floats, Ints}:       of1(func(f float64) int64 { return wholeOf(math.RoundToEven(f), to) }),
-		{Floats, Floats}:     of1(float),
-		{Floats, Decimals}:   of1(func(f float64) Decimal { return exact(Parse(decimal, floatText(f, from)).D[0]) }),
-		{Decimals, Floats}:   of1(func(d Decimal) float64 { return float(d.float()) }),
-		{Decimals, Decimals}: of1(exact),
-		{Decimals, Ints}: of1(func(d Decimal) int64 {
-			if d = exact(d); d.large != nil {
-				Failf("%.40s is out of range for %s", d, to)
-			}
-			return narrow(d.small, to)
-		}),
-	}[[2]Class{ClassOf(from), ClassOf(to)}]
-}
-
 // narrow fails where a type can't hold an integer.
 func narrow(n int64, t *types.Type) int64 {
 	held := n
@@ -119,14 +93,14 @@ func narrow(n int64, t *types.Type) int64 {
 		held = int64(int32(n))
 	}
 	if held != n {
-		Failf("%d is out of range for %s", n, t)
+		outOfRange("%d is out of range for %s", n, t)
 	}
 	return n
 }
 
 func wholeOf(f float64, t *types.Type) int64 {
 	if math.IsNaN(f) || f < -(1<<63) || f >= 1<<63 {
-		Failf("%v is out of range for %s", f, t)
+		outOfRange("%v is out of range for %s", f, t)
 	}
 	return narrow(int64(f), t)
 }
@@ -137,17 +111,14 @@ func Parse(t *types.Type, s string) *Vector {
 		Check(t.Validate([]byte(s)))
 		return &Vector{Type: t, Null: []bool{false}, S: []string{s}}
 	}
+	if v := parseScalar(t, s); v != nil {
+		return v
+	}
 	switch s = strings.TrimSpace(s); {
 	case s == "":
 		Failf("an empty string is not a valid %s", t)
 	case t.Kind == types.Duration:
 		return ValueOf(t, []byte(parseInterval(s)))
-	case t.Kind == types.Boolean && len(s) == 1:
-		if holds, err := strconv.ParseBool(s); err == nil {
-			s = strconv.FormatBool(holds)
-		}
-	case t.Kind == types.Blob && strings.HasPrefix(s, `\x`):
-		s = "0" + s[1:]
 	}
 	return ValueOf(t, Must(t.ParseText(s)))
 }
@@ -167,15 +138,4 @@ func (v *Vector) Text(i int) string {
 		return utc(v.I[i]).Format("2006-01-02 15:04:05.999")
 	}
 	return string(v.Type.AppendText(nil, v.Value(i)))
-}
-
-func floatText(f float64, t *types.Type) string {
-	format, bits := byte('f'), 64
-	if t.Kind == types.Float {
-		bits = 32
-	}
-	if size := math.Abs(f); size != 0 && size < 1e-4 || size >= 1e15 {
-		format = 'e'
-	}
-	return strings.Replace(strings.TrimPrefix(strconv.FormatFloat(f, format, -1, bits), "+"), "Inf", "Infinity", 1)
 }

@@ -26,7 +26,7 @@ var powers = [smallDigits + 1]int64{1, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1
 
 func decimalOf(n *big.Int, scale int32) Decimal {
 	if n.BitLen() >= 8*types.MaxVarintBytes || max(scale, -scale) > types.MaxDecimalScale {
-		Failf("decimal out of range")
+		outOfRange("decimal out of range")
 	}
 	if n.IsInt64() {
 		return Decimal{small: n.Int64(), scale: scale}
@@ -59,7 +59,21 @@ func (d Decimal) bytes() int {
 	return 24
 }
 
-func tenTo(n int32) *big.Int { return new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(n)), nil) }
+// bigPowers are the common powers of ten.
+var bigPowers = func() (list [80]*big.Int) {
+	for n := range list {
+		list[n] = new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(n)), nil)
+	}
+	return list
+}()
+
+// tenTo returns a power of ten that the caller must not change.
+func tenTo(n int32) *big.Int {
+	if int(n) < len(bigPowers) {
+		return bigPowers[n]
+	}
+	return new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(n)), nil)
+}
 
 func sumFits(a, b int64) bool { return (a+b > a) == (b > 0) }
 

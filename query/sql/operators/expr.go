@@ -33,6 +33,8 @@ type Expr struct {
 	Index int     // of a column or parameter
 	Name  string  // of a column, for people
 	Value *Vector // of OpValue
+	// Reported is the type that CQL and HTTP report for a computed number, if that isn't Type.
+	Reported *types.Type
 
 	kernel   kernel
 	columns  Set
@@ -60,7 +62,7 @@ func Integer(n int64) *Expr { return Constant(types.BigintType, types.AppendInt6
 func Form(op string, t *types.Type, args ...*Expr) *Expr { return call(op, t, nil, args...) }
 
 func call(op string, t *types.Type, k kernel, args ...*Expr) *Expr {
-	e := &Expr{Op: op, Type: t, Args: args, kernel: k, columns: ColumnsOf(args...), volatile: op == OpRandom}
+	e := &Expr{Op: op, Type: t, Args: args, kernel: k, columns: ColumnsOf(args...), volatile: op == OpRandom || op == opRandomUUID}
 	for _, a := range args {
 		e.terms += a.terms + 1
 		e.volatile = e.volatile || a.volatile
@@ -69,6 +71,16 @@ func call(op string, t *types.Type, k kernel, args ...*Expr) *Expr {
 		Failf("an expression may have at most %d terms", MaxTerms)
 	}
 	return e
+}
+
+// ReportedAs returns the expression with another Reported type.
+func (e *Expr) ReportedAs(t *types.Type) *Expr {
+	out := *e
+	if len(e.Args) == 0 { // columns and parameters are known by their addresses
+		out = *Form(OpCast, e.Type, e)
+	}
+	out.Reported = t
+	return &out
 }
 
 // ColumnsOf gives the columns that expressions look at; nil ones look at none.
@@ -129,6 +141,7 @@ func (e *Expr) replace(f func(*Expr) *Expr, done map[*Expr]*Expr) *Expr {
 		args[i] = a.replace(f, done)
 	}
 	out := call(e.Op, e.Type, e.kernel, args...)
+	out.Reported = e.Reported
 	if done != nil {
 		done[e] = out
 	}

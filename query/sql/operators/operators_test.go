@@ -12,6 +12,7 @@ func TestDecimalsAreExact(t *testing.T) {
 	r, x := rand.New(rand.NewPCG(1, 1)), &Run{Ctx: t.Context()}
 	ops := map[string]func(z, a, b *big.Rat) *big.Rat{"+": (*big.Rat).Add, "-": (*big.Rat).Sub, "*": (*big.Rat).Mul}
 	rat := func(v *Vector, i int) *big.Rat { n, _ := new(big.Rat).SetString(v.Text(i)); return n }
+	ofDecimals := len(integerTypes)
 	for range 3000 {
 		b := &Batch{N: 3}
 		for c := range 2 {
@@ -22,7 +23,7 @@ func TestDecimalsAreExact(t *testing.T) {
 			b.Put(c, Pack(v).Unpack())
 		}
 		inner, outer := string("+-*"[r.IntN(3)]), string("+-*"[r.IntN(3)])
-		e := Overloads(outer)[1].Call(Column(0, "a", decimal), Overloads(inner)[1].Call(Cast(Integer(3), decimal), Column(1, "b", decimal)))
+		e := Overloads(outer)[ofDecimals].Call(Column(0, "a", decimal), Overloads(inner)[ofDecimals].Call(Cast(Integer(3), decimal), Column(1, "b", decimal)))
 		got := x.eval(e, b)
 		for i := range b.N {
 			if want := ops[outer](new(big.Rat), rat(b.Cols[0], i), ops[inner](new(big.Rat), big.NewRat(3, 1), rat(b.Cols[1], i))); rat(got, i).Cmp(want) != 0 {

@@ -199,7 +199,8 @@ func (s signature) draw(r *rand.Rand) string {
 	for i, o := range operands {
 		isColumn := useColumns && r.IntN(4) > 0
 		if overRows {
-			isColumn = !o.special && (s.kind != "ordered" || i == len(operands)-1)
+			isOption := o.special && (i > 0 || s.kind == "window") || s.kind == "ordered" && i < len(operands)-1
+			isColumn = !isOption
 		}
 		if !isColumn {
 			args = append(args, literal(r, o.of, o.draw, s.kind != "cast"))

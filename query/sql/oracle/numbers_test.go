@@ -17,6 +17,11 @@ func init() {
 	argument("percentile_cont(float8,interval)", 0, fractions)
 	argument("percentile_disc(float8,anyelement)", 0, fractions)
 	argument("string_agg(text,text)", 1, oneOf(",", "", " - "))
+	// The list of differences explains these: reals are added as doubles, and avg overflows only if its sum does.
+	argument("sum(float4)", 0, either(between(-9999, 9999), oneOf("0.5", "-0.25", "NaN", "Infinity")))
+	argument("avg(float8)", 0, either(digits(3, 3), digits(9, 9), oneOf("NaN", "Infinity", "-Infinity", "1e100")))
+	argument("factorial", 0, either(between(-1, 60), oneOf("40000")))
+	argument("width_bucket", 3, between(0, 20))
 	argument("ntile", 0, between(0, 4))
 	argument("round", 1, between(-5, 25))
 	argument("trunc", 1, between(-5, 25))
@@ -27,5 +32,14 @@ func init() {
 	template("trim", "trim({text})", "trim(BOTH {text} FROM {text})", "trim(LEADING {text} FROM {text})")
 	template("generate_series", "SELECT * FROM generate_series({small:raw}, {small:raw})",
 		"SELECT * FROM generate_series({small:raw}, {small:raw}::int8, {small:raw})")
+	values["spelling"] = either(values["float8"], values["int8"], values["uuid"], values["bytea"], oneOf(" 12 ", "+5", "1.", ".5",
+		"1e3", "1E+2", "1e400", "1e-400", "1 2", "", "-", "t", "TRUE", "ye", "of", "o", "on", "n", "2", "inf", "1_000", `a\\b\101`,
+		`\xA`, `\9`, "{A0EEBC999C0B4EF8BB6D6BB9BD380A11}"))
+	values["scalar"] = oneOf("int2", "int", "bigint", "numeric", "real", "float", "boolean", "uuid", "bytea")
+	values["length"] = between(1, 9)
+	template("casts-spellings", "{spelling}::{scalar:raw}", "{spelling}::text::{scalar:raw}")
+	template("casts-modifiers", "{numeric}::numeric({length:raw}, {small:raw})", "{int4}::decimal({length:raw})",
+		"{text}::varchar({length:raw})", "{text}::char({length:raw})", "{text}::char({length:raw}) || '.'",
+		"{text}::char({length:raw}) = 'a '", "{numeric}::float({length:raw})", "{int8}::float(40)")
 	values["small"] = smallIntegers
 }

@@ -1,0 +1,112 @@
+package sql
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/query/sqlstate"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// Limits of type modifiers.
+const (
+	maxCharacters = 10 << 20 // of varchar(n) and char(n)
+	realBits      = 24       // float(p) is a real up to here
+	doubleBits    = 53
+)
+
+func init() {
+	sqlTypes["float"], sqlTypes["dec"], sqlTypes["bpchar"] = double, decimal, operators.Bpchar
+}
+
+// number binds a numeric literal.
+func (b *binder) number(s string) *operators.Expr {
+	n, err := strconv.ParseInt(s, 10, 64)
+	switch {
+	case err == nil && b.onPostgresPort() && n == int64(int32(n)):
+		return operators.Constant(types.IntType, types.AppendInt32(nil, int32(n)))
+	case err == nil:
+		return operators.Integer(n)
+	}
+	e := constant(decimal, s)
+	b.charge(e.Value.TextBytes(0))
+	if strings.ContainsAny(s, "eE") {
+		e.Reported = double
+	}
+	return e
+}
+
+// scalarCast binds the casts whose meaning depends on the spelling or the modifiers of the type. It returns nil for
+// others. args are the value and the modifiers.
+func (k *block) scalarCast(e *syntax.Expr, args []*operators.Expr) *operators.Expr {
+	modifier := func(i int, least, most int64) int64 {
+		n, err := strconv.ParseInt(e.Args[i].Text, 10, 32)
+		if err != nil || n < least || n > most {
+			operators.FailAs(sqlstate.InvalidParameterValue, "the modifier of type %s must be an integer between %d and %d",
+				e.Text, least, most)
+		}
+		return n
+	}
+	x, modified := args[0], len(args) > 1
+	switch name := e.Text; {
+	case name == "bytea" && x.Type.IsText() && x.Op != operators.OpParam && !k.isNull(x):
+		return operators.Bytea(k.convert(x, text))
+	case name == "float" && modified && modifier(1, 1, doubleBits) <= realBits:
+		return k.convert(x, types.FloatType)
+	case (name == "character" || name == "char") && !modified:
+		return operators.Padded(k.convert(x, text), 1)
+	case !modified:
+	case name == "character" || name == "char" || name == "bpchar":
+		return operators.Padded(k.convert(x, text), modifier(1, 1, maxCharacters))
+	case name == "varchar" || name == "text":
+		return k.function("left", k.convert(x, text), operators.Integer(modifier(1, 1, maxCharacters)))
+	case name == "numeric" || name == "decimal" || name == "dec":
+		var scale int64
+		if len(args) > 2 {
+			scale = modifier(2, -operators.MaxPrecision, operators.MaxPrecision)
+		}
+		return operators.Constrain(k.convert(x, decimal), modifier(1, 1, operators.MaxPrecision), scale)
+	}
+	return nil
+}
+
+// exactMatches counts the arguments that have a signature's types. It returns -1 if the signature doesn't take them.
+func (b *binder) exactMatches(signature []*types.Type, args []*operators.Expr) (matches int) {
+	if len(signature) != len(args) {
+		return -1
+	}
+	for i, t := range signature {
+		switch e := args[i]; {
+		case t == nil || b.loose[e]:
+		case e.Type.Equal(t), e.Type.Kind == types.Varint && t.Equal(decimal), e.Type.Kind == types.Counter && t.Equal(bigint):
+			matches++
+		case t.Kind == types.Int && e.Op == operators.OpValue && e.Type.Equal(bigint): // a literal: see number
+		case t.Kind == types.Float || !b.fits(e, t): // a real and another number give a double
+			return -1
+		}
+	}
+	return matches
+}
+
+// comparable converts the operands of a comparison to one type.
+func (b *binder) comparable(args ...*operators.Expr) []*operators.Expr {
+	isOther := func(e *operators.Expr) bool { return !b.loose[e] && e.Type.Kind != types.Float }
+	t := b.common(args...)
+	wide := t
+	if t.Equal(operators.Bpchar) {
+		wide = text
+	} else if t.Kind == types.Float && b.onPostgresPort() && slices.ContainsFunc(args, isOther) {
+		wide = double
+	}
+	out := slices.Clone(args)
+	for i, e := range out {
+		if b.loose[e] {
+			e = b.convert(e, t)
+		}
+		out[i] = b.convert(e, wide)
+	}
+	return out
+}

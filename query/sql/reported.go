@@ -1,0 +1,159 @@
+package sql
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// PostgreSQL's types for computed numbers would break programs on the other ports: a CQL driver can't read a decimal
+// into a double, and HTTP writes decimals as strings. So those ports report bigints and doubles.
+//
+// Invariants:
+//  1. All ports compute decimals alike. An expression notes in Expr.Reported what the other ports report, and it is
+//     converted only as a column of the statement's result.
+//  2. A bigint is reported only for whole numbers, so that the conversion never rounds.
+//  3. The other ports do arithmetic in 64 bits, where the PostgreSQL port keeps int, smallint and real.
+
+func (b *binder) onPostgresPort() bool { return b.plan.Settings != nil && b.plan.Settings.Postgres }
+
+func reportedType(e *operators.Expr) *types.Type { return cmp.Or(e.Reported, e.Type) }
+
+func wordSet(words string) map[string]bool {
+	set := map[string]bool{}
+	for word := range strings.FieldsSeq(words) {
+		set[word] = true
+	}
+	return set
+}
+
+var (
+	arithmetic   = wordSet("+ - * / % abs sum")
+	rounding     = wordSet("round trunc floor ceil")
+	counting     = wordSet("length octet_length strpos -")
+	inexact      = wordSet("/ ^ power sqrt exp ln log log10 avg var_samp var_pop stddev_samp stddev_pop extract")
+	choosing     = wordSet("coalesce least greatest nullif")
+	wholeFields  = wordSet("year quarter month week day hour minute dow isodow doy")
+	ofFirstValue = wordSet("min max any_value min_by max_by mode percentile_disc lag lead first_value last_value nth_value")
+)
+
+// widened converts the narrow numbers among the arguments of arithmetic, in place.
+func (b *binder) widened(name string, args []*operators.Expr) {
+	if b.onPostgresPort() || !arithmetic[name] {
+		return
+	}
+	for i, e := range args {
+		switch kind := e.Type.Kind; {
+		case kind == types.Float:
+			args[i] = b.convert(e, double)
+		case name != "sum" && (kind == types.Tinyint || kind == types.Smallint || kind == types.Int):
+			args[i] = b.convert(e, bigint)
+		}
+	}
+}
+
+// reported binds a function as the session's port reports it.
+func (b *binder) reported(name string, args []*operators.Expr, bind func([]*operators.Expr) *operators.Expr) *operators.Expr {
+	if b.onPostgresPort() {
+		return bind(slices.Clone(args))
+	}
+	if rounding[name] && len(args) == 1 && operators.Widens(args[0].Type, bigint) {
+		return b.convert(args[0], bigint)
+	}
+	wide := slices.Clone(args)
+	b.widened(name, wide)
+	e := bind(wide)
+	if counting[name] && e.Type.Kind == types.Int {
+		return b.convert(e, bigint)
+	}
+	if t := b.typeToReport(name, e.Type, args); t != nil && !t.Equal(reportedType(e)) {
+		return e.ReportedAs(t)
+	}
+	return e
+}
+
+// typeToReport returns what the other ports report for a function whose result has type t. nil means t.
+func (b *binder) typeToReport(name string, t *types.Type, args []*operators.Expr) *types.Type {
+	if b.onPostgresPort() || !t.Equal(decimal) && !t.Equal(double) || len(args) == 0 {
+		return nil
+	}
+	first := args[0]
+	switch {
+	case name == "sign", (name == "extract" || name == "date_part") && first.Op == operators.OpValue &&
+		first.Type.IsText() && wholeFields[strings.TrimSuffix(strings.ToLower(first.Value.S[0]), "s")]:
+		return bigint
+	case inexact[name]:
+		return double
+	case ofFirstValue[name] && len(args) < 3, rounding[name] && len(args) == 1:
+		return b.widestReported(first)
+	case rounding[name] && reportedType(first).Equal(double):
+		return double
+	case name == "lag" || name == "lead":
+		return b.widestReported(first, args[2])
+	case arithmetic[name], choosing[name]:
+		return b.widestReported(args...)
+	case name == "CASE" || name == "CASE OF":
+		results := []*operators.Expr{args[len(args)-1]}
+		for i := len(args) - 2; i > 0; i -= 2 {
+			results = append(results, args[i])
+		}
+		return b.widestReported(results...)
+	}
+	return nil
+}
+
+// widestReported returns the bigint or double that can stand for all of some numbers, or nil.
+func (b *binder) widestReported(list ...*operators.Expr) *types.Type {
+	var widest *types.Type
+	exact := false
+	for _, e := range list {
+		switch t := reportedType(e); {
+		case b.isNull(e) || e.Op == operators.OpValue && e.Value.Null[0]:
+		case t.Kind == types.Double || t.Kind == types.Float:
+			return double
+		case operators.Widens(t, bigint):
+			widest = bigint
+		default:
+			exact = true
+		}
+	}
+	if exact {
+		return nil
+	}
+	return widest
+}
+
+// columnFor makes a column that holds the values of some expressions, in type t.
+func (b *binder) columnFor(name string, t *types.Type, of ...*operators.Expr) *operators.Expr {
+	c := b.column(name, t)
+	if slices.ContainsFunc(of, func(e *operators.Expr) bool { return e.Reported != nil }) {
+		c.Reported = b.typeToReport("coalesce", t, of)
+	}
+	return c
+}
+
+// declared is the result of a CAST, which every port reports as written.
+func declared(e *operators.Expr) *operators.Expr {
+	if e.Reported == nil {
+		return e
+	}
+	return e.ReportedAs(nil)
+}
+
+// report converts the columns of a statement's result to the types that the session's port reports.
+func (b *binder) report(r relation) relation {
+	differs := func(f field) bool { return !reportedType(f.Expr).Equal(f.Type) }
+	if b.onPostgresPort() || !slices.ContainsFunc(r.fields, differs) {
+		return r
+	}
+	r.fields = slices.Clone(r.fields)
+	for i, f := range r.fields {
+		if differs(f) {
+			r.fields[i].Expr = b.convert(f.Expr, f.Reported)
+		}
+	}
+	return b.project(r)
+}
