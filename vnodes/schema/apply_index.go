@@ -79,6 +79,8 @@ func (x *Index) settle(t *Table) error {
 		return refuse("Cannot create index on %s of column %s with non-map type", x.Target, x.Column)
 	case c.Type.Kind == types.UDT && c.Type.IsMultiCell():
 		return refuse("Cannot create index on non-frozen UDT column %s", x.Column)
+	case c.Type.Kind == types.JSON:
+		return refuse("Secondary indexes are not supported on json columns; copy the member that you search to a column of its own")
 	case containsKind(c.Type, types.Duration):
 		return refuse("Secondary indexes are not supported on %s", Unordered(c.Type))
 	case x.Class() == ClassSAI && c.Type.Kind == types.Vector:

@@ -71,7 +71,7 @@ func (e *edit) addColumns(k *Keyspace, t *Table) error {
 			return about(d.Name, invalid("Duplicate column '%s' declaration for table '%s'", d.Name, t.Name))
 		}
 		seen[d.Name] = true
-		ct, err := k.columnType(d)
+		ct, err := e.columnType(k, d)
 		if err != nil {
 			return about("TYPE "+d.Name, err)
 		}
@@ -106,7 +106,7 @@ func (e *edit) addColumns(k *Keyspace, t *Table) error {
 	return nil
 }
 
-func (k *Keyspace) columnType(d ColumnDef) (*types.Type, error) {
+func (e *edit) columnType(k *Keyspace, d ColumnDef) (*types.Type, error) {
 	t, err := k.parse(d.Name, d.Type)
 	if err != nil {
 		return nil, err
@@ -114,7 +114,7 @@ func (k *Keyspace) columnType(d ColumnDef) (*types.Type, error) {
 	if t.Kind == types.UDT && t.IsMultiCell() && slices.ContainsFunc(t.Elems, (*types.Type).IsMultiCell) {
 		return nil, invalid("Non-frozen UDTs with nested non-frozen collections are not supported for column %s", d.Name)
 	}
-	return t, nil
+	return t, e.checkJSON(k, d.Name, t)
 }
 
 func checkKeyColumn(c *Column) error {
@@ -123,6 +123,8 @@ func checkKeyColumn(c *Column) error {
 		return about(c.Name, invalid("Invalid non-frozen user-defined type %s for PRIMARY KEY column '%s'", c.Type, c.Name))
 	case c.Type.IsMultiCell():
 		return about(c.Name, invalid("Invalid non-frozen collection type %s for PRIMARY KEY column '%s'", c.Type, c.Name))
+	case c.Type.Kind == types.JSON:
+		return about(c.Name, invalid("json type is not supported for PRIMARY KEY column '%s'", c.Name))
 	case c.Type.Kind == types.Counter:
 		return about(c.Name, invalid("counter type is not supported for PRIMARY KEY column '%s'", c.Name))
 	case containsKind(c.Type, types.Duration):
@@ -246,7 +248,7 @@ func (e *edit) add(k *Keyspace, t *Table) error {
 			}
 			return about(d.Name, invalid("Column with name '%s' already exists", d.Name))
 		}
-		ct, err := k.columnType(d)
+		ct, err := e.columnType(k, d)
 		if err != nil {
 			return about("TYPE "+d.Name, err)
 		}

@@ -84,6 +84,9 @@ func (e *edit) createType() (Target, error) {
 	if err := checkName("Type", name, MaxName); err != nil {
 		return Target{}, err
 	}
+	if name == "json" && k.hasJSON() {
+		return Target{}, invalid("Keyspace '%s' has json columns, so a user type cannot be called json", k.Name)
+	}
 	t := &types.Type{Kind: types.UDT, Keyspace: k.Name, Name: name}
 	if err := e.addFields(k, t); err != nil {
 		return Target{}, err
@@ -108,6 +111,8 @@ func (e *edit) addFields(k *Keyspace, t *types.Type) error {
 		switch {
 		case err != nil:
 			return about("TYPE "+d.Name, err)
+		case ft.HasJSON():
+			return about(d.Name, errNestedJSON(t.Name))
 		case ft.Kind == types.Counter:
 			return about(d.Name, invalid("A user type cannot contain counters"))
 		case ft.Kind == types.UDT && ft.IsMultiCell():

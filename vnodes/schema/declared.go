@@ -129,7 +129,7 @@ func (t *Table) indexDeclared() {
 // hasDeclared reports whether the table needs a catalog of version 9.
 func (t *Table) hasDeclared() bool {
 	return t.ReadOnly || slices.ContainsFunc(t.Columns, func(c *Column) bool {
-		return c.Order > 0 || c.Declaration != Declaration{}
+		return c.Order > 0 || c.Declaration != Declaration{} || c.Type.Kind == types.JSON
 	})
 }
 

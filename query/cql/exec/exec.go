@@ -316,6 +316,10 @@ func (r *request) bind(p *plan.Plan, values [][]byte, unset []bool, names []stri
 	if unset != nil && len(unset) != len(values) {
 		return wire.Errorf(wire.CodeProtocol, "%d values but %d unset flags", len(values), len(unset))
 	}
+	values, err := r.bindDocuments(p, values)
+	if err != nil {
+		return err
+	}
 	copied := false
 	for i, v := range values {
 		m := &p.Markers[i]

@@ -67,6 +67,13 @@ func castOf(from, to *types.Type) *Function {
 		f.Call = func(_ *Env, _ *Expr, args [][]byte) ([]byte, error) {
 			return from.AppendJavaText([]byte{}, args[0]), nil
 		}
+	case to.Kind == types.Varchar && from.Kind == types.JSON:
+		f.Call = func(env *Env, _ *Expr, args [][]byte) ([]byte, error) {
+			if err := env.Charge(from.TextBytes(args[0])); err != nil {
+				return nil, err
+			}
+			return from.AppendText([]byte{}, args[0]), nil
+		}
 	case rank(from) > 0 && rank(to) > 0 && to.Kind != types.Counter:
 		f.Call = func(_ *Env, _ *Expr, args [][]byte) ([]byte, error) {
 			return castNumber(to, castOperand(from, to, args[0]))

@@ -21,6 +21,7 @@ var accepts = map[types.Kind][]cql.ConstantKind{
 	types.Tinyint: {cql.Integer}, types.Smallint: {cql.Integer}, types.Int: {cql.Integer}, types.Bigint: {cql.Integer}, types.Counter: {cql.Integer},
 	types.Varint: {cql.Integer}, types.Decimal: {cql.Integer, cql.Float}, types.Float: {cql.Integer, cql.Float}, types.Double: {cql.Integer, cql.Float},
 	types.Boolean: {cql.Boolean}, types.UUID: {cql.UUID}, types.Timeuuid: {cql.UUID}, types.Blob: {cql.Blob}, types.Duration: {cql.Duration},
+	types.JSON: {cql.String},
 }
 
 // expr compiles an expression. want is the type it should have, nil to take what it is; name is what it is the value
@@ -116,7 +117,7 @@ func assignable(want, got *types.Type) bool {
 	case types.Varint:
 		return got.Kind == types.Int || got.Kind == types.Bigint || got.Kind == types.Timestamp
 	case types.Blob:
-		return true
+		return !got.HasJSON() // its stored bytes are not for clients
 	}
 	return false
 }
@@ -152,7 +153,7 @@ func (c *compiler) constant(e *cql.Constant, want *types.Type, name string) (*Ex
 	if !ok {
 		return nil, at(e, "Invalid %s constant (%s) for \"%s\" of type %s%s", constantNames[e.Type], shorten(e.Text), name, want, expected(want))
 	}
-	if err := c.charge(len(e.Text)); err != nil {
+	if err := c.charge(constantBytes(want, e.Text)); err != nil {
 		return nil, err
 	}
 	v, err := want.ParseText(e.Text)
@@ -163,12 +164,20 @@ func (c *compiler) constant(e *cql.Constant, want *types.Type, name string) (*Ex
 	return x, nil
 }
 
+// constantBytes estimates the memory for parsing a constant.
+func constantBytes(t *types.Type, text string) int {
+	if t.Kind == types.JSON {
+		return types.ParseBytes(t, text)
+	}
+	return len(text)
+}
+
 // examples show how literals of a type are written; the others have the name of their kind.
 var examples = map[types.Kind]string{
 	types.Ascii: "'text'", types.Varchar: "'text'", types.Inet: "'127.0.0.1'", types.Date: "'2024-02-29'", types.Time: "'23:59:59'",
 	types.Timestamp: "'2024-02-29T23:59:59Z'", types.UUID: "123e4567-e89b-12d3-a456-426614174000", types.Boolean: "true",
 	types.Timeuuid: "123e4567-e89b-12d3-a456-426614174000", types.Blob: "0xcafe", types.Duration: "1h30m", types.List: "[…]", types.Set: "{…}",
-	types.Map: "{key: value}", types.Tuple: "(…)", types.UDT: "{field: value}", types.Vector: "[…]",
+	types.JSON: `'{"key": 1}'`, types.Map: "{key: value}", types.Tuple: "(…)", types.UDT: "{field: value}", types.Vector: "[…]",
 	types.Int: "1", types.Tinyint: "1", types.Smallint: "1", types.Bigint: "1", types.Varint: "1", types.Float: "1.5", types.Double: "1.5", types.Decimal: "1.5",
 }
 

@@ -12,6 +12,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/nodedb/nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes/types/jsontree"
 )
 
 // hashes that mask_hash knows, by Java's names.
@@ -131,6 +132,8 @@ func maskedValue(t *types.Type) []byte {
 	switch t.Kind {
 	case types.Ascii, types.Varchar:
 		return []byte("****")
+	case types.JSON:
+		return []byte(jsontree.NewString("****").Document())
 	case types.Date:
 		return types.AppendUint32(nil, types.DateCenter)
 	case types.Timeuuid:

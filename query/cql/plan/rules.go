@@ -64,7 +64,7 @@ func (c *compiler) check(k cql.Check, column string, t *types.Type) (out schema.
 	operand, fits := t, true
 	switch k.Of {
 	case "":
-		fits = t.Kind != types.Duration && len(t.Elems) == 0
+		fits = t.Kind != types.Duration && t.Kind != types.JSON && len(t.Elems) == 0
 	case "LENGTH", "OCTET_LENGTH":
 		operand, fits = types.IntType, t.IsText() || t.Kind == types.Blob
 	case "REGEXP", "JSON":

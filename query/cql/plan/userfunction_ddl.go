@@ -22,6 +22,9 @@ func (c *compiler) typeIn(keyspace string, n *cql.TypeName) (*types.Type, error)
 	if err != nil {
 		return nil, at(n, "%v", err)
 	}
+	if t.HasJSON() {
+		return nil, at(n, "User-defined functions cannot take or return json; use text, and CAST(column AS text)")
+	}
 	return t, nil
 }
 

@@ -138,13 +138,22 @@ func (e *emitter) columnsOf(t *schema.Table) error {
 	for _, c := range t.Columns {
 		err := e.row(fields{
 			"keyspace_name": text(t.Keyspace), "table_name": text(t.Name), "column_name": text(c.Name), "column_name_bytes": text(c.Name),
-			"kind": text(c.Kind.String()), "position": integer(position(c)), "type": text(c.Type.String()), "clustering_order": text(clusteringOrder(c)),
+			"kind": text(c.Kind.String()), "position": integer(position(c)), "type": text(driverTypeName(c.Type)),
+			"clustering_order": text(clusteringOrder(c)),
 		})
 		if err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// driverTypeName is the name of a column's type for drivers, which would take json for an unknown user type.
+func driverTypeName(t *types.Type) string {
+	if t.Kind == types.JSON {
+		return types.VarcharType.String()
+	}
+	return t.String()
 }
 
 func position(c *schema.Column) int32 {

@@ -1,6 +1,7 @@
 package native
 
 import (
+	"context"
 	"encoding/binary"
 	"sync"
 
@@ -8,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/budget"
 )
 
 // maxResultBytes of rows in one answer: what a frame can carry, less what stands around them.
@@ -15,6 +17,15 @@ const maxResultBytes = wire.MaxFrameBytes - 1<<20
 
 // answer sends a result. id is the prepared statement's, or nil.
 func (r *request) answer(res *query.Result, id *[16]byte) error {
+	if res.HasDocuments() {
+		m := budget.NewMeter(context.Background(), r.conn.server.o.Memory)
+		defer m.Reset()
+		rows, err := res.DriverRows(m)
+		if err != nil {
+			return err
+		}
+		res.Rows = rows
+	}
 	if len(res.Rows) > maxResultBytes {
 		return wire.Errorf(wire.CodeInvalid, "the result has %d bytes, but a frame can hold at most %d: "+
 			"use paging or select less data", len(res.Rows), maxResultBytes)

@@ -46,6 +46,8 @@ const (
 var (
 	ErrDeep    = fmt.Errorf("a JSON document may have at most %d levels of arrays and objects", MaxDepth)
 	ErrLarge   = fmt.Errorf("a JSON document may have at most %d MiB as text", MaxTextBytes>>20)
+	ErrNumber  = fmt.Errorf("the exponent of a JSON number may be at most %d", MaxExponent)
+	ErrZero    = errors.New(`the escape \u0000 cannot be converted to text`)
 	errDamaged = errors.New("the bytes are not a JSON document in a format that this release reads")
 )
 

@@ -44,7 +44,7 @@ func NewNumber(text string) (Node, error) {
 	whole, fraction, _ := strings.Cut(mantissa, ".")
 	d.digits, d.exponent = whole+fraction, d.exponent-len(fraction)
 	if d = d.canonical(); err != nil || !d.inRange() {
-		return "", fmt.Errorf("the JSON number %.40s is out of range: exponents are limited to %d", text, MaxExponent)
+		return "", fmt.Errorf("%.40s is out of range: %w", text, ErrNumber)
 	}
 	return d.node(), nil
 }

@@ -201,8 +201,11 @@ func Unquote(quoted string) (string, error) {
 				r, s = pair, s[6:]
 			}
 		}
-		if r == 0 || utf16.IsSurrogate(r) {
-			return "", fmt.Errorf(`the escape \%s cannot be converted to text`, after[:5])
+		if r == 0 {
+			return "", ErrZero
+		}
+		if utf16.IsSurrogate(r) {
+			return "", fmt.Errorf(`the escape \%s is half of a surrogate pair`, after[:5])
 		}
 		out = utf8.AppendRune(out, r)
 	}
