@@ -71,7 +71,7 @@ func (k *block) fold(name string, e *syntax.Expr) *operators.Call {
 		c.Order = []operators.Order{{By: c.Args[0], Desc: c.Order != nil && c.Order[0].Desc}}
 	}
 	if name == "array_agg" {
-		t = types.NewList(c.Args[0].Type.Freeze(), true)
+		t = arrayAggregate(c)
 	} else if t == nil {
 		t = c.Args[0].Type
 	}

@@ -26,7 +26,8 @@ type PostgresType struct {
 // PostgresTypes begin with those for all other scalars, and for what has elements.
 var PostgresTypes = []PostgresType{
 	{25, "text", "text", nil},
-	{114, "json", "json", nil},
+	{114, "json", "json", []*types.Type{operators.JSONText}},
+	{3802, "jsonb", "jsonb", []*types.Type{operators.JSONB}},
 	{16, "bool", "boolean", []*types.Type{boolean}},
 	{17, "bytea", "bytea", []*types.Type{types.BlobType}},
 	{20, "int8", "bigint", []*types.Type{bigint, types.CounterType}},
@@ -44,6 +45,9 @@ var PostgresTypes = []PostgresType{
 
 // PostgresTypeOf finds a type's.
 func PostgresTypeOf(t *types.Type) *PostgresType {
+	if array := postgresArrayOf(t); array != nil {
+		return array
+	}
 	for i := range PostgresTypes {
 		if slices.ContainsFunc(PostgresTypes[i].Of, t.Equal) {
 			return &PostgresTypes[i]

@@ -82,9 +82,7 @@ func (k *block) construct(e *syntax.Expr) *operators.Expr {
 	}
 	_, isForm := forms[e.Text]
 	switch k.at = e.At; {
-	case isForm || operators.Overloads(e.Text) != nil || e.Text == "[]":
-	case e.Text == "ANY" && e.Operator == "=":
-		return k.function("CONTAINS", k.expr(e.Args[1]), k.expr(e.Args[0]))
+	case isForm || operators.Overloads(e.Text) != nil:
 	case syntax.IsOperator(e.Text):
 		operators.FailAs("42883", "operator %s does not exist", e.Text)
 	case e.Text == strings.ToUpper(e.Text) && !strings.HasPrefix(e.Text, "_"):

@@ -95,8 +95,6 @@ func (k *block) call(e *syntax.Expr) *operators.Expr {
 	switch {
 	case e.Over != nil:
 		return k.window(name, e)
-	case name == "[]" && e.Args[0].Text == "current_schemas" && e.Args[1].Text == "1": // as JDBC asks
-		return k.function("current_schema")
 	case isWindow:
 		operators.Failf("window function %s requires an OVER clause", name)
 	case operators.FoldOf(name) != nil && len(e.Path) == 0:

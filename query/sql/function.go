@@ -67,6 +67,9 @@ func (b *binder) function(name string, args ...*operators.Expr) *operators.Expr 
 
 // resolve chooses the form or overload of a name. It changes args.
 func (b *binder) resolve(name string, args []*operators.Expr) *operators.Expr {
+	if x := b.overNested(name, args); x != nil {
+		return x
+	}
 	if f, ok := forms[name]; ok {
 		takes(name, len(args), f.least, f.most)
 		return f.bind(b, name, args)

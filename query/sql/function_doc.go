@@ -51,7 +51,7 @@ var functionDocs = []struct {
 		{"bool_and(boolean) → boolean", "True if all values are true."},
 		{"bool_or(boolean) → boolean", "True if any value is true."},
 		{"string_agg(value[, separator]) → text", "Joins the values. The default separator is a comma."},
-		{"array_agg(value) → list", "Collects the values in a list."},
+		{"array_agg(value) → array", "Collects the values in an array, NULLs too."},
 		{"approx_count_distinct(value) → bigint", "Estimated number of distinct values (HyperLogLog)."},
 		{"median(number) → double", "Middle value, interpolated."},
 		{"percentile_cont(number, fraction) → double",
@@ -134,7 +134,7 @@ var functionDocs = []struct {
 		{"to_char(timestamp, format) → text", "Formats a timestamp, as in `'YYYY-MM-DD HH24:MI:SS'`."},
 	}},
 	{"Table functions", "These functions are used in FROM.", [][2]string{
-		{"unnest(list_or_set) → rows", "One row for each element."},
+		{"unnest(array) → rows", "One row for each element."},
 		{"generate_series(first, last[, step]) → rows",
 			"Integers or timestamps from `first` to `last`. Timestamps require a duration as `step`."},
 	}},

@@ -124,6 +124,8 @@ func (s *Scan) valuesOf(x *operators.Run, c *schema.Column, op string) ([][]byte
 			}
 		case e.Op == "CONTAINS" && op == "=" && e.Args[0].Fixed() && s.isColumn(e.Args[1], c): // IN ?
 			list = append(list, operators.Elements(x.Scalar(e.Args[0])))
+		case e.Op == operators.OpInArray && op == "=" && s.isColumn(e.Args[0], c):
+			list = append(list, operators.Elements(x.Scalar(e.Args[1])))
 		case e.Op == mirrored[op] && s.isColumn(e.Args[1], c) && e.Args[0].Fixed():
 			list = append(list, x.Scalar(e.Args[0]))
 		}

@@ -29,6 +29,9 @@ var typeNames = map[string]string{
 var sqlTypes = map[string]*types.Type{}
 
 func typeNamed(name string) *types.Type {
+	if t := nestedTypeNamed(name); t != nil {
+		return t
+	}
 	if t := sqlTypes[name]; t != nil {
 		return t
 	}
@@ -66,7 +69,7 @@ func (b *binder) convert(e *operators.Expr, t *types.Type) *operators.Expr {
 		return b.settle(e)
 	case b.loose[e]:
 		size := len(e.Value.S[0]) // a text is only checked, but that takes time, too
-		if len(t.Elems) > 0 {
+		if len(t.Elems) > 0 || t.Kind == types.JSON {
 			size = types.ParseBytes(t, e.Value.S[0])
 		}
 		b.charge(size)
@@ -74,7 +77,7 @@ func (b *binder) convert(e *operators.Expr, t *types.Type) *operators.Expr {
 	}
 	cast := operators.Cast(e, t)
 	if cast == nil {
-		operators.Failf("%s is of type %s and cannot be cast to %s", e, e.Type, t)
+		operators.Failf("%s is of type %s and cannot be cast to %s", e, operators.TypeName(e.Type), operators.TypeName(t))
 	}
 	return cast
 }
@@ -91,7 +94,7 @@ func (b *binder) common(list ...*operators.Expr) (t *types.Type) {
 		case t == nil || operators.Widens(t, e.Type):
 			t = e.Type
 		case !operators.Widens(e.Type, t):
-			operators.Failf("types %s and %s cannot be matched; cast one of them", t, e.Type)
+			operators.Failf("types %s and %s cannot be matched; cast one of them", operators.TypeName(t), operators.TypeName(e.Type))
 		}
 	}
 	if t != nil && t.Kind == types.Float && !b.onPostgresPort() &&
@@ -141,7 +144,7 @@ func typeList(list []*types.Type) string {
 	names := slices.Repeat([]string{"any"}, len(list))
 	for i, t := range list {
 		if t != nil {
-			names[i] = t.String()
+			names[i] = operators.TypeName(t)
 		}
 	}
 	return "(" + strings.Join(names, ", ") + ")"

@@ -1,7 +1,6 @@
 package pgwire
 
 import (
-	"bytes"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -29,6 +28,9 @@ func hintOf(oid uint32) *types.Type {
 	if oid == pgtype.TimestampOID {
 		return types.TimestampType
 	}
+	if oid == pgtype.JSONOID || sql.ElementOID(oid) != 0 { // json also stands for collections
+		return arrayHint(oid)
+	}
 	for _, p := range sql.PostgresTypes {
 		if p.OID == oid && len(p.Of) > 0 {
 			return p.Of[0]
@@ -42,6 +44,8 @@ func encode(v *operators.Vector, i int, format int16) ([]byte, error) {
 		return nil, nil
 	}
 	switch oid := oidOf(v.Type); {
+	case isNested(v.Type):
+		return encodeNested(v, i, format, func(v *operators.Vector, i int) ([]byte, error) { return encode(v, i, format) })
 	case oid == pgtype.JSONOID:
 		return v.Type.AppendClientJSON(nil, v.Value(i)), nil
 	case oid == pgtype.TextOID || format == pgproto3.TextFormat:
@@ -89,10 +93,11 @@ func decode(b []byte, oid uint32, format int16, to *types.Type) ([]byte, error) 
 	if b == nil {
 		return nil, nil
 	}
+	if value, ok, err := decodeNested(b, oid, format, to, decode); ok {
+		return value, err
+	}
 	from := hintOf(oid)
 	switch isText := format == pgproto3.TextFormat || oid == pgtype.TextOID || oid == pgtype.VarcharOID || oid == pgtype.JSONOID; {
-	case isText && (to.Kind == types.List || to.Kind == types.Set) && bytes.HasPrefix(b, []byte("{")):
-		return fromTextArray(b, to.Elems[0])
 	case isText && len(to.Elems) > 0:
 		return to.FromJSON(b)
 	case isText && (to.Kind == types.Date || to.Kind == types.Time):
@@ -111,23 +116,6 @@ func decode(b []byte, oid uint32, format int16, to *types.Type) ([]byte, error) 
 		return nil, fmt.Errorf("a parameter of type %s cannot be converted to %s", from, to)
 	}
 	return value, err
-}
-
-// fromTextArray converts a PostgreSQL array literal, such as {1,2}, to a CQL list or set.
-func fromTextArray(b []byte, element *types.Type) ([]byte, error) {
-	var texts []string
-	if err := pgtype.NewMap().Scan(pgtype.TextArrayOID, pgproto3.TextFormat, b, &texts); err != nil {
-		return nil, err
-	}
-	list := types.AppendCount(nil, len(texts))
-	for _, text := range texts {
-		value, err := operators.ParseValue(element, text)
-		if err != nil {
-			return nil, err
-		}
-		list = types.AppendElement(list, value)
-	}
-	return list, nil
 }
 
 func fromBinary(b []byte, t *types.Type) ([]byte, error) {

@@ -10,7 +10,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// state is an aggregate of the rows so far. Rows with a NULL argument don't reach it.
+// state is an aggregate of the rows so far. Rows with a NULL argument reach it only if Call.keepsNulls.
 type state interface {
 	// add takes row i, and says how many more bytes the state holds.
 	add(args []*Vector, i int) int
@@ -53,7 +53,7 @@ func init() {
 		folds[name] = &Fold{overloads{signature}, 512, func(x *Run, c *Call) state { return &ordered{x: x, call: c, finish: f} }}
 	}
 	whole("string_agg", joinTexts, text, text, text)
-	whole("array_agg", makeList, nil, nil)
+	whole("array_agg", func(out *Vector, i int, values, _ *Vector) { out.S[i] = ArrayOf(values) }, nil, nil)
 	whole("percentile_cont", interpolate, double, double, double)
 	whole("percentile_disc", func(out *Vector, i int, values, option *Vector) {
 		out.set(i, values, max(0, int(math.Ceil(fraction(option)*float64(len(values.Null))))-1))
@@ -211,7 +211,8 @@ func (o *ordered) result(out *Vector, i int) {
 		out.Null[i] = o.call.Name != "ts_change_count"
 		return
 	}
-	if v := o.values; len(o.keys) == 1 && o.keys[0] == v && !o.call.Order[0].Desc && (v.Class == Ints || v.Class == Floats && !slices.ContainsFunc(v.F, math.IsNaN)) {
+	if v := o.values; len(o.keys) == 1 && o.keys[0] == v && !o.call.Order[0].Desc && !o.call.keepsNulls() &&
+		(v.Class == Ints || v.Class == Floats && !slices.ContainsFunc(v.F, math.IsNaN)) {
 		from, to := 0, len(v.Null)
 		if strings.HasPrefix(o.call.Name, "percentile_") { // it looks at one value, or two that are neighbours
 			at := int(fraction(o.option) * float64(to))
@@ -232,15 +233,6 @@ func joinTexts(out *Vector, i int, values, separator *Vector) {
 	}
 	textFits(int64(size))
 	out.S[i] = strings.Join(values.S, separator.S[0])
-}
-
-func makeList(out *Vector, i int, values, _ *Vector) {
-	list := types.AppendCount(nil, len(values.Null))
-	for j := range values.Null {
-		list = values.AppendElement(list, j)
-	}
-	textFits(int64(len(list)))
-	out.S[i] = string(list)
 }
 
 func fraction(v *Vector) float64 {

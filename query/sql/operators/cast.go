@@ -26,7 +26,7 @@ func Widens(from, to *types.Type) bool {
 	case [2]types.Kind{types.Ascii, types.Varchar}, [2]types.Kind{types.Timeuuid, types.UUID}, [2]types.Kind{types.Date, types.Timestamp}:
 		return true
 	}
-	return from.Freeze().Equal(to.Freeze())
+	return from.Freeze().Equal(to.Freeze()) || widensToArray(from, to)
 }
 
 // Relabelled gives what a cast that changes no value is of, and any other expression itself.
@@ -47,6 +47,10 @@ func Cast(e *Expr, to *types.Type) *Expr {
 	switch {
 	case from.Equal(to):
 		return e
+	case IsJSON(from) || IsJSON(to):
+		return castJSON(e, to)
+	case from.IsArray() || to.IsArray():
+		return castArray(e, to)
 	case from.Kind == types.Date && to.Kind == types.Timestamp:
 		k = of1(func(day int64) int64 { return day * dayMillis })
 	case Widens(from, to) && ClassOf(from) == ClassOf(to), relabels(from, to):
@@ -107,6 +111,12 @@ func wholeOf(f float64, t *types.Type) int64 {
 
 // Parse reads one value of a type from a text, or fails.
 func Parse(t *types.Type, s string) *Vector {
+	if IsJSON(t) {
+		return &Vector{Type: t, Null: []bool{false}, S: []string{parseJSON(t, s)}}
+	}
+	if IsArrayText(t, s) {
+		return parseArray(t, s, Parse)
+	}
 	if t.IsText() {
 		Check(t.Validate([]byte(s)))
 		return &Vector{Type: t, Null: []bool{false}, S: []string{s}}
@@ -128,6 +138,8 @@ func (v *Vector) Text(i int) string {
 	switch {
 	case v.Type.IsText():
 		return v.S[i]
+	case v.Type.IsArray():
+		return JoinArray(elementTexts(v.ElementsAt(i)))
 	case v.Class == Decimals:
 		return v.D[i].String()
 	case v.Class == Floats:

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes/types/jsontree"
 )
 
 // Equal values may differ in their bytes: 1.0 and 1.00, 0 and -0, 1d and 24h, and collections of such values.
@@ -17,7 +18,7 @@ import (
 // HasOneForm reports whether no expression can tell equal values of a type apart.
 func HasOneForm(t *types.Type) bool {
 	switch t.Kind {
-	case types.Decimal, types.Float, types.Double, types.Duration:
+	case types.Decimal, types.Float, types.Double, types.Duration, types.JSON:
 		return false
 	}
 	return len(t.Elems) == 0
@@ -47,6 +48,8 @@ func appendNestedKey(dst []byte, t *types.Type, value []byte) []byte {
 		return append(dst, null)
 	case len(value) == 0:
 		return append(dst, empty)
+	case t.Kind == types.JSON:
+		return jsontree.Root(string(value)).AppendKey(append(dst, present))
 	case len(t.Elems) == 0:
 		return Must(t.AppendKey(append(dst, present), value, false))
 	}

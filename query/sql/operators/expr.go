@@ -214,6 +214,8 @@ func (x *Run) compute(e *Expr, b *Batch) *Vector {
 		return x.settle(out, mark, x.scratch.Used()-mark)
 	case OpIn:
 		return x.settle(x.in(e, b), mark, 0)
+	case OpInArray:
+		return x.settle(x.inArray(e, b), mark, 0)
 	}
 	if e.Type.Kind == types.Decimal && b.N > 1 && e.isArithmetic() {
 		if v := x.fixedPoint(e, b); v != nil && fault.FixedPoint.Take() {

@@ -25,6 +25,9 @@ type Call struct {
 // inputs are the arguments, then the keys of their order.
 func (c *Call) inputs() []*Expr { return slices.Concat(c.Args, keysOf(c.Order)) }
 
+// keepsNulls reports whether the aggregate takes rows whose argument is NULL.
+func (c *Call) keepsNulls() bool { return c.Name == "array_agg" }
+
 // Equal reports whether two calls give the same.
 func (c *Call) Equal(o *Call) bool {
 	return c.Name == o.Name && c.Distinct == o.Distinct && c.Filter.Equal(o.Filter) && slices.EqualFunc(c.Args, o.Args, (*Expr).Equal) &&
@@ -144,6 +147,9 @@ func (t *groups) add(all *Batch, groupOf []int32) {
 				*states[g].(*counter) += counter(truth(len(required) == 0 || !required[0].Null[i]))
 			}
 			continue
+		}
+		if c.keepsNulls() {
+			required = []*Vector{NewVector(boolean, len(numbers))}
 		}
 		t.grow(addRows(states, numbers, args, required))
 	}

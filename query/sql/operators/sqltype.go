@@ -63,6 +63,12 @@ func Stored(t *types.Type) *types.Type {
 
 // TypeName is the name of a type in error messages.
 func TypeName(t *types.Type) string {
+	if t.IsArray() {
+		return TypeName(t.Elems[0]) + "[]"
+	}
+	if t.Kind == types.JSON {
+		return "jsonb"
+	}
 	if isSQLOnly(t) {
 		return cmp.Or(longTypeNames[t.Name], t.Name)
 	}

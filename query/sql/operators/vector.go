@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes/types/jsontree"
 )
 
 // Class is how the values of a type are held.
@@ -212,6 +213,12 @@ func compare(a *Vector, i int, b *Vector, j int) int {
 	switch a.Type.Kind {
 	case types.Varchar, types.Ascii, types.Blob:
 		return strings.Compare(a.S[i], b.S[j])
+	case types.JSON:
+		return jsontree.Compare(treeAt(a, i), treeAt(b, j))
+	case types.List:
+		if a.Type.IsArray() {
+			return compareArrays(a.ElementsAt(i), b.ElementsAt(j))
+		}
 	case types.Duration:
 		aDays, aNanos := lengthOf(a.S[i])
 		bDays, bNanos := lengthOf(b.S[j])
@@ -235,6 +242,10 @@ func appendKey(dst []byte, columns []*Vector, i int) []byte {
 		case v.Type.Kind == types.Duration:
 			days, nanos := lengthOf(v.S[i])
 			dst = binary.AppendVarint(binary.AppendVarint(append(dst, 1), days), nanos)
+		case v.Type.Kind == types.JSON:
+			dst = treeAt(v, i).AppendKey(append(dst, 1))
+		case v.Type.IsArray():
+			dst = appendArrayKey(dst, v.ElementsAt(i))
 		case len(v.Type.Elems) > 0:
 			dst = appendNestedKey(dst, v.Type, []byte(v.S[i]))
 		default:

@@ -198,7 +198,7 @@ func (f *frames) framed(i, from, to int) {
 func (f *frames) begin() state { return folds[f.Call.Name].begin(f.x, f.Call) }
 
 func (f *frames) add(s state, i int) int {
-	if anyNull(f.args[:len(f.Call.Args)], i) || f.filter != nil && f.filter.I[i] == 0 {
+	if anyNull(f.args[:len(f.Call.Args)], i) && !f.Call.keepsNulls() || f.filter != nil && f.filter.I[i] == 0 {
 		return 0
 	}
 	return s.add(f.args, i)

@@ -1,0 +1,142 @@
+package pgwire
+
+import (
+	"encoding/binary"
+
+	"github.com/jackc/pgx/v5/pgproto3"
+	"github.com/jackc/pgx/v5/pgtype"
+
+	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sqlstate"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// The binary forms of arrays and jsonb. All numbers have 32 bits, and the length of NULL is -1.
+//
+//	array        | 1 | has NULLs | element OID | n | lower bound | n × ( length | element ) |
+//	empty array  | 0 | 0 | element OID |
+//	jsonb        | 01 | text |
+
+const jsonbVersion = 1
+
+// elementEncoder and elementDecoder are encode and decode for the elements of an array.
+type (
+	elementEncoder func(elements *operators.Vector, j int) ([]byte, error)
+	elementDecoder func(b []byte, oid uint32, format int16, to *types.Type) ([]byte, error)
+)
+
+// isNested reports whether values of a type travel as an array, json or jsonb.
+func isNested(t *types.Type) bool { return t.IsArray() || operators.IsJSON(t) }
+
+// encodeNested encodes a value for which isNested holds, and which is not NULL.
+func encodeNested(v *operators.Vector, i int, format int16, element elementEncoder) ([]byte, error) {
+	switch oid := oidOf(v.Type); {
+	case oid == pgtype.JSONBOID && format == pgproto3.BinaryFormat:
+		return append([]byte{jsonbVersion}, v.Text(i)...), nil
+	case !v.Type.IsArray():
+		return []byte(v.Text(i)), nil
+	case oid == pgtype.JSONOID: // its elements are collections
+		return v.Type.AppendClientJSON(nil, v.Value(i)), nil
+	}
+	elements := v.ElementsAt(i)
+	texts := operators.NewVector(types.VarcharType, len(elements.Null))
+	var body []byte
+	var hasNull int32
+	for j, null := range elements.Null {
+		b, err := element(elements, j)
+		if err != nil {
+			return nil, err
+		}
+		if null {
+			hasNull = 1
+		}
+		if format == pgproto3.TextFormat {
+			texts.S[j], texts.Null[j] = string(b), null
+		} else {
+			body = types.AppendElement(body, b)
+		}
+	}
+	if format == pgproto3.TextFormat {
+		return []byte(operators.JoinArray(texts)), nil
+	}
+	n := int32(len(elements.Null))
+	var out []byte
+	for _, word := range []int32{min(n, 1), hasNull, int32(oidOf(elements.Type)), n, 1}[:3+2*min(n, 1)] {
+		out = types.AppendInt32(out, word)
+	}
+	return append(out, body...), nil
+}
+
+// decodeNested decodes a parameter that is an array, json or jsonb. ok is false for all others.
+func decodeNested(b []byte, oid uint32, format int16, to *types.Type, element elementDecoder) (value []byte, ok bool, err error) {
+	defer operators.Catch(&err)
+	ok = true
+	isText := format == pgproto3.TextFormat || oid == pgtype.TextOID || oid == pgtype.VarcharOID
+	isSequence := to.Kind == types.List || to.Kind == types.Set || to.Kind == types.Vector
+	var elements [][]byte
+	switch {
+	case oid == pgtype.JSONBOID && !isText:
+		if len(b) == 0 || b[0] != jsonbVersion {
+			return nil, true, sqlstate.Errorf(sqlstate.InvalidBinary, "a jsonb parameter in binary format must begin with version 1")
+		}
+		return operators.Must(element(b[1:], oid, pgproto3.TextFormat, to)), true, nil
+	case isSequence && isText && len(b) > 0 && (b[0] == '{' || to.IsArray() && b[0] != '['): // […] is JSON
+		texts := operators.SplitArray(string(b))
+		for j := range texts.Null {
+			elements = append(elements, texts.Value(j))
+		}
+		format = pgproto3.TextFormat
+	case isSequence && !isText && sql.ElementOID(oid) != 0:
+		elements = splitBinaryArray(b, sql.ElementOID(oid))
+	case to.IsText() && !isText && (oid == pgtype.TextArrayOID || oid == pgtype.VarcharArrayOID):
+		array := operators.Must(element(b, oid, format, operators.Texts))
+		return []byte(operators.ValueOf(operators.Texts, array).Text(0)), true, nil
+	default:
+		return nil, false, nil
+	}
+	for j, e := range elements {
+		elements[j] = operators.Must(element(e, sql.ElementOID(oid), format, to.Elems[0]))
+	}
+	return []byte(operators.ArrayFrom(to, elements)), true, nil
+}
+
+// splitBinaryArray returns the elements of an array in binary format, or fails.
+func splitBinaryArray(b []byte, elementOID uint32) (elements [][]byte) {
+	const emptyBytes, headBytes = 12, 20
+	word := func(i int) uint32 { return binary.BigEndian.Uint32(b[4*i:]) }
+	switch {
+	case len(b) == emptyBytes && word(0) == 0:
+		return nil
+	case len(b) < headBytes || word(0) == 0 || word(2) != elementOID:
+		operators.FailAs(sqlstate.InvalidBinary, "the parameter is not an array of PostgreSQL type %d in binary format", elementOID)
+	case word(0) > 1:
+		operators.FailDimensions()
+	}
+	it := types.NewArray(types.BlobType).Elements(append(types.AppendUint32(nil, word(3)), b[headBytes:]...))
+	for it.Next() {
+		elements = append(elements, it.Value())
+	}
+	if it.Err() != nil {
+		operators.FailAs(sqlstate.InvalidBinary, "the length of an array parameter does not match its elements")
+	}
+	return elements
+}
+
+// arrayHint is hintOf for an array type, and nil for others. As a text does, an array of texts takes its place's type.
+func arrayHint(oid uint32) *types.Type {
+	element := sql.ElementOID(oid)
+	if element == 0 || hintOf(element) == nil {
+		return nil
+	}
+	return types.NewArray(hintOf(element))
+}
+
+// arrayBytes estimates the memory that decoding an array needs beyond types.ParseBytes.
+func arrayBytes(b []byte, oid uint32) int {
+	const perByte = 32 // an element takes four bytes at least
+	if sql.ElementOID(oid) == 0 {
+		return 0
+	}
+	return perByte * len(b)
+}

@@ -1,0 +1,229 @@
+package sql
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/query/sqlstate"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// This file binds arrays. Stored lists and sets are accepted wherever an array is, except by a subscript: see subscript.
+
+func init() {
+	constructs["[]"], constructs["ANY"], constructs["ALL"] = (*block).subscript, (*block).quantified, (*block).quantified
+	define(0, many, (*binder).makeArray, "ARRAY")
+	define(1, 3, (*binder).arrayFunction, slices.Collect(maps.Keys(operators.ArrayFunctions))...)
+	defineSet("unnest", func(b *binder, args []*operators.Expr) *operators.Generator {
+		if len(args) != 1 || !b.loose[args[0]] && args[0].Type.Kind != types.Vector {
+			return nil
+		}
+		return operators.Unnest(b.asArray(args[0]))
+	})
+	defineSet("generate_subscripts", func(b *binder, args []*operators.Expr) *operators.Generator {
+		if len(args) < 2 {
+			return nil
+		}
+		args[0] = b.asArray(args[0])
+		b.overload("generate_subscripts", [][]*types.Type{{nil, bigint}, {nil, bigint, boolean}}, args)
+		return &operators.Generator{Args: args, Types: []*types.Type{types.IntType}, Each: operators.EachSubscript}
+	})
+}
+
+// nestedTypeNamed is typeNamed for arrays, json and jsonb, and nil for other names.
+func nestedTypeNamed(name string) *types.Type {
+	if element, isArray := strings.CutSuffix(name, "[]"); isArray {
+		return types.NewArray(typeNamed(element))
+	}
+	return map[string]*types.Type{"json": operators.JSONText, "jsonb": operators.JSONB}[name]
+}
+
+// isSequence reports whether values of a type can be used as arrays.
+func isSequence(t *types.Type) bool {
+	return t.Kind == types.List || t.Kind == types.Set || t.Kind == types.Vector
+}
+
+// asArray converts a list, set or vector to an array. An untyped literal is an array of texts.
+func (b *binder) asArray(e *operators.Expr) *operators.Expr {
+	if b.loose[e] {
+		return b.convert(e, operators.Texts)
+	}
+	return b.convert(e, types.NewArray(elementType(e)))
+}
+
+func elementType(array *operators.Expr) *types.Type {
+	if !isSequence(array.Type) {
+		operators.FailAs(sqlstate.UndefinedFunction, "%s is of type %s, but an array is required", array, operators.TypeName(array.Type))
+	}
+	return array.Type.Elems[0]
+}
+
+// commonElement is the type that some values, and the elements of some arrays, can all stand for.
+func (b *binder) commonElement(values, arrays []*operators.Expr) *types.Type {
+	for _, a := range arrays {
+		switch {
+		case b.loose[a]:
+		case a.Fixed():
+			values = append(values, operators.Constant(elementType(a), nil))
+		default:
+			values = append(values, operators.Column(0, "element", elementType(a)))
+		}
+	}
+	t := b.common(values...)
+	if t.IsArray() {
+		operators.FailDimensions()
+	}
+	return t
+}
+
+func (b *binder) makeArray(_ string, args []*operators.Expr) *operators.Expr {
+	if len(args) == 0 { // ARRAY[] takes the type that its place requires
+		empty := constant(text, "{}")
+		b.loose[empty] = true
+		return empty
+	}
+	t := b.commonElement(args, nil)
+	return operators.MakeArray(t, b.alike(args...)...)
+}
+
+// arrayFunction applies one of operators.ArrayFunctions.
+func (b *binder) arrayFunction(name string, args []*operators.Expr) *operators.Expr {
+	overloads := operators.ArrayFunctions[name]
+	takes(name, len(args), len(overloads[0].Args), len(overloads[len(overloads)-1].Args))
+	f := overloads[len(args)-len(overloads[0].Args)]
+	var values, arrays []*operators.Expr
+	for i, t := range f.Args {
+		switch t {
+		case operators.AnyElement:
+			values = append(values, args[i])
+		case operators.AnyArray:
+			arrays = append(arrays, args[i])
+		}
+	}
+	element := b.commonElement(values, arrays)
+	actual := func(t *types.Type) *types.Type {
+		switch t {
+		case operators.AnyElement:
+			return element
+		case operators.AnyArray:
+			return types.NewArray(element)
+		}
+		return t
+	}
+	var signature []*types.Type
+	for i, t := range f.Args {
+		if signature = append(signature, actual(t)); t == operators.AnyArray {
+			args[i] = b.convert(args[i], signature[i])
+		}
+	}
+	b.overload(name, [][]*types.Type{signature}, args)
+	return f.CallAs(actual(f.Result), args...)
+}
+
+// concatArrays binds || if it joins arrays, and otherwise returns nil. A stored list beside a text is joined as text.
+func (b *binder) concatArrays(args []*operators.Expr) *operators.Expr {
+	left, right := args[0].Type, args[1].Type
+	switch {
+	case !left.IsArray() && !right.IsArray() && !(isSequence(left) && isSequence(right)):
+		return nil
+	case !isSequence(right) && !b.loose[args[1]]:
+		return b.arrayFunction("array_append", args)
+	case !isSequence(left) && !b.loose[args[0]]:
+		return b.arrayFunction("array_prepend", args)
+	}
+	return b.arrayFunction("array_cat", args)
+}
+
+// subscript binds x[i] for arrays and jsonb. A stored collection keeps the meaning that CQL gives it.
+func (k *block) subscript(e *syntax.Expr) *operators.Expr {
+	if e.Args[0].Text == "current_schemas" && e.Args[1].Text == "1" { // as JDBC asks
+		return k.function("current_schema")
+	}
+	x := k.expr(e.Args[0])
+	switch {
+	case x.Type.IsArray():
+		at := k.expr(e.Args[1])
+		if k.at = e.At; operators.IsNumber(at.Type) {
+			at = k.convert(at, bigint)
+		}
+		return k.function("[]", x, at)
+	case x.Type.Kind == types.JSON:
+		return k.function("#>", x, k.function("ARRAY", k.convert(k.expr(e.Args[1]), text)))
+	}
+	return k.selector(e)
+}
+
+// quantified binds `value op ANY (array)` and ALL.
+func (k *block) quantified(e *syntax.Expr) *operators.Expr {
+	value, array, all := k.expr(e.Args[0]), k.expr(e.Args[1]), e.Text == "ALL"
+	switch k.at = e.At; {
+	case array.Type.Kind == types.Map && e.Operator == "=" && !all:
+		return k.function("CONTAINS", array, value)
+	case !isSequence(array.Type) && !k.loose[array]:
+		operators.FailAs(sqlstate.WrongObjectType, "%s requires an array or a subquery, but %s is of type %s", e.Text, array,
+			operators.TypeName(array.Type))
+	case k.loose[value] || k.loose[array] || strings.Trim(e.Operator, "<=>") == "":
+		t := k.commonElement([]*operators.Expr{value}, []*operators.Expr{array})
+		value, array = k.convert(value, t), k.convert(array, types.NewArray(t))
+	}
+	array = k.asArray(array)
+	switch {
+	case array.Fixed() && e.Operator == "=" && !all:
+		return operators.Form(operators.OpInArray, boolean, value, array)
+	case array.Fixed() && e.Operator == "<>" && all:
+		return operators.Not(operators.Form(operators.OpInArray, boolean, value, array))
+	}
+	defer func(s *scope) { k.scope = s }(k.scope)
+	k.scope = k.scope.inner([]field{
+		{Expr: operators.Column(0, "value", value.Type), name: "value"},
+		{Expr: operators.Column(1, "element", array.Type.Elems[0]), name: "element"},
+	})
+	name := func(name string) *syntax.Expr {
+		return &syntax.Expr{Kind: syntax.Name, At: e.At, End: e.End, Path: []string{name}}
+	}
+	test := k.as(syntax.Binary(e.Operator, name("value"), name("element")), boolean)
+	return operators.Quantified(e.Operator, all, test, value, array)
+}
+
+// arrayAggregate completes a call of array_agg, and returns its type.
+func arrayAggregate(c *operators.Call) *types.Type {
+	if c.Distinct && c.Order == nil { // PostgreSQL sorts to find the distinct values
+		c.Order = []operators.Order{{By: c.Args[0]}}
+	}
+	return types.NewArray(c.Args[0].Type)
+}
+
+// arrayOIDs are the OIDs of PostgreSQL's array types, by those of their elements.
+var arrayOIDs = map[uint32]uint32{
+	16: 1000, 17: 1001, 18: 1002, 19: 1003, 20: 1016, 21: 1005, 23: 1007, 25: 1009, 26: 1028, 114: 199, 700: 1021, 701: 1022,
+	869: 1041, 1042: 1014, 1043: 1015, 1082: 1182, 1083: 1183, 1114: 1115, 1184: 1185, 1186: 1187, 1266: 1270, 1700: 1231,
+	2205: 2210, 2206: 2211, 2950: 2951, 3802: 3807,
+}
+
+// ArrayOID returns the OID of the array of a PostgreSQL type, or 0.
+func ArrayOID(element uint32) uint32 { return arrayOIDs[element] }
+
+// ElementOID returns the OID of the elements of a PostgreSQL array type, or 0.
+func ElementOID(array uint32) uint32 {
+	for element, oid := range arrayOIDs {
+		if oid == array {
+			return element
+		}
+	}
+	return 0
+}
+
+// postgresArrayOf is PostgresTypeOf for an array of scalars, and nil for other types.
+func postgresArrayOf(t *types.Type) *PostgresType {
+	if !t.IsArray() || len(t.Elems[0].Elems) > 0 {
+		return nil
+	}
+	element := PostgresTypeOf(t.Elems[0])
+	if arrayOIDs[element.OID] == 0 {
+		return nil
+	}
+	return &PostgresType{OID: arrayOIDs[element.OID], Name: "_" + element.Name, Long: element.Long + "[]", Of: []*types.Type{t}}
+}
