@@ -145,6 +145,10 @@ func (c *cluster) ChangeSchema(ctx context.Context, ch *schema.Change) (target s
 
 // ProposeSchema has a schema change decided. A change of replication begins a move of ranges.
 func (c *cluster) ProposeSchema(ctx context.Context, ch *schema.Change) (*metalog.State, schema.Target, error) {
+	if ch.Role.HasVerifier() && c.log.ClusterVersion() < schema.VerifierVersion { // passwords can be set during an upgrade
+		older := *ch
+		older.Role.Hash, ch = new(schema.BcryptOf(*ch.Role.Hash)), &older
+	}
 	inPlace := &metalog.Entry{Kind: metalog.EntrySchema, Change: ch.Append(nil)}
 	if ch.Op != schema.AlterKeyspace {
 		return c.log.Propose(ctx, inPlace)

@@ -52,7 +52,7 @@ func (g *Guard) makeAdministrator(ctx context.Context) (password string, err err
 	if _, _, err := g.ChangeSchema(ctx, ch); err != nil {
 		return "", err
 	}
-	if made, ok := g.Roles().Role(firstAdministrator); !ok || made.Hash != hash {
+	if made, ok := g.Roles().Role(firstAdministrator); !ok || schema.BcryptOf(made.Hash) != schema.BcryptOf(hash) {
 		return "", nil // another node was first
 	}
 	return password, nil

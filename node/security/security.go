@@ -107,6 +107,15 @@ func (g *Guard) Authenticators() (cql, web Authenticator) {
 	return told(true), told(false)
 }
 
+// VerifySCRAM ends a SCRAM login, and records it in the audit log.
+func (g *Guard) VerifySCRAM(ctx context.Context, s *auth.SCRAM, from, user, final string) (*auth.Login, string, error) {
+	login, signature, err := s.Verify(ctx, from, final)
+	if g.Audit != nil {
+		g.Audit.LoggedIn(from, user, err)
+	}
+	return login, signature, err
+}
+
 // Bearer returns a function that checks bearer tokens, and records refused ones in the audit log.
 func (g *Guard) Bearer() func(from, token string) (*auth.Login, error) {
 	return func(from, token string) (*auth.Login, error) {

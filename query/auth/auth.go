@@ -9,7 +9,9 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"runtime"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/crypto/bcrypt"
@@ -49,6 +51,8 @@ type Checker struct {
 	key   [32]byte
 	slots chan struct{}
 
+	decoys atomic.Pointer[decoys]
+
 	mu      sync.Mutex
 	known   map[[32]byte]struct{}
 	clients map[string]*client
@@ -78,12 +82,28 @@ const nobody = "$2a$10$JSJEMFm6GeaW9XxT5JIheuEtPvat6i7uKbnTcxX3c1wshIIsGyUtG"
 func (c *Checker) Check(ctx context.Context, from, user, password string) (*Login, error) {
 	role, ok := c.roles().Role(user)
 	hash := nobody
-	if ok = ok && role.Hash != ""; ok {
+	if ok && role.Hash != "" {
+		hash = schema.BcryptOf(role.Hash)
+	} else {
+		role = nil
+	}
+	return c.admit(ctx, from, user, role, "password"+password, func(digest [32]byte) (bool, error) {
+		return c.compare(ctx, digest, hash, password)
+	})
+}
+
+// comparison reports whether a client's secret is right. digest identifies the attempt.
+type comparison func(digest [32]byte) (good bool, err error)
+
+// admit gives the login of a role if compare accepts the client's secret. role is nil if the name has no password.
+func (c *Checker) admit(ctx context.Context, from, user string, role *schema.Role, secret string, compare comparison) (*Login, error) {
+	ok, hash := role != nil, nobody
+	if ok {
 		hash = role.Hash
 	}
 	// Only an address that has given this password before skips its line: else a quick yes among quick refusals would tell who guesses that he is right.
-	if here := c.digest(user, password, hash, from); !c.isKnown(here) {
-		good, err := c.inTurn(ctx, from, c.digest(user, password, hash), hash, password)
+	if here := c.digest(user, secret, hash, from); !c.isKnown(here) {
+		good, err := c.inTurn(ctx, from, c.digest(user, secret, hash), compare)
 		if err != nil {
 			return nil, err
 		}
@@ -127,7 +147,7 @@ func (c *Checker) remember(digest [32]byte) {
 }
 
 // inTurn checks a password when it is its address's turn.
-func (c *Checker) inTurn(ctx context.Context, from string, digest [32]byte, hash, password string) (good bool, err error) {
+func (c *Checker) inTurn(ctx context.Context, from string, digest [32]byte, compare comparison) (good bool, err error) {
 	one, err := c.enter(from)
 	if err != nil {
 		return false, err
@@ -146,7 +166,7 @@ func (c *Checker) inTurn(ctx context.Context, from string, digest [32]byte, hash
 		next()
 		return good, nil
 	}
-	if good, err = c.compare(ctx, digest, hash, password); good || err != nil {
+	if good, err = compare(digest); good || err != nil {
 		next()
 		return good, err
 	}
@@ -205,7 +225,7 @@ func (c *Checker) leave(from string, one *client) {
 	}
 }
 
-// Hash makes a password's hash. It waits for a slot.
+// Hash makes a password's hash, with its SCRAM verifier (see schema.SplitHash). It waits for a slot.
 func (c *Checker) Hash(ctx context.Context, password string) (string, error) {
 	if len(password) > MaxPassword {
 		return "", wire.Errorf(wire.CodeInvalid, "A password may have at most %d bytes, "+
@@ -218,12 +238,20 @@ func (c *Checker) Hash(ctx context.Context, password string) (string, error) {
 		return "", busy
 	}
 	hash, err := bcrypt.GenerateFromPassword([]byte(password), cost)
-	return string(hash), err
+	if err != nil {
+		return "", err
+	}
+	verifier, err := newVerifier(password)
+	return strings.TrimSpace(string(hash) + " " + verifier), err
 }
 
 // CheckHash refuses what is no hash of a password, or one that would take too long to check.
 func CheckHash(hash string) error {
+	hash, verifier := schema.SplitHash(hash)
+	_, valid := parseVerifier(verifier)
 	switch n, err := bcrypt.Cost([]byte(hash)); {
+	case verifier != "" && !valid:
+		return wire.Errorf(wire.CodeInvalid, "The SCRAM verifier after the hashed password is not valid")
 	case err != nil:
 		return wire.Errorf(wire.CodeInvalid, "Invalid hashed password value. Please use jBcrypt.")
 	case n > MaxCost:

@@ -148,7 +148,7 @@ func (e *rolesEdit) create(ch *Change) error {
 		return invalid("Role name can't be an empty string")
 	case len(ch.Name) > maxRoleName:
 		return invalid("Role name must not be more than %d bytes long (got %d)", maxRoleName, len(ch.Name))
-	case ch.Role.Hash != nil && len(*ch.Role.Hash) > maxHash:
+	case ch.Role.Hash != nil && len(BcryptOf(*ch.Role.Hash)) > maxHash:
 		return invalid("A password's hash must not be more than %d bytes long (got %d)", maxHash, len(*ch.Role.Hash))
 	case len(e.byName) >= MaxRoles:
 		return invalid("Cannot create the role: the limit of %d roles is reached", MaxRoles)

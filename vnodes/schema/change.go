@@ -24,7 +24,7 @@ const changeVersion = 8
 // Version is the first byte of the change's bytes.
 func (c *Change) Version() byte {
 	switch {
-	case c.More.SQL != nil:
+	case c.More.SQL != nil, c.Role.HasVerifier():
 		return 8
 	case c.More.Drop != nil:
 		return 7

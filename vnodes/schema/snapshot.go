@@ -53,7 +53,7 @@ func (c *Catalog) appendKeyspaces(dst []byte, version byte) []byte {
 }
 
 func (c *Catalog) version() byte {
-	if c.hasDeclared() {
+	if c.hasDeclared() || c.Roles.hasVerifier() {
 		return 9
 	}
 	for _, k := range c.Keyspaces {

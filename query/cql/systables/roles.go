@@ -18,7 +18,7 @@ func roleRows(e *emitter) error {
 	return e.eachRole(func(r *schema.Role) error {
 		f := fields{"role": text(r.Name), "can_login": boolean(r.Login), "is_superuser": boolean(r.Superuser)}
 		if r.Hash != "" {
-			f["salted_hash"] = text(r.Hash)
+			f["salted_hash"] = text(schema.BcryptOf(r.Hash))
 		}
 		if len(r.MemberOf) > 0 {
 			f["member_of"] = textSet(r.MemberOf)
