@@ -62,6 +62,7 @@ func (n *Node) servePostgres(ask security.Authenticator) error {
 		return busy("postgres_port", err)
 	}
 	o := pgwire.Options{Engine: n.doors.engine, Logger: n.logger, Authenticate: ask, Certified: n.security.CertifiedLogin, RequireTLS: c.ClientEncryption == "required"}
+	o.BeginSCRAM, o.VerifySCRAM = n.security.Passwords.BeginSCRAM, n.security.VerifySCRAM
 	o.TLS, o.Requests = n.security.ClientTLS(), n.metrics.Requests()
 	n.doors.postgres = pgwire.Serve(n.files.GuardClients(l), o)
 	return nil

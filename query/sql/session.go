@@ -35,11 +35,12 @@ func (b *binder) keyspaceOf(keyspace, name string) string {
 func (b *binder) searchPath() (path []string) {
 	b.plan.Qualified = false
 	names := []string{b.plan.Session}
-	if s := b.schema.Settings; s != nil {
-		names = append(names, s.Path...)
+	if s := b.schema.Settings; s != nil && len(s.Path) > 0 {
+		names = s.Path
 	}
 	for _, name := range names {
-		if _, ok := b.schema.Keyspace(name); ok && !slices.Contains(path, name) {
+		_, ok := b.schema.Keyspace(name)
+		if (ok || name == "pg_catalog" || name == "information_schema") && !slices.Contains(path, name) {
 			path = append(path, name)
 		}
 	}

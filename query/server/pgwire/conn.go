@@ -2,8 +2,9 @@ package pgwire
 
 import (
 	"context"
-	"crypto/rand"
+	"errors"
 	"net"
+	"os"
 	"sync/atomic"
 	"time"
 
@@ -12,7 +13,8 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/cql/plan"
-	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/settings"
+	"github.com/nodedb/nodedb/query/sqlstate"
 	"github.com/nodedb/nodedb/vnodes/budget"
 	"github.com/nodedb/nodedb/vnodes/metrics"
 )
@@ -20,16 +22,23 @@ import (
 // conn is one client. Its messages are answered one after the other.
 type conn struct {
 	*pgproto3.Backend
-	server      *Server
-	socket      *watchedSocket
-	key         string // 8 random bytes
-	session     query.Session
-	level       consistency.Level
-	transaction bool // between BEGIN and its end
-	statements  map[string]*statement
-	portals     map[string]*portal
-	cancel      atomic.Pointer[context.CancelCauseFunc] // of the message at hand
-	broken      error                                   // of a write
+	server  *Server
+	socket  *watchedSocket
+	pid     int32   // its key in Server.conns; 0 before the login
+	secret  [4]byte // a CancelRequest must have it
+	backend *backend
+	cancel  atomic.Pointer[context.CancelCauseFunc] // of the message at hand
+	broken  error                                   // of a write
+
+	settings sessionSettings
+	reported *settings.Session // as the client knows them
+	session  query.Session     // follows settings
+	level    consistency.Level // likewise
+	tx       transaction
+
+	statements map[string]*statement
+	portals    map[string]*portal
+	opened     int64 // portals so far
 
 	arrived   metrics.Instant   // when the current statement began
 	operation metrics.Operation // of the current statement
@@ -40,10 +49,10 @@ type conn struct {
 }
 
 func newConn(s *Server, socket net.Conn) *conn {
-	var key [8]byte
-	_, _ = rand.Read(key[:]) // it never fails
-	c := &conn{server: s, key: string(key[:]), session: query.Session{Client: socket.RemoteAddr().String()}, level: consistency.LocalQuorum,
-		statements: map[string]*statement{}, portals: map[string]*portal{}}
+	c := &conn{
+		server: s, session: query.Session{Client: socket.RemoteAddr().String()},
+		statements: map[string]*statement{}, portals: map[string]*portal{},
+	}
 	c.account, c.kept = s.Engine.Memory().Open(), s.Engine.Memory().Open()
 	c.message.Open(budget.With(s.ctx, c.account), nil)
 	c.arrived = metrics.Now()
@@ -71,44 +80,67 @@ func (c *conn) flush() error {
 	return c.broken
 }
 
+// ready ends a transaction that did not begin with BEGIN, and sends ReadyForQuery.
 func (c *conn) ready() error {
-	status := byte('T')
-	if !c.transaction {
-		status = 'I'
-		c.closePortals()
+	if !c.tx.explicit {
+		c.commit()
 	}
-	c.Send(&pgproto3.ReadyForQuery{TxStatus: status})
+	c.report()
+	c.Send(&pgproto3.ReadyForQuery{TxStatus: c.tx.status()})
 	return c.flush()
 }
 
+// receive reads the next message. If the connection is idle, the session's timeout for that applies.
+func (c *conn) receive(idle bool) (pgproto3.FrontendMessage, error) {
+	setting, state := settings.IdleSessionTimeout, "57P05"
+	if c.tx.explicit {
+		setting, state = settings.IdleInTransaction, "25P03"
+	}
+	timeout := c.settings.current.Timeout(setting)
+	if idle = idle && timeout > 0; idle {
+		_ = c.socket.SetReadDeadline(time.Now().Add(timeout)) // Receive reports a closed socket
+		defer func() { _ = c.socket.SetReadDeadline(time.Time{}) }()
+	}
+	c.message.Reset()
+	m, err := c.Receive()
+	c.arrived = metrics.Now()
+	if failed := c.message.Err(); failed != nil {
+		return nil, plan.MemoryError(failed)
+	}
+	if idle && errors.Is(err, os.ErrDeadlineExceeded) {
+		return nil, errorf(state, "terminating the connection because it was idle for longer than %s", setting)
+	}
+	return m, sqlstate.With(sqlstate.ProtocolViolation, err)
+}
+
 func (c *conn) serve() error {
-	defer c.closePortals()
-	for failed := false; ; { // after an error, messages are skipped up to a Sync
-		c.message.Reset()
-		m, err := c.Receive()
-		c.arrived = metrics.Now()
-		if failed := c.message.Err(); failed != nil {
-			return plan.MemoryError(failed)
-		}
+	defer c.closePortalsIf(func(*portal) bool { return true })
+	for failed, idle := false, true; ; { // after an error, messages are skipped up to a Sync
+		m, err := c.receive(idle)
 		if err != nil {
-			return coded{err, "08P01"}
+			return err
 		}
 		_, synced := m.(*pgproto3.Sync)
-		_, simple := m.(*pgproto3.Query)
-		if _, done := m.(*pgproto3.Terminate); done {
+		switch m.(type) {
+		case *pgproto3.Terminate:
 			return nil
+		case *pgproto3.Sync, *pgproto3.Query, *pgproto3.FunctionCall:
+			idle = synced || !failed
+		default:
+			idle = false
 		}
 		if err := c.session.Login.Check(); err != nil {
-			return coded{err, "28000"}
+			return sqlstate.With(sqlstate.InvalidAuthorization, err)
 		}
 		if failed && !synced {
 			continue
 		}
 		if err := c.handle(m); err != nil {
 			c.complain("ERROR", err)
+			c.abort()
 			failed = true
 		}
-		if synced || simple {
+		if idle {
 			failed, err = false, c.ready()
 		} else {
 			err = c.flush()
@@ -122,125 +154,12 @@ func (c *conn) serve() error {
 func (c *conn) handle(m pgproto3.FrontendMessage) (failed error) {
 	defer func() {
 		if p := recover(); p != nil {
-			failed = coded{budget.Panicked(c.server.Logger, p, "answering a PostgreSQL message"), "XX000"}
+			failed = sqlstate.With(sqlstate.InternalError, budget.Panicked(c.server.Logger, p, "answering a PostgreSQL message"))
 		}
 	}()
 	ctx, cancel := context.WithCancelCause(budget.With(c.server.ctx, c.account))
 	defer cancel(nil)
 	c.cancel.Store(&cancel)
 	defer c.socket.watch(cancel)()
-	switch m := m.(type) {
-	case *pgproto3.Sync, *pgproto3.Flush:
-	case *pgproto3.Query:
-		return c.script(ctx, m.String)
-	case *pgproto3.Parse:
-		return c.handleParse(ctx, m)
-	case *pgproto3.Bind:
-		return c.handleBind(ctx, m)
-	case *pgproto3.Describe:
-		return c.handleDescribe(m)
-	case *pgproto3.Execute:
-		return c.handleExecute(ctx, m)
-	case *pgproto3.Close:
-		if m.ObjectType == 'S' {
-			c.forget(m.Name)
-		} else {
-			c.closePortal(m.Name)
-		}
-		c.Send(&pgproto3.CloseComplete{})
-	default:
-		return errorf("0A000", "messages of type %T aren't supported", m)
-	}
-	return nil
-}
-
-func (c *conn) handleParse(ctx context.Context, m *pgproto3.Parse) error {
-	st, err := c.prepare(ctx, m.Query, m.ParameterOIDs)
-	if err != nil {
-		return err
-	}
-	if err := c.keep(m.Name, st); err != nil {
-		return err
-	}
-	c.Send(&pgproto3.ParseComplete{})
-	return nil
-}
-
-func (c *conn) handleBind(ctx context.Context, m *pgproto3.Bind) error {
-	st, err := find(c.statements, m.PreparedStatement)
-	if err != nil {
-		return err
-	}
-	if _, err := c.bind(ctx, st, m); err != nil {
-		return err
-	}
-	c.Send(&pgproto3.BindComplete{})
-	return nil
-}
-
-func (c *conn) handleDescribe(m *pgproto3.Describe) error {
-	if m.ObjectType == 'S' {
-		st, err := find(c.statements, m.Name)
-		if err != nil {
-			return err
-		}
-		c.Send(&pgproto3.ParameterDescription{ParameterOIDs: st.oids})
-		c.describe(&portal{statement: st})
-		return nil
-	}
-	p, err := find(c.portals, m.Name)
-	if err != nil {
-		return err
-	}
-	c.describe(p)
-	return nil
-}
-
-// handleExecute runs a portal, and closes it unless more rows are to come.
-func (c *conn) handleExecute(ctx context.Context, m *pgproto3.Execute) error {
-	p, err := find(c.portals, m.Portal)
-	if err != nil {
-		return err
-	}
-	defer func() {
-		if !p.suspended {
-			c.closePortal(m.Portal)
-		}
-	}()
-	return c.execute(ctx, p, int(m.MaxRows))
-}
-
-func find[T any](all map[string]*T, name string) (*T, error) {
-	if all[name] == nil {
-		return nil, errorf("26000", "there is no prepared statement or portal %q", name)
-	}
-	return all[name], nil
-}
-
-// script runs the statements of a simple query.
-func (c *conn) script(ctx context.Context, text string) error {
-	defer c.closePortal("")
-	for split, first := cql.NewSplitter(text), true; ; first = false {
-		piece, open := split.Statement()
-		if piece.Text == "" && !first {
-			return nil
-		}
-		st, err := c.prepare(ctx, piece.Text, nil)
-		if err != nil {
-			return err
-		}
-		p, err := c.bind(ctx, st, &pgproto3.Bind{})
-		if err != nil {
-			return err
-		}
-		if p.columns != nil {
-			c.describe(p)
-		}
-		if err := c.execute(ctx, p, 0); err != nil {
-			return err
-		}
-		if err := c.flush(); err != nil || open != "" {
-			return err
-		}
-	}
+	return c.answer(ctx, m)
 }

@@ -2,46 +2,53 @@ package pgwire
 
 import (
 	"cmp"
+	"context"
 	"errors"
-	"fmt"
 	"strings"
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
-	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/query/settings"
+	"github.com/nodedb/nodedb/query/sqlstate"
 )
 
 var (
 	errDone      = errors.New("the client stopped fetching rows")
-	errCancelled = errorf("57014", "the statement was cancelled")
+	errCancelled = errorf(sqlstate.QueryCanceled, "canceling statement due to user request")
+	errTimeout   = errorf(sqlstate.QueryCanceled, "canceling statement due to statement timeout")
 )
 
-// coded is an error with its SQLSTATE.
-type coded struct {
-	error
-	state string
-}
+func errorf(state, format string, args ...any) error { return sqlstate.Errorf(state, format, args...) }
 
-func errorf(state, format string, args ...any) error {
-	return coded{fmt.Errorf(format, args...), state}
-}
+// interrupted returns why the context has ended, or else err.
+func interrupted(ctx context.Context, err error) error { return cmp.Or(context.Cause(ctx), err) }
 
-var states = map[wire.ErrorCode]string{wire.CodeSyntax: "42601", wire.CodeInvalid: "42000", wire.CodeConfig: "42000", wire.CodeUnauthorized: "42501",
-	wire.CodeAlreadyExists: "42P07", wire.CodeOverloaded: "53000", wire.CodeWriteTimeout: "40003", wire.CodeServer: "XX000"}
-
+// complain sends an error.
 func (c *conn) complain(severity string, err error) {
-	state := "22000"
-	if e, ok := errors.AsType[coded](err); ok {
-		state = e.state
-	} else if e, ok := errors.AsType[*wire.Error](err); ok {
-		state = cmp.Or(states[e.Code], "58000")
-	}
-	if severity == "ERROR" || state != "08P01" { // a connection that just ends is not a request
+	state := stateOf(err)
+	if severity == "ERROR" || state != sqlstate.ProtocolViolation { // a connection that just ends is not a request
 		c.observeError(err, state)
 	}
-	c.Send(&pgproto3.ErrorResponse{
-		Severity: severity, SeverityUnlocalized: severity, Code: state, Message: plain(err.Error()), Hint: hintOfError(err),
-	})
+	response := &pgproto3.ErrorResponse{
+		Severity: severity, SeverityUnlocalized: severity, Code: state, Message: plain(err.Error()),
+		Hint: plain(cmp.Or(sqlstate.HintOf(err), hintOfError(err))),
+	}
+	if e, ok := errors.AsType[located](err); ok {
+		response.Position = e.position
+	}
+	if errors.Is(err, errResultType) {
+		response.Routine = "RevalidateCachedQuery" // JDBC and asyncpg look for it
+	}
+	c.Send(response)
+}
+
+// warn sends a warning, unless client_min_messages says otherwise.
+func (c *conn) warn(state, message string) {
+	if c.settings.current.Values[settings.ClientMinMessages] != "error" {
+		c.Send(&pgproto3.NoticeResponse{
+			Severity: "WARNING", SeverityUnlocalized: "WARNING", Code: state, Message: plain(message),
+		})
+	}
 }
 
 // plain makes a text fit for a field that a zero byte ends.

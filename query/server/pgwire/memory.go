@@ -52,10 +52,13 @@ func (c *conn) retain(bytes int64) error { return plan.MemoryError(c.kept.Charge
 
 // cost is the memory of a prepared statement.
 func (st *statement) cost() int64 {
-	if st.plan == nil {
+	switch {
+	case st.query != nil:
+		return int64(st.bytes) + st.query.cost()
+	case st.plan == nil:
 		return int64(st.bytes)
 	}
-	return int64(st.bytes + st.plan.Cost)
+	return int64(st.bytes + st.plan.Cost + st.settings.Bytes())
 }
 
 // forget drops a prepared statement, if there is one of the name.

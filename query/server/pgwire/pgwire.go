@@ -4,14 +4,19 @@ package pgwire
 
 import (
 	"context"
+	"crypto/rand"
 	"crypto/tls"
 	"errors"
 	"log/slog"
+	"math"
+	mathrand "math/rand/v2"
 	"net"
 	"sync"
 	"time"
 
 	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/auth"
+	"github.com/nodedb/nodedb/query/settings"
 	"github.com/nodedb/nodedb/vnodes/budget"
 	"github.com/nodedb/nodedb/vnodes/limits"
 	"github.com/nodedb/nodedb/vnodes/metrics"
@@ -19,9 +24,12 @@ import (
 
 // Limits of the door, and of one connection.
 const (
-	MaxConnections = 512
+	MaxConnections = settings.MaxConnections
 	MaxStatements  = 1024
 	MaxPortals     = 16
+	MaxSavepoints  = 1024
+	maxSockets     = 2 * MaxConnections                 // with those that have not sent their startup packet yet
+	maxStartup     = 10_000                             // bytes of that packet
 	maxMessage     = limits.Statement + limits.Overhead // bytes
 	maxLogin       = 4 << 10                            // bytes of a message before the login
 	maxPrepared    = 2 * limits.Statement               // bytes of all its statements' texts
@@ -39,6 +47,10 @@ type Options struct {
 	Certified    func(net.Conn) *query.Login // the login of a client by its certificate; nil: none
 	TLS          *tls.Config                 // nil: none
 	RequireTLS   bool
+
+	// Authenticate requires these two. See auth.SCRAM.
+	BeginSCRAM  func(user string) *auth.SCRAM
+	VerifySCRAM func(ctx context.Context, s *auth.SCRAM, from, user, final string) (*query.Login, string, error)
 }
 
 // Server answers clients.
@@ -47,13 +59,14 @@ type Server struct {
 	ctx     context.Context
 	cancel  context.CancelFunc
 	running sync.WaitGroup
-	places  chan struct{}
-	conns   sync.Map // *conn, by the key that cancels its statement
+	sockets chan struct{}
+	places  chan struct{} // of sessions
+	conns   sync.Map      // *conn, by pid
 }
 
 // Serve answers on a listener, until Close.
 func Serve(l net.Listener, o Options) *Server {
-	s := &Server{Options: o, places: make(chan struct{}, MaxConnections)}
+	s := &Server{Options: o, sockets: make(chan struct{}, maxSockets), places: make(chan struct{}, MaxConnections)}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.running.Go(func() {
 		<-s.ctx.Done()
@@ -93,18 +106,51 @@ func (s *Server) answer(socket net.Conn) {
 	c := newConn(s, socket)
 	defer c.kept.Close()
 	defer c.account.Close()
-	defer s.conns.Delete(c.key)
-	err := errorf("53300", "too many connections: this node accepts at most %d on the PostgreSQL port", MaxConnections)
-	select {
-	case s.places <- struct{}{}:
-		defer func() { <-s.places }()
-		if err = c.login(); err == nil {
-			err = c.serve()
-		}
-	default:
-	}
-	if err != nil && !errors.Is(err, errDone) {
+	defer func() { s.conns.Delete(c.pid) }()
+	if err := s.admit(c); err != nil && !errors.Is(err, errDone) {
 		c.complain("FATAL", err)
 		_ = c.flush() // who went away isn't told
 	}
+}
+
+var errTooMany = errorf("53300", "too many connections: this node accepts at most %d on the PostgreSQL port", MaxConnections)
+
+// admit serves a connection if there is room. A CancelRequest needs no place among the sessions.
+func (s *Server) admit(c *conn) error {
+	select {
+	case s.sockets <- struct{}{}:
+		defer func() { <-s.sockets }()
+	default:
+		return errTooMany
+	}
+	parameters, err := c.startup()
+	if err != nil {
+		return err
+	}
+	select {
+	case s.places <- struct{}{}:
+		defer func() { <-s.places }()
+	default:
+		return errTooMany
+	}
+	if err := c.login(parameters); err != nil {
+		return err
+	}
+	return c.serve()
+}
+
+// register gives a connection its secret and its pid. The pid is random, so that it is unlikely to be one of another node.
+func (s *Server) register(c *conn) {
+	_, _ = rand.Read(c.secret[:]) // it never fails
+	for taken := true; taken; {
+		c.pid = 1 + mathrand.Int32N(math.MaxInt32)
+		_, taken = s.conns.LoadOrStore(c.pid, c)
+	}
+}
+
+// find returns the connection with a pid, or nil.
+func (s *Server) find(pid int32) *conn {
+	found, _ := s.conns.Load(pid)
+	c, _ := found.(*conn)
+	return c
 }

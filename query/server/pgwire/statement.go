@@ -7,40 +7,116 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/jackc/pgx/v5/pgtype"
+
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/settings"
 	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/query/sqlstate"
+	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// statement is a prepared one.
+// statement is a prepared statement. It has a plan, a command, or neither if its text is empty.
 type statement struct {
-	plan    *plan.Plan // nil: the door answers by itself
-	words   []string   // its first
+	source  source
+	plan    *plan.Plan      // the engine runs it
+	command *syntax.Command // the connection runs it
+	query   *statement      // of DECLARE
 	columns []query.ColumnSpec
+	given   []uint32 // the parameters' types as the client gave them
 	oids    []uint32 // of $1, $2, …
 	places  []int    // for each of the plan's markers, which of those it is
+
+	// What it was planned for:
+	settings *settings.Session
+	keyspace string
+	language query.Language
+
 	bytes   int
 	charged int64 // to conn.kept
 }
 
-const maxWords = 16
+// errResultType has the words on which drivers prepare a statement again.
+var errResultType = errorf(sqlstate.FeatureNotSupported, "cached plan must not change result type")
 
-func (c *conn) prepare(ctx context.Context, text string, oids []uint32) (*statement, error) {
-	st := &statement{bytes: len(text) + 4*len(oids), oids: slices.Clone(oids), words: slices.DeleteFunc(syntax.Words(text, maxWords), func(w string) bool { return w == ";" })}
-	if st.isOwn() {
-		if len(st.words) > 1 && st.words[0] == "show" {
-			st.columns = []query.ColumnSpec{{Name: st.words[1], Type: types.VarcharType}}
-		}
-		return st, nil
+// prepare parses and plans one statement.
+func (c *conn) prepare(ctx context.Context, src source, oids []uint32) (*statement, error) {
+	st := &statement{source: src, given: slices.Clone(oids), oids: slices.Clone(oids), language: c.session.Language}
+	if err := c.build(ctx, st); err != nil {
+		return nil, src.locate(err)
 	}
+	st.bytes = len(src.text) + 8*len(st.oids)
+	return st, nil
+}
+
+func (c *conn) build(ctx context.Context, st *statement) (err error) {
+	if st.source.text == "" {
+		return nil
+	}
+	if st.command, err = parseCommand(st.source.text); err != nil {
+		return err
+	}
+	if err := c.tx.admit(st.command); err != nil {
+		return err
+	}
+	if st.command == nil {
+		return c.plan(ctx, st)
+	}
+	if st.source.nested {
+		return errorf(sqlstate.SyntaxError, "%s is not allowed in DECLARE or PREPARE", st.command.Verb)
+	}
+	switch cmd := st.command; cmd.Verb {
+	case "SHOW":
+		st.columns, err = showColumns(cmd.Name)
+	case "DECLARE CURSOR":
+		err = c.planCursor(ctx, st)
+	default:
+		c.borrowColumns(st)
+	}
+	return err
+}
+
+// borrowColumns gives FETCH and EXECUTE the columns of what they name, if that exists by now.
+func (c *conn) borrowColumns(st *statement) {
+	switch cmd := st.command; {
+	case cmd == nil:
+	case cmd.Verb == "FETCH" && c.portals[cmd.Name] != nil:
+		st.columns = c.portals[cmd.Name].columns
+	case cmd.Verb == "EXECUTE" && c.statements[cmd.Name] != nil:
+		st.columns = c.statements[cmd.Name].columns
+	}
+}
+
+// parseCommand returns nil for a statement that is not about the session.
+func parseCommand(text string) (*syntax.Command, error) {
+	cmd, bad := syntax.ParseCommand(text)
+	if bad != nil {
+		return nil, wire.Errorf(wire.CodeSyntax, "%v", bad)
+	}
+	return cmd, nil
+}
+
+// sqlSession returns a copy of the session, with the keyspace that its search path gives now, and the language SQL.
+func (c *conn) sqlSession() query.Session {
+	c.session.Keyspace = c.server.Engine.CurrentKeyspace(c.session.Settings.Path)
+	session := c.session
+	session.Language = query.LanguageSQL
+	return session
+}
+
+// plan has the engine plan a statement for the session as it is now.
+func (c *conn) plan(ctx context.Context, st *statement) (err error) {
 	var hints []*types.Type
-	for _, oid := range oids {
+	for _, oid := range st.given {
 		hints = append(hints, hintOf(oid))
 	}
-	var err error
-	if st.plan, err = c.server.Engine.PlanSQL(ctx, &c.session, text, hints); err != nil {
-		return nil, cmp.Or(context.Cause(ctx), withHint(err, text))
+	session, text := c.sqlSession(), st.source.text
+	session.Language = st.language
+	st.settings, st.keyspace = session.Settings, session.Keyspace
+	if st.plan, err = c.server.Engine.PlanSQL(ctx, &session, text, hints); err != nil {
+		return interrupted(ctx, withHint(err, text))
 	}
 	switch body := st.plan.Body.(type) {
 	case plan.SQL:
@@ -50,31 +126,51 @@ func (c *conn) prepare(ctx context.Context, text string, oids []uint32) (*statem
 	case *plan.Select, *plan.Describe:
 		st.columns = st.plan.Columns
 	case *plan.Access:
-		if st.words[0] == "list" {
-			return nil, errorf("0A000", "LIST is available only over the CQL protocol; query the tables in system_auth instead")
+		if syntax.Words(text, 1)[0] == "list" {
+			return errorf(sqlstate.FeatureNotSupported,
+				"LIST is available only over the CQL protocol; query the tables in system_auth instead")
 		}
 	}
+	return st.numberMarkers()
+}
+
+// numberMarkers finds the parameter of each of the plan's markers, and the types that the client has left open.
+func (st *statement) numberMarkers() error {
 	for _, m := range st.plan.Markers {
 		n, err := strconv.Atoi(strings.TrimPrefix(m.Name, "p"))
 		if err != nil || n < 1 || n > syntax.MaxMarkers {
-			return nil, errorf("42601", "bind parameters must be written as $1, $2, …")
+			return errorf(sqlstate.SyntaxError, "bind parameters must be written as $1, $2, …")
 		}
 		st.oids = append(st.oids, make([]uint32, max(0, n-len(st.oids)))...)
-		st.oids[n-1], st.places = cmp.Or(st.oids[n-1], oidOf(m.Type)), append(st.places, n-1)
+		if st.oids[n-1] == 0 || st.oids[n-1] == pgtype.UnknownOID {
+			st.oids[n-1] = oidOf(m.Type)
+		}
+		st.places = append(st.places, n-1)
 	}
-	st.bytes += 4 * len(st.oids)
-	return st, nil
+	for i, oid := range st.oids {
+		st.oids[i] = cmp.Or(oid, pgtype.TextOID) // a parameter that the statement does not use
+	}
+	return nil
+}
+
+func (c *conn) findStatement(name string) (*statement, error) {
+	if c.statements[name] == nil {
+		return nil, errorf(sqlstate.InvalidStatementName, "prepared statement %.100q does not exist", name)
+	}
+	return c.statements[name], nil
 }
 
 func (c *conn) keep(name string, st *statement) error {
-	c.forget(name)
-	st.bytes += len(name)
+	if c.statements[name] != nil {
+		return errorf("42P05", "prepared statement %.100q already exists", name)
+	}
+	st.bytes += len(name) + len(st.source.message) - len(st.source.text) // the text keeps its whole message in memory
 	bytes := st.bytes
 	for _, other := range c.statements {
 		bytes += other.bytes
 	}
 	if len(c.statements) == MaxStatements || bytes > maxPrepared {
-		return errorf("54000", "a connection may keep at most %d prepared statements, "+
+		return errorf(sqlstate.ProgramLimitExceeded, "a connection may keep at most %d prepared statements, "+
 			"of %d MiB in total; close some", MaxStatements, maxPrepared>>20)
 	}
 	if err := c.retain(st.cost()); err != nil {
@@ -85,15 +181,44 @@ func (c *conn) keep(name string, st *statement) error {
 	return nil
 }
 
+func (c *conn) forgetAll() {
+	for name := range c.statements {
+		if name != "" { // the unnamed statement belongs to the protocol, and may be the one that is running
+			c.forget(name)
+		}
+	}
+}
+
+// refresh plans a statement again if the session or the schema has changed. The client keeps the parameter types and
+// the columns that it was told.
+func (c *conn) refresh(ctx context.Context, st *statement) error {
+	if now := c.sqlSession(); st.settings == now.Settings && st.keyspace == now.Keyspace {
+		return c.renew(ctx, st)
+	}
+	fresh := statement{source: st.source, given: st.given, oids: slices.Clone(st.oids), language: st.language}
+	if err := c.plan(ctx, &fresh); err != nil {
+		return err
+	}
+	if !sameColumns(fresh.columns, st.columns) {
+		return errResultType
+	}
+	st.plan, st.places, st.settings, st.keyspace = fresh.plan, fresh.places, fresh.settings, fresh.keyspace
+	return nil
+}
+
 // renew plans anew after the schema has changed.
 func (c *conn) renew(ctx context.Context, st *statement) error {
 	p, err := c.server.Engine.Renew(ctx, st.plan)
 	if err != nil {
-		return cmp.Or(context.Cause(ctx), err)
+		return interrupted(ctx, err)
 	}
-	if !slices.EqualFunc(p.Columns, st.plan.Columns, func(a, b query.ColumnSpec) bool { return a.Name == b.Name && a.Type.Equal(b.Type) }) {
-		return errorf("0A000", "cached plan must not change result type") // drivers know these words, and prepare anew
+	if p != st.plan && !sameColumns(p.Columns, st.plan.Columns) {
+		return errResultType
 	}
 	st.plan = p
 	return nil
+}
+
+func sameColumns(a, b []query.ColumnSpec) bool {
+	return slices.EqualFunc(a, b, func(a, b query.ColumnSpec) bool { return a.Name == b.Name && a.Type.Equal(b.Type) })
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/guardrails"
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/settings"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sqlstate"
 	"github.com/nodedb/nodedb/query/wire"
@@ -112,6 +113,7 @@ func (r *Runner) begin(ctx context.Context, p *plan.Plan, params *exec.Params) (
 	}
 	q := r.newQuery(p, terms{Level: params.Level, Identity: params.Identity, Seconds: seconds, Millis: r.Now().UnixMilli()})
 	q.stamp, q.effects, q.sqlValues = params.Timestamp, params.Effects, params.SQLValues
+	q.backend = settings.BackendOf(ctx)
 	q.rights = r.exec.RightsOf(params.Identity, p)
 	warnings, err := r.exec.GuardReadLevel(params.Level)
 	if err != nil {

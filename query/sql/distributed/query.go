@@ -10,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/settings"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -35,7 +36,8 @@ type query struct {
 	terms    terms
 	stamp    int64 // of an INSERT
 	effects  *exec.Effects
-	rights   exec.Rights // zero on a node that runs a task for another
+	rights   exec.Rights      // zero on a node that runs a task for another
+	backend  settings.Backend // nil there too, and outside the PostgreSQL port
 	warnings warnings
 	planned  sync.Map // the CQL of its scans, by text
 	failed   sync.Map // of the nodes that didn't answer a task: they get no more
@@ -59,7 +61,7 @@ func (r *Runner) newQuery(p *plan.Plan, t terms) *query {
 func (q *query) newRun(ctx context.Context) *operators.Run {
 	return &operators.Run{
 		Ctx: ctx, Pool: q.Pool, Params: q.terms.Values, Now: time.UnixMilli(q.terms.Millis), Session: q.plan.Settings,
-		Source: q, Analyze: q.Analyze, Pace: q.workers.newPace(),
+		Backend: q.backend, Source: q, Analyze: q.Analyze, Pace: q.workers.newPace(),
 	}
 }
 

@@ -43,6 +43,7 @@ type Run struct {
 	Params   [][]byte
 	Now      time.Time
 	Session  *settings.Session // nil: the defaults
+	Backend  settings.Backend  // nil: there is no PostgreSQL connection on this node
 	Source   any               // for the caller's own operators
 	Analyze  bool              // rows and times are noted
 	MaxPairs int               // of rows that joins may try; 0: any number

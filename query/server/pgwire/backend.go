@@ -1,0 +1,74 @@
+package pgwire
+
+import (
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/nodedb/nodedb/query/settings"
+	"github.com/nodedb/nodedb/query/sqlstate"
+)
+
+// maxBackendWarnings is how many different warnings the functions of a statement may raise for one page.
+const maxBackendWarnings = 16
+
+// backend implements settings.Backend. Queries run on goroutines of their own, and may outlive their message, so they
+// get a copy of the connection's settings, which the connection takes back after each page.
+type backend struct {
+	server *Server
+	role   string
+
+	mu       sync.Mutex
+	settings sessionSettings
+	warnings []string
+}
+
+// lend gives the backend the settings for the next page.
+func (b *backend) lend(s sessionSettings) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.settings, b.warnings = s, nil
+}
+
+// takeBack returns the settings after a page.
+func (b *backend) takeBack() (s sessionSettings, warnings []string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.settings, slices.Clone(b.warnings)
+}
+
+// warn REQUIRES: mu is held.
+func (b *backend) warn(warning string) {
+	if warning != "" && len(b.warnings) < maxBackendWarnings && !slices.Contains(b.warnings, warning) {
+		b.warnings = append(b.warnings, warning)
+	}
+}
+
+func (b *backend) Settings() *settings.Session {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.settings.current
+}
+
+func (b *backend) Set(name string, value *string, local bool) (string, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	change, err := b.settings.set(name, value, local, false)
+	b.warn(change.Warning)
+	return change.Value, err
+}
+
+func (b *backend) Cancel(pid int32) (bool, error) {
+	other := b.server.find(pid)
+	if other == nil {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		b.warn(fmt.Sprintf("PID %d is not a PostgreSQL connection of this node", pid))
+		return false, nil
+	}
+	if other.backend.role != b.role && !b.server.Engine.IsSuperuser(b.role) {
+		return false, errorf(sqlstate.InsufficientPrivilege, "only a superuser may cancel the statement of another role")
+	}
+	other.interrupt()
+	return true, nil
+}

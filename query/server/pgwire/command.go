@@ -1,0 +1,60 @@
+package pgwire
+
+import (
+	"context"
+
+	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/query/sqlstate"
+)
+
+// runCommand runs a statement about the session that returns no rows, and returns its command tag.
+func (c *conn) runCommand(ctx context.Context, p *portal) (tag string, err error) {
+	cmd := p.command
+	switch cmd.Verb {
+	case "SET", "RESET":
+		err = c.setOrReset(cmd)
+	case "BEGIN", "START TRANSACTION":
+		err = c.begin(cmd)
+	case "COMMIT", "ROLLBACK":
+		if cmd.Name == "" {
+			return c.end(cmd)
+		}
+		err = c.leaveSavepoint(cmd)
+	case "SAVEPOINT":
+		err = c.addSavepoint(cmd.Name)
+	case "RELEASE":
+		err = c.leaveSavepoint(cmd)
+	case "LOCK TABLE":
+		err = c.lock(ctx, cmd)
+	case "PREPARE":
+		err = c.prepareNamed(ctx, p.statement)
+	case "DEALLOCATE":
+		if _, err = c.findStatement(cmd.Name); err == nil {
+			c.forget(cmd.Name)
+		}
+	case "DEALLOCATE ALL":
+		c.forgetAll()
+	case "DECLARE CURSOR":
+		err = c.declare(p)
+	case "CLOSE CURSOR":
+		if _, err = c.findPortal("cursor", cmd.Name); err == nil {
+			c.closePortal(cmd.Name)
+		}
+	case "CLOSE CURSOR ALL":
+		c.closePortalsIf(func(other *portal) bool { return other != p })
+	case "DISCARD ALL":
+		err = c.discardAll(p)
+	default: // UNLISTEN and the other forms of DISCARD: a session has nothing of what they drop
+	}
+	return cmd.Verb, err
+}
+
+// discardAll returns the session to its state after the login. Poolers send it between two clients.
+func (c *conn) discardAll(running *portal) error {
+	if c.tx.explicit {
+		return errorf(sqlstate.ActiveTransaction, "DISCARD ALL cannot run inside a transaction block")
+	}
+	c.closePortalsIf(func(p *portal) bool { return p != running })
+	c.forgetAll()
+	return c.setOrReset(&syntax.Command{})
+}

@@ -1,0 +1,187 @@
+package pgwire
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"slices"
+	"strconv"
+
+	"github.com/jackc/pgx/v5/pgproto3"
+
+	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/settings"
+	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sqlstate"
+)
+
+// execute runs a portal, and sends at most so many rows; 0: all.
+func (c *conn) execute(ctx context.Context, p *portal, most int64) error {
+	err := c.dispatch(ctx, p, most)
+	if c.operation = cmp.Or(p.params.Operation, c.operation); err == nil { // complain records the errors
+		c.observe()
+	}
+	return err
+}
+
+func (c *conn) dispatch(ctx context.Context, p *portal, most int64) error {
+	if p.source.text == "" {
+		c.Send(&pgproto3.EmptyQueryResponse{})
+		return nil
+	}
+	if err := c.tx.admit(p.command); err != nil {
+		return err
+	}
+	switch {
+	case p.columns == nil && p.finished:
+		return errCannotRun
+	case p.command == nil && p.columns != nil:
+		n, err := c.advance(ctx, p, cmp.Or(most, math.MaxInt64), p)
+		if err == nil {
+			c.completeOrSuspend(p, countedTag(p.plan, n))
+		}
+		return err
+	case p.command != nil && p.command.Verb == "SHOW":
+		return c.show(p, most)
+	case p.command != nil && (p.command.Verb == "FETCH" || p.command.Verb == "MOVE"):
+		return c.fetch(ctx, p, most)
+	}
+	run := c.runWithoutRows
+	if p.command != nil {
+		run = c.runCommand
+	}
+	tag, err := run(ctx, p)
+	if p.finished = true; err == nil {
+		c.complete(tag)
+	}
+	return err
+}
+
+var errCannotRun = errorf(sqlstate.NotInPrerequisiteState, "the portal cannot be run again")
+
+// start checks that a portal's plan may run now.
+func (c *conn) start(ctx context.Context, p *portal) error {
+	if err := c.renew(ctx, p.statement); err != nil { // masks, and so the permissions that it needs, may have changed since Bind
+		return err
+	}
+	p.started, c.tx.queried = true, true
+	return c.checkWrite(p.plan)
+}
+
+// runPage has the engine run a plan up to the end of the next page, and sends the warnings.
+func (c *conn) runPage(ctx context.Context, p *plan.Plan, params *query.Params) (*query.Result, error) {
+	c.backend.lend(c.settings)
+	res, err := c.server.Engine.Run(settings.WithBackend(ctx, c.backend), &c.session, p, params)
+	if err != nil {
+		return nil, interrupted(ctx, err)
+	}
+	var warnings []string
+	c.settings, warnings = c.backend.takeBack()
+	c.follow()
+	for _, w := range append(warnings, res.Warnings...) {
+		c.warn(sqlstate.Warning, w)
+	}
+	return res, nil
+}
+
+// runWithoutRows runs a write or a schema change, and returns its command tag.
+func (c *conn) runWithoutRows(ctx context.Context, p *portal) (string, error) {
+	if err := c.start(ctx, p); err != nil {
+		return "", err
+	}
+	p.params.PageSize = operators.BatchRows
+	res, err := c.runPage(ctx, p.plan, &p.params)
+	if err != nil {
+		return "", err
+	}
+	if res.Kind == query.ResultSetKeyspace {
+		return p.plan.Kind, c.set(settings.SearchPath, new(settings.PathOf(res.Keyspace)), false)
+	}
+	return tagOf(p.plan, res)
+}
+
+// advance takes at most so many rows of a query, and returns how many there were. It sends them in the formats of the
+// portal to, or skips them if that is nil.
+func (c *conn) advance(ctx context.Context, p *portal, most int64, to *portal) (n int64, err error) {
+	if p.failed {
+		return 0, errCannotRun
+	}
+	defer func() { p.failed = err != nil }()
+	if !p.started {
+		if err := c.start(ctx, p); err != nil {
+			return 0, err
+		}
+	}
+	for n < most && !p.drained {
+		p.params.PageSize = int(min(most-n, operators.BatchRows))
+		res, err := c.runPage(ctx, p.plan, &p.params)
+		if err != nil {
+			return n, err
+		}
+		// Closing the portal now ends the query, also if the rows can't be sent.
+		p.params.PageState, p.drained = res.PageState, res.PageState == nil
+		n, p.position = n+int64(res.RowCount), p.position+int64(res.RowCount)
+		if to == nil {
+			continue
+		}
+		if err := c.sendRows(to, res); err != nil {
+			return n, err
+		}
+		if n < most && !p.drained {
+			if err := c.flush(); err != nil {
+				return n, err
+			}
+		}
+	}
+	p.finished = p.finished || n < most
+	return n, nil
+}
+
+func (c *conn) complete(tag string) { c.Send(&pgproto3.CommandComplete{CommandTag: []byte(tag)}) }
+
+// completeOrSuspend ends the rows of a portal. As in PostgreSQL, a portal that has sent as many rows as were asked for
+// is suspended, even if they were its last.
+func (c *conn) completeOrSuspend(p *portal, tag string) {
+	if p.finished {
+		c.complete(tag)
+	} else {
+		c.Send(&pgproto3.PortalSuspended{})
+	}
+}
+
+// countedTag returns the command tag of a statement that has read or written n rows.
+func countedTag(p *plan.Plan, n int64) string {
+	count := strconv.FormatInt(n, 10)
+	switch p.Kind {
+	case "INSERT":
+		return "INSERT 0 " + count
+	case "UPDATE", "DELETE", "BATCH", "COPY":
+		return p.Kind + " " + count
+	}
+	if body, ok := p.Body.(*sql.Statement); ok && body.Explain {
+		return "EXPLAIN"
+	}
+	return "SELECT " + count
+}
+
+// tagOf counts a write of CQL as one row, and as none where its condition didn't hold.
+func tagOf(p *plan.Plan, res *query.Result) (string, error) {
+	switch p.Body.(type) {
+	case *plan.Write, *plan.Batch, plan.SQL:
+	default:
+		return p.Kind, nil
+	}
+	if res.Kind == query.ResultSchemaChange || !slices.Contains([]string{"INSERT", "UPDATE", "DELETE", "BATCH"}, p.Kind) {
+		return p.Kind, nil
+	}
+	if res.RowCount == 0 {
+		return countedTag(p, 1), nil
+	}
+	columns, err := vectors(res) // [applied], or the number of rows that SQL has written
+	if err != nil {
+		return "", err
+	}
+	return countedTag(p, columns[0].I[0]), nil
+}

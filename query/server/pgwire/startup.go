@@ -1,0 +1,181 @@
+package pgwire
+
+import (
+	"cmp"
+	"crypto/subtle"
+	"encoding/binary"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgproto3"
+
+	"github.com/nodedb/nodedb/gossip/certs"
+	"github.com/nodedb/nodedb/query/settings"
+	"github.com/nodedb/nodedb/query/sqlstate"
+)
+
+// What a connection may begin with, in the place of a protocol version.
+const (
+	cancelRequest = 1234<<16 | 5678
+	sslRequest    = 1234<<16 | 5679
+	gssRequest    = 1234<<16 | 5680
+)
+
+// readStartup reads a packet without a type byte. pgproto3 refuses minor versions that it does not know, which a server
+// has to negotiate. Nothing is read ahead, so no clear text can pass for encrypted.
+//
+//	| length u32, with itself | protocol version or request code u32 | body |
+func (c *conn) readStartup() (code uint32, body []byte, err error) {
+	var head [8]byte
+	if _, err := io.ReadFull(c.socket, head[:]); err != nil {
+		return 0, nil, errDone // port scanners and health checks
+	}
+	length := binary.BigEndian.Uint32(head[:])
+	if length < uint32(len(head)) || length > maxStartup {
+		return 0, nil, errorf(sqlstate.ProtocolViolation, "invalid length of startup packet")
+	}
+	body = make([]byte, int(length)-len(head))
+	_, err = io.ReadFull(c.socket, body)
+	return binary.BigEndian.Uint32(head[4:]), body, sqlstate.With(sqlstate.ProtocolViolation, err)
+}
+
+// startup negotiates encryption and the protocol version, and returns the client's parameters. After a CancelRequest it
+// returns errDone.
+func (c *conn) startup() (map[string]string, error) {
+	if err := c.socket.SetDeadline(time.Now().Add(loginTimeout)); err != nil {
+		return nil, err
+	}
+	for encrypted := false; ; {
+		code, body, err := c.readStartup()
+		switch {
+		case err != nil:
+		case code == cancelRequest:
+			c.server.cancelFor(body)
+			err = errDone
+		case code == sslRequest && !encrypted && c.server.TLS != nil:
+			_, err = c.socket.Write([]byte{'S'})
+			c.speakOn((&certs.Door{Config: c.server.TLS}).Wrap(c.socket.Conn))
+			encrypted = true
+		case code == sslRequest, code == gssRequest:
+			_, err = c.socket.Write([]byte{'N'})
+		case code>>16 != 3:
+			err = errorf(sqlstate.FeatureNotSupported,
+				"unsupported frontend protocol %d.%d: server supports 3.0 to 3.0", code>>16, code&0xffff)
+		case c.server.RequireTLS && !encrypted:
+			err = errorf(sqlstate.InvalidAuthorization, "this port requires TLS (client_encryption: required)")
+		default:
+			return c.negotiate(code, body)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+}
+
+// cancelFor acts on the body of a CancelRequest: a pid and its secret.
+func (s *Server) cancelFor(body []byte) {
+	if len(body) < 4 {
+		return
+	}
+	c := s.find(int32(binary.BigEndian.Uint32(body)))
+	if c != nil && subtle.ConstantTimeCompare(c.secret[:], body[4:]) == 1 {
+		c.interrupt()
+	}
+}
+
+// negotiate reads the parameters, and declines newer minor versions and all protocol extensions.
+func (c *conn) negotiate(version uint32, body []byte) (map[string]string, error) {
+	fields := strings.Split(string(body), "\x00")
+	n := len(fields) - 2 // a zero byte ends each field, and one more ends the list
+	if n < 0 || n%2 != 0 || fields[n] != "" || fields[n+1] != "" {
+		return nil, errorf(sqlstate.ProtocolViolation, "invalid startup packet layout")
+	}
+	parameters := map[string]string{}
+	var declined []string
+	for i := 0; i < n; i += 2 {
+		if strings.HasPrefix(fields[i], "_pq_.") {
+			declined = append(declined, fields[i])
+		} else {
+			parameters[fields[i]] = strings.ToValidUTF8(fields[i+1], "?")
+		}
+	}
+	if version != pgproto3.ProtocolVersion30 || declined != nil {
+		c.Send(&pgproto3.NegotiateProtocolVersion{
+			NewestMinorProtocol: pgproto3.ProtocolVersion30, UnrecognizedOptions: declined,
+		})
+	}
+	return parameters, nil
+}
+
+// configure makes the session's settings from the startup parameters. Those in "options" come first, so the others win.
+func (c *conn) configure(parameters map[string]string) error {
+	s := &settings.Session{
+		User: cmp.Or(c.session.Identity, parameters["user"]), PID: c.pid, Postgres: true,
+		Database: cmp.Or(parameters["database"], settings.DefaultDatabase),
+	}
+	s.Values = map[string]string{settings.SessionAuthorization: s.User}
+	if c.server.Engine.IsSuperuser(c.session.Identity) {
+		s.Values[settings.IsSuperuser] = "on"
+	}
+	c.settings = sessionSettings{s, s, s}
+	given, err := parseOptions(parameters["options"])
+	if err != nil {
+		return err
+	}
+	if database := parameters["database"]; database != "" {
+		given = slices.Insert(given, 0, [2]string{settings.SearchPath, settings.PathOf(database)})
+	}
+	for _, name := range slices.Sorted(maps.Keys(parameters)) {
+		switch value := parameters[name]; name {
+		case "user", "database", "options":
+		case "replication":
+			if !slices.Contains([]string{"false", "off", "no", "0"}, value) {
+				return errorf(sqlstate.FeatureNotSupported, "replication connections are not supported")
+			}
+		default:
+			given = append(given, [2]string{name, value})
+		}
+	}
+	for _, setting := range given {
+		if err := c.set(setting[0], &setting[1], false); err != nil {
+			return err
+		}
+	}
+	c.settings.endTransaction()
+	c.settings.initial = c.settings.current
+	return nil
+}
+
+// parseOptions reads "-c name=value" and "--name=value". A backslash makes the next character part of a word.
+func parseOptions(options string) (given [][2]string, err error) {
+	var words []string
+	var word []byte
+	for i := 0; i <= len(options); i++ {
+		switch {
+		case i == len(options) || strings.IndexByte(" \t\r\n", options[i]) >= 0:
+			if word != nil {
+				words, word = append(words, string(word)), nil
+			}
+			continue
+		case options[i] == '\\' && i+1 < len(options):
+			i++
+		}
+		word = append(word, options[i])
+	}
+	for i := 0; i < len(words); i++ {
+		option := words[i]
+		if option == "-c" && i+1 < len(words) {
+			i++
+			option += words[i]
+		}
+		name, value, hasValue := strings.Cut(option, "=")
+		if !hasValue || !strings.HasPrefix(name, "-c") && !strings.HasPrefix(name, "--") {
+			return nil, errorf(sqlstate.SyntaxError, "invalid option %.100q at login: use -c name=value", words[i])
+		}
+		given = append(given, [2]string{strings.ReplaceAll(name[2:], "-", "_"), value})
+	}
+	return given, nil
+}

@@ -1,0 +1,214 @@
+package pgwire
+
+import (
+	"context"
+	"slices"
+
+	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/query/sqlstate"
+)
+
+// transaction is the state that COMMIT and ROLLBACK end. A connection always has one: without BEGIN, it lasts until the
+// next ReadyForQuery. It covers settings and portals, but no data: writes are refused after BEGIN.
+type transaction struct {
+	explicit bool // BEGIN has run
+	failed   bool // an explicit one has had an error, and waits for ROLLBACK
+	script   bool // the statements of a simple query are running, and there are several
+	queried  bool // a statement has reached the engine
+	warned   bool // of LOCK TABLE
+
+	start      savepoint
+	savepoints []savepoint
+}
+
+// savepoint is a state that a transaction can return to.
+type savepoint struct {
+	name     string
+	settings sessionSettings
+	portals  int64 // conn.opened: later portals are closed
+	retained int64 // of conn.kept
+}
+
+// inBlock reports whether the transaction lasts longer than one statement.
+func (t *transaction) inBlock() bool { return t.explicit || t.script }
+
+// status is the byte of ReadyForQuery.
+func (t *transaction) status() byte {
+	switch {
+	case t.failed:
+		return 'E'
+	case t.explicit:
+		return 'T'
+	}
+	return 'I'
+}
+
+// admit refuses a statement in a failed transaction, unless it ends the failure. cmd is nil for the engine's statements.
+func (t *transaction) admit(cmd *syntax.Command) error {
+	if !t.failed || cmd != nil && (cmd.Verb == "COMMIT" || cmd.Verb == "ROLLBACK") {
+		return nil
+	}
+	return errorf(sqlstate.InFailedTransaction,
+		"current transaction is aborted, commands ignored until end of transaction block")
+}
+
+func (t *transaction) require(what string) error {
+	if !t.explicit {
+		return errorf(sqlstate.NoActiveTransaction, "%s can only be used in transaction blocks", what)
+	}
+	return nil
+}
+
+// checkWrite refuses a plan that writes, if the transaction does not allow that.
+func (c *conn) checkWrite(p *plan.Plan) error {
+	_, nothing := p.Body.(*plan.Nothing)
+	switch {
+	case nothing || exec.AgainOf(p) == exec.AgainReads:
+	case c.settings.readOnly():
+		return errorf(sqlstate.ReadOnlyTransaction, "cannot execute %s in a read-only transaction", p.Kind)
+	case c.tx.explicit:
+		return errorf(sqlstate.ReadOnlyTransaction,
+			"writes are not allowed after BEGIN, because nodedb cannot roll them back; turn autocommit on")
+	}
+	return nil
+}
+
+// commit ends the transaction, and begins the next.
+func (c *conn) commit() {
+	c.closePortalsIf(func(p *portal) bool { return !p.hold })
+	c.dropSavepoints(0)
+	c.settings.endTransaction()
+	c.follow()
+	c.tx = transaction{script: c.tx.script, start: savepoint{settings: c.settings, portals: c.opened}}
+}
+
+// rollBack undoes the transaction, and begins the next.
+func (c *conn) rollBack() {
+	c.returnTo(c.tx.start)
+	c.commit()
+}
+
+func (c *conn) returnTo(s savepoint) {
+	c.closePortalsIf(func(p *portal) bool { return p.number > s.portals })
+	c.settings = s.settings
+	c.follow()
+}
+
+// abort is what an error does to the transaction.
+func (c *conn) abort() {
+	switch n := len(c.tx.savepoints); {
+	case !c.tx.explicit:
+		c.rollBack()
+		return
+	case n > 0:
+		c.settings = c.tx.savepoints[n-1].settings
+	default:
+		c.settings = c.tx.start.settings
+	}
+	c.tx.failed = true
+	c.follow()
+}
+
+func (c *conn) begin(cmd *syntax.Command) error {
+	if c.tx.explicit {
+		c.warn(sqlstate.ActiveTransaction, "there is already a transaction in progress")
+	}
+	if err := c.assign(cmd); err != nil {
+		return err
+	}
+	c.tx.explicit = true
+	return nil
+}
+
+// end runs COMMIT and ROLLBACK, and returns the command tag.
+func (c *conn) end(cmd *syntax.Command) (tag string, err error) {
+	if cmd.Chain {
+		if err := c.tx.require(cmd.Verb + " AND CHAIN"); err != nil {
+			return "", err
+		}
+	}
+	if !c.tx.explicit {
+		c.warn(sqlstate.NoActiveTransaction, "there is no transaction in progress")
+	}
+	before := c.settings.current
+	if tag = cmd.Verb; c.tx.failed || tag == "ROLLBACK" {
+		tag = "ROLLBACK"
+		c.rollBack()
+	} else {
+		c.commit()
+	}
+	if cmd.Chain {
+		c.tx.explicit, c.settings.current = true, withModes(c.settings.current, before, "")
+		c.follow()
+	}
+	return tag, nil
+}
+
+func (c *conn) addSavepoint(name string) error {
+	if err := c.tx.require("SAVEPOINT"); err != nil {
+		return err
+	}
+	if len(c.tx.savepoints) == MaxSavepoints {
+		return errorf(sqlstate.ProgramLimitExceeded, "a transaction may have at most %d savepoints; release some", MaxSavepoints)
+	}
+	s := savepoint{name, c.settings, c.opened, int64(len(name) + c.settings.current.Bytes() + c.settings.lasting.Bytes())}
+	if err := c.retain(s.retained); err != nil {
+		return err
+	}
+	c.tx.savepoints = append(c.tx.savepoints, s)
+	return nil
+}
+
+// leaveSavepoint runs RELEASE and ROLLBACK TO.
+func (c *conn) leaveSavepoint(cmd *syntax.Command) error {
+	if err := c.tx.require("a savepoint"); err != nil {
+		return err
+	}
+	for i, s := range slices.Backward(c.tx.savepoints) {
+		switch {
+		case s.name != cmd.Name:
+			continue
+		case cmd.Verb == "RELEASE":
+			c.dropSavepoints(i)
+		default:
+			c.dropSavepoints(i + 1)
+			c.returnTo(s)
+			c.tx.failed = false
+		}
+		return nil
+	}
+	return errorf("3B001", "savepoint %.100q does not exist", cmd.Name)
+}
+
+// dropSavepoints keeps only the first n.
+func (c *conn) dropSavepoints(n int) {
+	for _, s := range c.tx.savepoints[n:] {
+		c.kept.Release(s.retained)
+	}
+	c.tx.savepoints = slices.Delete(c.tx.savepoints, n, len(c.tx.savepoints))
+}
+
+// lock runs LOCK TABLE, which pg_dump sends. It checks that the tables can be read, and warns that it locks nothing.
+func (c *conn) lock(ctx context.Context, cmd *syntax.Command) error {
+	if !c.tx.script {
+		if err := c.tx.require("LOCK TABLE"); err != nil {
+			return err
+		}
+	}
+	if cmd.Mode != "access share" {
+		return errorf(sqlstate.FeatureNotSupported, "nodedb has no table locks; only ACCESS SHARE MODE is accepted")
+	}
+	for _, table := range cmd.Arguments {
+		session := c.sqlSession()
+		if err := c.server.Engine.Allow(ctx, &session, "SELECT 1 FROM "+table); err != nil {
+			return unplaced(err)
+		}
+	}
+	if !c.tx.warned {
+		c.warn(sqlstate.Warning, "LOCK TABLE takes no lock: other sessions can still alter or drop the table")
+	}
+	c.tx.warned = true
+	return nil
+}

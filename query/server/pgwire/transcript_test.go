@@ -1,0 +1,147 @@
+package pgwire_test
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgproto3"
+
+	"github.com/nodedb/nodedb/query/sql/operators"
+)
+
+var record = flag.String("record", "", "record testdata/postgresql.txt from the PostgreSQL 15 on this `host` (user postgres)")
+
+// A transcript has one exchange a line: messages with " | " between them, " => ", and a summary of the responses.
+// An empty line begins a new connection. A message is the text of a simple query, or one of:
+//
+//	P name text    B portal statement [value …]    D S|P name    E portal rows    C S|P name    S
+//
+// The name - is the unnamed one.
+func messageOf(text string) pgproto3.FrontendMessage {
+	f := append(strings.SplitN(text, " ", 3), "", "")
+	name := func(s string) string { return strings.TrimPrefix(s, "-") }
+	switch f[0] {
+	case "P":
+		return &pgproto3.Parse{Name: name(f[1]), Query: f[2]}
+	case "B":
+		rest := strings.Fields(f[2])
+		m := &pgproto3.Bind{DestinationPortal: name(f[1]), PreparedStatement: name(rest[0])}
+		for _, value := range rest[1:] {
+			m.Parameters = append(m.Parameters, []byte(value))
+		}
+		return m
+	case "D":
+		return &pgproto3.Describe{ObjectType: f[1][0], Name: name(f[2])}
+	case "C":
+		return &pgproto3.Close{ObjectType: f[1][0], Name: name(f[2])}
+	case "E":
+		return &pgproto3.Execute{Portal: name(f[1]), MaxRows: uint32(operators.Must(strconv.Atoi(f[2])))}
+	case "S":
+		return &pgproto3.Sync{}
+	}
+	return &pgproto3.Query{String: strings.ReplaceAll(text, `\n`, "\n")}
+}
+
+// summaryOf leaves out the wording of errors. It has their positions, and the columns' types, if the request asks.
+func summaryOf(m pgproto3.BackendMessage, request string) string {
+	switch m := m.(type) {
+	case *pgproto3.ErrorResponse:
+		if strings.Contains(request, "/*where*/") {
+			return fmt.Sprintf("%s %s at %d", m.Severity, m.Code, m.Position)
+		}
+		return m.Severity + " " + m.Code
+	case *pgproto3.NoticeResponse:
+		return m.Severity + " " + m.Code
+	case *pgproto3.CommandComplete:
+		return string(m.CommandTag)
+	case *pgproto3.ParameterStatus:
+		return m.Name + "=" + m.Value
+	case *pgproto3.ParameterDescription:
+		return fmt.Sprint("parameters", m.ParameterOIDs)
+	case *pgproto3.DataRow:
+		return fmt.Sprintf("%q", m.Values)
+	case *pgproto3.RowDescription:
+		summary := "columns"
+		for _, f := range m.Fields {
+			if strings.Contains(request, "/*types*/") {
+				summary += fmt.Sprintf(" %s:%d:%d:%d:%d", f.Name, f.DataTypeOID, f.DataTypeSize, f.TypeModifier, f.Format)
+			}
+		}
+		return summary
+	case *pgproto3.ReadyForQuery:
+		return string(m.TxStatus)
+	}
+	return strings.TrimPrefix(fmt.Sprintf("%T", m), "*pgproto3.")
+}
+
+// exchange sends a line's messages, of which only the last is answered with ReadyForQuery.
+func exchange(c *pgconn.PgConn, request string) string {
+	operators.Check(c.Conn().SetDeadline(time.Now().Add(time.Minute)))
+	for text := range strings.SplitSeq(request, " | ") {
+		c.Frontend().Send(messageOf(text))
+	}
+	operators.Check(c.Frontend().Flush())
+	var responses []string
+	for {
+		m, err := c.Frontend().Receive()
+		if err != nil {
+			return strings.Join(append(responses, "closed"), ", ")
+		}
+		responses = append(responses, summaryOf(m, request))
+		if _, ready := m.(*pgproto3.ReadyForQuery); ready {
+			// PostgreSQL finds some errors before it describes the columns, and nodedb after.
+			return strings.ReplaceAll(strings.Join(responses, ", "), "columns, ERROR", "ERROR")
+		}
+	}
+}
+
+// replay runs a transcript, and returns it with the responses that it got.
+func replay(t *testing.T, file, server string) string {
+	var c *pgconn.PgConn
+	lines := strings.Split(string(operators.Must(os.ReadFile(file))), "\n")
+	for i, line := range lines {
+		if line == "" || line[0] == '#' {
+			c = nil
+			continue
+		}
+		if c == nil {
+			opened := operators.Must(pgconn.Connect(t.Context(), server+" user=postgres sslmode=disable"))
+			c = opened
+			t.Cleanup(func() { _ = opened.Close(context.Background()) }) // the server may have closed it
+		}
+		request, want, _ := strings.Cut(line, " => ")
+		got := exchange(c, request)
+		if lines[i] = request + " => " + got; got != want && *record == "" {
+			t.Errorf("%s:%d: %s\n got %s\nwant %s", file, i+1, request, got, want)
+		}
+	}
+	return strings.Join(lines, "\n")
+}
+
+// TestAsPostgreSQL compares sessions with those of a real PostgreSQL, message by message.
+func TestAsPostgreSQL(t *testing.T) {
+	const file = "testdata/postgresql.txt"
+	if *record != "" {
+		server := "dbname=postgres TimeZone=UTC search_path=ks host=" + *record
+		exchange(operators.Must(pgconn.Connect(t.Context(), server+" user=postgres sslmode=disable")),
+			"DROP SCHEMA IF EXISTS ks, other CASCADE; CREATE SCHEMA ks; CREATE SCHEMA other; "+
+				"CREATE TABLE t (k int PRIMARY KEY, v text)")
+		operators.Check(os.WriteFile(file, []byte(replay(t, file, server)), 0o644))
+		return
+	}
+	says(t, open(t), "CREATE KEYSPACE other WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}", "CREATE KEYSPACE")
+	replay(t, file, "port=15432 dbname=ks host="+address)
+}
+
+// TestUnlikePostgreSQL has what differs on purpose, and what only CQL has.
+func TestUnlikePostgreSQL(t *testing.T) {
+	open(t)
+	replay(t, "testdata/nodedb.txt", "port=15432 dbname=ks host="+address)
+}

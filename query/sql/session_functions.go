@@ -1,0 +1,65 @@
+package sql
+
+import (
+	"slices"
+	"cmp"
+	"strconv"
+
+	"github.com/nodedb/nodedb/query/settings"
+	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// anonymous is current_user where a client has no role and has named no user.
+const anonymous = "anonymous"
+
+func init() {
+	defineConstant := func(value func(*binder) *operators.Expr, names ...string) {
+		define(0, 0, func(b *binder, _ string, _ []*operators.Expr) *operators.Expr { return value(b) }, names...)
+	}
+	defineConstant(func(b *binder) *operators.Expr { return constant(text, cmp.Or(b.session().User, anonymous)) },
+		"current_user", "session_user", "current_role")
+	defineConstant(func(b *binder) *operators.Expr { return constant(text, b.session().Database) },
+		"current_database", "current_catalog")
+	defineConstant(func(b *binder) *operators.Expr { return constant(types.IntType, strconv.Itoa(int(b.session().PID))) },
+		"pg_backend_pid")
+	defineConstant(func(*binder) *operators.Expr { return constant(text, "PostgreSQL "+settings.ServerVersion+" (nodedb)") },
+		"version")
+	// Pools call it on each connection that they take back. No function takes an advisory lock, so there are none.
+	defineConstant(func(*binder) *operators.Expr { return operators.Constant(operators.Void, []byte{}) },
+		"pg_advisory_unlock_all")
+	defineConstant((*binder).currentSchema, "current_schema")
+	define(1, 1, (*binder).currentSchemas, "current_schemas")
+	define(1, 2, (*binder).currentSetting, "current_setting")
+}
+
+func (b *binder) currentSchema() *operators.Expr {
+	if path := b.searchPath(); len(path) > 0 {
+		return constant(text, path[0])
+	}
+	return operators.Constant(text, nil)
+}
+
+func (b *binder) currentSchemas(name string, args []*operators.Expr) *operators.Expr {
+	b.overload(name, [][]*types.Type{{boolean}}, args)
+	array := func(names []string) *operators.Expr {
+		value := types.AppendCount(nil, len(names))
+		for _, name := range names {
+			value = types.AppendElement(value, []byte(name))
+		}
+		return operators.Constant(types.NewArray(text), value)
+	}
+	path := b.searchPath()
+	implicit := path
+	if !slices.Contains(path, "pg_catalog") {
+		implicit = append([]string{"pg_catalog"}, path...)
+	}
+	return b.function("CASE", args[0], array(implicit), array(path))
+}
+
+func (b *binder) currentSetting(name string, args []*operators.Expr) *operators.Expr {
+	b.session() // so that replicas get all the settings
+	f := operators.Overloads(name)[len(args)-1]
+	b.overload(name, [][]*types.Type{f.Args}, args)
+	return f.Call(args...)
+}

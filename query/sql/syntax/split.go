@@ -1,0 +1,44 @@
+package syntax
+
+import "strings"
+
+// Piece is one statement of a script, without its semicolon.
+type Piece struct {
+	Text string
+	At   int // in the script, in bytes
+}
+
+// NextPiece returns the first statement of a script that begins at an offset or later, and the offset at which to go
+// on. A Piece without Text is the end. A CQL batch is one statement.
+func NextPiece(script string, from int) (p Piece, next int) {
+	isSemicolon := func(t token) bool { return t.kind == symbol && t.text == ";" }
+	first := scan(script, from)
+	for isSemicolon(first) {
+		first = scan(script, first.end)
+	}
+	if first.kind == end {
+		return Piece{}, len(script)
+	}
+	if !strings.Contains(script[first.at:], ";") { // the usual case needs no more tokens
+		return Piece{script[first.at:], first.at}, len(script)
+	}
+	inBatch, last := beginsBatch(script, first), first
+	for t := scan(script, first.end); t.kind != end; last, t = t, scan(script, t.end) {
+		if isSemicolon(t) && !inBatch {
+			return Piece{script[first.at:last.end], first.at}, t.end
+		}
+		if last.kind == word && last.text == "apply" && t.kind == word && t.text == "batch" {
+			inBatch = false
+		}
+	}
+	return Piece{script[first.at:last.end], first.at}, len(script)
+}
+
+// beginsBatch reports whether a CQL batch begins with a token.
+func beginsBatch(source string, first token) bool {
+	if first.kind != word || first.text != "begin" {
+		return false
+	}
+	t := scan(source, first.end)
+	return t.kind == word && (t.text == "batch" || t.text == "unlogged" || t.text == "logged" || t.text == "counter")
+}
