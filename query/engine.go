@@ -17,6 +17,7 @@ import (
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/settings"
 	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/sql/ddl"
 	"github.com/nodedb/nodedb/query/sql/distributed"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/budget"
@@ -229,6 +230,8 @@ func (e *Engine) runAllowed(ctx context.Context, s *Session, planned *plan.Plan,
 			res.SQL = true
 		}
 		return res, err
+	case *ddl.Statement:
+		return e.runDDL(ctx, s, body, p)
 	case setLanguage:
 		return body.run(s), nil
 	}

@@ -67,7 +67,9 @@ func (e *Engine) planIn(m *budget.Meter, in *settings.Session, language Language
 			return metered(m, text, func() (*plan.Plan, error) { return e.planSelect(m, in, text, keyspace, nil) })
 		}
 	}
-	p, err := e.plan(m, in, text, keyspace)
+	p, err := e.planDDL(m, in, language == LanguageSQL, text, keyspace, func() (*plan.Plan, error) {
+		return e.plan(m, in, text, keyspace)
+	})
 	if err != nil {
 		if words := syntax.Words(text, maxSetWords); len(words) > 1 && words[0] == "set" && words[1] == "language" {
 			return e.planSetLanguage(words[2:], text, keyspace)
@@ -170,7 +172,8 @@ func (b setLanguage) run(s *Session) *Result {
 // preparedLanguage is the language in which a prepared statement is planned again after a schema change. What CQL
 // answers means the same in both languages, so sessions of both share it.
 func preparedLanguage(s *Session, p *plan.Plan) Language {
-	if _, ok := p.Body.(*sql.Statement); ok {
+	switch p.Body.(type) {
+	case *sql.Statement, plan.Definition:
 		return s.Language
 	}
 	return LanguageAuto

@@ -27,7 +27,7 @@ func operationOf(p *plan.Plan) metrics.Operation {
 		return metrics.OpBatch
 	case *sql.Statement:
 		return metrics.OpSQL
-	case *plan.Change:
+	case *plan.Change, plan.Definition:
 		return metrics.OpSchema
 	}
 	return metrics.OpOther

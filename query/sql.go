@@ -70,7 +70,11 @@ func (e *Engine) PlanSQL(ctx context.Context, s *Session, text string, hints []*
 func (e *Engine) planSQL(ctx context.Context, in *settings.Session, text, keyspace string, hints []*types.Type) (*plan.Plan, error) {
 	m := e.meter(ctx)
 	defer m.Reset()
-	return metered(m, text, func() (*plan.Plan, error) { return e.planEither(m, in, text, keyspace, hints) })
+	return metered(m, text, func() (*plan.Plan, error) {
+		return e.planDDL(m, in, true, text, keyspace, func() (*plan.Plan, error) {
+			return e.planEither(m, in, text, keyspace, hints)
+		})
+	})
 }
 
 // planEither plans a query as SQL, and any other statement as CQL.

@@ -16,6 +16,7 @@ type field struct {
 	table, name string
 	scan        *Scan // whose column it is; nil: none's
 	hidden      bool  // by USING: it goes by table.name only
+	generated   bool  // a hidden key: it can be named, but is not in *
 }
 
 // relation is rows with names.

@@ -140,7 +140,7 @@ func (k *block) items(list []syntax.Item) (fields []field) {
 		}
 		before := len(fields)
 		for _, f := range k.scope.fields {
-			if f.is(item.Path) {
+			if f.is(item.Path) && !f.generated {
 				fields = append(fields, field{Expr: f.Expr, name: f.name})
 			}
 		}

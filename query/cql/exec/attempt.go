@@ -115,6 +115,11 @@ func AgainOf(p *plan.Plan) Again {
 		return AgainReads
 	case *plan.Access:
 		return againOfAccess(body)
+	case plan.Definition:
+		if _, password := body.Definition(); password {
+			return AgainSecret
+		}
+		return AgainMore
 	case plan.SQL:
 		if body.Writes() {
 			return AgainMore

@@ -155,7 +155,7 @@ func refuseAddedDefault(list []cql.ColumnDef) error {
 	for _, d := range list {
 		if d.Default != nil {
 			return at(d.Default, "A column cannot be added with a DEFAULT in CQL, because existing rows would not get it: "+
-				"use ALTER TABLE … ADD COLUMN, or add it and then run ALTER TABLE … ALTER COLUMN … SET DEFAULT")
+				"run ALTER TABLE … ADD COLUMN on the PostgreSQL port, or after SET language = 'sql'")
 		}
 	}
 	return nil

@@ -109,6 +109,9 @@ func (p *Plan) Valid(s *Schema) bool {
 	if p.Catalog == s.Catalog {
 		return true
 	}
+	if _, ok := p.Body.(Definition); ok {
+		return true
+	}
 	if p.Settings != nil && len(p.Settings.Path) > 1 && !p.Qualified {
 		return false // a new table may hide one that is later on the search path
 	}

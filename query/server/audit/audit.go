@@ -134,6 +134,11 @@ func (e *Event) of(p *plan.Plan) {
 	case *plan.Change:
 		e.Category = "DDL"
 		name(body.Keyspace, body.Name)
+	case plan.Definition:
+		e.Category = "DDL"
+		if roles, _ := body.Definition(); roles != nil {
+			e.Category, e.Names, e.keyspace = "DCL", roles, nil
+		}
 	case *plan.Access:
 		e.Category, e.Names = "DCL", rolesOf(body.Statement)
 	case *plan.Use:

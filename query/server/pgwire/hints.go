@@ -3,7 +3,6 @@ package pgwire
 import (
 	"errors"
 	"slices"
-	"strings"
 
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
@@ -20,16 +19,10 @@ func (e hinted) Unwrap() error { return e.error }
 // maxHintWords is how many words of a refused statement are searched for PostgreSQL's syntax.
 const maxHintWords = 1024
 
-const tableHint = "Tables are defined in CQL. Its types include int, bigint, decimal, double, text, blob, timestamp " +
-	"and uuid, without a length or precision. There is no serial, DEFAULT, UNIQUE or REFERENCES."
-
 // hintOfError returns the advice for an error, or "".
 func hintOfError(err error) string {
 	if e, ok := errors.AsType[hinted](err); ok {
 		return e.hint
-	}
-	if strings.Contains(err.Error(), "Unknown type ") { // found when a schema change runs, not when it is parsed
-		return tableHint
 	}
 	return ""
 }
@@ -51,11 +44,10 @@ func hintFor(words []string) string {
 	switch {
 	case begins("copy"):
 		return "COPY is not supported. Use the commands nodedb load and nodedb unload."
-	case begins("create", "database"), begins("create", "schema"):
-		return "Use CREATE KEYSPACE name WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 1}, " +
-			"or a factor of 3 on three nodes or more."
-	case begins("create", "table"), begins("alter", "table"):
-		return tableHint
+	case begins("create", "type") && slices.Contains(words, "as"):
+		return "There are no enum types: use text. A composite type is CREATE TYPE name (field type, …), without AS."
+	case begins("create", "materialized", "view"):
+		return "A materialized view is CQL's: one table under another primary key. To store a query's result, use CREATE TABLE … AS."
 	case begins("insert") && slices.Contains(words, "values"):
 		return "INSERT lists its columns and writes one row: INSERT INTO t (a, b) VALUES (1, 2). " +
 			"It overwrites a row with the same primary key. There is no ON CONFLICT or RETURNING."

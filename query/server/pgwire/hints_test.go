@@ -12,9 +12,7 @@ func TestPostgreSQLHabitsGetAHint(t *testing.T) {
 	c := open(t)
 	for statement, want := range map[string]string{
 		"COPY t FROM STDIN":                              "nodedb load",
-		"CREATE DATABASE shop":                           "CREATE KEYSPACE",
-		"CREATE TABLE u (k serial PRIMARY KEY)":          "defined in CQL",
-		"CREATE TABLE u (k varchar(20) PRIMARY KEY)":     "without a length",
+		"CREATE TYPE mood AS ENUM ('ok')":                "no enum types",
 		"INSERT INTO t VALUES (1, 'a')":                  "lists its columns",
 		"INSERT INTO t (k, v) VALUES (1, 'a'), (2, 'b')": "one row",
 		"DELETE FROM t":                                  "WHERE",

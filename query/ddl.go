@@ -1,0 +1,98 @@
+package query
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/nodedb/nodedb/query/cql/plan"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/settings"
+	"github.com/nodedb/nodedb/query/sql/ddl"
+	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/budget"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// planDDL chooses between PostgreSQL's reading of a statement that may be DDL and the one that asCQL plans.
+//
+//   - In a keyspace made by CREATE SCHEMA, PostgreSQL's reading comes first, over every protocol.
+//   - Elsewhere, and for roles, what CQL accepts has CQL's meaning. What it refuses is read as PostgreSQL's DDL if the
+//     client speaks SQL: on the PostgreSQL port, or with the language sql.
+func (e *Engine) planDDL(m *budget.Meter, in *settings.Session, speaksSQL bool, text, keyspace string,
+	asCQL func() (*plan.Plan, error)) (*plan.Plan, error) {
+	if e.sql == nil || !syntax.IsDDL(text) {
+		return asCQL()
+	}
+	s := e.schemaIn(m, in)
+	parsed, bad := syntax.ParseDDL(text)
+	asSQL := func() (*plan.Plan, error) {
+		if err := m.Charge(ddlBytes * min(len(text), syntax.MaxTokens)); err != nil {
+			return nil, plan.MemoryError(err)
+		}
+		return ddl.Prepare(text, parsed, s, keyspace)
+	}
+	inSchema := ddl.InSQLSchema(parsed, s, keyspace)
+	if inSchema && bad == nil && parsed.Refusal == nil && parsed.Roles == nil {
+		return asSQL()
+	}
+	p, err := asCQL()
+	switch {
+	case !inSchema && !speaksSQL, m.Err() != nil, err == nil && !hasUnknownType(p, s.Catalog):
+		return p, err
+	case bad == nil:
+		return asSQL()
+	case err != nil && parsed.Kind != "" && readFurther(m, bad, text):
+		return nil, wire.Errorf(wire.CodeSyntax, "%v", bad)
+	}
+	return p, err
+}
+
+// ddlBytes is what the tree of a statement is charged for each token that its text may have.
+const ddlBytes = 128
+
+// hasUnknownType reports whether a plan adds a column of a type that CQL lacks. Only running it would tell.
+func hasUnknownType(p *plan.Plan, catalog *schema.Catalog) bool {
+	change, ok := p.Body.(*plan.Change)
+	if !ok || change.Op != schema.CreateTable && change.Op != schema.AlterTable {
+		return false
+	}
+	k, ok := catalog.Keyspace(change.Keyspace)
+	return ok && slices.ContainsFunc(change.Columns, func(d schema.ColumnDef) bool {
+		_, err := k.BoundedType(d.Type)
+		return err != nil
+	})
+}
+
+// readFurther reports whether SQL's parser got further in a text than CQL's, and so knows better what is wrong.
+func readFurther(m *budget.Meter, bad *syntax.Error, text string) bool {
+	_, err := cql.ParseLimited(text, cql.Limits{Memory: m})
+	stopped, ok := errors.AsType[*cql.Error](err)
+	return ok && bad.At > stopped.Offset
+}
+
+// ddlEngine runs the steps of one statement. The audit log gets the statement, not its steps.
+type ddlEngine struct {
+	engine  *Engine
+	session *Session
+	meter   *budget.Meter
+}
+
+func (e *Engine) runDDL(ctx context.Context, s *Session, body *ddl.Statement, p *Params) (*Result, error) {
+	m := e.meter(ctx)
+	defer m.Reset()
+	return body.Run(ctx, ddlEngine{e, s, m}, p)
+}
+
+func (d ddlEngine) Schema() *plan.Schema { return d.engine.schemaIn(d.meter, d.session.Settings) }
+
+func (d ddlEngine) NodesByDatacenter() map[string]int { return d.engine.exec.NodesByDatacenter() }
+
+func (d ddlEngine) Allow(p *plan.Plan) error { return d.engine.allow(d.session, p) }
+
+func (d ddlEngine) Timestamp() int64 { return d.engine.exec.Cluster().Timestamp() }
+
+func (d ddlEngine) Run(ctx context.Context, p *plan.Plan, params *Params) (*Result, error) {
+	return d.engine.runAllowed(ctx, d.session, p, params)
+}

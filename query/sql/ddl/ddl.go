@@ -1,0 +1,131 @@
+// Package ddl runs PostgreSQL's statements that change the schema and the roles. It translates a statement into a
+// script: schema changes and role statements as CQL plans them, and the reads and writes that existing rows need. Each
+// step runs as the session's role, so permissions and guardrails are those of CQL.
+//
+// A script is built and checked whole before its first step runs: each change is applied to a copy of the catalog, and
+// its permissions are checked. A statement that is refused therefore changes nothing. The steps are separate entries
+// of the metadata log, so a crash, or a concurrent change, can stop a script halfway.
+//
+// It may import query/sql and what that imports. Start reading at Statement.Run.
+package ddl
+
+import (
+	"cmp"
+	"context"
+	"strings"
+
+	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/query/sqlstate"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// Engine plans and runs the steps of a script in the client's session. It is safe for concurrent use.
+type Engine interface {
+	// Schema returns the newest schema, with the session's settings.
+	Schema() *plan.Schema
+	// NodesByDatacenter counts the nodes that hold data.
+	NodesByDatacenter() map[string]int
+	// Allow checks the session's permissions.
+	Allow(p *plan.Plan) error
+	Run(ctx context.Context, p *plan.Plan, params *exec.Params) (*exec.Result, error)
+	// Timestamp returns a write timestamp that is below those of later writes.
+	Timestamp() int64
+}
+
+// Statement is the Body of a plan. It is only parsed: its names are resolved each time it runs.
+type Statement struct {
+	*syntax.DDL
+	source, keyspace string
+}
+
+// Prepare makes the plan of a parsed statement. Its Tables only name what the statement is about, for the audit log.
+func Prepare(text string, d *syntax.DDL, s *plan.Schema, keyspace string) (*plan.Plan, error) {
+	if d.Refusal != nil {
+		return nil, wire.Errorf(wire.CodeInvalid, "%v", d.Refusal).As(sqlstate.FeatureNotSupported)
+	}
+	st := &Statement{DDL: d, source: text, keyspace: keyspace}
+	p := &plan.Plan{Body: st, Kind: d.Kind, Catalog: s.Catalog, Session: keyspace, Settings: s.Settings, Text: text}
+	for _, name := range d.Names {
+		p.Tables = append(p.Tables, &schema.Table{Keyspace: keyspaceOf(d, name, s, keyspace), Name: name.Name})
+	}
+	p.Hash = p.HashIn(keyspace)
+	return p, nil
+}
+
+func keyspaceOf(d *syntax.DDL, name *syntax.From, s *plan.Schema, session string) string {
+	if d.Kind == "CREATE TABLE" {
+		return cmp.Or(name.Keyspace, session)
+	}
+	return cmp.Or(name.Keyspace, s.Resolve(session, name.Name))
+}
+
+// InSQLSchema reports whether a statement is about a schema, or about something in a keyspace that CREATE SCHEMA
+// made. PostgreSQL's reading of such a statement comes before CQL's.
+func InSQLSchema(d *syntax.DDL, s *plan.Schema, keyspace string) bool {
+	if strings.HasSuffix(d.Kind, " SCHEMA") {
+		return true
+	}
+	if len(d.Names) == 0 {
+		k, ok := s.Catalog.Keyspace(keyspace)
+		return ok && k.SQL
+	}
+	k, ok := s.Catalog.Keyspace(keyspaceOf(d, d.Names[0], s, keyspace))
+	return ok && k.SQL
+}
+
+// Definition implements plan.Definition.
+func (st *Statement) Definition() (roles []string, password bool) {
+	return st.Roles, st.Role != nil && st.Role.Password != nil
+}
+
+// Run builds the statement's script and runs it. The result is that of its last schema change.
+func (st *Statement) Run(ctx context.Context, engine Engine, params *exec.Params) (*exec.Result, error) {
+	s := &script{Statement: st, ctx: ctx, engine: engine, params: params, schema: engine.Schema()}
+	s.result = &exec.Result{Kind: exec.ResultVoid}
+	if err := s.build(); err != nil {
+		return nil, err
+	}
+	if err := s.run(); err != nil {
+		return nil, err
+	}
+	return s.result, nil
+}
+
+func (s *script) build() error {
+	switch s.Kind {
+	case "CREATE SCHEMA":
+		return s.createSchema()
+	case "ALTER SCHEMA":
+		s.notice(noOwners)
+		_, err := s.existingKeyspace(s.Names[0].Keyspace)
+		return err
+	case "DROP SCHEMA":
+		return s.dropAll(s.dropSchema)
+	case "CREATE TABLE":
+		return s.createTable()
+	case "ALTER TABLE":
+		return s.alterTable()
+	case "DROP TABLE":
+		return s.dropAll(s.dropTable)
+	case "DROP VIEW":
+		return s.dropAll(s.dropView)
+	case "DROP INDEX":
+		return s.eachName(s.dropIndex)
+	case "CREATE INDEX":
+		return s.eachTable(s.createIndex)
+	case "TRUNCATE TABLE":
+		return s.eachTable(func(t *schema.Table) error { return s.addCQL("TRUNCATE TABLE " + nameOf(t)) })
+	case "COMMENT":
+		return s.eachTable(s.comment)
+	case "ANALYZE", "VACUUM": // there are no statistics to collect, and compaction runs by itself
+		return s.eachTable(func(*schema.Table) error { return nil })
+	case "CREATE ROLE", "ALTER ROLE":
+		return s.defineRole()
+	case "DROP ROLE":
+		return s.dropRoles()
+	}
+	return s.grant()
+}

@@ -1,0 +1,206 @@
+package ddl
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/sqlstate"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// This file has schemas, indexes, comments, and dropping with what depends on it.
+
+const (
+	// safeFactor is the replication factor of a new schema in each datacenter that has as many nodes.
+	safeFactor = 3
+
+	dependentObjects = "2BP01"
+	noOwners         = "OWNER TO changed nothing: there are no owners. Use GRANT to give a role permissions"
+)
+
+func (s *script) createSchema() error {
+	name := s.Names[0].Keyspace
+	s.at = s.Names[0].At
+	if _, ok := s.schema.Keyspace(name); ok {
+		return s.exists(sqlstate.DuplicateSchema, "schema", name, "")
+	}
+	nodes := s.engine.NodesByDatacenter()
+	replication, advice := "{'class': 'NetworkTopologyStrategy'", ""
+	for _, dc := range slices.Sorted(maps.Keys(nodes)) {
+		replication += fmt.Sprintf(", %s: %d", literal(dc), min(nodes[dc], safeFactor))
+		if nodes[dc] < safeFactor {
+			advice = ". After adding nodes, raise it to 3 with ALTER KEYSPACE"
+		}
+	}
+	replication += "}"
+	s.notice("schema %s has replication = %s%s", name, replication, advice)
+	return s.addCQL(fmt.Sprintf("CREATE KEYSPACE %s%s WITH replication = %s AND %s = true",
+		s.ifNotExists(), quote(name), replication, schema.SQLSchemaOption))
+}
+
+// ifNotExists passes the clause on, for a client that races with another.
+func (s *script) ifNotExists() string {
+	if s.If {
+		return "IF NOT EXISTS "
+	}
+	return ""
+}
+
+// dropAll drops each named object, and then deals with the views that read one of them.
+func (s *script) dropAll(drop func(keyspace, name string) error) error {
+	before := s.schema
+	if err := s.eachName(drop); err != nil {
+		return err
+	}
+	return s.dropBrokenViews(before, s.Cascade)
+}
+
+func (s *script) dropSchema(name, _ string) error {
+	if _, ok := s.schema.Keyspace(name); !ok {
+		return s.missing(s.If, sqlstate.InvalidSchemaName, "schema "+name)
+	}
+	p, err := planCQL("DROP KEYSPACE "+quote(name), s.schema)
+	if err != nil {
+		return s.placed(err)
+	}
+	change := p.Body.(*plan.Change)
+	if change.IfExists = s.If; s.Cascade {
+		return s.add(p)
+	}
+	change.SQL().IfEmpty = true
+	if _, _, err := s.schema.Catalog.Apply(&change.Change, 0); err != nil {
+		return s.errorf(dependentObjects, "%v", err)
+	}
+	return s.add(p)
+}
+
+func (s *script) dropTable(keyspace, name string) error {
+	t, err := s.table(keyspace, name, s.If)
+	if t == nil {
+		return err
+	}
+	if err := s.dropMaterializedViews(t, s.Cascade); err != nil {
+		return err
+	}
+	p := dropPlan(t)
+	p.Body.(*plan.Change).IfExists = s.If
+	return s.add(p)
+}
+
+func (s *script) dropMaterializedViews(t *schema.Table, cascade bool) error {
+	for _, v := range t.Views {
+		if !cascade {
+			return s.errorf(dependentObjects, "materialized view %s depends on table %s: drop it first, or use CASCADE", v.Name, t.Name)
+		}
+		s.notice("drop cascades to materialized view %s.%s", t.Keyspace, v.Name)
+		if err := s.addCQL("DROP MATERIALIZED VIEW " + quote(t.Keyspace, v.Name)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *script) dropView(keyspace, name string) error {
+	if _, ok := s.schema.Catalog.Table(keyspace, name); ok {
+		return s.errorf(sqlstate.WrongObjectType, "%s.%s is a table, not a view", keyspace, name)
+	}
+	if s.schema.Catalog.SQLView(keyspace, name) == "" {
+		return s.missing(s.If, sqlstate.UndefinedTable, "view "+name)
+	}
+	change := schema.Change{Op: schema.DropSQLView, Keyspace: keyspace, Name: name, IfExists: true}
+	return s.add(changePlan(change, schema.MayDrop, schema.TablesResource(keyspace)))
+}
+
+// brokenViews returns the views that worked under an earlier schema, and now fail or lack a column that they had.
+func (s *script) brokenViews(before *plan.Schema) (broken [][2]string, err error) {
+	keyspaces := s.schema.Catalog.Keyspaces
+	for _, keyspace := range slices.Sorted(maps.Keys(keyspaces)) {
+		for _, view := range slices.Sorted(maps.Keys(keyspaces[keyspace].SQLViews)) {
+			mark := s.schema.Memory.Used()
+			had, worked := sql.ViewColumns(before, keyspace, view)
+			has, works := sql.ViewColumns(s.schema, keyspace, view)
+			if err := s.schema.Memory.Check(); err != nil {
+				return nil, plan.MemoryError(err)
+			}
+			s.schema.Memory.ReleaseTo(mark)
+			if worked && (!works || slices.ContainsFunc(had, func(name string) bool { return !slices.Contains(has, name) })) {
+				broken = append(broken, [2]string{keyspace, view})
+			}
+		}
+	}
+	return broken, nil
+}
+
+func (s *script) dropBrokenViews(before *plan.Schema, cascade bool) error {
+	broken, err := s.brokenViews(before)
+	if err != nil {
+		return err
+	}
+	if len(broken) > 0 && !cascade {
+		return s.errorf(dependentObjects, "view %s depends on what would be dropped: drop it first, or use CASCADE",
+			strings.Join(broken[0][:], "."))
+	}
+	for _, view := range broken {
+		s.notice("drop cascades to view %s.%s", view[0], view[1])
+		if err := s.dropView(view[0], view[1]); err != nil {
+			return err
+		}
+	}
+	if len(broken) > 0 { // a view may read only the intact columns of one that is now dropped
+		return s.dropBrokenViews(before, cascade)
+	}
+	return nil
+}
+
+func (s *script) createIndex(t *schema.Table) error {
+	for _, name := range s.Index.Columns {
+		if _, err := s.column(t, name, false); err != nil {
+			return err
+		}
+	}
+	if _, same := s.schema.Catalog.Keyspaces[t.Keyspace].Index(s.Index.Name); same != nil {
+		return s.exists(sqlstate.DuplicateTable, "index", t.Keyspace, s.Index.Name)
+	}
+	// An index only makes queries faster, so less than was asked for is no reason to fail.
+	c, _ := t.Column(s.Index.Columns[0])
+	indexed := slices.ContainsFunc(t.Indexes, func(x *schema.Index) bool { return x.Column == c.Name && x.Class() == "" })
+	if indexed || c.Kind == schema.PartitionKey && len(t.PartitionKey) == 1 {
+		s.notice("no index was created: rows of %s are already found by column %s", t.Name, c.Name)
+		return s.need(t, schema.MayAlter)
+	}
+	if len(s.Index.Columns) > 1 {
+		s.notice("an index has one column: only %s is indexed", c.Name)
+	}
+	name, target := "", quote(c.Name)
+	if s.Index.Name != "" {
+		name = quote(s.Index.Name)
+	}
+	if c.Type.IsCollection() && !c.Type.IsMultiCell() {
+		target = "FULL(" + target + ")"
+	}
+	return s.addCQL(fmt.Sprintf("CREATE INDEX %s%s ON %s (%s)", s.ifNotExists(), name, nameOf(t), target))
+}
+
+func (s *script) dropIndex(keyspace, name string) error {
+	if k, ok := s.schema.Catalog.Keyspace(keyspace); ok {
+		if _, x := k.Index(name); x != nil {
+			return s.addCQL("DROP INDEX IF EXISTS " + quote(keyspace, name))
+		}
+	}
+	return s.missing(s.If, sqlstate.UndefinedObject, "index "+name)
+}
+
+func (s *script) comment(t *schema.Table) error {
+	if s.Column == "" {
+		return s.addCQL("ALTER TABLE " + nameOf(t) + " WITH comment = " + literal(s.Comment))
+	}
+	c, err := s.column(t, s.Column, false)
+	if err != nil {
+		return err
+	}
+	return s.add(editPlan(t, c, schema.ColumnEdit{Comment: &s.Comment}))
+}

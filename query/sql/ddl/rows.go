@@ -1,0 +1,167 @@
+package ddl
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/query/sqlstate"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// This file reads and writes the existing rows of a table that is altered.
+
+const (
+	pageRows     = 1000
+	parallelRows = 32 // writes in flight while a new column is filled
+)
+
+func (s *script) paramsAt(level consistency.Level) *exec.Params {
+	return &exec.Params{
+		Level: level, PageSize: pageRows, Timestamp: exec.NoTimestamp, Effects: s.params.Effects, Operation: s.params.Operation,
+	}
+}
+
+// planSQL plans a query under the node's newest schema.
+func (s *script) planSQL(text string) (*plan.Plan, error) {
+	parsed, bad := syntax.Parse(text)
+	if bad != nil {
+		return nil, wire.Errorf(wire.CodeSyntax, "%v", bad)
+	}
+	return sql.Prepare(text, parsed, s.engine.Schema(), s.keyspace, nil)
+}
+
+type rowFunc func(columns []plan.ColumnSpec, row [][]byte) error
+
+// eachRow runs a SQL statement. The values are of stored types.
+func (s *script) eachRow(text string, level consistency.Level, visit rowFunc) error {
+	defer s.schema.Memory.ReleaseTo(s.schema.Memory.Used())
+	p, err := s.planSQL(text)
+	if err != nil {
+		return err
+	}
+	return s.eachRowOf(s.ctx, p, level, visit)
+}
+
+func (s *script) eachRowOf(ctx context.Context, p *plan.Plan, level consistency.Level, visit rowFunc) error {
+	params := s.paramsAt(level)
+	for {
+		res, err := s.engine.Run(ctx, p, params)
+		if err != nil {
+			return err
+		}
+		rest := res.Rows
+		for range res.RowCount {
+			row := make([][]byte, len(res.Columns))
+			for i := range row {
+				n := int(types.Int32(rest[:4]))
+				if rest = rest[4:]; n >= 0 {
+					row[i], rest = rest[:n:n], rest[n:]
+				}
+			}
+			if err := visit(res.Columns, row); err != nil {
+				return err
+			}
+		}
+		if params.PageState = res.PageState; res.PageState == nil {
+			return nil
+		}
+	}
+}
+
+// count runs a SQL statement whose result is one number.
+func (s *script) count(text string, level consistency.Level) (n int64, err error) {
+	err = s.eachRow(text, level, func(_ []plan.ColumnSpec, row [][]byte) error {
+		n = types.Int64(row[0])
+		return nil
+	})
+	return n, err
+}
+
+// addFill adds the step that writes a new column's default to the existing rows. The values get a timestamp from
+// before the column existed, so they replace no concurrent write and bring back no row that is deleted meanwhile.
+func (s *script) addFill(t *schema.Table, c *schema.Column, term string, timestamp int64) error {
+	key := slices.Concat(t.PartitionKey, t.Clustering)
+	if slices.ContainsFunc(key, func(c *schema.Column) bool { return c.Mask != nil }) {
+		if err := s.need(t, schema.MayUnmask); err != nil {
+			return err
+		}
+	}
+	var where []string
+	for _, k := range key {
+		where = append(where, quote(k.Name)+" = ?")
+	}
+	update := fmt.Sprintf("UPDATE %s USING TTL 0 SET %s = %s WHERE %s", nameOf(t), quote(c.Name), term, strings.Join(where, " AND "))
+	s.addWork(func() error {
+		write, err := planCQL(update, s.engine.Schema())
+		if err != nil {
+			return err
+		}
+		group, ctx := errgroup.WithContext(s.ctx)
+		group.SetLimit(parallelRows)
+		err = s.eachLastingRow(ctx, t, consistency.Quorum, func(key [][]byte) {
+			params := s.paramsAt(consistency.Quorum)
+			params.Values, params.Timestamp = key, timestamp
+			group.Go(func() error {
+				_, err := s.engine.Run(ctx, write, params)
+				return err
+			})
+		})
+		if failed := group.Wait(); failed != nil {
+			return failed
+		}
+		return err
+	})
+	return nil
+}
+
+// eachLastingRow visits the primary key of each row. It fails at a row that expires, which a value that is written
+// without its TTL would outlive.
+func (s *script) eachLastingRow(ctx context.Context, t *schema.Table, level consistency.Level, visit func(key [][]byte)) error {
+	key := namesOf(slices.Concat(t.PartitionKey, t.Clustering))
+	selectors := quoteAll(key)
+	for _, c := range t.Regulars {
+		selectors += ", ttl(" + quote(c.Name) + ")"
+	}
+	read, err := planCQL("SELECT "+selectors+" FROM "+nameOf(t), s.engine.Schema())
+	if err != nil {
+		return err
+	}
+	return s.eachRowOf(ctx, read, level, func(columns []plan.ColumnSpec, row [][]byte) error {
+		expires := t.Options.DefaultTTL > 0
+		for i := len(key); i < len(row); i++ {
+			expires = expires || hasTTL(columns[i].Type, row[i])
+		}
+		if expires {
+			return s.errorf(sqlstate.FeatureNotSupported, "rows of table %s have a TTL, which this statement would lose: "+
+				"create a new table, or add the column without DEFAULT and then SET DEFAULT for later rows", t.Name)
+		}
+		if row[len(key)-1] != nil { // otherwise the partition has only static values
+			visit(row[:len(key)])
+		}
+		return context.Cause(ctx)
+	})
+}
+
+// hasTTL reads the result of ttl(), which is a list for a collection.
+func hasTTL(t *types.Type, value []byte) bool {
+	if value == nil || t.Kind != types.List {
+		return value != nil
+	}
+	for elements := t.Elements(value); elements.Next(); {
+		if elements.Value() != nil {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,332 @@
+package ddl
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/query/sqlstate"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+const (
+	// MaxSteps bounds the schema changes and role statements of one script.
+	MaxSteps = 1024
+	// undoTimeout bounds the undoing of a failed script, which goes on after the client has left.
+	undoTimeout = 30 * time.Second
+)
+
+// script is one run of a statement.
+type script struct {
+	*Statement
+	ctx    context.Context
+	engine Engine
+	params *exec.Params
+	result *exec.Result
+
+	schema *plan.Schema // as it will be after the steps so far
+	at     int          // the place in the statement that errors point at
+	steps  []step
+	// undo is run backwards if a step fails. It removes what the steps so far have added.
+	undo []*plan.Plan
+}
+
+// step is a plan to run or, if there is none, work on rows.
+type step struct {
+	plan *plan.Plan
+	undo *plan.Plan // nil: nothing is undone
+	work func() error
+}
+
+func (s *script) run() error {
+	for _, step := range s.steps {
+		var err error
+		if step.plan != nil {
+			err = s.runPlan(s.ctx, step.plan)
+		} else {
+			err = step.work()
+		}
+		if err != nil {
+			return s.rollBack(unplaced(err))
+		}
+		if step.undo != nil {
+			s.undo = append(s.undo, step.undo)
+		}
+	}
+	return nil
+}
+
+func (s *script) runPlan(ctx context.Context, p *plan.Plan) error {
+	params := s.paramsAt(s.params.Level)
+	res, err := s.engine.Run(ctx, p, params)
+	if err != nil {
+		return err
+	}
+	params.Effects.Note(nil)
+	s.result.Warnings = append(s.result.Warnings, res.Warnings...)
+	if res.Kind == exec.ResultSchemaChange {
+		s.result.Kind, s.result.Change = res.Kind, res.Change
+	}
+	return nil
+}
+
+func (s *script) rollBack(cause error) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(s.ctx), undoTimeout)
+	defer cancel()
+	for _, p := range slices.Backward(s.undo) {
+		if err := s.runPlan(ctx, p); err != nil {
+			return wire.Errorf(wire.CodeServer, "%v. The statement could not be undone, and is applied in part: %v", cause, err)
+		}
+	}
+	return cause
+}
+
+// add appends a step, after checking its permissions and applying its change to the script's catalog.
+func (s *script) add(p *plan.Plan) error {
+	if len(s.steps) == MaxSteps {
+		return s.errorf(sqlstate.ProgramLimitExceeded, "a statement may make at most %d changes: split it", MaxSteps)
+	}
+	if err := context.Cause(s.ctx); err != nil {
+		return err
+	}
+	if err := s.engine.Allow(p); err != nil {
+		return err
+	}
+	if planned, ok := p.Body.(*plan.Change); ok {
+		change, catalog := planned.Change, s.schema.Catalog
+		if planned.AssignID {
+			binary.BigEndian.PutUint64(change.ID[8:], catalog.Epoch+1) // unlike any UUID that a node gives
+		}
+		next, _, err := catalog.Apply(&change, catalog.Epoch+1)
+		if err != nil {
+			return s.placed(err)
+		}
+		after := *s.schema
+		after.Catalog = next
+		s.schema = &after
+	}
+	s.steps = append(s.steps, step{plan: p})
+	return nil
+}
+
+func (s *script) addCQL(text string) error {
+	p, err := planCQL(text, s.schema)
+	if err != nil {
+		return s.placed(err)
+	}
+	return s.add(p)
+}
+
+func (s *script) addWork(work func() error) { s.steps = append(s.steps, step{work: work}) }
+
+// undoneBy gives the last step a plan that undoes it.
+func (s *script) undoneBy(p *plan.Plan) { s.steps[len(s.steps)-1].undo = p }
+
+func planCQL(text string, in *plan.Schema) (*plan.Plan, error) {
+	parsed, err := cql.ParseLimited(text, cql.Limits{Memory: in.Memory})
+	if err != nil {
+		return nil, err
+	}
+	p, err := plan.Prepare(parsed, in, "")
+	if err == nil {
+		p.Text = text
+		p.Hash = p.HashIn("")
+	}
+	return p, err
+}
+
+// changePlan is the plan of a change that CQL cannot spell.
+func changePlan(change schema.Change, may schema.Permissions, on schema.Resource) *plan.Plan {
+	return &plan.Plan{Body: &plan.Change{Change: change}, Kind: "ALTER TABLE", Needs: []plan.Need{{May: may, On: on}}}
+}
+
+// alterPlan is the plan of an ALTER TABLE that makes a change.
+func alterPlan(t *schema.Table, change schema.Change) *plan.Plan {
+	change.Op, change.Keyspace, change.Name = schema.AlterTable, t.Keyspace, t.Name
+	return changePlan(change, schema.MayAlter, schema.TableResource(t.Keyspace, t.Name))
+}
+
+func sqlPlan(t *schema.Table, change schema.SQLChange) *plan.Plan {
+	return alterPlan(t, schema.Change{More: schema.More{SQL: &change}})
+}
+
+func editPlan(t *schema.Table, c *schema.Column, edit schema.ColumnEdit) *plan.Plan {
+	edit.Column, edit.Type = c.Name, c.Type.String()
+	return sqlPlan(t, schema.SQLChange{Edits: []schema.ColumnEdit{edit}})
+}
+
+func dropPlan(t *schema.Table) *plan.Plan {
+	change := schema.Change{Op: schema.DropTable, Keyspace: t.Keyspace, Name: t.Name}
+	return changePlan(change, schema.MayDrop, schema.TableResource(t.Keyspace, t.Name))
+}
+
+// need checks a permission that a later step will need.
+func (s *script) need(t *schema.Table, permissions ...schema.Permissions) error {
+	p := &plan.Plan{Kind: s.Kind}
+	for _, may := range permissions {
+		p.Needs = append(p.Needs, plan.Need{May: may, On: schema.TableResource(t.Keyspace, t.Name)})
+	}
+	return s.engine.Allow(p)
+}
+
+func (s *script) notice(format string, args ...any) {
+	if text := fmt.Sprintf(format, args...); !slices.Contains(s.result.Warnings, text) {
+		s.result.Warnings = append(s.result.Warnings, text)
+	}
+}
+
+func (s *script) errorf(state, format string, args ...any) *wire.Error {
+	placed := &syntax.Error{Source: s.source, At: s.at, Message: fmt.Sprintf(format, args...)}
+	return wire.Errorf(wire.CodeInvalid, "%v", placed).As(state)
+}
+
+// placed points the error of a text that no user wrote at the statement.
+func (s *script) placed(err error) error {
+	message, code := err.Error(), wire.CodeInvalid
+	if e, ok := errors.AsType[*wire.Error](err); ok {
+		if message = e.Message; e.Code != wire.CodeSyntax {
+			code = e.Code
+		}
+	}
+	e := s.errorf(sqlstate.Of(err), "%s", sql.Unplaced(message))
+	e.Code = code
+	return e
+}
+
+// unplaced removes the place in a text that no user wrote.
+func unplaced(err error) error {
+	e, ok := errors.AsType[*wire.Error](err)
+	if !ok {
+		return err
+	}
+	plain := *e
+	plain.Message = sql.Unplaced(e.Message)
+	return &plain
+}
+
+// exists is the answer to creating what is there: a notice with IF NOT EXISTS, and otherwise an error.
+func (s *script) exists(state, what, keyspace, name string) error {
+	shown := strings.TrimSuffix(keyspace+"."+name, ".")
+	if s.If {
+		s.notice("%s %s already exists, skipping", what, shown)
+		return nil
+	}
+	e := s.errorf(state, "%s %s already exists", what, shown)
+	e.Code, e.Keyspace, e.Table = wire.CodeAlreadyExists, keyspace, name
+	return e
+}
+
+// missing is the answer to changing what is not there: a notice with IF EXISTS, and otherwise an error.
+func (s *script) missing(ifExists bool, state, what string) error {
+	if ifExists {
+		s.notice("%s does not exist, skipping", what)
+		return nil
+	}
+	return s.errorf(state, "%s does not exist", what)
+}
+
+func (s *script) existingKeyspace(name string) (*schema.Keyspace, error) {
+	if name == "" {
+		return nil, s.errorf(sqlstate.InvalidSchemaName, "no schema has been selected: write schema.name, or SET search_path")
+	}
+	k, ok := s.schema.Keyspace(name)
+	if !ok {
+		return nil, s.errorf(sqlstate.InvalidSchemaName, "schema %s does not exist: CREATE SCHEMA makes it", name)
+	}
+	return k, nil
+}
+
+// eachName calls do with each name of the statement, in its keyspace.
+func (s *script) eachName(do func(keyspace, name string) error) error {
+	for _, name := range s.Names {
+		s.at = name.At
+		if err := do(keyspaceOf(s.DDL, name, s.schema, s.keyspace), name.Name); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *script) eachTable(do func(*schema.Table) error) error {
+	return s.eachName(func(keyspace, name string) error {
+		t, err := s.table(keyspace, name, false)
+		if err != nil {
+			return err
+		}
+		return do(t)
+	})
+}
+
+// table finds a table. It returns nil without an error if there is none and ifExists is set.
+func (s *script) table(keyspace, name string, ifExists bool) (*schema.Table, error) {
+	k, err := s.existingKeyspace(keyspace)
+	switch {
+	case err != nil && !ifExists:
+		return nil, err
+	case err != nil:
+	case schema.IsSystem(keyspace):
+		return nil, wire.Errorf(wire.CodeUnauthorized, "%s keyspace is not user-modifiable.", keyspace)
+	case k.Tables[name] != nil:
+		return k.Tables[name], nil
+	case k.SQLViews[name] != "" || k.View(name) != nil:
+		return nil, s.errorf(sqlstate.WrongObjectType, "%s.%s is a view, not a table", keyspace, name)
+	case !ifExists:
+		meant := plan.Meant(name, slices.Collect(maps.Keys(k.Tables)))
+		return nil, s.errorf(sqlstate.UndefinedTable, "table %s.%s does not exist%s", keyspace, name, meant)
+	}
+	return nil, s.missing(true, "", "table "+name)
+}
+
+// current returns a table as it will be after the steps so far.
+func (s *script) current(t *schema.Table) *schema.Table {
+	now, _ := s.schema.Catalog.Table(t.Keyspace, t.Name)
+	return now
+}
+
+// column finds a column. It returns nil without an error if there is none and ifExists is set.
+func (s *script) column(t *schema.Table, name string, ifExists bool) (*schema.Column, error) {
+	if c, ok := t.Column(name); ok && !c.Hidden {
+		return c, nil
+	}
+	return nil, s.missing(ifExists, sqlstate.UndefinedColumn, "column "+name+" of table "+t.Name)
+}
+
+// quote writes a name or a path so that both CQL and SQL read it.
+func quote(path ...string) string {
+	quoted := make([]string, len(path))
+	for i, name := range path {
+		quoted[i] = `"` + strings.ReplaceAll(name, `"`, `""`) + `"`
+	}
+	return strings.Join(quoted, ".")
+}
+
+func quoteAll(names []string) string {
+	quoted := make([]string, len(names))
+	for i, name := range names {
+		quoted[i] = quote(name)
+	}
+	return strings.Join(quoted, ", ")
+}
+
+func nameOf(t *schema.Table) string { return quote(t.Keyspace, t.Name) }
+
+func namesOf(columns []*schema.Column) (names []string) {
+	for _, c := range columns {
+		names = append(names, c.Name)
+	}
+	return names
+}
+
+func literal(text string) string { return types.QuoteString(text) }

@@ -1,0 +1,175 @@
+package ddl
+
+import (
+	"cmp"
+	"strconv"
+	"strings"
+
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/query/sqlstate"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+const (
+	withZone    = "timestamp with time zone"
+	withoutZone = "timestamp without time zone"
+)
+
+// longNames are the names that PostgreSQL's format_type prints, by those that the parser gives.
+var longNames = map[string]string{
+	"int": "integer", "int2": "smallint", "int4": "integer", "int8": "bigint",
+	"float4": "real", "float8": "double precision", "double": "double precision", "decimal": "numeric",
+	"bool": "boolean", "varchar": "character varying", "bpchar": "character", "blob": "bytea",
+	"time": "time without time zone", "timestamptz": withZone, "duration": "interval",
+}
+
+// saysMore are the types that are recorded in Declaration.SQLType even without modifiers.
+var saysMore = map[string]bool{"character varying": true, "character": true, withoutZone: true, "json": true, "jsonb": true}
+
+// substitutes name the way out for types that nodedb lacks.
+var substitutes = map[string]string{
+	"money": "numeric", "timetz": "time", "xml": "text", "citext": "text", "name": "text", "oid": "bigint",
+	"bit": "bytea", "varbit": "bytea", "cidr": "text", "macaddr": "text", "hstore": "jsonb", "tsvector": "text",
+}
+
+// typed returns a regular column of a type.
+func (s *script) typed(k *schema.Keyspace, column string, t syntax.TypeName) (*schema.Column, error) {
+	c := &schema.Column{Name: column, Kind: schema.Regular}
+	name, array := strings.CutSuffix(t.Name, "[]")
+	declared, err := s.declaredName(k, name, t)
+	if err != nil {
+		return nil, err
+	}
+	if array {
+		declared += "[]"
+	}
+	stored, err := plan.StoredType(declared)
+	if err != nil {
+		return nil, s.placed(err)
+	}
+	if stored != "" && (array || saysMore[declared] || strings.Contains(declared, "(")) {
+		c.SQLType = declared
+	}
+	if stored == "" { // one of CQL's, or a user type
+		if stored = name; !strings.ContainsAny(name, "<.") && k.Types[name] != nil {
+			stored = quote(name)
+		}
+		if array {
+			stored = "frozen<list<" + stored + ">>"
+		}
+	}
+	if c.Type, err = k.BoundedType(stored); err != nil {
+		if use := substitutes[name]; use != "" {
+			return nil, s.errorf(sqlstate.FeatureNotSupported, "type %s is not supported: use %s", name, use)
+		}
+		if strings.Contains(name, "<") {
+			return nil, s.placed(err)
+		}
+		return nil, s.errorf(sqlstate.UndefinedObject, "type %s does not exist", t.Name)
+	}
+	if c.SQLType == "" && t.Modifiers != nil && name != "float" {
+		return nil, s.errorf(sqlstate.SyntaxError, "type %s has no modifiers", name)
+	}
+	if k.SQL {
+		c.Declaration = c.InSQLSchema()
+	}
+	return c, nil
+}
+
+// declaredName returns a scalar type's name as format_type prints it.
+func (s *script) declaredName(k *schema.Keyspace, name string, t syntax.TypeName) (string, error) {
+	var modifiers []string
+	for _, m := range t.Modifiers {
+		n, err := strconv.Atoi(m.Text)
+		if m.Kind != syntax.Number || err != nil {
+			return "", s.errorf(sqlstate.SyntaxError, "the modifiers of type %s must be integers", name)
+		}
+		modifiers = append(modifiers, strconv.Itoa(n))
+	}
+	switch {
+	case k.Types[name] != nil:
+		return quote(name), nil
+	case name == "float":
+		return s.floatName(k, modifiers)
+	case name == "interval" && len(modifiers)+len(t.Fields) > 0:
+		return "", s.errorf(sqlstate.FeatureNotSupported, "an interval column cannot have fields or a precision: use plain interval")
+	case name == "timestamp" && k.SQL:
+		name = withoutZone
+	case name == "timestamp":
+		name = withZone
+	case name == "character" && modifiers == nil:
+		modifiers = []string{"1"}
+	case (name == "numeric" || name == "decimal") && len(modifiers) == 1:
+		modifiers = append(modifiers, "0")
+	}
+	if name = cmp.Or(longNames[name], name); modifiers == nil {
+		return name, nil
+	}
+	enclosed := "(" + strings.Join(modifiers, ",") + ")"
+	if first, zone, ok := strings.Cut(name, " with"); ok {
+		return first + enclosed + " with" + zone, nil
+	}
+	return name + enclosed, nil
+}
+
+func (s *script) floatName(k *schema.Keyspace, modifiers []string) (string, error) {
+	const realBits, doubleBits = 24, 53
+	if modifiers == nil && !k.SQL {
+		s.notice("float has 32 bits in keyspace %s, as in CQL: use double precision for 64", k.Name)
+		return "real", nil
+	}
+	bits := doubleBits
+	if modifiers != nil {
+		bits, _ = strconv.Atoi(strings.Join(modifiers, ",")) // 0 if there are several
+	}
+	switch {
+	case bits < 1 || bits > doubleBits:
+		return "", s.errorf(sqlstate.InvalidParameterValue, "the precision of type float must be between 1 and 53 bits")
+	case bits <= realBits:
+		return "real", nil
+	}
+	return "double precision", nil
+}
+
+// castName is the name by which SQL casts to a type of a query or of a column.
+func castName(t *types.Type) string {
+	switch name := operators.TypeName(t); {
+	case t.IsArray():
+		return castName(t.Elems[0]) + "[]"
+	case name == "float":
+		return "real"
+	case name == "timestamp":
+		return withZone
+	case name == "json" && t.Kind == types.JSON:
+		return "jsonb"
+	default:
+		return name
+	}
+}
+
+// castNameOf is the name of a column's type without its length or precision, which a cast would apply silently.
+func castNameOf(c *schema.Column) string {
+	name, _, array := c.TypeName()
+	if name == "character" {
+		name = "text"
+	}
+	if array {
+		return name + "[]"
+	}
+	return cmp.Or(name, castName(c.Type))
+}
+
+// columnFor returns a column that stores the values of a query's column.
+func (s *script) columnFor(k *schema.Keyspace, name string, t *types.Type) (*schema.Column, error) {
+	if t.Kind == types.Counter {
+		t = types.BigintType
+	}
+	base, _ := strings.CutSuffix(castName(t), "[]")
+	if stored, _ := plan.StoredType(cmp.Or(longNames[base], base)); stored != "" && k.Types[base] == nil {
+		return s.typed(k, name, syntax.TypeName{Name: castName(t)})
+	}
+	return &schema.Column{Name: name, Kind: schema.Regular, Type: operators.Stored(t)}, nil
+}
