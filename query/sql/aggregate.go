@@ -57,6 +57,8 @@ func (k *block) fold(name string, e *syntax.Expr) *operators.Call {
 	case name == "any_value" && c.Order != nil:
 		operators.Failf("any_value does not accept ORDER BY; use min_by or max_by")
 	}
+	name = foldFor(name, c.Args)
+	c.Name = name
 	given := slices.Clone(c.Args)
 	k.widened(name, c.Args)
 	var signatures [][]*types.Type
@@ -131,6 +133,9 @@ func (k *block) bound(w *operators.Window, b syntax.Bound) operators.Bound {
 		operators.Failf("RANGE with an offset requires exactly one ORDER BY column")
 	}
 	key := &w.Order[0]
+	if key.By.Type.Kind == types.Time { // a frame does not wrap around midnight
+		key.By = k.convert(key.By, interval)
+	}
 	reach := k.function("+", key.By, k.expr(b.Offset))
 	if (b.Side < 0) != key.Desc {
 		reach = k.function("-", reach.Args...)

@@ -38,7 +38,9 @@ var PostgresTypes = []PostgresType{
 	{1042, "bpchar", "character", []*types.Type{operators.Bpchar}},
 	{1082, "date", "date", []*types.Type{types.DateType}},
 	{1083, "time", "time without time zone", []*types.Type{types.TimeType}},
-	{1184, "timestamptz", "timestamp with time zone", []*types.Type{timestamp}},
+	{1114, "timestamp", "timestamp without time zone", []*types.Type{wallClock, operators.WallColumn}},
+	{1184, "timestamptz", "timestamp with time zone", []*types.Type{instant, timestamp}},
+	{1186, "interval", "interval", []*types.Type{interval, types.DurationType}},
 	{1700, "numeric", "numeric", []*types.Type{decimal, types.VarintType}},
 	{2950, "uuid", "uuid", []*types.Type{types.UUIDType, types.TimeuuidType}},
 }
@@ -94,7 +96,7 @@ func (b *binder) catalogRows(wanted string, row func(table string, values ...any
 			row("tables", ks, name, "BASE TABLE")
 			row("pg_class", objectID(ks, name), name, objectID(ks))
 			for i, col := range t.Columns {
-				p, required := PostgresTypeOf(col.Type), i < len(t.PartitionKey) || col.Position >= 0 && len(t.Statics) == 0
+				p, required := PostgresTypeOf(ColumnType(col)), i < len(t.PartitionKey) || col.Position >= 0 && len(t.Statics) == 0
 				row("columns", ks, name, col.Name, i+1, p.Long, p.Name, map[bool]string{true: "NO", false: "YES"}[required])
 				row("pg_attribute", objectID(ks, name), col.Name, i+1, p.OID, required)
 			}

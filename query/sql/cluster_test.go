@@ -93,7 +93,7 @@ func (c *client) page(text string, state []byte) (*query.Result, error) {
 func cells(res *query.Result) [][]string {
 	var of []*types.Type
 	for _, c := range res.Columns {
-		of = append(of, c.Type)
+		of = append(of, operators.Stored(c.Type))
 	}
 	rows := make([][]string, res.RowCount)
 	for _, v := range operators.Decode(res.Rows, res.RowCount, of) {

@@ -26,7 +26,6 @@ type parameter struct {
 var parameters = map[string][]parameter{}
 
 func init() {
-	synonyms["extract"] = "date_part"
 	constructs["COLLATE"] = func(k *block, e *syntax.Expr) *operators.Expr {
 		x := k.expr(e.Args[0])
 		if name := e.Args[1].Text; !slices.Contains([]string{"default", "C", "POSIX", "ucs_basic", "C.utf8"}, name) {

@@ -78,6 +78,9 @@ func (k *block) cast(e *syntax.Expr, args []*operators.Expr) *operators.Expr {
 		k.plan.Qualified = false
 		return operators.Integer(objectID(path[len(path)-2:]...))
 	}
+	if x := k.timeCast(e, args); x != nil {
+		return x
+	}
 	if x := k.scalarCast(e, args); x != nil {
 		return x
 	}

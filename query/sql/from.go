@@ -44,7 +44,7 @@ func (b *binder) table(f *syntax.From) relation {
 	b.Scans = append(b.Scans, scan)
 	r := relation{node: scan}
 	for _, c := range all.Columns {
-		e := b.column(c.Name, c.Type)
+		e := b.column(c.Name, scan.TypeOf(c))
 		scan.Selectors, r.fields = append(scan.Selectors, Selector{Expr: e, CQL: quote(c.Name)}), append(r.fields, field{Expr: e, name: c.Name, scan: scan})
 	}
 	return r

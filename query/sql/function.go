@@ -48,9 +48,6 @@ func init() {
 		}
 		return b.function("CASE", b.function("=", a...), operators.Constant(first.Type, nil), first)
 	}, "nullif")
-	define(0, 0, func(_ *binder, name string, _ []*operators.Expr) *operators.Expr {
-		return operators.Cast(operators.Form(operators.OpNow, timestamp), typeNamed(name[len("current_"):]))
-	}, "current_timestamp", "current_date", "current_time")
 }
 
 func functionNames() []string {
@@ -68,6 +65,9 @@ func (b *binder) function(name string, args ...*operators.Expr) *operators.Expr 
 // resolve chooses the form or overload of a name. It changes args.
 func (b *binder) resolve(name string, args []*operators.Expr) *operators.Expr {
 	if x := b.overNested(name, args); x != nil {
+		return x
+	}
+	if x := b.timeCall(name, args); x != nil {
 		return x
 	}
 	if f, ok := forms[name]; ok {

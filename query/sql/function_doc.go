@@ -114,29 +114,11 @@ var functionDocs = []struct {
 			"Replaces the first match, or all matches with the flag `g`. `\\1` is the first group."},
 	}},
 	{"Numbers", numbersNote, numberDocs},
-	{"Dates and times", "Times are in UTC. A `unit` is `'year'`, `'quarter'`, `'month'`, `'week'`, " +
-		"`'day'`, `'hour'`, `'minute'`, `'second'` or `'millisecond'`. Weeks start on Monday.", [][2]string{
-		{"current_timestamp() → timestamp", "Current date and time."},
-		{"current_date() → date", "Current date."},
-		{"current_time() → time", "Current time of day."},
-		{"date_part(part, value) → number",
-			"Part of a timestamp or time: a unit from year to second, `dow`, `isodow`, `doy` or `epoch`. " +
-				"Of a duration, only `epoch`. Also `extract(part FROM value)`."},
-		{"year(timestamp) → bigint\nquarter(timestamp) → bigint\nmonth(timestamp) → bigint\nweek(timestamp) → bigint\n" +
-			"day(timestamp) → bigint\nhour(timestamp) → bigint\nminute(timestamp) → bigint\nsecond(timestamp) → bigint",
-			"Short forms of `date_part`."},
-		{"date_trunc(unit, timestamp) → timestamp", "Start of the unit that contains the timestamp."},
-		{"time_bucket(duration, timestamp) → timestamp",
-			"Start of the interval of that width that contains the timestamp."},
-		{"date_diff(unit, start, end) → bigint", "Number of unit boundaries between two timestamps."},
-		{"make_date(year, month, day) → date", "Builds a date."},
-		{"from_unixtime(seconds) → timestamp", "Converts seconds since 1970."},
-		{"to_char(timestamp, format) → text", "Formats a timestamp, as in `'YYYY-MM-DD HH24:MI:SS'`."},
-	}},
+	{"Dates and times", timeDocsNote, timeDocs},
 	{"Table functions", "These functions are used in FROM.", [][2]string{
 		{"unnest(array) → rows", "One row for each element."},
 		{"generate_series(first, last[, step]) → rows",
-			"Integers or timestamps from `first` to `last`. Timestamps require a duration as `step`."},
+			"Integers or timestamps from `first` to `last`. Timestamps require an interval as `step`."},
 	}},
 	{"PostgreSQL compatibility", "psql and drivers call these functions.", [][2]string{
 		{"version() → text", "PostgreSQL version that nodedb reports."},

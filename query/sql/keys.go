@@ -129,12 +129,12 @@ func (s *Scan) valuesOf(x *operators.Run, c *schema.Column, op string) ([][]byte
 		case e.Op == mirrored[op] && s.isColumn(e.Args[1], c) && e.Args[0].Fixed():
 			list = append(list, x.Scalar(e.Args[0]))
 		}
-		if values, err := keyValues(x, c.Type, list...); list != nil && err == nil {
+		if values, err := keyValues(x, ColumnType(c), list...); list != nil && err == nil {
 			return values, true
 		}
 	}
 	if v := s.sought[c.Name]; v != nil {
-		values, err := keyValues(x, c.Type, v)
+		values, err := keyValues(x, ColumnType(c), v)
 		return values, err == nil
 	}
 	return nil, false

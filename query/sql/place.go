@@ -104,7 +104,8 @@ func bestOfEachPage(s *operators.Sort) {
 }
 
 // merges says which aggregate puts the results of another together.
-var merges = map[string]string{"count": "sum", "sum": "sum", "avg": "sum", "min": "min", "max": "max", "bool_and": "bool_and", "bool_or": "bool_or", "any_value": "any_value"}
+var merges = map[string]string{"count": "sum", "sum": "sum", "avg": "sum", "min": "min", "max": "max", "bool_and": "bool_and", "bool_or": "bool_or", "any_value": "any_value",
+	operators.SumOfIntervals: operators.SumOfIntervals, operators.AvgOfIntervals: operators.SumOfIntervals}
 
 // inTwoSteps has each page of a scan or join grouped where it is read, and the groups of all pages merged.
 func (b *binder) inTwoSteps(g *operators.Group) operators.Node {
@@ -140,6 +141,8 @@ func (b *binder) inTwoSteps(g *operators.Group) operators.Node {
 		switch c.Name {
 		case "avg":
 			e = b.function("/", split("sum"), split("count"))
+		case operators.AvgOfIntervals:
+			e = b.function("/", split(operators.SumOfIntervals), split("count"))
 		case "count":
 			e = b.function("coalesce", split("count"), operators.Integer(0))
 		default:

@@ -36,7 +36,7 @@ func (b *binder) series(args []*operators.Expr) *operators.Generator {
 	if len(args) == 2 {
 		args = append(args, operators.Integer(1))
 	}
-	signatures := [][]*types.Type{{bigint, bigint, bigint}, {timestamp, timestamp, types.DurationType}}
+	signatures := [][]*types.Type{{bigint, bigint, bigint}}
 	b.overload("generate_series", signatures, args)
 	return operators.Series(args[0], args[1], args[2])
 }

@@ -21,8 +21,8 @@ var (
 // typeNames are SQL's names of CQL's types.
 var typeNames = map[string]string{
 	"integer": "int", "int2": "smallint", "int4": "int", "int8": "bigint", "oid": "bigint", "regclass": "bigint", "regtype": "bigint", "real": "float", "float4": "float", "float8": "double", "numeric": "decimal",
-	"bool": "boolean", "char": "text", "character": "text", "name": "text", "bytea": "blob", "timestamptz": "timestamp", "interval": "duration",
-	"timestamp without time zone": "timestamp", "timetz": "time", `"char"`: "text",
+	"bool": "boolean", "char": "text", "character": "text", "name": "text", "bytea": "blob",
+	"timetz": "time", `"char"`: "text",
 }
 
 // sqlTypes are the SQL-only types, by their names in casts.
@@ -67,6 +67,8 @@ func (b *binder) convert(e *operators.Expr, t *types.Type) *operators.Expr {
 	case b.loose[e] && e.Op == operators.OpParam:
 		e.Type = t
 		return b.settle(e)
+	case b.loose[e] && operators.IsTime(t):
+		return b.timeLiteral(e, t)
 	case b.loose[e]:
 		size := len(e.Value.S[0]) // a text is only checked, but that takes time, too
 		if len(t.Elems) > 0 || t.Kind == types.JSON {
@@ -93,7 +95,10 @@ func (b *binder) common(list ...*operators.Expr) (t *types.Type) {
 		case b.loose[e]:
 		case t == nil || operators.Widens(t, e.Type):
 			t = e.Type
-		case !operators.Widens(e.Type, t):
+		case operators.Widens(e.Type, t):
+		case t.Kind == types.Timestamp && e.Type.Kind == types.Timestamp:
+			t = instant
+		default:
 			operators.Failf("types %s and %s cannot be matched; cast one of them", operators.TypeName(t), operators.TypeName(e.Type))
 		}
 	}

@@ -11,7 +11,7 @@ import (
 // It belongs to the group with the longest matching path; the folder's own name matches only the package itself.
 var groups = map[string][]string{
 	"query": {"query/server", "query/client", "query", "query/sql", "query/cql", "query/auth", "query/activity", "query/wire",
-		"query/settings", "query/sqlstate"},
+		"query/settings", "query/datetime", "query/sqlstate"},
 	"node": {
 		"node/cli", "node/nodetest", "node/bench", "node/demo", "node/harness", "node/backup", "node", "node/admin/remote", "node/admin",
 		"node/initscripts", "node/topology", "node/handoff", "node/peers", "node/security", "node/admin/api", "node/backup/snapshot",

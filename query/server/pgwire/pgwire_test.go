@@ -75,8 +75,8 @@ func TestValuesComeBack(t *testing.T) {
 	}{
 		{"boolean", true, "true"}, {"tinyint", int16(-3), "-3"}, {"bigint", int64(1 << 40), "1099511627776"}, {"float", float32(1.1), "1.1"}, {"double", 1e20, "1e+20"},
 		{"text", "'; é $1", "'; é $1"}, {"text", "", ""}, {"blob", []byte{0, 255}, `\x00ff`}, {"decimal", number, "-123456789012345678901.05"},
-		{"date", time.Date(1969, 7, 20, 0, 0, 0, 0, time.UTC), "1969-07-20"}, {"timestamp", time.UnixMilli(1500), "1970-01-01 00:00:01.5"},
-		{"time", pgtype.Time{Microseconds: 61e6, Valid: true}, "00:01:01.000000000"}, {"uuid", [16]byte{1}, "01000000-0000-0000-0000-000000000000"}, {"list<int>", []int{1, 2}, "[1, 2]"},
+		{"date", time.Date(1969, 7, 20, 0, 0, 0, 0, time.UTC), "1969-07-20"}, {"timestamp", time.UnixMilli(1500), "1970-01-01 00:00:01.5+00"},
+		{"time", pgtype.Time{Microseconds: 61e6, Valid: true}, "00:01:01"}, {"uuid", [16]byte{1}, "01000000-0000-0000-0000-000000000000"}, {"list<int>", []int{1, 2}, "[1, 2]"},
 	} {
 		says(t, c, fmt.Sprintf("ALTER TABLE t ADD c%d %s", i, v.of), "ALTER TABLE")
 		says(t, c, fmt.Sprintf("INSERT INTO t (k, c%d) VALUES ($2, $1)", i), "INSERT 0 1", v.value, 1)

@@ -4,7 +4,6 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"regexp"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgproto3"
@@ -15,19 +14,10 @@ import (
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// PostgreSQL counts from the year 2000.
-const (
-	epochDays   = 10957
-	epochMillis = epochDays * 86_400_000
-)
-
 func oidOf(t *types.Type) uint32 { return sql.PostgresTypeOf(t).OID }
 
 // hintOf is the type of a parameter; nil: that of its place, as of a text in quotes.
 func hintOf(oid uint32) *types.Type {
-	if oid == pgtype.TimestampOID {
-		return types.TimestampType
-	}
 	if oid == pgtype.JSONOID || sql.ElementOID(oid) != 0 { // json also stands for collections
 		return arrayHint(oid)
 	}
@@ -40,27 +30,28 @@ func hintOf(oid uint32) *types.Type {
 }
 
 func encode(v *operators.Vector, i int, format int16) ([]byte, error) {
+	return encodeIn(v, i, format, time.UTC)
+}
+
+func decode(b []byte, oid uint32, format int16, to *types.Type) ([]byte, error) {
+	return decodeIn(b, oid, format, to, time.UTC)
+}
+
+func encodeIn(v *operators.Vector, i int, format int16, zone *time.Location) ([]byte, error) {
 	if v.Null[i] {
 		return nil, nil
 	}
 	switch oid := oidOf(v.Type); {
 	case isNested(v.Type):
-		return encodeNested(v, i, format, func(v *operators.Vector, i int) ([]byte, error) { return encode(v, i, format) })
+		return encodeNested(v, i, format, func(v *operators.Vector, i int) ([]byte, error) { return encodeIn(v, i, format, zone) })
+	case operators.IsTime(v.Type):
+		return encodeTime(v, i, format, zone)
 	case oid == pgtype.JSONOID:
 		return v.Type.AppendClientJSON(nil, v.Value(i)), nil
 	case oid == pgtype.TextOID || format == pgproto3.TextFormat:
 		return []byte(textOf(v, i)), nil
 	case oid == pgtype.Int2OID:
 		return types.AppendInt16(nil, int16(v.I[i])), nil
-	case oid == pgtype.DateOID:
-		return types.AppendInt32(nil, int32(v.I[i]-epochDays)), nil
-	case oid == pgtype.TimeOID:
-		return types.AppendInt64(nil, v.I[i]/1e3), nil
-	case oid == pgtype.TimestamptzOID:
-		if ms := v.I[i] - epochMillis; ms*1e3/1e3 != ms {
-			return nil, fmt.Errorf("%s is out of range for PostgreSQL's timestamps", v.Text(i))
-		}
-		return types.AppendInt64(nil, (v.I[i]-epochMillis)*1e3), nil
 	case oid == pgtype.NumericOID:
 		var n pgtype.Numeric
 		if err := n.Scan(v.Text(i)); err != nil {
@@ -77,31 +68,29 @@ func textOf(v *operators.Vector, i int) string {
 		return v.Text(i)[:1]
 	case types.Blob:
 		return `\x` + hex.EncodeToString(v.Value(i))
-	case types.Timestamp:
-		return v.Text(i) + "+00"
-	case types.Time:
-		return time.Unix(0, v.I[i]).UTC().Format("15:04:05.999999")
 	}
 	return v.Text(i)
 }
 
-// zone is what JDBC writes behind a date or a time of day.
-var zone = regexp.MustCompile(`^(\d+-\d+-\d+|\d+:[\d:.]+) ?[-+][\d:]+$`)
-
-// decode gives a parameter as a value of its marker's type.
-func decode(b []byte, oid uint32, format int16, to *types.Type) ([]byte, error) {
+// decodeIn gives a parameter as a value of its marker's type.
+func decodeIn(b []byte, oid uint32, format int16, to *types.Type, zone *time.Location) ([]byte, error) {
 	if b == nil {
 		return nil, nil
 	}
-	if value, ok, err := decodeNested(b, oid, format, to, decode); ok {
+	element := func(b []byte, oid uint32, format int16, to *types.Type) ([]byte, error) {
+		return decodeIn(b, oid, format, to, zone)
+	}
+	if value, ok, err := decodeNested(b, oid, format, to, element); ok {
 		return value, err
 	}
 	from := hintOf(oid)
 	switch isText := format == pgproto3.TextFormat || oid == pgtype.TextOID || oid == pgtype.VarcharOID || oid == pgtype.JSONOID; {
 	case isText && len(to.Elems) > 0:
 		return to.FromJSON(b)
-	case isText && (to.Kind == types.Date || to.Kind == types.Time):
-		return operators.ParseValue(to, zone.ReplaceAllString(string(b), "$1"))
+	case from != nil && operators.IsTime(from) && (!isText || operators.IsTime(to)):
+		return decodeTime(b, isText, from, to, zone)
+	case isText && operators.IsTime(to):
+		return decodeTime(b, isText, to, to, zone)
 	case isText:
 		return operators.ParseValue(to, string(b))
 	case from == nil:
@@ -134,15 +123,8 @@ func fromBinary(b []byte, t *types.Type) ([]byte, error) {
 	if err := t.Validate(b); err != nil {
 		return nil, err
 	}
-	switch {
-	case len(b) == 0 && t.Kind != types.Blob:
+	if len(b) == 0 && t.Kind != types.Blob {
 		return nil, fmt.Errorf("a parameter of type %s cannot be empty", t)
-	case t.Kind == types.Date:
-		return types.AppendUint32(nil, uint32(int64(types.Int32(b))+epochDays+types.DateCenter)), nil
-	case t.Kind == types.Time:
-		return types.AppendInt64(nil, types.Integer(b)*1e3), nil
-	case t.Kind == types.Timestamp:
-		return types.AppendInt64(nil, time.UnixMicro(types.Integer(b)).UnixMilli()+epochMillis), nil
 	}
 	return b, nil
 }

@@ -328,7 +328,7 @@ func (s *scan) read(ctx context.Context, x *exec.Executor, p *plan.Plan, values 
 	}
 	var of []*types.Type
 	for _, c := range res.Columns {
-		of = append(of, c.Type)
+		of = append(of, s.node.TypeOf(c))
 	}
 	return &operators.Batch{N: res.RowCount, Cols: operators.Decode(res.Rows, res.RowCount, of)}, res.PageState
 }

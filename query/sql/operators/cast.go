@@ -4,6 +4,7 @@ import (
 	"math"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -22,8 +23,11 @@ func Widens(from, to *types.Type) bool {
 	if from.Equal(Bpchar) && to.Equal(text) {
 		return true
 	}
+	if IsTime(from) && IsTime(to) {
+		return timeWidens(from, to)
+	}
 	switch [2]types.Kind{from.Kind, to.Kind} {
-	case [2]types.Kind{types.Ascii, types.Varchar}, [2]types.Kind{types.Timeuuid, types.UUID}, [2]types.Kind{types.Date, types.Timestamp}:
+	case [2]types.Kind{types.Ascii, types.Varchar}, [2]types.Kind{types.Timeuuid, types.UUID}:
 		return true
 	}
 	return from.Freeze().Equal(to.Freeze()) || widensToArray(from, to)
@@ -43,6 +47,11 @@ func Cast(e *Expr, to *types.Type) *Expr {
 		return cast
 	}
 	from := e.Type
+	if (IsTime(from) || IsTime(to)) && !from.Equal(to) {
+		if cast, handled := castTime(e, to); handled {
+			return cast
+		}
+	}
 	var k kernel
 	switch {
 	case from.Equal(to):
@@ -51,8 +60,6 @@ func Cast(e *Expr, to *types.Type) *Expr {
 		return castJSON(e, to)
 	case from.IsArray() || to.IsArray():
 		return castArray(e, to)
-	case from.Kind == types.Date && to.Kind == types.Timestamp:
-		k = of1(func(day int64) int64 { return day * dayMillis })
 	case Widens(from, to) && ClassOf(from) == ClassOf(to), relabels(from, to):
 	case to.Kind == types.Varchar:
 		k = func(out *Vector, args []*Vector) {
@@ -73,12 +80,6 @@ func Cast(e *Expr, to *types.Type) *Expr {
 		k = castNumber(from, to)
 	case IsNumber(from) && to.Kind == types.Boolean:
 		return Compare("<>", e, Cast(Integer(0), from))
-	case from.Kind == types.Timestamp && to.Kind == types.Date:
-		k = of1(func(ms int64) int64 { return narrow(floorDiv(ms, dayMillis), to) })
-	case from.Kind == types.Timestamp && to.Kind == types.Time:
-		k = of1(func(ms int64) int64 { return (ms - floorDiv(ms, dayMillis)*dayMillis) * 1e6 })
-	case from.Kind == types.Timeuuid && (to.Kind == types.Timestamp || to.Kind == types.Date):
-		return Cast(call(OpCast, timestamp, of1(func(id string) int64 { return floorDiv(types.TimeuuidMicros([]byte(id)), 1e3) }), e), to)
 	default:
 		return nil
 	}
@@ -121,14 +122,14 @@ func Parse(t *types.Type, s string) *Vector {
 		Check(t.Validate([]byte(s)))
 		return &Vector{Type: t, Null: []bool{false}, S: []string{s}}
 	}
+	if IsTime(t) {
+		return ParseTime(t, s, time.UTC, time.Now())
+	}
 	if v := parseScalar(t, s); v != nil {
 		return v
 	}
-	switch s = strings.TrimSpace(s); {
-	case s == "":
+	if s = strings.TrimSpace(s); s == "" {
 		Failf("an empty string is not a valid %s", t)
-	case t.Kind == types.Duration:
-		return ValueOf(t, []byte(parseInterval(s)))
 	}
 	return ValueOf(t, Must(t.ParseText(s)))
 }
@@ -146,8 +147,8 @@ func (v *Vector) Text(i int) string {
 		return floatText(v.F[i], v.Type)
 	case v.Type.Kind == types.Boolean:
 		return strconv.FormatBool(v.I[i] != 0)
-	case v.Type.Kind == types.Timestamp:
-		return utc(v.I[i]).Format("2006-01-02 15:04:05.999")
+	case IsTime(v.Type):
+		return string(v.AppendTime(nil, i, time.UTC))
 	}
 	return string(v.Type.AppendText(nil, v.Value(i)))
 }

@@ -3,7 +3,9 @@ package operators
 import (
 	"context"
 	"errors"
+	"time"
 
+	"github.com/nodedb/nodedb/query/settings"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -19,13 +21,21 @@ func ParseValue(t *types.Type, text string) (value []byte, err error) {
 }
 
 // CastValue converts a CQL value from one type to another, as CAST does.
-func CastValue(value []byte, from, to *types.Type) (converted []byte, err error) {
+func CastValue(value []byte, from, to *types.Type) ([]byte, error) {
+	return CastValueIn(value, from, to, time.UTC)
+}
+
+// CastValueIn is CastValue in a session's time zone.
+func CastValueIn(value []byte, from, to *types.Type, zone *time.Location) (converted []byte, err error) {
 	defer Catch(&err)
 	cast := Cast(Constant(from, value), to)
 	if cast == nil {
 		return nil, ErrNoCast
 	}
-	run := &Run{Ctx: context.Background()}
+	run := &Run{Ctx: context.Background(), Now: time.Now()}
+	if zone != time.UTC {
+		run.Session = &settings.Session{Values: map[string]string{settings.TimeZone: zone.String()}}
+	}
 	return run.Scalar(cast).Value(0), nil
 }
 

@@ -157,19 +157,13 @@ func Unnest(collection *Expr) *Generator {
 	return &Generator{Args: []*Expr{collection}, Types: collection.Type.Elems, Each: each}
 }
 
-// Series generates the values from first to last. They are integers, or timestamps with a duration as the step.
+// Series generates the integers from first to last.
 func Series(first, last, step *Expr) *Generator {
 	return &Generator{Args: []*Expr{first, last, step}, Types: []*types.Type{first.Type}, Each: eachOfSeries}
 }
 
 func eachOfSeries(_ *Run, args []*Vector, i int, emit func([]*Vector, int) bool) bool {
-	next := func(at int64) int64 {
-		if args[2].Class == Ints {
-			return at + args[2].I[i]
-		}
-		return shift(at, spanOf(args[2].S[i]))
-	}
-	value, last, step := []*Vector{NewVector(args[0].Type, 1)}, args[1].I[i], next(0)
+	value, last, step := []*Vector{NewVector(args[0].Type, 1)}, args[1].I[i], args[2].I[i]
 	if step == 0 {
 		FailAs("22023", "the step of generate_series cannot be zero")
 	}
@@ -177,7 +171,7 @@ func eachOfSeries(_ *Run, args []*Vector, i int, emit func([]*Vector, int) bool)
 		if value[0].I[0] = at; !emit(value, 0) {
 			return false
 		}
-		following := next(at)
+		following := at + step
 		if (following > at) != (step > 0) { // the type has no further value
 			break
 		}

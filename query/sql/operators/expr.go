@@ -62,7 +62,7 @@ func Integer(n int64) *Expr { return Constant(types.BigintType, types.AppendInt6
 func Form(op string, t *types.Type, args ...*Expr) *Expr { return call(op, t, nil, args...) }
 
 func call(op string, t *types.Type, k kernel, args ...*Expr) *Expr {
-	e := &Expr{Op: op, Type: t, Args: args, kernel: k, columns: ColumnsOf(args...), volatile: op == OpRandom || op == opRandomUUID}
+	e := &Expr{Op: op, Type: t, Args: args, kernel: k, columns: ColumnsOf(args...), volatile: op == OpRandom || op == OpClock || op == opRandomUUID}
 	for _, a := range args {
 		e.terms += a.terms + 1
 		e.volatile = e.volatile || a.volatile

@@ -2,6 +2,8 @@ package operators
 
 import (
 	"strings"
+
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // MaxShown bounds an expression, or a list of them, in EXPLAIN and in errors, in bytes. Subexpressions are shared, so
@@ -56,6 +58,8 @@ func (w *shown) expr(e *Expr) {
 		w.add("?")
 	case e.Op == OpValue && e.Value.Class == Strings && e.Value.TextBytes(0) > 8*MaxShown:
 		w.add("…")
+	case e.Op == OpValue && IsRecoded(e.Type) && !e.Value.Null[0]:
+		w.add(types.QuoteString(e.Value.Text(0)))
 	case e.Op == OpValue:
 		w.add(string(e.Type.AppendLiteral(nil, e.Value.Value(0))))
 	case e.Op == OpCast:

@@ -2,228 +2,261 @@ package operators
 
 import (
 	"math"
-	"strconv"
-	"strings"
 	"time"
 
+	"github.com/nodedb/nodedb/query/datetime"
+	"github.com/nodedb/nodedb/query/sqlstate"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-const (
-	dayMillis = 86_400_000
-	// firstMonday is 1970-01-05 in ms: weeks and buckets are counted from it.
-	firstMonday = 4 * dayMillis
-)
-
-// span is a length of time: months, days and nanoseconds.
-type span [3]int64
-
-var units = map[string]span{
-	"year": {12}, "quarter": {3}, "month": {1}, "mon": {1}, "week": {1: 7}, "day": {1: 1},
-	"hour": {2: 3600e9}, "minute": {2: 60e9}, "min": {2: 60e9}, "second": {2: 1e9}, "sec": {2: 1e9}, "millisecond": {2: 1e6}, "microsecond": {2: 1e3},
-}
-
-func unitOf(name string) span {
-	u, ok := units[strings.TrimSuffix(strings.ToLower(name), "s")]
-	if !ok {
-		Failf("unknown time unit %q; use year, quarter, month, week, day, hour, minute, second or millisecond", name)
-	}
-	return u
-}
-
-func spanOf(value string) span {
-	d := Must(types.DecodeDuration([]byte(value)))
-	return span{int64(d.Months), int64(d.Days), d.Nanos}
-}
-
-func (s span) value() string {
-	if min(s[0], s[1], s[2]) < 0 && max(s[0], s[1], s[2]) > 0 {
-		Failf("the months, days and hours of a duration must have the same sign")
-	}
-	return string(types.AppendDuration(nil, types.DurationValue{Months: int32(narrow(s[0], duration)), Days: int32(narrow(s[1], duration)), Nanos: s[2]}))
-}
-
-// plus adds n times o.
-func (s span) plus(o span, n int64) span {
-	for i := range s {
-		s[i] = addInts(s[i], multiplyInts(o[i], n))
-	}
-	return s
-}
-
-// millis is the length without the months.
-func (s span) millis() int64 { return s[1]*dayMillis + s[2]/1e6 }
-
-// secondsOf is the length of a duration, a month being 30 days.
-func secondsOf(value string) float64 {
-	s := spanOf(value)
-	return float64((s[0]*30+s[1])*86400) + float64(s[2])/1e9
-}
-
-// lengthOf is the exact length of a duration, a month being 30 days: whole days, and the nanoseconds of less than a day.
-// Both have the duration's sign.
-func lengthOf(value string) (days, nanos int64) {
-	const dayNanos = dayMillis * 1_000_000
-	s := spanOf(value)
-	return s[0]*30 + s[1] + s[2]/dayNanos, s[2] % dayNanos
-}
-
-// parseInterval reads "1 year 2 days", and CQL's forms.
-func parseInterval(s string) string {
-	words := strings.Fields(s)
-	if len(words) == 0 || len(words)%2 != 0 {
-		return string(types.AppendDuration(nil, Must(types.ParseDuration(s))))
-	}
-	var sum span
-	for ; len(words) > 0; words = words[2:] {
-		n, err := strconv.ParseInt(words[0], 10, 64)
-		if err != nil {
-			Failf("invalid interval %q: expected whole numbers with units, as in '1 day 12 hours'", s)
-		}
-		sum = sum.plus(unitOf(words[1]), n)
-	}
-	return sum.value()
-}
-
-func utc(ms int64) time.Time { return time.UnixMilli(ms).UTC() }
-
-func floorDiv(a, b int64) int64 { return a/b - truth(a%b < 0) }
-
-// shift moves a time. A month after 31 January is the last of February.
-func shift(ms int64, by span) int64 {
-	if by[0] != 0 {
-		t := utc(ms)
-		moved := t.AddDate(0, int(by[0]), 0)
-		if moved.Day() != t.Day() {
-			moved = moved.AddDate(0, 0, -moved.Day())
-		}
-		ms = moved.UnixMilli()
-	}
-	return addInts(ms, by.millis())
-}
-
-// bucket numbers the stretch of a width that a time is in, and gives its start.
-func bucket(width span, ms int64) (number, start int64) {
-	if width[0] > 0 && width.millis() == 0 {
-		year, month, _ := utc(ms).Date()
-		number = floorDiv(int64(year)*12+int64(month)-1, width[0])
-		return number, time.Date(0, time.Month(number*width[0]+1), 1, 0, 0, 0, 0, time.UTC).UnixMilli()
-	}
-	if width[0] != 0 || width.millis() <= 0 {
-		Failf("a bucket width must be either a whole number of months, or at least one millisecond with no months")
-	}
-	number = floorDiv(ms-firstMonday, width.millis())
-	return number, number*width.millis() + firstMonday
-}
-
-func datePart(part string, ms int64) int64 {
-	t := utc(ms)
-	switch strings.ToLower(part) {
-	case "year":
-		return int64(t.Year())
-	case "quarter":
-		return int64(t.Month()+2) / 3
-	case "month":
-		return int64(t.Month())
-	case "week":
-		_, week := t.ISOWeek()
-		return int64(week)
-	case "day":
-		return int64(t.Day())
-	case "dow":
-		return int64(t.Weekday())
-	case "isodow":
-		return int64(t.Weekday()+6)%7 + 1
-	case "doy":
-		return int64(t.YearDay())
-	case "hour":
-		return int64(t.Hour())
-	case "minute":
-		return int64(t.Minute())
-	case "second":
-		return int64(t.Second())
-	case "epoch":
-		return t.Unix()
-	}
-	Failf("unknown date or time field %q; use year, quarter, month, week, day, dow, isodow, doy, hour, minute, "+
-		"second or epoch", part)
-	return 0
-}
-
-// pictures are the fields of to_char, longer ones first, with Go's layouts.
-var pictures = [][2]string{{"YYYY", "2006"}, {"YY", "06"}, {"Month", "January"}, {"Mon", "Jan"}, {"MM", "01"}, {"DDD", "002"}, {"DD", "02"}, {"Day", "Monday"}, {"Dy", "Mon"},
-	{"HH24", "15"}, {"HH12", "03"}, {"HH", "03"}, {"MI", "04"}, {"SS", "05"}, {".MS", ".000"}, {"AM", "PM"}, {"PM", "PM"}}
-
-func toChar(ms int64, picture string) string {
-	var out []byte
-next:
-	for picture != "" {
-		for _, p := range pictures {
-			if rest, ok := strings.CutPrefix(picture, p[0]); ok {
-				out, picture = utc(ms).AppendFormat(out, p[1]), rest
-				continue next
-			}
-		}
-		out, picture = append(out, picture[0]), picture[1:]
-	}
-	return string(out)
-}
+// OpClock is the time at which it is evaluated.
+const OpClock = "clock_timestamp"
 
 func defineTime() {
-	define("-", of2(subtractInts), bigint, date, date)
-	define("-", of2(func(a, b int64) string {
-		d := subtractInts(a, b)
-		return span{0, d / dayMillis, d % dayMillis * 1e6}.value()
-	}), duration, timestamp, timestamp)
-	for op, sign := range map[string]int64{"+": 1, "-": -1} {
-		define(op, of2(func(day, n int64) int64 { return narrow(addInts(day, multiplyInts(sign, n)), date) }), date, date, bigint)
-		define(op, of2(func(ms int64, by string) int64 { return shift(ms, span{}.plus(spanOf(by), sign)) }), timestamp, timestamp, duration)
-		define(op, of2(func(a, b string) string { return spanOf(a).plus(spanOf(b), sign).value() }), duration, duration, duration)
-	}
-	scaled := func(d string, n int64) string { return span{}.plus(spanOf(d), n).value() }
-	define("*", of2(scaled), duration, duration, bigint)
-	define("*", of2(func(n int64, d string) string { return scaled(d, n) }), duration, bigint, duration)
-	define("-", of1(func(d string) string { return scaled(d, -1) }), duration, duration)
-	define("date_part", dateParts, bigint, text, timestamp)
-	define("date_part", of2(func(part string, ns int64) int64 { return datePart(part, ns/1e6) }), bigint, text, types.TimeType)
-	define("date_part", of2(func(part, d string) float64 {
-		if !strings.EqualFold(part, "epoch") {
-			Failf("only epoch (the total seconds) can be extracted from a duration")
-		}
-		return secondsOf(d)
-	}), double, text, duration)
-	for _, part := range strings.Fields("year quarter month week day hour minute second") {
-		define(part, of1(func(ms int64) int64 { return datePart(part, ms) }), bigint, timestamp)
-	}
-	define("date_trunc", of2(func(unit string, ms int64) int64 { _, start := bucket(unitOf(unit), ms); return start }), timestamp, text, timestamp)
-	define("time_bucket", of2(func(width string, ms int64) int64 { _, start := bucket(spanOf(width), ms); return start }), timestamp, duration, timestamp)
-	define("date_diff", of3(func(unit string, a, b int64) int64 {
-		from, _ := bucket(unitOf(unit), a)
-		to, _ := bucket(unitOf(unit), b)
-		return to - from
-	}), bigint, text, timestamp, timestamp)
-	define("make_date", of3(func(year, month, day int64) int64 {
-		t := time.Date(int(year), time.Month(month), int(day), 0, 0, 0, 0, time.UTC)
-		if int64(t.Year()) != year || int64(t.Month()) != month || int64(t.Day()) != day {
-			Failf("the date %d-%d-%d does not exist", year, month, day)
-		}
-		return narrow(floorDiv(t.Unix(), 86400), date)
-	}), date, bigint, bigint, bigint)
-	define("from_unixtime", of1(func(seconds float64) int64 { return wholeOf(math.Round(seconds*1e3), timestamp) }), timestamp, double)
-	define("to_char", of2(toChar), text, timestamp, text)
+	defineDateArithmetic()
+	defineTimestampArithmetic()
+	defineIntervalArithmetic()
+	defineTimeConstructors()
+	defineTimeZones()
+	defineTimeFields()
+	defineTimeBuckets()
+	defineTimeFormats()
+	defineNumberFormats()
 }
 
-// dateParts asks the calendar once for neighbours with the same time, as the rows of a day's partition are.
-func dateParts(out *Vector, args []*Vector) {
-	parts, times := args[0].S, args[1].I
-	nullsOf(out, args)
-	for i, null := range out.Null {
-		switch {
-		case null:
-		case i > 0 && !out.Null[i-1] && times[i] == times[i-1] && parts[i] == parts[i-1]:
-			out.I[i] = out.I[i-1]
-		default:
-			out.I[i] = datePart(parts[i], times[i])
+// defineStamped defines a function for timestamps without and with time zone. nil stands for that type. The kernel is
+// given the zone whose clocks count: UTC for the first, and the session's for the second.
+func defineStamped(name string, in func(zone *time.Location) kernel, result *types.Type, args ...*types.Type) {
+	for _, t := range []*types.Type{Timestamp, Timestamptz} {
+		signature := append([]*types.Type{result}, args...)
+		for i := range signature {
+			if signature[i] == nil {
+				signature[i] = t
+			}
+		}
+		k := zoned(in)
+		if t == Timestamp {
+			k = func(out *Vector, args []*Vector) { in(time.UTC)(out, args) }
+		}
+		define(name, k, signature[0], signature[1:]...)
+	}
+}
+
+// swapped is the kernel of an operator with its two operands in the other order.
+func swapped(k kernel) kernel {
+	return func(out *Vector, args []*Vector) { k(out, []*Vector{args[1], args[0]}) }
+}
+
+// remembering returns f for one batch. It calls f only when the text differs from the last one, and fails with its error.
+func remembering[T any](f func(string) (T, error)) func(string) T {
+	var last string
+	var result T
+	known := false
+	return func(s string) T {
+		if !known || s != last {
+			result, last, known = Must(f(s)), s, true
+		}
+		return result
+	}
+}
+
+func defineDateArithmetic() {
+	define("-", of2(func(a, b int64) int64 {
+		if !datetime.IsFiniteDate(a) || !datetime.IsFiniteDate(b) {
+			FailAs(sqlstate.DatetimeFieldOverflow, "cannot subtract infinite dates")
+		}
+		return narrow(a-b, types.IntType)
+	}), types.IntType, date, date)
+	later := of2(func(day, n int64) int64 { return Must(datetime.AddDays(day, n)) })
+	define("+", later, date, date, bigint)
+	define("+", swapped(later), date, bigint, date)
+	define("-", of2(func(day, n int64) int64 { return Must(datetime.AddDays(day, -n)) }), date, date, bigint)
+
+	at := of2(func(day, ns int64) int64 {
+		return Must(datetime.Add(Must(datetime.Midnight(day)), datetime.Interval{Micros: ns / 1000}, time.UTC))
+	})
+	define("+", at, Timestamp, date, clock)
+	define("+", swapped(at), Timestamp, clock, date)
+
+	moved := func(sign int64) kernel {
+		return of2(func(ns int64, by string) int64 {
+			return datetime.ClockOf(ns/1000+sign*(intervalOf(by).Micros%datetime.Day))*1000 + ns%1000
+		})
+	}
+	define("-", of2(func(a, b int64) string { return intervalValue(datetime.Interval{Micros: (a - b) / 1000}) }),
+		Interval, clock, clock)
+	define("+", moved(1), clock, clock, Interval)
+	define("+", swapped(moved(1)), clock, Interval, clock)
+	define("-", moved(-1), clock, clock, Interval)
+}
+
+func defineTimestampArithmetic() {
+	between := of2(func(a, b int64) string { return intervalValue(Must(datetime.Between(a, b))) })
+	define("-", between, Interval, Timestamp, Timestamp)
+	define("-", between, Interval, Timestamptz, Timestamptz)
+	later := func(zone *time.Location) kernel {
+		return of2(func(t int64, by string) int64 { return Must(datetime.Add(t, intervalOf(by), zone)) })
+	}
+	defineStamped("+", later, nil, nil, Interval)
+	defineStamped("+", func(zone *time.Location) kernel { return swapped(later(zone)) }, nil, Interval, nil)
+	defineStamped("-", func(zone *time.Location) kernel {
+		return of2(func(t int64, by string) int64 { return Must(datetime.Add(t, Must(intervalOf(by).Negated()), zone)) })
+	}, nil, nil, Interval)
+	defineStamped("age", func(zone *time.Location) kernel {
+		return of2(func(a, b int64) string { return intervalValue(Must(datetime.Age(a, b, zone))) })
+	}, Interval, nil, nil)
+
+	define("isfinite", of1(func(day int64) int64 { return truth(datetime.IsFiniteDate(day)) }), boolean, date)
+	isFinite := of1(func(t int64) int64 { return truth(datetime.IsFinite(t)) })
+	define("isfinite", isFinite, boolean, Timestamp)
+	define("isfinite", isFinite, boolean, Timestamptz)
+	define("isfinite", of1(func(string) int64 { return 1 }), boolean, Interval)
+}
+
+func defineTimeConstructors() {
+	define(OpClock, func(out *Vector, _ []*Vector) {
+		for i := range out.I {
+			out.I[i] = time.Now().UnixMicro()
+		}
+	}, Timestamptz)
+	define("make_date", of3(func(year, month, day int64) int64 { return Must(datetime.MakeDate(year, month, day)) }),
+		date, bigint, bigint, bigint)
+	define("make_time", of3(func(hour, minute int64, seconds float64) int64 {
+		return clockValue(Must(datetime.MakeClock(hour, minute, seconds)))
+	}), clock, bigint, bigint, double)
+
+	stamp := func(zone *time.Location) kernel {
+		return func(out *Vector, a []*Vector) {
+			named := remembering(datetime.OffsetOrZone)
+			strict(out, a, func(i int) {
+				wall := Must(datetime.MakeTimestamp(a[0].I[i], a[1].I[i], a[2].I[i], a[3].I[i], a[4].I[i], a[5].F[i]))
+				in := zone
+				if len(a) > 6 {
+					in = named(a[6].S[i])
+				}
+				out.I[i] = datetime.InstantOf(wall, in)
+			})
 		}
 	}
+	define("make_timestamp", stamp(time.UTC), Timestamp, bigint, bigint, bigint, bigint, bigint, double)
+	define("make_timestamptz", zoned(stamp), Timestamptz, bigint, bigint, bigint, bigint, bigint, double)
+	define("make_timestamptz", zoned(stamp), Timestamptz, bigint, bigint, bigint, bigint, bigint, double, text)
+	define("make_interval", func(out *Vector, a []*Vector) {
+		strict(out, a, func(i int) {
+			v := Must(datetime.MakeInterval(a[0].I[i], a[1].I[i], a[2].I[i], a[3].I[i], a[4].I[i], a[5].I[i], a[6].F[i]))
+			out.S[i] = intervalValue(v)
+		})
+	}, Interval, bigint, bigint, bigint, bigint, bigint, bigint, double)
+
+	define("to_timestamp", of1(func(seconds float64) int64 { return Must(datetime.FromUnix(seconds)) }), Timestamptz, double)
+	define("from_unixtime", of1(func(seconds float64) int64 { return wholeOf(math.Round(seconds*1e3), timestamp) }),
+		timestamp, double)
+}
+
+func defineTimeZones() {
+	ofInterval := func(value string) (*time.Location, error) { return datetime.ZoneOfInterval(intervalOf(value)) }
+	convert := func(zoneOf func(string) (*time.Location, error), f func(int64, *time.Location) int64) kernel {
+		return func(out *Vector, args []*Vector) {
+			zone := remembering(zoneOf)
+			strict(out, args, func(i int) {
+				if out.I[i] = args[1].I[i]; datetime.IsFinite(out.I[i]) {
+					out.I[i] = f(out.I[i], zone(args[0].S[i]))
+				}
+			})
+		}
+	}
+	define("timezone", convert(datetime.ZoneOf, datetime.InstantOf), Timestamptz, text, Timestamp)
+	define("timezone", convert(datetime.ZoneOf, datetime.WallOf), Timestamp, text, Timestamptz)
+	define("timezone", convert(ofInterval, datetime.InstantOf), Timestamptz, Interval, Timestamp)
+	define("timezone", convert(ofInterval, datetime.WallOf), Timestamp, Interval, Timestamptz)
+}
+
+func defineTimeFormats() {
+	format := func(of func(t datetime.Template, v *Vector, i int, zone *time.Location) string) kernel {
+		return func(out *Vector, args []*Vector) {
+			template, zone, v := remembering(datetime.ParseTemplate), out.Zone(), args[0]
+			strict(out, args, func(i int) {
+				if out.Null[i] = args[1].S[i] == "" || v.Class == Ints && !datetime.IsFinite(v.I[i]); !out.Null[i] {
+					out.S[i] = of(template(args[1].S[i]), v, i, zone)
+				}
+			})
+		}
+	}
+	define("to_char", format(func(t datetime.Template, v *Vector, i int, _ *time.Location) string {
+		return t.Format(v.I[i], nil)
+	}), text, Timestamp, text)
+	define("to_char", format(func(t datetime.Template, v *Vector, i int, zone *time.Location) string {
+		return t.Format(v.I[i], zone)
+	}), text, Timestamptz, text)
+	define("to_char", format(func(t datetime.Template, v *Vector, i int, _ *time.Location) string {
+		return Must(t.FormatInterval(v.Interval(i)))
+	}), text, Interval, text)
+
+	define("to_timestamp", zoned(func(zone *time.Location) kernel {
+		template := remembering(datetime.ParseTemplate)
+		return of2(func(s, format string) int64 { return Must(template(format).ScanInstant(s, zone)) })
+	}), Timestamptz, text, text)
+	define("to_date", func(out *Vector, args []*Vector) {
+		template := remembering(datetime.ParseTemplate)
+		strict(out, args, func(i int) { out.I[i] = Must(template(args[1].S[i]).ScanDate(args[0].S[i])) })
+	}, date, text, text)
+}
+
+// TimeSeries generates the timestamps from first to last. REQUIRES: they have one SQL-only type, and step is an Interval.
+func TimeSeries(first, last, step *Expr) *Generator {
+	each := func(x *Run, args []*Vector, i int, emit func([]*Vector, int) bool) bool {
+		zone, by, end := x.Session.Zone(), args[2].Interval(i), args[1].I[i]
+		if first.Type.Equal(Timestamp) {
+			zone = time.UTC
+		}
+		if by.Sign() == 0 {
+			FailAs(sqlstate.InvalidParameterValue, "the step of generate_series cannot be zero")
+		}
+		value, rising := []*Vector{NewVector(first.Type, 1)}, by.Sign() > 0
+		for at := args[0].I[i]; at == end || (at < end) == rising; {
+			if value[0].I[0] = at; !emit(value, 0) {
+				return false
+			}
+			if at = Must(datetime.Add(at, by, zone)); at == value[0].I[0] {
+				FailAs(sqlstate.InvalidParameterValue, "the step of generate_series does not move on from %s", value[0].Text(0))
+			}
+		}
+		return true
+	}
+	return &Generator{Args: []*Expr{first, last, step}, Types: []*types.Type{first.Type}, Each: each}
+}
+
+// Overlaps is (a, b) OVERLAPS (c, d) for four values of one type of class Ints. Each period includes its earlier end.
+func Overlaps(args ...*Expr) *Expr {
+	return call("overlaps", boolean, func(out *Vector, args []*Vector) {
+		for i := range out.I {
+			first, second := periodOf(args[0], args[1], i), periodOf(args[2], args[3], i)
+			if second.start < first.start {
+				first, second = second, first
+			}
+			switch {
+			case first.unknown || second.unknown:
+				out.Null[i] = true
+			case first.start != second.start && !first.open && second.start < first.end:
+				out.I[i] = 1
+			case first.open || second.open:
+				out.Null[i] = true
+			default:
+				out.I[i] = truth(first.start == second.start)
+			}
+		}
+	}, args...)
+}
+
+// period has its ends in order. It is open if one of them is NULL, and unknown if both are.
+type period struct {
+	start, end    int64
+	open, unknown bool
+}
+
+func periodOf(a, b *Vector, i int) period {
+	if a.Null[i] || b.Null[i] {
+		return period{start: a.I[i] + b.I[i], open: true, unknown: a.Null[i] && b.Null[i]} // NULL holds zero
+	}
+	return period{start: min(a.I[i], b.I[i]), end: max(a.I[i], b.I[i])}
 }

@@ -220,8 +220,8 @@ func compare(a *Vector, i int, b *Vector, j int) int {
 			return compareArrays(a.ElementsAt(i), b.ElementsAt(j))
 		}
 	case types.Duration:
-		aDays, aNanos := lengthOf(a.S[i])
-		bDays, bNanos := lengthOf(b.S[j])
+		aDays, aNanos := lengthOf(a.Type, a.S[i])
+		bDays, bNanos := lengthOf(b.Type, b.S[j])
 		return cmp.Or(cmp.Compare(aDays, bDays), cmp.Compare(aNanos, bNanos))
 	}
 	return a.Type.Compare([]byte(a.S[i]), []byte(b.S[j]))
@@ -240,7 +240,7 @@ func appendKey(dst []byte, columns []*Vector, i int) []byte {
 		case v.Class == Decimals:
 			dst = v.D[i].appendKey(dst)
 		case v.Type.Kind == types.Duration:
-			days, nanos := lengthOf(v.S[i])
+			days, nanos := lengthOf(v.Type, v.S[i])
 			dst = binary.AppendVarint(binary.AppendVarint(append(dst, 1), days), nanos)
 		case v.Type.Kind == types.JSON:
 			dst = treeAt(v, i).AppendKey(append(dst, 1))

@@ -1,0 +1,91 @@
+package pgwire
+
+import (
+	"errors"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgproto3"
+
+	"github.com/nodedb/nodedb/query/datetime"
+	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sqlstate"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// The binary formats of times, big-endian. The largest and the smallest date or timestamp are infinite.
+//
+//	date        | days since 2000-01-01 i32 |
+//	time        | microseconds since midnight i64 |
+//	timestamps  | microseconds since 2000-01-01 i64 |
+//	interval    | microseconds i64 | days i32 | months i32 |
+const epochDays = datetime.Epoch2000 / datetime.Day
+
+// encodeTime encodes a value that is not NULL, of a type for which operators.IsTime holds.
+func encodeTime(v *operators.Vector, i int, format int16, zone *time.Location) (b []byte, err error) {
+	defer operators.Catch(&err)
+	switch kind := v.Type.Kind; {
+	case kind == types.Time && format == pgproto3.TextFormat: // clients read at most six digits
+		return datetime.AppendClock(nil, v.I[i]/1000), nil
+	case format == pgproto3.TextFormat:
+		return v.AppendTime(make([]byte, 0, 32), i, zone), nil
+	case kind == types.Time:
+		return types.AppendInt64(nil, v.I[i]/1000), nil
+	case kind == types.Duration:
+		length := v.Interval(i)
+		return types.AppendInt32(types.AppendInt32(types.AppendInt64(nil, length.Micros), int32(length.Days)), int32(length.Months)), nil
+	case kind == types.Date && datetime.IsFiniteDate(v.I[i]):
+		return types.AppendInt32(nil, int32(max(v.I[i]-epochDays, datetime.DateMinusInfinity))), nil
+	case kind == types.Date:
+		return types.AppendInt32(nil, int32(v.I[i])), nil
+	}
+	t := v.Micros(i)
+	if datetime.IsFinite(t) {
+		t -= datetime.Epoch2000
+	}
+	return types.AppendInt64(nil, t), nil
+}
+
+// decodeTime converts a parameter of the type from, for which operators.IsTime holds, to a value of the type to.
+func decodeTime(b []byte, isText bool, from, to *types.Type, zone *time.Location) (value []byte, err error) {
+	defer operators.Catch(&err)
+	if isText {
+		value = operators.ParseTime(from, string(b), zone, time.Now()).Value(0)
+	} else {
+		value = operators.Must(timeFromBinary(b, from))
+	}
+	value, err = operators.CastValueIn(value, from, to, zone)
+	if errors.Is(err, operators.ErrNoCast) {
+		return nil, sqlstate.Errorf(sqlstate.DatatypeMismatch, "a parameter of type %s cannot be converted to %s",
+			operators.TypeName(from), operators.TypeName(to))
+	}
+	return value, err
+}
+
+func timeFromBinary(b []byte, t *types.Type) ([]byte, error) {
+	outOfRange := func() ([]byte, error) {
+		return nil, sqlstate.Errorf(sqlstate.DatetimeFieldOverflow, "a parameter of type %s is out of range", operators.TypeName(t))
+	}
+	switch {
+	case t.Kind == types.Duration && len(b) == 16:
+		v := datetime.Interval{Micros: types.Integer(b[:8]), Days: types.Integer(b[8:12]), Months: types.Integer(b[12:])}
+		return operators.IntervalValue(v), nil
+	case t.Kind == types.Date && len(b) == 4:
+		day, err := datetime.AddDays(types.Integer(b), epochDays)
+		return types.AppendUint32(nil, uint32(day+types.DateCenter)), err
+	case t.Kind == types.Time && len(b) == 8:
+		if clock := types.Integer(b); clock >= 0 && clock < datetime.Day {
+			return types.AppendInt64(nil, clock*1000), nil
+		}
+		return outOfRange()
+	case t.Kind == types.Timestamp && len(b) == 8:
+		at := types.Integer(b)
+		if !datetime.IsFinite(at) {
+			return types.AppendInt64(nil, at), nil
+		}
+		if at += datetime.Epoch2000; datetime.IsFinite(at) && datetime.InRange(at) {
+			return types.AppendInt64(nil, at), nil
+		}
+		return outOfRange()
+	}
+	return nil, sqlstate.Errorf(sqlstate.InvalidBinary, "a binary parameter of type %s cannot have %d bytes", operators.TypeName(t), len(b))
+}

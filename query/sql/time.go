@@ -1,0 +1,296 @@
+package sql
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/datetime"
+	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/query/sqlstate"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// This file binds dates and times: their literals and casts, and the choice between timestamps with and without a zone.
+
+var (
+	instant   = operators.Timestamptz
+	wallClock = operators.Timestamp
+	interval  = operators.Interval
+)
+
+// currentTimes are the functions that return the time at which the statement began, with their types.
+var currentTimes = map[string]*types.Type{
+	"current_timestamp": instant, "statement_timestamp": instant, "transaction_timestamp": instant,
+	"localtimestamp": wallClock, "current_date": types.DateType, "current_time": types.TimeType, "localtime": types.TimeType,
+}
+
+func init() {
+	sqlTypes["timestamptz"], sqlTypes["interval"] = instant, interval
+	sqlTypes["timestamp"], sqlTypes["timestamp without time zone"] = wallClock, wallClock
+	for name := range currentTimes {
+		define(0, 1, (*binder).currentTime, name)
+	}
+	define(1, 1, func(b *binder, _ string, a []*operators.Expr) *operators.Expr { return b.convert(a[0], types.DateType) }, "date")
+	define(4, 4, (*binder).overlaps, "overlaps")
+	defineSet("generate_series", (*binder).timeSeries)
+	for name := range strings.FieldsSeq("years months weeks days hours mins secs") {
+		parameters["make_interval"] = append(parameters["make_interval"], parameter{name, "0"})
+	}
+}
+
+// ColumnType returns the type that a column has in SQL.
+func ColumnType(c *schema.Column) *types.Type {
+	if c.Type.Kind != types.Timestamp {
+		return c.Type
+	}
+	if name, _, _ := c.TypeName(); name == "timestamp without time zone" {
+		return operators.WallColumn
+	}
+	return c.Type
+}
+
+// TypeOf returns the type in SQL of a column of a CQL result from the scan's table.
+func (s *Scan) TypeOf(result plan.ColumnSpec) *types.Type {
+	if c, ok := s.Table.Column(result.Name); ok && c.Type.Equal(result.Type) {
+		return ColumnType(c)
+	}
+	return result.Type
+}
+
+func (b *binder) currentTime(name string, args []*operators.Expr) *operators.Expr {
+	now := operators.Cast(operators.Form(operators.OpNow, timestamp), currentTimes[name])
+	if len(args) == 0 {
+		return now
+	}
+	takes(name, len(args), 0, map[bool]int{true: 1}[name != "current_date"])
+	if now.Type.Kind == types.Time { // rounded as a timestamp, the last moment of a day becomes 00:00
+		return operators.Cast(b.currentTime("localtimestamp", args), now.Type)
+	}
+	return operators.Restrict(now, precisionOf(args[0]), datetime.Fields{})
+}
+
+func precisionOf(e *operators.Expr) int64 {
+	if e.Op != operators.OpValue || e.Value.Class != operators.Ints || e.Value.I[0] < 0 {
+		operators.FailAs(sqlstate.InvalidParameterValue, "the precision of a time must be a number of digits, not %s", e)
+	}
+	return e.Value.I[0]
+}
+
+// timeLiteral reads an untyped literal in the session's zone. A time such as 'today' is read each time the plan runs.
+func (b *binder) timeLiteral(e *operators.Expr, t *types.Type) *operators.Expr {
+	s := e.Value.S[0]
+	v := operators.ParseTime(t, s, b.zone(), time.Time{})
+	if datetime.IsRelative(s) {
+		return operators.Cast(constant(text, s), t)
+	}
+	return &operators.Expr{Op: operators.OpValue, Type: t, Value: v}
+}
+
+// timeCast binds a cast to a type of time that has a precision or fields. It returns nil for other casts.
+func (b *binder) timeCast(e *syntax.Expr, args []*operators.Expr) *operators.Expr {
+	t := sqlTypes[e.Text]
+	if e.Text == "time" || e.Text == "timetz" {
+		t = types.TimeType
+	}
+	if t == nil || !operators.IsTime(t) || len(args) == 1 && len(e.Path) == 0 {
+		return nil
+	}
+	x, digits := args[0], int64(6)
+	if len(args) > 1 {
+		digits = precisionOf(args[1])
+	}
+	var fields datetime.Fields
+	if len(e.Path) > 0 {
+		fields.First, fields.Last = operators.Must(datetime.UnitOf(e.Path[0])), operators.Must(datetime.UnitOf(e.Path[len(e.Path)-1]))
+		if b.isLiteral(x) {
+			x = operators.Constant(t, operators.IntervalValue(operators.Must(datetime.ParseInterval(x.Value.S[0], fields))))
+		}
+	}
+	return operators.Restrict(b.convert(x, t), digits, fields)
+}
+
+// isLiteral reports a string in quotes that has no type yet.
+func (b *binder) isLiteral(e *operators.Expr) bool {
+	return b.loose[e] && e.Op == operators.OpValue && !e.Value.Null[0]
+}
+
+// timeCall prepares the call of a function or an operator on times. It may convert the arguments in place. It returns
+// nil unless it has bound the whole call.
+func (b *binder) timeCall(name string, args []*operators.Expr) *operators.Expr {
+	switch name {
+	case "=", "<>", "<", "<=", ">", ">=", "IN", "SAME", "nullif":
+		return b.compareTimes(name, args)
+	case "+", "-":
+		if len(args) == 2 {
+			b.typeTimeOperand(name, args)
+		}
+	case "age":
+		if len(args) == 1 {
+			return b.function(name, b.function("current_date"), args[0])
+		}
+		b.preferInstants(args)
+	case "to_char":
+		b.preferInstants(args[:min(1, len(args))])
+	case "date_trunc", "timezone", "extract", "date_part":
+		if len(args) > 1 && (name == "date_trunc" || name == "timezone" || b.loose[args[1]]) {
+			b.preferInstants(args[1:2])
+		}
+	case "date_bin", "date_diff", "time_bucket":
+		if len(args) > 1 && (name != "time_bucket" || b.loose[args[1]]) {
+			b.preferInstants(args[1:])
+		}
+	case "year", "quarter", "month", "week", "day", "hour", "minute", "second":
+		if len(args) == 1 && b.loose[args[0]] {
+			b.preferInstants(args)
+		}
+	}
+	return nil
+}
+
+// preferInstants makes dates and untyped values timestamps with time zone, unless they are beside one without.
+func (b *binder) preferInstants(args []*operators.Expr) {
+	if slices.ContainsFunc(args, func(e *operators.Expr) bool { return operators.IsWallClock(e.Type) }) {
+		return
+	}
+	for i, e := range args {
+		if b.loose[e] || e.Type.Kind == types.Date {
+			args[i] = b.convert(e, instant)
+		}
+	}
+}
+
+// typeTimeOperand gives a type to an untyped value that is added to a time or subtracted from one, or the reverse.
+func (b *binder) typeTimeOperand(op string, args []*operators.Expr) {
+	open := slices.IndexFunc(args, func(e *operators.Expr) bool { return b.loose[e] })
+	if open < 0 || !operators.IsTime(args[1-open].Type) {
+		return
+	}
+	e, other, t := args[open], args[1-open].Type, interval
+	literal := ""
+	if b.isLiteral(e) {
+		literal = e.Value.S[0]
+	}
+	_, notInterval := datetime.ParseInterval(literal, datetime.Fields{})
+	_, notInteger := strconv.Atoi(literal)
+	switch {
+	case other.Kind == types.Duration:
+		if open == 0 && notInterval != nil {
+			t = instant
+		}
+	case op == "-" && other.Equal(timestamp):
+		t = instant
+	case op == "-" && operators.IsWallClock(other):
+		t = wallClock
+	case op == "-":
+		t = other
+	case other.Kind == types.Date && (literal == "" || notInteger == nil):
+		t = bigint
+	}
+	args[open] = b.convert(e, t)
+}
+
+// compareTimes compares a column of timestamps or dates with values that are fixed and may be finer. It rounds those
+// values and leaves the column as it is, so that the comparison can still select a range of keys or skip blocks.
+func (b *binder) compareTimes(op string, args []*operators.Expr) *operators.Expr {
+	if len(args) == 2 && args[0].Fixed() && !args[1].Fixed() && op != "IN" && op != "nullif" {
+		if op == "<>" || op == "SAME" {
+			return b.compareTimes(op, []*operators.Expr{args[1], args[0]})
+		}
+		return b.compareTimes(mirrored[op], []*operators.Expr{args[1], args[0]})
+	}
+	fine := b.finerType(args)
+	if fine == nil {
+		return nil
+	}
+	column, exact := args[0], true
+	floors, ceilings := []*operators.Expr{column}, []*operators.Expr{column}
+	for i := 1; i < len(args); i++ {
+		args[i] = b.convert(args[i], fine)
+		floor, ceiling := operators.Bracket(args[i], column.Type)
+		if e := args[i]; e.Op == operators.OpValue && column.Type.Kind == types.Timestamp && e.Value.I[0]%1000 == 0 {
+			floor = operators.Constant(column.Type, e.Value.Stored().Value(0))
+			ceiling = floor
+		}
+		floors, ceilings, exact = append(floors, floor), append(ceilings, ceiling), exact && floor == ceiling
+	}
+	switch {
+	case op == "nullif":
+		return b.function("CASE", b.function("=", args...), operators.Constant(column.Type, nil), column)
+	case exact || op == "<=" || op == ">":
+		return b.function(op, floors...)
+	case op == "<" || op == ">=":
+		return b.function(op, ceilings...)
+	case op == "<>":
+		return b.function("OR", b.function(op, floors...), b.function(op, ceilings...))
+	case op == "IN":
+		return b.function("AND", b.function(op, floors...), b.ofOneType(op, args))
+	}
+	return b.function("AND", b.function(op, floors...), b.function(op, ceilings...))
+}
+
+// finerType returns the type of the values that compareTimes has to round, or nil if the comparison is another one.
+func (b *binder) finerType(args []*operators.Expr) *types.Type {
+	if len(args) < 2 || b.loose[args[0]] {
+		return nil
+	}
+	column, fine, needed := args[0].Type, wallClock, false
+	if column.Equal(timestamp) {
+		fine = instant
+	} else if column.Kind != types.Date && !column.Equal(operators.WallColumn) {
+		return nil
+	}
+	for _, e := range args[1:] {
+		if !e.Fixed() || !b.fits(e, fine) {
+			return nil
+		}
+		if b.loose[e] {
+			needed = needed || column.Kind != types.Date
+		} else {
+			needed = needed || !operators.Widens(e.Type, column)
+		}
+	}
+	if !needed {
+		return nil
+	}
+	return fine
+}
+
+func (b *binder) overlaps(name string, args []*operators.Expr) *operators.Expr {
+	for _, end := range []int{1, 3} {
+		if args[end].Type.Kind == types.Duration {
+			b.preferInstants(args[end-1 : end])
+			args[end] = b.function("+", args[end-1], args[end])
+		}
+	}
+	if !slices.ContainsFunc(args, func(e *operators.Expr) bool { return e.Type.Kind == types.Time }) {
+		b.preferInstants(args)
+	}
+	var signatures [][]*types.Type
+	for _, t := range []*types.Type{wallClock, instant, types.TimeType} {
+		signatures = append(signatures, []*types.Type{t, t, t, t})
+	}
+	b.overload(name, signatures, args)
+	return operators.Overlaps(args...)
+}
+
+func (b *binder) timeSeries(args []*operators.Expr) *operators.Generator {
+	if len(args) != 3 || !slices.ContainsFunc(args, func(e *operators.Expr) bool { return operators.IsTime(e.Type) }) {
+		return nil
+	}
+	b.preferInstants(args[:2])
+	b.overload("generate_series", [][]*types.Type{{wallClock, wallClock, interval}, {instant, instant, interval}}, args)
+	return operators.TimeSeries(args[0], args[1], args[2])
+}
+
+// foldFor returns the aggregate that computes name for some arguments.
+func foldFor(name string, args []*operators.Expr) string {
+	if other, ok := operators.IntervalFolds[name]; ok && len(args) > 0 && operators.Widens(args[0].Type, interval) {
+		return other
+	}
+	return name
+}
