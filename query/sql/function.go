@@ -59,7 +59,7 @@ func (b *binder) function(name string, args ...*operators.Expr) *operators.Expr 
 	for _, a := range args {
 		b.charge(termBytes * a.Terms())
 	}
-	return b.reported(name, args, func(args []*operators.Expr) *operators.Expr { return b.resolve(name, args) })
+	return b.reported(name, args)
 }
 
 // resolve chooses the form or overload of a name. It changes args.
@@ -96,7 +96,7 @@ func (b *binder) logic(op string, args []*operators.Expr) *operators.Expr {
 
 func (b *binder) ofOneType(op string, args []*operators.Expr) *operators.Expr {
 	convert := b.comparable
-	if choosing[op] || op == "IN" && len(args) > 2 {
+	if choosing[op] || op == "IN" && len(args) > 2 && args[0].Type.Kind == types.Float { // a list takes its own common type
 		convert = b.alike
 	}
 	switch args = convert(args...); op {

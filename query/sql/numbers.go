@@ -94,6 +94,7 @@ func (b *binder) exactMatches(signature []*types.Type, args []*operators.Expr) (
 // comparable converts the operands of a comparison to one type.
 func (b *binder) comparable(args ...*operators.Expr) []*operators.Expr {
 	isOther := func(e *operators.Expr) bool { return !b.loose[e] && e.Type.Kind != types.Float }
+	b.typeParameters(args, false)
 	t := b.common(args...)
 	wide := t
 	if t.Equal(operators.Bpchar) {

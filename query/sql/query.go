@@ -50,7 +50,7 @@ func (b *binder) define(f *syntax.From, recursive bool, with []*definition) *def
 }
 
 func (b *binder) recursion(f *syntax.From, with []*definition) relation {
-	first := b.query(f.Query.Left, &scope{with: with})
+	first := b.report(b.query(f.Query.Left, &scope{with: with}))
 	for _, c := range first.exprs() {
 		delete(b.loose, c) // later rounds put values there
 	}
@@ -60,6 +60,7 @@ func (b *binder) recursion(f *syntax.From, with []*definition) relation {
 	if !self.read {
 		return b.combine(f.Query, first, next)
 	}
+	next = b.report(next)
 	sameWidth(first, next)
 	for i, c := range first.fields {
 		if t := b.common(c.Expr, next.fields[i].Expr); operators.ClassOf(t) != operators.ClassOf(c.Type) {

@@ -55,18 +55,20 @@ func (b *binder) widened(name string, args []*operators.Expr) {
 	}
 }
 
-// reported binds a function as the session's port reports it.
-func (b *binder) reported(name string, args []*operators.Expr, bind func([]*operators.Expr) *operators.Expr) *operators.Expr {
-	if b.onPostgresPort() {
-		return bind(slices.Clone(args))
+// reported binds a function, and notes what the other ports report for it.
+func (b *binder) reported(name string, args []*operators.Expr) *operators.Expr {
+	given := slices.Clone(args)
+	if !b.onPostgresPort() {
+		if rounding[name] && len(args) == 1 && operators.Widens(args[0].Type, bigint) {
+			return b.convert(args[0], bigint)
+		}
+		if arithmetic[name] || name == "power" {
+			b.typeParameters(given, name == "/" || name == "power")
+		}
+		b.widened(name, given)
 	}
-	if rounding[name] && len(args) == 1 && operators.Widens(args[0].Type, bigint) {
-		return b.convert(args[0], bigint)
-	}
-	wide := slices.Clone(args)
-	b.widened(name, wide)
-	e := bind(wide)
-	if counting[name] && e.Type.Kind == types.Int {
+	e := b.resolve(name, given)
+	if !b.onPostgresPort() && counting[name] && e.Type.Kind == types.Int {
 		return b.convert(e, bigint)
 	}
 	if t := b.typeToReport(name, e.Type, args); t != nil && !t.Equal(reportedType(e)) {
@@ -75,9 +77,41 @@ func (b *binder) reported(name string, args []*operators.Expr, bind func([]*oper
 	return e
 }
 
+// typeParameters gives the bind parameters among some operands the type that the port reports for the others. Beside
+// the decimals of an inexact operation, that is a double.
+func (b *binder) typeParameters(operands []*operators.Expr, isInexact bool) {
+	isParameter := func(e *operators.Expr) bool { return e.Op == operators.OpParam && b.loose[e] }
+	if b.onPostgresPort() || !slices.ContainsFunc(operands, isParameter) {
+		return
+	}
+	typed := slices.DeleteFunc(slices.Clone(operands), func(e *operators.Expr) bool { return b.loose[e] })
+	var t *types.Type
+	if slices.ContainsFunc(typed, func(e *operators.Expr) bool { return e.Reported != nil }) {
+		t = b.widestReported(typed...)
+	} else if isInexact && slices.ContainsFunc(typed, func(e *operators.Expr) bool { return e.Type.Equal(decimal) }) {
+		t = double
+	}
+	for _, e := range operands {
+		if t != nil && isParameter(e) {
+			b.convert(e, t)
+		}
+	}
+}
+
+// asWholeNumbers converts the arguments that are reported as bigints, in place, and reports whether there were any.
+// It lets a function of integers take a sum, or a part of a date.
+func (b *binder) asWholeNumbers(args []*operators.Expr) (found bool) {
+	for i, e := range args {
+		if e.Reported == bigint && !e.Type.Equal(bigint) {
+			args[i], found = b.convert(e, bigint), true
+		}
+	}
+	return found
+}
+
 // typeToReport returns what the other ports report for a function whose result has type t. nil means t.
 func (b *binder) typeToReport(name string, t *types.Type, args []*operators.Expr) *types.Type {
-	if b.onPostgresPort() || !t.Equal(decimal) && !t.Equal(double) || len(args) == 0 {
+	if !t.Equal(decimal) && !t.Equal(double) || len(args) == 0 {
 		return nil
 	}
 	first := args[0]

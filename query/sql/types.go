@@ -111,6 +111,7 @@ func (b *binder) common(list ...*operators.Expr) (t *types.Type) {
 
 // alike converts all to their common type.
 func (b *binder) alike(list ...*operators.Expr) (out []*operators.Expr) {
+	b.typeParameters(list, false)
 	t := b.common(list...)
 	for _, e := range list {
 		out = append(out, b.convert(e, t))
@@ -132,6 +133,9 @@ func (b *binder) overload(name string, signatures [][]*types.Type, args []*opera
 			args[i] = b.convert(args[i], cmp.Or(t, args[i].Type))
 		}
 		return best
+	}
+	if b.asWholeNumbers(args) {
+		return b.overload(name, signatures, args)
 	}
 	var known []string
 	for _, signature := range signatures {

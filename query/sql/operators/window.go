@@ -173,7 +173,8 @@ func (f *frames) row(i, g int) {
 
 func (f *frames) positive(arg, i int) int {
 	if f.args[arg].I[i] < 1 {
-		Failf("the argument of %s must be greater than zero", f.Call.Name)
+		state := map[string]string{"ntile": "22014", "nth_value": "22016"}[f.Call.Name]
+		FailAs(state, "the argument of %s must be greater than zero", f.Call.Name)
 	}
 	return int(min(f.args[arg].I[i], unlimited))
 }
