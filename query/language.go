@@ -66,6 +66,9 @@ func (e *Engine) planIn(m *budget.Meter, in *settings.Session, language Language
 		if slices.Contains(syntax.Words(text, 1), "select") {
 			return metered(m, text, func() (*plan.Plan, error) { return e.planSelect(m, in, text, keyspace, nil) })
 		}
+		if syntax.IsWrite(text) {
+			return metered(m, text, writePlanner{Engine: e, m: m, in: in, text: text, keyspace: keyspace}.plan)
+		}
 	}
 	p, err := e.planDDL(m, in, language == LanguageSQL, text, keyspace, func() (*plan.Plan, error) {
 		return e.plan(m, in, text, keyspace)

@@ -31,6 +31,9 @@ func (e *Engine) plan(m *budget.Meter, in *settings.Session, text, keyspace stri
 }
 
 func (e *Engine) runSQL(ctx context.Context, s *Session, planned *plan.Plan, body *sql.Statement, p *Params) (res *Result, err error) {
+	if body.Copy != nil && body.Copy.Insert != nil {
+		return e.copyIn(ctx, s, planned, p)
+	}
 	if body.Steps == nil {
 		return e.sql.Run(ctx, planned, p)
 	}
@@ -48,7 +51,7 @@ func (e *Engine) runSQL(ctx context.Context, s *Session, planned *plan.Plan, bod
 // PlanSQL plans a statement for the PostgreSQL protocol, whose connections keep their own plans. The session's language
 // decides which engine answers a SELECT. The bind parameters $1, $2 are named p1, p2.
 func (e *Engine) PlanSQL(ctx context.Context, s *Session, text string, hints []*types.Type) (*plan.Plan, error) {
-	if s.Language == LanguageAuto && slices.Contains(syntax.Words(text, 1), "select") {
+	if s.Language == LanguageAuto && (slices.Contains(syntax.Words(text, 1), "select") || syntax.IsWrite(text)) {
 		p, err := e.planAlone(ctx, s.Settings, LanguageAuto, syntax.NameMarkers(text), s.Keyspace)
 		if err != nil {
 			if e.audited(s) {
@@ -81,6 +84,9 @@ func (e *Engine) planSQL(ctx context.Context, in *settings.Session, text, keyspa
 func (e *Engine) planEither(m *budget.Meter, in *settings.Session, text, keyspace string, hints []*types.Type) (*plan.Plan, error) {
 	if slices.Contains(syntax.Words(text, 1), "select") {
 		return e.planSelect(m, in, text, keyspace, hints)
+	}
+	if syntax.IsWrite(text) || slices.Contains(syntax.Words(text, 1), "copy") {
+		return writePlanner{Engine: e, m: m, in: in, text: text, keyspace: keyspace, hints: hints, preferSQL: true}.plan()
 	}
 	parsed, bad := syntax.Parse(text)
 	switch {
@@ -115,6 +121,6 @@ func (e *Engine) personalize(ctx context.Context, s *Session, p *plan.Plan) (*pl
 
 // Run runs a plan of PlanSQL.
 func (e *Engine) Run(ctx context.Context, s *Session, planned *plan.Plan, p *Params) (*Result, error) {
-	p.SQLValues = true
+	p.SQLValues, p.CountRows = true, s.Language == LanguageSQL
 	return e.run(ctx, s, planned, p)
 }

@@ -26,6 +26,9 @@ func (e *Engine) runWatched(ctx context.Context, s *Session, planned *plan.Plan,
 	begun := time.Now()
 	res, err := e.runAllowed(ctx, s, planned, p)
 	e.activity.Took(keyspaceIn(planned), planned.Text, time.Since(begun))
+	if exec.ReportsRows(err) || err == nil && res.PageState == nil && exec.AgainOf(planned) != exec.AgainReads {
+		return res, err // the client has to know what was written
+	}
 	if errors.Is(context.Cause(ctx), activity.ErrCancelled) { // also with a page in hand, or the client would ask for the next
 		return nil, wire.Errorf(wire.CodeInvalid, "%v", activity.ErrCancelled) // a code that no driver tries again
 	}

@@ -33,6 +33,9 @@ func messageOf(err error) string {
 // Instead plans as SQL what CQL has refused, where that is for want of SQL. Any other refusal is given back, so also that a SELECT needs ALLOW FILTERING.
 func Instead(refusal error, text string, s *plan.Schema, keyspace string) (*plan.Plan, error) {
 	parsed, bad := syntax.Parse(text)
+	if bad == nil && parsed.NeedsSQLSession() {
+		return nil, refusal
+	}
 	mark := s.Memory.Used()
 	asCQL, err := cql.ParseLimited(text, cql.Limits{Memory: s.Memory})
 	if e, ok := errors.AsType[*cql.Error](err); ok {

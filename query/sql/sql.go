@@ -5,7 +5,6 @@ package sql
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -32,11 +31,12 @@ type Statement struct {
 	Joins            []*Join
 	Hints            []*types.Type
 	Explain, Analyze bool
-	Groups           bool       // it has GROUP BY
-	Insert           *plan.Plan // takes each row; nil: they are the result
-	Steps            []string   // of CREATE TABLE … AS: the statements to run in its place
-	Views            []string   // the definitions of those that it reads
-	Personal         bool       // it depends on more of its session than settings.Session.Shared
+	Groups           bool   // it has GROUP BY
+	Write            *Write // of INSERT, UPDATE and DELETE; it is in Root
+	Copy             *Copy
+	Steps            []string // of CREATE TABLE … AS: the statements to run in its place
+	Views            []string // the definitions of those that it reads
+	Personal         bool     // it depends on more of its session than settings.Session.Shared
 
 	columns []*operators.Expr // all, by their numbers
 }
@@ -56,7 +56,9 @@ func (s *Statement) TypesOf(columns operators.Set) (list []*types.Type) {
 }
 
 // Writes implements plan.SQL.
-func (s *Statement) Writes() bool { return s.Insert != nil || s.Steps != nil }
+func (s *Statement) Writes() bool {
+	return s.Write != nil || s.Steps != nil || s.Copy != nil && s.Copy.Insert != nil
+}
 
 // binder is one Prepare under way.
 type binder struct {
@@ -112,12 +114,20 @@ func (b *binder) statement(st *syntax.Statement) (err error) {
 		}
 		b.markers = append(b.markers, m)
 	}
-	r := b.query(st.Query, &scope{})
+	var r relation
+	switch {
+	case st.Write != nil:
+		r = b.write(st.Write)
+	case st.Copy != nil:
+		r = b.copy(st)
+	default:
+		r = b.query(st.Query, &scope{})
+	}
 	switch {
 	case st.Key != "":
 		b.create(st, b.report(r))
-	case st.Into != nil:
-		r = b.insert(st.Into, r)
+	case b.Write != nil && !b.Write.Returns:
+		b.plan.Columns = []plan.ColumnSpec{b.spec("rows", bigint)}
 	case st.Explain:
 		b.plan.Columns = []plan.ColumnSpec{b.spec("plan", text)}
 	default:
@@ -186,28 +196,6 @@ func quote(path ...string) string {
 		}
 	}
 	return strings.Join(list, ".")
-}
-
-// insert fills the named columns, or those that are called as the query's are: a table's columns have no order that its maker chose.
-func (b *binder) insert(into *syntax.From, r relation) relation {
-	if b.at = into.At; into.Columns != nil && len(into.Columns) != len(r.fields) {
-		operators.Failf("INSERT has %d target columns, but its query returns %d", len(into.Columns), len(r.fields))
-	}
-	var names []string
-	for _, f := range r.named(into).fields {
-		names = append(names, quote(f.name))
-	}
-	b.plan.Kind = "INSERT"
-	b.Insert = b.use("INSERT INTO %s (%s) VALUES (?%s)", quote(into.Keyspace, into.Name), strings.Join(names, ", "), strings.Repeat(", ?", len(names)-1))
-	r.fields = slices.Clone(r.fields)
-	for i, m := range b.Insert.Markers {
-		r.fields[i].Expr = b.convert(r.fields[i].Expr, m.Type)
-	}
-	r = b.project(r)
-	// All rows are known before the first is written: none is read again, and a query that fails writes nothing.
-	r.node = &operators.Shared{Input: b.push(r.node, nil), Columns: operators.ColumnsOf(r.exprs()...)}
-	b.plan.Columns = []plan.ColumnSpec{b.spec("rows", bigint)}
-	return r
 }
 
 func (b *binder) create(st *syntax.Statement, r relation) {

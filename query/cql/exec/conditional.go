@@ -158,31 +158,35 @@ func beside(x, y *plan.Conditions) error {
 
 // run plays the rounds and gives the result.
 func (c *conditional) run() (*Result, error) {
+	if err := c.play(c.decide); err != nil {
+		return nil, err
+	}
+	return c.result()
+}
+
+// play has the coordinator play the rounds.
+func (c *conditional) play(decide func(page []byte, stamp int64) (*row.Mutation, error)) error {
 	p := c.r.params
 	if err := checkCommitLevel(p.Level); err != nil {
-		return nil, err
+		return err
 	}
 	serial := p.Serial
 	if serial == consistency.Any { // nobody said
 		serial = consistency.Serial
 	}
 	if !serial.IsSerial() {
-		return nil, invalid("Invalid consistency for conditional update. Must be one of SERIAL or LOCAL_SERIAL")
+		return invalid("Invalid consistency for conditional update. Must be one of SERIAL or LOCAL_SERIAL")
 	}
 	if err := c.r.guardWriteLevel(); err != nil {
-		return nil, err
+		return err
 	}
 	cluster, ok := c.r.x.cluster.(conditioner)
 	if !ok {
-		return nil, wire.Errorf(wire.CodeServer, "this node cannot run lightweight transactions")
+		return wire.Errorf(wire.CodeServer, "this node cannot run lightweight transactions")
 	}
-	err := cluster.Conditional(c.r.ctx, &coordinator.ConditionalRequest{
-		Serial: serial, Level: p.Level, Table: c.table, Spec: c.spec(), Trace: c.r.trace, Decide: c.decide,
+	return cluster.Conditional(c.r.ctx, &coordinator.ConditionalRequest{
+		Serial: serial, Level: p.Level, Table: c.table, Spec: c.spec(), Trace: c.r.trace, Decide: decide,
 	})
-	if err != nil {
-		return nil, err
-	}
-	return c.result()
 }
 
 func checkCommitLevel(l consistency.Level) error {
@@ -260,6 +264,8 @@ func (c *conditional) decide(page []byte, stamp int64) (_ *row.Mutation, failed 
 	return &writes[0].Mutation, nil
 }
 
+var errRowsTooLarge = invalid("The rows that the IF conditions reference are too large to be read at once")
+
 // take keeps what a round found.
 func (c *conditional) take(page []byte) error {
 	c.before, c.order = before{rows: map[string]row.View{}}, nil
@@ -268,7 +274,7 @@ func (c *conditional) take(page []byte) error {
 		return err
 	}
 	if stop != nil && len(c.items) > 0 && c.spec().RowLimit == 0 {
-		return invalid("The rows that the IF conditions reference are too large to be read at once")
+		return errRowsTooLarge
 	}
 	asked := c.spec().Slices
 	for key, v := range c.before.rows {

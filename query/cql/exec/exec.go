@@ -69,6 +69,11 @@ type Params struct {
 
 	Operation metrics.Operation // set by the engine, for the protocol server's metrics
 
+	// CountRows has an UPDATE or DELETE without IF return the number of its rows: see sendCounted.
+	CountRows bool
+	// Rows returns the values of the next row of COPY FROM, or io.EOF.
+	Rows func() ([][]byte, error)
+
 	FutureTimestamps bool // the client asks to write beyond MaxAhead: see keepsFuture
 	SQLValues        bool // parameters and results have SQL-only types, not their stored ones: see operators.SQLType
 }

@@ -29,6 +29,9 @@ func (r *request) write(w *plan.Write) (*Result, error) {
 	if req.Writes, err = r.mutations(nil, w, r.timestamp()); err != nil {
 		return nil, err
 	}
+	if r.params.CountRows && r.plan.Kind != "INSERT" {
+		return r.sendCounted(w, req)
+	}
 	if err := r.send(req); err != nil {
 		return nil, err
 	}

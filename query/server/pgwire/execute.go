@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/settings"
 	"github.com/nodedb/nodedb/query/sql"
@@ -74,6 +75,9 @@ func (c *conn) start(ctx context.Context, p *portal) error {
 func (c *conn) runPage(ctx context.Context, p *plan.Plan, params *query.Params) (*query.Result, error) {
 	c.backend.lend(c.settings)
 	res, err := c.server.Engine.Run(settings.WithBackend(ctx, c.backend), &c.session, p, params)
+	if exec.ReportsRows(err) { // also after a cancellation, the client has to know what was written
+		return nil, err
+	}
 	if err != nil {
 		return nil, interrupted(ctx, err)
 	}
@@ -90,6 +94,9 @@ func (c *conn) runPage(ctx context.Context, p *plan.Plan, params *query.Params) 
 func (c *conn) runWithoutRows(ctx context.Context, p *portal) (string, error) {
 	if err := c.start(ctx, p); err != nil {
 		return "", err
+	}
+	if isCopy(p.plan) {
+		return c.copy(ctx, p)
 	}
 	p.params.PageSize = operators.BatchRows
 	res, err := c.runPage(ctx, p.plan, &p.params)

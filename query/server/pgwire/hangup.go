@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"sync"
 	"time"
 )
 
@@ -22,7 +23,8 @@ var errClientGone = errorf("08006", "the statement was cancelled because the cli
 // so it reads ahead, and keeps the bytes for later calls of Read.
 type watchedSocket struct {
 	net.Conn
-	ahead bytes.Buffer
+	ahead   bytes.Buffer
+	unwatch func() // the stop of the last watch; it may be called twice
 }
 
 func (s *watchedSocket) Read(p []byte) (int, error) {
@@ -42,12 +44,13 @@ func (s *watchedSocket) watch(gone func(error)) (stop func()) {
 			gone(errClientGone)
 		}
 	})
-	return func() {
+	s.unwatch = sync.OnceFunc(func() {
 		if timer.Stop() {
 			return
 		}
 		_ = s.SetReadDeadline(time.Now()) // fails only on a closed socket, whose read has ended too
 		<-done
 		_ = s.SetReadDeadline(time.Time{})
-	}
+	})
+	return s.unwatch
 }

@@ -42,17 +42,10 @@ func withHint(err error, statement string) error {
 func hintFor(words []string) string {
 	begins := func(first ...string) bool { return len(words) >= len(first) && slices.Equal(words[:len(first)], first) }
 	switch {
-	case begins("copy"):
-		return "COPY is not supported. Use the commands nodedb load and nodedb unload."
 	case begins("create", "type") && slices.Contains(words, "as"):
 		return "There are no enum types: use text. A composite type is CREATE TYPE name (field type, …), without AS."
 	case begins("create", "materialized", "view"):
 		return "A materialized view is CQL's: one table under another primary key. To store a query's result, use CREATE TABLE … AS."
-	case begins("insert") && slices.Contains(words, "values"):
-		return "INSERT lists its columns and writes one row: INSERT INTO t (a, b) VALUES (1, 2). " +
-			"It overwrites a row with the same primary key. There is no ON CONFLICT or RETURNING."
-	case (begins("update") || begins("delete")) && !slices.Contains(words, "where"):
-		return "UPDATE and DELETE require a WHERE clause with the primary key. TRUNCATE deletes all rows."
 	}
 	return ""
 }

@@ -11,13 +11,10 @@ import (
 func TestPostgreSQLHabitsGetAHint(t *testing.T) {
 	c := open(t)
 	for statement, want := range map[string]string{
-		"COPY t FROM STDIN":                              "nodedb load",
-		"CREATE TYPE mood AS ENUM ('ok')":                "no enum types",
-		"INSERT INTO t VALUES (1, 'a')":                  "lists its columns",
-		"INSERT INTO t (k, v) VALUES (1, 'a'), (2, 'b')": "one row",
-		"DELETE FROM t":                                  "WHERE",
-		"INSERT INTO missing (k, v) VALUES (1, 'a')":     "",
-		"SELECT FROM WHERE":                              "",
+		"COPY t FROM '/etc/rows.csv'":                "nodedb load",
+		"CREATE TYPE mood AS ENUM ('ok')":            "no enum types",
+		"INSERT INTO missing (k, v) VALUES (1, 'a')": "",
+		"SELECT FROM WHERE":                          "",
 	} {
 		_, err := c.Exec(t.Context(), statement)
 		got, ok := errors.AsType[*pgconn.PgError](err)
@@ -27,5 +24,4 @@ func TestPostgreSQLHabitsGetAHint(t *testing.T) {
 			t.Errorf("%s: got the hint %q, want %q", statement, got.Hint, want)
 		}
 	}
-	says(t, c, "COPY t FROM STDIN", "42601")
 }

@@ -118,11 +118,9 @@ func (c *conn) plan(ctx context.Context, st *statement) (err error) {
 	if st.plan, err = c.server.Engine.PlanSQL(ctx, &session, text, hints); err != nil {
 		return interrupted(ctx, withHint(err, text))
 	}
-	switch body := st.plan.Body.(type) {
+	switch st.plan.Body.(type) {
 	case plan.SQL:
-		if !body.Writes() {
-			st.columns = st.plan.Columns
-		}
+		st.columns = sqlColumns(st.plan)
 	case *plan.Select, *plan.Describe:
 		st.columns = st.plan.Columns
 	case *plan.Access:

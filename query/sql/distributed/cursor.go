@@ -54,6 +54,9 @@ type cursor struct {
 	wishes chan wish
 	memory *budget.Account // of the query, on this node
 	idle   atomic.Int64    // since when it waits for its client, in ns; 0: it works
+
+	ended   chan struct{} // closed when the goroutine has ended
+	failure error         // with which it has
 }
 
 // wish is for a page.
@@ -76,7 +79,7 @@ func (r *Runner) open(q *query) (*cursor, error) {
 	if r.Pool.Used() > r.Pool.Total-r.Pool.Total/4 {
 		r.evict()
 	}
-	c := &cursor{query: q, wishes: make(chan wish), memory: r.Pool.Memory.Open()}
+	c := &cursor{query: q, wishes: make(chan wish), ended: make(chan struct{}), memory: r.Pool.Memory.Open()}
 	_, _ = rand.Read(c.id[:]) // it never fails
 	c.ctx, c.cancel = context.WithCancelCause(budget.With(r.life, c.memory))
 	r.mu.cursors[c.id] = c
@@ -90,6 +93,8 @@ func (r *Runner) open(q *query) (*cursor, error) {
 			err = errGone
 		}
 		c.cancel(err)
+		c.failure = err
+		close(c.ended)
 	})
 	return c, nil
 }
@@ -163,8 +168,8 @@ func (c *cursor) page(ctx context.Context, number uint32, rows int) (*exec.Resul
 	if err != nil {
 		return nil, err
 	}
-	// An INSERT checks before it writes, and once it has written must report so.
-	if err := c.exec.CheckRights(c.rights); err != nil && c.Insert == nil {
+	// A write checks before it writes, and once it has written must report so.
+	if err := c.exec.CheckRights(c.rights); err != nil && (!c.Writes() || number > 0) {
 		c.cancel(err)
 		return nil, err
 	}
@@ -186,9 +191,14 @@ func (c *cursor) ask(ctx context.Context, page uint32, rows int) (*exec.Result, 
 			}
 			return res, nil
 		case <-ctx.Done():
-			c.cancel(context.Cause(ctx))
+			if c.cancel(context.Cause(ctx)); c.Writes() {
+				return c.endOfWrite(w)
+			}
 			return nil, context.Cause(ctx)
 		case <-c.ctx.Done():
+			if c.Writes() {
+				return c.endOfWrite(w)
+			}
 			if len(w.answer) == 0 {
 				return nil, context.Cause(c.ctx)
 			}

@@ -112,7 +112,10 @@ func (r *Runner) begin(ctx context.Context, p *plan.Plan, params *exec.Params) (
 		return nil, err
 	}
 	q := r.newQuery(p, terms{Level: params.Level, Identity: params.Identity, Seconds: seconds, Millis: r.Now().UnixMilli()})
-	q.stamp, q.effects, q.sqlValues = params.Timestamp, params.Effects, params.SQLValues
+	q.sqlValues = params.SQLValues
+	q.params = exec.Params{
+		Level: params.Level, Serial: params.Serial, Timestamp: params.Timestamp, Identity: params.Identity, Effects: params.Effects,
+	}
 	q.backend = settings.BackendOf(ctx)
 	q.rights = r.exec.RightsOf(params.Identity, p)
 	warnings, err := r.exec.GuardReadLevel(params.Level)

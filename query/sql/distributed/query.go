@@ -16,9 +16,6 @@ import (
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// maxWrites is how many rows of an INSERT are under way at a time.
-const maxWrites = 128
-
 // terms are the same for all parts of one run of a statement, on whichever node.
 type terms struct {
 	Values   [][]byte
@@ -34,8 +31,6 @@ type query struct {
 	*sql.Statement
 	plan     *plan.Plan
 	terms    terms
-	stamp    int64 // of an INSERT
-	effects  *exec.Effects
 	rights   exec.Rights      // zero on a node that runs a task for another
 	backend  settings.Backend // nil there too, and outside the PostgreSQL port
 	warnings warnings
@@ -43,6 +38,7 @@ type query struct {
 	failed   sync.Map // of the nodes that didn't answer a task: they get no more
 
 	sqlValues bool // see exec.Params.SQLValues
+	writing
 
 	// Of the goroutine that drives it:
 	reading map[*sql.Scan]*reading
@@ -69,23 +65,23 @@ func (q *query) newRun(ctx context.Context) *operators.Run {
 func (q *query) run(ctx context.Context, give func(columns ...*operators.Vector)) {
 	x, need := q.newRun(ctx), operators.ColumnsOf(q.Columns...)
 	defer x.Close()
-	written := 0
-	if !q.Explain || q.Analyze {
+	rows := func() {
 		for b := range x.Rows(q.Root, need) {
 			var columns []*operators.Vector
 			for _, c := range q.Columns {
 				columns = append(columns, b.Cols[c.Index])
 			}
-			if q.Insert != nil {
-				x.Pace.Wait(func() { q.write(ctx, columns, written) })
-				written += b.N
-			} else if !q.Explain {
+			if !q.Explain {
 				x.Pace.Wait(func() { give(q.forClient(columns)...) })
 			}
 		}
 	}
-	if q.Insert != nil {
-		give(operators.Integer(int64(written)).Value)
+	if w := q.Statement.Write; w != nil {
+		if q.runWrite(ctx, x, rows); !w.Returns {
+			give(operators.Integer(q.affected).Value)
+		}
+	} else if !q.Explain || q.Analyze {
+		rows()
 	}
 	if q.Explain {
 		lines := x.Explain(q.Root, need)
@@ -96,45 +92,5 @@ func (q *query) run(ctx context.Context, give func(columns ...*operators.Vector)
 				fmt.Sprintf("Network: %d bytes of rows sent, %d received", q.sent.Load(), q.received.Load()))
 		}
 		give(&operators.Vector{Type: types.VarcharType, Null: make([]bool, len(lines)), S: lines})
-	}
-}
-
-// write inserts rows. All of a statement have one timestamp.
-func (q *query) write(ctx context.Context, columns []*operators.Vector, before int) {
-	if q.stamp == exec.NoTimestamp {
-		q.stamp = q.exec.Cluster().Timestamp()
-	}
-	until, fail := context.WithCancelCause(ctx)
-	defer fail(nil)
-	if err := q.exec.CheckRights(q.rights); err != nil {
-		fail(err)
-	}
-	var all sync.WaitGroup
-	var next, done atomic.Int64
-	rows := int64(len(columns[0].Null))
-	for range min(maxWrites, rows) {
-		all.Go(func() {
-			err := q.guard(func() {
-				for i := next.Add(1) - 1; i < rows; i = next.Add(1) - 1 {
-					operators.Check(context.Cause(until))
-					p := &exec.Params{Level: q.terms.Level, Timestamp: q.stamp, Identity: q.terms.Identity, Effects: q.effects}
-					for _, v := range columns {
-						p.Values = append(p.Values, v.Value(int(i)))
-					}
-					q.warnings.add(operators.Must(q.exec.Run(ctx, q.Insert, p)).Warnings)
-					done.Add(1)
-				}
-			})
-			if err != nil {
-				fail(err)
-			}
-		})
-	}
-	all.Wait()
-	if err := context.Cause(until); err != nil {
-		e := *wireError(err)
-		e.Message = fmt.Sprintf("%s; %d rows were already written and are "+
-			"not rolled back", sql.Unplaced(e.Message), int64(before)+done.Load())
-		operators.Fail(&e)
 	}
 }

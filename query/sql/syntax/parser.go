@@ -46,6 +46,7 @@ type parser struct {
 	numbered bool // they are $1, $2
 	evident  bool
 	inExists bool     // the next SELECT is that of EXISTS
+	mayBeCQL bool     // the statement may be a faulty one of CQL, whatever words it has
 	stops    []string // words that are no aliases without AS in this statement
 }
 
@@ -67,20 +68,19 @@ func Parse(source string) (s *Statement, err *Error) {
 	switch p.next(); {
 	case p.accept("explain"):
 		s.Explain, s.Analyze = true, p.accept("analyze")
-	case p.accept("insert", "into"):
-		if s.Into = p.tableName(); p.is("(") && !p.isSubquery() {
-			s.Into.Columns = p.names()
-		}
-		if p.evident = false; p.is("values") { // that is CQL's
-			p.expected("SELECT")
-		}
+	case p.is("copy"):
+		s.Copy, s.Query = p.copy()
 	case p.accept("create", "table"):
 		s.Into, s.Key = p.tableName(), p.primaryKey()
 		p.expect("as")
 	case p.is("create", "view"), p.is("create", "or", "replace", "view"), p.is("drop", "view"):
 		s.View = p.view()
 	}
-	if s.View == nil || !s.View.Drop {
+	switch {
+	case s.Copy != nil, s.View != nil && s.View.Drop:
+	case s.View == nil && s.Into == nil && IsWrite(source[p.token.at:]):
+		s.Write = p.write()
+	default:
 		s.Query = p.query()
 	}
 	s.End = p.last
@@ -130,7 +130,7 @@ func (p *parser) primaryKey() string {
 }
 
 func (p *parser) failf(format string, args ...any) {
-	panic(&Error{p.source, p.token.at, fmt.Sprintf(format, args...), p.evident})
+	panic(&Error{p.source, p.token.at, fmt.Sprintf(format, args...), p.evident && !p.mayBeCQL})
 }
 
 func (p *parser) expected(what string) {

@@ -6,7 +6,9 @@ type Statement struct {
 	Query            *Query
 	End              int // of Query
 	Explain, Analyze bool
-	Into             *From    // of INSERT and CREATE TABLE
+	Into             *From  // of CREATE TABLE
+	Write            *Write // of INSERT, UPDATE and DELETE, which have no Query
+	Copy             *Copy
 	Key              string   // of CREATE TABLE: its PRIMARY KEY (…), as written
 	View             *View    // of CREATE VIEW and DROP VIEW, which has no Query
 	Markers          []string // their names; "" of ? and $1

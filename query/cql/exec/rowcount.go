@@ -1,0 +1,91 @@
+package exec
+
+import (
+	"fmt"
+
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// sendCounted sends an UPDATE or DELETE, and returns the number of its rows (Params.CountRows). An UPDATE writes every
+// row that it names. A DELETE reads first, unless the role may not read: the count would tell which rows exist.
+func (r *request) sendCounted(w *plan.Write, req *coordinator.WriteRequest) (*Result, error) {
+	var rows int64
+	for i := range req.Writes {
+		rows += int64(max(1, len(req.Writes[i].Mutation.Rows)))
+	}
+	me, err := r.asker()
+	if err != nil {
+		return nil, err
+	}
+	if w.Remove != plan.RemoveNothing && me.may(schema.MaySelect, schema.TableResource(w.Table.Keyspace, w.Table.Name)) {
+		live, err := r.liveRows(w, req.Writes)
+		switch {
+		case r.ctx.Err() != nil:
+			return nil, r.ctx.Err()
+		case err != nil: // a write may succeed where a read does not
+			r.warnings = append(r.warnings, fmt.Sprintf("The row count is that of the keys, because the rows could not be read: %v", err))
+		default:
+			rows = live
+		}
+	}
+	if err := r.send(req); err != nil {
+		return nil, err
+	}
+	return &Result{
+		Kind: ResultRows, Columns: []plan.ColumnSpec{{Name: "rows", Type: types.BigintType}},
+		Rows: types.AppendElement(nil, types.AppendInt64(nil, rows)), RowCount: 1,
+	}, nil
+}
+
+// liveRows counts the rows that a DELETE's mutations cover.
+func (r *request) liveRows(w *plan.Write, writes []coordinator.Write) (rows int64, err error) {
+	slices, _, err := w.Where.Slices(&r.env)
+	if len(w.Table.Clustering) == 0 {
+		slices = onlyRow
+	}
+	for i := 0; i < len(writes) && err == nil; i++ {
+		m := &writes[i].Mutation
+		var n int64
+		n, err = r.liveRowsIn(w, storage.ReadSpec{Storage: m.Storage, Token: m.Token, Key: m.Key, Slices: slices, Now: r.env.Now})
+		rows += n
+	}
+	return rows, err
+}
+
+func (r *request) liveRowsIn(w *plan.Write, spec storage.ReadSpec) (rows int64, err error) {
+	level := r.params.Level
+	if level == consistency.Any {
+		level = consistency.One
+	}
+	live := func(v row.View) bool { return len(v) > 0 && v.LiveAt(spec.Now) }
+	for static := false; ; {
+		wait := r.x.newWaiter()
+		r.x.cluster.Read(r.ctx, &coordinator.ReadRequest{Level: level, Table: w.Table, Spec: spec, Trace: r.trace}, wait.onRead)
+		page, err := wait.wait()
+		if err != nil {
+			return 0, err
+		}
+		found := before{rows: map[string]row.View{}}
+		if spec.After, err = found.take(w.Table, page); err != nil {
+			return 0, err
+		}
+		for _, v := range found.rows {
+			if live(v) {
+				rows++
+			}
+		}
+		static = static || live(found.static)
+		if spec.After == nil && rows == 0 && static && w.Remove == plan.RemovePartition {
+			return 1, nil // SELECT shows static columns alone as a row
+		}
+		if spec.After == nil || r.ctx.Err() != nil {
+			return rows, r.ctx.Err()
+		}
+	}
+}

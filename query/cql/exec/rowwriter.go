@@ -1,0 +1,249 @@
+package exec
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/budget"
+)
+
+// A RowWriter sends a request when it has requestRows or requestBytes, and has at most maxRequests under way.
+const (
+	requestRows  = 256
+	requestBytes = 256 << 10
+	maxRequests  = 8
+	// maxRefusals is how often a request that an overloaded node refused is sent again. The pauses double, and add up
+	// to about eight seconds.
+	maxRefusals = 13
+)
+
+// Bound is a planned INSERT, UPDATE or DELETE of one row, with the values of its bind parameters.
+type Bound struct {
+	Plan   *plan.Plan
+	Values [][]byte
+}
+
+// RowWriter writes the rows of one SQL statement or COPY, and counts them. Every such row passes through Write, which
+// does not read, or through Change, which does. So this is where a transaction would buffer its writes, and where
+// Write would refuse a duplicate key.
+//
+// Invariants:
+//  1. A request that was sent is awaited, even if the statement is cancelled. Only a timeout leaves a row's fate unknown.
+//  2. A request is sent again only if it was refused before anything was written.
+//
+// Change and Default are safe for concurrent use. The other methods belong to one goroutine, which must call Close.
+type RowWriter struct {
+	// Ordered gives each row of Write a later timestamp than the row before, so that the last of several rows with one
+	// key wins. Otherwise, or if the client chose the timestamp, all rows have the same.
+	Ordered bool
+
+	x       *Executor
+	ctx     context.Context
+	params  Params
+	warn    func([]string)
+	builder request // of the mutations of Check and Write
+
+	pending []coordinator.Write
+	rows    int // in pending
+	bytes   int
+	slots   chan struct{}
+	sending sync.WaitGroup
+	failure atomic.Pointer[error] // the first of any request
+
+	alone            sync.RWMutex // see Change
+	changed          atomic.Bool  // Change has written something, or may have
+	written, unknown atomic.Int64
+}
+
+// NewRowWriter returns a writer with the consistency levels, timestamp and identity of params. warn receives the
+// warnings of guardrails, from any goroutine.
+func (x *Executor) NewRowWriter(ctx context.Context, params *Params, warn func([]string)) *RowWriter {
+	w := &RowWriter{x: x, ctx: ctx, warn: warn, slots: make(chan struct{}, maxRequests)}
+	w.params = Params{
+		Level: params.Level, Serial: params.Serial, Timestamp: params.Timestamp, Identity: params.Identity, Effects: params.Effects,
+	}
+	w.builder = request{x: x, ctx: ctx, params: &w.params}
+	return w
+}
+
+// Default evaluates an expression of plan.DefaultOf.
+func (w *RowWriter) Default(e *plan.Expr) ([]byte, error) {
+	memory := budget.NewMeter(w.ctx, w.x.memory)
+	defer memory.Reset()
+	return e.Eval(&plan.Env{Sources: &w.x.sources, Now: w.x.cluster.Seconds(), Scratch: memory, Retained: memory})
+}
+
+// build appends the mutations of a row.
+func (w *RowWriter) build(dst []coordinator.Write, b Bound) ([]coordinator.Write, error) {
+	r, write := &w.builder, b.Plan.Body.(*plan.Write)
+	defer r.closeMemory()
+	r.plan, r.warnings = b.Plan, nil
+	err := r.bind(b.Plan, b.Values, nil, nil)
+	if err == nil {
+		err = checkWriteLevel(write, w.params.Level)
+	}
+	if err == nil {
+		err = r.guardWriteLevel()
+	}
+	if err == nil {
+		dst, err = r.mutations(dst, write, r.timestamp())
+	}
+	if err != nil {
+		return nil, wireError(r.memoryFirst(err))
+	}
+	w.warn(r.warnings)
+	return dst, nil
+}
+
+// Check returns the error with which a row would be refused, and writes nothing.
+func (w *RowWriter) Check(b Bound) error {
+	var room [1]coordinator.Write
+	_, err := w.build(room[:0], b)
+	w.builder.stamp = 0
+	return err
+}
+
+// Write adds a row to the next request, and keeps its values. The error may be that of an earlier request.
+func (w *RowWriter) Write(b Bound) error {
+	if w.Ordered {
+		w.builder.stamp = 0
+	}
+	pending, err := w.build(w.pending, b)
+	if err != nil {
+		return err
+	}
+	for i := len(w.pending); i < len(pending); i++ {
+		w.bytes += pending[i].Mutation.Size()
+	}
+	w.pending = pending
+	if w.rows++; w.rows < requestRows && w.bytes < requestBytes {
+		return nil
+	}
+	return w.flush()
+}
+
+func (w *RowWriter) err() error {
+	if failed := w.failure.Load(); failed != nil {
+		return *failed
+	}
+	return nil
+}
+
+// flush starts a request for the pending rows.
+func (w *RowWriter) flush() error {
+	writes, rows, bytes := w.pending, int64(w.rows), w.bytes
+	w.pending, w.rows, w.bytes = make([]coordinator.Write, 0, rows), 0, 0
+	if err := w.err(); err != nil || rows == 0 {
+		return err
+	}
+	select {
+	case w.slots <- struct{}{}:
+	case <-w.ctx.Done():
+	}
+	if w.ctx.Err() != nil {
+		return context.Cause(w.ctx)
+	}
+	statement := w.builder.statement()
+	w.sending.Go(func() {
+		defer func() { <-w.slots }()
+		if err := w.send(writes, rows, bytes, statement); err != nil {
+			w.failure.CompareAndSwap(nil, new(wireError(err)))
+		}
+	})
+	return nil
+}
+
+func (w *RowWriter) send(writes []coordinator.Write, rows int64, bytes int, statement string) (err error) {
+	defer budget.Recover(&err, "writing rows")
+	memory := budget.NewMeter(w.ctx, w.x.memory)
+	defer memory.Reset()
+	if err := memory.Charge(mutationCopies * bytes); err != nil {
+		return plan.MemoryError(err)
+	}
+	if writes, err = merge(writes); err != nil {
+		return err
+	}
+	r := request{x: w.x, ctx: context.WithoutCancel(w.ctx), params: &w.params}
+	err = w.whileOverloaded(func() error {
+		req := &coordinator.WriteRequest{Level: w.params.Level, Kind: coordinator.WriteUnloggedBatch, Writes: writes, Statement: statement}
+		if len(writes) == 1 {
+			req.Kind = coordinator.WriteSimple
+		}
+		return r.send(req)
+	})
+	w.count(rows, err)
+	return err
+}
+
+// whileOverloaded repeats a request for as long as it is refused for overload, up to maxRefusals times.
+func (w *RowWriter) whileOverloaded(try func() error) error {
+	for refusals := 0; ; refusals++ {
+		err := try()
+		if refusals == maxRefusals || !errors.As(err, new(*coordinator.Overloaded)) {
+			return err
+		}
+		select {
+		case <-time.After(time.Millisecond << refusals):
+		case <-w.ctx.Done():
+			return err
+		}
+	}
+}
+
+// count records the outcome of a request that had so many rows.
+func (w *RowWriter) count(rows int64, err error) {
+	var effects Effects
+	if effects.Note(err); err == nil {
+		w.written.Add(rows)
+	} else if effects.Some() {
+		w.unknown.Add(rows)
+	}
+}
+
+// Close sends the pending rows, waits for all requests, and returns the first error among them.
+func (w *RowWriter) Close() error {
+	err := w.flush()
+	w.sending.Wait()
+	if failed := w.err(); failed != nil {
+		return failed
+	}
+	return err
+}
+
+// Written is the number of rows that were acknowledged.
+func (w *RowWriter) Written() int64 { return w.written.Load() }
+
+const notRolledBack = "rows were already written and are not rolled back"
+
+// Report adds to a statement's error how many rows were written, if any were or may have been. REQUIRES: Close returned.
+func (w *RowWriter) Report(err *wire.Error) *wire.Error {
+	written, unknown := w.written.Load(), w.unknown.Load()
+	if written+unknown == 0 {
+		return err
+	}
+	e := *err
+	e.Message += fmt.Sprintf("; %d %s", written, notRolledBack)
+	if unknown > 0 {
+		e.Message += fmt.Sprintf(", and %d more may have been written", unknown)
+	}
+	// Clients repeat a statement after these errors, because they take it that nothing was written.
+	repeated := e.Code == wire.CodeUnavailable || e.Code == wire.CodeOverloaded || e.Code == wire.CodeReadTimeout || e.State == "40001"
+	if repeated && w.changed.Load() {
+		return &wire.Error{
+			Code: wire.CodeWriteTimeout, Message: e.Message, Consistency: uint16(w.params.Level), BlockFor: 1,
+			WriteType: string(coordinator.WriteCAS),
+		}
+	}
+	return &e
+}
+
+// ReportsRows reports whether an error has been through Report, and says that rows were written.
+func ReportsRows(err error) bool { return err != nil && strings.Contains(err.Error(), notRolledBack) }

@@ -1,0 +1,130 @@
+package sql
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// assigned binds a value of VALUES or SET, with PostgreSQL's assignment casts.
+func (k *block) assigned(e *syntax.Expr, c *schema.Column) *operators.Expr {
+	if k.at = e.At; syntax.IsDefault(k.source, e) {
+		return k.defaultOf(c)
+	}
+	value, err := k.tryAssigned(e, c)
+	if err == nil {
+		return value
+	}
+	// A function that only CQL has, or has for this type: uuid(), or now() for a timeuuid.
+	if e.Kind == syntax.Call && e.Text != strings.ToUpper(e.Text) {
+		term := &schema.Column{Name: c.Name, Kind: schema.Regular, Type: c.Type}
+		term.Default = k.source[e.At:e.End]
+		if x, refused := plan.DefaultOf(term); refused == nil {
+			return fitted(cqlTerm(term.Default, x, c.Type), c)
+		}
+	}
+	operators.Fail(err)
+	return nil
+}
+
+func (k *block) tryAssigned(e *syntax.Expr, c *schema.Column) (value *operators.Expr, err error) {
+	defer operators.Catch(&err)
+	x := k.expr(e)
+	if k.at = e.At; !k.loose[x] && x.Op != operators.OpParam && !assignable(x.Type, c.Type) {
+		operators.FailAs("42804", "column %s is of type %s, but the expression is of type %s; cast it",
+			c.Name, operators.TypeName(c.Type), operators.TypeName(x.Type))
+	}
+	return k.toColumn(x, c), nil
+}
+
+// assignable is false for the casts that PostgreSQL makes only where they are written.
+func assignable(from, to *types.Type) bool {
+	switch {
+	case operators.IsNumber(to):
+		return operators.IsNumber(from)
+	case to.Kind == types.Boolean:
+		return from.Kind == types.Boolean
+	case to.Kind == types.Date, to.Kind == types.Time, to.Kind == types.Timestamp:
+		return !from.IsText() && !operators.IsNumber(from)
+	}
+	return true
+}
+
+// sqlTypeOf returns the type that a column has in SQL.
+func sqlTypeOf(c *schema.Column) *types.Type {
+	if name, _, array := c.TypeName(); name == "timestamp without time zone" && !array {
+		return operators.Timestamp
+	}
+	return c.Type
+}
+
+// toColumn converts a value to what a column stores.
+func (b *binder) toColumn(e *operators.Expr, c *schema.Column) *operators.Expr {
+	return fitted(b.convert(b.convert(e, sqlTypeOf(c)), c.Type), c)
+}
+
+// fitted applies a column's length or scale. The CQL write would do so too, but RETURNING and keys need the result.
+func fitted(e *operators.Expr, c *schema.Column) *operators.Expr {
+	if !c.HasLimit() {
+		return e
+	}
+	fit := c.Fitter()
+	return operators.Custom(c.SQLType, c.Type, e, func(_ *operators.Run, v []byte) []byte {
+		if v == nil {
+			return nil
+		}
+		v, err := fit(v)
+		operators.Check(plan.FitError(err))
+		return v
+	})
+}
+
+func (b *binder) defaultOf(c *schema.Column) *operators.Expr {
+	x := operators.Must(plan.DefaultOf(c))
+	if x == nil {
+		return operators.Constant(c.Type, nil)
+	}
+	b.charge(exprBytes + len(c.Default))
+	return fitted(cqlTerm("default", x, c.Type), c)
+}
+
+func cqlTerm(name string, x *plan.Expr, t *types.Type) *operators.Expr {
+	return operators.Custom(name, t, nil, func(run *operators.Run, _ []byte) []byte { return run.Source.(Writer).Default(x) })
+}
+
+func (b *binder) planInsert(t *schema.Table, columns []*schema.Column) *plan.Plan {
+	return b.use("INSERT INTO %s (%s) VALUES (%s)", quote(t.Keyspace, t.Name), columnList(columns, "%s", ", "), columnList(columns, "?", ", "))
+}
+
+// assign binds SET for the rows that keys name.
+func (b *writeBinder) assign(k *block, keys []*operators.Expr) {
+	var set RowStatement
+	var named []*schema.Column
+	for _, a := range b.st.Set {
+		b.at = a.At
+		c := b.columnOf(b.t, a.Column)
+		if slices.Contains(named, c) {
+			operators.FailAs("42601", "multiple assignments to the same column %s", c.Name)
+		}
+		named = append(named, c)
+		if value := k.assigned(a.Value, c); c.Kind < schema.Static {
+			b.w.Same = append(b.w.Same, b.function("SAME", value, b.current(c)))
+		} else {
+			set.Columns, set.Values = append(set.Columns, c), append(set.Values, value)
+		}
+	}
+	if set.Columns == nil { // the row counts, and is returned
+		b.w.Change = &RowStatement{}
+		return
+	}
+	head, where := "UPDATE "+b.name()+" SET "+columnList(set.Columns, "%s = ?", ", "), b.t.PartitionKey
+	if slices.ContainsFunc(set.Columns, func(c *schema.Column) bool { return c.Kind == schema.Regular }) {
+		where = b.keys()
+	}
+	b.w.Change = b.keyed(head, set, where, keys)
+}

@@ -1,0 +1,179 @@
+package sql
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// byKey binds an UPDATE or DELETE that CQL would accept if its values were bind parameters. It runs as that statement
+// does, with the values that SQL computes: without a transaction, and without the permission to read. So such an UPDATE
+// creates its row, which is why the tables of CREATE SCHEMA do not take this path for it.
+func (b *writeBinder) byKey() bool {
+	st := b.st
+	if st.From != nil || st.Returning != nil || st.Where == nil || st.Kind == "UPDATE" && b.t.SQL && !b.t.IsCounter() {
+		return false
+	}
+	var values []keyedValue
+	head := "DELETE FROM " + b.name()
+	if st.Kind == "UPDATE" {
+		set, ok := b.constantSet(&values)
+		if head = "UPDATE " + b.name() + " SET " + set; !ok {
+			return false
+		}
+	}
+	where, ok := b.keyConditions(&values)
+	if !ok || !b.plansAsCQL(head+" WHERE "+where) {
+		return false
+	}
+	s := &RowStatement{}
+	k := b.newBlock(relation{node: &operators.One{}}, b.with)
+	for _, v := range values {
+		if v.column.Kind >= schema.Static {
+			s.Values = append(s.Values, k.assigned(v.Expr, v.column))
+		} else if x := k.expr(v.Expr); b.comparesAsStored(x, v.Expr, v.column) {
+			s.Values = append(s.Values, b.convert(b.convert(x, sqlTypeOf(v.column)), v.column.Type))
+		} else {
+			return false
+		}
+	}
+	s.Plan = b.use("%s WHERE %s", head, where)
+	b.input, b.w.Blind = k.node, s
+	return true
+}
+
+// keyedValue is an expression without columns, and the column that it is assigned to or compared with.
+type keyedValue struct {
+	*syntax.Expr
+	column *schema.Column
+}
+
+func (b *writeBinder) plansAsCQL(text string) bool {
+	var err error
+	func() {
+		defer operators.Catch(&err)
+		PlanCQL(text, b.schema, b.plan.Session)
+	}()
+	return err == nil
+}
+
+// comparesAsStored reports whether converting a value to a key column's type keeps the meaning of a comparison.
+func (b *writeBinder) comparesAsStored(x *operators.Expr, e *syntax.Expr, c *schema.Column) bool {
+	integer := func(t *types.Type) bool { return operators.IsNumber(t) && operators.ClassOf(t) == operators.Ints }
+	return !x.Volatile() && e.Kind != syntax.Null && (b.fits(x, c.Type) || x.Type.Kind == c.Type.Kind || integer(x.Type) && integer(c.Type))
+}
+
+// named returns the table's column that an expression is, or nil.
+func (b *writeBinder) named(e *syntax.Expr) *schema.Column {
+	if e.Kind != syntax.Name || len(e.Path) > 2 {
+		return nil
+	}
+	if f := b.st.Table; len(e.Path) == 2 && e.Path[0] != f.Alias && (f.Alias != "" || e.Path[0] != f.Name) {
+		return nil
+	}
+	c, _ := b.t.Column(e.Path[len(e.Path)-1])
+	return c
+}
+
+// isConstant reports whether an expression has neither a column nor a subquery.
+func (b *writeBinder) isConstant(e *syntax.Expr) bool {
+	if e.Kind == syntax.Name {
+		return len(e.Path) == 1 && b.named(e) == nil
+	}
+	return e.Query == nil && !slices.ContainsFunc(e.Args, func(a *syntax.Expr) bool { return !b.isConstant(a) })
+}
+
+func (b *writeBinder) constantSet(values *[]keyedValue) (cql string, ok bool) {
+	var parts []string
+	for i, a := range b.st.Set {
+		b.at = a.At
+		c, e, op := b.columnOf(b.t, a.Column), a.Value, ""
+		if c.Type.Kind == types.Counter && e.Kind == syntax.Call && (e.Text == "+" || e.Text == "-") && len(e.Args) == 2 && b.named(e.Args[0]) == c {
+			e, op = e.Args[1], quote(c.Name)+" "+e.Text+" "
+		}
+		if !b.isConstant(e) || slices.ContainsFunc(b.st.Set[:i], func(o syntax.SetClause) bool { return o.Column == a.Column }) {
+			return "", false
+		}
+		parts, *values = append(parts, quote(c.Name)+" = "+op+"?"), append(*values, keyedValue{e, c})
+	}
+	return strings.Join(parts, ", "), true
+}
+
+func (b *writeBinder) keyConditions(values *[]keyedValue) (cql string, ok bool) {
+	var parts []string
+	for _, e := range conjunctsOf(b.st.Where) {
+		if e.Kind != syntax.Call || mirrored[e.Text] == "" && e.Text != "IN" || len(e.Args) < 2 {
+			return "", false
+		}
+		c, operands := b.named(e.Args[0]), "?"
+		if c == nil || c.Kind >= schema.Static {
+			return "", false
+		}
+		for _, a := range e.Args[1:] {
+			if !b.isConstant(a) {
+				return "", false
+			}
+			*values = append(*values, keyedValue{a, c})
+		}
+		if e.Text == "IN" {
+			operands = "(?" + strings.Repeat(", ?", len(e.Args)-2) + ")"
+		}
+		parts = append(parts, quote(c.Name)+" "+e.Text+" "+operands)
+	}
+	return strings.Join(parts, " AND "), true
+}
+
+// MeansTheSame reports whether CQL's plan of a write does what SQL's would. It is the cheaper one.
+func MeansTheSame(st *syntax.Write, p *plan.Plan) bool {
+	w, ok := p.Body.(*plan.Write)
+	if !ok || st.Kind == "UPDATE" && w.Table.SQL && !w.Counter {
+		return false
+	}
+	plain := func(name string, e *syntax.Expr) bool {
+		c, ok := w.Table.Column(name)
+		return ok && isPlain(e, c)
+	}
+	for i, name := range st.Table.Columns {
+		if len(st.Values) != 1 || i >= len(st.Values[0]) || !plain(name, st.Values[0][i]) {
+			return false
+		}
+	}
+	for _, a := range st.Set {
+		if !plain(a.Column, a.Value) {
+			return false
+		}
+	}
+	for _, e := range conjunctsOf(st.Where) {
+		if e.Kind != syntax.Call || len(e.Args) < 2 || e.Args[0].Kind != syntax.Name {
+			return false
+		}
+		if slices.ContainsFunc(e.Args[1:], func(a *syntax.Expr) bool { return !plain(e.Args[0].Path[0], a) }) {
+			return false
+		}
+	}
+	return true
+}
+
+// isPlain reports whether both languages read a value of a column alike. They differ in arithmetic, and in the text of
+// dates and times.
+func isPlain(e *syntax.Expr, c *schema.Column) bool {
+	switch e.Kind {
+	case syntax.Marker:
+		return sqlTypeOf(c).Equal(c.Type)
+	case syntax.Null, syntax.Number:
+		return true
+	case syntax.String:
+		return c.Type.IsText()
+	case syntax.Call:
+		return e.Text == "-" && len(e.Args) == 1 && e.Args[0].Kind == syntax.Number
+	case syntax.Cast: // how the parser gives true, a UUID and a blob
+		kind := c.Type.Kind
+		return e.Args[0].Kind == syntax.String && (kind == types.Boolean || kind == types.UUID || kind == types.Timeuuid || kind == types.Blob)
+	}
+	return false
+}

@@ -1,0 +1,163 @@
+package distributed
+
+import (
+	"bytes"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/vnodes/budget"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// maxTransactions is how many lightweight transactions of one statement are under way at a time.
+const maxTransactions = 64
+
+// change runs a transaction for each row, and returns the needed columns of those that it wrote, in their order. Rows
+// with one key are written one after the other.
+func (q *query) change(x *operators.Run, w *sql.Write, rows pickedRows, need operators.Set) *operators.Batch {
+	var lanes [maxTransactions][]int
+	for i, key := range rows.keys {
+		lane := xxhash.Sum64(bytes.Join(key, nil)) % maxTransactions
+		lanes[lane] = append(lanes[lane], i)
+	}
+	results := make([][][]byte, rows.N) // the needed values of sql.Write.Current; nil: the row was not written
+	var all sync.WaitGroup
+	var failure atomic.Pointer[error]
+	var memory [maxTransactions]budget.Meter
+	for n, lane := range lanes {
+		if lane == nil {
+			continue
+		}
+		memory[n].Open(x.Ctx, nil)
+		defer memory[n].Reset()
+		all.Go(func() {
+			own := q.newRun(x.Ctx)
+			own.Pace = nil // it must not rest inside a Paxos round
+			defer own.Close()
+			err := q.guard(func() {
+				for j := 0; j < len(lane) && failure.Load() == nil; j++ {
+					i := lane[j]
+					c := &rowChange{Write: w, x: own, input: rows.Slice(i, i+1), key: rows.keys[i], need: need}
+					results[i] = c.run(q.writer, rows.sweeping)
+					for _, v := range results[i] {
+						operators.Check(memory[n].Charge(2 * len(v)))
+					}
+				}
+			})
+			if err != nil {
+				failure.CompareAndSwap(nil, &err)
+			}
+		})
+	}
+	x.Pace.Wait(all.Wait)
+	if err := failure.Load(); err != nil {
+		operators.Fail(*err)
+	}
+	return changedRows(w, rows.Batch, results, need)
+}
+
+func changedRows(w *sql.Write, input *operators.Batch, results [][][]byte, need operators.Set) *operators.Batch {
+	written := []int32{}
+	for i, values := range results {
+		if values != nil {
+			written = append(written, int32(i))
+		}
+	}
+	out := input.Pick(written)
+	for c, column := range w.Current {
+		if !need.Has(column.Index) {
+			continue
+		}
+		var encoded []byte
+		for _, i := range written {
+			encoded = types.AppendElement(encoded, results[i][c])
+		}
+		out.Put(column.Index, operators.Decode(encoded, out.N, []*types.Type{column.Type})[0])
+	}
+	return out
+}
+
+// rowChange is the transaction of one row.
+type rowChange struct {
+	*sql.Write
+	x     *operators.Run
+	input *operators.Batch // the one row
+	key   [][]byte
+	need  operators.Set
+
+	result [][]byte // of the last decision: the needed values of Current; nil: the row is left as it is
+}
+
+func (c *rowChange) onlyStatics() bool { return len(c.key) < len(c.Key.Values) }
+
+func (c *rowChange) run(writer *exec.RowWriter, uncounted bool) [][]byte {
+	key := exec.Bound{Plan: c.Key.Plan, Values: c.key}
+	if c.onlyStatics() {
+		key.Plan = c.Partition.Plan
+	}
+	_, err := writer.Change(exec.RowChange{Key: key, Decide: c.decide, Uncounted: uncounted})
+	operators.Check(unplaced(err))
+	return c.result
+}
+
+// decide evaluates the statement for the row as the transaction has read it.
+func (c *rowChange) decide(current *plan.Row, exists bool) (b exec.Bound, err error) {
+	defer func() { err = unplaced(err) }()
+	defer operators.Catch(&err)
+	c.result = nil
+	s := c.Change
+	switch {
+	case !exists:
+		if s = c.Blind; c.Kind != "INSERT" {
+			return b, nil
+		}
+	case c.onlyStatics():
+		s = c.Statics
+	case s == nil:
+		return b, nil
+	}
+	row := &operators.Batch{N: 1, Cols: slices.Clone(c.input.Cols)}
+	values := make([][]byte, len(c.Current))
+	for i, column := range c.Table.Columns {
+		values[i] = current.Value(i, column)
+		row.Put(c.Current[i].Index, operators.ValueOf(c.Current[i].Type, values[i]))
+	}
+	if exists && !c.stillMatches(row) {
+		return b, nil
+	}
+	b.Plan = s.Plan
+	c.x.Evaluate(s.Values, row, func(computed []*operators.Vector) { b.Values = valuesAt(computed, 0) })
+	for i, column := range c.Table.Columns {
+		if !c.need.Has(c.Current[i].Index) {
+			values[i] = nil
+		} else if at := slices.Index(s.Columns, column); at >= 0 {
+			values[i] = b.Values[at]
+		} else {
+			values[i] = bytes.Clone(values[i]) // not the whole page
+		}
+	}
+	c.result = values
+	return b, nil
+}
+
+// stillMatches checks a row that exists against WHERE.
+func (c *rowChange) stillMatches(row *operators.Batch) bool {
+	if c.x.Where(c.Where, row, nil).N == 0 {
+		return false
+	}
+	for _, i := range c.Pinned {
+		then, now := c.input.Cols[c.Current[i].Index], row.Cols[c.Current[i].Index]
+		if !c.onlyStatics() && (then.Null[0] != now.Null[0] || !bytes.Equal(then.Value(0), now.Value(0))) {
+			operators.Fail(errChanged(c.Table.Columns[i]))
+		}
+	}
+	checkSame(c.x, c.Write, row)
+	return true
+}

@@ -1,0 +1,209 @@
+package distributed
+
+import (
+	"bytes"
+	"context"
+	"slices"
+
+	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sqlstate"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// writing is the part of a query that writes.
+type writing struct {
+	params   exec.Params // the client's, without values
+	writer   *exec.RowWriter
+	affected int64 // rows, for the command tag
+}
+
+// runWrite runs an INSERT, UPDATE or DELETE. Whatever it fails with says how many rows were written.
+func (q *query) runWrite(ctx context.Context, x *operators.Run, run func()) {
+	q.writer = q.exec.NewRowWriter(ctx, &q.params, q.warnings.add)
+	q.writer.Ordered = q.Statement.Write.Ordered
+	if err := q.guard(run); err != nil {
+		x.Pace.Wait(func() { _ = q.writer.Close() }) // its error is err, or came later
+		operators.Fail(q.writer.Report(wireError(err)))
+	}
+}
+
+// endOfWrite waits for a write that has ended or was cancelled. It returns the last page if the write has succeeded all
+// the same, and otherwise an error that says how far it came.
+func (c *cursor) endOfWrite(w wish) (*exec.Result, error) {
+	<-c.ended
+	if len(w.answer) > 0 {
+		if res := <-w.answer; res != nil && res.PageState == nil {
+			return res, nil
+		}
+	}
+	return nil, c.failure
+}
+
+// Default implements sql.Writer.
+func (q *query) Default(e *plan.Expr) []byte { return operators.Must(q.writer.Default(e)) }
+
+// Write implements sql.Writer.
+func (q *query) Write(x *operators.Run, w *sql.Write, need operators.Set, yield func(*operators.Batch) bool) {
+	input := x.Rows(w.Input, w.Input.Columns)
+	if w.Blind != nil && w.Kind != "INSERT" {
+		for b := range input {
+			q.writeByKey(x, w.Blind, b)
+		}
+		return
+	}
+	q.checkRows(x, w, input)
+	rows := &rowPicker{Write: w}
+	for b := range input {
+		operators.Check(q.exec.CheckRights(q.rights))
+		var written *operators.Batch
+		if w.Key == nil {
+			written = q.insert(x, w, b)
+		} else {
+			written = q.change(x, w, rows.pick(b), need)
+		}
+		if q.affected += int64(written.N); w.Returns && !yield(written) {
+			operators.Failf("the statement was stopped before it had written all rows")
+		}
+	}
+	if w.Sweep {
+		rows = &rowPicker{Write: w, sweeping: true}
+		for b := range input {
+			q.change(x, w, rows.pick(b), nil)
+		}
+	}
+	x.Pace.Wait(func() { operators.Check(q.writer.Close()) })
+}
+
+// writeByKey runs an UPDATE or DELETE that names its rows by key as one CQL statement.
+func (q *query) writeByKey(x *operators.Run, s *sql.RowStatement, b *operators.Batch) {
+	params := q.params
+	x.Evaluate(s.Values, b, func(values []*operators.Vector) { params.Values = valuesAt(values, 0) })
+	params.CountRows = true
+	res, err := q.exec.Run(context.WithoutCancel(x.Ctx), s.Plan, &params)
+	operators.Check(unplaced(err))
+	q.warnings.add(res.Warnings)
+	q.affected = operators.Decode(res.Rows, 1, []*types.Type{types.BigintType})[0].I[0]
+}
+
+func valuesAt(columns []*operators.Vector, i int) [][]byte {
+	values := make([][]byte, len(columns))
+	for c, v := range columns {
+		values[c] = v.Value(i)
+	}
+	return values
+}
+
+// unplaced takes the position out of an error of a CQL statement that no user wrote. err may be nil.
+func unplaced(err error) error {
+	if err == nil {
+		return nil
+	}
+	e := *wireError(err)
+	e.Message = sql.Unplaced(e.Message)
+	return &e
+}
+
+// checkRows evaluates all rows, and fails if one of them would be refused.
+func (q *query) checkRows(x *operators.Run, w *sql.Write, input operators.Rows) {
+	if w.Repeated != nil {
+		for range x.Rows(w.Repeated, nil) {
+			operators.FailAs("21000", "ON CONFLICT DO UPDATE cannot affect a row a second time: the statement has two rows with one key")
+		}
+	}
+	rows := &rowPicker{Write: w}
+	for b := range input {
+		s := w.Blind
+		if s == nil {
+			s, b = w.Change, rows.pick(b).Batch
+			checkSame(x, w, b)
+		}
+		x.Evaluate(s.Values, b, func(values []*operators.Vector) {
+			for i := 0; i < b.N && s.Plan != nil; i++ {
+				row := valuesAt(values, i)
+				if w.Blind != nil {
+					operators.Check(sql.CheckKey(w.Table, s.Columns, row))
+				} else if w.Kind == "DELETE" && w.Statics != nil && row[len(w.Table.PartitionKey)] == nil {
+					continue // static values without a row
+				}
+				operators.Check(unplaced(q.writer.Check(exec.Bound{Plan: s.Plan, Values: row})))
+			}
+		})
+	}
+}
+
+func checkSame(x *operators.Run, w *sql.Write, b *operators.Batch) {
+	x.Evaluate(w.Same, b, func(same []*operators.Vector) {
+		if slices.ContainsFunc(same, func(v *operators.Vector) bool { return slices.Contains(v.I, 0) }) {
+			operators.Fail(sqlstate.WithHint(sqlstate.Errorf("0A000", "UPDATE cannot change a primary key column"),
+				"Insert a row with the new key, and delete the old row."))
+		}
+	})
+}
+
+// insert writes rows without reading them.
+func (q *query) insert(x *operators.Run, w *sql.Write, b *operators.Batch) *operators.Batch {
+	written := &operators.Batch{N: b.N}
+	x.Evaluate(w.Blind.Values, b, func(values []*operators.Vector) {
+		x.Pace.Wait(func() {
+			for i := range b.N {
+				operators.Check(unplaced(q.writer.Write(exec.Bound{Plan: w.Blind.Plan, Values: valuesAt(values, i)})))
+			}
+		})
+		for i := 0; i < len(values) && w.Returns; i++ {
+			written.Put(w.Current[slices.Index(w.Table.Columns, w.Blind.Columns[i])].Index, values[i])
+		}
+	})
+	return written
+}
+
+// rowPicker picks the rows of a sql.Write's input that get a transaction.
+type rowPicker struct {
+	*sql.Write
+	sweeping bool // see sql.Write.Sweep
+	last     [][]byte
+}
+
+// pickedRows are rows with their keys. A key that is shorter than the primary key is that of static values without a row.
+type pickedRows struct {
+	*operators.Batch
+	keys     [][][]byte
+	sweeping bool
+}
+
+func (p *rowPicker) pick(b *operators.Batch) pickedRows {
+	var columns []*operators.Vector
+	for _, e := range p.Key.Values {
+		columns = append(columns, b.Cols[e.Index])
+	}
+	partition, distinct := len(p.Table.PartitionKey), p.Distinct
+	if p.sweeping {
+		distinct = partition
+	}
+	out, rows := pickedRows{sweeping: p.sweeping}, []int32{}
+	for i := range b.N {
+		key := valuesAt(columns, i)
+		if distinct > 0 && slices.EqualFunc(key[:distinct], p.last, bytes.Equal) {
+			continue
+		}
+		p.last = key[:distinct]
+		if p.Partition != nil && (p.sweeping || key[partition] == nil) {
+			if key = key[:partition]; p.Statics == nil {
+				continue
+			}
+		}
+		out.keys, rows = append(out.keys, key), append(rows, int32(i))
+	}
+	out.Batch = b.Pick(rows)
+	return out
+}
+
+// errChanged is the error of a row that has changed under a subquery, which cannot be evaluated again.
+func errChanged(c *schema.Column) error {
+	return wire.Errorf(wire.CodeInvalid, "could not serialize access due to a concurrent update of column %s, "+
+		"which a subquery or CQL function of the statement reads", c.Name).As("40001")
+}

@@ -1,0 +1,222 @@
+package sql
+
+import (
+	"slices"
+
+	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/query/sqlstate"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+func (b *writeBinder) insert() {
+	s := &RowStatement{}
+	if b.st.Query != nil {
+		b.insertQuery(s)
+	} else {
+		b.insertValues(s)
+	}
+	for _, c := range b.t.Columns {
+		if !slices.Contains(s.Columns, c) && (c.Default != "" || b.st.Table.Columns == nil && b.st.Query == nil && c.Kind < schema.Static) {
+			var value *operators.Expr
+			b.input, value = b.computed(b.input, b.defaultOf(c))
+			s.Columns, s.Values = append(s.Columns, c), append(s.Values, value)
+		}
+	}
+	b.at = b.st.Table.At
+	s.Plan = b.planInsert(b.t, s.Columns)
+	b.w.Blind, b.w.Ordered = s, b.st.Query == nil
+	if b.st.Conflict != nil || b.st.Returning != nil {
+		b.read()
+	}
+	if b.st.Conflict != nil {
+		b.conflict()
+	}
+}
+
+// targetColumns returns the columns that INSERT or COPY names, or else the table's in their declared order.
+func (b *binder) targetColumns(t *schema.Table, names []string) (columns []*schema.Column) {
+	if names == nil {
+		return slices.Clone(t.Declared())
+	}
+	for _, name := range names {
+		c := b.columnOf(t, name)
+		if slices.Contains(columns, c) {
+			operators.FailAs("42701", "column %s is specified more than once", name)
+		}
+		columns = append(columns, c)
+	}
+	return columns
+}
+
+// columnsFor returns the columns of an INSERT whose rows have so many values.
+func (b *writeBinder) columnsFor(names []string, values int) []*schema.Column {
+	b.at = b.st.Table.At
+	columns := b.targetColumns(b.t, names)
+	if values > len(columns) || values < len(columns) && names != nil {
+		what := "VALUES has"
+		if b.st.Query != nil {
+			what = "its query returns"
+		}
+		operators.FailAs("42601", "INSERT has %d target columns, but %s %d", len(columns), what, values)
+	}
+	return columns[:values:values]
+}
+
+func (b *writeBinder) insertValues(s *RowStatement) {
+	s.Columns = b.columnsFor(b.st.Table.Columns, len(b.st.Values[0]))
+	for _, c := range s.Columns {
+		s.Values = append(s.Values, b.column(c.Name, c.Type))
+	}
+	columns := slices.Clone(s.Values)
+	all := &operators.Union{Columns: operators.ColumnsOf(columns...)}
+	var constants *operators.Values // the last of all.Inputs, if it is one
+	for _, row := range b.st.Values {
+		if len(row) != len(columns) {
+			b.at = row[0].At
+			operators.FailAs("42601", "VALUES lists must all be the same length")
+		}
+		one := operators.Node(&operators.One{})
+		k := b.newBlock(relation{node: one}, b.with)
+		values := make([]*operators.Expr, len(row))
+		for i, e := range row {
+			values[i] = k.assigned(e, s.Columns[i])
+		}
+		if k.node != one { // it has a subquery
+			p := &operators.Project{Input: k.node, Exprs: values}
+			for _, c := range columns {
+				p.As = append(p.As, c.Index)
+			}
+			all.Inputs, constants = append(all.Inputs, p), nil
+			continue
+		}
+		if constants == nil {
+			constants = &operators.Values{Columns: columns}
+			all.Inputs = append(all.Inputs, constants)
+		}
+		constants.List = append(constants.List, values)
+	}
+	if b.input = all; len(all.Inputs) == 1 {
+		b.input = all.Inputs[0]
+	}
+}
+
+func (b *writeBinder) insertQuery(s *RowStatement) {
+	r, names := b.query(b.st.Query, b.with), b.st.Table.Columns
+	if names == nil && b.matchesByName() {
+		for _, f := range r.fields {
+			if _, ok := b.t.Column(f.name); !ok {
+				b.at = b.st.Table.At
+				var err error
+				func() {
+					defer operators.Catch(&err)
+					b.columnOf(b.t, f.name)
+				}()
+				operators.Fail(sqlstate.WithHint(err, "In a keyspace that CREATE SCHEMA did not make, "+
+					"INSERT … SELECT matches columns by name. List the target columns to match them by position."))
+			}
+			names = append(names, f.name)
+		}
+	}
+	s.Columns = b.columnsFor(names, len(r.fields))
+	r.fields = slices.Clone(r.fields)
+	for i, c := range s.Columns {
+		r.fields[i].Expr = b.toColumn(r.fields[i].Expr, c)
+	}
+	r = b.project(r)
+	b.input, s.Values = r.node, r.exprs()
+}
+
+// matchesByName reports whether an INSERT without a column list matches its query's columns by name. It does for CQL
+// tables, whose SELECT * is not in the declared order, unless the query names no column at all.
+func (b *writeBinder) matchesByName() bool {
+	if b.t.SQL || b.t.HiddenKey() != nil {
+		return false
+	}
+	sel := b.st.Query.Select
+	return sel == nil || slices.ContainsFunc(sel.Items, func(item syntax.Item) bool {
+		_, isColumn := b.t.Column(b.title(item.Expr))
+		return isColumn || item.Alias != "" || item.Kind == syntax.Name || item.Kind == syntax.Star
+	})
+}
+
+// inserted returns the value that an INSERT has for a column, or nil.
+func (b *writeBinder) inserted(c *schema.Column) *operators.Expr {
+	if i := slices.Index(b.w.Blind.Columns, c); i >= 0 {
+		return b.w.Blind.Values[i]
+	}
+	return nil
+}
+
+// nameInserted has an INSERT read each row before it writes it, and returns the values of the key.
+func (b *writeBinder) nameInserted() (keys []*operators.Expr) {
+	for _, c := range b.keys() {
+		if keys = append(keys, b.inserted(c)); b.inserted(c) == nil {
+			operators.FailAs("23502", "ON CONFLICT and RETURNING require a value for primary key column %s", c.Name)
+		}
+	}
+	b.w.Key = b.keyed("DELETE FROM "+b.name(), RowStatement{}, b.keys(), keys)
+	return keys
+}
+
+// readBack has an INSERT read each row if RETURNING asks for a column that it does not write: an upsert keeps that value.
+func (b *writeBinder) readBack(returned operators.Set) {
+	for i, c := range b.t.Columns {
+		if returned.Has(b.w.Current[i].Index) && b.inserted(c) == nil {
+			b.nameInserted()
+			b.w.Change = b.w.Blind
+			return
+		}
+	}
+}
+
+func (b *writeBinder) conflict() {
+	b.checkConflictTarget()
+	keys := b.nameInserted()
+	if b.st.Set == nil {
+		return
+	}
+	var from []int
+	var to []*operators.Expr
+	for i, c := range b.t.Columns {
+		value := b.inserted(c)
+		if value == nil {
+			value = operators.Constant(c.Type, nil)
+		}
+		from, to = append(from, b.w.Current[i].Index), append(to, value)
+	}
+	fields := unscanned(b.target.fields)
+	for _, f := range b.target.fields { // a name without a table means the existing row
+		fields = append(fields, field{Expr: substitute(f.Expr, from, to), table: "excluded", name: f.name, hidden: true})
+	}
+	k := b.newBlock(relation{b.input, fields}, b.with)
+	b.assign(k, keys)
+	if b.st.Where != nil {
+		b.w.Where = append(b.w.Where, k.as(b.st.Where, boolean))
+	}
+	if b.input = k.node; !usedIn(b.input).And(operators.ColumnsOf(b.w.Current...)).Empty() {
+		operators.FailAs("0A000", "a subquery in ON CONFLICT DO UPDATE cannot refer to the existing row")
+	}
+	if len(b.st.Values) != 1 {
+		count := &operators.Call{Name: "count", Args: []*operators.Expr{operators.Integer(1)}, As: b.column("count", bigint)}
+		groups := distinct(b.w.Input, keys...)
+		groups.Calls = []*operators.Call{count}
+		b.w.Repeated = filter(groups, operators.Compare(">", count.As, operators.Integer(1)))
+	}
+}
+
+func (b *writeBinder) checkConflictTarget() {
+	c, keys := b.st.Conflict, b.keys()
+	b.at = c.At
+	if c.Constraint != "" && c.Constraint != b.t.Name+"_pkey" {
+		operators.FailAs("42704", "constraint %s for table %s does not exist; its primary key is %[2]s_pkey", c.Constraint, b.t.Name)
+	}
+	if c.Columns == nil {
+		return
+	}
+	named := b.targetColumns(b.t, c.Columns)
+	if len(named) != len(keys) || slices.ContainsFunc(named, func(c *schema.Column) bool { return c.Kind >= schema.Static }) {
+		operators.FailAs("42P10", "there is no unique constraint matching the ON CONFLICT specification; the primary key is (%s)",
+			columnList(keys, "%s", ", "))
+	}
+}

@@ -1,0 +1,58 @@
+package operators
+
+import "github.com/nodedb/nodedb/vnodes/types"
+
+// Custom returns an expression whose value f computes for each row, as CQL bytes, from its argument's. arg may be nil.
+// The expression is volatile, so it is evaluated where it stands and never on a replica.
+func Custom(name string, t *types.Type, arg *Expr, f func(x *Run, arg []byte) []byte) *Expr {
+	var args []*Expr
+	if arg != nil {
+		args = append(args, arg)
+	}
+	e := call(name, t, func(out *Vector, args []*Vector) {
+		for i := range out.Null {
+			var value []byte
+			if len(args) > 0 {
+				value = args[0].Value(i)
+			}
+			out.set(i, ValueOf(t, f(out.maker, value)), 0)
+		}
+	}, args...)
+	e.volatile = true
+	return e
+}
+
+// Evaluate calls use with the values of expressions over a batch. They are charged until use returns.
+func (x *Run) Evaluate(list []*Expr, b *Batch, use func([]*Vector)) {
+	defer x.scratch.ReleaseTo(x.scratch.Used())
+	use(x.evalAll(list, b))
+}
+
+// Values are rows of expressions without columns, as INSERT … VALUES lists them.
+type Values struct {
+	List    [][]*Expr
+	Columns []*Expr
+}
+
+// Shape implements Node.
+func (v *Values) Shape() Shape { return Shape{Name: "Values", Makes: ColumnsOf(v.Columns...)} }
+
+// Rows implements Node.
+func (v *Values) Rows(x *Run, _ Set, yield func(*Batch) bool) {
+	for rest := v.List; len(rest) > 0; {
+		b := &Batch{N: min(len(rest), BatchRows)}
+		for c, column := range v.Columns {
+			values := NewVector(column.Type, b.N)
+			for i, row := range rest[:b.N] {
+				values.set(i, x.Scalar(row[c]), 0)
+			}
+			b.Put(column.Index, values)
+		}
+		if rest = rest[b.N:]; !yield(b) {
+			return
+		}
+	}
+}
+
+// Pick returns some rows of a batch.
+func (b *Batch) Pick(rows []int32) *Batch { return b.pick(rows) }

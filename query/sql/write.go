@@ -1,0 +1,271 @@
+package sql
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// Writer is the Source of a run that writes.
+type Writer interface {
+	Write(x *operators.Run, w *Write, need operators.Set, yield func(*operators.Batch) bool)
+	// Default evaluates an expression of plan.DefaultOf, or fails.
+	Default(e *plan.Expr) []byte
+}
+
+// Write is the operator of INSERT, UPDATE and DELETE. It checks all rows of its input, and only then writes them. Each
+// row is written by a CQL statement, which brings its constraints, guardrails and permissions. DESIGN.md has the rules.
+//
+// Its output is the rows that it wrote: the input's columns, and Current after the write (before it, for DELETE).
+type Write struct {
+	Kind  string
+	Table *schema.Table
+	Input *operators.Shared
+
+	// Blind writes a row without reading it. With Key, it writes only a row that does not exist.
+	Blind *RowStatement
+	// Ordered makes the last of several rows with one key win.
+	Ordered bool
+	// Repeated returns the keys that the input has more than once, if that is an error.
+	Repeated operators.Node
+
+	// Key names each row, which is then read and written in one lightweight transaction. nil: no row is read.
+	Key *RowStatement
+	// Change is written to a row that exists and meets Where. nil: such a row is left as it is.
+	Change *RowStatement
+	Where  []*operators.Expr
+	// Current are the columns that hold the row, in the order of Table.Columns. Where and Change see the values that the
+	// transaction reads there, and those of the input in all other columns.
+	Current []*operators.Expr
+	// Same are conditions that say that SET leaves a key column as it is. It is an error if one is false.
+	Same []*operators.Expr
+	// Pinned are the places in Current of the columns from which the input has computed something that Where or Change
+	// uses. It is an error if one has changed since.
+	Pinned []int
+	// Distinct is how many of Key's values tell rows apart. The input is sorted by them, and only the first of equal rows
+	// is written. 0: all rows differ.
+	Distinct int
+	// Partition and Statics are Key and Change for the row that a partition with only static values has.
+	Partition, Statics *RowStatement
+	// Sweep says that Statics also applies to the partitions that the statement has left without rows.
+	Sweep bool
+
+	Returns bool // the statement has RETURNING
+}
+
+// RowStatement is a CQL write with an expression for each of its bind parameters.
+type RowStatement struct {
+	Plan    *plan.Plan
+	Columns []*schema.Column
+	Values  []*operators.Expr
+}
+
+// Shape implements operators.Node.
+func (w *Write) Shape() operators.Shape {
+	s := operators.Shape{Name: w.Kind, Inputs: []*operators.Node{new(operators.Node(w.Input))}, Makes: operators.ColumnsOf(w.Current...)}
+	if w.Repeated != nil {
+		s.Inputs = append(s.Inputs, &w.Repeated)
+	}
+	return s
+}
+
+// Rows implements operators.Node.
+func (w *Write) Rows(x *operators.Run, need operators.Set, yield func(*operators.Batch) bool) {
+	x.Source.(Writer).Write(x, w, need, yield)
+}
+
+// Explain implements operators.Explainer.
+func (w *Write) Explain(*operators.Run, operators.Set) string {
+	line := w.Kind[:1] + strings.ToLower(w.Kind[1:]) + " " + w.Table.Keyspace + "." + w.Table.Name
+	if w.Key != nil {
+		line += " by a lightweight transaction for each row"
+	}
+	return line
+}
+
+// uses returns the columns that the operator's own expressions read.
+func (w *Write) uses() operators.Set {
+	used := operators.ColumnsOf(slices.Concat(w.Where, w.Same)...)
+	for _, s := range []*RowStatement{w.Blind, w.Key, w.Change} {
+		if s != nil {
+			used = used.Or(operators.ColumnsOf(s.Values...))
+		}
+	}
+	return used
+}
+
+// writeBinder is one write that is being bound.
+type writeBinder struct {
+	*binder
+	st     *syntax.Write
+	w      *Write
+	t      *schema.Table
+	with   *scope
+	target relation       // the table's columns; empty until the statement reads the table
+	scan   *Scan          // of target
+	input  operators.Node // of w.Input
+}
+
+// write binds a statement, and returns its RETURNING, or no fields.
+func (b *binder) write(st *syntax.Write) relation {
+	if b.Analyze {
+		operators.FailAs("0A000", "EXPLAIN ANALYZE of %s is not supported; use EXPLAIN", st.Kind)
+	}
+	wb := &writeBinder{binder: b, st: st, with: &scope{}}
+	for _, f := range st.With {
+		wb.with.with = append(slices.Clip(wb.with.with), b.define(f, st.Recursive, wb.with.with))
+	}
+	wb.t = b.writtenTable(st.Table)
+	wb.w = &Write{Kind: st.Kind, Table: wb.t, Input: &operators.Shared{}, Returns: st.Returning != nil}
+	switch {
+	case st.Kind == "INSERT":
+		wb.insert()
+	case !wb.byKey():
+		wb.change()
+	}
+	r, returned := wb.returning()
+	if wb.w.Key != nil && wb.w.Blind == nil {
+		wb.w.Pinned = wb.derived()
+	}
+	wb.requireUnmask(returned)
+	kept := wb.w.uses().Or(returned.Without(operators.ColumnsOf(wb.w.Current...)))
+	for _, i := range wb.w.Pinned {
+		kept = kept.Or(operators.ColumnsOf(wb.w.Current[i]))
+	}
+	wb.w.Input.Input, wb.w.Input.Columns = wb.input, kept.And(operators.Outputs(wb.input))
+	b.readers[wb.w.Input] = 2 // the check and the write: it stays materialized
+	if !b.Explain {
+		b.Write, b.plan.Kind = wb.w, st.Kind
+	}
+	return r
+}
+
+// writtenTable looks a table up without requiring the permission to read it.
+func (b *binder) writtenTable(f *syntax.From) *schema.Table {
+	defer func(needs []plan.Need) { b.plan.Needs = needs }(b.plan.Needs)
+	b.at = f.At
+	return b.use("SELECT * FROM %s", quote(f.Keyspace, f.Name)).Body.(*plan.Select).Table
+}
+
+func (b *writeBinder) name() string { return quote(b.t.Keyspace, b.t.Name) }
+
+func (b *writeBinder) keys() []*schema.Column { return slices.Concat(b.t.PartitionKey, b.t.Clustering) }
+
+func (b *binder) columnOf(t *schema.Table, name string) *schema.Column {
+	c, ok := t.Column(name)
+	if !ok {
+		var names []string
+		for _, c := range t.Declared() {
+			names = append(names, c.Name)
+		}
+		operators.FailAs("42703", "Undefined column name %s in table %s.%s%s", name, t.Keyspace, t.Name, plan.Meant(name, names))
+	}
+	return c
+}
+
+// read binds the table's columns, for a statement that reads its rows.
+func (b *writeBinder) read() {
+	b.at = b.st.Table.At
+	if b.t.IsCounter() {
+		operators.FailAs("0A000", "counter table %s.%s supports only UPDATE … SET c = c + n and DELETE, "+
+			"by primary key and without RETURNING", b.t.Keyspace, b.t.Name)
+	}
+	as := *b.st.Table
+	as.Columns = nil
+	b.target = b.table(&as).named(&as)
+	scan := b.Scans[len(b.Scans)-1]
+	b.scan = scan
+	for _, c := range b.t.Columns {
+		i := slices.IndexFunc(scan.Selectors, func(s Selector) bool { return s.CQL == quote(c.Name) })
+		if i < 0 { // a hidden key
+			i = len(scan.Selectors)
+			scan.Selectors = append(scan.Selectors, Selector{Expr: b.column(c.Name, c.Type), CQL: quote(c.Name)})
+		}
+		b.w.Current = append(b.w.Current, scan.Selectors[i].Expr)
+	}
+}
+
+func (b *writeBinder) current(c *schema.Column) *operators.Expr {
+	return b.w.Current[slices.Index(b.t.Columns, c)]
+}
+
+// unscanned returns fields for expressions that are not evaluated over a scan, and so cannot use CQL's selectors.
+func unscanned(fields []field) []field {
+	fields = slices.Clone(fields)
+	for i := range fields {
+		fields[i].scan = nil
+	}
+	return fields
+}
+
+// columnList joins a format, in which %s is a column's name, for each column.
+func columnList(columns []*schema.Column, format, separator string) string {
+	var parts []string
+	for _, c := range columns {
+		parts = append(parts, strings.Replace(format, "%s", quote(c.Name), 1))
+	}
+	return strings.Join(parts, separator)
+}
+
+// keyed plans a statement that ends with a WHERE clause for some key columns. keys has a value for each key column.
+func (b *writeBinder) keyed(head string, s RowStatement, columns []*schema.Column, keys []*operators.Expr) *RowStatement {
+	b.at = b.st.Table.At
+	s.Plan = b.use("%s WHERE %s", head, columnList(columns, "%s = ?", " AND "))
+	s.Columns, s.Values = slices.Concat(s.Columns, columns), slices.Concat(s.Values, keys[:len(columns)])
+	return &s
+}
+
+// returning binds RETURNING, and also returns the columns that it reads.
+func (b *writeBinder) returning() (r relation, reads operators.Set) {
+	if b.st.Returning == nil {
+		return relation{node: b.w}, nil
+	}
+	k := b.newBlock(relation{b.w, unscanned(b.target.fields)}, b.with)
+	items := k.items(b.st.Returning)
+	r = b.project(relation{k.node, items})
+	for n := r.node; n != b.w; n = *n.Shape().Inputs[0] {
+		reads = reads.Or(n.Shape().Uses())
+	}
+	if b.w.Blind != nil && b.w.Key == nil {
+		b.readBack(reads)
+	}
+	// All rows are written before the first is returned, so a client that stops fetching leaves nothing half done.
+	r.node = &operators.Shared{Input: r.node, Columns: operators.ColumnsOf(r.exprs()...)}
+	b.readers[r.node.(*operators.Shared)] = 2
+	return r, reads
+}
+
+// requireUnmask keeps a role that sees masks from reading masked columns of the table: the transaction reads clear
+// values, and a scan would have the statement write masked ones back.
+func (b *writeBinder) requireUnmask(returned operators.Set) {
+	if b.w.Current == nil || !b.t.Masked() {
+		return
+	}
+	reads, scans := b.w.uses().Or(returned).Or(usedIn(b.input)), 0
+	for _, s := range b.Scans {
+		if s.Table.ID == b.t.ID || s.Table.Base != nil && s.Table.Base.ID == b.t.ID {
+			scans++
+		}
+	}
+	for i, c := range b.t.Columns {
+		copied := scans > 1 && b.w.Change != nil && slices.Contains(b.w.Change.Columns, c)
+		if c.Mask != nil && (copied || reads.Has(b.w.Current[i].Index) || slices.Contains(b.w.Pinned, i)) {
+			b.plan.Needs = append(b.plan.Needs, plan.Need{May: schema.MayUnmask, On: schema.TableResource(b.t.Keyspace, b.t.Name)})
+			return
+		}
+	}
+}
+
+// usedIn returns the columns that the operators of a tree read.
+func usedIn(n operators.Node) operators.Set {
+	s := n.Shape()
+	used := s.Uses()
+	for _, in := range s.Inputs {
+		used = used.Or(usedIn(*in))
+	}
+	return used
+}
