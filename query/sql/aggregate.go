@@ -11,6 +11,9 @@ import (
 )
 
 func (k *block) aggregate(name string, e *syntax.Expr) *operators.Expr {
+	if outer := k.owner(e); outer != k {
+		return outer.aggregate(name, e)
+	}
 	if k.clause == overRows {
 		operators.Failf("aggregate function %s is not allowed in WHERE, ON, GROUP BY or another aggregate", e.Text)
 	}

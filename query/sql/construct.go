@@ -79,8 +79,18 @@ func (k *block) construct(e *syntax.Expr) *operators.Expr {
 			return x
 		}
 	}
+	if x := k.rowComparison(e); x != nil {
+		return x
+	}
+	if x := k.conditional(e); x != nil {
+		return x
+	}
 	_, isForm := forms[e.Text]
 	switch k.at = e.At; {
+	case e.Text == "IS NULL":
+		return k.nullTest(e)
+	case isSetFunction(e):
+		return k.setCall(e)
 	case isForm || operators.Overloads(e.Text) != nil:
 	case syntax.IsOperator(e.Text):
 		operators.FailAs("42883", "operator %s does not exist", e.Text)

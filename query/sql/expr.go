@@ -29,11 +29,14 @@ func (k *block) as(e *syntax.Expr, t *types.Type) *operators.Expr {
 
 func (k *block) expr(e *syntax.Expr) *operators.Expr {
 	k.charge(exprBytes + len(k.columns)/8)
+	if len(k.groupedParts) > 0 && (e.Kind == syntax.Subquery || isSetFunction(e)) && k.groupedParts[k.textOf(e)] != nil {
+		return k.groupedParts[k.textOf(e)]
+	}
 	switch k.at = e.At; e.Kind {
 	case syntax.Name:
 		return k.name(e)
 	case syntax.Star:
-		operators.Failf("* is allowed only as an item of a select list")
+		return k.wholeRow(k.star(e))
 	case syntax.Number:
 		return k.number(e.Text)
 	case syntax.String, syntax.Null:
@@ -51,10 +54,14 @@ func (k *block) expr(e *syntax.Expr) *operators.Expr {
 }
 
 func (k *block) name(e *syntax.Expr) *operators.Expr {
-	if f, members := k.scope.find(e.Path); len(members) > 0 {
+	if f, members := k.scope.find(e.Path); len(members) > 0 && f.scan != nil {
 		return k.selector(e)
 	} else if f != nil {
-		return f.Expr
+		x := f.Expr
+		for _, name := range members {
+			x = k.member(x, name)
+		}
+		return x
 	}
 	name := strings.Join(e.Path, ".")
 	if all := k.aliases; len(e.Path) == 1 {
@@ -64,6 +71,14 @@ func (k *block) name(e *syntax.Expr) *operators.Expr {
 			k.countPart()
 			return k.expr(all[i].Expr)
 		}
+	}
+	for s := k.scope; s != nil; s = s.outer {
+		if f := byPostgresName(s.fields, e.Path); f != nil {
+			return f.Expr
+		}
+	}
+	if fields := k.scope.table(e.Path); fields != nil {
+		return k.wholeRow(fields)
 	}
 	if !slices.Contains(bareFunctions, name) {
 		k.scope.unknown(e.Path)

@@ -2,6 +2,7 @@ package sql
 
 import (
 	"slices"
+	"strconv"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/sql/operators"
@@ -12,17 +13,25 @@ func (b *binder) from(f *syntax.From, s *scope) relation {
 	switch {
 	case f == nil:
 		return relation{node: &operators.One{}}
+	case f.Join != "" && f.Alias != "":
+		r := b.join(f, s)
+		r.fields = slices.DeleteFunc(r.fields, func(f field) bool { return f.hidden })
+		return r.named(f)
 	case f.Join != "":
 		return b.join(f, s)
 	}
 	b.at = f.At
 	switch b.countPart(); {
 	case f.Sample != nil:
-		operators.FailAs("0A000", "TABLESAMPLE is not supported")
+		whole := *f
+		whole.Sample = nil
+		return b.sample(b.from(&whole, s), f, s)
+	case f.Lateral:
+		return b.query(f.Query, s.inner(s.before)).named(f)
 	case f.Query != nil:
 		return b.query(f.Query, s).named(f)
 	case f.Calls != nil:
-		return b.expand(relation{node: &operators.One{}}, f, s)
+		return b.expand(relation{node: &operators.One{}}, f, s.inner(s.before))
 	}
 	for _, d := range slices.Backward(s.with) {
 		if f.Keyspace == "" && d.Alias == f.Name {
@@ -53,12 +62,17 @@ func (b *binder) table(f *syntax.From) relation {
 func (b *binder) join(f *syntax.From, s *scope) relation {
 	left := b.from(f.Left, s)
 	if f.Right.Calls != nil && f.Join == "inner" && f.Using == nil && !f.Natural {
-		k := b.newBlock(b.expand(left, f.Right, s), s)
+		k := b.newBlock(b.expand(left, f.Right, s.inner(s.before)), s)
 		k.where(f.On)
 		return relation{k.node, k.scope.fields}
 	}
-	right := b.from(f.Right, s)
-	b.at = f.At
+	after := *s
+	after.before = slices.Concat(s.before, left.fields)
+	right := b.from(f.Right, &after)
+	isLateral := dependsOn(right.node, left.node)
+	if b.at = f.At; isLateral && (f.Join == "right" || f.Join == "full") {
+		operators.FailAs("42P10", "a LATERAL reference requires an inner join or a LEFT JOIN")
+	}
 	fields, on := b.using(f, slices.Clone(left.fields), slices.Clone(right.fields))
 	if f.Join == "right" {
 		left, right = right, left
@@ -67,6 +81,9 @@ func (b *binder) join(f *syntax.From, s *scope) relation {
 	switch f.Join {
 	case "inner":
 		k.node = &operators.Join{Inputs: []operators.Node{left.node, right.node}, On: on}
+		if isLateral {
+			k.node = filter(b.lateral(left.node, right.node, false), on...)
+		}
 		k.where(f.On)
 		return relation{k.node, fields}
 	case "semi", "anti":
@@ -80,10 +97,43 @@ func (b *binder) join(f *syntax.From, s *scope) relation {
 	if f.On != nil {
 		on = k.conjuncts(k.as(f.On, boolean))
 	}
-	if !free(k.node).And(operators.Outputs(left.node)).Empty() {
-		operators.Failf("a subquery in the ON clause of an outer join cannot reference the side whose rows are preserved")
+	if f.Join != "full" && dependsOn(k.node, left.node) {
+		j := b.lateral(left.node, filter(k.node, on...), true).(*operators.Lateral)
+		markNullable(fields, &j.Sub, operators.Outputs(j).Without(operators.Outputs(j.Input)))
+		return relation{j, fields}
 	}
-	return relation{&operators.OuterJoin{Left: left.node, Right: k.node, On: on, Full: f.Join == "full", Column: func(c int) *operators.Expr { return b.columns[c] }}, fields}
+	if dependsOn(k.node, left.node) {
+		operators.FailAs("0A000", "a subquery in the ON clause of a FULL JOIN can reference only the right side")
+	}
+	j := &operators.OuterJoin{Left: left.node, Right: k.node, On: on, Full: f.Join == "full"}
+	j.Column = func(c int) *operators.Expr { return b.columns[c] }
+	if markNullable(fields, &j.Right, operators.Outputs(j.Right)); j.Full {
+		markNullable(fields, &j.Left, operators.Outputs(j.Left))
+	}
+	return relation{j, fields}
+}
+
+// sample binds TABLESAMPLE. Both of its methods choose single rows, by a hash of their primary key.
+func (b *binder) sample(r relation, f *syntax.From, s *scope) relation {
+	k := b.newBlock(relation{node: &operators.One{}}, s)
+	percent := k.as(f.Sample, double)
+	keys := []*operators.Expr{operators.Form(operators.OpNow, timestamp), constant(text, strconv.Itoa(f.At))}
+	if f.Seed != nil {
+		keys = []*operators.Expr{k.as(f.Seed, double)}
+	}
+	scan, ok := r.node.(*Scan)
+	if b.at = f.At; !ok {
+		operators.FailAs("42809", "TABLESAMPLE can be applied only to a table")
+	}
+	if !percent.Fixed() || !keys[0].Fixed() {
+		operators.FailAs("0A000", "the arguments of TABLESAMPLE must be constants or bind parameters")
+	}
+	key := scan.primaryKey()
+	if key == nil {
+		key = r.exprs()
+	}
+	r.node = filter(scan, operators.Sampled(percent, append(keys, key...)...))
+	return r
 }
 
 // using gives the fields of a join, and the conditions of its USING.

@@ -59,6 +59,8 @@ func (b *binder) place(n operators.Node, seen map[*operators.Shared]bool) operat
 		}
 	case *operators.Apply:
 		n.Sub = b.place(n.Sub, seen)
+	case *operators.Lateral:
+		n.Sub = b.place(n.Sub, seen)
 	case operators.Joiner:
 		return b.movable(n)
 	case *operators.Filter:
@@ -67,6 +69,9 @@ func (b *binder) place(n operators.Node, seen map[*operators.Shared]bool) operat
 			return j
 		}
 	case *operators.Group:
+		if merged := b.setsInTwoSteps(n); merged != nil {
+			return merged
+		}
 		return b.inTwoSteps(n)
 	case *operators.Sort:
 		bestOfEachPage(n)

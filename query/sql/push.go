@@ -151,6 +151,9 @@ func (b *binder) push(n operators.Node, where []*operators.Expr) operators.Node 
 		down, where = b.substituted(where, n.Input, n.As, n.Exprs)
 	case *operators.Apply:
 		return b.pushApply(n, where)
+	case *operators.Lateral:
+		n.Sub = b.push(n.Sub, nil)
+		down, where = within(where, operators.Outputs(n.Input))
 	case *operators.Expand:
 		down, where = within(where, operators.Outputs(n.Input))
 	case *operators.Sort:
@@ -171,7 +174,7 @@ func (b *binder) pushApply(n *operators.Apply, where []*operators.Expr) operator
 	n.Sub, n.Input = b.push(n.Sub, nil), b.push(n.Input, down)
 	join, ok := n.Input.(*operators.Join)
 	tests, rest := within(where, operators.ColumnsOf(n.As))
-	if ok && tests != nil && n.Domain == nil && n.Left != nil && n.Left.Relabelled().Op == operators.OpColumn {
+	if ok && tests != nil && n.Domain == nil && n.When == nil && n.Left != nil && n.Left.Relabelled().Op == operators.OpColumn {
 		for i, in := range join.Inputs {
 			if operators.ColumnsOf(n.Left).In(operators.Outputs(in)) {
 				n.Input, join.Inputs[i] = in, filter(n, tests...)

@@ -13,16 +13,16 @@ type definition struct {
 	*syntax.From
 	relation
 	read bool
+	// again binds the query anew. It is set if the query depends on outer columns, and so cannot be shared.
+	again func() relation
 }
 
 func (b *binder) query(q *syntax.Query, s *scope) (r relation) {
 	s = s.inner(nil)
 	for _, f := range q.With {
-		s.with = append(slices.Clip(s.with), b.define(f, q.Recursive, s.with))
+		s.with = append(slices.Clip(s.with), b.define(f, q.Recursive, s.inner(nil)))
 	}
 	switch {
-	case q.Ties:
-		operators.FailAs("0A000", "WITH TIES is not supported")
 	case q.Select != nil:
 		return b.selection(q, q.Select, b.from(q.Select.From, s), s)
 	case q.Values != nil:
@@ -35,28 +35,44 @@ func (b *binder) query(q *syntax.Query, s *scope) (r relation) {
 	return b.selection(q, &syntax.Select{Items: []syntax.Item{{Expr: &syntax.Expr{Kind: syntax.Star}}}}, r, s)
 }
 
-// define binds a table of WITH. It is computed once, so it sees no columns of queries around it.
-func (b *binder) define(f *syntax.From, recursive bool, with []*definition) *definition {
-	defer func(before *syntax.From) { b.defines = before }(b.defines)
-	b.defines = f
-	var r relation
-	if q := f.Query; recursive && q.Op == "union" && q.With == nil && q.Order == nil && q.Limit == nil && q.Offset == nil {
-		r = b.recursion(f, with)
-	} else {
-		r = b.query(q, &scope{with: with})
-	}
-	r.node = &operators.Shared{Name: f.Alias, Input: r.node, Columns: operators.ColumnsOf(r.exprs()...)}
-	return &definition{From: f, relation: r.named(f)}
+// define binds a table of WITH.
+func (b *binder) define(f *syntax.From, recursive bool, s *scope) *definition {
+	return b.share(f, true, func() relation {
+		defer func(before *syntax.From) { b.defines = before }(b.defines)
+		b.defines = f
+		if q := f.Query; recursive && q.Op == "union" && q.With == nil && q.Order == nil && q.Limit == nil && q.Offset == nil {
+			return b.recursion(f, s)
+		}
+		return b.query(f.Query, s)
+	})
 }
 
-func (b *binder) recursion(f *syntax.From, with []*definition) relation {
-	first := b.report(b.query(f.Query.Left, &scope{with: with}))
+// rereadable binds a subquery for one reader or for several.
+func (b *binder) rereadable(f *syntax.From, s *scope, several bool) *definition {
+	b.countPart()
+	return b.share(f, several, func() relation { return b.query(f.Query, s) })
+}
+
+// share binds a query that is computed once for all its readers, unless it depends on outer columns.
+func (b *binder) share(f *syntax.From, several bool, bind func() relation) *definition {
+	d, r := &definition{From: f}, bind()
+	if several && free(r.node).Empty() {
+		r.node = &operators.Shared{Name: f.Alias, Input: r.node, Columns: operators.ColumnsOf(r.exprs()...)}
+	} else {
+		d.again = bind
+	}
+	d.relation = r.named(f)
+	return d
+}
+
+func (b *binder) recursion(f *syntax.From, s *scope) relation {
+	first := b.report(b.query(f.Query.Left, s))
 	for _, c := range first.exprs() {
 		delete(b.loose, c) // later rounds put values there
 	}
 	last := &operators.Given{Name: "Previous iteration of " + f.Alias, Columns: operators.ColumnsOf(first.exprs()...)}
 	self := &definition{From: f, relation: relation{last, first.fields}.named(f)}
-	next := b.query(f.Query.Right, &scope{with: append(slices.Clip(with), self)})
+	next := b.query(f.Query.Right, &scope{outer: s, with: append(slices.Clip(s.with), self)})
 	if !self.read {
 		return b.combine(f.Query, first, next)
 	}
@@ -73,7 +89,11 @@ func (b *binder) recursion(f *syntax.From, with []*definition) relation {
 
 // read gives a definition's rows in columns of this reader's own.
 func (b *binder) read(d *definition) relation {
-	if shared, ok := d.node.(*operators.Shared); ok {
+	if d.again != nil {
+		if b.countPart(); d.read {
+			d.relation = d.again().named(d.From)
+		}
+	} else if shared, ok := d.node.(*operators.Shared); ok {
 		b.readers[shared]++
 	} else if b.defines != d.From {
 		operators.Failf("recursive reference to %s must not appear in a nested WITH clause", d.Alias)
@@ -120,7 +140,7 @@ func (b *binder) union(list ...relation) (out relation) {
 			sameWidth(list[0], r)
 			all = append(all, r.fields[i].Expr)
 		}
-		out.fields = append(out.fields, field{Expr: b.columnFor(f.name, b.common(all...), all...), name: f.name})
+		out.fields = append(out.fields, field{Expr: b.columnFor(f.name, b.common(all...), all...), name: f.name, postgresName: f.postgresName})
 	}
 	u := &operators.Union{Columns: operators.ColumnsOf(out.exprs()...)}
 	for _, r := range list {

@@ -13,10 +13,14 @@ import (
 // field is a value with the names that it goes by.
 type field struct {
 	*operators.Expr
-	table, name string
-	scan        *Scan // whose column it is; nil: none's
-	hidden      bool  // by USING: it goes by table.name only
-	generated   bool  // a hidden key: it can be named, but is not in *
+	table, name  string
+	scan         *Scan         // whose column it is; nil: none's
+	postgresName string        // of an expression without an alias; see namesOf
+	keyspace     string        // as FROM names it
+	nullable     *nullableSide // nil outside of outer joins
+	plain        bool          // it is the only column of a function, so the name of its table means it too
+	hidden       bool          // by USING: it goes by table.name only
+	generated    bool          // a hidden key: it can be named, but is not in *
 }
 
 // relation is rows with names.
@@ -39,8 +43,9 @@ func (r relation) named(as *syntax.From) relation {
 	}
 	r.fields = slices.Clone(r.fields)
 	for i := range r.fields {
+		r.fields[i].keyspace = as.Keyspace
 		if r.fields[i].table = cmp.Or(as.Alias, as.Name); i < len(as.Columns) {
-			r.fields[i].name = as.Columns[i]
+			r.fields[i].name, r.fields[i].postgresName = as.Columns[i], ""
 		}
 	}
 	return r
@@ -53,7 +58,7 @@ func (b *binder) project(r relation) relation {
 	for _, f := range r.fields {
 		c := b.columnFor(f.name, b.settle(f.Expr).Type, f.Expr)
 		b.loose[c] = b.isNull(f.Expr)
-		p.Exprs, p.As, out.fields = append(p.Exprs, f.Expr), append(p.As, c.Index), append(out.fields, field{Expr: c, name: f.name})
+		p.Exprs, p.As, out.fields = append(p.Exprs, f.Expr), append(p.As, c.Index), append(out.fields, field{Expr: c, name: f.name, postgresName: f.postgresName})
 	}
 	return out
 }
@@ -63,6 +68,8 @@ type scope struct {
 	outer  *scope
 	fields []field
 	with   []*definition // the innermost last
+	block  *block        // whose rows have the fields; may be nil
+	before []field       // of the earlier tables of FROM, which only LATERAL and functions see
 }
 
 func (s *scope) inner(fields []field) *scope { return &scope{outer: s, fields: fields, with: s.with} }
@@ -75,7 +82,23 @@ func (f *field) is(table []string) bool {
 	case 1:
 		return f.table == table[0]
 	}
-	return len(table) == 2 && f.scan != nil && f.scan.Table.Keyspace == table[0] && f.table == table[1]
+	if f.scan != nil {
+		return len(table) == 2 && f.scan.Table.Keyspace == table[0] && f.table == table[1]
+	}
+	return len(table) == 2 && cmp.Or(f.keyspace, table[0]) == table[0] && f.table == table[1]
+}
+
+// table gives the fields of the innermost table with a name, or nil. Without a name it gives those of *.
+func (s *scope) table(name []string) (fields []field) {
+	for _, f := range s.fields {
+		if f.is(name) {
+			fields = append(fields, f)
+		}
+	}
+	if fields == nil && name != nil && s.outer != nil {
+		return s.outer.table(name)
+	}
+	return fields
 }
 
 // lookup finds the field of a path; nil: there is none.

@@ -1,11 +1,8 @@
 package sql
 
 import (
-	"cmp"
-	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
@@ -24,6 +21,13 @@ type block struct {
 	later   []operators.Node // after the groups, in this order; their inputs aren't set yet
 	windows map[string]*syntax.Window
 	aliases []syntax.Item // what names mean that no table has
+
+	guard        *guard // nil outside of CASE and coalesce
+	groupings    []groupingCall
+	groupedParts map[string]*operators.Expr // see bindGroupedParts
+	allowsSets   bool                       // set-returning functions may be called before the groups
+	expands      []*operators.Expand        // of the select list, which come after the steps of later
+	setColumns   operators.Set              // that they make
 }
 
 // clause says what an expression may hold.
@@ -36,7 +40,9 @@ const (
 )
 
 func (b *binder) newBlock(r relation, s *scope) *block {
-	return &block{binder: b, scope: s.inner(r.fields), node: r.node}
+	k := &block{binder: b, scope: s.inner(r.fields), node: r.node}
+	k.scope.block = k
+	return k
 }
 
 // enter begins a clause, and gives the one to come back to.
@@ -49,6 +55,8 @@ func (b *binder) selection(q *syntax.Query, sel *syntax.Select, from relation, s
 	k := b.newBlock(from, s)
 	k.windows = sel.Windows
 	k.where(sel.Where)
+	k.groupedParts = map[string]*operators.Expr{}
+	k.bindGroupedParts(sel.Group, sel.Items)
 	k.enter(overWindows)
 	items := k.items(sel.Items)
 	k.aliases = sel.Items
@@ -79,20 +87,43 @@ func (b *binder) selection(q *syntax.Query, sel *syntax.Select, from relation, s
 	if sel.Distinct {
 		r.node = distinct(r.node, r.exprs()...)
 	}
-	if order != nil {
-		r.node = &operators.Sort{Input: r.node, Order: order}
+	r.node = b.ordered(r.node, q, order, per, s)
+	return r
+}
+
+// ordered adds ORDER BY, DISTINCT ON (per), OFFSET and LIMIT.
+func (b *binder) ordered(n operators.Node, q *syntax.Query, order []operators.Order, per []*operators.Expr, s *scope) operators.Node {
+	k := b.newBlock(relation{node: n}, s)
+	limit := &operators.Limit{Count: k.limit(q.Limit), Offset: k.limit(q.Offset)}
+	if n = k.node; order != nil {
+		n = &operators.Sort{Input: n, Order: order}
 	}
 	if per != nil {
-		r.node = &operators.Limit{Input: r.node, Count: operators.Integer(1), Per: per}
+		n = &operators.Limit{Input: n, Count: operators.Integer(1), Per: per}
 	}
-	if q.Limit != nil || q.Offset != nil {
-		limit := &operators.Limit{Input: r.node, Count: k.rowCount(q.Limit), Offset: k.rowCount(q.Offset)}
-		if sort, ok := r.node.(*operators.Sort); ok {
-			sort.Top = limit
-		}
-		r.node = limit
+	if q.Limit == nil && q.Offset == nil {
+		return n
 	}
-	return r
+	for i := 0; q.Ties && i < len(order); i++ {
+		limit.Ties = append(limit.Ties, order[i].By)
+	}
+	if sort, ok := n.(*operators.Sort); ok && limit.IsFixed() {
+		sort.Top = limit
+	}
+	limit.Input = n
+	return limit
+}
+
+// limit binds LIMIT or OFFSET, which may have subqueries and columns of outer queries.
+func (k *block) limit(e *syntax.Expr) *operators.Expr {
+	if e == nil {
+		return nil
+	}
+	n := k.as(e, bigint)
+	if n.Volatile() {
+		operators.FailAs("0A000", "LIMIT and OFFSET cannot call a function such as random()")
+	}
+	return n
 }
 
 // computed gives an expression a column, so that it is evaluated once for a row.
@@ -110,7 +141,7 @@ func (k *block) rowCount(e *syntax.Expr) *operators.Expr {
 	}
 	n := k.as(e, bigint)
 	if !n.Fixed() {
-		operators.Failf("LIMIT and OFFSET must be constants or bind parameters")
+		operators.Failf("the offsets of a window frame must be constants or bind parameters")
 	}
 	return n
 }
@@ -122,6 +153,9 @@ func (k *block) where(e *syntax.Expr) {
 		for _, a := range e.Args {
 			k.where(a)
 		}
+	case e.Kind == syntax.Subquery && len(e.Args) == 1 && e.Args[0].IsRow():
+		holds := k.rowSubquery(e, true)
+		k.node = filter(k.node, holds)
 	default:
 		holds := k.as(e, boolean)
 		if a, ok := k.node.(*operators.Apply); ok && a.As == holds && a.Test == "=" && a.Domain == nil { // as a join, IN takes part in their order, and finds rows by key
@@ -135,34 +169,19 @@ func (k *block) where(e *syntax.Expr) {
 func (k *block) items(list []syntax.Item) (fields []field) {
 	for _, item := range list {
 		if item.Kind != syntax.Star {
-			fields = append(fields, field{Expr: k.expr(item.Expr), name: cmp.Or(item.Alias, k.title(item.Expr))})
+			f := field{Expr: k.expr(item.Expr)}
+			f.name, f.postgresName = k.namesOf(item)
+			fields = append(fields, f)
 			continue
 		}
-		before := len(fields)
-		for _, f := range k.scope.fields {
-			if f.is(item.Path) && !f.generated {
-				fields = append(fields, field{Expr: f.Expr, name: f.name})
-			}
-		}
-		if k.at = item.At; len(fields) == before {
-			operators.Failf("no table in the FROM clause matches %s", strings.Join(append(item.Path, "*"), "."))
+		for _, f := range k.star(item.Expr) {
+			fields = append(fields, field{Expr: f.Expr, name: f.name, postgresName: f.postgresName})
 		}
 		if len(fields) > MaxColumns {
 			operators.Failf("a select list may have at most %d columns", MaxColumns)
 		}
 	}
 	return fields
-}
-
-// title is what a result calls an expression without an alias.
-func (b *binder) title(e *syntax.Expr) string {
-	switch {
-	case e.Kind == syntax.Name:
-		return e.Path[len(e.Path)-1]
-	case e.Kind == syntax.Call && len(e.Args) == 0:
-		return e.Text
-	}
-	return fmt.Sprintf("%.63s", strings.ToValidUTF8(strings.Join(strings.Fields(b.source[e.At:e.End]), " "), "?"))
 }
 
 // key is an item of the select list, by its number or name, or else an expression.
@@ -178,6 +197,9 @@ func (k *block) key(e *syntax.Expr, items []field) *operators.Expr {
 		if f := lookup(items, e.Path...); f != nil {
 			return k.settle(f.Expr)
 		}
+		if f, _ := k.scope.find(e.Path); f == nil && byPostgresName(items, e.Path) != nil {
+			return k.settle(byPostgresName(items, e.Path).Expr)
+		}
 	}
 	return k.settle(k.expr(e))
 }
@@ -187,28 +209,21 @@ func (k *block) grouping(sel *syntax.Select, items []field) lifter {
 	g, later := &k.group, k.later
 	k.later = nil
 	k.enter(overRows)
-	for _, e := range sel.Group {
-		key := k.key(e, items)
-		made := g.Shape().Makes.Without(operators.SetOf(g.As...))
-		for _, n := range later {
-			made = made.Or(n.Shape().Makes)
-		}
-		if !operators.ColumnsOf(key).And(made).Empty() {
-			operators.Failf("GROUP BY cannot refer to an aggregate, window function or subquery in the select list")
-		}
-		_, as := k.computed(nil, key)
-		g.Keys, g.As, k.Groups = append(g.Keys, key), append(g.As, as.Index), true
-	}
+	sets := k.groupBy(sel, items, later)
 	if k.enter(overGroups); sel.Having != nil {
 		having := &operators.Filter{Where: k.conjuncts(k.as(sel.Having, boolean))}
 		k.later = append(k.later, having)
 	}
-	lift := lifter{block: k}
-	if g.Keys != nil || g.Calls != nil || sel.Having != nil {
-		if g.Keys == nil {
-			g.Seed = &operators.One{}
+	lift := lifter{block: k, keys: slices.Clone(g.Keys), sets: sets}
+	if sel.Group != nil || g.Calls != nil || sel.Having != nil || k.groupings != nil {
+		if lift.rows, g.Input = operators.Outputs(k.node), k.node; len(sets) == 1 {
+			k.node = k.groupOnce(sets[0])
+		} else {
+			k.node = k.groupBySets(sets)
 		}
-		lift.rows, g.Input, k.node = operators.Outputs(k.node), k.node, g
+	}
+	for _, n := range k.expands {
+		later = append(later, n)
 	}
 	k.at = sel.Items[0].At
 	for _, n := range append(k.later, later...) {
@@ -221,21 +236,24 @@ func (k *block) grouping(sel *syntax.Select, items []field) lifter {
 // lifter rewrites expressions over rows as ones over their groups.
 type lifter struct {
 	*block
-	rows operators.Set // the columns before the groups; empty without groups
+	rows operators.Set     // the columns before the groups; empty without groups
+	keys []*operators.Expr // as GROUP BY has them
+	sets []operators.Set   // of positions in keys
 }
 
 func (l lifter) all(places ...**operators.Expr) {
-	if l.rows.Empty() {
+	if l.rows.Empty() && l.keys == nil {
 		return
 	}
 	for _, p := range places {
 		*p = (*p).Replace(func(e *operators.Expr) *operators.Expr {
 			l.check()
-			if i := slices.IndexFunc(l.group.Keys, e.Equal); i >= 0 {
+			// A constant elsewhere stays one, even where a grouping set makes the key NULL.
+			if i := slices.IndexFunc(l.keys, e.Equal); i >= 0 && (!e.Fixed() || e == l.keys[i]) {
 				return l.columns[l.group.As[i]]
 			}
-			if e.Op == operators.OpColumn && l.rows.Has(e.Index) {
-				operators.Failf("column %s must appear in GROUP BY or be used in an aggregate function, "+
+			if e.Op == operators.OpColumn && l.rows.Has(e.Index) && !l.dependent(e) {
+				operators.FailAs("42803", "column %s must appear in GROUP BY or be used in an aggregate function, "+
 					"such as any_value(%[1]s)", e.Name)
 			}
 			return nil
@@ -259,8 +277,14 @@ func (l lifter) step(n operators.Node) {
 	switch n := n.(type) {
 	case *operators.Filter:
 		l.list(n.Where)
+	case *operators.Project:
+		l.list(n.Exprs)
+	case *operators.Expand:
+		for _, g := range n.Calls {
+			l.list(g.Args)
+		}
 	case *operators.Apply:
-		l.all(&n.Left)
+		l.all(&n.Left, &n.When)
 		l.list(n.Outer)
 	case *operators.Window:
 		l.all(&n.Call.Filter, &n.Start.Offset, &n.End.Offset)

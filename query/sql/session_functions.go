@@ -1,8 +1,8 @@
 package sql
 
 import (
-	"slices"
 	"cmp"
+	"slices"
 	"strconv"
 
 	"github.com/nodedb/nodedb/query/settings"

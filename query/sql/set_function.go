@@ -91,7 +91,7 @@ func (b *binder) expand(left relation, f *syntax.From, s *scope) relation {
 		}
 		n.Calls = append(n.Calls, g)
 		for _, c := range g.As {
-			made.fields = append(made.fields, field{Expr: c, name: c.Name})
+			made.fields = append(made.fields, field{Expr: c, name: c.Name, plain: len(calls) == 1 && len(g.As) == 1 && !f.Ordinality})
 		}
 	}
 	if f.Ordinality {
@@ -124,4 +124,30 @@ func (b *binder) repeated(n operators.Node, times *operators.Expr) (*operators.E
 	g := operators.Series(one, b.convert(times, bigint), one)
 	g.As = []*operators.Expr{b.column("copy", bigint)}
 	return &operators.Expand{Input: n, Calls: []*operators.Generator{g}}, g.As[0]
+}
+
+// setCall binds a set-returning function in a select list. Calls at the same depth of nesting share one Expand.
+func (k *block) setCall(e *syntax.Expr) *operators.Expr {
+	if k.countPart(); k.clause != overWindows && !k.allowsSets || k.guard != nil {
+		operators.FailAs("0A000", "set-returning function %s is allowed only in FROM, GROUP BY and the select list, "+
+			"and not inside CASE, coalesce, an aggregate or a window function", e.Text)
+	}
+	g := k.generator(e, e.Text)
+	if k.clause == overRows {
+		k.node = &operators.Expand{Input: k.node, Calls: []*operators.Generator{g}}
+	} else {
+		depth := len(k.expands)
+		for depth > 0 && operators.ColumnsOf(g.Args...).And(k.expands[depth-1].Shape().Makes).Empty() {
+			depth--
+		}
+		if depth == len(k.expands) {
+			k.expands = append(k.expands, &operators.Expand{})
+		}
+		k.expands[depth].Calls = append(k.expands[depth].Calls, g)
+		k.setColumns = k.setColumns.Or(operators.ColumnsOf(g.As...))
+	}
+	if len(g.As) == 1 {
+		return g.As[0]
+	}
+	return operators.Record(g.Names, g.As...)
 }

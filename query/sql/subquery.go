@@ -1,97 +1,164 @@
 package sql
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 func (k *block) subquery(e *syntax.Expr) *operators.Expr {
-	if k.countPart(); e.Text == "array" {
-		operators.FailAs("0A000", "ARRAY(query) is not supported")
+	switch {
+	case e.Text == operators.Single:
+		return k.scalar(e, false)
+	case e.Text == "array":
+		return k.arrayOfQuery(e)
+	case e.Text != operators.Exists && e.Args[0].IsRow():
+		return k.rowSubquery(e, false)
 	}
+	k.countPart()
 	left, r := k.exprs(e.Args), k.query(e.Query, k.scope)
-	a, t := &operators.Apply{Sub: r.node, Test: e.Text}, boolean
-	switch k.at = e.At; {
-	case a.Test == operators.Exists:
-	case len(r.fields) != 1:
-		operators.Failf("the subquery must return exactly one column, but returns %d", len(r.fields))
-	case a.Test == operators.Single:
-		a.Value, t = r.fields[0].Expr, r.fields[0].Type
-	default:
-		both := k.comparable(left[0], r.fields[0].Expr)
+	a := &operators.Apply{Sub: r.node, Test: e.Text}
+	if k.at = e.At; a.Test != operators.Exists {
+		both := k.comparable(left[0], r.only())
 		a.Left, a.Value = both[0], both[1]
 	}
-	a.As = k.columnFor("subquery", t, r.exprs()...)
-	if k.apply(a); k.clause == overRows {
-		a.Input, k.node = k.node, a
-	} else {
-		k.later = append(k.later, a)
+	return k.ask(a, boolean)
+}
+
+// only gives the column of a subquery that must have one.
+func (r relation) only() *operators.Expr {
+	if len(r.fields) != 1 {
+		operators.FailAs("42601", "the subquery must return exactly one column, but returns %d", len(r.fields))
 	}
+	return r.fields[0].Expr
+}
+
+// scalar binds a subquery that gives one value, or with asRow one record.
+func (k *block) scalar(e *syntax.Expr, asRow bool) *operators.Expr {
+	k.countPart()
+	r := k.query(e.Query, k.scope)
+	a := &operators.Apply{Sub: r.node, Test: operators.Single}
+	if k.at = e.At; asRow && (len(r.fields) > 1 || !operators.HasFields(r.only().Type)) {
+		a.Value = operators.Record(nil, r.exprs()...)
+	} else {
+		a.Value = r.only()
+	}
+	return k.ask(a, a.Value.Type)
+}
+
+// arrayOfQuery binds ARRAY(query).
+func (k *block) arrayOfQuery(e *syntax.Expr) *operators.Expr {
+	k.countPart()
+	r := k.query(e.Query, k.scope)
+	k.at = e.At
+	r.fields = []field{{Expr: r.only(), name: "element"}}
+	element := &syntax.Expr{Kind: syntax.Name, At: e.At, End: e.End, Path: []string{"element"}}
+	all := &syntax.Expr{Kind: syntax.Call, At: e.At, End: e.End, Text: "array_agg", Args: []*syntax.Expr{element}}
+	r = k.selection(&syntax.Query{}, &syntax.Select{Items: []syntax.Item{{Expr: all}}}, r, k.scope)
+	array := k.ask(&operators.Apply{Sub: r.node, Test: operators.Single, Value: r.only()}, r.only().Type)
+	return operators.Form(operators.OpCoalesce, array.Type, array, operators.Constant(array.Type, types.AppendInt32(nil, 0)))
+}
+
+// ask adds a subquery to the block, and gives the column of its answers.
+func (k *block) ask(a *operators.Apply, t *types.Type) *operators.Expr {
+	if a.As = k.column("subquery", t); a.Test == operators.Single {
+		a.As.Reported = a.Value.Reported
+	}
+	if g := k.guard; g != nil && g.clause == k.clause && g.holds != nil && !g.holds.Volatile() {
+		a.When = g.holds
+	}
+	k.add(k.apply(a))
 	return a.As
 }
 
-// free gives the columns that a tree looks at and doesn't have: those of queries around it.
-func free(n operators.Node) operators.Set {
-	s := n.Shape()
-	own, inner := s.Uses(), operators.Set(nil)
-	for _, in := range s.Inputs {
-		own, inner = own.Without(operators.Outputs(*in)), inner.Or(free(*in))
+// add puts a step on top of the rows, or of the groups, whichever the clause is about.
+func (k *block) add(n operators.Node) {
+	if !n.Shape().Uses().And(k.setColumns).Empty() {
+		operators.FailAs("0A000", "a set-returning function cannot be compared with a subquery; move it to FROM")
 	}
-	return own.Or(inner)
+	if k.clause == overRows {
+		*n.Shape().Inputs[0], k.node = k.node, n
+	} else {
+		k.later = append(k.later, n)
+	}
 }
 
-// apply makes a correlated subquery one that runs once for all outer values.
-func (b *binder) apply(a *operators.Apply) *operators.Apply {
-	outer := free(a.Sub)
-	if a.Number = operators.Integer(0); !outer.Empty() {
-		a.Outer, a.Number = b.columnsOf(outer), b.column("outer row", bigint)
-		a.Domain = &operators.Given{Name: "Outer values", Columns: outer.Or(operators.ColumnsOf(a.Number))}
-		a.Sub = b.forEach(a, a.Sub)
-	}
-	return a
+// guard says for which rows the part of a CASE or coalesce that is being bound is evaluated. Its subqueries must not
+// run for the others, where they might fail.
+type guard struct {
+	holds  *operators.Expr // nil: for all
+	clause clause
 }
 
-// forEach gives a tree whose rows are those of n for each row of the domain, with its columns. The join with the domain sinks until nothing below it depends on it.
-func (b *binder) forEach(a *operators.Apply, n operators.Node) operators.Node {
-	if free(n).Empty() {
-		return &operators.Join{Inputs: []operators.Node{n, a.Domain}}
-	}
-	switch n := n.(type) {
-	case *operators.Join:
-		n.On = append(n.On, b.bothSides(a, &n.Inputs[0], &n.Inputs[1])...)
-		return n
-	case *operators.OuterJoin:
-		if n.Full {
-			operators.Failf("a FULL JOIN cannot reference columns of an outer query")
-		}
-		n.On = append(n.On, b.bothSides(a, &n.Left, &n.Right)...)
-		return n
-	case *operators.Group:
-		n.Keys, n.As = slices.Concat(n.Keys, b.columnsOf(a.Domain.Columns)), slices.Concat(n.As, a.Domain.Columns.List())
-		if n.Seed != nil {
-			n.Seed = a.Domain
-		}
-	case *operators.Limit:
-		n.Per = append(n.Per, a.Number)
-	case *operators.Window:
-		n.Partition = append(n.Partition, a.Number)
-	case *operators.Union:
-		n.Columns = n.Columns.Or(a.Domain.Columns)
-	}
-	for _, in := range n.Shape().Inputs {
-		*in = b.forEach(a, *in)
-	}
-	return n
+// hasSteps reports whether an expression has a subquery or a set-returning function.
+func hasSteps(e *syntax.Expr) bool {
+	return e.Kind == syntax.Subquery || isSetFunction(e) || slices.ContainsFunc(e.Args, hasSteps)
 }
 
-// bothSides gives the domain to the left side of a join, and a copy to the right where that needs one; then the copies have to be equal.
-func (b *binder) bothSides(a *operators.Apply, left, right *operators.Node) (on []*operators.Expr) {
-	if *left = b.forEach(a, *left); free(*right).Empty() {
+// conditional binds CASE and coalesce if they have subqueries, and returns nil otherwise.
+func (k *block) conditional(e *syntax.Expr) *operators.Expr {
+	if e.Text != "CASE" && e.Text != "CASE OF" && e.Text != "coalesce" || !hasSteps(e) {
 		return nil
 	}
-	number := b.column(a.Number.Name, bigint)
-	*right = &operators.Project{Input: b.forEach(a, *right), Exprs: []*operators.Expr{a.Number}, As: []int{number.Index}, Hides: a.Domain.Columns}
-	return []*operators.Expr{operators.Compare("=", a.Number, number)}
+	around := k.guard
+	defer func() { k.guard = around }()
+	var open []*operators.Expr // all are true in the rows that no branch has taken yet
+	if around != nil && around.clause == k.clause && around.holds != nil {
+		open = append(open, around.holds)
+	}
+	var args []*operators.Expr
+	bind := func(conditions ...*operators.Expr) *operators.Expr {
+		if k.guard = (&guard{clause: k.clause}); len(conditions) > 0 && hasSteps(e.Args[len(args)]) {
+			k.guard.holds = k.function("AND", conditions...)
+		}
+		args = append(args, k.expr(e.Args[len(args)]))
+		return args[len(args)-1]
+	}
+	if e.Text == "CASE OF" {
+		bind(open...)
+	}
+	for len(args) < len(e.Args)-1 {
+		x := bind(open...)
+		switch e.Text {
+		case "coalesce":
+			open = append(open, operators.IsNull(x))
+			continue
+		case "CASE OF":
+			x = k.function("=", args[0], x)
+		}
+		taken := k.function("SAME", k.function("AND", x), constant(boolean, "true"))
+		bind(append(slices.Clip(open), taken)...)
+		open = append(open, operators.Not(taken))
+	}
+	bind(open...)
+	k.at = e.At
+	return k.function(e.Text, args...)
+}
+
+// owner gives the block whose rows an aggregate folds: the innermost one that has a column among its arguments.
+func (k *block) owner(e *syntax.Expr) *block {
+	var paths [][]string
+	var walk func(e *syntax.Expr) bool
+	walk = func(e *syntax.Expr) bool {
+		if e.Kind == syntax.Name {
+			paths = append(paths, e.Path)
+		}
+		return e.Kind != syntax.Subquery && e.Kind != syntax.Star && (e.Filter == nil || walk(e.Filter)) &&
+			!slices.ContainsFunc(e.Args, func(a *syntax.Expr) bool { return !walk(a) })
+	}
+	if !walk(e) {
+		return k
+	}
+	for s := k.scope; s != nil; s = s.outer {
+		own := &scope{fields: s.fields}
+		for _, path := range paths {
+			if f, _ := own.find(path); f != nil || own.table(path) != nil {
+				return cmp.Or(s.block, k)
+			}
+		}
+	}
+	return k
 }

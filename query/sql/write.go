@@ -117,7 +117,7 @@ func (b *binder) write(st *syntax.Write) relation {
 	}
 	wb := &writeBinder{binder: b, st: st, with: &scope{}}
 	for _, f := range st.With {
-		wb.with.with = append(slices.Clip(wb.with.with), b.define(f, st.Recursive, wb.with.with))
+		wb.with.with = append(slices.Clip(wb.with.with), b.define(f, st.Recursive, wb.with.inner(nil)))
 	}
 	wb.t = b.writtenTable(st.Table)
 	wb.w = &Write{Kind: st.Kind, Table: wb.t, Input: &operators.Shared{}, Returns: st.Returning != nil}

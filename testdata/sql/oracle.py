@@ -2,6 +2,7 @@
 
     pip install duckdb duckdb-extension-tpch
     python3 oracle.py random.jsonl.gz random 1 500     # seed, queries
+    python3 oracle.py shapes.jsonl.gz shapes 1 150     # the same, with grouping sets, LATERAL and rows
     python3 oracle.py /tmp/tpch.jsonl.gz tpch 0.01     # scale
 """
 import datetime
@@ -12,6 +13,7 @@ import random
 import re
 import sys
 from collections.abc import Callable
+from functools import partial
 
 import duckdb
 
@@ -133,7 +135,34 @@ def query() -> str:
     return "with w as (select * from u where b is distinct from 2) " + body + fill(" order by 1 DIR, 2 DIR, 3 " + random.choice(["limit 200", "limit 7 offset N"]), [], 0)
 
 
-def at_random(seed: str, count: str) -> None:
+def lateral() -> str:
+    left, outer = source(random.choice([0, 0, 1]))
+    tables, own = source(random.choice([0, 0, 1]))
+    forms = ["select #.a, #.s {} order by 1 DIR, 2 DIR limit 2", "select count(*), max(#.s) {}", "select INT, TEXT {}",
+             "select sum(#.b), #.s {} group by #.s", "select distinct #.a, @.s {}"]
+    body = fill(random.choice(forms), outer + own, 0).format(f"from {tables} where " + fill("COND", outer + own, 1))
+    join = random.choice([", lateral ({}) l (a, s)", " left join lateral ({}) l (a, s) on true",
+                          " join lateral ({}) l (a, s) on l.a OP @.b"])
+    return fill("select INT, l.a, l.s from ", outer, 0) + left + fill(join, outer, 0).format(body)
+
+
+def shaped_query() -> str:
+    """DuckDB orders rows with NULLs differently, so only rows without any are compared with < and >."""
+    sets = ["rollup (#.a, #.s)", "cube (#.a, #.s)", "#.a, rollup (#.s)", "grouping sets ((#.a), (#.s), ())",
+            "grouping sets ((#.a, #.s), (#.s), (#.s))"]
+    having = random.choice(["", "", " having #.s is null", " having count(*) > N or #.a OP N"])
+    grouped = "select #.a, #.s, grouping(#.a, #.s), AGG, FOLD {} group by " + random.choice(sets) + having
+    kinds: list[Callable[[], str]] = [
+        lambda: select([grouped], [0, 0, 1, 2]) + " order by 1, 2, 3",
+        lambda: lateral() + " order by 1, 2, 3",
+        lambda: select(["select #.k, #.c, count(distinct (@.a, @.s)) {} group by 1, 2",
+                        "select #.k, #.c, case when COND then SCALAR else coalesce(INT, SCALAR) end {}"], [0, 1]) + " order by 1, 2, 3",
+        lambda: select(["select #.k, #.c, (#.k, #.c) OP (N, N), (#.c, #.k) MAYBE in (select k, c from u) {}"], [0]) + " order by 1, 2",
+    ]
+    return "with w as (select * from u where b is distinct from 2) " + random.choices(kinds, [3, 3, 1, 1])[0]() + " limit 200"
+
+
+def at_random(seed: str, count: str, draw: Callable[[], str] = query) -> None:
     random.seed(seed)
     for table, rows in {"t": 45, "u": 17, "nothing_in": 0}.items():
         db.execute(f"CREATE TABLE {table} (k int, c int, a int, b bigint, s text, m decimal(9, 2), f double, d date)")
@@ -145,11 +174,11 @@ def at_random(seed: str, count: str) -> None:
     db.execute("PRAGMA disable_optimizer")
     for _ in range(int(count)):
         try:
-            ask(query())
+            ask(draw())
         except (duckdb.BinderException, duckdb.NotImplementedException, duckdb.InternalException) as e:
             print("left out:", str(e)[:80], file=sys.stderr)
 
 
-MODES: dict[str, Callable[..., None]] = {"tpch": tpch, "random": at_random}
+MODES: dict[str, Callable[..., None]] = {"tpch": tpch, "random": at_random, "shapes": partial(at_random, draw=shaped_query)}
 MODES[sys.argv[2]](*sys.argv[3:])
 out.close()

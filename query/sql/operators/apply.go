@@ -19,6 +19,7 @@ type Apply struct {
 	Left       *Expr  // over Input
 	Value      *Expr  // over Sub
 	As         *Expr
+	When       *Expr // over Input: the subquery is not run for rows in which this is not true; nil for all rows
 
 	Outer  []*Expr // the columns of Input that Sub looks at
 	Domain *Given  // their distinct values, and Number; nil without any
@@ -27,7 +28,8 @@ type Apply struct {
 
 // Shape implements Node.
 func (p *Apply) Shape() Shape {
-	return Shape{Name: "Subquery (" + p.Test + ")", Inputs: []*Node{&p.Input}, Aside: p.Sub, Exprs: append([]*Expr{p.Left}, p.Outer...), Makes: p.As.columns}
+	return Shape{Name: "Subquery (" + p.Test + ")", Inputs: []*Node{&p.Input}, Aside: p.Sub, Exprs: append([]*Expr{p.Left}, p.Outer...),
+		Reads: ColumnsOf(p.When), Makes: p.As.columns}
 }
 
 func (p *Apply) wanted() Set { return ColumnsOf(p.Value, p.Number) }
@@ -40,10 +42,12 @@ func (p *Apply) Rows(x *Run, need Set, yield func(*Batch) bool) {
 	if p.Domain == nil {
 		var all *answers
 		input(func(b *Batch) bool {
-			if all == nil {
-				all = p.ask(x, 1, &a)
-			}
-			return yield(p.answer(x, all, b, zeros(b.N), need))
+			return yield(p.answered(x, b, need, func(asked *Batch) *Vector {
+				if all == nil {
+					all = p.ask(x, 1, &a)
+				}
+				return p.answer(x, all, asked, zeros(asked.N))
+			}))
 		})
 		return
 	}
@@ -52,10 +56,16 @@ func (p *Apply) Rows(x *Run, need Set, yield func(*Batch) bool) {
 	defer func() { held.drop(); domain.drop() }()
 	flush := func() bool {
 		x.kept[p.Domain] = domain
-		all := p.ask(x, keys.len(), &a)
+		var all *answers
+		if domain.n > 0 {
+			all = p.ask(x, keys.len(), &a)
+		}
 		domain.drop()
+		answer := func(asked *Batch) *Vector {
+			return p.answer(x, all, asked, keys.find(byForm(x.evalAll(p.Outer, asked)), asked.N))
+		}
 		for b := range held.rows {
-			if !yield(p.answer(x, all, b, keys.find(byForm(x.evalAll(p.Outer, b)), b.N), need)) {
+			if !yield(p.answered(x, b, need, answer)) {
 				return false
 			}
 		}
@@ -65,7 +75,11 @@ func (p *Apply) Rows(x *Run, need Set, yield func(*Batch) bool) {
 		return true
 	}
 	for b := range input {
-		held.add(b)
+		if held.add(b); p.When != nil {
+			if b = b.pick(x.passing([]*Expr{p.When}, b)); b.N == 0 {
+				continue
+			}
+		}
 		if numbers, fresh := keys.add(byForm(x.evalAll(p.Outer, b)), b.N, &a); len(fresh) > 0 {
 			a.grow(answerBytes * len(fresh))
 			values := b.only(p.Domain.Columns).pick(fresh)
@@ -108,7 +122,7 @@ func (p *Apply) ask(x *Run, n int, a *account) *answers {
 		numbers := x.eval(p.Number, b)
 		for _, k := range numbers.I {
 			if p.Test == Single && s.any[k] {
-				Failf("more than one row returned by a subquery used as an expression")
+				FailAs("21000", "more than one row returned by a subquery used as an expression")
 			}
 			s.any[k] = true
 		}
@@ -145,7 +159,25 @@ func improve(best *Vector, k int, v *Vector, i, direction int) (bytes int) {
 	return bytes
 }
 
-func (p *Apply) answer(x *Run, s *answers, b *Batch, numbers []int32, need Set) *Batch {
+// answered adds the column to a batch. answer gives its values for the rows that need one; the others get NULL.
+func (p *Apply) answered(x *Run, b *Batch, need Set, answer func(*Batch) *Vector) *Batch {
+	out := b.only(need)
+	if p.When == nil {
+		out.Put(p.As.Index, answer(b))
+		return out
+	}
+	v := Nulls(p.As.Type, b.N)
+	if rows := x.passing([]*Expr{p.When}, b); len(rows) > 0 {
+		values := answer(b.pick(rows))
+		for i, r := range rows {
+			v.set(int(r), values, i)
+		}
+	}
+	out.Put(p.As.Index, v)
+	return out
+}
+
+func (p *Apply) answer(x *Run, s *answers, b *Batch, numbers []int32) *Vector {
 	v := NewVector(boolean, b.N)
 	switch p.Test {
 	case Single:
@@ -168,7 +200,5 @@ func (p *Apply) answer(x *Run, s *answers, b *Batch, numbers []int32, need Set) 
 			v.Null[i] = v.I[i] == 0 && s.any[k] && (left.Null[i] || s.null[k])
 		}
 	}
-	out := b.only(need)
-	out.Put(p.As.Index, v)
-	return out
+	return v
 }

@@ -30,7 +30,7 @@ func Widens(from, to *types.Type) bool {
 	case [2]types.Kind{types.Ascii, types.Varchar}, [2]types.Kind{types.Timeuuid, types.UUID}:
 		return true
 	}
-	return from.Freeze().Equal(to.Freeze()) || widensToArray(from, to)
+	return from.Freeze().Equal(to.Freeze()) || recordWidens(from, to) || widensToArray(from, to)
 }
 
 // Relabelled gives what a cast that changes no value is of, and any other expression itself.
@@ -56,6 +56,8 @@ func Cast(e *Expr, to *types.Type) *Expr {
 	switch {
 	case from.Equal(to):
 		return e
+	case IsRecord(from) && HasFields(to):
+		return castRecord(e, to)
 	case IsJSON(from) || IsJSON(to):
 		return castJSON(e, to)
 	case from.IsArray() || to.IsArray():
@@ -139,6 +141,8 @@ func (v *Vector) Text(i int) string {
 	switch {
 	case v.Type.IsText():
 		return v.S[i]
+	case IsRecord(v.Type):
+		return RecordText(v, i, func(field *Vector) string { return field.Text(0) })
 	case v.Type.IsArray():
 		return JoinArray(elementTexts(v.ElementsAt(i)))
 	case v.Class == Decimals:

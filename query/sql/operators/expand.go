@@ -185,3 +185,19 @@ func Once(value *Expr) *Generator {
 	each := func(_ *Run, args []*Vector, i int, emit func([]*Vector, int) bool) bool { return emit(args, i) }
 	return &Generator{Args: []*Expr{value}, Types: []*types.Type{value.Type}, CalledOnNull: true, Each: each}
 }
+
+// Listed generates some of the rows of constant columns.
+func Listed(columns []*Vector, rows []int, as []*Expr) *Generator {
+	g := &Generator{As: as, Each: func(_ *Run, _ []*Vector, _ int, emit func([]*Vector, int) bool) bool {
+		for _, j := range rows {
+			if !emit(columns, j) {
+				return false
+			}
+		}
+		return true
+	}}
+	for _, v := range columns {
+		g.Types = append(g.Types, v.Type)
+	}
+	return g
+}

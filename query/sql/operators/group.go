@@ -10,6 +10,8 @@ type Group struct {
 	Calls []*Call
 	// Seed, if not nil, gives keys that are groups even without rows: One, where there is no GROUP BY.
 	Seed Node
+	// BeyondSeed says that the rows may have other keys than those of Seed.
+	BeyondSeed bool
 }
 
 // Call is a call of an aggregate or window function.
@@ -77,7 +79,7 @@ func (g *Group) fold(x *Run, rows Rows, level int, yield func(*Batch) bool) bool
 	}
 	later, full := x.newPartitions(), false
 	for b := range rows {
-		if full = full || g.Seed == nil && t.tight(); !full {
+		if full = full || (g.Seed == nil || g.BeyondSeed) && t.tight(); !full {
 			t.add(b, t.enter(b))
 			continue
 		}

@@ -1,9 +1,6 @@
 package operators
 
-import (
-	"math"
-	"slices"
-)
+import "slices"
 
 // One is a row without columns.
 type One struct{ _ byte } // of a size, so that each is another key of a map
@@ -102,64 +99,6 @@ func (u *Union) Rows(x *Run, need Set, yield func(*Batch) bool) {
 			}
 		}
 	}
-}
-
-// Limit skips Offset rows and gives Count, of all or of each value of Per. Both are fixed bigints, or nil.
-type Limit struct {
-	Input         Node
-	Count, Offset *Expr
-	Per           []*Expr
-}
-
-// Shape implements Node.
-func (l *Limit) Shape() Shape {
-	return Shape{Name: "Limit", Inputs: []*Node{&l.Input}, Exprs: append([]*Expr{l.Count, l.Offset}, l.Per...)}
-}
-
-// unlimited is more rows than there are; twice as many are an int still.
-const unlimited = math.MaxInt / 4
-
-// count evaluates a number of rows.
-func (x *Run) count(e *Expr, absent int) int {
-	if e == nil {
-		return absent
-	}
-	v := x.Scalar(e)
-	if v.Null[0] {
-		return absent
-	}
-	if v.I[0] < 0 {
-		Failf("LIMIT and OFFSET must not be negative, got %d", v.I[0])
-	}
-	return int(min(v.I[0], unlimited))
-}
-
-func (l *Limit) bounds(x *Run) (from, to int) {
-	from = x.count(l.Offset, 0)
-	return from, min(from+x.count(l.Count, unlimited), unlimited)
-}
-
-// Rows implements Node.
-func (l *Limit) Rows(x *Run, need Set, yield func(*Batch) bool) {
-	from, to := l.bounds(x)
-	if from == to {
-		return
-	}
-	var keys index
-	var seen []int
-	a := account{x: x}
-	defer a.free()
-	x.Rows(l.Input, below(l, need))(func(b *Batch) bool {
-		numbers, fresh := keys.add(x.evalAll(l.Per, b), b.N, &a)
-		seen = append(seen, make([]int, len(fresh))...)
-		var rows []int32
-		for i, k := range numbers {
-			if seen[k]++; seen[k] > from && seen[k] <= to {
-				rows = append(rows, int32(i))
-			}
-		}
-		return yield(b.pick(rows)) && (len(l.Per) > 0 || seen[0] < to)
-	})
 }
 
 // Shared is computed once in a run, whole, however many operators read it. Its input looks at no column outside of itself.

@@ -224,6 +224,9 @@ func compare(a *Vector, i int, b *Vector, j int) int {
 		bDays, bNanos := lengthOf(b.Type, b.S[j])
 		return cmp.Or(cmp.Compare(aDays, bDays), cmp.Compare(aNanos, bNanos))
 	}
+	if IsRecord(a.Type) {
+		return compareRecords(a, i, b, j)
+	}
 	return a.Type.Compare([]byte(a.S[i]), []byte(b.S[j]))
 }
 

@@ -1,0 +1,111 @@
+package sql
+
+import (
+	"slices"
+
+	"github.com/nodedb/nodedb/query/sql/operators"
+)
+
+// free gives the columns that a tree looks at and doesn't have: those of queries around it.
+func free(n operators.Node) operators.Set {
+	s := n.Shape()
+	own, inner := s.Uses(), operators.Set(nil)
+	for _, in := range s.Inputs {
+		own, inner = own.Without(operators.Outputs(*in)), inner.Or(free(*in))
+	}
+	return own.Or(inner)
+}
+
+// apply makes a correlated subquery one that runs once for all outer values.
+func (b *binder) apply(a *operators.Apply) *operators.Apply {
+	outer := free(a.Sub)
+	if a.Number = operators.Integer(0); !outer.Empty() {
+		a.Outer, a.Number = b.columnsOf(outer), b.column("outer row", bigint)
+		a.Domain = &operators.Given{Name: "Outer values", Columns: outer.Or(operators.ColumnsOf(a.Number))}
+		a.Sub = b.forEach(a, a.Sub)
+	}
+	return a
+}
+
+// forEach gives a tree whose rows are those of n for each row of the domain, with its columns. The join with the domain sinks until nothing below it depends on it.
+func (b *binder) forEach(a *operators.Apply, n operators.Node) operators.Node {
+	if free(n).Empty() {
+		return &operators.Join{Inputs: []operators.Node{n, a.Domain}}
+	}
+	switch n := n.(type) {
+	case *operators.Join:
+		n.On = append(n.On, b.bothSides(a, &n.Inputs[0], &n.Inputs[1])...)
+		return n
+	case *operators.OuterJoin:
+		if n.Full {
+			operators.Failf("a FULL JOIN cannot reference columns of an outer query")
+		}
+		n.On = append(n.On, b.bothSides(a, &n.Left, &n.Right)...)
+		return n
+	case *operators.Group:
+		n.Keys, n.As = slices.Concat(n.Keys, b.columnsOf(a.Domain.Columns)), slices.Concat(n.As, a.Domain.Columns.List())
+		if n.Seed != nil {
+			*rowSource(&n.Seed) = a.Domain
+		}
+	case *operators.Limit:
+		return b.inOrderForEach(a, n)
+	case *operators.Recursion:
+		return b.recursionForEach(a, n)
+	case *operators.Window:
+		n.Partition = append(n.Partition, a.Number)
+	case *operators.Union:
+		n.Columns = n.Columns.Or(a.Domain.Columns)
+	}
+	for _, in := range n.Shape().Inputs {
+		*in = b.forEach(a, *in)
+	}
+	return n
+}
+
+// inOrderForEach is forEach for limits and the sort below them. The join with the domain would not keep their order.
+func (b *binder) inOrderForEach(a *operators.Apply, n operators.Node) operators.Node {
+	switch n := n.(type) {
+	case *operators.Limit:
+		n.Per, n.Input = append(n.Per, a.Number), b.inOrderForEach(a, n.Input)
+	case *operators.Sort:
+		n.Input = b.forEach(a, n.Input)
+	default:
+		return b.forEach(a, n)
+	}
+	return n
+}
+
+// recursionForEach has the domain's columns carried from each round to the next.
+func (b *binder) recursionForEach(a *operators.Apply, n *operators.Recursion) operators.Node {
+	n.First, n.Last.Columns = b.forEach(a, n.First), n.Last.Columns.Or(a.Domain.Columns)
+	n.Columns = append(n.Columns, a.Number)
+	if !carries(n.Next, n.Last) || !free(n.Next).Empty() {
+		operators.FailAs("0A000", "this recursive term cannot be part of a query that references columns of an outer query")
+	}
+	return n
+}
+
+// carries reports whether each row of a tree stems from one row of last, independently of the others.
+func carries(n operators.Node, last *operators.Given) bool {
+	switch n := n.(type) {
+	case *operators.Given:
+		return n == last
+	case *operators.Join:
+		return carries(n.Inputs[0], last) != carries(n.Inputs[1], last)
+	case *operators.OuterJoin:
+		return !n.Full && carries(n.Left, last)
+	case *operators.Project, *operators.Filter, *operators.Expand, *operators.Apply, *operators.Lateral:
+		return carries(*n.Shape().Inputs[0], last)
+	}
+	return false
+}
+
+// bothSides gives the domain to the left side of a join, and a copy to the right where that needs one; then the copies have to be equal.
+func (b *binder) bothSides(a *operators.Apply, left, right *operators.Node) (on []*operators.Expr) {
+	if *left = b.forEach(a, *left); free(*right).Empty() {
+		return nil
+	}
+	number := b.column(a.Number.Name, bigint)
+	*right = &operators.Project{Input: b.forEach(a, *right), Exprs: []*operators.Expr{a.Number}, As: []int{number.Index}, Hides: a.Domain.Columns}
+	return []*operators.Expr{operators.Compare("=", a.Number, number)}
+}

@@ -1,0 +1,74 @@
+package operators
+
+// Lateral joins each row of Input with the rows that Sub gives for it.
+//
+// As in Apply, Sub runs once for the distinct values of the outer columns. The input is kept meanwhile, and is then
+// joined with Sub's rows by the number of those values. Where memory is tight that is done for a part at a time.
+type Lateral struct {
+	Input, Sub Node
+	Left       bool // a row for which Sub has none is given with NULLs
+
+	Outer       []*Expr // the columns of Input that Sub looks at
+	Domain      *Given  // their distinct values, and Number
+	Number      *Expr   // in the rows of Sub
+	InputNumber *Expr   // in the rows of Input
+	Column      func(int) *Expr
+}
+
+// Shape implements Node.
+func (l *Lateral) Shape() Shape {
+	name := "Lateral join"
+	if l.Left {
+		name = "Left lateral join"
+	}
+	makes := Outputs(l.Sub).Without(l.Domain.Columns)
+	return Shape{Name: name, Inputs: []*Node{&l.Input}, Aside: l.Sub, Exprs: l.Outer, Makes: makes}
+}
+
+// Rows implements Node.
+func (l *Lateral) Rows(x *Run, need Set, yield func(*Batch) bool) {
+	held := &Given{Columns: need.And(Outputs(l.Input)).Or(l.InputNumber.columns)}
+	sub := &Project{Input: l.Sub, Hides: ColumnsOf(l.Outer...)}
+	on := []*Expr{Compare("=", l.InputNumber, l.Number)}
+	var join Node = &Join{Inputs: []Node{held, sub}, On: on}
+	if l.Left {
+		join = &OuterJoin{Left: held, Right: sub, On: on, Column: l.Column}
+	}
+	var keys index
+	a, rows, domain := account{x: x}, x.newBuffer(), x.newBuffer()
+	reset := func() {
+		a.free()
+		rows.drop()
+		domain.drop()
+		delete(x.kept, held)
+		keys, rows, domain = index{}, x.newBuffer(), x.newBuffer()
+	}
+	defer reset()
+	flush := func() bool {
+		defer reset()
+		a.free()
+		keys, x.kept[held], x.kept[l.Domain] = index{}, rows, domain
+		for b := range x.Rows(join, need) {
+			if !yield(b) {
+				return false
+			}
+		}
+		return true
+	}
+	for b := range x.Rows(l.Input, below(l, need)) {
+		numbers, fresh := keys.add(byForm(x.evalAll(l.Outer, b)), b.N, &a)
+		numbered := b.only(held.Columns)
+		numbered.Put(l.InputNumber.Index, vectorOf(numbers))
+		if rows.add(numbered); len(fresh) > 0 {
+			values := b.only(l.Domain.Columns).pick(fresh)
+			values.Put(l.Number.Index, vectorOf(numbers).pick(fresh))
+			domain.add(values)
+		}
+		if a.tight() && !flush() {
+			return
+		}
+	}
+	if rows.n > 0 {
+		flush()
+	}
+}

@@ -1,0 +1,109 @@
+package operators
+
+import (
+	"math"
+	"slices"
+)
+
+// Limit skips Offset rows and gives Count, of all or of each value of Per. Both are bigints, or nil, and are the same
+// for all rows of one value of Per.
+type Limit struct {
+	Input         Node
+	Count, Offset *Expr
+	Per           []*Expr
+	Ties          []*Expr // rows that have the same values as the last one are given too
+}
+
+// Shape implements Node.
+func (l *Limit) Shape() Shape {
+	s := Shape{Name: "Limit", Inputs: []*Node{&l.Input}, Exprs: slices.Concat([]*Expr{l.Count, l.Offset}, l.Per, l.Ties)}
+	if l.Ties != nil {
+		s.Name = "Limit with ties"
+	}
+	return s
+}
+
+// IsFixed reports whether the rows to give are known by their positions before any is read.
+func (l *Limit) IsFixed() bool { return l.Ties == nil && ColumnsOf(l.Count, l.Offset).Empty() }
+
+// unlimited is more rows than there are; twice as many are an int still.
+const unlimited = math.MaxInt / 4
+
+// count evaluates a number of rows.
+func (x *Run) count(e *Expr, absent int) int { return x.countIn(&Batch{N: 1}, e, absent) }
+
+// countIn evaluates a number of rows for a batch of one row.
+func (x *Run) countIn(b *Batch, e *Expr, absent int) int {
+	if e == nil {
+		return absent
+	}
+	v := x.eval(e, b)
+	if v.Null[0] {
+		return absent
+	}
+	if v.I[0] < 0 {
+		FailAs("2201W", "LIMIT and OFFSET must not be negative, got %d", v.I[0])
+	}
+	return int(min(v.I[0], unlimited))
+}
+
+func (l *Limit) bounds(x *Run) (from, to int) { return l.boundsIn(x, &Batch{N: 1}) }
+
+func (l *Limit) boundsIn(x *Run, row *Batch) (from, to int) {
+	from = x.countIn(row, l.Offset, 0)
+	return from, min(from+x.countIn(row, l.Count, unlimited), unlimited)
+}
+
+// quota is how far the rows of one value of Per have come.
+type quota struct {
+	seen, from, to int
+	last           string // the key of Ties in row number to
+}
+
+// quotaBytes is the size of a quota.
+const quotaBytes = 40
+
+// Rows implements Node.
+func (l *Limit) Rows(x *Run, need Set, yield func(*Batch) bool) {
+	var fixed quota
+	varies := !ColumnsOf(l.Count, l.Offset).Empty()
+	if !varies {
+		if fixed.from, fixed.to = l.bounds(x); fixed.from == fixed.to {
+			return
+		}
+	}
+	var keys index
+	var quotas []quota
+	var key []byte
+	a := account{x: x}
+	defer a.free()
+	x.Rows(l.Input, below(l, need))(func(b *Batch) bool {
+		numbers, fresh := keys.add(x.evalAll(l.Per, b), b.N, &a)
+		a.grow(quotaBytes * len(fresh))
+		for _, i := range fresh {
+			if quotas = append(quotas, fixed); varies {
+				q := &quotas[len(quotas)-1]
+				q.from, q.to = l.boundsIn(x, b.Slice(int(i), int(i)+1))
+			}
+		}
+		ties := x.evalAll(l.Ties, b)
+		var rows []int32
+		tied := false
+		for i, k := range numbers {
+			q := &quotas[k]
+			if q.seen++; l.Ties != nil && q.seen >= q.to && q.from < q.to {
+				if key = appendKey(key[:0], ties, i); q.seen == q.to {
+					q.last = string(key)
+					a.grow(len(key))
+				}
+				tied = q.last == string(key)
+			} else {
+				tied = false
+			}
+			if q.seen > q.from && q.seen <= q.to || tied {
+				rows = append(rows, int32(i))
+			}
+		}
+		return yield(b.pick(rows)) && (len(l.Per) > 0 || quotas[0].seen < quotas[0].to || tied)
+	})
+}
