@@ -13,7 +13,7 @@ import (
 
 // fuzzTables are what hostile statements find: every kind of column, and keys of more than one.
 const fuzzTables = `CREATE TYPE ks.u (a int, b frozen<list<text>>);
-CREATE TABLE ks.t (k int, c text, d timestamp, s text static, i int, b blob, f double, id uuid, vi varint, de decimal, ip inet, ti time, du duration, l list<int>,
+CREATE TABLE ks.t (k int, c text, d timestamp, s text static, i int, b blob, f double, id uuid, vi varint, de decimal, ip inet, ti time, du duration, js json, l list<int>,
 	st set<text>, m map<text, int>, fm frozen<map<int, frozen<list<text>>>>, tu tuple<int, text>, u u, fu frozen<u>, ve vector<float, 3>,
 	PRIMARY KEY (k, c, d)) WITH CLUSTERING ORDER BY (c DESC, d ASC);
 CREATE TABLE ks.p (a int, b uuid, v text, PRIMARY KEY ((a, b)))`

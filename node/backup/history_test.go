@@ -41,7 +41,7 @@ func (h *history) createType(name string) string {
 }
 
 func (h *history) columnType() string {
-	return h.pick("int", "text", "p", "p", "q", "frozen<p>", "list<frozen<p>>", "map<int, frozen<q>>", "tuple<int, frozen<p>>")
+	return h.pick("int", "text", "json", "p", "p", "q", "frozen<p>", "list<frozen<p>>", "map<int, frozen<q>>", "tuple<int, frozen<p>>")
 }
 
 func (h *history) createTable(name string) string {
@@ -76,6 +76,8 @@ func (h *history) literal(t *types.Type) string {
 		return "(" + strings.Join(parts, ", ") + ")"
 	case types.Varchar:
 		return fmt.Sprintf("'a text that is longer than a digest: %d'", h.value)
+	case types.JSON:
+		return fmt.Sprintf(`'{"n": %d}'`, h.value)
 	case types.Duration:
 		return fmt.Sprintf("%ds", h.value)
 	}

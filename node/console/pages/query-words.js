@@ -40,7 +40,7 @@ export const phrases = [
 ];
 
 export const types = list(`
-  ascii bigint blob boolean counter date decimal double duration float frozen inet int list map smallint text time
+  ascii bigint blob boolean counter date decimal double duration float frozen inet int json list map smallint text time
   timestamp timeuuid tinyint tuple uuid varchar varint vector`);
 
 export const functions = list(`

@@ -304,6 +304,10 @@ func (r *productRun) toggleTypeColumn(s productStep) stepOutcome {
 	})
 }
 
+func (r *productRun) toggleJSONColumn(s productStep) stepOutcome {
+	return r.onTable(s, plainTable, func(t *model.Table) stepOutcome { return r.addOrDrop(t, "j", "json") })
+}
+
 // toggleMask masks column u with a literal of its type.
 func (r *productRun) toggleMask(s productStep) stepOutcome {
 	return r.onTable(s, plainTable, func(t *model.Table) stepOutcome {

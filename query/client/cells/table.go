@@ -36,6 +36,7 @@ type Column struct {
 	Kind Kind
 	Desc bool // a clustering column in descending order
 	Type *types.Type
+	JSON bool // it is a json column, and Type is text
 
 	position int32
 }
@@ -156,6 +157,13 @@ func Tables(ctx context.Context, s *session.Session, keyspace, only string) ([]*
 		t.Columns = append(t.Columns, c)
 	}
 	for _, t := range all {
+		documents, err := JSONColumns(s.Rows(ctx, SQLTypesQuery, []byte(keyspace), []byte(t.Name)))
+		if err != nil {
+			return nil, err
+		}
+		for i := range t.Columns {
+			t.Columns[i].JSON = documents[t.Columns[i].Name]
+		}
 		t.arrange()
 	}
 	if only != "" && len(all) == 0 {

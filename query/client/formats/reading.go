@@ -30,6 +30,9 @@ func (r *Reading) Parse(text string, quoted bool) ([]byte, error) {
 		if r.nullText(text, quoted) {
 			return nil, nil
 		}
+		if r.Type == JSONText {
+			return ParseDocument(text)
+		}
 		return r.Type.ParseText(text)
 	}
 	if r.null != nil && text == *r.null || text == "" {

@@ -146,6 +146,9 @@ func (w *jsonWriter) Write(values [][]byte) error {
 
 // appendJSON writes every timestamp as a date. As a number, one of a distant year could count anything.
 func appendJSON(dst []byte, t *types.Type, v []byte) []byte {
+	if t == JSONText && v != nil {
+		return appendDocument(dst, v)
+	}
 	if t.Kind == types.Timestamp && len(v) == 8 {
 		if year := types.DecodeTimestamp(v).Year(); year < 1 || year > 9999 {
 			return append(AppendField(append(dst, '"'), t, v), '"')

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/nodedb/nodedb/query/client/cells"
 	"github.com/nodedb/nodedb/query/client/formats"
 	"github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/query/wire"
@@ -234,8 +235,8 @@ func (l *loader) prepareOn(ctx context.Context, conn Conn, addr string) (others 
 	} else {
 		l.stmt.types = made.typesOf(columns)
 	}
-	if err := l.source.use(l.stmt.types); err != nil {
-		return nil, nil, fmt.Errorf("%s: %w", l.in.Name, explain(err))
+	if err := l.useTypes(ctx, conn); err != nil {
+		return nil, nil, err
 	}
 	if l.o.DryRun {
 		return nil, nil, l.preview(file, made)
@@ -254,6 +255,29 @@ func (l *loader) prepareOn(ctx context.Context, conn Conn, addr string) (others 
 		others = append(others, session.Peers(ctx, conn, addr)...)
 	}
 	return others, p, nil
+}
+
+// useTypes tells the source what to convert its fields to.
+func (l *loader) useTypes(ctx context.Context, conn Conn) error {
+	var rows [][][]byte
+	res, err := conn.Query(ctx, cells.SQLTypesQuery, &wire.Params{Consistency: 1, Values: [][]byte{[]byte(l.keyspace), []byte(l.table)}})
+	if err == nil {
+		rows, err = res.All()
+	}
+	documents, err := cells.JSONColumns(rows, err)
+	if err != nil {
+		return fmt.Errorf("%w %s.%s: reading its columns: %w", ErrTable, l.keyspace, l.table, err)
+	}
+	of := slices.Clone(l.stmt.types)
+	for i, c := range l.stmt.columns {
+		if documents[c.name] {
+			of[i] = formats.JSONText
+		}
+	}
+	if err := l.source.use(of); err != nil {
+		return fmt.Errorf("%s: %w", l.in.Name, explain(err))
+	}
+	return nil
 }
 
 // prepareStatement learns the types of the columns.

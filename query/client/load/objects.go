@@ -215,6 +215,9 @@ func (s *jsonSource) value(marker int, raw json.RawMessage) ([]byte, error) {
 	if string(raw) == formats.BareNaN && r.Type.Kind != types.Double && r.Type.Kind != types.Float {
 		return nil, nil // pandas writes NaN for any missing value
 	}
+	if r.Type == formats.JSONText && string(raw) != "null" {
+		return formats.ParseDocument(string(raw))
+	}
 	if s.o.Create && r.Type.IsText() && raw[0] != '"' && raw[0] != 'n' {
 		return []byte(formats.OneLine([]byte(textOf(raw)))), nil // the column has values of several kinds, which were made text
 	}

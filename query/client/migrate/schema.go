@@ -276,7 +276,7 @@ func (m *migration) makeTypes(ctx context.Context, keyspace string) error {
 func (m *migration) makeTable(ctx context.Context, t *cells.Table) error {
 	var columns, partition, clustering, order []string
 	for _, c := range t.Columns {
-		name, definition := types.QuoteName(c.Name), types.QuoteName(c.Name)+" "+c.Type.String()
+		name, definition := types.QuoteName(c.Name), types.QuoteName(c.Name)+" "+c.TypeName()
 		switch c.Kind {
 		case cells.PartitionKey:
 			partition = append(partition, name)
@@ -328,7 +328,7 @@ func (m *migration) fit(ctx context.Context, source, there *cells.Table) error {
 			}
 			continue
 		}
-		definition := types.QuoteName(c.Name) + " " + c.Type.String()
+		definition := types.QuoteName(c.Name) + " " + c.TypeName()
 		if c.Kind == cells.Static {
 			definition += " STATIC"
 		}

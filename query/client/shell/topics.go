@@ -221,6 +221,7 @@ int bigint smallint tinyint    42
 varint                         an integer of any size
 float double decimal           1.5, 1e10; NaN, Infinity (not decimal)
 boolean                        true
+json                           '{"a": [1, 2]}'
 uuid timeuuid                  6ab09bec-e68e-48d9-a5f8-97e6fb4c9b47, now()
 timestamp                      '2024-05-01 12:30:00+0200', ms since 1970
 date time duration             '2024-05-01', '12:30:00.5', 1y2mo3d4h

@@ -61,6 +61,8 @@ type Summary struct {
 
 // unload is one Run.
 type unload struct {
+	documents map[string]bool // the table's json columns
+
 	o       *Options
 	note    string
 	s       *session.Session
@@ -126,6 +128,9 @@ func (u *unload) begin(ctx context.Context) error {
 	u.columns = p.Columns
 	for i, c := range p.Columns {
 		column := formats.Column{Name: c.Name, Type: c.Type}
+		if u.documents[c.Name] {
+			column.Type = formats.JSONText
+		}
 		if u.o.Times && i >= u.keys {
 			switch of := p.Columns[i-(i-u.keys)%3].Name; (i - u.keys) % 3 {
 			case 1:
@@ -147,7 +152,9 @@ func (u *unload) table(ctx context.Context) error {
 	}
 	t := tables[0]
 	var names []string
+	u.documents = map[string]bool{}
 	for i, c := range t.Columns {
+		u.documents[c.Name] = c.JSON
 		name := types.QuoteName(c.Name)
 		if names = append(names, name); i >= len(t.Key(true)) && u.o.Times {
 			names = append(names, "writetime("+name+")", "ttl("+name+")")

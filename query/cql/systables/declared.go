@@ -4,7 +4,16 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
+
+// sqlTypeOf also names the json type, which system_schema shows as text.
+func sqlTypeOf(c *schema.Column) string {
+	if c.SQLType == "" && c.Type.Kind == types.JSON {
+		return "jsonb"
+	}
+	return c.SQLType
+}
 
 func declaredColumnRows(e *emitter) error {
 	return e.eachTable(func(t *schema.Table) error {
@@ -18,7 +27,7 @@ func declaredColumnRows(e *emitter) error {
 		for i, c := range columns {
 			err := e.row(fields{
 				"keyspace_name": text(t.Keyspace), "table_name": text(t.Name), "position": integer(int32(i)),
-				"column_name": text(c.Name), "sql_type": text(c.SQLType), "default_value": text(c.Default),
+				"column_name": text(c.Name), "sql_type": text(sqlTypeOf(c)), "default_value": text(c.Default),
 				"comment": text(c.Comment), "not_null": boolean(c.NotNull()), "hidden": boolean(c.Hidden), "sql_schema": boolean(t.SQL),
 			})
 			if err != nil {

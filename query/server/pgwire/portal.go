@@ -93,7 +93,8 @@ func (c *conn) bind(ctx context.Context, st *statement, m *pgproto3.Bind) (*port
 func (c *conn) bindValues(p *portal, st *statement, m *pgproto3.Bind) error {
 	defer c.message.ReleaseTo(c.message.Used())
 	for i, at := range st.places {
-		if err := c.charge(types.ParseBytes(st.plan.Markers[i].Type, m.Parameters[at])); err != nil {
+		size := types.ParseBytes(st.plan.Markers[i].Type, m.Parameters[at]) + arrayBytes(m.Parameters[at], st.oids[at])
+		if err := c.charge(size); err != nil {
 			return err
 		}
 		format := formatOf(m.ParameterFormatCodes, at)
