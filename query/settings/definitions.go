@@ -18,6 +18,7 @@ const (
 	ApplicationName      = "application_name"
 	ClientEncoding       = "client_encoding"
 	ClientMinMessages    = "client_min_messages"
+	ListsAsArrays        = "lists_as_arrays"
 	StatementTimeout     = "statement_timeout"
 	IdleSessionTimeout   = "idle_session_timeout"
 	IdleInTransaction    = "idle_in_transaction_session_timeout"
@@ -81,6 +82,8 @@ var All = []Definition{
 	setting("lc_monetary", "C", "string", only("C"), "The locale of amounts of money."),
 	setting("lc_numeric", "C", "string", only("C"), "The locale of numbers."),
 	setting("lc_time", "C", "string", only("C"), "The locale of dates and times."),
+	{Name: ListsAsArrays, Default: "off", Type: "bool", Description: "Whether SQL reads all stored lists and sets as arrays.",
+		parse: boolean, changesResults: true},
 	timeout("lock_timeout", "It has no effect, because no statement waits for a lock."),
 	setting("max_connections", strconv.Itoa(MaxConnections), "integer", nil, "The limit of a node's PostgreSQL port."),
 	setting("max_identifier_length", "63", "integer", nil, "The length of name that PostgreSQL's clients may rely on."),

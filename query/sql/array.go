@@ -5,9 +5,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/nodedb/nodedb/query/settings"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/sqlstate"
+	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -52,6 +54,33 @@ func (b *binder) asArray(e *operators.Expr) *operators.Expr {
 		return b.convert(e, operators.Texts)
 	}
 	return b.convert(e, types.NewArray(elementType(e)))
+}
+
+// storedArray returns the array type in which SQL reads a column, or nil if the column keeps its type.
+func (b *binder) storedArray(t *schema.Table, c *schema.Column) *types.Type {
+	if c.Type.Kind != types.List && c.Type.Kind != types.Set || len(c.Type.Elems[0].Elems) > 0 {
+		return nil
+	}
+	_, _, declared := c.TypeName()
+	if all, _ := b.plan.Settings.Get(settings.ListsAsArrays); declared || t.SQL || all == "on" {
+		return types.NewArray(c.Type.Elems[0])
+	}
+	return nil
+}
+
+// withArrays relabels the fields of a scan for which storedArray gives a type.
+func (b *binder) withArrays(r relation, t *schema.Table) relation {
+	for i, f := range r.fields {
+		c, ok := t.Column(f.name)
+		if !ok || !c.Type.Equal(f.Type) { // a mask may have another type
+			continue
+		}
+		if array := b.storedArray(t, c); array != nil {
+			r.fields[i].Expr = b.convert(f.Expr, array)
+			r.fields[i].Name = f.Name // for CQL's functions of a column, such as ttl
+		}
+	}
+	return r
 }
 
 func elementType(array *operators.Expr) *types.Type {
@@ -190,6 +219,7 @@ func (k *block) quantified(e *syntax.Expr) *operators.Expr {
 
 // arrayAggregate completes a call of array_agg, and returns its type.
 func arrayAggregate(c *operators.Call) *types.Type {
+	c.Args[0] = operators.Cast(c.Args[0], reportedType(c.Args[0]))
 	if c.Distinct && c.Order == nil { // PostgreSQL sorts to find the distinct values
 		c.Order = []operators.Order{{By: c.Args[0]}}
 	}

@@ -80,7 +80,7 @@ func TestArrayParameters(t *testing.T) {
 
 func TestListsAreArraysOnRequest(t *testing.T) {
 	c := open(t)
-	says(t, c, "CREATE TABLE l (k int PRIMARY KEY, l list<text>, s set<int>, m map<text, int>, v vector<float, 2>)", "CREATE TABLE")
+	says(t, c, "CREATE TABLE l (k int PRIMARY KEY, l list<text>, s set<int>, f frozen<list<int>>, m map<text, int>, v vector<float, 2>)", "CREATE TABLE")
 	says(t, c, "INSERT INTO l (k, l, s, m, v) VALUES (1, ['a', 'b'], {2, 1}, {'x': 7}, [0.5, 1])", "INSERT 0 1")
 	check := func(want map[string]string) {
 		t.Helper()
@@ -98,6 +98,8 @@ func TestListsAreArraysOnRequest(t *testing.T) {
 	says(t, c, "INSERT INTO l (k, s) SELECT 2, ARRAY[1, NULL]", "22004")
 	says(t, c, "SET lists_as_arrays = on", "SET")
 	check(map[string]string{
-		"l": "1009 {a,b}", "s": "1007 {1,2}", "l[1]": "25 a", "m": `114 {"x": 7}`, "ttl(l) IS NULL": "16 f",
+		"l": "1009 {a,b}", "s": "1007 {1,2}", "l[1]": "25 a", "m": `114 {"x": 7}`, "ttl(f) IS NULL": "16 t",
 	})
+	says(t, c, "RESET lists_as_arrays; ALTER TABLE l ADD COLUMN d int[]; UPDATE l SET d = [4, 5] WHERE k = 1", "UPDATE 1")
+	check(map[string]string{"l": `114 ["a", "b"]`, "d": "1007 {4,5}", "d[1]": "23 4"})
 }
