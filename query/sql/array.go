@@ -13,7 +13,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// This file binds arrays. Stored lists and sets are accepted wherever an array is, except by a subscript: see subscript.
+// This file binds arrays. Stored lists and sets are accepted wherever an array is, except a set by a subscript.
 
 func init() {
 	constructs["[]"], constructs["ANY"], constructs["ALL"] = (*block).subscript, (*block).quantified, (*block).quantified
@@ -63,7 +63,7 @@ func (b *binder) storedArray(t *schema.Table, c *schema.Column) *types.Type {
 	}
 	_, _, declared := c.TypeName()
 	if all, _ := b.plan.Settings.Get(settings.ListsAsArrays); declared || t.SQL || all == "on" {
-		return types.NewArray(c.Type.Elems[0])
+		return types.NewArray(ColumnType(c).Elems[0])
 	}
 	return nil
 }
@@ -72,7 +72,7 @@ func (b *binder) storedArray(t *schema.Table, c *schema.Column) *types.Type {
 func (b *binder) withArrays(r relation, t *schema.Table) relation {
 	for i, f := range r.fields {
 		c, ok := t.Column(f.name)
-		if !ok || !c.Type.Equal(f.Type) { // a mask may have another type
+		if !ok || !ColumnType(c).Equal(f.Type) { // a mask may have another type
 			continue
 		}
 		if array := b.storedArray(t, c); array != nil {
@@ -166,14 +166,14 @@ func (b *binder) concatArrays(args []*operators.Expr) *operators.Expr {
 	return b.arrayFunction("array_cat", args)
 }
 
-// subscript binds x[i] for arrays and jsonb. A stored collection keeps the meaning that CQL gives it.
+// subscript binds x[i] for arrays, lists and jsonb. Maps and sets keep the meaning that CQL gives it.
 func (k *block) subscript(e *syntax.Expr) *operators.Expr {
 	if e.Args[0].Text == "current_schemas" && e.Args[1].Text == "1" { // as JDBC asks
 		return k.function("current_schema")
 	}
 	x := k.expr(e.Args[0])
 	switch {
-	case x.Type.IsArray():
+	case x.Type.Kind == types.List || x.Type.Kind == types.Vector:
 		at := k.expr(e.Args[1])
 		if k.at = e.At; operators.IsNumber(at.Type) {
 			at = k.convert(at, bigint)

@@ -45,13 +45,17 @@ func init() {
 
 // ColumnType returns the type that a column has in SQL.
 func ColumnType(c *schema.Column) *types.Type {
-	if c.Type.Kind != types.Timestamp {
+	isList := c.Type.Kind == types.List && c.Type.Elems[0].Kind == types.Timestamp
+	if c.Type.Kind != types.Timestamp && !isList {
 		return c.Type
 	}
-	if name, _, _ := c.TypeName(); name == "timestamp without time zone" {
-		return operators.WallColumn
+	if name, _, _ := c.TypeName(); name != "timestamp without time zone" {
+		return c.Type
 	}
-	return c.Type
+	if isList {
+		return types.NewList(operators.WallColumn, c.Type.Frozen)
+	}
+	return operators.WallColumn
 }
 
 // TypeOf returns the type in SQL of a column of a CQL result from the scan's table.

@@ -40,7 +40,7 @@ func TestJSONColumn(t *testing.T) {
 	if err := bind(" [1e2] "); err != nil {
 		t.Fatal(err)
 	}
-	httpQuery(t, n, `{"query": "INSERT INTO js.t (k, doc) VALUES (5, ?)", "params": [{"n": 12345678901234567890.1}]}`)
+	httpQuery(t, n, `{"cql": "INSERT INTO js.t (k, doc) VALUES (5, ?)", "params": [{"n": 12345678901234567890.1}]}`)
 	all := []string{"1|" + first, `2|"NA"`, "3|null", "4|[100]", `5|{"n": 12345678901234567890.1}`}
 	rows("SELECT k, doc FROM js.t", all...)
 	if p, err := conn.Prepare(ctx, "SELECT doc FROM js.t"); err != nil || p.Columns[0].Type != types.VarcharType {
@@ -56,7 +56,7 @@ func TestJSONColumn(t *testing.T) {
 	rows("UPDATE js.t SET v = 1 WHERE k = 4 IF doc = '[]'", "False|[100]")
 	rows("UPDATE js.t SET v = 1 WHERE k = 4 IF doc = '[100.0]'", "True")
 	rows("SELECT doc -> 'b', doc ->> 'a', ARRAY[doc -> 'a'] FROM js.t WHERE doc ? 'a'", `[1.50, null]|it's|['"it''s"']`)
-	if got := httpQuery(t, n, `{"query": "SELECT doc FROM js.t WHERE k = 1"}`); !strings.Contains(got, first) {
+	if got := httpQuery(t, n, `{"cql": "SELECT doc FROM js.t WHERE k = 1"}`); !strings.Contains(got, first) {
 		t.Errorf("over HTTP: %s", got)
 	}
 

@@ -59,8 +59,8 @@ func IsWallClock(t *types.Type) bool { return t.Equal(Timestamp) || t.Equal(Wall
 
 // AsStored returns the values of a column's SQL type as the column stores them.
 func AsStored(e *Expr) *Expr {
-	if e.Type.Equal(WallColumn) {
-		return Form(OpCast, timestamp, e)
+	if t := e.Type; t.Equal(WallColumn) || t.Kind == types.List && t.Elems[0].Equal(WallColumn) {
+		return Form(OpCast, Stored(t), e)
 	}
 	return e
 }
