@@ -22,12 +22,15 @@ var ofThree = flag.Int("of-three", 100, "how many of these queries three nodes a
 
 // TestAnswers holds queries against DuckDB's answers: on one node with column blocks, and on three that read at QUORUM; with no join at the owners, and with all that can be.
 func TestAnswers(t *testing.T) {
-	t.Run("one", func(t *testing.T) { holdAnswers(t, start(t, 1, 1)[0], math.MaxInt) })
-	t.Run("three", func(t *testing.T) { holdAnswers(t, start(t, 3, 2, "num_tokens=2")[0], *ofThree) })
+	const shapes = "../../testdata/sql/shapes.jsonl.gz"
+	t.Run("shapes", func(t *testing.T) { holdAnswers(t, start(t, 1, 1)[0], shapes, math.MaxInt) })
+	t.Run("shapes on three", func(t *testing.T) { holdAnswers(t, start(t, 3, 2, "num_tokens=2")[0], shapes, *ofThree/3) })
+	t.Run("one", func(t *testing.T) { holdAnswers(t, start(t, 1, 1)[0], *answers, math.MaxInt) })
+	t.Run("three", func(t *testing.T) { holdAnswers(t, start(t, 3, 2, "num_tokens=2")[0], *answers, *ofThree) })
 }
 
-func holdAnswers(t *testing.T, c *client, most int) {
-	f, err := os.Open(*answers)
+func holdAnswers(t *testing.T, c *client, file string, most int) {
+	f, err := os.Open(file)
 	if err != nil {
 		t.Fatal(err)
 	}

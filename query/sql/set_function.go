@@ -34,10 +34,15 @@ func (b *binder) unnestCollection(args []*operators.Expr) *operators.Generator {
 
 func (b *binder) series(args []*operators.Expr) *operators.Generator {
 	if len(args) == 2 {
-		args = append(args, operators.Integer(1))
+		args = append(args, b.convert(operators.Integer(1), types.IntType))
 	}
-	signatures := [][]*types.Type{{bigint, bigint, bigint}}
-	b.overload("generate_series", signatures, args)
+	signatures := [][]*types.Type{{bigint, bigint, bigint}, {decimal, decimal, decimal}}
+	if b.onPostgresPort() { // the other ports compute in 64 bits
+		signatures = slices.Insert(signatures, 0, []*types.Type{types.IntType, types.IntType, types.IntType})
+	}
+	if b.overload("generate_series", signatures, args); args[0].Type.Kind == types.Decimal {
+		return operators.DecimalSeries(args[0], args[1], args[2])
+	}
 	return operators.Series(args[0], args[1], args[2])
 }
 

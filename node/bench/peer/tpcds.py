@@ -132,7 +132,7 @@ def compare(db: duckdb.DuckDBPyConnection, host: str, numbers: list[int]) -> boo
 def main() -> bool:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("binary", type=os.path.realpath)
-    parser.add_argument("--scale", type=float, default=0.1)
+    parser.add_argument("--scale", type=float, default=0.3)
     parser.add_argument("--nodes", type=int, default=1)
     parser.add_argument("--net", default="127.0.23.", help="the nodes' addresses without their last number")
     parser.add_argument("--flags", default="", help="further flags of the nodes")

@@ -201,3 +201,21 @@ func Listed(columns []*Vector, rows []int, as []*Expr) *Generator {
 	}
 	return g
 }
+
+// DecimalSeries generates the decimals from first to last.
+func DecimalSeries(first, last, step *Expr) *Generator {
+	each := func(_ *Run, args []*Vector, i int, emit func([]*Vector, int) bool) bool {
+		value, last, step := []*Vector{NewVector(decimal, 1)}, args[1].D[i], args[2].D[i]
+		direction := int(step.sign())
+		if direction == 0 {
+			FailAs("22023", "the step of generate_series cannot be zero")
+		}
+		for at := args[0].D[i]; at.compare(last) != direction; at = at.add(step) {
+			if value[0].D[0] = at; !emit(value, 0) {
+				return false
+			}
+		}
+		return true
+	}
+	return &Generator{Args: []*Expr{first, last, step}, Types: []*types.Type{decimal}, Each: each}
+}
