@@ -71,6 +71,7 @@ func Run(ctx context.Context, o Options) (err error) {
 		defer os.RemoveAll(d.Dir)
 	}
 	d.cluster = cluster.New(cluster.Options{Binary: o.Binary, Dir: d.Dir, Prefix: o.Prefix, Flags: settings}, o.Nodes)
+	d.openPostgresPort()
 	if err := d.cluster.CheckFree(); err != nil {
 		return err
 	}

@@ -59,6 +59,7 @@ func (d *demo) banner() string {
 	return fmt.Sprintf(`
 The keyspace nyc has every flight that left New York City in 2013.
 Web console: %s
+PostgreSQL port: %s
 
 Read one partition with CQL, or join two tables with SQL:
   %s
@@ -66,7 +67,7 @@ Read one partition with CQL, or join two tables with SQL:
   %s
 
 %s
-`, d.cluster.Nodes[0].URL("/"), sampleLookup, sampleJoin, d.commandsToTry())
+`, d.cluster.Nodes[0].URL("/"), d.psqlCommand(), sampleLookup, sampleJoin, d.commandsToTry())
 }
 
 func (d *demo) commandsToTry() string {

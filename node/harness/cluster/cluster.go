@@ -107,7 +107,7 @@ func (c *Cluster) Port(setting string) int {
 // CheckFree reports the first address and port, of any node, that something else listens on.
 func (c *Cluster) CheckFree() error {
 	for _, m := range c.Nodes {
-		for _, s := range portSettings {
+		for _, s := range c.portSettings() {
 			addr := m.Endpoint(s)
 			l, err := net.Listen("tcp", addr)
 			if err != nil {
@@ -210,7 +210,7 @@ func (m *Node) arguments() []string {
 		args = append(args, "--"+strings.ReplaceAll(name, "_", "-"), strconv.Itoa(port))
 	}
 	if m.cluster.OneAddress {
-		for _, name := range portSettings {
+		for _, name := range m.cluster.portSettings() {
 			args = append(args, "--"+strings.ReplaceAll(name, "_", "-"), strconv.Itoa(m.Port(name)))
 		}
 	}

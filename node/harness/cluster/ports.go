@@ -3,11 +3,20 @@ package cluster
 import (
 	"net"
 	"net/netip"
+	"slices"
 	"strconv"
 )
 
 // portSettings are the settings of the ports that every node has.
 var portSettings = []string{"native_transport_port", "storage_port", "gossip_port", "http_port"}
+
+// portSettings returns the settings of the ports that the cluster's nodes listen on.
+func (c *Cluster) portSettings() []string {
+	if c.Ports["postgres_port"] == 0 {
+		return portSettings
+	}
+	return append(slices.Clone(portSettings), "postgres_port")
+}
 
 // sharedPortShift moves the ports between nodes away from 7000, which macOS uses for AirPlay.
 const sharedPortShift = 10000
