@@ -7,6 +7,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/query/sqlstate"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -15,12 +16,13 @@ func (k *block) aggregate(name string, e *syntax.Expr) *operators.Expr {
 		return outer.aggregate(name, e)
 	}
 	if k.clause == overRows {
-		operators.Failf("aggregate function %s is not allowed in WHERE, ON, GROUP BY or another aggregate", e.Text)
+		operators.FailAs(sqlstate.GroupingError,
+			"aggregate function %s is not allowed in WHERE, ON, GROUP BY or another aggregate", e.Text)
 	}
 	defer k.enter(k.enter(overRows))
 	c := k.fold(name, e)
 	if of := operators.ColumnsOf(c.Args...); !of.Empty() && of.And(operators.Outputs(k.node)).Empty() {
-		operators.Failf("an aggregate in a subquery must reference a column of that subquery")
+		operators.FailAs(sqlstate.FeatureNotSupported, "an aggregate in a subquery must reference a column of that subquery")
 	}
 	if i := slices.IndexFunc(k.group.Calls, c.Equal); i >= 0 {
 		return k.group.Calls[i].As
@@ -58,7 +60,7 @@ func (k *block) fold(name string, e *syntax.Expr) *operators.Call {
 		}
 		c.Args, c.Order = c.Args[:1], []operators.Order{{By: k.settle(c.Args[1])}}
 	case name == "any_value" && c.Order != nil:
-		operators.Failf("any_value does not accept ORDER BY; use min_by or max_by")
+		operators.FailAs(sqlstate.FeatureNotSupported, "any_value does not accept ORDER BY; use min_by or max_by")
 	}
 	name = foldFor(name, c.Args)
 	c.Name = name
@@ -70,7 +72,8 @@ func (k *block) fold(name string, e *syntax.Expr) *operators.Call {
 	}
 	t := operators.FoldOf(name).Overloads[k.overload(e.Text, signatures, c.Args)][0]
 	if (ranks || name == "string_agg") && len(c.Args) > 1 && !c.Args[1].Fixed() {
-		operators.Failf("%s requires a constant or a bind parameter instead of %s", e.Text, c.Args[1])
+		operators.FailAs(sqlstate.FeatureNotSupported,
+			"%s requires a constant or a bind parameter instead of %s", e.Text, c.Args[1])
 	}
 	if ranks {
 		c.Order = []operators.Order{{By: c.Args[0], Desc: c.Order != nil && c.Order[0].Desc}}
@@ -87,11 +90,11 @@ func (k *block) fold(name string, e *syntax.Expr) *operators.Call {
 
 func (k *block) window(name string, e *syntax.Expr) *operators.Expr {
 	if k.countPart(); k.clause != overWindows {
-		operators.Failf("window functions are allowed only in the select list and ORDER BY, " +
+		operators.FailAs(sqlstate.WindowingError, "window functions are allowed only in the select list and ORDER BY, "+
 			"and not inside another window function or aggregate")
 	}
 	if e.Distinct {
-		operators.Failf("DISTINCT isn't supported with OVER")
+		operators.FailAs(sqlstate.FeatureNotSupported, "DISTINCT isn't supported with OVER")
 	}
 	defer k.enter(k.enter(overGroups))
 	over := k.based(*e.Over)
@@ -117,7 +120,7 @@ func (k *block) based(w syntax.Window) syntax.Window {
 	for steps := 0; w.Base != ""; steps++ {
 		base := k.windows[w.Base]
 		if base == nil || steps > len(k.windows) {
-			operators.Failf("window %s is not defined in the WINDOW clause", w.Base)
+			operators.FailAs(sqlstate.UndefinedObject, "window %s is not defined in the WINDOW clause", w.Base)
 			break
 		}
 		w.Base, w.Partition, w.Order = base.Base, slices.Concat(base.Partition, w.Partition), slices.Concat(base.Order, w.Order)
@@ -133,7 +136,7 @@ func (k *block) bound(w *operators.Window, b syntax.Bound) operators.Bound {
 		return operators.Bound{Side: b.Side, Offset: k.rowCount(b.Offset)}
 	}
 	if len(w.Order) != 1 {
-		operators.Failf("RANGE with an offset requires exactly one ORDER BY column")
+		operators.FailAs(sqlstate.WindowingError, "RANGE with an offset requires exactly one ORDER BY column")
 	}
 	key := &w.Order[0]
 	if key.By.Type.Kind == types.Time { // a frame does not wrap around midnight
@@ -154,8 +157,9 @@ func (k *block) positional(name string, e *syntax.Expr) *operators.Call {
 	args, t := k.exprs(e.Args), bigint
 	counts, ok := operators.WindowArgs[name]
 	if k.at = e.At; !ok || e.Filter != nil || e.Order != nil {
-		operators.Failf("OVER requires an aggregate, or a window function without FILTER or ORDER BY; "+
-			"this call of %s is neither", name)
+		operators.FailAs(sqlstate.WrongObjectType,
+			"OVER requires an aggregate, or a window function without FILTER or ORDER BY; "+
+				"this call of %s is neither", name)
 	}
 	switch takes(name, len(args), counts[0], counts[1]); name {
 	case "percent_rank", "cume_dist":

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sqlstate"
 )
 
 // free gives the columns that a tree looks at and doesn't have: those of queries around it.
@@ -38,7 +39,7 @@ func (b *binder) forEach(a *operators.Apply, n operators.Node) operators.Node {
 		return n
 	case *operators.OuterJoin:
 		if n.Full {
-			operators.Failf("a FULL JOIN cannot reference columns of an outer query")
+			operators.FailAs(sqlstate.FeatureNotSupported, "a FULL JOIN cannot reference columns of an outer query")
 		}
 		n.On = append(n.On, b.bothSides(a, &n.Left, &n.Right)...)
 		return n

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sqlstate"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -83,7 +84,7 @@ func (b *binder) resolve(name string, args []*operators.Expr) *operators.Expr {
 
 func takes(name string, n, least, most int) {
 	if n < least || n > most {
-		operators.Failf("%s does not accept %d arguments", name, n)
+		operators.FailAs(sqlstate.UndefinedFunction, "%s does not accept %d arguments", name, n)
 	}
 }
 
@@ -95,7 +96,7 @@ func (b *binder) logic(op string, args []*operators.Expr) *operators.Expr {
 }
 
 func (b *binder) ofOneType(op string, args []*operators.Expr) *operators.Expr {
-	convert := b.comparable
+	convert := b.operands
 	if choosing[op] || op == "IN" && len(args) > 2 && args[0].Type.Kind == types.Float { // a list takes its own common type
 		convert = b.alike
 	}
@@ -149,7 +150,7 @@ func (b *binder) contains(op string, args []*operators.Expr) *operators.Expr {
 		part--
 	}
 	if !t.IsCollection() || part < 0 {
-		operators.Failf("%s does not accept %s", op, t)
+		operators.FailAs(sqlstate.UndefinedFunction, "%s does not accept %s", op, t)
 	}
 	if operators.ClassOf(b.common(args[1], operators.Constant(t.Elems[part], nil))) != operators.ClassOf(t.Elems[part]) {
 		operators.Failf("%s cannot contain a value of type %s", t, args[1].Type)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/query/sqlstate"
 )
 
 // definition is a table of WITH.
@@ -80,8 +81,9 @@ func (b *binder) recursion(f *syntax.From, s *scope) relation {
 	sameWidth(first, next)
 	for i, c := range first.fields {
 		if t := b.common(c.Expr, next.fields[i].Expr); operators.ClassOf(t) != operators.ClassOf(c.Type) {
-			operators.Failf("recursive query column %s has type %s in the non-recursive term but %s in the recursive term; "+
-				"cast the non-recursive term", c.name, c.Type, t)
+			operators.FailAs(sqlstate.DatatypeMismatch,
+				"recursive query column %s has type %s in the non-recursive term but %s in the recursive term; "+
+					"cast the non-recursive term", c.name, c.Type, t)
 		}
 	}
 	return relation{&operators.Recursion{First: first.node, Next: b.into(first, next), Last: last, Columns: first.exprs(), Distinct: !f.Query.All}, first.fields}
@@ -119,7 +121,7 @@ func (b *binder) values(rows [][]*syntax.Expr, s *scope) relation {
 
 func sameWidth(a, b relation) {
 	if len(a.fields) != len(b.fields) {
-		operators.Failf("both sides of UNION, INTERSECT or EXCEPT must have the same number of "+
+		operators.FailAs(sqlstate.SyntaxError, "both sides of UNION, INTERSECT or EXCEPT must have the same number of "+
 			"columns, got %d and %d", len(a.fields), len(b.fields))
 	}
 }

@@ -147,7 +147,7 @@ func (b *binder) statement(st *syntax.Statement) (err error) {
 // spec names no table: drivers would take the table's columns for those of the result.
 func (b *binder) spec(name string, t *types.Type) plan.ColumnSpec {
 	if len(name) > 1024 {
-		operators.Failf("a name may have at most 1024 bytes")
+		operators.FailAs(sqlstate.ProgramLimitExceeded, "a name may have at most 1024 bytes")
 	}
 	b.charge(t.Extent().Bytes())
 	return plan.ColumnSpec{Name: strings.Clone(name), Type: t} // caches of metadata must not keep the whole text
@@ -218,7 +218,8 @@ func (b *binder) create(st *syntax.Statement, r relation) {
 // column makes a new one.
 func (b *binder) column(name string, t *types.Type) *operators.Expr {
 	if len(b.columns) == MaxColumns {
-		operators.Failf("a statement may have at most %d columns across all its tables and select lists", MaxColumns)
+		operators.FailAs(sqlstate.ProgramLimitExceeded,
+			"a statement may have at most %d columns across all its tables and select lists", MaxColumns)
 	}
 	b.charge(exprBytes + len(name) + t.Extent().Bytes())
 	b.columns = append(b.columns, operators.Column(len(b.columns), name, t))
@@ -234,6 +235,7 @@ func (b *binder) columnsOf(s operators.Set) (list []*operators.Expr) {
 
 func (b *binder) countPart() {
 	if b.parts++; b.parts > MaxParts {
-		operators.Failf("a statement may have at most %d tables, subqueries and windows", MaxParts)
+		operators.FailAs(sqlstate.ProgramLimitExceeded,
+			"a statement may have at most %d tables, subqueries and windows", MaxParts)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sqlstate"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -37,7 +38,7 @@ func typeNamed(name string) *types.Type {
 	}
 	t, err := types.Parse(cmp.Or(typeNames[name], name), func(_, _ string) (*types.Type, error) { return nil, types.ErrType })
 	if err != nil {
-		operators.Failf("cannot cast to unknown type %s", name)
+		operators.FailAs(sqlstate.UndefinedObject, "cannot cast to unknown type %s", name)
 	}
 	return t
 }
@@ -79,7 +80,8 @@ func (b *binder) convert(e *operators.Expr, t *types.Type) *operators.Expr {
 	}
 	cast := operators.Cast(e, t)
 	if cast == nil {
-		operators.Failf("%s is of type %s and cannot be cast to %s", e, operators.TypeName(e.Type), operators.TypeName(t))
+		operators.FailAs(sqlstate.CannotCoerce,
+			"%s is of type %s and cannot be cast to %s", e, operators.TypeName(e.Type), operators.TypeName(t))
 	}
 	return cast
 }
@@ -99,7 +101,8 @@ func (b *binder) common(list ...*operators.Expr) (t *types.Type) {
 		case t.Kind == types.Timestamp && e.Type.Kind == types.Timestamp:
 			t = instant
 		default:
-			operators.Failf("types %s and %s cannot be matched; cast one of them", operators.TypeName(t), operators.TypeName(e.Type))
+			operators.FailAs(sqlstate.DatatypeMismatch,
+				"types %s and %s cannot be matched; cast one of them", operators.TypeName(t), operators.TypeName(e.Type))
 		}
 	}
 	if t != nil && t.Kind == types.Float && !b.onPostgresPort() &&
@@ -145,7 +148,8 @@ func (b *binder) overload(name string, signatures [][]*types.Type, args []*opera
 	for _, e := range args {
 		given = append(given, e.Type)
 	}
-	operators.Failf("%s does not accept %s; it accepts %s", name, typeList(given), strings.Join(known, ", "))
+	operators.FailAs(sqlstate.UndefinedFunction,
+		"%s does not accept %s; it accepts %s", name, typeList(given), strings.Join(known, ", "))
 	return 0
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/nodedb/nodedb/query/settings"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/query/sqlstate"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -19,7 +20,8 @@ func (b *binder) changeView(st *syntax.Statement) {
 	b.at, b.plan.Qualified = v.At, false
 	keyspace := cmp.Or(v.Keyspace, b.plan.Session)
 	if keyspace == "" {
-		operators.Failf("No keyspace has been specified. USE a keyspace, or explicitly specify keyspace.%s", v.Name)
+		operators.FailAs(sqlstate.InvalidSchemaName,
+			"No keyspace has been specified. USE a keyspace, or explicitly specify keyspace.%s", v.Name)
 	}
 	ch := &plan.Change{Change: schema.Change{Op: schema.DropSQLView, Keyspace: keyspace, Name: v.Name, IfExists: v.If}}
 	b.plan.Body, b.plan.Kind = ch, "DROP VIEW"
@@ -37,7 +39,7 @@ func (b *binder) changeView(st *syntax.Statement) {
 	seen := map[string]bool{}
 	for _, f := range b.defined(keyspace, st).fields {
 		if seen[f.name] {
-			operators.Failf("a view can't have two columns named %s", f.name)
+			operators.FailAs(sqlstate.DuplicateColumn, "a view can't have two columns named %s", f.name)
 		}
 		seen[f.name] = true
 	}

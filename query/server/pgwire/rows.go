@@ -2,12 +2,15 @@ package pgwire
 
 import (
 	"cmp"
+	"strings"
 
 	"github.com/jackc/pgx/v5/pgproto3"
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -25,15 +28,45 @@ func (c *conn) describe(p *portal) {
 		c.Send(&pgproto3.NoData{})
 		return
 	}
+	var declared []*schema.Column
+	if p.plan != nil {
+		if body, ok := p.plan.Body.(*sql.Statement); ok {
+			declared = body.DeclaredColumns()
+		}
+	}
 	d := &pgproto3.RowDescription{}
 	for i, col := range p.columns {
-		oid := oidOf(col.Type)
+		oid, modifier := oidOf(col.Type), int32(-1)
+		if i < len(declared) && declared[i] != nil {
+			oid, modifier = declaredType(declared[i], oid)
+		}
 		d.Fields = append(d.Fields, pgproto3.FieldDescription{
-			Name: []byte(plain(col.Name)), DataTypeOID: oid, DataTypeSize: cmp.Or(typeSizes[oid], -1), TypeModifier: -1,
+			Name: []byte(plain(col.Name)), DataTypeOID: oid, DataTypeSize: cmp.Or(typeSizes[oid], -1), TypeModifier: modifier,
 			Format: formatOf(p.formats, i),
 		})
 	}
 	c.Send(d)
+}
+
+// declaredType returns the OID and the modifier of a column whose values travel as the type with an OID. A modifier
+// encodes a length or a precision, or is -1.
+func declaredType(c *schema.Column, oid uint32) (uint32, int32) {
+	const header = 4 // bytes of PostgreSQL's length field, which it counts in
+	name, given, array := c.TypeName()
+	modifier := -1
+	switch {
+	case len(given) == 0:
+	case name == "numeric":
+		modifier = (given[0]<<16 | append(given, 0)[1]&0x7ff) + header
+	case strings.HasPrefix(name, "character"):
+		modifier = given[0] + header
+	case strings.HasPrefix(name, "time"):
+		modifier = given[0]
+	}
+	if name == "character varying" && !array {
+		oid = pgtype.VarcharOID
+	}
+	return oid, int32(modifier)
 }
 
 func vectors(res *query.Result) ([]*operators.Vector, error) {
@@ -54,7 +87,7 @@ func (c *conn) sendRows(p *portal, res *query.Result) error {
 		return err
 	}
 	row := &pgproto3.DataRow{Values: make([][]byte, len(columns))}
-	mark := c.message.Used()
+	mark, zone := c.message.Used(), c.session.Settings.Zone()
 	for i := range res.RowCount {
 		if c.message.Used()-mark > rowCopies*flushBytes {
 			if err := c.flush(); err != nil {
@@ -66,7 +99,7 @@ func (c *conn) sendRows(p *portal, res *query.Result) error {
 			return err
 		}
 		for j, v := range columns {
-			if row.Values[j], err = encode(v, i, formatOf(p.formats, j)); err != nil {
+			if row.Values[j], err = encodeIn(v, i, formatOf(p.formats, j), zone); err != nil {
 				return err
 			}
 		}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"regexp"
+	"strings"
 
 	"github.com/nodedb/nodedb/query/sqlstate"
 	"github.com/nodedb/nodedb/query/wire"
@@ -29,6 +30,8 @@ func stateOf(err error) string {
 		return sqlstate.DataException
 	case e.Code == wire.CodeAlreadyExists && e.Table == "":
 		return sqlstate.DuplicateSchema
+	case e.Code == wire.CodeFunctionFailure && strings.HasSuffix(e.Message, "/ by zero"):
+		return sqlstate.DivisionByZero
 	case e.Code == wire.CodeInvalid || e.Code == wire.CodeConfig:
 		message := lineAndColumn.ReplaceAllString(e.Message, "")
 		for _, m := range statesByMessage {
@@ -52,6 +55,21 @@ func beginning(state, pattern string) messageState {
 // statesByMessage tells CQL's invalid requests apart. They share one code, and their messages are stable, because they
 // are Cassandra's. The first match counts. The transcripts in testdata test them.
 var statesByMessage = []messageState{
-	beginning(sqlstate.UndefinedColumn, `Undefined column name`),
-	beginning(sqlstate.UndefinedTable, `table \S+ does not exist|No keyspace has been specified`),
+	beginning(sqlstate.UndefinedColumn, `Undefined column name|Column \S+ was not found|Column '\S+' doesn't exist`),
+	beginning(sqlstate.UndefinedTable, `(table|view|materialized view) \S+ does(n't| not) exist`),
+	// As in PostgreSQL, a query reports the table that it names, and a schema change reports the schema.
+	beginning(sqlstate.UndefinedTable, `keyspace [^' ]+ does not exist|No keyspace has been specified`),
+	beginning(sqlstate.InvalidSchemaName, `Keyspace '\S+' does(n't| not) exist`),
+	beginning(sqlstate.UndefinedFunction, `Unknown function|Function \S+ doesn't exist`),
+	beginning(sqlstate.UndefinedObject, `Unknown type|((Index|Type|Role) )?\S+ doesn't exist`),
+	beginning(sqlstate.DuplicateColumn, `The column names contains duplicates|Duplicate column|Column with name \S+ already`),
+	beginning(sqlstate.DuplicateTable, `Index \S+ already exists`),
+	beginning(sqlstate.DuplicateObject, `(A user type with name )?\S+ already exists`),
+	beginning(sqlstate.WrongObjectType, `\S+ is a view: `),
+	beginning(sqlstate.SyntaxError, `Unmatched column names/values`),
+	beginning(sqlstate.NotNullViolation, `Invalid null value|Some (partition key parts|clustering keys) are missing`),
+	beginning(sqlstate.NumericValueOutOfRange, `Invalid INTEGER constant .* is out of its range`),
+	beginning(sqlstate.InvalidDatetimeFormat, `Invalid STRING constant .* of type (date|time|timestamp):`),
+	beginning(sqlstate.InvalidTextRepresentation, `Invalid STRING constant`),
+	beginning(sqlstate.DatatypeMismatch, `Invalid \w+ constant`),
 }

@@ -3,6 +3,7 @@ package operators
 import (
 	"slices"
 
+	"github.com/nodedb/nodedb/query/sqlstate"
 	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -62,13 +63,14 @@ func Integer(n int64) *Expr { return Constant(types.BigintType, types.AppendInt6
 func Form(op string, t *types.Type, args ...*Expr) *Expr { return call(op, t, nil, args...) }
 
 func call(op string, t *types.Type, k kernel, args ...*Expr) *Expr {
-	e := &Expr{Op: op, Type: t, Args: args, kernel: k, columns: ColumnsOf(args...), volatile: op == OpRandom || op == OpClock || op == opRandomUUID}
+	e := &Expr{Op: op, Type: t, Args: args, kernel: k, columns: ColumnsOf(args...)}
+	e.volatile = op == OpRandom || op == OpClock || op == opRandomUUID || hasEffects(op)
 	for _, a := range args {
 		e.terms += a.terms + 1
 		e.volatile = e.volatile || a.volatile
 	}
 	if e.terms > MaxTerms {
-		Failf("an expression may have at most %d terms", MaxTerms)
+		FailAs(sqlstate.ProgramLimitExceeded, "an expression may have at most %d terms", MaxTerms)
 	}
 	return e
 }

@@ -1,0 +1,152 @@
+package pgwire_test
+
+import (
+	"encoding/binary"
+	"fmt"
+	"net"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgproto3"
+
+	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/query/server/pgwire"
+	"github.com/nodedb/nodedb/query/sql/operators"
+)
+
+// answers checks the summary of the responses to a simple query.
+func answers(t *testing.T, c *pgconn.PgConn, request, want string) {
+	t.Helper()
+	if got := exchange(c, request); !strings.Contains(got, want) {
+		t.Errorf("%s: got %s, want %s", request, got, want)
+	}
+}
+
+func TestStartupParameters(t *testing.T) {
+	open(t)
+	for given, want := range map[string]string{
+		``: `"ks" "LOCAL_QUORUM" "UTC" "off" ""`,
+		`search_path=a,b TimeZone=Asia/Tokyo application_name=x`:                  `"a,b" "LOCAL_QUORUM" "Asia/Tokyo" "off" "x"`,
+		`options='-c consistency=all --default-transaction-read-only=on'`:         `"ks" "ALL" "UTC" "on" ""`,
+		`options='-csearch_path=a,\\ b -c application_name=x' application_name=y`: `"a, b" "LOCAL_QUORUM" "UTC" "off" "y"`,
+		`nothing=1`: "42704", `TimeZone=Nowhere`: "22023", `options=-x`: "42601", `client_encoding=LATIN1`: "0A000",
+		`replication=database`: "0A000",
+	} {
+		c, err := connect(t, given)
+		if err != nil {
+			if stateOf(err) != want {
+				t.Errorf("%s: got %v, want %s", given, err, want)
+			}
+			continue
+		}
+		answers(t, c.PgConn(), "SET search_path = z; SET consistency = two; DISCARD ALL", "DISCARD ALL")
+		answers(t, c.PgConn(), "SELECT current_setting('search_path'), current_setting('consistency'), current_setting('timezone'), "+
+			"current_setting('transaction_read_only'), current_setting('application_name')", want)
+	}
+}
+
+// greet sends a startup packet of a protocol version, and returns the first response.
+func greet(t *testing.T, version uint32, parameters map[string]string) pgproto3.BackendMessage {
+	socket := operators.Must(net.Dial("tcp", net.JoinHostPort(address, "15432")))
+	t.Cleanup(func() { _ = socket.Close() })
+	packet := encoded(&pgproto3.StartupMessage{ProtocolVersion: pgproto3.ProtocolVersion30, Parameters: parameters})
+	binary.BigEndian.PutUint32(packet[4:], version)
+	operators.Must(socket.Write(packet))
+	return operators.Must(pgproto3.NewFrontend(socket, socket).Receive())
+}
+
+func TestVersionNegotiation(t *testing.T) {
+	start(t, config.Default())
+	for _, c := range []struct {
+		version      uint32
+		option, want string
+	}{
+		{3 << 16, "application_name", "*pgproto3.AuthenticationOk"},
+		{3<<16 | 2, "application_name", "NegotiateProtocolVersion &{196608 []}"},
+		{3<<16 | 9999, "_pq_.test", "NegotiateProtocolVersion &{196608 [_pq_.test]}"},
+		{3 << 16, "_pq_.test", "NegotiateProtocolVersion &{196608 [_pq_.test]}"},
+		{4 << 16, "application_name", "0A000"},
+	} {
+		m := greet(t, c.version, map[string]string{"user": "u", c.option: "x"})
+		if got := fmt.Sprintf("%T %[1]v", m); !strings.Contains(got, c.want) {
+			t.Errorf("%x: got %s, want %s", c.version, got, c.want)
+		}
+	}
+}
+
+// startSleeping returns once a long statement runs.
+func startSleeping(c *pgconn.PgConn) {
+	c.Frontend().Send(&pgproto3.Query{String: "RESET ALL; SELECT pg_sleep(600)"})
+	operators.Check(c.Frontend().Flush())
+	operators.Must(c.Frontend().Receive()) // RESET is done
+}
+
+func wantError(t *testing.T, c *pgconn.PgConn, state string) {
+	t.Helper()
+	operators.Check(c.Conn().SetDeadline(time.Now().Add(20 * time.Second)))
+	for {
+		if e, ok := operators.Must(c.Frontend().Receive()).(*pgproto3.ErrorResponse); ok {
+			if e.Code != state {
+				t.Errorf("got %v, want %s", e, state)
+			}
+			return
+		}
+	}
+}
+
+func TestCancelAtTheConnectionLimit(t *testing.T) {
+	c := open(t).PgConn()
+	for range pgwire.MaxConnections - 1 {
+		greet(t, pgproto3.ProtocolVersion30, map[string]string{"user": "u"})
+	}
+	if _, err := connect(t, ""); stateOf(err) != "53300" {
+		t.Fatalf("got %v, want too many connections", err)
+	}
+	startSleeping(c)
+	operators.Check(c.CancelRequest(t.Context()))
+	wantError(t, c, "57014")
+}
+
+func TestIdleTimeouts(t *testing.T) {
+	start(t, config.Default())
+	for statement, state := range map[string]string{
+		"SET idle_session_timeout = 1": "57P05", "BEGIN; SET idle_in_transaction_session_timeout = 1": "25P03",
+	} {
+		c := operators.Must(connect(t, "")).PgConn()
+		answers(t, c, statement, "SET")
+		wantError(t, c, state)
+	}
+}
+
+func TestSCRAMAndRoles(t *testing.T) {
+	c := config.Default()
+	c.Authenticator, c.Authorizer = "PasswordAuthenticator", "CassandraAuthorizer"
+	password := <-start(t, c)
+	admin := operators.Must(connect(t, "require_auth=scram-sha-256 password="+password))
+	says(t, admin, "CREATE ROLE ann WITH PASSWORD = 'pässwörd' AND LOGIN = true", "CREATE ROLE")
+	var hash string
+	operators.Check(admin.QueryRow(t.Context(), "SELECT salted_hash FROM system_auth.roles WHERE role = 'ann'").Scan(&hash))
+	if len(hash) != 60 {
+		t.Errorf("salted_hash is more than bcrypt's hash: %s", hash)
+	}
+	says(t, admin, "CREATE ROLE old WITH HASHED PASSWORD = '"+hash+"' AND LOGIN = true", "CREATE ROLE")
+	old := operators.Must(connect(t, "require_auth=password user=old password=pässwörd")).PgConn()
+	ann := operators.Must(connect(t, "require_auth=scram-sha-256 user=ann password=pässwörd")).PgConn()
+	answers(t, ann, "SELECT current_user, current_setting('is_superuser'), current_database()", `"ann" "off" "ks"`)
+	for _, user := range []string{"ann", "old", "nobody"} {
+		if _, err := connect(t, "user="+user); stateOf(err) != "28P01" {
+			t.Errorf("%s with a wrong password: %v", user, err)
+		}
+	}
+
+	answers(t, ann, "DECLARE c CURSOR WITH HOLD FOR SELECT * FROM system_auth.roles", "42501")
+	answers(t, ann, "BEGIN; LOCK system_auth.roles IN ACCESS SHARE MODE", "42501")
+	answers(t, ann, "ROLLBACK", "ROLLBACK")
+	startSleeping(old)
+	cancel := fmt.Sprintf("SELECT pg_cancel_backend(%d)", old.PID())
+	answers(t, ann, cancel, "42501")
+	answers(t, admin.PgConn(), cancel, `["t"]`)
+	wantError(t, old, "57014")
+}

@@ -1,0 +1,20 @@
+package sql
+
+import (
+	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sqlstate"
+)
+
+// operands is comparable for an operator such as =. PostgreSQL reports its mismatched types as a missing operator.
+func (b *binder) operands(args ...*operators.Expr) []*operators.Expr {
+	err := func() (err error) {
+		defer operators.Catch(&err)
+		args = b.comparable(args...)
+		return nil
+	}()
+	if sqlstate.Of(err) == sqlstate.DatatypeMismatch {
+		err = sqlstate.With(sqlstate.UndefinedFunction, err)
+	}
+	operators.Check(err)
+	return args
+}
