@@ -84,11 +84,7 @@ func (t Template) ScanInstant(text string, zone *time.Location) (int64, error) {
 		return 0, err
 	}
 	if s.zoneSign != 0 {
-		hours, minutes := s.values[zoneHourSlot], s.values[zoneMinuteSlot]
-		if hours < 0 || hours > 15 || minutes < 0 || minutes > 59 {
-			return 0, inputError(errOffset, "timestamp", text)
-		}
-		zone = FixedZone(s.zoneSign * (hours*3600 + minutes*60))
+		zone = FixedZone(s.zoneSign * (s.values[zoneHourSlot]*3600 + s.values[zoneMinuteSlot]*60))
 	}
 	wall, err := c.Wall()
 	return RoundTimestamp(InstantOf(wall, zone), cmp.Or(s.precision, 6)), err
@@ -323,6 +319,9 @@ func (s *scanner) clock() (int64, error) {
 	}
 	if min(hour, minute, second, micros) < 0 || hour > 23 || minute > 59 || second > 59 || micros >= Second {
 		return 0, errField
+	}
+	if min(v[zoneHourSlot], v[zoneMinuteSlot]) < 0 || v[zoneHourSlot] > 15 || v[zoneMinuteSlot] > 59 {
+		return 0, errOffset
 	}
 	return hour*Hour + minute*Minute + second*Second + micros, nil
 }

@@ -25,7 +25,7 @@ func (k *block) assigned(e *syntax.Expr, c *schema.Column) *operators.Expr {
 		term := &schema.Column{Name: c.Name, Kind: schema.Regular, Type: c.Type}
 		term.Default = k.source[e.At:e.End]
 		if x, refused := plan.DefaultOf(term); refused == nil {
-			return fitted(cqlTerm(term.Default, x, c.Type), c)
+			return fitted(cqlTerm(term.Default, x, ColumnType(c)), c)
 		}
 	}
 	operators.Fail(err)
@@ -55,17 +55,9 @@ func assignable(from, to *types.Type) bool {
 	return true
 }
 
-// sqlTypeOf returns the type that a column has in SQL.
-func sqlTypeOf(c *schema.Column) *types.Type {
-	if name, _, array := c.TypeName(); name == "timestamp without time zone" && !array {
-		return operators.Timestamp
-	}
-	return c.Type
-}
-
 // toColumn converts a value to what a column stores.
 func (b *binder) toColumn(e *operators.Expr, c *schema.Column) *operators.Expr {
-	return fitted(b.convert(b.convert(e, sqlTypeOf(c)), c.Type), c)
+	return fitted(b.convert(e, ColumnType(c)), c)
 }
 
 // fitted applies a column's length or scale. The CQL write would do so too, but RETURNING and keys need the result.
@@ -74,7 +66,7 @@ func fitted(e *operators.Expr, c *schema.Column) *operators.Expr {
 		return e
 	}
 	fit := c.Fitter()
-	return operators.Custom(c.SQLType, c.Type, e, func(_ *operators.Run, v []byte) []byte {
+	return operators.Custom(c.SQLType, ColumnType(c), e, func(_ *operators.Run, v []byte) []byte {
 		if v == nil {
 			return nil
 		}
@@ -87,10 +79,10 @@ func fitted(e *operators.Expr, c *schema.Column) *operators.Expr {
 func (b *binder) defaultOf(c *schema.Column) *operators.Expr {
 	x := operators.Must(plan.DefaultOf(c))
 	if x == nil {
-		return operators.Constant(c.Type, nil)
+		return operators.Constant(ColumnType(c), nil)
 	}
 	b.charge(exprBytes + len(c.Default))
-	return fitted(cqlTerm("default", x, c.Type), c)
+	return fitted(cqlTerm("default", x, ColumnType(c)), c)
 }
 
 func cqlTerm(name string, x *plan.Expr, t *types.Type) *operators.Expr {

@@ -36,8 +36,8 @@ func (b *writeBinder) byKey() bool {
 	for _, v := range values {
 		if v.column.Kind >= schema.Static {
 			s.Values = append(s.Values, k.assigned(v.Expr, v.column))
-		} else if x := k.expr(v.Expr); b.comparesAsStored(x, v.Expr, v.column) {
-			s.Values = append(s.Values, b.convert(b.convert(x, sqlTypeOf(v.column)), v.column.Type))
+		} else if x := k.expr(v.Expr); b.comparesAsStored(x, v.Expr, v.column) && !b.mayMissKey(x, v) {
+			s.Values = append(s.Values, b.keyValue(x, v.op, v.column))
 		} else {
 			return false
 		}
@@ -51,6 +51,37 @@ func (b *writeBinder) byKey() bool {
 type keyedValue struct {
 	*syntax.Expr
 	column *schema.Column
+	op     string // of a comparison
+}
+
+// keyValue converts what a key column is compared with. A bound that is finer than the column is rounded to one that
+// selects the same rows.
+func (b *writeBinder) keyValue(x *operators.Expr, op string, c *schema.Column) *operators.Expr {
+	t := ColumnType(c)
+	if t.Kind != types.Timestamp {
+		return b.convert(x, t)
+	}
+	floor, ceiling := operators.Bracket(b.convert(x, fineTypeOf(t)), t)
+	if op == "<" || op == ">=" {
+		return ceiling
+	}
+	return floor
+}
+
+// mayMissKey reports an equality with a time that may be finer than the key, and then matches no row. In the tables of
+// CQL a time that is not a literal names the row that an INSERT of it would write.
+func (b *writeBinder) mayMissKey(x *operators.Expr, v keyedValue) bool {
+	t := ColumnType(v.column)
+	if t.Kind != types.Timestamp || v.op != "=" && v.op != "IN" {
+		return false
+	}
+	if x.Op == operators.OpValue {
+		x = b.convert(x, fineTypeOf(t))
+	}
+	if x.Op == operators.OpValue {
+		return x.Value.I[0]%1000 != 0
+	}
+	return b.t.SQL
 }
 
 func (b *writeBinder) plansAsCQL(text string) bool {
@@ -99,7 +130,7 @@ func (b *writeBinder) constantSet(values *[]keyedValue) (cql string, ok bool) {
 		if !b.isConstant(e) || slices.ContainsFunc(b.st.Set[:i], func(o syntax.SetClause) bool { return o.Column == a.Column }) {
 			return "", false
 		}
-		parts, *values = append(parts, quote(c.Name)+" = "+op+"?"), append(*values, keyedValue{e, c})
+		parts, *values = append(parts, quote(c.Name)+" = "+op+"?"), append(*values, keyedValue{Expr: e, column: c})
 	}
 	return strings.Join(parts, ", "), true
 }
@@ -118,7 +149,7 @@ func (b *writeBinder) keyConditions(values *[]keyedValue) (cql string, ok bool) 
 			if !b.isConstant(a) {
 				return "", false
 			}
-			*values = append(*values, keyedValue{a, c})
+			*values = append(*values, keyedValue{a, c, e.Text})
 		}
 		if e.Text == "IN" {
 			operands = "(?" + strings.Repeat(", ?", len(e.Args)-2) + ")"
@@ -152,6 +183,9 @@ func MeansTheSame(st *syntax.Write, p *plan.Plan) bool {
 		if e.Kind != syntax.Call || len(e.Args) < 2 || e.Args[0].Kind != syntax.Name {
 			return false
 		}
+		if c, ok := w.Table.Column(e.Args[0].Path[0]); ok && c.Type.Kind == types.Timestamp && (w.Table.SQL || e.Text != "=") {
+			return false // see keyValue and mayMissKey
+		}
 		if slices.ContainsFunc(e.Args[1:], func(a *syntax.Expr) bool { return !plain(e.Args[0].Path[0], a) }) {
 			return false
 		}
@@ -164,7 +198,7 @@ func MeansTheSame(st *syntax.Write, p *plan.Plan) bool {
 func isPlain(e *syntax.Expr, c *schema.Column) bool {
 	switch e.Kind {
 	case syntax.Marker:
-		return sqlTypeOf(c).Equal(c.Type)
+		return ColumnType(c).Equal(c.Type)
 	case syntax.Null, syntax.Number:
 		return true
 	case syntax.String:

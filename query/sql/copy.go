@@ -47,7 +47,7 @@ func (b *binder) copy(st *syntax.Statement) relation {
 		b.Copy.Table, b.Copy.Columns = t, b.targetColumns(t, c.Table.Columns)
 		b.Copy.Insert = b.planInsert(t, b.Copy.Columns)
 		for _, column := range b.Copy.Columns {
-			names, b.Copy.Types = append(names, column.Name), append(b.Copy.Types, sqlTypeOf(column))
+			names, b.Copy.Types = append(names, column.Name), append(b.Copy.Types, ColumnType(column))
 		}
 	case c.Table != nil:
 		r = b.query(b.copiedQuery(c.Table), &scope{})

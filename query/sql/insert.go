@@ -66,7 +66,7 @@ func (b *writeBinder) columnsFor(names []string, values int) []*schema.Column {
 func (b *writeBinder) insertValues(s *RowStatement) {
 	s.Columns = b.columnsFor(b.st.Table.Columns, len(b.st.Values[0]))
 	for _, c := range s.Columns {
-		s.Values = append(s.Values, b.column(c.Name, c.Type))
+		s.Values = append(s.Values, b.column(c.Name, ColumnType(c)))
 	}
 	columns := slices.Clone(s.Values)
 	all := &operators.Union{Columns: operators.ColumnsOf(columns...)}
@@ -181,7 +181,7 @@ func (b *writeBinder) conflict() {
 	for i, c := range b.t.Columns {
 		value := b.inserted(c)
 		if value == nil {
-			value = operators.Constant(c.Type, nil)
+			value = operators.Constant(ColumnType(c), nil)
 		}
 		from, to = append(from, b.w.Current[i].Index), append(to, value)
 	}

@@ -85,9 +85,17 @@ func precisionOf(e *operators.Expr) int64 {
 	return e.Value.I[0]
 }
 
+// holdsTimes reports a type of time, or an array of one.
+func holdsTimes(t *types.Type) bool { return operators.IsTime(t) || t.IsArray() && operators.IsTime(t.Elems[0]) }
+
 // timeLiteral reads an untyped literal in the session's zone. A time such as 'today' is read each time the plan runs.
 func (b *binder) timeLiteral(e *operators.Expr, t *types.Type) *operators.Expr {
 	s := e.Value.S[0]
+	if len(t.Elems) > 0 {
+		b.charge(types.ParseBytes(t, s))
+		operators.Parse(t, s) // reports a bad element now
+		return operators.Cast(constant(text, s), t)
+	}
 	v := operators.ParseTime(t, s, b.zone(), time.Time{})
 	if datetime.IsRelative(s) {
 		return operators.Cast(constant(text, s), t)
@@ -237,15 +245,44 @@ func (b *binder) compareTimes(op string, args []*operators.Expr) *operators.Expr
 	return b.function("AND", b.function(op, floors...), b.function(op, ceilings...))
 }
 
+// fineTypeOf returns the type in microseconds that a column of timestamps or dates is compared with, or else nil.
+func fineTypeOf(column *types.Type) *types.Type {
+	switch {
+	case column.Equal(timestamp):
+		return instant
+	case column.Kind == types.Date || column.Equal(operators.WallColumn):
+		return wallClock
+	}
+	return nil
+}
+
+// fineArray gives an untyped array that a column of timestamps is compared with the type that keeps its microseconds.
+func (b *binder) fineArray(value, array *operators.Expr) *operators.Expr {
+	if fine := fineTypeOf(value.Type); fine != nil && value.Type.Kind == types.Timestamp && b.loose[array] {
+		return b.convert(array, types.NewArray(fine))
+	}
+	return array
+}
+
+// inTimes is value = ANY (array) for a column of timestamps and a fixed array of finer ones, or else nil. As in
+// compareTimes, the rounded times select the keys.
+func (b *binder) inTimes(e *syntax.Expr, value, array *operators.Expr) *operators.Expr {
+	fine := fineTypeOf(value.Type)
+	if e.Text != "ANY" || e.Operator != "=" || fine == nil || !array.Fixed() || !array.Type.Equal(types.NewArray(fine)) {
+		return nil
+	}
+	return b.function("AND", operators.Form(operators.OpInArray, boolean, value, b.convert(array, types.NewArray(value.Type))),
+		operators.Form(operators.OpInArray, boolean, b.convert(value, fine), array))
+}
+
 // finerType returns the type of the values that compareTimes has to round, or nil if the comparison is another one.
 func (b *binder) finerType(args []*operators.Expr) *types.Type {
 	if len(args) < 2 || b.loose[args[0]] {
 		return nil
 	}
-	column, fine, needed := args[0].Type, wallClock, false
-	if column.Equal(timestamp) {
-		fine = instant
-	} else if column.Kind != types.Date && !column.Equal(operators.WallColumn) {
+	column, needed := args[0].Type, false
+	fine := fineTypeOf(column)
+	if fine == nil {
 		return nil
 	}
 	for _, e := range args[1:] {

@@ -105,7 +105,7 @@ func (c *conn) copyRows(res *query.Result, o *copyformat.Options, pending []byte
 			return nil, err
 		}
 		for j, v := range columns {
-			if fields[j], err = encode(v, i, format); err != nil {
+			if fields[j], err = encodeIn(v, i, format, c.session.Settings.Zone()); err != nil {
 				return nil, err
 			}
 		}
@@ -252,12 +252,9 @@ func (s *copySource) value(i int, field []byte, format int16) ([]byte, error) {
 	if err := s.memory.Charge(types.ParseBytes(t, field)); err != nil {
 		return nil, plan.MemoryError(err)
 	}
-	value, err := decode(bytes.Clone(field), s.oids[i], format, t) // the value may be the field itself, and is kept
+	value, err := decodeIn(bytes.Clone(field), s.oids[i], format, t, s.c.session.Settings.Zone()) // the value may be the field itself, and is kept
 	if err != nil {
 		return nil, sqlstate.Default(map[int16]string{pgproto3.TextFormat: "22P02", pgproto3.BinaryFormat: "22P03"}[format], err)
-	}
-	if operators.IsRecoded(t) {
-		value = operators.ValueOf(t, value).Stored().Value(0)
 	}
 	if column.HasLimit() { // the write does this too, but its error would not name the column
 		value, err = column.Fit(value)

@@ -69,8 +69,8 @@ func Parse(s string) (*Template, error) {
 		_, size := utf8.DecodeRuneInString(s)
 		t.elements, s = append(t.elements, element{written: s[:size]}), s[size:]
 	}
-	t.trailing = t.trailing || t.anchored && t.signAt == t.Whole
 	t.Whole += t.Shift
+	t.trailing = t.trailing || t.anchored && t.signAt == t.Whole
 	return t, nil
 }
 

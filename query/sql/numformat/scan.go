@@ -32,6 +32,9 @@ func (t *Template) Scan(text string) (string, error) {
 	if r.digits == 0 {
 		return "", sqlstate.Errorf(sqlstate.InvalidTextRepresentation, "invalid input syntax for type numeric: %.100q", text)
 	}
+	if whole, _, _ := strings.Cut(string(r.number), "."); len(strings.TrimLeft(whole, "0")) > t.Whole {
+		return "", sqlstate.Errorf(sqlstate.NumericValueOutOfRange, "numeric field overflow: %.100q has more digits than its format", text)
+	}
 	return strings.TrimPrefix(r.sign, "+") + strings.TrimSuffix(string(r.number), "."), nil
 }
 

@@ -17,8 +17,8 @@ func defineNumberFormats() {
 			strict(out, args, func(i int) { out.S[i] = of(template(args[1].S[i]), args[0], i) })
 		}
 	}
-	define("to_char", format(func(t *numformat.Template, v *Vector, i int) string { return formatDecimal(t, Decimal{small: v.I[i]}) }),
-		text, bigint, text)
+	define("to_char", format(formatInteger), text, types.IntType, text)
+	define("to_char", format(formatInteger), text, bigint, text)
 	define("to_char", format(func(t *numformat.Template, v *Vector, i int) string { return formatDecimal(t, v.D[i]) }),
 		text, decimal, text)
 	define("to_char", format(formatFloat), text, types.FloatType, text)
@@ -31,7 +31,9 @@ func defineNumberFormats() {
 			}
 			t := template(args[1].S[i])
 			out.D[i] = Parse(decimal, Must(t.Scan(args[0].S[i]))).D[0]
-			out.D[i].scale += int32(t.Shift)
+			if d := out.D[i]; t.Shift > 0 { // PostgreSQL multiplies by a power of ten with 16 places
+				out.D[i] = d.times(Decimal{small: 1, scale: int32(t.Shift)}.widen(max(16, int32(t.Shift))))
+			}
 		})
 	}, decimal, text, text)
 }
@@ -39,6 +41,13 @@ func defineNumberFormats() {
 // withPlaces rounds a number, and writes it with exactly so many digits after the point.
 func withPlaces(d Decimal, places int) string {
 	return d.round(int64(places), big.ToNearestAway).widen(int32(places)).String()
+}
+
+func formatInteger(t *numformat.Template, v *Vector, i int) string {
+	if t.Scientific && v.Type.Kind == types.Int {
+		return formatFloat(t, &Vector{Type: double, F: []float64{float64(v.I[i])}}, 0)
+	}
+	return formatDecimal(t, Decimal{small: v.I[i]})
 }
 
 func formatDecimal(t *numformat.Template, d Decimal) string {

@@ -14,6 +14,9 @@ import (
 
 var clock = types.TimeType // in nanoseconds
 
+// badOffset is the SQLSTATE of an offset from UTC that no zone has.
+const badOffset = "22009"
+
 // timeWidens is Widens for two types of time.
 func timeWidens(from, to *types.Type) bool {
 	switch {
@@ -139,8 +142,8 @@ func (v *Vector) AppendTime(dst []byte, i int, zone *time.Location) []byte {
 var (
 	// nanoClock is a time of day with more digits than PostgreSQL keeps. A time column keeps them.
 	nanoClock = regexp.MustCompile(`^\d\d:\d\d:\d\d\.\d{7,9}$`)
-	// packedDate has as many digits as 20240131. CQL would read it as a count of days or milliseconds.
-	packedDate = regexp.MustCompile(`^\d{6,8}$`)
+	// shortNumber is more likely a bad date, such as 20240230, than the count of days or milliseconds that CQL reads.
+	shortNumber = regexp.MustCompile(`^[1-9]\d{0,7}$`)
 )
 
 // ParseTime reads a value of a type for which IsTime holds, or fails. It accepts PostgreSQL's forms, and then CQL's.
@@ -177,7 +180,7 @@ func ParseTime(t *types.Type, s string, zone *time.Location, now time.Time) *Vec
 	if err == nil {
 		return v
 	}
-	if v = parseAsCQL(t, s); v == nil || packedDate.MatchString(s) && t.Kind != types.Time {
+	if v = parseAsCQL(t, s); v == nil || shortNumber.MatchString(s) || sqlstate.Of(err) == badOffset {
 		Fail(err)
 	}
 	return v

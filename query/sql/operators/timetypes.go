@@ -57,14 +57,6 @@ func inMillis(t *types.Type) bool { return t.Name == "" || t.Name == WallColumn.
 // IsWallClock reports whether t is a timestamp without time zone.
 func IsWallClock(t *types.Type) bool { return t.Equal(Timestamp) || t.Equal(WallColumn) }
 
-// AsStored returns the values of a column's SQL type as the column stores them.
-func AsStored(e *Expr) *Expr {
-	if t := e.Type; t.Equal(WallColumn) || t.Kind == types.List && t.Elems[0].Equal(WallColumn) {
-		return Form(OpCast, Stored(t), e)
-	}
-	return e
-}
-
 // fitsMicros reports whether expressions can calculate with a stored timestamp.
 func fitsMicros(ms int64) bool {
 	return ms > math.MinInt64/1000 && ms < math.MaxInt64/1000 && datetime.InRange(ms*1000)

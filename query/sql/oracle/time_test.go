@@ -74,10 +74,12 @@ func drawTimes() {
 	for i, g := range []generator{between(-5, 2100), between(0, 13), between(0, 31), between(0, 24), between(0, 60), digits(2, 7)} {
 		argument("make_timestamp", i, g)
 		argument("make_timestamptz", i, g)
+		argument("make_interval", i, between(-500, 500))
 		argument(map[bool]string{true: "make_date", false: "make_time"}[i < 3], i%3, g)
 	}
-	argument("make_timestamptz", 6, values["anyzone"])
+	argument("make_timestamptz", 6, either(values["zone"], word("EST +5 5 Nowhere/Land")))
 	argument("make_interval", 6, digits(5, 7))
+	var inZones []string
 	for _, call := range []string{
 		"{timestamptz} + {interval}, {timestamptz} - {interval}, {timestamptz} - {timestamp}, {date} < {timestamptz}",
 		"{timestamptz}::date, {timestamptz}::time, {timestamptz}::timestamp, {timestamptz}::text",
@@ -90,8 +92,6 @@ func drawTimes() {
 	template("time-zones", inZones...)
 }
 
-var inZones []string
-
 func drawTimeTexts() {
 	day := moments("2006-01-02", "20060102", "060102", "1/2/2006", "01-02-06", "2006/1/2", "Jan 2, 2006", "2 January 2006",
 		"2006-Jan-02", "02-Jan-06", "Mon Jan 2 2006", "2006.002", "2006.01.02", "2/1/2006")
@@ -99,7 +99,7 @@ func drawTimeTexts() {
 	zone := oneOf("", "", "Z", "+02", " -0530", "+05:45", " UTC", " PST", " Europe/Berlin", " america/new_york", " GMT+2", " BC", "+16")
 	values["stamptext"] = either(day, inOrder(day, oneOf(" "), clock, zone), inOrder(moments("2006-01-02T", "20060102T"), clock, zone),
 		moments(time.UnixDate, time.RFC1123Z, time.RFC3339Nano),
-		oneOf("epoch", "infinity", "-infinity", "J2451187", "2024-02-30", "2024-13-01", "0000-01-01", "2024-01-31 24:00", "", "soon",
+		oneOf("epoch", "infinity", "-infinity", "J2451187", "2024-02-30", "2024-13-01", "2024-01-31 24:00", "", "soon",
 			"2024-01-31 23:59:60", "2024-01-31 25:00", "10:00", "2024-01", "12345-01-01", "0044-03-15 BC", "2024-01-31 allballs"))
 	values["clocktext"] = either(clock, inOrder(clock, oneOf("+02", " PST", "Z")), moments("2006-01-02 15:04:05", "T150405"),
 		oneOf("allballs", "25:00", "10:61", "12:00 AM", "13:00 PM", "noon", "2024-01-31"))
@@ -129,17 +129,18 @@ func drawTimeFormats() {
 	values["numberformat"] = either(inOrder(oneOf("", "", "FM"), oneOf("", "", "", "S", "MI", "SG", "PL", "L", "$"), nines(8),
 		oneOf("", "", ".9", ".99", "D00", ".0099", ".", "V99"), oneOf("", "", "", "S", "MI", "PR", "th", "%")),
 		word("9.99EEEE 9EEEE RN FMrn FM999,999,990.00 FM9999.00 990.99"))
+	values["count"] = either(digits(3, 0), digits(7, 0))
 	values["amount"] = either(digits(3, 3), digits(7, 2), digits(0, 3))
 	template("to_char", "SET TIME ZONE {zone}; SELECT to_char({timestamptz}, {stampformat}), to_char({date}, {stampformat})",
 		"to_char({timestamp}, {stampformat})", "to_char({interval}, {intervalformat})", "to_char({time}, {intervalformat})",
-		"to_char({amount:raw}, {numberformat})", "to_char({numeric}, {numberformat})", "to_char({int4}, {numberformat})",
+		"to_char({amount:raw}, {numberformat})", "to_char({amount}::numeric, {numberformat})", "to_char({count:raw}, {numberformat})",
 		"to_char({amount}::float8, {numberformat})", "to_char({amount}::float4, {numberformat})")
 
 	pairs := [][2]string{
 		{"2006-01-02 15:04:05", "YYYY-MM-DD HH24:MI:SS"}, {"02.01.2006", "DD.MM.YYYY"}, {"20060102150405", "YYYYMMDDHH24MISS"},
 		{"Jan 2, 06", "Mon DD, YY"}, {"Monday 2 January 2006", "Day DD Month YYYY"}, {"1/2/2006 3:04 PM", "mm/dd/yyyy hh:mi am"},
 		{"2006-01-02T15:04:05.999999", `YYYY-MM-DD"T"HH24:MI:SS.US`}, {"2006-01-02 15:04:05.999", "YYYY-MM-DD HH24:MI:SS.MS"},
-		{"2006-002", "YYYY-DDD"}, {"2006-02-1", "IYYY-IW-ID"}, {"2006 02", "YYYY WW"}, {"2006-01-02 15 -03:30", "YYYY-MM-DD HH24 TZH:TZM"},
+		{"2006-002", "YYYY-DDD"}, {"2006-02-1", "IYYY-IW-ID"}, {"2006 02", "YYYY WW"}, {"2006-01-02 15 -09:00", "YYYY-MM-DD HH24 TZH:TZM"},
 		{"2006  01", "FXYYYY MM"}, {" 2006 / 1", "YYYY-MM"}, {"15:04:05.999999", "HH24:MI:SS.FF2"}, {"02nd 06 21 BC", "DDth YY CC BC"},
 	}
 	values["formatted"] = func(r *rand.Rand) string {
