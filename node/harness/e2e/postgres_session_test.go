@@ -60,3 +60,23 @@ func TestReplicasFollowTheSession(t *testing.T) {
 		}
 	}
 }
+
+func TestBackupKeepsSCRAMVerifiers(t *testing.T) {
+	source, target, destination := startCluster(t, 1).Nodes[0], startCluster(t, 1).Nodes[0], t.TempDir()
+	exec1(t, dial(t, source), "CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
+		"CREATE TABLE ks.t (k int PRIMARY KEY)", "CREATE ROLE ann WITH PASSWORD = 'secret' AND LOGIN = true")
+	operate(t, 0, "", "backup", destination, hostFlag(source))
+	operate(t, 0, "Restored", "restore", destination, "--roles", hostFlag(target))
+	ctx := deadline(t, time.Minute)
+	target.Flags = map[string]string{"authenticator": "PasswordAuthenticator", "postgres-port": "15434"}
+	if err := errors.Join(target.Drain(), target.Start(ctx)); err != nil {
+		t.Fatal(err)
+	}
+	conn, err := pgconn.Connect(ctx, "port=15434 sslmode=disable user=ann password=secret require_auth=scram-sha-256 host="+target.IP)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := conn.Close(ctx); err != nil {
+		t.Error(err)
+	}
+}
