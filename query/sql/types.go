@@ -68,7 +68,7 @@ func (b *binder) convert(e *operators.Expr, t *types.Type) *operators.Expr {
 	case b.loose[e] && e.Op == operators.OpParam:
 		e.Type = t
 		return b.settle(e)
-	case b.loose[e] && operators.IsTime(t):
+	case b.loose[e] && holdsTimes(t):
 		return b.timeLiteral(e, t)
 	case b.loose[e]:
 		size := len(e.Value.S[0]) // a text is only checked, but that takes time, too

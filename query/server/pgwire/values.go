@@ -29,14 +29,6 @@ func hintOf(oid uint32) *types.Type {
 	return nil
 }
 
-func encode(v *operators.Vector, i int, format int16) ([]byte, error) {
-	return encodeIn(v, i, format, time.UTC)
-}
-
-func decode(b []byte, oid uint32, format int16, to *types.Type) ([]byte, error) {
-	return decodeIn(b, oid, format, to, time.UTC)
-}
-
 func encodeIn(v *operators.Vector, i int, format int16, zone *time.Location) ([]byte, error) {
 	if v.Null[i] {
 		return nil, nil
@@ -49,7 +41,7 @@ func encodeIn(v *operators.Vector, i int, format int16, zone *time.Location) ([]
 	case oid == pgtype.JSONOID:
 		return v.Type.AppendClientJSON(nil, v.Value(i)), nil
 	case oid == pgtype.TextOID || format == pgproto3.TextFormat:
-		return []byte(textOf(v, i)), nil
+		return []byte(textOf(v, i, zone)), nil
 	case oid == pgtype.Int2OID:
 		return types.AppendInt16(nil, int16(v.I[i])), nil
 	case oid == pgtype.NumericOID:
@@ -62,14 +54,14 @@ func encodeIn(v *operators.Vector, i int, format int16, zone *time.Location) ([]
 	return v.Value(i), nil
 }
 
-func textOf(v *operators.Vector, i int) string {
+func textOf(v *operators.Vector, i int, zone *time.Location) string {
 	switch v.Type.Kind {
 	case types.Boolean:
 		return v.Text(i)[:1]
 	case types.Blob:
 		return `\x` + hex.EncodeToString(v.Value(i))
 	}
-	return v.Text(i)
+	return v.TextIn(i, zone)
 }
 
 // decodeIn gives a parameter as a value of its marker's type.

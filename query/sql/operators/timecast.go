@@ -120,6 +120,17 @@ func showTimes(out *Vector, args []*Vector) {
 	strict(out, args, func(i int) { out.S[i] = string(args[0].AppendTime(nil, i, zone)) })
 }
 
+// TextIn is Text with the times of a value or of a record's fields in a zone.
+func (v *Vector) TextIn(i int, zone *time.Location) string {
+	switch {
+	case IsTime(v.Type):
+		return string(v.AppendTime(nil, i, zone))
+	case IsRecord(v.Type):
+		return RecordText(v, i, func(field *Vector) string { return field.TextIn(0, zone) })
+	}
+	return v.Text(i)
+}
+
 // AppendTime appends a value that is not NULL, of a type for which IsTime holds, as PostgreSQL writes it.
 func (v *Vector) AppendTime(dst []byte, i int, zone *time.Location) []byte {
 	switch t := v.Type; {
