@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/query/sql/operators"
 )
 
@@ -151,4 +152,16 @@ func TestCopyInTheExtendedProtocol(t *testing.T) {
 	exchange("57014")
 	exchange("ReadyForQuery", row, &pgproto3.CopyDone{}, &pgproto3.Sync{})
 	exchange("CopyOutResponse CopyData CopyDone CommandComplete ReadyForQuery", &pgproto3.Query{String: "COPY t TO STDOUT"})
+}
+
+func BenchmarkCopyFrom(b *testing.B) {
+	start(b, config.Default())
+	c := operators.Must(pgx.Connect(b.Context(), "port=15432 dbname=ks user=admin sslmode=disable host="+address))
+	operators.Must(c.Exec(b.Context(), "CREATE SCHEMA ks; CREATE TABLE t (k bigint PRIMARY KEY, v text, x float8, at timestamptz, n int)"))
+	var data bytes.Buffer
+	for i := range b.N {
+		fmt.Fprintf(&data, "%d,name %[1]d,%v,2024-01-01 00:00:00+00,1\n", i, float64(i)/7)
+	}
+	b.ResetTimer()
+	operators.Must(c.PgConn().CopyFrom(b.Context(), &data, "COPY t FROM STDIN CSV"))
 }
