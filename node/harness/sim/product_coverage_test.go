@@ -28,6 +28,8 @@ var excused = map[string]string{
 	"SQL.Explain": "it returns a plan, and the model has none",
 	"SQL.Analyze": "it returns timings, and the model has none",
 	"SQL.Markers": "bind parameters do not reach storage; query/sql tests them",
+	"SQL.Into":    "see SQL.Key",
+	"SQL.Copy":    "only the PostgreSQL port has it; it writes as an INSERT of several rows does, which is drawn",
 	"SQL.Key":     "CREATE TABLE ... AS runs as CREATE TABLE and INSERT ... SELECT, which are drawn",
 
 	"GET /livez":                         "it reads no data",

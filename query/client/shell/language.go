@@ -40,7 +40,7 @@ func (s *shell) languageCommand(ctx context.Context, argument string) error {
 		}
 	}
 	if s.language == languageSQL {
-		return s.say("Language is sql: SQL answers every SELECT.")
+		return s.say("Language is sql: SQL answers every SELECT. UPDATE and DELETE accept any WHERE clause, or none.")
 	}
 	return s.say("Language is auto: CQL answers what it can, and SQL answers the rest.")
 }

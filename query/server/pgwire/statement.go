@@ -210,7 +210,9 @@ func (c *conn) renew(ctx context.Context, st *statement) error {
 	if err != nil {
 		return interrupted(ctx, err)
 	}
-	if p != st.plan && !sameColumns(p.Columns, st.plan.Columns) {
+	// A write may be planned as CQL one time and as SQL the next, and the two order their bind parameters differently.
+	sameName := func(a, b query.ColumnSpec) bool { return a.Name == b.Name }
+	if p != st.plan && (!sameColumns(p.Columns, st.plan.Columns) || !slices.EqualFunc(p.Markers, st.plan.Markers, sameName)) {
 		return errResultType
 	}
 	st.plan = p

@@ -114,8 +114,7 @@ func TestWritesOfStaticColumns(t *testing.T) {
 }
 
 func TestLargeWrites(t *testing.T) {
-	c := config.Default()
-	start(t, c)
+	start(t, config.Default())
 	conn := operators.Must(connect(t, ""))
 	var rows []string
 	for i := range 12_000 { // more tokens than a query may have
@@ -136,6 +135,49 @@ func TestLargeWrites(t *testing.T) {
 		"INSERT INTO wide SELECT 1 AS p, g AS c, repeat('x', 200000) AS v FROM generate_series(1, 40) g", "",
 		"UPDATE wide SET v = v || 'y'", "UPDATE 40",
 		"SELECT DISTINCT length(v) FROM wide", "200001",
+	)
+}
+
+func TestWritesToTablesOfASchema(t *testing.T) {
+	c := open(t)
+	play(t, c,
+		"CREATE SCHEMA s; CREATE TABLE s.u (k int PRIMARY KEY, z varchar(3) NOT NULL DEFAULT 'new', a numeric(4,1) DEFAULT 1)", "",
+		"UPDATE s.u SET z = 'x' WHERE k = 1", "UPDATE 0",
+		"INSERT INTO s.u VALUES (1, DEFAULT, 1.25), (2, 'b', DEFAULT) RETURNING *", "1 new 1.3, 2 b 1.0",
+		"INSERT INTO s.u SELECT 3 AS a, 'c' AS k RETURNING *", "3 c 1.0",
+		"INSERT INTO s.u VALUES (4, 'd'), (5, 'long')", "!22001",
+		"INSERT INTO s.u VALUES (4, 'd'), (5, NULL)", "!23502",
+		"UPDATE s.u SET z = nullif(z, 'c'), a = 0", "!23502",
+		"UPDATE s.u SET z = DEFAULT, a = a / 3 WHERE k = 2 RETURNING *", "2 new 0.3",
+		"INSERT INTO s.u (k) VALUES (3) ON CONFLICT (k) DO UPDATE SET z = excluded.z; SELECT * FROM s.u ORDER BY k", "1 new 1.3, 2 new 0.3, 3 new 1.0",
+		"CREATE TABLE s.log (note text DEFAULT 'none', n int)", "",
+		"INSERT INTO s.log VALUES ('a', 1), ('a', 1) RETURNING *", "a 1, a 1",
+		"INSERT INTO s.log DEFAULT VALUES RETURNING *", "none NULL",
+		"UPDATE s.log SET n = n + 1 WHERE note = 'a'", "UPDATE 2",
+		"DELETE FROM s.log WHERE n IS NULL RETURNING *", "none NULL",
+		"CREATE TABLE s.times (k int PRIMARY KEY, wall timestamp, at timestamptz); SET TIME ZONE 'Asia/Tokyo'", "",
+		"INSERT INTO s.times (k, wall, at) VALUES (1, '2024-01-01 09:00', '2024-01-01 09:00')", "",
+	)
+	for statement, data := range map[string]string{"COPY s.log FROM STDIN": "a\t2\n", "COPY s.times FROM STDIN": "2\t2024-01-01 09:00\t2024-01-01 09:00\n"} {
+		if got := copyIn(t, c, statement, strings.NewReader(data)); got != "COPY 1" {
+			t.Errorf("%s: %s", statement, got)
+		}
+	}
+	play(t, c,
+		"SELECT * FROM s.log", "a 2, a 2, a 2",
+		"SET TIME ZONE 'UTC'; SELECT DISTINCT wall, at FROM s.times", "2024-01-01 09:00:00 2024-01-01 00:00:00+00",
+	)
+}
+
+func TestWritesSpill(t *testing.T) {
+	settings := config.Default()
+	settings.SQLQueryMemory = 4 << 20
+	start(t, settings)
+	play(t, operators.Must(connect(t, "")),
+		"CREATE SCHEMA ks; CREATE TABLE u (k int PRIMARY KEY, v text)", "",
+		"INSERT INTO u SELECT g, repeat('x', 200) || g FROM generate_series(1, 25000) g", "INSERT 0 25000",
+		"UPDATE u SET v = v || 1 / (k - 25000)", "!division by zero",
+		"SELECT count(*) FROM u WHERE v = repeat('x', 200) || k", "25000",
 	)
 }
 
