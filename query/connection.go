@@ -41,10 +41,13 @@ func (e *Engine) AllowPlan(s *Session, p *plan.Plan) error {
 
 // Parses reports whether SQL's grammar of queries or CQL's grammar accepts a statement. It looks up no name.
 func Parses(m *budget.Meter, text string) bool {
+	defer m.ReleaseTo(m.Used())
+	if m.Charge(syntax.ValuesBytes(text)) != nil {
+		return false
+	}
 	if _, bad := syntax.Parse(text); bad == nil {
 		return true
 	}
-	defer m.ReleaseTo(m.Used())
 	_, err := cql.ParseLimited(syntax.NameMarkers(text), cql.Limits{Memory: m})
 	return err == nil
 }

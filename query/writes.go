@@ -34,7 +34,11 @@ type writePlanner struct {
 
 func (w writePlanner) plan() (*plan.Plan, error) {
 	mark := w.m.Used()
+	if err := w.m.Charge(syntax.ValuesBytes(w.text)); err != nil {
+		return nil, plan.MemoryError(err)
+	}
 	parsed, bad := syntax.Parse(w.text)
+	w.m.ReleaseTo(mark) // the binder charges for the tree that it keeps
 	var p *plan.Plan
 	var refusal error
 	if bad != nil || !w.preferSQL || mayBeCQL(parsed.Write) {

@@ -32,6 +32,9 @@ func messageOf(err error) string {
 
 // Instead plans as SQL what CQL has refused, where that is for want of SQL. Any other refusal is given back, so also that a SELECT needs ALLOW FILTERING.
 func Instead(refusal error, text string, s *plan.Schema, keyspace string) (*plan.Plan, error) {
+	if syntax.ValuesBytes(text) > 0 { // too long for a query, and not worth the memory of its tree
+		return nil, refusal
+	}
 	parsed, bad := syntax.Parse(text)
 	if bad == nil && parsed.NeedsSQLSession() {
 		return nil, refusal

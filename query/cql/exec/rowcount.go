@@ -23,7 +23,7 @@ func (r *request) sendCounted(w *plan.Write, req *coordinator.WriteRequest) (*Re
 	if err != nil {
 		return nil, err
 	}
-	if w.Remove != plan.RemoveNothing && me.may(schema.MaySelect, schema.TableResource(w.Table.Keyspace, w.Table.Name)) {
+	if w.Remove != plan.RemoveNothing && me.mayLookUp(w.Table) {
 		live, err := r.liveRows(w, req.Writes)
 		switch {
 		case r.ctx.Err() != nil:
@@ -41,6 +41,17 @@ func (r *request) sendCounted(w *plan.Write, req *coordinator.WriteRequest) (*Re
 		Kind: ResultRows, Columns: []plan.ColumnSpec{{Name: "rows", Type: types.BigintType}},
 		Rows: types.AppendElement(nil, types.AppendInt64(nil, rows)), RowCount: 1,
 	}, nil
+}
+
+// mayLookUp reports whether a role may learn which keys of a table exist.
+func (a asker) mayLookUp(t *schema.Table) bool {
+	on := schema.TableResource(t.Keyspace, t.Name)
+	for _, c := range t.Columns {
+		if c.Kind < schema.Static && c.Mask != nil && !a.may(schema.MayUnmask, on) && !a.may(schema.MaySelectMasked, on) {
+			return false
+		}
+	}
+	return a.may(schema.MaySelect, on)
 }
 
 // liveRows counts the rows that a DELETE's mutations cover.

@@ -66,6 +66,7 @@ func TestCQLWritesKeepTheirMeaning(t *testing.T) {
 		"INSERT INTO u (k, id) VALUES (5, now()), (6, now()); SELECT count(DISTINCT id) FROM u", "2",
 		"INSERT INTO u (k, id, z) VALUES (7, now(), 2000000000 + 2000000000)", "!22003",
 		"INSERT INTO u SELECT 8 AS a, 9 AS k; SELECT k, z, a FROM u ORDER BY k", "1 1 2, 2 5 NULL, 3 3 NULL, 4 6 NULL, 5 NULL NULL, 6 NULL NULL, 9 NULL 8",
+		"INSERT INTO u SELECT * FROM u", "INSERT 0 7",
 		"INSERT INTO u SELECT 1 AS k, 2 AS other", "!Undefined column name other",
 		"INSERT INTO u (k, z) VALUES (1, 9), (1, 8), (1, 7); SELECT z FROM u WHERE k = 1", "7",
 		"UPDATE n SET n = n + 2 WHERE k = 1; UPDATE n SET n = n - length('a') WHERE k = 1; SELECT n FROM n", "1",
@@ -78,6 +79,7 @@ func TestCQLWritesKeepTheirMeaning(t *testing.T) {
 	)
 	play(t, c, "SET language = sql", "")
 	says(t, c, "UPDATE u SET l = l + $1 WHERE k = $2", "UPDATE 1", []int{2}, 4)
+	says(t, c, "UPDATE u SET z = 1 WHERE k IN $1", "UPDATE 2", []int{20, 21})
 	says(t, c, "UPDATE u SET z = z + $1 WHERE k = $2 RETURNING z", "UPDATE 1", 2, 4)
 	says(t, c, "INSERT INTO u (k, z) VALUES ($1, $2), ($3, $2)", "INSERT 0 2", 10, 1, 11)
 	play(t, c, "SELECT z, length(l::text) > 4 FROM u WHERE k = 4", "8 t")
@@ -135,6 +137,7 @@ func TestLargeWrites(t *testing.T) {
 		"INSERT INTO wide SELECT 1 AS p, g AS c, repeat('x', 200000) AS v FROM generate_series(1, 40) g", "",
 		"UPDATE wide SET v = v || 'y'", "UPDATE 40",
 		"SELECT DISTINCT length(v) FROM wide", "200001",
+		"UPDATE wide SET v = repeat(v, 10) WHERE c = 1; UPDATE wide SET v = v || 'z' WHERE c = 1 RETURNING length(v)", "2000011",
 	)
 }
 
@@ -220,7 +223,9 @@ func TestWhoMayWriteBySQL(t *testing.T) {
 		}
 	}
 	play(t, admin, "GRANT ALL ON u TO guest; REVOKE SELECT ON u FROM guest", "")
-	play(t, guest, "DELETE FROM u WHERE k = 77", "DELETE 1") // the true count would tell that the row does not exist
+	play(t, admin, "CREATE TABLE m (k int MASKED WITH DEFAULT PRIMARY KEY); GRANT SELECT ON m TO guest; GRANT MODIFY ON m TO guest", "")
+	// The true counts would tell that the rows do not exist.
+	play(t, guest, "DELETE FROM u WHERE k = 77", "DELETE 1", "DELETE FROM m WHERE k = 77", "DELETE 1")
 }
 
 func TestConcurrentWritesAllCount(t *testing.T) {

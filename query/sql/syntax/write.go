@@ -8,6 +8,21 @@ import (
 // MaxValuesTokens bounds the tokens in the VALUES of an INSERT, which do not count towards MaxTokens.
 const MaxValuesTokens = 500_000
 
+// tokenBytes is the memory of the tree for one token, at most.
+const tokenBytes = 192
+
+// ValuesBytes returns the memory that Parse may allocate for a statement beyond what MaxTokens bounds.
+func ValuesBytes(source string) int {
+	if len(source) <= MaxTokens || !IsWrite(source) {
+		return 0
+	}
+	n := 0
+	for t := scan(source, 0); t.kind != end && t.kind != unclosed && n < MaxValuesTokens+MaxTokens; t = scan(source, t.end) {
+		n++
+	}
+	return tokenBytes * max(0, n-MaxTokens)
+}
+
 // Write is an INSERT, UPDATE or DELETE.
 type Write struct {
 	Kind      string // INSERT, UPDATE, DELETE
