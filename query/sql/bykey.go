@@ -179,18 +179,22 @@ func MeansTheSame(st *syntax.Write, p *plan.Plan) bool {
 			return false
 		}
 	}
-	for _, e := range conjunctsOf(st.Where) {
-		if e.Kind != syntax.Call || len(e.Args) < 2 || e.Args[0].Kind != syntax.Name {
-			return false
+	var compares func(left, right *syntax.Expr) bool
+	compares = func(left, right *syntax.Expr) bool {
+		if left.IsRow() && right.IsRow() {
+			return slices.EqualFunc(left.Args, right.Args, compares)
 		}
-		if c, ok := w.Table.Column(e.Args[0].Path[0]); ok && c.Type.Kind == types.Timestamp && (w.Table.SQL || e.Text != "=") {
-			return false // see keyValue and mayMissKey
-		}
-		if slices.ContainsFunc(e.Args[1:], func(a *syntax.Expr) bool { return !plain(e.Args[0].Path[0], a) }) {
-			return false
-		}
+		return left.Kind == syntax.Name && plain(left.Path[0], right) || left.IsRow() && right.Kind == syntax.Marker
 	}
-	return true
+	return !slices.ContainsFunc(conjunctsOf(st.Where), func(e *syntax.Expr) bool {
+		if e.Kind != syntax.Call || len(e.Args) < 2 {
+			return true
+		}
+		if e.Text == "CONTAINS" { // key IN $1
+			return !compares(e.Args[1], e.Args[0])
+		}
+		return slices.ContainsFunc(e.Args[1:], func(a *syntax.Expr) bool { return !compares(e.Args[0], a) })
+	})
 }
 
 // isPlain reports whether both languages read a value of a column alike. They differ in arithmetic, and in the text of

@@ -135,8 +135,11 @@ func (b *writeBinder) matchesByName() bool {
 	}
 	sel := b.st.Query.Select
 	return sel == nil || slices.ContainsFunc(sel.Items, func(item syntax.Item) bool {
+		if item.Alias != "" || item.Kind == syntax.Name || item.Kind == syntax.Star {
+			return true
+		}
 		_, isColumn := b.t.Column(b.title(item.Expr))
-		return isColumn || item.Alias != "" || item.Kind == syntax.Name || item.Kind == syntax.Star
+		return isColumn
 	})
 }
 

@@ -158,11 +158,12 @@ func (b *writeBinder) keys() []*schema.Column { return slices.Concat(b.t.Partiti
 func (b *binder) columnOf(t *schema.Table, name string) *schema.Column {
 	c, ok := t.Column(name)
 	if !ok {
-		var names []string
-		for _, c := range t.Declared() {
-			names = append(names, c.Name)
-		}
-		operators.FailAs("42703", "Undefined column name %s in table %s.%s%s", name, t.Keyspace, t.Name, plan.Meant(name, names))
+		var err error
+		func() {
+			defer operators.Catch(&err)
+			b.use("SELECT %s FROM %s", quote(name), quote(t.Keyspace, t.Name)) // its error suggests a name
+		}()
+		operators.FailAs("42703", "%v", err)
 	}
 	return c
 }

@@ -196,8 +196,10 @@ func (s *copySource) receive() error {
 		if s.ctx.Err() != nil {
 			return context.Cause(s.ctx)
 		}
-		s.c.broken = err // the stream cannot be followed any more
-		return sqlstate.Errorf("08P01", "cannot read the data of COPY: %v", err)
+		err = sqlstate.Errorf("08P01", "cannot read the data of COPY: %v", err)
+		s.c.complain("FATAL", err)
+		s.c.broken = errors.Join(err, s.c.flush()) // the stream cannot be followed any more
+		return err
 	}
 	switch m := m.(type) {
 	case *pgproto3.CopyData:

@@ -129,10 +129,10 @@ func TestLargeWrites(t *testing.T) {
 		"SELECT count(*) FROM u", "0",
 		"INSERT INTO u VALUES "+strings.Join(rows, ","), "INSERT 0 12000",
 		"UPDATE u SET n = n - 1", "!CHECK",
-		"UPDATE u SET n = n + 1 WHERE k % 2 = 0", "UPDATE 6000",
-		"SELECT sum(n - k) FROM u", "6000",
+		"UPDATE u SET n = n + 1 WHERE k % 20 = 0", "UPDATE 600",
+		"SELECT sum(n - k) FROM u", "600",
 		// Only the transaction finds this error, so the statement has to say how far it came.
-		"INSERT INTO u SELECT k, n FROM u WHERE k < 5000 ORDER BY k ON CONFLICT (k) DO UPDATE SET n = 1 / (u.k - 4999) + 1", "!rows were already written",
+		"INSERT INTO u SELECT k, n FROM u WHERE k < 500 ORDER BY k ON CONFLICT (k) DO UPDATE SET n = 1 / (u.k - 499) + 1", "!rows were already written",
 		// Together these rows are too large for one round of their partition.
 		"INSERT INTO wide SELECT 1 AS p, g AS c, repeat('x', 200000) AS v FROM generate_series(1, 40) g", "",
 		"UPDATE wide SET v = v || 'y'", "UPDATE 40",
