@@ -147,7 +147,8 @@ func TestCopyInTheExtendedProtocol(t *testing.T) {
 	exchange("57014 ReadyForQuery", &pgproto3.CopyFail{Message: "no"}, &pgproto3.Sync{})
 	begin()
 	exchange("22P04 ReadyForQuery", &pgproto3.CopyData{Data: []byte("1\n")}, row, &pgproto3.CopyDone{}, &pgproto3.Sync{})
-	begin() // a cancel ends a COPY that waits for data
+	// A cancel ends a COPY that waits for data. Without an early Sync: the cancel could overtake it.
+	exchange("ParseComplete BindComplete CopyInResponse", &pgproto3.Parse{Query: "COPY t FROM STDIN"}, &pgproto3.Bind{}, &pgproto3.Execute{})
 	operators.Check(conn.PgConn().CancelRequest(t.Context()))
 	exchange("57014")
 	exchange("ReadyForQuery", row, &pgproto3.CopyDone{}, &pgproto3.Sync{})
