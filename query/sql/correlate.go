@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/query/sql/operators"
-	"github.com/nodedb/nodedb/query/sqlstate"
 )
 
 // free gives the columns that a tree looks at and doesn't have: those of queries around it.
@@ -39,7 +38,7 @@ func (b *binder) forEach(a *operators.Apply, n operators.Node) operators.Node {
 		return n
 	case *operators.OuterJoin:
 		if n.Full {
-			operators.FailAs(sqlstate.FeatureNotSupported, "a FULL JOIN cannot reference columns of an outer query")
+			return b.fullJoinForEach(a, n)
 		}
 		n.On = append(n.On, b.bothSides(a, &n.Left, &n.Right)...)
 		return n
@@ -61,6 +60,25 @@ func (b *binder) forEach(a *operators.Apply, n operators.Node) operators.Node {
 		*in = b.forEach(a, *in)
 	}
 	return n
+}
+
+// fullJoinForEach gives each side a domain of its own. A row of the result has the values of either.
+func (b *binder) fullJoinForEach(a *operators.Apply, n *operators.OuterJoin) operators.Node {
+	right := &operators.Project{Input: b.forEach(a, n.Right), Hides: a.Domain.Columns}
+	either := &operators.Project{Input: n, Hides: a.Domain.Columns}
+	out := &operators.Project{Input: either}
+	for _, c := range b.columnsOf(a.Domain.Columns) {
+		theirs, merged := b.column(c.Name, c.Type), b.column(c.Name, c.Type)
+		right.Exprs, right.As = append(right.Exprs, c), append(right.As, theirs.Index)
+		either.Exprs = append(either.Exprs, operators.Form(operators.OpCoalesce, c.Type, c, theirs))
+		either.As = append(either.As, merged.Index)
+		out.Exprs, out.As = append(out.Exprs, merged), append(out.As, c.Index)
+		if c.Index == a.Number.Index {
+			n.On = append(n.On, operators.Compare("=", c, theirs))
+		}
+	}
+	n.Left, n.Right = b.forEach(a, n.Left), right
+	return out
 }
 
 // inOrderForEach is forEach for limits and the sort below them. The join with the domain would not keep their order.

@@ -52,7 +52,8 @@ func init() {
 }
 
 func functionNames() []string {
-	return slices.AppendSeq(slices.AppendSeq(operators.FunctionNames(), maps.Keys(forms)), maps.Keys(synonyms))
+	names := slices.AppendSeq(slices.AppendSeq(operators.FunctionNames(), maps.Keys(forms)), maps.Keys(synonyms))
+	return append(slices.AppendSeq(names, maps.Keys(setFunctions)), "grouping")
 }
 
 // function applies a scalar function or an operator.

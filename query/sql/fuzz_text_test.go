@@ -15,6 +15,9 @@ import (
 )
 
 var sqlSeeds = []string{
+	"SELECT k, grouping(v), count(DISTINCT (c, d)) FROM t TABLESAMPLE SYSTEM (5) GROUP BY k, CUBE (v, (c, at))",
+	"SELECT t, unnest(l), x.* FROM t LEFT JOIN LATERAL (TABLE t ORDER BY c FETCH FIRST ROW WITH TIES) x ON (x.k, 1) > (t.k, 2)",
+	`SELECT E'\u00e9\x41', U&'\0061', $a$ $a$, l[1:k], v LIKE ANY ( SELECT v ), (ROW(k)).f1, '1'::numeric(3)[] FROM t`,
 	"SELECT k, sum(d) FILTER (WHERE v LIKE 'a%') FROM t GROUP BY 1 HAVING count(*) > $1 ORDER BY 2 DESC LIMIT 3 OFFSET 1",
 	"WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 5) SELECT * FROM n NATURAL JOIN t",
 	"SELECT rank() OVER (PARTITION BY k ORDER BY c ROWS BETWEEN 1 PRECEDING AND CURRENT ROW), m['a'], writetime(v) FROM t",

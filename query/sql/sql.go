@@ -31,6 +31,7 @@ type Statement struct {
 	Joins            []*Join
 	Hints            []*types.Type
 	Explain, Analyze bool
+	JSON             bool   // EXPLAIN (FORMAT JSON)
 	Groups           bool   // it has GROUP BY
 	Write            *Write // of INSERT, UPDATE and DELETE; it is in Root
 	Copy             *Copy
@@ -128,6 +129,8 @@ func (b *binder) statement(st *syntax.Statement) (err error) {
 		b.create(st, b.report(r))
 	case b.Write != nil && !b.Write.Returns:
 		b.plan.Columns = []plan.ColumnSpec{b.spec("rows", bigint)}
+	case st.JSON:
+		b.JSON, b.plan.Columns = true, []plan.ColumnSpec{b.spec("QUERY PLAN", operators.JSONText)}
 	case st.Explain:
 		b.plan.Columns = []plan.ColumnSpec{b.spec("plan", text)}
 	default:

@@ -62,7 +62,7 @@ def start(args: argparse.Namespace, stack: contextlib.ExitStack) -> str:
     hosts = [f"{args.net}{i + 1}" for i in range(args.nodes)]
     join = ["--join", ",".join(hosts)] if args.nodes > 1 else []
     for host in hosts:
-        command = [args.binary, "start", "--listen", host, "--data", host, "--postgres-port", "5432"]
+        command = [args.binary, "start", "--listen", host, "--data", f"data-{host}", "--postgres-port", "5432"]
         with open(f"{host}.log", "w") as log:
             node = subprocess.Popen(command + join + args.flags.split(), stdout=log, stderr=subprocess.STDOUT)
         stack.callback(node.wait)

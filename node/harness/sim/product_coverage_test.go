@@ -26,6 +26,7 @@ var excused = map[string]string{
 	"AlterTable.DropCompact": "the model has no COMPACT STORAGE tables; query/cql/conformance compares them with Cassandra",
 
 	"SQL.Explain": "it returns a plan, and the model has none",
+	"SQL.JSON":    "it is a format of a plan",
 	"SQL.Analyze": "it returns timings, and the model has none",
 	"SQL.Markers": "bind parameters do not reach storage; query/sql tests them",
 	"SQL.Into":    "see SQL.Key",

@@ -91,6 +91,9 @@ func (q *query) run(ctx context.Context, give func(columns ...*operators.Vector)
 				q.terms.Level, q.rows.Load(), q.pages.Load(), q.remote.Load(), q.cached.Load(), q.repeated.Load()),
 				fmt.Sprintf("Network: %d bytes of rows sent, %d received", q.sent.Load(), q.received.Load()))
 		}
+		if q.JSON {
+			lines = []string{operators.ExplainJSON(lines)}
+		}
 		give(&operators.Vector{Type: types.VarcharType, Null: make([]bool, len(lines)), S: lines})
 	}
 }

@@ -6,7 +6,8 @@ import "cmp"
 func (p *parser) fromList() *From {
 	f := p.joins()
 	for ; p.accept(","); p.deeper() {
-		f = &From{At: p.token.at, Join: "inner", Left: f, Right: p.joins()}
+		f = &From{At: p.token.at, Join: "inner", Left: f}
+		f.Right = p.joins()
 	}
 	return f
 }

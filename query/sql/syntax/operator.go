@@ -181,7 +181,8 @@ func (p *parser) quantified(left *Expr, op string) *Expr {
 	case !p.isSubquery():
 		array = p.operandInParentheses()
 	case opposites[op] == "":
-		array = &Expr{Kind: Subquery, At: p.token.at, Text: "array", Query: p.subquery()}
+		array = &Expr{Kind: Subquery, At: p.token.at, Text: "array"}
+		array.Query = p.subquery()
 		array.End = p.last
 	case all:
 		return p.negated(true, p.withAny(left, opposites[op]))

@@ -67,7 +67,7 @@ func Parse(source string) (s *Statement, err *Error) {
 	p, s := &parser{source: source}, &Statement{}
 	switch p.next(); {
 	case p.accept("explain"):
-		s.Explain, s.Analyze = true, p.accept("analyze")
+		p.explain(s)
 	case p.is("copy"):
 		s.Copy, s.Query = p.copy()
 	case p.accept("create", "table"):

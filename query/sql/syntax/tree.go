@@ -6,6 +6,7 @@ type Statement struct {
 	Query            *Query
 	End              int // of Query
 	Explain, Analyze bool
+	JSON             bool   // EXPLAIN (FORMAT JSON)
 	Into             *From  // of CREATE TABLE
 	Write            *Write // of INSERT, UPDATE and DELETE, which have no Query
 	Copy             *Copy

@@ -153,6 +153,9 @@ func (p *parser) isTypedLiteral() bool {
 var typeNameParts = strings.Fields("( , ) precision varying character char with without time zone")
 
 func (p *parser) typedLiteral() *Expr {
+	if p.is("b") || p.is("x") {
+		p.failf("bit strings are not supported")
+	}
 	t := p.typeName()
 	if p.token.kind != text && p.token.kind != number {
 		p.expected("a string")
