@@ -8,6 +8,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/query/sqlstate"
 )
 
 // field is a value with the names that it goes by.
@@ -39,7 +40,8 @@ func (r relation) exprs() (list []*operators.Expr) {
 // named applies aliases.
 func (r relation) named(as *syntax.From) relation {
 	if len(as.Columns) > len(r.fields) {
-		operators.Failf("%s has %d columns, but %d column names were given", as.Alias, len(r.fields), len(as.Columns))
+		operators.FailAs(sqlstate.InvalidColumnReference,
+			"%s has %d columns, but %d column names were given", as.Alias, len(r.fields), len(as.Columns))
 	}
 	r.fields = slices.Clone(r.fields)
 	for i := range r.fields {
@@ -106,7 +108,8 @@ func lookup(fields []field, path ...string) (found *field) {
 	for i := range fields {
 		if f := &fields[i]; f.name == path[len(path)-1] && f.is(path[:len(path)-1]) {
 			if found != nil && !found.Equal(f.Expr) {
-				operators.Failf("column %s is ambiguous: it may be %s or %s", f.name, quote(found.table, f.name), quote(f.table, f.name))
+				operators.FailAs(sqlstate.AmbiguousColumn,
+					"column %s is ambiguous: it may be %s or %s", f.name, quote(found.table, f.name), quote(f.table, f.name))
 			}
 			found = f
 		}
@@ -134,5 +137,9 @@ func (s *scope) unknown(path []string) {
 		}
 	}
 	name := strings.Join(path, ".")
-	operators.Failf("Undefined column name %s%s", name, plan.Meant(name, names))
+	state := sqlstate.UndefinedColumn
+	if len(path) > 1 && !slices.ContainsFunc(names, func(n string) bool { return strings.HasPrefix(n, path[len(path)-2]+".") }) {
+		state = sqlstate.UndefinedTable
+	}
+	operators.FailAs(state, "Undefined column name %s%s", name, plan.Meant(name, names))
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/query/sqlstate"
 )
 
 // block is one SELECT that is being bound.
@@ -79,7 +80,8 @@ func (b *binder) selection(q *syntax.Query, sel *syntax.Select, from relation, s
 		if at := slices.IndexFunc(items, func(f field) bool { return f.Equal(o.By) }); at >= 0 {
 			order[i].By = r.fields[at].Expr
 		} else if sel.Distinct {
-			operators.Failf("for SELECT DISTINCT, ORDER BY expressions must appear in the select list; %s does not", o.By)
+			operators.FailAs(sqlstate.InvalidColumnReference,
+				"for SELECT DISTINCT, ORDER BY expressions must appear in the select list; %s does not", o.By)
 		} else {
 			r.node, order[i].By = b.computed(r.node, o.By)
 		}
@@ -178,7 +180,7 @@ func (k *block) items(list []syntax.Item) (fields []field) {
 			fields = append(fields, field{Expr: f.Expr, name: f.name, postgresName: f.postgresName})
 		}
 		if len(fields) > MaxColumns {
-			operators.Failf("a select list may have at most %d columns", MaxColumns)
+			operators.FailAs(sqlstate.ProgramLimitExceeded, "a select list may have at most %d columns", MaxColumns)
 		}
 	}
 	return fields
@@ -189,7 +191,7 @@ func (k *block) key(e *syntax.Expr, items []field) *operators.Expr {
 	if k.at = e.At; e.Kind == syntax.Number {
 		n, err := strconv.Atoi(e.Text)
 		if err != nil || n < 1 || n > len(items) {
-			operators.Failf("position %s is not in the select list", e.Text)
+			operators.FailAs(sqlstate.InvalidColumnReference, "position %s is not in the select list", e.Text)
 		}
 		return k.settle(items[n-1].Expr)
 	}
