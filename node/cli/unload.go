@@ -45,6 +45,8 @@ Examples:
 			&cli.StringFlag{Name: "tokens", Usage: "with --table: export only the token range `FIRST:LAST`"},
 			&cli.BoolFlag{Name: "timestamps", Aliases: []string{"times"},
 				Usage: "add columns with the write time and expiry of each value and collection element"},
+			&cli.BoolFlag{Name: "declared-order",
+				Usage: "with --table: write the columns in the order of CREATE TABLE, as is the default in a keyspace made by CREATE SCHEMA"},
 			&cli.StringFlag{Name: "format",
 				Usage: "file `FORMAT`: csv, safe-csv, tsv, ndjson, parquet or xlsx; safe-csv keeps spreadsheets from running " +
 					"text as a formula (default: by the file extension, otherwise csv)"},
@@ -70,6 +72,7 @@ func runUnload(ctx context.Context, c *cli.Context) error {
 		host = args[1]
 	}
 	o := unload.Options{To: session.Options{Hosts: []string{cqlAddress(c, host)}}, Query: c.String("query"), Times: c.Bool("timestamps"), Parallel: c.Int("parallel")}
+	o.Declared = c.Bool("declared-order")
 	var err error
 	if name := c.String("table"); name != "" {
 		if o.Keyspace, o.Table, err = load.SplitTable(name); err != nil {

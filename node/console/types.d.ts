@@ -41,7 +41,11 @@ interface TablesAnswer {
 }
 interface TableDefinition {
   name: string;
-  columns: {name: string; type: string; kind: string; clustering_order: string}[];
+  columns: {
+    name: string; type: string; kind: string; clustering_order: string;
+    sql_type?: string; default?: string; not_null?: boolean; comment?: string;
+  }[];
+  declared_order: string[];
   comment: string;
   default_time_to_live: number;
   gc_grace_seconds: number;

@@ -52,11 +52,16 @@ func (b *binder) table(f *syntax.From) relation {
 	scan := &Scan{Number: len(b.Scans), Table: all.Body.(*plan.Select).Table}
 	b.Scans = append(b.Scans, scan)
 	r := relation{node: scan}
-	for _, c := range all.Columns {
+	columns := all.Columns
+	if key := scan.Table.HiddenKey(); key != nil {
+		columns = append(slices.Clip(columns), plan.ColumnSpec{Name: key.Name, Type: key.Type})
+	}
+	for i, c := range columns {
 		e := b.column(c.Name, scan.TypeOf(c))
 		scan.Selectors, r.fields = append(scan.Selectors, Selector{Expr: e, CQL: quote(c.Name)}), append(r.fields, field{Expr: e, name: c.Name, scan: scan})
+		r.fields[i].generated = i == len(all.Columns)
 	}
-	return r
+	return b.withArrays(r, scan.Table)
 }
 
 func (b *binder) join(f *syntax.From, s *scope) relation {
@@ -140,7 +145,7 @@ func (b *binder) sample(r relation, f *syntax.From, s *scope) relation {
 func (b *binder) using(f *syntax.From, left, right []field) (fields []field, on []*operators.Expr) {
 	names := f.Using
 	for _, l := range left {
-		if f.Natural && !l.hidden && lookup(right, l.name) != nil {
+		if f.Natural && !l.hidden && !l.generated && lookup(right, l.name) != nil {
 			names = append(names, l.name)
 		}
 	}

@@ -53,12 +53,16 @@ func (k *block) star(e *syntax.Expr) (fields []field) {
 		operators.FailAs("42P01", "no table in the FROM clause matches %s", strings.Join(append(e.Path, "*"), "."))
 	}
 	k.charge(exprBytes / 4 * len(fields))
-	return fields
+	return withoutGenerated(fields)
+}
+
+func withoutGenerated(fields []field) []field {
+	return slices.DeleteFunc(slices.Clone(fields), func(f field) bool { return f.generated })
 }
 
 // wholeRow makes a record of the columns of one table. It is NULL where an outer join found no row of the table.
 func (b *binder) wholeRow(fields []field) *operators.Expr {
-	if len(fields) == 1 && fields[0].plain {
+	if fields = withoutGenerated(fields); len(fields) == 1 && fields[0].plain {
 		return fields[0].Expr
 	}
 	var names []string

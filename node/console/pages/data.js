@@ -37,8 +37,9 @@ export function oneTable(parameters) {
 const nameOf = t => `${t.keyspace}.${t.table}`;
 /** @param {TableName} t */
 export const tableLink = t => link('table', {name: nameOf(t)}, nameOf(t));
-/** @type {(keyspace: string, name: string, text: string) => HTMLElement} */
-const browse = (keyspace, name, text) => link('query', {cql: `SELECT * FROM ${quoted(keyspace)}.${quoted(name)} LIMIT 100`}, text);
+/** @type {(keyspace: string, name: string, text: string, columns?: string) => HTMLElement} */
+const browse = (keyspace, name, text, columns = '*') =>
+  link('query', {cql: `SELECT ${columns} FROM ${quoted(keyspace)}.${quoted(name)} LIMIT 100`}, text);
 /** @type {(now: string, then: string) => string} */
 const ago = (now, then) => `${duration(Math.max(1, Math.round((Date.parse(now) - Date.parse(then)) / 1000)))} ago`;
 /** @type {(what: string, nodes?: string[]) => Node[]} */
@@ -110,16 +111,20 @@ function definition(name, {keyspaces}) {
     .map(([dc, factor]) => dc === 'replication_factor' ? factor : `${factor} in ${dc}`);
   /** @type {Record<string, string>} */
   const kinds = {partition_key: 'partition key', clustering: 'clustering key', static: 'static', regular: ''};
-  const columns = t.columns.map(c =>
-    [c.name, c.type, kinds[c.kind] + (c.clustering_order === 'none' ? '' : `, ${c.clustering_order.toUpperCase()}`)]);
+  const columns = t.declared_order.flatMap(name => t.columns.filter(c => c.name === name)).map(c => [
+    c.name,
+    [c.sql_type ?? c.type, c.not_null && 'NOT NULL', c.default && `DEFAULT ${c.default}`].filter(Boolean).join(' '),
+    kinds[c.kind] + (c.clustering_order === 'none' ? '' : `, ${c.clustering_order.toUpperCase()}`),
+    c.comment ?? '',
+  ]);
   return [
     html('p', {}, t.comment),
     facts([
       ['Replication factor', factors.join(', ')], ['Default TTL', t.default_time_to_live ? duration(t.default_time_to_live) : 'none'],
       ['gc_grace_seconds', duration(t.gc_grace_seconds)], ['Stored', t.memory ? 'in memory only' : 'on disk'],
-      ['Rows', browse(keyspace.name, t.name, 'Browse')],
+      ['Rows', browse(keyspace.name, t.name, 'Browse', t.declared_order.map(quoted).join(', '))],
     ]),
-    table('Columns', ['Column', 'Type', 'Kind'], columns),
+    table('Columns', ['Column', 'Type', 'Kind', 'Comment'], columns),
   ];
 }
 

@@ -96,6 +96,7 @@ var productActions = []*productAction{
 	{"materialized-view", groupSchema, 2, argTable, "fill", (*productRun).toggleMaterializedView},
 	{"sql-view", groupSchema, 1, argTable, "", (*productRun).toggleSQLView},
 	{"constraint", groupSchema, 1, argTable, "insert", (*productRun).toggleCheck},
+	{"sql-schema", groupSchema, 1, argNode + " restart=no|yes", "", (*productRun).sqlSchema},
 	{"role", groupSchema, 1, "", "", (*productRun).toggleRole},
 
 	{"type-column", groupTypes, 3, argTable, "fill mask", (*productRun).toggleTypeColumn},

@@ -89,6 +89,7 @@ func (w *Writer) putRow(c *Change, want *Row, s stamp, cells []*Cell) (rest []*C
 		}
 		st.Values[n+i], st.Unset[n+i] = cell.Value, false
 	}
+	w.bindRequired(&st, want, s)
 	s.bind(st.Values[n+len(w.simple):], c.Now)
 	c.Statements = append(c.Statements, st)
 	return rest

@@ -38,6 +38,8 @@ type Column struct {
 	Type *types.Type
 	JSON bool // it is a json column, and Type is text
 
+	Declared Declaration // see ReadDeclarations
+
 	position int32
 }
 
@@ -50,6 +52,7 @@ type Table struct {
 	ID             []byte   // what tells it from a later table of its name
 	Columns        []Column // partition key, clustering, static, regular; the latter two by name
 	Counter        bool
+	SQL            bool // SELECT * has the declared order; see ReadDeclarations
 
 	partition, clustering int // how many columns
 	statics               bool

@@ -23,6 +23,7 @@ type design struct {
 	number  string // the column for the row's number, which is then the key, or ""
 	key     []string
 	cql     string
+	inSQL   bool // CREATE SCHEMA made the keyspace
 
 	keyspace   string            // CQL that creates the keyspace, or "" if it exists
 	renamed    map[string]string // the table's name for a column of the file
@@ -92,6 +93,9 @@ func (l *loader) completeDesign(ctx context.Context, conn Conn, f *formats.File,
 	} else if err := l.checkKey(f, d); err != nil {
 		return explain(err)
 	}
+	if d.inSQL, err = isSQLSchema(ctx, conn, l.keyspace); err != nil {
+		return fmt.Errorf("%w: looking up the keyspace %s: %w", ErrTable, l.keyspace, err)
+	}
 	d.cql = d.statement(l.keyspace, l.table)
 	if d.keyspace, err = missingKeyspace(ctx, conn, l.keyspace); err != nil {
 		return fmt.Errorf("%w: looking up the keyspace %s: %w", ErrTable, l.keyspace, err)
@@ -123,7 +127,11 @@ func (d *design) statement(keyspace, name string) string {
 		fmt.Fprintf(&b, "    %s bigint,\n", types.QuoteName(d.number))
 	}
 	for _, c := range d.columns {
-		fmt.Fprintf(&b, "    %s %s,\n", types.QuoteName(d.stored(c.name)), d.types[c.name])
+		kind := d.types[c.name].String()
+		if d.inSQL {
+			kind += keptTypes[d.types[c.name].Kind]
+		}
+		fmt.Fprintf(&b, "    %s %s,\n", types.QuoteName(d.stored(c.name)), kind)
 	}
 	key := make([]string, len(d.key))
 	for i, name := range d.key {

@@ -37,6 +37,7 @@ type loader struct {
 	result  Summary
 
 	numbered bool // the key is the row's number, which never repeats
+	drawsKey bool // the key is hidden: see hiddenkey.go
 }
 
 func (l *loader) run(ctx context.Context) error {
@@ -158,7 +159,9 @@ func (l *loader) take(ctx context.Context, w *row, bad *reject) error {
 		}
 		return nil
 	}
-	if !l.numbered {
+	if l.drawsKey {
+		w.drawKey()
+	} else if !l.numbered {
 		l.o.keys.add(w, l.stmt)
 	}
 	l.stamp = max(l.stamp+1, l.o.Now().UnixMicro())
@@ -185,15 +188,45 @@ func (l *loader) flush(ctx context.Context) {
 	}
 }
 
+// existingColumns returns the table's columns and the name of its hidden key. With Create, it checks that there are none.
+func (l *loader) existingColumns(ctx context.Context, conn Conn) (all []column, hiddenKey string, err error) {
+	all, err = tableColumns(ctx, conn, l.keyspace, l.table)
+	switch {
+	case l.o.Create:
+		if err = mustBeNew(err); err != nil {
+			err = fmt.Errorf("%w %s.%s: %w", ErrTable, l.keyspace, l.table, err)
+		}
+		return nil, "", err
+	case err != nil:
+		return nil, "", err
+	}
+	hiddenKey, err = declaredColumns(ctx, conn, l.keyspace, l.table, all)
+	return all, hiddenKey, err
+}
+
+// beginSource maps the file's fields to columns, and adds the key if the loader provides it. A file with write times
+// has the hidden key itself.
+func (l *loader) beginSource(all []column, made *design, hiddenKey string) (columns []column, header string, err error) {
+	if l.drawsKey = hiddenKey != "" && (l.apart == nil || !l.apart.times); l.drawsKey {
+		all = all[:len(all)-1]
+	}
+	columns, header, err = l.source.begin(all)
+	switch {
+	case err != nil:
+	case l.drawsKey:
+		columns = l.source.numbered(column{hiddenKey, "partition_key", 0})
+	case made != nil && made.number != "":
+		l.numbered = true
+		columns = l.source.numbered(column{made.number, "partition_key", 0})
+	}
+	return columns, header, err
+}
+
 // prepareOn does on one connection what prepare says.
 func (l *loader) prepareOn(ctx context.Context, conn Conn, addr string) (others []string, p *wire.Prepared, err error) {
 	defer budget.Recover(&err, "inspecting a file")
-	all, err := tableColumns(ctx, conn, l.keyspace, l.table)
-	if l.o.Create {
-		if all, err = nil, mustBeNew(err); err != nil {
-			return nil, nil, fmt.Errorf("%w %s.%s: %w", ErrTable, l.keyspace, l.table, err)
-		}
-	} else if err != nil {
+	all, hiddenKey, err := l.existingColumns(ctx, conn)
+	if err != nil {
 		return nil, nil, err
 	}
 	file, err := formats.Open(l.in, l.o.file(ctx, all))
@@ -213,13 +246,9 @@ func (l *loader) prepareOn(ctx context.Context, conn Conn, addr string) (others 
 		}
 		all = made.columns
 	}
-	columns, header, err := l.source.begin(all)
+	columns, header, err := l.beginSource(all, made, hiddenKey)
 	if err != nil {
 		return nil, nil, fmt.Errorf("%s into %s.%s: %w", l.in.Name, l.keyspace, l.table, err)
-	}
-	if made != nil && made.number != "" {
-		l.numbered = true
-		columns = l.source.numbered(column{made.number, "partition_key", 0})
 	}
 	l.stmt = newStatement(l.keyspace, l.table, made.storedColumns(columns), l.o.TTL)
 	if l.apart != nil && l.apart.times {

@@ -91,6 +91,12 @@ func (m *migration) selected(ctx context.Context) error {
 		}
 		found[name] = true
 		k := &keyspace{name: name, replication: readMap(r[1])}
+		if k.sql, err = isSQLSchema(ctx, m.from, name); err != nil {
+			return err
+		}
+		if err := cells.ReadDeclarations(ctx, m.from, tables); err != nil {
+			return err
+		}
 		for _, t := range tables {
 			cdc := slices.ContainsFunc(t.Columns, func(c cells.Column) bool { return c.Name == "cdc$stream_id" })
 			switch {
@@ -127,6 +133,7 @@ func (o *Options) wants(keyspace, table string) bool {
 type keyspace struct {
 	name        string
 	replication map[string]string
+	sql         bool // CREATE SCHEMA made it
 	tables      []*cells.Table
 }
 
@@ -143,12 +150,16 @@ func (m *migration) makeSchema(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		intoSQL, err := isSQLSchema(ctx, m.to, k.name)
+		if err != nil {
+			return err
+		}
 		for _, t := range k.tables {
 			i := slices.IndexFunc(there, func(o *cells.Table) bool { return o.Name == t.Name })
 			if i >= 0 {
-				err = m.fit(ctx, t, there[i])
+				err = m.fit(ctx, t, there[i], intoSQL)
 			} else {
-				err = m.makeTable(ctx, t)
+				err = m.makeTable(ctx, t, intoSQL)
 			}
 			if err != nil {
 				return fmt.Errorf("%w: %w", ErrSchema, err)
@@ -176,6 +187,9 @@ func (m *migration) makeKeyspace(ctx context.Context, k *keyspace) error {
 	}
 	if note != "" {
 		m.note("%s: %s", k.name, note)
+	}
+	if k.sql {
+		replication += sqlSchemaOption
 	}
 	_, err = m.to.Exec(ctx, "CREATE KEYSPACE IF NOT EXISTS "+types.QuoteName(k.name)+" WITH replication = "+replication)
 	return err
@@ -273,10 +287,13 @@ func (m *migration) makeTypes(ctx context.Context, keyspace string) error {
 	return nil
 }
 
-func (m *migration) makeTable(ctx context.Context, t *cells.Table) error {
+func (m *migration) makeTable(ctx context.Context, t *cells.Table, intoSQL bool) error {
 	var columns, partition, clustering, order []string
+	for _, c := range t.InDeclaredOrder() {
+		columns = append(columns, m.definition(t, c, intoSQL))
+	}
 	for _, c := range t.Columns {
-		name, definition := types.QuoteName(c.Name), types.QuoteName(c.Name)+" "+c.TypeName()
+		name := types.QuoteName(c.Name)
 		switch c.Kind {
 		case cells.PartitionKey:
 			partition = append(partition, name)
@@ -287,10 +304,7 @@ func (m *migration) makeTable(ctx context.Context, t *cells.Table) error {
 			} else {
 				order = append(order, name+" ASC")
 			}
-		case cells.Static:
-			definition += " STATIC"
 		}
-		columns = append(columns, definition)
 	}
 	key := "(" + strings.Join(append([]string{"(" + strings.Join(partition, ", ") + ")"}, clustering...), ", ") + ")"
 	rows, err := m.from.Rows(ctx, "SELECT comment, default_time_to_live, gc_grace_seconds FROM system_schema.tables WHERE keyspace_name = ? AND table_name = ?",
@@ -314,7 +328,7 @@ func (m *migration) makeTable(ctx context.Context, t *cells.Table) error {
 }
 
 // fit adds the columns that a table lacks, and refuses one that is another.
-func (m *migration) fit(ctx context.Context, source, there *cells.Table) error {
+func (m *migration) fit(ctx context.Context, source, there *cells.Table, intoSQL bool) error {
 	if len(source.Key(true)) != len(there.Key(true)) || len(source.Key(false)) != len(there.Key(false)) {
 		return fmt.Errorf("%s already exists with a different primary key", source)
 	}
@@ -328,10 +342,7 @@ func (m *migration) fit(ctx context.Context, source, there *cells.Table) error {
 			}
 			continue
 		}
-		definition := types.QuoteName(c.Name) + " " + c.TypeName()
-		if c.Kind == cells.Static {
-			definition += " STATIC"
-		}
+		definition := m.addedDefinition(source, c, intoSQL)
 		if i < len(source.Key(true)) {
 			return fmt.Errorf("%s already exists with a different primary key", source)
 		}

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -46,6 +47,7 @@ type Options struct {
 	Through  int64 // up to this one; both 0: all
 	Query    string
 	Times    bool // also when each value was written and when it ends
+	Declared bool // the columns in their declared order, without a hidden key
 	Format   formats.Format
 	Parallel int
 	Progress func(rows int64)
@@ -111,6 +113,8 @@ func (u *unload) begin(ctx context.Context) error {
 	case u.o.Query != "" && u.o.Times:
 		return fmt.Errorf("%w: write times cannot be added to a query: select writetime(v) and ttl(v) in the query itself",
 			ErrOptions)
+	case u.o.Declared && (u.o.Query != "" || u.o.Times):
+		return fmt.Errorf("%w: --declared-order requires --table, and cannot be combined with --timestamps", ErrOptions)
 	case u.o.Query != "":
 		u.cql = u.o.Query
 	default:
@@ -151,9 +155,16 @@ func (u *unload) table(ctx context.Context) error {
 		return err
 	}
 	t := tables[0]
+	if err := cells.ReadDeclarations(ctx, u.s, tables); err != nil {
+		return err
+	}
+	columns := t.Columns
+	if u.o.Declared || t.SQL && !u.o.Times {
+		columns = slices.DeleteFunc(t.InDeclaredOrder(), func(c cells.Column) bool { return c.Declared.Hidden })
+	}
 	var names []string
 	u.documents = map[string]bool{}
-	for i, c := range t.Columns {
+	for i, c := range columns {
 		u.documents[c.Name] = c.JSON
 		name := types.QuoteName(c.Name)
 		if names = append(names, name); i >= len(t.Key(true)) && u.o.Times {

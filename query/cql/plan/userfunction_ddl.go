@@ -22,9 +22,6 @@ func (c *compiler) typeIn(keyspace string, n *cql.TypeName) (*types.Type, error)
 	if err != nil {
 		return nil, at(n, "%v", err)
 	}
-	if t.HasJSON() {
-		return nil, at(n, "User-defined functions cannot take or return json; use text, and CAST(column AS text)")
-	}
 	return t, nil
 }
 
@@ -34,6 +31,9 @@ func (c *compiler) parameters(keyspace string, list ...*cql.TypeName) (nulls []*
 		t, err := c.typeIn(keyspace, n)
 		if err != nil {
 			return nil, err
+		}
+		if t.HasJSON() {
+			return nil, at(n, "User-defined functions cannot take or return json; use text, and CAST(column AS text)")
 		}
 		if n.Name == "frozen" && t.Kind != types.Tuple {
 			return nil, at(n, "Argument '%s' cannot be frozen; remove frozen<> modifier from '%[1]s'", n)

@@ -2,6 +2,7 @@ package systables
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -25,9 +26,14 @@ func declaredColumnRows(e *emitter) error {
 			columns = append(slices.Clone(columns), key)
 		}
 		for i, c := range columns {
+			var checks []string
+			for _, k := range c.Checks {
+				checks = append(checks, k.CQL(c.Name))
+			}
 			err := e.row(fields{
 				"keyspace_name": text(t.Keyspace), "table_name": text(t.Name), "position": integer(int32(i)),
 				"column_name": text(c.Name), "sql_type": text(sqlTypeOf(c)), "default_value": text(c.Default),
+				"checks":  text(strings.Join(checks, " AND ")),
 				"comment": text(c.Comment), "not_null": boolean(c.NotNull()), "hidden": boolean(c.Hidden), "sql_schema": boolean(t.SQL),
 			})
 			if err != nil {

@@ -240,6 +240,7 @@ var definitions = []definition{
 		keyspace_name text partition_key
 		table_name text clustering
 		position int clustering
+		checks text
 		column_name text
 		comment text
 		default_value text

@@ -88,13 +88,15 @@ type Keyspace struct {
 type Table struct {
 	Name           string        `json:"name"`
 	ID             string        `json:"id"`
-	Columns        []TableColumn `json:"columns" nullable:"false" doc:"in the order of SELECT *"`
+	Columns        []TableColumn `json:"columns" nullable:"false" doc:"the key, then the others by name"`
 	PartitionKey   []string      `json:"partition_key" nullable:"false"`
 	ClusteringKey  []string      `json:"clustering_key" nullable:"false"`
 	Comment        string        `json:"comment"`
 	DefaultTTL     int32         `json:"default_time_to_live" doc:"seconds; 0: none"`
 	GCGraceSeconds int32         `json:"gc_grace_seconds"`
 	Memory         bool          `json:"memory" doc:"kept in memory only"`
+
+	DeclaredOrder []string `json:"declared_order" nullable:"false" doc:"names of the columns in the order of CREATE TABLE, without a hidden key"`
 }
 
 // TableColumn of a Table.
@@ -103,6 +105,11 @@ type TableColumn struct {
 	Type  string `json:"type" doc:"CQL type"`
 	Kind  string `json:"kind" enum:"partition_key,clustering,static,regular"`
 	Order string `json:"clustering_order" enum:"asc,desc,none"`
+
+	SQLType string `json:"sql_type,omitempty" doc:"the declared type of PostgreSQL, where it says more than type"`
+	Default string `json:"default,omitempty" doc:"a CQL term"`
+	NotNull bool   `json:"not_null,omitempty" doc:"declared NOT NULL; a key column is never null either"`
+	Comment string `json:"comment,omitempty"`
 }
 
 // UserType of a Keyspace.
@@ -149,6 +156,7 @@ func describeKeyspace(ks *schema.Keyspace) Keyspace {
 func describeTable(t *schema.Table) Table {
 	out := Table{Name: t.Name, ID: uuid.UUID(t.ID).String(), Columns: []TableColumn{}, PartitionKey: names(t.PartitionKey), ClusteringKey: names(t.Clustering),
 		Comment: t.Options.Comment, DefaultTTL: t.Options.DefaultTTL, GCGraceSeconds: t.Options.GCGraceSeconds, Memory: t.Options.Memory}
+	out.DeclaredOrder = names(t.Declared())
 	for _, c := range t.Columns {
 		order := "none"
 		switch {
@@ -157,7 +165,10 @@ func describeTable(t *schema.Table) Table {
 		case c.Kind == schema.Clustering:
 			order = "asc"
 		}
-		out.Columns = append(out.Columns, TableColumn{c.Name, c.Type.String(), c.Kind.String(), order})
+		out.Columns = append(out.Columns, TableColumn{
+			Name: c.Name, Type: c.Type.String(), Kind: c.Kind.String(), Order: order,
+			SQLType: c.SQLType, Default: c.Default, NotNull: c.Kind >= schema.Static && c.NotNull(), Comment: c.Comment,
+		})
 	}
 	return out
 }

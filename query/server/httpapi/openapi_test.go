@@ -236,8 +236,12 @@ func TestSchema(t *testing.T) {
 	if ks.Name != "nyc" || ks.Replication["class"] != "SimpleStrategy" || ks.Replication["replication_factor"] != "3" || len(ks.Tables) != 1 || len(ks.Types) != 1 {
 		t.Fatalf("%+v", ks)
 	}
-	want := []TableColumn{{"origin", "text", "partition_key", "none"}, {"at", "timestamp", "clustering", "desc"}, {"s", "int", "static", "none"},
-		{"where", "frozen<point>", "regular", "none"}}
+	want := []TableColumn{
+		{Name: "origin", Type: "text", Kind: "partition_key", Order: "none"},
+		{Name: "at", Type: "timestamp", Kind: "clustering", Order: "desc"},
+		{Name: "s", Type: "int", Kind: "static", Order: "none"},
+		{Name: "where", Type: "frozen<point>", Kind: "regular", Order: "none"},
+	}
 	if table := ks.Tables[0]; !slices.Equal(table.Columns, want) || !slices.Equal(table.PartitionKey, []string{"origin"}) ||
 		!slices.Equal(table.ClusteringKey, []string{"at"}) || table.ID != "01000000-0000-0000-0000-000000000000" {
 		t.Fatalf("%+v", table)

@@ -175,6 +175,9 @@ func countedTag(p *plan.Plan, n int64) string {
 
 // tagOf counts a write of CQL as one row, and as none where its condition didn't hold.
 func tagOf(p *plan.Plan, res *query.Result) (string, error) {
+	if res.Tag != "" {
+		return res.Tag, nil
+	}
 	switch p.Body.(type) {
 	case *plan.Write, *plan.Batch, plan.SQL:
 	default:

@@ -1,0 +1,30 @@
+package backup
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+func TestRestoreKeepsDeclarations(t *testing.T) {
+	c, place := startCluster(t), t.TempDir()
+	c.exec("CREATE SCHEMA s", "CREATE TABLE s.t (z real NOT NULL, a varchar(3) DEFAULT 'x', at timestamp)",
+		"COMMENT ON COLUMN s.t.a IS 'note'", "INSERT INTO s.t (z) VALUES (1.5)", "ALTER TABLE s.t RENAME z TO y",
+		"CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
+		"CREATE TABLE k.u (z float, k int PRIMARY KEY, a timestamp)", "INSERT INTO k.u (k, z) VALUES (1, 2.5)")
+	c.mustCommand("backup", place)
+	describe := func(keyspace, name string) string {
+		table, _ := c.catalog().Table(keyspace, name)
+		return fmt.Sprint(table.SQL, table.CreateInOrder(), c.values(keyspace+"."+name))
+	}
+	before, plain := describe("s", "t"), describe("k", "u")
+	c.exec("DROP SCHEMA s, k CASCADE")
+	c.mustCommand("restore", place)
+	if got := describe("s", "t") + describe("k", "u"); got != before+plain {
+		t.Errorf("got %s\nwant %s", got, before+plain)
+	}
+	c.mustCommand("restore", "--as", "s.u", place, "k.u")
+	if got := describe("s", "u"); !strings.Contains(got, "z float SQL TYPE 'real',\n    k int") || !strings.Contains(got, "2.5") {
+		t.Errorf("a table of CQL in a schema: %s", got)
+	}
+}

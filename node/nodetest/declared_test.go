@@ -1,0 +1,99 @@
+package nodetest_test
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/nodedb/nodedb/node/nodetest"
+	"github.com/nodedb/nodedb/query/client/formats"
+	"github.com/nodedb/nodedb/query/client/load"
+	"github.com/nodedb/nodedb/query/client/migrate"
+	"github.com/nodedb/nodedb/query/client/session"
+	"github.com/nodedb/nodedb/query/client/unload"
+)
+
+const declaredData = `
+CREATE SCHEMA s;
+CREATE TABLE s.t (z int NOT NULL, a varchar(3) DEFAULT 'x', n int CHECK (n > 0), r real);
+COMMENT ON COLUMN s.t.a IS 'note';
+CREATE TABLE s.keyed (v int NOT NULL, k int PRIMARY KEY, d int DEFAULT 1, w int);
+INSERT INTO s.keyed (k, v, d, w) VALUES (1, 1, null, 1) USING TIMESTAMP 10;
+UPDATE s.keyed USING TIMESTAMP 20 SET v = 2 WHERE k = 1;
+CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1};
+CREATE TABLE k.u (z int, k int PRIMARY KEY, a int);
+INSERT INTO k.u (k, z, a) VALUES (1, 26, 2);`
+
+// unloaded returns a table's header and its sorted lines.
+func unloaded(t *testing.T, db *nodetest.Cluster, o unload.Options) string {
+	t.Helper()
+	var out bytes.Buffer
+	o.To, o.Format = session.Options{Hosts: db.Hosts()}, formats.CSV
+	if _, err := unload.Run(t.Context(), o, &out); err != nil {
+		t.Fatal(err)
+	}
+	lines := strings.Fields(out.String())
+	slices.Sort(lines[1:])
+	return strings.Join(lines, " ")
+}
+
+func TestLoadAndUnloadFollowDeclarations(t *testing.T) {
+	db := nodetest.Start(t)
+	db.Exec(declaredData)
+	for _, file := range []string{"z,n\n1,5\n1,5\n", "z,a\n2,\n3,long\n,b\n"} {
+		o := load.Options{Hosts: db.Hosts(), Table: "s.t", Name: "t.csv", Input: strings.NewReader(file), MaxRejects: 10,
+			Rejects: t.TempDir() + "/rejects"}
+		if summary, err := load.Run(t.Context(), o); err != nil {
+			t.Fatalf("%+v, %v", summary, err)
+		}
+	}
+	for want, o := range map[string]unload.Options{
+		"z,a,n,r 1,x,5, 1,x,5, 2,,,": {Keyspace: "s", Table: "t"},
+		"k,a,z 1,2,26":               {Keyspace: "k", Table: "u"},
+		"z,k,a 26,1,2":               {Keyspace: "k", Table: "u", Declared: true},
+	} {
+		if got := unloaded(t, db, o); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
+
+func TestLoadCreatesARealColumnInASchema(t *testing.T) {
+	db := nodetest.Start(t)
+	db.Exec("CREATE SCHEMA s; CREATE TABLE s.t (k int PRIMARY KEY, r real); INSERT INTO s.t (k, r) VALUES (1, 1.5);")
+	var file bytes.Buffer
+	from := unload.Options{To: session.Options{Hosts: db.Hosts()}, Keyspace: "s", Table: "t", Format: formats.Parquet}
+	if _, err := unload.Run(t.Context(), from, &file); err != nil {
+		t.Fatal(err)
+	}
+	into := load.Options{Hosts: db.Hosts(), Table: "s.u", Name: "t.parquet", Input: &file, Create: true, Key: []string{"k"}}
+	if summary, err := load.Run(t.Context(), into); err != nil {
+		t.Fatalf("%+v, %v", summary, err)
+	}
+	if got := unloaded(t, db, unload.Options{Keyspace: "s", Table: "u"}); got != "k,r 1,1.5" {
+		t.Error(got)
+	}
+}
+
+func TestImportKeepsDeclarations(t *testing.T) {
+	from, to := nodetest.Start(t), nodetest.Start(t, nodetest.Setting("cluster_name", "other"))
+	from.Exec(declaredData + "INSERT INTO s.t (z, a) VALUES (1, null);")
+	summary, err := migrate.Run(t.Context(), migrate.Options{From: session.Options{Hosts: from.Hosts()}, To: session.Options{Hosts: to.Hosts()}})
+	if err != nil || summary.Rejected > 0 {
+		t.Fatalf("%+v, %v", summary, err)
+	}
+	state := func(db *nodetest.Cluster) string {
+		res, err := dial(t, db.Hosts()[0], false).Query(t.Context(), "SELECT * FROM system_views.declared_columns WHERE keyspace_name IN ('k', 's')", nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		rows, err := res.All()
+		return fmt.Sprintf("%q %v %s %s", rows, err, unloaded(t, db, unload.Options{Keyspace: "s", Table: "t", Times: true}),
+			unloaded(t, db, unload.Options{Keyspace: "s", Table: "keyed", Times: true}))
+	}
+	if got, want := state(to), state(from); got != want {
+		t.Errorf("got %s\nwant %s", got, want)
+	}
+}

@@ -1,0 +1,72 @@
+package migrate
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/nodedb/nodedb/query/client/cells"
+	"github.com/nodedb/nodedb/query/client/session"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// sqlSchemaOption is what DESCRIBE prints for a keyspace that CREATE SCHEMA made.
+const sqlSchemaOption = " AND " + schema.SQLSchemaOption + " = true"
+
+// isSQLSchema reports whether CREATE SCHEMA made a keyspace. A server that cannot describe it has no such keyspaces.
+func isSQLSchema(ctx context.Context, s *session.Session, keyspace string) (bool, error) {
+	rows, err := s.Rows(ctx, "DESCRIBE ONLY KEYSPACE "+types.QuoteName(keyspace))
+	if err != nil && session.Passing(err) {
+		return false, err
+	}
+	return len(rows) > 0 && strings.HasSuffix(string(rows[0][len(rows[0])-1]), sqlSchemaOption+";"), nil
+}
+
+// keepsChecks reports whether a table's constraints are imported. Those of a plain CQL table are not: they were never
+// checked against its older rows, which would be rejected.
+func keepsChecks(t *cells.Table) bool {
+	return t.SQL || slices.ContainsFunc(t.Columns, func(c cells.Column) bool { return c.Declared.SQLType+c.Declared.Default != "" })
+}
+
+// definition is a column as CREATE TABLE declares it. intoSQL says that CREATE SCHEMA made the target keyspace.
+func (m *migration) definition(t *cells.Table, c cells.Column, intoSQL bool) string {
+	d := c.Declared
+	text := types.QuoteName(c.Name) + " " + c.TypeName()
+	if c.Kind == cells.Static {
+		text += " STATIC"
+	}
+	if intoSQL {
+		d.SQLType = (&schema.Column{Type: c.Type, Declaration: schema.Declaration{SQLType: d.SQLType}}).InSQLSchema().SQLType
+	}
+	if d.SQLType != "" {
+		text += " SQL TYPE " + types.QuoteString(d.SQLType)
+	}
+	if d.Hidden {
+		text += " HIDDEN"
+	}
+	if d.Default != "" {
+		text += " DEFAULT " + d.Default
+	}
+	if d.Comment != "" {
+		text += " COMMENT " + types.QuoteString(d.Comment)
+	}
+	switch {
+	case d.Checks == "":
+	case keepsChecks(t):
+		text += " CHECK " + d.Checks
+	default:
+		m.note("%s: skipped the constraint of the column %s: set it with ALTER TABLE … ALTER %[2]s CHECK %s", t, c.Name, d.Checks)
+	}
+	return text
+}
+
+// addedDefinition is definition for ALTER TABLE … ADD, which takes no default, and whose column is null in the
+// existing rows until they are imported again.
+func (m *migration) addedDefinition(t *cells.Table, c cells.Column, intoSQL bool) string {
+	if c.Declared.Default != "" {
+		m.note("%s: the column %s was added without its default %s: set it with ALTER TABLE … SET DEFAULT", t, c.Name, c.Declared.Default)
+		c.Declared.Default = ""
+	}
+	return m.definition(t, c, intoSQL)
+}
