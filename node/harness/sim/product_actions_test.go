@@ -80,6 +80,7 @@ var productActions = []*productAction{
 	{"lwt", groupRequests, 4, argRow + " if=not-exists|not-exists|equal|different|exists", "", (*productRun).lwt},
 	{"insert-select", groupRequests, 2, argTable + argNode + " into=k1.b|k1.a|k2.a key=no|yes|yes how=up|crash|isolate", "insert-select",
 		(*productRun).insertSelect},
+	{"sql-write", groupRequests, 4, argRow + " how=values|add|upsert|do-nothing|null|delete", "", (*productRun).sqlWrite},
 	{"http-write", groupRequests, 3, argRow + " route=query|batch|load", "down", (*productRun).httpWrite},
 
 	{"create-keyspace", groupSchema, 1, argKeyspace + argReplication, "create-table", (*productRun).createKeyspace},
