@@ -7,7 +7,7 @@ import (
 )
 
 // ServerVersion is the version of PostgreSQL that clients are told.
-const ServerVersion = "9.4.26"
+const ServerVersion = "15.0"
 
 // The names of settings that code refers to.
 const (

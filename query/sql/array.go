@@ -29,9 +29,13 @@ func init() {
 		if len(args) < 2 {
 			return nil
 		}
+		each := operators.EachSubscript
+		if operators.IsZeroBased(args[0].Type) {
+			each = subscriptsFromZero
+		}
 		args[0] = b.asArray(args[0])
 		b.overload("generate_subscripts", [][]*types.Type{{nil, bigint}, {nil, bigint, boolean}}, args)
-		return &operators.Generator{Args: args, Types: []*types.Type{types.IntType}, Each: operators.EachSubscript}
+		return &operators.Generator{Args: args, Types: []*types.Type{types.IntType}, Each: each}
 	})
 }
 
@@ -120,6 +124,9 @@ func (b *binder) makeArray(_ string, args []*operators.Expr) *operators.Expr {
 
 // arrayFunction applies one of operators.ArrayFunctions.
 func (b *binder) arrayFunction(name string, args []*operators.Expr) *operators.Expr {
+	if x := b.fromZero(name, args); x != nil {
+		return x
+	}
 	overloads := operators.ArrayFunctions[name]
 	takes(name, len(args), len(overloads[0].Args), len(overloads[len(overloads)-1].Args))
 	f := overloads[len(args)-len(overloads[0].Args)]
@@ -173,7 +180,7 @@ func (k *block) subscript(e *syntax.Expr) *operators.Expr {
 	}
 	x := k.expr(e.Args[0])
 	switch {
-	case x.Type.Kind == types.List || x.Type.Kind == types.Vector:
+	case x.Type.Kind == types.List || x.Type.Kind == types.Vector || x.Type == operators.Name:
 		at := k.expr(e.Args[1])
 		if k.at = e.At; operators.IsNumber(at.Type) {
 			at = k.convert(at, bigint)

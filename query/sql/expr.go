@@ -88,11 +88,6 @@ func (k *block) name(e *syntax.Expr) *operators.Expr {
 
 func (k *block) cast(e *syntax.Expr, args []*operators.Expr) *operators.Expr {
 	k.at = e.At
-	if e.Text == "regclass" && e.Args[0].Kind == syntax.String {
-		path := append([]string{k.plan.Session}, strings.Split(e.Args[0].Text, ".")...)
-		k.plan.Qualified = false
-		return operators.Integer(objectID(path[len(path)-2:]...))
-	}
 	if x := k.timeCast(e, args); x != nil {
 		return x
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 var synonyms = map[string]string{
-	"substr": "substring", "char_length": "length", "character_length": "length", "btrim": "trim", "ceiling": "ceil", "pow": "power", "mod": "%", "ifnull": "coalesce",
+	"char_length": "length", "character_length": "length", "btrim": "trim", "ceiling": "ceil", "pow": "power", "mod": "%", "ifnull": "coalesce",
 	"now": "current_timestamp", "group_concat": "string_agg", "stddev": "stddev_samp", "variance": "var_samp", "every": "bool_and", "arg_min": "min_by", "arg_max": "max_by",
 	"median": "percentile_cont", "quantile_cont": "percentile_cont", "quantile_disc": "percentile_disc", "approx_distinct": "approx_count_distinct",
 }
@@ -160,7 +160,13 @@ func (b *binder) contains(op string, args []*operators.Expr) *operators.Expr {
 }
 
 func (b *binder) concat(name string, args []*operators.Expr) *operators.Expr {
+	if name == "||" && b.areBlobs(args) {
+		return operators.Overloads(name)[1].Call(b.alike(args...)...)
+	}
 	for i, a := range args {
+		if name != "||" {
+			a = b.output(a)
+		}
 		args[i] = b.convert(a, text)
 	}
 	switch name {

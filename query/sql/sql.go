@@ -74,7 +74,6 @@ type binder struct {
 	parts   int
 	defines *syntax.From // the innermost definition of WITH that is being bound
 	within  []string     // the views that are
-	listing bool         // only the columns of a view are asked for
 }
 
 func newBinder(text string, s *plan.Schema, keyspace string) *binder {
@@ -126,7 +125,7 @@ func (b *binder) statement(st *syntax.Statement) (err error) {
 	}
 	switch {
 	case st.Key != "":
-		b.create(st, b.report(r))
+		b.create(st, b.report(b.printed(r)))
 	case b.Write != nil && !b.Write.Returns:
 		b.plan.Columns = []plan.ColumnSpec{b.spec("rows", bigint)}
 	case st.JSON:
@@ -134,7 +133,7 @@ func (b *binder) statement(st *syntax.Statement) (err error) {
 	case st.Explain:
 		b.plan.Columns = []plan.ColumnSpec{b.spec("plan", text)}
 	default:
-		r = b.report(r)
+		r = b.report(b.printed(r))
 		for _, f := range r.fields {
 			b.plan.Columns = append(b.plan.Columns, b.spec(f.name, f.Type))
 		}

@@ -21,7 +21,7 @@ var (
 
 // typeNames are SQL's names of CQL's types.
 var typeNames = map[string]string{
-	"integer": "int", "int2": "smallint", "int4": "int", "int8": "bigint", "oid": "bigint", "regclass": "bigint", "regtype": "bigint", "real": "float", "float4": "float", "float8": "double", "numeric": "decimal",
+	"integer": "int", "int2": "smallint", "int4": "int", "int8": "bigint", "real": "float", "float4": "float", "float8": "double", "numeric": "decimal",
 	"bool": "boolean", "char": "text", "character": "text", "name": "text", "bytea": "blob",
 	"timetz": "time", `"char"`: "text",
 }
@@ -62,6 +62,9 @@ func (b *binder) settle(e *operators.Expr) *operators.Expr {
 
 // convert is CAST.
 func (b *binder) convert(e *operators.Expr, t *types.Type) *operators.Expr {
+	if x := b.convertByName(e, t); x != nil {
+		return x
+	}
 	switch {
 	case b.isNull(e):
 		return operators.Constant(t, nil)

@@ -89,14 +89,3 @@ func (b *binder) stored(k *schema.Keyspace, name string) (r relation, err error)
 	}
 	return b.defined(k.Name, st), nil
 }
-
-// viewColumns are for PostgreSQL's catalog. A view that can't be bound has none.
-func (b *binder) viewColumns(k *schema.Keyspace, name string) []field {
-	if b.listing { // it reads that catalog itself
-		return nil
-	}
-	own := newBinder("", b.schema, k.Name)
-	own.listing = true
-	r, _ := own.stored(k, name)
-	return r.fields
-}

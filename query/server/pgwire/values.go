@@ -44,6 +44,11 @@ func encodeIn(v *operators.Vector, i int, format int16, zone *time.Location) ([]
 		return []byte(textOf(v, i, zone)), nil
 	case oid == pgtype.Int2OID:
 		return types.AppendInt16(nil, int16(v.I[i])), nil
+	case oid == pgtype.OIDOID:
+		if v.I[i] != int64(uint32(v.I[i])) {
+			return nil, fmt.Errorf("%d is out of range for oid", v.I[i])
+		}
+		return types.AppendUint32(nil, uint32(v.I[i])), nil
 	case oid == pgtype.NumericOID:
 		var n pgtype.Numeric
 		if err := n.Scan(v.Text(i)); err != nil {
@@ -111,6 +116,9 @@ func fromBinary(b []byte, t *types.Type) ([]byte, error) {
 			return nil, err
 		}
 		return operators.ParseValue(t, text.(string))
+	}
+	if t.Equal(operators.OID) { // four bytes without a sign
+		b = append(make([]byte, 4), b...)
 	}
 	if err := t.Validate(b); err != nil {
 		return nil, err

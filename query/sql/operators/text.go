@@ -13,12 +13,14 @@ import (
 
 func init() {
 	defineText()
+	defineCharacters()
+	defineBytea()
 	definePatterns()
 }
 
 func textFits(bytes int64) {
 	if bytes > MaxText {
-		Failf("a function may return at most %d MiB of text", MaxText>>20)
+		FailAs("54000", "a function may return at most %d MiB of text", MaxText>>20)
 	}
 }
 
@@ -36,12 +38,13 @@ func offset(s string, n int64) int {
 }
 
 func defineText() {
-	define("||", of2(func(a, b string) string { textFits(int64(len(a) + len(b))); return a + b }), text, text, text)
+	define("||", of2(concatenate), text, text, text)
 	define("lower", of1(strings.ToLower), text, text)
 	define("upper", of1(strings.ToUpper), text, text)
-	define("length", of1(characters), bigint, text)
+	define("length", of1(characters), types.IntType, text)
 	for _, t := range []*types.Type{text, types.BlobType} {
-		define("octet_length", of1(func(s string) int64 { return int64(len(s)) }), bigint, t)
+		define("octet_length", of1(func(s string) int64 { return int64(len(s)) }), types.IntType, t)
+		define("bit_length", of1(func(s string) int64 { return 8 * int64(len(s)) }), types.IntType, t)
 		define("md5", of1(func(s string) string { sum := md5.Sum([]byte(s)); return hex.EncodeToString(sum[:]) }), text, t)
 	}
 	for name, f := range map[string]func(s, set string) string{"trim": strings.Trim, "ltrim": strings.TrimLeft, "rtrim": strings.TrimRight} {
@@ -55,19 +58,14 @@ func defineText() {
 		define(name, of2(func(s string, n int64) string { return pad(s, n, " ", name == "lpad") }), text, text, bigint)
 		define(name, of3(func(s string, n int64, with string) string { return pad(s, n, with, name == "lpad") }), text, text, bigint, text)
 	}
-	define("substring", of2(func(s string, from int64) string { return s[offset(s, max(from, 1)-1):] }), text, text, bigint)
-	define("substring", of3(func(s string, from, n int64) string {
-		if n < 0 {
-			Failf("the length of a substring can't be negative")
-		}
-		return s[offset(s, max(from, 1)-1):offset(s, max(addInts(from, n), 1)-1)]
-	}), text, text, bigint, bigint)
+	define("substr", of2(func(s string, from int64) string { return s[offset(s, max(from, 1)-1):] }), text, text, bigint)
+	define("substr", of3(func(s string, from, n int64) string { return substring(s, from, n, offset) }), text, text, bigint, bigint)
 	define("left", of2(func(s string, n int64) string { return s[:offset(s, n+truth(n < 0)*characters(s))] }), text, text, bigint)
 	define("right", of2(func(s string, n int64) string { return s[offset(s, truth(n >= 0)*characters(s)-n):] }), text, text, bigint)
 	define("strpos", of2(func(s, part string) int64 {
 		before, _, found := strings.Cut(s, part)
 		return truth(found) * (characters(before) + 1)
-	}), bigint, text, text)
+	}), types.IntType, text, text)
 	define("replace", of3(func(s, old, with string) string {
 		if old == "" {
 			return s
@@ -140,8 +138,6 @@ func patterned[P any](option int, compile func(pattern, option string) P, f func
 	}
 }
 
-var backReference = regexp.MustCompile(`\\(\d)`)
-
 func definePatterns() {
 	for name, flags := range map[string]string{"like": "", "ilike": "i"} {
 		define(name, patterned(2, func(pattern, escape string) func(string) bool { return like(pattern, escape, flags) },
@@ -149,36 +145,15 @@ func definePatterns() {
 				out.I[i] = truth(matches(args[0].S[i]))
 			}), boolean, text, text, text)
 	}
-	matches := patterned(2, regular, func(re pattern, out *Vector, args []*Vector, i int) {
-		out.I[i] = truth(re.on(args[0].S[i]).MatchString(args[0].S[i]))
-	})
-	define("regexp_like", matches, boolean, text, text)
-	define("regexp_like", matches, boolean, text, text, text)
 	define("regexp_extract", patterned(2, regular, func(re pattern, out *Vector, args []*Vector, i int) {
 		out.S[i] = re.on(args[0].S[i]).FindString(args[0].S[i])
 	}), text, text, text)
-	replace := patterned(3, regular, func(re pattern, out *Vector, args []*Vector, i int) {
-		out.needs(8 * len(args[2].S[i]))
-		s, with, most := args[0].S[i], backReference.ReplaceAllString(strings.ReplaceAll(args[2].S[i], "$", "$$"), "$${$1}"), 1
-		if len(args) > 3 && strings.Contains(args[3].S[i], "g") {
-			most = -1
-		}
-		var made []byte
-		at := 0
-		for _, m := range re.matches(out, s, most) {
-			textFits(int64(len(made) + strings.Count(with, "${")*(m[1]-m[0])))
-			made, at = re.ExpandString(append(made, s[at:m[0]]...), with, s, m), m[1]
-		}
-		out.S[i] = string(made) + s[at:]
-	})
-	define("regexp_replace", replace, text, text, text, text)
-	define("regexp_replace", replace, text, text, text, text, text)
 }
 
 // like compiles a pattern of LIKE.
 func like(pattern, escape, flags string) func(string) bool {
 	if characters(escape) > 1 {
-		Failf("ESCAPE must be a single character")
+		FailAs("22025", "ESCAPE must be a single character")
 	}
 	if parts := strings.Split(pattern, "%"); flags == "" && len(parts) > 1 && !strings.ContainsAny(pattern, "_"+escape) {
 		return func(s string) bool {
@@ -205,7 +180,7 @@ func like(pattern, escape, flags string) func(string) bool {
 		}
 	}
 	if escaped {
-		Failf("a LIKE pattern must not end with the escape character")
+		FailAs("22025", "a LIKE pattern must not end with the escape character")
 	}
 	compiled := regular("^"+re.String()+"$", flags)
 	return func(s string) bool { return compiled.on(s).MatchString(s) }

@@ -1,0 +1,39 @@
+package distributed
+
+import (
+	"github.com/nodedb/nodedb/query/cql/systables"
+	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/pgcatalog"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+var _ pgcatalog.Host = (*query)(nil)
+
+// Role implements pgcatalog.Host.
+func (q *query) Role() (name string, enforced bool) {
+	return q.terms.Identity, q.terms.Identity != "" && q.exec.Authorizes()
+}
+
+// TableBytes implements pgcatalog.Host, with the figures of system.size_estimates.
+func (q *query) TableBytes(t *schema.Table) int64 {
+	estimator, ok := q.exec.Cluster().(systables.Estimator)
+	if !ok {
+		operators.FailAs("0A000", "this node cannot estimate the size of a table")
+	}
+	partitions, mean, err := estimator.Estimate(t.Storage, vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken})
+	operators.Check(err)
+	return partitions * mean
+}
+
+// Activity implements pgcatalog.Host.
+func (q *query) Activity() (list []pgcatalog.Activity) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for _, c := range q.mu.cursors {
+		list = append(list, pgcatalog.Activity{
+			Role: c.terms.Identity, Text: c.plan.Text, Session: c.plan.Settings, Start: c.begun, Waits: c.idle.Load() != 0,
+		})
+	}
+	return list
+}

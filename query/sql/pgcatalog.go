@@ -1,0 +1,223 @@
+package sql
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/settings"
+	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/pgcatalog"
+	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/query/sqlstate"
+	"github.com/nodedb/nodedb/vnodes/budget"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// This file binds the relations, functions and types of package pgcatalog.
+
+func init() {
+	sqlTypes["oid"], sqlTypes["int2vector"], sqlTypes["oidvector"] = operators.OID, operators.Int2Vector, operators.OIDVector
+	for _, t := range pgcatalog.RegTypes {
+		sqlTypes[t.Name] = t
+	}
+	define(0, many, (*binder).catalogFunction, slices.Collect(maps.Keys(pgcatalog.Functions))...)
+	define(1, 1, (*binder).typeOf, "pg_typeof")
+	for name, set := range pgcatalog.Sets {
+		defineSet(name, func(b *binder, args []*operators.Expr) *operators.Generator {
+			b.overload(name, [][]*types.Type{set.Args}, args)
+			return set.Generator(b.pgCatalog(), args)
+		})
+	}
+	defineSet("_pg_expandarray", (*binder).expandArray)
+}
+
+// pgCatalog returns the catalog as the statement's session sees it.
+func (b *binder) pgCatalog() *pgcatalog.Catalog {
+	s := *b.schema
+	s.Memory, s.Settings = nil, (&settings.Session{Postgres: true}).Clone()
+	s.Settings.Values[settings.ListsAsArrays], _ = b.session().Get(settings.ListsAsArrays)
+	return &pgcatalog.Catalog{Schema: s.Catalog, Session: b.session(), Path: b.searchPath(), Binder: catalogBinder{s}}
+}
+
+// catalog gives a relation of the catalog, unless the user has a table of that name.
+func (b *binder) catalog(f *syntax.From) (r relation, ok bool) {
+	if _, own := b.schema.Catalog.Table(b.keyspaceOf(f.Keyspace, f.Name), f.Name); own {
+		return r, false
+	}
+	t := pgcatalog.Find(f.Keyspace, f.Name)
+	if f.Keyspace == "" {
+		t = pgcatalog.Find(pgcatalog.PGCatalog, f.Name)
+		if s := b.schema.Settings; t == nil && s != nil && slices.Contains(s.Path, pgcatalog.InformationSchema) {
+			t = pgcatalog.Find(pgcatalog.InformationSchema, f.Name)
+		}
+	}
+	if t == nil {
+		if f.Keyspace == pgcatalog.PGCatalog || f.Keyspace == pgcatalog.InformationSchema {
+			operators.FailAs(sqlstate.UndefinedTable, `the PostgreSQL catalog table %s.%s is not supported; \dt and \dv %s.* in `+
+				"psql list the supported tables", f.Keyspace, f.Name, f.Keyspace)
+		}
+		return r, false
+	}
+	scan := &pgcatalog.Scan{Catalog: b.pgCatalog(), Table: t}
+	for _, c := range t.Columns {
+		e := b.column(c.Name, c.Type)
+		scan.As = append(scan.As, e.Index)
+		r.fields = append(r.fields, field{Expr: e, name: c.Name, keyspace: t.Schema, generated: c.Name == "tableoid"})
+	}
+	r.node = scan
+	return r, true
+}
+
+// catalogFunction chooses an overload. A text is accepted for regclass and its like, and so is an OID.
+func (b *binder) catalogFunction(name string, args []*operators.Expr) *operators.Expr {
+	var signatures [][]*types.Type
+	for _, f := range pgcatalog.Functions[name] {
+		signature := slices.Clone(f.Args)
+		for i := range min(len(args), len(signature)) {
+			if t := args[i].Type; operators.IsReg(signature[i]) && (t.IsText() || t.Equal(operators.OID)) {
+				signature[i] = nil
+			}
+		}
+		signatures = append(signatures, signature)
+	}
+	f := pgcatalog.Functions[name][b.overload(name, signatures, args)]
+	for i, t := range f.Args {
+		args[i] = b.convert(args[i], t)
+	}
+	return f.Call(b.pgCatalog(), args...)
+}
+
+func (b *binder) typeOf(_ string, args []*operators.Expr) *operators.Expr {
+	const unknownOID = 705
+	oid := pgcatalog.OwnTypeOID(args[0].Type)
+	switch {
+	case b.loose[args[0]]:
+		oid = unknownOID
+	case oid == 0:
+		oid = int64(PostgresTypeOf(args[0].Type).OID)
+	}
+	return operators.Constant(operators.RegType, types.AppendInt64(nil, oid))
+}
+
+// convertByName is the cast between text and the types that are written as names, or nil for any other cast.
+func (b *binder) convertByName(e *operators.Expr, t *types.Type) *operators.Expr {
+	switch {
+	case b.isNull(e):
+	case operators.IsReg(t) && e.Type.IsText():
+		return b.pgCatalog().FromName(b.settle(e), t)
+	case operators.IsZeroBased(t) && b.loose[e] && e.Op == operators.OpValue:
+		return constant(t, "{"+strings.Join(strings.Fields(strings.Trim(e.Value.S[0], "{}")), ",")+"}")
+	case t.IsText() && pgcatalog.PrintsOtherwise(e.Type):
+		return b.convert(b.pgCatalog().ToText(e), t)
+	}
+	return nil
+}
+
+// printed converts the columns of a result that clients expect as names.
+func (b *binder) printed(r relation) relation {
+	if !slices.ContainsFunc(r.fields, func(f field) bool { return pgcatalog.PrintsOtherwise(f.Type) }) {
+		return r
+	}
+	r.fields = slices.Clone(r.fields)
+	for i, f := range r.fields {
+		if pgcatalog.PrintsOtherwise(f.Type) {
+			r.fields[i].Expr = b.pgCatalog().ToText(f.Expr)
+		}
+	}
+	return b.project(r)
+}
+
+// fromZero binds the array functions that notice that an int2vector or an oidvector starts at 0, and a subscript of a
+// name. It returns nil for all else.
+func (b *binder) fromZero(name string, args []*operators.Expr) *operators.Expr {
+	t := args[0].Type
+	if !operators.IsZeroBased(t) && (t != operators.Name || name != "[]") {
+		return nil
+	}
+	one := constant(types.IntType, "1")
+	switch name {
+	case "[]", "[:]":
+		for i := 1; i < len(args); i++ {
+			args[i] = b.function("+", b.convert(args[i], bigint), one)
+		}
+		if t == operators.Name {
+			return b.function("substr", args[0], args[1], one)
+		}
+		args[0] = operators.Form(operators.OpCast, types.NewArray(t.Elems[0]), args[0])
+		return b.function(name, args...)
+	case "array_lower", "array_upper":
+		args[0] = operators.Form(operators.OpCast, types.NewArray(t.Elems[0]), args[0])
+		return b.function("-", b.function(name, args...), one)
+	}
+	return nil
+}
+
+// subscriptsFromZero is generate_subscripts of an int2vector or an oidvector.
+func subscriptsFromZero(x *operators.Run, args []*operators.Vector, i int, emit func([]*operators.Vector, int) bool) bool {
+	row := []*operators.Vector{operators.NewVector(types.IntType, 1)}
+	return operators.EachSubscript(x, args, i, func(columns []*operators.Vector, j int) bool {
+		row[0].I[0] = columns[0].I[j] - 1
+		return emit(row, 0)
+	})
+}
+
+// expandArray is information_schema._pg_expandarray, which numbers the elements of an array from 1.
+func (b *binder) expandArray(args []*operators.Expr) *operators.Generator {
+	if len(args) != 1 {
+		return nil
+	}
+	array := b.asArray(args[0])
+	each := func(x *operators.Run, args []*operators.Vector, i int, emit func([]*operators.Vector, int) bool) bool {
+		x.Charge(16 * len(args[0].S[i]))
+		elements := args[0].ElementsAt(i)
+		columns := []*operators.Vector{elements, operators.NewVector(types.IntType, len(elements.Null))}
+		for j := range elements.Null {
+			if columns[1].I[j] = int64(j + 1); !emit(columns, j) {
+				return false
+			}
+		}
+		return true
+	}
+	return &operators.Generator{
+		Args: []*operators.Expr{array}, Names: []string{"x", "n"}, Types: []*types.Type{array.Type.Elems[0], types.IntType}, Each: each,
+	}
+}
+
+// catalogBinder implements pgcatalog.Binder.
+type catalogBinder struct{ schema plan.Schema }
+
+func (catalogBinder) TypeOID(t *types.Type) int64 { return int64(PostgresTypeOf(t).OID) }
+
+func (c catalogBinder) ColumnType(t *schema.Table, column *schema.Column) int64 {
+	if array := newBinder("", &c.schema, "").storedArray(t, column); array != nil {
+		return c.TypeOID(array)
+	}
+	return c.TypeOID(ColumnType(column))
+}
+
+func (c catalogBinder) View(x *operators.Run, k *schema.Keyspace, name string) (query string, names []string, of []*types.Type) {
+	meter := budget.NewMeter(x.Ctx, x.Pool.Memory)
+	defer meter.Reset()
+	c.schema.Memory = meter
+	r, _ := newBinder("", &c.schema, k.Name).stored(k, name) // a view that no longer binds has no columns
+	operators.Check(meter.Check())
+	for _, f := range r.fields {
+		names, of = append(names, f.name), append(of, f.Type)
+	}
+	source := "CREATE VIEW v " + k.SQLViews[name]
+	st, bad := syntax.Parse(source)
+	if bad != nil {
+		return k.SQLViews[name], names, of
+	}
+	if query = source[st.Query.At:st.End]; st.View.Columns != nil {
+		var columns []string
+		for _, column := range st.View.Columns {
+			columns = append(columns, operators.QuoteIdent(column))
+		}
+		query = "SELECT * FROM (" + query + "\n) " + operators.QuoteIdent(name) + " (" + strings.Join(columns, ", ") + ")"
+	}
+	return query, names, of
+}

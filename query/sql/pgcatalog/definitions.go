@@ -1,0 +1,120 @@
+package pgcatalog
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// The texts of pg_get_indexdef, pg_get_viewdef and their like.
+
+func columnList(columns []*schema.Column) string {
+	var names []string
+	for _, c := range columns {
+		names = append(names, quote(c.Name))
+	}
+	return strings.Join(names, ", ")
+}
+
+// checkOf returns a column's CHECK as an SQL condition, or "".
+func checkOf(c *schema.Column) string {
+	var terms []string
+	for _, k := range c.Checks {
+		name, op := quote(c.Name), strings.Replace(k.Op, "!=", "<>", 1)
+		switch k.Of {
+		case schema.Mandatory:
+		case "":
+			terms = append(terms, name+" "+op+" "+k.Text)
+		case "JSON":
+			terms = append(terms, name+" IS NULL OR "+name+"::json IS NOT NULL")
+		case "REGEXP":
+			pattern := operators.QuoteLiteral("^(?:" + string(k.Value) + ")$")
+			terms = append(terms, name+choose(op == "=", " ~ ", " !~ ")+pattern)
+		default:
+			terms = append(terms, fmt.Sprintf("%s(%s) %s %s", strings.ToLower(k.Of), name, op, k.Text))
+		}
+	}
+	if len(terms) > 1 {
+		return "(" + strings.Join(terms, ") AND (") + ")"
+	}
+	return strings.Join(terms, "")
+}
+
+func (c *constraint) definition(pretty bool) string {
+	if c.index != nil {
+		return "PRIMARY KEY (" + columnList(c.columns) + ")"
+	}
+	return choose(pretty, "CHECK ("+c.check+")", "CHECK (("+c.check+"))")
+}
+
+func (r *reader) indexDefinition(x *relation, pretty bool) string {
+	columns := columnList(x.key)
+	if x.index != nil && x.index.Target != schema.IndexValue {
+		columns = x.index.On()
+	}
+	return fmt.Sprintf("CREATE %sINDEX %s ON %s USING btree (%s)", choose(x.index == nil, "UNIQUE ", ""), quote(x.name),
+		choose(pretty, r.shortName(x.on), x.on.qualified()), columns)
+}
+
+// viewDefinition returns NULL for a relation that is no view.
+func (r *reader) viewDefinition(rel *relation) any {
+	switch {
+	case rel.kind == "m":
+		t := rel.table
+		return fmt.Sprintf(" SELECT %s\n   FROM %s\n  WHERE %s;", columnList(t.Declared()),
+			r.shortName(r.byName[[2]string{t.Keyspace, t.Base.Name}]), t.View.WhereText(t.Base))
+	case rel.kind == "v" && rel.system == nil:
+		query, _, _ := r.Binder.View(r.x, rel.in.keyspace, rel.name)
+		return " " + query + ";"
+	}
+	return nil
+}
+
+func (r *reader) arguments(f *function, named bool, separator string) string {
+	var list []string
+	for i, name := range f.Args {
+		argument := r.typeOfCQL(f, name).long
+		if named && i < len(f.ArgNames) {
+			argument = quote(f.ArgNames[i]) + " " + argument
+		}
+		list = append(list, argument)
+	}
+	return strings.Join(list, separator)
+}
+
+func (rel *relation) comment() string {
+	if rel.table == nil {
+		return ""
+	}
+	return rel.table.Options.Comment
+}
+
+// prettySize is pg_size_pretty. Below 10240 of a unit, it stays in that unit.
+func prettySize(bytes int64) string {
+	const limit = 10 << 10
+	if -limit < bytes && bytes < limit {
+		return fmt.Sprintf("%d bytes", bytes)
+	}
+	halves, unit := bytes/512, 0
+	units := []string{"kB", "MB", "GB", "TB", "PB"}
+	for ; unit < len(units)-1 && max(halves, -halves) >= 2*limit-1; unit++ {
+		halves /= 1024
+	}
+	return fmt.Sprintf("%d %s", (halves+choose[int64](halves < 0, -1, 1))/2, units[unit])
+}
+
+// OwnTypeOID returns the OID of a type that only the catalog has, or 0.
+func OwnTypeOID(t *types.Type) int64 {
+	switch {
+	case t == operators.Name:
+		return typeNamed("name").oid
+	case operators.IsZeroBased(t):
+		return typeNamed(choose(t == operators.Int2Vector, "int2vector", "oidvector")).oid
+	case operators.IsReg(t):
+		return typeNamed(t.Name).oid
+	}
+	return 0
+}

@@ -1,0 +1,221 @@
+package pgcatalog
+
+import (
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+var (
+	quote = operators.QuoteIdent
+	// identifier has a quoted or a plain name, and then a dot or nothing.
+	identifier = regexp.MustCompile(`^\s*(?:"((?:[^"]|"")+)"|([\pL_][\pL\pN_$]*))\s*(\.?)`)
+)
+
+// parseIdent splits a qualified name. rest is what follows it; parts is nil if the text starts with no valid name.
+func parseIdent(text string) (parts []string, rest string) {
+	if len(text) > operators.MaxPattern {
+		operators.FailAs("42622", "a name may have at most %d KiB", operators.MaxPattern>>10)
+	}
+	for {
+		m := identifier.FindStringSubmatch(text)
+		if m == nil {
+			return nil, text
+		}
+		parts, text = append(parts, strings.ReplaceAll(m[1], `""`, `"`)+strings.ToLower(m[2])), text[len(m[0]):]
+		if m[3] == "" {
+			return parts, text
+		}
+	}
+}
+
+// schemasFor splits a name, and returns the schemas in which it is looked for.
+func (r *reader) schemasFor(text string) (schemas []string, name string) {
+	parts, rest := parseIdent(text)
+	if len(parts) == 3 && parts[0] == r.Session.Database {
+		parts = parts[1:]
+	}
+	switch {
+	case rest == "" && len(parts) == 1:
+		return append(slices.Clip(r.Path), PGCatalog), parts[0]
+	case rest == "" && len(parts) == 2:
+		return parts[:1], parts[1]
+	}
+	return nil, ""
+}
+
+func (r *reader) find(schemas []string, name string) *relation {
+	for _, in := range schemas {
+		if rel := r.byName[[2]string{in, name}]; rel != nil {
+			return rel
+		}
+	}
+	return nil
+}
+
+// visible reports whether a relation's name alone finds it.
+func (r *reader) visible(rel *relation) bool {
+	first := r.find(r.Path, rel.name)
+	return first == nil && rel.in.name == PGCatalog || first != nil && first.in == rel.in
+}
+
+func (rel *relation) qualified() string { return quote(rel.in.name) + "." + quote(rel.name) }
+
+func (r *reader) shortName(rel *relation) string {
+	if r.visible(rel) {
+		return quote(rel.name)
+	}
+	return rel.qualified()
+}
+
+func (r *reader) functionName(f *function) string {
+	return choose(r.inPath(f.in.name), "", quote(f.in.name)+".") + quote(f.Name)
+}
+
+// nameOf prints an OID as a value of regclass or one of its like.
+func (r *reader) nameOf(t *types.Type, oid int64) string {
+	switch object := r.byOID[oid].(type) {
+	case *relation:
+		if t.Equal(operators.RegClass) {
+			return r.shortName(object)
+		}
+	case *namespace:
+		if t.Equal(operators.RegNamespace) {
+			return quote(object.name)
+		}
+	case *function:
+		if t.Equal(operators.RegProc) {
+			return r.functionName(object)
+		} else if t.Equal(operators.RegProcedure) {
+			return r.functionName(object) + "(" + r.arguments(object, false, ",") + ")"
+		}
+	}
+	switch io := oid - firstIOFunction; {
+	case oid == 0:
+		return "-"
+	case t.Equal(operators.RegType) && typesByOID[oid] != nil:
+		return typesByOID[oid].long
+	case t.Equal(operators.RegRole) && r.roleName(oid) != "":
+		return quote(r.roleName(oid))
+	case t.Equal(operators.RegProc) && io >= 0 && io < int64(len(ioFunctions)):
+		return ioFunctions[io]
+	}
+	return strconv.FormatInt(oid, 10)
+}
+
+// lookup finds the OID of a name of regclass or one of its like. It returns 0 if there is none.
+func (r *reader) lookup(t *types.Type, text string) int64 {
+	if t.Equal(operators.RegType) {
+		if found := typeNamed(text); found != nil {
+			return found.oid
+		}
+		return 0
+	}
+	if t.Equal(operators.RegProc) || t.Equal(operators.RegProcedure) {
+		return r.lookupFunction(text)
+	}
+	switch schemas, name := r.schemasFor(text); {
+	case t.Equal(operators.RegRole):
+		return r.roleOID(name)
+	case t.Equal(operators.RegNamespace):
+		return r.namespaceOID(name)
+	case r.find(schemas, name) != nil:
+		return r.find(schemas, name).oid
+	}
+	return 0
+}
+
+func (r *reader) namespaceOID(name string) int64 {
+	if i := slices.IndexFunc(r.namespaces, func(n *namespace) bool { return n.name == name }); i >= 0 {
+		return r.namespaces[i].oid
+	}
+	return 0
+}
+
+func (r *reader) lookupFunction(text string) (oid int64) {
+	text, list, hasArguments := strings.Cut(text, "(")
+	var wanted []string
+	for name := range strings.SplitSeq(strings.TrimSuffix(strings.TrimSpace(list), ")"), ",") {
+		if t := typeNamed(name); t != nil {
+			name = t.long
+		}
+		wanted = append(wanted, name)
+	}
+	schemas, name := r.schemasFor(text)
+	for _, f := range r.functions {
+		if f.Name != name || !slices.Contains(schemas, f.in.name) {
+			continue
+		}
+		if !hasArguments && oid != 0 {
+			operators.FailAs("42725", "more than one function named %q", name)
+		}
+		if !hasArguments || r.arguments(f, false, ",") == strings.Join(wanted, ",") {
+			oid = f.oid
+		}
+	}
+	if i := slices.Index(ioFunctions, name); i >= 0 && oid == 0 {
+		return firstIOFunction + int64(i)
+	}
+	return oid
+}
+
+// missing has the SQLSTATE and the noun for a name that is not found.
+var missing = map[string][2]string{
+	"regclass": {"42P01", "relation"}, "regtype": {"42704", "type"}, "regrole": {"42704", "role"},
+	"regnamespace": {"3F000", "schema"}, "regproc": {"42883", "function"}, "regprocedure": {"42883", "function"},
+}
+
+// parse reads a name or a number as a value of regclass or one of its like, or fails.
+func (r *reader) parse(t *types.Type, text string) int64 {
+	if n, err := strconv.ParseUint(text, 10, 32); err == nil || text == "-" {
+		return int64(n)
+	}
+	oid := r.lookup(t, text)
+	if oid == 0 {
+		operators.FailAs(missing[t.Name][0], "%s %.200q does not exist", missing[t.Name][1], text)
+	}
+	return oid
+}
+
+// FromName is the cast from text to regclass or one of its like.
+func (c *Catalog) FromName(e *operators.Expr, t *types.Type) *operators.Expr {
+	return operators.RowFunction(t.Name, t, 1, func(x *operators.Run, args []*operators.Vector, i int) any {
+		return c.reader(x).parse(t, args[0].S[i])
+	}, e)
+}
+
+// PrintsOtherwise reports whether a type's text differs from that of its stored type, so that it needs ToText.
+func PrintsOtherwise(t *types.Type) bool {
+	return operators.IsReg(t) || operators.IsZeroBased(t) || t.IsArray() && operators.IsReg(t.Elems[0])
+}
+
+// ToText is the cast to text from a type that PrintsOtherwise. An array of names becomes text[].
+func (c *Catalog) ToText(e *operators.Expr) *operators.Expr {
+	from, to := e.Type, types.VarcharType
+	if from.IsArray() && !operators.IsZeroBased(from) {
+		to = types.NewArray(to)
+	}
+	return operators.RowFunction("name_of", to, 1, func(x *operators.Run, args []*operators.Vector, i int) any {
+		if !from.IsArray() {
+			return c.reader(x).nameOf(from, args[0].I[i])
+		}
+		elements := args[0].ElementsAt(i)
+		x.Charge(64 * len(elements.I))
+		names := operators.NewVector(types.VarcharType, len(elements.I))
+		for j, n := range elements.I {
+			if names.Null[j] = elements.Null[j]; to.IsArray() {
+				names.S[j] = c.reader(x).nameOf(from.Elems[0], n)
+			} else {
+				names.S[j] = strconv.FormatInt(n, 10)
+			}
+		}
+		if to.IsArray() {
+			return operators.ArrayOf(names)
+		}
+		return strings.Join(names.S, " ")
+	}, e)
+}

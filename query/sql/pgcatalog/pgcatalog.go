@@ -1,0 +1,96 @@
+// Package pgcatalog presents nodedb's schema as PostgreSQL 15's pg_catalog and information_schema: their relations,
+// the functions that go with them, and the names of regclass and its like. It may import query/sql/operators,
+// query/settings and lower layers. Start reading at Catalog, then table.go and objects.go.
+//
+// Invariants:
+//  1. An OID is a function of the schema alone, so all nodes agree on it, and no two objects share one (objects.go).
+//  2. Rows are made when a query runs, and only with the columns that it needs. Plans hold none.
+//  3. What a role may see is decided when a query runs, by the role that runs it (roles.go).
+package pgcatalog
+
+import (
+	"slices"
+	"time"
+
+	"github.com/nodedb/nodedb/query/settings"
+	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// The catalog's own schemas.
+const (
+	PGCatalog         = "pg_catalog"
+	InformationSchema = "information_schema"
+)
+
+// Catalog is the schema as one statement sees it. It is immutable.
+type Catalog struct {
+	Schema  *schema.Catalog
+	Session *settings.Session
+	Path    []string // the schemas of the search path
+	Binder  Binder
+}
+
+// Binder is what the catalog needs of package sql.
+type Binder interface {
+	// ColumnType returns the OID of the type in which a column of a table is sent to clients.
+	ColumnType(t *schema.Table, c *schema.Column) int64
+	// TypeOID returns the OID of the type in which values are sent to clients.
+	TypeOID(t *types.Type) int64
+	// View returns the query of a SQL view, and its columns. A view that can't be bound has no columns.
+	View(x *operators.Run, k *schema.Keyspace, name string) (query string, names []string, of []*types.Type)
+}
+
+// Host is the Source of a run: what only the node knows.
+type Host interface {
+	// Role returns the role that runs the query, or "", and whether permissions are enforced.
+	Role() (name string, enforced bool)
+	// TableBytes estimates the size of this node's replica of a table.
+	TableBytes(t *schema.Table) int64
+	Activity() []Activity
+}
+
+// Activity is a SQL query that runs on this node.
+type Activity struct {
+	Role, Text string
+	Session    *settings.Session // nil if it is not from a PostgreSQL connection
+	Start      time.Time
+	Waits      bool // for its client
+}
+
+// reader is a catalog while a query runs.
+type reader struct {
+	*Catalog
+	*objects
+	x    *operators.Run
+	host Host
+}
+
+func (c *Catalog) reader(x *operators.Run) *reader {
+	r := &reader{Catalog: c, objects: objectsOf(c.Schema), x: x}
+	if x != nil {
+		r.host, _ = x.Source.(Host)
+	}
+	return r
+}
+
+// inPath reports whether names of a schema can be used without it.
+func (c *Catalog) inPath(namespace string) bool {
+	return namespace == PGCatalog || slices.Contains(c.Path, namespace)
+}
+
+// orNull returns NULL for an empty text.
+func orNull(s string) any {
+	if s == "" {
+		return nil
+	}
+	return s
+}
+
+func choose[T any](first bool, a, b T) T {
+	if first {
+		return a
+	}
+	return b
+}

@@ -1,0 +1,227 @@
+package pgcatalog
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// Everybody sees the schema, as in system_schema. A role sees itself and the roles that it is a member of, with their
+// permissions. It sees the other roles only as far as it may read the tables of system_auth. Hashes are never shown.
+
+// anonymousOID is that of a session's user on a node without logins.
+const anonymousOID = 10
+
+// me returns the permissions of the role that runs the query; nil if it may do everything.
+func (r *reader) me() *schema.Access {
+	if r.host == nil {
+		return &schema.Access{}
+	}
+	name, enforced := r.host.Role()
+	if !enforced {
+		return nil
+	}
+	if a := r.Schema.Roles.Access(name); a != nil {
+		return a
+	}
+	return &schema.Access{}
+}
+
+func (r *reader) mayRead(keyspace, table string) bool {
+	me := r.me()
+	return me == nil || me.May(schema.MaySelect, schema.TableResource(keyspace, table))
+}
+
+// sees reports whether the query may know what a table of system_auth says of a role.
+func (r *reader) sees(name, table string) bool {
+	return r.mayRead("system_auth", table) || slices.Contains(r.me().Roles, name)
+}
+
+// anonymous returns the session's user if that is no role, or "".
+func (r *reader) anonymous() string {
+	if r.me() != nil || r.roleOIDs[r.Session.User] != 0 {
+		return ""
+	}
+	return r.Session.User
+}
+
+func (r *reader) roleOID(name string) int64 {
+	switch {
+	case name == ownerName:
+		return ownerOID
+	case name != "" && name == r.anonymous():
+		return anonymousOID
+	case r.sees(name, "roles"):
+		return r.roleOIDs[name]
+	}
+	return 0
+}
+
+func (r *reader) roleName(oid int64) string {
+	switch name, ok := r.byOID[oid].(role); {
+	case oid == ownerOID:
+		return ownerName
+	case oid == anonymousOID:
+		return r.anonymous()
+	case ok && r.sees(string(name), "roles"):
+		return string(name)
+	}
+	return ""
+}
+
+// eachRole goes through the roles of which the query may know what a table of system_auth says.
+func (r *reader) eachRole(table string, f func(oid int64, one *schema.Role)) {
+	for _, name := range r.Schema.Roles.Names() {
+		if one, _ := r.Schema.Roles.Role(name); r.sees(name, table) {
+			f(r.roleOIDs[name], one)
+		}
+	}
+}
+
+func (r *reader) roleRows(emit emit) {
+	emit(ownerOID, ownerName, false, false, false, false)
+	if name := r.anonymous(); name != "" {
+		emit(anonymousOID, name, true, true, true, true)
+	}
+	r.eachRole("roles", func(oid int64, one *schema.Role) {
+		creates := func(resource string) bool {
+			return one.Superuser || r.sees(one.Name, "role_permissions") && one.Granted[resource]&schema.MayCreate != 0
+		}
+		emit(oid, one.Name, one.Superuser, creates("data"), creates("roles"), one.Login)
+	})
+}
+
+func init() {
+	fill("pg_roles", "oid rolname rolsuper rolcreatedb rolcreaterole rolcanlogin rolinherit=t rolreplication=f "+
+		"rolconnlimit=-1 rolpassword=******** rolbypassrls=f", (*reader).roleRows)
+	fill("pg_user", "usesysid usename usesuper usecreatedb userepl=f usebypassrls=f passwd=********", func(r *reader, emit emit) {
+		r.roleRows(func(role ...any) {
+			if role[5] == true {
+				emit(role...)
+			}
+		})
+	})
+	fill("pg_auth_members", "roleid member grantor=6171", func(r *reader, emit emit) {
+		r.eachRole("role_members", func(oid int64, one *schema.Role) {
+			for _, of := range one.MemberOf {
+				emit(r.roleOIDs[of], oid)
+			}
+		})
+	})
+	fill("enabled_roles", "role_name", func(r *reader, emit emit) {
+		r.roleRows(func(role ...any) {
+			if me := r.me(); me == nil || me.Superuser || slices.Contains(me.Roles, role[1].(string)) {
+				emit(role[1])
+			}
+		})
+	})
+}
+
+// privilege is one of PostgreSQL's, with its letter in an access control list, and the permission that gives it.
+type privilege struct {
+	name, letter string
+	needs        schema.Permissions
+}
+
+// privileges are those of each kind of object. One that needs no permission is everybody's.
+var privileges = map[string][]privilege{
+	"table": {
+		{"INSERT", "a", schema.MayModify}, {"SELECT", "r", schema.MaySelect}, {"UPDATE", "w", schema.MayModify},
+		{"DELETE", "d", schema.MayModify}, {"TRUNCATE", "D", schema.MayModify}, {"REFERENCES", "x", schema.MayAlter},
+		{"TRIGGER", "t", schema.MayAlter},
+	},
+	"schema":   {{"USAGE", "U", 0}, {"CREATE", "C", schema.MayCreate}},
+	"function": {{"EXECUTE", "X", schema.MayExecute}},
+	"database": {{"CREATE", "C", schema.MayCreate}, {"TEMPORARY", "T", schema.MayCreate}, {"CONNECT", "c", 0}},
+}
+
+// resource is what permissions on a relation are granted on. A materialized view has its table's.
+func (rel *relation) resource() schema.Resource {
+	switch rel.kind {
+	case "i":
+		return rel.on.resource()
+	case "m":
+		return schema.TableResource(rel.in.name, rel.table.Base.Name)
+	}
+	return schema.TableResource(rel.in.name, rel.name)
+}
+
+// allows reports whether a role, or everybody if it is nil, has a privilege on a relation. SQL views and the catalog
+// require none of their own.
+func (rel *relation) allows(a *schema.Access, p privilege) bool {
+	if rel.system != nil || rel.kind == "v" {
+		return p.name == "SELECT"
+	}
+	return a == nil || a.May(p.needs, rel.resource())
+}
+
+// eachGrant goes through the roles that have privileges on a relation by their own grants.
+func (r *reader) eachGrant(rel *relation, f func(role string, granted []privilege, grantable bool)) {
+	if rel.table == nil {
+		return
+	}
+	resource := rel.resource()
+	r.x.Charge(0)
+	r.eachRole("role_permissions", func(_ int64, one *schema.Role) {
+		var has schema.Permissions
+		for _, name := range resource {
+			has |= one.Granted[name]
+		}
+		access := r.Schema.Roles.Access(one.Name)
+		granted := slices.DeleteFunc(slices.Clone(privileges["table"]), func(p privilege) bool {
+			return has&p.needs == 0 || !access.May(p.needs, resource)
+		})
+		if len(granted) > 0 {
+			f(one.Name, granted, has&schema.MayAuthorize != 0)
+		}
+	})
+}
+
+func aclItem(grantee string, granted []privilege, grantable bool) string {
+	item := choose(grantee == "", "", quote(grantee)) + "="
+	for _, p := range granted {
+		item += p.letter + choose(grantable, "*", "")
+	}
+	return item + "/" + ownerName
+}
+
+// acl is relacl: NULL if nothing is granted.
+func (r *reader) acl(rel *relation) any {
+	items := []string{aclItem(ownerName, privileges["table"], false)}
+	r.eachGrant(rel, func(role string, granted []privilege, grantable bool) {
+		items = append(items, aclItem(role, granted, grantable))
+	})
+	if len(items) == 1 {
+		return nil
+	}
+	return items
+}
+
+// accessOf returns the permissions of a role that a has_…_privilege function names; nil if it may do everything.
+func (r *reader) accessOf(oid int64) *schema.Access {
+	name := r.roleName(oid)
+	switch {
+	case r.me() == nil || name == ownerName:
+		return nil
+	case name == "" || !r.sees(name, "role_permissions"):
+		operators.FailAs("42501", "the permissions of other roles require SELECT on system_auth.role_permissions")
+	}
+	return r.Schema.Roles.Access(name)
+}
+
+// anyPrivilege reports whether has holds for one of the privileges in a comma-separated list.
+func anyPrivilege(kind, list string, has func(privilege) bool) (found bool) {
+	for name := range strings.SplitSeq(strings.ToUpper(list), ",") {
+		name, withGrant := strings.CutSuffix(strings.TrimSpace(name), " WITH GRANT OPTION")
+		i := slices.IndexFunc(privileges[kind], func(p privilege) bool {
+			return p.name == name || name == "TEMP" && p.letter == "T"
+		})
+		if i < 0 {
+			operators.FailAs("22023", "unrecognized privilege type: %.40q", name)
+		}
+		found = found || has(privileges[kind][i]) && (!withGrant || has(privilege{needs: schema.MayAuthorize}))
+	}
+	return found
+}

@@ -1,0 +1,238 @@
+package pgcatalog
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/nodedb/nodedb/query/settings"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// The rows of pg_catalog. The constants are OIDs of PostgreSQL's: 6171 is ownerOID, and 11 is pg_catalog.
+
+func init() {
+	fillRelations()
+	fillTypes()
+	fillViews()
+	fillServer()
+}
+
+func fillRelations() {
+	fill("pg_namespace", "oid nspname nspowner=6171", func(r *reader, emit emit) {
+		for _, n := range r.namespaces {
+			emit(n.oid, n.name)
+		}
+	})
+	fill("pg_class", "oid relname relnamespace relkind relam relhasindex relnatts relchecks relreplident relacl "+
+		"relowner=6171 reltuples=-1 relpersistence=p relispopulated=t", (*reader).classRows)
+	fill("pg_attribute", "attrelid attname attnum atttypid atttypmod attlen attndims attbyval attalign attstorage "+
+		"attnotnull atthasdef attcollation attstattarget=-1 attcacheoff=-1 attislocal=t", func(r *reader, emit emit) {
+		for _, rel := range r.relations {
+			for i, a := range r.attributes(rel) {
+				t := a.of
+				emit(rel.oid, a.name, i+1, t.oid, a.modifier, t.length, t.element != nil, t.byValue(), t.alignment(),
+					t.storage(), a.notNull, rel.defaults[a.column] != 0, t.collation())
+			}
+		}
+	})
+	fill("pg_attrdef", "oid adrelid adnum adbin", func(r *reader, emit emit) {
+		r.eachColumn(func(rel *relation, number int, c *schema.Column) {
+			if oid := rel.defaults[c]; oid != 0 {
+				emit(oid, rel.oid, number, c.DefaultSQL())
+			}
+		})
+	})
+	fill("pg_description", "objoid objsubid description classoid=1259", func(r *reader, emit emit) {
+		r.eachColumn(func(rel *relation, number int, c *schema.Column) {
+			if number == 1 && rel.comment() != "" {
+				emit(rel.oid, 0, rel.comment())
+			}
+			if c.Comment != "" {
+				emit(rel.oid, number, c.Comment)
+			}
+		})
+	})
+	fill("pg_index", "indexrelid indrelid indnatts indnkeyatts indisunique indisprimary indkey indcollation indclass "+
+		"indoption indimmediate=t indisvalid=t indisready=t indislive=t", func(r *reader, emit emit) {
+		for x := range r.ofKind("i") {
+			n, primary, zeros := len(x.key), x.index == nil, make([]int64, len(x.key))
+			emit(x.oid, x.on.oid, n, n, primary, primary, x.on.numbers(x.key), zeros, zeros, zeros)
+		}
+	})
+	fill("pg_constraint", "oid conname connamespace conrelid conkey contype conindid conbin connoinherit confupdtype "+
+		"confdeltype confmatchtype convalidated=t conislocal=t", func(r *reader, emit emit) {
+		for _, c := range r.constraints {
+			kind, index, check := "c", int64(0), any("("+c.check+")")
+			if c.index != nil {
+				kind, index, check = "p", c.index.oid, nil
+			}
+			emit(c.oid, c.name, c.on.in.oid, c.on.oid, c.on.numbers(c.columns), kind, index, check, index != 0, " ", " ", " ")
+		}
+	})
+}
+
+func (r *reader) classRows(emit emit) {
+	methods := map[string]int{"r": heapOID, "m": heapOID, "i": btreeOID}
+	for _, rel := range r.relations {
+		checks := 0
+		for _, c := range rel.constraints {
+			checks += choose(c.index == nil, 1, 0)
+		}
+		emit(rel.oid, rel.name, rel.in.oid, rel.kind, methods[rel.kind], len(rel.indexes) > 0,
+			func() any { return len(r.attributes(rel)) }, checks, choose(rel.table != nil, "d", "n"),
+			func() any { return r.acl(rel) })
+	}
+}
+
+// ofKind goes through the relations whose kind is one of some letters.
+func (r *reader) ofKind(kinds string) func(yield func(*relation) bool) {
+	return func(yield func(*relation) bool) {
+		for _, rel := range r.relations {
+			if strings.Contains(kinds, rel.kind) && !yield(rel) {
+				return
+			}
+		}
+	}
+}
+
+// eachColumn goes through the columns of tables and materialized views.
+func (r *reader) eachColumn(f func(rel *relation, number int, c *schema.Column)) {
+	for _, rel := range r.relations {
+		if rel.table != nil {
+			for i, c := range rel.table.Declared() {
+				f(rel, i+1, c)
+			}
+		}
+	}
+}
+
+// The OIDs of languages.
+const internalOID, sqlOID, firstLanguage = 12, 14, 9000
+
+// languages lists those of the users' functions. Their OIDs start at firstLanguage.
+func (r *reader) languages() (names []string) {
+	for _, f := range r.functions {
+		if !f.Aggregate && !slices.Contains(names, f.Language) {
+			names = append(names, f.Language)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+func fillTypes() {
+	fill("pg_type", "oid typname typlen typbyval typtype typcategory typelem typarray typinput typoutput typreceive typsend "+
+		"typalign typstorage typcollation typnamespace=11 typowner=6171 typisdefined=t typdelim=, typtypmod=-1",
+		func(_ *reader, emit emit) {
+			for _, t := range pgTypes {
+				io, pseudo := firstIOFunction+slices.Index(ioFunctions, t.io+"in"), strings.Contains("PX", t.scalar().category)
+				emit(t.oid, t.name, t.length, t.byValue(), choose(pseudo, "p", "b"), t.category,
+					choose(t.element != nil, t.scalar().oid, 0), t.array, io, io+1, io+2, io+3, t.alignment(), t.storage(), t.collation())
+			}
+		})
+	fill("pg_proc", "oid proname pronamespace prolang prokind proisstrict pronargs prorettype proargtypes proargnames prosrc "+
+		"proowner=6171 procost=100 provolatile=v proparallel=u", (*reader).functionRows)
+	fill("pg_aggregate", "aggfnoid aggtranstype agginitval aggkind=n aggfinalmodify=r aggmfinalmodify=r", func(r *reader, emit emit) {
+		for _, f := range r.functions {
+			if f.Aggregate {
+				emit(f.oid, r.typeOfCQL(f, f.StateType).oid, orNull(f.InitialText))
+			}
+		}
+	})
+	fill("pg_language", "oid lanname lanowner=6171", func(r *reader, emit emit) {
+		emit(internalOID, "internal")
+		emit(sqlOID, "sql")
+		for i, name := range r.languages() {
+			emit(firstLanguage+i, name)
+		}
+	})
+	fill("pg_collation", "oid collname collprovider collcollate collctype collnamespace=11 collowner=6171 "+
+		"collisdeterministic=t collencoding=-1", func(_ *reader, emit emit) {
+		emit(defaultCollationOID, "default", "d", nil, nil)
+		emit(950, "C", "c", "C", "C")
+		emit(951, "POSIX", "c", "POSIX", "POSIX")
+	})
+	fill("pg_am", "oid amname amtype", func(_ *reader, emit emit) {
+		emit(heapOID, "heap", "t")
+		emit(btreeOID, "btree", "i")
+	})
+}
+
+func (r *reader) functionRows(emit emit) {
+	for i, name := range ioFunctions {
+		emit(firstIOFunction+i, name, pgCatalogOID, internalOID, "f", true, 0, typeNamed("void").oid, []int64{}, nil, name)
+	}
+	languages := r.languages()
+	for _, f := range r.functions {
+		var arguments []int64
+		for _, name := range f.Args {
+			arguments = append(arguments, r.typeOfCQL(f, name).oid)
+		}
+		emit(f.oid, f.Name, f.in.oid, choose(f.Aggregate, internalOID, firstLanguage+slices.Index(languages, f.Language)),
+			choose(f.Aggregate, "a", "f"), !f.Aggregate && !f.CalledOnNull, len(f.Args), r.typeOfCQL(f, f.Returns).oid,
+			arguments, choose[any](len(f.ArgNames) > 0, f.ArgNames, nil), f.Body)
+	}
+}
+
+func fillViews() {
+	for name, kind := range map[string]string{"table": "r", "view": "v", "matview": "m"} {
+		columns := map[string]string{
+			"r": "hasindexes hasrules=f hastriggers=f rowsecurity=f", "v": "definition", "m": "definition hasindexes=f ispopulated=t",
+		}[kind]
+		fill("pg_"+name+"s", "schemaname "+name+"name "+name+"owner="+ownerName+" "+columns, func(r *reader, emit emit) {
+			for rel := range r.ofKind(kind) {
+				emit(rel.in.name, rel.name, choose[any](kind == "r", len(rel.indexes) > 0, func() any { return r.viewDefinition(rel) }))
+			}
+		})
+	}
+	fill("pg_indexes", "schemaname tablename indexname indexdef", func(r *reader, emit emit) {
+		for x := range r.ofKind("i") {
+			emit(x.in.name, x.on.name, x.name, func() any { return r.indexDefinition(x, false) })
+		}
+	})
+	// There are no statistics, so the counters are NULL.
+	fill("pg_stat_user_tables pg_stat_all_tables pg_statio_user_tables", "relid schemaname relname", func(r *reader, emit emit) {
+		for _, rel := range r.relations {
+			if rel.table != nil {
+				emit(rel.oid, rel.in.name, rel.name)
+			}
+		}
+	})
+	fill("pg_stat_user_indexes pg_stat_all_indexes", "relid indexrelid schemaname relname indexrelname", func(r *reader, emit emit) {
+		for x := range r.ofKind("i") {
+			emit(x.on.oid, x.oid, x.in.name, x.on.name, x.name)
+		}
+	})
+}
+
+func fillServer() {
+	fill("pg_database", "oid datname dattablespace datdba=6171 encoding=6 datlocprovider=c datallowconn=t datconnlimit=-1 "+
+		"datcollate=C.UTF-8 datctype=C.UTF-8", func(r *reader, emit emit) { emit(databaseOID, r.Session.Database, tablespaceOID) })
+	fill("pg_tablespace", "oid spcname=pg_default spcowner=6171", func(_ *reader, emit emit) { emit(tablespaceOID) })
+	fill("pg_settings", "name setting unit short_desc vartype source boot_val reset_val category=nodedb context=user "+
+		"pending_restart=f", func(r *reader, emit emit) {
+		for _, d := range settings.All {
+			if value, ok := r.Session.Get(d.Name); ok {
+				emit(d.Name, value, orNull(d.Unit), d.Description, d.Type, choose(value == d.Default, "default", "session"),
+					d.Default, d.Default)
+			}
+		}
+	})
+	fill("pg_stat_activity", "datid datname pid usesysid usename application_name query_start wait_event_type wait_event "+
+		"query backend_type state=active", (*reader).activityRows)
+}
+
+// activityRows shows the queries of other roles to a role that may read system_views.sql_queries.
+func (r *reader) activityRows(emit emit) {
+	for _, a := range r.host.Activity() {
+		if !r.mayRead("system_views", "sql_queries") && a.Role != r.me().Name {
+			continue
+		}
+		session := a.Session.Clone()
+		user := choose(a.Role != "", a.Role, session.User)
+		application, _ := session.Get("application_name")
+		emit(databaseOID, session.Database, choose[any](session.PID != 0, int(session.PID), nil), r.roleOID(user), orNull(user),
+			application, a.Start, choose[any](a.Waits, "Client", nil), choose[any](a.Waits, "ClientRead", nil),
+			strings.ToValidUTF8(a.Text, "?"), "client backend")
+	}
+}

@@ -1,0 +1,105 @@
+package sql_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/nodedb/nodedb/query"
+)
+
+func (c *client) gives(text string, rows ...string) {
+	c.t.Helper()
+	if got, want := c.must("%s", text), strings.Join(rows, "\n"); got != want {
+		c.t.Errorf("%s gave\n%s\nwant\n%s", text, got, want)
+	}
+}
+
+func TestCatalogShowsARoleNoMoreThanSystemAuth(t *testing.T) {
+	c := start(t, 1, 1, "authenticator=PasswordAuthenticator", "authorizer=CassandraAuthorizer")[0]
+	for text := range strings.SplitSeq("CREATE TABLE open (k int PRIMARY KEY);CREATE TABLE secret (k int PRIMARY KEY);"+
+		"CREATE ROLE readers;CREATE ROLE ann WITH LOGIN = true;CREATE ROLE bob WITH LOGIN = true;CREATE ROLE staff;"+
+		"GRANT readers TO ann;GRANT staff TO bob;GRANT SELECT ON open TO readers;GRANT MODIFY ON KEYSPACE ks TO bob", ";") {
+		c.must("%s", text)
+	}
+	ann, bob := *c, *c
+	ann.session, bob.session = query.Session{Keyspace: "ks", Identity: "ann"}, query.Session{Keyspace: "ks", Identity: "bob"}
+	const (
+		roles   = "SELECT rolname FROM pg_roles WHERE rolname IN ('ann', 'bob', 'readers', 'staff') ORDER BY 1"
+		members = "SELECT count(*) FROM pg_auth_members"
+		grants  = "SELECT DISTINCT grantee FROM information_schema.table_privileges WHERE table_name = 'open' ORDER BY 1"
+		acl     = "SELECT relacl[2], relacl[3] IS NULL FROM pg_class WHERE relname = 'open'"
+		ofBob   = "SELECT has_table_privilege('bob', 'secret', 'insert')"
+		queries = "SELECT count(*) FROM pg_stat_activity WHERE usename = 'bob'"
+	)
+	bob.gives(roles, "bob", "staff")
+	bob.params.PageSize = 1
+	if _, err := bob.page("SELECT * FROM generate_series(1, 3)", nil); err != nil { // it stays open
+		t.Fatal(err)
+	}
+	ann.gives(roles, "ann", "readers")
+	ann.gives(members, "1")
+	ann.gives(grants, "readers")
+	ann.gives(acl, "readers=r/pg_database_owner | true")
+	ann.gives(queries, "0")
+	ann.gives("SELECT table_name FROM information_schema.tables t", "open")
+	ann.gives("SELECT tablename, has_table_privilege(tablename, 'select'), has_table_privilege(tablename, 'update') "+
+		"FROM pg_tables WHERE schemaname = 'ks' ORDER BY 1", "open | true | false", "secret | false | false")
+	bobOID := c.must("SELECT oid FROM pg_roles r WHERE rolname = 'bob'")
+	ann.gives("SELECT to_regrole('bob') IS NULL, pg_get_userbyid("+bobOID+")", "true | unknown (OID="+bobOID+")")
+	ann.refuses(ofBob, nil, "does not exist")
+
+	c.must("GRANT SELECT ON system_auth.roles TO ann")
+	ann.gives(roles, "ann", "bob", "readers", "staff")
+	ann.gives(members, "1")
+	ann.gives(grants, "readers")
+	ann.refuses(ofBob, nil, "role_permissions")
+
+	c.must("GRANT SELECT ON KEYSPACE system_auth TO ann")
+	c.must("GRANT SELECT ON system_views.sql_queries TO ann")
+	ann.gives(members, "2")
+	ann.gives(grants, "bob", "readers")
+	ann.gives(acl, "bob=awdD/pg_database_owner | false")
+	ann.gives(ofBob, "true")
+	ann.gives(queries, "1")
+}
+
+// PostgreSQL can't be the judge of these.
+func TestCatalogOfWhatOnlyCQLHas(t *testing.T) {
+	nodes := start(t, 2, 1)
+	c := nodes[0]
+	c.must("CREATE TABLE t (k int, c int, s int STATIC, n int CHECK n > 0 AND n != 5, m map<text, int>, PRIMARY KEY (k, c))")
+	c.must("CREATE INDEX by_key ON t (keys(m))")
+	c.must("CREATE TABLE u (k int PRIMARY KEY, v text)")
+	c.must("CREATE MATERIALIZED VIEW by_v AS SELECT * FROM u WHERE v IS NOT NULL AND k IS NOT NULL PRIMARY KEY (v, k)")
+	c.gives("SELECT attname FROM pg_attribute WHERE attrelid = 't'::regclass AND attnotnull", "k")
+	c.gives("SELECT pg_get_constraintdef(oid, true) FROM pg_constraint WHERE contype = 'c'", "CHECK ((n > 0) AND (n <> 5))")
+	c.gives("SELECT pg_get_indexdef('by_key'::regclass)", "CREATE INDEX by_key ON ks.t USING btree (keys(m))")
+	c.gives("SELECT matviewname, definition LIKE '%SELECT v, k%FROM u%' FROM pg_matviews m", "by_v | true")
+
+	const oids = "SELECT relname, oid FROM pg_class WHERE relname IN ('t', 't_pkey', 'by_key') ORDER BY 1"
+	before := c.must(oids)
+	for _, change := range []string{"ALTER TABLE t ADD a int", "TRUNCATE t", "CREATE TABLE a (k int PRIMARY KEY)"} {
+		c.must("%s", change)
+	}
+	nodes[1].gives(oids, before)
+
+	// A function of the catalog may run where the rows are.
+	c.must("INSERT INTO u (k, v) SELECT n, CASE WHEN n < 3 THEN 't' ELSE 'none' END FROM generate_series(1, 100) n")
+	c.gives("SELECT count(*) FROM u WHERE has_table_privilege(to_regclass(v), 'select')", "2")
+	c.gives("SELECT pg_table_size('u') > 0, pg_table_size('t')", "true | 0")
+}
+
+// Each relation's rows have the types of its columns.
+func TestEveryCatalogCanBeRead(t *testing.T) {
+	c := start(t, 1, 1, "user_defined_functions_enabled=true")[0]
+	c.must("CREATE TABLE t (k int PRIMARY KEY, n int CHECK n > 0) WITH comment = 'c'")
+	c.must("CREATE VIEW v AS SELECT relname FROM pg_class")
+	c.must("CREATE FUNCTION plus(a int, b int) CALLED ON NULL INPUT RETURNS int LANGUAGE javascript AS 'a + b'")
+	c.must("CREATE AGGREGATE total(int) SFUNC plus STYPE int INITCOND 0")
+	c.gives("SELECT oid::regprocedure, pg_get_function_arguments(oid), pg_get_function_result(oid) FROM pg_proc "+
+		"WHERE oid = 'plus(int, int4)'::regprocedure", "plus(integer,integer) | a integer, b integer | integer")
+	names := c.must("SELECT oid::regclass FROM pg_class WHERE relnamespace <> 'ks'::regnamespace")
+	for name := range strings.SplitSeq(names, "\n") {
+		c.must("SELECT * FROM %s AS whole", name)
+	}
+}

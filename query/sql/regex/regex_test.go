@@ -1,0 +1,63 @@
+package regex
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// The meaning of patterns is tested against PostgreSQL, in package oracle.
+
+func TestLimits(t *testing.T) {
+	for pattern, why := range map[string]string{
+		strings.Repeat("(", 10_000):                    "levels of parentheses",
+		strings.Repeat("(?=", 10_000):                  "levels of parentheses",
+		strings.Repeat(`\W`, 2000):                     "Unicode classes",
+		strings.Repeat("(?=a{1000})", 1000):            "too large",
+		strings.Repeat("()", 2000):                     "too large",
+		"a{99999999999999999999,99999999999999999999}": "invalid",
+	} {
+		if _, err := Compile(pattern, ""); err == nil || !strings.Contains(err.Error(), why) {
+			t.Errorf("%.30s: got %v, want %s", pattern, err, why)
+		}
+	}
+}
+
+func TestALongSearchCanBeCancelled(t *testing.T) {
+	re, err := Compile("(?=.*(?=.*(?=.*b)))", "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	cancelled := errors.New("cancelled")
+	defer func() {
+		if got, _ := recover().(error); !errors.Is(got, cancelled) {
+			t.Errorf("the search ended with %v", got)
+		}
+	}()
+	re.Match(strings.Repeat("a", 100), func() { panic(cancelled) })
+}
+
+// FuzzMachine compares the machine with package regexp.
+func FuzzMachine(f *testing.F) {
+	for _, pattern := range []string{`(a|ab)(c|bcd)(d*)`, `(?n)^b+$`, `[^\d]{2,3}é?`, `(?i)(?P<x>A)|\pL`, `(a*)*b`, `[[:alpha:]-]\x2e`} {
+		f.Add(pattern, "abcd\nbb\n1é-.")
+	}
+	f.Fuzz(func(t *testing.T, pattern, s string) {
+		re, err := Compile(pattern, "")
+		if err != nil || len(s) > 100 {
+			return
+		}
+		got := re.Find(s, 0, func() {})
+		if re.native == nil || re.shortest {
+			return
+		}
+		m, err := newMachine(re)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if own := m.run(s, 0, anywhere, func() {}); !slices.Equal(own, got) {
+			t.Errorf("the machine finds %v, and package regexp %v", own, got)
+		}
+	})
+}
