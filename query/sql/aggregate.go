@@ -62,7 +62,7 @@ func (k *block) fold(name string, e *syntax.Expr) *operators.Call {
 	case name == "any_value" && c.Order != nil:
 		operators.FailAs(sqlstate.FeatureNotSupported, "any_value does not accept ORDER BY; use min_by or max_by")
 	}
-	name = foldFor(name, c.Args)
+	name = foldFor(k.ofFractions(name, c.Args), c.Args)
 	c.Name = name
 	given := slices.Clone(c.Args)
 	k.widened(name, c.Args)
@@ -80,6 +80,8 @@ func (k *block) fold(name string, e *syntax.Expr) *operators.Call {
 	}
 	if name == "array_agg" {
 		t = arrayAggregate(c)
+	} else if name == "percentile_disc"+operators.OfFractions {
+		t = types.NewArray(c.Args[0].Type.Freeze())
 	} else if t == nil {
 		t = c.Args[0].Type
 	}

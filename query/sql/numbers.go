@@ -20,6 +20,19 @@ const (
 
 func init() {
 	sqlTypes["float"], sqlTypes["dec"], sqlTypes["bpchar"] = double, decimal, operators.Bpchar
+	define(2, 4, (*binder).widthBucket, "width_bucket")
+}
+
+func (b *binder) widthBucket(name string, args []*operators.Expr) *operators.Expr {
+	if len(args) > 2 {
+		overloads := operators.Overloads(name)
+		return overloads[b.overload(name, [][]*types.Type{overloads[0].Args, overloads[1].Args}, args)].Call(args...)
+	}
+	t := args[0].Type
+	if !b.loose[args[1]] {
+		t = b.common(args[0], operators.Constant(elementType(args[1]), nil))
+	}
+	return operators.BucketAmong(b.convert(args[0], t), b.convert(args[1], types.NewArray(t)))
 }
 
 // number binds a numeric literal.
@@ -110,4 +123,14 @@ func (b *binder) comparable(args ...*operators.Expr) []*operators.Expr {
 		out[i] = b.convert(e, wide)
 	}
 	return out
+}
+
+// ofFractions returns the name of the aggregate for a call. If that is a percentile of an array of fractions, it
+// converts the array in place.
+func (b *binder) ofFractions(name string, args []*operators.Expr) string {
+	if !strings.HasPrefix(name, "percentile_") || len(args) != 2 || args[1].Type.Kind != types.List {
+		return name
+	}
+	args[1] = b.convert(args[1], types.NewArray(double))
+	return name + operators.OfFractions
 }

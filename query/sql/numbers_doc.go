@@ -19,7 +19,8 @@ var numberDocs = [][2]string{
 	{"min_scale(decimal) → int", "Number of digits after the point, without trailing zeros."},
 	{"trim_scale(decimal) → decimal", "Removes trailing zeros after the point."},
 	{"width_bucket(number, low, high, count) → int",
-		"Number of the histogram bucket, from 1. Numbers outside the range give 0 or `count` + 1."},
+		"Number of the histogram bucket, from 1. Numbers outside the range give 0 or `count` + 1. " +
+			"An array of lower bounds can replace the last three arguments."},
 	{"power(base, exponent) → decimal or double", "Raises to a power. Also `base ^ exponent`."},
 	{"sqrt(number) → decimal or double", "Square root."},
 	{"cbrt(number) → double", "Cube root."},

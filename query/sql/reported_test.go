@@ -29,6 +29,10 @@ func TestCQLKeepsItsNumberTypes(t *testing.T) {
 		"SELECT a, s FROM kept WHERE k = 1":                                          "double bigint: 1 | 1",
 		"SELECT k FROM n WHERE f = 0.1":                                              "int: 1",
 		"SELECT repeat('#', sum(b)) FROM n":                                          "text: ###",
+		"SELECT extract(month FROM at), ceil(extract(month FROM at) / 3), make_date(extract(year FROM at), 2, 1) FROM n LIMIT 1": "" +
+			"bigint double date: 1 | 1 | 2024-02-01",
+		"SELECT date_part('year', at), extract(epoch FROM at), at::date - '2024-01-01'::date, strpos('ab', 'b') FROM n LIMIT 1": "" +
+			"bigint double bigint bigint: 2024 | 1705276800 | 14 | 2",
 		"WITH RECURSIVE r(x, s) AS (SELECT 1e0, 0 UNION ALL SELECT x * 0.5::double, s + (SELECT sum(b) FROM n) FROM r WHERE s = 0) " +
 			"SELECT min(x), max(s) FROM r": "double bigint: 0.5 | 3",
 	} {

@@ -55,9 +55,7 @@ func init() {
 	whole("string_agg", joinTexts, text, text, text)
 	whole("array_agg", func(out *Vector, i int, values, _ *Vector) { out.S[i] = ArrayOf(values) }, nil, nil)
 	whole("percentile_cont", interpolate, double, double, double)
-	whole("percentile_disc", func(out *Vector, i int, values, option *Vector) {
-		out.set(i, values, max(0, int(math.Ceil(fraction(option)*float64(len(values.Null))))-1))
-	}, nil, nil, double)
+	whole("percentile_disc", discretePercentile, nil, nil, double)
 	whole("mode", mostFrequent, nil, nil)
 	whole("ts_change_count", func(out *Vector, i int, values, _ *Vector) {
 		for j := 1; j < len(values.Null); j++ {
@@ -214,7 +212,7 @@ func (o *ordered) result(out *Vector, i int) {
 	if v := o.values; len(o.keys) == 1 && o.keys[0] == v && !o.call.Order[0].Desc && !o.call.keepsNulls() &&
 		(v.Class == Ints || v.Class == Floats && !slices.ContainsFunc(v.F, math.IsNaN)) {
 		from, to := 0, len(v.Null)
-		if strings.HasPrefix(o.call.Name, "percentile_") { // it looks at one value, or two that are neighbours
+		if strings.HasPrefix(o.call.Name, "percentile_") && o.option.Class == Floats { // it looks at one value, or two that are neighbours
 			at := int(fraction(o.option) * float64(to))
 			from, to = at-2, at+2
 		}

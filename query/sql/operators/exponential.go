@@ -9,7 +9,7 @@ import (
 // has, and then rounded at the scale that quotient.go describes.
 
 const (
-	guardDigits = 20
+	guardDigits = 15
 	// maxExponent bounds x in exp(x), and so the work for one value.
 	maxExponent = 6000
 	// maxWholeDigits bounds the digits before the point of a power with a whole exponent.
@@ -59,7 +59,7 @@ func bigExp(x *big.Float) *big.Float {
 func bigLn(x *big.Float) *big.Float {
 	precision := x.Prec()
 	y := floatWith(precision).SetFloat64(roughLn(x))
-	for correct := uint(30); correct < precision; correct *= 3 {
+	for correct := uint(48 - max(0, y.MantExp(nil))); correct < precision; correct *= 3 {
 		e := bigExp(y)
 		step := floatWith(precision).Sub(x, e)
 		step.Quo(step, e.Add(e, x))
@@ -145,15 +145,10 @@ func (d Decimal) power(exponent Decimal) Decimal {
 		return Decimal{scale: significantDigits}
 	}
 	base := d.absolute()
-	lnOfPower := func(digits int) *big.Float {
-		precision := bitsFor(digits - min(0, base.lnMagnitude()))
-		if base.compare(decimalOne) == 0 {
-			return floatWith(precision)
-		}
-		ln := bigLn(base.bigFloat(precision))
-		return ln.Mul(ln, exponent.bigFloat(precision))
-	}
-	estimate, _ := lnOfPower(0).Float64()
+	// PostgreSQL chooses the scale by a logarithm of eight digits, and that shows at powers of ten.
+	roughScale := int32(max(0, 8-base.lnMagnitude()))
+	roughLog := roundedAt(bigLn(base.bigFloat(bitsFor(int(roughScale)))), roughScale)
+	estimate := roughLog.times(exponent).round(int64(roughScale), big.ToNearestAway).float()
 	if estimate > maxExponent {
 		numericOverflow()
 	} else if estimate < -maxExponent {
@@ -161,7 +156,12 @@ func (d Decimal) power(exponent Decimal) Decimal {
 	}
 	magnitude := int(estimate * math.Log10E)
 	scale := chosenScale(magnitude, d, exponent)
-	result := roundedAt(bigExp(lnOfPower(int(scale)+magnitude)), scale)
+	if base.compare(decimalOne) == 0 {
+		exponent = Decimal{} // however large it is
+	}
+	precision := bitsFor(int(scale) + magnitude - min(0, base.lnMagnitude()))
+	ln := bigLn(base.bigFloat(precision))
+	result := roundedAt(bigExp(ln.Mul(ln, exponent.bigFloat(precision))), scale)
 	if d.sign() < 0 && whole.unscaled().Bit(0) == 1 {
 		return result.negated()
 	}

@@ -4,6 +4,8 @@ import (
 	"math"
 	"math/big"
 	"math/rand/v2"
+	"slices"
+	"sort"
 
 	"github.com/google/uuid"
 
@@ -62,7 +64,9 @@ func narrowed(k kernel) kernel {
 		k(out, args)
 		if out.Type.Kind == types.Int || out.Type.Kind == types.Smallint {
 			for _, n := range out.I {
-				narrow(n, out.Type)
+				if n != int64(int16(n)) && (n != int64(int32(n)) || out.Type.Kind == types.Smallint) {
+					narrow(n, out.Type) // fails
+				}
 			}
 		} else if out.Type.Kind == types.Float {
 			for i, f := range out.F {
@@ -242,7 +246,7 @@ func floatBucket(v, from, to float64, count int64) int64 {
 	case math.IsInf(to-from, 0):
 		v, from, to = v/2, from/2, to/2
 	}
-	return 1 + min(count-1, int64(float64(count)*((v-from)/(to-from))))
+	return int64(float64(float64(count)*((v-from)/(to-from))) + 1)
 }
 
 func decimalBucket(v, from, to Decimal, count int64) int64 {
@@ -256,4 +260,20 @@ func decimalBucket(v, from, to Decimal, count int64) int64 {
 		return count + 1
 	}
 	return 1 + v.minus(from).times(Decimal{small: count}).quotient(to.minus(from)).round(0, big.ToZero).small
+}
+
+// BucketAmong is width_bucket for an array of lower bounds in rising order, which has the value's type.
+func BucketAmong(value, bounds *Expr) *Expr {
+	return call("width_bucket", types.IntType, func(out *Vector, args []*Vector) {
+		var list *Vector
+		strict(out, args, func(i int) {
+			if list == nil || !bounds.Fixed() {
+				out.works(elementsBytes(args[1], i))
+				if list = args[1].ElementsAt(i); slices.Contains(list.Null, true) {
+					FailAs(sqlstate.NullValueNotAllowed, "the bounds of width_bucket must not contain NULL")
+				}
+			}
+			out.I[i] = int64(sort.Search(len(list.Null), func(j int) bool { return compare(args[0], i, list, j) < 0 }))
+		})
+	}, value, bounds)
 }

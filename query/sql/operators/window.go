@@ -151,6 +151,9 @@ func (f *frames) row(i, g int) {
 	case "cume_dist":
 		out.F[i] = float64(f.peers[g+1]-f.from) / float64(n)
 	case "ntile":
+		if out.Null[i] = f.args[0].Null[i]; out.Null[i] {
+			return
+		}
 		tiles := min(f.positive(0, i), n)
 		out.I[i] = int64(1 + max(place/(n/tiles+1), (place-n%tiles)/(n/tiles))) // the first n%tiles have a row more
 	case "lag", "lead":
@@ -186,6 +189,9 @@ func (f *frames) framed(i, from, to int) {
 	case "last_value":
 		at = to - 1
 	case "nth_value":
+		if f.out.Null[i] = f.args[1].Null[i]; f.out.Null[i] {
+			return
+		}
 		at += f.positive(1, i) - 1
 	default:
 		f.aggregate(i, from, max(from, to))

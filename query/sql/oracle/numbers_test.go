@@ -16,6 +16,9 @@ func init() {
 	argument("percentile_cont(float8,float8)", 0, fractions)
 	argument("percentile_cont(float8,interval)", 0, fractions)
 	argument("percentile_disc(float8,anyelement)", 0, fractions)
+	manyFractions := oneOf("{}", "{0.5}", "{0.9,0.1,0.5}", "{0,NULL,1}", "{2}")
+	argument("percentile_cont(_float8,float8)", 0, manyFractions)
+	argument("percentile_disc(_float8,anyelement)", 0, manyFractions)
 	argument("string_agg(text,text)", 1, oneOf(",", "", " - "))
 	// The list of differences explains these: reals are added as doubles, and avg overflows only if its sum does.
 	argument("sum(float4)", 0, either(between(-9999, 9999), oneOf("0.5", "-0.25", "NaN", "Infinity")))
@@ -31,7 +34,8 @@ func init() {
 	}
 	template("trim", "trim({text})", "trim(BOTH {text} FROM {text})", "trim(LEADING {text} FROM {text})")
 	template("generate_series", "SELECT * FROM generate_series({small:raw}, {small:raw})",
-		"SELECT * FROM generate_series({small:raw}, {small:raw}::int8, {small:raw})")
+		"SELECT * FROM generate_series({small:raw}, {small:raw}::int8, {small:raw})",
+		"SELECT * FROM generate_series({small:raw}, {small:raw}.5, 0.{length:raw})")
 	values["spelling"] = either(values["float8"], values["int8"], values["uuid"], values["bytea"], oneOf(" 12 ", "+5", "1.", ".5",
 		"1e3", "1E+2", "1e400", "1e-400", "1 2", "", "-", "t", "TRUE", "ye", "of", "o", "on", "n", "2", "inf", "1_000", `a\\b\101`,
 		`\xA`, `\9`, "{A0EEBC999C0B4EF8BB6D6BB9BD380A11}"))
