@@ -35,8 +35,8 @@ type Write struct {
 	Conflict *Conflict
 
 	Set       []SetClause // of UPDATE, or of ON CONFLICT DO UPDATE
-	From      *From        // of UPDATE … FROM and DELETE … USING
-	Where     *Expr        // also of ON CONFLICT DO UPDATE
+	From      *From       // of UPDATE … FROM and DELETE … USING
+	Where     *Expr       // also of ON CONFLICT DO UPDATE
 	Returning []Item
 }
 
