@@ -99,7 +99,7 @@ func (b *binder) join(f *syntax.From, s *scope) relation {
 		}
 		return relation{filter(a, a.As), left.fields}
 	}
-	if f.On != nil {
+	if k.inOuterJoin, k.unguarded = true, f.Join == "full"; f.On != nil {
 		on = k.conjuncts(k.as(f.On, boolean))
 	}
 	if f.Join != "full" && dependsOn(k.node, left.node) {

@@ -23,7 +23,9 @@ type block struct {
 	windows map[string]*syntax.Window
 	aliases []syntax.Item // what names mean that no table has
 
-	guard        *guard // nil outside of CASE and coalesce
+	guard        *guard // nil outside of conditional expressions
+	inOuterJoin  bool   // the block is its ON
+	unguarded    bool   // its subqueries run for all rows, as those of a FULL JOIN must
 	groupings    []groupingCall
 	groupedParts map[string]*operators.Expr // see bindGroupedParts
 	allowsSets   bool                       // set-returning functions may be called before the groups

@@ -17,7 +17,7 @@ func TestShapesSpill(t *testing.T) {
 		"SELECT count(*) FROM a WHERE (n, odd) IN (SELECT n + 1, 0 FROM a)":                                      "30000",
 		"SELECT count(CASE WHEN odd = 1 THEN (SELECT n FROM a b WHERE b.n = a.n) END) FROM a":                    "30000",
 		"SELECT count(*) FROM (SELECT DISTINCT ROW(n, odd) FROM a)":                                              "60000",
-		"SELECT count(*) FROM (SELECT n, n + 1, n + 2 FROM a ORDER BY odd FETCH FIRST ROW WITH TIES)":            "30000",
+		"SELECT count(s) FROM (SELECT repeat('x', 30) s FROM a ORDER BY odd FETCH FIRST ROW WITH TIES)":          "30000",
 	} {
 		got, plan := c.must("%s", with+text), c.must("EXPLAIN ANALYZE %s", with+text)
 		if got != want || strings.Contains(plan, "spilled: 0 ") {

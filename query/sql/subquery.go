@@ -3,6 +3,7 @@ package sql
 import (
 	"cmp"
 	"slices"
+	"strconv"
 
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
@@ -67,7 +68,7 @@ func (k *block) ask(a *operators.Apply, t *types.Type) *operators.Expr {
 	if a.As = k.column("subquery", t); a.Test == operators.Single {
 		a.As.Reported = a.Value.Reported
 	}
-	if g := k.guard; g != nil && g.clause == k.clause && g.holds != nil && !g.holds.Volatile() {
+	if g := k.guard; g != nil && g.clause == k.clause && g.holds != nil && !g.holds.Volatile() && !k.unguarded {
 		a.When = g.holds
 	}
 	k.add(k.apply(a))
@@ -86,8 +87,8 @@ func (k *block) add(n operators.Node) {
 	}
 }
 
-// guard says for which rows the part of a CASE or coalesce that is being bound is evaluated. Its subqueries must not
-// run for the others, where they might fail.
+// guard says for which rows the part of a conditional expression that is being bound is evaluated. Its subqueries must
+// not run for the others, where they might fail.
 type guard struct {
 	holds  *operators.Expr // nil: for all
 	clause clause
@@ -98,9 +99,15 @@ func hasSteps(e *syntax.Expr) bool {
 	return e.Kind == syntax.Subquery || isSetFunction(e) || slices.ContainsFunc(e.Args, hasSteps)
 }
 
-// conditional binds CASE and coalesce if they have subqueries, and returns nil otherwise.
+func hasScalar(e *syntax.Expr) bool {
+	return e.Kind == syntax.Subquery && e.Text == operators.Single || slices.ContainsFunc(e.Args, hasScalar)
+}
+
+// conditional binds CASE, coalesce, AND and OR if they have subqueries, and returns nil otherwise. In the ON of an outer
+// join, AND and OR guard nothing: that would make a subquery of one side depend on the other.
 func (k *block) conditional(e *syntax.Expr) *operators.Expr {
-	if e.Text != "CASE" && e.Text != "CASE OF" && e.Text != "coalesce" || !hasSteps(e) {
+	isLogic := (e.Text == "AND" || e.Text == "OR") && !k.inOuterJoin && hasScalar(e)
+	if !isLogic && (e.Text != "CASE" && e.Text != "CASE OF" && e.Text != "coalesce" || !hasSteps(e)) {
 		return nil
 	}
 	around := k.guard
@@ -125,6 +132,10 @@ func (k *block) conditional(e *syntax.Expr) *operators.Expr {
 		switch e.Text {
 		case "coalesce":
 			open = append(open, operators.IsNull(x))
+			continue
+		case "AND", "OR":
+			decided := k.function("SAME", k.function("AND", x), constant(boolean, strconv.FormatBool(e.Text == "OR")))
+			open = append(open, operators.Not(decided))
 			continue
 		case "CASE OF":
 			x = k.function("=", args[0], x)

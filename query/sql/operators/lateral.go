@@ -25,6 +25,9 @@ func (l *Lateral) Shape() Shape {
 	return Shape{Name: name, Inputs: []*Node{&l.Input}, Aside: l.Sub, Exprs: l.Outer, Makes: makes}
 }
 
+// lateralBytes is reserved for each outer value while a part is read: Sub keeps groups and limits for it in memory.
+const lateralBytes = 128
+
 // Rows implements Node.
 func (l *Lateral) Rows(x *Run, need Set, yield func(*Batch) bool) {
 	held := &Given{Columns: need.And(Outputs(l.Input)).Or(l.InputNumber.columns)}
@@ -60,6 +63,7 @@ func (l *Lateral) Rows(x *Run, need Set, yield func(*Batch) bool) {
 		numbered := b.only(held.Columns)
 		numbered.Put(l.InputNumber.Index, vectorOf(numbers))
 		if rows.add(numbered); len(fresh) > 0 {
+			a.grow(lateralBytes * len(fresh))
 			values := b.only(l.Domain.Columns).pick(fresh)
 			values.Put(l.Number.Index, vectorOf(numbers).pick(fresh))
 			domain.add(values)
