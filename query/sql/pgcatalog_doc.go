@@ -38,7 +38,8 @@ var catalogDocs = [][2]string{
 	{eachOf("pg_table_size pg_relation_size pg_total_relation_size", "(table) → bigint") + "\npg_database_size(database) → bigint",
 		"Estimated bytes on this node, without indexes."},
 	{"pg_size_pretty(bytes) → text", "A size with a unit, such as `12 MB`."},
-	{"pg_encoding_to_char(number) → text\npg_client_encoding() → text\ngetdatabaseencoding() → text", "Name of an encoding."},
+	{"pg_encoding_to_char(number) → text\npg_char_to_encoding(name) → int", "Converts between an encoding's number and name."},
+	{"pg_client_encoding() → text\ngetdatabaseencoding() → text", "`UTF8`."},
 	{"pg_get_keywords() → rows", "The words that `quote_ident` quotes."},
 	{"pg_options_to_table(options) → rows\n_pg_expandarray(array) → rows", "Names and values; elements and their positions."},
 	{eachOf("pg_get_triggerdef pg_get_ruledef pg_get_partkeydef pg_get_partition_constraintdef pg_get_statisticsobjdef "+

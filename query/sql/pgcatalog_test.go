@@ -7,7 +7,7 @@ import (
 	"github.com/nodedb/nodedb/query"
 )
 
-func (c *client) gives(text string, rows ...string) {
+func (c *client) lists(text string, rows ...string) {
 	c.t.Helper()
 	if got, want := c.must("%s", text), strings.Join(rows, "\n"); got != want {
 		c.t.Errorf("%s gave\n%s\nwant\n%s", text, got, want)
@@ -31,36 +31,36 @@ func TestCatalogShowsARoleNoMoreThanSystemAuth(t *testing.T) {
 		ofBob   = "SELECT has_table_privilege('bob', 'secret', 'insert')"
 		queries = "SELECT count(*) FROM pg_stat_activity WHERE usename = 'bob'"
 	)
-	bob.gives(roles, "bob", "staff")
+	bob.lists(roles, "bob", "staff")
 	bob.params.PageSize = 1
 	if _, err := bob.page("SELECT * FROM generate_series(1, 3)", nil); err != nil { // it stays open
 		t.Fatal(err)
 	}
-	ann.gives(roles, "ann", "readers")
-	ann.gives(members, "1")
-	ann.gives(grants, "readers")
-	ann.gives(acl, "readers=r/pg_database_owner | true")
-	ann.gives(queries, "0")
-	ann.gives("SELECT table_name FROM information_schema.tables t", "open")
-	ann.gives("SELECT tablename, has_table_privilege(tablename, 'select'), has_table_privilege(tablename, 'update') "+
+	ann.lists(roles, "ann", "readers")
+	ann.lists(members, "1")
+	ann.lists(grants, "readers")
+	ann.lists(acl, "readers=r/pg_database_owner | true")
+	ann.lists(queries, "0")
+	ann.lists("SELECT table_name FROM information_schema.tables t", "open")
+	ann.lists("SELECT tablename, has_table_privilege(tablename, 'select'), has_table_privilege(tablename, 'update') "+
 		"FROM pg_tables WHERE schemaname = 'ks' ORDER BY 1", "open | true | false", "secret | false | false")
 	bobOID := c.must("SELECT oid FROM pg_roles r WHERE rolname = 'bob'")
-	ann.gives("SELECT to_regrole('bob') IS NULL, pg_get_userbyid("+bobOID+")", "true | unknown (OID="+bobOID+")")
+	ann.lists("SELECT to_regrole('bob') IS NULL, pg_get_userbyid("+bobOID+")", "true | unknown (OID="+bobOID+")")
 	ann.refuses(ofBob, nil, "does not exist")
 
 	c.must("GRANT SELECT ON system_auth.roles TO ann")
-	ann.gives(roles, "ann", "bob", "readers", "staff")
-	ann.gives(members, "1")
-	ann.gives(grants, "readers")
+	ann.lists(roles, "ann", "bob", "readers", "staff")
+	ann.lists(members, "1")
+	ann.lists(grants, "readers")
 	ann.refuses(ofBob, nil, "role_permissions")
 
 	c.must("GRANT SELECT ON KEYSPACE system_auth TO ann")
 	c.must("GRANT SELECT ON system_views.sql_queries TO ann")
-	ann.gives(members, "2")
-	ann.gives(grants, "bob", "readers")
-	ann.gives(acl, "bob=awdD/pg_database_owner | false")
-	ann.gives(ofBob, "true")
-	ann.gives(queries, "1")
+	ann.lists(members, "2")
+	ann.lists(grants, "bob", "readers")
+	ann.lists(acl, "bob=awdD/pg_database_owner | false")
+	ann.lists(ofBob, "true")
+	ann.lists(queries, "1")
 }
 
 // PostgreSQL can't be the judge of these.
@@ -71,22 +71,22 @@ func TestCatalogOfWhatOnlyCQLHas(t *testing.T) {
 	c.must("CREATE INDEX by_key ON t (keys(m))")
 	c.must("CREATE TABLE u (k int PRIMARY KEY, v text)")
 	c.must("CREATE MATERIALIZED VIEW by_v AS SELECT * FROM u WHERE v IS NOT NULL AND k IS NOT NULL PRIMARY KEY (v, k)")
-	c.gives("SELECT attname FROM pg_attribute WHERE attrelid = 't'::regclass AND attnotnull", "k")
-	c.gives("SELECT pg_get_constraintdef(oid, true) FROM pg_constraint WHERE contype = 'c'", "CHECK ((n > 0) AND (n <> 5))")
-	c.gives("SELECT pg_get_indexdef('by_key'::regclass)", "CREATE INDEX by_key ON ks.t USING btree (keys(m))")
-	c.gives("SELECT matviewname, definition LIKE '%SELECT v, k%FROM u%' FROM pg_matviews m", "by_v | true")
+	c.lists("SELECT attname FROM pg_attribute WHERE attrelid = 't'::regclass AND attnotnull", "k")
+	c.lists("SELECT pg_get_constraintdef(oid, true) FROM pg_constraint WHERE contype = 'c'", "CHECK ((n > 0) AND (n <> 5))")
+	c.lists("SELECT pg_get_indexdef('by_key'::regclass)", "CREATE INDEX by_key ON ks.t USING btree (keys(m))")
+	c.lists("SELECT matviewname, definition LIKE '%SELECT v, k%FROM u%' FROM pg_matviews m", "by_v | true")
 
 	const oids = "SELECT relname, oid FROM pg_class WHERE relname IN ('t', 't_pkey', 'by_key') ORDER BY 1"
 	before := c.must(oids)
 	for _, change := range []string{"ALTER TABLE t ADD a int", "TRUNCATE t", "CREATE TABLE a (k int PRIMARY KEY)"} {
 		c.must("%s", change)
 	}
-	nodes[1].gives(oids, before)
+	nodes[1].lists(oids, before)
 
 	// A function of the catalog may run where the rows are.
 	c.must("INSERT INTO u (k, v) SELECT n, CASE WHEN n < 3 THEN 't' ELSE 'none' END FROM generate_series(1, 100) n")
-	c.gives("SELECT count(*) FROM u WHERE has_table_privilege(to_regclass(v), 'select')", "2")
-	c.gives("SELECT pg_table_size('u') > 0, pg_table_size('t')", "true | 0")
+	c.lists("SELECT count(*) FROM u WHERE has_table_privilege(to_regclass(v), 'select')", "2")
+	c.lists("SELECT pg_table_size('u') > 0, pg_table_size('t')", "true | 0")
 }
 
 // Each relation's rows have the types of its columns.
@@ -96,7 +96,7 @@ func TestEveryCatalogCanBeRead(t *testing.T) {
 	c.must("CREATE VIEW v AS SELECT relname FROM pg_class")
 	c.must("CREATE FUNCTION plus(a int, b int) CALLED ON NULL INPUT RETURNS int LANGUAGE javascript AS 'a + b'")
 	c.must("CREATE AGGREGATE total(int) SFUNC plus STYPE int INITCOND 0")
-	c.gives("SELECT oid::regprocedure, pg_get_function_arguments(oid), pg_get_function_result(oid) FROM pg_proc "+
+	c.lists("SELECT oid::regprocedure, pg_get_function_arguments(oid), pg_get_function_result(oid) FROM pg_proc "+
 		"WHERE oid = 'plus(int, int4)'::regprocedure", "plus(integer,integer) | a integer, b integer | integer")
 	names := c.must("SELECT oid::regclass FROM pg_class WHERE relnamespace <> 'ks'::regnamespace")
 	for name := range strings.SplitSeq(names, "\n") {

@@ -19,6 +19,7 @@ func init() {
 	}
 	defineConstant(func(b *binder) *operators.Expr { return constant(text, cmp.Or(b.session().User, anonymous)) },
 		"current_user", "session_user", "current_role")
+	synonyms["user"] = "current_user"
 	defineConstant(func(b *binder) *operators.Expr { return constant(text, b.session().Database) },
 		"current_database", "current_catalog")
 	defineConstant(func(b *binder) *operators.Expr { return constant(types.IntType, strconv.Itoa(int(b.session().PID))) },

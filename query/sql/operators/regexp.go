@@ -31,6 +31,8 @@ func (p *Search) Use(pattern, flags string) {
 	switch {
 	case errors.Is(err, regex.ErrUnsupported):
 		Fail(sqlstate.With("0A000", err))
+	case errors.Is(err, regex.ErrFlag):
+		Fail(sqlstate.With("22023", err))
 	case err != nil:
 		Fail(sqlstate.With("2201B", err))
 	}

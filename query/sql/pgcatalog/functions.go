@@ -111,6 +111,10 @@ func defineNames() {
 	define("pg_encoding_to_char", 1, func(_ *reader, a arguments) any {
 		return map[int64]string{0: "SQL_ASCII", 6: "UTF8", 8: "LATIN1"}[a.number(0)]
 	}, text, bigint)
+	define("pg_char_to_encoding", 1, func(_ *reader, a arguments) any {
+		number, known := map[string]int{"SQL_ASCII": 0, "UTF8": 6, "LATIN1": 8}[strings.ToUpper(a.text(0))]
+		return choose(known, number, -1)
+	}, types.IntType, text)
 	define("pg_client_encoding getdatabaseencoding", 0, always("UTF8"), text)
 	define("pg_table_is_visible", 1, of(func(r *reader, rel *relation, _ arguments) any {
 		return len(r.Path) == 0 || r.visible(rel) // psql's \dt shows all tables to a session without a keyspace
@@ -173,8 +177,7 @@ func defineSizes() {
 		}
 		return choose[any](rel.kind == "v" || rel.system != nil, 0, nil) // the size of an index is not known
 	}
-	define("pg_table_size pg_total_relation_size", 1, of(size), bigint, operators.RegClass)
-	define("pg_relation_size", 1, of(size), bigint, operators.RegClass)
+	define("pg_table_size pg_relation_size pg_total_relation_size", 1, of(size), bigint, operators.RegClass)
 	define("pg_indexes_size", 1, always(nil), bigint, operators.RegClass)
 	for _, database := range []*types.Type{text, oid} {
 		define("pg_database_size", 1, func(r *reader, a arguments) any {

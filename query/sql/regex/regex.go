@@ -19,6 +19,7 @@ const MaxSize = 1 << 20
 // Errors of Compile.
 var (
 	ErrInvalid     = errors.New("invalid regular expression")
+	ErrFlag        = errors.New("invalid regular expression option")
 	ErrUnsupported = errors.New("unsupported regular expression")
 )
 

@@ -102,7 +102,7 @@ func (o *options) set(flags string) error {
 		case 'b', 'e':
 			return fmt.Errorf("%w: the flag %c, for POSIX's basic or extended syntax", ErrUnsupported, flag)
 		default:
-			return fmt.Errorf("%w option: %q", ErrInvalid, string(flag))
+			return fmt.Errorf("%w: %q", ErrFlag, string(flag))
 		}
 	}
 	return nil

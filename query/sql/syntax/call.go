@@ -20,6 +20,9 @@ func (p *parser) function(path []string) *Expr {
 		return e
 	}
 	e.Path = slices.DeleteFunc(path[:len(path)-1], func(s string) bool { return s == "pg_catalog" })
+	if e.Text == "_pg_expandarray" && slices.Equal(e.Path, []string{"information_schema"}) {
+		e.Path = nil
+	}
 	if p.accept("within", "group", "(") {
 		e.Within, e.Order = true, p.orderBy()
 		p.expect(")")
