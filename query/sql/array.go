@@ -195,7 +195,12 @@ func (k *block) subscript(e *syntax.Expr) *operators.Expr {
 // quantified binds `value op ANY (array)` and ALL.
 func (k *block) quantified(e *syntax.Expr) *operators.Expr {
 	value, array, all := k.expr(e.Args[0]), k.expr(e.Args[1]), e.Text == "ALL"
-	switch k.at = e.At; {
+	k.at = e.At
+	array = k.fineArray(value, array)
+	if x := k.inTimes(e, value, array); x != nil {
+		return x
+	}
+	switch {
 	case array.Type.Kind == types.Map && e.Operator == "=" && !all:
 		return k.function("CONTAINS", array, value)
 	case !isSequence(array.Type) && !k.loose[array]:

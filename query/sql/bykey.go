@@ -190,6 +190,11 @@ func MeansTheSame(st *syntax.Write, p *plan.Plan) bool {
 		if e.Kind != syntax.Call || len(e.Args) < 2 {
 			return true
 		}
+		if key := e.Args[0]; key.Kind == syntax.Name && (w.Table.SQL || e.Text != "=") {
+			if c, ok := w.Table.Column(key.Path[0]); ok && c.Type.Kind == types.Timestamp {
+				return true // CQL would drop the microseconds: see keyValue and mayMissKey
+			}
+		}
 		if e.Text == "CONTAINS" { // key IN $1
 			return !compares(e.Args[1], e.Args[0])
 		}

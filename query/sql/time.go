@@ -86,7 +86,9 @@ func precisionOf(e *operators.Expr) int64 {
 }
 
 // holdsTimes reports a type of time, or an array of one.
-func holdsTimes(t *types.Type) bool { return operators.IsTime(t) || t.IsArray() && operators.IsTime(t.Elems[0]) }
+func holdsTimes(t *types.Type) bool {
+	return operators.IsTime(t) || t.IsArray() && operators.IsTime(t.Elems[0])
+}
 
 // timeLiteral reads an untyped literal in the session's zone. A time such as 'today' is read each time the plan runs.
 func (b *binder) timeLiteral(e *operators.Expr, t *types.Type) *operators.Expr {

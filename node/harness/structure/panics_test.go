@@ -11,7 +11,10 @@ import (
 
 // safeOperators are the names of query/sql/operators that never unwind by panic. This is a list of what is allowed,
 // because most functions of that package call Fail indirectly.
-var safeOperators = []string{"BatchRows", "CastValue", "DecodeRows", "ErrNoCast", "ParseValue", "Pool", "Vector"}
+var safeOperators = []string{
+	"BatchRows", "CastValue", "CastValueIn", "DecodeRows", "ErrNoCast", "IntervalValue", "IsTime", "ParseTimeValue", "ParseValue",
+	"Pool", "TypeName", "Vector",
+}
 
 // unsafeOperators returns the file's uses of query/sql/operators that are not in safeOperators.
 func unsafeOperators(file *ast.File) (uses []*ast.Ident) {

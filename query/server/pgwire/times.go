@@ -21,8 +21,7 @@ import (
 const epochDays = datetime.Epoch2000 / datetime.Day
 
 // encodeTime encodes a value that is not NULL, of a type for which operators.IsTime holds.
-func encodeTime(v *operators.Vector, i int, format int16, zone *time.Location) (b []byte, err error) {
-	defer operators.Catch(&err)
+func encodeTime(v *operators.Vector, i int, format int16, zone *time.Location) ([]byte, error) {
 	switch kind := v.Type.Kind; {
 	case kind == types.Time && format == pgproto3.TextFormat: // clients read at most six digits
 		return datetime.AppendClock(nil, v.I[i]/1000), nil
@@ -38,7 +37,10 @@ func encodeTime(v *operators.Vector, i int, format int16, zone *time.Location) (
 	case kind == types.Date:
 		return types.AppendInt32(nil, int32(v.I[i])), nil
 	}
-	t := v.Micros(i)
+	t, err := v.MicrosOrError(i)
+	if err != nil {
+		return nil, err
+	}
 	if datetime.IsFinite(t) {
 		t -= datetime.Epoch2000
 	}
@@ -47,11 +49,13 @@ func encodeTime(v *operators.Vector, i int, format int16, zone *time.Location) (
 
 // decodeTime converts a parameter of the type from, for which operators.IsTime holds, to a value of the type to.
 func decodeTime(b []byte, isText bool, from, to *types.Type, zone *time.Location) (value []byte, err error) {
-	defer operators.Catch(&err)
 	if isText {
-		value = operators.ParseTime(from, string(b), zone, time.Now()).Value(0)
+		value, err = operators.ParseTimeValue(from, string(b), zone)
 	} else {
-		value = operators.Must(timeFromBinary(b, from))
+		value, err = timeFromBinary(b, from)
+	}
+	if err != nil {
+		return nil, err
 	}
 	value, err = operators.CastValueIn(value, from, to, zone)
 	if errors.Is(err, operators.ErrNoCast) {

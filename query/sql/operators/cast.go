@@ -65,9 +65,10 @@ func Cast(e *Expr, to *types.Type) *Expr {
 	case Widens(from, to) && ClassOf(from) == ClassOf(to), relabels(from, to):
 	case to.Kind == types.Varchar:
 		k = func(out *Vector, args []*Vector) {
+			zone := out.Zone()
 			strict(out, args, func(i int) {
 				out.needs(2 * args[0].TextBytes(i))
-				out.S[i] = args[0].Text(i)
+				out.S[i] = args[0].TextIn(i, zone)
 			})
 		}
 	case from.IsText() || from.Kind == types.UUID && to.Kind == types.Timeuuid:

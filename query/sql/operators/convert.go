@@ -20,6 +20,18 @@ func ParseValue(t *types.Type, text string) (value []byte, err error) {
 	return Parse(t, text).Value(0), nil
 }
 
+// ParseTimeValue is ParseValue for a type for which IsTime holds, in a session's time zone.
+func ParseTimeValue(t *types.Type, text string, zone *time.Location) (value []byte, err error) {
+	defer Catch(&err)
+	return ParseTime(t, text, zone, time.Now()).Value(0), nil
+}
+
+// MicrosOrError is Micros. A stored timestamp can be too far from 1970 for it.
+func (v *Vector) MicrosOrError(i int) (micros int64, err error) {
+	defer Catch(&err)
+	return v.Micros(i), nil
+}
+
 // CastValue converts a CQL value from one type to another, as CAST does.
 func CastValue(value []byte, from, to *types.Type) ([]byte, error) {
 	return CastValueIn(value, from, to, time.UTC)

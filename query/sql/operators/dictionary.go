@@ -94,20 +94,33 @@ func (v *Vector) smallCodes() (codes []int32, distinct int) {
 	if v.dictionary != nil {
 		return v.codes, len(v.dictionary.S)
 	}
-	if len(v.I) == 0 {
+	whole := v.wholeNumbers()
+	if len(whole) == 0 {
 		return nil, 0
 	}
-	least, most := v.I[0], v.I[0]
-	for _, n := range v.I {
+	least, most := whole[0], whole[0]
+	for _, n := range whole {
 		if least, most = min(least, n), max(most, n); uint64(most-least) > maxDictionary {
 			return nil, 0
 		}
 	}
-	codes = make([]int32, len(v.I))
-	for i, n := range v.I {
+	codes = make([]int32, len(whole))
+	for i, n := range whole {
 		if !v.Null[i] {
 			codes[i] = int32(n-least) + 1
 		}
 	}
 	return codes, int(most-least) + 2
+}
+
+// wholeNumbers returns integers, or decimals that are all small integers, as the results of extract are. Otherwise nil.
+func (v *Vector) wholeNumbers() []int64 {
+	if len(v.D) == 0 || slices.ContainsFunc(v.D, func(d Decimal) bool { return d.scale != 0 || d.large != nil }) {
+		return v.I
+	}
+	whole := make([]int64, len(v.D))
+	for i := range v.D {
+		whole[i] = v.D[i].small
+	}
+	return whole
 }
