@@ -90,7 +90,14 @@ var narrower = map[string][]string{
 	"float8": {"int2", "int4", "int8", "numeric", "float4"}, "timestamptz": {"date"},
 }
 
-func quoted(s string) string { return "'" + strings.ReplaceAll(s, "'", "''") + "'" }
+// quoted writes a string literal on one line, as the recorded files require.
+func quoted(s string) string {
+	s = "'" + strings.ReplaceAll(s, "'", "''") + "'"
+	if strings.Contains(s, "\n") {
+		return "E" + strings.NewReplacer(`\`, `\\`, "\n", `\n`).Replace(s)
+	}
+	return s
+}
 
 var plainNumber = regexp.MustCompile(`^-?[\d.]+(e-?\d+)?$`)
 

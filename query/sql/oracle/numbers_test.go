@@ -6,7 +6,7 @@ func init() {
 		"month", "quantile_cont", "quantile_disc", "quarter", "regexp_extract", "second", "time_bucket",
 		"ts_change_count", "week", "year")
 	excuse("the result is random", "random", "gen_random_uuid")
-	excuse("the result depends on the time or the session", "now", "current_*", "session_user")
+	excuse("the result depends on the time or the session", "now", "current_*", "session_user", "user")
 	excuse("it requires GROUP BY; the handwritten cases compare it", "grouping")
 	excuse("the result describes the server", "version", "pg_*", "format_type")
 	approximate("sin", "cos", "tan", "cot", "asin", "acos", "atan", "atan2", "sinh", "cosh", "tanh", "asinh", "acosh",
