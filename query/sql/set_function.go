@@ -37,7 +37,8 @@ func (b *binder) series(args []*operators.Expr) *operators.Generator {
 		args = append(args, b.convert(operators.Integer(1), types.IntType))
 	}
 	signatures := [][]*types.Type{{bigint, bigint, bigint}, {decimal, decimal, decimal}}
-	if b.onPostgresPort() { // the other ports compute in 64 bits
+	isWide := func(e *operators.Expr) bool { return e.Type.Kind == types.Bigint || e.Type.Kind == types.Counter }
+	if b.onPostgresPort() && !slices.ContainsFunc(args, isWide) { // the other ports compute in 64 bits
 		signatures = slices.Insert(signatures, 0, []*types.Type{types.IntType, types.IntType, types.IntType})
 	}
 	if b.overload("generate_series", signatures, args); args[0].Type.Kind == types.Decimal {
