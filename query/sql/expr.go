@@ -8,6 +8,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/query/sqlstate"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -22,7 +23,7 @@ func (k *block) exprs(list []*syntax.Expr) (out []*operators.Expr) {
 func (k *block) as(e *syntax.Expr, t *types.Type) *operators.Expr {
 	x := k.expr(e)
 	if k.at = e.At; !k.fits(x, t) {
-		operators.Failf("%s is of type %s, but %s is required", x, x.Type, t)
+		operators.FailAs(sqlstate.DatatypeMismatch, "%s is of type %s, but %s is required", x, x.Type, t)
 	}
 	return k.convert(x, t)
 }
@@ -109,11 +110,12 @@ func (k *block) call(e *syntax.Expr) *operators.Expr {
 	case e.Over != nil:
 		return k.window(name, e)
 	case isWindow:
-		operators.Failf("window function %s requires an OVER clause", name)
+		operators.FailAs(sqlstate.WrongObjectType, "window function %s requires an OVER clause", name)
 	case operators.FoldOf(name) != nil && len(e.Path) == 0:
 		return k.aggregate(name, e)
 	case e.Distinct || e.Order != nil || e.Filter != nil:
-		operators.Failf("%s is not an aggregate function, so DISTINCT, ORDER BY and FILTER are not allowed", name)
+		operators.FailAs(sqlstate.WrongObjectType,
+			"%s is not an aggregate function, so DISTINCT, ORDER BY and FILTER are not allowed", name)
 	case len(e.Path) > 0 || !isForm && operators.Overloads(name) == nil:
 		return k.selector(e)
 	}
@@ -142,12 +144,13 @@ func (k *block) selector(e *syntax.Expr) *operators.Expr {
 	}
 	switch near := plan.Meant(e.Text, functionNames()); {
 	case p == nil && near != "" && (err == nil || strings.Contains(err.Error(), "Unknown function")):
-		operators.Failf("Unknown function %s%s", e.Text, near)
+		operators.FailAs(sqlstate.UndefinedFunction, "Unknown function %s%s", e.Text, near)
 	case err != nil:
 		operators.Fail(err)
 	case p == nil || p.Body.(*plan.Select).Grouped:
-		operators.Failf("%s is not supported in SQL; CQL functions can be used only as scalar functions of constants and "+
-			"the columns of one table", k.title(e))
+		operators.FailAs(sqlstate.UndefinedFunction,
+			"%s is not supported in SQL; CQL functions can be used only as scalar functions of constants and "+
+				"the columns of one table", k.title(e))
 	}
 	c := k.column(k.title(e), p.Columns[0].Type)
 	scan.Selectors = append(scan.Selectors, Selector{Expr: c, CQL: written, Computed: true})

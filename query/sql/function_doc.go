@@ -114,9 +114,6 @@ var functionDocs = []struct {
 			"Integers or timestamps from `first` to `last`. Timestamps require an interval as `step`."},
 	}},
 	{"PostgreSQL compatibility", "psql and drivers call these functions.", [][2]string{
-		{"version() → text", "PostgreSQL version that nodedb reports."},
-		{"current_schema() → text", "Keyspace of the session."},
-		{"current_database() → text\ncurrent_catalog() → text", "Always `nodedb`."},
 		{"format_type(oid, modifier) → text", "PostgreSQL name of a type."},
 		{"pg_table_is_visible(oid) → boolean", "Whether a table is in the session's keyspace; true if none is selected."},
 		{"pg_get_userbyid(oid) → text\npg_get_expr(expression, oid) → text", "Always NULL: tables have no owners, and columns have no defaults."},

@@ -84,8 +84,13 @@ func (c *conn) runPage(ctx context.Context, p *plan.Plan, params *query.Params) 
 	var warnings []string
 	c.settings, warnings = c.backend.takeBack()
 	c.follow()
+	_, defines := p.Body.(plan.Definition)
 	for _, w := range append(warnings, res.Warnings...) {
-		c.warn(sqlstate.Warning, w)
+		if defines && isNotice(w) {
+			c.notice(w)
+		} else {
+			c.warn(sqlstate.Warning, w)
+		}
 	}
 	return res, nil
 }
