@@ -16,6 +16,7 @@ const (
 	Consistency          = "consistency"
 	Language             = "language"
 	ApplicationName      = "application_name"
+	ColumnNames          = "column_names"
 	ClientEncoding       = "client_encoding"
 	ClientMinMessages    = "client_min_messages"
 	ListsAsArrays        = "lists_as_arrays"
@@ -58,6 +59,8 @@ var All = []Definition{
 	setting(ClientMinMessages, "notice", "enum",
 		oneOf("debug5", "debug4", "debug3", "debug2", "debug1", "debug", "log", "info", "notice", "warning", "error"),
 		"The lowest level of message that is sent to the client."),
+	{Name: ColumnNames, Default: "expression", Type: "enum", parse: oneOf("expression", "postgresql"), changesResults: true,
+		Description: "How result columns without an alias are named: by their expression, or as in PostgreSQL."},
 	setting(Consistency, "LOCAL_QUORUM", "enum", consistencyLevel, "The consistency level of reads and writes."),
 	setting("DateStyle", "ISO, MDY", "string", dateStyle, "The text format of dates.").reported(),
 	setting("default_table_access_method", "heap", "string", only("heap"), noEffect),

@@ -242,7 +242,7 @@ func arrayAggregate(c *operators.Call) *types.Type {
 var arrayOIDs = map[uint32]uint32{
 	16: 1000, 17: 1001, 18: 1002, 19: 1003, 20: 1016, 21: 1005, 23: 1007, 25: 1009, 26: 1028, 114: 199, 700: 1021, 701: 1022,
 	869: 1041, 1042: 1014, 1043: 1015, 1082: 1182, 1083: 1183, 1114: 1115, 1184: 1185, 1186: 1187, 1266: 1270, 1700: 1231,
-	2205: 2210, 2206: 2211, 2950: 2951, 3802: 3807,
+	2205: 2210, 2206: 2211, 2249: 2287, 2950: 2951, 3802: 3807,
 }
 
 // ArrayOID returns the OID of the array of a PostgreSQL type, or 0.
@@ -260,7 +260,7 @@ func ElementOID(array uint32) uint32 {
 
 // postgresArrayOf is PostgresTypeOf for an array of scalars, and nil for other types.
 func postgresArrayOf(t *types.Type) *PostgresType {
-	if !t.IsArray() || len(t.Elems[0].Elems) > 0 {
+	if !t.IsArray() || len(t.Elems[0].Elems) > 0 && !operators.IsRecord(t.Elems[0]) {
 		return nil
 	}
 	element := PostgresTypeOf(t.Elems[0])

@@ -108,10 +108,10 @@ var functionDocs = []struct {
 	}},
 	{"Numbers", numbersNote, numberDocs},
 	{"Dates and times", timeDocsNote, timeDocs},
-	{"Table functions", "These functions are used in FROM.", [][2]string{
+	{"Table functions", "These functions are used in FROM and in select lists.", [][2]string{
 		{"unnest(array) → rows", "One row for each element."},
 		{"generate_series(first, last[, step]) → rows",
-			"Integers or timestamps from `first` to `last`. Timestamps require an interval as `step`."},
+			"Numbers or timestamps from `first` to `last`. Timestamps require an interval as `step`."},
 	}},
 	{"PostgreSQL compatibility", "psql and drivers call these functions.", [][2]string{
 		{"format_type(oid, modifier) → text", "PostgreSQL name of a type."},

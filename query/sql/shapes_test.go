@@ -5,6 +5,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/nodedb/nodedb/query/settings"
 )
 
 func TestShapesSpill(t *testing.T) {
@@ -77,5 +79,27 @@ func TestExplainOptionsAndNames(t *testing.T) {
 	c.must("CREATE VIEW totals AS SELECT k, sum(c) FROM t GROUP BY k")
 	if got := c.must(`SELECT ks.totals.k, "sum(c)", sum FROM ks.totals ORDER BY 1`); got != "0 | 30 | 30\n1 | 25 | 25" {
 		t.Error(got)
+	}
+}
+
+func TestColumnNames(t *testing.T) {
+	c := start(t, 1, 1)[0]
+	for style, want := range map[string]string{
+		"expression": "max(n), 1 + 1, '1'::int, min(n)::text",
+		"postgresql": "max, ?column?, int4, min",
+	} {
+		c.session.Settings = &settings.Session{Postgres: true, Values: map[string]string{settings.ColumnNames: style}}
+		const text = "SELECT max(n), 1 + 1, '1'::int, min(n)::text FROM generate_series(1, 2) n"
+		p, err := c.Engine().PlanSQL(t.Context(), &c.session, text, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var names []string
+		for _, column := range p.Columns {
+			names = append(names, column.Name)
+		}
+		if got := strings.Join(names, ", "); got != want {
+			t.Errorf("%s: got %s, want %s", style, got, want)
+		}
 	}
 }

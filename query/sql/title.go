@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/nodedb/nodedb/query/settings"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 )
 
@@ -40,7 +41,7 @@ func (b *binder) namesOf(item syntax.Item) (name, postgres string) {
 
 // usesPostgresNames is false inside views, whose columns have the same names in all sessions.
 func (b *binder) usesPostgresNames() bool {
-	style, _ := b.plan.Settings.Get("column_names")
+	style, _ := b.plan.Settings.Get(settings.ColumnNames)
 	return style == "postgresql" && len(b.within) == 0
 }
 

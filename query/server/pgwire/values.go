@@ -34,6 +34,8 @@ func encodeIn(v *operators.Vector, i int, format int16, zone *time.Location) ([]
 		return nil, nil
 	}
 	switch oid := oidOf(v.Type); {
+	case operators.IsRecord(v.Type):
+		return encodeRecord(v, i, format, func(f *operators.Vector) ([]byte, error) { return encodeIn(f, 0, format, zone) })
 	case isNested(v.Type):
 		return encodeNested(v, i, format, func(v *operators.Vector, i int) ([]byte, error) { return encodeIn(v, i, format, zone) })
 	case operators.IsTime(v.Type):
