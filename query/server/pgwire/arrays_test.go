@@ -96,4 +96,10 @@ func TestListsAreArraysOnRequest(t *testing.T) {
 		"l @> ARRAY['b']": "16 t", "2 = ANY (s)": "16 t", "m::jsonb -> 'x'": "3802 7",
 	})
 	says(t, c, "INSERT INTO l (k, s) SELECT 2, ARRAY[1, NULL]", "22004")
+	says(t, c, "SET lists_as_arrays = on", "SET")
+	check(map[string]string{
+		"l": "1009 {a,b}", "s": "1007 {1,2}", "l[2]": "25 b", "m": `114 {"x": 7}`, "ttl(f) IS NULL": "16 t",
+	})
+	says(t, c, "RESET lists_as_arrays; ALTER TABLE l ADD COLUMN d int[]; UPDATE l SET d = [4, 5] WHERE k = 1", "UPDATE 1")
+	check(map[string]string{"l": `114 ["a", "b"]`, "d": "1007 {4,5}", "d[1]": "23 4"})
 }

@@ -43,7 +43,7 @@ func init() {
 	values["_text"] = either(values["_text"], arraysOf(oneOf("a", "a", "b", "ab", "0", "1", "-1", `""`, `"a b"`, `"x\"\\"`, "NULL")))
 	values["key"], values["path"] = oneOf("a", "b", "ab", "0", "1", ""), arraysOf(oneOf("a", "a", "b", "0", "1", "-1", "-4", "5"))
 	values["small"], values["sign"] = between(-2, 5), oneOf("=", "<>", "<", "<=", ">", ">=")
-	values["quantifier"], values["b"] = oneOf("ANY", "ALL"), oneOf("json", "jsonb")
+	values["quantifier"], values["patterns"] = oneOf("ANY", "ALL"), arraysOf(oneOf("a%", "%b%", "_", "%", "NULL"))
 	values["literal"] = func(r *rand.Rand) (s string) {
 		for range r.IntN(6) {
 			s += pick(r, "a", "a", ",", ",", " ", `"`, `"b c"`, `\`, "null", `\,`)
@@ -52,12 +52,15 @@ func init() {
 	}
 
 	template("array-syntax", "({_int4})[{small:raw}]", "({_text})[{small:raw}:{small:raw}]", "({_int4})[:{small:raw}]",
-		"({_int4})[{small:raw}:]", "{small:raw} {sign:raw} {quantifier:raw} ({_int4})", "{text} LIKE {quantifier:raw} ({_text})",
+		"({_int4})[{small:raw}:]", "{small:raw} {sign:raw} {quantifier:raw} ({_int4})", "{text} LIKE {quantifier:raw} ({patterns})",
 		"SELECT n {sign:raw} {quantifier:raw} (a) FROM (VALUES (1, {_int4}), (NULL, {_int4}), (3, {_int4})) t(n, a)",
 		"ARRAY[{int4}, {int8}, NULL]", "ARRAY[{text}, {text}]", "ARRAY[{numeric}, {int4}]::text", "ARRAY[{bool}]::text",
 		"ARRAY[{bytea}]", "{literal}::text[]", "{_int4}::numeric[]", "{_float8}::int[]")
 	template("json-syntax", "{jsonb} -> {key}", "{json} ->> {key}", "{jsonb} #>> {path}", "{json} #> {path}", "{jsonb} #- {path}",
 		"{jsonb} - {key}", "{jsonb} ? {key}", "({jsonb})[{key}]", "({jsonb})[{small:raw}]", "{jsonb} -> {small:raw}")
+	// The list of differences explains array_agg of arrays.
+	template("array_agg", "SELECT array_agg(a), array_agg(b ORDER BY b DESC), array_agg(DISTINCT a) "+
+		"FROM (VALUES ({int4}, {text}), ({int4}, {text}), (NULL, NULL), ({int4}, {text})) t(a, b)")
 	template("array_fill", "array_fill({int4}, ARRAY[{small:raw} + 2])")
 	template("row_to_json", "SELECT row_to_json(t) FROM (SELECT {int4} a, {text} \"B\", {_text} c, {json} d, {jsonb} e) t")
 	for _, name := range []string{"to_json", "to_jsonb"} {
