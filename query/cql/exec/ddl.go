@@ -25,7 +25,6 @@ func (r *request) change(c *plan.Change) (*Result, error) {
 		}
 	}
 	r.recordOrder(&ch)
-	ch.MarkJSON(r.x.cluster.Catalog())
 	if c.AssignID {
 		ch.ID = r.x.sources.Timeuuid()
 	}

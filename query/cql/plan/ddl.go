@@ -105,6 +105,7 @@ func (c *compiler) change(st cql.Statement) (*Change, error) {
 	if err != nil {
 		return nil, err
 	}
+	ch.MarkJSON(c.schema.Catalog)
 	ch.Ignored = ch.Op == schema.AlterKeyspace && slices.Contains(replicatedInCassandra, ch.Keyspace)
 	if schema.IsSystem(ch.Keyspace) && !ch.Ignored {
 		if ch.Op == schema.CreateKeyspace {
