@@ -42,7 +42,7 @@ func init() {
 	values["_int4"] = arraysOf(oneOf("1", "1", "2", "3", "-2", "0", "NULL"))
 	values["_text"] = either(values["_text"], arraysOf(oneOf("a", "a", "b", "ab", "0", "1", "-1", `""`, `"a b"`, `"x\"\\"`, "NULL")))
 	values["key"], values["path"] = oneOf("a", "b", "ab", "0", "1", ""), arraysOf(oneOf("a", "a", "b", "0", "1", "-1", "-4", "5"))
-	values["small"], values["sign"] = between(-2, 5), oneOf("=", "<>", "<", "<=", ">", ">=")
+	values["sign"] = oneOf("=", "<>", "<", "<=", ">", ">=")
 	values["quantifier"], values["patterns"] = oneOf("ANY", "ALL"), arraysOf(oneOf("a%", "%b%", "_", "%", "NULL"))
 	values["literal"] = func(r *rand.Rand) (s string) {
 		for range r.IntN(6) {
