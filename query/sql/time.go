@@ -85,9 +85,9 @@ func precisionOf(e *operators.Expr) int64 {
 	return e.Value.I[0]
 }
 
-// holdsTimes reports a type of time, or an array of one.
+// holdsTimes reports a type of time, or an array or list of one.
 func holdsTimes(t *types.Type) bool {
-	return operators.IsTime(t) || t.IsArray() && operators.IsTime(t.Elems[0])
+	return operators.IsTime(t) || isSequence(t) && operators.IsTime(t.Elems[0])
 }
 
 // timeLiteral reads an untyped literal in the session's zone. A time such as 'today' is read each time the plan runs.
@@ -95,8 +95,10 @@ func (b *binder) timeLiteral(e *operators.Expr, t *types.Type) *operators.Expr {
 	s := e.Value.S[0]
 	if len(t.Elems) > 0 {
 		b.charge(types.ParseBytes(t, s))
-		operators.Parse(t, s) // reports a bad element now
-		return operators.Cast(constant(text, s), t)
+		if inUTC := constant(t, s); !operators.IsArrayText(t, s) { // this also reports a bad element now
+			return inUTC
+		}
+		return operators.Cast(constant(operators.Texts, s), t)
 	}
 	v := operators.ParseTime(t, s, b.zone(), time.Time{})
 	if datetime.IsRelative(s) {
