@@ -26,7 +26,6 @@ func dryRun(catalog *schema.Catalog, statement string) (*schema.Catalog, error) 
 	if change.AssignID {
 		binary.BigEndian.PutUint64(change.ID[8:], catalog.Epoch+1) // unlike any UUID that a node gives
 	}
-	change.MarkJSON(catalog)
 	next, _, err := catalog.Apply(&change.Change, catalog.Epoch+1)
 	return next, err
 }
