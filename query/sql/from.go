@@ -7,6 +7,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/query/sqlstate"
 )
 
 func (b *binder) from(f *syntax.From, s *scope) relation {
@@ -152,7 +153,8 @@ func (b *binder) using(f *syntax.From, left, right []field) (fields []field, on 
 	for _, name := range names {
 		l, r := lookup(left, name), lookup(right, name)
 		if l == nil || r == nil {
-			operators.Failf("column %s in the USING clause must exist on both sides of the join", name)
+			operators.FailAs(sqlstate.UndefinedColumn,
+				"column %s in the USING clause must exist on both sides of the join", name)
 		}
 		both := field{Expr: l.Expr, name: name}
 		switch f.Join {
