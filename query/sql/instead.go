@@ -55,7 +55,8 @@ func Instead(refusal error, text string, s *plan.Schema, keyspace string) (*plan
 	if !ok || bad != nil || sel.JSON {
 		return nil, refusal
 	}
-	if s.Catalog.SQLView(cmp.Or(sel.Table.Keyspace, keyspace), sel.Table.Name) != "" {
+	if s.Catalog.SQLView(cmp.Or(sel.Table.Keyspace, keyspace), sel.Table.Name) != "" ||
+		catalogTable(s, keyspace, sel.Table.Keyspace, sel.Table.Name) != nil {
 		return Prepare(text, parsed, s, keyspace, nil)
 	}
 	sel.AllowFiltering = true

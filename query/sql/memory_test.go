@@ -90,7 +90,7 @@ func TestShortStatementsCannotTakeMuchMemory(t *testing.T) {
 			strings.Join(numbers, ",") + ")", limit},
 		"long partition keys":  {"SELECT * FROM pairs WHERE a IN (" + keys + ") AND b IN (" + keys + ")", limit},
 		"long clustering keys": {"SELECT * FROM pairs WHERE a = 'a' AND b = 'b' AND c IN (" + keys + ") AND d IN (" + keys + ")", limit},
-		"regexp groups":        {"(SELECT regexp_replace(repeat('a', 100000), '(x' || repeat('()', 500) || ')?', '', 'g'))", limit},
+		"regexp groups":        {"(SELECT regexp_replace(repeat('a', 100000), '(x' || repeat('()', 500) || ')?', '', 'g'))", "simpler pattern"},
 		"regexp work":          {"(SELECT regexp_like(repeat('a', 4000000), repeat('a?', 10000) || 'b'))", "simpler pattern"},
 		"regexp size":          {"(SELECT regexp_like('a', repeat('a{1000}', 3000)))", "too large"},
 		"large arguments":      {"SELECT greatest(" + times("repeat('x', 1000000) || i", 30) + ") FROM generate_series(1, 16) i", limit},

@@ -1,6 +1,7 @@
 package sql
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -42,20 +43,24 @@ func (b *binder) pgCatalog() *pgcatalog.Catalog {
 	return &pgcatalog.Catalog{Schema: s.Catalog, Session: b.session(), Path: b.searchPath(), Binder: catalogBinder{s}}
 }
 
-// catalog gives a relation of the catalog, unless the user has a table of that name.
+// catalogTable finds a relation of the catalog. It returns nil if there is none, or the user has a table of that name.
+func catalogTable(s *plan.Schema, session, keyspace, name string) *pgcatalog.Table {
+	t := pgcatalog.Find(cmp.Or(keyspace, pgcatalog.PGCatalog), name)
+	if t == nil && keyspace == "" && s.Settings != nil && slices.Contains(s.Settings.Path, pgcatalog.InformationSchema) {
+		t = pgcatalog.Find(pgcatalog.InformationSchema, name)
+	}
+	if _, own := s.Catalog.Table(cmp.Or(keyspace, s.Resolve(session, name)), name); own {
+		return nil
+	}
+	return t
+}
+
+// catalog gives the rows of a relation of the catalog; false: f names none.
 func (b *binder) catalog(f *syntax.From) (r relation, ok bool) {
-	if _, own := b.schema.Catalog.Table(b.keyspaceOf(f.Keyspace, f.Name), f.Name); own {
-		return r, false
-	}
-	t := pgcatalog.Find(f.Keyspace, f.Name)
-	if f.Keyspace == "" {
-		t = pgcatalog.Find(pgcatalog.PGCatalog, f.Name)
-		if s := b.schema.Settings; t == nil && s != nil && slices.Contains(s.Path, pgcatalog.InformationSchema) {
-			t = pgcatalog.Find(pgcatalog.InformationSchema, f.Name)
-		}
-	}
+	t := catalogTable(b.schema, b.plan.Session, f.Keyspace, f.Name)
 	if t == nil {
-		if f.Keyspace == pgcatalog.PGCatalog || f.Keyspace == pgcatalog.InformationSchema {
+		_, own := b.schema.Catalog.Table(f.Keyspace, f.Name)
+		if !own && (f.Keyspace == pgcatalog.PGCatalog || f.Keyspace == pgcatalog.InformationSchema) {
 			operators.FailAs(sqlstate.UndefinedTable, `the PostgreSQL catalog table %s.%s is not supported; \dt and \dv %s.* in `+
 				"psql list the supported tables", f.Keyspace, f.Name, f.Keyspace)
 		}

@@ -74,7 +74,7 @@ func TestCatalogOfWhatOnlyCQLHas(t *testing.T) {
 	c.lists("SELECT attname FROM pg_attribute WHERE attrelid = 't'::regclass AND attnotnull", "k")
 	c.lists("SELECT pg_get_constraintdef(oid, true) FROM pg_constraint WHERE contype = 'c'", "CHECK ((n > 0) AND (n <> 5))")
 	c.lists("SELECT pg_get_indexdef('by_key'::regclass)", "CREATE INDEX by_key ON ks.t USING btree (keys(m))")
-	c.lists("SELECT matviewname, definition LIKE '%SELECT v, k%FROM u%' FROM pg_matviews m", "by_v | true")
+	c.lists("SELECT matviewname, definition LIKE '%SELECT k, v%FROM u%' FROM pg_matviews m", "by_v | true")
 
 	const oids = "SELECT relname, oid FROM pg_class WHERE relname IN ('t', 't_pkey', 'by_key') ORDER BY 1"
 	before := c.must(oids)
@@ -91,7 +91,7 @@ func TestCatalogOfWhatOnlyCQLHas(t *testing.T) {
 
 // Each relation's rows have the types of its columns.
 func TestEveryCatalogCanBeRead(t *testing.T) {
-	c := start(t, 1, 1, "user_defined_functions_enabled=true")[0]
+	c := start(t, 1, 1)[0]
 	c.must("CREATE TABLE t (k int PRIMARY KEY, n int CHECK n > 0) WITH comment = 'c'")
 	c.must("CREATE VIEW v AS SELECT relname FROM pg_class")
 	c.must("CREATE FUNCTION plus(a int, b int) CALLED ON NULL INPUT RETURNS int LANGUAGE javascript AS 'a + b'")

@@ -36,8 +36,9 @@ var regexpDocs = [][2]string{
 	{"regexp_like(text, pattern[, flags]) → boolean", "Whether the pattern matches anywhere. Also the operators `~` and `~*`."},
 	{"regexp_match(text, pattern[, flags]) → text[]", "Groups of the first match, or NULL."},
 	{"regexp_matches(text, pattern[, flags]) → rows of text[]", "Groups of the first match, or of each match."},
-	{"regexp_replace(text, pattern, replacement[, flags]) → text\nregexp_replace(text, pattern, replacement[, start, n, flags]) → text",
-		"Replaces the first match, or match `n`, or all with the flag `g`. `\\1` is the first group, and `\\&` the match."},
+	{"regexp_replace(text, pattern, replacement[, start, n, flags]) → text",
+		"Replaces the first match, match `n`, or all with the flag `g`. The flags may also directly follow the replacement. " +
+			"`\\1` is the first group, and `\\&` the match."},
 	{"regexp_count(text, pattern[, start, flags]) → int", "Number of matches."},
 	{"regexp_substr(text, pattern[, start, n, flags, group]) → text", "Match `n`, or NULL. Also `substring(text FROM pattern)`."},
 	{"regexp_instr(text, pattern[, start, n, end, flags, group]) → int", "Position of match `n`, or after it if `end` is 1; or 0."},

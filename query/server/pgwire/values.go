@@ -119,7 +119,7 @@ func fromBinary(b []byte, t *types.Type) ([]byte, error) {
 		}
 		return operators.ParseValue(t, text.(string))
 	}
-	if t.Equal(operators.OID) { // four bytes without a sign
+	if oidOf(t) == pgtype.OIDOID { // four bytes without a sign
 		b = append(make([]byte, 4), b...)
 	}
 	if err := t.Validate(b); err != nil {

@@ -41,7 +41,7 @@ func (p *Search) Use(pattern, flags string) {
 
 // checker returns the cancellation check for a search in s, or fails if that could take minutes.
 func (p *Search) checker(x *Run, s string) func() {
-	matchFits(p.re.Size, s)
+	matchFits(p.re.Size*max(1, p.re.Groups/8), s) // each step copies the groups
 	if x == nil {
 		return func() {}
 	}

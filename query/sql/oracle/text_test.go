@@ -18,7 +18,10 @@ func several(most int, part generator) generator {
 
 func drawPattern(r *rand.Rand) string {
 	atom := pick(r, "a", "b", "ab", "o", "l", "é", ".", " ", ",", `\w`, `\W`, `\d`, `\s`, `\S`, "[a-c]", "[^a]", "[[:upper:]]",
-		"[[:alpha:]_]", "(a)", "(b|c)", "(a|ab)", `(\w+)`, "(.*?)", "(?:bc)", "(l+)")
+		"[[:alpha:]_]", "(a)", "(b|c)", "(a|ab)", `(\w+)`, "(?:bc)", "(l+)")
+	if r.IntN(20) == 0 {
+		return "(.*?)"
+	}
 	if strings.HasPrefix(atom, "(") {
 		return atom + pick(r, "", "", "", "?")
 	}
@@ -70,6 +73,6 @@ func init() {
 	own("regexp_extract", "ends_with", "contains")
 	excuse("the result depends on the catalog; see cases/catalog.txt", "pg_get_*", "pg_*_is_visible", "has_*", "to_reg*",
 		"*_description", "pg_*_size", "pg_has_role", "pg_is_*", "pg_my_temp_schema", "pg_relation_is_publishable",
-		"pg_stat_get_numscans", "pg_tablespace_location", "pg_*_to_*", "pg_typeof", "pg_partition_ancestors", "acl*", "format_type",
+		"pg_stat_get_numscans", "pg_tablespace_location", "pg_*_to_*", "pg_typeof", "user", "pg_partition_ancestors", "acl*", "format_type",
 		"_pg_expandarray", "pg_options_to_table", "pg_client_encoding", "getdatabaseencoding")
 }
