@@ -12,8 +12,12 @@ import (
 // safeOperators are the names of query/sql/operators that never unwind by panic. This is a list of what is allowed,
 // because most functions of that package call Fail indirectly.
 var safeOperators = []string{
-	"BatchRows", "CastValue", "CastValueIn", "DecodeRows", "ErrNoCast", "IntervalValue", "IsTime", "ParseTimeValue", "ParseValue",
-	"Pool", "TypeName", "Vector",
+	// These return their errors.
+	"ArrayLiteralElements", "ArrayValue", "CastValue", "CastValueIn", "DecodeRows", "EncodeRecordText", "ParseTimeValue",
+	"ParseValue", "RecordFields", "ValueText",
+	// These cannot fail.
+	"BatchRows", "ErrDimensions", "ErrNoCast", "IntervalValue", "IsJSON", "IsRecord", "IsTime", "JoinArray", "NewVector",
+	"Pool", "Texts", "TypeName", "Vector",
 }
 
 // unsafeOperators returns the file's uses of query/sql/operators that are not in safeOperators.

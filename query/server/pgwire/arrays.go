@@ -69,9 +69,9 @@ func encodeNested(v *operators.Vector, i int, format int16, element elementEncod
 }
 
 // decodeNested decodes a parameter that is an array, json or jsonb. ok is false for all others.
-func decodeNested(b []byte, oid uint32, format int16, to *types.Type, element elementDecoder) (value []byte, ok bool, err error) {
-	defer operators.Catch(&err)
-	ok = true
+func decodeNested(
+	b []byte, oid uint32, format int16, to *types.Type, element elementDecoder,
+) (value []byte, ok bool, err error) {
 	isText := format == pgproto3.TextFormat || oid == pgtype.TextOID || oid == pgtype.VarcharOID
 	isSequence := to.Kind == types.List || to.Kind == types.Set || to.Kind == types.Vector
 	var elements [][]byte
@@ -80,47 +80,54 @@ func decodeNested(b []byte, oid uint32, format int16, to *types.Type, element el
 		if len(b) == 0 || b[0] != jsonbVersion {
 			return nil, true, sqlstate.Errorf(sqlstate.InvalidBinary, "a jsonb parameter in binary format must begin with version 1")
 		}
-		return operators.Must(element(b[1:], oid, pgproto3.TextFormat, to)), true, nil
+		value, err = element(b[1:], oid, pgproto3.TextFormat, to)
+		return value, true, err
 	case isSequence && isText && len(b) > 0 && (b[0] == '{' || to.IsArray() && b[0] != '['): // […] is JSON
-		texts := operators.SplitArray(string(b))
-		for j := range texts.Null {
-			elements = append(elements, texts.Value(j))
-		}
+		elements, err = operators.ArrayLiteralElements(string(b))
 		format = pgproto3.TextFormat
 	case isSequence && !isText && sql.ElementOID(oid) != 0:
-		elements = splitBinaryArray(b, sql.ElementOID(oid))
+		elements, err = splitBinaryArray(b, sql.ElementOID(oid))
 	case to.IsText() && !isText && (oid == pgtype.TextArrayOID || oid == pgtype.VarcharArrayOID):
-		array := operators.Must(element(b, oid, format, operators.Texts))
-		return []byte(operators.ValueOf(operators.Texts, array).Text(0)), true, nil
+		if value, err = element(b, oid, format, operators.Texts); err == nil {
+			value, err = operators.ValueText(operators.Texts, value)
+		}
+		return value, true, err
 	default:
 		return nil, false, nil
 	}
-	for j, e := range elements {
-		elements[j] = operators.Must(element(e, sql.ElementOID(oid), format, to.Elems[0]))
+	if err != nil {
+		return nil, true, err
 	}
-	return []byte(operators.ArrayFrom(to, elements)), true, nil
+	for j, e := range elements {
+		if elements[j], err = element(e, sql.ElementOID(oid), format, to.Elems[0]); err != nil {
+			return nil, true, err
+		}
+	}
+	value, err = operators.ArrayValue(to, elements)
+	return value, true, err
 }
 
-// splitBinaryArray returns the elements of an array in binary format, or fails.
-func splitBinaryArray(b []byte, elementOID uint32) (elements [][]byte) {
+// splitBinaryArray returns the elements of an array in binary format.
+func splitBinaryArray(b []byte, elementOID uint32) (elements [][]byte, err error) {
 	const emptyBytes, headBytes = 12, 20
 	word := func(i int) uint32 { return binary.BigEndian.Uint32(b[4*i:]) }
 	switch {
 	case len(b) == emptyBytes && word(0) == 0:
-		return nil
+		return nil, nil
 	case len(b) < headBytes || word(0) == 0 || word(2) != elementOID:
-		operators.FailAs(sqlstate.InvalidBinary, "the parameter is not an array of PostgreSQL type %d in binary format", elementOID)
+		return nil, sqlstate.Errorf(sqlstate.InvalidBinary,
+			"the parameter is not an array of PostgreSQL type %d in binary format", elementOID)
 	case word(0) > 1:
-		operators.FailDimensions()
+		return nil, operators.ErrDimensions
 	}
 	it := types.NewArray(types.BlobType).Elements(append(types.AppendUint32(nil, word(3)), b[headBytes:]...))
 	for it.Next() {
 		elements = append(elements, it.Value())
 	}
 	if it.Err() != nil {
-		operators.FailAs(sqlstate.InvalidBinary, "the length of an array parameter does not match its elements")
+		return nil, sqlstate.Errorf(sqlstate.InvalidBinary, "the length of an array parameter does not match its elements")
 	}
-	return elements
+	return elements, nil
 }
 
 // arrayHint is hintOf for an array type, and nil for others. As a text does, an array of texts takes its place's type.

@@ -11,15 +11,21 @@ import (
 // number of fields, then the OID, the length and the bytes of each.
 func encodeRecord(
 	v *operators.Vector, i int, format int16, encodeField func(*operators.Vector) ([]byte, error),
-) (out []byte, err error) {
-	defer operators.Catch(&err)
+) ([]byte, error) {
 	if format == pgproto3.TextFormat {
-		text := func(field *operators.Vector) string { return string(operators.Must(encodeField(field))) }
-		return []byte(operators.RecordText(v, i, text)), nil
+		return operators.EncodeRecordText(v, i, encodeField)
 	}
-	out = types.AppendCount(nil, len(v.Type.Elems))
-	for _, field := range operators.FieldsOf(v, i) {
-		out = types.AppendElement(types.AppendUint32(out, oidOf(field.Type)), operators.Must(encodeField(field)))
+	fields, err := operators.RecordFields(v, i)
+	if err != nil {
+		return nil, err
+	}
+	out := types.AppendCount(nil, len(fields))
+	for _, field := range fields {
+		b, err := encodeField(field)
+		if err != nil {
+			return nil, err
+		}
+		out = types.AppendElement(types.AppendUint32(out, oidOf(field.Type)), b)
 	}
 	return out, nil
 }

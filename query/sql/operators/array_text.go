@@ -12,10 +12,12 @@ import (
 
 const arraySpace = " \t\n\r\v\f"
 
-// FailDimensions refuses an array of several dimensions.
-func FailDimensions() {
-	FailAs(sqlstate.FeatureNotSupported, "arrays of more than one dimension are not supported; use jsonb")
-}
+// ErrDimensions refuses an array of several dimensions.
+var ErrDimensions = sqlstate.Errorf(sqlstate.FeatureNotSupported,
+	"arrays of more than one dimension are not supported; use jsonb")
+
+// FailDimensions fails with ErrDimensions.
+func FailDimensions() { Fail(ErrDimensions) }
 
 // SplitArray returns the elements of an array's text as texts, or fails.
 func SplitArray(literal string) *Vector {
