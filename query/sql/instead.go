@@ -42,7 +42,10 @@ func Instead(refusal error, text string, s *plan.Schema, keyspace string) (*plan
 	mark := s.Memory.Used()
 	asCQL, err := cql.ParseLimited(text, cql.Limits{Memory: s.Memory})
 	if e, ok := errors.AsType[*cql.Error](err); ok {
-		if s.Memory.ReleaseTo(mark); bad == nil {
+		if s.Memory.ReleaseTo(mark); collectionType.MatchString(text[min(e.Offset, len(text)):]) {
+			return nil, refusal
+		}
+		if bad == nil {
 			if p, err := Prepare(text, parsed, s, keyspace, nil); err == nil || parsed.Evident {
 				return p, err
 			}
@@ -81,3 +84,6 @@ func Instead(refusal error, text string, s *plan.Schema, keyspace string) (*plan
 	}
 	return nil, refusal
 }
+
+// collectionType matches where CQL refuses CAST(x AS list<int>). That is CQL's spelling, so Cassandra's refusal stands.
+var collectionType = regexp.MustCompile(`(?i)^(list|set|map|frozen|tuple|vector)\s*<\s*\w+\s*[,<>]`)
