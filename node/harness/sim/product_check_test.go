@@ -194,6 +194,11 @@ func (r *productRun) checkDerived(via int, t *model.Table) {
 		r.checkValues(via, t, fmt.Sprintf("SELECT a.p, a.%s, b.v FROM %s a JOIN %[2]s b ON a.p = b.p AND a.%[1]s = b.%[1]s WHERE b.v IS NOT NULL", c, name), model.Null)
 		// Without an index, CQL refuses this query for lack of ALLOW FILTERING.
 		r.checkValues(via, t, chooseSQL+fmt.Sprintf("SELECT p, %s, v FROM %s WHERE v > 0", c, name), 0)
+		r.checkValues(via, t, fmt.Sprintf("SELECT a.p, b.%s, b.v FROM (SELECT DISTINCT p FROM %s) a, "+
+			"LATERAL (SELECT %[1]s, v FROM %[2]s r WHERE r.p = a.p AND v IS NOT NULL) b", c, name), model.Null)
+		// HAVING keeps the subtotals of the partitions.
+		r.checkSizes(via, t, fmt.Sprintf("SELECT p, count(*) FROM %s GROUP BY ROLLUP (p, %s) "+
+			"HAVING grouping(p, %[2]s) = 1", name, c))
 	}
 	if t.Has[model.MaterializedView] {
 		r.checkValues(via, t, fmt.Sprintf("SELECT p, %s, v FROM %s_by_v", c, name), model.Null)

@@ -74,8 +74,12 @@ func (r *productRun) sqlChanges(s productStep, t *model.Table, view model.View) 
 			changes = append(changes, sqlChange{k, deletion(t, k, "row"), model.Null})
 		}
 	}
-	head := map[string]string{"add": fmt.Sprint("UPDATE %s SET v = v + ", offset), "null": "UPDATE %s SET v = NULL", "delete": "DELETE FROM %s"}
-	return fmt.Sprintf(head[how]+" WHERE p <= %d AND v > 0", t.FullName(), s.number("p")), changes
+	head := map[string]string{
+		"add":    fmt.Sprintf("UPDATE %s SET v = v + %d", t.FullName(), offset),
+		"null":   "UPDATE " + t.FullName() + " SET v = NULL",
+		"delete": "DELETE FROM " + t.FullName(),
+	}
+	return fmt.Sprintf("%s WHERE p <= %d AND v > 0", head[how], s.number("p")), changes
 }
 
 // sqlInsertions inserts into two partitions.
