@@ -106,13 +106,20 @@ func (k *block) rowFields(e *syntax.Expr) (list []*operators.Expr) {
 // rowComparison binds a comparison with a row constructor field by field. It returns nil for any other call.
 func (k *block) rowComparison(e *syntax.Expr) *operators.Expr {
 	if !slices.ContainsFunc(e.Args, (*syntax.Expr).IsRow) || mirrored[e.Text] == "" &&
-		!slices.Contains([]string{"<>", "SAME", "IN", "BETWEEN"}, e.Text) {
+		!slices.Contains([]string{"<>", "SAME", "IN", "BETWEEN", "BETWEEN SYMMETRIC"}, e.Text) {
 		return nil
 	}
 	if slices.ContainsFunc(e.Args, func(a *syntax.Expr) bool { return a.Kind == syntax.Null || a.Kind == syntax.Marker }) {
 		return nil // it takes the type of the whole row
 	}
 	left := k.rowFields(e.Args[0])
+	if e.Text == "BETWEEN SYMMETRIC" {
+		between := func(low, high []*operators.Expr) *operators.Expr {
+			return k.function("AND", k.compareRows(">=", left, low), k.compareRows("<=", left, high))
+		}
+		one, other := k.rowFields(e.Args[1]), k.rowFields(e.Args[2])
+		return k.function("OR", between(one, other), between(other, one))
+	}
 	var tests []*operators.Expr
 	for i, a := range e.Args[1:] {
 		op := e.Text

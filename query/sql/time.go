@@ -113,6 +113,9 @@ func (b *binder) timeCast(e *syntax.Expr, args []*operators.Expr) *operators.Exp
 	if e.Text == "time" || e.Text == "timetz" {
 		t = types.TimeType
 	}
+	if x := args[0]; e.Text == "timestamp" && !b.onPostgresPort() && (b.isLiteral(x) || !b.loose[x] && x.Type.IsText()) {
+		args[0] = b.convert(x, sqlTypes["timestamptz"]) // CQL's timestamp is an instant, so an offset in the text counts
+	}
 	if t == nil || !operators.IsTime(t) || len(args) == 1 && len(e.Path) == 0 {
 		return nil
 	}

@@ -1,6 +1,9 @@
 package syntax
 
-import "cmp"
+import (
+	"cmp"
+	"slices"
+)
 
 // fromList reads the tables of FROM, with the commas between them.
 func (p *parser) fromList() *From {
@@ -74,6 +77,9 @@ func (p *parser) isKeywordBeforeTable(keyword string) bool {
 		return false
 	}
 	t := p.peek()
+	if t.kind == word && (slices.Contains(reserved, t.text) || slices.Contains(clauses, t.text)) {
+		return false
+	}
 	after := scan(p.source, t.end).text
 	return t.text == "(" || (t.kind == word || t.kind == quoted) && (after == "(" || after == "." || t.text == "rows")
 }

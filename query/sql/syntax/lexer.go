@@ -116,20 +116,39 @@ func skip(s string) string {
 const maxCommentDepth = 8
 
 // afterComment skips a comment with the comments inside it. If they are not balanced, the comment ends at the first
-// */, as in CQL.
+// */, as in CQL. What CQL reads as a string or a line comment does not count: that would hide parts of its statements.
 func afterComment(s string) string {
+	isCode := false // for CQL
 	for i, open := 2, 1; i+1 < len(s) && open <= maxCommentDepth; i++ {
-		switch s[i : i+2] {
-		case "/*":
-			open, i = open+1, i+1
-		case "*/":
-			if open, i = open-1, i+1; open == 0 {
+		switch pair := s[i : i+2]; {
+		case pair == "/*":
+			open, i, isCode = open+1, i+1, false
+		case pair == "*/":
+			if open, i, isCode = open-1, i+1, true; open == 0 {
 				return s[i+1:]
 			}
+		case isCode:
+			i += max(opaqueLength(s[i:]), 1) - 1
 		}
 	}
 	_, rest, _ := strings.Cut(s[2:], "*/")
 	return rest
+}
+
+// opaqueLength returns the length of the string, quoted name or line comment of CQL that s starts with, or 0.
+func opaqueLength(s string) int {
+	for _, quote := range []string{"'", `"`, "$$"} {
+		if rest, ok := strings.CutPrefix(s, quote); ok {
+			if inside, _, closed := strings.Cut(rest, quote); closed {
+				return len(inside) + 2*len(quote)
+			}
+		}
+	}
+	if strings.HasPrefix(s, "--") || strings.HasPrefix(s, "//") {
+		line, _, _ := strings.Cut(s, "\n")
+		return len(line)
+	}
+	return 0
 }
 
 // Words gives the first n tokens of a text: words in small letters, texts and names without their quotes.

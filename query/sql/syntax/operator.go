@@ -30,6 +30,9 @@ var (
 	}
 	opposites   = map[string]string{"=": "<>", "<>": "=", "<": ">=", "<=": ">", ">": "<=", ">=": "<"}
 	memberships = []string{"in", "between", "like", "ilike", "contains"}
+	// beforeConcatenation take all of b || c as their right side, unlike PostgreSQL's: existing programs rely on it. The
+	// comparisons are here for OPERATOR(…).
+	beforeConcatenation = strings.Fields("~ ~* !~ !~* = <> < <= > >=")
 )
 
 // IsOperator reports whether the Text of a Call is an operator's symbol.
@@ -166,7 +169,14 @@ func (p *parser) infix(left *Expr, l level) *Expr {
 	if p.isQuantifier() {
 		return p.quantified(left, op)
 	}
-	return Binary(op, left, p.above(l))
+	right := p.above(l)
+	if l == levelOther && slices.Contains(beforeConcatenation, op) {
+		defer p.back(p.depth)
+		for ; p.accept("||"); p.deeper() {
+			right = Binary("||", right, p.above(l))
+		}
+	}
+	return Binary(op, left, right)
 }
 
 func (p *parser) isQuantifier() bool {
