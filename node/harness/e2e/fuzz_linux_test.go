@@ -29,6 +29,7 @@ import (
 var (
 	fuzzTime = flag.Duration("fuzz-time", 0, "TestFuzzedNode: how long to fuzz all ports and upload formats at once; 0: a few inputs each")
 	fuzzSeed = flag.Uint64("fuzz-seed", 1, "TestFuzzedNode: seed of the inputs")
+	fuzzPort = flag.String("fuzz-port", "", "TestFuzzedNode: fuzz only this port: 9042, 5432 or 8181")
 )
 
 const (
@@ -56,6 +57,9 @@ func TestFuzzedNode(t *testing.T) {
 	statements := fuzzStatements(t)
 	var fuzzers []*fuzzer
 	for _, target := range fuzzTargets(fuzzFiles(t, n)) {
+		if *fuzzPort != "" && *fuzzPort != target.port {
+			continue
+		}
 		var name [8]byte
 		copy(name[:], strings.TrimPrefix(target.name, "upload "))
 		random := rand.New(rand.NewPCG(*fuzzSeed, bin.BigEndian.Uint64(name[:])))
@@ -224,6 +228,7 @@ func resetFuzzKeyspace(t *testing.T, n *cluster.Node) {
 	c := dial(t, n)
 	exec1(t, c, "DROP KEYSPACE IF EXISTS fuzz", "CREATE KEYSPACE fuzz WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
 		"CREATE TYPE fuzz.u (a int, b text)", "CREATE TABLE fuzz.t "+fuzzColumns, "CREATE TABLE fuzz.uploads "+fuzzColumns, "CREATE INDEX ON fuzz.t (v)")
+	createFuzzSQLTable(t, n)
 	for i := range 20 {
 		exec1(t, c, fmt.Sprintf(`INSERT INTO fuzz.t (k, c, v, s, b, f, de, vi, ts, id, l, m, u, ve) VALUES (%d, %d, %[2]d, 'a "b", c', 0xcafe, 1.5, 1.50,
 			12345678901234567890123, '2024-02-29', uuid(), [1, 2], {'x': 7}, {a: 1, b: 'b'}, [1, 2, 3])`, i%3, i))

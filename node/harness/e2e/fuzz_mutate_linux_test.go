@@ -26,7 +26,7 @@ func oneOf[T any](m *mutator, of ...T) T { return of[m.IntN(len(of))] }
 func (m *mutator) size(bits int) int { return 1 + m.IntN(1<<m.IntN(m.IntN(bits)+2)) }
 
 var (
-	statementTokens = regexp.MustCompile(`'[^']*'|[\w.]+|\S`)
+	statementTokens = regexp.MustCompile(`'[^']*'|\$?[\w.]+|::|[-<>=!|#@]+|\S`)
 
 	extremeLiterals = []string{
 		"0", "-1", "65535", "16000000", "2147483647", "-2147483648", "9223372036854775807", "1e2000000000", "1e-2000000000", "NaN",
@@ -40,6 +40,7 @@ var (
 		"text_as_blob(@)", "CAST(@ AS text)", "@::varint", "nullif(@, 'a')", "repeat(@, 1000)", "replace(@, 'a', 'aaaaaaaa')",
 		"lpad(@, 16000000, 'a')", "regexp_replace(@, '', 'aaaa', 'g')", "power(@, 1000)", "round(@, 2000000000)", "array_agg(@)",
 		"concat(@, s, s)", "frozen<list<@>>", "(SELECT @)", "CASE WHEN true THEN @ END", "coalesce(@, s)", "t, @",
+		"ARRAY[@]", "ROW(@, 1)", "jsonb_build_array(@)", "@::text::jsonb", "format('%9999s', @)", "quote_literal(@)", "CUBE (@)",
 	}
 )
 

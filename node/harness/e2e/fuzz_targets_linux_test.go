@@ -8,8 +8,6 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/jackc/pgx/v5/pgproto3"
-
 	"github.com/nodedb/nodedb/query/wire"
 )
 
@@ -25,6 +23,9 @@ func fuzzTargets(files map[string][]byte) []fuzzTarget {
 	targets := []fuzzTarget{
 		{"cql", "9042", cqlInput, readCQL, "RESULT"},
 		{"postgres", "5432", postgresInput, readUntilClosed, "SELECT "},
+		{"dialect", "5432", dialectInput, readUntilClosed, "SELECT "},
+		{"parameters", "5432", parameterInput, readUntilClosed, "SELECT "},
+		{"copy", "5432", copyInput, readUntilClosed, "COPY 2"},
 		{"http", "8181", httpInput, readUntilClosed, "HTTP/1.1 200"},
 	}
 	for name, file := range map[string]func(*mutator) []byte{
@@ -66,30 +67,6 @@ func cqlInput(m *mutator) []byte {
 		request[1] |= 1
 	}
 	return append(cqlFrame(nil, 1, &wire.Startup{Options: options}), m.sometimesDamage(request)...)
-}
-
-func postgresInput(m *mutator) []byte {
-	text := m.statement()
-	messages := []pgproto3.FrontendMessage{&pgproto3.Query{String: text}}
-	if m.IntN(2) == 0 {
-		text = strings.Replace(text, "?", "$1", 1)
-		format := []int16{int16(m.IntN(2))}
-		messages = []pgproto3.FrontendMessage{
-			&pgproto3.Parse{Query: text}, &pgproto3.Describe{ObjectType: 'S'},
-			&pgproto3.Bind{Parameters: m.values(min(strings.Count(text, "$1"), 1)), ParameterFormatCodes: format, ResultFormatCodes: format},
-			&pgproto3.Execute{MaxRows: uint32(m.IntN(3))}, &pgproto3.Execute{}, &pgproto3.Sync{},
-		}
-	}
-	var requests []byte
-	for _, message := range append(messages, &pgproto3.Terminate{}) {
-		requests, _ = message.Encode(requests) // it fails only beyond 1 GiB
-	}
-	startup := pgproto3.StartupMessage{ProtocolVersion: pgproto3.ProtocolVersion30, Parameters: map[string]string{"user": "fuzz", "database": "fuzz"}}
-	hello, _ := startup.Encode(nil)
-	if m.IntN(20) == 0 {
-		hello = m.damage(hello)
-	}
-	return append(hello, m.sometimesDamage(requests)...)
 }
 
 func httpInput(m *mutator) []byte {
