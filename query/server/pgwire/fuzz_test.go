@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5/pgproto3"
+	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/query/sql/operators"
@@ -37,6 +38,29 @@ func FuzzMessages(f *testing.F) {
 			&pgproto3.Describe{ObjectType: 'S', Name: "s"},
 			&pgproto3.Bind{PreparedStatement: "s", ParameterFormatCodes: []int16{1}, Parameters: [][]byte{make([]byte, 8)}, ResultFormatCodes: []int16{1}},
 			&pgproto3.Execute{MaxRows: 2}, &pgproto3.Execute{}, &pgproto3.Close{ObjectType: 'S', Name: "s"}, &pgproto3.Sync{}))
+	}
+	for _, text := range []string{
+		"BEGIN READ ONLY; SAVEPOINT a; SET LOCAL TIME ZONE 3; ROLLBACK TO a; DECLARE c CURSOR WITH HOLD FOR SELECT 1; COMMIT; FETCH ALL c",
+		"PREPARE q (int) AS SELECT $1, set_config('a.b', 'c', true); EXECUTE q (1); DEALLOCATE q; DISCARD ALL",
+		"SET IntervalStyle = iso_8601; COPY (SELECT INTERVAL '1 day', ARRAY[1], '{}'::jsonb) TO STDOUT (FORMAT csv)",
+	} {
+		f.Add(true, encoded(&pgproto3.Query{String: text}))
+	}
+	const one, seven = "\x00\x00\x00\x01", "\x00\x00\x00\x04\x00\x00\x00\x07"
+	for format, data := range map[string]string{
+		"text": "7\t{1,2}\n\\.\n", "csv": "7,\"{1,2}\"\r\n",
+		"binary": "PGCOPY\n\xff\r\n" + strings.Repeat("\x00", 9) + "\x00\x02" + seven + strings.Repeat("\xff", 6),
+	} {
+		f.Add(true, encoded(&pgproto3.Query{String: "CREATE SCHEMA IF NOT EXISTS s; " +
+			"CREATE TABLE IF NOT EXISTS s.t (k int PRIMARY KEY, a int[]); COPY s.t FROM STDIN (FORMAT " + format + ")"},
+			&pgproto3.CopyData{Data: []byte(data)}, &pgproto3.CopyDone{}))
+	}
+	for oid, value := range map[uint32]string{
+		pgtype.Int4ArrayOID: one + "\x00\x00\x00\x00\x00\x00\x00\x17" + one + one + seven, pgtype.JSONBOID: "\x01[{\"a\": 1}]",
+		pgtype.IntervalOID: seven + seven, pgtype.TimestampOID: seven, pgtype.OIDOID: one,
+	} {
+		f.Add(true, encoded(&pgproto3.Parse{Query: "SELECT $1", ParameterOIDs: []uint32{oid}},
+			&pgproto3.Bind{ParameterFormatCodes: []int16{1}, Parameters: [][]byte{[]byte(value)}}, &pgproto3.Execute{}, &pgproto3.Sync{}))
 	}
 	c := config.Default()
 	c.RequestMemoryLimit = 32 << 20

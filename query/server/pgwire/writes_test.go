@@ -216,7 +216,12 @@ func TestWhoMayWriteBySQL(t *testing.T) {
 	} {
 		for _, missing := range grants {
 			play(t, admin, "GRANT ALL ON u TO guest; REVOKE "+missing+" ON u FROM guest", "")
-			_, err := guest.PgConn().CopyFrom(t.Context(), strings.NewReader(""), statement)
+			var err error
+			if strings.HasSuffix(statement, "STDIN") { // with any other statement, CopyFrom can miss ReadyForQuery and hang
+				_, err = guest.PgConn().CopyFrom(t.Context(), strings.NewReader(""), statement)
+			} else {
+				err = guest.PgConn().Exec(t.Context(), statement).Close()
+			}
 			if refused := stateOf(err) == "42501"; refused != strings.Contains(needs, missing) || !refused && err != nil {
 				t.Errorf("%s without %s: got %v; it requires %s", statement, missing, err, needs)
 			}
