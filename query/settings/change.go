@@ -2,6 +2,7 @@ package settings
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -45,6 +46,10 @@ func (s *Session) Parse(name, value string) (Change, error) {
 		return Change{Name: d.Name, Value: current}, nil
 	}
 	parsed, err := d.parse(s, value)
+	if reason, ok := errors.AsType[declined](err); ok {
+		warning := fmt.Sprintf("the value %.100q for parameter %q is ignored: %s", value, d.Name, reason)
+		return Change{Name: d.Name, Value: s.Value(d.Name), Warning: warning}, nil
+	}
 	if err != nil {
 		err = fmt.Errorf("invalid value for parameter %q: %.100q: %w", d.Name, value, err)
 		return Change{}, sqlstate.Default(sqlstate.InvalidParameterValue, err)

@@ -75,7 +75,7 @@ var All = []Definition{
 	timeout(IdleSessionTimeout, "Closes a connection that is idle outside a transaction for this long."),
 	setting("in_hot_standby", "off", "bool", nil, "Every node accepts writes.").reported(),
 	setting("integer_datetimes", "on", "bool", nil, "Times are integers in the binary format.").reported(),
-	setting("IntervalStyle", "postgres", "enum", only("postgres"), "The text format of intervals.").reported(),
+	setting("IntervalStyle", "postgres", "enum", intervalStyle, "The text format of intervals.").reported(),
 	setting(IsSuperuser, "off", "bool", nil, "Whether the session's role is a superuser.").reported(),
 	setting("jit", "off", "bool", boolean, noEffect),
 	setting(Language, "sql", "enum", oneOf("sql", "auto"), "With auto, CQL answers the queries that it can."),

@@ -18,6 +18,12 @@ func unsupported(format string, args ...any) error {
 	return sqlstate.Errorf(sqlstate.FeatureNotSupported, format, args...)
 }
 
+// declined is the error for a value that would only change how results look. Such a value is answered with a warning,
+// because drivers set it without being asked and cannot go on after an error.
+type declined string
+
+func (d declined) Error() string { return string(d) }
+
 func anyText(_ *Session, value string) (string, error) { return value, nil }
 
 func oneOf(values ...string) func(*Session, string) (string, error) {
@@ -72,7 +78,7 @@ func floatDigits(_ *Session, value string) (string, error) {
 	case err != nil || n < -15 || n > 3:
 		return "", errors.New("use 1, 2 or 3")
 	case n < 1:
-		return "", unsupported("rounded output is not supported; use 1, 2 or 3")
+		return "", declined("rounded output is not supported")
 	default:
 		return strconv.Itoa(n), nil
 	}
@@ -88,13 +94,27 @@ func encoding(_ *Session, value string) (string, error) {
 	return "", unsupported("only UTF8 is supported; with psql, set PGCLIENTENCODING=UTF8")
 }
 
-func dateStyle(_ *Session, value string) (string, error) {
+// dateStyle refuses another order of day and month, because the client's dates would be misread.
+func dateStyle(_ *Session, value string) (style string, err error) {
+	const reason = "dates are always written as ISO, and 01/02/2024 is always January 2; use to_char and to_date for other formats"
 	for part := range strings.SplitSeq(strings.ToLower(value), ",") {
-		if !slices.Contains([]string{"iso", "mdy", "us", "noneuro", "noneuropean", "default"}, strings.TrimSpace(part)) {
-			return "", unsupported("only ISO, MDY is supported; use to_char and to_date for other formats")
+		switch strings.TrimSpace(part) {
+		case "iso", "mdy", "us", "noneuro", "noneuropean", "default":
+		case "sql", "postgres":
+			err = declined(reason)
+		default:
+			return "", unsupported(reason)
 		}
 	}
-	return "ISO, MDY", nil
+	return "ISO, MDY", err
+}
+
+func intervalStyle(s *Session, value string) (string, error) {
+	value, err := oneOf("postgres", "iso_8601", "postgres_verbose", "sql_standard")(s, value)
+	if err == nil && value != "postgres" {
+		return "", declined("only the style postgres is supported")
+	}
+	return value, err
 }
 
 func consistencyLevel(_ *Session, value string) (string, error) {

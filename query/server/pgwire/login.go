@@ -25,9 +25,7 @@ func (c *conn) login(parameters map[string]string) error {
 	c.backend = &backend{server: c.server, role: c.session.Identity}
 	c.server.register(c)
 	c.Send(&pgproto3.AuthenticationOk{})
-	if err := c.configure(parameters); err != nil {
-		return err
-	}
+	c.configure(parameters)
 	c.report()
 	c.Send(&pgproto3.BackendKeyData{ProcessID: uint32(c.pid), SecretKey: c.secret[:]})
 	c.SetMaxBodyLen(maxMessage)

@@ -202,6 +202,7 @@ func TestLoginsAndTLS(t *testing.T) {
 			t.Errorf("got %v, want %s", err, want)
 		}
 	}
+	checkCancelEndsTLS(t, filepath.Join(dir, "ca.pem"))
 	admin := operators.Must(connect(t, secure+password))
 	says(t, admin, "CREATE ROLE guest WITH PASSWORD = 'none' AND LOGIN = true; SELECT * FROM system_auth.roles", "SELECT 2")
 	says(t, operators.Must(connect(t, secure+" user=guest")), "SELECT * FROM system_auth.roles", "42501")

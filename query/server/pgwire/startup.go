@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/subtle"
 	"encoding/binary"
+	"fmt"
 	"io"
 	"maps"
 	"slices"
@@ -111,7 +112,8 @@ func (c *conn) negotiate(version uint32, body []byte) (map[string]string, error)
 }
 
 // configure makes the session's settings from the startup parameters. Those in "options" come first, so the others win.
-func (c *conn) configure(parameters map[string]string) error {
+// One that cannot be obeyed gets a warning: drivers take them from their environment, and must still be able to connect.
+func (c *conn) configure(parameters map[string]string) {
 	s := &settings.Session{
 		User: cmp.Or(c.session.Identity, parameters["user"]), PID: c.pid, Postgres: true,
 		Database: cmp.Or(parameters["database"], settings.DefaultDatabase),
@@ -121,9 +123,11 @@ func (c *conn) configure(parameters map[string]string) error {
 		s.Values[settings.IsSuperuser] = "on"
 	}
 	c.settings = sessionSettings{s, s, s}
-	given, err := parseOptions(parameters["options"])
-	if err != nil {
-		return err
+	c.follow()
+	ignore := func(reason string) { c.warn(sqlstate.Warning, "a setting given at login is ignored: "+reason) }
+	given, invalid := parseOptions(parameters["options"])
+	for _, word := range invalid {
+		ignore(fmt.Sprintf("invalid option %.100q; use -c name=value", word))
 	}
 	if database := parameters["database"]; database != "" {
 		given = slices.Insert(given, 0, [2]string{settings.SearchPath, settings.PathOf(database)})
@@ -133,7 +137,7 @@ func (c *conn) configure(parameters map[string]string) error {
 		case "user", "database", "options":
 		case "replication":
 			if !slices.Contains([]string{"false", "off", "no", "0"}, value) {
-				return errorf(sqlstate.FeatureNotSupported, "replication connections are not supported")
+				ignore("replication connections are not supported")
 			}
 		default:
 			given = append(given, [2]string{name, value})
@@ -141,16 +145,15 @@ func (c *conn) configure(parameters map[string]string) error {
 	}
 	for _, setting := range given {
 		if err := c.set(setting[0], &setting[1], false); err != nil {
-			return err
+			ignore(err.Error())
 		}
 	}
 	c.settings.endTransaction()
 	c.settings.initial = c.settings.current
-	return nil
 }
 
 // parseOptions reads "-c name=value" and "--name=value". A backslash makes the next character part of a word.
-func parseOptions(options string) (given [][2]string, err error) {
+func parseOptions(options string) (given [][2]string, invalid []string) {
 	var words []string
 	var word []byte
 	for i := 0; i <= len(options); i++ {
@@ -173,9 +176,10 @@ func parseOptions(options string) (given [][2]string, err error) {
 		}
 		name, value, hasValue := strings.Cut(option, "=")
 		if !hasValue || !strings.HasPrefix(name, "-c") && !strings.HasPrefix(name, "--") {
-			return nil, errorf(sqlstate.SyntaxError, "invalid option %.100q at login: use -c name=value", words[i])
+			invalid = append(invalid, words[i])
+			continue
 		}
 		given = append(given, [2]string{strings.ReplaceAll(name[2:], "-", "_"), value})
 	}
-	return given, nil
+	return given, invalid
 }

@@ -1,9 +1,13 @@
 package pgwire_test
 
 import (
+	"crypto/tls"
+	"crypto/x509"
 	"encoding/binary"
 	"fmt"
+	"io"
 	"net"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -31,19 +35,57 @@ func TestStartupParameters(t *testing.T) {
 		`search_path=a,b TimeZone=Asia/Tokyo application_name=x`:                  `"a,b" "LOCAL_QUORUM" "Asia/Tokyo" "off" "x"`,
 		`options='-c consistency=all --default-transaction-read-only=on'`:         `"ks" "ALL" "UTC" "on" ""`,
 		`options='-csearch_path=a,\\ b -c application_name=x' application_name=y`: `"a, b" "LOCAL_QUORUM" "UTC" "off" "y"`,
-		`nothing=1`: "42704", `TimeZone=Nowhere`: "22023", `options=-x`: "42601", `client_encoding=LATIN1`: "0A000",
-		`replication=database`: "0A000",
 	} {
-		c, err := connect(t, given)
-		if err != nil {
-			if stateOf(err) != want {
-				t.Errorf("%s: got %v, want %s", given, err, want)
-			}
-			continue
-		}
+		c := operators.Must(connect(t, given))
 		answers(t, c.PgConn(), "SET search_path = z; SET consistency = two; DISCARD ALL", "DISCARD ALL")
 		answers(t, c.PgConn(), "SELECT current_setting('search_path'), current_setting('consistency'), current_setting('timezone'), "+
 			"current_setting('transaction_read_only'), current_setting('application_name')", want)
+	}
+}
+
+// Drivers take settings from their environment, and some of their users cannot change those.
+func TestNoSettingPreventsALogin(t *testing.T) {
+	open(t)
+	for given, named := range map[string]string{
+		`geqo=off`: "geqo", `TimeZone=PST`: "PST", `client_encoding=LATIN1`: "LATIN1", `DateStyle=iso,dmy`: "dmy",
+		`options='-x -c consistency=all'`: "-x", `replication=database`: "replication", `extra_float_digits=0`: "extra_float_digits",
+	} {
+		cfg := operators.Must(pgconn.ParseConfig("port=15432 sslmode=disable application_name=x host=" + address + " " + given))
+		var warnings []string
+		cfg.OnNotice = func(_ *pgconn.PgConn, n *pgconn.Notice) { warnings = append(warnings, n.Severity+" "+n.Message) }
+		c, err := pgconn.ConnectConfig(t.Context(), cfg)
+		if err != nil || len(warnings) != 1 || !strings.HasPrefix(warnings[0], "WARNING") || !strings.Contains(warnings[0], named) {
+			t.Errorf("%s: got %v and %q, want one warning about %s", given, err, warnings, named)
+			continue
+		}
+		for name, want := range map[string]string{
+			"application_name": "x", "TimeZone": "UTC", "client_encoding": "UTF8", "DateStyle": "ISO, MDY",
+		} {
+			if got := c.ParameterStatus(name); got != want {
+				t.Errorf("%s: the client is told that %s is %q, want %q", given, name, got, want)
+			}
+		}
+		if named == "-x" {
+			answers(t, c, "SHOW consistency", `"ALL"`)
+		}
+	}
+}
+
+// libpq sends a CancelRequest over TLS, and reports a failure if the connection ends without TLS's closing alert.
+func checkCancelEndsTLS(t *testing.T, caFile string) {
+	t.Helper()
+	socket := operators.Must(net.Dial("tcp", net.JoinHostPort(address, "15432")))
+	defer func() { _ = socket.Close() }()
+	operators.Must(socket.Write(encoded(&pgproto3.SSLRequest{})))
+	operators.Must(socket.Read(make([]byte, 1)))
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM(operators.Must(os.ReadFile(caFile)))
+	// Version 1.3 would hide the type of a record.
+	secure := tls.Client(socket, &tls.Config{RootCAs: roots, ServerName: address, MaxVersion: tls.VersionTLS12})
+	operators.Must(secure.Write(encoded(&pgproto3.CancelRequest{ProcessID: 1, SecretKey: make([]byte, 4)})))
+	const alertRecord = 21
+	if rest, err := io.ReadAll(socket); err != nil || len(rest) == 0 || rest[0] != alertRecord {
+		t.Errorf("the connection ended with %x, %v; want an alert", rest, err)
 	}
 }
 
