@@ -205,7 +205,13 @@ func (k *block) key(e *syntax.Expr, items []field) *operators.Expr {
 			return k.settle(byPostgresName(items, e.Path).Expr)
 		}
 	}
-	return k.settle(k.expr(e))
+	x := k.settle(k.expr(e))
+	if x.Volatile() { // ORDER BY random() means the select list's random()
+		if i := slices.IndexFunc(items, func(f field) bool { return f.WrittenAs(x) }); i >= 0 {
+			return items[i].Expr
+		}
+	}
+	return x
 }
 
 // grouping adds GROUP BY, HAVING, and the steps that waited for them.
