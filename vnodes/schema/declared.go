@@ -56,37 +56,6 @@ func (d *Declaration) TypeName() (name string, modifiers []int, array bool) {
 	return before + after, modifiers, array
 }
 
-// DefaultSQL returns the default as PostgreSQL's catalog prints it, or "".
-func (c *Column) DefaultSQL() string {
-	call, rest, isCall := strings.Cut(c.Default, "()")
-	if name, ok := sqlFunctions[strings.ToLower(call)]; ok && isCall {
-		return name + rest
-	}
-	if strings.HasPrefix(c.Default, "0x") {
-		return `'\x` + c.Default[2:] + "'::bytea"
-	}
-	if !strings.HasPrefix(c.Default, "'") && c.Type.Kind != types.UUID {
-		return c.Default
-	}
-	text := c.Default
-	if !strings.HasPrefix(text, "'") {
-		text = types.QuoteString(text)
-	}
-	name, _, array := c.TypeName()
-	switch {
-	case array:
-		name += "[]"
-	case name == "":
-		name = c.Type.String()
-	}
-	return text + "::" + name
-}
-
-// sqlFunctions are PostgreSQL's names for the CQL functions in defaults.
-var sqlFunctions = map[string]string{
-	"currenttimestamp": "now()", "currentdate": "CURRENT_DATE", "currenttime": "LOCALTIME", "uuid": "gen_random_uuid()",
-}
-
 // Declared returns the columns in the order in which they were declared, without a hidden key. A table that was
 // created before the order was recorded has the order of Columns.
 func (t *Table) Declared() []*Column {

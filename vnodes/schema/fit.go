@@ -27,15 +27,16 @@ func (c *Column) Fit(value []byte) ([]byte, error) { return c.Fitter()(value) }
 
 // Fitter returns Fit as a function that has read the declared type once.
 func (c *Column) Fitter() func(value []byte) ([]byte, error) {
-	_, modifiers, array := c.TypeName()
+	name, modifiers, array := c.TypeName()
+	padded := name == "character"
 	return func(value []byte) (fitted []byte, err error) {
 		switch {
 		case len(modifiers) == 0 || len(value) == 0:
 			return value, nil
 		case array && c.Type.Kind == types.List:
-			fitted, err = fitElements(c.Type, modifiers, value)
+			fitted, err = fitElements(c.Type, modifiers, padded, value)
 		default:
-			fitted, err = fit(c.Type, modifiers, value)
+			fitted, err = fit(c.Type, modifiers, padded, value)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("%w for type %s of column %s", err, c.SQLType, c.Name)
@@ -44,11 +45,11 @@ func (c *Column) Fitter() func(value []byte) ([]byte, error) {
 	}
 }
 
-func fitElements(t *types.Type, modifiers []int, value []byte) ([]byte, error) {
+func fitElements(t *types.Type, modifiers []int, padded bool, value []byte) ([]byte, error) {
 	out := types.AppendCount(make([]byte, 0, len(value)), types.Count(value))
 	elements := t.Elements(value)
 	for elements.Next() {
-		element, err := fit(t.Elems[0], modifiers, elements.Value())
+		element, err := fit(t.Elems[0], modifiers, padded, elements.Value())
 		if err != nil {
 			return nil, err
 		}
@@ -57,9 +58,11 @@ func fitElements(t *types.Type, modifiers []int, value []byte) ([]byte, error) {
 	return out, elements.Err()
 }
 
-func fit(t *types.Type, modifiers []int, value []byte) ([]byte, error) {
+func fit(t *types.Type, modifiers []int, padded bool, value []byte) ([]byte, error) {
 	switch {
 	case len(value) == 0:
+	case padded: // the spaces that end a character(n) mean nothing, so equal values get equal bytes
+		return fitText(value[:len(bytes.TrimRight(value, " "))], modifiers[0])
 	case t.IsText():
 		return fitText(value, modifiers[0])
 	case t.Kind == types.Decimal:
