@@ -97,3 +97,23 @@ func TestImportKeepsDeclarations(t *testing.T) {
 		t.Errorf("got %s\nwant %s", got, want)
 	}
 }
+
+func TestLoadKeepsRowsOfNullsInATableWithoutKey(t *testing.T) {
+	db := nodetest.Start(t)
+	db.Exec("CREATE SCHEMA s; CREATE TABLE s.two (a text, b int); CREATE TABLE s.one (b int); CREATE TABLE s.keyed (a text PRIMARY KEY, b int)")
+	for _, c := range []struct{ table, file, want string }{
+		{"s.two", "a,b\n,\nx,1\n\n,\ny,2\n,\n", "5"},
+		{"s.two", "a,b\n" + strings.Repeat(strings.Repeat("x", 1000)+",1\n,\n", 2000), "4000"},
+		{"s.one", "b\n\n1\n\n2\n\n", "5"},
+		{"s.keyed", "a,b\nx,1\n,\n", "1"},
+	} {
+		db.Exec("TRUNCATE " + c.table)
+		o := load.Options{Hosts: db.Hosts(), Table: c.table, Name: "t.csv", Input: strings.NewReader(c.file)}
+		if summary, err := load.Run(t.Context(), o); err != nil {
+			t.Fatalf("%+v, %v", summary, err)
+		}
+		if got := unloaded(t, db, unload.Options{Query: "SELECT count(*) AS n FROM " + c.table}); got != "n "+c.want {
+			t.Errorf("%.30q: got %s, want %s rows", c.file, got, c.want)
+		}
+	}
+}

@@ -57,6 +57,7 @@ type CSVReader struct {
 	trimmed    int    // fields that had one
 	afterBlank bool
 	sheet      bool // the text is sheetReader's
+	keepEmpty  bool // an empty line is a row of one field
 	record     Record
 }
 
@@ -75,7 +76,7 @@ func (r *CSVReader) Read() (*Record, error) {
 		if err != nil {
 			return nil, err
 		}
-		if len(raw) == 0 && bad == "" {
+		if len(raw) == 0 && bad == "" && !r.keepEmpty {
 			r.afterBlank = true
 			continue
 		}

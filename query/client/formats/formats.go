@@ -91,6 +91,7 @@ type File struct {
 	sheet   *sheetReader // of a workbook, or nil
 
 	openEnded *shape // the header of a table that goes on beyond the sample, and may end before the file does
+	nullRows  bool   // see KeepNullRows
 	unloaded  bool   // a workbook as Writer left it: a header, and then nothing but data
 }
 

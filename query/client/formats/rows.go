@@ -34,11 +34,20 @@ const maxTotalBytes = 64 << 10
 func (f *File) Rows() *Rows {
 	csv := f.reader(io.MultiReader(bytes.NewReader(f.sample), f.rest), f.dialect)
 	csv.lines.ctx, csv.lines.held = f.o.Context, f.held
+	csv.keepEmpty = f.nullRows && len(f.Names) == 1
 	rows := &Rows{csv: csv, file: f, skip: f.skip}
 	if f.openEnded != nil {
 		rows.scan = newTableScan(f.openEnded)
 	}
 	return rows
+}
+
+// KeepNullRows makes a line with an empty field for each column a row, as it is for a table without a primary key.
+func (f *File) KeepNullRows() { f.nullRows = true }
+
+// isNullRow reports whether a blank record is data. In a workbook that a person made, it is only a gap.
+func (r *Rows) isNullRow(rec *Record) bool {
+	return r.file.nullRows && len(rec.Fields) == len(r.file.Names) && (!r.csv.sheet || r.file.unloaded)
 }
 
 // Sample reads the sample's rows.
@@ -128,8 +137,8 @@ func (r *Rows) Read() (*Record, error) {
 		case rec.Line <= r.skip:
 		case rec.Bad != "":
 			return r.release(rec), nil
-		case strings.TrimSpace(rec.Fields[0]) == "" && blank(rec):
-		case rec.AfterBlank && rec.Raw == r.file.Header:
+		case strings.TrimSpace(rec.Fields[0]) == "" && blank(rec) && !r.isNullRow(rec):
+		case rec.AfterBlank && rec.Raw == r.file.Header && rec.Raw != "":
 			r.repeats++
 		default:
 			if r.pad(rec); r.file.unloaded || !isTotal(rec) || len(r.held) == maxHeld {

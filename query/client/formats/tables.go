@@ -100,6 +100,9 @@ func (r *Rows) scanned() (*Record, error) {
 			return rec, nil
 		}
 		if rec.Bad == "" && blank(rec) {
+			if r.isNullRow(rec) {
+				return rec, nil
+			}
 			continue
 		}
 		if b, v := r.scan.add(rec); v == maybeAnother && !r.ahead {

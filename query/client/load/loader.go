@@ -209,6 +209,7 @@ func (l *loader) existingColumns(ctx context.Context, conn Conn) (all []column, 
 func (l *loader) beginSource(all []column, made *design, hiddenKey string) (columns []column, header string, err error) {
 	if l.drawsKey = hiddenKey != "" && (l.apart == nil || !l.apart.times); l.drawsKey {
 		all = all[:len(all)-1]
+		l.file.KeepNullRows()
 	}
 	columns, header, err = l.source.begin(all)
 	switch {
