@@ -78,9 +78,9 @@ var productActions = []*productAction{
 	{"increment", groupWrites, 2, argRow + " by=1|5|-2 batch=no|no|yes", "", (*productRun).increment},
 
 	{"lwt", groupRequests, 4, argRow + " if=not-exists|not-exists|equal|different|exists", "", (*productRun).lwt},
+	{"sql-write", groupRequests, 4, argRow + " how=values|add|upsert|do-nothing|null|delete", "", (*productRun).sqlWrite},
 	{"insert-select", groupRequests, 2, argTable + argNode + " into=k1.b|k1.a|k2.a key=no|yes|yes how=up|crash|isolate", "insert-select",
 		(*productRun).insertSelect},
-	{"sql-write", groupRequests, 4, argRow + " how=values|add|upsert|do-nothing|null|delete", "", (*productRun).sqlWrite},
 	{"http-write", groupRequests, 3, argRow + " route=query|batch|load", "down", (*productRun).httpWrite},
 
 	{"create-keyspace", groupSchema, 1, argKeyspace + argReplication, "create-table", (*productRun).createKeyspace},

@@ -201,7 +201,9 @@ func (m *mutator) checkStamp() error {
 	if m.stamp == m.r.stamp {
 		return nil
 	}
-	if now := m.r.x.cluster.Seconds(); m.stamp > now*1e6+MaxAhead.Microseconds() && !m.r.keepsFuture(m.stamp) {
+	// The node's own timestamps stay ahead after its clock was, and later writes are above those.
+	now := m.r.x.cluster.Seconds()
+	if m.stamp > now*1e6+MaxAhead.Microseconds() && m.stamp > m.r.x.cluster.Timestamp() && !m.r.keepsFuture(m.stamp) {
 		return m.badTimestamp("Timestamp %d (microseconds) is more than %s ahead of now (%d seconds since 1970): "+
 			"later writes could not overwrite or delete this data", m.stamp, MaxAhead, now)
 	}
