@@ -52,7 +52,7 @@ func (w writePlanner) plan() (*plan.Plan, error) {
 		return nil, w.syntaxError(bad, refusal)
 	}
 	asSQL, err := sql.Prepare(w.text, parsed, w.schemaIn(w.m, w.in), w.keyspace, w.hints)
-	if err == nil || p == nil || misreadsDate(p, err) {
+	if err == nil || p == nil || misreadsDate(p, err) || p.Tables[0].SQL && refusesValue(err) {
 		return asSQL, err
 	}
 	return p, nil // it has what only CQL has, such as tags = tags + $1
@@ -61,6 +61,12 @@ func (w writePlanner) plan() (*plan.Plan, error) {
 // mayBeCQL is false for statements that CQL certainly refuses.
 func mayBeCQL(w *syntax.Write) bool {
 	return w != nil && w.Query == nil && len(w.Values) <= 1 && w.Returning == nil && w.Conflict == nil && w.From == nil
+}
+
+// refusesValue reports whether SQL has understood a statement, and refuses one of its values.
+func refusesValue(refusal error) bool {
+	state := sqlstate.Of(refusal)
+	return strings.HasPrefix(state, "22") || state == "42804"
 }
 
 // misreadsDate reports whether SQL has refused a value that CQL may take for a number of days, such as '20241399'.

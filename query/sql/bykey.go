@@ -28,7 +28,7 @@ func (b *writeBinder) byKey() bool {
 		}
 	}
 	where, ok := b.keyConditions(&values)
-	if !ok || !b.plansAsCQL(head+" WHERE "+where) {
+	if !ok || b.t.SQL && !b.t.IsCounter() && !b.isPlainRange(values) || !b.plansAsCQL(head+" WHERE "+where) {
 		return false
 	}
 	s := &RowStatement{}
@@ -45,6 +45,18 @@ func (b *writeBinder) byKey() bool {
 	s.Plan = b.use("%s WHERE %s", head, where)
 	b.input, b.w.Blind = k.node, s
 	return true
+}
+
+// isPlainRange reports whether a DELETE in a table of CREATE SCHEMA may be a plain write. One that names single rows is
+// a transaction, because a concurrent UPDATE would otherwise bring a part of the row back. And equal numbers such as 1.5
+// and 1.50 can have different bytes, so only a query finds their partitions.
+func (b *writeBinder) isPlainRange(conditions []keyedValue) bool {
+	hasSeveralForms := func(c *schema.Column) bool {
+		return c.Type.Kind == types.Decimal || c.Type.Kind == types.Float || c.Type.Kind == types.Double
+	}
+	keys := b.keys()
+	namesRows := func(v keyedValue) bool { return v.column == keys[len(keys)-1] && (v.op == "=" || v.op == "IN") }
+	return !slices.ContainsFunc(conditions, namesRows) && !slices.ContainsFunc(b.t.PartitionKey, hasSeveralForms)
 }
 
 // keyedValue is an expression without columns, and the column that it is assigned to or compared with.
@@ -162,12 +174,12 @@ func (b *writeBinder) keyConditions(values *[]keyedValue) (cql string, ok bool) 
 // MeansTheSame reports whether CQL's plan of a write does what SQL's would. It is the cheaper one.
 func MeansTheSame(st *syntax.Write, p *plan.Plan) bool {
 	w, ok := p.Body.(*plan.Write)
-	if !ok || st.Kind == "UPDATE" && w.Table.SQL && !w.Counter {
+	if !ok || st.Kind != "INSERT" && w.Table.SQL && !w.Counter {
 		return false
 	}
 	plain := func(name string, e *syntax.Expr) bool {
 		c, ok := w.Table.Column(name)
-		return ok && isPlain(e, c)
+		return ok && isPlain(e, c) && !(w.Table.SQL && e.Kind == syntax.Number && operators.IsTime(c.Type))
 	}
 	for i, name := range st.Table.Columns {
 		if len(st.Values) != 1 || i >= len(st.Values[0]) || !plain(name, st.Values[0][i]) {

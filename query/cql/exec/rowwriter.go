@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -11,8 +12,10 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/sqlstate"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/budget"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // A RowWriter sends a request when it has requestRows or requestBytes, and has at most maxRequests under way.
@@ -151,6 +154,11 @@ func (w *RowWriter) flush() error {
 	if w.ctx.Err() != nil {
 		return context.Cause(w.ctx)
 	}
+	if len(writes) > 0 {
+		if err := w.checkDeclarations(writes[0].Table); err != nil {
+			return err
+		}
+	}
 	statement := w.builder.statement()
 	w.sending.Go(func() {
 		defer func() { <-w.slots }()
@@ -158,6 +166,23 @@ func (w *RowWriter) flush() error {
 			w.failure.CompareAndSwap(nil, new(wireError(err)))
 		}
 	})
+	return nil
+}
+
+// checkDeclarations fails if a column has got a default or NOT NULL since the rows were planned. ALTER TABLE fills and
+// checks only the rows that exist, so later rows of a long statement would have nulls there.
+func (w *RowWriter) checkDeclarations(planned *schema.Table) error {
+	now, ok := w.x.Catalog().TableByStorage(planned.Storage)
+	if !ok || now == planned {
+		return nil
+	}
+	for _, c := range slices.Concat(now.Statics, now.Regulars) {
+		old, had := planned.ColumnByID(c.ID)
+		if c.Default != "" && (!had || old.Default == "") || c.NotNull() && (!had || !old.NotNull()) {
+			return wire.Errorf(wire.CodeInvalid, "column %s of table %s.%s got a default or NOT NULL while the statement ran",
+				c.Name, now.Keyspace, now.Name).As(sqlstate.NotInPrerequisiteState)
+		}
+	}
 	return nil
 }
 
