@@ -1,27 +1,29 @@
 package sql
 
 import (
+	"strings"
+
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-// DeclaredColumns returns, for each result column, the table column that it shows unchanged, if that was declared
-// with a SQL type such as varchar(20). The others are nil.
-func (s *Statement) DeclaredColumns() []*schema.Column {
+// Origin is the table column that a result column shows unchanged. It is zero for a computed column.
+type Origin struct {
+	Table  *schema.Table
+	Column *schema.Column
+}
+
+// Origins returns the origin of each result column, or nil if all are computed.
+func (s *Statement) Origins() []Origin {
 	if s.Explain || s.Writes() {
 		return nil
 	}
-	byIndex := map[int]*schema.Column{}
+	byIndex := map[int]Origin{}
 	for _, scan := range s.Scans {
-		byName := map[string]*schema.Column{}
-		for _, c := range scan.Table.Columns {
-			if c.SQLType != "" {
-				byName[quote(c.Name)] = c
-			}
-		}
 		for _, selector := range scan.Selectors {
-			if c := byName[selector.CQL]; c != nil {
-				byIndex[selector.Index] = c
+			name := strings.TrimSuffix(strings.TrimPrefix(selector.CQL, `"`), `"`)
+			if c, ok := scan.Table.Column(strings.ReplaceAll(name, `""`, `"`)); ok && len(name) == len(selector.CQL)-2 {
+				byIndex[selector.Index] = Origin{scan.Table, c}
 			}
 		}
 	}
@@ -29,15 +31,16 @@ func (s *Statement) DeclaredColumns() []*schema.Column {
 		return nil
 	}
 	followProjections(s.Root, byIndex, map[operators.Node]bool{})
-	columns := make([]*schema.Column, len(s.Columns))
+	origins := make([]Origin, len(s.Columns))
 	for i, c := range s.Columns {
-		columns[i] = byIndex[c.Index]
+		origins[i] = byIndex[c.Index]
 	}
-	return columns
+	return origins
 }
 
-// followProjections adds the columns that are copies of those in byIndex.
-func followProjections(n operators.Node, byIndex map[int]*schema.Column, seen map[operators.Node]bool) {
+// followProjections adds the columns that are copies of those in byIndex. A column that several inputs fill has
+// no origin.
+func followProjections(n operators.Node, byIndex map[int]Origin, seen map[operators.Node]bool) {
 	if seen[n] {
 		return
 	}
@@ -45,11 +48,20 @@ func followProjections(n operators.Node, byIndex map[int]*schema.Column, seen ma
 	for _, input := range n.Shape().Inputs {
 		followProjections(*input, byIndex, seen)
 	}
-	if p, ok := n.(*operators.Project); ok {
-		for i, e := range p.Exprs {
-			if e.Op == operators.OpColumn && byIndex[e.Index] != nil {
-				byIndex[p.As[i]] = byIndex[e.Index]
+	switch n := n.(type) {
+	case *operators.Project:
+		for i, e := range n.Exprs {
+			if e.Op == operators.OpColumn && byIndex[e.Index].Column != nil {
+				byIndex[n.As[i]] = byIndex[e.Index]
 			}
+		}
+	case *operators.Union:
+		for _, index := range n.Columns.List() {
+			delete(byIndex, index)
+		}
+	case *operators.Recursion:
+		for _, c := range n.Columns {
+			delete(byIndex, c.Index)
 		}
 	}
 }

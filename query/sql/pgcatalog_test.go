@@ -46,7 +46,7 @@ func TestCatalogShowsARoleNoMoreThanSystemAuth(t *testing.T) {
 		"FROM pg_tables WHERE schemaname = 'ks' ORDER BY 1", "open | true | false", "secret | false | false")
 	bobOID := c.must("SELECT oid FROM pg_roles r WHERE rolname = 'bob'")
 	ann.lists("SELECT to_regrole('bob') IS NULL, pg_get_userbyid("+bobOID+")", "true | unknown (OID="+bobOID+")")
-	ann.refuses(ofBob, nil, "does not exist")
+	ann.refuses(ofBob, nil, `role "bob" does not exist`)
 
 	c.must("GRANT SELECT ON system_auth.roles TO ann")
 	ann.lists(roles, "ann", "bob", "readers", "staff")

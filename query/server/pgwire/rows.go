@@ -10,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/pgcatalog"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -28,21 +29,24 @@ func (c *conn) describe(p *portal) {
 		c.Send(&pgproto3.NoData{})
 		return
 	}
-	var declared []*schema.Column
+	var origins []sql.Origin
 	if p.plan != nil {
 		if body, ok := p.plan.Body.(*sql.Statement); ok {
-			declared = body.DeclaredColumns()
+			origins = body.Origins()
 		}
 	}
 	d := &pgproto3.RowDescription{}
 	for i, col := range p.columns {
 		oid, modifier := oidOf(col.Type), int32(-1)
-		if i < len(declared) && declared[i] != nil {
-			oid, modifier = declaredType(declared[i], oid)
+		var table uint32
+		var number uint16
+		if i < len(origins) && origins[i].Column != nil {
+			oid, modifier = declaredType(origins[i].Column, oid)
+			table, number = pgcatalog.Attribute(p.plan.Catalog, origins[i].Table, origins[i].Column)
 		}
 		d.Fields = append(d.Fields, pgproto3.FieldDescription{
 			Name: []byte(plain(col.Name)), DataTypeOID: oid, DataTypeSize: cmp.Or(typeSizes[oid], -1), TypeModifier: modifier,
-			Format: formatOf(p.formats, i),
+			Format: formatOf(p.formats, i), TableOID: table, TableAttributeNumber: number,
 		})
 	}
 	c.Send(d)

@@ -243,7 +243,11 @@ func (r *reader) roleArgument(a arguments) int64 {
 	if r.me() == nil && r.roleOID(a.text(0)) == 0 {
 		return anonymousOID // without logins, any name is a user's
 	}
-	return r.parse(operators.RegRole, `"`+strings.ReplaceAll(a.text(0), `"`, `""`)+`"`)
+	oid := r.roleOID(a.text(0))
+	if oid == 0 {
+		operators.FailAs("42704", "role %.200q does not exist", a.text(0))
+	}
+	return oid
 }
 
 func definePrivileges() {

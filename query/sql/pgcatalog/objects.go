@@ -211,4 +211,14 @@ func (r *relation) numbers(columns []*schema.Column) (list []int64) {
 	return list
 }
 
+// Attribute returns a column's attrelid and attnum, by which a client finds the column of a result in pg_attribute.
+// Both are 0 for a hidden key and for a system table, which the catalog does not list.
+func Attribute(c *schema.Catalog, t *schema.Table, column *schema.Column) (table uint32, number uint16) {
+	rel, i := objectsOf(c).byName[[2]string{t.Keyspace, t.Name}], slices.Index(t.Declared(), column)
+	if rel == nil || rel.table != t || i < 0 || i >= math.MaxInt16 {
+		return 0, 0
+	}
+	return uint32(rel.oid), uint16(i + 1)
+}
+
 func (f *function) specificName() string { return f.Name + "_" + strconv.FormatInt(f.oid, 10) }
