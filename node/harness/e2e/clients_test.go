@@ -19,7 +19,7 @@ import (
 )
 
 var (
-	clientsFlag = flag.String("clients", "", "programs with Cassandra's own drivers that drive a cluster: a comma list of gocql, python, cqlsh, node, java, rust, spark, shell; all: every one. "+
+	clientsFlag = flag.String("clients", "", "programs with Cassandra's own drivers that drive a cluster: a comma list of gocql, python, cqlsh, node, java, rust, spark, shell, and postgres for PostgreSQL's; all: every one. "+
 		"smoke: their short form; alone, of those that can be installed here, and the others are skipped, as is spark, of 400 MB")
 	clientsDir = flag.String("clients-dir", filepath.Join(os.TempDir(), "nodedb-clients"), "where drivers are installed and those programs built; kept for the next run")
 )
@@ -48,6 +48,17 @@ var clients = []client{
 		run:     []string{"{dir}/target/debug/suite"},
 	},
 	spark(),
+	postgres(),
+}
+
+// clientsPostgresPort is the port that clients/postgres connects to.
+const clientsPostgresPort = "15435"
+
+// postgres is the program that uses psycopg and SQLAlchemy.
+func postgres() client {
+	c := python("postgres", "postgres_suite.py")
+	c.folder, c.flags = "postgres", map[string]string{"postgres-port": clientsPostgresPort}
+	return c
 }
 
 // spark is a Python program as the others are, whose driver is for Java.
@@ -82,7 +93,8 @@ type client struct {
 	build   [][]string
 	run     []string
 	env     []string
-	large   bool // left out of -clients smoke: hundreds of megabytes to install
+	flags   map[string]string // of the nodes
+	large   bool              // left out of -clients smoke: hundreds of megabytes to install
 }
 
 // python is a program that runs in a virtual environment of its own.
@@ -166,7 +178,8 @@ type clientRun struct {
 // runClient starts a cluster and the program, and makes a subtest of each of its checks.
 func runClient(t *testing.T, c *client, short bool) {
 	t.Helper()
-	r := &clientRun{cluster: startCluster(t, 3), lines: make(chan string)}
+	r := &clientRun{cluster: newCluster(t, 3, c.flags), lines: make(chan string)}
+	start(t, r.cluster, r.cluster.Nodes...)
 	form, timeout := "all", suiteTimeout
 	if short {
 		form, timeout = "smoke", smokeTimeout
