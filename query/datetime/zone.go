@@ -1,6 +1,7 @@
 package datetime
 
 import (
+	"encoding/binary"
 	"fmt"
 	"math"
 	"regexp"
@@ -32,8 +33,23 @@ var abbreviations = map[string]float64{
 
 // regionAbbreviations have meant several offsets, so each stands for its region.
 var regionAbbreviations = map[string]string{
-	"msk": "Europe/Moscow", "sgt": "Asia/Singapore", "art": "America/Argentina/Buenos_Aires", "vet": "America/Caracas",
+	"sgt": "Asia/Singapore", "art": "America/Argentina/Buenos_Aires", "vet": "America/Caracas",
 }
+
+// moscowStandard is MSK: 3 hours east of UTC, but 4 from March 2011 to October 2014. Unlike Europe/Moscow, it has no
+// summer time. Package time reads changes of an offset only from a file in the format of RFC 8536.
+var moscowStandard = sync.OnceValue(func() *time.Location {
+	file := append([]byte("TZif"), make([]byte, 28)...)
+	for _, n := range []uint32{2, 2, 4, 1301180400, 1414274400} { // how many changes, offsets and name bytes; the changes
+		file = binary.BigEndian.AppendUint32(file, n)
+	}
+	file = append(file, 1, 0) // the offset after each change
+	for _, hours := range []uint32{3, 4} {
+		file = append(binary.BigEndian.AppendUint32(file, hours*3600), 0, 0)
+	}
+	zone, _ := time.LoadLocationFromTZData("MSK", append(file, "MSK\x00"...)) // the file is valid
+	return zone
+})
 
 // oddWords are the words in the names of regions that are not simply capitalized.
 var oddWords = strings.Fields(`ACT BajaNorte BajaSur CDT CET CHAT CST ComodRivadavia DeNoronha DumontDUrville EDT EET
@@ -79,6 +95,9 @@ func ZoneOf(name string) (*time.Location, error) {
 func abbreviatedZone(lower string) *time.Location {
 	if hours, ok := abbreviations[lower]; ok {
 		return time.FixedZone(strings.ToUpper(lower), int(hours*3600))
+	}
+	if lower == "msk" {
+		return moscowStandard()
 	}
 	if name, ok := regionAbbreviations[lower]; ok {
 		return region(name)

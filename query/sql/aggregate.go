@@ -25,10 +25,11 @@ func (k *block) aggregate(name string, e *syntax.Expr) *operators.Expr {
 		operators.FailAs(sqlstate.FeatureNotSupported, "an aggregate in a subquery must reference a column of that subquery")
 	}
 	if i := slices.IndexFunc(k.group.Calls, c.Equal); i >= 0 {
-		return k.group.Calls[i].As
+		c.As = k.group.Calls[i].As
+	} else {
+		k.group.Calls = append(k.group.Calls, c)
 	}
-	k.group.Calls = append(k.group.Calls, c)
-	return c.As
+	return k.resultOf(c)
 }
 
 func (k *block) orders(list []syntax.Order) (out []operators.Order) {
@@ -51,9 +52,7 @@ func (k *block) fold(name string, e *syntax.Expr) *operators.Call {
 	case e.Text == "median":
 		c.Args = append(c.Args, constant(double, "0.5"))
 	case name == "string_agg" && len(c.Args) > 0:
-		if c.Args[0] = k.convert(c.Args[0], text); len(c.Args) == 1 {
-			c.Args = append(c.Args, constant(text, ","))
-		}
+		k.joined(c)
 	case name == "ts_change_count" && c.Order == nil:
 		if len(c.Args) != 2 {
 			operators.Failf("ts_change_count requires two arguments: a value and its time")
@@ -79,7 +78,7 @@ func (k *block) fold(name string, e *syntax.Expr) *operators.Call {
 		c.Order = []operators.Order{{By: c.Args[0], Desc: c.Order != nil && c.Order[0].Desc}}
 	}
 	if name == "array_agg" {
-		t = arrayAggregate(c)
+		t = k.arrayAggregate(c)
 	} else if name == "percentile_disc"+operators.OfFractions {
 		t = types.NewArray(c.Args[0].Type.Freeze())
 	} else if t == nil {
@@ -87,7 +86,26 @@ func (k *block) fold(name string, e *syntax.Expr) *operators.Call {
 	}
 	c.As = k.column(k.title(e), t)
 	c.As.Reported = k.typeToReport(name, t, given)
+	c.As.Narrow = ofFirstValue[name] && isNarrow(given[0])
 	return c
+}
+
+// joined converts the arguments of string_agg. CQL and HTTP join the texts of blobs, unless the separator is a blob too.
+func (b *binder) joined(c *operators.Call) {
+	if len(c.Args) == 1 {
+		c.Args = append(c.Args, constant(text, ","))
+	}
+	t := text
+	if b.areBlobs(c.Args) && (b.onPostgresPort() || !b.loose[c.Args[1]]) {
+		t = types.BlobType
+	}
+	c.Args[0] = b.convert(c.Args[0], t)
+	if b.fits(c.Args[1], t) { // a NULL separator is an empty one
+		c.Args[1] = b.function("coalesce", b.convert(c.Args[1], t), operators.Constant(t, []byte{}))
+	}
+	if c.Distinct && c.Order == nil { // PostgreSQL sorts to find the distinct values
+		c.Order = []operators.Order{{By: c.Args[0]}}
+	}
 }
 
 func (k *block) window(name string, e *syntax.Expr) *operators.Expr {
@@ -114,7 +132,7 @@ func (k *block) window(name string, e *syntax.Expr) *operators.Expr {
 		w.Call = k.positional(name, e)
 	}
 	k.later = append(k.later, w)
-	return w.Call.As
+	return k.resultOf(w.Call)
 }
 
 // based fills in what a window takes from a named one.

@@ -208,6 +208,9 @@ func (k *block) quantified(e *syntax.Expr) *operators.Expr {
 			operators.TypeName(array.Type))
 	case k.loose[value] || k.loose[array] || strings.Trim(e.Operator, "<=>") == "":
 		t := k.commonElement([]*operators.Expr{value}, []*operators.Expr{array})
+		if t.Kind == types.Float && k.onPostgresPort() && !k.loose[value] && !k.loose[array] && !value.Type.Equal(elementType(array)) {
+			t = double // as in comparable
+		}
 		value, array = k.convert(value, t), k.convert(array, types.NewArray(t))
 	}
 	array = k.asArray(array)
@@ -230,8 +233,10 @@ func (k *block) quantified(e *syntax.Expr) *operators.Expr {
 }
 
 // arrayAggregate completes a call of array_agg, and returns its type.
-func arrayAggregate(c *operators.Call) *types.Type {
-	c.Args[0] = operators.Cast(c.Args[0], reportedType(c.Args[0]))
+func (b *binder) arrayAggregate(c *operators.Call) *types.Type {
+	if !b.onPostgresPort() {
+		c.Args[0] = operators.Cast(c.Args[0], reportedType(c.Args[0]))
+	}
 	if c.Distinct && c.Order == nil { // PostgreSQL sorts to find the distinct values
 		c.Order = []operators.Order{{By: c.Args[0]}}
 	}

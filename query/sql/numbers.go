@@ -42,7 +42,9 @@ func (b *binder) number(s string) *operators.Expr {
 	case err == nil && b.onPostgresPort() && n == int64(int32(n)):
 		return operators.Constant(types.IntType, types.AppendInt32(nil, int32(n)))
 	case err == nil:
-		return operators.Integer(n)
+		e := operators.Integer(n)
+		e.Narrow = n == int64(int32(n))
+		return e
 	}
 	e := constant(decimal, s)
 	b.charge(e.Value.TextBytes(0))

@@ -145,7 +145,9 @@ func (b *binder) inTwoSteps(g *operators.Group) operators.Node {
 		var e *operators.Expr
 		switch c.Name {
 		case "avg":
-			e = b.function("/", split("sum"), split("count"))
+			if e = b.function("/", split("sum"), split("count")); e.Type.Equal(double) {
+				e = b.function("+", e, constant(double, "0")) // unlike a sum, a mean is never -0
+			}
 		case operators.AvgOfIntervals:
 			e = b.function("/", split(operators.SumOfIntervals), split("count"))
 		case "count":

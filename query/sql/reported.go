@@ -16,7 +16,8 @@ import (
 //  1. All ports compute decimals alike. An expression notes in Expr.Reported what the other ports report, and it is
 //     converted only as a column of the statement's result.
 //  2. A bigint is reported only for whole numbers, so that the conversion never rounds.
-//  3. The other ports do arithmetic in 64 bits, where the PostgreSQL port keeps int, smallint and real.
+//  3. The other ports do arithmetic in 64 bits, where the PostgreSQL port keeps int, smallint and real. Expr.Narrow
+//     notes that, so that the sum of such values is a bigint on all ports, and is divided as one.
 
 func (b *binder) onPostgresPort() bool { return b.plan.Settings != nil && b.plan.Settings.Postgres }
 
@@ -69,12 +70,48 @@ func (b *binder) reported(name string, args []*operators.Expr) *operators.Expr {
 	}
 	e := b.resolve(name, given)
 	if !b.onPostgresPort() && counting[name] && e.Type.Kind == types.Int {
-		return b.convert(e, bigint)
+		e = b.convert(e, bigint)
+		e.Narrow = true
+		return e
+	}
+	if e.Type.Kind == types.Bigint && (arithmetic[name] || choosing[name] || isCase(name)) {
+		e.Narrow = b.areNarrow(resultsAmong(name, args)...)
 	}
 	if t := b.typeToReport(name, e.Type, args); t != nil && !t.Equal(reportedType(e)) {
 		return e.ReportedAs(t)
 	}
 	return e
+}
+
+func isNarrow(e *operators.Expr) bool { return e.Narrow || operators.Widens(e.Type, types.IntType) }
+
+// areNarrow reports whether some values have a common type that is a bigint only because of the port.
+func (b *binder) areNarrow(list ...*operators.Expr) bool {
+	return !b.onPostgresPort() && !slices.ContainsFunc(list, func(e *operators.Expr) bool {
+		return !isNarrow(e) && !b.loose[e] && e.Op != operators.OpParam
+	})
+}
+
+func isCase(name string) bool { return name == "CASE" || name == "CASE OF" }
+
+// resultsAmong returns the arguments of a function, without the conditions of a CASE.
+func resultsAmong(name string, args []*operators.Expr) []*operators.Expr {
+	if !isCase(name) {
+		return args
+	}
+	results := []*operators.Expr{args[len(args)-1]}
+	for i := len(args) - 2; i > 0; i -= 2 {
+		results = append(results, args[i])
+	}
+	return results
+}
+
+// resultOf returns the value of an aggregate or window function.
+func (b *binder) resultOf(c *operators.Call) *operators.Expr {
+	if c.Name == "sum" && c.Args[0].Narrow {
+		return b.convert(c.As, bigint)
+	}
+	return c.As
 }
 
 // typeParameters gives the bind parameters among some operands the type that the port reports for the others. Beside
@@ -127,14 +164,8 @@ func (b *binder) typeToReport(name string, t *types.Type, args []*operators.Expr
 		return double
 	case name == "lag" || name == "lead":
 		return b.widestReported(first, args[2])
-	case arithmetic[name], choosing[name]:
-		return b.widestReported(args...)
-	case name == "CASE" || name == "CASE OF":
-		results := []*operators.Expr{args[len(args)-1]}
-		for i := len(args) - 2; i > 0; i -= 2 {
-			results = append(results, args[i])
-		}
-		return b.widestReported(results...)
+	case arithmetic[name], choosing[name], isCase(name):
+		return b.widestReported(resultsAmong(name, args)...)
 	}
 	return nil
 }
@@ -163,6 +194,7 @@ func (b *binder) widestReported(list ...*operators.Expr) *types.Type {
 // columnFor makes a column that holds the values of some expressions, in type t.
 func (b *binder) columnFor(name string, t *types.Type, of ...*operators.Expr) *operators.Expr {
 	c := b.column(name, t)
+	c.Narrow = t.Kind == types.Bigint && b.areNarrow(of...)
 	if slices.ContainsFunc(of, func(e *operators.Expr) bool { return e.Reported != nil }) {
 		c.Reported = b.typeToReport("coalesce", t, of)
 	}
@@ -171,10 +203,12 @@ func (b *binder) columnFor(name string, t *types.Type, of ...*operators.Expr) *o
 
 // declared is the result of a CAST, which every port reports as written.
 func declared(e *operators.Expr) *operators.Expr {
-	if e.Reported == nil {
+	if e.Reported == nil && !e.Narrow {
 		return e
 	}
-	return e.ReportedAs(nil)
+	e = e.ReportedAs(nil)
+	e.Narrow = false
+	return e
 }
 
 // report converts the columns of a statement's result to the types that the session's port reports.

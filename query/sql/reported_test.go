@@ -26,9 +26,14 @@ func TestCQLKeepsItsNumberTypes(t *testing.T) {
 		"SELECT lag(sum(b)) OVER (), lead(avg(b), 1, 0) OVER (), count(*) / sum(count(*)) OVER () FROM n": "" +
 			"bigint double double: null | 0 | 1",
 		"SELECT d / 3 q FROM n WHERE k = 2 GROUP BY q UNION ALL SELECT 1 ORDER BY 1": "double: 0.1\n1",
-		"SELECT a, s FROM kept WHERE k = 1":                                          "double bigint: 1 | 1",
-		"SELECT k FROM n WHERE f = 0.1":                                              "int: 1",
-		"SELECT repeat('#', sum(b)) FROM n":                                          "text: ###",
+		"SELECT sum(CASE WHEN k = 1 THEN 1 ELSE 0 END) / 2, sum(k + 0) / 2, sum(length('abc')) / 4, sum(k::bigint) / 2, " +
+			"sum(1::bigint) / 4, sum(k + b) / 4 FROM n": "bigint bigint bigint double double double: 0 | 1 | 1 | 1.5 | 0.5 | 1.5",
+		"SELECT sum(x) OVER () / 2, sum(y) OVER () / 2 FROM (SELECT coalesce(k, 0) x, min(-k) y FROM n GROUP BY k) LIMIT 1": "" +
+			"bigint bigint: 1 | -1",
+		`SELECT 'a-b.c' ~ '^[\w-.]+$', 'a+' ~ '^[\w-.]+$'`: "boolean boolean: true | false",
+		"SELECT a, s FROM kept WHERE k = 1":                "double bigint: 1 | 1",
+		"SELECT k FROM n WHERE f = 0.1":                    "int: 1",
+		"SELECT repeat('#', sum(b)) FROM n":                "text: ###",
 		"SELECT extract(month FROM at), ceil(extract(month FROM at) / 3), make_date(extract(year FROM at), 2, 1) FROM n LIMIT 1": "" +
 			"bigint double date: 1 | 1 | 2024-02-01",
 		"SELECT date_part('year', at), extract(epoch FROM at), at::date - '2024-01-01'::date, strpos('ab', 'b') FROM n LIMIT 1": "" +

@@ -52,7 +52,8 @@ func init() {
 	whole := func(name string, f func(out *Vector, i int, values, option *Vector), signature ...*types.Type) {
 		folds[name] = &Fold{overloads{signature}, 512, func(x *Run, c *Call) state { return &ordered{x: x, call: c, finish: f} }}
 	}
-	whole("string_agg", joinTexts, text, text, text)
+	whole("string_agg", joinTexts)
+	folds["string_agg"].Overloads = overloads{{text, text, text}, {types.BlobType, types.BlobType, types.BlobType}}
 	whole("array_agg", func(out *Vector, i int, values, _ *Vector) { out.S[i] = ArrayOf(values) }, nil, nil)
 	whole("percentile_cont", interpolate, double, double, double)
 	whole("percentile_disc", discretePercentile, nil, nil, double)
@@ -80,6 +81,8 @@ type sum struct {
 
 func (s *sum) add(args []*Vector, i int) int {
 	switch v := args[0]; {
+	case v.Class == Floats && s.n == 0 && !s.mean: // 0 + -0 would lose the sign
+		s.float = v.F[i]
 	case v.Class == Floats:
 		s.float = addFloats(s.float, v.F[i])
 	case v.Class == Decimals && s.exact.isNear(&v.D[i]):
@@ -96,8 +99,11 @@ func (s *sum) add(args []*Vector, i int) int {
 }
 
 func (s *sum) merge(other state) {
-	o := other.(*sum)
-	s.exact, s.float, s.n = s.exact.add(o.exact), addFloats(s.float, o.float), s.n+o.n
+	if o := other.(*sum); s.n == 0 {
+		s.exact, s.float, s.n = o.exact, o.float, o.n
+	} else if o.n > 0 {
+		s.exact, s.float, s.n = s.exact.add(o.exact), addFloats(s.float, o.float), s.n+o.n
+	}
 }
 
 func (s *sum) result(out *Vector, i int) {
@@ -131,7 +137,7 @@ func (e *extreme) add(args []*Vector, i int) (bytes int) {
 		for _, a := range args {
 			e.best = append(e.best, NewVector(a.Type, 1))
 		}
-	} else if compare(args[by], i, e.best[by], 0)*e.direction <= 0 {
+	} else if order := compare(args[by], i, e.best[by], 0) * e.direction; order < 0 || order == 0 && !e.takesLast(args) {
 		return 0
 	}
 	for k, a := range args {
@@ -139,6 +145,13 @@ func (e *extreme) add(args []*Vector, i int) (bytes int) {
 		bytes += improve(e.best[k], 0, a, i, 0)
 	}
 	return bytes
+}
+
+// takesLast reports whether the last of equal values wins. It does in PostgreSQL's min and max, which shows where equal
+// values are written differently, as 0 and 0.00 are.
+func (e *extreme) takesLast(args []*Vector) bool {
+	v := args[0]
+	return len(args) == 1 && e.direction != 0 && (v.Class == Decimals || v.Class == Floats || v.Type.Kind == types.Duration)
 }
 
 func (e *extreme) merge(other state) {

@@ -36,6 +36,8 @@ type Expr struct {
 	Value *Vector // of OpValue
 	// Reported is the type that CQL and HTTP report for a computed number, if that isn't Type.
 	Reported *types.Type
+	// Narrow marks a bigint of CQL and HTTP that is an int on the PostgreSQL port. Only the binder reads it.
+	Narrow bool
 
 	kernel   kernel
 	columns  Set
@@ -78,7 +80,7 @@ func call(op string, t *types.Type, k kernel, args ...*Expr) *Expr {
 // ReportedAs returns the expression with another Reported type.
 func (e *Expr) ReportedAs(t *types.Type) *Expr {
 	out := *e
-	if len(e.Args) == 0 { // columns and parameters are known by their addresses
+	if len(e.Args) == 0 && (e.Op != OpValue || !e.Narrow) { // columns and parameters are known by their addresses
 		out = *Form(OpCast, e.Type, e)
 	}
 	out.Reported = t
@@ -143,7 +145,7 @@ func (e *Expr) replace(f func(*Expr) *Expr, done map[*Expr]*Expr) *Expr {
 		args[i] = a.replace(f, done)
 	}
 	out := call(e.Op, e.Type, e.kernel, args...)
-	out.Reported = e.Reported
+	out.Reported, out.Narrow = e.Reported, e.Narrow
 	if done != nil {
 		done[e] = out
 	}

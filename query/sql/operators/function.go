@@ -169,11 +169,12 @@ func Not(a *Expr) *Expr { return call("NOT", boolean, of1(func(v int64) int64 { 
 
 // Extreme is "least" or "greatest" of values of one type; NULLs are left out.
 func Extreme(name string, args ...*Expr) *Expr {
+	direction := 1 - 2*int(truth(name == "least"))
 	return call(name, args[0].Type, func(out *Vector, args []*Vector) {
 		for i := range out.Null {
 			out.Null[i] = true
 			for _, a := range args {
-				if !a.Null[i] && (out.Null[i] || (compare(a, i, out, i) < 0) == (name == "least")) {
+				if !a.Null[i] && (out.Null[i] || compare(a, i, out, i)*direction > 0) {
 					out.set(i, a, i)
 				}
 			}

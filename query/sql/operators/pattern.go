@@ -13,7 +13,7 @@ const (
 	MaxPattern = 64 << 10 // bytes
 	// MaxPatternSize bounds the instructions of a pattern, times its groups: matching keeps all groups for each.
 	MaxPatternSize = regex.MaxSize
-	// MaxPatternWork bounds the bytes of a text times the instructions of its pattern. A match can't be interrupted.
+	// MaxPatternWork bounds the bytes of a text times the instructions of its pattern.
 	MaxPatternWork = 1 << 31
 	// maxClasses bounds the Unicode classes, such as \pL, of which each takes some KiB before the size is known.
 	maxClasses = 1000
@@ -45,12 +45,28 @@ func regular(text, flags string) pattern {
 	return pattern{Must(regexp.Compile(text)), size}
 }
 
-// on returns the expression for use on a text, or fails if that could take minutes.
-func (p pattern) on(s string) *regexp.Regexp {
+func (p pattern) matches(x *Run, s string) bool {
 	matchFits(p.size, s)
-	return p.Regexp
+	return regex.MatchString(p.Regexp, p.size, s, x.aliveIfAny)
 }
 
+// first returns the first match, or "".
+func (p pattern) first(x *Run, s string) string {
+	matchFits(p.size, s)
+	if match := regex.FindString(p.Regexp, p.size, s, x.aliveIfAny); match != nil {
+		return s[match[0]:match[1]]
+	}
+	return ""
+}
+
+// aliveIfAny is alive for a kernel, which may be called without a run.
+func (x *Run) aliveIfAny() {
+	if x != nil {
+		x.alive()
+	}
+}
+
+// matchFits fails if a match could take minutes.
 func matchFits(instructions int, s string) {
 	if int64(len(s))*int64(instructions) > MaxPatternWork {
 		FailAs("54000", "a pattern of %d instructions can be matched against at most %d bytes, but the text has %d; "+

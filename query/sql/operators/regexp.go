@@ -18,6 +18,7 @@ type Search struct {
 	re     *regex.Regexp
 	global bool
 	from   [2]string // the pattern and the flags
+	used   bool      // since it was compiled, which can take as long as a search
 }
 
 // Use compiles a pattern, unless it is the same as last time.
@@ -36,19 +37,17 @@ func (p *Search) Use(pattern, flags string) {
 	case err != nil:
 		Fail(sqlstate.With("2201B", err))
 	}
-	*p = Search{re, strings.Contains(flags, "g"), [2]string{pattern, flags}}
+	*p = Search{re, strings.Contains(flags, "g"), [2]string{pattern, flags}, false}
 }
 
 // checker returns the cancellation check for a search in s, or fails if that could take minutes.
 func (p *Search) checker(x *Run, s string) func() {
 	matchFits(p.re.Size*max(1, p.re.Groups/8), s) // each step copies the groups
-	if x == nil {
-		return func() {}
+	if len(s)+p.re.Size > 1024 || !p.used {
+		x.aliveIfAny()
 	}
-	if len(s)+p.re.Size > 1024 {
-		x.alive()
-	}
-	return x.alive
+	p.used = true
+	return x.aliveIfAny
 }
 
 // Matches calls yield with the groups of the first match, or of each match with the flag g, as a value of type text[].

@@ -140,23 +140,25 @@ func patterned[P any](option int, compile func(pattern, option string) P, f func
 
 func definePatterns() {
 	for name, flags := range map[string]string{"like": "", "ilike": "i"} {
-		define(name, patterned(2, func(pattern, escape string) func(string) bool { return like(pattern, escape, flags) },
-			func(matches func(string) bool, out *Vector, args []*Vector, i int) {
-				out.I[i] = truth(matches(args[0].S[i]))
+		define(name, patterned(2, func(pattern, escape string) matcher { return like(pattern, escape, flags) },
+			func(matches matcher, out *Vector, args []*Vector, i int) {
+				out.I[i] = truth(matches(out.maker, args[0].S[i]))
 			}), boolean, text, text, text)
 	}
 	define("regexp_extract", patterned(2, regular, func(re pattern, out *Vector, args []*Vector, i int) {
-		out.S[i] = re.on(args[0].S[i]).FindString(args[0].S[i])
+		out.S[i] = re.first(out.maker, args[0].S[i])
 	}), text, text, text)
 }
 
 // like compiles a pattern of LIKE.
-func like(pattern, escape, flags string) func(string) bool {
+type matcher = func(x *Run, s string) bool
+
+func like(pattern, escape, flags string) matcher {
 	if characters(escape) > 1 {
 		FailAs("22025", "ESCAPE must be a single character")
 	}
 	if parts := strings.Split(pattern, "%"); flags == "" && len(parts) > 1 && !strings.ContainsAny(pattern, "_"+escape) {
-		return func(s string) bool {
+		return func(_ *Run, s string) bool {
 			s, ok := strings.CutPrefix(s, parts[0])
 			for i := 1; ok && i < len(parts)-1; i++ {
 				_, s, ok = strings.Cut(s, parts[i])
@@ -182,6 +184,5 @@ func like(pattern, escape, flags string) func(string) bool {
 	if escaped {
 		FailAs("22025", "a LIKE pattern must not end with the escape character")
 	}
-	compiled := regular("^"+re.String()+"$", flags)
-	return func(s string) bool { return compiled.on(s).MatchString(s) }
+	return regular("^"+re.String()+"$", flags).matches
 }

@@ -60,7 +60,9 @@ func init() {
 		"{jsonb} - {key}", "{jsonb} ? {key}", "({jsonb})[{key}]", "({jsonb})[{small:raw}]", "{jsonb} -> {small:raw}")
 	// The list of differences explains array_agg of arrays.
 	template("array_agg", "SELECT array_agg(a), array_agg(b ORDER BY b DESC), array_agg(DISTINCT a) "+
-		"FROM (VALUES ({int4}, {text}), ({int4}, {text}), (NULL, NULL), ({int4}, {text})) t(a, b)")
+		"FROM (VALUES ({int4}, {text}), ({int4}, {text}), (NULL, NULL), ({int4}, {text})) t(a, b)",
+		"SELECT array_agg({numeric} / 3), array_agg(1e30), json_agg({numeric} / 7), array_agg({float8}), array_agg({bool})",
+		"SELECT array_agg({timestamp}), array_agg({interval}), array_agg({date}), array_agg({uuid}), array_agg({bytea})")
 	template("array_fill", "array_fill({int4}, ARRAY[{small:raw} + 2])")
 	template("row_to_json", "SELECT row_to_json(t) FROM (SELECT {int4} a, {text} \"B\", {_text} c, {json} d, {jsonb} e) t")
 	for _, name := range []string{"to_json", "to_jsonb"} {

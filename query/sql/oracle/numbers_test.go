@@ -8,7 +8,8 @@ func init() {
 	excuse("the result is random", "random", "gen_random_uuid")
 	excuse("the result depends on the time or the session", "now", "current_*", "session_user", "user")
 	excuse("it requires GROUP BY; the handwritten cases compare it", "grouping")
-	excuse("the result describes the server", "version", "pg_*", "format_type")
+	excuse("the result describes the server", "version", "pg_backend_pid", "pg_postmaster_start_time")
+	excuse("it is called for its effect", "pg_advisory_unlock_all", "pg_cancel_backend", "pg_sleep")
 	approximate("sin", "cos", "tan", "cot", "asin", "acos", "atan", "atan2", "sinh", "cosh", "tanh", "asinh", "acosh",
 		"atanh", "sind", "cosd", "tand", "cotd", "asind", "acosd", "atand", "atan2d", "exp", "ln", "log", "log10", "cbrt",
 		"power", "pow", "^", "||/")
@@ -20,7 +21,9 @@ func init() {
 	manyFractions := oneOf("{}", "{0.5}", "{0.9,0.1,0.5}", "{0,NULL,1}", "{2}")
 	argument("percentile_cont(_float8,float8)", 0, manyFractions)
 	argument("percentile_disc(_float8,anyelement)", 0, manyFractions)
+	// A separator that varies by row is refused. With a generator of its own, it is a constant.
 	argument("string_agg(text,text)", 1, oneOf(",", "", " - "))
+	argument("string_agg(bytea,bytea)", 1, values["bytea"])
 	// The list of differences explains these: reals are added as doubles, and avg overflows only if its sum does.
 	argument("sum(float4)", 0, either(between(-9999, 9999), oneOf("0.5", "-0.25", "NaN", "Infinity")))
 	argument("avg(float8)", 0, either(digits(3, 3), digits(9, 9), oneOf("NaN", "Infinity", "-Infinity", "1e100")))

@@ -44,13 +44,13 @@ func init() {
 	for _, name := range strings.Fields("regexp_match regexp_matches regexp_split_to_array regexp_split_to_table") {
 		argument(name, 2, flags)
 	}
-	argument("regexp_like", 2, oneOf("", "i", "n", "x", "z")) // nodedb ignores g, as it always has
+	argument("regexp_like", 2, oneOf("", "i", "n", "x", "z")) // the list of differences explains g
 	argument("regexp_replace", 2, oneOf("", "X", `[\&]`, `\1\2`, `\\`, `$1\x`))
 	argument("regexp_replace(text,text,text,text)", 3, flags)
 	argument("regexp_replace", 5, flags)
 	argument("regexp_count", 3, flags)
 	argument("regexp_substr", 4, flags)
-	argument("regexp_instr", 4, oneOf("0", "1"))
+	argument("regexp_instr", 4, oneOf("0", "1", "0", "1", "2"))
 	argument("regexp_instr", 5, flags)
 	argument("similar_to_escape", 0, values["similar"])
 	argument("similar_to_escape", 1, oneOf("#", `\`, ""))

@@ -54,7 +54,7 @@ func drawTimes() {
 		digits(6, 6), oneOf(" seconds")), oneOf("1 hour", "-1 day", "1 week", "24 hours", "-1 month", "30 days"))
 	values["zone"] = word("UTC Europe/Berlin America/New_York Asia/Kolkata Australia/Lord_Howe America/Sao_Paulo Pacific/Apia " +
 		"europe/london Asia/Kathmandu UTC+3 -08:00 CET")
-	values["anyzone"] = either(values["zone"], word("EST pdt CEST Z +5 Etc/GMT-2 Nowhere/Land"))
+	values["anyzone"] = either(values["zone"], word("EST pdt CEST MSK SGT ART VET Z +5 Etc/GMT-2 Nowhere/Land"))
 	values["unit"] = word("microseconds milliseconds second minute hour day week month quarter year decade century millennium " +
 		"Days mon hrs fortnight")
 	values["field"] = either(values["unit"], word("dow isodow doy isoyear epoch julian timezone timezone_hour timezone_minute"))

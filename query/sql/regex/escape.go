@@ -147,9 +147,12 @@ func (t *translator) bracket() string {
 			out.WriteString(low)
 			continue
 		}
-		t.accept("-")
+		if t.accept("-"); class { // as in [\w-.], which PostgreSQL refuses and earlier releases accepted
+			out.WriteString(low + character('-'))
+			continue
+		}
 		high, highClass := t.bracketItem()
-		if class || highClass || t.atRange() {
+		if highClass || t.atRange() {
 			t.fail(ErrInvalid, "invalid character range")
 		}
 		out.WriteString(low + "-" + high)

@@ -33,7 +33,8 @@ type Regexp struct {
 	machine     *machine       // built when it is first needed
 	constraints []constraint
 	shortest    bool
-	anchored    bool // it has ^ or \A, so a search depends on the text before its start
+	anchored    bool  // it has ^ or \A, so a search depends on the text before its start
+	neverEmpty  []int // the groups that take no part in a match instead of matching nothing
 }
 
 // Compile compiles a pattern with PostgreSQL's flags, except g.
@@ -51,7 +52,7 @@ func Compile(pattern, flags string) (*Regexp, error) {
 
 func (t *translator) compile(whole piece) (*Regexp, error) {
 	re := &Regexp{source: whole.text, Groups: t.groups, constraints: t.constraints, anchored: t.anchored}
-	re.shortest = whole.prefers == shortest
+	re.shortest, re.neverEmpty = whole.prefers == shortest, t.neverEmpty
 	if t.ignoreCase {
 		re.source = "(?i)" + re.source
 	}
@@ -94,7 +95,7 @@ func Instructions(re *syntax.Regexp) int {
 // Match reports whether the pattern matches anywhere in s. Long searches call check, which may panic to end them.
 func (re *Regexp) Match(s string, check func()) bool {
 	if re.native != nil {
-		return re.native.MatchString(s)
+		return MatchString(re.native, re.Size, s, check)
 	}
 	return re.Find(s, 0, check) != nil
 }
@@ -102,8 +103,18 @@ func (re *Regexp) Match(s string, check func()) bool {
 // Find returns the first match at or after the byte offset from, or nil. The result has the start and end of the match
 // and then of each group; both are -1 for a group that took no part.
 func (re *Regexp) Find(s string, from int, check func()) []int {
+	match := re.find(s, from, check)
+	for _, group := range re.neverEmpty {
+		if match != nil && match[2*group] == match[2*group+1] {
+			match[2*group], match[2*group+1] = -1, -1
+		}
+	}
+	return match
+}
+
+func (re *Regexp) find(s string, from int, check func()) []int {
 	if re.native != nil && !re.shortest && (from == 0 || !re.anchored) {
-		match := re.native.FindStringSubmatchIndex(s[from:])
+		match := FindString(re.native, re.Size*max(1, re.Groups/8), s[from:], check)
 		for i, at := range match {
 			if at >= 0 {
 				match[i] += from

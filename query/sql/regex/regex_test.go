@@ -25,17 +25,38 @@ func TestLimits(t *testing.T) {
 }
 
 func TestALongSearchCanBeCancelled(t *testing.T) {
-	re, err := Compile("(?=.*(?=.*(?=.*b)))", "")
+	for pattern, length := range map[string]int{"(?=.*(?=.*(?=.*b)))": 100, strings.Repeat(".*a", 100) + "b": 200_000} {
+		re, err := Compile(pattern, "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		s := strings.Repeat("a", length)
+		if !isCancelled(func(check func()) { re.Match(s, check) }) || !isCancelled(func(check func()) { re.Find(s, 0, check) }) {
+			t.Errorf("the search for %.20s ran to its end", pattern)
+		}
+	}
+}
+
+func isCancelled(search func(check func())) (is bool) {
+	cancelled := errors.New("cancelled")
+	defer func() {
+		got, _ := recover().(error)
+		is = errors.Is(got, cancelled)
+	}()
+	search(func() { panic(cancelled) })
+	return false
+}
+
+func TestALongSearchFindsTheSame(t *testing.T) {
+	re, err := Compile("(é+)(x{1000})?(b|bc)", "")
 	if err != nil {
 		t.Fatal(err)
 	}
-	cancelled := errors.New("cancelled")
-	defer func() {
-		if got, _ := recover().(error); !errors.Is(got, cancelled) {
-			t.Errorf("the search ended with %v", got)
-		}
-	}()
-	re.Match(strings.Repeat("a", 100), func() { panic(cancelled) })
+	const n = longSearch / 1000
+	want := []int{n, n + 6, n, n + 4, -1, -1, n + 4, n + 6}
+	if got := re.Find(strings.Repeat("a", n)+"éébcd", 1, func() {}); !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
 }
 
 // FuzzMachine compares the machine with package regexp.
@@ -48,7 +69,7 @@ func FuzzMachine(f *testing.F) {
 		if err != nil || len(s) > 100 {
 			return
 		}
-		got := re.Find(s, 0, func() {})
+		got := re.find(s, 0, func() {})
 		if re.native == nil || re.shortest {
 			return
 		}

@@ -49,6 +49,7 @@ type translator struct {
 	budget                 *int // the size of the pattern and its lookarounds so far
 	constraints            []constraint
 	anchored               bool
+	neverEmpty             []int
 }
 
 func (t *translator) fail(kind error, why string) {
@@ -144,7 +145,8 @@ func (t *translator) alternatives() piece {
 func (t *translator) branch() (all piece) {
 	var text strings.Builder
 	for t.skip(); t.rest != "" && t.rest[0] != '|' && t.rest[0] != ')'; t.skip() {
-		p := t.quantified(t.atom())
+		groups := t.groups
+		p := t.quantified(t.atom(), groups)
 		text.WriteString(p.text)
 		all.prefers, all.width = cmp.Or(all.prefers, p.prefers), min(all.width+p.width, maxRepeat)
 	}
@@ -176,7 +178,11 @@ func (t *translator) atQuantifier() bool {
 		len(t.rest) > 1 && t.rest[0] == '{' && '0' <= t.rest[1] && t.rest[1] <= '9')
 }
 
-func (t *translator) quantified(p piece) piece {
+// lazyQuantifier finds one in a translated pattern.
+var lazyQuantifier = regexp.MustCompile(`(\)(?:[*+?]|\{[\d,]+\}))\?`)
+
+// quantified applies the quantifier that may follow an atom. groups counts those before the atom.
+func (t *translator) quantified(p piece, groups int) piece {
 	if t.skip(); !t.atQuantifier() || p.constraint {
 		return p
 	}
@@ -199,6 +205,10 @@ func (t *translator) quantified(p piece) piece {
 	prefers := longest
 	if t.accept("?") {
 		quantifier, prefers = quantifier+"?", shortest
+	}
+	if quantifier == "?" && p.prefers == shortest && t.groups == groups+1 {
+		// In (.*?)? the outer quantifier decides how much is taken, and the group is left out if that is nothing.
+		p.text, t.neverEmpty = lazyQuantifier.ReplaceAllString(p.text, "$1"), append(t.neverEmpty, t.groups)
 	}
 	if !exact {
 		p.prefers = prefers
