@@ -55,7 +55,7 @@ var functionDocs = []struct {
 		{"approx_count_distinct(value) → bigint", "Estimated number of distinct values (HyperLogLog)."},
 		{"median(number) → double", "Middle value, interpolated."},
 		{"percentile_cont(number, fraction) → double",
-			"Interpolated percentile, for a fraction from 0 to 1. It also accepts WITHIN GROUP."},
+			"Interpolated percentile, for a fraction from 0 to 1 or an array of them. It also accepts WITHIN GROUP."},
 		{"percentile_disc(value, fraction) → same type",
 			"First value at or above the percentile. It also accepts WITHIN GROUP."},
 		{"mode(value) → same type", "Most frequent value."},
