@@ -92,6 +92,14 @@ func ZoneOf(name string) (*time.Location, error) {
 	return namedZone(name)
 }
 
+// TruncationZoneOf is ZoneOf for date_trunc, where PostgreSQL reads MSK as the region, with its summer time.
+func TruncationZoneOf(name string) (*time.Location, error) {
+	if strings.EqualFold(name, "msk") {
+		name = "Europe/Moscow"
+	}
+	return ZoneOf(name)
+}
+
 func abbreviatedZone(lower string) *time.Location {
 	if hours, ok := abbreviations[lower]; ok {
 		return time.FixedZone(strings.ToUpper(lower), int(hours*3600))

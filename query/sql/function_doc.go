@@ -50,7 +50,7 @@ var functionDocs = []struct {
 		{"any_value(value) → same type", "Any one of the values."},
 		{"bool_and(boolean) → boolean", "True if all values are true."},
 		{"bool_or(boolean) → boolean", "True if any value is true."},
-		{"string_agg(value[, separator]) → text", "Joins the values. The default separator is a comma."},
+		{"string_agg(value[, separator]) → text", "Joins the values. The default separator is a comma. Blobs with a blob separator give a blob."},
 		{"array_agg(value) → array", "Collects the values in an array, NULLs too."},
 		{"approx_count_distinct(value) → bigint", "Estimated number of distinct values (HyperLogLog)."},
 		{"median(number) → double", "Middle value, interpolated."},

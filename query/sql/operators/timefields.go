@@ -90,7 +90,7 @@ func defineTimeBuckets() {
 	}
 	defineStamped("date_trunc", truncate, nil, text, nil)
 	define("date_trunc", func(out *Vector, args []*Vector) {
-		unit, zone := remembering(datetime.UnitOf), remembering(datetime.ZoneOf)
+		unit, zone := remembering(datetime.UnitOf), remembering(datetime.TruncationZoneOf)
 		strict(out, args, func(i int) {
 			out.I[i] = Must(datetime.Truncate(args[1].I[i], unit(args[0].S[i]), zone(args[2].S[i])))
 		})
