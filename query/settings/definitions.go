@@ -19,6 +19,7 @@ const (
 	ColumnNames          = "column_names"
 	ClientEncoding       = "client_encoding"
 	ClientMinMessages    = "client_min_messages"
+	IntervalStyle        = "IntervalStyle"
 	ListsAsArrays        = "lists_as_arrays"
 	StatementTimeout     = "statement_timeout"
 	IdleSessionTimeout   = "idle_session_timeout"
@@ -29,6 +30,9 @@ const (
 	IsSuperuser          = "is_superuser"
 	SessionAuthorization = "session_authorization"
 )
+
+// ISOIntervals is the IntervalStyle that writes P1DT2H.
+const ISOIntervals = "iso_8601"
 
 // Definition describes a setting.
 type Definition struct {
@@ -75,7 +79,7 @@ var All = []Definition{
 	timeout(IdleSessionTimeout, "Closes a connection that is idle outside a transaction for this long."),
 	setting("in_hot_standby", "off", "bool", nil, "Every node accepts writes.").reported(),
 	setting("integer_datetimes", "on", "bool", nil, "Times are integers in the binary format.").reported(),
-	setting("IntervalStyle", "postgres", "enum", intervalStyle, "The text format of intervals.").reported(),
+	setting(IntervalStyle, "postgres", "enum", intervalStyle, "The text format of intervals in results.").reported(),
 	setting(IsSuperuser, "off", "bool", nil, "Whether the session's role is a superuser.").reported(),
 	setting("jit", "off", "bool", boolean, noEffect),
 	setting(Language, "sql", "enum", oneOf("sql", "auto"), "With auto, CQL answers the queries that it can."),

@@ -110,9 +110,9 @@ func dateStyle(_ *Session, value string) (style string, err error) {
 }
 
 func intervalStyle(s *Session, value string) (string, error) {
-	value, err := oneOf("postgres", "iso_8601", "postgres_verbose", "sql_standard")(s, value)
-	if err == nil && value != "postgres" {
-		return "", declined("only the style postgres is supported")
+	value, err := oneOf("postgres", ISOIntervals, "postgres_verbose", "sql_standard")(s, value)
+	if err == nil && value != "postgres" && value != ISOIntervals {
+		return "", declined("only postgres and iso_8601 are supported")
 	}
 	return value, err
 }

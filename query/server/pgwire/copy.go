@@ -93,6 +93,7 @@ func (c *conn) copyRows(res *query.Result, o *copyformat.Options, pending []byte
 		return nil, err
 	}
 	format, _ := copyFormat(o)
+	style := c.textStyle()
 	fields, mark, message := make([][]byte, len(columns)), c.message.Used(), &pgproto3.CopyData{}
 	for i := range res.RowCount {
 		if c.message.Used()-mark > rowCopies*flushBytes {
@@ -105,7 +106,7 @@ func (c *conn) copyRows(res *query.Result, o *copyformat.Options, pending []byte
 			return nil, err
 		}
 		for j, v := range columns {
-			if fields[j], err = encodeIn(v, i, format, c.session.Settings.Zone()); err != nil {
+			if fields[j], err = encodeIn(v, i, format, style); err != nil {
 				return nil, err
 			}
 		}

@@ -103,7 +103,7 @@ func (c *conn) evaluate(ctx context.Context, list []string) ([][]byte, error) {
 	}
 	values := make([][]byte, len(columns))
 	for i, v := range columns {
-		if values[i], err = encodeIn(v, 0, pgproto3.TextFormat, c.session.Settings.Zone()); err != nil {
+		if values[i], err = encodeIn(v, 0, pgproto3.TextFormat, c.textStyle()); err != nil {
 			return nil, err
 		}
 	}

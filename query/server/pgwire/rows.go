@@ -91,7 +91,7 @@ func (c *conn) sendRows(p *portal, res *query.Result) error {
 		return err
 	}
 	row := &pgproto3.DataRow{Values: make([][]byte, len(columns))}
-	mark, zone := c.message.Used(), c.session.Settings.Zone()
+	mark, style := c.message.Used(), c.textStyle()
 	for i := range res.RowCount {
 		if c.message.Used()-mark > rowCopies*flushBytes {
 			if err := c.flush(); err != nil {
@@ -103,7 +103,7 @@ func (c *conn) sendRows(p *portal, res *query.Result) error {
 			return err
 		}
 		for j, v := range columns {
-			if row.Values[j], err = encodeIn(v, i, formatOf(p.formats, j), zone); err != nil {
+			if row.Values[j], err = encodeIn(v, i, formatOf(p.formats, j), style); err != nil {
 				return err
 			}
 		}

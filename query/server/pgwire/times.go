@@ -21,12 +21,14 @@ import (
 const epochDays = datetime.Epoch2000 / datetime.Day
 
 // encodeTime encodes a value that is not NULL, of a type for which operators.IsTime holds.
-func encodeTime(v *operators.Vector, i int, format int16, zone *time.Location) ([]byte, error) {
+func encodeTime(v *operators.Vector, i int, format int16, style textStyle) ([]byte, error) {
 	switch kind := v.Type.Kind; {
 	case kind == types.Time && format == pgproto3.TextFormat: // clients read at most six digits
 		return datetime.AppendClock(nil, v.I[i]/1000), nil
+	case kind == types.Duration && format == pgproto3.TextFormat && style.isoIntervals:
+		return v.Interval(i).AppendISO(nil), nil
 	case format == pgproto3.TextFormat:
-		return v.AppendTime(make([]byte, 0, 32), i, zone), nil
+		return v.AppendTime(make([]byte, 0, 32), i, style.zone), nil
 	case kind == types.Time:
 		return types.AppendInt64(nil, v.I[i]/1000), nil
 	case kind == types.Duration:

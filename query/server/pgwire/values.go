@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 	"github.com/jackc/pgx/v5/pgtype"
 
+	"github.com/nodedb/nodedb/query/settings"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -29,21 +30,32 @@ func hintOf(oid uint32) *types.Type {
 	return nil
 }
 
-func encodeIn(v *operators.Vector, i int, format int16, zone *time.Location) ([]byte, error) {
+// textStyle is what the text format of a value takes from the session.
+type textStyle struct {
+	zone         *time.Location
+	isoIntervals bool
+}
+
+func (c *conn) textStyle() textStyle {
+	s := c.session.Settings
+	return textStyle{s.Zone(), s.Values[settings.IntervalStyle] == settings.ISOIntervals}
+}
+
+func encodeIn(v *operators.Vector, i int, format int16, style textStyle) ([]byte, error) {
 	if v.Null[i] {
 		return nil, nil
 	}
 	switch oid := oidOf(v.Type); {
 	case operators.IsRecord(v.Type):
-		return encodeRecord(v, i, format, func(f *operators.Vector) ([]byte, error) { return encodeIn(f, 0, format, zone) })
+		return encodeRecord(v, i, format, func(f *operators.Vector) ([]byte, error) { return encodeIn(f, 0, format, style) })
 	case isNested(v.Type):
-		return encodeNested(v, i, format, func(v *operators.Vector, i int) ([]byte, error) { return encodeIn(v, i, format, zone) })
+		return encodeNested(v, i, format, func(v *operators.Vector, i int) ([]byte, error) { return encodeIn(v, i, format, style) })
 	case operators.IsTime(v.Type):
-		return encodeTime(v, i, format, zone)
+		return encodeTime(v, i, format, style)
 	case oid == pgtype.JSONOID:
 		return v.Type.AppendClientJSON(nil, v.Value(i)), nil
 	case oid == pgtype.TextOID || format == pgproto3.TextFormat:
-		return []byte(textOf(v, i, zone)), nil
+		return []byte(textOf(v, i, style.zone)), nil
 	case oid == pgtype.Int2OID:
 		return types.AppendInt16(nil, int16(v.I[i])), nil
 	case oid == pgtype.OIDOID:
