@@ -61,6 +61,10 @@ func (b *binder) function(name string, args ...*operators.Expr) *operators.Expr 
 	for _, a := range args {
 		b.charge(termBytes * a.Terms())
 	}
+	if (name == "CASE OF" || name == "nullif") && len(args) > 0 && args[0].Volatile() { // they use it more than once
+		value := b.columnFor("value", args[0].Type, args[0])
+		return operators.Let(value, args[0], b.reported(name, slices.Concat([]*operators.Expr{value}, args[1:])))
+	}
 	return b.reported(name, args)
 }
 

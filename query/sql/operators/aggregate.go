@@ -77,6 +77,7 @@ type sum struct {
 	float float64
 	n     int64
 	mean  bool
+	owned bool // nothing else refers to exact.large, which may then change in place
 }
 
 func (s *sum) add(args []*Vector, i int) int {
@@ -87,8 +88,9 @@ func (s *sum) add(args []*Vector, i int) int {
 		s.float = addFloats(s.float, v.F[i])
 	case v.Class == Decimals && s.exact.isNear(&v.D[i]):
 		s.exact.small += v.D[i].small
+	case v.Class == Decimals && s.owned && s.exact.addInPlace(v.D[i]):
 	case v.Class == Decimals:
-		s.exact = s.exact.add(v.D[i])
+		s.exact, s.owned = s.exact.add(v.D[i]), true
 	case s.exact.large == nil && sumFits(s.exact.small, v.I[i]):
 		s.exact.small += v.I[i]
 	default:
@@ -119,7 +121,7 @@ func (s *sum) result(out *Vector, i int) {
 	case out.Class == Floats:
 		out.F[i] = s.float
 	case out.Class == Decimals:
-		out.D[i] = s.exact
+		out.D[i], s.owned = s.exact, false
 	default:
 		inRange(s.exact.large == nil)
 		out.I[i] = s.exact.small

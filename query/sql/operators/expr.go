@@ -71,6 +71,9 @@ func call(op string, t *types.Type, k kernel, args ...*Expr) *Expr {
 		e.terms += a.terms + 1
 		e.volatile = e.volatile || a.volatile
 	}
+	if op == opLet {
+		e.hideVariable()
+	}
 	if e.terms > MaxTerms {
 		FailAs(sqlstate.ProgramLimitExceeded, "an expression may have at most %d terms", MaxTerms)
 	}
@@ -216,6 +219,8 @@ func (x *Run) compute(e *Expr, b *Batch) *Vector {
 	case OpCase, OpCoalesce:
 		out := x.choose(e, b)
 		return x.settle(out, mark, x.scratch.Used()-mark)
+	case opLet:
+		return x.let(e, b)
 	case OpIn:
 		return x.settle(x.in(e, b), mark, 0)
 	case OpInArray:
