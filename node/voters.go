@@ -2,6 +2,7 @@ package node
 
 import (
 	"errors"
+	"strings"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/gossip/metalog"
@@ -16,9 +17,14 @@ func unavailableVoters(err error) error {
 		return err
 	}
 	required := short.Voters/2 + 1
+	var addresses []string
+	for _, missing := range short.Missing {
+		address, _, _ := strings.Cut(missing, " ") // the reason follows
+		addresses = append(addresses, address)
+	}
 	e := wire.Errorf(wire.CodeUnavailable, "Changes to the schema, roles and permissions need a majority of the metadata "+
-		"voters (%d of %d), and too few answered; nothing was changed. Start the nodes that are down (nodedb status "+
-		"lists them), and try again", required, short.Voters)
+		"voters (%d of %d), and there was no answer from %s; nothing was changed. Start the nodes that are down "+
+		"(nodedb status lists them), and try again", required, short.Voters, strings.Join(addresses, ", "))
 	e.Consistency, e.Required = uint16(consistency.Quorum), int32(required)
 	e.Alive = int32(min(max(short.Voters-len(short.Missing), 0), required-1))
 	return e

@@ -99,7 +99,8 @@ func TestManualNamesRealMetrics(t *testing.T) {
 		}
 		for _, name := range metric.FindAllStringSubmatch(string(text), -1) {
 			isKeyspace := schema.IsInternalKeyspace(name[1]) || name[1] == "nodedb_bench"
-			if !isKeyspace && !strings.Contains(string(reference), name[0]) {
+			isColumn := name[1] == "nodedb_rowid"
+			if !isKeyspace && !isColumn && !strings.Contains(string(reference), name[0]) {
 				t.Errorf("%s names the metric %s, which doesn't exist", page, name[1])
 			}
 		}
