@@ -107,7 +107,7 @@ func (e *Engine) planSelect(m *budget.Meter, in *settings.Session, text, keyspac
 		return nil, refusal
 	case clause == "":
 		if w, ok := errors.AsType[*wire.Error](refusal); ok {
-			return nil, wire.Errorf(w.Code, "%s (CQL accepts this statement: set the language to auto to run it)", w.Message).As(w.State)
+			return nil, wire.Errorf(w.Code, "%s (CQL accepts this statement: set the language to auto to run it)", w.Message).WithState(w.State)
 		}
 		return nil, refusal
 	}

@@ -163,7 +163,7 @@ func (b *binder) arrayFunction(name string, args []*operators.Expr) *operators.E
 func (b *binder) concatArrays(args []*operators.Expr) *operators.Expr {
 	left, right := args[0].Type, args[1].Type
 	switch {
-	case !left.IsArray() && !right.IsArray() && !(isSequence(left) && isSequence(right)):
+	case !left.IsArray() && !right.IsArray() && (!isSequence(left) || !isSequence(right)):
 		return nil
 	case !isSequence(right) && !b.loose[args[1]]:
 		return b.arrayFunction("array_append", args)

@@ -2,8 +2,8 @@ package wire
 
 import "github.com/nodedb/nodedb/query/sqlstate"
 
-// As sets the SQLSTATE that the PostgreSQL port reports, and returns e.
-func (e *Error) As(state string) *Error {
+// WithState sets the SQLSTATE that the PostgreSQL port reports, and returns e.
+func (e *Error) WithState(state string) *Error {
 	e.State = state
 	return e
 }

@@ -180,7 +180,7 @@ func (w *RowWriter) checkDeclarations(planned *schema.Table) error {
 		old, had := planned.ColumnByID(c.ID)
 		if c.Default != "" && (!had || old.Default == "") || c.NotNull() && (!had || !old.NotNull()) {
 			return wire.Errorf(wire.CodeInvalid, "column %s of table %s.%s got a default or NOT NULL while the statement ran",
-				c.Name, now.Keyspace, now.Name).As(sqlstate.NotInPrerequisiteState)
+				c.Name, now.Keyspace, now.Name).WithState(sqlstate.NotInPrerequisiteState)
 		}
 	}
 	return nil

@@ -26,7 +26,7 @@ func (k *Check) Violated(t *schema.Table, value []byte) error {
 		state = sqlstate.NotNullViolation
 	}
 	return wire.Errorf(wire.CodeInvalid, "%sThe value of column %s of %s.%s does not satisfy CHECK %s",
-		where(k.At), k.Column.Name, t.Keyspace, t.Name, k.Text).As(state)
+		where(k.At), k.Column.Name, t.Keyspace, t.Name, k.Text).WithState(state)
 }
 
 func checksOf(t *schema.Table, at cql.Pos) (list []Check) {

@@ -44,7 +44,7 @@ type Statement struct {
 // Prepare makes the plan of a parsed statement. Its Tables only name what the statement is about, for the audit log.
 func Prepare(text string, d *syntax.DDL, s *plan.Schema, keyspace string) (*plan.Plan, error) {
 	if d.Refusal != nil {
-		return nil, wire.Errorf(wire.CodeInvalid, "%v", d.Refusal).As(sqlstate.FeatureNotSupported)
+		return nil, wire.Errorf(wire.CodeInvalid, "%v", d.Refusal).WithState(sqlstate.FeatureNotSupported)
 	}
 	st := &Statement{DDL: d, source: text, keyspace: keyspace}
 	p := &plan.Plan{Body: st, Kind: d.Kind, Catalog: s.Catalog, Session: keyspace, Settings: s.Settings, Text: text}

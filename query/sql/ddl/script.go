@@ -189,7 +189,7 @@ func (s *script) notice(format string, args ...any) {
 
 func (s *script) errorf(state, format string, args ...any) *wire.Error {
 	placed := &syntax.Error{Source: s.source, At: s.at, Message: fmt.Sprintf(format, args...)}
-	return wire.Errorf(wire.CodeInvalid, "%v", placed).As(state)
+	return wire.Errorf(wire.CodeInvalid, "%v", placed).WithState(state)
 }
 
 // placed points the error of a text that no user wrote at the statement.

@@ -205,5 +205,5 @@ func (p *rowPicker) pick(b *operators.Batch) pickedRows {
 // errChanged is the error of a row that has changed under a subquery, which cannot be evaluated again.
 func errChanged(c *schema.Column) error {
 	return wire.Errorf(wire.CodeInvalid, "could not serialize access due to a concurrent update of column %s, "+
-		"which a subquery or CQL function of the statement reads", c.Name).As("40001")
+		"which a subquery or CQL function of the statement reads", c.Name).WithState("40001")
 }

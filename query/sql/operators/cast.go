@@ -18,7 +18,7 @@ func IsNumber(t *types.Type) bool { return ranks[t.Kind] > 0 }
 // Widens reports whether values of a type stand for those of another without CAST.
 func Widens(from, to *types.Type) bool {
 	if IsNumber(from) {
-		return ranks[from.Kind] <= ranks[to.Kind] && !(from.Equal(OID) && IsReg(to))
+		return ranks[from.Kind] <= ranks[to.Kind] && (!from.Equal(OID) || !IsReg(to))
 	}
 	if from.Equal(Bpchar) && to.Equal(text) {
 		return true

@@ -62,13 +62,14 @@ const opRandomUUID = "gen_random_uuid"
 func narrowed(k kernel) kernel {
 	return func(out *Vector, args []*Vector) {
 		k(out, args)
-		if out.Type.Kind == types.Int || out.Type.Kind == types.Smallint {
+		switch out.Type.Kind {
+		case types.Int, types.Smallint:
 			for _, n := range out.I {
 				if n != int64(int16(n)) && (n != int64(int32(n)) || out.Type.Kind == types.Smallint) {
 					narrow(n, out.Type) // fails
 				}
 			}
-		} else if out.Type.Kind == types.Float {
+		case types.Float:
 			for i, f := range out.F {
 				out.F[i] = single(f)
 			}
