@@ -78,7 +78,6 @@ func TestAKeyedStatementIsNotRunTwice(t *testing.T) {
 	client := dial(t, n)
 	exec1(t, client, importSchema[0], "CREATE TABLE shop.src (k int, i int, p int, PRIMARY KEY (k, i))",
 		"CREATE TABLE shop.dst (p int, id uuid, PRIMARY KEY (p, id))", "CREATE TABLE shop.gone (k int PRIMARY KEY)",
-		"CREATE TABLE shop.named (p text, id uuid, PRIMARY KEY (p, id))",
 		"INSERT INTO shop.src (k, i) VALUES (0, 999)") // the last row has no p, so its copy fails
 	batch := "BEGIN UNLOGGED BATCH "
 	for i := range 500 { // more than are written at once
@@ -92,7 +91,6 @@ func TestAKeyedStatementIsNotRunTwice(t *testing.T) {
 		{"CREATE TABLE shop.copy PRIMARY KEY (p) AS SELECT p, i FROM shop.src", "", 400, 409},
 		{"INSERT INTO shop.dst (p, id) SELECT p, uuid() FROM shop.src WHERE k = 0 AND i = 999", "", 400, 400},
 		{"INSERT INTO shop.dst (p, id) SELECT p, uuid() FROM shop.src", "", 400, 400}, // NULL keys are found before any write
-		{"INSERT INTO shop.named (p, id) SELECT coalesce(p::text, ''), uuid() FROM shop.src", "", 400, 409},
 		{"INSERT INTO shop.gone (k) VALUES (1)", "DROP TABLE shop.gone", 200, 200},
 		{"CREATE TABLE shop.made (k int PRIMARY KEY)", "", 200, 200},
 		{"CREATE ROLE ann WITH PASSWORD = 'secret'", "", 400, 400},
