@@ -179,7 +179,7 @@ func MeansTheSame(st *syntax.Write, p *plan.Plan) bool {
 	}
 	plain := func(name string, e *syntax.Expr) bool {
 		c, ok := w.Table.Column(name)
-		return ok && isPlain(e, c) && !(w.Table.SQL && e.Kind == syntax.Number && operators.IsTime(c.Type))
+		return ok && isPlain(e, c) && (!w.Table.SQL || e.Kind != syntax.Number || !operators.IsTime(c.Type))
 	}
 	for i, name := range st.Table.Columns {
 		if len(st.Values) != 1 || i >= len(st.Values[0]) || !plain(name, st.Values[0][i]) {

@@ -12,7 +12,7 @@ from psycopg.types.json import Jsonb
 LOGIN = f"ann@{sys.argv[1]}:15435/shop"  # the port is clientsPostgresPort
 URL = "postgresql://" + LOGIN
 ENGINE = sa.create_engine("postgresql+psycopg://" + LOGIN, isolation_level="AUTOCOMMIT")
-AT = datetime.datetime(2024, 1, 31, 23, 30, tzinfo=datetime.timezone.utc)
+AT = datetime.datetime(2024, 1, 31, 23, 30, tzinfo=datetime.UTC)
 
 
 def equal(got: object, want: object) -> None:
