@@ -35,10 +35,12 @@ func define(least, most int, bind func(*binder, string, []*operators.Expr) *oper
 
 func init() {
 	define(1, many, (*binder).logic, "AND", "OR", "NOT")
-	define(1, many, (*binder).ofOneType, "=", "<>", "<", "<=", ">", ">=", "SAME", "IS NULL", "IN", "coalesce", "least", "greatest")
+	define(2, 2, (*binder).ofOneType, "=", "<>", "<", "<=", ">", ">=", "SAME")
+	define(1, many, (*binder).ofOneType, "IS NULL", "IN", "coalesce", "least", "greatest")
 	define(3, many, (*binder).cases, "CASE", "CASE OF")
 	define(2, 2, (*binder).contains, "CONTAINS", "CONTAINS KEY")
-	define(1, many, (*binder).concat, "||", "concat", "concat_ws")
+	define(2, many, (*binder).concat, "||")
+	define(1, many, (*binder).concat, "concat", "concat_ws")
 	define(3, 3, func(b *binder, _ string, a []*operators.Expr) *operators.Expr {
 		return b.function("AND", b.function(">=", a[0], a[1]), b.function("<=", a[0], a[2]))
 	}, "BETWEEN")
