@@ -56,11 +56,11 @@ func newConn(s *Server, socket net.Conn) *conn {
 	c.account, c.kept = s.Engine.Memory().Open(), s.Engine.Memory().Open()
 	c.message.Open(budget.With(s.ctx, c.account), nil)
 	c.arrived = metrics.Now()
-	c.speakOn(socket)
+	c.useSocket(socket)
 	return c
 }
 
-func (c *conn) speakOn(socket net.Conn) {
+func (c *conn) useSocket(socket net.Conn) {
 	c.socket = &watchedSocket{Conn: socket}
 	c.Backend = pgproto3.NewBackend(meteredReader{c.socket, &c.message}, socket)
 	c.SetMaxBodyLen(maxLogin)
