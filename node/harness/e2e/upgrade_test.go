@@ -29,6 +29,8 @@ func changeSchemaDuringUpgrade(t *testing.T, through *cluster.Node, keyspace str
 		"CREATE FUNCTION twice(x int) RETURNS NULL ON NULL INPUT RETURNS int LANGUAGE javascript AS 'return 2 * x'",
 		"CREATE VIEW doubled AS SELECT k, v * 2 AS w FROM t",
 		"CREATE TABLE lookup (k int PRIMARY KEY) WITH replicated = 'everywhere'",
+		"CREATE TABLE documents (k int PRIMARY KEY, doc json)",
+		"CREATE TABLE defaults (k int PRIMARY KEY, n int DEFAULT 1)",
 	} {
 		_, err := client.Query(deadline(t, 30*time.Second), statement, nil)
 		if err != nil && (finished || !strings.Contains(err.Error(), "Upgrade these nodes first")) {
@@ -37,13 +39,21 @@ func changeSchemaDuringUpgrade(t *testing.T, through *cluster.Node, keyspace str
 	}
 }
 
-// mergeCountersDuringUpgrade expects a warning: older nodes may hide part of a restored counter.
+// mergeCountersDuringUpgrade expects a warning if, and only if, the older nodes record no cluster version. Those
+// releases may hide part of a restored counter.
 func mergeCountersDuringUpgrade(t *testing.T, through *cluster.Node) {
 	t.Helper()
 	destination := t.TempDir()
 	exec1(t, dial(t, through), "CREATE TABLE chaos.hits (k int PRIMARY KEY, n counter)", "UPDATE chaos.hits SET n = n + 1 WHERE k = 1")
 	operate(t, 0, "3 nodes", "backup", destination, "chaos.hits", hostFlag(through))
-	operate(t, 0, "Some nodes run an older release", "restore", destination, "--merge", hostFlag(through))
+	status, err := through.Status(deadline(t, time.Minute))
+	if err != nil {
+		t.Fatal(err)
+	}
+	out := operate(t, 0, "(?s).*Restored.*", "restore", destination, "--merge", hostFlag(through))
+	if warned := strings.Contains(out, "Some nodes run an older release"); warned != (status.ClusterVersion == 0) {
+		t.Fatalf("restore at cluster version %d: warning is %v:\n%s", status.ClusterVersion, warned, out)
+	}
 }
 
 // While clients write at QUORUM, three nodes of an earlier release get this one, one after the other, and the schema
