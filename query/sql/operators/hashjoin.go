@@ -84,7 +84,7 @@ const maxLevels = 4
 // fits reports whether the table is to be joined in memory.
 func (h *hashJoin) fits() bool {
 	x, more := h.x, int64(h.table.size)-h.table.held+int64(h.table.n)*int64(indexEntry+13+9*len(h.build))
-	return h.hashTable != nil || h.table.shared != nil || x.Pool.Disk == 0 || h.level == maxLevels || len(h.build) == 0 || more <= (x.Pool.Query-x.used)/4
+	return h.hashTable != nil || h.table.shared != nil || x.Pool.Disk == 0 || h.level == maxLevels || len(h.build) == 0 || more <= (x.Pool.Query-x.inUse())/4
 }
 
 func (h *hashJoin) buildTable() {

@@ -236,7 +236,7 @@ func (x *Run) nextJoin(sides []*side, on []*Expr, have Set, sample *Batch) (chos
 			chosen, least, best = i, growth, h
 		}
 		for _, other := range sides {
-			if other.tried != best && x.used > x.Pool.Query/8 {
+			if other.tried != best && x.inUse() > x.Pool.Query/8 {
 				other.forget()
 			}
 		}

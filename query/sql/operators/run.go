@@ -48,15 +48,23 @@ type Run struct {
 	Analyze  bool              // rows and times are noted
 	MaxPairs int               // of rows that joins may try; 0: any number
 	Pace     Pace              // nil: it never rests
+	MaxCores int               // that its operators may use; see Cores
+	NewPace  func() Pace       // makes the pace of a fork; needed if there is a Pace and MaxCores is above 1
 
-	used, peak int64
-	pairs      int
-	constants  sync.Map        // *Expr: what was computed once for it
-	kept       map[any]*buffer // rows that operators leave for others
-	sieves     map[Node][]Sieve
-	stats      map[Node]*stat
-	file       File
-	spilled    int64
+	used      int64
+	pairs     int
+	constants sync.Map        // *Expr: what was computed once for it
+	kept      map[any]*buffer // rows that operators leave for others
+	sieves    map[Node][]Sieve
+	stats     map[Node]*stat
+	file      File
+	spilled   int64
+
+	// See parallel.go.
+	parent       *Run
+	forks        []*Run
+	all, peak    atomic.Int64 // of used, with that of the forks
+	forksSpilled int64
 
 	// See memory.go.
 	held, scratch, collected budget.Meter
@@ -71,6 +79,8 @@ type stat struct {
 
 // Close gives memory and disk back. REQUIRES: no operator runs any more.
 func (x *Run) Close() {
+	x.closeForks()
+	x.root().all.Add(-x.used)
 	x.held.Reset()
 	x.scratch.Reset()
 	x.collected.Reset()
@@ -157,7 +167,7 @@ func (x *Run) Explain(root Node, need Set) (lines []string) {
 	}
 	walk(root, need, 0)
 	if x.Analyze {
-		lines = append(lines, fmt.Sprintf("Peak memory: %d KiB; spilled: %d KiB", x.peak>>10, x.spilled>>10))
+		lines = append(lines, fmt.Sprintf("Peak memory: %d KiB; spilled: %d KiB", x.peak.Load()>>10, (x.spilled+x.forksSpilled)>>10))
 	}
 	return lines
 }
@@ -172,10 +182,14 @@ func (a *account) grow(bytes int) {
 	x, n := a.x, int64(bytes)
 	a.held += n
 	x.used += n
-	x.peak = max(x.peak, x.used)
+	root := x.root()
+	used := root.all.Add(n)
+	if used > root.peak.Load() {
+		root.peak.Store(used)
+	}
 	switch all := x.Pool.used.Add(n); {
 	case n <= 0:
-	case x.used > x.Pool.Query:
+	case used > x.Pool.Query:
 		Failf("%w (sql_query_memory: %d MiB); select fewer rows or columns, or raise the setting", ErrMemory, x.Pool.Query>>20)
 	case all > x.Pool.Total:
 		Failf("%w (sql_memory: %d MiB); try again later", ErrBusy, x.Pool.Total>>20)
@@ -192,5 +206,5 @@ func (a *account) free() { a.grow(int(-a.held)) }
 // tight reports whether the operator should go on on disk: it has a quarter of the query's memory, or half is gone and it has a share worth giving up.
 func (a *account) tight() bool {
 	p := a.x.Pool
-	return p.Disk > 0 && (a.held > p.Query/4 || a.held > p.Query/32 && (a.x.used > p.Query/2 || p.used.Load() > p.Total/2))
+	return p.Disk > 0 && (a.held > p.Query/4 || a.held > p.Query/32 && (a.x.inUse() > p.Query/2 || p.used.Load() > p.Total/2))
 }

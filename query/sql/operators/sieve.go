@@ -37,7 +37,7 @@ func (x *Run) addSieve(to *side, m matching, from *Batch) {
 		return
 	}
 	s.Words = make([]uint64, 1<<bits.Len(uint(from.N/4)))
-	for _, h := range hashRows(x.evalAll(keys, from), from.N) {
+	for _, h := range sieveHashes(x.evalAll(keys, from), from.N) {
 		word, mask := s.place(h)
 		*word |= mask
 	}
@@ -61,7 +61,7 @@ func hashInt(v int64) uint64 {
 	return high ^ low
 }
 
-func hashRows(columns []*Vector, n int) []uint64 {
+func sieveHashes(columns []*Vector, n int) []uint64 {
 	hashes := make([]uint64, n)
 	if len(columns) == 1 && columns[0].Class == Ints {
 		for i := range hashes {
@@ -85,7 +85,7 @@ func (s *Sieve) sift(rows []int32, pick func(rows []int32, columns Set) *Batch) 
 		for _, c := range s.Columns {
 			keys = append(keys, b.Cols[c])
 		}
-		for i, h := range hashRows(keys, b.N) {
+		for i, h := range sieveHashes(keys, b.N) {
 			if word, mask := s.place(h); *word&mask == mask {
 				passed = append(passed, rows[i])
 			}
