@@ -121,8 +121,8 @@ QUERIES: dict[str, str] = {f"Q{number}": sql for number, sql in enumerate([
     top("visitor, search"),
     # Any ten groups would do, so only their number can be compared.
     "SELECT count(*) FROM (SELECT visitor, search, count(*) AS n FROM hits GROUP BY visitor, search LIMIT 10) g WHERE n > 0",
-    "SELECT visitor, extract(minute FROM seen) AS m, search, count(*) AS n FROM hits GROUP BY 1, 2, 3"
-    " ORDER BY n DESC, 1, 2, 3 LIMIT 10",
+    ("SELECT visitor, extract(minute FROM seen) AS m, search, count(*) AS n FROM hits GROUP BY 1, 2, 3"
+     " ORDER BY n DESC, 1, 2, 3 LIMIT 10"),
     f"SELECT visitor FROM hits WHERE visitor = {KNOWN_VISITOR}",
     "SELECT count(*) FROM hits WHERE url LIKE '%google%'",
     top("search", "min(url), count(*) AS n", f"url LIKE '%google%' AND {SEARCHED}"),
@@ -132,11 +132,11 @@ QUERIES: dict[str, str] = {f"Q{number}": sql for number, sql in enumerate([
     f"SELECT search FROM hits WHERE {SEARCHED} ORDER BY seen, id LIMIT 10",
     f"SELECT search FROM hits WHERE {SEARCHED} ORDER BY search LIMIT 10",
     f"SELECT search FROM hits WHERE {SEARCHED} ORDER BY seen, search LIMIT 10",
-    "SELECT site, avg(length(url)) AS mean, count(*) FROM hits WHERE url <> '' GROUP BY site HAVING count(*) > 10000"
-    " ORDER BY mean DESC, site LIMIT 25",
-    r"SELECT regexp_replace(referrer, '^https?://(?:www\.)?([^/]+)/.*$', '\1') AS host, avg(length(referrer)) AS mean,"
-    " count(*), min(referrer) FROM hits WHERE referrer <> '' GROUP BY 1 HAVING count(*) > 10000"
-    " ORDER BY mean DESC, host LIMIT 25",
+    ("SELECT site, avg(length(url)) AS mean, count(*) FROM hits WHERE url <> '' GROUP BY site HAVING count(*) > 10000"
+     " ORDER BY mean DESC, site LIMIT 25"),
+    (r"SELECT regexp_replace(referrer, '^https?://(?:www\.)?([^/]+)/.*$', '\1') AS host, avg(length(referrer)) AS mean,"
+     " count(*), min(referrer) FROM hits WHERE referrer <> '' GROUP BY 1 HAVING count(*) > 10000"
+     " ORDER BY mean DESC, host LIMIT 25"),
     "SELECT sum(screen_width), " + ", ".join(f"sum(screen_width + {n})" for n in range(1, 90)) + " FROM hits",
     top("engine, ip", ACTIVITY, SEARCHED),
     top("id, ip", ACTIVITY, SEARCHED),
@@ -147,13 +147,13 @@ QUERIES: dict[str, str] = {f"Q{number}": sql for number, sql in enumerate([
     top("url", where=dashboard("uncounted = 0 AND url <> ''")),
     top("title", where=dashboard("uncounted = 0 AND title <> ''")),
     top("url", where=dashboard("link <> 0 AND download = 0"), rows="LIMIT 10 OFFSET 100"),
-    "SELECT traffic_source, engine, ad_network, CASE WHEN engine = 0 AND ad_network = 0 THEN referrer ELSE '' END AS origin,"
-    f" url, count(*) AS n FROM hits WHERE {dashboard('true')} GROUP BY 1, 2, 3, 4, 5"
-    " ORDER BY n DESC, 1, 2, 3, 4, 5 LIMIT 10 OFFSET 100",
+    ("SELECT traffic_source, engine, ad_network, CASE WHEN engine = 0 AND ad_network = 0 THEN referrer ELSE '' END AS origin,"
+     f" url, count(*) AS n FROM hits WHERE {dashboard('true')} GROUP BY 1, 2, 3, 4, 5"
+     " ORDER BY n DESC, 1, 2, 3, 4, 5 LIMIT 10 OFFSET 100"),
     top("url_hash, day", where=dashboard(f"traffic_source IN (-1, 6) AND referrer_hash = {KNOWN_REFERRER}"),
         rows="LIMIT 10 OFFSET 10"),
     top("window_width, window_height", where=dashboard(f"uncounted = 0 AND url_hash = {KNOWN_URL}"),
         rows="LIMIT 10 OFFSET 100"),
-    f"SELECT date_trunc('minute', seen) AS m, count(*) FROM hits WHERE {dashboard('uncounted = 0', 14, 15)}"
-    " GROUP BY 1 ORDER BY 1 LIMIT 10 OFFSET 100",
+    (f"SELECT date_trunc('minute', seen) AS m, count(*) FROM hits WHERE {dashboard('uncounted = 0', 14, 15)}"
+     " GROUP BY 1 ORDER BY 1 LIMIT 10 OFFSET 100"),
 ])}
