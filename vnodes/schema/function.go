@@ -32,6 +32,7 @@ type Function struct {
 	StateType    string
 	InitialText  string // INITCOND as CQL; "": none
 	Initial      []byte
+	Combine      string `msgpack:",omitempty"` // merges two states; "": none. It requires protocol version 13
 }
 
 // Signature tells it from others of its name: plus(int, int).
@@ -50,6 +51,17 @@ func (f *Function) Kind() string {
 // StateArgs are the types that an aggregate's state function takes.
 func (f *Function) StateArgs() []string { return append([]string{f.StateType}, f.Args...) }
 
+// CombineArgs are the types that an aggregate's combine function takes.
+func (f *Function) CombineArgs() []string { return []string{f.StateType, f.StateType} }
+
+// Parts returns the user-defined functions that an aggregate calls.
+func (k *Keyspace) Parts(a *Function) []*Function {
+	all := []*Function{
+		k.Function(a.State, a.StateArgs()), k.Function(a.Combine, a.CombineArgs()), k.Function(a.Final, []string{a.StateType}),
+	}
+	return slices.DeleteFunc(all, func(f *Function) bool { return f == nil })
+}
+
 // Resource is what permissions for it are granted on.
 func (f *Function) Resource(keyspace string) Resource {
 	return append(Resource{"functions/" + keyspace + "/" + f.Signature()}, FunctionsResource(keyspace)...)
@@ -60,6 +72,9 @@ func (f *Function) Create(k *Keyspace) string {
 	keyspace := types.QuoteName(k.Name)
 	if f.Aggregate {
 		text := fmt.Sprintf("CREATE AGGREGATE %s.%s\n    SFUNC %s\n    STYPE %s", keyspace, f.Signature(), types.QuoteName(f.State), f.StateType)
+		if f.Combine != "" {
+			text += "\n    COMBINEFUNC " + types.QuoteName(f.Combine)
+		}
 		if f.Final != "" {
 			text += "\n    FINALFUNC " + types.QuoteName(f.Final)
 		}
@@ -153,7 +168,7 @@ func (e *edit) dropFunction() (Target, error) {
 		return Target{}, missing("%s '%s.%s' doesn't exist", named.Kind(), k.Name, named.Signature())
 	}
 	for _, a := range k.Functions {
-		if a.Aggregate && !f.Aggregate && (k.Function(a.State, a.StateArgs()) == f || k.Function(a.Final, []string{a.StateType}) == f) {
+		if a.Aggregate && !f.Aggregate && slices.Contains(k.Parts(a), f) {
 			return Target{}, invalid("Function '%s.%s' is still referenced by aggregate %s.%s", k.Name, f.Signature(), k.Name, a.Name)
 		}
 	}

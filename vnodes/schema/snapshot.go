@@ -22,7 +22,8 @@ import (
 //	column:   | name | id | kind | position+1 | desc | type |
 //	index:    | name | storage id | column | target | using | options map |
 //
-// The first byte is the version: 9 where there is what declared.go has. 8, laid out as 6, where a table has records of dropped columns.
+// The first byte is the version: 10, laid out as 9, where an aggregate has a combine function.
+// 9 where there is what declared.go has. 8, laid out as 6, where a table has records of dropped columns.
 // 7, laid out as 6, where a table has an option of lookup.go. 6 where there are views of SQL: a map of them follows the functions of each keyspace.
 // 5 where there is what more.go has: then a table ends with | 1 | tableMore | or | 0 |, and a keyspace with its functions.
 // 4 where there are roles (Roles.append has their bytes), which are missing below it. 3 where replicas move because of a change of replication; below it keyspaces have no former. 1 where no table has an index, and then
@@ -30,7 +31,7 @@ import (
 //
 // Lists are a count and their members by name, columns in the order of SELECT *. The Version is not written: it is a
 // hash of these bytes without the roles, which are nothing that drivers have to read again.
-const catalogVersion = 9
+const catalogVersion = 10
 
 // Append writes the whole catalog (versioned, canonical); DecodeCatalog reads it. For the metadata log's snapshots.
 func (c *Catalog) Append(dst []byte) []byte {
@@ -53,6 +54,11 @@ func (c *Catalog) appendKeyspaces(dst []byte, version byte) []byte {
 }
 
 func (c *Catalog) version() byte {
+	for _, k := range c.Keyspaces {
+		if slices.ContainsFunc(k.Functions, func(f *Function) bool { return f.Combine != "" }) {
+			return 10
+		}
+	}
 	if c.hasDeclared() || c.Roles.hasVerifier() {
 		return 9
 	}

@@ -19,14 +19,16 @@ var (
 		reflect.TypeFor[ColumnDef](): "Name Type Kind Position Desc",
 		reflect.TypeFor[IndexDef]():  "Name Column Target Using Options",
 		reflect.TypeFor[RoleDef]():   "Hash Login Superuser Member Resource Permissions",
+		reflect.TypeFor[Function]():  "Name Args Returns ArgNames CalledOnNull Language Body Aggregate State Final StateType InitialText Initial",
 		reflect.TypeFor[More]():      "Base View Function Replace Compact Rules SetMask SetChecks",
 	}
 )
 
 // laterFields has, for each field that was added since, a change that uses it.
 var laterFields = map[string]*Change{
-	"More.Drop": {Op: AlterTable, More: More{Drop: &Drop{}}},
-	"More.SQL":  {Op: CreateTable, More: More{SQL: &SQLChange{}}},
+	"Function.Combine": {Op: CreateFunction, More: More{Function: Function{Combine: "plus"}}},
+	"More.Drop":        {Op: AlterTable, More: More{Drop: &Drop{}}},
+	"More.SQL":         {Op: CreateTable, More: More{SQL: &SQLChange{}}},
 }
 
 func TestNewSchemaFeaturesHaveANewVersion(t *testing.T) {

@@ -96,24 +96,26 @@ func (c *compiler) calls(k *schema.Keyspace, f *schema.Function) {
 
 // folding compiles a user's aggregate, which is number index of its select list, and what gives its result.
 func (c *compiler) folding(pos cql.Pos, k *schema.Keyspace, f *schema.Function, args []*Expr, index int) (a *Aggregate, result *Expr, err error) {
-	call := func(name string, signature []string, args ...*Expr) (*Expr, error) {
-		own := k.Function(name, signature)
-		if own == nil || own.Aggregate {
-			return c.builtIn(cql.Ident{Pos: pos, Name: name}, args...)
-		}
-		c.calls(k, own)
-		fn, err := callable(k, own)
-		return &Expr{Op: OpCall, Type: fn.Result, Func: fn, Args: args, Name: name, at: pos}, err
-	}
 	a = &Aggregate{Kind: AggUser, Initial: f.Initial}
 	if a.Type, err = k.Type(f.StateType); err != nil {
 		return a, nil, at(pos, "%v", err)
 	}
 	result = &Expr{Op: OpAggregate, Type: a.Type, Index: index, Name: "state"}
-	if a.Arg, err = call(f.State, f.StateArgs(), append([]*Expr{result}, args...)...); err == nil && f.Final != "" {
-		result, err = call(f.Final, []string{f.StateType}, result)
+	if a.Arg, err = c.partOf(pos, k, f.State, f.StateArgs(), append([]*Expr{result}, args...)...); err == nil && f.Final != "" {
+		result, err = c.partOf(pos, k, f.Final, []string{f.StateType}, result)
 	}
 	return a, result, err
+}
+
+// partOf compiles the call of one of an aggregate's functions, which is the keyspace's own or else built in.
+func (c *compiler) partOf(pos cql.Pos, k *schema.Keyspace, name string, signature []string, args ...*Expr) (*Expr, error) {
+	own := k.Function(name, signature)
+	if own == nil || own.Aggregate {
+		return c.builtIn(cql.Ident{Pos: pos, Name: name}, args...)
+	}
+	c.calls(k, own)
+	fn, err := callable(k, own)
+	return &Expr{Op: OpCall, Type: fn.Result, Func: fn, Args: args, Name: name, at: pos}, err
 }
 
 // step gives a row to the state function of a user's aggregate. One that isn't called on null leaves the state as it is.

@@ -97,8 +97,14 @@ func (c *compiler) createAggregate(k *schema.Keyspace, f *schema.Function, st *c
 	case f.Initial == nil && !a.Arg.Func.Nulls:
 		return at(st.State, "Cannot create aggregate '%s' without INITCOND because state function %s does not accept 'null' arguments", f.Name, a.Arg.Func)
 	}
-	f.Returns = result.Type.String()
-	return nil
+	if f.Returns, f.Combine = result.Type.String(), st.Combine.Name; f.Combine == "" {
+		return nil
+	}
+	combine, err := c.combining(st.Combine.Pos, k, f, state)
+	if err == nil && !thawed(combine.Type).Equal(thawed(state)) {
+		return at(st.Combine, "Combine function %s must return the state type %s, but returns %s", f.Combine, state, combine.Type)
+	}
+	return err
 }
 
 // signed finds the functions and aggregates of a name, and of some types unless these are nil.

@@ -32,6 +32,7 @@ type CreateFunction struct {
 
 	// Of an aggregate.
 	State, Final Ident // Final is empty without FINALFUNC
+	Combine      Ident // empty without COMBINEFUNC
 	StateType    *TypeName
 	Initial      Expr
 }
@@ -106,9 +107,16 @@ func (p *parser) aggregate(st *CreateFunction) {
 	st.State = p.name("a function")
 	p.expect("STYPE")
 	st.StateType = p.typeName()
+	combine := func() {
+		if st.Combine.Name == "" && p.accept("COMBINEFUNC") {
+			st.Combine = p.name("a function")
+		}
+	}
+	combine()
 	if p.accept("FINALFUNC") {
 		st.Final = p.name("a function")
 	}
+	combine() // PostgreSQL's manual has it here
 	if p.accept("INITCOND") {
 		st.Initial = p.value()
 	}
@@ -143,6 +151,7 @@ func (w *printer) createFunction(st *CreateFunction) {
 	w.signature(&st.Signature, st.ArgNames)
 	if st.Aggregate {
 		w.words(" SFUNC ", types.QuoteName(st.State.Name), " STYPE ", st.StateType.String())
+		w.when(st.Combine.Name != "", " COMBINEFUNC "+types.QuoteName(st.Combine.Name))
 		w.when(st.Final.Name != "", " FINALFUNC "+types.QuoteName(st.Final.Name))
 		w.optional(" INITCOND ", st.Initial)
 		return
