@@ -20,8 +20,11 @@ import (
 // the whole book if the digests differ.
 //
 // A node greets each member once after it starts, and again after its endpoints change. While some member is down or
-// has not answered, it also greets the addresses of its join list, and one live member a round. Whoever answers at an
-// address is accepted as the node that it says it is, so swapped addresses require nothing more.
+// has not answered, it also greets the addresses of its join list. Whoever answers at an address is accepted as the
+// node that it says it is, so swapped addresses require nothing more.
+//
+// Each round also greets one live member, even while all is well. A member stores its book only at the end of its own
+// round, so a quick restart can lose a record that it has acknowledged, and nothing tells the sender.
 
 const (
 	// endpointsVersion is the first protocol version in which members may have different ports.
@@ -138,7 +141,8 @@ func (l *Log) Announce(ctx context.Context) {
 	}
 }
 
-// KeepAddresses looks for the members that are not alive, until ctx ends. REQUIRES: Announce has returned.
+// KeepAddresses exchanges addresses and looks for the members that are not alive, until ctx ends.
+// REQUIRES: Announce has returned.
 func (l *Log) KeepAddresses(ctx context.Context, alive func(vnodes.HostID) bool) {
 	for pause := minGreetPause; ; pause = min(2*pause, maxGreetPause) {
 		l.publishOwn()
@@ -181,7 +185,7 @@ func (l *Log) greetMembers(ctx context.Context, alive func(vnodes.HostID) bool) 
 	}
 }
 
-// greetTargets returns the addresses to greet in this round, sorted. There are none while all is well.
+// greetTargets returns the addresses to greet in this round, sorted.
 func (l *Log) greetTargets(ctx context.Context, alive func(vnodes.HostID) bool) []string {
 	g, targets := &l.greeter, map[string]bool{}
 	var live []string
@@ -192,13 +196,15 @@ func (l *Log) greetTargets(ctx context.Context, alive func(vnodes.HostID) bool) 
 			targets[at] = true
 		}
 	}
-	if len(targets) == 0 {
+	missing := len(targets) > 0
+	if !missing && len(live) == 0 {
 		return nil
 	}
 	if g.round++; len(live) > 0 {
 		targets[live[g.round%len(live)]] = true
 	}
-	if l.o.Seeds != nil && (g.round > 1 || l.Stranded()) { // a slow name server must not delay an ordinary start
+	// A slow name server must not delay an ordinary start.
+	if missing && l.o.Seeds != nil && (g.round > 1 || l.Stranded()) {
 		lookup, cancel := context.WithTimeout(ctx, greetTimeout)
 		defer cancel()
 		for _, at := range l.o.Seeds(lookup).Addresses {
