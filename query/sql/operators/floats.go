@@ -84,11 +84,11 @@ func floatPower(a, b float64) float64 {
 	if a == 0 || !finite(a) || !finite(b) {
 		return rough
 	}
-	if checked(rough, a, b, false); b == 2 || b == 0.5 || math.Abs(b) >= 1<<62 || math.Abs(math.Log(math.Abs(rough))) > 650 {
+	if checked(rough, a, b, false); b == 2 || b == 0.5 || math.Abs(b) >= 1<<62 {
 		return rough
 	}
 	whole, fraction := math.Modf(math.Abs(b))
-	result, square := wideFloat{1, 0}, wideFloat{a, 0}
+	result, square := rescale(wideFloat{1, 0}, 0), rescale(wideFloat{a, 0}, 0)
 	for n := int64(whole); n > 0; n >>= 1 {
 		if n&1 == 1 {
 			result = result.times(square)
@@ -101,13 +101,32 @@ func floatPower(a, b float64) float64 {
 			twos := wideFloat{float64(exponent), 0}.times(wideFloat{fraction, 0})
 			root = math.Pow(mantissa, fraction) * math.Exp2(twos.high) * (1 + twos.low*math.Ln2)
 		}
-		result = result.times(wideFloat{root, 0})
+		result = result.times(rescale(wideFloat{root, 0}, 0))
 	}
 	if b > 0 {
-		return result.high
+		return checked(math.Ldexp(result.high, result.twos), a, b, false)
 	}
 	inverse := 1 / result.high
-	return inverse + inverse*(math.FMA(-inverse, result.high, 1)-inverse*result.low)
+	inverse += inverse * (math.FMA(-inverse, result.high, 1) - inverse*result.low)
+	return checked(math.Ldexp(inverse, -result.twos), a, b, false)
+}
+
+// scaledFloat is a wideFloat times a power of two. Its products neither overflow nor lose their low digits.
+type scaledFloat struct {
+	wideFloat
+	twos int
+}
+
+func rescale(f wideFloat, twos int) scaledFloat {
+	if size := math.Abs(f.high); size > 0x1p-400 && size < 0x1p400 {
+		return scaledFloat{f, twos}
+	}
+	high, exponent := math.Frexp(f.high)
+	return scaledFloat{wideFloat{high, math.Ldexp(f.low, -exponent)}, twos + exponent}
+}
+
+func (a scaledFloat) times(b scaledFloat) scaledFloat {
+	return rescale(a.wideFloat.times(b.wideFloat), a.twos+b.twos)
 }
 
 // wideFloat is the sum of two floats, which has twice the digits of one.
