@@ -3,6 +3,7 @@ package syntax
 import (
 	"regexp"
 	"strings"
+	"unicode"
 	"unicode/utf8"
 )
 
@@ -31,19 +32,6 @@ type token struct {
 // operatorBytes are what operators are made of, besides the question mark: see parser.operator.
 const operatorBytes = "+-*/<>=~!@#%^&|"
 
-// patterns are tried in this order.
-var patterns = []struct {
-	kind tokenKind
-	*regexp.Regexp
-}{
-	{uuid, regexp.MustCompile(`^[[:xdigit:]]{8}(?:-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12}`)},
-	{word, regexp.MustCompile(`^[\pL_][\pL\pM\w$]*`)},
-	{blob, regexp.MustCompile(`^0[xX]\w*`)},
-	{number, regexp.MustCompile(`^(?:\d+\.?\d*|\.\d+)(?:[eE][-+]\d)?\w*`)},
-	{marker, regexp.MustCompile(`^(?:\?|\$\d+|:[A-Za-z_]\w*)`)},
-	{symbol, regexp.MustCompile(`^:[:=]`)},
-}
-
 // scan gives the first token from a place on.
 func scan(source string, at int) token {
 	s := skip(source[at:])
@@ -62,13 +50,63 @@ func scan(source string, at int) token {
 	if kind, value, n := scanQuoted(s); n > 0 {
 		return token{kind, value, at, at + n}
 	}
-	for _, p := range patterns {
-		if m := p.FindString(s); m != "" {
-			return token{p.kind, strings.Map(lowerASCII, m), at, at + len(m)}
-		}
+	kind, rest := scanUnquoted(s)
+	n := len(s) - len(rest)
+	if kind == symbol {
+		return token{symbol, s[:n], at, at + n}
 	}
-	_, n := utf8.DecodeRuneInString(s)
-	return token{symbol, s[:n], at, at + n}
+	return token{kind, strings.Map(lowerASCII, s[:n]), at, at + n}
+}
+
+const uuidLength = 36
+
+var uuidPattern = regexp.MustCompile(`^[[:xdigit:]]{8}(?:-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12}`)
+
+// scanUnquoted returns the kind of the token at the start of s, and the text after it. Only a UUID is matched by a
+// regular expression: the other tokens can have megabytes, and a scan cannot be cancelled.
+func scanUnquoted(s string) (kind tokenKind, rest string) {
+	first, n := utf8.DecodeRuneInString(s)
+	second, _ := utf8.DecodeRuneInString(s[n:])
+	switch {
+	case len(s) >= uuidLength && s[8] == '-' && uuidPattern.MatchString(s[:uuidLength]):
+		return uuid, s[uuidLength:]
+	case first == '_' || unicode.IsLetter(first):
+		return word, strings.TrimLeftFunc(s, continuesWord)
+	case first == '0' && lowerASCII(second) == 'x':
+		return blob, strings.TrimLeftFunc(s, isAlphanumeric)
+	case isDigit(first) || first == '.' && isDigit(second):
+		return number, afterNumber(s)
+	case first == '?':
+		return marker, s[1:]
+	case first == '$' && isDigit(second):
+		return marker, strings.TrimLeftFunc(s[1:], isDigit)
+	case first == ':' && isAlphanumeric(second) && !isDigit(second):
+		return marker, strings.TrimLeftFunc(s[1:], isAlphanumeric)
+	case first == ':' && (second == ':' || second == '='):
+		return symbol, s[2:]
+	}
+	return symbol, s[n:]
+}
+
+// afterNumber skips a number, and any letters that follow it without a space.
+func afterNumber(s string) string {
+	s = strings.TrimLeftFunc(s, isDigit)
+	s = strings.TrimLeftFunc(strings.TrimPrefix(s, "."), isDigit)
+	if len(s) > 2 && (s[0] == 'e' || s[0] == 'E') && (s[1] == '-' || s[1] == '+') && isDigit(rune(s[2])) {
+		s = s[2:]
+	}
+	return strings.TrimLeftFunc(s, isAlphanumeric)
+}
+
+func isDigit(r rune) bool { return '0' <= r && r <= '9' }
+
+// isAlphanumeric reports an ASCII letter or digit, or an underscore.
+func isAlphanumeric(r rune) bool {
+	return isDigit(r) || 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' || r == '_'
+}
+
+func continuesWord(r rune) bool {
+	return isAlphanumeric(r) || r == '$' || r >= utf8.RuneSelf && (unicode.IsLetter(r) || unicode.IsMark(r))
 }
 
 // lowerASCII folds names as PostgreSQL does: other letters keep their case.
