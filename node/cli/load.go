@@ -131,7 +131,7 @@ func filesAndHost(args []string) (files []string, host string) {
 }
 
 func looksLikeFile(arg string) bool {
-	if _, err := os.Stat(arg); err == nil || strings.ContainsAny(arg, `/\`) {
+	if info, err := os.Stat(arg); err == nil && !info.IsDir() || strings.ContainsAny(arg, `/\`) {
 		return true
 	}
 	return slices.Contains([]string{".csv", ".tsv", ".tab", ".txt", ".json", ".jsonl", ".ndjson", ".xlsx", ".parquet", ".gz", ".zst", ".zip", ".rejects"}, strings.ToLower(filepath.Ext(arg)))
