@@ -103,6 +103,7 @@ type Options struct {
 	Now         func() time.Time                                                           // default time.Now; for write timestamps
 
 	account *budget.Account // of the request; nil: no limit
+	stdin   io.Reader       // for the file -
 	keys    *keySet         // shared by the files of one load; nil: Run has its own
 }
 
@@ -157,7 +158,7 @@ func (s Summary) String() string {
 // A repeated row wins over the earlier one: each row is written with a timestamp of its own, in the order of the file, and a retry keeps it.
 func Run(ctx context.Context, o Options) (_ Summary, err error) {
 	defer budget.Recover(&err, "loading a file")
-	o.account = budget.From(ctx)
+	o.account, o.stdin = budget.From(ctx), formats.Interruptible(ctx, os.Stdin)
 	if o.keys == nil {
 		o.keys = newKeySet(o.account)
 		defer o.keys.close()
@@ -265,7 +266,9 @@ func (o *Options) open() (*formats.Input, error) {
 	case o.Input != nil:
 		return o.Spool.OpenReader(o.Name, o.Input)
 	case o.Create && o.File == "-":
-		return formats.Keep("standard input", os.Stdin)
+		return formats.Keep("standard input", o.stdin)
+	case o.File == "-":
+		return formats.OpenReader("standard input", o.stdin)
 	}
 	if info, err := os.Stat(o.File); err == nil && o.Create && !info.Mode().IsRegular() { // a named pipe
 		f, err := os.Open(o.File)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/client/credentials"
+	files "github.com/nodedb/nodedb/query/client/formats"
 	"github.com/nodedb/nodedb/query/wire"
 )
 
@@ -163,6 +164,8 @@ func Run(ctx context.Context, o Options) (exitCode int) {
 		var stop func()
 		ctx, stop = withoutInterrupt(ctx)
 		defer stop()
+	} else {
+		s.o.Stdin = files.Interruptible(ctx, s.o.Stdin)
 	}
 	return s.run(ctx)
 }
