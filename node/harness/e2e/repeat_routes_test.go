@@ -106,3 +106,21 @@ func TestAKeyedStatementIsNotRunTwice(t *testing.T) {
 		}
 	}
 }
+
+func TestAKeyedInsertThatFailsMidwayIsNotRunTwice(t *testing.T) {
+	t.Parallel()
+	n := startCluster(t, 1).Nodes[0]
+	exec1(t, dial(t, n), importSchema[0], "CREATE TABLE shop.tally (k int PRIMARY KEY, n int)",
+		"INSERT INTO shop.tally (k, n) VALUES (500, 0)")
+	// Types and keys are checked before the first write, but the division only when its row is written.
+	const body = `{"language": "sql", "cql": "INSERT INTO shop.tally (k, n) SELECT k, 1 FROM generate_series(1, 500) AS k ` +
+		`ON CONFLICT (k) DO UPDATE SET n = tally.n + 1 / tally.n"}`
+	status, answer := sendKeyed(t, n, http.MethodPost, "/v1/query", "midway", body)
+	if status != http.StatusBadRequest || !strings.Contains(answer, "rows were already written") {
+		t.Fatalf("first: %d %s", status, answer)
+	}
+	if status, answer = sendKeyed(t, n, http.MethodPost, "/v1/query", "midway", body); status != http.StatusConflict {
+		t.Errorf("second: %d %s", status, answer)
+	}
+	wantRows(t, ask(t, n, consistency.One, "SELECT max(n) FROM shop.tally"), []string{"1"})
+}
