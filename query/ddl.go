@@ -44,7 +44,7 @@ func (e *Engine) planDDL(m *budget.Meter, in *settings.Session, speaksSQL bool, 
 	case bad == nil:
 		return asSQL()
 	case err != nil && parsed.Kind != "" && readFurther(m, bad, text):
-		return nil, wire.Errorf(wire.CodeSyntax, "%v", bad)
+		return nil, wire.From(wire.CodeSyntax, bad)
 	}
 	return p, err
 }

@@ -87,7 +87,7 @@ func (e *Engine) planSelect(m *budget.Meter, in *settings.Session, text, keyspac
 	mark := m.Used()
 	var refusal error
 	if parsed, bad := syntax.Parse(text); bad != nil {
-		refusal = wire.Errorf(wire.CodeSyntax, "%v", bad)
+		refusal = wire.From(wire.CodeSyntax, bad)
 	} else {
 		p, err := sql.Prepare(text, parsed, e.schemaIn(m, in), keyspace, hints)
 		if err == nil || m.Err() != nil {

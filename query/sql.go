@@ -93,7 +93,7 @@ func (e *Engine) planEither(m *budget.Meter, in *settings.Session, text, keyspac
 	case bad == nil:
 		return sql.Prepare(text, parsed, e.schemaIn(m, in), keyspace, hints)
 	case bad.Evident:
-		return nil, wire.Errorf(wire.CodeSyntax, "%v", bad)
+		return nil, wire.From(wire.CodeSyntax, bad)
 	}
 	return e.planCQL(m, in, syntax.NameMarkers(text), keyspace)
 }
@@ -103,10 +103,31 @@ func (e *Engine) Renew(ctx context.Context, p *plan.Plan) (*plan.Plan, error) {
 	if p.Valid(e.exec.Schema()) {
 		return p, nil
 	}
-	if body, ok := p.Body.(*sql.Statement); ok {
-		return e.planSQL(ctx, p.Settings, p.Text, p.Session, body.Hints)
+	body, ok := p.Body.(*sql.Statement)
+	if !ok {
+		return e.planAlone(ctx, p.Settings, LanguageAuto, p.Text, p.Session)
 	}
-	return e.planAlone(ctx, p.Settings, LanguageAuto, p.Text, p.Session)
+	if body.Write != nil && len(p.Markers) > 0 { // its values may be bound already, and CQL's plan would have other types
+		if renewed, err := e.PlanOnlySQL(ctx, p.Settings, p.Text, p.Session, body.Hints); err == nil {
+			return renewed, nil
+		}
+	}
+	return e.planSQL(ctx, p.Settings, p.Text, p.Session, body.Hints)
+}
+
+// PlanOnlySQL plans a query or a write as SQL, also where PlanSQL chooses CQL.
+func (e *Engine) PlanOnlySQL(
+	ctx context.Context, in *settings.Session, text, keyspace string, hints []*types.Type,
+) (*plan.Plan, error) {
+	m := e.meter(ctx)
+	defer m.Reset()
+	return metered(m, text, func() (*plan.Plan, error) {
+		parsed, bad := syntax.Parse(text)
+		if bad != nil {
+			return nil, wire.From(wire.CodeSyntax, bad)
+		}
+		return sql.Prepare(text, parsed, e.schemaIn(m, in), keyspace, hints)
+	})
 }
 
 // personalize plans a statement again for its user if it asks who that is. Outside the PostgreSQL port, statements are

@@ -78,8 +78,8 @@ func misreadsDate(p *plan.Plan, refusal error) bool {
 // syntaxError returns the error of the language whose parser has read further.
 func (w writePlanner) syntaxError(bad *syntax.Error, refusal error) error {
 	_, err := cql.ParseLimited(syntax.NameMarkers(w.text), cql.Limits{Memory: w.m})
-	if e, ok := errors.AsType[*cql.Error](err); ok && e.Offset < bad.At {
-		return wire.Errorf(wire.CodeSyntax, "%v", bad)
+	if e, ok := errors.AsType[*cql.Error](err); ok && (e.Offset < bad.At || bad.Unsupported) {
+		return wire.From(wire.CodeSyntax, bad)
 	}
 	return refusal
 }

@@ -50,7 +50,7 @@ func Instead(refusal error, text string, s *plan.Schema, keyspace string) (*plan
 				return p, err
 			}
 		} else if bad.At > e.Offset && bad.Evident { // who has read further knows better
-			return nil, wire.Errorf(wire.CodeSyntax, "%v", bad)
+			return nil, wire.From(wire.CodeSyntax, bad)
 		}
 		return nil, refusal
 	}

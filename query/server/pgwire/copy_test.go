@@ -166,3 +166,17 @@ func BenchmarkCopyFrom(b *testing.B) {
 	b.ResetTimer()
 	operators.Must(c.PgConn().CopyFrom(b.Context(), &data, "COPY t FROM STDIN CSV"))
 }
+
+// CQL's text can hold NUL, so COPY FROM has to read what COPY TO writes.
+func TestCopyKeepsNUL(t *testing.T) {
+	c := open(t)
+	for _, format := range []string{"text", "csv", "binary"} {
+		says(t, c, "INSERT INTO t (k, v) VALUES (1, $1)", "INSERT 0 1", "a\x00b")
+		data := copyOut(t, c, "COPY t TO STDOUT (FORMAT "+format+")")
+		play(t, c, "DELETE FROM t WHERE k = 1", "DELETE 1")
+		if got := copyIn(t, c, "COPY t FROM STDIN (FORMAT "+format+")", strings.NewReader(data)); got != "COPY 1" {
+			t.Errorf("%s: %s", format, got)
+		}
+		play(t, c, "SELECT v FROM t", "a\x00b")
+	}
+}

@@ -25,3 +25,20 @@ func TestPostgreSQLHabitsGetAHint(t *testing.T) {
 		}
 	}
 }
+
+func TestUnsupportedSyntaxIsNoSyntaxError(t *testing.T) {
+	c := open(t)
+	for _, text := range []string{
+		"SELECT * FROM t FOR UPDATE", "SELECT * FROM t WHERE k = 1 FOR NO KEY UPDATE SKIP LOCKED",
+		"WITH a AS (SELECT k FROM t FOR SHARE) SELECT * FROM a", "SELECT 1; SELECT * FROM t FOR UPDATE",
+		"DELETE FROM t WHERE k IN (SELECT k FROM t FOR UPDATE)", "DECLARE c CURSOR WITH HOLD FOR SELECT * FROM t FOR UPDATE",
+		"CREATE TABLE u AS SELECT * FROM t FOR UPDATE", "DELETE FROM t WHERE CURRENT OF c", "UPDATE t SET (v) = (SELECT 'a')",
+		"SELECT concat(VARIADIC ARRAY['a'])", "SELECT sum(k) OVER (ROWS 1 PRECEDING EXCLUDE TIES) FROM t", "SELECT B'1'",
+		"COPY t FROM STDIN WHERE k = 1", "SET TRANSACTION SNAPSHOT 'a'",
+	} {
+		if got := outcome(t, c, text); !strings.Contains(got, "0A000") || !strings.Contains(got, "not supported") {
+			t.Errorf("%s: %s", text, got)
+		}
+	}
+	play(t, c, "SELECT * FROM t FOR", "!42601")
+}

@@ -82,6 +82,12 @@ func (c *conn) bind(ctx context.Context, st *statement, m *pgproto3.Bind) (*port
 	p := &portal{statement: new(*st), formats: slices.Clone(m.ResultFormatCodes), retained: st.cost()}
 	if st.query != nil {
 		p.query = new(*st.query)
+		planned = p.query
+	} else {
+		planned = p.statement
+	}
+	if err := c.avoidRounding(ctx, planned, m); err != nil {
+		return nil, err
 	}
 	p.params = query.Params{Level: c.level, Timestamp: query.NoTimestamp}
 	if err := c.bindValues(p, planned, m); err != nil {

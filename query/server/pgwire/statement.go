@@ -93,7 +93,7 @@ func (c *conn) borrowColumns(st *statement) {
 func parseCommand(text string) (*syntax.Command, error) {
 	cmd, bad := syntax.ParseCommand(text)
 	if bad != nil {
-		return nil, wire.Errorf(wire.CodeSyntax, "%v", bad)
+		return nil, wire.From(wire.CodeSyntax, bad)
 	}
 	return cmd, nil
 }

@@ -36,7 +36,7 @@ func (s *script) paramsAt(level consistency.Level) *exec.Params {
 func (s *script) planSQL(text string) (*plan.Plan, error) {
 	parsed, bad := syntax.Parse(text)
 	if bad != nil {
-		return nil, wire.Errorf(wire.CodeSyntax, "%v", bad)
+		return nil, wire.From(wire.CodeSyntax, bad)
 	}
 	return sql.Prepare(text, parsed, s.engine.Schema(), s.keyspace, nil)
 }

@@ -78,7 +78,7 @@ func (p *parser) arguments(name string) *Expr {
 // argument reads a value, or name => value.
 func (p *parser) argument(of *Expr) *Expr {
 	if p.is("variadic", "array") {
-		p.failf("VARIADIC is not supported; pass the elements as separate arguments")
+		p.unsupported("VARIADIC is not supported; pass the elements as separate arguments")
 	}
 	if after := p.peek(); after.kind == symbol && (after.text == "=>" || after.text == ":=") {
 		of.Names = append(of.Names, p.name())

@@ -100,7 +100,7 @@ func (p *parser) setCommand(c *Command) {
 		c.Assignments = p.transactionModes("default_", true)
 		return
 	case p.accept("transaction", "snapshot"):
-		p.failf("SET TRANSACTION SNAPSHOT is not supported, because nodedb has no transaction snapshots")
+		p.unsupported("SET TRANSACTION SNAPSHOT is not supported, because nodedb has no transaction snapshots")
 	case p.accept("transaction"):
 		c.Assignments, c.Local = p.transactionModes("", true), true
 		return

@@ -40,7 +40,7 @@ func (p *parser) copy() (c *Copy, q *Query) {
 		p.expected("STDIN or STDOUT")
 	}
 	if c.Options = append(c.Options, p.copyOptions()...); p.is("where") {
-		p.failf("COPY … WHERE is not supported; delete the unwanted rows afterwards")
+		p.unsupported("COPY … WHERE is not supported; delete the unwanted rows afterwards")
 	}
 	return c, q
 }

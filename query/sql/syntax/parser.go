@@ -22,6 +22,16 @@ type Error struct {
 	At      int
 	Message string
 	Evident bool // as of a Statement
+	// Unsupported is true for valid SQL that nodedb does not implement.
+	Unsupported bool
+}
+
+// SQLDetails is for package sqlstate.
+func (e *Error) SQLDetails() (state, hint string) {
+	if e.Unsupported {
+		return "0A000", ""
+	}
+	return "", ""
 }
 
 func (e *Error) Error() string {
@@ -130,7 +140,18 @@ func (p *parser) primaryKey() string {
 }
 
 func (p *parser) failf(format string, args ...any) {
-	panic(&Error{p.source, p.token.at, fmt.Sprintf(format, args...), p.evident && !p.mayBeCQL})
+	panic(p.errorHere(fmt.Sprintf(format, args...)))
+}
+
+// unsupported refuses valid SQL that nodedb does not implement.
+func (p *parser) unsupported(message string) {
+	err := p.errorHere(message)
+	err.Unsupported = true
+	panic(err)
+}
+
+func (p *parser) errorHere(message string) *Error {
+	return &Error{Source: p.source, At: p.token.at, Message: message, Evident: p.evident && !p.mayBeCQL}
 }
 
 func (p *parser) expected(what string) {

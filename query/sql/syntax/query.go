@@ -36,7 +36,7 @@ func (p *parser) queryAfter(at int, with []*From, recursive bool) *Query {
 			p.oneOf("row", "rows")
 		case p.is("for", "update"), p.is("for", "share"), p.is("for", "no", "key"), p.is("for", "key"):
 			p.evident = true
-			p.failf("FOR UPDATE and FOR SHARE are not supported, because rows cannot be locked; " +
+			p.unsupported("FOR UPDATE and FOR SHARE are not supported, because rows cannot be locked; " +
 				"use a lightweight transaction (UPDATE … IF) instead")
 		default:
 			return q
@@ -233,7 +233,7 @@ func (p *parser) window() *Window {
 			p.failf("the window frame ends before it starts")
 		}
 		if !p.accept("exclude", "no", "others") && p.is("exclude") {
-			p.failf("EXCLUDE is not supported in window frames")
+			p.unsupported("EXCLUDE is not supported in window frames")
 		}
 	}
 	p.expect(")")

@@ -154,7 +154,7 @@ var typeNameParts = strings.Fields("( , ) precision varying character char with 
 
 func (p *parser) typedLiteral() *Expr {
 	if p.is("b") || p.is("x") {
-		p.failf("bit strings are not supported")
+		p.unsupported("bit strings are not supported")
 	}
 	t := p.typeName()
 	if p.token.kind != text && p.token.kind != number {

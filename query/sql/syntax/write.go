@@ -134,7 +134,7 @@ func (p *parser) where() *Expr {
 		return nil
 	}
 	if p.is("current", "of") {
-		p.failf("WHERE CURRENT OF is not supported; name the row by its primary key")
+		p.unsupported("WHERE CURRENT OF is not supported; name the row by its primary key")
 	}
 	return p.expr()
 }
@@ -207,7 +207,7 @@ func (p *parser) assignment() (all []SetClause) {
 	}
 	columns := p.names()
 	if p.expect("="); p.isSubquery() {
-		p.failf("SET (…) = (SELECT …) is not supported; use UPDATE … FROM, or a subquery for each column")
+		p.unsupported("SET (…) = (SELECT …) is not supported; use UPDATE … FROM, or a subquery for each column")
 	}
 	p.accept("row")
 	values := enclosed(p, p.expr)
