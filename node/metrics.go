@@ -36,6 +36,7 @@ func (n *Node) measure() {
 		n.metrics.CounterFunc(c.name, c.help, func() float64 { return float64(c.value.Load()) })
 	}
 	n.measureHealth()
+	measureSQL(n.metrics, n.cluster)
 	n.security.Measure(n.metrics)
 	tableMetrics{n.cluster.Catalog, n.coordinator.TimesOfUsed, n.engine.Size}.register(n.metrics)
 	n.metrics.GaugeFunc("nodedb_storage_bytes", "Disk space used by the store. The same as nodedb_storage_disk_bytes.", func() float64 { return float64(n.engine.DiskBytes()) })

@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/query/server/pgwire"
 	"github.com/nodedb/nodedb/query/sql/distributed"
 	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/vnodes/metrics"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
@@ -30,6 +31,7 @@ func (n *Node) sqlOptions() (*distributed.Options, error) {
 		Self: n.cluster.self, DC: c.Datacenter, Release: n.Release, Cluster: n.cluster, Transport: n.transport, Logger: n.logger, Now: n.Host.Wall,
 		Pool:    &operators.Pool{Query: cmp.Or(c.SQLQueryMemory, total/2), Total: total, Disk: c.SQLSpillSize, Create: create, CrossPairs: sqlCrossPairs},
 		Timeout: time.Duration(c.SQLRequestTimeout), BlockBytes: cmp.Or(c.SQLBlockCacheSize, share/2) >> 20 << 20, ReadOwn: n.replica.Read, Changed: n.engine.Changed,
+		Readable: n.replica.Readable,
 		Requests: n.coordinator.Stats().Answered.Load, Crowded: func() { resources.AllowQueryGarbage(total) },
 	}, err
 }
@@ -66,4 +68,28 @@ func (n *Node) servePostgres(ask security.Authenticator) error {
 	o.TLS, o.Requests = n.security.ClientTLS(), n.metrics.Requests()
 	n.doors.postgres = pgwire.Serve(n.files.GuardClients(l), o)
 	return nil
+}
+
+// measureSQL registers the counters of the columnar cache. They are 0 while the node runs no SQL.
+func measureSQL(registry *metrics.Registry, c *cluster) {
+	counter := func(name, help string, of func(*distributed.Stats) int64) {
+		registry.CounterFunc(name, help, func() float64 {
+			if r := c.sql.Load(); r != nil {
+				return float64(of(r.Stats()))
+			}
+			return 0
+		})
+	}
+	counter("nodedb_sql_blocks_agreed_total",
+		"Blocks of the columnar cache that were used as they are, because enough replicas had the same rows.",
+		func(s *distributed.Stats) int64 { return s.Agreed.Load() })
+	counter("nodedb_sql_blocks_differed_total",
+		"Blocks of the columnar cache in which replicas differed. The differing rows were read, merged and repaired.",
+		func(s *distributed.Stats) int64 { return s.Differed.Load() })
+	counter("nodedb_sql_blocks_unconfirmed_total",
+		"Blocks of the columnar cache that were not used, because too few replicas sent their row hashes in time.",
+		func(s *distributed.Stats) int64 { return s.Unconfirmed.Load() })
+	counter("nodedb_sql_hashed_bytes_total",
+		"Bytes of rows that this node read and hashed, so that replicas can compare blocks of the columnar cache.",
+		func(s *distributed.Stats) int64 { return s.SummedBytes.Load() })
 }

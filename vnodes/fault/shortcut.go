@@ -50,6 +50,7 @@ var (
 	HashJoin          = newShortcut("hash-join")          // a join hashes its keys instead of comparing all pairs
 	BloomFilter       = newShortcut("bloom-filter")       // a scan leaves out rows without a partner in a join
 	ColumnCache       = newShortcut("column-cache")       // a scan reads the columnar cache
+	QuorumColumns     = newShortcut("quorum-columns")     // replicas compare sums of hashes instead of reading rows
 	ZoneMaps          = newShortcut("zone-maps")          // a cached block is skipped by its minimum and maximum
 	Dictionary        = newShortcut("dictionary")         // a condition is evaluated once for each distinct text
 	SmallCodes        = newShortcut("small-codes")        // a key is hashed once for each distinct code

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/coordinator"
-	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/operators"
@@ -54,22 +53,10 @@ func placement(v *coordinator.View, node *sql.Scan) (*vnodes.Placement, vnodes.R
 	return place, replication
 }
 
-// aloneEnough reports whether this node's replica of a range is all that the level asks for.
-func (s *scan) aloneEnough(v *coordinator.View, r vnodes.Range) bool {
-	place, replication := placement(v, s.node)
-	owners, end := place.Run(r.Start)
-	self, _ := v.Ring.Node(s.Self)
-	if end < r.End || owners.Moving() || !owners.Contains(s.Self) || s.terms.Level.IsSerial() {
-		return false
-	}
-	tracker, err := consistency.NewRead(s.terms.Level, owners, replication, s.DC)
-	return err == nil && tracker.Enough([]*vnodes.Node{self})
-}
-
 // block gives a task's rows, and whether they were kept; nil: the coordinator has to read them.
 func (s *scan) block(ctx context.Context, t *task) (b *block, kept bool) {
 	view, table := s.Cluster.View(), s.node.Table
-	if s.BlockBytes == 0 || !table.Options.ColumnBlocks() || t.key != nil || slices.ContainsFunc(s.reads, func(c sql.Selector) bool { return c.Computed }) || !s.aloneEnough(view, t.Range) {
+	if s.BlockBytes == 0 || !table.Options.ColumnBlocks() || t.key != nil || slices.ContainsFunc(s.reads, func(c sql.Selector) bool { return c.Computed }) {
 		return nil, false
 	}
 	if table.View != nil || table.Masked() { // a view's rows lie on all nodes, and a block is shown to all roles

@@ -24,6 +24,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/budget"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // Options of New.
@@ -45,6 +46,8 @@ type Options struct {
 	// ReadOwn reads this node's replica, and Changed tells what was written to it (storage.Engine.Changed).
 	ReadOwn func(context.Context, *coordinator.ReadMessage, func(*coordinator.ReadReply, error))
 	Changed func(table row.StorageID, since uint64, in vnodes.Range) (tokens []vnodes.Token, now uint64, known bool)
+	// Readable returns the error with which this node's replica would refuse a read under a ring.
+	Readable func(ring uint64, spec *storage.ReadSpec) error
 }
 
 // Runner runs the statements of package sql. Safe for concurrent use.
@@ -57,6 +60,8 @@ type Runner struct {
 	guests  chan struct{} // a place for each request of another node
 	blocks  blocks
 	hosted  hosted
+	stats   Stats
+	avoided sync.Map                   // when a replica was last late with its sums, or failed: a time.Time by vnodes.HostID
 	small   [smallTables]atomic.Uint32 // their storage ids
 	life    context.Context
 	end     context.CancelCauseFunc

@@ -48,6 +48,7 @@ type query struct {
 	known                                 atomic.Int64 // pages that are read or are to be
 	pages, remote, repeated, rows, cached atomic.Int64
 	sent, received                        atomic.Int64 // bytes of rows
+	compared                              Comparisons
 }
 
 func (r *Runner) newQuery(p *plan.Plan, t terms) *query {
@@ -91,6 +92,7 @@ func (q *query) run(ctx context.Context, give func(columns ...*operators.Vector)
 				"%d from the columnar cache, %d retried",
 				q.terms.Level, q.rows.Load(), q.pages.Load(), q.remote.Load(), q.cached.Load(), q.repeated.Load()),
 				fmt.Sprintf("Network: %d bytes of rows sent, %d received", q.sent.Load(), q.received.Load()))
+			lines = append(lines, q.compared.explain()...)
 		}
 		if q.JSON {
 			lines = []string{operators.ExplainJSON(lines)}

@@ -25,12 +25,14 @@ const (
 	taskTimeout = 5 * time.Second // then another owner is asked
 	maxGuests   = 256             // requests of other nodes at a time
 	maxPlans    = 32              // of their statements; then the list begins anew
+	taskFormat  = 2               // of tasks and their answers; it is part of the fingerprint
 )
 
-// request is the body of rpc.VerbSQL, as msgpack with names: Fetch, Forget, or a Task and the statement that it is of. No plan travels.
+// request is the body of rpc.VerbSQL, as msgpack with names: Fetch, Forget, Sums, or a Task and the statement that it is of. No plan travels.
 type request struct {
 	Fetch  *fetch
 	Forget *joinID // that has ended
+	Sums   *sumsRequest
 
 	Task           *task
 	Text, Keyspace string
@@ -41,9 +43,9 @@ type request struct {
 	Small          []smallInput // of the task's join, one for each of its inputs; nil: the node is believed to have them
 }
 
-// answer has rows as CQL's results do.
+// answer is the reply to a request.
 type answer struct {
-	Rows, Next  []byte
+	Rows, Next  []byte // the rows of a fetched page are as in CQL's results, and those of a task are frames of columns
 	Count, Read int
 	Cached      bool
 	Warnings    []string // of a fetched page, or of a task
@@ -51,6 +53,11 @@ type answer struct {
 	Joined bool // a node that knows nothing of joins says false, like one that finds the join too large
 	Beside [][]byte
 	Lacks  bool // the join's small inputs: nothing was done
+
+	Compared [3]int64 // the task's Comparisons
+
+	Same bool   // the sums have the total of the request
+	Sums []byte // or else
 }
 
 // settingsOf returns what a replica needs of the session to plan and run a statement as its coordinator does.
@@ -63,7 +70,7 @@ func settingsOf(p *plan.Plan) *settings.Session {
 
 // fingerprint is the same on two nodes that have planned alike.
 func (r *Runner) fingerprint(p *plan.Plan) uint64 {
-	b := fmt.Appendf(nil, "%q %d %d %v", r.Release, sql.Semantics, p.Hash, p.Markers)
+	b := fmt.Appendf(nil, "%q %d %d %d %v", r.Release, sql.Semantics, taskFormat, p.Hash, p.Markers)
 	b = settingsOf(p).AppendKey(b)
 	for _, t := range p.Tables {
 		b = fmt.Append(b, t.ID, t.Epoch)
@@ -115,10 +122,12 @@ func (s *scan) there(ctx context.Context, n *vnodes.Node, t *task) (outcome, err
 		return outcome{}, err
 	}
 	s.warnings.add(a.Warnings)
+	s.compared.add(a.Compared)
 	if s.received.Add(int64(len(a.Rows))); t.Join != nil && (!a.Joined || len(a.Beside) != len(t.Join.Beside)) {
 		return outcome{}, nil
 	}
-	return outcome{s.decode(a.Rows, a.Count, t.gives()).Pieces(), a.Next, a.Read, a.Cached, a.Joined, a.Beside}, nil
+	batches := operators.DecodeColumns(a.Rows, t.gives().List(), s.TypesOf(t.gives()))
+	return outcome{batches, a.Next, a.Read, a.Cached, a.Joined, a.Beside}, nil
 }
 
 // gives says which columns a task's rows have.
@@ -182,6 +191,8 @@ func (r *Runner) serve(ctx context.Context, body []byte) []byte {
 		a = &answer{Rows: res.Rows, Count: res.RowCount, Next: res.PageState, Warnings: res.Warnings}
 	case req.Forget != nil:
 		r.hosted.forget(*req.Forget)
+	case req.Sums != nil:
+		a = r.answerSums(req.Sums)
 	default:
 		a = r.newQuery(r.planFor(ctx, &req), req.Terms).answer(ctx, &req)
 	}
@@ -210,10 +221,10 @@ func (q *query) answer(ctx context.Context, req *request) *answer {
 	}
 	o, columns := s.here(ctx, t), t.gives().List()
 	a := &answer{Next: o.next, Read: o.read, Cached: o.cached, Joined: o.joined, Beside: o.beside}
-	a.Warnings = q.warnings.take()
+	a.Warnings, a.Compared = q.warnings.take(), q.compared.counts()
 	for _, b := range o.batches {
-		operators.Check(budget.From(ctx).Charge(3 * int64(b.Bytes()))) // as vectors, as rows, and in the message
-		a.Rows, a.Count = b.AppendRows(a.Rows, columns), a.Count+b.N
+		operators.Check(budget.From(ctx).Charge(3 * int64(b.Bytes()))) // as vectors, as frames, and in the message
+		a.Rows = b.AppendColumns(a.Rows, columns)
 	}
 	return a
 }

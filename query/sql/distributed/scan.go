@@ -265,10 +265,13 @@ func (s *scan) owners(t *task) []*vnodes.Node {
 
 // here runs a task on this node.
 func (s *scan) here(ctx context.Context, t *task) outcome {
+	var core turn
 	if t.key == nil {
-		defer s.workers.enter(ctx)()
+		ctx = core.take(ctx, s.workers)
+		defer core.end()
 	}
 	x := s.newRun(ctx)
+	core.pace = x.Pace
 	defer x.Close()
 	defer x.Pace.Rest()
 	if t.Join != nil {
@@ -286,30 +289,34 @@ type page struct {
 	rows func([]operators.Sieve) operators.Node // gives those that meet the scan's conditions
 }
 
-func (s *scan) page(ctx context.Context, t *task) (p page) {
-	if b, kept := s.block(ctx, t); b != nil {
-		p = page{outcome{next: b.next, read: b.rows, cached: kept}, func(sieves []operators.Sieve) operators.Node { return b.rowsFor(s, sieves) }}
-	} else {
+// page reads a task's rows at the query's consistency level.
+func (s *scan) page(ctx context.Context, t *task) page {
+	p, cached := s.cachedPage(ctx, t)
+	if !cached {
 		values := t.key
 		if t.key == nil {
 			values = bounds(t.Range)
 		}
-		read, next := s.read(ctx, s.scans, s.cql, values, t.After)
+		p = s.pageOf(s.read(ctx, s.scans, s.cql, values, t.After))
 		if len(t.key) > 0 {
 			s.workers.own.Add(1)
 		}
-		numbered := &operators.Batch{N: read.N}
-		for i, c := range s.reads {
-			numbered.Put(c.Index, read.Cols[i])
-		}
-		p = page{outcome{next: next, read: read.N}, func(sieves []operators.Sieve) operators.Node {
-			return &operators.Filter{Input: &operators.Constants{Batch: numbered.Sifted(sieves)}, Where: s.node.Where}
-		}}
 	}
 	if !(&plan.Plan{Tables: s.cql.Tables}).Valid(s.exec.Schema()) {
 		operators.Failf("%s was altered, truncated or dropped while it was read; run the query again", s.node.Title())
 	}
 	return p
+}
+
+// pageOf makes a page of rows whose columns are in the order of s.reads.
+func (s *scan) pageOf(read *operators.Batch, next []byte) page {
+	numbered := &operators.Batch{N: read.N}
+	for i, c := range s.reads {
+		numbered.Put(c.Index, read.Cols[i])
+	}
+	return page{outcome{next: next, read: read.N}, func(sieves []operators.Sieve) operators.Node {
+		return &operators.Filter{Input: &operators.Constants{Batch: numbered.Sifted(sieves)}, Where: s.node.Where}
+	}}
 }
 
 func bounds(r vnodes.Range) [][]byte {

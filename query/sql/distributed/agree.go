@@ -1,0 +1,316 @@
+package distributed
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/vmihailenco/msgpack/v5"
+
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/fault"
+)
+
+// This file lets a scan use the columnar cache at consistency levels that need several replicas. DESIGN.md has the
+// argument for its correctness, under "Columns at QUORUM".
+
+const (
+	sumsPatience = 100 * time.Millisecond // then the other replicas are asked too
+	sumsTimeout  = 2 * time.Second        // then the page is read without the cache
+	avoidFor     = 10 * time.Second       // a replica that was late or failed is asked last for so long
+	rowsPerRead  = 256                    // that are read in the time of one more request to the replicas
+)
+
+// Comparisons counts the blocks whose sums were compared with other replicas, by outcome.
+type Comparisons struct {
+	Agreed      atomic.Int64 // the block was used as it is
+	Differed    atomic.Int64 // some or all of it was read from the replicas, merged and repaired
+	Unconfirmed atomic.Int64 // too few replicas answered, and all of it was read from the replicas
+}
+
+func (c *Comparisons) counts() [3]int64 {
+	return [3]int64{c.Agreed.Load(), c.Differed.Load(), c.Unconfirmed.Load()}
+}
+
+func (c *Comparisons) add(counts [3]int64) {
+	c.Agreed.Add(counts[0])
+	c.Differed.Add(counts[1])
+	c.Unconfirmed.Add(counts[2])
+}
+
+// explain returns the line for EXPLAIN ANALYZE, if any block was compared.
+func (c *Comparisons) explain() []string {
+	n := c.counts()
+	if n == [3]int64{} {
+		return nil
+	}
+	return []string{fmt.Sprintf("Cached blocks compared with other replicas: %d agreed, %d differed, %d unconfirmed",
+		n[0], n[1], n[2])}
+}
+
+// Stats counts what a node has done for all queries.
+type Stats struct {
+	Comparisons
+	SummedBytes atomic.Int64 // of rows that were read to compute sums
+}
+
+// Stats returns the node's counters.
+func (r *Runner) Stats() *Stats { return &r.stats }
+
+// quorum is the replicas of one task's range.
+type quorum struct {
+	view    *coordinator.View
+	tracker *consistency.Tracker // has this node's answer
+	self    *vnodes.Node
+	others  []*vnodes.Node // that are alive and count for the consistency level, the best first
+}
+
+// quorumOf returns nil unless this node is a replica of all of a task's range, and the live replicas meet the
+// consistency level.
+func (s *scan) quorumOf(t *task) *quorum {
+	view := s.Cluster.View()
+	place, replication := placement(view, s.node)
+	owners, end := place.Run(t.Range.Start)
+	if t.key != nil || end < t.Range.End || owners.Moving() || !owners.Contains(s.Self) || s.terms.Level.IsSerial() {
+		return nil
+	}
+	tracker, err := consistency.NewRead(s.terms.Level, owners, replication, s.DC)
+	if err != nil {
+		return nil
+	}
+	q := &quorum{view: view, tracker: tracker}
+	if tracker.Ack(s.Self); tracker.Met() {
+		return q
+	}
+	// A write to a memory table can be read before it is in the change log.
+	if s.node.Table.Options.Memory || !fault.QuorumColumns.Allowed() {
+		return nil
+	}
+	all := slices.Clone(owners.Old)
+	slices.SortFunc(all, func(a, b *vnodes.Node) int { return slices.Compare(a.ID[:], b.ID[:]) })
+	at := slices.IndexFunc(all, func(n *vnodes.Node) bool { return n.ID == s.Self })
+	q.self, q.others = all[at], slices.DeleteFunc(slices.Concat(all[at+1:], all[:at]), func(n *vnodes.Node) bool {
+		return !tracker.Eligible(n.ID) || !s.Cluster.Alive(n.ID)
+	})
+	// Each node has its favourites, so that the sums of a block are kept on no more nodes than necessary.
+	slices.SortStableFunc(q.others, func(a, b *vnodes.Node) int { return cmp.Compare(s.rank(a), s.rank(b)) })
+	if !q.enough(q.others) {
+		return nil
+	}
+	return q
+}
+
+// rank is lower for a replica that is likely to answer sooner.
+func (r *Runner) rank(n *vnodes.Node) (rank int) {
+	if since, ok := r.avoided.Load(n.ID); ok && time.Since(since.(time.Time)) < avoidFor {
+		rank += 2
+	}
+	if n.DC != r.DC {
+		rank++
+	}
+	return rank
+}
+
+func (q *quorum) enough(others []*vnodes.Node) bool {
+	return q.tracker.Enough(append(slices.Clip(others), q.self))
+}
+
+// split returns the best replicas that the consistency level needs, and the spare ones.
+func (q *quorum) split() (needed, spare []*vnodes.Node) {
+	needed = q.others
+	for i := len(needed) - 1; i >= 0; i-- {
+		if fewer := slices.Concat(needed[:i], needed[i+1:]); q.enough(fewer) {
+			needed, spare = fewer, append(spare, needed[i])
+		}
+	}
+	return needed, spare
+}
+
+// cachedPage returns a task's page from the columnar cache, at the query's consistency level. If it returns false,
+// the coordinator has to read the page.
+func (s *scan) cachedPage(ctx context.Context, t *task) (p page, ok bool) {
+	q := s.quorumOf(t)
+	if q == nil {
+		return page{}, false
+	}
+	b, kept := s.block(ctx, t)
+	if b == nil {
+		return page{}, false
+	}
+	p.outcome = outcome{next: b.next, read: b.rows, cached: kept}
+	p.rows = func(sieves []operators.Sieve) operators.Node { return b.rowsFor(s, sieves) }
+	if q.tracker.Met() {
+		return p, true
+	}
+	differing, confirmed := s.compare(ctx, q, t, b)
+	switch {
+	case !confirmed:
+		s.compared.Unconfirmed.Add(1)
+		s.stats.Unconfirmed.Add(1)
+		return page{}, false
+	case len(differing) == 0 || fault.Planted("distributed/differing-block-used"):
+		s.compared.Agreed.Add(1)
+		s.stats.Agreed.Add(1)
+		return p, fault.QuorumColumns.Take()
+	}
+	s.compared.Differed.Add(1)
+	s.stats.Differed.Add(1)
+	merged := s.merged(ctx, t, b, differing)
+	if merged == nil {
+		return page{}, false
+	}
+	p = s.pageOf(merged, b.next)
+	p.cached = kept
+	return p, true
+}
+
+// tokensOf returns the tokens of which a block may have rows.
+func tokensOf(t *task, b *block) vnodes.Range {
+	in := t.Range
+	if low, cut := exec.TokenOf(t.After); cut && low > in.Start {
+		in.Start = low - 1
+	}
+	if high, cut := exec.TokenOf(b.next); cut {
+		in.End = high
+	}
+	return in
+}
+
+// compare returns the ranges, in any order, in which a block is not known to be what a quorum of replicas stores.
+func (s *scan) compare(ctx context.Context, q *quorum, t *task, b *block) (differing []vnodes.Range, confirmed bool) {
+	var failed error // the ordinary read then reports what is wrong, if that lasts
+	defer operators.Catch(&failed)
+	table, ring := s.node.Table, q.view.Ring.Epoch()
+	req := &sumsRequest{
+		Format: sumsFormat, Storage: table.Storage, Tokens: tokensOf(t, b), Run: s.terms.Millis,
+		Ring: ring, Needs: max(ring, table.Epoch, q.view.Horizons.Of(table.Storage).Needs()),
+	}
+	own := s.sumsOf(ctx, req)
+	// The block and the sums were read at different times. They describe the same rows, except for these tokens.
+	changed, _, known := s.Changed(table.Storage, b.version, req.Tokens)
+	if !known {
+		return nil, false
+	}
+	req.Total = own.total()
+	idle(ctx, func() { differing, confirmed = s.ask(ctx, q, req, own) })
+	for _, token := range changed {
+		differing = append(differing, vnodes.Range{Start: token - 1, End: token})
+	}
+	return differing, confirmed
+}
+
+// sumsReply is a replica's answer to a sumsRequest.
+type sumsReply struct {
+	from   *vnodes.Node
+	answer answer
+	err    error
+}
+
+// ask compares this node's sums with those of other replicas, until enough for the consistency level have answered.
+func (r *Runner) ask(ctx context.Context, q *quorum, req *sumsRequest, own sums) (differing []vnodes.Range, met bool) {
+	replies, waiting := make(chan *sumsReply, len(q.others)), 0
+	body := operators.Must(msgpack.Marshal(&request{Sums: req}))
+	send := func(to []*vnodes.Node) {
+		for _, n := range to {
+			waiting++
+			r.sendSums(n, body, req.Tokens, replies)
+		}
+	}
+	needed, spare := q.split()
+	send(needed)
+	patience := time.NewTimer(sumsPatience)
+	defer patience.Stop()
+	for waiting > 0 && !q.tracker.Met() {
+		select {
+		case <-ctx.Done():
+			return nil, false
+		case <-patience.C:
+			for _, n := range needed {
+				if !q.tracker.Acked(n.ID) {
+					r.avoided.Store(n.ID, time.Now())
+				}
+			}
+		case reply := <-replies:
+			if waiting--; reply.err == nil {
+				if q.tracker.Ack(reply.from.ID); !reply.answer.Same {
+					differing = append(differing, own.differences(reply.answer.Sums, req.Tokens.Start)...)
+				}
+				continue
+			}
+			r.Logger.Debug("a replica did not send its sums of row hashes", "node", reply.from.Address, "why", reply.err)
+		}
+		send(spare)
+		spare = nil
+	}
+	return differing, q.tracker.Met()
+}
+
+func (r *Runner) sendSums(to *vnodes.Node, body []byte, tokens vnodes.Range, replies chan<- *sumsReply) {
+	done := func(body []byte, err error) {
+		reply := &sumsReply{from: to, err: err}
+		if reply.err == nil {
+			reply.err = msgpack.Unmarshal(body, &reply.answer)
+		}
+		if reply.err == nil && !reply.answer.Same {
+			reply.err = sums(reply.answer.Sums).check(tokens)
+		}
+		if reply.err == nil {
+			r.avoided.Delete(to.ID)
+		} else {
+			r.avoided.Store(to.ID, time.Now())
+		}
+		replies <- reply
+	}
+	r.Transport.Send(&rpc.Call{To: r.Cluster.Peer(to), Verb: rpc.VerbSQL, Body: body, Timeout: sumsTimeout, Done: done})
+}
+
+// merged returns the scan's columns of a block, with the rows of some ranges replaced by what an ordinary read returns.
+// It returns nil if a range has a partition that continues in another block, or too many rows.
+func (s *scan) merged(ctx context.Context, t *task, b *block, differing []vnodes.Range) *operators.Batch {
+	low, cutBelow := exec.TokenOf(t.After)
+	high, cutAbove := exec.TokenOf(b.next)
+	if slices.ContainsFunc(differing, func(r vnodes.Range) bool {
+		return cutBelow && r.Start < low || cutAbove && r.End >= high
+	}) {
+		return nil
+	}
+	tokens, own := b.vectors(s)
+	upTo := func(token vnodes.Token) int { // how many rows have this token or a lower one
+		n, _ := slices.BinarySearchFunc(tokens, token, func(a int64, b vnodes.Token) int {
+			return cmp.Or(cmp.Compare(vnodes.Token(a), b), -1)
+		})
+		return n
+	}
+	slices.SortFunc(differing, func(a, b vnodes.Range) int { return cmp.Compare(a.Start, b.Start) })
+	var parts []*operators.Batch
+	at, rows := 0, 0
+	for len(differing) > 0 {
+		r := differing[0]
+		for ; len(differing) > 0 && upTo(differing[0].Start)-upTo(r.End) < rowsPerRead; differing = differing[1:] {
+			r.End = max(r.End, differing[0].End)
+		}
+		read, more := s.read(ctx, s.scans, s.cql, bounds(r), nil)
+		if rows += read.N; more != nil || rows > pageRows {
+			return nil
+		}
+		parts, at = append(parts, own.Slice(at, upTo(r.Start)), read), upTo(r.End)
+	}
+	return operators.Splice(append(parts, own.Slice(at, own.N)))
+}
+
+// vectors returns the tokens of a block's rows, and the columns that a scan reads, in the scan's order.
+func (b *block) vectors(s *scan) (tokens []int64, rows *operators.Batch) {
+	rows = &operators.Batch{N: b.rows}
+	for _, c := range s.reads {
+		rows.Cols = append(rows.Cols, b.columns[slices.Index(b.selectors, c.CQL)].Unpack())
+	}
+	return b.columns[0].Unpack().I, rows
+}
