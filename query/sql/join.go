@@ -14,6 +14,15 @@ type Cluster interface {
 	Move(x *operators.Run, j *Join, need operators.Set, inputs []operators.Input) operators.Rows
 	// Moved says where a join has run.
 	Moved(j *Join) string
+	// Progress estimates a scan that is under way.
+	Progress(s *Scan) Progress
+}
+
+// Progress is what the pages that were read say of a whole table. It is zero before the first.
+type Progress struct {
+	Expected float64 // rows that the scan gives in all
+	Left     float64 // rows of the table that are still to be read
+	Cached   bool    // all pages came from the columnar cache
 }
 
 // Join is a join that can run page by page where one of its tables lies, with the work that is done to its rows there. Whether it does is decided by true
@@ -122,14 +131,15 @@ func (o *offered) Rows(x *operators.Run, need operators.Set, yield func(*operato
 }
 
 // Page gives the work for one page of the leading input. small has an operator for each input that was read before, and nil for those that the Source gives.
-func (j *Join) Page(small []operators.Node, leader int) operators.Node {
+// Of those, all but the one that streams become hash tables.
+func (j *Join) Page(small []operators.Node, streams int) operators.Node {
 	inputs := slices.Clone(small)
 	for i, in := range j.Of.Shape().Inputs {
 		if inputs[i] == nil {
 			inputs[i] = *in
 		}
 	}
-	return j.finish(j.Of.Over(inputs, leader))
+	return j.finish(j.Of.Over(inputs, streams))
 }
 
 func (j *Join) finish(n operators.Node) operators.Node { return j.Reduce(filter(n, j.Where...)) }

@@ -16,6 +16,11 @@ import (
 // maxPartitions is how many partitions are read by key rather than by a scan of all.
 const maxPartitions = 4096
 
+const (
+	cachedRowsPerSeek = 2000 // are scanned in the time that a read by key takes
+	fewSeeks          = 16   // take no longer than starting the tasks of a scan
+)
+
 // Keys are reads by key or index that hold all rows of a scan, and maybe more: its conditions are applied all the same.
 type Keys struct {
 	Where  string     // the clause, with markers
@@ -25,7 +30,11 @@ type Keys struct {
 
 // Seek implements operators.Seeker.
 func (s *Scan) Seek(x *operators.Run, columns []*operators.Expr, values []*operators.Vector) operators.Node {
-	if _, whole := x.Source.(Cluster); !whole {
+	cluster, whole := x.Source.(Cluster)
+	if !whole {
+		return nil
+	}
+	if p, keys := cluster.Progress(s), len(values[0].Null); p.Cached && keys > fewSeeks && p.Left < float64(keys*cachedRowsPerSeek) {
 		return nil
 	}
 	narrow := *s
@@ -40,6 +49,14 @@ func (s *Scan) Seek(x *operators.Run, columns []*operators.Expr, values []*opera
 		return nil
 	}
 	return &narrow
+}
+
+// Expected implements operators.Seeker.
+func (s *Scan) Expected(x *operators.Run) float64 {
+	if cluster, whole := x.Source.(Cluster); whole {
+		return cluster.Progress(s).Expected
+	}
+	return 0
 }
 
 // Sought reports whether the scan's keys come from the rows of a join, and not from the statement.

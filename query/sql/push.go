@@ -172,6 +172,9 @@ func (b *binder) push(n operators.Node, where []*operators.Expr) operators.Node 
 func (b *binder) pushApply(n *operators.Apply, where []*operators.Expr) operators.Node {
 	down, where := within(where, operators.Outputs(n.Input))
 	n.Sub, n.Input = b.push(n.Sub, nil), b.push(n.Input, down)
+	if semi := semiJoin(n, where); semi != nil {
+		return semi
+	}
 	join, ok := n.Input.(*operators.Join)
 	tests, rest := within(where, operators.ColumnsOf(n.As))
 	if ok && tests != nil && n.Domain == nil && n.When == nil && n.Left != nil && n.Left.Relabelled().Op == operators.OpColumn {

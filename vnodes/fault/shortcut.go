@@ -48,6 +48,8 @@ var (
 	JoinPushdown      = newShortcut("join-pushdown")      // a join runs on the replicas of its largest table
 	KeyLookup         = newShortcut("key-lookup")         // a scan reads by primary key or index
 	HashJoin          = newShortcut("hash-join")          // a join hashes its keys instead of comparing all pairs
+	IntegerKeys       = newShortcut("integer-keys")       // a join finds integer keys in an array or a bitmap
+	SemiJoin          = newShortcut("semi-join")          // [NOT] EXISTS is planned as a semi or anti join
 	BloomFilter       = newShortcut("bloom-filter")       // a scan leaves out rows without a partner in a join
 	ColumnCache       = newShortcut("column-cache")       // a scan reads the columnar cache
 	QuorumColumns     = newShortcut("quorum-columns")     // replicas compare sums of hashes instead of reading rows

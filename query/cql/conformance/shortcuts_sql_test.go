@@ -18,6 +18,7 @@ var exactForms = []string{
 	"SELECT count(*), count(x.$A), count(y.$B) FROM t x FULL JOIN t y ON $ON AND $Q",
 	"SELECT count(*) FROM t x JOIN t y ON $ON WHERE $P OR $Q",
 	"SELECT $A FROM t x WHERE EXISTS (SELECT 1 FROM t y WHERE $ON AND $Q)",
+	"SELECT $A FROM t x WHERE $P AND NOT EXISTS (SELECT 1 FROM t y WHERE $ON AND $Q)",
 	"SELECT $A FROM t x WHERE $B NOT IN (SELECT $B FROM t y WHERE $Q)",
 	"SELECT count(*) FROM (SELECT $A FROM t x WHERE $P INTERSECT SELECT $A FROM t y WHERE $Q)",
 	"SELECT count(*) FROM (SELECT $A AS g, count(*) AS n FROM t x GROUP BY 1) WHERE length(CAST(g AS text)) % 2 = 0 AND n > 1",

@@ -27,6 +27,8 @@ type joinTask struct {
 	Number int // in Statement.Joins
 	Need   operators.Set
 	Beside []part
+	// Streams is the place in Beside, from 1, of the table that is expected to give the most rows; 0: the leading one is.
+	Streams int
 }
 
 // part is where a scan goes on, within a task's range.
@@ -131,7 +133,11 @@ func (p *pages) rows(x *operators.Run) operators.Rows {
 	}
 	x.Pace.Rest()
 	x.Source = struct{ sql.Source }{p} // and no sql.Cluster: it has no other rows to seek
-	return x.Rows(p.node.Page(p.small, slices.Index(p.node.Scans, lead)), t.Join.Need)
+	streams := lead
+	if i := t.Join.Streams; i > 0 && i <= len(t.Join.Beside) {
+		streams = p.Scans[t.Join.Beside[i-1].Scan]
+	}
+	return x.Rows(p.node.Page(p.small, slices.Index(p.node.Scans, streams)), t.Join.Need)
 }
 
 // Scan implements sql.Source.
@@ -152,7 +158,7 @@ func (p *pages) Scan(x *operators.Run, node *sql.Scan, need operators.Set, yield
 	for n := 0; n != p.most; n++ {
 		got := p.get(s, t)
 		p.read += got.read
-		for b := range x.Rows(got.rows(t.Sieves), need) {
+		for b := range x.Rows(got.rows(slices.Concat(x.Sieves(node), t.Sieves)), need) {
 			if !yield(b) {
 				return
 			}

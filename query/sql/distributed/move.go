@@ -55,11 +55,15 @@ func (q *query) Move(x *operators.Run, node *sql.Join, need operators.Set, input
 	lead, m := node.Scans[leader], &move{query: q, title: "on the replicas of " + node.Scans[leader].Title()}
 	_, _ = rand.Read(m.id[:]) // it never fails
 	first := task{Scan: lead.Number, Need: q.reading[lead].need, Sieves: x.Sieves(lead), Join: &joinTask{ID: m.id, Number: node.Number, Need: need}}
+	most := inputs[leader].Expected
 	for i, s := range node.Scans {
 		switch {
 		case inputs[i].All == nil && i != leader:
 			first.Join.Beside = append(first.Join.Beside, part{Scan: s.Number, Need: q.reading[s].need, Sieves: x.Sieves(s)})
 			m.title += ", co-located with " + s.Title()
+			if inputs[i].Expected > most {
+				most, first.Join.Streams = inputs[i].Expected, len(first.Join.Beside)
+			}
 		case inputs[i].All != nil && q.hasCopies(s):
 			m.title += ", with their local copy of " + s.Title()
 		case inputs[i].All != nil:
@@ -96,7 +100,7 @@ func (q *query) leaderOf(node *sql.Join, inputs []operators.Input) int {
 		}
 	}
 	switch {
-	case leader < 0 || q.Moves == MoveNone || sent > MaxBroadcast || int64(kept) > q.Pool.Query/smallShare:
+	case leader < 0 || q.Moves == MoveNone || sent > MaxBroadcast && !q.alone() || int64(kept) > q.Pool.Query/smallShare:
 		return -1
 	case q.Moves == MoveAll:
 		return leader
@@ -104,7 +108,7 @@ func (q *query) leaderOf(node *sql.Join, inputs []operators.Input) int {
 	left := q.reading[node.Scans[leader]].left()
 	for _, i := range open {
 		// An input that is half read will soon be known whole, and one of few rows may yet find the others' by key.
-		if r := q.reading[node.Scans[i]]; r.share > 0.5 || len(open) > 1 && inputs[i].Rows <= operators.MaxSeeks || r.left() > left*maxBesidePages/2 {
+		if r := q.reading[node.Scans[i]]; r.share > 0.5 || len(open) > 1 && inputs[i].Expected <= operators.MaxSeeks || r.left() > left*maxBesidePages/2 {
 			return -1
 		}
 	}
@@ -112,6 +116,18 @@ func (q *query) leaderOf(node *sql.Join, inputs []operators.Input) int {
 		return -1
 	}
 	return leader
+}
+
+// alone reports whether this is the only node.
+func (q *query) alone() bool { return len(q.Cluster.View().Ring.Nodes()) == 1 }
+
+// Progress implements sql.Cluster.
+func (q *query) Progress(node *sql.Scan) sql.Progress {
+	r := q.reading[node]
+	if r == nil || r.share == 0 {
+		return sql.Progress{}
+	}
+	return sql.Progress{Expected: float64(r.given) / r.share, Left: r.left(), Cached: !r.uncached}
 }
 
 // Moved implements sql.Cluster.

@@ -66,6 +66,7 @@ func (q *query) newRun(ctx context.Context) *operators.Run {
 func (q *query) run(ctx context.Context, give func(columns ...*operators.Vector)) {
 	x, need := q.newRun(ctx), operators.ColumnsOf(q.Columns...)
 	defer x.Close()
+	x.Alone = q.alone()
 	x.MaxCores, x.NewPace = cap(q.workers.all), func() operators.Pace { return q.workers.newPace() }
 	rows := func() {
 		for b := range x.Rows(q.Root, need) {

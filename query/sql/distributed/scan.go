@@ -92,6 +92,9 @@ type reading struct {
 	need  operators.Set
 	rows  int
 	share float64 // of all tokens
+
+	given    int  // rows that have met its conditions
+	uncached bool // a page did not come from the columnar cache
 }
 
 // advance counts a task that is done.
@@ -104,6 +107,10 @@ func (r *reading) advance(t *task, o *outcome) {
 		to = token
 	}
 	r.rows, r.share = r.rows+o.read, r.share+float64(uint64(to-from))/(1<<64)
+	r.uncached = r.uncached || !o.cached
+	for _, b := range o.batches {
+		r.given += b.N
+	}
 }
 
 // left estimates the rows that are still to be read.

@@ -2,16 +2,18 @@ package operators
 
 import (
 	"slices"
+	"sync/atomic"
 
 	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // matching says which rows of two sides belong together.
 type matching struct {
-	probe, build        []*Expr // keys that have to be equal
-	strict              int     // in so many of the first keys NULL equals nothing
-	rest                []*Expr // other conditions
-	allProbed, allBuilt bool    // rows without a partner are given too, with their own columns only
+	probe, build        []*Expr  // keys that have to be equal
+	strict              int      // in so many of the first keys NULL equals nothing
+	rest                []*Expr  // other conditions
+	allProbed, allBuilt bool     // rows without a partner are given too, with their own columns only
+	kind                JoinKind // with Semi or Anti, allProbed or allBuilt says whose rows are given
 }
 
 // match sorts the conditions that two sides can decide.
@@ -45,37 +47,9 @@ type hashJoin struct {
 	need  Set
 	level int // of partitions within partitions
 
-	*hashTable        // nil until it is built
-	matched    []bool // of each row, with allBuilt
-	tried      int64  // pairs
-}
-
-// hashTable finds rows by their keys. Immutable.
-type hashTable struct {
-	by          []*Expr
-	keys        index
-	first, size []int32 // of each key: its first row, and how many it has
-	next        []int32 // of each row: the next of its key, or -1
-}
-
-func (x *Run) hash(rows *Batch, m matching, a *account) *hashTable {
-	defer x.scratch.ReleaseTo(x.scratch.Used())
-	h, keys := &hashTable{by: m.build}, x.evalAll(m.build, rows)
-	numbers := make([]int32, 0, rows.N)
-	x.inSteps(&Batch{rows.N, keys}, func(b *Batch) bool {
-		more, _ := h.keys.add(b.Cols, b.N, a)
-		numbers = append(numbers, more...)
-		return true
-	})
-	a.grow(8*h.keys.len() + 5*rows.N)
-	h.first, h.size, h.next = slices.Repeat([]int32{-1}, h.keys.len()), make([]int32, h.keys.len()), make([]int32, rows.N)
-	for r, k := range slices.Backward(numbers) {
-		if !anyNull(keys[:m.strict], r) {
-			h.next[r], h.first[k] = h.first[k], int32(r)
-			h.size[k]++
-		}
-	}
-	return h
+	*hashTable              // nil until it is built
+	matched    []bool       // of each row, with allBuilt
+	tried      atomic.Int64 // pairs
 }
 
 // maxLevels bounds partitions within partitions: what is too large after that is one key, and no hash splits it.
@@ -83,7 +57,7 @@ const maxLevels = 4
 
 // fits reports whether the table is to be joined in memory.
 func (h *hashJoin) fits() bool {
-	x, more := h.x, int64(h.table.size)-h.table.held+int64(h.table.n)*int64(indexEntry+13+9*len(h.build))
+	x, more := h.x, int64(h.table.size)-h.table.held+int64(h.table.n)*int64(tableRowBytes+9*len(h.build))
 	return h.hashTable != nil || h.table.shared != nil || x.Pool.Disk == 0 || h.level == maxLevels || len(h.build) == 0 || more <= (x.Pool.Query-x.inUse())/4
 }
 
@@ -106,11 +80,9 @@ func (h *hashJoin) growth(sample *Batch) float64 {
 		return 1.5 // after the joins that add no rows
 	}
 	h.buildTable()
-	partners := float64(h.table.n) / float64(h.keys.len())
-	for _, k := range h.keys.find(h.x.evalAll(h.probe, sample), sample.N) {
-		if k >= 0 {
-			partners += float64(h.size[k])
-		}
+	partners := float64(h.table.n) / float64(max(1, h.distinct))
+	for _, first := range h.find(h.x.evalAll(h.probe, sample), sample.N) {
+		partners += float64(h.partners(first))
 	}
 	return partners / float64(sample.N+1)
 }
@@ -123,12 +95,15 @@ func (h *hashJoin) join(stream Rows, yield func(*Batch) bool) bool {
 		return h.inPartitions(stream, yield)
 	}
 	h.buildTable()
+	if !h.allBuilt { // then probing writes to nothing that is shared
+		return h.x.Map(stream, func(w *Run, b *Batch, emit func(*Batch) bool) { h.pairs(w, b, emit) }, yield)
+	}
 	for b := range stream {
-		if !h.pairs(b, yield) {
+		if !h.pairs(h.x, b, yield) {
 			return false
 		}
 	}
-	return !h.allBuilt || h.unmatched(&h.table.memory, h.matched, yield)
+	return h.alone(&h.table.memory, h.matched, yield)
 }
 
 // inPartitions spills both sides by the hash of their keys, and joins each pair of partitions with the smaller as the table.
@@ -136,11 +111,11 @@ func (h *hashJoin) inPartitions(stream Rows, yield func(*Batch) bool) bool {
 	x := h.x
 	tables, streams := x.newPartitions(), x.newPartitions()
 	for b := range h.table.rows {
-		tables.add(b, x.evalAll(h.build, b), h.level)
+		h.spill(&tables, b, h.build, h.allBuilt)
 	}
 	h.table.drop()
 	for b := range stream {
-		streams.add(b, x.evalAll(h.probe, b), h.level)
+		h.spill(&streams, b, h.probe, h.allProbed)
 	}
 	for i, from := range streams {
 		part := &hashJoin{account: account{x: x}, matching: h.matching, table: tables[i], need: h.need, level: h.level + 1}
@@ -155,57 +130,128 @@ func (h *hashJoin) inPartitions(stream Rows, yield func(*Batch) bool) bool {
 	return true
 }
 
+// spill adds a batch to its side's partitions. The right side of a semi or anti join needs each key only once, so that
+// one with very many rows still fits into memory.
+func (h *hashJoin) spill(to *partitions, b *Batch, by []*Expr, given bool) {
+	if h.kind != Outer && !given {
+		var seen index
+		a := account{x: h.x}
+		_, fresh := seen.add(h.x.evalAll(by, b), b.N, &a)
+		a.free()
+		b = b.pick(fresh)
+	}
+	to.add(b, h.x.evalAll(by, b), h.level)
+}
+
+// probing is a batch that is being joined. left and right are pairs of its rows and the table's.
+type probing struct {
+	*hashJoin
+	x           *Run
+	b           *Batch
+	left, right []int32
+	paired      []bool // of each row, with allProbed
+}
+
 // pairs joins one batch.
-func (h *hashJoin) pairs(b *Batch, yield func(*Batch) bool) bool {
-	defer h.x.scratch.ReleaseTo(h.x.scratch.Used())
-	left, right, matched := make([]int32, 0, b.N), make([]int32, 0, b.N), make([]bool, b.N)
-	step := h.x.step()
-	both := func(need Set) *Batch {
-		h.x.chargeSlots(need.Len(), len(left))
-		return b.only(need).pick(left).beside(h.table.memory.only(need).pick(right))
+func (h *hashJoin) pairs(x *Run, b *Batch, yield func(*Batch) bool) bool {
+	defer x.scratch.ReleaseTo(x.scratch.Used())
+	firsts := h.find(x.evalAll(h.probe, b), b.N)
+	p := &probing{hashJoin: h, x: x, b: b}
+	if h.allProbed {
+		p.paired = make([]bool, b.N)
 	}
-	flush := func() bool {
-		defer h.x.scratch.ReleaseTo(h.x.scratch.Used())
-		h.x.alive()
-		if h.x.pairs += len(left); h.x.MaxPairs > 0 && h.x.pairs > h.x.MaxPairs {
-			Fail(ErrPairs)
+	switch {
+	case h.kind != Outer && len(h.rest) == 0:
+		p.mark(firsts)
+	case h.next == nil:
+		left, n := make([]int32, b.N), 0
+		for i, r := range firsts {
+			left[n], firsts[n] = int32(i), r-1
+			n += int(truth(r != 0))
 		}
-		if h.tried += int64(len(left)); len(h.build) == 0 && h.x.Pool.CrossPairs > 0 && h.tried > h.x.Pool.CrossPairs {
-			Failf("a join without an equality condition has compared more than %d pairs of rows; add one (ON a.x = b.x), "+
-				"or filter the tables first", h.x.Pool.CrossPairs)
+		if p.left, p.right = left[:n], firsts[:n]; !p.flush(yield) {
+			return false
 		}
-		if len(h.rest) > 0 {
-			rows := h.x.passing(h.rest, both(ColumnsOf(h.rest...)))
-			for i, r := range rows {
-				left[i], right[i] = left[r], right[r]
-			}
-			left, right = left[:len(rows)], right[:len(rows)]
-		}
-		for i := range left {
-			if matched[left[i]] = true; h.allBuilt {
-				h.matched[right[i]] = true
-			}
-		}
-		more := len(left) == 0 || yield(both(h.need))
-		left, right = left[:0], right[:0]
-		return more
+	case !p.chains(firsts, yield):
+		return false
 	}
-	for i, k := range h.keys.find(h.x.evalAll(h.probe, b), b.N) {
-		if k < 0 {
+	return !h.allProbed || h.alone(b, p.paired, yield)
+}
+
+// mark notes which rows have a partner, without making pairs.
+func (p *probing) mark(firsts []int32) {
+	for i, r := range firsts {
+		if p.allProbed {
+			p.paired[i] = r != 0
 			continue
 		}
-		for r := h.first[k]; r >= 0; r = h.next[r] {
-			if left, right = append(left, int32(i)), append(right, r); len(left) == step && !flush() {
+		for ; r != 0 && !p.matched[r-1]; r = p.next[r] {
+			if p.matched[r-1] = true; p.next == nil {
+				break
+			}
+		}
+	}
+}
+
+// chains pairs each row with all rows of its key.
+func (p *probing) chains(firsts []int32, yield func(*Batch) bool) bool {
+	step := p.x.step()
+	p.left, p.right = make([]int32, 0, len(firsts)), make([]int32, 0, len(firsts))
+	for i, r := range firsts {
+		for ; r != 0; r = p.next[r] {
+			if p.left, p.right = append(p.left, int32(i)), append(p.right, r-1); len(p.left) == step && !p.flush(yield) {
 				return false
 			}
 		}
 	}
-	return flush() && (!h.allProbed || h.unmatched(b, matched, yield))
+	return p.flush(yield)
 }
 
-func (h *hashJoin) unmatched(b *Batch, matched []bool, yield func(*Batch) bool) bool {
-	for rows := range slices.Chunk(slices.DeleteFunc(upTo(b.N), func(i int32) bool { return matched[i] }), BatchRows) {
-		if !yield(b.only(h.need).pick(rows)) {
+// both gives some columns of the pairs.
+func (p *probing) both(need Set) *Batch {
+	p.x.chargeSlots(need.Len(), len(p.left))
+	own := p.b.only(need)
+	if p.next != nil || len(p.left) < own.N {
+		own = own.pick(p.left)
+	}
+	return own.beside(p.table.memory.only(need).pick(p.right))
+}
+
+// flush gives the pairs that meet the other conditions, and reports whether more are wanted.
+func (p *probing) flush(yield func(*Batch) bool) bool {
+	x := p.x
+	defer x.scratch.ReleaseTo(x.scratch.Used())
+	x.alive()
+	if x.pairs += len(p.left); x.MaxPairs > 0 && x.pairs > x.MaxPairs {
+		Fail(ErrPairs)
+	}
+	if most := x.Pool.CrossPairs; len(p.build) == 0 && most > 0 && p.tried.Add(int64(len(p.left))) > most {
+		Failf("a join without an equality condition has compared more than %d pairs of rows; add one (ON a.x = b.x), "+
+			"or filter the tables first", most)
+	}
+	if len(p.rest) > 0 {
+		rows := x.passing(p.rest, p.both(ColumnsOf(p.rest...)))
+		for i, r := range rows {
+			p.left[i], p.right[i] = p.left[r], p.right[r]
+		}
+		p.left, p.right = p.left[:len(rows)], p.right[:len(rows)]
+	}
+	for i := 0; p.allProbed && i < len(p.left); i++ {
+		p.paired[p.left[i]] = true
+	}
+	for i := 0; p.allBuilt && i < len(p.right); i++ {
+		p.matched[p.right[i]] = true
+	}
+	more := len(p.left) == 0 || p.kind != Outer || yield(p.both(p.need))
+	p.left, p.right = p.left[:0], p.right[:0]
+	return more
+}
+
+// alone gives rows with their own columns only: those without a partner or, in a semi join, those with one.
+func (h *hashJoin) alone(b *Batch, paired []bool, yield func(*Batch) bool) bool {
+	wanted := slices.DeleteFunc(upTo(b.N), func(i int32) bool { return paired[i] != (h.kind == Semi) })
+	for rows := range slices.Chunk(wanted, BatchRows) {
+		if !yield(b.only(h.need).some(rows)) {
 			return false
 		}
 	}

@@ -1,7 +1,6 @@
 package operators
 
 import (
-	"iter"
 	"math"
 	"slices"
 )
@@ -28,8 +27,9 @@ type Joiner interface {
 
 // Input is what a join knows of one.
 type Input struct {
-	Rows int    // so far
-	All  *Batch // nil: more may come
+	Rows     int    // so far
+	Expected int    // in the end: an estimate
+	All      *Batch // nil: more may come
 }
 
 // So many rows of the stream decide the order of joins; fewer where the stream is one page of many.
@@ -40,124 +40,6 @@ const (
 
 // Shape implements Node.
 func (j *Join) Shape() Shape { return Shape{Name: "Join", Inputs: places(j.Inputs), Exprs: j.On} }
-
-// Seeker is an operator that can find rows by key, and heeds Run.Sieves.
-type Seeker interface {
-	// Seek gives an operator with at least those of its rows in which each column has one of its values; nil: that is no cheaper than all rows.
-	Seek(x *Run, columns []*Expr, values []*Vector) Node
-}
-
-// MaxSeeks is the most rows of one input of a join whose partners are looked up by key.
-const MaxSeeks = 512
-
-// side is an input of a join that is being read.
-type side struct {
-	*buffer
-	node    Node
-	columns Set
-	outer   bool // its rows are given without a partner too
-	next    func() (*Batch, bool)
-	stop    func()
-	ended   bool
-	tried   *hashJoin // built to choose the order, and kept while there is room
-}
-
-func (x *Run) newSide(n Node, need Set) *side {
-	s := &side{buffer: x.newBuffer(), node: n, columns: Outputs(n)}
-	if t, ok := n.(*table); ok {
-		s.shared, s.memory, s.n, s.ended, s.stop = t, *t.rows, t.rows.N, true, func() {}
-		return s
-	}
-	s.next, s.stop = iter.Pull(x.Rows(n, need))
-	return s
-}
-
-func (s *side) close() {
-	s.stop()
-	delete(s.x.sieves, s.node)
-	s.drop()
-	s.forget()
-}
-
-func (s *side) forget() {
-	if s.tried != nil {
-		s.tried.free()
-		s.tried = nil
-	}
-}
-
-func (s *side) advance() {
-	if b, ok := s.next(); ok {
-		s.add(b)
-	} else {
-		s.ended = true
-	}
-}
-
-// stream gives what was read, then the rest.
-func (s *side) stream(yield func(*Batch) bool) {
-	for b := range s.rows {
-		if !yield(b) {
-			return
-		}
-	}
-	s.drop()
-	for b, ok := s.next(); ok && yield(b); {
-		b, ok = s.next()
-	}
-}
-
-// offer reports whether take wants a join. None is offered whose ended sides are on disk, or that has no rows.
-func offer(sides []*side, take func([]Input) bool) bool {
-	if take == nil {
-		return false
-	}
-	inputs := make([]Input, len(sides))
-	for i, s := range sides {
-		if inputs[i].Rows = s.n; s.ended && (s.onDisk || s.n == 0) {
-			return false
-		} else if s.ended {
-			rows := s.memory
-			inputs[i].All = &rows
-		}
-	}
-	return take(inputs)
-}
-
-// race reads all sides but the largest, or that of streams, to their ends, and gives that; nil: the join was taken.
-func (x *Run) race(sides []*side, on []*Expr, need Set, streams Node, take func([]Input) bool) *side {
-	open := slices.DeleteFunc(slices.Clone(sides), func(s *side) bool { return s.ended })
-	size := func(s *side) int { return s.n + unlimited*int(truth(s.node == streams)) }
-	for !offer(sides, take) {
-		if len(open) == 1 {
-			return open[0]
-		}
-		least := slices.MinFunc(open, func(a, b *side) int { return size(a) - size(b) })
-		if least.advance(); !least.ended {
-			continue
-		}
-		open = slices.DeleteFunc(open, func(s *side) bool { return s == least })
-		for _, s := range open {
-			seeker, ok := s.node.(Seeker)
-			if !ok || s.outer || least.onDisk {
-				continue
-			}
-			m := match(on, least.columns, s.columns)
-			if x.addSieve(s, m, &least.memory); least.n > MaxSeeks {
-				continue
-			}
-			if n := seeker.Seek(x, m.build[:m.strict], x.evalAll(m.probe[:m.strict], &least.memory)); n != nil {
-				s.close()
-				if x.Analyze {
-					x.stats[n] = &stat{}
-					x.stats[s.node] = x.stats[n]
-				}
-				*s = *x.newSide(n, need)
-			}
-		}
-	}
-	return nil
-}
 
 // Over implements Joiner.
 func (j *Join) Over(inputs []Node, streams int) Node { return &Join{inputs, j.On, inputs[streams]} }
@@ -200,7 +82,7 @@ func (j *Join) Offer(x *Run, need Set, take func([]Input) bool, yield func(*Batc
 		on = slices.DeleteFunc(slices.Clone(on), func(e *Expr) bool { return e.columns.In(have) })
 		h.need = need.Or(ColumnsOf(on...))
 		if h.hashTable != nil && len(sides) > 1 {
-			sample = sampleOf(func(yield func(*Batch) bool) { h.pairs(sample, yield) })
+			sample = sampleOf(func(yield func(*Batch) bool) { h.pairs(x, sample, yield) })
 		} else {
 			sample = &Batch{}
 		}
@@ -244,8 +126,19 @@ func (x *Run) nextJoin(sides []*side, on []*Expr, have Set, sample *Batch) (chos
 	return chosen, best
 }
 
-// OuterJoin is LEFT JOIN, or FULL JOIN. The smaller side becomes the hash table, whichever it is.
+// JoinKind says which rows an OuterJoin gives.
+type JoinKind uint8
+
+// The kinds. The last two give rows of Left once at most, and with their own columns only.
+const (
+	Outer JoinKind = iota // all pairs, and the rows without a partner
+	Semi                  // the rows that have a partner
+	Anti                  // the rows that have none
+)
+
+// OuterJoin is LEFT JOIN, FULL JOIN, or a semi or anti join. The smaller side becomes the hash table, whichever it is.
 type OuterJoin struct {
+	Kind        JoinKind // Semi and Anti need conditions that are all equalities of the two sides
 	Left, Right Node
 	On          []*Expr
 	Full        bool
@@ -256,7 +149,7 @@ type OuterJoin struct {
 
 // Shape implements Node.
 func (j *OuterJoin) Shape() Shape {
-	name := "Left join"
+	name := [...]string{Outer: "Left join", Semi: "Semi join", Anti: "Anti join"}[j.Kind]
 	if j.Full {
 		name = "Full join"
 	}
@@ -265,7 +158,7 @@ func (j *OuterJoin) Shape() Shape {
 
 // Over implements Joiner.
 func (j *OuterJoin) Over(inputs []Node, streams int) Node {
-	return &OuterJoin{inputs[0], inputs[1], j.On, j.Full, j.Column, inputs[streams]}
+	return &OuterJoin{j.Kind, inputs[0], inputs[1], j.On, j.Full, j.Column, inputs[streams]}
 }
 
 // Rows implements Node.
@@ -276,15 +169,19 @@ func (j *OuterJoin) Offer(x *Run, need Set, take func([]Input) bool, yield func(
 	probe, build := x.newSide(j.Left, below(j, need)), x.newSide(j.Right, below(j, need))
 	defer probe.close()
 	defer build.close()
-	probe.outer, build.outer = true, j.Full
+	probe.outer, build.outer = j.Kind != Semi, j.Full
+	swapped := false
 	switch x.race([]*side{probe, build}, j.On, below(j, need), j.streams, take) {
 	case nil:
 		return
 	case build:
-		probe, build = build, probe
+		probe, build, swapped = build, probe, true
 	}
 	h := &hashJoin{account: account{x: x}, matching: match(j.On, probe.columns, build.columns), table: build.buffer, need: need}
-	h.allProbed, h.allBuilt = probe.outer, build.outer
+	h.allProbed, h.allBuilt, h.kind = probe.outer, build.outer, j.Kind
+	if j.Kind != Outer {
+		h.allProbed, h.allBuilt = !swapped, swapped
+	}
 	h.join(probe.stream, func(b *Batch) bool {
 		for _, c := range need.List() {
 			if c >= len(b.Cols) || b.Cols[c] == nil {

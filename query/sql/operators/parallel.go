@@ -13,7 +13,7 @@ import (
 
 // Cores is how many goroutines an operator should use now.
 func (x *Run) Cores() int {
-	if x.parent != nil || x.Pace != nil && x.Pace.Hurried() {
+	if x.parent != nil {
 		return 1
 	}
 	return max(1, x.MaxCores)
@@ -144,7 +144,7 @@ func (x *Run) Map(rows Rows, f func(w *Run, b *Batch, emit func(*Batch) bool), y
 	more, seen := true, 0
 	for b := range rows {
 		// A batch with charged values is released when this loop goes on, so it cannot be left to a fork.
-		if seen++; seen > serialBatches && x.Cores() > 1 && x.scratch.Used() == 0 {
+		if seen++; seen > serialBatches && b.N >= shortValues && x.Cores() > 1 && x.scratch.Used() == 0 {
 			more = m.finish(2*x.Cores()-1, yield)
 			if more {
 				m.begin(b)

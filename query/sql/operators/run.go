@@ -48,6 +48,7 @@ type Run struct {
 	Analyze  bool              // rows and times are noted
 	MaxPairs int               // of rows that joins may try; 0: any number
 	Pace     Pace              // nil: it never rests
+	Alone    bool              // no other node reads for it, so sieves may be large
 	MaxCores int               // that its operators may use; see Cores
 	NewPace  func() Pace       // makes the pace of a fork; needed if there is a Pace and MaxCores is above 1
 

@@ -10,46 +10,140 @@ import (
 )
 
 const (
-	maxSieveRows = 1 << 16 // of the side that a sieve is made of: it takes 2 to 4 bytes a row, and travels with each task
-	sieveSample  = 64      // rows of a batch that say whether to look at all of them
+	maxSentSieve  = 1 << 15 // words of a sieve that travels with each task
+	maxLocalSieve = 1 << 20 // words of one that stays on its node
+	smallBitmap   = 1 << 12 // words that a bitmap may take however few its keys are
+	sieveSample   = 64      // rows of a batch that say whether to look at all of them
 )
 
-// Sieve is a Bloom filter of the keys of a join's smaller side. Whoever reads another side may leave out the rows that don't pass it: they have no partner.
+// Sieve is a filter of the keys of a join's smaller side. Whoever reads another side may leave out the rows that don't pass it: they have no partner.
 // It is plain data, and means the same on every node.
 type Sieve struct {
 	Columns []int
-	Words   []uint64 // a power of two of them; a key sets three bits of one
+	Words   []uint64 // a Bloom filter, with a power of two of them; a key sets three bits of one
+
+	// In the place of Words, for one column of integers that lie close together: a bit for each from Least on.
+	Bitmap []uint64
+	Least  int64
+
+	of []*Expr // the keys that it was made of
 }
 
 // Sieves gives those for an operator's rows. More may come while it runs.
 func (x *Run) Sieves(n Node) []Sieve { return x.sieves[n] }
 
-// addSieve gives a side one of the keys of another, which has ended.
-func (x *Run) addSieve(to *side, m matching, from *Batch) {
-	var s Sieve
-	var keys []*Expr
-	for i, e := range m.build[:m.strict] {
-		if e = e.Relabelled(); e.Op == OpColumn {
-			s.Columns, keys = append(s.Columns, e.Index), append(keys, m.probe[i])
+// passedOn returns the input of an operator that decides on each row by itself, or nil.
+func passedOn(n Node) Node {
+	switch n := n.(type) {
+	case *Apply:
+		return n.Input
+	case *Filter, *Project:
+		if s := n.Shape(); !slices.ContainsFunc(s.Exprs, (*Expr).Volatile) {
+			return *s.Inputs[0]
 		}
 	}
-	if keys == nil || from.N > maxSieveRows || !fault.BloomFilter.Allowed() {
-		return
+	return nil
+}
+
+// handDown sets the sieves of an operator, or of the one that its rows come from.
+func (x *Run) handDown(n Node, sieves []Sieve) {
+	input := passedOn(n)
+	switch {
+	case input != nil:
+		var below []Sieve
+		for _, s := range sieves {
+			if s.Columns = inputColumns(n, s.Columns); s.Columns != nil {
+				below = append(below, s)
+			}
+		}
+		x.handDown(input, below)
+	case sieves == nil:
+		delete(x.sieves, n)
+	case x.sieves == nil:
+		x.sieves = map[Node][]Sieve{n: sieves}
+	default:
+		x.sieves[n] = sieves
 	}
-	s.Words = make([]uint64, 1<<bits.Len(uint(from.N/4)))
-	for _, h := range sieveHashes(x.evalAll(keys, from), from.N) {
-		word, mask := s.place(h)
-		*word |= mask
+}
+
+// inputColumns returns the numbers that some columns have in an operator's input; nil: it computes one of them.
+func inputColumns(n Node, columns []int) (list []int) {
+	made := n.Shape().Makes
+	for _, c := range columns {
+		if made.Has(c) {
+			p, ok := n.(*Project)
+			if !ok {
+				return nil
+			}
+			e := p.Exprs[slices.Index(p.As, c)].Relabelled()
+			if c = e.Index; e.Op != OpColumn {
+				return nil
+			}
+		}
+		list = append(list, c)
 	}
-	if x.sieves == nil {
-		x.sieves = map[Node][]Sieve{}
+	return list
+}
+
+// sievesOf makes sieves for the build side of m, of all rows of its probe side.
+func (x *Run) sievesOf(m matching, from *Batch) (list []Sieve) {
+	if !fault.BloomFilter.Allowed() {
+		return nil
 	}
-	x.sieves[to.node] = append(x.sieves[to.node], s)
+	defer x.scratch.ReleaseTo(x.scratch.Used())
+	most := maxSentSieve
+	if x.Alone {
+		most = int(min(maxLocalSieve, max(maxSentSieve, x.Pool.Query/512)))
+	}
+	var all Sieve
+	var keys []*Vector
+	for i, e := range m.build[:m.strict] {
+		if e = e.Relabelled(); e.Op != OpColumn {
+			continue
+		}
+		v := x.eval(m.probe[i], from)
+		all.Columns, all.of, keys = append(all.Columns, e.Index), append(all.of, m.probe[i], e), append(keys, v)
+		if s := bitmapOf(v, most); s.Bitmap != nil {
+			s.Columns, s.of = []int{e.Index}, []*Expr{m.probe[i], e}
+			list = append(list, s)
+		}
+	}
+	if words := 1 << bits.Len(uint(from.N/4)); len(list) < len(keys) && words <= most {
+		all.Words = make([]uint64, words)
+		x.inSteps(&Batch{from.N, keys}, func(b *Batch) bool {
+			for _, h := range sieveHashes(b.Cols, b.N) {
+				word, mask := all.place(h)
+				*word |= mask
+			}
+			return true
+		})
+		list = append(list, all)
+	}
+	return list
+}
+
+// bitmapOf returns a sieve without a Bitmap unless the values are integers that fit into so many words.
+func bitmapOf(v *Vector, most int) Sieve {
+	if v.Class != Ints {
+		return Sieve{}
+	}
+	r, _ := rangeOf(v)
+	if r.width/64 >= uint64(min(most, smallBitmap+16*len(v.I))) || !fault.IntegerKeys.Take() {
+		return Sieve{}
+	}
+	s := Sieve{Bitmap: make([]uint64, r.width/64+1), Least: r.least}
+	for i, n := range v.I {
+		if at := uint64(n - r.least); !v.Null[i] {
+			s.Bitmap[at/64] |= 1 << (at % 64)
+		}
+	}
+	return s
 }
 
 // Fits reports whether rows with some columns can go through it.
 func (s *Sieve) Fits(columns Set) bool {
-	return len(s.Words) > 0 && !slices.ContainsFunc(s.Columns, func(c int) bool { return c < 0 || !columns.Has(c) })
+	return (len(s.Words) > 0 && s.Bitmap == nil || len(s.Bitmap) > 0 && len(s.Columns) == 1) &&
+		!slices.ContainsFunc(s.Columns, func(c int) bool { return c < 0 || !columns.Has(c) })
 }
 
 func (s *Sieve) place(hash uint64) (word *uint64, mask uint64) {
@@ -61,6 +155,7 @@ func hashInt(v int64) uint64 {
 	return high ^ low
 }
 
+// sieveHashes are the same on every node.
 func sieveHashes(columns []*Vector, n int) []uint64 {
 	hashes := make([]uint64, n)
 	if len(columns) == 1 && columns[0].Class == Ints {
@@ -77,39 +172,63 @@ func sieveHashes(columns []*Vector, n int) []uint64 {
 	return hashes
 }
 
+// keep leaves, in place, the rows whose keys pass. b has the sieve's columns of those rows.
+func (s *Sieve) keep(rows []int32, b *Batch) []int32 {
+	n := 0
+	if s.Bitmap != nil {
+		bitmap, least := s.Bitmap, uint64(s.Least)
+		for i, v := range b.Cols[s.Columns[0]].I {
+			if at := uint64(v) - least; at/64 < uint64(len(bitmap)) {
+				rows[n] = rows[i]
+				n += int(bitmap[at/64] >> (at % 64) & 1)
+			}
+		}
+		return rows[:n]
+	}
+	var keys []*Vector
+	for _, c := range s.Columns {
+		keys = append(keys, b.Cols[c])
+	}
+	for i, h := range sieveHashes(keys, b.N) {
+		word, mask := s.place(h)
+		rows[n] = rows[i]
+		n += int(truth(*word&mask == mask))
+	}
+	return rows[:n]
+}
+
 // sift leaves some rows out, unless most of a sample pass. pick gives rows with the sieve's columns.
 func (s *Sieve) sift(rows []int32, pick func(rows []int32, columns Set) *Batch) []int32 {
 	fault.BloomFilter.Take()
-	passing := func(rows []int32) []int32 {
-		b, keys, passed := pick(rows, SetOf(s.Columns...)), []*Vector(nil), rows[:0]
-		for _, c := range s.Columns {
-			keys = append(keys, b.Cols[c])
-		}
-		for i, h := range sieveHashes(keys, b.N) {
-			if word, mask := s.place(h); *word&mask == mask {
-				passed = append(passed, rows[i])
-			}
-		}
-		return passed
-	}
+	columns := SetOf(s.Columns...)
 	if len(rows) > 4*sieveSample {
 		sample := make([]int32, sieveSample)
 		for i := range sample {
 			sample[i] = rows[i*len(rows)/sieveSample]
 		}
-		if len(passing(sample)) > sieveSample/2 {
+		if len(s.keep(sample, pick(sample, columns))) > sieveSample*3/4 {
 			return rows
 		}
 	}
-	return passing(rows)
+	return s.keep(rows, pick(rows, columns))
 }
 
 // Sifted gives at least the rows that pass all sieves.
 func (b *Batch) Sifted(sieves []Sieve) *Batch {
-	for s := range slices.Values(sieves) {
-		if rows := s.sift(upTo(b.N), func(rows []int32, columns Set) *Batch { return b.only(columns).pick(rows) }); len(rows) < b.N {
-			b = b.pick(rows)
-		}
+	if len(sieves) == 0 || b.N == 0 {
+		return b
 	}
-	return b
+	rows := upTo(b.N)
+	for i := range sieves {
+		rows = sieves[i].sift(rows, func(rows []int32, columns Set) *Batch { return b.only(columns).some(rows) })
+	}
+	return b.some(rows)
+}
+
+// some gives rows that are in rising order and distinct, without a copy if they are all.
+func (b *Batch) some(rows []int32) *Batch {
+	if len(rows) == b.N {
+		return b
+	}
+	return b.pick(rows)
 }

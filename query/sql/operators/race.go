@@ -1,0 +1,196 @@
+package operators
+
+import (
+	"iter"
+	"slices"
+)
+
+// The inputs of a join are read until only the largest goes on. Each that ends narrows the others to the rows that can
+// have a partner in it.
+
+// Seeker is an operator that can find rows by key, and heeds Run.Sieves.
+type Seeker interface {
+	// Seek gives an operator with at least those of its rows in which each column has one of its values; nil: that is no cheaper than all rows.
+	Seek(x *Run, columns []*Expr, values []*Vector) Node
+	// Expected estimates, from what it has read so far, how many rows it gives in all. 0: it cannot tell.
+	Expected(x *Run) float64
+}
+
+// MaxSeeks is the most rows of one input of a join whose partners are looked up by key.
+const MaxSeeks = 512
+
+// side is an input of a join that is being read.
+type side struct {
+	*buffer
+	node    Node
+	columns Set
+	outer   bool // its rows are given without a partner too
+	next    func() (*Batch, bool)
+	stop    func()
+	ended   bool
+	seen    int       // rows, with those that sieves have removed here
+	sieves  []Sieve   // that its rows have to pass
+	tried   *hashJoin // built to choose the order, and kept while there is room
+}
+
+func (x *Run) newSide(n Node, need Set) *side {
+	s := &side{buffer: x.newBuffer(), node: n, columns: Outputs(n)}
+	if t, ok := n.(*table); ok {
+		s.shared, s.memory, s.n, s.ended, s.stop = t, *t.rows, t.rows.N, true, func() {}
+		return s
+	}
+	s.next, s.stop = iter.Pull(x.Rows(n, need))
+	return s
+}
+
+func (s *side) close() {
+	s.stop()
+	s.x.handDown(s.node, nil)
+	s.drop()
+	s.forget()
+}
+
+func (s *side) forget() {
+	if s.tried != nil {
+		s.tried.free()
+		s.tried = nil
+	}
+}
+
+func (s *side) advance() {
+	b, ok := s.next()
+	if s.ended = !ok; ok {
+		s.seen += b.N
+		s.addSifted(b)
+	}
+}
+
+func (s *side) addSifted(b *Batch) {
+	if b = b.Sifted(s.sieves); b.N > 0 {
+		s.add(b)
+	}
+}
+
+// expected estimates how many rows it has in the end.
+func (s *side) expected() int {
+	n := s.node
+	for passedOn(n) != nil {
+		n = passedOn(n)
+	}
+	seeker, ok := n.(Seeker)
+	if !ok || s.ended || s.seen == 0 {
+		return s.n
+	}
+	return max(s.n, int(min(seeker.Expected(s.x)*float64(s.n)/float64(s.seen), unlimited/2)))
+}
+
+// stream gives what was read, then the rest.
+func (s *side) stream(yield func(*Batch) bool) {
+	for b := range s.rows {
+		if !yield(b) {
+			return
+		}
+	}
+	s.drop()
+	for b, ok := s.next(); ok && yield(b); {
+		b, ok = s.next()
+	}
+}
+
+// offer reports whether take wants a join. None is offered whose ended sides are on disk, or that has no rows.
+func offer(sides []*side, take func([]Input) bool) bool {
+	if take == nil {
+		return false
+	}
+	inputs := make([]Input, len(sides))
+	for i, s := range sides {
+		inputs[i].Expected = s.expected()
+		if inputs[i].Rows = s.n; s.ended && (s.onDisk || s.n == 0) {
+			return false
+		} else if s.ended {
+			rows := s.memory
+			inputs[i].All = &rows
+		}
+	}
+	return take(inputs)
+}
+
+// race reads all sides but the largest, or that of streams, to their ends, and gives that; nil: the join was taken, or
+// has no rows. The side that is expected to be the smallest is read first, so that it narrows the larger ones.
+func (x *Run) race(sides []*side, on []*Expr, need Set, streams Node, take func([]Input) bool) *side {
+	open := slices.DeleteFunc(slices.Clone(sides), func(s *side) bool { return s.ended })
+	size := func(s *side) int { return s.expected() + unlimited*int(truth(s.node == streams)) }
+	for !offer(sides, take) {
+		if len(open) == 1 {
+			return open[0]
+		}
+		least := slices.MinFunc(open, func(a, b *side) int { return size(a) - size(b) })
+		if least.advance(); !least.ended {
+			continue
+		}
+		open = slices.DeleteFunc(open, func(s *side) bool { return s == least })
+		x.narrow(sides, least, on, need)
+		for _, empty := range sides {
+			if empty.ended && empty.n == 0 && !slices.ContainsFunc(sides, func(s *side) bool { return s.outer && s != empty }) {
+				return nil
+			}
+		}
+	}
+	return nil
+}
+
+// narrow gives the other sides the keys of one that has ended. An ended side that they halve narrows the others in turn.
+func (x *Run) narrow(sides []*side, from *side, on []*Expr, need Set) {
+	for _, s := range sides {
+		if s == from || s.outer || s.shared != nil || from.onDisk || s.ended && from.n > 4*s.n {
+			continue
+		}
+		x.alive()
+		m, before := match(on, from.columns, s.columns), s.n
+		if m.strict == 0 {
+			continue
+		}
+		if n := s.sought(m, from); n != nil {
+			s.close()
+			if x.Analyze {
+				x.stats[n] = &stat{}
+				x.stats[s.node] = x.stats[n]
+			}
+			sieves := s.sieves
+			*s = *x.newSide(n, need)
+			s.sieves = sieves
+		}
+		if s.sift(x.sievesOf(m, &from.memory)); s.ended && s.n < before && s.n <= before/2 {
+			x.narrow(sides, s, on, need)
+		}
+	}
+}
+
+// sought returns an operator that reads by key the partners of another side's rows, or nil.
+func (s *side) sought(m matching, from *side) Node {
+	seeker, ok := s.node.(Seeker)
+	if !ok || s.ended || from.n > MaxSeeks {
+		return nil
+	}
+	return seeker.Seek(s.x, m.build[:m.strict], s.x.evalAll(m.probe[:m.strict], &from.memory))
+}
+
+// sift applies more sieves, to the rows that were read and to those that will be. They replace those of the same keys.
+func (s *side) sift(sieves []Sieve) {
+	if len(sieves) == 0 {
+		return
+	}
+	s.sieves = append(slices.DeleteFunc(slices.Clone(s.sieves), func(old Sieve) bool {
+		return slices.ContainsFunc(sieves, func(fresh Sieve) bool { return slices.Equal(fresh.of, old.of) })
+	}), sieves...)
+	if !s.ended {
+		s.x.handDown(s.node, s.sieves)
+	}
+	all := s.memory
+	if sample := min(all.N, BatchRows); sample == 0 || all.Slice(0, sample).Sifted(sieves).N == sample {
+		return
+	}
+	s.drop()
+	s.n, s.size = 0, 0
+	s.x.inSteps(&all, func(b *Batch) bool { s.addSifted(b); return true })
+}
