@@ -1,0 +1,159 @@
+package colcodec
+
+import (
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"unsafe"
+)
+
+// MaxDictionary is the number of distinct texts up to which a section has a dictionary.
+const MaxDictionary = 4096
+
+// Texts writes a section of texts, or of any other bytes.
+//
+//	| textsPlain u8 | list of the rows' texts |
+//	| textsDictionary u8 | entries uvarint | list of the entries | each row's entry, packed |
+//	list: | lengths, packed | compressed (compress.go): the texts, one after the other |
+//
+// The first entry of a dictionary is empty, and stands for NULL. An empty text has an entry of its own.
+func (w *Writer) Texts(values []string) {
+	w.checkRows(len(values))
+	if entries, codes := w.dictionaryOf(values); entries != nil {
+		w.out = binary.AppendUvarint(append(w.out, textsDictionary), uint64(len(entries)))
+		w.list(entries, nil)
+		w.out = appendPacked(w.out, codes)
+		return
+	}
+	w.out = append(w.out, textsPlain)
+	w.list(values, w.nulls)
+}
+
+// dictionaryOf returns nil if there are too many distinct texts.
+func (w *Writer) dictionaryOf(values []string) (entries []string, codes []int64) {
+	known := map[string]int64{}
+	entries, codes = []string{""}, make([]int64, len(values))
+	for i, s := range values {
+		if w.isNull(i) {
+			continue
+		}
+		if codes[i] = known[s]; codes[i] != 0 {
+			continue
+		}
+		if len(known) == MaxDictionary {
+			return nil, nil
+		}
+		codes[i], known[s] = int64(len(entries)), int64(len(entries))
+		entries = append(entries, s)
+	}
+	return entries, codes
+}
+
+func (w *Writer) list(texts []string, nulls []bool) {
+	lengths, total := make([]int64, len(texts)), 0
+	for i, s := range texts {
+		if nulls == nil || !nulls[i] {
+			lengths[i] = int64(len(s))
+			total += len(s)
+		}
+	}
+	if total > MaxTextBytes {
+		panic(fmt.Sprintf("colcodec: %d bytes of text in one section", total))
+	}
+	all := make([]byte, 0, total)
+	for i, s := range texts {
+		all = append(all, s[:lengths[i]]...)
+	}
+	w.out = w.compression.append(appendPacked(w.out, lengths), all)
+}
+
+// Texts is a section of texts. It keeps nothing of the chunk's bytes.
+type Texts struct {
+	// Entry i is All[Offsets[i]:Offsets[i+1]]. Without a dictionary, the entries are the rows.
+	All     string
+	Offsets []uint32
+
+	codes *packed // nil: there is no dictionary
+}
+
+// Texts opens the next section.
+func (r *Reader) Texts() *Texts {
+	encoding := r.byte()
+	if encoding == textsPlain {
+		return r.list(r.Rows)
+	}
+	r.require(encoding == textsDictionary)
+	entries := r.count(MaxDictionary + 1)
+	c := r.list(entries)
+	codes := r.packed(r.Rows)
+	var buffer [256]int64
+	for at := 0; at < r.Rows && !r.damaged; at += len(buffer) {
+		part, largest := buffer[:min(len(buffer), r.Rows-at)], uint64(0)
+		read(&codes, part, at)
+		for _, code := range part {
+			largest = max(largest, uint64(code))
+		}
+		r.require(largest < uint64(entries))
+	}
+	r.require(entries > 0)
+	codes.codes = slices.Clone(codes.codes)
+	c.codes = &codes
+	return c
+}
+
+func (r *Reader) list(n int) *Texts {
+	c, lengths := &Texts{}, r.packed(n)
+	if r.damaged {
+		return c
+	}
+	c.Offsets = make([]uint32, n+1)
+	var buffer [256]int64
+	total := int64(0)
+	for at := 0; at < n; at += len(buffer) {
+		part := buffer[:min(len(buffer), n-at)]
+		read(&lengths, part, at)
+		for i, length := range part {
+			if length < 0 || length > MaxTextBytes-total {
+				r.damaged = true
+				return c
+			}
+			total += length
+			c.Offsets[at+i+1] = uint32(total)
+		}
+	}
+	all := r.decompressed(int(total))
+	c.All = unsafe.String(unsafe.SliceData(all), len(all)) // nothing else points to these bytes
+	return c
+}
+
+// HasDictionary reports whether the entries are the distinct texts.
+func (c *Texts) HasDictionary() bool { return c.codes != nil }
+
+// PickCodes sets dst[i] to the dictionary entry of rows[i]. The rows ascend. REQUIRES: HasDictionary.
+func (c *Texts) PickCodes(dst, rows []int32) { pick(c.codes, dst, rows) }
+
+// Entries sets dst[i] to the text of entries[i].
+func (c *Texts) Entries(dst []string, entries []int32) {
+	for i, e := range entries {
+		dst[i] = c.All[c.Offsets[e]:c.Offsets[e+1]]
+	}
+}
+
+// Pick sets dst[i] to the text of rows[i]. The rows ascend.
+func (c *Texts) Pick(dst []string, rows []int32) {
+	if c.HasDictionary() {
+		codes := make([]int32, len(rows))
+		c.PickCodes(codes, rows)
+		rows = codes
+	}
+	c.Entries(dst, rows)
+}
+
+// Bytes is the memory that the section holds, without the NULLs.
+func (c *Texts) Bytes() int {
+	n := len(c.All) + 4*len(c.Offsets)
+	if c.codes != nil {
+		n += len(c.codes.codes)
+	}
+	return n
+}
