@@ -208,6 +208,9 @@ func (e *Engine) commit(w *write, ms []row.Mutation, done func(error)) {
 	if err == nil {
 		err = e.admitAgain(w, ms)
 	}
+	if err == nil {
+		err = e.unseal(w.tables, ms)
+	}
 	if err == nil && w.batch != nil {
 		err = e.applyBatch(w)
 	}

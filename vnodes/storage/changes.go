@@ -1,40 +1,135 @@
 package storage
 
 import (
+	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
-// maxChanges is how many of a table's last writes are known at least.
-const maxChanges = 1 << 15
+// The limits of a change log. Beyond them, its oldest versions become unknown.
+const (
+	maxChanges = 1 << 15 // writes that are known at least; at most twice as many are
+	maxEras    = 256
+	maxCuts    = 1024
+)
 
-// changes are the tokens that were last written to, for who keeps copies of rows. A write is noted once it is visible, and before it is acknowledged.
+// changes is a table's change log: the tokens that were last written to, for code that keeps copies of rows. A write is
+// noted once it is visible, and before it is acknowledged. seal.go keeps the log across restarts.
+//
+// A position counts the entries before it. A version names a position, and no other state of any table, process or copy
+// of the data directory: each process that appends to the log begins an era, whose versions start at a random number.
 type changes struct {
+	sealed atomic.Bool // the store holds this log as it is now
+
 	sync.Mutex
-	first  uint64         // the version before tokens[0]
-	tokens []vnodes.Token // only appended to: readers look at them without the lock
+	first    uint64         // the position before tokens[0]
+	tokens   []vnodes.Token // only appended to: readers look at them without the lock
+	eras     []era          // at least one
+	cuts     []cut
+	borrowed bool // the last era is an earlier process's
 }
 
-// Changed gives the tokens of a range that were written to since a version, in order and each once, and the version now. known is false where that is
-// forgotten, as it is of version 0. A table's writes are noted from the first call on.
+// era gives the positions from at on the versions from version on.
+type era struct{ at, version uint64 }
+
+// cut is an entry that may have changed any row of a range that doesn't wrap.
+type cut struct {
+	at     uint64 // the position before it
+	tokens vnodes.Range
+}
+
+func newEra(at uint64) era { return era{at, 1<<62 | rand.Uint64()>>2} }
+
+// The methods of changes require its lock.
+
+func (c *changes) end() uint64 { return c.first + uint64(len(c.tokens)) }
+
+func (c *changes) version() uint64 {
+	last := c.eras[len(c.eras)-1]
+	return last.version + c.end() - last.at
+}
+
+func (c *changes) positionOf(version uint64) (position uint64, known bool) {
+	end := c.end()
+	for _, e := range slices.Backward(c.eras) {
+		if offset := version - e.version; offset <= end-e.at {
+			return e.at + offset, e.at+offset >= c.first
+		}
+		end = e.at
+	}
+	return 0, false
+}
+
+func (c *changes) add(token vnodes.Token) {
+	if c.borrowed { // a copy of the data directory may have gone on in that era, with other writes
+		c.borrowed, c.eras = false, append(c.eras[max(0, len(c.eras)+1-maxEras):], newEra(c.end()))
+	}
+	if len(c.tokens) == 2*maxChanges {
+		c.forgetBefore(c.first + maxChanges)
+	}
+	c.tokens = append(c.tokens, token)
+}
+
+func (c *changes) addCut(r vnodes.Range) {
+	if len(c.cuts) == maxCuts {
+		c.forgetBefore(c.cuts[0].at + 1)
+	}
+	c.cuts = append(c.cuts, cut{c.end(), r})
+	c.add(r.End)
+}
+
+func (c *changes) forgetBefore(position uint64) {
+	c.first, c.tokens = position, c.tokens[position-c.first:]
+	c.cuts = slices.DeleteFunc(c.cuts, func(k cut) bool { return k.at < position })
+}
+
+// since returns the entries after a version, of all ranges. known is false if they don't say what changed in a range.
+func (c *changes) since(version uint64, in vnodes.Range) (tokens []vnodes.Token, known bool) {
+	position, known := c.positionOf(version)
+	if !known {
+		return nil, false
+	}
+	for _, k := range c.cuts {
+		if k.at >= position && overlap(k.tokens, in) {
+			return nil, false
+		}
+	}
+	return c.tokens[position-c.first:], true
+}
+
+func overlap(a, b vnodes.Range) bool {
+	return slices.ContainsFunc(unwrap(a), func(x vnodes.Range) bool {
+		return slices.ContainsFunc(unwrap(b), func(y vnodes.Range) bool { return x.Start < y.End && y.Start < x.End })
+	})
+}
+
+// Changed returns the tokens of a range that were written to since a version, in order and each once, and the current
+// version. known is false if the log cannot tell, as for version 0. A table's writes are noted from the first call on.
+//
+// Versions are opaque. They stay known across a restart if the table was sealed (seal.go).
 func (e *Engine) Changed(id row.StorageID, since uint64, in vnodes.Range) (tokens []vnodes.Token, now uint64, known bool) {
 	t, err := e.tables.Load().find(id)
 	if err != nil || e.failed.Load() != nil {
 		return nil, 0, false
 	}
-	t.changes.CompareAndSwap(nil, &changes{first: 1})
+	if t.changes.Load() == nil && t.changes.CompareAndSwap(nil, &changes{eras: []era{newEra(0)}}) {
+		e.seals.wake()
+	}
 	c := t.changes.Load()
 	c.Lock()
-	first, all := c.first, c.tokens
+	all, known := c.since(since, in)
+	now = c.version()
+	known = known && !slices.ContainsFunc(t.beingReplaced(), func(r vnodes.Range) bool { return overlap(r, in) })
 	c.Unlock()
-	if now = first + uint64(len(all)); since < first || since > now {
+	if !known {
 		return nil, now, false
 	}
-	for _, token := range all[since-first:] {
+	for _, token := range all {
 		if in.Contains(token) {
 			tokens = append(tokens, token)
 		}
@@ -49,23 +144,41 @@ func (s *tableSet) noteChanges(ms []row.Mutation) {
 		t.version.raise(ms[i].Token)
 		if c := t.changes.Load(); c != nil {
 			c.Lock()
-			if len(c.tokens) == 2*maxChanges {
-				c.first, c.tokens = c.first+maxChanges, c.tokens[maxChanges:]
-			}
-			c.tokens = append(c.tokens, ms[i].Token)
+			c.add(ms[i].Token)
 			c.Unlock()
 		}
 	}
 }
 
-// forgetChanges follows whatever changes live rows otherwise than by mutations.
-func (t *table) forgetChanges() {
-	if !fault.Planted("storage/version-misses-files") {
-		t.version.raiseAll()
+// beginReplacing precedes whatever changes the live rows of a range otherwise than by mutations. The caller calls end
+// when the change is visible, or has failed.
+func (e *Engine) beginReplacing(t *table, r vnodes.Range) (end func()) {
+	e.seals.Lock()
+	t.replacing.Store(new(append(slices.Clone(t.beingReplaced()), r)))
+	e.breakSeal(t.id)
+	e.seals.Unlock()
+	return func() {
+		if !fault.Planted("storage/version-misses-files") {
+			t.version.raiseAll()
+		}
+		if c := t.changes.Load(); c != nil {
+			c.Lock()
+			for _, part := range unwrap(r) {
+				c.addCut(part)
+			}
+			c.Unlock()
+		}
+		e.seals.Lock()
+		defer e.seals.Unlock()
+		all := slices.Clone(t.beingReplaced())
+		i := slices.Index(all, r)
+		t.replacing.Store(new(slices.Delete(all, i, i+1)))
 	}
-	if c := t.changes.Load(); c != nil {
-		c.Lock()
-		defer c.Unlock()
-		c.first, c.tokens = c.first+uint64(len(c.tokens))+1, nil
+}
+
+func (t *table) beingReplaced() []vnodes.Range {
+	if ranges := t.replacing.Load(); ranges != nil {
+		return *ranges
 	}
+	return nil
 }

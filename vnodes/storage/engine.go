@@ -120,6 +120,7 @@ type Engine struct {
 	memTable int64     // bytes of one
 	rows     *rowCache // nil: none
 	sketches sketches
+	seals    seals
 
 	compression compression
 
@@ -171,6 +172,7 @@ func Open(o Options) (*Engine, error) {
 	e.hot.large.queue = make(chan hotKey, maxLarge)
 	e.compression.look = make(chan struct{}, 1)
 	e.pace.look = make(chan struct{}, 1)
+	e.seals.look = make(chan struct{}, 1)
 	e.counts.stalls = o.Metrics.Counter("nodedb_storage_write_stalls_total", "Times that writes were stopped until a flush or compaction finished.")
 	if err := e.open(&o); err != nil {
 		return nil, err
@@ -188,6 +190,7 @@ func Open(o Options) (*Engine, error) {
 	e.background.Go(e.collapseLargeKeys)
 	e.background.Go(e.flushRamp)
 	e.background.Go(e.watchPace)
+	e.background.Go(e.sealQuietTables)
 	e.pace.changed() // an earlier process may have left a deep L0
 	if o.Sync == SyncPeriodic {
 		e.background.Go(func() { e.syncPeriodically(o.SyncPeriod) })
@@ -219,6 +222,7 @@ func (e *Engine) open(o *Options) (err error) {
 	if err = checkManifest(fs, o.Dir); err != nil {
 		return err
 	}
+	kept := sealsWereKept(fs, o.Dir)
 	e.cache = pebble.NewCache(o.CacheBytes)
 	defer e.cache.Unref()
 	if e.db, err = pebble.Open(o.Dir, e.pebbleOptions(o, fs)); err != nil {
@@ -231,7 +235,7 @@ func (e *Engine) open(o *Options) (err error) {
 	if f := e.failed.Load(); f != nil {
 		return errors.Join(fmt.Errorf("storage: open %s: %w", o.Dir, *f), e.db.Close())
 	}
-	if err = errors.Join(e.loadHeaderFlags(), e.loadRowSizes()); err != nil {
+	if err = errors.Join(e.loadHeaderFlags(), e.loadRowSizes(), e.loadSeals(o, kept)); err != nil {
 		return errors.Join(err, e.db.Close())
 	}
 	return nil
@@ -264,6 +268,7 @@ func (e *Engine) Close() error {
 	close(e.syncing)
 	close(e.stop)
 	e.background.Wait()
+	e.seal(e.unsealed())
 	e.mu.Lock()
 	open := e.mu.snapshots
 	e.mu.snapshots = nil

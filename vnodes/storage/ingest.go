@@ -26,6 +26,7 @@ const stagedPrefix = "staged-"
 type Ingest struct {
 	e            *Engine
 	id           row.StorageID
+	tokens       vnodes.Range
 	lower, upper []byte
 	least        int
 
@@ -35,7 +36,7 @@ type Ingest struct {
 
 // NewIngest begins to take a range that doesn't wrap. A file with fewer than least bytes of keys and rows is not worth a place of its own. Discard it in the end.
 func (e *Engine) NewIngest(id row.StorageID, r vnodes.Range, least int) *Ingest {
-	in := &Ingest{e: e, id: id, least: least}
+	in := &Ingest{e: e, id: id, tokens: r, least: least}
 	in.lower, in.upper = appendRangeBounds(nil, nil, id, r)
 	return in
 }
@@ -187,9 +188,6 @@ var errIndexed = errors.New("an index was created on the table in the meantime")
 
 // Commit returns once all that was added is visible and survives a power loss.
 func (in *Ingest) Commit() error {
-	if t, err := in.e.tables.Load().find(in.id); err == nil {
-		defer t.forgetChanges()
-	}
 	e := in.e
 	defer in.Discard()
 	if err := e.enter(); err != nil {
@@ -198,6 +196,9 @@ func (in *Ingest) Commit() error {
 	defer e.leave()
 	if err := e.Sync(); err != nil || len(in.staged) == 0 { // files are durable by the manifest: the log's word of headers has to be so before
 		return err
+	}
+	if t, err := e.tables.Load().find(in.id); err == nil {
+		defer e.beginReplacing(t, in.tokens)()
 	}
 	err := e.ingest(in.id, in.staged)
 	if errors.Is(err, errIndexed) {

@@ -48,6 +48,8 @@ type table struct {
 	version version
 	rowSize rowSize
 
+	replacing atomic.Pointer[[]vnodes.Range] // see beginReplacing; changed under the lock of Engine.seals
+
 	// headers says that some partition may have a header, so that reads look for it; without, a read deep inside a
 	// partition is one seek. It is set before the first header is visible and read after an iterator is made.
 	headers atomic.Bool
@@ -134,6 +136,7 @@ func (e *Engine) newTable(id row.StorageID, kind TableKind) *table {
 	t.headers.Store(t.memory != nil || e.mu.headers[id])
 	t.headersLogged.Store(e.mu.headers[id])
 	t.rowSize.buckets.Store(e.mu.rowSizes[id])
+	t.changes.Store(e.seals.logOf(id))
 	return t
 }
 
@@ -172,6 +175,7 @@ func (e *Engine) dropTables() {
 
 // dropAbsent deletes what is dropped, and then frees its space: so a file that many tables share is written anew once.
 func (e *Engine) dropAbsent() error {
+	e.breakDroppedSeals()
 	dropped, err := e.deleteAbsent()
 	if err != nil || len(dropped) == 0 {
 		return err
@@ -295,7 +299,7 @@ func (e *Engine) DeleteRange(id row.StorageID, r vnodes.Range) error {
 	if err != nil {
 		return fmt.Errorf("storage: delete a range: %w", err)
 	}
-	defer t.forgetChanges()
+	defer e.beginReplacing(t, r)()
 	if t.memory != nil {
 		for _, part := range unwrap(r) {
 			lower, upper := appendRangeBounds(nil, nil, id, part)

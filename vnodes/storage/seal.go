@@ -1,0 +1,315 @@
+package storage
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/row"
+)
+
+// A seal is a table's change log, saved in the store. It lets copies of rows outlive the process without any cost for
+// each write. A table is sealed when it has had no write for a while, and when the engine closes.
+//
+// Invariants:
+//  1. A seal follows all writes of its log in the WAL, so it is durable only if they are.
+//  2. A table's rows change only after the deletion of its seal is synced. So a stored seal describes the stored rows.
+//  3. Seals count only if the last process that opened the store kept invariant 2. Pebble writes an OPTIONS file with
+//     a new number at each start, and such a process records the number in sealKeeperFile. An older release and a scrub
+//     don't, and a checkpoint lacks the file.
+//
+// The engine's entry "seal/" + storage id holds big-endian u64s:
+//
+//	| version = 1 | first position | eras | cuts | each era: at, version | each cut: at, start, end | tokens … |
+const (
+	sealPrefix     = "seal/"
+	sealVersion    = 1
+	sealKeeperFile = "nodedb-seals"
+
+	// A table is sealed after sealAfter without a write, plus sealAfterToken for each entry of its log. That bounds the
+	// syncs, and the bytes (8 KB a second), that seals add for a table that is written now and then.
+	sealAfter      = 10 * time.Second
+	sealAfterToken = time.Millisecond
+	sealLook       = 5 * time.Second
+)
+
+// seals are the sealed tables. The lock is taken after Engine.order and Engine.mu, and is held while a seal is broken.
+type seals struct {
+	count atomic.Int32 // of logs
+	look  chan struct{}
+
+	sync.Mutex
+	logs     map[row.StorageID]*changes
+	off      bool   // this process seals nothing
+	keeper   string // what sealKeeperFile has to say
+	recorded bool   // it does
+}
+
+func (s *seals) wake() {
+	select {
+	case s.look <- struct{}{}:
+	default: // a look is due already
+	}
+}
+
+// logOf returns a table's sealed log, or nil.
+func (s *seals) logOf(id row.StorageID) *changes {
+	s.Lock()
+	defer s.Unlock()
+	return s.logs[id]
+}
+
+func (s *seals) add(id row.StorageID, c *changes) {
+	s.logs[id] = c
+	s.count.Add(1)
+	c.sealed.Store(true)
+}
+
+func sealKey(id row.StorageID) []byte {
+	return binary.BigEndian.AppendUint32(appendSystemKey(nil, spaceEngine, sealPrefix), uint32(id))
+}
+
+// unseal precedes a write. REQUIRES: e.order is held shared until the write is noted.
+func (e *Engine) unseal(tables *tableSet, ms []row.Mutation) error {
+	if e.seals.count.Load() == 0 {
+		return nil
+	}
+	for i := range ms {
+		if c := tables.kinds[ms[i].Storage].changes.Load(); c != nil && c.sealed.Load() {
+			e.seals.Lock()
+			e.breakSeal(ms[i].Storage)
+			e.seals.Unlock()
+		}
+	}
+	return e.verdict(nil)
+}
+
+// breakSeal deletes a table's seal, if it has one, and syncs. A failure stops the engine. REQUIRES: e.seals is locked.
+func (e *Engine) breakSeal(id row.StorageID) {
+	c := e.seals.logs[id]
+	if c == nil {
+		return
+	}
+	if err := e.db.Delete(sealKey(id), pebble.Sync); err != nil {
+		e.fail(syncFailed(e.dir, err))
+	}
+	e.syncLog()
+	delete(e.seals.logs, id)
+	c.sealed.Store(false)
+	e.seals.count.Add(-1)
+	e.seals.wake()
+}
+
+// breakDroppedSeals deletes the seals of dropped tables.
+func (e *Engine) breakDroppedSeals() {
+	e.seals.Lock()
+	defer e.seals.Unlock()
+	tables := e.tables.Load()
+	for id := range e.seals.logs {
+		if id <= tables.highest && tables.kinds[id] == nil {
+			e.breakSeal(id)
+		}
+	}
+}
+
+// unsealed returns the tables on disk that have a change log and no seal.
+func (e *Engine) unsealed() (tables []*table) {
+	if e.seals.off || e.failed.Load() != nil {
+		return nil
+	}
+	for _, t := range e.tables.Load().kinds {
+		if c := t.changes.Load(); c != nil && !c.sealed.Load() && t.memory == nil {
+			tables = append(tables, t)
+		}
+	}
+	return tables
+}
+
+// seal saves the change logs of unsealed tables. If it cannot, the copies of their rows are rebuilt after a restart.
+func (e *Engine) seal(tables []*table) {
+	if len(tables) == 0 || e.space.full.Load() || !e.recordKeeper() {
+		return
+	}
+	b := e.db.NewBatch()
+	e.order.Lock()
+	e.seals.Lock()
+	for _, t := range tables {
+		if c := t.changes.Load(); len(t.beingReplaced()) == 0 {
+			_ = b.Set(sealKey(t.id), c.encode(), nil) // batches that are not indexed take anything
+			e.seals.add(t.id, c)
+		}
+	}
+	var err error
+	written := !b.Empty()
+	if written {
+		err = e.db.ApplyNoSyncWait(b, pebble.Sync)
+	}
+	e.seals.Unlock()
+	e.order.Unlock()
+	if written && err == nil {
+		err = b.SyncWait()
+	}
+	if err = errors.Join(err, b.Close()); err != nil {
+		e.fail(syncFailed(e.dir, err))
+	}
+}
+
+// sealQuietTables runs until the engine closes. It has no timer while all tables are sealed.
+func (e *Engine) sealQuietTables() {
+	type sighting struct {
+		end   uint64
+		since time.Time
+	}
+	var seen map[*table]sighting
+	var again <-chan time.Time
+	for {
+		select {
+		case <-e.stop:
+			return
+		case <-e.seals.look:
+		case <-again:
+		}
+		var quiet []*table
+		before := seen
+		seen, again = map[*table]sighting{}, nil
+		for _, t := range e.unsealed() {
+			c := t.changes.Load()
+			c.Lock()
+			now, wait := sighting{c.end(), time.Now()}, sealAfter+time.Duration(len(c.tokens))*sealAfterToken
+			c.Unlock()
+			if last, ok := before[t]; ok && last.end == now.end {
+				now = last
+			}
+			if seen[t] = now; now.end == 0 || time.Since(now.since) >= wait {
+				quiet = append(quiet, t)
+				delete(seen, t)
+			}
+		}
+		if e.seal(quiet); len(e.unsealed()) > 0 {
+			again = time.After(sealLook)
+		}
+	}
+}
+
+// keeperNow names the last opening of a store.
+func keeperNow(fs vfs.FS, dir string) (string, error) {
+	names, err := fs.List(dir)
+	newest := uint64(0)
+	for _, name := range names {
+		if digits, ok := strings.CutPrefix(name, "OPTIONS-"); ok {
+			number, _ := strconv.ParseUint(digits, 10, 64) // 0 for another name
+			newest = max(newest, number)
+		}
+	}
+	return fmt.Sprintf("OPTIONS-%06d\n", newest), err
+}
+
+// sealsWereKept reports whether the last process that opened a store kept its seals. Call it before Pebble opens.
+func sealsWereKept(fs vfs.FS, dir string) bool {
+	recorded, unread := readWhole(fs, fs.PathJoin(dir, sealKeeperFile))
+	keeper, err := keeperNow(fs, dir)
+	return unread == nil && err == nil && string(recorded) == keeper
+}
+
+// recordKeeper writes sealKeeperFile once, and reports whether that is done. A torn file names no opening.
+func (e *Engine) recordKeeper() bool {
+	if e.seals.recorded {
+		return true
+	}
+	f, err := e.fs.FS.Create(e.fs.PathJoin(e.dir, sealKeeperFile), vfs.WriteCategoryUnspecified)
+	if err == nil {
+		_, err = f.Write([]byte(e.seals.keeper))
+		err = errors.Join(err, f.Sync(), f.Close(), disk.SyncDir(e.fs.FS, e.dir))
+	}
+	if e.seals.recorded = err == nil; err != nil {
+		e.logger.Warn("storage: cannot write a file; the columnar cache will be rebuilt after a restart",
+			"file", sealKeeperFile, "dir", e.dir, "err", err)
+	}
+	return e.seals.recorded
+}
+
+// loadSeals reads the seals when the store opens, or deletes them if they were not kept.
+func (e *Engine) loadSeals(o *Options, kept bool) (err error) {
+	e.seals.logs, e.seals.off = map[row.StorageID]*changes{}, o.scrubbing || o.Still
+	if e.seals.off {
+		return nil
+	}
+	if e.seals.keeper, err = keeperNow(e.fs.FS, e.dir); err != nil {
+		return err
+	}
+	void := e.db.NewBatch()
+	err = e.scanSpace(spaceEngine, sealPrefix, "", func(name string, value []byte) bool {
+		if c, id := decodeSeal(value), name[len(sealPrefix):]; kept && c != nil && len(id) == storageBytes {
+			e.seals.add(row.StorageID(binary.BigEndian.Uint32([]byte(id))), c)
+		} else {
+			_ = void.Delete(appendSystemKey(nil, spaceEngine, name), nil) // batches that are not indexed take anything
+		}
+		return true
+	})
+	if err == nil && !void.Empty() {
+		err = e.db.Apply(void, pebble.Sync)
+		e.syncLog()
+		err = e.verdict(err)
+	}
+	if err == nil && len(e.seals.logs) > 0 {
+		e.recordKeeper()
+	}
+	return errors.Join(err, void.Close())
+}
+
+func (c *changes) encode() (b []byte) {
+	c.Lock()
+	defer c.Unlock()
+	put := func(words ...uint64) {
+		for _, w := range words {
+			b = binary.BigEndian.AppendUint64(b, w)
+		}
+	}
+	put(sealVersion, c.first, uint64(len(c.eras)), uint64(len(c.cuts)))
+	for _, e := range c.eras {
+		put(e.at, e.version)
+	}
+	for _, k := range c.cuts {
+		put(k.at, uint64(k.tokens.Start), uint64(k.tokens.End))
+	}
+	for _, token := range c.tokens {
+		put(uint64(token))
+	}
+	return b
+}
+
+// decodeSeal returns nil for another version. Pebble's checksums cover the bytes.
+func decodeSeal(b []byte) *changes {
+	next := func() (w uint64) {
+		w, b = binary.BigEndian.Uint64(b), b[8:]
+		return w
+	}
+	if len(b) < 4*8 || len(b)%8 != 0 || next() != sealVersion {
+		return nil
+	}
+	c := &changes{first: next(), borrowed: true}
+	eras, cuts := next(), next()
+	if eras == 0 || eras > maxEras || cuts > maxCuts || 2*eras+3*cuts > uint64(len(b)/8) {
+		return nil
+	}
+	for range eras {
+		c.eras = append(c.eras, era{next(), next()})
+	}
+	for range cuts {
+		c.cuts = append(c.cuts, cut{next(), vnodes.Range{Start: vnodes.Token(next()), End: vnodes.Token(next())}})
+	}
+	for len(b) > 0 {
+		c.tokens = append(c.tokens, vnodes.Token(next()))
+	}
+	return c
+}
