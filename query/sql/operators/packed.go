@@ -4,89 +4,214 @@ import (
 	"maps"
 	"math"
 	"slices"
-	"strings"
 
+	"github.com/nodedb/nodedb/vnodes/colcodec"
 	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// Packed is a vector that is kept for long. It has no pointer for each value: following those took the collector more than half of a query's time.
+// Packed is a vector that is kept for long. Its numbers stay bit-packed, as they are on disk, and are decoded for the
+// rows that a query picks. It has no pointer for each value, so the garbage collector has little to follow. Immutable.
 type Packed struct {
-	vector Vector // without S, and without D where all are small
-	texts  string // of the dictionary, or else of all rows
-	ends   []int
-	smalls []int64
-	scales []int32
+	of    *types.Type
+	class Class
+	rows  int
+	nulls []bool // nil: there are none
+	bytes int
 
-	least, most int64 // of integers and times that aren't NULL: the zone map
+	ints       *colcodec.Ints // integers, or the digits of decimals
+	scales     *colcodec.Ints
+	floats     *colcodec.Floats
+	texts      *colcodec.Texts
+	dictionary *Vector
+	large      []Decimal // all values, if the digits of some don't fit 64 bits
+
+	least, most int64 // of ints, without NULLs: the zone map
+}
+
+// An encoded vector is a byte for its form, and a chunk of package colcodec. The list only grows.
+const (
+	formTexts         = iota // one section
+	formInts                 // one section
+	formFloats               // one section
+	formDecimals             // the digits, then the scales
+	formLargeDecimals        // texts: each value's bytes in CQL
+)
+
+// Encode returns the bytes of a vector of at most colcodec.MaxRows rows, which OpenPacked reads.
+func Encode(v *Vector, c colcodec.Compression) []byte {
+	w, form := colcodec.NewWriter(v.Null, c), byte(formTexts)
+	switch {
+	case v.Class == Strings:
+		w.Texts(v.S)
+	case v.Class == Ints:
+		form = formInts
+		w.Ints(v.I)
+	case v.Class == Floats:
+		form = formFloats
+		w.Floats(v.F)
+	case slices.ContainsFunc(v.D, func(d Decimal) bool { return d.large != nil }):
+		form = formLargeDecimals
+		texts := make([]string, len(v.D))
+		for i, d := range v.D {
+			texts[i] = string(d.encoded())
+		}
+		w.Texts(texts)
+	default:
+		form = formDecimals
+		digits, scales := make([]int64, len(v.D)), make([]int64, len(v.D))
+		for i, d := range v.D {
+			digits[i], scales[i] = d.small, int64(d.scale)
+		}
+		w.Ints(digits)
+		w.Ints(scales)
+	}
+	return slices.Concat([]byte{form}, w.Bytes())
 }
 
 // Pack keeps nothing of the page that a vector's texts came in.
-func Pack(v *Vector) *Packed {
-	p := &Packed{vector: Vector{Type: v.Type, Class: v.Class, Null: v.Null, I: v.I, F: v.F}}
-	switch {
-	case v.Class == Ints:
-		p.least, p.most = math.MaxInt64, math.MinInt64
-		for i, n := range v.I {
-			if !v.Null[i] {
-				p.least, p.most = min(p.least, n), max(p.most, n)
-			}
-		}
-	case v.Class == Strings:
-		var texts []string
-		p.vector.codes, texts = v.encode()
-		p.texts, p.ends = strings.Clone(strings.Join(texts, "")), make([]int, len(texts)+1)
-		for i, s := range texts {
-			p.ends[i+1] = p.ends[i] + len(s)
-		}
-	case slices.ContainsFunc(v.D, func(d Decimal) bool { return d.large != nil }):
-		p.vector.D = v.D
-	case v.Class == Decimals:
-		p.smalls, p.scales = make([]int64, len(v.D)), make([]int32, len(v.D))
-		for i, d := range v.D {
-			p.smalls[i], p.scales[i] = d.small, d.scale
-		}
+func Pack(v *Vector) *Packed { return Must(OpenPacked(v.Type, len(v.Null), Encode(v, colcodec.None))) }
+
+// OpenPacked reads what Encode wrote for a vector of some type and length. It may keep the bytes.
+func OpenPacked(t *types.Type, rows int, encoded []byte) (*Packed, error) {
+	if len(encoded) == 0 {
+		return nil, colcodec.ErrDamaged
 	}
-	return p
+	form, r := encoded[0], colcodec.NewReader(encoded[1:])
+	p := &Packed{of: t, class: ClassOf(t), rows: rows, nulls: r.Nulls}
+	switch {
+	case form == formTexts && p.class == Strings, form == formLargeDecimals && p.class == Decimals:
+		p.texts = r.Texts()
+	case form == formInts && p.class == Ints:
+		p.ints = r.Ints()
+	case form == formFloats && p.class == Floats:
+		p.floats = r.Floats()
+	case form == formDecimals && p.class == Decimals:
+		p.ints = r.Ints()
+		p.scales = r.Ints()
+	default:
+		return nil, colcodec.ErrDamaged
+	}
+	if r.Close() != nil || r.Rows != rows {
+		return nil, colcodec.ErrDamaged
+	}
+	switch {
+	case form == formLargeDecimals:
+		return p, p.decodeLarge()
+	case p.ints != nil:
+		p.least, p.most = p.ints.Bounds()
+		p.bytes = max(len(encoded), p.ints.Bytes())
+	case p.floats != nil:
+		p.bytes = max(len(encoded), p.floats.Bytes())
+	default:
+		p.bytes = p.texts.Bytes() + p.openDictionary()
+	}
+	return p, nil
+}
+
+// openDictionary returns the memory that it takes.
+func (p *Packed) openDictionary() int {
+	if !p.texts.HasDictionary() {
+		return 0
+	}
+	n := len(p.texts.Offsets) - 1
+	p.dictionary = NewVector(p.of, n)
+	p.dictionary.Null[0] = true
+	p.texts.Entries(p.dictionary.S, upTo(n))
+	return 17 * n
+}
+
+func (p *Packed) decodeLarge() error {
+	texts := make([]string, p.rows)
+	p.texts.Pick(texts, upTo(p.rows))
+	p.large, p.texts = make([]Decimal, p.rows), nil
+	for i, s := range texts {
+		if b := []byte(s); len(b) > 4 {
+			p.large[i] = decodeDecimal(b[4:], types.Int32(b[:4]))
+		} else if len(b) > 0 {
+			return colcodec.ErrDamaged
+		}
+		p.bytes += p.large[i].bytes()
+	}
+	return nil
 }
 
 // Unpack gives the vector.
-func (p *Packed) Unpack() *Vector { return p.pick(upTo(len(p.vector.Null))) }
+func (p *Packed) Unpack() *Vector { return p.pick(upTo(p.rows)) }
+
+// neverNull is the Null of every picked vector whose column has no NULL. Nothing writes to it.
+var neverNull [colcodec.MaxRows]bool
 
 // pick unpacks some rows, in rising order.
-func (p *Packed) pick(rows []int32) (v *Vector) {
-	if n := len(rows); n > 0 && int(rows[n-1]-rows[0]) == n-1 {
-		v = p.vector.slice(int(rows[0]), int(rows[0])+n)
-	} else {
-		v = p.vector.pick(rows)
+func (p *Packed) pick(rows []int32) *Vector {
+	n := len(rows)
+	v := &Vector{Type: p.of, Class: p.class, Null: neverNull[:n:n]}
+	if p.nulls != nil && n > 0 && int(rows[n-1]-rows[0]) == n-1 {
+		v.Null = cut(p.nulls, int(rows[0]), int(rows[0])+n)
+	} else if p.nulls != nil {
+		v.Null = pick(p.nulls, rows, true)
 	}
 	switch {
-	case p.smalls != nil:
-		v.D = make([]Decimal, len(rows))
-		for i, r := range rows {
-			v.D[i].small, v.D[i].scale = p.smalls[r], p.scales[r]
-		}
-	case v.codes != nil:
-		if v.S = p.textsOf(v.codes); len(p.ends) < len(rows) {
-			v.dictionary = &Vector{Type: v.Type, Null: make([]bool, len(p.ends)-1), S: p.textsOf(upTo(len(p.ends) - 1))}
-			v.dictionary.Null[0] = true
-		}
-	case v.Class == Strings:
-		v.S = p.textsOf(rows)
+	case p.class == Ints:
+		v.I = make([]int64, n)
+		p.ints.Pick(v.I, rows)
+	case p.class == Floats:
+		v.F = make([]float64, n)
+		p.floats.Pick(v.F, rows)
+	case p.large != nil:
+		v.D = pick(p.large, rows, Decimal{})
+	case p.class == Decimals:
+		v.D = p.pickDecimals(rows)
+	case p.dictionary != nil:
+		v.codes, v.dictionary = make([]int32, n), p.dictionary
+		p.texts.PickCodes(v.codes, rows)
+		v.S = pick(p.dictionary.S, v.codes, "")
+	default:
+		v.S = make([]string, n)
+		p.texts.Entries(v.S, rows)
 	}
 	return v
 }
 
-func (p *Packed) textsOf(places []int32) []string {
-	list := make([]string, len(places))
-	for i, at := range places {
-		list[i] = p.texts[p.ends[at]:p.ends[at+1]]
+func (p *Packed) pickDecimals(rows []int32) []Decimal {
+	all := make([]Decimal, len(rows))
+	var digits, scales [256]int64
+	for at := 0; at < len(rows); at += len(digits) {
+		part := rows[at:min(at+len(digits), len(rows))]
+		p.ints.Pick(digits[:], part)
+		if at == 0 || p.nulls != nil || !p.hasOneScale() {
+			p.scales.Pick(scales[:], part)
+		}
+		for i := range part {
+			all[at+i].small, all[at+i].scale = digits[i], int32(scales[i])
+		}
 	}
-	return list
+	return all
+}
+
+func (p *Packed) hasOneScale() bool {
+	least, most := p.scales.Bounds()
+	return least == most
 }
 
 // Bytes is the memory that it holds.
-func (p *Packed) Bytes() int {
-	return p.vector.bytes() + len(p.texts) + 8*len(p.ends) + 12*len(p.smalls)
+func (p *Packed) Bytes() int { return p.bytes + len(p.nulls) }
+
+// asInt returns a constant as it would be stored among p.ints, if it can be.
+func (p *Packed) asInt(constant *Vector) (n int64, ok bool) {
+	switch {
+	case p.ints == nil || constant.Class != p.class || constant.Null[0]:
+		return 0, false
+	case p.class == Ints:
+		return constant.I[0], true
+	}
+	d := constant.D[0]
+	scale, _ := p.scales.Bounds()
+	if !p.hasOneScale() || scale < int64(d.scale) || scale > int64(d.scale)+smallDigits {
+		return 0, false
+	}
+	d = d.widen(int32(scale))
+	return d.small, d.large == nil
 }
 
 // Block gives those of N packed rows that meet conditions. A value is unpacked only where the conditions before have left its row.
@@ -111,14 +236,13 @@ func (k *Block) Rows(x *Run, need Set, yield func(*Batch) bool) {
 		}
 		at += step
 		for i, e := range k.Where {
-			if len(rows) > 0 && k.outOfZone(x, e) && fault.ZoneMaps.Take() {
+			if len(rows) == 0 {
+				break
+			}
+			if k.outOfZone(x, e) && fault.ZoneMaps.Take() {
 				return
 			}
-			passed := x.passing(k.Where[i:i+1], k.pick(rows, e.columns))
-			for j, r := range passed {
-				rows[j] = rows[r]
-			}
-			rows = rows[:len(passed)]
+			rows = k.passing(x, k.Where[i:i+1], rows)
 		}
 		for i := range k.Sieves {
 			rows = k.Sieves[i].sift(rows, k.pick)
@@ -129,14 +253,44 @@ func (k *Block) Rows(x *Run, need Set, yield func(*Batch) bool) {
 	}
 }
 
+// passing keeps, in place, the rows that meet one condition.
+func (k *Block) passing(x *Run, condition []*Expr, rows []int32) []int32 {
+	e := condition[0]
+	if p, n, ok := k.comparedWithInt(x, e); ok && e.Op != "<>" && fault.CompareInPlace.Take() {
+		low, high := n, n
+		switch {
+		case e.Op == "<" && n == math.MinInt64, e.Op == ">" && n == math.MaxInt64:
+			return rows[:0]
+		case e.Op == "<", e.Op == "<=":
+			low, high = math.MinInt64, n-truth(e.Op == "<")
+		case e.Op == ">", e.Op == ">=":
+			low, high = n+truth(e.Op == ">"), math.MaxInt64
+		}
+		return p.ints.Between(rows, low, high)
+	}
+	passed := x.passing(condition, k.pick(rows, e.columns))
+	for j, r := range passed {
+		rows[j] = rows[r]
+	}
+	return rows[:len(passed)]
+}
+
+// comparedWithInt reports a comparison of a column with a constant that can be made on the stored integers.
+func (k *Block) comparedWithInt(x *Run, e *Expr) (p *Packed, n int64, ok bool) {
+	if _, compares := comparisons[e.Op]; !compares || e.Args[0].Relabelled().Op != OpColumn || !e.Args[1].Fixed() {
+		return nil, 0, false
+	}
+	if p = k.Columns[e.Args[0].Relabelled().Index]; p.ints != nil {
+		n, ok = p.asInt(x.Scalar(e.Args[1]))
+	}
+	return p, n, ok
+}
+
 // outOfZone reports a comparison with a constant that no value between a column's least and most meets.
 func (k *Block) outOfZone(x *Run, e *Expr) bool {
-	gives, compares := comparisons[e.Op]
-	if !compares || e.Args[0].Relabelled().Op != OpColumn || !e.Args[1].Fixed() || ClassOf(e.Args[1].Type) != Ints {
-		return false
-	}
-	p, n := k.Columns[e.Args[0].Relabelled().Index], x.Scalar(e.Args[1]).I[0]
-	return gives[0]&truth(p.least < n)|gives[1]&truth(p.least <= n && n <= p.most)|gives[2]&truth(p.most > n) == 0
+	p, n, ok := k.comparedWithInt(x, e)
+	gives := comparisons[e.Op]
+	return ok && gives[0]&truth(p.least < n)|gives[1]&truth(p.least <= n && n <= p.most)|gives[2]&truth(p.most > n) == 0
 }
 
 func (k *Block) pick(rows []int32, columns Set) *Batch {
