@@ -18,6 +18,8 @@ import (
 type Host struct {
 	// FileBytes bounds the rows of a sorted file that this node asks for; 0: stream.FileBytes. A simulation has few rows, and wants many files.
 	FileBytes int
+	// MinStoredRows is the fewest rows of a block that the columnar cache keeps on disk; 0: its default. A simulation has few rows.
+	MinStoredRows int
 	// Transport opens the way to the other nodes at host:port. Default: rpc.Listen.
 	Transport func(addr string, o rpc.Options) (Transport, error)
 	// Membership starts failure detection. Default: gossip.Start.

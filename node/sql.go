@@ -2,6 +2,9 @@ package node
 
 import (
 	"cmp"
+	"errors"
+	"fmt"
+	"os"
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/rpc"
@@ -21,16 +24,27 @@ const sqlCrossPairs = 2_000_000_000
 // sqlOptions wires SQL; nil: it is switched off.
 func (n *Node) sqlOptions() (*distributed.Options, error) {
 	c := n.Config
+	share := storage.MemoryBytes() / 8
+	blockBytes := cmp.Or(c.SQLBlockCacheSize, share/2) >> 20 << 20
+	files := distributed.DiskOptions{
+		FS: n.FS, Dir: n.FS.PathJoin(c.Data, security.ColumnsFolder), Bytes: c.SQLBlockDiskSize,
+		MinRows: n.Host.MinStoredRows, Spare: n.engine.Spare, Metrics: n.metrics,
+	}
+	if !c.SQLEnabled || blockBytes == 0 || files.Bytes == 0 {
+		files.Bytes = 0
+		if err := n.FS.RemoveAll(files.Dir); err != nil && !errors.Is(err, os.ErrNotExist) {
+			return nil, fmt.Errorf("delete the files of the columnar cache, which is turned off: %w", err)
+		}
+	}
 	if !c.SQLEnabled {
 		return nil, nil
 	}
 	create, err := distributed.SpillTo(n.FS, n.FS.PathJoin(c.Data, "spill"), n.engine.Room)
-	share := storage.MemoryBytes() / 8
 	total := cmp.Or(c.SQLMemory, max(share, c.SQLQueryMemory))
 	return &distributed.Options{
 		Self: n.cluster.self, DC: c.Datacenter, Release: n.Release, Cluster: n.cluster, Transport: n.transport, Logger: n.logger, Now: n.Host.Wall,
 		Pool:    &operators.Pool{Query: cmp.Or(c.SQLQueryMemory, total/2), Total: total, Disk: c.SQLSpillSize, Create: create, CrossPairs: sqlCrossPairs},
-		Timeout: time.Duration(c.SQLRequestTimeout), BlockBytes: cmp.Or(c.SQLBlockCacheSize, share/2) >> 20 << 20, ReadOwn: n.replica.Read, Changed: n.engine.Changed,
+		Timeout: time.Duration(c.SQLRequestTimeout), BlockBytes: blockBytes, Disk: files, ReadOwn: n.replica.Read, Changed: n.engine.Changed,
 		Readable: n.replica.Readable,
 		Requests: n.coordinator.Stats().Answered.Load, Crowded: func() { resources.AllowQueryGarbage(total) },
 	}, err

@@ -172,6 +172,7 @@ type Config struct {
 	SQLQueryMemory    Size     `key:"sql_query_memory" default:"0" help:"memory for one SQL query, which spills to disk near this limit; 0 means half of sql_memory"`
 	SQLSpillSize      Size     `key:"sql_spill_size" default:"16GiB" help:"disk space that all SQL queries on this node may spill to; 0 disables spilling"`
 	SQLBlockCacheSize Size     `key:"sql_columnar_cache_size" alias:"sql_block_cache_size" default:"0" help:"size of the columnar cache for SQL scans; 0 means 1/16 of memory; any other value below 1MiB disables it"`
+	SQLBlockDiskSize  Size     `key:"sql_columnar_cache_disk_size" default:"16GiB" help:"disk space for the columnar cache, which then survives restarts; 0 keeps the cache in memory only"`
 	SQLRequestTimeout Duration `key:"sql_request_timeout" default:"10m" help:"how long a SQL query may run to produce one page of its result"`
 
 	SlowQueryTimeout Duration `key:"slow_query_log_timeout" live:"yes" default:"500ms" topic:"Logging and tracing" help:"duration from which a statement is recorded in the slow query log"`

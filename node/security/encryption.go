@@ -14,6 +14,9 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk/crypt"
 )
 
+// ColumnsFolder is the folder of the data directory that holds the columnar cache.
+const ColumnsFolder = "columns"
+
 // progressEvery is how often the log reports the progress of a key change.
 const progressEvery = 30 * time.Second
 
@@ -30,6 +33,7 @@ func DataFS(ctx context.Context, fs disk.FS, c *config.Config, logger *slog.Logg
 	files, said := 0, time.Time{}
 	fs, err = crypt.Open(ctx, crypt.Options{
 		FS: fs, Dir: c.Data, Folders: []string{"store", "hints", "snapshots", "history"}, Lock: fs.PathJoin(c.Data, "store", "LOCK"), Keys: keys,
+		Caches: []string{ColumnsFolder},
 		Rewritten: func(string) {
 			if files++; time.Since(said) > progressEvery {
 				said = time.Now()

@@ -15,6 +15,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -81,7 +82,7 @@ func sealKey(id row.StorageID) []byte {
 
 // unseal precedes a write. REQUIRES: e.order is held shared until the write is noted.
 func (e *Engine) unseal(tables *tableSet, ms []row.Mutation) error {
-	if e.seals.count.Load() == 0 {
+	if e.seals.count.Load() == 0 || fault.Planted("storage/seal-outlives-a-write") {
 		return nil
 	}
 	for i := range ms {

@@ -125,6 +125,8 @@ var productActions = []*productAction{
 	{"lossy", groupFaults, 1, "", "fill", (*productRun).lossy},
 	{"heal", groupFaults, 2, "", "", (*productRun).healStep},
 	{"power-loss", groupFaults, 1, "", "", (*productRun).powerLoss},
+	{"scan-crash-scan", groupFaults, 2, argTable + argNode + " keep=100|100|60|0|all write=after-seal|before-seal|none", "",
+		(*productRun).scanCrashScan},
 	{"readdress", groupFaults, 1, "", "", (*productRun).readdress},
 
 	{"purge", groupPurge, 5, argTable, "insert fill restore import old-disk", (*productRun).purgeStep},

@@ -143,17 +143,22 @@ func (r *productRun) missWrites(s productStep) stepOutcome {
 
 // powerLoss crashes all members at once. They keep only what they had synced.
 func (r *productRun) powerLoss(productStep) stepOutcome {
+	r.restartAll(func(i int) { r.nodes.all[i].crash(disk.Cut{}) })
+	return stepRan
+}
+
+// restartAll ends the processes of all members, and starts them again.
+func (r *productRun) restartAll(end func(node int)) {
 	r.heal()
 	r.withdrawWish()
 	if slices.ContainsFunc(r.members(), r.givenUp) {
 		r.settle()
 	}
 	for _, i := range r.members() {
-		r.nodes.all[i].crash(disk.Cut{})
+		end(i)
 	}
 	r.start(r.members()...)
 	r.awaitContact()
-	return stepRan
 }
 
 // purgeStep gives a table something to purge, and the time to do it.

@@ -282,7 +282,11 @@ func (s *scan) merged(ctx context.Context, t *task, b *block, differing []vnodes
 	}) {
 		return nil
 	}
-	tokens, own := b.vectors(s)
+	withToken := *b
+	if token := []string{s.node.Token()}; !s.load(&withToken, token) || len(withToken.lacks(token)) > 0 {
+		return nil
+	}
+	tokens, own := withToken.vectors(s)
 	upTo := func(token vnodes.Token) int { // how many rows have this token or a lower one
 		n, _ := slices.BinarySearchFunc(tokens, token, func(a int64, b vnodes.Token) int {
 			return cmp.Or(cmp.Compare(vnodes.Token(a), b), -1)
@@ -310,7 +314,7 @@ func (s *scan) merged(ctx context.Context, t *task, b *block, differing []vnodes
 func (b *block) vectors(s *scan) (tokens []int64, rows *operators.Batch) {
 	rows = &operators.Batch{N: b.rows}
 	for _, c := range s.reads {
-		rows.Cols = append(rows.Cols, b.columns[slices.Index(b.selectors, c.CQL)].Unpack())
+		rows.Cols = append(rows.Cols, b.column(c.CQL).Unpack())
 	}
-	return b.columns[0].Unpack().I, rows
+	return b.column(s.node.Token()).Unpack().I, rows
 }

@@ -2,7 +2,6 @@ package distributed
 
 import (
 	"context"
-	"math"
 	"slices"
 
 	"github.com/nodedb/nodedb/coordinator"
@@ -10,30 +9,58 @@ import (
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/colcodec"
 	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-// block is a task's page of this node's replica, as vectors. Immutable.
+// block is a task's page of this node's replica, as vectors. It is immutable once it is in the cache.
 //
 // It is never stale. The table's log of changes is looked at before rows are read, and a write enters that log before it is acknowledged: so what a block may
 // lack is in the log behind its version, and those partitions are read again. Nothing is merged here: the read path alone knows timestamps and tombstones.
+//
+// A block comes from memory (blocks.go), else from disk (blockdisk.go), else from the table (blockbuild.go). The same
+// code checks it, wherever it comes from.
 type block struct {
+	blockState
+	columns   []*operators.Packed // one for each selector
+	selectors []string            // with the token, unless stored has it
+	stored    *storedBlock        // the same rows on disk, or nil
+}
+
+// blockState says which rows a block has, and when they were the table's.
+type blockState struct {
 	rows        int
-	columns     []*operators.Packed // one for each selector
-	selectors   []string            // the token first
 	next        []byte
 	version     uint64
 	from, until int64 // the seconds in which none of its cells expires
 }
 
-// rowsPerSeek is how many rows are read in the time that finding a partition takes.
-const rowsPerSeek = 32
+const (
+	// rowsPerSeek is how many rows are read in the time that finding a partition takes.
+	rowsPerSeek = 32
+	// maxPatchedBytes bounds what patching adds to a block.
+	maxPatchedBytes = exec.MaxPage
+)
+
+func (b *block) column(selector string) *operators.Packed {
+	return b.columns[slices.Index(b.selectors, selector)]
+}
+
+func (b *block) add(selector string, column *operators.Packed) {
+	b.selectors, b.columns = append(slices.Clip(b.selectors), selector), append(slices.Clip(b.columns), column)
+}
+
+// lacks returns those of some selectors that the block has no column for.
+func (b *block) lacks(selectors []string) []string {
+	return union(b.selectors, selectors)[len(b.selectors):]
+}
 
 func (b *block) rowsFor(s *scan, sieves []operators.Sieve) operators.Node {
 	n := &operators.Block{N: b.rows, Columns: map[int]*operators.Packed{}, Where: s.node.Where, Sieves: sieves}
 	for _, c := range s.reads {
-		n.Columns[c.Index] = b.columns[slices.Index(b.selectors, c.CQL)]
+		n.Columns[c.Index] = b.column(c.CQL)
 	}
 	return n
 }
@@ -67,48 +94,122 @@ func (s *scan) block(ctx context.Context, t *task) (b *block, kept bool) {
 	}
 	var unread error // by this replica: another may have them
 	defer operators.Catch(&unread)
-	key := blockKey{table.Storage, table.Epoch, view.Ring.Epoch(), t.Range, string(t.After)}
+	operators.Check(s.Readable(view.Ring.Epoch(), &storage.ReadSpec{Storage: table.Storage, Range: t.Range}))
+	key, needed := blockKey{table.Storage, table.Epoch, t.Range, string(t.After)}, union(s.selectors(), nil)
+	var fresh *block
 	old := s.blocks.get(key)
-	if old == nil {
-		old = &block{selectors: []string{s.node.Token()}}
+	if old != nil {
+		fresh, kept = s.refresh(ctx, t, key, *old, needed)
+		needed = union(needed, old.selectors)
 	}
-	fresh, now := *old, s.terms.Seconds
-	for _, c := range s.selectors() {
-		if !slices.Contains(fresh.selectors, c) {
-			fresh.selectors = append(slices.Clip(fresh.selectors), c)
+	if fresh == nil {
+		stored := s.disk.find(key)
+		if stored != nil && (old == nil || old.stored != stored) {
+			fresh, kept = s.refresh(ctx, t, key, block{blockState: stored.blockState, stored: stored}, needed)
+		}
+		if fresh == nil {
+			fresh = s.build(ctx, t, key, needed)
 		}
 	}
-	changed, version, known := s.Changed(table.Storage, old.version, t.Range)
-	ctx = context.WithValue(ctx, ownRead{}, ownRead{view, &fresh})
-	fresh.version = version
-	if kept = known && len(fresh.selectors) == len(old.selectors) && old.from <= now && now < old.until && s.patch(ctx, &fresh, t, changed); !kept {
-		fresh.from, fresh.until = math.MinInt64, math.MaxInt64
-		var page *operators.Batch
-		page, fresh.next = s.read(ctx, s.own, s.planOf(fresh.selectors, s.node.ByToken()), bounds(t.Range), t.After)
-		fresh.pack(page)
+	if fresh.stored != nil {
+		fresh.stored.touch()
 	}
-	s.blocks.put(key, &fresh)
-	return &fresh, kept && fault.ColumnCache.Take()
+	s.blocks.put(key, fresh)
+	return fresh, kept && fault.ColumnCache.Take()
+}
+
+// changedIn is Changed for the tokens of which a block may have rows.
+func (r *Runner) changedIn(key blockKey, b *blockState) (tokens []vnodes.Token, now uint64, known bool) {
+	in := key.tokens
+	if low, cut := exec.TokenOf([]byte(key.after)); cut && low > in.Start {
+		in.Start = low - 1
+	}
+	if high, cut := exec.TokenOf(b.next); cut && high > in.Start {
+		in.End = high
+	}
+	return r.Changed(key.table, b.version, in)
+}
+
+// refresh brings a block up to date, and gives it the needed columns. It returns nil if the block has to be built again.
+// kept is false if all its rows were read from the table, for a column that was not cached.
+func (s *scan) refresh(ctx context.Context, t *task, key blockKey, b block, needed []string) (_ *block, kept bool) {
+	changed, version, known := s.changedIn(key, &b.blockState)
+	if b.stored != nil && len(b.columns) == 0 && fault.Planted("distributed/stored-block-trusted") {
+		changed, known = nil, true
+	}
+	if !known || len(changed) > 0 && !b.worthPatching(t, changed) {
+		s.noteOutdated(b.stored)
+		return nil, false
+	}
+	if now := s.terms.Seconds; now < b.from || now >= b.until {
+		return nil, false
+	}
+	if b.version = version; len(changed) > 0 {
+		needed = append(slices.Clip(needed), s.node.Token())
+	}
+	if !s.load(&b, needed) {
+		return nil, false
+	}
+	switch missing := b.lacks(needed); {
+	case len(missing) > 0 && (len(changed) > 0 || !s.extend(ctx, t, &b, missing)):
+		return nil, false
+	case len(missing) > 0:
+		return &b, false
+	case len(changed) > 0 && !s.patch(ctx, &b, changed):
+		return nil, false
+	}
+	return &b, true
+}
+
+// load adds those of the needed columns to a block that its files have. It fails if one is needed and there are no files.
+func (s *scan) load(b *block, needed []string) bool {
+	wanted := b.lacks(needed)
+	if len(wanted) == 0 {
+		return true
+	}
+	if b.stored == nil || b.stored.fileList() == nil {
+		return false
+	}
+	if wanted = slices.DeleteFunc(wanted, func(c string) bool { return !b.stored.has(c) }); len(wanted) == 0 {
+		return true
+	}
+	encoded := s.disk.read(b.stored, wanted)
+	if encoded == nil {
+		return false
+	}
+	for i, c := range s.planOf(wanted, s.node.ByToken()).Columns {
+		column, err := operators.OpenPacked(s.node.TypeOf(c), b.rows, encoded[i])
+		if err != nil {
+			s.disk.damaged(b.stored, s.disk.Dir, err)
+			return false
+		}
+		b.add(wanted[i], column)
+	}
+	return true
+}
+
+// worthPatching reports whether reading some partitions again is possible, and cheaper than building the block again.
+// A file is not patched, so its changed partitions are read at every load. Those reads add up.
+func (b *block) worthPatching(t *task, changed []vnodes.Token) bool {
+	low, cutBelow := exec.TokenOf(t.After)
+	high, cutAbove := exec.TokenOf(b.next)
+	most := 1 + b.rows/rowsPerSeek
+	if len(changed) > most || cutBelow && changed[0] == low || cutAbove && changed[len(changed)-1] == high {
+		return false
+	}
+	return b.stored == nil || b.stored.reread.Add(int64(len(changed))) <= 4*int64(most)
 }
 
 // patch reads the partitions of some tokens anew; false: the whole block has to be.
-func (s *scan) patch(ctx context.Context, b *block, t *task, changed []vnodes.Token) bool {
-	low, cutBelow := exec.TokenOf(t.After)
-	high, cutAbove := exec.TokenOf(b.next)
-	changed = slices.DeleteFunc(changed, func(c vnodes.Token) bool { return cutBelow && c < low || cutAbove && c > high })
-	if len(changed) == 0 {
-		return true
-	}
-	if len(changed) > 1+b.rows/rowsPerSeek || cutBelow && changed[0] == low || cutAbove && changed[len(changed)-1] == high {
-		return false
-	}
+func (s *scan) patch(ctx context.Context, b *block, changed []vnodes.Token) bool {
 	old := &operators.Batch{N: b.rows}
 	for _, c := range b.columns {
 		old.Cols = append(old.Cols, c.Unpack())
 	}
-	p, tokens := s.planOf(b.selectors, s.node.ByToken()), old.Cols[0].I
+	p, tokens := s.planOf(b.selectors, s.node.ByToken()), old.Cols[slices.Index(b.selectors, s.node.Token())].I
+	ctx = s.forBlock(ctx, b)
 	var parts []*operators.Batch
-	at, rows := 0, b.rows
+	at, rows, bytes := 0, b.rows, 0
 	for _, c := range changed {
 		partition, more := s.read(ctx, s.own, p, bounds(vnodes.Range{Start: c - 1, End: c}), nil)
 		from, _ := slices.BinarySearch(tokens, int64(c))
@@ -116,12 +217,23 @@ func (s *scan) patch(ctx context.Context, b *block, t *task, changed []vnodes.To
 		for at = from; at < b.rows && tokens[at] == int64(c); {
 			at++
 		}
-		if rows += partition.N - (at - from); more != nil || rows > 2*pageRows {
+		rows, bytes = rows+partition.N-(at-from), bytes+partition.Bytes()
+		if more != nil || rows > 2*pageRows || bytes > maxPatchedBytes {
 			return false
 		}
 	}
-	b.pack(operators.Splice(append(parts, old.Slice(at, b.rows))))
+	page := operators.Splice(append(parts, old.Slice(at, b.rows)))
+	if page.Bytes() > colcodec.MaxTextBytes {
+		return false
+	}
+	b.pack(page)
+	b.stored = nil
 	return true
+}
+
+// forBlock returns the context of reads that fill a block.
+func (s *scan) forBlock(ctx context.Context, b *block) context.Context {
+	return context.WithValue(ctx, ownRead{}, ownRead{s.Cluster.View(), b})
 }
 
 // ownReplica is a cluster whose reads ask nobody else. Their context has an ownRead.

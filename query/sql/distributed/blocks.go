@@ -12,16 +12,21 @@ import (
 const (
 	coldAfter      = 15 * time.Minute // a block that nobody reads for so long is dropped
 	columnOverhead = 512              // bytes
+	idleAfter      = time.Minute      // a block that nobody has read for so long is no part of the running scans
+	admitOneIn     = 16               // of the new blocks that find the cache full of busy ones
 )
 
 type blockKey struct {
-	table       row.StorageID
-	epoch, ring uint64
-	tokens      vnodes.Range
-	after       string
+	table  row.StorageID
+	epoch  uint64 // of the table
+	tokens vnodes.Range
+	after  string
 }
 
 // blocks keeps those that were read last, within a number of bytes.
+//
+// A scan that is larger than the cache would evict each block just before it is needed again. So a new block that
+// displaces a busy one is usually the next to go itself, unless it is read again first.
 type blocks struct {
 	most int64
 	mu   struct {
@@ -29,6 +34,7 @@ type blocks struct {
 		byKey map[blockKey]*list.Element
 		byUse list.List // of *keptBlock, the coldest first
 		bytes int64
+		turns int // new blocks that displaced a busy one
 		timer *time.Timer
 	}
 }
@@ -56,17 +62,38 @@ func (c *blocks) put(key blockKey, b *block) {
 		c.mu.byKey, c.mu.timer = map[blockKey]*list.Element{}, time.AfterFunc(coldAfter, c.clear)
 	}
 	c.mu.timer.Reset(coldAfter)
-	k := &keptBlock{block: b, key: key, used: time.Now()}
-	if e := c.mu.byKey[key]; e != nil {
-		c.drop(e)
-	}
+	k := &keptBlock{block: b, key: key, used: time.Now(), bytes: int64(columnOverhead + len(b.next))}
 	for _, column := range b.columns {
 		k.bytes += int64(columnOverhead + column.Bytes())
 	}
-	c.mu.byKey[key], c.mu.bytes = c.mu.byUse.PushBack(k), c.mu.bytes+k.bytes
-	for e := c.mu.byUse.Front(); e != nil && (c.mu.bytes > c.most || k.used.Sub(e.Value.(*keptBlock).used) > coldAfter); e = c.mu.byUse.Front() {
+	old, displaces := c.mu.byKey[key], false
+	if old != nil {
+		c.drop(old)
+	}
+	if k.bytes > c.most {
+		return
+	}
+	for e := c.mu.byUse.Front(); e != nil; e = c.mu.byUse.Front() {
+		unused := k.used.Sub(e.Value.(*keptBlock).used)
+		if c.mu.bytes+k.bytes <= c.most && unused <= coldAfter {
+			break
+		}
+		displaces = displaces || unused < idleAfter
 		c.drop(e)
 	}
+	e := c.mu.byUse.PushBack(k)
+	c.mu.byKey[key], c.mu.bytes = e, c.mu.bytes+k.bytes
+	if displaces && old == nil {
+		if c.mu.turns++; c.mu.turns%admitOneIn != 0 {
+			c.mu.byUse.MoveToFront(e)
+		}
+	}
+}
+
+func (c *blocks) bytes() int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.mu.bytes
 }
 
 // drop REQUIRES: mu is held.

@@ -42,6 +42,7 @@ type Options struct {
 	Requests   func() int64  // how many of the application were answered so far
 	Crowded    func()        // is told ten times a second while queries run beside many of them
 	Moves      JoinPolicy
+	Disk       DiskOptions
 
 	// ReadOwn reads this node's replica, and Changed tells what was written to it (storage.Engine.Changed).
 	ReadOwn func(context.Context, *coordinator.ReadMessage, func(*coordinator.ReadReply, error))
@@ -59,6 +60,8 @@ type Runner struct {
 	workers *workers
 	guests  chan struct{} // a place for each request of another node
 	blocks  blocks
+	disk    *blockDisk
+	habits  sync.Map // *tableHabits by tableKey
 	hosted  hosted
 	stats   Stats
 	avoided sync.Map                   // when a replica was last late with its sums, or failed: a time.Time by vnodes.HostID
@@ -83,7 +86,12 @@ func New(x *exec.Executor, o Options) *Runner {
 	r.own = x.With(ownReplica{x.Cluster(), r}, none)
 	r.life, r.end = context.WithCancelCause(context.Background())
 	r.mu.cursors, r.mu.plans = map[cursorID]*cursor{}, map[uint64]*plan.Plan{}
-	r.blocks.most = o.BlockBytes
+	r.blocks.most, r.disk = o.BlockBytes, newBlockDisk(o.Disk, o.Logger)
+	o.Disk.Metrics.GaugeFunc("nodedb_sql_columnar_cache_memory_bytes", "Memory used by the columnar cache.",
+		func() float64 { return float64(r.blocks.bytes()) })
+	if o.Disk.Bytes > 0 {
+		r.running.Go(r.tendBlockFiles)
+	}
 	return r
 }
 

@@ -332,8 +332,14 @@ func bounds(r vnodes.Range) [][]byte {
 
 // read gives a page of a SELECT of CQL.
 func (s *scan) read(ctx context.Context, x *exec.Executor, p *plan.Plan, values [][]byte, after []byte) (page *operators.Batch, next []byte) {
-	res := operators.Must(x.Run(ctx, p, &exec.Params{Values: values, Level: s.terms.Level, PageSize: pageRows, PageState: after, HasNow: true, NowSeconds: s.terms.Seconds,
-		Identity: s.terms.Identity}))
+	return s.readPage(ctx, x, p, &exec.Params{Values: values, PageSize: pageRows, PageState: after})
+}
+
+// readPage is read for a page of any size. It completes params.
+func (s *scan) readPage(ctx context.Context, x *exec.Executor, p *plan.Plan, params *exec.Params) (page *operators.Batch, next []byte) {
+	params.Level, params.Identity = s.terms.Level, s.terms.Identity
+	params.HasNow, params.NowSeconds = true, s.terms.Seconds
+	res := operators.Must(x.Run(ctx, p, params))
 	defer res.Release()
 	for i, warning := range res.Warnings { // of collection_sum; CQL's guardrails for pages don't apply to SQL
 		if strings.HasPrefix(warning, plan.WrapWarningPrefix) {

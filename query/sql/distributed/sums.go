@@ -253,8 +253,8 @@ func (r *Runner) sumsOf(ctx context.Context, req *sumsRequest) sums {
 	operators.Check(r.Readable(req.Ring, &spec))
 	// Purging hides tombstones without a write, so sums hold for one horizon.
 	horizon := view.Horizons.Of(req.Storage).Needs()
-	key := blockKey{req.Storage, table.Epoch, req.Ring, req.Tokens, sumsKey(horizon)}
-	data, since := r.blocks.getSums(key)
+	key := blockKey{req.Storage, table.Epoch, req.Tokens, sumsKey(horizon)}
+	data, since := r.getSums(key)
 	changed, version, known := r.Changed(req.Storage, since, req.Tokens)
 	s := sums(data)
 	if !known || s == nil {
@@ -272,7 +272,7 @@ func (r *Runner) sumsOf(ctx context.Context, req *sumsRequest) sums {
 		s = m.refresh(s, req.Tokens, changed, req.Run)
 	}
 	operators.Check(r.Readable(req.Ring, &spec))
-	r.blocks.putSums(key, s, version)
+	r.putSums(key, s, version)
 	return s
 }
 
@@ -312,15 +312,4 @@ func (r *Runner) answerSums(req *sumsRequest) *answer {
 		return &answer{Same: true}
 	}
 	return &answer{Sums: s}
-}
-
-func (c *blocks) getSums(key blockKey) (data []byte, version uint64) {
-	if b := c.get(key); b != nil {
-		return b.next, b.version
-	}
-	return nil, 0
-}
-
-func (c *blocks) putSums(key blockKey, data []byte, version uint64) {
-	c.put(key, &block{next: data, version: version})
 }

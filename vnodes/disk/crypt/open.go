@@ -26,6 +26,7 @@ type Options struct {
 	FS      disk.FS
 	Dir     string
 	Folders []string // of Dir, that hold what is encrypted
+	Caches  []string // folders of Dir that are deleted when the key changes
 	Lock    string   // the file that a process holds which uses them
 	Keys    []Key    // see ParseKeys; none: plain
 	// AsItIs has nothing written anew: the key is used that the files have.
@@ -89,6 +90,11 @@ func (o *Options) change(ctx context.Context, had []string) (err error) {
 	defer func() { err = errors.Join(err, lock.Close()) }()
 	w := walk{Options: o, done: map[int64][]rewritten{}}
 	err = o.setState(append(had, o.Keys[0].String())...)
+	for i := 0; err == nil && i < len(o.Caches); i++ {
+		if err = o.FS.RemoveAll(o.FS.PathJoin(o.Dir, o.Caches[i])); errors.Is(err, os.ErrNotExist) {
+			err = nil
+		}
+	}
 	for i := 0; err == nil && i < len(o.Folders); i++ {
 		err = w.visit(ctx, o.FS.PathJoin(o.Dir, o.Folders[i]))
 	}

@@ -1,0 +1,160 @@
+package distributed
+
+import (
+	"context"
+	"math"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/vnodes/colcodec"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// Reading a row costs much more than encoding one of its values. A block that goes to disk therefore gets all columns
+// of numbers, times and short texts at once, whichever the query needs.
+const (
+	maxSpareText = 256             // bytes a row, of a column that no query has needed
+	shortLived   = 5 * time.Minute // a table whose blocks are outdated so soon gets only needed columns for as long
+	pagesInBlock = 3               // pages of CQL, which end at exec.MaxPage, that one block with spare columns may take
+)
+
+type tableKey struct {
+	table row.StorageID
+	epoch uint64
+}
+
+// tableHabits is what earlier blocks have shown about the spare columns of a table.
+type tableHabits struct {
+	wide     sync.Map     // the selectors of texts above maxSpareText
+	outdated atomic.Int64 // when a short-lived block was last replaced, in Unix nanoseconds
+}
+
+func (r *Runner) habitsOf(key blockKey) *tableHabits {
+	h, _ := r.habits.LoadOrStore(tableKey{key.table, key.epoch}, &tableHabits{})
+	return h.(*tableHabits)
+}
+
+func (r *Runner) noteOutdated(b *storedBlock) {
+	if b != nil && b.rows > 0 && r.Now().Sub(time.Unix(b.written, 0)) < shortLived {
+		r.habitsOf(b.key).outdated.Store(time.Now().UnixNano())
+	}
+}
+
+// spareSelectors returns the columns that are worth storing before a query needs them.
+func (s *scan) spareSelectors(key blockKey) (list []string) {
+	habits := s.habitsOf(key)
+	if !s.disk.accepts() || time.Since(time.Unix(0, habits.outdated.Load())) < shortLived {
+		return nil
+	}
+	short := []types.Kind{types.Varchar, types.Ascii, types.UUID, types.Timeuuid, types.Inet}
+	for _, c := range s.node.Selectors {
+		_, wide := habits.wide.Load(c.CQL)
+		if !c.Computed && !wide && (operators.ClassOf(c.Type) != operators.Strings || slices.Contains(short, c.Type.Kind)) {
+			list = append(list, c.CQL)
+		}
+	}
+	return list
+}
+
+// build reads a block from the table, and stores it if it can. The block holds the needed columns.
+func (s *scan) build(ctx context.Context, t *task, key blockKey, needed []string) *block {
+	b := &block{blockState: blockState{from: math.MinInt64, until: math.MaxInt64}}
+	_, b.version, _ = s.Changed(key.table, 0, t.Range)
+	withToken := union(needed, []string{s.node.Token()})
+	selectors, pages := withToken, 1
+	durable := !s.node.Table.Options.Memory
+	if durable {
+		if selectors = union(withToken, s.spareSelectors(key)); len(selectors) > len(withToken) {
+			pages = pagesInBlock
+		}
+	}
+	var page *operators.Batch
+	page, b.next = s.readRows(s.forBlock(ctx, b), t, selectors, pageRows, pages)
+	b.rows = page.N
+	if durable && b.rows >= s.disk.MinRows && s.disk.accepts() {
+		columns := s.encode(key, selectors, page, len(withToken))
+		if b.stored = s.disk.store(blockHeader{key: key, blockState: b.blockState, written: s.Now().Unix()}, columns); b.stored != nil {
+			b.open(page, columns[:len(needed)])
+			return b
+		}
+	}
+	b.selectors = withToken
+	b.pack(&operators.Batch{N: page.N, Cols: page.Cols[:len(withToken)]})
+	return b
+}
+
+// extend reads more columns of a stored block from the table, and stores them beside the others. It reports whether
+// they belong to the same rows.
+func (s *scan) extend(ctx context.Context, t *task, b *block, needed []string) bool {
+	key := b.stored.key
+	selectors := union(needed, slices.DeleteFunc(s.spareSelectors(key), b.stored.has))
+	window := &block{blockState: b.blockState}
+	page, _ := s.readRows(s.forBlock(ctx, window), t, selectors, b.rows, pagesInBlock)
+	// A read returns only after the writes that it saw are in the change log.
+	changed, _, known := s.changedIn(key, &b.blockState)
+	if !known || len(changed) > 0 || page.N != b.rows || window.from != b.from || window.until != b.until {
+		return false
+	}
+	columns := s.encode(key, selectors, page, len(needed))
+	s.disk.extend(b.stored, columns)
+	b.open(page, columns[:len(needed)])
+	return true
+}
+
+// readRows reads up to a number of rows from the beginning of a task, in up to a number of pages.
+func (s *scan) readRows(ctx context.Context, t *task, selectors []string, rows, pages int) (*operators.Batch, []byte) {
+	p, next := s.planOf(selectors, s.node.ByToken()), t.After
+	var parts []*operators.Batch
+	for {
+		var page *operators.Batch
+		page, next = s.readPage(ctx, s.own, p, &exec.Params{Values: bounds(t.Range), PageSize: rows, PageState: next})
+		parts, rows = append(parts, page), rows-page.N
+		switch {
+		case next != nil && rows > 0 && len(parts) < pages:
+		case len(parts) == 1:
+			return page, next
+		default:
+			return operators.Splice(parts), next
+		}
+	}
+}
+
+// encode encodes the first needed columns of a page, and those of the others that are not wide.
+func (s *scan) encode(key blockKey, selectors []string, page *operators.Batch, needed int) (columns []encodedColumn) {
+	pace := s.workers.newPace()
+	for i, v := range page.Cols {
+		size := 0
+		for _, text := range v.S {
+			size += len(text)
+		}
+		if i >= needed && size > maxSpareText*page.N {
+			s.habitsOf(key).wide.Store(selectors[i], true)
+			continue
+		}
+		pace.Rest()
+		columns = append(columns, encodedColumn{selectors[i], operators.Encode(v, colcodec.S2)})
+	}
+	return columns
+}
+
+// open adds the first columns of a page to a block, from their encoded form.
+func (b *block) open(page *operators.Batch, columns []encodedColumn) {
+	for i, c := range columns {
+		b.add(c.selector, operators.Must(operators.OpenPacked(page.Cols[i].Type, b.rows, c.data)))
+	}
+}
+
+// union returns a new list: a, then what else b has.
+func union(a, b []string) (list []string) {
+	for _, s := range slices.Concat(a, b) {
+		if !slices.Contains(list, s) {
+			list = append(list, s)
+		}
+	}
+	return list
+}

@@ -1,0 +1,369 @@
+package distributed
+
+import (
+	"cmp"
+	"errors"
+	"log/slog"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/metrics"
+)
+
+const (
+	defaultMinStoredRows = 128              // fewer are read from the table as fast as from a file
+	minFileCharge        = 32 << 10         // bytes; it bounds the number of files, and the memory that describes them
+	diskReserve          = 256 << 20        // bytes that the cache leaves free, above those at which writes are refused
+	evictAfter           = 10 * time.Minute // a block that was used more recently does not make way for another
+	retryStoringAfter    = time.Minute      // when a block did not fit, or could not be written
+)
+
+// DiskOptions say where the columnar cache keeps its files.
+type DiskOptions struct {
+	FS      disk.FS
+	Dir     string
+	Bytes   int64                 // of all files; 0: the cache is in memory only
+	MinRows int                   // of a block that gets a file; 0: defaultMinStoredRows
+	Spare   func() (uint64, bool) // storage.Engine.Spare
+	Metrics *metrics.Registry
+}
+
+// storedBlock is a block on disk. Its rows never change; columns are added in further files.
+type storedBlock struct {
+	blockHeader
+	files  atomic.Pointer[[]blockFile] // nil: the block was removed
+	used   atomic.Int64                // Unix nanoseconds; 0: not by this process
+	reread atomic.Int64                // partitions that were read to patch copies of it
+}
+
+func (b *storedBlock) fileList() []blockFile {
+	if files := b.files.Load(); files != nil {
+		return *files
+	}
+	return nil
+}
+
+// has reports whether a column is in one of the files.
+func (b *storedBlock) has(selector string) bool {
+	return slices.ContainsFunc(b.fileList(), func(f blockFile) bool { return f.find(selector) >= 0 })
+}
+
+func (f *blockFile) find(selector string) int {
+	return slices.IndexFunc(f.columns, func(e extent) bool { return e.selector.Value() == selector })
+}
+
+func (f *blockFile) charge() int64 { return max(f.bytes, minFileCharge) }
+
+func (b *storedBlock) touch() { b.used.Store(time.Now().UnixNano()) }
+
+// blockDisk keeps blocks in the files of one directory, within a number of bytes. It does not decide whether a block is
+// current: block.go does, at every use. A file that cannot be read or written is only a miss. Safe for concurrent use.
+type blockDisk struct {
+	DiskOptions
+	logger *slog.Logger
+	loaded chan struct{} // closed when the files of earlier processes are known
+	number atomic.Uint64 // of the last file
+
+	readBytes, writtenBytes, failures, evictions metrics.Counter
+
+	mu struct {
+		sync.Mutex
+		ranges  map[blockKey]map[string]*storedBlock // by the key without after, then by after
+		bytes   int64
+		refused time.Time // when a block was last not stored
+	}
+}
+
+func newBlockDisk(o DiskOptions, logger *slog.Logger) *blockDisk {
+	o.MinRows = cmp.Or(o.MinRows, defaultMinStoredRows)
+	d := &blockDisk{DiskOptions: o, logger: logger, loaded: make(chan struct{})}
+	d.mu.ranges = map[blockKey]map[string]*storedBlock{}
+	const prefix = "nodedb_sql_columnar_cache_"
+	d.readBytes = o.Metrics.Counter(prefix+"read_bytes_total", "Bytes read from the columnar cache's files.")
+	d.writtenBytes = o.Metrics.Counter(prefix+"written_bytes_total", "Bytes written to the columnar cache's files.")
+	d.failures = o.Metrics.Counter(prefix+"file_errors_total",
+		"Files of the columnar cache that were damaged, or could not be read or written. Queries read the table instead.")
+	d.evictions = o.Metrics.Counter(prefix+"evictions_total",
+		"Blocks of the columnar cache that were deleted from disk to stay within the size limit, or to free disk space.")
+	o.Metrics.GaugeFunc(prefix+"disk_bytes", "Disk space used by the columnar cache.", func() float64 {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		return float64(d.mu.bytes)
+	})
+	return d
+}
+
+// load learns the files that earlier processes have left, and deletes those that a crash has torn.
+func (d *blockDisk) load() {
+	defer close(d.loaded)
+	names, err := d.FS.List(d.Dir)
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		d.failed(d.Dir, err)
+	}
+	slices.SortFunc(names, func(a, b string) int { return cmp.Or(len(a)-len(b), cmp.Compare(a, b)) })
+	torn := 0
+	for _, name := range names {
+		number, _ := strconv.ParseUint(name, 10, 63) // 0 for another name
+		d.number.Store(max(d.number.Load(), number))
+		h, f, err := readBlockHeader(d.FS, d.FS.PathJoin(d.Dir, name))
+		if err != nil {
+			torn++
+			d.deleteFiles([]blockFile{{name: d.FS.PathJoin(d.Dir, name)}})
+			continue
+		}
+		d.add(&storedBlock{blockHeader: h}, f, true)
+	}
+	if torn > 0 {
+		d.logger.Info("deleted files of the columnar cache that are incomplete or of another release", "files", torn)
+	}
+}
+
+func (d *blockDisk) failed(name string, err error) {
+	d.failures.Inc()
+	d.logger.Warn("cannot use a file of the columnar cache; queries read the table instead", "file", name, "why", err)
+}
+
+func rangeOf(key blockKey) blockKey {
+	key.after = ""
+	return key
+}
+
+// find returns nil if there is no such block.
+func (d *blockDisk) find(key blockKey) *storedBlock {
+	if d.Bytes == 0 {
+		return nil
+	}
+	<-d.loaded
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.mu.ranges[rangeOf(key)][key.after]
+}
+
+// all returns the blocks, the least recently used first.
+func (d *blockDisk) all() (blocks []*storedBlock) {
+	d.mu.Lock()
+	for _, of := range d.mu.ranges {
+		blocks = slices.AppendSeq(blocks, maps.Values(of))
+	}
+	d.mu.Unlock()
+	slices.SortFunc(blocks, func(a, b *storedBlock) int {
+		return cmp.Or(cmp.Compare(a.used.Load(), b.used.Load()), cmp.Compare(a.written, b.written))
+	})
+	return blocks
+}
+
+// read returns the bytes of some columns. If it cannot, it removes the block and returns nil.
+func (d *blockDisk) read(b *storedBlock, selectors []string) [][]byte {
+	columns := make([][]byte, len(selectors))
+	for _, file := range b.fileList() {
+		if err := d.readFile(&file, selectors, columns); err != nil {
+			d.damaged(b, file.name, err)
+			return nil
+		}
+	}
+	if slices.ContainsFunc(columns, func(c []byte) bool { return c == nil }) {
+		return nil
+	}
+	b.touch()
+	return columns
+}
+
+// damaged removes a block, and reports why unless it was removed while it was read.
+func (d *blockDisk) damaged(b *storedBlock, name string, err error) {
+	if d.remove(b) > 0 {
+		d.failed(name, err)
+	}
+}
+
+// readFile fills those of the columns that the file has.
+func (d *blockDisk) readFile(file *blockFile, selectors []string, columns [][]byte) error {
+	if !slices.ContainsFunc(selectors, func(s string) bool { return file.find(s) >= 0 }) {
+		return nil
+	}
+	f, err := d.FS.Open(file.name)
+	if err != nil {
+		return err
+	}
+	for i := 0; i < len(selectors) && err == nil; i++ {
+		if at := file.find(selectors[i]); at >= 0 {
+			columns[i], err = file.columns[at].read(f)
+			d.readBytes.Add(float64(len(columns[i])))
+		}
+	}
+	return errors.Join(err, f.Close())
+}
+
+// shortage is the number of bytes by which the disk's free space is below the reserve.
+func (d *blockDisk) shortage() int64 {
+	if spare, known := d.Spare(); known && spare < diskReserve {
+		return diskReserve - int64(spare)
+	}
+	return 0
+}
+
+// accepts reports whether a new block is likely to be stored.
+func (d *blockDisk) accepts() bool {
+	if d.Bytes == 0 || d.shortage() > 0 {
+		return false
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return time.Since(d.mu.refused) >= retryStoringAfter
+}
+
+// store writes a new block, in place of any with its key. It returns nil if the block is not stored.
+func (d *blockDisk) store(h blockHeader, columns []encodedColumn) *storedBlock {
+	if old := d.find(h.key); old != nil {
+		d.remove(old)
+	}
+	h.id = rand.Uint64()
+	b := &storedBlock{blockHeader: h}
+	b.touch()
+	if f, ok := d.write(&h, columns); !ok || !d.add(b, f, true) {
+		return nil
+	}
+	return b
+}
+
+// extend adds columns to a block, if there is room.
+func (d *blockDisk) extend(b *storedBlock, columns []encodedColumn) {
+	b.touch()
+	if f, ok := d.write(&b.blockHeader, columns); ok {
+		d.add(b, f, false)
+	}
+}
+
+// write makes a file, if there is room.
+func (d *blockDisk) write(h *blockHeader, columns []encodedColumn) (f blockFile, ok bool) {
+	if !d.accepts() {
+		return f, false
+	}
+	header := appendBlockHeader(nil, h, columns)
+	_, f, err := parseBlockHeader(header[blockFilePrefix:])
+	if ok = err == nil && d.makeRoom(f.charge()); ok {
+		f.name = d.FS.PathJoin(d.Dir, strconv.FormatUint(d.number.Add(1), 10))
+		if err = d.FS.MkdirAll(d.Dir, 0o700); err == nil {
+			err = writeBlockFile(d.FS, f.name, header, columns)
+		}
+	}
+	if err != nil {
+		d.failed(f.name, err)
+		d.deleteFiles([]blockFile{f})
+	}
+	if !ok || err != nil {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		d.mu.refused = time.Now()
+		return f, false
+	}
+	d.writtenBytes.Add(float64(f.bytes))
+	return f, true
+}
+
+// excess is the number of bytes by which the files, and some more, are above the limit.
+func (d *blockDisk) excess(more int64) int64 {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.mu.bytes + more - d.Bytes
+}
+
+// makeRoom evicts only blocks that are out of use. A table that is larger than the limit therefore keeps the blocks
+// that it has, instead of replacing them all in every scan.
+func (d *blockDisk) makeRoom(bytes int64) bool {
+	if excess := d.excess(bytes); excess > 0 && bytes <= d.Bytes {
+		d.evict(excess+d.Bytes/32, evictAfter)
+	}
+	return d.excess(bytes) <= 0
+}
+
+// evict frees some bytes, if blocks that were unused for long enough have them.
+func (d *blockDisk) evict(bytes int64, unused time.Duration) {
+	for _, b := range d.all() {
+		if bytes <= 0 || time.Since(time.Unix(0, b.used.Load())) < unused {
+			return
+		}
+		bytes -= d.remove(b)
+		d.evictions.Inc()
+	}
+}
+
+// add makes a file known, and reports whether it is kept. If its block is not known, it becomes so only if isNew.
+func (d *blockDisk) add(b *storedBlock, f blockFile, isNew bool) bool {
+	var unused []blockFile
+	defer func() { d.deleteFiles(unused) }()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	switch known := d.mu.ranges[rangeOf(b.key)][b.key.after]; {
+	case known != nil && known.id == b.id:
+		b = known
+	case !isNew:
+		unused = []blockFile{f}
+		return false
+	default:
+		for _, old := range d.mu.ranges[rangeOf(b.key)] {
+			if old == known || b.covers(old) {
+				unused = append(unused, d.forget(old)...)
+			}
+		}
+		if d.mu.ranges[rangeOf(b.key)] == nil {
+			d.mu.ranges[rangeOf(b.key)] = map[string]*storedBlock{}
+		}
+		d.mu.ranges[rangeOf(b.key)][b.key.after] = b
+	}
+	b.files.Store(new(append(slices.Clone(b.fileList()), f)))
+	d.mu.bytes += f.charge()
+	return true
+}
+
+// covers reports whether another block of the range begins inside this one, so that no scan reaches it any more.
+func (b *storedBlock) covers(other *storedBlock) bool {
+	start, isPage := exec.TokenOf([]byte(other.key.after))
+	low, cutBelow := exec.TokenOf([]byte(b.key.after))
+	high, cutAbove := exec.TokenOf(b.next)
+	return isPage && b.rows > 0 && (!cutBelow || low < start) && (!cutAbove || start < high)
+}
+
+// forget returns the files to delete. REQUIRES: mu is held.
+func (d *blockDisk) forget(b *storedBlock) []blockFile {
+	files := b.fileList()
+	if files == nil {
+		return nil
+	}
+	b.files.Store(nil)
+	if delete(d.mu.ranges[rangeOf(b.key)], b.key.after); len(d.mu.ranges[rangeOf(b.key)]) == 0 {
+		delete(d.mu.ranges, rangeOf(b.key))
+	}
+	for i := range files {
+		d.mu.bytes -= files[i].charge()
+	}
+	return files
+}
+
+// remove deletes a block, and returns the bytes that it was charged; 0 if it was removed already.
+func (d *blockDisk) remove(b *storedBlock) (bytes int64) {
+	d.mu.Lock()
+	files := d.forget(b)
+	d.mu.Unlock()
+	d.deleteFiles(files)
+	for i := range files {
+		bytes += files[i].charge()
+	}
+	return bytes
+}
+
+// deleteFiles leaves to the next start what it cannot delete.
+func (d *blockDisk) deleteFiles(files []blockFile) {
+	for _, f := range files {
+		if err := d.FS.Remove(f.name); err != nil && !errors.Is(err, os.ErrNotExist) {
+			d.failed(f.name, err)
+		}
+	}
+}

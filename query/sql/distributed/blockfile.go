@@ -1,0 +1,170 @@
+package distributed
+
+import (
+	"encoding/binary"
+	"errors"
+	"hash/crc32"
+	"io"
+	"unique"
+
+	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/row"
+)
+
+// A block file holds some columns of one block. It is written once and never synced: after a crash, its checksums
+// tell what is whole. All numbers are little-endian.
+//
+//	| magic "nodedbC1" | length of the header u32 | CRC-32C of the header u32 | header | column … |
+//
+//	header  u64s: sql.Semantics, storage id, table epoch, range start, range end, block id, rows, version, from, until,
+//	        written; then bytes: after, next; then for each column: bytes: its selector; u64s: its length, its CRC-32C
+//	bytes   | length u64 | bytes |
+//	column  what operators.Encode returns
+//
+// The magic ends with the format's version. A file of another version, or of other sql.Semantics, is deleted.
+const (
+	blockMagic      = "nodedbC1"
+	blockFilePrefix = len(blockMagic) + 4 + 4
+	maxBlockHeader  = 16 << 20
+)
+
+var (
+	castagnoli      = crc32.MakeTable(crc32.Castagnoli)
+	errDamagedBlock = errors.New("the file is damaged, or of another release")
+)
+
+// blockHeader is what all files of one block say.
+type blockHeader struct {
+	key blockKey
+	id  uint64 // random: columns fit together only if their files have the same
+	blockState
+	written int64 // seconds
+}
+
+// encodedColumn is a column on its way to a file.
+type encodedColumn struct {
+	selector string
+	data     []byte
+}
+
+// extent is where a column is in its file.
+type extent struct {
+	selector         unique.Handle[string]
+	at               int64
+	length, checksum uint32
+}
+
+// blockFile describes a file. Immutable.
+type blockFile struct {
+	name    string
+	bytes   int64
+	columns []extent
+}
+
+// appendBlockHeader appends all that precedes the columns.
+func appendBlockHeader(dst []byte, h *blockHeader, columns []encodedColumn) []byte {
+	var b []byte
+	put := func(words ...uint64) {
+		for _, w := range words {
+			b = binary.LittleEndian.AppendUint64(b, w)
+		}
+	}
+	putBytes := func(s string) {
+		put(uint64(len(s)))
+		b = append(b, s...)
+	}
+	put(sql.Semantics, uint64(h.key.table), h.key.epoch, uint64(h.key.tokens.Start), uint64(h.key.tokens.End))
+	put(h.id, uint64(h.rows), h.version, uint64(h.from), uint64(h.until), uint64(h.written))
+	putBytes(h.key.after)
+	putBytes(string(h.next))
+	for _, c := range columns {
+		putBytes(c.selector)
+		put(uint64(len(c.data)), uint64(crc32.Checksum(c.data, castagnoli)))
+	}
+	dst = binary.LittleEndian.AppendUint32(append(dst, blockMagic...), uint32(len(b)))
+	return append(binary.LittleEndian.AppendUint32(dst, crc32.Checksum(b, castagnoli)), b...)
+}
+
+// parseBlockHeader reads a header without its prefix.
+func parseBlockHeader(b []byte) (h blockHeader, f blockFile, err error) {
+	f.bytes = int64(blockFilePrefix + len(b))
+	take := func(n uint64) (taken []byte) {
+		if n > uint64(len(b)) {
+			b, err = nil, errDamagedBlock
+			return make([]byte, 8)
+		}
+		taken, b = b[:n], b[n:]
+		return taken
+	}
+	next := func() uint64 { return binary.LittleEndian.Uint64(take(8)) }
+	if next() != sql.Semantics {
+		return h, f, errDamagedBlock
+	}
+	h.key.table, h.key.epoch = row.StorageID(next()), next()
+	h.key.tokens = vnodes.Range{Start: vnodes.Token(next()), End: vnodes.Token(next())}
+	h.id, h.rows, h.version = next(), int(next()), next()
+	h.from, h.until, h.written = int64(next()), int64(next()), int64(next())
+	h.key.after = string(take(next()))
+	h.next = append(h.next, take(next())...) // nil if it is empty
+	for len(b) > 0 {
+		c := extent{selector: unique.Make(string(take(next()))), at: f.bytes, length: uint32(next()), checksum: uint32(next())}
+		f.columns, f.bytes = append(f.columns, c), f.bytes+int64(c.length)
+	}
+	return h, f, err
+}
+
+// writeBlockFile writes what appendBlockHeader returned, and the columns.
+func writeBlockFile(fs disk.FS, name string, header []byte, columns []encodedColumn) error {
+	f, err := fs.Create(name, "columns")
+	if err != nil {
+		return err
+	}
+	for _, c := range columns {
+		header = append(header, c.data...)
+	}
+	_, err = f.Write(header)
+	return errors.Join(err, f.Close())
+}
+
+// readBlockHeader fails unless the header is intact and the file is as long as the header says.
+func readBlockHeader(fs disk.FS, name string) (h blockHeader, file blockFile, err error) {
+	f, err := fs.Open(name)
+	if err != nil {
+		return h, file, err
+	}
+	defer func() { err = errors.Join(err, f.Close()) }()
+	info, err := f.Stat()
+	if err != nil {
+		return h, file, err
+	}
+	var prefix [blockFilePrefix]byte
+	n, _ := f.ReadAt(prefix[:], 0)
+	length := int64(binary.LittleEndian.Uint32(prefix[len(blockMagic):]))
+	if n < len(prefix) || string(prefix[:len(blockMagic)]) != blockMagic || length > min(maxBlockHeader, info.Size()) {
+		return h, file, errDamagedBlock
+	}
+	checksum := binary.LittleEndian.Uint32(prefix[len(blockMagic)+4:])
+	header, err := extent{at: int64(len(prefix)), length: uint32(length), checksum: checksum}.read(f)
+	if err != nil {
+		return h, file, err
+	}
+	if h, file, err = parseBlockHeader(header); err == nil && file.bytes != info.Size() {
+		err = errDamagedBlock
+	}
+	file.name = name
+	return h, file, err
+}
+
+// read returns the extent's bytes, if they match its checksum.
+func (e extent) read(f io.ReaderAt) ([]byte, error) {
+	b := make([]byte, e.length)
+	if n, err := f.ReadAt(b, e.at); n < len(b) {
+		return nil, errors.Join(errDamagedBlock, err)
+	}
+	if crc32.Checksum(b, castagnoli) != e.checksum {
+		return nil, errDamagedBlock
+	}
+	return b, nil
+}
