@@ -10,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/gossip"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/node/network"
+	"github.com/nodedb/nodedb/node/resources"
 	"github.com/nodedb/nodedb/vnodes"
 )
 
@@ -36,6 +37,8 @@ type Host struct {
 	Wall func() time.Time
 	// Process returns the CPU time and the resident memory of the process. Default: as the operating system reports them.
 	Process func() (cpuSeconds, residentBytes float64)
+	// Yield lets requests run between two steps of a SQL query. Default: resources.Yield.
+	Yield func(allCoresTaken bool)
 }
 
 // Transport is what a node needs of its way to the others; rpc.TCP is one.
@@ -82,6 +85,9 @@ func (h Host) withDefaults() Host {
 	}
 	if h.Wall == nil {
 		h.Wall = time.Now
+	}
+	if h.Yield == nil {
+		h.Yield = resources.Yield
 	}
 	return h
 }

@@ -115,6 +115,7 @@ func (l *life) options() node.Options {
 			FileBytes: 512 << (l.m.i % 3 * 3), MinStoredRows: 1,
 			Transport: l.listen, Membership: l.join, Listen: l.listenForClients, Lookup: l.lookup,
 			Process: func() (cpuSeconds, residentBytes float64) { return 0, 64 << 20 }, // the real ones differ from run to run
+			Yield:   func(bool) {},
 			NewID:   l.newID, Random: l.random, Wall: func() time.Time { return time.Now().Add(time.Duration(l.m.skew.Load())) },
 		},
 	}

@@ -23,6 +23,7 @@ import (
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/budget"
+	"github.com/nodedb/nodedb/vnodes/metrics"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -39,10 +40,14 @@ type Options struct {
 	Pool       *operators.Pool
 	Timeout    time.Duration // of one page of a result
 	BlockBytes int64         // memory of column blocks; 0: none are kept
-	Requests   func() int64  // how many of the application were answered so far
-	Crowded    func()        // is told ten times a second while queries run beside many of them
 	Moves      JoinPolicy
 	Disk       DiskOptions
+
+	// Latency returns the latencies of the clients' reads and writes so far. Beside them, queries call Yield after each
+	// stint, and Crowded ten times a second.
+	Latency func() metrics.Distribution
+	Yield   func(allCoresTaken bool)
+	Crowded func()
 
 	// ReadOwn reads this node's replica, and Changed tells what was written to it (storage.Engine.Changed).
 	ReadOwn func(context.Context, *coordinator.ReadMessage, func(*coordinator.ReadReply, error))
@@ -82,7 +87,7 @@ var errClosed = wire.Errorf(wire.CodeOverloaded, "the node is shutting down")
 // New makes a runner.
 func New(x *exec.Executor, o Options) *Runner {
 	none := &guardrails.Settings{}
-	r := &Runner{Options: o, exec: x, scans: x.With(x.Cluster(), none), workers: newWorkers(runtime.GOMAXPROCS(0), o.Requests, o.Crowded), guests: make(chan struct{}, maxGuests)}
+	r := &Runner{Options: o, exec: x, scans: x.With(x.Cluster(), none), workers: newWorkers(runtime.GOMAXPROCS(0), &o), guests: make(chan struct{}, maxGuests)}
 	r.own = x.With(ownReplica{x.Cluster(), r}, none)
 	r.life, r.end = context.WithCancelCause(context.Background())
 	r.mu.cursors, r.mu.plans = map[cursorID]*cursor{}, map[uint64]*plan.Plan{}

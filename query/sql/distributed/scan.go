@@ -305,9 +305,6 @@ func (s *scan) page(ctx context.Context, t *task) page {
 			values = bounds(t.Range)
 		}
 		p = s.pageOf(s.read(ctx, s.scans, s.cql, values, t.After))
-		if len(t.key) > 0 {
-			s.workers.own.Add(1)
-		}
 	}
 	if !(&plan.Plan{Tables: s.cql.Tables}).Valid(s.exec.Schema()) {
 		operators.Failf("%s was altered, truncated or dropped while it was read; run the query again", s.node.Title())

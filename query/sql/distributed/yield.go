@@ -2,78 +2,112 @@ package distributed
 
 import (
 	"context"
+	"math"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/vnodes/metrics"
 )
 
-// A node is busy while it answers more than busyRequests of the application in busyLook.
 const (
-	busyLook     = 100 * time.Millisecond
-	busyRequests = 20
+	// While queries run, the node looks at the latency of its requests every lookEvery. If the last look is longer ago
+	// than quietAfter, no query ran in between.
+	lookEvery  = 100 * time.Millisecond
+	quietAfter = time.Second
+
+	// stint is how long a query's goroutine works before it lets waiting requests run.
+	stint = 30 * time.Microsecond
+	// restCredit is how much of a rest that was too long is made up for. Go's timers can be a millisecond late.
+	restCredit = 2 * time.Millisecond
+	// maxRest limits the rest for one stint. Reading a page of rows is one stint, however long it takes.
+	maxRest = 100 * time.Millisecond
 )
 
-// On a busy node a goroutine of a query works for a stint, then rests until all queries together have had no more than their share of the cores. A request
-// that finds its core taken waits for the end of the stint, so the length of stints is what the slowest requests feel; the share decides how many do.
-const (
-	stint    = 30 * time.Microsecond
-	busyPart = 5                      // queries get one in so many of the cores but one
-	maxRest  = 100 * time.Millisecond // for one stint: reading a page of rows is one, however long it takes
-)
-
-// workers let queries have all cores of a node that has nothing else to do, and a share of those of a busy one.
+// workers gives queries the CPU time that requests don't need. Beside requests, queries work in short stints and yield
+// after each. If requests are late all the same, queries also rest, to stay within their share of the cores.
 type workers struct {
-	all      chan struct{} // a place for each task that runs
-	requests func() int64
-	own      atomic.Int64 // of those, the reads by key that queries have made
-	crowded  func()       // is told, once in busyLook, that queries run on a busy node
-	look     atomic.Pointer[look]
-	begun    time.Time
-	paid     atomic.Int64 // the time after begun at which the rests for all stints so far end
+	all     chan struct{} // a slot for each running task
+	latency func() metrics.Distribution
+	yield   func(allCoresTaken bool)
+	crowded func()
+	begun   time.Time
+
+	nextLook atomic.Int64  // since begun
+	busy     atomic.Bool   // there were requests before the last look
+	part     atomic.Uint64 // the bits of share.part
+	stints   atomic.Int64  // that ended beside requests
+	paid     atomic.Int64  // the time since begun at which the rests for all stints so far end
+	rested   atomic.Int64  // ns
+
+	mu struct {
+		sync.Mutex
+		share  share
+		looked time.Duration // since begun
+		seen   metrics.Distribution
+	}
 }
 
-type look struct {
-	at       time.Time
-	requests int64
-	busy     bool
-}
-
-func newWorkers(cores int, requests func() int64, crowded func()) *workers {
-	w := &workers{all: make(chan struct{}, cores), requests: requests, crowded: crowded, begun: time.Now()}
-	w.look.Store(&look{at: w.begun})
+func newWorkers(cores int, o *Options) *workers {
+	w := &workers{all: make(chan struct{}, cores), latency: o.Latency, yield: o.Yield, crowded: o.Crowded, begun: time.Now()}
+	w.mu.share.part = 1
+	w.part.Store(math.Float64bits(1))
 	return w
 }
 
 // StopYielding lets queries run at full speed on a busy node. For tests only. REQUIRES: no query has begun.
-func (r *Runner) StopYielding() { r.workers.requests = func() int64 { return 0 } }
+func (r *Runner) StopYielding() { r.workers.nextLook.Store(math.MaxInt64) }
 
-func (w *workers) busy() bool {
-	last := w.look.Load()
-	if looks := int64(time.Since(last.at) / busyLook); looks > 0 {
-		n := w.requests() - w.own.Load()
-		now := &look{time.Now(), n, n-last.requests > looks*busyRequests}
-		if w.look.CompareAndSwap(last, now) && now.busy {
-			w.crowded()
-		}
-		return now.busy
+// CPUShare returns the part of the cores that queries were last allowed to use, from 0.1 to 1.
+func (r *Runner) CPUShare() float64 { return r.workers.allowed() }
+
+// Rested returns how long the goroutines of queries have slept to stay within their share, all together.
+func (r *Runner) Rested() time.Duration { return time.Duration(r.workers.rested.Load()) }
+
+func (w *workers) allowed() float64 { return math.Float64frombits(w.part.Load()) }
+
+// besideRequests reports whether the node is serving requests, and adjusts the share when a look is due.
+func (w *workers) besideRequests(now time.Duration) bool {
+	if due := w.nextLook.Load(); int64(now) >= due && w.nextLook.CompareAndSwap(due, int64(now+lookEvery)) {
+		w.look(now)
 	}
-	return last.busy
+	return w.busy.Load()
 }
 
-// owe books a stint that has just ended, and gives the rest for it.
-func (w *workers) owe(worked time.Duration) time.Duration {
-	cost := min(worked*busyPart/time.Duration(max(1, cap(w.all)-1)), worked+maxRest)
+func (w *workers) look(now time.Duration) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	all, passed := w.latency(), now-w.mu.looked
+	requests := all
+	requests.Sub(&w.mu.seen)
+	w.mu.seen, w.mu.looked = all, now
+	w.mu.share.adjust(&requests, float64(passed)/float64(lookEvery), passed < quietAfter)
+	w.part.Store(math.Float64bits(w.mu.share.part))
+	// One request in each look makes a node busy. A load that ended long ago is noticed by the next look.
+	busy := requests.Count() >= max(1, int64(passed/lookEvery))
+	if w.busy.Store(busy); busy {
+		w.crowded()
+	}
+}
+
+// owe books a stint that has just ended, and returns the rest for it.
+func (w *workers) owe(now, worked time.Duration) time.Duration {
+	part := w.allowed()
+	if part == 1 {
+		return 0
+	}
+	cost := min(time.Duration(float64(worked)/(part*float64(cap(w.all)))), worked+maxRest)
 	for {
-		now, paid := time.Since(w.begun), w.paid.Load()
-		until := max(now-worked, time.Duration(paid)) + cost
+		paid := w.paid.Load()
+		until := max(now-worked-restCredit, time.Duration(paid)) + cost
 		if w.paid.CompareAndSwap(paid, int64(until)) {
 			return until - now
 		}
 	}
 }
 
-// enter waits for a task's turn, and gives what ends it.
+// enter waits for a task's turn, and returns the function that ends it.
 func (w *workers) enter(ctx context.Context) (leave func()) {
 	select {
 	case w.all <- struct{}{}:
@@ -86,30 +120,45 @@ func (w *workers) enter(ctx context.Context) (leave func()) {
 // pace is the operators.Pace of one goroutine.
 type pace struct {
 	*workers
-	since time.Time // the stint's beginning
+	since time.Duration // the stint's beginning, since workers.begun
+	last  int64         // the number of its last stint
 	short bool
 }
 
-func (w *workers) newPace() *pace { return &pace{w, time.Now(), w.busy()} }
+func (w *workers) newPace() *pace {
+	now := time.Since(w.begun)
+	return &pace{workers: w, since: now, last: w.stints.Load(), short: w.besideRequests(now)}
+}
 
 // Hurried implements operators.Pace.
 func (p *pace) Hurried() bool { return p.short }
 
 // Rest implements operators.Pace.
 func (p *pace) Rest() {
-	worked := time.Since(p.since)
+	now := time.Since(p.begun)
+	worked := now - p.since
 	if worked < stint {
 		return
 	}
-	if p.short = p.busy(); p.short {
-		time.Sleep(p.owe(worked))
+	if p.short = p.besideRequests(now); !p.short {
+		p.since = now
+		return
 	}
-	p.since = time.Now()
+	// The stints that ended since this goroutine's last one tell how many goroutines are working.
+	number := p.stints.Add(1)
+	working := max(int(number-p.last), len(p.all))
+	if rest := p.owe(now, worked); rest > 0 {
+		time.Sleep(rest)
+		p.rested.Add(int64(rest))
+	} else {
+		p.yield(working >= cap(p.all))
+	}
+	p.since, p.last = time.Since(p.begun), number
 }
 
 // Wait implements operators.Pace.
 func (p *pace) Wait(f func()) {
 	begun := time.Now()
 	f()
-	p.since = p.since.Add(time.Since(begun))
+	p.since += time.Since(begun)
 }

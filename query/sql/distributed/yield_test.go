@@ -1,46 +1,118 @@
 package distributed
 
 import (
+	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/nodedb/nodedb/vnodes/metrics"
 )
 
-// Eight tasks work for 1 ms each on three cores, and wait for as long.
-func TestQueriesYieldToRequests(t *testing.T) {
-	for requests, want := range map[int64]time.Duration{3: 6 * time.Millisecond, 1000: 21 * time.Millisecond} {
-		synctest.Test(t, func(t *testing.T) {
-			var told atomic.Int64
-			w := newWorkers(3, func() int64 { return requests }, func() { told.Add(1) })
-			time.Sleep(busyLook)
-			begun, busy := time.Now(), requests > busyRequests
-			var all sync.WaitGroup
-			for range 8 {
-				all.Go(func() {
-					defer w.enter(t.Context())()
-					p := w.newPace()
-					p.Wait(func() { time.Sleep(time.Millisecond) })
-					time.Sleep(time.Millisecond)
-					if p.Rest(); p.Hurried() != busy {
-						t.Errorf("beside %d requests steps are short: %v", requests, p.Hurried())
-					}
-				})
+// requestModel makes latencies of 1 to 2 times base. Queries delay a part of them tenfold, once their share passes spare.
+type requestModel struct {
+	random  *rand.Rand
+	perLook int
+	base    time.Duration
+	spare   float64
+}
+
+func (m *requestModel) look(part float64) *metrics.Distribution {
+	var l metrics.Latency
+	for range m.perLook {
+		took := m.base + time.Duration(m.random.Int64N(int64(m.base)))
+		if m.random.Float64() < (part-m.spare)/4 {
+			took *= 10
+		}
+		l.Observe(took)
+	}
+	d := l.Snapshot()
+	return &d
+}
+
+// run returns the mean share and the requests' p99 over a minute, after half a minute to settle.
+func (m *requestModel) run(s *share) (mean float64, p99 time.Duration) {
+	var all metrics.Distribution
+	for i := range 900 {
+		requests := m.look(s.part)
+		if i >= 300 {
+			all.Add(requests)
+			mean += s.part / 600
+		}
+		s.adjust(requests, 1, true)
+	}
+	return mean, all.Quantile(0.99)
+}
+
+func TestShareFollowsTheDelayOfRequests(t *testing.T) {
+	for _, perLook := range []int{40, 500, 5000} {
+		for _, spare := range []float64{0.2, 0.5, 1} {
+			m := &requestModel{rand.New(rand.NewPCG(1, 2)), perLook, time.Millisecond, spare}
+			s := &share{part: 1}
+			for range 10 {
+				s.adjust(m.look(0), 10, false)
 			}
-			if all.Wait(); time.Since(begun) != want || (told.Load() == 1) != busy {
-				t.Errorf("beside %d requests: %v, want %v; told %d times", requests, time.Since(begun), want, told.Load())
+			if mean, p99 := m.run(s); mean < 0.8*spare || p99 > 3*time.Millisecond {
+				t.Errorf("%d requests a look, %.1f of the cores spare: share %.2f, p99 %v", perLook, spare, mean, p99)
 			}
-		})
+		}
 	}
 }
 
-func TestQueriesDoNotYieldToTheirOwnReads(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := newWorkers(2, func() int64 { return 1000 }, func() {})
-		w.own.Add(990)
-		if time.Sleep(busyLook); w.busy() {
-			t.Error("busy")
+func TestShareRecoversFromRequestsThatAreSlowAnyway(t *testing.T) {
+	m := &requestModel{rand.New(rand.NewPCG(1, 2)), 500, time.Millisecond, 1}
+	s := &share{part: 1}
+	for _, base := range []time.Duration{time.Millisecond, 20 * time.Millisecond} { // queries never pause
+		m.base = base
+		if mean, _ := m.run(s); mean < 0.95 {
+			t.Errorf("requests of %v: share %.2f", base, mean)
 		}
-	})
+	}
+}
+
+// Four tasks work for a second each, in stints of 1 ms, on four cores.
+func TestQueriesYieldToRequests(t *testing.T) {
+	for name, c := range map[string]struct {
+		request     func(look int) time.Duration
+		least, most time.Duration
+	}{
+		"no requests":        {nil, time.Second, time.Second},
+		"prompt requests":    {func(int) time.Duration { return minLate / 2 }, time.Second, time.Second},
+		"ever later answers": {func(look int) time.Duration { return time.Millisecond << min(look, 19) }, 2500 * time.Millisecond, 10 * time.Second},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var yields, told atomic.Int64
+			var latency metrics.Latency
+			looks := 0
+			w := newWorkers(4, &Options{Yield: func(bool) { yields.Add(1) }, Crowded: func() { told.Add(1) }, Latency: func() metrics.Distribution {
+				if looks++; c.request != nil {
+					for range 100 {
+						latency.Observe(c.request(looks))
+					}
+				}
+				return latency.Snapshot()
+			}})
+			var all sync.WaitGroup
+			for range 4 {
+				all.Go(func() {
+					defer w.enter(t.Context())()
+					p := w.newPace()
+					for range 1000 {
+						time.Sleep(time.Millisecond)
+						p.Rest()
+					}
+					if p.Hurried() != (c.request != nil) {
+						t.Errorf("%s: steps are short: %v", name, p.Hurried())
+					}
+				})
+			}
+			all.Wait()
+			busy := c.request != nil
+			if took := time.Since(w.begun); took < c.least || took > c.most || (yields.Load() > 0) != busy || (told.Load() > 0) != busy {
+				t.Errorf("%s: took %v, yielded %d times, told %d times", name, took, yields.Load(), told.Load())
+			}
+		})
+	}
 }
