@@ -1,10 +1,12 @@
 // Package sketch rounds vectors to a byte a dimension, and tells from those bytes between which bounds a similarity lies. So a search can rule out nearly all vectors
-// and still be exact. It imports nothing of nodedb. Start reading at Query.Bounds.
+// and still be exact. Of nodedb, it imports only vnodes/vecmath. Start reading at Query.Bounds.
 package sketch
 
 import (
 	"encoding/binary"
 	"math"
+
+	"github.com/nodedb/nodedb/vnodes/vecmath"
 )
 
 // Measure is what makes vectors similar. Its numbers travel between nodes.
@@ -18,7 +20,7 @@ const (
 )
 
 // lanes is how many dimensions are multiplied at a time.
-const lanes = 16
+const lanes = vecmath.Lanes
 
 // Width is how many codes a vector has whose floats take so many bytes.
 func Width(bytes int) int { return (bytes/4 + lanes - 1) / lanes * lanes }
@@ -84,7 +86,7 @@ func NewQuery(m Measure, vector []byte) *Query {
 
 // Bounds gives the least and the most that a vector's score can be: by Cauchy and Schwarz, rounding one side changes a product by at most its distance times the other's length.
 func (q *Query) Bounds(s *Scale, codes []int8) (least, most float64) {
-	score := float64(dot(q.codes, codes[:len(q.codes)]))*q.unit*s.unit + q.squares*s.length*s.length
+	score := float64(vecmath.Dot(q.codes, codes))*q.unit*s.unit + q.squares*s.length*s.length
 	doubt := q.length*s.off + q.off*(s.length+s.off)
 	if math.IsNaN(doubt) {
 		return math.Inf(-1), math.Inf(1)
@@ -102,11 +104,4 @@ func (q *Query) Rank(s *Scale, codes []int8) (least, most float64) {
 		lost += 1e-5 * farthest * farthest // in summing the distance
 	}
 	return least - lost, most + lost
-}
-
-func plainDot(a []int16, b []int8) (sum int32) {
-	for i, x := range b[:len(a)] {
-		sum += int32(a[i]) * int32(x)
-	}
-	return sum
 }

@@ -25,7 +25,7 @@ func TestBoundsHoldTheScore(t *testing.T) {
 		s, _ := Round(m, b, codes)
 		least, most := q.Bounds(&s, codes)
 		score := []float64{ab / math.Sqrt(aa*bb), ab, ab - bb/2}[m]
-		if score < least || score > most || most-least > q.length*s.length/20 || dot(q.codes, codes) != plainDot(q.codes, codes) {
+		if score < least || score > most || most-least > q.length*s.length/20 {
 			t.Fatalf("measure %d, %d dimensions: %v is bounded by %v and %v", m, size, score, least, most)
 		}
 	}
