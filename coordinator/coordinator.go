@@ -70,9 +70,10 @@ type ReadRequest struct {
 	// into it.
 	Room []byte
 
-	ring    uint64 // of a part of a view: the epoch of the ring in which its ranges have the same owners
-	settled bool   // a read at SERIAL since whose beginning all rounds have ended
-	inRound bool   // and no other can begin unnoticed
+	ring      uint64 // of a part of a view: the epoch of the ring in which its ranges have the same owners
+	settled   bool   // a read at SERIAL since whose beginning all rounds have ended
+	inRound   bool   // and no other can begin unnoticed
+	spareRows int    // how many of Spec.Nearest.Rows are beyond those needed (nearest.go)
 }
 
 // View is the ring and schema at one metadata epoch. Immutable.

@@ -40,6 +40,7 @@ func (op *readOp) byIndex() bool { return op.spec.Match != nil }
 type settling struct {
 	op     *readOp
 	agreed []byte
+	done   func(page []byte, err error)
 	mu     struct {
 		sync.Mutex
 		left  int
@@ -56,16 +57,22 @@ func (op *readOp) settle() {
 		op.fail(err)
 		return
 	}
-	whole := op.byStatics()
+	op.readOpen(agreed, open, op.byStatics(), func(page []byte, err error) {
+		op.mu.Lock()
+		op.finish(page, err)
+	})
+}
+
+// readOpen reads the open rows, or their whole partitions, and calls done with them among the agreed rows.
+func (op *readOp) readOpen(agreed []byte, open []readrepair.Open, whole bool, done func(page []byte, err error)) {
 	open = slices.DeleteFunc(open, func(o readrepair.Open) bool { return !whole && len(o.Rows) == 0 })
 	if len(open) == 0 {
-		op.mu.Lock()
-		op.finish(agreed, nil)
+		done(agreed, nil)
 		return
 	}
 	op.span.Addf("Replicas disagree on the matching rows of %d partition(s): reading those rows by primary key", len(open))
 	op.deadlines().remove(&op.deadline) // these reads have the same, and tell who is missing
-	s := &settling{op: op, agreed: agreed}
+	s := &settling{op: op, agreed: agreed, done: done}
 	s.mu.left, s.mu.pages = len(open), make([][]byte, len(open))
 	for i := range open {
 		r := &ReadRequest{Level: op.r.Level, Table: op.r.Table, Trace: op.r.Trace, Spec: storage.ReadSpec{
@@ -106,8 +113,7 @@ func (s *settling) read(i int, page []byte, err error) {
 	if err == nil {
 		page, err = s.together()
 	}
-	s.op.mu.Lock()
-	s.op.finish(page, err)
+	s.done(page, err)
 }
 
 // together puts the rows that were read among those that needn't be.

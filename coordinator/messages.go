@@ -192,6 +192,9 @@ func (e *encoder) later(m *ReadMessage) {
 		e.uint(uint64(n.Measure))
 		e.bytes(n.Vector)
 		e.uint(uint64(n.Rows))
+		if n.Approximate { // older nodes ignore it, and search exactly
+			e.bool(true)
+		}
 	}
 }
 
@@ -373,6 +376,7 @@ func DecodeRead(body []byte) (*ReadMessage, error) {
 	if d.err == nil && d.r.Len() > 0 {
 		s.Match, s.Between = nil, nil
 		s.Nearest = &storage.Nearest{Column: row.ColumnID(d.uint()), Measure: sketch.Measure(d.uint()), Vector: d.bytes(), Rows: int(d.uint())}
+		s.Nearest.Approximate = d.err == nil && d.r.Len() > 0 && d.bool()
 	}
 	return m, d.err
 }

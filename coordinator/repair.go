@@ -14,17 +14,13 @@ import (
 // resolve asks every live owner for its data. Limits a partition are lifted: a replica skips the rest of a partition without a stop, and the merge would
 // take its silence for absence, so that a row that only one replica knows to be deleted came back. REQUIRES: phase is resolving.
 func (op *readOp) resolve() {
-	if op.spec.Nearest != nil && op.spec.After == nil {
-		all := *op.r
-		all.Spec.Nearest = nil
-		op.handOver("Replicas differ in their nearest vectors: comparing all rows", func(done func([]byte, error)) { op.c.startRead(op.ctx, &all, op.until, op.attempt+1, done) })
-		return
-	}
 	if op.r.Level.IsSerial() && op.spec.Key != nil && !op.r.inRound {
 		op.handOver("A lightweight transaction may have run between the responses: reading within a Paxos round", op.readInRound)
 		return
 	}
-	op.c.stats.Mismatches.Add(1)
+	if !op.byNearest() { // approximate indexes differ even where the rows don't
+		op.c.stats.Mismatches.Add(1)
+	}
 	tracker, err := op.newTracker()
 	if err != nil {
 		op.fail(err)
@@ -81,6 +77,10 @@ func (op *readOp) resolved(n *vnodes.Node, reply *ReadReply, err error) {
 func (op *readOp) repair() {
 	if op.spec.Among != nil {
 		go op.settleView()
+		return
+	}
+	if op.byNearest() {
+		op.settleNearest()
 		return
 	}
 	if op.byIndex() {

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -10,10 +11,13 @@ import (
 // indexesOf gives the indexes and views of a table as storage keeps them.
 func indexesOf(t *schema.Table) (list []storage.Index) {
 	for _, x := range t.Indexes {
+		c, _ := t.Column(x.Column)
+		if options := plan.VectorOptions(t, x); options != nil {
+			list = append(list, storage.Index{ID: x.Storage, Table: t.Storage, Column: c.ID, Vector: options})
+		}
 		if !t.Keeps(x) {
 			continue
 		}
-		c, _ := t.Column(x.Column)
 		kept := storage.Index{ID: x.Storage, Table: t.Storage, Column: c.ID, Static: c.Kind == schema.Static, Term: t.IndexTerm(x)}
 		if c.Kind != schema.Regular || c.Type.IsMultiCell() || x.Cuts() {
 			kept.Values = func(key, clustering []byte, v row.View, now int64) [][]byte {

@@ -38,6 +38,7 @@ var (
 	Index             = newShortcut("index")              // a secondary index finds the rows
 	IndexIntersection = newShortcut("index-intersection") // a second index rules rows out
 	VectorSketches    = newShortcut("vector-sketches")    // rounded vectors rule rows out
+	VectorIndex       = newShortcut("vector-index")       // an approximate index finds the nearest rows; exact for tiny tables
 )
 
 // The shortcuts of SQL. The first three act when a statement is planned.

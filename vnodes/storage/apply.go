@@ -48,6 +48,7 @@ type write struct {
 	follow  follower
 	prefix  []byte
 	hot     []hotKey
+	vectors vectorWrites
 	headers []*table // those whose first header this batch may carry
 	memory  bool     // some mutation is for a memory table
 	indexed bool     // some is for a table with indexes
@@ -254,6 +255,7 @@ func (e *Engine) commit(w *write, ms []row.Mutation, done func(error)) {
 // afterVisible does what may wait until the write is visible, and gives the keys to collapse once it is queued.
 func (e *Engine) afterVisible(w *write) (hot []hotKey) {
 	e.counts.writes.Add(1)
+	e.followVectors(&w.vectors)
 	if w.batch != nil {
 		e.unsynced.Store(true)
 	}

@@ -120,6 +120,7 @@ type Engine struct {
 	memTable int64     // bytes of one
 	rows     *rowCache // nil: none
 	sketches sketches
+	vectors  vectorIndexes
 	seals    seals
 
 	compression compression
@@ -166,6 +167,7 @@ func Open(o Options) (*Engine, error) {
 	e.memTable = o.memTable
 	e.rows = newRowCache(o.RowBytes)
 	e.sketches.most, e.sketches.columns = MemoryBytes()/8, map[sketchID]*sketchedColumn{}
+	e.vectors.lists.most, e.vectors.look = MemoryBytes()/8, make(chan struct{}, 1)
 	e.tables.Store(&tableSet{})
 	e.mu.snapshots = make(map[*Snapshot]struct{})
 	e.doubt.wake = make(chan struct{}, 1)
@@ -181,11 +183,13 @@ func Open(o Options) (*Engine, error) {
 	e.showCounts(o.Metrics)
 	e.rows.show(o.Metrics)
 	e.showPebble(o.Metrics)
+	e.showVectors(o.Metrics)
 	e.background.Go(e.waitForSyncs)
 	e.background.Go(e.settleDoubts)
 	e.background.Go(e.dropTables)
 	e.background.Go(e.recompressTables)
 	e.background.Go(e.buildIndexes)
+	e.background.Go(e.buildVectorIndexes)
 	e.background.Go(e.sweepEntries)
 	e.background.Go(e.collapseLargeKeys)
 	e.background.Go(e.flushRamp)

@@ -26,6 +26,8 @@ type Index struct {
 	Values func(key, clustering []byte, v row.View, now int64) [][]byte
 	// Place makes it a view: where a row stands in it at a time; false: nowhere.
 	Place func(key, clustering []byte, v row.View, now int64) (row.Position, bool)
+	// Vector makes it a vector index (vectorindex.go), which has neither Term nor Values.
+	Vector *VectorOptions
 }
 
 // The key of an entry. It has no value, and fits the comparer as a row's key does (key.go), with the term in the place of the partition key:
@@ -50,6 +52,8 @@ type indexState struct {
 	gone  atomic.Bool   // the index was dropped: its entries may be, too
 	place atomic.Uint64 // how many tokens its build has passed
 	since time.Time     // when this process heard of it
+
+	vectors *vectorIndex // with Vector
 }
 
 // appendTerm appends the prefix that all entries of a value share.
@@ -62,7 +66,7 @@ func (x *index) appendTerm(dst, value []byte) []byte {
 // addEntries adds the entries of a row's cells, or of a partition's statics, to a batch. prefix is the partition's. key is scratch, which it gives back.
 func addEntries(b *pebble.Batch, indexes []*index, static bool, key, prefix, partition, clustering []byte, v row.View) []byte {
 	for _, x := range indexes {
-		if x.Static != static {
+		if x.Static != static || x.Vector != nil {
 			continue
 		}
 		key = x.entries(key, prefix, partition, clustering, v, func(key, value []byte) {
@@ -109,6 +113,7 @@ func (x *index) entries(key, prefix, partition, clustering []byte, v row.View, f
 // addEntries adds the entries of what is in the batch.
 func (w *write) addEntries(tables *tableSet, ms []row.Mutation) {
 	var key []byte
+	w.vectors = vectorWrites{}
 	for i := range ms {
 		m := &ms[i]
 		indexes := tables.kinds[m.Storage].indexes.Load()
@@ -122,12 +127,13 @@ func (w *write) addEntries(tables *tableSet, ms []row.Mutation) {
 		}
 		for j := range m.Rows {
 			key = addEntries(w.batch, *indexes, false, key, w.prefix, m.Key, m.Rows[j].Clustering, m.Rows[j].Fragment)
+			w.addVectors(*indexes, &m.Rows[j])
 		}
 	}
 }
 
 // setIndexes gives the tables their indexes. A write that was encoded before sees next when it looks again (admitAgain). REQUIRES: e.mu; next is not shown yet.
-func (e *Engine) setIndexes(old, next *tableSet, indexes []Index) {
+func (e *Engine) setIndexes(old, next *tableSet, indexes []Index) error {
 	next.indexes = make(map[row.StorageID]*index, len(indexes))
 	lists := make(map[row.StorageID][]*index)
 	for _, x := range indexes {
@@ -137,6 +143,10 @@ func (e *Engine) setIndexes(old, next *tableSet, indexes []Index) {
 		kept := &index{x, &indexState{since: time.Now()}}
 		if was := old.indexes[x.ID]; was != nil && was.Table == x.Table && was.Column == x.Column {
 			kept.indexState = was.indexState
+		} else if x.Vector != nil {
+			if err := e.openVectorIndex(kept); err != nil {
+				return err
+			}
 		}
 		next.indexes[x.ID] = kept
 		lists[x.Table] = append(lists[x.Table], kept)
@@ -151,6 +161,10 @@ func (e *Engine) setIndexes(old, next *tableSet, indexes []Index) {
 	for id, was := range old.indexes { // behind the lists: who reads by it sees that it is gone, and then finds it in none
 		if now := next.indexes[id]; now == nil || now.indexState != was.indexState {
 			was.gone.Store(true)
+			if was.Vector != nil {
+				e.vectors.lists.retireAll(was)
+			}
 		}
 	}
+	return nil
 }

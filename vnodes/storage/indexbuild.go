@@ -63,7 +63,7 @@ func (e *Engine) buildIndexes() {
 		}
 		var left []*build
 		for _, x := range e.tables.Load().indexes { // first those that an earlier process built: they needn't wait for others
-			if b := (&build{e: e, x: x}); !x.ready.Load() && !b.built() {
+			if b := (&build{e: e, x: x}); x.Vector == nil && !x.ready.Load() && !b.built() {
 				left = append(left, b)
 			}
 		}

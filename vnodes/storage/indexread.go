@@ -46,7 +46,7 @@ func (t *table) matcher(from source, spec *ReadSpec) *matcher {
 	if indexes == nil {
 		return nil
 	}
-	i := slices.IndexFunc(*indexes, func(x *index) bool { return x.ID == spec.Match.Index })
+	i := slices.IndexFunc(*indexes, func(x *index) bool { return x.ID == spec.Match.Index && x.Vector == nil })
 	if i < 0 || (*indexes)[i].Static && spec.Key != nil {
 		return nil
 	}

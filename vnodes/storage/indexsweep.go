@@ -129,6 +129,9 @@ func (e *Engine) removeStale(m *matcher) error {
 // findStale counts those of some entries that are stale, and may remove them.
 func (e *Engine) findStale(x *index, r *rowReader, entries []entry, remove bool) (n int, err error) {
 	for _, one := range entries {
+		if x.Vector != nil && isModelKey(one.key) {
+			continue
+		}
 		if err := r.locate(x.origin(one)); err != nil {
 			return n, err
 		}
@@ -150,6 +153,9 @@ func (x *index) origin(one entry) []byte {
 	if x.Place != nil {
 		return one.value
 	}
+	if x.Vector != nil {
+		return one.key[splitKey(one.key)+1 : len(one.key)-hashBytes]
+	}
 	return one.key[splitKey(one.key)+1:]
 }
 
@@ -165,6 +171,9 @@ func (e *Engine) stripeOf(x *index, r *rowReader) *sync.RWMutex {
 // lacks reports whether the row that r has located has no such entry.
 func (x *index) lacks(r *rowReader, key []byte) (bool, error) {
 	v, err := r.read(x.Static)
+	if x.Vector != nil {
+		return err == nil && !x.hasVectorOf(v, key), err
+	}
 	has := err != nil
 	x.entries(nil, r.prefix, r.at.Key, r.at.Clustering, v, func(own, _ []byte) { has = has || bytes.Equal(own, key) })
 	return !has, err
@@ -179,6 +188,9 @@ func (e *Engine) removeEntry(x *index, r *rowReader, key []byte) error {
 	before := e.doubt.glance(word)
 	if stale, err := x.lacks(r, key); !stale || !before.sawAll(&e.doubt) || word.Load()&doubtMask != 0 {
 		return err
+	}
+	if x.Vector != nil {
+		e.noteVectorChange(x)
 	}
 	return e.verdict(e.db.Delete(key, pebble.NoSync))
 }

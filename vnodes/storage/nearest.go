@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"slices"
 	"time"
@@ -20,6 +21,8 @@ type Nearest struct {
 	Measure sketch.Measure
 	Vector  []byte
 	Rows    int
+	// Approximate allows an approximate index to answer, which may skip some of the nearest rows too.
+	Approximate bool
 }
 
 // Beyond these, a search gives all rows, page by page.
@@ -32,6 +35,7 @@ const (
 
 var (
 	errScan      = errors.New("the vector sketches cannot answer this query")
+	errCrowded   = fmt.Errorf("%w: too little memory", errScan)
 	errOvertaken = errors.New("the nearest rows changed during the search")
 )
 
@@ -57,16 +61,28 @@ type candidate struct {
 
 func (e *Engine) readNearest(ctx context.Context, spec *ReadSpec, buf []byte) (page []byte, err error) {
 	n, begun := spec.Nearest, time.Now()
-	if spec.Key != nil || spec.After != nil || len(spec.Slices) > 0 || spec.Range.Start >= spec.Range.End || len(n.Vector) < 4 || n.Rows < 1 || n.Rows > maxCandidates {
+	if spec.Key != nil || spec.After != nil || spec.Range.Start >= spec.Range.End || len(n.Vector) < 4 || n.Rows < 1 || n.Rows > maxCandidates {
 		return e.read(ctx, e.db, spec, buf)
 	}
-	for try := 0; try < searchTries && !errors.Is(err, errScan); try++ {
+	x := e.vectorIndexFor(spec)
+	if x != nil {
+		if page, err := e.searchIndex(ctx, x, spec, buf); !errors.Is(err, errScan) {
+			return page, err
+		}
+	}
+	for try := 0; try < searchTries && len(spec.Slices) == 0 && !errors.Is(err, errScan); try++ {
 		f := search{e: e, spec: spec, query: sketch.NewQuery(n.Measure, n.Vector), begun: begun}
 		f.column, f.most = e.sketches.use(sketchID{spec.Storage, n.Column, n.Measure, len(n.Vector)})
 		if page, err = f.run(ctx); !errors.Is(err, errScan) && !errors.Is(err, errOvertaken) {
+			e.vectors.exact.Add(1)
 			return append(buf[:0], page...), err
 		}
 	}
+	if x != nil && errors.Is(err, errCrowded) {
+		x.vectors.crowded.Store(true)
+		e.vectors.wake()
+	}
+	e.vectors.scans.Add(1)
 	return e.read(ctx, e.db, spec, buf)
 }
 

@@ -25,7 +25,7 @@ func TestNearest(t *testing.T) {
 	want := func(why string, now int64, keys string) {
 		t.Helper()
 		rows, err := findAll(func(s *ReadSpec) ([]byte, error) { return e.Read(t.Context(), s, nil) },
-			ReadSpec{Storage: testTable, Range: everything, Now: now, Nearest: &Nearest{1, sketch.Euclidean, vector(0), 1}})
+			ReadSpec{Storage: testTable, Range: everything, Now: now, Nearest: &Nearest{1, sketch.Euclidean, vector(0), 1, false}})
 		got := ""
 		for _, r := range rows {
 			got += r.key

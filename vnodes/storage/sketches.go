@@ -97,6 +97,22 @@ func (s *sketches) keep(tables *tableSet) {
 	maps.DeleteFunc(s.columns, func(id sketchID, _ *sketchedColumn) bool { return tables.kinds[id.table] == nil })
 }
 
+// forget drops a column that an approximate index has taken over.
+func (s *sketches) forget(table row.StorageID, column row.ColumnID) {
+	s.Lock()
+	defer s.Unlock()
+	maps.DeleteFunc(s.columns, func(id sketchID, _ *sketchedColumn) bool { return id.table == table && id.column == column })
+}
+
+func (s *sketches) bytes() (total int64) {
+	s.Lock()
+	defer s.Unlock()
+	for _, c := range s.columns {
+		total += c.size.Load()
+	}
+	return total
+}
+
 // refresh makes a sector show all writes that were acknowledged before. REQUIRES: its turn.
 func (f *search) refresh(ctx context.Context, i int) (err error) {
 	s, width := &f.column.sectors[i], sketch.Width(f.column.bytes)
@@ -141,7 +157,10 @@ func (c *sketchedColumn) count(s *sector, r *sketchedRow, sign int) {
 // fill adds the vectors of a range.
 func (f *search) fill(ctx context.Context, s *sector, span vnodes.Range) (err error) {
 	for spec := (ReadSpec{Storage: f.column.table, Range: span}); ; {
-		if f.column.size.Load() > f.most || time.Since(f.begun) > maxSketchTime {
+		if f.column.size.Load() > f.most {
+			return errCrowded
+		}
+		if time.Since(f.begun) > maxSketchTime {
 			return errScan
 		}
 		if f.page, err = f.e.read(ctx, f.e.db, &spec, f.page); err != nil {

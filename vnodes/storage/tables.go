@@ -113,12 +113,14 @@ func (e *Engine) SetTables(tables map[row.StorageID]TableKind, highest row.Stora
 		}
 		next.kinds[id] = t
 	}
-	e.setIndexes(old, next, indexes)
+	if err := e.setIndexes(old, next, indexes); err != nil {
+		return err
+	}
 	next.setCodecs(tables)
 	e.tables.Store(next)
 	e.compression.follow(old, next)
 	e.sketches.keep(next)
-	for _, look := range []chan struct{}{e.drop, e.build, e.compression.look} {
+	for _, look := range []chan struct{}{e.drop, e.build, e.vectors.look, e.compression.look} {
 		select {
 		case look <- struct{}{}:
 		default: // who listens has yet to look, and will see this set

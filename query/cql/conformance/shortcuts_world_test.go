@@ -170,7 +170,8 @@ func (w *richWorld) createIndex(c column) trial {
 	switch {
 	case strings.HasPrefix(c.kind, "vector"):
 		w.searched = append(w.searched, c)
-		using = " USING 'sai' WITH OPTIONS = {'similarity_function': '" + w.one("cosine", "euclidean", "dot_product") + "'}"
+		using = " USING 'sai' WITH OPTIONS = {'similarity_function': '" + w.one("cosine", "euclidean", "dot_product") + "'" +
+			w.one("", ", 'exact_rows': '0'", ", 'exact_rows': '0'") + "}"
 	case strings.HasPrefix(c.kind, "map"):
 		on = w.one("keys", "values", "entries") + "(" + on + ")"
 	case strings.HasPrefix(c.kind, "frozen<") && c.kind != "frozen<u>":
@@ -221,6 +222,10 @@ func (w *richWorld) read() trial {
 	case n < 10 && len(w.searched) > 0:
 		c := w.of(w.searched)
 		toward := w.one(slices.Concat(c.literals, extremes[c.kind])...)
+		if other := w.of(w.regular); w.odds(3) && slices.Contains(keyTypes, other.kind) {
+			return statement("vector search", "SELECT * FROM t WHERE %s >= %s ORDER BY %s ANN OF %s LIMIT 1 ALLOW FILTERING",
+				other.name, w.one(other.literals...), c.name, toward)
+		}
 		return statement("vector search", "SELECT * FROM t ORDER BY %s ANN OF %s LIMIT %d", c.name, toward, 1+w.IntN(3))
 	}
 	w.prepared = w.odds(4)

@@ -173,8 +173,9 @@ type walk struct {
 	statics bool // it has live statics
 
 	reader row.PageReader
-	ahead  *ahead // nil: pages are read one after the other
-	room   *room  // where the page lies; nil: in memory of its own
+	near   *nearAttempt // of a vector search with filters; else nil
+	ahead  *ahead       // nil: pages are read one after the other
+	room   *room        // where the page lies; nil: in memory of its own
 	arena  []byte
 	reads  int
 	spent  int       // on these reads, in bytes
@@ -253,11 +254,16 @@ func (w *walk) tokens() error {
 	if spec.Range, empty, err = w.sel.Where.Range(&w.r.env); err != nil || empty {
 		return w.end(err)
 	}
-	if w.sel.Near != nil && len(w.sel.Where.Filters) == 0 && spec.Match == nil && !w.sel.Table.Options.Memory && fault.VectorSketches.Allowed() {
-		spec.Nearest = w.sel.Near.Nearest(w.o.toward, w.o.left)
+	if w.sel.Near != nil {
+		return w.nearest(&spec)
 	}
-	w.readAhead(&spec)
-	stopped, err := w.read(&spec)
+	return w.readRange(&spec)
+}
+
+// readRange reads spec's range of tokens to its end, or to that of the client's page.
+func (w *walk) readRange(spec *storage.ReadSpec) error {
+	w.readAhead(spec)
+	stopped, err := w.read(spec)
 	if err != nil || stopped {
 		return err
 	}
@@ -369,6 +375,9 @@ func (w *walk) read(spec *storage.ReadSpec) (stopped bool, err error) {
 // take takes one page of a partition or range. ended: no more is needed of it, stopped: because the client's page ends before it.
 func (w *walk) take(page []byte) (ended, stopped bool, err error) {
 	stop, full, err := w.page(page)
+	if err == nil {
+		err = w.near.endPage(stop)
+	}
 	if err != nil || full {
 		return true, true, err
 	}
@@ -725,16 +734,6 @@ func (w *walk) noteLast() {
 
 // sameBytes reports whether two slices are the same memory.
 func sameBytes(a, b []byte) bool { return len(a) == len(b) && len(a) > 0 && &a[0] == &b[0] }
-
-// sortKey notes what the row at hand is sorted by.
-func (w *walk) sortKey(clustering []byte) (err error) {
-	if w.sel.Near != nil {
-		w.o.order, err = w.sel.Near.Key(&w.r.env, w.o.toward)
-	} else if w.sel.Sort != nil {
-		w.o.order, err = prefixOf(w.sel.Table, clustering, w.sel.Sort[len(w.sel.Sort)-1]+1)
-	}
-	return err
-}
 
 // groupPrefix is the part of the clustering key that GROUP BY looks at.
 func (w *walk) groupPrefix() ([]byte, error) {

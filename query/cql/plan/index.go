@@ -85,13 +85,17 @@ func checkSAI(p cql.Property, m map[string]string) error {
 			if !strings.EqualFold(m[name], "true") && !strings.EqualFold(m[name], "false") {
 				return at(p, "Illegal value for boolean option '%s': %s", name, m[name])
 			}
-		case "maximum_node_connections", "construction_beam_width": // of a graph, as the next: an exact search has none
+		case "maximum_node_connections", "construction_beam_width": // of a graph, which nodedb's index is not
 			if n, err := strconv.Atoi(m[name]); err != nil || n < 1 {
 				return at(p, "%s must be a positive integer, got %s", name, m[name])
 			}
 		case "optimize_for":
 			if !strings.EqualFold(m[name], "latency") && !strings.EqualFold(m[name], "recall") {
 				return at(p, "optimize_for '%s' was not recognized; valid values are LATENCY and RECALL", m[name])
+			}
+		case exactRowsOption:
+			if n, err := strconv.ParseInt(m[name], 10, 64); (err != nil || n < 0) && !strings.EqualFold(m[name], allRows) {
+				return at(p, "%s must be a number of rows or 'all', got %s", name, m[name])
 			}
 		case similarityOption:
 			if similarities[strings.ToLower(m[name])] == nil {
@@ -100,7 +104,7 @@ func checkSAI(p cql.Property, m map[string]string) error {
 			}
 		default:
 			return coded(wire.CodeConfig, p, "Properties specified [%s] are not understood by StorageAttachedIndex; "+
-				"valid options are ascii, case_sensitive, normalize and similarity_function", name)
+				"valid options are ascii, case_sensitive, normalize, similarity_function, exact_rows and optimize_for", name)
 		}
 	}
 	return nil

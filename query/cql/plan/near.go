@@ -1,8 +1,10 @@
 package plan
 
 import (
+	"cmp"
 	"math"
 	"slices"
+	"strconv"
 	"strings"
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
@@ -15,7 +17,7 @@ import (
 // MaxNear bounds the LIMIT of ORDER BY … ANN OF.
 const MaxNear = 1000
 
-// Near orders rows by how similar their vectors are to another one. It is exact.
+// Near orders rows by how similar their vectors are to another one.
 type Near struct {
 	of      *Expr
 	column  *schema.Column
@@ -29,7 +31,38 @@ var similarities = map[string]func(a, b []float32) float32{"cosine": cosine, "eu
 
 var measures = map[string]sketch.Measure{"cosine": sketch.Cosine, "euclidean": sketch.Euclidean, "dot_product": sketch.DotProduct}
 
-const similarityOption = "similarity_function"
+const (
+	similarityOption = "similarity_function"
+	// exactRowsOption is the number of vectors on a node up to which searches are exact, or allRows.
+	exactRowsOption  = "exact_rows"
+	allRows          = "all"
+	defaultExactRows = 100_000
+	// recallEffort multiplies the work of an approximate search for 'optimize_for': 'recall'.
+	recallEffort = 3
+)
+
+func similarityOf(x *schema.Index) string {
+	return cmp.Or(strings.ToLower(x.Options[similarityOption]), "cosine")
+}
+
+// VectorOptions returns how storage keeps an approximate index for x; nil: it keeps none.
+func VectorOptions(t *schema.Table, x *schema.Index) *storage.VectorOptions {
+	col, ok := t.Column(x.Column)
+	if !ok || !isVector(x, col) || col.Kind != schema.Regular || col.HiddenUpTo != nil || t.Options.Memory ||
+		strings.EqualFold(x.Options[exactRowsOption], allRows) {
+		return nil
+	}
+	o := &storage.VectorOptions{
+		Measure: measures[similarityOf(x)], Dimensions: col.Type.Dim, ExactRows: defaultExactRows, Effort: 1,
+	}
+	if rows, err := strconv.ParseInt(x.Options[exactRowsOption], 10, 64); err == nil {
+		o.ExactRows = rows
+	}
+	if strings.EqualFold(x.Options["optimize_for"], "recall") {
+		o.Effort = recallEffort
+	}
+	return o
+}
 
 // isVector reports an index by which rows can be ordered, and which answers nothing else.
 func isVector(x *schema.Index, col *schema.Column) bool {
@@ -97,11 +130,7 @@ func (c *compiler) near(st *cql.Select, s *Select) (err error) {
 	}
 	for _, x := range s.Table.Indexes {
 		if isVector(x, n.column) {
-			kind := strings.ToLower(x.Options[similarityOption])
-			if kind == "" {
-				kind = "cosine"
-			}
-			n.similar, n.measure = similarities[kind], measures[kind]
+			n.similar, n.measure = similarities[similarityOf(x)], measures[similarityOf(x)]
 		}
 	}
 	if n.similar == nil {

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -297,7 +298,7 @@ func indexBuildRows(e *emitter) error {
 			}
 		}
 		for _, x := range t.Indexes {
-			add("index", x.Name, x.Storage, t.Keeps(x))
+			add("index", x.Name, x.Storage, t.Keeps(x) || plan.VectorOptions(t, x) != nil)
 		}
 		for _, v := range t.Views {
 			add("view", v.Name, v.Storage, true)

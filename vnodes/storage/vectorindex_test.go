@@ -1,0 +1,348 @@
+package storage
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/binary"
+	"errors"
+	"maps"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/sketch"
+)
+
+const (
+	vectorIndexID  = row.StorageID(20)
+	testDimensions = 12
+)
+
+// vectorTable is a table with a vector index, and the vectors that it should have. Row n is in partition n/4.
+type vectorTable struct {
+	t       *testing.T
+	e       *Engine
+	rng     *rand.Rand
+	options VectorOptions
+	clock   int64
+	now     int64
+	vectors map[int][]byte
+}
+
+// withVectors runs a test in virtual time, in which synctest.Wait waits for the builder and the sweeper.
+func withVectors(t *testing.T, fs disk.FS, exactRows int64, test func(*vectorTable)) {
+	synctest.Test(t, func(t *testing.T) {
+		v := &vectorTable{
+			t: t, e: openTest(t, fs), rng: rand.New(rand.NewPCG(1, 1)), now: time.Now().Unix(), vectors: map[int][]byte{},
+			options: VectorOptions{Measure: sketch.Euclidean, Dimensions: testDimensions, ExactRows: exactRows, Effort: 1},
+		}
+		defer func() { check(t, v.e.Close()) }()
+		test(v)
+	})
+}
+
+func (v *vectorTable) createIndex() {
+	index := Index{ID: vectorIndexID, Table: testTable, Column: 1, Vector: &v.options}
+	check(v.t, v.e.SetTables(map[row.StorageID]TableKind{testTable: OnDisk}, vectorIndexID, index))
+}
+
+// settle lets the builder finish, which rests while there are requests.
+func (v *vectorTable) settle() {
+	time.Sleep(2 * buildRetry)
+	synctest.Wait()
+}
+
+func (v *vectorTable) state() *vectorState {
+	return v.e.tables.Load().indexes[vectorIndexID].vectors.state.Load()
+}
+
+func (v *vectorTable) random() (vector []byte) {
+	for range testDimensions {
+		vector = binary.BigEndian.AppendUint32(vector, math.Float32bits(float32(v.rng.NormFloat64())))
+	}
+	return vector
+}
+
+func vectorRow(n int, cell row.Cell) row.Mutation {
+	var b row.Builder
+	cell.Column = 1
+	b.Add(cell)
+	m := rowMutation(testTable, uint32Key(n/4), uint32Key(n), b.Append(nil))
+	m.Token = vnodes.PartitionToken(m.Key)
+	return m
+}
+
+// write gives the rows from one number to before another new vectors.
+func (v *vectorTable) write(from, to int) {
+	var ms []row.Mutation
+	v.clock++
+	for n := from; n < to; n++ {
+		v.vectors[n] = v.random()
+		ms = append(ms, vectorRow(n, row.Cell{Timestamp: v.clock, Value: v.vectors[n]}))
+	}
+	apply(v.t, v.e, ms...)
+}
+
+func (v *vectorTable) delete(from, to int) {
+	var ms []row.Mutation
+	var b row.Builder
+	v.clock++
+	b.Delete(v.clock)
+	for n := from; n < to; n++ {
+		delete(v.vectors, n)
+		m := vectorRow(n, row.Cell{})
+		m.Rows[0].Fragment = b.Append(nil)
+		ms = append(ms, m)
+	}
+	apply(v.t, v.e, ms...)
+}
+
+// search returns the numbers of the rows in the page, which must have their current vectors.
+func (v *vectorTable) search(spec ReadSpec, vector []byte, rows int) (found []int) {
+	v.t.Helper()
+	spec.Storage, spec.Now, spec.Nearest = testTable, v.now, &Nearest{1, sketch.Euclidean, vector, rows, true}
+	for _, r := range readAll(v.t, v.e, spec) {
+		if r.clustering == "" {
+			continue
+		}
+		n := int(binary.BigEndian.Uint32([]byte(r.clustering)))
+		if cell, _ := row.View(r.row).Find(1); v.vectors[n] == nil || !bytes.Equal(cell.Value, v.vectors[n]) {
+			v.t.Fatalf("row %d is deleted or outdated", n)
+		}
+		found = append(found, n)
+	}
+	return found
+}
+
+func squaredDistance(a, b []byte) (sum float32) {
+	for i := 0; i < len(a); i += 4 {
+		d := math.Float32frombits(binary.BigEndian.Uint32(a[i:])) - math.Float32frombits(binary.BigEndian.Uint32(b[i:]))
+		sum += d * d
+	}
+	return sum
+}
+
+// wantRecall checks that the index answers, with few rows, and with nearly all of the 10 nearest.
+func (v *vectorTable) wantRecall(why string, span vnodes.Range) {
+	v.t.Helper()
+	const searches = 20
+	numbers := slices.DeleteFunc(slices.Sorted(maps.Keys(v.vectors)), func(n int) bool {
+		return !span.Contains(vnodes.PartitionToken([]byte(uint32Key(n / 4))))
+	})
+	before, recalled, read := v.e.vectors.approximate.Load(), 0, 0
+	distances := make([]float32, slices.Max(numbers)+1)
+	for range searches {
+		vector := v.random()
+		for _, n := range numbers {
+			distances[n] = squaredDistance(vector, v.vectors[n])
+		}
+		slices.SortFunc(numbers, func(a, b int) int { return cmp.Compare(distances[a], distances[b]) })
+		for _, n := range v.search(ReadSpec{Range: span}, vector, 10) {
+			read++
+			if at := slices.Index(numbers, n); at < 0 {
+				v.t.Fatalf("%s: row %d is outside the range", why, n)
+			} else if at < 10 {
+				recalled++
+			}
+		}
+	}
+	if answered := v.e.vectors.approximate.Load() - before; answered != searches || recalled < searches*10*95/100 || read > searches*20 {
+		v.t.Errorf("%s: the index answered %d of %d searches, with %d rows, of which %d are right", why, answered, searches, read, recalled)
+	}
+}
+
+// wantEntries checks that each vector has its entry, and returns the number of the index's keys.
+func (v *vectorTable) wantEntries(why string) (keys int) {
+	v.t.Helper()
+	lower, upper := tableSpan(vectorIndexID)
+	it, err := v.e.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
+	check(v.t, err)
+	hashes := map[uint64]bool{}
+	for ok := it.First(); ok; ok = it.Next() {
+		keys++
+		hashes[binary.BigEndian.Uint64(it.Key()[len(it.Key())-hashBytes:])] = true
+	}
+	check(v.t, it.Close())
+	for n, vector := range v.vectors {
+		if !hashes[hashOfVector(&row.Cell{Value: vector})] {
+			v.t.Fatalf("%s: row %d has no entry", why, n)
+		}
+	}
+	return keys
+}
+
+func TestVectorIndexFollowsChanges(t *testing.T) {
+	withVectors(t, disk.Crashable(), 1000, func(v *vectorTable) {
+		const rows = 12_000
+		v.createIndex()
+		v.write(0, 1000)
+		v.settle()
+		if v.search(ReadSpec{Range: everything}, v.random(), 1); v.e.vectors.exact.Load() != 1 || !v.e.Built(vectorIndexID) {
+			v.t.Error("a small table is not searched exactly")
+		}
+		v.write(1000, rows)
+		v.settle()
+		v.wantRecall("grown", everything)
+		v.wantRecall("a token range", vnodes.Range{Start: 0, End: vnodes.MaxToken / 10})
+
+		v.write(rows, rows+1)
+		if found := v.search(ReadSpec{Range: everything}, v.vectors[rows], 1); !slices.Contains(found, rows) {
+			v.t.Errorf("a new row in a cached list: found %d", found)
+		}
+		one := []Slice{{[]byte(uint32Key(7)), []byte(uint32Key(8))}}
+		if found := v.search(ReadSpec{Range: everything, Slices: one}, v.random(), 1); !slices.Equal(found, []int{7}) {
+			v.t.Errorf("a slice: found %d", found)
+		}
+
+		first := v.state().current
+		v.write(0, rows/2)
+		v.wantRecall("half replaced", everything)
+		v.e.vectors.lists.most = 4000 // less than a list
+		v.write(0, 1)
+		v.wantRecall("without memory", everything)
+		if size := v.e.vectors.lists.bytes(); size > 4000 {
+			v.t.Errorf("the cache has %d bytes", size)
+		}
+		v.e.vectors.lists.most = 1 << 30
+
+		v.write(0, rows)
+		v.settle()
+		if keys := v.wantEntries("rebuilt"); v.state().current == first || keys != len(v.vectors)+1 {
+			v.t.Errorf("after a rebuild, %d vectors have %d keys", len(v.vectors), keys)
+		}
+		v.delete(200, rows)
+		v.wantRecall("nearly all deleted", everything)
+		time.Sleep(2 * walkEvery)
+		synctest.Wait()
+		if keys := v.wantEntries("swept"); keys != len(v.vectors)+1 {
+			v.t.Errorf("after a sweep, %d vectors have %d keys", len(v.vectors), keys)
+		}
+
+		check(v.t, v.e.SetTables(map[row.StorageID]TableKind{testTable: OnDisk}, vectorIndexID))
+		v.settle()
+		if v.vectors = nil; v.wantEntries("dropped") != 0 || v.e.vectors.lists.bytes() != 0 {
+			v.t.Error("a dropped index is left on disk or in memory")
+		}
+	})
+}
+
+func TestVectorIndexWithLateWritesAndExpiry(t *testing.T) {
+	withVectors(t, disk.Crashable(), 0, func(v *vectorTable) {
+		v.write(0, 100)
+		v.createIndex()
+		v.settle()
+		wantFirst := func(why string, vector []byte, n int, want bool) {
+			if found := v.search(ReadSpec{Range: everything}, vector, 1); slices.Contains(found, n) != want || len(found) == 0 {
+				v.t.Errorf("%s: found %d", why, found)
+			}
+		}
+		vector := v.vectors[1]
+		apply(v.t, v.e, vectorRow(1, row.Cell{Timestamp: 0, Value: vector, Expiry: v.now - 1, TTL: 1}))
+		wantFirst("a late write that has expired", vector, 1, true)
+		apply(v.t, v.e, vectorRow(1, row.Cell{Timestamp: 5, Value: vector, Expiry: v.now + 1, TTL: 1}))
+		wantFirst("before the expiry", vector, 1, true)
+		v.now++
+		wantFirst("after the expiry", vector, 1, false)
+		apply(v.t, v.e, vectorRow(1, row.Cell{Timestamp: 6, Value: vector}))
+		wantFirst("written again", vector, 1, true)
+		gone := vectorRow(1, row.Cell{})
+		check(v.t, v.e.DeleteRange(testTable, vnodes.Range{Start: gone.Token - 1, End: gone.Token}))
+		wantFirst("its range has left", vector, 1, false)
+	})
+}
+
+func TestVectorIndexSurvivesCrashes(t *testing.T) {
+	fs := disk.Crashable()
+	withVectors(t, fs, 0, func(v *vectorTable) {
+		crash := func() {
+			check(v.t, v.e.Sync())
+			fs = fs.CrashClone(vfs.CrashCloneCfg{})
+			check(v.t, v.e.Close())
+			v.e = openTest(v.t, fs)
+			v.createIndex()
+		}
+		const rows, pages = 10 * buildRows, 4
+		var tried, allowed atomic.Int32
+		allowed.Store(pages)
+		disable, err := fault.Enable("storage/vector-page", func() error {
+			if tried.Load() == allowed.Load() {
+				return errors.New("not now")
+			}
+			tried.Add(1)
+			return nil
+		})
+		check(v.t, err)
+		defer disable()
+		v.write(0, rows)
+		v.createIndex()
+		v.settle()
+		if share := v.e.BuiltShare(vectorIndexID); share <= walkShare || share >= tuneShare {
+			v.t.Errorf("halfway, the progress is %v", share)
+		}
+		v.write(0, 100)
+		crash()
+		v.write(100, 200)
+		allowed.Store(100)
+		v.settle()
+		if v.wantEntries("a crash during the build"); tried.Load() > rows/buildRows+1 {
+			v.t.Errorf("the build wrote %d pages", tried.Load())
+		}
+		v.write(200, 300)
+		crash()
+		v.wantRecall("at once after a crash", everything)
+		v.settle()
+		if v.wantEntries("a crash after the build"); v.e.vectors.builds.Load() != 0 {
+			v.t.Error("the index was built again")
+		}
+
+		check(v.t, v.e.db.Set(appendSystemKey(nil, spaceEngine, indexName(vectorIndexID)), []byte{99}, pebble.Sync))
+		crash()
+		v.settle()
+		if keys := v.wantEntries("an unknown format"); keys != rows+1 {
+			v.t.Errorf("%d keys are left", keys)
+		}
+	})
+}
+
+func TestAWriteEncodedBeforeAGeneration(t *testing.T) {
+	withVectors(t, disk.Crashable(), 0, func(v *vectorTable) {
+		v.write(0, 10)
+		v.createIndex()
+		v.settle()
+		disable, err := fault.Enable("storage/before-commit", func() error {
+			v.e.tables.Load().indexes[vectorIndexID].vectors.changes.Store(minRebuildChanges)
+			v.e.vectors.wake()
+			v.settle()
+			return nil
+		})
+		check(v.t, err)
+		v.write(10, 11)
+		disable()
+		if found := v.search(ReadSpec{Range: everything}, v.vectors[10], 1); v.state().last != 2 || !slices.Contains(found, 10) {
+			v.t.Errorf("generation %d found %d", v.state().last, found)
+		}
+	})
+}
+
+func TestExactSearchWithoutMemoryGetsAnIndex(t *testing.T) {
+	withVectors(t, disk.Crashable(), 1_000_000, func(v *vectorTable) {
+		v.e.sketches.most = 1
+		v.createIndex()
+		v.write(0, 500)
+		v.settle()
+		v.search(ReadSpec{Range: everything}, v.random(), 1)
+		v.settle()
+		v.wantRecall("after a scan", everything)
+	})
+}

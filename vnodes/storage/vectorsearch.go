@@ -1,0 +1,335 @@
+package storage
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"math"
+	"slices"
+	"sort"
+	"sync/atomic"
+
+	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/ivf"
+	"github.com/nodedb/nodedb/vnodes/metrics"
+	"github.com/nodedb/nodedb/vnodes/row"
+)
+
+const (
+	// maxKept bounds the candidates of one pass of a search.
+	maxKept = 2 * maxCandidates
+	// maxTies bounds the rows that are read beyond those asked for because their scores can't be told apart.
+	maxTies = ivf.ExactEntries
+)
+
+var minusInfinity = float32(math.Inf(-1))
+
+// vectorIndexes is what all vector indexes of an engine share.
+type vectorIndexes struct {
+	lists listCache
+	look  chan struct{} // asks the builder to look, capacity 1
+
+	approximate, exact, scans, stale, builds atomic.Uint64
+	progress                                 atomic.Uint64 // of the build that is running: a float64's bits
+}
+
+func (v *vectorIndexes) wake() {
+	select {
+	case v.look <- struct{}{}:
+	default:
+	}
+}
+
+func (e *Engine) showVectors(r *metrics.Registry) {
+	v := &e.vectors
+	r.CounterVecFunc("nodedb_storage_vector_searches_total",
+		"Vector searches of a token range, by method: approximate (by the index), exact (in memory) or scan (of all rows).",
+		[]string{"method"}, func(emit metrics.Emit) {
+			emit(float64(v.approximate.Load()), "approximate")
+			emit(float64(v.exact.Load()), "exact")
+			emit(float64(v.scans.Load()), "scan")
+		})
+	show := func(name, help string, n *atomic.Uint64) {
+		r.CounterFunc(name, help, func() float64 { return float64(n.Load()) })
+	}
+	show("nodedb_storage_vector_list_hits_total", "Lists of vector indexes that were found in memory.", &v.lists.hits)
+	show("nodedb_storage_vector_list_misses_total", "Lists of vector indexes that were read from disk.", &v.lists.misses)
+	show("nodedb_storage_vector_stale_entries_total", "Entries of deleted or replaced vectors that searches skipped.", &v.stale)
+	show("nodedb_storage_vector_builds_total", "Finished builds and rebuilds of approximate vector indexes.", &v.builds)
+	r.GaugeFunc("nodedb_storage_vector_build_ratio", "Progress of the running build or rebuild of a vector index; 0 if none is running.",
+		func() float64 { return math.Float64frombits(v.progress.Load()) })
+	r.GaugeFunc("nodedb_storage_vector_bytes", "Memory used for vector search: cached lists, centroids, and the vectors of exact searches.",
+		func() float64 { return float64(e.vectorBytes()) })
+}
+
+func (e *Engine) vectorBytes() int64 {
+	total := e.vectors.lists.bytes() + e.sketches.bytes()
+	for _, x := range e.tables.Load().indexes {
+		if x.Vector == nil {
+			continue
+		}
+		for _, g := range x.vectors.state.Load().generations() {
+			if g != nil {
+				total += int64(g.model.Bytes())
+			}
+		}
+	}
+	return total
+}
+
+// vectorIndexFor returns the index that may answer a read by Nearest, or nil.
+func (e *Engine) vectorIndexFor(spec *ReadSpec) *index {
+	t, n := e.tables.Load().kinds[spec.Storage], spec.Nearest
+	if t == nil || !n.Approximate {
+		return nil
+	}
+	if indexes := t.indexes.Load(); indexes != nil {
+		for _, x := range *indexes {
+			if x.Vector != nil && x.Column == n.Column && x.Vector.Measure == n.Measure {
+				return x
+			}
+		}
+	}
+	return nil
+}
+
+// indexSearch is a read by Nearest that an index answers.
+//
+//	probe    scan the nearest lists for the candidates with the best quantized vectors
+//	verify   read their rows, best first, until no candidate is left that could beat the rows that were found
+//	repeat   with more candidates, if too many were stale
+type indexSearch struct {
+	listReader
+	x      *index
+	probes int
+	spec   *ReadSpec
+
+	search     *ivf.Search
+	progress   ivf.Progress
+	candidates []vectorCandidate
+	suffixes   []byte // of the candidates
+
+	checked map[string]bool // suffixes of the entries whose rows were read
+	found   []foundRow
+	least   []float32 // the lower bounds of the scores of found, ascending, without outliers
+	size    int       // of the pages in found
+	swept   matcher
+}
+
+type vectorCandidate struct {
+	listPart
+	at          int
+	suffix      []byte
+	least, most float32
+}
+
+type foundRow struct{ origin, page []byte }
+
+// searchIndex returns errScan if the index can't answer, for example because the table is small.
+func (e *Engine) searchIndex(ctx context.Context, x *index, spec *ReadSpec, buf []byte) ([]byte, error) {
+	if err := e.enter(); err != nil {
+		return nil, err
+	}
+	defer e.leave()
+	for {
+		state := x.vectors.state.Load()
+		if state.current == nil || x.gone.Load() {
+			return nil, errScan
+		}
+		f := indexSearch{
+			listReader: listReader{e: e, g: state.current}, x: x, probes: state.probes * x.Vector.Effort, spec: spec,
+			checked: map[string]bool{}, swept: matcher{index: x},
+		}
+		err := f.run(ctx)
+		if len(f.swept.stale) > 0 {
+			e.sweepSoon(new(f.swept))
+		}
+		if err != nil {
+			return nil, err
+		}
+		if !f.g.retired.Load() && !x.gone.Load() { // else entries may have been deleted under the search
+			fault.VectorIndex.Take()
+			e.vectors.approximate.Add(1)
+			return f.page(buf)
+		}
+	}
+}
+
+func (f *indexSearch) run(ctx context.Context) error {
+	rows := f.spec.Nearest.Rows
+	for keep := rows + rows/2 + 10; ; keep = min(4*keep, maxKept) {
+		bar, err := f.probe(ctx, keep)
+		if err != nil {
+			return err
+		}
+		if err := f.verify(ctx); err != nil {
+			return err
+		}
+		if bar == minusInfinity || f.worst() >= bar || len(f.least) >= rows+maxTies {
+			return nil
+		}
+		if len(f.checked) > maxKept*8 { // nearly everything nearby was deleted
+			return errScan
+		}
+	}
+}
+
+// worst is a score that as many found rows reach as were asked for.
+func (f *indexSearch) worst() float32 {
+	if at := len(f.least) - f.spec.Nearest.Rows; at >= 0 {
+		return f.least[at]
+	}
+	return minusInfinity
+}
+
+// probe collects at least keep candidates that no earlier pass has checked, best first. It returns a score that no other
+// entry of the probed lists reaches: minus infinity if the index has no others.
+func (f *indexSearch) probe(ctx context.Context, keep int) (bar float32, err error) {
+	if f.search = f.g.model.NewSearch(f.spec.Nearest.Vector, keep); f.search == nil {
+		return 0, errScan
+	}
+	defer f.search.Release()
+	f.progress, f.candidates, f.suffixes = ivf.Progress{}, f.candidates[:0], nil
+	rank := f.spec.Nearest.Rows + max(0, len(f.checked)-len(f.found)-f.spec.Nearest.Rows) // many stale entries push it out
+	for f.search.Bar() == minusInfinity || !f.progress.Enough(f.probes, rank) {
+		number, ok := f.search.Next()
+		if !ok {
+			break
+		}
+		if err := ctx.Err(); err != nil {
+			return 0, err
+		}
+		if err := f.read(number, f.scan); err != nil {
+			return 0, f.e.readError("read a vector index", err)
+		}
+		f.progress.Lists++
+	}
+	f.prune()
+	return f.search.Bar(), nil
+}
+
+// scan takes the candidates among some postings.
+func (f *indexSearch) scan(p *postings, part listPart) {
+	span, from, to := f.spec.Range, 0, len(p.tokens)
+	if !part.recent {
+		if to > 0 && (p.tokens[0] <= span.Start || p.tokens[to-1] > span.End) {
+			from = sort.Search(to, func(i int) bool { return p.tokens[i] > span.Start })
+			to = sort.Search(to, func(i int) bool { return p.tokens[i] > span.End })
+		}
+		f.progress.Entries += len(p.tokens)
+		f.progress.Scanned += to - from
+	}
+	f.search.Scan(part.number, p.vectors, from, to, func(i int, least, most float32) bool {
+		if expiry := p.expiries[i]; !span.Contains(p.tokens[i]) || expiry != row.NoExpiry && expiry <= f.spec.Now {
+			return false
+		}
+		suffix := p.suffix(i)
+		if f.checked[string(suffix)] || !f.inSlices(suffix) {
+			return false
+		}
+		if len(f.candidates) == 2*maxKept {
+			f.prune()
+			f.suffixes = nil
+		}
+		f.suffixes = append(f.suffixes, suffix...)
+		f.candidates = append(f.candidates, vectorCandidate{part, i, f.suffixes[len(f.suffixes)-len(suffix):], least, most})
+		return true
+	})
+}
+
+// inSlices reports whether the read asks for the clustering key of an entry.
+func (f *indexSearch) inSlices(suffix []byte) bool {
+	if len(f.spec.Slices) == 0 {
+		return true
+	}
+	_, clustering, _ := bytes.Cut(suffix[tokenBytes:len(suffix)-hashBytes], terminator)
+	return slices.ContainsFunc(f.spec.Slices, func(s Slice) bool {
+		return bytes.Compare(clustering, s.Start) >= 0 && (s.End == nil || bytes.Compare(clustering, s.End) < 0)
+	})
+}
+
+// prune sorts the candidates, and drops those that can't reach the bar.
+func (f *indexSearch) prune() {
+	bar := f.search.Bar()
+	f.candidates = slices.DeleteFunc(f.candidates, func(c vectorCandidate) bool { return c.most < bar })
+	slices.SortFunc(f.candidates, func(a, b vectorCandidate) int {
+		return cmp.Or(cmp.Compare(b.most, a.most), bytes.Compare(a.suffix, b.suffix))
+	})
+	f.candidates = f.candidates[:min(len(f.candidates), maxKept)]
+}
+
+func (f *indexSearch) verify(ctx context.Context) error {
+	for i := range f.candidates {
+		c := &f.candidates[i]
+		if c.most < f.worst() || len(f.least) >= f.spec.Nearest.Rows+maxTies {
+			break
+		}
+		if f.checked[string(c.suffix)] {
+			continue
+		}
+		if err := f.check(ctx, c); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// check reads a candidate's row, and keeps the row if it still has the candidate's vector.
+func (f *indexSearch) check(ctx context.Context, c *vectorCandidate) error {
+	origin := c.suffix[:len(c.suffix)-hashBytes]
+	key := slices.Concat(make([]byte, storageBytes), origin, []byte{0})
+	token, partition, n := parseKey(nil, key)
+	if n == 0 {
+		return f.e.readError("read a vector index", unknownMarker(key))
+	}
+	one := []Slice{{key[n : len(key)-1], key[n:]}}
+	page, err := f.e.Read(ctx, &ReadSpec{Storage: f.spec.Storage, Token: token, Key: partition, Slices: one, Now: f.spec.Now}, nil)
+	if err != nil {
+		return err
+	}
+	v, err := row.FirstRow(page)
+	if err != nil {
+		return err
+	}
+	f.checked[string(c.suffix)] = true
+	if !f.x.hasVectorOf(v, c.suffix) {
+		f.e.vectors.stale.Add(1)
+		f.e.vectors.lists.markStale(f.g, c.listPart, c.at)
+		f.swept.doubt(append(f.g.appendList(nil, c.number), c.suffix...), nil)
+		return nil
+	}
+	if f.size += len(page); f.size > maxNearestBytes || len(f.found) == maxKept-1 {
+		return errScan
+	}
+	f.found = append(f.found, foundRow{origin, page})
+	if c.least > minusInfinity {
+		at, _ := slices.BinarySearch(f.least, c.least)
+		f.least = slices.Insert(f.least, at, c.least)
+	}
+	return nil
+}
+
+// page returns the rows that were found, in the table's order.
+func (f *indexSearch) page(buf []byte) ([]byte, error) {
+	slices.SortStableFunc(f.found, func(a, b foundRow) int { return bytes.Compare(a.origin, b.origin) })
+	// A row that changed during the search may have been found with two vectors.
+	f.found = slices.CompactFunc(f.found, func(a, b foundRow) bool { return bytes.Equal(a.origin, b.origin) })
+	var w row.PageWriter
+	var r row.PageReader
+	var last []byte // the partition
+	w.Reset(slices.Grow(buf[:0], f.size))
+	for _, found := range f.found {
+		r.Reset(found.page)
+		_, partitionErr := r.Next()
+		if _, err := r.Next(); err != nil || partitionErr != nil {
+			return nil, errors.Join(partitionErr, err)
+		}
+		if partition := found.origin[:len(found.origin)-len(r.Clustering)]; !bytes.Equal(partition, last) {
+			w.Partition(r.Token, r.Key, r.HeaderBytes)
+			last = partition
+		}
+		w.Row(r.Clustering, r.Row)
+	}
+	return w.Finish(nil), nil
+}
