@@ -96,6 +96,10 @@ def dashboard(condition: str, first: int = 1, last: int = 31) -> str:
             f" AND refresh = 0 AND {condition}")
 
 
+# In the place of *, whose order differs between the databases.
+ALL_COLUMNS = ("id, site, day, visitor, seen, ip, region, ad_network, engine, search, phone, phone_model, screen_width,"
+               " window_width, window_height, url, title, referrer, url_hash, referrer_hash, traffic_source, refresh, link,"
+               " download, uncounted, system, browser, response_ms, locale, campaign")
 VISITORS = "count(DISTINCT visitor) AS n"
 ACTIVITY = "count(*) AS n, sum(refresh), avg(screen_width)"
 SEARCHED = "search <> ''"
@@ -128,7 +132,7 @@ QUERIES: dict[str, str] = {f"Q{number}": sql for number, sql in enumerate([
     top("search", "min(url), count(*) AS n", f"url LIKE '%google%' AND {SEARCHED}"),
     top("search", "min(url), min(title), count(*) AS n, count(DISTINCT visitor)",
         f"title LIKE '%Google%' AND url NOT LIKE '%.google.%' AND {SEARCHED}"),
-    "SELECT * FROM hits WHERE url LIKE '%google%' ORDER BY seen, id LIMIT 10",
+    f"SELECT {ALL_COLUMNS} FROM hits WHERE url LIKE '%google%' ORDER BY seen, id LIMIT 10",
     f"SELECT search FROM hits WHERE {SEARCHED} ORDER BY seen, id LIMIT 10",
     f"SELECT search FROM hits WHERE {SEARCHED} ORDER BY search LIMIT 10",
     f"SELECT search FROM hits WHERE {SEARCHED} ORDER BY seen, search LIMIT 10",

@@ -8,6 +8,7 @@ import sys
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
+from datetime import UTC, datetime
 from decimal import Decimal
 from functools import partial
 from pathlib import Path
@@ -127,6 +128,8 @@ def same_value(a: Any, b: Any) -> bool:
     """DuckDB divides and averages decimals as floats, so only its floats are compared with a tolerance."""
     if isinstance(b, float) and isinstance(a, (int, float, Decimal)):
         return math.isclose(a, b, rel_tol=1e-9, abs_tol=1e-12)
+    if isinstance(a, datetime) and isinstance(b, datetime) and b.tzinfo is None:  # CQL's timestamps have a zone
+        a = a.astimezone(UTC).replace(tzinfo=None) if a.tzinfo else a
     return bool(a == b)
 
 
