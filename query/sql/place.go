@@ -72,9 +72,13 @@ func (b *binder) place(n operators.Node, seen map[*operators.Shared]bool) operat
 		if merged := b.setsInTwoSteps(n); merged != nil {
 			return merged
 		}
+		if merged := b.distinctFirst(n); merged != nil {
+			return merged
+		}
 		return b.inTwoSteps(n)
 	case *operators.Sort:
 		bestOfEachPage(n)
+		return computeLate(n)
 	}
 	return n
 }
@@ -108,54 +112,31 @@ func bestOfEachPage(s *operators.Sort) {
 	}
 }
 
-// merges says which aggregate puts the results of another together.
-var merges = map[string]string{"count": "sum", "sum": "sum", "avg": "sum", "min": "min", "max": "max", "bool_and": "bool_and", "bool_or": "bool_or", "any_value": "any_value",
-	operators.SumOfIntervals: operators.SumOfIntervals, operators.AvgOfIntervals: operators.SumOfIntervals}
+// maxLateTerms bounds a sort key into which computeLate has substituted expressions.
+const maxLateTerms = 64
 
-// inTwoSteps has each page of a scan or join grouped where it is read, and the groups of all pages merged.
-func (b *binder) inTwoSteps(g *operators.Group) operators.Node {
-	bottom, over := below(g.Input)
-	page := reductionOf(bottom)
-	if page == nil || slices.ContainsFunc(g.Calls, func(c *operators.Call) bool { return c.Distinct || merges[c.Name] == "" }) ||
-		!fault.AggregatePushdown.Take() {
-		return g
+// computeLate moves the select list above ORDER BY … LIMIT, so that it is computed only for the rows that are left.
+func computeLate(s *operators.Sort) operators.Node {
+	p, ok := s.Input.(*operators.Project)
+	if !ok || s.Top == nil || s.Top.Count == nil || s.Top.Per != nil || slices.ContainsFunc(p.Exprs, (*operators.Expr).Volatile) {
+		return s
 	}
-	page.Group = &operators.Group{Keys: over(g.Keys...), As: g.As}
-	final := distinct(bottom, b.columnsOf(operators.SetOf(g.As...))...)
-	final.Seed = g.Seed
-	out := &operators.Project{Input: final}
-	for _, c := range g.Calls {
-		split := func(name string) *operators.Expr {
-			t := c.As.Type
-			if name == "count" {
-				t = bigint
-			} else if name == "sum" && operators.ClassOf(t) == operators.Floats {
-				t = double
-			} else if name == "sum" && operators.IsNumber(t) {
-				t = decimal // only the whole sum has to fit
-			}
-			part := &operators.Call{Name: name, Args: over(c.Args...), Filter: over(c.Filter)[0], As: b.column(name+"("+operators.List(c.Args)+")", t)}
-			if i := slices.IndexFunc(page.Group.Calls, part.Equal); i >= 0 {
-				return final.Calls[i].As
-			}
-			whole := &operators.Call{Name: merges[name], Args: []*operators.Expr{part.As}, As: b.column(part.As.Name, t)}
-			page.Group.Calls, final.Calls = append(page.Group.Calls, part), append(final.Calls, whole)
-			return whole.As
-		}
-		var e *operators.Expr
-		switch c.Name {
-		case "avg":
-			if e = b.function("/", split("sum"), split("count")); e.Type.Equal(double) {
-				e = b.function("+", e, constant(double, "0")) // unlike a sum, a mean is never -0
-			}
-		case operators.AvgOfIntervals:
-			e = b.function("/", split(operators.SumOfIntervals), split("count"))
-		case "count":
-			e = b.function("coalesce", split("count"), operators.Integer(0))
-		default:
-			e = operators.Cast(split(c.Name), c.As.Type)
-		}
-		out.Exprs, out.As = append(out.Exprs, e), append(out.As, c.As.Index)
+	if bottom, _ := below(p); reductionOf(bottom) != nil {
+		return s // it gives few rows
 	}
-	return out
+	order := slices.Clone(s.Order)
+	for i := range order {
+		if order[i].By.Terms() > maxLateTerms {
+			return s
+		}
+		if order[i].By = substitute(order[i].By, p.As, p.Exprs); order[i].By.Terms() > maxLateTerms {
+			return s
+		}
+	}
+	if !fault.TopPushdown.Take() {
+		return s
+	}
+	s.Input, s.Order = p.Input, order
+	p.Input = computeLate(s)
+	return p
 }

@@ -57,6 +57,8 @@ type scan struct {
 	reads []sql.Selector
 	cql   *plan.Plan
 	join  *join // that its tasks go through; or nil
+
+	cutoff operators.Cutoff // of the tasks that run here
 }
 
 func (q *query) newScan(node *sql.Scan, need operators.Set, where string) *scan {
@@ -286,7 +288,7 @@ func (s *scan) here(ctx context.Context, t *task) outcome {
 	}
 	p := s.page(ctx, t)
 	x.Pace.Rest()
-	p.batches = x.Collect(s.node.Reduce(p.rows(t.Sieves)), t.Need)
+	p.batches = x.Collect(s.cutoff.Apply(s.node.Reduce(p.rows(t.Sieves))), t.Need)
 	return p.outcome
 }
 

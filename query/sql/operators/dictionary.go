@@ -68,6 +68,33 @@ func (x *Run) byDictionary(e *Expr, b *Batch) *Vector {
 	return x.compute(e, texts).pick(v.codes)
 }
 
+// byCodes evaluates a function of one column with a dictionary once for each text that the batch has; nil: it is
+// something else, or that saves little.
+func (x *Run) byCodes(e *Expr, b *Batch) *Vector {
+	if e.volatile || b.N < shortRows || e.columns.Len() != 1 {
+		return nil
+	}
+	column := e.columns.List()[0]
+	v := b.Cols[column]
+	if v.dictionary == nil || len(v.dictionary.S) > 4*b.N {
+		return nil
+	}
+	var firsts []int32
+	places := onceForEachCode(v.codes, len(v.dictionary.S), func(rows []int32) []int32 {
+		firsts = rows
+		return upTo(len(rows))
+	})
+	if 4*len(firsts) > 3*b.N || !fault.Dictionary.Take() {
+		return nil
+	}
+	texts := &Batch{N: len(firsts)}
+	texts.Put(column, v.pick(firsts))
+	texts.Cols[column].codes, texts.Cols[column].dictionary = nil, nil
+	mark := x.scratch.Used()
+	out := x.compute(e, texts).pick(places)
+	return x.settle(out, mark, 0) // whoever copies the values copies each row's
+}
+
 // combined gives each of n rows a number below size that stands for its values; nil: the columns have no such small numbers.
 func combined(columns []*Vector, n int) (codes []int32, size int) {
 	size = 1

@@ -166,9 +166,13 @@ func (x *Run) eval(e *Expr, b *Batch) *Vector {
 	case e.Op == OpColumn:
 		return b.Cols[e.Index]
 	case e.Fixed() && b.N > 1:
-		return x.Scalar(e).pick(zeros(b.N))
+		return x.Scalar(e).repeated(b.N)
 	case e.Type.Kind == types.Boolean && e.total():
 		if v := x.byDictionary(e, b); v != nil {
+			return v
+		}
+	case e.kernel != nil:
+		if v := x.byCodes(e, b); v != nil {
 			return v
 		}
 	}
@@ -335,6 +339,13 @@ func (x *Run) passing(conditions []*Expr, b *Batch) []int32 {
 			rows = kept
 			continue
 		}
+		if len(rows) == 0 {
+			break
+		}
+		if f := x.textFilterOf(c); f != nil && b.Cols[f.column].dictionary == nil && fault.CompareInPlace.Take() {
+			rows = f.sift(b.Cols[f.column], rows)
+			continue
+		}
 		n := 0
 		for i, holds := range x.evalRows(c, b, rows).I {
 			rows[n] = rows[i]
@@ -355,6 +366,12 @@ func (x *Run) sift(c *Expr, b *Batch, rows []int32) ([]int32, bool) {
 	v, with, n := b.Cols[c.Args[0].Relabelled().Index], x.Scalar(c.Args[1]), int64(0)
 	switch {
 	case with.Null[0]:
+	case v.Class == Ints && gives[0] == gives[2] && !v.hasNulls():
+		values, constant, unequal := v.I, with.I[0], gives[0]
+		for _, r := range rows {
+			rows[n] = r
+			n += truth(values[r] == constant) ^ unequal
+		}
 	case v.Class == Ints:
 		for _, r := range rows {
 			rows[n] = r

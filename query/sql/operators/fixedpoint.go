@@ -1,6 +1,11 @@
 package operators
 
-import "math"
+import (
+	"math"
+
+	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
 
 // Sums and products of money are computed on integers, where the largest values of a batch show that none can overflow.
 
@@ -29,6 +34,16 @@ func (x *Run) fixedPoint(e *Expr, b *Batch) *Vector {
 		}
 	}
 	return out
+}
+
+// units computes arithmetic on decimals without NULLs for a consumer of integers. False: it is something else.
+func (x *Run) units(e *Expr, b *Batch) (scaled, bool) {
+	if e.Type.Kind != types.Decimal || !e.isArithmetic() || e.Fixed() || b.N < 2 {
+		return scaled{}, false
+	}
+	nulls := &Vector{Null: make([]bool, b.N)}
+	s, ok := x.scaled(e, b, nulls)
+	return s, ok && !nulls.hasNulls() && fault.FixedPoint.Take()
 }
 
 // scaled notes NULLs in out. Of a constant it gives one value.

@@ -54,6 +54,9 @@ func define(name string, k kernel, result *types.Type, args ...*types.Type) {
 // nullsOf makes the rows NULL in which an argument is.
 func nullsOf(out *Vector, args []*Vector) {
 	for _, a := range args {
+		if !a.hasNulls() {
+			continue
+		}
 		for i, null := range a.Null {
 			if null {
 				out.Null[i] = true

@@ -12,6 +12,8 @@ type Group struct {
 	Seed Node
 	// BeyondSeed says that the rows may have other keys than those of Seed.
 	BeyondSeed bool
+	// Partial says that another Group merges the results, so a key may be given more than once.
+	Partial bool
 }
 
 // Call is a call of an aggregate or window function.
@@ -56,75 +58,136 @@ func (g *Group) Explain(*Run, Set) string {
 
 // Rows implements Node.
 func (g *Group) Rows(x *Run, need Set, yield func(*Batch) bool) {
-	g.fold(x, x.Rows(g.Input, below(g, need)), 0, yield)
+	rows := x.Rows(g.Input, below(g, need))
+	switch {
+	case g.Partial && len(g.Keys) > 0:
+		g.foldWhileItPays(x, rows, yield)
+	case x.Cores() > 1 && g.divisible():
+		g.foldOnAllCores(x, rows, yield)
+	default:
+		g.fold(x, rows, 0, yield)
+	}
 }
 
-// groups are those that are in memory.
+// groups are those that are in memory, and the rows of the others.
 type groups struct {
 	account
 	*Group
-	index  index
-	keys   Batch
-	states [][]state // of each call, for each group
-	seen   []index   // of each call with DISTINCT
+	index index
+	like  []*Vector // of each key, without rows
+	keys  Batch     // the columns that the index cannot restore
+	calls []accumulator
+	seen  []index // of each call with DISTINCT
+
+	level  int         // of spilling
+	shares int64       // how many such tables the operator has
+	later  *partitions // nil until memory is tight
+}
+
+func (g *Group) newGroups(x *Run, level int) *groups {
+	t := &groups{account: account{x: x}, Group: g, seen: make([]index, len(g.Calls)), level: level, shares: 1}
+	for _, c := range g.Calls {
+		t.calls = append(t.calls, newAccumulator(c))
+	}
+	return t
 }
 
 func (g *Group) fold(x *Run, rows Rows, level int, yield func(*Batch) bool) bool {
-	t := &groups{account: account{x: x}, Group: g, states: make([][]state, len(g.Calls)), seen: make([]index, len(g.Calls))}
+	t := g.newGroups(x, level)
 	defer t.free()
 	if g.Seed != nil && level == 0 {
 		for b := range x.Rows(g.Seed, ColumnsOf(g.Keys...)) {
 			t.enter(b)
 		}
 	}
-	later, full := x.newPartitions(), false
 	for b := range rows {
-		if full = full || (g.Seed == nil || g.BeyondSeed) && t.tight(); !full {
-			t.add(b, t.enter(b))
+		t.take(b)
+	}
+	return t.results(yield) && t.spilledResults(yield)
+}
+
+// A partial Group gives up if, after trialRows, more than uselessPercent of its rows were groups of their own.
+const (
+	trialRows      = BatchRows
+	uselessPercent = 70
+)
+
+// foldWhileItPays folds rows until that turns out to leave most of them, or memory is tight. From then on each row is a group.
+func (g *Group) foldWhileItPays(x *Run, rows Rows, yield func(*Batch) bool) {
+	t, taken := g.newGroups(x, 0), 0
+	defer t.free()
+	folding := true
+	for b := range rows {
+		if !folding {
+			if !yield(g.eachRowAlone(x, b)) {
+				return
+			}
 			continue
 		}
-		numbers := t.index.find(x.evalAll(g.Keys, b), b.N)
-		known := slices.DeleteFunc(upTo(b.N), func(i int32) bool { return numbers[i] < 0 })
-		t.add(b.pick(known), pick(numbers, known, 0))
-		b = b.pick(slices.DeleteFunc(upTo(b.N), func(i int32) bool { return numbers[i] >= 0 }))
-		later.add(b, x.evalAll(g.Keys, b), maxLevels+level)
-	}
-	if !t.results(yield) {
-		return false
-	}
-	t.free()
-	*t = groups{account: t.account}
-	for _, part := range later {
-		if part.n > 0 && !g.fold(x, part.rows, level+1, yield) {
-			return false
+		t.add(b, t.enter(b))
+		taken += b.N
+		useless := taken >= trialRows && 100*t.index.len() > uselessPercent*taken
+		if folding = !useless && !t.tight(); !folding && !t.results(yield) {
+			return
 		}
 	}
-	return true
+	if folding {
+		t.results(yield)
+	}
+}
+
+func (g *Group) eachRowAlone(x *Run, b *Batch) *Batch {
+	t := g.newGroups(x, 0)
+	defer t.free()
+	t.extend(b.N)
+	t.add(b, upTo(b.N))
+	return t.batch(x.evalAll(g.Keys, b), 0, b.N)
+}
+
+// take folds a batch, or as much of it as has groups in memory.
+func (t *groups) take(b *Batch) {
+	x := t.x
+	if all := (account{x, t.held * t.shares}); t.later == nil && (t.Seed == nil || t.BeyondSeed) && all.tight() {
+		t.later = new(x.newPartitions())
+	}
+	if t.later == nil {
+		t.add(b, t.enter(b))
+		return
+	}
+	numbers := t.index.find(x.evalAll(t.Keys, b), b.N)
+	known := slices.DeleteFunc(upTo(b.N), func(i int32) bool { return numbers[i] < 0 })
+	t.add(b.pick(known), pick(numbers, known, 0))
+	b = b.pick(slices.DeleteFunc(upTo(b.N), func(i int32) bool { return numbers[i] >= 0 }))
+	t.later.add(b, x.evalAll(t.Keys, b), maxLevels+t.level)
 }
 
 // enter gives each row's group.
 func (t *groups) enter(b *Batch) []int32 {
 	keys := t.x.evalAll(t.Keys, b)
 	numbers, fresh := t.index.add(keys, b.N, &t.account)
-	t.keys.keep((&Batch{b.N, keys}).pick(fresh), &t.account)
-	for i, c := range t.Calls {
-		f := folds[c.Name]
-		t.grow(f.bytes * len(fresh))
-		if have := t.states[i]; len(have)+len(fresh) > cap(have) {
-			t.states[i] = grown(t.x, have, max(len(have), len(fresh)))
+	if len(fresh) == 0 {
+		return numbers
+	}
+	var others Batch
+	for c, v := range keys {
+		if len(t.like) == c {
+			t.like = append(t.like, NewVector(v.Type, 0))
 		}
-		if c.Name == "sum" || c.Name == "avg" { // the commonest, of which there may be millions: one allocation
-			sums := slices.Repeat([]sum{{mean: c.Name == "avg"}}, len(fresh))
-			for j := range sums {
-				t.states[i] = append(t.states[i], &sums[j])
-			}
-			continue
-		}
-		for range fresh {
-			t.states[i] = append(t.states[i], f.begin(t.x, c))
+		if !restores(t.like[c]) {
+			others.Put(c, v)
 		}
 	}
+	if others.Cols != nil {
+		t.keys.keep(others.pick(fresh), &t.account)
+	}
+	t.extend(len(fresh))
 	return numbers
+}
+
+func (t *groups) extend(groups int) {
+	for _, c := range t.calls {
+		t.grow(c.extend(t.x, groups))
+	}
 }
 
 func (t *groups) add(all *Batch, groupOf []int32) {
@@ -134,55 +197,66 @@ func (t *groups) add(all *Batch, groupOf []int32) {
 			rows := t.x.passing([]*Expr{c.Filter}, b)
 			b, numbers = b.only(ColumnsOf(c.inputs()...)).pick(rows), pick(numbers, rows, 0)
 		}
+		if sums, ok := t.calls[k].(*exactSums); ok && !c.Distinct {
+			if s, ok := t.x.units(c.Args[0], b); ok && sums.takes(s.scale) {
+				t.grow(sums.addUnits(numbers, s.values))
+				continue
+			}
+		}
 		args := t.x.evalAll(c.inputs(), b)
 		if c.Distinct {
 			_, rows := t.seen[k].add(append([]*Vector{vectorOf(numbers)}, args[:len(c.Args)]...), b.N, &t.account)
 			args, numbers = (&Batch{b.N, args}).pick(rows).Cols, pick(numbers, rows, 0)
 		}
-		states, required := t.states[k], args[:len(c.Args)]
-		if c.Name == "count" && len(required) == 0 && len(states) == 1 {
-			*states[0].(*counter) += counter(len(numbers))
-			continue
+		if bytes := t.calls[k].add(numbers, args); bytes != 0 {
+			t.grow(bytes)
 		}
-		if c.Name == "count" {
-			for i, g := range numbers {
-				*states[g].(*counter) += counter(truth(len(required) == 0 || !required[0].Null[i]))
-			}
-			continue
-		}
-		if c.keepsNulls() {
-			required = []*Vector{NewVector(boolean, len(numbers))}
-		}
-		t.grow(addRows(states, numbers, args, required))
 	}
 }
 
-// addRows leaves out those with a NULL that is required not to be, and says how many more bytes the states take.
-func addRows(states []state, numbers []int32, args, required []*Vector) (bytes int) {
-	null := required[0].Null
-	for i, g := range numbers {
-		if !null[i] && !anyNull(required[1:], i) {
-			bytes += states[g].add(args, i)
-		}
-	}
-	return bytes
-}
-
+// results gives the groups that are in memory, and then forgets them.
 func (t *groups) results(yield func(*Batch) bool) bool {
-	at := 0
-	return t.x.inSteps(&t.keys, func(keys *Batch) bool {
-		out := &Batch{N: keys.N}
-		for i, c := range t.As {
-			out.Put(c, keys.Cols[i])
-		}
-		for k, c := range t.Calls {
-			v := NewVector(c.As.Type, keys.N)
-			for i := range keys.N {
-				t.states[k][at+i].result(v, i)
+	for at, step := 0, t.x.step(); at < t.index.len(); at += step {
+		t.x.alive()
+		to := min(at+step, t.index.len())
+		keys := make([]*Vector, len(t.Keys))
+		for c, like := range t.like {
+			if restores(like) {
+				keys[c] = t.index.column(c, like, at, to)
+			} else {
+				keys[c] = t.keys.Cols[c].slice(at, to)
 			}
-			out.Put(c.As.Index, v)
 		}
-		at += keys.N
-		return yield(out)
-	})
+		if !t.x.handOnPart(t.batch(keys, at, to), yield) {
+			return false
+		}
+	}
+	t.index, t.keys, t.calls, t.seen = index{}, Batch{}, nil, nil
+	t.free()
+	return true
+}
+
+func (t *groups) batch(keys []*Vector, from, to int) *Batch {
+	out := &Batch{N: to - from}
+	for i, c := range t.As {
+		out.Put(c, keys[i])
+	}
+	for k, c := range t.Calls {
+		v := NewVector(c.As.Type, out.N)
+		t.calls[k].results(v, from)
+		out.Put(c.As.Index, v)
+	}
+	return out
+}
+
+func (t *groups) spilledResults(yield func(*Batch) bool) bool {
+	if t.later == nil {
+		return true
+	}
+	for _, part := range t.later {
+		if part.n > 0 && !t.fold(t.x, part.rows, t.level+1, yield) {
+			return false
+		}
+	}
+	return true
 }

@@ -106,8 +106,8 @@ func defineForNumbers(name string, arguments int, ints, exact, floats kernel) {
 func unchanged[T value](a T) T { return a }
 
 func defineArithmetic() {
-	defineForNumbers("+", 2, of2(addInts), of2(Decimal.add), of2(addFloats))
-	defineForNumbers("-", 2, of2(subtractInts), of2(Decimal.minus), of2(func(a, b float64) float64 { return addFloats(a, -b) }))
+	defineForNumbers("+", 2, addIntVectors, of2(Decimal.add), of2(addFloats))
+	defineForNumbers("-", 2, subtractIntVectors, of2(Decimal.minus), of2(func(a, b float64) float64 { return addFloats(a, -b) }))
 	defineForNumbers("*", 2, of2(multiplyInts), of2(Decimal.times), of2(multiplyFloats))
 	defineForNumbers("/", 2, of2(divideInts), of2(Decimal.quotient), of2(divideFloats))
 	defineForNumbers("%", 2, of2(func(a, b int64) int64 { return a % divisor(b) }), of2(Decimal.remainder),

@@ -61,10 +61,14 @@ func grown[T any](x *Run, list []T, more int) []T {
 }
 
 func moved[T any](x *Run, list []T, more int) []T {
-	if len(list) < shortValues || x.step() != shortRows {
+	if len(list) < shortValues {
 		return slices.Grow(list, more)
 	}
-	out := make([]T, len(list), len(list)+max(more, len(list)/2))
+	out := make([]T, len(list), len(list)+max(more, len(list)*3/4))
+	if x.step() != shortRows {
+		copy(out, list)
+		return out
+	}
 	for at := 0; at < len(list); at += shortValues {
 		x.rest()
 		copy(out[at:], list[at:min(at+shortValues, len(list))])

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"sync"
 
 	"github.com/nodedb/nodedb/vnodes/colcodec"
 	"github.com/nodedb/nodedb/vnodes/fault"
@@ -225,15 +226,20 @@ type Block struct {
 // Shape implements Node.
 func (k *Block) Shape() Shape { return Shape{Makes: SetOf(slices.Collect(maps.Keys(k.Columns))...)} }
 
+var rowLists = sync.Pool{New: func() any { return new([BatchRows]int32) }}
+
 // Rows implements Node.
 func (k *Block) Rows(x *Run, need Set, yield func(*Batch) bool) {
-	var rows []int32
+	if need.Empty() && len(k.Where)+len(k.Sieves) == 0 {
+		(&Batch{N: k.N}).pieces(yield)
+		return
+	}
+	room := rowLists.Get().(*[BatchRows]int32)
+	defer rowLists.Put(room)
 	for at := 0; at < k.N; {
 		step := min(x.step(), k.N-at)
-		rows = slices.Grow(rows[:0], step)[:step]
-		for i := range rows {
-			rows[i] = int32(at + i)
-		}
+		rows := room[:step]
+		fillAscending(rows, at)
 		at += step
 		for i, e := range k.Where {
 			if len(rows) == 0 {
@@ -256,9 +262,15 @@ func (k *Block) Rows(x *Run, need Set, yield func(*Batch) bool) {
 // passing keeps, in place, the rows that meet one condition.
 func (k *Block) passing(x *Run, condition []*Expr, rows []int32) []int32 {
 	e := condition[0]
-	if p, n, ok := k.comparedWithInt(x, e); ok && e.Op != "<>" && fault.CompareInPlace.Take() {
+	if f := x.textFilterOf(e); f != nil && fault.CompareInPlace.Take() {
+		return f.siftPacked(k.Columns[f.column], rows)
+	}
+	p, n, ok := k.comparedWithInt(x, e)
+	if ok && (e.Op != "<>" || n <= p.least && n < math.MaxInt64) && fault.CompareInPlace.Take() {
 		low, high := n, n
 		switch {
+		case e.Op == "<>":
+			low, high = n+1, math.MaxInt64
 		case e.Op == "<" && n == math.MinInt64, e.Op == ">" && n == math.MaxInt64:
 			return rows[:0]
 		case e.Op == "<", e.Op == "<=":

@@ -41,6 +41,37 @@ func compareRows(order []Order, a []*Vector, i int, b []*Vector, j int) int {
 	return 0
 }
 
+// rowsBefore returns the rows that sort before the only row of limit.
+func rowsBefore(order []Order, keys, limit []*Vector) (rows []int32) {
+	open := upTo(len(keys[0].Null)) // equal so far
+	for k := 0; k < len(order) && len(open) > 0; k++ {
+		v, with, n := keys[k], limit[k], 0
+		if v.Class == Ints && !with.Null[0] && !v.hasNulls() {
+			flip := -truth(order[k].Desc) // ^n turns the order around
+			values, bound := v.I, with.I[0]^flip
+			for _, r := range open {
+				if values[r]^flip < bound {
+					rows = append(rows, r)
+				}
+				open[n] = r
+				n += int(truth(values[r]^flip == bound))
+			}
+		} else {
+			for _, r := range open {
+				c := order[k].compare(v, int(r), with, 0)
+				if c < 0 {
+					rows = append(rows, r)
+				}
+				open[n] = r
+				n += int(truth(c == 0))
+			}
+		}
+		open = open[:n]
+	}
+	slices.Sort(rows)
+	return rows
+}
+
 // sorted gives n rows in the order of their keys; equal ones stay as they came.
 func (x *Run) sorted(order []Order, keys []*Vector, n int) []int32 {
 	rows, steps := upTo(n), 0
@@ -61,6 +92,8 @@ type Sort struct {
 	Input Node
 	Order []Order
 	Top   *Limit // the limit right above it, or nil: rows beyond it needn't be kept
+
+	cutoff *Cutoff // that is told of the last row; or nil
 }
 
 // runRows is how many rows of each run are in memory while runs are merged.
@@ -90,10 +123,13 @@ func (s *Sort) Rows(x *Run, need Set, yield func(*Batch) bool) {
 		runs, held = append(runs, run), &Batch{}
 		a.free()
 	}
-	for b := range x.Rows(s.Input, below(s, need)) {
+	take := func(b *Batch) {
 		if worst != nil {
-			own := x.evalAll(keys, b)
-			b = b.pick(slices.DeleteFunc(upTo(b.N), func(i int32) bool { return compareRows(s.Order, own, int(i), worst, 0) >= 0 }))
+			rows := rowsBefore(s.Order, x.evalAll(keys, b), worst)
+			if len(rows) == 0 {
+				return
+			}
+			b = b.pick(rows)
 		}
 		if held.keep(b, &a); held.N > 2*top {
 			kept := held.pick(best())
@@ -105,12 +141,25 @@ func (s *Sort) Rows(x *Run, need Set, yield func(*Batch) bool) {
 			spill()
 		}
 	}
+	seen := 0
+	for b := range x.Rows(s.Input, below(s, need)) {
+		// The first rows are taken in small pieces, each of which rules out most of the next.
+		for at := 0; at < b.N; {
+			n := min(b.N-at, max(2*top+1, 3*seen))
+			take(b.Slice(at, at+n))
+			at, seen = at+n, seen+n
+		}
+	}
 	if runs != nil {
 		spill()
 		s.merge(x, runs, yield)
 		return
 	}
-	for rows := range slices.Chunk(best(), BatchRows) {
+	all := best()
+	if s.cutoff != nil && top > 0 && len(all) == top {
+		s.cutoff.offer(&s.Order[0], x.eval(keys[0], held).pick(all[top-1:]))
+	}
+	for rows := range slices.Chunk(all, BatchRows) {
 		if !yield(held.only(need).pick(rows)) {
 			return
 		}

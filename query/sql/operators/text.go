@@ -2,6 +2,7 @@ package operators
 
 import (
 	"crypto/md5"
+	"encoding/binary"
 	"encoding/hex"
 	"regexp"
 	"slices"
@@ -24,7 +25,14 @@ func textFits(bytes int64) {
 	}
 }
 
-func characters(s string) int64 { return int64(utf8.RuneCountInString(s)) }
+// characters skips ASCII eight bytes at a time.
+func characters(s string) int64 {
+	rest := s
+	for len(rest) >= 8 && binary.LittleEndian.Uint64([]byte(rest[:8]))&0x8080808080808080 == 0 {
+		rest = rest[8:]
+	}
+	return int64(len(s) - len(rest) + utf8.RuneCountInString(rest))
+}
 
 // offset is where the text behind n characters begins.
 func offset(s string, n int64) int {
@@ -138,8 +146,10 @@ func patterned[P any](option int, compile func(pattern, option string) P, f func
 	}
 }
 
+var likeFlags = map[string]string{"like": "", "ilike": "i"}
+
 func definePatterns() {
-	for name, flags := range map[string]string{"like": "", "ilike": "i"} {
+	for name, flags := range likeFlags {
 		define(name, patterned(2, func(pattern, escape string) matcher { return like(pattern, escape, flags) },
 			func(matches matcher, out *Vector, args []*Vector, i int) {
 				out.I[i] = truth(matches(out.maker, args[0].S[i]))
@@ -158,6 +168,9 @@ func like(pattern, escape, flags string) matcher {
 		FailAs("22025", "ESCAPE must be a single character")
 	}
 	if parts := strings.Split(pattern, "%"); flags == "" && len(parts) > 1 && !strings.ContainsAny(pattern, "_"+escape) {
+		if len(parts) == 3 && parts[0] == "" && parts[2] == "" {
+			return func(_ *Run, s string) bool { return strings.Contains(s, parts[1]) }
+		}
 		return func(_ *Run, s string) bool {
 			s, ok := strings.CutPrefix(s, parts[0])
 			for i := 1; ok && i < len(parts)-1; i++ {

@@ -1,11 +1,13 @@
 package operators
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/binary"
 	"math"
 	"slices"
 	"strings"
+	"unsafe"
 
 	"github.com/nodedb/nodedb/vnodes/types"
 	"github.com/nodedb/nodedb/vnodes/types/jsontree"
@@ -77,6 +79,11 @@ func Nulls(t *types.Type, n int) *Vector {
 	return v
 }
 
+// hasNulls takes a small fraction of the time of a loop over the values.
+func (v *Vector) hasNulls() bool {
+	return bytes.IndexByte(unsafe.Slice((*byte)(unsafe.Pointer(unsafe.SliceData(v.Null))), len(v.Null)), 1) >= 0
+}
+
 // value is what vectors hold.
 type value interface {
 	int64 | float64 | string | Decimal
@@ -114,10 +121,38 @@ func pick[T any](from []T, rows []int32, absent T) []T {
 
 // pick gives the values of some rows; a negative one is NULL.
 func (v *Vector) pick(rows []int32) *Vector {
-	out := &Vector{v.Type, v.Class, pick(v.Null, rows, true), pick(v.I, rows, 0), pick(v.F, rows, 0), pick(v.S, rows, ""), pick(v.D, rows, Decimal{}),
+	out := &Vector{v.Type, v.Class, v.pickNulls(rows), pick(v.I, rows, 0), pick(v.F, rows, 0), pick(v.S, rows, ""), pick(v.D, rows, Decimal{}),
 		pick(v.codes, rows, 0), v.dictionary, nil}
 	out.checkTexts()
 	return out
+}
+
+func (v *Vector) pickNulls(rows []int32) []bool {
+	if len(v.Null) > 16*len(rows) || v.hasNulls() {
+		return pick(v.Null, rows, true)
+	}
+	nulls := make([]bool, len(rows))
+	for i, r := range rows {
+		if r < 0 {
+			nulls[i] = true
+		}
+	}
+	return nulls
+}
+
+// repeated gives the first value n times.
+func (v *Vector) repeated(n int) *Vector {
+	out := &Vector{Type: v.Type, Class: v.Class}
+	out.Null, out.I, out.F, out.S, out.D = times(v.Null, n), times(v.I, n), times(v.F, n), times(v.S, n), times(v.D, n)
+	out.checkTexts()
+	return out
+}
+
+func times[T any](list []T, n int) []T {
+	if list == nil {
+		return nil
+	}
+	return slices.Repeat(list[:1], n)
 }
 
 // checkTexts follows whatever repeats values: that costs nothing until somebody copies them.
@@ -366,8 +401,20 @@ func (b *Batch) Bytes() int {
 // upTo gives 0 to n-1.
 func upTo(n int) []int32 {
 	rows := make([]int32, n)
-	for i := range rows {
-		rows[i] = int32(i)
-	}
+	fillAscending(rows, 0)
 	return rows
+}
+
+// ascending is 0, 1, 2, …, for the rows of a page.
+var ascending = func() (list [4 * BatchRows]int32) {
+	for i := range list {
+		list[i] = int32(i)
+	}
+	return list
+}()
+
+func fillAscending(rows []int32, first int) {
+	for i := copy(rows, ascending[min(first, len(ascending)):]); i < len(rows); i++ {
+		rows[i] = int32(first + i)
+	}
 }

@@ -1,0 +1,159 @@
+package operators
+
+import (
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"testing"
+
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// randomColumn has about so many distinct values, among them equal ones of different forms and the extremes.
+func randomColumn(r *rand.Rand, t *types.Type, rows, distinct int, nulls bool) *Vector {
+	v := NewVector(t, rows)
+	for i := range rows {
+		switch n := int64(r.IntN(distinct)); {
+		case nulls && r.IntN(8) == 0:
+			v.Null[i] = true
+		case v.Class == Ints:
+			v.I[i] = []int64{n, -n, math.MaxInt64 - n, math.MinInt64 + n}[n%4]
+		case v.Class == Floats:
+			v.F[i] = []float64{float64(n), math.Copysign(0, float64(r.IntN(2))-0.5), math.NaN(), -float64(n)}[n%4]
+		case v.Class == Decimals:
+			v.D[i] = Decimal{small: n - 3}.widen([]int32{0, 2, 2, 2, 25}[r.IntN(5)])
+		case n > 0:
+			v.S[i] = fmt.Sprint("text ", n)
+		}
+	}
+	return v
+}
+
+func TestIndexNumbersKeysInTheirOrder(t *testing.T) {
+	r := rand.New(rand.NewPCG(1, 2))
+	kinds := []*types.Type{bigint, bigint, double, decimal, text}
+	for range 200 {
+		var keys index
+		var of []*types.Type
+		for range []int{1, 1, 2, 3, 70}[r.IntN(5)] {
+			of = append(of, kinds[r.IntN(len(kinds))])
+		}
+		want, distinct := map[string]int32{}, 1+r.IntN(1<<r.IntN(12))
+		a := &account{x: &Run{Ctx: t.Context(), Pool: &Pool{Query: 1 << 30, Total: 1 << 30}}}
+		for round := range 6 {
+			rows, columns := 1+r.IntN(1000/len(of)), []*Vector{}
+			for _, kind := range of { // the first NULL comes late
+				columns = append(columns, randomColumn(r, kind, rows, distinct, round > 1 && r.IntN(2) == 0))
+			}
+			for i, got := range keys.find(columns, rows) {
+				if k, ok := want[string(appendKey(nil, columns, i))]; ok && got != k || !ok && got != -1 {
+					t.Fatalf("keys of %v: found %d, want %d, %v", of, got, k, ok)
+				}
+			}
+			numbers, fresh := keys.add(columns, rows, a)
+			var wantFresh []int32
+			for i, got := range numbers {
+				key := string(appendKey(nil, columns, i))
+				if _, ok := want[key]; !ok {
+					want[key], wantFresh = int32(len(want)), append(wantFresh, int32(i))
+				}
+				if got != want[key] {
+					t.Fatalf("keys of %v: number %d, want %d", of, got, want[key])
+				}
+			}
+			if !slices.Equal(fresh, wantFresh) {
+				t.Fatalf("keys of %v: new rows %v, want %v", of, fresh, wantFresh)
+			}
+		}
+	}
+}
+
+func rowText(columns []*Vector, i int) (line string) {
+	for _, v := range columns {
+		if v != nil {
+			line += fmt.Sprintf("%q %v,", v.Value(i), v.Null[i])
+		}
+	}
+	return line
+}
+
+// foldedOneByOne is a Group of columns, computed with a map and a state for each group.
+func foldedOneByOne(x *Run, g *Group, rows *Batch) (lines []string) {
+	type group struct {
+		first  int
+		states []state
+	}
+	all, keys := map[string]*group{}, x.evalAll(g.Keys, rows)
+	for i := range rows.N {
+		key := string(appendKey(nil, keys, i))
+		if all[key] == nil {
+			all[key] = &group{first: i}
+			for _, c := range g.Calls {
+				all[key].states = append(all[key].states, folds[c.Name].begin(x, c))
+			}
+		}
+		for k, c := range g.Calls {
+			if args := x.evalAll(c.Args, rows); !args[0].Null[i] {
+				all[key].states[k].add(args, i)
+			}
+		}
+	}
+	for _, one := range all {
+		var results []*Vector
+		for k, c := range g.Calls {
+			results = append(results, NewVector(c.As.Type, 1))
+			one.states[k].result(results[k], 0)
+		}
+		lines = append(lines, rowText(keys, one.first)+rowText(results, 0))
+	}
+	slices.Sort(lines)
+	return lines
+}
+
+func TestGroupsOnAnyCoresAndInAnyMemory(t *testing.T) {
+	r, rows := rand.New(rand.NewPCG(3, 4)), &Batch{N: 12_000}
+	var columns []*Expr
+	for c, kind := range []*types.Type{bigint, text, decimal, double} {
+		rows.Put(c, randomColumn(r, kind, rows.N, 3000, true))
+		columns = append(columns, Column(c, "c", kind))
+	}
+	var calls []*Call
+	for i, c := range []struct {
+		name   string
+		of     int
+		result *types.Type
+	}{
+		{"count", 1, bigint}, {"sum", 0, decimal}, {"avg", 0, decimal}, {"sum", 2, decimal}, {"avg", 2, decimal},
+		{"sum", 3, double}, {"min", 0, bigint}, {"max", 0, bigint}, {"max", 1, text}, {"min", 2, decimal},
+	} {
+		calls = append(calls, &Call{Name: c.name, Args: columns[c.of : c.of+1], As: Column(10+i, c.name, c.result)})
+	}
+	for _, keys := range [][]*Expr{nil, columns[:1], columns[1:2], columns[2:3], columns} {
+		g := &Group{Input: &Constants{rows}, Keys: keys, As: []int{4, 5, 6, 7}[:len(keys)], Calls: calls}
+		want := foldedOneByOne(&Run{Ctx: t.Context()}, g, rows)
+		for _, cores := range []int{1, 3} {
+			for _, memory := range []int64{4 << 20, 1 << 30} {
+				pool := &Pool{Query: memory, Total: 1 << 30, Disk: 1 << 30}
+				pool.Create = func() (File, error) { return os.CreateTemp(t.TempDir(), "") }
+				x := &Run{Ctx: t.Context(), Pool: pool, MaxCores: cores}
+				var got []string
+				for b := range x.Rows(g, Outputs(g)) {
+					for i := range b.N {
+						got = append(got, rowText(b.Cols, i))
+					}
+				}
+				spilled := x.spilled+x.forksSpilled > 0
+				x.Close()
+				if slices.Sort(got); !slices.Equal(got, want) || pool.Used() != 0 {
+					t.Errorf("%d keys, %d cores, %d bytes: %d groups differ from the %d expected, or %d bytes are left",
+						len(keys), cores, memory, len(got), len(want), pool.Used())
+				}
+				if len(keys) == len(columns) && spilled != (memory < 1<<30) {
+					t.Errorf("%d cores, %d bytes: spilled is %v", cores, memory, spilled)
+				}
+			}
+		}
+	}
+}

@@ -1,0 +1,171 @@
+package operators
+
+import (
+	"math/bits"
+	"slices"
+
+	"github.com/cespare/xxhash/v2"
+)
+
+// A large GROUP BY uses all cores by dividing its keys among them. Each core has groups of its own, so nothing is
+// locked or merged, and the rows of a group are folded in the order in which they came.
+
+const (
+	roundRows     = 16 * BatchRows // that are divided and folded at a time; an input with fewer stays on one core
+	roundShare    = 64             // a round may take one in so many bytes of the query's memory
+	maxGroupCores = 16
+)
+
+// divisible reports whether the rows can be folded by forks.
+func (g *Group) divisible() bool {
+	exprs := slices.Clone(g.Keys)
+	for _, c := range g.Calls {
+		exprs = append(append(exprs, c.inputs()...), c.Filter)
+	}
+	return len(g.Keys) > 0 && g.Seed == nil && !slices.ContainsFunc(exprs, func(e *Expr) bool { return e != nil && e.volatile })
+}
+
+// dividedGroups is the state of foldOnAllCores.
+type dividedGroups struct {
+	account // of round
+	*Group
+	round  []*Batch
+	rows   int // of round
+	forks  []*Run
+	tables []*groups
+}
+
+func (g *Group) foldOnAllCores(x *Run, rows Rows, yield func(*Batch) bool) {
+	d := &dividedGroups{account: account{x: x}, Group: g}
+	defer d.close()
+	for b := range rows {
+		d.round, d.rows = append(d.round, b), d.rows+b.N
+		if size := b.Bytes(); d.rows < roundRows && d.held+int64(size) < x.Pool.Query/roundShare {
+			d.grow(size)
+		} else {
+			d.foldRound()
+		}
+	}
+	if d.forks == nil {
+		g.fold(x, func(take func(*Batch) bool) {
+			for _, b := range d.round {
+				x.alive()
+				x.handOnPart(b, take)
+			}
+			d.round = nil
+			d.free()
+		}, 0, yield)
+		return
+	}
+	d.foldRound()
+	for _, t := range d.tables {
+		if t.x.Pace = x.Pace; !t.results(yield) {
+			return
+		}
+	}
+	for _, t := range d.tables {
+		if !t.spilledResults(yield) {
+			return
+		}
+	}
+}
+
+func (d *dividedGroups) close() {
+	d.free()
+	for _, w := range d.forks {
+		w.Close()
+	}
+}
+
+func (d *dividedGroups) foldRound() {
+	if d.forks == nil {
+		cores := min(max(d.x.Cores(), 2), maxGroupCores)
+		for range cores {
+			t := d.newGroups(d.x.Fork(), 0)
+			t.shares = int64(cores)
+			d.forks, d.tables = append(d.forks, t.x), append(d.tables, t)
+		}
+	}
+	rows := make([][][]int32, len(d.round)) // by batch and fork
+	d.x.Parallel(d.forks, func(i int, w *Run) {
+		for ; i < len(d.round); i += len(d.forks) {
+			w.alive()
+			rows[i] = divideRows(w.evalAll(d.Keys, d.round[i]), len(d.forks))
+			w.scratch.ReleaseTo(0)
+		}
+	})
+	d.x.Parallel(d.forks, func(i int, w *Run) {
+		for j, b := range d.round {
+			if own := rows[j][i]; len(own) > 0 {
+				w.inSteps(b.pick(own), func(b *Batch) bool { d.tables[i].take(b); return true })
+			}
+		}
+	})
+	d.round, d.rows = nil, 0
+	d.free()
+}
+
+// divideRows lists the rows of each of so many parts. Equal keys are in the same part.
+func divideRows(keys []*Vector, parts int) [][]int32 {
+	hashes := make([]uint64, len(keys[0].Null))
+	for _, v := range keys {
+		mixRoughly(hashes, v)
+	}
+	rows := make([][]int32, parts)
+	for p := range rows {
+		rows[p] = make([]int32, 0, len(hashes)/parts*5/4)
+	}
+	for i, h := range hashes {
+		p, _ := bits.Mul64(h, uint64(parts))
+		rows[p] = append(rows[p], int32(i))
+	}
+	return rows
+}
+
+// mixRoughly adds a column to hashes that only have to spread the work. Of a text it takes the length and the last bytes.
+func mixRoughly(hashes []uint64, v *Vector) {
+	var key []byte
+	plain, column := isPlain(v), []*Vector{v}
+	for i, null := range v.Null {
+		var word uint64
+		switch {
+		case null:
+		case v.Class == Ints:
+			word = uint64(v.I[i])
+		case v.Class == Floats:
+			word = uint64(floatWord(v.F[i]))
+		case plain:
+			s := v.S[i]
+			word = uint64(len(s))
+			for _, c := range []byte(s[max(0, len(s)-4):]) {
+				word = word<<8 | uint64(c)
+			}
+		case v.Class == Decimals:
+			word = v.D[i].roughHash()
+		default:
+			key = appendKey(key[:0], column, i)
+			word = xxhash.Sum64(key)
+		}
+		hashes[i] = foldedProduct(hashes[i]+word, goldenRatio) * goldenRatio
+	}
+}
+
+// roughHash is the same for equal decimals: the last bits of their digits without trailing zeros.
+func (d Decimal) roughHash() uint64 {
+	if d.large == nil {
+		for d.small != 0 && d.small%10 == 0 {
+			d.small /= 10
+		}
+		return uint64(d.small)
+	}
+	digits := d.large.String()
+	end := len(digits)
+	for end > 1 && digits[end-1] == '0' {
+		end--
+	}
+	var word uint64
+	for _, c := range []byte(digits[truth(d.large.Sign() < 0):end]) {
+		word = 10*word + uint64(c-'0')
+	}
+	return word * uint64(d.large.Sign())
+}
