@@ -121,3 +121,17 @@ func TestParseKeys(t *testing.T) {
 		}
 	}
 }
+
+func TestCachesAreDeletedOnlyWhenTheKeyChanges(t *testing.T) {
+	fs := disk.Crashable()
+	for i, key := range []Key{None, one, one, two, None} {
+		o := options(fs, "data", key, one, two)
+		o.Caches = []string{"cache"}
+		opened := must(Open(t.Context(), o))
+		if _, err := fs.Stat("data/cache/f"); (err == nil) != (i == 2) {
+			t.Errorf("start %d: the cached file: %v", i, err)
+		}
+		must(0, fs.MkdirAll("data/cache", 0o700))
+		must(0, replace(opened, "data/cache/f", strings.NewReader("rows")))
+	}
+}
