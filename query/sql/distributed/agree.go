@@ -76,10 +76,13 @@ type quorum struct {
 // quorumOf returns nil unless this node is a replica of all of a task's range, and the live replicas meet the
 // consistency level.
 func (s *scan) quorumOf(t *task) *quorum {
+	if t.key != nil { // also of a system table, which has no replicas
+		return nil
+	}
 	view := s.Cluster.View()
 	place, replication := placement(view, s.node)
 	owners, end := place.Run(t.Range.Start)
-	if t.key != nil || end < t.Range.End || owners.Moving() || !owners.Contains(s.Self) || s.terms.Level.IsSerial() {
+	if end < t.Range.End || owners.Moving() || !owners.Contains(s.Self) || s.terms.Level.IsSerial() {
 		return nil
 	}
 	tracker, err := consistency.NewRead(s.terms.Level, owners, replication, s.DC)
