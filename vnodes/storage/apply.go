@@ -100,6 +100,7 @@ func (e *Engine) ApplyWith(ms []row.Mutation, pairs []Pair, done func(error)) {
 		return
 	}
 	e.pace.await(w.size())
+	e.prefetch(w.batch)
 	e.commit(w, ms, done)
 }
 

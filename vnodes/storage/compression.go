@@ -19,6 +19,21 @@ import (
 // codecs are those of the kinds that have one of their own. Files of the other tables have their level's.
 var codecs = map[TableKind]*block.CompressionProfile{Uncompressed: block.NoCompression, Snappy: block.SnappyCompression, Zstd: block.ZstdCompression}
 
+// minSavedPercent is what compression must save of a block, or the block is stored as it is. Reading a compressed block
+// costs half as much again, whatever it saved.
+const minSavedPercent = 20
+
+// defaultCompression is Pebble's balanced choice of codecs for each level, for blocks that are worth it.
+var defaultCompression = func() pebble.DBCompressionSettings {
+	settings := pebble.DBCompressionBalanced
+	for i, shared := range settings.Levels {
+		profile := *shared
+		profile.MinReductionPercent = minSavedPercent
+		settings.Levels[i] = &profile
+	}
+	return settings
+}()
+
 // recompressFiles are written anew at a time: so much room is needed beside them.
 const recompressFiles = 8
 
@@ -79,7 +94,7 @@ func (c *compression) settings() pebble.DBCompressionSettings {
 	if codec, ok := c.writing.Load(goroutine()); ok {
 		return pebble.UniformDBCompressionSettings(codec.(*block.CompressionProfile))
 	}
-	return pebble.DBCompressionBalanced
+	return defaultCompression
 }
 
 // ended is told that the caller writes no more files of its span.

@@ -124,6 +124,8 @@ type Engine struct {
 	seals    seals
 
 	compression compression
+	cacheRoom   cacheRoom
+	advised     atomic.Uintptr // the address of the last memtable that was given huge pages (prefetch.go)
 
 	log       atomic.Pointer[logState] // the newest log
 	witnessed atomic.Int64             // what the last witness said (logtail.go)
@@ -227,7 +229,7 @@ func (e *Engine) open(o *Options) (err error) {
 		return err
 	}
 	kept := sealsWereKept(fs, o.Dir)
-	e.cache = pebble.NewCache(o.CacheBytes)
+	e.cache = e.cacheRoom.newCache(o.CacheBytes, o.memTable)
 	defer e.cache.Unref()
 	if e.db, err = pebble.Open(o.Dir, e.pebbleOptions(o, fs)); err != nil {
 		if f := e.failed.Load(); f != nil {

@@ -121,12 +121,18 @@ func (g *guardFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error)
 	if strings.HasPrefix(g.FS.PathBase(name), "marker.") {
 		return g.createMarker(name, c)
 	}
-	if strings.HasSuffix(name, ".sst") {
-		if err := newTable.Hit(); err != nil {
-			return nil, err
-		}
+	create := func() (vfs.File, error) { return g.FS.Create(name, c) }
+	if !strings.HasSuffix(name, ".sst") {
+		return g.file(name, create)
 	}
-	return g.file(name, func() (vfs.File, error) { return g.FS.Create(name, c) })
+	if err := newTable.Hit(); err != nil {
+		return nil, err
+	}
+	f, err := g.file(name, create)
+	if err != nil {
+		return nil, err
+	}
+	return &tableFile{File: f}, nil
 }
 
 // createMarker makes the empty file whose name says which manifest counts. Pebble v2.1.7 syncs the directory only once the new marker is there and the old one gone:

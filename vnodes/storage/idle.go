@@ -58,7 +58,9 @@ func (i *idleFlush) look(e *Engine) {
 		return
 	}
 	i.looked = now
-	if i.due(e.db.Metrics().WAL.Size, now) {
+	m := e.db.Metrics()
+	e.cacheRoom.follow(int64(m.MemTable.Size + m.MemTable.ZombieSize))
+	if i.due(m.WAL.Size, now) {
 		_, _ = e.db.AsyncFlush() // it is a courtesy
 	} else if i.dueCompact(now) {
 		e.background.Go(e.compactRested)

@@ -22,7 +22,7 @@ import (
 
 const (
 	memTableBytes   = 2 * limits.Apply
-	blockBytes      = 16 << 10 // a point read decompresses one block, a scan many: measured in DESIGN.md
+	blockBytes      = 8 << 10 // a point read loads one block, a scan many: measured in DESIGN.md
 	indexBlockBytes = 128 << 10
 	bloomBits       = 10 // 1% false positives
 

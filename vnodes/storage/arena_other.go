@@ -1,0 +1,6 @@
+//go:build !linux
+
+package storage
+
+// useHugePages does nothing: only Linux takes that advice.
+func useHugePages([]byte) {}

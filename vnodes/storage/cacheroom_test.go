@@ -1,0 +1,44 @@
+package storage
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/nodedb/nodedb/vnodes/disk"
+)
+
+// TestMemTablesLeaveRoomForBlocks reads one row again and again while the memtables are larger than the block cache.
+func TestMemTablesLeaveRoomForBlocks(t *testing.T) {
+	const cacheBytes = 2 << 20
+	e := openTest(t, disk.Crashable(), func(o *Options) { o.CacheBytes, o.RowBytes = cacheBytes, -1 })
+	defer func() { check(t, e.Close()) }()
+	apply(t, e, insert(testTable, "large", "", 1, strings.Repeat("x", cacheBytes)), insert(testTable, "k", "", 1, "v"))
+	check(t, e.db.Flush())
+	new(idleFlush).look(e) // nothing else looks, on a file system in memory
+	readAll(t, e, partition(testTable, "k"))
+	before := e.db.Metrics()
+	if before.MemTable.Size < cacheBytes {
+		t.Fatalf("the memtable has %d bytes: this test shows nothing", before.MemTable.Size)
+	}
+	for range 10 {
+		readAll(t, e, partition(testTable, "k"))
+	}
+	if misses := e.db.Metrics().BlockCache.Misses - before.BlockCache.Misses; misses > 0 {
+		t.Errorf("reading a row again missed the block cache %d times", misses)
+	}
+}
+
+func TestBlocksGetHalfToAllOfTheCache(t *testing.T) {
+	const memTable = 64 << 20
+	for _, size := range []int64{8 << 20, 128 << 20, 256 << 20, 1 << 30} {
+		var room cacheRoom
+		cache := room.newCache(size, memTable)
+		for _, used := range []int64{0, 1 << 20, memTable, 2 * memTable, 0} {
+			room.follow(used)
+			if got, want := cache.MaxSize()-room.reserved-used, max(size-used, size/2); got != want {
+				t.Errorf("cache of %d, memtables of %d: blocks get %d bytes, want %d", size, used, got, want)
+			}
+		}
+		cache.Unref()
+	}
+}

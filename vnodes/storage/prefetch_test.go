@@ -1,0 +1,64 @@
+//go:build !cgo
+
+package storage
+
+import (
+	"encoding/binary"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/row"
+)
+
+// TestPrefetchFollowsPebblesSkipList fails if a new Pebble keeps its memtable elsewhere, or lays out its nodes
+// differently. Prefetching would then be harmless, but useless.
+func TestPrefetchFollowsPebblesSkipList(t *testing.T) {
+	e := openTest(t, disk.Crashable())
+	defer func() { check(t, e.Close()) }()
+	r := rand.New(rand.NewPCG(1, 2))
+	var ms []row.Mutation
+	var tokens []uint64
+	for i := range 500 {
+		m := insert(testTable, uint32Key(i), "", 1, "v")
+		m.Token = vnodes.Token(r.Uint64())
+		ms, tokens = append(ms, m), append(tokens, uint64(m.Token)^signBit)
+	}
+	apply(t, e, ms...)
+	slices.Sort(tokens)
+
+	a := arenaOf(e.db)
+	if len(a.bytes) == 0 {
+		t.Fatal("the memtable was not found")
+	}
+	var searches []descent
+	for _, token := range tokens {
+		s := a.start()
+		s.storage, s.token = uint32(testTable), token+1
+		searches = append(searches, s)
+	}
+	a.walk(searches)
+	for _, s := range searches {
+		key := a.bytes[binary.NativeEndian.Uint32(a.bytes[s.node:]):]
+		if got := binary.BigEndian.Uint64(key[storageBytes:]); s.level >= 0 || got != s.token-1 {
+			t.Fatalf("the search for %x ended on level %d at %x, want the token before it", s.token, s.level, got)
+		}
+	}
+}
+
+// TestPrefetchSurvivesAnyMemory walks over random offsets, in and out of bounds, which also form cycles.
+func TestPrefetchSurvivesAnyMemory(t *testing.T) {
+	r := rand.New(rand.NewPCG(3, 4))
+	for range 2000 {
+		a := arena{bytes: make([]byte, 4+4*r.IntN(200)), head: r.Uint32N(64)}
+		for at := 0; at < len(a.bytes); at += 4 {
+			offsets := []uint32{4 * r.Uint32N(uint32(len(a.bytes))/4), r.Uint32N(1000), ^r.Uint32N(64)}
+			binary.NativeEndian.PutUint32(a.bytes[at:], offsets[max(0, r.IntN(8)-5)])
+		}
+		s := a.start()
+		s.storage, s.token = r.Uint32(), r.Uint64()
+		a.walk([]descent{s})
+	}
+}
