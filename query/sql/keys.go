@@ -127,6 +127,18 @@ func (s *Scan) isColumn(e *operators.Expr, c *schema.Column) bool {
 		slices.ContainsFunc(s.Selectors, func(sel Selector) bool { return sel.Expr == e.Relabelled() && !sel.Computed && sel.Name == c.Name })
 }
 
+// KeyColumn returns the column whose values are the bytes of the whole partition key, or nil.
+func (s *Scan) KeyColumn() *operators.Expr {
+	key := s.Table.PartitionKey
+	plain := []types.Kind{types.Int, types.Bigint, types.Varchar, types.Ascii, types.UUID, types.Timeuuid, types.Blob}
+	for _, c := range s.Selectors {
+		if len(key) == 1 && slices.Contains(plain, c.Type.Kind) && c.Type.Equal(key[0].Type) && s.isColumn(c.Expr, key[0]) {
+			return c.Expr
+		}
+	}
+	return nil
+}
+
 var mirrored = map[string]string{"=": "=", "<": ">", "<=": ">=", ">": "<", ">=": "<="}
 
 // valuesOf gives the values with one of which a column has to compare so.

@@ -7,6 +7,8 @@ import (
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
 // A task gives up a join that is larger than this, and the asked node streams it.
@@ -158,7 +160,11 @@ func (p *pages) Scan(x *operators.Run, node *sql.Scan, need operators.Set, yield
 	for n := 0; n != p.most; n++ {
 		got := p.get(s, t)
 		p.read += got.read
-		for b := range x.Rows(got.rows(slices.Concat(x.Sieves(node), t.Sieves)), need) {
+		rows := got.rows(slices.Concat(x.Sieves(node), t.Sieves))
+		if k, cached := rows.(*operators.Block); cached {
+			p.narrow(k, node)
+		}
+		for b := range x.Rows(rows, need) {
 			if !yield(b) {
 				return
 			}
@@ -172,6 +178,26 @@ func (p *pages) Scan(x *operators.Run, node *sql.Scan, need operators.Set, yield
 		}
 	}
 	operators.Fail(errTooLarge)
+}
+
+// narrow leaves of a block beside the leading page the rows with that page's tokens. The table has fewer rows for each
+// token, so several tasks read the same block.
+func (p *pages) narrow(k *operators.Block, node *sql.Scan) {
+	key := node.KeyColumn()
+	first, cutBelow := exec.TokenOf(p.task.After)
+	last, cutAbove := exec.TokenOf(p.next)
+	if key == nil || k.Columns[key.Index] == nil || !cutBelow && !cutAbove || !fault.ZoneMaps.Take() {
+		return
+	}
+	k.Narrow(key.Index, func(v *operators.Vector) int {
+		switch token := vnodes.PartitionToken(v.Value(0)); {
+		case cutBelow && token < first:
+			return -1
+		case cutAbove && token > last:
+			return 1
+		}
+		return 0
+	})
 }
 
 func covers(read, need operators.Set) error {

@@ -1,13 +1,9 @@
 package operators
 
 import (
-	"maps"
-	"math"
 	"slices"
-	"sync"
 
 	"github.com/nodedb/nodedb/vnodes/colcodec"
-	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -213,102 +209,4 @@ func (p *Packed) asInt(constant *Vector) (n int64, ok bool) {
 	}
 	d = d.widen(int32(scale))
 	return d.small, d.large == nil
-}
-
-// Block gives those of N packed rows that meet conditions. A value is unpacked only where the conditions before have left its row.
-type Block struct {
-	N       int
-	Columns map[int]*Packed
-	Where   []*Expr
-	Sieves  []Sieve
-}
-
-// Shape implements Node.
-func (k *Block) Shape() Shape { return Shape{Makes: SetOf(slices.Collect(maps.Keys(k.Columns))...)} }
-
-var rowLists = sync.Pool{New: func() any { return new([BatchRows]int32) }}
-
-// Rows implements Node.
-func (k *Block) Rows(x *Run, need Set, yield func(*Batch) bool) {
-	if need.Empty() && len(k.Where)+len(k.Sieves) == 0 {
-		(&Batch{N: k.N}).pieces(yield)
-		return
-	}
-	room := rowLists.Get().(*[BatchRows]int32)
-	defer rowLists.Put(room)
-	for at := 0; at < k.N; {
-		step := min(x.step(), k.N-at)
-		rows := room[:step]
-		fillAscending(rows, at)
-		at += step
-		for i, e := range k.Where {
-			if len(rows) == 0 {
-				break
-			}
-			if k.outOfZone(x, e) && fault.ZoneMaps.Take() {
-				return
-			}
-			rows = k.passing(x, k.Where[i:i+1], rows)
-		}
-		for i := range k.Sieves {
-			rows = k.Sieves[i].sift(rows, k.pick)
-		}
-		if !yield(k.pick(rows, need)) {
-			return
-		}
-	}
-}
-
-// passing keeps, in place, the rows that meet one condition.
-func (k *Block) passing(x *Run, condition []*Expr, rows []int32) []int32 {
-	e := condition[0]
-	if f := x.textFilterOf(e); f != nil && fault.CompareInPlace.Take() {
-		return f.siftPacked(k.Columns[f.column], rows)
-	}
-	p, n, ok := k.comparedWithInt(x, e)
-	if ok && (e.Op != "<>" || n <= p.least && n < math.MaxInt64) && fault.CompareInPlace.Take() {
-		low, high := n, n
-		switch {
-		case e.Op == "<>":
-			low, high = n+1, math.MaxInt64
-		case e.Op == "<" && n == math.MinInt64, e.Op == ">" && n == math.MaxInt64:
-			return rows[:0]
-		case e.Op == "<", e.Op == "<=":
-			low, high = math.MinInt64, n-truth(e.Op == "<")
-		case e.Op == ">", e.Op == ">=":
-			low, high = n+truth(e.Op == ">"), math.MaxInt64
-		}
-		return p.ints.Between(rows, low, high)
-	}
-	passed := x.passing(condition, k.pick(rows, e.columns))
-	for j, r := range passed {
-		rows[j] = rows[r]
-	}
-	return rows[:len(passed)]
-}
-
-// comparedWithInt reports a comparison of a column with a constant that can be made on the stored integers.
-func (k *Block) comparedWithInt(x *Run, e *Expr) (p *Packed, n int64, ok bool) {
-	if _, compares := comparisons[e.Op]; !compares || e.Args[0].Relabelled().Op != OpColumn || !e.Args[1].Fixed() {
-		return nil, 0, false
-	}
-	if p = k.Columns[e.Args[0].Relabelled().Index]; p.ints != nil {
-		n, ok = p.asInt(x.Scalar(e.Args[1]))
-	}
-	return p, n, ok
-}
-
-// outOfZone reports a comparison with a constant that no value between a column's least and most meets.
-func (k *Block) outOfZone(x *Run, e *Expr) bool {
-	p, n, ok := k.comparedWithInt(x, e)
-	gives := comparisons[e.Op]
-	return ok && gives[0]&truth(p.least < n)|gives[1]&truth(p.least <= n && n <= p.most)|gives[2]&truth(p.most > n) == 0
-}
-
-func (k *Block) pick(rows []int32, columns Set) *Batch {
-	b := &Batch{N: len(rows)}
-	for _, c := range columns.List() {
-		b.Put(c, k.Columns[c].pick(rows))
-	}
-	return b
 }

@@ -15,7 +15,7 @@ func TestZonesRuleOutWhatNoRowMeets(t *testing.T) {
 	for op := range comparisons {
 		for n := range int64(8) {
 			e := Compare(op, column, Integer(n))
-			if none := len(x.passing([]*Expr{e}, &Batch{4, []*Vector{v}})) == 0; k.outOfZone(x, e) != none {
+			if none := len(x.passing([]*Expr{e}, &Batch{4, []*Vector{v}})) == 0; outOfZone(k, x, e) != none {
 				t.Errorf("%s %d: want %v", op, n, none)
 			}
 		}
@@ -34,12 +34,12 @@ func TestPackedComparisonsKeepTheSameRows(t *testing.T) {
 	for _, c := range [][2]*Vector{{ints, ints}, {oneScale, mixed}, {oneScale, large}, {mixed, oneScale}, {large, mixed}} {
 		v, constants, x := c[0], c[1], &Run{}
 		v.Null[1] = true
-		k, column := &Block{Columns: map[int]*Packed{0: Pack(v)}}, &Expr{Op: OpColumn, Type: v.Type, columns: SetOf(0)}
+		k, column := &Block{N: len(v.Null), Columns: map[int]*Packed{0: Pack(v)}}, &Expr{Op: OpColumn, Type: v.Type, columns: SetOf(0)}
 		for op := range comparisons {
 			for i := range constants.Null {
 				e := []*Expr{Compare(op, column, &Expr{Op: OpValue, Type: v.Type, Value: constants.slice(i, i+1)})}
 				want := x.passing(e, &Batch{len(v.Null), []*Vector{v}})
-				if got := k.passing(x, e, upTo(len(v.Null))); !slices.Equal(got, want) || len(want) > 0 && k.outOfZone(x, e[0]) {
+				if got := passingRows(t, k, e); !slices.Equal(got, want) {
 					t.Errorf("%s: rows %v, want %v", e[0], got, want)
 				}
 			}

@@ -10,10 +10,11 @@ import (
 )
 
 const (
-	maxSentSieve  = 1 << 15 // words of a sieve that travels with each task
-	maxLocalSieve = 1 << 20 // words of one that stays on its node
-	smallBitmap   = 1 << 12 // words that a bitmap may take however few its keys are
-	sieveSample   = 64      // rows of a batch that say whether to look at all of them
+	maxSentSieve  = 1 << 15             // words of a sieve that travels with each task
+	maxLocalSieve = 1 << 20             // words of one that stays on its node
+	smallBitmap   = 1 << 12             // words that a bitmap may take however few its keys are
+	sieveSample   = 64                  // rows of a batch that say whether to look at all of them
+	mostOfSample  = sieveSample * 3 / 4 // a sieve that passes more of them is skipped
 )
 
 // Sieve is a filter of the keys of a join's smaller side. Whoever reads another side may leave out the rows that don't pass it: they have no partner.
@@ -172,19 +173,34 @@ func sieveHashes(columns []*Vector, n int) []uint64 {
 	return hashes
 }
 
-// keep leaves, in place, the rows whose keys pass. b has the sieve's columns of those rows.
-func (s *Sieve) keep(rows []int32, b *Batch) []int32 {
-	n := 0
-	if s.Bitmap != nil {
-		bitmap, least := s.Bitmap, uint64(s.Least)
-		for i, v := range b.Cols[s.Columns[0]].I {
+// keepInts copies to kept the rows whose integer keys pass, and counts them. kept may be rows.
+func (s *Sieve) keepInts(kept, rows []int32, keys []int64) (n int) {
+	if bitmap, least := s.Bitmap, uint64(s.Least); bitmap != nil {
+		for i, v := range keys {
 			if at := uint64(v) - least; at/64 < uint64(len(bitmap)) {
-				rows[n] = rows[i]
+				kept[n] = rows[i]
 				n += int(bitmap[at/64] >> (at % 64) & 1)
 			}
 		}
-		return rows[:n]
+		return n
 	}
+	for i, v := range keys {
+		word, mask := s.place(hashInt(v))
+		kept[n] = rows[i]
+		n += int(truth(*word&mask == mask))
+	}
+	return n
+}
+
+// keep leaves, in place, the rows whose keys pass. b has the sieve's columns of those rows.
+func (s *Sieve) keep(rows []int32, b *Batch) []int32 {
+	if len(s.Columns) == 1 && b.Cols[s.Columns[0]].Class == Ints {
+		return rows[:s.keepInts(rows, rows, b.Cols[s.Columns[0]].I)]
+	}
+	if s.Words == nil { // another node's bitmap, of a column that has no integers
+		return rows
+	}
+	n := 0
 	var keys []*Vector
 	for _, c := range s.Columns {
 		keys = append(keys, b.Cols[c])
@@ -206,7 +222,7 @@ func (s *Sieve) sift(rows []int32, pick func(rows []int32, columns Set) *Batch) 
 		for i := range sample {
 			sample[i] = rows[i*len(rows)/sieveSample]
 		}
-		if len(s.keep(sample, pick(sample, columns))) > sieveSample*3/4 {
+		if len(s.keep(sample, pick(sample, columns))) > mostOfSample {
 			return rows
 		}
 	}
