@@ -85,3 +85,19 @@ func TestSievesPassFromInputToInput(t *testing.T) {
 		t.Errorf("%s rows by\n%s", got, plan)
 	}
 }
+
+// The first four partitions by token are in one slice of the ring, so pages end within them.
+func TestHavingAndJoinsWherePagesCutPartitions(t *testing.T) {
+	c := start(t, 1, 1)[0]
+	c.must("CREATE TABLE keys PRIMARY KEY (k) AS SELECT * FROM generate_series(1, 400) k")
+	c.must(`CREATE TABLE a PRIMARY KEY (k, c) AS SELECT k, c
+		FROM (SELECT k, row_number() OVER () AS place FROM (SELECT k FROM keys x ORDER BY token(k) LIMIT 8)) x
+		JOIN generate_series(1, 9000) c ON c <= CASE place %% 2 WHEN 0 THEN 9000 ELSE 10 END`)
+	for having, want := range map[string]string{"> 8999": "4 | 36000", "< 8999": "4 | 40"} {
+		text := "SELECT count(*), sum(n) FROM (SELECT k, count(*) n FROM a GROUP BY k HAVING count(*) " + having + ")"
+		if got, plan := c.must("%s", text), c.must("EXPLAIN %s", text); got != want || !strings.Contains(plan, " having ") {
+			t.Errorf("got %s, want %s, by\n%s", got, want, plan)
+		}
+	}
+	c.moves(distributed.MoveAll, "SELECT count(*), sum(c) FROM a LEFT JOIN keys USING (k) WHERE keys.k > 0", "co-located")
+}

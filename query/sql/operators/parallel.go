@@ -2,6 +2,7 @@ package operators
 
 import (
 	"fmt"
+	"runtime"
 	"runtime/debug"
 	"slices"
 	"sync"
@@ -56,6 +57,15 @@ func (x *Run) closeForks() {
 		p.forks = slices.DeleteFunc(p.forks, func(w *Run) bool { return w == x })
 		p.forksSpilled += x.spilled + x.forksSpilled
 	}
+}
+
+// GrowStack gives a new goroutine the stack that operators need. Growing it later, when it has many frames to adjust,
+// takes a twentieth of a query's time.
+//
+//go:noinline
+func GrowStack() {
+	var frame [12 << 10]byte
+	runtime.KeepAlive(&frame)
 }
 
 // caught calls f, and returns what it panicked with, for another goroutine to panic with.

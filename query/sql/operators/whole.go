@@ -1,0 +1,65 @@
+package operators
+
+import "slices"
+
+// WholeGroups is a Group of one page, without the groups that HAVING would remove. Rows with equal values of the keys in
+// Runs have to be adjacent in the table. Then only the first and the last run can go on in other pages, and the groups
+// of all others are whole.
+type WholeGroups struct {
+	Group  Group
+	Runs   []int   // places in Group.Keys
+	Having []*Expr // over the groups
+}
+
+// Shape implements Node.
+func (w *WholeGroups) Shape() Shape { return w.Group.Shape() }
+
+// Rows implements Node.
+func (w *WholeGroups) Rows(x *Run, need Set, yield func(*Batch) bool) {
+	var ofRows, ofGroups, by []*Expr
+	for n, i := range w.Runs {
+		key := w.Group.Keys[i]
+		ofRows, ofGroups = append(ofRows, key), append(ofGroups, Column(w.Group.As[i], "", key.Type))
+		by = append(by, Column(n, "", key.Type))
+	}
+	g, input := w.Group, &ends{Node: w.Group.Input}
+	g.Input, g.Partial = input, false
+	a := account{x: x}
+	defer a.free()
+	var cut *hashTable
+	x.Rows(&g, g.Shape().Makes)(func(b *Batch) bool {
+		if cut == nil {
+			keys := Splice([]*Batch{{1, x.evalAll(ofRows, input.first)}, {1, x.evalAll(ofRows, input.last)}})
+			cut = x.hash(keys, matching{build: by}, &a)
+		}
+		whole, kept := make([]int32, 0, b.N), []int32(nil)
+		for i, r := range cut.find(x.evalAll(ofGroups, b), b.N) {
+			if r == 0 {
+				whole = append(whole, int32(i))
+			} else {
+				kept = append(kept, int32(i))
+			}
+		}
+		for _, i := range x.passing(w.Having, b.only(ColumnsOf(w.Having...)).some(whole)) {
+			kept = append(kept, whole[i])
+		}
+		slices.Sort(kept)
+		return yield(b.only(need).some(kept))
+	})
+}
+
+// ends notes the first and the last row of an operator.
+type ends struct {
+	Node
+	first, last *Batch
+}
+
+// Rows implements Node.
+func (e *ends) Rows(x *Run, need Set, yield func(*Batch) bool) {
+	x.Rows(e.Node, need)(func(b *Batch) bool {
+		if e.last = b.Slice(b.N-1, b.N); e.first == nil {
+			e.first = b.Slice(0, 1)
+		}
+		return yield(b)
+	})
+}
