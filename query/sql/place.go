@@ -11,13 +11,19 @@ import (
 type Reduction struct {
 	Group *operators.Group // without an input; nil: rows are given
 	Best  *operators.Sort  // without an input; nil: all of them
+
+	// Of a Group by partitions: see operators.WholeGroups.
+	Having []*operators.Expr
+	Runs   []int
 }
 
 // Reduce groups an operator's rows, or picks the best.
 func (r *Reduction) Reduce(n operators.Node) operators.Node {
 	if r.Group != nil {
 		g := *r.Group
-		g.Input, n = n, &g
+		if g.Input, n = n, &g; r.Having != nil {
+			n = &operators.WholeGroups{Group: g, Runs: r.Runs, Having: r.Having}
+		}
 	}
 	if r.Best != nil {
 		n = &operators.Sort{Input: n, Order: r.Best.Order, Top: r.Best.Top}
@@ -28,6 +34,9 @@ func (r *Reduction) Reduce(n operators.Node) operators.Node {
 func (r *Reduction) explain(x *operators.Run, need operators.Set) (text string) {
 	if r.Group != nil {
 		text += "; per page: " + r.Group.Explain(x, need)
+	}
+	if r.Having != nil {
+		text += " having " + operators.List(r.Having)
 	}
 	if r.Best != nil {
 		text += "; per page: Top-N by " + operators.List(r.Best.Shape().Exprs)
@@ -68,6 +77,7 @@ func (b *binder) place(n operators.Node, seen map[*operators.Shared]bool) operat
 			j.Where = slices.Concat(j.Where, n.Where)
 			return j
 		}
+		havingOfEachPage(n)
 	case *operators.Group:
 		if merged := b.setsInTwoSteps(n); merged != nil {
 			return merged

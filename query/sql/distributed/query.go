@@ -56,6 +56,7 @@ func (r *Runner) newQuery(p *plan.Plan, t terms) *query {
 }
 
 func (q *query) newRun(ctx context.Context) *operators.Run {
+	operators.GrowStack()
 	return &operators.Run{
 		Ctx: ctx, Pool: q.Pool, Params: q.terms.Values, Now: time.UnixMilli(q.terms.Millis), Session: q.plan.Settings,
 		Backend: q.backend, Source: q, Analyze: q.Analyze, Pace: q.workers.newPace(),

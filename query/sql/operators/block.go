@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 	"sort"
+	"sync"
 
 	"github.com/nodedb/nodedb/vnodes/fault"
 )
@@ -32,21 +33,29 @@ func (k *Block) Narrow(column int, place func(value *Vector) int) {
 	k.from, k.N = first(0), first(1)
 }
 
+// rowList has room for a step, behind less than half of one.
+type rowList [BatchRows + BatchRows/2]int32
+
+var rowLists = sync.Pool{New: func() any { return new(rowList) }}
+
 // Rows implements Node.
 func (k *Block) Rows(x *Run, need Set, yield func(*Batch) bool) {
+	if need.Empty() && len(k.Where)+len(k.Sieves) == 0 {
+		(&Batch{N: k.N - k.from}).pieces(yield)
+		return
+	}
 	f := &blockFilter{Block: k, x: x}
 	if k.from == k.N || !f.prepare() {
 		return
 	}
 	// The rows that the tests leave of several steps are unpacked together.
-	room, n := make([]int32, min(k.N-k.from, BatchRows+BatchRows/2)), 0
+	room, n := rowLists.Get().(*rowList), 0
+	defer rowLists.Put(room)
 	for at := k.from; at < k.N; {
 		x.alive()
 		step := min(x.step(), k.N-at)
 		rows := room[n : n+step]
-		for i := range rows {
-			rows[i] = int32(at + i)
-		}
+		fillAscending(rows, at)
 		at += step
 		for _, t := range f.tests {
 			rows = t.keep(rows)
@@ -136,15 +145,19 @@ func (f *blockFilter) prepare() bool {
 	return true
 }
 
+func fails(f func()) bool {
+	var err error
+	func() { defer Catch(&err); f() }()
+	return err != nil
+}
+
 // neverFails reports comparisons of columns and constants, and their combinations.
 func (f *blockFilter) neverFails(e *Expr) bool {
 	if e = e.Relabelled(); e.Op == OpColumn || e.Op == OpValue || e.Op == OpParam {
 		return true
 	}
-	var err error
 	if e.Fixed() {
-		func() { defer Catch(&err); f.x.Scalar(e) }()
-		return err == nil
+		return !fails(func() { f.x.Scalar(e) })
 	}
 	_, compares := comparisons[e.Op]
 	return (compares || e.Op == OpAnd || e.Op == OpOr || e.Op == "NOT" || e.total()) &&
@@ -161,7 +174,7 @@ func (f *blockFilter) packed(e *Expr) *Packed {
 
 // boundsOf reports a comparison of a column with a constant that can be made on the stored integers.
 func (f *blockFilter) boundsOf(e *Expr) (r bounds, ok bool) {
-	if _, compares := comparisons[e.Op]; !compares || e.Op == "<>" || !e.Args[1].Fixed() {
+	if _, compares := comparisons[e.Op]; !compares || !e.Args[1].Fixed() {
 		return r, false
 	}
 	if r.of = f.packed(e.Args[0]); r.of == nil || r.of.ints == nil {
@@ -169,6 +182,8 @@ func (f *blockFilter) boundsOf(e *Expr) (r bounds, ok bool) {
 	}
 	n, ok := r.of.asInt(f.x.Scalar(e.Args[1]))
 	switch r.low, r.high = n, n; {
+	case e.Op == "<>":
+		r.low, r.high, ok = n+1, math.MaxInt64, ok && n <= r.of.least && n < math.MaxInt64
 	case e.Op == "<" && n == math.MinInt64, e.Op == ">" && n == math.MaxInt64:
 		r.low, r.high = math.MaxInt64, math.MinInt64
 	case e.Op == "<", e.Op == "<=":
@@ -207,14 +222,18 @@ func (f *blockFilter) byCodes(e *Expr) func(kept, part []int32) int {
 		return nil
 	}
 	p := f.Columns[columns[0]]
-	if p.dictionary == nil || 2*len(p.dictionary.S) > f.N-f.from || !fault.Dictionary.Take() {
+	if p.dictionary == nil || len(p.dictionary.S) > min(shortRows, (f.N-f.from)/2) || !fault.Dictionary.Take() {
 		return nil
 	}
 	texts := &Batch{N: len(p.dictionary.S)}
 	texts.Put(columns[0], p.dictionary)
 	passes := make([]uint8, texts.N)
-	for _, code := range f.x.passing([]*Expr{e}, texts) {
-		passes[code] = 1
+	if fails(func() {
+		for _, code := range f.x.passing([]*Expr{e}, texts) {
+			passes[code] = 1
+		}
+	}) { // an invalid pattern, which is an error only if a row gets that far
+		return nil
 	}
 	return func(kept, part []int32) (n int) {
 		codes := f.codes[:len(part)]
@@ -267,6 +286,10 @@ func (f *blockFilter) finish(rows []int32) []int32 {
 	for i, e := range f.rest {
 		if len(rows) == 0 {
 			break
+		}
+		if text := f.x.textFilterOf(e); text != nil && fault.CompareInPlace.Take() {
+			rows = text.siftPacked(f.Columns[text.column], rows)
+			continue
 		}
 		passed := f.x.passing(f.rest[i:i+1], f.pick(rows, e.columns))
 		for j, r := range passed {

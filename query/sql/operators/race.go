@@ -39,7 +39,8 @@ func (x *Run) newSide(n Node, need Set) *side {
 		s.shared, s.memory, s.n, s.ended, s.stop = t, *t.rows, t.rows.N, true, func() {}
 		return s
 	}
-	s.next, s.stop = iter.Pull(x.Rows(n, need))
+	rows := x.Rows(n, need)
+	s.next, s.stop = iter.Pull(func(yield func(*Batch) bool) { GrowStack(); rows(yield) })
 	return s
 }
 
