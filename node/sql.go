@@ -45,9 +45,9 @@ func (n *Node) sqlOptions() (*distributed.Options, error) {
 		Self: n.cluster.self, DC: c.Datacenter, Release: n.Release, Cluster: n.cluster, Transport: n.transport, Logger: n.logger, Now: n.Host.Wall,
 		Pool:    &operators.Pool{Query: cmp.Or(c.SQLQueryMemory, total/2), Total: total, Disk: c.SQLSpillSize, Create: create, CrossPairs: sqlCrossPairs},
 		Timeout: time.Duration(c.SQLRequestTimeout), BlockBytes: blockBytes, Disk: files, ReadOwn: n.replica.Read, Changed: n.engine.Changed,
-		Readable: n.replica.Readable,
-		Latency:  func() metrics.Distribution { return requestLatency(n.metrics) },
-		Yield:    n.Host.Yield, Crowded: func() { resources.AllowQueryGarbage(total) },
+		Readable: n.replica.Readable, ShuffleRows: c.SQLShuffleRows,
+		Latency: func() metrics.Distribution { return requestLatency(n.metrics) },
+		Yield:   n.Host.Yield, Crowded: func() { resources.AllowQueryGarbage(total) },
 	}, err
 }
 
@@ -85,6 +85,29 @@ func (n *Node) servePostgres(ask security.Authenticator) error {
 	return nil
 }
 
+// measureShuffles registers the metrics of shuffles. They are 0 while the node runs no SQL.
+func measureShuffles(registry *metrics.Registry, c *cluster) {
+	value := func(of func(*distributed.Runner) int64) func() float64 {
+		return func() float64 {
+			if r := c.sql.Load(); r != nil {
+				return float64(of(r))
+			}
+			return 0
+		}
+	}
+	registry.CounterFunc("nodedb_sql_shuffles_total", "Shuffles that this node has coordinated to their end.",
+		value(func(r *distributed.Runner) int64 { return r.ShuffleStats.Done.Load() }))
+	registry.CounterFunc("nodedb_sql_shuffle_failures_total",
+		"Shuffles that this node coordinated and that failed. Their operators ran again.",
+		value(func(r *distributed.Runner) int64 { return r.ShuffleStats.Failed.Load() }))
+	registry.CounterFunc("nodedb_sql_shuffle_parts_total", "Partitions of shuffles that this node has computed.",
+		value(func(r *distributed.Runner) int64 { return r.ShuffleStats.Parts.Load() }))
+	registry.CounterFunc("nodedb_sql_shuffle_read_bytes_total", "Bytes of shuffled rows that this node has read from other nodes.",
+		value(func(r *distributed.Runner) int64 { return r.ShuffleStats.Bytes.Load() }))
+	registry.GaugeFunc("nodedb_sql_shuffles_active", "Shuffles that this node takes part in now.",
+		value(func(r *distributed.Runner) int64 { return int64(r.ActiveShuffles()) }))
+}
+
 // measureSQL registers the counters of the columnar cache. They are 0 while the node runs no SQL.
 func measureSQL(registry *metrics.Registry, c *cluster) {
 	counter := func(name, help string, of func(*distributed.Stats) int64) {
@@ -95,6 +118,7 @@ func measureSQL(registry *metrics.Registry, c *cluster) {
 			return 0
 		})
 	}
+	measureShuffles(registry, c)
 	counter("nodedb_sql_blocks_agreed_total",
 		"Blocks of the columnar cache that were used as they are, because enough replicas had the same rows.",
 		func(s *distributed.Stats) int64 { return s.Agreed.Load() })

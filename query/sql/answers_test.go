@@ -60,11 +60,20 @@ func holdAnswers(t *testing.T, c *client, file string, most int) {
 				t.Errorf("%s\npolicy %d: %v\n got %.300s\nwant %.300s", step.SQL, policy, err, fmt.Sprint(len(got), got), fmt.Sprint(len(step.Rows), step.Rows))
 			}
 		}
+		r := c.Engine().SQL()
+		r.Moves, r.ShuffleRows = distributed.JoinPolicy(asked%3), distributed.ShuffleAll
+		if got, err := c.rest(step.SQL, nil); err != nil || !slices.EqualFunc(got, step.Rows, func(a, b []string) bool { return slices.EqualFunc(a, b, same) }) {
+			t.Errorf("%s\nshuffled: %v\n got %.300s\nwant %.300s", step.SQL, err, fmt.Sprint(len(got), got), fmt.Sprint(len(step.Rows), step.Rows))
+		}
+		r.Moves, r.ShuffleRows = distributed.MoveAll, 0
 		if strings.Contains(c.must("EXPLAIN ANALYZE %s", step.SQL), "on the replicas") {
 			moved++
 		}
 	}
-	if t.Logf("%d queries, %d with a join at the owners", asked, moved); moved == 0 {
+	stats := &c.Engine().SQL().ShuffleStats
+	t.Logf("%d queries, %d with a join at the owners, %d shuffles", asked, moved, stats.Done.Load())
+	if moved == 0 || stats.Done.Load() == 0 || stats.Failed.Load() > 0 {
+		t.Logf("%d shuffles failed", stats.Failed.Load())
 		t.Fail()
 	}
 }

@@ -39,7 +39,7 @@ type Join struct {
 	Together []int   // the same number for those whose partners have their token
 }
 
-// movable gives a join as a Join, if any of its inputs can lead.
+// movable gives a join as a Join, if any of its inputs is a table. One that no input can lead may still be shuffled.
 func (b *binder) movable(of operators.Joiner) operators.Node {
 	j, shape := &Join{Number: len(b.Joins), Of: of}, of.Shape()
 	outer, _ := of.(*operators.OuterJoin)
@@ -53,7 +53,7 @@ func (b *binder) movable(of operators.Joiner) operators.Node {
 		j.Scans, j.Together, on = append(j.Scans, scan), append(j.Together, i), over(on...)
 		j.Leads = append(j.Leads, scan != nil && (outer == nil || i == 0 && !outer.Full))
 	}
-	if !slices.Contains(j.Leads, true) {
+	if !slices.ContainsFunc(j.Scans, func(s *Scan) bool { return s != nil }) {
 		return of
 	}
 	for i, s := range j.Scans {

@@ -29,6 +29,7 @@ type Statement struct {
 	Columns          []*operators.Expr
 	Scans            []*Scan
 	Joins            []*Join
+	Shuffles         []*Shuffle
 	Hints            []*types.Type
 	Explain, Analyze bool
 	JSON             bool   // EXPLAIN (FORMAT JSON)
@@ -37,6 +38,7 @@ type Statement struct {
 	Copy             *Copy
 	Steps            []string // of CREATE TABLE … AS: the statements to run in its place
 	Views            []string // the definitions of those that it reads
+	Functions        []string // the definitions of the user-defined aggregates that it calls
 	Personal         bool     // it depends on more of its session than settings.Session.Shared
 
 	columns []*operators.Expr // all, by their numbers
@@ -139,6 +141,7 @@ func (b *binder) statement(st *syntax.Statement) (err error) {
 		}
 	}
 	b.Root, b.Columns = b.place(b.push(r.node, nil), map[*operators.Shared]bool{}), r.exprs()
+	b.findShuffles(b.Root, nil, false, map[operators.Node]bool{})
 	for i, m := range b.markers {
 		b.plan.Markers = append(b.plan.Markers, b.spec(cmp.Or(st.Markers[i], "p"+strconv.Itoa(i+1)), m.Type))
 		b.plan.Places = append(b.plan.Places, plan.MarkerPlace{About: "marker " + strconv.Itoa(i+1)})

@@ -47,6 +47,7 @@ var (
 	AggregatePushdown = newShortcut("aggregate-pushdown") // replicas compute partial aggregates
 	TopPushdown       = newShortcut("top-pushdown")       // replicas apply ORDER BY … LIMIT to each page
 	JoinPushdown      = newShortcut("join-pushdown")      // a join runs on the replicas of its largest table
+	Shuffle           = newShortcut("shuffle")            // a join, group or window runs on partitions, on all nodes
 	KeyLookup         = newShortcut("key-lookup")         // a scan reads by primary key or index
 	HashJoin          = newShortcut("hash-join")          // a join hashes its keys instead of comparing all pairs
 	IntegerKeys       = newShortcut("integer-keys")       // a join finds integer keys in an array or a bitmap

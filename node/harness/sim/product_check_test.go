@@ -126,11 +126,16 @@ func (r *productRun) query(via int, t *model.Table, cql string) ([]string, model
 	level := r.level(t)
 	begun := time.Now()
 	rows := r.insist(via, t, history.Statement{CQL: cql, Level: level})
+	return rows, r.viewSince(t, begun)
+}
+
+// viewSince returns what a query may have seen that began at some time and has just ended.
+func (r *productRun) viewSince(t *model.Table, begun time.Time) model.View {
 	ended := time.Now()
 	if ahead := r.nodes.started.Add(clockLead); ahead.After(ended) {
 		ended = ahead
 	}
-	return rows, t.Read(begun, ended)
+	return t.Read(begun, ended)
 }
 
 // checkRows compares all cells of a table with the model.
@@ -192,6 +197,7 @@ func (r *productRun) checkDerived(via int, t *model.Table) {
 	name, c := t.FullName(), t.Clustering
 	if t.Kind == model.Plain {
 		r.checkValues(via, t, fmt.Sprintf("SELECT a.p, a.%s, b.v FROM %s a JOIN %[2]s b ON a.p = b.p AND a.%[1]s = b.%[1]s WHERE b.v IS NOT NULL", c, name), model.Null)
+		r.checkShuffles(via, t)
 		// Without an index, CQL refuses this query for lack of ALLOW FILTERING.
 		r.checkValues(via, t, chooseSQL+fmt.Sprintf("SELECT p, %s, v FROM %s WHERE v > 0", c, name), 0)
 		r.checkValues(via, t, fmt.Sprintf("SELECT a.p, b.%s, b.v FROM (SELECT DISTINCT p FROM %s) a, "+
@@ -235,6 +241,10 @@ func (r *productRun) checkIndexLookups(via int, t *model.Table) {
 // checkSelection runs a query for p, c and v of the rows whose v matches.
 func (r *productRun) checkSelection(via int, t *model.Table, cql string, matches func(v int) bool) {
 	rows, view := r.query(via, t, cql)
+	r.compareSelection(via, cql, rows, view, matches)
+}
+
+func (r *productRun) compareSelection(via int, cql string, rows []string, view model.View, matches func(v int) bool) {
 	got := map[model.Key]int{}
 	for _, line := range rows {
 		numbers := numbersIn(line)

@@ -98,10 +98,11 @@ func (r *productRun) down(s productStep) stepOutcome {
 	if i == 0 || len(r.joined()) < 2 || how == "clock" && (len(r.ring) < 3 || r.moves.running) {
 		return stepSkipped
 	}
+	if how == "crash" {
+		r.crashInShuffle(i)
+	}
 	r.fault.how, r.fault.node = how, i
 	switch how {
-	case "crash":
-		r.nodes.all[i].crash(disk.Cut{})
 	case "stop":
 		r.stop(i)
 	case "isolate", "isolate-unnoticed":

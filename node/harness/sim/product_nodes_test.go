@@ -66,6 +66,9 @@ func (r *productRun) configure(m *machine, c *config.Config) {
 	if m.i == sourceNode {
 		c.ClusterName = "source"
 	}
+	if shuffles(m.i) {
+		c.SQLShuffleRows = 1
+	}
 	if n.tokens == 0 {
 		c.Weight = "0"
 	}

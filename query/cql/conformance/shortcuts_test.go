@@ -170,6 +170,7 @@ func (c *comparison) table() {
 			if w.masked && mix.IntN(2) == 0 && s.reference == "" {
 				s.role = "reader"
 			}
+			c.nodes[s.node].Engine().SQL().ShuffleRows = distributed.ShuffleAll * (c.drawn["compared"] % 2)
 			c.compare(&s, mix)
 		} else if _, err := c.ask(&s); err == nil {
 			c.drawn[s.feature]++

@@ -1,6 +1,7 @@
 // Package distributed runs SQL queries on a cluster. It splits scans and joins into tasks for the replicas that store
 // the rows, and keeps results in cursors until the client requests the next page. It may import query/sql and its
-// packages, the packages of query/cql, query/wire and lower layers. Start reading at Runner, then scan.go and move.go.
+// packages, the packages of query/cql, query/wire and lower layers. Start reading at Runner, then scan.go, move.go and
+// shuffle.go.
 package distributed
 
 import (
@@ -43,6 +44,8 @@ type Options struct {
 	Moves      JoinPolicy
 	Disk       DiskOptions
 
+	ShuffleRows int // an operator that has so many rows left to read is shuffled; 0: none is
+
 	// Latency returns the latencies of the clients' reads and writes so far. Beside them, queries call Yield after each
 	// stint, and Crowded ten times a second.
 	Latency func() metrics.Distribution
@@ -59,6 +62,8 @@ type Options struct {
 // Runner runs the statements of package sql. Safe for concurrent use.
 type Runner struct {
 	Options
+	ShuffleStats ShuffleStats
+
 	exec    *exec.Executor // as clients have it
 	scans   *exec.Executor // without the guardrails of clients' pages
 	own     *exec.Executor // and on this node's replica alone
@@ -68,6 +73,7 @@ type Runner struct {
 	disk    *blockDisk
 	habits  sync.Map // *tableHabits by tableKey
 	hosted  hosted
+	leases  leases
 	stats   Stats
 	avoided sync.Map                   // when a replica was last late with its sums, or failed: a time.Time by vnodes.HostID
 	small   [smallTables]atomic.Uint32 // their storage ids
@@ -108,6 +114,7 @@ func (r *Runner) Close() {
 	r.running.Wait()
 	r.blocks.clear()
 	r.hosted.clear()
+	r.leases.clear()
 }
 
 // Run gives a page of a statement's result. REQUIRES: params.Identity may run it. Errors are *wire.Error.

@@ -94,7 +94,7 @@ func (j *join) streamed(of *operators.Run, t *task, o *outcome, yield func(*oper
 	defer x.Close()
 	p := &pages{join: j, task: t, most: -1, get: func(s *scan, t *task) page {
 		plain := *t
-		plain.Join = nil
+		plain.Join, plain.Into = nil, nil
 		var got outcome
 		x.Pace.Wait(func() { got = s.anywhere(x.Ctx, &plain) })
 		s.known.Add(1)

@@ -50,7 +50,7 @@ type move struct {
 func (q *query) Move(x *operators.Run, node *sql.Join, need operators.Set, inputs []operators.Input) operators.Rows {
 	leader := q.leaderOf(node, inputs)
 	if leader < 0 || !fault.JoinPushdown.Take() {
-		return nil
+		return q.shuffleJoin(x, node, need, inputs)
 	}
 	lead, m := node.Scans[leader], &move{query: q, title: "on the replicas of " + node.Scans[leader].Title()}
 	_, _ = rand.Read(m.id[:]) // it never fails
@@ -133,6 +133,8 @@ func (q *query) Progress(node *sql.Scan) sql.Progress {
 // Moved implements sql.Cluster.
 func (q *query) Moved(node *sql.Join) string {
 	switch m := q.moved[node]; {
+	case q.shuffles[q.ShuffleOf(node)].succeeded():
+		return "on all nodes, shuffled"
 	case m == nil:
 		return "on this node"
 	case m.back > 0:

@@ -41,8 +41,10 @@ type query struct {
 	writing
 
 	// Of the goroutine that drives it:
-	reading map[*sql.Scan]*reading
-	moved   map[*sql.Join]*move // the last of each
+	reading  map[*sql.Scan]*reading
+	moved    map[*sql.Join]*move // the last of each
+	flows    map[operators.Node]*flow
+	shuffles map[*sql.Shuffle]*shuffled
 
 	begun                                 time.Time
 	known                                 atomic.Int64 // pages that are read or are to be
@@ -52,7 +54,11 @@ type query struct {
 }
 
 func (r *Runner) newQuery(p *plan.Plan, t terms) *query {
-	return &query{Runner: r, plan: p, Statement: p.Body.(*sql.Statement), terms: t, begun: time.Now(), reading: map[*sql.Scan]*reading{}, moved: map[*sql.Join]*move{}}
+	return &query{
+		Runner: r, plan: p, Statement: p.Body.(*sql.Statement), terms: t, begun: time.Now(),
+		reading: map[*sql.Scan]*reading{}, moved: map[*sql.Join]*move{},
+		flows: map[operators.Node]*flow{}, shuffles: map[*sql.Shuffle]*shuffled{},
+	}
 }
 
 func (q *query) newRun(ctx context.Context) *operators.Run {
@@ -90,6 +96,7 @@ func (q *query) run(ctx context.Context, give func(columns ...*operators.Vector)
 	if q.Explain {
 		lines := x.Explain(q.Root, need)
 		if q.Analyze {
+			lines = append(lines, q.explainShuffles()...)
 			lines = append(lines, fmt.Sprintf("Read at %s: %d rows in %d pages; %d of them on other nodes, "+
 				"%d from the columnar cache, %d retried",
 				q.terms.Level, q.rows.Load(), q.pages.Load(), q.remote.Load(), q.cached.Load(), q.repeated.Load()),

@@ -30,9 +30,10 @@ const (
 
 // request is the body of rpc.VerbSQL, as msgpack with names: Fetch, Forget, Sums, or a Task and the statement that it is of. No plan travels.
 type request struct {
-	Fetch  *fetch
-	Forget *joinID // that has ended
-	Sums   *sumsRequest
+	Fetch   *fetch
+	Forget  *joinID // that has ended
+	Sums    *sumsRequest
+	Shuffle *shuffleRequest
 
 	Task           *task
 	Text, Keyspace string
@@ -48,6 +49,8 @@ type answer struct {
 	Rows, Next  []byte // the rows of a fetched page are as in CQL's results, and those of a task are frames of columns
 	Count, Read int
 	Cached      bool
+	Kept        int // rows that the task has added to a shuffle
+	Shuffle     *shuffleAnswer
 	Warnings    []string // of a fetched page, or of a task
 
 	Joined bool // a node that knows nothing of joins says false, like one that finds the join too large
@@ -81,7 +84,10 @@ func (r *Runner) fingerprint(p *plan.Plan) uint64 {
 	for _, j := range p.Body.(*sql.Statement).Joins {
 		b = fmt.Append(b, operators.Outputs(j), j.Together)
 	}
-	for _, definition := range p.Body.(*sql.Statement).Views {
+	for _, s := range p.Body.(*sql.Statement).Shuffles {
+		b = fmt.Append(b, operators.Outputs(s.Of), len(s.Keys))
+	}
+	for _, definition := range slices.Concat(p.Body.(*sql.Statement).Views, p.Body.(*sql.Statement).Functions) {
 		b = append(b, definition...)
 	}
 	return xxhash.Sum64(b)
@@ -127,7 +133,7 @@ func (s *scan) there(ctx context.Context, n *vnodes.Node, t *task) (outcome, err
 		return outcome{}, nil
 	}
 	batches := operators.DecodeColumns(a.Rows, t.gives().List(), s.TypesOf(t.gives()))
-	return outcome{batches, a.Next, a.Read, a.Cached, a.Joined, a.Beside}, nil
+	return outcome{batches, a.Next, a.Read, a.Cached, a.Joined, a.Beside, a.Kept}, nil
 }
 
 // gives says which columns a task's rows have.
@@ -191,6 +197,9 @@ func (r *Runner) serve(ctx context.Context, body []byte) []byte {
 		a = &answer{Rows: res.Rows, Count: res.RowCount, Next: res.PageState, Warnings: res.Warnings}
 	case req.Forget != nil:
 		r.hosted.forget(*req.Forget)
+		r.leases.end(*req.Forget)
+	case req.Shuffle != nil:
+		a.Shuffle = r.serveShuffle(ctx, req.Shuffle, func() *query { return r.newQuery(r.planFor(ctx, &req), req.Terms) })
 	case req.Sums != nil:
 		a = r.answerSums(req.Sums)
 	default:
@@ -220,7 +229,7 @@ func (q *query) answer(ctx context.Context, req *request) *answer {
 		s.join = &join{query: q, node: q.Joins[t.Join.Number], small: g.small}
 	}
 	o, columns := s.here(ctx, t), t.gives().List()
-	a := &answer{Next: o.next, Read: o.read, Cached: o.cached, Joined: o.joined, Beside: o.beside}
+	a := &answer{Next: o.next, Read: o.read, Cached: o.cached, Joined: o.joined, Beside: o.beside, Kept: o.kept}
 	a.Warnings, a.Compared = q.warnings.take(), q.compared.counts()
 	for _, b := range o.batches {
 		operators.Check(budget.From(ctx).Charge(3 * int64(b.Bytes()))) // as vectors, as frames, and in the message

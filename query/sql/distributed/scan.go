@@ -35,6 +35,7 @@ type task struct {
 	After  []byte // CQL's page state
 	Sieves []operators.Sieve
 	Join   *joinTask // that the page goes through; or nil
+	Into   *target   // the shuffle that keeps its rows, on a node that takes part; or nil
 
 	key [][]byte // of a partition, in the place of Range; such tasks don't travel
 }
@@ -48,6 +49,8 @@ type outcome struct {
 
 	joined bool     // false: the task's join, if it has one, wasn't done, and nothing else counts
 	beside [][]byte // After of the next task's Join.Beside
+
+	kept int // rows that were added to the task's Into
 }
 
 // scan is a sql.Scan under way.
@@ -162,6 +165,8 @@ func (s *scan) each(x *operators.Run, todo []task, complete func(*task), take fu
 			b.memory.Reset()
 		}
 	}()
+	flow, end := s.watch()
+	defer end()
 	ctx, cancel := context.WithCancel(x.Ctx)
 	defer cancel()
 	s.known.Add(int64(len(todo)))
@@ -171,6 +176,7 @@ func (s *scan) each(x *operators.Run, todo []task, complete func(*task), take fu
 		for ; len(todo) > 0 && len(queue) < ahead; todo = todo[1:] {
 			b := &begun{task: todo[0], done: make(chan error, 1)}
 			complete(&b.task)
+			flow.direct(&b.task)
 			x.Pace.Rest()
 			queue = append(queue, b)
 			all.Go(func() {
@@ -184,7 +190,7 @@ func (s *scan) each(x *operators.Run, todo []task, complete func(*task), take fu
 		queue = slices.Delete(queue, 0, 1)
 		x.Pace.Wait(func() { operators.Check(<-b.done) })
 		s.count(b.outcome)
-		more := take(&b.task, &b.outcome)
+		more := flow.note(&b.task, &b.outcome) && take(&b.task, &b.outcome)
 		if b.memory.Reset(); !more {
 			return false
 		}
@@ -273,7 +279,7 @@ func (s *scan) owners(t *task) []*vnodes.Node {
 }
 
 // here runs a task on this node.
-func (s *scan) here(ctx context.Context, t *task) outcome {
+func (s *scan) here(ctx context.Context, t *task) (o outcome) {
 	var core turn
 	if t.key == nil {
 		ctx = core.take(ctx, s.workers)
@@ -284,12 +290,15 @@ func (s *scan) here(ctx context.Context, t *task) outcome {
 	defer x.Close()
 	defer x.Pace.Rest()
 	if t.Join != nil {
-		return s.join.whole(x, t)
+		o = s.join.whole(x, t)
+	} else {
+		p := s.page(ctx, t)
+		x.Pace.Rest()
+		o = p.outcome
+		o.batches = x.Collect(s.cutoff.Apply(s.node.Reduce(p.rows(t.Sieves))), t.Need)
 	}
-	p := s.page(ctx, t)
-	x.Pace.Rest()
-	p.batches = x.Collect(s.cutoff.Apply(s.node.Reduce(p.rows(t.Sieves))), t.Need)
-	return p.outcome
+	s.keep(x, t, &o)
+	return o
 }
 
 // page is what a task has read.

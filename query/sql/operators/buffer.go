@@ -73,10 +73,13 @@ func (f *buffer) write(b *Batch) {
 	defer f.x.scratch.ReleaseTo(f.x.scratch.Used())
 	size := b.Bytes()
 	f.x.charge(size)
-	data := b.AppendRows(make([]byte, 0, size), f.columns)
-	x := f.x
+	f.extents = append(f.extents, f.x.spill(b.AppendRows(make([]byte, 0, size), f.columns), b.N))
+}
+
+// spill appends encoded rows to the run's file.
+func (x *Run) spill(data []byte, rows int) extent {
 	x.alive()
-	f.extents = append(f.extents, extent{x.spilled, len(data), b.N, xxhash.Sum64(data)})
+	e := extent{x.spilled, len(data), rows, xxhash.Sum64(data)}
 	x.spilled += int64(len(data))
 	if x.Pool.spilled.Add(int64(len(data))) > x.Pool.Disk {
 		Failf("%w: the queries on this node may spill at most %d MiB in total (sql_spill_size)", ErrSpill, x.Pool.Disk>>20)
@@ -91,6 +94,19 @@ func (f *buffer) write(b *Batch) {
 	if err != nil {
 		Failf("%w: %w", ErrSpill, err)
 	}
+	return e
+}
+
+// unspill reads what spill has written.
+func (x *Run) unspill(e extent) []byte {
+	data := make([]byte, e.bytes)
+	if n, err := x.file.ReadAt(data, e.at); n < len(data) {
+		Failf("%w: %w", ErrSpill, err)
+	}
+	if xxhash.Sum64(data) != e.sum {
+		Failf("%w: the spill file failed its checksum", ErrSpill)
+	}
+	return data
 }
 
 func (f *buffer) read(e extent) *Batch {
@@ -98,15 +114,8 @@ func (f *buffer) read(e extent) *Batch {
 	mark := f.x.scratch.Used()
 	f.x.charge(2 * e.bytes)
 	defer f.x.scratch.ReleaseTo(mark)
-	data := make([]byte, e.bytes)
-	if n, err := f.x.file.ReadAt(data, e.at); n < len(data) {
-		Failf("%w: %w", ErrSpill, err)
-	}
-	if xxhash.Sum64(data) != e.sum {
-		Failf("%w: the spill file failed its checksum", ErrSpill)
-	}
 	b := &Batch{N: e.rows}
-	for i, v := range Decode(data, e.rows, f.types) {
+	for i, v := range Decode(f.x.unspill(e), e.rows, f.types) {
 		b.Put(f.columns[i], v)
 	}
 	return b

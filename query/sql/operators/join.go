@@ -30,6 +30,7 @@ type Input struct {
 	Rows     int    // so far
 	Expected int    // in the end: an estimate
 	All      *Batch // nil: more may come
+	Stream   Rows   // all its rows, once, for a caller that takes the join
 }
 
 // So many rows of the stream decide the order of joins; fewer where the stream is one page of many.

@@ -105,7 +105,7 @@ func offer(sides []*side, take func([]Input) bool) bool {
 	}
 	inputs := make([]Input, len(sides))
 	for i, s := range sides {
-		inputs[i].Expected = s.expected()
+		inputs[i].Expected, inputs[i].Stream = s.expected(), s.stream
 		if inputs[i].Rows = s.n; s.ended && (s.onDisk || s.n == 0) {
 			return false
 		} else if s.ended {

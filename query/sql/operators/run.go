@@ -93,6 +93,12 @@ func (x *Run) Close() {
 	x.used, x.spilled, x.file, x.kept = 0, 0, nil, nil
 }
 
+// Substituter is a Source that may compute an operator's rows in another way.
+type Substituter interface {
+	// Substitute returns the operator, or one whose Rows gives the same.
+	Substitute(Node) Node
+}
+
 // Rows runs an operator, and gives exactly those of the needed columns that it has.
 func (x *Run) Rows(n Node, need Set) Rows {
 	if x.kept == nil {
@@ -105,7 +111,11 @@ func (x *Run) Rows(n Node, need Set) Rows {
 			yield, end = x.measured(n, yield)
 			defer end()
 		}
-		n.Rows(x, need, func(b *Batch) bool {
+		runs := n
+		if s, ok := x.Source.(Substituter); ok {
+			runs = s.Substitute(n)
+		}
+		runs.Rows(x, need, func(b *Batch) bool {
 			if x.alive(); b.N > shortRows && x.step() == shortRows {
 				return x.handOn(b.only(need), func(b *Batch) bool { return x.inSteps(b, yield) })
 			}
