@@ -41,6 +41,9 @@ func (k *block) orders(list []syntax.Order) (out []operators.Order) {
 
 // fold binds the call of an aggregate function.
 func (k *block) fold(name string, e *syntax.Expr) *operators.Call {
+	if keyspace, found := k.userAggregates(e); found != nil {
+		return k.userFold(e, keyspace, found)
+	}
 	c := &operators.Call{Name: name, Args: k.exprs(e.Args), Order: k.orders(e.Order), Distinct: e.Distinct}
 	if e.Filter != nil {
 		c.Filter = k.as(e.Filter, boolean)

@@ -111,7 +111,7 @@ func (k *block) call(e *syntax.Expr) *operators.Expr {
 		return k.window(name, e)
 	case isWindow:
 		operators.FailAs(sqlstate.WrongObjectType, "window function %s requires an OVER clause", name)
-	case operators.FoldOf(name) != nil && len(e.Path) == 0:
+	case operators.FoldOf(name) != nil && len(e.Path) == 0, k.isUserAggregate(e):
 		return k.aggregate(name, e)
 	case e.Distinct || e.Order != nil || e.Filter != nil:
 		operators.FailAs(sqlstate.WrongObjectType,

@@ -15,7 +15,9 @@ var merges = map[string]string{
 	"any_value": "any_value", operators.SumOfIntervals: operators.SumOfIntervals, operators.AvgOfIntervals: operators.SumOfIntervals,
 }
 
-func unmergeable(c *operators.Call) bool { return c.Distinct || merges[c.Name] == "" }
+func unmergeable(c *operators.Call) bool {
+	return c.Distinct || merges[c.Name] == "" && (c.User == nil || !c.User.Combines())
+}
 
 // inTwoSteps has each page of a scan or join grouped where it is read, and the groups of all pages merged.
 func (b *binder) inTwoSteps(g *operators.Group) operators.Node {
@@ -104,6 +106,9 @@ func (s *steps) give(c *operators.Call, e *operators.Expr) {
 
 // merged returns a call's result in terms of the final step's.
 func (s *steps) merged(c *operators.Call) *operators.Expr {
+	if c.User != nil {
+		return s.splitUser(c)
+	}
 	switch c.Name {
 	case "avg":
 		sum := s.split("sum", c)

@@ -79,7 +79,8 @@ func volatile(list ...*operators.Expr) bool {
 
 // staysHere reports whether a call is volatile, or shows the order in which its rows came.
 func staysHere(c *operators.Call) bool {
-	return volatile(c.Args...) || volatile(c.Filter) || (c.Name == "array_agg" || c.Name == "string_agg") && c.Order == nil ||
+	return c.User != nil && !c.User.Combines() ||
+		volatile(c.Args...) || volatile(c.Filter) || (c.Name == "array_agg" || c.Name == "string_agg") && c.Order == nil ||
 		slices.ContainsFunc(c.Order, func(o operators.Order) bool { return o.By.Volatile() })
 }
 

@@ -82,7 +82,7 @@ func TestShufflesChangeNoAnswer(t *testing.T) {
 		c.shuffles(1600, text, onAllNodes)
 	}
 	c.shuffles(1600, "SELECT count(*), sum(o.x) FROM a JOIN b ON a.x = y JOIN a o ON o.heavy = -b.id", ", 2 stages")
-	for _, text := range []string{largeJoin + " LIMIT 1", "SELECT x, array_agg(id) FROM a GROUP BY x", "SELECT d, count(*) FROM a GROUP BY d"} {
+	for _, text := range []string{largeJoin + " LIMIT 1", "SELECT x, array_agg(id) FROM a GROUP BY x", "SELECT kind, count(*) FROM b GROUP BY kind"} {
 		if plan := c.withShuffles(1600, "EXPLAIN ANALYZE "+text); strings.Contains(plan, "Shuffle") {
 			t.Errorf("%s is shuffled:\n%s", text, plan)
 		}

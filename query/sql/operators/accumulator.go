@@ -297,7 +297,7 @@ type states struct {
 }
 
 func (s *states) extend(x *Run, groups int) int {
-	f := folds[s.call.Name]
+	f := s.call.fold()
 	s.of = grown(x, s.of, groups)
 	for range groups {
 		s.of = append(s.of, f.begin(x, s.call))

@@ -23,6 +23,7 @@ type Call struct {
 	Order    []Order
 	Filter   *Expr
 	Distinct bool
+	User     *UserFold // nil for a built-in function
 	As       *Expr
 }
 
@@ -30,7 +31,7 @@ type Call struct {
 func (c *Call) inputs() []*Expr { return slices.Concat(c.Args, keysOf(c.Order)) }
 
 // keepsNulls reports whether the aggregate takes rows whose argument is NULL.
-func (c *Call) keepsNulls() bool { return c.Name == "array_agg" }
+func (c *Call) keepsNulls() bool { return c.Name == "array_agg" || c.User != nil }
 
 // Equal reports whether two calls give the same.
 func (c *Call) Equal(o *Call) bool {

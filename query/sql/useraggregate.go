@@ -1,0 +1,97 @@
+package sql
+
+import (
+	"slices"
+
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/query/sqlstate"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// userAggregates returns the user-defined aggregates that a call can mean. Without a keyspace a built-in function comes
+// first, then the keyspaces of the tables in scope, then that of the session.
+func (k *block) userAggregates(e *syntax.Expr) (*schema.Keyspace, []*schema.Function) {
+	keyspaces := e.Path
+	if len(keyspaces) == 0 {
+		_, isForm := forms[e.Text]
+		if isForm || synonyms[e.Text] != "" || operators.FoldOf(e.Text) != nil || operators.Overloads(e.Text) != nil ||
+			plan.IsFunction(e.Text) {
+			return nil, nil
+		}
+		for s := k.scope; s != nil; s = s.outer {
+			for _, f := range s.fields {
+				if f.scan != nil && !slices.Contains(keyspaces, f.scan.Table.Keyspace) {
+					keyspaces = append(keyspaces, f.scan.Table.Keyspace)
+				}
+			}
+		}
+		keyspaces = append(keyspaces, k.plan.Session)
+	} else if len(keyspaces) > 1 {
+		return nil, nil
+	}
+	for _, name := range keyspaces {
+		keyspace := k.schema.Catalog.Keyspaces[name]
+		if keyspace == nil {
+			continue
+		}
+		var found []*schema.Function
+		for _, f := range keyspace.Functions {
+			if f.Name == e.Text {
+				found = append(found, f)
+			}
+		}
+		if found != nil && found[0].Aggregate { // all of a name are, or none
+			k.plan.Qualified = k.plan.Qualified && len(e.Path) > 0
+			return keyspace, found
+		} else if found != nil {
+			break
+		}
+	}
+	return nil, nil
+}
+
+func (k *block) isUserAggregate(e *syntax.Expr) bool {
+	_, found := k.userAggregates(e)
+	return found != nil
+}
+
+// userFold binds the call of a user-defined aggregate.
+func (k *block) userFold(e *syntax.Expr, keyspace *schema.Keyspace, found []*schema.Function) *operators.Call {
+	c := &operators.Call{Args: k.exprs(e.Args), Distinct: e.Distinct}
+	if e.Filter != nil {
+		c.Filter = k.as(e.Filter, boolean)
+	}
+	if k.at = e.At; e.Order != nil {
+		operators.FailAs(sqlstate.FeatureNotSupported, "the user-defined aggregate %s does not accept ORDER BY", e.Text)
+	}
+	var signatures [][]*types.Type
+	for _, f := range found {
+		var args []*types.Type
+		for _, text := range f.Args {
+			t := operators.Must(keyspace.Type(text))
+			k.charge(t.Extent().Bytes())
+			args = append(args, t)
+		}
+		signatures = append(signatures, args)
+	}
+	f := found[k.overload(e.Text, signatures, c.Args)]
+	u := operators.Must(plan.CompileAggregate(k.schema, keyspace, f))
+	k.charge(len(u.Definition))
+	k.plan.Needs, k.Functions = append(k.plan.Needs, u.Needs...), append(k.Functions, u.Definition)
+	c.Name, c.User = keyspace.Name+"."+f.Signature(), &operators.UserFold{Reducer: u}
+	c.As = k.column(k.title(e), u.Result)
+	return c
+}
+
+// splitUser adds a user-defined aggregate to both steps, and returns the final step's column.
+func (s *steps) splitUser(c *operators.Call) *operators.Expr {
+	part := &operators.Call{Name: c.Name, Args: c.Args, Filter: c.Filter, As: s.column("state of "+c.As.Name, types.BlobType)}
+	whole := &operators.Call{Name: c.Name, Args: []*operators.Expr{part.As}, As: s.column(c.As.Name, c.As.Type)}
+	part.User = &operators.UserFold{Reducer: c.User.Reducer, GivesState: true}
+	whole.User = &operators.UserFold{Reducer: c.User.Reducer, TakesStates: true}
+	s.first.Calls, s.final.Calls = append(s.first.Calls, part), append(s.final.Calls, whole)
+	return whole.As
+}

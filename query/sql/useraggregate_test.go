@@ -1,0 +1,61 @@
+package sql_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/sql/distributed"
+)
+
+func TestUserAggregatesRunOnTheReplicas(t *testing.T) {
+	c := start(t, 3, 1, "num_tokens=4", "authenticator=PasswordAuthenticator", "authorizer=CassandraAuthorizer")[0]
+	c.params.Level = consistency.All
+	c.fill(300, 100)
+	const javascript = "RETURNS NULL ON NULL INPUT RETURNS %s LANGUAGE javascript AS '%s'"
+	c.must("CREATE FUNCTION step(s tuple<int, int>, v int) "+javascript, "tuple<int, int>", "return [s[0] + v, s[1] + 1]")
+	c.must("CREATE FUNCTION merge(a tuple<int, int>, b tuple<int, int>) "+javascript, "tuple<int, int>", "return [a[0] + b[0], a[1] + b[1]]")
+	c.must("CREATE FUNCTION shown(s tuple<int, int>) "+javascript, "text", "return s.join(\"/\")")
+	c.must("CREATE AGGREGATE mean(int) SFUNC step STYPE tuple<int, int> COMBINEFUNC merge FINALFUNC shown INITCOND (0, 0)")
+	c.must("CREATE AGGREGATE serial_mean(int) SFUNC step STYPE tuple<int, int> FINALFUNC shown INITCOND (0, 0)")
+	for _, text := range [][3]string{
+		{"SELECT s, ", "(nullif(v, 3)::int)", " FROM t x GROUP BY s ORDER BY 1"},
+		{"SELECT ", "(a.v)", ", count(*) FROM t a JOIN t b USING (k)"},
+		{"SELECT ", "(v) FILTER (WHERE c > 9)", " FROM t x"},
+		{"SELECT ", "(DISTINCT v)", ", count(DISTINCT v) FROM t x"},
+		{"SELECT ", "(v)", " FROM t x WHERE c < 0"},
+	} {
+		before, call, after := text[0], text[1], text[2]
+		want := c.must("%s", before+"coalesce(sum"+call+", 0) || '/' || count"+call+after)
+		for _, name := range []string{"mean", "ks.mean", "serial_mean"} {
+			for _, rows := range []int{0, distributed.ShuffleAll} {
+				if got := c.withShuffles(rows, before+name+call+after); got != want {
+					t.Errorf("%s with %s: got %s, want %s", text, name, got, want)
+				}
+			}
+		}
+	}
+	plan := c.must("EXPLAIN ANALYZE SELECT s, mean(v) FROM t x GROUP BY s")
+	if !strings.Contains(plan, "per page: Group by (s), state of mean") || strings.Contains(plan, "; 0 of them on other") ||
+		!strings.Contains(plan, ", 0 retried") {
+		t.Errorf("the replicas don't aggregate:\n%s", plan)
+	}
+	if plan := c.must("EXPLAIN SELECT s, serial_mean(v) FROM t x GROUP BY s"); strings.Contains(plan, "per page") {
+		t.Errorf("states without a combine function are made by page:\n%s", plan)
+	}
+	c.refuses("(SELECT mean(v ORDER BY c) FROM t x)", nil, "does not accept ORDER BY")
+	c.refuses("(SELECT mean(s) FROM t x)", nil, "mean")
+	c.must("CREATE OR REPLACE FUNCTION merge(a tuple<int, int>, b tuple<int, int>) "+javascript, "tuple<int, int>", "throw \"no luck\"")
+	c.refuses("SELECT s, mean(v) FROM t x GROUP BY s", nil, "no luck")
+
+	c.must("CREATE ROLE ann")
+	c.must("GRANT SELECT ON t TO ann")
+	ann := *c
+	ann.session = query.Session{Keyspace: "ks", Identity: "ann"}
+	for _, function := range []string{"mean(int)", "step(tuple<int, int>, int)", "shown(tuple<int, int>)", "merge(tuple<int, int>, tuple<int, int>)"} {
+		ann.refuses("(SELECT mean(v) FROM t x WHERE c < 0)", nil, "EXECUTE")
+		c.must("GRANT EXECUTE ON FUNCTION %s TO ann", function)
+	}
+	ann.must("(SELECT mean(v) FROM t x WHERE c < 0)")
+}
