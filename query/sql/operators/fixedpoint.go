@@ -2,6 +2,7 @@ package operators
 
 import (
 	"math"
+	"slices"
 
 	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -36,8 +37,11 @@ func (x *Run) fixedPoint(e *Expr, b *Batch) *Vector {
 	return out
 }
 
-// units computes arithmetic on decimals without NULLs for a consumer of integers. False: it is something else.
+// units gives decimals without NULLs, or arithmetic on them, as integers to be read. False: it is something else.
 func (x *Run) units(e *Expr, b *Batch) (scaled, bool) {
+	if e.Op == OpColumn && b.N > 0 && b.Cols[e.Index].units != nil {
+		return *b.Cols[e.Index].units, fault.FixedPoint.Take()
+	}
 	if e.Type.Kind != types.Decimal || !e.isArithmetic() || e.Fixed() || b.N < 2 {
 		return scaled{}, false
 	}
@@ -87,6 +91,11 @@ func (x *Run) scaled(e *Expr, b *Batch, out *Vector) (scaled, bool) {
 func (s *scaled) fits() bool { return s.scale >= 0 && s.scale <= smallDigits && s.bound < 1<<62 }
 
 func scaledOf(v *Vector) (scaled, bool) {
+	if v.units != nil {
+		s := *v.units
+		s.values = slices.Clone(s.values) // arithmetic is done in place
+		return s, s.fits()
+	}
 	s, bits := scaled{values: make([]int64, len(v.D)), scale: math.MinInt32}, uint64(0)
 	for i := range v.D {
 		d := &v.D[i]

@@ -1,6 +1,7 @@
 package operators
 
 import (
+	"math"
 	"slices"
 
 	"github.com/nodedb/nodedb/vnodes/colcodec"
@@ -157,6 +158,15 @@ func (p *Packed) pick(rows []int32) *Vector {
 		p.floats.Pick(v.F, rows)
 	case p.large != nil:
 		v.D = pick(p.large, rows, Decimal{})
+	case p.class == Decimals && p.nulls == nil && p.hasOneScale():
+		scale, _ := p.scales.Bounds()
+		units := scaled{make([]int64, n), int32(scale), max(math.Abs(float64(p.least)), math.Abs(float64(p.most)))}
+		p.ints.Pick(units.values, rows)
+		all := make([]Decimal, n)
+		for i, digits := range units.values {
+			all[i].small, all[i].scale = digits, units.scale
+		}
+		v.D, v.units = all, &units
 	case p.class == Decimals:
 		v.D = p.pickDecimals(rows)
 	case p.dictionary != nil:

@@ -52,6 +52,8 @@ type Vector struct {
 	dictionary *Vector
 
 	maker *Run // is charged while a kernel fills the vector; nil otherwise
+
+	units *scaled // D once more, where it was unpacked from integers of one scale without NULLs; or nil
 }
 
 // NewVector makes n zero values, none of them NULL.
@@ -122,7 +124,7 @@ func pick[T any](from []T, rows []int32, absent T) []T {
 // pick gives the values of some rows; a negative one is NULL.
 func (v *Vector) pick(rows []int32) *Vector {
 	out := &Vector{v.Type, v.Class, v.pickNulls(rows), pick(v.I, rows, 0), pick(v.F, rows, 0), pick(v.S, rows, ""), pick(v.D, rows, Decimal{}),
-		pick(v.codes, rows, 0), v.dictionary, nil}
+		pick(v.codes, rows, 0), v.dictionary, nil, nil}
 	out.checkTexts()
 	return out
 }
@@ -174,7 +176,7 @@ func cut[T any](list []T, from, to int) []T {
 }
 
 func (v *Vector) slice(from, to int) *Vector {
-	return &Vector{v.Type, v.Class, cut(v.Null, from, to), cut(v.I, from, to), cut(v.F, from, to), cut(v.S, from, to), cut(v.D, from, to), cut(v.codes, from, to), v.dictionary, nil}
+	return &Vector{v.Type, v.Class, cut(v.Null, from, to), cut(v.I, from, to), cut(v.F, from, to), cut(v.S, from, to), cut(v.D, from, to), cut(v.codes, from, to), v.dictionary, nil, nil}
 }
 
 // set copies value j of o.
