@@ -118,6 +118,29 @@ func (d *inDoubt) holds(spec *ReadSpec) bool {
 	return spec.Key == nil || d.slots[doubtSlot(spec.Storage, spec.Token)].word.Load()&doubtMask != 0
 }
 
+// shortPage is the size up to which looking at a page's partitions costs much less than a sync.
+const shortPage = 64 << 10
+
+// spares reports whether a short page of a range has no partition in doubt, although others are. A write that the read
+// saw has left its partition in the page, if only as a tombstone, unless rows were counted or searched for.
+func (d *inDoubt) spares(spec *ReadSpec, page []byte) bool {
+	if spec.Key != nil || spec.Count || spec.Match != nil || len(page) > shortPage || d.all.Load()&doubtMask == 0 {
+		return false
+	}
+	settled := func(token vnodes.Token) bool {
+		return d.slots[doubtSlot(spec.Storage, token)].word.Load()&doubtMask == 0
+	}
+	var r row.PageReader
+	for r.Reset(page); ; {
+		switch event, err := r.Next(); {
+		case err != nil || event == row.PagePartition && !settled(r.Token):
+			return false
+		case event == row.PageEnd:
+			return settled(spec.Range.End) // a deleted range leaves nothing in the page, but is counted in every slot
+		}
+	}
+}
+
 // await returns once a sync that began after the call is done, the writes that were visible before it have ended, and those of every flush that had begun are
 // published; or with ctx's error.
 func (d *inDoubt) await(ctx context.Context) error {

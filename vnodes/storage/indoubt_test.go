@@ -1,12 +1,14 @@
 package storage
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -51,6 +53,10 @@ func TestAReadShowsOnlyWhatIsDurable(t *testing.T) {
 	other := partition(testTable, "other")
 	if _, err := e.Read(brief(t), &other, nil); err != nil {
 		t.Errorf("a partition without writes: %v", err)
+	}
+	around := ReadSpec{Storage: testTable, Range: vnodes.Range{Start: other.Token - 10, End: other.Token + 10}}
+	if page, err := e.Read(brief(t), &around, nil); err != nil || !bytes.Contains(page, other.Key) {
+		t.Errorf("a range without writes: %q, %v", page, err)
 	}
 	for range cap(verdict) {
 		verdict <- nil

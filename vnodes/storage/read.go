@@ -120,7 +120,9 @@ func (e *Engine) read(ctx context.Context, from source, spec *ReadSpec, buf []by
 	e.counts.reads.Add(1)
 	page, found, err := e.readWhole(ctx, from, t, spec, buf)
 	if err == nil {
-		err = e.durable(ctx, spec, t, found)
+		if found != nil || !e.doubt.spares(spec, page) {
+			err = e.durable(ctx, spec, t, found)
+		}
 		e.sweepSoon(found)
 	}
 	if f := e.failed.Load(); f != nil {
