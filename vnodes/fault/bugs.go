@@ -41,6 +41,7 @@ var Bugs = []Bug{
 	{"coordinator/timed-out-not-hinted", "a write leaves no hint for a replica that did not answer in time"},
 	{"distributed/differing-block-used", "a block of the columnar cache is used at QUORUM though the replicas' sums differ"},
 	{"distributed/stored-block-trusted", "a block from disk is used without a look at the change log"},
+	{"distributed/stamp-outlives-its-query", "a replica's table counts as unchanged because it was during an earlier query"},
 	{"distributed/sums-miss-headers", "sums of row hashes leave out partition tombstones, range tombstones and static cells"},
 	{"distributed/sums-miss-writes", "sums of row hashes are not brought up to date after a write"},
 	{"exec/page-state-repeats-a-row", "a page begins with the last row of the page before"},

@@ -203,7 +203,9 @@ func (s *scan) compare(ctx context.Context, q *quorum, t *task, b *block) (diffe
 		return nil, false
 	}
 	req.Total = own.total()
-	idle(ctx, func() { differing, confirmed = s.ask(ctx, q, req, own) })
+	if confirmed = q.enough(s.stamps.agreeing(s.terms.ID, q.others, req)); !confirmed {
+		idle(ctx, func() { differing, confirmed = s.ask(ctx, q, req, own) })
+	}
 	for _, token := range changed {
 		differing = append(differing, vnodes.Range{Start: token - 1, End: token})
 	}
@@ -218,13 +220,13 @@ type sumsReply struct {
 }
 
 // ask compares this node's sums with those of other replicas, until enough for the consistency level have answered.
-func (r *Runner) ask(ctx context.Context, q *quorum, req *sumsRequest, own sums) (differing []vnodes.Range, met bool) {
+func (s *scan) ask(ctx context.Context, q *quorum, req *sumsRequest, own sums) (differing []vnodes.Range, met bool) {
 	replies, waiting := make(chan *sumsReply, len(q.others)), 0
 	body := operators.Must(msgpack.Marshal(&request{Sums: req}))
 	send := func(to []*vnodes.Node) {
 		for _, n := range to {
 			waiting++
-			r.sendSums(n, body, req.Tokens, replies)
+			s.sendSums(n, body, req.Tokens, replies)
 		}
 	}
 	needed, spare := q.split()
@@ -238,17 +240,18 @@ func (r *Runner) ask(ctx context.Context, q *quorum, req *sumsRequest, own sums)
 		case <-patience.C:
 			for _, n := range needed {
 				if !q.tracker.Acked(n.ID) {
-					r.avoided.Store(n.ID, time.Now())
+					s.avoided.Store(n.ID, time.Now())
 				}
 			}
 		case reply := <-replies:
 			if waiting--; reply.err == nil {
+				s.stamps.note(s.terms.ID, reply.from, req, &reply.answer)
 				if q.tracker.Ack(reply.from.ID); !reply.answer.Same {
 					differing = append(differing, own.differences(reply.answer.Sums, req.Tokens.Start)...)
 				}
 				continue
 			}
-			r.Logger.Debug("a replica did not send its sums of row hashes", "node", reply.from.Address, "why", reply.err)
+			s.Logger.Debug("a replica did not send its sums of row hashes", "node", reply.from.Address, "why", reply.err)
 		}
 		send(spare)
 		spare = nil

@@ -55,6 +55,8 @@ type Options struct {
 	// ReadOwn reads this node's replica, and Changed tells what was written to it (storage.Engine.Changed).
 	ReadOwn func(context.Context, *coordinator.ReadMessage, func(*coordinator.ReadReply, error))
 	Changed func(table row.StorageID, since uint64, in vnodes.Range) (tokens []vnodes.Token, now uint64, known bool)
+	// Version changes with every change to a range of this node's replica (storage.Engine.Version).
+	Version func(row.StorageID, vnodes.Range) (uint64, error)
 	// Readable returns the error with which this node's replica would refuse a read under a ring.
 	Readable func(ring uint64, spec *storage.ReadSpec) error
 }
@@ -75,6 +77,7 @@ type Runner struct {
 	hosted  hosted
 	leases  leases
 	stats   Stats
+	stamps  *stamps
 	avoided sync.Map                   // when a replica was last late with its sums, or failed: a time.Time by vnodes.HostID
 	small   [smallTables]atomic.Uint32 // their storage ids
 	life    context.Context
@@ -84,7 +87,7 @@ type Runner struct {
 	mu struct {
 		sync.Mutex
 		cursors map[cursorID]*cursor
-		plans   map[uint64]*plan.Plan // of other nodes' statements, by their fingerprints
+		plans   map[uint64]*guestPlan // of other nodes' statements, by their fingerprints
 	}
 }
 
@@ -95,8 +98,9 @@ func New(x *exec.Executor, o Options) *Runner {
 	none := &guardrails.Settings{}
 	r := &Runner{Options: o, exec: x, scans: x.With(x.Cluster(), none), workers: newWorkers(runtime.GOMAXPROCS(0), &o), guests: make(chan struct{}, maxGuests)}
 	r.own = x.With(ownReplica{x.Cluster(), r}, none)
+	r.stamps = newStamps()
 	r.life, r.end = context.WithCancelCause(context.Background())
-	r.mu.cursors, r.mu.plans = map[cursorID]*cursor{}, map[uint64]*plan.Plan{}
+	r.mu.cursors, r.mu.plans = map[cursorID]*cursor{}, map[uint64]*guestPlan{}
 	r.blocks.most, r.disk = o.BlockBytes, newBlockDisk(o.Disk, o.Logger)
 	o.Disk.Metrics.GaugeFunc("nodedb_sql_columnar_cache_memory_bytes", "Memory used by the columnar cache.",
 		func() float64 { return float64(r.blocks.bytes()) })
@@ -137,7 +141,7 @@ func (r *Runner) begin(ctx context.Context, p *plan.Plan, params *exec.Params) (
 		return nil, err
 	}
 	q := r.newQuery(p, terms{Level: params.Level, Identity: params.Identity, Seconds: seconds, Millis: r.Now().UnixMilli()})
-	q.sqlValues = params.SQLValues
+	q.terms.ID, q.sqlValues = randomID(), params.SQLValues
 	q.params = exec.Params{
 		Level: params.Level, Serial: params.Serial, Timestamp: params.Timestamp, Identity: params.Identity, Effects: params.Effects,
 	}
@@ -169,6 +173,7 @@ func (r *Runner) guard(f func()) (err error) {
 		}
 	}()
 	defer operators.Catch(&err)
+	operators.GrowStack()
 	f()
 	return nil
 }

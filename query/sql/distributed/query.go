@@ -18,6 +18,7 @@ import (
 
 // terms are the same for all parts of one run of a statement, on whichever node.
 type terms struct {
+	ID       uint64 // random
 	Values   [][]byte
 	Level    consistency.Level
 	Identity string
@@ -34,8 +35,9 @@ type query struct {
 	rights   exec.Rights      // zero on a node that runs a task for another
 	backend  settings.Backend // nil there too, and outside the PostgreSQL port
 	warnings warnings
-	planned  sync.Map // the CQL of its scans, by text
-	failed   sync.Map // of the nodes that didn't answer a task: they get no more
+	planned  *sync.Map               // the CQL of its scans, by text
+	header   func() (request, error) // what all its tasks have in common
+	failed   sync.Map                // of the nodes that didn't answer a task: they get no more
 
 	sqlValues bool // see exec.Params.SQLValues
 	writing
@@ -54,11 +56,13 @@ type query struct {
 }
 
 func (r *Runner) newQuery(p *plan.Plan, t terms) *query {
-	return &query{
+	q := &query{
 		Runner: r, plan: p, Statement: p.Body.(*sql.Statement), terms: t, begun: time.Now(),
 		reading: map[*sql.Scan]*reading{}, moved: map[*sql.Join]*move{},
 		flows: map[operators.Node]*flow{}, shuffles: map[*sql.Shuffle]*shuffled{},
 	}
+	q.planned, q.header = &sync.Map{}, sync.OnceValues(q.newHeader)
+	return q
 }
 
 func (q *query) newRun(ctx context.Context) *operators.Run {

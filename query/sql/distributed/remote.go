@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -37,8 +38,8 @@ type request struct {
 
 	Task           *task
 	Text, Keyspace string
-	Hints          []*types.Type
-	Settings       *settings.Session
+	Hints          msgpack.RawMessage // []*types.Type; like Settings, it is decoded only to plan the statement
+	Settings       msgpack.RawMessage // *settings.Session
 	Fingerprint    uint64
 	Terms          terms
 	Small          []smallInput // of the task's join, one for each of its inputs; nil: the node is believed to have them
@@ -59,8 +60,9 @@ type answer struct {
 
 	Compared [3]int64 // the task's Comparisons
 
-	Same bool   // the sums have the total of the request
-	Sums []byte // or else
+	Same  bool   // the sums have the total of the request
+	Sums  []byte // or else
+	Stamp stamp  // from before they were computed
 }
 
 // settingsOf returns what a replica needs of the session to plan and run a statement as its coordinator does.
@@ -113,10 +115,25 @@ func (r *Runner) call(ctx context.Context, to *vnodes.Node, req *request, timeou
 	}
 }
 
+// newHeader returns a request that has the statement, and no task yet.
+func (q *query) newHeader() (req request, err error) {
+	req = request{Text: q.plan.Text, Keyspace: q.plan.Session, Fingerprint: q.fingerprint(q.plan), Terms: q.terms}
+	if req.Hints, err = msgpack.Marshal(q.Hints); err == nil {
+		req.Settings, err = msgpack.Marshal(settingsOf(q.plan))
+	}
+	return req, err
+}
+
+// newRequest returns a copy of the header.
+func (q *query) newRequest() *request {
+	req := operators.Must(q.header())
+	return &req
+}
+
 // there runs a task on another node.
 func (s *scan) there(ctx context.Context, n *vnodes.Node, t *task) (outcome, error) {
-	req := &request{Task: t, Text: s.plan.Text, Keyspace: s.plan.Session, Hints: s.Hints, Fingerprint: s.fingerprint(s.plan), Terms: s.terms}
-	req.Settings = settingsOf(s.plan)
+	req := s.newRequest()
+	req.Task = t
 	var a *answer
 	var err error
 	if t.Join == nil {
@@ -199,11 +216,11 @@ func (r *Runner) serve(ctx context.Context, body []byte) []byte {
 		r.hosted.forget(*req.Forget)
 		r.leases.end(*req.Forget)
 	case req.Shuffle != nil:
-		a.Shuffle = r.serveShuffle(ctx, req.Shuffle, func() *query { return r.newQuery(r.planFor(ctx, &req), req.Terms) })
+		a.Shuffle = r.serveShuffle(ctx, req.Shuffle, func() *query { return r.queryFor(ctx, &req) })
 	case req.Sums != nil:
 		a = r.answerSums(req.Sums)
 	default:
-		a = r.newQuery(r.planFor(ctx, &req), req.Terms).answer(ctx, &req)
+		a = r.queryFor(ctx, &req).answer(ctx, &req)
 	}
 	return operators.Must(msgpack.Marshal(a))
 }
@@ -270,24 +287,47 @@ func (q *query) check(t *task) error {
 	return nil
 }
 
-func (r *Runner) planFor(ctx context.Context, req *request) *plan.Plan {
+// guestPlan is the plan of another node's statement.
+type guestPlan struct {
+	*plan.Plan
+	planned sync.Map // as in query
+}
+
+// queryFor returns the query that a request is a part of.
+func (r *Runner) queryFor(ctx context.Context, req *request) *query {
+	p := r.planFor(ctx, req)
+	q := r.newQuery(p.Plan, req.Terms)
+	q.planned = &p.planned
+	return q
+}
+
+func (r *Runner) planFor(ctx context.Context, req *request) *guestPlan {
 	r.mu.Lock()
 	p := r.mu.plans[req.Fingerprint]
 	r.mu.Unlock()
 	if p != nil && p.Text == req.Text && p.Session == req.Keyspace && p.Catalog == r.exec.Catalog() {
 		return p
 	}
+	var hints []*types.Type
+	var session *settings.Session
+	if len(req.Hints) > 0 { // nil is decoded as no bytes
+		operators.Check(msgpack.Unmarshal(req.Hints, &hints))
+	}
+	if len(req.Settings) > 0 {
+		operators.Check(msgpack.Unmarshal(req.Settings, &session))
+	}
 	parsed, err := syntax.Parse(req.Text)
 	if err != nil {
 		operators.Fail(err)
 	}
-	operators.Check(req.Settings.Check())
+	operators.Check(session.Check())
 	names := r.exec.Schema()
-	names.Settings = req.Settings
+	names.Settings = session
 	names.Memory = budget.NewMeter(ctx, nil) // released with the account
 	names.Memory.Watch(ctx)
 	operators.Check(names.Memory.Charge(len(req.Text)))
-	if p = operators.Must(sql.Prepare(req.Text, parsed, names, req.Keyspace, req.Hints)); r.fingerprint(p) != req.Fingerprint {
+	p = &guestPlan{Plan: operators.Must(sql.Prepare(req.Text, parsed, names, req.Keyspace, hints))}
+	if r.fingerprint(p.Plan) != req.Fingerprint {
 		operators.Failf("this node has a different schema or nodedb version")
 	}
 	if names.Memory.Used() > maxKeptCost {

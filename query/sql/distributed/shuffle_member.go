@@ -187,8 +187,8 @@ func (q *query) askMember(ctx context.Context, to *vnodes.Node, req *shuffleRequ
 	}
 	whole, timeout := &request{Shuffle: req}, taskTimeout
 	if req.Open || req.Part != nil {
-		whole.Text, whole.Keyspace, whole.Hints, whole.Terms = q.plan.Text, q.plan.Session, q.Hints, q.terms
-		whole.Fingerprint, whole.Settings = q.fingerprint(q.plan), settingsOf(q.plan)
+		whole = q.newRequest()
+		whole.Shuffle = req
 	}
 	if req.Part != nil { // the renewals notice a node that is lost meanwhile
 		timeout = q.Timeout

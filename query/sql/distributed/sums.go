@@ -307,9 +307,10 @@ func (r *Runner) ownPage(ctx context.Context, req *sumsRequest, tokens vnodes.Ra
 
 // answerSums answers another node. It finishes even if that node stops waiting, or a long read would never be kept.
 func (r *Runner) answerSums(req *sumsRequest) *answer {
+	a := &answer{Stamp: r.stampOf(req)}
 	s := r.sumsOf(r.life, req)
-	if s.total().equal(req.Total) {
-		return &answer{Same: true}
+	if a.Same = s.total().equal(req.Total); !a.Same {
+		a.Sums = s
 	}
-	return &answer{Sums: s}
+	return a
 }

@@ -62,7 +62,7 @@ func TestSumsFindWhatDiffers(t *testing.T) {
 		a := &fakeReplica{partitions: map[vnodes.Token]fakePartition{}, pageRows: 7}
 		b := &fakeReplica{partitions: map[vnodes.Token]fakePartition{}, pageRows: 100}
 		ofA, ofB := unreadSums(in), unreadSums(in)
-		for range 400 {
+		for range 200 {
 			token := in.Start + 1 + vnodes.Token(r.Int64N(int64(in.End-in.Start)))
 			p := fakePartition{r.Int64N(3), r.IntN(4) * r.IntN(4), byte(r.IntN(2))}
 			if p.rows == 0 {

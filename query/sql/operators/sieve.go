@@ -21,10 +21,10 @@ const (
 // It is plain data, and means the same on every node.
 type Sieve struct {
 	Columns []int
-	Words   []uint64 // a Bloom filter, with a power of two of them; a key sets three bits of one
+	Words   words // a Bloom filter, with a power of two of them; a key sets three bits of one
 
 	// In the place of Words, for one column of integers that lie close together: a bit for each from Least on.
-	Bitmap []uint64
+	Bitmap words
 	Least  int64
 
 	of []*Expr // the keys that it was made of
