@@ -1,8 +1,12 @@
 package conformance
 
 import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 )
@@ -61,4 +65,30 @@ func TestVectorsThatAreNotFinite(t *testing.T) {
 		c.expect("SELECT k FROM t ORDER BY v ANN OF [1, 0] LIMIT 1", "0x01")
 		c.must("DROP TABLE t")
 	}
+}
+
+// indexedVectors compares searches by an approximate index. Random tables don't wait for theirs to be built.
+func (c *comparison) indexedVectors() {
+	c.must("CREATE TABLE t (k int PRIMARY KEY, n int, v vector<float, 2>)")
+	for k := range 40 {
+		c.must(fmt.Sprintf("INSERT INTO t (k, n, v) VALUES (%d, %d, [%d, %d])", k, k%7, k%9, k/9))
+	}
+	c.must("CREATE INDEX ON t (v) USING 'sai' WITH OPTIONS = {'exact_rows': '0'}")
+	building := trial{Step: Step{Statement: "SELECT percent FROM system_views.index_builds"}, level: consistency.One}
+	for look, late := time.Tick(time.Millisecond), time.Now().Add(time.Minute); ; <-look {
+		rows, err := c.ask(&building)
+		if slices.Equal(rows, []string{"0x00000064"}) {
+			break
+		}
+		if err != nil || time.Now().After(late) {
+			c.t.Fatalf("the vector index is not built: %v, %v", rows, err)
+		}
+	}
+	mix := rand.New(rand.NewPCG(c.seed, 1))
+	for _, where := range []string{"", "WHERE n = 3", "WHERE token(k) > 0"} {
+		s := statement("vector search", "SELECT * FROM t %s ORDER BY v ANN OF [3, 1] LIMIT 3 ALLOW FILTERING", where)
+		s.level = consistency.One
+		c.compare(&s, mix)
+	}
+	c.must("DROP TABLE t")
 }

@@ -53,6 +53,8 @@ func TestShortcutsChangeNoAnswer(t *testing.T) {
 		}
 		c.table()
 	}
+	c.nodes = single
+	c.indexedVectors()
 	taken := map[string]int64{}
 	for _, s := range fault.Shortcuts {
 		if taken[s.String()] = s.Taken(); s.Taken() == 0 {
