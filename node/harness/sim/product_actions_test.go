@@ -102,6 +102,7 @@ var productActions = []*productAction{
 
 	{"type-column", groupTypes, 3, argTable, "fill mask", (*productRun).toggleTypeColumn},
 	{"json-column", groupTypes, 2, argTable, "fill backup", (*productRun).toggleJSONColumn},
+	{"vector-index", groupSchema, 3, argTable, "fill fill", (*productRun).toggleVectorIndex},
 	{"alter-type", groupTypes, 4, argKeyspace + " op=rename|rename|add|drop", "backup restore", (*productRun).alterType},
 	{"mask", groupTypes, 3, argTable, "alter-type", (*productRun).toggleMask},
 	{"aggregate", groupTypes, 1, argKeyspace, "alter-type", (*productRun).toggleAggregate},

@@ -209,6 +209,9 @@ func (r *productRun) checkDerived(via int, t *model.Table) {
 	if t.Has[model.MaterializedView] {
 		r.checkValues(via, t, fmt.Sprintf("SELECT p, %s, v FROM %s_by_v", c, name), model.Null)
 	}
+	if t.Has[model.VectorIndex] {
+		r.checkNearest(via, t)
+	}
 	if t.Has[model.Index] {
 		r.checkValues(via, t, fmt.Sprintf("SELECT p, %s, v FROM %s WHERE v > 0 ALLOW FILTERING", c, name), 0)
 		r.checkIndexLookups(via, t)

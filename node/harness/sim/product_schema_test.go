@@ -117,6 +117,7 @@ func (r *productRun) createTable(s productStep) stepOutcome {
 	if s.is("like") && other != nil {
 		t = other.Clone(time.Now())
 		t.Name, t.Has[model.Index], t.Has[model.MaterializedView] = name, false, false
+		t.Has[model.VectorIndex] = false
 		t.Truncate(r.next())
 		t.TypeColumn = r.next()
 		cql = fmt.Sprintf("CREATE TABLE %s LIKE %s", t.FullName(), other.FullName())

@@ -53,11 +53,13 @@ func cellRecord(k model.Key, column string, element, value int) model.Record {
 	return model.Record{P: k.P, From: k.C, To: k.C, Cell: model.Cell{Column: column, Element: element}, Value: value}
 }
 
-// literal returns a value of v, x, z, j or u as CQL.
+// literal returns a value of v, x, z, j, e or u as CQL.
 func (r *productRun) literal(t *model.Table, column string, value int) string {
 	switch {
 	case value == model.Null:
 		return "null"
+	case column == vectorColumn:
+		return fmt.Sprintf("[%d]", value)
 	case column == "j":
 		return fmt.Sprintf(`'{"n": [%d]}'`, value)
 	case column == "u":
@@ -211,7 +213,7 @@ func (r *productRun) fill(s productStep) stepOutcome {
 		if t.Kind == model.Counter {
 			one = r.count(via, t, 100, k)
 		} else {
-			one = r.write(via, optionsOf(s), r.insertion(t, k, r.next(), "v", "u", "x", "j", model.StaticColumn))
+			one = r.write(via, optionsOf(s), r.insertion(t, k, r.next(), "v", "u", "x", "j", vectorColumn, model.StaticColumn))
 		}
 		if one == stepRan {
 			outcome = stepRan
