@@ -139,12 +139,15 @@ func (r *productRun) viewSince(t *model.Table, begun time.Time) model.View {
 }
 
 // checkRows compares all cells of a table with the model.
-func (r *productRun) checkRows(via int, t *model.Table) {
+func (r *productRun) checkRows(via int, t *model.Table) { r.checkRowsBy("", via, t) }
+
+// checkRowsBy is checkRows with a prefix for the query, such as chooseSQL. It returns the rows.
+func (r *productRun) checkRowsBy(prefix string, via int, t *model.Table) []string {
 	selected := append([]string{"p", t.Clustering}, t.Columns...)
 	if i := slices.Index(selected, "u"); i >= 0 {
 		selected[i] = "u." + r.db[t.Keyspace].Type.Fields[0]
 	}
-	rows, view := r.query(via, t, fmt.Sprintf("SELECT %s FROM %s", strings.Join(selected, ", "), t.FullName()))
+	rows, view := r.query(via, t, prefix+fmt.Sprintf("SELECT %s FROM %s", strings.Join(selected, ", "), t.FullName()))
 	got := map[model.Key]model.Row{}
 	statics := map[int][]int{} // by partition, the value that each of its rows shows
 	for _, line := range rows {
@@ -168,6 +171,7 @@ func (r *productRun) checkRows(via int, t *model.Table) {
 	if differences := view.Differences(got, statics); len(differences) > 0 {
 		r.failf("wrong data", "%s through node %d: %s", t.FullName(), via, strings.Join(differences, "; "))
 	}
+	return rows
 }
 
 // parseCells reads the values of a row's columns. unique is false if a collection has an element twice.

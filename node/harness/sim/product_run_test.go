@@ -46,6 +46,8 @@ type productResult struct {
 	CPU     float64 // seconds
 	Virtual time.Duration
 
+	AgreedBlocks, DifferingBlocks int64 // of the columnar cache, in the steps cached-quorum
+
 	statements, requests map[string]bool // that the nodes accepted, and that were sent over HTTP
 }
 
