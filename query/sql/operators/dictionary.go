@@ -9,23 +9,6 @@ import (
 // maxDictionary is how many distinct texts a vector may have to get codes.
 const maxDictionary = 4096
 
-// encode gives codes and their texts; where there are too many, no codes and the text of each row.
-func (v *Vector) encode() (codes []int32, texts []string) {
-	known, codes, texts := map[string]int32{}, make([]int32, len(v.S)), []string{""}
-	for i, s := range v.S {
-		if v.Null[i] {
-			continue
-		}
-		if codes[i] = known[s]; codes[i] == 0 {
-			if len(known) == maxDictionary {
-				return nil, v.S
-			}
-			codes[i], known[s], texts = int32(len(texts)), int32(len(texts)), append(texts, s)
-		}
-	}
-	return codes, texts
-}
-
 // Splice gives the rows of batches with the same columns as one.
 func Splice(parts []*Batch) *Batch {
 	n, at := 0, 0
