@@ -40,8 +40,8 @@ def generate(rows: int, dimensions: int = 384, factors: int = 48) -> Vectors:
     """Returns vectors on a curved manifold, without clusters.
 
     Gaussian factors of falling weight pass through a random layer of ReLUs and a random projection. A common offset
-    and noise in all dimensions are added. The weights were chosen so that the neighbours are no easier to find than
-    those of sentence embeddings; docs/benchmarks.md has the comparison.
+    and noise in all dimensions are added. A graph needs a larger ef here than for sentence embeddings, so check a
+    result with --embeddings as well.
     """
     rng = np.random.default_rng(1)
 
