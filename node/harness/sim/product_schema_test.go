@@ -306,7 +306,7 @@ func (r *productRun) toggleTypeColumn(s productStep) stepOutcome {
 }
 
 func (r *productRun) toggleJSONColumn(s productStep) stepOutcome {
-	return r.onTable(s, plainTable, func(t *model.Table) stepOutcome { return r.addOrDrop(t, "j", "json") })
+	return r.onTable(s, plainTable, func(t *model.Table) stepOutcome { return r.addOrDrop(t, model.JSONColumn, "json") })
 }
 
 // toggleMask masks column u with a literal of its type.
@@ -331,8 +331,8 @@ func (r *productRun) toggleAggregate(s productStep) stepOutcome {
 		return r.ddl(model.Accept, "DROP FUNCTION %s.keep", k.Name)
 	}
 	r.needType(k)
-	r.ddl(model.Accept, "CREATE FUNCTION %s.keep(state pt, v int) CALLED ON NULL INPUT RETURNS pt LANGUAGE javascript AS 'return state'", k.Name)
-	return r.ddl(model.Accept, "CREATE AGGREGATE %s.kept(int) SFUNC keep STYPE pt INITCOND {%s: 0}", k.Name, k.Type.Fields[0])
+	r.ddl(model.Accept, "CREATE FUNCTION %s.keep(state pt, v pt) CALLED ON NULL INPUT RETURNS pt LANGUAGE javascript AS 'return state'", k.Name)
+	return r.ddl(model.Accept, "CREATE AGGREGATE %s.kept(pt) SFUNC keep STYPE pt COMBINEFUNC keep INITCOND {%s: 0}", k.Name, k.Type.Fields[0])
 }
 
 func (r *productRun) alterType(s productStep) stepOutcome {

@@ -8,6 +8,8 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 )
 
@@ -23,6 +25,8 @@ const (
 	Static = math.MinInt
 	// StaticColumn is the only static column.
 	StaticColumn = "z"
+	// JSONColumn is the only column of type json. It holds numbers.
+	JSONColumn = "j"
 )
 
 // Key is a row's primary key: a partition key and one clustering column.
@@ -74,7 +78,7 @@ func (r *Record) single() bool { return r.Column != "" && r.Element != Whole }
 
 func (r *Record) key() Key { return Key{r.P, r.From} }
 
-// compare orders two records as Cassandra does: by timestamp, then a tombstone wins, then a TTL, then the greater value.
+// compare orders two records as Cassandra does: by timestamp, then a tombstone wins, then a TTL, then the greater bytes.
 func compare(a, b *Record) int {
 	rank := func(r *Record) int {
 		switch {
@@ -85,8 +89,18 @@ func compare(a, b *Record) int {
 		}
 		return 0
 	}
-	return cmp.Or(
-		cmp.Compare(a.Timestamp, b.Timestamp), cmp.Compare(rank(a), rank(b)), cmp.Compare(uint32(a.Value), uint32(b.Value)))
+	values := cmp.Compare(uint32(a.Value), uint32(b.Value))
+	if a.Column == JSONColumn && b.Column == JSONColumn {
+		values = slices.Compare(jsonNumber(a.Value), jsonNumber(b.Value))
+	}
+	return cmp.Or(cmp.Compare(a.Timestamp, b.Timestamp), cmp.Compare(rank(a), rank(b)), values)
+}
+
+// jsonNumber returns bytes that sort as a stored JSON number does: its length, its trailing zeros, and its other digits.
+func jsonNumber(n int) []byte {
+	text := strconv.Itoa(n)
+	digits := strings.TrimRight(text, "0")
+	return append([]byte{byte(len(digits)), byte(len(text) - len(digits))}, digits...)
 }
 
 // Age marks what the database may have purged by now.
