@@ -12,7 +12,7 @@ import (
 //
 //	| step | error | square | slope | base | spread | signs: width/8 bytes | codes: width bytes |
 //
-//	codes   x, in multiples of step. error is their distance from x, and square is |x|²
+//	codes   x, in multiples of step. error is their distance from x, and square is their squared length
 //	signs   bit i%8 of byte i/8 is set where element i of x-c is positive; s stands for them as ±1
 //	slope   with base and spread: the score of x for q is about slope*(q·s) + base + q·c, with a standard error of
 //	        spread*|q-c|
@@ -28,11 +28,13 @@ func appendEntry(dst []byte, point, centroid []float32, squareWeight float32) []
 	largest, square := extent(point)
 	step := stepFor(largest, math.MaxInt8)
 	perStep := 1 / step
-	var errorSquare, restSquare, restSum, centroidRest, centroidSigns float32
+	var codeSquare, errorSquare, restSquare, restSum, centroidRest, centroidSigns float32
 	for i, x := range point {
 		code := nearestInt(x * perStep)
 		codes[i] = byte(code)
-		off := x - float32(code)*step
+		rounded := float32(code) * step
+		codeSquare += rounded * rounded
+		off := x - rounded
 		errorSquare += off * off
 
 		c := centroid[i]
@@ -50,7 +52,7 @@ func appendEntry(dst []byte, point, centroid []float32, squareWeight float32) []
 	}
 	base := centroidRest - slope*centroidSigns - squareWeight*square
 	spread := sqrt((slope*slope*float32(width) - restSquare) / float32(width-1))
-	appendFloats(dst[:at], step, sqrt(errorSquare), square, slope, base, spread)
+	appendFloats(dst[:at], step, sqrt(errorSquare), codeSquare, slope, base, spread)
 	return dst
 }
 

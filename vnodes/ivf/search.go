@@ -32,7 +32,8 @@ type Search struct {
 	terms  vecmath.Terms
 
 	step, square float32
-	// The bounds of a score are away from its estimate by perError*err + perSquare*square + slack.
+	length       float32 // of the point
+	// The bounds of a score are away from its estimate by multiples of err and square, and by slack (see doubt).
 	perError, perSquare, slack float32
 
 	products []float32 // of the point with each centroid
@@ -71,7 +72,7 @@ func (m *Model) NewSearch(vector []byte, keep int) *Search {
 		precision = precision*stretch + 1e-5*m.radius*sqrt(centre)
 	}
 	s.prepare()
-	s.perError = sqrt(s.square) * min(1, codeErrors/sqrt(float32(len(m.centre))))
+	s.length, s.perError = sqrt(s.square), min(1, codeErrors/sqrt(float32(len(m.centre))))
 	s.perSquare = 2e-5
 	s.slack = precision + 2e-5*s.square
 	s.keep, s.scored, s.best = keep, 0, s.best[:0]
@@ -173,6 +174,19 @@ func (s *Search) Bar() float32 {
 	return s.best[0].key
 }
 
+// doubt returns how far an entry's score may be from the score of its codes.
+//
+// For a dot product, the rounding error is multiplied by the point. For a distance, it is multiplied only by the
+// difference between the point and the codes, so close neighbours can be told apart even far from the centre.
+func (s *Search) doubt(e *scale, score float32) float32 {
+	rounding := s.perSquare*e.square + s.slack
+	if s.m.measure == sketch.DotProduct {
+		return s.perError*s.length*e.err + rounding
+	}
+	distance := sqrt(s.square - 2*(score-rounding))
+	return (s.perError*distance+e.err/2)*e.err + rounding
+}
+
 // Scan offers those of the entries [from, to) of l whose scores may reach the bar, with the bounds of their scores. The
 // entries belong to the given list. An entry for which offer returns true is accepted, and may raise the bar.
 func (s *Search) Scan(list int, l *List, from, to int, offer func(i int, least, most float32) bool) {
@@ -185,7 +199,7 @@ func (s *Search) Scan(list int, l *List, from, to int, offer func(i int, least, 
 	toCentroid, weight := s.products[list-1], s.m.squareWeight()
 	s.terms.Doubt = signErrors * sqrt(s.square-2*toCentroid+s.m.routes.scales[list-1].square)
 	// The product with the centroid is quantized, too, and so are the tables.
-	allowance := s.perError*s.m.routes.scales[list-1].err + 2*s.slack
+	allowance := s.perError*s.length*s.m.routes.scales[list-1].err + 2*s.slack
 	s.terms.Doubt += s.terms.Step * sqrt(float32(l.width)) / 4
 	for block := from / vecmath.Block; block*vecmath.Block < to; block++ {
 		mask := within(block, from, to)
@@ -197,7 +211,7 @@ func (s *Search) Scan(list int, l *List, from, to int, offer func(i int, least, 
 			i := block*vecmath.Block + bits.TrailingZeros32(mask)
 			e := &l.scales[i]
 			score := s.product(l, i) - weight*e.square
-			doubt := s.perError*e.err + s.perSquare*e.square + s.slack
+			doubt := s.doubt(e, score)
 			s.scored++
 			if score+doubt >= s.Bar() && offer(i, score-doubt, score+doubt) {
 				s.best.keepHighest(item{key: score - doubt}, s.keep)

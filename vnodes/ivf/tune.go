@@ -74,7 +74,7 @@ func (t *Tuner) Probes() int {
 type Progress struct {
 	Lists   int
 	Entries int // in those lists
-	Scanned int // those of them that are in the searched token range
+	Scanned int // those of them that the search may return: live, and in the searched part of the table
 }
 
 // Enough reports whether a search for some rows has read enough lists. probes is a Tuner's result.

@@ -107,8 +107,11 @@ func (x *index) vectorIn(v row.View) (cell row.Cell, ok bool) {
 // hasVectorOf reports whether a row has the vector of the entry with a key, or with a suffix of it.
 func (x *index) hasVectorOf(v row.View, key []byte) bool {
 	cell, ok := x.vectorIn(v)
-	return ok && hashOfVector(&cell) == binary.BigEndian.Uint64(key[len(key)-hashBytes:])
+	return ok && hashOfVector(&cell) == hashIn(key)
 }
+
+// hashIn returns the hash in an entry's key, or in a suffix of it.
+func hashIn(key []byte) uint64 { return binary.BigEndian.Uint64(key[len(key)-hashBytes:]) }
 
 // vectorEntry is an entry that is being written.
 type vectorEntry struct {

@@ -346,3 +346,83 @@ func TestExactSearchWithoutMemoryGetsAnIndex(t *testing.T) {
 		v.wantRecall("after a scan", everything)
 	})
 }
+
+// writeAround gives each of some rows a vector close to one of three distant points, and returns a function for more.
+func (v *vectorTable) writeAround(rows int, spread float64) (near func(n int) []byte) {
+	near = func(n int) (vector []byte) {
+		for range testDimensions {
+			x := float64(n%3)*100 + spread*v.rng.NormFloat64()
+			vector = binary.BigEndian.AppendUint32(vector, math.Float32bits(float32(x)))
+		}
+		return vector
+	}
+	var ms []row.Mutation
+	for n := range rows {
+		v.vectors[n] = near(n)
+		ms = append(ms, vectorRow(n, row.Cell{Timestamp: 1, Value: v.vectors[n]}))
+	}
+	apply(v.t, v.e, ms...)
+	return near
+}
+
+// wantNearest checks that searches find nearly all of the 10 nearest among some rows, and read at most so many each.
+func (v *vectorTable) wantNearest(spec ReadSpec, among []int, query func(int) []byte, mostRead int) {
+	v.t.Helper()
+	const searches = 21
+	spec.Range = everything
+	recalled, read := 0, 0
+	for i := range searches {
+		vector := query(i)
+		distance := func(n int) float32 { return squaredDistance(vector, v.vectors[n]) }
+		slices.SortFunc(among, func(a, b int) int { return cmp.Compare(distance(a), distance(b)) })
+		found := v.search(spec, vector, 10)
+		read += len(found)
+		recalled += min(10, len(slices.DeleteFunc(found, func(n int) bool { return distance(n) > distance(among[9]) })))
+	}
+	if recalled < searches*10*97/100 || read > searches*mostRead || v.e.vectors.approximate.Load() != searches {
+		v.t.Errorf("%d searches read %d rows, of which %d are right", searches, read, recalled)
+	}
+}
+
+func TestVectorIndexTellsCloseVectorsApart(t *testing.T) {
+	for name, c := range map[string]struct {
+		spread   float64
+		mostRead int
+	}{"by their codes": {5, 150}, "by their rows": {0.05, 1000}, "but not equal ones": {0, 10}} {
+		t.Run(name, func(t *testing.T) {
+			withVectors(t, disk.Crashable(), 0, func(v *vectorTable) {
+				near := v.writeAround(3000, c.spread)
+				v.createIndex()
+				v.settle()
+				v.wantNearest(ReadSpec{}, slices.Sorted(maps.Keys(v.vectors)), near, c.mostRead)
+			})
+		})
+	}
+}
+
+func TestVectorIndexReadsOnWhereFewEntriesCount(t *testing.T) {
+	const rows, wanted = 20_000, 200
+	for _, why := range []string{"a slice", "expiry"} {
+		t.Run(why, func(t *testing.T) {
+			withVectors(t, disk.Crashable(), 0, func(v *vectorTable) {
+				v.write(0, wanted)
+				among := slices.Sorted(maps.Keys(v.vectors))
+				spec, cell := ReadSpec{}, row.Cell{Timestamp: 1}
+				if why == "expiry" {
+					cell.Expiry, cell.TTL = v.now, 1
+				} else {
+					spec.Slices = []Slice{{End: []byte(uint32Key(wanted))}}
+				}
+				var ms []row.Mutation
+				for n := wanted; n < rows; n++ {
+					cell.Value = v.random()
+					ms = append(ms, vectorRow(n, cell))
+				}
+				apply(t, v.e, ms...)
+				v.createIndex()
+				v.settle()
+				v.wantNearest(spec, among, func(int) []byte { return v.random() }, 20)
+			})
+		})
+	}
+}

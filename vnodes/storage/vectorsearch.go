@@ -19,8 +19,8 @@ import (
 const (
 	// maxKept bounds the candidates of one pass of a search.
 	maxKept = 2 * maxCandidates
-	// maxTies bounds the rows that are read beyond those asked for because their scores can't be told apart.
-	maxTies = ivf.ExactEntries
+	// expirySample is how many entries of a list stand for each one whose expiry is counted.
+	expirySample = 64
 )
 
 var minusInfinity = float32(math.Inf(-1))
@@ -111,6 +111,7 @@ type indexSearch struct {
 	suffixes   []byte // of the candidates
 
 	checked map[string]bool // suffixes of the entries whose rows were read
+	copies  map[uint64]int  // how many of found have a vector, by its hash
 	found   []foundRow
 	least   []float32 // the lower bounds of the scores of found, ascending, without outliers
 	size    int       // of the pages in found
@@ -139,7 +140,7 @@ func (e *Engine) searchIndex(ctx context.Context, x *index, spec *ReadSpec, buf 
 		}
 		f := indexSearch{
 			listReader: listReader{e: e, g: state.current}, x: x, probes: state.probes * x.Vector.Effort, spec: spec,
-			checked: map[string]bool{}, swept: matcher{index: x},
+			checked: map[string]bool{}, copies: map[uint64]int{}, swept: matcher{index: x},
 		}
 		err := f.run(ctx)
 		if len(f.swept.stale) > 0 {
@@ -166,7 +167,7 @@ func (f *indexSearch) run(ctx context.Context) error {
 		if err := f.verify(ctx); err != nil {
 			return err
 		}
-		if bar == minusInfinity || f.worst() >= bar || len(f.least) >= rows+maxTies {
+		if bar == minusInfinity || f.worst() >= bar {
 			return nil
 		}
 		if len(f.checked) > maxKept*8 { // nearly everything nearby was deleted
@@ -218,14 +219,11 @@ func (f *indexSearch) scan(p *postings, part listPart) {
 			to = sort.Search(to, func(i int) bool { return p.tokens[i] > span.End })
 		}
 		f.progress.Entries += len(p.tokens)
-		f.progress.Scanned += to - from
+		f.progress.Scanned += f.countWanted(p, from, to)
 	}
 	f.search.Scan(part.number, p.vectors, from, to, func(i int, least, most float32) bool {
-		if expiry := p.expiries[i]; !span.Contains(p.tokens[i]) || expiry != row.NoExpiry && expiry <= f.spec.Now {
-			return false
-		}
 		suffix := p.suffix(i)
-		if f.checked[string(suffix)] || !f.inSlices(suffix) {
+		if !span.Contains(p.tokens[i]) || !f.wants(p, i) || f.isSettled(suffix) {
 			return false
 		}
 		if len(f.candidates) == 2*maxKept {
@@ -238,11 +236,34 @@ func (f *indexSearch) scan(p *postings, part listPart) {
 	})
 }
 
-// inSlices reports whether the read asks for the clustering key of an entry.
-func (f *indexSearch) inSlices(suffix []byte) bool {
+// countWanted estimates how many of some entries the read wants. The fewer they are, the more lists a search must read.
+func (f *indexSearch) countWanted(p *postings, from, to int) int {
+	step, sampled, wanted := 1, 0, 0
+	if len(f.spec.Slices) == 0 {
+		step = expirySample
+	}
+	for i := from; i < to; i += step {
+		if sampled++; f.wants(p, i) {
+			wanted++
+		}
+	}
+	return (to - from) * wanted / max(sampled, 1)
+}
+
+// isSettled reports whether an entry's row needn't be read: it has been, or enough rows with the same vector were found.
+func (f *indexSearch) isSettled(suffix []byte) bool {
+	return f.checked[string(suffix)] || f.copies[hashIn(suffix)] >= f.spec.Nearest.Rows
+}
+
+// wants reports whether an entry is live, and the read asks for its clustering key.
+func (f *indexSearch) wants(p *postings, i int) bool {
+	if expiry := p.expiries[i]; expiry != row.NoExpiry && expiry <= f.spec.Now {
+		return false
+	}
 	if len(f.spec.Slices) == 0 {
 		return true
 	}
+	suffix := p.suffix(i)
 	_, clustering, _ := bytes.Cut(suffix[tokenBytes:len(suffix)-hashBytes], terminator)
 	return slices.ContainsFunc(f.spec.Slices, func(s Slice) bool {
 		return bytes.Compare(clustering, s.Start) >= 0 && (s.End == nil || bytes.Compare(clustering, s.End) < 0)
@@ -262,10 +283,10 @@ func (f *indexSearch) prune() {
 func (f *indexSearch) verify(ctx context.Context) error {
 	for i := range f.candidates {
 		c := &f.candidates[i]
-		if c.most < f.worst() || len(f.least) >= f.spec.Nearest.Rows+maxTies {
+		if c.most < f.worst() {
 			break
 		}
-		if f.checked[string(c.suffix)] {
+		if f.isSettled(c.suffix) {
 			continue
 		}
 		if err := f.check(ctx, c); err != nil {
@@ -303,6 +324,7 @@ func (f *indexSearch) check(ctx context.Context, c *vectorCandidate) error {
 		return errScan
 	}
 	f.found = append(f.found, foundRow{origin, page})
+	f.copies[hashIn(c.suffix)]++
 	if c.least > minusInfinity {
 		at, _ := slices.BinarySearch(f.least, c.least)
 		f.least = slices.Insert(f.least, at, c.least)
