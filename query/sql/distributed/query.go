@@ -69,7 +69,7 @@ func (q *query) newRun(ctx context.Context) *operators.Run {
 	operators.GrowStack()
 	return &operators.Run{
 		Ctx: ctx, Pool: q.Pool, Params: q.terms.Values, Now: time.UnixMilli(q.terms.Millis), Session: q.plan.Settings,
-		Backend: q.backend, Source: q, Analyze: q.Analyze, Pace: q.workers.newPace(),
+		Backend: q.backend, Source: q, Host: q, Analyze: q.Analyze, Pace: q.workers.newPace(),
 	}
 }
 

@@ -26,7 +26,7 @@ func (x *Run) Fork() *Run {
 	x.openMeters()
 	w := &Run{
 		Ctx: x.Ctx, Pool: x.Pool, Params: x.Params, Now: x.Now, Session: x.Session, Backend: x.Backend,
-		MaxPairs: x.MaxPairs, Pace: x.Pace, parent: x, metered: true,
+		Host: x.Host, MaxPairs: x.MaxPairs, Pace: x.Pace, parent: x, metered: true,
 	}
 	if x.NewPace != nil {
 		w.Pace = x.NewPace()

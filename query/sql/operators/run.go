@@ -45,6 +45,7 @@ type Run struct {
 	Session  *settings.Session // nil: the defaults
 	Backend  settings.Backend  // nil: there is no PostgreSQL connection on this node
 	Source   any               // for the caller's own operators
+	Host     any               // for functions that ask about the node; unlike Source, it is the same in every run
 	Analyze  bool              // rows and times are noted
 	MaxPairs int               // of rows that joins may try; 0: any number
 	Pace     Pace              // nil: it never rests

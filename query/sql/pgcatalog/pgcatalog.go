@@ -42,7 +42,7 @@ type Binder interface {
 	View(x *operators.Run, k *schema.Keyspace, name string) (query string, names []string, of []*types.Type)
 }
 
-// Host is the Source of a run: what only the node knows.
+// Host is what only the node knows. It is in Run.Host.
 type Host interface {
 	// Role returns the role that runs the query, or "", and whether permissions are enforced.
 	Role() (name string, enforced bool)
@@ -70,7 +70,7 @@ type reader struct {
 func (c *Catalog) reader(x *operators.Run) *reader {
 	r := &reader{Catalog: c, objects: objectsOf(c.Schema), x: x}
 	if x != nil {
-		r.host, _ = x.Source.(Host)
+		r.host, _ = x.Host.(Host)
 	}
 	return r
 }
