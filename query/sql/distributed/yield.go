@@ -23,6 +23,9 @@ const (
 	restCredit = 2 * time.Millisecond
 	// maxRest limits the rest for one stint. Reading a page of rows is one stint, however long it takes.
 	maxRest = 100 * time.Millisecond
+	// maxDebt limits the rests that are booked ahead. Stints that waited for a slow replica overlap, and would otherwise
+	// add up to a sleep of many times that wait, for all queries.
+	maxDebt = quietAfter / 2
 )
 
 // workers gives queries the CPU time that requests don't need. Beside requests, queries work in short stints and yield
@@ -100,7 +103,7 @@ func (w *workers) owe(now, worked time.Duration) time.Duration {
 	cost := min(time.Duration(float64(worked)/(part*float64(cap(w.all)))), worked+maxRest)
 	for {
 		paid := w.paid.Load()
-		until := max(now-worked-restCredit, time.Duration(paid)) + cost
+		until := min(max(now-worked-restCredit, time.Duration(paid))+cost, now+maxDebt)
 		if w.paid.CompareAndSwap(paid, int64(until)) {
 			return until - now
 		}

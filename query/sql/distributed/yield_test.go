@@ -1,6 +1,7 @@
 package distributed
 
 import (
+	"math"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
@@ -115,4 +116,26 @@ func TestQueriesYieldToRequests(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Sixteen reads by key wait two seconds for a replica, on a node whose queries are throttled.
+func TestWaitingStintsDoNotAddUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorkers(2, &Options{Yield: func(bool) {}})
+		w.nextLook.Store(math.MaxInt64)
+		w.busy.Store(true)
+		w.part.Store(math.Float64bits(minShare))
+		var all sync.WaitGroup
+		for range maxAhead {
+			all.Go(func() {
+				p := w.newPace()
+				time.Sleep(2 * time.Second)
+				p.Rest()
+			})
+		}
+		all.Wait()
+		if took := time.Since(w.begun); took > 3*time.Second {
+			t.Errorf("the reads and their rests took %v", took)
+		}
+	})
 }
