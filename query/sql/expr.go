@@ -107,11 +107,13 @@ func (k *block) call(e *syntax.Expr) *operators.Expr {
 	_, isForm := forms[name]
 	_, isWindow := operators.WindowArgs[name]
 	switch {
+	case k.isUserAggregate(e): // with its keyspace, it may have the name of a built-in function
+		return k.userAggregate(e)
 	case e.Over != nil:
 		return k.window(name, e)
 	case isWindow:
 		operators.FailAs(sqlstate.WrongObjectType, "window function %s requires an OVER clause", name)
-	case operators.FoldOf(name) != nil && len(e.Path) == 0, k.isUserAggregate(e):
+	case operators.FoldOf(name) != nil && len(e.Path) == 0:
 		return k.aggregate(name, e)
 	case e.Distinct || e.Order != nil || e.Filter != nil:
 		operators.FailAs(sqlstate.WrongObjectType,

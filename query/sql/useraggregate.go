@@ -17,8 +17,9 @@ func (k *block) userAggregates(e *syntax.Expr) (*schema.Keyspace, []*schema.Func
 	keyspaces := e.Path
 	if len(keyspaces) == 0 {
 		_, isForm := forms[e.Text]
-		if isForm || synonyms[e.Text] != "" || operators.FoldOf(e.Text) != nil || operators.Overloads(e.Text) != nil ||
-			plan.IsFunction(e.Text) {
+		_, isWindow := operators.WindowArgs[e.Text]
+		if isForm || isWindow || synonyms[e.Text] != "" || operators.FoldOf(e.Text) != nil ||
+			operators.Overloads(e.Text) != nil || plan.IsFunction(e.Text) {
 			return nil, nil
 		}
 		for s := k.scope; s != nil; s = s.outer {
@@ -56,6 +57,20 @@ func (k *block) userAggregates(e *syntax.Expr) (*schema.Keyspace, []*schema.Func
 func (k *block) isUserAggregate(e *syntax.Expr) bool {
 	_, found := k.userAggregates(e)
 	return found != nil
+}
+
+// userAggregate returns the result of a user-defined aggregate.
+func (k *block) userAggregate(e *syntax.Expr) *operators.Expr {
+	if e.Over != nil {
+		k.at = e.At
+		operators.FailAs(sqlstate.FeatureNotSupported, "the user-defined aggregate %s does not accept OVER", e.Text)
+	}
+	return k.aggregate(e.Text, e)
+}
+
+// CallsUserAggregate reports whether a user-defined aggregate runs on each page.
+func (r *Reduction) CallsUserAggregate() bool {
+	return r.Group != nil && slices.ContainsFunc(r.Group.Calls, func(c *operators.Call) bool { return c.User != nil })
 }
 
 // userFold binds the call of a user-defined aggregate.

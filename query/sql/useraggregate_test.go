@@ -2,9 +2,12 @@ package sql_test
 
 import (
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/sql/distributed"
 )
@@ -58,4 +61,41 @@ func TestUserAggregatesRunOnTheReplicas(t *testing.T) {
 		c.must("GRANT EXECUTE ON FUNCTION %s TO ann", function)
 	}
 	ann.must("(SELECT mean(v) FROM t x WHERE c < 0)")
+}
+
+const plus = "CREATE FUNCTION plus(a int, b int) RETURNS NULL ON NULL INPUT RETURNS int LANGUAGE javascript AS 'return a + b'"
+
+func TestUserAggregateWithBuiltInName(t *testing.T) {
+	c := start(t, 1, 1)[0]
+	c.must("%s", plus)
+	for _, name := range []string{"median", "rank"} {
+		c.must("CREATE AGGREGATE %s(int) SFUNC plus STYPE int INITCOND 0", name)
+		if got := c.must("SELECT ks.%s(n::int) FROM generate_series(1, 4) n", name); got != "10" {
+			t.Errorf("ks.%s is %s", name, got)
+		}
+		c.refuses("SELECT ks."+name+"(n::int) OVER () FROM generate_series(1, 4) n", nil, "does not accept OVER")
+	}
+	if got := c.must("SELECT rank() OVER ()"); got != "1" {
+		t.Errorf("the built-in rank is %s", got)
+	}
+}
+
+// A full page takes seconds. If its task timed out, the replica would count as failed.
+func TestUserAggregateHasTimeForItsPage(t *testing.T) {
+	c := start(t, 2, 1, "num_tokens=4")[0]
+	c.fill(20, 10)
+	c.must("%s", plus)
+	c.must("CREATE AGGREGATE total(int) SFUNC plus STYPE int COMBINEFUNC plus INITCOND 0")
+	var timeout atomic.Int64
+	r := c.Engine().SQL()
+	r.Transport = tap{r.Transport, func(call *rpc.Call) {
+		if len(membersOf(t, call.Body)["Task"]) > 1 {
+			timeout.Store(int64(call.Timeout))
+		}
+	}}
+	for name, want := range map[string]time.Duration{"total": time.Minute, "sum": 5 * time.Second} {
+		if c.must("(SELECT %s(v) FROM t x)", name); time.Duration(timeout.Load()) != want {
+			t.Errorf("a task of %s has %v, want %v", name, time.Duration(timeout.Load()), want)
+		}
+	}
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/vmihailenco/msgpack/v5"
 
@@ -172,13 +173,13 @@ func (m *move) run(x *operators.Run, node *sql.Join, inputs []operators.Input, f
 }
 
 // call sends a task of the join. A node gets the small inputs with its first, for which the others wait, and again if it has let go of them.
-func (m *move) call(ctx context.Context, to *vnodes.Node, req *request) (a *answer, err error) {
+func (m *move) call(ctx context.Context, to *vnodes.Node, req *request, timeout time.Duration) (a *answer, err error) {
 	withSmall := func() {
 		req.Small = m.small()
 		for _, in := range req.Small {
 			m.sent.Add(int64(len(in.Rows)))
 		}
-		a, err = m.query.call(ctx, to, req, taskTimeout)
+		a, err = m.query.call(ctx, to, req, timeout)
 	}
 	once, _ := m.told.LoadOrStore(to.ID, &sync.Once{})
 	once.(*sync.Once).Do(func() {
@@ -192,7 +193,7 @@ func (m *move) call(ctx context.Context, to *vnodes.Node, req *request) (a *answ
 	if _, failed := m.failed.Load(to.ID); failed {
 		return nil, errors.New("the node already failed to answer this task")
 	}
-	if a, err = m.query.call(ctx, to, req, taskTimeout); err == nil && a.Lacks {
+	if a, err = m.query.call(ctx, to, req, timeout); err == nil && a.Lacks {
 		withSmall()
 	}
 	return a, err

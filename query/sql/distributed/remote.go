@@ -29,6 +29,18 @@ const (
 	taskFormat  = 2               // of tasks and their answers; it is part of the fingerprint
 )
 
+// userTaskTimeout replaces taskTimeout if a user-defined aggregate runs for each row, which takes seconds for a full
+// page. The transport notices a node that has stopped sooner than that.
+const userTaskTimeout = time.Minute
+
+// timeoutOf returns how long another node has for a task.
+func timeoutOf(r *sql.Reduction) time.Duration {
+	if r.CallsUserAggregate() {
+		return userTaskTimeout
+	}
+	return taskTimeout
+}
+
 // request is the body of rpc.VerbSQL, as msgpack with names: Fetch, Forget, Sums, or a Task and the statement that it is of. No plan travels.
 type request struct {
 	Fetch   *fetch
@@ -137,9 +149,9 @@ func (s *scan) there(ctx context.Context, n *vnodes.Node, t *task) (outcome, err
 	var a *answer
 	var err error
 	if t.Join == nil {
-		a, err = s.call(ctx, n, req, taskTimeout)
+		a, err = s.call(ctx, n, req, timeoutOf(&s.node.Reduction))
 	} else {
-		a, err = s.join.move.call(ctx, n, req)
+		a, err = s.join.move.call(ctx, n, req, timeoutOf(&s.join.node.Reduction))
 	}
 	if err != nil {
 		return outcome{}, err
