@@ -154,6 +154,7 @@ func (s *scan) cachedPage(ctx context.Context, t *task) (p page, ok bool) {
 		return p, true
 	}
 	differing, confirmed := s.compare(ctx, q, t, b)
+	operators.Check(context.Cause(ctx))
 	switch {
 	case !confirmed:
 		s.compared.Unconfirmed.Add(1)
@@ -311,6 +312,7 @@ func (s *scan) merged(ctx context.Context, t *task, b *block, differing []vnodes
 		if rows += read.N; more != nil || rows > pageRows {
 			return nil
 		}
+		read.Cols = read.Cols[:len(s.reads)] // CQL returns a column even if the scan needs none
 		parts, at = append(parts, own.Slice(at, upTo(r.Start)), read), upTo(r.End)
 	}
 	return operators.Splice(append(parts, own.Slice(at, own.N)))
