@@ -204,3 +204,23 @@ func TestColumnFilesStayWithinTheirLimitAndGoWithTheirRows(t *testing.T) {
 		}
 	}
 }
+
+// Where cells expire all the time, each query builds the blocks again.
+func TestBlocksThatExpireSoonGetNoFiles(t *testing.T) {
+	c := startWithColumns(t, 0)
+	c.params.HasNow, c.params.NowSeconds = true, c.Host.Wall().Unix()
+	c.both("INSERT INTO @ (k, c, v) SELECT 1, n, n FROM generate_series(1, 300) n")
+	for i := range 3 {
+		c.both(fmt.Sprintf("UPDATE @ USING TTL %d SET v = -1 WHERE k = 1 AND c = %d", 100+10*i, i+1))
+	}
+	c.params.NowSeconds += 95
+	for range 3 {
+		if written := c.compare("v"); written > 0 {
+			t.Errorf("%v bytes were written for a block that lasts 10 seconds", written)
+		}
+		c.params.NowSeconds += 10
+	}
+	if c.compare("v") == 0 {
+		t.Error("the block must be stored once nothing expires")
+	}
+}

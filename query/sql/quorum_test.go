@@ -2,6 +2,7 @@ package sql_test
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -272,4 +273,45 @@ func TestQuorumReadsItsWrites(t *testing.T) {
 		})
 	}
 	all.Wait()
+}
+
+func TestQuorumCountsRowsOfReplicasThatDiffer(t *testing.T) {
+	nodes := startReplicas(t, 300, 100)
+	for lacks := range nodes {
+		nodes.write(fmt.Sprintf("DELETE FROM truth WHERE k = %d", lacks), lacks, (lacks+1)%3, (lacks+2)%3)
+	}
+	nodes[0].params.Level = consistency.All
+	if nodes[0].gives("SELECT count(*) + 0 FROM t x", "291"); nodes.count(differed) == 0 {
+		t.Error("no block differed")
+	}
+}
+
+func TestQuorumKeepsNoFilesForFewRows(t *testing.T) {
+	nodes := startReplicas(t, 100, 50)
+	nodes[0].check("a small table")
+	for _, c := range nodes {
+		if files := c.columnFiles(); len(files) > 0 {
+			t.Errorf("100 rows have the files %v", files)
+		}
+	}
+}
+
+func TestACancelledQueryLeavesNoBlockUnconfirmed(t *testing.T) {
+	nodes := startReplicas(t, 300, 100)
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	c, calls := nodes[0], make(chan *rpc.Call, 1000)
+	var fate atomic.Pointer[func(*rpc.Call) bool]
+	fate.Store(new(func(call *rpc.Call) bool {
+		cancel()
+		calls <- call
+		return true
+	}))
+	c.Engine().SQL().Transport = silencer{c.Engine().SQL().Transport, &fate}
+	if _, err := c.Engine().Query(ctx, &c.session, "SELECT sum(v + 0) FROM t x", &c.params); err == nil {
+		t.Fatal("the query was not cancelled")
+	}
+	if c.stop(); len(calls) == 0 || unconfirmed(c.Engine().SQL().Stats()).Load() > 0 {
+		t.Errorf("%d requests for sums, and %d unconfirmed blocks", len(calls), nodes.count(unconfirmed))
+	}
 }

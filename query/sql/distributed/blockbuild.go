@@ -20,6 +20,7 @@ import (
 const (
 	maxSpareText = 256             // bytes a row, of a column that no query has needed
 	shortLived   = 5 * time.Minute // a table whose blocks are outdated so soon gets only needed columns for as long
+	minFileLife  = 60              // seconds; a block in which a cell expires sooner is not worth a file
 	pagesInBlock = 3               // pages of CQL, which end at exec.MaxPage, that one block with spare columns may take
 )
 
@@ -31,7 +32,7 @@ type tableKey struct {
 // tableHabits is what earlier blocks have shown about the spare columns of a table.
 type tableHabits struct {
 	wide     sync.Map     // the selectors of texts above maxSpareText
-	outdated atomic.Int64 // when a short-lived block was last replaced, in Unix nanoseconds
+	outdated atomic.Int64 // when a block was last found to be short-lived, in Unix nanoseconds
 }
 
 func (r *Runner) habitsOf(key blockKey) *tableHabits {
@@ -76,7 +77,9 @@ func (s *scan) build(ctx context.Context, t *task, key blockKey, needed []string
 	var page *operators.Batch
 	page, b.next = s.readRows(s.forBlock(ctx, b), t, selectors, pageRows, pages)
 	b.rows = page.N
-	if durable && b.rows >= s.disk.MinRows && s.disk.accepts() {
+	if b.until < s.terms.Seconds+minFileLife {
+		s.habitsOf(key).outdated.Store(time.Now().UnixNano())
+	} else if durable && b.rows >= s.disk.MinRows && s.disk.accepts() {
 		columns := s.encode(key, selectors, page, len(withToken))
 		if b.stored = s.disk.store(blockHeader{key: key, blockState: b.blockState, written: s.Now().Unix()}, columns); b.stored != nil {
 			b.open(page, columns[:len(needed)])

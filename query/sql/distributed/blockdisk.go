@@ -324,7 +324,11 @@ func (d *blockDisk) add(b *storedBlock, f blockFile, isNew bool) bool {
 }
 
 // covers reports whether another block of the range begins inside this one, so that no scan reaches it any more.
+// Sums cover those of another purge horizon.
 func (b *storedBlock) covers(other *storedBlock) bool {
+	if b.key.isSums() || other.key.isSums() {
+		return b.key.isSums() == other.key.isSums()
+	}
 	start, isPage := exec.TokenOf([]byte(other.key.after))
 	low, cutBelow := exec.TokenOf([]byte(b.key.after))
 	high, cutAbove := exec.TokenOf(b.next)

@@ -174,3 +174,19 @@ func TestFilesWithDeletedRowsDoNotLinger(t *testing.T) {
 		c.expect(t, patchedFor, "0")
 	})
 }
+
+func TestSumsReplaceThoseOfAnEarlierPurge(t *testing.T) {
+	d := newBlockDisk(DiskOptions{
+		FS: disk.Memory(), Dir: "columns", Bytes: 1 << 20, Spare: func() (uint64, bool) { return 0, false },
+	}, slog.New(slog.DiscardHandler))
+	d.load()
+	rows, sums := testKey(1), testKey(1)
+	d.store(blockHeader{key: rows}, nil)
+	for horizon := range uint64(3) {
+		sums.after = sumsKey(horizon)
+		d.store(blockHeader{key: sums}, nil)
+	}
+	if names, _ := d.FS.List("columns"); len(names) != 2 || d.find(rows) == nil || d.find(sums) == nil {
+		t.Errorf("the files are %v, want those of the rows and of the last sums", names)
+	}
+}

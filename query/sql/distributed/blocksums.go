@@ -3,6 +3,7 @@ package distributed
 import (
 	"bytes"
 	"math"
+	"strings"
 	"time"
 )
 
@@ -12,6 +13,8 @@ const (
 	// storeSumsEvery bounds how often the sums of rows that keep changing are written.
 	storeSumsEvery = time.Minute
 )
+
+func (k blockKey) isSums() bool { return strings.HasPrefix(k.after, sumsSelector) }
 
 // getSums returns nil and 0 if there are none.
 func (r *Runner) getSums(key blockKey) (data []byte, version uint64) {
@@ -32,6 +35,9 @@ func (r *Runner) putSums(key blockKey, data []byte, version uint64) {
 	old := r.blocks.get(key)
 	r.blocks.put(key, &block{blockState: blockState{next: data, version: version}})
 	if table, exists := r.Cluster.View().Catalog.TableByStorage(key.table); !exists || table.Options.Memory {
+		return
+	}
+	if sums(data).total().Items < uint64(r.disk.MinRows) {
 		return
 	}
 	if stored := r.disk.find(key); stored != nil {

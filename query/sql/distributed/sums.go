@@ -278,7 +278,7 @@ func (r *Runner) sumsOf(ctx context.Context, req *sumsRequest) sums {
 
 // sumsKey is the blockKey.after of sums. No page state begins like it.
 func sumsKey(horizon uint64) string {
-	return string(binary.AppendUvarint([]byte{'s', 'u', 'm', 's', sumsFormat}, horizon))
+	return string(binary.AppendUvarint(append([]byte(sumsSelector), sumsFormat), horizon))
 }
 
 // ownPage reads a page of this node's replica, with its tombstones.
