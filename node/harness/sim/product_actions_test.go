@@ -123,7 +123,7 @@ var productActions = []*productAction{
 
 	{"down", groupFaults, 5, argNode + " how=crash|stop|isolate|isolate-unnoticed|deaf|clock",
 		"fill delete lwt insert-select", (*productRun).down},
-	{"cached-quorum", groupFaults, 3, argRow + " what=fill|row|range|partition|column|static", "cached-quorum", (*productRun).cachedQuorum},
+	{"cached-quorum", groupFaults, 3, argRow + " what=fill|row|range|partition|column|static count=no|yes", "cached-quorum", (*productRun).cachedQuorum},
 	{"lossy", groupFaults, 1, "", "fill", (*productRun).lossy},
 	{"heal", groupFaults, 2, "", "", (*productRun).healStep},
 	{"power-loss", groupFaults, 1, "", "", (*productRun).powerLoss},

@@ -36,6 +36,10 @@ func (r *productRun) cachedQuorum(s productStep) stepOutcome {
 
 	via, begun := r.coordinator(s), time.Now()
 	agreed, differed := r.comparedBlocks()
+	var count []string
+	if s.is("count") { // a scan without columns is the first to meet the difference
+		count, _ = r.query(via, t, chooseSQL+fmt.Sprintf("SELECT count(*) FROM %s t", t.FullName()))
+	}
 	cached := r.checkRowsBy(chooseSQL, via, t)
 	agreedNow, differedNow := r.comparedBlocks()
 	r.result.AgreedBlocks += agreedNow - agreed
@@ -46,8 +50,14 @@ func (r *productRun) cachedQuorum(s productStep) stepOutcome {
 	plain := r.checkRowsBy(chooseSQL, via, t)
 	slices.Sort(cached)
 	slices.Sort(plain)
-	if !slices.Equal(cached, plain) && !r.fault.leapt && certain(t.Read(begun, time.Now())) {
+	if r.fault.leapt || !certain(t.Read(begun, time.Now())) {
+		return stepRan
+	}
+	if !slices.Equal(cached, plain) {
 		r.failf("wrong query", "%s through node %d has %q with the columnar cache, and %q without", t.FullName(), via, cached, plain)
+	}
+	if s.is("count") && !slices.Equal(count, []string{fmt.Sprint(len(plain))}) {
+		r.failf("wrong query", "%s through node %d has %d rows, but counts %q", t.FullName(), via, len(plain), count)
 	}
 	return stepRan
 }
@@ -78,7 +88,7 @@ func TestWholeProductCachedQuorum(t *testing.T) {
 	text := "cluster east=3 hints=none\ncreate-keyspace east=3\ncreate-table static=yes\ncreate-table kind=counter\nfill\n"
 	for node := 1; node <= 3; node++ {
 		for i, what := range []string{"partition", "range", "row", "column", "fill"} {
-			text += fmt.Sprintf("cached-quorum table=k1.a node=%d what=%s p=%d\n", node, what, i)
+			text += fmt.Sprintf("cached-quorum table=k1.a node=%d what=%s p=%d count=%s\n", node, what, i, []string{"no", "yes"}[node%2])
 		}
 		for p := range productPartitions {
 			text += fmt.Sprintf("cached-quorum table=k1.a node=%d what=static p=%d\n", node, p)
