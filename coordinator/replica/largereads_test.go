@@ -97,6 +97,7 @@ func TestPagesThatWaitForOtherReplicasAreCharged(t *testing.T) {
 		const size = 3 << 20
 		asked, pool := c.nodes[0], &budget.Pool{Request: 2 * size, Total: 5 * size / 2}
 		asked.coordinator.Memory = pool
+		asked.coordinator.Random = func(n int) int { return n - 1 } // a read that explores gets its page last, and holds none
 		if err := asked.write(consistency.All, mutation("k", 1, strings.Repeat("x", size), 10)); err != nil {
 			t.Fatal(err)
 		}
