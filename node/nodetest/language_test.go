@@ -77,7 +77,7 @@ func TestLanguageOfASession(t *testing.T) {
 		{"CREATE FUNCTION ks.plus(a int, b int) CALLED ON NULL INPUT RETURNS int LANGUAGE javascript AS 'return a + b'", "done"},
 		{"CREATE AGGREGATE ks.total(int) SFUNC plus STYPE int INITCOND 0", "done"},
 		{"SELECT ks.plus(k, k), ttl(v) FROM ks.t", "sql int []"},
-		{"SELECT ks.total(k) FROM ks.t", "set the language to auto"},
+		{"SELECT ks.total(k) FROM ks.t", "sql int []"},
 		{"INSERT INTO ks.t (k) VALUES (3)", "done"},
 		{"SET language TO auto", "done"},
 		{"SELECT avg(k) FROM ks.t", "cql int []"},

@@ -142,8 +142,11 @@ class Nodedb:
             self.node = subprocess.Popen(command, stdout=log, stderr=subprocess.STDOUT)
         self.stack.callback(self.node.wait)
         self.stack.callback(self.node.kill)
-        until(lambda: socket.create_connection((self.args.host, 9042)).close() is None, 120, "the node")
+        until(self.connect, 120, "the node")
+
+    def connect(self) -> bool:
         self.cql = Cql(self.args.host)
+        return True
 
     def restart(self) -> None:
         self.node.kill()

@@ -74,7 +74,8 @@ ALTER TYPE [IF EXISTS] name RENAME field TO new [AND …];`, `ALTER TYPE address
 		`DROP FUNCTION [IF EXISTS] name [(type, …)];`, `DROP FUNCTION plus;`, ""},
 	{"CREATE AGGREGATE", "create a user-defined aggregate",
 		`CREATE [OR REPLACE] AGGREGATE [IF NOT EXISTS] name (type, …)
-  SFUNC function STYPE type [COMBINEFUNC function] [FINALFUNC function] [INITCOND value];`,
+  SFUNC function STYPE type
+  [COMBINEFUNC function] [FINALFUNC function] [INITCOND value];`,
 		`CREATE AGGREGATE total(int) SFUNC plus STYPE int INITCOND 0;`,
 		"SFUNC is called for each row with the state and the row's values, and returns the new state. " +
 			"COMBINEFUNC merges two states, so that SQL can aggregate on the replicas."},
