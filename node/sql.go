@@ -46,7 +46,7 @@ func (n *Node) sqlOptions() (*distributed.Options, error) {
 		Pool:    &operators.Pool{Query: cmp.Or(c.SQLQueryMemory, total/2), Total: total, Disk: c.SQLSpillSize, Create: create, CrossPairs: sqlCrossPairs},
 		Timeout: time.Duration(c.SQLRequestTimeout), BlockBytes: blockBytes, Disk: files, ReadOwn: n.replica.Read, Changed: n.engine.Changed,
 		Readable: n.replica.Readable, Version: n.engine.Version, ShuffleRows: c.SQLShuffleRows,
-		Latency: func() metrics.Distribution { return requestLatency(n.metrics) },
+		Latency: func() distributed.Latencies { return requestLatency(n.metrics) },
 		Yield:   n.Host.Yield, Crowded: func() { resources.AllowQueryGarbage(total) },
 	}, err
 }

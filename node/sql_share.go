@@ -1,11 +1,16 @@
 package node
 
-import "github.com/nodedb/nodedb/vnodes/metrics"
+import (
+	"github.com/nodedb/nodedb/query/sql/distributed"
+	"github.com/nodedb/nodedb/vnodes/metrics"
+)
 
 // requestLatency returns the latencies of the clients' reads and writes, which SQL queries must not delay.
-func requestLatency(registry *metrics.Registry) metrics.Distribution {
+func requestLatency(registry *metrics.Registry) distributed.Latencies {
 	requests := registry.Requests().Snapshot()
-	return requests.Total(metrics.OpRead, metrics.OpWrite, metrics.OpBatch, metrics.OpLWT)
+	return distributed.Latencies{
+		requests.Total(metrics.OpRead), requests.Total(metrics.OpWrite, metrics.OpBatch), requests.Total(metrics.OpLWT),
+	}
 }
 
 // measureSQLShare registers the metrics that show whether SQL queries are throttled.

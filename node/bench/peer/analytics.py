@@ -98,7 +98,7 @@ class Benchmark:
         data = self._tpch(self.args.scale / 10)
         with self._cluster(data) as cluster, cluster.connect("bench") as c:
             check(cluster, data)
-            for workload in "read", "insert":
+            for workload in self.args.workloads:
                 for rate in self.args.rates:
                     self._beside_requests(cluster, c, data, workload, rate)
 
@@ -249,6 +249,7 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=3, help="runs of each query; the median counts")
     parser.add_argument("--rates", type=lambda s: [int(n) for n in s.split(",")], default=[200, 5000],
                         help="requests a second, for busy")
+    parser.add_argument("--workloads", type=lambda s: s.split(","), default=["read", "insert"], help="of nodedb bench, for busy")
     parser.add_argument("--keep", type=Path, help="a folder that keeps the loaded data for the next run")
     parser.add_argument("--profile", help="a file for Linux perf's profile of the nodes while queries are timed")
     parser.add_argument("--net", default="127.0.24.", help="the nodes' addresses without their last number")

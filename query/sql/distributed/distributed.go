@@ -24,7 +24,6 @@ import (
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/budget"
-	"github.com/nodedb/nodedb/vnodes/metrics"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -48,7 +47,7 @@ type Options struct {
 
 	// Latency returns the latencies of the clients' reads and writes so far. Beside them, queries call Yield after each
 	// stint, and Crowded ten times a second.
-	Latency func() metrics.Distribution
+	Latency func() Latencies
 	Yield   func(allCoresTaken bool)
 	Crowded func()
 

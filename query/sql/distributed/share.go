@@ -26,39 +26,53 @@ const (
 	baselineRequests = 20_000
 )
 
+// Latencies are those of reads, writes and LWTs. They are kept apart, since a write's wait for the disk would hide the
+// delay of reads.
+type Latencies [3]metrics.Distribution
+
+func (l *Latencies) count() (n int64) {
+	for i := range l {
+		n += l[i].Count()
+	}
+	return n
+}
+
 // share decides which part of the cores queries may use, by how much they delay requests. It has no clock.
 type share struct {
-	part     float64              // from minShare to 1
-	baseline metrics.Distribution // the latency of requests while no query ran, or queries had only minShare
+	part     float64   // from minShare to 1
+	baseline Latencies // while no query ran, or queries had only minShare
 }
 
 // adjust takes the latencies of the requests in the last looks, and whether queries ran in that time.
 //
 // Latencies at minShare count as the baseline too. So if requests get slower for another reason, the share first falls,
 // and then returns as the baseline follows them.
-func (s *share) adjust(requests *metrics.Distribution, looks float64, queried bool) {
-	if !queried || s.part <= minShare {
-		s.learn(requests)
+func (s *share) adjust(requests *Latencies, looks float64, queried bool) {
+	step := lookRecovery * looks
+	for i := range requests {
+		if !queried || s.part <= minShare {
+			learn(&s.baseline[i], &requests[i])
+		}
+		step += latePenalty * (lateAllowed*float64(requests[i].Count()) - float64(late(&s.baseline[i], &requests[i])))
 	}
-	step := latePenalty*(lateAllowed*float64(requests.Count())-float64(s.late(requests))) + lookRecovery*looks
-	if !queried || requests.Count() == 0 {
+	if !queried || requests.count() == 0 {
 		step = maxRise * looks
 	}
 	s.part = min(max(s.part*math.Exp(min(max(step, -maxFall), maxRise*looks)), minShare), 1)
 }
 
-func (s *share) late(requests *metrics.Distribution) (n int64) {
-	limit := max(time.Duration(lateFactor*float64(s.baseline.Quantile(0.99))), minLate)
+func late(baseline, requests *metrics.Distribution) (n int64) {
+	limit := max(time.Duration(lateFactor*float64(baseline.Quantile(0.99))), minLate)
 	for i := metrics.NumBuckets - 1; metrics.UpperBound(i) > limit; i-- {
 		n += requests.Counts[i]
 	}
 	return n
 }
 
-func (s *share) learn(requests *metrics.Distribution) {
-	for s.baseline.Add(requests); s.baseline.Count() > baselineRequests; {
-		for i := range s.baseline.Counts {
-			s.baseline.Counts[i] /= 2
+func learn(baseline, requests *metrics.Distribution) {
+	for baseline.Add(requests); baseline.Count() > baselineRequests; {
+		for i := range baseline.Counts {
+			baseline.Counts[i] /= 2
 		}
 	}
 }

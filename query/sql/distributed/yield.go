@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/query/sql/operators"
-	"github.com/nodedb/nodedb/vnodes/metrics"
 )
 
 const (
@@ -19,6 +18,8 @@ const (
 
 	// stint is how long a query's goroutine works before it lets waiting requests run.
 	stint = 30 * time.Microsecond
+	// The garbage collector and compactions take cores too, so every pollEvery-th stint assumes that all are taken.
+	pollEvery = 4
 	// restCredit is how much of a rest that was too long is made up for. Go's timers can be a millisecond late.
 	restCredit = 2 * time.Millisecond
 	// maxRest limits the rest for one stint. Reading a page of rows is one stint, however long it takes.
@@ -32,7 +33,7 @@ const (
 // after each. If requests are late all the same, queries also rest, to stay within their share of the cores.
 type workers struct {
 	all     chan struct{} // a slot for each running task
-	latency func() metrics.Distribution
+	latency func() Latencies
 	yield   func(allCoresTaken bool)
 	crowded func()
 	begun   time.Time
@@ -48,7 +49,7 @@ type workers struct {
 		sync.Mutex
 		share  share
 		looked time.Duration // since begun
-		seen   metrics.Distribution
+		seen   Latencies
 	}
 }
 
@@ -83,12 +84,14 @@ func (w *workers) look(now time.Duration) {
 	defer w.mu.Unlock()
 	all, passed := w.latency(), now-w.mu.looked
 	requests := all
-	requests.Sub(&w.mu.seen)
+	for i := range requests {
+		requests[i].Sub(&w.mu.seen[i])
+	}
 	w.mu.seen, w.mu.looked = all, now
 	w.mu.share.adjust(&requests, float64(passed)/float64(lookEvery), passed < quietAfter)
 	w.part.Store(math.Float64bits(w.mu.share.part))
 	// One request in each look makes a node busy. A load that ended long ago is noticed by the next look.
-	busy := requests.Count() >= max(1, int64(passed/lookEvery))
+	busy := requests.count() >= max(1, int64(passed/lookEvery))
 	if w.busy.Store(busy); busy {
 		w.crowded()
 	}
@@ -154,7 +157,7 @@ func (p *pace) Rest() {
 		time.Sleep(rest)
 		p.rested.Add(int64(rest))
 	} else {
-		p.yield(working >= cap(p.all))
+		p.yield(working >= cap(p.all) || number%pollEvery == 0)
 	}
 	p.since, p.last = time.Since(p.begun), number
 }

@@ -20,8 +20,8 @@ type requestModel struct {
 	spare   float64
 }
 
-func (m *requestModel) look(part float64) *metrics.Distribution {
-	var l metrics.Latency
+func (m *requestModel) look(part float64) *Latencies {
+	var l, writes metrics.Latency
 	for range m.perLook {
 		took := m.base + time.Duration(m.random.Int64N(int64(m.base)))
 		if m.random.Float64() < (part-m.spare)/4 {
@@ -29,8 +29,10 @@ func (m *requestModel) look(part float64) *metrics.Distribution {
 		}
 		l.Observe(took)
 	}
-	d := l.Snapshot()
-	return &d
+	for range m.perLook / 10 { // slow writes must not hide late reads
+		writes.Observe(100 * m.base)
+	}
+	return &Latencies{l.Snapshot(), writes.Snapshot()}
 }
 
 // run returns the mean share and the requests' p99 over a minute, after half a minute to settle.
@@ -39,7 +41,7 @@ func (m *requestModel) run(s *share) (mean float64, p99 time.Duration) {
 	for i := range 900 {
 		requests := m.look(s.part)
 		if i >= 300 {
-			all.Add(requests)
+			all.Add(&requests[0])
 			mean += s.part / 600
 		}
 		s.adjust(requests, 1, true)
@@ -87,13 +89,13 @@ func TestQueriesYieldToRequests(t *testing.T) {
 			var yields, told atomic.Int64
 			var latency metrics.Latency
 			looks := 0
-			w := newWorkers(4, &Options{Yield: func(bool) { yields.Add(1) }, Crowded: func() { told.Add(1) }, Latency: func() metrics.Distribution {
+			w := newWorkers(4, &Options{Yield: func(bool) { yields.Add(1) }, Crowded: func() { told.Add(1) }, Latency: func() Latencies {
 				if looks++; c.request != nil {
 					for range 100 {
 						latency.Observe(c.request(looks))
 					}
 				}
-				return latency.Snapshot()
+				return Latencies{latency.Snapshot()}
 			}})
 			var all sync.WaitGroup
 			for range 4 {
