@@ -287,10 +287,12 @@ func (r *productRun) checkSizes(via int, t *model.Table, cql string) {
 // checkAggregate calls the keyspace's aggregate, and so its function. It returns its INITCOND.
 func (r *productRun) checkAggregate(via int, t *model.Table) {
 	k := r.db[t.Keyspace]
-	cql := fmt.Sprintf("SELECT %s.kept(p) FROM %s", k.Name, t.FullName())
-	rows, _ := r.query(via, t, cql)
-	if len(rows) != 1 || !strings.HasPrefix(rows[0], "{"+k.Type.Fields[0]+": 0") {
-		r.failf("wrong query", "%s through node %d returns %q, want 0 in the first field of %v", cql, via, rows, k.Type.Fields)
+	for _, language := range []string{"", chooseSQL} { // only SQL calls the combine function
+		cql := language + fmt.Sprintf("SELECT %s.kept(p) FROM %s", k.Name, t.FullName())
+		rows, _ := r.query(via, t, cql)
+		if len(rows) != 1 || !strings.HasPrefix(rows[0], "{"+k.Type.Fields[0]+": 0") {
+			r.failf("wrong query", "%s through node %d returns %q, want 0 in the first field of %v", cql, via, rows, k.Type.Fields)
+		}
 	}
 }
 

@@ -328,11 +328,13 @@ func (r *productRun) toggleAggregate(s productStep) stepOutcome {
 	}
 	if k.Aggregate = !k.Aggregate; !k.Aggregate {
 		r.ddl(model.Accept, "DROP AGGREGATE %s.kept", k.Name)
+		r.ddl(model.Accept, "DROP FUNCTION %s.either", k.Name)
 		return r.ddl(model.Accept, "DROP FUNCTION %s.keep", k.Name)
 	}
 	r.needType(k)
-	r.ddl(model.Accept, "CREATE FUNCTION %s.keep(state pt, v pt) CALLED ON NULL INPUT RETURNS pt LANGUAGE javascript AS 'return state'", k.Name)
-	return r.ddl(model.Accept, "CREATE AGGREGATE %s.kept(pt) SFUNC keep STYPE pt COMBINEFUNC keep INITCOND {%s: 0}", k.Name, k.Type.Fields[0])
+	r.ddl(model.Accept, "CREATE FUNCTION %s.keep(state pt, v int) CALLED ON NULL INPUT RETURNS pt LANGUAGE javascript AS 'return state'", k.Name)
+	r.ddl(model.Accept, "CREATE FUNCTION %s.either(a pt, b pt) CALLED ON NULL INPUT RETURNS pt LANGUAGE javascript AS 'return a'", k.Name)
+	return r.ddl(model.Accept, "CREATE AGGREGATE %s.kept(int) SFUNC keep STYPE pt COMBINEFUNC either INITCOND {%s: 0}", k.Name, k.Type.Fields[0])
 }
 
 func (r *productRun) alterType(s productStep) stepOutcome {

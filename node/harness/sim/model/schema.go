@@ -95,7 +95,7 @@ type Keyspace struct {
 	Replication Replication
 	Tables      map[string]*Table
 	Type        Type            // without fields: there is none
-	Aggregate   bool            // kept(int), whose INITCOND is a literal of the type, and its function keep
+	Aggregate   bool            // kept(int), whose INITCOND is a literal of the type, and its functions keep and either
 	SQLViews    map[string]bool // by the table that each reads, which may have been dropped
 }
 
@@ -133,6 +133,7 @@ func (k *Keyspace) Describe() (lines []string) {
 	}
 	add(len(k.Type.Fields) > 0, "type pt %v", k.Type.Fields)
 	add(k.Aggregate, "function keep")
+	add(k.Aggregate, "function either")
 	add(k.Aggregate, "aggregate kept")
 	for name, t := range k.Tables {
 		add(true, "table %s %d", name, int(t.Rows.Grace.Seconds()))
