@@ -71,6 +71,8 @@ const (
 	VerbWitness
 	// VerbIngest gives a replica a sorted file of restored rows.
 	VerbIngest
+	// VerbPoints applies batches of a series table's points on a replica.
+	VerbPoints
 )
 
 // Errors of a call. Remote failures come back as *RemoteError.
