@@ -116,15 +116,19 @@ func TestAnOpenRoundIsFinishedBeforeItIsForgotten(t *testing.T) {
 		}
 		c.settle()
 		c.revive()
+		open := c.nodes[1] // node 0 committed its own copy, and asked one other node: now and then the last
+		if open.kept() == 0 {
+			open = c.nodes[2]
+		}
 		time.Sleep(25 * time.Hour)
-		if n := c.nodes[1].forget(); n != 0 {
+		if n := open.forget(); n != 0 {
 			t.Errorf("%d were forgotten that were open", n)
 		}
 		if rows, err := c.nodes[2].read(consistency.Quorum, "k"); err != nil || !slices.Equal(rows, []string{"k/1=1"}) {
 			t.Errorf("%v, %v", rows, err)
 		}
 		time.Sleep(25 * time.Hour)
-		if n := c.nodes[1].forget(); n != 1 {
+		if n := open.forget(); n != 1 {
 			t.Errorf("%d were forgotten", n)
 		}
 		c.wantKept(0, 0, 0)
