@@ -63,6 +63,9 @@ func (x *Index) settle(t *Table) error {
 	if !ok {
 		return about(x.Column, invalid("Undefined column name %s in table %s.%s; it has %s", x.Column, t.Keyspace, t.Name, t.columnNames()))
 	}
+	if err := t.checkSeriesIndex(c); err != nil {
+		return err
+	}
 	if x.Target == IndexValue && c.Type.IsCollection() {
 		x.Target = IndexValues
 	}

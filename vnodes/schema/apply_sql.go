@@ -79,7 +79,7 @@ func (c *Column) checkDeclaration() error {
 func (t *Table) checkHidden() error {
 	switch {
 	case !slices.ContainsFunc(t.PartitionKey, func(c *Column) bool { return c.Hidden }):
-	case len(t.PartitionKey)+len(t.Clustering) > 1:
+	case len(t.PartitionKey)+len(t.Clustering) > 1 && !t.IsLog():
 		return invalid("A HIDDEN column must be the whole PRIMARY KEY of table '%s'", t.Name)
 	case len(t.Regulars) == 0:
 		return invalid("Table '%s' must have at least one column that is not hidden", t.Name)

@@ -39,7 +39,10 @@ func (e *edit) createTable() (Target, error) {
 	if err := e.addColumns(k, t); err != nil {
 		return Target{}, err
 	}
-	if err := cmp.Or(t.checkCreated(), t.checkCompact(), t.checkHidden()); err != nil {
+	if err := e.createSeries(t); err != nil {
+		return Target{}, err
+	}
+	if err := cmp.Or(t.checkSeries(), t.checkCreated(), t.checkCompact(), t.checkHidden()); err != nil {
 		return Target{}, err
 	}
 	if e.idTaken(t.ID) {
@@ -223,12 +226,15 @@ func (e *edit) alterTable() (Target, error) {
 	}
 	t := old.rebuilt(e.next.Epoch, func(*Column) {})
 	t.Options.Extra = maps.Clone(t.Options.Extra)
-	steps := []func(*Keyspace, *Table) error{e.alterCompact, e.alterRules, e.add, e.drop, e.rename, e.alterOptions, e.alterDeclared}
+	steps := []func(*Keyspace, *Table) error{e.alterCompact, e.alterRules, e.add, e.drop, e.rename, e.alterOptions, e.alterDeclared, e.expire}
 	for _, step := range steps {
 		if err := step(k, t); err != nil {
 			return Target{}, err
 		}
 		t.Index()
+	}
+	if err := t.checkSeries(); err != nil {
+		return Target{}, err
 	}
 	if e.ch.sql().RenameTo != "" {
 		return e.renameTable(k, t)
@@ -356,8 +362,11 @@ func (e *edit) alterOptions(_ *Keyspace, t *Table) error {
 	if _, ok := e.ch.Options["id"]; ok {
 		return about("WITH id", badOption("Cannot alter table id."))
 	}
-	memory, everywhere := t.Options.Memory, t.Options.Everywhere()
+	memory, everywhere, series := t.Options.Memory, t.Options.Everywhere(), t.Options.Map(optionSeries)
 	if err := t.Options.set(e.ch.Options, nil); err != nil {
+		return err
+	}
+	if err := t.alterSeries(e.ch.Options, series); err != nil {
 		return err
 	}
 	if t.Options.Everywhere() != everywhere {
@@ -394,6 +403,7 @@ func (e *edit) truncate() (Target, error) {
 	e.next.Highest++
 	n.Storage = e.next.Highest
 	n.Indexes = e.truncated(t.Indexes)
+	n.forgetExpiry()
 	n.eachView(func(v *View) {
 		e.next.Highest++
 		v.Storage = e.next.Highest

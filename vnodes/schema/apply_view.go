@@ -29,6 +29,8 @@ func (e *edit) createView() (Target, error) {
 		return Target{}, missing("Base table '%s' doesn't exist", e.ch.More.Base)
 	case base.IsCounter():
 		return Target{}, invalid("Materialized views are not supported on counter tables")
+	case base.Series != nil:
+		return Target{}, invalid("Materialized views are not supported on series tables: use the series sub-option 'rollup'")
 	case base.Options.Memory:
 		return Target{}, invalid("Materialized views are not supported on memory tables")
 	case base.Options.Everywhere():
@@ -86,6 +88,9 @@ func (v *View) check(base *Table) error {
 	}
 	if hasSQLOption(o.Extra) {
 		return invalid("replicated and column_blocks are options of tables, not of materialized views")
+	}
+	if o.Extra[optionSeries] != "" {
+		return about("WITH series", invalid("A materialized view cannot be a series table"))
 	}
 	if o.Memory {
 		return about("WITH memory", invalid("A materialized view cannot be a memory table"))

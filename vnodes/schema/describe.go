@@ -124,6 +124,9 @@ func (t *Table) createOptions(b *strings.Builder, internals bool) string {
 		if name == "memory" && !t.Options.Memory || (name == optionReplicated || name == optionBlocks) && t.Options.Extra[name] == "" {
 			continue // ours, and not known to a peer that may read this
 		}
+		if slices.Contains(optionsOfVersion13, name) && t.Options.Extra[name] == "" {
+			continue
+		}
 		if name == "default_time_to_live" && t.View != nil {
 			continue
 		}
@@ -146,13 +149,16 @@ func (t *Table) createColumns(b *strings.Builder, dropped []string, inOrder bool
 	if inOrder {
 		columns = t.inOrder()
 	}
+	if t.IsLog() {
+		columns = t.Declared()
+	}
 	for _, c := range columns {
 		if definition := c.definition(single && c.Kind == PartitionKey); !slices.Contains(dropped, definition) {
 			list = append(list, definition)
 		}
 	}
 	b.WriteString("    " + strings.Join(append(list, dropped...), ",\n    "))
-	if single {
+	if single || t.IsLog() {
 		b.WriteString("\n")
 		return
 	}
@@ -209,7 +215,7 @@ func names(columns []*Column) string {
 }
 
 func (t *Table) createOrder() string {
-	if len(t.Clustering) == 0 {
+	if len(t.Clustering) == 0 || t.IsLog() {
 		return ""
 	}
 	var list []string

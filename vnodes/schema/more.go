@@ -22,6 +22,7 @@ type More struct {
 	SetChecks bool          // AlterTable: its checks are
 	Drop      *Drop         `msgpack:",omitempty"` // AlterTable, from version 7 on
 	SQL       *SQLChange    `msgpack:",omitempty"` // from version 8 on
+	Expiry    *Expiry       `msgpack:",omitempty"` // AlterTable, from version 9 on
 }
 
 // ColumnRules are the rules of a column by its name.

@@ -48,6 +48,7 @@ var options = map[string]option{
 	"read_repair":                 {fallback: "BLOCKING", quoted: true, read: readReadRepair},
 	optionReplicated:              {fallback: "keyspace", quoted: true, read: readReplicated},
 	optionBlocks:                  {fallback: "true", read: readBool},
+	optionSeries:                  {isMap: true, read: readSeries},
 	"speculative_retry":           {fallback: "99p", quoted: true, read: readSpeculation},
 }
 
@@ -174,7 +175,7 @@ func parseID(text string, id *[16]byte) error {
 
 // Given are the options that aren't the default, as a change names them.
 func (o *TableOptions) Given() map[string]string {
-	given, plain := map[string]string{}, TableOptions{GCGraceSeconds: DefaultGCGrace}
+	given, plain := map[string]string{}, TableOptions{GCGraceSeconds: o.defaultGCGrace()}
 	for name := range options {
 		if value := o.Option(name); value != plain.Option(name) {
 			given[name] = value

@@ -132,6 +132,7 @@ type Table struct {
 	Dropped      []DroppedColumn // by name
 	SQL          bool            // its keyspace's
 	ReadOnly     bool            // while its rows are copied to a table with another key
+	Series       *Series         // nil unless it was created WITH series
 
 	// Of a view, which is in no keyspace's Tables (View.Of); else nil.
 	Base *Table
@@ -205,6 +206,7 @@ func (t *Table) Index() *Table {
 	t.byName = make(map[string]*Column, len(t.Columns))
 	t.byID = nil
 	t.indexDeclared()
+	t.indexSeries()
 	t.hidden = HiddenOf(t.Columns)
 	t.spellings = slices.ContainsFunc(t.Clustering, func(c *Column) bool { return hasSpellings(c.Type) })
 	for _, c := range t.Columns {

@@ -22,7 +22,7 @@ import (
 //	column:   | name | id | kind | position+1 | desc | type |
 //	index:    | name | storage id | column | target | using | options map |
 //
-// The first byte is the version: 10, laid out as 9, where an aggregate has a combine function.
+// The first byte is the version: 10, laid out as 9, where an aggregate has a combine function or a table has one of optionsOfVersion13.
 // 9 where there is what declared.go has. 8, laid out as 6, where a table has records of dropped columns.
 // 7, laid out as 6, where a table has an option of lookup.go. 6 where there are views of SQL: a map of them follows the functions of each keyspace.
 // 5 where there is what more.go has: then a table ends with | 1 | tableMore | or | 0 |, and a keyspace with its functions.
@@ -57,6 +57,11 @@ func (c *Catalog) version() byte {
 	for _, k := range c.Keyspaces {
 		if slices.ContainsFunc(k.Functions, func(f *Function) bool { return f.Combine != "" }) {
 			return 10
+		}
+		for _, t := range k.Tables {
+			if hasOptionOfVersion13(t.Options.Extra) {
+				return 10
+			}
 		}
 	}
 	if c.hasDeclared() || c.Roles.hasVerifier() {
@@ -313,7 +318,10 @@ func (r *reader) table(k *Keyspace) *Table {
 	if r.err == nil && len(t.PartitionKey) == 0 {
 		r.fail("table " + t.Name + ": no partition key")
 	}
-	return t.Index()
+	if t.Index(); t.Series != nil && (t.Series.check() != nil || len(t.Clustering) == 0) {
+		r.fail("series table " + t.Name)
+	}
+	return t
 }
 
 func (r *reader) indexes(t *Table) {

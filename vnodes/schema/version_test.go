@@ -28,6 +28,7 @@ var (
 var laterFields = map[string]*Change{
 	"Function.Combine": {Op: CreateFunction, More: More{Function: Function{Combine: "plus"}}},
 	"More.Drop":        {Op: AlterTable, More: More{Drop: &Drop{}}},
+	"More.Expiry":      {Op: AlterTable, More: More{Expiry: &Expiry{}}},
 	"More.SQL":         {Op: CreateTable, More: More{SQL: &SQLChange{}}},
 }
 
