@@ -73,6 +73,10 @@ const (
 	VerbIngest
 	// VerbPoints applies batches of a series table's points on a replica.
 	VerbPoints
+	// VerbMarkers tells a replica to delete the commit markers of finished transactions.
+	VerbMarkers
+	// VerbFinishVotes has a replica finish the transactions on tables that are about to be dropped or truncated.
+	VerbFinishVotes
 )
 
 // Errors of a call. Remote failures come back as *RemoteError.
