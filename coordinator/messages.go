@@ -10,6 +10,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/trace"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/keyfilter"
 	"github.com/nodedb/nodedb/vnodes/limits"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/sketch"
@@ -151,7 +152,7 @@ func (m *ReadMessage) encodeTo(e *encoder) {
 	e.uint(uint64(s.PartitionRows))
 	e.uint(uint64(s.ByteLimit))
 	e.uint(uint64(s.WorkLimit))
-	if s.Among != nil || s.Between != nil || s.Nearest != nil {
+	if s.Among != nil || s.Between != nil || s.Nearest != nil || s.Keys != nil {
 		e.later(m)
 		return
 	}
@@ -195,7 +196,39 @@ func (e *encoder) later(m *ReadMessage) {
 		if n.Approximate { // older nodes ignore it, and search exactly
 			e.bool(true)
 		}
+	} else if s.Keys != nil {
+		e.keys(s.Keys)
 	}
+}
+
+// keys ends a read of series by their tags, behind empty fields of the other searches. Only series tables are read so,
+// and all nodes of a cluster that has one understand it.
+func (e *encoder) keys(f *keyfilter.Filter) {
+	e.uint(0)
+	e.bytes(nil)
+	e.bytes(nil)
+	e.uint(0)
+	e.uint(0)
+	e.bytes(nil)
+	e.uint(0)
+	e.bool(false)
+	e.array(len(f.Terms()))
+	for _, t := range f.Terms() {
+		e.uint(uint64(t.Op))
+		e.bytes([]byte(t.Name))
+		e.bytes([]byte(t.Value))
+	}
+}
+
+func (d *decoder) keys() (f *keyfilter.Filter) {
+	var terms []keyfilter.Term
+	for n := d.array(); n > 0 && d.err == nil; n-- {
+		terms = append(terms, keyfilter.Term{Op: keyfilter.Op(d.uint()), Name: string(d.bytes()), Value: string(d.bytes())})
+	}
+	if d.err == nil {
+		f, d.err = keyfilter.New(terms...)
+	}
+	return f
 }
 
 func (r *ReadReply) encodeTo(e *encoder) {
@@ -377,6 +410,9 @@ func DecodeRead(body []byte) (*ReadMessage, error) {
 		s.Match, s.Between = nil, nil
 		s.Nearest = &storage.Nearest{Column: row.ColumnID(d.uint()), Measure: sketch.Measure(d.uint()), Vector: d.bytes(), Rows: int(d.uint())}
 		s.Nearest.Approximate = d.err == nil && d.r.Len() > 0 && d.bool()
+	}
+	if d.err == nil && d.r.Len() > 0 {
+		s.Nearest, s.Keys = nil, d.keys()
 	}
 	return m, d.err
 }

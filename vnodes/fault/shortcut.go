@@ -37,6 +37,7 @@ var (
 	ReadAhead         = newShortcut("read-ahead")         // several token ranges are read at the same time
 	Index             = newShortcut("index")              // a secondary index finds the rows
 	IndexIntersection = newShortcut("index-intersection") // a second index rules rows out
+	TagFilter         = newShortcut("tag-filter")         // replicas skip series by their tags
 	VectorSketches    = newShortcut("vector-sketches")    // rounded vectors rule rows out
 	VectorIndex       = newShortcut("vector-index")       // an approximate index finds the nearest rows; exact for tiny tables
 )

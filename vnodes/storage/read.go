@@ -12,6 +12,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/keyfilter"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -51,6 +52,8 @@ type ReadSpec struct {
 	Match   *Match   // rows that an index finds; nil: all
 	Between *Between // in the place of Match's value
 	Nearest *Nearest // without Match
+	// Keys lets a read of a range skip the series whose tags fail it. It is not combined with Match, Nearest or Among.
+	Keys *keyfilter.Filter
 	// Also is leave to skip rows that lack a second term. For who asks one replica: of several, one may have each. It doesn't travel.
 	Also    *Match
 	Reverse bool // rows in descending clustering order inside each partition (slices still given ascending)
@@ -424,6 +427,12 @@ func (r *reader) readRange() error {
 			return unknownMarker(key)
 		}
 		r.prefix = append(r.prefix[:0], key[:n]...)
+		if !r.spec.Keys.Passes(r.partitionKey) {
+			if err := r.skipPartition(); err != nil {
+				return err
+			}
+			continue
+		}
 		r.from, r.to, r.resumed = nil, nil, false
 		if resumed && bytes.Equal(r.prefix, r.resumePrefix) {
 			r.from, r.to, r.resumed = from, to, true
@@ -441,6 +450,18 @@ func (r *reader) readRange() error {
 		if r.limitReached() {
 			r.stopHere(nil)
 		}
+	}
+	return nil
+}
+
+// skipPartition leaves a partition unread, and ends the page behind it if that was the last work allowed.
+func (r *reader) skipPartition() error {
+	r.leavePartition()
+	if r.work++; r.limitReached() {
+		r.stopHere(nil)
+	}
+	if r.work%contextEvery == 0 {
+		return r.ctx.Err()
 	}
 	return nil
 }
