@@ -85,6 +85,10 @@ type View struct {
 	places   map[string]*vnodes.Placement // by keyspace
 
 	everywhere vnodes.Replication
+
+	// See migrating.go.
+	transactional map[row.StorageID]bool
+	schemaEpoch   uint64
 }
 
 // NewView computes the placements of all keyspaces.
@@ -93,11 +97,12 @@ func NewView(epoch uint64, ring *vnodes.Ring, catalog *schema.Catalog) *View {
 	for name, ks := range catalog.Keyspaces {
 		v.places[name] = ring.Place(ks.Replication)
 	}
+	v.noteTransactional()
 	return v
 }
 
 // admits is the epoch by which Admission counts: of the ring, or of the horizons where they changed later.
-func (v *View) admits() uint64 { return max(v.Ring.Epoch(), v.Horizons.Epoch) }
+func (v *View) admits() uint64 { return max(v.Ring.Epoch(), v.Horizons.Epoch, v.schemaEpoch) }
 
 // PlacementOf gives where a table's replicas are; false: its keyspace is gone.
 func (v *View) PlacementOf(t *schema.Table) (*vnodes.Placement, vnodes.Replication, bool) {

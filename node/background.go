@@ -23,12 +23,10 @@ func (n *Node) forgetRounds(ctx context.Context) {
 			return
 		case <-tick.C:
 		}
-		for _, ks := range n.cluster.View().Catalog.Keyspaces {
-			for _, t := range ks.Tables {
-				if err := n.forgetRoundsOf(ctx, t); err != nil && ctx.Err() == nil {
-					n.logger.Warn("cannot read the Paxos state of lightweight transactions",
-						"keyspace", t.Keyspace, "table", t.Name, "why", err)
-				}
+		for _, t := range n.cluster.View().Catalog.Stored() {
+			if err := n.forgetRoundsOf(ctx, t); err != nil && ctx.Err() == nil {
+				n.logger.Warn("cannot read the Paxos state of lightweight transactions",
+					"keyspace", t.Keyspace, "table", t.Name, "why", err)
 			}
 		}
 	}

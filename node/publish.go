@@ -29,11 +29,9 @@ func (n *Node) applied(st *metalog.State, target schema.Target) {
 	n.cluster.published = st
 	n.cluster.version.Store(uint32(st.Version))
 	tables, indexes := map[row.StorageID]storage.TableKind{}, []storage.Index(nil)
-	for _, ks := range st.Catalog.Keyspaces {
-		for _, t := range ks.Tables {
-			tables[t.Storage] = kindOf(t)
-			indexes = append(indexes, indexesOf(t)...)
-		}
+	for _, t := range st.Catalog.Stored() {
+		tables[t.Storage] = kindOf(t)
+		indexes = append(indexes, indexesOf(t)...)
 	}
 	if err := n.engine.SetTables(tables, st.Catalog.Highest, indexes...); err != nil {
 		n.fatal(fmt.Errorf("apply schema of epoch %d: %w", st.Epoch, err))

@@ -5,8 +5,6 @@ package purge
 import (
 	"context"
 	"log/slog"
-	"maps"
-	"slices"
 	"sync"
 	"time"
 
@@ -144,15 +142,7 @@ func Of(st *metalog.State, t *schema.Table) row.Purge {
 }
 
 // tablesOf lists all tables by their names.
-func tablesOf(st *metalog.State) (list []*schema.Table) {
-	for _, keyspace := range slices.Sorted(maps.Keys(st.Catalog.Keyspaces)) {
-		tables := st.Catalog.Keyspaces[keyspace].Tables
-		for _, name := range slices.Sorted(maps.Keys(tables)) {
-			list = append(list, tables[name])
-		}
-	}
-	return list
-}
+func tablesOf(st *metalog.State) []*schema.Table { return st.Catalog.Stored() }
 
 // grace is how much of a table's past stays open, µs.
 func (p *Purger) grace(t *schema.Table) int64 {

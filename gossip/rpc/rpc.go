@@ -77,6 +77,8 @@ const (
 	VerbMarkers
 	// VerbFinishVotes has a replica finish the transactions on tables that are about to be dropped or truncated.
 	VerbFinishVotes
+	// VerbBarrier has a node finish the writes to a table that began before a schema change.
+	VerbBarrier
 )
 
 // Errors of a call. Remote failures come back as *RemoteError.

@@ -10,7 +10,7 @@ var verbNames = [...]string{
 	VerbPaxosCommit: "paxos-commit", VerbTree: "tree", VerbRepair: "repair", VerbTrace: "trace",
 	VerbRepairRun: "repair-run", VerbBatchLog: "batch-log", VerbBatchDone: "batch-done", VerbLine: "line", VerbRounds: "rounds", VerbCount: "count",
 	VerbPastRounds: "past-rounds", VerbJoin: "join", VerbPurge: "purge", VerbHot: "hot",
-	VerbPoints: "points", VerbMarkers: "markers", VerbFinishVotes: "finish-votes",
+	VerbPoints: "points", VerbMarkers: "markers", VerbFinishVotes: "finish-votes", VerbBarrier: "barrier",
 }
 
 // String is the verb's name in logs and errors.

@@ -24,6 +24,9 @@ func (e *edit) createIndex() (Target, error) {
 	if !ok {
 		return Target{}, missing("Table '%s' doesn't exist", e.ch.Name)
 	}
+	if defs := e.ch.txn().Unique; len(defs) > 0 {
+		return e.createUnique(k, t, defs[0])
+	}
 	x := &Index{Name: e.ch.Index.Name, Column: e.ch.Index.Column, Target: e.ch.Index.Target, Using: e.ch.Index.Using, Options: maps.Clone(e.ch.Index.Options)}
 	if _, same := k.Index(x.Name); same != nil {
 		if e.ch.IfExists {
@@ -110,7 +113,7 @@ func (x *Index) settle(t *Table) error {
 // sameIndex finds an index that answers the same queries in the same way.
 func (t *Table) sameIndex(x *Index) *Index {
 	i := slices.IndexFunc(t.Indexes, func(o *Index) bool {
-		return o.Column == x.Column && o.Target == x.Target && o.Class() == x.Class() && (x.Class() == ClassSAI || maps.Equal(o.Options, x.Options))
+		return o.Unique == nil && o.Column == x.Column && o.Target == x.Target && o.Class() == x.Class() && (x.Class() == ClassSAI || maps.Equal(o.Options, x.Options))
 	})
 	if i < 0 {
 		return nil
@@ -155,6 +158,10 @@ func (e *edit) truncated(list []*Index) []*Index {
 		e.next.Highest++
 		n.Storage = e.next.Highest
 		fresh[i] = &n
+		if x.Unique != nil {
+			e.next.Highest++
+			fresh[i] = n.withUnique(func(u *Unique) { *u = Unique{Columns: u.Columns, Claims: e.next.Highest} })
+		}
 	}
 	return fresh
 }

@@ -156,6 +156,9 @@ func (t *Table) prepareRename(c *Column, to string) error {
 			renamed.Column = to
 			t.Indexes[i] = &renamed
 		}
+		if x.Unique != nil && x.covers(c.Name) {
+			t.Indexes[i] = t.Indexes[i].withUnique(func(u *Unique) { u.Columns[slices.Index(u.Columns, c.Name)] = to })
+		}
 	}
 	return nil
 }

@@ -51,7 +51,10 @@ func (e *edit) createTable() (Target, error) {
 	e.next.Highest++
 	t.Storage = e.next.Highest
 	t.giveIDs()
-	e.own(k).Tables[name] = t.Index()
+	if err := e.createdTransactional(k, t.Index()); err != nil {
+		return Target{}, err
+	}
+	e.own(k).Tables[name] = t
 	return Target{"CREATED", "TABLE", k.Name, name, ""}, nil
 }
 
@@ -227,7 +230,7 @@ func (e *edit) alterTable() (Target, error) {
 	t := old.rebuilt(e.next.Epoch, func(*Column) {})
 	t.Options.Extra = maps.Clone(t.Options.Extra)
 	steps := []func(*Keyspace, *Table) error{e.alterCompact, e.alterRules, e.add, e.drop, e.rename, e.alterOptions, e.alterDeclared, e.expire}
-	for _, step := range steps {
+	for _, step := range append(steps, e.alterTransactional) {
 		if err := step(k, t); err != nil {
 			return Target{}, err
 		}
@@ -402,7 +405,7 @@ func (e *edit) truncate() (Target, error) {
 	n := t.at(e.next.Epoch)
 	e.next.Highest++
 	n.Storage = e.next.Highest
-	n.Indexes = e.truncated(t.Indexes)
+	n.Indexes, n.MigratingSince = e.truncated(t.Indexes), 0
 	n.forgetExpiry()
 	n.eachView(func(v *View) {
 		e.next.Highest++

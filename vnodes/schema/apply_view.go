@@ -86,6 +86,9 @@ func (v *View) check(base *Table) error {
 		return about("WITH default_time_to_live", invalid("Cannot set default_time_to_live for a materialized view: "+
 			"its rows expire with those of its base table"))
 	}
+	if o.Extra[OptionTransactionalMode] != "" {
+		return invalid("%s is an option of tables, not of materialized views", OptionTransactionalMode)
+	}
 	if hasSQLOption(o.Extra) {
 		return invalid("replicated and column_blocks are options of tables, not of materialized views")
 	}

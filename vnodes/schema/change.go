@@ -19,13 +19,13 @@ import (
 // Version 5 has the same layout. It is that of views of SQL, and of an index of words, to which older nodes would give other entries. So has 6, that of the options in lookup.go.
 // So has 7, that of a DROP of columns with its timestamp.
 // So has 8, that of More.SQL.
-// So has 9, that of an aggregate with a combine function, of an Expiry and of optionsOfVersion13.
+// So has 9, that of an aggregate with a combine function, of an Expiry, of a TxnChange and of optionsOfVersion13.
 const changeVersion = 9
 
 // Version is the first byte of the change's bytes.
 func (c *Change) Version() byte {
 	switch {
-	case c.More.Function.Combine != "", c.More.Expiry != nil, hasOptionOfVersion13(c.Options):
+	case c.More.Function.Combine != "", c.More.Expiry != nil, c.More.Txn != nil, hasOptionOfVersion13(c.Options):
 		return 9
 	case c.More.SQL != nil, c.Role.HasVerifier():
 		return 8

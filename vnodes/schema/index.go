@@ -38,6 +38,7 @@ type Index struct {
 	Target  IndexTarget
 	Using   string            // the class as it was written; "" without
 	Options map[string]string // as they were written
+	Unique  *Unique           // nil: values may repeat
 }
 
 // Class is what an index was made as: "", ClassSAI or ClassSASI.
@@ -75,7 +76,7 @@ func (k *Keyspace) Index(name string) (*Table, *Index) {
 func (t *Table) indexesOn(column string) string {
 	var list []string
 	for _, x := range t.Indexes {
-		if x.Column == column {
+		if x.covers(column) {
 			list = append(list, x.Name)
 		}
 	}
@@ -84,6 +85,9 @@ func (t *Table) indexesOn(column string) string {
 
 // On is the target as CREATE INDEX has it: v, or keys(m).
 func (x *Index) On() string {
+	if x.Unique != nil {
+		return quoted(x.Unique.Columns)
+	}
 	column := types.QuoteName(x.Column)
 	if x.Target == IndexValue {
 		return column
@@ -97,6 +101,9 @@ func (x *Index) Create(t *Table) string {
 	b.WriteString("CREATE ")
 	if x.Using != "" {
 		b.WriteString("CUSTOM ")
+	}
+	if x.Unique != nil {
+		b.WriteString("UNIQUE ")
 	}
 	b.WriteString("INDEX " + types.QuoteName(x.Name) + " ON " + types.QuoteName(t.Keyspace) + "." + types.QuoteName(t.Name) + " (" + x.On() + ")")
 	if x.Using != "" {
@@ -120,5 +127,5 @@ func (t *Table) withIndexes(epoch uint64, list []*Index) *Table {
 // Keeps reports whether nodes keep entries of an index. For the others they look at all rows: those of memory tables and vectors.
 func (t *Table) Keeps(x *Index) bool {
 	c, ok := t.Column(x.Column)
-	return ok && c.Type.Kind != types.Vector && !t.Options.Memory
+	return ok && c.Type.Kind != types.Vector && !t.Options.Memory && !t.isWholePartitionKey(x.Column)
 }

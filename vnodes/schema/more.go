@@ -23,6 +23,7 @@ type More struct {
 	Drop      *Drop         `msgpack:",omitempty"` // AlterTable, from version 7 on
 	SQL       *SQLChange    `msgpack:",omitempty"` // from version 8 on
 	Expiry    *Expiry       `msgpack:",omitempty"` // AlterTable, from version 9 on
+	Txn       *TxnChange    `msgpack:",omitempty"` // from version 9 on
 }
 
 // ColumnRules are the rules of a column by its name.
@@ -38,6 +39,10 @@ type tableMore struct {
 	Rules   []ColumnRules
 	Views   []*View
 	Dropped []DroppedColumn `msgpack:",omitempty"` // from version 8 on
+
+	// From version 10 on:
+	MigratingSince uint64         `msgpack:",omitempty"`
+	Unique         []storedUnique `msgpack:",omitempty"`
 }
 
 func (t *Table) more() (m tableMore, some bool) {
@@ -47,7 +52,8 @@ func (t *Table) more() (m tableMore, some bool) {
 			m.Rules = append(m.Rules, ColumnRules{Column: c.Name, Rules: c.Rules})
 		}
 	}
-	return m, m.Compact || len(m.Rules)+len(m.Views)+len(m.Dropped) > 0
+	m.MigratingSince, m.Unique = t.MigratingSince, t.storedUniques()
+	return m, m.MigratingSince != 0 || len(m.Unique) > 0 || m.Compact || len(m.Rules)+len(m.Views)+len(m.Dropped) > 0
 }
 
 func (k *Keyspace) hasMore() bool {
@@ -82,6 +88,8 @@ func (r *reader) tableMore(t *Table) {
 	r.packed("views and rules", &m)
 	t.Compact, t.Views = m.Compact, m.Views
 	t.setDropped(m.Dropped)
+	t.MigratingSince = m.MigratingSince
+	r.uniques(t, m.Unique)
 	for _, one := range m.Rules {
 		if c := t.byName[one.Column]; c != nil {
 			c.Rules = one.Rules

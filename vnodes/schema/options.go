@@ -49,6 +49,8 @@ var options = map[string]option{
 	optionReplicated:              {fallback: "keyspace", quoted: true, read: readReplicated},
 	optionBlocks:                  {fallback: "true", read: readBool},
 	optionSeries:                  {isMap: true, read: readSeries},
+	OptionTransactionalMode:       {fallback: ModeOff, quoted: true, read: readTransactionalMode},
+	optionMigrationFrom:           {fallback: "none", quoted: true, read: readMigrationFrom},
 	"speculative_retry":           {fallback: "99p", quoted: true, read: readSpeculation},
 }
 

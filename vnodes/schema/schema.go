@@ -134,6 +134,10 @@ type Table struct {
 	ReadOnly     bool            // while its rows are copied to a table with another key
 	Series       *Series         // nil unless it was created WITH series
 
+	// MigratingSince is the epoch at which ALTER TABLE made the table transactional, while plain writes from before
+	// may still be missing on some replicas; else 0. Transactions refuse such a table.
+	MigratingSince uint64
+
 	// Of a view, which is in no keyspace's Tables (View.Of); else nil.
 	Base *Table
 	View *View

@@ -18,7 +18,7 @@ const (
 )
 
 // optionsOfVersion13 are the table options that older releases don't know.
-var optionsOfVersion13 = []string{optionSeries}
+var optionsOfVersion13 = []string{OptionTransactionalMode, optionMigrationFrom, optionSeries}
 
 func hasOptionOfVersion13(given map[string]string) bool {
 	return slices.ContainsFunc(optionsOfVersion13, func(name string) bool {

@@ -371,6 +371,9 @@ func (c *Catalog) seal() {
 	for _, k := range c.Keyspaces {
 		for _, t := range k.Tables {
 			c.byStorage[t.Storage] = t
+			for _, x := range t.Uniques() {
+				c.byStorage[x.Unique.Claims] = t.ClaimsOf(x)
+			}
 		}
 	}
 	// A name-based UUID (version 3), as Cassandra's schema versions are.

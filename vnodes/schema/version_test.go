@@ -30,6 +30,7 @@ var laterFields = map[string]*Change{
 	"More.Drop":        {Op: AlterTable, More: More{Drop: &Drop{}}},
 	"More.Expiry":      {Op: AlterTable, More: More{Expiry: &Expiry{}}},
 	"More.SQL":         {Op: CreateTable, More: More{SQL: &SQLChange{}}},
+	"More.Txn":         {Op: AlterTable, More: More{Txn: &TxnChange{}}},
 }
 
 func TestNewSchemaFeaturesHaveANewVersion(t *testing.T) {

@@ -1,0 +1,124 @@
+package schema
+
+import (
+	"maps"
+	"slices"
+	"strings"
+)
+
+// OptionTransactionalMode is the table option that lets transactions use a table. Its values are Cassandra 6's.
+const OptionTransactionalMode = "transactional_mode"
+
+// The values of OptionTransactionalMode.
+const (
+	ModeOff        = "off"
+	ModeMixedReads = "mixed_reads" // every write is a Paxos round
+	ModeFull       = "full"        // and every read of a partition is at SERIAL
+)
+
+// TxnChange is the part of a change that is about transactions. It requires protocol version 13. The field names are
+// stored.
+type TxnChange struct {
+	// Unique are the indexes of a CreateTable, or the one of a CreateIndex.
+	Unique []UniqueDef
+	// Builder is the node that builds the index of a CreateIndex, for as long as it is up.
+	Builder [16]byte
+
+	// An AlterTable with one of the following reports progress. It changes nothing if it comes too late.
+
+	// Migrated is the Table.MigratingSince of a migration that has finished.
+	Migrated uint64
+	// Advance moves a unique index to a later stage.
+	Advance *UniqueProgress
+}
+
+// txn returns the change's TxnChange for reading.
+func (c *Change) txn() TxnChange {
+	if c.More.Txn == nil {
+		return TxnChange{}
+	}
+	return *c.More.Txn
+}
+
+func readTransactionalMode(name, value string) (string, error) {
+	switch mode := strings.ToLower(value); mode {
+	case ModeOff, ModeMixedReads, ModeFull:
+		return mode, nil
+	}
+	return "", badOption("Invalid value '%s' for %s: expected 'off', 'mixed_reads' or 'full'", value, name)
+}
+
+// optionMigrationFrom is in the schemas that Cassandra 6 describes. It is accepted and has no effect.
+const optionMigrationFrom = "transactional_migration_from"
+
+func readMigrationFrom(_, _ string) (string, error) { return "none", nil }
+
+// Transactional reports whether every write to the table is a Paxos round.
+func (t *Table) Transactional() bool {
+	return len(t.Options.Extra) > 0 && t.Options.Extra[OptionTransactionalMode] != ""
+}
+
+// SerialReads reports whether every read of one of the table's partitions is at SERIAL.
+func (t *Table) SerialReads() bool {
+	return len(t.Options.Extra) > 0 && t.Options.Extra[OptionTransactionalMode] == ModeFull
+}
+
+// WhyNotTransactional names the kind of a table that cannot be transactional, or returns "".
+func (t *Table) WhyNotTransactional() string {
+	switch {
+	case t.IsCounter():
+		return "counter tables"
+	case t.Options.Memory:
+		return "memory tables"
+	case t.Options.Everywhere():
+		return "tables that are replicated everywhere"
+	case t.Options.Extra[optionSeries] != "":
+		return "series tables"
+	}
+	return ""
+}
+
+// checkTransactional is what has to hold after CREATE TABLE and after ALTER TABLE.
+func (t *Table) checkTransactional() error {
+	const option = "WITH " + OptionTransactionalMode
+	if !t.Transactional() {
+		if list := t.Uniques(); len(list) > 0 {
+			return about(option, invalid("Table '%s.%s' must stay transactional while it has the unique index %s",
+				t.Keyspace, t.Name, list[0].Name))
+		}
+		return nil
+	}
+	if kind := t.WhyNotTransactional(); kind != "" {
+		return about(option, badOption("%s is not supported on %s", OptionTransactionalMode, kind))
+	}
+	return nil
+}
+
+// alterTransactional is the last step of ALTER TABLE. It begins or ends a migration, and takes reports of progress.
+func (e *edit) alterTransactional(k *Keyspace, t *Table) error {
+	change := e.ch.txn()
+	switch {
+	case !t.Transactional(), change.Migrated == t.MigratingSince && change.Migrated != 0:
+		t.MigratingSince = 0
+	case !k.Tables[t.Name].Transactional():
+		t.MigratingSince = e.next.Epoch
+	}
+	if change.Advance != nil {
+		t.advance(change.Advance)
+	}
+	return t.checkTransactional()
+}
+
+// Stored returns every table that has rows of its own, by name. Each is followed by its tables of claims.
+func (c *Catalog) Stored() (list []*Table) {
+	for _, keyspace := range slices.Sorted(maps.Keys(c.Keyspaces)) {
+		tables := c.Keyspaces[keyspace].Tables
+		for _, name := range slices.Sorted(maps.Keys(tables)) {
+			list = append(list, tables[name])
+			for _, x := range tables[name].Uniques() {
+				list = append(list, c.byStorage[x.Unique.Claims])
+			}
+		}
+	}
+	return list
+}
