@@ -68,10 +68,21 @@ func admitTimestamp(view *View, t *schema.Table, oldest int64) (uint64, error) {
 		return 0, nil
 	}
 	admitted, open := h.Admit(oldest)
+	if !open && t.Series != nil {
+		return 0, belowHorizon(t, oldest, h)
+	}
 	if !open && !fault.Planted("coordinator/closed-past-takes-writes") {
 		return 0, &closedError{t, oldest}
 	}
 	return admitted, nil
+}
+
+// belowHorizon refuses a write to a series table, which is never reopened: its replicas have dropped the write
+// timestamps by which the write would win or lose.
+func belowHorizon(t *schema.Table, oldest int64, h row.Horizon) error {
+	return &schema.Error{Kind: schema.ErrInvalid, Msg: fmt.Sprintf("Cannot write with the timestamp %d to series table %s.%s, "+
+		"which has dropped its write timestamps up to %d (%s). Write without USING TIMESTAMP, or to a new table",
+		oldest, t.Keyspace, t.Name, h.Closed, time.UnixMicro(h.Closed).UTC().Format(time.RFC3339))}
 }
 
 // admitTarget checks a target against its table's horizon, and marks it if it goes into a reopened past.
@@ -204,6 +215,8 @@ func (p *proposer) openNow() error {
 	}
 	until, _ := p.ctx.Deadline()
 	reopened := make(chan error, 1)
-	p.c.reopenFor(err, until, func(err error) { reopened <- err })
+	if !p.c.reopenFor(err, until, func(err error) { reopened <- err }) {
+		return err
+	}
 	return <-reopened
 }

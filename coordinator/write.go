@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // beforeAnswer is hit between a write's outcome and its answer: with an error the client is told of a timeout, though the write may be done everywhere.
@@ -211,6 +212,9 @@ func (op *writeOp) answerClient(done func(error), err error) {
 func (op *writeOp) unsure(err error) error {
 	if u := (*Unavailable)(nil); op.attempt > 1 && errors.As(err, &u) {
 		return &Timeout{Write: true, Kind: op.r.Kind, Level: op.r.Level, BlockFor: u.Required}
+	}
+	if op.attempt > 1 && errors.Is(err, schema.ErrInvalid) { // belowHorizon
+		return &Timeout{Write: true, Kind: op.r.Kind, Level: op.r.Level, BlockFor: 1}
 	}
 	return err
 }

@@ -34,6 +34,7 @@ import (
 	"github.com/nodedb/nodedb/node/network"
 	"github.com/nodedb/nodedb/node/peers"
 	"github.com/nodedb/nodedb/node/resources"
+	"github.com/nodedb/nodedb/node/retention"
 	"github.com/nodedb/nodedb/node/security"
 	"github.com/nodedb/nodedb/node/timeline"
 	"github.com/nodedb/nodedb/node/topology"
@@ -87,6 +88,7 @@ type Node struct {
 	batches     *batchlog.Log
 	repairer    *antientropy.Repairer
 	purger      atomic.Pointer[purge.Purger]
+	retention   atomic.Pointer[retention.Keeper]
 	outdated    atomic.Pointer[error] // why its rows may not be shown (followHorizons)
 	peers       *peers.Client
 	skew        *peers.ClockWatcher
@@ -179,6 +181,7 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 	}
 	n.goBackground(func() { n.witness.Run(life, mark, n.stopOutdated) })
 	n.goBackground(func() { n.purger.Load().Run(life) })
+	n.goBackground(func() { n.retention.Load().Run(life) })
 	n.exportTraces(life)
 	if err := n.serveDoors(ctx); err != nil {
 		return nil, err

@@ -47,6 +47,9 @@ func (n *Node) applied(st *metalog.State, target schema.Target) {
 	if g := n.cluster.members.Load(); g != nil {
 		(*g).SetEpoch(st.Epoch)
 	}
+	if keeper := n.retention.Load(); keeper != nil {
+		keeper.Observe(st.Catalog)
+	}
 	n.notify(before, st, target)
 	n.notifyMoved(before.Ring, st)
 	if before.Ring.Epoch() != st.RingEpoch {

@@ -24,8 +24,12 @@ func (n *Node) openPurge(life uint64) error {
 		Self: n.cluster.self, Life: life, Node: purging{n.cluster, n}, Log: n.log, System: n.engine, Transport: n.transport, Now: n.clock.Time,
 		Interval: cmp.Or(time.Duration(n.Config.PurgeInterval), time.Minute), Off: n.Config.Purge == "off", Logger: n.logger, Metrics: n.metrics,
 	})
+	if err != nil {
+		return err
+	}
 	n.purger.Store(p)
-	return err
+	openRetention(n)
+	return nil
 }
 
 // reopenTimeout bounds one proposal to reopen a table. The requests that wait for it have their own deadlines.

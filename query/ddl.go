@@ -34,7 +34,8 @@ func (e *Engine) planDDL(m *budget.Meter, in *settings.Session, speaksSQL bool, 
 		return ddl.Prepare(text, parsed, s, keyspace)
 	}
 	inSchema := ddl.InSQLSchema(parsed, s, keyspace)
-	if inSchema && bad == nil && parsed.Refusal == nil && parsed.Roles == nil {
+	hasOptions := parsed.Table != nil && parsed.Table.Series != "" // as in DESCRIBE's output, which is CQL
+	if inSchema && bad == nil && parsed.Refusal == nil && parsed.Roles == nil && !hasOptions {
 		return asSQL()
 	}
 	p, err := asCQL()

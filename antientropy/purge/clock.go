@@ -53,5 +53,12 @@ func (c *steadyClock) due() bool {
 	return true
 }
 
+// SteadyTime is the time, in µs, by which this node lets data be removed. It follows no large jump ahead at once.
+func (p *Purger) SteadyTime() int64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.now()
+}
+
 // now is the steady time, µs. REQUIRES: mu.
 func (p *Purger) now() int64 { return p.mu.clock.advance(p.Now()) }

@@ -41,7 +41,7 @@ func (p *Purger) reopenFuture(ctx context.Context, st *metalog.State) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	for _, t := range tablesOf(st) {
-		if st.Horizons.Of(t.Storage).Closed <= p.Now() {
+		if st.Horizons.Of(t.Storage).Closed <= p.Now() || t.Series != nil {
 			continue
 		}
 		if _, _, err := p.Log.Propose(ctx, &metalog.Entry{Kind: metalog.EntryReopen, Table: t.Storage}); err != nil {

@@ -45,6 +45,9 @@ func raise(s *State, e *Entry) (*State, error) {
 // is open it has no effect, and no entry is made: writes that race for a reopening cause one entry together.
 func reopen(s *State, table row.StorageID) *State {
 	next, h := *s, s.Horizons.Of(table)
+	if t, ok := s.Catalog.TableByStorage(table); ok && t.Series != nil {
+		return &next // its replicas have dropped the write timestamps below the horizon
+	}
 	if h.Closed != row.NoDeletion {
 		next.Horizons = row.Horizons{Epoch: s.Epoch + 1, Tables: maps.Clone(s.Horizons.Tables)}
 		next.Horizons.Tables[table] = h.Reopen(s.Epoch + 1)

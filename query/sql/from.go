@@ -54,13 +54,15 @@ func (b *binder) table(f *syntax.From) relation {
 	b.Scans = append(b.Scans, scan)
 	r := relation{node: scan}
 	columns := all.Columns
-	if key := scan.Table.HiddenKey(); key != nil {
-		columns = append(slices.Clip(columns), plan.ColumnSpec{Name: key.Name, Type: key.Type})
+	if t := scan.Table; t.HiddenKey() != nil {
+		for _, key := range slices.Concat(t.PartitionKey, t.Clustering) {
+			columns = append(slices.Clip(columns), plan.ColumnSpec{Name: key.Name, Type: key.Type})
+		}
 	}
 	for i, c := range columns {
 		e := b.column(c.Name, scan.TypeOf(c))
 		scan.Selectors, r.fields = append(scan.Selectors, Selector{Expr: e, CQL: quote(c.Name)}), append(r.fields, field{Expr: e, name: c.Name, scan: scan})
-		r.fields[i].generated = i == len(all.Columns)
+		r.fields[i].generated = i >= len(all.Columns)
 	}
 	return b.withArrays(r, scan.Table)
 }

@@ -124,6 +124,8 @@ func (b *binder) write(st *syntax.Write) relation {
 	switch {
 	case st.Kind == "INSERT":
 		wb.insert()
+	case wb.t.IsLog():
+		operators.FailAs("0A000", "%s", plan.AppendOnly(wb.t, st.Kind))
 	case !wb.byKey():
 		wb.change()
 	}

@@ -102,6 +102,7 @@ var Bugs = []Bug{
 	{"replica/serial-read-skips-open-rounds", "a serial read doesn't see what was accepted and not committed"},
 	{"replica/stale-ring-may-read", "a replica answers a read of a coordinator with an older ring"},
 	{"replica/stale-ring-may-write", "a replica takes a write of a coordinator with an older ring"},
+	{"retention/drops-a-window-early", "a window of a series table expires while some of its points are younger than keep"},
 	{"row/counter-shard-key-reused", "a counter that starts from zero again keeps its shard's key, and replaces what a restore brings back"},
 	{"row/deletion-spares-statics", "a partition deletion leaves the static row"},
 	{"row/expired-a-second-late", "a cell is live for a second after its TTL"},

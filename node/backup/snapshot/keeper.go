@@ -96,8 +96,8 @@ func (k *Keeper) BeforeDrop(st, next *metalog.State) {
 	}
 	gone, _ := st.Catalog.TablesNamed(nil)
 	gone = slices.DeleteFunc(gone, func(t *schema.Table) bool {
-		_, stays := next.Catalog.TableByStorage(t.Storage)
-		return stays || !allowsAutoSnapshot(t)
+		then, stays := next.Catalog.TableByStorage(t.Storage)
+		return stays && !keepsLess(t, then) || !allowsAutoSnapshot(t)
 	})
 	if len(gone) == 0 {
 		return
@@ -105,6 +105,9 @@ func (k *Keeper) BeforeDrop(st, next *metalog.State) {
 	ctx, cancel := context.WithTimeout(context.Background(), autoSnapshotTimeout)
 	defer cancel()
 	name := fmt.Sprintf("dropped-%s-%d", gone[0].Keyspace, gone[0].Storage)
+	if _, stays := next.Catalog.TableByStorage(gone[0].Storage); stays {
+		name = fmt.Sprintf("shortened-%s-%d", gone[0].Keyspace, next.Epoch)
+	}
 	err := k.Store.Flush(ctx)
 	if err == nil {
 		_, err = k.shelve(st, &Snapshot{Name: name}, time.Duration(k.Cluster.Config().AutoSnapshotTTL), gone)
@@ -114,6 +117,11 @@ func (k *Keeper) BeforeDrop(st, next *metalog.State) {
 		return
 	}
 	k.Logger.Info("took an automatic snapshot before DROP or TRUNCATE", "name", name)
+}
+
+// keepsLess reports whether an ALTER TABLE shortens the retention of a series table, which removes points at once.
+func keepsLess(t, then *schema.Table) bool {
+	return t.Series != nil && then.Series.Keep > 0 && (t.Series.Keep == 0 || then.Series.Keep < t.Series.Keep)
 }
 
 func allowsAutoSnapshot(t *schema.Table) bool {

@@ -21,6 +21,7 @@ import (
 	"github.com/nodedb/nodedb/query/client/formats"
 	"github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -160,7 +161,9 @@ func (u *unload) table(ctx context.Context) error {
 	}
 	columns := t.Columns
 	if u.o.Declared || t.SQL && !u.o.Times {
-		columns = slices.DeleteFunc(t.InDeclaredOrder(), func(c cells.Column) bool { return c.Declared.Hidden })
+		columns = slices.DeleteFunc(t.InDeclaredOrder(), func(c cells.Column) bool {
+			return c.Declared.Hidden && (u.o.Declared || c.Name != schema.LogArrival) // a log's rows keep their time
+		})
 	}
 	var names []string
 	u.documents = map[string]bool{}

@@ -258,6 +258,9 @@ func (m *mutator) partition(p plan.Partition) (row.Mutation, error) {
 			err = m.finishKeys(out.Rows)
 		}
 	}
+	if err == nil && t.Series != nil {
+		err = m.checkPoints(out.Rows)
+	}
 	if err == nil && m.w.Checks != nil {
 		err = check(m.w, &out, h.Static, m.r.env.Now)
 	}

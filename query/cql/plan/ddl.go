@@ -273,7 +273,7 @@ func (c *compiler) createTable(ch *Change, st *cql.CreateTable) error {
 	if err := c.columns(ch, st.Columns); err != nil {
 		return err
 	}
-	if len(st.PartitionKey) == 0 {
+	if len(st.PartitionKey) == 0 && !st.IsSeries() {
 		return at(st, "No PRIMARY KEY specified for table '%s' (exactly one required)", st.Table.Name)
 	}
 	for i, id := range st.PartitionKey {
@@ -299,6 +299,9 @@ func (c *compiler) copyTable(ch *Change, from cql.Name) error {
 		return at(from, "Cannot use CREATE TABLE LIKE on a materialized view or a system table")
 	}
 	inOrder := slices.SortedStableFunc(slices.Values(t.Columns), func(a, b *schema.Column) int { return a.Order - b.Order })
+	if t.IsLog() {
+		inOrder = t.Declared() // the copy gets its own hidden key
+	}
 	for _, col := range inOrder {
 		if c.inSQLSchema(ch) {
 			ch.declare(col.Name, col.InSQLSchema())

@@ -24,6 +24,8 @@ type Sources struct {
 	Now      func() time.Time
 	UUID     func() [16]byte
 	Timeuuid func() [16]byte
+
+	log logCounter
 }
 
 // Env is what a plan is evaluated against. One request has one; it is reused from row to row.

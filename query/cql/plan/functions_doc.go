@@ -30,6 +30,7 @@ var functionDocs = []FunctionTopic{
 	{"Time and UUIDs", "Times are in UTC. Names also work without underscores, as in `toTimestamp` and `minTimeuuid`.", []FunctionDoc{
 		{"now() → timeuuid\ncurrent_timeuuid() → timeuuid", "New time-based UUID."},
 		{"uuid() → uuid", "New random UUID."},
+		{"log_shard() → int\nlog_sequence() → bigint", "Shard and number of the next row of a log table: the defaults of its hidden key."},
 		{"current_timestamp() → timestamp", "Current date and time on the coordinator."},
 		{"current_date() → date", "Current date."},
 		{"current_time() → time", "Current time of day."},

@@ -53,7 +53,9 @@ func (c *compiler) selectStatement(st *cql.Select) (*Select, error) {
 	for _, o := range st.Options {
 		return nil, at(o, "Unknown option '%s' of SELECT", o.Name)
 	}
-	s := &Select{Table: c.table, JSON: st.JSON, Distinct: st.Distinct, Filtering: st.AllowFiltering}
+	// A log table has no key that a query could name, so every WHERE filters.
+	filtering := st.AllowFiltering || c.table.IsLog() && len(st.Where) > 0
+	s := &Select{Table: c.table, JSON: st.JSON, Distinct: st.Distinct, Filtering: filtering}
 	if err := c.selection(st, s); err != nil {
 		return nil, err
 	}
@@ -61,7 +63,7 @@ func (c *compiler) selectStatement(st *cql.Select) (*Select, error) {
 	if err != nil {
 		return nil, err
 	}
-	if s.Where, err = c.analyse(list, st.AllowFiltering); err != nil {
+	if s.Where, err = c.analyse(list, filtering); err != nil {
 		return nil, err
 	}
 	s.Where.analysed()

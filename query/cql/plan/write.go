@@ -237,7 +237,7 @@ func (c *compiler) insertJSON(st *cql.Insert, w *Write) (_ *Write, err error) {
 }
 
 func (c *compiler) update(st *cql.Update) (*Write, error) {
-	if err := c.target(st.Table); err != nil {
+	if err := c.changed(st.Table, "UPDATE"); err != nil {
 		return nil, err
 	}
 	if err := c.counting(st, st.Using, st.If, st.IfExists); err != nil {
@@ -450,7 +450,7 @@ func (c *compiler) combination(a *cql.Assignment, cell *Cell) (err error) {
 }
 
 func (c *compiler) delete(st *cql.Delete) (*Write, error) {
-	if err := c.target(st.Table); err != nil {
+	if err := c.changed(st.Table, "DELETE"); err != nil {
 		return nil, err
 	}
 	if err := c.counting(st, st.Using, st.If, st.IfExists); err != nil {

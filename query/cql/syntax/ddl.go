@@ -55,10 +55,20 @@ func (p *parser) createTable(at Pos) Statement {
 	p.looseList(func() { p.tableItem(st) })
 	p.expect(")")
 	p.tableProperties(st)
-	if st.PartitionKey == nil {
+	if st.PartitionKey == nil && !st.IsSeries() {
 		p.refuse(st.Table.Pos, st.Table.Name, "No PRIMARY KEY specified for table '%s' (exactly one required)", st.Table.Name)
 	}
 	return st
+}
+
+// IsSeries reports whether the statement has the series option. Without a key, it creates a log table.
+func (st *CreateTable) IsSeries() bool {
+	for _, option := range st.Options {
+		if option.Name == "series" {
+			return true
+		}
+	}
+	return false
 }
 
 // tableItem reads one column, or PRIMARY KEY (…).

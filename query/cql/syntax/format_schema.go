@@ -67,8 +67,10 @@ func (w *printer) createTable(st *CreateTable) {
 	}
 	w.words(" (")
 	w.columnDefs(st.Columns)
-	w.when(len(st.Columns) > 0, ", ")
-	w.primaryKey(st)
+	if st.PartitionKey != nil {
+		w.when(len(st.Columns) > 0, ", ")
+		w.primaryKey(st)
+	}
 	w.words(")")
 	w.tableProperties(st)
 }

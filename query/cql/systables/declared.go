@@ -22,8 +22,8 @@ func declaredColumnRows(e *emitter) error {
 			return nil
 		}
 		columns := t.Declared()
-		if key := t.HiddenKey(); key != nil {
-			columns = append(slices.Clone(columns), key)
+		if t.HiddenKey() != nil {
+			columns = slices.Concat(columns, t.PartitionKey, t.Clustering)
 		}
 		for i, c := range columns {
 			var checks []string

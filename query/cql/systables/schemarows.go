@@ -109,6 +109,9 @@ func extensions(t *schema.Table) map[string]string {
 	if t.Options.Memory {
 		return map[string]string{"memory": "true"}
 	}
+	if t.Series != nil {
+		return map[string]string{"series": t.Options.Option("series")}
+	}
 	return nil
 }
 

@@ -49,6 +49,9 @@ func (s *script) checkRebuild(t *schema.Table) error {
 	switch {
 	case t.HiddenKey() == nil:
 		return s.errorf(invalidDefinition, "multiple primary keys for table %s are not allowed", t.Name)
+	case t.IsLog():
+		return s.errorf(sqlstate.FeatureNotSupported, "log table %s cannot get a primary key: "+
+			"create a new table and fill it with INSERT INTO … SELECT", t.Name)
 	case len(s.Actions) > 1:
 		return s.errorf(sqlstate.FeatureNotSupported, "ADD PRIMARY KEY must be the only action of its ALTER TABLE")
 	case len(t.Indexes)+len(t.Views) > 0 || t.Masked():

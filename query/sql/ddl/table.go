@@ -118,6 +118,13 @@ func (s *script) createText(name string, columns []*schema.Column, definitions [
 			return "", s.errorf(sqlstate.UndefinedColumn, "column %s of the primary key does not exist", column)
 		}
 	}
+	options := ""
+	if s.Table != nil {
+		options = s.Table.Series
+	}
+	if options != "" && key == nil {
+		return fmt.Sprintf("CREATE TABLE %s (%s) %s", name, strings.Join(definitions, ", "), options), nil
+	}
 	last := HiddenKey + " uuid HIDDEN DEFAULT uuid() PRIMARY KEY"
 	if key != nil {
 		parts := []string{"(" + quoteAll(key[0]) + ")"}
@@ -126,7 +133,7 @@ func (s *script) createText(name string, columns []*schema.Column, definitions [
 		}
 		last = "PRIMARY KEY (" + strings.Join(parts, ", ") + ")"
 	}
-	return fmt.Sprintf("CREATE TABLE %s (%s, %s)", name, strings.Join(definitions, ", "), last), nil
+	return strings.TrimSpace(fmt.Sprintf("CREATE TABLE %s (%s, %s) %s", name, strings.Join(definitions, ", "), last, options)), nil
 }
 
 func (s *script) createTableAs(k *schema.Keyspace, name string) error {

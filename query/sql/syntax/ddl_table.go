@@ -5,6 +5,7 @@ type TableDefinition struct {
 	Columns []*ColumnDefinition
 	Key     [][]string // the partition key, then each clustering column; nil: none was declared
 	Checks  []*Expr
+	Series  string // the text of CQL's WITH …, if that has the series option
 
 	// Of CREATE TABLE … AS:
 	Query  string   // its text
@@ -81,6 +82,7 @@ func (p *parser) createTable(d *DDL) {
 			return true
 		})
 		p.refuseAny(lackingTableClauses)
+		t.Series = p.seriesOptions()
 		return
 	}
 	if p.is("(") {
@@ -97,6 +99,20 @@ func (p *parser) createTable(d *DDL) {
 	if t.NoData = p.accept("with", "no", "data"); !t.NoData {
 		p.accept("with", "data")
 	}
+}
+
+// seriesOptions reads the rest of the statement if that is CQL's table options, and series is one of them.
+func (p *parser) seriesOptions() string {
+	before, at, found := *p, p.token.at, false
+	for before.is("with") && p.token.kind != end && !p.is(";") {
+		found = found || p.is("series", "=")
+		p.next()
+	}
+	if !found {
+		*p = before
+		return ""
+	}
+	return p.source[at:p.last]
 }
 
 func (p *parser) isTableConstraint() bool {

@@ -1,0 +1,17 @@
+package node
+
+import (
+	"time"
+
+	"github.com/nodedb/nodedb/node/retention"
+)
+
+// openRetention wires the expiry of series tables. It follows the purger's steady clock, which believes a large jump
+// ahead only after a day, and it waits while the other nodes' clocks disagree with this one.
+func openRetention(n *Node) {
+	purger := n.purger.Load()
+	n.retention.Store(retention.New(retention.Options{
+		Self: n.cluster.self, Log: n.log, Alive: n.cluster.Alive, Interval: purger.Interval, Logger: n.logger, Metrics: n.metrics,
+		Now: func() (time.Time, error) { return time.UnixMicro(purger.SteadyTime()), n.clock.Trusted() },
+	}))
+}

@@ -1,0 +1,59 @@
+package plan
+
+import (
+	"encoding/binary"
+	"sync"
+	"sync/atomic"
+
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// A coordinator writes logRun rows to one shard of a log table, and then goes on to the next of logShards. So a batch
+// reaches few partitions, and all nodes get the same share of a few thousand rows.
+const (
+	logShards = 1024
+	logRun    = 64
+)
+
+// logCounter numbers the rows that this process appends to log tables. It starts at a random 62-bit number, so the
+// rows of different processes get different numbers.
+type logCounter struct {
+	seed sync.Once
+	next atomic.Int64
+}
+
+func (s *Sources) logRows() *atomic.Int64 {
+	s.log.seed.Do(func() {
+		random := s.UUID()
+		s.log.next.Store(int64(binary.BigEndian.Uint64(random[8:]) & (1<<62 - 1)))
+	})
+	return &s.log.next
+}
+
+func init() {
+	none := []*types.Type{}
+	register(
+		&Function{Name: schema.LogShard, Args: none, Result: types.IntType, Call: func(env *Env, _ *Expr, _ [][]byte) ([]byte, error) {
+			return types.AppendInt32(nil, int32(env.Sources.logRows().Load()/logRun%logShards)), nil
+		}},
+		&Function{Name: schema.LogSequence, Args: none, Result: types.BigintType, Call: func(env *Env, _ *Expr, _ [][]byte) ([]byte, error) {
+			return types.AppendInt64(nil, env.Sources.logRows().Add(1)), nil
+		}},
+	)
+}
+
+// AppendOnly is the refusal of an UPDATE or a DELETE of a log table.
+func AppendOnly(t *schema.Table, kind string) string {
+	return kind + " is not supported on " + t.Keyspace + "." + t.Name + ", because a log table is append-only: " +
+		"its rows are removed by the series sub-option 'keep' and by TRUNCATE"
+}
+
+// changed is target for an UPDATE or a DELETE.
+func (c *compiler) changed(n cql.Name, kind string) error {
+	if err := c.target(n); err != nil || !c.table.IsLog() {
+		return err
+	}
+	return at(n, "%s", AppendOnly(c.table, kind))
+}
