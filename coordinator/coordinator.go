@@ -49,6 +49,7 @@ type WriteRequest struct {
 	Level  consistency.Level
 	Kind   WriteKind
 	Writes []Write
+	Points []Points // instead of Writes, with Kind WriteUnloggedBatch; limits.Message bounds them together
 	Trace  [16]byte
 	// Statement is what Options.Took is told; "": nothing.
 	Statement string

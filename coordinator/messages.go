@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/keyfilter"
 	"github.com/nodedb/nodedb/vnodes/limits"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/series"
 	"github.com/nodedb/nodedb/vnodes/sketch"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -35,6 +36,8 @@ type WriteMessage struct {
 	// Decoded is what Mutations would be decoded to, of a message to this node's own replica, instead of them; it doesn't travel. They have been checked, and
 	// are the replica's until done.
 	Decoded []row.Mutation
+	// Points is the same for VerbPoints, which has this envelope with the bytes of batches as its Mutations.
+	Points []series.Batch
 	// Trace takes the steps on this node's own replica; it doesn't travel (rpc.Call.Trace does).
 	Trace *trace.Span
 	// Repair says that the mutations complete a read or a stream: owners only, no further checks of timestamps.

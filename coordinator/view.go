@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -116,15 +115,7 @@ func byOwners(place *vnodes.Placement) (parts [][]vnodes.Range) {
 	known := map[[2]string]int{}
 	for from := vnodes.MinToken; from < vnodes.MaxToken; {
 		owners, end := place.Run(from)
-		var key [2]string
-		for i, side := range [2][]*vnodes.Node{owners.Old, owners.New} {
-			ids := make([]string, len(side))
-			for j, n := range side {
-				ids[j] = string(n.ID[:])
-			}
-			slices.Sort(ids)
-			key[i] = strings.Join(ids, "")
-		}
+		key := nameOfReplicas(owners)
 		i, ok := known[key]
 		if !ok {
 			i = len(parts)

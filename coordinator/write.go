@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/series"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -85,6 +86,7 @@ type writeTarget struct {
 	tracker consistency.Tracker
 	hinted  bool          // a hint is durable, which meets level ANY
 	marked  *row.Mutation // the mutation with its Admitted, where it goes into a reopened past; else nil
+	points  *series.Batch // instead of a mutation (points.go)
 }
 
 func (t *writeTarget) met() bool { return t.hinted || t.tracker.Met() }
@@ -103,7 +105,7 @@ var onlyFirst = []int{0}
 
 // Write applies the request's mutations at its level. ctx's deadline bounds it (WriteTimeout otherwise).
 func (c *Coordinator) Write(ctx context.Context, r *WriteRequest, done func(error)) {
-	if len(r.Writes) == 0 {
+	if len(r.Writes)+len(r.Points) == 0 {
 		done(nil)
 		return
 	}
@@ -113,6 +115,9 @@ func (c *Coordinator) Write(ctx context.Context, r *WriteRequest, done func(erro
 	}
 	for i := range r.Writes {
 		c.Hot.Note(r.Writes[i].Mutation.Storage, r.Writes[i].Mutation.Key, pressure.Requests{Writes: 1})
+	}
+	if len(r.Points) > 0 {
+		r = r.withTables()
 	}
 	place, err := c.admit(ctx, r.Writes[0].Table, r.Writes[0].Mutation.Token)
 	if err != nil {
@@ -254,6 +259,9 @@ const maxKeptBytes = 16 << 10
 
 // plan finds every mutation's owners and refuses a level that the live ones can't meet.
 func (op *writeOp) plan() error {
+	if len(op.r.Points) > 0 {
+		return op.planPoints()
+	}
 	if op.targets, op.nodes = op.oneTarget[:], op.fewNodes[:0]; len(op.r.Writes) != 1 {
 		op.targets = make([]writeTarget, len(op.r.Writes))
 	}
@@ -270,19 +278,11 @@ func (op *writeOp) plan() error {
 		if !ok {
 			return fmt.Errorf("keyspace %q: %w", w.Table.Keyspace, ErrNoKeyspace)
 		}
-		owners, t := place.Replicas(w.Mutation.Token), &op.targets[i]
-		if err := t.tracker.StartWrite(op.level(), owners, rep, op.c.DC); err != nil {
+		remote, err := op.track(i, place.Replicas(w.Mutation.Token), rep)
+		if err != nil {
 			return err
 		}
-		if need, live, ok := t.tracker.Available(op.c.Cluster.Alive); !ok {
-			return &Unavailable{Level: op.r.Level, Required: need, Alive: live, Shortage: t.tracker.Shortage()}
-		}
-		remote := false
-		for _, n := range owners.All() {
-			op.assign(n, i)
-			remote = remote || n.ID != op.c.Self
-		}
-		switch {
+		switch t := &op.targets[i]; {
 		case !remote:
 		case len(op.targets) == 1:
 			op.bytes = m.Append(slices.Grow(op.bytes[:0], m.Size()))
@@ -292,6 +292,23 @@ func (op *writeOp) plan() error {
 		}
 	}
 	return nil
+}
+
+// track begins to count a target's acknowledgements, and assigns it to its replicas. It reports whether one of them is
+// another node.
+func (op *writeOp) track(target int, owners *vnodes.Replicas, rep vnodes.Replication) (remote bool, err error) {
+	t := &op.targets[target].tracker
+	if err := t.StartWrite(op.level(), owners, rep, op.c.DC); err != nil {
+		return false, err
+	}
+	if need, live, ok := t.Available(op.c.Cluster.Alive); !ok {
+		return false, &Unavailable{Level: op.r.Level, Required: need, Alive: live, Shortage: t.Shortage()}
+	}
+	for _, n := range owners.All() {
+		op.assign(n, target)
+		remote = remote || n.ID != op.c.Self
+	}
+	return remote, nil
 }
 
 func (op *writeOp) assign(n *vnodes.Node, target int) {
@@ -366,6 +383,10 @@ func (op *writeOp) writeOwn(self int, f *Fence) {
 func (op *writeOp) ownMessage(n *nodeWrite, f *Fence, room []row.Mutation) WriteMessage {
 	m := WriteMessage{Fence: *f, Decoded: room, Trace: op.span.On("replica")}
 	for _, t := range n.targets {
+		if points := op.targets[t].points; points != nil {
+			m.Points = append(m.Points, *points)
+			continue
+		}
 		m.Decoded = append(m.Decoded, *op.mutation(t))
 	}
 	return m
@@ -428,7 +449,7 @@ func (op *writeOp) call(n *nodeWrite, body []byte, done func([]byte, error)) {
 		op.ended(n, rpc.ErrTimeout)
 		return
 	}
-	n.call = rpc.Call{To: op.c.Cluster.Peer(n.node), Verb: rpc.VerbWrite, Body: body, Timeout: left, Trace: op.r.Trace, Done: done}
+	n.call = rpc.Call{To: op.c.Cluster.Peer(n.node), Verb: op.verb(), Body: body, Timeout: left, Trace: op.r.Trace, Done: done}
 	op.c.Transport.Send(&n.call)
 }
 
@@ -616,6 +637,10 @@ func (op *writeOp) hint(n *nodeWrite, countsAs bool) {
 		to = op.nodes[0].node.ID
 	}
 	for _, t := range n.targets {
+		if op.targets[t].points != nil {
+			op.hintPoints(to, t, countsAs)
+			continue
+		}
 		op.c.stats.Hinted.Add(1)
 		op.c.Hints.Add(to, op.encoded(t), func(err error) {
 			if err == nil && countsAs {

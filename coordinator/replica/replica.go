@@ -22,12 +22,14 @@ import (
 	"github.com/nodedb/nodedb/vnodes/budget"
 	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/series"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // Store is this node's storage.
 type Store interface {
 	Apply(ms []row.Mutation, done func(error))
+	ApplySeries(batches []series.Batch, done func(error))
 	Read(ctx context.Context, spec *storage.ReadSpec, buf []byte) ([]byte, error)
 	ReadCached(spec *storage.ReadSpec, buf []byte) (page []byte, ok bool)
 	// What follows is for the rounds of lightweight transactions.
@@ -112,6 +114,7 @@ func (r *Replica) Close() {
 // Register sets the verbs' handlers.
 func (r *Replica) Register(t rpc.Transport) {
 	t.Handle(rpc.VerbWrite, r.handleWrite)
+	t.Handle(rpc.VerbPoints, r.handlePoints)
 	t.Handle(rpc.VerbRead, r.handleRead)
 	t.Handle(rpc.VerbPaxosPrepare, r.handlePrepare)
 	t.Handle(rpc.VerbPaxosAccept, r.handleAccept)
@@ -262,6 +265,10 @@ func (r *Replica) admit(from rpc.Peer, until time.Time, f *coordinator.Fence, ne
 
 // Write applies a message of this node's own coordinator.
 func (r *Replica) Write(m *coordinator.WriteMessage, done func(error)) {
+	if len(m.Points) > 0 {
+		r.applyPoints(m, done)
+		return
+	}
 	ms, err := m.Decoded, error(nil)
 	if ms == nil {
 		if ms, err = decode(nil, m); err != nil {

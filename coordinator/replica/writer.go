@@ -10,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/wake"
 	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/series"
 )
 
 const (
@@ -61,6 +62,7 @@ type writer struct {
 // queued is a message that waits for the store.
 type queued struct {
 	ms       []row.Mutation
+	points   []series.Batch // instead of ms
 	size     int
 	admitted coordinator.Admitted      // ends with it
 	m        *coordinator.WriteMessage // for its trace
@@ -77,6 +79,16 @@ func (q *queued) end(err error) {
 // applier is the part of a Store that writes.
 type applier interface {
 	Apply(ms []row.Mutation, done func(error))
+	ApplySeries(batches []series.Batch, done func(error))
+}
+
+// apply writes mutations or points, of which one is empty.
+func (w *writer) apply(ms []row.Mutation, points []series.Batch, done func(error)) {
+	if len(points) > 0 {
+		w.store.ApplySeries(points, done)
+		return
+	}
+	w.store.Apply(ms, done)
 }
 
 func newWriter(store applier, cork *wake.Cork) *writer {
@@ -109,6 +121,9 @@ func (w *writer) touched(now time.Time) bool {
 // add queues a message; its end may be called from any goroutine.
 func (w *writer) add(q queued) {
 	q.size = sizeOf(q.ms)
+	for i := range q.points {
+		q.size += len(q.points[i].Sections)
+	}
 	if err := w.push(&q); err != nil {
 		q.end(err)
 	}
@@ -255,6 +270,9 @@ func (w *writer) take() (b *batch, open bool) {
 	size := 0
 	for w.mu.head < len(w.mu.queue) && len(b.messages) < maxBurst && size < maxBurstBytes {
 		q := &w.mu.queue[w.mu.head]
+		if len(b.messages) > 0 && (q.points == nil) != (b.messages[0].points == nil) {
+			break // the store takes mutations and points apart
+		}
 		b.messages = append(b.messages, *q)
 		size += q.size
 		*q = queued{}
@@ -305,13 +323,15 @@ func (b *batch) end() {
 func (w *writer) write(b *batch) {
 	w.ended.Add(1)
 	if len(b.messages) == 1 {
-		w.store.Apply(b.messages[0].ms, b.done)
+		w.apply(b.messages[0].ms, b.messages[0].points, b.done)
 		return
 	}
+	var points []series.Batch
 	for i := range b.messages {
 		b.all = append(b.all, b.messages[i].ms...)
+		points = append(points, b.messages[i].points...)
 	}
-	w.store.Apply(b.all, b.done)
+	w.apply(b.all, points, b.done)
 }
 
 // written answers a batch's messages. Their answers leave together.
@@ -334,7 +354,7 @@ func (b *batch) oneByOne() {
 	for i := range b.messages {
 		q := &b.messages[i]
 		all.Add(1)
-		b.w.store.Apply(q.ms, func(err error) {
+		b.w.apply(q.ms, q.points, func(err error) {
 			q.end(err)
 			all.Done()
 		})
