@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/client/formats"
 	"github.com/nodedb/nodedb/query/server/httpapi"
+	"github.com/nodedb/nodedb/query/server/ingest"
 	"github.com/nodedb/nodedb/query/sql/distributed"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/disk"
@@ -36,6 +37,7 @@ func (n *Node) newWeb(engine *query.Engine, authenticate security.Authenticator,
 	return httpapi.New(httpapi.Options{
 		Authenticate: authenticate,
 		Spool:        spool,
+		Ingest:       ingest.New(ingest.Options{Engine: engine, MaxSeries: n.Config.MaxActiveSeries, Now: n.Host.Wall, Metrics: n.metrics}),
 		Bearer:       n.security.Bearer(), Certified: n.security.Certified,
 		Administered: n.security.Administered(),
 		Superuser: func(role string) bool {

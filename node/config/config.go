@@ -163,6 +163,8 @@ type Config struct {
 	RequestMemory      Size     `key:"request_memory" default:"0" help:"memory for all requests on this node, over all protocols; 0 means a quarter of memory, at least 256MiB"`
 	RequestMemoryLimit Size     `key:"request_memory_limit" default:"0" help:"memory for one request; 0 means half of request_memory, at least 192MiB"`
 
+	MaxActiveSeries int `key:"max_active_series" default:"500000" help:"maximum number of series that line protocol and remote write may send through this node in an hour; points of further series are rejected; 0 means unlimited"`
+
 	// PreparedCacheSize: a statement is taken to cost 4KiB and 64 bytes a character; at most 10,000 are kept. Clients prepare again what was dropped.
 	PreparedCacheSize Size `key:"prepared_statements_cache_size" default:"256MiB" help:"memory for prepared statements; the least recently used are evicted"`
 
@@ -394,6 +396,8 @@ func (c *Config) Validate() error {
 		return fmt.Errorf("%w: authorizer: CassandraAuthorizer requires authentication; set authenticator to PasswordAuthenticator", ErrConfig)
 	case c.MaxFrameSize < 4<<10 || c.MaxFrameSize > 256<<20:
 		return fmt.Errorf("%w: native_transport_max_frame_size: expected 4KiB to 256MiB, got %d bytes", ErrConfig, c.MaxFrameSize)
+	case c.MaxActiveSeries < 0:
+		return fmt.Errorf("%w: max_active_series: expected 0 or more, got %d", ErrConfig, c.MaxActiveSeries)
 	case c.BatchSizeFail < 1 || c.BatchSizeFail > 16<<20:
 		return fmt.Errorf("%w: batch_size_fail_threshold: expected 1B to 16MiB, got %d bytes", ErrConfig, c.BatchSizeFail)
 	case time.Duration(c.PaxosPurgeGracePeriod) < time.Minute:

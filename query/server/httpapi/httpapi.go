@@ -21,6 +21,7 @@ import (
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/client/formats"
 	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/server/ingest"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/budget"
 	"github.com/nodedb/nodedb/vnodes/metrics"
@@ -70,6 +71,8 @@ type Options struct {
 	Administered func(client, role, request string)
 	// Spool creates the temporary files of uploads; nil: uploads that need one are refused.
 	Spool formats.Spool
+	// Ingest takes the points of line protocol and remote write; nil: their routes are left out.
+	Ingest *ingest.Service
 	// Extra are further routes.
 	Extra  []Extra
 	Logger *slog.Logger
@@ -186,6 +189,9 @@ func (s *Server) Handler() http.Handler {
 	mux.Handle("/v1/query", only(s.limited(s.query), http.MethodPost))
 	mux.Handle("/v1/batch", only(s.limited(s.batch), http.MethodPost))
 	mux.Handle("/v1/load/{keyspace}/{table}", only(s.limited(s.upload), http.MethodPost))
+	if s.opts.Ingest != nil {
+		s.handleInflux(mux)
+	}
 	if s.opts.Catalog != nil {
 		mux.Handle("/v1/schema", get(s.schema))
 	}

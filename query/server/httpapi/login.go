@@ -45,7 +45,9 @@ func (s *Server) refuseUnread(w http.ResponseWriter, p *Problem) {
 }
 
 // isOpen says which routes need no login: what watches over nodes has none, and learns nothing but that they are there.
-func isOpen(path string) bool { return path == "/livez" || path == "/readyz" }
+func isOpen(path string) bool {
+	return path == "/livez" || path == "/readyz" || path == "/ping" || path == "/health"
+}
 
 // authenticated asks for a name and a password, as Basic authentication has them.
 func (s *Server) authenticated(h http.Handler) http.Handler {
@@ -57,12 +59,16 @@ func (s *Server) authenticated(h http.Handler) http.Handler {
 			h.ServeHTTP(w, r)
 			return
 		}
+		refuse := s.refuseUnread
+		if isInflux(r.URL.Path) {
+			r, refuse = influxCredentials(r), s.refuseInflux
+		}
 		login, err := s.login(r)
 		if err != nil {
 			if p := problemOf(err); p.Status == http.StatusUnauthorized {
 				w.Header().Set("WWW-Authenticate", `Basic realm="nodedb", charset="UTF-8"`)
 			}
-			s.refuseUnread(w, problemOf(err))
+			refuse(w, problemOf(err))
 			return
 		}
 		h.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), identityKey{}, login)))

@@ -73,6 +73,9 @@ func openAPI(o *Options) *huma.OpenAPI {
 			doc.AddOperation(op)
 		}
 	}
+	if o.Ingest != nil {
+		describeInflux(doc, registry)
+	}
 	for i := range o.Extra {
 		x := &o.Extra[i]
 		op := x.operation(registry)

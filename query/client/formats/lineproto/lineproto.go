@@ -24,11 +24,12 @@ const (
 	Unsigned
 	Text
 	Boolean
+	Blob // bytes in Text, which only other protocols have
 )
 
 // String is InfluxDB's name of the type.
 func (k Kind) String() string {
-	return [...]string{"float", "integer", "unsigned", "string", "boolean"}[k]
+	return [...]string{"float", "integer", "unsigned", "string", "boolean", "blob"}[k]
 }
 
 // Field is a named value, without escapes.

@@ -1,0 +1,157 @@
+package ingest
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/nodedb/nodedb/query/client/formats/lineproto"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// MeasurementTag keeps the name of a measurement that a table cannot have, so that a.b and a_b stay apart.
+const MeasurementTag = "_measurement"
+
+// maxQuotedBytes is how much of a malformed line an error shows.
+const maxQuotedBytes = 120
+
+// Name returns the name of the keyspace or table for a database or measurement: all characters but ASCII letters and
+// digits become underscores.
+func Name(given string) string {
+	name := make([]byte, 0, len(given))
+	for _, c := range given {
+		if ('a' > c|0x20 || c|0x20 > 'z') && ('0' > c || c > '9') {
+			c = '_'
+		}
+		name = append(name, byte(c))
+	}
+	return string(name)
+}
+
+// lines is the state of one text in line protocol.
+type lines struct {
+	lineproto.Parser
+	w         *Writer
+	precision int64
+	now       int64
+
+	measurement string // of the last new series
+	table       *Table
+	renamed     bool
+}
+
+// knownSeries is what a series key, as it is written, stands for.
+type knownSeries struct {
+	table  int32
+	series Series
+}
+
+// AddLines adds the points of a text in InfluxDB's line protocol, and rejects its bad lines. An error is Fatal.
+// REQUIRES: the target's Unit is a nanosecond.
+func (w *Writer) AddLines(text []byte, precision time.Duration) error {
+	if w.known == nil {
+		w.known = map[string]knownSeries{}
+	}
+	l := lines{w: w, precision: int64(precision), now: w.now.Truncate(precision).UnixNano()}
+	for l.Reset(text); l.Next(); {
+		switch err := l.add(); {
+		case err == nil:
+		case Fatal(err):
+			return err
+		default:
+			w.Reject(1, l.placed(err))
+			if err := w.charge(1); err != nil { // notices a cancellation now and then
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// malformedError is about the syntax of a line.
+type malformedError struct{ error }
+
+// placed adds the line to an error, unless it is about all lines of a table.
+func (l *lines) placed(err error) error {
+	if !l.w.Explains() || l.table != nil && errors.Is(err, l.table.refusal) {
+		return err
+	}
+	if _, ok := errors.AsType[malformedError](err); ok {
+		return fmt.Errorf("line %d: unable to parse '%.*s': %w", l.Line, maxQuotedBytes, l.Text(), err)
+	}
+	return fmt.Errorf("line %d: %w", l.Line, err)
+}
+
+func (l *lines) add() error {
+	if l.Err != nil {
+		return malformedError{l.Err}
+	}
+	at, err := l.time()
+	if err != nil {
+		return err
+	}
+	s, ok := l.w.known[string(l.Key)]
+	if !ok {
+		if s, err = l.newSeries(); err != nil {
+			return err
+		}
+	}
+	return l.w.tables[s.table].Add(s.series, at, l.Fields)
+}
+
+func (l *lines) newSeries() (knownSeries, error) {
+	measurement, tags, err := l.Series()
+	if err != nil {
+		return knownSeries{}, malformedError{err}
+	}
+	if l.table == nil || string(measurement) != l.measurement {
+		if len(measurement) > schema.MaxTableName {
+			return knownSeries{}, fmt.Errorf("the name of a measurement has %d bytes; the limit is %d", len(measurement), schema.MaxTableName)
+		}
+		l.measurement = string(measurement)
+		name := Name(l.measurement)
+		l.renamed = name != l.measurement
+		if l.table, err = l.w.Table([]byte(name)); err != nil {
+			l.measurement = "" // which no line has
+			return knownSeries{}, err
+		}
+	}
+	if l.renamed {
+		tags = append(tags, Tag{Name: []byte(MeasurementTag), Value: measurement})
+	}
+	series, err := l.table.Series(tags)
+	if err != nil {
+		return knownSeries{}, err
+	}
+	s := knownSeries{l.table.index, series}
+	l.w.known[string(l.Key)] = s
+	return s, l.w.charge(len(l.Key))
+}
+
+// time returns the line's time in nanoseconds.
+func (l *lines) time() (int64, error) {
+	if !l.HasTime {
+		return l.now, nil
+	}
+	if l.precision > 1 && (l.Time > math.MaxInt64/l.precision || l.Time < math.MinInt64/l.precision) {
+		return 0, fmt.Errorf("time outside range: %d is not between the years 1678 and 2262; check the parameter precision", l.Time)
+	}
+	at := l.Time * l.precision
+	if at > 0 && at < l.now/500 {
+		return at, l.checkUnit(at)
+	}
+	return at, nil
+}
+
+// checkUnit refuses a time early in 1970 that would be about now in a larger unit.
+func (l *lines) checkUnit(at int64) error {
+	const near = int64(schema.MaxAhead)
+	for factor := int64(1000); factor <= int64(time.Second); factor *= 1000 {
+		if at >= (l.now-near)/factor && at <= (l.now+near)/factor {
+			return fmt.Errorf("the time %d is in 1970, but would be about now in units of %v; check the parameter precision",
+				l.Time, time.Duration(factor*l.precision))
+		}
+	}
+	return nil
+}
