@@ -155,7 +155,7 @@ func (k *block) selector(e *syntax.Expr) *operators.Expr {
 				"the columns of one table", k.title(e))
 	}
 	c := k.column(k.title(e), p.Columns[0].Type)
-	scan.Selectors = append(scan.Selectors, Selector{Expr: c, CQL: written, Computed: true})
+	scan.Selectors = append(scan.Selectors, Selector{Expr: c, CQL: written, Computed: true, Tag: k.tagOf(e, scan)})
 	return c
 }
 

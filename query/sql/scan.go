@@ -29,7 +29,8 @@ type Scan struct {
 type Selector struct {
 	*operators.Expr
 	CQL      string
-	Computed bool // it is more than a column, and may depend on the time
+	Computed bool   // it is more than a column, and may depend on the time
+	Tag      string // the name in tags['name'] of a series table, whose value is in the partition key; else ""
 }
 
 func (s *Scan) name() string { return quote(s.Table.Keyspace, s.Table.Name) }
@@ -63,6 +64,8 @@ func (s *Scan) Explain(x *operators.Run, need operators.Set) string {
 	line := "Scan " + s.Title() + " (" + strings.Join(names, ", ") + ")"
 	if k := s.Keys(x); k != nil {
 		line += " by " + cmp.Or(k.Index, "key")
+	} else if s.KeyFilter(x) != nil {
+		line += " by tags"
 	}
 	if s.Where != nil {
 		line += " where " + operators.List(s.Where)

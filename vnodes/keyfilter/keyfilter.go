@@ -68,7 +68,7 @@ func (f *Filter) passes(key []byte) bool {
 	plain := len(f.terms) - len(f.patterns)
 	for i := range f.terms {
 		t := &f.terms[i]
-		value := valueOf(key, t.Name)
+		value, _ := Find(key, t.Name)
 		if i < plain {
 			if (string(value) == t.Value) != (t.Op == Equal) {
 				return false
@@ -80,13 +80,14 @@ func (f *Filter) passes(key []byte) bool {
 	return true
 }
 
-func valueOf(key []byte, tag string) []byte {
+// Find returns the value of a tag in a key, which it aliases.
+func Find(key []byte, tag string) (value []byte, ok bool) {
 	for name, value := range Tags(key) {
 		if string(name) == tag {
-			return value
+			return value, true
 		}
 	}
-	return nil
+	return nil, false
 }
 
 // Tags yields the names and values in a key, which alias it. It ends at the first tag that is cut short.

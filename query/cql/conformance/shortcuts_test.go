@@ -53,6 +53,8 @@ func TestShortcutsChangeNoAnswer(t *testing.T) {
 		}
 		c.table()
 	}
+	c.nodes = three
+	c.taggedSeries()
 	c.nodes = single
 	c.indexedVectors()
 	taken := map[string]int64{}

@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/systables"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/budget"
+	"github.com/nodedb/nodedb/vnodes/keyfilter"
 	"github.com/nodedb/nodedb/vnodes/limits"
 	"github.com/nodedb/nodedb/vnodes/metrics"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -69,6 +70,8 @@ type Params struct {
 
 	Operation metrics.Operation // set by the engine, for the protocol server's metrics
 
+	// Keys lets a SELECT that is part of an SQL query skip the series that the query has no use for.
+	Keys *keyfilter.Filter
 	// CountRows has an UPDATE or DELETE without IF return the number of its rows: see sendCounted.
 	CountRows bool
 	// Rows returns the values of the next row of COPY FROM, or io.EOF.

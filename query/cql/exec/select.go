@@ -257,6 +257,9 @@ func (w *walk) tokens() error {
 	if w.sel.Near != nil {
 		return w.nearest(&spec)
 	}
+	if err := w.skipSeries(&spec); err != nil {
+		return err
+	}
 	return w.readRange(&spec)
 }
 

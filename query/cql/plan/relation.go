@@ -187,7 +187,7 @@ func (c *compiler) partRelation(r *cql.Relation, rel *Relation) (err error) {
 	switch {
 	case r.Op != cql.Eq && r.Op != cql.NotEq:
 		return at(r, "Only EQ relations are supported on map entries")
-	case !col.Type.IsMultiCell():
+	case !col.Type.IsMultiCell() && col != TagsOf(c.table):
 		return at(r, "Map-entry equality predicates on frozen map column %s are not supported", col.Name)
 	}
 	if rel.Key, err = c.expr(r.Key, col.Type.Elems[0], "key("+col.Name+")"); err != nil {

@@ -56,6 +56,9 @@ func (c *compiler) analyse(list []*Relation, filtering bool) (*Where, error) {
 	if err := a.clustering(); err != nil {
 		return nil, err
 	}
+	if w.byTags() {
+		return w, nil
+	}
 	if indexed {
 		return w, w.checkIndexes()
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/budget"
 	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/keyfilter"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -59,7 +60,8 @@ type scan struct {
 	node  *sql.Scan
 	reads []sql.Selector
 	cql   *plan.Plan
-	join  *join // that its tasks go through; or nil
+	keys  *keyfilter.Filter // of the series that can meet the scan's conditions; nil: all can
+	join  *join             // that its tasks go through; or nil
 
 	cutoff operators.Cutoff // of the tasks that run here
 }
@@ -67,6 +69,11 @@ type scan struct {
 func (q *query) newScan(node *sql.Scan, need operators.Set, where string) *scan {
 	s := &scan{query: q, node: node, reads: node.Reads(need)}
 	s.cql = s.planOf(s.selectors(), where)
+	if node.Table.Series != nil {
+		x := q.newRun(context.Background()) // it only evaluates constants
+		defer x.Close()
+		s.keys = node.KeyFilter(x)
+	}
 	return s
 }
 
@@ -137,7 +144,7 @@ func (q *query) Scan(x *operators.Run, node *sql.Scan, need operators.Set, yield
 		return
 	}
 	rows := progress.rows
-	if id := node.Table.Storage; where == node.ByToken() && rows < smallRows {
+	if id := node.Table.Storage; where == node.ByToken() && rows < smallRows && node.KeyFilter(x) == nil {
 		q.small[id%smallTables].Store(uint32(id))
 	} else if rows >= smallRows {
 		q.small[id%smallTables].CompareAndSwap(uint32(id), 0)
@@ -309,7 +316,11 @@ type page struct {
 
 // page reads a task's rows at the query's consistency level.
 func (s *scan) page(ctx context.Context, t *task) page {
-	p, cached := s.cachedPage(ctx, t)
+	var p page
+	cached := false
+	if s.keys == nil { // the columnar cache would read all series
+		p, cached = s.cachedPage(ctx, t)
+	}
 	if !cached {
 		values := t.key
 		if t.key == nil {
@@ -340,7 +351,7 @@ func bounds(r vnodes.Range) [][]byte {
 
 // read gives a page of a SELECT of CQL.
 func (s *scan) read(ctx context.Context, x *exec.Executor, p *plan.Plan, values [][]byte, after []byte) (page *operators.Batch, next []byte) {
-	return s.readPage(ctx, x, p, &exec.Params{Values: values, PageSize: pageRows, PageState: after})
+	return s.readPage(ctx, x, p, &exec.Params{Values: values, PageSize: pageRows, PageState: after, Keys: s.keys})
 }
 
 // readPage is read for a page of any size. It completes params.

@@ -1,0 +1,89 @@
+package exec
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
+)
+
+// skipSeries lets replicas skip the series whose tags fail the statement's filters, or those of the query it is part of.
+func (w *walk) skipSeries(spec *storage.ReadSpec) (err error) {
+	if w.sel.Table.Series == nil || spec.Match != nil || !fault.TagFilter.Allowed() {
+		return nil
+	}
+	if spec.Keys = w.r.params.Keys; spec.Keys == nil {
+		spec.Keys, err = w.sel.Where.KeyFilter(&w.r.env)
+	}
+	if spec.Keys != nil {
+		fault.TagFilter.Take()
+	}
+	return err
+}
+
+// ReadPages reads what spec asks for in the whole ring, for a query language that needs no CQL results. It checks no
+// permission. Ranges with different replicas are read at the same time, and visit gets their pages in token order. It
+// has to read a page to its end, and return the page's stop.
+func (x *Executor) ReadPages(ctx context.Context, level consistency.Level, t *schema.Table, spec storage.ReadSpec,
+	visit func(page []byte) (*row.Position, error)) error {
+	if err := x.checkRingLevel(level); err != nil {
+		return err
+	}
+	spec.Storage, spec.Now = t.Storage, x.cluster.Seconds()
+	type pending struct {
+		tokens vnodes.Range
+		*waiter
+	}
+	begin := func(tokens vnodes.Range, after *row.Position) pending {
+		request := coordinator.ReadRequest{Level: level, Table: t, Spec: spec}
+		request.Spec.Range, request.Spec.After = tokens, after
+		w := x.newWaiter()
+		x.cluster.Read(ctx, &request, w.onRead)
+		return pending{tokens, w}
+	}
+	var queue []pending
+	defer func() {
+		for _, p := range queue {
+			_, _ = p.wait() // read in vain
+		}
+	}()
+	for next := vnodes.MinToken; ; {
+		for len(queue) < maxAhead && next < vnodes.MaxToken {
+			tokens := vnodes.Range{Start: next, End: vnodes.MaxToken}
+			if ring, ok := x.cluster.(placer); ok {
+				tokens.End = ring.SameOwners(t, next)
+			}
+			queue, next = append(queue, begin(tokens, nil)), tokens.End
+		}
+		if len(queue) == 0 {
+			return nil
+		}
+		first := queue[0]
+		queue = queue[1:]
+		page, err := first.wait()
+		if err != nil {
+			return wireError(err)
+		}
+		stop, err := visit(page)
+		if err != nil {
+			return err
+		}
+		if stop != nil {
+			queue = append([]pending{begin(first.tokens, stop)}, queue...)
+		}
+	}
+}
+
+func (x *Executor) checkRingLevel(level consistency.Level) error {
+	if level.IsSerial() {
+		return invalid(oneAtATime)
+	}
+	r := request{x: x}
+	return cmp.Or(checkReadLevel(level), r.guardLevel("read", level, nil, x.guards.Load().ReadLevelsDisallowed))
+}

@@ -1,0 +1,92 @@
+package sql
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/keyfilter"
+)
+
+// maxTagBytes bounds the values of one condition on a tag that are sent to the replicas. A longer condition is applied
+// to the rows alone.
+const maxTagBytes = 64 << 10
+
+// tagOf returns the name in tags['name'], or "" if a selector is anything else. A masked tag is not the stored one.
+func (k *block) tagOf(e *syntax.Expr, scan *Scan) string {
+	tags := plan.TagsOf(scan.Table)
+	if tags == nil || tags.Mask != nil || e.Kind != syntax.Call || e.Text != "[]" ||
+		e.Args[0].Kind != syntax.Name || e.Args[1].Kind != syntax.String {
+		return ""
+	}
+	if column, ok := k.asCQL(e.Args[0], &scan); !ok || column != quote(tags.Name) {
+		return ""
+	}
+	return e.Args[1].Text
+}
+
+// KeyFilter returns a filter that passes all series with a row that meets the scan's conditions, or nil if all series
+// have to be read. The conditions are applied to the rows all the same.
+func (s *Scan) KeyFilter(x *operators.Run) *keyfilter.Filter {
+	if s.Table.Series == nil || !fault.TagFilter.Allowed() {
+		return nil
+	}
+	var terms []keyfilter.Term
+	for _, e := range s.Where {
+		name, list := s.tagCondition(x, e)
+		if name == "" {
+			continue
+		}
+		if term, ok := tagTerm(name, list); ok {
+			terms = append(terms, term)
+		}
+	}
+	return operators.Must(keyfilter.New(terms...))
+}
+
+// tagCondition returns the tag that a condition compares, and the values of which it has to equal one.
+func (s *Scan) tagCondition(x *operators.Run, e *operators.Expr) (name string, list []*operators.Vector) {
+	tag := func(e *operators.Expr) bool {
+		i := slices.IndexFunc(s.Selectors, func(sel Selector) bool { return sel.Expr == e.Relabelled() })
+		if i >= 0 {
+			name = s.Selectors[i].Tag
+		}
+		return name != ""
+	}
+	switch {
+	case (e.Op == "=" || e.Op == operators.OpIn) && e.Args[1].Fixed() && tag(e.Args[0]):
+		for _, a := range e.Args[1:] {
+			list = append(list, x.Scalar(a))
+		}
+	case e.Op == "=" && e.Args[0].Fixed() && tag(e.Args[1]):
+		list = append(list, x.Scalar(e.Args[0]))
+	case e.Op == operators.OpInArray && tag(e.Args[0]), e.Op == "CONTAINS" && e.Args[0].Fixed() && tag(e.Args[1]):
+		array := e.Args[slices.IndexFunc(e.Args, (*operators.Expr).Fixed)]
+		list = append(list, operators.Elements(x.Scalar(array)))
+	}
+	return name, list
+}
+
+func tagTerm(name string, list []*operators.Vector) (keyfilter.Term, bool) {
+	var values []string
+	size := 0
+	for _, v := range list {
+		for i := range v.Null {
+			if size += len(v.Value(i)) + 1; size > maxTagBytes {
+				return keyfilter.Term{}, false
+			}
+			values = append(values, string(v.Value(i))) // NULL equals nothing, so it may stand for any value
+		}
+	}
+	if len(values) == 1 {
+		return keyfilter.Term{Op: keyfilter.Equal, Name: name, Value: values[0]}, true
+	}
+	for i := range values {
+		values[i] = regexp.QuoteMeta(values[i])
+	}
+	return keyfilter.Term{Op: keyfilter.Matches, Name: name, Value: strings.Join(values, "|")}, true
+}
