@@ -44,6 +44,8 @@ func (c *compiler) needs(st cql.Statement) []Need {
 			all = append(all, c.needs(s)...)
 		}
 		return all
+	case *cql.Transaction:
+		return c.needs(&cql.Batch{Statements: st.Statements()})
 	case *cql.Truncate:
 		return one(schema.MayModify, table(st.Table))
 	case *cql.CreateKeyspace:

@@ -470,6 +470,9 @@ func (c *compiler) columnRef(e *cql.Column) (*Expr, error) {
 	if x := c.standIns[e]; x != nil {
 		return x, nil
 	}
+	if _, ok := c.lets[e.Name]; ok {
+		return nil, at(e, "A reference must specify a column, as in %s.column", e.Name)
+	}
 	if !c.inRow {
 		return nil, at(e, "Column %s is not allowed here: a value is expected", e.Name)
 	}
@@ -495,6 +498,9 @@ func (c *compiler) elementRef(e *cql.Element) (*Expr, error) {
 	if err != nil {
 		return nil, err
 	}
+	if of.Type.Kind == types.List && len(c.lets) > 0 {
+		return c.listElement(of, e)
+	}
 	if of.Type.Kind != types.Map && of.Type.Kind != types.Set {
 		return nil, at(e, "Invalid element selection: %s is of type %s is not a map or set", e.Of, of.Type)
 	}
@@ -507,6 +513,9 @@ func (c *compiler) elementRef(e *cql.Element) (*Expr, error) {
 }
 
 func (c *compiler) fieldRef(e *cql.Field) (*Expr, error) {
+	if let, ok := c.wholeLet(e.Of); ok {
+		return c.reference(let, e)
+	}
 	of, err := c.expr(e.Of, nil, "")
 	if err != nil {
 		return nil, err

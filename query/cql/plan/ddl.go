@@ -286,6 +286,9 @@ func (c *compiler) createTable(ch *Change, st *cql.CreateTable) error {
 			return err
 		}
 	}
+	for _, u := range st.Unique {
+		ch.addUnique(u, true)
+	}
 	return clusteringOrder(ch, st)
 }
 

@@ -37,6 +37,7 @@ type Env struct {
 	Ended      <-chan struct{} // closed when nobody waits for the request any more; set where it calls functions of users
 	Row        Row
 	Aggregates [][]byte // results of a group
+	References [][]byte // values of a transaction's LETs
 	// Wrapped is the warning about the first integer sum that overflowed, or "".
 	Wrapped string
 	// Room, where it is not nil, is memory that keys and rows are appended to which otherwise would have memory of their own.

@@ -24,6 +24,7 @@ const (
 	OpField                  // field Index of Args[0]
 	OpSlice                  // the elements of Args[0], a set or map, from Args[1] to Args[2]
 	OpFit                    // Args[0] as the declared type of its column keeps it; an unset value stays unset
+	OpReference              // value Index of a transaction's LETs
 )
 
 // Expr is a compiled expression: a tree without names, evaluated against bound values and, where columns stand in it, a
@@ -60,6 +61,8 @@ func (e *Expr) Eval(env *Env) ([]byte, error) {
 			return env.made(env.Row.Value(e.Index, e.Column), nil)
 		}
 		return env.Row.Value(e.Index, e.Column), nil
+	case OpReference:
+		return env.References[e.Index], nil
 	case OpAggregate:
 		return env.Aggregates[e.Index], nil
 	case OpWriteTime, OpMaxWriteTime, OpTTL:

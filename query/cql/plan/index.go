@@ -22,6 +22,8 @@ func (c *compiler) createIndex(ch *Change, st *cql.CreateIndex) error {
 		return err
 	}
 	switch {
+	case st.Unique:
+		return c.createUniqueIndex(ch, st)
 	case len(st.Targets) == 0 && !st.Custom:
 		return at(st.Table, "Only CUSTOM indexes can be created without specifying a target column")
 	case len(st.Targets) == 0:

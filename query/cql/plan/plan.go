@@ -56,7 +56,7 @@ func (s *Schema) Keyspace(name string) (*schema.Keyspace, bool) {
 
 // Plan is a prepared statement. It is immutable: any number of requests run it at the same time.
 type Plan struct {
-	// Body is one of *Select, *Write, *Batch, *Change, *Use, *Describe, *Access, *Nothing, SQL.
+	// Body is one of *Select, *Write, *Batch, *Transaction, *Change, *Use, *Describe, *Access, *Nothing, SQL.
 	Body any
 	// Kind names the statement for people: "SELECT", "CREATE TABLE".
 	Kind string
@@ -177,6 +177,8 @@ func (c *compiler) statement(st cql.Statement) (err error) {
 		p.Body, err = c.delete(st)
 	case *cql.Batch:
 		p.Body, err = c.batch(st)
+	case *cql.Transaction:
+		p.Body, err = c.transaction(st)
 	case *cql.Use:
 		p.Body = &Use{Keyspace: strings.Clone(st.Keyspace)} // the session must not keep the whole text
 		if _, ok := c.schema.Keyspace(st.Keyspace); !ok {
@@ -256,6 +258,8 @@ type compiler struct {
 	masking    bool                  // the select list sees columns through their masks
 
 	conditional bool // the statement has conditions: its row is read, and may be counted on
+
+	lets map[string]Let // by name; nil outside a transaction
 }
 
 // lookup finds the table of a statement.

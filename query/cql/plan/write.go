@@ -50,6 +50,8 @@ type Write struct {
 	Cells, Statics []Cell
 	// ListReads counts the cells that change elements of a list by index or by value: the rows are read first.
 	ListReads int
+	// ReadsRow says that a value depends on the row, as in a transaction's SET v = v + 1.
+	ReadsRow bool
 	// Marker says that the row's liveness is written (INSERT).
 	Marker bool
 	// Checks are those of the table's columns.
@@ -69,7 +71,7 @@ type Write struct {
 
 // Plain reports a write of one partition whose rows, if it names any, are one: what it costs is bounded by the size of its values.
 func (w *Write) Plain() bool {
-	if w.JSON != nil || w.ListReads > 0 || w.If != nil {
+	if w.JSON != nil || w.ListReads > 0 || w.If != nil || w.Table.Transactional() {
 		return false // its keys are in the document; it reads before it writes
 	}
 	for _, r := range w.Where.Keys {
@@ -351,6 +353,9 @@ func (c *compiler) assignment(a *cql.Assignment, w *Write) (err error) {
 		err = c.fieldAssignment(a, &cell)
 	case a.Op == cql.Assign:
 		cell.Value, err = c.expr(a.Value, col.Type, col.Name)
+	case c.lets != nil && !col.Type.IsCollection():
+		w.ReadsRow = true
+		cell.Value, err = c.adjusted(a, col)
 	default:
 		err = c.combination(a, &cell)
 	}

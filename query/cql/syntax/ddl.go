@@ -17,6 +17,11 @@ func (p *parser) create(at Pos) Statement {
 		return p.createType(at)
 	case p.accept("INDEX"):
 		return p.createIndex(at, false)
+	case p.accept("UNIQUE"):
+		p.expect("INDEX")
+		st := p.createIndex(at, false).(*CreateIndex)
+		st.Unique = true
+		return st
 	case p.accept("CUSTOM"):
 		p.expect("INDEX")
 		return p.createIndex(at, true)
@@ -79,12 +84,17 @@ func (p *parser) tableItem(st *CreateTable) {
 		p.primaryKey(st)
 		return
 	}
+	if u, ok := p.uniqueConstraint(); ok {
+		st.Unique = append(st.Unique, u)
+		return
+	}
 	c := p.columnDef()
 	if p.accept("STATIC") {
 		c.Static = true
 	}
 	c.Declaration = p.declaration()
 	c.Mask, c.Checks = p.mask(), p.checks(c.Name.Name)
+	p.uniqueColumn(st, c.Name)
 	if p.at("PRIMARY") {
 		p.onlyKey(st)
 		p.expect("PRIMARY", "KEY")

@@ -16,6 +16,9 @@ func (p *parser) parseStatement() Statement {
 		}
 		return &Truncate{Pos: at, Table: p.qualified("a table")}
 	case p.accept("BEGIN"):
+		if p.accept("TRANSACTION") {
+			return p.transaction(at)
+		}
 		return p.batch(at)
 	case p.accept("CREATE"):
 		return p.create(at)
@@ -214,7 +217,9 @@ func (p *parser) assigned(a *Assignment) {
 			a.Op = Subtract
 		}
 		p.next()
-		a.Value = p.value()
+		if a.Value = p.value(); p.lets != nil && a.Op == Subtract {
+			negatedTail(a.Value)
+		}
 		return
 	}
 	a.Value = p.sum(inSet)

@@ -90,6 +90,9 @@ func isNumber(c *Constant) bool { return c.Type == Integer || c.Type == Float ||
 
 // postfix reads a primary and what selects a part of it.
 func (p *parser) postfix(sc scope) Expr {
+	if p.atReference() {
+		sc = inSelector
+	}
 	e := p.primary(sc)
 	if sc != inSelector {
 		return e

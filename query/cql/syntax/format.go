@@ -21,6 +21,8 @@ func (w *printer) statement(st Statement) {
 		w.delete(st)
 	case *Batch:
 		w.batch(st)
+	case *Transaction:
+		w.transaction(st)
 	case *Use:
 		w.words("USE ")
 		w.name(st.Keyspace)
@@ -58,13 +60,7 @@ func (w *printer) selectStatement(st *Select) {
 	w.when(st.JSON, "JSON ")
 	w.when(st.Distinct, "DISTINCT ")
 	w.when(len(st.Selectors) == 0, "*")
-	w.join(len(st.Selectors), func(i int) {
-		w.expr(st.Selectors[i].Expr)
-		if a := st.Selectors[i].Alias; a != "" {
-			w.words(" AS ")
-			w.name(a)
-		}
-	})
+	w.selectors(st.Selectors)
 	w.words(" FROM ")
 	w.qualified(st.Table)
 	w.where(" WHERE ", st.Where)
@@ -79,6 +75,16 @@ func (w *printer) selectStatement(st *Select) {
 	w.optional(" LIMIT ", st.Limit)
 	w.when(st.AllowFiltering, " ALLOW FILTERING")
 	w.properties(" WITH ", st.Options)
+}
+
+func (w *printer) selectors(list []Selector) {
+	w.join(len(list), func(i int) {
+		w.expr(list[i].Expr)
+		if a := list[i].Alias; a != "" {
+			w.words(" AS ")
+			w.name(a)
+		}
+	})
 }
 
 func (w *printer) optional(words string, e Expr) {

@@ -4,6 +4,8 @@ package syntax
 func (w *printer) schemaStatement(st Statement) {
 	if x, ok := st.(*CreateIndex); ok && x.Custom {
 		w.words("CREATE CUSTOM INDEX ")
+	} else if ok && x.Unique {
+		w.words("CREATE UNIQUE INDEX ")
 	} else {
 		w.words(st.Kind(), " ")
 	}
@@ -71,6 +73,7 @@ func (w *printer) createTable(st *CreateTable) {
 		w.when(len(st.Columns) > 0, ", ")
 		w.primaryKey(st)
 	}
+	w.uniqueConstraints(st.Unique)
 	w.words(")")
 	w.tableProperties(st)
 }

@@ -7,10 +7,11 @@ import (
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// CreateIndex is CREATE [CUSTOM] INDEX [IF NOT EXISTS] [name] ON table (targets) [USING 'class'] [WITH options].
+// CreateIndex is CREATE [CUSTOM | UNIQUE] INDEX [IF NOT EXISTS] [name] ON table (targets) [USING 'class'] [WITH options].
 type CreateIndex struct {
 	Pos
 	Custom      bool
+	Unique      bool
 	IfNotExists bool
 	Index       Ident // empty without a name
 	Table       Name

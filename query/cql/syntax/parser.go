@@ -20,6 +20,7 @@ type parser struct {
 
 	markers []*Marker
 	depth   int
+	lets    map[string]bool // the names that are references here; nil outside the IF and the writes of a transaction
 
 	wanted  [maxWanted]string // what was asked for at tok, in vain
 	nWanted int

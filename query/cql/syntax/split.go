@@ -14,11 +14,11 @@ type Script struct {
 	// Rest is what follows the last semicolon, if it is more than blanks and comments. Rest.Text is "" where there is none.
 	Rest Piece
 	// Open says what is unfinished at the end, for the shell's prompt and for errors: "" (nothing), "statement" (only the semicolon is missing),
-	// "string", "quoted name", "comment" or "batch".
+	// "string", "quoted name", "comment", "batch" or "transaction".
 	Open string
 }
 
-// Split cuts a script into statements at semicolons. Those in strings, names, comments and between BEGIN and APPLY BATCH don't count. It never fails:
+// Split cuts a script into statements at semicolons. Those in strings, names, comments and between BEGIN and APPLY BATCH or COMMIT TRANSACTION don't count. It never fails:
 // text that is no CQL ends up in some statement, for Parse to complain about.
 func Split(script string) Script {
 	var s Script
@@ -72,7 +72,10 @@ func (s *Splitter) Word() string {
 func (s *Splitter) Statement() (p Piece, open string) {
 	first := s.skip()
 	last, before := first, ""
-	batch := first.sym == "BEGIN"
+	batch, kind, ending := first.sym == "BEGIN", "batch", [2]string{"APPLY", "BATCH"}
+	if ahead := s.lex; batch && ahead.next().sym == "BEGIN" && ahead.next().sym == "TRANSACTION" {
+		batch, kind, ending = ahead.next().sym != ";", "transaction", [2]string{"COMMIT", "TRANSACTION"}
+	}
 	for {
 		t := s.lex.next()
 		switch {
@@ -81,13 +84,13 @@ func (s *Splitter) Statement() (p Piece, open string) {
 		case t.kind == tokenEnd && first.kind == tokenEnd:
 			return Piece{}, ""
 		case t.kind == tokenEnd && batch:
-			return s.piece(first, last), "batch"
+			return s.piece(first, last), kind
 		case t.kind == tokenEnd:
 			return s.piece(first, last), "statement"
 		case t.sym == ";" && !batch:
 			return s.piece(first, last), ""
 		}
-		batch = batch && (before != "APPLY" || t.sym != "BATCH")
+		batch = batch && [2]string{before, t.sym} != ending
 		before, last = t.sym, t
 	}
 }

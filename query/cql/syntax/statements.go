@@ -48,6 +48,7 @@ type CreateTable struct {
 	Clustering     []Ident
 	Order          []Ordering // CLUSTERING ORDER BY, as given
 	CompactStorage bool
+	Unique         []UniqueConstraint
 	Like           *Name // CREATE TABLE … LIKE: the table that has the columns and the key
 	Options        []Property
 }
@@ -278,6 +279,8 @@ func Qualified(st Statement) bool {
 		return st.Table.Keyspace != ""
 	case *Truncate:
 		return st.Table.Keyspace != ""
+	case *Transaction:
+		return !slices.ContainsFunc(st.Statements(), func(one Statement) bool { return !Qualified(one) })
 	case *Batch:
 		return !slices.ContainsFunc(st.Statements, func(one Statement) bool { return !Qualified(one) })
 	}
