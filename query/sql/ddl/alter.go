@@ -37,9 +37,13 @@ func (s *script) alterTable() error {
 func (s *script) act(t *schema.Table, a *syntax.Action) error {
 	switch a.Verb {
 	case syntax.AddColumn:
-		return s.addColumn(t, a)
+		return s.addColumnWithUnique(t, a)
 	case syntax.AddPrimaryKey:
 		return s.addPrimaryKey(t, a.Table.Key)
+	case syntax.AddUnique:
+		return s.addUnique(t, a.Table.Unique[0], true)
+	case syntax.DropConstraint:
+		return s.dropConstraint(t, a)
 	case syntax.RenameTable:
 		return s.renameTable(t, a.To)
 	case syntax.ResetReadOnly:
@@ -155,7 +159,7 @@ func (s *script) dropColumn(t *schema.Table, c *schema.Column, cascade bool) err
 		return err
 	}
 	for _, x := range t.Indexes {
-		if x.Column != c.Name {
+		if !indexes(x, c) {
 			continue
 		}
 		if err := s.dropIndex(t.Keyspace, x.Name); err != nil {
@@ -173,7 +177,7 @@ func (s *script) renameColumn(t *schema.Table, c *schema.Column, to string) erro
 		return s.errorf(sqlstate.DuplicateColumn, "column %s of table %s already exists", to, t.Name)
 	}
 	change := schema.Change{Renamed: [][2]string{{c.Name, to}}}
-	if c.Kind >= schema.Static || slices.ContainsFunc(t.Indexes, func(x *schema.Index) bool { return x.Column == c.Name }) {
+	if c.Kind >= schema.Static || slices.ContainsFunc(t.Indexes, func(x *schema.Index) bool { return indexes(x, c) }) {
 		change.SQL().RenameAny = true
 	}
 	return s.rename(t, change)

@@ -42,7 +42,7 @@ func (s *script) addPrimaryKey(t *schema.Table, key [][]string) error {
 	s.addWork(func() error { return s.copyRows(t, copied, slices.Concat(key...)) })
 	swap := sqlPlan(copied, schema.SQLChange{RenameTo: t.Name, Replaces: &t.ID})
 	swap.Needs = []plan.Need{{May: schema.MayAlter, On: schema.TableResource(t.Keyspace, t.Name)}}
-	return s.add(swap)
+	return s.withoutUniques(t, swap)
 }
 
 func (s *script) checkRebuild(t *schema.Table) error {
@@ -54,7 +54,7 @@ func (s *script) checkRebuild(t *schema.Table) error {
 			"create a new table and fill it with INSERT INTO … SELECT", t.Name)
 	case len(s.Actions) > 1:
 		return s.errorf(sqlstate.FeatureNotSupported, "ADD PRIMARY KEY must be the only action of its ALTER TABLE")
-	case len(t.Indexes)+len(t.Views) > 0 || t.Masked():
+	case len(t.Indexes) > len(t.Uniques()) || len(t.Views) > 0 || t.Masked():
 		return s.errorf(sqlstate.FeatureNotSupported, "table %s has indexes, materialized views or masks: "+
 			"drop them, add the primary key, and create them again", t.Name)
 	}

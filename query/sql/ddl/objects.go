@@ -165,6 +165,9 @@ func (s *script) createIndex(t *schema.Table) error {
 	if _, same := s.schema.Catalog.Keyspaces[t.Keyspace].Index(s.Index.Name); same != nil {
 		return s.exists(sqlstate.DuplicateTable, "index", t.Keyspace, s.Index.Name)
 	}
+	if s.Index.Unique {
+		return s.addUnique(t, *s.Index, false)
+	}
 	// An index only makes queries faster, so less than was asked for is no reason to fail.
 	c, _ := t.Column(s.Index.Columns[0])
 	indexed := slices.ContainsFunc(t.Indexes, func(x *schema.Index) bool { return x.Column == c.Name && x.Class() == "" })

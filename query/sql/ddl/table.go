@@ -37,6 +37,7 @@ func (s *script) createTable() error {
 			return err
 		}
 		s.at = at
+		definitions = append(definitions, uniqueDefinitions(s.Table)...)
 		return s.addCreate(s.ifNotExists()+quote(keyspace, name), columns, definitions, s.Table.Key)
 	})
 }

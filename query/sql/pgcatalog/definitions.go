@@ -43,9 +43,17 @@ func checkOf(c *schema.Column) string {
 	return strings.Join(terms, "")
 }
 
+// kind is the constraint's type as information_schema has it.
+func (c *constraint) kind() string {
+	if c.index == nil {
+		return "CHECK"
+	}
+	return choose(c.index.index == nil, "PRIMARY KEY", "UNIQUE")
+}
+
 func (c *constraint) definition(pretty bool) string {
 	if c.index != nil {
-		return "PRIMARY KEY (" + columnList(c.columns) + ")"
+		return c.kind() + " (" + columnList(c.columns) + ")"
 	}
 	return choose(pretty, "CHECK ("+c.check+")", "CHECK (("+c.check+"))")
 }
@@ -55,7 +63,7 @@ func (r *reader) indexDefinition(x *relation, pretty bool) string {
 	if x.index != nil && x.index.Target != schema.IndexValue {
 		columns = x.index.On()
 	}
-	return fmt.Sprintf("CREATE %sINDEX %s ON %s USING btree (%s)", choose(x.index == nil, "UNIQUE ", ""), quote(x.name),
+	return fmt.Sprintf("CREATE %sINDEX %s ON %s USING btree (%s)", choose(x.isUnique(), "UNIQUE ", ""), quote(x.name),
 		choose(pretty, r.shortName(x.on), x.on.qualified()), columns)
 }
 

@@ -118,7 +118,7 @@ func fillConstraints() {
 	fill("table_constraints", constraintName+tableName+"constraint_type is_deferrable=NO initially_deferred=NO enforced=YES",
 		func(r *reader, emit emit) {
 			each(r, func(c *constraint, names []any) {
-				emit(append(names, choose(c.index != nil, "PRIMARY KEY", "CHECK"))...)
+				emit(append(names, c.kind())...)
 			})
 		})
 	fill("check_constraints", constraintName+"check_clause", func(r *reader, emit emit) {

@@ -186,7 +186,12 @@ func (o *objects) addParts(r *relation) {
 		addConstraint(&constraint{name: key.name, index: key, columns: key.key})
 	}
 	for _, x := range t.Indexes {
-		if c, ok := t.Column(x.Column); ok {
+		if x.Unique != nil {
+			index := addIndex("index", x.Name, x, uniqueColumns(t, x)...)
+			if x.IsConstraint() {
+				addConstraint(&constraint{name: x.Name, index: index, columns: index.key})
+			}
+		} else if c, ok := t.Column(x.Column); ok {
 			addIndex("index", x.Name, x, c)
 		}
 	}
@@ -202,6 +207,17 @@ func (o *objects) addParts(r *relation) {
 		}
 	}
 }
+
+func uniqueColumns(t *schema.Table, x *schema.Index) (list []*schema.Column) {
+	for _, name := range x.Unique.Columns {
+		c, _ := t.Column(name)
+		list = append(list, c)
+	}
+	return list
+}
+
+// isUnique reports whether an index is the primary key or a unique index.
+func (r *relation) isUnique() bool { return r.index == nil || r.index.Unique != nil }
 
 // numbers returns the attnum of some of a table's columns.
 func (r *relation) numbers(columns []*schema.Column) (list []int64) {

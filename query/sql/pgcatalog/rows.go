@@ -53,10 +53,11 @@ func fillRelations() {
 		})
 	})
 	fill("pg_index", "indexrelid indrelid indnatts indnkeyatts indisunique indisprimary indkey indcollation indclass "+
-		"indoption indimmediate=t indisvalid=t indisready=t indislive=t", func(r *reader, emit emit) {
+		"indoption indisvalid indimmediate=t indisready=t indislive=t", func(r *reader, emit emit) {
 		for x := range r.ofKind("i") {
 			n, primary, zeros := len(x.key), x.index == nil, make([]int64, len(x.key))
-			emit(x.oid, x.on.oid, n, n, primary, primary, x.on.numbers(x.key), zeros, zeros, zeros)
+			valid := primary || x.index.Unique == nil || x.index.Unique.Stage == schema.UniqueReady
+			emit(x.oid, x.on.oid, n, n, x.isUnique(), primary, x.on.numbers(x.key), zeros, zeros, zeros, valid)
 		}
 	})
 	fill("pg_constraint", "oid conname connamespace conrelid conkey contype conindid conbin connoinherit confupdtype "+
@@ -64,7 +65,7 @@ func fillRelations() {
 		for _, c := range r.constraints {
 			kind, index, check := "c", int64(0), any("("+c.check+")")
 			if c.index != nil {
-				kind, index, check = "p", c.index.oid, nil
+				kind, index, check = choose(c.index.index == nil, "p", "u"), c.index.oid, nil
 			}
 			emit(c.oid, c.name, c.on.in.oid, c.on.oid, c.on.numbers(c.columns), kind, index, check, index != 0, " ", " ", " ")
 		}

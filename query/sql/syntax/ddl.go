@@ -29,10 +29,11 @@ type DDL struct {
 	Refusal *Error
 }
 
-// IndexDefinition is what CREATE INDEX says beside the table.
+// IndexDefinition is what CREATE INDEX says beside the table, or a UNIQUE constraint.
 type IndexDefinition struct {
 	Name    string
 	Columns []string
+	Unique  bool
 }
 
 // ddlVerbs are the first words of the statements that ParseDDL reads.
@@ -102,13 +103,10 @@ const (
 	noTemporaryTables = "temporary tables are not supported: use WITH in the query, or create a table and drop it afterwards"
 	noSequences       = "sequences, serial and identity columns are not supported: use uuid DEFAULT gen_random_uuid(), " +
 		"or let the application choose the numbers (in SQLAlchemy, autoincrement=False)"
-	noUnique = "UNIQUE is not supported, because only the primary key can be kept unique: make these columns " +
-		"the primary key of this or another table, or remove UNIQUE"
 )
 
 var lackingObjects = []lacking{
 	{"temp", noTemporaryTables}, {"temporary", noTemporaryTables}, {"global", noTemporaryTables}, {"local", noTemporaryTables},
-	{"unique", noUnique},
 	{"sequence", noSequences},
 	{"database", "a cluster is one database: use CREATE SCHEMA and DROP SCHEMA"},
 	{"extension", "extensions are not supported; gen_random_uuid() needs none"},
@@ -121,6 +119,12 @@ func (p *parser) ddl(d *DDL) {
 	if verb == "create" || verb == "alter" || verb == "drop" {
 		p.refuseAny(lackingObjects)
 		p.accept("unlogged") // a promise of less durability is kept by more
+		if verb == "create" && p.accept("unique", "index") {
+			d.Kind = "CREATE INDEX"
+			p.createIndex(d)
+			d.Index.Unique = true
+			return
+		}
 		object := p.oneOf("table", "schema", "index", "view", "role", "user", "group")
 		if object == "user" || object == "group" || object == "role" {
 			p.roleStatement(d, verb, object == "user")
@@ -210,6 +214,7 @@ func (p *parser) createIndex(d *DDL) {
 		_ = p.accept("nulls", "first") || p.accept("nulls", "last")
 		return name
 	})
+	p.nullsDistinct()
 	p.refuseAny([]lacking{
 		{"where", "partial indexes are not supported: remove WHERE"},
 		{"include", "INCLUDE is not supported: remove it"},

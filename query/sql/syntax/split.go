@@ -1,6 +1,9 @@
 package syntax
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // Piece is one statement of a script, without its semicolon.
 type Piece struct {
@@ -9,7 +12,7 @@ type Piece struct {
 }
 
 // NextPiece returns the first statement of a script that begins at an offset or later, and the offset at which to go
-// on. A Piece without Text is the end. A CQL batch is one statement.
+// on. A Piece without Text is the end. A CQL batch or transaction is one statement.
 func NextPiece(script string, from int) (p Piece, next int) {
 	isSemicolon := func(t token) bool { return t.kind == symbol && t.text == ";" }
 	first := scan(script, from)
@@ -27,18 +30,23 @@ func NextPiece(script string, from int) (p Piece, next int) {
 		if isSemicolon(t) && !inBatch {
 			return Piece{script[first.at:last.end], first.at}, t.end
 		}
-		if last.kind == word && last.text == "apply" && t.kind == word && t.text == "batch" {
+		if ending := last.text + " " + t.text; inBatch && last.kind == word && t.kind == word &&
+			(ending == "apply batch" || ending == "commit transaction") {
 			inBatch = false
 		}
 	}
 	return Piece{script[first.at:last.end], first.at}, len(script)
 }
 
-// beginsBatch reports whether a CQL batch begins with a token.
+// beginsBatch reports whether a CQL batch or transaction begins with a token.
 func beginsBatch(source string, first token) bool {
 	if first.kind != word || first.text != "begin" {
 		return false
 	}
 	t := scan(source, first.end)
+	if t.kind == word && t.text == "transaction" { // PostgreSQL's is followed by its modes, or by nothing
+		t = scan(source, t.end)
+		return t.kind == word && slices.Contains([]string{"let", "select", "if", "insert", "update", "delete"}, t.text)
+	}
 	return t.kind == word && (t.text == "batch" || t.text == "unlogged" || t.text == "logged" || t.text == "counter")
 }

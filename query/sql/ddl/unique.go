@@ -1,0 +1,101 @@
+package ddl
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/query/sqlstate"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// uniqueDefinitions returns a new table's UNIQUE constraints as CQL. As in PostgreSQL, one that repeats the primary key
+// or an earlier constraint is left out.
+func uniqueDefinitions(t *syntax.TableDefinition) (list []string) {
+	have := [][]string{slices.Concat(t.Key...)}
+	for _, u := range t.Unique {
+		if slices.ContainsFunc(have, func(columns []string) bool { return slices.Equal(columns, u.Columns) }) {
+			continue
+		}
+		text := "UNIQUE (" + quoteAll(u.Columns) + ")"
+		if u.Name != "" {
+			text = "CONSTRAINT " + quote(u.Name) + " " + text
+		}
+		have, list = append(have, u.Columns), append(list, text)
+	}
+	return list
+}
+
+// addUnique builds a unique index over a table's rows.
+func (s *script) addUnique(t *schema.Table, u syntax.IndexDefinition, constraint bool) error {
+	for _, name := range u.Columns {
+		if _, err := s.column(t, name, false); err != nil {
+			return err
+		}
+	}
+	if _, same := s.schema.Catalog.Keyspaces[t.Keyspace].Index(u.Name); same != nil {
+		return s.errorf(sqlstate.DuplicateTable, "relation %s.%s already exists", t.Keyspace, u.Name)
+	}
+	name, options := "", ""
+	if u.Name != "" {
+		name = quote(u.Name)
+	}
+	if constraint {
+		options = fmt.Sprintf(" WITH OPTIONS = {'%s': 'true'}", schema.OptionConstraint)
+	}
+	return s.addCQL(fmt.Sprintf("CREATE UNIQUE INDEX %s ON %s (%s)%s", name, nameOf(t), quoteAll(u.Columns), options))
+}
+
+// addColumnWithUnique is ADD COLUMN with its UNIQUE, unless IF NOT EXISTS finds the column.
+func (s *script) addColumnWithUnique(t *schema.Table, a *syntax.Action) error {
+	_, existed := t.Column(a.Column)
+	if err := s.addColumn(t, a); err != nil || existed || a.Table.Unique == nil {
+		return err
+	}
+	return s.addUnique(s.current(t), a.Table.Unique[0], true)
+}
+
+func (s *script) dropConstraint(t *schema.Table, a *syntax.Action) error {
+	if slices.ContainsFunc(t.Uniques(), func(x *schema.Index) bool { return x.Name == a.To }) {
+		return s.dropIndex(t.Keyspace, a.To)
+	}
+	isCheck := func(c *schema.Column) bool { return len(c.Checks) > 0 && a.To == t.Name+"_"+c.Name+"_check" }
+	if a.To == t.Name+"_pkey" || slices.ContainsFunc(t.Columns, isCheck) {
+		return s.errorf(sqlstate.FeatureNotSupported, "only UNIQUE constraints can be dropped by name: use ALTER COLUMN … DROP NOT NULL, "+
+			"or ALTER TABLE t ALTER c DROP CHECK. A primary key cannot be dropped")
+	}
+	return s.missing(a.If, sqlstate.UndefinedObject, "constraint "+a.To+" of table "+t.Name)
+}
+
+// withoutUniques adds the step that replaces a table. Its unique indexes are dropped before, and built again after.
+func (s *script) withoutUniques(t *schema.Table, swap *plan.Plan) error {
+	for _, x := range t.Uniques() {
+		if err := s.dropIndex(t.Keyspace, x.Name); err != nil {
+			return err
+		}
+		undo, err := planCQL(x.Create(t), s.schema)
+		if err != nil {
+			return s.placed(err)
+		}
+		s.undoneBy(undo)
+	}
+	if err := s.add(swap); err != nil {
+		return err
+	}
+	s.addWork(func() error {
+		s.undo = nil // the old table is gone
+		return nil
+	})
+	for _, x := range t.Uniques() {
+		if err := s.addCQL(x.Create(t)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// indexes reports whether an index depends on a column.
+func indexes(x *schema.Index, c *schema.Column) bool {
+	return x.Column == c.Name || x.Unique != nil && slices.Contains(x.Unique.Columns, c.Name)
+}
