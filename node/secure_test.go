@@ -68,6 +68,9 @@ var who = map[string]string{
 	"snapshots": "superusers", "takeSnapshot": "superusers", "clearSnapshot": "superusers", "snapshotFile": "superusers", "restore": "superusers",
 	"restoreCatalog": "superusers", "hiddenRows": "superusers",
 	"query": "logins", "batch": "logins", "load": "grants", "schema": "logins", "ring": "logins", "metrics": "logins", "openapi": "logins",
+	"promWrite": "grants", "promQuery": "grants", "promQueryRange": "grants", "promSeries": "grants", "promLabels": "grants",
+	"promLabelValues": "grants", "promMetadata": "grants",
+	"promFormat": "logins", "promBuildInfo": "logins", "promRules": "logins", "promAlerts": "logins", "promExemplars": "logins",
 	"ringPlan": "logins", "planRecovery": "logins", "repairStatus": "logins", "tables": "logins", "history": "logins", "token": "logins",
 	"replica": "superusers", "remove": "superusers", "decommission": "superusers", "applyPlan": "superusers", "cancelPlan": "superusers", "recover": "superusers", "repair": "superusers", "scrub": "superusers", "hot": "superusers",
 }

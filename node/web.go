@@ -36,6 +36,7 @@ func openSpool(fs disk.FS, data string, room func() error) (formats.Spool, error
 func (n *Node) newWeb(engine *query.Engine, authenticate security.Authenticator, spool formats.Spool) *httpapi.Server {
 	return httpapi.New(httpapi.Options{
 		Authenticate: authenticate,
+		PromQL:       engine,
 		Spool:        spool,
 		Ingest:       ingest.New(ingest.Options{Engine: engine, MaxSeries: n.Config.MaxActiveSeries, Now: n.Host.Wall, Metrics: n.metrics}),
 		Bearer:       n.security.Bearer(), Certified: n.security.Certified,

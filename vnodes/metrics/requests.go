@@ -35,12 +35,13 @@ const (
 	OpSQL                     // a statement that the SQL engine runs
 	OpSchema                  // CREATE, ALTER, DROP or TRUNCATE
 	OpLoad                    // an upload of a file
+	OpPromQL                  // a request to Prometheus' query API
 	NumOperations
 )
 
 // String returns the value of the label "operation".
 func (o Operation) String() string {
-	return [...]string{"other", "read", "write", "batch", "lwt", "sql", "schema", "load"}[o]
+	return [...]string{"other", "read", "write", "batch", "lwt", "sql", "schema", "load", "promql"}[o]
 }
 
 // ErrorKind is the reason that a request failed.

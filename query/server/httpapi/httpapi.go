@@ -22,6 +22,7 @@ import (
 	"github.com/nodedb/nodedb/query/client/formats"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/server/ingest"
+	"github.com/nodedb/nodedb/query/server/prometheus"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/budget"
 	"github.com/nodedb/nodedb/vnodes/metrics"
@@ -73,6 +74,8 @@ type Options struct {
 	Spool formats.Spool
 	// Ingest takes the points of line protocol and remote write; nil: their routes are left out.
 	Ingest *ingest.Service
+	// PromQL reads the tables of remote write. It is required with Ingest.
+	PromQL prometheus.Engine
 	// Extra are further routes.
 	Extra  []Extra
 	Logger *slog.Logger
@@ -191,6 +194,7 @@ func (s *Server) Handler() http.Handler {
 	mux.Handle("/v1/load/{keyspace}/{table}", only(s.limited(s.upload), http.MethodPost))
 	if s.opts.Ingest != nil {
 		s.handleInflux(mux)
+		s.handlePrometheus(mux)
 	}
 	if s.opts.Catalog != nil {
 		mux.Handle("/v1/schema", get(s.schema))

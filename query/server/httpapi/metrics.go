@@ -57,8 +57,8 @@ func (w *measuredWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter 
 // would distort the latency and the error rate that applications see.
 func (s *Server) measured(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(plain http.ResponseWriter, r *http.Request) {
-		load := strings.HasPrefix(r.URL.Path, "/v1/load/") || isInfluxWrite(r.URL.Path)
-		if !load && r.URL.Path != "/v1/query" && r.URL.Path != "/v1/batch" {
+		load := strings.HasPrefix(r.URL.Path, "/v1/load/") || isInfluxWrite(r.URL.Path) || r.URL.Path == remoteWritePath
+		if !load && !isPromQL(r.URL.Path) && r.URL.Path != "/v1/query" && r.URL.Path != "/v1/batch" {
 			h.ServeHTTP(plain, r)
 			return
 		}

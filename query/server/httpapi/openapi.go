@@ -75,6 +75,7 @@ func openAPI(o *Options) *huma.OpenAPI {
 	}
 	if o.Ingest != nil {
 		describeInflux(doc, registry)
+		describePrometheus(doc, registry)
 	}
 	for i := range o.Extra {
 		x := &o.Extra[i]

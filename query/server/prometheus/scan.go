@@ -1,0 +1,161 @@
+package prometheus
+
+import (
+	"context"
+	"time"
+
+	"github.com/prometheus/prometheus/model/labels"
+
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/keyfilter"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// selection is the points of some series in a period.
+type selection struct {
+	matchers   []*labels.Matcher
+	start, end int64 // milliseconds, inclusive
+	firstOnly  bool  // one point of each series is enough
+}
+
+// point is a live row. It aliases a page.
+type point struct {
+	key   []byte
+	first bool  // the point before it was of another series
+	at    int64 // milliseconds
+	cells row.Index
+}
+
+// value returns a column's cell, if it has a value. A nil column has none.
+func (p *point) value(c *schema.Column) (row.Cell, bool) {
+	if c == nil {
+		return row.Cell{}, false
+	}
+	cell, ok := p.cells.Find(c.ID)
+	return cell, ok && cell.LiveAt(row.Ever) // series tables have no TTL
+}
+
+var operators = map[labels.MatchType]keyfilter.Op{
+	labels.MatchEqual: keyfilter.Equal, labels.MatchNotEqual: keyfilter.NotEqual,
+	labels.MatchRegexp: keyfilter.Matches, labels.MatchNotRegexp: keyfilter.NotMatches,
+}
+
+// scan visits the points of a selection, series by series, in the table's order. A table that is missing has none.
+func (c *call) scan(ctx context.Context, s selection, visit func(*point) error) error {
+	t := c.table.Table
+	if t == nil || s.end < s.start {
+		return nil
+	}
+	spec, err := specOf(t, s)
+	if err != nil {
+		return unprocessable(err)
+	}
+	var page row.PageReader
+	var p point
+	var last []byte // the key of the last point
+	passes := false
+	return c.table.Pages(ctx, spec, func(b []byte) (*row.Position, error) {
+		for page.Reset(b); ctx.Err() == nil; {
+			event, err := page.Next()
+			switch {
+			case err != nil:
+				return nil, err
+			case event == row.PageEnd:
+				return page.Stop(), nil
+			case event == row.PagePartition:
+				p.key, p.first = page.Key, string(page.Key) != string(last)
+				passes = spec.Keys.Passes(p.key) // replicas are allowed to skip series, but not obliged
+			case passes && page.Row.LiveAt(row.Ever):
+				tick, _ := t.PointTime(page.Clustering)
+				p.at = millisecondsOf(t.Series, tick)
+				p.cells.Reset(page.Row)
+				if err := visit(&p); err != nil {
+					return nil, err
+				}
+				if p.first {
+					last, p.first = append(last[:0], p.key...), false
+				}
+			}
+		}
+		return nil, ctx.Err()
+	})
+}
+
+func millisecondsOf(s *schema.Series, tick int64) int64 {
+	if s.Unit == time.Millisecond {
+		return tick
+	}
+	return s.TimeOf(tick).UnixMilli()
+}
+
+func specOf(t *schema.Table, s selection) (spec storage.ReadSpec, err error) {
+	if plan.TagsOf(t) == nil || t.Clustering[0].Type.Kind == types.Timeuuid {
+		return spec, wire.Errorf(wire.CodeInvalid, "PromQL cannot read %s.%s: it requires a series table whose partition key "+
+			"is a frozen<map<text, text>>, and whose time is a timestamp or a bigint", t.Keyspace, t.Name)
+	}
+	terms := make([]keyfilter.Term, len(s.matchers))
+	for i, m := range s.matchers {
+		terms[i] = keyfilter.Term{Op: operators[m.Type], Name: m.Name, Value: m.Value}
+	}
+	if spec.Keys, err = keyfilter.New(terms...); err != nil {
+		return spec, err
+	}
+	if s.firstOnly {
+		spec.PartitionRows = 1
+	}
+	first := t.Series.TickOf(time.UnixMilli(s.start))
+	last := t.Series.TickOf(time.UnixMilli(s.end).Add(time.Millisecond - 1))
+	if t.Clustering[0].Desc {
+		first, last = last, first
+	}
+	var bounds [2][]byte
+	for i, tick := range []int64{first, last} {
+		if bounds[i], err = t.Clustering[0].Type.AppendKey(nil, types.AppendInt64(nil, tick), t.Clustering[0].Desc); err != nil {
+			return spec, err
+		}
+	}
+	spec.Slices = []storage.Slice{{Start: bounds[0], End: behindPrefix(bounds[1])}}
+	return spec, nil
+}
+
+// behindPrefix returns the first key that follows all keys with a prefix, or nil if there is none. It changes prefix.
+func behindPrefix(prefix []byte) []byte {
+	for i := len(prefix) - 1; i >= 0; i-- {
+		if prefix[i]++; prefix[i] != 0 {
+			return prefix[:i+1]
+		}
+	}
+	return nil
+}
+
+// column returns a regular column that has a type, or nil if the table lacks it.
+func (c *call) column(name string, kind types.Kind) (*schema.Column, error) {
+	t := c.table.Table
+	if t == nil {
+		return nil, nil
+	}
+	col, ok := t.Column(name)
+	if !ok {
+		return nil, nil
+	}
+	if col.Type.Kind != kind || col.Kind != schema.Regular {
+		return nil, wire.Errorf(wire.CodeInvalid, "PromQL cannot read %s.%s: its column %s must be a regular column of type %s",
+			t.Keyspace, t.Name, name, &types.Type{Kind: kind})
+	}
+	return col, nil
+}
+
+// labelsOf returns the labels in a partition key. To PromQL, a label with the empty value doesn't exist.
+func labelsOf(b *labels.ScratchBuilder, key []byte) labels.Labels {
+	b.Reset()
+	for name, value := range keyfilter.Tags(key) {
+		if len(value) > 0 {
+			b.Add(string(name), string(value))
+		}
+	}
+	return b.Labels() // the key is sorted by name
+}
