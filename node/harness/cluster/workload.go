@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -30,6 +31,7 @@ type Workload struct {
 	Bucket  int               // writes to one partition; 0: 5,000
 	Level   consistency.Level // of writes; 0: QUORUM
 	Reads   consistency.Level // of Verify; 0: QUORUM
+	Series  bool              // the table is a series table, in which a row's number is its time
 
 	acked, unknown atomic.Int64
 	writers        []*writer
@@ -48,8 +50,11 @@ type writer struct {
 
 // Setup makes the table.
 func (w *Workload) Setup(ctx context.Context, c *wire.Client) error {
-	_, err := c.Query(ctx, "CREATE TABLE IF NOT EXISTS "+w.Table+
-		" (writer int, bucket int, seq int, value text, PRIMARY KEY ((writer, bucket), seq))", nil)
+	definition := " (writer int, bucket int, seq int, value text, PRIMARY KEY ((writer, bucket), seq))"
+	if w.Series {
+		definition = strings.Replace(definition, "seq int", "seq bigint", 1) + " WITH series = {'unit': 's', 'window': '1h'}"
+	}
+	_, err := c.Query(ctx, "CREATE TABLE IF NOT EXISTS "+w.Table+definition, nil)
 	return err
 }
 
@@ -178,8 +183,12 @@ func (w *Workload) bucket() int {
 }
 
 func (w *Workload) values(writer, seq int) [][]byte {
+	number := types.AppendInt32(nil, int32(seq))
+	if w.Series {
+		number = types.AppendInt64(nil, int64(seq))
+	}
 	return [][]byte{
-		types.AppendInt32(nil, int32(writer)), types.AppendInt32(nil, int32(seq/w.bucket())), types.AppendInt32(nil, int32(seq)),
+		types.AppendInt32(nil, int32(writer)), types.AppendInt32(nil, int32(seq/w.bucket())), number,
 		[]byte(valueOf(writer, seq)),
 	}
 }

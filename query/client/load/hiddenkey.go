@@ -16,7 +16,7 @@ import (
 // a write whose outcome is unknown is retried, and must then write the same row.
 
 // declaredColumns puts the columns of a table that SQL's SELECT * shows in their declared order into that order, which
-// a file without a header is expected to have. A hidden key is last, and its name is returned.
+// a file without a header is expected to have. A hidden key is last, and the name of its last column is returned.
 func declaredColumns(ctx context.Context, conn Conn, keyspace, table string, all []column) (hiddenKey string, err error) {
 	res, err := conn.Query(ctx, "SELECT column_name, position, hidden, sql_schema FROM system_views.declared_columns "+
 		"WHERE keyspace_name = ? AND table_name = ?", &wire.Params{Consistency: 1, Values: [][]byte{[]byte(keyspace), []byte(table)}})
@@ -30,7 +30,7 @@ func declaredColumns(ctx context.Context, conn Conn, keyspace, table string, all
 			continue
 		}
 		order[string(row[0])] = types.Int32(row[1])
-		if string(row[2]) == "\x01" {
+		if string(row[2]) == "\x01" && order[string(row[0])] >= order[hiddenKey] {
 			hiddenKey = string(row[0])
 		}
 		declared = declared || hiddenKey != "" || string(row[3]) == "\x01"

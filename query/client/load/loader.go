@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/budget"
+	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -36,8 +37,9 @@ type loader struct {
 	number  int64 // the last row read
 	result  Summary
 
-	numbered bool // the key is the row's number, which never repeats
-	drawsKey bool // the key is hidden: see hiddenkey.go
+	numbered bool    // the key is the row's number, which never repeats
+	log      *logKey // nil unless the loader draws the key of a log table
+	drawsKey bool    // the key is hidden: see hiddenkey.go
 }
 
 func (l *loader) run(ctx context.Context) error {
@@ -159,7 +161,9 @@ func (l *loader) take(ctx context.Context, w *row, bad *reject) error {
 		}
 		return nil
 	}
-	if l.drawsKey {
+	if l.log != nil {
+		l.log.draw(w, l.o.Now())
+	} else if l.drawsKey {
 		w.drawKey()
 	} else if !l.numbered {
 		l.o.keys.add(w, l.stmt)
@@ -208,6 +212,9 @@ func (l *loader) existingColumns(ctx context.Context, conn Conn) (all []column, 
 // has the hidden key itself.
 func (l *loader) beginSource(all []column, made *design, hiddenKey string) (columns []column, header string, err error) {
 	if l.drawsKey = hiddenKey != "" && (l.apart == nil || !l.apart.times); l.drawsKey {
+		if hiddenKey == schema.LogSequence {
+			return l.beginLog(all)
+		}
 		all = all[:len(all)-1]
 		l.file.KeepNullRows()
 	}

@@ -2,6 +2,7 @@ package migrate
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strconv"
@@ -289,8 +290,11 @@ func (m *migration) makeTypes(ctx context.Context, keyspace string) error {
 
 func (m *migration) makeTable(ctx context.Context, t *cells.Table, intoSQL bool) error {
 	var columns, partition, clustering, order []string
+	isLog := t.Columns[0].Declared.Hidden && len(t.Key(true)) > 1 // which is declared without its key
 	for _, c := range t.InDeclaredOrder() {
-		columns = append(columns, m.definition(t, c, intoSQL))
+		if !isLog || !c.Declared.Hidden {
+			columns = append(columns, m.definition(t, c, intoSQL))
+		}
 	}
 	for _, c := range t.Columns {
 		name := types.QuoteName(c.Name)
@@ -307,7 +311,10 @@ func (m *migration) makeTable(ctx context.Context, t *cells.Table, intoSQL bool)
 		}
 	}
 	key := "(" + strings.Join(append([]string{"(" + strings.Join(partition, ", ") + ")"}, clustering...), ", ") + ")"
-	rows, err := m.from.Rows(ctx, "SELECT comment, default_time_to_live, gc_grace_seconds FROM system_schema.tables WHERE keyspace_name = ? AND table_name = ?",
+	if !isLog {
+		columns = append(columns, "PRIMARY KEY "+key)
+	}
+	rows, err := m.from.Rows(ctx, "SELECT comment, default_time_to_live, gc_grace_seconds, extensions FROM system_schema.tables WHERE keyspace_name = ? AND table_name = ?",
 		[]byte(t.Keyspace), []byte(t.Name))
 	if err != nil || len(rows) == 0 {
 		return fmt.Errorf("%s: reading its options: %w", t, err)
@@ -318,10 +325,14 @@ func (m *migration) makeTable(ctx context.Context, t *cells.Table, intoSQL bool)
 			with = append(with, fmt.Sprintf("%s = %d", name, types.Int32(v)))
 		}
 	}
-	if len(order) > 0 {
+	var series map[string]string
+	if json.Unmarshal([]byte(readMap(rows[0][3])["series"]), &series) == nil {
+		with = append(with, "series = "+literal(series))
+	}
+	if len(order) > 0 && !isLog {
 		with = append(with, "CLUSTERING ORDER BY ("+strings.Join(order, ", ")+")")
 	}
-	if _, err := m.to.Exec(ctx, "CREATE TABLE IF NOT EXISTS "+t.String()+" ("+strings.Join(columns, ", ")+", PRIMARY KEY "+key+") WITH "+strings.Join(with, " AND ")); err != nil {
+	if _, err := m.to.Exec(ctx, "CREATE TABLE IF NOT EXISTS "+t.String()+" ("+strings.Join(columns, ", ")+") WITH "+strings.Join(with, " AND ")); err != nil {
 		return fmt.Errorf("%s: %w", t, err)
 	}
 	return nil

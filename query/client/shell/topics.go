@@ -264,6 +264,7 @@ gc_grace_seconds = seconds       the minimum time to keep tombstones
 compression = {'class': name}    LZ4Compressor, SnappyCompressor or
                                  ZstdCompressor; or {'enabled': false}
 memory = true                    keep the table in memory on its replicas
+series = {'keep': '30d'}         store time series; without a key, a log
 column_blocks = false            turn SQL's columnar cache off
 replicated = 'everywhere'        a copy on every node (CREATE TABLE only)
 CLUSTERING ORDER BY (c DESC)     the order of rows (CREATE TABLE only)`,

@@ -1,15 +1,13 @@
 package exec
 
 import (
-	"time"
-
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // checkPoints refuses the rows of a statement that a series table cannot keep. A DELETE may name any time.
 func (m *mutator) checkPoints(rows []row.Entry) error {
-	t, now := m.w.Table, time.Unix(m.r.env.Now, 0)
+	t, now := m.w.Table, m.r.sources().Now() // not env.Now, which stays ahead after the clock was
 	if m.ttl != 0 {
 		return m.badTTL("A TTL cannot be set in series table %s.%s: its points expire by their time, "+
 			"with ALTER TABLE … WITH series = {'keep': '%ds'}", t.Keyspace, t.Name, m.ttl)
