@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"errors"
 	"slices"
 	"time"
 
@@ -16,22 +17,20 @@ type roundAnswer[T any] struct {
 	err   error
 }
 
-// askAll sends a message to replicas, oneself last, and gives their answers as they come. failed, if it is there, hears of each failure, also when nobody waits any more.
+// askAll sends a message to replicas, oneself last, and gives their answers as they come. ended, if it is there, hears of each outcome, also when nobody waits any more.
 func askAll[T any](p *proposer, verb rpc.Verb, to []*vnodes.Node, body func(*encoder), decode func([]byte) (T, error), own func(done func(T, error)),
-	failed ...func(*vnodes.Node, error)) <-chan roundAnswer[T] {
+	ended ...func(*vnodes.Node, error)) <-chan roundAnswer[T] {
 	answers := make(chan roundAnswer[T], len(to))
-	ask(p, answers, verb, to, body, decode, own, failed...)
+	ask(p, answers, verb, to, body, decode, own, ended...)
 	return answers
 }
 
 // ask is askAll that gives the answers to a channel with room for them.
 func ask[T any](p *proposer, answers chan<- roundAnswer[T], verb rpc.Verb, to []*vnodes.Node, body func(*encoder), decode func([]byte) (T, error), own func(done func(T, error)),
-	failed ...func(*vnodes.Node, error)) {
+	ended ...func(*vnodes.Node, error)) {
 	end := func(n *vnodes.Node, reply T, err error) {
-		if err != nil {
-			for _, f := range failed {
-				f(n, err)
-			}
+		for _, f := range ended {
+			f(n, err)
 		}
 		answers <- roundAnswer[T]{n, reply, err}
 	}
@@ -88,6 +87,18 @@ func askQuorum[T any](p *proposer, verb rpc.Verb, body func(*encoder), decode fu
 	})
 }
 
+// droppedAt is the epoch of a replica that knows the table to be dropped or truncated, and 0 for other errors.
+func droppedAt(err error) uint64 {
+	if err == nil {
+		return 0
+	}
+	var re *rpc.RemoteError
+	if errors.As(err, &re) && re.Code == rpc.CodeDropped {
+		return re.Epoch
+	}
+	return 0
+}
+
 // spares are replicas that aren't asked yet.
 type spares struct {
 	after time.Duration
@@ -123,6 +134,9 @@ func collect[T any](p *proposer, t *consistency.Tracker, answers <-chan roundAns
 		select {
 		case a := <-answers:
 			if epoch, ok := moved(a.err); ok {
+				return &ringMoved{a.from, epoch}
+			}
+			if epoch := droppedAt(a.err); epoch > p.view.Epoch && p.group == nil { // transactions go by which tables exist
 				return &ringMoved{a.from, epoch}
 			}
 			switch {

@@ -65,6 +65,18 @@ type proposer struct {
 	mine     paxos.Ballot
 	proposed bool
 
+	// For transactions (transactor.go, recovery.go).
+	since  time.Time      // when the request began, by which it stands in line; zero: when it gets there
+	waited bool           // for its last turn
+	needs  uint64         // an epoch that replicas must have applied
+	asks   paxos.Ballot   // the transaction whose marker the replicas are asked for
+	marker MarkerState    // what they said
+	watch  *watchedCommit // follows the next commit
+	met    struct {       // the open vote that was found last, and when it was first
+		id paxos.Ballot
+		at time.Time
+	}
+
 	// Of the round under way.
 	view   *View
 	owners *vnodes.Replicas
@@ -184,7 +196,11 @@ const maxRest = 64 * time.Millisecond
 
 func (p *proposer) rest(lost int) bool {
 	most := min(maxRest, time.Millisecond<<min(lost, 10))
-	timer := time.NewTimer(time.Duration(1 + p.c.Random(int(most))))
+	return p.sleep(time.Duration(1 + p.c.Random(int(most))))
+}
+
+func (p *proposer) sleep(d time.Duration) bool {
+	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {
 	case <-timer.C:
@@ -256,20 +272,32 @@ func (p *proposer) round() (done bool, err error) {
 // promises are the answers of a quorum that promised a ballot.
 type promises []*PrepareReply
 
-func (p *proposer) prepare(ballot paxos.Ballot) (list promises, err error) {
-	p.span.Addf("Preparing a Paxos round at %s and reading the partition", p.r.Serial)
-	m := &PrepareMessage{Ballot: ballot, Whole: p.whole, Read: ReadMessage{Fence: p.c.readFence(p.view, p.r.Table), Spec: specOf(p.group)}}
+func (p *proposer) prepare(ballot paxos.Ballot) (promises, error) {
+	m := &PrepareMessage{Ballot: ballot, Whole: p.whole, Read: ReadMessage{Fence: p.fence(), Spec: specOf(p.group)}}
 	if p.proposed {
 		m.Lost = p.mine
 	}
+	return p.promise(m)
+}
+
+func (p *proposer) fence() Fence {
+	f := p.c.readFence(p.view, p.r.Table)
+	f.Needs = max(f.Needs, p.needs)
+	return f
+}
+
+func (p *proposer) promise(m *PrepareMessage) (list promises, err error) {
+	p.span.Addf("Preparing a Paxos round at %s and reading the partition", p.r.Serial)
 	own := func(done func(*PrepareReply, error)) { p.c.Local.Prepare(m, done) }
-	return list, askQuorum(p, rpc.VerbPaxosPrepare, m.encodeTo, decodePrepareReply, own, func(r *PrepareReply) bool {
+	err = askQuorum(p, rpc.VerbPaxosPrepare, m.encodeTo, decodePrepareReply, own, func(r *PrepareReply) bool {
 		p.note(r.Promised)
+		p.marker = max(p.marker, r.Marker)
 		if r.OK {
 			list = append(list, r)
 		}
 		return r.OK
 	})
+	return list, err
 }
 
 // promised is 1 for those that promised in this round.
@@ -366,11 +394,14 @@ func (p *proposer) catchUp(list promises, newest paxos.Ballot) (ok bool, err err
 
 // finish has another's value, which may be decided already, accepted under this round's ballot and committed. done: it is this request's own.
 func (p *proposer) finish(ballot paxos.Ballot, value []byte) (done bool, err error) {
-	p.span.Add("Finishing an incomplete Paxos round")
 	was, _, err := DecodeProposal(value)
 	if err != nil {
 		return false, err
 	}
+	if was.Vote != nil && !fault.Planted("coordinator/vote-finished-like-a-write") {
+		return false, p.meetVote(was.Vote)
+	}
+	p.span.Add("Finishing an incomplete Paxos round")
 	own := p.proposed && was.Origin == p.mine
 	if err := p.accept(ballot, value); err != nil {
 		return false, err
@@ -404,10 +435,11 @@ func (p *proposer) settle(list promises) (done bool, err error) {
 // accept has a value accepted by a quorum: then it is decided.
 func (p *proposer) accept(ballot paxos.Ballot, value []byte) error {
 	p.span.Add("Proposing")
-	m := &ProposalMessage{Fence: p.c.readFence(p.view, p.r.Table), Ballot: ballot, Value: value}
+	m := &ProposalMessage{Fence: p.fence(), Ballot: ballot, Value: value, Asks: p.asks}
 	own := func(done func(*AcceptReply, error)) { p.c.Local.Accept(m, done) }
 	return askQuorum(p, rpc.VerbPaxosAccept, m.encodeTo, decodeAcceptReply, own, func(r *AcceptReply) bool {
 		p.note(r.Promised)
+		p.marker = max(p.marker, r.Marker)
 		return r.OK
 	})
 }
@@ -434,7 +466,7 @@ func (p *proposer) commit(ballot paxos.Ballot, value []byte, level consistency.L
 			p.c.Hints.Add(n.ID, was.Mutation, func(error) {})
 		}
 	}
-	m := &ProposalMessage{Fence: p.c.readFence(p.view, p.r.Table), Ballot: ballot, Value: value}
+	m := &ProposalMessage{Fence: p.fence(), Ballot: ballot, Value: value}
 	var to []*vnodes.Node
 	for _, n := range p.owners.All() {
 		if p.c.Cluster.Alive(n.ID) {
@@ -444,11 +476,18 @@ func (p *proposer) commit(ballot paxos.Ballot, value []byte, level consistency.L
 		t.Fail(n.ID)
 		hint(n)
 	}
+	watch := p.watch
+	if p.watch = nil; watch != nil {
+		watch.sent(len(to))
+	}
 	answers := askAll(p, rpc.VerbPaxosCommit, to, m.encodeTo, func([]byte) (struct{}, error) { return struct{}{}, nil }, func(done func(struct{}, error)) {
 		p.c.Local.Commit(m, func(err error) { done(struct{}{}, err) })
 	}, func(n *vnodes.Node, err error) {
-		if wantsHint(err) {
+		if err != nil && wantsHint(err) {
 			hint(n)
+		}
+		if watch != nil {
+			watch.answered(n, err)
 		}
 	})
 	if level == consistency.Any {

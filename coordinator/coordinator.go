@@ -146,6 +146,10 @@ type Local interface {
 	Commit(m *ProposalMessage, done func(error))
 	// PastRounds says what became of rounds on this replica, and forgets those that ended, if it is told to.
 	PastRounds(m *PastMessage, done func([]RoundState, error))
+	// DropMarkers deletes commit markers of transactions. It doesn't block.
+	DropMarkers(markers []Marker, done func(error))
+	// FinishVotes refuses new transactions on tables for a while, and reports whether older ones have open votes.
+	FinishVotes(tables []row.StorageID) (open bool)
 	// Lines are those of partitions for which this replica says whose turn it is.
 	Lines() *Lines
 	// Count gives what increments came to on this replica, once that is durable.
@@ -239,6 +243,8 @@ type Coordinator struct {
 	batchHolders atomic.Pointer[batchHolders] // of the newest view that a batch came under
 	stats        Stats
 	steps        latencies // of conditional writes' rounds
+	drops        drops
+	conflicts    conflicts
 }
 
 // Stats counts what a coordinator did since the start. All fields grow.
@@ -251,6 +257,7 @@ type Stats struct {
 	Conditional, Contended, Forgotten atomic.Int64
 	// Answered counts writes, and reads of one partition, that were answered; AnsweredUs is how long they took together, µs.
 	Answered, AnsweredUs atomic.Int64
+	Transactions         TransactionStats
 }
 
 // New makes a coordinator.

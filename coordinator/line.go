@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -10,38 +11,48 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
-// Lines let what has one name go one after the other, first come, first served. The zero value is ready.
+// Lines let what has one name go one after the other, the oldest request first. The zero value is ready.
 type Lines struct {
 	mu      sync.Mutex
-	waiting map[string][]chan struct{} // by name; there while one is in
+	waiting map[string][]waiter // by name; there while one is in
 }
 
-// Enter waits for its turn; leave ends it.
-func (l *Lines) Enter(ctx context.Context, name string) (leave func(), err error) {
+type waiter struct {
+	turn  chan struct{}
+	since time.Time
+}
+
+// Enter waits for the turn of a request that began some time ago; leave ends it. A transaction that holds a turn at
+// another partition is older than most, so it doesn't keep that one waiting for long.
+func (l *Lines) Enter(ctx context.Context, name string, age time.Duration) (leave func(), waited bool, err error) {
 	leave = sync.OnceFunc(func() { l.next(name) })
 	l.mu.Lock()
 	list, busy := l.waiting[name]
 	if !busy {
 		if l.waiting == nil {
-			l.waiting = map[string][]chan struct{}{}
+			l.waiting = map[string][]waiter{}
 		}
 		l.waiting[name] = nil
 		l.mu.Unlock()
-		return leave, nil
+		return leave, false, nil
 	}
 	turn := make(chan struct{}, 1)
-	l.waiting[name] = append(list, turn)
+	since, at := time.Now().Add(-age), len(list)
+	for at > 0 && list[at-1].since.After(since) {
+		at--
+	}
+	l.waiting[name] = slices.Insert(list, at, waiter{turn, since})
 	l.mu.Unlock()
 	select {
 	case <-turn:
 		if ctx.Err() != nil { // both at once end alike, whichever is picked
 			leave()
-			return nil, ctx.Err()
+			return nil, true, ctx.Err()
 		}
-		return leave, nil
+		return leave, true, nil
 	case <-ctx.Done():
 		l.giveUp(name, turn)
-		return nil, ctx.Err()
+		return nil, true, ctx.Err()
 	}
 }
 
@@ -54,7 +65,7 @@ func (l *Lines) next(name string) {
 		return
 	}
 	l.waiting[name] = list[1:]
-	list[0] <- struct{}{}
+	list[0].turn <- struct{}{}
 }
 
 // giveUp takes a turn out of the line; one that came meanwhile is the next one's.
@@ -62,7 +73,7 @@ func (l *Lines) giveUp(name string, turn chan struct{}) {
 	l.mu.Lock()
 	list := l.waiting[name]
 	for i := range list {
-		if list[i] == turn {
+		if list[i].turn == turn {
 			l.waiting[name] = append(list[:i:i], list[i+1:]...)
 			l.mu.Unlock()
 			return
@@ -72,12 +83,14 @@ func (l *Lines) giveUp(name string, turn chan struct{}) {
 	l.next(name)
 }
 
-// LineMessage is VerbLine's body: [version, leave?, id, storage, partition key]. It is answered when the sender's turn has come, or has ended.
+// LineMessage is VerbLine's body: [version, leave?, id, storage, partition key, age in µs]. It is answered when the sender's turn has come, or has ended:
+// by one byte if it had to wait.
 type LineMessage struct {
 	Leave   bool
 	ID      uint64 // of the turn, the sender's own
 	Storage row.StorageID
 	Key     []byte
+	Age     time.Duration // of the request
 }
 
 func (m *LineMessage) encodeTo(e *encoder) {
@@ -86,6 +99,9 @@ func (m *LineMessage) encodeTo(e *encoder) {
 	e.uint(m.ID)
 	e.uint(uint64(m.Storage))
 	e.bytes(m.Key)
+	if m.Age > 0 {
+		e.int(m.Age.Microseconds())
+	}
 }
 
 // DecodeLine reads a LineMessage in place.
@@ -93,6 +109,9 @@ func DecodeLine(body []byte) (*LineMessage, error) {
 	d := newDecoder(body)
 	defer d.release()
 	m := &LineMessage{Leave: d.bool(), ID: d.uint(), Storage: row.StorageID(d.uint()), Key: d.bytes()}
+	if d.err == nil && d.r.Len() > 0 {
+		m.Age = time.Duration(d.int()) * time.Microsecond
+	}
 	return m, d.err
 }
 
@@ -138,18 +157,22 @@ func (p *proposer) queue(owners []*vnodes.Node) (leave func()) {
 	if !p.c.busy.is(p.name) {
 		return leave
 	}
+	var age time.Duration
+	if p.waited = false; !p.since.IsZero() {
+		age = time.Since(p.since)
+	}
 	for _, n := range owners {
 		if !p.c.Cluster.Alive(n.ID) || p.r.Serial.Local() && n.DC != p.c.DC {
 			continue
 		}
 		if n.ID == p.c.Self {
-			in, err := p.c.Local.Lines().Enter(p.ctx, p.name)
-			if err != nil {
+			in, waited, err := p.c.Local.Lines().Enter(p.ctx, p.name, age)
+			if p.waited = waited; err != nil {
 				return leave
 			}
 			return in
 		}
-		m := LineMessage{ID: uint64(p.c.Clock.Now()), Storage: p.r.Spec.Storage, Key: p.r.Spec.Key}
+		m := LineMessage{ID: uint64(p.c.Clock.Now()), Storage: p.r.Spec.Storage, Key: p.r.Spec.Key, Age: age}
 		deadline, _ := p.ctx.Deadline()
 		answered := make(chan struct{})
 		send := func(timeout time.Duration, done func([]byte, error)) {
@@ -157,7 +180,10 @@ func (p *proposer) queue(owners []*vnodes.Node) (leave func()) {
 				p.c.Transport.Send(&rpc.Call{To: p.c.Cluster.Peer(n), Verb: rpc.VerbLine, Body: body, Timeout: timeout, Done: done})
 			})
 		}
-		send(time.Until(deadline)/2, func([]byte, error) { close(answered) })
+		send(time.Until(deadline)/2, func(reply []byte, _ error) {
+			p.waited = len(reply) > 0
+			close(answered)
+		})
 		<-answered // whose turn it is, or that nobody can say: one goes on, with half of the time
 		return func() {
 			m.Leave = true

@@ -6,11 +6,12 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // Proposal is the value of a partition's Paxos round: a mutation, and what tells it from others.
 //
-//	| ballot it was first proposed under, 24 | timestamp of its cells, 8, big endian | row.Mutation's bytes |
+//	| ballot it was first proposed under, 24 | timestamp of its cells, 8, big endian | row.Mutation's bytes | a Vote's bytes, if it is one |
 //
 // A mutation without content is proposed where earlier rounds shall end and there is nothing to write. One that was never proposed (Origin is zero) is committed to say that a round
 // has ended with nothing.
@@ -18,12 +19,16 @@ type Proposal struct {
 	Origin   paxos.Ballot // whoever finishes the round keeps it, so that who began it knows the value again
 	Stamp    int64
 	Mutation []byte
+	Vote     *Vote // nil unless it is part of a transaction, whose id is Origin
 }
 
 // Append writes the proposal's bytes; DecodeProposal reads them.
 func (p *Proposal) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint64(p.Origin.Append(dst), uint64(p.Stamp))
-	return append(dst, p.Mutation...)
+	if dst = append(dst, p.Mutation...); p.Vote != nil {
+		dst = p.Vote.Append(dst)
+	}
+	return dst
 }
 
 // DecodeProposal reads a proposal in place.
@@ -34,25 +39,30 @@ func DecodeProposal(b []byte) (p Proposal, m row.Mutation, err error) {
 	}
 	p = Proposal{Origin: origin, Stamp: int64(binary.BigEndian.Uint64(rest)), Mutation: rest[8:]}
 	if m, rest, err = row.DecodeMutation(p.Mutation); err == nil && len(rest) > 0 {
-		err = fmt.Errorf("proposal with %d extra bytes after its mutation: %w", len(rest), row.ErrCorrupt)
+		p.Mutation = p.Mutation[:len(p.Mutation)-len(rest)]
+		p.Vote, err = DecodeVote(rest)
 	}
 	return p, m, err
 }
 
-// PrepareMessage is VerbPaxosPrepare's body: [version, ballot, whole, a ReadMessage's bytes, lost]. The read rides on it.
+// PrepareMessage is VerbPaxosPrepare's body: [version, ballot, whole, a ReadMessage's bytes, lost, asks, [more ReadMessages' bytes]]. The read rides on it.
 type PrepareMessage struct {
 	Ballot paxos.Ballot
 	// Whole asks for the value that was accepted last also where it is committed already: another replica lacks it.
 	Whole bool
 	Read  ReadMessage
 	Lost  paxos.Ballot // a proposal of which the sender doesn't know what became; zero: none
+	// Asks is the transaction whose marker recovery asks for; zero: none.
+	Asks paxos.Ballot
+	More []storage.ReadSpec // further reads of the partition
 }
 
 // RecentCommits is how many committed proposals a replica tells of by name: who lost a round learns from them what became of its own. Asked for one (PrepareMessage.Lost) it tells of that
 // alone, if it can remember: as the only one, or by none.
 const RecentCommits = 4
 
-// PrepareReply answers it: [version, promised?, highest ballot promised, ballot committed, its timestamp, recent ones, ballot accepted, value, page, unsettled?].
+// PrepareReply answers it: [version, promised?, highest ballot promised, ballot committed, its timestamp, recent ones, ballot accepted, value, page, unsettled?,
+// marker, epoch, [more pages]].
 type PrepareReply struct {
 	OK        bool
 	Promised  paxos.Ballot
@@ -63,19 +73,24 @@ type PrepareReply struct {
 	Value     []byte         // of what was accepted, where that isn't committed here
 	Page      []byte
 	Unsettled bool // before this ballot another was promised, of which something may still come
+	Marker    MarkerState
+	Epoch     uint64   // the replica's metadata epoch, if a marker was asked for
+	More      [][]byte // the pages of PrepareMessage.More
 }
 
-// ProposalMessage is the body of VerbPaxosAccept and VerbPaxosCommit: [version, needs, ring, clock, ballot, proposal].
+// ProposalMessage is the body of VerbPaxosAccept and VerbPaxosCommit: [version, needs, ring, clock, ballot, proposal, asks].
 type ProposalMessage struct {
 	Fence
 	Ballot paxos.Ballot
 	Value  []byte
+	Asks   paxos.Ballot // as in PrepareMessage
 }
 
-// AcceptReply answers VerbPaxosAccept: [version, accepted?, highest ballot promised].
+// AcceptReply answers VerbPaxosAccept: [version, accepted?, highest ballot promised, marker].
 type AcceptReply struct {
 	OK       bool
 	Promised paxos.Ballot
+	Marker   MarkerState // after the accept
 }
 
 func (e *encoder) ballot(b paxos.Ballot) {
@@ -99,6 +114,14 @@ func (m *PrepareMessage) encodeTo(e *encoder) {
 	e.bytes(inner.buf.Bytes())
 	inner.release()
 	e.ballot(m.Lost)
+	if m.Asks == (paxos.Ballot{}) && len(m.More) == 0 {
+		return
+	}
+	e.ballot(m.Asks)
+	e.array(len(m.More))
+	for i := range m.More {
+		encode((&ReadMessage{Spec: m.More[i]}).encodeTo, e.bytes)
+	}
 }
 
 // DecodePrepare reads a PrepareMessage in place.
@@ -109,6 +132,16 @@ func DecodePrepare(body []byte) (*PrepareMessage, error) {
 	inner := d.bytes()
 	if d.err == nil && d.r.Len() > 0 { // an older release doesn't ask
 		m.Lost = d.ballot()
+	}
+	if d.err == nil && d.r.Len() > 0 {
+		m.Asks = d.ballot()
+		for n := d.array(); n > 0 && d.err == nil; n-- {
+			more, err := DecodeRead(d.bytes())
+			if err != nil {
+				return nil, err
+			}
+			m.More = append(m.More, more.Spec)
+		}
 	}
 	if d.err != nil {
 		return nil, d.err
@@ -137,6 +170,15 @@ func EncodePrepareReply(r *PrepareReply, use func(body []byte)) {
 		e.bytes(r.Value)
 		e.bytes(r.Page)
 		e.bool(r.Unsettled)
+		if r.Epoch == 0 && len(r.More) == 0 {
+			return
+		}
+		e.uint(uint64(r.Marker))
+		e.uint(r.Epoch)
+		e.array(len(r.More))
+		for _, page := range r.More {
+			e.bytes(page)
+		}
 	}, use)
 }
 
@@ -152,6 +194,12 @@ func decodePrepareReply(body []byte) (*PrepareReply, error) {
 	if d.err == nil && d.r.Len() > 0 { // an older release doesn't tell
 		r.Unsettled = d.bool()
 	}
+	if d.err == nil && d.r.Len() > 0 {
+		r.Marker, r.Epoch = MarkerState(d.uint()), d.uint()
+		for n := d.array(); n > 0 && d.err == nil; n-- {
+			r.More = append(r.More, d.bytes())
+		}
+	}
 	return r, d.err
 }
 
@@ -160,6 +208,9 @@ func (m *ProposalMessage) encodeTo(e *encoder) {
 	e.fence(&m.Fence)
 	e.ballot(m.Ballot)
 	e.bytes(m.Value)
+	if m.Asks != (paxos.Ballot{}) {
+		e.ballot(m.Asks)
+	}
 }
 
 // DecodeProposalMessage reads a ProposalMessage in place.
@@ -169,6 +220,9 @@ func DecodeProposalMessage(body []byte) (*ProposalMessage, error) {
 	m := &ProposalMessage{}
 	d.fence(&m.Fence)
 	m.Ballot, m.Value = d.ballot(), d.bytes()
+	if d.err == nil && d.r.Len() > 0 {
+		m.Asks = d.ballot()
+	}
 	return m, d.err
 }
 
@@ -178,6 +232,9 @@ func EncodeAcceptReply(r *AcceptReply, use func(body []byte)) {
 		e.uint(messageVersion)
 		e.bool(r.OK)
 		e.ballot(r.Promised)
+		if r.Marker != MarkerAbsent {
+			e.uint(uint64(r.Marker))
+		}
 	}, use)
 }
 
@@ -185,5 +242,8 @@ func decodeAcceptReply(body []byte) (*AcceptReply, error) {
 	d := newDecoder(body)
 	defer d.release()
 	r := &AcceptReply{OK: d.bool(), Promised: d.ballot()}
+	if d.err == nil && d.r.Len() > 0 {
+		r.Marker = MarkerState(d.uint())
+	}
 	return r, d.err
 }

@@ -41,7 +41,7 @@ func (n *Node) forgetRoundsOf(ctx context.Context, t *schema.Table) error {
 		n.coordinator.ForgetRounds(ctx, t, past)
 		after = next
 	}
-	return ctx.Err()
+	return forgetMarkers(ctx, n.replica, n.coordinator, t.Storage)
 }
 
 // keepBackups calls Options.Backup at the times in backup_at. It skips a time that passes while the node is down or

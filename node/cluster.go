@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -133,6 +134,7 @@ func (c *cluster) ReadNow(r *coordinator.ReadRequest, buf []byte) (page []byte, 
 // ChangeSchema has a change decided; it returns when it is applied here and the live nodes have applied it, or agreementTimeout later. The warning names
 // the nodes that have not.
 func (c *cluster) ChangeSchema(ctx context.Context, ch *schema.Change) (target schema.Target, warning string, err error) {
+	unfinished := c.finishTransactions(ctx, ch)
 	st, target, err := c.ProposeSchema(ctx, ch)
 	if err != nil {
 		return schema.Target{}, "", unavailableVoters(err)
@@ -140,7 +142,12 @@ func (c *cluster) ChangeSchema(ctx context.Context, ch *schema.Change) (target s
 	wait, cancel := context.WithTimeout(ctx, agreementTimeout)
 	defer cancel()
 	slow, down := c.agree(wait, st)
-	return target, disagreement(ch.Op, slow, down), nil
+	warning = disagreement(ch.Op, slow, down)
+	if unfinished != nil {
+		warning = strings.TrimSpace(fmt.Sprintf("%s Transactions that were in progress may still commit on other tables (%v).",
+			warning, unfinished))
+	}
+	return target, warning, nil
 }
 
 // ProposeSchema has a schema change decided. A change of replication begins a move of ranges.

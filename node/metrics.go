@@ -35,6 +35,7 @@ func (n *Node) measure() {
 	} {
 		n.metrics.CounterFunc(c.name, c.help, func() float64 { return float64(c.value.Load()) })
 	}
+	measureTransactions(n.metrics, &s.Transactions, n.replica)
 	measureSQLShare(n.metrics, n.cluster)
 	n.measureHealth()
 	measureSQL(n.metrics, n.cluster)

@@ -149,6 +149,9 @@ func (n *Node) openCluster() (err error) {
 		Grow: n.engine.AdmitGrowth, Admission: &c.admission, Cork: &n.cork, Incarnation: incarnation,
 		LargestRow: n.engine.LargestRow, LargeReadBytes: n.memory.Total / 2,
 		RoundsKept: time.Duration(n.Config.PaxosPurgeGracePeriod)})
+	if n.Config.CommitlogSync == "periodic" {
+		n.replica.Sync = n.engine.Sync
+	}
 	if err := n.openBatchLog(); err != nil {
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -75,6 +76,9 @@ func (r *Replica) roundsOf(m *coordinator.RoundsMessage) (*coordinator.RoundsRep
 func byPartition(entries []storage.Pair) map[string][2][]byte {
 	theirs := map[string][2][]byte{}
 	for _, p := range entries {
+		if isMarker(p.Key) {
+			continue
+		}
 		name, which := p.Key[:len(p.Key)-1], 0
 		if strings.HasSuffix(p.Key, acceptedEntry) {
 			which = 1
@@ -124,6 +128,9 @@ func (r *Replica) redo(name string, value []byte) error {
 
 // Adopt takes over what another replica knew of rounds, whose partitions were copied from it since: what it had committed is here. It returns when all are on disk.
 func (r *Replica) Adopt(entries []storage.Pair) error {
+	if err := r.adoptMarkers(entries); err != nil { // before the commits that they belong to
+		return err
+	}
 	theirs := byPartition(entries)
 	failed := make(chan error, len(theirs))
 	for name, both := range theirs {
@@ -140,6 +147,18 @@ func (r *Replica) Adopt(entries []storage.Pair) error {
 		}
 	}
 	return first
+}
+
+func (r *Replica) adoptMarkers(entries []storage.Pair) error {
+	markers := slices.DeleteFunc(slices.Clone(entries), func(p storage.Pair) bool {
+		return !isMarker(p.Key) || fault.Planted("replica/markers-not-adopted")
+	})
+	for page := range slices.Chunk(markers, pastPage) {
+		if err := r.Store.PutSystem(page...); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (r *Replica) adopt(name string, both [2][]byte) error {
@@ -162,6 +181,7 @@ func (r *Replica) adopt(name string, both [2][]byte) error {
 		own.acceptor.Accepted = a
 		pairs = append(pairs, own.accepted(name))
 	}
+	r.watchIfVote(name, own)
 	return r.keep(name, own, pairs...)
 }
 
@@ -174,11 +194,14 @@ func (r *Replica) DropRounds(id row.StorageID, span vnodes.Range, after string) 
 	}
 	var gone []storage.Pair
 	for _, p := range page.Entries {
-		if name := p.Key[:len(p.Key)-1]; next != name+acceptedEntry { // both at once, wherever the page ends
-			next = name + acceptedEntry
-			gone = append(gone, storage.Pair{Key: name + promisedEntry}, storage.Pair{Key: next})
-			r.known.forget(name)
+		if next = p.Key; isMarker(p.Key) {
+			gone = append(gone, storage.Pair{Key: p.Key})
+			continue
 		}
+		name := p.Key[:len(p.Key)-1] // both entries at once, wherever the page ends
+		gone = append(gone, storage.Pair{Key: name + promisedEntry}, storage.Pair{Key: name + acceptedEntry})
+		r.known.forget(name)
+		r.open.forget(name)
 	}
 	if !page.More {
 		next = ""

@@ -62,9 +62,13 @@ func (r *Replica) handleLine(in *rpc.Inbound) {
 	ctx, cancel := context.WithDeadline(l.mu.ctx, in.Deadline)
 	l.waiting.Go(func() {
 		defer cancel()
-		leave, err := l.Enter(ctx, name)
+		leave, waited, err := l.Enter(ctx, name, m.Age)
 		if err == nil {
 			l.begin(id, leave)
+		}
+		if waited && err == nil {
+			in.Reply([]byte{1}, nil)
+			return
 		}
 		in.Reply(nil, err)
 	})

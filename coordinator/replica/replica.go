@@ -68,6 +68,8 @@ type Options struct {
 	Incarnation uint64
 	// RoundsKept is how long a partition's rounds have to rest before they are forgotten; default 24 h (pastrounds.go).
 	RoundsKept time.Duration
+	// Sync makes all that Store has acknowledged durable; nil: it is already.
+	Sync func() error
 }
 
 // Replica applies and reads on this node's own storage, for itself (Write, Read) and for others (Register).
@@ -77,6 +79,7 @@ type Replica struct {
 	writer  *writer
 	turns   turns        // of partitions' rounds
 	known   known        // of these rounds
+	open    openVotes    // of transactions
 	line    line         // of coordinators at partitions
 	hinted  atomic.Int64 // when hints last came, ns
 	atOnce  atomic.Uint64
@@ -97,6 +100,7 @@ func New(o Options) *Replica {
 	}
 	r := &Replica{Options: o, writer: newWriter(o.Store, o.Cork)}
 	r.shards.Store(o.Incarnation)
+	r.open.init()
 	if o.QueuedBytes > 0 {
 		r.writer.mostBytes = min(o.QueuedBytes, maxQueuedBytes)
 	}
@@ -123,6 +127,8 @@ func (r *Replica) Register(t rpc.Transport) {
 	t.Handle(rpc.VerbRounds, r.handleRounds)
 	t.Handle(rpc.VerbCount, r.handleCount)
 	t.Handle(rpc.VerbPastRounds, r.handlePastRounds)
+	t.Handle(rpc.VerbMarkers, r.handleMarkers)
+	t.Handle(rpc.VerbFinishVotes, r.handleFinishVotes)
 }
 
 func (r *Replica) handleWrite(in *rpc.Inbound) {
@@ -343,13 +349,13 @@ func (r *Replica) notOwner(view *coordinator.View) error {
 
 func (r *Replica) exists(view *coordinator.View, id row.StorageID) error {
 	if _, ok := view.Catalog.TableByStorage(id); !ok {
-		return dropped(id)
+		return dropped(id, view.Epoch)
 	}
 	return nil
 }
 
-func dropped(id row.StorageID) error {
-	return &rpc.RemoteError{Code: rpc.CodeDropped, Message: fmt.Sprintf("the table (storage %d) was dropped or truncated", id)}
+func dropped(id row.StorageID, epoch uint64) error {
+	return &rpc.RemoteError{Code: rpc.CodeDropped, Epoch: epoch, Message: fmt.Sprintf("the table (storage %d) was dropped or truncated", id)}
 }
 
 // Requested reports whether this replica has requests: one came a moment ago, from its own node or another. What nobody waits for makes way for them.

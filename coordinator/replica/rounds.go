@@ -248,25 +248,48 @@ func (r *Replica) prepare(name string, m *coordinator.PrepareMessage) (*coordina
 		return nil, err
 	}
 	reply.Page = read.Page
-	return reply, nil
+	if m.Asks != (paxos.Ballot{}) {
+		reply.Epoch = view.Epoch
+	}
+	if reply.Marker, err = r.marker(name, m.Asks); err != nil {
+		return nil, err
+	}
+	return reply, r.readMore(m, reply)
+}
+
+// readMore adds the pages of a transaction's further reads. Once they exceed its limit, the others are nil.
+func (r *Replica) readMore(m *coordinator.PrepareMessage, reply *coordinator.PrepareReply) error {
+	size := len(reply.Page)
+	for _, spec := range m.More {
+		if size > coordinator.MaxTransactionBytes {
+			reply.More = append(reply.More, nil)
+			continue
+		}
+		read, err := r.read(context.Background(), &coordinator.ReadMessage{Fence: m.Read.Fence, Spec: spec}, nil)
+		if err != nil {
+			return err
+		}
+		reply.More, size = append(reply.More, read.Page), size+len(read.Page)
+	}
+	return nil
 }
 
 // Accept takes a proposal unless a higher ballot was promised.
 func (r *Replica) Accept(m *coordinator.ProposalMessage, done func(*coordinator.AcceptReply, error)) {
-	_, mutation, err := coordinator.DecodeProposal(m.Value)
+	p, mutation, err := coordinator.DecodeProposal(m.Value)
 	if err != nil {
 		done(nil, malformed(err))
 		return
 	}
 	name := roundName(mutation.Storage, int64(mutation.Token), mutation.Key)
 	r.take(name, turn{refuse: func(err error) { done(nil, err) }, run: func(end func()) {
-		reply, err := r.accept(name, m, mutation.Storage)
+		reply, err := r.accept(name, m, mutation.Storage, p.Vote)
 		end()
 		done(reply, err)
 	}})
 }
 
-func (r *Replica) accept(name string, m *coordinator.ProposalMessage, id row.StorageID) (*coordinator.AcceptReply, error) {
+func (r *Replica) accept(name string, m *coordinator.ProposalMessage, id row.StorageID, v *coordinator.Vote) (*coordinator.AcceptReply, error) {
 	view, admitted := r.Admission.Enter(r.Cluster)
 	defer admitted.Leave()
 	if err := r.owns(view, &m.Fence, id); err != nil {
@@ -278,7 +301,13 @@ func (r *Replica) accept(name string, m *coordinator.ProposalMessage, id row.Sto
 	}
 	before := s.acceptor.Promised
 	ok, promised, changed := s.acceptor.Accept(m.Ballot, bytes.Clone(m.Value))
+	if changed && v != nil && !r.watchVote(name, v, v.ID == m.Ballot) {
+		return &coordinator.AcceptReply{Promised: before}, nil
+	}
 	if changed {
+		if v == nil {
+			r.open.forget(name)
+		}
 		pairs := []storage.Pair{s.accepted(name)}
 		if promised != before {
 			pairs = append(pairs, s.promised(name))
@@ -287,7 +316,8 @@ func (r *Replica) accept(name string, m *coordinator.ProposalMessage, id row.Sto
 			return nil, asRemote(err)
 		}
 	}
-	return &coordinator.AcceptReply{OK: ok, Promised: promised}, nil
+	marker, err := r.marker(name, m.Asks)
+	return &coordinator.AcceptReply{OK: ok, Promised: promised, Marker: marker}, err
 }
 
 // Commit writes a decided proposal's mutation, unless as new a ballot is committed here.
@@ -305,11 +335,11 @@ func (r *Replica) Commit(m *coordinator.ProposalMessage, done func(error)) {
 	}
 	r.take(name, turn{refuse: done, run: func(end func()) {
 		view, admitted := r.Admission.Enter(r.Cluster)
-		answer := func(err error) {
+		answer := r.durably(p.Vote, func(err error) {
 			admitted.Leave()
 			end()
 			done(asRemote(err))
-		}
+		})
 		err := r.owns(view, &m.Fence, mutation.Storage)
 		var s *round
 		if err == nil {
@@ -323,12 +353,13 @@ func (r *Replica) Commit(m *coordinator.ProposalMessage, done func(error)) {
 		if coordinator.WritesSomething(&mutation) {
 			wrote = above(view, []row.Mutation{mutation}, commitFloor)
 		}
+		marker := markerOf(name, s, m.Ballot, p.Vote, &mutation)
 		if !s.committed.Less(m.Ballot) { // a later round ended here first; what this one wrote may be missing, for messages overtake each other
-			if len(wrote) == 0 {
+			if len(wrote) == 0 && marker == nil {
 				answer(nil)
 				return
 			}
-			r.Store.ApplyWith(wrote, nil, answer)
+			r.Store.ApplyWith(wrote, marker, answer)
 			return
 		}
 		s.committed, s.stamp = m.Ballot, p.Stamp
@@ -337,8 +368,10 @@ func (r *Replica) Commit(m *coordinator.ProposalMessage, done func(error)) {
 				s.recent = append([]paxos.Ballot{p.Origin}, s.recent[:min(len(s.recent), maxRecent-1)]...)
 			}
 		}
-		r.Store.ApplyWith(wrote, []storage.Pair{s.promised(name)}, func(err error) {
-			r.known.wrote(name, s, err)
+		r.Store.ApplyWith(wrote, append(marker, s.promised(name)), func(err error) {
+			if r.known.wrote(name, s, err); err == nil && !s.open() {
+				r.open.forget(name)
+			}
 			answer(err)
 		})
 	}})

@@ -87,7 +87,9 @@ func (r *Replica) buildStored() {
 		err = r.Store.ScanSystemFrom(storage.TableEntries, "", func(name string, _ []byte) bool {
 			s.mu.Lock()
 			defer s.mu.Unlock()
-			s.next.add(name[:len(name)-1])
+			if !isMarker(name) {
+				s.next.add(name[:len(name)-1])
+			}
 			return true
 		})
 	}

@@ -1,0 +1,177 @@
+package coordinator
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/gossip/paxos"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/row"
+)
+
+// Marker names the commit marker of a transaction on one partition. A replica writes it with the vote's mutation. It
+// tells recovery that the vote was chosen, after later rounds have replaced it.
+type Marker struct {
+	Participant
+	ID paxos.Ballot
+}
+
+// encodeMarkers writes VerbMarkers' body: [version, [storage, token, key, id, …]].
+func encodeMarkers(e *encoder, markers []Marker) {
+	e.uint(messageVersion)
+	e.array(4 * len(markers))
+	for _, m := range markers {
+		e.uint(uint64(m.Storage))
+		e.int(int64(m.Token))
+		e.bytes(m.Key)
+		e.ballot(m.ID)
+	}
+}
+
+// DecodeMarkers reads VerbMarkers' body in place.
+func DecodeMarkers(body []byte) (markers []Marker, err error) {
+	d := newDecoder(body)
+	defer d.release()
+	for n := d.array(); n > 0 && d.err == nil; n -= 4 {
+		markers = append(markers, Marker{Participant{row.StorageID(d.uint()), vnodes.Token(d.int()), d.bytes()}, d.ballot()})
+	}
+	return markers, d.err
+}
+
+// commitWatch follows the commits of a transaction, also after its client has an answer. Once all replicas have
+// answered or failed, and each partition's commit is on a quorum, it has the markers dropped.
+type commitWatch struct {
+	c  *Coordinator
+	id paxos.Ballot
+
+	mu      sync.Mutex
+	pending int // answers, and 1 until all commits are sent
+	parts   []watchedCommit
+}
+
+type watchedCommit struct {
+	of     *commitWatch
+	at     Participant
+	owners []*vnodes.Node
+	quorum *consistency.Tracker
+}
+
+// watchCommits follows the next commit of each participant. Call release once these are sent.
+func (c *Coordinator) watchCommits(id paxos.Ballot, parts []*participant) *commitWatch {
+	w := &commitWatch{c: c, id: id, pending: 1, parts: make([]watchedCommit, len(parts))}
+	for i, p := range parts {
+		quorum, _ := consistency.NewSerial(consistency.Serial, p.owners, p.rep, c.DC) // only other levels are refused
+		w.parts[i] = watchedCommit{w, Participant{p.r.Spec.Storage, p.r.Spec.Token, p.r.Spec.Key}, p.owners.All(), quorum}
+		p.watch = &w.parts[i]
+	}
+	return w
+}
+
+func (p *watchedCommit) sent(messages int) {
+	p.of.mu.Lock()
+	defer p.of.mu.Unlock()
+	p.of.pending += messages
+}
+
+func (p *watchedCommit) answered(n *vnodes.Node, err error) {
+	if err == nil {
+		p.of.mu.Lock()
+		p.quorum.Ack(n.ID)
+		p.of.mu.Unlock()
+	}
+	p.of.release()
+}
+
+func (w *commitWatch) release() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.pending--; w.pending > 0 {
+		return
+	}
+	for _, p := range w.parts {
+		if !p.quorum.Met() && !fault.Planted("coordinator/markers-dropped-early") {
+			return
+		}
+	}
+	for _, p := range w.parts {
+		w.c.dropLater(p.owners, Marker{p.at, w.id})
+	}
+}
+
+const (
+	// dropEvery is how long markers are gathered, so that one message and one sync drop many.
+	dropEvery = 200 * time.Millisecond
+	// maxDrops bounds the markers of one message, which stays below the limit on frames even with the longest keys.
+	maxDrops = 256
+)
+
+// drops are the markers that replicas will be told to drop. A marker whose message is lost is swept (ForgetMarker).
+type drops struct {
+	mu      sync.Mutex
+	batches []dropBatch
+}
+
+type dropBatch struct {
+	to      *vnodes.Node
+	markers []Marker
+}
+
+func (c *Coordinator) dropLater(owners []*vnodes.Node, m Marker) {
+	d := &c.drops
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if len(d.batches) == 0 {
+		time.AfterFunc(dropEvery, c.sendDrops)
+	}
+	for _, n := range owners {
+		i := len(d.batches) - 1
+		for i >= 0 && d.batches[i].to.ID != n.ID {
+			i--
+		}
+		if i < 0 || len(d.batches[i].markers) == maxDrops {
+			i, d.batches = len(d.batches), append(d.batches, dropBatch{to: n})
+		}
+		d.batches[i].markers = append(d.batches[i].markers, m)
+	}
+}
+
+func (c *Coordinator) sendDrops() {
+	c.drops.mu.Lock()
+	batches := c.drops.batches
+	c.drops.batches = nil
+	c.drops.mu.Unlock()
+	for _, b := range batches {
+		if b.to.ID == c.Self {
+			c.Local.DropMarkers(b.markers, func(error) {})
+		} else if c.Cluster.Alive(b.to.ID) {
+			encode(func(e *encoder) { encodeMarkers(e, b.markers) }, func(body []byte) {
+				c.Transport.Send(&rpc.Call{To: c.Cluster.Peer(b.to), Verb: rpc.VerbMarkers, Body: body,
+					Timeout: c.timeouts.Load().Write, Done: func([]byte, error) {}})
+			})
+		}
+	}
+}
+
+// ForgetMarker drops an old marker of the local replica that its coordinator left behind. It first runs a round on each
+// participant, after which the transaction's commit is on a quorum of all of them.
+func (c *Coordinator) ForgetMarker(ctx context.Context, m Marker, v *Vote) error {
+	view := c.Cluster.View()
+	if view.Epoch < v.Epoch {
+		return fmt.Errorf("the transaction is of metadata epoch %d, and this node is at %d", v.Epoch, view.Epoch)
+	}
+	for _, at := range v.Participants {
+		if t, ok := view.Catalog.TableByStorage(at.Storage); ok {
+			if err := c.finishRound(ctx, t, &PastRound{Token: at.Token, Key: at.Key}); err != nil {
+				return err
+			}
+		}
+	}
+	dropped := make(chan error, 1)
+	c.Local.DropMarkers([]Marker{m}, func(err error) { dropped <- err })
+	return <-dropped
+}

@@ -1,0 +1,207 @@
+package coordinator
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+	"sync"
+
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/readrepair"
+	"github.com/nodedb/nodedb/gossip/paxos"
+	"github.com/nodedb/nodedb/vnodes/budget"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage"
+)
+
+// participant is one partition of a transaction, or of its recovery. Its proposer runs the steps of the rounds.
+type participant struct {
+	proposer
+	request ConditionalRequest
+	reads   []*sliceRead
+
+	// Of the round under way.
+	prepared bool
+	stamp    int64  // the newest timestamp that the promises show
+	open     []byte // the proposal that is accepted and not committed; nil if there is none
+	value    []byte // the transaction's vote
+	lost     bool   // another round was in the way
+}
+
+func (c *Coordinator) newParticipant(base *proposer, at Partition, trace [16]byte) *participant {
+	p := &participant{proposer: *base}
+	p.request = ConditionalRequest{Serial: consistency.Serial, Level: consistency.Quorum, Table: at.Table, Trace: trace,
+		Spec: storage.ReadSpec{Storage: at.Table.Storage, Token: at.Token, Key: at.Key, Slices: noRows}}
+	p.c, p.r, p.name = c, &p.request, partitionName(at.Table.Storage, at.Key)
+	return p
+}
+
+// noRows selects at most the one row of a table without clustering columns. A partition's header is always read.
+var noRows = []storage.Slice{{End: []byte{0}}}
+
+// enter starts a round under a view.
+func (p *participant) enter(view *View) error {
+	place, rep, ok := view.PlacementOf(p.r.Table)
+	if !ok || !view.has(p.r.Spec.Storage) {
+		return ErrTableGone
+	}
+	p.view, p.owners, p.rep, p.quorum = view, place.Replicas(p.r.Spec.Token), rep, nil
+	p.prepared = false
+	return nil
+}
+
+func (v *View) has(id row.StorageID) bool {
+	_, ok := v.Catalog.TableByStorage(id)
+	return ok
+}
+
+// errAgain says that a round has made progress, and that the next one can follow at once.
+var errAgain = errors.New("the transaction has to be evaluated again")
+
+// begin gets a quorum's promises, and brings the newest committed value to a quorum. timely is proposer's invariant 4.
+func (p *participant) begin(ballot paxos.Ballot) (list promises, timely bool, err error) {
+	p.prepared = true
+	m := &PrepareMessage{Ballot: ballot, Whole: p.whole, Read: ReadMessage{Fence: p.fence(), Spec: p.r.Spec}, Asks: p.asks}
+	for i, r := range p.reads {
+		if i == 0 {
+			m.Read.Spec = r.spec
+		} else {
+			m.More = append(m.More, r.spec)
+		}
+	}
+	if list, err = p.promise(m); err != nil {
+		return nil, false, err
+	}
+	for i, reply := range list {
+		if reply.Epoch > p.view.Epoch { // only recovery is told
+			return nil, false, &ringMoved{p.quorum[i], reply.Epoch}
+		}
+	}
+	newest, stamp := list.newest()
+	timely = !p.known.Less(newest) || list.allHave(newest)
+	p.known, p.stamp, p.open = newest, stamp, nil
+	if caughtUp, err := p.catchUp(list, newest); err != nil || !caughtUp {
+		return nil, false, cmp.Or(err, errAgain)
+	}
+	if open := list.open(newest); open != nil {
+		p.open = open.Value
+	}
+	return list, timely, nil
+}
+
+// takePages merges the replicas' answers to each read.
+func (p *participant) takePages(list promises) (err error) {
+	pages := make([][]byte, len(list))
+	for i, r := range p.reads {
+		for j, reply := range list {
+			if len(reply.More) != len(p.reads)-1 {
+				return row.ErrCorrupt
+			}
+			if pages[j] = reply.Page; i > 0 {
+				pages[j] = reply.More[i-1]
+			}
+			if pages[j] == nil {
+				return errReadsTooLarge
+			}
+		}
+		merged, failed := readrepair.Merge(r.spec.Storage, pages, r.spec.Reverse)
+		if failed != nil {
+			return failed
+		}
+		latest, failed := row.LatestOf(merged.Page)
+		if failed != nil {
+			return failed
+		}
+		p.stamp = max(p.stamp, latest)
+		err = cmp.Or(r.take(merged.Page), err)
+	}
+	return err
+}
+
+// sliceRead is one TransactionRead.
+type sliceRead struct {
+	of   *participant
+	spec storage.ReadSpec // its limits grow while the page is short
+	rows int              // the RowLimit that was asked for
+	page []byte           // nil until this attempt has read it
+}
+
+// firstWorkLimit is storage's default for ReadSpec.WorkLimit.
+const firstWorkLimit = 100_000
+
+// take keeps a page. If the page stops too early, it raises the limits and returns errAgain.
+func (r *sliceRead) take(page []byte) error {
+	var reader row.PageReader
+	reader.Reset(page)
+	live := 0
+	for {
+		event, err := reader.Next()
+		if err != nil {
+			return err
+		}
+		if event == row.PageEnd {
+			break
+		}
+		if event == row.PageRow && reader.Row.LiveAt(r.spec.Now) {
+			live++
+		}
+	}
+	if reader.Stop() == nil || r.rows > 0 && live >= r.rows {
+		r.page = page
+		return nil
+	}
+	if len(page) >= MaxTransactionBytes {
+		return errReadsTooLarge
+	}
+	r.spec.ByteLimit = min(max(r.spec.ByteLimit, 8*len(page)), MaxTransactionBytes)
+	r.spec.WorkLimit = min(8*max(r.spec.WorkLimit, firstWorkLimit), 1<<30)
+	if r.rows > 0 { // one replica's live rows are deleted on another
+		r.spec.RowLimit = min(2*r.spec.RowLimit+8, 1<<30)
+	}
+	return errAgain
+}
+
+var errReadsTooLarge = &TooLarge{What: "bytes read", Limit: MaxTransactionBytes}
+
+// eachAtOnce calls step for all items, waits for them, and returns the error that matters most.
+func eachAtOnce[T any](items []T, step func(T) error) error {
+	if len(items) == 0 {
+		return nil
+	}
+	errs := make([]error, len(items))
+	run := func(i int) {
+		defer budget.Recover(&errs[i], "running a step of a transaction")
+		errs[i] = step(items[i])
+	}
+	var others sync.WaitGroup
+	for i := 1; i < len(items); i++ {
+		others.Go(func() { run(i) })
+	}
+	run(0)
+	others.Wait()
+	return slices.MaxFunc(errs, func(a, b error) int { return gravity(a) - gravity(b) })
+}
+
+// gravity orders the errors of one step. A newer ring comes first, because it may explain the others.
+func gravity(err error) int {
+	switch {
+	case err == nil:
+		return 0
+	case errors.Is(err, errAgain):
+		return 1
+	case errors.Is(err, errContended):
+		return 2
+	case errors.As(err, new(*ringMoved)):
+		return 4
+	}
+	return 3
+}
+
+// nextBallot is above every ballot that the participants' replicas have told of.
+func (c *Coordinator) nextBallot(parts []*participant) paxos.Ballot {
+	b := paxos.Ballot{Time: uint64(c.Clock.Now()), Node: c.Self}
+	for _, p := range parts {
+		b.Time = max(b.Time, p.highest.Time+1)
+	}
+	return b
+}

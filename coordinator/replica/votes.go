@@ -1,0 +1,233 @@
+package replica
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/gossip/clock"
+	"github.com/nodedb/nodedb/gossip/paxos"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes/budget"
+	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage"
+)
+
+const (
+	// A replica recovers a vote that has been open for voteAge, plus up to voteSpread so that not all do it at once.
+	voteAge    = time.Second
+	voteSpread = 400 * time.Millisecond
+	// votePoll is how often it looks at its open votes, while there are any.
+	votePoll = 50 * time.Millisecond
+	// maxRecoveries bounds those that one replica runs at a time.
+	maxRecoveries = 64
+	// closedFor is how long a replica refuses new transactions on a table that is about to be dropped or truncated.
+	closedFor = 5 * time.Second
+)
+
+// openVotes are the votes that this replica has accepted and not seen committed or replaced.
+type openVotes struct {
+	count atomic.Int64  // of byName, which lightweight transactions check without the lock
+	wake  chan struct{} // count is no longer 0
+
+	mu         sync.Mutex
+	byName     map[string]openVote // by partition
+	recovering map[paxos.Ballot]bool
+	closed     map[row.StorageID]time.Time // until when
+}
+
+type openVote struct {
+	vote *coordinator.Vote
+	due  time.Time
+}
+
+func (o *openVotes) init() {
+	o.wake = make(chan struct{}, 1)
+	o.byName, o.recovering, o.closed = map[string]openVote{}, map[paxos.Ballot]bool{}, map[row.StorageID]time.Time{}
+}
+
+// OpenVotes is the number of partitions at which this replica waits for a transaction to end.
+func (r *Replica) OpenVotes() int64 { return r.open.count.Load() }
+
+func (r *Replica) voteDue(id paxos.Ballot) time.Time {
+	return time.Now().Add(voteAge + time.Duration(xxhash.Sum64(id.Append(r.Self[:]))%uint64(voteSpread)))
+}
+
+// watchVote starts watching a vote. It refuses a first proposal of the vote that names a closed table.
+func (r *Replica) watchVote(name string, v *coordinator.Vote, first bool) bool {
+	v, _ = coordinator.DecodeVote(v.Append(nil)) // a copy that doesn't keep the mutation in memory
+	o := &r.open
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if first && len(o.closed) > 0 {
+		now := time.Now()
+		maps.DeleteFunc(o.closed, func(_ row.StorageID, until time.Time) bool { return now.After(until) })
+		if slices.ContainsFunc(v.Participants, func(p coordinator.Participant) bool { return !o.closed[p.Storage].IsZero() }) {
+			return false
+		}
+	}
+	o.byName[name] = openVote{v, r.voteDue(v.ID)}
+	if o.count.Swap(int64(len(o.byName))) == 0 {
+		select {
+		case o.wake <- struct{}{}:
+		default:
+		}
+	}
+	return true
+}
+
+// forget stops watching a partition.
+func (o *openVotes) forget(name string) {
+	if o.count.Load() == 0 {
+		return
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	delete(o.byName, name)
+	o.count.Store(int64(len(o.byName)))
+}
+
+// watchIfVote watches a partition whose state came from the disk or from another node. REQUIRES: its turn.
+func (r *Replica) watchIfVote(name string, s *round) {
+	if s.open() {
+		if p, _, err := coordinator.DecodeProposal(s.acceptor.Accepted.Value); err == nil && p.Vote != nil {
+			r.watchVote(name, p.Vote, false)
+			return
+		}
+	}
+	r.open.forget(name)
+}
+
+// FindVotes watches the open votes that a table had on disk when the node started.
+func (r *Replica) FindVotes(ctx context.Context, id row.StorageID) error {
+	var names []string
+	var promised string
+	var committed paxos.Ballot
+	err := r.Store.ScanSystemFrom(storage.TableEntry(id, ""), "", func(name string, value []byte) bool {
+		partition := name[:len(name)-1]
+		if strings.HasSuffix(name, promisedEntry) {
+			if s, err := decodeRound(value, nil); err == nil {
+				promised, committed = partition, s.committed
+			}
+		} else if strings.HasSuffix(name, acceptedEntry) {
+			if accepted, _, err := roundBallot(value); err == nil && (promised != partition || committed.Less(accepted)) {
+				names = append(names, partition)
+			}
+		}
+		return ctx.Err() == nil
+	})
+	for _, name := range names {
+		if err != nil {
+			break
+		}
+		loaded := make(chan error, 1)
+		r.take(name, turn{refuse: func(err error) { loaded <- err }, run: func(end func()) {
+			s, err := r.loadRound(name)
+			if err == nil {
+				r.watchIfVote(name, s)
+			}
+			end()
+			loaded <- err
+		}})
+		err = <-loaded
+	}
+	return err
+}
+
+// WatchVotes calls finish for each transaction whose vote stays open here, until ctx ends. It tries again after errors.
+func (r *Replica) WatchVotes(ctx context.Context, finish func(context.Context, *coordinator.Vote) error) {
+	var running sync.WaitGroup
+	defer running.Wait()
+	for !fault.Planted("replica/open-votes-not-watched") {
+		if r.open.count.Load() == 0 {
+			select {
+			case <-r.open.wake:
+			case <-ctx.Done():
+			}
+		}
+		if clock.Sleep(ctx, votePoll) != nil {
+			return
+		}
+		for _, v := range r.open.due() {
+			running.Go(func() {
+				var err error
+				defer func() { r.recovered(v.ID, err) }()
+				defer budget.Recover(&err, "recovering a transaction")
+				err = finish(ctx, v)
+			})
+		}
+	}
+}
+
+// due returns the transactions to recover now, oldest first, and notes that their recovery runs.
+func (o *openVotes) due() (list []*coordinator.Vote) {
+	now := time.Now()
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	var late []openVote
+	for _, v := range o.byName {
+		if !v.due.After(now) {
+			late = append(late, v)
+		}
+	}
+	slices.SortFunc(late, func(a, b openVote) int { return a.due.Compare(b.due) })
+	for _, v := range late {
+		if !o.recovering[v.vote.ID] && len(o.recovering) < maxRecoveries {
+			o.recovering[v.vote.ID] = true
+			list = append(list, v.vote)
+		}
+	}
+	return list
+}
+
+func (r *Replica) recovered(id paxos.Ballot, err error) {
+	o := &r.open
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	delete(o.recovering, id)
+	for name, v := range o.byName {
+		if v.vote.ID == id && err == nil {
+			delete(o.byName, name)
+		} else if v.vote.ID == id {
+			o.byName[name] = openVote{v.vote, r.voteDue(id)}
+		}
+	}
+	o.count.Store(int64(len(o.byName)))
+}
+
+// FinishVotes refuses new transactions on some tables for a while, and has those with open votes recovered now. It
+// reports whether there are any.
+func (r *Replica) FinishVotes(tables []row.StorageID) (open bool) {
+	o, now := &r.open, time.Now()
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, id := range tables {
+		o.closed[id] = now.Add(closedFor)
+	}
+	for name, v := range o.byName {
+		if slices.ContainsFunc(v.vote.Participants, func(p coordinator.Participant) bool { return slices.Contains(tables, p.Storage) }) {
+			o.byName[name], open = openVote{v.vote, now}, true
+		}
+	}
+	return open
+}
+
+func (r *Replica) handleFinishVotes(in *rpc.Inbound) {
+	tables, err := coordinator.DecodeFinishVotes(in.Body)
+	switch {
+	case err != nil:
+		in.Reply(nil, malformed(err))
+	case r.FinishVotes(tables):
+		in.Reply([]byte{1}, nil)
+	default:
+		in.Reply(nil, nil)
+	}
+}

@@ -1,0 +1,158 @@
+package coordinator
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/limits"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
+)
+
+// Limits of one transaction.
+const (
+	// MaxParticipants is the number of partitions that it may read or write.
+	MaxParticipants = 256
+	// MaxTransactionBytes bounds what it writes, and separately what it reads.
+	MaxTransactionBytes = limits.Mutation
+	// MaxTransactionReads is the number of its TransactionReads.
+	MaxTransactionReads = limits.Items
+)
+
+// TransactionRead is a read of one partition. Spec has no index, token range, Count or Columns.
+type TransactionRead struct {
+	Table *schema.Table
+	Spec  storage.ReadSpec
+}
+
+// Partition names a partition of a table.
+type Partition struct {
+	Table *schema.Table
+	Token vnodes.Token
+	Key   []byte
+}
+
+// TransactionRequest reads and writes several partitions atomically. Transactions, lightweight transactions at SERIAL
+// and SERIAL reads are strictly serializable together.
+type TransactionRequest struct {
+	Level consistency.Level // of the commit; the rounds are always at SERIAL
+	Reads []TransactionRead // a partition may have several
+	// Writes may name the partitions that are written without being read, which saves a round trip.
+	Writes   []Partition
+	ReadOnly bool // Evaluate returns no writes
+	// Span is the number of timestamps above Transaction.Stamp that the writes may use.
+	Span  int64
+	Trace [16]byte
+	// Evaluate returns what to write. It runs on the caller's goroutine, any number of times. Only the last call counts,
+	// and earlier ones may see an inconsistent state. If Transact returns nil or Evaluate's error, the last call saw a
+	// strictly serializable snapshot.
+	Evaluate func(tx *Transaction) ([]Write, error)
+}
+
+// Transaction is what one call of Evaluate sees.
+type Transaction struct {
+	// Pages answer the request's Reads. A page has all rows of its slices, or at least RowLimit live ones.
+	Pages [][]byte
+	// Stamp is the timestamp for the writes. It is above all that was read, and above the participants' earlier rounds.
+	Stamp int64
+	// Read adds reads to the transaction, in one round trip. Evaluate must return at once if it fails: the error may
+	// only mean that Evaluate has to run again.
+	Read func(reads ...TransactionRead) ([][]byte, error)
+}
+
+// Transact runs a transaction, and retries it after conflicts. If OutcomeUnknown is true of its error, all or none of
+// the writes take effect. After any other error nothing was written.
+// REQUIRES: the cluster version covers rpc.VerbMarkers.
+func (c *Coordinator) Transact(ctx context.Context, r *TransactionRequest) error {
+	if err := c.Clock.Trusted(); err != nil && !r.ReadOnly {
+		return &ClockSkew{err}
+	}
+	t := &transactor{c: c, r: r, client: ctx, begun: time.Now(), span: c.Traces.Span(r.Trace, "coordinator")}
+	timeout := c.timeouts.Load().Write
+	if r.ReadOnly {
+		timeout = c.timeouts.Load().Read
+	}
+	// Votes that were sent are seen through, even if the client has left.
+	var cancel context.CancelFunc
+	t.ctx, cancel = context.WithDeadline(context.WithoutCancel(ctx), endOf(ctx, t.begun, timeout))
+	defer cancel()
+	t.memory.Init(c.Memory)
+	defer t.memory.Close()
+	if err := t.enlist(); err != nil {
+		return err
+	}
+	table, token := &schema.Table{}, vnodes.Token(0)
+	if len(t.parts) > 0 {
+		table, token = t.parts[0].r.Table, t.parts[0].r.Spec.Token
+	}
+	place, err := c.admit(ctx, table, token)
+	if err != nil {
+		return err
+	}
+	defer c.release()
+	defer c.gate.Free(place)
+	err = t.run()
+	t.count(err)
+	if err == nil {
+		err = t.verdict
+	}
+	traceEnd(t.span, "transaction", err)
+	return err
+}
+
+// OutcomeUnknown reports whether a transaction that failed with err may still take effect, as a whole.
+func OutcomeUnknown(err error) bool {
+	var timeout *Timeout
+	return errors.As(err, &timeout) && timeout.Write
+}
+
+// ErrTableGone says that a table was dropped or truncated during a transaction, which wrote nothing.
+var ErrTableGone = errors.New("a table was dropped or truncated during the transaction, and nothing was written")
+
+// Conflict says that a transaction lost to others until its deadline. Nothing was written.
+type Conflict struct {
+	Keyspace, Table string
+	Key             []byte // of the partition of the last conflict
+	Attempts        int
+}
+
+func (e *Conflict) Error() string {
+	return fmt.Sprintf("The transaction conflicted with others on a partition of %s.%s until it timed out (%d attempts). "+
+		"Nothing was written: retry it", e.Keyspace, e.Table, e.Attempts)
+}
+
+// TooLarge says that a transaction exceeds a limit. Nothing was written.
+type TooLarge struct {
+	What  string // a plural, such as "partitions"
+	Limit int
+}
+
+func (e *TooLarge) Error() string {
+	return fmt.Sprintf("The transaction exceeds the limit of %d %s", e.Limit, e.What)
+}
+
+// NotTransactional says that a table can't take part in transactions.
+type NotTransactional struct{ Keyspace, Table, Why string }
+
+func (e *NotTransactional) Error() string {
+	return fmt.Sprintf("%s.%s cannot be used in a transaction: %s", e.Keyspace, e.Table, e.Why)
+}
+
+func checkTransactional(t *schema.Table) error {
+	why := ""
+	switch {
+	case t.IsCounter():
+		why = "it has counters"
+	case t.Options.Memory:
+		why = "it is a memory table"
+	case t.View != nil:
+		why = "it is a materialized view"
+	default:
+		return nil
+	}
+	return &NotTransactional{t.Keyspace, t.Name, why}
+}

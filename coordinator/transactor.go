@@ -1,0 +1,562 @@
+package coordinator
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/pressure"
+	"github.com/nodedb/nodedb/coordinator/trace"
+	"github.com/nodedb/nodedb/gossip/paxos"
+	"github.com/nodedb/nodedb/vnodes/budget"
+	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage"
+)
+
+// transactor runs a transaction as one Paxos round on all its partitions, under one ballot, which is its id.
+//
+//	prepare   on all participants; the reads ride on the promises
+//	evaluate  once no participant has an open proposal
+//	accept    a vote on each participant: its mutation, maybe empty, and the list of all participants
+//	commit    the mutation and a marker, which is dropped once all commits are on quorums
+//
+// Invariants, beside proposer's for each partition:
+//  1. All prepares precede the first accept.
+//  2. The transaction is committed once all its votes are chosen. No vote is committed before that.
+//  3. After the first accept only recovery can tell that it is aborted, and only then may it run again.
+type transactor struct {
+	c      *Coordinator
+	r      *TransactionRequest
+	client context.Context
+	ctx    context.Context
+	begun  time.Time
+	span   *trace.Span
+	memory budget.Account // of the pages
+
+	parts  []*participant
+	byName map[string]*participant
+	reads  []*sliceRead          // the request's first
+	bySpec map[string]*sliceRead // of reads; nil until Evaluate asks for more
+
+	attempts int
+	conflict *participant // where the last round was lost
+	wrote    bool
+	verdict  error // of the last Evaluate
+
+	// Of the attempt under way.
+	view   *View // nil while it reads without rounds
+	ballot paxos.Ballot
+}
+
+// enlist makes the participants that the request names.
+func (t *transactor) enlist() error {
+	t.byName = make(map[string]*participant, len(t.r.Reads)+len(t.r.Writes))
+	for i := range t.r.Reads {
+		if _, err := t.addRead(&t.r.Reads[i], len(t.r.Reads)); err != nil {
+			return err
+		}
+	}
+	for _, at := range t.r.Writes {
+		if _, err := t.participant(at); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (t *transactor) participant(at Partition) (*participant, error) {
+	if p := t.byName[partitionName(at.Table.Storage, at.Key)]; p != nil {
+		return p, nil
+	}
+	if len(t.parts) == MaxParticipants {
+		return nil, &TooLarge{What: "partitions", Limit: MaxParticipants}
+	}
+	if err := checkTransactional(at.Table); err != nil {
+		return nil, err
+	}
+	at.Key = slices.Clone(at.Key) // Evaluate may reuse its memory
+	p := t.c.newParticipant(&proposer{ctx: t.ctx, span: t.span, since: t.begun}, at, t.r.Trace)
+	t.parts, t.byName[p.name] = append(t.parts, p), p
+	return p, nil
+}
+
+// addRead adds one of count reads. They share the limit on bytes until one of them needs more.
+func (t *transactor) addRead(read *TransactionRead, count int) (*sliceRead, error) {
+	s := &read.Spec
+	if s.Key == nil || s.Match != nil || s.Nearest != nil {
+		return nil, errors.New("a transaction reads only by partition key")
+	}
+	if len(t.reads) == MaxTransactionReads {
+		return nil, &TooLarge{What: "reads", Limit: MaxTransactionReads}
+	}
+	p, err := t.participant(Partition{read.Table, s.Token, s.Key})
+	if err != nil {
+		return nil, err
+	}
+	r := &sliceRead{of: p, rows: lowestLimit(s.RowLimit, s.PartitionRows)}
+	r.spec = storage.ReadSpec{Storage: p.r.Spec.Storage, Token: s.Token, Key: p.r.Spec.Key, Slices: s.Slices, NoRows: s.NoRows,
+		Reverse: s.Reverse, After: s.After, Now: s.Now, RowLimit: r.rows, ByteLimit: MaxTransactionBytes / max(count, 16)}
+	p.reads, t.reads = append(p.reads, r), append(t.reads, r)
+	return r, nil
+}
+
+// lowestLimit is the lower of two limits, of which 0 means none.
+func lowestLimit(a, b int) int { return cmp.Or(min(a, b), max(a, b)) }
+
+// specName is equal for reads that ask for the same rows.
+func specName(id row.StorageID, s *storage.ReadSpec, rows int) (name string) {
+	m := ReadMessage{Spec: storage.ReadSpec{Storage: id, Key: s.Key, Slices: s.Slices, NoRows: s.NoRows, Reverse: s.Reverse,
+		After: s.After, RowLimit: rows}}
+	encode(m.encodeTo, func(body []byte) { name = string(body) })
+	return name
+}
+
+// readMore is Transaction.Read. The reads stay with the transaction, so a later attempt has them from the start.
+func (t *transactor) readMore(reads []TransactionRead) ([][]byte, error) {
+	if t.bySpec == nil {
+		t.bySpec = map[string]*sliceRead{}
+		for _, r := range t.reads {
+			t.bySpec[specName(r.spec.Storage, &r.spec, r.rows)] = r
+		}
+	}
+	wanted := make([]*sliceRead, len(reads))
+	for i := range reads {
+		s := &reads[i].Spec
+		name := specName(reads[i].Table.Storage, s, lowestLimit(s.RowLimit, s.PartitionRows))
+		if wanted[i] = t.bySpec[name]; wanted[i] != nil {
+			continue
+		}
+		r, err := t.addRead(&reads[i], len(reads))
+		if err != nil {
+			return nil, err
+		}
+		r.spec.Slices = slices.Clone(s.Slices)
+		for j, slice := range s.Slices {
+			r.spec.Slices[j] = storage.Slice{Start: slices.Clone(slice.Start), End: slices.Clone(slice.End)}
+		}
+		wanted[i], t.bySpec[name] = r, r
+	}
+	if err := t.fetch(); err != nil {
+		return nil, err
+	}
+	return pagesOf(wanted), nil
+}
+
+func pagesOf(reads []*sliceRead) [][]byte {
+	pages := make([][]byte, len(reads))
+	for i, r := range reads {
+		pages[i] = r.page
+	}
+	return pages
+}
+
+// fetch gets the pages that this attempt lacks, and charges for all of them.
+func (t *transactor) fetch() error {
+	get := t.prepare
+	if t.view == nil {
+		get = t.readAtSerial
+	}
+	if err := get(); err != nil {
+		return err
+	}
+	size := 0
+	for _, r := range t.reads {
+		if r.page == nil { // its partition has promised this ballot already, and won't again
+			return errAgain
+		}
+		size += len(r.page)
+	}
+	if size > MaxTransactionBytes {
+		return errReadsTooLarge
+	}
+	if err := t.memory.Charge(max(0, int64(size)-t.memory.Held())); err != nil {
+		return &Overloaded{What: "reading the rows of a transaction: " + err.Error()}
+	}
+	return nil
+}
+
+// run makes attempts until one ends the transaction. With nil, t.verdict is its result.
+func (t *transactor) run() error {
+	if t.r.ReadOnly {
+		if done, err := t.readTwice(); done || err != nil {
+			return t.nothingWritten(err)
+		}
+	}
+	leave, turns := t.takeTurns()
+	defer func() { leave() }()
+	for lost := 0; ; {
+		v, err := t.attempt()
+		if v != nil {
+			committed, unknown := t.conclude(v, err)
+			if committed || unknown != nil {
+				return unknown
+			}
+			if errors.As(err, new(*Timeout)) { // a connection was lost, and there may be time left
+				err = errContended
+			}
+		}
+		if err == nil {
+			return nil
+		}
+		if t.noteConflicts(); errors.Is(err, errContended) && t.busyParticipants() > turns {
+			leave()
+			leave, turns = t.takeTurns()
+			err = errAgain
+		}
+		if err = t.c.pause(t.ctx, err, &lost); err != nil || t.client.Err() != nil {
+			return t.nothingWritten(cmp.Or(err, t.client.Err()))
+		}
+		t.c.stats.Transactions.Retries.Add(1)
+		t.span.Add("Retrying the transaction")
+	}
+}
+
+// pause prepares for the next round after one that failed with err. It returns an error if there is to be none.
+func (c *Coordinator) pause(ctx context.Context, err error, lost *int) error {
+	p := proposer{c: c, ctx: ctx}
+	var moved *ringMoved
+	switch {
+	case errors.As(err, &moved):
+		if p.follow(moved) != nil {
+			return context.DeadlineExceeded
+		}
+	case errors.Is(err, errContended):
+		if *lost++; *lost > 1 {
+			p.rest(*lost - 1)
+		}
+	case !errors.Is(err, errAgain):
+		return err
+	}
+	return ctx.Err()
+}
+
+// nothingWritten turns an error from before any vote, or after an abort, into one that says so.
+func (t *transactor) nothingWritten(err error) error {
+	if err == nil {
+		return nil
+	}
+	view := t.c.Cluster.View()
+	if slices.ContainsFunc(t.parts, func(p *participant) bool { return !view.has(p.r.Spec.Storage) }) {
+		return ErrTableGone
+	}
+	timeout, failure := &Timeout{Level: consistency.Serial, BlockFor: 1}, (*Failure)(nil)
+	switch {
+	case errors.As(err, &failure):
+		failure.Write = false
+	case errors.As(err, &timeout), errors.Is(err, context.DeadlineExceeded):
+		if p := t.conflict; p != nil {
+			return &Conflict{Keyspace: p.r.Table.Keyspace, Table: p.r.Table.Name, Key: p.r.Spec.Key, Attempts: t.attempts}
+		}
+		return &Timeout{Level: consistency.Serial, Received: timeout.Received, BlockFor: timeout.BlockFor}
+	}
+	return err
+}
+
+// attempt runs one round up to its accepts. It returns the vote if any was sent; then a nil error means that all
+// were chosen.
+func (t *transactor) attempt() (*Vote, error) {
+	view, admitted := t.c.Admission.Enter(t.c.Cluster)
+	defer admitted.Leave()
+	t.view, t.ballot = view, t.c.nextBallot(t.parts)
+	t.attempts++
+	for _, p := range t.parts {
+		p.prepared = false
+	}
+	for _, r := range t.reads {
+		r.page = nil
+	}
+	if err := t.fetch(); err != nil {
+		return nil, err
+	}
+	writes, stamp, err := t.evaluate()
+	if err != nil {
+		return nil, err
+	}
+	if len(writes) == 0 {
+		return nil, t.validate()
+	}
+	v, err := t.vote(writes, stamp)
+	if err != nil {
+		return nil, err
+	}
+	t.span.Addf("Voting on %d partition(s)", len(t.parts))
+	return v, t.each(t.voters(), func(p *participant) error { return p.accept(t.ballot, p.value) })
+}
+
+// each runs a step on participants, and notes where it lost to another round.
+func (t *transactor) each(parts []*participant, step func(*participant) error) error {
+	return eachAtOnce(parts, func(p *participant) error {
+		err := step(p)
+		p.lost = p.lost || errors.Is(err, errContended)
+		return err
+	})
+}
+
+// prepare gets promises and pages from the participants that have given none in this attempt.
+func (t *transactor) prepare() error {
+	fresh := slices.DeleteFunc(slices.Clone(t.parts), func(p *participant) bool { return p.prepared })
+	for _, p := range fresh {
+		if err := p.enter(t.view); err != nil {
+			return err
+		}
+	}
+	err := t.each(fresh, func(p *participant) error {
+		list, timely, err := p.begin(t.ballot)
+		if err != nil || p.open != nil {
+			return err
+		}
+		if !timely {
+			return errAgain
+		}
+		return p.takePages(list)
+	})
+	if err != nil {
+		return err
+	}
+	// One after the other: two recoveries of one transaction would preempt each other.
+	recovered := map[paxos.Ballot]bool{}
+	for _, p := range fresh {
+		if p.open == nil {
+			continue
+		}
+		was, _, failed := DecodeProposal(p.open)
+		if failed == nil && !recovered[was.Origin] {
+			recovered[was.Origin] = true
+			_, failed = p.finish(t.ballot, p.open)
+		}
+		if err = errAgain; failed != nil {
+			p.lost = errors.Is(failed, errContended)
+			return failed
+		}
+	}
+	return err
+}
+
+// evaluate calls Evaluate until all partitions that it writes have promised, and its timestamp suits them.
+func (t *transactor) evaluate() (writes []Write, stamp int64, err error) {
+	for {
+		tx := &Transaction{Pages: pagesOf(t.reads[:len(t.r.Reads)]), Stamp: max(t.c.Clock.Now(), t.lowestStamp())}
+		var failed error
+		tx.Read = func(reads ...TransactionRead) (pages [][]byte, _ error) {
+			if failed == nil {
+				pages, failed = t.readMore(reads)
+			}
+			return pages, failed
+		}
+		writes, t.verdict = t.r.Evaluate(tx)
+		if failed != nil || t.verdict != nil || len(writes) == 0 {
+			return nil, 0, failed
+		}
+		if t.r.ReadOnly {
+			return nil, 0, errors.New("a read-only transaction cannot write")
+		}
+		known := len(t.parts)
+		for i := range writes {
+			w := &writes[i]
+			if _, err := t.participant(Partition{w.Table, w.Mutation.Token, w.Mutation.Key}); err != nil {
+				return nil, 0, err
+			}
+		}
+		if len(t.parts) > known {
+			if err := t.fetch(); err != nil {
+				return nil, 0, err
+			}
+		}
+		if tx.Stamp >= t.lowestStamp() {
+			return writes, tx.Stamp, nil
+		}
+	}
+}
+
+// lowestStamp is the lowest timestamp that all participants allow. A collection's tombstone lies one below it.
+func (t *transactor) lowestStamp() (stamp int64) {
+	if t.view == nil {
+		return 0
+	}
+	for _, p := range t.parts {
+		stamp = max(stamp, p.stamp+1, t.view.Horizons.Of(p.r.Spec.Storage).Closed+2)
+	}
+	return stamp
+}
+
+// validate ends a round that writes nothing. The partitions were read at different moments. An accept on each shows
+// that no other round came in between, so there was a moment at which all pages were current.
+func (t *transactor) validate() error {
+	if fault.Planted("coordinator/failed-condition-not-validated") {
+		return nil
+	}
+	return t.each(t.parts, func(p *participant) error { return p.decideNothing(t.ballot, p.stamp) })
+}
+
+// vote gives each participant its value.
+func (t *transactor) vote(writes []Write, stamp int64) (*Vote, error) {
+	written := make(map[string][]*row.Mutation, len(writes))
+	for i := range writes {
+		name := partitionName(writes[i].Table.Storage, writes[i].Mutation.Key)
+		written[name] = append(written[name], &writes[i].Mutation)
+	}
+	v := &Vote{ID: t.ballot, Epoch: t.view.Epoch}
+	for _, p := range t.parts {
+		if p.value = nil; written[p.name] != nil || !fault.Planted("coordinator/readers-do-not-vote") {
+			v.Participants = append(v.Participants, Participant{p.r.Spec.Storage, p.r.Spec.Token, p.r.Spec.Key})
+		}
+	}
+	size := 0
+	for _, at := range v.Participants {
+		p := t.byName[partitionName(at.Storage, at.Key)]
+		m, err := p.mutation(written[p.name], t.r.Level)
+		if err != nil {
+			return nil, err
+		}
+		p.value = (&Proposal{Origin: t.ballot, Stamp: stamp + t.r.Span + 2, Mutation: m.Append(nil), Vote: v}).Append(nil)
+		if size += len(p.value); size > MaxTransactionBytes {
+			return nil, errWritesTooLarge
+		}
+	}
+	return v, nil
+}
+
+var errWritesTooLarge = &TooLarge{What: "bytes written", Limit: MaxTransactionBytes}
+
+// mutation merges what a transaction writes to the partition, and checks that it can be committed at a level.
+func (p *participant) mutation(list []*row.Mutation, level consistency.Level) (*row.Mutation, error) {
+	tracker, err := consistency.NewWrite(level, p.owners, p.rep, p.c.DC)
+	if err != nil {
+		return nil, err
+	}
+	if need, live, ok := tracker.Available(p.c.Cluster.Alive); !ok {
+		return nil, &Unavailable{Level: level, Required: need, Alive: live, Shortage: tracker.Shortage()}
+	}
+	if len(list) == 0 {
+		return &row.Mutation{Storage: p.r.Spec.Storage, Token: p.r.Spec.Token, Key: p.r.Spec.Key}, nil
+	}
+	m, err := row.MergeMutations(list)
+	if err != nil {
+		return nil, err
+	}
+	if m.Size() > MaxTransactionBytes {
+		return nil, errWritesTooLarge
+	}
+	m.Admitted, _ = p.view.Horizons.Of(m.Storage).Admit(m.MinTimestamp()) // the stamp is above Closed
+	return m, m.CheckSize()
+}
+
+func (t *transactor) voters() []*participant {
+	return slices.DeleteFunc(slices.Clone(t.parts), func(p *participant) bool { return p.value == nil })
+}
+
+// conclude finds out what became of votes whose accepts ended with err, and commits them if all were chosen. unknown
+// is the client's error if that took too long.
+func (t *transactor) conclude(v *Vote, err error) (committed bool, unknown error) {
+	if err != nil && fault.Planted("coordinator/failed-accept-is-an-abort") {
+		return false, nil
+	}
+	if err != nil {
+		t.span.Addf("Not all votes were accepted (%v)", err)
+		switch result, _ := t.c.recoverUntil(t.ctx, v, t.span); result {
+		case aborted:
+			return false, nil
+		case undecided:
+			return false, &Timeout{Write: true, Kind: WriteCAS, Level: consistency.Serial, BlockFor: 1}
+		}
+	}
+	t.wrote = true
+	for lost := 0; ; {
+		err := t.commit(v)
+		if err == nil {
+			return true, nil
+		}
+		if t.c.pause(t.ctx, err, &lost) != nil {
+			timeout := &Timeout{Write: true, Kind: WriteSimple, Level: t.r.Level, BlockFor: 1}
+			errors.As(err, &timeout) // it has the counts
+			return true, timeout
+		}
+	}
+}
+
+// commit writes the chosen votes to the present replicas, and waits for the request's level.
+func (t *transactor) commit(v *Vote) error {
+	view, admitted := t.c.Admission.Enter(t.c.Cluster)
+	defer admitted.Leave()
+	parts := slices.DeleteFunc(t.voters(), func(p *participant) bool { return p.enter(view) != nil })
+	watch := t.c.watchCommits(v.ID, parts)
+	defer watch.release()
+	return eachAtOnce(parts, func(p *participant) error { return p.commit(v.ID, p.value, t.r.Level) })
+}
+
+// takeTurns waits in line at the partitions that have had conflicts lately. All transactions do that in token order,
+// so none waits for one that waits for it.
+func (t *transactor) takeTurns() (leave func(), turns int) {
+	busy := slices.DeleteFunc(slices.Clone(t.parts), func(p *participant) bool { return !t.c.busy.is(p.name) })
+	slices.SortFunc(busy, func(a, b *participant) int {
+		return cmp.Or(cmp.Compare(a.r.Spec.Token, b.r.Spec.Token), cmp.Compare(a.name, b.name))
+	})
+	ends := make([]func(), len(busy))
+	for i, p := range busy {
+		if ends[i] = p.queue(p.replicas()); p.waited {
+			t.noteConflict(p)
+		}
+	}
+	return func() {
+		for _, end := range ends {
+			end()
+		}
+	}, len(busy)
+}
+
+func (t *transactor) busyParticipants() (n int) {
+	for _, p := range t.parts {
+		if t.c.busy.is(p.name) {
+			n++
+		}
+	}
+	return n
+}
+
+func (t *transactor) noteConflicts() {
+	for _, p := range t.parts {
+		if p.lost {
+			p.lost = false
+			t.noteConflict(p)
+		}
+	}
+}
+
+// noteConflict records that the transaction lost a round at a partition, or had to wait for its turn there.
+func (t *transactor) noteConflict(p *participant) {
+	t.conflict = p
+	t.c.busy.note(p.name)
+	t.c.stats.Transactions.Conflicts.Add(1)
+	t.c.conflicts.note(p.r.Spec.Storage, p.r.Spec.Key)
+	if t.span != nil {
+		t.span.Addf("Conflict with another transaction on the partition of %s.%s with token %d",
+			p.r.Table.Keyspace, p.r.Table.Name, p.r.Spec.Token)
+	}
+}
+
+// count updates the statistics of a transaction that run ended with err.
+func (t *transactor) count(err error) {
+	stats := &t.c.stats.Transactions
+	switch {
+	case t.wrote:
+		stats.Committed.Add(1)
+	case err == nil:
+		stats.ReadOnly.Add(1)
+	case OutcomeUnknown(err):
+		stats.Unknown.Add(1)
+	default:
+		stats.Failed.Add(1)
+	}
+	for _, p := range t.parts {
+		if t.wrote {
+			t.c.Hot.Note(p.r.Spec.Storage, p.r.Spec.Key, pressure.Requests{Writes: 1})
+			t.c.TimesOf(p.r.Spec.Storage).MoreWrites.Add(1)
+		} else {
+			t.c.Hot.Note(p.r.Spec.Storage, p.r.Spec.Key, pressure.Requests{Reads: 1})
+		}
+	}
+}

@@ -1,0 +1,93 @@
+package coordinator
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"github.com/nodedb/nodedb/gossip/paxos"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
+)
+
+// Vote is what makes a Proposal part of a transaction. The same bytes are the value of its commit markers.
+//
+//	| version 1 | id 24 | epoch 8 | participants 2 | for each: storage 4 | token 8 | key length 2 | key |   (big-endian)
+type Vote struct {
+	ID paxos.Ballot
+	// Epoch is the coordinator's. A node at that epoch or later which lacks a participant's table knows that it is gone.
+	Epoch        uint64
+	Participants []Participant
+}
+
+// Participant is a partition that a transaction reads or writes.
+type Participant struct {
+	Storage row.StorageID
+	Token   vnodes.Token
+	Key     []byte
+}
+
+const voteVersion = 1
+
+// Append writes the vote's bytes.
+func (v *Vote) Append(dst []byte) []byte {
+	dst = binary.BigEndian.AppendUint64(v.ID.Append(append(dst, voteVersion)), v.Epoch)
+	dst = binary.BigEndian.AppendUint16(dst, uint16(len(v.Participants)))
+	for _, p := range v.Participants {
+		dst = binary.BigEndian.AppendUint32(dst, uint32(p.Storage))
+		dst = binary.BigEndian.AppendUint64(dst, uint64(p.Token))
+		dst = append(binary.BigEndian.AppendUint16(dst, uint16(len(p.Key))), p.Key...)
+	}
+	return dst
+}
+
+var errCorruptVote = fmt.Errorf("a transaction's vote: %w", row.ErrCorrupt)
+
+// DecodeVote reads a vote in place.
+func DecodeVote(b []byte) (*Vote, error) {
+	if len(b) == 0 || b[0] != voteVersion {
+		return nil, errCorruptVote
+	}
+	id, b, err := paxos.DecodeBallot(b[1:])
+	if err != nil || len(b) < 10 {
+		return nil, errCorruptVote
+	}
+	count := int(binary.BigEndian.Uint16(b[8:]))
+	if count == 0 || count > MaxParticipants {
+		return nil, errCorruptVote
+	}
+	v := &Vote{ID: id, Epoch: binary.BigEndian.Uint64(b), Participants: make([]Participant, count)}
+	b = b[10:]
+	for i := range v.Participants {
+		const head = 14
+		if len(b) < head {
+			return nil, errCorruptVote
+		}
+		end := head + int(binary.BigEndian.Uint16(b[12:]))
+		if len(b) < end {
+			return nil, errCorruptVote
+		}
+		v.Participants[i] = Participant{
+			Storage: row.StorageID(binary.BigEndian.Uint32(b)),
+			Token:   vnodes.Token(binary.BigEndian.Uint64(b[4:])),
+			Key:     b[head:end:end],
+		}
+		b = b[end:]
+	}
+	if len(b) > 0 {
+		return nil, errCorruptVote
+	}
+	return v, nil
+}
+
+// MarkerState is a replica's answer to whether it has a transaction's commit marker. Of several answers the highest
+// counts.
+type MarkerState uint8
+
+const (
+	// MarkerAbsent says that the replica has not committed the vote, or that the coordinator had the marker dropped.
+	MarkerAbsent MarkerState = iota
+	// MarkerExpired says that there is no marker, but that the transaction is so old that it may have been swept.
+	MarkerExpired
+	// MarkerPresent proves that the transaction is committed.
+	MarkerPresent
+)

@@ -1,0 +1,92 @@
+package node
+
+import (
+	"context"
+	"sync/atomic"
+
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/replica"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes/metrics"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// Transact runs a transaction over several partitions. Older releases would take its votes for corrupt proposals.
+func (c *cluster) Transact(ctx context.Context, r *coordinator.TransactionRequest) error {
+	if err := c.log.Require(ctx, rpc.VerbMarkers.Since(), "A transaction"); err != nil {
+		return err
+	}
+	return c.coordinator.Transact(ctx, r)
+}
+
+// finishTransactions ends the transactions on the tables that a schema change is about to drop or truncate.
+func (c *cluster) finishTransactions(ctx context.Context, ch *schema.Change) error {
+	ks, ok := c.Catalog().Keyspace(ch.Keyspace)
+	if !ok || ch.Op != schema.DropKeyspace && ch.Op != schema.DropTable && ch.Op != schema.TruncateTable {
+		return nil
+	}
+	var doomed []row.StorageID
+	for _, t := range ks.Tables {
+		if t.Transactional() && (ch.Op == schema.DropKeyspace || t.Name == ch.Name) {
+			doomed = append(doomed, t.Storage)
+		}
+	}
+	if len(doomed) == 0 {
+		return nil
+	}
+	return c.coordinator.FinishTransactions(ctx, doomed)
+}
+
+// watchVotes recovers the transactions whose votes stay open on this node, also those from before its start.
+func watchVotes(ctx context.Context, n *Node) {
+	n.goBackground(func() { n.replica.WatchVotes(ctx, n.coordinator.Recover) })
+	for _, t := range n.cluster.Catalog().Stored() {
+		if !t.Transactional() {
+			continue
+		}
+		if err := n.replica.FindVotes(ctx, t.Storage); err != nil && ctx.Err() == nil {
+			n.logger.Warn("cannot look for unfinished transactions; each is finished when its partition is next used",
+				"keyspace", t.Keyspace, "table", t.Name, "why", err)
+		}
+	}
+}
+
+// forgetMarkers sweeps a table's commit markers that their coordinators left behind. Those that have to wait, because a
+// participant is unavailable, are found again next time.
+func forgetMarkers(ctx context.Context, r *replica.Replica, c *coordinator.Coordinator, table row.StorageID) error {
+	for after, more := "", true; more && ctx.Err() == nil; more = after != "" {
+		old, next, err := r.OldMarkers(table, after)
+		if err != nil {
+			return err
+		}
+		for i := 0; i < len(old) && ctx.Err() == nil; i++ {
+			_ = c.ForgetMarker(ctx, old[i].Marker, old[i].Vote)
+		}
+		after = next
+	}
+	return ctx.Err()
+}
+
+func measureTransactions(m *metrics.Registry, s *coordinator.TransactionStats, r *replica.Replica) {
+	for _, c := range []struct {
+		name, help string
+		value      *atomic.Int64
+	}{
+		{"nodedb_transactions_committed_total", "Transactions that this node coordinated and committed.", &s.Committed},
+		{"nodedb_transactions_read_only_total", "Transactions that only read, also because a condition failed.", &s.ReadOnly},
+		{"nodedb_transactions_failed_total", "Transactions that failed with nothing written.", &s.Failed},
+		{"nodedb_transactions_unknown_total", "Transactions that timed out before their outcome was known.", &s.Unknown},
+		{"nodedb_transactions_retries_total", "Times that this node ran a transaction again.", &s.Retries},
+		{"nodedb_transactions_conflicts_total",
+			"Times that a transaction lost a round, or waited for its turn, at a partition.", &s.Conflicts},
+		{"nodedb_transactions_recovered_commits_total",
+			"Interrupted transactions that this node recovered and committed.", &s.RecoveredCommits},
+		{"nodedb_transactions_recovered_aborts_total",
+			"Interrupted transactions that this node recovered and aborted.", &s.RecoveredAborts},
+	} {
+		m.CounterFunc(c.name, c.help, func() float64 { return float64(c.value.Load()) })
+	}
+	m.GaugeFunc("nodedb_transactions_open_votes", "Partitions at which this replica waits for a transaction to end.",
+		func() float64 { return float64(r.OpenVotes()) })
+}
