@@ -1,12 +1,12 @@
 package coordinator
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"sync/atomic"
 
+	"github.com/nodedb/nodedb/coordinator/pressure"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -20,7 +20,7 @@ import (
 type Points struct {
 	Table *schema.Table
 	Batch series.Batch
-	// Timestamp is the oldest write time in the batch. It comes from this node's clock.
+	// Timestamp is the oldest write time in the batch.
 	Timestamp int64
 }
 
@@ -34,6 +34,15 @@ func (r *WriteRequest) withTables() *WriteRequest {
 	return &named
 }
 
+// noteHot counts a request for each series, while somebody looks for hot partitions.
+func (c *Coordinator) noteHot(points []Points) {
+	for i := 0; i < len(points) && c.Hot.Watched(); i++ {
+		for r := points[i].Batch.Read(); r.Next(); {
+			c.Hot.Note(points[i].Batch.Storage, r.Key, pressure.Requests{Writes: 1})
+		}
+	}
+}
+
 func (op *writeOp) verb() rpc.Verb {
 	if len(op.r.Points) > 0 {
 		return rpc.VerbPoints
@@ -41,17 +50,14 @@ func (op *writeOp) verb() rpc.Verb {
 	return rpc.VerbWrite
 }
 
-// errClosedToClock refuses points after the clocks were set back. A series table is never reopened.
-var errClosedToClock = errors.New("this node's clock is behind the table's purge horizon")
-
 // planPoints is plan for a request of points.
 func (op *writeOp) planPoints() error {
 	var parts []pointsPart
 	for i := range op.r.Points {
 		p := &op.r.Points[i]
 		op.c.backdated.note(p.Table.Storage, p.Timestamp)
-		if admitted, err := admitTimestamp(op.view, p.Table, p.Timestamp); err != nil || admitted != 0 {
-			return &ClockSkew{errClosedToClock}
+		if _, err := admitTimestamp(op.view, p.Table, p.Timestamp); err != nil { // a series table is never reopened
+			return err
 		}
 		place, replication, ok := op.view.PlacementOf(p.Table)
 		if !ok {

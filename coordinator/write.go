@@ -16,8 +16,8 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/series"
 	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/series"
 )
 
 // beforeAnswer is hit between a write's outcome and its answer: with an error the client is told of a timeout, though the write may be done everywhere.
@@ -117,6 +117,7 @@ func (c *Coordinator) Write(ctx context.Context, r *WriteRequest, done func(erro
 		c.Hot.Note(r.Writes[i].Mutation.Storage, r.Writes[i].Mutation.Key, pressure.Requests{Writes: 1})
 	}
 	if len(r.Points) > 0 {
+		c.noteHot(r.Points)
 		r = r.withTables()
 	}
 	place, err := c.admit(ctx, r.Writes[0].Table, r.Writes[0].Mutation.Token)

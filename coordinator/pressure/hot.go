@@ -93,6 +93,9 @@ func (w *Watchers) Note(table row.StorageID, key []byte, r Requests) {
 	}
 }
 
+// Watched reports whether Note has any effect.
+func (w *Watchers) Watched() bool { return w.watched.Load() }
+
 func (w *Watchers) note(table row.StorageID, key []byte, r Requests) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

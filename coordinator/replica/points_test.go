@@ -155,7 +155,7 @@ func TestPointsRespectThePurgeHorizon(t *testing.T) {
 		sealed := *c.nodes[1].View()
 		sealed.Horizons = row.Horizons{Epoch: 4, Tables: map[row.StorageID]row.Horizon{testStorage: {Closed: 10, Sealed: 10, Agreed: 10}}}
 		c.nodes[1].setView(&sealed)
-		if _, ok := errors.AsType[*coordinator.ClockSkew](c.nodes[1].writePoints(consistency.One, seriesKeys())); !ok {
+		if c.nodes[1].writePoints(consistency.One, seriesKeys()) == nil {
 			t.Error("a coordinator admitted points at its horizon")
 		}
 		if err := c.nodes[0].writePoints(consistency.All, seriesKeys()); err != nil {

@@ -63,6 +63,9 @@ var (
 	CompareInPlace    = newShortcut("compare-in-place")   // numbers are compared with a constant without a copy
 )
 
+// PointBatches is the shortcut of writes: an unlogged batch for a series table travels as one batch of points.
+var PointBatches = newShortcut("point-batches")
+
 func newShortcut(name string) *Shortcut {
 	s := &Shortcut{name: name}
 	Shortcuts = append(Shortcuts, s)

@@ -55,6 +55,7 @@ func TestShortcutsChangeNoAnswer(t *testing.T) {
 	}
 	c.nodes = three
 	c.taggedSeries()
+	c.pointBatches()
 	c.nodes = single
 	c.indexedVectors()
 	taken := map[string]int64{}

@@ -42,8 +42,7 @@ func (r *request) batch(kind cql.BatchKind, items []BatchItem) (*Result, error) 
 	if kind != cql.CounterBatch && slices.ContainsFunc(items, func(item BatchItem) bool { return hasConditions(item.Plan.Body) }) {
 		return r.conditionalBatch(kind, items)
 	}
-	var writes []coordinator.Write
-	var planned []*plan.Write
+	writes, planned := make([]coordinator.Write, 0, len(items)), make([]*plan.Write, 0, len(items))
 	for i := range items {
 		w, ok := items[i].Plan.Body.(*plan.Write)
 		if !ok {
@@ -143,6 +142,12 @@ func (r *request) apply(kind cql.BatchKind, planned []*plan.Write, writes []coor
 	}
 	if err := r.guardWriteLevel(); err != nil {
 		return nil, err
+	}
+	if kind == cql.Unlogged {
+		if points := r.asPoints(writes); points != nil {
+			req := &coordinator.WriteRequest{Level: r.params.Level, Kind: coordinator.WriteUnloggedBatch, Points: points, Statement: r.statement()}
+			return &Result{Kind: ResultVoid}, r.send(req)
+		}
 	}
 	writes, err := merge(writes)
 	if err != nil {

@@ -60,7 +60,7 @@ func kindOf(w *plan.Write) coordinator.WriteKind {
 }
 
 func (r *request) send(req *coordinator.WriteRequest) error {
-	if len(req.Writes) == 0 {
+	if len(req.Writes)+len(req.Points) == 0 {
 		return nil // only unset values: nothing to write
 	}
 	w := r.x.newWaiter()
