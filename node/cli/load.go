@@ -23,7 +23,7 @@ import (
 func LoadCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "load",
-		Usage:     "load CSV, JSON, Excel or Parquet files into a table",
+		Usage:     "load CSV, JSON, Excel, Parquet or line protocol files into a table",
 		ArgsUsage: "FILE …|- [HOST]",
 		Description: `Reads CSV with any delimiter, TSV, JSON (one object per line, or an array), .xlsx and Parquet,
 optionally compressed as .gz, .zst or .zip. Use - for standard input. The format, the header line,
@@ -33,9 +33,13 @@ stops and names the flag to set, before it writes anything.
 The header names the columns, unless you pass --columns. Rejected rows are written to FILE.rejects
 and the reasons to FILE.rejects.errors; the exit status is then 2.
 
+A file named .lp, or any file with --format lp, has InfluxDB's line protocol. It names its own tables,
+so pass --keyspace instead of --table. Its bad lines are counted and reported, without a rejects file.
+
 Examples:
   nodedb load flights.csv.zst --table nyc.flights --null NA 127.0.0.2
-  nodedb load people.csv --table shop.people --create --key id --dry-run`,
+  nodedb load people.csv --table shop.people --create --key id --dry-run
+  nodedb load metrics.lp.gz --keyspace telegraf --precision s`,
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "table", Usage: "`KEYSPACE.TABLE` to load into"},
 			&cli.BoolFlag{Name: "create",
@@ -61,7 +65,9 @@ Examples:
 					"or raw; per column as in born=dmy,seen=seconds"},
 			&cli.StringFlag{Name: "decimal", Usage: "decimal `SEPARATOR`: a point or a comma"},
 			&cli.StringFlag{Name: "sheet", Usage: "`NAME` of the sheet in an Excel workbook"},
-			&cli.StringFlag{Name: "format", Usage: "file `FORMAT`: csv, tsv or ndjson (default: detected)"},
+			&cli.StringFlag{Name: "format", Usage: "file `FORMAT`: csv, tsv, ndjson or lp (default: detected)"},
+			&cli.StringFlag{Name: "keyspace", Usage: "`NAME` of the keyspace for line protocol"},
+			&cli.StringFlag{Name: "precision", Usage: "`UNIT` of the times in line protocol: ns, us, ms or s (default: ns)"},
 			&cli.StringFlag{Name: "delimiter", Usage: "`CHARACTER` between fields (default: detected)"},
 			&cli.StringFlag{Name: "encoding", Usage: "`NAME` of the text encoding, such as windows-1251"},
 			&cli.StringFlag{Name: "escape", Usage: "`STYLE` of backslash escapes: none, backslash or cqlsh"},
@@ -69,6 +75,7 @@ Examples:
 			&cli.Int64Flag{Name: "max-rejects", Value: load.DefaultMaxRejects,
 				Usage: "stop after more than `N` rejected rows; 0 means no limit"},
 			&cli.IntFlag{Name: "port", Value: 9042, Usage: "CQL `PORT`", EnvVars: []string{"NODEDB_NATIVE_TRANSPORT_PORT", "CQLSH_PORT"}},
+			&cli.IntFlag{Name: "http-port", Value: 8181, Usage: "HTTP `PORT`, for line protocol", EnvVars: []string{"NODEDB_HTTP_PORT"}},
 			&cli.BoolFlag{Name: "json", Usage: "print the summary as JSON on standard output"},
 		},
 		Action: func(c *cli.Context) error {
@@ -86,6 +93,13 @@ func runLoad(ctx context.Context, c *cli.Context) error {
 	// Go ends a panic with status 2, which here means that some rows were rejected. This makes it SIGABRT instead.
 	debug.SetTraceback("crash")
 	files, host := filesAndHost(c.Args().Slice())
+	if isLineProtocol(c, files) {
+		summary, err := loadLines(ctx, c, files, host)
+		return reportLoad(c, summary, err)
+	}
+	if c.IsSet("keyspace") || c.IsSet("precision") {
+		return usageWithHelp(c, "--keyspace and --precision are for line protocol: add --format lp, or use --table KEYSPACE.TABLE")
+	}
 	if len(files) == 0 || c.String("table") == "" {
 		return usageWithHelp(c, "load requires a FILE (or -) and --table KEYSPACE.TABLE")
 	}
@@ -96,6 +110,11 @@ func runLoad(ctx context.Context, c *cli.Context) error {
 	o.Table = c.String("table")
 	o.Hosts = []string{cqlAddress(c, host)}
 	summary, err := loadAsking(ctx, o, files)
+	return reportLoad(c, summary, err)
+}
+
+// reportLoad prints how a load has ended, and returns the command's error.
+func reportLoad(c *cli.Context, summary load.Summary, err error) error {
 	if errors.Is(err, load.ErrOptions) {
 		return usage("%v", err)
 	}
@@ -134,7 +153,7 @@ func looksLikeFile(arg string) bool {
 	if info, err := os.Stat(arg); err == nil && !info.IsDir() || strings.ContainsAny(arg, `/\`) {
 		return true
 	}
-	return slices.Contains([]string{".csv", ".tsv", ".tab", ".txt", ".json", ".jsonl", ".ndjson", ".xlsx", ".parquet", ".gz", ".zst", ".zip", ".rejects"}, strings.ToLower(filepath.Ext(arg)))
+	return slices.Contains([]string{".csv", ".tsv", ".tab", ".txt", ".json", ".jsonl", ".ndjson", ".xlsx", ".parquet", ".lp", ".gz", ".zst", ".zip", ".rejects"}, strings.ToLower(filepath.Ext(arg)))
 }
 
 func loadOptions(c *cli.Context) (load.Options, error) {

@@ -79,6 +79,19 @@ func (in *Input) begin(r io.Reader) (*Input, error) {
 	return in, nil
 }
 
+// Text returns the decompressed bytes of an input that is read without Open.
+func (in *Input) Text() (io.Reader, error) {
+	if in.parquet != nil || in.book != nil {
+		return nil, fmt.Errorf("%w: %s is not a text file", ErrInput, in.Name)
+	}
+	if in.zstd != nil {
+		if err := in.openZstd(in.zstd, nil); err != nil {
+			return nil, err
+		}
+	}
+	return in.r, nil
+}
+
 // countingReader counts what is read from the file, for the progress bar.
 type countingReader struct {
 	r    io.Reader

@@ -31,6 +31,7 @@ type keySet struct {
 	used    int
 	shift   uint // only hashes whose top shift bits are zero are followed
 	scratch []byte
+	last    uint64 // the hash of the last row
 
 	repeats int64
 	first   string // describes the first row that repeated a key
@@ -43,7 +44,7 @@ func newKeySet(account *budget.Account) *keySet {
 
 // add records the key of a row, and reports whether an earlier row had it.
 func (k *keySet) add(w *row, stmt *statement) bool {
-	if k.insert(k.hash(w, stmt)) {
+	if k.last = k.hash(w, stmt); k.insert(k.last) {
 		return false
 	}
 	if k.repeats++; k.repeats == 1 {

@@ -24,18 +24,22 @@ type loader struct {
 	keyspace, table string
 	started         time.Time
 
-	file    *formats.File
-	source  rowSource
-	apart   *apart // nil: one INSERT can write every row
-	stmt    *statement
-	hosts   *hosts
-	sender  *sender
-	rejects *rejects
-	groups  *groups
-	bar     *bar
-	stamp   int64 // the last row's timestamp, µs
-	number  int64 // the last row read
-	result  Summary
+	file       *formats.File
+	source     rowSource
+	apart      *apart // nil: one INSERT can write every row
+	stmt       *statement
+	hosts      *hosts
+	sender     *sender
+	rejects    *rejects
+	groups     *groups
+	bar        *bar
+	stamp      int64 // the last row's timestamp, µs
+	stampBytes []byte
+	number     int64 // the last row read
+	result     Summary
+
+	series  bool            // the table is a series table: see series.go
+	stamped map[uint64]bool // the keys of its rows that have the timestamp stamp
 
 	numbered bool    // the key is the row's number, which never repeats
 	log      *logKey // nil unless the loader draws the key of a log table
@@ -161,15 +165,20 @@ func (l *loader) take(ctx context.Context, w *row, bad *reject) error {
 		}
 		return nil
 	}
+	var key uint64 // its hash, unless it cannot repeat
 	if l.log != nil {
 		l.log.draw(w, l.o.Now())
 	} else if l.drawsKey {
 		w.drawKey()
 	} else if !l.numbered {
 		l.o.keys.add(w, l.stmt)
+		key = l.o.keys.last
 	}
-	l.stamp = max(l.stamp+1, l.o.Now().UnixMicro())
-	w.set(len(w.values)-1, types.AppendInt64(make([]byte, 0, 8), l.stamp))
+	if !l.series || !l.sharesStamp(key) {
+		l.stamp = max(l.stamp+1, l.o.Now().UnixMicro())
+		l.stampBytes = types.AppendInt64(make([]byte, 0, 8), l.stamp)
+	}
+	w.set(len(w.values)-1, l.stampBytes)
 	if l.apart != nil && (l.apart.times || w.onlyStatics(l.stmt.columns)) {
 		l.apart.submit(w)
 		return nil
@@ -177,7 +186,7 @@ func (l *loader) take(ctx context.Context, w *row, bad *reject) error {
 	if full := l.groups.add(w, l.o.BatchRows); full != nil {
 		l.sender.submit(ctx, full.rows)
 	}
-	if l.groups.rows >= windowRows || l.groups.size >= windowBytes {
+	if l.groups.rows >= windowRows && !l.series || l.groups.rows >= seriesWindowRows || l.groups.size >= windowBytes {
 		l.flush(ctx)
 	}
 	return nil
@@ -185,6 +194,10 @@ func (l *loader) take(ctx context.Context, w *row, bad *reject) error {
 
 // flush gives all groups to the sender.
 func (l *loader) flush(ctx context.Context) {
+	if l.series {
+		l.flushSeries(ctx)
+		return
+	}
 	for _, g := range l.groups.take() {
 		if len(g.rows) > 0 {
 			l.sender.submit(ctx, g.rows)
@@ -203,6 +216,12 @@ func (l *loader) existingColumns(ctx context.Context, conn Conn) (all []column, 
 		return nil, "", err
 	case err != nil:
 		return nil, "", err
+	}
+	if l.series, err = isSeries(ctx, conn, l.keyspace, l.table); err != nil {
+		return nil, "", err
+	}
+	if l.series = l.series && l.o.BatchRows > 1; l.series {
+		l.o.InFlight = min(l.o.InFlight, seriesInFlight)
 	}
 	hiddenKey, err = declaredColumns(ctx, conn, l.keyspace, l.table, all)
 	return all, hiddenKey, err

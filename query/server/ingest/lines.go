@@ -1,6 +1,7 @@
 package ingest
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"math"
@@ -78,7 +79,8 @@ func (l *lines) placed(err error) error {
 		return err
 	}
 	if _, ok := errors.AsType[malformedError](err); ok {
-		return fmt.Errorf("line %d: unable to parse '%.*s': %w", l.Line, maxQuotedBytes, l.Text(), err)
+		first, _, _ := bytes.Cut(l.Text(), []byte{'\n'})
+		return fmt.Errorf("line %d: unable to parse '%.*s': %w", l.Line, maxQuotedBytes, first, err)
 	}
 	return fmt.Errorf("line %d: %w", l.Line, err)
 }

@@ -134,6 +134,15 @@ func Complete(text []byte) (n int) {
 	return n
 }
 
+// Count returns the number of lines that are neither empty nor comments.
+func Count(text []byte) (n int) {
+	var p Parser
+	for p.Reset(text); p.Next(); {
+		n++
+	}
+	return n
+}
+
 // The errors of malformed lines. They have InfluxDB's words, which users search for.
 var (
 	errMeasurement = errors.New("missing measurement")

@@ -1,0 +1,74 @@
+package load
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/nodedb/nodedb/query/client/session"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// A series table takes large batches of many partitions, which reach each replica as one message. It also stores a write
+// time for each row, and equal ones take no space.
+const (
+	seriesWindowRows = 8192
+	seriesBatchRows  = 2048
+	seriesBatchBytes = 256 << 10 // of values
+	seriesInFlight   = 8
+)
+
+// isSeries reports whether a table was created WITH series. On a server that is not nodedb, none was.
+func isSeries(ctx context.Context, conn Conn, keyspace, table string) (bool, error) {
+	var rows [][][]byte
+	res, err := conn.Query(ctx, "SELECT extensions FROM system_schema.tables WHERE keyspace_name = ? AND table_name = ?",
+		&wire.Params{Consistency: 1, Values: [][]byte{[]byte(keyspace), []byte(table)}})
+	if err == nil {
+		rows, err = res.All()
+	}
+	if err != nil && session.Passing(err) {
+		return false, fmt.Errorf("%w %s.%s: reading its options: %w", ErrTable, keyspace, table, err)
+	}
+	if len(rows) != 1 || len(rows[0]) != 1 || len(rows[0][0]) == 0 {
+		return false, nil
+	}
+	for it := types.NewMap(types.VarcharType, types.BlobType, true).Elements(rows[0][0]); it.Next(); it.Next() {
+		if string(it.Value()) == "series" {
+			return true, nil
+		}
+	}
+	return false, nil
+}
+
+// sharesStamp reports whether a row of a series table may have the timestamp of the row before it. Of rows with the
+// same key, the later one needs a higher timestamp.
+func (l *loader) sharesStamp(key uint64) bool {
+	if l.stamped == nil {
+		l.stamped = map[uint64]bool{}
+	}
+	shares := l.groups.rows > 0 && len(l.stamped) < seriesWindowRows && !l.stamped[key]
+	if !shares {
+		clear(l.stamped)
+	}
+	if key != 0 {
+		l.stamped[key] = true
+	}
+	return shares
+}
+
+// flushSeries sends all groups in batches of several partitions.
+func (l *loader) flushSeries(ctx context.Context) {
+	var rows []*row
+	size := 0
+	for _, g := range l.groups.take() {
+		if len(rows) > 0 && (len(rows)+len(g.rows) > seriesBatchRows || size+g.size > seriesBatchBytes) {
+			l.sender.submit(ctx, slices.Clip(rows))
+			rows, size = nil, 0
+		}
+		rows, size = append(rows, g.rows...), size+g.size
+	}
+	if len(rows) > 0 {
+		l.sender.submit(ctx, rows)
+	}
+}
