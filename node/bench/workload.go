@@ -67,6 +67,10 @@ var Workloads = []*Workload{
 	{"index-range", "100 rows by a range of an index", indexTable, indexRows, uniform, []Share{{100, findRange}}, 0, nil},
 	{"index-and", "10 rows by two indexes, of 100 and of 1,000 values", indexTable, indexRows, uniform, []Share{{100, findTwo}}, 0, nil},
 	{"vector", "the 10 nearest of vectors of 128 floats, in 100 clusters; with recall", vectorTable, 100_000, uniform, []Share{{100, findNear}}, 1, nil},
+	{"points", "series table: unlogged batches of 200 hosts' rows of ten gauges", pointsTable, 0, uniform, []Share{{100, sendPoints}}, 16, nil},
+	{"points-hour", "series table: the maximum of one host in an hour", pointsTable, pointRows, uniform, []Share{{100, findHour}}, 0, nil},
+	{"points-last", "series table: the last point of each of 200 hosts", pointsTable, pointRows, uniform, []Share{{100, findLast}}, 1, nil},
+	{"points-means", "series table: hourly means of all hosts", pointsTable, pointRows, uniform, []Share{{100, findMeans}}, 1, nil},
 	{"load", "write all 336,776 flights from CSV, as `nodedb load` does; an operation is a row", flightsTable, 0, "", nil, 0, nil},
 	{"count", "count(*) of all flights", flightsTable, 0, "", []Share{{100, count}}, 1, nil},
 	{"group", "all flights, GROUP BY origin, day", flightsTable, 0, "", []Share{{100, group}}, 1, nil},
@@ -152,9 +156,9 @@ var (
 		o.addInt(sliceRows)
 	}, func(o *op, a answer) (bool, error) { return false, o.atMost(a) }}
 
-	batch = &kind{"batch", func(o *op) { o.many(false) }, nothing}
+	batch = &kind{"batch", func(o *op) { o.many(batchRows, false) }, nothing}
 
-	logged = &kind{"logged batch", func(o *op) { o.many(true) }, nothing}
+	logged = &kind{"logged batch", func(o *op) { o.many(batchRows, true) }, nothing}
 )
 
 func nothing(*op, answer) (bool, error) { return false, nil }
@@ -186,11 +190,11 @@ func (o *op) change() {
 	}
 }
 
-// many inserts batchRows new rows at once.
-func (o *op) many(logged bool) {
-	o.call.statement, o.call.batch, o.call.logged = insertRow, batchRows, logged
-	first := o.w.run.space.next.Add(batchRows) - batchRows
-	for n := range int64(batchRows) {
+// many inserts new rows at once.
+func (o *op) many(rows int64, logged bool) {
+	o.call.statement, o.call.batch, o.call.logged = insertRow, int(rows), logged
+	first := o.w.run.space.next.Add(rows) - rows
+	for n := range rows {
 		o.addRow(first + n)
 	}
 }
