@@ -62,6 +62,7 @@ func secured(t *testing.T, address string, settings ...string) (password string)
 
 // who may use the operations of the HTTP API: everybody, whoever may log in, roles with grants on the table, or superusers. What the statements of a query need is another matter.
 var who = map[string]string{
+	"influx-ping": "everybody", "influx-health": "everybody", "influx-write": "grants", "influx-write-v2": "grants", "influx-query": "grants",
 	"livez": "everybody", "readyz": "everybody",
 	"queries": "superusers", "cancelQuery": "superusers", "slow": "superusers", "histograms": "superusers", "settings": "superusers", "changeSetting": "superusers",
 	"node": "logins", "nodeTables": "logins", "endpoints": "logins", "doctor": "superusers", "flush": "superusers", "compact": "superusers", "drain": "superusers",
@@ -123,6 +124,9 @@ func TestWhoMayUseHTTP(t *testing.T) {
 		for method, op := range methods {
 			seen[op.OperationID] = true
 			filled := strings.NewReplacer("{keyspace}", "k", "{table}", "t", "{host_id}", "127.46.1.9").Replace(path)
+			if strings.HasPrefix(op.OperationID, "influx-") {
+				filled += "?db=k&bucket=k&q=CREATE+DATABASE+influx"
+			}
 			anonymous, _ := ask(strings.ToUpper(method), filled, "", "")
 			known, _ := ask(strings.ToUpper(method), filled, "ann", "ann")
 			got := "logins"

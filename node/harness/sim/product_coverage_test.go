@@ -35,6 +35,10 @@ var excused = map[string]string{
 
 	"GET /livez":                         "it reads no data",
 	"GET /readyz":                        "it reads no data",
+	"GET /ping":                          "it reads no data",
+	"GET /health":                        "it reads no data",
+	"POST /query":                        "it runs only CREATE KEYSPACE, which is drawn",
+	"POST /api/v2/write":                 "it differs from POST /write only in the name of a parameter",
 	"GET /metrics":                       "it reads no data",
 	"GET /v1/doctor":                     "it examines the real machine",
 	"GET /v1/hot":                        "it samples concurrent requests, and the client is sequential",
