@@ -1,6 +1,12 @@
 package coordinator
 
-import "github.com/nodedb/nodedb/vnodes/row"
+import (
+	"time"
+
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
 
 // A table that becomes transactional, or gets a unique index, has to wait for the writes that began before. So every
 // change of the schema counts as a new ring for Admission, and a plain write that was planned before the change is not
@@ -38,4 +44,29 @@ func (op *writeOp) checkStillPlain() error {
 		}
 	}
 	return nil
+}
+
+// AdmitPast lets a round write cells with a client's own timestamp: it reopens the table if its tombstones were purged
+// past that. With wait false it never blocks, and fails instead.
+func (c *Coordinator) AdmitPast(t *schema.Table, oldest int64, wait bool) error {
+	c.backdated.note(t.Storage, oldest)
+	_, err := admitTimestamp(c.Cluster.View(), t, oldest)
+	if err == nil {
+		return nil
+	}
+	if !wait {
+		return &Overloaded{What: err.Error() + "; nothing was written"}
+	}
+	reopened := make(chan error, 1)
+	c.reopenFor(err, time.Now().Add(c.timeouts.Load().Write), func(err error) { reopened <- err })
+	return <-reopened
+}
+
+// serialLevel returns the level at which a read of a transactional table runs. Its rounds are all at SERIAL, which a
+// quorum of one datacenter may miss.
+func (r *ReadRequest) serialLevel() consistency.Level {
+	if r.Spec.Key != nil && (r.Table.SerialReads() || r.Level == consistency.LocalSerial && r.Table.Transactional()) {
+		return consistency.Serial
+	}
+	return r.Level
 }

@@ -89,6 +89,7 @@ type answered struct {
 func (c *Coordinator) Read(ctx context.Context, r *ReadRequest, done func(page []byte, err error)) {
 	if r.Spec.Key != nil {
 		c.Hot.Note(r.Spec.Storage, r.Spec.Key, pressure.Requests{Reads: 1})
+		r.Level = r.serialLevel()
 	}
 	place, err := c.admit(ctx, r.Table, r.Spec.Token)
 	if err != nil {

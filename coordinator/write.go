@@ -198,7 +198,11 @@ func (c *Coordinator) planWrite(ctx context.Context, r *WriteRequest, until time
 	op.view, op.admitted = c.Admission.Enter(c.Cluster)
 	op.kept.Store(attempt > 1) // earlier attempts may still use the request
 	op.mu.done = done
-	if err := op.plan(); err != nil {
+	err := op.checkStillPlain()
+	if err == nil {
+		err = op.plan()
+	}
+	if err != nil {
 		op.admitted.Leave()
 		return op, op.unsure(err)
 	}

@@ -25,6 +25,8 @@ func operationOf(p *plan.Plan) metrics.Operation {
 			return metrics.OpLWT
 		}
 		return metrics.OpBatch
+	case *plan.Transaction:
+		return metrics.OpLWT
 	case *sql.Statement:
 		return metrics.OpSQL
 	case *plan.Change, plan.Definition:

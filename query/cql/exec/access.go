@@ -79,14 +79,23 @@ func (a asker) manages(p schema.Permissions, role string) error {
 
 // selectMasked runs a SELECT of a table with masks as who asks may see it.
 func (r *request) selectMasked(clear *plan.Select, m *plan.Masked) (*Result, error) {
+	sel, err := r.asSeen(clear, m)
+	if err != nil {
+		return nil, err
+	}
+	return r.selectRows(sel)
+}
+
+// asSeen returns the plan of such a SELECT for the role that asks.
+func (r *request) asSeen(clear *plan.Select, m *plan.Masked) (*plan.Select, error) {
 	switch me, err := r.asker(); {
 	case err != nil:
 		return nil, err
 	case me.may(schema.MayUnmask, m.On):
-		return r.selectRows(clear)
+		return clear, nil
 	case m.Restricted != nil && !me.may(schema.MaySelectMasked, m.On):
 		return nil, wire.Errorf(wire.CodeUnauthorized, "User %s has no UNMASK nor SELECT_MASKED permission on table %s.%s, cannot query masked columns [%s]",
 			me.Name, clear.Table.Keyspace, clear.Table.Name, strings.Join(m.Restricted, ", "))
 	}
-	return r.selectRows(m.Select)
+	return m.Select, nil
 }

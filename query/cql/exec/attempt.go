@@ -48,6 +48,9 @@ type attempts struct {
 
 // sources gives what functions such as now() and uuid() take from outside.
 func (r *request) sources() *plan.Sources {
+	if r.evaluation != nil {
+		return &r.evaluation.sources
+	}
 	a := r.params.Attempt
 	if a == nil {
 		return &r.x.sources
@@ -113,6 +116,11 @@ func AgainOf(p *plan.Plan) Again {
 		writes = body.Writes
 	case *plan.Select, *plan.Use, *plan.Describe:
 		return AgainReads
+	case *plan.Transaction:
+		if len(body.Writes) == 0 {
+			return AgainReads
+		}
+		return AgainMore
 	case *plan.Access:
 		return againOfAccess(body)
 	case plan.Definition:
@@ -132,7 +140,7 @@ func AgainOf(p *plan.Plan) Again {
 		return AgainMore
 	}
 	for _, w := range writes {
-		if w.If != nil || w.Counter || w.ListReads > 0 {
+		if w.If != nil || w.Counter || w.ListReads > 0 || w.Table.Transactional() {
 			return AgainMore
 		}
 	}

@@ -42,6 +42,13 @@ func (r *request) batch(kind cql.BatchKind, items []BatchItem) (*Result, error) 
 	if kind != cql.CounterBatch && slices.ContainsFunc(items, func(item BatchItem) bool { return hasConditions(item.Plan.Body) }) {
 		return r.conditionalBatch(kind, items)
 	}
+	if slices.ContainsFunc(items, func(item BatchItem) bool { return writesTransactional(item.Plan.Body) }) {
+		b := &batchInRounds{r: r, kind: kind}
+		if err := r.eachItem(items, func(w *plan.Write) error { return b.add(w, NoTimestamp) }); err != nil {
+			return nil, err
+		}
+		return b.run()
+	}
 	writes, planned := make([]coordinator.Write, 0, len(items)), make([]*plan.Write, 0, len(items))
 	for i := range items {
 		w, ok := items[i].Plan.Body.(*plan.Write)
@@ -74,20 +81,28 @@ func hasConditions(body any) bool {
 // conditionalBatch runs a batch of one partition in which some statements have conditions.
 func (r *request) conditionalBatch(kind cql.BatchKind, items []BatchItem) (*Result, error) {
 	c := &conditional{r: r, batch: true}
+	if err := r.eachItem(items, c.add); err != nil {
+		return nil, err
+	}
+	return c.run()
+}
+
+// eachItem calls add for each statement of a batch, with its values bound.
+func (r *request) eachItem(items []BatchItem, add func(*plan.Write) error) error {
 	for i := range items {
 		w, ok := items[i].Plan.Body.(*plan.Write)
 		if !ok {
-			return nil, notInBatch(i, items[i].Plan)
+			return notInBatch(i, items[i].Plan)
 		}
 		err := r.bind(items[i].Plan, items[i].Values, items[i].Unset, nil)
 		if err == nil {
-			err = c.add(w)
+			err = add(w)
 		}
 		if err != nil {
-			return nil, InStatement(i, len(items), err)
+			return InStatement(i, len(items), err)
 		}
 	}
-	return c.run()
+	return nil
 }
 
 func notInBatch(i int, p *plan.Plan) error {
@@ -107,7 +122,7 @@ func (r *request) batchStatement(b *plan.Batch) (*Result, error) {
 		}
 		return c.run()
 	}
-	stamp := r.timestamp()
+	stamp, own := r.timestamp(), NoTimestamp
 	if b.Timestamp != nil {
 		v, err := b.Timestamp.Eval(&r.env)
 		switch {
@@ -117,8 +132,17 @@ func (r *request) batchStatement(b *plan.Batch) (*Result, error) {
 		case len(v) != 8:
 			return nil, b.Timestamp.Errorf("Invalid null value of timestamp")
 		default:
-			stamp = types.Int64(v)
+			stamp, own = types.Int64(v), types.Int64(v)
 		}
+	}
+	if slices.ContainsFunc(b.Writes, func(w *plan.Write) bool { return w.Table.Transactional() }) {
+		rounds := &batchInRounds{r: r, kind: b.Type}
+		for _, w := range b.Writes {
+			if err := rounds.add(w, own); err != nil {
+				return nil, err
+			}
+		}
+		return rounds.run()
 	}
 	var writes []coordinator.Write
 	for _, w := range b.Writes {
@@ -135,12 +159,7 @@ func (r *request) batchStatement(b *plan.Batch) (*Result, error) {
 
 // apply writes a batch's mutations: one request, one mutation a partition.
 func (r *request) apply(kind cql.BatchKind, planned []*plan.Write, writes []coordinator.Write) (*Result, error) {
-	for _, w := range planned {
-		if err := checkWriteLevel(w, r.params.Level); err != nil {
-			return nil, err
-		}
-	}
-	if err := r.guardWriteLevel(); err != nil {
+	if err := r.checkBatchLevel(planned); err != nil {
 		return nil, err
 	}
 	if kind == cql.Unlogged {
@@ -149,6 +168,34 @@ func (r *request) apply(kind cql.BatchKind, planned []*plan.Write, writes []coor
 			return &Result{Kind: ResultVoid}, r.send(req)
 		}
 	}
+	writes, err := r.checkBatch(kind, writes)
+	if err != nil {
+		return nil, err
+	}
+	req := &coordinator.WriteRequest{Level: r.params.Level, Kind: coordinator.WriteBatch, Writes: writes, Trace: r.trace, Statement: r.statement()}
+	if kind == cql.Unlogged {
+		req.Kind = coordinator.WriteUnloggedBatch
+	}
+	if len(planned) > 0 && planned[0].Counter { // then all are (plan.CheckBatch)
+		req.Kind = coordinator.WriteCounter
+	}
+	if err := r.send(req); err != nil {
+		return nil, err
+	}
+	return &Result{Kind: ResultVoid}, nil
+}
+
+func (r *request) checkBatchLevel(planned []*plan.Write) error {
+	for _, w := range planned {
+		if err := checkWriteLevel(w, r.params.Level); err != nil {
+			return err
+		}
+	}
+	return r.guardWriteLevel()
+}
+
+// checkBatch holds a batch to its limits, and returns one mutation for each partition.
+func (r *request) checkBatch(kind cql.BatchKind, writes []coordinator.Write) ([]coordinator.Write, error) {
 	writes, err := merge(writes)
 	if err != nil {
 		return nil, err
@@ -163,20 +210,7 @@ func (r *request) apply(kind cql.BatchKind, planned []*plan.Write, writes []coor
 	if size > plan.MaxBatchSize {
 		return nil, wire.Errorf(wire.CodeInvalid, "Batch too large: it has %d bytes, the limit is %d", size, plan.MaxBatchSize)
 	}
-	if err := r.guardBatch(kind, tables, len(writes), size); err != nil {
-		return nil, err
-	}
-	req := &coordinator.WriteRequest{Level: r.params.Level, Kind: coordinator.WriteBatch, Writes: writes, Trace: r.trace, Statement: r.statement()}
-	if kind == cql.Unlogged {
-		req.Kind = coordinator.WriteUnloggedBatch
-	}
-	if len(planned) > 0 && planned[0].Counter { // then all are (plan.CheckBatch)
-		req.Kind = coordinator.WriteCounter
-	}
-	if err := r.send(req); err != nil {
-		return nil, err
-	}
-	return &Result{Kind: ResultVoid}, nil
+	return writes, r.guardBatch(kind, tables, len(writes), size)
 }
 
 // partitionID is what makes two mutations one.

@@ -180,12 +180,15 @@ func (c *conditional) play(decide func(page []byte, stamp int64) (*row.Mutation,
 	if err := c.r.guardWriteLevel(); err != nil {
 		return err
 	}
+	if c.r.x.current(c.table).Transactional() {
+		return c.playInRound(decide)
+	}
 	cluster, ok := c.r.x.cluster.(conditioner)
 	if !ok {
 		return wire.Errorf(wire.CodeServer, "this node cannot run lightweight transactions")
 	}
 	return cluster.Conditional(c.r.ctx, &coordinator.ConditionalRequest{
-		Serial: serial, Level: p.Level, Table: c.table, Spec: c.spec(), Trace: c.r.trace, Decide: decide,
+		Serial: serial, Level: p.Level, Table: c.table, Spec: c.spec(), Trace: c.r.trace, Decide: c.unlessTransactional(decide),
 	})
 }
 

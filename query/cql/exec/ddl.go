@@ -59,6 +59,9 @@ func (r *request) change(c *plan.Change) (*Result, error) {
 	}
 	// Not checked against the catalog here: it may be behind, and the metadata log judges on the newest.
 	target, warning, err := r.x.cluster.ChangeSchema(r.ctx, &ch)
+	if duplicate, ok := errors.AsType[*DuplicateError](err); ok {
+		return nil, r.duplicate(duplicate, `could not create unique index "%s": Key %s is duplicated`)
+	}
 	if err != nil {
 		return nil, placed(c, err)
 	}

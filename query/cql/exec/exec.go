@@ -257,6 +257,7 @@ type request struct {
 
 	increments uint64 // of counters; each has a number
 	attempts   *attempts
+	evaluation *evaluation // nil outside a round on a transactional table
 
 	warnings []string // of guardrails
 
@@ -285,6 +286,8 @@ func (r *request) run() (*Result, error) {
 		return r.write(body)
 	case *plan.Batch:
 		return r.batchStatement(body)
+	case *plan.Transaction:
+		return r.transaction(body)
 	case *plan.Change:
 		return r.change(body)
 	case *plan.Use:

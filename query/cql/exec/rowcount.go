@@ -34,7 +34,12 @@ func (r *request) sendCounted(w *plan.Write, req *coordinator.WriteRequest) (*Re
 			rows = live
 		}
 	}
-	if err := r.send(req); err != nil {
+	if w.Table.Transactional() {
+		err = r.writeInRound(w)
+	} else {
+		err = r.send(req)
+	}
+	if err != nil {
 		return nil, err
 	}
 	return &Result{

@@ -158,6 +158,12 @@ func (w *RowWriter) flush() error {
 		if err := w.checkDeclarations(writes[0].Table); err != nil {
 			return err
 		}
+		if w.x.current(writes[0].Table).Transactional() { // rounds give the timestamps, so the later row has to come later
+			w.sending.Wait()
+			if err := w.err(); err != nil {
+				return err
+			}
+		}
 	}
 	statement := w.builder.statement()
 	w.sending.Go(func() {
@@ -197,6 +203,9 @@ func (w *RowWriter) send(writes []coordinator.Write, rows int64, bytes int, stat
 		return err
 	}
 	r := request{x: w.x, ctx: context.WithoutCancel(w.ctx), params: &w.params}
+	if len(writes) > 0 && w.x.current(writes[0].Table).Transactional() {
+		return w.sendInRounds(&r, writes, rows)
+	}
 	err = w.whileOverloaded(func() error {
 		req := &coordinator.WriteRequest{Level: w.params.Level, Kind: coordinator.WriteUnloggedBatch, Writes: writes, Statement: statement}
 		if len(writes) == 1 {

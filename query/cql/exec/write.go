@@ -24,12 +24,16 @@ func (r *request) write(w *plan.Write) (*Result, error) {
 	if err := r.guardWriteLevel(); err != nil {
 		return nil, err
 	}
+	counted := r.params.CountRows && r.plan.Kind != "INSERT"
+	if w.Table.Transactional() && !counted {
+		return &Result{Kind: ResultVoid}, r.writeInRound(w)
+	}
 	req := &coordinator.WriteRequest{Level: r.params.Level, Kind: kindOf(w), Trace: r.trace, Statement: r.statement()}
 	var err error
 	if req.Writes, err = r.mutations(nil, w, r.timestamp()); err != nil {
 		return nil, err
 	}
-	if r.params.CountRows && r.plan.Kind != "INSERT" {
+	if counted {
 		return r.sendCounted(w, req)
 	}
 	if err := r.send(req); err != nil {
@@ -136,6 +140,7 @@ type mutator struct {
 	expiry    int64
 	salt      [16]byte // keeps list elements apart; drawn when first needed, as arrival is
 	index     int
+	earlier   int   // list elements of the round's earlier statements
 	arrival   int64 // µs by the cluster's clock: the place of list elements
 	b         *row.Builder
 	repeats   int      // how many more times counters and lists are written (staticFragment)
@@ -499,11 +504,17 @@ func (m *mutator) elements(col *schema.Column, v []byte, prepend bool) (err erro
 func (m *mutator) listPath(prepend bool, left int) []byte {
 	if m.salt == ([16]byte{}) {
 		m.salt, m.arrival = m.r.sources().UUID(), m.r.tick()
+		if e := m.r.evaluation; e != nil { // in the order of the rounds, whatever the clocks say
+			m.arrival, m.earlier = e.stamp, e.listed
+		}
 	}
-	at, number := m.arrival, m.index
+	if e := m.r.evaluation; e != nil {
+		e.listed++
+	}
+	at, number := m.arrival, m.earlier+m.index
 	if prepend {
 		// A list is read from its end backwards when it is put in front: [a, b] + c gives a, b, c.
-		at, number = -m.arrival, math.MaxUint16-left
+		at, number = -m.arrival, math.MaxUint16-m.earlier-left
 	}
 	m.index++
 	path := binary.BigEndian.AppendUint64(nil, uint64(at)^(1<<63))

@@ -131,6 +131,10 @@ func (e *Event) of(p *plan.Plan) {
 		}
 	case *plan.Write, *plan.Batch:
 		e.Category = "DML"
+	case *plan.Transaction:
+		if e.Category = "QUERY"; len(body.Writes) > 0 {
+			e.Category = "DML"
+		}
 	case *plan.Change:
 		e.Category = "DDL"
 		name(body.Keyspace, body.Name)

@@ -1,0 +1,148 @@
+package exec
+
+import (
+	"bytes"
+	"context"
+	"slices"
+
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
+)
+
+// This file has the work on claims that no statement asks for: those of rows that are older than their index, and
+// those that no row needs any more. Package node/transactional decides when, and on which node.
+
+const (
+	scanRows      = 512 // of a page
+	adoptedAtOnce = 16  // rows in one transaction of a build
+	buildRounds   = 4   // transactions that a build has under way
+	// sweepMargin is how long a value has to be expired for its claim to be swept, in seconds. Other clocks may be behind.
+	sweepMargin = 3600
+)
+
+// scanPage reads one page of a range at QUORUM, and calls each for its rows. It returns where to go on; nil is the end.
+func (r *request) scanPage(t *schema.Table, span vnodes.Range, after *row.Position, each func(rowRef, row.View)) (*row.Position, error) {
+	spec := storage.ReadSpec{Storage: t.Storage, Range: span, After: after, Now: r.x.cluster.Seconds(), RowLimit: scanRows}
+	page, err := r.readAtQuorum(TxnRead{Table: t, Spec: spec})
+	if err != nil {
+		return nil, err
+	}
+	var reader row.PageReader
+	reader.Reset(page)
+	for {
+		switch event, err := reader.Next(); {
+		case err != nil:
+			return nil, err
+		case event == row.PageEnd:
+			return reader.Stop(), nil
+		case event == row.PageRow:
+			p := plan.Partition{Token: reader.Token, Key: bytes.Clone(reader.Key)}
+			each(rowRef{t, p, append([]byte{}, reader.Clustering...)}, reader.Row)
+		}
+	}
+}
+
+func (r *request) readAtQuorum(read TxnRead) ([]byte, error) {
+	wait := r.x.newWaiter()
+	r.x.cluster.Read(r.ctx, &coordinator.ReadRequest{Level: consistency.Quorum, Table: read.Table, Spec: read.Spec}, wait.onRead)
+	return wait.wait()
+}
+
+func (x *Executor) background(ctx context.Context) *request {
+	return &request{x: x, ctx: ctx, params: &Params{Level: consistency.Quorum, Timestamp: NoTimestamp}}
+}
+
+// ClaimRows claims the values of one page of a table's rows for a unique index that is being built. It returns where
+// the next page begins, or nil after the last. Two rows with one value give a *DuplicateError.
+func (x *Executor) ClaimRows(ctx context.Context, t *schema.Table, index *schema.Index, after *row.Position) (*row.Position, error) {
+	r, now := x.background(ctx), x.cluster.Seconds()-sweepMargin
+	var jobs [][]rowRef // no partition is in two of them, so they don't conflict
+	everything := vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}
+	next, err := r.scanPage(t, everything, after, func(ref rowRef, v row.View) {
+		if t.UniqueValues(index, ref.partition.Key, ref.clustering, v, now) == nil {
+			return
+		}
+		if n := len(jobs); n == 0 || len(jobs[n-1]) >= adoptedAtOnce && jobs[n-1][len(jobs[n-1])-1].id() != ref.id() {
+			jobs = append(jobs, nil)
+		}
+		jobs[len(jobs)-1] = append(jobs[len(jobs)-1], ref)
+	})
+	if err != nil {
+		return nil, err
+	}
+	_, err = inParallel(len(jobs), buildRounds, func(i int) error {
+		for rows := range slices.Chunk(jobs[i], adoptedAtOnce) {
+			txn := &Txn{}
+			for _, ref := range rows {
+				txn.Reads = append(txn.Reads, r.readRows(t, ref.partition, ref.clustering))
+				txn.adopt = append(txn.adopt, claim{row: ref, index: index})
+			}
+			if err := r.commit(txn); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	return next, err
+}
+
+// SweepClaims removes the claims of one page whose rows no longer have their values. It calls pace before each claim
+// that it looks at, and returns where the next page begins, or nil, and the number of claims that it removed.
+func (x *Executor) SweepClaims(ctx context.Context, t *schema.Table, index *schema.Index, span vnodes.Range,
+	after *row.Position, pace func() error) (next *row.Position, removed int, err error) {
+	r := x.background(ctx)
+	var found [][2]rowRef // a claim, and the row that it names
+	next, err = r.scanPage(t.ClaimsOf(index), span, after, func(stored rowRef, v row.View) {
+		if holder, ok := holderIn(t, v); ok {
+			found = append(found, [2]rowRef{stored, holder})
+		}
+	})
+	for i := 0; i < len(found) && err == nil; i++ {
+		var swept bool
+		if err = pace(); err == nil {
+			swept, err = r.sweepClaim(index, found[i][0], found[i][1])
+		}
+		if swept {
+			removed++
+		}
+	}
+	return next, removed, err
+}
+
+// sweepClaim looks at a claim's row by a plain read first: most claims are needed, and cost no round then.
+func (r *request) sweepClaim(index *schema.Index, stored, holder rowRef) (swept bool, err error) {
+	t, now := holder.table, r.x.cluster.Seconds()-sweepMargin
+	needed := func(page []byte) (bool, error) {
+		state, err := stateOf(t, [][]byte{page})
+		values := t.UniqueValues(index, holder.partition.Key, holder.clustering, state.rows[string(holder.clustering)], now)
+		return bytes.Equal(t.ClaimKey(index, values), stored.partition.Key), err
+	}
+	reads := []TxnRead{r.readRows(t, holder.partition, holder.clustering), r.readRows(stored.table, stored.partition)}
+	page, err := r.readAtQuorum(reads[0])
+	if err != nil {
+		return false, err
+	}
+	if keep, err := needed(page); keep || err != nil {
+		return false, err
+	}
+	err = r.commit(&Txn{Reads: reads, Decide: func(pages [][]byte, stamp int64) ([]coordinator.Write, error) {
+		swept = false
+		state, err := stateOf(stored.table, pages[1:])
+		if now, ok := holderIn(t, state.rows[""]); err != nil || !ok || !now.is(holder) {
+			return nil, err
+		}
+		if keep, err := needed(pages[0]); keep || err != nil {
+			return nil, err
+		}
+		var b row.Builder
+		b.Delete(stamp)
+		swept = true
+		return []coordinator.Write{stored.write(b.Append(nil))}, nil
+	}})
+	return swept && err == nil, err
+}

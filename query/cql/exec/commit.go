@@ -1,0 +1,283 @@
+package exec
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/sqlstate"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/budget"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
+)
+
+// Every write to a transactional table passes through request.commit, which adds the claims of unique indexes
+// (claims.go) and runs all as one transaction.
+//
+// Invariants:
+//  1. The unique indexes that count are those of the catalog inside the round, not those of the plan. The coordinator
+//     has admitted the round by then, so the build of a new index waits for it or is seen by it.
+//  2. A write reads the rows that it names, so the round's timestamp is above theirs.
+
+// transactor is a Cluster that runs transactions.
+type transactor interface {
+	Transact(ctx context.Context, r *coordinator.TransactionRequest) error
+}
+
+// TxnRead is a read of one partition in a transaction.
+type TxnRead = coordinator.TransactionRead
+
+// Txn is a set of reads and writes that is committed as a whole, or not at all.
+type Txn struct {
+	Reads []TxnRead
+	// Writes were built beforehand. Their timestamps only order them among themselves: see Restamp.
+	Writes []coordinator.Write
+	// Decide, if set, receives a page for each of Reads and returns further writes, which carry stamp. An error aborts
+	// the transaction. Decide runs again after a lost round, and only its last answer counts.
+	Decide func(pages [][]byte, stamp int64) ([]coordinator.Write, error)
+
+	// byKey says that Decide looks its rows up by their keys, so that a page may have those of other requests too.
+	byKey    bool
+	readOnly bool
+	span     int64 // see coordinator.TransactionRequest
+	// adopt are rows that claim their values although they are not written.
+	adopt []claim
+}
+
+// CheckTransactional returns nil if transactions may use a table, and otherwise says how to allow it.
+func CheckTransactional(t *schema.Table) error { return plan.CheckTransactional(t) }
+
+// Commit runs a transaction. params.Level is the consistency level of its commit. Errors are *wire.Error: a write
+// timeout means all or nothing, and any other error that nothing was written.
+func (x *Executor) Commit(ctx context.Context, params *Params, t *Txn) error {
+	r := request{x: x, ctx: ctx, params: params}
+	r.openMemory()
+	defer r.closeMemory()
+	if err := r.commit(t); err != nil {
+		return wireError(r.memoryFirst(err))
+	}
+	return nil
+}
+
+// current returns the newest version of a table, or t itself if it was dropped or truncated.
+func (x *Executor) current(t *schema.Table) *schema.Table {
+	if now, ok := x.Catalog().TableByStorage(t.Storage); ok {
+		return now
+	}
+	return t
+}
+
+// errNeedsTransaction says that a write cannot be a round of one partition after all.
+var errNeedsTransaction = errors.New("the write requires a transaction")
+
+func (r *request) commit(t *Txn) error {
+	prebuilt, err := merge(t.Writes)
+	if err != nil {
+		return err
+	}
+	reads := slices.Clip(t.Reads)
+	for i := range prebuilt {
+		reads = append(reads, r.readOf(&prebuilt[i]))
+	}
+	if len(reads) == 0 {
+		return nil
+	}
+	decide := func(pages [][]byte, stamp int64) (writes []coordinator.Write, err error) {
+		defer budget.Recover(&err, "evaluating a transaction")
+		if t.Decide != nil {
+			if writes, err = t.Decide(pages[:len(t.Reads)], stamp); err != nil {
+				return nil, err
+			}
+		}
+		for _, w := range prebuilt {
+			if w.Mutation, err = Restamp(&w.Mutation, stamp); err != nil {
+				return nil, err
+			}
+			writes = append(writes, w)
+		}
+		return merge(writes)
+	}
+	err = errNeedsTransaction
+	if len(reads) == 1 && (t.byKey || len(t.Reads) == 0) {
+		err = r.commitAlone(reads[0], decide)
+	}
+	if errors.Is(err, errNeedsTransaction) {
+		err = r.transact(t, reads, decide)
+	}
+	if errors.Is(err, coordinator.ErrTableGone) && t.adopt == nil && r.x.allExist(reads) { // a unique index was dropped
+		err = r.transact(t, reads, decide)
+	}
+	if err == nil && !t.readOnly || mayHaveWritten(err) {
+		r.params.Effects.Note(nil)
+	}
+	return transactionError(err)
+}
+
+// decider is Txn.Decide with the prebuilt writes. It returns one write for each partition.
+type decider func(pages [][]byte, stamp int64) ([]coordinator.Write, error)
+
+// commitLevel is the level of a round's commit. A transaction may be sent at SERIAL.
+func (r *request) commitLevel() consistency.Level {
+	if r.params.Level.IsSerial() {
+		return consistency.Quorum
+	}
+	return r.params.Level
+}
+
+// commitAlone writes one partition as a lightweight transaction does, in rounds that concurrent writes share.
+func (r *request) commitAlone(read TxnRead, decide decider) error {
+	cluster, ok := r.x.cluster.(conditioner)
+	if !ok || r.x.hasUnique(read.Table) {
+		return errNeedsTransaction
+	}
+	return cluster.Conditional(r.ctx, &coordinator.ConditionalRequest{
+		Serial: consistency.Serial, Level: r.commitLevel(), Table: read.Table, Spec: read.Spec, Trace: r.trace,
+		Decide: func(page []byte, stamp int64) (*row.Mutation, error) {
+			if r.x.hasUnique(read.Table) || read.Spec.RowLimit == 0 && stopsEarly(page) {
+				return nil, errNeedsTransaction
+			}
+			writes, err := decide([][]byte{page}, stamp)
+			if err != nil || len(writes) == 0 {
+				return nil, err
+			}
+			return &writes[0].Mutation, nil
+		},
+	})
+}
+
+func (x *Executor) hasUnique(t *schema.Table) bool {
+	return slices.ContainsFunc(x.current(t).Indexes, func(index *schema.Index) bool { return index.Unique != nil })
+}
+
+func (x *Executor) allExist(reads []TxnRead) bool {
+	return !slices.ContainsFunc(reads, func(read TxnRead) bool {
+		_, ok := x.Catalog().TableByStorage(read.Table.Storage)
+		return !ok
+	})
+}
+
+func stopsEarly(page []byte) bool {
+	var reader row.PageReader
+	reader.Reset(page)
+	for {
+		if event, err := reader.Next(); err != nil || event == row.PageEnd {
+			return reader.Stop() != nil
+		}
+	}
+}
+
+func (r *request) transact(t *Txn, reads []TxnRead, decide decider) error {
+	cluster, ok := r.x.cluster.(transactor)
+	if !ok {
+		return wire.Errorf(wire.CodeServer, "this node cannot run transactions")
+	}
+	return cluster.Transact(r.ctx, &coordinator.TransactionRequest{
+		Level: r.commitLevel(), Reads: reads, ReadOnly: t.readOnly, Span: t.span, Trace: r.trace,
+		Evaluate: func(tx *coordinator.Transaction) ([]coordinator.Write, error) {
+			writes, err := decide(tx.Pages, tx.Stamp)
+			if err != nil {
+				return nil, err
+			}
+			return r.withClaims(tx, reads, writes, t.adopt)
+		},
+	})
+}
+
+// readOf reads the rows that a write names, or else its partition's header.
+func (r *request) readOf(w *coordinator.Write) TxnRead {
+	keys := make([][]byte, len(w.Mutation.Rows))
+	for i, entry := range w.Mutation.Rows {
+		keys[i] = entry.Clustering
+	}
+	return r.readRows(w.Table, plan.Partition{Token: w.Mutation.Token, Key: w.Mutation.Key}, keys...)
+}
+
+// readRows reads a partition's header and the rows with some clustering keys.
+func (r *request) readRows(t *schema.Table, p plan.Partition, keys ...[]byte) TxnRead {
+	spec := storage.ReadSpec{Storage: t.Storage, Token: p.Token, Key: p.Key, Now: r.x.cluster.Seconds(), Slices: onlyRow}
+	if len(keys) > 0 {
+		keys = slices.CompactFunc(slices.SortedFunc(slices.Values(keys), bytes.Compare), bytes.Equal)
+		spec.Slices = make([]storage.Slice, len(keys))
+		for i, key := range keys {
+			end := append(slices.Clone(key), 0)
+			spec.Slices[i] = storage.Slice{Start: end[:len(key):len(key)], End: end}
+		}
+	}
+	return TxnRead{Table: t, Spec: spec}
+}
+
+// mayHaveWritten reports whether a round's error leaves its outcome open.
+func mayHaveWritten(err error) bool {
+	failure, failed := errors.AsType[*coordinator.Failure](err)
+	return coordinator.OutcomeUnknown(err) || failed && failure.Write
+}
+
+// transactionError gives the errors that only transactions have their codes.
+func transactionError(err error) error {
+	switch {
+	case errors.As(err, new(*coordinator.Conflict)): // nothing was written, so drivers may send it again
+		return wire.Errorf(wire.CodeOverloaded, "%v", err).WithState("40001")
+	case errors.As(err, new(*coordinator.TooLarge)):
+		return wire.Errorf(wire.CodeInvalid, "%v: split it into several transactions, or load the rows with COPY or an UNLOGGED "+
+			"batch outside a transaction", err).WithState(sqlstate.ProgramLimitExceeded)
+	case errors.As(err, new(*coordinator.NotTransactional)):
+		return wire.Errorf(wire.CodeInvalid, "%v", err)
+	case errors.Is(err, coordinator.ErrTableGone):
+		return wire.Errorf(wire.CodeInvalid, "%v", err).WithState("40001")
+	}
+	return err
+}
+
+// Restamp returns a mutation that has the effect of m on top of everything older than stamp. What m itself shadows is
+// left out; then deletions of more than one cell get stamp-1, and cells get stamp.
+func Restamp(m *row.Mutation, stamp int64) (row.Mutation, error) {
+	out := row.Mutation{Storage: m.Storage, Token: m.Token, Key: m.Key}
+	header, err := row.DecodeHeader(m.Header)
+	if err != nil {
+		return out, err
+	}
+	b := builders.Get().(*row.Builder)
+	defer builders.Put(b)
+	defer b.Reset()
+	for _, entry := range m.Rows {
+		if left := row.Shadow(nil, entry.Fragment, header.Covering(entry.Clustering)); len(left) > 0 {
+			out.Rows = append(out.Rows, row.Entry{Clustering: entry.Clustering, Fragment: restampRow(b, left, stamp)})
+		}
+	}
+	if header.IsEmpty() {
+		return out, nil
+	}
+	if header.Deletion != row.NoDeletion {
+		header.Deletion = stamp - 1
+	}
+	for i := range header.Ranges {
+		header.Ranges[i].Timestamp = stamp - 1
+	}
+	if len(header.Static) > 0 {
+		header.Static = restampRow(b, header.Static, stamp)
+	}
+	out.Header = header.Append(nil)
+	return out, nil
+}
+
+func restampRow(b *row.Builder, v row.View, stamp int64) []byte {
+	b.Reset()
+	cells := v.Index()
+	if cells.Deletion() != row.NoDeletion {
+		b.Delete(stamp - 1)
+	}
+	for i := range cells.Len() {
+		cell := cells.At(i)
+		if cell.Timestamp = stamp; cell.Kind == row.ComplexTombstone {
+			cell.Timestamp--
+		}
+		b.Add(cell)
+	}
+	return b.Append(nil)
+}

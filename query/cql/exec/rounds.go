@@ -1,0 +1,421 @@
+package exec
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/budget"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// This file turns INSERT, UPDATE, DELETE and BATCH on transactional tables into rounds.
+
+const (
+	// maxRounds bounds the rounds that one bulk write has under way.
+	maxRounds = 32
+	// maxLead is how far a client's own timestamp may be ahead of a round's. It is then replaced by the round's.
+	maxLead = time.Minute
+)
+
+// pastAdmitter is a Cluster that lets rounds write old timestamps: see coordinator.AdmitPast.
+type pastAdmitter interface {
+	AdmitPast(t *schema.Table, oldest int64, wait bool) error
+}
+
+// step is one statement's write to one partition. Its mutation is built inside the round.
+type step struct {
+	w         *plan.Write
+	env       plan.Env // with its bound values
+	partition plan.Partition
+	rows      [][]byte // the clustering keys that it names
+	own       int64    // USING TIMESTAMP, or NoTimestamp
+}
+
+func (s *step) id() partitionID { return partitionID{s.w.Table.Storage, string(s.partition.Key)} }
+
+// steps appends those of a statement whose values are bound in the request's env. own is its batch's USING TIMESTAMP.
+func (r *request) steps(dst []step, w *plan.Write, own int64) ([]step, error) {
+	if w.JSON != nil {
+		planned, err := r.fromJSON(w)
+		if err != nil {
+			return nil, err
+		}
+		planned.Checks, w = w.Checks, planned
+	}
+	if err := r.guardWrite(w); err != nil {
+		return nil, err
+	}
+	m := mutator{r: r, w: w, stamp: r.x.cluster.Timestamp()}
+	if own != NoTimestamp {
+		m.stamp = own
+	}
+	unset := m.stamp
+	if err := m.options(); err != nil {
+		return nil, err
+	}
+	if m.stamp != unset {
+		own = m.stamp
+	}
+	partitions, err := w.Where.Partitions(&r.env)
+	if err != nil {
+		return nil, err
+	}
+	rows, err := r.rowsNamed(w)
+	for i := 0; i < len(partitions) && err == nil; i++ {
+		dst = append(dst, step{w, r.env, partitions[i], rows, own})
+		err = r.env.Retain(stepBytes + len(rows)*memberBytes)
+	}
+	return dst, err
+}
+
+// stepBytes is what a step is charged.
+const stepBytes = 1 << 10
+
+// rowsNamed returns the clustering keys of the single rows that a statement writes.
+func (r *request) rowsNamed(w *plan.Write) (keys [][]byte, err error) {
+	named, _, err := w.Where.Slices(&r.env)
+	switch {
+	case len(w.Table.Clustering) == 0:
+		return [][]byte{{}}, err
+	case w.Remove == plan.RemoveRange:
+		return nil, err
+	}
+	for _, s := range named {
+		keys = append(keys, s.Start)
+	}
+	if w.ReadsRow && len(keys) > 1 {
+		return nil, invalid("A statement that adds to or subtracts from a column must name one row of each partition")
+	}
+	return keys, err
+}
+
+// readsOf returns one read for each partition of some steps, and each partition's place among them.
+func (r *request) readsOf(steps []step) (reads []TxnRead, place map[partitionID]int) {
+	place = map[partitionID]int{}
+	var firsts []*step
+	var keys [][][]byte
+	for i := range steps {
+		s := &steps[i]
+		at, ok := place[s.id()]
+		if !ok {
+			at, place[s.id()] = len(keys), len(keys)
+			firsts, keys = append(firsts, s), append(keys, nil)
+		}
+		keys[at] = append(keys[at], s.rows...)
+	}
+	for i, s := range firsts {
+		reads = append(reads, r.readRows(s.w.Table, s.partition, keys[i]...))
+	}
+	return reads, place
+}
+
+// evaluation is what a request keeps from one evaluation of its writes to the next.
+type evaluation struct {
+	stamp  int64  // of the round
+	listed int    // list elements so far, which keeps those of several statements in order
+	marks  [3]int // of the request's meters and warnings before the first evaluation
+
+	// now() and uuid() give the same values again, or each evaluation would name other rows and claims.
+	sources plan.Sources
+	ids     [][16]byte
+	used    int
+}
+
+// beginEvaluation discards what the last evaluation made.
+func (r *request) beginEvaluation(stamp int64) {
+	e := r.evaluation
+	if e == nil {
+		e = &evaluation{marks: [3]int{r.scratch.Used(), r.retained.Used(), len(r.warnings)}}
+		e.remember(r.sources())
+		r.evaluation = e
+	}
+	r.scratch.ReleaseTo(e.marks[0])
+	r.retained.ReleaseTo(e.marks[1])
+	r.warnings = r.warnings[:e.marks[2]]
+	e.stamp, e.listed, e.used, r.stamp = stamp, 0, 0, stamp
+}
+
+func (e *evaluation) remember(from *plan.Sources) {
+	again := func(next func() [16]byte) func() [16]byte {
+		return func() [16]byte {
+			if e.used++; e.used > len(e.ids) {
+				e.ids = append(e.ids, next())
+			}
+			return e.ids[e.used-1]
+		}
+	}
+	e.sources = plan.Sources{Now: sync.OnceValue(from.Now), UUID: again(from.UUID), Timeuuid: again(from.Timeuuid)}
+}
+
+// build appends a step's mutation. state is its partition, if the statement reads it.
+func (r *request) build(dst []coordinator.Write, s *step, stamp int64, state *before) ([]coordinator.Write, error) {
+	references := r.env.References
+	r.env, r.stamp = s.env, stamp
+	r.env.Sources, r.env.References = &r.evaluation.sources, references
+	if s.w.ReadsRow {
+		at := conditional{table: s.w.Table, partition: s.partition, before: *state}
+		var key []byte
+		if len(s.rows) > 0 {
+			key = s.rows[0]
+		}
+		if err := at.look(&r.env, key, state.rows[string(key)]); err != nil {
+			return nil, err
+		}
+	}
+	m := mutator{r: r, w: s.w, stamp: stamp, b: builders.Get().(*row.Builder), given: state}
+	defer m.release()
+	if err := m.options(); err != nil {
+		return nil, err
+	}
+	if m.stamp = stamp; s.own != NoTimestamp {
+		if s.own > stamp+maxLead.Microseconds() {
+			return nil, invalid("Timestamp %d is in the future, and %s.%s is transactional: later transactions could not "+
+				"overwrite this data", s.own, s.w.Table.Keyspace, s.w.Table.Name)
+		}
+		if err := r.admitPast(s, false); err != nil {
+			return nil, err
+		}
+		m.stamp = min(s.own, stamp)
+	}
+	return m.append(dst, s.partition)
+}
+
+func (r *request) admitPast(s *step, wait bool) error {
+	if cluster, ok := r.x.cluster.(pastAdmitter); ok && s.own != NoTimestamp {
+		return cluster.AdmitPast(s.w.Table, s.own-1, wait) // a collection's tombstone lies one below
+	}
+	return nil
+}
+
+// commitSteps writes steps atomically, with one timestamp. As in any batch, each sees what was there before all.
+func (r *request) commitSteps(steps []step) error {
+	for i := range steps {
+		if err := r.admitPast(&steps[i], true); err != nil {
+			return err
+		}
+	}
+	reads, place := r.readsOf(steps)
+	return r.commit(&Txn{Reads: reads, byKey: true, Decide: func(pages [][]byte, stamp int64) (writes []coordinator.Write, err error) {
+		r.beginEvaluation(stamp)
+		for i := 0; i < len(steps) && err == nil; i++ {
+			s, state := &steps[i], before{}
+			if s.w.ListReads > 0 {
+				if state, err = stateOf(s.w.Table, pages[place[s.id()]:][:1]); err != nil {
+					return nil, err
+				}
+			}
+			writes, err = r.build(writes, s, stamp, &state)
+		}
+		return writes, err
+	}})
+}
+
+// writeInRound runs a statement without IF on a transactional table. It is atomic, also if it names several partitions.
+func (r *request) writeInRound(w *plan.Write) error {
+	steps, err := r.steps(nil, w, NoTimestamp)
+	if err != nil {
+		return err
+	}
+	return r.commitSteps(steps)
+}
+
+// batchInRounds is a batch without conditions that writes to a transactional table.
+type batchInRounds struct {
+	r       *request
+	kind    cql.BatchKind
+	planned []*plan.Write
+	steps   []step
+	all     []coordinator.Write // as they would be written outside rounds: for the limits, and for other tables
+}
+
+func writesTransactional(body any) bool {
+	w, ok := body.(*plan.Write)
+	return ok && w.Table.Transactional()
+}
+
+// add takes a statement whose values are bound in the request's env.
+func (b *batchInRounds) add(w *plan.Write, own int64) (err error) {
+	r, stamp := b.r, own
+	if b.planned = append(b.planned, w); own == NoTimestamp {
+		stamp = r.timestamp()
+	}
+	if !w.Table.Transactional() && b.kind != cql.Unlogged {
+		return invalid("A logged batch cannot be atomic over transactional tables and %s.%s, which is not transactional: "+
+			"set its transactional_mode, or use an UNLOGGED batch", w.Table.Keyspace, w.Table.Name)
+	}
+	if warned := len(r.warnings); !w.Table.Transactional() || w.ListReads == 0 {
+		if b.all, err = r.mutations(b.all, w, stamp); err != nil || !w.Table.Transactional() {
+			return err
+		}
+		r.warnings = r.warnings[:warned] // the round gives them again
+	}
+	if b.steps, err = r.steps(b.steps, w, own); err != nil {
+		return err
+	}
+	return r.ctx.Err()
+}
+
+// run commits a logged batch as one transaction, and an unlogged one as a round for each partition.
+func (b *batchInRounds) run() (*Result, error) {
+	r := b.r
+	if why := plan.CheckBatch(b.kind, false, b.planned); why != "" {
+		return nil, invalid("%s", why)
+	}
+	if err := r.checkBatchLevel(b.planned); err != nil {
+		return nil, err
+	}
+	all, err := r.checkBatch(b.kind, b.all)
+	switch {
+	case err != nil:
+	case b.kind != cql.Unlogged:
+		err = r.commitSteps(b.steps)
+	default:
+		err = b.runUnlogged(slices.DeleteFunc(all, func(w coordinator.Write) bool { return w.Table.Transactional() }))
+	}
+	if err != nil {
+		return nil, err
+	}
+	return &Result{Kind: ResultVoid}, nil
+}
+
+func (b *batchInRounds) runUnlogged(plain []coordinator.Write) error {
+	var groups [][]step
+	place := map[partitionID]int{}
+	for _, s := range b.steps {
+		at, ok := place[s.id()]
+		if !ok {
+			at, place[s.id()], groups = len(groups), len(groups), append(groups, nil)
+		}
+		groups[at] = append(groups[at], s)
+	}
+	parts := len(groups) + min(len(plain), 1)
+	var warnings sync.Mutex
+	done, err := inParallel(parts, maxRounds, func(i int) error {
+		r := &request{x: b.r.x, ctx: b.r.ctx, params: b.r.params, trace: b.r.trace}
+		if i == len(groups) {
+			return r.send(&coordinator.WriteRequest{Level: r.params.Level, Kind: coordinator.WriteUnloggedBatch, Writes: plain, Trace: r.trace})
+		}
+		r.openMemory()
+		defer r.closeMemory()
+		for j := range groups[i] {
+			groups[i][j].env.Scratch, groups[i][j].env.Retained = r.env.Scratch, r.env.Retained
+		}
+		r.attempts = &attempts{Sources: b.r.x.sources} // an Attempt's would give each partition the same ids
+		err := r.memoryFirst(r.commitSteps(groups[i]))
+		warnings.Lock()
+		defer warnings.Unlock()
+		b.r.warnings = append(b.r.warnings, r.warnings...)
+		return err
+	})
+	if err == nil || done == 0 {
+		return err
+	}
+	return partlyWritten(err, b.r.params)
+}
+
+// partlyWritten changes an error that clients take to mean that nothing was written.
+func partlyWritten(err error, params *Params) error {
+	e := *wireError(err).(*wire.Error)
+	e.Message += "; other partitions of the unlogged batch were written"
+	if e.Code == wire.CodeUnavailable || e.Code == wire.CodeOverloaded || e.Code == wire.CodeReadTimeout {
+		return &wire.Error{
+			Code: wire.CodeWriteTimeout, Message: e.Message, Consistency: uint16(params.Level), BlockFor: 1,
+			WriteType: string(coordinator.WriteUnloggedBatch),
+		}
+	}
+	return &e
+}
+
+// inParallel runs jobs 0 to n-1, at most so many at a time, and starts none after one has failed. It returns how many
+// succeeded or may have, and the first error.
+func inParallel(n, most int, job func(i int) error) (int, error) {
+	var next, done atomic.Int64
+	var failure atomic.Pointer[error]
+	safely := func(i int) (err error) {
+		defer budget.Recover(&err, "writing rows")
+		return job(i)
+	}
+	var workers sync.WaitGroup
+	for range min(n, most) {
+		workers.Go(func() {
+			for i := int(next.Add(1)) - 1; i < n && failure.Load() == nil; i = int(next.Add(1)) - 1 {
+				err := safely(i)
+				if err == nil || mayHaveWritten(err) {
+					done.Add(1)
+				}
+				if err != nil {
+					failure.CompareAndSwap(nil, &err)
+				}
+			}
+		})
+	}
+	workers.Wait()
+	if failed := failure.Load(); failed != nil {
+		return int(done.Load()), *failed
+	}
+	return n, nil
+}
+
+// sendInRounds writes a RowWriter's request to a transactional table: a round for each partition.
+func (w *RowWriter) sendInRounds(r *request, writes []coordinator.Write, rows int64) error {
+	// A row may bring a claim and its former holder into the transaction, for each unique index.
+	most := max(1, (coordinator.MaxParticipants-1)/max(1, 2*len(w.x.current(writes[0].Table).Uniques())))
+	var written, unknown atomic.Int64
+	_, err := inParallel(len(writes), maxRounds, func(i int) (err error) {
+		for part, rest := writes[i], writes[i].Mutation.Rows; ; part.Mutation.Header = nil {
+			n := min(most, len(rest))
+			part.Mutation.Rows, rest = rest[:n], rest[n:]
+			err = w.whileOverloaded(func() error { return r.commit(&Txn{Writes: []coordinator.Write{part}}) })
+			if err == nil {
+				written.Add(int64(max(n, 1)))
+			} else if mayHaveWritten(err) {
+				unknown.Add(int64(max(n, 1)))
+			}
+			if err != nil || len(rest) == 0 {
+				return err
+			}
+		}
+	})
+	if err == nil {
+		written.Store(rows) // rows with one key were merged
+	}
+	w.written.Add(written.Load())
+	w.unknown.Add(unknown.Load())
+	return err
+}
+
+// playInRound is conditional.play on a transactional table.
+func (c *conditional) playInRound(decide func(page []byte, stamp int64) (*row.Mutation, error)) error {
+	r := c.r
+	return r.commit(&Txn{
+		Reads: []TxnRead{{Table: c.table, Spec: c.spec()}}, byKey: true,
+		Decide: func(pages [][]byte, stamp int64) ([]coordinator.Write, error) {
+			r.beginEvaluation(stamp)
+			for i := range c.items {
+				c.items[i].env.Sources = &r.evaluation.sources
+			}
+			m, err := decide(pages[0], stamp)
+			if m == nil {
+				return nil, err
+			}
+			return []coordinator.Write{{Table: c.table, Mutation: *m}}, err
+		},
+	})
+}
+
+// unlessTransactional makes a round fail if its table has become transactional since the statement looked.
+func (c *conditional) unlessTransactional(decide func([]byte, int64) (*row.Mutation, error)) func([]byte, int64) (*row.Mutation, error) {
+	return func(page []byte, stamp int64) (*row.Mutation, error) {
+		if c.r.x.current(c.table).Transactional() {
+			return nil, &coordinator.Overloaded{What: "table " + c.table.Name + " has just become transactional"}
+		}
+		return decide(page, stamp)
+	}
+}
