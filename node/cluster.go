@@ -20,6 +20,7 @@ import (
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/peers"
+	"github.com/nodedb/nodedb/node/transactional"
 	"github.com/nodedb/nodedb/query/cql/systables"
 	"github.com/nodedb/nodedb/query/server/native"
 	"github.com/nodedb/nodedb/query/sql/distributed"
@@ -34,27 +35,28 @@ const agreementTimeout = 5 * time.Second
 
 // cluster is what coordinator, replica and query know of the cluster: the newest view, who is alive, the metadata log.
 type cluster struct {
-	self        vnodes.HostID
-	name        string
-	release     string
-	book        *address.Book
-	view        atomic.Pointer[coordinator.View]
-	members     atomic.Pointer[Membership] // nil until gossip runs
-	log         *metalog.Log
-	transport   rpc.Transport
-	peers       *peers.Client
-	clock       *clock.HLC
-	coordinator *coordinator.Coordinator
-	repairer    *antientropy.Repairer
-	store       *storage.Engine
-	estimating  sync.Mutex
-	admission   coordinator.Admission
-	traces      *trace.Recorder
-	settings    atomic.Pointer[config.Config]
-	fits        func(*schema.Change) error         // a keyspace's new replication, on the disks
-	door        atomic.Pointer[native.Server]      // nil until it is open
-	sql         atomic.Pointer[distributed.Runner] // nil until then, and without SQL
-	waits       sync.WaitGroup                     // goroutines of Await
+	self          vnodes.HostID
+	name          string
+	release       string
+	book          *address.Book
+	view          atomic.Pointer[coordinator.View]
+	members       atomic.Pointer[Membership] // nil until gossip runs
+	log           *metalog.Log
+	transport     rpc.Transport
+	peers         *peers.Client
+	clock         *clock.HLC
+	coordinator   *coordinator.Coordinator
+	repairer      *antientropy.Repairer
+	store         *storage.Engine
+	estimating    sync.Mutex
+	admission     coordinator.Admission
+	traces        *trace.Recorder
+	settings      atomic.Pointer[config.Config]
+	fits          func(*schema.Change) error           // a keyspace's new replication, on the disks
+	door          atomic.Pointer[native.Server]        // nil until it is open
+	sql           atomic.Pointer[distributed.Runner]   // nil until then, and without SQL
+	transactional atomic.Pointer[transactional.Keeper] // nil until it is wired
+	waits         sync.WaitGroup                       // goroutines of Await
 
 	applying  sync.Mutex     // one state at a time is published
 	published *metalog.State // the newest; under applying
@@ -135,6 +137,9 @@ func (c *cluster) ReadNow(r *coordinator.ReadRequest, buf []byte) (page []byte, 
 // the nodes that have not.
 func (c *cluster) ChangeSchema(ctx context.Context, ch *schema.Change) (target schema.Target, warning string, err error) {
 	unfinished := c.finishTransactions(ctx, ch)
+	if ch, err = c.beforeUniqueIndex(ch); err != nil {
+		return schema.Target{}, "", err
+	}
 	st, target, err := c.ProposeSchema(ctx, ch)
 	if err != nil {
 		return schema.Target{}, "", unavailableVoters(err)
@@ -147,7 +152,8 @@ func (c *cluster) ChangeSchema(ctx context.Context, ch *schema.Change) (target s
 		warning = strings.TrimSpace(fmt.Sprintf("%s Transactions that were in progress may still commit on other tables (%v).",
 			warning, unfinished))
 	}
-	return target, warning, nil
+	waiting, err := c.awaitTransactional(ctx, ch, st.Catalog)
+	return target, strings.TrimSpace(warning + " " + waiting), err
 }
 
 // ProposeSchema has a schema change decided. A change of replication begins a move of ranges.

@@ -44,6 +44,9 @@ func (n *Node) applied(st *metalog.State, target schema.Target) {
 		n.cluster.traces.Disown(func(role string) bool { return !st.Catalog.Roles.Continues(before.Catalog.Roles, role) })
 	}
 	n.cluster.view.Store(view)
+	if k := n.cluster.transactional.Load(); k != nil {
+		k.Wake()
+	}
 	if g := n.cluster.members.Load(); g != nil {
 		(*g).SetEpoch(st.Epoch)
 	}

@@ -28,6 +28,7 @@ func (n *Node) openPurge(life uint64) error {
 		return err
 	}
 	n.purger.Store(p)
+	openTransactional(n)
 	openRetention(n)
 	return nil
 }
@@ -92,6 +93,13 @@ func (p purging) Sweep(ctx context.Context, table row.StorageID, what row.Purge,
 }
 
 func (p purging) Delivered(ctx context.Context, t *schema.Table, h row.Horizon) error {
+	if err := p.undelivered(t, h); err != nil {
+		return err
+	}
+	return p.endRounds(ctx, t, h)
+}
+
+func (p purging) undelivered(t *schema.Table, h row.Horizon) error {
 	if awaited, err := p.n.batches.Awaited(t.Storage, h); err != nil || awaited {
 		return cmp.Or(err, errors.New("a logged batch in the batch log has not been written yet"))
 	}
@@ -100,7 +108,7 @@ func (p purging) Delivered(ctx context.Context, t *schema.Table, h row.Horizon) 
 			return errors.New("hints are waiting to be delivered")
 		}
 	}
-	return p.endRounds(ctx, t, h)
+	return nil
 }
 
 // endRounds has conditional writes decided that this replica has accepted and not committed: a read at SERIAL does that. nil: there were none.

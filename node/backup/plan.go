@@ -200,6 +200,10 @@ func (k *keyspacePlanner) chooseTarget(from *schema.Table) error {
 		return fmt.Errorf("%s already exists: restore under another name with --as, drop it first, or pass --merge, "+
 			"which keeps its newer writes and deletions", to)
 	}
+	if !to.incomplete && len(live.Uniques()) > 0 {
+		return fmt.Errorf("%s has the unique index %s, which merged rows could violate: drop the index, restore, and create it again",
+			to, live.Uniques()[0].Name)
+	}
 	if from.Options.Memory {
 		k.note("%s is a memory table: backups do not contain its rows.", to)
 	}

@@ -329,6 +329,9 @@ func (m *migration) makeTable(ctx context.Context, t *cells.Table, intoSQL bool)
 	if json.Unmarshal([]byte(readMap(rows[0][3])["series"]), &series) == nil {
 		with = append(with, "series = "+literal(series))
 	}
+	if mode := readMap(rows[0][3])["transactional_mode"]; mode != "" {
+		with = append(with, "transactional_mode = "+types.QuoteString(mode))
+	}
 	if len(order) > 0 && !isLog {
 		with = append(with, "CLUSTERING ORDER BY ("+strings.Join(order, ", ")+")")
 	}
@@ -379,7 +382,11 @@ func (m *migration) makeIndexes(ctx context.Context, k *keyspace) error {
 		delete(options, "target")
 		delete(options, "class_name")
 		cql := "INDEX IF NOT EXISTS " + types.QuoteName(name) + " ON " + types.QuoteName(k.name) + "." + types.QuoteName(table) + " (" + target + ")"
-		if class == "" {
+		if class == "" && options["unique"] != "" {
+			if cql = "CREATE UNIQUE " + cql; options["constraint"] != "" {
+				cql += " WITH OPTIONS = {'constraint': 'true'}"
+			}
+		} else if class == "" {
 			cql = "CREATE " + cql
 		} else if cql = "CREATE CUSTOM " + cql + " USING " + types.QuoteString(class); len(options) > 0 {
 			cql += " WITH OPTIONS = " + literal(options)

@@ -123,6 +123,21 @@ APPLY BATCH;`,
   INSERT INTO customers (id, name) VALUES (2, 'Ann');
   INSERT INTO orders (customer, placed, item) VALUES (2, 0, 'bulb');
 APPLY BATCH;`, "Use a batch for writes that belong together, not for speed. A batch in one partition is atomic."},
+	{"TRANSACTION", "read and write several partitions as one step",
+		`BEGIN TRANSACTION
+  [LET name = (SELECT … FROM table WHERE key = value);] …
+  [SELECT name.column, …;]
+  [IF condition THEN] INSERT …; UPDATE …; DELETE …; [END IF]
+COMMIT TRANSACTION;`,
+		`CREATE TABLE wallets (id int PRIMARY KEY, balance int)
+  WITH transactional_mode = 'mixed_reads';
+BEGIN TRANSACTION
+  LET payer = (SELECT balance FROM wallets WHERE id = 1);
+  IF payer.balance >= 30 THEN
+    UPDATE wallets SET balance -= 30 WHERE id = 1;
+    UPDATE wallets SET balance += 30 WHERE id = 2;
+  END IF
+COMMIT TRANSACTION;`, "Its tables require a transactional_mode. Such tables can also have a CREATE UNIQUE INDEX."},
 	{"TRUNCATE", "delete all rows of a table", `TRUNCATE [TABLE] name;`, `TRUNCATE orders;`, ""},
 }
 

@@ -43,6 +43,8 @@ var descriptions = map[string]string{
 	"system_views.index_builds": "Progress of building each index and materialized view on this node.",
 	"system_views.anti_entropy": "When each token range of this node was last repaired, and what differed.",
 
+	"system_views.transactional_tables": "Tables that have a transactional_mode, and their unique indexes.",
+
 	"system_views.declared_columns": "Columns of each table in their declared order, with their defaults, comments and SQL types.",
 
 	"system_traces.sessions": "One row for each traced request.",

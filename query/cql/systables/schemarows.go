@@ -109,6 +109,9 @@ func extensions(t *schema.Table) map[string]string {
 	if t.Options.Memory {
 		return map[string]string{"memory": "true"}
 	}
+	if t.Transactional() {
+		return map[string]string{schema.OptionTransactionalMode: t.Options.Option(schema.OptionTransactionalMode)}
+	}
 	if t.Series != nil {
 		return map[string]string{"series": t.Options.Option("series")}
 	}
@@ -199,6 +202,9 @@ func indexRows(e *emitter) error {
 		for _, x := range t.Indexes {
 			kind, options := "COMPOSITES", map[string]string{"target": x.On()}
 			maps.Copy(options, x.Options)
+			if x.Unique != nil {
+				options["unique"] = "true"
+			}
 			if x.Using != "" {
 				kind, options["class_name"] = "CUSTOM", x.Using
 			}

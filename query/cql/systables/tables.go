@@ -255,6 +255,13 @@ var definitions = []definition{
 		kind text clustering
 		built boolean
 		percent int`},
+	{"system_views", "transactional_tables", "tables that have a transactional_mode, and their unique indexes", `
+		keyspace_name text partition_key
+		table_name text clustering
+		building set<text>
+		migrating boolean
+		transactional_mode text
+		unique_indexes set<text>`},
 	{"system_views", "anti_entropy", "when each of this node's token ranges was last repaired, and what differed", `
 		keyspace_name text partition_key
 		table_name text partition_key

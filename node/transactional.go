@@ -1,0 +1,132 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/node/transactional"
+	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/cql/guardrails"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+const (
+	// purgesPerSweep is the pause between two sweeps of claims, in purge intervals: an hour by default.
+	purgesPerSweep = 60
+	// migrationWait is how long ALTER TABLE waits for a table to become transactional. Drivers give up after ten seconds.
+	migrationWait = 8 * time.Second
+)
+
+// openTransactional wires the background work of transactional tables.
+func openTransactional(n *Node) {
+	c := n.cluster
+	c.transactional.Store(transactional.New(transactional.Options{
+		Self: c.self, Node: barriers{purging{c, n}}, Log: n.log, Transport: n.transport, Logger: n.logger, Metrics: n.metrics,
+		Executor:      exec.New(c, exec.Options{Guardrails: &guardrails.Settings{}}),
+		SweepInterval: purgesPerSweep * cmp.Or(time.Duration(n.Config.PurgeInterval), time.Minute),
+	}))
+}
+
+// barriers is the node as transactional.Node.
+type barriers struct{ purging }
+
+func (b barriers) DrainSchema(ctx context.Context, from rpc.Peer, epoch uint64) error {
+	drained := make(chan error, 1)
+	b.Await(ctx, from, epoch, func(err error) {
+		if err != nil {
+			drained <- err
+			return
+		}
+		b.coordinator.WhenSchemaDrained(func() { drained <- nil })
+	})
+	select {
+	case err := <-drained:
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (b barriers) FinishRounds(ctx context.Context, t *schema.Table) error {
+	place, _, ok := b.View().PlacementOf(t)
+	for more := ok; more; {
+		open, full, err := b.n.replica.OpenWrites(t.Storage, func(token vnodes.Token) bool { return place.Replicas(token).Contains(b.self) })
+		for i := 0; i < len(open) && err == nil; i++ {
+			done := make(chan error, 1)
+			b.Read(ctx, &coordinator.ReadRequest{Level: consistency.Serial, Table: t, Spec: open[i]}, func(_ []byte, err error) { done <- err })
+			err = <-done
+		}
+		if more = full; err != nil {
+			return fmt.Errorf("cannot complete an unfinished Paxos round: %w", err)
+		}
+	}
+	return nil
+}
+
+func (b barriers) Undelivered(t *schema.Table) error {
+	return b.undelivered(t, row.Horizon{Closed: row.Never - 1})
+}
+
+// AdmitPast is the coordinator's.
+func (c *cluster) AdmitPast(t *schema.Table, oldest int64, wait bool) error {
+	return c.coordinator.AdmitPast(t, oldest, wait)
+}
+
+// beforeUniqueIndex makes this node the builder of the unique index that a change creates, if it creates one.
+func (c *cluster) beforeUniqueIndex(ch *schema.Change) (*schema.Change, error) {
+	if ch.Op != schema.CreateIndex || ch.More.Txn == nil {
+		return ch, nil
+	}
+	if next, _, err := c.Catalog().Apply(ch, c.View().Epoch+1); err == nil && next != c.Catalog() {
+		if err := c.transactional.Load().Down(); err != nil {
+			return nil, &schema.Error{Kind: schema.ErrInvalid, Msg: "Building a unique index requires all nodes to be up, and " + err.Error()}
+		}
+	}
+	own, txn := *ch, *ch.More.Txn
+	txn.Builder, own.More.Txn = c.self, &txn
+	return &own, nil
+}
+
+// awaitTransactional waits for the work that a decided change has begun. after is the catalog that it led to.
+func (c *cluster) awaitTransactional(ctx context.Context, ch *schema.Change, after *schema.Catalog) (warning string, err error) {
+	keeper := c.transactional.Load()
+	t, ok := after.Table(ch.Keyspace, ch.Name)
+	_, switches := ch.Options[schema.OptionTransactionalMode]
+	switch {
+	case !ok:
+	case ch.Op == schema.AlterTable && switches && t.MigratingSince != 0:
+		wait, cancel := context.WithTimeout(ctx, migrationWait)
+		defer cancel()
+		if keeper.Down() != nil || keeper.AwaitMigration(wait, t) != nil {
+			return fmt.Sprintf("Transactions can use %s.%s once all nodes are up, their hints are delivered and the table is repaired. "+
+				"That goes on in the background.", t.Keyspace, t.Name), nil
+		}
+	case ch.Op == schema.CreateIndex && ch.More.Txn != nil:
+		def := ch.More.Txn.Unique[0]
+		for _, x := range t.Uniques() {
+			if x.Name == def.Name || def.Name == "" && slices.Equal(x.Unique.Columns, def.Columns) {
+				err = cmp.Or(err, indexOutcome(x, keeper.AwaitIndex(ctx, t, x)))
+			}
+		}
+	}
+	return "", err
+}
+
+func indexOutcome(x *schema.Index, err error) error {
+	switch {
+	case err == nil, errors.As(err, new(*exec.DuplicateError)):
+		return err
+	case errors.Is(err, transactional.ErrDropped):
+		return &schema.Error{Kind: schema.ErrInvalid, Msg: fmt.Sprintf("Could not create unique index %s: %v", x.Name, err)}
+	}
+	return fmt.Errorf("unique index %s is still being built, and will be dropped if the table has duplicates: %w", x.Name, err)
+}

@@ -1,0 +1,233 @@
+package transactional
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// barrierStep is what a member is asked to do. Only append to this list: it is on the wire.
+type barrierStep uint8
+
+const (
+	stepDrain   barrierStep = iota + 1 // end the writes that began under older schemas
+	stepRounds                         // and finish the Paxos rounds that they left open
+	stepDeliver                        // that, and have no hints or logged batches left
+	stepRepair                         // repair the ranges whose first replica the member is
+)
+
+// question is the body of VerbBarrier. The answer is empty, or says in words why the step is not done yet.
+//
+//	| version u8 = 1 | step u8 | metadata epoch u64 | ring epoch u64 | storage id u32 |      (big-endian)
+type question struct {
+	Version uint8
+	Step    barrierStep
+	Epoch   uint64
+	Ring    uint64
+	Table   row.StorageID
+}
+
+const (
+	// askTimeout bounds a question: more than the writes take that its answer waits for.
+	askTimeout = 15 * time.Second
+	// repairWait is how long an answer waits for a repair. The repair goes on, and is asked for again.
+	repairWait = 5 * time.Second
+	// maxAsked bounds the questions that wait for an answer, and those that are being answered.
+	maxAsked = 64
+)
+
+// barrier has all members do each step, one step after the other.
+func (k *Keeper) barrier(ctx context.Context, t *schema.Table, steps ...barrierStep) error {
+	if fault.Planted("transactional/no-barrier") {
+		return nil
+	}
+	view := k.Node.View()
+	for _, step := range steps {
+		if err := k.Down(); err != nil {
+			return err
+		}
+		q := question{Version: 1, Step: step, Epoch: view.Epoch, Ring: view.Ring.Epoch(), Table: t.Storage}
+		if err := k.askAll(ctx, &q); err != nil {
+			return err
+		}
+	}
+	if k.Node.View().Ring.Epoch() != view.Ring.Epoch() {
+		return errRingChanged
+	}
+	return nil
+}
+
+var errRingChanged = errors.New("the token ring has changed")
+
+func (k *Keeper) askAll(ctx context.Context, q *question) error {
+	body, _ := binary.Append(nil, binary.BigEndian, q) // of fixed size
+	members := k.members()
+	answers := make(chan error, len(members))
+	for i := range members {
+		m := &members[i].Node
+		done := func(answer []byte, err error) {
+			if err == nil && len(answer) > 0 {
+				err = errors.New(string(answer))
+			}
+			if err != nil {
+				err = fmt.Errorf("%s: %w", m.Address, err)
+			}
+			answers <- err
+		}
+		if m.ID != k.Self {
+			k.Transport.Send(&rpc.Call{To: k.Node.Peer(m), Verb: rpc.VerbBarrier, Body: body, Timeout: askTimeout, Done: done})
+			continue
+		}
+		k.enqueue(asked{question: *q, until: time.Now().Add(askTimeout), reply: done})
+	}
+	for range members {
+		select {
+		case err := <-answers:
+			if err != nil {
+				return err
+			}
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return nil
+}
+
+// asked is a question that waits for its answer.
+type asked struct {
+	question
+	from  rpc.Peer
+	until time.Time
+	reply func([]byte, error)
+}
+
+func (k *Keeper) handle(in *rpc.Inbound) {
+	a := asked{from: in.From, until: in.Deadline, reply: in.Reply}
+	if _, err := binary.Decode(in.Body, binary.BigEndian, &a.question); err != nil || a.Version != 1 {
+		in.Reply(nil, &rpc.RemoteError{Code: rpc.CodeInvalid, Message: "invalid barrier request: expected version 1"})
+		return
+	}
+	k.enqueue(a)
+}
+
+func (k *Keeper) enqueue(a asked) {
+	select {
+	case k.asked <- a:
+	default:
+		a.reply(nil, &rpc.RemoteError{Code: rpc.CodeOverloaded, Message: "too many barrier requests are waiting"})
+	}
+}
+
+// serve answers questions until ctx ends. Its goroutines belong to running.
+func (k *Keeper) serve(ctx context.Context, running *sync.WaitGroup) {
+	slots := make(chan struct{}, maxAsked)
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case a := <-k.asked:
+			slots <- struct{}{}
+			running.Go(func() {
+				defer func() { <-slots }()
+				if err := k.answer(ctx, running, &a); err != nil {
+					a.reply([]byte(err.Error()), nil)
+					return
+				}
+				a.reply(nil, nil)
+			})
+		}
+	}
+}
+
+func (k *Keeper) answer(life context.Context, running *sync.WaitGroup, a *asked) error {
+	ctx, cancel := context.WithDeadline(life, a.until)
+	defer cancel()
+	if err := k.Node.DrainSchema(ctx, a.from, a.Epoch); err != nil {
+		return err
+	}
+	t, ok := k.Node.View().Catalog.TableByStorage(a.Table)
+	if !ok {
+		return nil
+	}
+	switch a.Step {
+	case stepDrain:
+		return nil
+	case stepRounds:
+		return k.Node.FinishRounds(ctx, t)
+	case stepDeliver:
+		if err := k.Node.Undelivered(t); err != nil {
+			return err
+		}
+		return k.Node.FinishRounds(ctx, t)
+	case stepRepair:
+		return k.repaired(life, running, t, a.Ring)
+	}
+	return fmt.Errorf("unknown barrier step %d", a.Step)
+}
+
+// repair is this node's part of the one repair that a migration waits for.
+type repair struct {
+	since, ring uint64 // what it is for
+	done        chan struct{}
+	err         error // set before done is closed
+}
+
+// repaired starts the repair for a table's migration unless that was done, and waits a while for it.
+func (k *Keeper) repaired(life context.Context, running *sync.WaitGroup, t *schema.Table, ring uint64) error {
+	k.mu.Lock()
+	r := k.mu.repairs[t.Storage]
+	if r == nil || r.since != t.MigratingSince || r.ring != ring {
+		r = &repair{since: t.MigratingSince, ring: ring, done: make(chan struct{})}
+		k.mu.repairs[t.Storage] = r
+		running.Go(func() {
+			defer close(r.done)
+			if r.err = k.repairRanges(life, t, ring); r.err != nil {
+				k.forgetRepairs(func(other *repair, _ row.StorageID) bool { return other == r })
+			}
+		})
+	}
+	k.mu.Unlock()
+	select {
+	case <-r.done:
+		return r.err
+	case <-time.After(repairWait):
+		return errors.New("the table is being repaired")
+	}
+}
+
+func (k *Keeper) forgetRepairs(which func(*repair, row.StorageID) bool) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for id, r := range k.mu.repairs {
+		if which(r, id) {
+			delete(k.mu.repairs, id)
+		}
+	}
+}
+
+func (k *Keeper) repairRanges(ctx context.Context, t *schema.Table, ring uint64) error {
+	view := k.Node.View()
+	place, _, ok := view.PlacementOf(t)
+	if !ok || view.Ring.Epoch() != ring {
+		return errRingChanged
+	}
+	for _, r := range place.Ranges() {
+		if r.Replicas.Moving() {
+			return errors.New("ranges are being streamed to other nodes")
+		}
+		if replicas := r.Replicas.Old; len(replicas) > 1 && replicas[0].ID == k.Self {
+			if err := k.Node.Agree(ctx, t.Storage, r.Range); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
