@@ -59,6 +59,8 @@ var Workloads = []*Workload{
 	{"logged", "logged batches of 10 rows in 10 partitions", rowsTable, 0, uniform, []Share{{100, logged}}, 0, nil},
 	{"lwt", "insert rows of 100 bytes IF NOT EXISTS", claimTable, 0, uniform, []Share{{100, insert}}, 0, nil},
 	{"lwt-hot", "update a single contended row IF EXISTS", claimTable, 1, uniform, []Share{{100, update}}, 0, nil},
+	{"bank", "transactions that move money between two of 100,000 accounts; 1% audits", bankTable, 100_000, uniform, bankMix, 0, nil},
+	{"bank-hot", "the same between 10 contended accounts", bankTable, branchAccounts, uniform, bankMix, 0, nil},
 	{"counter", "add 1 to one of 100,000 counters", countTable, 100_000, zipfian, []Share{{100, increment}}, 0, nil},
 	{"counter-hot", "add 1 to a single contended counter", countTable, 1, uniform, []Share{{100, increment}}, 0, nil},
 	{"index-insert", "insert rows of 100 bytes into a table with three indexes", indexTable, 0, uniform, []Share{{100, insert}}, 0, nil},
