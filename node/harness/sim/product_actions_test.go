@@ -98,6 +98,7 @@ var productActions = []*productAction{
 	{"sql-view", groupSchema, 1, argTable, "", (*productRun).toggleSQLView},
 	{"constraint", groupSchema, 1, argTable, "insert", (*productRun).toggleCheck},
 	{"sql-schema", groupSchema, 1, argNode + " restart=no|yes", "", (*productRun).sqlSchema},
+	{"transactions", groupSchema, 1, argNode + " mode=mixed_reads|full then=nothing|restart|restore", "", (*productRun).transactions},
 	{"role", groupSchema, 1, "", "", (*productRun).toggleRole},
 
 	{"type-column", groupTypes, 3, argTable, "fill mask", (*productRun).toggleTypeColumn},
