@@ -189,7 +189,7 @@ func (r *recovery) decide(ballot paxos.Ballot, commit bool, have, fenced []*part
 	if commit && fault.Planted("coordinator/recoverer-drops-markers") {
 		defer r.c.watchCommits(r.vote.ID, have).release()
 	}
-	return eachAtOnce(slices.Concat(have, fenced), func(p *participant) error {
+	return guardsLast(slices.Concat(have, fenced), func(p *participant) error {
 		if p.value == nil {
 			return nil
 		}

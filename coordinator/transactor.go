@@ -485,7 +485,7 @@ func (t *transactor) commit(v *Vote) error {
 	parts := slices.DeleteFunc(t.voters(), func(p *participant) bool { return p.enter(view) != nil })
 	watch := t.c.watchCommits(v.ID, parts)
 	defer watch.release()
-	return eachAtOnce(parts, func(p *participant) error { return p.commit(v.ID, p.value, t.r.Level) })
+	return guardsLast(parts, func(p *participant) error { return p.commit(v.ID, p.value, t.r.Level) })
 }
 
 // takeTurns waits in line at the partitions that have had conflicts lately. All transactions do that in token order,
