@@ -94,6 +94,12 @@ func (d ddlEngine) Allow(p *plan.Plan) error { return d.engine.allow(d.session, 
 
 func (d ddlEngine) Timestamp() int64 { return d.engine.exec.Cluster().Timestamp() }
 
+func (d ddlEngine) HasTransactions() bool { return d.engine.exec.HasTransactions() }
+
+func (d ddlEngine) RestartSequences(ctx context.Context, t *schema.Table) error {
+	return d.engine.exec.RestartSequences(ctx, t)
+}
+
 func (d ddlEngine) Run(ctx context.Context, p *plan.Plan, params *Params) (*Result, error) {
 	return d.engine.runAllowed(ctx, d.session, p, params)
 }

@@ -35,7 +35,8 @@ type Session struct {
 
 	Language Language // which engine answers a SELECT
 
-	Settings *settings.Session // of a PostgreSQL connection; nil: the defaults
+	Settings    *settings.Session // of a PostgreSQL connection; nil: the defaults
+	Transaction *Transaction      // likewise; nil: each statement stands alone
 }
 
 // Params are a request's options: see exec.Params.
@@ -223,6 +224,18 @@ func (e *Engine) runAllowed(ctx context.Context, s *Session, planned *plan.Plan,
 		return nil, err
 	}
 	p.Identity = s.Identity
+	switch {
+	case p.Buffer != nil || len(p.PageState) > 0:
+	case s.Transaction != nil:
+		return e.runInTransaction(ctx, s, planned, p)
+	case writtenBySQL(planned) != nil && WritesTransactional(planned):
+		return e.runAlone(ctx, s, planned, p)
+	}
+	return e.runBody(ctx, s, planned, p)
+}
+
+// runBody hands a plan to the part of the engine that runs it.
+func (e *Engine) runBody(ctx context.Context, s *Session, planned *plan.Plan, p *Params) (*Result, error) {
 	switch body := planned.Body.(type) {
 	case *sql.Statement:
 		res, err := e.runSQL(ctx, s, planned, body, p)
@@ -239,7 +252,7 @@ func (e *Engine) runAllowed(ctx context.Context, s *Session, planned *plan.Plan,
 	if change, ok := planned.Body.(*plan.Change); ok {
 		warnings = sql.FieldRenameWarnings(&change.Change, e.exec.Schema())
 	}
-	res, err := e.exec.Run(ctx, planned, p)
+	res, err := e.exec.Within(p.Buffer).Run(ctx, planned, p)
 	if err == nil && len(warnings) > 0 {
 		res.Warnings = append(res.Warnings, warnings...)
 	}

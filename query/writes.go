@@ -66,7 +66,7 @@ func mayBeCQL(w *syntax.Write) bool {
 // refusesValue reports whether SQL has understood a statement, and refuses one of its values.
 func refusesValue(refusal error) bool {
 	state := sqlstate.Of(refusal)
-	return strings.HasPrefix(state, "22") || state == "42804"
+	return strings.HasPrefix(state, "22") || state == "42804" || state == sql.GeneratedAlways
 }
 
 // misreadsDate reports whether SQL has refused a value that CQL may take for a number of days, such as '20241399'.
@@ -90,14 +90,14 @@ const copyRowsPerCheck = 1024
 // copyIn runs COPY FROM. It writes the rows of p.Rows as they come, so an error leaves the rows before it written.
 func (e *Engine) copyIn(ctx context.Context, s *Session, planned *plan.Plan, p *Params) (*Result, error) {
 	c, res := sql.CopyOf(planned), &Result{Kind: ResultVoid}
-	w := e.exec.NewRowWriter(ctx, p, func(warnings []string) {
+	w := e.exec.Within(p.Buffer).NewRowWriter(ctx, p, func(warnings []string) {
 		for _, text := range warnings {
 			if len(res.Warnings) < maxCopyWarnings && !slices.Contains(res.Warnings, text) {
 				res.Warnings = append(res.Warnings, text)
 			}
 		}
 	})
-	w.Ordered = true
+	w.Ordered, w.Unique = true, sql.RefusesDuplicates(c.Table)
 	var err error
 	for n := 1; err == nil; n++ {
 		var values [][]byte

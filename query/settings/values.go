@@ -145,11 +145,11 @@ const (
 	repeatableRead = "repeatable read"
 )
 
+// Serializable is the strictest value of Isolation.
+const Serializable = "serializable"
+
 func isolation(s *Session, value string) (string, error) {
-	if strings.EqualFold(value, "serializable") {
-		return "", unsupported("the only supported isolation level is READ COMMITTED")
-	}
-	return oneOf(readCommitted, "read uncommitted", repeatableRead)(s, value)
+	return oneOf(readCommitted, "read uncommitted", repeatableRead, Serializable)(s, value)
 }
 
 type timeUnit struct {

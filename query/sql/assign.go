@@ -77,7 +77,7 @@ func fitted(e *operators.Expr, c *schema.Column) *operators.Expr {
 }
 
 func (b *binder) defaultOf(c *schema.Column) *operators.Expr {
-	x := operators.Must(plan.DefaultOf(c))
+	x := operators.Must(plan.DefaultIn(b.written, c))
 	if x == nil {
 		return operators.Constant(ColumnType(c), nil)
 	}

@@ -177,6 +177,9 @@ func MeansTheSame(st *syntax.Write, p *plan.Plan) bool {
 	if !ok || st.Kind != "INSERT" && w.Table.SQL && !w.Counter {
 		return false
 	}
+	if RefusesDuplicates(w.Table) || slices.ContainsFunc(w.Table.Columns, generatedAlways) {
+		return false
+	}
 	plain := func(name string, e *syntax.Expr) bool {
 		c, ok := w.Table.Column(name)
 		return ok && isPlain(e, c) && (!w.Table.SQL || e.Kind != syntax.Number || !operators.IsTime(c.Type))

@@ -3,6 +3,7 @@ package sql
 import (
 	"slices"
 
+	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/sqlstate"
@@ -26,11 +27,43 @@ func (b *writeBinder) insert() {
 	b.at = b.st.Table.At
 	s.Plan = b.planInsert(b.t, s.Columns)
 	b.w.Blind, b.w.Ordered = s, b.st.Query == nil
+	b.w.Unique = b.st.Conflict == nil && RefusesDuplicates(b.t)
 	if b.st.Conflict != nil || b.st.Returning != nil {
 		b.read()
 	}
 	if b.st.Conflict != nil {
 		b.conflict()
+	}
+}
+
+// RefusesDuplicates reports whether SQL's INSERT fails for a key that a table has already.
+func RefusesDuplicates(t *schema.Table) bool {
+	return t.SQL && t.Transactional() && t.HiddenKey() == nil
+}
+
+// GeneratedAlways is the SQLSTATE of a value for a column that is GENERATED ALWAYS.
+const GeneratedAlways = "428C9"
+
+func generatedAlways(c *schema.Column) bool {
+	s, _ := plan.SequenceOf(c)
+	return s.Always
+}
+
+// checkGiven refuses an INSERT's own value for a column that is GENERATED ALWAYS.
+func (b *writeBinder) checkGiven(c *schema.Column) {
+	if !b.st.Overriding && generatedAlways(c) {
+		operators.Fail(sqlstate.WithHint(sqlstate.Errorf(GeneratedAlways, "cannot insert a non-DEFAULT value into column %s, "+
+			"which is GENERATED ALWAYS", c.Name), "Use OVERRIDING SYSTEM VALUE to override."))
+	}
+}
+
+// checkIdentity is checkGiven for SET.
+func (b *writeBinder) checkIdentity() {
+	for _, a := range b.st.Set {
+		if c, ok := b.t.Column(a.Column); ok && generatedAlways(c) && !syntax.IsDefault(b.source, a.Value) {
+			b.at = a.At
+			operators.FailAs(GeneratedAlways, "column %s is GENERATED ALWAYS, and can only be updated to DEFAULT", c.Name)
+		}
 	}
 }
 
@@ -80,6 +113,9 @@ func (b *writeBinder) insertValues(s *RowStatement) {
 		k := b.newBlock(relation{node: one}, b.with)
 		values := make([]*operators.Expr, len(row))
 		for i, e := range row {
+			if !syntax.IsDefault(b.source, e) {
+				b.checkGiven(s.Columns[i])
+			}
 			values[i] = k.assigned(e, s.Columns[i])
 		}
 		if k.node != one { // it has a subquery
@@ -119,6 +155,9 @@ func (b *writeBinder) insertQuery(s *RowStatement) {
 		}
 	}
 	s.Columns = b.columnsFor(names, len(r.fields))
+	for _, c := range s.Columns {
+		b.checkGiven(c)
+	}
 	r.fields = slices.Clone(r.fields)
 	for i, c := range s.Columns {
 		r.fields[i].Expr = b.toColumn(r.fields[i].Expr, c)
@@ -179,6 +218,13 @@ func (b *writeBinder) conflict() {
 	if b.st.Set == nil {
 		return
 	}
+	target := keys
+	if b.w.Unique { // the target is a unique index, and the row that is updated has a key of its own
+		keys, target = nil, b.insertedInto(b.w.Arbiters[0])
+		for _, c := range b.keys() {
+			keys = append(keys, b.current(c))
+		}
+	}
 	var from []int
 	var to []*operators.Expr
 	for i, c := range b.t.Columns {
@@ -200,26 +246,56 @@ func (b *writeBinder) conflict() {
 	if b.input = k.node; !usedIn(b.input).And(operators.ColumnsOf(b.w.Current...)).Empty() {
 		operators.FailAs("0A000", "a subquery in ON CONFLICT DO UPDATE cannot refer to the existing row")
 	}
-	if len(b.st.Values) != 1 {
+	if len(b.st.Values) != 1 && target != nil {
 		count := &operators.Call{Name: "count", Args: []*operators.Expr{operators.Integer(1)}, As: b.column("count", bigint)}
-		groups := distinct(b.w.Input, keys...)
+		groups := distinct(b.w.Input, target...)
 		groups.Calls = []*operators.Call{count}
 		b.w.Repeated = filter(groups, operators.Compare(">", count.As, operators.Integer(1)))
+		for _, value := range target { // nulls never conflict
+			b.w.Repeated = filter(b.w.Repeated, b.function("NOT", b.function("IS NULL", value)))
+		}
 	}
 }
 
+// insertedInto returns the inserted values of a unique index's columns, or nil if one of them is left null.
+func (b *writeBinder) insertedInto(x *schema.Index) (values []*operators.Expr) {
+	for _, c := range b.targetColumns(b.t, x.Unique.Columns) {
+		if b.inserted(c) == nil {
+			return nil
+		}
+		values = append(values, b.inserted(c))
+	}
+	return values
+}
+
+// checkConflictTarget finds the unique indexes that ON CONFLICT is about.
 func (b *writeBinder) checkConflictTarget() {
 	c, keys := b.st.Conflict, b.keys()
 	b.at = c.At
-	if c.Constraint != "" && c.Constraint != b.t.Name+"_pkey" {
-		operators.FailAs("42704", "constraint %s for table %s does not exist; its primary key is %[2]s_pkey", c.Constraint, b.t.Name)
-	}
-	if c.Columns == nil {
+	uniques := slices.DeleteFunc(b.t.Uniques(), func(x *schema.Index) bool { return x.Unique.Stage != schema.UniqueReady })
+	if c.Constraint == "" && c.Columns == nil {
+		b.w.Arbiters = uniques
 		return
 	}
 	named := b.targetColumns(b.t, c.Columns)
-	if len(named) != len(keys) || slices.ContainsFunc(named, func(c *schema.Column) bool { return c.Kind >= schema.Static }) {
-		operators.FailAs("42P10", "there is no unique constraint matching the ON CONFLICT specification; the primary key is (%s)",
-			columnList(keys, "%s", ", "))
+	names := func(constraint string, columns []*schema.Column) bool {
+		if c.Constraint != "" {
+			return c.Constraint == constraint
+		}
+		return len(named) == len(columns) && !slices.ContainsFunc(named, func(c *schema.Column) bool { return !slices.Contains(columns, c) })
 	}
+	if names(b.t.Name+"_pkey", keys) {
+		return
+	}
+	for _, x := range uniques {
+		if names(x.Name, b.targetColumns(b.t, x.Unique.Columns)) {
+			b.w.Arbiters, b.w.Unique = []*schema.Index{x}, true
+			return
+		}
+	}
+	if c.Constraint != "" {
+		operators.FailAs("42704", "constraint %s for table %s does not exist; its primary key is %[2]s_pkey", c.Constraint, b.t.Name)
+	}
+	operators.FailAs("42P10", "there is no unique constraint matching the ON CONFLICT specification; the primary key is (%s)",
+		columnList(keys, "%s", ", "))
 }

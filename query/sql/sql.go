@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/sqlstate"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -33,6 +34,7 @@ type Statement struct {
 	Hints            []*types.Type
 	Explain, Analyze bool
 	JSON             bool   // EXPLAIN (FORMAT JSON)
+	Locks            bool   // it has FOR UPDATE or FOR SHARE
 	Groups           bool   // it has GROUP BY
 	Write            *Write // of INSERT, UPDATE and DELETE; it is in Root
 	Copy             *Copy
@@ -74,8 +76,9 @@ type binder struct {
 	loose   map[*operators.Expr]bool // texts, NULLs and markers, which take the type that their place asks for
 	readers map[*operators.Shared]int
 	parts   int
-	defines *syntax.From // the innermost definition of WITH that is being bound
-	within  []string     // the views that are
+	defines *syntax.From  // the innermost definition of WITH that is being bound
+	written *schema.Table // by the statement
+	within  []string      // the views that are
 }
 
 func newBinder(text string, s *plan.Schema, keyspace string) *binder {
@@ -89,6 +92,7 @@ func newBinder(text string, s *plan.Schema, keyspace string) *binder {
 func Prepare(text string, parsed *syntax.Statement, s *plan.Schema, keyspace string, hints []*types.Type) (*plan.Plan, error) {
 	b := newBinder(text, s, keyspace)
 	b.Explain, b.Analyze, b.Hints = parsed.Explain, parsed.Analyze, hints
+	b.Locks = parsed.Locks
 	b.plan.Hash = b.plan.HashIn(keyspace)
 	err := b.statement(parsed)
 	if failed := s.Memory.Err(); failed != nil {

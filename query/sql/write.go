@@ -30,6 +30,11 @@ type Write struct {
 	Blind *RowStatement
 	// Ordered makes the last of several rows with one key win.
 	Ordered bool
+	// Unique makes it an error that the row with an inserted key exists.
+	Unique bool
+	// Arbiters are the unique indexes of ON CONFLICT. A row that has the inserted values in one of them takes the place of
+	// the row that Key names.
+	Arbiters []*schema.Index
 	// Repeated returns the keys that the input has more than once, if that is an error.
 	Repeated operators.Node
 
@@ -120,7 +125,9 @@ func (b *binder) write(st *syntax.Write) relation {
 		wb.with.with = append(slices.Clip(wb.with.with), b.define(f, st.Recursive, wb.with.inner(nil)))
 	}
 	wb.t = b.writtenTable(st.Table)
+	b.written = wb.t
 	wb.w = &Write{Kind: st.Kind, Table: wb.t, Input: &operators.Shared{}, Returns: st.Returning != nil}
+	wb.checkIdentity()
 	switch {
 	case st.Kind == "INSERT":
 		wb.insert()

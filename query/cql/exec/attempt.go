@@ -73,7 +73,7 @@ func (r *request) sources() *plan.Sources {
 		if err != nil { // the reader never fails
 			panic(err)
 		}
-		s.Timeuuid = generator.Next
+		s.Timeuuid, s.Next = generator.Next, r.x.sources.Next
 		r.attempts = s
 	}
 	return &r.attempts.Sources

@@ -72,6 +72,8 @@ type Params struct {
 
 	// Keys lets a SELECT that is part of an SQL query skip the series that the query has no use for.
 	Keys *keyfilter.Filter
+	// Buffer is the transaction that the statement runs in, or nil. The caller passes it to Executor.Within.
+	Buffer Buffered
 	// CountRows has an UPDATE or DELETE without IF return the number of its rows: see sendCounted.
 	CountRows bool
 	// Rows returns the values of the next row of COPY FROM, or io.EOF.
@@ -141,11 +143,13 @@ type Executor struct {
 	release string
 	traces  *trace.Recorder // nil: none are kept
 	waiters sync.Pool
-	rooms   rooms
+	rooms   *rooms
 	results sync.Pool // of *[]byte: memory of results' rows
 	started starts
 	memory  *budget.Pool
 	guards  atomic.Pointer[guards]
+
+	sequences *sequences
 
 	authorizes bool
 	passwords  Passwords
@@ -176,7 +180,7 @@ func New(c Cluster, o Options) *Executor {
 		panic(err)
 	}
 	x := &Executor{
-		cluster: c, system: systables.Keyspaces(), release: o.ReleaseVersion, memory: o.Memory,
+		cluster: c, system: systables.Keyspaces(), release: o.ReleaseVersion, memory: o.Memory, rooms: new(rooms),
 		authorizes: o.Authorizes, passwords: o.Passwords,
 		sources: plan.Sources{Now: o.Now, UUID: o.UUID, Timeuuid: generator.Next},
 	}
@@ -185,6 +189,8 @@ func New(c Cluster, o Options) *Executor {
 	if t, ok := c.(systables.Tracer); ok {
 		x.traces = t.Traces()
 	}
+	x.sequences = newSequences(x)
+	x.sources.Next = x.sequences.next
 	return x
 }
 

@@ -151,7 +151,7 @@ func (e *evaluation) remember(from *plan.Sources) {
 			return e.ids[e.used-1]
 		}
 	}
-	e.sources = plan.Sources{Now: sync.OnceValue(from.Now), UUID: again(from.UUID), Timeuuid: again(from.Timeuuid)}
+	e.sources = plan.Sources{Now: sync.OnceValue(from.Now), UUID: again(from.UUID), Timeuuid: again(from.Timeuuid), Next: from.Next}
 }
 
 // build appends a step's mutation. state is its partition, if the statement reads it.

@@ -35,8 +35,7 @@ type Bound struct {
 }
 
 // RowWriter writes the rows of one SQL statement or COPY, and counts them. Every such row passes through Write, which
-// does not read, or through Change, which does. So this is where a transaction would buffer its writes, and where
-// Write would refuse a duplicate key.
+// does not read, or through Change, which does.
 //
 // Invariants:
 //  1. A request that was sent is awaited, even if the statement is cancelled. Only a timeout leaves a row's fate unknown.
@@ -47,6 +46,8 @@ type RowWriter struct {
 	// Ordered gives each row of Write a later timestamp than the row before, so that the last of several rows with one
 	// key wins. Otherwise, or if the client chose the timestamp, all rows have the same.
 	Ordered bool
+	// Unique makes Write fail for a row that exists. It requires a transactional table.
+	Unique bool
 
 	x       *Executor
 	ctx     context.Context
@@ -70,6 +71,9 @@ type RowWriter struct {
 // warnings of guardrails, from any goroutine.
 func (x *Executor) NewRowWriter(ctx context.Context, params *Params, warn func([]string)) *RowWriter {
 	w := &RowWriter{x: x, ctx: ctx, warn: warn, slots: make(chan struct{}, maxRequests)}
+	if x.buffers() { // a buffer orders writes as they arrive
+		w.slots = make(chan struct{}, 1)
+	}
 	w.params = Params{
 		Level: params.Level, Serial: params.Serial, Timestamp: params.Timestamp, Identity: params.Identity, Effects: params.Effects,
 	}
@@ -182,11 +186,19 @@ func (w *RowWriter) checkDeclarations(planned *schema.Table) error {
 	if !ok || now == planned {
 		return nil
 	}
+	if c := Tightened(planned, now); c != nil {
+		return wire.Errorf(wire.CodeInvalid, "column %s of table %s.%s got a default or NOT NULL while the statement ran",
+			c.Name, now.Keyspace, now.Name).WithState(sqlstate.NotInPrerequisiteState)
+	}
+	return nil
+}
+
+// Tightened returns a column that has got a default or NOT NULL between two versions of a table, or nil.
+func Tightened(planned, now *schema.Table) *schema.Column {
 	for _, c := range slices.Concat(now.Statics, now.Regulars) {
 		old, had := planned.ColumnByID(c.ID)
 		if c.Default != "" && (!had || old.Default == "") || c.NotNull() && (!had || !old.NotNull()) {
-			return wire.Errorf(wire.CodeInvalid, "column %s of table %s.%s got a default or NOT NULL while the statement ran",
-				c.Name, now.Keyspace, now.Name).WithState(sqlstate.NotInPrerequisiteState)
+			return c
 		}
 	}
 	return nil
@@ -198,6 +210,9 @@ func (w *RowWriter) send(writes []coordinator.Write, rows int64, bytes int, stat
 	defer memory.Reset()
 	if err := memory.Charge(mutationCopies * bytes); err != nil {
 		return plan.MemoryError(err)
+	}
+	if w.Unique && len(writes) > 0 {
+		return w.insertNew(writes)
 	}
 	if writes, err = merge(writes); err != nil {
 		return err
@@ -260,7 +275,7 @@ const notRolledBack = "rows were already written and are not rolled back"
 // Report adds to a statement's error how many rows were written, if any were or may have been. REQUIRES: Close returned.
 func (w *RowWriter) Report(err *wire.Error) *wire.Error {
 	written, unknown := w.written.Load(), w.unknown.Load()
-	if written+unknown == 0 {
+	if written+unknown == 0 || w.x.buffers() {
 		return err
 	}
 	e := *err

@@ -26,6 +26,9 @@ func DefaultOf(col *schema.Column) (*Expr, error) {
 	if col.Default == "" {
 		return nil, nil
 	}
+	if _, ok := SequenceOf(col); ok {
+		return nextValue(nil, col)
+	}
 	parsed, err := cql.Parse("INSERT INTO t (c) VALUES (" + col.Default + ")")
 	if err != nil {
 		return nil, fmt.Errorf("invalid DEFAULT of column %s: %w", col.Name, err)
@@ -115,7 +118,10 @@ func (c *compiler) giveDefaults(w *Write, keys []*Relation, given func(*schema.C
 		if err := c.charge(exprBytes + len(col.Default)); err != nil {
 			return nil, err
 		}
-		x, err := DefaultOf(col)
+		if _, ok := SequenceOf(col); ok { // like a user's function, it takes time and gives another result each time
+			c.plan.Calls = true
+		}
+		x, err := DefaultIn(w.Table, col)
 		if err != nil {
 			return nil, at(place, "%v", err)
 		}

@@ -24,6 +24,8 @@ type Sources struct {
 	Now      func() time.Time
 	UUID     func() [16]byte
 	Timeuuid func() [16]byte
+	// Next returns the next number of a serial or identity column. It may block.
+	Next func(*schema.Table, *schema.Column) (int64, error)
 
 	log logCounter
 }

@@ -17,7 +17,7 @@ func (c *conn) runCommand(ctx context.Context, p *portal) (tag string, err error
 		err = c.begin(cmd)
 	case "COMMIT", "ROLLBACK":
 		if cmd.Name == "" {
-			return c.end(cmd)
+			return c.end(ctx, cmd)
 		}
 		err = c.leaveSavepoint(cmd)
 	case "SAVEPOINT":

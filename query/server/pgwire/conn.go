@@ -35,6 +35,8 @@ type conn struct {
 	session  query.Session     // follows settings
 	level    consistency.Level // likewise
 	tx       transaction
+	data     query.Transaction // of tx
+	last     bool              // the transaction ends after the message at hand, unless BEGIN has run
 
 	statements map[string]*statement
 	portals    map[string]*portal
@@ -53,6 +55,7 @@ func newConn(s *Server, socket net.Conn) *conn {
 		server: s, session: query.Session{Client: socket.RemoteAddr().String()},
 		statements: map[string]*statement{}, portals: map[string]*portal{},
 	}
+	c.session.Transaction = &c.data
 	c.account, c.kept = s.Engine.Memory().Open(), s.Engine.Memory().Open()
 	c.message.Open(budget.With(s.ctx, c.account), nil)
 	c.arrived = metrics.Now()
@@ -115,8 +118,16 @@ func (c *conn) receive(idle bool) (pgproto3.FrontendMessage, error) {
 
 func (c *conn) serve() error {
 	defer c.closePortalsIf(func(*portal) bool { return true })
+	defer c.data.RollBack()
+	var ahead pgproto3.FrontendMessage
 	for failed, idle := false, true; ; { // after an error, messages are skipped up to a Sync
-		m, err := c.receive(idle)
+		m, err := ahead, error(nil)
+		if ahead = nil; m == nil {
+			m, err = c.receive(idle)
+		}
+		if err == nil && !failed {
+			m, ahead, err = c.lookAhead(m)
+		}
 		if err != nil {
 			return err
 		}
@@ -149,6 +160,24 @@ func (c *conn) serve() error {
 			return err
 		}
 	}
+}
+
+// lookAhead sets c.last. For the Execute of a write outside a transaction block, it reads the next message: if that is
+// Sync, the write is a transaction of its own, which the node can repeat before it answers.
+func (c *conn) lookAhead(m pgproto3.FrontendMessage) (same, next pgproto3.FrontendMessage, err error) {
+	_, c.last = m.(*pgproto3.Query)
+	execute, ok := m.(*pgproto3.Execute)
+	if !ok || c.tx.explicit {
+		return m, nil, nil
+	}
+	p := c.portals[execute.Portal]
+	if p == nil || p.plan == nil || p.started || isCopy(p.plan) || !query.WritesTransactional(p.plan) {
+		return m, nil, nil
+	}
+	same = new(*execute) // Receive uses its messages again
+	next, err = c.receive(false)
+	_, c.last = next.(*pgproto3.Sync)
+	return same, next, err
 }
 
 func (c *conn) handle(m pgproto3.FrontendMessage) (failed error) {

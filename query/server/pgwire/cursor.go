@@ -39,6 +39,10 @@ func (c *conn) declare(p *portal) error {
 		return err
 	}
 	cursor := &portal{statement: p.query, params: p.params, retained: p.retained, hold: cmd.Hold, declared: true}
+	c.data.Block, c.tx.queried = c.tx.explicit, true
+	if err := c.server.Engine.Snapshot(&c.session, cursor.plan, &cursor.params); err != nil {
+		return err
+	}
 	if cmd.Binary {
 		cursor.formats = []int16{pgproto3.BinaryFormat}
 	}

@@ -16,12 +16,17 @@ import (
 // answer answers one message of the simple or the extended query protocol.
 func (c *conn) answer(ctx context.Context, m pgproto3.FrontendMessage) error {
 	if m, ok := m.(*pgproto3.Query); ok {
-		return c.script(ctx, m.String)
+		if err := c.script(ctx, m.String); err != nil {
+			return err
+		}
+		return c.commitImplicit(ctx)
 	}
 	ctx, cancel := c.timed(ctx)
 	defer cancel()
 	switch m := m.(type) {
-	case *pgproto3.Sync, *pgproto3.Flush:
+	case *pgproto3.Sync:
+		return c.commitImplicit(ctx)
+	case *pgproto3.Flush:
 	case *pgproto3.CopyData, *pgproto3.CopyDone, *pgproto3.CopyFail: // what is left of a COPY that has failed
 	case *pgproto3.Parse:
 		return c.handleParse(ctx, m)

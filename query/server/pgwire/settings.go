@@ -23,8 +23,9 @@ type sessionSettings struct {
 // transactionModes are the settings that each transaction takes from their "default_" settings when it begins.
 var transactionModes = []string{settings.ReadOnly, settings.Isolation, settings.Deferrable}
 
-// set changes a setting. A nil value is that of the login. mayWrite says whether READ ONLY can still be turned off.
-func (s *sessionSettings) set(name string, value *string, local, mayWrite bool) (settings.Change, error) {
+// set changes a setting. A nil value is that of the login. fresh says that the transaction has run no query,
+// so that its isolation level can still be changed, and READ ONLY turned off.
+func (s *sessionSettings) set(name string, value *string, local, fresh bool) (settings.Change, error) {
 	if value == nil {
 		value = new(s.initial.Value(name))
 	}
@@ -32,8 +33,12 @@ func (s *sessionSettings) set(name string, value *string, local, mayWrite bool) 
 	if err != nil {
 		return change, err
 	}
-	if change.Name == settings.ReadOnly && change.Value == "off" && s.readOnly() && !mayWrite {
+	if change.Name == settings.ReadOnly && change.Value == "off" && s.readOnly() && !fresh {
 		return change, errorf(sqlstate.ActiveTransaction, "transaction read-write mode must be set before any query")
+	}
+	serializable := func(level string) bool { return level == settings.Serializable }
+	if change.Name == settings.Isolation && serializable(change.Value) != serializable(s.current.Value(change.Name)) && !fresh {
+		return change, errorf(sqlstate.ActiveTransaction, "SET TRANSACTION ISOLATION LEVEL must be called before any query")
 	}
 	current, err := s.current.With(change)
 	if err != nil {

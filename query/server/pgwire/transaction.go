@@ -6,12 +6,13 @@ import (
 
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/sqlstate"
 )
 
 // transaction is the state that COMMIT and ROLLBACK end. A connection always has one: without BEGIN, it lasts until the
-// next ReadyForQuery. It covers settings and portals, but no data: writes are refused after BEGIN.
+// next ReadyForQuery. It covers settings and portals. conn.data has its reads and writes.
 type transaction struct {
 	explicit bool // BEGIN has run
 	failed   bool // an explicit one has had an error, and waits for ROLLBACK
@@ -29,6 +30,7 @@ type savepoint struct {
 	settings sessionSettings
 	portals  int64 // conn.opened: later portals are closed
 	retained int64 // of conn.kept
+	writes   int64 // see query.Transaction.Savepoint
 }
 
 // inBlock reports whether the transaction lasts longer than one statement.
@@ -64,18 +66,26 @@ func (t *transaction) require(what string) error {
 // checkWrite refuses a plan that writes, if the transaction does not allow that.
 func (c *conn) checkWrite(p *plan.Plan) error {
 	_, nothing := p.Body.(*plan.Nothing)
+	body, isSQL := p.Body.(*sql.Statement)
 	switch {
-	case nothing || exec.AgainOf(p) == exec.AgainReads:
-	case c.settings.readOnly():
+	case !c.settings.readOnly():
+	case isSQL && body.Locks && !body.Writes():
+		return errorf(sqlstate.ReadOnlyTransaction, "cannot execute SELECT FOR UPDATE in a read-only transaction")
+	case !nothing && exec.AgainOf(p) != exec.AgainReads:
 		return errorf(sqlstate.ReadOnlyTransaction, "cannot execute %s in a read-only transaction", p.Kind)
-	case c.tx.explicit:
-		return errorf(sqlstate.ReadOnlyTransaction,
-			"writes are not allowed after BEGIN, because nodedb cannot roll them back; turn autocommit on")
 	}
 	return nil
 }
 
-// commit ends the transaction, and begins the next.
+// commitImplicit commits the writes of a transaction that did not begin with BEGIN. ready ends the rest of it.
+func (c *conn) commitImplicit(ctx context.Context) error {
+	if c.tx.explicit {
+		return nil
+	}
+	return c.server.Engine.Commit(ctx, &c.session, c.level)
+}
+
+// commit ends the transaction, and begins the next. REQUIRES: its writes are committed or discarded.
 func (c *conn) commit() {
 	c.closePortalsIf(func(p *portal) bool { return !p.hold })
 	c.dropSavepoints(0)
@@ -86,6 +96,7 @@ func (c *conn) commit() {
 
 // rollBack undoes the transaction, and begins the next.
 func (c *conn) rollBack() {
+	c.data.RollBack()
 	c.returnTo(c.tx.start)
 	c.commit()
 }
@@ -105,6 +116,7 @@ func (c *conn) abort() {
 	case n > 0:
 		c.settings = c.tx.savepoints[n-1].settings
 	default:
+		c.data.RollBack()
 		c.settings = c.tx.start.settings
 	}
 	c.tx.failed = true
@@ -123,7 +135,7 @@ func (c *conn) begin(cmd *syntax.Command) error {
 }
 
 // end runs COMMIT and ROLLBACK, and returns the command tag.
-func (c *conn) end(cmd *syntax.Command) (tag string, err error) {
+func (c *conn) end(ctx context.Context, cmd *syntax.Command) (tag string, err error) {
 	if cmd.Chain {
 		if err := c.tx.require(cmd.Verb + " AND CHAIN"); err != nil {
 			return "", err
@@ -136,6 +148,9 @@ func (c *conn) end(cmd *syntax.Command) (tag string, err error) {
 	if tag = cmd.Verb; c.tx.failed || tag == "ROLLBACK" {
 		tag = "ROLLBACK"
 		c.rollBack()
+	} else if err := c.server.Engine.Commit(ctx, &c.session, c.level); err != nil {
+		c.rollBack()
+		return "", err
 	} else {
 		c.commit()
 	}
@@ -153,7 +168,8 @@ func (c *conn) addSavepoint(name string) error {
 	if len(c.tx.savepoints) == MaxSavepoints {
 		return errorf(sqlstate.ProgramLimitExceeded, "a transaction may have at most %d savepoints; release some", MaxSavepoints)
 	}
-	s := savepoint{name, c.settings, c.opened, int64(len(name) + c.settings.current.Bytes() + c.settings.lasting.Bytes())}
+	s := savepoint{name: name, settings: c.settings, portals: c.opened, writes: c.data.Savepoint()}
+	s.retained = int64(len(name) + c.settings.current.Bytes() + c.settings.lasting.Bytes())
 	if err := c.retain(s.retained); err != nil {
 		return err
 	}
@@ -175,6 +191,7 @@ func (c *conn) leaveSavepoint(cmd *syntax.Command) error {
 		default:
 			c.dropSavepoints(i + 1)
 			c.returnTo(s)
+			c.data.RollBackTo(s.writes)
 			c.tx.failed = false
 		}
 		return nil

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/sqlstate"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -52,7 +53,7 @@ func (s *script) act(t *schema.Table, a *syntax.Action) error {
 		s.notice(noOwners)
 		return nil
 	}
-	c, err := s.column(t, a.Column, a.If)
+	c, err := s.column(t, a.Column, a.If && a.Verb != syntax.DropIdentity)
 	if c == nil {
 		return err
 	}
@@ -63,13 +64,17 @@ func (s *script) act(t *schema.Table, a *syntax.Action) error {
 		return s.renameColumn(t, c, a.To)
 	case syntax.SetNotNull:
 		return s.setNotNull(t, c)
+	case syntax.DropIdentity:
+		if _, ok := plan.SequenceOf(c); !ok {
+			return s.missing(a.If, sqlstate.NotInPrerequisiteState, "the identity of column "+c.Name)
+		}
 	case syntax.DropNotNull:
 		if c.Kind < schema.Static {
 			return s.errorf(invalidDefinition, "column %s is in the primary key", c.Name)
 		}
 		return s.add(editPlan(t, c, schema.ColumnEdit{NotNull: new(false)}))
 	}
-	term, err := s.defaultTerm(c, a.Default)
+	term, err := s.defaultTerm(c, a.Default, a.Identity)
 	if err != nil {
 		return err
 	}
@@ -113,7 +118,9 @@ func (s *script) addColumn(t *schema.Table, a *syntax.Action) error {
 		if err := s.add(editPlan(t, c, schema.ColumnEdit{Default: &term})); err != nil {
 			return err
 		}
-		if err := s.addFill(t, c, term, before); err != nil {
+		if t.Transactional() || a.Table.Columns[0].Identity != nil {
+			s.addUpdate(t, c)
+		} else if err := s.addFill(t, c, term, before); err != nil {
 			return err
 		}
 	}

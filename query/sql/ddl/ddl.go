@@ -33,6 +33,10 @@ type Engine interface {
 	Run(ctx context.Context, p *plan.Plan, params *exec.Params) (*exec.Result, error)
 	// Timestamp returns a write timestamp that is below those of later writes.
 	Timestamp() int64
+	// HasTransactions reports whether all nodes know transactional tables and sequences.
+	HasTransactions() bool
+	// RestartSequences has a table's sequences begin anew once it is truncated.
+	RestartSequences(ctx context.Context, t *schema.Table) error
 }
 
 // Statement is the Body of a plan. It is only parsed: its names are resolved each time it runs.
@@ -117,7 +121,7 @@ func (s *script) build() error {
 	case "CREATE INDEX":
 		return s.eachTable(s.createIndex)
 	case "TRUNCATE TABLE":
-		return s.eachTable(func(t *schema.Table) error { return s.addCQL("TRUNCATE TABLE " + nameOf(t)) })
+		return s.eachTable(s.truncate)
 	case "COMMENT":
 		return s.eachTable(s.comment)
 	case "ANALYZE", "VACUUM": // there are no statistics to collect, and compaction runs by itself

@@ -37,7 +37,10 @@ func isConstant(e *syntax.Expr) bool {
 }
 
 // defaultTerm returns a default as a CQL term, or "" for NULL.
-func (s *script) defaultTerm(c *schema.Column, e *syntax.Expr) (term string, err error) {
+func (s *script) defaultTerm(c *schema.Column, e *syntax.Expr, id *syntax.Identity) (term string, err error) {
+	if id != nil {
+		return s.identityTerm(c, id)
+	}
 	if e == nil {
 		return "", nil
 	}
@@ -77,8 +80,12 @@ func (s *script) volatileTerm(c *schema.Column, e *syntax.Expr) (string, error) 
 		e = e.Args[0]
 	}
 	switch name := functionOf(e); {
-	case name == "nextval":
-		return "", s.errorf(sqlstate.FeatureNotSupported, "sequences are not supported: use uuid DEFAULT gen_random_uuid()")
+	case name == "nextval" || name == "identity": // as pg_dump copies it from the catalog
+		sequence, ok := plan.SequenceOf(&schema.Column{Declaration: schema.Declaration{Default: s.source[e.At:e.End]}})
+		if !ok {
+			return "", s.errorf(sqlstate.FeatureNotSupported, "sequences are not objects of their own: use a serial or identity column")
+		}
+		return s.identityTerm(c, &syntax.Identity{Start: sequence.Start, Always: sequence.Always})
 	case isNow(e) && clocks[kind] != "":
 		return clocks[kind], nil
 	case (name == "current_date" || name == "currentdate") && kind == types.Date,

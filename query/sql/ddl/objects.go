@@ -71,6 +71,9 @@ func (s *script) dropSchema(name, _ string) error {
 	if change.IfExists = s.If; s.Cascade {
 		return s.add(p)
 	}
+	if err := s.dropSequences(name); err != nil {
+		return err
+	}
 	change.SQL().IfEmpty = true
 	if _, _, err := s.schema.Catalog.Apply(&change.Change, 0); err != nil {
 		return s.errorf(dependentObjects, "%v", err)

@@ -38,7 +38,7 @@ func (s *script) createTable() error {
 		}
 		s.at = at
 		definitions = append(definitions, uniqueDefinitions(s.Table)...)
-		return s.addCreate(s.ifNotExists()+quote(keyspace, name), columns, definitions, s.Table.Key)
+		return s.addCreate(k, s.ifNotExists()+quote(keyspace, name), columns, definitions, s.Table.Key)
 	})
 }
 
@@ -53,7 +53,7 @@ func (s *script) columnsOf(k *schema.Keyspace, t *syntax.TableDefinition) (colum
 		if err != nil {
 			return nil, err
 		}
-		if c.Default, err = s.defaultTerm(c, d.Default); err != nil {
+		if c.Default, err = s.defaultTerm(c, d.Default, d.Identity); err != nil {
 			return nil, err
 		}
 		columns = append(columns, c)
@@ -98,12 +98,12 @@ func definition(c *schema.Column, checks []string) string {
 }
 
 // addCreate adds the CREATE TABLE of some columns. Without a key, the table gets a hidden one.
-func (s *script) addCreate(name string, columns []*schema.Column, definitions []string, key [][]string) error {
+func (s *script) addCreate(k *schema.Keyspace, name string, columns []*schema.Column, definitions []string, key [][]string) error {
 	text, err := s.createText(name, columns, definitions, key)
 	if err != nil {
 		return err
 	}
-	return s.addCQL(text)
+	return s.addCQL(text + s.tableOptions(k, columns))
 }
 
 func (s *script) createText(name string, columns []*schema.Column, definitions []string, key [][]string) (string, error) {
@@ -150,7 +150,7 @@ func (s *script) createTableAs(k *schema.Keyspace, name string) error {
 		s.result.Tag = "CREATE TABLE AS"
 	}
 	// IF NOT EXISTS is not passed on: the loser of a race must not fill, or drop, the winner's table.
-	if err := s.addCreate(quote(k.Name, name), columns, definitions, s.Table.Key); err != nil || s.Table.NoData {
+	if err := s.addCreate(k, quote(k.Name, name), columns, definitions, s.Table.Key); err != nil || s.Table.NoData {
 		return err
 	}
 	t, _ := s.schema.Catalog.Table(k.Name, name)

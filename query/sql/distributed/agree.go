@@ -141,7 +141,7 @@ func (q *quorum) split() (needed, spare []*vnodes.Node) {
 // the coordinator has to read the page.
 func (s *scan) cachedPage(ctx context.Context, t *task) (p page, ok bool) {
 	q := s.quorumOf(t)
-	if q == nil {
+	if q == nil || s.private {
 		return page{}, false
 	}
 	b, kept := s.block(ctx, t)

@@ -17,7 +17,7 @@ func (q *query) Role() (name string, enforced bool) {
 
 // TableBytes implements pgcatalog.Host, with the figures of system.size_estimates.
 func (q *query) TableBytes(t *schema.Table) int64 {
-	estimator, ok := q.exec.Cluster().(systables.Estimator)
+	estimator, ok := q.Runner.exec.Cluster().(systables.Estimator)
 	if !ok {
 		operators.FailAs("0A000", "this node cannot estimate the size of a table")
 	}

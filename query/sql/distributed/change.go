@@ -25,6 +25,9 @@ func (q *query) change(x *operators.Run, w *sql.Write, rows pickedRows, need ope
 	var lanes [maxTransactions][]int
 	for i, key := range rows.keys {
 		lane := xxhash.Sum64(bytes.Join(key, nil)) % maxTransactions
+		if len(w.Arbiters) > 0 { // rows with different keys may meet in a unique index
+			lane = 0
+		}
 		lanes[lane] = append(lanes[lane], i)
 	}
 	results := make([][][]byte, rows.N) // the needed values of sql.Write.Current; nil: the row was not written
@@ -91,6 +94,7 @@ type rowChange struct {
 	input *operators.Batch // the one row
 	key   [][]byte
 	need  operators.Set
+	held  bool // key is that of the row that has the inserted values in a unique index
 
 	result [][]byte // of the last decision: the needed values of Current; nil: the row is left as it is
 }
@@ -98,6 +102,14 @@ type rowChange struct {
 func (c *rowChange) onlyStatics() bool { return len(c.key) < len(c.Key.Values) }
 
 func (c *rowChange) run(writer *exec.RowWriter, uncounted bool) [][]byte {
+	if len(c.Arbiters) > 0 {
+		insert := exec.Bound{Plan: c.Blind.Plan}
+		c.x.Evaluate(c.Blind.Values, c.input, func(values []*operators.Vector) { insert.Values = valuesAt(values, 0) })
+		holder, err := writer.Holder(insert, c.Arbiters)
+		if operators.Check(unplaced(err)); holder != nil {
+			c.key, c.held = holder, true
+		}
+	}
 	key := exec.Bound{Plan: c.Key.Plan, Values: c.key}
 	if c.onlyStatics() {
 		key.Plan = c.Partition.Plan
@@ -114,10 +126,14 @@ func (c *rowChange) decide(current *plan.Row, exists bool) (b exec.Bound, err er
 	c.result = nil
 	s := c.Change
 	switch {
+	case !exists && c.held:
+		return b, errHolderGone
 	case !exists:
 		if s = c.Blind; c.Kind != "INSERT" {
 			return b, nil
 		}
+	case c.Unique && !c.held:
+		return b, exec.DuplicateKey(c.Table)
 	case c.onlyStatics():
 		s = c.Statics
 	case s == nil:

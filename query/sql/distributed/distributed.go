@@ -144,6 +144,7 @@ func (r *Runner) begin(ctx context.Context, p *plan.Plan, params *exec.Params) (
 	q.params = exec.Params{
 		Level: params.Level, Serial: params.Serial, Timestamp: params.Timestamp, Identity: params.Identity, Effects: params.Effects,
 	}
+	q.within(params.Buffer)
 	q.backend = settings.BackendOf(ctx)
 	q.rights = r.exec.RightsOf(params.Identity, p)
 	warnings, err := r.exec.GuardReadLevel(params.Level)

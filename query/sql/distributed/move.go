@@ -101,7 +101,7 @@ func (q *query) leaderOf(node *sql.Join, inputs []operators.Input) int {
 		}
 	}
 	switch {
-	case leader < 0 || q.Moves == MoveNone || sent > MaxBroadcast && !q.alone() || int64(kept) > q.Pool.Query/smallShare:
+	case leader < 0 || q.private || q.Moves == MoveNone || sent > MaxBroadcast && !q.alone() || int64(kept) > q.Pool.Query/smallShare:
 		return -1
 	case q.Moves == MoveAll:
 		return leader

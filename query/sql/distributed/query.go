@@ -3,6 +3,7 @@ package distributed
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -30,6 +31,10 @@ type terms struct {
 type query struct {
 	*Runner
 	*sql.Statement
+	exec, scans *exec.Executor // those of Runner, on the statement's transaction
+	buffer      exec.Buffered  // of that transaction, or nil
+	private     bool           // only this node has its rows as the transaction sees them
+
 	plan     *plan.Plan
 	terms    terms
 	rights   exec.Rights      // zero on a node that runs a task for another
@@ -58,11 +63,18 @@ type query struct {
 func (r *Runner) newQuery(p *plan.Plan, t terms) *query {
 	q := &query{
 		Runner: r, plan: p, Statement: p.Body.(*sql.Statement), terms: t, begun: time.Now(),
+		exec: r.exec, scans: r.scans,
 		reading: map[*sql.Scan]*reading{}, moved: map[*sql.Join]*move{},
 		flows: map[operators.Node]*flow{}, shuffles: map[*sql.Shuffle]*shuffled{},
 	}
 	q.planned, q.header = &sync.Map{}, sync.OnceValues(q.newHeader)
 	return q
+}
+
+// within has the query run in a transaction, if there is one.
+func (q *query) within(b exec.Buffered) {
+	q.buffer, q.exec, q.scans = b, q.exec.Within(b), q.scans.Within(b)
+	q.private = b != nil && slices.ContainsFunc(q.Scans, func(s *sql.Scan) bool { return b.Private(s.Table) })
 }
 
 func (q *query) newRun(ctx context.Context) *operators.Run {

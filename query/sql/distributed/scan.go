@@ -241,7 +241,7 @@ func (q *query) tasks(x *operators.Run, node *sql.Scan) (list []task, where stri
 		return []task{{Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}}}, node.ByToken()
 	}
 	place, _ := placement(q.Cluster.View(), node)
-	small := q.small[node.Table.Storage%smallTables].Load() == uint32(node.Table.Storage)
+	small := q.private || q.small[node.Table.Storage%smallTables].Load() == uint32(node.Table.Storage)
 	for at := vnodes.MinToken; at < vnodes.MaxToken; {
 		_, end := place.Run(at)
 		if !small {
@@ -275,7 +275,7 @@ func (s *scan) anywhere(ctx context.Context, t *task) outcome {
 
 // owners gives those in this data centre. Each slice has its favourite, whoever asks: the work is spread, and column blocks are kept once.
 func (s *scan) owners(t *task) []*vnodes.Node {
-	if t.key != nil || s.node.Table.Options.Everywhere() {
+	if t.key != nil || s.private || s.node.Table.Options.Everywhere() {
 		return nil
 	}
 	place, _ := placement(s.Cluster.View(), s.node)

@@ -119,7 +119,7 @@ func (q *query) candidates() []*vnodes.Node {
 // shuffleOf returns nil for an operator that has to stay on the coordinator, whatever its size.
 func (q *query) shuffleOf(n operators.Node) *sql.Shuffle {
 	s := q.ShuffleOf(n)
-	if s == nil || q.ShuffleRows <= 0 || !fault.Shuffle.Allowed() || q.shuffles[s] != nil && q.shuffles[s].givenUp {
+	if s == nil || q.private || q.ShuffleRows <= 0 || !fault.Shuffle.Allowed() || q.shuffles[s] != nil && q.shuffles[s].givenUp {
 		return nil
 	}
 	if q.ShuffleRows != ShuffleAll && len(q.Cluster.View().Ring.Nodes()) == 1 {

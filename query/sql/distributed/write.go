@@ -25,7 +25,7 @@ type writing struct {
 // runWrite runs an INSERT, UPDATE or DELETE. Whatever it fails with says how many rows were written.
 func (q *query) runWrite(ctx context.Context, x *operators.Run, run func()) {
 	q.writer = q.exec.NewRowWriter(ctx, &q.params, q.warnings.add)
-	q.writer.Ordered = q.Statement.Write.Ordered
+	q.writer.Ordered, q.writer.Unique = q.Statement.Write.Ordered, q.Statement.Write.Unique
 	if err := q.guard(run); err != nil {
 		x.Pace.Wait(func() { _ = q.writer.Close() }) // its error is err, or came later
 		operators.Fail(q.writer.Report(wireError(err)))
@@ -56,7 +56,9 @@ func (q *query) Write(x *operators.Run, w *sql.Write, need operators.Set, yield 
 		}
 		return
 	}
-	q.checkRows(x, w, input)
+	if count := q.checkRows(x, w, input); q.buffer != nil && !w.Sweep && len(w.Arbiters) == 0 {
+		q.buffer.Expect(count)
+	}
 	rows := &rowPicker{Write: w}
 	for b := range input {
 		operators.Check(q.exec.CheckRights(q.rights))
@@ -108,8 +110,8 @@ func unplaced(err error) error {
 	return &e
 }
 
-// checkRows evaluates all rows, and fails if one of them would be refused.
-func (q *query) checkRows(x *operators.Run, w *sql.Write, input operators.Rows) {
+// checkRows counts and evaluates all rows, and fails if one of them would be refused.
+func (q *query) checkRows(x *operators.Run, w *sql.Write, input operators.Rows) (count int) {
 	if w.Repeated != nil {
 		for range x.Rows(w.Repeated, nil) {
 			operators.FailAs("21000", "ON CONFLICT DO UPDATE cannot affect a row a second time: the statement has two rows with one key")
@@ -117,6 +119,7 @@ func (q *query) checkRows(x *operators.Run, w *sql.Write, input operators.Rows) 
 	}
 	rows := &rowPicker{Write: w}
 	for b := range input {
+		count += b.N
 		s := w.Blind
 		if s == nil {
 			s, b = w.Change, rows.pick(b).Batch
@@ -134,6 +137,7 @@ func (q *query) checkRows(x *operators.Run, w *sql.Write, input operators.Rows) 
 			}
 		})
 	}
+	return count
 }
 
 func checkSame(x *operators.Run, w *sql.Write, b *operators.Batch) {
@@ -201,6 +205,9 @@ func (p *rowPicker) pick(b *operators.Batch) pickedRows {
 	out.Batch = b.Pick(rows)
 	return out
 }
+
+var errHolderGone = wire.Errorf(wire.CodeInvalid,
+	"could not serialize access due to a concurrent deletion of the row that ON CONFLICT has found").WithState("40001")
 
 // errChanged is the error of a row that has changed under a subquery, which cannot be evaluated again.
 func errChanged(c *schema.Column) error {

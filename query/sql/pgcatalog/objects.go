@@ -11,6 +11,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -149,6 +150,9 @@ func (o *objects) addKeyspace(k *schema.Keyspace) (tables []*relation) {
 	n.oid = o.assign(n, "keyspace", k.Name)
 	o.namespaces = append(o.namespaces, n)
 	for _, name := range slices.Sorted(maps.Keys(k.Tables)) {
+		if name == plan.SequencesTable { // tools would take it for one of the application's
+			continue
+		}
 		tables = append(tables, o.add(&relation{name: name, in: n, kind: "r", table: k.Tables[name]}))
 	}
 	for _, t := range k.Views() {

@@ -16,6 +16,8 @@ type DDL struct {
 	If    bool     // [NOT] EXISTS
 	// Cascade says that what depends on a dropped object is dropped too.
 	Cascade bool
+	// RestartIdentity says that TRUNCATE has serial and identity columns begin anew.
+	RestartIdentity bool
 
 	Table   *TableDefinition // CREATE TABLE
 	Actions []Action         // ALTER TABLE
@@ -101,8 +103,7 @@ func (p *parser) refuseAny(features []lacking) {
 
 const (
 	noTemporaryTables = "temporary tables are not supported: use WITH in the query, or create a table and drop it afterwards"
-	noSequences       = "sequences, serial and identity columns are not supported: use uuid DEFAULT gen_random_uuid(), " +
-		"or let the application choose the numbers (in SQLAlchemy, autoincrement=False)"
+	noSequences       = "sequences are not objects of their own: use a serial or identity column"
 )
 
 var lackingObjects = []lacking{
@@ -155,7 +156,7 @@ func (p *parser) ddl(d *DDL) {
 	case "truncate":
 		p.accept("table")
 		d.Kind, d.Names = "TRUNCATE TABLE", list(p, p.onlyTable)
-		_ = p.accept("restart", "identity") || p.accept("continue", "identity")
+		d.RestartIdentity = !p.accept("continue", "identity") && p.accept("restart", "identity")
 		p.cascade()
 	case "comment":
 		p.comment(d)

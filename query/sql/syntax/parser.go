@@ -55,6 +55,7 @@ type parser struct {
 	markers  []string
 	numbered bool // they are $1, $2
 	evident  bool
+	locks    bool
 	inExists bool     // the next SELECT is that of EXISTS
 	mayBeCQL bool     // the statement may be a faulty one of CQL, whatever words it has
 	stops    []string // words that are no aliases without AS in this statement
@@ -101,7 +102,10 @@ func Parse(source string) (s *Statement, err *Error) {
 	if p.token.kind != end {
 		p.expected("end of statement")
 	}
-	s.Markers, s.Evident = p.markers, p.evident
+	if p.locks && s.View != nil {
+		p.unsupported("a view cannot have FOR UPDATE or FOR SHARE: put the clause in the query that reads the view")
+	}
+	s.Markers, s.Evident, s.Locks = p.markers, p.evident, p.locks
 	return s, nil
 }
 

@@ -34,10 +34,12 @@ func (p *parser) queryAfter(at int, with []*From, recursive bool) *Query {
 		case q.Offset == nil && p.accept("offset"):
 			q.Offset = p.expr()
 			p.oneOf("row", "rows")
-		case p.is("for", "update"), p.is("for", "share"), p.is("for", "no", "key"), p.is("for", "key"):
-			p.evident = true
-			p.unsupported("FOR UPDATE and FOR SHARE are not supported, because rows cannot be locked; " +
-				"use a lightweight transaction (UPDATE … IF) instead")
+		case p.accept("for", "update"), p.accept("for", "share"), p.accept("for", "no", "key", "update"), p.accept("for", "key", "share"):
+			p.evident, p.locks = true, true
+			if p.accept("of") { // COMMIT validates the rows of all tables
+				list(p, p.tableName)
+			}
+			_ = p.accept("nowait") || p.accept("skip", "locked") // no row is ever locked
 		default:
 			return q
 		}

@@ -13,6 +13,7 @@ type Statement struct {
 	Key              string   // of CREATE TABLE: its PRIMARY KEY (…), as written
 	View             *View    // of CREATE VIEW and DROP VIEW, which has no Query
 	Markers          []string // their names; "" of ? and $1
+	Locks            bool     // it has FOR UPDATE or FOR SHARE
 	Evident          bool     // it has what nobody writes who means CQL
 }
 

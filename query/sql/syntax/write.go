@@ -30,9 +30,10 @@ type Write struct {
 	Recursive bool
 	Table     *From // with its alias, and the columns of an INSERT
 
-	Values   [][]*Expr // DEFAULT VALUES is one empty row
-	Query    *Query    // of an INSERT without Values
-	Conflict *Conflict
+	Values     [][]*Expr // DEFAULT VALUES is one empty row
+	Query      *Query    // of an INSERT without Values
+	Conflict   *Conflict
+	Overriding bool // OVERRIDING SYSTEM VALUE
 
 	Set       []SetClause // of UPDATE, or of ON CONFLICT DO UPDATE
 	From      *From       // of UPDATE … FROM and DELETE … USING
@@ -147,7 +148,7 @@ func (p *parser) insert(w *Write) {
 	if p.is("(") && !p.isSubquery() {
 		w.Table.Columns = p.names()
 	}
-	p.accept("overriding", "system", "value") // no column is GENERATED ALWAYS
+	w.Overriding = p.accept("overriding", "system", "value")
 	switch {
 	case w.Table.Columns == nil && p.accept("default", "values"):
 		w.Values = [][]*Expr{nil}

@@ -1,0 +1,202 @@
+package exec
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"maps"
+	"math"
+	"sync"
+	"time"
+
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/cql/guardrails"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// This file numbers the rows of serial and identity columns. A node reserves a block of numbers by a lightweight
+// transaction on a row of plan.SequencesTable, and hands them out from memory. So numbers are unique, but they have
+// gaps, and ascend only on each node. A sequence without a row begins above the column's largest value: that serves
+// tables that were restored or loaded with their numbers.
+
+const (
+	// A block that is used up within fastBlock doubles the next one.
+	minBlock, maxBlock = 32, 1 << 14
+	fastBlock          = time.Second
+	// reserveTimeout bounds one reservation, with its retries and the scan for the largest value.
+	reserveTimeout = time.Minute
+)
+
+// sequences are a node's blocks. Safe for concurrent use.
+type sequences struct {
+	x *Executor // outside any transaction, and without guardrails
+
+	mu     sync.Mutex
+	blocks map[sequenceID]*block
+}
+
+type sequenceID struct {
+	storage row.StorageID
+	column  string
+}
+
+// block is the numbers from next up to, but without, end.
+type block struct {
+	turn      chan struct{} // holds a value while the block is in use
+	next, end int64
+	size      int64
+	reserved  time.Time
+}
+
+func newSequences(x *Executor) *sequences {
+	return &sequences{x: x.With(x.cluster, &guardrails.Settings{}), blocks: map[sequenceID]*block{}}
+}
+
+// columnKey names a column in a way that survives RENAME.
+func columnKey(c *schema.Column) string {
+	switch c.Kind {
+	case schema.PartitionKey:
+		return fmt.Sprint("partition key ", c.Position)
+	case schema.Clustering:
+		return fmt.Sprint("clustering ", c.Position)
+	}
+	return fmt.Sprint("column ", c.ID)
+}
+
+func (s *sequences) blockOf(id sequenceID) *block {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.blocks[id] == nil {
+		catalog := s.x.Catalog()
+		maps.DeleteFunc(s.blocks, func(id sequenceID, _ *block) bool {
+			_, exists := catalog.TableByStorage(id.storage)
+			return !exists
+		})
+		s.blocks[id] = &block{turn: make(chan struct{}, 1)}
+	}
+	return s.blocks[id]
+}
+
+// next implements plan.Sources.Next.
+func (s *sequences) next(t *schema.Table, c *schema.Column) (int64, error) {
+	b := s.blockOf(sequenceID{t.Storage, columnKey(c)})
+	b.turn <- struct{}{}
+	defer func() { <-b.turn }()
+	if b.next == b.end {
+		if b.size = min(2*b.size, maxBlock); time.Since(b.reserved) > fastBlock || c.Type.Kind == types.Smallint {
+			b.size = minBlock
+		}
+		b.size = max(b.size, minBlock)
+		ctx, cancel := context.WithTimeout(context.Background(), reserveTimeout)
+		defer cancel()
+		first, err := s.reserve(ctx, t, c, b.size)
+		if err != nil {
+			e := *WireError(err)
+			if e.Code == wire.CodeWriteTimeout { // of the reservation: the row was not written
+				e = wire.Error{Code: wire.CodeOverloaded, Message: e.Message}
+			}
+			e.Message = fmt.Sprintf("cannot get the next number of column %s: %s", c.Name, e.Message)
+			return 0, &e
+		}
+		b.next, b.end, b.reserved = first, first+b.size, time.Now()
+	}
+	b.next++
+	return b.next - 1, nil
+}
+
+// run runs a statement, and returns the values of its first row. It has none if there is no row.
+func (s *sequences) run(ctx context.Context, keyspace, text string, values ...[]byte) (first [][]byte, err error) {
+	parsed, err := cql.Parse(text)
+	if err != nil {
+		return nil, err
+	}
+	p, err := plan.Prepare(parsed, s.x.Schema(), keyspace)
+	if err != nil {
+		return nil, err
+	}
+	res, err := s.x.Run(ctx, p, &Params{Values: values, Level: consistency.Quorum, Timestamp: NoTimestamp})
+	if err != nil || res.RowCount == 0 {
+		return nil, err
+	}
+	first = make([][]byte, len(res.Columns))
+	for i, rest := 0, res.Rows; i < len(first); i++ {
+		n := int(types.Int32(rest[:4]))
+		if rest = rest[4:]; n >= 0 {
+			first[i], rest = rest[:n:n], rest[n:]
+		}
+	}
+	return first, nil
+}
+
+const sequenceRow = " WHERE table_id = ? AND column_id = ?"
+
+// reserve returns the first of some numbers that nobody else gets.
+func (s *sequences) reserve(ctx context.Context, t *schema.Table, c *schema.Column, size int64) (int64, error) {
+	if _, ok := s.x.Catalog().Table(t.Keyspace, plan.SequencesTable); !ok {
+		if _, err := s.run(ctx, t.Keyspace, "CREATE TABLE IF NOT EXISTS "+plan.SequencesTable+" (table_id uuid, column_id text, "+
+			"next bigint, restart_after bigint, PRIMARY KEY ((table_id, column_id))) "+
+			"WITH comment = 'The next numbers of serial and identity columns'"); err != nil {
+			return 0, err
+		}
+	}
+	id, column := t.ID[:], []byte(columnKey(c))
+	stored, err := s.run(ctx, t.Keyspace, "SELECT next, restart_after FROM "+plan.SequencesTable+sequenceRow, id, column)
+	for err == nil {
+		stored = append(stored, nil, nil)
+		next, restart := stored[0], stored[1]
+		first := int64(0)
+		if next != nil && (restart == nil || bytes.Equal(restart, storageValue(t))) {
+			first = types.Int64(next)
+		} else if first, err = s.start(ctx, t, c); err != nil {
+			break
+		} else {
+			restart = nil
+		}
+		if first > math.MaxInt64-size {
+			return 0, invalid("the sequence has reached the limit of type bigint")
+		}
+		var answer [][]byte
+		answer, err = s.run(ctx, t.Keyspace, "UPDATE "+plan.SequencesTable+" SET next = ?, restart_after = ?"+sequenceRow+
+			" IF next = ? AND restart_after = ?", types.AppendInt64(nil, first+size), restart, id, column, stored[0], stored[1])
+		if err == nil && answer[0][0] == 1 {
+			return first, nil
+		} else if err == nil {
+			stored = answer[1:]
+		}
+	}
+	return 0, err
+}
+
+func storageValue(t *schema.Table) []byte { return types.AppendInt64(nil, int64(t.Storage)) }
+
+// start returns the first number of a sequence.
+func (s *sequences) start(ctx context.Context, t *schema.Table, c *schema.Column) (int64, error) {
+	declared, _ := plan.SequenceOf(c)
+	found, err := s.run(ctx, t.Keyspace, "SELECT CAST(max("+types.QuoteName(c.Name)+") AS bigint) FROM "+types.QuoteName(t.Name))
+	if err != nil || len(found) == 0 || len(found[0]) != 8 {
+		return declared.Start, err
+	}
+	return max(declared.Start, min(types.Int64(found[0]), math.MaxInt64-1)+1), nil
+}
+
+// RestartSequences has a table's sequences begin anew once the table is truncated. Until then they go on.
+func (x *Executor) RestartSequences(ctx context.Context, t *schema.Table) error {
+	if _, ok := x.Catalog().Table(t.Keyspace, plan.SequencesTable); !ok {
+		return nil
+	}
+	for _, c := range t.Columns {
+		if _, ok := plan.SequenceOf(c); !ok {
+			continue
+		}
+		text := "UPDATE " + plan.SequencesTable + " SET restart_after = ?" + sequenceRow + " IF EXISTS"
+		if _, err := x.sequences.run(ctx, t.Keyspace, text, storageValue(t), t.ID[:], []byte(columnKey(c))); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,69 @@
+package ddl
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/query/sqlstate"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// This file has what makes a table behave as PostgreSQL's: transactions by default, and serial and identity columns.
+
+// tableOptions returns the WITH clause of a new table.
+func (s *script) tableOptions(k *schema.Keyspace, columns []*schema.Column) string {
+	switch {
+	case !k.SQL || slices.ContainsFunc(columns, func(c *schema.Column) bool { return c.Type.Kind == types.Counter }):
+		return ""
+	case !s.engine.HasTransactions():
+		s.notice("the table is not transactional, because a node of the cluster runs an older release. After the upgrade, "+
+			"use ALTER TABLE … WITH %s = '%s'", schema.OptionTransactionalMode, schema.ModeMixedReads)
+		return ""
+	}
+	return fmt.Sprintf(" WITH %s = '%s'", schema.OptionTransactionalMode, schema.ModeMixedReads)
+}
+
+// identityTerm returns the default of a serial or identity column.
+func (s *script) identityTerm(c *schema.Column, id *syntax.Identity) (string, error) {
+	if !s.engine.HasTransactions() {
+		return "", s.errorf(sqlstate.FeatureNotSupported, "serial and identity columns require all nodes to run this release: "+
+			"finish the upgrade, or use uuid DEFAULT gen_random_uuid()")
+	}
+	term, err := plan.CheckDefault(c, plan.Sequence{Start: id.Start, Always: id.Always}.Term())
+	if err != nil {
+		return "", s.errorf(sqlstate.InvalidParameterValue, "%v", err)
+	}
+	return term, nil
+}
+
+func (s *script) truncate(t *schema.Table) error {
+	if s.RestartIdentity {
+		s.addWork(func() error { return s.engine.RestartSequences(s.ctx, t) })
+	}
+	return s.addCQL("TRUNCATE TABLE " + nameOf(t))
+}
+
+// addUpdate is addFill for what a write with an old timestamp cannot fill: a transactional table, or an identity column.
+func (s *script) addUpdate(t *schema.Table, c *schema.Column) {
+	s.addWork(func() error {
+		_, err := s.count(fmt.Sprintf("UPDATE %s SET %s = DEFAULT WHERE %[2]s IS NULL", nameOf(t), quote(c.Name)), consistency.Quorum)
+		return err
+	})
+}
+
+// dropSequences drops the table of a keyspace's sequences if it is the only one left, as it would keep DROP SCHEMA from
+// succeeding.
+func (s *script) dropSequences(keyspace string) error {
+	k, ok := s.schema.Catalog.Keyspace(keyspace)
+	if !ok || len(k.Tables) != 1 || k.Tables[plan.SequencesTable] == nil {
+		return nil
+	}
+	return s.add(dropPlan(k.Tables[plan.SequencesTable]))
+}
+
+// ReadsRows reports whether the statement runs a query of the client's.
+func (st *Statement) ReadsRows() bool { return st.Table != nil && st.Table.Query != "" }

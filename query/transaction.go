@@ -1,0 +1,395 @@
+package query
+
+import (
+	"context"
+	"crypto/sha256"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/settings"
+	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/query/sqlstate"
+	"github.com/nodedb/nodedb/query/transaction"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+const (
+	// MaxRetryTime is how long the node repeats statements outside a transaction block that conflict with others.
+	MaxRetryTime = 10 * time.Second
+	// maxRetryPause bounds the random pause before an attempt.
+	maxRetryPause = 64 * time.Millisecond
+)
+
+// Transaction is the data side of a PostgreSQL connection's current transaction. The zero value is an empty one. It is
+// not safe for concurrent use. The connection must end it with Engine.Commit or RollBack.
+type Transaction struct {
+	Block bool // BEGIN has run
+	Alone bool // no statement follows the next one before the transaction ends
+
+	buffer *transaction.Buffer // nil until a statement needs it
+	warned bool                // of schema changes
+
+	// Without BEGIN, a conflict has the statements run again. If all return what they have returned, nobody can tell.
+	steps []step
+	final bool // they cannot run again
+}
+
+// step is a statement that has run, with the digest of its result.
+type step struct {
+	session Session
+	plan    *plan.Plan
+	params  Params
+	result  [sha256.Size]byte
+}
+
+func digestOf(res *Result) [sha256.Size]byte { return sha256.Sum256(res.Rows) }
+
+// RollBack discards the transaction's writes, and leaves an empty transaction.
+func (t *Transaction) RollBack() {
+	if t.buffer != nil {
+		t.buffer.Close()
+	}
+	*t = Transaction{}
+}
+
+// Savepoint returns a state that RollBackTo can return to.
+func (t *Transaction) Savepoint() int64 {
+	if t.buffer == nil {
+		return 0
+	}
+	return t.buffer.Mark()
+}
+
+// RollBackTo discards the writes after a savepoint.
+func (t *Transaction) RollBackTo(savepoint int64) {
+	if t.buffer != nil {
+		t.buffer.RollBackTo(savepoint)
+	}
+}
+
+// Commit ends a session's transaction, also if it fails.
+func (e *Engine) Commit(ctx context.Context, s *Session, level consistency.Level) error {
+	t := s.Transaction
+	defer t.RollBack()
+	if t.buffer == nil {
+		return nil
+	}
+	return e.persist(ctx, t, func() error { return t.buffer.Commit(ctx, level) })
+}
+
+// Snapshot fixes which of its transaction's writes a query sees, for a cursor that starts later.
+func (e *Engine) Snapshot(s *Session, planned *plan.Plan, p *Params) (err error) {
+	if st := statementOf(s, planned, p); e.needsBuffer(s.Transaction, planned, &st) {
+		p.Buffer, err = e.view(s.Transaction, st)
+	}
+	return err
+}
+
+func (e *Engine) view(t *Transaction, st transaction.Statement) (exec.Buffered, error) {
+	if t.buffer == nil {
+		t.buffer = transaction.New(e.exec, e.Memory())
+	}
+	v, err := t.buffer.View(st)
+	if err != nil {
+		return nil, err
+	}
+	return v, nil
+}
+
+// cqlWrites returns the writes of a CQL statement or batch.
+func cqlWrites(p *plan.Plan) []*plan.Write {
+	switch body := p.Body.(type) {
+	case *plan.Write:
+		return []*plan.Write{body}
+	case *plan.Batch:
+		return body.Writes
+	}
+	return nil
+}
+
+// writtenBy returns the tables whose rows a statement writes.
+func writtenBy(p *plan.Plan) (tables []*schema.Table) {
+	for _, w := range cqlWrites(p) {
+		tables = append(tables, w.Table)
+	}
+	if t := writtenBySQL(p); t != nil {
+		tables = append(tables, t)
+	}
+	return tables
+}
+
+func writtenBySQL(p *plan.Plan) *schema.Table {
+	switch body, ok := p.Body.(*sql.Statement); {
+	case ok && body.Write != nil:
+		return body.Write.Table
+	case ok && body.Copy != nil:
+		return body.Copy.Table
+	}
+	return nil
+}
+
+// WritesTransactional reports whether a statement writes a transactional table. Only then does Transaction.Alone matter.
+func WritesTransactional(p *plan.Plan) bool {
+	return slices.ContainsFunc(writtenBy(p), (*schema.Table).Transactional)
+}
+
+func statementOf(s *Session, planned *plan.Plan, p *Params) transaction.Statement {
+	st := transaction.Statement{Writes: writtenBy(planned), Level: p.Level}
+	st.Block = s.Transaction != nil && s.Transaction.Block
+	st.Serializable = s.Transaction != nil && s.Settings.Value(settings.Isolation) == settings.Serializable
+	if body, ok := planned.Body.(*sql.Statement); ok {
+		st.Locks = body.Locks && (st.Block || st.Writes != nil)
+	}
+	return st
+}
+
+// needsBuffer is false for the statements that run as they would without a transaction.
+func (e *Engine) needsBuffer(t *Transaction, planned *plan.Plan, st *transaction.Statement) bool {
+	switch {
+	case !slices.ContainsFunc(planned.Tables, func(t *schema.Table) bool { return !t.Virtual }):
+		return false
+	case st.Serializable, st.Locks, t.buffer != nil && t.buffer.Pending():
+		return true
+	case st.Block:
+		return st.Writes != nil || slices.ContainsFunc(planned.Tables, (*schema.Table).Transactional)
+	}
+	return slices.ContainsFunc(st.Writes, (*schema.Table).Transactional)
+}
+
+// runInTransaction runs the first page of a statement of a PostgreSQL connection.
+func (e *Engine) runInTransaction(ctx context.Context, s *Session, planned *plan.Plan, p *Params) (*Result, error) {
+	t, st := s.Transaction, statementOf(s, planned, p)
+	switch planned.Body.(type) {
+	case setLanguage, *plan.Nothing:
+		return e.runBody(ctx, s, planned, p)
+	}
+	switch {
+	case st.Writes == nil && exec.AgainOf(planned) != exec.AgainReads:
+		return e.define(ctx, s, planned, p)
+	case !e.needsBuffer(t, planned, &st):
+		return e.runBody(ctx, s, planned, p)
+	case st.Block || st.Serializable && hasTimestamp(planned):
+		if err := checkInBlock(planned); err != nil {
+			return nil, err
+		}
+	case hasTimestamp(planned): // the buffer would replace it
+		return e.define(ctx, s, planned, p)
+	case st.Writes != nil && (t.buffer == nil && t.Alone || t.buffer != nil && t.buffer.Spilled()):
+		return e.runAlone(ctx, s, planned, p)
+	}
+	var res *Result
+	t.final = t.final || st.Block || p.Rows != nil
+	err := e.persist(ctx, t, func() (err error) {
+		res, err = e.runBuffered(ctx, t, st, step{session: *s, plan: planned}, p)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	if t.final = t.final || res.PageState != nil || t.buffer.Charge(planned.Cost+valueBytes(p)) != nil; !t.final {
+		t.steps = append(t.steps, step{*s, planned, *p, digestOf(res)})
+	}
+	return res, nil
+}
+
+func valueBytes(p *Params) (bytes int) {
+	for _, v := range p.Values {
+		bytes += len(v)
+	}
+	return bytes
+}
+
+func hasTimestamp(p *plan.Plan) bool {
+	batch, _ := p.Body.(*plan.Batch)
+	return batch != nil && batch.Timestamp != nil || slices.ContainsFunc(cqlWrites(p), func(w *plan.Write) bool { return w.Timestamp != nil })
+}
+
+// checkInBlock refuses the clauses of CQL whose promise a buffered write cannot keep.
+func checkInBlock(p *plan.Plan) error {
+	if hasTimestamp(p) {
+		return wire.Errorf(wire.CodeInvalid, "USING TIMESTAMP is not allowed in a transaction, "+
+			"whose writes get the timestamp of COMMIT").WithState(sqlstate.FeatureNotSupported)
+	}
+	for _, w := range cqlWrites(p) {
+		if w.If != nil && !w.Table.Transactional() {
+			return wire.Errorf(wire.CodeInvalid, "IF is not allowed in a transaction, because table %s.%s is not transactional: "+
+				"run the statement outside BEGIN … COMMIT", w.Table.Keyspace, w.Table.Name).WithState(sqlstate.FeatureNotSupported)
+		}
+	}
+	return nil
+}
+
+// runBuffered runs a statement on a transaction's buffer.
+func (e *Engine) runBuffered(ctx context.Context, t *Transaction, st transaction.Statement, s step, p *Params) (*Result, error) {
+	first, spilled := t.buffer == nil, t.buffer != nil && t.buffer.Spilled()
+	var err error
+	if p.Buffer, err = e.view(t, st); err != nil {
+		return nil, err
+	}
+	res, err := e.runBody(ctx, &s.session, s.plan, p)
+	switch {
+	case err != nil && strings.HasPrefix(sqlstate.Of(err), "23"): // it may stem from rows of different moments
+		if stale := t.buffer.Verify(ctx, true); stale != nil {
+			return nil, stale
+		}
+	case err != nil, !st.Block:
+	case !spilled && t.buffer.Spilled():
+		res.Warnings = append(res.Warnings, "the transaction has outgrown its limits, so its rows were written at once to "+
+			"the tables that it has created or truncated: ROLLBACK does not remove them")
+	case !first:
+		if err := t.buffer.Verify(ctx, false); err != nil {
+			e.Abandon(res.PageState)
+			return nil, err
+		}
+	}
+	return res, err
+}
+
+// runAlone runs a write as a transaction of its own.
+func (e *Engine) runAlone(ctx context.Context, s *Session, planned *plan.Plan, p *Params) (res *Result, err error) {
+	st := statementOf(s, planned, p)
+	if writtenBySQL(planned) == nil && !st.Serializable { // CQL's statements are atomic by themselves
+		return e.runBody(ctx, s, planned, p)
+	}
+	st.Alone = true
+	t := &Transaction{final: p.Rows != nil}
+	defer t.RollBack()
+	defer func() { p.Buffer = nil }()
+	err = e.persist(ctx, t, func() (err error) {
+		if res, err = e.runBuffered(ctx, t, st, step{session: *s, plan: planned}, p); err != nil {
+			return err
+		}
+		if err = t.buffer.Commit(ctx, p.Level); err != nil {
+			e.Abandon(res.PageState)
+			t.final = t.final || !e.tablesUnchanged(planned)
+		}
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return res, nil
+}
+
+func (e *Engine) tablesUnchanged(p *plan.Plan) bool {
+	return (&plan.Plan{Tables: p.Tables}).Valid(e.exec.Schema())
+}
+
+// persist calls try. After a conflict it runs the transaction's steps on a new buffer, and calls try again.
+func (e *Engine) persist(ctx context.Context, t *Transaction, try func() error) error {
+	err := try()
+	for attempt, begun := 0, time.Now(); transaction.IsConflict(err); attempt++ {
+		if t.final || t.Block || t.buffer.Unbuffered() || time.Since(begun) > MaxRetryTime {
+			break
+		}
+		select {
+		case <-time.After(rand.N(min(maxRetryPause, time.Millisecond<<min(attempt, 16)))):
+		case <-ctx.Done():
+			return err
+		}
+		failed := t.buffer
+		t.buffer = failed.Again(e.Memory(), len(t.steps) == 0)
+		failed.Close()
+		if err = e.replay(ctx, t, err); err == nil {
+			err = try()
+		}
+	}
+	return err
+}
+
+// replay runs a transaction's steps again. It returns the conflict if the client was told something else before.
+func (e *Engine) replay(ctx context.Context, t *Transaction, conflict error) error {
+	for _, s := range t.steps {
+		if t.final = !e.tablesUnchanged(s.plan); t.final {
+			return conflict
+		}
+		st := statementOf(&s.session, s.plan, &s.params)
+		st.Repeated = true
+		res, err := e.runBuffered(ctx, t, st, s, &s.params)
+		if err != nil {
+			return err
+		}
+		e.Abandon(res.PageState)
+		if t.final = res.PageState != nil || digestOf(res) != s.result; t.final {
+			return conflict
+		}
+	}
+	return nil
+}
+
+// define runs a statement that takes effect at once, outside the transaction: above all a change of the schema or roles.
+func (e *Engine) define(ctx context.Context, s *Session, planned *plan.Plan, p *Params) (*Result, error) {
+	t, outside := s.Transaction, *s
+	outside.Transaction = nil
+	if !t.Block {
+		if err := e.Commit(ctx, s, p.Level); err != nil {
+			return nil, err
+		}
+		return e.runBody(ctx, &outside, planned, p)
+	}
+	if t.buffer == nil {
+		t.buffer = transaction.New(e.exec, e.Memory())
+	}
+	before := e.exec.Catalog()
+	if err := t.checkDefinition(planned, before); err != nil {
+		return nil, err
+	}
+	res, err := e.runBody(ctx, &outside, planned, p)
+	var fresh []*schema.Table
+	if err == nil && (strings.HasPrefix(planned.Kind, "CREATE TABLE") || strings.HasPrefix(planned.Kind, "TRUNCATE")) {
+		fresh = slices.DeleteFunc(namedBy(planned, e.exec.Catalog()), func(t *schema.Table) bool {
+			_, existed := before.TableByStorage(t.Storage)
+			return existed
+		})
+	}
+	if t.buffer.FollowSchema(fresh); err == nil && !t.warned {
+		t.warned = true
+		res.Warnings = append(res.Warnings, planned.Kind+" has taken effect at once: ROLLBACK does not undo schema changes or TRUNCATE")
+	}
+	return res, err
+}
+
+// namedBy returns the tables of a catalog that a schema change names or reads.
+func namedBy(p *plan.Plan, catalog *schema.Catalog) (tables []*schema.Table) {
+	names := p.Tables
+	if change, ok := p.Body.(*plan.Change); ok {
+		names = []*schema.Table{{Keyspace: change.Keyspace, Name: change.Name}}
+	}
+	for _, name := range names {
+		if t, ok := catalog.Table(name.Keyspace, name.Name); ok {
+			tables = append(tables, t)
+		}
+	}
+	return tables
+}
+
+const objectInUse = "55006"
+
+// checkDefinition refuses a schema change that would have to see the transaction's writes.
+func (t *Transaction) checkDefinition(p *plan.Plan, catalog *schema.Catalog) error {
+	if err := t.buffer.CheckSchema(); err != nil {
+		return err
+	}
+	blocked := false
+	switch body := p.Body.(type) {
+	case interface{ ReadsRows() bool }:
+		blocked = body.ReadsRows() && t.buffer.Pending()
+	case *sql.Statement:
+		blocked = body.Steps != nil && t.buffer.Pending()
+	}
+	if p.Kind == "ALTER TABLE" || slices.Contains(syntax.Words(p.Text, 2), "unique") {
+		blocked = slices.ContainsFunc(namedBy(p, catalog), t.buffer.PendingIn)
+	}
+	if blocked {
+		return wire.Errorf(wire.CodeInvalid, "cannot run this %s, because it would not see the rows that the transaction "+
+			"has written: COMMIT first", p.Kind).WithState(objectInUse)
+	}
+	return nil
+}

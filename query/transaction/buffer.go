@@ -1,0 +1,443 @@
+// Package transaction keeps the state of a SQL transaction between its statements: the writes that wait for COMMIT, and
+// digests of what was read. Nothing of it is on any other node, so a client that idles or disconnects holds nothing.
+// Statements run on a View, which looks like the cluster with the transaction's writes applied. DESIGN.md has the rules.
+//
+// It may import query/cql, query/wire, query/sqlstate and lower layers. Start reading at Buffer, then view.go and
+// commit.go.
+package transaction
+
+import (
+	"errors"
+	"hash/maphash"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/sqlstate"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/budget"
+	"github.com/nodedb/nodedb/vnodes/limits"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// Limits of a transaction.
+const (
+	// MaxPartitions bounds the partitions of transactional tables that it writes or has to validate.
+	MaxPartitions = coordinator.MaxParticipants
+	// MaxBatchPartitions bounds the partitions that it writes in other tables.
+	MaxBatchPartitions = limits.Items
+	// MaxBytes bounds its writes, and also the rows that it has to validate.
+	MaxBytes = coordinator.MaxTransactionBytes
+	// MaxScannedRows bounds the rows that COMMIT has to scan again.
+	MaxScannedRows = 10_000
+)
+
+// entryBytes is the memory of a partition, row or read beside its keys and values.
+const entryBytes = 256
+
+// Buffer is one transaction. Its views are safe for concurrent use. Its own methods belong to the connection, which
+// calls them while no statement of the transaction writes.
+//
+// Invariants:
+//  1. Writes are numbered in their order. A savepoint, and the snapshot of a statement, is such a number.
+//  2. All buffered writes are to transactional tables, or none is.
+//  3. A write that was decided from a row has pinned its read of that row.
+type Buffer struct {
+	x      *exec.Executor
+	memory *budget.Account
+	now    int64 // the second at which digests judge what has expired
+	seed   maphash.Seed
+
+	// gate is held shared by each write, and exclusively by spill and by writes that look beyond their row.
+	gate        sync.RWMutex
+	failedSpill error // guarded by gate. It is final, because its outcome may be unknown
+
+	mu         sync.Mutex
+	closed     bool
+	tables     map[row.StorageID]*table
+	log        []write
+	last       int64 // the number of the last write
+	bytes      int   // of log
+	pinned     int   // partitions that are written or have a pinned read
+	optional   int   // other partitions that were read
+	readBytes  int   // of pinned reads and scans
+	scans      []scan
+	scanned    int // rows of scans
+	fresh      map[row.StorageID]bool
+	spilled    bool
+	serial     bool // a statement was SERIALIZABLE
+	validates  bool // COMMIT validates even if nothing is written
+	unbuffered bool // a statement has written past the buffer
+}
+
+// table is what the transaction has done with one table.
+type table struct {
+	*schema.Table
+	partitions map[string]*partition
+	writes     int  // in Buffer.log
+	target     bool // a statement names it: it does not hold the claims of a unique index
+}
+
+type partition struct {
+	table   *table
+	token   vnodes.Token
+	key     []byte
+	headers []fragment
+	rows    map[string][]fragment // by clustering key
+	reads   map[string]*keyRead   // by windowKey
+	// pinnedBy is the number of the next write when the partition was pinned; 0: it is not.
+	pinnedBy int64
+}
+
+// fragment is a part of a write. Its timestamps are those of stampOf(number).
+type fragment struct {
+	number int64
+	bytes  []byte
+}
+
+type write struct {
+	number    int64
+	partition *partition
+	mutation  row.Mutation
+}
+
+// stampOf orders the buffered writes among themselves. Deletions are one below.
+func stampOf(number int64) int64 { return 2 * number }
+
+// New returns an empty transaction, which the caller must close.
+func New(x *exec.Executor, memory *budget.Pool) *Buffer {
+	return &Buffer{
+		x: x, memory: memory.Open(), now: x.Cluster().Seconds(), seed: maphash.MakeSeed(),
+		tables: map[row.StorageID]*table{}, fresh: map[row.StorageID]bool{},
+	}
+}
+
+// Again returns an empty transaction for the next attempt. If a single statement has outgrown the limits, its next
+// attempt writes directly.
+func (b *Buffer) Again(memory *budget.Pool, single bool) *Buffer {
+	next := New(b.x, memory)
+	next.spilled = single && b.failedSpill != nil
+	return next
+}
+
+// Close discards the transaction. Views that are still in use then read the cluster as it is.
+func (b *Buffer) Close() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.closed = true
+	b.reset()
+	b.memory.Close()
+}
+
+// reset REQUIRES: mu is held.
+func (b *Buffer) reset() {
+	clear(b.tables)
+	b.log, b.scans = nil, nil
+	b.bytes, b.pinned, b.optional, b.readBytes, b.scanned = 0, 0, 0, 0, 0
+	b.memory.Release(b.memory.Held())
+}
+
+// Pending reports whether writes wait for COMMIT.
+func (b *Buffer) Pending() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return len(b.log) > 0
+}
+
+// PendingIn reports whether writes to a table wait for COMMIT.
+func (b *Buffer) PendingIn(t *schema.Table) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.tables[t.Storage] != nil && b.tables[t.Storage].writes > 0
+}
+
+// Spilled reports whether the transaction has outgrown its limits, and has written rows that it cannot take back.
+func (b *Buffer) Spilled() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.spilled
+}
+
+// Unbuffered reports whether a statement may have written past the buffer, and so must not run again.
+func (b *Buffer) Unbuffered() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.unbuffered
+}
+
+// Mark returns a savepoint.
+func (b *Buffer) Mark() int64 {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.last++ // reads before and after the savepoint differ in pinnedBy
+	return b.last
+}
+
+// RollBackTo discards the writes after a savepoint. What was read since stays, because the client has seen it, but
+// only SERIALIZABLE still has to validate it.
+func (b *Buffer) RollBackTo(mark int64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.dropWrites(func(w *write) bool { return w.number > mark })
+	if b.serial {
+		return
+	}
+	b.scans = slices.DeleteFunc(b.scans, func(s scan) bool { return s.number > mark })
+	for p := range b.partitions {
+		if p.pinnedBy > mark {
+			p.pinnedBy = 0
+		}
+		for _, r := range p.reads {
+			if r.pinnedBy > mark {
+				r.pinnedBy = 0
+			}
+		}
+	}
+	b.recount()
+}
+
+// partitions visits all partitions. REQUIRES: mu is held.
+func (b *Buffer) partitions(yield func(*partition) bool) {
+	for _, t := range b.tables {
+		for _, p := range t.partitions {
+			if !yield(p) {
+				return
+			}
+		}
+	}
+}
+
+// dropWrites REQUIRES: mu is held, and the writes of each row that go are its last.
+func (b *Buffer) dropWrites(goes func(*write) bool) {
+	b.log = slices.DeleteFunc(b.log, func(w write) bool {
+		if !goes(&w) {
+			return false
+		}
+		p := w.partition
+		if w.mutation.Header != nil {
+			p.headers = p.headers[:len(p.headers)-1]
+		}
+		for _, e := range w.mutation.Rows {
+			key := string(e.Clustering)
+			if p.rows[key] = p.rows[key][:len(p.rows[key])-1]; len(p.rows[key]) == 0 {
+				delete(p.rows, key)
+			}
+		}
+		p.table.writes--
+		b.bytes -= w.mutation.Size()
+		b.memory.Release(cost(&w.mutation))
+		return true
+	})
+}
+
+// recount REQUIRES: mu is held.
+func (b *Buffer) recount() {
+	b.pinned, b.optional, b.readBytes, b.scanned = 0, 0, 0, 0
+	for p := range b.partitions {
+		if p.pinnedBy != 0 {
+			b.pinned++
+		} else {
+			b.optional++
+		}
+		for _, r := range p.reads {
+			if r.pinnedBy != 0 {
+				b.readBytes += r.bytes
+			}
+		}
+	}
+	for _, s := range b.scans {
+		b.scanned, b.readBytes = b.scanned+s.rows, b.readBytes+s.bytes
+	}
+}
+
+// find returns nil for a partition that the transaction has not touched. REQUIRES: mu is held.
+func (b *Buffer) find(id row.StorageID, key []byte) *partition {
+	if t := b.tables[id]; t != nil {
+		return t.partitions[string(key)]
+	}
+	return nil
+}
+
+// tableOf REQUIRES: mu is held.
+func (b *Buffer) tableOf(t *schema.Table) *table {
+	if b.tables[t.Storage] == nil {
+		b.tables[t.Storage] = &table{Table: t, partitions: map[string]*partition{}}
+	}
+	return b.tables[t.Storage]
+}
+
+// touch returns a partition, and adds it if it is new. REQUIRES: mu is held.
+func (b *Buffer) touch(t *schema.Table, token vnodes.Token, key []byte) (*partition, error) {
+	if p := b.find(t.Storage, key); p != nil {
+		return p, nil
+	}
+	if err := b.Charge(entryBytes + 2*len(key)); err != nil {
+		return nil, err
+	}
+	p := &partition{table: b.tableOf(t), token: token, key: slices.Clone(key)}
+	p.rows, p.reads = map[string][]fragment{}, map[string]*keyRead{}
+	p.table.partitions[string(key)] = p
+	b.optional++
+	return p, nil
+}
+
+// pin makes a partition one that COMMIT must include. REQUIRES: mu is held.
+func (b *Buffer) pin(p *partition) error {
+	if p.pinnedBy != 0 {
+		return nil
+	}
+	most := MaxBatchPartitions
+	if p.table.Transactional() {
+		most = MaxPartitions
+	}
+	if b.pinned >= most {
+		return overflow("write or validate at most %d partitions", most)
+	}
+	p.pinnedBy, b.pinned, b.optional = b.last+1, b.pinned+1, b.optional-1
+	return nil
+}
+
+// Charge reserves memory until the transaction ends.
+func (b *Buffer) Charge(bytes int) error { return plan.MemoryError(b.memory.Charge(int64(bytes))) }
+
+// cost covers a mutation, and the copies that COMMIT makes of it.
+func cost(m *row.Mutation) int64 { return int64(3*m.Size() + entryBytes*(1+len(m.Rows))) }
+
+// add buffers the writes of one request, all or none.
+func (b *Buffer) add(writes []coordinator.Write) error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	before := b.last
+	for i := range writes {
+		if err := b.addOne(&writes[i]); err != nil {
+			b.dropWrites(func(w *write) bool { return w.number > before })
+			return err
+		}
+	}
+	return nil
+}
+
+func (b *Buffer) addOne(w *coordinator.Write) error {
+	m, err := exec.Restamp(&w.Mutation, stampOf(b.last+1))
+	if err != nil {
+		return err
+	}
+	most := MaxBytes
+	if !w.Table.Transactional() {
+		most = min(most, int(b.x.Guardrails().BatchSizeFail))
+	}
+	if b.bytes+m.Size() > most {
+		return overflow("write at most %d bytes", most)
+	}
+	p, err := b.touch(w.Table, m.Token, m.Key)
+	if err == nil {
+		err = b.pin(p)
+	}
+	if err == nil {
+		err = b.Charge(int(cost(&m)))
+	}
+	if err != nil {
+		return err
+	}
+	b.last++
+	if m.Key = p.key; m.Header != nil {
+		p.headers = append(p.headers, fragment{b.last, m.Header})
+	}
+	for i, e := range m.Rows {
+		m.Rows[i].Clustering = slices.Clone(e.Clustering)
+		p.rows[string(e.Clustering)] = append(p.rows[string(e.Clustering)], fragment{b.last, e.Fragment})
+	}
+	p.table.writes++
+	b.log, b.bytes = append(b.log, write{b.last, p, m}), b.bytes+m.Size()
+	return nil
+}
+
+// CheckSchema fails if another session has changed a table that the transaction depends on.
+func (b *Buffer) CheckSchema() error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.checkSchema()
+}
+
+func (b *Buffer) checkSchema() error {
+	catalog := b.x.Catalog()
+	for id, t := range b.tables {
+		now, exists := catalog.TableByStorage(id)
+		switch {
+		case !exists && (t.writes > 0 || b.validates):
+			return conflict("table %s was dropped or truncated", t.title())
+		case exists && t.writes > 0 && t.target && !writtenAlike(t.Table, now):
+			return conflict("table %s was altered", t.title())
+		}
+	}
+	return nil
+}
+
+// writtenAlike reports whether writes that were built for one version of a table are right for another.
+func writtenAlike(planned, now *schema.Table) bool {
+	sameClaims := func(a, b *schema.Index) bool {
+		return a.Unique.Claims == b.Unique.Claims && a.Unique.Stage == b.Unique.Stage
+	}
+	return planned == now || planned.Transactional() == now.Transactional() && !now.ReadOnly &&
+		exec.Tightened(planned, now) == nil && slices.EqualFunc(planned.Uniques(), now.Uniques(), sameClaims)
+}
+
+func (t *table) title() string { return t.Keyspace + "." + t.Name }
+
+// FollowSchema accepts a schema change of the transaction's own. It forgets the tables that are gone. fresh are the
+// tables that the change has created or truncated.
+func (b *Buffer) FollowSchema(fresh []*schema.Table) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	catalog := b.x.Catalog()
+	gone := func(id row.StorageID, t *table) bool {
+		now, exists := catalog.TableByStorage(id)
+		if exists {
+			t.Table = now
+		}
+		return !exists
+	}
+	maps.DeleteFunc(b.tables, gone)
+	b.dropWrites(func(w *write) bool { return b.tables[w.mutation.Storage] == nil })
+	b.scans = slices.DeleteFunc(b.scans, func(s scan) bool { return b.tables[s.spec.Storage] == nil })
+	b.recount()
+	for _, t := range fresh {
+		b.fresh[t.Storage] = true
+	}
+}
+
+const (
+	serializationFailure = "40001"
+	unknownOutcome       = "40003"
+	wayOut               = "commit in smaller transactions, or load the rows outside a transaction block, where COPY " +
+		"and INSERT have no such limit"
+)
+
+func conflict(format string, args ...any) error {
+	return wire.Errorf(wire.CodeInvalid, "could not serialize access: "+format+" while the transaction ran. "+
+		"Nothing was written; run the transaction again", args...).WithState(serializationFailure)
+}
+
+// IsConflict reports whether an error says that the transaction has written nothing, and may succeed if it runs again.
+func IsConflict(err error) bool { return sqlstate.Of(err) == serializationFailure }
+
+// overflowError is that of a limit which a spill lifts.
+type overflowError struct{ error }
+
+func (e overflowError) Unwrap() error { return e.error }
+
+func overflow(limit string, args ...any) error {
+	e := wire.Errorf(wire.CodeInvalid, "a transaction may "+limit+": "+wayOut, args...)
+	return overflowError{e.WithState(sqlstate.ProgramLimitExceeded)}
+}
+
+func isOverflow(err error) bool { return errors.As(err, new(overflowError)) }
+
+func unsupported(format string, args ...any) error {
+	return wire.Errorf(wire.CodeInvalid, format, args...).WithState(sqlstate.FeatureNotSupported)
+}

@@ -1,0 +1,266 @@
+package transaction
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"math"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/budget"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage"
+)
+
+const (
+	// guardsPerTable is how many guards a table has. A writer joins one, and a scanner all: see DESIGN.md.
+	guardsPerTable = 4
+	// parallelReads is how many reads validate at a time.
+	parallelReads = 16
+	// maxEarlyReads is the number of reads up to which Verify repeats them.
+	maxEarlyReads = 32
+)
+
+// outcome is what COMMIT has to do.
+type outcome struct {
+	checks []check
+	scans  []scan
+	guards []coordinator.TransactionRead
+	writes []coordinator.Write // one for each partition, with the timestamps of stampOf
+}
+
+// outcome REQUIRES: mu is held.
+func (b *Buffer) outcome() (*outcome, error) {
+	if err := b.checkSchema(); err != nil {
+		return nil, err
+	}
+	o := &outcome{scans: b.scans}
+	all := slices.SortedFunc(b.partitions, func(p, q *partition) int {
+		return cmp.Or(cmp.Compare(p.table.Storage, q.table.Storage), comparePartitions(p.token, p.key, q.token, q.key))
+	})
+	for _, p := range all {
+		m, err := p.merged(math.MaxInt64, allRows)
+		if err != nil {
+			return nil, err
+		}
+		if m.Header != nil || m.Rows != nil {
+			o.writes = append(o.writes, coordinator.Write{Table: p.table.Table, Mutation: m})
+		}
+	}
+	o.guards = b.guards(o.writes)
+	// Reads that no write depends on are validated as far as the limits allow, and not at all beside a logged batch.
+	room, bytes := MaxPartitions-len(o.guards)-b.pinned, MaxBytes-b.readBytes
+	if o.isBatch() {
+		bytes = 0
+	}
+	catalog := b.x.Catalog()
+	for _, p := range all {
+		if _, exists := catalog.TableByStorage(p.table.Storage); !exists || p.pinnedBy == 0 && room <= 0 {
+			continue
+		}
+		k := b.checkOf(p, &bytes)
+		if k.reads == nil {
+			continue
+		}
+		if o.checks = append(o.checks, k); p.pinnedBy == 0 {
+			room--
+		}
+	}
+	return o, nil
+}
+
+func (o *outcome) isBatch() bool { return len(o.writes) > 0 && !o.writes[0].Table.Transactional() }
+
+// checkOf returns a partition's pinned reads, and the others as far as their bytes fit.
+func (b *Buffer) checkOf(p *partition, bytes *int) (k check) {
+	var rows window
+	for _, key := range slices.Sorted(maps.Keys(p.reads)) {
+		r := p.reads[key]
+		if r.pinnedBy == 0 {
+			if r.bytes >= *bytes {
+				continue
+			}
+			*bytes -= r.bytes
+		}
+		k.reads, rows = append(k.reads, *r), append(rows, r.window...)
+	}
+	k.Table = p.table.Table
+	k.Spec = storage.ReadSpec{Storage: p.table.Storage, Token: p.token, Key: p.key, Slices: union(rows), Now: b.now}
+	return k
+}
+
+// guards returns the partitions without rows at which this transaction meets those that scan its tables, or write the
+// tables that it scans. REQUIRES: mu is held.
+func (b *Buffer) guards(writes []coordinator.Write) (list []coordinator.TransactionRead) {
+	joined := map[row.StorageID]bool{}
+	join := func(t *table, number int) {
+		key := coordinator.GuardKey(number)
+		spec := storage.ReadSpec{Storage: t.Storage, Token: vnodes.PartitionToken(key), Key: key, Slices: union(nil), Now: b.now}
+		list, joined[t.Storage] = append(list, coordinator.TransactionRead{Table: t.Table, Spec: spec}), true
+	}
+	for _, s := range b.scans {
+		if t := b.tables[s.spec.Storage]; !joined[t.Storage] {
+			for number := range guardsPerTable {
+				join(t, number)
+			}
+		}
+	}
+	for _, w := range writes {
+		if t := b.tables[w.Mutation.Storage]; b.serial && t.target && !joined[t.Storage] {
+			join(t, int(uint64(w.Mutation.Token)%guardsPerTable))
+		}
+	}
+	return list
+}
+
+// Commit validates the reads and applies the writes. Errors are *wire.Error. After a write timeout, all writes are
+// applied or none. After any other error of transactional tables, none is.
+func (b *Buffer) Commit(ctx context.Context, level consistency.Level) error {
+	b.mu.Lock()
+	if len(b.log) == 0 && !b.validates {
+		b.mu.Unlock()
+		return nil
+	}
+	o, err := b.outcome()
+	b.mu.Unlock()
+	ctx = context.WithoutCancel(ctx) // the cluster's timeouts bound it, and the client has to learn the outcome
+	switch {
+	case err != nil:
+	case o.isBatch():
+		err = b.commitBatch(ctx, o, level)
+	case len(o.writes)+len(o.checks)+len(o.guards) > 0:
+		err = b.commitRound(ctx, o, level)
+	}
+	if err == nil {
+		return nil
+	}
+	e := *exec.WireError(err)
+	if e.Code == wire.CodeWriteTimeout || e.Code == wire.CodeWriteFailure {
+		e.Message += ". The transaction may or may not have committed: read its rows to find out"
+		e.State = unknownOutcome
+	}
+	return &e
+}
+
+func (o *outcome) stamped(stamp int64) ([]coordinator.Write, error) {
+	writes := slices.Clone(o.writes)
+	for i := range writes {
+		var err error
+		if writes[i].Mutation, err = exec.Restamp(&writes[i].Mutation, stamp); err != nil {
+			return nil, err
+		}
+	}
+	return writes, nil
+}
+
+func (b *Buffer) commitRound(ctx context.Context, o *outcome, level consistency.Level) error {
+	// Scans are repeated inside a round, which keeps the writers at their guards out.
+	r := &coordinator.TransactionRequest{Level: level, ReadOnly: len(o.writes)+len(o.scans) == 0}
+	if level.IsSerial() || o.guards != nil && level != consistency.All && level != consistency.EachQuorum {
+		r.Level = consistency.Quorum // that of rescan
+	}
+	for _, k := range o.checks {
+		r.Reads = append(r.Reads, k.TransactionRead)
+	}
+	r.Reads = append(r.Reads, o.guards...)
+	for _, w := range o.writes {
+		r.Writes = append(r.Writes, coordinator.Partition{Table: w.Table, Token: w.Mutation.Token, Key: w.Mutation.Key})
+	}
+	r.Evaluate = func(tx *coordinator.Transaction) ([]coordinator.Write, error) {
+		for i := range o.checks {
+			if err := b.holds(&o.checks[i], tx.Pages[i]); err != nil {
+				return nil, err
+			}
+		}
+		if err := inParallel(o.scans, func(s *scan) error { return b.rescan(ctx, s) }); err != nil {
+			return nil, err
+		}
+		if err := b.CheckSchema(); err != nil { // a unique index that is added later waits for this round
+			return nil, err
+		}
+		return o.stamped(tx.Stamp)
+	}
+	return b.x.Cluster().(cluster).Transact(ctx, r)
+}
+
+// commitBatch writes tables that are not transactional. If rows were changed from their old values, one partition is
+// written by a lightweight transaction. Several can only be checked before they are written.
+func (b *Buffer) commitBatch(ctx context.Context, o *outcome, level consistency.Level) error {
+	if len(o.scans) > 0 || slices.ContainsFunc(o.checks, func(k check) bool { return k.Table.Transactional() }) {
+		t := o.writes[0].Table
+		return unsupported("a transaction that uses FOR UPDATE cannot write %s.%s, which is not transactional", t.Keyspace, t.Name)
+	}
+	if m := &o.writes[0].Mutation; len(o.writes) == 1 && len(o.checks) == 1 &&
+		o.checks[0].Spec.Storage == m.Storage && string(o.checks[0].Spec.Key) == string(m.Key) {
+		return b.commitPartition(ctx, &o.checks[0], m, level)
+	}
+	if err := inParallel(o.checks, func(k *check) error { return b.reread(ctx, k, consistency.Quorum) }); err != nil {
+		return err
+	}
+	writes, err := o.stamped(b.x.Cluster().Timestamp())
+	if err != nil {
+		return err
+	}
+	return b.send(ctx, &coordinator.WriteRequest{Level: level, Kind: coordinator.WriteBatch, Writes: writes})
+}
+
+func (b *Buffer) commitPartition(ctx context.Context, k *check, m *row.Mutation, level consistency.Level) error {
+	r := &coordinator.ConditionalRequest{Serial: consistency.Serial, Level: level, Table: k.Table, Spec: k.Spec}
+	r.Decide = func(page []byte, stamp int64) (*row.Mutation, error) {
+		c, err := b.contentsOf(page, nil)
+		switch {
+		case err != nil:
+		case c.stop != nil: // too large for the round's own read
+			err = b.reread(ctx, k, consistency.Quorum)
+		default:
+			err = b.holds(k, page)
+		}
+		if err != nil {
+			return nil, err
+		}
+		stamped, err := exec.Restamp(m, stamp)
+		return &stamped, err
+	}
+	return b.x.Cluster().(cluster).Conditional(ctx, r)
+}
+
+// Verify fails if a read of a SERIALIZABLE transaction no longer holds, so that the client does not go on with rows of
+// different moments. It is a courtesy: only Commit decides. Unless thorough, it skips a transaction with many reads.
+func (b *Buffer) Verify(ctx context.Context, thorough bool) error {
+	b.mu.Lock()
+	if !b.serial || !thorough && b.pinned+len(b.scans) > maxEarlyReads {
+		b.mu.Unlock()
+		return nil
+	}
+	o, err := b.outcome()
+	b.mu.Unlock()
+	if err == nil {
+		err = inParallel(o.checks, func(k *check) error { return b.reread(ctx, k, consistency.Quorum) })
+	}
+	if err == nil {
+		err = inParallel(o.scans, func(s *scan) error { return b.rescan(ctx, s) })
+	}
+	if err != nil {
+		return exec.WireError(err)
+	}
+	return nil
+}
+
+func inParallel[T any](items []T, do func(*T) error) error {
+	var group errgroup.Group
+	group.SetLimit(parallelReads)
+	for i := range items {
+		group.Go(func() (err error) {
+			defer budget.Recover(&err, "validating a transaction's reads")
+			return do(&items[i])
+		})
+	}
+	return group.Wait()
+}

@@ -1,0 +1,336 @@
+package transaction
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"hash/maphash"
+	"slices"
+
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/readrepair"
+	"github.com/nodedb/nodedb/query/sqlstate"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
+)
+
+// This file remembers what a transaction has read, and tells whether it still holds.
+
+// maxOptionalReads bounds the reads of one partition that are remembered although no write depends on them.
+const maxOptionalReads = 1024
+
+// keyRead is a read of one partition.
+type keyRead struct {
+	window   window
+	digest   uint64
+	bytes    int
+	pinnedBy int64 // as partition.pinnedBy
+	stale    bool  // a later read of the window has found something else
+}
+
+// scan is one page of a read of a token range.
+type scan struct {
+	table  *schema.Table
+	spec   storage.ReadSpec
+	stop   *row.Position
+	digest uint64
+	rows   int
+	bytes  int
+	number int64 // of the next write
+}
+
+// contents is the live content of a page. Digests leave timestamps and tombstones out: replicas may purge those, and a
+// row that was changed and changed back is as good as one that was not. The digest of several rows is the sum of theirs.
+type contents struct {
+	statics uint64
+	rows    []rowDigest
+	stop    *row.Position
+}
+
+type rowDigest struct {
+	clustering []byte
+	digest     uint64
+}
+
+// contentsOf reads a page. It skips the static values of a partition that an earlier page has begun.
+func (b *Buffer) contentsOf(page []byte, begun *row.Position) (c contents, err error) {
+	var r row.PageReader
+	for r.Reset(page); ; {
+		event, err := r.Next()
+		switch {
+		case err != nil:
+			return c, err
+		case event == row.PageEnd:
+			c.stop = r.Stop().Clone()
+			return c, nil
+		case event == row.PageRow:
+			if digest := b.digest(r.Key, r.Clustering, r.Row); digest != 0 {
+				c.rows = append(c.rows, rowDigest{r.Clustering, digest})
+			}
+		case begun == nil || begun.Clustering == nil || !bytes.Equal(begun.Key, r.Key):
+			c.statics += b.digest(r.Key, nil, r.Header.Static)
+		}
+	}
+}
+
+// digest is 0 for a row without a live cell.
+func (b *Buffer) digest(key, clustering []byte, v row.View) uint64 {
+	if len(v) == 0 || !v.LiveAt(b.now) {
+		return 0
+	}
+	var h maphash.Hash
+	h.SetSeed(b.seed)
+	add := func(part []byte) {
+		maphash.WriteComparable(&h, len(part))
+		_, _ = h.Write(part) // it never fails
+	}
+	add(key)
+	add(clustering)
+	cells := v.Index()
+	for i := range cells.Len() {
+		if c := cells.At(i); c.LiveAt(b.now) {
+			maphash.WriteComparable(&h, [2]int64{int64(c.Column), c.Expiry})
+			add(c.Path)
+			add(c.Value)
+		}
+	}
+	return h.Sum64() | 1
+}
+
+func (c *contents) sum() uint64 {
+	sum := c.statics
+	for _, r := range c.rows {
+		sum += r.digest
+	}
+	return sum
+}
+
+// sumOf is the digest of a window. REQUIRES: the page is of one partition, in ascending order.
+func (c *contents) sumOf(w window) uint64 {
+	sum := c.statics
+	for _, s := range w {
+		i, _ := slices.BinarySearchFunc(c.rows, s.Start, func(r rowDigest, key []byte) int { return bytes.Compare(r.clustering, key) })
+		for ; i < len(c.rows) && (s.End == nil || bytes.Compare(c.rows[i].clustering, s.End) < 0); i++ {
+			sum += c.rows[i].digest
+		}
+	}
+	return sum
+}
+
+func windowKey(w window) string {
+	var key []byte
+	for _, s := range w {
+		key = append(binary.AppendUvarint(key, uint64(len(s.Start))), s.Start...)
+		key = append(binary.AppendUvarint(key, uint64(len(s.End))), s.End...)
+	}
+	return string(key)
+}
+
+// need says how much a transaction depends on a read.
+type need uint8
+
+const (
+	// shown is the read of a query. It is validated if there is room, and replaces an earlier one of the same rows.
+	shown need = iota
+	// used is like shown for a statement that writes. The client does not see the rows, so it replaces nothing.
+	used
+	// pinned must be validated.
+	pinned
+)
+
+// noteRead remembers a page of one partition.
+func (b *Buffer) noteRead(t *schema.Table, spec *storage.ReadSpec, page []byte, how need) error {
+	c, err := b.contentsOf(page, nil)
+	if err != nil || c.stop != nil && !c.stop.Done && c.stop.Clustering == nil {
+		return err
+	}
+	if spec.Reverse {
+		slices.Reverse(c.rows)
+	}
+	w := windowOf(spec, spec.Key, c.stop)
+	key, digest := windowKey(w), c.sumOf(w)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.closed || how != pinned && b.optional >= MaxPartitions && b.find(t.Storage, spec.Key) == nil {
+		return nil
+	}
+	p, err := b.touch(t, spec.Token, spec.Key)
+	if err != nil {
+		return err
+	}
+	r := p.reads[key]
+	switch {
+	case r == nil && how != pinned && len(p.reads) >= maxOptionalReads:
+		return nil
+	case r == nil:
+		if err := b.Charge(entryBytes + 2*len(key)); err != nil {
+			return err
+		}
+		r = &keyRead{window: w, digest: digest, bytes: len(page)}
+		p.reads[key] = r
+	case how == shown && r.pinnedBy == 0:
+		r.digest, r.bytes, r.stale = digest, len(page), false
+	default:
+		r.stale = r.stale || r.digest != digest
+	}
+	if how != pinned || r.pinnedBy != 0 {
+		return nil
+	}
+	if b.readBytes+r.bytes > MaxBytes {
+		return overflow("validate at most %d bytes of rows", MaxBytes)
+	}
+	if err := b.pin(p); err != nil {
+		return err
+	}
+	r.pinnedBy, b.readBytes = b.last+1, b.readBytes+r.bytes
+	return nil
+}
+
+// noteScan remembers a page of a token range.
+func (b *Buffer) noteScan(t *schema.Table, spec *storage.ReadSpec, page []byte) error {
+	c, err := b.contentsOf(page, spec.After)
+	if err != nil {
+		return err
+	}
+	s := scan{table: t, spec: *spec, stop: c.stop, digest: c.sum(), rows: len(c.rows), bytes: len(page)}
+	s.spec.After, s.spec.RowLimit = spec.After.Clone(), 0
+	if len(spec.Slices) > 0 {
+		s.spec.Slices = windowOf(&storage.ReadSpec{Slices: spec.Slices}, nil, nil) // a copy
+	}
+	if c.stop != nil && c.stop.Token > spec.Range.Start {
+		s.spec.Range.End = min(spec.Range.End, c.stop.Token)
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.closed || slices.ContainsFunc(b.scans, s.repeats) {
+		return nil
+	}
+	if b.scanned+s.rows > MaxScannedRows || b.readBytes+s.bytes > MaxBytes {
+		return wire.Errorf(wire.CodeInvalid, "under SERIALIZABLE or FOR UPDATE, a transaction may scan at most %d rows and "+
+			"%d bytes, and table %s.%s has more: select by primary key or by an index, or use READ COMMITTED",
+			MaxScannedRows, MaxBytes, t.Keyspace, t.Name).WithState(sqlstate.ProgramLimitExceeded)
+	}
+	if err := b.Charge(2 * entryBytes); err != nil {
+		return err
+	}
+	b.tableOf(t)
+	s.number = b.last + 1
+	b.scans, b.scanned, b.readBytes = append(b.scans, s), b.scanned+s.rows, b.readBytes+s.bytes
+	return nil
+}
+
+// repeats reports whether two scans have read all rows of the same range, and found the same.
+func (s *scan) repeats(other scan) bool {
+	plain := func(s *scan) bool { return s.spec.Match == nil && len(s.spec.Slices) == 0 && !s.spec.Reverse }
+	return s.digest == other.digest && s.spec.Storage == other.spec.Storage && s.spec.Range == other.spec.Range &&
+		plain(s) && plain(&other) && samePosition(s.spec.After, other.spec.After) && samePosition(s.stop, other.stop)
+}
+
+func samePosition(a, b *row.Position) bool {
+	return a == b || a != nil && b != nil && bytes.Equal(a.Append(nil), b.Append(nil))
+}
+
+// fetch reads one page from the cluster.
+func (b *Buffer) fetch(ctx context.Context, r *coordinator.ReadRequest) (page []byte, err error) {
+	done := make(chan struct{})
+	b.x.Cluster().Read(ctx, r, func(p []byte, failed error) {
+		page, err = p, failed
+		close(done)
+	})
+	<-done
+	return page, err
+}
+
+// whole calls read for each page of one partition, and joins the pages.
+func whole(spec storage.ReadSpec, read func(*storage.ReadSpec) ([]byte, error)) ([]byte, error) {
+	var w row.PageWriter
+	w.Reset(nil)
+	for begun := false; ; {
+		page, err := read(&spec)
+		if err != nil {
+			return nil, err
+		}
+		parts, stop, err := row.PageMutations(spec.Storage, page)
+		if err != nil {
+			return nil, err
+		}
+		for _, m := range parts {
+			if !begun {
+				w.Partition(m.Token, m.Key, m.Header)
+			}
+			begun = true
+			for _, e := range m.Rows {
+				w.Row(e.Clustering, e.Fragment)
+			}
+		}
+		if stop == nil || stop.Done || spec.RowLimit > 0 {
+			return w.Finish(stop), nil
+		}
+		if spec.After = stop; w.Len() > MaxBytes {
+			return nil, overflow("validate at most %d bytes of rows", MaxBytes)
+		}
+	}
+}
+
+// rescan fails unless a scan would return what it has returned before.
+func (b *Buffer) rescan(ctx context.Context, s *scan) error {
+	var end row.PageWriter
+	end.Reset(nil)
+	cut := end.Finish(s.stop) // merging a page with it leaves out what is behind the stop
+	sum := uint64(0)
+	for spec := s.spec; ; {
+		page, err := b.fetch(ctx, &coordinator.ReadRequest{Level: consistency.Quorum, Table: s.table, Spec: spec})
+		if err != nil {
+			return err
+		}
+		merged, err := readrepair.Merge(spec.Storage, [][]byte{cut, page}, spec.Reverse)
+		if err != nil {
+			return err
+		}
+		c, err := b.contentsOf(merged.Page, spec.After)
+		if err != nil {
+			return err
+		}
+		if sum, spec.After = sum+c.sum(), c.stop; samePosition(c.stop, s.stop) {
+			break
+		}
+	}
+	if sum != s.digest {
+		return conflict("rows of table %s.%s that were scanned have changed", s.table.Keyspace, s.table.Name)
+	}
+	return nil
+}
+
+// check is the reads of one partition, as COMMIT validates them.
+type check struct {
+	coordinator.TransactionRead
+	reads []keyRead
+}
+
+// holds fails unless a page of the check's spec has what was read.
+func (b *Buffer) holds(k *check, page []byte) error {
+	c, err := b.contentsOf(page, nil)
+	if err != nil {
+		return err
+	}
+	for _, r := range k.reads {
+		if r.stale || c.sumOf(r.window) != r.digest {
+			return conflict("a row of table %s.%s that was read has changed", k.Table.Keyspace, k.Table.Name)
+		}
+	}
+	return nil
+}
+
+// reread is holds for a page that it reads by itself.
+func (b *Buffer) reread(ctx context.Context, k *check, level consistency.Level) error {
+	page, err := whole(k.Spec, func(spec *storage.ReadSpec) ([]byte, error) {
+		return b.fetch(ctx, &coordinator.ReadRequest{Level: level, Table: k.Table, Spec: *spec})
+	})
+	if err != nil {
+		return err
+	}
+	return b.holds(k, page)
+}
