@@ -29,14 +29,19 @@ const (
 func (a *API) Hot(ctx context.Context, long time.Duration, top int) api.Hot {
 	view := a.Cluster.View()
 	members := a.Log.State().Members
-	seen, failed := make([]pressure.Heat, len(members)), make([]error, len(members))
+	seen, failed := make([]watched, len(members)), make([]error, len(members))
 	var all sync.WaitGroup
 	for i := range members {
 		all.Go(func() { seen[i], failed[i] = a.askHot(ctx, &members[i].Node, long) })
 	}
 	all.Wait()
-	sum := pressure.Join(top, seen...)
+	heats := make([]pressure.Heat, len(seen))
+	for i := range seen {
+		heats[i] = seen[i].Heat
+	}
+	sum := pressure.Join(top, heats...)
 	hot := api.Hot{Seconds: long.Seconds(), Reads: sum.All.Reads, Writes: sum.All.Writes, Partitions: []api.HotPartition{}, Unheard: []string{}}
+	hot.Transactions = sumTransactions(view.Catalog, seen, top)
 	for i, err := range failed {
 		if err != nil {
 			hot.Unheard = append(hot.Unheard, members[i].Address+": "+err.Error())
@@ -58,10 +63,10 @@ func (a *API) Hot(ctx context.Context, long time.Duration, top int) api.Hot {
 	return hot
 }
 
-// askHot is VerbHot: a duration, answered by a pressure.Heat, both in msgpack.
-func (a *API) askHot(ctx context.Context, m *vnodes.Node, long time.Duration) (heat pressure.Heat, _ error) {
+// askHot is VerbHot: a duration, answered by a watched, both in msgpack.
+func (a *API) askHot(ctx context.Context, m *vnodes.Node, long time.Duration) (heat watched, _ error) {
 	if m.ID == a.Self {
-		return a.Coordinator.Hot.Watch(ctx, long, maxHot)
+		return a.watch(ctx, long)
 	}
 	body, _ := msgpack.Marshal(long) // a number
 	done := make(chan error, 1)
@@ -82,7 +87,7 @@ func (a *API) handleHot(in *rpc.Inbound) {
 		return
 	}
 	go func() { // few at a time: Watch refuses more
-		heat, err := a.Coordinator.Hot.Watch(context.Background(), min(long, maxWatch), maxHot)
+		heat, err := a.watch(context.Background(), min(long, maxWatch))
 		body, _ := msgpack.Marshal(heat) // numbers and texts
 		in.Reply(body, err)
 	}()

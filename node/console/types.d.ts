@@ -57,6 +57,10 @@ interface HotAnswer {
   reads: number;
   writes: number;
   unheard: string[];
+  transactions?: {
+    committed: number; failed: number; retries: number;
+    conflicts: {table: string; partition: string; conflicts: number}[];
+  };
   partitions?: {table: string; partition: string; reads: number; writes: number; replicas: string[]}[];
 }
 interface RingAnswer { cluster: string; self?: string; nodes: RingNode[] }

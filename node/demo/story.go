@@ -37,6 +37,7 @@ func (d *demo) story(ctx context.Context) error {
 		{"check that the replicas are identical again", d.compareReplicas},
 		{"replace a permanently lost node during writes", func(ctx context.Context) error { return d.replaceUnderLoad(ctx, w) }},
 		{"check that the new node's replicas are identical too", d.compareReplicas},
+		{"kill -9 a node in the middle of its transactions", d.killDuringTransfers},
 		{"kill -9 all nodes during writes, and restart them", func(ctx context.Context) error { return d.killAll(ctx, w) }},
 		{"check that no acknowledged write was lost", func(ctx context.Context) error { return d.everything(ctx, w) }},
 	}

@@ -80,6 +80,23 @@ type Hot struct {
 	Writes     int64          `json:"writes"`
 	Partitions []HotPartition `json:"partitions" doc:"the hottest first"`
 	Unheard    []string       `json:"unheard" doc:"nodes whose requests are not counted, with the reason"`
+
+	Transactions Transactions `json:"transactions"`
+}
+
+// Transactions counts the transactions over several partitions in Hot.
+type Transactions struct {
+	Committed int64                `json:"committed"`
+	Failed    int64                `json:"failed" doc:"including those that timed out"`
+	Retries   int64                `json:"retries" doc:"times that a coordinator ran a transaction again"`
+	Conflicts []PartitionConflicts `json:"conflicts" doc:"the partitions with the most conflicts first"`
+}
+
+// PartitionConflicts says how often transactions lost a round, or waited for their turn, at one partition.
+type PartitionConflicts struct {
+	Table     string `json:"table"`
+	Partition string `json:"partition" doc:"the partition key, as CQL"`
+	Conflicts int64  `json:"conflicts"`
 }
 
 // HotPartition is one partition in Hot. Its counts include refused requests.

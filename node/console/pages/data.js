@@ -129,10 +129,18 @@ function definition(name, {keyspaces}) {
 }
 
 /** @param {HotAnswer} answer */
-function hot({seconds, reads, writes, partitions, unheard}) {
+function hot({seconds, reads, writes, partitions, unheard, transactions}) {
   /** @param {number} n */
   const rate = n => number(n / seconds);
   const all = [note(`${rate(reads)} reads and ${rate(writes)} writes per second.`), ...lacking('Not counted:', unheard)];
+  if (transactions && transactions.committed + transactions.failed + transactions.retries > 0) {
+    const {committed, failed, retries, conflicts} = transactions;
+    all.push(note(`Transactions per second: ${rate(committed)} committed, ${rate(failed)} failed, ${rate(retries)} retried.`));
+    if (conflicts.length) {
+      all.push(table('Conflicting partitions', ['Table', 'Partition', 'Conflicts/s'],
+        conflicts.map(p => [p.table, p.partition, rate(p.conflicts)])));
+    }
+  }
   if (!partitions?.length) return all;
   return [...all, table('Hot partitions', ['Table', 'Partition', 'Reads/s', 'Writes/s', 'Replicas'], partitions.map(p =>
     [link('table', {name: p.table}, p.table), p.partition, rate(p.reads), rate(p.writes), p.replicas.join(', ')]))];
