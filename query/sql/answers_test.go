@@ -25,6 +25,9 @@ func TestAnswers(t *testing.T) {
 	const shapes = "../../testdata/sql/shapes.jsonl.gz"
 	t.Run("shapes", func(t *testing.T) { holdAnswers(t, start(t, 1, 1)[0], shapes, math.MaxInt) })
 	t.Run("shapes on three", func(t *testing.T) { holdAnswers(t, start(t, 3, 2, "num_tokens=2")[0], shapes, *ofThree/3) })
+	const series = "../../testdata/sql/series.jsonl.gz"
+	t.Run("series", func(t *testing.T) { holdAnswers(t, start(t, 1, 1)[0], series, math.MaxInt) })
+	t.Run("series on three", func(t *testing.T) { holdAnswers(t, start(t, 3, 2, "num_tokens=2")[0], series, *ofThree/3) })
 	t.Run("one", func(t *testing.T) { holdAnswers(t, start(t, 1, 1)[0], *answers, math.MaxInt) })
 	t.Run("three", func(t *testing.T) { holdAnswers(t, start(t, 3, 2, "num_tokens=2")[0], *answers, *ofThree) })
 }

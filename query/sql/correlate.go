@@ -42,6 +42,11 @@ func (b *binder) forEach(a *operators.Apply, n operators.Node) operators.Node {
 		}
 		n.On = append(n.On, b.bothSides(a, &n.Left, &n.Right)...)
 		return n
+	case *operators.AsOfJoin:
+		n.Equal = append(n.Equal, b.bothSides(a, &n.Left, &n.Right)...)
+		return n
+	case *operators.GapFill:
+		operators.FailAs("0A000", "%s cannot be part of a query that references columns of an outer query", gapfillName)
 	case *operators.Group:
 		n.Keys, n.As = slices.Concat(n.Keys, b.columnsOf(a.Domain.Columns)), slices.Concat(n.As, a.Domain.Columns.List())
 		if n.Seed != nil {

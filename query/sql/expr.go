@@ -100,6 +100,9 @@ func (k *block) cast(e *syntax.Expr, args []*operators.Expr) *operators.Expr {
 
 func (k *block) call(e *syntax.Expr) *operators.Expr {
 	e = positional(e)
+	if x := k.overridden(e); x != nil {
+		return x
+	}
 	if x := k.construct(e); x != nil {
 		return x
 	}

@@ -69,7 +69,7 @@ func (b *binder) table(f *syntax.From) relation {
 
 func (b *binder) join(f *syntax.From, s *scope) relation {
 	left := b.from(f.Left, s)
-	if f.Right.Calls != nil && f.Join == "inner" && f.Using == nil && !f.Natural {
+	if f.Right.Calls != nil && f.Join == "inner" && f.Using == nil && !f.Natural && !f.AsOf {
 		k := b.newBlock(b.expand(left, f.Right, s.inner(s.before)), s)
 		k.where(f.On)
 		return relation{k.node, k.scope.fields}
@@ -82,6 +82,9 @@ func (b *binder) join(f *syntax.From, s *scope) relation {
 		operators.FailAs("42P10", "a LATERAL reference requires an inner join or a LEFT JOIN")
 	}
 	fields, on := b.using(f, slices.Clone(left.fields), slices.Clone(right.fields))
+	if f.AsOf {
+		return b.asOfJoin(f, left, right, fields, on, s)
+	}
 	if f.Join == "right" {
 		left, right = right, left
 	}
@@ -114,7 +117,7 @@ func (b *binder) join(f *syntax.From, s *scope) relation {
 		operators.FailAs("0A000", "a subquery in the ON clause of a FULL JOIN can reference only the right side")
 	}
 	j := &operators.OuterJoin{Left: left.node, Right: k.node, On: on, Full: f.Join == "full"}
-	j.Column = func(c int) *operators.Expr { return b.columns[c] }
+	j.Column = b.columnAt
 	if markNullable(fields, &j.Right, operators.Outputs(j.Right)); j.Full {
 		markNullable(fields, &j.Left, operators.Outputs(j.Left))
 	}

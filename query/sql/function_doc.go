@@ -108,6 +108,7 @@ var functionDocs = []struct {
 	}},
 	{"Numbers", numbersNote, numberDocs},
 	{"Dates and times", timeDocsNote, timeDocs},
+	{"Time series", seriesDocsNote, seriesDocs},
 	{"Table functions", "These functions are used in FROM and in select lists.", [][2]string{
 		{"unnest(array) → rows", "One row for each element."},
 		{"generate_series(first, last[, step]) → rows",

@@ -19,7 +19,8 @@ var timeDocs = [][2]string{
 	{"date(timestamp) → date", "Date of a timestamp."},
 	{"date_trunc(unit, timestamp[, zone]) → timestamp", "Start of the unit that contains the timestamp. It also truncates intervals."},
 	{"date_bin(stride, timestamp, origin) → timestamp", "Start of the stride that contains the timestamp, counted from `origin`."},
-	{"time_bucket(width, timestamp) → timestamp", "Start of the bucket that contains the timestamp. Buckets are aligned in UTC."},
+	{"time_bucket(width, timestamp) → timestamp", "Start of the bucket that contains the timestamp. Buckets are aligned in UTC. " +
+		"With two integers, it rounds the second down to a multiple of the first."},
 	{"date_diff(unit, start, end) → bigint", "Number of unit boundaries between two timestamps."},
 	{"age(end, start) → interval", "Difference in years, months, days and time. With one argument, `end` is today."},
 	{"overlaps(start1, end1, start2, end2) → boolean",
@@ -38,4 +39,16 @@ var timeDocs = [][2]string{
 	{"to_char(value, format) → text",
 		"Formats a timestamp, an interval or a number, as in `'YYYY-MM-DD HH24:MI:SS'` or `'FM9,990.00'`."},
 	{"to_number(text, format) → decimal", "Reads a number, as in `to_number('1,234.50', '9,999.99')`."},
+}
+
+const seriesDocsNote = "[SQL for time series](sql-time-series.md) has examples. `first(value, time)` and `last(value, time)` are " +
+	"synonyms of `min_by` and `max_by`."
+
+var seriesDocs = [][2]string{
+	{"time_bucket_gapfill(width, time[, start[, finish]]) → timestamp",
+		"Like `time_bucket`. In GROUP BY, it adds a row of NULLs for each bucket that a series lacks."},
+	{"locf(value[, before]) → same type", "Replaces a NULL by the last value before it, or else by `before`."},
+	{"interpolate(number) → double", "Replaces a NULL by the point on the straight line between the values around it."},
+	{"increase(number, time) → double", "Aggregate: how much a counter rose. A fall counts as a reset to zero."},
+	{"rate(number, time) → double", "Aggregate: `increase`, divided by the seconds from the first value to the last."},
 }

@@ -15,6 +15,7 @@ import (
 )
 
 var sqlSeeds = []string{
+	"SELECT time_bucket_gapfill(2, a.c), locf(last(b.v, b.at)), rate(a.c, a.at) FROM t a ASOF JOIN t b USING (k, c) GROUP BY 1",
 	"SELECT k, grouping(v), count(DISTINCT (c, d)) FROM t TABLESAMPLE SYSTEM (5) GROUP BY k, CUBE (v, (c, at))",
 	"SELECT t, unnest(l), x.* FROM t LEFT JOIN LATERAL (TABLE t ORDER BY c FETCH FIRST ROW WITH TIES) x ON (x.k, 1) > (t.k, 2)",
 	`SELECT E'\u00e9\x41', U&'\0061', $a$ $a$, l[1:k], v LIKE ANY ( SELECT v ), (ROW(k)).f1, '1'::numeric(3)[] FROM t`,

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"regexp"
+	"strings"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
@@ -79,10 +80,19 @@ func Instead(refusal error, text string, s *plan.Schema, keyspace string) (*plan
 	switch {
 	case err == nil:
 		return p, nil
+	case lacksSeriesFunction(refusal): // SQL has it, and knows what is wrong with the call
+		return nil, err
 	case beyond && len(sel.GroupBy) > 0:
 		return nil, wire.Errorf(wire.CodeInvalid, "%s; as SQL: %s", messageOf(refusal), messageOf(err))
 	}
 	return nil, refusal
+}
+
+// lacksSeriesFunction reports whether CQL has refused a query for one of SQL's functions of time series.
+func lacksSeriesFunction(refusal error) bool {
+	_, rest, _ := strings.Cut(refusal.Error(), "Unknown function '")
+	name, _, _ := strings.Cut(rest, "'")
+	return overridable[name]
 }
 
 // collectionType matches where CQL refuses CAST(x AS list<int>). That is CQL's spelling, so Cassandra's refusal stands.

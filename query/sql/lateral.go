@@ -18,7 +18,7 @@ func (b *binder) lateral(left, right operators.Node, outer bool) operators.Node 
 	a := b.apply(&operators.Apply{Sub: right})
 	return &operators.Lateral{
 		Input: left, Sub: a.Sub, Left: outer, Outer: a.Outer, Domain: a.Domain, Number: a.Number,
-		InputNumber: b.column(a.Number.Name, bigint), Column: func(c int) *operators.Expr { return b.columns[c] },
+		InputNumber: b.column(a.Number.Name, bigint), Column: b.columnAt,
 	}
 }
 

@@ -15,8 +15,11 @@ var merges = map[string]string{
 	"any_value": "any_value", operators.SumOfIntervals: operators.SumOfIntervals, operators.AvgOfIntervals: operators.SumOfIntervals,
 }
 
+// extremeOf says which aggregate gives the key of the row that another one picks.
+var extremeOf = map[string]string{"min_by": "min", "max_by": "max"}
+
 func unmergeable(c *operators.Call) bool {
-	return c.Distinct || merges[c.Name] == "" && (c.User == nil || !c.User.Combines())
+	return c.Distinct || merges[c.Name] == "" && extremeOf[c.Name] == "" && (c.User == nil || !c.User.Combines())
 }
 
 // inTwoSteps has each page of a scan or join grouped where it is read, and the groups of all pages merged.
@@ -122,6 +125,8 @@ func (s *steps) merged(c *operators.Call) *operators.Expr {
 		return e
 	case operators.AvgOfIntervals:
 		return s.function("/", s.split(operators.SumOfIntervals, c), s.split("count", c))
+	case "min_by", "max_by":
+		return s.splitByKey(c)
 	case "count":
 		return s.function("coalesce", s.split("count", c), operators.Integer(0))
 	case "sum":
@@ -156,6 +161,21 @@ func (s *steps) split(name string, c *operators.Call) *operators.Expr {
 		t = decimal // more than 2^32 rows may exceed a bigint
 	}
 	whole := &operators.Call{Name: merges[name], Args: []*operators.Expr{part.As}, As: s.column(part.As.Name, t)}
+	s.first.Calls, s.final.Calls = append(s.first.Calls, part), append(s.final.Calls, whole)
+	return whole.As
+}
+
+// splitByKey adds min_by or max_by to both steps. The first gives the key beside the value.
+func (s *steps) splitByKey(c *operators.Call) *operators.Expr {
+	value, key := c.Args[0], c.Args[1]
+	counts := operators.Not(operators.IsNull(value))
+	if c.Filter != nil {
+		counts = operators.Form(operators.OpAnd, boolean, c.Filter, counts)
+	}
+	best := s.split(extremeOf[c.Name], &operators.Call{Args: []*operators.Expr{key}, Filter: counts, As: key})
+	partKey := s.first.Calls[slices.IndexFunc(s.final.Calls, func(f *operators.Call) bool { return f.As == best })].As
+	part := &operators.Call{Name: c.Name, Args: c.Args, Filter: c.Filter, As: s.column(c.As.Name, c.As.Type)}
+	whole := &operators.Call{Name: c.Name, Args: []*operators.Expr{part.As, partKey}, As: s.column(c.As.Name, c.As.Type)}
 	s.first.Calls, s.final.Calls = append(s.first.Calls, part), append(s.final.Calls, whole)
 	return whole.As
 }

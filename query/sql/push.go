@@ -134,6 +134,8 @@ func (b *binder) push(n operators.Node, where []*operators.Expr) operators.Node 
 		}
 		n.Left, n.Right = b.push(n.Left, down), b.push(n.Right, right)
 		return filter(n, where...)
+	case *operators.AsOfJoin:
+		return b.pushAsOf(n, where)
 	case *operators.Shared:
 		readers := b.readers[n]
 		if delete(b.readers, n); readers == 1 {

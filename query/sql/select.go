@@ -31,6 +31,10 @@ type block struct {
 	allowsSets   bool                       // set-returning functions may be called before the groups
 	expands      []*operators.Expand        // of the select list, which come after the steps of later
 	setColumns   operators.Set              // that they make
+
+	conditions []*operators.Expr   // of WHERE
+	gapfill    *gapfill            // nil unless time_bucket_gapfill is called
+	fills      []*operators.Window // of locf and interpolate without OVER
 }
 
 // clause says what an expression may hold.
@@ -166,7 +170,8 @@ func (k *block) where(e *syntax.Expr) {
 			sub, value := k.computed(a.Sub, a.Value)
 			k.node, holds = &operators.Join{Inputs: []operators.Node{a.Input, distinct(sub, value)}}, operators.Compare("=", a.Left, value)
 		}
-		k.node = filter(k.node, k.conjuncts(holds)...)
+		all := k.conjuncts(holds)
+		k.node, k.conditions = filter(k.node, all...), append(k.conditions, all...)
 	}
 }
 
@@ -232,6 +237,7 @@ func (k *block) grouping(sel *syntax.Select, items []field) lifter {
 			k.node = k.groupBySets(sets)
 		}
 	}
+	k.fillGaps(lift.keys, len(sets))
 	for _, n := range k.expands {
 		later = append(later, n)
 	}

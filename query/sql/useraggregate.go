@@ -11,15 +11,42 @@ import (
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// userAggregates returns the user-defined aggregates that a call can mean. Without a keyspace a built-in function comes
-// first, then the keyspaces of the tables in scope, then that of the session.
+// overridable are the built-in functions that give way to a user's function of their name, since users have defined
+// functions with these names before there were built-in ones.
+var overridable = wordSet("first last rate increase locf interpolate " + gapfillName)
+
+// userAggregates returns the user-defined aggregates that a call can mean.
 func (k *block) userAggregates(e *syntax.Expr) (*schema.Keyspace, []*schema.Function) {
+	if keyspace, found := k.userFunctions(e); found != nil && found[0].Aggregate { // all of a name are, or none
+		k.plan.Qualified = k.plan.Qualified && len(e.Path) > 0
+		return keyspace, found
+	}
+	return nil, nil
+}
+
+// overridden binds a call of a user's function that has an overridable name, or returns nil.
+func (k *block) overridden(e *syntax.Expr) *operators.Expr {
+	if !overridable[e.Text] {
+		return nil
+	}
+	switch _, found := k.userFunctions(e); {
+	case found == nil:
+		return nil
+	case found[0].Aggregate:
+		return k.userAggregate(e)
+	}
+	return k.selector(e)
+}
+
+// userFunctions returns the user-defined functions that a call can mean. Without a keyspace a built-in function comes
+// first, then the keyspaces of the tables in scope, then that of the session.
+func (k *block) userFunctions(e *syntax.Expr) (*schema.Keyspace, []*schema.Function) {
 	keyspaces := e.Path
 	if len(keyspaces) == 0 {
 		_, isForm := forms[e.Text]
 		_, isWindow := operators.WindowArgs[e.Text]
-		if isForm || isWindow || synonyms[e.Text] != "" || operators.FoldOf(e.Text) != nil ||
-			operators.Overloads(e.Text) != nil || plan.IsFunction(e.Text) {
+		if !overridable[e.Text] && (isForm || isWindow || synonyms[e.Text] != "" || operators.FoldOf(e.Text) != nil ||
+			operators.Overloads(e.Text) != nil || plan.IsFunction(e.Text)) {
 			return nil, nil
 		}
 		for s := k.scope; s != nil; s = s.outer {
@@ -44,11 +71,8 @@ func (k *block) userAggregates(e *syntax.Expr) (*schema.Keyspace, []*schema.Func
 				found = append(found, f)
 			}
 		}
-		if found != nil && found[0].Aggregate { // all of a name are, or none
-			k.plan.Qualified = k.plan.Qualified && len(e.Path) > 0
+		if found != nil {
 			return keyspace, found
-		} else if found != nil {
-			break
 		}
 	}
 	return nil, nil

@@ -3,6 +3,7 @@
     pip install duckdb duckdb-extension-tpch
     python3 oracle.py random.jsonl.gz random 1 500     # seed, queries
     python3 oracle.py shapes.jsonl.gz shapes 1 150     # the same, with grouping sets, LATERAL and rows
+    python3 oracle.py series.jsonl.gz series 1 200     # ASOF JOIN, gaps and counters
     python3 oracle.py /tmp/tpch.jsonl.gz tpch 0.01     # scale
 """
 import datetime
@@ -42,8 +43,8 @@ def copy(table: str, key: str) -> None:
         emit("BEGIN UNLOGGED BATCH " + "".join(f"INSERT INTO {table} ({names}) VALUES ({', '.join(map(literal, r))}); " for r in rows[i:i + 200]) + "APPLY BATCH")
 
 
-def ask(sql: str) -> None:
-    emit(sql, rows=[[text(v) for v in r] for r in db.sql(sql).fetchall()])
+def ask(sql: str, in_duckdb: str = "") -> None:
+    emit(sql, rows=[[text(v) for v in r] for r in db.sql(in_duckdb or sql).fetchall()])
 
 
 def tpch(scale: str) -> None:
@@ -179,6 +180,62 @@ def at_random(seed: str, count: str, draw: Callable[[], str] = query) -> None:
             print("left out:", str(e)[:80], file=sys.stderr)
 
 
-MODES: dict[str, Callable[..., None]] = {"tpch": tpch, "random": at_random, "shapes": partial(at_random, draw=shaped_query)}
+def as_of() -> None:
+    """No two rows of a table have the same time, so the nearest row is never a matter of choice."""
+    pick = random.choice
+    left, right = random.sample(["a", "b"], 2)
+    right = pick([right, right, right, f"(SELECT * FROM {right} WHERE v > {pick([5, 99])})"])
+    time, op = pick(["t", "d", "f"]), pick([">=", ">", "<=", "<"])
+    keys = pick([[], ["host"], ["host"], ["n"], ["host", "n"]])
+    tests = [f"l.{k} = r.{k}" for k in keys] + [pick([f"l.{time} {op} r.{time}", f"r.{time} {op} l.{time}"])]
+    on = pick(["ON " + " AND ".join(random.sample(tests, len(tests)))] * 3 + [f"USING ({', '.join([*keys, time])})"])
+    joined = f"{left} l ASOF {pick(['', 'LEFT '])}JOIN {right} r {on}"
+    where = pick(["true", "l.host = 'x'", "l.n IN (0, 2)", "r.v > 10", "r.id IS NULL", "l.t < 100 AND l.n <> r.n"])
+    ask(pick([
+        f"SELECT l.id, r.id, r.host, r.v FROM {joined} WHERE {where} ORDER BY 1",
+        f"SELECT l.id, r.id, r.host, r.v FROM {joined} WHERE {where} ORDER BY 1",
+        f"SELECT count(*), sum(l.v - r.v), max(o.id) FROM {joined} JOIN a o ON o.n = r.n JOIN b p ON p.id = o.id WHERE {where}",
+    ]))
+
+
+def gaps() -> None:
+    """DuckDB has no time_bucket_gapfill, so it gets the same in plain SQL."""
+    width, start, finish = random.choice([7, 10, 30]), random.randint(-60, 60), random.randint(60, 260)
+    rows = f"FROM a WHERE t >= {start} AND t < {finish}"
+    ask(f"""SELECT host, time_bucket_gapfill({width}, t) AS b, avg(v), locf(avg(v)), interpolate(avg(v)), last(id, t) {rows}
+            GROUP BY host, b ORDER BY 1, 2""",
+        f"""WITH g AS (SELECT host, floor(t::double / {width})::int * {width} AS b, avg(v) AS m, arg_max(id, t) AS l {rows} GROUP BY ALL),
+            wanted AS (SELECT host, b FROM (SELECT DISTINCT host FROM g), range({start // width * width}, {finish}, {width}) r(b)),
+            filled AS (SELECT w.host, w.b, m, l, CASE WHEN m IS NOT NULL THEN w.b END AS known
+                       FROM wanted w LEFT JOIN g ON g.host IS NOT DISTINCT FROM w.host AND g.b = w.b),
+            around AS (SELECT *, last_value(m IGNORE NULLS) OVER up AS m0, last_value(known IGNORE NULLS) OVER up AS b0,
+                         last_value(m IGNORE NULLS) OVER down AS m1, last_value(known IGNORE NULLS) OVER down AS b1 FROM filled
+                       WINDOW up AS (PARTITION BY host ORDER BY b), down AS (PARTITION BY host ORDER BY b DESC))
+            SELECT host, b, m, m0, coalesce(m, m0 + (m1 - m0) * (b - b0) / (b1 - b0)), l FROM around ORDER BY 1, 2""")
+
+
+def counters() -> None:
+    key, rows = random.choice(["host", "n"]), f"FROM b WHERE t < {random.randint(0, 200)} AND v IS NOT NULL"
+    ask(f"SELECT {key}, first(v, t), last(v, d), increase(v, t), rate(v, t) {rows} GROUP BY 1 ORDER BY 1",
+        f"""SELECT {key}, arg_min(v, t), arg_max(v, d), sum(rise), sum(rise)::double / (max(t) - min(t)) FROM
+            (SELECT *, lag(v) OVER (PARTITION BY {key} ORDER BY t) AS was, if(v < was, v, v - was) AS rise {rows}) GROUP BY 1 ORDER BY 1""")
+
+
+def series(seed: str, count: str) -> None:
+    random.seed(seed)
+    for table in "a", "b":
+        db.execute(f"CREATE TABLE {table} (id int, host text, n int, t bigint, d date, f double, v int)")
+        for i, t in enumerate(random.sample(range(-40, 200), 70)):
+            times = [t, datetime.date(2024, 1, 1) + datetime.timedelta(t), t / 4] if i % 15 else [None] * 3
+            others = [None if random.randint(0, 7) == 0 else v for v in (random.choice("xyz"), random.randint(0, 2), random.randint(0, 20))]
+            db.execute(f"INSERT INTO {table} VALUES (?, ?, ?, ?, ?, ?, ?)", [i, *others[:2], *times, others[2]])
+        copy(table, "id")
+    for _ in range(int(count)):
+        random.choice([as_of] * 6 + [gaps, counters])()
+
+
+MODES: dict[str, Callable[..., None]] = {
+    "tpch": tpch, "random": at_random, "shapes": partial(at_random, draw=shaped_query), "series": series,
+}
 MODES[sys.argv[2]](*sys.argv[3:])
 out.close()

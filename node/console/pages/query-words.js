@@ -6,8 +6,8 @@ const list = text => text.trim().split(/\s+/);
 /** Words that require quotes to be used as names, in CQL or in SQL. */
 export const reserved = new Set(
   list(`
-  add all allow alter and anti apply as asc authorize batch begin between by case cast columnfamily create cross delete
-  desc describe distinct drop else end entries except execute exists false fetch for from full grant group having if in
+  add all allow alter and anti apply as asc asof authorize batch begin between by case cast columnfamily create cross
+  delete desc describe distinct drop else end entries except execute exists false fetch for from full grant group having if in
   index infinity inner insert intersect interval into is join keyspace left like limit materialized modify nan natural
   norecursive not null of offset on or order over per primary rename revoke right schema select semi set table then to
   token true truncate union unlogged update use using view when where window with`),
@@ -49,4 +49,4 @@ export const functions = list(`
   least length ln log10 lower lpad ltrim make_date max max_by md5 median min min_by mode now nth_value ntile nullif
   percent_rank percentile_cont percentile_disc power random rank regexp_extract regexp_like regexp_replace repeat
   reverse round row_number rpad rtrim sign split_part sqrt starts_with stddev string_agg strpos substring sum
-  time_bucket to_char trim upper variance writetime`);
+  first increase interpolate last locf rate time_bucket time_bucket_gapfill to_char trim upper variance writetime`);

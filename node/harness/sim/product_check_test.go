@@ -206,6 +206,9 @@ func (r *productRun) checkDerived(via int, t *model.Table) {
 		r.checkValues(via, t, chooseSQL+fmt.Sprintf("SELECT p, %s, v FROM %s WHERE v > 0", c, name), 0)
 		r.checkValues(via, t, fmt.Sprintf("SELECT a.p, b.%s, b.v FROM (SELECT DISTINCT p FROM %s) a, "+
 			"LATERAL (SELECT %[1]s, v FROM %[2]s r WHERE r.p = a.p AND v IS NOT NULL) b", c, name), model.Null)
+		// The nearest row is the row itself.
+		r.checkValues(via, t, fmt.Sprintf("SELECT a.p, a.%s, last(b.v, b.%[1]s) FROM %s a ASOF JOIN %[2]s b USING (p, %[1]s) "+
+			"WHERE b.v IS NOT NULL GROUP BY 1, 2", c, name), model.Null)
 		// HAVING keeps the subtotals of the partitions.
 		r.checkSizes(via, t, fmt.Sprintf("SELECT p, count(*) FROM %s GROUP BY ROLLUP (p, %s) "+
 			"HAVING grouping(p, %[2]s) = 1", name, c))

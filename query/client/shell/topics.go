@@ -163,7 +163,8 @@ SET language = 'auto';`,
 	{"JOIN", "combine the rows of several tables",
 		`FROM table [alias] [INNER | LEFT | RIGHT | FULL | SEMI | ANTI] JOIN
   table [alias] ON condition | USING (column, …)
-FROM table CROSS JOIN table`,
+FROM table CROSS JOIN table
+FROM a ASOF [LEFT] JOIN b ON a.key = b.key AND a.time >= b.time`,
 		`SELECT c.name, count(*) AS orders FROM orders o
 JOIN customers c ON c.id = o.customer GROUP BY c.name;`, ""},
 	{"WITH", "name a subquery (common table expression)",

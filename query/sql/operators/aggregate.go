@@ -49,6 +49,7 @@ func init() {
 	folds["bool_and"].Overloads, folds["bool_or"].Overloads = overloads{{boolean, boolean}}, overloads{{boolean, boolean}}
 	folds["min_by"].Overloads, folds["max_by"].Overloads = overloads{{nil, nil, nil}}, overloads{{nil, nil, nil}}
 	defineStatistics()
+	defineCounters()
 	whole := func(name string, f func(out *Vector, i int, values, option *Vector), signature ...*types.Type) {
 		folds[name] = &Fold{overloads{signature}, 512, func(x *Run, c *Call) state { return &ordered{x: x, call: c, finish: f} }}
 	}

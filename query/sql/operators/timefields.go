@@ -108,6 +108,7 @@ func defineTimeBuckets() {
 		define("date_bin", bin, t, Interval, t, t)
 		define("time_bucket", start, t, Interval, t)
 	}
+	define("time_bucket", of2(integerBucket), bigint, bigint, bigint)
 	defineStamped("date_diff", func(zone *time.Location) kernel {
 		unit := remembering(datetime.UnitOf)
 		return of3(func(name string, a, b int64) int64 {
@@ -134,11 +135,27 @@ func bucket(width datetime.Interval, t int64) (number, start int64) {
 	if width.Months > 0 && micros == 0 {
 		c := datetime.CivilOf(t)
 		number = floorDiv(c.Year*12+c.Month-1, width.Months)
-		return number, Must(datetime.Civil{Month: number*width.Months + 1, Day: 1}.Wall())
+		return number, bucketStart(width, number)
 	}
 	if width.Months != 0 || micros <= 0 {
 		Failf("a bucket width must be either a whole number of months, or a positive length with no months")
 	}
 	number = floorDiv(t-firstMonday, micros)
 	return number, number*micros + firstMonday
+}
+
+// bucketStart is the start of the bucket with a number. REQUIRES: bucket accepts the width.
+func bucketStart(width datetime.Interval, number int64) int64 {
+	if width.Months > 0 {
+		return Must(datetime.Civil{Month: number*width.Months + 1, Day: 1}.Wall())
+	}
+	return number*(width.Days*datetime.Day+width.Micros) + firstMonday
+}
+
+// integerBucket is the largest multiple of a width that is not above n.
+func integerBucket(width, n int64) int64 {
+	if width <= 0 {
+		FailAs(sqlstate.InvalidParameterValue, "a bucket width must be positive")
+	}
+	return multiplyInts(floorDiv(n, width), width)
 }

@@ -156,6 +156,10 @@ func (f *frames) row(i, g int) {
 		}
 		tiles := min(f.positive(0, i), n)
 		out.I[i] = int64(1 + max(place/(n/tiles+1), (place-n%tiles)/(n/tiles))) // the first n%tiles have a row more
+	case "locf":
+		f.carryForward(i)
+	case "interpolate":
+		f.interpolateRow(i)
 	case "lag", "lead":
 		by := int(max(-unlimited, min(f.args[1].I[i], unlimited)))
 		if f.Call.Name == "lag" {

@@ -5,6 +5,7 @@ func init() {
 		"ends_with", "from_unixtime", "group_concat", "hour", "ifnull", "log2", "max_by", "median", "min_by", "minute",
 		"month", "quantile_cont", "quantile_disc", "quarter", "regexp_extract", "second", "time_bucket",
 		"ts_change_count", "week", "year")
+	own("first", "last", "rate", "increase", "locf", "interpolate", "time_bucket_gapfill")
 	excuse("the result is random", "random", "gen_random_uuid")
 	excuse("the result depends on the time or the session", "now", "current_*", "session_user", "user")
 	excuse("it requires GROUP BY; the handwritten cases compare it", "grouping")

@@ -32,16 +32,29 @@ func (p *parser) isJoin() bool {
 			return true
 		}
 	}
-	return p.is("natural") || p.is("join")
+	return p.is("natural") || p.is("join") || p.isAsOf()
+}
+
+// isAsOf reports whether ASOF begins a join. Elsewhere the word is a name.
+func (p *parser) isAsOf() bool {
+	if !p.is("asof") {
+		return false
+	}
+	t := p.peek()
+	return t.kind == word && (t.text == "join" || slices.Contains(joinKinds, t.text))
 }
 
 func (p *parser) join(left *From) *From {
 	defer p.back(p.deeper())
 	at, natural := p.token.at, p.accept("natural")
+	asOf := !natural && p.accept("asof")
 	kind := p.oneOf(joinKinds...)
+	if p.evident = p.evident || asOf; asOf && kind != "" && kind != "inner" && kind != "left" {
+		p.failf("an ASOF JOIN must be an inner join or a LEFT JOIN")
+	}
 	p.accept("outer")
 	p.expect("join")
-	f := &From{At: at, Join: cmp.Or(kind, "inner"), Left: left, Right: p.table(), Natural: natural}
+	f := &From{At: at, Join: cmp.Or(kind, "inner"), Left: left, Right: p.table(), Natural: natural, AsOf: asOf}
 	switch {
 	case kind == "cross" && natural:
 		p.failf("a CROSS JOIN can't be NATURAL")

@@ -254,7 +254,7 @@ func (p *parser) label() string {
 }
 
 func (p *parser) alias() string {
-	isKeyword := slices.Contains(clauses, p.token.text) || slices.Contains(p.stops, p.token.text)
+	isKeyword := slices.Contains(clauses, p.token.text) || slices.Contains(p.stops, p.token.text) || p.isAsOf()
 	if p.accept("as") || p.isName() && (p.token.kind == quoted || !isKeyword) {
 		return p.label()
 	}

@@ -77,6 +77,7 @@ type From struct {
 	On          *Expr
 	Using       []string
 	Natural     bool // Using is the names that both sides have
+	AsOf        bool // each row of Left meets only the nearest of Right
 }
 
 // Order is a key of ORDER BY.

@@ -1,0 +1,155 @@
+package sql
+
+import (
+	"slices"
+
+	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/query/sqlstate"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+const gapfillName = "time_bucket_gapfill"
+
+// gapfill is a block's call of time_bucket_gapfill.
+type gapfill struct {
+	bucket *operators.Expr   // the call of time_bucket that it stands for
+	limits []*operators.Expr // from its start and finish; see operators.GapFill
+}
+
+func init() {
+	constructs[gapfillName] = (*block).bucketWithoutGaps
+	constructs["locf"], constructs["interpolate"] = (*block).fill, (*block).fill
+}
+
+func (k *block) bucketWithoutGaps(e *syntax.Expr) *operators.Expr {
+	if takes(e.Text, len(e.Args), 2, 4); e.Over != nil || e.Distinct || e.Order != nil || e.Filter != nil {
+		operators.FailAs(sqlstate.WrongObjectType, "%s does not accept OVER, DISTINCT, ORDER BY or FILTER", e.Text)
+	}
+	args := k.exprs(e.Args)
+	k.at = e.At
+	g := &gapfill{bucket: k.function("time_bucket", args[0], args[1])}
+	for i, limit := range args[2:] {
+		if !k.fits(limit, g.bucket.Type) {
+			operators.FailAs(sqlstate.DatatypeMismatch, "the start and finish of %s must be of type %s",
+				e.Text, operators.TypeName(g.bucket.Type))
+		}
+		g.limits = append(g.limits, operators.Compare([]string{">=", "<"}[i], g.bucket.Args[1], k.convert(limit, g.bucket.Type)))
+	}
+	if !g.bucket.Args[0].Fixed() || slices.ContainsFunc(g.limits, func(l *operators.Expr) bool { return !l.Args[1].Fixed() }) {
+		operators.FailAs(sqlstate.FeatureNotSupported, "the width, start and finish of %s must be the same for all rows", e.Text)
+	}
+	if was := k.gapfill; was != nil && (!was.bucket.Equal(g.bucket) || !slices.EqualFunc(was.limits, g.limits, (*operators.Expr).Equal)) {
+		operators.FailAs(sqlstate.FeatureNotSupported, "all calls of %s in a SELECT must have the same arguments", e.Text)
+	}
+	k.gapfill = g
+	return g.bucket
+}
+
+// fill binds locf and interpolate. They are window functions, whose window is the series of time_bucket_gapfill unless
+// OVER names another.
+func (k *block) fill(e *syntax.Expr) *operators.Expr {
+	if k.countPart(); k.clause != overWindows {
+		operators.FailAs(sqlstate.WindowingError, "%s is allowed only in the select list and ORDER BY, "+
+			"and not inside a window function or aggregate", e.Text)
+	}
+	if e.Distinct || e.Order != nil || e.Filter != nil {
+		operators.FailAs(sqlstate.WrongObjectType, "%s does not accept DISTINCT, ORDER BY or FILTER", e.Text)
+	}
+	defer k.enter(k.enter(overGroups))
+	args, w := k.exprs(e.Args), &operators.Window{Unit: "rows"}
+	if k.at = e.At; e.Text == "locf" {
+		takes(e.Text, len(args), 1, 2)
+		args = k.alike(append(args, operators.Constant(k.settle(args[0]).Type, nil))[:2]...)
+	} else {
+		k.overload(e.Text, [][]*types.Type{{double}}, args)
+	}
+	w.Call = &operators.Call{Name: e.Text, Args: args, As: k.columnFor(k.title(e), args[0].Type, args...)}
+	k.later = append(k.later, w)
+	if e.Over == nil {
+		k.fills = append(k.fills, w)
+		return w.Call.As
+	}
+	over := k.based(*e.Over)
+	if k.at = e.At; over.Unit != "" || len(over.Order) == 0 {
+		operators.FailAs(sqlstate.WindowingError, "the window of %s requires an ORDER BY, and has no frame", e.Text)
+	}
+	for _, p := range over.Partition {
+		w.Partition = append(w.Partition, k.settle(k.expr(p)))
+	}
+	k.orderFill(w, k.orders(over.Order))
+	return w.Call.As
+}
+
+// orderFill sets the order of locf or interpolate. The second measures distances in it.
+func (b *binder) orderFill(w *operators.Window, order []operators.Order) {
+	if w.Order = order; w.Call.Name != "interpolate" {
+		return
+	}
+	time := order[0].By
+	switch isNumber := operators.IsNumber(time.Type); {
+	case len(order) > 1 || !isNumber && (!operators.IsTime(time.Type) || time.Type.Kind == types.Duration):
+		operators.FailAs(sqlstate.WindowingError, "the window of interpolate must be ordered by one time or number")
+	case isNumber && operators.ClassOf(time.Type) != operators.Ints:
+		time = b.convert(time, double)
+	}
+	w.Call.Args = append(w.Call.Args, time)
+}
+
+// fillGaps adds the missing buckets above the block's groups, if it asks for that.
+func (k *block) fillGaps(keys []*operators.Expr, sets int) {
+	g := k.gapfill
+	if g == nil {
+		if k.fills != nil {
+			operators.FailAs(sqlstate.WindowingError, "%s requires either GROUP BY %s(…) or OVER (ORDER BY …)",
+				k.fills[0].Call.Name, gapfillName)
+		}
+		return
+	}
+	at := slices.IndexFunc(keys, g.bucket.Equal)
+	if at < 0 || sets > 1 {
+		operators.FailAs(sqlstate.GroupingError, "%s must be an item of GROUP BY, without grouping sets", gapfillName)
+	}
+	n := &operators.GapFill{Input: k.node, Bucket: k.columns[k.group.As[at]], Width: g.bucket.Args[0], Column: k.columnAt}
+	n.Limits = append(k.limitsOf(g.bucket.Args[1]), g.limits...)
+	for i := range keys {
+		if i != at {
+			n.Series = append(n.Series, k.columns[k.group.As[i]])
+		}
+	}
+	for _, w := range k.fills {
+		w.Partition = slices.Clone(n.Series)
+		k.orderFill(w, []operators.Order{{By: n.Bucket}})
+	}
+	k.node = n
+}
+
+// limitsOf returns the conditions of WHERE that compare a bucket's time with a fixed value, in the type of that time.
+func (k *block) limitsOf(time *operators.Expr) (limits []*operators.Expr) {
+	for _, e := range k.conditions {
+		if mirrored[e.Op] == "" {
+			continue
+		}
+		op, own, limit := e.Op, e.Args[0], e.Args[1]
+		if own.Fixed() {
+			op, own, limit = mirrored[op], limit, own
+		}
+		if !limit.Fixed() || !widenedFrom(own).Equal(widenedFrom(time)) {
+			continue
+		}
+		if limit.Type.Kind == types.Date && op == ">" {
+			op, limit = ">=", k.function("+", limit, operators.Integer(1))
+		}
+		limits = append(limits, operators.Compare(op, time, k.convert(limit, time.Type)))
+	}
+	return limits
+}
+
+// widenedFrom removes the casts to timestamps and bigints that a call or a comparison has put around a time.
+func widenedFrom(e *operators.Expr) *operators.Expr {
+	for e.Op == operators.OpCast && operators.ClassOf(e.Args[0].Type) == operators.Ints &&
+		(e.Type.Kind == types.Timestamp && operators.IsTime(e.Args[0].Type) || e.Type.Kind == types.Bigint && operators.IsNumber(e.Args[0].Type)) {
+		e = e.Args[0]
+	}
+	return e
+}

@@ -1,0 +1,221 @@
+package operators
+
+import (
+	"math"
+	"slices"
+
+	"github.com/nodedb/nodedb/query/datetime"
+	"github.com/nodedb/nodedb/query/sqlstate"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// GapFill adds a row for each bucket that a series lacks. Its input has one row for each series and bucket. An added
+// row has the columns of its series, its bucket, and otherwise NULLs.
+type GapFill struct {
+	Input  Node
+	Series []*Expr // columns
+	Bucket *Expr   // a column of timestamps in microseconds, or of bigints
+	Width  *Expr   // fixed
+	// Limits are comparisons of the time with a fixed value of its type, which is their second argument. On a side
+	// without a limit, each series ends with its own rows.
+	Limits []*Expr
+	Column func(int) *Expr // gives a column by its number
+}
+
+// Shape implements Node.
+func (g *GapFill) Shape() Shape {
+	return Shape{Name: "Fill gaps of", Inputs: []*Node{&g.Input}, Exprs: append(slices.Clip(g.Series), g.Bucket)}
+}
+
+// buckets numbers the stretches of one width.
+type buckets struct {
+	number func(time int64) int64
+	start  func(number int64) int64
+}
+
+func bucketsOf(width *Vector) buckets {
+	if width.Null[0] {
+		FailAs(sqlstate.InvalidParameterValue, "the width of time_bucket_gapfill must not be NULL")
+	}
+	if width.Class == Ints {
+		n := width.I[0]
+		return buckets{func(t int64) int64 { return integerBucket(n, t) / n }, func(i int64) int64 { return multiplyInts(i, n) }}
+	}
+	w := width.Interval(0)
+	return buckets{
+		func(t int64) int64 { number, _ := bucket(w, t); return number },
+		func(number int64) int64 { return bucketStart(w, number) },
+	}
+}
+
+// span is the first and the last bucket to give.
+type span struct {
+	first, last       int64
+	hasFirst, hasLast bool
+}
+
+func (g *GapFill) span(x *Run, of buckets) span {
+	s := span{first: math.MinInt64, last: math.MaxInt64}
+	for _, limit := range g.Limits {
+		v := x.Scalar(limit.Args[1])
+		if v.Null[0] || v.Type.Kind == types.Timestamp && !datetime.IsFinite(v.I[0]) {
+			continue
+		}
+		t := v.I[0]
+		if limit.Op == ">" || limit.Op == "<" { // times are whole numbers
+			t = addInts(t, 2*truth(limit.Op == ">")-1)
+		}
+		if limit.Op[0] != '<' {
+			s.first, s.hasFirst = max(s.first, of.number(t)), true
+		}
+		if limit.Op[0] != '>' {
+			s.last, s.hasLast = min(s.last, of.number(t)), true
+		}
+	}
+	return s
+}
+
+// Rows implements Node.
+func (g *GapFill) Rows(x *Run, need Set, yield func(*Batch) bool) {
+	need = below(g, need).And(Outputs(g))
+	f := &filler{GapFill: g, columns: need.List(), buckets: bucketsOf(x.Scalar(g.Width)), yield: yield}
+	f.span = g.span(x, f.buckets)
+	var order []Order
+	for _, e := range g.Shape().Exprs {
+		order = append(order, Order{By: e})
+	}
+	if len(g.Series) == 0 { // the only series is there even without rows
+		f.begin([]*Vector{})
+	}
+	for b := range x.Rows(&Sort{Input: g.Input, Order: order}, need) {
+		series := x.evalAll(g.Series, b)
+		for i := range b.N {
+			if f.series == nil || compareRows(order[:len(series)], f.series, 0, series, i) != 0 {
+				f.end()
+				f.begin((&Batch{b.N, series}).Slice(i, i+1).Cols)
+			}
+			if f.take(b, i); f.stopped {
+				return
+			}
+		}
+	}
+	f.end()
+	f.flush()
+}
+
+// filler makes the rows of a GapFill, one series after the other.
+type filler struct {
+	*GapFill
+	columns []int
+	buckets buckets
+	span    span
+	yield   func(*Batch) bool
+	stopped bool
+	out     *Batch
+
+	series []*Vector // of one row; nil before the first series
+	next   int64     // the first bucket that the series has not been given
+	begun  bool      // next is known
+}
+
+func (f *filler) begin(series []*Vector) {
+	f.series, f.next, f.begun = series, f.span.first, f.span.hasFirst
+}
+
+func (f *filler) end() {
+	if f.series != nil && f.span.hasLast {
+		f.fillTo(f.span.last)
+	}
+}
+
+// take gives a row of the input, after the gap before it. A row without a time comes last in its series.
+func (f *filler) take(b *Batch, i int) {
+	if bucket := b.Cols[f.Bucket.Index]; bucket.Null[i] {
+		f.end()
+	} else {
+		number := f.buckets.number(bucket.I[i])
+		f.fillTo(min(number-1, f.span.last))
+		f.next, f.begun = max(f.next, addInts(number, 1)), true
+	}
+	at := f.add()
+	for _, c := range f.columns {
+		f.out.Cols[c].set(at, b.Cols[c], i)
+	}
+}
+
+func (f *filler) fillTo(last int64) {
+	for ; f.begun && f.next <= last && !f.stopped; f.next = addInts(f.next, 1) {
+		at := f.add()
+		for k, column := range f.Series {
+			f.out.Cols[column.Index].set(at, f.series[k], 0)
+		}
+		bucket := f.out.Cols[f.Bucket.Index]
+		bucket.I[at], bucket.Null[at] = f.buckets.start(f.next), false
+	}
+}
+
+// add appends a row of NULLs, and returns its place.
+func (f *filler) add() int {
+	if f.out != nil && f.out.N == shortRows {
+		f.flush()
+	}
+	if f.out == nil {
+		f.out = &Batch{}
+		for _, c := range f.columns {
+			f.out.Put(c, Nulls(f.Column(c).Type, shortRows))
+		}
+	}
+	f.out.N++
+	return f.out.N - 1
+}
+
+func (f *filler) flush() {
+	if f.out != nil && !f.stopped {
+		f.stopped = !f.yield(f.out.Slice(0, f.out.N))
+	}
+	f.out = nil
+}
+
+// carryForward is locf over one partition: a NULL becomes the last value before it, or else the second argument.
+func (f *frames) carryForward(i int) {
+	switch {
+	case !f.args[0].Null[i]:
+		f.out.set(i, f.args[0], i)
+	case i > f.from && !f.out.Null[i-1]:
+		f.out.set(i, f.out, i-1)
+	default:
+		f.out.set(i, f.args[1], i)
+	}
+}
+
+// interpolateRow is interpolate over one partition. A row with a value fills the run of NULLs before it, on the straight
+// line from the last such row. The second argument is the time.
+func (f *frames) interpolateRow(i int) {
+	values, times := f.args[0], f.args[1]
+	if f.out.set(i, values, i); values.Null[i] || times.Null[i] {
+		return
+	}
+	before := i - 1
+	for before >= f.from && values.Null[before] {
+		before--
+	}
+	if before < f.from || times.Null[before] {
+		return
+	}
+	whole := distance(times, before, i)
+	for k := before + 1; k < i; k++ {
+		part := 0.0
+		if whole != 0 {
+			part = distance(times, before, k) / whole
+		}
+		f.out.F[k], f.out.Null[k] = values.F[before]+part*(values.F[i]-values.F[before]), false
+	}
+}
+
+// distance is from one time to another. Large integers are subtracted before they are rounded.
+func distance(times *Vector, from, to int) float64 {
+	if times.Class == Floats {
+		return times.F[to] - times.F[from]
+	}
+	return float64(subtractInts(times.I[to], times.I[from]))
+}
