@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
@@ -20,8 +21,9 @@ import (
 const (
 	// maxRounds bounds the rounds that one bulk write has under way.
 	maxRounds = 32
-	// maxLead is how far a client's own timestamp may be ahead of a round's. It is then replaced by the round's.
-	maxLead = time.Minute
+	// maxLead is how far a client's own timestamp may be ahead of this node's clock. The write waits for the clock:
+	// no cell may be newer than its round, or a later deletion of its partition would miss it.
+	maxLead = 5 * time.Second
 )
 
 // pastAdmitter is a Cluster that lets rounds write old timestamps: see coordinator.AdmitPast.
@@ -175,16 +177,28 @@ func (r *request) build(dst []coordinator.Write, s *step, stamp int64, state *be
 		return nil, err
 	}
 	if m.stamp = stamp; s.own != NoTimestamp {
-		if s.own > stamp+maxLead.Microseconds() {
-			return nil, invalid("Timestamp %d is in the future, and %s.%s is transactional: later transactions could not "+
-				"overwrite this data", s.own, s.w.Table.Keyspace, s.w.Table.Name)
-		}
 		if err := r.admitPast(s, false); err != nil {
 			return nil, err
 		}
 		m.stamp = min(s.own, stamp)
 	}
 	return m.append(dst, s.partition)
+}
+
+// awaitOwnStamp returns once this node's clock has passed a step's USING TIMESTAMP.
+func (r *request) awaitOwnStamp(s *step) error {
+	if s.own == NoTimestamp {
+		return nil
+	}
+	now := r.x.cluster.Timestamp()
+	switch {
+	case s.own <= now:
+		return nil
+	case s.own > now+maxLead.Microseconds():
+		return invalid("Timestamp %d is more than %s in the future, and %s.%s is transactional: later transactions could not "+
+			"overwrite this data", s.own, maxLead, s.w.Table.Keyspace, s.w.Table.Name)
+	}
+	return clock.Sleep(r.ctx, time.Duration(s.own-now)*time.Microsecond)
 }
 
 func (r *request) admitPast(s *step, wait bool) error {
@@ -197,6 +211,9 @@ func (r *request) admitPast(s *step, wait bool) error {
 // commitSteps writes steps atomically, with one timestamp. As in any batch, each sees what was there before all.
 func (r *request) commitSteps(steps []step) error {
 	for i := range steps {
+		if err := r.awaitOwnStamp(&steps[i]); err != nil {
+			return err
+		}
 		if err := r.admitPast(&steps[i], true); err != nil {
 			return err
 		}

@@ -87,6 +87,9 @@ func (w *RowWriter) changeOnce(change RowChange) (*rowChange, error) {
 		g.row = g.rows[0].Start
 	}
 	err := c.play(c.decideRow)
+	if err != nil && c.table.Transactional() && !mayHaveWritten(err) { // such as a duplicate in a unique index
+		c.stamp = 0
+	}
 	w.warn(r.warnings)
 	return c, err
 }

@@ -101,7 +101,11 @@ func (s *script) addFill(t *schema.Table, c *schema.Column, term string, timesta
 	for _, k := range key {
 		where = append(where, quote(k.Name)+" = ?")
 	}
-	update := fmt.Sprintf("UPDATE %s USING TTL 0 SET %s = %s WHERE %s", nameOf(t), quote(c.Name), term, strings.Join(where, " AND "))
+	using := "TTL 0"
+	if t.Transactional() { // which ignores the timestamp of a request
+		using += fmt.Sprint(" AND TIMESTAMP ", timestamp)
+	}
+	update := fmt.Sprintf("UPDATE %s USING %s SET %s = %s WHERE %s", nameOf(t), using, quote(c.Name), term, strings.Join(where, " AND "))
 	s.addWork(func() error {
 		write, err := planCQL(update, s.engine.Schema())
 		if err != nil {
