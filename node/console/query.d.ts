@@ -9,7 +9,10 @@ interface Piece { text: string; from: number; to: number }
 interface Token extends Piece { kind: 'comment' | 'string' | 'quoted' | 'word' | 'symbol' }
 
 /** A table or view, as the schema tree and completion know it. */
-interface Relation { keyspace: string; name: string; view: boolean; columns: (Column & {kind?: string})[] }
+interface Relation {
+  keyspace: string; name: string; view: boolean; columns: (Column & {kind?: string})[];
+  series?: boolean; declared?: string[];
+}
 interface Catalog { keyspaces: string[]; relations: Relation[] }
 
 /** The choices of the toolbar, as members of a request. */

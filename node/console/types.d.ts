@@ -88,7 +88,7 @@ interface SlowAnswer {
 }
 
 interface Column { name: string; type: string }
-interface SchemaTable { name: string; columns: Column[] }
+interface SchemaTable { name: string; columns: Column[]; declared_order: string[]; series?: boolean }
 interface SchemaAnswer { keyspaces: {name: string; tables: SchemaTable[]}[] }
 
 type Row = Record<string, unknown>;

@@ -31,7 +31,8 @@ var datasets = []dataset{
 		tailnum text PRIMARY KEY, year int, type text, manufacturer text, model text, engines int, seats int, speed int, engine text)`},
 	{"weather", "weather.csv.zst", 26115, `CREATE TABLE nyc.weather (
 		origin text, time_hour timestamp, year int, month int, day int, hour int, temp double, dewp double, humid double, wind_dir int,
-		wind_speed double, wind_gust double, precip double, pressure double, visib double, PRIMARY KEY ((origin), time_hour))`},
+		wind_speed double, wind_gust double, precip double, pressure double, visib double, PRIMARY KEY ((origin), time_hour))
+		WITH series = {'window': '30d', 'rollup': '1d'}`},
 	{"flights", "flights.csv.zst", 336776, `CREATE TABLE nyc.flights (
 		origin text, day date, sched_dep_time int, carrier text, flight int, tailnum text, dest text, dep_time int, dep_delay int,
 		sched_arr_time int, arr_time int, arr_delay int, air_time int, distance int, hour int, minute int, time_hour timestamp,

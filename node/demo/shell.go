@@ -59,6 +59,7 @@ func (d *demo) banner() string {
 	return fmt.Sprintf(`
 The keyspace nyc has every flight that left New York City in 2013.
 Web console: %s
+  Under Query, click Chart beside the series table weather to see the year.
 PostgreSQL port: %s
 
 Read one partition with CQL, or join two tables with SQL:

@@ -16,6 +16,11 @@ import {counted, isNumeric, textOf} from './query-values.js';
 // Whoever looks at a chart and edits the query wants to see the chart again.
 let prefersChart = false;
 
+/** Opens the next results as charts, until the user chooses the table. */
+export function preferChart() {
+  prefersChart = true;
+}
+
 /**
  * Lists the views that suit a result, the default first.
  * @param {Rows} rows

@@ -1,6 +1,7 @@
 // The schema: fetched for completion, and shown as a tree of keyspaces, tables and columns.
 import {ask, html, note, problem} from './kit.js';
 import {written} from './query-text.js';
+import {timeOf} from './query-trend.js';
 
 // /v1/schema lists only tables.
 const viewColumns = `SELECT c.table_schema, c.table_name, c.column_name, c.data_type
@@ -39,7 +40,10 @@ export class SchemaTree {
   #expanded = new Map();
   #host;
 
-  /** @param {{insert: (text: string) => void, preview: (relation: Relation) => void, onChange: () => void}} host */
+  /**
+   * @param {{insert: (text: string) => void, preview: (relation: Relation) => void,
+   *   chart: (table: Relation) => Promise<void>, onChange: () => void}} host
+   */
   constructor(host) {
     this.#host = host;
     const refresh = html(
@@ -72,7 +76,14 @@ export class SchemaTree {
           : [],
       ]);
       const tables = keyspaces.flatMap(({name: keyspace, tables}) =>
-        tables.map(({name, columns}) => ({keyspace, name, columns, view: false})),
+        tables.map(({name, columns, series, declared_order: declared}) => ({
+          keyspace,
+          name,
+          columns,
+          view: false,
+          series,
+          declared,
+        })),
       );
       const catalog = {keyspaces: keyspaces.map(({name}) => name), relations: [...tables, ...views]};
       const changed = JSON.stringify(catalog) !== JSON.stringify(this.catalog);
@@ -124,6 +135,7 @@ export class SchemaTree {
       label = `Show rows of ${path}`;
     const extras = [
       ...(relation.view ? [html('small', {}, 'view')] : []),
+      ...(this.sqlEnabled && timeOf(relation) ? [this.#chartButton(relation)] : []),
       html(
         'button',
         {class: 'action', title: label, 'aria-label': label, onclick: () => this.#host.preview(relation)},
@@ -150,6 +162,16 @@ export class SchemaTree {
         );
       }),
     );
+  }
+
+  /** @param {Relation} table */
+  #chartButton(table) {
+    const label = `Chart ${table.keyspace}.${table.name} over time`;
+    const onclick = () => {
+      this.#problems.replaceChildren();
+      this.#host.chart(table).catch(error => this.#problems.replaceChildren(problem(error)));
+    };
+    return html('button', {class: 'action', title: label, 'aria-label': label, onclick}, 'Chart');
   }
 
   /**

@@ -5,9 +5,11 @@ import {labelled, picker, switcher} from './query-controls.js';
 import {createEditor} from './query-editor.js';
 import {historyList, keepDraft, keepForTab, recall, savedList} from './query-library.js';
 import {LoadDialog} from './query-load.js';
+import {preferChart} from './query-result.js';
 import {Runner} from './query-run.js';
 import {SchemaTree} from './query-schema.js';
 import {written} from './query-text.js';
+import {trendQuery} from './query-trend.js';
 import {stylesheet} from './stylesheet.js';
 
 stylesheet('query.css');
@@ -43,6 +45,7 @@ class QueryPage {
   schema = new SchemaTree({
     insert: text => this.editor.insert(text),
     preview: table => this.#preview(table),
+    chart: table => this.#chart(table),
     onChange: () => this.#showSettings(),
   });
 
@@ -209,7 +212,18 @@ class QueryPage {
 
   /** @param {{keyspace: string, name: string}} table */
   #preview({keyspace, name}) {
-    const text = `SELECT * FROM ${written(keyspace)}.${written(name)} LIMIT ${previewRows}`;
+    this.#addAndRun(`SELECT * FROM ${written(keyspace)}.${written(name)} LIMIT ${previewRows}`);
+  }
+
+  /** @param {Relation} table */
+  async #chart(table) {
+    const text = await trendQuery(table, this.#settings().consistency);
+    preferChart();
+    this.#addAndRun(text);
+  }
+
+  /** @param {string} text */
+  #addAndRun(text) {
     this.editor.add(text);
     // Not editor.chosen(): after an unfinished batch or string, that would include the user's own text.
     const from = this.editor.text().lastIndexOf(text);

@@ -96,6 +96,8 @@ type Table struct {
 	GCGraceSeconds int32         `json:"gc_grace_seconds"`
 	Memory         bool          `json:"memory" doc:"kept in memory only"`
 
+	Series bool `json:"series,omitempty" doc:"a series or log table, whose first clustering column is the time"`
+
 	DeclaredOrder []string `json:"declared_order" nullable:"false" doc:"names of the columns in the order of CREATE TABLE, without a hidden key"`
 }
 
@@ -156,7 +158,7 @@ func describeKeyspace(ks *schema.Keyspace) Keyspace {
 func describeTable(t *schema.Table) Table {
 	out := Table{Name: t.Name, ID: uuid.UUID(t.ID).String(), Columns: []TableColumn{}, PartitionKey: names(t.PartitionKey), ClusteringKey: names(t.Clustering),
 		Comment: t.Options.Comment, DefaultTTL: t.Options.DefaultTTL, GCGraceSeconds: t.Options.GCGraceSeconds, Memory: t.Options.Memory}
-	out.DeclaredOrder = names(t.Declared())
+	out.DeclaredOrder, out.Series = names(t.Declared()), t.Series != nil
 	for _, c := range t.Columns {
 		order := "none"
 		switch {
