@@ -99,6 +99,7 @@ var productActions = []*productAction{
 	{"constraint", groupSchema, 1, argTable, "insert", (*productRun).toggleCheck},
 	{"sql-schema", groupSchema, 1, argNode + " restart=no|yes", "", (*productRun).sqlSchema},
 	{"transactions", groupSchema, 1, argNode + " mode=mixed_reads|full then=nothing|restart|restore", "", (*productRun).transactions},
+	{"prometheus", groupSchema, 1, argNode + " then=nothing|restart|restore", "", (*productRun).prometheus},
 	{"role", groupSchema, 1, "", "", (*productRun).toggleRole},
 
 	{"type-column", groupTypes, 3, argTable, "fill mask", (*productRun).toggleTypeColumn},

@@ -171,16 +171,20 @@ func (a httpAnswer) err() error {
 	return fmt.Errorf("HTTP %d: %s", a.status, strings.TrimSpace(a.body))
 }
 
-// request sends "METHOD /path" to a node. A body that is not a string goes as JSON. key is an Idempotency-Key, or "".
+// request sends "METHOD /path" to a node. Bytes go as protobuf, and any other body but a string as JSON.
+// key is an Idempotency-Key, or "".
 func (r *productRun) request(via int, route string, body any, key string) httpAnswer {
 	method, path, _ := strings.Cut(route, " ")
 	text, isText := body.(string)
 	kind := "text/csv"
-	if !isText && body != nil {
+	sent := text
+	if message, isProtobuf := body.([]byte); isProtobuf {
+		sent, text, kind = string(message), fmt.Sprintf("(%d bytes)", len(message)), "application/x-protobuf"
+	} else if !isText && body != nil {
 		raw, _ := json.Marshal(body) // maps of strings
-		text, kind = string(raw), "application/json"
+		sent, text, kind = string(raw), string(raw), "application/json"
 	}
-	request, err := http.NewRequest(method, "http://"+ip(via)+":8181"+path, strings.NewReader(text))
+	request, err := http.NewRequest(method, "http://"+ip(via)+":8181"+path, strings.NewReader(sent))
 	if err != nil {
 		panic(err)
 	}
