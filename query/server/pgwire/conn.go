@@ -55,7 +55,6 @@ func newConn(s *Server, socket net.Conn) *conn {
 		server: s, session: query.Session{Client: socket.RemoteAddr().String()},
 		statements: map[string]*statement{}, portals: map[string]*portal{},
 	}
-	c.session.Transaction = &c.data
 	c.account, c.kept = s.Engine.Memory().Open(), s.Engine.Memory().Open()
 	c.message.Open(budget.With(s.ctx, c.account), nil)
 	c.arrived = metrics.Now()

@@ -22,6 +22,7 @@ func (c *conn) login(parameters map[string]string) error {
 		}
 	}
 	c.session = *query.NewSession(c.session.Client, login)
+	c.session.Transaction = &c.data
 	c.backend = &backend{server: c.server, role: c.session.Identity}
 	c.server.register(c)
 	c.Send(&pgproto3.AuthenticationOk{})
