@@ -107,13 +107,17 @@ func (h *History) add(e Event) {
 	if !e.Begin {
 		fmt.Fprintf(h.mu.sum, "%d %q\n", e.Result.Outcome, e.Result.Rows)
 		h.mu.tally[e.Result.Outcome]++
-		if e.Result.Outcome == Done && strings.HasPrefix(e.Statement.CQL, "SELECT") {
+		if e.Result.Outcome == Done && onlyReads(e.Statement.CQL) {
 			h.mu.reads++
 		}
 	}
 	if len(h.mu.events) < maxEvents {
 		h.mu.events = append(h.mu.events, e)
 	}
+}
+
+func onlyReads(cql string) bool {
+	return strings.HasPrefix(cql, "SELECT") || strings.HasPrefix(cql, "BEGIN TRANSACTION") && !strings.Contains(cql, "UPDATE")
 }
 
 // about is the story of a key: its last events, a line each.

@@ -35,6 +35,8 @@ var kinds = []kind{
 	{name: "bulk", weight: 6, asked: true, make: func(s *Suite) workload { return newBulk(s) }},
 	{name: "views", weight: 8, asked: true, make: func(s *Suite) workload { return newViews(s) }},
 	{name: "indexes", weight: 4, asked: true, make: func(s *Suite) workload { return &indexes{suite: s} }},
+	{name: "lists", weight: 8, asked: true, make: func(s *Suite) workload { return newLists(s) }},
+	{name: "bank", weight: 3, asked: true, make: func(s *Suite) workload { return bank{s} }},
 }
 
 // Names gives the workloads that run where none are named.

@@ -196,6 +196,9 @@ var families = []*family{
 		movesShape(r, c)
 		c.lookups = true
 	}, faults: movesFaults},
+	{name: "transactions", row: "35", shape: transactionsShape, faults: transactionsFaults},
+	{name: "transactions-moves", row: "35", meets: []kind{kindLeave, kindDestroy, kindReplace, kindReplicate},
+		shape: transactionsMovesShape, faults: transactionsMovesFaults},
 	{name: "gossip", row: "-", memberlist: true, agree: 30 * time.Second, meets: []kind{kindPartition, kindKill, kindRestart}, shape: func(_ *rand.Rand, c *conf) {
 		c.nodes = 3
 	}, faults: func(r *rand.Rand, c *conf) []*fault {

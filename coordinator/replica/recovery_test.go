@@ -1,0 +1,412 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/gossip/paxos"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
+)
+
+var (
+	everyNode = []int{0, 1, 2}
+	wholeRing = vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}
+)
+
+// ballotAgo is a ballot of a coordinator that never does anything again.
+func ballotAgo(ago time.Duration) paxos.Ballot {
+	return paxos.Ballot{Time: uint64(time.Now().Add(-ago).UnixMicro()), Node: nodeID(9)}
+}
+
+// orphan is such a coordinator's transaction on the partitions a and b.
+func orphan() *coordinator.Vote {
+	v := &coordinator.Vote{ID: ballotAgo(2 * time.Second), Epoch: 3}
+	for _, k := range []string{"a", "b"} {
+		v.Participants = append(v.Participants, coordinator.Participant{Storage: testStorage, Token: specOfKey(k).Token, Key: []byte(k)})
+	}
+	return v
+}
+
+// proposal sets a partition to a value, or with 0 writes nothing.
+func (c *testCluster) proposal(ballot paxos.Ballot, v *coordinator.Vote, k string, value int) *coordinator.ProposalMessage {
+	m := mutation(k, 1, strconv.Itoa(value), int64(ballot.Time))
+	if value == 0 {
+		m.Rows = nil
+	}
+	p := &coordinator.Proposal{Origin: ballot, Stamp: int64(ballot.Time), Mutation: m.Append(nil), Vote: v}
+	return &coordinator.ProposalMessage{Fence: coordinator.Fence{Ring: 3}, Ballot: ballot, Value: p.Append(nil)}
+}
+
+// send has some replicas accept a proposal, and some commit it.
+func (c *testCluster) send(m *coordinator.ProposalMessage, accept, commit []int) {
+	done := make(chan bool, 1)
+	for _, i := range accept {
+		c.nodes[i].replica.Accept(m, func(r *coordinator.AcceptReply, err error) { done <- err == nil && r.OK })
+		if !<-done {
+			c.t.Errorf("node %d doesn't accept", i)
+		}
+	}
+	for _, i := range commit {
+		c.nodes[i].replica.Commit(m, func(err error) { done <- err == nil })
+		if !<-done {
+			c.t.Errorf("node %d doesn't commit", i)
+		}
+	}
+}
+
+// restart gives a node a new replica, which knows only what a store has.
+func (m *testNode) restart(store *memStore) {
+	m.c.settle()
+	m.replica.Close()
+	o := m.replica.Options
+	o.Store, m.store = store, store
+	m.replica = New(o)
+	m.replica.Register(m)
+	m.coordinator.Local = m.replica
+}
+
+// watchVotes lets all replicas recover their open votes, until stop.
+func (c *testCluster) watchVotes() (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	for _, m := range c.nodes {
+		running.Go(func() { m.replica.WatchVotes(ctx, m.coordinator.Recover) })
+	}
+	return func() {
+		cancel()
+		running.Wait()
+	}
+}
+
+// orphanStates are what a dead coordinator may leave behind, and the values of a and b that must come of it.
+var orphanStates = []struct {
+	name  string
+	leave func(c *testCluster, v *coordinator.Vote)
+	a, b  int
+}{
+	{"all votes chosen", func(c *testCluster, v *coordinator.Vote) {
+		c.send(c.proposal(v.ID, v, "a", 5), []int{0, 1}, nil)
+		c.send(c.proposal(v.ID, v, "b", 6), []int{1, 2}, nil)
+	}, 5, 6},
+	{"one vote missing", func(c *testCluster, v *coordinator.Vote) {
+		c.send(c.proposal(v.ID, v, "a", 5), everyNode, nil)
+	}, 0, 0},
+	{"one vote lost to a write", func(c *testCluster, v *coordinator.Vote) {
+		c.send(c.proposal(v.ID, v, "a", 5), everyNode, nil)
+		c.send(c.proposal(v.ID, v, "b", 6), []int{0}, nil)
+		c.send(c.proposal(ballotAgo(time.Second), nil, "b", 7), []int{1, 2}, nil)
+	}, 0, 7},
+	{"one commit, overwritten since", func(c *testCluster, v *coordinator.Vote) {
+		c.send(c.proposal(v.ID, v, "a", 5), []int{0, 1}, nil)
+		c.send(c.proposal(v.ID, v, "b", 6), []int{1, 2}, []int{1, 2})
+		c.send(c.proposal(ballotAgo(time.Second), nil, "b", 7), everyNode, everyNode)
+	}, 5, 7},
+	{"the commit of a partition that it only read", func(c *testCluster, v *coordinator.Vote) {
+		c.send(c.proposal(v.ID, v, "a", 5), []int{0, 1}, nil)
+		c.send(c.proposal(v.ID, v, "b", 0), everyNode, everyNode)
+	}, 5, 0},
+	{"a third participant whose table is gone", func(c *testCluster, v *coordinator.Vote) {
+		v.Participants = append(v.Participants, coordinator.Participant{Storage: 99, Key: []byte("c")})
+		c.send(c.proposal(v.ID, v, "a", 5), everyNode, nil)
+		c.send(c.proposal(v.ID, v, "b", 6), everyNode, nil)
+	}, 5, 6},
+}
+
+func TestRecovery(t *testing.T) {
+	byReplicas := func(c *testCluster) {
+		stop := c.watchVotes()
+		time.Sleep(2 * time.Second)
+		stop()
+	}
+	finders := map[string]func(c *testCluster){
+		"a SERIAL read": func(c *testCluster) {
+			_, err := c.nodes[2].read(consistency.Serial, "a")
+			c.must(err)
+		},
+		"a lightweight transaction": func(c *testCluster) {
+			c.must(c.nodes[2].coordinator.Conditional(context.Background(), &coordinator.ConditionalRequest{
+				Serial: consistency.Serial, Level: consistency.Quorum, Table: c.table, Spec: specOfKey("a"),
+				Decide: func([]byte, int64) (*row.Mutation, error) { return nil, nil }}))
+		},
+		"a transaction": func(c *testCluster) { c.must(c.nodes[2].transact(reading(c.transfer("a", "c")))) },
+		"the replicas":  byReplicas,
+		"the replicas after a restart": func(c *testCluster) {
+			for _, m := range c.nodes {
+				m.restart(m.store)
+				c.must(m.replica.FindVotes(context.Background(), testStorage))
+			}
+			byReplicas(c)
+		},
+	}
+	for _, state := range orphanStates {
+		for name, find := range finders {
+			t.Run(state.name+"/"+name, func(t *testing.T) {
+				bubble(t, 3, 3, func(_ *testing.T, c *testCluster) {
+					state.leave(c, orphan())
+					find(c)
+					c.nodes[0].wantAt(consistency.Quorum, state.a, state.b) // which recovers nothing
+					c.nodes[1].want(state.a, state.b)
+				})
+			})
+		}
+	}
+}
+
+// reading makes a request write nothing.
+func reading(r *coordinator.TransactionRequest) *coordinator.TransactionRequest {
+	r.Evaluate = func(*coordinator.Transaction) ([]coordinator.Write, error) { return nil, nil }
+	return r
+}
+
+// Node 2 accepts the abort and misses its commit. The next round brings it what was accepted under that ballot.
+func TestAnAbortedVoteIsNotCaughtUp(t *testing.T) {
+	bubble(t, 3, 3, func(_ *testing.T, c *testCluster) {
+		v := orphan()
+		c.send(c.proposal(v.ID, v, "a", 5), everyNode, nil)
+		c.lose(func(_, to, verb int) bool { return (to == 2) == (verb == int(rpc.VerbPaxosCommit)) })
+		c.must(c.nodes[0].coordinator.Recover(context.Background(), v))
+		c.revive()
+		c.nodes[2].want(0, 0)
+		c.nodes[2].wantAt(consistency.All, 0, 0)
+	})
+}
+
+// Node 0 promises before the vote on b is committed, and node 1 after the next round has replaced the vote.
+func TestTheFenceFindsAMarkerThatThePromisesMiss(t *testing.T) {
+	bubble(t, 3, 3, func(_ *testing.T, c *testCluster) {
+		v := orphan()
+		c.send(c.proposal(v.ID, v, "a", 5), []int{0, 1}, nil)
+		c.send(c.proposal(v.ID, v, "b", 6), []int{1, 2}, nil)
+		c.nodes[1].ahead(rpc.VerbPaxosPrepare, 2, sync.OnceFunc(func() {
+			c.send(c.proposal(v.ID, v, "b", 6), nil, []int{0, 2})
+			c.send(c.proposal(ballotAgo(time.Second), nil, "b", 0), []int{1, 2}, nil)
+		}))
+		c.kill(2)
+		c.must(c.nodes[0].coordinator.Recover(context.Background(), v))
+		c.nodes[0].want(5, 6)
+	})
+}
+
+// Only node 2 accepts the votes, and the coordinator's recovery doesn't reach it. The client has left by then.
+func TestAnAbortedTransactionNeverCommits(t *testing.T) {
+	bubble(t, 3, 3, func(t *testing.T, c *testCluster) {
+		ctx, cancel := context.WithCancel(context.Background())
+		defer cancel()
+		c.lose(func(_, to, verb int) bool { return to == 2 && verb != int(rpc.VerbPaxosAccept) })
+		err := c.nodes[0].coordinator.Transact(ctx, once(c.transfer("a", "b"), func() {
+			cancel()
+			for _, m := range c.nodes[:2] {
+				for _, k := range []string{"a", "b"} {
+					promised := make(chan error)
+					read := coordinator.ReadMessage{Fence: coordinator.Fence{Ring: 3}, Spec: specOfKey(k)}
+					m.replica.Prepare(&coordinator.PrepareMessage{Ballot: ballotAgo(-time.Millisecond), Read: read},
+						func(_ *coordinator.PrepareReply, err error) { promised <- err })
+					c.must(<-promised)
+				}
+			}
+		}))
+		if !errors.Is(err, context.Canceled) {
+			t.Fatal(err)
+		}
+		c.revive()
+		c.nodes[2].want(0, 0)
+	})
+}
+
+// intercept lets f take a verb's proposals on nodes 1 and 2 before their replicas do. With false they get none.
+func (c *testCluster) intercept(verb rpc.Verb, f func(in *rpc.Inbound, first bool, key string) bool) {
+	for _, m := range c.nodes[1:] {
+		handle := m.handlers[verb]
+		m.handlers[verb] = func(in *rpc.Inbound) {
+			message, _ := coordinator.DecodeProposalMessage(in.Body)
+			p, mutation, _ := coordinator.DecodeProposal(message.Value)
+			if f(in, p.Vote != nil && p.Origin == message.Ballot, string(mutation.Key)) {
+				handle(in)
+			}
+		}
+	}
+}
+
+// loseAcceptReplies lets the first votes be accepted. Their coordinator only learns, later, that the connections broke.
+func (c *testCluster) loseAcceptReplies(after time.Duration) {
+	until := time.Now().Add(after)
+	c.intercept(rpc.VerbPaxosAccept, func(in *rpc.Inbound, first bool, _ string) bool {
+		if reply := in.Reply; first && time.Now().Before(until) {
+			in.Reply = func([]byte, error) { time.AfterFunc(time.Until(until), func() { reply(nil, rpc.ErrUnreachable) }) }
+		}
+		return true
+	})
+}
+
+func TestAFailedAcceptIsNoAbort(t *testing.T) {
+	for _, recoveredByOthers := range []bool{false, true} {
+		bubble(t, 3, 3, func(t *testing.T, c *testCluster) {
+			c.loseAcceptReplies(time.Second)
+			if recoveredByOthers {
+				time.AfterFunc(100*time.Millisecond, func() { c.nodes[1].want(-1, 1) })
+			}
+			c.must(c.nodes[0].transact(c.transfer("a", "b")))
+			c.nodes[2].want(-1, 1)
+			if n := c.markers(); n != 0 {
+				t.Errorf("%d markers are left", n)
+			}
+		})
+	}
+}
+
+// sweep has all nodes forget their old markers.
+func (c *testCluster) sweep() {
+	for _, m := range c.nodes {
+		old, _, err := m.replica.OldMarkers(testStorage, "")
+		for _, o := range old {
+			err = errors.Join(err, m.coordinator.ForgetMarker(context.Background(), o.Marker, o.Vote))
+		}
+		if err != nil {
+			c.t.Error(err)
+		}
+	}
+}
+
+func TestACoordinatorThatOutlivesTheMarkersReportsATimeout(t *testing.T) {
+	bubble(t, 3, 3, func(t *testing.T, c *testCluster) {
+		for _, m := range c.nodes {
+			m.replica.RoundsKept = 500 * time.Millisecond
+		}
+		c.loseAcceptReplies(time.Second)
+		time.AfterFunc(100*time.Millisecond, func() { c.nodes[1].want(-1, 1) })
+		time.AfterFunc(700*time.Millisecond, c.sweep)
+		if err := c.nodes[0].transact(c.transfer("a", "b")); !coordinator.OutcomeUnknown(err) {
+			t.Errorf("got %v, want a timeout", err)
+		}
+		c.nodes[2].want(-1, 1)
+	})
+}
+
+func TestMarkersStayUntilAllCommitsAreOnQuorums(t *testing.T) {
+	bubble(t, 3, 3, func(t *testing.T, c *testCluster) {
+		c.intercept(rpc.VerbPaxosCommit, func(in *rpc.Inbound, first bool, key string) bool {
+			if first && key == "b" {
+				in.Reply(nil, rpc.ErrUnreachable)
+			}
+			return !first || key != "b"
+		})
+		if err := c.nodes[0].transact(c.transfer("a", "b")); !coordinator.OutcomeUnknown(err) {
+			t.Errorf("got %v, want a timeout", err)
+		}
+		c.markers()
+		c.kill(0)
+		c.nodes[1].want(-1, 1)
+	})
+}
+
+func TestMarkersOutliveRoundsUntilTheyAreSwept(t *testing.T) {
+	bubble(t, 3, 3, func(t *testing.T, c *testCluster) {
+		v := orphan()
+		c.send(c.proposal(v.ID, v, "a", 5), everyNode, everyNode)
+		c.send(c.proposal(v.ID, v, "b", 6), everyNode, nil)
+		if c.sweep(); c.markers() != 3 {
+			t.Error("young markers were swept")
+		}
+		time.Sleep(25 * time.Hour)
+		if n := c.nodes[0].forget(); n != 1 {
+			t.Errorf("the rounds of %d partitions were forgotten, want those of a", n)
+		}
+		if c.sweep(); c.markers() != 0 {
+			t.Error("old markers are left")
+		}
+		c.nodes[1].wantAt(consistency.Quorum, 5, 6)
+	})
+}
+
+// Node 0 hands its range to a new replica. Node 2, the other one with the marker, then dies.
+func TestMarkersMoveWithTheirRange(t *testing.T) {
+	bubble(t, 3, 3, func(t *testing.T, c *testCluster) {
+		v, m := orphan(), c.nodes[0]
+		c.send(c.proposal(v.ID, v, "a", 5), []int{0, 1}, nil)
+		c.send(c.proposal(v.ID, v, "b", 6), []int{0, 2}, []int{0, 2})
+		c.send(c.proposal(ballotAgo(time.Second), nil, "b", 7), everyNode, everyNode)
+		state, err := m.replica.roundsOf(&coordinator.RoundsMessage{Storage: testStorage, Range: wholeRing})
+		c.must(err)
+		_, err = m.replica.DropRounds(testStorage, wholeRing, "")
+		if c.must(err); len(m.store.system) != 0 {
+			t.Errorf("the former replica keeps %d entries", len(m.store.system))
+		}
+		m.restart(&memStore{partitions: m.store.partitions})
+		if c.must(m.replica.Adopt(state.Entries)); m.replica.OpenVotes() != 1 {
+			t.Error("the new replica doesn't watch the open vote")
+		}
+		c.kill(2)
+		c.nodes[1].want(5, 7)
+	})
+}
+
+func TestACommitOfAVoteIsSynced(t *testing.T) {
+	bubble(t, 3, 3, func(t *testing.T, c *testCluster) {
+		var syncs atomic.Int64
+		c.nodes[0].replica.Sync = func() error { syncs.Add(1); return nil }
+		v := orphan()
+		c.send(c.proposal(v.ID, v, "a", 5), nil, []int{0})
+		c.send(c.proposal(ballotAgo(time.Second), nil, "a", 7), nil, []int{0})
+		if n := syncs.Load(); n != 1 {
+			t.Errorf("%d syncs for one vote and one lightweight transaction", n)
+		}
+	})
+}
+
+// A table that the recovering node lacks may be new to it. One that it has may be gone on the replicas.
+func TestRecoveryUsesTheNewestSchema(t *testing.T) {
+	for name, voteEpoch := range map[string]uint64{"of the vote": 4, "of a replica": 3} {
+		bubble(t, 3, 3, func(t *testing.T, c *testCluster) {
+			v, old := orphan(), c.nodes[0].View()
+			v.Epoch, v.ID.Node = voteEpoch, nodeID(1)
+			c.send(c.proposal(v.ID, v, "a", 5), everyNode, nil)
+			c.nodes[1].setView(coordinator.NewView(4, old.Ring, old.Catalog))
+			c.kill(map[uint64]int{4: 1, 3: 2}[voteEpoch])
+			if c.must(c.nodes[0].coordinator.Recover(context.Background(), v)); c.nodes[0].View().Epoch != 4 {
+				t.Errorf("it recovered without the schema %s", name)
+			}
+		})
+	}
+}
+
+func TestTransactionsAreFinishedBeforeADrop(t *testing.T) {
+	bubble(t, 3, 3, func(t *testing.T, c *testCluster) {
+		defer c.watchVotes()()
+		orphanStates[0].leave(c, orphan())
+		begun := time.Now()
+		c.must(c.nodes[0].coordinator.FinishTransactions(context.Background(), []row.StorageID{testStorage}))
+		if took := time.Since(begun); took >= voteAge {
+			t.Errorf("it took %v", took)
+		}
+		c.nodes[0].wantAt(consistency.Quorum, 5, 6)
+		if err := c.nodes[1].transact(c.transfer("a", "b")); err == nil {
+			t.Error("a transaction on the closed table was committed")
+		}
+		time.Sleep(closedFor) // the table was not dropped after all
+		c.must(c.nodes[1].transact(c.transfer("a", "b")))
+		c.nodes[2].want(4, 7)
+	})
+}
+
+func TestVoteEncoding(t *testing.T) {
+	v := orphan()
+	raw := v.Append(nil)
+	if got, err := coordinator.DecodeVote(raw); err != nil || !slices.Equal(got.Append(nil), raw) || got.ID != v.ID {
+		t.Errorf("decoded %+v, %v", got, err)
+	}
+	for n := range raw {
+		if _, err := coordinator.DecodeVote(raw[:n]); !errors.Is(err, row.ErrCorrupt) {
+			t.Errorf("the first %d bytes: %v", n, err)
+		}
+	}
+}

@@ -1,0 +1,54 @@
+package sim
+
+import (
+	"math/rand/v2"
+	"time"
+
+	"github.com/nodedb/nodedb/gossip/rpc/simnet"
+)
+
+// transactionsShape has the sessions run transactions on a few partitions. A seed is short, and has few ranges.
+func transactionsShape(r *rand.Rand, c *conf) {
+	c.loads = []string{"lists", "bank"}
+	c.think = pick(r, 30*time.Millisecond, 100*time.Millisecond, 200*time.Millisecond)
+	c.busy, c.sessions = 14*time.Second, 6+r.IntN(4)
+	c.write, c.read = pick(r, 500*time.Millisecond, time.Second, 2*time.Second), time.Second // a lost message may cost that
+	for i := range c.tokens {
+		c.tokens[i] = 2
+	}
+}
+
+// slightLoss loses, repeats and reorders messages. Under mildLoss few contended transactions would meet their deadline.
+func slightLoss(r *rand.Rand, c *conf) *fault {
+	return &fault{kind: kindNet, at: 1, last: c.busy, net: simnet.Faults{Drop: pick(r, 0.001, 0.004, 0.015), Duplicate: 0.01,
+		MinDelay: c.net.MinDelay, MaxDelay: pick(r, time.Millisecond, 3*time.Millisecond, 10*time.Millisecond)}}
+}
+
+// transactionsFaults: machines crash between two disk operations, and so in the middle of a round, while messages are
+// lost. In a third of the seeds clocks jump as well.
+func transactionsFaults(r *rand.Rand, c *conf) []*fault {
+	list := []*fault{slightLoss(r, c)}
+	for at := ms(r, 500, 2000); at < c.busy-3*time.Second; {
+		f := anyFault(r, c)
+		f.at, f.last = at, ms(r, 100, 2500)
+		list = append(list, f)
+		at += f.last + ms(r, 1500, 3500)
+	}
+	if r.IntN(3) == 0 {
+		list = append(list, &fault{kind: kindClock, at: ms(r, 1000, 8000), last: ms(r, 500, 4000),
+			who: shuffled(r, all(c))[:1+r.IntN(c.nodes)], ahead: pick[time.Duration](r, 1, -1) * pick(r, ms(r, 1, 5000), time.Hour)})
+	}
+	return list
+}
+
+func transactionsMovesShape(r *rand.Rand, c *conf) {
+	movesShape(r, c)
+	transactionsShape(r, c)
+	c.think, c.busy = pick(r, 100*time.Millisecond, 200*time.Millisecond), 24*time.Second
+}
+
+func transactionsMovesFaults(r *rand.Rand, c *conf) []*fault {
+	list := movesFaults(r, c)
+	list[0] = slightLoss(r, c) // in the place of mildLoss
+	return list
+}
