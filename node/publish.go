@@ -33,7 +33,11 @@ func (n *Node) applied(st *metalog.State, target schema.Target) {
 		tables[t.Storage] = kindOf(t)
 		indexes = append(indexes, indexesOf(t)...)
 	}
-	if err := n.engine.SetTables(tables, st.Catalog.Highest, indexes...); err != nil {
+	err := n.engine.DefineSeries(seriesOf(st.Catalog))
+	if err == nil {
+		err = n.engine.SetTables(tables, st.Catalog.Highest, indexes...)
+	}
+	if err != nil {
 		n.fatal(fmt.Errorf("apply schema of epoch %d: %w", st.Epoch, err))
 		return
 	}

@@ -31,9 +31,12 @@ const (
 )
 
 // Append writes the batch's versioned bytes.
-func (b *Batch) Append(dst []byte) []byte {
+func (b *Batch) Append(dst []byte) []byte { return append(b.AppendStart(dst), b.Sections...) }
+
+// AppendStart writes what Append writes before the sections.
+func (b *Batch) AppendStart(dst []byte) []byte {
 	dst = binary.LittleEndian.AppendUint32(append(dst, batchVersion), uint32(b.Storage))
-	return appendSized(dst, b.Sections)
+	return binary.AppendUvarint(dst, uint64(len(b.Sections)))
 }
 
 // DecodeBatch reads one batch in place, checks all of it, and returns the bytes that follow it.
@@ -236,7 +239,12 @@ func (w *BatchWriter) Series(token vnodes.Token, key, header []byte) {
 	if w.rows > 0 && len(header) == 0 && len(b)-w.rows < maxContinuedBytes && bytes.Equal(b[w.key:w.keyEnd], key) {
 		return
 	}
-	b = appendSized(binary.LittleEndian.AppendUint64(b, uint64(token)), key)
+	w.Section(token, key, header)
+}
+
+// Section begins a section, whatever the last one is.
+func (w *BatchWriter) Section(token vnodes.Token, key, header []byte) {
+	b := appendSized(binary.LittleEndian.AppendUint64(w.Sections, uint64(token)), key)
 	w.key, w.keyEnd = len(b)-len(key), len(b)
 	w.Sections = binary.LittleEndian.AppendUint32(appendSized(b, header), 0)
 	w.rows = len(w.Sections)
@@ -256,7 +264,7 @@ func (w *BatchWriter) endRow() {
 
 // Mutation adds all that a mutation of the batch's table writes.
 func (w *BatchWriter) Mutation(m *row.Mutation) {
-	w.Series(m.Token, m.Key, m.Header)
+	w.Section(m.Token, m.Key, m.Header)
 	for i := range m.Rows {
 		w.Row(m.Rows[i].Clustering, m.Rows[i].Fragment)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/limits"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/series"
 )
 
 // Fault points. beforeCommit is hit between a write's admission and its commit: an error refuses the write. beforeAck is hit between a write's sync and its
@@ -49,6 +50,7 @@ type write struct {
 	prefix  []byte
 	hot     []hotKey
 	vectors vectorWrites
+	heads   headWrites
 	headers []*table // those whose first header this batch may carry
 	memory  bool     // some mutation is for a memory table
 	indexed bool     // some is for a table with indexes
@@ -61,6 +63,7 @@ func (w *write) release() {
 	if max(cap(w.hot), cap(w.slots), cap(w.rows)) <= maxPooledOps {
 		*w = write{
 			slots: w.slots[:0], ended: w.ended[:0], rows: w.rows[:0], prefix: w.prefix[:0], hot: w.hot[:0], headers: w.headers[:0], follow: w.follow,
+			heads: w.heads.emptied(),
 		}
 		writes.Put(w)
 	}
@@ -83,12 +86,17 @@ func (e *Engine) Apply(ms []row.Mutation, done func(error)) {
 
 // ApplyWith is Apply that writes system entries with the mutations: all are there, or nothing is.
 func (e *Engine) ApplyWith(ms []row.Mutation, pairs []Pair, done func(error)) {
+	e.apply(ms, nil, pairs, done)
+}
+
+// apply is ApplyWith that also takes batches of series tables. Their headers are among the mutations.
+func (e *Engine) apply(ms []row.Mutation, points []series.Batch, pairs []Pair, done func(error)) {
 	if err := e.enter(); err != nil {
 		done(err)
 		return
 	}
 	w := writes.Get().(*write)
-	err := e.prepare(w, ms)
+	err := e.prepare(w, ms, points...)
 	if err == nil && len(pairs) > 0 {
 		err = e.encodeSystem(w, pairs)
 	}
@@ -109,7 +117,7 @@ func (w *write) size() int {
 	if w.batch == nil {
 		return 0
 	}
-	return w.batch.Len()
+	return w.batch.Len() + w.heads.bytes
 }
 
 // drop gives up a write that was not committed.
@@ -122,7 +130,7 @@ func (w *write) drop() {
 
 // prepare checks the mutations and encodes those for the disk into one batch. It holds no lock and applies nothing,
 // so a panic in it only refuses the write.
-func (e *Engine) prepare(w *write, ms []row.Mutation) (failed error) {
+func (e *Engine) prepare(w *write, ms []row.Mutation, points ...series.Batch) (failed error) {
 	defer budget.Recover(&failed, "encoding a write")
 	if err := e.space.admit(); err != nil {
 		return err
@@ -143,8 +151,8 @@ func (e *Engine) prepare(w *write, ms []row.Mutation) (failed error) {
 		if t.memory != nil {
 			w.memory = true
 			memory += ms[i].Size()
-		} else {
-			e.encode(w, t, &ms[i])
+		} else if err := e.encode(w, t, &ms[i]); err != nil {
+			return err
 		}
 		if w.size()+memory > maxApplyBytes {
 			return fmt.Errorf("%w: batch of more than %d bytes; send smaller ones", ErrTooLarge, maxApplyBytes)
@@ -153,17 +161,20 @@ func (e *Engine) prepare(w *write, ms []row.Mutation) (failed error) {
 	if w.indexed {
 		w.addEntries(w.tables, ms)
 	}
+	if err := e.prepareHeads(w, points); err != nil {
+		return err
+	}
 	e.space.wrote(w.size())
 	return nil
 }
 
 // encode adds a mutation's merge operands to the batch.
-func (e *Engine) encode(w *write, t *table, m *row.Mutation) {
+func (e *Engine) encode(w *write, t *table, m *row.Mutation) error {
 	if w.batch == nil {
 		w.batch = e.db.NewBatch()
 	}
 	w.logRowSize(t, m.Token)
-	w.prefix = appendPrefix(w.prefix[:0], m.Storage, m.Token, m.Key)
+	w.prefix = t.appendHeaderPrefix(w.prefix[:0], m.Token, m.Key)
 	partition := partitionHash(m.Storage, m.Token)
 	w.slots = append(w.slots, slotOf(partition))
 	if t.indexes.Load() != nil {
@@ -178,12 +189,16 @@ func (e *Engine) encode(w *write, t *table, m *row.Mutation) {
 			w.headers = append(w.headers, t)
 		}
 	}
+	if t.series != nil {
+		return w.addHeadRows(t, m)
+	}
 	for i := range m.Rows {
 		if len(m.Rows[i].Fragment) > 0 {
 			w.rows = append(w.rows, rowRef{rowHash(partition, m.Rows[i].Clustering), w.batch.Count()})
 			e.merge(w, markerRow, m.Rows[i].Clustering, m.Rows[i].Fragment)
 		}
 	}
+	return nil
 }
 
 // merge adds one operand, encoded straight into the batch.
@@ -213,7 +228,9 @@ func (e *Engine) commit(w *write, ms []row.Mutation, done func(error)) {
 	if err == nil {
 		err = e.unseal(w.tables, ms)
 	}
-	if err == nil && w.batch != nil {
+	if err == nil && len(w.heads.list) > 0 {
+		err = e.applyWithHeads(w)
+	} else if err == nil && w.batch != nil {
 		err = e.applyBatch(w)
 	}
 	if f := e.hot.large.following.Load(); f != nil && err == nil && w.batch != nil {
@@ -236,6 +253,7 @@ func (e *Engine) commit(w *write, ms []row.Mutation, done func(error)) {
 		w.tables.applyMemory(ms)
 	}
 	w.tables.noteChanges(ms)
+	w.heads.noteChanges()
 	hot := e.afterVisible(w)
 	if w.batch != nil {
 		e.syncing <- pendingSync{w, done} // w, done, and leave are the sync waiter's now

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -30,7 +31,7 @@ func (e *Engine) Flush(ctx context.Context) error {
 	}
 }
 
-// CompactTable merges all sorted files of a table.
+// CompactTable merges all sorted files of a table. A series table is settled first.
 func (e *Engine) CompactTable(ctx context.Context, id row.StorageID) error {
 	if err := e.enter(); err != nil {
 		return err
@@ -38,6 +39,11 @@ func (e *Engine) CompactTable(ctx context.Context, id row.StorageID) error {
 	defer e.leave()
 	if err := e.space.admit(); err != nil {
 		return err
+	}
+	if s := e.series.all()[id]; s != nil {
+		if err := errors.Join(e.pack(ctx, s, true), e.dropWindows(ctx, s)); err != nil {
+			return err
+		}
 	}
 	lower, upper := tableSpan(id)
 	return e.db.Compact(ctx, lower, upper, false)
@@ -58,7 +64,11 @@ func (e *Engine) Checkpoint(dir string, tables []row.StorageID) error {
 	if err := e.db.Checkpoint(dir, pebble.WithRestrictToSpans(spans)); err != nil {
 		return fmt.Errorf("storage: checkpoint in %s: %w", dir, err)
 	}
-	return errors.Join(e.verdict(nil), writeFormat(e.fs.FS, dir, e.fs.PathJoin(dir, formatFile)))
+	format := formatVersion
+	if slices.ContainsFunc(tables, e.IsSeries) {
+		format = seriesFormat
+	}
+	return errors.Join(e.verdict(nil), writeFormat(e.fs.FS, dir, format))
 }
 
 // inCheckpoint reports whether a file lies outside the store's directory: Pebble writes checkpoints through the store's file system.
@@ -84,5 +94,5 @@ func (e *Engine) Backlog() (running int64, debt uint64) {
 	return m.Compact.NumInProgress, m.Compact.EstimatedDebt
 }
 
-// Format is the version of the directories that this release writes.
-const Format = formatVersion
+// Format is the newest version of the directories that this release writes. Those without series tables keep version 1.
+const Format = seriesFormat

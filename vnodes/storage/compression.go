@@ -68,7 +68,13 @@ func (s *tableSet) setCodecs(kinds map[row.StorageID]TableKind) {
 			s.codecs[id] = codec
 		}
 	}
-	s.coded = slices.Sorted(maps.Keys(s.codecs))
+	s.coded = slices.Collect(maps.Keys(s.codecs))
+	for id, t := range s.kinds {
+		if t.series != nil && s.codecs[id] == nil {
+			s.coded = append(s.coded, id)
+		}
+	}
+	slices.Sort(s.coded)
 }
 
 // span begins files at a key, and gives the key at which they have to end; nil: none. Tables with their level's codec share files.
@@ -76,6 +82,9 @@ func (c *compression) span(s *tableSet, start []byte) (end []byte) {
 	var padded [storageBytes]byte // Pebble shortens keys that it splits at
 	copy(padded[:], start)
 	id := tableOf(padded[:])
+	if t := s.kinds[id]; t != nil && t.series != nil && len(start) >= storageBytes {
+		return c.seriesSpan(s, id, start)
+	}
 	if lower, upper := tableSpan(id); s.codecs[id] != nil && bytes.Compare(start, lower) >= 0 {
 		c.writing.Store(goroutine(), s.codecs[id])
 		return upper
@@ -85,6 +94,21 @@ func (c *compression) span(s *tableSet, start []byte) (end []byte) {
 		end, _ = tableSpan(1) // system entries have files of their own: damage to rows can be mended, to votes not
 	} else if next, _ := slices.BinarySearch(s.coded, id); next < len(s.coded) {
 		end, _ = tableSpan(s.coded[next])
+	}
+	return end
+}
+
+// seriesSpan is span in a series table. Its log, its small chunks and its windows have files of their own, so that what is
+// soon deleted is never compacted with what stays. The log is not worth compressing.
+func (c *compression) seriesSpan(s *tableSet, id row.StorageID, start []byte) (end []byte) {
+	codec := s.codecs[id]
+	if end = appendArea(nil, id, areaLog+1); bytes.Compare(start, end) < 0 {
+		codec = block.NoCompression
+	} else if end = appendArea(nil, id, firstWindow); bytes.Compare(start, end) >= 0 {
+		_, end = tableSpan(id)
+	}
+	if c.ended(); codec != nil {
+		c.writing.Store(goroutine(), codec)
 	}
 	return end
 }
@@ -190,8 +214,11 @@ func (e *Engine) touch(span pebble.KeyRange) error {
 		return err
 	}
 	if it.First() {
-		token, _, _ := parseKey(nil, it.Key())
-		e.collapse(&hotKey{hash: xxhash.Sum64(it.Key()), slot: doubtSlot(tableOf(it.Key()), token), key: it.Key()})
+		if t := e.tables.Load().kinds[tableOf(it.Key())]; t != nil && t.series != nil && areaOf(it.Key()) != areaHeaders {
+			return errors.Join(e.touchChunk(t.series, it.Key()), it.Close())
+		} else if t != nil {
+			e.collapse(&hotKey{hash: xxhash.Sum64(it.Key()), slot: doubtSlot(t.id, t.tokenIn(it.Key())), key: it.Key()})
+		}
 	}
 	return errors.Join(it.Error(), it.Close())
 }

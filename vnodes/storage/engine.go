@@ -53,6 +53,7 @@ type Options struct {
 	SyncPeriod time.Duration // default 10 s, as Cassandra's commitlog_sync_period
 	CacheBytes int64         // block cache; 0: sized from MemoryBytes, at most an eighth of it
 	RowBytes   int64         // row cache; 0: sized from MemoryBytes, at most a 64th of it; less than 1 MiB: none
+	HeadBytes  int64         // heads of series tables; 0: sized from MemoryBytes, at most a 16th of it
 	OpenTables int           // sstables kept open; default 1,000. Pebble keeps 64 at least
 	Logger     *slog.Logger
 	// Fatal is called once, from any goroutine, when the engine can't go on (corruption, failed fsync): the process
@@ -122,6 +123,7 @@ type Engine struct {
 	sketches sketches
 	vectors  vectorIndexes
 	seals    seals
+	series   seriesTables
 
 	compression compression
 	cacheRoom   cacheRoom
@@ -177,6 +179,7 @@ func Open(o Options) (*Engine, error) {
 	e.compression.look = make(chan struct{}, 1)
 	e.pace.look = make(chan struct{}, 1)
 	e.seals.look = make(chan struct{}, 1)
+	e.series.start(&o)
 	e.counts.stalls = o.Metrics.Counter("nodedb_storage_write_stalls_total", "Times that writes were stopped until a flush or compaction finished.")
 	if err := e.open(&o); err != nil {
 		return nil, err
@@ -186,6 +189,7 @@ func Open(o Options) (*Engine, error) {
 	e.rows.show(o.Metrics)
 	e.showPebble(o.Metrics)
 	e.showVectors(o.Metrics)
+	e.series.show(o.Metrics)
 	e.background.Go(e.waitForSyncs)
 	e.background.Go(e.settleDoubts)
 	e.background.Go(e.dropTables)
@@ -197,6 +201,9 @@ func Open(o Options) (*Engine, error) {
 	e.background.Go(e.flushRamp)
 	e.background.Go(e.watchPace)
 	e.background.Go(e.sealQuietTables)
+	if !o.Still && !o.scrubbing {
+		e.background.Go(e.packHeads)
+	}
 	e.pace.changed() // an earlier process may have left a deep L0
 	if o.Sync == SyncPeriodic {
 		e.background.Go(func() { e.syncPeriodically(o.SyncPeriod) })
@@ -219,9 +226,11 @@ func (e *Engine) open(o *Options) (err error) {
 			err = errors.Join(err, e.manifest.close(), e.lock.Close())
 		}
 	}()
-	if err = checkFormat(fs, o.Dir); err != nil {
+	format, err := checkFormat(fs, o.Dir)
+	if err != nil {
 		return err
 	}
+	e.series.marked.Store(format >= seriesFormat)
 	if err = checkLogTail(fs, o.Dir); err != nil {
 		return err
 	}
@@ -241,7 +250,7 @@ func (e *Engine) open(o *Options) (err error) {
 	if f := e.failed.Load(); f != nil {
 		return errors.Join(fmt.Errorf("storage: open %s: %w", o.Dir, *f), e.db.Close())
 	}
-	if err = errors.Join(e.loadHeaderFlags(), e.loadRowSizes(), e.loadSeals(o, kept)); err != nil {
+	if err = errors.Join(e.loadHeaderFlags(), e.loadRowSizes(), e.loadSeals(o, kept), e.loadSeries(o)); err != nil {
 		return errors.Join(err, e.db.Close())
 	}
 	return nil

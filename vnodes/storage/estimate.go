@@ -42,6 +42,12 @@ func (e *Engine) estimate(t *table, r vnodes.Range) (partitions, size int64, err
 	var cur cursor
 	if t.memory != nil {
 		cur = newMemCursor(t.memory, lower, upper, false)
+	} else if t.series != nil {
+		c := new(seriesCursor)
+		if err := c.open(e.db, t, &ReadSpec{}, upper); err != nil {
+			return 0, 0, err
+		}
+		cur = c
 	} else {
 		it, err := e.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
 		if err != nil {
@@ -65,7 +71,7 @@ func (e *Engine) estimate(t *table, r vnodes.Range) (partitions, size int64, err
 	if t.memory != nil || !s.more && !s.cut {
 		return partitions, size, nil
 	}
-	disk, err := e.db.EstimateDiskUsage(lower, upper) // of what the sample has cut off or not met: a few huge partitions
+	disk, err := e.diskUsage(t, r) // of what the sample has cut off or not met: a few huge partitions
 	return partitions, max(size, int64(disk)), err
 }
 

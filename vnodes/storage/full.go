@@ -87,9 +87,14 @@ func (e *Engine) AdmitGrowth(ms []row.Mutation) error {
 		return nil
 	}
 	var key []byte
+	tables := e.tables.Load()
 	for i := range ms {
 		m := &ms[i]
-		key = appendPrefix(key[:0], m.Storage, m.Token, m.Key)
+		t := tables.kinds[m.Storage]
+		if t == nil {
+			continue // Apply refuses it
+		}
+		key = t.appendHeaderPrefix(key[:0], m.Token, m.Key)
 		prefix := len(key)
 		if len(m.Header) > 0 {
 			if size := e.hot.full.admit(xxhash.Sum64(append(key, markerHeader)), row.HeaderAdds(m.Header)); size > 0 {

@@ -137,8 +137,8 @@ func (e *Engine) setIndexes(old, next *tableSet, indexes []Index) error {
 	next.indexes = make(map[row.StorageID]*index, len(indexes))
 	lists := make(map[row.StorageID][]*index)
 	for _, x := range indexes {
-		if t := next.kinds[x.Table]; t == nil || t.memory != nil {
-			continue // a memory table is scanned
+		if t := next.kinds[x.Table]; t == nil || t.memory != nil || t.series != nil {
+			continue // memory tables and series tables are scanned
 		}
 		kept := &index{x, &indexState{since: time.Now()}}
 		if was := old.indexes[x.ID]; was != nil && was.Table == x.Table && was.Column == x.Column {

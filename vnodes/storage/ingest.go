@@ -78,7 +78,9 @@ func (in *Ingest) Add(file []byte) error {
 }
 
 // takesFiles reports whether a table's rows are all that a write leaves in the store.
-func (t *table) takesFiles() bool { return t.memory == nil && t.indexes.Load() == nil }
+func (t *table) takesFiles() bool {
+	return t.memory == nil && t.series == nil && t.indexes.Load() == nil
+}
 
 // checkedFile is what was seen in a sorted file.
 type checkedFile struct {

@@ -21,8 +21,9 @@ type Span struct {
 	First, Last vnodes.Token
 }
 
-// spansOf gives the whole tokens from one key to another, without the system key space.
-func spansOf(first, last []byte) (spans []Span) {
+// spansOf gives the whole tokens from one key to another, without the system key space. Of a series table it gives all
+// tokens: its keys are ordered by window first, and its log not by token at all.
+func (e *Engine) spansOf(first, last []byte) (spans []Span) {
 	token := func(key []byte) vnodes.Token {
 		var padded [fixedBytes]byte
 		copy(padded[:], key)
@@ -30,10 +31,10 @@ func spansOf(first, last []byte) (spans []Span) {
 	}
 	for id := max(1, tableOf(first)); id <= tableOf(last); id++ {
 		s := Span{id, vnodes.MinToken, vnodes.MaxToken}
-		if id == tableOf(first) {
+		if id == tableOf(first) && !e.IsSeries(id) {
 			s.First = token(first)
 		}
-		if id == tableOf(last) {
+		if id == tableOf(last) && !e.IsSeries(id) {
 			s.Last = token(last)
 		}
 		spans = append(spans, s)

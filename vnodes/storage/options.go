@@ -35,6 +35,7 @@ const (
 	minCacheBytes = 8 << 20
 	// minMemTableBytes is a memtable's size in the smallest container; from 1 GiB of memory on it is memTableBytes.
 	minMemTableBytes = 4 << 20
+	maxHeadBytes     = 256 << 20 // unless asked for more
 	maxRowBytes      = 128 << 20 // unless asked for more
 
 	// formatMajorVersion is pinned: raising it is a decision, made with a new formatVersion. V6 has checksummed
@@ -69,6 +70,9 @@ func (o *Options) sizeFor(memory int64) {
 	}
 	if o.RowBytes == 0 {
 		o.RowBytes = min(memory/64, maxRowBytes)
+	}
+	if o.HeadBytes <= 0 {
+		o.HeadBytes = min(memory/16, maxHeadBytes)
 	}
 	o.memTable = max(minMemTableBytes, min(memory/16, memTableBytes))
 }
@@ -166,50 +170,54 @@ func (l pebbleLogger) Fatalf(format string, args ...any) {
 // The format file, one line of text, is written before anything else in the directory:
 //
 //	nodedb storage 1\n
+//
+// It is raised to seriesFormat before the first series table is stored, whose keys older releases would misread.
 const (
 	formatFile    = "nodedb-format"
 	formatPrefix  = "nodedb storage "
 	formatVersion = 1
+	seriesFormat  = 2
 )
 
 // checkFormat refuses a directory of a newer format and marks a new one with ours.
-func checkFormat(fs vfs.FS, dir string) error {
+func checkFormat(fs vfs.FS, dir string) (version int, err error) {
 	path := fs.PathJoin(dir, formatFile)
 	f, err := fs.Open(path)
 	if errors.Is(err, os.ErrNotExist) {
-		return writeFormat(fs, dir, path)
+		return formatVersion, writeFormat(fs, dir, formatVersion)
 	}
 	if err != nil {
-		return fmt.Errorf("storage: %w", err)
+		return 0, fmt.Errorf("storage: %w", err)
 	}
 	text, err := io.ReadAll(io.LimitReader(f, 64))
 	if err := errors.Join(err, f.Close()); err != nil {
-		return fmt.Errorf("storage: read %s: %w", path, err)
+		return 0, fmt.Errorf("storage: read %s: %w", path, err)
 	}
 	return checkVersion(path, text)
 }
 
 // checkVersion reads the text of the format file.
-func checkVersion(path string, text []byte) error {
+func checkVersion(path string, text []byte) (int, error) {
 	rest, ok := bytes.CutPrefix(text, []byte(formatPrefix))
 	version, err := strconv.Atoi(strings.TrimSpace(string(rest)))
 	if !ok || err != nil || version < 1 {
-		return fmt.Errorf("%w: %s: expected %q and a number, got %q", ErrCorrupt, path, formatPrefix, text)
+		return 0, fmt.Errorf("%w: %s: expected %q and a number, got %q", ErrCorrupt, path, formatPrefix, text)
 	}
-	if version > formatVersion {
-		return fmt.Errorf("%w: %s has format %d, but this binary supports formats up to %d; "+
-			"start the newer binary", ErrTooNew, path, version, formatVersion)
+	if version > Format {
+		return 0, fmt.Errorf("%w: %s has format %d, but this binary supports formats up to %d; "+
+			"start the newer binary", ErrTooNew, path, version, Format)
 	}
-	return nil
+	return version, nil
 }
 
-func writeFormat(fs vfs.FS, dir, path string) error {
+func writeFormat(fs vfs.FS, dir string, version int) error {
+	path := fs.PathJoin(dir, formatFile)
 	temporary := path + ".tmp"
 	f, err := fs.Create(temporary, vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return fmt.Errorf("storage: %w", err)
 	}
-	_, err = fmt.Fprintf(f, "%s%d\n", formatPrefix, formatVersion)
+	_, err = fmt.Fprintf(f, "%s%d\n", formatPrefix, version)
 	if err = errors.Join(err, f.Sync(), f.Close()); err == nil {
 		err = fs.Rename(temporary, path)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/keyfilter"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/series"
 )
 
 const (
@@ -167,6 +168,7 @@ type reader struct {
 	cur    cursor
 	disk   pebbleCursor
 	one    getCursor
+	series seriesCursor
 	bounds pebble.IterOptions
 	ok     bool // cur stands on an entry
 	w      row.PageWriter
@@ -177,7 +179,7 @@ type reader struct {
 
 	// The limits, with defaults filled in.
 	byteLimit, workLimit, partitionLimit int
-	needLive, picking                    bool
+	needLive, picking, raising           bool
 
 	// Progress.
 	rows, work int
@@ -203,18 +205,18 @@ type reader struct {
 
 	// Scratch.
 	lower, upper, seek, shadow []byte
-	purged                     []byte
+	purged, raised             []byte
 	fromBuf                    []byte
 }
 
 // release empties the reader but keeps its scratch.
 func (r *reader) release() {
-	if cap(r.headerBytes)+cap(r.shadow)+cap(r.purged)+cap(r.partitionKey) > maxPooledReader {
+	if cap(r.headerBytes)+cap(r.shadow)+cap(r.purged)+cap(r.raised)+cap(r.partitionKey) > maxPooledReader {
 		return
 	}
 	r.w.Forget()
 	*r = reader{
-		w: r.w, picker: r.picker,
+		w: r.w, picker: r.picker, series: r.series, raised: r.raised[:0],
 		prefix: r.prefix[:0], partitionKey: r.partitionKey[:0], headerBytes: r.headerBytes[:0], resumePrefix: r.resumePrefix[:0],
 		lower: r.lower[:0], upper: r.upper[:0], seek: r.seek[:0], shadow: r.shadow[:0], purged: r.purged[:0], fromBuf: r.fromBuf[:0],
 	}
@@ -225,6 +227,7 @@ func (r *reader) release() {
 func (r *reader) read(ctx context.Context, from source, t *table, spec *ReadSpec, buf []byte) (page []byte, err error) {
 	r.ctx, r.spec, r.purge = ctx, spec, t.purge.Load()
 	r.size = &t.rowSize
+	r.raising = t.series != nil && r.purge != nil && r.purge.Horizon != row.NoDeletion
 	r.w.Reset(buf)
 	if r.picking = len(spec.Columns) > 0 && !spec.oneRow(); r.picking { // one row is given as the row cache has it
 		r.picker.Reset(spec.Columns)
@@ -349,7 +352,7 @@ func (r *reader) partitionBounds() {
 
 // open makes the cursor. One row of a table without headers needs no iterator, which costs as much as the search does.
 func (r *reader) open(from source, t *table) error {
-	if t.memory == nil && !t.headers.Load() && r.spec.oneRow() && fault.PointGet.Take() {
+	if t.memory == nil && t.series == nil && !t.headers.Load() && r.spec.oneRow() && fault.PointGet.Take() {
 		r.one = getCursor{from: from}
 		r.cur = &r.one
 		return nil
@@ -364,6 +367,10 @@ func (r *reader) openIterator(from source, t *table) error {
 	if t.memory != nil {
 		r.cur = newMemCursor(t.memory, r.lower, r.upper, r.spec.Key != nil)
 		return nil
+	}
+	if t.series != nil {
+		r.cur = &r.series
+		return r.series.open(from, t, r.spec, r.upper)
 	}
 	r.bounds = pebble.IterOptions{LowerBound: r.lower, UpperBound: r.upper}
 	it, err := from.NewIter(&r.bounds)
@@ -658,6 +665,10 @@ func (r *reader) row(clustering []byte) (done bool, err error) {
 	if r.purge != nil && r.purge.Touches(value) {
 		r.purged = r.purge.Row(r.purged[:0], value)
 		value = r.purged
+	}
+	if r.raising && len(value) > 0 { // whether a sweep has dropped the write times or not: replicas answer alike
+		r.raised = series.Raise(r.raised[:0], value, r.purge.Horizon)
+		value = r.raised
 	}
 	if m := r.match; m != nil && !m.index.Static {
 		if !m.passes(r.partitionKey, clustering, value, r.spec.Now) {

@@ -150,8 +150,8 @@ func (e *Engine) locate(spec *ReadSpec, l *rowLook) bool {
 	if e.rows == nil || !spec.oneRow() {
 		return false
 	}
-	if t := e.tables.Load().kinds[spec.Storage]; t == nil || t.memory != nil {
-		return false // memory tables are their own cache, and their writes change no slot
+	if t := e.tables.Load().kinds[spec.Storage]; t == nil || t.memory != nil || t.series != nil {
+		return false // memory tables are their own cache, and their writes change no slot; nobody follows a head's rows
 	}
 	h := partitionHash(spec.Storage, spec.Token)
 	l.spec, l.hash, l.slot = spec, rowHash(h, spec.Slices[0].Start), &e.doubt.slots[slotOf(h)]

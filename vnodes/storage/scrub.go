@@ -107,7 +107,7 @@ func (e *Engine) scrubFile(ctx context.Context, f *pebble.SSTableInfo) *Damage {
 		first, last = unreadable(ctx, r, first, last)
 	}
 	if first != nil {
-		d.Spans, d.System = spansOf(first, last), tableOf(first) == 0
+		d.Spans, d.System = e.spansOf(first, last), tableOf(first) == 0
 	}
 	return d
 }

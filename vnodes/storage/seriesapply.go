@@ -1,15 +1,245 @@
 package storage
 
 import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
 )
 
-// ApplySeries is Apply of sound batches of points (series.Batch.Check).
+// ErrNoTime refuses a row of a series table whose key or time is empty, or invalid. Coordinators refuse such rows first.
+var ErrNoTime = errors.New("storage: a row of a series table has no key or no valid time")
+
+// ApplySeries is Apply of sound batches of points (series.Batch.Check). The batches of a series table are stored as they
+// are, with no work for each row but one copy. It waits while the heads are full.
 func (e *Engine) ApplySeries(batches []series.Batch, done func(error)) {
 	var ms []row.Mutation
+	var points []series.Batch
 	for i := range batches {
-		ms = batches[i].Mutations(ms)
+		b := &batches[i]
+		if !e.IsSeries(b.Storage) {
+			ms = b.Mutations(ms)
+			continue
+		}
+		points = append(points, *b)
+		for r := b.Read(); r.Next(); {
+			if r.Header != nil {
+				ms = append(ms, row.Mutation{Storage: b.Storage, Token: r.Token, Key: r.Key, Header: r.Header})
+			}
+		}
 	}
-	e.Apply(ms, done)
+	e.apply(ms, points, nil, done)
+}
+
+// headWrites is the rows that one write has for series tables.
+type headWrites struct {
+	list  []headWrite // by table, once it is sorted
+	bytes int
+	entry []byte
+}
+
+// headWrite becomes one entry of a table's log.
+type headWrite struct {
+	t     *table
+	own   series.BatchWriter // the rows of mutations
+	given series.Batch       // or else a batch of the caller's
+}
+
+func (h *headWrite) batch() *series.Batch {
+	if h.given.Sections != nil {
+		return &h.given
+	}
+	return &h.own.Batch
+}
+
+// maxPooledHeadWrite bounds the bytes of each buffer that a write keeps for the next one.
+const maxPooledHeadWrite = 256 << 10
+
+// emptied keeps the buffers.
+func (h *headWrites) emptied() headWrites {
+	if len(h.list) > 16 {
+		return headWrites{}
+	}
+	for i := range h.list {
+		if h.list[i].t, h.list[i].given = nil, (series.Batch{}); cap(h.list[i].own.Sections) > maxPooledHeadWrite {
+			h.list[i].own = series.BatchWriter{}
+		}
+	}
+	return headWrites{list: h.list[:0], entry: h.entry[:0]}
+}
+
+func (h *headWrites) add(t *table) *headWrite {
+	h.list = slices.Grow(h.list, 1)[:len(h.list)+1]
+	last := &h.list[len(h.list)-1]
+	last.t = t
+	last.own.Reset(t.id)
+	return last
+}
+
+// addHeadRows takes the rows of a mutation of a series table.
+func (w *write) addHeadRows(t *table, m *row.Mutation) error {
+	if len(m.Rows) == 0 {
+		return nil
+	}
+	var h *headWrite
+	if i := slices.IndexFunc(w.heads.list, func(h headWrite) bool { return h.t == t }); i >= 0 {
+		h = &w.heads.list[i]
+	} else {
+		h = w.heads.add(t)
+	}
+	def, before := t.series.def.Load(), len(h.own.Sections)
+	h.own.Section(m.Token, m.Key, nil) // its own: it is no larger than the mutation, as a section has to be
+	for i := range m.Rows {
+		if len(m.Key) == 0 || !def.HasTime(m.Rows[i].Clustering) {
+			return ErrNoTime
+		}
+		h.own.Row(m.Rows[i].Clustering, m.Rows[i].Fragment)
+	}
+	w.heads.bytes += len(h.own.Sections) - before
+	return nil
+}
+
+// addPoints takes a batch of a series table.
+func (e *Engine) addPoints(w *write, b *series.Batch) error {
+	t, err := w.tables.find(b.Storage)
+	if err != nil || len(b.Sections) == 0 {
+		return err
+	}
+	if w.batch == nil {
+		w.batch = e.db.NewBatch()
+	}
+	def := t.series.def.Load()
+	for r := b.Read(); r.Next(); {
+		w.slots = append(w.slots, doubtSlot(t.id, r.Token))
+		for rows := r.Rows; len(rows) > 0; {
+			var entry row.Entry
+			if entry, rows = rows.Next(); !def.HasTime(entry.Clustering) {
+				return ErrNoTime
+			}
+			t.rowSize.see(r.Token, len(entry.Fragment))
+		}
+		w.logRowSize(t, r.Token)
+	}
+	w.heads.add(t).given = *b
+	w.heads.bytes += len(b.Sections)
+	return nil
+}
+
+// prepareHeads completes the part of a write that is for series tables, and waits until the heads have room.
+func (e *Engine) prepareHeads(w *write, points []series.Batch) error {
+	for i := range points {
+		if err := e.addPoints(w, &points[i]); err != nil {
+			return err
+		}
+	}
+	if len(w.heads.list) == 0 {
+		return nil
+	}
+	if w.size() > maxApplyBytes {
+		return fmt.Errorf("%w: batch of more than %d bytes; send smaller ones", ErrTooLarge, maxApplyBytes)
+	}
+	slices.SortFunc(w.heads.list, func(a, b headWrite) int { return cmp.Compare(a.t.id, b.t.id) })
+	w.stripes.add(uint64(w.heads.list[0].t.id)) // any stripe: a drop takes them all
+	return e.awaitHeadRoom()
+}
+
+// awaitHeadRoom is the back-pressure of series tables. It fails if the packer does.
+func (e *Engine) awaitHeadRoom() error {
+	s := &e.series
+	for waited := false; s.headBytes.Load() >= s.headLimit; waited = true {
+		if !waited {
+			s.waits.Add(1)
+		}
+		round := s.round.Load()
+		s.wake()
+		if <-round.done; round.err != nil {
+			return round.err
+		}
+	}
+	return nil
+}
+
+// admitHeads is admitAgain and unseal for the tables of batches, which have no mutations.
+func (e *Engine) admitHeads(w *write) error {
+	for i := range w.heads.list {
+		one := [1]row.Mutation{{Storage: w.heads.list[i].t.id}}
+		if err := w.tables.admit(one[:]); err != nil {
+			return err
+		}
+		if err := e.unseal(w.tables, one[:]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// applyWithHeads is applyBatch for a write with rows of series tables: they become visible with the rest of it.
+func (e *Engine) applyWithHeads(w *write) error {
+	if err := e.admitHeads(w); err != nil {
+		return err
+	}
+	list, sequence := w.heads.list, uint64(0)
+	for i := range list {
+		if s := list[i].t.series; i == 0 || list[i-1].t != list[i].t {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			sequence = s.sequence
+		}
+		b := list[i].batch()
+		w.prefix, w.heads.entry = appendLogKey(w.prefix[:0], b.Storage, sequence), b.AppendStart(w.heads.entry[:0])
+		op := w.batch.SetDeferred(len(w.prefix), len(w.heads.entry)+len(b.Sections))
+		copy(op.Key, w.prefix)
+		copy(op.Value[copy(op.Value, w.heads.entry):], b.Sections)
+		_ = op.Finish() // fails only for indexed batches
+		sequence++
+	}
+	if err := e.applyBatch(w); err != nil {
+		return err
+	}
+	for i := range list {
+		e.series.points.Add(uint64(e.addToHead(list[i].t.series, list[i].batch())))
+	}
+	return nil
+}
+
+// addToHead adds the rows of the log's next entry, and counts them. REQUIRES: s.mu.
+func (e *Engine) addToHead(s *seriesStore, b *series.Batch) (rows int) {
+	if s.head == nil {
+		s.head = new(series.Head)
+	}
+	bytes, before := s.head.Bytes(), s.head.Rows()
+	s.head.Add(s.def.Load(), b)
+	rows = s.head.Rows() - before
+	s.sequence, s.fresh, s.widest, s.written = s.sequence+1, s.fresh+rows, max(s.widest, s.head.Series()), time.Now()
+	total := e.series.headBytes.Add(int64(s.head.Bytes() - bytes))
+	if s.unsettled.IsZero() {
+		s.unsettled = s.written
+		e.series.wake() // it sets its timer
+	} else if total >= e.series.headLimit/2 || isRipe(s.head) {
+		e.series.wake()
+	}
+	return rows
+}
+
+// noteChanges is tableSet.noteChanges for batches.
+func (h *headWrites) noteChanges() {
+	for i := range h.list {
+		t, b := h.list[i].t, &h.list[i].given
+		each := func(f func(vnodes.Token)) {
+			for r := b.Read(); r.Next(); {
+				f(r.Token)
+			}
+		}
+		each(t.version.raise)
+		if c := t.changes.Load(); c != nil && b.Sections != nil {
+			c.Lock()
+			each(c.add)
+			c.Unlock()
+		}
+	}
 }

@@ -1,15 +1,11 @@
 package storage
 
-import (
-	"context"
-
-	"github.com/cockroachdb/pebble/v2"
-)
+import "context"
 
 // Snapshot pins a consistent state to stream from. Close it: it keeps old versions and files alive.
 type Snapshot struct {
 	e    *Engine
-	snap *pebble.Snapshot // nil: the engine was closed already
+	snap *pinned // nil: the engine was closed already
 }
 
 // NewSnapshot pins the current state (tables on disk; memory tables are read live). Of a closed engine it gives one
@@ -22,7 +18,7 @@ func (e *Engine) NewSnapshot() *Snapshot {
 	defer e.leave()
 	for {
 		before := e.doubt.glance(&e.doubt.all)
-		s.snap = e.db.NewSnapshot()
+		s.snap = e.pin()
 		if before.sawAll(&e.doubt) || e.awaitPublished(context.Background()) != nil {
 			break // of an engine that has failed nothing can be read
 		}

@@ -118,6 +118,13 @@ func (e *Engine) Sweep(ctx context.Context, id row.StorageID, p row.Purge, now, 
 	lower, upper := tableSpan(id)
 	s := sweep{e: e, purge: p, dead: row.Purge{Horizon: now, Dropped: p.Dropped, Hidden: p.Hidden}, census: EmptyCensus, ends: row.Never, from: lower}
 	s.due = row.Purge{Horizon: limit, Dropped: p.Dropped, Hidden: p.Hidden}
+	end := upper
+	if t.series != nil {
+		s.t = t
+		if end, err = s.sweepSeries(ctx, pace); err != nil {
+			return s.census, err
+		}
+	}
 	e.sweeps.Add(1)
 	defer e.sweeps.Add(-1)
 	for barren := true; s.from != nil; { // nothing stayed of the last step
@@ -130,7 +137,7 @@ func (e *Engine) Sweep(ctx context.Context, id row.StorageID, p row.Purge, now, 
 			}
 		}
 		rows := s.census.Rows
-		if err := s.step(ctx, upper, pace); err != nil {
+		if err := s.step(ctx, end, pace); err != nil {
 			return s.census, err
 		}
 		barren = s.census.Rows == rows
@@ -239,6 +246,12 @@ func (s *sweep) meet(key, value []byte) error {
 	if !bytes.Equal(kept, value) {
 		s.doomed = append(s.doomed, doomedKey{bytes.Clone(key), covered})
 	}
+	s.countRow(key, kept)
+	return nil
+}
+
+// countRow counts what stays of a row.
+func (s *sweep) countRow(key []byte, kept row.View) {
 	live := kept
 	_, due := s.purge.Due(kept)
 	ends := due
@@ -252,7 +265,6 @@ func (s *sweep) meet(key, value []byte) error {
 	}
 	s.ends = min(s.ends, ends)
 	s.count(key, kept, live, due)
-	return nil
 }
 
 func (s *sweep) leavePartition() {
@@ -338,8 +350,7 @@ func (s *sweep) rewrite() error {
 	}
 	slots := make([]uint16, len(s.doomed))
 	for i := range s.doomed {
-		token, _, _ := parseKey(nil, s.doomed[i].key)
-		slots[i] = doubtSlot(s.t.id, token)
+		slots[i] = doubtSlot(s.t.id, s.t.tokenIn(s.doomed[i].key))
 	}
 	b := s.e.db.NewBatch()
 	unlock := s.e.hot.lockAll()

@@ -38,7 +38,8 @@ const (
 // table is one storage id.
 type table struct {
 	id     row.StorageID
-	memory *memTable // nil: on disk
+	memory *memTable    // nil: on disk
+	series *seriesStore // nil: an ordinary table
 
 	indexes atomic.Pointer[[]*index]  // nil: it has none
 	changes atomic.Pointer[changes]   // nil: nobody has asked for them
@@ -64,7 +65,7 @@ type tableSet struct {
 	highest row.StorageID
 
 	codecs map[row.StorageID]*block.CompressionProfile // of the tables and indexes that have their own
-	coded  []row.StorageID                             // those, ascending
+	coded  []row.StorageID                             // those and the series tables, ascending: they share no files
 }
 
 // find gives a table, or ErrDropped.
@@ -120,7 +121,7 @@ func (e *Engine) SetTables(tables map[row.StorageID]TableKind, highest row.Stora
 	e.tables.Store(next)
 	e.compression.follow(old, next)
 	e.sketches.keep(next)
-	for _, look := range []chan struct{}{e.drop, e.build, e.vectors.look, e.compression.look} {
+	for _, look := range []chan struct{}{e.drop, e.build, e.vectors.look, e.compression.look, e.series.look} {
 		select {
 		case look <- struct{}{}:
 		default: // who listens has yet to look, and will see this set
@@ -131,7 +132,7 @@ func (e *Engine) SetTables(tables map[row.StorageID]TableKind, highest row.Stora
 
 // newTable is called with e.mu held.
 func (e *Engine) newTable(id row.StorageID, kind TableKind) *table {
-	t := &table{id: id}
+	t := &table{id: id, series: e.series.all()[id]}
 	if kind == InMemory {
 		t.memory = newMemTable(&e.hot.full)
 	}
@@ -185,7 +186,8 @@ func (e *Engine) dropAbsent() error {
 	ctx, cancel := e.untilStop()
 	defer cancel()
 	for _, id := range dropped {
-		if err := e.freeDropped(ctx, id); err != nil {
+		lower, upper := tableSpan(id)
+		if err := e.freeSpan(ctx, lower, upper); err != nil {
 			return err
 		}
 	}
@@ -196,6 +198,12 @@ func (e *Engine) dropAbsent() error {
 func (e *Engine) deleteAbsent() (dropped []row.StorageID, err error) {
 	if err := e.dropAbsentIndexes(); err != nil {
 		return dropped, err
+	}
+	for _, id := range e.absentSeries() { // those without data, too
+		if err := e.dropStored(id); err != nil {
+			return dropped, err
+		}
+		dropped = append(dropped, id)
 	}
 	for id := row.StorageID(1); ; id++ {
 		next, found, err := e.nextStored(id)
@@ -218,9 +226,8 @@ func (e *Engine) deleteAbsent() (dropped []row.StorageID, err error) {
 	}
 }
 
-// freeDropped compacts the files that a dropped table shares with others, if it takes much of them, once its own are gone.
-func (e *Engine) freeDropped(ctx context.Context, id row.StorageID) error {
-	lower, upper := tableSpan(id)
+// freeSpan compacts the files that deleted keys share with others, if they take much of them, once their own are gone.
+func (e *Engine) freeSpan(ctx context.Context, lower, upper []byte) error {
 	worth := func() bool {
 		size, err := e.db.EstimateDiskUsage(lower, upper)
 		e.mu.Lock()
@@ -255,6 +262,7 @@ func (e *Engine) dropStored(id row.StorageID) error {
 	_ = b.DeleteRange(lower, upper, nil) // batches that are not indexed take anything
 	_ = b.Delete(appendSystemKey(nil, spaceEngine, headersName(id)), nil)
 	_ = b.Delete(appendSystemKey(nil, spaceEngine, indexName(id)), nil)
+	_ = b.Delete(seriesKey(id), nil)
 	_ = b.DeleteRange(appendSystemKey(nil, spaceEngine, rowSizeName(id)), appendSystemKey(nil, spaceEngine, rowSizeName(id+1)), nil)
 	_ = b.DeleteRange(appendSystemKey(nil, spaceSystem, TableEntry(id, "")), appendSystemKey(nil, spaceSystem, TableEntry(id+1, "")), nil)
 	if err := e.rewrite(b); err != nil {
@@ -263,6 +271,7 @@ func (e *Engine) dropStored(id row.StorageID) error {
 	e.mu.Lock()
 	delete(e.mu.headers, id)
 	delete(e.mu.rowSizes, id)
+	e.forgetSeries(id)
 	e.mu.Unlock()
 	e.logger.Info("storage: data of a dropped table or index deleted", "storage_id", id)
 	size, err := e.db.EstimateDiskUsage(lower, upper)
@@ -302,6 +311,9 @@ func (e *Engine) DeleteRange(id row.StorageID, r vnodes.Range) error {
 		return fmt.Errorf("storage: delete a range: %w", err)
 	}
 	defer e.beginReplacing(t, r)()
+	if t.series != nil {
+		return e.deleteSeriesRange(t.series, r)
+	}
 	if t.memory != nil {
 		for _, part := range unwrap(r) {
 			lower, upper := appendRangeBounds(nil, nil, id, part)
@@ -338,13 +350,21 @@ func (e *Engine) Size(id row.StorageID, r vnodes.Range) (uint64, error) {
 			total += t.memory.size(lower, upper)
 			continue
 		}
-		n, err := e.db.EstimateDiskUsage(lower, upper)
+		n, err := e.diskUsage(t, part)
 		if err != nil {
 			return 0, e.readError("estimate the size of a range", err)
 		}
 		total += n
 	}
 	return total, nil
+}
+
+// diskUsage estimates the bytes in files of a range that doesn't wrap.
+func (e *Engine) diskUsage(t *table, r vnodes.Range) (uint64, error) {
+	if t.series != nil {
+		return e.seriesSize(t.id, r)
+	}
+	return e.db.EstimateDiskUsage(appendRangeBounds(nil, nil, t.id, r))
 }
 
 // DiskBytes is what the whole store takes on disk; 0 once it is closed.

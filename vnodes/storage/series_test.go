@@ -1,0 +1,346 @@
+package storage
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"flag"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/series"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// gauges is a table of bigints, with windows of 10,000 ticks.
+func gauges() series.Definition {
+	d := series.Definition{Window: 10_000, Cutoff: series.NoCutoff}
+	d.Time, d.Columns = types.Bigint, map[row.ColumnID]types.Kind{}
+	for id := range row.ColumnID(10) {
+		d.Columns[id+1] = types.Bigint
+	}
+	return d
+}
+
+// points has the times [from, to) of some series. A point's value and write time follow from its time.
+func points(from, to int64, keys ...string) series.Batch {
+	d, shape := gauges(), series.NewPointShape([]row.ColumnID{1})
+	var w series.BatchWriter
+	w.Reset(seriesTable)
+	for _, key := range keys {
+		w.Series(tokenOf([]byte(key)), []byte(key), nil)
+		for time := from; time < to; time++ {
+			w.Point(d.AppendTime(nil, time), &shape, 1+time*time%1000, []uint64{uint64(time)})
+		}
+	}
+	return w.Batch
+}
+
+func countPoints(tb testing.TB, e *Engine) int {
+	return len(values(readAll(tb, e, ReadSpec{Storage: seriesTable, Range: everything})))
+}
+
+func TestSeriesGoldens(t *testing.T) {
+	d := gauges()
+	d.Desc = true
+	e := openSeriesTest(t, disk.Crashable(), d, 0)
+	defer func() { check(t, e.Close()) }()
+	write := func(times ...int64) {
+		for _, time := range times {
+			apply(t, e, insert(seriesTable, "k\x00", string(d.AppendTime(nil, time)), 9, "12345678"))
+		}
+	}
+	write(-1, 10_000)
+	check(t, e.pack(context.Background(), e.series.all()[seriesTable], true))
+	for _, times := range [][]int64{{1}, {1, 2, 3, 4, 5, 6, 7, 8, 9}} {
+		write(times...)
+		check(t, e.pack(context.Background(), e.series.all()[seriesTable], false))
+	}
+	write(2)
+	apply(t, e, headerMutation(seriesTable, "k\x00", row.Header{Deletion: 1}))
+	var b strings.Builder
+	fmt.Fprintf(&b, "format %d\n%x: %x\n", seriesFormat, seriesKey(seriesTable), seriesEntry(&d))
+	eachSeriesEntry(t, e, func(key, value []byte) {
+		check(t, checkSeriesEntry(key, value))
+		if areaOf(key) == areaSmall && value[0] == 2 {
+			value = value[:11] // vnodes/series holds the bytes of chunks
+		} else if areaOf(key) >= firstWindow {
+			value = nil
+		}
+		fmt.Fprintf(&b, "%x: %x\n", key, value)
+	})
+	golden(t, "series.txt", b.String())
+}
+
+func TestOnlySeriesTablesRaiseTheFormat(t *testing.T) {
+	fs := disk.Crashable()
+	format := func(dir string) int { return must(checkFormat(fs, dir)) }
+	e := openTest(t, fs)
+	if check(t, e.DefineSeries(nil)); format("data") != 1 {
+		t.Error("a store without series tables has a new format")
+	}
+	check(t, e.Close())
+	e = openSeriesTest(t, fs, gauges(), 0)
+	check(t, applySeries(e, points(0, 10, "a")))
+	check(t, e.Flush(context.Background()))
+	check(t, errors.Join(e.Checkpoint("with", []row.StorageID{seriesTable}), e.Checkpoint("without", []row.StorageID{testTable})))
+	check(t, e.Close())
+	if format("data") != 2 || format("with") != 2 || format("without") != 1 {
+		t.Errorf("formats %d, %d and %d", format("data"), format("with"), format("without"))
+	}
+	e = must(Open(Options{FS: fs, Dir: "with", Still: true}))
+	check(t, e.SetTables(map[row.StorageID]TableKind{seriesTable: OnDisk}, 10))
+	if n := countPoints(t, e); n != 10 {
+		t.Errorf("a checkpoint that is read without definitions has %d points", n)
+	}
+	check(t, e.Close())
+}
+
+// Writers outrun a small head while the packer works, and readers never see less than was acknowledged.
+func TestHeadIsBoundedAndLosesNothing(t *testing.T) {
+	const limit, writers, batches, each = 64 << 10, 3, 20, 200
+	fs := disk.Crashable()
+	e := openSeriesTest(t, fs, gauges(), limit)
+	var wg sync.WaitGroup
+	for w := range writers {
+		wg.Go(func() {
+			key := fmt.Sprint(w)
+			for i := range int64(batches) {
+				if err := applySeries(e, points(i*each, (i+1)*each, key)); err != nil {
+					t.Error(err)
+				}
+				if n := e.series.headBytes.Load(); n > 2*limit {
+					t.Errorf("the heads take %d bytes", n)
+				}
+				if n := len(values(readAll(t, e, partition(seriesTable, key)))); n != int(i+1)*each {
+					t.Errorf("%d points after batch %d", n, i)
+				}
+			}
+		})
+	}
+	wg.Wait()
+	after := must(disk.Cut{}.Clone(fs))
+	check(t, e.Close())
+	e = openSeriesTest(t, after, gauges(), limit)
+	if n := countPoints(t, e); n != writers*batches*each {
+		t.Errorf("%d points after a power loss", n)
+	}
+	check(t, e.Close())
+}
+
+func TestWritersHearOfAFailingPacker(t *testing.T) {
+	e := openSeriesTest(t, disk.Crashable(), gauges(), 4<<10)
+	disable := must(fault.Enable("storage/pack-commit", func() error { return errPackStopped }))
+	check(t, applySeries(e, points(0, 500, "a")))
+	if err := applySeries(e, points(500, 501, "a")); !errors.Is(err, errPackStopped) {
+		t.Errorf("a write to a full head: %v", err)
+	}
+	disable()
+	check(t, e.CompactTable(context.Background(), seriesTable))
+	check(t, applySeries(e, points(501, 502, "a")))
+	if n := countPoints(t, e); n != 501 {
+		t.Errorf("%d points", n)
+	}
+	check(t, e.Close())
+}
+
+func TestDroppedSeriesTableLeavesNothing(t *testing.T) {
+	fs := disk.Crashable()
+	e := openSeriesTest(t, fs, gauges(), 0)
+	check(t, applySeries(e, points(0, 2000, "a")))
+	check(t, e.CompactTable(context.Background(), seriesTable))
+	check(t, applySeries(e, points(0, 20, "b")))
+	check(t, e.SetTables(nil, 10))
+	if err := applySeries(e, points(0, 1, "a")); !errors.Is(err, ErrDropped) {
+		t.Errorf("a write to a dropped table: %v", err)
+	}
+	check(t, e.dropAbsent())
+	eachSeriesEntry(t, e, func(key, _ []byte) { t.Errorf("%x is left", key) })
+	if n := e.series.headBytes.Load(); n != 0 {
+		t.Errorf("the heads take %d bytes", n)
+	}
+	check(t, e.Close())
+	if e = openTest(t, fs); e.IsSeries(seriesTable) {
+		t.Error("its definition is left")
+	}
+	check(t, e.Close())
+}
+
+func TestRowWithoutTimeIsRefused(t *testing.T) {
+	e := openSeriesTest(t, disk.Crashable(), gauges(), 0)
+	m := insert(seriesTable, "a", "\x10", 1, "x")
+	var w series.BatchWriter
+	w.Reset(seriesTable)
+	w.Mutation(&m)
+	if a, b := applyErr(e, m), applySeries(e, w.Batch); !errors.Is(a, ErrNoTime) || !errors.Is(b, ErrNoTime) {
+		t.Errorf("got %v and %v", a, b)
+	}
+	check(t, e.Close())
+}
+
+func storedBytes(tb testing.TB, e *Engine) (n int) {
+	eachSeriesEntry(tb, e, func(key, value []byte) { n += len(key) + len(value) })
+	return n
+}
+
+func TestSweepDropsWriteTimes(t *testing.T) {
+	ctx := context.Background()
+	e := openSeriesTest(t, disk.Crashable(), gauges(), 0)
+	check(t, applySeries(e, points(0, 5000, "a", "b")))
+	check(t, e.CompactTable(ctx, seriesTable))
+	census := must(e.Sweep(ctx, seriesTable, row.Purge{Horizon: row.NoDeletion}, 5000, 4000, noPace))
+	if census.Due > 1000 || census.NewestDue < census.Due {
+		t.Fatalf("no horizon is asked for: %+v", census)
+	}
+	purge, before := row.Purge{Horizon: census.NewestDue}, storedBytes(t, e)
+	e.Hide(seriesTable, purge)
+	page := must(e.Read(ctx, &ReadSpec{Storage: seriesTable, Range: everything}, nil))
+	census = must(e.Sweep(ctx, seriesTable, purge, 5000, 4000, noPace))
+	if after := storedBytes(t, e); after > before/4 || census.Due != row.Never {
+		t.Errorf("%d bytes are left of %d; %+v", after, before, census)
+	}
+	if !bytes.Equal(page, must(e.Read(ctx, &ReadSpec{Storage: seriesTable, Range: everything}, nil))) {
+		t.Error("the sweep changed what reads show")
+	}
+	check(t, e.Close())
+}
+
+// Only the chunk that a late point falls into comes as rows.
+func TestScanGivesWholeChunks(t *testing.T) {
+	e := openSeriesTest(t, disk.Crashable(), gauges(), 0)
+	check(t, applySeries(e, points(0, 4096, "a")))
+	check(t, e.CompactTable(context.Background(), seriesTable))
+	check(t, applySeries(e, points(1500, 1501, "a"), points(5000, 5010, "a")))
+	for reverse, want := range map[bool]string{false: "3 chunks, 1034 rows, first 0", true: "3 chunks, 1034 rows, first 1"} {
+		spec := SeriesSpec{Storage: seriesTable, Range: everything, MaxTime: math.MaxInt64, Reverse: reverse}
+		s, chunks, rows, first := must(e.OpenSeries(context.Background(), &spec)), 0, 0, -1
+		for s.NextSeries() {
+			for s.NextPiece() {
+				if chunks, rows = chunks+min(len(s.Piece.Chunk), 1), rows+len(s.Piece.Rows); first < 0 {
+					first = rows
+				}
+			}
+		}
+		if got := fmt.Sprintf("%d chunks, %d rows, first %d", chunks, rows, first); s.Close() != nil || got != want {
+			t.Errorf("reverse %v: %s", reverse, got)
+		}
+	}
+	partitions, _, err := e.Estimate(seriesTable, everything)
+	if size := must(e.Size(seriesTable, tokenRangeOf("a"))); partitions != 1 || size == 0 || err != nil {
+		t.Errorf("%d partitions of %d bytes, %v", partitions, size, err)
+	}
+	check(t, e.Close())
+}
+
+func TestSettlingWaitsForAPause(t *testing.T) {
+	e := openSeriesTest(t, disk.Crashable(), gauges(), 0)
+	s := e.series.all()[seriesTable]
+	for _, c := range []struct {
+		to   int64
+		want any
+	}{{10, longPause}, {600, shortPause}} {
+		check(t, applySeries(e, points(0, c.to, "a")))
+		if _, in, _ := s.due(s.written); in != c.want {
+			t.Errorf("after %d points it is settled in %v", c.to, in)
+		}
+	}
+	check(t, e.Close())
+}
+
+func TestSeriesReadsShowOnlyWhatIsDurable(t *testing.T) {
+	e, held := openSeriesTest(t, disk.Crashable(), gauges(), 0), make(chan struct{})
+	check(t, applySeries(e, points(0, 1, "a")))
+	disable := must(fault.Enable("storage/wal-sync", func() error { <-held; return nil }))
+	e.ApplySeries([]series.Batch{points(1, 2, "a")}, func(error) {})
+	for _, spec := range []ReadSpec{partition(seriesTable, "a"), {Storage: seriesTable, Range: everything}} {
+		if _, err := e.Read(brief(t), &spec, nil); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("a read before the sync: %v", err)
+		}
+		scan := SeriesSpec{Storage: seriesTable, Token: spec.Token, Key: spec.Key, Range: spec.Range}
+		if s, err := e.OpenSeries(brief(t), &scan); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("a scan before the sync: %v", errors.Join(err, s.Close()))
+		}
+	}
+	disable()
+	if close(held); countPoints(t, e) != 2 {
+		t.Error("a point is missing after the sync")
+	}
+	check(t, e.Close())
+}
+
+func TestSeriesTableIsStreamed(t *testing.T) {
+	from, to := openSeriesTest(t, disk.Crashable(), gauges(), 0), openSeriesTest(t, disk.Crashable(), gauges(), 0)
+	check(t, applySeries(from, points(9000, 11_000, "a", "b")))
+	check(t, from.CompactTable(context.Background(), seriesTable))
+	check(t, applySeries(from, points(0, 10, "b", "c")))
+	apply(t, from, headerMutation(seriesTable, "a", row.Header{Deletion: 500}))
+	all := ReadSpec{Storage: seriesTable, Range: everything}
+	file, _, err := from.Export(context.Background(), &all, nil)
+	in := to.NewIngest(seriesTable, everything, 0)
+	check(t, errors.Join(err, in.Add(file), in.Commit()))
+	if !slices.Equal(readAll(t, from, all), readAll(t, to, all)) {
+		t.Error("the target has other rows")
+	}
+	want := []Span{{seriesTable, vnodes.MinToken, vnodes.MaxToken}}
+	if got := to.spansOf(appendArea(nil, seriesTable, 1), appendArea(nil, seriesTable, 2)); !slices.Equal(got, want) {
+		t.Errorf("damage to a window would be fetched again as %v", got)
+	}
+	check(t, errors.Join(from.Close(), to.Close()))
+}
+
+var seriesValues = flag.Int("series-values", 2_200_000, "values of each case of BenchmarkSeriesIngest")
+
+// BenchmarkSeriesIngest writes gauges in time order, 10,000 rows a batch, and settles them. Run it with -benchtime 1x.
+func BenchmarkSeriesIngest(b *testing.B) {
+	for _, c := range []struct{ series, width int }{{200, 10}, {500, 1}, {200_000, 1}} {
+		b.Run(fmt.Sprintf("%dx%d", c.series, c.width), func(b *testing.B) {
+			d := gauges()
+			d.Window = 86_400_000
+			batches := gaugeBatches(&d, c.series, c.width, *seriesValues/c.width)
+			e := must(Open(Options{Dir: b.TempDir()}))
+			check(b, e.DefineSeries(map[row.StorageID]series.Definition{seriesTable: d}))
+			check(b, e.SetTables(map[row.StorageID]TableKind{seriesTable: OnDisk}, 10))
+			begun := cpuTime()
+			for _, batch := range batches {
+				check(b, applySeries(e, batch))
+			}
+			written := cpuTime()
+			check(b, e.CompactTable(context.Background(), seriesTable))
+			n := float64(*seriesValues)
+			b.ReportMetric(float64(written-begun)/n, "write-ns/value")
+			b.ReportMetric(float64(cpuTime()-begun)/n, "cpu-ns/value")
+			b.ReportMetric(float64(e.FileBytes())/n, "B/value")
+			check(b, e.Close())
+		})
+	}
+}
+
+func gaugeBatches(d *series.Definition, count, width, rows int) (batches []series.Batch) {
+	random, columns := rand.New(rand.NewPCG(1, 1)), []row.ColumnID{1, 2, 3, 4, 5, 6, 7, 8, 9, 10}
+	shape, values := series.NewPointShape(columns[:width]), make([]uint64, count*width)
+	var w series.BatchWriter
+	for i := range rows {
+		key := fmt.Appendf(binary.BigEndian.AppendUint64(nil, 1<<32|4), "host\x00\x00\x00\x0bhost_%06d", i%count)
+		own := values[i%count*width:][:width]
+		for j := range own {
+			own[j] = uint64(min(100, max(0, int(own[j])+random.IntN(3)-1)))
+		}
+		w.Series(vnodes.PartitionToken(key), key, nil)
+		w.Point(d.AppendTime(nil, int64(i/count)*10_000), &shape, 1e15+int64(len(batches))*12_345, own)
+		if i%10_000 == 9_999 || i == rows-1 {
+			w.Storage = seriesTable
+			batches, w = append(batches, w.Batch), series.BatchWriter{}
+		}
+	}
+	return batches
+}

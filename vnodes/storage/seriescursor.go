@@ -1,0 +1,192 @@
+package storage
+
+import (
+	"bytes"
+	"encoding/binary"
+	"slices"
+
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/series"
+)
+
+// seriesCursor shows a series table under the keys of an ordinary one, so that read.go serves both.
+//
+// Every series begins with a header entry, which is empty if the series has no header. So going to a series reads none
+// of its rows, and a series without rows in the read's slices counts as work. seekLT and prev stay inside the series.
+type seriesCursor struct {
+	w     *seriesWalk
+	upper []byte
+	one   bool // only the series that is sought: the others are not listed
+	few   bool // the read is likely to take few rows of a series
+
+	entry  []byte // the key under the cursor
+	prefix int    // where its marker is; 0: the cursor stands nowhere
+	bound  []byte
+	rows   []row.Entry // from the one under the cursor on, in the walk's order; empty: it stands on the header
+	room   []byte
+}
+
+func (c *seriesCursor) open(from source, t *table, spec *ReadSpec, upper []byte) (err error) {
+	var in series.Span
+	if n := len(spec.Slices); n > 0 {
+		in = series.Span{Start: spec.Slices[0].Start, End: spec.Slices[n-1].End}
+	}
+	const few = 32
+	c.upper, c.one, c.prefix, c.rows = upper, spec.Key != nil, 0, nil
+	c.few = spec.NoRows || len(spec.Slices) > 1 || spec.RowLimit > 0 && spec.RowLimit <= few ||
+		spec.PartitionRows > 0 && spec.PartitionRows <= few
+	c.w, err = walkSeries(from, t, in)
+	return err
+}
+
+func (c *seriesCursor) close() error {
+	w := c.w
+	c.w, c.upper, c.rows = nil, nil, nil
+	return w.close()
+}
+
+// locate splits a key or a bound of an ordinary table into the first series that may have a key at or after it, and what
+// follows that series' prefix. It reports false behind the table's end.
+func (c *seriesCursor) locate(key []byte) (name series.Name, rest []byte, ok bool) {
+	if len(key) < fixedBytes {
+		return name, nil, false
+	}
+	name.Token, c.room = vnodes.Token(binary.BigEndian.Uint64(key[storageBytes:])^signBit), c.room[:0]
+	for i := fixedBytes; i < len(key); i++ {
+		if key[i] != 0 {
+			c.room = append(c.room, key[i])
+			continue
+		}
+		if i++; key[i] == terminator[1] {
+			rest = key[i+1:]
+			break
+		}
+		c.room = append(c.room, 0) // an escaped zero, or the end of a prefix: the next name is this one with a zero
+	}
+	name.Key = c.room
+	return name, rest, true
+}
+
+// isIn reports whether a key is one of the current series.
+func (c *seriesCursor) isIn(key []byte) bool {
+	return c.prefix > 0 && bytes.HasPrefix(key, c.entry[:c.prefix])
+}
+
+// atHeader stands on the header of the walk's series.
+func (c *seriesCursor) atHeader() bool {
+	c.entry = append(appendPrefix(c.entry[:0], c.w.t.id, c.w.name.Token, c.w.name.Key), markerHeader)
+	c.prefix, c.rows = len(c.entry)-1, nil
+	return c.w.err == nil && bytes.Compare(c.entry, c.upper) < 0
+}
+
+// atRow stands on the next row of the walk, and reports false if it has none.
+func (c *seriesCursor) atRow() bool {
+	if len(c.rows) == 0 {
+		if c.rows = c.w.next().Rows; len(c.rows) == 0 {
+			return false
+		}
+	}
+	c.entry = append(append(c.entry[:c.prefix], markerRow), c.rows[0].Clustering...)
+	return true
+}
+
+// forward stands on the next row, or else on the next series.
+func (c *seriesCursor) forward() bool {
+	if c.atRow() {
+		return bytes.Compare(c.entry, c.upper) < 0
+	}
+	return c.nextPrefix()
+}
+
+func (c *seriesCursor) seekPrefixGE(key []byte) bool { return c.seekGE(key) }
+
+func (c *seriesCursor) seekGE(key []byte) bool {
+	if !c.isIn(key) {
+		name, _, ok := c.locate(key)
+		if c.prefix = 0; ok && c.one {
+			c.w.goTo(name)
+		} else if !ok || !c.w.seekSeries(name) {
+			return false
+		}
+		if !c.atHeader() {
+			return false
+		}
+		if !c.isIn(key) {
+			return true
+		}
+	}
+	rest := key[c.prefix:]
+	if len(rest) == 0 || rest[0] == markerHeader {
+		return c.atHeader()
+	}
+	return c.seekRow(rest[1:])
+}
+
+// seekRow goes to the series' first row at or after a key: among the decoded rows, if it is there.
+func (c *seriesCursor) seekRow(clustering []byte) bool {
+	i, _ := slices.BinarySearchFunc(c.rows, clustering, func(e row.Entry, key []byte) int {
+		return bytes.Compare(e.Clustering, key)
+	})
+	if !c.w.reverse && i > 0 && i < len(c.rows) {
+		c.rows = c.rows[i:]
+		return c.forward()
+	}
+	c.bound, c.rows = append(c.bound[:0], clustering...), nil
+	c.w.beginRows(series.Span{Start: c.bound}, false, c.few)
+	return c.forward()
+}
+
+func (c *seriesCursor) next() bool {
+	if len(c.rows) == 0 {
+		c.w.beginRows(series.Span{}, false, c.few)
+	} else {
+		c.rows = c.rows[1:]
+	}
+	return c.forward()
+}
+
+func (c *seriesCursor) nextPrefix() bool {
+	c.prefix, c.rows = 0, nil
+	return !c.one && c.w.nextSeries() && c.atHeader()
+}
+
+// seekLT takes a row's key, or the end of a partition's keys.
+func (c *seriesCursor) seekLT(key []byte) bool {
+	if bytes.Compare(key, c.upper) > 0 {
+		key = c.upper
+	}
+	name, rest, _ := c.locate(key)
+	var in series.Span
+	if len(rest) > 0 {
+		c.bound = append(c.bound[:0], rest...)
+		in.End = c.bound[1:]
+	} else {
+		name.Key = name.Key[:len(name.Key)-1]
+	}
+	if c.prefix == 0 || name.Compare(c.w.name) != 0 {
+		c.w.goTo(name)
+	}
+	if !c.atHeader() {
+		return false
+	}
+	c.w.beginRows(in, true, c.few)
+	return c.atRow() || c.atHeader()
+}
+
+func (c *seriesCursor) prev() bool {
+	if len(c.rows) == 0 {
+		return false
+	}
+	c.rows = c.rows[1:]
+	return c.atRow() || c.atHeader()
+}
+
+func (c *seriesCursor) key() []byte { return c.entry }
+
+func (c *seriesCursor) value() ([]byte, error) {
+	if len(c.rows) > 0 {
+		return c.rows[0].Fragment, nil
+	}
+	return c.w.header(), c.w.err
+}

@@ -1,0 +1,143 @@
+package storage
+
+import (
+	"encoding/binary"
+	"math"
+
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/series"
+)
+
+// The keys of a series table. They fit the comparer as a row's key does (key.go), with an area in the place of the token
+// and the series' name in the place of the partition key. Numbers are big-endian, with the sign bit flipped.
+//
+//	| storage u32 | area i64 | name, escaped | 0x00 0x01 | marker u8 | suffix |        name: | token i64 | partition key |
+//
+//	area         name  marker  suffix               value
+//	areaLog      none  4       sequence u64         a head entry: series.Batch
+//	areaHeaders  yes   1       none                 the partition's header, as merge operands
+//	areaSmall    yes   4       number u64           a small chunk: series.Encoder.AppendSmall
+//	a window     yes   4       last clustering key  a full chunk: series.Chunk
+//
+// A window's area is its number, negated if the time descends. So a series' full chunks are in clustering order, and
+// the windows that retention drops are one span of keys.
+const (
+	markerValue = 0x04
+
+	firstWindow area = -1 << 62
+	lastWindow  area = 1 << 62
+
+	areaLog     area = math.MinInt64 + 1
+	areaHeaders area = math.MinInt64 + 2
+	areaSmall   area = math.MinInt64 + 3
+)
+
+// area is a part of a series table's keys.
+type area int64
+
+// windowAt is the area of a time's window.
+func windowAt(d *series.Definition, time int64) area {
+	window := min(max(area(d.WindowOf(time)), firstWindow), lastWindow)
+	if d.Desc {
+		return -window
+	}
+	return window
+}
+
+// windowsOf returns the first and the last area that may have rows of a span.
+func windowsOf(d *series.Definition, in series.Span) (first, last area) {
+	if in.End == nil {
+		return windowAt(d, d.TimeAt(in.Start)), lastWindow
+	}
+	return windowAt(d, d.TimeAt(in.Start)), windowAt(d, d.TimeAt(in.End))
+}
+
+// appendArea appends what all keys of an area begin with.
+func appendArea(dst []byte, id row.StorageID, a area) []byte {
+	return appendToken(dst, id, vnodes.Token(a))
+}
+
+// areaOf is the area of a key that has one.
+func areaOf(key []byte) area { return area(binary.BigEndian.Uint64(key[storageBytes:]) ^ signBit) }
+
+// appendName appends what follows the area in all keys of a series, up to the marker.
+func appendName(dst []byte, name series.Name) []byte {
+	var token [tokenBytes]byte
+	binary.BigEndian.PutUint64(token[:], uint64(name.Token)^signBit)
+	return append(appendEscaped(appendEscaped(dst, token[:]), name.Key), terminator...)
+}
+
+func appendEscaped(dst, b []byte) []byte {
+	for _, c := range b {
+		if dst = append(dst, c); c == 0 {
+			dst = append(dst, escapeByte)
+		}
+	}
+	return dst
+}
+
+// appendSeriesPrefix appends the part that all keys of a series share in an area.
+func appendSeriesPrefix(dst []byte, id row.StorageID, a area, name series.Name) []byte {
+	return appendName(appendArea(dst, id, a), name)
+}
+
+// parseName reads a key's series into room, which it returns. It reports false if the key names none.
+func parseName(room, key []byte) (name series.Name, _ []byte, ok bool) {
+	_, room, n := parseKey(room[:0], key)
+	if n == 0 || len(room) < tokenBytes {
+		return name, room, false
+	}
+	return series.Name{Token: vnodes.Token(binary.BigEndian.Uint64(room) ^ signBit), Key: room[tokenBytes:]}, room, true
+}
+
+// tokenIn is the token of the partition that a key of a table belongs to.
+func (t *table) tokenIn(key []byte) vnodes.Token {
+	if t.series != nil {
+		name, _, _ := parseName(nil, key)
+		return name.Token
+	}
+	token, _, _ := parseKey(nil, key)
+	return token
+}
+
+// appendHeaderPrefix appends what stands before the marker in the key of a partition's header.
+func (t *table) appendHeaderPrefix(dst []byte, token vnodes.Token, key []byte) []byte {
+	if t.series != nil {
+		return appendSeriesPrefix(dst, t.id, areaHeaders, series.Name{Token: token, Key: key})
+	}
+	return appendPrefix(dst, t.id, token, key)
+}
+
+func appendLogKey(dst []byte, id row.StorageID, sequence uint64) []byte {
+	dst = append(append(appendArea(dst, id, areaLog), terminator...), markerValue)
+	return binary.BigEndian.AppendUint64(dst, sequence)
+}
+
+// areaBounds returns the bounds of the tokens (Start, End] in an area. The range does not wrap.
+func areaBounds(id row.StorageID, a area, r vnodes.Range) (lower, upper []byte) {
+	lower = appendSeriesPrefix(nil, id, a, series.Name{Token: r.Start + 1})
+	if r.End == vnodes.MaxToken {
+		return lower, appendArea(nil, id, a+1)
+	}
+	return lower, appendSeriesPrefix(nil, id, a, series.Name{Token: r.End + 1})
+}
+
+// checkSeriesEntry checks all bytes of a chunk or a head entry, and its stored sums. Other entries pass.
+func checkSeriesEntry(key, value []byte) error {
+	if n := splitKey(key); n == len(key) || key[n] != markerValue {
+		return nil
+	}
+	switch areaOf(key) {
+	case areaLog:
+		_, _, err := series.DecodeBatch(value)
+		return err
+	case areaSmall:
+		return series.VerifySmall(value)
+	}
+	var c series.Chunk
+	if err := c.Open(value); err != nil {
+		return err
+	}
+	return c.Verify()
+}

@@ -1,0 +1,396 @@
+package storage
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"slices"
+	"sort"
+	"sync"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/series"
+)
+
+// packCommit is hit before each batch of the packer; an error ends the pack there.
+var packCommit = fault.New("storage/pack-commit")
+
+const (
+	// maxChunkBytes of rows end a chunk before it has series.FullRows.
+	maxChunkBytes = 1 << 20
+	// maxSmallChunks of one series are merged with its next rows: a read opens them all.
+	maxSmallChunks = 6
+	// packBytes of chunks are written as one batch, unless one series has more.
+	packBytes = 256 << 10
+)
+
+// packer turns rows into chunks, for the holder of a table's turn.
+//
+// The rows of a series in the head become one small chunk. When a series has too many of those, the newest and smallest
+// are merged, so a row is rewritten a logarithmic number of times. When it has enough rows for a full chunk, all are
+// merged into its full chunks. That rewrites the chunks that they overlap, and a short chunk next to them.
+type packer struct {
+	e     *Engine
+	ctx   context.Context
+	s     *seriesStore
+	def   *series.Definition
+	batch *pebble.Batch
+
+	smalls, fulls *pebble.Iterator // from before the pass, which changes each series once
+
+	packScratch
+}
+
+// packScratch is the memory that a packer keeps for the next one.
+type packScratch struct {
+	encoder series.Encoder
+	chunk   series.Chunk
+
+	escaped, prefix, key, value []byte
+	room                        []byte
+	small                       []smallChunk
+	smallBytes                  []byte
+	rows, old                   []row.Entry
+	arena, oldArena             []byte
+}
+
+// smallChunk is one of the series that is being packed.
+type smallChunk struct {
+	number uint64
+	rows   int
+	stored []byte
+}
+
+var packers = sync.Pool{New: func() any { return new(packer) }}
+
+func (p *packer) release() {
+	_ = p.batch.Close() // of a batch that was never applied: cannot fail
+	if cap(p.arena)+cap(p.oldArena)+cap(p.smallBytes)+cap(p.value) > 8*maxChunkBytes || cap(p.rows)+cap(p.old) > 4*ripeRows {
+		return
+	}
+	clear(p.rows[:cap(p.rows)]) // they point into a head
+	clear(p.old[:cap(p.old)])
+	*p = packer{packScratch: p.packScratch}
+	packers.Put(p)
+}
+
+// packAll packs the head that an earlier attempt left frozen, and then the present one.
+func (p *packer) packAll(settle bool) error {
+	s := p.s
+	s.mu.RLock()
+	left := s.frozen != nil
+	s.mu.RUnlock()
+	if left {
+		if err := p.packFrozen(false); err != nil {
+			return err
+		}
+	}
+	s.mu.Lock()
+	s.frozen, s.head, s.frozenEnd = s.head, nil, s.sequence
+	since := s.unsettled
+	if settle {
+		s.unsettled, s.fresh, s.widest = time.Time{}, 0, 0
+	}
+	s.mu.Unlock()
+	err := p.packFrozen(settle)
+	if err != nil && !since.IsZero() {
+		s.mu.Lock()
+		s.unsettled = since
+		s.mu.Unlock()
+	}
+	return err
+}
+
+// packFrozen writes the frozen head's rows as chunks, and then deletes its entries.
+func (p *packer) packFrozen(settle bool) (err error) {
+	s := p.s
+	s.mu.RLock()
+	view, end, some := s.frozen.View(), s.frozenEnd, s.frozen != nil
+	s.mu.RUnlock()
+	if !some && !settle {
+		return nil
+	}
+	if err := p.pass(view, settle); err != nil {
+		return err
+	}
+	if some {
+		_ = p.batch.DeleteRange(appendLogKey(nil, s.id, 0), appendLogKey(nil, s.id, end), nil)
+	}
+	if t := p.e.tables.Load().kinds[s.id]; t != nil {
+		defer t.counted.Store(nil) // other chunks have other write times to lose
+	}
+	return p.commit(func() {
+		if some {
+			p.e.releaseHead(&s.frozen)
+			p.e.series.packs.Add(1)
+		}
+	})
+}
+
+// pass goes through the series of a head and, to settle, those with small chunks.
+func (p *packer) pass(view series.HeadView, settle bool) (err error) {
+	id := p.s.id
+	p.smalls, err = p.e.db.NewIter(&pebble.IterOptions{
+		LowerBound: appendArea(nil, id, areaSmall), UpperBound: appendArea(nil, id, areaSmall+1),
+	})
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, p.smalls.Close()) }()
+	p.fulls, err = p.e.db.NewIter(&pebble.IterOptions{
+		LowerBound: appendArea(nil, id, firstWindow), UpperBound: appendArea(nil, id, lastWindow+1),
+	})
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, p.fulls.Close()) }()
+	p.smalls.First()
+	for names := view.Names(); err == nil; {
+		var name series.Name
+		ok := false
+		if settle && p.smalls.Valid() {
+			if name, p.room, ok = parseName(p.room, p.smalls.Key()); !ok {
+				return unknownMarker(p.smalls.Key())
+			}
+		}
+		if len(names) > 0 && (!ok || names[0].Compare(name) <= 0) {
+			name, names = names[0], names[1:]
+		} else if !ok {
+			return p.smalls.Error()
+		}
+		if err = p.packSeries(name, view.Of(name), settle); err == nil && p.batch.Len() >= packBytes {
+			err = p.commit(nil)
+		}
+	}
+	return err
+}
+
+// commit makes the batch visible, and calls then while no reader can look.
+func (p *packer) commit(then func()) error {
+	e := p.e
+	if e.closing.Load() {
+		return ErrClosed
+	}
+	if err := errors.Join(p.ctx.Err(), packCommit.Hit()); err != nil {
+		return err
+	}
+	e.space.wrote(p.batch.Len())
+	e.pace.await(p.batch.Len())
+	stripe := &e.hot.stripes[0] // any: a drop takes all
+	stripe.RLock()
+	defer stripe.RUnlock()
+	if tables := e.tables.Load(); tables.kinds[p.s.id] == nil && p.s.id <= tables.highest {
+		return ErrDropped
+	}
+	p.s.mu.Lock()
+	defer p.s.mu.Unlock()
+	if err := e.verdict(e.db.Apply(p.batch, pebble.NoSync)); err != nil {
+		return err
+	}
+	if p.batch.Reset(); then != nil {
+		then()
+	}
+	return nil
+}
+
+// findSmalls reads the small chunks of the series under prefix, and leaves the iterator behind them.
+func (p *packer) findSmalls() (rows int, err error) {
+	it := p.smalls
+	p.small, p.smallBytes = p.small[:0], p.smallBytes[:0]
+	if it.Valid() && bytes.Compare(it.Key(), p.prefix) < 0 {
+		it.SeekGE(p.prefix)
+	}
+	for ; it.Valid() && bytes.HasPrefix(it.Key(), p.prefix); it.Next() {
+		value, err := it.ValueAndErr()
+		if err != nil {
+			return 0, err
+		}
+		n, err := series.CountSmall(value, &p.chunk)
+		if err != nil {
+			return 0, err
+		}
+		p.smallBytes, rows = append(p.smallBytes, value...), rows+n
+		number := binary.BigEndian.Uint64(it.Key()[len(p.prefix):])
+		p.small = append(p.small, smallChunk{number, n, p.smallBytes[len(p.smallBytes)-len(value):]})
+	}
+	return rows, it.Error()
+}
+
+func (p *packer) smallKey(number uint64) []byte {
+	p.key = binary.BigEndian.AppendUint64(append(p.key[:0], p.prefix...), number)
+	return p.key
+}
+
+func (p *packer) packSeries(name series.Name, head series.HeadRows, settle bool) error {
+	p.escaped = append(appendName(p.escaped[:0], name), markerValue)
+	p.prefix = append(appendArea(p.prefix[:0], p.s.id, areaSmall), p.escaped...)
+	stored, err := p.findSmalls()
+	if err != nil {
+		return err
+	}
+	kept := p.def.Kept()
+	p.rows, p.arena = head.AppendTo(p.rows[:0], p.def, kept), p.arena[:0]
+	full := settle || len(p.rows)+stored >= series.FullRows || rowBytes(p.rows)+len(p.smallBytes) >= maxChunkBytes/4
+	stay := 0
+	if !full {
+		stay = smallsThatStay(p.small, len(p.rows))
+	}
+	if fresh := len(p.rows); stay < len(p.small) {
+		if err := p.takeSmalls(p.small[stay:]); err != nil {
+			return err
+		}
+		if !p.def.Desc { // the usual order, which spares the sort
+			p.old = append(p.old[:0], p.rows[:fresh]...)
+			p.rows = append(slices.Delete(p.rows, 0, fresh), p.old...)
+		}
+		p.rows = slices.DeleteFunc(p.rows, func(e row.Entry) bool { return !kept.Holds(e.Clustering) })
+	}
+	if p.rows, err = series.Merged(p.rows); err != nil || len(p.rows) == 0 {
+		return err
+	}
+	if full || rowBytes(p.rows) >= maxChunkBytes { // small chunks may be compressed
+		return p.mergeIntoFulls(p.rows)
+	}
+	number := uint64(0)
+	if n := len(p.small); n > 0 {
+		number = p.small[n-1].number + 1
+	}
+	if p.value, err = p.encoder.AppendSmall(p.value[:0], &p.def.Layout, p.rows); err != nil {
+		return err
+	}
+	p.e.series.small.Add(1)
+	p.e.series.chunkBytes.Add(uint64(len(p.value)))
+	return p.batch.Set(p.smallKey(number), p.value, nil)
+}
+
+// smallsThatStay is how many of a series' oldest small chunks are not merged with its next rows.
+func smallsThatStay(small []smallChunk, rows int) int {
+	n := len(small)
+	if n < maxSmallChunks {
+		return n
+	}
+	for n >= maxSmallChunks || n > 0 && small[n-1].rows <= rows {
+		n--
+		rows += small[n].rows
+	}
+	return n
+}
+
+// takeSmalls adds the rows of small chunks to the series' rows, and deletes the chunks.
+func (p *packer) takeSmalls(small []smallChunk) (err error) {
+	for i := range small {
+		c := &small[i]
+		if p.def.Desc {
+			c = &small[len(small)-1-i]
+		}
+		if p.rows, p.arena, err = series.AppendSmallRows(p.rows, p.arena, c.stored, &p.chunk); err != nil {
+			return err
+		}
+		_ = p.batch.Delete(p.smallKey(c.number), nil) // batches that are not indexed take anything
+	}
+	return nil
+}
+
+func rowBytes(rows []row.Entry) (n int) {
+	for i := range rows {
+		n += len(rows[i].Clustering) + len(rows[i].Fragment)
+	}
+	return n
+}
+
+// upTo is the number of ascending rows whose keys pass a test that holds up to some key.
+func upTo(rows []row.Entry, passes func(clustering []byte) bool) int {
+	return sort.Search(len(rows), func(i int) bool { return !passes(rows[i].Clustering) })
+}
+
+// mergeIntoFulls writes merged, ascending rows of the series as full chunks.
+func (p *packer) mergeIntoFulls(rows []row.Entry) error {
+	window := func(clustering []byte) area { return windowAt(p.def, p.def.TimeAt(clustering)) }
+	for len(rows) > 0 {
+		a := window(rows[0].Clustering)
+		n := upTo(rows, func(clustering []byte) bool { return window(clustering) == a })
+		p.prefix = append(appendArea(p.prefix[:0], p.s.id, a), p.escaped...)
+		for some, alone := rows[:n], true; len(some) > 0; alone = false {
+			taken, err := p.mergeIntoNext(some, alone)
+			if err != nil {
+				return err
+			}
+			some = some[taken:]
+		}
+		rows = rows[n:]
+	}
+	return nil
+}
+
+// mergeIntoNext writes the rows of one window that lie up to the end of its next chunk, or all if there is no such chunk.
+// Then they may join its last chunk, unless this pass has rewritten that already.
+func (p *packer) mergeIntoNext(rows []row.Entry, mayJoinLast bool) (taken int, err error) {
+	it := p.fulls
+	p.key = append(append(p.key[:0], p.prefix...), rows[0].Clustering...)
+	found := it.SeekGE(p.key) && bytes.HasPrefix(it.Key(), p.prefix)
+	if found {
+		last := it.Key()[len(p.prefix):]
+		rows = rows[:upTo(rows, func(clustering []byte) bool { return bytes.Compare(clustering, last) <= 0 })]
+	} else if it.Error() != nil || !mayJoinLast || !it.SeekLT(p.key) || !bytes.HasPrefix(it.Key(), p.prefix) {
+		return len(rows), errors.Join(it.Error(), p.putFulls(rows, p.def.Desc))
+	}
+	stored, err := it.ValueAndErr()
+	if err == nil {
+		err = p.chunk.Open(stored)
+	}
+	if err != nil {
+		return 0, err
+	}
+	p.key = p.def.AppendFirst(p.key[:0], &p.chunk)
+	overlaps := found && bytes.Compare(rows[len(rows)-1].Clustering, p.key) >= 0
+	if short := p.chunk.Rows < series.FullRows && p.chunk.RowBytes < maxChunkBytes/2; !overlaps && !short {
+		return len(rows), p.putFulls(rows, p.def.Desc)
+	}
+	p.old = p.old[:0]
+	if found {
+		p.old = append(p.old, rows...)
+	}
+	if p.old, p.oldArena, err = p.chunk.AppendRows(p.old, p.oldArena[:0], 0, p.chunk.Rows, row.NoDeletion); err != nil {
+		return 0, err
+	}
+	if !found {
+		p.old = append(p.old, rows...)
+	}
+	if p.old, err = series.Merged(p.old); err != nil {
+		return 0, err
+	}
+	_ = p.batch.Delete(it.Key(), nil) // a chunk with the same last key is set behind this
+	if n := len(p.old); overlaps && n > series.FullRows && n < series.FullRows*3/2 {
+		// Halves have room for more late rows. A full chunk and a tiny one would be split again by each.
+		return len(rows), errors.Join(p.putFulls(p.old[:n/2], false), p.putFulls(p.old[n/2:], false))
+	}
+	return len(rows), p.putFulls(p.old, p.def.Desc)
+}
+
+// putFulls writes rows of the window under prefix as chunks. The short one is the last, or the first: where newer rows go.
+func (p *packer) putFulls(rows []row.Entry, shortFirst bool) (err error) {
+	for len(rows) > 0 {
+		most := min(len(rows), series.FullRows)
+		if shortFirst {
+			most, shortFirst = (len(rows)-1)%series.FullRows+1, false
+		}
+		n := 0
+		for size := 0; n < most && size < maxChunkBytes; n++ {
+			size += len(rows[n].Clustering) + len(rows[n].Fragment)
+		}
+		if p.value, err = p.encoder.Append(p.value[:0], &p.def.Layout, rows[:n], true); err != nil {
+			return err
+		}
+		p.key = append(append(p.key[:0], p.prefix...), rows[n-1].Clustering...)
+		_ = p.batch.Set(p.key, p.value, nil) // fails only for indexed batches
+		p.e.series.full.Add(1)
+		p.e.series.chunkBytes.Add(uint64(len(p.value)))
+		rows = rows[n:]
+	}
+	return nil
+}

@@ -1,0 +1,245 @@
+package storage
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/budget"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/series"
+)
+
+// When the packer works. It packs a head when that is ripe, or the largest one when all heads together take half of their
+// limit. It settles a table, which leaves only full chunks, when writes pause, and at the latest after settleEvery.
+const (
+	// ripeRows is the least that is packed for its own sake: each pack leaves a range deletion in Pebble.
+	ripeRows = 32 << 10
+	// After shortPause a table is settled if that rewrites no more rows than were written, and after longPause anyway. A
+	// sender's interval between two batches must not have every series' last chunk rewritten each time.
+	shortPause  = 5 * time.Second
+	longPause   = 2 * time.Minute
+	settleEvery = time.Hour
+	// packRetry is the packer's wait after an error.
+	packRetry = time.Second
+)
+
+// isRipe reports whether a head's series fill a chunk each, on average.
+func isRipe(h *series.Head) bool {
+	return h != nil && h.Rows() >= max(ripeRows, h.Series()*series.FullRows)
+}
+
+// packRound is one look of the packer at all tables. Writers that lack room wait for one.
+type packRound struct {
+	done chan struct{}
+	err  error // set before done is closed
+}
+
+// packHeads is the packer's goroutine.
+func (e *Engine) packHeads() {
+	ctx, cancel := e.untilStop()
+	defer cancel()
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	for failing := false; ; {
+		select {
+		case <-e.stop:
+			return
+		case <-e.series.look:
+		case <-timer.C:
+		}
+		round := e.series.round.Swap(&packRound{done: make(chan struct{})})
+		var wait time.Duration
+		wait, round.err = e.packDue(ctx)
+		close(round.done)
+		if err := round.err; err != nil && !failing && !e.closing.Load() && e.failed.Load() == nil {
+			e.logger.Warn("storage: cannot pack the rows of a series table; retrying", "err", err)
+		}
+		if failing = round.err != nil; failing {
+			wait = packRetry
+		}
+		if timer.Stop(); wait > 0 {
+			timer.Reset(wait)
+		}
+	}
+}
+
+// packDue does what is due, and returns when to look again; 0: when something is written.
+func (e *Engine) packDue(ctx context.Context) (wait time.Duration, err error) {
+	if err := e.enter(); err != nil {
+		return 0, err
+	}
+	defer e.leave()
+	var largest *seriesStore
+	var errs []error
+	most := 0
+	for _, s := range e.sortedStores() {
+		pack, settleIn, bytes := s.due(time.Now())
+		switch {
+		case e.tables.Load().kinds[s.id] == nil && e.series.headBytes.Load() < e.series.headLimit:
+			continue // the kinds of its columns are not known yet
+		case settleIn == 0:
+			errs = append(errs, e.pack(ctx, s, true))
+		case pack:
+			errs = append(errs, e.pack(ctx, s, false))
+		case bytes > most:
+			largest, most = s, bytes
+		}
+		if errs = append(errs, e.dropWindows(ctx, s)); settleIn >= 0 {
+			wait = shortPause
+		}
+	}
+	if largest != nil && e.series.headBytes.Load() >= e.series.headLimit/2 {
+		errs = append(errs, e.pack(ctx, largest, false))
+	}
+	return wait, errors.Join(errs...)
+}
+
+// due says whether to pack the head, and in what time to settle the table; negative: it is settled.
+func (s *seriesStore) due(now time.Time) (pack bool, settleIn time.Duration, headBytes int) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if s.head != nil {
+		headBytes = s.head.Bytes()
+	}
+	if pack = s.frozen != nil || isRipe(s.head); s.unsettled.IsZero() {
+		return pack, -1, headBytes
+	}
+	pause := longPause
+	if s.fresh > 0 && s.fresh >= s.widest*series.FullRows/2 {
+		pause = shortPause
+	}
+	return pack, max(0, min(s.written.Add(pause).Sub(now), s.unsettled.Add(settleEvery).Sub(now))), headBytes
+}
+
+// withTurn calls f as the only one who changes a table's chunks. A table that was dropped is no error.
+func (e *Engine) withTurn(ctx context.Context, s *seriesStore, f func(p *packer) error) (err error) {
+	select {
+	case s.turn <- struct{}{}:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	defer func() { <-s.turn }()
+	p := packers.Get().(*packer)
+	p.e, p.ctx, p.s, p.def, p.batch = e, ctx, s, s.def.Load(), e.db.NewBatch()
+	defer p.release()
+	defer budget.Recover(&err, "packing a series table")
+	switch err = f(p); {
+	case err == nil || errors.Is(err, ErrDropped):
+		return nil
+	case errors.Is(err, ErrClosed) || errors.Is(err, ErrDiskFull) || errors.Is(err, ctx.Err()):
+		return err
+	}
+	return e.readError(fmt.Sprintf("pack storage id %d", s.id), err)
+}
+
+// pack writes all rows of a table's head as chunks. With settle, no small chunk is left either, but for what is written
+// meanwhile.
+func (e *Engine) pack(ctx context.Context, s *seriesStore, settle bool) error {
+	if err := e.space.admit(); err != nil {
+		return err
+	}
+	return e.withTurn(ctx, s, func(p *packer) error { return p.packAll(settle) })
+}
+
+// dropWindows deletes the windows before a table's cut-off. Pebble then removes their files without reading them.
+func (e *Engine) dropWindows(ctx context.Context, s *seriesStore) error {
+	if s.def.Load().Cutoff == s.dropped.Load() {
+		return nil
+	}
+	return e.withTurn(ctx, s, func(p *packer) error {
+		kept := windowAt(p.def, p.def.Cutoff)
+		lower, upper := appendArea(nil, s.id, firstWindow), appendArea(nil, s.id, kept)
+		if p.def.Desc {
+			lower, upper = appendArea(nil, s.id, kept+1), appendArea(nil, s.id, lastWindow+1)
+		}
+		it, err := e.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
+		if err != nil {
+			return err
+		}
+		some := it.First()
+		if err = it.Close(); err == nil && some {
+			_ = p.batch.DeleteRange(lower, upper, nil) // batches that are not indexed take anything
+			if err = p.commit(nil); err == nil {
+				e.series.drops.Add(1)
+				e.background.Go(func() { _ = e.freeSpan(ctx, lower, upper) }) // a courtesy: compactions free it too
+			}
+		}
+		if err == nil {
+			s.dropped.Store(p.def.Cutoff)
+		}
+		return err
+	})
+}
+
+// seriesBounds returns the bounds of a token range, which doesn't wrap, in each area of a series table that has keys.
+func (e *Engine) seriesBounds(id row.StorageID, r vnodes.Range) (spans []pebble.KeyRange, err error) {
+	_, upper := tableSpan(id)
+	it, err := e.db.NewIter(&pebble.IterOptions{LowerBound: appendArea(nil, id, areaHeaders), UpperBound: upper})
+	if err != nil {
+		return nil, err
+	}
+	add := func(a area) {
+		lower, upper := areaBounds(id, a, r)
+		spans = append(spans, pebble.KeyRange{Start: lower, End: upper})
+	}
+	add(areaHeaders)
+	for a := areaSmall; it.SeekGE(appendArea(nil, id, a)); a++ {
+		a = areaOf(it.Key())
+		add(a)
+	}
+	return spans, it.Close()
+}
+
+// deleteSeriesRange is DeleteRange of a series table. The head is packed first: its entries are not in token order.
+func (e *Engine) deleteSeriesRange(s *seriesStore, r vnodes.Range) error {
+	return e.withTurn(context.Background(), s, func(p *packer) error {
+		if err := p.packAll(false); err != nil {
+			return err
+		}
+		b := e.db.NewBatch()
+		for _, part := range unwrap(r) {
+			spans, err := e.seriesBounds(s.id, part)
+			if err != nil {
+				return errors.Join(err, b.Close())
+			}
+			for _, span := range spans {
+				_ = b.DeleteRange(span.Start, span.End, nil)
+			}
+		}
+		return e.rewrite(b)
+	})
+}
+
+// seriesSize is Size of a series table, for a range that doesn't wrap. The head is not counted.
+func (e *Engine) seriesSize(id row.StorageID, r vnodes.Range) (total uint64, err error) {
+	spans, err := e.seriesBounds(id, r)
+	if r == allTokens { // one look at each file
+		_, upper := tableSpan(id)
+		spans = []pebble.KeyRange{{Start: appendArea(nil, id, areaHeaders), End: upper}}
+	}
+	for i := 0; i < len(spans) && err == nil; i++ {
+		var n uint64
+		n, err = e.db.EstimateDiskUsage(spans[i].Start, spans[i].End)
+		total += n
+	}
+	return total, err
+}
+
+// touchChunk writes a chunk or a head entry again as it is, if it is still there.
+func (e *Engine) touchChunk(s *seriesStore, key []byte) error {
+	return e.withTurn(context.Background(), s, func(p *packer) error {
+		value, closer, err := e.db.Get(key)
+		if errors.Is(err, pebble.ErrNotFound) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		return errors.Join(p.batch.Set(key, value, nil), closer.Close(), p.commit(nil))
+	})
+}

@@ -1,0 +1,448 @@
+package storage
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"flag"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/series"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+var seriesSeeds = flag.Int("series-seeds", 6, "histories of TestSeriesTableEqualsOrdinaryTable")
+
+const seriesTable = row.StorageID(5)
+
+func openSeriesTest(tb testing.TB, fs disk.FS, d series.Definition, headBytes int64) *Engine {
+	tb.Helper()
+	e, err := Open(Options{
+		FS: fs, Dir: "data", CacheBytes: 8 << 20, HeadBytes: headBytes,
+		Fatal: func(err error) { tb.Errorf("fatal: %v", err) },
+	})
+	check(tb, err)
+	check(tb, e.DefineSeries(map[row.StorageID]series.Definition{seriesTable: d}))
+	check(tb, e.SetTables(map[row.StorageID]TableKind{testTable: OnDisk, seriesTable: OnDisk}, 10))
+	return e
+}
+
+func applySeries(e *Engine, batches ...series.Batch) error {
+	done := make(chan error, 1)
+	e.ApplySeries(batches, func(err error) { done <- err })
+	return <-done
+}
+
+func noPace(context.Context, int, time.Duration) error { return nil }
+
+// history writes the same to a series table and to an ordinary one.
+type history struct {
+	*rand.Rand
+	t         *testing.T
+	fs        *disk.MemFS
+	e         *Engine
+	def       series.Definition
+	suffixes  int // of the clustering keys of one time; 0: the time is all of the key
+	headBytes int64
+	keys      []string
+	latest    int64 // time
+	clock     int64 // write time
+	purge     row.Purge
+}
+
+// TestSeriesTableEqualsOrdinaryTable compares the two through every read path, between random writes, packs, sweeps,
+// restarts and crashes.
+func TestSeriesTableEqualsOrdinaryTable(t *testing.T) {
+	for seed := range uint64(*seriesSeeds) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			h := &history{Rand: rand.New(rand.NewPCG(seed, 0)), t: t, fs: disk.Crashable(), clock: 100}
+			h.def = series.Definition{Window: pickOf[int64](h, 7, 500, 5000, 1<<40), Cutoff: series.NoCutoff}
+			h.def.Time, h.def.Desc, h.def.Step = types.Bigint, seed%2 == 1, 10
+			h.def.Columns = map[row.ColumnID]types.Kind{1: types.Bigint, 2: types.Double, 3: types.Varchar}
+			if h.suffixes = pickOf(h, 0, 0, 3, 1500); seed%3 == 2 {
+				h.def.Time = types.Timeuuid
+			}
+			h.headBytes, h.keys = pickOf[int64](h, 32<<10, 64<<20), twinKeys[:pickOf(h, 1, 3, len(twinKeys))]
+			h.latest, h.purge.Horizon = -300, row.NoDeletion
+			h.open()
+			defer func() { check(t, h.e.Close()) }()
+			steps := []func(){
+				h.write, h.write, h.write, h.write, h.writeFew, h.writeFew, h.writeFew, h.pack, h.pack, h.pack, h.rare, h.rare,
+				h.read, h.read, h.read, h.scan,
+			}
+			for range 120 {
+				pickOf(h, steps...)()
+			}
+			h.compare(h.e.Read, ReadSpec{Range: everything})
+			h.checkChunks()
+		})
+	}
+}
+
+func pickOf[T any](h *history, of ...T) T { return of[h.IntN(len(of))] }
+
+func (h *history) open() {
+	h.e = openSeriesTest(h.t, h.fs, h.def, h.headBytes)
+	h.hide()
+}
+
+func (h *history) hide() {
+	h.e.Hide(seriesTable, h.purge)
+	h.e.Hide(testTable, h.purge)
+}
+
+func (h *history) time() int64 { return h.latest - h.Int64N(pickOf(h, 5, 100, h.latest+400)) }
+
+func (h *history) clustering(time int64) []byte {
+	key := h.def.AppendTime(nil, time)
+	if h.def.Time == types.Timeuuid {
+		key = append(key, 1, 2, 3, 4, 5, 6, 7, byte(h.IntN(2)))
+	}
+	if h.suffixes > 0 {
+		key = binary.BigEndian.AppendUint16(key, uint16(h.IntN(h.suffixes)))
+	}
+	return key
+}
+
+// bound is a key, a part of one, or what follows all keys with a prefix.
+func (h *history) bound() []byte {
+	key := h.clustering(h.time())
+	return pickOf(h, key, key, key[:9], append(key[:9:9], 0xFF), append(slices.Clip(key), 0), key[:1+h.IntN(8)])
+}
+
+func (h *history) writeTime() int64 { return max(h.clock-h.Int64N(20), h.purge.Horizon+1) }
+
+// fragment is a plain row, or any.
+func (h *history) fragment(plain bool) []byte {
+	var b row.Builder
+	at := h.clock
+	for column := range row.ColumnID(4) {
+		c := row.Cell{Column: column, Timestamp: at}
+		if column > 0 {
+			c.Value = binary.BigEndian.AppendUint64(nil, h.Uint64N(100))
+		}
+		if !plain {
+			c.Timestamp, c.Kind = h.writeTime(), pickOf(h, row.Live, row.Live, row.Tombstone)
+		}
+		if plain && column < 3 || h.IntN(2) == 0 {
+			b.Add(c)
+		}
+	}
+	if !plain && h.IntN(4) == 0 {
+		b.Delete(h.writeTime())
+	}
+	return b.Append(nil)
+}
+
+func (h *history) mutation() row.Mutation {
+	key := []byte(pickOf(h, h.keys...))
+	h.clock++
+	return row.Mutation{Token: tokenOf(key), Key: key}
+}
+
+// write adds a run of points, mostly new ones.
+func (h *history) write() {
+	m, time := h.mutation(), pickOf(h, h.latest, h.latest, h.latest, h.time())
+	for range pickOf(h, 3, 40, 400, 1300) {
+		if h.IntN(h.suffixes+1) == 0 {
+			time++
+		}
+		h.clock += int64(h.IntN(50) / 49)
+		m.Rows = append(m.Rows, row.Entry{Clustering: h.clustering(time), Fragment: h.fragment(true)})
+	}
+	h.latest = max(h.latest, time)
+	h.apply(m)
+}
+
+// writeFew updates and deletes.
+func (h *history) writeFew() {
+	var ms []row.Mutation
+	for range 1 + h.IntN(4) {
+		m, header := h.mutation(), row.EmptyHeader
+		switch start, end := h.bound(), h.bound(); h.IntN(30) {
+		case 0:
+			header.Deletion = max(h.clock-h.Int64N(h.clock), h.purge.Horizon+1)
+		case 1, 2, 3:
+			if bytes.Compare(start, end) < 0 {
+				header.Ranges = []row.RangeDeletion{{Start: start, End: end, Timestamp: h.writeTime()}}
+			}
+		case 4, 5, 6:
+			header.Static = h.fragment(false)
+		}
+		m.Header = header.Append(nil)
+		for range h.IntN(4) {
+			m.Rows = append(m.Rows, row.Entry{Clustering: h.clustering(h.time()), Fragment: h.fragment(h.IntN(2) == 0)})
+		}
+		ms = append(ms, m)
+	}
+	h.apply(ms...)
+}
+
+// apply writes to both tables as one, by mutations or by batches.
+func (h *history) apply(ms ...row.Mutation) {
+	var both []row.Mutation
+	var batches []series.Batch
+	for _, m := range ms {
+		for _, m.Storage = range []row.StorageID{seriesTable, testTable} {
+			var w series.BatchWriter
+			w.Reset(m.Storage)
+			w.Mutation(&m)
+			both, batches = append(both, m), append(batches, w.Batch)
+		}
+	}
+	_, version, _ := h.e.Changed(seriesTable, 0, everything)
+	before := must(h.e.Version(seriesTable, tokenRangeOf(string(ms[0].Key))))
+	if h.IntN(2) == 0 {
+		apply(h.t, h.e, both...)
+	} else {
+		check(h.t, applySeries(h.e, batches...))
+	}
+	tokens, _, known := h.e.Changed(seriesTable, version, everything)
+	if !known || !slices.Contains(tokens, ms[0].Token) || must(h.e.Version(seriesTable, tokenRangeOf(string(ms[0].Key)))) == before {
+		h.t.Fatalf("the change log (%v, %v) or the version misses a write to %d", tokens, known, ms[0].Token)
+	}
+}
+
+var errPackStopped = errors.New("the test stops the pack")
+
+// pack packs, and sometimes fails halfway.
+func (h *history) pack() {
+	if h.IntN(5) == 0 && h.headBytes > 1<<20 { // with a small head, the packer's own failure would refuse the next write
+		defer must(fault.Enable("storage/pack-commit", func() error { return errPackStopped }))()
+	}
+	if err := h.e.pack(context.Background(), h.e.series.all()[seriesTable], h.IntN(6) == 0); !errors.Is(err, errPackStopped) {
+		check(h.t, err)
+	}
+}
+
+func (h *history) rare() {
+	ctx := context.Background()
+	switch h.IntN(9) {
+	case 0:
+		check(h.t, h.e.Close())
+		h.open()
+	case 1, 2:
+		after := must(disk.Cut{Keep: h.IntN(101), Seed: h.Uint64()}.Clone(h.fs))
+		check(h.t, h.e.Close())
+		h.fs = after
+		h.open()
+	case 3:
+		check(h.t, h.e.CompactTable(ctx, seriesTable))
+	case 4:
+		r := vnodes.Range{Start: tokenOf([]byte(pickOf(h, h.keys...))) - 1, End: tokenOf([]byte(pickOf(h, h.keys...)))}
+		check(h.t, errors.Join(h.e.DeleteRange(seriesTable, r), h.e.DeleteRange(testTable, r)))
+	case 5:
+		h.def.Cutoff = max(h.def.Cutoff, h.Int64N(h.latest+400)/3-300)
+		check(h.t, h.e.DefineSeries(map[row.StorageID]series.Definition{seriesTable: h.def}))
+	case 6:
+		snapshot, spec := h.e.NewSnapshot(), h.spec()
+		before := h.compare(h.e.Read, spec)
+		h.write()
+		h.pack()
+		if !slices.Equal(h.compare(snapshot.Read, spec), before) {
+			h.t.Fatalf("a snapshot changed: %+v", spec)
+		}
+		check(h.t, snapshot.Close())
+	default:
+		h.purge = row.Purge{Horizon: max(h.purge.Horizon, h.clock-h.Int64N(h.clock/2)-1), Dropped: h.purge.Dropped}
+		if h.IntN(4) == 0 {
+			h.purge.Dropped = []row.ColumnID{2}
+		}
+		h.hide()
+		if h.IntN(4) > 0 {
+			must(h.e.Sweep(ctx, seriesTable, h.purge, h.clock, h.clock, noPace))
+			must(h.e.Sweep(ctx, testTable, h.purge, h.clock, h.clock, noPace))
+			check(h.t, h.e.Sync())
+		}
+	}
+}
+
+func (h *history) spec() ReadSpec {
+	small := func() int { return pickOf(h, 0, 0, 0, 1, 3, 700) }
+	s := ReadSpec{
+		Range: everything, Now: testNow, Reverse: h.IntN(2) == 0, NoRows: h.IntN(8) == 0, Count: h.IntN(6) == 0,
+		RowLimit: small(), PartitionRows: small(), WorkLimit: small(), ByteLimit: pickOf(h, 0, 0, 1, 20_000),
+	}
+	key := []byte(pickOf(h, twinKeys[:min(len(h.keys)+1, len(twinKeys))]...))
+	switch h.IntN(6) {
+	case 0, 1, 2:
+		s.Key, s.Token = key, tokenOf(key)
+	case 3:
+		s.Range = pickOf(h, vnodes.Range{Start: vnodes.MinToken, End: tokenOf(key)}, vnodes.Range{Start: tokenOf(key), End: vnodes.MaxToken})
+	case 4:
+		s.Until = &row.Position{Token: tokenOf(key), Key: key, Clustering: h.bound(), Done: h.IntN(2) == 0}
+	}
+	if h.IntN(3) == 0 {
+		s.After = &row.Position{Token: tokenOf(key), Key: key, Clustering: h.bound(), Inclusive: h.IntN(2) == 0, Done: h.IntN(4) == 0}
+	}
+	var bounds [][]byte
+	for range pickOf(h, 0, 0, 1, 2, 2, 5) {
+		bounds = append(bounds, h.bound())
+	}
+	slices.SortFunc(bounds, bytes.Compare)
+	for part := range slices.Chunk(slices.CompactFunc(bounds, bytes.Equal), 2) {
+		s.Slices = append(s.Slices, Slice{part[0], append(part, nil)[1]})
+	}
+	if one := h.clustering(h.time()); h.IntN(6) == 0 {
+		s.Slices = []Slice{{one, append(slices.Clip(one), 0)}}
+	}
+	return s
+}
+
+func (h *history) read() {
+	for range 4 {
+		h.compare(h.e.Read, h.spec())
+	}
+}
+
+type readFunc func(context.Context, *ReadSpec, []byte) ([]byte, error)
+
+// compare reads both tables. Where dead rows may end a page, the tables may end their pages elsewhere: a series table
+// also counts series without rows as work. So only limits that don't depend on pages are kept with those.
+func (h *history) compare(read readFunc, spec ReadSpec) []readRow {
+	if spec.WorkLimit+spec.ByteLimit > 0 {
+		spec.NoRows, spec.PartitionRows = false, 0
+	}
+	plain := spec
+	plain.Storage, spec.Storage, plain.Slices = testTable, seriesTable, nil
+	for _, s := range append(slices.Clip(spec.Slices), Slice{})[:max(1, len(spec.Slices))] {
+		if kept := h.def.Kept().Within(series.Span(s)); !kept.IsEmpty() {
+			plain.Slices = append(plain.Slices, Slice(kept))
+		}
+	}
+	if plain.Slices == nil {
+		plain.Slices = []Slice{{[]byte{0xFF}, nil}}
+	}
+	if spec.NoRows || spec.PartitionRows > 0 {
+		spec.ByteLimit, plain.ByteLimit = math.MaxInt32, math.MaxInt32
+	}
+	got, want := h.pages(read, spec, row.NoDeletion), h.pages(read, plain, h.purge.Horizon)
+	h.same(got, want, spec)
+	return got
+}
+
+// enoughRows end the comparison of a read with small pages.
+const enoughRows = 40
+
+func (h *history) pages(read readFunc, spec ReadSpec, floor int64) (rows []readRow) {
+	most := math.MaxInt
+	if spec.ByteLimit == 1 || (spec.RowLimit+699)%700 < 3 || (spec.WorkLimit+699)%700 < 3 {
+		most = enoughRows
+	}
+	for last := ""; len(rows) < most; {
+		var r row.PageReader
+		r.Reset(must(read(context.Background(), &spec, nil)))
+		for event := must(r.Next()); event != row.PageEnd; event = must(r.Next()) {
+			switch key := string(r.Key); {
+			case event == row.PageRow:
+				rows = append(rows, readRow{key: key, clustering: string(r.Clustering), row: string(series.Raise(nil, r.Row, floor))})
+			case event == row.PageCount:
+				rows = append(rows, slices.Repeat([]readRow{{key: key}}, r.Count)...)
+			case key != last && r.HeaderBytes != nil:
+				rows, last = append(rows, readRow{key: key, header: string(r.HeaderBytes)}), key
+			}
+		}
+		if spec.After = r.Stop().Clone(); spec.After == nil {
+			break
+		}
+	}
+	return rows[:min(len(rows), most)]
+}
+
+func (h *history) same(got, want []readRow, spec any) {
+	h.t.Helper()
+	for i := range max(len(got), len(want)) {
+		if i >= len(got) || i >= len(want) || got[i] != want[i] {
+			h.t.Fatalf("%+v of %+v: row %d of %d is\n%x, but of the ordinary table's %d it is\n%x",
+				spec, h.def, i, len(got), got[min(i, len(got)):min(i+1, len(got))], len(want), want[min(i, len(want)):min(i+1, len(want))])
+		}
+	}
+}
+
+// scan compares OpenSeries with Read.
+func (h *history) scan() {
+	spec := SeriesSpec{
+		Storage: seriesTable, Range: everything, Reverse: h.IntN(2) == 0,
+		MinTime: pickOf(h, math.MinInt64, h.time()), MaxTime: pickOf(h, math.MaxInt64, h.time()),
+	}
+	read := ReadSpec{Range: everything, Reverse: spec.Reverse, Slices: []Slice{Slice(h.def.SpanOf(spec.MinTime, spec.MaxTime))}}
+	if key := []byte(pickOf(h, h.keys...)); h.IntN(3) == 0 {
+		spec.Key, spec.Token, read.Key, read.Token = key, tokenOf(key), key, tokenOf(key)
+	} else if h.IntN(3) == 0 {
+		spec.After = &row.Position{Token: tokenOf(key), Key: key, Done: true}
+		read.After = spec.After
+	}
+	var got []readRow
+	s := must(h.e.OpenSeries(context.Background(), &spec))
+	for s.NextSeries() {
+		if len(s.Header) > 0 {
+			got = append(got, readRow{key: string(s.Key), header: string(s.Header)})
+		}
+		for s.NextPiece() {
+			rows := s.Piece.Rows
+			if s.Piece.Chunk != nil {
+				var c series.Chunk
+				check(h.t, c.Open(s.Piece.Chunk))
+				from, to, err := c.Between(spec.MinTime, spec.MaxTime)
+				check(h.t, err)
+				rows, _, err = c.AppendRows(nil, nil, from, to, s.Floor)
+				check(h.t, err)
+			}
+			if spec.Reverse {
+				slices.Reverse(rows)
+			}
+			for _, e := range rows {
+				got = append(got, readRow{key: string(s.Key), clustering: string(e.Clustering), row: string(e.Fragment)})
+			}
+		}
+	}
+	check(h.t, s.Close())
+	h.same(got, h.compare(h.e.Read, read), spec)
+}
+
+// checkChunks settles the table: then it has only headers and sound full chunks, which don't overlap.
+func (h *history) checkChunks() {
+	check(h.t, h.e.CompactTable(context.Background(), seriesTable))
+	var last []byte
+	eachSeriesEntry(h.t, h.e, func(key, value []byte) {
+		check(h.t, checkSeriesEntry(key, value))
+		if areaOf(key) == areaHeaders {
+			return
+		}
+		var c series.Chunk
+		check(h.t, c.Open(value))
+		rows, _, err := c.AppendRows(nil, nil, 0, c.Rows, row.NoDeletion)
+		check(h.t, err)
+		first := append(slices.Clone(key[:splitKey(key)+1]), rows[0].Clustering...)
+		if a := areaOf(key); a != windowAt(&h.def, c.MinTime) || a != windowAt(&h.def, c.MaxTime) || bytes.Compare(first, last) <= 0 {
+			h.t.Fatalf("the chunk from %x to %x is in the wrong window, or overlaps the one up to %x", first, key, last)
+		}
+		if h.def.WindowOf(c.MaxTime) < h.def.WindowOf(h.def.Cutoff) {
+			h.t.Fatalf("the chunk %x is in a window before the cut-off", key)
+		}
+		last = slices.Clone(key)
+	})
+	if n := h.e.series.headBytes.Load(); n != 0 {
+		h.t.Fatalf("the heads of a settled table take %d bytes", n)
+	}
+}
+
+func eachSeriesEntry(tb testing.TB, e *Engine, f func(key, value []byte)) {
+	it := must(e.db.NewIter(nil))
+	lower, upper := tableSpan(seriesTable)
+	it.SetBounds(lower, upper)
+	for ok := it.First(); ok; ok = it.Next() {
+		f(it.Key(), it.Value())
+	}
+	check(tb, it.Close())
+}
