@@ -79,6 +79,8 @@ const (
 	VerbFinishVotes
 	// VerbBarrier has a node finish the writes to a table that began before a schema change.
 	VerbBarrier
+	// VerbBundle has a replica run one Paxos step on several partitions of a transaction.
+	VerbBundle
 )
 
 // Errors of a call. Remote failures come back as *RemoteError.
