@@ -66,8 +66,9 @@ type Options struct {
 // step can be repeated, and two drivers at once do no harm.
 type Keeper struct {
 	Options
-	asked chan asked
-	swept func(float64)
+	asked   chan asked
+	swept   func(float64)
+	stopped chan struct{} // closed when Run is told to end
 
 	mu struct {
 		sync.Mutex
@@ -89,7 +90,7 @@ const maxFailures = 64
 
 // New sets the verb's handler; Run starts the work.
 func New(o Options) *Keeper {
-	k := &Keeper{Options: o, asked: make(chan asked, maxAsked)}
+	k := &Keeper{Options: o, asked: make(chan asked, maxAsked), stopped: make(chan struct{})}
 	k.mu.changed, k.mu.driving = make(chan struct{}), map[row.StorageID]bool{}
 	k.mu.repairs = map[row.StorageID]*repair{}
 	k.mu.failures = map[row.StorageID]*exec.DuplicateError{}
@@ -118,6 +119,7 @@ func (k *Keeper) watch() (*schema.Catalog, <-chan struct{}) {
 func (k *Keeper) Run(ctx context.Context) {
 	var running sync.WaitGroup
 	defer running.Wait()
+	defer close(k.stopped)
 	running.Go(func() { k.serve(ctx, &running) })
 	running.Go(func() { k.sweep(ctx) })
 	for ctx.Err() == nil {
@@ -284,6 +286,8 @@ func (k *Keeper) await(ctx context.Context, done func(*schema.Catalog) bool) err
 		}
 		select {
 		case <-changed:
+		case <-k.stopped:
+			return errors.New("the node is stopping")
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}

@@ -118,10 +118,10 @@ func TestWritesToTransactionalTables(t *testing.T) {
 		ahead := time.Now().Add(time.Hour).UnixMicro()
 		s.play(fmt.Sprintf("UPDATE check.a USING TIMESTAMP %d SET n = 5 WHERE id = 4 !! in the future", ahead))
 		// A driver whose clock is an hour ahead does not outlast the next write.
-		if r := s.clients()[1].Run(t.Context(), &history.Statement{
+		if r := s.clients()[1].Run(s.t.Context(), &history.Statement{
 			CQL: "UPDATE check.a SET n = 6 WHERE id = 4", Level: consistency.Quorum, Timestamp: ahead,
 		}); r.Err != nil {
-			t.Fatal(r.Err)
+			s.t.Fatal(r.Err)
 		}
 		s.play("UPDATE check.a SET n = 0 WHERE id = 4\nSELECT n FROM check.a WHERE id = 4 => 0")
 
@@ -162,7 +162,7 @@ func TestSwitchingOnWaitsForEveryReplica(t *testing.T) {
 		s.allOn()
 		time.Sleep(10 * time.Second)
 		s.kill(1)
-		r := s.clients()[1].Run(t.Context(), &history.Statement{
+		r := s.clients()[1].Run(s.t.Context(), &history.Statement{
 			CQL: "BEGIN TRANSACTION SELECT v FROM check.t WHERE p = 1; COMMIT TRANSACTION", Level: consistency.Quorum,
 		})
 		if r.Err != nil || len(r.Rows) != 1 {

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"context"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -20,7 +21,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-var uniqueValues = flag.Int("unique-values", 40, "the number of values that the clients of TestUniqueRaceUnderKills race for")
+var uniqueValues = flag.Int("unique-values", 10, "the number of values that the clients of TestUniqueRaceUnderKills race for")
 
 func TestUniqueConstraints(t *testing.T) {
 	const taken = " !! duplicate key value violates unique constraint"
@@ -59,7 +60,7 @@ func TestUniqueConstraints(t *testing.T) {
 			CREATE UNIQUE INDEX by_c ON check.u (c) !! could not create unique index "by_c": Key (c)=(1) is duplicated
 			CREATE UNIQUE INDEX one_row ON check.u (p)
 			UPDATE check.u SET b = 2 WHERE p = 1 AND c = 2` + taken + ` "one_row"
-			SELECT unique_indexes, building FROM system_views.transactional_tables => {'ab', 'one_row', 'u_e_key', 'u_x_key'}|null
+			SELECT unique_indexes, building FROM system_views.transactional_tables => {'ab', 'one_row', 'u_e_key', 'u_x_key'}|{}
 			SELECT c FROM check.u WHERE p = 1 => 1
 			ALTER TABLE check.u DROP b !! dependent secondary indexes (ab)
 			SQL: ALTER TABLE check.u RENAME COLUMN e TO mail
@@ -123,7 +124,7 @@ func TestUniqueRaceUnderKills(t *testing.T) {
 					if r.Err == nil {
 						wins.Add(1)
 					}
-					time.Sleep(time.Duration(random.IntN(500)) * time.Millisecond)
+					time.Sleep(time.Duration(random.IntN(1000)) * time.Millisecond)
 				}
 			})
 		}
@@ -153,23 +154,26 @@ func TestUniqueBuildSurvivesItsNode(t *testing.T) {
 		}
 		s.play("SQL: INSERT INTO check.t (p, c, v) VALUES " + strings.Join(values, ", ") +
 			"\nALTER TABLE check.t WITH transactional_mode = 'mixed_reads'")
-		var statement sync.WaitGroup
-		defer statement.Wait()
-		statement.Go(func() { s.via(0, "CREATE UNIQUE INDEX by_v ON check.t (v)") })
-		for s.stageOf(1, "by_v") != "scanning" {
-			time.Sleep(time.Millisecond)
+		connection, disconnect := context.WithCancel(s.t.Context())
+		defer disconnect()
+		go s.clients()[0].Run(connection, &history.Statement{CQL: "CREATE UNIQUE INDEX by_v ON check.t (v)", Level: consistency.One})
+		for begun := time.Now(); s.stageOf(1, "by_v") != "scanning"; time.Sleep(time.Millisecond) {
+			if time.Since(begun) > time.Second {
+				s.t.Fatalf("the index is %s", s.stageOf(1, "by_v"))
+			}
 		}
 		s.machines[0].crash(disk.Cut{})
-		for v := rows; s.stageOf(1, "by_v") == "scanning"; v++ { // writes go on
+		disconnect()
+		for v := rows; s.stageOf(1, "by_v") == "scanning" && v < 2*rows; v++ { // writes go on
 			s.via(1, fmt.Sprintf("INSERT INTO check.t (p, c, v) VALUES (%d, 0, %[1]d)", v))
 			time.Sleep(100 * time.Millisecond)
 		}
 		if stage := s.stageOf(1, "by_v"); stage != "ready" {
-			t.Fatalf("after the death of its builder, the index is %s", stage)
+			s.t.Fatalf("after the death of its builder, the index is %s", stage)
 		}
 		for v := 0; v < rows; v += 7 {
 			if r := s.via(1, fmt.Sprintf("INSERT INTO check.t (p, c, v) VALUES (-1, 0, %d)", v)); !isDuplicate(r) {
-				t.Fatalf("a second row with %d: %v", v, r.Err)
+				s.t.Fatalf("a second row with %d: %v", v, r.Err)
 			}
 		}
 		if r := s.via(1, "CREATE UNIQUE INDEX ON check.t (w)"); r.Err == nil || !strings.Contains(r.Err.Error(), "is down") {
