@@ -265,13 +265,17 @@ func (s *Scan) primaryKey() (key []*operators.Expr) {
 }
 
 // dependent makes a column a key of the group if its table's primary key is in every grouping set: it then has one
-// value in each group.
+// value in each group. For a tag of a series table, the partition key suffices.
 func (l lifter) dependent(column *operators.Expr) bool {
 	for _, scan := range l.Scans {
-		if !slices.ContainsFunc(scan.Selectors, func(s Selector) bool { return s.Index == column.Index }) {
+		at := slices.IndexFunc(scan.Selectors, func(s Selector) bool { return s.Index == column.Index })
+		if at < 0 {
 			continue
 		}
 		key := scan.primaryKey()
+		if scan.Selectors[at].Tag != "" && key != nil {
+			key = key[:len(scan.Table.PartitionKey)]
+		}
 		for _, part := range key {
 			i := slices.IndexFunc(l.keys, part.Equal)
 			if i < 0 || slices.ContainsFunc(l.sets, func(s operators.Set) bool { return !s.Has(i) }) {
