@@ -296,7 +296,7 @@ func (p *Parser) Series() (measurement []byte, tags []Tag, err error) {
 		var tag []byte
 		tag, rest, more = cut(rest, ',')
 		name, value, _ := cut(tag, '=')
-		switch _, _, twice := cut(value, '='); {
+		switch _, _, twice := cut(bytes.TrimPrefix(value, []byte{'='}), '='); {
 		case len(name) == 0:
 			return nil, nil, errTagKey
 		case len(value) == 0:
@@ -306,7 +306,7 @@ func (p *Parser) Series() (measurement []byte, tags []Tag, err error) {
 		}
 		p.tags = append(p.tags, Tag{p.unescape(name, ", ="), p.unescape(value, ", =")})
 	}
-	return p.unescape(measurement, ", "), p.tags, nil
+	return p.unescape(measurement, `," =`), p.tags, nil
 }
 
 // cut splits s at the first separator that follows no backslash.

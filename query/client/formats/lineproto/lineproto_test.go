@@ -45,7 +45,7 @@ var examples = [][2]string{
 	{`cpu v=1`, `cpu|v:float(1)`},
 	{`  cpu,b=2,a=1   v=-1.5e3,i=-7i,u=7u,s="x",b=T   -12  `,
 		`cpu|b:2|a:1|v:float(-1500)|i:integer(-7)|u:unsigned(7)|s:string(x)|b:boolean(true)|-12`},
-	{`c\ p\,u\=,t\ \,\==v\ \,\=\x f\ \,\=\"\x=1`, `c p,u\=|t ,=:v ,=\x|f ,="\x:float(1)`},
+	{`c\ p\,u\=,t\ \,\==v\ \,\=\x f\ \,\=\"\x=1`, `c p,u=|t ,=:v ,=\x|f ,="\x:float(1)`},
 	{`"m",'t'="v" "f"=1`, `"m"|'t':"v"|"f":float(1)`},
 	{`m=1 s="a \"b\", \\ \n =",e=""`, `m=1|s:string(a "b", \ \n =)|e:string()`},
 	{"m s=\"a\nb v=1\" 5", "m|s:string(a\nb v=1)|5"},
