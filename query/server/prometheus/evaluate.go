@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"math"
 	"slices"
 	"strings"
 	"sync"
@@ -90,7 +89,7 @@ func (c *call) evaluate(ctx context.Context, plan planner) error {
 	if err = cmp.Or(badLimit, badLookback, err); err != nil {
 		return err
 	}
-	from := &source{call: c, expr: expr, selected: map[string][]*series{}}
+	from := &source{call: c, expr: expr, selected: map[string][]*series{}, consumers: consumersOf(expr)}
 	perSample := sampleBytes(expr)
 	if text := c.form.Get("query"); strings.Contains(text, "absent") || strings.Contains(text, "count_values") {
 		from.longestLabel = max(len(text), numberBytes) // these make labels of matchers and of numbers
@@ -103,7 +102,7 @@ func (c *call) evaluate(ctx context.Context, plan planner) error {
 		if err := c.memory.Charge(capped(float64(t.samples-reserved) * perSample)); err != nil {
 			return err
 		}
-		reserved = t.samples
+		reserved, from.asked = t.samples, 0
 		q, err := plan(ctx, t.engine(), from, promql.NewPrometheusQueryOpts(false, lookback, nil))
 		if err != nil {
 			return badData("query", err)
@@ -121,22 +120,6 @@ func tooManySamples() error {
 	return wire.Errorf(wire.CodeInvalid, "query processing would load too many samples into memory: the limit is %d; "+
 		"narrow its selectors or its range of time", MaxSamples)
 }
-
-// sampleBytes is the memory of one sample in the engine. With count_values, each can be a series of its own.
-func sampleBytes(expr parser.Expr) float64 {
-	bytes := float64(heldSampleBytes)
-	parser.Inspect(expr, func(node parser.Node, _ []parser.Node) error {
-		if a, ok := node.(*parser.AggregateExpr); ok && a.Op == parser.COUNT_VALUES {
-			added, _ := addedLabelBytes(expr, numberBytes)
-			bytes = max(bytes, seriesBytes+added+float64(len(a.Param.String())))
-		}
-		return nil
-	})
-	return bytes
-}
-
-// capped converts an estimate of bytes that may be beyond any account.
-func capped(bytes float64) int { return int(min(bytes, math.MaxInt/8)) }
 
 func (c *call) write(res *promql.Result, limit int) error {
 	if res.Err != nil {

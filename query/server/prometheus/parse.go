@@ -143,28 +143,3 @@ func matchesEmpty(matchers []*labels.Matcher) bool {
 	}
 	return true
 }
-
-// addedLabelBytes bounds what label_join and label_replace add to one series, if no label that was read is longer than
-// longest. Each call can multiply a label's length, so that a short query could fill any memory.
-func addedLabelBytes(node parser.Node, longest float64) (added, longestAfter float64) {
-	longestAfter = longest
-	for child := range parser.ChildrenIter(node) {
-		more, after := addedLabelBytes(child, longest)
-		added, longestAfter = added+more, max(longestAfter, after)
-	}
-	call, ok := node.(*parser.Call)
-	if !ok {
-		return added, longestAfter
-	}
-	var made float64
-	switch call.Func.Name {
-	case "label_join":
-		made = float64(len(call.Args)-3) * (longestAfter + float64(len(call.Args[2].String())))
-	case "label_replace":
-		text := call.Args[2].String()
-		made = float64(strings.Count(text, "$"))*longestAfter + float64(len(text))
-	default:
-		return added, longestAfter
-	}
-	return added + made + float64(len(call.Args[1].String())), max(longestAfter, made)
-}

@@ -196,6 +196,18 @@ func TestBadQueries(t *testing.T) {
 	} {
 		c.want(c.instant(q[0], 0), q[1])
 	}
+	var brief []prompb.TimeSeries
+	for i := range 400 {
+		brief = append(brief, seriesOf(fmt.Sprint("brief n=", i), 1))
+	}
+	c.want(c.write(brief...), "204")
+	for query, want := range map[string]string{ // each series of an operator's result has room for all steps
+		"rate(brief[1h])": "200 ", "sum by (other) (brief)": "200 ", "sum(a) + sum(brief)": "200 ",
+		"sum by (n) (brief)": failed, "sum(a) + sum(brief * 2)": failed,
+	} {
+		answer := c.post("query_range", "query", query, "start", fmt.Sprint(epoch), "end", fmt.Sprint(epoch+5000*600), "step", "600")
+		c.want(query+": "+answer, query+": "+want)
+	}
 	c.want(c.get("query", "query", "a", "time", "NaN"), bad+`invalid parameter \"time\"`)
 	c.want(c.get("query", "query", "a", "limit", "-1"), bad+`invalid parameter \"limit\"`)
 	c.want(c.get("query", "query", "a", "consistency", "most"), bad+"invalid consistency")

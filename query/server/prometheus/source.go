@@ -40,6 +40,9 @@ type source struct {
 	series, samples int                  // read so far
 	longestLabel    int                  // no label value that the query begins with has more bytes
 	addedLabels     int                  // bytes charged by chargeAddedLabels
+
+	consumers      []parser.Node // see consumersOf
+	asked, charged int           // selectors that the engine has asked for in this run of the query, and in any
 }
 
 // Querier implements storage.Queryable. The period of each selector comes with its hints.
@@ -51,15 +54,31 @@ func (s *source) Close() error { return nil }
 // Select implements storage.Querier. Series are always sorted, so that sums don't depend on tokens.
 func (s *source) Select(ctx context.Context, _ bool, hints *storage.SelectHints, matchers ...*labels.Matcher) storage.SeriesSet {
 	name := fmt.Sprint(hints.Start, hints.End, matchers)
-	list, ok := s.selected[name]
-	if !ok {
+	list, repeated := s.selected[name]
+	if !repeated {
 		var err error
 		if list, err = s.read(ctx, selection{matchers: matchers, start: hints.Start, end: hints.End}); err != nil {
 			return storage.ErrSeriesSet(err)
 		}
 		s.selected[name] = list
 	}
+	if err := s.chargeUse(list, hints, repeated); err != nil {
+		return storage.ErrSeriesSet(err)
+	}
 	return &seriesSet{rest: list}
+}
+
+// chargeUse charges for what the engine makes of a selector's series, unless an earlier run of the query has.
+func (s *source) chargeUse(list []*series, hints *storage.SelectHints, repeated bool) error {
+	if s.asked++; s.asked <= s.charged || s.asked > len(s.consumers) {
+		return nil
+	}
+	s.charged = s.asked
+	bytes := emptyRoom(s.consumers[s.asked-1], list, hints)
+	if repeated {
+		bytes += seriesBytes * len(list)
+	}
+	return s.memory.Charge(bytes)
 }
 
 func (s *source) read(ctx context.Context, what selection) (list []*series, err error) {
