@@ -38,6 +38,11 @@ const (
 	MaxSamples = 50_000_000
 	// MaxSteps bounds the points of one series in a range query's result, as in Prometheus.
 	MaxSteps = 11_000
+	// MaxSubquerySteps bounds the steps of a query's subqueries together.
+	MaxSubquerySteps = 10_000_000
+	// MaxVisits bounds how often a function of a range visits the samples of one series, over all steps. The engine
+	// notices a cancellation only between two series.
+	MaxVisits = 200_000_000
 	// MaxTime bounds how long a query runs.
 	MaxTime = 2 * time.Minute
 	// MaxQueryBytes bounds the text of a query, and that of a request's selectors together.

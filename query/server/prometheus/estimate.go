@@ -1,20 +1,28 @@
 package prometheus
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/prometheus/prometheus/promql/parser"
 	"github.com/prometheus/prometheus/storage"
+
+	"github.com/nodedb/nodedb/query/wire"
 )
 
-// This file estimates the memory that the engine uses without counting it as samples.
+// This file estimates the memory and the work that the engine does not count.
 
 const (
 	// The engine gives each series of an operator's result room for a point at each step, up to maxRoom points.
 	maxRoom    = 5000
 	pointBytes = 16
+	// stepBytes is what the engine keeps for each step of a subquery, whether it has samples or not.
+	stepBytes = 32
+	// rankedBytes is the size of a place in the heap of topk.
+	rankedBytes = 64
 )
 
 // sampleBytes is the memory of one sample in the engine. With count_values, each can be a series of its own.
@@ -118,4 +126,60 @@ func groupsOf(a *parser.AggregateExpr, list []*series) int {
 		groups[hash] = true
 	}
 	return len(groups)
+}
+
+// subquerySteps adds up the steps of the subqueries in an expression that is evaluated over span, at every step. Both
+// are in milliseconds. It also returns the most visits to one subquery's samples. The engine must have computed the
+// expression's durations.
+func subquerySteps(node parser.Node, span, step float64) (steps, visits float64) {
+	if s, ok := node.(*parser.SubqueryExpr); ok {
+		window, own := float64(s.Range.Milliseconds()), float64(max(cmp.Or(s.Step, subqueryStep), time.Millisecond).Milliseconds())
+		steps = (span + window) / own
+		visits = steps * windowsOfSample(window, span, step)
+		span, step = span+window, own
+	}
+	for child := range parser.ChildrenIter(node) {
+		inner, most := subquerySteps(child, span, step)
+		steps, visits = steps+inner, max(visits, most)
+	}
+	return steps, visits
+}
+
+// windowsOfSample is the most windows that have the same sample, if a window ends at every step of a span.
+func windowsOfSample(window, span, step float64) float64 { return min(window, span)/max(step, 1) + 1 }
+
+func checkVisits(visits float64) error {
+	if visits <= MaxVisits {
+		return nil
+	}
+	return wire.Errorf(wire.CodeInvalid, "a function would visit the samples of one series %.0f times, and the limit is %d; "+
+		"use a larger step or a shorter range", visits, MaxVisits)
+}
+
+// rankingBytes bounds the heaps of the largest topk or bottomk. Each group gets room for k series, or for all.
+// relabelled says that the groups may differ from those of the series that were read.
+func (s *source) rankingBytes(relabelled bool) (most float64) {
+	parser.Inspect(s.expr, func(node parser.Node, _ []parser.Node) error {
+		a, ok := node.(*parser.AggregateExpr)
+		if !ok || !keepsSeries(a.Op) {
+			return nil
+		}
+		groups, k := 0, float64(s.series)
+		for _, list := range s.selected {
+			if relabelled && (a.Without || len(a.Grouping) > 0) {
+				groups += len(list)
+			} else {
+				groups += groupsOf(a, list)
+			}
+		}
+		if sampleBytes(a.Expr) > heldSampleBytes { // count_values
+			groups, k = s.series, float64(s.samples)
+		}
+		if number, ok := a.Param.(*parser.NumberLiteral); ok && number.Val < k {
+			k = max(number.Val, 0)
+		}
+		most = max(most, float64(groups)*k*rankedBytes)
+		return nil
+	})
+	return most
 }

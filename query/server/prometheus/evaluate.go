@@ -94,7 +94,7 @@ func (c *call) evaluate(ctx context.Context, plan planner) error {
 	if text := c.form.Get("query"); strings.Contains(text, "absent") || strings.Contains(text, "count_values") {
 		from.longestLabel = max(len(text), numberBytes) // these make labels of matchers and of numbers
 	}
-	if err := from.chargeAddedLabels(); err != nil {
+	if err := from.chargeEstimates(); err != nil {
 		return err
 	}
 	reserved := 0
@@ -107,13 +107,30 @@ func (c *call) evaluate(ctx context.Context, plan planner) error {
 		if err != nil {
 			return badData("query", err)
 		}
-		err = c.write(q.Exec(ctx), limit)
+		if t.samples == tiers[0].samples {
+			err = c.admitSubqueries(q.Statement())
+		}
+		if err == nil {
+			err = c.write(q.Exec(ctx), limit)
+		}
 		q.Close()
 		if tooMany := promql.ErrTooManySamples(""); !errors.As(err, &tooMany) {
 			return unprocessable(err)
 		}
 	}
 	return tooManySamples()
+}
+
+func (c *call) admitSubqueries(planned parser.Statement) error {
+	s, ok := planned.(*parser.EvalStmt)
+	if !ok {
+		return wire.Errorf(wire.CodeServer, "the engine planned a %T", planned)
+	}
+	steps, visits := subquerySteps(s.Expr, float64(s.End.UnixMilli()-s.Start.UnixMilli()), float64(s.Interval.Milliseconds()))
+	if steps > MaxSubquerySteps {
+		return wire.Errorf(wire.CodeInvalid, "the subqueries have %.0f steps, and the limit is %d; use a larger step", steps, MaxSubquerySteps)
+	}
+	return cmp.Or(checkVisits(visits), c.memory.Charge(int(steps)*stepBytes))
 }
 
 func tooManySamples() error {

@@ -85,7 +85,6 @@ func instantQueries(c client) {
 		{"requests * 1", 40 + 299, []string{ok + " 15"}},
 		{"requests * 1", 40 + 300, nil}, // beyond the lookback
 		{"count_over_time(requests[20s])", 20, []string{ok + " 2", failed + " 1"}},
-		{`increase(requests{code="200"}[40s])`, 40, []string{ok + " 33.33333333333333"}},
 		{`resets(requests{code!="500",empty=""}[1m])`, 40, []string{ok + " 1"}},
 		{`sum(requests offset 30s) + sum(requests @ 1700000020)`, 40, []string{"32"}},
 		{`sum(many{n=~"1.",n!~".[5-9]"})`, 0, []string{"60"}},
@@ -102,7 +101,7 @@ func instantQueries(c client) {
 	c.want(c.instant("latency", 0), `"histogram":[1700000000,{"count":"2","sum":"3","buckets":[[0,"0.5","1","1"],[0,"1","2","1"]]}]`)
 	c.want(c.get("query", "query", "1+1", "time", "2023-11-14T22:13:20.5Z"), `{"resultType":"scalar","result":[1700000000.5,"2"]}`)
 	c.want(c.instant(`"a"`, 0), `{"resultType":"string","result":[1700000000,"a"]}`)
-	c.want(c.instant("rate(requests[1m])", 40), `"infos":["PromQL info: metric might not be a counter`)
+	c.want(c.instant(`increase(requests{code="200"}[40s])`, 40), `"33.33333333333333"]}]},"infos":["PromQL info: metric might not be a counter`)
 	c.want(c.post("query", "query", "requests", "time", fmt.Sprint(epoch+50), "lookback_delta", "5s"), vector(50))
 	c.want(c.post("query", "query", "many * 1", "time", fmt.Sprint(epoch), "limit", "1"),
 		`"result":[{"metric":{"n":"0"},"value":[1700000000,"0"]}]},"warnings":["results truncated due to limit"]}`)
@@ -176,7 +175,7 @@ func TestTablesThatUsersMade(t *testing.T) {
 func TestBadQueries(t *testing.T) {
 	t.Parallel()
 	_, c := start(t, nodetest.Setting("request_memory_limit", "16MiB"))
-	c.want(c.write(seriesOf("a x=1", 1), seriesOf("a x=2", 1)), "204")
+	c.want(c.write(seriesOf("a x=1", 1), seriesOf("a x=2", 1), seriesOf("long", make([]float64, 3000)...)), "204")
 	const bad, failed = `400 {"status":"error","errorType":"bad_data","error":"`, `422 {"status":"error","errorType":"execution","error":"`
 	doubling := `label_replace(vector(1), "l", "0123456789", "", "")`
 	for range 12 {
@@ -187,7 +186,11 @@ func TestBadQueries(t *testing.T) {
 		{"sum(", bad + `…parse error`},
 		{"a + on() a", failed + "found duplicate series"},
 		{doubling, failed + "…request_memory_limit"},
-		{"count_over_time(vector(1)[1y:1ms])", failed + "…request_memory_limit"},
+		{"count_over_time(vector(1)[5m:1ms])", failed + "…request_memory_limit"},
+		{"max_over_time(max_over_time(vector(1)[50s:1ms])[50s:1ms])", failed + "a function would visit"},
+		{"max_over_time(max_over_time(long[1d] offset -1d)[100s:1ms])", failed + "a function would visit"},
+		{"count_over_time(nothing[100y:1ms])", failed + "the subqueries have"},
+		{"count_over_time(count_over_time(nothing[1ms:1s/1000])[50y*2:1y])", failed + "the subqueries have"},
 		{`a{x="` + strings.Repeat("1", prometheus.MaxQueryBytes) + `"}`, bad + "…the limit is 65536"},
 		{strings.Repeat("1", 5*prometheus.MaxQueryBytes), bad + "cannot read the parameters"},
 		{"1" + strings.Repeat("+1", prometheus.MaxTokens), bad + "…limit of 8192"},
@@ -197,7 +200,7 @@ func TestBadQueries(t *testing.T) {
 		c.want(c.instant(q[0], 0), q[1])
 	}
 	var brief []prompb.TimeSeries
-	for i := range 400 {
+	for i := range 600 {
 		brief = append(brief, seriesOf(fmt.Sprint("brief n=", i), 1))
 	}
 	c.want(c.write(brief...), "204")
@@ -208,6 +211,8 @@ func TestBadQueries(t *testing.T) {
 		answer := c.post("query_range", "query", query, "start", fmt.Sprint(epoch), "end", fmt.Sprint(epoch+5000*600), "step", "600")
 		c.want(query+": "+answer, query+": "+want)
 	}
+	c.want(c.instant("count(topk(1e9, brief)) + count(topk by (n) (3, brief))", 0), vector(0, "1200"))
+	c.want(c.instant("topk by (n) (1e9, brief)", 0), failed+"…request_memory_limit")
 	c.want(c.get("query", "query", "a", "time", "NaN"), bad+`invalid parameter \"time\"`)
 	c.want(c.get("query", "query", "a", "limit", "-1"), bad+`invalid parameter \"limit\"`)
 	c.want(c.get("query", "query", "a", "consistency", "most"), bad+"invalid consistency")
@@ -218,12 +223,11 @@ func TestBadQueries(t *testing.T) {
 	c.want(c.get("query_range", "query", "a[1m]", "start", "0", "end", "1", "step", "1"), bad+"…invalid expression type")
 	c.want(c.get("series"), bad+`invalid parameter \"match[]\"`)
 	c.want(c.get("series", "match[]", `{x=""}`), bad+"…non-empty matcher")
-	c.want(c.get("query", "query", endless, "timeout", "10ms"), `503 {"status":"error","errorType":"timeout"`)
 	c.want(c.instant("sum(a)", 0), vector(0, "2"))
 }
 
-// endless takes hours, and no memory.
-const endless = `count_over_time((nothing{secret="value"} + nothing)[100y:1ms])`
+// endless has 400 million steps of operators, each of which notices a cancellation.
+var endless = `count_over_time((nothing{secret="value"}` + strings.Repeat(" + nothing", 200) + `)[2000s:1ms])`
 
 func TestOperatorsSeeAndCancelQueries(t *testing.T) {
 	t.Parallel()
@@ -241,10 +245,11 @@ func TestOperatorsSeeAndCancelQueries(t *testing.T) {
 		case <-tick:
 		}
 	}
-	c.want(listed, `"statement":"PromQL: count_over_time((nothing{secret=?} + nothing)[?:?])","keyspace":"prometheus"`)
+	c.want(listed, `"statement":"PromQL: count_over_time((nothing{secret=?} + nothing …","keyspace":"prometheus"`)
 	id := regexp.MustCompile(`"id":(\d+)`).FindStringSubmatch(listed)[1]
 	c.want(c.send(http.MethodPost, "/v1/queries/"+id+"/cancel", nil), "200 ")
 	c.want(<-ended, "422 …cancelled by an operator")
+	c.want(c.get("query", "query", endless, "timeout", "10ms"), `503 {"status":"error","errorType":"timeout"`)
 }
 
 func TestPermissionsAndMasks(t *testing.T) {

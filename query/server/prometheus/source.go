@@ -39,7 +39,7 @@ type source struct {
 	selected        map[string][]*series // by selection
 	series, samples int                  // read so far
 	longestLabel    int                  // no label value that the query begins with has more bytes
-	addedLabels     int                  // bytes charged by chargeAddedLabels
+	estimated       int                  // bytes charged by chargeEstimates
 
 	consumers      []parser.Node // see consumersOf
 	asked, charged int           // selectors that the engine has asked for in this run of the query, and in any
@@ -74,11 +74,17 @@ func (s *source) chargeUse(list []*series, hints *storage.SelectHints, repeated 
 		return nil
 	}
 	s.charged = s.asked
+	windows := windowsOfSample(float64(hints.Range), float64(hints.End-hints.Start-hints.Range), float64(hints.Step))
+	for _, one := range list {
+		if err := checkVisits(float64(len(one.samples)) * windows); err != nil {
+			return err
+		}
+	}
 	bytes := emptyRoom(s.consumers[s.asked-1], list, hints)
 	if repeated {
 		bytes += seriesBytes * len(list)
 	}
-	return s.memory.Charge(bytes)
+	return cmp.Or(s.memory.Charge(bytes), s.chargeEstimates())
 }
 
 func (s *source) read(ctx context.Context, what selection) (list []*series, err error) {
@@ -108,15 +114,15 @@ func (s *source) read(ctx context.Context, what selection) (list []*series, err 
 		one.order(s.table.Table.Clustering[0].Desc)
 	}
 	slices.SortFunc(list, func(a, b *series) int { return labels.Compare(a.labels, b.labels) })
-	return list, s.chargeAddedLabels()
+	return list, nil
 }
 
-// chargeAddedLabels charges for the labels that the query may add to the series read so far, and to one that it makes.
-func (s *source) chargeAddedLabels() error {
+// chargeEstimates charges for what the query may make of the series read so far, and of one that it creates.
+func (s *source) chargeEstimates() error {
 	each, _ := addedLabelBytes(s.expr, float64(s.longestLabel))
-	before := s.addedLabels
-	s.addedLabels = capped(float64(s.series+1) * each)
-	return s.memory.Charge(s.addedLabels - before)
+	more := max(0, capped(float64(s.series+1)*each+s.rankingBytes(each > 0))-s.estimated)
+	s.estimated += more
+	return s.memory.Charge(more)
 }
 
 func tooManySeries() error {
