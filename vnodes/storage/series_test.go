@@ -10,6 +10,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -320,6 +321,9 @@ func BenchmarkSeriesIngest(b *testing.B) {
 			b.ReportMetric(float64(written-begun)/n, "write-ns/value")
 			b.ReportMetric(float64(cpuTime()-begun)/n, "cpu-ns/value")
 			b.ReportMetric(float64(e.FileBytes())/n, "B/value")
+			begun = cpuTime()
+			readAll(b, e, ReadSpec{Storage: seriesTable, Range: everything, Reverse: true, PartitionRows: 1})
+			b.ReportMetric(float64(cpuTime()-begun)/float64(c.series), "last-ns/series")
 			check(b, e.Close())
 		})
 	}
@@ -329,17 +333,19 @@ func gaugeBatches(d *series.Definition, count, width, rows int) (batches []serie
 	random, columns := rand.New(rand.NewPCG(1, 1)), []row.ColumnID{1, 2, 3, 4, 5, 6, 7, 8, 9, 10}
 	shape, values := series.NewPointShape(columns[:width]), make([]uint64, count*width)
 	var w series.BatchWriter
+	var key, at []byte
 	for i := range rows {
-		key := fmt.Appendf(binary.BigEndian.AppendUint64(nil, 1<<32|4), "host\x00\x00\x00\x0bhost_%06d", i%count)
+		key = append(binary.BigEndian.AppendUint64(key[:0], 1<<32|4), "host\x00\x00\x00\x0bhost_"...)
+		key, at = strconv.AppendInt(key, int64(100_000+i%count), 10), d.AppendTime(at[:0], int64(i/count)*10_000)
 		own := values[i%count*width:][:width]
 		for j := range own {
 			own[j] = uint64(min(100, max(0, int(own[j])+random.IntN(3)-1)))
 		}
 		w.Series(vnodes.PartitionToken(key), key, nil)
-		w.Point(d.AppendTime(nil, int64(i/count)*10_000), &shape, 1e15+int64(len(batches))*12_345, own)
+		w.Point(at, &shape, 1e15+int64(len(batches))*12_345, own)
 		if i%10_000 == 9_999 || i == rows-1 {
-			w.Storage = seriesTable
-			batches, w = append(batches, w.Batch), series.BatchWriter{}
+			batches = append(batches, series.Batch{Storage: seriesTable, Sections: slices.Clone(w.Sections)})
+			w.Reset(seriesTable)
 		}
 	}
 	return batches

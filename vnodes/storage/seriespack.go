@@ -41,7 +41,12 @@ type packer struct {
 	def   *series.Definition
 	batch *pebble.Batch
 
-	smalls, fulls *pebble.Iterator // from before the pass, which changes each series once
+	// A pass changes each series once, so its iterators need not see its own writes. They must not seek among many of
+	// them either: Pebble steps over each entry that is newer than an iterator.
+	smalls     *pebble.Iterator // only moves forward
+	fulls      *pebble.Iterator // ends with each batch; nil: not open
+	settle     bool
+	tookSmalls bool
 
 	packScratch
 }
@@ -118,6 +123,9 @@ func (p *packer) packFrozen(settle bool) (err error) {
 	if err := p.pass(view, settle); err != nil {
 		return err
 	}
+	if settle && p.tookSmalls {
+		_ = p.batch.DeleteRange(appendArea(nil, s.id, areaSmall), appendArea(nil, s.id, areaSmall+1), nil)
+	}
 	if some {
 		_ = p.batch.DeleteRange(appendLogKey(nil, s.id, 0), appendLogKey(nil, s.id, end), nil)
 	}
@@ -141,14 +149,8 @@ func (p *packer) pass(view series.HeadView, settle bool) (err error) {
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, p.smalls.Close()) }()
-	p.fulls, err = p.e.db.NewIter(&pebble.IterOptions{
-		LowerBound: appendArea(nil, id, firstWindow), UpperBound: appendArea(nil, id, lastWindow+1),
-	})
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, p.fulls.Close()) }()
+	defer func() { err = errors.Join(err, p.smalls.Close(), p.closeFulls()) }()
+	p.settle, p.tookSmalls = settle, false
 	p.smalls.First()
 	for names := view.Names(); err == nil; {
 		var name series.Name
@@ -163,9 +165,25 @@ func (p *packer) pass(view series.HeadView, settle bool) (err error) {
 		} else if !ok {
 			return p.smalls.Error()
 		}
-		if err = p.packSeries(name, view.Of(name), settle); err == nil && p.batch.Len() >= packBytes {
-			err = p.commit(nil)
+		if err = p.packSeries(name, view.Of(name)); err == nil && p.batch.Len() >= packBytes {
+			err = errors.Join(p.closeFulls(), p.commit(nil))
 		}
+	}
+	return err
+}
+
+func (p *packer) openFulls() (err error) {
+	if id := p.s.id; p.fulls == nil {
+		p.fulls, err = p.e.db.NewIter(&pebble.IterOptions{
+			LowerBound: appendArea(nil, id, firstWindow), UpperBound: appendArea(nil, id, lastWindow+1),
+		})
+	}
+	return err
+}
+
+func (p *packer) closeFulls() (err error) {
+	if p.fulls != nil {
+		err, p.fulls = p.fulls.Close(), nil
 	}
 	return err
 }
@@ -226,7 +244,7 @@ func (p *packer) smallKey(number uint64) []byte {
 	return p.key
 }
 
-func (p *packer) packSeries(name series.Name, head series.HeadRows, settle bool) error {
+func (p *packer) packSeries(name series.Name, head series.HeadRows) error {
 	p.escaped = append(appendName(p.escaped[:0], name), markerValue)
 	p.prefix = append(appendArea(p.prefix[:0], p.s.id, areaSmall), p.escaped...)
 	stored, err := p.findSmalls()
@@ -235,7 +253,7 @@ func (p *packer) packSeries(name series.Name, head series.HeadRows, settle bool)
 	}
 	kept := p.def.Kept()
 	p.rows, p.arena = head.AppendTo(p.rows[:0], p.def, kept), p.arena[:0]
-	full := settle || len(p.rows)+stored >= series.FullRows || rowBytes(p.rows)+len(p.smallBytes) >= maxChunkBytes/4
+	full := p.settle || len(p.rows)+stored >= series.FullRows || rowBytes(p.rows)+len(p.smallBytes) >= maxChunkBytes/4
 	stay := 0
 	if !full {
 		stay = smallsThatStay(p.small, len(p.rows))
@@ -281,7 +299,8 @@ func smallsThatStay(small []smallChunk, rows int) int {
 	return n
 }
 
-// takeSmalls adds the rows of small chunks to the series' rows, and deletes the chunks.
+// takeSmalls adds the rows of small chunks to the series' rows, and deletes the chunks. Settling deletes them all at
+// its end instead: reads would have to step over each single deletion.
 func (p *packer) takeSmalls(small []smallChunk) (err error) {
 	for i := range small {
 		c := &small[i]
@@ -291,7 +310,9 @@ func (p *packer) takeSmalls(small []smallChunk) (err error) {
 		if p.rows, p.arena, err = series.AppendSmallRows(p.rows, p.arena, c.stored, &p.chunk); err != nil {
 			return err
 		}
-		_ = p.batch.Delete(p.smallKey(c.number), nil) // batches that are not indexed take anything
+		if p.tookSmalls = true; !p.settle {
+			_ = p.batch.Delete(p.smallKey(c.number), nil) // batches that are not indexed take anything
+		}
 	}
 	return nil
 }
@@ -310,6 +331,9 @@ func upTo(rows []row.Entry, passes func(clustering []byte) bool) int {
 
 // mergeIntoFulls writes merged, ascending rows of the series as full chunks.
 func (p *packer) mergeIntoFulls(rows []row.Entry) error {
+	if err := p.openFulls(); err != nil {
+		return err
+	}
 	window := func(clustering []byte) area { return windowAt(p.def, p.def.TimeAt(clustering)) }
 	for len(rows) > 0 {
 		a := window(rows[0].Clustering)

@@ -21,8 +21,9 @@ type seriesWalk struct {
 	heads  heads
 	fulls  *pebble.Iterator
 	others *pebble.Iterator // for headers and small chunks; a clone of fulls
-	bounds pebble.IterOptions
 	err    error
+
+	bounds, otherBounds pebble.IterOptions
 
 	// The listing of series.
 	areas   []listedArea // those with keys, ascending; empty until the first listing
@@ -63,12 +64,14 @@ var seriesWalks = sync.Pool{New: func() any {
 // walkSeries begins a walk over the rows of a span. The caller closes it.
 func walkSeries(from source, t *table, in series.Span) (_ *seriesWalk, err error) {
 	w := seriesWalks.Get().(*seriesWalk)
-	w.bounds.LowerBound = appendArea(w.bounds.LowerBound[:0], t.id, areaHeaders)
+	w.bounds.LowerBound = appendArea(w.bounds.LowerBound[:0], t.id, firstWindow)
 	w.bounds.UpperBound = appendArea(w.bounds.UpperBound[:0], t.id, lastWindow+1)
+	w.otherBounds.LowerBound = appendArea(w.otherBounds.LowerBound[:0], t.id, areaHeaders)
+	w.otherBounds.UpperBound = appendArea(w.otherBounds.UpperBound[:0], t.id, areaSmall+1)
 	if w.fulls, w.heads, err = t.series.view(from, &w.bounds); err != nil {
 		return nil, err
 	}
-	if w.others, err = w.fulls.Clone(pebble.CloneOptions{}); err != nil {
+	if w.others, err = w.fulls.Clone(pebble.CloneOptions{IterOptions: &w.otherBounds}); err != nil {
 		return nil, errors.Join(err, w.fulls.Close())
 	}
 	w.t, w.def = t, t.series.def.Load() // after the view: it is no older than any drop of windows in there
@@ -213,7 +216,7 @@ func (w *seriesWalk) header() []byte {
 		return nil
 	}
 	w.seek = append(w.prefixIn(w.seek[:0], areaHeaders), markerHeader)
-	if !w.valid(w.others, w.others.SeekGE(w.seek)) || !bytes.Equal(w.others.Key(), w.seek) {
+	if !w.valid(w.others, w.others.SeekPrefixGE(w.seek)) || !bytes.Equal(w.others.Key(), w.seek) {
 		return nil
 	}
 	return w.value(w.others)
@@ -242,8 +245,8 @@ func (w *seriesWalk) beginRows(in series.Span, reverse, few bool) {
 		return
 	}
 	it := w.others
-	w.seek = w.prefixIn(w.seek[:0], areaSmall)
-	for ok := it.SeekGE(w.seek); w.valid(it, ok) && w.err == nil && bytes.HasPrefix(it.Key(), w.seek); ok = it.Next() {
+	w.seek = append(w.prefixIn(w.seek[:0], areaSmall), markerValue)
+	for ok := it.SeekPrefixGE(w.seek); w.valid(it, ok) && w.err == nil; ok = it.Next() {
 		if value := w.value(it); w.err == nil {
 			w.err = w.merger.AddSmall(value)
 		}
