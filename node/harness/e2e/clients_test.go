@@ -19,7 +19,7 @@ import (
 )
 
 var (
-	clientsFlag = flag.String("clients", "", "programs with Cassandra's own drivers that drive a cluster: a comma list of gocql, python, cqlsh, node, java, rust, spark, shell, and postgres for PostgreSQL's; all: every one. "+
+	clientsFlag = flag.String("clients", "", "programs with Cassandra's own drivers that drive a cluster: a comma list of gocql, python, cqlsh, node, java, rust, spark, shell, postgres for PostgreSQL's, and influx for InfluxDB's; all: every one. "+
 		"smoke: their short form; alone, of those that can be installed here, and the others are skipped, as is spark, of 400 MB")
 	clientsDir = flag.String("clients-dir", filepath.Join(os.TempDir(), "nodedb-clients"), "where drivers are installed and those programs built; kept for the next run")
 )
@@ -49,6 +49,7 @@ var clients = []client{
 	},
 	spark(),
 	postgres(),
+	influx(),
 }
 
 // clientsPostgresPort is the port that clients/postgres connects to.
@@ -58,6 +59,17 @@ const clientsPostgresPort = "15435"
 func postgres() client {
 	c := python("postgres", "postgres_suite.py")
 	c.folder, c.flags = "postgres", map[string]string{"postgres-port": clientsPostgresPort}
+	return c
+}
+
+// influx is the program that uses InfluxDB's clients.
+func influx() client {
+	c := python("influx", "suite.py")
+	checks, err := filepath.Abs("clients/python")
+	if err != nil {
+		panic(err)
+	}
+	c.folder, c.env = "influx", []string{"PYTHONPATH=" + checks}
 	return c
 }
 
