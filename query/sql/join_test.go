@@ -205,3 +205,21 @@ func TestOwnersJoinWhatMasksShow(t *testing.T) {
 		t.Errorf("%v rows by a masked key", rows)
 	}
 }
+
+// A side that has gone to disk still narrows a larger one, which then need not be spilled whole.
+func TestSpilledSideNarrowsTheOthers(t *testing.T) {
+	c := start(t, 1, 1, "sql_query_memory=2MiB")[0]
+	c.must("CREATE TABLE wide (k int PRIMARY KEY, v int)")
+	c.must("INSERT INTO wide (k, v) SELECT n, n FROM generate_series(1, 40000) n")
+	const text = "SELECT count(*), sum(w.v), max(length(s.pad)) FROM wide w JOIN " +
+		"(SELECT 10 * n AS k, repeat('x', 150) || n AS pad FROM generate_series(1, 4000) n) s ON s.k = w.k"
+	c.Engine().SQL().Moves = distributed.MoveNone
+	if got := c.must(text); got != "4000 | 80020000 | 154" {
+		t.Errorf("got %s", got)
+	}
+	plan := c.must("EXPLAIN ANALYZE " + text)
+	scanned := regexp.MustCompile(`Scan ks.wide .*\[(\d+) rows`).FindStringSubmatch(plan)
+	if n, _ := strconv.Atoi(scanned[1]); n > 25000 || strings.Contains(plan, "spilled: 0 KiB") {
+		t.Errorf("the table was not narrowed by a spilled side:\n%s", plan)
+	}
+}

@@ -64,12 +64,20 @@ func (f *buffer) drop() {
 	f.free()
 }
 
-func (f *buffer) write(b *Batch) {
+// noteColumns takes the columns of the file from the first batch.
+func (f *buffer) noteColumns(b *Batch) {
+	if f.columns != nil {
+		return
+	}
 	for c, v := range b.Cols {
-		if v != nil && f.extents == nil {
+		if v != nil {
 			f.columns, f.types = append(f.columns, c), append(f.types, v.Type)
 		}
 	}
+}
+
+func (f *buffer) write(b *Batch) {
+	f.noteColumns(b)
 	defer f.x.scratch.ReleaseTo(f.x.scratch.Used())
 	size := b.Bytes()
 	f.x.charge(size)
@@ -138,34 +146,4 @@ func (f *buffer) load() *Batch {
 	}
 	f.extents, f.onDisk = nil, false
 	return &f.memory
-}
-
-// fanOut is how many partitions rows are spilled to at a time.
-const fanOut = 16
-
-// partitions are rows on disk, those of equal keys together.
-type partitions [fanOut]*buffer
-
-func (x *Run) newPartitions() (p partitions) {
-	for i := range p {
-		p[i] = x.newBuffer()
-		p[i].onDisk = true
-	}
-	return p
-}
-
-// add spreads a batch. Each level of partitions within partitions hashes otherwise.
-func (p *partitions) add(b *Batch, keys []*Vector, level int) {
-	var rows [fanOut][]int32
-	key := []byte{byte(level)}
-	for i := range b.N {
-		key = appendKey(key[:1], keys, i)
-		to := xxhash.Sum64(key) % fanOut
-		rows[to] = append(rows[to], int32(i))
-	}
-	for i, list := range rows {
-		if len(list) > 0 {
-			p[i].add(b.pick(list))
-		}
-	}
 }

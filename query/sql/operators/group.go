@@ -149,7 +149,7 @@ func (g *Group) eachRowAlone(x *Run, b *Batch) *Batch {
 func (t *groups) take(b *Batch) {
 	x := t.x
 	if all := (account{x, t.held * t.shares}); t.later == nil && (t.Seed == nil || t.BeyondSeed) && all.tight() {
-		t.later = new(x.newPartitions())
+		t.later = x.newPartitions()
 	}
 	if t.later == nil {
 		t.add(b, t.enter(b))
@@ -254,7 +254,7 @@ func (t *groups) spilledResults(yield func(*Batch) bool) bool {
 	if t.later == nil {
 		return true
 	}
-	for _, part := range t.later {
+	for _, part := range t.later.finish() {
 		if part.n > 0 && !t.fold(t.x, part.rows, t.level+1, yield) {
 			return false
 		}

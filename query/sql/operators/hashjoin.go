@@ -109,15 +109,16 @@ func (h *hashJoin) join(stream Rows, yield func(*Batch) bool) bool {
 // inPartitions spills both sides by the hash of their keys, and joins each pair of partitions with the smaller as the table.
 func (h *hashJoin) inPartitions(stream Rows, yield func(*Batch) bool) bool {
 	x := h.x
-	tables, streams := x.newPartitions(), x.newPartitions()
+	built, streams := x.newPartitions(), x.newPartitions()
 	for b := range h.table.rows {
-		h.spill(&tables, b, h.build, h.allBuilt)
+		h.spill(built, b, h.build, h.allBuilt)
 	}
 	h.table.drop()
+	tables := built.finish()
 	for b := range stream {
-		h.spill(&streams, b, h.probe, h.allProbed)
+		h.spill(streams, b, h.probe, h.allProbed)
 	}
-	for i, from := range streams {
+	for i, from := range streams.finish() {
 		part := &hashJoin{account: account{x: x}, matching: h.matching, table: tables[i], need: h.need, level: h.level + 1}
 		if from.size < part.table.size {
 			part.table, from = from, part.table

@@ -143,7 +143,7 @@ func (x *Run) race(sides []*side, on []*Expr, need Set, streams Node, take func(
 // narrow gives the other sides the keys of one that has ended. An ended side that they halve narrows the others in turn.
 func (x *Run) narrow(sides []*side, from *side, on []*Expr, need Set) {
 	for _, s := range sides {
-		if s == from || s.outer || s.shared != nil || from.onDisk || s.ended && from.n > 4*s.n {
+		if s == from || s.outer || s.shared != nil || s.ended && (from.onDisk || from.n > 4*s.n) {
 			continue
 		}
 		x.alive()
@@ -161,7 +161,7 @@ func (x *Run) narrow(sides []*side, from *side, on []*Expr, need Set) {
 			*s = *x.newSide(n, need)
 			s.sieves = sieves
 		}
-		if s.sift(x.sievesOf(m, &from.memory)); s.ended && s.n < before && s.n <= before/2 {
+		if s.sift(x.sievesOf(m, from.buffer)); s.ended && s.n < before && s.n <= before/2 {
 			x.narrow(sides, s, on, need)
 		}
 	}
@@ -170,7 +170,7 @@ func (x *Run) narrow(sides []*side, from *side, on []*Expr, need Set) {
 // sought returns an operator that reads by key the partners of another side's rows, or nil.
 func (s *side) sought(m matching, from *side) Node {
 	seeker, ok := s.node.(Seeker)
-	if !ok || s.ended || from.n > MaxSeeks {
+	if !ok || s.ended || from.onDisk || from.n > MaxSeeks {
 		return nil
 	}
 	return seeker.Seek(s.x, m.build[:m.strict], s.x.evalAll(m.probe[:m.strict], &from.memory))

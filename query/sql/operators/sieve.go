@@ -13,6 +13,7 @@ const (
 	maxSentSieve  = 1 << 15             // words of a sieve that travels with each task
 	maxLocalSieve = 1 << 20             // words of one that stays on its node
 	smallBitmap   = 1 << 12             // words that a bitmap may take however few its keys are
+	maxKeysOfWord = 16                  // a Bloom filter with so many passes a sixth of the other keys
 	sieveSample   = 64                  // rows of a batch that say whether to look at all of them
 	mostOfSample  = sieveSample * 3 / 4 // a sieve that passes more of them is skipped
 )
@@ -87,7 +88,7 @@ func inputColumns(n Node, columns []int) (list []int) {
 }
 
 // sievesOf makes sieves for the build side of m, of all rows of its probe side.
-func (x *Run) sievesOf(m matching, from *Batch) (list []Sieve) {
+func (x *Run) sievesOf(m matching, from *buffer) (list []Sieve) {
 	if !fault.BloomFilter.Allowed() {
 		return nil
 	}
@@ -97,27 +98,28 @@ func (x *Run) sievesOf(m matching, from *Batch) (list []Sieve) {
 		most = int(min(maxLocalSieve, max(maxSentSieve, x.Pool.Query/512)))
 	}
 	var all Sieve
-	var keys []*Vector
+	var keys []*Expr
 	for i, e := range m.build[:m.strict] {
 		if e = e.Relabelled(); e.Op != OpColumn {
 			continue
 		}
-		v := x.eval(m.probe[i], from)
-		all.Columns, all.of, keys = append(all.Columns, e.Index), append(all.of, m.probe[i], e), append(keys, v)
-		if s := bitmapOf(v, most); s.Bitmap != nil {
+		all.Columns, all.of, keys = append(all.Columns, e.Index), append(all.of, m.probe[i], e), append(keys, m.probe[i])
+		if from.onDisk {
+			continue
+		}
+		if s := bitmapOf(x.eval(m.probe[i], &from.memory), most); s.Bitmap != nil {
 			s.Columns, s.of = []int{e.Index}, []*Expr{m.probe[i], e}
 			list = append(list, s)
 		}
 	}
-	if words := 1 << bits.Len(uint(from.N/4)); len(list) < len(keys) && words <= most {
+	if words := 1 << min(bits.Len(uint(from.n/4)), bits.Len(uint(most))-1); len(list) < len(keys) && from.n <= words*maxKeysOfWord {
 		all.Words = make([]uint64, words)
-		x.inSteps(&Batch{from.N, keys}, func(b *Batch) bool {
-			for _, h := range sieveHashes(b.Cols, b.N) {
+		for b := range from.rows {
+			for _, h := range sieveHashes(x.evalAll(keys, b), b.N) {
 				word, mask := all.place(h)
 				*word |= mask
 			}
-			return true
-		})
+		}
 		list = append(list, all)
 	}
 	return list
