@@ -183,11 +183,11 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 	n.goBackground(func() { n.witness.Run(life, mark, n.stopOutdated) })
 	n.goBackground(func() { n.purger.Load().Run(life) })
 	n.goBackground(func() { n.cluster.transactional.Load().Run(life) })
-	n.goBackground(func() { n.retention.Load().Run(life) })
 	n.exportTraces(life)
 	if err := n.serveDoors(ctx); err != nil {
 		return nil, err
 	}
+	n.goBackground(func() { n.retention.Load().Run(life) }) // it runs statements
 	if n.security.RequiresLogin() {
 		n.goBackground(func() { n.security.EnsureAdministrator(life) })
 	}

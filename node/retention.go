@@ -10,8 +10,10 @@ import (
 // ahead only after a day, and it waits while the other nodes' clocks disagree with this one.
 func openRetention(n *Node) {
 	purger := n.purger.Load()
+	rollups := &retention.Summariser{Engine: n.Engine, Log: n.log, Now: n.Host.Wall}
 	n.retention.Store(retention.New(retention.Options{
-		Self: n.cluster.self, Log: n.log, Alive: n.cluster.Alive, Interval: purger.Interval, Logger: n.logger, Metrics: n.metrics,
+		BeforeDrop: rollups.BeforeDrop,
+		Self:       n.cluster.self, Log: n.log, Alive: n.cluster.Alive, Interval: purger.Interval, Logger: n.logger, Metrics: n.metrics,
 		Now: func() (time.Time, error) { return time.UnixMicro(purger.SteadyTime()), n.clock.Trusted() },
 	}))
 }

@@ -131,6 +131,9 @@ func (k *Keeper) pass(ctx context.Context) {
 			k.Logger.Debug("the retention of series tables waits for a trusted clock", "why", err)
 			return
 		}
+		if t.Series.KeepRollup > 0 {
+			now = now.Add(-closedFor)
+		}
 		due := t.Series.Due(now)
 		if fault.Planted("retention/drops-a-window-early") && t.Series.Keep > 0 {
 			due = t.Series.WindowOf(t.Series.TickOf(now.Add(-t.Series.Keep))) + 1

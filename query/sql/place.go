@@ -19,6 +19,11 @@ type Reduction struct {
 
 // Reduce groups an operator's rows, or picks the best.
 func (r *Reduction) Reduce(n operators.Node) operators.Node {
+	if points, ok := n.(*operators.Points); ok && r.Group != nil && r.Best == nil {
+		if grouped := points.Grouped(r.Group); grouped != nil {
+			return grouped
+		}
+	}
 	if r.Group != nil {
 		g := *r.Group
 		if g.Input, n = n, &g; r.Having != nil {
@@ -86,6 +91,8 @@ func (b *binder) place(n operators.Node, seen map[*operators.Shared]bool) operat
 			return merged
 		}
 		return b.inTwoSteps(n)
+	case *operators.Limit:
+		noteDistinctOn(n)
 	case *operators.Sort:
 		bestOfEachPage(n)
 		return computeLate(n)

@@ -148,7 +148,7 @@ func (b *binder) push(n operators.Node, where []*operators.Expr) operators.Node 
 			down, where = b.belowGroup(where, n)
 		}
 		n.Input = b.push(n.Input, down)
-		return filter(n, where...)
+		return filter(b.withExpired(n), where...)
 	case *operators.Project:
 		down, where = b.substituted(where, n.Input, n.As, n.Exprs)
 	case *operators.Apply:

@@ -22,7 +22,9 @@ type Scan struct {
 	Where     []*operators.Expr
 	Reduction
 
-	sought map[string]*operators.Vector // values of columns that a join has found
+	sought       map[string]*operators.Vector // values of columns that a join has found
+	lacksExpired string                       // why the rollups of expired points cannot stand for them, if the query needs them
+	distinctOn   *distinctOn                  // nil unless it is above a series table
 }
 
 // Selector is a column of a scan, and how CQL asks for it.
@@ -67,6 +69,7 @@ func (s *Scan) Explain(x *operators.Run, need operators.Set) string {
 	} else if s.KeyFilter(x) != nil {
 		line += " by tags"
 	}
+	line += s.explainSeries(x, need)
 	if s.Where != nil {
 		line += " where " + operators.List(s.Where)
 	}

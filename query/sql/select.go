@@ -225,6 +225,7 @@ func (k *block) grouping(sel *syntax.Select, items []field) lifter {
 	k.later = nil
 	k.enter(overRows)
 	sets := k.groupBy(sel, items, later)
+	k.noteBuckets(g.Keys)
 	if k.enter(overGroups); sel.Having != nil {
 		having := &operators.Filter{Where: k.conjuncts(k.as(sel.Having, boolean))}
 		k.later = append(k.later, having)

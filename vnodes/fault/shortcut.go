@@ -56,6 +56,9 @@ var (
 	BloomFilter       = newShortcut("bloom-filter")       // a scan leaves out rows without a partner in a join
 	ColumnCache       = newShortcut("column-cache")       // a scan reads the columnar cache
 	QuorumColumns     = newShortcut("quorum-columns")     // replicas compare sums of hashes instead of reading rows
+	ChunkScan         = newShortcut("chunk-scan")         // a scan reads the columns of a series table's chunks
+	Rollups           = newShortcut("rollups")            // a chunk's stored rollups stand for its points
+	LastPoint         = newShortcut("last-point")         // only the points at one end of each series are read
 	ZoneMaps          = newShortcut("zone-maps")          // a cached block is skipped by its minimum and maximum
 	Dictionary        = newShortcut("dictionary")         // a condition is evaluated once for each distinct text
 	SmallCodes        = newShortcut("small-codes")        // a key is hashed once for each distinct code

@@ -132,7 +132,10 @@ func (t *Table) checkSeries() error {
 	case t.Series.Rollup > 0 && t.Series.Log:
 		return about("WITH series", badOption("A log table cannot have rollups, because it has no series: give it a PRIMARY KEY"))
 	}
-	return t.checkSeriesKey()
+	if err := t.checkSeriesKey(); err != nil {
+		return err
+	}
+	return t.checkKeepRollup()
 }
 
 func (t *Table) checkSeriesKey() error {

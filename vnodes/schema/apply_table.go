@@ -391,7 +391,10 @@ func (e *edit) dropTable() (Target, error) {
 	if len(t.Views) > 0 {
 		return Target{}, invalid("Cannot drop a table when materialized views still depend on it (%s)", t.Views[0].Name)
 	}
-	delete(e.own(k).Tables, t.Name)
+	tables := e.own(k).Tables
+	if delete(tables, t.Name); k.RollupTable(t) != nil {
+		delete(tables, t.RollupName())
+	}
 	return Target{"DROPPED", "TABLE", k.Name, t.Name, ""}, nil
 }
 
@@ -402,6 +405,14 @@ func (e *edit) truncate() (Target, error) {
 	if t == nil {
 		return Target{}, err
 	}
+	tables := e.own(k).Tables
+	if tables[t.Name] = e.emptied(t); k.RollupTable(t) != nil {
+		tables[t.RollupName()] = e.emptied(k.RollupTable(t))
+	}
+	return Target{"UPDATED", "TABLE", k.Name, t.Name, ""}, nil
+}
+
+func (e *edit) emptied(t *Table) *Table {
 	n := t.at(e.next.Epoch)
 	e.next.Highest++
 	n.Storage = e.next.Highest
@@ -411,6 +422,5 @@ func (e *edit) truncate() (Target, error) {
 		e.next.Highest++
 		v.Storage = e.next.Highest
 	})
-	e.own(k).Tables[n.Name] = n
-	return Target{"UPDATED", "TABLE", k.Name, n.Name, ""}, nil
+	return n
 }

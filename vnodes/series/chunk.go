@@ -180,6 +180,9 @@ func (c *Chunk) Times() ([]int64, error) {
 	return c.words, nil
 }
 
+// Descending reports whether the newest row is the first.
+func (c *Chunk) Descending() bool { return c.order.desc }
+
 // Suffix returns what follows the time's first nine bytes in the clustering keys, if that is the same in all rows.
 func (c *Chunk) Suffix() (suffix []byte, same bool) { return c.suffixes, !c.manySuffixes }
 

@@ -56,7 +56,9 @@ func TestShortcutsChangeNoAnswer(t *testing.T) {
 	c.nodes = three
 	c.taggedSeries()
 	c.pointBatches()
+	c.seriesScans(0)
 	c.nodes = single
+	c.seriesScans(1)
 	c.indexedVectors()
 	taken := map[string]int64{}
 	for _, s := range fault.Shortcuts {

@@ -4,6 +4,8 @@ import (
 	"github.com/nodedb/nodedb/query/cql/guardrails"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // With gives an executor like this one on another cluster and with other guardrails: for the SELECTs that are parts of a query of SQL.
@@ -42,4 +44,24 @@ func TokenOf(state []byte) (vnodes.Token, bool) {
 		return 0, false
 	}
 	return s.position.Token, true
+}
+
+// PositionOf gives the place that a SELECT's page state stands at, or nil, and whether its partition has had a live row.
+func PositionOf(state []byte) (_ *row.Position, sawRow bool) {
+	if len(state) == 0 {
+		return nil, false
+	}
+	s, err := decodePageState(state)
+	if err != nil {
+		return nil, false
+	}
+	return &s.position, s.sawRow
+}
+
+// PageStateAt gives the page state with which a SELECT without limits goes on from a place.
+func PageStateAt(p *plan.Plan, t *schema.Table, values [][]byte, at *row.Position, sawRow bool) []byte {
+	s := pageState{
+		statement: statementHash(p.Hash, &plan.Env{Values: values}), left: -1, table: tableMark(t), position: *at, sawRow: sawRow,
+	}
+	return s.append(nil)
 }

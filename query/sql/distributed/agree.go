@@ -222,12 +222,23 @@ type sumsReply struct {
 
 // ask compares this node's sums with those of other replicas, until enough for the consistency level have answered.
 func (s *scan) ask(ctx context.Context, q *quorum, req *sumsRequest, own sums) (differing []vnodes.Range, met bool) {
-	replies, waiting := make(chan *sumsReply, len(q.others)), 0
 	body := operators.Must(msgpack.Marshal(&request{Sums: req}))
+	met = s.poll(ctx, q, body, &req.Tokens, func(reply *sumsReply) {
+		if s.stamps.note(s.terms.ID, reply.from, req, &reply.answer); !reply.answer.Same {
+			differing = append(differing, own.differences(reply.answer.Sums, req.Tokens.Start)...)
+		}
+	})
+	return differing, met
+}
+
+// poll sends a request to other replicas, and reports whether enough for the consistency level have answered. If tokens
+// is not nil, an answer that differs has to have their sums.
+func (s *scan) poll(ctx context.Context, q *quorum, body []byte, tokens *vnodes.Range, take func(*sumsReply)) (met bool) {
+	replies, waiting := make(chan *sumsReply, len(q.others)), 0
 	send := func(to []*vnodes.Node) {
 		for _, n := range to {
 			waiting++
-			s.sendSums(n, body, req.Tokens, replies)
+			s.sendSums(n, body, tokens, replies)
 		}
 	}
 	needed, spare := q.split()
@@ -237,7 +248,7 @@ func (s *scan) ask(ctx context.Context, q *quorum, req *sumsRequest, own sums) (
 	for waiting > 0 && !q.tracker.Met() {
 		select {
 		case <-ctx.Done():
-			return nil, false
+			return false
 		case <-patience.C:
 			for _, n := range needed {
 				if !q.tracker.Acked(n.ID) {
@@ -246,10 +257,8 @@ func (s *scan) ask(ctx context.Context, q *quorum, req *sumsRequest, own sums) (
 			}
 		case reply := <-replies:
 			if waiting--; reply.err == nil {
-				s.stamps.note(s.terms.ID, reply.from, req, &reply.answer)
-				if q.tracker.Ack(reply.from.ID); !reply.answer.Same {
-					differing = append(differing, own.differences(reply.answer.Sums, req.Tokens.Start)...)
-				}
+				q.tracker.Ack(reply.from.ID)
+				take(reply)
 				continue
 			}
 			s.Logger.Debug("a replica did not send its sums of row hashes", "node", reply.from.Address, "why", reply.err)
@@ -257,17 +266,17 @@ func (s *scan) ask(ctx context.Context, q *quorum, req *sumsRequest, own sums) (
 		send(spare)
 		spare = nil
 	}
-	return differing, q.tracker.Met()
+	return q.tracker.Met()
 }
 
-func (r *Runner) sendSums(to *vnodes.Node, body []byte, tokens vnodes.Range, replies chan<- *sumsReply) {
+func (r *Runner) sendSums(to *vnodes.Node, body []byte, tokens *vnodes.Range, replies chan<- *sumsReply) {
 	done := func(body []byte, err error) {
 		reply := &sumsReply{from: to, err: err}
 		if reply.err == nil {
 			reply.err = msgpack.Unmarshal(body, &reply.answer)
 		}
-		if reply.err == nil && !reply.answer.Same {
-			reply.err = sums(reply.answer.Sums).check(tokens)
+		if reply.err == nil && !reply.answer.Same && tokens != nil {
+			reply.err = sums(reply.answer.Sums).check(*tokens)
 		}
 		if reply.err == nil {
 			r.avoided.Delete(to.ID)

@@ -54,6 +54,9 @@ type Options struct {
 	// ReadOwn reads this node's replica, and Changed tells what was written to it (storage.Engine.Changed).
 	ReadOwn func(context.Context, *coordinator.ReadMessage, func(*coordinator.ReadReply, error))
 	Changed func(table row.StorageID, since uint64, in vnodes.Range) (tokens []vnodes.Token, now uint64, known bool)
+	// OpenSeries scans a series table of this node's replica. SeriesPageRows is the size of its pages; 0: the default.
+	OpenSeries     func(context.Context, *storage.SeriesSpec) (*storage.SeriesScan, error)
+	SeriesPageRows int
 	// Version changes with every change to a range of this node's replica (storage.Engine.Version).
 	Version func(row.StorageID, vnodes.Range) (uint64, error)
 	// Readable returns the error with which this node's replica would refuse a read under a ring.
@@ -65,23 +68,24 @@ type Runner struct {
 	Options
 	ShuffleStats ShuffleStats
 
-	exec    *exec.Executor // as clients have it
-	scans   *exec.Executor // without the guardrails of clients' pages
-	own     *exec.Executor // and on this node's replica alone
-	workers *workers
-	guests  chan struct{} // a place for each request of another node
-	blocks  blocks
-	disk    *blockDisk
-	habits  sync.Map // *tableHabits by tableKey
-	hosted  hosted
-	leases  leases
-	stats   Stats
-	stamps  *stamps
-	avoided sync.Map                   // when a replica was last late with its sums, or failed: a time.Time by vnodes.HostID
-	small   [smallTables]atomic.Uint32 // their storage ids
-	life    context.Context
-	end     context.CancelCauseFunc
-	running sync.WaitGroup // cursors and guests
+	exec       *exec.Executor // as clients have it
+	scans      *exec.Executor // without the guardrails of clients' pages
+	own        *exec.Executor // and on this node's replica alone
+	workers    *workers
+	guests     chan struct{} // a place for each request of another node
+	blocks     blocks
+	disk       *blockDisk
+	habits     sync.Map // *tableHabits by tableKey
+	hosted     hosted
+	leases     leases
+	stats      Stats
+	stamps     *stamps
+	avoided    sync.Map                                // when a replica was last late with its sums, or failed: a time.Time by vnodes.HostID
+	small      [smallTables]atomic.Uint32              // their storage ids
+	seriesBits [smallTables][seriesKinds]atomic.Uint32 // see sliceBitsOf
+	life       context.Context
+	end        context.CancelCauseFunc
+	running    sync.WaitGroup // cursors and guests
 
 	mu struct {
 		sync.Mutex

@@ -57,6 +57,7 @@ type query struct {
 	known                                 atomic.Int64 // pages that are read or are to be
 	pages, remote, repeated, rows, cached atomic.Int64
 	sent, received                        atomic.Int64 // bytes of rows
+	rolled                                atomic.Int64 // points that were aggregated from stored rollups
 	compared                              Comparisons
 }
 
@@ -118,6 +119,9 @@ func (q *query) run(ctx context.Context, give func(columns ...*operators.Vector)
 				q.terms.Level, q.rows.Load(), q.pages.Load(), q.remote.Load(), q.cached.Load(), q.repeated.Load()),
 				fmt.Sprintf("Network: %d bytes of rows sent, %d received", q.sent.Load(), q.received.Load()))
 			lines = append(lines, q.compared.explain()...)
+			if n := q.rolled.Load(); n > 0 {
+				lines = append(lines, fmt.Sprintf("Rollups: %d of the rows were not decoded", n))
+			}
 		}
 		if q.JSON {
 			lines = []string{operators.ExplainJSON(lines)}

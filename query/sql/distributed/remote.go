@@ -47,6 +47,7 @@ type request struct {
 	Forget  *joinID // that has ended
 	Sums    *sumsRequest
 	Shuffle *shuffleRequest
+	Points  *pointsRequest // with a Task, which is not run
 
 	Task           *task
 	Text, Keyspace string
@@ -71,10 +72,12 @@ type answer struct {
 	Lacks  bool // the join's small inputs: nothing was done
 
 	Compared [3]int64 // the task's Comparisons
+	Rolled   int64    // points that it aggregated from stored rollups
 
-	Same  bool   // the sums have the total of the request
-	Sums  []byte // or else
-	Stamp stamp  // from before they were computed
+	Same   bool         // the sums have the total of the request
+	Sums   []byte       // or else
+	Series []seriesSums // or else, of a pointsRequest
+	Stamp  stamp        // from before they were computed
 }
 
 // settingsOf returns what a replica needs of the session to plan and run a statement as its coordinator does.
@@ -158,6 +161,7 @@ func (s *scan) there(ctx context.Context, n *vnodes.Node, t *task) (outcome, err
 	}
 	s.warnings.add(a.Warnings)
 	s.compared.add(a.Compared)
+	s.rolled.Add(a.Rolled)
 	if s.received.Add(int64(len(a.Rows))); t.Join != nil && (!a.Joined || len(a.Beside) != len(t.Join.Beside)) {
 		return outcome{}, nil
 	}
@@ -229,6 +233,8 @@ func (r *Runner) serve(ctx context.Context, body []byte) []byte {
 		r.leases.end(*req.Forget)
 	case req.Shuffle != nil:
 		a.Shuffle = r.serveShuffle(ctx, req.Shuffle, func() *query { return r.queryFor(ctx, &req) })
+	case req.Points != nil:
+		a = r.queryFor(ctx, &req).answerPoints(ctx, req.Task, req.Points)
 	case req.Sums != nil:
 		a = r.answerSums(req.Sums)
 	default:
@@ -259,7 +265,7 @@ func (q *query) answer(ctx context.Context, req *request) *answer {
 	}
 	o, columns := s.here(ctx, t), t.gives().List()
 	a := &answer{Next: o.next, Read: o.read, Cached: o.cached, Joined: o.joined, Beside: o.beside, Kept: o.kept}
-	a.Warnings, a.Compared = q.warnings.take(), q.compared.counts()
+	a.Warnings, a.Compared, a.Rolled = q.warnings.take(), q.compared.counts(), q.rolled.Load()
 	for _, b := range o.batches {
 		operators.Check(budget.From(ctx).Charge(3 * int64(b.Bytes()))) // as vectors, as frames, and in the message
 		a.Rows = b.AppendColumns(a.Rows, columns)

@@ -38,7 +38,8 @@ type task struct {
 	Join   *joinTask // that the page goes through; or nil
 	Into   *target   // the shuffle that keeps its rows, on a node that takes part; or nil
 
-	key [][]byte // of a partition, in the place of Range; such tasks don't travel
+	key    [][]byte // of a partition, in the place of Range; such tasks don't travel
+	nearby bool     // it is too little work to be sent elsewhere, if this node is an owner
 }
 
 // outcome of a task.
@@ -144,7 +145,13 @@ func (q *query) Scan(x *operators.Run, node *sql.Scan, need operators.Set, yield
 		return
 	}
 	rows := progress.rows
-	if id := node.Table.Storage; where == node.ByToken() && rows < smallRows && node.KeyFilter(x) == nil {
+	if node.Table.Series != nil {
+		if where == node.ByToken() {
+			q.noteSeriesScan(x, node, rows)
+		}
+		return
+	}
+	if id := node.Table.Storage; where == node.ByToken() && rows < smallRows {
 		q.small[id%smallTables].Store(uint32(id))
 	} else if rows >= smallRows {
 		q.small[id%smallTables].CompareAndSwap(uint32(id), 0)
@@ -222,6 +229,7 @@ func (q *query) tasks(x *operators.Run, node *sql.Scan) (list []task, where stri
 	if node.Table.Virtual {
 		return []task{{key: [][]byte{}}}, ""
 	}
+	node.CheckExpired(x)
 	if keys := node.Keys(x); keys != nil && fault.KeyLookup.Take() {
 		if !node.Sought() {
 			warnings, err := q.exec.GuardPartitions(node.Table.Name, len(keys.Values))
@@ -241,13 +249,14 @@ func (q *query) tasks(x *operators.Run, node *sql.Scan) (list []task, where stri
 		return []task{{Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}}}, node.ByToken()
 	}
 	place, _ := placement(q.Cluster.View(), node)
-	small := q.private || q.small[node.Table.Storage%smallTables].Load() == uint32(node.Table.Storage)
+	bits := q.sliceBitsOf(x, node)
 	for at := vnodes.MinToken; at < vnodes.MaxToken; {
 		_, end := place.Run(at)
-		if !small {
-			end = min(end, (at+1)|(1<<(64-sliceBits)-1))
+		if bits > 0 {
+			end = min(end, (at+1)|vnodes.Token(uint64(1)<<(64-bits)-1))
 		}
-		list, at = append(list, task{Range: vnodes.Range{Start: at, End: end}}), end
+		nearby := bits == 0 && node.Table.Series != nil
+		list, at = append(list, task{Range: vnodes.Range{Start: at, End: end}, nearby: nearby}), end
 	}
 	return list, node.ByToken()
 }
@@ -281,6 +290,9 @@ func (s *scan) owners(t *task) []*vnodes.Node {
 	place, _ := placement(s.Cluster.View(), s.node)
 	list := slices.DeleteFunc(slices.Clone(place.Replicas(t.Range.End).Old), func(n *vnodes.Node) bool { return n.DC != s.DC })
 	slices.SortFunc(list, func(a, b *vnodes.Node) int { return slices.Compare(a.ID[:], b.ID[:]) })
+	if t.nearby && slices.ContainsFunc(list, func(n *vnodes.Node) bool { return n.ID == s.Self }) {
+		return nil
+	}
 	first := int(uint64(t.Range.End)>>(64-sliceBits)) % max(1, len(list))
 	return slices.Concat(list[first:], list[:first])
 }
@@ -318,7 +330,9 @@ type page struct {
 func (s *scan) page(ctx context.Context, t *task) page {
 	var p page
 	cached := false
-	if s.keys == nil { // the columnar cache would read all series
+	if s.node.Table.Series != nil {
+		p, cached = s.seriesPage(ctx, t)
+	} else {
 		p, cached = s.cachedPage(ctx, t)
 	}
 	if !cached {
@@ -336,13 +350,19 @@ func (s *scan) page(ctx context.Context, t *task) page {
 
 // pageOf makes a page of rows whose columns are in the order of s.reads.
 func (s *scan) pageOf(read *operators.Batch, next []byte) page {
+	numbered := s.numbered(read)
+	return page{outcome{next: next, read: read.N}, func(sieves []operators.Sieve) operators.Node {
+		return &operators.Filter{Input: &operators.Constants{Batch: numbered.Sifted(sieves)}, Where: s.node.Where}
+	}}
+}
+
+// numbered gives the columns that are in the order of s.reads their numbers.
+func (s *scan) numbered(read *operators.Batch) *operators.Batch {
 	numbered := &operators.Batch{N: read.N}
 	for i, c := range s.reads {
 		numbered.Put(c.Index, read.Cols[i])
 	}
-	return page{outcome{next: next, read: read.N}, func(sieves []operators.Sieve) operators.Node {
-		return &operators.Filter{Input: &operators.Constants{Batch: numbered.Sifted(sieves)}, Where: s.node.Where}
-	}}
+	return numbered
 }
 
 func bounds(r vnodes.Range) [][]byte {

@@ -1,0 +1,255 @@
+package sql
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/query/sqlstate"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// This file reads the expired part of a table with 'keep_rollup' from its rollup table. A GROUP BY of time buckets is
+// about all times that its conditions allow: it gets the rollups, or fails. Any other query is about the kept points.
+
+// hasExpired reports whether some of a table's points may be left only as rollups.
+func (s *Scan) hasExpired() bool {
+	series := s.Table.Series
+	return series != nil && series.KeepRollup > 0 && series.Oldest != math.MinInt64
+}
+
+// selectorOf returns the scan's column for a column of its table, or nil.
+func (s *Scan) selectorOf(name string) *operators.Expr {
+	if i := slices.IndexFunc(s.Selectors, func(c Selector) bool { return !c.Computed && c.Name == name }); i >= 0 {
+		return s.Selectors[i].Expr
+	}
+	return nil
+}
+
+func (s *Scan) time() *operators.Expr { return s.selectorOf(s.Table.Clustering[0].Name) }
+
+// noteBuckets marks the scans whose time buckets are among the keys of a GROUP BY.
+func (b *binder) noteBuckets(keys []*operators.Expr) {
+	for _, s := range b.Scans {
+		if s.hasExpired() && s.time() != nil && operators.HasTimeBucket(s.time(), keys...) {
+			s.lacksExpired = "they are used only by a plain GROUP BY of the table itself, without joins or grouping sets"
+		}
+	}
+}
+
+// CheckExpired fails if a query needs the expired points of the scan's table, and their rollups can't stand for them.
+func (s *Scan) CheckExpired(x *operators.Run) {
+	if s.lacksExpired == "" {
+		return
+	}
+	r := SeriesRead{First: math.MinInt64, Last: math.MaxInt64}
+	r.Time = s.time()
+	for _, e := range s.Where {
+		r.narrow(x, e)
+	}
+	if r.First < s.Table.Series.Cutoff() && r.First <= r.Last {
+		operators.FailAs(sqlstate.FeatureNotSupported, "%s", s.expiredMessage(s.lacksExpired))
+	}
+}
+
+func (s *Scan) expiredMessage(why string) string {
+	t := s.Table
+	cutoff := t.Series.TimeOf(t.Series.Cutoff()).Format(time.RFC3339)
+	bound := types.QuoteString(cutoff)
+	if t.Clustering[0].Type.Kind == types.Bigint {
+		bound = fmt.Sprint(t.Series.Cutoff())
+	}
+	return fmt.Sprintf("the points of %s before %s have expired, and their rollups cannot answer this query: %s; "+
+		"add the condition %s >= %s, or query table %s", s.Title(), cutoff, why, t.Clustering[0].Name, bound, t.RollupName())
+}
+
+// expired is the rewriting of one Group.
+type expired struct {
+	*binder
+	points, rollups *Scan
+	why             string // the rollups can't answer
+}
+
+// withExpired returns a Group, or operators that give the same with the expired points. Its conditions were pushed.
+func (b *binder) withExpired(g *operators.Group) operators.Node {
+	if !slices.ContainsFunc(b.Scans, (*Scan).hasExpired) {
+		return g
+	}
+	bottom, over := below(g.Input)
+	b.noteBuckets(over(g.Keys...))
+	s, ok := bottom.(*Scan)
+	if !ok || !s.hasExpired() || g.Seed != nil || !operators.HasTimeBucket(s.time(), over(g.Keys...)...) {
+		return g
+	}
+	table := b.plan.Catalog.Keyspaces[s.Table.Keyspace].RollupTable(s.Table)
+	if table == nil { // the points expired before the table had 'keep_rollup'
+		s.lacksExpired = ""
+		return g
+	}
+	if i := slices.IndexFunc(g.Calls, func(c *operators.Call) bool { return unmergeable(c) || c.User != nil }); i >= 0 {
+		s.lacksExpired = "they have nothing for " + g.Calls[i].As.Name
+		return g
+	}
+	e := &expired{binder: b, points: s}
+	needs := b.plan.Needs
+	e.rollups = b.table(&syntax.From{Keyspace: table.Keyspace, Name: table.Name}).node.(*Scan)
+	b.plan.Needs = needs // a role that may read the points may read their rollups
+	recent := &operators.Group{Input: bottom, Keys: over(g.Keys...), As: g.As}
+	steps := b.newSteps(g, recent, nil)
+	for _, c := range g.Calls {
+		own := *c
+		own.Args, own.Filter = over(c.Args...), over(c.Filter)[0]
+		steps.give(c, steps.merged(&own))
+	}
+	old := e.group(recent)
+	if s.lacksExpired = e.why; e.why != "" {
+		return g
+	}
+	steps.final.Input = &operators.Union{Inputs: []operators.Node{old, recent}, Columns: recent.Shape().Makes}
+	return steps.out
+}
+
+// group returns the operators that give from the rollup table what a Group would give of the expired points.
+func (e *expired) group(like *operators.Group) operators.Node {
+	name := e.points.Table.Clustering[0].Name
+	start, last := e.stored(name, e.points.time()), e.stored(name+schema.RollupLast, e.points.time())
+	at := e.rollups.time()
+	cutoff := operators.Constant(at.Type, types.AppendInt64(nil, e.points.Table.Series.Cutoff()))
+	where := []*operators.Expr{operators.Compare("<", at, cutoff)}
+	for _, c := range e.points.Where { // a step counts if all of it meets the conditions
+		if where = append(where, e.at(c, start)); !operators.ColumnsOf(c).Has(e.points.time().Index) {
+			continue
+		}
+		if terms := operators.TimeTerms(e.points.time(), c); len(terms) != 1 || terms[0] != c {
+			e.why = "they cannot decide " + c.String()
+		}
+		where = append(where, e.at(c, last))
+	}
+	e.rollups.Where = where
+	g := &operators.Group{Input: e.rollups}
+	out := &operators.Project{Input: g}
+	give := func(value *operators.Expr, as int) {
+		out.Exprs, out.As = append(out.Exprs, operators.Cast(value, e.columns[as].Type)), append(out.As, as)
+	}
+	for i, key := range like.Keys {
+		value := e.at(key, start)
+		for _, term := range operators.TimeTerms(e.points.time(), key) {
+			value = operators.Required(value, operators.Same(e.at(term, start), e.at(term, last)), sqlstate.FeatureNotSupported,
+				e.points.expiredMessage("its buckets do not consist of whole steps of the rollups"))
+		}
+		column := e.column(e.columns[like.As[i]].Name, key.Type)
+		g.Keys, g.As = append(g.Keys, value), append(g.As, column.Index)
+		give(column, like.As[i])
+	}
+	for _, c := range like.Calls {
+		merge := e.merge(c)
+		if merge == nil {
+			e.why = "they have nothing for " + c.As.Name
+			return nil
+		}
+		g.Calls = append(g.Calls, merge)
+		give(merge.As, c.As.Index)
+	}
+	out.Hides = g.Shape().Makes
+	return out
+}
+
+// stored returns a column of the rollup table with the type of one of the points. It is NULL if there is none: the
+// column was added after the last window expired.
+func (e *expired) stored(name string, like *operators.Expr) *operators.Expr {
+	c := e.rollups.selectorOf(name)
+	switch {
+	case c == nil:
+		return operators.Constant(like.Type, nil)
+	case c.Type.Kind == types.Timestamp && !c.Type.Equal(like.Type): // the same milliseconds, as a wall clock
+		return operators.Form(operators.OpCast, like.Type, c)
+	}
+	return c
+}
+
+// at says an expression of the points' partition key and time in terms of the rollup table, for one time of a step.
+func (e *expired) at(x, time *operators.Expr) *operators.Expr {
+	if x.Volatile() {
+		e.why = "they cannot decide " + x.String()
+	}
+	return x.Replace(func(c *operators.Expr) *operators.Expr {
+		i := slices.IndexFunc(e.points.Selectors, func(s Selector) bool { return s.Expr == c })
+		if i < 0 {
+			return nil
+		}
+		read := e.points.Selectors[i]
+		switch column, _ := e.points.Table.Column(read.Name); {
+		case c == e.points.time():
+			return time
+		case read.Tag != "":
+			k := slices.IndexFunc(e.rollups.Selectors, func(s Selector) bool { return s.CQL == read.CQL })
+			if k < 0 {
+				read.Expr, k = e.column(c.Name, c.Type), len(e.rollups.Selectors)
+				e.rollups.Selectors = append(e.rollups.Selectors, read)
+			}
+			return e.rollups.Selectors[k].Expr
+		case !read.Computed && column != nil && column.Kind == schema.PartitionKey:
+			return e.stored(column.Name, c)
+		}
+		e.why = "they cannot be filtered or grouped by " + c.Name
+		return nil
+	})
+}
+
+// fieldOf returns the name of the column with rollups that an expression is, or is a wider number of; or "".
+func (e *expired) fieldOf(x *operators.Expr) string {
+	if x = x.Relabelled(); x.Op == operators.OpCast && operators.ClassOf(x.Type) == operators.Decimals &&
+		operators.ClassOf(x.Args[0].Type) == operators.Ints {
+		x = x.Args[0].Relabelled()
+	}
+	if c, ok := e.points.Table.Column(x.Name); ok && c.IsRolledUp() && x == e.points.selectorOf(x.Name) {
+		return c.Name
+	}
+	return ""
+}
+
+// merge returns the aggregate of the rollup table that gives a partial aggregate of the points, or nil.
+func (e *expired) merge(c *operators.Call) *operators.Call {
+	time, timeName := e.points.time(), e.points.Table.Clustering[0].Name
+	call := func(name string, args ...*operators.Expr) *operators.Call {
+		t := args[0].Type
+		if name == "sum" && operators.ClassOf(t) != operators.Floats {
+			t = decimal
+		}
+		return &operators.Call{Name: name, Args: args, As: e.column(c.As.Name, t)}
+	}
+	isTime := func(i int) bool { return c.Args[i].Relabelled() == time }
+	end := map[string][3]string{ // of the values, of the first or last point, and of its time
+		"min": {schema.RollupMin, schema.RollupFirst, schema.RollupFirstAt}, "max": {schema.RollupMax, schema.RollupLast, schema.RollupLastAt},
+	}
+	suffixes, extreme := end[c.Name]
+	if f := c.Filter; f != nil {
+		if !extreme || !isTime(0) || f.Op != "NOT" || f.Args[0].Op != "is_null" || e.fieldOf(f.Args[0].Args[0]) == "" {
+			return nil
+		}
+		return call(c.Name, e.stored(e.fieldOf(f.Args[0].Args[0])+suffixes[2], time))
+	}
+	switch {
+	case c.Name == "count" && (len(c.Args) == 0 || isTime(0)):
+		return call("sum", e.stored(timeName+schema.RollupCount, c.As))
+	case extreme && isTime(0):
+		return call(c.Name, e.stored(timeName+suffixes[1], time))
+	}
+	switch field := e.fieldOf(c.Args[0]); {
+	case field == "":
+	case c.Name == "count":
+		return call("sum", operators.Form(operators.OpCoalesce, bigint, e.stored(field+schema.RollupCount, c.As), operators.Integer(0)))
+	case c.Name == "sum":
+		return call("sum", e.stored(field+schema.RollupSum, c.As))
+	case extreme:
+		return call(c.Name, e.stored(field+suffixes[0], c.As))
+	case extremeOf[c.Name] != "" && isTime(1):
+		suffixes = end[extremeOf[c.Name]]
+		return call(c.Name, e.stored(field+suffixes[1], c.As), e.stored(field+suffixes[2], time))
+	}
+	return nil
+}

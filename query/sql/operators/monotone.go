@@ -1,0 +1,157 @@
+package operators
+
+import (
+	"slices"
+	"time"
+
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// timeTerms are the largest monotone parts of some expressions in which a time column occurs. If each has the same
+// value at two times, it has that value at all times between them. So then have the expressions, for one series.
+type timeTerms struct {
+	column *Expr
+	terms  []*Expr
+	zoned  bool // one is monotone only while the session's zone keeps its offset
+}
+
+func (t *timeTerms) add(list ...*Expr) {
+	for _, e := range list {
+		switch {
+		case !e.columns.Has(t.column.Index):
+		case !t.monotone(e):
+			t.add(e.Args...)
+		case !slices.ContainsFunc(t.terms, e.Equal):
+			t.terms = append(t.terms, e)
+		}
+	}
+}
+
+// isTime reports whether an expression has another value for each time.
+func (t *timeTerms) isTime(e *Expr) bool {
+	if e = e.Relabelled(); e.Op == OpCast && !inMillis(e.Type) && e.Type.Kind == types.Timestamp {
+		from := e.Args[0].Type
+		return from.Kind == types.Timestamp && IsWallClock(from) == IsWallClock(e.Type) && t.isTime(e.Args[0])
+	}
+	return e.Op == OpColumn && e.Index == t.column.Index
+}
+
+// monotone reports whether an expression never falls, or never rises, as the time goes on.
+func (t *timeTerms) monotone(e *Expr) bool {
+	if e = e.Relabelled(); t.isTime(e) {
+		return true
+	}
+	varies := slices.IndexFunc(e.Args, func(a *Expr) bool { return !a.Fixed() })
+	if varies < 0 || ClassOf(e.Type) != Ints || slices.ContainsFunc(e.Args[varies+1:], func(a *Expr) bool { return !a.Fixed() }) {
+		return false
+	}
+	arg := e.Args[varies]
+	from, zoned, applies := arg.Type, false, false
+	switch e.Op {
+	case "<", "<=", ">", ">=":
+		applies = true
+	case "time_bucket", "date_bin":
+		applies = varies == 1
+	case "date_trunc":
+		applies, zoned = varies == 1 && len(e.Args) == 2, from.Equal(Timestamptz)
+	case "/":
+		applies = varies == 0 && from.Kind == types.Bigint
+	case OpCast:
+		zoned = from.Equal(Timestamptz) && e.Type.Equal(Timestamp)
+		applies = zoned || from.Kind == types.Timestamp && inMillis(from) && e.Type.Kind == types.Bigint ||
+			from.Equal(Timestamp) && e.Type.Kind == types.Date
+	}
+	if zoned {
+		applies = applies && t.isTime(arg)
+		t.zoned = t.zoned || applies
+	}
+	return applies && t.monotone(arg)
+}
+
+// changes reports for each tick but the last whether a term may have more than one value from it to the next tick.
+func (t *timeTerms) changes(x *Run, ticks []int64) []bool {
+	changed := make([]bool, max(0, len(ticks)-1))
+	if len(t.terms) == 0 || len(changed) == 0 {
+		return changed
+	}
+	defer x.scratch.ReleaseTo(x.scratch.Used())
+	b := &Batch{N: len(ticks)}
+	b.Put(t.column.Index, intsOf(t.column.Type, ticks))
+	if fails(func() { // only the rows that meet the conditions may cause an error
+		for _, e := range t.terms {
+			v := x.eval(e, b)
+			for i := range changed {
+				changed[i] = changed[i] || v.I[i] != v.I[i+1] || v.Null[i] != v.Null[i+1]
+			}
+		}
+	}) {
+		return slices.Repeat([]bool{true}, len(changed))
+	}
+	if zone := (&Vector{maker: x}).Zone(); t.zoned && zone != time.UTC {
+		for i := range changed {
+			_, end := time.UnixMilli(min(ticks[i], ticks[i+1])).In(zone).ZoneBounds()
+			changed[i] = changed[i] || !end.IsZero() && end.UnixMilli() <= max(ticks[i], ticks[i+1])
+		}
+	}
+	return changed
+}
+
+// probeEvery is the distance of the rows at which runs looks first.
+const probeEvery = 32
+
+// runs divides ticks that are in order into runs in which no term changes, and returns where those end.
+func (t *timeTerms) runs(x *Run, ticks []int64) (ends []int) {
+	var probes, near []int64
+	var rows []int // of near
+	for i := 0; i < len(ticks)-1+probeEvery; i += probeEvery {
+		probes = append(probes, ticks[min(i, len(ticks)-1)])
+	}
+	for gap, changed := range t.changes(x, probes) {
+		for i := gap * probeEvery; changed && i < min((gap+1)*probeEvery+1, len(ticks)); i++ {
+			near, rows = append(near, ticks[i]), append(rows, i)
+		}
+	}
+	for i, changed := range t.changes(x, near) {
+		if changed && rows[i+1] == rows[i]+1 {
+			ends = append(ends, rows[i+1])
+		}
+	}
+	return append(ends, len(ticks))
+}
+
+// intsOf makes a vector without NULLs that shares a list.
+func intsOf(t *types.Type, values []int64) *Vector {
+	return &Vector{Type: t, Class: Ints, Null: noNulls(len(values)), I: values}
+}
+
+// noNulls returns a list that nobody may change.
+func noNulls(n int) []bool {
+	if n > len(neverNull) {
+		return make([]bool, n)
+	}
+	return neverNull[:n:n]
+}
+
+// TimeTerms returns the largest monotone parts of an expression in which a time column occurs.
+func TimeTerms(column, e *Expr) []*Expr {
+	t := timeTerms{column: column}
+	t.add(e)
+	return t.terms
+}
+
+// HasTimeBucket reports whether some expressions cut a time column into buckets.
+func HasTimeBucket(column *Expr, list ...*Expr) bool {
+	t := timeTerms{column: column}
+	t.add(list...)
+	return slices.ContainsFunc(t.terms, func(e *Expr) bool { return !t.isTime(e) && e.Type.Kind != types.Boolean })
+}
+
+// Required is a value, and fails for a row in which a condition is not true.
+func Required(value, condition *Expr, state, message string) *Expr {
+	return call("required", value.Type, func(out *Vector, args []*Vector) {
+		if slices.Contains(args[1].I, 0) {
+			FailAs(state, "%s", message)
+		}
+		out.copyAt(0, args[0])
+	}, value, condition)
+}

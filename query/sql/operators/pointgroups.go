@@ -1,0 +1,291 @@
+package operators
+
+import (
+	"slices"
+
+	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/series"
+)
+
+// pointGroups is a partial Group of Points that takes runs of points instead of single ones. A run is consecutive
+// points of one series, for which each key and condition has one value. Its aggregates come from a stored rollup if
+// the run is a whole step, and else from the decoded columns. The other points go through the ordinary Group.
+type pointGroups struct {
+	points *Points
+	group  *Group
+	calls  []runCall
+	fields []int  // places in Points.Fields
+	timed  []bool // for each of fields: a call needs the times of its values, so a run must have it in all rows or none
+}
+
+// runCall is an aggregate that the rollups of runs can compute.
+type runCall struct {
+	*Call
+	field int // its place in pointGroups.fields; -1: the call looks at no field
+}
+
+// Grouped returns an operator that gives the rows of a partial Group of the points, or nil if runs can't compute it.
+func (p *Points) Grouped(g *Group) Node {
+	keys := ColumnsOf(g.Keys...)
+	if !g.Partial || !keys.In(p.Constants.Or(ColumnsOf(p.Time))) || slices.ContainsFunc(g.Keys, (*Expr).Volatile) {
+		return nil
+	}
+	if p.Time != nil {
+		t := timeTerms{column: p.Time}
+		if t.add(g.Keys...); slices.ContainsFunc(t.terms, t.isTime) {
+			return nil
+		}
+	}
+	pg := &pointGroups{points: p, group: g}
+	for _, c := range g.Calls {
+		field, timed, ok := p.RunCall(c)
+		if !ok {
+			return nil
+		}
+		if field >= 0 && !slices.Contains(pg.fields, field) {
+			pg.fields, pg.timed = append(pg.fields, field), append(pg.timed, false)
+		}
+		place := slices.Index(pg.fields, field)
+		if pg.calls = append(pg.calls, runCall{c, place}); timed && place >= 0 {
+			pg.timed[place] = true
+		}
+	}
+	return pg
+}
+
+// RunCall reports whether rollups can compute an aggregate. It returns the place in Fields of the field that the
+// aggregate looks at, or -1, and whether it looks for the first or the last point.
+func (p *Points) RunCall(c *Call) (field int, timed, ok bool) {
+	isTime := func(e *Expr) bool { return p.Time != nil && e.Relabelled() == p.Time }
+	if c.Distinct || c.User != nil || c.Order != nil {
+		return -1, false, false
+	}
+	extreme := c.Name == "min" || c.Name == "max"
+	if f := c.Filter; f != nil { // the key beside a min_by or max_by
+		if !extreme || !isTime(c.Args[0]) || f.Op != "NOT" || f.Args[0].Op != "is_null" {
+			return -1, false, false
+		}
+		field = p.numberField(f.Args[0].Args[0])
+		return field, true, field >= 0
+	}
+	switch {
+	case c.Name == "count" && (len(c.Args) == 0 || isTime(c.Args[0])):
+		return -1, false, true
+	case extreme && isTime(c.Args[0]):
+		return -1, true, true
+	case c.Name == "sum" && c.Args[0].Op == OpCast && ClassOf(c.Args[0].Type) == Decimals:
+		field = p.numberField(c.Args[0].Args[0])
+		return field, false, field >= 0 && IsNumber(p.Fields[field].Type) && ClassOf(p.Fields[field].Type) == Ints
+	case c.Name == "count", c.Name == "sum", extreme:
+		field = p.numberField(c.Args[0])
+		return field, false, field >= 0
+	case (c.Name == "min_by" || c.Name == "max_by") && isTime(c.Args[1]):
+		field = p.numberField(c.Args[0])
+		return field, true, field >= 0
+	}
+	return -1, false, false
+}
+
+// Shape implements Node.
+func (g *pointGroups) Shape() Shape { return Shape{Makes: g.group.Shape().Makes} }
+
+// runs are the runs of a page.
+type runs struct {
+	series            []int32
+	rows, first, last []int64
+	rollups           []series.Summary // for each run, one for each of the fields; First and Last go by the time
+	rest              []pointSpan      // that are in no run
+}
+
+// Rows implements Node.
+func (g *pointGroups) Rows(x *Run, need Set, yield func(*Batch) bool) {
+	c := openChunks.Get().(*series.Chunk)
+	defer openChunks.Put(c)
+	o := g.points.outline(x, c, g.fields)
+	r, wanted := g.runsOf(x, c, o), true
+	if len(r.rows) > 0 {
+		x.Rows(g.merging(r, o.ofTime), need)(func(b *Batch) bool {
+			wanted = yield(b)
+			return wanted
+		})
+	}
+	if len(r.rest) > 0 && wanted {
+		rest := *g.group
+		rest.Input = &pointsLeft{o, c, o.partsOf(r.rest)}
+		x.Rows(&rest, need)(yield)
+	}
+}
+
+// pointsLeft gives the rows of some parts.
+type pointsLeft struct {
+	*outline
+	chunk *series.Chunk
+	parts []Part
+}
+
+// Rows implements Node.
+func (l *pointsLeft) Rows(x *Run, need Set, yield func(*Batch) bool) {
+	l.give(x, l.chunk, l.parts, l.perRow, need, yield)
+}
+
+func (g *pointGroups) runsOf(x *Run, c *series.Chunk, o *outline) *runs {
+	terms, r := &timeTerms{column: o.Time}, &runs{}
+	if o.Time != nil {
+		terms.add(slices.Concat(g.group.Keys, o.ofTime)...)
+	}
+	ends := make([]int64, 0, 2*len(o.spans))
+	for _, s := range o.spans {
+		ends = append(ends, s.first, s.last)
+	}
+	changes, open, rolled := terms.changes(x, ends), int32(-1), int64(0)
+	timed := slices.Contains(g.timed, true)
+	for i, s := range o.spans {
+		if s.open {
+			r.rest = append(r.rest, s)
+			continue
+		}
+		rollups := o.rollupsOf(i)[:len(g.fields)]
+		stored := s.exact && !changes[2*i] && g.usable(rollups, s.rows()) && fault.Rollups.Take()
+		if open != s.part && (timed || !stored) {
+			x.alive()
+			Check(c.Open(o.Parts[s.part].Chunk))
+			open = s.part
+		}
+		switch _, distinctTimes := c.Suffix(); {
+		case timed && !distinctTimes: // which of the points of one time is the first is up to the Group
+			r.rest = append(r.rest, s)
+		case stored:
+			r.add(o.Parts[s.part].Series, s.rows(), s.first, s.last, rollups, timed && c.Descending())
+			rolled += s.rows()
+		default:
+			g.addDecoded(x, c, r, terms, s)
+		}
+	}
+	g.points.Rolled.Add(rolled)
+	return r
+}
+
+func (g *pointGroups) usable(rollups []series.Summary, rows int64) bool {
+	for k := range rollups {
+		if n := rollups[k].Count; n == unknown || g.timed[k] && n != 0 && n != rows {
+			return false
+		}
+	}
+	return true
+}
+
+func (r *runs) add(of int32, rows, first, last int64, rollups []series.Summary, descending bool) {
+	r.series, r.rows, r.first, r.last = append(r.series, of), append(r.rows, rows), append(r.first, first), append(r.last, last)
+	for _, s := range rollups {
+		if descending {
+			s.First, s.Last = s.Last, s.First
+		}
+		r.rollups = append(r.rollups, s)
+	}
+}
+
+// addDecoded divides a span of the open chunk into runs, and rolls them up.
+func (g *pointGroups) addDecoded(x *Run, c *series.Chunk, r *runs, terms *timeTerms, s pointSpan) {
+	ticks, start := Must(c.Times()), int(s.from)
+	rollups := make([]series.Summary, len(g.fields))
+	var words []int64
+	for _, end := range terms.runs(x, ticks[start:s.to]) {
+		from, to := int(s.from), start+end
+		for k, field := range g.fields {
+			f := g.points.Fields[field]
+			column, ok := Must(c.Column(f.ID)), false
+			if column == nil {
+				rollups[k], ok = series.Summary{}, true
+			} else if column.Form == series.FormOf(f.Type.Kind) {
+				words = column.AppendPresent(words[:0], from, to)
+				rollups[k], ok = series.Summarise(column.Form, words)
+			}
+			if !ok {
+				rollups[k].Count = unknown
+			}
+		}
+		if s.from = int32(to); !g.usable(rollups, int64(to-from)) {
+			r.rest = append(r.rest, pointSpan{part: s.part, from: int32(from), to: int32(to)})
+			continue
+		}
+		first, last := ticks[from], ticks[to-1]
+		r.add(g.points.Parts[s.part].Series, int64(to-from), min(first, last), max(first, last), rollups, c.Descending())
+	}
+}
+
+// merging returns the Group of the runs that meet conditions. It takes a row for each run, whose time is the run's first.
+func (g *pointGroups) merging(r *runs, where []*Expr) Node {
+	p := g.points
+	b := p.Series.pick(r.series)
+	if p.Time != nil {
+		b.Put(p.Time.Index, intsOf(p.Time.Type, r.first))
+	}
+	free := slices.Max(append(p.Shape().Makes.Or(g.group.Shape().Makes).List(), 0)) + 1
+	put := func(v *Vector) *Expr {
+		b.Put(free, v)
+		free++
+		return Column(free-1, "", v.Type)
+	}
+	merge := &Group{Keys: g.group.Keys, As: g.group.As, Partial: true}
+	for _, c := range g.calls {
+		whole := &Call{Name: c.Name, As: c.As, Args: []*Expr{put(g.partial(r, c))}}
+		switch c.Name {
+		case "count":
+			whole.Name = "sum"
+		case "min_by":
+			whole.Args = append(whole.Args, put(intsOf(c.Args[1].Type, r.first)))
+		case "max_by":
+			whole.Args = append(whole.Args, put(intsOf(c.Args[1].Type, r.last)))
+		}
+		merge.Calls = append(merge.Calls, whole)
+	}
+	merge.Input = &Filter{Input: &Constants{Batch: b}, Where: where}
+	return merge
+}
+
+// partial returns a call's result for each run.
+func (g *pointGroups) partial(r *runs, c runCall) *Vector {
+	words, nulls := make([]int64, len(r.rows)), make([]bool, len(r.rows))
+	ofTime := c.field < 0 || c.Filter != nil
+	for i := range words {
+		s := series.Summary{Count: r.rows[i]}
+		if c.field >= 0 {
+			s = r.rollups[i*len(g.fields)+c.field]
+		}
+		if ofTime {
+			s.Min, s.Max = r.first[i], r.last[i]
+		}
+		if nulls[i] = s.Count == 0 && c.Name != "count"; !nulls[i] {
+			words[i] = itemFor(c.Name, &s)
+		}
+	}
+	if c.Name == "count" {
+		return vectorOfWords(bigint, series.Int64, words, nulls)
+	}
+	t, form := c.Args[0].Type, series.Int64
+	if !ofTime {
+		form = series.FormOf(g.points.Fields[g.fields[c.field]].Type.Kind)
+	}
+	if c.Name == "sum" {
+		if t, form = bigint, form.SumForm(); form.IsFloat() {
+			t = double
+		}
+	}
+	return vectorOfWords(t, form, words, nulls)
+}
+
+func itemFor(aggregate string, s *series.Summary) int64 {
+	switch aggregate {
+	case "count":
+		return s.Count
+	case "sum":
+		return s.Sum
+	case "min":
+		return s.Min
+	case "max":
+		return s.Max
+	case "min_by":
+		return s.First
+	}
+	return s.Last
+}

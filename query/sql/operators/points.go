@@ -1,0 +1,205 @@
+package operators
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+	"unsafe"
+
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/series"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// Points gives those rows of a page of a series table that meet conditions. It decodes of each chunk only the columns
+// that it needs, and nothing where the rollups rule the rows out. See pointspans.go and pointgroups.go.
+type Points struct {
+	Time      *Expr // nil if it isn't read, or is no number
+	Fields    []PointField
+	Constants Set // the columns that have one value for each series: its key, tags and static columns
+	Further   Set // the other clustering columns
+	Where     []*Expr
+
+	Sieves []Sieve
+	Series *Batch // the Constants
+	Parts  []Part
+	Rolled *atomic.Int64 // counts the points that were aggregated from stored rollups
+}
+
+// PointField is a regular column.
+type PointField struct {
+	*Expr
+	ID row.ColumnID
+}
+
+// Part is some consecutive rows of a page: either Rows, or the rows [From, To) of a chunk without irregular rows.
+type Part struct {
+	Rows *Batch // with all columns
+
+	Chunk    []byte
+	From, To int
+	Series   int32  // its row in Points.Series
+	Further  *Batch // one row, which is the same for all of the chunk's; nil if no such column is read
+}
+
+var openChunks = sync.Pool{New: func() any { return new(series.Chunk) }}
+
+// Shape implements Node.
+func (p *Points) Shape() Shape {
+	makes := p.Constants.Or(p.Further).Or(ColumnsOf(p.Time))
+	for _, f := range p.Fields {
+		makes = makes.Or(f.columns)
+	}
+	return Shape{Makes: makes}
+}
+
+// Rows implements Node.
+func (p *Points) Rows(x *Run, need Set, yield func(*Batch) bool) {
+	c := openChunks.Get().(*series.Chunk)
+	defer openChunks.Put(c)
+	o := p.outline(x, c, nil)
+	p.give(x, c, o.partsOf(o.spans), o.perRow, need, yield)
+}
+
+// give yields the rows of some parts. where are the conditions that are still to be applied to the rows of chunks.
+func (p *Points) give(x *Run, c *series.Chunk, parts []Part, where []*Expr, need Set, yield func(*Batch) bool) {
+	tested, sifted := ColumnsOf(where...), need
+	for _, s := range p.Sieves {
+		sifted = sifted.Or(SetOf(s.Columns...))
+	}
+	testedList, givenList := tested.List(), sifted.List()
+	var open []byte
+	for i := range parts {
+		part := &parts[i]
+		if x.alive(); part.Rows != nil {
+			if !part.Rows.Sifted(p.Sieves).pieces(func(b *Batch) bool { return yield(x.Where(p.Where, b, need)) }) {
+				return
+			}
+			continue
+		}
+		if unsafe.SliceData(open) != unsafe.SliceData(part.Chunk) {
+			open = part.Chunk
+			Check(c.Open(open))
+		}
+		for from := part.From; from < part.To; from += BatchRows {
+			to := min(from+BatchRows, part.To)
+			rows := x.passing(where, p.view(c, part, testedList, from, to, nil))
+			if len(rows) > 0 && !yield(p.view(c, part, givenList, from, to, rows).Sifted(p.Sieves)) {
+				return
+			}
+		}
+	}
+}
+
+// view returns some columns of the rows [from, to) of a chunk, which are valid until the next chunk is opened. Given
+// rows among those, it returns a copy of them instead.
+func (p *Points) view(c *series.Chunk, part *Part, columns []int, from, to int, rows []int32) *Batch {
+	b := &Batch{N: to - from}
+	if rows != nil {
+		b.N = len(rows)
+	}
+	for _, index := range slices.Backward(columns) {
+		var v *Vector
+		switch {
+		case p.Constants.Has(index):
+			b.Put(index, repeatedCoded(p.Series.Cols[index], int(part.Series), b.N))
+			continue
+		case p.Further.Has(index):
+			b.Put(index, repeatedCoded(part.Further.Cols[index], 0, b.N))
+			continue
+		case p.Time != nil && index == p.Time.Index:
+			v = intsOf(p.Time.Type, Must(c.Times())[from:to])
+		default:
+			f := p.Fields[p.fieldAt(index)]
+			v = vectorOfColumn(Must(c.Column(f.ID)), f.Type, from, to)
+		}
+		if rows != nil {
+			v = v.pick(rows)
+		}
+		b.Put(index, v)
+	}
+	return b
+}
+
+// fieldAt returns the place in Fields of a column, or -1.
+func (p *Points) fieldAt(index int) int {
+	return slices.IndexFunc(p.Fields, func(f PointField) bool { return f.Index == index })
+}
+
+var batchOfOnes = slices.Repeat([]int32{1}, BatchRows)
+
+// repeatedCoded gives value i of a vector n times. A text gets a dictionary, so that it is hashed once.
+func repeatedCoded(v *Vector, i, n int) *Vector {
+	out := v.slice(i, i+1).repeated(n)
+	if v.Class == Strings && !v.Null[i] {
+		out.codes = batchOfOnes[:n:n]
+		out.dictionary = &Vector{Type: v.Type, Null: []bool{true, false}, S: []string{"", v.S[i]}}
+	}
+	return out
+}
+
+// isNumber reports whether a type's values are the words of its form, or their bits.
+func isNumber(t *types.Type) bool {
+	return series.FormOf(t.Kind) != series.Bytes && t.Kind != types.Boolean && t.Kind != types.Date
+}
+
+// vectorOfWords shares the memory of the words where it can. REQUIRES: isNumber(t).
+func vectorOfWords(t *types.Type, form series.Form, words []int64, nulls []bool) *Vector {
+	v := &Vector{Type: t, Class: ClassOf(t), Null: nulls}
+	switch form {
+	case series.Float64:
+		v.F = unsafe.Slice((*float64)(unsafe.Pointer(unsafe.SliceData(words))), len(words))
+	case series.Float32:
+		v.F = make([]float64, len(words))
+		for i, word := range words {
+			v.F[i] = form.Float(word)
+		}
+	default:
+		v.I = words
+	}
+	return v
+}
+
+func vectorOfColumn(c *series.Column, t *types.Type, from, to int) *Vector {
+	if c == nil {
+		return Nulls(t, to-from)
+	}
+	nulls := noNulls(to - from)
+	if c.Nulls != nil {
+		nulls = c.Nulls[from:to]
+	}
+	switch {
+	case isNumber(t) && c.Form == series.FormOf(t.Kind):
+		return vectorOfWords(t, c.Form, c.Words[from:to], nulls)
+	case c.Form == series.Bytes && (t.IsText() || t.Kind == types.Blob):
+		return &Vector{Type: t, Null: nulls, S: c.Texts[from:to]}
+	}
+	var encoded, value []byte
+	for i := from; i < to; i++ {
+		switch {
+		case nulls[i-from]:
+			encoded = types.AppendElement(encoded, nil)
+		case c.Form == series.Bytes:
+			encoded = append(types.AppendInt32(encoded, int32(len(c.Texts[i]))), c.Texts[i]...)
+		case c.Form == series.Empty:
+			encoded = types.AppendInt32(encoded, 0)
+		default:
+			value = c.Form.AppendValue(value[:0], c.Words[i])
+			encoded = types.AppendElement(encoded, value)
+		}
+	}
+	return Decode(encoded, to-from, []*types.Type{t})[0]
+}
+
+// MayHold reports whether a batch of one row meets conditions, or causes an error.
+func (x *Run) MayHold(conditions []*Expr, b *Batch) bool {
+	holds := true
+	fails(func() { holds = len(x.passing(conditions, b)) > 0 })
+	return holds
+}
+
+// Wanted returns how many rows a limit with fixed bounds reads.
+func (l *Limit) Wanted(x *Run) int {
+	_, to := l.bounds(x)
+	return to
+}

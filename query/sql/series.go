@@ -1,0 +1,213 @@
+package sql
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// maxEndRows is the number of rows up to which ORDER BY time … LIMIT reads only the end of each series.
+const maxEndRows = 1000
+
+// SeriesRead is how a scan reads the chunks of a series table. DESIGN.md describes it, under "Series tables".
+type SeriesRead struct {
+	operators.Points // without the page
+
+	Columns     []*schema.Column  // for each of the scan's Reads; nil for a tag
+	OfKey       []*operators.Expr // the conditions that a series' key decides
+	First, Last int64             // no point at another tick meets the conditions
+	End         *SeriesEnd        // nil: all points between them are needed
+}
+
+// SeriesEnd says that the result depends only on the points at one end of each series.
+type SeriesEnd struct {
+	Oldest bool           // else the newest
+	Rows   int            // so many points are enough, with all others of the same tick
+	Fields []row.ColumnID // only the points that have a value in each of these count
+}
+
+// SeriesRead returns nil if the scan has to read rows, as of an ordinary table.
+func (s *Scan) SeriesRead(x *operators.Run, need operators.Set) *SeriesRead {
+	t := s.Table
+	if t.Series == nil || t.Masked() || t.Hidden() != nil || !fault.ChunkScan.Allowed() ||
+		slices.ContainsFunc(t.Clustering, func(c *schema.Column) bool { return !isPlainKey(c.Type) }) {
+		return nil
+	}
+	r := &SeriesRead{First: math.MinInt64, Last: math.MaxInt64}
+	r.Where = s.Where
+	var ofKey operators.Set
+	for _, read := range s.Reads(need) {
+		c, _ := t.Column(read.Name)
+		index := operators.SetOf(read.Index)
+		switch {
+		case read.Tag != "":
+			c, ofKey = nil, ofKey.Or(index)
+		case read.Computed || c == nil || hasDocuments(c.Type):
+			return nil
+		case c.Kind == schema.PartitionKey:
+			ofKey = ofKey.Or(index)
+		case c.Kind == schema.Static:
+			r.Constants = r.Constants.Or(index)
+		case c.Kind == schema.Regular:
+			r.Fields = append(r.Fields, operators.PointField{Expr: read.Expr, ID: c.ID})
+		case c == t.Clustering[0] && c.Type.Kind != types.Timeuuid:
+			r.Time = read.Expr
+		default:
+			r.Further = r.Further.Or(index)
+		}
+		r.Columns = append(r.Columns, c)
+	}
+	r.Constants = r.Constants.Or(ofKey)
+	r.OfKey, _ = within(s.Where, ofKey)
+	_, perRow := within(s.Where, r.Constants)
+	if perRow = slices.DeleteFunc(perRow, func(e *operators.Expr) bool { return r.narrow(x, e) }); len(perRow) == 0 {
+		r.End = s.endOf(x, r)
+	}
+	return r
+}
+
+// isPlainKey reports whether a clustering key's bytes give the value as it was written.
+func isPlainKey(t *types.Type) bool {
+	return operators.ClassOf(t) == operators.Ints || t.IsText() ||
+		slices.Contains([]types.Kind{types.Blob, types.UUID, types.Timeuuid, types.Inet}, t.Kind)
+}
+
+func hasDocuments(t *types.Type) bool {
+	return t.Kind == types.JSON || slices.ContainsFunc(t.Elems, hasDocuments)
+}
+
+// narrow reports whether a condition compares the time with a constant. First and Last then say the same.
+func (r *SeriesRead) narrow(x *operators.Run, e *operators.Expr) (done bool) {
+	if mirrored[e.Op] == "" || r.Time == nil {
+		return false
+	}
+	op, column, value := e.Op, e.Args[0], e.Args[1]
+	if column.Fixed() {
+		op, column, value = mirrored[op], value, column
+	}
+	if column.Relabelled() != r.Time || !value.Fixed() {
+		return false
+	}
+	var failed error // only if a row gets that far
+	defer operators.Catch(&failed)
+	v := x.Scalar(value)
+	switch tick := v.I[0]; {
+	case v.Null[0], op == "<" && tick == math.MinInt64, op == ">" && tick == math.MaxInt64:
+		r.First, r.Last = math.MaxInt64, math.MinInt64
+	case op == "<":
+		r.Last = min(r.Last, tick-1)
+	case op == "<=":
+		r.Last = min(r.Last, tick)
+	case op == ">":
+		r.First = max(r.First, tick+1)
+	case op == ">=":
+		r.First = max(r.First, tick)
+	default:
+		r.First, r.Last = max(r.First, tick), min(r.Last, tick)
+	}
+	return true
+}
+
+// endOf requires that all points of a series from First to Last meet the conditions, or none.
+func (s *Scan) endOf(x *operators.Run, r *SeriesRead) *SeriesEnd {
+	switch {
+	case !fault.LastPoint.Allowed():
+		return nil
+	case s.Group != nil:
+		return r.endOfGroup(s.Group)
+	case s.Best != nil:
+		return r.endOfOrder(s.Best.Order, s.Best.Top.Wanted(x))
+	case s.distinctOn != nil && operators.ColumnsOf(s.distinctOn.Per...).In(r.Constants):
+		return r.endOfOrder(s.distinctOn.Order, 1)
+	}
+	return nil
+}
+
+func (r *SeriesRead) endOfGroup(g *operators.Group) *SeriesEnd {
+	if _, others := within(g.Keys, r.Constants); others != nil {
+		return nil
+	}
+	end := &SeriesEnd{Rows: 1}
+	for i, c := range g.Calls {
+		field, timed, ok := r.RunCall(c)
+		oldest := c.Name == "min" || c.Name == "min_by"
+		if !ok || !timed || i > 0 && oldest != end.Oldest {
+			return nil
+		}
+		if end.Oldest = oldest; field >= 0 && !slices.Contains(end.Fields, r.Fields[field].ID) {
+			end.Fields = append(end.Fields, r.Fields[field].ID)
+		}
+	}
+	return end
+}
+
+func (r *SeriesRead) endOfOrder(order []operators.Order, rows int) *SeriesEnd {
+	for _, o := range order {
+		if operators.ColumnsOf(o.By).In(r.Constants) && !o.By.Volatile() {
+			continue
+		}
+		if o.By.Relabelled() == r.Time && rows <= maxEndRows {
+			return &SeriesEnd{Oldest: !o.Desc, Rows: max(rows, 1)}
+		}
+		break
+	}
+	return nil
+}
+
+// distinctOn is a DISTINCT ON right above a scan: only the first row for each value of Per is used.
+type distinctOn struct {
+	Per   []*operators.Expr
+	Order []operators.Order
+}
+
+// noteDistinctOn tells a scan that it is below DISTINCT ON.
+func noteDistinctOn(l *operators.Limit) {
+	sort, ok := l.Input.(*operators.Sort)
+	if !ok || len(l.Per) == 0 || l.Offset != nil || l.Ties != nil || !l.Count.Equal(operators.Integer(1)) ||
+		slices.ContainsFunc(l.Per, (*operators.Expr).Volatile) {
+		return
+	}
+	bottom, over := below(sort.Input)
+	if s, ok := bottom.(*Scan); ok && s.Table.Series != nil {
+		s.distinctOn = &distinctOn{Per: over(l.Per...)}
+		for _, o := range sort.Order {
+			o.By = over(o.By)[0]
+			s.distinctOn.Order = append(s.distinctOn.Order, o)
+		}
+	}
+}
+
+// explainSeries describes how a series table is read.
+func (s *Scan) explainSeries(x *operators.Run, need operators.Set) string {
+	r := s.SeriesRead(x, need)
+	switch {
+	case r == nil:
+		return ""
+	case r.End != nil && r.End.Oldest:
+		return fmt.Sprintf(" from the first %d of each series", r.End.Rows)
+	case r.End != nil:
+		return fmt.Sprintf(" from the last %d of each series", r.End.Rows)
+	case s.Group != nil && r.Grouped(s.Group) != nil:
+		return " from rollups and chunks"
+	}
+	return " from chunks"
+}
+
+// BySeries is the WHERE clause of one series, and if it is bounded, of its points from one time to another.
+func (s *Scan) BySeries(bounded bool) string {
+	var relations []string
+	for _, c := range s.Table.PartitionKey {
+		relations = append(relations, quote(c.Name)+" = ?")
+	}
+	if time := quote(s.Table.Clustering[0].Name); bounded {
+		relations = append(relations, time+" >= ?", time+" <= ?")
+	}
+	return " WHERE " + strings.Join(relations, " AND ")
+}

@@ -1,0 +1,68 @@
+package schema
+
+import (
+	"slices"
+
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// With 'keep_rollup', the points of a series table are summarised in its rollup table before they expire. That is a
+// series table with the same partition key and time column, and a row for each step. Its other columns are named after
+// a column of the source and one of these suffixes. The time has Count, First and Last; a column of numbers has all.
+const (
+	RollupCount   = "_count"
+	RollupSum     = "_sum"
+	RollupMin     = "_min"
+	RollupMax     = "_max"
+	RollupFirst   = "_first"
+	RollupLast    = "_last"
+	RollupFirstAt = "_first_at"
+	RollupLastAt  = "_last_at"
+
+	// MaxRolledUp bounds the columns of numbers of a table with 'keep_rollup', so that its rollup table stays within MaxColumns.
+	MaxRolledUp = 500
+)
+
+// IsRolledUp reports whether a rollup table has summaries of a column. A masked column's would reveal its values.
+func (c *Column) IsRolledUp() bool {
+	return c.Kind == Regular && c.Mask == nil && slices.Contains([]types.Kind{
+		types.Tinyint, types.Smallint, types.Int, types.Bigint, types.Varint, types.Decimal, types.Float, types.Double,
+	}, c.Type.Kind)
+}
+
+// RollupTable returns the rollup table of one of the keyspace's tables. It returns nil if there is none yet, or if the
+// table of that name is something else.
+func (k *Keyspace) RollupTable(t *Table) *Table {
+	if t.Series == nil || t.Series.KeepRollup == 0 {
+		return nil
+	}
+	same := func(a, b *Column) bool { return a.Name == b.Name && a.Type.Equal(b.Type) }
+	r := k.Tables[t.RollupName()]
+	if r == nil || r.Series == nil || r.Series.Unit != t.Series.Unit ||
+		!slices.EqualFunc(r.PartitionKey, t.PartitionKey, same) || !slices.EqualFunc(r.Clustering, t.Clustering[:1], same) {
+		return nil
+	}
+	for _, suffix := range []string{RollupCount, RollupFirst, RollupLast} {
+		if _, ok := r.Column(t.Clustering[0].Name + suffix); !ok {
+			return nil
+		}
+	}
+	return r
+}
+
+// checkKeepRollup refuses a table whose rollup table could not be made.
+func (t *Table) checkKeepRollup() error {
+	if t.Series.KeepRollup == 0 {
+		return nil
+	}
+	fields := len(slices.DeleteFunc(slices.Clone(t.Regulars), func(c *Column) bool { return !c.IsRolledUp() }))
+	switch {
+	case t.Clustering[0].Type.Kind == types.Timeuuid:
+		return about("WITH series", badOption("The series sub-option 'keep_rollup' requires a timestamp or a bigint as the time"))
+	case fields > MaxRolledUp:
+		return invalid("A table with 'keep_rollup' can have at most %d columns of numbers, and %s would have %d", MaxRolledUp, t.Name, fields)
+	case slices.ContainsFunc(t.PartitionKey, func(c *Column) bool { return c.Mask != nil }) || t.Clustering[0].Mask != nil:
+		return invalid("A table with 'keep_rollup' cannot mask its partition key or its time, because table %s shows them", t.RollupName())
+	}
+	return checkName("Table", t.RollupName(), MaxTableName)
+}
