@@ -32,12 +32,13 @@ const (
 	groupBackup   = "backup"
 	groupImport   = "import"
 	groupUpkeep   = "upkeep"
+	groupSeries   = "series"
 )
 
 // swarmGroups are what a seed draws its groups from.
 var swarmGroups = []string{
 	groupRequests, groupSchema, groupTypes, groupTopology, groupTopology, groupTopology, groupFaults, groupFaults,
-	groupPurge, groupPurge, groupBackup, groupBackup, groupImport, groupUpkeep,
+	groupPurge, groupPurge, groupBackup, groupBackup, groupImport, groupUpkeep, groupSeries, groupSeries,
 }
 
 // Arguments that several actions have. Equal arguments are pinned together.
@@ -53,7 +54,9 @@ const (
 	argGrace       = " grace=864000|0|0|0|5"
 	argRush        = " rush=no|no|no|yes" // begin while earlier topology changes are still running
 	argStatic      = " static=no|no|yes"
-	argDatacenter  = " dc=east|west"
+	// argSeries are used by the step that finds no series tables, and creates them.
+	argSeries     = argKeyspace + argNode + " clock=timestamp|timestamp|bigint|timeuuid order=ASC|DESC purges=yes|no"
+	argDatacenter = " dc=east|west"
 )
 
 // clusterAction is the first step of every script. With hints=none and repair=never, what a replica has missed stays
@@ -150,6 +153,15 @@ var productActions = []*productAction{
 	{"import", groupImport, 4, argNode + argGrace, "source-write app-write", (*productRun).importStep},
 	{"app-write", groupImport, 3, "to=src.o|src.f p=0|1|2|3|4|5 c=0|0|1|2 what=insert|insert|keys|delete", "import app-write",
 		(*productRun).appWrite},
+
+	{"series-write", groupSeries, 10, argSeries + " p=0|1|2|3|4|5 late=no|no|yes " +
+		"do=scatter|scatter|scatter|run|update|static|delete-row|delete-range|delete-series",
+		"series-write series-upkeep down join decommission power-loss", (*productRun).seriesWrite},
+	{"log-write", groupSeries, 2, argSeries, "series-write", (*productRun).logWrite},
+	{"series-expire", groupSeries, 2, argSeries, "series-write check", (*productRun).seriesExpire},
+	{"series-restore", groupSeries, 1, argSeries, "series-write", (*productRun).seriesRestore},
+	{"series-upkeep", groupSeries, 5, argSeries + " upkeep=compact|compact|flush|purge|purge|repair|truncate|drop", "series-write check",
+		(*productRun).seriesUpkeep},
 
 	{"restart", groupUpkeep, 3, argNode + " set=nothing|auto_snapshot|purge|accept_outdated_data drain=no|no|yes", "", (*productRun).restart},
 	{"repair", groupUpkeep, 1, argTable + argNode, "", (*productRun).repairStep},

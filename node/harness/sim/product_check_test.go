@@ -28,11 +28,12 @@ func (r *productRun) finalCheck() {
 		for _, t := range r.db.Tables() {
 			r.checkRows(i, t)
 		}
+		r.checkSeries(i)
 	}
 	r.repairAll()
 	via := r.usable()[len(r.usable())-1]
 	r.checkAll(via)
-	for _, t := range r.db.Tables() {
+	for _, t := range append(r.db.Tables(), r.seriesTables()...) {
 		r.await("replicas differ", retryBound, func() string { // while a TTL or a purge takes effect, they may
 			if progress := r.repair(via, t, "?verify=true"); progress.Rows > 0 {
 				return fmt.Sprintf("%s after a repair: %+v", t.FullName(), progress.Differences)
@@ -51,6 +52,7 @@ func (r *productRun) checkAll(via int) {
 		r.checkRows(via, t)
 		r.checkDerived(via, t)
 	}
+	r.checkSeries(via)
 }
 
 // checkKeyspaces compares the names and the replication of the keyspaces with the model.
@@ -96,6 +98,9 @@ func (r *productRun) checkSchema(via int) {
 		var got []string
 		for _, q := range queries {
 			for _, row := range r.local(via, fmt.Sprintf("SELECT %s WHERE keyspace_name = '%s'", q[1], k.Name)) {
+				if strings.Contains(row, seriesMark) {
+					continue
+				}
 				if q[0] == "view" || !strings.Contains(row, "_by_v|") { // a view's columns are its table's
 					got = append(got, q[0]+" "+plain.Replace(row))
 				}

@@ -224,6 +224,7 @@ func (r *productRun) oldDisk(productStep) stepOutcome {
 	if i == 0 || len(r.joined()) < 2 {
 		return stepSkipped
 	}
+	r.dropSeries()
 	r.repairAll()
 	n := r.nodes.all[i]
 	r.stop(i)
@@ -246,6 +247,9 @@ func (r *productRun) oldDisk(productStep) stepOutcome {
 
 // loseOnlyCopies tells the model that a node's disk is lost. That may lose data only where there is no second replica.
 func (r *productRun) loseOnlyCopies(i int) {
+	if x := r.liveSeries(); x != nil && r.ring.Replicas(x.keyspace.Replication) == 1 {
+		r.dropSeries()
+	}
 	for _, t := range r.db.Tables() {
 		replication := r.placed(t)
 		holds := r.ring[i].Tokens > 0 && replication[r.ring[i].DC]+replication[model.Anywhere] > 0

@@ -33,6 +33,7 @@ type productRun struct {
 	moves    productMoves
 	backups  productBackups
 	imported productImport
+	series   *productSeries // see liveSeries
 
 	result productResult
 }

@@ -71,7 +71,7 @@ func (r *productRun) repairAll() {
 	r.withdrawWish()
 	r.settle()
 	r.awaitNoHints()
-	for _, t := range r.db.Tables() {
+	for _, t := range append(r.db.Tables(), r.seriesTables()...) {
 		r.repair(r.usable()[0], t, "")
 	}
 	r.moves.destroyed, r.fault.hinted = false, false

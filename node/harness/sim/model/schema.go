@@ -94,6 +94,7 @@ type Keyspace struct {
 	Name        string
 	Replication Replication
 	Tables      map[string]*Table
+	HasSeries   bool            // it has series tables, which Tables does not list
 	Type        Type            // without fields: there is none
 	Aggregate   bool            // kept(int), whose INITCOND is a literal of the type, and its functions keep and either
 	SQLViews    map[string]bool // by the table that each reads, which may have been dropped
@@ -121,7 +122,7 @@ func (k *Keyspace) PlacesTables() bool {
 			return true
 		}
 	}
-	return false
+	return k.HasSeries
 }
 
 // Describe lists what system_schema has to show of the keyspace, one sorted line for each object.
