@@ -21,6 +21,8 @@ type Host struct {
 	FileBytes int
 	// MinStoredRows is the fewest rows of a block that the columnar cache keeps on disk; 0: its default. A simulation has few rows.
 	MinStoredRows int
+	// HeadBytes bounds the unpacked rows of series tables; 0: the default. A simulation has few rows, and wants many chunks.
+	HeadBytes int64
 	// Transport opens the way to the other nodes at host:port. Default: rpc.Listen.
 	Transport func(addr string, o rpc.Options) (Transport, error)
 	// Membership starts failure detection. Default: gossip.Start.

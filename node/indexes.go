@@ -24,12 +24,26 @@ func indexesOf(t *schema.Table) (list []storage.Index) {
 				return t.IndexValues(x, key, clustering, v, now)
 			}
 		}
+		if t.Series != nil && c.Kind == schema.PartitionKey {
+			kept.Static, kept.Values = true, keyValue(t, c)
+		}
 		list = append(list, kept)
 	}
 	for _, v := range t.Views {
 		list = append(list, storage.Index{ID: v.Storage, Table: t.Storage, Place: v.Of(t).Place})
 	}
 	return list
+}
+
+// keyValue finds a whole series by a column of its partition key.
+func keyValue(t *schema.Table, c *schema.Column) func(key, _ []byte, _ row.View, _ int64) [][]byte {
+	return func(key, _ []byte, _ row.View, _ int64) [][]byte {
+		values, err := t.SplitPartitionKey(nil, key)
+		if err != nil {
+			return nil // what is no key has no values
+		}
+		return values[c.Position : c.Position+1]
+	}
 }
 
 // kindOf says how storage keeps a table. Pebble has neither LZ4 nor Deflate: its default stands in for the one, Zstd for the other.

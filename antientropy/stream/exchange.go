@@ -215,7 +215,7 @@ func (p *pair) fetch(ctx context.Context, lack lacking, heads bool, places *dist
 		}
 		err := p.remote.fetch(ctx, lack.ivs, want, heads, func(mutations [][]byte) error {
 			p.counted(mutations, places)
-			hashesOf(mutations, got)
+			hashesOf(mutations, newHasher(p.s.Store, p.s.Table), got)
 			return p.s.apply(ctx, mutations)
 		})
 		if err != nil || want == nil {
@@ -256,8 +256,7 @@ func (p *pair) undelivered(ctx context.Context, lack lacking, got map[uint64]boo
 }
 
 // hashesOf adds the hashes of the items of mutations; remote.fetch has checked them. The parts of one item come one behind the other.
-func hashesOf(mutations [][]byte, to map[uint64]bool) {
-	var h merkle.Hasher
+func hashesOf(mutations [][]byte, h hasher, to map[uint64]bool) {
 	var header, last []byte // merged so far: of the partition, and of the last row
 	var at row.Mutation     // the partition, and in Rows the last row
 	end := func() {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/antientropy/merkle"
+	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
@@ -83,10 +84,7 @@ func (p *pair) compare(ctx context.Context, own []merkle.Sum) error {
 func (p *pair) again(ctx context.Context, gained []merkle.Interval) error {
 	own := make([]merkle.Sum, len(gained))
 	for i := range gained {
-		_, err := p.scan.scan(ctx, &gained[i], func(it *item) bool {
-			add(&own[i], it)
-			return true
-		})
+		_, err := p.scan.sum(ctx, &gained[i], anyChunk, func(it *item) { add(&own[i], it) })
 		if err != nil {
 			return &ownError{err}
 		}
@@ -229,9 +227,8 @@ func (p *pair) cut(ctx context.Context, q *piece) (iv merkle.Interval, sums []me
 	iv.Even = merkle.EvenPieces(q.own)
 	sums = make([]merkle.Sum, iv.Even)
 	walker := iv.Walk(0)
-	_, err = p.scan.scan(ctx, &iv, func(it *item) bool {
+	_, err = p.scan.sum(ctx, &iv, anyChunk, func(it *item) {
 		add(&sums[walker.Piece(it.token, it.key, it.clustering)], it)
-		return true
 	})
 	return iv, sums, err
 }
@@ -242,7 +239,8 @@ func (p *pair) cutByPlace(ctx context.Context, iv merkle.Interval, each uint64) 
 	var last item
 	var key, clustering []byte
 	whole := iv
-	_, err := p.scan.scan(ctx, &whole, func(it *item) bool {
+	fits := func(_ vnodes.Token, _ []byte, rows int, _, _ []byte) bool { return uint64(rows) <= each }
+	_, err := p.scan.sum(ctx, &whole, fits, func(it *item) {
 		here := len(sums) - 1
 		if sums[here].Items >= each && len(sums) < merkle.Fanout {
 			b := merkle.Bound{Kind: merkle.BehindRow, Token: last.token, Key: slices.Clone(key), Clustering: append([]byte{}, clustering...)}
@@ -258,7 +256,6 @@ func (p *pair) cutByPlace(ctx context.Context, iv merkle.Interval, each uint64) 
 		add(&sums[here], it)
 		last = *it
 		key, clustering = append(key[:0], it.key...), append(clustering[:0], it.clustering...)
-		return true
 	})
 	return iv, sums, err
 }

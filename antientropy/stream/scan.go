@@ -33,7 +33,8 @@ type item struct {
 	clustering []byte // nil: a header
 	bytes      []byte
 	hash       uint64
-	first      bool // the first item of its partition in the interval
+	more       uint64 // it stands for so many more rows before it, and hash is the sum of all (series.go)
+	first      bool   // the first item of its partition in the interval
 }
 
 func (i *item) header() bool { return i.clustering == nil }
@@ -54,6 +55,20 @@ type scanner struct {
 
 // scan visits an interval's items in order. It gives where it stopped for want of left or time; nil: everything was visited, or visit said false.
 func (s *scanner) scan(ctx context.Context, iv *merkle.Interval, visit func(*item) bool) (*merkle.Bound, error) {
+	h := newHasher(s.store, s.table)
+	return s.pages(ctx, iv, func(spec *storage.ReadSpec) (int, *row.Position, error) {
+		page, err := s.store.Read(ctx, spec, s.buf[:0])
+		if err != nil {
+			return 0, nil, err
+		}
+		s.buf = page
+		stop, err := walk(page, spec.After, s.heads, h, visit)
+		return len(page), stop, err
+	})
+}
+
+// pages reads an interval page by page. read returns the bytes of a page, and where the next begins; nil: the scan is over.
+func (s *scanner) pages(ctx context.Context, iv *merkle.Interval, read func(*storage.ReadSpec) (int, *row.Position, error)) (*merkle.Bound, error) {
 	spec := storage.ReadSpec{Storage: s.table, Range: vnodes.Range{Start: iv.Lower.Token, End: iv.Upper.Token}, Now: s.now, ByteLimit: pageBytes,
 		After: iv.Lower.Position(), Until: iv.Upper.Position(), NoRows: s.heads}
 	if spec.After != nil {
@@ -64,21 +79,18 @@ func (s *scanner) scan(ctx context.Context, iv *merkle.Interval, visit func(*ite
 	}
 	for {
 		begun := time.Now()
-		page, err := s.store.Read(ctx, &spec, s.buf[:0])
+		size, stop, err := read(&spec)
 		if err != nil {
 			return nil, err
 		}
-		s.buf, s.read = page, s.read+uint64(len(page))
-		more, stop, err := walk(page, spec.After, s.heads, visit)
-		if paced := s.pace.takeOf(ctx, s.table, len(page), time.Since(begun)); err == nil { // the last page counts, too: many ranges are one page
-			err = paced
-		}
-		if err != nil || !more || stop == nil {
+		s.read += uint64(size)
+		err = s.pace.takeOf(ctx, s.table, size, time.Since(begun)) // the last page counts, too: many ranges are one page
+		if err != nil || stop == nil {
 			return nil, err
 		}
 		at := merkle.AtPosition(stop)
 		if s.left >= 0 {
-			if s.left -= len(page); s.left <= 0 {
+			if s.left -= size; s.left <= 0 {
 				s.left = 0
 				return &at, nil
 			}
@@ -93,20 +105,19 @@ func (s *scanner) scan(ctx context.Context, iv *merkle.Interval, visit func(*ite
 }
 
 // walk visits a page's items. A page that goes on inside a partition repeats its header, which was visited before.
-func walk(page []byte, after *row.Position, heads bool, visit func(*item) bool) (more bool, stop *row.Position, err error) {
+func walk(page []byte, after *row.Position, heads bool, h hasher, visit func(*item) bool) (stop *row.Position, err error) {
 	var r row.PageReader
-	var h merkle.Hasher
 	it := item{}
 	resumed := after != nil && !after.Done
 	r.Reset(page)
 	for {
 		event, err := r.Next()
 		if err != nil {
-			return false, nil, err
+			return nil, err
 		}
 		switch event {
 		case row.PageEnd:
-			return true, r.Stop(), nil
+			return r.Stop(), nil
 		case row.PagePartition:
 			h.Partition(r.Token, r.Key)
 			it = item{token: r.Token, key: r.Key, first: true}
@@ -128,7 +139,7 @@ func walk(page []byte, after *row.Position, heads bool, visit func(*item) bool) 
 			}
 		}
 		if !visit(&it) {
-			return false, nil, nil
+			return nil, nil
 		}
 		it.first = false
 	}
@@ -137,6 +148,7 @@ func walk(page []byte, after *row.Position, heads bool, visit func(*item) bool) 
 // add counts an item.
 func add(s *merkle.Sum, it *item) {
 	s.Add(it.hash)
+	s.Items += it.more
 	if it.first {
 		s.Partitions++
 	}

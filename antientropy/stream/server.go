@@ -319,18 +319,9 @@ func (a *answer) interval(ctx context.Context, index int, iv *merkle.Interval, p
 		rest.Lower = *after
 	}
 	var visit func(*item) bool
-	at := 0
 	switch a.r.Op {
 	case OpSums:
-		walker := iv.Walk(piece)
-		first := len(a.sums) - piece
-		a.sums = append(a.sums, make([]merkle.Sum, iv.Pieces()-piece)...)
-		at = piece
-		visit = func(it *item) bool {
-			at = walker.Piece(it.token, it.key, it.clustering)
-			a.sums[first+at].Add(it.hash)
-			return true
-		}
+		return a.sumPieces(ctx, iv, &rest, piece)
 	case OpLists:
 		a.lists = append(a.lists, nil)
 		visit = a.list
@@ -338,7 +329,21 @@ func (a *answer) interval(ctx context.Context, index int, iv *merkle.Interval, p
 		visit = a.fetcher(index)
 	}
 	stop, err := a.scanBounded(ctx, &rest, visit)
-	if stop != nil && a.r.Op == OpSums {
+	return stop, 0, err
+}
+
+// sumPieces adds up the rest of an interval, which begins in a piece. It gives where and in which piece it stopped.
+func (a *answer) sumPieces(ctx context.Context, iv, rest *merkle.Interval, piece int) (stop *merkle.Bound, at int, err error) {
+	walker, first, at := iv.Walk(piece), len(a.sums)-piece, piece
+	a.sums = append(a.sums, make([]merkle.Sum, iv.Pieces()-piece)...)
+	if rest.Lower.Compare(&rest.Upper) >= 0 {
+		return nil, at, nil
+	}
+	stop, err = a.scanner.sum(ctx, rest, inOnePiece(&walker), func(it *item) {
+		at = walker.Piece(it.token, it.key, it.clustering)
+		add(&a.sums[first+at], it)
+	})
+	if stop != nil {
 		a.sums = a.sums[:len(a.sums)-(iv.Pieces()-1-at)]
 	}
 	return stop, at, err

@@ -150,13 +150,12 @@ func (s *Session) root(ctx context.Context, local *scanner, out *Outcome) ([]mer
 	iv := merkle.OfRange(s.Range, merkle.MaxRoot)
 	var parts []merkle.Part // those that hold anything: most ranges are small
 	walker := iv.Walk(0)
-	_, err := local.scan(ctx, &iv, func(it *item) bool {
+	_, err := local.sum(ctx, &iv, anyChunk, func(it *item) {
 		piece := walker.Piece(it.token, it.key, it.clustering)
 		if len(parts) == 0 || parts[len(parts)-1].Piece != piece {
 			parts = append(parts, merkle.Part{Piece: piece})
 		}
 		add(&parts[len(parts)-1].Sum, it)
-		return true
 	})
 	if err != nil {
 		return nil, &ownError{err}

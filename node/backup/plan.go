@@ -266,6 +266,10 @@ func (k *keyspacePlanner) completeTable(from *schema.Table, early bool) error {
 		return err
 	}
 	to.setLayout(columns)
+	if s := live.Series; s != nil && s.Keep > 0 {
+		k.note("%s keeps its points for %s: older ones in the backup expire. To keep them, create the table with a longer 'keep', "+
+			"and restore with --merge.", to, live.Options.Map("series")["keep"])
+	}
 	for _, d := range from.Dropped {
 		if _, added := from.ColumnByID(d.ID); d.ID != 0 && !added {
 			k.note("Column %s of %s was dropped USING TIMESTAMP before the backup. The newer values that it kept are not restored.", d.Name, to)

@@ -136,8 +136,13 @@ func (w *write) addEntries(tables *tableSet, ms []row.Mutation) {
 func (e *Engine) setIndexes(old, next *tableSet, indexes []Index) error {
 	next.indexes = make(map[row.StorageID]*index, len(indexes))
 	lists := make(map[row.StorageID][]*index)
+	tags := make(map[row.StorageID][]*index)
 	for _, x := range indexes {
-		if t := next.kinds[x.Table]; t == nil || t.memory != nil || t.series != nil {
+		t := next.kinds[x.Table]
+		if t != nil && t.series != nil && x.Static {
+			tags[x.Table] = append(tags[x.Table], &index{x, &indexState{}}) // never ready, so no read looks for entries
+		}
+		if t == nil || t.memory != nil || t.series != nil {
 			continue // memory tables and series tables are scanned
 		}
 		kept := &index{x, &indexState{since: time.Now()}}
@@ -152,6 +157,9 @@ func (e *Engine) setIndexes(old, next *tableSet, indexes []Index) error {
 		lists[x.Table] = append(lists[x.Table], kept)
 	}
 	for id, t := range next.kinds {
+		if t.series != nil {
+			t.tags.Store(new(tags[id]))
+		}
 		if list := lists[id]; list != nil {
 			t.indexes.Store(&list)
 		} else if t.indexes.Load() != nil {

@@ -43,6 +43,9 @@ func (t *table) matcher(from source, spec *ReadSpec) *matcher {
 		return nil
 	}
 	indexes := t.indexes.Load()
+	if t.series != nil {
+		indexes = t.tags.Load()
+	}
 	if indexes == nil {
 		return nil
 	}

@@ -60,6 +60,9 @@ func (in *Ingest) Add(file []byte) error {
 	if err != nil {
 		return fmt.Errorf("%w: %s", ErrBadFile, err.Error()) // not wrapped: it is no corruption of this store
 	}
+	if t.series != nil {
+		return e.applySeriesTable(t.id, c.table)
+	}
 	if c.bytes < in.least || !t.takesFiles() {
 		return e.applyTable(c.table)
 	}
@@ -104,6 +107,9 @@ func (in *Ingest) check(file []byte) (c checkedFile, err error) {
 			c.first = bytes.Clone(key)
 		}
 		c.last, c.bytes = append(c.last[:0], key...), c.bytes+len(key)+len(value)
+		if key[n] == markerRow && in.e.IsSeries(in.id) {
+			return checkSortedPoints(value)
+		}
 		if key[n] == markerRow {
 			return row.View(value).Check()
 		}

@@ -102,11 +102,12 @@ func (e *Engine) Regained(s Span) error { return e.PutSystem(Pair{Key: s.name()}
 // entries are built again. If it is interrupted, the next scrub finds the same. REQUIRES: OpenToScrub.
 func (e *Engine) Mend(ctx context.Context, damage []Damage) error {
 	var spans []Span
+	var cuts []pebble.KeyRange
 	for _, d := range damage {
 		if d.System {
 			return fmt.Errorf("%w: %s held this node's identity or votes, which no other node can restore", ErrCorrupt, d.File)
 		}
-		spans = append(spans, d.Spans...)
+		spans, cuts = append(spans, d.Spans...), append(cuts, d.cuts()...)
 	}
 	b := e.db.NewBatch()
 	for _, s := range spans {
@@ -118,10 +119,13 @@ func (e *Engine) Mend(ctx context.Context, damage []Damage) error {
 	if err := e.rewrite(b); err != nil {
 		return err
 	}
-	for _, cut := range joined(spans) {
+	for _, cut := range joined(cuts) {
 		if err := e.db.Excise(ctx, cut); err != nil {
 			return fmt.Errorf("storage: remove damaged data: %w", err)
 		}
+	}
+	if err := e.cutOtherAreas(damage); err != nil {
+		return e.verdict(err)
 	}
 	files, err := e.files()
 	for i := 0; err == nil && i < len(files); i++ {
@@ -132,11 +136,22 @@ func (e *Engine) Mend(ctx context.Context, damage []Damage) error {
 	return e.verdict(err)
 }
 
-// joined makes one of spans that touch: a cut reads the blocks at its ends, which may be another's damage.
-func joined(spans []Span) (cuts []pebble.KeyRange) {
-	slices.SortFunc(spans, func(a, b Span) int { return bytes.Compare(a.keys().Start, b.keys().Start) })
-	for _, s := range spans {
-		switch r, n := s.keys(), len(cuts)-1; {
+// cuts returns the keys that have to go before anything else can be read.
+func (d *Damage) cuts() (cuts []pebble.KeyRange) {
+	if d.inArea != nil {
+		return []pebble.KeyRange{*d.inArea}
+	}
+	for _, s := range d.Spans {
+		cuts = append(cuts, s.keys())
+	}
+	return cuts
+}
+
+// joined makes one of cuts that touch: a cut reads the blocks at its ends, which may be another's damage.
+func joined(all []pebble.KeyRange) (cuts []pebble.KeyRange) {
+	slices.SortFunc(all, func(a, b pebble.KeyRange) int { return bytes.Compare(a.Start, b.Start) })
+	for _, r := range all {
+		switch n := len(cuts) - 1; {
 		case n < 0 || bytes.Compare(cuts[n].End, r.Start) < 0:
 			cuts = append(cuts, r)
 		case bytes.Compare(cuts[n].End, r.End) < 0:

@@ -22,6 +22,8 @@ type Damage struct {
 	Spans []Span
 	// System says that the node's own entries can't be read: votes, its identity. Nobody has a copy of them.
 	System bool
+
+	inArea *pebble.KeyRange // the damaged keys, if they are in one area of a series table; Spans then has one span
 }
 
 // Scrubbed is how far a scrub is.
@@ -101,13 +103,15 @@ func (e *Engine) scrubFile(ctx context.Context, f *pebble.SSTableInfo) *Damage {
 	}
 	if d.Why = err; err == nil {
 		defer func() { _ = r.Close() }() // it was only read
-		if d.Why = r.ValidateBlockChecksums(); d.Why == nil {
+		if d.Why = r.ValidateBlockChecksums(); d.Why != nil {
+			first, last = unreadable(ctx, r, first, last)
+		} else if first, last, d.Why = e.unsoundChunks(ctx, r, f); d.Why == nil {
 			return nil
 		}
-		first, last = unreadable(ctx, r, first, last)
 	}
 	if first != nil {
 		d.Spans, d.System = e.spansOf(first, last), tableOf(first) == 0
+		e.narrowToSeries(d, first, last)
 	}
 	return d
 }

@@ -42,6 +42,7 @@ type table struct {
 	series *seriesStore // nil: an ordinary table
 
 	indexes atomic.Pointer[[]*index]  // nil: it has none
+	tags    atomic.Pointer[[]*index]  // the indexes of a series table. They have no entries: reads skip whole series by them
 	changes atomic.Pointer[changes]   // nil: nobody has asked for them
 	purge   atomic.Pointer[row.Purge] // what reads leave out; nil: nothing
 	run     atomic.Pointer[run]       // that a sweep looks at; nil: none
