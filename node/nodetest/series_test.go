@@ -71,7 +71,7 @@ func TestSeriesTableRefusesWhatItCannotKeep(t *testing.T) {
 		{insert + "blobAsTimestamp(0x), 1)", "cannot be empty"},
 		{`INSERT INTO k.cpu JSON '{"host": "a", "at": "2001-01-01"}'`, "older than"},
 		{"BEGIN BATCH " + insert + "currentTimestamp(), 1) " + insert + "'2001-01-01', 1) APPLY BATCH", "older than"},
-		{insert + "now(), 1), ('a', '2001-01-01', 2)", "older than"},
+		{insert + "now(), 1), ('a', '2001-01-01'::timestamptz, 2)", "older than"},
 		{"DELETE FROM k.cpu WHERE host = 'a' AND at = '2001-01-01'", "[]"},
 		{"SELECT count(*) FROM k.cpu", "[0]"},
 		{insert + "currentTimestamp(), 1) USING TTL 0", "[]"},
@@ -134,7 +134,7 @@ func TestLogTable(t *testing.T) {
 	db := nodetest.Start(t)
 	db.Exec(seriesSchema)
 	c := dial(t, db.Hosts()[0], false)
-	overHTTP(t, db, http.MethodPost, "/v1/query", `{"query": "INSERT INTO k.log (level, n) VALUES ('http', 0)"}`)
+	overHTTP(t, db, http.MethodPost, "/v1/query", `{"cql": "INSERT INTO k.log (level, n) VALUES ('http', 0)"}`)
 	expectAnswers(t, c, [][2]string{
 		{"SELECT * FROM k.log", "[http|0]"},
 		{"INSERT INTO k.log (level, n) VALUES ('cql', 1)", "[]"},
@@ -229,7 +229,7 @@ func unloadedLines(t *testing.T, db *nodetest.Cluster, table string) []string {
 	if _, err := unload.Run(t.Context(), o, &out); err != nil {
 		t.Fatal(err)
 	}
-	lines := strings.Split(strings.TrimSpace(out.String()), "\n")
+	lines := strings.Split(strings.TrimSpace(out.String()), "\r\n")
 	slices.Sort(lines[1:])
 	return lines
 }

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -24,7 +25,7 @@ const chunkShare = 8
 
 // exportSeries is Export of a series table.
 func (e *Engine) exportSeries(ctx context.Context, spec ReadSpec, dst []byte) (file []byte, stop *row.Position, err error) {
-	spec.ByteLimit = max(1, spec.ByteLimit/chunkShare)
+	spec.ByteLimit = max(1, cmp.Or(spec.ByteLimit, defaultByteLimit)/chunkShare)
 	file, err = appendSorted(dst, func(add func(key, value []byte) error) (err error) {
 		_, stop, err = e.ReadPieces(ctx, &spec, &seriesExport{id: spec.Storage, add: add})
 		return err

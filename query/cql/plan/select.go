@@ -53,9 +53,7 @@ func (c *compiler) selectStatement(st *cql.Select) (*Select, error) {
 	for _, o := range st.Options {
 		return nil, at(o, "Unknown option '%s' of SELECT", o.Name)
 	}
-	// A log table has no key that a query could name, so every WHERE filters.
-	filtering := st.AllowFiltering || c.table.IsLog() && len(st.Where) > 0
-	s := &Select{Table: c.table, JSON: st.JSON, Distinct: st.Distinct, Filtering: filtering}
+	s := &Select{Table: c.table, JSON: st.JSON, Distinct: st.Distinct, Filtering: st.AllowFiltering}
 	if err := c.selection(st, s); err != nil {
 		return nil, err
 	}
@@ -63,9 +61,11 @@ func (c *compiler) selectStatement(st *cql.Select) (*Select, error) {
 	if err != nil {
 		return nil, err
 	}
-	if s.Where, err = c.analyse(list, filtering); err != nil {
+	// A log table has no key that a query could name, so ALLOW FILTERING goes without saying.
+	if s.Where, err = c.analyse(list, st.AllowFiltering || c.table.IsLog()); err != nil {
 		return nil, err
 	}
+	s.Filtering = s.Filtering || c.table.IsLog() && len(s.Where.Filters) > 0
 	s.Where.analysed()
 	for _, step := range []func(*cql.Select, *Select) error{c.onlyStatics, c.distinct, c.groupBy, c.orderBy, c.limits} {
 		if err := step(st, s); err != nil {

@@ -17,6 +17,8 @@ import (
 // tableOptions returns the WITH clause of a new table.
 func (s *script) tableOptions(k *schema.Keyspace, columns []*schema.Column) string {
 	switch {
+	case s.Table != nil && s.Table.Series != "": // it has its own, and cannot be transactional
+		return ""
 	case !k.SQL || slices.ContainsFunc(columns, func(c *schema.Column) bool { return c.Type.Kind == types.Counter }):
 		return ""
 	case !s.engine.HasTransactions():
