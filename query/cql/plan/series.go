@@ -17,29 +17,32 @@ const (
 	logRun    = 64
 )
 
-// logCounter numbers the rows that this process appends to log tables. It starts at a random 62-bit number, so the
-// rows of different processes get different numbers.
+// logCounter counts the rows that this process appends to log tables. It starts at a random 62-bit number, so the rows
+// of different processes get different numbers. Each function has its own count, because SQL evaluates one for many rows
+// before the other.
 type logCounter struct {
-	seed sync.Once
-	next atomic.Int64
+	seed            sync.Once
+	shard, sequence atomic.Int64
 }
 
-func (s *Sources) logRows() *atomic.Int64 {
+func (s *Sources) logRows() *logCounter {
 	s.log.seed.Do(func() {
 		random := s.UUID()
-		s.log.next.Store(int64(binary.BigEndian.Uint64(random[8:]) & (1<<62 - 1)))
+		first := int64(binary.BigEndian.Uint64(random[8:]) & (1<<62 - 1))
+		s.log.shard.Store(first)
+		s.log.sequence.Store(first)
 	})
-	return &s.log.next
+	return &s.log
 }
 
 func init() {
 	none := []*types.Type{}
 	register(
 		&Function{Name: schema.LogShard, Args: none, Result: types.IntType, Call: func(env *Env, _ *Expr, _ [][]byte) ([]byte, error) {
-			return types.AppendInt32(nil, int32(env.Sources.logRows().Load()/logRun%logShards)), nil
+			return types.AppendInt32(nil, int32(env.Sources.logRows().shard.Add(1)/logRun%logShards)), nil
 		}},
 		&Function{Name: schema.LogSequence, Args: none, Result: types.BigintType, Call: func(env *Env, _ *Expr, _ [][]byte) ([]byte, error) {
-			return types.AppendInt64(nil, env.Sources.logRows().Add(1)), nil
+			return types.AppendInt64(nil, env.Sources.logRows().sequence.Add(1)), nil
 		}},
 	)
 }
