@@ -132,6 +132,28 @@ func TestRetentionFollowsKeep(t *testing.T) {
 	}
 }
 
+func TestIndexesFindWholeSeries(t *testing.T) {
+	db := nodetest.Start(t)
+	db.Exec(seriesSchema + `
+CREATE TABLE k.t (dc text, host int, at timestamp, rack text STATIC, v int, PRIMARY KEY ((dc, host), at)) WITH series = {};
+CREATE INDEX ON k.t (dc) USING 'sai';
+CREATE INDEX ON k.t (host) USING 'sai';
+CREATE INDEX ON k.t (rack) USING 'sai';
+INSERT INTO k.t (dc, host, at, rack, v) VALUES ('east', 1, 1, 'r1', 1);
+INSERT INTO k.t (dc, host, at, rack, v) VALUES ('east', 2, 1, 'r2', 2);
+INSERT INTO k.t (dc, host, at, v) VALUES ('east', 2, 2, 4);
+INSERT INTO k.t (dc, host, at, rack, v) VALUES ('west', 2, 1, 'r2', 8)`)
+	expectAnswers(t, dial(t, db.Hosts()[0], false), [][2]string{
+		{"SELECT sum(v) FROM k.t WHERE dc = 'east'", "[7]"},
+		{"SELECT sum(v) FROM k.t WHERE rack = 'r2'", "[14]"},
+		{"SELECT sum(v) FROM k.t WHERE host > 1", "[14]"},
+		{"SELECT sum(v) FROM k.t WHERE rack = 'r2' AND dc = 'east'", "[6]"},
+		{"SELECT sum(v) FROM k.t t WHERE rack = 'r2' AND dc = 'west'", "[8]"},
+		{"SELECT sum(v) FROM k.t WHERE host = 2 AND dc = 'east' AND rack = 'r2'", "[6]"},
+		{"SELECT built FROM system_views.index_builds WHERE keyspace_name = 'k'", "[True True True]"},
+	})
+}
+
 func TestLogTable(t *testing.T) {
 	db := nodetest.Start(t)
 	db.Exec(seriesSchema)

@@ -299,7 +299,7 @@ func indexBuildRows(e *emitter) error {
 	return e.eachTable(func(t *schema.Table) (err error) {
 		add := func(kind, name string, id row.StorageID, kept bool) {
 			share := 1.0
-			if knows && kept {
+			if knows && kept && t.Series == nil {
 				share = b.BuiltShare(id)
 			}
 			if err == nil {
