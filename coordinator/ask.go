@@ -34,19 +34,25 @@ func ask[T any](p *proposer, answers chan<- roundAnswer[T], verb rpc.Verb, to []
 		}
 		answers <- roundAnswer[T]{n, reply, err}
 	}
+	answered := func(n *vnodes.Node, b []byte, err error) {
+		var reply T
+		if err == nil {
+			reply, err = decode(b)
+		}
+		end(n, reply, err)
+	}
+	if p.bundler != nil {
+		encode(body, func(raw []byte) { p.bundle(verb, to, raw, answered) })
+		return
+	}
 	deadline, _ := p.ctx.Deadline()
 	encode(body, func(raw []byte) {
 		for _, n := range to {
 			if n.ID == p.c.Self {
 				continue
 			}
-			p.c.Transport.Send(&rpc.Call{To: p.c.Cluster.Peer(n), Verb: verb, Body: raw, Timeout: time.Until(deadline), Trace: p.r.Trace, Done: func(b []byte, err error) {
-				var reply T
-				if err == nil {
-					reply, err = decode(b)
-				}
-				end(n, reply, err)
-			}})
+			p.c.Transport.Send(&rpc.Call{To: p.c.Cluster.Peer(n), Verb: verb, Body: raw, Timeout: time.Until(deadline), Trace: p.r.Trace,
+				Done: func(b []byte, err error) { answered(n, b, err) }})
 		}
 	})
 	for _, n := range to {

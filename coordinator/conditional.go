@@ -66,13 +66,14 @@ type proposer struct {
 	proposed bool
 
 	// For transactions (transactor.go, recovery.go).
-	since  time.Time      // when the request began, by which it stands in line; zero: when it gets there
-	waited bool           // for its last turn
-	needs  uint64         // an epoch that replicas must have applied
-	asks   paxos.Ballot   // the transaction whose marker the replicas are asked for
-	marker MarkerState    // what they said
-	watch  *watchedCommit // follows the next commit
-	met    struct {       // the open vote that was found last, and when it was first
+	since   time.Time      // when the request began, by which it stands in line; zero: when it gets there
+	waited  bool           // for its last turn
+	needs   uint64         // an epoch that replicas must have applied
+	asks    paxos.Ballot   // the transaction whose marker the replicas are asked for
+	marker  MarkerState    // what they said
+	watch   *watchedCommit // follows the next commit
+	bundler *bundler       // takes the next message
+	met     struct {       // the open vote that was found last, and when it was first
 		id paxos.Ballot
 		at time.Time
 	}

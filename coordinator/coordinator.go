@@ -146,6 +146,8 @@ type Local interface {
 	Commit(m *ProposalMessage, done func(error))
 	// PastRounds says what became of rounds on this replica, and forgets those that ended, if it is told to.
 	PastRounds(m *PastMessage, done func([]RoundState, error))
+	// Bundle handles a VerbBundle.
+	Bundle(in *rpc.Inbound)
 	// DropMarkers deletes commit markers of transactions. It doesn't block.
 	DropMarkers(markers []Marker, done func(error))
 	// FinishVotes refuses new transactions on tables for a while, and reports whether older ones have open votes.
@@ -244,6 +246,7 @@ type Coordinator struct {
 	stats        Stats
 	steps        latencies // of conditional writes' rounds
 	drops        drops
+	convoys      convoys
 	conflicts    conflicts
 }
 

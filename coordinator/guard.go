@@ -17,13 +17,13 @@ func GuardKey(number int) []byte { return strconv.AppendInt([]byte(guardPrefix),
 
 func (p *participant) isGuard() bool { return bytes.HasPrefix(p.r.Spec.Key, []byte(guardPrefix)) }
 
-// guardsLast is eachAtOnce in two waves: the guards follow once the step has succeeded on all other participants.
+// guardsLast is together in two waves: the guards follow once the step has succeeded on all other participants.
 func guardsLast(parts []*participant, step func(*participant) error) error {
 	if !slices.ContainsFunc(parts, (*participant).isGuard) {
-		return eachAtOnce(parts, step)
+		return together(parts, step)
 	}
-	if err := eachAtOnce(slices.DeleteFunc(slices.Clone(parts), (*participant).isGuard), step); err != nil {
+	if err := together(slices.DeleteFunc(slices.Clone(parts), (*participant).isGuard), step); err != nil {
 		return err
 	}
-	return eachAtOnce(slices.DeleteFunc(slices.Clone(parts), func(p *participant) bool { return !p.isGuard() }), step)
+	return together(slices.DeleteFunc(slices.Clone(parts), func(p *participant) bool { return !p.isGuard() }), step)
 }

@@ -90,7 +90,7 @@ type ProposalMessage struct {
 type AcceptReply struct {
 	OK       bool
 	Promised paxos.Ballot
-	Marker   MarkerState // after the accept
+	Marker   MarkerState // read in the accept's turn
 }
 
 func (e *encoder) ballot(b paxos.Ballot) {

@@ -77,7 +77,7 @@ func (r *recovery) round() (fate, error) {
 	}
 	r.span.Addf("Recovering a transaction on %d partition(s)", len(r.parts))
 	ballot := r.c.nextBallot(r.parts)
-	err := eachAtOnce(r.parts, func(p *participant) error {
+	err := together(r.parts, func(p *participant) error {
 		_, _, err := p.begin(ballot)
 		return err
 	})
@@ -92,7 +92,7 @@ func (r *recovery) round() (fate, error) {
 	if commit || fault.Planted("coordinator/recovery-does-not-fence") {
 		lack = nil
 	} else {
-		if err := eachAtOnce(lack, func(p *participant) error { return p.fenceOff(ballot) }); err != nil {
+		if err := together(lack, func(p *participant) error { return p.fenceOff(ballot) }); err != nil {
 			return undecided, err
 		}
 		commit = r.marker() == MarkerPresent && !fault.Planted("coordinator/fence-ignores-markers")
@@ -174,7 +174,7 @@ func (p *participant) fenceOff(ballot paxos.Ballot) error {
 
 // decide has the votes, or empty values in their place, accepted. It then commits them, and the fences.
 func (r *recovery) decide(ballot paxos.Ballot, commit bool, have, fenced []*participant) error {
-	err := eachAtOnce(have, func(p *participant) error {
+	err := together(have, func(p *participant) error {
 		if p.value = p.open; !commit {
 			p.value = p.nothing(ballot, p.stamp)
 		}

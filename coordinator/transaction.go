@@ -44,6 +44,9 @@ type TransactionRequest struct {
 	// Writes may name the partitions that are written without being read, which saves a round trip.
 	Writes   []Partition
 	ReadOnly bool // Evaluate returns no writes
+	// Shareable allows the transaction to share a round with others, under contention. Evaluate may then run on another
+	// goroutine while Transact waits, and must read the database only through its Transaction.
+	Shareable bool
 	// Span is the number of timestamps above Transaction.Stamp that the writes may use.
 	Span  int64
 	Trace [16]byte
@@ -95,7 +98,9 @@ func (c *Coordinator) Transact(ctx context.Context, r *TransactionRequest) error
 	}
 	defer c.release()
 	defer c.gate.Free(place)
-	err = t.run()
+	if err = t.run(); errors.Is(err, errRides) {
+		err = t.ride()
+	}
 	t.count(err)
 	if err == nil {
 		err = t.verdict

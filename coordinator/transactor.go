@@ -44,6 +44,7 @@ type transactor struct {
 
 	attempts int
 	conflict *participant // where the last round was lost
+	rode     bool         // it has joined a convoy, which it does only once
 	wrote    bool
 	verdict  error // of the last Evaluate
 
@@ -181,6 +182,12 @@ func (t *transactor) fetch() error {
 
 // run makes attempts until one ends the transaction. With nil, t.verdict is its result.
 func (t *transactor) run() error {
+	if err := t.ctx.Err(); err != nil { // its convoy took all the time
+		return t.nothingWritten(err)
+	}
+	if t.mayRide() {
+		return errRides
+	}
 	if t.r.ReadOnly {
 		if done, err := t.readTwice(); done || err != nil {
 			return t.nothingWritten(err)
@@ -202,7 +209,11 @@ func (t *transactor) run() error {
 		if err == nil {
 			return nil
 		}
-		if t.noteConflicts(); errors.Is(err, errContended) && t.busyParticipants() > turns {
+		if t.noteConflicts(); errors.Is(err, errContended) && t.mayRide() {
+			t.c.stats.Transactions.Retries.Add(1)
+			return errRides
+		}
+		if errors.Is(err, errContended) && t.busyParticipants() > turns {
 			leave()
 			leave, turns = t.takeTurns()
 			err = errAgain
@@ -289,7 +300,7 @@ func (t *transactor) attempt() (*Vote, error) {
 
 // each runs a step on participants, and notes where it lost to another round.
 func (t *transactor) each(parts []*participant, step func(*participant) error) error {
-	return eachAtOnce(parts, func(p *participant) error {
+	return together(parts, func(p *participant) error {
 		err := step(p)
 		p.lost = p.lost || errors.Is(err, errContended)
 		return err
@@ -389,7 +400,13 @@ func (t *transactor) validate() error {
 	if fault.Planted("coordinator/failed-condition-not-validated") {
 		return nil
 	}
-	return t.each(t.parts, func(p *participant) error { return p.decideNothing(t.ballot, p.stamp) })
+	err := t.each(t.parts, func(p *participant) error { return p.accept(t.ballot, p.nothing(t.ballot, p.stamp)) })
+	if err != nil {
+		return err
+	}
+	return t.each(t.parts, func(p *participant) error {
+		return p.commit(t.ballot, p.nothing(t.ballot, p.stamp), consistency.Serial)
+	})
 }
 
 // vote gives each participant its value.

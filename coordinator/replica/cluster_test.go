@@ -196,11 +196,15 @@ func (m *testNode) Handle(v rpc.Verb, h rpc.Handler) { m.handlers[v] = h }
 func (m *testNode) Send(call *rpc.Call) {
 	c := m.c
 	to := slices.IndexFunc(c.nodes, func(o *testNode) bool { return o.id == call.To.ID })
+	verb := call.Verb
+	if verb == rpc.VerbBundle { // it fares like the messages in it
+		verb, _, _ = coordinator.DecodeBundle(call.Body)
+	}
 	c.mu.Lock()
 	c.mu.sent[fmt.Sprintf("%d>%d", call.Verb, to)]++
-	lost := c.mu.drop != nil && c.mu.drop(m.index, to, int(call.Verb))
-	mute := c.mu.mute != nil && c.mu.mute(m.index, to, int(call.Verb))
-	copied := c.mu.copy != nil && c.mu.copy(m.index, to, int(call.Verb))
+	lost := c.mu.drop != nil && c.mu.drop(m.index, to, int(verb))
+	mute := c.mu.mute != nil && c.mu.mute(m.index, to, int(verb))
+	copied := c.mu.copy != nil && c.mu.copy(m.index, to, int(verb))
 	latency := time.Millisecond
 	if c.mu.wait != nil {
 		latency = c.mu.wait(to)

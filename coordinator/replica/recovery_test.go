@@ -187,10 +187,10 @@ func TestTheFenceFindsAMarkerThatThePromisesMiss(t *testing.T) {
 		v := orphan()
 		c.send(c.proposal(v.ID, v, "a", 5), []int{0, 1}, nil)
 		c.send(c.proposal(v.ID, v, "b", 6), []int{1, 2}, nil)
-		c.nodes[1].ahead(rpc.VerbPaxosPrepare, 2, sync.OnceFunc(func() {
+		c.nodes[1].ahead(rpc.VerbBundle, 1, func() {
 			c.send(c.proposal(v.ID, v, "b", 6), nil, []int{0, 2})
 			c.send(c.proposal(ballotAgo(time.Second), nil, "b", 0), []int{1, 2}, nil)
-		}))
+		})
 		c.kill(2)
 		c.must(c.nodes[0].coordinator.Recover(context.Background(), v))
 		c.nodes[0].want(5, 6)
@@ -226,12 +226,18 @@ func TestAnAbortedTransactionNeverCommits(t *testing.T) {
 // intercept lets f take a verb's proposals on nodes 1 and 2 before their replicas do. With false they get none.
 func (c *testCluster) intercept(verb rpc.Verb, f func(in *rpc.Inbound, first bool, key string) bool) {
 	for _, m := range c.nodes[1:] {
-		handle := m.handlers[verb]
-		m.handlers[verb] = func(in *rpc.Inbound) {
-			message, _ := coordinator.DecodeProposalMessage(in.Body)
-			p, mutation, _ := coordinator.DecodeProposal(message.Value)
-			if f(in, p.Vote != nil && p.Origin == message.Ballot, string(mutation.Key)) {
-				handle(in)
+		for _, outer := range []rpc.Verb{verb, rpc.VerbBundle} {
+			handle := m.handlers[outer]
+			m.handlers[outer] = func(in *rpc.Inbound) {
+				inner, bodies := verb, [][]byte{in.Body}
+				if outer == rpc.VerbBundle {
+					inner, bodies, _ = coordinator.DecodeBundle(in.Body)
+				}
+				var b bundled
+				if _, err := b.decode(inner, bodies[0]); err != nil || inner != verb ||
+					f(in, b.proposal.Vote != nil && b.proposal.Origin == b.message.Ballot, string(b.mutation.Key)) {
+					handle(in)
+				}
 			}
 		}
 	}
@@ -300,7 +306,14 @@ func TestMarkersStayUntilAllCommitsAreOnQuorums(t *testing.T) {
 			}
 			return !first || key != "b"
 		})
-		if err := c.nodes[0].transact(c.transfer("a", "b")); !coordinator.OutcomeUnknown(err) {
+		r := c.transfer("a", "b")
+		transfer := r.Evaluate
+		r.Evaluate = func(tx *coordinator.Transaction) ([]coordinator.Write, error) {
+			writes, err := transfer(tx)
+			large := mutation("a+", 1, string(make([]byte, 1<<16)), tx.Stamp) // so that a and b are in different bundles
+			return append(writes, coordinator.Write{Table: c.table, Mutation: large}), err
+		}
+		if err := c.nodes[0].transact(r); !coordinator.OutcomeUnknown(err) {
 			t.Errorf("got %v, want a timeout", err)
 		}
 		c.markers()

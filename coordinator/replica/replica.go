@@ -127,6 +127,7 @@ func (r *Replica) Register(t rpc.Transport) {
 	t.Handle(rpc.VerbRounds, r.handleRounds)
 	t.Handle(rpc.VerbCount, r.handleCount)
 	t.Handle(rpc.VerbPastRounds, r.handlePastRounds)
+	t.Handle(rpc.VerbBundle, r.Bundle)
 	t.Handle(rpc.VerbMarkers, r.handleMarkers)
 	t.Handle(rpc.VerbFinishVotes, r.handleFinishVotes)
 }

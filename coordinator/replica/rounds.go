@@ -220,12 +220,27 @@ func (r *Replica) Prepare(m *coordinator.PrepareMessage, done func(*coordinator.
 func (r *Replica) prepare(name string, m *coordinator.PrepareMessage) (*coordinator.PrepareReply, error) {
 	view, admitted := r.Admission.Enter(r.Cluster)
 	defer admitted.Leave()
-	if err := r.owns(view, &m.Read.Fence, m.Read.Spec.Storage); err != nil {
+	reply, s, err := r.promise(view, name, m)
+	if s != nil {
+		err = asRemote(r.keep(name, s, s.promised(name)))
+	}
+	if err == nil {
+		err = r.readPromised(view, name, m, reply)
+	}
+	if err != nil {
 		return nil, err
+	}
+	return reply, nil
+}
+
+// promise decides on a prepare. The state that it returns, if any, must be stored before the reply leaves.
+func (r *Replica) promise(view *coordinator.View, name string, m *coordinator.PrepareMessage) (*coordinator.PrepareReply, *round, error) {
+	if err := r.owns(view, &m.Read.Fence, m.Read.Spec.Storage); err != nil {
+		return nil, nil, err
 	}
 	s, err := r.votes(name, view.Horizons.Of(m.Read.Spec.Storage))
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	promise, changed := s.acceptor.Prepare(m.Ballot)
 	reply := &coordinator.PrepareReply{OK: promise.OK, Promised: promise.Promised, Committed: s.committed, Stamp: s.stamp, Recent: s.commits(m.Lost), Unsettled: s.unsettled}
@@ -235,26 +250,29 @@ func (r *Replica) prepare(name string, m *coordinator.PrepareMessage) (*coordina
 			reply.Value = a.Value
 		}
 	}
-	if !promise.OK {
-		return reply, nil
+	if !changed || fault.Planted("replica/promise-not-synced") {
+		s = nil
 	}
-	if changed && !fault.Planted("replica/promise-not-synced") {
-		if err := r.keep(name, s, s.promised(name)); err != nil {
-			return nil, asRemote(err)
-		}
+	return reply, s, nil
+}
+
+// readPromised adds what the partition holds to a reply that promises.
+func (r *Replica) readPromised(view *coordinator.View, name string, m *coordinator.PrepareMessage, reply *coordinator.PrepareReply) error {
+	if !reply.OK {
+		return nil
 	}
 	read, err := r.read(context.Background(), &m.Read, nil)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	reply.Page = read.Page
 	if m.Asks != (paxos.Ballot{}) {
 		reply.Epoch = view.Epoch
 	}
 	if reply.Marker, err = r.marker(name, m.Asks); err != nil {
-		return nil, err
+		return err
 	}
-	return reply, r.readMore(m, reply)
+	return r.readMore(m, reply)
 }
 
 // readMore adds the pages of a transaction's further reads. Once they exceed its limit, the others are nil.
@@ -292,32 +310,40 @@ func (r *Replica) Accept(m *coordinator.ProposalMessage, done func(*coordinator.
 func (r *Replica) accept(name string, m *coordinator.ProposalMessage, id row.StorageID, v *coordinator.Vote) (*coordinator.AcceptReply, error) {
 	view, admitted := r.Admission.Enter(r.Cluster)
 	defer admitted.Leave()
-	if err := r.owns(view, &m.Fence, id); err != nil {
-		return nil, err
+	reply, s, pairs, err := r.consider(view, name, m, id, v)
+	if s != nil {
+		err = asRemote(r.keep(name, s, pairs...))
 	}
-	s, err := r.votes(name, view.Horizons.Of(id))
 	if err != nil {
 		return nil, err
 	}
+	return reply, nil
+}
+
+// consider decides on a proposal. The state that it returns, if any, must be stored as pairs before the reply leaves.
+func (r *Replica) consider(view *coordinator.View, name string, m *coordinator.ProposalMessage, id row.StorageID,
+	v *coordinator.Vote) (reply *coordinator.AcceptReply, s *round, pairs []storage.Pair, err error) {
+	if err := r.owns(view, &m.Fence, id); err != nil {
+		return nil, nil, nil, err
+	}
+	if s, err = r.votes(name, view.Horizons.Of(id)); err != nil {
+		return nil, nil, nil, err
+	}
 	before := s.acceptor.Promised
 	ok, promised, changed := s.acceptor.Accept(m.Ballot, bytes.Clone(m.Value))
-	if changed && v != nil && !r.watchVote(name, v, v.ID == m.Ballot) {
-		return &coordinator.AcceptReply{Promised: before}, nil
+	reply = &coordinator.AcceptReply{OK: ok, Promised: promised}
+	if reply.Marker, err = r.marker(name, m.Asks); err != nil || !changed {
+		return reply, nil, nil, err
 	}
-	if changed {
-		if v == nil {
-			r.open.forget(name)
-		}
-		pairs := []storage.Pair{s.accepted(name)}
-		if promised != before {
-			pairs = append(pairs, s.promised(name))
-		}
-		if err := r.keep(name, s, pairs...); err != nil {
-			return nil, asRemote(err)
-		}
+	if v == nil {
+		r.open.forget(name)
+	} else if !r.watchVote(name, v, v.ID == m.Ballot) {
+		return &coordinator.AcceptReply{Promised: before}, nil, nil, nil
 	}
-	marker, err := r.marker(name, m.Asks)
-	return &coordinator.AcceptReply{OK: ok, Promised: promised, Marker: marker}, err
+	if pairs = []storage.Pair{s.accepted(name)}; promised != before {
+		pairs = append(pairs, s.promised(name))
+	}
+	return reply, s, pairs, nil
 }
 
 // Commit writes a decided proposal's mutation, unless as new a ballot is committed here.
@@ -340,41 +366,57 @@ func (r *Replica) Commit(m *coordinator.ProposalMessage, done func(error)) {
 			end()
 			done(asRemote(err))
 		})
-		err := r.owns(view, &m.Fence, mutation.Storage)
-		var s *round
-		if err == nil {
-			s, err = r.loadRound(name)
-		}
-		if err != nil {
+		w, err := r.commitOf(view, name, m, &p, &mutation)
+		if err != nil || len(w.rows) == 0 && len(w.pairs) == 0 {
 			answer(err)
 			return
 		}
-		var wrote []row.Mutation
-		if coordinator.WritesSomething(&mutation) {
-			wrote = above(view, []row.Mutation{mutation}, commitFloor)
-		}
-		marker := markerOf(name, s, m.Ballot, p.Vote, &mutation)
-		if !s.committed.Less(m.Ballot) { // a later round ended here first; what this one wrote may be missing, for messages overtake each other
-			if len(wrote) == 0 && marker == nil {
-				answer(nil)
-				return
-			}
-			r.Store.ApplyWith(wrote, marker, answer)
-			return
-		}
-		s.committed, s.stamp = m.Ballot, p.Stamp
-		if len(wrote) > 0 {
-			if !slices.Contains(s.recent, p.Origin) {
-				s.recent = append([]paxos.Ballot{p.Origin}, s.recent[:min(len(s.recent), maxRecent-1)]...)
-			}
-		}
-		r.Store.ApplyWith(wrote, append(marker, s.promised(name)), func(err error) {
-			if r.known.wrote(name, s, err); err == nil && !s.open() {
-				r.open.forget(name)
-			}
+		r.Store.ApplyWith(w.rows, w.pairs, func(err error) {
+			r.committed(name, w.changed, err)
 			answer(err)
 		})
 	}})
+}
+
+// commitWrite is what a commit has to write as one batch.
+type commitWrite struct {
+	rows    []row.Mutation
+	pairs   []storage.Pair
+	changed *round // the partition's new state, if it has one
+}
+
+func (r *Replica) commitOf(view *coordinator.View, name string, m *coordinator.ProposalMessage, p *coordinator.Proposal,
+	mutation *row.Mutation) (w commitWrite, _ error) {
+	if err := r.owns(view, &m.Fence, mutation.Storage); err != nil {
+		return w, err
+	}
+	s, err := r.loadRound(name)
+	if err != nil {
+		return w, err
+	}
+	if coordinator.WritesSomething(mutation) {
+		w.rows = above(view, []row.Mutation{*mutation}, commitFloor)
+	}
+	w.pairs = markerOf(name, s, m.Ballot, p.Vote, mutation)
+	if !s.committed.Less(m.Ballot) { // a later round ended here first; what this one wrote may be missing, for messages overtake each other
+		return w, nil
+	}
+	s.committed, s.stamp = m.Ballot, p.Stamp
+	if len(w.rows) > 0 && !slices.Contains(s.recent, p.Origin) {
+		s.recent = append([]paxos.Ballot{p.Origin}, s.recent[:min(len(s.recent), maxRecent-1)]...)
+	}
+	w.pairs, w.changed = append(w.pairs, s.promised(name)), s
+	return w, nil
+}
+
+// committed follows the write of a commit that changed a partition's state to s; nil: it didn't.
+func (r *Replica) committed(name string, s *round, err error) {
+	if s == nil {
+		return
+	}
+	if r.known.wrote(name, s, err); err == nil && !s.open() {
+		r.open.forget(name)
+	}
 }
 
 // keep writes a partition's state, synced. REQUIRES: its turn.

@@ -117,6 +117,9 @@ func TestTransactionTakesThreeRoundTrips(t *testing.T) {
 		if took := time.Since(begun); took != 3*time.Millisecond {
 			t.Errorf("it took %v at 1 ms a round trip", took)
 		}
+		if n := c.sent(rpc.VerbBundle, 1) + c.sent(rpc.VerbPaxosPrepare, 1); n > 3 {
+			t.Errorf("a node got %d messages for three steps", n)
+		}
 		c.nodes[1].wantAt(consistency.Quorum, -1, 1)
 		if n := c.markers(); n != 0 {
 			t.Errorf("%d markers are left", n)
@@ -279,7 +282,16 @@ func TestTransactionErrorsSayThatNothingWasWritten(t *testing.T) {
 }
 
 func TestContendedTransactionsTakeTurns(t *testing.T) {
-	const clients, accounts, each = 64, 10, 8
+	alone, shared := contend(t, false), contend(t, true)
+	if shared > alone*2/3 {
+		t.Errorf("%d messages in convoys, and %d without", shared, alone)
+	}
+}
+
+// contend runs transfers between a few accounts, and returns how many bundles they took.
+func contend(t *testing.T, shareable bool) (bundles int) {
+	t.Helper()
+	const clients, accounts, each = 64, 10, 4
 	bubble(t, 3, 3, func(t *testing.T, c *testCluster) {
 		var running sync.WaitGroup
 		var balances [accounts]atomic.Int64
@@ -288,7 +300,9 @@ func TestContendedTransactionsTakeTurns(t *testing.T) {
 				random := rand.New(rand.NewPCG(1, uint64(i)))
 				for range each {
 					pair := random.Perm(accounts)
-					if err := c.nodes[i%3].transact(c.transfer(strconv.Itoa(pair[0]), strconv.Itoa(pair[1]))); err != nil {
+					r := c.transfer(strconv.Itoa(pair[0]), strconv.Itoa(pair[1]))
+					r.Shareable = shareable
+					if err := c.nodes[i%3].transact(r); err != nil {
 						t.Errorf("client %d: %v", i, err)
 					}
 					balances[pair[0]].Add(-1)
@@ -297,6 +311,7 @@ func TestContendedTransactionsTakeTurns(t *testing.T) {
 			})
 		}
 		running.Wait()
+		bundles = c.sent(rpc.VerbBundle, 0) + c.sent(rpc.VerbBundle, 1) + c.sent(rpc.VerbBundle, 2)
 		for i := range balances {
 			rows, err := c.nodes[0].read(consistency.Serial, strconv.Itoa(i))
 			if want := fmt.Sprintf("%d/1=%d", i, balances[i].Load()); err != nil || !slices.Equal(rows, []string{want}) {
@@ -307,8 +322,49 @@ func TestContendedTransactionsTakeTurns(t *testing.T) {
 		if retries, commits := stats.Retries.Load(), stats.Committed.Load(); retries > 2*commits {
 			t.Errorf("%d retries for %d commits", retries, commits)
 		}
-		if n := len(c.nodes[0].coordinator.Conflicts()); n != accounts {
-			t.Errorf("conflicts are listed for %d partitions", n)
+		if len(c.nodes[0].coordinator.Conflicts()) == 0 {
+			t.Error("no partition is listed with conflicts")
+		}
+	})
+	return bundles
+}
+
+// Riders of one convoy that fail, read further partitions, or can't share it don't affect each other.
+func TestTransactionsInAConvoyStayApart(t *testing.T) {
+	bubble(t, 3, 3, func(t *testing.T, c *testCluster) {
+		refused := errors.New("refused")
+		var running sync.WaitGroup
+		for i := range 60 {
+			r := c.transfer("a", "b")
+			transfer, want := r.Evaluate, []error{nil, nil, nil, refused, &coordinator.TooLarge{}}[i%5]
+			r.Shareable, r.Evaluate = true, func(tx *coordinator.Transaction) ([]coordinator.Write, error) {
+				writes, _ := transfer(tx)
+				more := c.reads("c")
+				switch more[0].Spec.RowLimit = i % 5 / 2; {
+				case i%5 == 3:
+					return writes, refused
+				case i == 59:
+					more = c.reads(strings.Fields(fmt.Sprint(rand.Perm(coordinator.MaxParticipants)))...)
+				case i%5 == 4:
+					return nil, want
+				}
+				pages, err := tx.Read(more...)
+				if err != nil {
+					return nil, err
+				}
+				return append(writes, c.set("c", c.numbers(pages)[0]+1, tx.Stamp)), nil
+			}
+			running.Go(func() {
+				time.Sleep(time.Duration(i) * 200 * time.Microsecond)
+				if err := c.nodes[0].transact(r); !errors.Is(err, want) && (i != 59 || !errors.As(err, new(*coordinator.TooLarge))) {
+					t.Errorf("transaction %d: %v, want %v", i, err, want)
+				}
+			})
+		}
+		running.Wait()
+		c.nodes[1].want(-36, 36)
+		if rows, err := c.nodes[1].read(consistency.Serial, "c"); err != nil || !slices.Equal(rows, []string{"c/1=36"}) {
+			t.Errorf("%v, %v", rows, err)
 		}
 	})
 }

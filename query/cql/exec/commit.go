@@ -43,9 +43,10 @@ type Txn struct {
 	Decide func(pages [][]byte, stamp int64) ([]coordinator.Write, error)
 
 	// byKey says that Decide looks its rows up by their keys, so that a page may have those of other requests too.
-	byKey    bool
-	readOnly bool
-	span     int64 // see coordinator.TransactionRequest
+	byKey     bool
+	readOnly  bool
+	span      int64 // see coordinator.TransactionRequest
+	shareable bool  // likewise
 	// adopt are rows that claim their values although they are not written.
 	adopt []claim
 }
@@ -178,7 +179,7 @@ func (r *request) transact(t *Txn, reads []TxnRead, decide decider) error {
 		return wire.Errorf(wire.CodeServer, "this node cannot run transactions")
 	}
 	return cluster.Transact(r.ctx, &coordinator.TransactionRequest{
-		Level: r.commitLevel(), Reads: reads, ReadOnly: t.readOnly, Span: t.span, Trace: r.trace,
+		Level: r.commitLevel(), Reads: reads, ReadOnly: t.readOnly, Span: t.span, Shareable: t.shareable, Trace: r.trace,
 		Evaluate: func(tx *coordinator.Transaction) ([]coordinator.Write, error) {
 			writes, err := decide(tx.Pages, tx.Stamp)
 			if err != nil {

@@ -33,7 +33,8 @@ func (r *request) transaction(p *plan.Transaction) (*Result, error) {
 	if err := t.prepare(); err != nil {
 		return nil, err
 	}
-	txn := &Txn{Reads: t.reads, Decide: t.evaluate, readOnly: len(p.Writes) == 0, span: 2 * int64(len(t.steps))}
+	txn := &Txn{Reads: t.reads, Decide: t.evaluate, readOnly: len(p.Writes) == 0, span: 2 * int64(len(t.steps)),
+		shareable: true}
 	var err error
 	if len(t.reads) == 0 { // IN () names no partition
 		_, err = t.evaluate(nil, 0)

@@ -1,0 +1,151 @@
+package coordinator
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
+)
+
+// maxBundle bounds the bytes of a bundle of more than one message. Whatever they hold then fits one storage batch.
+const maxBundle = 32 << 10
+
+// bundler gathers the first message of each participant in a step. Those for one node travel as one VerbBundle, and
+// the replica syncs once for all. Sent apart, the second would miss the sync that the first has started, and wait twice.
+//
+//	request  [version, verb, [body, …]]
+//	reply    [version, [body, …]], or one error for all
+type bundler struct {
+	mu      sync.Mutex
+	missing int // participants that may still add a message
+	calls   []bundledCall
+}
+
+type bundledCall struct {
+	from *proposer
+	to   *vnodes.Node
+	verb rpc.Verb
+	body []byte
+	done func(from *vnodes.Node, body []byte, err error)
+}
+
+// together is eachAtOnce for steps whose first messages are bundled. A step must not wait before it sends those.
+func together(parts []*participant, step func(*participant) error) error {
+	if len(parts) < 2 {
+		return eachAtOnce(parts, step)
+	}
+	b := &bundler{missing: len(parts), calls: make([]bundledCall, 0, 3*len(parts))}
+	return eachAtOnce(parts, func(p *participant) error {
+		p.bundler = b
+		defer p.bundle(0, nil, nil, nil) // if it has sent nothing
+		return step(p)
+	})
+}
+
+// bundle adds a message for some nodes to the proposer's bundler, if it still has one. The last to do so sends all.
+func (p *proposer) bundle(verb rpc.Verb, to []*vnodes.Node, body []byte, done func(*vnodes.Node, []byte, error)) {
+	b := p.bundler
+	if b == nil {
+		return
+	}
+	p.bundler, body = nil, bytes.Clone(body)
+	b.mu.Lock()
+	for _, n := range to {
+		b.calls = append(b.calls, bundledCall{p, n, verb, body, done})
+	}
+	b.missing--
+	last := b.missing == 0
+	b.mu.Unlock()
+	if last {
+		b.send()
+	}
+}
+
+func (b *bundler) send() {
+	slices.SortFunc(b.calls, func(x, y bundledCall) int {
+		return cmp.Or(bytes.Compare(x.to.ID[:], y.to.ID[:]), cmp.Compare(x.verb, y.verb), cmp.Compare(x.from.name, y.from.name))
+	})
+	for calls := b.calls; len(calls) > 0; {
+		n, size := 1, len(calls[0].body)
+		for ; n < len(calls) && calls[n].to.ID == calls[0].to.ID && calls[n].verb == calls[0].verb; n++ {
+			if size += len(calls[n].body); size > maxBundle {
+				break
+			}
+		}
+		sendBundle(calls[:n])
+		calls = calls[n:]
+	}
+}
+
+func sendBundle(calls []bundledCall) {
+	p, to := calls[0].from, calls[0].to
+	answer := func(body []byte, err error) {
+		var replies [][]byte
+		if err == nil {
+			d := newDecoder(body)
+			replies, err = d.bodies()
+		}
+		if err == nil && len(replies) != len(calls) {
+			err = fmt.Errorf("%d responses for a bundle of %d: %w", len(replies), len(calls), row.ErrCorrupt)
+		}
+		for i, call := range calls {
+			if err != nil {
+				call.done(to, nil, err)
+			} else {
+				call.done(to, replies[i], nil)
+			}
+		}
+	}
+	deadline, _ := p.ctx.Deadline()
+	encode(func(e *encoder) {
+		e.uint(messageVersion)
+		e.uint(uint64(calls[0].verb))
+		e.array(len(calls))
+		for _, call := range calls {
+			e.bytes(call.body)
+		}
+	}, func(body []byte) {
+		if to.ID == p.c.Self {
+			p.c.Local.Bundle(&rpc.Inbound{Verb: rpc.VerbBundle, Body: bytes.Clone(body), Deadline: deadline, Reply: answer})
+			return
+		}
+		p.c.Transport.Send(&rpc.Call{To: p.c.Cluster.Peer(to), Verb: rpc.VerbBundle, Body: body, Timeout: time.Until(deadline),
+			Trace: p.r.Trace, Done: answer})
+	})
+}
+
+// bodies reads an array of byte strings in place, and releases the decoder.
+func (d *decoder) bodies() (list [][]byte, err error) {
+	defer d.release()
+	for n := d.array(); n > 0 && d.err == nil; n-- {
+		list = append(list, d.bytes())
+	}
+	return list, d.err
+}
+
+// DecodeBundle reads VerbBundle's body in place.
+func DecodeBundle(body []byte) (verb rpc.Verb, bodies [][]byte, err error) {
+	d := newDecoder(body)
+	verb = rpc.Verb(d.uint())
+	if bodies, err = d.bodies(); err == nil && (len(bodies) == 0 || len(bodies) > MaxParticipants) {
+		err = fmt.Errorf("a bundle of %d messages: %w", len(bodies), row.ErrCorrupt)
+	}
+	return verb, bodies, err
+}
+
+// EncodeBundleReply gives VerbBundle's answer to use, which must copy it.
+func EncodeBundleReply(replies [][]byte, use func(body []byte)) {
+	encode(func(e *encoder) {
+		e.uint(messageVersion)
+		e.array(len(replies))
+		for _, body := range replies {
+			e.bytes(body)
+		}
+	}, use)
+}

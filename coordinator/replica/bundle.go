@@ -1,0 +1,239 @@
+package replica
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage"
+)
+
+// bundled is one message of a bundle, and what becomes of it.
+type bundled struct {
+	name     string
+	prepare  *coordinator.PrepareMessage
+	message  *coordinator.ProposalMessage // of an accept or a commit, with its proposal and mutation
+	proposal coordinator.Proposal
+	mutation row.Mutation
+
+	changed *round // the partition's new state; nil if it keeps the old one
+	reply   []byte
+}
+
+// Bundle runs one step of a round on several partitions, with one sync. It takes their turns in the order of their
+// names, so two bundles never wait for each other. It doesn't block.
+func (r *Replica) Bundle(in *rpc.Inbound) {
+	verb, steps, fence, err := decodeBundle(in.Body)
+	if err != nil {
+		in.Reply(nil, malformed(err))
+		return
+	}
+	ordered := make([]*bundled, len(steps))
+	for i := range steps {
+		ordered[i] = &steps[i]
+	}
+	slices.SortFunc(ordered, func(a, b *bundled) int { return strings.Compare(a.name, b.name) })
+	if len(slices.CompactFunc(ordered, func(a, b *bundled) bool { return a.name == b.name })) < len(steps) {
+		in.Reply(nil, malformed(errors.New("a bundle names a partition twice")))
+		return
+	}
+	answer := func(err error) { answerBundle(in, steps, err) }
+	r.admit(in.From, in.Deadline, &fence, func(err error) {
+		if err != nil {
+			answer(err)
+			return
+		}
+		r.takeAll(ordered, r.largestRead(steps), answer, func(done func(error)) {
+			view, admitted := r.Admission.Enter(r.Cluster)
+			end := func(err error) {
+				admitted.Leave()
+				done(asRemote(err))
+			}
+			switch verb {
+			case rpc.VerbPaxosPrepare:
+				end(r.prepareAll(view, steps))
+			case rpc.VerbPaxosAccept:
+				end(r.acceptAll(view, steps))
+			default:
+				r.commitAll(view, steps, end)
+			}
+		})
+	})
+}
+
+// decodeBundle also returns a fence that covers the epochs and clocks of all messages.
+func decodeBundle(body []byte) (verb rpc.Verb, steps []bundled, all coordinator.Fence, err error) {
+	verb, bodies, err := coordinator.DecodeBundle(body)
+	if err != nil {
+		return 0, nil, all, err
+	}
+	steps = make([]bundled, len(bodies))
+	for i, body := range bodies {
+		fence, err := steps[i].decode(verb, body)
+		if err != nil {
+			return 0, nil, all, err
+		}
+		all.Needs, all.Clock = max(all.Needs, fence.Needs), max(all.Clock, fence.Clock)
+	}
+	return verb, steps, all, nil
+}
+
+func (b *bundled) decode(verb rpc.Verb, body []byte) (_ *coordinator.Fence, err error) {
+	switch verb {
+	case rpc.VerbPaxosPrepare:
+		if b.prepare, err = coordinator.DecodePrepare(body); err != nil {
+			return nil, err
+		}
+		spec := &b.prepare.Read.Spec
+		b.name = roundName(spec.Storage, int64(spec.Token), spec.Key)
+		return &b.prepare.Read.Fence, nil
+	case rpc.VerbPaxosAccept, rpc.VerbPaxosCommit:
+		if b.message, err = coordinator.DecodeProposalMessage(body); err != nil {
+			return nil, err
+		}
+		b.proposal, b.mutation, err = coordinator.DecodeProposal(b.message.Value)
+		b.name = roundName(b.mutation.Storage, int64(b.mutation.Token), b.mutation.Key)
+		return &b.message.Fence, err
+	}
+	return nil, fmt.Errorf("%s cannot be bundled", verb)
+}
+
+func answerBundle(in *rpc.Inbound, steps []bundled, err error) {
+	if err != nil {
+		var re *rpc.RemoteError
+		if errors.As(err, &re) && re.Code == rpc.CodeDropped && len(steps) > 1 { // the other tables' commits need hints
+			err = &rpc.RemoteError{Code: rpc.CodeNotOwner, Epoch: re.Epoch, Message: re.Message}
+		}
+		in.Reply(nil, err)
+		return
+	}
+	replies := make([][]byte, len(steps))
+	for i := range steps {
+		replies[i] = steps[i].reply
+	}
+	coordinator.EncodeBundleReply(replies, func(body []byte) { in.Reply(body, nil) })
+}
+
+// largestRead is the read by which the readers reserve memory for a bundle, if it may meet large rows.
+func (r *Replica) largestRead(steps []bundled) (spec *storage.ReadSpec) {
+	largest := 0
+	for i := 0; i < len(steps) && steps[i].prepare != nil && r.LargestRow != nil; i++ {
+		if size := r.LargestRow(&steps[i].prepare.Read.Spec); size > largest {
+			spec, largest = &steps[i].prepare.Read.Spec, size
+		}
+	}
+	return spec
+}
+
+// takeAll calls run on a reader once it has the turns of all steps. Its done ends them, and then calls answer.
+func (r *Replica) takeAll(steps []*bundled, reads *storage.ReadSpec, answer func(error), run func(done func(error))) {
+	for len(steps) > 1 && r.takeIfFree(steps[0].name) {
+		name, outer := steps[0].name, answer
+		steps, answer = steps[1:], func(err error) { r.next(name); outer(err) }
+	}
+	r.take(steps[0].name, turn{reads: reads, refuse: answer, run: func(end func()) {
+		done := func(err error) { end(); answer(err) }
+		if len(steps) > 1 {
+			r.takeAll(steps[1:], reads, done, run)
+		} else {
+			run(done)
+		}
+	}})
+}
+
+// takeIfFree takes a partition's turn without a reader. next ends it.
+func (r *Replica) takeIfFree(name string) bool {
+	r.turns.mu.Lock()
+	defer r.turns.mu.Unlock()
+	if _, busy := r.turns.waiting[name]; busy || r.turns.waiting == nil {
+		return false
+	}
+	r.turns.waiting[name] = nil
+	return true
+}
+
+// keepAll is keep for several partitions.
+func (r *Replica) keepAll(steps []bundled, pairs []storage.Pair) error {
+	if len(pairs) == 0 {
+		return nil
+	}
+	err := r.Store.PutSystem(pairs...)
+	for i := range steps {
+		if steps[i].changed != nil {
+			r.known.wrote(steps[i].name, steps[i].changed, err)
+		}
+	}
+	return err
+}
+
+func (r *Replica) prepareAll(view *coordinator.View, steps []bundled) (err error) {
+	replies, pairs := make([]*coordinator.PrepareReply, len(steps)), make([]storage.Pair, 0, len(steps))
+	for i := range steps {
+		b := &steps[i]
+		if replies[i], b.changed, err = r.promise(view, b.name, b.prepare); err != nil {
+			return err
+		}
+		if b.changed != nil {
+			pairs = append(pairs, b.changed.promised(b.name))
+		}
+	}
+	if err := r.keepAll(steps, pairs); err != nil {
+		return err
+	}
+	for i := range steps {
+		b := &steps[i]
+		if err := r.readPromised(view, b.name, b.prepare, replies[i]); err != nil {
+			return err
+		}
+		coordinator.EncodePrepareReply(replies[i], func(body []byte) { b.reply = bytes.Clone(body) })
+	}
+	return nil
+}
+
+func (r *Replica) acceptAll(view *coordinator.View, steps []bundled) error {
+	var pairs []storage.Pair
+	for i := range steps {
+		b := &steps[i]
+		reply, s, more, err := r.consider(view, b.name, b.message, b.mutation.Storage, b.proposal.Vote)
+		if err != nil {
+			return err
+		}
+		b.changed, pairs = s, append(pairs, more...)
+		coordinator.EncodeAcceptReply(reply, func(body []byte) { b.reply = bytes.Clone(body) })
+	}
+	return r.keepAll(steps, pairs)
+}
+
+func (r *Replica) commitAll(view *coordinator.View, steps []bundled, done func(error)) {
+	var wrote []row.Mutation
+	var pairs []storage.Pair
+	var vote *coordinator.Vote
+	for i := range steps {
+		b := &steps[i]
+		w, err := r.commitOf(view, b.name, b.message, &b.proposal, &b.mutation)
+		if err != nil {
+			done(err)
+			return
+		}
+		b.changed, wrote, pairs = w.changed, append(wrote, w.rows...), append(pairs, w.pairs...)
+		if b.proposal.Vote != nil {
+			vote = b.proposal.Vote
+		}
+	}
+	if len(wrote) == 0 && len(pairs) == 0 {
+		done(nil)
+		return
+	}
+	done = r.durably(vote, done)
+	r.Store.ApplyWith(wrote, pairs, func(err error) {
+		for i := range steps {
+			r.committed(steps[i].name, steps[i].changed, err)
+		}
+		done(err)
+	})
+}
