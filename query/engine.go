@@ -228,7 +228,7 @@ func (e *Engine) runAllowed(ctx context.Context, s *Session, planned *plan.Plan,
 	case p.Buffer != nil || len(p.PageState) > 0:
 	case s.Transaction != nil:
 		return e.runInTransaction(ctx, s, planned, p)
-	case writtenBySQL(planned) != nil && WritesTransactional(planned):
+	case writtenBySQL(planned) != nil && writtenBySQL(planned).Transactional():
 		return e.runAlone(ctx, s, planned, p)
 	}
 	return e.runBody(ctx, s, planned, p)

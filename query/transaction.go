@@ -45,6 +45,7 @@ type Transaction struct {
 type step struct {
 	session Session
 	plan    *plan.Plan
+	about   transaction.Statement
 	params  Params
 	result  [sha256.Size]byte
 }
@@ -135,9 +136,10 @@ func writtenBySQL(p *plan.Plan) *schema.Table {
 	return nil
 }
 
-// WritesTransactional reports whether a statement writes a transactional table. Only then does Transaction.Alone matter.
-func WritesTransactional(p *plan.Plan) bool {
-	return slices.ContainsFunc(writtenBy(p), (*schema.Table).Transactional)
+// DependsOnAlone reports whether Transaction.Alone matters to a statement.
+func DependsOnAlone(p *plan.Plan) bool {
+	body, isSQL := p.Body.(*sql.Statement)
+	return isSQL && body.Locks || slices.ContainsFunc(writtenBy(p), (*schema.Table).Transactional)
 }
 
 func statementOf(s *Session, planned *plan.Plan, p *Params) transaction.Statement {
@@ -145,7 +147,7 @@ func statementOf(s *Session, planned *plan.Plan, p *Params) transaction.Statemen
 	st.Block = s.Transaction != nil && s.Transaction.Block
 	st.Serializable = s.Transaction != nil && s.Settings.Value(settings.Isolation) == settings.Serializable
 	if body, ok := planned.Body.(*sql.Statement); ok {
-		st.Locks = body.Locks && (st.Block || st.Writes != nil)
+		st.Locks = body.Locks && (st.Block || st.Writes != nil || s.Transaction != nil && !s.Transaction.Alone)
 	}
 	return st
 }
@@ -187,14 +189,14 @@ func (e *Engine) runInTransaction(ctx context.Context, s *Session, planned *plan
 	var res *Result
 	t.final = t.final || st.Block || p.Rows != nil
 	err := e.persist(ctx, t, func() (err error) {
-		res, err = e.runBuffered(ctx, t, st, step{session: *s, plan: planned}, p)
+		res, err = e.runBuffered(ctx, t, step{session: *s, plan: planned, about: st}, p)
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
 	if t.final = t.final || res.PageState != nil || t.buffer.Charge(planned.Cost+valueBytes(p)) != nil; !t.final {
-		t.steps = append(t.steps, step{*s, planned, *p, digestOf(res)})
+		t.steps = append(t.steps, step{*s, planned, st, *p, digestOf(res)})
 	}
 	return res, nil
 }
@@ -227,19 +229,20 @@ func checkInBlock(p *plan.Plan) error {
 }
 
 // runBuffered runs a statement on a transaction's buffer.
-func (e *Engine) runBuffered(ctx context.Context, t *Transaction, st transaction.Statement, s step, p *Params) (*Result, error) {
-	first, spilled := t.buffer == nil, t.buffer != nil && t.buffer.Spilled()
+func (e *Engine) runBuffered(ctx context.Context, t *Transaction, s step, p *Params) (*Result, error) {
+	first := t.buffer == nil
 	var err error
-	if p.Buffer, err = e.view(t, st); err != nil {
+	if p.Buffer, err = e.view(t, s.about); err != nil {
 		return nil, err
 	}
+	spilled := t.buffer.Spilled()
 	res, err := e.runBody(ctx, &s.session, s.plan, p)
 	switch {
 	case err != nil && strings.HasPrefix(sqlstate.Of(err), "23"): // it may stem from rows of different moments
 		if stale := t.buffer.Verify(ctx, true); stale != nil {
 			return nil, stale
 		}
-	case err != nil, !st.Block:
+	case err != nil, !s.about.Block:
 	case !spilled && t.buffer.Spilled():
 		res.Warnings = append(res.Warnings, "the transaction has outgrown its limits, so its rows were written at once to "+
 			"the tables that it has created or truncated: ROLLBACK does not remove them")
@@ -263,7 +266,7 @@ func (e *Engine) runAlone(ctx context.Context, s *Session, planned *plan.Plan, p
 	defer t.RollBack()
 	defer func() { p.Buffer = nil }()
 	err = e.persist(ctx, t, func() (err error) {
-		if res, err = e.runBuffered(ctx, t, st, step{session: *s, plan: planned}, p); err != nil {
+		if res, err = e.runBuffered(ctx, t, step{session: *s, plan: planned, about: st}, p); err != nil {
 			return err
 		}
 		if err = t.buffer.Commit(ctx, p.Level); err != nil {
@@ -310,9 +313,8 @@ func (e *Engine) replay(ctx context.Context, t *Transaction, conflict error) err
 		if t.final = !e.tablesUnchanged(s.plan); t.final {
 			return conflict
 		}
-		st := statementOf(&s.session, s.plan, &s.params)
-		st.Repeated = true
-		res, err := e.runBuffered(ctx, t, st, s, &s.params)
+		s.about.Repeated = true
+		res, err := e.runBuffered(ctx, t, s, &s.params)
 		if err != nil {
 			return err
 		}

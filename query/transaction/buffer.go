@@ -70,6 +70,7 @@ type Buffer struct {
 	scanned    int // rows of scans
 	fresh      map[row.StorageID]bool
 	spilled    bool
+	block      bool // BEGIN has run
 	serial     bool // a statement was SERIALIZABLE
 	validates  bool // COMMIT validates even if nothing is written
 	unbuffered bool // a statement has written past the buffer

@@ -24,8 +24,8 @@ const (
 	guardsPerTable = 4
 	// parallelReads is how many reads validate at a time.
 	parallelReads = 16
-	// maxEarlyReads is the number of reads up to which Verify repeats them.
-	maxEarlyReads = 32
+	// Up to so many reads and bytes, Verify repeats them after each statement.
+	maxEarlyReads, maxEarlyBytes = 64, 256 << 10
 )
 
 // outcome is what COMMIT has to do.
@@ -235,7 +235,7 @@ func (b *Buffer) commitPartition(ctx context.Context, k *check, m *row.Mutation,
 // different moments. It is a courtesy: only Commit decides. Unless thorough, it skips a transaction with many reads.
 func (b *Buffer) Verify(ctx context.Context, thorough bool) error {
 	b.mu.Lock()
-	if !b.serial || !thorough && b.pinned+len(b.scans) > maxEarlyReads {
+	if !b.serial || !thorough && (b.pinned+len(b.scans) > maxEarlyReads || b.readBytes > maxEarlyBytes) {
 		b.mu.Unlock()
 		return nil
 	}

@@ -54,6 +54,9 @@ func (b *Buffer) View(s Statement) (*View, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	v := &View{cluster: c, b: b, s: s, snapshot: b.last, begun: c.Timestamp()}
+	if s.Block && !b.block { // what the statements before BEGIN have given up does not hold for the block
+		b.block, b.spilled = true, false
+	}
 	direct := len(s.Writes) > 0
 	for _, t := range s.Writes {
 		if direct = direct && b.writesDirectly(t, &s); direct {

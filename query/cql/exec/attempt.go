@@ -3,6 +3,7 @@ package exec
 import (
 	"encoding/binary"
 	"errors"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -140,7 +141,7 @@ func AgainOf(p *plan.Plan) Again {
 		return AgainMore
 	}
 	for _, w := range writes {
-		if w.If != nil || w.Counter || w.ListReads > 0 || w.Table.Transactional() {
+		if w.If != nil || w.Counter || w.ListReads > 0 || w.JSON != nil && slices.ContainsFunc(w.Table.Columns, isSequence) || w.Table.Transactional() {
 			return AgainMore
 		}
 	}

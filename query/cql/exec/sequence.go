@@ -57,6 +57,11 @@ func newSequences(x *Executor) *sequences {
 	return &sequences{x: x.With(x.cluster, &guardrails.Settings{}), blocks: map[sequenceID]*block{}}
 }
 
+func isSequence(c *schema.Column) bool {
+	_, ok := plan.SequenceOf(c)
+	return ok
+}
+
 // columnKey names a column in a way that survives RENAME.
 func columnKey(c *schema.Column) string {
 	switch c.Kind {
@@ -190,7 +195,7 @@ func (x *Executor) RestartSequences(ctx context.Context, t *schema.Table) error 
 		return nil
 	}
 	for _, c := range t.Columns {
-		if _, ok := plan.SequenceOf(c); !ok {
+		if !isSequence(c) {
 			continue
 		}
 		text := "UPDATE " + plan.SequencesTable + " SET restart_after = ?" + sequenceRow + " IF EXISTS"

@@ -161,8 +161,8 @@ func (c *conn) serve() error {
 	}
 }
 
-// lookAhead sets c.last. For the Execute of a write outside a transaction block, it reads the next message: if that is
-// Sync, the write is a transaction of its own, which the node can repeat before it answers.
+// lookAhead sets c.last. For the Execute of a write or of FOR UPDATE outside a transaction block, it reads the next
+// message: if that is Sync, the statement is a transaction of its own, which the node can repeat before it answers.
 func (c *conn) lookAhead(m pgproto3.FrontendMessage) (same, next pgproto3.FrontendMessage, err error) {
 	_, c.last = m.(*pgproto3.Query)
 	execute, ok := m.(*pgproto3.Execute)
@@ -170,7 +170,7 @@ func (c *conn) lookAhead(m pgproto3.FrontendMessage) (same, next pgproto3.Fronte
 		return m, nil, nil
 	}
 	p := c.portals[execute.Portal]
-	if p == nil || p.plan == nil || p.started || isCopy(p.plan) || !query.WritesTransactional(p.plan) {
+	if p == nil || p.plan == nil || p.started || isCopy(p.plan) || !query.DependsOnAlone(p.plan) {
 		return m, nil, nil
 	}
 	same = new(*execute) // Receive uses its messages again

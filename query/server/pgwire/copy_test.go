@@ -94,7 +94,7 @@ func TestCopyReadsAndRefuses(t *testing.T) {
 			t.Errorf("%s %q: the table has %q, want %q", test.options, test.data, got, test.rows)
 		}
 	}
-	play(t, c, "COPY t TO '/tmp/rows'", "!0A000", "COPY t FROM PROGRAM 'true'", "!0A000", "BEGIN", "", "COPY t FROM STDIN", "!25006")
+	play(t, c, "COPY t TO '/tmp/rows'", "!0A000", "COPY t FROM PROGRAM 'true'", "!0A000", "BEGIN READ ONLY", "", "COPY t FROM STDIN", "!25006")
 }
 
 func TestCopyOfManyRows(t *testing.T) {

@@ -39,7 +39,7 @@ func (c *conn) declare(p *portal) error {
 		return err
 	}
 	cursor := &portal{statement: p.query, params: p.params, retained: p.retained, hold: cmd.Hold, declared: true}
-	c.data.Block, c.tx.queried = c.tx.explicit, true
+	c.data.Block, c.data.Alone, c.tx.queried = c.tx.explicit, false, true
 	if err := c.server.Engine.Snapshot(&c.session, cursor.plan, &cursor.params); err != nil {
 		return err
 	}

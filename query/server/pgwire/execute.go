@@ -76,7 +76,7 @@ func (c *conn) runPage(ctx context.Context, p *plan.Plan, params *query.Params) 
 	c.backend.lend(c.settings)
 	c.data.Block, c.data.Alone = c.tx.explicit, c.last && !c.tx.script
 	res, err := c.server.Engine.Run(settings.WithBackend(ctx, c.backend), &c.session, p, params)
-	if exec.ReportsRows(err) { // also after a cancellation, the client has to know what was written
+	if exec.ReportsRows(err) || sqlstate.Of(err) == "40003" { // also after a cancellation, the client has to know what was written
 		return nil, err
 	}
 	if err != nil {

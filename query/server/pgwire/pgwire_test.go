@@ -99,7 +99,7 @@ func TestStatements(t *testing.T) {
 	for _, step := range [][2]string{
 		{"INSERT INTO t (k) SELECT * FROM generate_series(1, 5)", "INSERT 0 5"}, {"UPDATE t SET v = 'a' WHERE k = 9 IF EXISTS", "UPDATE 0"},
 		{"SELECT * FROM t WHERE k > 3", "SELECT 2"}, {"SELECT * FROM generate_series(1, 9000)", "SELECT 9000"}, {"SELECT FROM", "42601"}, {"SELECT $1", "08P01"},
-		{"BEGIN", "BEGIN"}, {"DELETE FROM t WHERE k = 1", "25006"}, {"ROLLBACK", "ROLLBACK"}, {"BEGIN ISOLATION LEVEL SERIALIZABLE", "0A000"},
+		{"BEGIN", "BEGIN"}, {"DELETE FROM t WHERE k = 1", "DELETE 1"}, {"ROLLBACK", "ROLLBACK"},
 		{"SET consistency = three; SELECT * FROM t", "58000"}, {"SET consistency TO one", "SET"}, {"SHOW nothing", "42704"},
 		{"SELECT * FROM information_schema.columns WHERE table_schema = current_schema()", "SELECT 2"},
 		{"SELECT * FROM pg_attribute WHERE attrelid = 't'::regclass AND format_type(atttypid, NULL) = 'integer'", "SELECT 1"},

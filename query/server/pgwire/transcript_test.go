@@ -16,14 +16,14 @@ import (
 	"github.com/nodedb/nodedb/query/sql/operators"
 )
 
-var record = flag.String("record", "", "record testdata/postgresql.txt from the PostgreSQL 15 on this `host` (user postgres)")
+var record = flag.String("record", "", "record postgresql.txt and transactions.txt in testdata from the PostgreSQL 15 on this `host` (user postgres)")
 
 // A transcript has one exchange a line: messages with " | " between them, " => ", and a summary of the responses.
 // An empty line begins a new connection. A message is the text of a simple query, or one of:
 //
-//	P name text    B portal statement [value …]    D S|P name    E portal rows    C S|P name    S
+//	P name text    B portal statement [value …]    D S|P name    E portal rows    C S|P name    S    H
 //
-// The name - is the unnamed one.
+// The name - is the unnamed one, and H is Flush. A line that begins with "B: " is sent on a second connection, B.
 func messageOf(text string) pgproto3.FrontendMessage {
 	f := append(strings.SplitN(text, " ", 3), "", "")
 	name := func(s string) string { return strings.TrimPrefix(s, "-") }
@@ -45,6 +45,8 @@ func messageOf(text string) pgproto3.FrontendMessage {
 		return &pgproto3.Execute{Portal: name(f[1]), MaxRows: uint32(operators.Must(strconv.Atoi(f[2])))}
 	case "S":
 		return &pgproto3.Sync{}
+	case "H":
+		return &pgproto3.Flush{}
 	}
 	return &pgproto3.Query{String: strings.ReplaceAll(text, `\n`, "\n")}
 }
@@ -81,7 +83,8 @@ func summaryOf(m pgproto3.BackendMessage, request string) string {
 	return strings.TrimPrefix(fmt.Sprintf("%T", m), "*pgproto3.")
 }
 
-// exchange sends a line's messages, of which only the last is answered with ReadyForQuery.
+// exchange sends a line's messages, of which only the last is answered with ReadyForQuery. After Flush, it waits
+// only for the end of one statement.
 func exchange(c *pgconn.PgConn, request string) string {
 	operators.Check(c.Conn().SetDeadline(time.Now().Add(time.Minute)))
 	for text := range strings.SplitSeq(request, " | ") {
@@ -95,29 +98,38 @@ func exchange(c *pgconn.PgConn, request string) string {
 			return strings.Join(append(responses, "closed"), ", ")
 		}
 		responses = append(responses, summaryOf(m, request))
-		if _, ready := m.(*pgproto3.ReadyForQuery); ready {
+		_, complete := m.(*pgproto3.CommandComplete)
+		if _, ready := m.(*pgproto3.ReadyForQuery); ready || complete && strings.HasSuffix(request, " | H") {
 			// PostgreSQL finds some errors before it describes the columns, and nodedb after.
 			return strings.ReplaceAll(strings.Join(responses, ", "), "columns, ERROR", "ERROR")
 		}
 	}
 }
 
-// replay runs a transcript, and returns it with the responses that it got.
-func replay(t *testing.T, file, server string) string {
-	var c *pgconn.PgConn
+// replay runs a transcript, and returns it with the responses that it got. opened is called for each new connection,
+// with its name and the number of the others.
+func replay(t *testing.T, file, server string, opened ...func(c *pgconn.PgConn, name string, others int)) string {
+	connections := map[string]*pgconn.PgConn{}
 	lines := strings.Split(string(operators.Must(os.ReadFile(file))), "\n")
 	for i, line := range lines {
 		if line == "" || line[0] == '#' {
-			c = nil
+			clear(connections)
 			continue
 		}
-		if c == nil {
-			opened := operators.Must(pgconn.Connect(t.Context(), server+" user=postgres sslmode=disable"))
-			c = opened
-			t.Cleanup(func() { _ = opened.Close(context.Background()) }) // the server may have closed it
-		}
 		request, want, _ := strings.Cut(line, " => ")
-		got := exchange(c, request)
+		name, messages := "", request
+		if len(request) > 3 && request[1:3] == ": " {
+			name, messages = request[:1], request[3:]
+		}
+		if connections[name] == nil {
+			c := operators.Must(pgconn.Connect(t.Context(), server+" user=postgres sslmode=disable"))
+			t.Cleanup(func() { _ = c.Close(context.Background()) }) // the server may have closed it
+			for _, prepare := range opened {
+				prepare(c, name, len(connections))
+			}
+			connections[name] = c
+		}
+		got := exchange(connections[name], messages)
 		if lines[i] = request + " => " + got; got != want && *record == "" {
 			t.Errorf("%s:%d: %s\n got %s\nwant %s", file, i+1, request, got, want)
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/query/sqlstate"
 	"github.com/nodedb/nodedb/vnodes/budget"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -95,6 +96,7 @@ type rowChange struct {
 	key   [][]byte
 	need  operators.Set
 	held  bool // key is that of the row that has the inserted values in a unique index
+	gone  bool // that row was deleted before the last decision
 
 	result [][]byte // of the last decision: the needed values of Current; nil: the row is left as it is
 }
@@ -102,32 +104,49 @@ type rowChange struct {
 func (c *rowChange) onlyStatics() bool { return len(c.key) < len(c.Key.Values) }
 
 func (c *rowChange) run(writer *exec.RowWriter, uncounted bool) [][]byte {
-	if len(c.Arbiters) > 0 {
-		insert := exec.Bound{Plan: c.Blind.Plan}
-		c.x.Evaluate(c.Blind.Values, c.input, func(values []*operators.Vector) { insert.Values = valuesAt(values, 0) })
-		holder, err := writer.Holder(insert, c.Arbiters)
-		if operators.Check(unplaced(err)); holder != nil {
-			c.key, c.held = holder, true
+	own := c.key
+	c.findHolder(writer, own)
+	for {
+		key := exec.Bound{Plan: c.Key.Plan, Values: c.key}
+		if c.onlyStatics() {
+			key.Plan = c.Partition.Plan
+		}
+		_, err := writer.Change(exec.RowChange{Key: key, Decide: c.decide, Uncounted: uncounted})
+		// Another client may have taken or given up the values of ON CONFLICT since their holder was looked up.
+		switch {
+		case err == nil && c.gone:
+			c.findHolder(writer, own)
+		case sqlstate.Of(err) == sqlstate.UniqueViolation && !c.held && c.findHolder(writer, own):
+		default:
+			operators.Check(unplaced(err))
+			return c.result
 		}
 	}
-	key := exec.Bound{Plan: c.Key.Plan, Values: c.key}
-	if c.onlyStatics() {
-		key.Plan = c.Partition.Plan
+}
+
+// findHolder makes key that of the row which has the inserted values in an index of ON CONFLICT, or else own.
+func (c *rowChange) findHolder(writer *exec.RowWriter, own [][]byte) (found bool) {
+	if c.key, c.held = own, false; len(c.Arbiters) == 0 {
+		return false
 	}
-	_, err := writer.Change(exec.RowChange{Key: key, Decide: c.decide, Uncounted: uncounted})
-	operators.Check(unplaced(err))
-	return c.result
+	insert := exec.Bound{Plan: c.Blind.Plan}
+	c.x.Evaluate(c.Blind.Values, c.input, func(values []*operators.Vector) { insert.Values = valuesAt(values, 0) })
+	holder, err := writer.Holder(insert, c.Arbiters)
+	if operators.Check(unplaced(err)); holder != nil {
+		c.key, c.held = holder, true
+	}
+	return c.held
 }
 
 // decide evaluates the statement for the row as the transaction has read it.
 func (c *rowChange) decide(current *plan.Row, exists bool) (b exec.Bound, err error) {
 	defer func() { err = unplaced(err) }()
 	defer operators.Catch(&err)
-	c.result = nil
+	c.result, c.gone = nil, c.held && !exists
 	s := c.Change
 	switch {
-	case !exists && c.held:
-		return b, errHolderGone
+	case c.gone:
+		return b, nil
 	case !exists:
 		if s = c.Blind; c.Kind != "INSERT" {
 			return b, nil

@@ -206,9 +206,6 @@ func (p *rowPicker) pick(b *operators.Batch) pickedRows {
 	return out
 }
 
-var errHolderGone = wire.Errorf(wire.CodeInvalid,
-	"could not serialize access due to a concurrent deletion of the row that ON CONFLICT has found").WithState("40001")
-
 // errChanged is the error of a row that has changed under a subquery, which cannot be evaluated again.
 func errChanged(c *schema.Column) error {
 	return wire.Errorf(wire.CodeInvalid, "could not serialize access due to a concurrent update of column %s, "+

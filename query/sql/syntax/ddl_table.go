@@ -82,6 +82,10 @@ func (p *parser) createTable(d *DDL) {
 			p.tableElement(t)
 			return true
 		})
+		if p.accept("with", "(", "fillfactor", "=") { // it only tunes PostgreSQL's storage, and pgbench sends it
+			p.integer()
+			p.expect(")")
+		}
 		p.refuseAny(lackingTableClauses)
 		t.Series = p.seriesOptions()
 		return

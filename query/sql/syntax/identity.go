@@ -26,9 +26,9 @@ func (p *parser) identity() *Identity {
 		switch {
 		case p.accept("start"):
 			p.accept("with")
-			id.Start = p.sequenceNumber()
+			id.Start = p.integer()
 		case p.accept("cache"):
-			p.sequenceNumber() // each node chooses how many numbers it reserves
+			p.integer() // each node chooses how many numbers it reserves
 		case p.accept("sequence", "name"):
 			p.tableName()
 		case p.accept("increment", "by", "1"), p.accept("increment", "1"),
@@ -40,7 +40,7 @@ func (p *parser) identity() *Identity {
 	return id
 }
 
-func (p *parser) sequenceNumber() int64 {
+func (p *parser) integer() int64 {
 	sign := ""
 	if p.accept("-") {
 		sign = "-"
