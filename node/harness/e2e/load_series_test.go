@@ -1,0 +1,51 @@
+package e2e
+
+import (
+	"errors"
+	"fmt"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"github.com/nodedb/nodedb/coordinator/consistency"
+)
+
+func TestLoadSeries(t *testing.T) {
+	t.Parallel()
+	const rows = 20_000
+	n := startCluster(t, 1).Nodes[0]
+	exec1(t, dial(t, n), "CREATE KEYSPACE l WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
+
+	t.Run("CSV", func(t *testing.T) {
+		exec1(t, dial(t, n), "CREATE TABLE l.s (k int, at timestamp, v int, PRIMARY KEY (k, at)) WITH series = {}")
+		var file strings.Builder
+		file.WriteString("k,at,v\n")
+		for i := range rows {
+			fmt.Fprintf(&file, "%d,2024-01-01 00:00:%02d,2\n", i%500, i/500)
+		}
+		// A repeated key wins with a lower value, and the node refuses a point far ahead.
+		file.WriteString("499,2024-01-01 00:00:39,1\n1,2999-01-01 00:00:00,2\n")
+		out, status := runLoad(t, n, "l.s", "s.csv", []byte(file.String()), nil)
+		if status != 2 || !strings.Contains(out, "20001 rows, 1 rejects") {
+			t.Errorf("status %d: %s", status, out)
+		}
+		wantRows(t, ask(t, n, consistency.One, "SELECT count(*), sum(v) FROM l.s"), []string{"20000|39999"})
+	})
+
+	t.Run("line protocol", func(t *testing.T) {
+		var file strings.Builder
+		file.WriteString("# a comment\n")
+		for i := range rows { // of several requests
+			fmt.Fprintf(&file, "m,k=%d v=2i,s=\"%0100d\n\" %d\n", i%500, i, 1_700_000_000+i)
+		}
+		file.WriteString("m v=oops\nm v=1i 1700000000")
+		path := writeFile(t, "m.lp.zst", zstded(t, file.String()))
+		out, err := exec.CommandContext(deadline(t, wait), binary, "load", path, n.Address, "--keyspace", "l", "--precision", "s").CombinedOutput()
+		exit, _ := errors.AsType[*exec.ExitError](err)
+		if exit == nil || exit.ExitCode() != 2 || !strings.Contains(string(out), "l: 20001 rows, 1 rejects") ||
+			!strings.Contains(string(out), "line 40002: unable to parse 'm v=oops'") {
+			t.Errorf("%v: %s", err, out)
+		}
+		wantRows(t, ask(t, n, consistency.One, "SELECT count(*), sum(v) FROM l.m"), []string{"20001|40001"})
+	})
+}
