@@ -170,7 +170,7 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 	for _, run := range []func(context.Context){
 		n.hints.Run, n.topology.Run, n.topology.Refill, n.topology.Rebuild, n.skew.Run, n.repairer.Run, n.batches.Run,
 		n.forgetRounds, n.snapshots.Run, n.keepBackups, n.cluster.keepAddresses, n.history.Run,
-		func(ctx context.Context) { watchVotes(ctx, n) },
+		func(ctx context.Context) { watchVotes(ctx, n) }, n.cluster.transactional.Load().Run,
 	} {
 		n.goBackground(func() { run(life) })
 	}
@@ -182,7 +182,6 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 	}
 	n.goBackground(func() { n.witness.Run(life, mark, n.stopOutdated) })
 	n.goBackground(func() { n.purger.Load().Run(life) })
-	n.goBackground(func() { n.cluster.transactional.Load().Run(life) })
 	n.exportTraces(life)
 	if err := n.serveDoors(ctx); err != nil {
 		return nil, err

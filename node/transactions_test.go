@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
+	"github.com/jackc/pgx/v5/pgconn"
 )
 
 const createWallets = "CREATE TABLE ks.w (k int PRIMARY KEY, n int, mail text MASKED WITH DEFAULT UNIQUE)"
@@ -45,7 +46,7 @@ func TestPreparedTransactionOverEachProtocol(t *testing.T) {
 	r.must(err)
 	defer session.Close()
 	var before int
-	r.must(session.Query(fmt.Sprintf(transfer, "?", "?", "?", "?"), 1, 30, 30, 30).Scan(&before))
+	r.must(session.Query(fmt.Sprintf(transfer, "?", "?", "?", "?")+" -- batch", 1, 30, 30, 30).Scan(&before))
 	if before != 100 {
 		t.Errorf("the driver got %d, want 100", before)
 	}
@@ -57,6 +58,13 @@ func TestPreparedTransactionOverEachProtocol(t *testing.T) {
 		if status != http.StatusOK || !strings.Contains(answer, "70") {
 			t.Errorf("HTTP %d: %s", status, answer)
 		}
+	}
+	port, err := pgconn.Connect(t.Context(), "postgres://ann:ann@"+at(r.address, sqlPort)+"/ks?sslmode=disable")
+	r.must(err)
+	defer func() { _ = port.Close(t.Context()) }()
+	results, err := port.Exec(t.Context(), fmt.Sprintf(transfer, "1", "50", "50", "50")+"; SELECT 1").ReadAll()
+	if err != nil || len(results) != 2 || fmt.Sprintf("%s", results[0].Rows) != "[[40]]" {
+		t.Errorf("on the PostgreSQL port: %v, %v", results, err)
 	}
 	r.want(r.admin, "SELECT cast(n AS text) FROM ks.w WHERE k IN (1, 2)", "[[40] [60]]")
 }

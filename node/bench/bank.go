@@ -19,6 +19,9 @@ const (
 	readBranch
 )
 
+// commit ends with a comment, without which gocql does not prepare a transaction.
+const commit = "COMMIT TRANSACTION -- batch"
+
 var bankTable = &Table{
 	Name: "accounts", Keys: []string{"id bigint"}, key: numberKey,
 	make: func(keyspace string) string {
@@ -28,9 +31,9 @@ var bankTable = &Table{
 	fixed: []string{
 		insertRow: "INSERT INTO %s (id, balance) VALUES (?, ?)",
 		transferMoney: "BEGIN TRANSACTION LET payer = (SELECT balance FROM %[1]s WHERE id = ?); IF payer.balance >= ? THEN " +
-			"UPDATE %[1]s SET balance -= ? WHERE id = ?; UPDATE %[1]s SET balance += ? WHERE id = ?; END IF COMMIT TRANSACTION",
+			"UPDATE %[1]s SET balance -= ? WHERE id = ?; UPDATE %[1]s SET balance += ? WHERE id = ?; END IF " + commit,
 		readBranch: "BEGIN TRANSACTION SELECT balance FROM %s WHERE id IN (?" + strings.Repeat(", ?", branchAccounts-1) +
-			"); COMMIT TRANSACTION",
+			"); " + commit,
 	},
 }
 

@@ -146,6 +146,7 @@ type Executor struct {
 	rooms   *rooms
 	results sync.Pool // of *[]byte: memory of results' rows
 	started starts
+	bulk    chan struct{} // has a value for each round of a bulk write
 	memory  *budget.Pool
 	guards  atomic.Pointer[guards]
 
@@ -184,6 +185,7 @@ func New(c Cluster, o Options) *Executor {
 		authorizes: o.Authorizes, passwords: o.Passwords,
 		sources: plan.Sources{Now: o.Now, UUID: o.UUID, Timeuuid: generator.Next},
 	}
+	x.bulk = make(chan struct{}, maxBulkRounds)
 	x.SetGuardrails(o.Guardrails)
 	x.now, _ = c.(nowReader)
 	if t, ok := c.(systables.Tracer); ok {

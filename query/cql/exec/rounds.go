@@ -21,6 +21,9 @@ import (
 const (
 	// maxRounds bounds the rounds that one bulk write has under way.
 	maxRounds = 32
+	// maxBulkRounds bounds those of all bulk writes that a node coordinates. The others wait before their timeouts begin.
+	// Without it a load starts so many rounds that none ends in time, and their recovery adds to the work.
+	maxBulkRounds = 48
 	// maxLead is how far a client's own timestamp may be ahead of this node's clock. The write waits for the clock:
 	// no cell may be newer than its round, or a later deletion of its partition would miss it.
 	maxLead = 5 * time.Second
@@ -208,8 +211,19 @@ func (r *request) admitPast(s *step, wait bool) error {
 	return nil
 }
 
+// commitInBulk is commit for a part of a load.
+func (r *request) commitInBulk(t *Txn) error {
+	select {
+	case r.x.bulk <- struct{}{}:
+	case <-r.ctx.Done():
+		return r.ctx.Err()
+	}
+	defer func() { <-r.x.bulk }()
+	return r.commit(t)
+}
+
 // commitSteps writes steps atomically, with one timestamp. As in any batch, each sees what was there before all.
-func (r *request) commitSteps(steps []step) error {
+func (r *request) commitSteps(steps []step, bulk bool) error {
 	for i := range steps {
 		if err := r.awaitOwnStamp(&steps[i]); err != nil {
 			return err
@@ -219,7 +233,11 @@ func (r *request) commitSteps(steps []step) error {
 		}
 	}
 	reads, place := r.readsOf(steps)
-	return r.commit(&Txn{Reads: reads, byKey: true, Decide: func(pages [][]byte, stamp int64) (writes []coordinator.Write, err error) {
+	commit := r.commit
+	if bulk || len(steps) > 0 && steps[0].own != NoTimestamp { // as nodedb load and nodedb import write
+		commit = r.commitInBulk
+	}
+	return commit(&Txn{Reads: reads, byKey: true, Decide: func(pages [][]byte, stamp int64) (writes []coordinator.Write, err error) {
 		r.beginEvaluation(stamp)
 		for i := 0; i < len(steps) && err == nil; i++ {
 			s, state := &steps[i], before{}
@@ -240,7 +258,7 @@ func (r *request) writeInRound(w *plan.Write) error {
 	if err != nil {
 		return err
 	}
-	return r.commitSteps(steps)
+	return r.commitSteps(steps, false)
 }
 
 // batchInRounds is a batch without conditions that writes to a transactional table.
@@ -292,7 +310,7 @@ func (b *batchInRounds) run() (*Result, error) {
 	switch {
 	case err != nil:
 	case b.kind != cql.Unlogged:
-		err = r.commitSteps(b.steps)
+		err = r.commitSteps(b.steps, false)
 	default:
 		err = b.runUnlogged(slices.DeleteFunc(all, func(w coordinator.Write) bool { return w.Table.Transactional() }))
 	}
@@ -325,7 +343,7 @@ func (b *batchInRounds) runUnlogged(plain []coordinator.Write) error {
 			groups[i][j].env.Scratch, groups[i][j].env.Retained = r.env.Scratch, r.env.Retained
 		}
 		r.attempts = &attempts{Sources: b.r.x.sources} // an Attempt's would give each partition the same ids
-		err := r.memoryFirst(r.commitSteps(groups[i]))
+		err := r.memoryFirst(r.commitSteps(groups[i], true))
 		warnings.Lock()
 		defer warnings.Unlock()
 		b.r.warnings = append(b.r.warnings, r.warnings...)
@@ -389,7 +407,7 @@ func (w *RowWriter) sendInRounds(r *request, writes []coordinator.Write, rows in
 		for part, rest := writes[i], writes[i].Mutation.Rows; ; part.Mutation.Header = nil {
 			n := min(most, len(rest))
 			part.Mutation.Rows, rest = rest[:n], rest[n:]
-			err = w.whileOverloaded(func() error { return r.commit(&Txn{Writes: []coordinator.Write{part}}) })
+			err = w.whileOverloaded(func() error { return r.commitInBulk(&Txn{Writes: []coordinator.Write{part}}) })
 			if err == nil {
 				written.Add(int64(max(n, 1)))
 			} else if mayHaveWritten(err) {

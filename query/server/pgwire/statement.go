@@ -121,7 +121,7 @@ func (c *conn) plan(ctx context.Context, st *statement) (err error) {
 	switch st.plan.Body.(type) {
 	case plan.SQL:
 		st.columns = sqlColumns(st.plan)
-	case *plan.Select, *plan.Describe:
+	case *plan.Select, *plan.Describe, *plan.Transaction:
 		st.columns = st.plan.Columns
 	case *plan.Access:
 		if syntax.Words(text, 1)[0] == "list" {
