@@ -76,7 +76,8 @@ type Chunk struct {
 	bareSum, timedSum uint64
 
 	times, suffixes, writes, irregular, steps []byte
-	columns                                   []storedColumn
+	columns                                   []storedColumn  // those found so far
+	unlisted                                  colcodec.Cursor // the bytes of the others
 
 	has     part // what is decoded below
 	words   []int64
@@ -123,16 +124,9 @@ func (c *Chunk) Open(b []byte) error {
 		}
 	}
 	c.times, c.suffixes, c.writes, c.irregular, c.steps = in.Sized(), in.Sized(), in.Sized(), in.Sized(), in.Sized()
-	c.columns = c.columns[:0]
-	for n := 0; len(in.Rest) > 0 && !in.Damaged; n++ {
-		c.columns = slices.Grow(c.columns, 1)[:n+1] // with the memory of an earlier chunk's column
-		s := &c.columns[n]
-		s.id, s.Form, s.bytes = row.ColumnID(in.Count(1<<16-1)), Form(in.Byte()), in.Sized()
-		s.decoded, s.rolledUp = false, false
-		in.Require(s.Form < forms && (n == 0 || c.columns[n-1].id < s.id) && (n+1)*c.Rows <= maxCells)
-	}
+	c.columns, c.unlisted = c.columns[:0], in
 	if in.Damaged {
-		c.Rows, c.columns = 0, c.columns[:0]
+		c.Rows = 0
 		return errChunk
 	}
 	return nil

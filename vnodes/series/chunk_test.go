@@ -225,7 +225,7 @@ func TestRollupsOfSteps(t *testing.T) {
 	if must(c.Rollups(2)) != nil {
 		t.Error("a sum that overflows has a rollup")
 	}
-	_, _, _, stored := c.find(1).head(c.Rows)
+	_, _, _, stored := must(c.find(1)).head(c.Rows)
 	stored[1] += 2 // the base of the sequence
 	if err := c.Open(encoded); err != nil || c.Verify() == nil || !strings.Contains(c.Verify().Error(), "wrong rollup") {
 		t.Errorf("a changed rollup: %v, %v", err, c.Verify())

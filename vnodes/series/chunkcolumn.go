@@ -104,18 +104,41 @@ type storedColumn struct {
 	rollups           Rollups
 }
 
-func (c *Chunk) find(id row.ColumnID) *storedColumn {
+// list finds the columns up to an id. Most readers need few, and each one's head is a miss of the processor's cache.
+func (c *Chunk) list(upTo row.ColumnID) error {
+	in := &c.unlisted
+	for n := len(c.columns); len(in.Rest) > 0 && !in.Damaged && (n == 0 || c.columns[n-1].id < upTo); n++ {
+		c.columns = slices.Grow(c.columns, 1)[:n+1] // with the memory of an earlier chunk's column
+		s := &c.columns[n]
+		s.id, s.Form, s.bytes = row.ColumnID(in.Count(lastColumn)), Form(in.Byte()), in.Sized()
+		s.decoded, s.rolledUp = false, false
+		in.Require(s.Form < forms && (n == 0 || c.columns[n-1].id < s.id) && (n+1)*c.Rows <= maxCells)
+	}
+	if in.Damaged {
+		return errChunk
+	}
+	return nil
+}
+
+const lastColumn = 1<<16 - 1
+
+// find returns nil if no plain row has a value in a column.
+func (c *Chunk) find(id row.ColumnID) (*storedColumn, error) {
+	if err := c.list(id); err != nil {
+		return nil, err
+	}
 	i, found := slices.BinarySearchFunc(c.columns, id, func(s storedColumn, id row.ColumnID) int {
 		return int(s.id) - int(id)
 	})
 	if !found {
-		return nil
+		return nil, nil
 	}
-	return &c.columns[i]
+	return &c.columns[i], nil
 }
 
 // Columns returns the columns in which the plain rows have values, ascending. Irregular rows may have others.
 func (c *Chunk) Columns() []row.ColumnID {
+	_ = c.list(lastColumn) // whoever reads the rows gets the error
 	ids := make([]row.ColumnID, len(c.columns))
 	for i := range c.columns {
 		ids[i] = c.columns[i].id
@@ -125,9 +148,9 @@ func (c *Chunk) Columns() []row.ColumnID {
 
 // Column decodes a column. It returns nil if no plain row has a value in it.
 func (c *Chunk) Column(id row.ColumnID) (*Column, error) {
-	s := c.find(id)
+	s, err := c.find(id)
 	if s == nil {
-		return nil, nil
+		return nil, err
 	}
 	return &s.Column, s.decode(c.Rows)
 }

@@ -210,8 +210,10 @@ func (c *Chunk) Rollups(id row.ColumnID) (*Rollups, error) {
 	if steps == nil {
 		return nil, err
 	}
-	s := c.find(id)
-	if s == nil {
+	s, err := c.find(id)
+	if err != nil {
+		return nil, err
+	} else if s == nil {
 		r := new(Rollups)
 		r.resize(Empty, len(steps.Ends))
 		return r, nil

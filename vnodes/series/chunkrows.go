@@ -33,7 +33,7 @@ func (c *Chunk) decodeRows() error {
 		c.written = resized(c.written, c.Rows)
 		writes.Ints(c.written)
 	}
-	if finish(&suffixes) != nil || finish(&writes) != nil || c.decodeIrregular() != nil {
+	if finish(&suffixes) != nil || finish(&writes) != nil || c.decodeIrregular() != nil || c.list(lastColumn) != nil {
 		return errChunk
 	}
 	for i := range c.columns {

@@ -99,7 +99,7 @@ func (j *join) streamed(of *operators.Run, t *task, o *outcome, yield func(*oper
 		x.Pace.Wait(func() { got = s.anywhere(x.Ctx, &plain) })
 		s.known.Add(1)
 		s.count(got)
-		return page{got, func([]operators.Sieve) operators.Node {
+		return page{outcome: got, rows: func([]operators.Sieve) operators.Node {
 			all := &operators.Union{Columns: t.Need}
 			for _, b := range got.batches {
 				all.Inputs = append(all.Inputs, &operators.Constants{Batch: b})

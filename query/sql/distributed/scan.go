@@ -315,6 +315,9 @@ func (s *scan) here(ctx context.Context, t *task) (o outcome) {
 		x.Pace.Rest()
 		o = p.outcome
 		o.batches = x.Collect(s.cutoff.Apply(s.node.Reduce(p.rows(t.Sieves))), t.Need)
+		if p.release != nil {
+			p.release()
+		}
 	}
 	s.keep(x, t, &o)
 	return o
@@ -324,6 +327,8 @@ func (s *scan) here(ctx context.Context, t *task) (o outcome) {
 type page struct {
 	outcome
 	rows func([]operators.Sieve) operators.Node // gives those that meet the scan's conditions
+
+	release func() // if not nil, it may be called when rows is no longer used
 }
 
 // page reads a task's rows at the query's consistency level.
@@ -351,7 +356,7 @@ func (s *scan) page(ctx context.Context, t *task) page {
 // pageOf makes a page of rows whose columns are in the order of s.reads.
 func (s *scan) pageOf(read *operators.Batch, next []byte) page {
 	numbered := s.numbered(read)
-	return page{outcome{next: next, read: read.N}, func(sieves []operators.Sieve) operators.Node {
+	return page{outcome: outcome{next: next, read: read.N}, rows: func(sieves []operators.Sieve) operators.Node {
 		return &operators.Filter{Input: &operators.Constants{Batch: numbered.Sifted(sieves)}, Where: s.node.Where}
 	}}
 }

@@ -132,6 +132,7 @@ func (q *query) answerPoints(ctx context.Context, t *task, req *pointsRequest) *
 		operators.Fail(errTask)
 	}
 	defer r.close()
+	defer r.slabs.release()
 	if q.Cluster.View().Epoch < req.Needs {
 		operators.Failf("this node has a different schema or nodedb version")
 	}

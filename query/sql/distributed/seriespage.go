@@ -77,6 +77,7 @@ func (s *scan) seriesPage(ctx context.Context, t *task) (p page, ok bool) {
 	if p.read = r.rows; r.end != nil {
 		p.next = exec.PageStateAt(s.cql, table, values, r.end, sawRow)
 	}
+	p.release = r.slabs.release
 	p.rows = func(sieves []operators.Sieve) operators.Node {
 		sifted := *points
 		sifted.Sieves = sieves

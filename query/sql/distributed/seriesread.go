@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"slices"
+	"sync"
 
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/operators"
@@ -36,6 +37,7 @@ type pointsRead struct {
 	x      *operators.Run
 	memory budget.Meter
 	chunk  series.Chunk
+	slabs  slabs
 
 	tokens vnodes.Range
 	key    []byte        // of the only series; or nil
@@ -238,7 +240,7 @@ func (r *pointsRead) takeAll(scan *storage.SeriesScan, o *oneSeries) {
 			}
 			p.from, p.to = from, to
 			if !r.atEdge(o, r.after) && !r.atEdge(o, r.end) && r.isPlain() {
-				p.chunk = bytes.Clone(p.chunk)
+				p.chunk = r.slabs.copy(p.chunk)
 				o.pieces, r.rows = append(o.pieces, p), r.rows+p.len()
 				r.charge(max(len(p.chunk), r.chunk.RowBytes/16))
 				continue
@@ -373,4 +375,35 @@ func (r *pointsRead) rowAt(o *oneSeries, p *piece, n int) row.Entry {
 func (r *pointsRead) counts(fragment row.View) bool {
 	x := fragment.Index()
 	return r.isLive(&x) && !slices.ContainsFunc(r.End.Fields, func(id row.ColumnID) bool { return len(r.valueIn(&x, id)) == 0 })
+}
+
+// slabs hold the copies of a page's chunks. Most are used for a millisecond, and would keep the garbage collector busy.
+type slabs struct {
+	all  []*slab
+	free []byte
+}
+
+type slab [128 << 10]byte
+
+var spareSlabs = sync.Pool{New: func() any { return new(slab) }}
+
+func (s *slabs) copy(b []byte) []byte {
+	if len(b) > len(slab{})/4 {
+		return bytes.Clone(b)
+	}
+	if len(b) > len(s.free) {
+		fresh := spareSlabs.Get().(*slab)
+		s.all, s.free = append(s.all, fresh), fresh[:]
+	}
+	own := s.free[:copy(s.free, b):len(b)]
+	s.free = s.free[len(b):]
+	return own
+}
+
+// release is optional. REQUIRES: no copy is used any more.
+func (s *slabs) release() {
+	for _, old := range s.all {
+		spareSlabs.Put(old)
+	}
+	*s = slabs{}
 }

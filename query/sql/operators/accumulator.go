@@ -30,6 +30,10 @@ func newAccumulator(c *Call) accumulator {
 		if t := c.Args[0].Type; HasOneForm(t) && ClassOf(t) != Decimals && len(c.Order) == 0 {
 			return &extremes{best: NewVector(t, 0), direction: 1 - 2*int(truth(c.Name == "min"))}
 		}
+	case "min_by", "max_by":
+		if ClassOf(c.Args[1].Type) == Ints && ClassOf(c.Args[0].Type) != Decimals && len(c.Order) == 0 {
+			return &extremesBy{values: NewVector(c.Args[0].Type, 0), flip: -truth(c.Name == "min_by")}
+		}
 	}
 	return &states{call: c}
 }
@@ -288,6 +292,45 @@ func (e *extremes) add(numbers []int32, args []*Vector) (bytes int) {
 
 func (e *extremes) results(out *Vector, from int) {
 	out.copyAt(0, e.best.slice(from, from+len(out.Null)))
+}
+
+// extremesBy is min_by and max_by with a key of integers, such as a time. Of equal keys, the first wins.
+type extremesBy struct {
+	values *Vector
+	keys   []int64
+	flip   int64 // ^n turns the order around
+}
+
+func (e *extremesBy) extend(x *Run, groups int) int {
+	v := e.values
+	v.Null, e.keys = extended(x, v.Null, groups), extended(x, e.keys, groups)
+	for g := len(v.Null) - groups; g < len(v.Null); g++ {
+		v.Null[g] = true
+	}
+	switch v.Class {
+	case Ints:
+		v.I = extended(x, v.I, groups)
+	case Floats:
+		v.F = extended(x, v.F, groups)
+	default:
+		v.S = extended(x, v.S, groups)
+	}
+	return 33 * groups
+}
+
+func (e *extremesBy) add(numbers []int32, args []*Vector) (bytes int) {
+	v, by, best := args[0], args[1], e.values
+	for i, g := range numbers {
+		if key := by.I[i] ^ e.flip; !v.Null[i] && !by.Null[i] && (best.Null[g] || key > e.keys[g]) {
+			e.keys[g], best.Null[g] = key, true
+			bytes += improve(best, int(g), v, i, 0)
+		}
+	}
+	return bytes
+}
+
+func (e *extremesBy) results(out *Vector, from int) {
+	out.copyAt(0, e.values.slice(from, from+len(out.Null)))
 }
 
 // states is any aggregate.

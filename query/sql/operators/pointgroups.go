@@ -8,7 +8,7 @@ import (
 )
 
 // pointGroups is a partial Group of Points that takes runs of points instead of single ones. A run is consecutive
-// points of one series, for which each key and condition has one value. Its aggregates come from a stored rollup if
+// points of one series that meet the conditions on fields, for which each key and condition has one value. Its aggregates come from a stored rollup if
 // the run is a whole step, and else from the decoded columns. The other points go through the ordinary Group.
 type pointGroups struct {
 	points *Points
@@ -95,6 +95,8 @@ type runs struct {
 	rows, first, last []int64
 	rollups           []series.Summary // for each run, one for each of the fields; First and Last go by the time
 	rest              []pointSpan      // that are in no run
+
+	ticks, words []int64 // memory for addDecoded
 }
 
 // Rows implements Node.
@@ -129,7 +131,11 @@ func (l *pointsLeft) Rows(x *Run, need Set, yield func(*Batch) bool) {
 }
 
 func (g *pointGroups) runsOf(x *Run, c *series.Chunk, o *outline) *runs {
-	terms, r := &timeTerms{column: o.Time}, &runs{}
+	n := len(o.spans)
+	terms, r := &timeTerms{column: o.Time}, &runs{
+		series: make([]int32, 0, n), rows: make([]int64, 0, n), first: make([]int64, 0, n), last: make([]int64, 0, n),
+		rollups: make([]series.Summary, 0, n*len(g.fields)),
+	}
 	if o.Time != nil {
 		terms.add(slices.Concat(g.group.Keys, o.ofTime)...)
 	}
@@ -138,27 +144,38 @@ func (g *pointGroups) runsOf(x *Run, c *series.Chunk, o *outline) *runs {
 		ends = append(ends, s.first, s.last)
 	}
 	changes, open, rolled := terms.changes(x, ends), int32(-1), int64(0)
-	timed := slices.Contains(g.timed, true)
-	for i, s := range o.spans {
-		if s.open {
+	timed, tested := slices.Contains(g.timed, true), ColumnsOf(o.perRow...).List()
+	for i := 0; i < len(o.spans); i++ {
+		s, rollups := o.spans[i], o.rollupsOf(i)[:len(g.fields)]
+		part := &o.Parts[s.part]
+		if part.Rows != nil {
 			r.rest = append(r.rest, s)
 			continue
 		}
-		rollups := o.rollupsOf(i)[:len(g.fields)]
-		stored := s.exact && !changes[2*i] && g.usable(rollups, s.rows()) && fault.Rollups.Take()
+		stored := !s.open && s.exact && !changes[2*i] && g.usable(rollups, s.rows()) && fault.Rollups.Take()
 		if open != s.part && (timed || !stored) {
 			x.alive()
-			Check(c.Open(o.Parts[s.part].Chunk))
+			Check(c.Open(part.Chunk))
 			open = s.part
 		}
 		switch _, distinctTimes := c.Suffix(); {
 		case timed && !distinctTimes: // which of the points of one time is the first is up to the Group
 			r.rest = append(r.rest, s)
 		case stored:
-			r.add(o.Parts[s.part].Series, s.rows(), s.first, s.last, rollups, timed && c.Descending())
+			r.add(part.Series, s.rows(), s.first, s.last, rollups, timed && c.Descending())
 			rolled += s.rows()
+		case !s.open:
+			g.addDecoded(x, c, r, terms, s, nil)
 		default:
-			g.addDecoded(x, c, r, terms, s)
+			for ; i+1 < len(o.spans) && o.spans[i+1].open && s.isBefore(&o.spans[i+1]); i++ {
+				s.to = o.spans[i+1].to
+			}
+			for end := s.to; s.from < end; s.from = s.to {
+				s.to = min(end, s.from+BatchRows)
+				if rows := x.passing(o.perRow, o.view(c, part, tested, int(s.from), int(s.to), nil)); len(rows) > 0 {
+					g.addDecoded(x, c, r, terms, s, rows)
+				}
+			}
 		}
 	}
 	g.points.Rolled.Add(rolled)
@@ -184,39 +201,78 @@ func (r *runs) add(of int32, rows, first, last int64, rollups []series.Summary, 
 	}
 }
 
-// addDecoded divides a span of the open chunk into runs, and rolls them up.
-func (g *pointGroups) addDecoded(x *Run, c *series.Chunk, r *runs, terms *timeTerms, s pointSpan) {
-	ticks, start := Must(c.Times()), int(s.from)
-	rollups := make([]series.Summary, len(g.fields))
-	var words []int64
-	for _, end := range terms.runs(x, ticks[start:s.to]) {
-		from, to := int(s.from), start+end
-		for k, field := range g.fields {
-			f := g.points.Fields[field]
-			column, ok := Must(c.Column(f.ID)), false
-			if column == nil {
-				rollups[k], ok = series.Summary{}, true
-			} else if column.Form == series.FormOf(f.Type.Kind) {
-				words = column.AppendPresent(words[:0], from, to)
-				rollups[k], ok = series.Summarise(column.Form, words)
-			}
-			if !ok {
-				rollups[k].Count = unknown
-			}
-		}
-		if s.from = int32(to); !g.usable(rollups, int64(to-from)) {
-			r.rest = append(r.rest, pointSpan{part: s.part, from: int32(from), to: int32(to)})
-			continue
-		}
-		first, last := ticks[from], ticks[to-1]
-		r.add(g.points.Parts[s.part].Series, int64(to-from), min(first, last), max(first, last), rollups, c.Descending())
+// addDecoded divides a span of the open chunk into runs, and rolls them up. If rows is not nil, only those of the span
+// meet the conditions.
+func (g *pointGroups) addDecoded(x *Run, c *series.Chunk, r *runs, terms *timeTerms, s pointSpan, rows []int32) {
+	if rows == nil {
+		rows = upTo(int(s.rows()))
 	}
+	r.ticks = slices.Grow(r.ticks[:0], len(rows))[:len(rows)]
+	ends := []int{len(rows)}
+	if g.points.Time != nil {
+		all := Must(c.Times())[s.from:]
+		for i, row := range rows {
+			r.ticks[i] = all[row]
+		}
+		ends = terms.runs(x, r.ticks)
+	}
+	rollups, from := make([]series.Summary, len(g.fields)), 0
+	for _, to := range ends {
+		for k, field := range g.fields {
+			rollups[k] = r.summarise(c, g.points.Fields[field], int(s.from), rows[from:to])
+		}
+		if first, last := r.ticks[from], r.ticks[to-1]; g.usable(rollups, int64(to-from)) {
+			r.add(g.points.Parts[s.part].Series, int64(to-from), min(first, last), max(first, last), rollups, c.Descending())
+		} else {
+			r.rest = append(r.rest, pointSpan{part: s.part, from: s.from + rows[from], to: s.from + rows[to-1] + 1})
+		}
+		from = to
+	}
+}
+
+// summarise rolls up a field of some rows of the open chunk, which are counted from an offset.
+func (r *runs) summarise(c *series.Chunk, f PointField, offset int, rows []int32) series.Summary {
+	column := Must(c.Column(f.ID))
+	if column == nil {
+		return series.Summary{}
+	}
+	if column.Form == series.FormOf(f.Type.Kind) {
+		r.words = r.words[:0]
+		for _, row := range rows {
+			if i := offset + int(row); column.Nulls == nil || !column.Nulls[i] {
+				r.words = append(r.words, column.Words[i])
+			}
+		}
+		if s, ok := series.Summarise(column.Form, r.words); ok {
+			return s
+		}
+	}
+	return series.Summary{Count: unknown}
+}
+
+// coded gives the texts of a vector a dictionary, so that each is hashed once however often it is picked.
+func coded(v *Vector) *Vector {
+	if v.Class != Strings {
+		return v
+	}
+	out, known := *v, make(map[string]int32, len(v.S))
+	out.codes, out.dictionary = make([]int32, len(v.S)), Nulls(v.Type, 1)
+	for i, text := range v.S {
+		if !v.Null[i] && known[text] == 0 {
+			known[text] = int32(len(out.dictionary.S))
+			out.dictionary.S, out.dictionary.Null = append(out.dictionary.S, text), append(out.dictionary.Null, false)
+		}
+		if !v.Null[i] {
+			out.codes[i] = known[text]
+		}
+	}
+	return &out
 }
 
 // merging returns the Group of the runs that meet conditions. It takes a row for each run, whose time is the run's first.
 func (g *pointGroups) merging(r *runs, where []*Expr) Node {
 	p := g.points
-	b := p.Series.pick(r.series)
+	b := p.Series.each(p.Series.N, coded).pick(r.series)
 	if p.Time != nil {
 		b.Put(p.Time.Index, intsOf(p.Time.Type, r.first))
 	}

@@ -17,8 +17,13 @@ type pointSpan struct {
 
 func (s *pointSpan) rows() int64 { return int64(s.to - s.from) }
 
+func (s *pointSpan) isBefore(next *pointSpan) bool { return s.part == next.part && s.to == next.from }
+
 // unknown is the Count of a rollup that a chunk doesn't have.
 const unknown = -1
+
+// usualSteps is a guess at the steps of a chunk.
+const usualSteps = 4
 
 // outline is what the heads and rollups of a page's chunks say. Expressions are evaluated on all spans at once.
 type outline struct {
@@ -54,6 +59,8 @@ func (p *Points) outline(x *Run, c *series.Chunk, fields []int) *outline {
 			bounded = append(bounded, e)
 		}
 	}
+	o.spans = make([]pointSpan, 0, usualSteps*len(p.Parts))
+	o.rollups = make([]series.Summary, 0, cap(o.spans)*len(o.fields))
 	for i := range p.Parts {
 		if part := &p.Parts[i]; part.Rows != nil {
 			o.add(pointSpan{part: int32(i), open: true})
@@ -190,7 +197,7 @@ func (o *outline) decide(x *Run, e *Expr) {
 // partsOf returns the rows of some spans as parts, with neighbours joined.
 func (o *outline) partsOf(spans []pointSpan) (parts []Part) {
 	for i, s := range spans {
-		if i > 0 && spans[i-1].part == s.part && spans[i-1].to == s.from {
+		if i > 0 && spans[i-1].isBefore(&s) {
 			parts[len(parts)-1].To = int(s.to)
 			continue
 		}
