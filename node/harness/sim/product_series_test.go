@@ -431,8 +431,11 @@ series-restore
 decommission node=1
 maintain what=scrub
 `
-	for _, first := range []string{"series-write purges=yes", "series-write clock=timeuuid order=DESC purges=no"} {
-		script, err := parseScript("cluster east=3 hints=none\ncreate-keyspace east=3\n" + first + steps)
+	for _, first := range []string{
+		"create-keyspace east=3\nseries-write purges=yes",
+		"create-keyspace east=1\nseries-write clock=timeuuid order=DESC purges=no", // no other replica hides what streaming loses
+	} {
+		script, err := parseScript("cluster east=3 hints=none\n" + first + steps)
 		if err != nil {
 			t.Fatal(err)
 		}
