@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"context"
 	"fmt"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -44,7 +45,7 @@ func (e *Engine) estimate(t *table, r vnodes.Range) (partitions, size int64, err
 		cur = newMemCursor(t.memory, lower, upper, false)
 	} else if t.series != nil {
 		c := new(seriesCursor)
-		if err := c.open(e.db, t, &ReadSpec{}, upper); err != nil {
+		if err := c.open(context.Background(), e.db, t, &ReadSpec{}, upper); err != nil {
 			return 0, 0, err
 		}
 		cur = c

@@ -370,7 +370,7 @@ func (r *reader) openIterator(from source, t *table) error {
 	}
 	if t.series != nil {
 		r.cur = &r.series
-		return r.series.open(from, t, r.spec, r.upper)
+		return r.series.open(r.ctx, from, t, r.spec, r.upper)
 	}
 	r.bounds = pebble.IterOptions{LowerBound: r.lower, UpperBound: r.upper}
 	it, err := from.NewIter(&r.bounds)

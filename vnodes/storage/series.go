@@ -45,6 +45,8 @@ type seriesStore struct {
 
 	dropped atomic.Int64 // the cut-off up to which windows were dropped
 
+	list atomic.Pointer[seriesList] // nil until series are sought by their tags
+
 	mu        sync.RWMutex
 	head      *series.Head // nil: empty
 	frozen    *series.Head // being packed; nil: none

@@ -2,6 +2,7 @@ package storage
 
 import (
 	"bytes"
+	"context"
 	"encoding/binary"
 	"slices"
 
@@ -27,7 +28,7 @@ type seriesCursor struct {
 	room   []byte
 }
 
-func (c *seriesCursor) open(from source, t *table, spec *ReadSpec, upper []byte) (err error) {
+func (c *seriesCursor) open(ctx context.Context, from source, t *table, spec *ReadSpec, upper []byte) (err error) {
 	var in series.Span
 	if n := len(spec.Slices); n > 0 {
 		in = series.Span{Start: spec.Slices[0].Start, End: spec.Slices[n-1].End}
@@ -36,7 +37,7 @@ func (c *seriesCursor) open(from source, t *table, spec *ReadSpec, upper []byte)
 	c.upper, c.one, c.prefix, c.rows = upper, spec.Key != nil, 0, nil
 	c.few = spec.NoRows || len(spec.Slices) > 1 || spec.RowLimit > 0 && spec.RowLimit <= few ||
 		spec.PartitionRows > 0 && spec.PartitionRows <= few
-	c.w, err = walkSeries(from, t, in)
+	c.w, err = walkByTags(ctx, from, t, in, spec.Keys, spec.Range.End)
 	return err
 }
 

@@ -151,6 +151,7 @@ func (p *packer) pass(view series.HeadView, settle bool) (err error) {
 	}
 	defer func() { err = errors.Join(err, p.smalls.Close(), p.closeFulls()) }()
 	p.settle, p.tookSmalls = settle, false
+	p.s.list.Load().add(view.Names())
 	p.smalls.First()
 	for names := view.Names(); err == nil; {
 		var name series.Name

@@ -80,7 +80,8 @@ func (s *SeriesScan) open() error {
 	}
 	for {
 		before := e.doubt.glance(e.doubt.wordOf(asRead))
-		if s.w, err = walkSeries(e.db, t, t.series.def.Load().SpanOf(s.spec.MinTime, s.spec.MaxTime)); err != nil {
+		span := t.series.def.Load().SpanOf(s.spec.MinTime, s.spec.MaxTime)
+		if s.w, err = walkByTags(s.ctx, e.db, t, span, s.spec.Keys, s.spec.Range.End); err != nil {
 			return s.failed(err)
 		}
 		if before.sawAll(&e.doubt) {

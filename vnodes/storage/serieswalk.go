@@ -30,6 +30,7 @@ type seriesWalk struct {
 	names   [2][]series.Name
 	listed  series.Name // each area's next is the first one at or after this name
 	hasList bool
+	search  *tagSearch // in the place of names and of the areas with chunks; nil: there is none
 
 	// The series.
 	name    series.Name
@@ -85,7 +86,7 @@ func (w *seriesWalk) close() error {
 	w.merger.Forget()
 	w.merger.Whole = nil
 	w.t, w.heads, w.fulls, w.others, w.err = nil, heads{}, nil, nil, nil
-	w.areas, w.names, w.hasList = w.areas[:0], [2][]series.Name{}, false
+	w.areas, w.names, w.hasList, w.search = w.areas[:0], [2][]series.Name{}, false, nil
 	seriesWalks.Put(w)
 	return err
 }
@@ -150,11 +151,14 @@ func (w *seriesWalk) seekSeries(from series.Name) bool {
 			first = &names[i]
 		}
 	}
+	if w.search != nil && w.err == nil {
+		first, w.err = w.search.next(from, back, first)
+	}
 	if first == nil || w.err != nil {
 		return false
 	}
 	w.goTo(*first)
-	w.inList = true
+	w.inList = w.search == nil
 	return true
 }
 

@@ -1,0 +1,105 @@
+package storage
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"testing"
+
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/keyfilter"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/series"
+)
+
+// hostKey is the key {'host': n}.
+func hostKey(n int) string {
+	key := binary.BigEndian.AppendUint32(nil, 1)
+	for _, text := range []string{"host", fmt.Sprint(n)} {
+		key = append(binary.BigEndian.AppendUint32(key, uint32(len(text))), text...)
+	}
+	return string(key)
+}
+
+// Series lie in the head, in small chunks and in the full chunks of several windows, before and after the list is made.
+func TestReadsByTagsEqualFilteredReads(t *testing.T) {
+	for seed := range uint64(20) {
+		mix, d := rand.New(rand.NewPCG(seed, 1)), gauges()
+		e := openSeriesTest(t, disk.Crashable(), d, 0)
+		for range 60 {
+			from := mix.Int64N(5 * d.Window)
+			switch key := hostKey(mix.IntN(60)); mix.IntN(12) {
+			case 0, 1, 2:
+				check(t, e.pack(context.Background(), e.series.all()[seriesTable], mix.IntN(2) == 0))
+			case 3:
+				apply(t, e, headerMutation(seriesTable, key, row.Header{Deletion: 1 + mix.Int64N(1000)}))
+			case 4:
+				if mix.IntN(3) == 0 {
+					d.Cutoff = max(d.Cutoff, mix.Int64N(3)*d.Window)
+					check(t, e.DefineSeries(map[row.StorageID]series.Definition{seriesTable: d}))
+				}
+			case 5, 6:
+				compareByTags(t, e, mix, from)
+			default:
+				check(t, applySeries(e, points(from, from+3, key, hostKey(mix.IntN(60)))))
+			}
+		}
+		if compareByTags(t, e, mix, 0); e.series.all()[seriesTable].list.Load() == nil {
+			t.Error("no list was made")
+		}
+		check(t, e.Close())
+	}
+}
+
+func compareByTags(t *testing.T, e *Engine, mix *rand.Rand, from int64) {
+	t.Helper()
+	d := gauges()
+	keys := must(keyfilter.New(keyfilter.Term{Op: keyfilter.Matches, Name: "host", Value: fmt.Sprintf(".*[%d-9]", mix.IntN(10))}))
+	spec := ReadSpec{Storage: seriesTable, Range: everything, Now: testNow, RowLimit: mix.IntN(5)}
+	if mix.IntN(3) > 0 {
+		spec.Slices = []Slice{{d.AppendTime(nil, from), d.AppendTime(nil, from+d.Window)}}
+	}
+	if mix.IntN(3) == 0 {
+		spec.Range = vnodes.Range{Start: -vnodes.Token(mix.Int64()), End: vnodes.Token(mix.Int64())}
+	}
+	want := values(slices.DeleteFunc(readAll(t, e, spec), func(r readRow) bool { return !keys.Passes([]byte(r.key)) }))
+	spec.Keys = keys
+	if got := values(readAll(t, e, spec)); !slices.Equal(got, want) {
+		t.Fatalf("by tags %q\nfiltered %q", got, want)
+	}
+}
+
+// The list is made again and again while new series are packed.
+func TestNoSeriesIsMissedWhileTheListIsMade(t *testing.T) {
+	e := openSeriesTest(t, disk.Crashable(), gauges(), 0)
+	defer func() { check(t, e.Close()) }()
+	store, keys := e.series.all()[seriesTable], must(keyfilter.New(keyfilter.Term{Op: keyfilter.NotEqual, Name: "host"}))
+	for n := range 150 {
+		check(t, applySeries(e, points(int64(n)*500, int64(n)*500+1, hostKey(n))))
+		store.list.Store(nil)
+		var packing sync.WaitGroup
+		packing.Go(func() {
+			if err := e.pack(context.Background(), store, n%3 == 0); err != nil {
+				t.Error(err)
+			}
+		})
+		for range 2 {
+			scan := must(e.OpenSeries(context.Background(), &SeriesSpec{
+				Storage: seriesTable, Range: everything, Keys: keys, MinTime: math.MinInt64, MaxTime: math.MaxInt64,
+			}))
+			found := 0
+			for scan.NextSeries() {
+				found++
+			}
+			if check(t, scan.Close()); found != n+1 {
+				t.Errorf("%d series of %d", found, n+1)
+			}
+			packing.Wait()
+		}
+	}
+}
