@@ -51,6 +51,7 @@ type Timeout struct {
 	Level              consistency.Level
 	Received, BlockFor int
 	DataPresent        bool
+	Transaction        bool // which is not safe to send again, even with the same timestamp
 }
 
 func (e *Timeout) Error() string {
@@ -58,6 +59,12 @@ func (e *Timeout) Error() string {
 	if e.Kind == WriteCounter {
 		return text + ". The counter update may or may not have been applied: read the counter before you retry, " +
 			"or it may be applied twice"
+	}
+	if e.Transaction && e.Write {
+		return text + ". Either all of the transaction is applied or none: read at SERIAL to learn which, before you retry"
+	}
+	if e.Transaction {
+		return text + ". Nothing was written: retry the transaction"
 	}
 	if e.Write {
 		return text + ". The write may or may not have been applied: retry it with the same timestamp, or read the data to check"

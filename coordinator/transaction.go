@@ -101,6 +101,10 @@ func (c *Coordinator) Transact(ctx context.Context, r *TransactionRequest) error
 	if err = t.run(); errors.Is(err, errRides) {
 		err = t.ride()
 	}
+	if timeout := (*Timeout)(nil); errors.As(err, &timeout) {
+		own := *timeout // riders of a convoy share theirs
+		own.Transaction, err = true, &own
+	}
 	t.count(err)
 	if err == nil {
 		err = t.verdict

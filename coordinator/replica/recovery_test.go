@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -313,8 +314,8 @@ func TestMarkersStayUntilAllCommitsAreOnQuorums(t *testing.T) {
 			large := mutation("a+", 1, string(make([]byte, 1<<16)), tx.Stamp) // so that a and b are in different bundles
 			return append(writes, coordinator.Write{Table: c.table, Mutation: large}), err
 		}
-		if err := c.nodes[0].transact(r); !coordinator.OutcomeUnknown(err) {
-			t.Errorf("got %v, want a timeout", err)
+		if err := c.nodes[0].transact(r); !coordinator.OutcomeUnknown(err) || !strings.Contains(err.Error(), "read at SERIAL") {
+			t.Errorf("got %v, want a timeout that warns against a blind retry", err)
 		}
 		c.markers()
 		c.kill(0)
