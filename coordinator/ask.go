@@ -114,7 +114,7 @@ type spares struct {
 // collect takes answers until a level is met, or can't be. granted says whether one counts.
 func collect[T any](p *proposer, t *consistency.Tracker, answers <-chan roundAnswer[T], rest spares, granted func(*vnodes.Node, T) bool) error {
 	refused := false
-	var slow <-chan time.Time
+	var slow, silent <-chan time.Time
 	if rest.ask != nil {
 		timer := time.NewTimer(rest.after)
 		defer timer.Stop()
@@ -153,10 +153,15 @@ func collect[T any](p *proposer, t *consistency.Tracker, answers <-chan roundAns
 			case granted(a.from, a.reply):
 				t.Ack(a.from.ID)
 			default:
+				if !refused && p.group == nil { // votes block others, so they don't wait long for a replica that may be stopped
+					silent = time.After(4 * rest.after)
+				}
 				refused = true
 				t.Fail(a.from.ID)
 				askRest()
 			}
+		case <-silent:
+			return errContended
 		case <-slow:
 			askRest()
 		case <-p.ctx.Done():

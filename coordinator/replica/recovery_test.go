@@ -163,6 +163,19 @@ func TestRecovery(t *testing.T) {
 	}
 }
 
+// Node 2 stands still, and node 1 has promised a competitor.
+func TestRecoveryDoesNotWaitForAStoppedReplica(t *testing.T) {
+	bubble(t, 3, 3, func(t *testing.T, c *testCluster) {
+		v, begun := orphan(), time.Now()
+		c.send(c.proposal(v.ID, v, "a", 5), []int{0, 1}, nil)
+		c.send(c.proposal(ballotAgo(-time.Second), nil, "b", 7), []int{1}, nil)
+		c.lose(func(_, to, _ int) bool { return to == 2 })
+		if err := c.nodes[0].coordinator.Recover(context.Background(), v); err != nil || time.Since(begun) > 300*time.Millisecond {
+			t.Errorf("%v after %v", err, time.Since(begun))
+		}
+	})
+}
+
 // reading makes a request write nothing.
 func reading(r *coordinator.TransactionRequest) *coordinator.TransactionRequest {
 	r.Evaluate = func(*coordinator.Transaction) ([]coordinator.Write, error) { return nil, nil }
