@@ -120,13 +120,18 @@ type Node struct {
 	addressChanges atomic.Int64 // of other members
 }
 
-// Start opens the node's data, founds or joins its cluster, and opens the doors. It returns once requests are answered, or with the reason why not;
-// then nothing is left running. ctx bounds the start (waiting for other founders, too), not the node's life.
-func Start(ctx context.Context, o Options) (_ *Node, err error) {
+func (o Options) withDefaults() Options {
 	if o.FS == nil {
 		o.FS = disk.Real()
 	}
 	o.Host = o.Host.withDefaults()
+	return o
+}
+
+// Start opens the node's data, founds or joins its cluster, and opens the doors. It returns once requests are answered, or with the reason why not;
+// then nothing is left running. ctx bounds the start (waiting for other founders, too), not the node's life.
+func Start(ctx context.Context, o Options) (_ *Node, err error) {
+	o = o.withDefaults()
 	n := &Node{Options: o, logger: o.Logger, metrics: metrics.NewRegistry(), skew: peers.NewClockWatcher(o.Logger)}
 	n.files = resources.ShareFiles(n.logger, n.metrics)
 	life, stop := context.WithCancel(context.Background())
