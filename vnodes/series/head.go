@@ -26,6 +26,8 @@ type Head struct {
 	used   int // bytes of the last block
 	bytes  int
 	rows   int
+	most   int32 // rows of one series
+	last   int32 // the series that was added to last, counted from 1
 
 	mu      sync.RWMutex
 	byToken map[vnodes.Token]int32 // the last series with a token, counted from 1
@@ -54,6 +56,7 @@ type headSeries struct {
 	token            vnodes.Token
 	newest           uint64 // run
 	earliest, latest int64
+	rows             int32
 	sameToken        int32 // the series before it with the same token
 }
 
@@ -73,6 +76,9 @@ func (h *Head) Bytes() int { return h.bytes }
 // Rows is the number of rows that were added, duplicates included.
 func (h *Head) Rows() int { return h.rows }
 
+// Longest is the number of rows of the series that has the most.
+func (h *Head) Longest() int { return int(h.most) }
+
 // Series is the number of series with rows.
 func (h *Head) Series() int { return len(h.series) }
 
@@ -89,19 +95,27 @@ func (h *Head) Add(d *Definition, b *Batch) {
 	}
 }
 
-func (h *Head) find(token vnodes.Token, key []byte) *headSeries {
-	for i := h.byToken[token]; i > 0; i = h.series[i-1].sameToken {
-		if s := &h.series[i-1]; bytes.Equal(s.key, key) {
-			return s
-		}
+// find returns the number of a series, counted from 1; 0: it has no rows.
+func (h *Head) find(token vnodes.Token, key []byte) int32 {
+	i := h.byToken[token]
+	for i > 0 && !bytes.Equal(h.series[i-1].key, key) {
+		i = h.series[i-1].sameToken
 	}
-	return nil
+	return i
 }
 
+// seriesFor finds or adds a series. Senders repeat their series in one order, so it first tries the one that followed the
+// last one before: that spares a cache miss in the map.
 func (h *Head) seriesFor(token vnodes.Token, key []byte) *headSeries {
-	if s := h.find(token, key); s != nil {
-		return s
+	if next := int(h.last); next < len(h.series) && h.series[next].token == token && bytes.Equal(h.series[next].key, key) {
+		h.last++
+	} else if h.last = h.find(token, key); h.last == 0 {
+		h.addSeries(token, key)
 	}
+	return &h.series[h.last-1]
+}
+
+func (h *Head) addSeries(token vnodes.Token, key []byte) {
 	if h.byToken == nil {
 		h.byToken = map[vnodes.Token]int32{}
 	}
@@ -110,9 +124,9 @@ func (h *Head) seriesFor(token vnodes.Token, key []byte) *headSeries {
 	h.series = append(h.series, headSeries{
 		key: kept, token: token, earliest: math.MaxInt64, latest: math.MinInt64, sameToken: h.byToken[token],
 	})
-	h.byToken[token] = int32(len(h.series))
+	h.last = int32(len(h.series))
+	h.byToken[token] = h.last
 	h.bytes += seriesBytes
-	return &h.series[len(h.series)-1]
 }
 
 func (h *Head) addRun(d *Definition, s *headSeries, rows Rows) {
@@ -121,7 +135,9 @@ func (h *Head) addRun(d *Definition, s *headSeries, rows Rows) {
 		e, rest = rest.Next()
 		time := d.TimeAt(e.Clustering)
 		s.earliest, s.latest = min(s.earliest, time), max(s.latest, time)
+		s.rows++
 	}
+	h.most = max(h.most, s.rows)
 	run, name := h.allocate(runHeadBytes + len(rows))
 	binary.LittleEndian.PutUint64(run, s.newest)
 	binary.LittleEndian.PutUint64(run[8:], uint64(s.latest))
@@ -203,7 +219,8 @@ func (v HeadView) Of(name Name) (r HeadRows) {
 		return r
 	}
 	v.head.mu.RLock()
-	if s := v.head.find(name.Token, name.Key); s != nil {
+	if i := v.head.find(name.Token, name.Key); i > 0 {
+		s := &v.head.series[i-1]
 		r = HeadRows{v.head.blocks, s.newest, s.earliest}
 	}
 	v.head.mu.RUnlock()

@@ -8,18 +8,18 @@ import (
 
 // A small chunk holds rows that left the head and are too few for a full chunk. It has one of two forms:
 //
-//	| 1 u8 | Rows |                                               up to maxPlainRows rows
+//	| 1 u8 | Rows |                                               one row, or up to maxPlainBytes of rows
 //	| 2 u8 | length uvarint, last clustering key | chunk |
 const (
 	smallPlain = 1
 	smallChunk = 2
-	// maxPlainRows is how many rows are not worth encoding by column.
-	maxPlainRows = 8
+	// maxPlainBytes of rows are not worth encoding by column: they are soon merged again.
+	maxPlainBytes = 1 << 10
 )
 
 // AppendSmall appends a small chunk of merged, ascending rows.
 func (e *Encoder) AppendSmall(dst []byte, l *Layout, rows []row.Entry) ([]byte, error) {
-	if len(rows) > maxPlainRows {
+	if len(rows) > 1 && RowBytes(rows) > maxPlainBytes {
 		return e.Append(appendSized(append(dst, smallChunk), rows[len(rows)-1].Clustering), l, rows, false)
 	}
 	dst = append(dst, smallPlain)
@@ -27,6 +27,14 @@ func (e *Encoder) AppendSmall(dst []byte, l *Layout, rows []row.Entry) ([]byte, 
 		dst = Rows(dst).Add(r.Clustering, r.Fragment)
 	}
 	return dst, nil
+}
+
+// RowBytes is the size of some rows' clustering keys and fragments.
+func RowBytes(rows []row.Entry) (n int) {
+	for i := range rows {
+		n += len(rows[i].Clustering) + len(rows[i].Fragment)
+	}
+	return n
 }
 
 // splitSmall returns a small chunk's rows, or else its chunk and last key.

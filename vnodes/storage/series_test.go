@@ -63,8 +63,10 @@ func TestSeriesGoldens(t *testing.T) {
 	}
 	write(-1, 10_000)
 	check(t, e.pack(context.Background(), e.series.all()[seriesTable], true))
-	for _, times := range [][]int64{{1}, {1, 2, 3, 4, 5, 6, 7, 8, 9}} {
-		write(times...)
+	for _, rows := range []int64{1, 40} {
+		for time := range rows {
+			write(time + 1)
+		}
 		check(t, e.pack(context.Background(), e.series.all()[seriesTable], false))
 	}
 	write(2)
@@ -297,6 +299,30 @@ func TestSeriesTableIsStreamed(t *testing.T) {
 		t.Errorf("damage to a window would be fetched again as %v", got)
 	}
 	check(t, errors.Join(from.Close(), to.Close()))
+}
+
+// A series that grows slowly keeps few small chunks, and its rows are not rewritten with each pack.
+func TestSmallChunksAreMergedInTiers(t *testing.T) {
+	e := openSeriesTest(t, disk.Crashable(), gauges(), 0)
+	const packs = 200
+	rewritten, seen := 0, map[string]bool{}
+	for time := range int64(packs) {
+		check(t, applySeries(e, points(time, time+1, "a")))
+		check(t, e.pack(context.Background(), e.series.all()[seriesTable], false))
+		chunks := 0
+		eachSeriesEntry(t, e, func(key, value []byte) {
+			if chunks++; !seen[string(key)] {
+				seen[string(key)], rewritten = true, rewritten+must(series.CountSmall(value, new(series.Chunk)))
+			}
+		})
+		if chunks > maxSmallChunks {
+			t.Fatalf("%d chunks after %d packs", chunks, time+1)
+		}
+	}
+	if rewritten > 8*packs {
+		t.Errorf("%d rows were written for %d", rewritten, packs)
+	}
+	check(t, e.Close())
 }
 
 var seriesValues = flag.Int("series-values", 2_200_000, "values of each case of BenchmarkSeriesIngest")

@@ -254,7 +254,7 @@ func (p *packer) packSeries(name series.Name, head series.HeadRows) error {
 	}
 	kept := p.def.Kept()
 	p.rows, p.arena = head.AppendTo(p.rows[:0], p.def, kept), p.arena[:0]
-	full := p.settle || len(p.rows)+stored >= series.FullRows || rowBytes(p.rows)+len(p.smallBytes) >= maxChunkBytes/4
+	full := p.settle || len(p.rows)+stored >= series.FullRows || series.RowBytes(p.rows)+len(p.smallBytes) >= maxChunkBytes/4
 	stay := 0
 	if !full {
 		stay = smallsThatStay(p.small, len(p.rows))
@@ -272,7 +272,7 @@ func (p *packer) packSeries(name series.Name, head series.HeadRows) error {
 	if p.rows, err = series.Merged(p.rows); err != nil || len(p.rows) == 0 {
 		return err
 	}
-	if full || rowBytes(p.rows) >= maxChunkBytes { // small chunks may be compressed
+	if full || series.RowBytes(p.rows) >= maxChunkBytes { // small chunks may be compressed
 		return p.mergeIntoFulls(p.rows)
 	}
 	number := uint64(0)
@@ -316,13 +316,6 @@ func (p *packer) takeSmalls(small []smallChunk) (err error) {
 		}
 	}
 	return nil
-}
-
-func rowBytes(rows []row.Entry) (n int) {
-	for i := range rows {
-		n += len(rows[i].Clustering) + len(rows[i].Fragment)
-	}
-	return n
 }
 
 // upTo is the number of ascending rows whose keys pass a test that holds up to some key.

@@ -28,9 +28,9 @@ const (
 	packRetry = time.Second
 )
 
-// isRipe reports whether a head's series fill a chunk each, on average.
+// isRipe reports whether a head's series fill a chunk each, on average, or one is long: a read sorts its rows.
 func isRipe(h *series.Head) bool {
-	return h != nil && h.Rows() >= max(ripeRows, h.Series()*series.FullRows)
+	return h != nil && (h.Rows() >= max(ripeRows, h.Series()*series.FullRows) || h.Longest() >= 4*ripeRows)
 }
 
 // packRound is one look of the packer at all tables. Writers that lack room wait for one.

@@ -53,7 +53,7 @@ func (s *sweep) countSeries(ctx context.Context, pace pacer) (dirty bool, err er
 		scan.raw, scan.purge = true, &s.dead
 		for more = scan.NextSeries(); more; more = scan.NextSeries() {
 			for err == nil && scan.NextPiece() {
-				read += len(scan.Piece.Chunk) + rowBytes(scan.Piece.Rows)
+				read += len(scan.Piece.Chunk) + series.RowBytes(scan.Piece.Rows)
 				dirty = s.countRows(scan.Piece.Rows, &scan.header) || dirty
 				if stored := scan.Piece.Chunk; stored != nil {
 					err = chunk.Open(stored)
