@@ -31,12 +31,9 @@ const (
 )
 
 // Append writes the batch's versioned bytes.
-func (b *Batch) Append(dst []byte) []byte { return append(b.AppendStart(dst), b.Sections...) }
-
-// AppendStart writes what Append writes before the sections.
-func (b *Batch) AppendStart(dst []byte) []byte {
+func (b *Batch) Append(dst []byte) []byte {
 	dst = binary.LittleEndian.AppendUint32(append(dst, batchVersion), uint32(b.Storage))
-	return binary.AppendUvarint(dst, uint64(len(b.Sections)))
+	return appendSized(dst, b.Sections)
 }
 
 // DecodeBatch reads one batch in place, checks all of it, and returns the bytes that follow it.

@@ -91,3 +91,17 @@ func TestPointIsAnInsertedRow(t *testing.T) {
 		}
 	}
 }
+
+func TestEntryHoldsItsBatch(t *testing.T) {
+	small, _ := sampleBatch()
+	large := Batch{Storage: small.Storage, Sections: bytes.Repeat(small.Sections, 100)}
+	for _, b := range []Batch{small, large} {
+		entry := b.AppendEntry(nil)
+		if got, err := DecodeEntry(b.Storage, entry); err != nil || !reflect.DeepEqual(got, b) || len(entry) > 200 {
+			t.Errorf("an entry of %d bytes for %d: %v", len(entry), len(b.Sections), err)
+		}
+		if _, err := DecodeEntry(b.Storage, entry[:len(entry)-1]); !errors.Is(err, row.ErrCorrupt) {
+			t.Errorf("an entry that is cut short: %v", err)
+		}
+	}
+}

@@ -99,7 +99,7 @@ func (c *compression) span(s *tableSet, start []byte) (end []byte) {
 }
 
 // seriesSpan is span in a series table. Its log, its small chunks and its windows have files of their own, so that what is
-// soon deleted is never compacted with what stays. The log is not worth compressing.
+// soon deleted is never compacted with what stays. The log's entries are compressed already.
 func (c *compression) seriesSpan(s *tableSet, id row.StorageID, start []byte) (end []byte) {
 	codec := s.codecs[id]
 	if end = appendArea(nil, id, areaLog+1); bytes.Compare(start, end) < 0 {

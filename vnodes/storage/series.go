@@ -176,7 +176,7 @@ func (e *Engine) replay(s *seriesStore) error {
 	}
 	for ok := it.First(); ok && err == nil; ok = it.Next() {
 		var b series.Batch
-		if b, _, err = series.DecodeBatch(it.Value()); err == nil {
+		if b, err = series.DecodeEntry(s.id, it.Value()); err == nil {
 			s.sequence = binary.BigEndian.Uint64(it.Key()[len(it.Key())-8:])
 			e.addToHead(s, &b)
 		}

@@ -16,7 +16,7 @@ import (
 var ErrNoTime = errors.New("storage: a row of a series table has no key or no valid time")
 
 // ApplySeries is Apply of sound batches of points (series.Batch.Check). The batches of a series table are stored as they
-// are, with no work for each row but one copy. It waits while the heads are full.
+// are, with no allocation for each row. It waits while the heads are full.
 func (e *Engine) ApplySeries(batches []series.Batch, done func(error)) {
 	var ms []row.Mutation
 	var points []series.Batch
@@ -40,7 +40,6 @@ func (e *Engine) ApplySeries(batches []series.Batch, done func(error)) {
 type headWrites struct {
 	list  []headWrite // by table, once it is sorted
 	bytes int
-	entry []byte
 }
 
 // headWrite becomes one entry of a table's log.
@@ -48,6 +47,7 @@ type headWrite struct {
 	t     *table
 	own   series.BatchWriter // the rows of mutations
 	given series.Batch       // or else a batch of the caller's
+	entry []byte
 }
 
 func (h *headWrite) batch() *series.Batch {
@@ -57,7 +57,7 @@ func (h *headWrite) batch() *series.Batch {
 	return &h.own.Batch
 }
 
-// maxPooledHeadWrite bounds the bytes of each buffer that a write keeps for the next one.
+// maxPooledHeadWrite bounds the bytes for one table that a write keeps for the next one.
 const maxPooledHeadWrite = 256 << 10
 
 // emptied keeps the buffers.
@@ -66,11 +66,12 @@ func (h *headWrites) emptied() headWrites {
 		return headWrites{}
 	}
 	for i := range h.list {
-		if h.list[i].t, h.list[i].given = nil, (series.Batch{}); cap(h.list[i].own.Sections) > maxPooledHeadWrite {
-			h.list[i].own = series.BatchWriter{}
+		one := &h.list[i]
+		if one.t, one.given = nil, (series.Batch{}); cap(one.own.Sections)+cap(one.entry) > maxPooledHeadWrite {
+			*one = headWrite{}
 		}
 	}
-	return headWrites{list: h.list[:0], entry: h.entry[:0]}
+	return headWrites{list: h.list[:0]}
 }
 
 func (h *headWrites) add(t *table) *headWrite {
@@ -145,6 +146,10 @@ func (e *Engine) prepareHeads(w *write, points []series.Batch) error {
 	}
 	slices.SortFunc(w.heads.list, func(a, b headWrite) int { return cmp.Compare(a.t.id, b.t.id) })
 	w.stripes.add(uint64(w.heads.list[0].t.id)) // any stripe: a drop takes them all
+	for i := range w.heads.list {
+		h := &w.heads.list[i]
+		h.entry = h.batch().AppendEntry(h.entry[:0])
+	}
 	return e.awaitHeadRoom()
 }
 
@@ -190,12 +195,8 @@ func (e *Engine) applyWithHeads(w *write) error {
 			defer s.mu.Unlock()
 			sequence = s.sequence
 		}
-		b := list[i].batch()
-		w.prefix, w.heads.entry = appendLogKey(w.prefix[:0], b.Storage, sequence), b.AppendStart(w.heads.entry[:0])
-		op := w.batch.SetDeferred(len(w.prefix), len(w.heads.entry)+len(b.Sections))
-		copy(op.Key, w.prefix)
-		copy(op.Value[copy(op.Value, w.heads.entry):], b.Sections)
-		_ = op.Finish() // fails only for indexed batches
+		w.prefix = appendLogKey(w.prefix[:0], list[i].t.id, sequence)
+		_ = w.batch.Set(w.prefix, list[i].entry, nil) // fails only for indexed batches
 		sequence++
 	}
 	if err := e.applyBatch(w); err != nil {

@@ -15,7 +15,7 @@ import (
 //	| storage u32 | area i64 | name, escaped | 0x00 0x01 | marker u8 | suffix |        name: | token i64 | partition key |
 //
 //	area         name  marker  suffix               value
-//	areaLog      none  4       sequence u64         a head entry: series.Batch
+//	areaLog      none  4       sequence u64         a head entry: series.Batch.AppendEntry
 //	areaHeaders  yes   1       none                 the partition's header, as merge operands
 //	areaSmall    yes   4       number u64           a small chunk: series.Encoder.AppendSmall
 //	a window     yes   4       last clustering key  a full chunk: series.Chunk
@@ -130,7 +130,7 @@ func checkSeriesEntry(key, value []byte) error {
 	}
 	switch areaOf(key) {
 	case areaLog:
-		_, _, err := series.DecodeBatch(value)
+		_, err := series.DecodeEntry(tableOf(key), value)
 		return err
 	case areaSmall:
 		return series.VerifySmall(value)
