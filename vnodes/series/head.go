@@ -230,6 +230,29 @@ func (v HeadView) Of(name Name) (r HeadRows) {
 	return r
 }
 
+// AppendOf appends the rows of several series, and brings their newest runs into the CPU's cache. Following one series'
+// runs is a chain of cache misses; those of several series overlap.
+func (v HeadView) AppendOf(dst []HeadRows, names []Name) []HeadRows {
+	const side, depth = 16, 64
+	for some := range slices.Chunk(names, side) {
+		var next [side]uint64
+		from := len(dst)
+		for i, name := range some {
+			dst = append(dst, v.Of(name))
+			next[i] = dst[from+i].newest
+		}
+		for step, more := 0, true; more && step < depth; step++ {
+			more = false
+			for i, name := range next[:len(some)] {
+				if name != 0 {
+					next[i], more = binary.LittleEndian.Uint64(dst[from+i].blocks[name>>32-1][uint32(name):]), true
+				}
+			}
+		}
+	}
+	return dst
+}
+
 func (r *HeadRows) run(name uint64) (previous uint64, latest int64, rows Rows) {
 	b := r.blocks[name>>32-1][uint32(name):]
 	rows = b[runHeadBytes:][:binary.LittleEndian.Uint32(b[16:])]

@@ -153,8 +153,14 @@ func (p *packer) pass(view series.HeadView, settle bool) (err error) {
 	p.settle, p.tookSmalls = settle, false
 	p.s.list.Load().add(view.Names())
 	p.smalls.First()
+	var room [16]series.HeadRows
+	var ahead []series.HeadRows // of the first names
 	for names := view.Names(); err == nil; {
+		if len(ahead) == 0 {
+			ahead = view.AppendOf(room[:0], names[:min(len(names), len(room))])
+		}
 		var name series.Name
+		var head series.HeadRows
 		ok := false
 		if settle && p.smalls.Valid() {
 			if name, p.room, ok = parseName(p.room, p.smalls.Key()); !ok {
@@ -162,11 +168,11 @@ func (p *packer) pass(view series.HeadView, settle bool) (err error) {
 			}
 		}
 		if len(names) > 0 && (!ok || names[0].Compare(name) <= 0) {
-			name, names = names[0], names[1:]
+			name, names, head, ahead = names[0], names[1:], ahead[0], ahead[1:]
 		} else if !ok {
 			return p.smalls.Error()
 		}
-		if err = p.packSeries(name, view.Of(name)); err == nil && p.batch.Len() >= packBytes {
+		if err = p.packSeries(name, head); err == nil && p.batch.Len() >= packBytes {
 			err = errors.Join(p.closeFulls(), p.commit(nil))
 		}
 	}
@@ -333,14 +339,25 @@ func (p *packer) mergeIntoFulls(rows []row.Entry) error {
 		a := window(rows[0].Clustering)
 		n := upTo(rows, func(clustering []byte) bool { return window(clustering) == a })
 		p.prefix = append(appendArea(p.prefix[:0], p.s.id, a), p.escaped...)
-		for some, alone := rows[:n], true; len(some) > 0; alone = false {
-			taken, err := p.mergeIntoNext(some, alone)
-			if err != nil {
-				return err
-			}
-			some = some[taken:]
+		if err := p.mergeIntoWindow(rows[:n]); err != nil {
+			return err
 		}
 		rows = rows[n:]
+	}
+	return nil
+}
+
+// mergeIntoWindow is mergeIntoFulls for the window under prefix.
+func (p *packer) mergeIntoWindow(rows []row.Entry) error {
+	if it := p.fulls; !it.SeekGE(p.prefix) || !bytes.HasPrefix(it.Key(), p.prefix) { // spares a seek backward
+		return errors.Join(it.Error(), p.putFulls(rows, p.def.Desc))
+	}
+	for first := true; len(rows) > 0; first = false {
+		taken, err := p.mergeIntoNext(rows, first)
+		if err != nil {
+			return err
+		}
+		rows = rows[taken:]
 	}
 	return nil
 }
