@@ -1,5 +1,6 @@
 // Package storage keeps one node's rows: the only importer of Pebble's engine, and of btree for memory tables. It may
-// import vnodes, vnodes/limits, vnodes/row, vnodes/disk, vnodes/metrics, vnodes/fault. Start reading at Engine.
+// import vnodes, vnodes/limits, vnodes/row, vnodes/series, vnodes/disk, vnodes/metrics, vnodes/fault.
+// Start reading at Engine.
 package storage
 
 import (

@@ -325,6 +325,30 @@ func TestSmallChunksAreMergedInTiers(t *testing.T) {
 	check(t, e.Close())
 }
 
+func TestRetentionFreesTheFilesOfOldWindows(t *testing.T) {
+	ctx, d, random := context.Background(), gauges(), rand.NewChaCha8([32]byte{})
+	e := openSeriesTest(t, disk.Crashable(), d, 0)
+	value := make([]byte, 16<<10)
+	for time := int64(0); time < 4*d.Window; time += d.Window / 50 {
+		must(random.Read(value))
+		apply(t, e, insert(seriesTable, "a", string(d.AppendTime(nil, time)), 1, string(value)))
+	}
+	check(t, e.CompactTable(ctx, seriesTable))
+	before := e.FileBytes()
+	_, version, _ := e.Changed(seriesTable, 0, everything)
+	d.Cutoff = 3 * d.Window
+	check(t, e.DefineSeries(map[row.StorageID]series.Definition{seriesTable: d}))
+	if _, _, known := e.Changed(seriesTable, version, everything); known || countPoints(t, e) != 50 {
+		t.Errorf("%d points are shown; copies of the table stay valid: %v", countPoints(t, e), known)
+	}
+	check(t, e.dropWindows(ctx, e.series.all()[seriesTable]))
+	check(t, e.freeSpan(ctx, appendArea(nil, seriesTable, firstWindow), appendArea(nil, seriesTable, 3)))
+	if after := e.FileBytes(); after > before/2 {
+		t.Errorf("%d bytes are left of %d", after, before)
+	}
+	check(t, e.Close())
+}
+
 var seriesValues = flag.Int("series-values", 2_200_000, "values of each case of BenchmarkSeriesIngest")
 
 // BenchmarkSeriesIngest writes gauges in time order, 10,000 rows a batch, and settles them. Run it with -benchtime 1x.
