@@ -218,6 +218,24 @@ func TestSweepDropsWriteTimes(t *testing.T) {
 	check(t, e.Close())
 }
 
+// A raised write time would outlive a tombstone that lies in another chunk.
+func TestSweepMergesBeforeItRaises(t *testing.T) {
+	ctx, d, purge := context.Background(), gauges(), row.Purge{Horizon: 3000}
+	e := openSeriesTest(t, disk.Crashable(), d, 0)
+	check(t, applySeries(e, points(0, 100, "a")))
+	check(t, e.CompactTable(ctx, seriesTable))
+	var b row.Builder
+	b.Delete(2000)
+	apply(t, e, rowMutation(seriesTable, "a", string(d.AppendTime(nil, 50)), b.Append(nil)))
+	e.Hide(seriesTable, purge)
+	check(t, applySeries(e, points(d.Window, d.Window+100, "b")))
+	census := must(e.Sweep(ctx, seriesTable, purge, 5000, 4000, noPace))
+	if n := countPoints(t, e); n != 199 || census.Due != row.Never {
+		t.Errorf("%d points; %+v", n, census)
+	}
+	check(t, e.Close())
+}
+
 // Only the chunk that a late point falls into comes as rows.
 func TestScanGivesWholeChunks(t *testing.T) {
 	e := openSeriesTest(t, disk.Crashable(), gauges(), 0)
