@@ -103,6 +103,7 @@ var productActions = []*productAction{
 	{"sql-schema", groupSchema, 1, argNode + " restart=no|yes", "", (*productRun).sqlSchema},
 	{"transactions", groupSchema, 1, argNode + " mode=mixed_reads|full then=nothing|restart|restore", "", (*productRun).transactions},
 	{"prometheus", groupSchema, 1, argNode + " then=nothing|restart|restore", "", (*productRun).prometheus},
+	{"line-protocol", groupSchema, 1, argNode + " then=nothing|restart", "", (*productRun).lineProtocol},
 	{"role", groupSchema, 1, "", "", (*productRun).toggleRole},
 
 	{"type-column", groupTypes, 3, argTable, "fill mask", (*productRun).toggleTypeColumn},
