@@ -32,7 +32,8 @@ type buffers struct {
 	values  []uint64 // of a string: its start in text, and its length in the low half
 	text    []byte   // keys and strings
 	byToken map[vnodes.Token]int32
-	known   map[string]knownSeries
+	known   []knownSeries    // during AddLines
+	byKey   map[uint64]int32 // in known, by a hash of the key
 	tags    []Tag
 	scratch []byte
 	encoded []byte
@@ -40,7 +41,6 @@ type buffers struct {
 
 func (b *buffers) reset() {
 	clear(b.byToken)
-	clear(b.known)
 	clear(b.tags[:cap(b.tags)])
 	b.series, b.points, b.values, b.text = b.series[:0], b.points[:0], b.values[:0], b.text[:0]
 }

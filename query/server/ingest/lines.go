@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"hash/maphash"
 	"math"
 	"time"
 
@@ -36,6 +37,7 @@ type lines struct {
 	w         *Writer
 	precision int64
 	now       int64
+	last      int // the last line's place in known
 
 	measurement string // of the last new series
 	table       *Table
@@ -44,6 +46,7 @@ type lines struct {
 
 // knownSeries is what a series key, as it is written, stands for.
 type knownSeries struct {
+	key    []byte // in the text
 	table  int32
 	series Series
 }
@@ -51,9 +54,14 @@ type knownSeries struct {
 // AddLines adds the points of a text in InfluxDB's line protocol, and rejects its bad lines. An error is Fatal.
 // REQUIRES: the target's Unit is a nanosecond.
 func (w *Writer) AddLines(text []byte, precision time.Duration) error {
-	if w.known == nil {
-		w.known = map[string]knownSeries{}
+	if w.byKey == nil {
+		w.byKey = map[uint64]int32{}
 	}
+	defer func() {
+		clear(w.byKey)
+		clear(w.known)
+		w.known = w.known[:0]
+	}()
 	l := lines{w: w, precision: int64(precision), now: w.now.Truncate(precision).UnixNano()}
 	for l.Reset(text); l.Next(); {
 		switch err := l.add(); {
@@ -93,14 +101,34 @@ func (l *lines) add() error {
 	if err != nil {
 		return err
 	}
-	s, ok := l.w.known[string(l.Key)]
-	if !ok {
-		if s, err = l.newSeries(); err != nil {
-			return err
-		}
+	s, err := l.find()
+	if err != nil {
+		return err
 	}
 	return l.w.tables[s.table].Add(s.series, at, l.Fields)
 }
+
+// find returns the line's series. Senders tend to repeat their series in order, so it tries the next one first.
+func (l *lines) find() (*knownSeries, error) {
+	w := l.w
+	if l.last++; l.last < len(w.known) && bytes.Equal(w.known[l.last].key, l.Key) {
+		return &w.known[l.last], nil
+	}
+	hash := maphash.Bytes(keySeed, l.Key)
+	if i, ok := w.byKey[hash]; ok && bytes.Equal(w.known[i].key, l.Key) {
+		l.last = int(i)
+		return &w.known[i], nil
+	}
+	s, err := l.newSeries()
+	if err != nil {
+		return nil, err
+	}
+	l.last, w.byKey[hash] = len(w.known), int32(len(w.known)) // of keys that collide, one is parsed again
+	w.known = append(w.known, s)
+	return &w.known[l.last], nil
+}
+
+var keySeed = maphash.MakeSeed()
 
 func (l *lines) newSeries() (knownSeries, error) {
 	measurement, tags, err := l.Series()
@@ -126,9 +154,7 @@ func (l *lines) newSeries() (knownSeries, error) {
 	if err != nil {
 		return knownSeries{}, err
 	}
-	s := knownSeries{l.table.index, series}
-	l.w.known[string(l.Key)] = s
-	return s, l.w.charge(len(l.Key))
+	return knownSeries{l.Key, l.table.index, series}, nil
 }
 
 // time returns the line's time in nanoseconds.

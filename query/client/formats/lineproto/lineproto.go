@@ -53,8 +53,9 @@ type Parser struct {
 	Err     error // why the line is malformed; then only Line is valid
 
 	text      []byte
-	start, at int // of the current line and the next one
-	newlines  int // before at
+	start, at int    // of the current line and the next one
+	newlines  int    // before at
+	timeText  []byte // what Time was read from
 	tags      []Tag
 	unescaped []byte
 }
@@ -162,12 +163,7 @@ var (
 
 // point reads the line at p.at, and moves past it unless it is malformed.
 func (p *Parser) point() (err error) {
-	text, i := p.text, p.at
-	for ; i < len(text) && text[i] != '\n'; i++ {
-		if text[i] == ' ' && text[i-1] != '\\' {
-			break
-		}
-	}
+	text, i := p.text, p.endOfKey()
 	p.Key = text[p.at:i]
 	if i = skipSpaces(text, i); atEnd(text, i) {
 		return errFields
@@ -186,7 +182,7 @@ func (p *Parser) point() (err error) {
 	}
 	i = skipSpaces(text, i)
 	if p.HasTime = !atEnd(text, i); p.HasTime {
-		if p.Time, i, err = integer(text, i); err != nil {
+		if i, err = p.timestamp(i); err != nil {
 			return errTimestamp
 		}
 		if i = skipSpaces(text, i); !atEnd(text, i) {
@@ -199,6 +195,35 @@ func (p *Parser) point() (err error) {
 	p.at = min(i+1, len(text))
 	p.newlines++
 	return nil
+}
+
+// endOfKey returns where the line at p.at has its first space without a backslash, or else its end.
+func (p *Parser) endOfKey() int {
+	line := p.text[p.at:]
+	if n := bytes.IndexByte(line, '\n'); n >= 0 {
+		line = line[:n]
+	}
+	for i := 0; ; i++ {
+		n := bytes.IndexByte(line[i:], ' ')
+		if n < 0 {
+			return p.at + len(line)
+		}
+		if i += n; line[i-1] != '\\' { // no line begins with a space
+			return p.at + i
+		}
+	}
+}
+
+// timestamp sets Time, and returns where it ends. Neighbouring lines often have the same.
+func (p *Parser) timestamp(start int) (end int, err error) {
+	if end = start + len(p.timeText); end > start && end < len(p.text) && p.text[end] == '\n' && bytes.Equal(p.text[start:end], p.timeText) {
+		return end, nil
+	}
+	p.timeText = nil
+	if p.Time, end, err = integer(p.text, start); err == nil {
+		p.timeText = p.text[start:end]
+	}
+	return end, err
 }
 
 func skipSpaces(text []byte, i int) int {
