@@ -221,7 +221,7 @@ func TestALargeBatchReachesAllReplicas(t *testing.T) {
 
 // Three nodes create the same table and columns at once, and one of them disagrees about a type.
 func TestNodesRaceToCreateColumns(t *testing.T) {
-	c := nodetest.Start(t, nodetest.Nodes(3))
+	c := nodetest.Start(t, nodetest.Nodes(3), nodetest.Setting("write_request_timeout", "1m"))
 	var all sync.WaitGroup
 	statuses := make([]int, len(c.Nodes))
 	for i, n := range c.Nodes {
