@@ -266,13 +266,13 @@ func (e *Engine) forgetSeries(id row.StorageID) {
 	if s == nil {
 		return
 	}
-	stores := maps.Clone(e.series.all())
-	delete(stores, id)
-	e.series.stores.Store(&stores)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	e.releaseHead(&s.head)
 	e.releaseHead(&s.frozen)
+	stores := maps.Clone(e.series.all())
+	delete(stores, id)
+	e.series.stores.Store(&stores)
 	e.series.wake() // writers may wait for this memory
 }
 

@@ -82,10 +82,8 @@ func (e *Engine) packDue(ctx context.Context) (wait time.Duration, err error) {
 		switch {
 		case e.tables.Load().kinds[s.id] == nil && e.series.headBytes.Load() < e.series.headLimit:
 			continue // the kinds of its columns are not known yet
-		case settleIn == 0:
-			errs = append(errs, e.pack(ctx, s, true))
-		case pack:
-			errs = append(errs, e.pack(ctx, s, false))
+		case pack || settleIn == 0:
+			errs = append(errs, e.packIfDue(ctx, s))
 		case bytes > most:
 			largest, most = s, bytes
 		}
@@ -144,6 +142,19 @@ func (e *Engine) pack(ctx context.Context, s *seriesStore, settle bool) error {
 		return err
 	}
 	return e.withTurn(ctx, s, func(p *packer) error { return p.packAll(settle) })
+}
+
+// packIfDue looks again once it has the turn: whoever held it may have done the work.
+func (e *Engine) packIfDue(ctx context.Context, s *seriesStore) error {
+	if err := e.space.admit(); err != nil {
+		return err
+	}
+	return e.withTurn(ctx, s, func(p *packer) error {
+		if pack, settleIn, _ := s.due(time.Now()); pack || settleIn == 0 {
+			return p.packAll(settleIn == 0)
+		}
+		return nil
+	})
 }
 
 // dropWindows deletes the windows before a table's cut-off. Pebble then removes their files without reading them.
