@@ -2,6 +2,7 @@ package sim
 
 import (
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/rpc/simnet"
@@ -50,5 +51,9 @@ func transactionsMovesShape(r *rand.Rand, c *conf) {
 func transactionsMovesFaults(r *rand.Rand, c *conf) []*fault {
 	list := movesFaults(r, c)
 	list[0] = slightLoss(r, c) // in the place of mildLoss
+	if slices.ContainsFunc(list, func(f *fault) bool { return f.kind == kindReplicate }) {
+		// A cancellation may call the new replication factor off, which the final comparison would still expect.
+		list = slices.DeleteFunc(list, func(f *fault) bool { return f.kind == kindCancel })
+	}
 	return list
 }
