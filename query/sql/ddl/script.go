@@ -51,6 +51,9 @@ type step struct {
 }
 
 func (s *script) run() error {
+	// The limit on planning time would count the work on rows too. What the steps still plan was planned once already.
+	var unwatched context.Context
+	s.schema.Memory.Watch(unwatched)
 	for _, step := range s.steps {
 		var err error
 		if step.plan != nil {

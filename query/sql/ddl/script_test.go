@@ -1,0 +1,27 @@
+package ddl
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/vnodes/budget"
+)
+
+// ADD PRIMARY KEY plans a query after it has copied the rows, which may take long.
+func TestWorkOnRowsIsNotPlanningTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		meter := budget.NewMeter(t.Context(), nil)
+		meter.Watch(t.Context())
+		s := &script{schema: &plan.Schema{Memory: meter}}
+		s.addWork(meter.Check)
+		s.addWork(func() error {
+			time.Sleep(2 * budget.MaxPlanning) // in virtual time
+			return meter.Check()
+		})
+		if err := s.run(); err != nil {
+			t.Error(err)
+		}
+	})
+}
