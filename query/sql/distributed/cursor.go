@@ -55,8 +55,9 @@ type cursor struct {
 	memory *budget.Account // of the query, on this node
 	idle   atomic.Int64    // since when it waits for its client, in ns; 0: it works
 
-	ended   chan struct{} // closed when the goroutine has ended
-	failure error         // with which it has
+	finished atomic.Bool   // the last page is ready
+	ended    chan struct{} // closed when the goroutine has ended
+	failure  error         // with which it has
 }
 
 // wish is for a page.
@@ -136,6 +137,7 @@ func (c *cursor) serve() {
 			page.RowCount++
 		}
 	})
+	c.finished.Store(true)
 	w.answer <- page
 }
 
