@@ -264,9 +264,13 @@ func TestAlterTableBesideWriters(t *testing.T) {
 		c.gives(fmt.Sprint("SELECT k FROM s.log WHERE k = ", rows+n), fmt.Sprint(rows+n))
 	}
 
-	c.must("INSERT INTO s.t (k) VALUES (-1) USING TTL 1000")
-	c.refuses("ALTER TABLE s.t ADD COLUMN w int DEFAULT 1", nil, "TTL")
-	if _, ok := c.tableNamed("s", "t").Column("w"); ok {
+	// A transactional table is filled by UPDATE, which keeps a row's TTL. Plain writes would lose it.
+	c.runAll("CREATE TABLE s.plain (k int PRIMARY KEY, v int) WITH transactional_mode = 'off'",
+		"INSERT INTO s.plain (k, v) VALUES (-1, 0) USING TTL 1000", "INSERT INTO s.t (k) VALUES (-1) USING TTL 1000",
+		"ALTER TABLE s.t ADD COLUMN w int DEFAULT 1")
+	c.gives("SELECT count(*) FROM s.t x WHERE w = 1 AND ttl(w) > 0", "1")
+	c.refuses("ALTER TABLE s.plain ADD COLUMN w int DEFAULT 1", nil, "TTL")
+	if _, ok := c.tableNamed("s", "plain").Column("w"); ok {
 		t.Error("a refused statement left a column")
 	}
 }

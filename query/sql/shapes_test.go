@@ -75,7 +75,7 @@ func TestExplainOptionsAndNames(t *testing.T) {
 		t.Errorf("got %s, want %s", got, want)
 	}
 	c.refuses("EXPLAIN (FORMAT XML) SELECT 1", nil, "expected TEXT or JSON")
-	c.refuses("SELECT v FROM t x FOR UPDATE", nil, "FOR UPDATE and FOR SHARE are not supported")
+	c.refuses("CREATE VIEW locked AS SELECT v FROM t x FOR UPDATE", nil, "a view cannot have FOR UPDATE")
 	c.must("CREATE VIEW totals AS SELECT k, sum(c) FROM t GROUP BY k")
 	if got := c.must(`SELECT ks.totals.k, "sum(c)", sum FROM ks.totals ORDER BY 1`); got != "0 | 30 | 30\n1 | 25 | 25" {
 		t.Error(got)

@@ -82,6 +82,10 @@ const chooseSQL = "SET language = 'sql'; "
 
 // ask gives done a statement's answer, once, maybe from another goroutine.
 func (c *client) ask(ctx context.Context, e *query.Engine, cql string, p *query.Params, done func(*query.Result, error)) {
+	if script, ok := strings.CutPrefix(cql, beginSQL); ok {
+		done(askInTransaction(ctx, e, script, p))
+		return
+	}
 	s := &query.Session{}
 	if strings.HasPrefix(cql, chooseSQL) {
 		if _, err := e.Query(ctx, s, chooseSQL, &query.Params{}); err != nil {

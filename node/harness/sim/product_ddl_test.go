@@ -38,6 +38,15 @@ func (r *productRun) sqlSchema(s productStep) stepOutcome {
 	if slices.Sort(got); !slices.Equal(got, []string{"abc|1|1.3", "abc|3|1.3"}) {
 		r.failf("wrong rows", "pg.u has %q", got)
 	}
+	run("CREATE TABLE pg.s (id serial PRIMARY KEY, k int UNIQUE)")
+	r.ddl(model.Refuse, "INSERT INTO pg.u (k) SELECT 1")
+	send("SELECT k FROM pg.u WHERE k = 1 FOR UPDATE")
+	got = send(beginSQL + "DELETE FROM pg.u WHERE k = 3; SAVEPOINT; DELETE FROM pg.u; ROLLBACK TO; " +
+		"INSERT INTO pg.s (k) SELECT k FROM pg.u FOR UPDATE ON CONFLICT (k) DO NOTHING; " +
+		"SELECT count(DISTINCT id), sum(k) FROM pg.s JOIN pg.u USING (k)")
+	if stored := send("SELECT count(*) FROM pg.s"); !slices.Equal(got, []string{"2|3"}) || !slices.Equal(stored, []string{"2"}) {
+		r.failf("wrong rows", "a SQL transaction saw %q, and left %q rows", got, stored)
+	}
 	r.ddl(model.Refuse, "DROP SCHEMA pg")
 	run("DROP INDEX pg.by_z RESTRICT", "TRUNCATE pg.u RESTART IDENTITY", "DROP SCHEMA pg CASCADE")
 	return stepRan

@@ -268,7 +268,7 @@ func (s *copySource) value(i int, field []byte, format int16) ([]byte, error) {
 // place adds the line and column to an error that is about the data.
 func (s *copySource) place(err error) error {
 	e, ok := errors.AsType[*wire.Error](err)
-	if !ok || e.Code != wire.CodeInvalid || s.reader.Line == 0 {
+	if !ok || e.Code != wire.CodeInvalid || s.reader.Line == 0 || e.State == sqlstate.UniqueViolation { // found after later lines were read
 		return err
 	}
 	where := fmt.Sprintf("COPY %s, line %d", s.Table.Name, s.reader.Line)
