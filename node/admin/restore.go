@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -56,11 +57,21 @@ func (a *API) restore(r *http.Request) (httpapi.Health, error) {
 		}
 		now = row.Together(parts[:now])
 		if err := a.writeToAll(r.Context(), t, parts[:now]); err != nil {
-			return wellDone, wire.Errorf(wire.CodeOverloaded, "a restore must write to all replicas: %v", err)
+			return wellDone, restoreFailure(t, err)
 		}
 		parts = parts[now:]
 	}
 	return wellDone, nil
+}
+
+// restoreFailure is the answer to a page that could not be written. A series table refuses as invalid the write
+// timestamps at or below its purge horizon.
+func restoreFailure(t *schema.Table, err error) error {
+	if t.Series != nil && errors.Is(err, schema.ErrInvalid) {
+		return wire.Errorf(wire.CodeInvalid, "cannot merge the backup into series table %s.%s, which has dropped write timestamps "+
+			"as old as the backup's: restore under another name with --as, or truncate the table first", t.Keyspace, t.Name)
+	}
+	return wire.Errorf(wire.CodeOverloaded, "a restore must write to all replicas: %v", err)
 }
 
 func restoredRows(t *schema.Table, from io.Reader, room *[]byte) ([]row.Mutation, error) {
