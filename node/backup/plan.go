@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/nodedb/nodedb/node/backup/snapshot"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -188,7 +189,7 @@ func (k *keyspacePlanner) createKeyspace() error {
 }
 
 func (k *keyspacePlanner) incompleteComment(from *schema.Table) string {
-	return fmt.Sprintf("incomplete: being restored from %s.%s of backup %s", from.Keyspace, from.Name, k.id)
+	return snapshot.IncompleteComment + fmt.Sprintf("%s.%s of backup %s", from.Keyspace, from.Name, k.id)
 }
 
 func (k *keyspacePlanner) chooseTarget(from *schema.Table) error {

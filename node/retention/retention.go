@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/node/backup/snapshot"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/metrics"
@@ -132,6 +133,9 @@ func (k *Keeper) pass(ctx context.Context) {
 			return
 		}
 		if t.Series.KeepRollup > 0 {
+			if snapshot.IsIncomplete(t) {
+				continue // its rollups would lack the points that are still to come
+			}
 			now = now.Add(-closedFor)
 		}
 		due := t.Series.Due(now)

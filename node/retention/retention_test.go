@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/node/backup/snapshot"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/metrics"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -117,4 +118,20 @@ func TestExpiryWaits(t *testing.T) {
 	f.expect(math.MinInt64, "while BeforeDrop fails")
 	failure = nil
 	f.expect(91, "with the first member down")
+}
+
+// A window that expired while a restore fills it would be summarised without the points that come later.
+func TestRollupsWaitForARestore(t *testing.T) {
+	f := newFixture(t)
+	f.apply(&schema.Change{Op: schema.DropTable, Keyspace: "ks", Name: "t"})
+	f.apply(&schema.Change{Op: schema.CreateTable, Keyspace: "ks", Name: "t", Columns: []schema.ColumnDef{
+		{Name: "host", Type: "text", Kind: schema.PartitionKey}, {Name: "at", Type: "timestamp", Kind: schema.Clustering},
+	}, Options: map[string]string{
+		"series":  schema.SeriesOption(map[string]string{"keep": "10h", "rollup": "1h", "keep_rollup": "9d"}),
+		"comment": snapshot.IncompleteComment + "ks.t of backup 1", "gc_grace_seconds": "2147483647",
+	}})
+	f.now = f.now.Add(time.Hour)
+	f.expect(math.MinInt64, "during a restore")
+	f.apply(&schema.Change{Op: schema.AlterTable, Keyspace: "ks", Name: "t", Options: map[string]string{"comment": ""}})
+	f.expect(91, "after the restore")
 }
