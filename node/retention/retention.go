@@ -89,7 +89,7 @@ func (k *Keeper) Observe(c *schema.Catalog) {
 		if t.Storage > before.Highest {
 			first, young = math.MaxInt64, true
 		}
-		if young && untrusted == nil && t.Series.Oldest == math.MinInt64 {
+		if young && !awaitsRestore(t) && untrusted == nil && t.Series.Oldest == math.MinInt64 {
 			earliest[t.Storage] = min(first, t.Series.Due(now))
 		}
 	}
@@ -132,10 +132,10 @@ func (k *Keeper) pass(ctx context.Context) {
 			k.Logger.Debug("the retention of series tables waits for a trusted clock", "why", err)
 			return
 		}
+		if awaitsRestore(t) {
+			continue
+		}
 		if t.Series.KeepRollup > 0 {
-			if snapshot.IsIncomplete(t) {
-				continue // its rollups would lack the points that are still to come
-			}
 			now = now.Add(-closedFor)
 		}
 		due := t.Series.Due(now)
@@ -150,6 +150,11 @@ func (k *Keeper) pass(ctx context.Context) {
 		}
 	}
 }
+
+// awaitsRestore reports whether a restore is filling a table with 'keep_rollup'. Nothing of it expires meanwhile, because
+// its rollups would lack the points that are still to come. Afterwards it does not count as new: queries find the
+// restored rollups only once it has a cut-off.
+func awaitsRestore(t *schema.Table) bool { return t.Series.KeepRollup > 0 && snapshot.IsIncomplete(t) }
 
 // leads reports whether this node is the first member that is up.
 func (k *Keeper) leads(st *metalog.State) bool {

@@ -120,8 +120,8 @@ func TestExpiryWaits(t *testing.T) {
 	f.expect(91, "with the first member down")
 }
 
-// A window that expired while a restore fills it would be summarised without the points that come later.
-func TestRollupsWaitForARestore(t *testing.T) {
+// restoring has a table with 'keep_rollup' as a restore creates it.
+func restoring(t *testing.T) *fixture {
 	f := newFixture(t)
 	f.apply(&schema.Change{Op: schema.DropTable, Keyspace: "ks", Name: "t"})
 	f.apply(&schema.Change{Op: schema.CreateTable, Keyspace: "ks", Name: "t", Columns: []schema.ColumnDef{
@@ -130,8 +130,25 @@ func TestRollupsWaitForARestore(t *testing.T) {
 		"series":  schema.SeriesOption(map[string]string{"keep": "10h", "rollup": "1h", "keep_rollup": "9d"}),
 		"comment": snapshot.IncompleteComment + "ks.t of backup 1", "gc_grace_seconds": "2147483647",
 	}})
+	return f
+}
+
+func (f *fixture) finishRestore() {
+	f.apply(&schema.Change{Op: schema.AlterTable, Keyspace: "ks", Name: "t", Options: map[string]string{"comment": ""}})
+}
+
+// A window that expired while a restore fills it would be summarised without the points that come later.
+func TestRollupsWaitForARestore(t *testing.T) {
+	f := restoring(t)
 	f.now = f.now.Add(time.Hour)
 	f.expect(math.MinInt64, "during a restore")
-	f.apply(&schema.Change{Op: schema.AlterTable, Keyspace: "ks", Name: "t", Options: map[string]string{"comment": ""}})
+	f.finishRestore()
 	f.expect(91, "after the restore")
+}
+
+// Queries read the rollup table only before the cut-off, so without one they would miss the restored rollups.
+func TestARestoredTableWithRollupsGetsItsCutoffAtOnce(t *testing.T) {
+	f := restoring(t)
+	f.finishRestore()
+	f.expect(90, "after the restore")
 }
