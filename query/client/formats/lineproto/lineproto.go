@@ -11,6 +11,10 @@ import (
 	"fmt"
 )
 
+// maxParts bounds the fields of a line, and its tags. Each takes over ten times its text in memory, and no table has
+// more columns.
+const maxParts = 4096
+
 // Tag is a name and a value, without escapes.
 type Tag struct{ Name, Value []byte }
 
@@ -50,7 +54,7 @@ type Parser struct {
 	Fields  []Field
 	Time    int64 // in the sender's precision
 	HasTime bool
-	Err     error // why the line is malformed; then only Line is valid
+	Err     error // why the line is malformed; then only Line and Dropped are valid
 
 	text      []byte
 	start, at int    // of the current line and the next one
@@ -81,10 +85,21 @@ func (p *Parser) Next() bool {
 		p.at = endOfLine(p.text, p.start)
 		p.newlines = p.Line - 1 + bytes.Count(p.text[p.start:p.at], []byte{'\n'})
 		if more := bytes.Count(p.Text(), []byte{'\n'}); more > 0 {
-			p.Err = fmt.Errorf("%w; an open quote continues it to line %d", p.Err, p.Line+more)
+			p.Err = fmt.Errorf("%w; an open quote continues it over %d lines", p.Err, 1+more)
 		}
 	}
 	return true
+}
+
+// Dropped returns how many points a malformed line may stand for. A quote that was never closed takes the following
+// lines along, and these cannot be told from the lines of a string, so all count that are not blank.
+func (p *Parser) Dropped() (n int) {
+	for line := range bytes.Lines(p.Text()) {
+		if len(bytes.TrimSpace(line)) > 0 {
+			n++
+		}
+	}
+	return max(n, 1)
 }
 
 func (p *Parser) skipBlank() (more bool) {
@@ -159,6 +174,11 @@ var (
 	errRange       = errors.New("invalid number: value out of range")
 	errBoolean     = errors.New("invalid boolean")
 	errTimestamp   = errors.New("bad timestamp")
+)
+
+var (
+	errManyFields = fmt.Errorf("more than %d fields", maxParts)
+	errManyTags   = fmt.Errorf("more than %d tags", maxParts)
 )
 
 // point reads the line at p.at, and moves past it unless it is malformed.
@@ -258,6 +278,8 @@ func (p *Parser) field(start int) (end int, err error) {
 		return 0, errFieldFormat
 	case i == start:
 		return 0, errFieldKey
+	case len(p.Fields) == maxParts:
+		return 0, errManyFields
 	}
 	p.Fields = append(p.Fields, Field{Name: text[start:i]})
 	f := &p.Fields[len(p.Fields)-1]
@@ -328,6 +350,8 @@ func (p *Parser) Series() (measurement []byte, tags []Tag, err error) {
 			return nil, nil, errTagValue
 		case twice:
 			return nil, nil, errTagFormat
+		case len(p.tags) == maxParts:
+			return nil, nil, errManyTags
 		}
 		p.tags = append(p.tags, Tag{p.unescape(name, ", ="), p.unescape(value, ", =")})
 	}

@@ -86,9 +86,26 @@ func TestMalformedLinesLeaveOthersAlone(t *testing.T) {
 		got = append(got, fmt.Sprint(p.Line, " ", describeLine(&p)))
 	}
 	want := []string{"3 a|v:float(1)", "4 missing fields", "5 b|s:string(x\ny)",
-		"7 invalid boolean; an open quote continues it to line 9", "10 d|v:float(2)"}
+		"7 invalid boolean; an open quote continues it over 3 lines", "10 d|v:float(2)"}
 	if !slices.Equal(got, want) {
 		t.Errorf(" got %q\nwant %q", got, want)
+	}
+}
+
+func TestAHugeLineTakesLittleMemory(t *testing.T) {
+	const parts = 100_000
+	for want, line := range map[string]string{
+		"more than 4096 fields": "m v=1" + strings.Repeat(",v=1", parts),
+		"more than 4096 tags":   "m" + strings.Repeat(",t=1", parts) + " v=1",
+	} {
+		var p Parser
+		p.Reset([]byte(line + "\nnext v=1"))
+		if p.Next(); describeLine(&p) != want || cap(p.Fields)+cap(p.tags) > 2*maxParts {
+			t.Errorf("%.40s with room for %d fields and %d tags, want %s", describeLine(&p), cap(p.Fields), cap(p.tags), want)
+		}
+		if !p.Next() || describeLine(&p) != "next|v:float(1)" {
+			t.Errorf("the line after one with %s is lost", want)
+		}
 	}
 }
 
