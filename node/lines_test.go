@@ -182,6 +182,15 @@ func TestBadLinesAreRejectedAndTheRestIsWritten(t *testing.T) {
 	s.rows(`SELECT column_name FROM system_schema.columns WHERE keyspace_name = 'd'`, `[["tags"],["time"],["time_nanos"],["v"]]`)
 }
 
+func TestRejectionsAreAccountedFor(t *testing.T) {
+	s := sender{t: t, url: nodetest.Start(t).URL()}
+	s.expect(400, "/write?db=d", "m v=1 1\nm s=\"open 2\nm v=1 3\n\nm v=1 4\n", "line 2: ", "over 4 lines", "dropped=3 written=1")
+	s.expect(400, "/write?db=d", "m s=\"open 5\nm v=1 6\nm s=\"x\" 7\nm v=1 8", "over 3 lines", "dropped=3 written=1")
+	s.expect(400, "/write?db=d", "m w=18446744073709551615u 1\nm w=1.5 1", "out of range", "dropped=1 written=1")
+	s.rows(`SELECT count(*), sum(w) FROM d.m`, `[[2,1.5]]`)
+	s.expect(400, "/write?db=system", "m v=1", "partial write: System keyspace")
+}
+
 func TestBadRequestsWriteNothing(t *testing.T) {
 	s := sender{t: t, url: nodetest.Start(t).URL()}
 	zipped := s.with("Content-Encoding", "gzip")

@@ -310,6 +310,9 @@ func (t *Table) newShape(fields []Field) (*shape, error) {
 	if len(added) > 0 && existing+len(t.added)+len(added) > MaxColumns {
 		return nil, fmt.Errorf("new fields would give the table %s more than %d columns", t.name, MaxColumns)
 	}
+	if _, err := t.checkValues(s, fields); err != nil { // a rejected point must not decide a column's type
+		return nil, err
+	}
 	for name, column := range added {
 		t.added[name] = column
 	}

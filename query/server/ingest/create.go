@@ -2,8 +2,10 @@ package ingest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -19,8 +21,14 @@ import (
 // defaultReplicas is the replication factor of a new keyspace in each datacenter that has so many nodes.
 const defaultReplicas = 3
 
+// statementPlace begins an error about a statement. Senders would take it for a line of their own.
+var statementPlace = regexp.MustCompile(`^line \d+:\d+ `)
+
 func (s *Service) run(ctx context.Context, session *query.Session, format string, args ...any) error {
 	_, err := s.engine.Query(ctx, session, fmt.Sprintf(format, args...), &query.Params{Timestamp: query.NoTimestamp})
+	if e, ok := errors.AsType[*wire.Error](err); ok && statementPlace.MatchString(e.Message) {
+		return wire.Errorf(e.Code, "%s", statementPlace.ReplaceAllString(e.Message, ""))
+	}
 	return err
 }
 

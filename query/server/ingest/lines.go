@@ -69,7 +69,11 @@ func (w *Writer) AddLines(text []byte, precision time.Duration) error {
 		case Fatal(err):
 			return err
 		default:
-			w.Reject(1, l.placed(err))
+			points := 1
+			if l.Err != nil {
+				points = l.Dropped()
+			}
+			w.Reject(points, l.placed(err))
 			if err := w.charge(1); err != nil { // notices a cancellation now and then
 				return err
 			}
