@@ -38,8 +38,9 @@ type loader struct {
 	number     int64 // the last row read
 	result     Summary
 
-	series  bool            // the table is a series table: see series.go
-	stamped map[uint64]bool // the keys of its rows that have the timestamp stamp
+	series  bool              // the table is a series table: see series.go
+	stamped map[uint64]bool   // the keys of its rows that have the timestamp stamp
+	statics map[uint64]uint64 // their static values by partition, both as hashes
 
 	numbered bool    // the key is the row's number, which never repeats
 	log      *logKey // nil unless the loader draws the key of a log table
@@ -174,7 +175,7 @@ func (l *loader) take(ctx context.Context, w *row, bad *reject) error {
 		l.o.keys.add(w, l.stmt)
 		key = l.o.keys.last
 	}
-	if !l.series || !l.sharesStamp(key) {
+	if !l.series || !l.sharesStamp(w, key) {
 		l.stamp = max(l.stamp+1, l.o.Now().UnixMicro())
 		l.stampBytes = types.AppendInt64(make([]byte, 0, 8), l.stamp)
 	}

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/cespare/xxhash/v2"
+
 	"github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -42,19 +44,44 @@ func isSeries(ctx context.Context, conn Conn, keyspace, table string) (bool, err
 }
 
 // sharesStamp reports whether a row of a series table may have the timestamp of the row before it. Of rows with the
-// same key, the later one needs a higher timestamp.
-func (l *loader) sharesStamp(key uint64) bool {
+// same key, and of rows that give one partition different static values, the later one needs a higher timestamp.
+func (l *loader) sharesStamp(w *row, key uint64) bool {
 	if l.stamped == nil {
-		l.stamped = map[uint64]bool{}
+		l.stamped, l.statics = map[uint64]bool{}, map[uint64]uint64{}
 	}
-	shares := l.groups.rows > 0 && len(l.stamped) < seriesWindowRows && !l.stamped[key]
+	var partition uint64
+	values := w.hashOf(l.stmt.columns, "static")
+	if values != 0 {
+		partition = w.hashOf(l.stmt.columns, "partition_key")
+	}
+	earlier, known := l.statics[partition]
+	shares := l.groups.rows > 0 && len(l.stamped) < seriesWindowRows && !l.stamped[key] &&
+		(values == 0 || !known || earlier == values)
 	if !shares {
 		clear(l.stamped)
+		clear(l.statics)
+	}
+	if values != 0 {
+		l.statics[partition] = values
 	}
 	if key != 0 {
 		l.stamped[key] = true
 	}
 	return shares
+}
+
+// hashOf returns a hash of the values that a row sets in the columns of a kind, or 0 if there are none.
+func (w *row) hashOf(columns []column, kind string) (sum uint64) {
+	const prime = 1099511628211
+	for i, c := range columns {
+		if c.kind != kind || w.unset[i] {
+			continue
+		}
+		if sum = sum*prime + uint64(i) + 1; w.values[i] != nil {
+			sum = sum*prime + xxhash.Sum64(w.values[i])
+		}
+	}
+	return sum
 }
 
 // flushSeries sends all groups in batches of several partitions.

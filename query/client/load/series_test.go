@@ -1,0 +1,21 @@
+package load
+
+import "testing"
+
+// Of two values with one timestamp the greater wins, but in a file the later one must.
+func TestAChangedStaticValueGetsANewTimestamp(t *testing.T) {
+	columns := []column{{"host", "partition_key", 0}, {"rack", "static", -1}}
+	l := &loader{stmt: &statement{columns: columns}, groups: &groups{rows: 1}}
+	for i, r := range []struct {
+		host, rack string // no rack: it is unset
+		shares     bool
+	}{
+		{"a", "9", true}, {"b", "1", true}, {"a", "9", true}, {"a", "", true},
+		{"a", "1", false}, {"b", "2", true}, {"a", "1", true}, {"b", "1", false},
+	} {
+		w := &row{values: [][]byte{[]byte(r.host), []byte(r.rack)}, unset: []bool{false, r.rack == ""}}
+		if got := l.sharesStamp(w, uint64(i+1)); got != r.shares {
+			t.Errorf("row %d shares the timestamp: %v, want %v", i+1, got, r.shares)
+		}
+	}
+}
