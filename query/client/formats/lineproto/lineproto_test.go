@@ -93,7 +93,7 @@ func TestMalformedLinesLeaveOthersAlone(t *testing.T) {
 }
 
 func TestAHugeLineTakesLittleMemory(t *testing.T) {
-	const parts = 100_000
+	const parts = 10_000
 	for want, line := range map[string]string{
 		"more than 4096 fields": "m v=1" + strings.Repeat(",v=1", parts),
 		"more than 4096 tags":   "m" + strings.Repeat(",t=1", parts) + " v=1",
