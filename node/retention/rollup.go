@@ -10,6 +10,8 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/sqlstate"
+	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -38,6 +40,21 @@ type Summariser struct {
 
 // summary is a column of a rollup table.
 type summary struct{ name, cqlType, expression string }
+
+// saturated replaces the sums of doubles by ones that give an infinity where sum() fails. They add values that are
+// scaled by a power of two, which changes no digit, and take for 0 the values that are too small for that.
+func saturated(list []summary) []summary {
+	const scale, limit = "power(CAST(2 AS double), 64)", "power(CAST(2 AS double), 960)"
+	list = slices.Clone(list)
+	for i, c := range list {
+		if v, isSum := strings.CutPrefix(c.expression, "sum"); isSum && c.cqlType == "double" {
+			sum := fmt.Sprintf("sum(CASE WHEN abs%s < CAST('1e-280' AS double) THEN 0 ELSE %[1]s / %s END)", v, scale)
+			list[i].expression = fmt.Sprintf("%s * CASE WHEN abs(%[1]s) < %s THEN %s ELSE CAST('Infinity' AS double) END",
+				sum, limit, scale)
+		}
+	}
+	return list
+}
 
 func quote(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
 
@@ -117,7 +134,12 @@ func (s *Summariser) BeforeDrop(ctx context.Context, t *schema.Table, from, to i
 		first = t.Series.WindowStart(window + 1)
 		written := s.Now().UnixMicro()
 		for columns := range slices.Chunk(summarised(t), fieldsAQuery) {
-			if err := s.summarise(ctx, t, window, summariesOfAll(t, columns), written); err != nil {
+			list := summariesOfAll(t, columns)
+			err := s.summarise(ctx, t, window, list, written)
+			if failed, ok := errors.AsType[*wire.Error](err); ok && failed.State == sqlstate.NumericValueOutOfRange {
+				err = s.summarise(ctx, t, window, saturated(list), written)
+			}
+			if err != nil {
 				return fmt.Errorf("summarise the window from %s: %w", t.Series.TimeOf(t.Series.WindowStart(window)), err)
 			}
 		}

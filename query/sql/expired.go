@@ -35,8 +35,31 @@ func (s *Scan) time() *operators.Expr { return s.selectorOf(s.Table.Clustering[0
 // noteBuckets marks the scans whose time buckets are among the keys of a GROUP BY.
 func (b *binder) noteBuckets(keys []*operators.Expr) {
 	for _, s := range b.Scans {
-		if s.hasExpired() && s.time() != nil && operators.HasTimeBucket(s.time(), keys...) {
-			s.lacksExpired = "they are used only by a plain GROUP BY of the table itself, without joins or grouping sets"
+		s.noteBuckets(keys)
+	}
+}
+
+func (s *Scan) noteBuckets(keys []*operators.Expr) {
+	if s.hasExpired() && s.time() != nil && operators.HasTimeBucket(s.time(), keys...) {
+		s.lacksExpired = "they are used only by a plain GROUP BY of the table itself, without joins, grouping sets, " +
+			"unions or a WITH query that is read twice"
+	}
+}
+
+// noteBucketsBelow is noteBuckets for the scans whose time has another column above a UNION ALL or a shared WITH query.
+func (b *binder) noteBucketsBelow(n operators.Node, keys []*operators.Expr) {
+	b.check()
+	n, over := below(n)
+	keys = over(keys...)
+	switch n := n.(type) {
+	case *Scan:
+		n.noteBuckets(keys)
+	case *operators.Group: // it is rewritten or noted by itself
+	case *operators.Shared:
+		b.noteBucketsBelow(n.Input, keys)
+	default:
+		for _, input := range n.Shape().Inputs {
+			b.noteBucketsBelow(*input, keys)
 		}
 	}
 }
@@ -80,7 +103,7 @@ func (b *binder) withExpired(g *operators.Group) operators.Node {
 		return g
 	}
 	bottom, over := below(g.Input)
-	b.noteBuckets(over(g.Keys...))
+	b.noteBucketsBelow(g.Input, g.Keys)
 	s, ok := bottom.(*Scan)
 	if !ok || !s.hasExpired() || g.Seed != nil || !operators.HasTimeBucket(s.time(), over(g.Keys...)...) {
 		return g

@@ -169,6 +169,8 @@ func TestKeepRollup(t *testing.T) {
 		"SELECT date_trunc('day', at), first(i, at), last(d, at), min(at), max(at), count(later), max(later) FROM $t GROUP BY 1 ORDER BY 1",
 		"SELECT time_bucket('7 days', at), avg(i) FROM $t WHERE tags['host'] = 'b' AND at >= '" + since + "' GROUP BY 1 ORDER BY 1",
 		"SELECT tags['host'], CAST(at AS date), count(*) FROM $t WHERE at < '" + since + "' GROUP BY 1, 2 HAVING sum(d) > 0 ORDER BY 1, 2",
+		"SELECT date_trunc('day', at, 'Europe/Berlin'), count(*), max(d) FROM $t GROUP BY 1 ORDER BY 1",
+		"SELECT date_trunc('day', b), sum(n) FROM (SELECT time_bucket('1h', at) b, count(*) n FROM $t GROUP BY 1) s GROUP BY 1 ORDER BY 1",
 		"SELECT b, max(d) FROM (SELECT time_bucket('6h', at) b, d FROM $t) s GROUP BY b ORDER BY b",
 		"SELECT time_bucket('5m', at), median(i) FROM $t WHERE at > now() - interval '3 days' GROUP BY 1 ORDER BY 1",
 		"SELECT time_bucket('5m', at), max(i) FROM $t WHERE at > now() - interval '3 days' GROUP BY 1 ORDER BY 1",
@@ -188,6 +190,8 @@ func TestKeepRollup(t *testing.T) {
 	} {
 		c.refuses(query, nil, why)
 	}
+	c.refuses("SELECT time_bucket('1h', at), count(*) FROM (SELECT at FROM t UNION ALL SELECT at FROM truth) u GROUP BY 1", nil, "unions")
+	c.refuses("WITH w AS (SELECT at FROM t) SELECT time_bucket('1h', at), count(*), (SELECT min(at) FROM w) FROM w GROUP BY 1", nil, "read twice")
 	c.must("TRUNCATE t")
 	if left := c.must("SELECT count(*) FROM t_1h"); left != "0" {
 		t.Errorf("%s rollups are left after TRUNCATE", left)

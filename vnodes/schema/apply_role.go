@@ -261,6 +261,7 @@ func (c *Catalog) follow(ch *Change) *Roles {
 	case DropTable, DropView:
 		e.forget(TableResource(ch.Keyspace, ch.Name)[0])
 	}
+	e.followRollupTable(c, ch)
 	if !e.changed {
 		return c.Roles
 	}

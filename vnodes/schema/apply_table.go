@@ -239,7 +239,10 @@ func (e *edit) alterTable() (Target, error) {
 	if err := t.checkSeries(); err != nil {
 		return Target{}, err
 	}
-	if e.ch.sql().RenameTo != "" {
+	if err := e.alterRollupTable(k, old, t); err != nil {
+		return Target{}, err
+	}
+	if k = e.next.Keyspaces[k.Name]; e.ch.sql().RenameTo != "" {
 		return e.renameTable(k, t)
 	}
 	if bytes.Equal(t.at(old.Epoch).append(nil, catalogVersion), old.append(nil, catalogVersion)) {

@@ -24,8 +24,23 @@ const (
 )
 
 // IsRolledUp reports whether a rollup table has summaries of a column. A masked column's would reveal its values.
-func (c *Column) IsRolledUp() bool {
-	return c.Kind == Regular && c.Mask == nil && slices.Contains([]types.Kind{
+func (c *Column) IsRolledUp() bool { return c.Mask == nil && c.isNumberField() }
+
+// rollupSuffixes returns what follows a column's name in the names of its columns in a rollup table.
+func (c *Column) rollupSuffixes() []string {
+	switch {
+	case c.Kind == PartitionKey:
+		return []string{""}
+	case c.Kind == Clustering && c.Position == 0:
+		return []string{"", RollupCount, RollupFirst, RollupLast}
+	case c.isNumberField():
+		return []string{RollupCount, RollupSum, RollupMin, RollupMax, RollupFirst, RollupLast, RollupFirstAt, RollupLastAt}
+	}
+	return nil
+}
+
+func (c *Column) isNumberField() bool {
+	return c.Kind == Regular && slices.Contains([]types.Kind{
 		types.Tinyint, types.Smallint, types.Int, types.Bigint, types.Varint, types.Decimal, types.Float, types.Double,
 	}, c.Type.Kind)
 }
@@ -63,6 +78,16 @@ func (t *Table) checkKeepRollup() error {
 		return invalid("A table with 'keep_rollup' can have at most %d columns of numbers, and %s would have %d", MaxRolledUp, t.Name, fields)
 	case slices.ContainsFunc(t.PartitionKey, func(c *Column) bool { return c.Mask != nil }) || t.Clustering[0].Mask != nil:
 		return invalid("A table with 'keep_rollup' cannot mask its partition key or its time, because table %s shows them", t.RollupName())
+	}
+	taken := map[string]bool{}
+	for _, c := range slices.Concat(t.PartitionKey, t.Clustering[:1], t.Regulars) {
+		for _, suffix := range c.rollupSuffixes() {
+			if taken[c.Name+suffix] {
+				return invalid("'keep_rollup' would give table %s two columns named %s: rename column %s",
+					t.RollupName(), c.Name+suffix, c.Name)
+			}
+			taken[c.Name+suffix] = true
+		}
 	}
 	return checkName("Table", t.RollupName(), MaxTableName)
 }

@@ -57,6 +57,11 @@ func (r *request) change(c *plan.Change) (*Result, error) {
 	if err := r.guardChange(&ch); err != nil {
 		return nil, err
 	}
+	if role := r.params.Identity; r.x.authorizes && role != "" {
+		if err := r.x.cluster.Catalog().CheckRollupAccess(&ch, role); err != nil {
+			return nil, wire.Errorf(wire.CodeUnauthorized, "%v", err)
+		}
+	}
 	// Not checked against the catalog here: it may be behind, and the metadata log judges on the newest.
 	target, warning, err := r.x.cluster.ChangeSchema(r.ctx, &ch)
 	if duplicate, ok := errors.AsType[*DuplicateError](err); ok {

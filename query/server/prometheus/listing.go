@@ -73,7 +73,7 @@ func (c *call) series(ctx context.Context) error {
 func (c *call) labelNames(ctx context.Context) error {
 	names, limit, err := c.collect(ctx, func(set texts, key []byte) (err error) {
 		for name, value := range keyfilter.Tags(key) {
-			if len(value) > 0 && err == nil {
+			if len(name) > 0 && len(value) > 0 && err == nil {
 				err = c.note(set, name)
 			}
 		}

@@ -170,6 +170,9 @@ func TestTablesThatUsersMade(t *testing.T) {
 		c.want(read, `"values":[[1700000010,"1"],[1700000020,"2"]]`)
 		c.want(c.get("labels", "keyspace", keyspace), `"data":["__name__"]`)
 	}
+	cluster.Exec("INSERT INTO descending.samples (tags, time, value) VALUES ({'': 'unnamed', '__name__': 'b'}, 1700000000000, -1)")
+	c.want(c.get("query", "keyspace", "descending", "query", "abs(b)", "time", fmt.Sprint(epoch)), `{"metric":{},"value":[1700000000,"1"]}`)
+	c.want(c.get("labels", "keyspace", "descending"), `"data":["__name__"]`)
 }
 
 func TestBadQueries(t *testing.T) {

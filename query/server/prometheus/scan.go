@@ -149,11 +149,11 @@ func (c *call) column(name string, kind types.Kind) (*schema.Column, error) {
 	return col, nil
 }
 
-// labelsOf returns the labels in a partition key. To PromQL, a label with the empty value doesn't exist.
+// labelsOf returns the labels in a partition key. To PromQL, a label with an empty name or value doesn't exist.
 func labelsOf(b *labels.ScratchBuilder, key []byte) labels.Labels {
 	b.Reset()
 	for name, value := range keyfilter.Tags(key) {
-		if len(value) > 0 {
+		if len(name) > 0 && len(value) > 0 {
 			b.Add(string(name), string(value))
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/nodedb/nodedb/query/datetime"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -12,7 +13,8 @@ import (
 type timeTerms struct {
 	column *Expr
 	terms  []*Expr
-	zoned  bool // one is monotone only while the session's zone keeps its offset
+	zoned  bool    // one is monotone only while the session's zone keeps its offset
+	zones  []*Expr // the names of other zones of which that holds
 }
 
 func (t *timeTerms) add(list ...*Expr) {
@@ -53,7 +55,13 @@ func (t *timeTerms) monotone(e *Expr) bool {
 	case "time_bucket", "date_bin":
 		applies = varies == 1
 	case "date_trunc":
-		applies, zoned = varies == 1 && len(e.Args) == 2, from.Equal(Timestamptz)
+		if len(e.Args) == 3 {
+			if applies = varies == 1 && t.isTime(arg); applies {
+				t.zones = append(t.zones, e.Args[2])
+			}
+			return applies
+		}
+		applies, zoned = varies == 1, from.Equal(Timestamptz)
 	case "/":
 		applies = varies == 0 && from.Kind == types.Bigint
 	case OpCast:
@@ -77,7 +85,14 @@ func (t *timeTerms) changes(x *Run, ticks []int64) []bool {
 	defer x.scratch.ReleaseTo(x.scratch.Used())
 	b := &Batch{N: len(ticks)}
 	b.Put(t.column.Index, intsOf(t.column.Type, ticks))
+	var zones []*time.Location
+	if zone := (&Vector{maker: x}).Zone(); t.zoned && zone != time.UTC {
+		zones = append(zones, zone)
+	}
 	if fails(func() { // only the rows that meet the conditions may cause an error
+		for _, name := range t.zones {
+			zones = append(zones, Must(datetime.TruncationZoneOf(x.Scalar(name).S[0])))
+		}
 		for _, e := range t.terms {
 			v := x.eval(e, b)
 			for i := range changed {
@@ -87,7 +102,7 @@ func (t *timeTerms) changes(x *Run, ticks []int64) []bool {
 	}) {
 		return slices.Repeat([]bool{true}, len(changed))
 	}
-	if zone := (&Vector{maker: x}).Zone(); t.zoned && zone != time.UTC {
+	for _, zone := range zones {
 		for i := range changed {
 			_, end := time.UnixMilli(min(ticks[i], ticks[i+1])).In(zone).ZoneBounds()
 			changed[i] = changed[i] || !end.IsZero() && end.UnixMilli() <= max(ticks[i], ticks[i+1])

@@ -1,0 +1,90 @@
+package sql_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/nodedb/nodedb/query"
+)
+
+const keepsRollups = " WITH series = {'keep': '30d', 'rollup': '1h', 'keep_rollup': '365d'}"
+
+// expireBefore shortens the 'keep' of table t to two days, and waits until an older point has expired.
+func (c *client) expireBefore(point time.Time) {
+	c.t.Helper()
+	c.must("ALTER TABLE t WITH series = {'keep': '2d'}")
+	deadline := time.Now().Add(time.Minute)
+	for tick := time.Tick(5 * time.Millisecond); c.tableNamed("ks", "t").Series.Cutoff() <= point.UnixMilli(); {
+		if (<-tick).After(deadline) {
+			c.t.Fatal("the points have not expired")
+		}
+	}
+}
+
+func TestKeepRollupOfSumsThatOverflow(t *testing.T) {
+	c := start(t, 1, 1)[0]
+	c.must("CREATE TABLE t (k int, at timestamp, v double, PRIMARY KEY (k, at))" + keepsRollups)
+	day := time.Now().UTC().Truncate(24*time.Hour).AddDate(0, 0, -8)
+	for k, values := range [][]string{
+		{"1.7e308", "1.7e308"}, {"-1.7e308", "-1.7e308"}, {"1.7e308", "1.7e308", "-1.7e308"}, {"0.25", "1e-320", "2"}, {"null"}, {"NaN"},
+	} {
+		for i, v := range values {
+			c.must("INSERT INTO t (k, at, v) VALUES (%d, %d, %s)", k, day.UnixMilli()+int64(i), v)
+		}
+	}
+	c.expireBefore(day)
+	c.gives("SELECT string_agg(coalesce(CAST(v_sum AS text), 'none'), ' ' ORDER BY k) FROM t_1h", "Infinity -Infinity 1.7e+308 2.25 none NaN")
+}
+
+func TestRollupTableFollowsAlterTable(t *testing.T) {
+	c := start(t, 1, 1)[0]
+	c.session.Language = query.LanguageSQL
+	c.refuses("CREATE TABLE t (v_min int, at timestamp, v int, PRIMARY KEY (v_min, at))"+keepsRollups, nil, "two columns named v_min")
+	c.must("CREATE TABLE t (k int, at timestamp, a int, b int, PRIMARY KEY (k, at))" + keepsRollups)
+	day := time.Now().UTC().Truncate(24*time.Hour).AddDate(0, 0, -8)
+	c.must("INSERT INTO t (k, at, a, b) VALUES (1, %d, 2, 3)", day.UnixMilli())
+	c.expireBefore(day)
+	c.runAll("ALTER TABLE t DROP b", "ALTER TABLE t ADD b double", "ALTER TABLE t RENAME k TO host", "ALTER TABLE t RENAME at TO seen",
+		"ALTER TABLE t RENAME COLUMN a TO x", "ALTER TABLE t RENAME TO u")
+	const sums = "SELECT concat_ws(' ', host, count(*), sum(x), count(b)) FROM u GROUP BY host, time_bucket('1h', seen)"
+	c.gives(sums, "1 1 2 0")
+	c.must("ALTER TABLE u ALTER x MASKED WITH DEFAULT")
+	if summary, _ := c.tableNamed("ks", "u_1h").Column("x_max"); summary.Mask == nil {
+		t.Error("the summary of a masked column has no mask")
+	}
+	c.gives("SELECT seen_count FROM u_1h", "1")
+	c.must("ALTER TABLE u ALTER x DROP MASKED")
+	if c.tableNamed("ks", "u_1h").Masked() {
+		t.Error("the summaries are still masked")
+	}
+	c.gives(sums, "1 1 2 0")
+}
+
+func TestRollupTableGivesNoAccess(t *testing.T) {
+	c := start(t, 1, 1, "authenticator=PasswordAuthenticator", "authorizer=CassandraAuthorizer")[0]
+	c.runAll("CREATE ROLE boss WITH SUPERUSER = true", "CREATE ROLE eve", "GRANT CREATE ON KEYSPACE ks TO eve")
+	boss, eve := c.as("boss"), c.as("eve")
+	points := func(name string) string {
+		return fmt.Sprintf("CREATE TABLE %s (k int, at timestamp, v int, PRIMARY KEY (k, at))%s", name, keepsRollups)
+	}
+	rollups := func(name string) string {
+		return fmt.Sprintf("CREATE TABLE %s_1h (k int, at timestamp, at_count bigint, at_first timestamp, at_last timestamp, "+
+			"PRIMARY KEY (k, at)) WITH series = {}", name)
+	}
+	boss.runAll(points("a"), rollups("b"))
+	eve.refuses(rollups("a"), nil, "eve has no SELECT permission on <table ks.a>")
+	eve.refuses(points("b"), nil, "eve has no SELECT permission on <table ks.b_1h>")
+	eve.runAll(rollups("c"), points("own"), rollups("own"))
+	boss.refuses(points("c"), nil, "eve has permissions on it")
+
+	boss.runAll(rollups("a"), "GRANT SELECT ON a_1h TO eve", "ALTER TABLE a ADD w int", "DROP TABLE a", rollups("a"))
+	eve.refuses("SELECT * FROM a_1h", nil, "no SELECT permission")
+}
+
+// as returns a client of the same node that acts as a role.
+func (c *client) as(role string) *client {
+	other := *c
+	other.session.Internal, other.session.Identity = false, role
+	return &other
+}
