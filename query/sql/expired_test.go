@@ -38,7 +38,8 @@ func TestKeepRollupOfSumsThatOverflow(t *testing.T) {
 }
 
 func TestRollupTableFollowsAlterTable(t *testing.T) {
-	c := start(t, 1, 1)[0]
+	c := start(t, 1, 1, "authenticator=PasswordAuthenticator", "authorizer=CassandraAuthorizer")[0]
+	c.runAll("CREATE ROLE ann", "GRANT SELECT ON KEYSPACE ks TO ann")
 	c.session.Language = query.LanguageSQL
 	c.refuses("CREATE TABLE t (v_min int, at timestamp, v int, PRIMARY KEY (v_min, at))"+keepsRollups, nil, "two columns named v_min")
 	c.must("CREATE TABLE t (k int, at timestamp, a int, b int, PRIMARY KEY (k, at))" + keepsRollups)
@@ -50,14 +51,11 @@ func TestRollupTableFollowsAlterTable(t *testing.T) {
 	const sums = "SELECT concat_ws(' ', host, count(*), sum(x), count(b)) FROM u GROUP BY host, time_bucket('1h', seen)"
 	c.gives(sums, "1 1 2 0")
 	c.must("ALTER TABLE u ALTER x MASKED WITH DEFAULT")
-	if summary, _ := c.tableNamed("ks", "u_1h").Column("x_max"); summary.Mask == nil {
-		t.Error("the summary of a masked column has no mask")
-	}
-	c.gives("SELECT seen_count FROM u_1h", "1")
+	const summaries = "SELECT concat_ws(' ', seen_count, x_max) FROM u_1h"
+	c.as("ann").gives(summaries, "1")
+	c.as("ann").gives("SELECT count(*) FROM u GROUP BY time_bucket('1h', seen)", "1")
 	c.must("ALTER TABLE u ALTER x DROP MASKED")
-	if c.tableNamed("ks", "u_1h").Masked() {
-		t.Error("the summaries are still masked")
-	}
+	c.as("ann").gives(summaries, "1 2")
 	c.gives(sums, "1 1 2 0")
 }
 
