@@ -209,6 +209,16 @@ func startPrometheus(t *testing.T, target *shop, writeTo string) string {
 	return "http://" + address + ":9090"
 }
 
+// fromFirstDifference cuts off what two texts begin with alike, except for some context.
+func fromFirstDifference(a, b string) (string, string) {
+	at := 0
+	for at < min(len(a), len(b)) && a[at] == b[at] {
+		at++
+	}
+	at = max(0, at-200)
+	return a[at:], b[at:]
+}
+
 // TestPrometheus has a real Prometheus write to one of three nodes, and compares its answers with another node's.
 func TestPrometheus(t *testing.T) {
 	if *prometheusBinary == "" {
@@ -232,7 +242,8 @@ func TestPrometheus(t *testing.T) {
 		want, bad := askPrometheus(t, theirs, endpoint, form)
 		got, err := askPrometheus(t, ours, endpoint, form)
 		if err = errors.Join(bad, err); err != nil || want.Status != "success" || got.Status != want.Status || !sameJSON(got.Data, want.Data) {
-			t.Errorf("%s %v: %v\nnodedb     %.1500s\nPrometheus %.1500s", endpoint, form, err, fmt.Sprint(got), fmt.Sprint(want))
+			a, b := fromFirstDifference(fmt.Sprint(got), fmt.Sprint(want))
+			t.Errorf("%s %v: %v\nnodedb     %.1500s\nPrometheus %.1500s", endpoint, form, err, a, b)
 		}
 		if requests++; form.Has("query") && !strings.Contains(fmt.Sprint(want.Data), "result:[]") {
 			filled[form.Get("query")] = true
