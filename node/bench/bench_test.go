@@ -259,12 +259,20 @@ func TestServerErrors(t *testing.T) {
 	if _, err = Run(t.Context(), Options{Hosts: []string{"127.250.1.1"}, Workloads: []string{"read"}}); !errors.Is(err, ErrServer) {
 		t.Error(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
+	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	if r, err := Run(ctx, Options{Hosts: []string{addr}, Workloads: []string{"insert"}, Seconds: time.Hour}); !errors.Is(err, context.DeadlineExceeded) ||
-		len(r.Results) != 1 || r.Results[0].Ops == 0 {
+	o := Options{Hosts: []string{addr}, Workloads: []string{"insert"}, Seconds: time.Hour, Progress: onWrite(cancel), Terminal: true}
+	if r, err := Run(ctx, o); !errors.Is(err, context.Canceled) || len(r.Results) != 1 || r.Results[0].Ops == 0 {
 		t.Errorf("%v, %+v", err, r)
 	}
+}
+
+// onWrite is a writer that calls a function.
+type onWrite func()
+
+func (f onWrite) Write(p []byte) (int, error) {
+	f()
+	return len(p), nil
 }
 
 func TestOptions(t *testing.T) {

@@ -15,6 +15,8 @@ import (
 var (
 	fencedBlock = regexp.MustCompile("(?ms)^( *)```(\\w*)\n(.*?)\n *```")
 	inlineCode  = regexp.MustCompile("`([^`]+)`")
+	// ofOtherPrograms matches the configurations of Prometheus and Grafana.
+	ofOtherPrograms = regexp.MustCompile("(?m)^(scrape_configs|remote_write|datasources):")
 )
 
 // manualPages returns the text of the handwritten pages by their path in the repository.
@@ -102,7 +104,7 @@ func TestConfigurationsOfTheManualLoad(t *testing.T) {
 	checked := 0
 	for path, page := range manualPages(t) {
 		for _, block := range fencedBlock.FindAllStringSubmatch(page, -1) {
-			if block[2] != "yaml" || strings.Contains(block[3], "scrape_configs:") { // Prometheus's
+			if block[2] != "yaml" || ofOtherPrograms.MatchString(block[3]) {
 				continue
 			}
 			checked++
