@@ -97,7 +97,8 @@ func (s *script) copyRows(from, to *schema.Table, key []string) error {
 		}
 	}
 	columns := quoteAll(namesOf(from.Declared()))
-	written, err := s.count(fmt.Sprintf("INSERT INTO %s (%s) SELECT %[2]s FROM %s", nameOf(to), columns, nameOf(from)), consistency.All)
+	insert := fmt.Sprintf("INSERT INTO %s (%s) OVERRIDING SYSTEM VALUE SELECT %[2]s FROM %s", nameOf(to), columns, nameOf(from))
+	written, err := s.count(insert, consistency.All)
 	if err != nil {
 		return err
 	}

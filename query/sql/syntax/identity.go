@@ -22,6 +22,7 @@ func (p *parser) identity() *Identity {
 	if p.expect("as", "identity"); !p.accept("(") {
 		return id
 	}
+	const onlyStart = "an identity column counts up by 1 without cycling: only START WITH can be chosen"
 	for !p.accept(")") {
 		switch {
 		case p.accept("start"):
@@ -31,10 +32,13 @@ func (p *parser) identity() *Identity {
 			p.integer() // each node chooses how many numbers it reserves
 		case p.accept("sequence", "name"):
 			p.tableName()
-		case p.accept("increment", "by", "1"), p.accept("increment", "1"),
-			p.accept("no", "minvalue"), p.accept("no", "maxvalue"), p.accept("no", "cycle"):
+		case p.accept("increment"):
+			if p.accept("by"); p.integer() != 1 {
+				p.refuse(onlyStart)
+			}
+		case p.accept("no", "minvalue"), p.accept("no", "maxvalue"), p.accept("no", "cycle"):
 		default:
-			p.refuse("an identity column counts up by 1 without cycling: only START WITH can be chosen")
+			p.refuse(onlyStart)
 		}
 	}
 	return id
