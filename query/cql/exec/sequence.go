@@ -51,6 +51,7 @@ type block struct {
 	next, end int64
 	size      int64
 	reserved  time.Time
+	source    row.StorageID // of plan.SequencesTable at the reservation
 }
 
 func newSequences(x *Executor) *sequences {
@@ -92,7 +93,9 @@ func (s *sequences) next(t *schema.Table, c *schema.Column) (int64, error) {
 	b := s.blockOf(sequenceID{t.Storage, columnKey(c)})
 	b.turn <- struct{}{}
 	defer func() { <-b.turn }()
-	if b.next == b.end {
+	// Once the table of sequences is truncated or dropped, other nodes may reserve this block's numbers again.
+	source, existed := s.sourceOf(t)
+	if b.next == b.end || b.source != source {
 		if b.size = min(2*b.size, maxBlock); time.Since(b.reserved) > fastBlock || c.Type.Kind == types.Smallint {
 			b.size = minBlock
 		}
@@ -108,10 +111,21 @@ func (s *sequences) next(t *schema.Table, c *schema.Column) (int64, error) {
 			e.Message = fmt.Sprintf("cannot get the next number of column %s: %s", c.Name, e.Message)
 			return 0, &e
 		}
-		b.next, b.end, b.reserved = first, first+b.size, time.Now()
+		if !existed {
+			source, _ = s.sourceOf(t)
+		}
+		b.next, b.end, b.reserved, b.source = first, first+b.size, time.Now(), source
 	}
 	b.next++
 	return b.next - 1, nil
+}
+
+// sourceOf returns the storage from which a table's numbers are reserved.
+func (s *sequences) sourceOf(t *schema.Table) (id row.StorageID, exists bool) {
+	if all, ok := s.x.Catalog().Table(t.Keyspace, plan.SequencesTable); ok {
+		return all.Storage, true
+	}
+	return id, false
 }
 
 // run runs a statement, and returns the values of its first row. It has none if there is no row.
