@@ -60,6 +60,9 @@ func (t *Transaction) RollBack() {
 	*t = Transaction{}
 }
 
+// Outgrown reports whether the transaction has exceeded its limits, and so has written rows that no rollback removes.
+func (t *Transaction) Outgrown() bool { return t.buffer != nil && t.buffer.Outgrown() }
+
 // Savepoint returns a state that RollBackTo can return to.
 func (t *Transaction) Savepoint() int64 {
 	if t.buffer == nil {

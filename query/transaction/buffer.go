@@ -7,6 +7,7 @@
 package transaction
 
 import (
+	"encoding/binary"
 	"errors"
 	"hash/maphash"
 	"maps"
@@ -65,11 +66,13 @@ type Buffer struct {
 	bytes      int   // of log
 	pinned     int   // partitions that are written or have a pinned read
 	optional   int   // other partitions that were read
+	keyBytes   int   // of the pinned partitions
 	readBytes  int   // of pinned reads and scans
 	scans      []scan
 	scanned    int // rows of scans
 	fresh      map[row.StorageID]bool
 	spilled    bool
+	outgrown   bool // it has spilled, maybe before BEGIN
 	block      bool // BEGIN has run
 	serial     bool // a statement was SERIALIZABLE
 	validates  bool // COMMIT validates even if nothing is written
@@ -123,6 +126,7 @@ func New(x *exec.Executor, memory *budget.Pool) *Buffer {
 func (b *Buffer) Again(memory *budget.Pool, single bool) *Buffer {
 	next := New(b.x, memory)
 	next.spilled = single && b.failedSpill != nil
+	next.outgrown = next.spilled
 	return next
 }
 
@@ -139,7 +143,7 @@ func (b *Buffer) Close() {
 func (b *Buffer) reset() {
 	clear(b.tables)
 	b.log, b.scans = nil, nil
-	b.bytes, b.pinned, b.optional, b.readBytes, b.scanned = 0, 0, 0, 0, 0
+	b.bytes, b.pinned, b.optional, b.keyBytes, b.readBytes, b.scanned = 0, 0, 0, 0, 0, 0
 	b.memory.Release(b.memory.Held())
 }
 
@@ -162,6 +166,13 @@ func (b *Buffer) Spilled() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.spilled
+}
+
+// Outgrown is like Spilled, but stays true after BEGIN.
+func (b *Buffer) Outgrown() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.outgrown
 }
 
 // Unbuffered reports whether a statement may have written past the buffer, and so must not run again.
@@ -230,7 +241,7 @@ func (b *Buffer) dropWrites(goes func(*write) bool) {
 			}
 		}
 		p.table.writes--
-		b.bytes -= w.mutation.Size()
+		b.bytes -= committedSize(&w.mutation)
 		b.memory.Release(cost(&w.mutation))
 		return true
 	})
@@ -238,10 +249,10 @@ func (b *Buffer) dropWrites(goes func(*write) bool) {
 
 // recount REQUIRES: mu is held.
 func (b *Buffer) recount() {
-	b.pinned, b.optional, b.readBytes, b.scanned = 0, 0, 0, 0
+	b.pinned, b.optional, b.keyBytes, b.readBytes, b.scanned = 0, 0, 0, 0, 0
 	for p := range b.partitions {
 		if p.pinnedBy != 0 {
-			b.pinned++
+			b.pinned, b.keyBytes = b.pinned+1, b.keyBytes+len(p.key)
 		} else {
 			b.optional++
 		}
@@ -299,8 +310,24 @@ func (b *Buffer) pin(p *partition) error {
 	if b.pinned >= most {
 		return overflow("write or validate at most %d partitions", most)
 	}
+	if p.table.Transactional() && !fitsRound(b.bytes, b.pinned+1, b.keyBytes+len(p.key)) {
+		return tooManyBytes()
+	}
 	p.pinnedBy, b.pinned, b.optional = b.last+1, b.pinned+1, b.optional-1
+	b.keyBytes += len(p.key)
 	return nil
+}
+
+// Upper bounds of what a round adds to the writes: for each partition's vote, and for each partition that a vote names.
+const voteBytes, participantBytes = 256, 16
+
+// fitsRound reports whether one round can commit so many bytes. Each partition's vote lists the keys of all partitions.
+func fitsRound(written, partitions, keyBytes int) bool {
+	return written+keyBytes+partitions*(voteBytes+partitions*participantBytes+keyBytes) <= MaxBytes
+}
+
+func tooManyBytes() error {
+	return overflow("write at most %d bytes, counting all its partition keys once for each partition", MaxBytes)
 }
 
 // Charge reserves memory until the transaction ends.
@@ -308,6 +335,9 @@ func (b *Buffer) Charge(bytes int) error { return plan.MemoryError(b.memory.Char
 
 // cost covers a mutation, and the copies that COMMIT makes of it.
 func cost(m *row.Mutation) int64 { return int64(3*m.Size() + entryBytes*(1+len(m.Rows))) }
+
+// committedSize allows for the timestamps of COMMIT, which are longer than those of stampOf.
+func committedSize(m *row.Mutation) int { return m.Size() + binary.MaxVarintLen64*(1+len(m.Rows)) }
 
 // add buffers the writes of one request, all or none.
 func (b *Buffer) add(writes []coordinator.Write) error {
@@ -332,12 +362,16 @@ func (b *Buffer) addOne(w *coordinator.Write) error {
 	if !w.Table.Transactional() {
 		most = min(most, int(b.x.Guardrails().BatchSizeFail))
 	}
-	if b.bytes+m.Size() > most {
+	size := committedSize(&m)
+	if b.bytes+size > most {
 		return overflow("write at most %d bytes", most)
 	}
 	p, err := b.touch(w.Table, m.Token, m.Key)
 	if err == nil {
 		err = b.pin(p)
+	}
+	if err == nil && w.Table.Transactional() && !fitsRound(b.bytes+size, b.pinned, b.keyBytes) {
+		err = tooManyBytes()
 	}
 	if err == nil {
 		err = b.Charge(int(cost(&m)))
@@ -354,7 +388,7 @@ func (b *Buffer) addOne(w *coordinator.Write) error {
 		p.rows[string(e.Clustering)] = append(p.rows[string(e.Clustering)], fragment{b.last, e.Fragment})
 	}
 	p.table.writes++
-	b.log, b.bytes = append(b.log, write{b.last, p, m}), b.bytes+m.Size()
+	b.log, b.bytes = append(b.log, write{b.last, p, m}), b.bytes+size
 	return nil
 }
 

@@ -60,9 +60,10 @@ func (b *Buffer) outcome() (*outcome, error) {
 	if o.isBatch() {
 		bytes = 0
 	}
-	catalog := b.x.Catalog()
+	catalog, keyBytes := b.x.Catalog(), b.keyBytes
 	for _, p := range all {
-		if _, exists := catalog.TableByStorage(p.table.Storage); !exists || p.pinnedBy == 0 && room <= 0 {
+		full := room <= 0 || !fitsRound(b.bytes, MaxPartitions-room+1, keyBytes+len(p.key))
+		if _, exists := catalog.TableByStorage(p.table.Storage); !exists || p.pinnedBy == 0 && full {
 			continue
 		}
 		k := b.checkOf(p, &bytes)
@@ -70,7 +71,7 @@ func (b *Buffer) outcome() (*outcome, error) {
 			continue
 		}
 		if o.checks = append(o.checks, k); p.pinnedBy == 0 {
-			room--
+			room, keyBytes = room-1, keyBytes+len(p.key)
 		}
 	}
 	return o, nil

@@ -325,7 +325,7 @@ func (v *View) spill(ctx context.Context) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.reset()
-	b.spilled, b.unbuffered = true, true
+	b.spilled, b.outgrown, b.unbuffered = true, true, true
 	v.direct.Store(true)
 	return nil
 }

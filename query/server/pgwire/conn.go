@@ -146,7 +146,7 @@ func (c *conn) serve() error {
 			continue
 		}
 		if err := c.handle(m); err != nil {
-			c.complain("ERROR", err)
+			c.complain("ERROR", c.withOutgrown(err))
 			c.abort()
 			failed = true
 		}

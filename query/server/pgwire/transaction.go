@@ -2,6 +2,7 @@ package pgwire
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/nodedb/nodedb/query/cql/exec"
@@ -107,6 +108,23 @@ func (c *conn) returnTo(s savepoint) {
 	c.follow()
 }
 
+const outgrownNote = "the transaction has outgrown its limits, so rows that it has written are not rolled back"
+
+// withOutgrown adds to an error that it does not undo the transaction, if that is so.
+func (c *conn) withOutgrown(err error) error {
+	if c.data.Outgrown() {
+		return fmt.Errorf("%w; %s", err, outgrownNote)
+	}
+	return err
+}
+
+// warnIfOutgrown is withOutgrown for ROLLBACK.
+func (c *conn) warnIfOutgrown() {
+	if c.data.Outgrown() {
+		c.warn(sqlstate.Warning, outgrownNote)
+	}
+}
+
 // abort is what an error does to the transaction.
 func (c *conn) abort() {
 	switch n := len(c.tx.savepoints); {
@@ -147,6 +165,7 @@ func (c *conn) end(ctx context.Context, cmd *syntax.Command) (tag string, err er
 	before := c.settings.current
 	if tag = cmd.Verb; c.tx.failed || tag == "ROLLBACK" {
 		tag = "ROLLBACK"
+		c.warnIfOutgrown()
 		c.rollBack()
 	} else if err := c.server.Engine.Commit(ctx, &c.session, c.level); err != nil {
 		c.rollBack()
@@ -189,6 +208,7 @@ func (c *conn) leaveSavepoint(cmd *syntax.Command) error {
 		case cmd.Verb == "RELEASE":
 			c.dropSavepoints(i)
 		default:
+			c.warnIfOutgrown()
 			c.dropSavepoints(i + 1)
 			c.returnTo(s)
 			c.data.RollBackTo(s.writes)

@@ -226,6 +226,30 @@ func TestCopyInTransactions(t *testing.T) {
 	says(t, c, "SELECT * FROM a", "SELECT 1600")
 }
 
+// A transaction that has outgrown its limits cannot be undone, and must not seem to be.
+func TestOutgrownTransactionSaysSo(t *testing.T) {
+	c := operators.Must(pgconn.Connect(t.Context(), openSchema(t)+" user=postgres sslmode=disable"))
+	const load = "TRUNCATE a; INSERT INTO a SELECT * FROM generate_series(1, 257); "
+	exchange(c, "CREATE TABLE a (k int PRIMARY KEY)")
+	_, err := c.Exec(t.Context(), load+"SELECT 1 / 0").ReadAll()
+	if stateOf(err) != "22012" || !strings.Contains(err.Error(), "not rolled back") {
+		t.Errorf("an error after the load: %v", err)
+	}
+	for _, text := range []string{load + "BEGIN; DELETE FROM a WHERE k = 1; ROLLBACK", "BEGIN; SAVEPOINT s; " + load + "ROLLBACK TO s"} {
+		if got := exchange(c, text); !strings.Contains(got, "WARNING 01000, ROLLBACK") {
+			t.Errorf("%s: %s", text, got)
+		}
+	}
+}
+
+// What fits the buffer must fit the round that commits it, or a load fails instead of going on row by row.
+func TestLoadOfLongKeys(t *testing.T) {
+	c := operators.Must(pgx.Connect(t.Context(), openSchema(t)+" user=postgres sslmode=disable"))
+	says(t, c, "CREATE TABLE pages (url text PRIMARY KEY)", "CREATE TABLE")
+	says(t, c, "INSERT INTO pages SELECT repeat('x', 1000) || i FROM generate_series(1, 200) AS i", "INSERT 0 200")
+	says(t, c, "SELECT * FROM pages", "SELECT 200")
+}
+
 // TestOwnWrites runs random statements in transactions on one table, and each by itself on a twin. All queries must agree.
 func TestOwnWrites(t *testing.T) {
 	server := openSchema(t) + " user=postgres sslmode=disable"
