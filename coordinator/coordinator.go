@@ -247,6 +247,7 @@ type Coordinator struct {
 	steps        latencies // of conditional writes' rounds
 	drops        drops
 	convoys      convoys
+	recoveries   Lines // of large transactions
 	conflicts    conflicts
 }
 

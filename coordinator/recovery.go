@@ -43,7 +43,11 @@ type recovery struct {
 
 // Recover commits or aborts a transaction of which the local replica has an open vote.
 func (c *Coordinator) Recover(ctx context.Context, v *Vote) error {
-	ctx, cancel := context.WithTimeout(ctx, c.timeouts.Load().Write)
+	timeout := c.timeouts.Load().Write
+	if v.large() { // or it might never end
+		timeout *= time.Duration(len(v.Participants) / participantsPerTimeout)
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	_, err := c.recoverUntil(ctx, v, nil)
 	return err
@@ -53,7 +57,7 @@ func (c *Coordinator) Recover(ctx context.Context, v *Vote) error {
 func (c *Coordinator) recoverUntil(ctx context.Context, v *Vote, span *trace.Span) (fate, error) {
 	r := &recovery{c: c, ctx: ctx, vote: v, span: span}
 	for lost := 0; ; {
-		result, err := r.round()
+		result, err := r.roundInTurn(lost)
 		if err == nil {
 			return result, nil
 		}
@@ -64,6 +68,39 @@ func (c *Coordinator) recoverUntil(ctx context.Context, v *Vote, span *trace.Spa
 			return undecided, err
 		}
 	}
+}
+
+const (
+	// largeVote is the number of participants above which a transaction is large. Each vote lists all of them, so the
+	// work of a round grows with their square.
+	largeVote = 48
+	// The recovery of a large transaction by a replica gets one write timeout for every participantsPerTimeout.
+	participantsPerTimeout = 16
+	// After a slow round was lost, a recovery pauses for up to yieldFactor times its duration, and at most maxYield.
+	yieldFactor = 8
+	maxYield    = 8 * time.Second
+)
+
+func (v *Vote) large() bool { return len(v.Participants) > largeVote }
+
+// roundInTurn runs a round after some lost ones. Every replica of every participant may be recovering the transaction,
+// and pause is too short for one of them to finish if rounds are slow. So the loser of a slow round pauses for longer,
+// and a node runs the rounds of large transactions, and those pauses, one at a time.
+func (r *recovery) roundInTurn(lost int) (fate, error) {
+	if r.vote.large() {
+		leave, _, err := r.c.recoveries.Enter(r.ctx, "", 0)
+		if err != nil {
+			return undecided, err
+		}
+		defer leave()
+	}
+	begun := time.Now()
+	result, err := r.round()
+	if took := time.Since(begun); errors.Is(err, errContended) && took > maxRest && (lost > 0 || r.vote.large()) {
+		most := min(yieldFactor*took, maxYield)
+		(&proposer{ctx: r.ctx}).sleep(time.Duration(r.c.Random(int(most.Milliseconds()))) * time.Millisecond)
+	}
+	return result, err
 }
 
 func (r *recovery) round() (fate, error) {

@@ -437,3 +437,47 @@ func TestVoteEncoding(t *testing.T) {
 		}
 	}
 }
+
+// largeOrphan leaves the votes of a transaction on 60 partitions of its own. It lacks the vote on a partition "common".
+func (c *testCluster) largeOrphan(name string) *coordinator.Vote {
+	v, keys := &coordinator.Vote{ID: ballotAgo(time.Second), Epoch: 3}, []string{"common"}
+	for i := range 60 {
+		keys = append(keys, name+strconv.Itoa(i))
+	}
+	for _, k := range keys {
+		v.Participants = append(v.Participants, coordinator.Participant{Storage: testStorage, Token: specOfKey(k).Token, Key: []byte(k)})
+	}
+	for _, k := range keys[1:] {
+		c.send(c.proposal(v.ID, v, k, 5), everyNode, nil)
+	}
+	time.Sleep(time.Millisecond) // the next one gets another id
+	return v
+}
+
+func TestLargeRecoveryMayTakeLongerThanAWrite(t *testing.T) {
+	bubble(t, 3, 3, func(_ *testing.T, c *testCluster) {
+		v := c.largeOrphan("a")
+		c.mu.wait = func(int) time.Duration { return 800 * time.Millisecond }
+		c.must(c.nodes[0].coordinator.Recover(context.Background(), v))
+	})
+}
+
+// The four steps of each take 400 ms.
+func TestLargeRecoveriesOfOneNodeDoNotPreemptEachOther(t *testing.T) {
+	bubble(t, 3, 3, func(t *testing.T, c *testCluster) {
+		votes := []*coordinator.Vote{c.largeOrphan("a"), c.largeOrphan("b"), c.largeOrphan("c")}
+		c.mu.wait = func(int) time.Duration { return 100 * time.Millisecond }
+		var running sync.WaitGroup
+		begun := time.Now()
+		for i, v := range votes {
+			running.Go(func() {
+				err := c.nodes[0].coordinator.Recover(context.Background(), v)
+				if err != nil || time.Since(begun) > time.Duration(i+1)*450*time.Millisecond {
+					t.Errorf("%v after %v", err, time.Since(begun))
+				}
+			})
+			time.Sleep(50 * time.Millisecond)
+		}
+		running.Wait()
+	})
+}
