@@ -29,7 +29,10 @@ var needed = map[string][]struct{ statement, needs string }{
 	"Update": {{"UPDATE t SET v = 1 WHERE k = 1", "MODIFY on <table ks.t>"}, {"UPDATE t SET v = 1 WHERE k = 1 IF v = 2", "SELECT on <table ks.t>, MODIFY on <table ks.t>"}},
 	"Delete": {{"DELETE FROM t WHERE k = 1", "MODIFY on <table ks.t>"}, {"DELETE FROM t WHERE k = 1 IF EXISTS", "SELECT on <table ks.t>, MODIFY on <table ks.t>"}},
 	"Transaction": {{"BEGIN TRANSACTION LET a = (SELECT v FROM x WHERE k = 1); DELETE FROM x WHERE k = f(); COMMIT TRANSACTION",
-		"SELECT on <table ks.x>, MODIFY on <table ks.x>, EXECUTE on <function ks.f()>"}},
+		"SELECT on <table ks.x>, MODIFY on <table ks.x>, EXECUTE on <function ks.f()>"},
+		{"BEGIN TRANSACTION UPDATE x SET v += 1 WHERE k = 1; COMMIT TRANSACTION", "MODIFY on <table ks.x>, SELECT on <table ks.x>"},
+		{"BEGIN TRANSACTION UPDATE y SET m += 1 WHERE k = 1; COMMIT TRANSACTION",
+			"MODIFY on <table ks.y>, SELECT on <table ks.y>, UNMASK on <table ks.y>"}},
 	"Batch": {{"BEGIN BATCH INSERT INTO t (k) VALUES (1); DELETE FROM u WHERE k = 1; APPLY BATCH",
 		"MODIFY on <table ks.t>, MODIFY on <table ks.u>"}, {"BEGIN BATCH DELETE FROM t WHERE k = f(); APPLY BATCH", "MODIFY on <table ks.t>, EXECUTE on <function ks.f()>"}},
 	"Truncate":        {{"TRUNCATE t", "MODIFY on <table ks.t>"}},
@@ -76,7 +79,7 @@ func TestNeeds(t *testing.T) {
 		"CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
 		"CREATE TABLE t (k int PRIMARY KEY, v int)", "CREATE TABLE u (k int PRIMARY KEY, v int)", "CREATE TYPE ty (a int)", "CREATE INDEX byv ON u (v)",
 		"CREATE MATERIALIZED VIEW mv AS SELECT * FROM u WHERE k > 0 PRIMARY KEY (k)", "CREATE FUNCTION f" + noArgs,
-		"CREATE TABLE x (k int PRIMARY KEY, v int UNIQUE)",
+		"CREATE TABLE x (k int PRIMARY KEY, v int UNIQUE)", "CREATE TABLE y (k int PRIMARY KEY, m int MASKED WITH DEFAULT UNIQUE)",
 	} {
 		p := prepared(t, s, text)
 		ch := p.Body.(*Change).Change

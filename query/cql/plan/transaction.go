@@ -277,6 +277,11 @@ func (c *compiler) adjusted(a *cql.Assignment, col *schema.Column) (*Expr, error
 	if err != nil {
 		return nil, err
 	}
+	// Whether the result passes a CHECK or a unique index tells what the column holds.
+	on := schema.TableResource(c.table.Keyspace, c.table.Name)
+	if c.plan.Needs = append(c.plan.Needs, Need{schema.MaySelect, on}); col.Mask != nil {
+		c.plan.Needs = append(c.plan.Needs, Need{schema.MayUnmask, on})
+	}
 	x.Args = []*Expr{{Op: OpColumn, Type: col.Type, Index: c.ordinal[col], Column: col, Name: col.Name}, v}
 	x.Func = &Function{Name: x.Name, Nulls: true, Call: func(_ *Env, _ *Expr, args [][]byte) ([]byte, error) {
 		switch {
