@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/nodedb/nodedb/coordinator"
@@ -106,7 +107,9 @@ func (r *request) commit(t *Txn) error {
 	}
 	err = errNeedsTransaction
 	if len(reads) == 1 && (t.byKey || len(t.Reads) == 0) {
-		err = r.commitAlone(reads[0], decide)
+		if err = r.commitAlone(reads[0], decide); err != nil && r.x.allExist(reads) {
+			err = asInTransaction(err)
+		}
 	}
 	if errors.Is(err, errNeedsTransaction) {
 		err = r.transact(t, reads, decide)
@@ -150,6 +153,22 @@ func (r *request) commitAlone(read TxnRead, decide decider) error {
 			return &writes[0].Mutation, nil
 		},
 	})
+}
+
+// asInTransaction makes an error of commitAlone keep the promise of transactional tables, that only a write timeout
+// leaves the outcome open. A lightweight transaction's write failure does too. Its timeout advises a retry with the same
+// timestamp, which these tables ignore.
+func asInTransaction(err error) error {
+	if f, ok := errors.AsType[*coordinator.Failure](err); ok && f.Write {
+		timeout := &coordinator.Timeout{Write: true, Kind: f.Kind, Level: f.Level, Received: f.Received, BlockFor: f.BlockFor, Transaction: true}
+		return fmt.Errorf("%w. %d replicas failed: %s", timeout, f.Failed, f.Reason)
+	}
+	if shared, ok := errors.AsType[*coordinator.Timeout](err); ok {
+		own := *shared // the requests of one round share theirs
+		own.Transaction = true
+		return &own
+	}
+	return err
 }
 
 func (x *Executor) hasUnique(t *schema.Table) bool {

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/trace"
 	"github.com/nodedb/nodedb/query/cql/guardrails"
@@ -147,8 +148,10 @@ type Executor struct {
 	results sync.Pool // of *[]byte: memory of results' rows
 	started starts
 	bulk    chan struct{} // has a value for each round of a bulk write
-	memory  *budget.Pool
-	guards  atomic.Pointer[guards]
+
+	bulkLines *coordinator.Lines // of bulk writes to one partition
+	memory    *budget.Pool
+	guards    atomic.Pointer[guards]
 
 	sequences *sequences
 
@@ -185,7 +188,7 @@ func New(c Cluster, o Options) *Executor {
 		authorizes: o.Authorizes, passwords: o.Passwords,
 		sources: plan.Sources{Now: o.Now, UUID: o.UUID, Timeuuid: generator.Next},
 	}
-	x.bulk = make(chan struct{}, maxBulkRounds)
+	x.bulk, x.bulkLines = make(chan struct{}, maxBulkRounds), new(coordinator.Lines)
 	x.SetGuardrails(o.Guardrails)
 	x.now, _ = c.(nowReader)
 	if t, ok := c.(systables.Tracer); ok {

@@ -24,6 +24,8 @@ const (
 	// maxBulkRounds bounds those of all bulk writes that a node coordinates. The others wait before their timeouts begin.
 	// Without it a load starts so many rounds that none ends in time, and their recovery adds to the work.
 	maxBulkRounds = 48
+	// bulkClaims bounds the values of unique indexes in one round of a COPY. The work of a round grows with their square.
+	bulkClaims = 16
 	// maxLead is how far a client's own timestamp may be ahead of this node's clock. The write waits for the clock:
 	// no cell may be newer than its round, or a later deletion of its partition would miss it.
 	maxLead = 5 * time.Second
@@ -211,8 +213,16 @@ func (r *request) admitPast(s *step, wait bool) error {
 	return nil
 }
 
-// commitInBulk is commit for a part of a load.
+// commitInBulk is commit for a part of a load. Transactions that claim values share no rounds, so those of one
+// partition wait for each other here, before their timeouts begin.
 func (r *request) commitInBulk(t *Txn) error {
+	if table, key := t.firstPartition(); table != nil && r.x.hasUnique(table) {
+		leave, _, err := r.x.bulkLines.Enter(r.ctx, string(table.ID[:])+string(key), 0)
+		if err != nil {
+			return err
+		}
+		defer leave()
+	}
 	select {
 	case r.x.bulk <- struct{}{}:
 	case <-r.ctx.Done():
@@ -220,6 +230,16 @@ func (r *request) commitInBulk(t *Txn) error {
 	}
 	defer func() { <-r.x.bulk }()
 	return r.commit(t)
+}
+
+func (t *Txn) firstPartition() (*schema.Table, []byte) {
+	switch {
+	case len(t.Reads) > 0:
+		return t.Reads[0].Table, t.Reads[0].Spec.Key
+	case len(t.Writes) > 0:
+		return t.Writes[0].Table, t.Writes[0].Mutation.Key
+	}
+	return nil, nil
 }
 
 // commitSteps writes steps atomically, with one timestamp. As in any batch, each sees what was there before all.
@@ -400,8 +420,10 @@ func inParallel(n, most int, job func(i int) error) (int, error) {
 
 // sendInRounds writes a RowWriter's request to a transactional table: a round for each partition.
 func (w *RowWriter) sendInRounds(r *request, writes []coordinator.Write, rows int64) error {
-	// A row may bring a claim and its former holder into the transaction, for each unique index.
-	most := max(1, (coordinator.MaxParticipants-1)/max(1, 2*len(w.x.current(writes[0].Table).Uniques())))
+	most := coordinator.MaxParticipants - 1
+	if uniques := len(w.x.current(writes[0].Table).Uniques()); uniques > 0 {
+		most = max(1, bulkClaims/uniques)
+	}
 	var written, unknown atomic.Int64
 	_, err := inParallel(len(writes), maxRounds, func(i int) (err error) {
 		for part, rest := writes[i], writes[i].Mutation.Rows; ; part.Mutation.Header = nil {
