@@ -218,6 +218,9 @@ func (l *loader) existingColumns(ctx context.Context, conn Conn) (all []column, 
 	case err != nil:
 		return nil, "", err
 	}
+	if err = l.fitUniqueIndexes(ctx, conn); err != nil {
+		return nil, "", err
+	}
 	if l.series, err = isSeries(ctx, conn, l.keyspace, l.table); err != nil {
 		return nil, "", err
 	}
