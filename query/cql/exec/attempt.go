@@ -74,7 +74,7 @@ func (r *request) sources() *plan.Sources {
 		if err != nil { // the reader never fails
 			panic(err)
 		}
-		s.Timeuuid, s.Next = generator.Next, r.x.sources.Next
+		s.Timeuuid, s.Next, s.Log = generator.Next, r.x.sources.Next, new(plan.LogCounter)
 		r.attempts = s
 	}
 	return &r.attempts.Sources

@@ -186,7 +186,7 @@ func New(c Cluster, o Options) *Executor {
 	x := &Executor{
 		cluster: c, system: systables.Keyspaces(), release: o.ReleaseVersion, memory: o.Memory, rooms: new(rooms),
 		authorizes: o.Authorizes, passwords: o.Passwords,
-		sources: plan.Sources{Now: o.Now, UUID: o.UUID, Timeuuid: generator.Next},
+		sources: plan.Sources{Now: o.Now, UUID: o.UUID, Timeuuid: generator.Next, Log: new(plan.LogCounter)},
 	}
 	x.bulk, x.bulkLines = make(chan struct{}, maxBulkRounds), new(coordinator.Lines)
 	x.SetGuardrails(o.Guardrails)

@@ -159,6 +159,7 @@ func (e *evaluation) remember(from *plan.Sources) {
 		}
 	}
 	e.sources = plan.Sources{Now: sync.OnceValue(from.Now), UUID: again(from.UUID), Timeuuid: again(from.Timeuuid), Next: from.Next}
+	e.sources.Log = new(plan.LogCounter)
 }
 
 // build appends a step's mutation. state is its partition, if the statement reads it.

@@ -26,8 +26,8 @@ type Sources struct {
 	Timeuuid func() [16]byte
 	// Next returns the next number of a serial or identity column. It may block.
 	Next func(*schema.Table, *schema.Column) (int64, error)
-
-	log logCounter
+	// Log numbers the rows of log tables. Copies of the Sources share it, so that they never give the same number.
+	Log *LogCounter
 }
 
 // Env is what a plan is evaluated against. One request has one; it is reused from row to row.

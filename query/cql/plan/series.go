@@ -17,22 +17,22 @@ const (
 	logRun    = 64
 )
 
-// logCounter counts the rows that this process appends to log tables. It starts at a random 62-bit number, so the rows
+// LogCounter counts the rows that this process appends to log tables. It starts at a random 62-bit number, so the rows
 // of different processes get different numbers. Each function has its own count, because SQL evaluates one for many rows
 // before the other.
-type logCounter struct {
+type LogCounter struct {
 	seed            sync.Once
 	shard, sequence atomic.Int64
 }
 
-func (s *Sources) logRows() *logCounter {
-	s.log.seed.Do(func() {
+func (s *Sources) logRows() *LogCounter {
+	s.Log.seed.Do(func() {
 		random := s.UUID()
 		first := int64(binary.BigEndian.Uint64(random[8:]) & (1<<62 - 1))
-		s.log.shard.Store(first)
-		s.log.sequence.Store(first)
+		s.Log.shard.Store(first)
+		s.Log.sequence.Store(first)
 	})
-	return &s.log
+	return s.Log
 }
 
 func init() {
