@@ -241,7 +241,7 @@ func keptPoint(arena []byte, e row.Entry, h *row.Header, p *row.Purge) (row.View
 
 // isWhole is series.Merger.Whole.
 func (s *SeriesScan) isWhole(c *series.Chunk, first, last []byte) bool {
-	return s.kept.Holds(first) && s.kept.Holds(last) && !(s.raw && c.Irregular > 0) &&
+	return s.kept.Holds(first) && s.kept.Holds(last) && (!s.raw || c.Irregular == 0) &&
 		!mayCover(&s.header, c, first, last) && !mayPurge(s.purge, c)
 }
 

@@ -27,7 +27,7 @@ func twoWindows(t *testing.T, fs disk.FS) *Engine {
 }
 
 // mendSeries repairs a closed store. What stays has to be right, and what goes has to be known as lost.
-func mendSeries(t *testing.T, fs disk.FS, dir string, before []readRow) (why error, left int) {
+func mendSeries(t *testing.T, fs disk.FS, dir string, before []readRow) (left int, why error) {
 	t.Helper()
 	e := must(OpenToScrub(Options{FS: fs, Dir: dir}))
 	damage := scrubbed(t, e)
@@ -44,7 +44,7 @@ func mendSeries(t *testing.T, fs disk.FS, dir string, before []readRow) (why err
 		t.Fatalf("%d of %d rows, want %d; lost %v; %v", len(got), len(before), len(want), lost, again)
 	}
 	check(t, e.Close())
-	return damage[0].Why, len(got)
+	return len(got), damage[0].Why
 }
 
 func TestADamagedBlockCostsOnlyItsSeries(t *testing.T) {
@@ -56,7 +56,7 @@ func TestADamagedBlockCostsOnlyItsSeries(t *testing.T) {
 		largest := slices.MaxFunc(must(e.files()), func(a, b pebble.SSTableInfo) int { return int(a.Size) - int(b.Size) })
 		check(t, e.Close())
 		spoil(t, fs, e.pathOf(&largest), func(b []byte) []byte { b[random.IntN(len(b)*8/10)] ^= 4; return b })
-		if _, left := mendSeries(t, fs, e.dir, before); left > len(before)/2 {
+		if left, _ := mendSeries(t, fs, e.dir, before); left > len(before)/2 {
 			narrow++
 		}
 	}
@@ -87,7 +87,7 @@ func TestScrubComputesStoredSumsAgain(t *testing.T) {
 		chunk[i] ^= 0x10
 	}
 	check(t, errors.Join(e.db.Set(key, chunk, pebble.Sync), e.db.Flush(), e.Close()))
-	if why, left := mendSeries(t, fs, e.dir, before); !strings.Contains(why.Error(), "not sound") || left < len(before)*8/10 {
+	if left, why := mendSeries(t, fs, e.dir, before); !strings.Contains(why.Error(), "not sound") || left < len(before)*8/10 {
 		t.Errorf("%d of %d rows are left after %v", left, len(before), why)
 	}
 }
