@@ -211,7 +211,8 @@ func TestHintsOfARemovedNode(t *testing.T) {
 	}
 	p.nodes[0].hints.Wake(removed)
 	p.drained(removed)
-	if a, b := p.rows(0), p.rows(1); a != 1 || b != 1 { // QUORUM of two is both
+	p.drained(p.nodes[1].cluster.self) // it gets a hint of its own if it was not yet known to be up
+	if a, b := p.rows(0), p.rows(1); a != 1 || b != 1 {
 		t.Errorf("%d and %d rows on the owners, want one on each", a, b)
 	}
 }
