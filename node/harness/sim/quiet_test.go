@@ -158,6 +158,9 @@ func (w *world) unquiet() string {
 			w.fail("at epoch %d the metadata of machine %d differs from machine 1's", e, i+1)
 			return ""
 		}
+		if n.MetadataState().Moving() { // a change of replication leaves all nodes "up"
+			return fmt.Sprintf("machine %d sees ranges moving", i+1)
+		}
 		for _, m := range n.Status().Nodes {
 			if m.State != "up" || m.PendingHints > 0 {
 				return fmt.Sprintf("machine %d sees %s %s with %d hints", i+1, m.Address, m.State, m.PendingHints)
