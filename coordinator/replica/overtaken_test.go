@@ -47,19 +47,7 @@ func (c *testCluster) decided(at uint64, place byte, accept, commit []int) {
 	ballot, next := paxos.Ballot{Time: at}, mutation("k", place, "other", int64(at))
 	p := &coordinator.Proposal{Origin: ballot, Stamp: int64(at), Mutation: next.Append(nil)}
 	m := &coordinator.ProposalMessage{Fence: coordinator.Fence{Ring: c.nodes[0].View().Ring.Epoch()}, Ballot: ballot, Value: p.Append(nil)}
-	done := make(chan bool, 1)
-	for _, i := range accept {
-		c.nodes[i].replica.Accept(m, func(r *coordinator.AcceptReply, err error) { done <- err == nil && r.OK })
-		if !<-done {
-			c.t.Errorf("node %d doesn't accept", i)
-		}
-	}
-	for _, i := range commit {
-		c.nodes[i].replica.Commit(m, func(err error) { done <- err == nil })
-		if !<-done {
-			c.t.Errorf("node %d doesn't commit", i)
-		}
-	}
+	c.send(m, accept, commit)
 }
 
 func microsIn(d time.Duration) uint64 { return uint64(time.Now().Add(d).UnixMicro()) }

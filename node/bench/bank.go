@@ -77,7 +77,8 @@ var audit = &kind{"audit", func(o *op) {
 		total += int64(binary.BigEndian.Uint32(balance))
 	}
 	if a.Err() == nil && total != accounts*openingBalance {
-		return false, fmt.Errorf("%w: the %d accounts from number %d on hold %d instead of %d", ErrWrong, accounts, first, total, accounts*openingBalance)
+		return false, fmt.Errorf("%w: the %d accounts from number %d on hold %d instead of %d",
+			ErrWrong, accounts, first, total, accounts*openingBalance)
 	}
 	return false, a.Err()
 }}

@@ -60,7 +60,8 @@ func loadLines(ctx context.Context, c *cli.Context, files []string, host string)
 			return load.Summary{}, fmt.Errorf("%w: --%s does not apply to line protocol", load.ErrOptions, name)
 		}
 	}
-	l := linesLoad{address: nodeAddress(c, host), maxRejects: c.Int64("max-rejects"), summary: load.Summary{Table: c.String("keyspace"), Hosts: 1}}
+	l := linesLoad{address: nodeAddress(c, host), maxRejects: c.Int64("max-rejects")}
+	l.summary = load.Summary{Table: c.String("keyspace"), Hosts: 1}
 	l.query = url.Values{"db": {c.String("keyspace")}, "precision": {c.String("precision")}}.Encode()
 	var err error
 	begun := time.Now()
@@ -121,7 +122,8 @@ var (
 // send writes a part of a file, which follows so many lines.
 func (l *linesLoad) send(ctx context.Context, part []byte, file string, before int) error {
 	status, problem, err := l.post(ctx, part)
-	for attempt := 1; attempt < load.DefaultAttempts && (status >= http.StatusInternalServerError || err != nil && l.summary.Rows > 0); attempt++ {
+	for attempt := 1; attempt < load.DefaultAttempts &&
+		(status >= http.StatusInternalServerError || err != nil && l.summary.Rows > 0); attempt++ {
 		if err := clock.Sleep(ctx, linesBackoff<<min(attempt, 7)); err != nil {
 			return err
 		}

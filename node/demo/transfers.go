@@ -70,7 +70,8 @@ func (d *demo) openAccounts(ctx context.Context) error {
 	statements := []string{"CREATE TABLE IF NOT EXISTS " + accountsTable +
 		" (id int PRIMARY KEY, balance int, payments int) WITH transactional_mode = 'mixed_reads'"}
 	for id := range accounts {
-		statements = append(statements, fmt.Sprintf("INSERT INTO %s (id, balance, payments) VALUES (%d, %d, 0)", accountsTable, id, openingBalance))
+		statements = append(statements, fmt.Sprintf("INSERT INTO %s (id, balance, payments) VALUES (%d, %d, 0)",
+			accountsTable, id, openingBalance))
 	}
 	for _, s := range statements {
 		if _, err := cluster.Ask(ctx, c, consistency.Quorum, s); err != nil {

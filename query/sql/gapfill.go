@@ -148,7 +148,8 @@ func (k *block) limitsOf(time *operators.Expr) (limits []*operators.Expr) {
 // widenedFrom removes the casts to timestamps and bigints that a call or a comparison has put around a time.
 func widenedFrom(e *operators.Expr) *operators.Expr {
 	for e.Op == operators.OpCast && operators.ClassOf(e.Args[0].Type) == operators.Ints &&
-		(e.Type.Kind == types.Timestamp && operators.IsTime(e.Args[0].Type) || e.Type.Kind == types.Bigint && operators.IsNumber(e.Args[0].Type)) {
+		(e.Type.Kind == types.Timestamp && operators.IsTime(e.Args[0].Type) ||
+			e.Type.Kind == types.Bigint && operators.IsNumber(e.Args[0].Type)) {
 		e = e.Args[0]
 	}
 	return e

@@ -164,7 +164,8 @@ func (t *Table) checkSeriesKey() error {
 // checkLogKey refuses changes of a log table's hidden key, which DESCRIBE could not show.
 func (t *Table) checkLogKey() error {
 	same := func(a, b *Column) bool { return a.Name == b.Name && a.Declaration == b.Declaration && a.none() }
-	if partition, clustering := logKey(); !slices.EqualFunc(t.PartitionKey, partition, same) || !slices.EqualFunc(t.Clustering, clustering, same) {
+	partition, clustering := logKey()
+	if !slices.EqualFunc(t.PartitionKey, partition, same) || !slices.EqualFunc(t.Clustering, clustering, same) {
 		return invalid("The hidden key of log table %s.%s cannot be declared or altered", t.Keyspace, t.Name)
 	}
 	return nil

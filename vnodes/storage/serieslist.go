@@ -35,7 +35,7 @@ const (
 // Names are never taken out. The list is replaced when retention drops windows.
 type seriesList struct {
 	cutoff   int64         // of the table when the list was made
-	covering chan struct{} // held by who covers an area; capacity 1
+	covering chan struct{} // a lock, held while an area's series are added
 
 	mu         sync.Mutex
 	names      []series.Name // ascending; replaced, never changed
@@ -151,7 +151,9 @@ type tagSearch struct {
 
 // walkByTags is walkSeries for a read that wants only the series that pass a filter, up to a token. The walk may still
 // list others.
-func walkByTags(ctx context.Context, from source, t *table, in series.Span, keys *keyfilter.Filter, until vnodes.Token) (*seriesWalk, error) {
+func walkByTags(ctx context.Context, from source, t *table, in series.Span, keys *keyfilter.Filter,
+	until vnodes.Token,
+) (*seriesWalk, error) {
 	db, now := from.(*pebble.DB) // a snapshot may have series that were gone when the list was made
 	for keys != nil && now {
 		l := t.series.currentList()

@@ -176,12 +176,17 @@ func TestWritesSpill(t *testing.T) {
 	settings := config.Default()
 	settings.SQLQueryMemory = 4 << 20
 	start(t, settings)
-	play(t, operators.Must(connect(t, "")),
-		"CREATE SCHEMA ks; CREATE TABLE u (k int PRIMARY KEY, v text) WITH transactional_mode = 'off'", "",
-		"INSERT INTO u SELECT g, repeat('x', 200) || g FROM generate_series(1, 25000) g", "INSERT 0 25000",
-		"UPDATE u SET v = v || 1 / (k - 25000)", "!division by zero",
-		"SELECT count(*) FROM u WHERE v = repeat('x', 200) || k", "25000",
-	)
+	c := operators.Must(connect(t, ""))
+	play(t, c, "CREATE SCHEMA ks", "")
+	for _, options := range []string{"", "WITH transactional_mode = 'off'"} {
+		play(t, c,
+			"CREATE TABLE u (k int PRIMARY KEY, v text) "+options, "",
+			"INSERT INTO u SELECT g, repeat('x', 200) || g FROM generate_series(1, 25000) g", "INSERT 0 25000",
+			"UPDATE u SET v = v || 1 / (k - 25000)", "!division by zero",
+			"SELECT count(*) FROM u WHERE v = repeat('x', 200) || k", "25000",
+			"DROP TABLE u", "",
+		)
+	}
 }
 
 // TestWhoMayWriteBySQL is the table of what each statement requires.

@@ -8,7 +8,8 @@ import (
 )
 
 // pointGroups is a partial Group of Points that takes runs of points instead of single ones. A run is consecutive
-// points of one series that meet the conditions on fields, for which each key and condition has one value. Its aggregates come from a stored rollup if
+// points of one series that meet the conditions on fields, for which each key and condition has one value.
+// Its aggregates come from a stored rollup if
 // the run is a whole step, and else from the decoded columns. The other points go through the ordinary Group.
 type pointGroups struct {
 	points *Points
