@@ -189,17 +189,30 @@ class Nodedb:
         return [[i for _, i in struct.iter_unpack(">iq", self.cql.call(10, select + value(q))[16:])] for q in queries]
 
 
+def kept_path(args: argparse.Namespace, name: str) -> str:
+    """Returns where a peer's index stays between runs, or "" if it doesn't."""
+    source = os.path.basename(args.embeddings or "generated")
+    return os.path.join(args.keep, f"{name}-{source}-{args.queries}-{args.rows}") if args.keep else ""
+
+
 class Hnswlib:
     def __init__(self, args: argparse.Namespace, stack: contextlib.ExitStack) -> None:
         self.efforts = EFFORTS
+        self.kept = kept_path(args, "hnswlib")
 
     def cpu(self) -> float:
         return time.process_time()
 
     def build(self, vectors: Vectors) -> None:
         self.index = hnswlib.Index("cosine", vectors.shape[1])
+        if self.kept and os.path.exists(self.kept):
+            self.index.load_index(self.kept)
+            return
         self.index.init_index(len(vectors))
         self.index.add_items(vectors)
+        if self.kept:
+            self.index.save_index(self.kept + ".part")
+            os.rename(self.kept + ".part", self.kept)
 
     def replace(self, ids: Ids, vectors: Vectors) -> None:
         self.index.add_items(vectors, ids)
@@ -215,7 +228,8 @@ class Pgvector:
 
     def __init__(self, args: argparse.Namespace, stack: contextlib.ExitStack) -> None:
         self.efforts = EFFORTS
-        home = stack.enter_context(tempfile.TemporaryDirectory())
+        home = kept_path(args, "pgvector") or stack.enter_context(tempfile.TemporaryDirectory())
+        os.makedirs(home, exist_ok=True)
         user = "nobody" if os.getuid() == 0 else None  # PostgreSQL refuses to run as root
         if user:
             shutil.chown(home, user)
@@ -223,11 +237,12 @@ class Pgvector:
         def run(program: str, *arguments: str) -> None:
             command = [os.path.join(args.postgres, program), "-D", f"{home}/data", *arguments]
             subprocess.run(command, user=user, cwd=home, check=True, stdout=subprocess.DEVNULL)
-        run("initdb", "-U", "bench", "--no-sync")
+        if not os.path.exists(f"{home}/data"):
+            run("initdb", "-U", "bench", "--no-sync")
         megabytes = 128 + args.rows // 200
         run("pg_ctl", "start", "-l", "log", "-o", f"-c listen_addresses= -k {home} -c shared_buffers={megabytes}MB"
             f" -c maintenance_work_mem={megabytes}MB -c max_parallel_maintenance_workers=0 -c autovacuum=off")
-        stack.callback(run, "pg_ctl", "stop", "-m", "immediate")
+        stack.callback(run, "pg_ctl", "stop", "-m", "fast", "-t", "600")
         self.db = stack.enter_context(psycopg.connect(host=home, user="bench", dbname="postgres", autocommit=True))
 
     def cpu(self) -> float:
@@ -245,9 +260,11 @@ class Pgvector:
                 copy.write_row((i, self.binary(vector)))
 
     def build(self, vectors: Vectors) -> None:
-        self.db.execute("CREATE EXTENSION vector")
-        self.copy("t", np.arange(len(vectors)), vectors)
-        self.db.execute("CREATE INDEX ON t USING hnsw (v vector_cosine_ops)")
+        if self.db.execute("SELECT to_regclass('nearest')").fetchone() == (None,):
+            self.db.execute("CREATE EXTENSION IF NOT EXISTS vector")
+            self.db.execute("DROP TABLE IF EXISTS t")
+            self.copy("t", np.arange(len(vectors)), vectors)
+            self.db.execute("CREATE INDEX nearest ON t USING hnsw (v vector_cosine_ops)")
         self.db.execute("SET enable_seqscan = off")
 
     def replace(self, ids: Ids, vectors: Vectors) -> None:
@@ -299,6 +316,8 @@ def main() -> None:
     parser.add_argument("--embeddings", help="a .npy file with vectors in random order, instead of generated ones")
     parser.add_argument("--host", default="127.0.0.1")
     parser.add_argument("--flags", default="", help="for nodedb start")
+    parser.add_argument("--keep", type=os.path.abspath, help="a directory that keeps the peers' indexes for later runs;"
+                        " their rows are then not replaced")
     parser.add_argument("--postgres", type=os.path.abspath)
     args = parser.parse_args()
 
@@ -319,7 +338,7 @@ def main() -> None:
             with timed(f"{name}: loading and building", system):
                 system.build(vectors)
             measure(name, system, queries, truth)
-            if replaced:
+            if replaced and (isinstance(system, Nodedb) or not args.keep):
                 with timed(f"{name}: replacing {replaced} rows", system):
                     system.replace(np.arange(replaced), fresh)
                 measure(f"{name}, after the replacement", system, queries, later % args.rows)
