@@ -34,6 +34,12 @@ func (e *edit) createIndex() (Target, error) {
 		}
 		return Target{}, about("INDEX "+x.Name, &Error{Kind: ErrExists, Msg: "Index '" + x.Name + "' already exists"})
 	}
+	if x.Class() == ClassGlobal {
+		x.Using, x.Building = ClassGlobal, true
+		if err := t.checkGlobal(x); err != nil {
+			return Target{}, err
+		}
+	}
 	if err := x.settle(t); err != nil {
 		return Target{}, err
 	}
@@ -156,7 +162,7 @@ func (e *edit) truncated(list []*Index) []*Index {
 	for i, x := range list {
 		n := *x
 		e.next.Highest++
-		n.Storage = e.next.Highest
+		n.Storage, n.Building = e.next.Highest, false
 		fresh[i] = &n
 		if x.Unique != nil {
 			e.next.Highest++

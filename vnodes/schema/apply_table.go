@@ -230,7 +230,7 @@ func (e *edit) alterTable() (Target, error) {
 	t := old.rebuilt(e.next.Epoch, func(*Column) {})
 	t.Options.Extra = maps.Clone(t.Options.Extra)
 	steps := []func(*Keyspace, *Table) error{e.alterCompact, e.alterRules, e.add, e.drop, e.rename, e.alterOptions, e.alterDeclared, e.expire}
-	for _, step := range append(steps, e.alterTransactional) {
+	for _, step := range append(steps, e.alterGlobal, e.alterTransactional) {
 		if err := step(k, t); err != nil {
 			return Target{}, err
 		}

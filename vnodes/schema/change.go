@@ -20,11 +20,14 @@ import (
 // So has 7, that of a DROP of columns with its timestamp.
 // So has 8, that of More.SQL.
 // So has 9, that of an aggregate with a combine function, of an Expiry, of a TxnChange and of optionsOfVersion13.
-const changeVersion = 9
+// So has 10, that of a global index.
+const changeVersion = 10
 
 // Version is the first byte of the change's bytes.
 func (c *Change) Version() byte {
-	switch {
+	switch class, _ := IndexClass(c.Index.Using); {
+	case class == ClassGlobal:
+		return 10
 	case c.More.Function.Combine != "", c.More.Expiry != nil, c.More.Txn != nil, hasOptionOfVersion13(c.Options):
 		return 9
 	case c.More.SQL != nil, c.Role.HasVerifier():

@@ -39,9 +39,11 @@ type Index struct {
 	Using   string            // the class as it was written; "" without
 	Options map[string]string // as they were written
 	Unique  *Unique           // nil: values may repeat
+	// Building says of a global index that older rows may lack their entries. Writes obey it; reads don't use it.
+	Building bool
 }
 
-// Class is what an index was made as: "", ClassSAI or ClassSASI.
+// Class is what an index was made as: "", ClassSAI, ClassSASI or ClassGlobal.
 func (x *Index) Class() string {
 	class, _ := IndexClass(x.Using)
 	return class
@@ -56,6 +58,8 @@ func IndexClass(using string) (class string, ok bool) {
 		return ClassSAI, true
 	case "sasiindex", strings.ToLower(ClassSASI):
 		return ClassSASI, true
+	case ClassGlobal:
+		return ClassGlobal, true
 	}
 	return "", false
 }
@@ -99,7 +103,7 @@ func (x *Index) On() string {
 func (x *Index) Create(t *Table) string {
 	var b strings.Builder
 	b.WriteString("CREATE ")
-	if x.Using != "" {
+	if x.Using != "" && !x.IsGlobal() {
 		b.WriteString("CUSTOM ")
 	}
 	if x.Unique != nil {
@@ -125,7 +129,8 @@ func (t *Table) withIndexes(epoch uint64, list []*Index) *Table {
 }
 
 // Keeps reports whether nodes keep entries of an index. For the others they look at all rows: those of memory tables and vectors.
+// The entries of a global index are a table of their own.
 func (t *Table) Keeps(x *Index) bool {
 	c, ok := t.Column(x.Column)
-	return ok && c.Type.Kind != types.Vector && !t.Options.Memory && !t.isWholePartitionKey(x.Column)
+	return ok && !x.IsGlobal() && c.Type.Kind != types.Vector && !t.Options.Memory && !t.isWholePartitionKey(x.Column)
 }

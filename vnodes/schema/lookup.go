@@ -45,7 +45,7 @@ func (c *Catalog) ReplicationOf(t *Table, ring *vnodes.Ring) vnodes.Replication 
 func (c *Catalog) Placed(ring *vnodes.Ring) (all []*Keyspace) {
 	for _, name := range slices.Sorted(maps.Keys(c.Keyspaces)) {
 		usual, lookups := *c.Keyspaces[name], Keyspace{Name: name, Tables: map[string]*Table{}}
-		usual.Tables = c.withClaims(usual.Tables)
+		usual.Tables = c.withHidden(usual.Tables)
 		for _, t := range usual.Tables {
 			if t.Options.Everywhere() {
 				lookups.Tables[t.Name] = t

@@ -43,6 +43,8 @@ type tableMore struct {
 	// From version 10 on:
 	MigratingSince uint64         `msgpack:",omitempty"`
 	Unique         []storedUnique `msgpack:",omitempty"`
+
+	Building []string `msgpack:",omitempty"` // from version 11 on
 }
 
 func (t *Table) more() (m tableMore, some bool) {
@@ -52,8 +54,8 @@ func (t *Table) more() (m tableMore, some bool) {
 			m.Rules = append(m.Rules, ColumnRules{Column: c.Name, Rules: c.Rules})
 		}
 	}
-	m.MigratingSince, m.Unique = t.MigratingSince, t.storedUniques()
-	return m, m.MigratingSince != 0 || len(m.Unique) > 0 || m.Compact || len(m.Rules)+len(m.Views)+len(m.Dropped) > 0
+	m.MigratingSince, m.Unique, m.Building = t.MigratingSince, t.storedUniques(), t.building()
+	return m, m.MigratingSince != 0 || len(m.Unique)+len(m.Building) > 0 || m.Compact || len(m.Rules)+len(m.Views)+len(m.Dropped) > 0
 }
 
 func (k *Keyspace) hasMore() bool {
@@ -90,6 +92,7 @@ func (r *reader) tableMore(t *Table) {
 	t.setDropped(m.Dropped)
 	t.MigratingSince = m.MigratingSince
 	r.uniques(t, m.Unique)
+	r.building(t, m.Building)
 	for _, one := range m.Rules {
 		if c := t.byName[one.Column]; c != nil {
 			c.Rules = one.Rules

@@ -28,7 +28,7 @@ type TxnChange struct {
 
 	// Migrated is the Table.MigratingSince of a migration that has finished.
 	Migrated uint64
-	// Advance moves a unique index to a later stage.
+	// Advance moves a unique index to a later stage, or ends the build of a global index.
 	Advance *UniqueProgress
 }
 
@@ -109,15 +109,13 @@ func (e *edit) alterTransactional(k *Keyspace, t *Table) error {
 	return t.checkTransactional()
 }
 
-// Stored returns every table that has rows of its own, by name. Each is followed by its tables of claims.
+// Stored returns every table that has rows of its own, by name. Each is followed by its hidden tables.
 func (c *Catalog) Stored() (list []*Table) {
 	for _, keyspace := range slices.Sorted(maps.Keys(c.Keyspaces)) {
 		tables := c.Keyspaces[keyspace].Tables
 		for _, name := range slices.Sorted(maps.Keys(tables)) {
 			list = append(list, tables[name])
-			for _, x := range tables[name].Uniques() {
-				list = append(list, c.byStorage[x.Unique.Claims])
-			}
+			list = append(list, c.hiddenTables(tables[name])...)
 		}
 	}
 	return list

@@ -48,7 +48,8 @@ type UniqueDef struct {
 	Constraint bool
 }
 
-// UniqueProgress reports the next stage of the unique index that has these claims.
+// UniqueProgress reports the next stage of the unique index that has these claims. For a global index, Claims is its
+// Storage, and Stage is UniqueReady or UniqueFailed.
 type UniqueProgress struct {
 	Claims row.StorageID
 	Stage  UniqueStage
@@ -93,16 +94,15 @@ func (t *Table) ClaimsOf(x *Index) *Table {
 	return claims.Index()
 }
 
-// withClaims returns a keyspace's tables together with their tables of claims.
-func (c *Catalog) withClaims(tables map[string]*Table) map[string]*Table {
+// withHidden returns a keyspace's tables together with their hidden tables.
+func (c *Catalog) withHidden(tables map[string]*Table) map[string]*Table {
 	all := tables
 	for _, t := range tables {
-		for _, x := range t.Uniques() {
+		for _, hidden := range c.hiddenTables(t) {
 			if len(all) == len(tables) {
 				all = maps.Clone(tables)
 			}
-			claims := c.byStorage[x.Unique.Claims]
-			all[claims.Name] = claims
+			all[hidden.Name] = hidden
 		}
 	}
 	return all

@@ -109,7 +109,7 @@ func (s *indexTwin) find(t *rapid.T) {
 		cell, ok := row.View(f.row).Find(x.Column)
 		return !ok || !cell.LiveAt(testNow) || !bytes.Equal(x.Term(nil, cell.Value), x.Term(nil, value))
 	})
-	spec.Match = &Match{x.ID, value}
+	spec.Match = &Match{Index: x.ID, Value: value}
 	got, err := findAll(func(spec *ReadSpec) ([]byte, error) { return s.e.Read(context.Background(), spec, nil) }, spec)
 	failRapid(t, err)
 	if !slices.Equal(got, want) {

@@ -53,7 +53,7 @@ func BenchmarkFind(b *testing.B) {
 			for i := range b.N {
 				binary.LittleEndian.PutUint64(value, uint64(i%1000))
 				found, err := findAll(func(spec *ReadSpec) ([]byte, error) { return l.e.Read(context.Background(), spec, nil) },
-					ReadSpec{Storage: limitTable, Range: everything, Now: 1, Match: &Match{x.ID, value}})
+					ReadSpec{Storage: limitTable, Range: everything, Now: 1, Match: &Match{Index: x.ID, Value: value}})
 				check(b, err)
 				rows += len(found)
 			}

@@ -32,7 +32,7 @@ func auditIndex(t *testing.T, where string, e *Engine) {
 	snapshot := e.NewSnapshot()
 	defer func() { check(t, snapshot.Close()) }()
 	for value := range 5 {
-		spec := ReadSpec{Storage: testTable, Range: everything, Now: testNow, Match: &Match{plainIndex.ID, []byte(strconv.Itoa(value))}}
+		spec := ReadSpec{Storage: testTable, Range: everything, Now: testNow, Match: &Match{Index: plainIndex.ID, Value: []byte(strconv.Itoa(value))}}
 		got, err := findAll(func(spec *ReadSpec) ([]byte, error) { return e.Read(context.Background(), spec, nil) }, spec)
 		check(t, err)
 		want, err := findAll(func(spec *ReadSpec) ([]byte, error) { return snapshot.Read(context.Background(), spec, nil) }, spec)
@@ -166,7 +166,7 @@ func TestAnIndexIsDropped(t *testing.T) {
 	if n := stored(t, e, again.ID); n != 0 || !x.gone.Load() {
 		t.Errorf("%d entries are left, gone: %v", n, x.gone.Load())
 	}
-	spec := ReadSpec{Storage: testTable, Range: everything, Now: testNow, Match: &Match{again.ID, []byte("4")}}
+	spec := ReadSpec{Storage: testTable, Range: everything, Now: testNow, Match: &Match{Index: again.ID, Value: []byte("4")}}
 	if rows := readAll(t, e, spec); len(rows) != 51 {
 		t.Errorf("without its index a read gives %d rows, want all 50 and their header", len(rows))
 	}
@@ -180,7 +180,7 @@ func setTablesOnly(e *Engine) error {
 func TestAnIndexShowsOnlyWhatIsDurable(t *testing.T) {
 	e, _ := heldSync(t)
 	check(t, setIndexes(e, plainIndex))
-	spec := ReadSpec{Storage: testTable, Range: everything, Match: &Match{plainIndex.ID, []byte("none")}}
+	spec := ReadSpec{Storage: testTable, Range: everything, Match: &Match{Index: plainIndex.ID, Value: []byte("none")}}
 	if _, err := e.Read(brief(t), &spec, nil); err != nil {
 		t.Errorf("nothing was found, and what isn't known to be durable is elsewhere: %v", err)
 	}

@@ -17,6 +17,8 @@ import (
 type Match struct {
 	Index row.StorageID
 	Value []byte
+	// Global, in the place of Value, are the values to look up in a global index. The coordinator does that: it doesn't travel.
+	Global [][]byte
 }
 
 // entryWork is what an entry counts towards WorkLimit, beside its row: to find a row by its key takes that much longer than to go on to the next.

@@ -27,7 +27,7 @@ func withValue(x Index, value string) *ReadSpec {
 	if x.Place != nil {
 		return &ReadSpec{Storage: x.ID, Token: 1, Key: []byte(value), Among: []vnodes.Range{everything}}
 	}
-	return &ReadSpec{Storage: testTable, Range: everything, Match: &Match{x.ID, []byte(value)}}
+	return &ReadSpec{Storage: testTable, Range: everything, Match: &Match{Index: x.ID, Value: []byte(value)}}
 }
 
 func TestStaleEntriesGo(t *testing.T) {
@@ -149,7 +149,7 @@ func TestASecondTermSparesRows(t *testing.T) {
 	}
 	for also, want := range map[row.StorageID]int{21: 1, 99: 10} { // the second isn't known here
 		got, err := findAll(func(s *ReadSpec) ([]byte, error) { return e.Read(t.Context(), s, nil) },
-			ReadSpec{Storage: testTable, Range: everything, Match: &Match{20, []byte("42")}, Also: &Match{also, []byte("42")}})
+			ReadSpec{Storage: testTable, Range: everything, Match: &Match{Index: 20, Value: []byte("42")}, Also: &Match{Index: also, Value: []byte("42")}})
 		if err != nil || len(got) != want || !slices.ContainsFunc(got, func(f found) bool { return f.clustering == "42" }) {
 			t.Errorf("with index %d: %q, %v", also, got, err)
 		}

@@ -82,7 +82,7 @@ func TestIngestKeepsIndexesAndCacheRight(t *testing.T) {
 			}
 			check(t, step())
 		}
-		for _, spec := range []ReadSpec{partition(testTable, "k"), {Storage: testTable, Range: everything, Now: testNow, Match: &Match{valueIndex.ID, []byte("new")}}} {
+		for _, spec := range []ReadSpec{partition(testTable, "k"), {Storage: testTable, Range: everything, Now: testNow, Match: &Match{Index: valueIndex.ID, Value: []byte("new")}}} {
 			if got := values(readAll(t, e, spec)); !slices.Equal(got, []string{"k/c=new"}) {
 				t.Errorf("indexed at step %d: %v", indexed, got)
 			}

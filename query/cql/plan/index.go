@@ -43,7 +43,7 @@ func (c *compiler) createIndex(ch *Change, st *cql.CreateIndex) error {
 	class, ok := schema.IndexClass(st.Using)
 	var err error
 	switch {
-	case !ok || st.Using == "" && st.UsingAt != (cql.Pos{}):
+	case !ok || class == schema.ClassGlobal || st.Using == "" && st.UsingAt != (cql.Pos{}):
 		return coded(wire.CodeConfig, st.UsingAt, "Unable to find custom indexer class '%s'; "+
 			"the supported classes are sai and SASIIndex", st.Using)
 	case class == "":
