@@ -249,6 +249,10 @@ func (c *Cursor) Byte() byte {
 
 // Uvarint reads an unsigned varint.
 func (c *Cursor) Uvarint() uint64 {
+	if rest := c.Rest; len(rest) > 0 && rest[0] < 0x80 && !c.Damaged {
+		c.Rest = rest[1:]
+		return uint64(rest[0])
+	}
 	v, n := binary.Uvarint(c.Rest)
 	if !c.Require(n > 0) {
 		return 0

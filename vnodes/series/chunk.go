@@ -75,6 +75,7 @@ type Chunk struct {
 	manySuffixes      bool
 	bareSum, timedSum uint64
 
+	front                                     []byte // all before the columns
 	times, suffixes, writes, irregular, steps []byte
 	columns                                   []storedColumn  // those found so far
 	unlisted                                  colcodec.Cursor // the bytes of the others
@@ -124,7 +125,7 @@ func (c *Chunk) Open(b []byte) error {
 		}
 	}
 	c.times, c.suffixes, c.writes, c.irregular, c.steps = in.Sized(), in.Sized(), in.Sized(), in.Sized(), in.Sized()
-	c.columns, c.unlisted = c.columns[:0], in
+	c.front, c.columns, c.unlisted = b[:len(b)-len(in.Rest)], c.columns[:0], in
 	if in.Damaged {
 		c.Rows = 0
 		return errChunk

@@ -314,6 +314,10 @@ func readAllOf(t *testing.T, c *Chunk, b []byte) {
 		check(err)
 		return
 	}
+	_, _, err := c.AppendRow(nil, nil, c.Rows-1, 1200)
+	check(err)
+	_, _, err = c.AppendOnly(nil, []row.ColumnID{2, 300})
+	check(err)
 	for id := range testKinds {
 		_, err := c.Rollups(id)
 		check(err)
@@ -374,5 +378,65 @@ func BenchmarkChunk(b *testing.B) {
 				f()
 			}
 		})
+	}
+}
+
+func TestPartsOfAChunkEqualItsRows(t *testing.T) {
+	var e Encoder
+	var c, only Chunk
+	fromRollups, copies := 0, 0
+	for seed := range uint64(600) {
+		r := rand.New(rand.NewPCG(seed, 2))
+		l, rows := randomChunkRows(r, 1+r.IntN(200))
+		if seed%2 == 0 { // only numbers, as rollups have them
+			for i := range rows {
+				var b row.Builder
+				x := row.View(rows[i].Fragment).Index()
+				for k := range x.Len() {
+					if cell := x.At(k); cell.Column < 7 {
+						b.Add(cell)
+					}
+				}
+				rows[i].Fragment = b.Append(nil)
+			}
+		}
+		stored := must(e.Append(nil, l, rows, true))
+		for _, i := range []int{0, len(rows) / 2, len(rows) - 1} {
+			if err := c.Open(stored); err != nil {
+				t.Fatal(seed, err)
+			}
+			got, _, err := c.AppendRow(nil, nil, i, 1200)
+			want := row.Entry{Clustering: rows[i].Clustering, Fragment: Raise(nil, rows[i].Fragment, 1200)}
+			if err != nil || !equalEntries(got[0], want) {
+				t.Fatalf("seed %d: row %d differs (%v)", seed, i, err)
+			}
+			if c.has&partRows == 0 {
+				fromRollups++
+			}
+		}
+		ids := []row.ColumnID{2, 5, 7, 300}[r.IntN(3) : 2+r.IntN(3)]
+		copied, ok, err := c.AppendOnly(nil, ids)
+		if err != nil || ok != (c.Irregular == 0) {
+			t.Fatalf("seed %d: %v, %v", seed, ok, err)
+		} else if !ok {
+			continue
+		}
+		if copies++; only.Open(copied) != nil || !slices.Equal(must(only.Times()), must(c.Times())) {
+			t.Fatalf("seed %d: the copy has other times", seed)
+		}
+		for _, id := range c.Columns() {
+			got, want := must(only.Column(id)), must(c.Column(id))
+			if (got != nil) != (id == row.Marker || slices.Contains(ids, id)) {
+				t.Fatalf("seed %d: column %d of %v", seed, id, ids)
+			}
+			if got != nil && (!slices.Equal(got.Nulls, want.Nulls) ||
+				got.Form == Bytes && !slices.Equal(got.Texts, want.Texts) ||
+				got.Form > Bytes && !slices.Equal(got.Words, want.Words)) {
+				t.Fatalf("seed %d: column %d differs", seed, id)
+			}
+		}
+	}
+	if fromRollups < 20 || copies < 20 {
+		t.Errorf("only %d rows came from rollups, and %d chunks were copied", fromRollups, copies)
 	}
 }

@@ -23,17 +23,13 @@ func (c *Chunk) decodeRows() error {
 	if _, err := c.Times(); err != nil {
 		return err
 	}
-	suffixes, writes := colcodec.Cursor{}, colcodec.Cursor{Rest: c.writes}
+	var suffixes colcodec.Cursor
 	if c.manySuffixes {
 		suffixes.Rest = c.suffixes
 		c.tails = resized(c.tails, c.Rows)
 		readTexts(&suffixes, c.tails)
 	}
-	if len(c.writes) > 0 {
-		c.written = resized(c.written, c.Rows)
-		writes.Ints(c.written)
-	}
-	if finish(&suffixes) != nil || finish(&writes) != nil || c.decodeIrregular() != nil || c.list(lastColumn) != nil {
+	if finish(&suffixes) != nil || c.decodeWrites() != nil || c.decodeIrregular() != nil || c.list(lastColumn) != nil {
 		return errChunk
 	}
 	for i := range c.columns {
@@ -43,6 +39,15 @@ func (c *Chunk) decodeRows() error {
 	}
 	c.has |= partRows
 	return nil
+}
+
+func (c *Chunk) decodeWrites() error {
+	in := colcodec.Cursor{Rest: c.writes}
+	if len(c.writes) > 0 {
+		c.written = resized(c.written, c.Rows)
+		in.Ints(c.written)
+	}
+	return finish(&in)
 }
 
 func (c *Chunk) decodeIrregular() error {
@@ -116,14 +121,19 @@ func (c *Chunk) appendPlain(dst []byte, i int, floor int64) ([]byte, bool) {
 		columns, ends = append(columns, s.id), append(ends, len(values))
 	}
 	c.row = plainRow{columns, ends, values}
+	return c.appendTaken(dst, i, floor)
+}
+
+// appendTaken appends the values in c.row with the write time of row i.
+func (c *Chunk) appendTaken(dst []byte, i int, floor int64) ([]byte, bool) {
 	written := c.MinWrite
 	if len(c.writes) > 0 {
 		written += c.written[i]
 	}
-	if len(columns) == 0 || written == row.NoDeletion {
+	if len(c.row.columns) == 0 || written == row.NoDeletion {
 		return dst, false
 	}
-	return row.AppendPlain(dst, max(written, floor), columns, ends, values), true
+	return row.AppendPlain(dst, max(written, floor), c.row.columns, c.row.ends, c.row.values), true
 }
 
 // Verify decodes all rows, and computes from them everything else that the chunk stores: its bounds, the sums of the

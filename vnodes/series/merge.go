@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -60,7 +61,7 @@ const maxPooledBytes = 1 << 20
 func (m *Merger) Reset(d *Definition, in Span, reverse, few bool) {
 	m.def, m.span, m.reverse, m.step = d, in, reverse, FullRows
 	if few {
-		m.step = 2
+		m.step = 1
 	}
 	m.sources, m.taken = m.sources[:0], 0
 	m.full, m.needFull = m.newSource(), !in.IsEmpty()
@@ -195,6 +196,10 @@ func (m *Merger) decode(s *source) (err error) {
 		s.from += n
 	}
 	s.step, m.step = min(16*s.step, FullRows), max(m.step, s.step)
+	if n == 1 && fault.LastPoint.Allowed() {
+		s.buffer, s.arena, err = s.chunk.AppendRow(s.buffer[:0], s.arena[:0], from, row.NoDeletion)
+		return err
+	}
 	s.buffer, s.arena, err = s.chunk.AppendRows(s.buffer[:0], s.arena[:0], from, from+n, row.NoDeletion)
 	return err
 }
