@@ -36,6 +36,7 @@ const (
 type seriesList struct {
 	cutoff   int64         // of the table when the list was made
 	covering chan struct{} // a lock, held while an area's series are added
+	hashes   [3]tagHashes  // of names, and of the names in the two heads
 
 	mu         sync.Mutex
 	names      []series.Name // ascending; replaced, never changed
@@ -145,8 +146,8 @@ type tagSearch struct {
 	ctx   context.Context
 	keys  *keyfilter.Filter
 	until vnodes.Token // no later series is wanted
-	lists [3][]series.Name
-	rest  [3][]series.Name // of each list, from the name that passed last
+	lists [3]hashedNames
+	at    [3]int // in each list: the name that passed last
 }
 
 // walkByTags is walkSeries for a read that wants only the series that pass a filter, up to a token. The walk may still
@@ -168,8 +169,11 @@ func walkByTags(ctx context.Context, from source, t *table, in series.Span, keys
 		w.findAreas()
 		missing := slices.IndexFunc(w.areas, func(a listedArea) bool { return a.area != areaHeaders && !covered[a.area] })
 		if names, _, ok := l.state(); ok && missing < 0 && t.series.list.Load() == l {
-			w.search = &tagSearch{ctx: ctx, keys: keys, until: until, lists: [3][]series.Name{names, w.names[0], w.names[1]}}
-			w.search.rest, w.names = w.search.lists, [2][]series.Name{}
+			w.search = &tagSearch{ctx: ctx, keys: keys, until: until}
+			for k, list := range [3][]series.Name{names, w.names[0], w.names[1]} {
+				w.search.lists[k] = l.hashes[k].search(list, keys)
+			}
+			w.names = [2][]series.Name{}
 			w.areas = slices.DeleteFunc(w.areas, func(a listedArea) bool { return a.area != areaHeaders })
 			return w, nil
 		}
@@ -190,23 +194,28 @@ func walkByTags(ctx context.Context, from source, t *table, in series.Span, keys
 // next returns the first series at or after a name that passes, if that is before best. Otherwise it returns best.
 func (s *tagSearch) next(from series.Name, back bool, best *series.Name) (*series.Name, error) {
 	if back {
-		s.rest = s.lists
+		s.at = [3]int{}
 	}
-	for k, names := range s.rest {
-		if len(names) > 0 && names[0].Compare(from) < 0 {
-			i := 1
-			if len(names) > 1 && names[1].Compare(from) < 0 {
+	for k := range s.lists {
+		list, i := &s.lists[k], s.at[k]
+		names := list.names
+		if i < len(names) && names[i].Compare(from) < 0 {
+			if i++; i < len(names) && names[i].Compare(from) < 0 {
 				i, _ = slices.BinarySearchFunc(names, from, series.Name.Compare)
 			}
-			names = names[i:]
 		}
-		for ; len(names) > 0 && names[0].Token <= s.until && !s.keys.Passes(names[0].Key); names = names[1:] {
-			if len(names)%contextEvery == 0 && s.ctx.Err() != nil {
+		for ; i < len(names) && names[i].Token <= s.until; i++ {
+			if i%hashedBlock == 0 && s.ctx.Err() != nil {
 				return nil, s.ctx.Err()
 			}
+			if next := list.skip(i); next > i {
+				i = next - 1
+			} else if s.keys.Passes(names[i].Key) {
+				break
+			}
 		}
-		if s.rest[k] = names; len(names) > 0 && names[0].Token <= s.until && (best == nil || names[0].Compare(*best) < 0) {
-			best = &names[0]
+		if s.at[k] = i; i < len(names) && names[i].Token <= s.until && (best == nil || names[i].Compare(*best) < 0) {
+			best = &names[i]
 		}
 	}
 	return best, nil

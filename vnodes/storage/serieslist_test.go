@@ -59,7 +59,11 @@ func TestReadsByTagsEqualFilteredReads(t *testing.T) {
 func compareByTags(t *testing.T, e *Engine, mix *rand.Rand, from int64) {
 	t.Helper()
 	d := gauges()
-	keys := must(keyfilter.New(keyfilter.Term{Op: keyfilter.Matches, Name: "host", Value: fmt.Sprintf(".*[%d-9]", mix.IntN(10))}))
+	keys := must(keyfilter.New([]keyfilter.Term{
+		{Op: keyfilter.Matches, Name: "host", Value: fmt.Sprintf(".*[%d-9]", mix.IntN(10))},
+		{Op: keyfilter.Matches, Name: "host", Value: fmt.Sprintf("(1|2|3|%d|%d)", mix.IntN(60), mix.IntN(60))},
+		{Op: keyfilter.Equal, Name: "host", Value: fmt.Sprint(mix.IntN(60))},
+	}[mix.IntN(3)]))
 	spec := ReadSpec{Storage: seriesTable, Range: everything, Now: testNow, RowLimit: mix.IntN(5)}
 	if mix.IntN(3) > 0 {
 		spec.Slices = []Slice{{d.AppendTime(nil, from), d.AppendTime(nil, from+d.Window)}}
@@ -100,6 +104,47 @@ func TestNoSeriesIsMissedWhileTheListIsMade(t *testing.T) {
 				t.Errorf("%d series of %d", found, n+1)
 			}
 			packing.Wait()
+		}
+	}
+}
+
+func TestHashesRuleOutOnlySeriesThatFail(t *testing.T) {
+	var hashes tagHashes
+	host := func(op keyfilter.Op, value string) keyfilter.Term {
+		return keyfilter.Term{Op: op, Name: "host", Value: value}
+	}
+	for _, first := range []int{0, 7} { // the second list has the same length
+		var names []series.Name
+		for n := range 3*hashedBlock + 5 {
+			names = append(names, series.Name{Token: vnodes.Token(n), Key: []byte(hostKey(first + n))})
+		}
+		for _, test := range []struct {
+			terms []keyfilter.Term
+			few   bool
+		}{
+			{[]keyfilter.Term{host(keyfilter.Equal, "1024")}, true},
+			{[]keyfilter.Term{host(keyfilter.Matches, `(9|1023|3076|a\.b|)`)}, true},
+			{[]keyfilter.Term{{Name: "absent"}, host(keyfilter.Matches, "9|10|2000"), host(keyfilter.Matches, "10|2000|11")}, true},
+			{[]keyfilter.Term{host(keyfilter.Matches, `(9)|(10)`)}, false},
+			{[]keyfilter.Term{host(keyfilter.Matches, `9|\d\d`)}, false},
+			{[]keyfilter.Term{host(keyfilter.Matches, `1.|9`)}, false},
+			{[]keyfilter.Term{host(keyfilter.NotMatches, `9`), host(keyfilter.NotEqual, "10")}, false},
+		} {
+			keys := must(keyfilter.New(test.terms...))
+			search, left := hashes.search(names, keys), 0
+			for i := 0; i < len(names); {
+				next := search.skip(i)
+				if slices.ContainsFunc(names[i:next], func(n series.Name) bool { return keys.Passes(n.Key) }) {
+					t.Fatalf("%v: a series from %d to %d passes", test.terms, i, next)
+				}
+				if next == i {
+					left, next = left+1, i+1
+				}
+				i = next
+			}
+			if test.few && left > 30 {
+				t.Errorf("%v: %d keys are left to be parsed", test.terms, left)
+			}
 		}
 	}
 }
