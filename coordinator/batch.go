@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -78,6 +79,10 @@ const (
 func (c *Coordinator) startBatch(ctx context.Context, r *WriteRequest, until time.Time, done func(error)) {
 	b := &batchOp{c: c, done: done}
 	op, err := c.planWrite(ctx, r, until, 1, b.written)
+	if errors.Is(err, errEntriesFirst) {
+		op.afterEntries(done, func(r *WriteRequest, done func(error)) { c.startBatch(ctx, r, until, done) }, done)
+		return
+	}
 	if err != nil {
 		c.retryReopened(err, until, func() { c.startBatch(ctx, r, until, done) }, done)
 		return

@@ -260,6 +260,13 @@ func (p *proposer) round() (done bool, err error) {
 	if m == nil {
 		return p.writeNothing(ballot, promises)
 	}
+	if view.HasGlobalIndex(m.Storage) {
+		end, err := p.c.enterRound(p.ctx, view, p.r, []Write{{p.r.Table, *m}})
+		defer end()
+		if err != nil {
+			return false, err
+		}
+	}
 	m.Admitted, _ = view.Horizons.Of(m.Storage).Admit(m.MinTimestamp()) // the stamp is above Closed
 	stamp += 2 * int64(len(p.group))
 	value := (&Proposal{Origin: ballot, Stamp: stamp, Mutation: m.Append(nil)}).Append(nil)

@@ -56,6 +56,10 @@ type WriteRequest struct {
 	// Spent, where it is set, is called once nothing uses the request and its mutations any more: after done, from any goroutine, and maybe never.
 	Spent func()
 	led   *led // who has its only mutation already
+
+	// See entries.go.
+	entries bool   // it writes entries of global indexes
+	entered uint64 // the schema epoch under which its own entries were written
 }
 
 // ReadRequest reads one partition (Spec.Key set) or a token range (Key nil; it may span many owners: the coordinator goes through them
@@ -90,6 +94,8 @@ type View struct {
 	// See migrating.go.
 	transactional map[row.StorageID]bool
 	schemaEpoch   uint64
+
+	indexed map[row.StorageID]*schema.Table // those with global indexes
 }
 
 // NewView computes the placements of all keyspaces.
@@ -99,6 +105,7 @@ func NewView(epoch uint64, ring *vnodes.Ring, catalog *schema.Catalog) *View {
 		v.places[name] = ring.Place(ks.Replication)
 	}
 	v.noteTransactional()
+	v.noteGlobalIndexes()
 	return v
 }
 
@@ -230,6 +237,7 @@ type Coordinator struct {
 	times        atomic.Pointer[map[row.StorageID]*TableTimes]
 	backdated    backdated
 	reopenings   reopenings
+	stamps       openStamps
 	Hot          pressure.Watchers
 	gate         pressure.Gate
 	writing      deadlines // of writes
@@ -262,6 +270,7 @@ type Stats struct {
 	// Answered counts writes, and reads of one partition, that were answered; AnsweredUs is how long they took together, µs.
 	Answered, AnsweredUs atomic.Int64
 	Transactions         TransactionStats
+	GlobalIndexes        GlobalIndexStats
 }
 
 // New makes a coordinator.

@@ -110,14 +110,19 @@ func (c *Coordinator) Read(ctx context.Context, r *ReadRequest, done func(page [
 		go v.answer(done)
 		return
 	}
-	c.startRead(ctx, r, endOf(ctx, begun, timeout), 1, func(page []byte, err error) {
+	answer := func(page []byte, err error) {
 		c.gate.Free(place)
 		c.release()
 		if r.Spec.Key != nil {
 			c.answered(&c.TimesOf(r.Table.Storage).Reads, r.Table, r.Statement, begun)
 		}
 		done(page, err)
-	})
+	}
+	if r.Spec.Match != nil && r.Spec.Match.Global != nil {
+		c.readByGlobalIndex(ctx, r, endOf(ctx, begun, timeout), answer)
+		return
+	}
+	c.startRead(ctx, r, endOf(ctx, begun, timeout), 1, answer)
 }
 
 func (c *Coordinator) startRead(ctx context.Context, r *ReadRequest, until time.Time, attempt int, done func([]byte, error)) {

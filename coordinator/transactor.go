@@ -294,6 +294,11 @@ func (t *transactor) attempt() (*Vote, error) {
 	if err != nil {
 		return nil, err
 	}
+	end, err := t.c.enterRound(t.ctx, view, &ConditionalRequest{Serial: consistency.Serial, Level: t.r.Level, Trace: t.r.Trace}, writes)
+	defer end()
+	if err != nil {
+		return nil, err
+	}
 	t.span.Addf("Voting on %d partition(s)", len(t.parts))
 	return v, t.each(t.voters(), func(p *participant) error { return p.accept(t.ballot, p.value) })
 }

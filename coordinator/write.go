@@ -169,7 +169,7 @@ func (c *Coordinator) startWrite(ctx context.Context, r *WriteRequest, begun, un
 	}
 	op, err := c.planWrite(ctx, r, until, attempt, done)
 	if op.begun = begun; err != nil {
-		if op.restartReopened(err, before, done) {
+		if op.restartReopened(err, before, done) || op.restartEntered(err, before, done) {
 			return
 		}
 		if before != nil {
@@ -201,6 +201,9 @@ func (c *Coordinator) planWrite(ctx context.Context, r *WriteRequest, until time
 	err := op.checkStillPlain()
 	if err == nil {
 		err = op.plan()
+	}
+	if err == nil {
+		err = op.checkEntries()
 	}
 	if err != nil {
 		op.admitted.Leave()
@@ -484,7 +487,7 @@ func (op *writeOp) ended(n *nodeWrite, err error) {
 // answer takes one node's outcome.
 func (op *writeOp) answer(n *nodeWrite, err error) {
 	traceAnswer(op.span, n.node, "WRITE", op.sent, err)
-	if err == nil {
+	if err == nil || op.lostIndex(n, err) {
 		op.acked(n)
 		return
 	}

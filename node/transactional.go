@@ -28,11 +28,11 @@ const (
 
 // openTransactional wires the background work of transactional tables.
 func openTransactional(n *Node) {
-	c := n.cluster
+	c, interval := n.cluster, cmp.Or(time.Duration(n.Config.PurgeInterval), time.Minute)
 	c.transactional.Store(transactional.New(transactional.Options{
 		Self: c.self, Node: barriers{purging{c, n}}, Log: n.log, Transport: n.transport, Logger: n.logger, Metrics: n.metrics,
 		Executor:      exec.New(c, exec.Options{Guardrails: &guardrails.Settings{}}),
-		SweepInterval: purgesPerSweep * cmp.Or(time.Duration(n.Config.PurgeInterval), time.Minute),
+		SweepInterval: purgesPerSweep * interval, EntryMargin: interval, Coordinator: n.coordinator,
 	}))
 }
 
@@ -110,6 +110,8 @@ func (c *cluster) awaitTransactional(ctx context.Context, ch *schema.Change, aft
 			return fmt.Sprintf("Transactions can use %s.%s once all nodes are up, their hints are delivered and the table is repaired. "+
 				"That goes on in the background.", t.Keyspace, t.Name), nil
 		}
+	case ch.Op == schema.CreateIndex && ch.Index.Using == schema.ClassGlobal:
+		return c.awaitGlobalIndex(ctx, ch, t)
 	case ch.Op == schema.CreateIndex && ch.More.Txn != nil:
 		def := ch.More.Txn.Unique[0]
 		for _, x := range t.Uniques() {

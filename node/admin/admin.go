@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/peers"
 	"github.com/nodedb/nodedb/node/topology"
+	"github.com/nodedb/nodedb/node/transactional"
 	"github.com/nodedb/nodedb/query/activity"
 	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/vnodes"
@@ -66,6 +67,7 @@ type API struct {
 	Coordinator *coordinator.Coordinator
 	Repairer    *antientropy.Repairer
 	Purger      *purge.Purger
+	Indexes     *transactional.Keeper
 	Peers       *peers.Client
 	Topology    *topology.Manager
 	Snapshots   *snapshot.Keeper

@@ -76,12 +76,17 @@ func (a *API) repairTable(w http.ResponseWriter, r *http.Request) {
 	enc := json.NewEncoder(w)
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
-	err = a.repair(ctx, t, entries, verify, func(p api.RepairProgress) {
+	report := func(p api.RepairProgress) {
 		_ = control.SetWriteDeadline(time.Now().Add(lineTimeout)) // not every writer has deadlines
 		if enc.Encode(p) != nil || control.Flush() != nil || !a.Ready() {
 			cancel() // nobody reads, or the node drains
 		}
-	})
+	}
+	if globals := globalsNamed(t, r.PathValue("table")); len(globals) > 0 {
+		err = a.repairGlobals(ctx, t, globals, verify, report)
+	} else {
+		err = a.repair(ctx, t, entries, verify, report)
+	}
 	if err != nil && ctx.Err() == nil {
 		_ = enc.Encode(api.RepairProgress{Ended: true, Problems: []string{err.Error()}})
 	}

@@ -22,11 +22,14 @@ const (
 	stepRounds                         // and finish the Paxos rounds that they left open
 	stepDeliver                        // that, and have no hints or logged batches left
 	stepRepair                         // repair the ranges whose first replica the member is
+	stepSettle                         // end the writes whose entries of global indexes are not above a floor
 )
 
 // question is the body of VerbBarrier. The answer is empty, or says in words why the step is not done yet.
 //
 //	| version u8 = 1 | step u8 | metadata epoch u64 | ring epoch u64 | storage id u32 |      (big-endian)
+//
+// For stepSettle, the floor takes the place of the ring epoch.
 type question struct {
 	Version uint8
 	Step    barrierStep
@@ -46,6 +49,11 @@ const (
 
 // barrier has all members do each step, one step after the other.
 func (k *Keeper) barrier(ctx context.Context, t *schema.Table, steps ...barrierStep) error {
+	return k.barrierAt(ctx, t, 0, steps...)
+}
+
+// barrierAt is barrier with the floor of a stepSettle.
+func (k *Keeper) barrierAt(ctx context.Context, t *schema.Table, floor int64, steps ...barrierStep) error {
 	if fault.Planted("transactional/no-barrier") {
 		return nil
 	}
@@ -55,6 +63,9 @@ func (k *Keeper) barrier(ctx context.Context, t *schema.Table, steps ...barrierS
 			return err
 		}
 		q := question{Version: 1, Step: step, Epoch: view.Epoch, Ring: view.Ring.Epoch(), Table: t.Storage}
+		if step == stepSettle {
+			q.Ring = uint64(floor)
+		}
 		if err := k.askAll(ctx, &q); err != nil {
 			return err
 		}
@@ -167,6 +178,11 @@ func (k *Keeper) answer(life context.Context, running *sync.WaitGroup, a *asked)
 			return err
 		}
 		return k.Node.FinishRounds(ctx, t)
+	case stepSettle:
+		if !k.Coordinator.EntriesSettled(int64(a.Ring)) {
+			return errors.New("writes with old entries of a global index are in progress")
+		}
+		return nil
 	case stepRepair:
 		return k.repaired(life, running, t, a.Ring)
 	}

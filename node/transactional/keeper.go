@@ -1,6 +1,7 @@
 // Package transactional does the background work of transactional tables: it finishes the switch to a
-// transactional_mode, builds unique indexes, and sweeps their dead claims. The catalog records what is pending and how
-// far it has come, so any node can take over from one that died. Start reading at Keeper.
+// transactional_mode, builds unique indexes, and sweeps their dead claims. It builds and sweeps global indexes too. The
+// catalog records what is pending and how far it has come, so any node can take over from one that died. Start reading
+// at Keeper.
 package transactional
 
 import (
@@ -46,21 +47,25 @@ type Node interface {
 
 // Options of New.
 type Options struct {
-	Self      vnodes.HostID
-	Node      Node
-	Log       Log
-	Transport rpc.Transport
-	Executor  *exec.Executor
-	// SweepInterval is the pause between two sweeps of this node's claims.
+	Self        vnodes.HostID
+	Node        Node
+	Log         Log
+	Transport   rpc.Transport
+	Executor    *exec.Executor
+	Coordinator *coordinator.Coordinator
+	// SweepInterval is the pause between two sweeps of this node's claims or entries.
 	SweepInterval time.Duration
-	Logger        *slog.Logger
-	Metrics       *metrics.Registry
+	// EntryMargin is how old a stale entry has to be for a sweep to remove it.
+	EntryMargin time.Duration
+	Logger      *slog.Logger
+	Metrics     *metrics.Registry
 }
 
 // Keeper is one node's part. One node at a time drives a table's pending work (driverOf), through these steps:
 //
 //	migration     barrier: drain, deliver, repair; then Table.MigratingSince is cleared
 //	unique index  barrier: drain, finish rounds; then UniqueScanning; claims for all rows; then UniqueReady
+//	global index  barrier: drain, deliver; entries for all rows; then Index.Building is cleared
 //
 // A barrier (barrier.go) requires every member, because any of them may hold the only trace of an older write. Every
 // step can be repeated, and two drivers at once do no harm.
@@ -122,6 +127,7 @@ func (k *Keeper) Run(ctx context.Context) {
 	defer close(k.stopped)
 	running.Go(func() { k.serve(ctx, &running) })
 	running.Go(func() { k.sweep(ctx) })
+	running.Go(func() { k.sweepGlobals(ctx) })
 	for ctx.Err() == nil {
 		catalog, changed := k.watch()
 		var again <-chan time.Time
@@ -152,7 +158,9 @@ func building(t *schema.Table) *schema.Index {
 	return nil
 }
 
-func pending(t *schema.Table) bool { return t.MigratingSince != 0 || building(t) != nil }
+func pending(t *schema.Table) bool {
+	return t.MigratingSince != 0 || building(t) != nil || buildingGlobal(t) != nil
+}
 
 // members are the nodes that may hold or coordinate writes.
 func (k *Keeper) members() []metalog.Member {
@@ -187,10 +195,11 @@ func (k *Keeper) setDriving(id row.StorageID, driving bool) bool {
 	return was != driving
 }
 
-// scan is how far this node has come with the rows of one unique index.
+// scan is how far this node has come with the rows of one index.
 type scan struct {
-	claims row.StorageID
-	after  *row.Position
+	claims  row.StorageID // or the entries of a global index
+	after   *row.Position
+	entries *coordinator.EntryScan
 }
 
 // drive does a table's pending work for as long as that is this node's task.
@@ -210,7 +219,11 @@ func (k *Keeper) drive(ctx context.Context, id row.StorageID) {
 		}
 		if pause == maxPause && err.Error() != told && ctx.Err() == nil {
 			told = err.Error()
-			k.Logger.Info("a transactional table is waiting", "keyspace", t.Keyspace, "table", t.Name, "why", err)
+			message := "a transactional table is waiting"
+			if t.MigratingSince == 0 && building(t) == nil {
+				message = "the build of a global index is waiting"
+			}
+			k.Logger.Info(message, "keyspace", t.Keyspace, "table", t.Name, "why", err)
 		}
 		if sleep(ctx, pause) != nil {
 			return
@@ -220,7 +233,7 @@ func (k *Keeper) drive(ctx context.Context, id row.StorageID) {
 }
 
 func (k *Keeper) step(ctx context.Context, t *schema.Table, progress *scan) (err error) {
-	defer budget.Recover(&err, "building a unique index")
+	defer budget.Recover(&err, "building an index")
 	if t.MigratingSince != 0 {
 		if err := k.barrier(ctx, t, stepDrain, stepDeliver, stepRepair); err != nil {
 			return err
@@ -228,6 +241,9 @@ func (k *Keeper) step(ctx context.Context, t *schema.Table, progress *scan) (err
 		return k.report(ctx, t, schema.TxnChange{Migrated: t.MigratingSince})
 	}
 	x := building(t)
+	if x == nil {
+		return k.buildGlobal(ctx, t, buildingGlobal(t), progress)
+	}
 	advance := func(stage schema.UniqueStage) error {
 		return k.report(ctx, t, schema.TxnChange{Advance: &schema.UniqueProgress{Claims: x.Unique.Claims, Stage: stage}})
 	}

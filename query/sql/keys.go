@@ -26,6 +26,7 @@ type Keys struct {
 	Where  string     // the clause, with markers
 	Values [][][]byte // for each read
 	Index  string     // that finds the rows; "": the primary key
+	Global bool       // says that Index is a global one
 }
 
 // Seek implements operators.Seeker.
@@ -106,15 +107,41 @@ func (s *Scan) Keys(x *operators.Run) *Keys {
 	return k
 }
 
-// byIndex gives the read of one value of an index that compares as SQL does; nil: there is none.
+// byGlobalIndex returns a read for each value of the global index that has the fewest to look up, or nil.
+func (s *Scan) byGlobalIndex(x *operators.Run) (best *Keys) {
+	for _, index := range s.Table.Globals() {
+		c, _ := s.Table.Column(index.Column)
+		values, ok := s.valuesOf(x, c, "=")
+		if !ok || index.Building || len(values) > maxPartitions || best != nil && len(best.Values) <= len(values) || s.isAnalysed(c) ||
+			c.Kind == schema.PartitionKey && len(s.Table.Statics) > 0 {
+			continue
+		}
+		best = &Keys{Where: " WHERE " + quote(c.Name) + " = ?", Index: index.Name, Global: true}
+		for _, v := range values {
+			best.Values = append(best.Values, [][]byte{v})
+		}
+	}
+	return best
+}
+
+// isAnalysed reports whether an index changes what = means for a column in CQL.
+func (s *Scan) isAnalysed(c *schema.Column) bool {
+	return slices.ContainsFunc(s.Table.Indexes, func(o *schema.Index) bool { return o.Column == c.Name && o.Analyses() })
+}
+
+// byIndex gives the reads by a global index, or the read of one value of a local index that compares as SQL does; nil:
+// there is none.
 func (s *Scan) byIndex(x *operators.Run) *Keys {
+	if k := s.byGlobalIndex(x); k != nil {
+		return k
+	}
 	for _, index := range s.Table.Indexes {
 		c, _ := s.Table.Column(index.Column)
-		if c.Kind != schema.Regular || !s.Table.Keeps(index) || slices.ContainsFunc(s.Table.Indexes, func(o *schema.Index) bool { return o.Column == c.Name && o.Analyses() }) {
+		if c.Kind != schema.Regular || !s.Table.Keeps(index) || s.isAnalysed(c) {
 			continue
 		}
 		if values, _ := s.valuesOf(x, c, "="); len(values) == 1 && len(values[0]) > 0 {
-			return &Keys{" WHERE " + quote(c.Name) + " = ?", [][][]byte{values}, index.Name}
+			return &Keys{Where: " WHERE " + quote(c.Name) + " = ?", Values: [][][]byte{values}, Index: index.Name}
 		}
 	}
 	return nil

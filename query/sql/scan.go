@@ -64,7 +64,9 @@ func (s *Scan) Explain(x *operators.Run, need operators.Set) string {
 		names = append(names, c.Name)
 	}
 	line := "Scan " + s.Title() + " (" + strings.Join(names, ", ") + ")"
-	if k := s.Keys(x); k != nil {
+	if k := s.Keys(x); k != nil && k.Global {
+		line += " by global index " + k.Index
+	} else if k != nil {
 		line += " by " + cmp.Or(k.Index, "key")
 	} else if s.KeyFilter(x) != nil {
 		line += " by tags"

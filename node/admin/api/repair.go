@@ -73,8 +73,9 @@ type RepairEntries struct {
 	Rows    []RepairRow `json:"rows,omitempty"` // of the first 1,000 that are missing
 }
 
-// RepairRow is a row of a table on one node.
+// RepairRow is a row of a table on one node, or one that a global index lacks.
 type RepairRow struct {
+	Index      string `json:"index,omitempty"` // of a global index, in the place of Node
 	Node       string `json:"node"`
 	Partition  string `json:"partition"`
 	Clustering string `json:"clustering"`
@@ -192,7 +193,7 @@ func (e *RepairEntries) print(w io.Writer, verify bool) {
 		return
 	}
 	for _, r := range e.Rows {
-		_, _ = fmt.Fprintf(w, "%s: %s (no entry)\n", r.Node, rowText(r.Partition, r.Clustering))
+		_, _ = fmt.Fprintf(w, "%s: %s (no entry)\n", r.Node+r.Index, rowText(r.Partition, r.Clustering))
 	}
 	_, _ = fmt.Fprintf(w, "%d entries checked: %d are missing; %d are stale, which does not affect query results\n",
 		e.Checked, e.Missing, e.Stale)

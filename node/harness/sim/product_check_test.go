@@ -228,6 +228,9 @@ func (r *productRun) checkDerived(via int, t *model.Table) {
 		r.checkValues(via, t, fmt.Sprintf("SELECT p, %s, v FROM %s WHERE v > 0 ALLOW FILTERING", c, name), 0)
 		r.checkIndexLookups(via, t)
 	}
+	if t.Has[model.GlobalIndex] {
+		r.checkGlobalLookups(via, t)
+	}
 	r.checkSizes(via, t, fmt.Sprintf("SELECT t.p, count(*) FROM %s t GROUP BY t.p", name))
 	if r.db[t.Keyspace].Aggregate {
 		r.checkAggregate(via, t)
@@ -250,6 +253,21 @@ func (r *productRun) checkIndexLookups(via int, t *model.Table) {
 			cql := fmt.Sprintf("SELECT p, %s, v FROM %s WHERE v = %d", t.Clustering, t.FullName(), row[columnV])
 			r.checkSelection(via, t, cql, func(v int) bool { return v == row[columnV] })
 		}
+	}
+}
+
+// checkGlobalLookups looks up all values that rows may have, in CQL and in SQL.
+func (r *productRun) checkGlobalLookups(via int, t *model.Table) {
+	values := []int{-7} // which no row has
+	for _, cells := range t.Read(time.Now(), time.Now()) {
+		values = append(values, cells[columnV]...)
+	}
+	slices.Sort(values)
+	values = slices.DeleteFunc(slices.Compact(values), func(v int) bool { return v == model.Null })
+	list := strings.ReplaceAll(strings.Trim(fmt.Sprint(values), "[]"), " ", ", ")
+	for _, language := range []string{"", chooseSQL} {
+		cql := fmt.Sprintf("%sSELECT p, %s, v FROM %s WHERE v IN (%s)", language, t.Clustering, t.FullName(), list)
+		r.checkSelection(via, t, cql, func(v int) bool { return slices.Contains(values, v) })
 	}
 }
 

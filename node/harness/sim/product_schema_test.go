@@ -117,7 +117,7 @@ func (r *productRun) createTable(s productStep) stepOutcome {
 	if s.is("like") && other != nil {
 		t = other.Clone(time.Now())
 		t.Name, t.Has[model.Index], t.Has[model.MaterializedView] = name, false, false
-		t.Has[model.VectorIndex] = false
+		t.Has[model.VectorIndex], t.Has[model.GlobalIndex] = false, false
 		t.Truncate(r.next())
 		t.TypeColumn = r.next()
 		cql = fmt.Sprintf("CREATE TABLE %s LIKE %s", t.FullName(), other.FullName())
@@ -243,6 +243,17 @@ func (r *productRun) toggle(exists map[string]bool, name, create, drop string) s
 func (r *productRun) toggleIndex(s productStep) stepOutcome {
 	return r.onTable(s, plainTable, func(t *model.Table) stepOutcome {
 		return r.toggle(t.Has, model.Index, fmt.Sprintf("CREATE INDEX %s_v ON %s (v)", t.Name, t.FullName()), "DROP INDEX "+t.FullName()+"_v")
+	})
+}
+
+// toggleGlobalIndex may leave the index to be built once a fault has healed. Queries don't wait for that.
+func (r *productRun) toggleGlobalIndex(s productStep) stepOutcome {
+	return r.onTable(s, plainTable, func(t *model.Table) stepOutcome {
+		create := fmt.Sprintf("CREATE INDEX %s_g ON %s (v) USING 'global'", t.Name, t.FullName())
+		if t.Everywhere {
+			return r.ddl(model.Refuse, "%s", create)
+		}
+		return r.toggle(t.Has, model.GlobalIndex, create, "DROP INDEX "+t.FullName()+"_g")
 	})
 }
 

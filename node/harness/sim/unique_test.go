@@ -68,8 +68,7 @@ func TestUniqueConstraints(t *testing.T) {
 			SQL: ALTER TABLE check.u DROP CONSTRAINT u_e_key
 			UPDATE check.u SET mail = 'ann' WHERE p = 5 AND c = 1
 			SELECT table_name FROM system_schema.tables WHERE keyspace_name = 'check' => t, u
-			CREATE UNIQUE INDEX ON check.t (v) !! requires a transactional table
-			CREATE INDEX ON check.t (v) USING 'global' !! Unable to find custom indexer class`)
+			CREATE UNIQUE INDEX ON check.t (v) !! requires a transactional table`)
 	})
 }
 

@@ -42,7 +42,7 @@ type part struct {
 
 // readAhead has the range of spec read ahead, where that is of use.
 func (w *walk) readAhead(spec *storage.ReadSpec) {
-	if most := min(runtime.GOMAXPROCS(0), maxAhead); w.sel.Grouped && most > 1 && w.sel.Table.View == nil && fault.ReadAhead.Allowed() {
+	if most := min(runtime.GOMAXPROCS(0), maxAhead); w.sel.Grouped && most > 1 && !isGlobal(spec) && w.sel.Table.View == nil && fault.ReadAhead.Allowed() {
 		w.ahead = &ahead{w: w, most: most, begun: spec.Range.Start, part: spec.Range.End, next: spec.Range.End, end: spec.Range.End}
 		if w.after != nil {
 			w.ahead.begun = w.after.Token

@@ -439,7 +439,7 @@ func (w *walk) lead(spec *storage.ReadSpec) error {
 	if len(w.sel.Where.Filters) == 0 && w.sel.Where.Keys != nil || w.sel.Distinct || !fault.Index.Allowed() {
 		return nil
 	}
-	leads, err := w.sel.Where.Leads(&w.r.env)
+	leads, err := w.leads()
 	if len(leads) == 0 {
 		return err
 	}

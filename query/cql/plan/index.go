@@ -43,11 +43,13 @@ func (c *compiler) createIndex(ch *Change, st *cql.CreateIndex) error {
 	class, ok := schema.IndexClass(st.Using)
 	var err error
 	switch {
-	case !ok || class == schema.ClassGlobal || st.Using == "" && st.UsingAt != (cql.Pos{}):
+	case !ok || st.Using == "" && st.UsingAt != (cql.Pos{}):
 		return coded(wire.CodeConfig, st.UsingAt, "Unable to find custom indexer class '%s'; "+
-			"the supported classes are sai and SASIIndex", st.Using)
+			"the supported classes are sai, global and SASIIndex", st.Using)
 	case class == "":
 		ch.Index.Using = ""
+	case class == schema.ClassGlobal:
+		ch.Index.Using = class
 	}
 	for _, o := range st.Options {
 		switch {
@@ -55,6 +57,8 @@ func (c *compiler) createIndex(ch *Change, st *cql.CreateIndex) error {
 			return syntax(o, "Unknown property '%s'", o.Name)
 		case !o.IsMap:
 			return syntax(o, "Invalid value for property 'options'. It should be a map.")
+		case class == schema.ClassGlobal:
+			return at(o, "A global index has no options")
 		case class == "":
 			return at(o, "Cannot specify options for a non-CUSTOM index")
 		}

@@ -16,6 +16,9 @@ func serves(x *schema.Index, r *Relation, col *schema.Column) bool {
 	if x.Column != col.Name || r.Token || r.Field >= 0 || isVector(x, col) {
 		return false
 	}
+	if x.IsGlobal() {
+		return r.Op == cql.Eq || r.Op == cql.In && len(r.Columns) == 1
+	}
 	switch x.Target {
 	case schema.IndexValues:
 		return r.Op == cql.Contains

@@ -43,6 +43,35 @@ func (w *Where) Leads(env *Env) ([]storage.Lead, error) {
 	return append(terms, ranges...), nil
 }
 
+// GlobalLead returns the lookup in a global index that finds all rows, or nil. Of several, it is the first with the
+// fewest values. An index that is being built finds nothing, and the partition key is the better way where it is given.
+func (w *Where) GlobalLead(env *Env) (best *storage.Match, err error) {
+	if w.Keys != nil {
+		return nil, nil
+	}
+	for _, x := range w.Table.Globals() {
+		for _, r := range w.unkeyed() {
+			col := r.Columns[0]
+			staticsAlone := col.Kind == schema.PartitionKey && len(w.Table.Statics) > 0 // they have no entry
+			if x.Building || staticsAlone || len(r.Columns) != 1 || !serves(x, r, col) {
+				continue
+			}
+			points, err := r.points(env)
+			if err != nil {
+				return nil, err
+			}
+			if best != nil && len(best.Global) <= len(points) {
+				continue
+			}
+			best = &storage.Match{Index: x.Storage, Global: make([][]byte, len(points))}
+			for i := range points {
+				best.Global[i] = points[i][0]
+			}
+		}
+	}
+	return best, nil
+}
+
 // leads reports whether all that satisfies a relation has an entry in an index.
 func (w *Where) leads(x *schema.Index, r *Relation) bool {
 	switch col := r.Columns[0]; {

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -219,10 +220,13 @@ func indexRows(e *emitter) error {
 	})
 }
 
-// builtIndexRows are all indexes: one answers from its first moment on. Its table_name is the keyspace's, as in Cassandra.
+// builtIndexRows are all indexes but the global ones that are being built: a local one answers from its first moment on. Its table_name is the keyspace's, as in Cassandra.
 func builtIndexRows(e *emitter) error {
 	return e.eachTable(func(t *schema.Table) error {
 		for _, x := range t.Indexes {
+			if x.Building {
+				continue
+			}
 			if err := e.row(fields{"table_name": text(t.Keyspace), "index_name": text(x.Name)}); err != nil {
 				return err
 			}
@@ -301,6 +305,9 @@ func indexBuildRows(e *emitter) error {
 			share := 1.0
 			if knows && kept && t.Series == nil {
 				share = b.BuiltShare(id)
+			}
+			if slices.ContainsFunc(t.Indexes, func(x *schema.Index) bool { return x.Storage == id && x.Building }) {
+				share = 0 // only the node that builds a global index knows more
 			}
 			if err == nil {
 				err = e.row(fields{"keyspace_name": text(t.Keyspace), "table_name": text(t.Name), "name": text(name), "kind": text(kind), "built": boolean(share == 1), "percent": integer(int32(100 * share))})

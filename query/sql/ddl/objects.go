@@ -168,6 +168,9 @@ func (s *script) createIndex(t *schema.Table) error {
 	if _, same := s.schema.Catalog.Keyspaces[t.Keyspace].Index(s.Index.Name); same != nil {
 		return s.exists(sqlstate.DuplicateTable, "index", t.Keyspace, s.Index.Name)
 	}
+	if s.Index.Global {
+		return s.addGlobal(t)
+	}
 	if s.Index.Unique {
 		return s.addUnique(t, *s.Index, false)
 	}
@@ -189,6 +192,21 @@ func (s *script) createIndex(t *schema.Table) error {
 		target = "FULL(" + target + ")"
 	}
 	return s.addCQL(fmt.Sprintf("CREATE INDEX %s%s ON %s (%s)", s.ifNotExists(), name, nameOf(t), target))
+}
+
+// addGlobal is CREATE INDEX … USING global.
+func (s *script) addGlobal(t *schema.Table) error {
+	switch {
+	case s.Index.Unique:
+		return s.errorf(sqlstate.FeatureNotSupported, "a unique index cannot be global: create a unique index and a global index")
+	case len(s.Index.Columns) > 1:
+		return s.errorf(sqlstate.FeatureNotSupported, "a global index has one column: index the most selective one")
+	}
+	name := ""
+	if s.Index.Name != "" {
+		name = quote(s.Index.Name)
+	}
+	return s.addCQL(fmt.Sprintf("CREATE INDEX %s%s ON %s (%s) USING 'global'", s.ifNotExists(), name, nameOf(t), quote(s.Index.Columns[0])))
 }
 
 func (s *script) dropIndex(keyspace, name string) error {

@@ -63,8 +63,8 @@ func (r *reader) indexDefinition(x *relation, pretty bool) string {
 	if x.index != nil && x.index.Target != schema.IndexValue {
 		columns = x.index.On()
 	}
-	return fmt.Sprintf("CREATE %sINDEX %s ON %s USING btree (%s)", choose(x.isUnique(), "UNIQUE ", ""), quote(x.name),
-		choose(pretty, r.shortName(x.on), x.on.qualified()), columns)
+	return fmt.Sprintf("CREATE %sINDEX %s ON %s USING %s (%s)", choose(x.isUnique(), "UNIQUE ", ""), quote(x.name),
+		choose(pretty, r.shortName(x.on), x.on.qualified()), choose(x.index != nil && x.index.IsGlobal(), "global", "btree"), columns)
 }
 
 // viewDefinition returns NULL for a relation that is no view.

@@ -36,6 +36,7 @@ type IndexDefinition struct {
 	Name    string
 	Columns []string
 	Unique  bool
+	Global  bool // USING global
 }
 
 // ddlVerbs are the first words of the statements that ParseDDL reads.
@@ -201,8 +202,9 @@ func (p *parser) createIndex(d *DDL) {
 	}
 	p.expect("on")
 	d.Names = []*From{p.onlyTable()}
-	if p.accept("using") && p.oneOf("btree", "hash") == "" {
-		p.refuse("only the index methods btree and hash are supported; CQL's CREATE CUSTOM INDEX has indexes of words and vectors")
+	d.Index.Global = p.accept("using", "global")
+	if !d.Index.Global && p.accept("using") && p.oneOf("btree", "hash") == "" {
+		p.refuse("only the index methods btree, hash and global are supported; CQL's CREATE CUSTOM INDEX has indexes of words and vectors")
 	}
 	const noExpressions = "indexes on expressions are not supported: store the value in a column, and index that"
 	d.Index.Columns = enclosed(p, func() string {

@@ -31,6 +31,7 @@ type Table struct {
 // What a table may have. All but the mask, which is on u, are on column v.
 const (
 	Index            = "index"
+	GlobalIndex      = "global index"
 	VectorIndex      = "vector index"
 	MaterializedView = "materialized view"
 	Mask             = "mask"
@@ -142,6 +143,7 @@ func (k *Keyspace) Describe() (lines []string) {
 			add(true, "column %s %s", name, column)
 		}
 		add(t.Has[Index], "index %s_v", name)
+		add(t.Has[GlobalIndex], "index %s_g", name)
 		add(t.Has[VectorIndex], "index %s_e", name)
 		add(t.Has[MaterializedView], "view %s_by_v", name)
 		add(t.Has[Mask], "mask %s u", name)

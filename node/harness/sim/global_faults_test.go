@@ -1,0 +1,86 @@
+package sim
+
+import (
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node/harness/history"
+	"github.com/nodedb/nodedb/vnodes/disk"
+)
+
+var globalSeeds = flag.Int("global-seeds", 1, "the number of runs of TestGlobalIndexUnderFaults")
+
+// Each client gives its own row one of three values, again and again, and looks the value up after each acknowledged
+// write. Meanwhile the index is built and swept, and nodes crash and are cut off.
+func TestGlobalIndexUnderFaults(t *testing.T) {
+	for seed := range uint64(*globalSeeds) {
+		tell(t, 3, 1<<20, func(s story) {
+			var working sync.WaitGroup
+			end := time.Now().Add(100 * time.Second)
+			for client := range 4 {
+				working.Go(func() { s.writeAndLookUp(client, rand.New(rand.NewPCG(seed, uint64(client))), end) })
+			}
+			time.Sleep(time.Second)
+			s.must(consistency.One, createGlobal)
+			swept := uint64(0)
+			for random := rand.New(rand.NewPCG(seed, 99)); time.Now().Before(end); {
+				victim := 1 + random.IntN(3)
+				if random.IntN(2) == 0 {
+					s.machines[victim-1].crash(disk.Cut{})
+				} else {
+					s.net.Cut(ip(victim), ip(1+victim%3))
+				}
+				time.Sleep(ms(random, 100, 6000))
+				s.net.HealAll()
+				s.allOn()
+				for range 4 {
+					time.Sleep(ms(random, 0, 2000))
+					swept += s.repairIndex("").Entries.Stale
+				}
+			}
+			working.Wait()
+			if p := s.repairIndex("?verify=true"); p.Entries.Missing > 0 || swept < 10 {
+				t.Errorf("seed %d: %+v, and %d entries were swept", seed, p.Entries, swept)
+			}
+		})
+	}
+}
+
+func (s story) writeAndLookUp(p int, random *rand.Rand, end time.Time) {
+	run := func(format string, args ...any) history.Result {
+		statement := &history.Statement{CQL: fmt.Sprintf(format, args...), Level: consistency.Quorum}
+		return s.clients()[random.IntN(3)].Run(s.t.Context(), statement)
+	}
+	found := 0
+	for ; time.Now().Before(end); time.Sleep(ms(random, 0, 1000)) {
+		v := random.IntN(3)
+		update := fmt.Sprintf("UPDATE check.t USING TIMESTAMP %d SET v = %d WHERE p = %d AND c = 0", time.Now().UnixMicro(), v, p)
+		switch p {
+		case 0:
+			update = fmt.Sprintf("UPDATE check.t SET v = %d WHERE p = 0 AND c = 0 IF w = null", v)
+		case 1:
+			update = "BEGIN BATCH " + update + "; UPDATE check.t SET v = 7 WHERE p = 9 AND c = 0; APPLY BATCH"
+		}
+		if run("%s", update).Err != nil {
+			continue
+		}
+		for sought := range 3 {
+			r := run("SELECT p FROM check.t WHERE v = %d ALLOW FILTERING", sought)
+			if r.Err == nil && slices.Contains(r.Rows, fmt.Sprint(p)) != (sought == v) {
+				s.t.Errorf("after %s, the rows with %d are %q", update, sought, r.Rows)
+			}
+			if r.Err == nil && sought == v {
+				found++
+			}
+		}
+	}
+	if found < 20 {
+		s.t.Errorf("client %d found its row only %d times", p, found)
+	}
+}
