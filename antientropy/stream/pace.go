@@ -88,11 +88,15 @@ func (p *Pace) Take(ctx context.Context, n int, took time.Duration) error {
 
 // takeOf is Take for a page of a table. Only its live part is paid for by rests: a purge waits for a comparison, so with rests for dead rows a round that is late
 // would make the next one later, without end.
+//
+// took includes the waits for a processor and for the log's sync. On a busy machine those would multiply the rests, so
+// rests alone never slow a scan of whole pages below minBraked.
 func (p *Pace) takeOf(ctx context.Context, table row.StorageID, n int, took time.Duration) error {
 	if p != nil && p.Live != nil {
 		took = time.Duration(float64(took) * p.Live(table))
 	}
-	return p.Take(ctx, n, took)
+	longestRest := time.Duration(max(n, pageBytes)) * time.Second / minBraked
+	return p.Take(ctx, n, min(took, longestRest/restShare))
 }
 
 func (p *Pace) reserve(n int, took time.Duration) time.Duration {

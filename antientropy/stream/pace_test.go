@@ -216,3 +216,18 @@ func TestPaceChanges(t *testing.T) {
 		}
 	})
 }
+
+// Pages take long on a busy machine, which must not stop a repair.
+func TestRestsDoNotStarveAScan(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, began := NewPace(1<<30, func() bool { return true }), time.Now()
+		for range minBraked / pageBytes {
+			if err := p.takeOf(t.Context(), testTable, pageBytes, 50*time.Millisecond); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if rested := time.Since(began).Round(time.Millisecond); rested != time.Second {
+			t.Errorf("%d bytes rested %s, want a second", minBraked, rested)
+		}
+	})
+}

@@ -19,6 +19,9 @@ const (
 	maxListed = 4096
 	// wholeItems is how many items a piece of whole partitions may have, and not be cut inside them: what one write did to a partition shall arrive together.
 	wholeItems = 4 * merkle.LeafItems
+	// densePoints: a piece of a series table is not cut further if one side lacks at least one of so many points. Every
+	// smaller piece would decode a whole chunk again, which costs more than listing that many hashes.
+	densePoints = 256
 	// maxGained bounds the intervals in which this node gained something; more are joined to one.
 	maxGained = 8192
 )
@@ -151,6 +154,21 @@ func (p *pair) split(batch []piece) (inner []piece) {
 	return inner
 }
 
+// splitDense makes leaves of the pieces of a series table that differ all over, and gives the rest. Their headers are equal.
+func (p *pair) splitDense(batch []piece) (sparse []piece) {
+	if !newHasher(p.s.Store, p.s.Table).isSeries {
+		return batch
+	}
+	for _, q := range batch {
+		if most := max(q.own.Items, q.theirs.Items); q.heads && (most-min(q.own.Items, q.theirs.Items))*densePoints >= most {
+			p.leaf(q.iv, q.own, q.theirs)
+		} else {
+			sparse = append(sparse, q)
+		}
+	}
+	return sparse
+}
+
 func (p *pair) leaf(iv merkle.Interval, own, theirs merkle.Sum) {
 	p.latest = time.Now()
 	p.found++
@@ -164,6 +182,9 @@ func (p *pair) refine(ctx context.Context, batch []piece) ([]piece, error) {
 	}
 	if err := p.exchangeHeads(ctx, batch); err != nil {
 		return nil, err
+	}
+	if batch = p.splitDense(batch); len(batch) == 0 {
+		return nil, nil
 	}
 	ivs := make([]merkle.Interval, len(batch))
 	own := make([][]merkle.Sum, len(batch))

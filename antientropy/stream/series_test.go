@@ -1,7 +1,9 @@
 package stream
 
 import (
+	"context"
 	"math/rand/v2"
+	"slices"
 	"testing"
 
 	"github.com/nodedb/nodedb/antientropy/merkle"
@@ -101,6 +103,51 @@ func TestSeriesAreComparedByStoredSums(t *testing.T) {
 			}
 		}
 	})
+}
+
+// countingStore counts the scans that are begun, each of which decodes a chunk.
+type countingStore struct {
+	*storage.Engine
+	scans *int
+}
+
+func (s countingStore) Read(ctx context.Context, spec *storage.ReadSpec, buf []byte) ([]byte, error) {
+	*s.scans++
+	return s.Engine.Read(ctx, spec, buf)
+}
+
+func (s countingStore) ReadPieces(ctx context.Context, spec *storage.ReadSpec, v storage.PieceVisitor) (int, *row.Position, error) {
+	*s.scans++
+	return s.Engine.ReadPieces(ctx, spec, v)
+}
+
+// A replica that has missed points all over a series is repaired page by page, and not by a search for each point.
+func TestScatteredPointsAreRepairedInPages(t *testing.T) {
+	const count, every = 40_000, 20
+	for lacking := range 2 {
+		bubble(t, 2, func(t *testing.T, k *kit) {
+			k.addPointTable()
+			all, most := points(1, 0, count), points(1, 0, 0)
+			for some := range slices.Chunk(all.Rows, every) {
+				most.Rows = append(most.Rows, some[1:]...)
+			}
+			k.nodes[1-lacking].write(all)
+			k.nodes[lacking].write(most)
+			for _, r := range k.nodes {
+				k.check(r.engine.CompactTable(t.Context(), pointTable))
+			}
+			s, peers := k.session()
+			scans := 0
+			s.Table, s.Store = pointTable, countingStore{k.nodes[0].engine, &scans}
+			out := must(s.Run(t.Context(), peers))
+			if !out.Agreed() || out.Pushed+out.Fetched != count/every || scans > count/200 {
+				t.Errorf("%d scans: %+v", scans, out)
+			}
+			if out := k.repairPoints(); out.Differed != 0 || out.Items != count {
+				t.Errorf("afterwards: %+v", out)
+			}
+		})
+	}
 }
 
 // The sums of chunks are those of their rows, in any interval and wherever a scan stops.

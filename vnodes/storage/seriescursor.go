@@ -21,6 +21,8 @@ type seriesCursor struct {
 	one   bool // only the series that is sought: the others are not listed
 	few   bool // the read is likely to take few rows of a series
 
+	after, until *row.Position // of a forward read that begins or ends inside a series; nil: it doesn't
+
 	entry  []byte // the key under the cursor
 	prefix int    // where its marker is; 0: the cursor stands nowhere
 	bound  []byte
@@ -37,14 +39,33 @@ func (c *seriesCursor) open(ctx context.Context, from source, t *table, spec *Re
 	c.upper, c.one, c.prefix, c.rows = upper, spec.Key != nil, 0, nil
 	c.few = spec.NoRows || len(spec.Slices) > 1 || spec.RowLimit > 0 && spec.RowLimit <= few ||
 		spec.PartitionRows > 0 && spec.PartitionRows <= few
+	if c.after, c.until = nil, nil; !spec.Reverse && spec.Match == nil {
+		c.after, c.until = spec.After, spec.Until
+	}
 	c.w, err = walkByTags(ctx, from, t, in, spec.Keys, spec.Range.End)
 	return err
 }
 
 func (c *seriesCursor) close() error {
 	w := c.w
-	c.w, c.upper, c.rows = nil, nil, nil
+	c.w, c.upper, c.rows, c.after, c.until = nil, nil, nil, nil, nil
 	return w.close()
+}
+
+// beginRows begins the series' rows from a key on. It leaves out those before and behind the page, which would be
+// decoded only to be skipped.
+func (c *seriesCursor) beginRows(from []byte) {
+	in := series.Span{Start: from}
+	inside := func(p *row.Position) bool {
+		return p != nil && !p.Done && (c.one || p.Token == c.w.name.Token && bytes.Equal(p.Key, c.w.name.Key))
+	}
+	if from == nil && inside(c.after) {
+		in.Start = c.after.Clustering
+	}
+	if !c.one && inside(c.until) {
+		in.End = behind(c.until.Clustering)
+	}
+	c.w.beginRows(in, false, c.few)
 }
 
 // locate splits a key or a bound of an ordinary table into the first series that may have a key at or after it, and what
@@ -134,13 +155,13 @@ func (c *seriesCursor) seekRow(clustering []byte) bool {
 		return c.forward()
 	}
 	c.bound, c.rows = append(c.bound[:0], clustering...), nil
-	c.w.beginRows(series.Span{Start: c.bound}, false, c.few)
+	c.beginRows(c.bound)
 	return c.forward()
 }
 
 func (c *seriesCursor) next() bool {
 	if len(c.rows) == 0 {
-		c.w.beginRows(series.Span{}, false, c.few)
+		c.beginRows(nil)
 	} else {
 		c.rows = c.rows[1:]
 	}
