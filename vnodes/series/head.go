@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"encoding/binary"
 	"math"
+	"runtime"
 	"slices"
 	"sync"
 
@@ -230,12 +231,14 @@ func (v HeadView) Of(name Name) (r HeadRows) {
 	return r
 }
 
-// AppendOf appends the rows of several series, and brings their newest runs into the CPU's cache. Following one series'
-// runs is a chain of cache misses; those of several series overlap.
+// AppendOf appends the rows of several series, and brings their keys and newest runs into the CPU's cache. Following one
+// series' runs is a chain of cache misses; those of several series overlap.
 func (v HeadView) AppendOf(dst []HeadRows, names []Name) []HeadRows {
-	const side, depth = 16, 64
+	const side, depth, cacheLine = 16, 64, 64
+	loaded := byte(0)
 	for some := range slices.Chunk(names, side) {
 		var next [side]uint64
+		v.load(some)
 		from := len(dst)
 		for i, name := range some {
 			dst = append(dst, v.Of(name))
@@ -245,12 +248,31 @@ func (v HeadView) AppendOf(dst []HeadRows, names []Name) []HeadRows {
 			more = false
 			for i, name := range next[:len(some)] {
 				if name != 0 {
-					next[i], more = binary.LittleEndian.Uint64(dst[from+i].blocks[name>>32-1][uint32(name):]), true
+					run := dst[from+i].blocks[name>>32-1][uint32(name):]
+					next[i], more = binary.LittleEndian.Uint64(run), true
+					loaded += run[runHeadBytes+min(cacheLine-runHeadBytes, binary.LittleEndian.Uint32(run[16:])-1)]
 				}
 			}
 		}
 	}
+	runtime.KeepAlive(loaded)
 	return dst
+}
+
+// load brings what Of reads into the CPU's cache, under one lock: taking a lock waits for all earlier loads.
+func (v HeadView) load(names []Name) {
+	if v.head == nil {
+		return
+	}
+	v.head.mu.RLock()
+	defer v.head.mu.RUnlock()
+	loaded := int32(0)
+	for _, name := range names {
+		if i := v.head.byToken[name.Token]; i > 0 && len(name.Key) > 0 {
+			loaded += v.head.series[i-1].rows + int32(name.Key[0])
+		}
+	}
+	runtime.KeepAlive(loaded)
 }
 
 func (r *HeadRows) run(name uint64) (previous uint64, latest int64, rows Rows) {

@@ -44,6 +44,9 @@ type seriesStore struct {
 	turn chan struct{} // capacity 1
 
 	dropped atomic.Int64 // the cut-off up to which windows were dropped
+	// passes bounds the number of each series' small chunks, and is above their numbers. It counts the packer's passes
+	// since one found no small chunk. The holder of turn has it.
+	passes uint64
 
 	list atomic.Pointer[seriesList] // nil until series are sought by their tags
 
@@ -138,7 +141,7 @@ func parseSeriesEntry(b []byte) (*series.Definition, error) {
 }
 
 func newSeriesStore(id row.StorageID, d *series.Definition) *seriesStore {
-	s := &seriesStore{id: id, turn: make(chan struct{}, 1)}
+	s := &seriesStore{id: id, turn: make(chan struct{}, 1), passes: unknownPasses}
 	s.dropped.Store(series.NoCutoff)
 	s.def.Store(d)
 	return s

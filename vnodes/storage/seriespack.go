@@ -25,8 +25,13 @@ const (
 	maxChunkBytes = 1 << 20
 	// maxSmallChunks of one series are merged with its next rows: a read opens them all.
 	maxSmallChunks = 6
+	// A series with fewer rows and bytes in the head gets a small chunk without a look at its others, while it cannot
+	// have too many. So the first passes over many series don't read what the earlier ones wrote.
+	blindRows, blindBytes = series.FullRows / maxSmallChunks, maxChunkBytes / 4 / maxSmallChunks
 	// packBytes of chunks are written as one batch, unless one series has more.
 	packBytes = 256 << 10
+	// unknownPasses is seriesStore.passes while there may be small chunks of an earlier process.
+	unknownPasses = 1 << 62
 )
 
 // packer turns rows into chunks, for the holder of a table's turn.
@@ -152,7 +157,10 @@ func (p *packer) pass(view series.HeadView, settle bool) (err error) {
 	defer func() { err = errors.Join(err, p.smalls.Close(), p.closeFulls()) }()
 	p.settle, p.tookSmalls = settle, false
 	p.s.list.Load().add(view.Names())
-	p.smalls.First()
+	if !p.smalls.First() && p.smalls.Error() == nil {
+		p.s.passes = 0
+	}
+	p.s.passes++
 	var room [16]series.HeadRows
 	var ahead []series.HeadRows // of the first names
 	for names := view.Names(); err == nil; {
@@ -254,12 +262,19 @@ func (p *packer) smallKey(number uint64) []byte {
 func (p *packer) packSeries(name series.Name, head series.HeadRows) error {
 	p.escaped = append(appendName(p.escaped[:0], name), markerValue)
 	p.prefix = append(appendArea(p.prefix[:0], p.s.id, areaSmall), p.escaped...)
+	kept := p.def.Kept()
+	p.rows, p.arena = head.AppendTo(p.rows[:0], p.def, kept), p.arena[:0]
+	if !p.settle && p.s.passes <= maxSmallChunks && len(p.rows) < blindRows && series.RowBytes(p.rows) < blindBytes {
+		var err error
+		if p.rows, err = series.Merged(p.rows); err != nil || len(p.rows) == 0 {
+			return err
+		}
+		return p.putSmall(p.s.passes - 1)
+	}
 	stored, err := p.findSmalls()
 	if err != nil {
 		return err
 	}
-	kept := p.def.Kept()
-	p.rows, p.arena = head.AppendTo(p.rows[:0], p.def, kept), p.arena[:0]
 	full := p.settle || len(p.rows)+stored >= series.FullRows || series.RowBytes(p.rows)+len(p.smallBytes) >= maxChunkBytes/4
 	stay := 0
 	if !full {
@@ -285,6 +300,11 @@ func (p *packer) packSeries(name series.Name, head series.HeadRows) error {
 	if n := len(p.small); n > 0 {
 		number = p.small[n-1].number + 1
 	}
+	return p.putSmall(number)
+}
+
+// putSmall writes the series' merged rows as a small chunk.
+func (p *packer) putSmall(number uint64) (err error) {
 	if p.value, err = p.encoder.AppendSmall(p.value[:0], &p.def.Layout, p.rows); err != nil {
 		return err
 	}
