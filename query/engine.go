@@ -431,6 +431,10 @@ func (e *Engine) batchItems(m *budget.Meter, s *Session, sts []BatchStatement, p
 	items := make([]exec.BatchItem, len(sts))
 	for i := range sts {
 		items[i].Values, items[i].Unset = sts[i].Values, sts[i].Unset
+		if i > 0 && sts[i].ID != nil && sts[i].ID == sts[i-1].ID { // it was found and allowed a moment ago
+			items[i].Plan = items[i-1].Plan
+			continue
+		}
 		var err error
 		if sts[i].ID != nil {
 			items[i].Plan, err = e.lookupFor(s, *sts[i].ID)

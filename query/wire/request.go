@@ -1,6 +1,10 @@
 package wire
 
-import "fmt"
+import (
+	"encoding/binary"
+	"fmt"
+	"slices"
+)
 
 // Request is a message that a client sends.
 type Request interface {
@@ -225,9 +229,9 @@ func (m *Batch) Decode(body []byte, v Version) error {
 		d.fail("batch kind %d", m.Kind)
 	}
 	n := d.count(5, "statements")
-	m.Statements = m.Statements[:0]
-	for range n {
-		m.Statements = append(m.Statements, decodeBatchStatement(&d, v))
+	m.Statements = slices.Grow(m.Statements[:0], n)[:n]
+	for i := range m.Statements {
+		m.Statements[i] = decodeBatchStatement(&d, v, m.Statements[i].Values)
 	}
 	m.Params = Params{Consistency: d.Short()}
 	f := decodeFlags(&d, v)
@@ -238,7 +242,23 @@ func (m *Batch) Decode(body []byte, v Version) error {
 	return wrapDecode(OpBatch, d.Err())
 }
 
-func decodeBatchStatement(d *Decoder, v Version) (s BatchStatement) {
+// plainValues reads values until one is null, unset or cut short, and returns their number. A batch has thousands, and
+// Decoder.value would store its position twice for each.
+func (d *Decoder) plainValues(into [][]byte) (n int) {
+	b := d.b
+	for ; n < len(into) && len(b) >= 4 && d.err == nil; n++ {
+		size := int(int32(binary.BigEndian.Uint32(b)))
+		if size < 0 || size > len(b)-4 {
+			break
+		}
+		into[n], b = b[4:4+size:4+size], b[4+size:]
+	}
+	d.b = b
+	return n
+}
+
+// decodeBatchStatement puts the values into room, if they fit.
+func decodeBatchStatement(d *Decoder, v Version, room [][]byte) (s BatchStatement) {
 	switch kind := d.Byte(); kind {
 	case 0:
 		s.CQL = d.LongString()
@@ -249,9 +269,9 @@ func decodeBatchStatement(d *Decoder, v Version) (s BatchStatement) {
 	}
 	n := d.fits(int(d.Short()), 4, "values")
 	if n > 0 {
-		s.Values = make([][]byte, n)
+		s.Values = slices.Grow(room[:0], n)[:n]
 	}
-	for i := range n {
+	for i := d.plainValues(s.Values); i < n; i += 1 + d.plainValues(s.Values[i+1:]) {
 		value, unset := d.value(v)
 		if unset {
 			s.Unset = markUnset(s.Unset, i, n)

@@ -50,12 +50,19 @@ func (r *request) batch(kind cql.BatchKind, items []BatchItem) (*Result, error) 
 		return b.run()
 	}
 	writes, planned := make([]coordinator.Write, 0, len(items)), make([]*plan.Write, 0, len(items))
+	var repeated *repeatedInsert
 	for i := range items {
 		w, ok := items[i].Plan.Body.(*plan.Write)
 		if !ok {
 			return nil, notInBatch(i, items[i].Plan)
 		}
 		planned = append(planned, w)
+		if repeated != nil {
+			if write, ok := repeated.write(&items[i]); ok {
+				writes = append(writes, write)
+				continue
+			}
+		}
 		if err := r.bind(items[i].Plan, items[i].Values, items[i].Unset, nil); err != nil {
 			return nil, InStatement(i, len(items), err)
 		}
@@ -65,6 +72,9 @@ func (r *request) batch(kind cql.BatchKind, items []BatchItem) (*Result, error) 
 		}
 		if err := r.ctx.Err(); err != nil {
 			return nil, err
+		}
+		if i == 0 && len(items) > 1 {
+			repeated = r.repeatInsert(items[0].Plan, w)
 		}
 	}
 	if why := plan.CheckBatch(kind, false, planned); why != "" {

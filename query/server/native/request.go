@@ -1,6 +1,7 @@
 package native
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -58,7 +59,11 @@ func (r *request) release() {
 		clear(r.query.Values)
 		r.query = wire.Query{Params: wire.Params{Values: r.query.Values[:0]}}
 	case wire.OpBatch:
-		clear(r.batch.Statements)
+		for i := range r.batch.Statements {
+			s := &r.batch.Statements[i]
+			clear(s.Values)
+			*s = wire.BatchStatement{Values: s.Values[:0]}
+		}
 		clear(r.sts)
 		r.batch, r.sts = wire.Batch{Statements: r.batch.Statements[:0]}, r.sts[:0]
 	}
@@ -213,7 +218,9 @@ func (r *request) runBatch() error {
 	for i := range r.batch.Statements {
 		s := &r.batch.Statements[i]
 		st := query.BatchStatement{Query: s.CQL, Values: s.Values, Unset: s.Unset}
-		if s.ID != nil {
+		if i > 0 && len(s.ID) > 0 && bytes.Equal(s.ID, r.batch.Statements[i-1].ID) {
+			st.ID = r.sts[i-1].ID
+		} else if s.ID != nil {
 			id, err := preparedID(s.ID)
 			if err != nil {
 				return err

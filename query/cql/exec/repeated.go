@@ -1,0 +1,149 @@
+package exec
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+const (
+	// A repeatedInsert allocates for this many rows at a time, and at most for this many bytes.
+	repeatedRows  = 64
+	repeatedBytes = 32 << 10
+	// plainRowBytes and plainCellBytes bound what row.AppendPlain adds to the values, once and for each cell.
+	plainRowBytes, plainCellBytes = 16, 6
+)
+
+// repeatedInsert builds the rows of a batch that runs one prepared INSERT into a series table many times, as loaders do.
+// What depends only on the statement was checked for the batch's first row. It never reports an error: any row that is
+// unusual or wrong is left to request.mutations.
+type repeatedInsert struct {
+	r     *request
+	plan  *plan.Plan
+	w     *plan.Write
+	cells []plan.Cell // by ascending column id
+	flat  bool        // no bound value has to be converted
+
+	first, last int64 // the ticks that may be written
+	checked     int64 // the last write timestamp that passed mutator.checkStamp; 0: none
+
+	columns []row.ColumnID
+	ends    []int
+	values  []byte
+	room    []byte      // for fragments
+	entries []row.Entry // likewise
+}
+
+// repeatInsert returns nil unless a statement, which has just run, writes bound values to one plain row of a series table.
+func (r *request) repeatInsert(p *plan.Plan, w *plan.Write) *repeatedInsert {
+	t := w.Table
+	if t.Series == nil || !w.Marker || !w.Plain() || p.Calls || len(w.Statics) > 0 || w.Checks != nil || w.TTL != nil ||
+		t.HasSpellings() || r.x.guards.Load().values {
+		return nil
+	}
+	for _, c := range w.Cells {
+		if c.Op != plan.CellSet || c.Value == nil || c.Value.Op != plan.OpMarker || c.Column.Type.Kind == types.Vector {
+			return nil
+		}
+	}
+	if !fault.PointBatches.Take() {
+		return nil
+	}
+	x := &repeatedInsert{r: r, plan: p, w: w, cells: slices.Clone(w.Cells)}
+	slices.SortFunc(x.cells, func(a, b plan.Cell) int { return cmp.Compare(a.Column.ID, b.Column.ID) })
+	x.flat = !slices.ContainsFunc(p.Markers, func(m plan.ColumnSpec) bool { return len(m.Type.Elems) > 0 || hasJSON(m.Type) })
+	x.first, x.last = t.Series.PointRange(r.sources().Now())
+	return x
+}
+
+// write returns what request.mutations would for a statement of the batch, or reports false.
+func (x *repeatedInsert) write(item *BatchItem) (_ coordinator.Write, ok bool) {
+	r, t := x.r, x.w.Table
+	if item.Plan != x.plan || !x.bind(item) {
+		return coordinator.Write{}, false
+	}
+	defer r.scratch.ReleaseTo(r.scratch.Used())
+	partition, single, _ := x.w.Where.Single(&r.env) // not single after an error
+	clustering, one, _ := x.w.Where.Row(&r.env)      // likewise
+	tick, timed := t.PointTime(clustering)
+	stamp, stamped := x.stamp()
+	if !single || !one || !timed || tick < x.first || tick > x.last || !stamped || !x.gather() {
+		return coordinator.Write{}, false
+	}
+	size := plainRowBytes + plainCellBytes*len(x.columns) + len(x.values)
+	if cap(x.room)-len(x.room) < size {
+		x.room = make([]byte, 0, min(repeatedRows*size, repeatedBytes))
+	}
+	if len(x.entries) == 0 {
+		if x.entries = make([]row.Entry, repeatedRows); r.ctx.Err() != nil {
+			return coordinator.Write{}, false
+		}
+	}
+	start := len(x.room)
+	x.room = row.AppendPlain(x.room, stamp, x.columns, x.ends, x.values)
+	x.entries[0] = row.Entry{Clustering: clustering, Fragment: slices.Clip(x.room[start:])}
+	m := row.Mutation{Storage: t.Storage, Token: partition.Token, Key: partition.Key, Rows: x.entries[:1:1]}
+	x.entries = x.entries[1:]
+	return coordinator.Write{Table: t, Mutation: m}, r.env.Retain(mutationCopies*m.Size()) == nil
+}
+
+// bind is request.bind for a later statement with the same plan.
+func (x *repeatedInsert) bind(item *BatchItem) bool {
+	markers := x.plan.Markers
+	if !x.flat || len(item.Values) != len(markers) || item.Unset != nil && len(item.Unset) != len(markers) {
+		return x.r.bind(x.plan, item.Values, item.Unset, nil) == nil
+	}
+	for i, v := range item.Values {
+		t := markers[i].Type
+		anyBits := len(v) == 8 && (t.Kind == types.Double || t.Kind == types.Bigint)
+		if !anyBits && t.Validate(v) != nil {
+			return false
+		}
+	}
+	x.r.env.Values, x.r.env.Unset = item.Values, item.Unset
+	return true
+}
+
+// stamp returns the bound statement's write timestamp, if it is valid.
+func (x *repeatedInsert) stamp() (stamp int64, ok bool) {
+	stamp = x.r.timestamp()
+	if x.w.Timestamp != nil {
+		v, err := x.w.Timestamp.Eval(&x.r.env)
+		if err != nil || plan.IsUnset(v) || len(v) != 8 {
+			return 0, false
+		}
+		stamp = types.Int64(v)
+	}
+	if stamp != x.checked || stamp == 0 {
+		if m := (mutator{r: x.r, w: x.w, stamp: stamp}); m.checkStamp() != nil {
+			return 0, false
+		}
+		x.checked = stamp
+	}
+	return stamp, true
+}
+
+// gather collects the bound statement's cells. It reports false for a NULL, which is a tombstone, and for a large row.
+func (x *repeatedInsert) gather() bool {
+	env := &x.r.env
+	columns, ends, values := append(x.columns[:0], row.Marker), append(x.ends[:0], 0), x.values[:0]
+	for i := range x.cells {
+		c := &x.cells[i]
+		if env.Unset != nil && env.Unset[c.Value.Index] {
+			continue
+		}
+		v := env.Values[c.Value.Index]
+		if v == nil || len(values)+len(v) > repeatedBytes/8 {
+			return false
+		}
+		values = append(values, v...)
+		columns, ends = append(columns, c.Column.ID), append(ends, len(values))
+	}
+	x.columns, x.ends, x.values = columns, ends, values
+	return true
+}
