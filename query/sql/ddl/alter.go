@@ -98,6 +98,10 @@ func (s *script) addColumn(t *schema.Table, a *syntax.Action) error {
 	c, notNull := columns[0], a.Table.Columns[0].NotNull
 	term := c.Default
 	c.Default = ""
+	if term != "" && t.IsLog() {
+		return s.errorf(sqlstate.FeatureNotSupported, "log table %s is append-only, so its rows cannot get the DEFAULT of a new column: "+
+			"add the column without DEFAULT, and then use ALTER COLUMN %s SET DEFAULT for later rows", t.Name, c.Name)
+	}
 	definitions, err := s.definitions(&syntax.TableDefinition{Checks: a.Table.Checks}, columns)
 	if err != nil {
 		return err
