@@ -160,6 +160,7 @@ var productActions = []*productAction{
 		"series-write series-upkeep down join decommission power-loss", (*productRun).seriesWrite},
 	{"log-write", groupSeries, 2, argSeries, "series-write", (*productRun).logWrite},
 	{"series-expire", groupSeries, 2, argSeries, "series-write check", (*productRun).seriesExpire},
+	{"series-rollup", groupSeries, 2, argSeries + " expires=yes|yes|no", "series-rollup check down join power-loss", (*productRun).seriesRollup},
 	{"series-restore", groupSeries, 1, argSeries, "series-write", (*productRun).seriesRestore},
 	{"series-upkeep", groupSeries, 5, argSeries + " upkeep=compact|compact|flush|purge|purge|repair|truncate|drop", "series-write check",
 		(*productRun).seriesUpkeep},

@@ -38,6 +38,8 @@ type productSeries struct {
 	cutoff   int64           // ms; no older point is written
 	followed int64           // ms; the twin has no older point
 	lines    map[int]logLine // of the log table, by their values
+
+	rolled map[rolledPoint]int // all points of the table with 'keep_rollup'; nil: it does not exist
 }
 
 // logLine is one INSERT into the log table.
@@ -49,6 +51,7 @@ type logLine struct {
 // reset describes empty tables.
 func (x *productSeries) reset() {
 	x.keep, x.cutoff, x.followed, x.lines = seriesKeep, math.MinInt64, math.MinInt64, map[int]logLine{}
+	clear(x.rolled)
 }
 
 func (x *productSeries) table(name string) *model.Table {
@@ -56,7 +59,11 @@ func (x *productSeries) table(name string) *model.Table {
 }
 
 func (x *productSeries) tables() []*model.Table {
-	return []*model.Table{x.table(pointTable), x.table(twinTable), x.table(logTable)}
+	tables := []*model.Table{x.table(pointTable), x.table(twinTable), x.table(logTable)}
+	if x.rolled != nil {
+		tables = append(tables, x.table(rolledTable))
+	}
+	return tables
 }
 
 // at is a time as a term of the time column.
@@ -80,10 +87,15 @@ func (r *productRun) liveSeries() *productSeries {
 
 // seriesTables returns them for a repair.
 func (r *productRun) seriesTables() []*model.Table {
-	if x := r.liveSeries(); x != nil {
-		return x.tables()
+	x := r.liveSeries()
+	if x == nil {
+		return nil
 	}
-	return nil
+	rollups := x.table(rollupTable)
+	if slices.ContainsFunc(r.usable(), func(i int) bool { return r.definition(i, rollups) != nil }) {
+		return append(x.tables(), rollups)
+	}
+	return x.tables()
 }
 
 // onSeries runs an action on the series tables, and creates them first if there are none.
@@ -363,6 +375,7 @@ func (r *productRun) checkSeries(via int) {
 		r.compareTwins(x, via, query)
 	}
 	r.checkLog(x, via)
+	r.checkRolled(x, via)
 }
 
 // compareTwins runs a query on both tables, again if a window has expired meanwhile.
@@ -418,6 +431,7 @@ series-write do=delete-range
 series-write
 series-upkeep upkeep=compact
 series-expire
+series-rollup expires=yes
 check
 heal
 series-upkeep upkeep=purge
@@ -427,6 +441,7 @@ power-loss
 join
 series-write late=yes
 log-write
+series-rollup expires=no
 series-restore
 decommission node=1
 maintain what=scrub
