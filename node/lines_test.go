@@ -260,6 +260,43 @@ func TestSendersRetryWhenReplicasAreMissing(t *testing.T) {
 	s.expect(204, "/write?db=d&consistency=one", "m v=1")
 }
 
+func TestPointsStayOutOfRollupTables(t *testing.T) {
+	c := nodetest.Start(t)
+	const points = " (host text, at timestamp, v double, PRIMARY KEY (host, at)) WITH series = {'keep': '1d', 'rollup': '1h'"
+	c.Exec(`CREATE KEYSPACE d WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1};
+CREATE TABLE d.cpu` + points + `, 'keep_rollup': '9d'};
+CREATE TABLE d.mem` + points + `, 'keep_rollup': '9d'};
+CREATE TABLE d.disk` + points + `};
+CREATE TABLE d.cpu_1h (host text, at timestamp, at_count bigint, at_first timestamp, at_last timestamp, v_sum double,
+  PRIMARY KEY (host, at)) WITH series = {}`)
+	s := sender{t: t, url: c.URL()}
+	s.expect(400, "/write?db=d", "cpu_1h,host=a v_sum=1\ncpu.1h,host=a v_sum=1\nmem_1h v=1\ndisk_1h v=1\ncpu_2h v=1\ncpu,host=a v=1",
+		"d.cpu_1h is reserved for the rollups of cpu", "d.mem_1h is reserved", "dropped=3 written=3")
+	s.rows("SELECT count(*) FROM d.cpu_1h", "[[0]]")
+}
+
+func TestRefusedTablesShareAnAuditEvent(t *testing.T) {
+	const address = "127.46.1.2"
+	audit := filepath.Join(t.TempDir(), "audit")
+	nobody := sender{t: t, url: "http://" + at(address, httpPort)}
+	admin := nobody.with("Authorization", basic("admin", secured(t, address, "audit_log", audit)))
+	admin.expect(204, "/write?db=d", "m v=1")
+	admin.with("Content-Type", "application/json").expect(200, "/v1/query", `{"cql": "CREATE ROLE ann WITH PASSWORD = 'a' AND LOGIN = true"}`)
+	var lines strings.Builder
+	for i := range 200 {
+		fmt.Fprintf(&lines, "t%d v=1\n", i)
+	}
+	// First she may not write to the tables, and then not create them: the first CREATE TABLE has its own event.
+	for on, want := range [][2]string{{"d.m", `"names":["d.t0","d.t1",`}, {"KEYSPACE d", `"names":["d.t1","d.t2",`}} {
+		admin.with("Content-Type", "application/json").expect(200, "/v1/query", `{"cql": "GRANT MODIFY ON `+want[0]+` TO ann"}`)
+		nobody.with("Authorization", "Token ann:a").expect(400, "/write?db=d", lines.String()+"m v=2", "dropped=200 written=1")
+		events, err := os.ReadFile(audit)
+		if n := bytes.Count(events, []byte(`"error":"unauthorized"`)); n != 1+2*on || !bytes.Contains(events, []byte(want[1])) {
+			t.Errorf("%d refusals are audited, or %s is not (%v):\n%.3000s", n, want[1], err, events)
+		}
+	}
+}
+
 func TestLineProtocolNeedsPermissions(t *testing.T) {
 	const address = "127.46.1.1"
 	audit := filepath.Join(t.TempDir(), "audit")

@@ -25,7 +25,7 @@ func pointsPlan(tables ...*schema.Table) *plan.Plan {
 }
 
 // AllowPoints checks that a session may write to a table, or may create it if it does not exist. Without a table's
-// name, any table of the keyspace suffices. Only a refusal is audited; WritePoints checks again.
+// name, any table of the keyspace suffices. It audits nothing: see AuditRefusedPoints. WritePoints checks again.
 func (e *Engine) AllowPoints(s *Session, keyspace, table string) error {
 	p := pointsPlan(&schema.Table{Keyspace: keyspace, Name: table})
 	may := func(what schema.Permissions, on schema.Resource) error {
@@ -51,10 +51,19 @@ func (e *Engine) AllowPoints(s *Session, keyspace, table string) error {
 			}
 		}
 	}
-	if e.audited(s) {
-		e.audit.Ran(s, refused, p)
-	}
 	return refused
+}
+
+// AuditRefusedPoints records one event for the tables to which a request was not permitted to write.
+func (e *Engine) AuditRefusedPoints(s *Session, keyspace string, names []string, refused error) {
+	if !e.audited(s) {
+		return
+	}
+	tables := make([]*schema.Table, len(names))
+	for i, name := range names {
+		tables[i] = &schema.Table{Keyspace: keyspace, Name: name}
+	}
+	e.audit.Ran(s, refused, pointsPlan(tables...))
 }
 
 // WritePoints writes batches of points to series tables, if the session may.

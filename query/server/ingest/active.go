@@ -1,7 +1,9 @@
 package ingest
 
 import (
-	"maps"
+	"hash/maphash"
+	"runtime"
+	"slices"
 	"sync"
 	"time"
 )
@@ -10,6 +12,10 @@ const (
 	// A series is active for activePeriods whole periods after the period of its last point.
 	activePeriod  = 10 * time.Minute
 	activePeriods = 6
+	// ageBits of an entry hold the series' age: 1 in the period of its last point, 2 in the next one, and so on.
+	ageBits = 1<<16 - 1
+	// admitAtOnce series are looked up together, so that their cache misses overlap.
+	admitAtOnce = 32
 )
 
 // activeSeries limits the series that are written through a node. A limit on their number, unlike one on the rate of
@@ -18,27 +24,33 @@ type activeSeries struct {
 	limit int // 0: none
 
 	mu     sync.Mutex
-	last   map[uint64]uint32 // the period of each series' last point, by a hash
-	period uint32
+	ages   index // by a hash of table and token
+	period int64
 }
+
+func anyValue(uint64) bool { return true }
 
 // advance forgets the series that have become inactive. REQUIRES: mu is held.
 func (a *activeSeries) advance(now time.Time) {
-	period := uint32(now.Unix() / int64(activePeriod/time.Second))
-	if period == a.period && a.last != nil {
+	period := now.Unix() / int64(activePeriod/time.Second)
+	passed := uint64(max(period-a.period, a.period-period))
+	if passed == 0 || period == a.period-1 { // a request that began a moment earlier
 		return
 	}
-	kept := map[uint64]uint32{} // a map never shrinks
-	maps.DeleteFunc(a.last, func(_ uint64, last uint32) bool { return max(last, period)-min(last, period) > activePeriods })
-	maps.Copy(kept, a.last)
-	a.last, a.period = kept, period
+	old := a.ages.slots
+	a.ages, a.period = index{}, period
+	old = slices.DeleteFunc(old, func(entry uint64) bool { return entry == 0 || entry&ageBits+passed > 1+activePeriods })
+	a.ages.reserve(len(old))
+	for _, entry := range old {
+		a.ages.fill(a.ages.find(entry, ageBits, anyValue), entry, ageBits, entry&ageBits+passed)
+	}
 }
 
 func (a *activeSeries) count(now time.Time) int {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.advance(now)
-	return len(a.last)
+	return a.ages.used
 }
 
 // admit makes a table's series active. It empties those that are beyond the limit, and returns their number of points.
@@ -48,16 +60,28 @@ func (a *activeSeries) admit(now time.Time, t *Table) (refused int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.advance(now)
-	for _, i := range t.series {
-		s := &t.w.series[i]
-		hash := table ^ uint64(s.token)
-		switch last, known := a.last[hash]; {
-		case s.points == 0 || known && last == a.period:
-		case known || a.limit == 0 || len(a.last) < a.limit:
-			a.last[hash] = a.period
-		default:
-			refused += int(s.points)
-			s.points = 0
+	var hashes [admitAtOnce]uint64
+	for some := range slices.Chunk(t.series, admitAtOnce) {
+		a.ages.reserve(len(some))
+		for k, i := range some {
+			hashes[k] = maphash.Comparable(hashSeed, table^uint64(t.w.series[i].token))
+		}
+		loaded := uint64(0)
+		for _, hash := range hashes[:len(some)] {
+			loaded += a.ages.slots[a.ages.first(hash)]
+		}
+		runtime.KeepAlive(loaded)
+		for k, i := range some {
+			switch s, slot := &t.w.series[i], a.ages.find(hashes[k], ageBits, anyValue); {
+			case s.points == 0:
+			case *slot != 0:
+				*slot = *slot&^ageBits | 1
+			case a.limit == 0 || a.ages.used < a.limit:
+				a.ages.fill(slot, hashes[k], ageBits, 1)
+			default:
+				refused += int(s.points)
+				s.points = 0
+			}
 		}
 	}
 	return refused

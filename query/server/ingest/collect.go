@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"hash/maphash"
 	"math"
 	"slices"
+	"strings"
 	"unicode/utf8"
 
 	"github.com/nodedb/nodedb/vnodes"
@@ -23,24 +25,26 @@ const (
 	textCopies = 4
 	// maxPooledBytes is the largest request whose buffers are used again.
 	maxPooledBytes = 32 << 20
+	// placeBits of an index's entry hold a place in one of the request's slices.
+	placeBits = 1<<32 - 1
 )
 
 // buffers is what a request collects. Its parts refer to each other by index.
 type buffers struct {
 	series  []seriesState
 	points  []point
-	values  []uint64 // of a string: its start in text, and its length in the low half
-	text    []byte   // keys and strings
-	byToken map[vnodes.Token]int32
-	known   []knownSeries    // during AddLines
-	byKey   map[uint64]int32 // in known, by a hash of the key
+	values  []uint64      // of a string: its start in text, and its length in the low half
+	text    []byte        // keys and strings
+	byToken index         // in series, counted from 1
+	known   []knownSeries // during AddLines
+	byKey   index         // in known, counted from 1
 	tags    []Tag
 	scratch []byte
 	encoded []byte
 }
 
 func (b *buffers) reset() {
-	clear(b.byToken)
+	b.byToken.reset()
 	clear(b.tags[:cap(b.tags)])
 	b.series, b.points, b.values, b.text = b.series[:0], b.points[:0], b.values[:0], b.text[:0]
 }
@@ -110,7 +114,12 @@ func (w *Writer) Table(name []byte) (*Table, error) {
 func (t *Table) open() (err error) {
 	w := t.w
 	if err := w.service.engine.AllowPoints(w.session, w.target.Keyspace, t.name); err != nil {
+		w.deny(t.name, err)
 		return err
+	}
+	if points := summarisedBy(w.service.exec.Catalog(), w.target.Keyspace, t.name); points != nil {
+		return invalid("the table %s.%s is reserved for the rollups of %s ('keep_rollup'), so it takes no points: "+
+			"rename the measurement", points.Keyspace, t.name, points.Name)
 	}
 	t.layout = newLayout(w.target.Unit)
 	options := &schema.Series{Unit: t.layout.tick, Window: schema.MaxAhead, Oldest: math.MinInt64}
@@ -122,6 +131,18 @@ func (t *Table) open() (err error) {
 	}
 	t.first, t.last = options.PointRange(w.now)
 	return nil
+}
+
+// summarisedBy returns the table whose rollup table has a name, or will have it when its first points expire.
+func summarisedBy(c *schema.Catalog, keyspace, name string) *schema.Table {
+	points, ok := c.Table(keyspace, name[:max(0, strings.LastIndexByte(name, '_'))])
+	if !ok || points.Series == nil || points.Series.KeepRollup == 0 || points.RollupName() != name {
+		return nil
+	}
+	if k := c.Keyspaces[keyspace]; k.Tables[name] != nil && k.RollupTable(points) == nil {
+		return nil // another table had the name first
+	}
+	return points
 }
 
 // Series returns the series that has some tags, in any order. It copies them.
@@ -141,19 +162,19 @@ func (t *Table) Series(tags []Tag) (Series, error) {
 	}
 	key := text[start:]
 	token := vnodes.PartitionToken(key)
-	if w.byToken == nil {
-		w.byToken = map[vnodes.Token]int32{}
-	}
-	slot := token + vnodes.Token(t.index)<<32
-	for i, taken := w.byToken[slot]; taken; i, taken = w.byToken[slot] {
-		if s := &w.series[i]; s.table == t.index && bytes.Equal(w.text[s.key:s.keyEnd], key) {
-			return Series(i), nil
-		}
-		slot++
+	hash := maphash.Comparable(hashSeed, token+vnodes.Token(t.index)<<32)
+	w.byToken.reserve(1)
+	slot := w.byToken.find(hash, placeBits, func(place uint64) bool {
+		s := &w.series[place-1]
+		return s.table == t.index && bytes.Equal(w.text[s.key:s.keyEnd], key)
+	})
+	if *slot != 0 {
+		return Series(*slot&placeBits - 1), nil
 	}
 	i := int32(len(w.series))
 	w.series = append(w.series, seriesState{token: token, key: int32(start), keyEnd: int32(len(text)), table: t.index})
-	w.text, w.byToken[slot], t.series = text, i, append(t.series, i)
+	w.text, t.series = text, append(t.series, i)
+	w.byToken.fill(slot, hash, placeBits, uint64(len(w.series)))
 	return Series(i), nil
 }
 

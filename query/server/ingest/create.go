@@ -24,8 +24,27 @@ const defaultReplicas = 3
 // statementPlace begins an error about a statement. Senders would take it for a line of their own.
 var statementPlace = regexp.MustCompile(`^line \d+:\d+ `)
 
-func (s *Service) run(ctx context.Context, session *query.Session, format string, args ...any) error {
-	_, err := s.engine.Query(ctx, session, fmt.Sprintf(format, args...), &query.Params{Timestamp: query.NoTimestamp})
+func (s *Service) run(ctx context.Context, session *query.Session, statement string) error {
+	_, err := s.engine.Query(ctx, session, statement, &query.Params{Timestamp: query.NoTimestamp})
+	return unplaced(err)
+}
+
+// change runs a statement for a table. Once one of the request's statements was refused, those that the session may not
+// run, or that are malformed, no longer get an audit event each.
+func (t *Table) change(format string, args ...any) error {
+	w, statement := t.w, fmt.Sprintf(format, args...)
+	if w.changeRefused {
+		if err := w.service.engine.Allow(w.ctx, w.session, statement); err != nil {
+			w.deny(t.name, err)
+			return unplaced(err)
+		}
+	}
+	err := w.service.run(w.ctx, w.session, statement)
+	w.changeRefused = w.changeRefused || err != nil
+	return err
+}
+
+func unplaced(err error) error {
 	if e, ok := errors.AsType[*wire.Error](err); ok && statementPlace.MatchString(e.Message) {
 		return wire.Errorf(e.Code, "%s", statementPlace.ReplaceAllString(e.Message, ""))
 	}
@@ -37,11 +56,15 @@ func (s *Service) CreateKeyspace(ctx context.Context, session *query.Session, na
 	if _, ok := s.exec.Catalog().Keyspace(name); ok {
 		return nil
 	}
+	return s.run(ctx, session, s.keyspaceStatement(name))
+}
+
+func (s *Service) keyspaceStatement(name string) string {
 	nodes, replication := s.exec.NodesByDatacenter(), "'class': 'NetworkTopologyStrategy'"
 	for _, dc := range slices.Sorted(maps.Keys(nodes)) {
 		replication += fmt.Sprintf(", %s: %d", types.QuoteString(dc), min(nodes[dc], defaultReplicas))
 	}
-	return s.run(ctx, session, "CREATE KEYSPACE IF NOT EXISTS %s WITH replication = {%s}", types.QuoteName(name), replication)
+	return fmt.Sprintf("CREATE KEYSPACE IF NOT EXISTS %s WITH replication = {%s}", types.QuoteName(name), replication)
 }
 
 // missing returns the definitions of the columns that the points need and a version of the table lacks.
@@ -95,7 +118,7 @@ func (t *Table) create() error {
 		return errSchemaChanged
 	}
 	if columns := t.missing(table); len(columns) > 0 {
-		return s.run(w.ctx, w.session, "ALTER TABLE %s ADD IF NOT EXISTS (%s)", name, strings.Join(columns, ", "))
+		return t.change("ALTER TABLE %s ADD IF NOT EXISTS (%s)", name, strings.Join(columns, ", "))
 	}
 	return nil
 }
@@ -107,16 +130,21 @@ func (t *Table) createTable(name string) error {
 	if t.schema != nil {
 		return errSchemaChanged // it was dropped
 	}
-	if err := s.CreateKeyspace(w.ctx, w.session, w.target.Keyspace); err != nil {
-		return err
-	}
-	if k, ok := s.exec.Catalog().Keyspace(w.target.Keyspace); ok && len(k.Tables) >= MaxTables {
+	if k, ok := s.exec.Catalog().Keyspace(w.target.Keyspace); !ok {
+		if err := t.change("%s", s.keyspaceStatement(w.target.Keyspace)); err != nil {
+			return err
+		}
+	} else if len(k.Tables) >= MaxTables {
 		return invalid("the keyspace %s has %d tables, so no more are created as points arrive; use CREATE TABLE", k.Name, len(k.Tables))
 	}
 	columns, key := TagsColumn+" frozen<map<text, text>>, "+TimeColumn+" timestamp", TagsColumn+", "+TimeColumn
 	if t.layout.nanos {
 		columns, key = columns+", "+NanosColumn+" int", key+", "+NanosColumn
 	}
-	return s.run(w.ctx, w.session, "CREATE TABLE IF NOT EXISTS %s (%s, %s, PRIMARY KEY (%s)) WITH series = {%s}",
+	err := t.change("CREATE TABLE IF NOT EXISTS %s (%s, %s, PRIMARY KEY (%s)) WITH series = {%s}",
 		name, columns, strings.Join(t.missing(nil), ", "), key, w.target.Series)
+	if e, ok := errors.AsType[*wire.Error](err); ok && e.Code == wire.CodeInvalid && !s.exec.HasSeriesTables() {
+		return wire.Errorf(wire.CodeOverloaded, "cannot create the table %s yet; send the points again later. %s", t.name, e.Message)
+	}
+	return err
 }

@@ -33,6 +33,8 @@ const (
 
 	// maxReasons is how many rejections an answer explains.
 	maxReasons = 10
+	// maxAuditedTables is how many denied tables a request's audit event names.
+	maxAuditedTables = 20
 )
 
 // The parts of a point.
@@ -113,6 +115,10 @@ type Writer struct {
 	byName  map[string]*Table
 	tables  []*Table // in the order of their first points
 	result  Result
+
+	denied        []string // the first tables that lacked a permission, for one audit event
+	denial        error    // of the first
+	changeRefused bool     // a change of the schema was refused, and audited
 }
 
 // Result says what became of a request's points.
@@ -126,6 +132,7 @@ type Result struct {
 // the writer.
 func (s *Service) Begin(ctx context.Context, session *query.Session, target Target) (*Writer, error) {
 	if err := s.engine.AllowPoints(session, target.Keyspace, target.Table); err != nil {
+		s.engine.AuditRefusedPoints(session, target.Keyspace, []string{target.Table}, err)
 		return nil, err
 	}
 	w := &Writer{service: s, ctx: ctx, session: session, target: target, now: s.now(), byName: map[string]*Table{}}
@@ -137,8 +144,22 @@ func (s *Service) Begin(ctx context.Context, session *query.Session, target Targ
 	return w, nil
 }
 
-// Close releases the writer's memory.
+// deny notes that the session lacks a permission for a table. A request may name any number of tables, so they share
+// one audit event.
+func (w *Writer) deny(table string, why error) {
+	if w.denial == nil {
+		w.denial = why
+	}
+	if len(w.denied) < maxAuditedTables {
+		w.denied = append(w.denied, table)
+	}
+}
+
+// Close audits the tables that were denied, and releases the writer's memory.
 func (w *Writer) Close() {
+	if w.denial != nil {
+		w.service.engine.AuditRefusedPoints(w.session, w.target.Keyspace, w.denied, w.denial)
+	}
 	if w.meter.Used() <= maxPooledBytes {
 		w.reset()
 		w.service.buffers.Put(w.buffers)

@@ -54,11 +54,8 @@ type knownSeries struct {
 // AddLines adds the points of a text in InfluxDB's line protocol, and rejects its bad lines. An error is Fatal.
 // REQUIRES: the target's Unit is a nanosecond.
 func (w *Writer) AddLines(text []byte, precision time.Duration) error {
-	if w.byKey == nil {
-		w.byKey = map[uint64]int32{}
-	}
 	defer func() {
-		clear(w.byKey)
+		w.byKey.reset()
 		clear(w.known)
 		w.known = w.known[:0]
 	}()
@@ -118,21 +115,21 @@ func (l *lines) find() (*knownSeries, error) {
 	if l.last++; l.last < len(w.known) && bytes.Equal(w.known[l.last].key, l.Key) {
 		return &w.known[l.last], nil
 	}
-	hash := maphash.Bytes(keySeed, l.Key)
-	if i, ok := w.byKey[hash]; ok && bytes.Equal(w.known[i].key, l.Key) {
-		l.last = int(i)
-		return &w.known[i], nil
+	hash := maphash.Bytes(hashSeed, l.Key)
+	w.byKey.reserve(1)
+	slot := w.byKey.find(hash, placeBits, func(place uint64) bool { return bytes.Equal(w.known[place-1].key, l.Key) })
+	if *slot != 0 {
+		l.last = int(*slot&placeBits) - 1
+		return &w.known[l.last], nil
 	}
 	s, err := l.newSeries()
 	if err != nil {
 		return nil, err
 	}
-	l.last, w.byKey[hash] = len(w.known), int32(len(w.known)) // of keys that collide, one is parsed again
-	w.known = append(w.known, s)
+	l.last, w.known = len(w.known), append(w.known, s)
+	w.byKey.fill(slot, hash, placeBits, uint64(len(w.known)))
 	return &w.known[l.last], nil
 }
-
-var keySeed = maphash.MakeSeed()
 
 func (l *lines) newSeries() (knownSeries, error) {
 	measurement, tags, err := l.Series()
