@@ -4,6 +4,6 @@ package storage
 
 import "github.com/cockroachdb/pebble/v2"
 
-// arenaOf finds nothing: with cgo Pebble frees a memtable's memory by hand, so only Pebble may read it. The race
+// findReadState finds nothing: with cgo Pebble frees a memtable's memory by hand, so only Pebble may read it. The race
 // detector, which needs no cgo on macOS, would report the reads beside Pebble's writes.
-func arenaOf(*pebble.DB) arena { return arena{} }
+func findReadState(*pebble.DB) *readState { return nil }

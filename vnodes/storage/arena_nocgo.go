@@ -7,13 +7,13 @@ import (
 	"runtime/debug"
 	"slices"
 	"sync"
-	"unsafe"
 
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// The release of Pebble for which arenaOf is known to be safe. Before you change it, check that without cgo
-// internal/manual still allocates from the Go heap, and that readState still guards the list of memtables.
+// The release of Pebble for which readState is known to be safe. Before you change it, check that without cgo
+// internal/manual still allocates from the Go heap, that readState still guards the list of memtables, and that
+// Pebble's Get still does what direct.go does.
 const (
 	pebbleModule  = "github.com/cockroachdb/pebble/v2"
 	checkedPebble = "v2.1.7"
@@ -29,40 +29,63 @@ func hasCheckedPebble(build *debug.BuildInfo, known bool) bool {
 	})
 }
 
-// arenaOf returns the memory of the memtable that takes writes, which Pebble does not export. Without cgo that memory
-// belongs to the garbage collector, so it stays readable after Pebble has released it. The result is empty if Pebble's
-// fields are not as expected, which TestPrefetchFollowsPebblesSkipList reports.
-func arenaOf(db *pebble.DB) arena {
+// findReadState locates Pebble's read state, which it does not export, in a store that was just opened. The result is nil
+// if Pebble's fields are not as expected, which TestPrefetchFollowsPebblesSkipList reports.
+func findReadState(db *pebble.DB) *readState {
 	if !arenaIsSafe {
-		return arena{}
+		return nil
 	}
-	state := field(reflect.ValueOf(db), "readState")
-	lock := field(state, "RWMutex")
-	if !lock.IsValid() || lock.Type() != reflect.TypeFor[sync.RWMutex]() {
-		return arena{}
+	guarded := field(reflect.ValueOf(db), "readState")
+	lock, state := field(guarded, "RWMutex"), field(guarded, "val")
+	if !lock.IsValid() || lock.Type() != reflect.TypeFor[sync.RWMutex]() || state.Kind() != reflect.Pointer {
+		return nil
 	}
-	mu := (*sync.RWMutex)(unsafe.Pointer(lock.UnsafeAddr()))
-	mu.RLock() // Pebble keeps the memtables of its current read state
-	defer mu.RUnlock()
-	memtables := field(state, "val", "memtables")
+	s := &readState{mu: (*sync.RWMutex)(lock.Addr().UnsafePointer()), current: state.Addr().UnsafePointer()}
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	memtables := field(state, "memtables")
 	if memtables.Kind() != reflect.Slice || memtables.Len() == 0 {
-		return arena{}
+		return nil
 	}
-	list := field(memtables.Index(memtables.Len()-1), "flushable", "skl")
-	buf, head := field(list, "arena", "buf"), field(list, "head")
-	if !buf.IsValid() || buf.Type() != reflect.TypeFor[[]byte]() || head.Kind() != reflect.Pointer {
-		return arena{}
+	entry := memtables.Index(memtables.Len() - 1)
+	memtable := field(entry, "flushable")
+	list := field(memtable, "skl")
+	if entry.Kind() != reflect.Pointer || !list.IsValid() {
+		return nil
 	}
-	return arena{bytes: buf.Bytes(), head: uint32(head.Pointer() - buf.Pointer())}
+	found := true
+	offset := func(in reflect.Value, name string, kind reflect.Kind) uintptr {
+		f := field(in, name)
+		if f.Kind() != kind {
+			found = false
+			return 0
+		}
+		return f.UnsafeAddr() - indirect(in).UnsafeAddr()
+	}
+	s.version, s.memtables = offset(state, "current", reflect.Pointer), offset(state, "memtables", reflect.Slice)
+	s.flushable = offset(entry, "flushable", reflect.Interface)
+	s.points, s.deletions = offset(memtable, "skl", reflect.Struct), offset(memtable, "rangeDelSkl", reflect.Struct)
+	s.head, s.tail = offset(list, "head", reflect.Pointer), offset(list, "tail", reflect.Pointer)
+	s.arena, s.bytes = offset(list, "arena", reflect.Pointer), offset(field(list, "arena"), "buf", reflect.Slice)
+	if !found {
+		return nil
+	}
+	s.memtableType = fieldAt[interfaceWords](entry.UnsafePointer(), s.flushable).methods
+	return s
+}
+
+// indirect follows pointers and interfaces.
+func indirect(v reflect.Value) reflect.Value {
+	for v.Kind() == reflect.Pointer || v.Kind() == reflect.Interface {
+		v = v.Elem()
+	}
+	return v
 }
 
 // field follows a path of field names, through pointers and interfaces. The result is invalid if there is no such path.
 func field(v reflect.Value, path ...string) reflect.Value {
 	for _, name := range path {
-		for v.Kind() == reflect.Pointer || v.Kind() == reflect.Interface {
-			v = v.Elem()
-		}
-		if v.Kind() != reflect.Struct {
+		if v = indirect(v); v.Kind() != reflect.Struct {
 			return reflect.Value{}
 		}
 		v = v.FieldByName(name)

@@ -24,6 +24,8 @@ func (e *Engine) showCounts(r *metrics.Registry) {
 	show("nodedb_storage_slowed_writes_total", "Writes that were delayed because flushes or compactions are behind.", &e.pace.slept)
 	show("nodedb_storage_hot_collapses_total", "Times that the pending updates of a frequently written row were merged into one value.", &c.collapses)
 	show("nodedb_storage_reads_total", "Pages read from the local store, excluding row cache hits.", &c.reads)
+	show("nodedb_storage_direct_reads_total", "Reads of one row that bypassed the block cache, because the store is larger.",
+		&e.direct.answers)
 	show("nodedb_storage_entries_total", "Rows and partition headers examined by reads, including tombstones and expired rows.", &c.entries)
 	show("nodedb_storage_slow_disk_total", "Disk writes and syncs that took one second or longer.", &e.slow.slow)
 	r.GaugeFunc("nodedb_storage_indexes_building", "Secondary indexes that are still being built. Queries that need one scan all rows meanwhile.", func() float64 { return float64(e.building()) })

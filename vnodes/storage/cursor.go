@@ -48,7 +48,7 @@ func (c *pebbleCursor) close() error {
 
 // getCursor gives one row on disk: seekPrefixGE finds the very key or nothing, and nothing is behind it.
 type getCursor struct {
-	from   source
+	from   getter
 	found  []byte // its key
 	bytes  []byte
 	closer io.Closer // of bytes; nil: nothing found

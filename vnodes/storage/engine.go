@@ -128,6 +128,8 @@ type Engine struct {
 
 	compression compression
 	cacheRoom   cacheRoom
+	state       *readState // nil: Pebble's memory may not be read
+	direct      directReads
 	advised     atomic.Uintptr // the address of the last memtable that was given huge pages (prefetch.go)
 
 	log       atomic.Pointer[logState] // the newest log
@@ -241,6 +243,7 @@ func (e *Engine) open(o *Options) (err error) {
 	kept := sealsWereKept(fs, o.Dir)
 	e.cache = e.cacheRoom.newCache(o.CacheBytes, o.memTable)
 	defer e.cache.Unref()
+	e.direct.start(e, o)
 	if e.db, err = pebble.Open(o.Dir, e.pebbleOptions(o, fs)); err != nil {
 		if f := e.failed.Load(); f != nil {
 			return fmt.Errorf("storage: open %s: %w", o.Dir, *f)
@@ -248,6 +251,7 @@ func (e *Engine) open(o *Options) (err error) {
 		return e.openError(err)
 	}
 	fs.opened.Store(true)
+	e.state = findReadState(e.db)
 	if f := e.failed.Load(); f != nil {
 		return errors.Join(fmt.Errorf("storage: open %s: %w", o.Dir, *f), e.db.Close())
 	}

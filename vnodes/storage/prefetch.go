@@ -127,7 +127,7 @@ func (e *Engine) prefetch(b *pebble.Batch) {
 	if b == nil || b.Count() < minPrefetch || b.Count() > maxPrefetch {
 		return
 	}
-	a := arenaOf(e.db)
+	a := e.state.newest()
 	if len(a.bytes) < minPrefetchArena {
 		return
 	}

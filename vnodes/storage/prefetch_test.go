@@ -32,7 +32,7 @@ func TestPrefetchFollowsPebblesSkipList(t *testing.T) {
 	apply(t, e, ms...)
 	slices.Sort(tokens)
 
-	a := arenaOf(e.db)
+	a := e.state.newest()
 	if len(a.bytes) == 0 {
 		t.Fatal("the memtable was not found")
 	}

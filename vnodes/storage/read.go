@@ -109,6 +109,11 @@ func (e *Engine) Read(ctx context.Context, spec *ReadSpec, buf []byte) ([]byte, 
 // source is what tables on disk are read from: the store or a snapshot.
 type source interface {
 	NewIter(*pebble.IterOptions) (*pebble.Iterator, error)
+	getter
+}
+
+// getter reads one key, as Pebble's Get does.
+type getter interface {
 	Get(key []byte) (value []byte, closer io.Closer, err error)
 }
 
@@ -143,6 +148,9 @@ func (e *Engine) readWhole(ctx context.Context, from source, t *table, spec *Rea
 	for {
 		before := e.doubt.glance(e.doubt.wordOf(spec))
 		r := readers.Get().(*reader)
+		if from == e.db {
+			r.direct = &e.direct
+		}
 		page, err = r.read(ctx, from, t, spec, buf)
 		e.counts.entries.Add(uint64(r.work))
 		found = r.match
@@ -176,6 +184,8 @@ type reader struct {
 	match  *matcher   // nil: all rows are wanted
 	purge  *row.Purge // nil: nothing is
 	size   *rowSize   // of the table
+
+	direct *directReads // nil: the source reads single rows too
 
 	// The limits, with defaults filled in.
 	byteLimit, workLimit, partitionLimit int
@@ -354,6 +364,9 @@ func (r *reader) partitionBounds() {
 func (r *reader) open(from source, t *table) error {
 	if t.memory == nil && t.series == nil && !t.headers.Load() && r.spec.oneRow() && fault.PointGet.Take() {
 		r.one = getCursor{from: from}
+		if r.direct != nil {
+			r.one.from = r.direct
+		}
 		r.cur = &r.one
 		return nil
 	}

@@ -1,0 +1,198 @@
+package storage
+
+import (
+	"bytes"
+	"io"
+	"slices"
+	"sort"
+	"sync"
+	"sync/atomic"
+
+	"github.com/cockroachdb/pebble/v2"
+)
+
+const (
+	// maxDirectStore is the largest store that is read directly, as a multiple of the block cache. Block indexes and
+	// the filters above the last level take about a 200th of a store, and may have half of the cache.
+	maxDirectStore = 100
+	// A list of files is made again after minStaleReads reads, plus one for every filesPerStaleRead files, have found it
+	// out of date. That bounds its cost per read, however often files change.
+	minStaleReads     = 8
+	filesPerStaleRead = 4
+)
+
+// directReads reads single rows. In a store that is larger than the block cache, it searches the SSTables itself: it
+// opens no iterators, and reads the row's block into a buffer that it reuses. Safe for concurrent use.
+//
+// It follows Pebble's Get, and leaves all that is unusual to it, errors included:
+//   - the key is in a memtable, or a memtable has a range deletion;
+//   - the files have changed since they were listed;
+//   - a file that may have the key is virtual, has a range deletion near the key, or is not open.
+//
+// Unlike Get, it may see a write that is flushed but not yet published. That write is in doubt, so the read waits for it.
+type directReads struct {
+	e          *Engine
+	cacheBytes int64
+	mostFiles  int // that Pebble keeps open
+
+	list    atomic.Pointer[fileList]
+	stale   atomic.Int64 // reads that found list out of date
+	listing atomic.Bool
+	open    sync.Map     // file number (uint64) -> *openTable
+	held    atomic.Int64 // bytes of all block indexes and filters
+	lookups sync.Pool    // of *lookup
+	answers atomic.Uint64
+}
+
+// fileList is the SSTables of one version.
+type fileList struct {
+	version versionID
+	files   int
+	// runs are sorted files that don't overlap. Of two runs that have a key, the first has the newer entries. Empty if
+	// the store is not read directly.
+	runs [][]listedFile
+}
+
+// listedFile is an SSTable of a fileList.
+type listedFile struct {
+	first, end []byte // its keys are in [first, end)
+	number     uint64
+	virtual    bool
+	bottom     bool                      // on the last level
+	open       atomic.Pointer[openTable] // what directReads.open had for it last
+}
+
+func (d *directReads) start(e *Engine, o *Options) {
+	d.e, d.cacheBytes, d.mostFiles = e, o.CacheBytes, o.OpenTables
+	d.list.Store(&fileList{})
+	d.lookups.New = func() any { return newLookup(&e.reading) }
+}
+
+// Get implements getter, for the key of a row.
+func (d *directReads) Get(key []byte) ([]byte, io.Closer, error) {
+	list := d.listFor(key)
+	if list == nil {
+		return d.e.db.Get(key)
+	}
+	l := d.lookups.Get().(*lookup)
+	ok := d.search(list, key, l)
+	merged := l.merged
+	l.merged, l.complete = nil, false
+	d.lookups.Put(l)
+	if !ok {
+		return d.e.db.Get(key)
+	}
+	d.answers.Add(1)
+	if merged == nil {
+		return nil, nil, pebble.ErrNotFound
+	}
+	return merged.Finish(true)
+}
+
+// listFor returns files that have all that is stored under a key, or nil if Pebble has to read it.
+func (d *directReads) listFor(key []byte) *fileList {
+	state, list := d.e.state, d.list.Load()
+	switch {
+	case state == nil:
+	case len(list.runs) > 0 && state.onlyInFiles(list.version, key):
+		return list
+	case state.currentVersion() == list.version:
+	case d.stale.Add(1) >= int64(minStaleReads+list.files/filesPerStaleRead) && !d.listing.Swap(true):
+		d.listFiles()
+		d.stale.Store(0)
+		d.listing.Store(false)
+	}
+	return nil
+}
+
+// listFiles replaces the list, unless the files change meanwhile.
+func (d *directReads) listFiles() {
+	list := &fileList{version: d.e.state.currentVersion()}
+	levels, err := d.e.db.SSTables()
+	if err != nil || d.e.state.currentVersion() != list.version {
+		return // Pebble goes on reading, and reports what is wrong
+	}
+	var size int64
+	for _, level := range levels {
+		list.files += len(level)
+		for i := range level {
+			size += int64(level[i].Size)
+		}
+	}
+	if size > d.cacheBytes && size/maxDirectStore <= d.cacheBytes && list.files <= d.mostFiles {
+		for _, run := range runsOfL0(levels[0]) {
+			list.addRun(run, false)
+		}
+		for i, level := range levels[1:] {
+			list.addRun(level, i+2 == len(levels))
+		}
+	}
+	d.list.Store(list)
+}
+
+// runsOfL0 divides L0, whose files Pebble lists oldest first, into runs.
+func runsOfL0(files []pebble.SSTableInfo) (runs [][]pebble.SSTableInfo) {
+	for _, f := range slices.Backward(files) {
+		overlaps := func(other pebble.SSTableInfo) bool {
+			return bytes.Compare(f.Smallest.UserKey, other.Largest.UserKey) <= 0 &&
+				bytes.Compare(other.Smallest.UserKey, f.Largest.UserKey) <= 0
+		}
+		if len(runs) == 0 || slices.ContainsFunc(runs[len(runs)-1], overlaps) {
+			runs = append(runs, nil)
+		}
+		runs[len(runs)-1] = append(runs[len(runs)-1], f)
+	}
+	for _, run := range runs {
+		slices.SortFunc(run, func(a, b pebble.SSTableInfo) int {
+			return bytes.Compare(a.Smallest.UserKey, b.Smallest.UserKey)
+		})
+	}
+	return runs
+}
+
+func (l *fileList) addRun(files []pebble.SSTableInfo, bottom bool) {
+	if len(files) == 0 {
+		return
+	}
+	run := make([]listedFile, len(files))
+	for i := range files {
+		from, f := &files[i], &run[i]
+		f.first, f.end = bytes.Clone(from.Smallest.UserKey), bytes.Clone(from.Largest.UserKey)
+		if !from.Largest.IsExclusiveSentinel() {
+			f.end = append(f.end, 0)
+		}
+		f.number, f.virtual, f.bottom = uint64(from.BackingSSTNum), from.Virtual, bottom
+	}
+	l.runs = append(l.runs, run)
+}
+
+// search collects a key's entries, newest first. It reports false if Pebble has to read the key.
+func (d *directReads) search(list *fileList, key []byte, l *lookup) bool {
+	for _, run := range list.runs {
+		i := sort.Search(len(run), func(i int) bool { return bytes.Compare(key, run[i].end) < 0 })
+		if i == len(run) || bytes.Compare(key, run[i].first) < 0 {
+			continue
+		}
+		if t := d.opened(&run[i]); t == nil || !t.search(key, run[i].bottom, l) {
+			return false
+		}
+		if l.complete {
+			break
+		}
+	}
+	return true
+}
+
+// opened returns a file as Pebble has it open, or nil.
+func (d *directReads) opened(f *listedFile) *openTable {
+	if t := f.open.Load(); t != nil && t.users.Load() > 0 {
+		return t
+	}
+	found, ok := d.open.Load(f.number)
+	if !ok || f.virtual {
+		return nil
+	}
+	t := found.(*openTable)
+	f.open.Store(t)
+	return t
+}

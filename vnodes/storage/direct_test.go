@@ -1,0 +1,283 @@
+//go:build !cgo && !race
+
+package storage
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/row"
+)
+
+// directCache is a block cache that the stores of these tests outgrow.
+const directCache = 16 << 10
+
+func smallCache(o *Options) { o.CacheBytes, o.RowBytes = directCache, -1 }
+
+// numberedRow is a write to row n. Most partitions have one row and their own token; some share a token, and one has
+// rows for several blocks.
+func numberedRow(n int, timestamp int64, value string) row.Mutation {
+	key, clustering, token := n, "", n
+	switch {
+	case n < 400:
+		key, clustering, token = 0, strconv.Itoa(n), 0
+	case n < 800:
+		token = n / 20
+	}
+	m := insert(testTable, uint32Key(key), clustering, timestamp, value)
+	m.Token = vnodes.Token(uint64(token) * 0x9E3779B97F4A7C15)
+	return m
+}
+
+func numberedKey(n int) []byte {
+	m := numberedRow(n, 0, "")
+	return append(append(appendPrefix(nil, m.Storage, m.Token, m.Key), markerRow), m.Rows[0].Clustering...)
+}
+
+func numberedSpec(n int) *ReadSpec {
+	m := numberedRow(n, 0, "")
+	at := m.Rows[0].Clustering
+	return &ReadSpec{Storage: m.Storage, Token: m.Token, Key: m.Key, Now: testNow,
+		Slices: []Slice{{Start: at, End: append(bytes.Clone(at), 0)}}}
+}
+
+func noisyText(r *rand.Rand) string {
+	return fmt.Sprintf("%x%x%060d", r.Uint64(), r.Uint64(), r.Uint64())
+}
+
+// fillNumbered writes the rows below n into an SSTable.
+func fillNumbered(t *testing.T, e *Engine, r *rand.Rand, n int) {
+	t.Helper()
+	var ms []row.Mutation
+	for i := range n {
+		ms = append(ms, numberedRow(i, 1, noisyText(r)))
+	}
+	apply(t, e, ms...)
+	check(t, e.db.Flush())
+}
+
+func valueOrNil(t *testing.T, from getter, key []byte) []byte {
+	t.Helper()
+	value, closer, err := from.Get(key)
+	if errors.Is(err, pebble.ErrNotFound) {
+		return nil
+	}
+	check(t, err)
+	defer func() { check(t, closer.Close()) }()
+	return bytes.Clone(value)
+}
+
+// changeNumbered changes a store in one of the ways that Pebble knows. Pebble is used itself, so that a wrong order of
+// two entries shows: merging rows alone is commutative.
+func changeNumbered(t *testing.T, e *Engine, r *rand.Rand, rows int) {
+	t.Helper()
+	b := e.db.NewBatch()
+	for range r.IntN(rows / 2) {
+		n := r.IntN(rows)
+		value := numberedRow(n, r.Int64N(100), noisyText(r)).Rows[0].Fragment
+		switch r.IntN(5) {
+		case 0:
+			check(t, b.Set(numberedKey(n), value, nil))
+		case 1:
+			check(t, b.Delete(numberedKey(n), nil))
+		default:
+			check(t, b.Merge(numberedKey(n), value, nil))
+		}
+	}
+	if r.IntN(5) == 0 {
+		n := r.IntN(rows)
+		check(t, b.Merge(numberedKey(n), numberedRow(n, 100, strings.Repeat("x", maxDirectBlock)).Rows[0].Fragment, nil))
+	}
+	if token := numberedRow(r.IntN(rows), 0, "").Token / 2; r.IntN(4) == 0 {
+		check(t, b.DeleteRange(appendToken(nil, testTable, token), appendToken(nil, testTable, token+1<<59), nil))
+	}
+	check(t, errors.Join(b.Commit(pebble.NoSync), b.Close()))
+	lower, upper := tableSpan(testTable)
+	switch n := r.IntN(10); {
+	case n < 6:
+		check(t, e.db.Flush())
+	case n == 6:
+		check(t, e.db.Compact(context.Background(), lower, upper, false))
+	case n == 7:
+		from := appendToken(nil, testTable, vnodes.Token(r.Int64()/2))
+		check(t, e.db.Excise(context.Background(), pebble.KeyRange{Start: from, End: appendToken(nil, testTable, 1<<62)}))
+	}
+}
+
+func TestDirectReadsEqualPebbles(t *testing.T) {
+	const rows, steps = 2000, 16
+	for i, kind := range []TableKind{OnDisk, Uncompressed, Snappy, Zstd} {
+		r := rand.New(rand.NewPCG(uint64(i), 1))
+		e := openTest(t, disk.Crashable(), smallCache, func(o *Options) { o.Still, o.CacheBytes = true, 2*directCache })
+		check(t, e.SetTables(map[row.StorageID]TableKind{testTable: kind}, 10))
+		fillNumbered(t, e, r, rows)
+		for step := range steps {
+			if step%8 == 3 { // several entries of a key stay in one file
+				snapshot := e.db.NewSnapshot()
+				changeNumbered(t, e, r, rows)
+				changeNumbered(t, e, r, rows)
+				check(t, snapshot.Close())
+			}
+			for range rows / 4 {
+				n := r.IntN(rows + rows/10)
+				if got, want := valueOrNil(t, &e.direct, numberedKey(n)), valueOrNil(t, e.db, numberedKey(n)); !bytes.Equal(got, want) {
+					t.Fatalf("kind %v, step %d, row %d: got %.200q, want %.200q", kind, step, n, got, want)
+				}
+			}
+			changeNumbered(t, e, r, rows)
+		}
+		if n := e.direct.answers.Load(); n < steps*rows/4/10 {
+			t.Errorf("kind %v: only %d reads were direct", kind, n)
+		}
+		t.Logf("kind %v: %d of %d reads were direct", kind, e.direct.answers.Load(), steps*rows/4)
+		check(t, e.Close())
+		if held := e.direct.held.Load(); held != 0 {
+			t.Errorf("%d bytes of indexes are held after the files were closed", held)
+		}
+	}
+}
+
+func TestDirectReadsSeeDeletedRanges(t *testing.T) {
+	key := numberedKey(1000)
+	start, end := key[:splitKey(key)], appendPrefixEnd(nil, key[:splitKey(key)])
+	deleteRange := func(db *pebble.DB) error { return db.DeleteRange(start, end, pebble.NoSync) }
+	for name, remove := range map[string]func(*pebble.DB) error{
+		"in a memtable": deleteRange,
+		"in a file":     func(db *pebble.DB) error { return errors.Join(deleteRange(db), db.Flush()) },
+		"excised":       func(db *pebble.DB) error { return db.Excise(t.Context(), pebble.KeyRange{Start: start, End: end}) },
+	} {
+		e := openTest(t, disk.Crashable(), smallCache, func(o *Options) { o.Still = true })
+		fillNumbered(t, e, rand.New(rand.NewPCG(1, 1)), 2000)
+		for _, there := range []bool{true, false} {
+			for range 3 * minStaleReads {
+				if got := valueOrNil(t, &e.direct, key); got != nil != there {
+					t.Fatalf("%s: got %q, want a row: %v", name, got, there)
+				}
+			}
+			if there {
+				check(t, remove(e.db))
+			}
+		}
+		if e.direct.answers.Load() == 0 {
+			t.Errorf("%s: no read was direct", name)
+		}
+		check(t, e.Close())
+	}
+}
+
+func TestOnlyLargeStoresAreReadDirectly(t *testing.T) {
+	for cache, want := range map[int64]bool{directCache / 64: false, directCache: true, 8 << 20: false} {
+		e := openTest(t, disk.Crashable(), func(o *Options) { o.CacheBytes, o.RowBytes = cache, -1 })
+		fillNumbered(t, e, rand.New(rand.NewPCG(1, 1)), 2000)
+		for n := range 100 {
+			readAll(t, e, *numberedSpec(1000 + n))
+		}
+		if n := e.direct.answers.Load(); n > 0 != want {
+			t.Errorf("with a cache of %d bytes, %d reads were direct", cache, n)
+		}
+		check(t, e.Close())
+	}
+}
+
+// TestDirectReadsMissNoAcknowledgedWrite reads rows while they move from memtables into files, and between files.
+func TestDirectReadsMissNoAcknowledgedWrite(t *testing.T) {
+	const rows, first, written = 2000, 1000, 200
+	e := openTest(t, disk.Crashable(), smallCache)
+	defer func() { check(t, e.Close()) }()
+	fillNumbered(t, e, rand.New(rand.NewPCG(1, 1)), rows)
+	var acknowledged [written]atomic.Int64
+	readSome := func() {
+		for range 300 {
+			i := rand.IntN(written)
+			least := acknowledged[i].Load()
+			page, err := e.Read(context.Background(), numberedSpec(first+i), nil)
+			if err != nil {
+				t.Error(err)
+				return
+			}
+			got, _ := parsePage(t, page)
+			if len(got) != 2 {
+				t.Errorf("row %d is missing", first+i)
+			} else if cell, _ := row.View(got[1].row).Find(1); cell.Timestamp < least {
+				t.Errorf("row %d has the timestamp %d, after %d was acknowledged", first+i, cell.Timestamp, least)
+			}
+		}
+	}
+	for round := range int64(20) {
+		var readers sync.WaitGroup
+		readers.Go(readSome)
+		readers.Go(readSome)
+		for range 20 {
+			i := rand.IntN(written)
+			apply(t, e, numberedRow(first+i, round+2, "v"))
+			acknowledged[i].Store(round + 2)
+		}
+		check(t, e.db.Flush())
+		readers.Wait()
+		readSome()
+	}
+	if e.direct.answers.Load() == 0 {
+		t.Error("no read was direct")
+	}
+}
+
+// rottingFS changes a bit of all that is read from SSTables, once rotten is set.
+type rottingFS struct {
+	vfs.FS
+	rotten atomic.Bool
+}
+
+type rottingFile struct {
+	vfs.File
+	fs *rottingFS
+}
+
+func (fs *rottingFS) Open(name string, o ...vfs.OpenOption) (vfs.File, error) {
+	f, err := fs.FS.Open(name, o...)
+	if err != nil || !strings.HasSuffix(name, ".sst") {
+		return f, err
+	}
+	return rottingFile{f, fs}, nil
+}
+
+func (f rottingFile) ReadAt(p []byte, at int64) (int, error) {
+	n, err := f.File.ReadAt(p, at)
+	if f.fs.rotten.Load() && (err == nil || errors.Is(err, io.EOF)) {
+		p[n*3/4] ^= 1
+	}
+	return n, err
+}
+
+func TestDirectReadsReportCorruption(t *testing.T) {
+	fs, fatal := &rottingFS{FS: disk.Crashable()}, new(fatals)
+	e := openTest(t, fs, smallCache, func(o *Options) { o.Fatal = fatal.call })
+	check(t, e.SetTables(map[row.StorageID]TableKind{testTable: Uncompressed}, 10))
+	fillNumbered(t, e, rand.New(rand.NewPCG(1, 1)), 2000)
+	for range 100 {
+		readAll(t, e, *numberedSpec(1000))
+	}
+	if e.direct.answers.Load() == 0 {
+		t.Error("no read was direct")
+	}
+	fs.rotten.Store(true)
+	if _, err := e.Read(context.Background(), numberedSpec(1001), nil); !errors.Is(err, ErrCorrupt) || fatal.count.Load() != 1 {
+		t.Errorf("got %v and %d fatal errors, want corruption", err, fatal.count.Load())
+	}
+	if err := e.Close(); !errors.Is(err, ErrCorrupt) {
+		t.Errorf("closing: got %v, want corruption", err)
+	}
+}

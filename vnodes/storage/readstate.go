@@ -1,0 +1,123 @@
+package storage
+
+import (
+	"bytes"
+	"encoding/binary"
+	"sync"
+	"sync/atomic"
+	"unsafe"
+)
+
+// readState reads what Pebble's own reads begin with: the list of memtables, and the version, which is the set of
+// SSTables beside them. It holds the offsets of unexported fields, which findReadState has checked. A nil readState
+// has no memtable. Safe for concurrent use.
+type readState struct {
+	mu      *sync.RWMutex  // while it is held, Pebble neither replaces the state nor reuses its memtables
+	current unsafe.Pointer // to Pebble's pointer to the state
+
+	memtableType       unsafe.Pointer // tells a memtable from a large batch or an ingested file that waits for its flush
+	version, memtables uintptr        // in the state
+	flushable          uintptr        // in an entry of memtables
+	points, deletions  uintptr        // skip lists, in a memtable
+	arena, head, tail  uintptr        // in a skip list
+	bytes              uintptr        // in an arena
+}
+
+// interfaceWords is how Go stores a value of an interface type.
+type interfaceWords struct{ methods, value unsafe.Pointer }
+
+// fieldAt returns a field of a struct.
+func fieldAt[T any](base unsafe.Pointer, offset uintptr) T { return *(*T)(unsafe.Add(base, offset)) }
+
+// versionID identifies a version. It keeps the version from the garbage collector, so no later one has the same.
+type versionID unsafe.Pointer
+
+// entries returns the memtables, oldest first. REQUIRES: mu is held.
+func (s *readState) entries() []unsafe.Pointer {
+	return fieldAt[[]unsafe.Pointer](fieldAt[unsafe.Pointer](s.current, 0), s.memtables)
+}
+
+// versionHeld returns the current version. REQUIRES: mu is held.
+func (s *readState) versionHeld() versionID {
+	return fieldAt[versionID](fieldAt[unsafe.Pointer](s.current, 0), s.version)
+}
+
+// currentVersion returns the current version.
+func (s *readState) currentVersion() versionID {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.versionHeld()
+}
+
+// list returns one skip list of an entry, and the offset of its tail. It reports false if the entry is no memtable.
+func (s *readState) list(entry unsafe.Pointer, which uintptr) (a arena, tail uint32, ok bool) {
+	flushable := fieldAt[interfaceWords](entry, s.flushable)
+	if flushable.methods != s.memtableType {
+		return arena{}, 0, false
+	}
+	list := unsafe.Add(flushable.value, which)
+	a.bytes = fieldAt[[]byte](fieldAt[unsafe.Pointer](list, s.arena), s.bytes)
+	start := uintptr(unsafe.Pointer(unsafe.SliceData(a.bytes)))
+	a.head = uint32(fieldAt[uintptr](list, s.head) - start)
+	return a, uint32(fieldAt[uintptr](list, s.tail) - start), true
+}
+
+// newest returns the memory of the memtable that takes writes. Without cgo that memory belongs to the garbage
+// collector, so it stays readable after Pebble has released it.
+func (s *readState) newest() arena {
+	if s == nil {
+		return arena{}
+	}
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	entries := s.entries()
+	a, _, _ := s.list(entries[len(entries)-1], s.points)
+	return a
+}
+
+// onlyInFiles reports whether a version is the current one, and has all that is stored under a key.
+func (s *readState) onlyInFiles(version versionID, key []byte) bool {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if s.versionHeld() != version {
+		return false
+	}
+	for _, entry := range s.entries() {
+		deletions, end, ok := s.list(entry, s.deletions)
+		if !ok || deletions.loadLink(deletions.head, 0) != end {
+			return false
+		}
+		if points, tail, _ := s.list(entry, s.points); points.has(key, tail) {
+			return false
+		}
+	}
+	return true
+}
+
+// loadLink is link for a search whose result counts: the node that it returns is completely written.
+func (a *arena) loadLink(node uint32, level int) uint32 {
+	return atomic.LoadUint32((*uint32)(unsafe.Pointer(&a.bytes[int(node)+nodeLinks+level*linkBytes])))
+}
+
+// has reports whether a skip list has an entry for a key. It may miss one that is being inserted.
+func (a *arena) has(key []byte, tail uint32) bool {
+	node, after := a.head, tail // the key lies between them
+	for level := maxLevels - 1; level >= 0; {
+		next := a.loadLink(node, level)
+		if next == after || next == tail {
+			level--
+			continue
+		}
+		at, size := binary.NativeEndian.Uint32(a.bytes[next:]), binary.NativeEndian.Uint32(a.bytes[next+4:])
+		switch order := bytes.Compare(a.bytes[at:at+size], key); {
+		case order == 0:
+			return true
+		case order < 0:
+			node = next
+		default:
+			after = next
+			level--
+		}
+	}
+	return false
+}
