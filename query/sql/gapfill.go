@@ -134,7 +134,13 @@ func (k *block) limitsOf(time *operators.Expr) (limits []*operators.Expr) {
 		if own.Fixed() {
 			op, own, limit = mirrored[op], limit, own
 		}
-		if !limit.Fixed() || !widenedFrom(own).Equal(widenedFrom(time)) {
+		if !limit.Fixed() {
+			continue
+		}
+		if isFractionOf(own, time) {
+			limits = append(limits, k.wholeLimits(op, own, limit)...)
+		}
+		if !widenedFrom(own).Equal(widenedFrom(time)) {
 			continue
 		}
 		if limit.Type.Kind == types.Date && op == ">" {
@@ -143,6 +149,24 @@ func (k *block) limitsOf(time *operators.Expr) (limits []*operators.Expr) {
 		limits = append(limits, operators.Compare(op, time, k.convert(limit, time.Type)))
 	}
 	return limits
+}
+
+// isFractionOf reports whether an expression is an integer time that a comparison has cast to a type with fractions.
+func isFractionOf(e, time *operators.Expr) bool {
+	return e.Op == operators.OpCast && operators.IsNumber(e.Type) && operators.ClassOf(e.Type) != operators.Ints &&
+		time.Type.Kind == types.Bigint && widenedFrom(e.Args[0]).Equal(widenedFrom(time))
+}
+
+// wholeLimits rounds a limit to the whole numbers that let the same integers pass.
+func (k *block) wholeLimits(op string, time, limit *operators.Expr) []*operators.Expr {
+	if op == "=" {
+		return append(k.wholeLimits(">=", time, limit), k.wholeLimits("<=", time, limit)...)
+	}
+	rounding := "floor"
+	if op == ">=" || op == "<" {
+		rounding = "ceil"
+	}
+	return []*operators.Expr{operators.Compare(op, time, k.convert(k.function(rounding, limit), time.Type))}
 }
 
 // widenedFrom removes the casts to timestamps and bigints that a call or a comparison has put around a time.

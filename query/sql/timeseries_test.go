@@ -112,3 +112,28 @@ func TestUsersFunctionsKeepTheirNames(t *testing.T) {
 		t.Errorf("got %s", got)
 	}
 }
+
+func TestGapsOfIntegerTimesAreFilledToFractionalLimits(t *testing.T) {
+	c := start(t, 1, 1)[0]
+	c.must("CREATE TABLE n (k int, at bigint, small int, PRIMARY KEY (k, at))")
+	c.must("INSERT INTO n (k, at, small) VALUES (0, 1, 1)")
+	for _, column := range []string{"at", "small"} {
+		for where, want := range map[string]string{
+			"$t > -1.5 AND $t < 3.5":                  "-1 0 1 2 3",
+			"$t >= -1.5 AND $t <= 3.5":                "-1 0 1 2 3",
+			"$t > -1.0 AND $t < 3.0":                  "0 1 2",
+			"$t BETWEEN -0.5::double AND 2.9::double": "0 1 2",
+			"0.1 < $t AND 2.1 >= $t":                  "1 2",
+			"$t = 2.0":                                "2",
+			"$t = 2.5":                                "",
+			"$t > -0.5 AND $t < 'Infinity'::double":   "0 1",
+			"$t > -1e30 AND $t < 2.5 AND $t < 1e30":   "1 2",
+		} {
+			where = strings.ReplaceAll(where, "$t", column)
+			got := c.must("SELECT time_bucket_gapfill(1, %s) FROM n WHERE %s GROUP BY 1 ORDER BY 1", column, where)
+			if got = strings.ReplaceAll(got, "\n", " "); got != want {
+				t.Errorf("%s: got %q, want %q", where, got, want)
+			}
+		}
+	}
+}

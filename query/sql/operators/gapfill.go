@@ -16,8 +16,8 @@ type GapFill struct {
 	Series []*Expr // columns
 	Bucket *Expr   // a column of timestamps in microseconds, or of bigints
 	Width  *Expr   // fixed
-	// Limits are comparisons of the time with a fixed value of its type, which is their second argument. On a side
-	// without a limit, each series ends with its own rows.
+	// Limits are comparisons of the time with a fixed value, which is their second argument. That has the time's type,
+	// or is a whole number of another type. On a side without a limit, each series ends with its own rows.
 	Limits []*Expr
 	Column func(int) *Expr // gives a column by its number
 }
@@ -58,6 +58,9 @@ func (g *GapFill) span(x *Run, of buckets) span {
 	s := span{first: math.MinInt64, last: math.MaxInt64}
 	for _, limit := range g.Limits {
 		v := x.Scalar(limit.Args[1])
+		if v.Class != Ints && fails(func() { v = x.Scalar(Cast(limit.Args[1], bigint)) }) {
+			continue // it is beyond all bigints, like infinity
+		}
 		if v.Null[0] || v.Type.Kind == types.Timestamp && !datetime.IsFinite(v.I[0]) {
 			continue
 		}
