@@ -52,6 +52,7 @@ type shop struct {
 	queue    *prometheus.GaugeVec
 	latency  *prometheus.HistogramVec
 	version  *prometheus.GaugeVec
+	pause    prometheus.Histogram // its first sample has only a zero bucket; those of latency never have
 }
 
 func (s *shop) restart(n int) {
@@ -62,7 +63,8 @@ func (s *shop) restart(n int) {
 	s.latency = prometheus.NewHistogramVec(prometheus.HistogramOpts{
 		Name: "latency", Help: "Latency.", Buckets: []float64{0.1, 0.5, 1, 5}, NativeHistogramBucketFactor: 1.5,
 	}, []string{"path"})
-	s.registry.MustRegister(s.requests, s.queue, s.latency, s.version)
+	s.pause = prometheus.NewHistogram(prometheus.HistogramOpts{Name: "pause", Help: "Pauses.", NativeHistogramBucketFactor: 1.5})
+	s.registry.MustRegister(s.requests, s.queue, s.latency, s.version, s.pause)
 	s.version.WithLabelValues(fmt.Sprint("1.", n)).Set(1)
 }
 
@@ -76,11 +78,12 @@ func (s *shop) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "down", http.StatusServiceUnavailable)
 		return
 	}
+	s.pause.Observe(float64(min(n, 1)) / 10)
 	s.queue.Reset()
 	for i, path := range []string{"/", "/cart", "/größe", `/"q"`} {
 		s.requests.WithLabelValues(path, "200").Add(float64(3*i + n%7 + 1))
 		s.requests.WithLabelValues(path, "500").Add(float64(n%(i+2)) * 0.37)
-		s.latency.WithLabelValues(path).Observe(float64((n*7+i*13)%40) / 9)
+		s.latency.WithLabelValues(path).Observe(float64(((n+1)*7+i*13)%40) / 9)
 		for worker := range 3 {
 			if (n/(8+worker)+i)%3 > 0 { // else it goes stale
 				s.queue.WithLabelValues(path, fmt.Sprint("w", worker)).Set(50 * math.Sin(float64(n*(i+1))/7+float64(worker)+0.1*float64(i)))
@@ -262,7 +265,19 @@ func TestPrometheus(t *testing.T) {
 	for _, endpoint := range []string{"labels", "label/__name__/values", "label/path/values"} {
 		compare(endpoint, nil)
 	}
+	checkZeroBucket(t, ours, theirs, last)
 	if t.Logf("%d queries, %d with a result, in %d requests", len(queries), len(filled), requests); len(filled) < 200 {
 		t.Error("fewer than 200 queries had a result")
+	}
+}
+
+// checkZeroBucket tests the one known difference. Prometheus' storage gives a histogram the empty buckets that later
+// samples in its chunk use. With those, the engine takes the zero bucket to begin at 0, and without them below 0.
+func checkZeroBucket(t *testing.T, ours, theirs, at string) {
+	form := url.Values{"query": {"min_over_time(histogram_fraction(0, 1, pause)[2m:20ms])"}, "time": {at}}
+	for base, want := range map[string]string{ours: " 0.5]]]", theirs: " 1]]]"} {
+		if a, err := askPrometheus(t, base, "query", form); err != nil || !strings.Contains(fmt.Sprint(a.Data), want) {
+			t.Errorf("%s gives %v (%v) for a histogram with only a zero bucket, want%s", base, a, err, want)
+		}
 	}
 }

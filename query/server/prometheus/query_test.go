@@ -291,3 +291,19 @@ func TestBuildInfoNamesTheEngine(t *testing.T) {
 	version := regexp.MustCompile(`prometheus/prometheus v0\.(\d)0?(\d+\.\d+)`).FindSubmatch(module)
 	c.want(c.get("status/buildinfo"), fmt.Sprintf(`"version":"%s.%s"`, version[1], version[2]))
 }
+
+// A histogram without other buckets has a zero bucket that reaches to both sides of 0. Later samples don't change that.
+func TestHistogramWithOnlyAZeroBucketIsReadAsItWasSent(t *testing.T) {
+	t.Parallel()
+	_, c := start(t)
+	first := histogram.Histogram{Count: 1, ZeroCount: 1, ZeroThreshold: 0.001}
+	second := first
+	second.Count, second.Sum, second.PositiveSpans, second.PositiveBuckets = 2, 1, []histogram.Span{{Length: 1}}, []int64{1}
+	pause := seriesOf("pause")
+	for i, h := range []*histogram.Histogram{&first, &second} {
+		pause.Histograms = []prompb.Histogram{prompb.FromIntHistogram((epoch+int64(i))*1000, h)}
+		c.want(c.write(pause), "204")
+		c.want(c.instant("histogram_fraction(0, 1, pause)", 0), vector(0, "0.5"))
+	}
+	c.want(c.instant("histogram_fraction(0, 1, pause)", 1), vector(1, "1"))
+}
