@@ -147,8 +147,12 @@ func (k *block) selector(e *syntax.Expr) *operators.Expr {
 			p = k.use("SELECT %s FROM %s", written, scan.name())
 		}()
 	}
-	switch near := plan.Meant(e.Text, functionNames()); {
-	case p == nil && near != "" && (err == nil || strings.Contains(err.Error(), "Unknown function")):
+	near := ""
+	if p == nil {
+		near = plan.Meant(e.Text, functionNames())
+	}
+	switch {
+	case near != "" && (err == nil || strings.Contains(err.Error(), "Unknown function")):
 		operators.FailAs(sqlstate.UndefinedFunction, "Unknown function %s%s", e.Text, near)
 	case err != nil:
 		operators.Fail(err)

@@ -61,10 +61,16 @@ func TestSeriesPlans(t *testing.T) {
 		"SELECT host, last(v, at), max(at) FROM $t GROUP BY host ORDER BY 1":                                   {"the last 1 of each", ": 2 rows in"},
 		"SELECT DISTINCT ON (host) * FROM $t ORDER BY host, at DESC":                                           {"the last 1 of each", ": 2 rows in"},
 		"SELECT v + 0 FROM $t WHERE host = 'h0' ORDER BY at LIMIT 5":                                           {"the first 5 of each", ": 5 rows in"},
+		"SELECT host, count(*), min(at), max(at) FROM $t WHERE v > 20 GROUP BY host ORDER BY 1":                {"from rollups and chunks"},
 		"SELECT median(v) FROM $t": {"from chunks"},
 	} {
 		c.same(query)
 		c.explains(strings.ReplaceAll(query, "$t", "t"), parts...)
+	}
+	// Each point is drawn by itself. If whole steps were, each hour would have 60 or none.
+	const sampled = "SELECT count(*) FROM (SELECT count(*) n FROM t WHERE random() < 0.5 GROUP BY host, time_bucket('1h', at)) s WHERE n < 60"
+	if got := c.must(sampled); got != "96" {
+		t.Errorf("%s of 96 hours have some of their points in a sample", got)
 	}
 	for _, zone := range []string{"America/St_Johns", "Asia/Kathmandu"} {
 		c.session.Settings = &settings.Session{Values: map[string]string{settings.TimeZone: zone}}
@@ -90,13 +96,15 @@ func TestSeriesAtQuorumWithDifferentReplicas(t *testing.T) {
 		"SELECT k, first(v, at) FROM $t GROUP BY k ORDER BY k",
 		"SELECT DISTINCT ON (k) k, at, v, shared FROM $t ORDER BY k, at DESC",
 		"SELECT count(*), sum(v + 0) FROM $t WHERE k = 1 AND at < 1190",
+		"SELECT k, count(*) FROM $t WHERE v > 4 GROUP BY k ORDER BY k",
 	}
 	for _, order := range []string{"ASC", "DESC"} {
 		first.params.Level, first.params.Timestamp = consistency.All, time.Now().UnixMicro()
-		for table, option := range map[string]string{"truth": "", "t": " AND series = {'unit': 's'}"} {
-			first.must("CREATE TABLE %s (k int, at bigint, v int, shared int STATIC, PRIMARY KEY (k, at)) WITH CLUSTERING ORDER BY (at %s)%s",
+		for table, option := range map[string]string{"truth": "", "t": " AND series = {'unit': 's', 'rollup': '100s'}"} {
+			first.must("CREATE TABLE %s (k int, at bigint, v int, unread int, shared int STATIC, PRIMARY KEY (k, at)) "+
+				"WITH CLUSTERING ORDER BY (at %s)%s",
 				table, order, option)
-			first.must("INSERT INTO %s (k, at, v) SELECT n %% 2, n / 2, n %% 7 FROM generate_series(0, 2399) n", table)
+			first.must("INSERT INTO %s (k, at, v, unread) SELECT n %% 2, n / 2, n %% 7, n FROM generate_series(0, 2399) n", table)
 		}
 		first.params.Level = consistency.Quorum
 		nodes[0].settle("t")

@@ -193,12 +193,17 @@ func (s *scan) each(x *operators.Run, todo []task, complete func(*task), take fu
 			flow.direct(&b.task)
 			x.Pace.Rest()
 			queue = append(queue, b)
-			all.Go(func() {
+			run := func() {
 				b.done <- s.guard(func() {
 					b.outcome = s.anywhere(ctx, &b.task)
 					chargeOutcome(ctx, &b.memory, &b.outcome)
 				})
-			})
+			}
+			if len(queue) == 1 && (ahead == 1 || len(todo) == 1) { // nothing would run beside it
+				x.Pace.Wait(run)
+			} else {
+				all.Go(run)
+			}
 		}
 		b := queue[0]
 		queue = slices.Delete(queue, 0, 1)

@@ -22,6 +22,9 @@ import (
 // page with more is left to the coordinator, which counts its bytes.
 const maxConstantBytes = 4 << 10
 
+// maxGuessedBytes bounds the room that an encoder makes for rows which it has not seen yet.
+const maxGuessedBytes = 256 << 10
+
 // newPointsRead returns nil if a task can't read chunks. The caller closes the result.
 func (s *scan) newPointsRead(ctx context.Context, t *task, key []byte) *pointsRead {
 	if s.node.Table.Series == nil || s.OpenSeries == nil {
@@ -69,6 +72,9 @@ func (s *scan) seriesPage(ctx context.Context, t *task) (p page, ok bool) {
 		return page{}, false
 	}
 	defer r.close()
+	if q.tracker.Met() {
+		r.readOnlyFields()
+	}
 	if r.read(q.view.Ring.Epoch()); !q.tracker.Met() && !r.reconcile(q, own) {
 		return page{}, false
 	}
@@ -109,16 +115,19 @@ func (r *pointsRead) gatherEnds() {
 	version := operators.Must(r.Version(table.Storage, r.tokens))
 	if b := r.blocks.get(key); b != nil && b.version == version {
 		kept := series.Batch{Sections: b.next[b.rows:]}
-		for sections := kept.Read(); sections.Next(); {
-			o := &oneSeries{token: sections.Token, key: sections.Key, header: sections.Header, onlyEnd: b.next[len(r.list)] != 0}
-			var rows []row.Entry
+		all, pieces, rows := make([]oneSeries, b.rows), make([]piece, b.rows), make([]row.Entry, 0, b.rows)
+		r.list = make([]*oneSeries, 0, b.rows)
+		for i, sections := 0, kept.Read(); sections.Next(); i++ {
+			o := &all[i]
+			*o = oneSeries{token: sections.Token, key: sections.Key, header: sections.Header, onlyEnd: b.next[i] != 0}
+			rows = rows[len(rows):]
 			for rest := series.Rows(sections.Rows); len(rest) > 0; {
 				var e row.Entry
 				e, rest = rest.Next()
 				rows = append(rows, e)
 			}
-			if rows != nil {
-				o.pieces = []piece{{rows: rows}}
+			if len(rows) > 0 {
+				pieces[i].rows, o.pieces = slices.Clip(rows), pieces[i:i+1:i+1]
 			}
 			r.list, r.rows = append(r.list, o), r.rows+len(rows)
 		}
@@ -174,8 +183,9 @@ type encoder struct {
 	static                row.Index
 	of                    *oneSeries
 
-	encoded []byte
-	n       int
+	encoded  []byte
+	n        int
+	expected int // about how many rows will be added in all
 }
 
 // enter begins a series, and reports whether its static row is live.
@@ -188,6 +198,9 @@ func (e *encoder) enter(o *oneSeries) bool {
 // add appends a row of the series. Without a clustering key, the row has only the series' constants.
 func (e *encoder) add(clustering []byte, cells *row.Index) {
 	e.clustering = e.clustering[:0]
+	if e.n == 1 && e.expected > 1 { // the others are about as long as the first
+		e.encoded = slices.Grow(e.encoded, min(e.expected*len(e.encoded)*9/8, maxGuessedBytes))
+	}
 	constants := 0
 	for i, c := range e.Columns {
 		if !e.columns.Has(e.reads[i].Index) {
@@ -222,8 +235,7 @@ func (e *encoder) add(clustering []byte, cells *row.Index) {
 
 // take returns the rows that were added since the last call.
 func (e *encoder) take() *operators.Batch {
-	var of []*types.Type
-	var indexes []int
+	of, indexes := make([]*types.Type, 0, len(e.reads)), make([]int, 0, len(e.reads))
 	for _, c := range e.reads {
 		if e.columns.Has(c.Index) {
 			of, indexes = append(of, c.Type), append(indexes, c.Index)
@@ -239,7 +251,7 @@ func (e *encoder) take() *operators.Batch {
 
 // constantsOf returns a row for each of some series.
 func (r *pointsRead) constantsOf(list []*oneSeries) *operators.Batch {
-	e := encoder{pointsRead: r, columns: r.Constants}
+	e := encoder{pointsRead: r, columns: r.Constants, expected: len(list)}
 	for _, o := range list {
 		e.enter(o)
 		e.add(nil, nil)
@@ -251,6 +263,7 @@ func (r *pointsRead) constantsOf(list []*oneSeries) *operators.Batch {
 type assembler struct {
 	encoder
 	parts      []operators.Part
+	cells      row.Index
 	withChunks []*oneSeries
 	suffix     string // of the last chunk, and its columns:
 	further    *operators.Batch
@@ -260,6 +273,15 @@ type assembler struct {
 // live row before, and the result says the same of the series in which it ends.
 func (r *pointsRead) points(sawRow bool) (_ *operators.Points, seen bool) {
 	a := assembler{encoder: encoder{pointsRead: r, columns: r.Shape().Makes}}
+	chunks := 0
+	for _, o := range r.list {
+		for _, p := range o.pieces {
+			if a.expected += len(p.rows); p.chunk != nil {
+				chunks++
+			}
+		}
+	}
+	a.parts = make([]operators.Part, 0, chunks+1)
 	for _, o := range r.list {
 		r.x.Pace.Rest()
 		statics := a.enter(o)
@@ -308,10 +330,10 @@ func (a *assembler) addPiece(p piece) (live bool) {
 		})
 		return true
 	}
-	var cells row.Index
+	cells := &a.cells
 	for _, e := range a.rowsOf(a.of, p) {
-		if cells.Reset(e.Fragment); a.isLive(&cells) {
-			a.add(e.Clustering, &cells)
+		if cells.Reset(e.Fragment); a.isLive(cells) {
+			a.add(e.Clustering, cells)
 			live = true
 		}
 	}

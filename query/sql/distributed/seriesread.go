@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // This file copies a task's page of a series table from this node's replica. Chunks stay encoded.
@@ -44,6 +45,9 @@ type pointsRead struct {
 	after  *row.Position // where the page begins; or nil
 	end    *row.Position // where it ends; nil: with the tokens
 	given  bool          // the end is another replica's, and not found by size
+
+	fields []row.ColumnID // ascending; if not nil, copies of chunks may lack all other columns
+	copied []byte         // memory for such a copy
 
 	list        []*oneSeries
 	rows, bytes int
@@ -240,7 +244,7 @@ func (r *pointsRead) takeAll(scan *storage.SeriesScan, o *oneSeries) {
 			}
 			p.from, p.to = from, to
 			if !r.atEdge(o, r.after) && !r.atEdge(o, r.end) && r.isPlain() {
-				p.chunk = r.slabs.copy(p.chunk)
+				p.chunk = r.slabs.copy(r.needed(p.chunk))
 				o.pieces, r.rows = append(o.pieces, p), r.rows+p.len()
 				r.charge(max(len(p.chunk), r.chunk.RowBytes/16))
 				continue
@@ -254,6 +258,31 @@ func (r *pointsRead) takeAll(scan *storage.SeriesScan, o *oneSeries) {
 		}
 		r.addRows(o, rows)
 	}
+}
+
+// readOnlyFields lets the page do without the columns that the scan doesn't read. It can't be compared then.
+func (r *pointsRead) readOnlyFields() {
+	if t := r.node.Table; len(r.Fields) == len(t.Regulars) {
+		return
+	}
+	r.fields = make([]row.ColumnID, len(r.Fields))
+	for i, f := range r.Fields {
+		r.fields[i] = f.ID
+	}
+	slices.Sort(r.fields)
+}
+
+// needed returns as much of the open chunk as the page needs. That is valid until the next call.
+func (r *pointsRead) needed(whole []byte) []byte {
+	if r.fields == nil {
+		return whole
+	}
+	part, ok, err := r.chunk.AppendOnly(r.copied[:0], r.fields)
+	if operators.Check(err); !ok {
+		return whole
+	}
+	r.copied = part
+	return part
 }
 
 // atEdge reports whether the open chunk may have rows on both sides of a position.
@@ -333,6 +362,9 @@ pieces:
 			p.from, p.to = from, to
 		}
 		for n := range p.len() {
+			if n > 0 && counted >= r.End.Rows && r.hasDistinctTicks(&p) {
+				break pieces
+			}
 			if reverse {
 				n = p.len() - 1 - n
 			}
@@ -361,12 +393,18 @@ pieces:
 	return fault.LastPoint.Take()
 }
 
+// hasDistinctTicks reports whether a piece is a chunk, the open one, in which no two rows have the same tick.
+func (r *pointsRead) hasDistinctTicks(p *piece) bool {
+	_, same := r.chunk.Suffix()
+	return p.chunk != nil && same && r.node.Table.Clustering[0].Type.Kind != types.Timeuuid
+}
+
 // rowAt returns a copy of row n of a piece, whose chunk is the open one.
 func (r *pointsRead) rowAt(o *oneSeries, p *piece, n int) row.Entry {
 	if p.chunk == nil {
 		return row.Entry{Clustering: bytes.Clone(p.rows[n].Clustering), Fragment: bytes.Clone(p.rows[n].Fragment)}
 	}
-	rows, _, err := r.chunk.AppendRows(nil, make([]byte, 0, 2*r.chunk.RowBytes/r.chunk.Rows), p.from+n, p.from+n+1, o.floor)
+	rows, _, err := r.chunk.AppendRow(nil, make([]byte, 0, 2*r.chunk.RowBytes/r.chunk.Rows), p.from+n, o.floor)
 	operators.Check(err)
 	return rows[0]
 }

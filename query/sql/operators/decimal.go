@@ -184,8 +184,29 @@ func (d Decimal) float() float64 {
 	if d.large == nil && d.small < 1<<53 && d.small > -1<<53 && d.scale >= 0 && d.scale <= 22 { // both are exact, so the quotient is the nearest
 		return float64(d.small) / math.Pow10(int(d.scale))
 	}
+	if d.large == nil && d.small != 0 && d.scale >= 0 && d.scale <= maxPowerOfFive {
+		return nearestFloat(d.small, int(d.scale))
+	}
 	f, _ := strconv.ParseFloat(d.unscaled().String()+"e"+strconv.Itoa(int(-d.scale)), 64) // infinite where it is out of range
 	return f
+}
+
+// maxPowerOfFive is the largest exponent at which a power of five fits 64 bits.
+const maxPowerOfFive = 27
+
+// nearestFloat rounds n / 10^scale, which is n / 5^scale / 2^scale. REQUIRES: n is not 0.
+func nearestFloat(n int64, scale int) float64 {
+	digits, divisor := uint64(max(n, -n)), uint64(1)
+	for range scale {
+		divisor *= 5
+	}
+	up, down := bits.LeadingZeros64(digits), bits.LeadingZeros64(divisor)
+	digits, divisor = digits<<up, divisor<<down
+	quotient, rest := bits.Div64(digits>>2, digits<<62, divisor) // it has 62 or 63 bits
+	if rest != 0 {
+		quotient |= 1 // so that it is not taken for a tie
+	}
+	return math.Copysign(math.Ldexp(float64(int64(quotient)), down-up-62-scale), float64(n))
 }
 
 // String has no exponent.

@@ -372,6 +372,8 @@ func (x *Run) sift(c *Expr, b *Batch, rows []int32) ([]int32, bool) {
 			rows[n] = r
 			n += truth(values[r] == constant) ^ unequal
 		}
+	case v.Class == Ints && !v.hasNulls():
+		return siftOrdered(v.I, rows, with.I[0], gives), true
 	case v.Class == Ints:
 		for _, r := range rows {
 			rows[n] = r
@@ -384,6 +386,20 @@ func (x *Run) sift(c *Expr, b *Batch, rows []int32) ([]int32, bool) {
 		}
 	}
 	return rows[:n], true
+}
+
+// siftOrdered is sift for <, <=, > and >= on integers without NULLs.
+func siftOrdered(values []int64, rows []int32, constant int64, gives [3]int64) []int32 {
+	flip, negate := int64(0), gives[1] // <= is not >, and >= is not <
+	if gives[0] != negate {
+		flip = -1 // a < b is ^a > ^b
+	}
+	n, constant := int64(0), constant^flip
+	for _, r := range rows {
+		rows[n] = r
+		n += truth(values[r]^flip > constant) ^ negate
+	}
+	return rows[:n]
 }
 
 // Where gives the needed columns of the rows for which all conditions are true.

@@ -43,7 +43,12 @@ func (c *Call) Equal(o *Call) bool {
 func (g *Group) Shape() Shape {
 	s := Shape{Inputs: []*Node{&g.Input}, Exprs: g.Keys, Makes: SetOf(g.As...), Closed: true}
 	for _, c := range g.Calls {
-		s.Reads, s.Makes = s.Reads.Or(ColumnsOf(append(c.inputs(), c.Filter)...)), s.Makes.Or(c.As.columns)
+		s.Reads.gather(c.Args...)
+		s.Reads.gather(c.Filter)
+		for _, o := range c.Order {
+			s.Reads.gather(o.By)
+		}
+		s.Makes.gather(c.As)
 	}
 	return s
 }
@@ -194,9 +199,10 @@ func (t *groups) extend(groups int) {
 func (t *groups) add(all *Batch, groupOf []int32) {
 	for k, c := range t.Calls {
 		b, numbers := all, groupOf
-		if c.Filter != nil {
-			rows := t.x.passing([]*Expr{c.Filter}, b)
-			b, numbers = b.only(ColumnsOf(c.inputs()...)).pick(rows), pick(numbers, rows, 0)
+		if c.Filter != nil && !alwaysPresent(c.Filter, b) {
+			if rows := t.x.passing([]*Expr{c.Filter}, b); len(rows) < b.N {
+				b, numbers = b.only(ColumnsOf(c.inputs()...)).pick(rows), pick(numbers, rows, 0)
+			}
 		}
 		if sums, ok := t.calls[k].(*exactSums); ok && !c.Distinct {
 			if s, ok := t.x.units(c.Args[0], b); ok && sums.takes(s.scale) {
@@ -213,6 +219,15 @@ func (t *groups) add(all *Batch, groupOf []int32) {
 			t.grow(bytes)
 		}
 	}
+}
+
+// alwaysPresent reports whether a condition is IS NOT NULL of a column without NULLs, as in the partial step of last.
+func alwaysPresent(e *Expr, b *Batch) bool {
+	if e.Op != "NOT" || e.Args[0].Op != "is_null" {
+		return false
+	}
+	column := e.Args[0].Args[0]
+	return column.Op == OpColumn && ClassOf(column.Type) != Strings && !b.Cols[column.Index].hasNulls()
 }
 
 // results gives the groups that are in memory, and then forgets them.

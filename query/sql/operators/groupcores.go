@@ -125,7 +125,7 @@ func divideRows(keys []*Vector, parts int) [][]int32 {
 // mixRoughly adds a column to hashes that only have to spread the work. Of a text it takes the length and the last bytes.
 func mixRoughly(hashes []uint64, v *Vector) {
 	var key []byte
-	plain, column := isPlain(v), []*Vector{v}
+	plain, column := isPlain(v) && len(v.Type.Elems) == 0, []*Vector{v} // maps often end alike
 	for i, null := range v.Null {
 		var word uint64
 		switch {

@@ -121,7 +121,11 @@ func (t *timeTerms) runs(x *Run, ticks []int64) (ends []int) {
 	for i := 0; i < len(ticks)-1+probeEvery; i += probeEvery {
 		probes = append(probes, ticks[min(i, len(ticks)-1)])
 	}
-	for gap, changed := range t.changes(x, probes) {
+	gaps := t.changes(x, probes)
+	if slices.Contains(gaps, true) {
+		near, rows = make([]int64, 0, len(ticks)+len(gaps)), make([]int, 0, len(ticks)+len(gaps))
+	}
+	for gap, changed := range gaps {
 		for i := gap * probeEvery; changed && i < min((gap+1)*probeEvery+1, len(ticks)); i++ {
 			near, rows = append(near, ticks[i]), append(rows, i)
 		}

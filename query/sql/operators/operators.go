@@ -86,11 +86,29 @@ func (s Set) Or(o Set) Set {
 	if len(s) < len(o) {
 		s, o = o, s
 	}
+	if o.In(s) {
+		return s
+	}
 	s = slices.Clone(s)
 	for i, w := range o {
 		s[i] |= w
 	}
 	return s
+}
+
+// gather adds the columns of some expressions, which may be nil, to a set that is not shared yet.
+func (s *Set) gather(list ...*Expr) {
+	for _, e := range list {
+		if e == nil {
+			continue
+		}
+		for i, w := range e.columns {
+			if i == len(*s) {
+				*s = append(*s, 0)
+			}
+			(*s)[i] |= w
+		}
+	}
 }
 
 // Without is the difference.
@@ -117,7 +135,17 @@ func (s Set) Len() (n int) {
 }
 
 // In reports whether all columns are in o.
-func (s Set) In(o Set) bool { return s.Without(o).Empty() }
+func (s Set) In(o Set) bool {
+	for i, w := range s {
+		if i < len(o) {
+			w &^= o[i]
+		}
+		if w != 0 {
+			return false
+		}
+	}
+	return true
+}
 
 // List gives the columns in rising order.
 func (s Set) List() (list []int) {

@@ -9,8 +9,8 @@ import (
 
 // pointGroups is a partial Group of Points that takes runs of points instead of single ones. A run is consecutive
 // points of one series that meet the conditions on fields, for which each key and condition has one value.
-// Its aggregates come from a stored rollup if
-// the run is a whole step, and else from the decoded columns. The other points go through the ordinary Group.
+// Its aggregates come from a stored rollup if the run is a whole step, and else from the decoded columns. The other
+// points go through the ordinary Group.
 type pointGroups struct {
 	points *Points
 	group  *Group
@@ -28,7 +28,8 @@ type runCall struct {
 // Grouped returns an operator that gives the rows of a partial Group of the points, or nil if runs can't compute it.
 func (p *Points) Grouped(g *Group) Node {
 	keys := ColumnsOf(g.Keys...)
-	if !g.Partial || !keys.In(p.Constants.Or(ColumnsOf(p.Time))) || slices.ContainsFunc(g.Keys, (*Expr).Volatile) {
+	volatile := slices.ContainsFunc(g.Keys, (*Expr).Volatile) || slices.ContainsFunc(p.Where, (*Expr).Volatile)
+	if !g.Partial || !keys.In(p.Constants.Or(ColumnsOf(p.Time))) || volatile {
 		return nil
 	}
 	if p.Time != nil {
@@ -96,16 +97,18 @@ type runs struct {
 	rows, first, last []int64
 	rollups           []series.Summary // for each run, one for each of the fields; First and Last go by the time
 	rest              []pointSpan      // that are in no run
+	counting          bool             // no field or part of the time is looked at, so the runs of a series are joined
 
 	ticks, words []int64 // memory for addDecoded
+	decoded      []series.Summary
 }
 
 // Rows implements Node.
 func (g *pointGroups) Rows(x *Run, need Set, yield func(*Batch) bool) {
-	c := openChunks.Get().(*series.Chunk)
-	defer openChunks.Put(c)
-	o := g.points.outline(x, c, g.fields)
-	r, wanted := g.runsOf(x, c, o), true
+	m := pointMemories.Get().(*pointMemory)
+	defer pointMemories.Put(m)
+	o := g.points.outline(x, m, g.fields)
+	r, wanted := g.runsOf(x, m, o), true
 	if len(r.rows) > 0 {
 		x.Rows(g.merging(r, o.ofTime), need)(func(b *Batch) bool {
 			wanted = yield(b)
@@ -114,7 +117,7 @@ func (g *pointGroups) Rows(x *Run, need Set, yield func(*Batch) bool) {
 	}
 	if len(r.rest) > 0 && wanted {
 		rest := *g.group
-		rest.Input = &pointsLeft{o, c, o.partsOf(r.rest)}
+		rest.Input = &pointsLeft{o, &m.chunk, o.partsOf(r.rest)}
 		x.Rows(&rest, need)(yield)
 	}
 }
@@ -131,20 +134,17 @@ func (l *pointsLeft) Rows(x *Run, need Set, yield func(*Batch) bool) {
 	l.give(x, l.chunk, l.parts, l.perRow, need, yield)
 }
 
-func (g *pointGroups) runsOf(x *Run, c *series.Chunk, o *outline) *runs {
-	n := len(o.spans)
+func (g *pointGroups) runsOf(x *Run, m *pointMemory, o *outline) *runs {
+	c, n := &m.chunk, len(o.spans)
 	terms, r := &timeTerms{column: o.Time}, &runs{
 		series: make([]int32, 0, n), rows: make([]int64, 0, n), first: make([]int64, 0, n), last: make([]int64, 0, n),
-		rollups: make([]series.Summary, 0, n*len(g.fields)),
+		rollups: slices.Grow(m.runRollups[:0], n*len(g.fields)),
 	}
 	if o.Time != nil {
 		terms.add(slices.Concat(g.group.Keys, o.ofTime)...)
 	}
-	ends := make([]int64, 0, 2*len(o.spans))
-	for _, s := range o.spans {
-		ends = append(ends, s.first, s.last)
-	}
-	changes, open, rolled := terms.changes(x, ends), int32(-1), int64(0)
+	r.counting = len(g.fields) == 0 && len(terms.terms) == 0
+	changes, open, rolled := o.changes(x, terms), int32(-1), int64(0)
 	timed, tested := slices.Contains(g.timed, true), ColumnsOf(o.perRow...).List()
 	for i := 0; i < len(o.spans); i++ {
 		s, rollups := o.spans[i], o.rollupsOf(i)[:len(g.fields)]
@@ -180,7 +180,20 @@ func (g *pointGroups) runsOf(x *Run, c *series.Chunk, o *outline) *runs {
 		}
 	}
 	g.points.Rolled.Add(rolled)
+	m.runRollups = r.rollups
 	return r
+}
+
+// changes has two items for each span. The first says whether a term may have more than one value in it.
+func (o *outline) changes(x *Run, terms *timeTerms) []bool {
+	if len(terms.terms) == 0 {
+		return noNulls(2 * len(o.spans))
+	}
+	ends := make([]int64, 0, 2*len(o.spans))
+	for _, s := range o.spans {
+		ends = append(ends, s.first, s.last)
+	}
+	return terms.changes(x, ends)
 }
 
 func (g *pointGroups) usable(rollups []series.Summary, rows int64) bool {
@@ -193,6 +206,10 @@ func (g *pointGroups) usable(rollups []series.Summary, rows int64) bool {
 }
 
 func (r *runs) add(of int32, rows, first, last int64, rollups []series.Summary, descending bool) {
+	if k := len(r.series) - 1; r.counting && k >= 0 && r.series[k] == of {
+		r.rows[k], r.first[k], r.last[k] = r.rows[k]+rows, min(r.first[k], first), max(r.last[k], last)
+		return
+	}
 	r.series, r.rows, r.first, r.last = append(r.series, of), append(r.rows, rows), append(r.first, first), append(r.last, last)
 	for _, s := range rollups {
 		if descending {
@@ -217,7 +234,8 @@ func (g *pointGroups) addDecoded(x *Run, c *series.Chunk, r *runs, terms *timeTe
 		}
 		ends = terms.runs(x, r.ticks)
 	}
-	rollups, from := make([]series.Summary, len(g.fields)), 0
+	r.decoded = slices.Grow(r.decoded[:0], len(g.fields))[:len(g.fields)]
+	rollups, from := r.decoded, 0
 	for _, to := range ends {
 		for k, field := range g.fields {
 			rollups[k] = r.summarise(c, g.points.Fields[field], int(s.from), rows[from:to])

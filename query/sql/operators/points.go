@@ -42,7 +42,15 @@ type Part struct {
 	Further  *Batch // one row, which is the same for all of the chunk's; nil if no such column is read
 }
 
-var openChunks = sync.Pool{New: func() any { return new(series.Chunk) }}
+// pointMemory is what one page leaves to the next. No batch that outlives the page points into it.
+type pointMemory struct {
+	chunk      series.Chunk
+	spans      []pointSpan
+	rollups    []series.Summary // of the spans
+	runRollups []series.Summary
+}
+
+var pointMemories = sync.Pool{New: func() any { return new(pointMemory) }}
 
 // Shape implements Node.
 func (p *Points) Shape() Shape {
@@ -55,10 +63,10 @@ func (p *Points) Shape() Shape {
 
 // Rows implements Node.
 func (p *Points) Rows(x *Run, need Set, yield func(*Batch) bool) {
-	c := openChunks.Get().(*series.Chunk)
-	defer openChunks.Put(c)
-	o := p.outline(x, c, nil)
-	p.give(x, c, o.partsOf(o.spans), o.perRow, need, yield)
+	m := pointMemories.Get().(*pointMemory)
+	defer pointMemories.Put(m)
+	o := p.outline(x, m, nil)
+	p.give(x, &m.chunk, o.partsOf(o.spans), o.perRow, need, yield)
 }
 
 // give yields the rows of some parts. where are the conditions that are still to be applied to the rows of chunks.

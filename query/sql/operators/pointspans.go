@@ -41,7 +41,7 @@ func (o *outline) rollupsOf(i int) []series.Summary {
 }
 
 // outline lists the spans, with the rollups of some fields and of those that conditions compare with constants.
-func (p *Points) outline(x *Run, c *series.Chunk, fields []int) *outline {
+func (p *Points) outline(x *Run, m *pointMemory, fields []int) *outline {
 	o := &outline{Points: p, fields: fields}
 	passes := o.passingSeries(x)
 	var bounded []*Expr
@@ -59,19 +59,20 @@ func (p *Points) outline(x *Run, c *series.Chunk, fields []int) *outline {
 			bounded = append(bounded, e)
 		}
 	}
-	o.spans = make([]pointSpan, 0, usualSteps*len(p.Parts))
-	o.rollups = make([]series.Summary, 0, cap(o.spans)*len(o.fields))
+	o.spans = slices.Grow(m.spans[:0], usualSteps*len(p.Parts))
+	o.rollups = slices.Grow(m.rollups[:0], usualSteps*len(p.Parts)*len(o.fields))
 	for i := range p.Parts {
 		if part := &p.Parts[i]; part.Rows != nil {
 			o.add(pointSpan{part: int32(i), open: true})
 		} else if passes[part.Series] {
 			x.alive()
-			o.addChunk(c, i, open)
+			o.addChunk(&m.chunk, i, open)
 		}
 	}
 	for _, e := range bounded {
 		o.decide(x, e)
 	}
+	m.spans, m.rollups = o.spans, o.rollups
 	return o
 }
 
@@ -173,7 +174,7 @@ func (o *outline) decide(x *Run, e *Expr) {
 		r := &o.rollupsOf(i)[k]
 		words[2*i], words[2*i+1], nulls[2*i], nulls[2*i+1] = r.Min, r.Max, r.Count <= 0, r.Count <= 0
 	}
-	b, passed := &Batch{N: len(words)}, make([]int, len(o.spans))
+	b, passed := &Batch{N: len(words)}, make([]uint8, len(o.spans))
 	b.Put(f.Index, vectorOfWords(f.Type, series.FormOf(f.Type.Kind), words, nulls))
 	failed := fails(func() {
 		for _, r := range x.passing([]*Expr{e}, b) {

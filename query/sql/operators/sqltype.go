@@ -82,6 +82,14 @@ func (v *Vector) Stored() *Vector {
 		same.Type = Stored(v.Type)
 		return &same
 	}
+	if v.Type.Kind == types.Timestamp {
+		out := NewVector(Stored(v.Type), len(v.Null))
+		copy(out.Null, v.Null)
+		for i, micros := range v.I {
+			out.I[i] = floorMillis(micros)
+		}
+		return out
+	}
 	var rows []byte
 	for i := range v.Null {
 		rows = types.AppendElement(rows, recode(v.Type, v.Value(i), true))

@@ -28,7 +28,11 @@ const (
 
 // isPlain reports whether values are equal exactly if their bytes are.
 func isPlain(v *Vector) bool {
-	return v.Class == Strings && v.Type.Kind != types.Duration && v.Type.Kind != types.JSON && len(v.Type.Elems) == 0
+	t := v.Type
+	if t.Kind == types.Map { // such as the tags of a series
+		return t.Elems[0].IsText() && t.Elems[1].IsText()
+	}
+	return v.Class == Strings && t.Kind != types.Duration && t.Kind != types.JSON && len(t.Elems) == 0
 }
 
 func (t *textIndex) at(number int32) (text string, null bool) {

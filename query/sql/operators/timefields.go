@@ -100,10 +100,20 @@ func defineTimeBuckets() {
 	}), Interval, text, Interval)
 
 	bin := of3(func(stride string, t, origin int64) int64 { return Must(datetime.Bin(intervalOf(stride), t, origin)) })
-	start := of2(func(width string, t int64) int64 {
-		_, start := bucket(intervalOf(width), t)
-		return start
-	})
+	start := func(out *Vector, args []*Vector) {
+		nullsOf(out, args)
+		var text string
+		var width datetime.Interval
+		for i, null := range out.Null {
+			if null {
+				continue
+			}
+			if text == "" || args[0].S[i] != text {
+				text, width = args[0].S[i], intervalOf(args[0].S[i])
+			}
+			_, out.I[i] = bucket(width, args[1].I[i])
+		}
+	}
 	for _, t := range []*types.Type{Timestamp, Timestamptz} {
 		define("date_bin", bin, t, Interval, t, t)
 		define("time_bucket", start, t, Interval, t)
