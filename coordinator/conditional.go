@@ -61,6 +61,8 @@ type proposer struct {
 	whole   bool         // promises bring committed values, too
 	known   paxos.Ballot // committed before the round under way began
 
+	allowance allowance // of a participant, only the weight is set
+
 	// Of the last proposal, until it is known what became of it.
 	mine     paxos.Ballot
 	proposed bool
@@ -111,7 +113,8 @@ func (c *Coordinator) Conditional(ctx context.Context, r *ConditionalRequest) er
 	defer c.gate.Free(place)
 	c.stats.Conditional.Add(1)
 	c.TimesOf(r.Spec.Storage).MoreWrites.Add(1)
-	ctx, cancel := context.WithDeadline(ctx, endOf(ctx, time.Now(), c.timeouts.Load().Write))
+	more := allowance{client: ctx, timeout: c.timeouts.Load().Write}
+	ctx, cancel := context.WithDeadline(ctx, endOf(ctx, time.Now(), more.timeout))
 	defer cancel()
 	p := &proposer{c: c, r: r, span: c.Traces.Span(r.Trace, "coordinator"), name: partitionName(r.Spec.Storage, r.Spec.Key)}
 	group, err := c.groups.join(ctx, p.name, r)
@@ -127,7 +130,8 @@ func (c *Coordinator) Conditional(ctx context.Context, r *ConditionalRequest) er
 			until = m.until
 		}
 	}
-	p.group = group
+	p.group, p.allowance = group, more
+	defer p.allowance.release()
 	p.ctx, cancel = context.WithDeadline(context.WithoutCancel(ctx), until)
 	defer cancel()
 	err = p.run()
@@ -233,6 +237,7 @@ func (p *proposer) round() (done bool, err error) {
 		return false, err
 	}
 	if open := promises.open(newest); open != nil {
+		p.ctx = p.allowance.raise(p.ctx, weigh(1, len(open.Value)))
 		return p.finish(ballot, open.Value)
 	}
 	if !timely {
@@ -270,6 +275,7 @@ func (p *proposer) round() (done bool, err error) {
 	m.Admitted, _ = view.Horizons.Of(m.Storage).Admit(m.MinTimestamp()) // the stamp is above Closed
 	stamp += 2 * int64(len(p.group))
 	value := (&Proposal{Origin: ballot, Stamp: stamp, Mutation: m.Append(nil)}).Append(nil)
+	p.ctx = p.allowance.raise(p.ctx, weigh(1, len(value)))
 	p.mine, p.proposed = ballot, true // from here on somebody else may finish it
 	if err := p.accept(ballot, value); err != nil {
 		return false, err
@@ -407,7 +413,7 @@ func (p *proposer) finish(ballot paxos.Ballot, value []byte) (done bool, err err
 		return false, err
 	}
 	if was.Vote != nil && !fault.Planted("coordinator/vote-finished-like-a-write") {
-		return false, p.meetVote(was.Vote)
+		return false, p.meetVote(was.Vote, was.Vote.Weight(len(value)))
 	}
 	p.span.Add("Finishing an incomplete Paxos round")
 	own := p.proposed && was.Origin == p.mine

@@ -181,6 +181,8 @@ func (c *Coordinator) lead(riders []*rider) {
 	}
 	t.memory.Init(c.Memory)
 	defer t.memory.Close()
+	t.allowance = allowance{client: first.client, timeout: c.timeouts.Load().Write, weight: first.allowance.weight}
+	defer t.allowance.release()
 	err := t.enlist()
 	if err == nil {
 		err = t.run()

@@ -83,7 +83,7 @@ func (l *Lines) giveUp(name string, turn chan struct{}) {
 	l.next(name)
 }
 
-// LineMessage is VerbLine's body: [version, leave?, id, storage, partition key, age in µs]. It is answered when the sender's turn has come, or has ended:
+// LineMessage is VerbLine's body: [version, leave?, id, storage, partition key, age in µs, weight]. It is answered when the sender's turn has come, or has ended:
 // by one byte if it had to wait.
 type LineMessage struct {
 	Leave   bool
@@ -91,6 +91,7 @@ type LineMessage struct {
 	Storage row.StorageID
 	Key     []byte
 	Age     time.Duration // of the request
+	Weight  int           // of its round; older releases ignore it
 }
 
 func (m *LineMessage) encodeTo(e *encoder) {
@@ -99,8 +100,11 @@ func (m *LineMessage) encodeTo(e *encoder) {
 	e.uint(m.ID)
 	e.uint(uint64(m.Storage))
 	e.bytes(m.Key)
-	if m.Age > 0 {
+	if m.Age > 0 || m.Weight > 0 {
 		e.int(m.Age.Microseconds())
+	}
+	if m.Weight > 0 {
+		e.uint(uint64(m.Weight))
 	}
 }
 
@@ -111,6 +115,9 @@ func DecodeLine(body []byte) (*LineMessage, error) {
 	m := &LineMessage{Leave: d.bool(), ID: d.uint(), Storage: row.StorageID(d.uint()), Key: d.bytes()}
 	if d.err == nil && d.r.Len() > 0 {
 		m.Age = time.Duration(d.int()) * time.Microsecond
+	}
+	if d.err == nil && d.r.Len() > 0 {
+		m.Weight = int(min(d.uint(), maxWeight))
 	}
 	return m, d.err
 }
@@ -172,7 +179,8 @@ func (p *proposer) queue(owners []*vnodes.Node) (leave func()) {
 			}
 			return in
 		}
-		m := LineMessage{ID: uint64(p.c.Clock.Now()), Storage: p.r.Spec.Storage, Key: p.r.Spec.Key, Age: age}
+		m := LineMessage{ID: uint64(p.c.Clock.Now()), Storage: p.r.Spec.Storage, Key: p.r.Spec.Key, Age: age,
+			Weight: p.allowance.weight}
 		deadline, _ := p.ctx.Deadline()
 		answered := make(chan struct{})
 		send := func(timeout time.Duration, done func([]byte, error)) {

@@ -42,12 +42,9 @@ type recovery struct {
 }
 
 // Recover commits or aborts a transaction of which the local replica has an open vote.
-func (c *Coordinator) Recover(ctx context.Context, v *Vote) error {
-	timeout := c.timeouts.Load().Write
-	if v.large() { // or it might never end
-		timeout *= time.Duration(len(v.Participants) / participantsPerTimeout)
-	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+func (c *Coordinator) Recover(ctx context.Context, v *Vote, weight int) error {
+	// A heavy transaction gets more time, or its recovery might never end. It has more steps than the transaction had.
+	ctx, cancel := context.WithTimeout(ctx, c.timeouts.Load().Write*time.Duration(1+2*weight))
 	defer cancel()
 	_, err := c.recoverUntil(ctx, v, nil)
 	return err
@@ -74,8 +71,6 @@ const (
 	// largeVote is the number of participants above which a transaction is large. Each vote lists all of them, so the
 	// work of a round grows with their square.
 	largeVote = 48
-	// The recovery of a large transaction by a replica gets one write timeout for every participantsPerTimeout.
-	participantsPerTimeout = 16
 	// After a slow round was lost, a recovery pauses for up to yieldFactor times its duration, and at most maxYield.
 	yieldFactor = 8
 	maxYield    = 8 * time.Second
@@ -249,16 +244,21 @@ func (r *recovery) report(commit bool) fate {
 }
 
 // votePatience is how long a round waits for a live coordinator to commit its vote, before it recovers the transaction.
-const votePatience = 10 * time.Millisecond
+// Each unit of the transaction's weight adds patiencePerWeight.
+const (
+	votePatience      = 10 * time.Millisecond
+	patiencePerWeight = 100 * time.Millisecond
+)
 
 // meetVote is what a round does about an open vote. With nil, the vote has ended and the next round can follow.
-func (p *proposer) meetVote(v *Vote) error {
+func (p *proposer) meetVote(v *Vote, weight int) error {
 	if p.met.id != v.ID {
 		p.met.id, p.met.at = v.ID, time.Now()
 	}
-	if waited := time.Since(p.met.at); waited < votePatience && p.c.Cluster.Alive(v.ID.Node) {
+	patience := votePatience + time.Duration(weight)*patiencePerWeight
+	if waited := time.Since(p.met.at); waited < patience && p.c.Cluster.Alive(v.ID.Node) {
 		p.span.Add("Another transaction has an open vote on the partition: waiting for it")
-		p.sleep(min(max(waited, time.Millisecond), votePatience-waited))
+		p.sleep(min(max(waited, patience/10), patience-waited))
 		return errContended
 	}
 	_, err := p.c.recoverUntil(p.ctx, v, p.span)

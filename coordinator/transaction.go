@@ -85,6 +85,8 @@ func (c *Coordinator) Transact(ctx context.Context, r *TransactionRequest) error
 	defer cancel()
 	t.memory.Init(c.Memory)
 	defer t.memory.Close()
+	t.allowance = allowance{client: ctx, timeout: timeout}
+	defer t.allowance.release()
 	if err := t.enlist(); err != nil {
 		return err
 	}

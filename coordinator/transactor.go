@@ -37,6 +37,8 @@ type transactor struct {
 	span   *trace.Span
 	memory budget.Account // of the pages
 
+	allowance allowance
+
 	parts  []*participant
 	byName map[string]*participant
 	reads  []*sliceRead          // the request's first
@@ -66,6 +68,7 @@ func (t *transactor) enlist() error {
 			return err
 		}
 	}
+	t.allow(0)
 	return nil
 }
 
@@ -157,6 +160,7 @@ func pagesOf(reads []*sliceRead) [][]byte {
 
 // fetch gets the pages that this attempt lacks, and charges for all of them.
 func (t *transactor) fetch() error {
+	t.allow(0) // Evaluate may have added participants
 	get := t.prepare
 	if t.view == nil {
 		get = t.readAtSerial
@@ -195,9 +199,21 @@ func (t *transactor) run() error {
 	}
 	leave, turns := t.takeTurns()
 	defer func() { leave() }()
+	takeNewTurns := func() bool {
+		if t.busyParticipants() <= turns {
+			return false
+		}
+		leave()
+		leave, turns = t.takeTurns()
+		return true
+	}
 	for lost := 0; ; {
 		v, err := t.attempt()
 		if v != nil {
+			if t.allowance.weight > 0 && errors.Is(err, errContended) { // or the losers' slow recoveries preempt each other
+				t.noteConflicts()
+				takeNewTurns()
+			}
 			committed, unknown := t.conclude(v, err)
 			if committed || unknown != nil {
 				return unknown
@@ -213,9 +229,7 @@ func (t *transactor) run() error {
 			t.c.stats.Transactions.Retries.Add(1)
 			return errRides
 		}
-		if errors.Is(err, errContended) && t.busyParticipants() > turns {
-			leave()
-			leave, turns = t.takeTurns()
+		if errors.Is(err, errContended) && takeNewTurns() {
 			err = errAgain
 		}
 		if err = t.c.pause(t.ctx, err, &lost); err != nil || t.client.Err() != nil {
@@ -439,6 +453,7 @@ func (t *transactor) vote(writes []Write, stamp int64) (*Vote, error) {
 			return nil, errWritesTooLarge
 		}
 	}
+	t.allow(size)
 	return v, nil
 }
 

@@ -64,7 +64,7 @@ func (r *Replica) handleLine(in *rpc.Inbound) {
 		defer cancel()
 		leave, waited, err := l.Enter(ctx, name, m.Age)
 		if err == nil {
-			l.begin(id, leave)
+			l.begin(id, leave, m.Weight)
 		}
 		if waited && err == nil {
 			in.Reply([]byte{1}, nil)
@@ -75,10 +75,10 @@ func (r *Replica) handleLine(in *rpc.Inbound) {
 }
 
 // begin notes a turn, which ends by itself after a while.
-func (l *line) begin(id turnID, leave func()) {
+func (l *line) begin(id turnID, leave func(), weight int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	timer := time.AfterFunc(maxTurn, func() { l.end(id) })
+	timer := time.AfterFunc(maxTurn+time.Duration(weight)*coordinator.GracePerWeight, func() { l.end(id) })
 	l.mu.in[id] = func() {
 		timer.Stop()
 		leave()

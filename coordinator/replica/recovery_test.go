@@ -170,7 +170,7 @@ func TestRecoveryDoesNotWaitForAStoppedReplica(t *testing.T) {
 		c.send(c.proposal(v.ID, v, "a", 5), []int{0, 1}, nil)
 		c.send(c.proposal(ballotAgo(-time.Second), nil, "b", 7), []int{1}, nil)
 		c.lose(func(_, to, _ int) bool { return to == 2 })
-		if err := c.nodes[0].coordinator.Recover(context.Background(), v); err != nil || time.Since(begun) > 300*time.Millisecond {
+		if err := c.nodes[0].coordinator.Recover(context.Background(), v, v.Weight(0)); err != nil || time.Since(begun) > 300*time.Millisecond {
 			t.Errorf("%v after %v", err, time.Since(begun))
 		}
 	})
@@ -188,7 +188,7 @@ func TestAnAbortedVoteIsNotCaughtUp(t *testing.T) {
 		v := orphan()
 		c.send(c.proposal(v.ID, v, "a", 5), everyNode, nil)
 		c.lose(func(_, to, verb int) bool { return (to == 2) == (verb == int(rpc.VerbPaxosCommit)) })
-		c.must(c.nodes[0].coordinator.Recover(context.Background(), v))
+		c.must(c.nodes[0].coordinator.Recover(context.Background(), v, v.Weight(0)))
 		c.revive()
 		c.nodes[2].want(0, 0)
 		c.nodes[2].wantAt(consistency.All, 0, 0)
@@ -206,7 +206,7 @@ func TestTheFenceFindsAMarkerThatThePromisesMiss(t *testing.T) {
 			c.send(c.proposal(ballotAgo(time.Second), nil, "b", 0), []int{1, 2}, nil)
 		})
 		c.kill(2)
-		c.must(c.nodes[0].coordinator.Recover(context.Background(), v))
+		c.must(c.nodes[0].coordinator.Recover(context.Background(), v, v.Weight(0)))
 		c.nodes[0].want(5, 6)
 	})
 }
@@ -399,7 +399,7 @@ func TestRecoveryUsesTheNewestSchema(t *testing.T) {
 			c.send(c.proposal(v.ID, v, "a", 5), everyNode, nil)
 			c.nodes[1].setView(coordinator.NewView(4, old.Ring, old.Catalog))
 			c.kill(map[uint64]int{4: 1, 3: 2}[voteEpoch])
-			if c.must(c.nodes[0].coordinator.Recover(context.Background(), v)); c.nodes[0].View().Epoch != 4 {
+			if c.must(c.nodes[0].coordinator.Recover(context.Background(), v, v.Weight(0))); c.nodes[0].View().Epoch != 4 {
 				t.Errorf("it recovered without the schema %s", name)
 			}
 		})
@@ -458,7 +458,7 @@ func TestLargeRecoveryMayTakeLongerThanAWrite(t *testing.T) {
 	bubble(t, 3, 3, func(_ *testing.T, c *testCluster) {
 		v := c.largeOrphan("a")
 		c.mu.wait = func(int) time.Duration { return 800 * time.Millisecond }
-		c.must(c.nodes[0].coordinator.Recover(context.Background(), v))
+		c.must(c.nodes[0].coordinator.Recover(context.Background(), v, v.Weight(0)))
 	})
 }
 
@@ -471,7 +471,7 @@ func TestLargeRecoveriesOfOneNodeDoNotPreemptEachOther(t *testing.T) {
 		begun := time.Now()
 		for i, v := range votes {
 			running.Go(func() {
-				err := c.nodes[0].coordinator.Recover(context.Background(), v)
+				err := c.nodes[0].coordinator.Recover(context.Background(), v, v.Weight(0))
 				if err != nil || time.Since(begun) > time.Duration(i+1)*450*time.Millisecond {
 					t.Errorf("%v after %v", err, time.Since(begun))
 				}

@@ -337,7 +337,7 @@ func (r *Replica) consider(view *coordinator.View, name string, m *coordinator.P
 	}
 	if v == nil {
 		r.open.forget(name)
-	} else if !r.watchVote(name, v, v.ID == m.Ballot) {
+	} else if !r.watchVote(name, v, len(m.Value), v.ID == m.Ballot) {
 		return &coordinator.AcceptReply{Promised: before}, nil, nil, nil
 	}
 	if pairs = []storage.Pair{s.accepted(name)}; promised != before {

@@ -45,8 +45,9 @@ type openVotes struct {
 }
 
 type openVote struct {
-	vote *coordinator.Vote
-	due  time.Time
+	vote   *coordinator.Vote
+	weight int
+	due    time.Time
 }
 
 func (o *openVotes) init() {
@@ -57,12 +58,13 @@ func (o *openVotes) init() {
 // OpenVotes is the number of partitions at which this replica waits for a transaction to end.
 func (r *Replica) OpenVotes() int64 { return r.open.count.Load() }
 
-func (r *Replica) voteDue(id paxos.Ballot) time.Time {
-	return time.Now().Add(voteAge + time.Duration(xxhash.Sum64(id.Append(r.Self[:]))%uint64(voteSpread)))
+func (r *Replica) voteDue(id paxos.Ballot, weight int) time.Time {
+	age := voteAge + time.Duration(weight)*coordinator.GracePerWeight
+	return time.Now().Add(age + time.Duration(xxhash.Sum64(id.Append(r.Self[:]))%uint64(voteSpread)))
 }
 
-// watchVote starts watching a vote. It refuses a first proposal of the vote that names a closed table.
-func (r *Replica) watchVote(name string, v *coordinator.Vote, first bool) bool {
+// watchVote starts watching the vote in a proposal of some size. It refuses a first proposal that names a closed table.
+func (r *Replica) watchVote(name string, v *coordinator.Vote, size int, first bool) bool {
 	v, _ = coordinator.DecodeVote(v.Append(nil)) // a copy that doesn't keep the mutation in memory
 	o := &r.open
 	o.mu.Lock()
@@ -74,7 +76,8 @@ func (r *Replica) watchVote(name string, v *coordinator.Vote, first bool) bool {
 			return false
 		}
 	}
-	o.byName[name] = openVote{v, r.voteDue(v.ID)}
+	weight := v.Weight(size)
+	o.byName[name] = openVote{v, weight, r.voteDue(v.ID, weight)}
 	if o.count.Swap(int64(len(o.byName))) == 0 {
 		select {
 		case o.wake <- struct{}{}:
@@ -99,7 +102,7 @@ func (o *openVotes) forget(name string) {
 func (r *Replica) watchIfVote(name string, s *round) {
 	if s.open() {
 		if p, _, err := coordinator.DecodeProposal(s.acceptor.Accepted.Value); err == nil && p.Vote != nil {
-			r.watchVote(name, p.Vote, false)
+			r.watchVote(name, p.Vote, len(s.acceptor.Accepted.Value), false)
 			return
 		}
 	}
@@ -143,7 +146,7 @@ func (r *Replica) FindVotes(ctx context.Context, id row.StorageID) error {
 }
 
 // WatchVotes calls finish for each transaction whose vote stays open here, until ctx ends. It tries again after errors.
-func (r *Replica) WatchVotes(ctx context.Context, finish func(context.Context, *coordinator.Vote) error) {
+func (r *Replica) WatchVotes(ctx context.Context, finish func(_ context.Context, _ *coordinator.Vote, weight int) error) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	for !fault.Planted("replica/open-votes-not-watched") {
@@ -159,16 +162,16 @@ func (r *Replica) WatchVotes(ctx context.Context, finish func(context.Context, *
 		for _, v := range r.open.due() {
 			running.Go(func() {
 				var err error
-				defer func() { r.recovered(v.ID, err) }()
+				defer func() { r.recovered(v.vote.ID, err) }()
 				defer budget.Recover(&err, "recovering a transaction")
-				err = finish(ctx, v)
+				err = finish(ctx, v.vote, v.weight)
 			})
 		}
 	}
 }
 
 // due returns the transactions to recover now, oldest first, and notes that their recovery runs.
-func (o *openVotes) due() (list []*coordinator.Vote) {
+func (o *openVotes) due() (list []openVote) {
 	now := time.Now()
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -182,7 +185,7 @@ func (o *openVotes) due() (list []*coordinator.Vote) {
 	for _, v := range late {
 		if !o.recovering[v.vote.ID] && len(o.recovering) < maxRecoveries {
 			o.recovering[v.vote.ID] = true
-			list = append(list, v.vote)
+			list = append(list, v)
 		}
 	}
 	return list
@@ -197,7 +200,7 @@ func (r *Replica) recovered(id paxos.Ballot, err error) {
 		if v.vote.ID == id && err == nil {
 			delete(o.byName, name)
 		} else if v.vote.ID == id {
-			o.byName[name] = openVote{v.vote, r.voteDue(id)}
+			o.byName[name] = openVote{v.vote, v.weight, r.voteDue(id, v.weight)}
 		}
 	}
 	o.count.Store(int64(len(o.byName)))
@@ -214,7 +217,7 @@ func (r *Replica) FinishVotes(tables []row.StorageID) (open bool) {
 	}
 	for name, v := range o.byName {
 		if slices.ContainsFunc(v.vote.Participants, func(p coordinator.Participant) bool { return slices.Contains(tables, p.Storage) }) {
-			o.byName[name], open = openVote{v.vote, now}, true
+			o.byName[name], open = openVote{v.vote, v.weight, now}, true
 		}
 	}
 	return open
