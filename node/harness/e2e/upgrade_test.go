@@ -31,6 +31,8 @@ func changeSchemaDuringUpgrade(t *testing.T, through *cluster.Node, keyspace str
 		"CREATE TABLE lookup (k int PRIMARY KEY) WITH replicated = 'everywhere'",
 		"CREATE TABLE documents (k int PRIMARY KEY, doc json)",
 		"CREATE TABLE defaults (k int PRIMARY KEY, n int DEFAULT 1)",
+		"CREATE TABLE accounts (k int PRIMARY KEY, n int) WITH transactional_mode = 'mixed_reads'",
+		"CREATE TABLE users (k int PRIMARY KEY, mail text UNIQUE)",
 	} {
 		_, err := client.Query(deadline(t, 30*time.Second), statement, nil)
 		if err != nil && (finished || !strings.Contains(err.Error(), "Upgrade these nodes first")) {
