@@ -61,6 +61,8 @@ type History struct {
 		sum    hash.Hash
 		tally  [Unknown + 1]int
 		reads  int // that were done
+
+		transactions int // that were done
 	}
 }
 
@@ -99,6 +101,13 @@ func (h *History) Acked() (reads, writes int) {
 	return h.mu.reads, h.mu.tally[Done] - h.mu.reads
 }
 
+// Transactions returns how many BEGIN TRANSACTION statements were done.
+func (h *History) Transactions() int {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.mu.transactions
+}
+
 func (h *History) add(e Event) {
 	e.At = time.Since(h.start)
 	h.mu.Lock()
@@ -109,6 +118,9 @@ func (h *History) add(e Event) {
 		h.mu.tally[e.Result.Outcome]++
 		if e.Result.Outcome == Done && onlyReads(e.Statement.CQL) {
 			h.mu.reads++
+		}
+		if e.Result.Outcome == Done && strings.HasPrefix(e.Statement.CQL, "BEGIN TRANSACTION") {
+			h.mu.transactions++
 		}
 	}
 	if len(h.mu.events) < maxEvents {
