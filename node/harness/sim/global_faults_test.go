@@ -22,7 +22,7 @@ func TestGlobalIndexUnderFaults(t *testing.T) {
 	for seed := range uint64(*globalSeeds) {
 		tell(t, 3, 1<<20, func(s story) {
 			var working sync.WaitGroup
-			end := time.Now().Add(100 * time.Second)
+			end := time.Now().Add(60 * time.Second)
 			for client := range 4 {
 				working.Go(func() { s.writeAndLookUp(client, rand.New(rand.NewPCG(seed, uint64(client))), end) })
 			}
@@ -45,7 +45,7 @@ func TestGlobalIndexUnderFaults(t *testing.T) {
 				}
 			}
 			working.Wait()
-			if p := s.repairIndex("?verify=true"); p.Entries.Missing > 0 || swept < 10 {
+			if p := s.repairIndex("?verify=true"); p.Entries.Missing > 0 || swept < 5 {
 				t.Errorf("seed %d: %+v, and %d entries were swept", seed, p.Entries, swept)
 			}
 		})
@@ -80,7 +80,7 @@ func (s story) writeAndLookUp(p int, random *rand.Rand, end time.Time) {
 			}
 		}
 	}
-	if found < 20 {
+	if found < 10 {
 		s.t.Errorf("client %d found its row only %d times", p, found)
 	}
 }

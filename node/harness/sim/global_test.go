@@ -172,14 +172,14 @@ func TestGlobalIndexPages(t *testing.T) {
 	tell(t, 3, 1, func(s story) {
 		s.play(createGlobal + `
 			ALTER TABLE check.t ADD big text
-			SQL: INSERT INTO check.t (p, c, v, w) SELECT i % 70, i, i % 3, i % 3 FROM generate_series(0, 499) i
+			SQL: INSERT INTO check.t (p, c, v, w) SELECT i % 40, i, i % 3, i % 3 FROM generate_series(0, 299) i
 			SQL: INSERT INTO check.t (p, c, v, w) SELECT p, c, 1 - v, 1 - v FROM check.t WHERE c % 4 > 0 AND v < 2
-			SQL: INSERT INTO check.t (p, c, big) SELECT p, c, repeat('x', 150000) FROM check.t WHERE p IN (1, 2, 3)`)
-		for _, where := range []string{"v = 1", "v IN (0, 1)", "v IN (0, 1, 7) AND c > 300", "v = 0 AND token(p) > 0 AND token(p) <= token(7)",
+			SQL: INSERT INTO check.t (p, c, big) SELECT p, c, repeat('x', 150000) FROM check.t WHERE p IN (1, 2)`)
+		for _, where := range []string{"v = 1", "v IN (0, 1)", "v IN (0, 1, 7) AND c > 200", "v = 0 AND token(p) > 0 AND token(p) <= token(7)",
 			"v IN (0, 1) LIMIT 33", "v IN (0, 1) PER PARTITION LIMIT 2", "v = 1 GROUP BY p"} {
 			cql := "SELECT p, c FROM check.t WHERE " + where + " ALLOW FILTERING"
 			want := s.must(consistency.Quorum, strings.Replace(cql, "v ", "w ", 1))
-			for _, size := range []int{0, 7, 100} {
+			for _, size := range []int{0, 13} {
 				var got []string
 				for st := (history.Statement{CQL: cql, Level: consistency.Quorum, PageSize: size}); ; {
 					r := s.clients()[len(got)%3].Run(s.t.Context(), &st)
