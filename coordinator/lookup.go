@@ -43,8 +43,9 @@ type indexRead struct {
 	table   *schema.Table
 	index   *schema.Index
 	entries *schema.Table
-	now     int64     // unix seconds
-	until   time.Time // zero: each read has a timeout of its own
+	now     int64           // unix seconds
+	until   time.Time       // zero: each read has a timeout of its own
+	memory  *budget.Account // of the pages that were read; nil: their number bounds them
 }
 
 // read waits for one page.
@@ -60,6 +61,9 @@ func (r *indexRead) read(t *schema.Table, level consistency.Level, spec storage.
 		close(done)
 	})
 	<-done
+	if err := r.memory.Charge(int64(len(page))); err != nil {
+		return nil, &Overloaded{What: "reading by a global index: " + err.Error()}
+	}
 	return page, err
 }
 
@@ -165,6 +169,9 @@ func (c *Coordinator) readByGlobalIndex(ctx context.Context, r *ReadRequest, unt
 
 func (l *lookup) run() (_ []byte, failed error) {
 	defer budget.Recover(&failed, "reading by a global index")
+	l.memory = new(budget.Account)
+	l.memory.Init(l.c.Memory)
+	defer l.memory.Close()
 	for _, value := range l.spec.Match.Global {
 		l.keys = append(l.keys, l.table.EntryKey(l.index, value))
 	}
@@ -279,7 +286,8 @@ func inSlices(list []storage.Slice, clustering []byte) bool {
 
 // readWave adds the rows of some partitions to the page. It returns the page's stop if that has to end among them.
 func (l *lookup) readWave(wave [][]row.Position) (*row.Position, error) {
-	pages := make([][]byte, len(wave))
+	pages, held := make([][]byte, len(wave)), l.memory.Held()
+	defer func() { l.memory.Release(l.memory.Held() - held) }()
 	err := inParallel(len(wave), func(i int) (err error) {
 		spec := specOfRows(wave[i])
 		spec.ByteLimit = wavePartitionBytes

@@ -257,6 +257,18 @@ func TestSQLScansMaskedPartitionKey(t *testing.T) {
 	r.want(ann, "SELECT v FROM ks.masked WHERE token(email) > 0", "SELECT_MASKED")
 }
 
+func TestGlobalIndexKeepsMasks(t *testing.T) {
+	r := newRights(t, "127.61.9.1")
+	r.run("CREATE INDEX by_v ON ks.t (v) USING 'global'", "ALTER TABLE ks.t ALTER v MASKED WITH DEFAULT")
+	r.want(r.admin, "SELECT k FROM ks.t WHERE v = 'clear'", "6 rows")
+	r.want(r.admin, `SELECT * FROM ks."by_v$entries"`, "does not exist")
+	r.want(r.ann(), "SELECT k FROM ks.t WHERE v = 'clear'", "SELECT permission")
+	ann := r.ann("SELECT ON KEYSPACE ks")
+	r.want(ann, "SELECT k FROM ks.t WHERE v IN ('clear')", "SELECT_MASKED")
+	r.want(ann, "SELECT k FROM ks.t m WHERE v = 'clear'", "0 rows")
+	r.want(ann, "SELECT k FROM ks.t m WHERE v = '****'", "6 rows")
+}
+
 func TestGuardrailsInSQL(t *testing.T) {
 	r := newRights(t, "127.72.5.1", "partition_keys_in_select_warn_threshold", "1",
 		"partition_keys_in_select_fail_threshold", "2", "read_consistency_levels_warned", "ONE,LOCAL_ONE,QUORUM,LOCAL_QUORUM",

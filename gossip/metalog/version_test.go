@@ -88,6 +88,21 @@ func TestEntriesWaitForTheOldestMember(t *testing.T) {
 	})
 }
 
+func TestGlobalIndexWaitsForVersion14(t *testing.T) {
+	simulate(t, 3, 1, simnet.Faults{}, func(w *world) {
+		w.bootstrapWith(EntryVersion, EntryVersion, 13)
+		table := schema.Change{Op: schema.CreateTable, Keyspace: "a", Name: "t", ID: [16]byte{1}, Columns: []schema.ColumnDef{
+			{Name: "k", Type: "int", Kind: schema.PartitionKey}, {Name: "v", Type: "int", Kind: schema.Regular, Position: -1}}}
+		index := schema.Change{Op: schema.CreateIndex, Keyspace: "a", Name: "t", Index: schema.IndexDef{Column: "v", Using: schema.ClassGlobal}}
+		first, entry := w.machines[1], &Entry{Kind: EntrySchema, Change: index.Append(nil)}
+		first.mustAccept(keyspace("a"))
+		first.mustAccept(&Entry{Kind: EntrySchema, Change: table.Append(nil)})
+		first.mustRefuse(entry, "protocol version 14 or later. Upgrade these nodes first: 10.0.0.3.")
+		w.machines[3].restartAs(EntryVersion)
+		first.mustAccept(entry)
+	})
+}
+
 func TestDeadMemberIsNotTakenForAnOldOne(t *testing.T) {
 	for name, version := range map[string]byte{"a new cluster": EntryVersion, "during an upgrade": 9} {
 		t.Run(name, func(t *testing.T) {

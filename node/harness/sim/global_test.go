@@ -212,7 +212,8 @@ func TestGlobalIndexBuild(t *testing.T) {
 		s.allOn()
 		written := uint64(0)
 		for crashed := false; s.isBuilding(1) && written < 10_000; {
-			if r := s.via(1, fmt.Sprintf("INSERT INTO check.t (p, c, v) VALUES (%d, -2, -2)", written)); r.Err == nil {
+			// Partition 5 has the lowest token, so these rows are behind the scan.
+			if r := s.via(1, fmt.Sprintf("INSERT INTO check.t (p, c, v) VALUES (5, -%d, -2)", 2+written)); r.Err == nil {
 				written++
 			}
 			if !crashed && s.entriesWritten() > rows/3 {

@@ -97,6 +97,7 @@ var productActions = []*productAction{
 	{"rename-column", groupSchema, 1, argTable, "", (*productRun).renameColumn},
 	{"options", groupSchema, 1, argTable + argGrace + " compression=LZ4|Zstd|Snappy", "", (*productRun).tableOptions},
 	{"index", groupSchema, 2, argTable, "fill", (*productRun).toggleIndex},
+	{"global-index", groupSchema, 3, argTable, "fill update", (*productRun).toggleGlobalIndex},
 	{"materialized-view", groupSchema, 2, argTable, "fill", (*productRun).toggleMaterializedView},
 	{"sql-view", groupSchema, 1, argTable, "", (*productRun).toggleSQLView},
 	{"constraint", groupSchema, 1, argTable, "insert", (*productRun).toggleCheck},
