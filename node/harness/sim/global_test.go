@@ -211,11 +211,13 @@ func TestGlobalIndexBuild(t *testing.T) {
 		s.want("SELECT built FROM system_views.index_builds", "False")
 		s.allOn()
 		written := uint64(0)
-		for crashed := false; s.isBuilding(1) && written < 10_000; {
-			// Partition 5 has the lowest token, so these rows are behind the scan.
+		write := func() { // partition 5 has the lowest token, so these rows are behind the scan
 			if r := s.via(1, fmt.Sprintf("INSERT INTO check.t (p, c, v) VALUES (5, -%d, -2)", 2+written)); r.Err == nil {
 				written++
 			}
+		}
+		for crashed := false; s.isBuilding(1) && written < 10_000; {
+			write()
 			if !crashed && s.entriesWritten() > rows/3 {
 				crashed = true
 				for _, m := range s.machines {
@@ -228,6 +230,25 @@ func TestGlobalIndexBuild(t *testing.T) {
 		s.want("SELECT count(*) FROM check.t WHERE v = -1", "20")
 		s.want("SELECT count(*) FROM check.t WHERE v = -2", fmt.Sprint(written))
 		s.wantEntries(rows+20+written, 0, 0)
+
+		// Without a crash, no second scan makes up for a write that has no entry.
+		s.must(consistency.One, "DROP INDEX check.by_v")
+		created := make(chan history.Result, 1)
+		go func() { created <- s.via(0, createGlobal) }()
+		for len(created) == 0 {
+			write()
+			time.Sleep(100 * time.Microsecond)
+		}
+		s.want("SELECT count(*) FROM check.t WHERE v = -2", fmt.Sprint(written))
+	})
+}
+
+func TestGlobalIndexWithFewerNodesThanReplicas(t *testing.T) {
+	tellTopology(t, "east", 0, "'east': 3", func(s topologyStory) {
+		for _, cql := range []string{"INSERT INTO check.t (p, c, v) VALUES (1, 1, 1)", createGlobal} {
+			s.must(consistency.One, cql)
+		}
+		s.wantEntries(1, 0, 0)
 	})
 }
 
