@@ -281,7 +281,7 @@ func TestAloneAgainstTracker(t *testing.T) {
 			t.Fatalf("%s of %v and %v by %v: %v, want %v", l, r.Old, r.New, self, got, want)
 		}
 	})
-	if alone[true] == 0 || alone[false] == 0 {
+	if !testing.Short() && (alone[true] == 0 || alone[false] == 0) { // -short draws too few cases to meet both
 		t.Errorf("%v: this test shows nothing", alone)
 	}
 	if Alone(Any, &vnodes.Replicas{Old: owners("a"), New: owners("a")}, vnodes.Replication{Factor: 1}, id(0), "a") {
