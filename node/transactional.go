@@ -5,11 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/node/transactional"
 	"github.com/nodedb/nodedb/query/cql/exec"
@@ -24,6 +26,8 @@ const (
 	purgesPerSweep = 60
 	// migrationWait is how long ALTER TABLE waits for a table to become transactional. Drivers give up after ten seconds.
 	migrationWait = 8 * time.Second
+	// batchPoll is the pause between two looks at the batch log.
+	batchPoll = 200 * time.Millisecond
 )
 
 // openTransactional wires the background work of transactional tables.
@@ -72,8 +76,19 @@ func (b barriers) FinishRounds(ctx context.Context, t *schema.Table) error {
 	return nil
 }
 
-func (b barriers) Undelivered(t *schema.Table) error {
-	return b.undelivered(t, row.Horizon{Closed: row.Never - 1})
+// Undelivered waits for the logged batches that are held now. Later ones don't count: under load there is always one.
+func (b barriers) Undelivered(ctx context.Context, t *schema.Table) error {
+	all := row.Horizon{Closed: row.Never - 1}
+	held, err := b.n.batches.AwaitedKeys(t.Storage, all)
+	for err == nil && len(held) > 0 {
+		if clock.Sleep(ctx, batchPoll) != nil {
+			return errors.New("a logged batch in the batch log has not been written yet")
+		}
+		var now map[string]bool
+		now, err = b.n.batches.AwaitedKeys(t.Storage, all)
+		maps.DeleteFunc(held, func(key string, _ bool) bool { return !now[key] })
+	}
+	return cmp.Or(err, b.hintsWaiting())
 }
 
 // AdmitPast is the coordinator's.

@@ -9,8 +9,16 @@ import (
 
 // Awaited reports whether a kept batch has a mutation that the seal of a table's horizon awaits: written again in part, a batch would not be whole.
 func (l *Log) Awaited(id row.StorageID, h row.Horizon) (awaited bool, err error) {
+	keys, err := l.AwaitedKeys(id, h)
+	return len(keys) > 0, err
+}
+
+// AwaitedKeys names the batches that Awaited looks for.
+func (l *Log) AwaitedKeys(id row.StorageID, h row.Horizon) (keys map[string]bool, err error) {
 	var bad error
-	err = l.Store.ScanSystem(keyPrefix, func(_ string, entry []byte) bool {
+	keys = map[string]bool{}
+	err = l.Store.ScanSystem(keyPrefix, func(key string, entry []byte) bool {
+		awaited := false
 		var mutations [][]byte
 		mutations, bad = coordinator.DecodeBatchEntry(entry)
 		for _, raw := range mutations {
@@ -18,7 +26,10 @@ func (l *Log) Awaited(id row.StorageID, h row.Horizon) (awaited bool, err error)
 				awaited = awaited || h.Awaits(m.MinTimestamp(), m.Admitted)
 			}
 		}
-		return bad == nil && !awaited
+		if awaited {
+			keys[key] = true
+		}
+		return bad == nil
 	})
-	return awaited, errors.Join(err, bad)
+	return keys, errors.Join(err, bad)
 }

@@ -174,7 +174,7 @@ func (k *Keeper) answer(life context.Context, running *sync.WaitGroup, a *asked)
 	case stepRounds:
 		return k.Node.FinishRounds(ctx, t)
 	case stepDeliver:
-		if err := k.Node.Undelivered(t); err != nil {
+		if err := k.Node.Undelivered(ctx, t); err != nil {
 			return err
 		}
 		return k.Node.FinishRounds(ctx, t)

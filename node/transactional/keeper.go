@@ -40,7 +40,7 @@ type Node interface {
 	// FinishRounds has the Paxos rounds decided and committed that are open on this replica now.
 	FinishRounds(ctx context.Context, t *schema.Table) error
 	// Undelivered says what plain writes this node still holds for others; nil: none.
-	Undelivered(t *schema.Table) error
+	Undelivered(ctx context.Context, t *schema.Table) error
 	// Agree is antientropy's.
 	Agree(ctx context.Context, table row.StorageID, span vnodes.Range) error
 }

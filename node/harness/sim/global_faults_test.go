@@ -28,6 +28,9 @@ func TestGlobalIndexUnderFaults(t *testing.T) {
 			}
 			time.Sleep(time.Second)
 			s.must(consistency.One, createGlobal)
+			if s.isBuilding(0) {
+				t.Errorf("seed %d: the build waits, although no node has failed", seed)
+			}
 			swept := uint64(0)
 			for random := rand.New(rand.NewPCG(seed, 99)); time.Now().Before(end); {
 				victim := 1 + random.IntN(3)
