@@ -3,6 +3,7 @@ package exec
 import (
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"time"
 
@@ -31,17 +32,17 @@ type RowChange struct {
 
 // Change reads and writes a row in one lightweight transaction, and reports whether it wrote.
 func (w *RowWriter) Change(change RowChange) (applied bool, err error) {
-	w.alone.RLock()
+	release := w.admit(1)
 	c, err := w.changeOnce(change)
-	w.alone.RUnlock()
+	release()
 	// Rows of one partition share rounds, and large rows may be too much for one. Neither error follows a write.
 	if errors.Is(err, errRowsTooLarge) || errors.As(err, new(*coordinator.Overloaded)) {
-		w.alone.Lock()
+		release = w.admit(allChanges)
 		err = w.whileOverloaded(func() (err error) {
 			c, err = w.changeOnce(change)
 			return err
 		})
-		w.alone.Unlock()
+		release()
 	}
 	if c.stamp != 0 {
 		w.params.Effects.Note(err)
@@ -60,6 +61,16 @@ func (w *RowWriter) Change(change RowChange) (applied bool, err error) {
 		}
 	}
 	return c.stamp != 0, nil
+}
+
+// allChanges is the weight of a change that runs alone.
+const allChanges = math.MaxInt64
+
+// admit waits until a change of this weight may run. Unlike a mutex, a semaphore lets the simulation's clock advance
+// during that wait.
+func (w *RowWriter) admit(weight int64) (release func()) {
+	_ = w.changes.Acquire(context.Background(), weight) // fails only if its context ends
+	return func() { w.changes.Release(weight) }
 }
 
 // rowChange is a RowChange under way.

@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/sqlstate"
@@ -62,15 +64,16 @@ type RowWriter struct {
 	sending sync.WaitGroup
 	failure atomic.Pointer[error] // the first of any request
 
-	alone            sync.RWMutex // see Change
-	changed          atomic.Bool  // Change has written something, or may have
+	changes          *semaphore.Weighted // see Change
+	changed          atomic.Bool         // Change has written something, or may have
 	written, unknown atomic.Int64
 }
 
 // NewRowWriter returns a writer with the consistency levels, timestamp and identity of params. warn receives the
 // warnings of guardrails, from any goroutine.
 func (x *Executor) NewRowWriter(ctx context.Context, params *Params, warn func([]string)) *RowWriter {
-	w := &RowWriter{x: x, ctx: ctx, warn: warn, slots: make(chan struct{}, maxRequests)}
+	w := &RowWriter{x: x, ctx: ctx, warn: warn, slots: make(chan struct{}, maxRequests),
+		changes: semaphore.NewWeighted(allChanges)}
 	if x.buffers() { // a buffer orders writes as they arrive
 		w.slots = make(chan struct{}, 1)
 	}
