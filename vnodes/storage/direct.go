@@ -12,9 +12,12 @@ import (
 )
 
 const (
+	// indexShare is the part of the block cache that block indexes and filters may take: a quarter. Memtables take up to
+	// half (cacheroom.go), and all other reads need the rest.
+	indexShare = 4
 	// maxDirectStore is the largest store that is read directly, as a multiple of the block cache. Block indexes and
-	// the filters above the last level take about a 200th of a store, and may have half of the cache.
-	maxDirectStore = 100
+	// the filters above the last level take about a 200th of a store.
+	maxDirectStore = 200 / indexShare
 	// A list of files is made again after minStaleReads reads, plus one for every filesPerStaleRead files, have found it
 	// out of date. That bounds its cost per read, however often files change.
 	minStaleReads     = 8

@@ -193,6 +193,41 @@ func TestOnlyLargeStoresAreReadDirectly(t *testing.T) {
 	}
 }
 
+// TestDirectReadsLeaveRoomForBlocks fills the indexes' share of the block cache while memtables take theirs.
+func TestDirectReadsLeaveRoomForBlocks(t *testing.T) {
+	const cacheBytes, files, rowsPerFile, first = 128 << 10, 8, 400, 1000
+	e := openTest(t, disk.Crashable(), func(o *Options) { o.CacheBytes, o.RowBytes, o.Still = cacheBytes, -1, true })
+	defer func() { check(t, e.Close()) }()
+	wholeBlock := strings.Repeat("x", blockBytes)
+	for file := range files {
+		var ms []row.Mutation
+		for i := range rowsPerFile {
+			ms = append(ms, numberedRow(first+file*rowsPerFile+i, 1, wholeBlock))
+		}
+		apply(t, e, ms...)
+		check(t, e.db.Flush())
+	}
+	const smallTable = memoryTable + 1
+	check(t, e.SetTables(map[row.StorageID]TableKind{testTable: OnDisk, smallTable: OnDisk}, 10))
+	apply(t, e, insert(smallTable, "k", "", 1, "v"))
+	check(t, e.db.Flush())
+	new(idleFlush).look(e)
+	for n := range 100 {
+		readAll(t, e, *numberedSpec(first + n))
+	}
+	if held := e.direct.held.Load(); held < cacheBytes/8 || held > cacheBytes/4 {
+		t.Errorf("indexes take %d bytes of a cache of %d", held, cacheBytes)
+	}
+	readAll(t, e, partition(smallTable, "k"))
+	before := e.db.Metrics().BlockCache.Misses
+	for range 10 {
+		readAll(t, e, partition(smallTable, "k"))
+	}
+	if misses := e.db.Metrics().BlockCache.Misses - before; misses > 0 {
+		t.Errorf("reading a partition again missed the block cache %d times", misses)
+	}
+}
+
 // TestDirectReadsMissNoAcknowledgedWrite reads rows while they move from memtables into files, and between files.
 func TestDirectReadsMissNoAcknowledgedWrite(t *testing.T) {
 	const rows, first, written = 2000, 1000, 200

@@ -41,6 +41,7 @@ type openTable struct {
 	number uint64
 	users  atomic.Int32 // Pebble, and the reads under way; the last one closes the file
 	tried  atomic.Bool  // to load the index
+	needs  atomic.Int64 // bytes of the index, if there was no room for it
 	index  atomic.Pointer[blockIndex]
 }
 
@@ -156,7 +157,7 @@ func (t *openTable) loadIndex(bottom bool) *blockIndex {
 	if index := t.index.Load(); index != nil {
 		return index
 	}
-	if t.tried.Load() || t.d.held.Load() > t.d.cacheBytes/2 || t.tried.Swap(true) {
+	if t.tried.Load() || t.d.held.Load()+t.needs.Load() > t.d.cacheBytes/indexShare || t.tried.Swap(true) {
 		return nil
 	}
 	index, err := readIndex(t.File, &t.d.e.reading, bottom)
@@ -164,8 +165,13 @@ func (t *openTable) loadIndex(bottom bool) *blockIndex {
 		return nil // Pebble reads the file, and reports what is wrong with it
 	}
 	index.size = int64(len(index.filter) + cap(index.blocks)*int(unsafe.Sizeof(indexedBlock{})))
+	if t.d.held.Add(index.size) > t.d.cacheBytes/indexShare {
+		t.d.held.Add(-index.size)
+		t.needs.Store(index.size)
+		t.tried.Store(false) // again when other files have made room
+		return nil
+	}
 	index.giveToCache = t.d.e.cache.Reserve(int(index.size))
-	t.d.held.Add(index.size)
 	t.index.Store(index)
 	return index
 }
