@@ -32,10 +32,15 @@ type request struct {
 	batch   wire.Batch
 	sts     []query.BatchStatement
 
+	keptStatements int // how many statements of batch may have room for values from the last use
+
 	decoded bool                       // execute, id, params and session are set: a Starter has declined it
 	id      [16]byte                   // of the prepared statement
 	onEnd   func(*query.Result, error) // end, made once
 }
+
+// maxKeptValues bounds the room for a batch's values that a request keeps for its next use. No account is charged for it.
+const maxKeptValues = 128 << 10
 
 var requests sync.Pool
 
@@ -59,16 +64,28 @@ func (r *request) release() {
 		clear(r.query.Values)
 		r.query = wire.Query{Params: wire.Params{Values: r.query.Values[:0]}}
 	case wire.OpBatch:
-		for i := range r.batch.Statements {
-			s := &r.batch.Statements[i]
-			clear(s.Values)
-			*s = wire.BatchStatement{Values: s.Values[:0]}
-		}
-		clear(r.sts)
-		r.batch, r.sts = wire.Batch{Statements: r.batch.Statements[:0]}, r.sts[:0]
+		r.releaseBatch()
 	}
 	r.conn, r.body, r.params, r.session, r.decoded = nil, nil, query.Params{}, query.Session{}, false
 	requests.Put(r)
+}
+
+// releaseBatch keeps the slices of values of this batch's statements, up to maxKeptValues, and none of an earlier batch.
+func (r *request) releaseBatch() {
+	statements, room := r.batch.Statements, 0
+	if n := len(statements); n < r.keptStatements {
+		clear(statements[n:r.keptStatements])
+	}
+	for i := range statements {
+		values := statements[i].Values
+		if room += cap(values); room > maxKeptValues {
+			values = nil
+		}
+		clear(values)
+		statements[i] = wire.BatchStatement{Values: values[:0]}
+	}
+	clear(r.sts)
+	r.batch, r.sts, r.keptStatements = wire.Batch{Statements: statements[:0]}, r.sts[:0], len(statements)
 }
 
 // run decodes the request, asks the engine and answers.
