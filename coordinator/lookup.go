@@ -27,10 +27,14 @@ const (
 	// lookupEntries bounds the entries that one page follows. leastEntries are read of each value, however many there are.
 	lookupEntries = 1024
 	leastEntries  = 8
-	// lookupBytes ends a page, and wavePartitionBytes bounds the read of one partition.
+	// entryPasses bounds how often one page reads entries of a value.
+	entryPasses = 8
+	// lookupBytes ends a page after a wave, and mostLookupBytes within one. wavePartitionBytes bounds the read of one partition.
 	lookupBytes        = 1 << 20
+	mostLookupBytes    = 4 * lookupBytes
 	wavePartitionBytes = 256 << 10
-	// wavePartitions are read at the same time.
+	// A page's first wave has firstWave partitions. Later ones have as many as fill a page, up to wavePartitions.
+	firstWave      = 4
 	wavePartitions = 2 * maxViewReads
 )
 
@@ -127,6 +131,7 @@ type lookup struct {
 	keys [][]byte // of the values' entries: sorted, distinct
 	page row.PageWriter
 	kept int // rows in the page
+	most int // bytes of the largest read of a partition
 }
 
 // newLookup returns nil if a request has to scan instead: its index was dropped, or cannot serve it.
@@ -186,13 +191,13 @@ func (l *lookup) run() (_ []byte, failed error) {
 	runs := byPartition(rows)
 	span.Addf("Reading %d row(s) of %d partition(s) by primary key", len(rows), len(runs))
 	l.page.Reset(nil)
-	for len(runs) > 0 {
-		wave := runs[:min(len(runs), wavePartitions)]
+	for size := firstWave; len(runs) > 0; size = min(lookupBytes/(l.most+1)+1, wavePartitions) {
+		wave := runs[:min(len(runs), size)]
 		cut, err := l.readWave(wave)
 		if err != nil {
 			return nil, err
 		}
-		if runs = runs[len(wave):]; cut == nil && len(runs) > 0 && time.Until(l.until) < l.c.timeouts.Load().Range/2 {
+		if runs = runs[len(wave):]; cut == nil && len(runs) > 0 && (l.page.Len() >= lookupBytes || l.isLate()) {
 			cut = lastRow(wave[len(wave)-1])
 		}
 		if cut != nil {
@@ -201,6 +206,9 @@ func (l *lookup) run() (_ []byte, failed error) {
 	}
 	return l.page.Finish(stop), nil
 }
+
+// isLate reports whether the page should end, because half of its time is used.
+func (l *lookup) isLate() bool { return time.Until(l.until) < l.c.timeouts.Load().Range/2 }
 
 func lastRow(run []row.Position) *row.Position { return &run[len(run)-1] }
 
@@ -234,6 +242,64 @@ func (l *lookup) bounds() (s storage.Slice, some bool) {
 	return s, s.End == nil || bytes.Compare(s.Start, s.End) < 0
 }
 
+// valueRead is how far the entries of one value were read.
+type valueRead struct {
+	key   []byte
+	rows  []row.Position // that the last read named
+	after *row.Position  // where it stopped among the entries; nil: at the end
+	stop  row.Position   // the row that after names
+}
+
+// readValues reads the next entries of some values, which share a number of rows.
+func (l *lookup) readValues(values []*valueRead, bounds storage.Slice, wanted int) error {
+	each := min(wanted, 2*wanted/len(values)+leastEntries)
+	return inParallel(len(values), func(i int) error {
+		v := values[i]
+		found, end, err := l.readEntries(l.level, storage.ReadSpec{Token: vnodes.PartitionToken(v.key), Key: v.key,
+			Slices: []storage.Slice{bounds}, After: v.after, RowLimit: each, ByteLimit: lookupBytes/len(values) + 1})
+		v.rows, v.after = v.rows[:0], nil
+		for _, e := range found {
+			v.rows = append(v.rows, e.row)
+		}
+		if err == nil && end != nil && !end.Done {
+			v.after = end
+			v.stop, err = rowOfEntry(l.entries, end.Clustering)
+		}
+		return err
+	})
+}
+
+// follow returns the rows that entries name, in any order. There are no others up to stop.
+//
+// The next page has to read all values again. So while the page is short, it reads on in the values that stopped first.
+func (l *lookup) follow(bounds storage.Slice, wanted int) (rows []row.Position, stop *row.Position, err error) {
+	open := make([]*valueRead, len(l.keys))
+	for i, key := range l.keys {
+		open[i] = &valueRead{key: key}
+	}
+	for pass, next := 1, open; ; pass, next = pass+1, open[:min(len(open), maxViewReads)] {
+		if err := l.readValues(next, bounds, wanted); err != nil {
+			return nil, nil, err
+		}
+		for _, v := range next {
+			rows = append(rows, v.rows...)
+		}
+		if open = slices.DeleteFunc(open, func(v *valueRead) bool { return v.after == nil }); len(open) == 0 {
+			return rows, nil, nil
+		}
+		slices.SortFunc(open, func(a, b *valueRead) int { return compareRows(a.stop, b.stop) })
+		sure := 0
+		for _, at := range rows {
+			if compareRows(at, open[0].stop) <= 0 {
+				sure++
+			}
+		}
+		if sure >= wanted || len(l.keys) == 1 || pass == entryPasses || l.isLate() {
+			return rows, &open[0].stop, nil
+		}
+	}
+}
+
 // find returns, in order, the rows that entries name. There are no others up to stop; nil is the end of the range.
 func (l *lookup) find() (rows []row.Position, stop *row.Position, err error) {
 	bounds, some := l.bounds()
@@ -241,30 +307,8 @@ func (l *lookup) find() (rows []row.Position, stop *row.Position, err error) {
 		return nil, nil, nil
 	}
 	wanted := min(cmp.Or(l.spec.RowLimit, lookupEntries), lookupEntries)
-	each := min(wanted, 2*wanted/len(l.keys)+leastEntries)
-	found, stops := make([][]entry, len(l.keys)), make([]*row.Position, len(l.keys))
-	err = inParallel(len(l.keys), func(i int) (err error) {
-		found[i], stops[i], err = l.readEntries(l.level, storage.ReadSpec{Token: vnodes.PartitionToken(l.keys[i]), Key: l.keys[i],
-			Slices: []storage.Slice{bounds}, RowLimit: each, ByteLimit: lookupBytes/len(l.keys) + 1})
-		return err
-	})
-	if err != nil {
+	if rows, stop, err = l.follow(bounds, wanted); err != nil {
 		return nil, nil, err
-	}
-	for i, end := range stops {
-		for _, e := range found[i] {
-			rows = append(rows, e.row)
-		}
-		if end == nil || end.Done {
-			continue
-		}
-		at, err := rowOfEntry(l.entries, end.Clustering)
-		if err != nil {
-			return nil, nil, err
-		}
-		if stop == nil || compareRows(at, *stop) < 0 {
-			stop = &at
-		}
 	}
 	rows = slices.DeleteFunc(rows, func(at row.Position) bool {
 		return stop != nil && compareRows(at, *stop) > 0 || !inSlices(l.spec.Slices, at.Clustering)
@@ -296,16 +340,23 @@ func (l *lookup) readWave(wave [][]row.Position) (*row.Position, error) {
 	})
 	for i := 0; i < len(wave) && err == nil; i++ {
 		before := l.kept
+		l.most = max(l.most, len(pages[i]))
 		var stop *row.Position
-		if stop, err = l.keepMatches(pages[i]); stop != nil && !stop.Done {
+		stop, err = l.keepMatches(pages[i])
+		if stop != nil && !isBehind(stop, lastRow(wave[i])) {
 			return stop, err
 		}
 		l.c.stats.GlobalIndexes.Stale.Add(int64(len(wave[i]) - (l.kept - before)))
-		if l.page.Len() >= lookupBytes {
+		if l.page.Len() >= mostLookupBytes {
 			return lastRow(wave[i]), err
 		}
 	}
 	return nil, err
+}
+
+// isBehind reports whether a read of a partition that ended at stop has passed one of its rows.
+func isBehind(stop, at *row.Position) bool {
+	return stop.Done || stop.Clustering != nil && !stop.Inclusive && bytes.Compare(stop.Clustering, at.Clustering) >= 0
 }
 
 // keepMatches adds the rows of one partition that have one of the values, and returns where its read stopped.
