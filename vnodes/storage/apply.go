@@ -219,9 +219,6 @@ func (e *Engine) merge(w *write, marker byte, clustering, fragment []byte) {
 // commit makes the write visible, in its order with whoever rewrites the same keys, and sees to done.
 func (e *Engine) commit(w *write, ms []row.Mutation, done func(error)) {
 	err := beforeCommit.Hit()
-	if w.batch != nil {
-		e.spacing.writes.Add(int64(max(len(ms), 1)))
-	}
 	e.doubt.begin(w.slots, w.ended)
 	e.hot.lockShared(&w.stripes)
 	e.order.RLock()

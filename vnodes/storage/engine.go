@@ -130,7 +130,6 @@ type Engine struct {
 	cacheRoom   cacheRoom
 	state       *readState // nil: Pebble's memory may not be read
 	direct      directReads
-	spacing     syncSpacing
 	advised     atomic.Uintptr // the address of the last memtable that was given huge pages (prefetch.go)
 
 	log       atomic.Pointer[logState] // the newest log

@@ -288,12 +288,9 @@ func (f *guardFile) sync(full bool, do func() error) error {
 	}
 	err := point.Hit()
 	if err == nil {
-		call, begun := f.g.e.slow.begin(f), time.Now()
+		call := f.g.e.slow.begin(f)
 		err = do()
 		f.g.e.slow.end(call)
-		if f.log {
-			f.g.e.spacing.synced(time.Since(begun))
-		}
 	}
 	if err != nil && !fault.Planted("storage/failed-sync-ignored") {
 		f.g.e.fail(fmt.Errorf("%w: sync %s: %w", ErrFailStop, f.name, err))
