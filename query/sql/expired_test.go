@@ -86,3 +86,21 @@ func (c *client) as(role string) *client {
 	other.session.Internal, other.session.Identity = false, role
 	return &other
 }
+
+// Retention changes the table without anybody's statement, so no query should fail because of it.
+func TestQueryOutlivesRetention(t *testing.T) {
+	c := start(t, 1, 1)[0]
+	c.must("CREATE TABLE t (k int, at timestamp, v int, PRIMARY KEY (k, at))" + keepsRollups)
+	day := time.Now().UTC().Truncate(24*time.Hour).AddDate(0, 0, -8)
+	c.must("INSERT INTO t (k, at, v) VALUES (1, %d, 7)", day.UnixMilli())
+	const text = "SELECT sum(v) FROM t GROUP BY time_bucket(interval '1 day', at)"
+	early, err := c.Engine().PlanOnlySQL(t.Context(), nil, text, "ks", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.expireBefore(day)
+	res, err := c.Engine().Run(t.Context(), &c.session, early, &c.params)
+	if err != nil || res.RowCount != 1 {
+		t.Fatalf("got %+v, %v; want the row of the expired day", res, err)
+	}
+}
