@@ -33,6 +33,7 @@ const (
 	maxAttempts = 3 // to shuffle one operator; then it runs on the coordinator
 	// An input with less than this part of Options.ShuffleRows is read to its end first, since it may be broadcast.
 	largeShare = 4
+	sliver     = 1.0 / 128 // of the ring
 )
 
 // ShuffleStats counts the shuffles of a node.
@@ -128,7 +129,7 @@ func (q *query) shuffleOf(n operators.Node) *sql.Shuffle {
 	return s
 }
 
-// Substitute implements operators.Substituter. It looks at the first batch of a Group's or Window's input.
+// Substitute implements operators.Substituter. It looks at the first batches of a Group's or Window's input.
 func (q *query) Substitute(n operators.Node) operators.Node {
 	s := q.shuffleOf(n)
 	if _, isJoin := n.(*sql.Join); s == nil || isJoin { // Move is asked about joins
@@ -140,16 +141,21 @@ func (q *query) Substitute(n operators.Node) operators.Node {
 		input.Give = func(x *operators.Run, columns operators.Set, yield func(*operators.Batch) bool) {
 			next, stop := iter.Pull(x.Rows(s.Inputs[0], columns))
 			defer stop()
-			first, ok := next()
-			if !ok {
+			first, rows := q.sample(s, next)
+			if len(first) == 0 {
 				return
 			}
 			all := func(yield func(*operators.Batch) bool) {
-				for b, ok := first, true; ok && yield(b); {
+				for _, b := range first {
+					if !yield(b) {
+						return
+					}
+				}
+				for b, ok := next(); ok && yield(b); {
 					b, ok = next()
 				}
 			}
-			if result = q.shuffle(x, s, need, []operators.Input{{Rows: first.N, Stream: all}}); result == nil {
+			if result = q.shuffle(x, s, need, []operators.Input{{Rows: rows, Stream: all}}); result == nil {
 				all(yield)
 			}
 		}
@@ -157,6 +163,19 @@ func (q *query) Substitute(n operators.Node) operators.Node {
 			result(yield)
 		}
 	}}
+}
+
+// sample takes the first batch of an input. The first range may be a sliver of the ring, whose few rows tell nothing
+// about the rest, so it takes a second one then.
+func (q *query) sample(s *sql.Shuffle, next func() (*operators.Batch, bool)) (first []*operators.Batch, rows int) {
+	for b, ok := next(); ok; b, ok = next() {
+		first, rows = append(first, b), rows+b.N
+		f := q.flows[s.Paged(0)]
+		if len(first) == 2 || f == nil || f.share >= sliver || q.ShuffleRows == ShuffleAll || f.rows >= operators.BatchRows {
+			break
+		}
+	}
+	return first, rows
 }
 
 // shuffleJoin is shuffle for a join that does not move now.
