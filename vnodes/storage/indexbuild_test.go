@@ -147,18 +147,28 @@ func TestAnIndexIsDropped(t *testing.T) {
 	for i := range 50 {
 		apply(t, e, insert(testTable, "k", strconv.Itoa(i), 1, "3"))
 	}
-	disable, err := fault.Enable("storage/build-page", func() error { return errors.Join(setTablesOnly(e), e.dropAbsent()) })
+	// The engine's own builder reaches the fault too, perhaps late. It must not drop the second index.
+	drop := sync.OnceValue(func() error { return errors.Join(setTablesOnly(e), e.dropAbsent()) })
+	var reached atomic.Bool
+	disable, err := fault.Enable("storage/build-page", func() error {
+		reached.Store(true)
+		return drop()
+	})
 	check(t, err)
 	check(t, setIndexes(e, plainIndex))
 	disable()
+	if !reached.Load() {
+		t.Fatal("the index was not dropped during its build")
+	}
+	check(t, drop())
 	if n := stored(t, e, plainIndex.ID); n != 0 {
 		t.Errorf("%d entries are left of an index that was dropped while it was built", n)
 	}
 	again := plainIndex
-	again.ID++
+	again.ID = e.tables.Load().highest + 1 // a lower ID would count as dropped until now
 	check(t, setIndexes(e, again))
 	if n := stored(t, e, again.ID); n != 50 {
-		t.Errorf("%d entries, want 50", n)
+		t.Fatalf("%d entries, want 50", n)
 	}
 	x := e.tables.Load().indexes[again.ID]
 	check(t, setTablesOnly(e))
