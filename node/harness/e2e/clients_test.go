@@ -55,7 +55,7 @@ var clients = []client{
 // clientsPostgresPort is the port that clients/postgres connects to.
 const clientsPostgresPort = "15435"
 
-// postgres is the program that uses psycopg and SQLAlchemy.
+// postgres is the program that uses psycopg, SQLAlchemy and Django.
 func postgres() client {
 	c := python("postgres", "postgres_suite.py")
 	c.folder, c.flags = "postgres", map[string]string{"postgres-port": clientsPostgresPort}

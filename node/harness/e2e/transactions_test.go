@@ -2,9 +2,15 @@ package e2e
 
 import (
 	"flag"
+	"fmt"
+	"os/exec"
+	"strings"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node/harness/cluster"
 	"github.com/nodedb/nodedb/node/harness/history"
 )
 
@@ -33,4 +39,77 @@ func TestRow35Transactions(t *testing.T) {
 	ofBank, ofLists := bank.finish(), lists.finish()
 	report(t, 35, began, "%d transactions, %d kills, %d pauses; %d on lists (%s); %d on the bank (%s)",
 		done(), (faults+1)/2, faults/2, onLists(), ofLists, onBank(), ofBank)
+}
+
+// TestVotesOfADeadCoordinator kills a node while it coordinates transfers. The other nodes must finish or abort them
+// within two seconds, although no client reads those partitions.
+func TestVotesOfADeadCoordinator(t *testing.T) {
+	campaignOnly(t, time.Minute)
+	const clients, kills = 32, 10
+	c := startCluster(t, 3)
+	dying := c.Nodes[0]
+	exec1(t, dial(t, dying), "CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3}",
+		"CREATE TABLE ks.t (k int PRIMARY KEY, v int) WITH transactional_mode = 'mixed_reads'")
+	openVotes := func() float64 {
+		const name = "nodedb_transactions_open_votes"
+		return counterOf(t, c.Nodes[1], name) + counterOf(t, c.Nodes[2], name)
+	}
+	left, slowest := 0.0, time.Duration(0)
+	for range kills {
+		var running sync.WaitGroup
+		client, ctx := dial(t, dying), deadline(t, time.Minute)
+		for i := range clients {
+			transfer := fmt.Sprintf("BEGIN TRANSACTION UPDATE ks.t SET v = 1 WHERE k = %d; "+
+				"UPDATE ks.t SET v = 1 WHERE k = %d; COMMIT TRANSACTION", 2*i, 2*i+1)
+			running.Go(func() {
+				for err := error(nil); err == nil; {
+					_, err = cluster.Ask(ctx, client, consistency.Quorum, transfer)
+				}
+			})
+		}
+		eventually(t, func() string {
+			return not(counterOf(t, dying, "nodedb_transactions_committed_total") > 500, "500 commits")
+		})
+		killed := time.Now()
+		kill(t, dying)
+		left += openVotes()
+		eventually(t, func() string { return not(openVotes() == 0, "no open vote") })
+		slowest = max(slowest, time.Since(killed))
+		running.Wait()
+		start(t, c, dying)
+	}
+	t.Logf("%d kills left %.0f open votes, which were resolved within %v", kills, left, slowest)
+	if left == 0 || slowest > 2*time.Second {
+		t.Error("want open votes, resolved within 2 s")
+	}
+}
+
+// TestPgbench runs pgbench's default script. Each of its transactions adds one amount to four tables.
+func TestPgbench(t *testing.T) {
+	campaignOnly(t, time.Minute)
+	if _, err := exec.LookPath("pgbench"); err != nil {
+		t.Skip("requires PostgreSQL's pgbench and psql")
+	}
+	const port = "15436"
+	c := newCluster(t, 3, map[string]string{"postgres-port": port})
+	start(t, c, c.Nodes...)
+	run := func(program string, args ...string) string {
+		t.Helper()
+		args = append([]string{"-h", c.Nodes[0].IP, "-p", port, "-U", "ann"}, args...)
+		out, err := exec.CommandContext(deadline(t, 5*time.Minute), program, args...).CombinedOutput()
+		if err != nil {
+			t.Fatalf("%s %v: %v\n%s", program, args, err, out)
+		}
+		return strings.TrimSpace(string(out))
+	}
+	run("psql", "-c", "CREATE SCHEMA bank")
+	run("pgbench", "-i", "bank")
+	t.Log(run("pgbench", "--client", "4", "--transactions", "250", "--max-tries", "1000", "bank"))
+	got := run("psql", "-At", "-d", "bank", "-c", `SELECT count(*),
+		sum(delta) - (SELECT sum(abalance) FROM pgbench_accounts),
+		sum(delta) - (SELECT sum(tbalance) FROM pgbench_tellers),
+		sum(delta) - (SELECT sum(bbalance) FROM pgbench_branches) FROM pgbench_history`)
+	if want := "1000|0|0|0"; got != want {
+		t.Errorf("the history's rows, and its differences from the three sums: got %s, want %s", got, want)
+	}
 }

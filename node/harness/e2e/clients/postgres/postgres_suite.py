@@ -1,13 +1,18 @@
-"""Uses psycopg and SQLAlchemy against the PostgreSQL port. TestClients in node/harness/e2e runs it and reads its output."""
+"""Uses psycopg, SQLAlchemy and Django on the PostgreSQL port. TestClients in node/harness/e2e runs it and reads its output."""
 
+import contextlib
 import datetime
 import decimal
 import sys
 import traceback
 
+import django
+import django.conf
+import django.db.models
 import psycopg
 import sqlalchemy as sa
 from psycopg.types.json import Jsonb
+from sqlalchemy import orm
 
 LOGIN = f"ann@{sys.argv[1]}:15435/shop"  # the port is clientsPostgresPort
 URL = "postgresql://" + LOGIN
@@ -70,14 +75,68 @@ def errors_have_their_classes() -> None:
     raise AssertionError("a missing table was read")
 
 
+def sqlalchemy_orm_with_its_defaults() -> None:
+    class Base(orm.DeclarativeBase):
+        pass
+
+    class User(Base):
+        __tablename__ = "users"
+        id: orm.Mapped[int] = orm.mapped_column(primary_key=True)
+        email: orm.Mapped[str] = orm.mapped_column(unique=True)
+        visits: orm.Mapped[int] = orm.mapped_column(default=0)
+
+    engine = sa.create_engine("postgresql+psycopg://" + LOGIN)
+    Base.metadata.create_all(engine)
+    with orm.Session(engine) as session:
+        ann, bob = User(email="ann"), User(email="bob")
+        session.add_all([ann, bob])
+        session.commit()
+        ann.visits += 1
+        session.delete(bob)
+        session.commit()
+        session.add_all([User(email="cy"), User(email="ann")])
+        try:
+            session.commit()
+        except sa.exc.IntegrityError:
+            session.rollback()
+        equal([(user.email, user.visits) for user in session.scalars(sa.select(User))], [("ann", 1)])
+
+
+def django_with_its_defaults() -> None:
+    database = {"ENGINE": "django.db.backends.postgresql", "NAME": "shop", "USER": "ann", "HOST": sys.argv[1], "PORT": 15435}
+    django.conf.settings.configure(DATABASES={"default": database})
+    django.setup()
+    models = django.db.models
+
+    class Book(models.Model):
+        title = models.CharField(max_length=50, unique=True)
+        copies = models.PositiveIntegerField(default=1)
+        added = models.DateTimeField(auto_now_add=True)
+
+        class Meta:
+            app_label = "library"
+
+    with django.db.connection.schema_editor() as editor:
+        editor.create_model(Book)
+    Book.objects.bulk_create([Book(title="a"), Book(title="b")])
+    equal(Book.objects.get_or_create(title="c")[1], True)
+    equal(Book.objects.filter(title="a").update(copies=models.F("copies") + 1), 1)
+    Book.objects.get(title="b").delete()
+    with contextlib.suppress(django.db.IntegrityError), django.db.transaction.atomic():
+        Book.objects.create(title="d")
+        Book.objects.create(title="a")
+    equal(list(Book.objects.order_by("title").values_list("title", "copies")), [("a", 2), ("c", 1)])
+
+
 for check in (
     create_and_reflect, values_come_back, copy_update_and_fetch_in_parts, group_by_local_day, errors_have_their_classes,
+    sqlalchemy_orm_with_its_defaults, django_with_its_defaults,
 ):
     print("check", check.__name__)
     try:
         check()
         print("ok")
-    except (AssertionError, psycopg.Error, sa.exc.SQLAlchemyError) as e:
+    except (AssertionError, psycopg.Error, sa.exc.SQLAlchemyError, django.db.Error) as e:
         traceback.print_exc()
         print("fail", " ".join(repr(e).split()))
 print("end")
