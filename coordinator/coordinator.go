@@ -249,6 +249,7 @@ type Coordinator struct {
 	groups       groups        // conditional requests, by partition
 	busy         busy          // partitions at which other coordinators' get in the way
 	counted      atomic.Uint64 // numbers of CountMessages
+	turns        atomic.Uint64 // numbers of LineMessages
 	lives        lives
 	batchHolders atomic.Pointer[batchHolders] // of the newest view that a batch came under
 	stats        Stats

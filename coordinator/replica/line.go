@@ -74,14 +74,18 @@ func (r *Replica) handleLine(in *rpc.Inbound) {
 	})
 }
 
-// begin notes a turn, which ends by itself after a while.
+// begin notes a turn, which ends by itself after a while. An older release may give two turns one id, and a message
+// may arrive twice: those turns end together.
 func (l *line) begin(id turnID, leave func(), weight int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	earlier := l.mu.in[id]
 	timer := time.AfterFunc(maxTurn+time.Duration(weight)*coordinator.GracePerWeight, func() { l.end(id) })
 	l.mu.in[id] = func() {
 		timer.Stop()
-		leave()
+		if leave(); earlier != nil {
+			earlier()
+		}
 	}
 }
 

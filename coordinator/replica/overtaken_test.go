@@ -198,3 +198,20 @@ func TestDropRounds(t *testing.T) {
 		}
 	})
 }
+
+// Older releases take a turn's id from their clock, which repeats itself while it is not trusted.
+func TestTurnsWithOneIDAllEnd(t *testing.T) {
+	bubble(t, 1, 1, func(t *testing.T, c *testCluster) {
+		l := &c.nodes[0].replica.line
+		l.mu.in = map[turnID]func(){}
+		ctx, cancel := context.WithTimeout(context.Background(), 4*maxTurn)
+		defer cancel()
+		for _, partition := range []string{"a", "b", "a", "b"} {
+			leave, _, err := l.Enter(ctx, partition, 0)
+			if err != nil {
+				t.Fatalf("no turn at %s: %v", partition, err)
+			}
+			l.begin(turnID{id: 1}, leave, 0)
+		}
+	})
+}
