@@ -82,6 +82,9 @@ func (c *HLC) Accept(ahead time.Duration) bool {
 	c.base.Add(int64(now))
 	c.doubt.Store(nil)
 	if now < 0 && !c.startAnew() {
+		if c.Trusted() != nil { // neither this node nor a majority has stamped with the time that ends here
+			was = c.last.Load()
+		}
 		c.lift(was) // others have stamped up to here
 		c.standAt(was)
 		c.slow(steady)
