@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/fault"
 )
 
@@ -70,7 +71,7 @@ func (s *Store) perform(j job) {
 	}
 	if j.save {
 		err := s.savePosition(j.peer)
-		if errors.Is(err, errSync) {
+		if errors.Is(err, disk.ErrSync) {
 			err = s.fail(s.progressPath(j.peer.id), err)
 		}
 		if err != nil {
@@ -191,6 +192,9 @@ func (s *Store) rotate(p *peer) error {
 	if _, err := f.Write(appendHeader(nil, p.id)); err != nil {
 		f.Close()
 		s.o.FS.Remove(name)
+		if errors.Is(err, disk.ErrSync) {
+			return s.fail(name, err)
+		}
 		return fmt.Errorf("hints: write to %s: %w", name, err)
 	}
 	p.nextSeq++
@@ -227,7 +231,7 @@ func (s *Store) cutTail(p *peer) error {
 		err = s.replaceFile(name, b[:p.abandoned.size])
 	}
 	p.abandoned = nil
-	if errors.Is(err, errSync) {
+	if errors.Is(err, disk.ErrSync) {
 		return s.fail(name, err)
 	}
 	if err != nil && !errors.Is(err, os.ErrNotExist) { // delivered meanwhile
@@ -316,7 +320,7 @@ func (s *Store) replaceFile(name string, b []byte) error {
 	}
 	_, err = f.Write(b)
 	if err == nil {
-		err = failedSync(f.Sync())
+		err = disk.FailedSync(f.Sync())
 	}
 	if err = errors.Join(err, f.Close()); err != nil {
 		s.o.FS.Remove(name + tmpSuffix)
@@ -328,17 +332,7 @@ func (s *Store) replaceFile(name string, b []byte) error {
 	return s.syncDir()
 }
 
-func (s *Store) syncDir() error { return failedSync(s.sync(s.o.Dir)) }
-
-// errSync marks the errors of syncs: they stop the store, wherever they come from.
-var errSync = errors.New("sync failed")
-
-func failedSync(err error) error {
-	if err == nil {
-		return nil
-	}
-	return fmt.Errorf("%w: %w", errSync, err)
-}
+func (s *Store) syncDir() error { return disk.FailedSync(s.sync(s.o.Dir)) }
 
 func (s *Store) sync(name string) error {
 	dir, err := s.o.FS.OpenDir(name)

@@ -128,7 +128,7 @@ func (f *file) begin() error {
 		if f.unwritten = f.unwritten[n:]; err != nil {
 			return err
 		}
-		f.failed = f.SyncData()
+		f.failed = disk.FailedSync(f.SyncData())
 	}
 	return f.failed
 }
