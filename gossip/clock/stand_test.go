@@ -79,3 +79,18 @@ func TestWhoStandsFarAheadIsNotFollowed(t *testing.T) {
 		t.Errorf("timestamps are %s from noon; the one a day ahead: %v", span(ahead), c.Trusted())
 	}
 }
+
+// A majority of the wall clocks jumps ahead and comes back. Only one node has followed, and it was never trusted there.
+func TestAJumpThatNobodyStampedWithIsForgotten(t *testing.T) {
+	a, b, c := newMachine(t, noon, 0), newMachine(t, noon, 0), newMachine(t, noon, 0)
+	a.Now()
+	a.wall.jump(time.Hour)
+	b.wall.jump(time.Hour)
+	if a.asks(b, c); a.Doubt() != nil || a.Trusted() == nil {
+		t.Fatalf("want the jump followed and not trusted, got %v and %v", a.Doubt(), a.Trusted())
+	}
+	a.wall.jump(-time.Hour)
+	b.wall.jump(-time.Hour)
+	judgeAll(a, b, c)
+	mustAgree(t, a, b, c)
+}

@@ -42,6 +42,7 @@ type conf struct {
 	loads    []string      // workloads; nil: all but those of one family alone
 	reread   bool          // registers are read twice, through two machines
 	mend     mend          // the family's, unless its shape says another
+	jumps    bool          // the final checks wait for the nodes to compare their clocks: see inTime
 	steady   int           // the last so many machines: only they coordinate, and nothing befalls them while they do; 0: all coordinate, and all may fail
 }
 

@@ -87,6 +87,12 @@ func (w *world) liveness(clients []history.Client) {
 		w.conf.purge > 0 && !w.purged() || !w.await(quietBound, "quiet", w.unquiet) {
 		return
 	}
+	if w.conf.jumps {
+		var ok bool
+		if clients, ok = w.inTime(ctx, clients); !ok {
+			return
+		}
+	}
 	first := clients[w.seed%uint64(len(clients))]
 	if slices.Contains(w.conf.loads, "memory") && !w.refilled() {
 		w.fail("memory tables have not their rows again after %v", refillWait)

@@ -1,11 +1,17 @@
 package sim
 
 import (
+	"context"
+	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/rpc/simnet"
+	"github.com/nodedb/nodedb/node/harness/history"
 )
 
 // transactionsShape has the sessions run transactions on a few partitions. A seed is short, and has few ranges.
@@ -37,10 +43,45 @@ func transactionsFaults(r *rand.Rand, c *conf) []*fault {
 	}
 	if r.IntN(3) == 0 {
 		c.mend = byReads // as in the family clocks: the times of repairs say nothing then
+		c.jumps = true
 		list = append(list, &fault{kind: kindClock, at: ms(r, 1000, 8000), last: ms(r, 500, 4000),
 			who: shuffled(r, all(c))[:1+r.IntN(c.nodes)], ahead: pick[time.Duration](r, 1, -1) * pick(r, ms(r, 1, 5000), time.Hour)})
 	}
 	return list
+}
+
+// clockBound is how long an idle node may take to compare its clock with the others'.
+const clockBound = 70 * time.Second
+
+// inTime returns the clients of the nodes whose timestamps are those of the majority, once all other nodes refuse
+// writes. A node does that for as long as timestamps that it gave with a wrong clock are ahead.
+func (w *world) inTime(ctx context.Context, clients []history.Client) (agreeing []history.Client, ok bool) {
+	write := history.Statement{CQL: "DELETE FROM check.lists0 WHERE k = -1", Level: consistency.Quorum}
+	ok = w.await(clockBound, "with one time", func() string {
+		list, why := w.nodes()
+		if why != "" {
+			return why
+		}
+		stamps := make([]int64, len(list))
+		for i, n := range list {
+			stamps[i] = n.Engine().Executor().Cluster().Timestamp()
+		}
+		median := slices.Sorted(slices.Values(stamps))[(len(stamps)-1)/2]
+		agreeing = nil
+		for i, stamp := range stamps {
+			apart := time.Duration(stamp-median) * time.Microsecond
+			if apart.Abs() <= clock.DefaultMaxSkew {
+				agreeing = append(agreeing, clients[i])
+			} else if apart < 0 || !strings.Contains(fmt.Sprint(clients[i].Run(ctx, &write).Err), "can't be trusted") {
+				return fmt.Sprintf("the timestamps of machine %d are %v from the majority's", i+1, apart)
+			}
+		}
+		if 2*len(agreeing) <= len(list) {
+			return "no majority agrees on the time"
+		}
+		return ""
+	})
+	return agreeing, ok
 }
 
 func transactionsMovesShape(r *rand.Rand, c *conf) {
