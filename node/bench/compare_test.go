@@ -196,6 +196,24 @@ func TestCompareFlights(t *testing.T) {
 	}
 }
 
+// With --rate, all passes are open loops.
+func TestComparisonAtAFixedRateIsPrinted(t *testing.T) {
+	at := func(system string, cpu float64) Pass {
+		return Pass{system, &Report{Rate: 500, Results: []Result{{Workload: "insert", OpsPerSec: 500, ServerCPU: cpu}}}}
+	}
+	c := &Comparison{PeerName: "peer", Passes: []Pass{at("nodedb", 111), at("peer", 444)}}
+	c.summarize("nodedb")
+	var out strings.Builder
+	if err := c.Print(&out); err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{"at a fixed rate", "111", "444", "0.25"} {
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("%q is missing in:\n%s", want, out.String())
+		}
+	}
+}
+
 // TestCompareAtHalf: the rate of the open loop is half of what the peer reached, on both.
 func TestCompareAtHalf(t *testing.T) {
 	loopback.Require(t)

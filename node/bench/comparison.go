@@ -137,19 +137,22 @@ func ratio(own, peer float64) float64 {
 
 // Print writes the table of ratios, that of the fixed rates, and what was wanted.
 func (c *Comparison) Print(out io.Writer) error {
-	if len(c.Rows) == 0 {
+	if len(c.Rows)+len(c.Half) == 0 {
 		return nil
 	}
 	r := c.Passes[0].Report
 	fmt.Fprintf(out, "%d nodes, replication %d, %s; nodedb syncs %s, %s syncs %s; %s client; mean of two passes, in both orders\n", c.Nodes, r.Replication,
 		r.Consistency, c.Sync, c.PeerName, c.PeerSync, r.Driver)
-	if err := c.printRows(out, c.Rows, "in flight", func(r *Row) string { return fmt.Sprint(r.InFlight) }); err != nil {
-		return err
+	const scheduled = "with latency measured from each operation's scheduled start"
+	heading := "at a fixed rate, " + scheduled
+	if len(c.Rows) > 0 {
+		if err := c.printRows(out, c.Rows, "in flight", func(r *Row) string { return fmt.Sprint(r.InFlight) }); err != nil {
+			return err
+		}
+		heading = fmt.Sprintf("at half of the rate that %s reached, %s; one pass", c.PeerName, scheduled)
 	}
 	if len(c.Half) > 0 {
-		_, _ = fmt.Fprintf(out, "\n"+
-			"at half of the rate that %s reached, with latency measured from each operation's scheduled start; one "+
-			"pass\n", c.PeerName)
+		_, _ = fmt.Fprintf(out, "\n%s\n", heading)
 		if err := c.printRows(out, c.Half, "rate", func(r *Row) string { return rate(r.Rate) }); err != nil {
 			return err
 		}

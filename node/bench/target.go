@@ -78,7 +78,7 @@ func (c *Comparison) judge() {
 		}
 	}
 	for i := range c.Half {
-		if row := &c.Half[i]; row.P99 > 0 {
+		if row := &c.Half[i]; row.P99 > 0 && len(c.Rows) > 0 { // without those, the rate was the user's
 			c.Verdicts = append(c.Verdicts, verdict(row.Workload+": p99 at half of the peer's rate", row.P99, halfP99Target, false))
 		}
 	}
