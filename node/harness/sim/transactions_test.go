@@ -42,7 +42,7 @@ func transactionsFaults(r *rand.Rand, c *conf) []*fault {
 		at += f.last + ms(r, 1500, 3500)
 	}
 	if r.IntN(3) == 0 {
-		c.mend = byReads // as in the family clocks: the times of repairs say nothing then
+		c.mend = byReads // repair timestamps are meaningless once clocks jump
 		c.jumps = true
 		list = append(list, &fault{kind: kindClock, at: ms(r, 1000, 8000), last: ms(r, 500, 4000),
 			who: shuffled(r, all(c))[:1+r.IntN(c.nodes)], ahead: pick[time.Duration](r, 1, -1) * pick(r, ms(r, 1, 5000), time.Hour)})
