@@ -265,6 +265,9 @@ func (p *proposer) round() (done bool, err error) {
 	if m == nil {
 		return p.writeNothing(ballot, promises)
 	}
+	if err := p.c.identify(view, m, int64(ballot.Time)); err != nil {
+		return true, err
+	}
 	if view.HasGlobalIndex(m.Storage) {
 		end, err := p.c.enterRound(p.ctx, view, p.r, []Write{{p.r.Table, *m}})
 		defer end()

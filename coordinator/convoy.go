@@ -43,7 +43,8 @@ type rider struct {
 // mayRide reports whether the transaction is contended, and can see other riders' writes in its pages.
 func (t *transactor) mayRide() bool {
 	return t.r.Shareable && !t.rode && t.span == nil && len(t.parts) <= maxConvoyParts && t.busyParticipants() > 0 &&
-		!slices.ContainsFunc(t.r.Reads, limited)
+		!slices.ContainsFunc(t.r.Reads, limited) &&
+		!slices.ContainsFunc(t.parts, func(p *participant) bool { return p.r.Table.Log != nil }) // a convoy would be one change
 }
 
 // limited reports whether a read's page can't be brought up to date by merging earlier writes into it.

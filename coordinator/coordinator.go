@@ -96,6 +96,11 @@ type View struct {
 	schemaEpoch   uint64
 
 	indexed map[row.StorageID]*schema.Table // those with global indexes
+
+	// See logged.go.
+	logged    map[row.StorageID]*schema.Table
+	logs      []*schema.Table // the same, in the order of their logs' storage ids
+	logsEpoch uint64          // replicas know all these logs from this epoch on
 }
 
 // NewView computes the placements of all keyspaces.
@@ -106,6 +111,7 @@ func NewView(epoch uint64, ring *vnodes.Ring, catalog *schema.Catalog) *View {
 	}
 	v.noteTransactional()
 	v.noteGlobalIndexes()
+	v.noteChangeLogs()
 	return v
 }
 
@@ -250,6 +256,7 @@ type Coordinator struct {
 	busy         busy          // partitions at which other coordinators' get in the way
 	counted      atomic.Uint64 // numbers of CountMessages
 	turns        atomic.Uint64 // numbers of LineMessages
+	changes      atomic.Uint32 // numbers of ChangeIDs
 	lives        lives
 	batchHolders atomic.Pointer[batchHolders] // of the newest view that a batch came under
 	stats        Stats

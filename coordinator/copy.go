@@ -24,7 +24,7 @@ func (c *Coordinator) ReadFrom(n *vnodes.Node, r *ReadRequest, done func(page []
 
 // readFence gives the epochs that a read and its repairs run under. They carry no timestamp of this node: a clock that isn't trusted doesn't stop them.
 func (c *Coordinator) readFence(view *View, t *schema.Table) Fence {
-	f := Fence{Ring: view.Ring.Epoch(), Needs: max(view.Ring.Epoch(), t.Epoch, view.Horizons.Of(t.Storage).Needs())}
+	f := Fence{Ring: view.Ring.Epoch(), Needs: max(view.Ring.Epoch(), t.Epoch, view.Horizons.Of(t.Storage).Needs(), view.logsEpoch)}
 	if c.Clock.Trusted() == nil {
 		f.Clock = c.Clock.Now()
 	}

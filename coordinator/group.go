@@ -103,8 +103,9 @@ func (g *groups) leave(name string, group []*member, err error) {
 }
 
 // shares reports whether two requests for one partition can be decided in one round: both look at rows that they name.
+// A change log has to get them one by one.
 func (r *ConditionalRequest) shares(o *ConditionalRequest) bool {
-	return r.Serial == o.Serial && r.Level == o.Level && r.Table.ID == o.Table.ID && len(r.Spec.Slices) > 0 && len(o.Spec.Slices) > 0
+	return r.Table.Log == nil && r.Serial == o.Serial && r.Level == o.Level && r.Table.ID == o.Table.ID && len(r.Spec.Slices) > 0 && len(o.Spec.Slices) > 0
 }
 
 // specOf is what all members look at.

@@ -445,10 +445,16 @@ func (t *transactor) vote(writes []Write, stamp int64) (*Vote, error) {
 	for _, at := range v.Participants {
 		p := t.byName[partitionName(at.Storage, at.Key)]
 		m, err := p.mutation(written[p.name], t.r.Level)
+		if err == nil {
+			err = t.c.identify(t.view, m, int64(t.ballot.Time))
+		}
 		if err != nil {
 			return nil, err
 		}
 		p.value = (&Proposal{Origin: t.ballot, Stamp: stamp + t.r.Span + 2, Mutation: m.Append(nil), Vote: v}).Append(nil)
+		if !m.ID.IsZero() {
+			size += m.Size() // for the outbox
+		}
 		if size += len(p.value); size > MaxTransactionBytes {
 			return nil, errWritesTooLarge
 		}

@@ -200,6 +200,9 @@ func (c *Coordinator) planWrite(ctx context.Context, r *WriteRequest, until time
 	op.mu.done = done
 	err := op.checkStillPlain()
 	if err == nil {
+		err = op.identifyWrites()
+	}
+	if err == nil {
 		err = op.plan()
 	}
 	if err == nil {
@@ -335,7 +338,7 @@ func (op *writeOp) assign(n *vnodes.Node, target int) {
 
 // fence gives the epochs the attempt runs under. The clock is for other nodes.
 func (op *writeOp) fence() Fence {
-	f := Fence{Ring: op.view.Ring.Epoch(), Needs: op.view.Ring.Epoch()}
+	f := Fence{Ring: op.view.Ring.Epoch(), Needs: max(op.view.Ring.Epoch(), op.view.logsEpoch)}
 	for i := range op.r.Writes {
 		f.Needs = max(f.Needs, op.r.Writes[i].Table.Epoch, op.mutation(i).Admitted)
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/nodedb/nodedb/antientropy"
 	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/changes"
 	"github.com/nodedb/nodedb/coordinator/trace"
 	"github.com/nodedb/nodedb/gossip/address"
 	"github.com/nodedb/nodedb/gossip/clock"
@@ -56,6 +57,7 @@ type cluster struct {
 	door          atomic.Pointer[native.Server]        // nil until it is open
 	sql           atomic.Pointer[distributed.Runner]   // nil until then, and without SQL
 	transactional atomic.Pointer[transactional.Keeper] // nil until it is wired
+	changes       atomic.Pointer[changes.Service]      // likewise
 	waits         sync.WaitGroup                       // goroutines of Await
 
 	applying  sync.Mutex     // one state at a time is published
@@ -120,6 +122,10 @@ func (c *cluster) Write(ctx context.Context, r *coordinator.WriteRequest, done f
 
 // Read gives one page.
 func (c *cluster) Read(ctx context.Context, r *coordinator.ReadRequest, done func(page []byte, err error)) {
+	if r.Table.AsOf != 0 {
+		c.Changes().ReadAsOf(ctx, r, done)
+		return
+	}
 	c.coordinator.Read(ctx, r, done)
 }
 
@@ -130,6 +136,9 @@ func (c *cluster) Conditional(ctx context.Context, r *coordinator.ConditionalReq
 
 // ReadNow gives a page that is at hand.
 func (c *cluster) ReadNow(r *coordinator.ReadRequest, buf []byte) (page []byte, ok bool) {
+	if r.Table.AsOf != 0 {
+		return nil, false
+	}
 	return c.coordinator.ReadNow(r, buf)
 }
 
@@ -153,6 +162,7 @@ func (c *cluster) ChangeSchema(ctx context.Context, ch *schema.Change) (target s
 			warning, unfinished))
 	}
 	waiting, err := c.awaitTransactional(ctx, ch, st.Catalog)
+	waiting = strings.TrimSpace(waiting + " " + c.awaitChangeLog(ctx, ch, st.Catalog))
 	return target, strings.TrimSpace(warning + " " + waiting), err
 }
 
@@ -162,6 +172,7 @@ func (c *cluster) ProposeSchema(ctx context.Context, ch *schema.Change) (*metalo
 		older := *ch
 		older.Role.Hash, ch = new(schema.BcryptOf(*ch.Role.Hash)), &older
 	}
+	ch = c.withLogChange(ctx, ch)
 	inPlace := &metalog.Entry{Kind: metalog.EntrySchema, Change: ch.Append(nil)}
 	if ch.Op != schema.AlterKeyspace {
 		return c.log.Propose(ctx, inPlace)

@@ -175,7 +175,7 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 	for _, run := range []func(context.Context){
 		n.hints.Run, n.topology.Run, n.topology.Refill, n.topology.Rebuild, n.skew.Run, n.repairer.Run, n.batches.Run,
 		n.forgetRounds, n.snapshots.Run, n.keepBackups, n.cluster.keepAddresses, n.history.Run,
-		func(ctx context.Context) { watchVotes(ctx, n) }, n.cluster.transactional.Load().Run,
+		func(ctx context.Context) { watchVotes(ctx, n) }, n.cluster.transactional.Load().Run, n.cluster.Changes().Run,
 	} {
 		n.goBackground(func() { run(life) })
 	}

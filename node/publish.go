@@ -51,6 +51,9 @@ func (n *Node) applied(st *metalog.State, target schema.Target) {
 	if k := n.cluster.transactional.Load(); k != nil {
 		k.Wake()
 	}
+	if s := n.cluster.Changes(); s != nil {
+		s.ViewChanged()
+	}
 	if g := n.cluster.members.Load(); g != nil {
 		(*g).SetEpoch(st.Epoch)
 	}

@@ -30,6 +30,7 @@ func (n *Node) openPurge(life uint64) error {
 	n.purger.Store(p)
 	openTransactional(n)
 	openRetention(n)
+	openChanges(n)
 	return nil
 }
 

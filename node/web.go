@@ -37,6 +37,7 @@ func (n *Node) newWeb(engine *query.Engine, authenticate security.Authenticator,
 	return httpapi.New(httpapi.Options{
 		Authenticate: authenticate,
 		PromQL:       engine,
+		Changes:      engine,
 		Spool:        spool,
 		Ingest:       ingest.New(ingest.Options{Engine: engine, MaxSeries: n.Config.MaxActiveSeries, Now: n.Host.Wall, Metrics: n.metrics}),
 		Bearer:       n.security.Bearer(), Certified: n.security.Certified,

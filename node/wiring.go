@@ -205,6 +205,7 @@ func (n *Node) serveTransport() error {
 	n.transport.Handle(rpc.VerbPing, func(in *rpc.Inbound) { in.Reply(nil, nil) })
 	err := n.topology.Attach(topology.Parts{
 		Log: n.log, Coordinator: n.coordinator, Replica: n.replica, Repairer: n.repairer, Hints: n.hints, Batches: n.batches,
+		Changes: c.Changes(),
 	})
 	if err == nil {
 		n.transport.Serve()

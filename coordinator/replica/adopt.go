@@ -182,6 +182,7 @@ func (r *Replica) adopt(name string, both [2][]byte) error {
 		pairs = append(pairs, own.accepted(name))
 	}
 	r.watchIfVote(name, own)
+	r.noteStored(name, own, 0)
 	return r.keep(name, own, pairs...)
 }
 

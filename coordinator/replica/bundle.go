@@ -231,6 +231,7 @@ func (r *Replica) commitAll(view *coordinator.View, steps []bundled, done func(e
 	}
 	done = r.durably(vote, done)
 	r.Store.ApplyWith(wrote, pairs, func(err error) {
+		r.outbox.wrote(pairs)
 		for i := range steps {
 			r.committed(steps[i].name, steps[i].changed, err)
 		}

@@ -37,6 +37,9 @@ type Store interface {
 	PutSystem(pairs ...storage.Pair) error
 	ScanSystemFrom(prefix, after string, f func(key string, value []byte) bool) error
 	ApplyWith(ms []row.Mutation, pairs []storage.Pair, done func(error))
+	// What follows is for the outbox.
+	ScanSystemRange(start, end string, f func(key string, value []byte) bool) error
+	Sync() error
 }
 
 // Options of New.
@@ -77,10 +80,11 @@ type Replica struct {
 	Options
 	readers *readers
 	writer  *writer
-	turns   turns        // of partitions' rounds
-	known   known        // of these rounds
-	open    openVotes    // of transactions
-	line    line         // of coordinators at partitions
+	turns   turns     // of partitions' rounds
+	known   known     // of these rounds
+	open    openVotes // of transactions
+	line    line      // of coordinators at partitions
+	outbox  outbox
 	hinted  atomic.Int64 // when hints last came, ns
 	atOnce  atomic.Uint64
 	counts  counts
@@ -101,6 +105,8 @@ func New(o Options) *Replica {
 	r := &Replica{Options: o, writer: newWriter(o.Store, o.Cork)}
 	r.shards.Store(o.Incarnation)
 	r.open.init()
+	r.outbox.arrived = make(chan struct{}, 1)
+	r.writer.wrote = r.outbox.wrote
 	if o.QueuedBytes > 0 {
 		r.writer.mostBytes = min(o.QueuedBytes, maxQueuedBytes)
 	}
@@ -309,6 +315,13 @@ func (r *Replica) apply(m *coordinator.WriteMessage, ms []row.Mutation, done fun
 	}
 	ms = above(view, ms, func(h row.Horizon, admitted uint64) int64 { return floorOf(m, h, admitted) })
 	q := queued{ms: ms, admitted: admitted, m: m, done: done}
+	if !m.Background || !fault.Planted("changes/hints-skip-the-outbox") {
+		q.outbox = appendOutbox(nil, view, ms)
+	}
+	if err := r.outbox.admit(q.outbox); err != nil {
+		q.end(err)
+		return
+	}
 	if m.Background {
 		r.hinted.Store(time.Now().UnixNano())
 		r.writer.addBackground(q)

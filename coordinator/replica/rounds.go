@@ -242,6 +242,11 @@ func (r *Replica) promise(view *coordinator.View, name string, m *coordinator.Pr
 	if err != nil {
 		return nil, nil, err
 	}
+	if s.acceptor.Promised.Less(m.Ballot) {
+		if floor := r.promiseLogged(view, name, m); floor != 0 {
+			s.acceptor.Promised = paxos.Ballot{Time: uint64(floor + 1)}
+		}
+	}
 	promise, changed := s.acceptor.Prepare(m.Ballot)
 	reply := &coordinator.PrepareReply{OK: promise.OK, Promised: promise.Promised, Committed: s.committed, Stamp: s.stamp, Recent: s.commits(m.Lost), Unsettled: s.unsettled}
 	if a := s.acceptor.Accepted; a != nil {
@@ -356,6 +361,7 @@ func (r *Replica) Commit(m *coordinator.ProposalMessage, done func(error)) {
 	name := roundName(mutation.Storage, int64(mutation.Token), mutation.Key)
 	if p.Origin == (paxos.Ballot{}) {
 		r.known.noteEnded(name, m.Ballot)
+		r.endedLogged(name, &mutation, m.Ballot)
 		done(nil)
 		return
 	}
@@ -372,6 +378,7 @@ func (r *Replica) Commit(m *coordinator.ProposalMessage, done func(error)) {
 			return
 		}
 		r.Store.ApplyWith(w.rows, w.pairs, func(err error) {
+			r.outbox.wrote(w.pairs)
 			r.committed(name, w.changed, err)
 			answer(err)
 		})
@@ -397,7 +404,7 @@ func (r *Replica) commitOf(view *coordinator.View, name string, m *coordinator.P
 	if coordinator.WritesSomething(mutation) {
 		w.rows = above(view, []row.Mutation{*mutation}, commitFloor)
 	}
-	w.pairs = markerOf(name, s, m.Ballot, p.Vote, mutation)
+	w.pairs = appendOutbox(markerOf(name, s, m.Ballot, p.Vote, mutation), view, w.rows)
 	if !s.committed.Less(m.Ballot) { // a later round ended here first; what this one wrote may be missing, for messages overtake each other
 		return w, nil
 	}

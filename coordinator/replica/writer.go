@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 const (
@@ -40,7 +41,8 @@ const (
 // Invariant: while messages are queued, the writer runs or its wake-up is on its way.
 type writer struct {
 	store      applier
-	mostBytes  int // in queue
+	wrote      func([]storage.Pair) // hears of entries of the outbox before their write is answered
+	mostBytes  int                  // in queue
 	cork       *wake.Cork
 	wake       wake.Bell
 	requested  atomic.Int64 // when a request came and found none waiting, or a read came, ns
@@ -63,6 +65,7 @@ type writer struct {
 type queued struct {
 	ms       []row.Mutation
 	points   []series.Batch // instead of ms
+	outbox   []storage.Pair // the entries of those in ms that are logged
 	size     int
 	admitted coordinator.Admitted      // ends with it
 	m        *coordinator.WriteMessage // for its trace
@@ -79,11 +82,19 @@ func (q *queued) end(err error) {
 // applier is the part of a Store that writes.
 type applier interface {
 	Apply(ms []row.Mutation, done func(error))
+	ApplyWith(ms []row.Mutation, pairs []storage.Pair, done func(error))
 	ApplySeries(batches []series.Batch, done func(error))
 }
 
 // apply writes mutations or points, of which one is empty.
-func (w *writer) apply(ms []row.Mutation, points []series.Batch, done func(error)) {
+func (w *writer) apply(ms []row.Mutation, points []series.Batch, outbox []storage.Pair, done func(error)) {
+	if len(outbox) > 0 {
+		w.store.ApplyWith(ms, outbox, func(err error) {
+			w.wrote(outbox)
+			done(err)
+		})
+		return
+	}
 	if len(points) > 0 {
 		w.store.ApplySeries(points, done)
 		return
@@ -121,6 +132,9 @@ func (w *writer) touched(now time.Time) bool {
 // add queues a message; its end may be called from any goroutine.
 func (w *writer) add(q queued) {
 	q.size = sizeOf(q.ms)
+	for i := range q.outbox {
+		q.size += len(q.outbox[i].Value)
+	}
 	for i := range q.points {
 		q.size += len(q.points[i].Sections)
 	}
@@ -323,15 +337,17 @@ func (b *batch) end() {
 func (w *writer) write(b *batch) {
 	w.ended.Add(1)
 	if len(b.messages) == 1 {
-		w.apply(b.messages[0].ms, b.messages[0].points, b.done)
+		w.apply(b.messages[0].ms, b.messages[0].points, b.messages[0].outbox, b.done)
 		return
 	}
 	var points []series.Batch
+	var outbox []storage.Pair
 	for i := range b.messages {
 		b.all = append(b.all, b.messages[i].ms...)
 		points = append(points, b.messages[i].points...)
+		outbox = append(outbox, b.messages[i].outbox...)
 	}
-	w.apply(b.all, points, b.done)
+	w.apply(b.all, points, outbox, b.done)
 }
 
 // written answers a batch's messages. Their answers leave together.
@@ -354,7 +370,7 @@ func (b *batch) oneByOne() {
 	for i := range b.messages {
 		q := &b.messages[i]
 		all.Add(1)
-		b.w.apply(q.ms, q.points, func(err error) {
+		b.w.apply(q.ms, q.points, q.outbox, func(err error) {
 			q.end(err)
 			all.Done()
 		})

@@ -8,7 +8,7 @@ import (
 // Protocol versions. They also number the formats of metadata entries (gossip/metalog/version.go).
 const (
 	// Version is the protocol version of this release.
-	Version = 14
+	Version = 15
 	// FirstGatedVersion is the first version whose verbs wait for the cluster version. An older verb is always sent,
 	// and a node that lacks it answers CodeNoHandler.
 	FirstGatedVersion = 10
@@ -24,6 +24,7 @@ var lastVerbs = []struct {
 	{10, VerbIngest},
 	{12, VerbIngest},
 	{13, VerbBundle},
+	{14, VerbBundle},
 }
 
 // Since is the protocol version that a node needs to serve the verb.

@@ -81,6 +81,8 @@ const (
 	VerbBarrier
 	// VerbBundle has a replica run one Paxos step on several partitions of a transaction.
 	VerbBundle
+	// VerbChanges carries the steps of publishing a change log.
+	VerbChanges
 )
 
 // Errors of a call. Remote failures come back as *RemoteError.

@@ -11,7 +11,7 @@ var verbNames = [...]string{
 	VerbRepairRun: "repair-run", VerbBatchLog: "batch-log", VerbBatchDone: "batch-done", VerbLine: "line", VerbRounds: "rounds", VerbCount: "count",
 	VerbPastRounds: "past-rounds", VerbJoin: "join", VerbPurge: "purge", VerbHot: "hot",
 	VerbPoints: "points", VerbMarkers: "markers", VerbFinishVotes: "finish-votes", VerbBarrier: "barrier",
-	VerbBundle: "bundle",
+	VerbBundle: "bundle", VerbChanges: "changes",
 }
 
 // String is the verb's name in logs and errors.

@@ -45,7 +45,7 @@ func (a *API) sendFile(ctx context.Context, t *schema.Table, ms []row.Mutation) 
 	view, admitted := a.Coordinator.Admission.Enter(a.Cluster)
 	defer admitted.Leave()
 	place, _, ok := view.PlacementOf(t)
-	if !ok || !neverPurges(t) || view.HasGlobalIndex(t.Storage) { // only writes get entries
+	if !ok || !neverPurges(t) || view.HasGlobalIndex(t.Storage) || view.LogOf(t.Storage) != nil { // only writes get entries and ids
 		return len(ms), errNoFiles
 	}
 	head, size := ingestHead{1, view.Ring.Epoch(), t.Storage, vnodes.Range{Start: ms[0].Token - 1}}, 0

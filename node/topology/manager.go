@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/antientropy/stream"
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/batchlog"
+	"github.com/nodedb/nodedb/coordinator/changes"
 	"github.com/nodedb/nodedb/coordinator/replica"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/metalog"
@@ -89,6 +90,7 @@ type Parts struct {
 	Repairer    *antientropy.Repairer
 	Hints       *hints.Store
 	Batches     *batchlog.Log
+	Changes     *changes.Service
 }
 
 // Manager carries out this node's part in topology changes.

@@ -179,7 +179,8 @@ func (tm *Manager) streamWholeRange(ctx context.Context, ring uint64, job *strea
 }
 
 // withPaxosState calls rows to stream a range, and transfers the source's Paxos state with it. The state is read before
-// the rows and stored after them, so the data of every commit in it is here by then.
+// the rows and stored after them, so the data of every commit in it is here by then. Unpublished changes of
+// the range come along too.
 func (tm *Manager) withPaxosState(ctx context.Context, job *streamJob, rows func() error) error {
 	paxosState, err := tm.Coordinator.RoundsFrom(job.from, job.table, job.span)
 	for tries := job.tries; err != nil && tries > 1 && ctx.Err() == nil; tries-- {
@@ -193,7 +194,11 @@ func (tm *Manager) withPaxosState(ctx context.Context, job *streamJob, rows func
 		return err
 	}
 	job.hasPaxosState = len(paxosState) > 0
-	if err := rows(); err != nil || len(paxosState) == 0 || fault.Planted("topology/joiner-forgets-rounds") {
+	if err := rows(); err != nil {
+		return err
+	}
+	err = tm.Changes.CopyOutbox(ctx, job.from, job.table.Storage, job.span)
+	if err != nil || len(paxosState) == 0 || fault.Planted("topology/joiner-forgets-rounds") {
 		return err
 	}
 	return tm.Replica.Adopt(paxosState)

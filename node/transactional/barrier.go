@@ -199,9 +199,12 @@ type repair struct {
 // repaired starts the repair for a table's migration unless that was done, and waits a while for it.
 func (k *Keeper) repaired(life context.Context, running *sync.WaitGroup, t *schema.Table, ring uint64) error {
 	k.mu.Lock()
-	r := k.mu.repairs[t.Storage]
-	if r == nil || r.since != t.MigratingSince || r.ring != ring {
-		r = &repair{since: t.MigratingSince, ring: ring, done: make(chan struct{})}
+	r, since := k.mu.repairs[t.Storage], t.MigratingSince
+	if since == 0 && t.Log != nil {
+		since = t.Log.Epoch
+	}
+	if r == nil || r.since != since || r.ring != ring {
+		r = &repair{since: since, ring: ring, done: make(chan struct{})}
 		k.mu.repairs[t.Storage] = r
 		running.Go(func() {
 			defer close(r.done)

@@ -64,6 +64,7 @@ type Options struct {
 // Keeper is one node's part. One node at a time drives a table's pending work (driverOf), through these steps:
 //
 //	migration     barrier: drain, deliver, repair; then Table.MigratingSince is cleared
+//	change log    the same barrier; then ChangeLog.Starting is cleared
 //	unique index  barrier: drain, finish rounds; then UniqueScanning; claims for all rows; then UniqueReady
 //	global index  barrier: drain, deliver; entries for all rows; then Index.Building is cleared
 //
@@ -158,8 +159,10 @@ func building(t *schema.Table) *schema.Index {
 	return nil
 }
 
+func startingLog(t *schema.Table) bool { return t.Log != nil && t.Log.Starting }
+
 func pending(t *schema.Table) bool {
-	return t.MigratingSince != 0 || building(t) != nil || buildingGlobal(t) != nil
+	return t.MigratingSince != 0 || startingLog(t) || building(t) != nil || buildingGlobal(t) != nil
 }
 
 // members are the nodes that may hold or coordinate writes.
@@ -220,7 +223,9 @@ func (k *Keeper) drive(ctx context.Context, id row.StorageID) {
 		if pause == maxPause && err.Error() != told && ctx.Err() == nil {
 			told = err.Error()
 			message := "a transactional table is waiting"
-			if t.MigratingSince == 0 && building(t) == nil {
+			if t.MigratingSince == 0 && startingLog(t) {
+				message = "the start of a change log is waiting"
+			} else if t.MigratingSince == 0 && building(t) == nil {
 				message = "the build of a global index is waiting"
 			}
 			k.Logger.Info(message, "keyspace", t.Keyspace, "table", t.Name, "why", err)
@@ -239,6 +244,12 @@ func (k *Keeper) step(ctx context.Context, t *schema.Table, progress *scan) (err
 			return err
 		}
 		return k.report(ctx, t, schema.TxnChange{Migrated: t.MigratingSince})
+	}
+	if startingLog(t) {
+		if err := k.barrier(ctx, t, stepDrain, stepDeliver, stepRepair); err != nil {
+			return err
+		}
+		return k.propose(ctx, t, schema.More{Log: &schema.LogChange{Started: t.Log.Storage}})
 	}
 	x := building(t)
 	if x == nil {
@@ -284,9 +295,13 @@ func (k *Keeper) noteFailure(x *schema.Index, duplicate *exec.DuplicateError) {
 
 // report records progress in the catalog, and returns when this node's view has it.
 func (k *Keeper) report(ctx context.Context, t *schema.Table, progress schema.TxnChange) error {
+	return k.propose(ctx, t, schema.More{Txn: &progress})
+}
+
+func (k *Keeper) propose(ctx context.Context, t *schema.Table, progress schema.More) error {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	change := schema.Change{Op: schema.AlterTable, IfExists: true, Keyspace: t.Keyspace, Name: t.Name, More: schema.More{Txn: &progress}}
+	change := schema.Change{Op: schema.AlterTable, IfExists: true, Keyspace: t.Keyspace, Name: t.Name, More: progress}
 	st, _, err := k.Log.Propose(ctx, &metalog.Entry{Kind: metalog.EntrySchema, Change: change.Append(nil)})
 	if err != nil {
 		return err

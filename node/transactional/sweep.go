@@ -19,7 +19,7 @@ func (k *Keeper) sweep(ctx context.Context) {
 		catalog := k.Node.View().Catalog
 		k.forgetRepairs(func(r *repair, id row.StorageID) bool {
 			t, ok := catalog.TableByStorage(id)
-			return !ok || t.MigratingSince < r.since && t.Epoch > r.since
+			return !ok || t.MigratingSince < r.since && t.Epoch > r.since && !startingLog(t)
 		})
 		for _, t := range catalog.Stored() {
 			for _, x := range t.Uniques() {

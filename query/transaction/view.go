@@ -150,6 +150,9 @@ func (v *View) Read(ctx context.Context, r *coordinator.ReadRequest, done func([
 // read returns a page with the writes up to a number.
 func (v *View) read(ctx context.Context, asked *coordinator.ReadRequest, number int64, how need) ([]byte, error) {
 	t := asked.Table
+	if t.AsOf != 0 { // the past does not change
+		return v.b.fetch(ctx, asked)
+	}
 	if err := v.checkRead(asked); err != nil {
 		return nil, err
 	}

@@ -15,6 +15,8 @@ const (
 	Clustering = 4 * Key
 	// Mutation bounds an encoded mutation, its key included: so also a cell, a statement's or a batch's writes, and a hint.
 	Mutation = 16 * mib
+	// LoggedMutation takes the place of Mutation in a table with a change log, whose batches are mutations themselves.
+	LoggedMutation = Mutation - mib
 	// Row is where a row, or what a partition holds beside its rows, may not grow any more. Writes read nothing, so it is known a little late, and differently on each
 	// replica: a row may end above it, by what is written meanwhile. So nothing that a row meets afterwards has this limit: it travels in parts of Part.
 	Row = 32 * mib

@@ -177,7 +177,7 @@ func (m *Mutation) Above(timestamp int64) Mutation {
 	h, _ := DecodeHeader(m.Header)
 	h = h.deletionsAbove(timestamp)
 	h.Static = Shadow(nil, h.Static, timestamp)
-	above := Mutation{Storage: m.Storage, Token: m.Token, Key: m.Key, Header: h.Append(nil), Admitted: m.Admitted}
+	above := Mutation{Storage: m.Storage, Token: m.Token, Key: m.Key, Header: h.Append(nil), Admitted: m.Admitted, ID: m.ID}
 	for _, e := range m.Rows {
 		if e.Fragment = Shadow(nil, e.Fragment, timestamp); len(e.Fragment) > 0 {
 			above.Rows = append(above.Rows, e)

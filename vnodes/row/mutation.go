@@ -23,6 +23,7 @@ type Mutation struct {
 	Rows    []Entry
 	// Admitted is the metadata epoch under which a coordinator admitted a write into a reopened past (Horizon.Admit); 0 for all others.
 	Admitted uint64
+	ID       ChangeID // zero unless the table has a change log
 }
 
 // The bytes of a mutation (little-endian):
@@ -32,10 +33,14 @@ type Mutation struct {
 //
 // Version 2 has Admitted, a uvarint that is not 0, behind the token. Only a table that was reopened has such mutations, so all members can read them.
 //
+// Version 3 has the ID behind the token, and then Admitted, which may be 0. Only a table with a change log has such
+// mutations.
+//
 // No fragment is empty. The end follows from the lengths, so mutations can stand one behind the other.
 const (
 	mutationVersion  = 1
 	admittedVersion  = 2
+	loggedVersion    = 3
 	mutationFixed    = 13 // version, storage, token
 	minFragmentBytes = 11 // a row tombstone alone; a row with a cell takes 13
 	minEntryBytes    = 2 + minFragmentBytes
@@ -47,7 +52,10 @@ func (m *Mutation) Append(dst []byte) []byte {
 	dst = append(dst, mutationVersion)
 	dst = le.AppendUint32(dst, uint32(m.Storage))
 	dst = le.AppendUint64(dst, uint64(m.Token))
-	if m.Admitted != 0 {
+	if !m.ID.IsZero() {
+		dst[version] = loggedVersion
+		dst = binary.AppendUvarint(m.ID.Append(dst), m.Admitted)
+	} else if m.Admitted != 0 {
 		dst[version] = admittedVersion
 		dst = binary.AppendUvarint(dst, m.Admitted)
 	}
@@ -65,7 +73,7 @@ func (m *Mutation) Append(dst []byte) []byte {
 
 // MutationPlace reads from a mutation's bytes where it goes, and looks at nothing else.
 func MutationPlace(b []byte) (StorageID, vnodes.Token, error) {
-	if len(b) < mutationFixed || b[0] != mutationVersion && b[0] != admittedVersion {
+	if len(b) < mutationFixed || b[0] < mutationVersion || b[0] > loggedVersion {
 		_, _, err := DecodeMutation(b) // says what is wrong
 		return 0, 0, err
 	}
@@ -85,7 +93,9 @@ func (m *Mutation) entries() (n int) {
 // Size is the number of bytes that Append writes.
 func (m *Mutation) Size() int {
 	size := mutationFixed + sizeBytes(m.Key) + sizeBytes(m.Header) + uvarintLen(uint64(m.entries()))
-	if m.Admitted != 0 {
+	if !m.ID.IsZero() {
+		size += ChangeIDBytes + uvarintLen(m.Admitted)
+	} else if m.Admitted != 0 {
 		size += uvarintLen(m.Admitted)
 	}
 	for i := range m.Rows {
@@ -144,9 +154,15 @@ func (m *Mutation) read(b []byte) (rest []byte, err error) {
 		return nil, corrupt("mutation of %d bytes", len(b))
 	}
 	at := mutationFixed
-	if b[0] == admittedVersion {
+	if b[0] == loggedVersion {
+		if at += ChangeIDBytes; len(b) < at || ReadChangeID(b[mutationFixed:]).Time <= 0 {
+			return nil, corrupt("id of a mutation")
+		}
+		m.ID = ReadChangeID(b[mutationFixed:])
+	}
+	if b[0] == admittedVersion || b[0] == loggedVersion {
 		var size int
-		if m.Admitted, size = uvarint(b[at:]); size == 0 || m.Admitted == 0 {
+		if m.Admitted, size = uvarint(b[at:]); size == 0 || m.Admitted == 0 && b[0] == admittedVersion {
 			return nil, corrupt("epoch of a mutation")
 		}
 		at += size

@@ -1,6 +1,7 @@
 package schema
 
 import (
+	"cmp"
 	"maps"
 	"regexp"
 	"slices"
@@ -86,7 +87,7 @@ func (e *edit) apply() (Target, error) {
 			return Target{}, invalid("%s", why)
 		}
 	}
-	if err := e.notOfSQLView(); err != nil {
+	if err := cmp.Or(e.notOfSQLView(), e.ch.checkLogOfView()); err != nil {
 		return Target{}, err
 	}
 	switch e.ch.Op {

@@ -54,6 +54,9 @@ func (e *edit) createTable() (Target, error) {
 	if err := e.createdTransactional(k, t.Index()); err != nil {
 		return Target{}, err
 	}
+	if err := e.alterLog(k, t); err != nil {
+		return Target{}, err
+	}
 	e.own(k).Tables[name] = t
 	return Target{"CREATED", "TABLE", k.Name, name, ""}, nil
 }
@@ -230,7 +233,7 @@ func (e *edit) alterTable() (Target, error) {
 	t := old.rebuilt(e.next.Epoch, func(*Column) {})
 	t.Options.Extra = maps.Clone(t.Options.Extra)
 	steps := []func(*Keyspace, *Table) error{e.alterCompact, e.alterRules, e.add, e.drop, e.rename, e.alterOptions, e.alterDeclared, e.expire}
-	for _, step := range append(steps, e.alterGlobal, e.alterTransactional) {
+	for _, step := range append(steps, e.alterGlobal, e.alterTransactional, e.alterLog) {
 		if err := step(k, t); err != nil {
 			return Target{}, err
 		}
@@ -421,6 +424,7 @@ func (e *edit) emptied(t *Table) *Table {
 	n.Storage = e.next.Highest
 	n.Indexes, n.MigratingSince = e.truncated(t.Indexes), 0
 	n.forgetExpiry()
+	n.Log = e.truncatedLog(n)
 	n.eachView(func(v *View) {
 		e.next.Highest++
 		v.Storage = e.next.Highest

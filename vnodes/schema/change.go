@@ -21,11 +21,14 @@ import (
 // So has 8, that of More.SQL.
 // So has 9, that of an aggregate with a combine function, of an Expiry, of a TxnChange and of optionsOfVersion13.
 // So has 10, that of a global index.
-const changeVersion = 10
+// So has 11, that of More.Log.
+const changeVersion = 11
 
 // Version is the first byte of the change's bytes.
 func (c *Change) Version() byte {
 	switch class, _ := IndexClass(c.Index.Using); {
+	case c.More.Log != nil:
+		return 11
 	case class == ClassGlobal:
 		return 10
 	case c.More.Function.Combine != "", c.More.Expiry != nil, c.More.Txn != nil, hasOptionOfVersion13(c.Options):

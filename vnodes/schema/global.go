@@ -52,8 +52,11 @@ func (t *Table) EntriesOf(x *Index) *Table {
 	return entries.Index()
 }
 
-// hiddenTables returns the tables of the claims and entries of t's indexes.
+// hiddenTables returns the tables of t's change log, and those of the claims and entries of its indexes.
 func (c *Catalog) hiddenTables(t *Table) (list []*Table) {
+	for _, id := range t.logStorages() {
+		list = append(list, c.byStorage[id])
+	}
 	for _, x := range t.Indexes {
 		switch {
 		case x.Unique != nil:

@@ -24,6 +24,7 @@ type More struct {
 	SQL       *SQLChange    `msgpack:",omitempty"` // from version 8 on
 	Expiry    *Expiry       `msgpack:",omitempty"` // AlterTable, from version 9 on
 	Txn       *TxnChange    `msgpack:",omitempty"` // from version 9 on
+	Log       *LogChange    `msgpack:",omitempty"` // from version 11 on
 }
 
 // ColumnRules are the rules of a column by its name.
@@ -44,18 +45,19 @@ type tableMore struct {
 	MigratingSince uint64         `msgpack:",omitempty"`
 	Unique         []storedUnique `msgpack:",omitempty"`
 
-	Building []string `msgpack:",omitempty"` // from version 11 on
+	Building []string   `msgpack:",omitempty"` // from version 11 on
+	Log      *ChangeLog `msgpack:",omitempty"` // from version 12 on
 }
 
 func (t *Table) more() (m tableMore, some bool) {
-	m = tableMore{Compact: t.Compact, Views: append([]*View(nil), t.Views...), Dropped: t.Dropped}
+	m = tableMore{Compact: t.Compact, Views: append([]*View(nil), t.Views...), Dropped: t.Dropped, Log: t.Log}
 	for _, c := range t.Columns {
 		if !c.none() {
 			m.Rules = append(m.Rules, ColumnRules{Column: c.Name, Rules: c.Rules})
 		}
 	}
 	m.MigratingSince, m.Unique, m.Building = t.MigratingSince, t.storedUniques(), t.building()
-	return m, m.MigratingSince != 0 || len(m.Unique)+len(m.Building) > 0 || m.Compact || len(m.Rules)+len(m.Views)+len(m.Dropped) > 0
+	return m, m.Log != nil || m.MigratingSince != 0 || len(m.Unique)+len(m.Building) > 0 || m.Compact || len(m.Rules)+len(m.Views)+len(m.Dropped) > 0
 }
 
 func (k *Keyspace) hasMore() bool {
@@ -93,6 +95,7 @@ func (r *reader) tableMore(t *Table) {
 	t.MigratingSince = m.MigratingSince
 	r.uniques(t, m.Unique)
 	r.building(t, m.Building)
+	r.changeLog(t, m.Log)
 	for _, one := range m.Rules {
 		if c := t.byName[one.Column]; c != nil {
 			c.Rules = one.Rules

@@ -133,10 +133,14 @@ type Table struct {
 	SQL          bool            // its keyspace's
 	ReadOnly     bool            // while its rows are copied to a table with another key
 	Series       *Series         // nil unless it was created WITH series
+	Log          *ChangeLog      // nil unless its writes are logged
 
 	// MigratingSince is the epoch at which ALTER TABLE made the table transactional, while plain writes from before
 	// may still be missing on some replicas; else 0. Transactions refuse such a table.
 	MigratingSince uint64
+
+	// AsOf, if not 0, makes this the table as it was at a time, in microseconds. No catalog has such a table.
+	AsOf int64
 
 	// Of a view, which is in no keyspace's Tables (View.Of); else nil.
 	Base *Table

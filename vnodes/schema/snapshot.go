@@ -22,7 +22,8 @@ import (
 //	column:   | name | id | kind | position+1 | desc | type |
 //	index:    | name | storage id | column | target | using | options map |
 //
-// The first byte is the version: 11, laid out as 9, where Catalog.hasVersion14.
+// The first byte is the version: 12, laid out as 9, where a table has a change log.
+// 11, laid out as 9, where Catalog.hasVersion14.
 // 10, laid out as 9, where an aggregate has a combine function or a table has one of optionsOfVersion13.
 // 9 where there is what declared.go has. 8, laid out as 6, where a table has records of dropped columns.
 // 7, laid out as 6, where a table has an option of lookup.go. 6 where there are views of SQL: a map of them follows the functions of each keyspace.
@@ -32,7 +33,7 @@ import (
 //
 // Lists are a count and their members by name, columns in the order of SELECT *. The Version is not written: it is a
 // hash of these bytes without the roles, which are nothing that drivers have to read again.
-const catalogVersion = 11
+const catalogVersion = 12
 
 // Append writes the whole catalog (versioned, canonical); DecodeCatalog reads it. For the metadata log's snapshots.
 func (c *Catalog) Append(dst []byte) []byte {
@@ -55,6 +56,9 @@ func (c *Catalog) appendKeyspaces(dst []byte, version byte) []byte {
 }
 
 func (c *Catalog) version() byte {
+	if c.hasChangeLog() {
+		return 12
+	}
 	if c.hasVersion14() {
 		return 11
 	}
@@ -377,6 +381,9 @@ func (c *Catalog) seal() {
 			c.byStorage[t.Storage] = t
 			for _, x := range t.Uniques() {
 				c.byStorage[x.Unique.Claims] = t.ClaimsOf(x)
+			}
+			for _, hidden := range t.logTables() {
+				c.byStorage[hidden.Storage] = hidden
 			}
 			for _, x := range t.Globals() {
 				c.byStorage[x.Storage] = t.EntriesOf(x)

@@ -151,7 +151,21 @@ func (e *Engine) scanSpace(space byte, prefix, after string, f func(name string,
 	if after != "" {
 		lower = append(appendSystemKey(nil, space, after), 0)
 	}
-	it, err := e.systemIterator(&pebble.IterOptions{LowerBound: lower, UpperBound: appendSystemKey(nil, space+1, "")})
+	return e.scanBetween(all, lower, appendSystemKey(nil, space+1, ""), f)
+}
+
+// ScanSystemRange is ScanSystem for the keys from start up to, but not including, end. Unlike a prefix, that keeps it
+// from stepping over the deleted entries behind the last one.
+func (e *Engine) ScanSystemRange(start, end string, f func(key string, value []byte) bool) error {
+	if err := e.enter(); err != nil {
+		return err
+	}
+	defer e.leave()
+	return e.scanBetween(nil, appendSystemKey(nil, spaceSystem, start), appendSystemKey(nil, spaceSystem, end), f)
+}
+
+func (e *Engine) scanBetween(all, lower, upper []byte, f func(name string, value []byte) bool) error {
+	it, err := e.systemIterator(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
 	if err != nil {
 		return e.readError("scan system entries", err)
 	}

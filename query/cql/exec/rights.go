@@ -121,3 +121,21 @@ func refuseInternal(role string, p schema.Permissions, on schema.Resource) error
 	}
 	return nil
 }
+
+// Masks returns the expressions through which a role sees the masked columns of a plain SELECT, by their names.
+func (x *Executor) Masks(role string, p *plan.Plan) (masks map[string]*plan.Expr, err error) {
+	if p.Masked == nil {
+		return nil, nil
+	}
+	me, err := (&request{x: x, params: &Params{Identity: role}}).asker()
+	if err != nil || me.may(schema.MayUnmask, p.Masked.On) {
+		return nil, err
+	}
+	masks = map[string]*plan.Expr{}
+	for i, name := range p.Masked.Select.Names {
+		if c, ok := p.Masked.Select.Table.Column(name); ok && c.Mask != nil {
+			masks[name] = p.Masked.Select.Exprs[i]
+		}
+	}
+	return masks, nil
+}

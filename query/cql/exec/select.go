@@ -31,8 +31,12 @@ func (r *request) selectRows(sel *plan.Select) (*Result, error) {
 	if err := r.guardSelect(sel); err != nil {
 		return nil, err
 	}
+	sel, err := r.inThePast(sel)
+	if err != nil {
+		return nil, err
+	}
 	w := &walk{lends: true}
-	err := w.open(r, sel)
+	err = w.open(r, sel)
 	switch {
 	case err != nil:
 	case sel.Table.Virtual:
@@ -95,6 +99,7 @@ func (w *walk) result(res *Result) {
 	}
 	if w.next != nil && o.left != 0 {
 		w.next.statement, w.next.left, w.next.table = statementHash(r.plan.Hash, &r.env), o.left, tableMark(w.sel.Table)
+		w.next.asOf = w.sel.Table.AsOf
 		res.PageState = w.next.append(nil)
 	}
 }

@@ -185,7 +185,7 @@ func (s *startedRead) release() {
 }
 
 func (x *Executor) startRead(ctx context.Context, p *plan.Plan, sel *plan.Select, params *Params, done func(*Result, error)) bool {
-	if x.started.reads.Load() >= maxStartedReads || checkReadLevel(params.Level) != nil || ctx.Err() != nil {
+	if x.started.reads.Load() >= maxStartedReads || sel.AsOf != nil || checkReadLevel(params.Level) != nil || ctx.Err() != nil {
 		return false
 	}
 	s := newStartedRead()

@@ -13,6 +13,7 @@ import (
 // Select is a planned SELECT.
 type Select struct {
 	Table *schema.Table
+	AsOf  *AsOf // nil: the present
 	Where *Where
 	// Exprs are the result's values, in order. For SELECT JSON they are the document's members, by Names.
 	Exprs []*Expr
@@ -67,7 +68,7 @@ func (c *compiler) selectStatement(st *cql.Select) (*Select, error) {
 	}
 	s.Filtering = s.Filtering || c.table.IsLog() && len(s.Where.Filters) > 0
 	s.Where.analysed()
-	for _, step := range []func(*cql.Select, *Select) error{c.onlyStatics, c.distinct, c.groupBy, c.orderBy, c.limits} {
+	for _, step := range []func(*cql.Select, *Select) error{c.onlyStatics, c.distinct, c.groupBy, c.orderBy, c.limits, c.asOf} {
 		if err := step(st, s); err != nil {
 			return nil, err
 		}

@@ -140,6 +140,8 @@ func (c *compiler) transactionRead(st *cql.Select) (*Select, error) {
 	switch {
 	case len(st.GroupBy) > 0:
 		return nil, at(st, "No GROUP BY clause allowed within a transaction")
+	case st.AsOf != nil:
+		return nil, at(st, "No AS OF SYSTEM TIME clause allowed within a transaction")
 	case len(st.OrderBy) > 0:
 		return nil, at(st, "No ORDER BY clause allowed within a transaction")
 	}

@@ -323,6 +323,10 @@ func (p *parser) selectStatement(at Pos) Statement {
 	}
 	p.expect("FROM")
 	st.Table = p.qualified("a table")
+	if l := p.lex; p.is("AS") && l.next().sym == "OF" {
+		p.expect("AS", "OF", "SYSTEM", "TIME")
+		st.AsOf = p.value()
+	}
 	if p.accept("WHERE") {
 		st.Where = p.where()
 	}

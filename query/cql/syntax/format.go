@@ -63,6 +63,7 @@ func (w *printer) selectStatement(st *Select) {
 	w.selectors(st.Selectors)
 	w.words(" FROM ")
 	w.qualified(st.Table)
+	w.optional(" AS OF SYSTEM TIME ", st.AsOf)
 	w.where(" WHERE ", st.Where)
 	if len(st.GroupBy) > 0 {
 		w.exprs(" GROUP BY ", st.GroupBy, "")

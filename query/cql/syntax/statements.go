@@ -229,6 +229,7 @@ type Select struct {
 	JSON, Distinct    bool
 	Selectors         []Selector // empty: *
 	Table             Name
+	AsOf              Expr // AS OF SYSTEM TIME; nil without
 	Where             []Relation
 	GroupBy           []Expr // Columns, or Calls on them
 	OrderBy           []Ordering

@@ -88,6 +88,8 @@ func (e *emitter) parameters(t *schema.Table) (fields, error) {
 		case removed[c.Name]:
 			f[c.Name] = double(0)
 		case nullUnlessGiven[c.Name] && t.Options.Extra[c.Name] == "":
+		case c.Name == schema.OptionCDC && t.Log != nil:
+			f[c.Name] = []byte{1}
 		case schema.KnownOption(c.Name) && c.Name != "id":
 			value, err := parameter(c.Type, t.Options.Option(c.Name))
 			if err != nil {

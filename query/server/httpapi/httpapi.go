@@ -76,6 +76,8 @@ type Options struct {
 	Ingest *ingest.Service
 	// PromQL reads the tables of remote write. It is required with Ingest.
 	PromQL prometheus.Engine
+	// Changes opens change logs; nil: their route is left out.
+	Changes ChangeLogs
 	// Extra are further routes.
 	Extra  []Extra
 	Logger *slog.Logger
@@ -145,6 +147,7 @@ type Server struct {
 	openapi func() ([]byte, error)
 	origins *http.CrossOriginProtection
 	answers answers
+	feeds   atomic.Int64 // consumers of change logs
 	spooled atomic.Int64 // bytes in the temporary files of uploads
 }
 
@@ -195,6 +198,9 @@ func (s *Server) Handler() http.Handler {
 	if s.opts.Ingest != nil {
 		s.handleInflux(mux)
 		s.handlePrometheus(mux)
+	}
+	if s.opts.Changes != nil {
+		mux.Handle(changesRoute.Path, only(s.changes, http.MethodGet))
 	}
 	if s.opts.Catalog != nil {
 		mux.Handle("/v1/schema", get(s.schema))

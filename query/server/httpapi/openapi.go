@@ -77,6 +77,9 @@ func openAPI(o *Options) *huma.OpenAPI {
 		describeInflux(doc, registry)
 		describePrometheus(doc, registry)
 	}
+	if o.Changes != nil {
+		describeChanges(doc, registry)
+	}
 	for i := range o.Extra {
 		x := &o.Extra[i]
 		op := x.operation(registry)

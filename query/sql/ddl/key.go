@@ -52,6 +52,9 @@ func (s *script) checkRebuild(t *schema.Table) error {
 	case t.IsLog():
 		return s.errorf(sqlstate.FeatureNotSupported, "log table %s cannot get a primary key: "+
 			"create a new table and fill it with INSERT INTO … SELECT", t.Name)
+	case t.Log != nil:
+		return s.errorf(sqlstate.FeatureNotSupported, "table %s has a change log, whose changes have the old key: "+
+			"set cdc = false, add the primary key, and enable cdc again", t.Name)
 	case len(s.Actions) > 1:
 		return s.errorf(sqlstate.FeatureNotSupported, "ADD PRIMARY KEY must be the only action of its ALTER TABLE")
 	case len(t.Indexes) > len(t.Uniques()) || len(t.Views) > 0 || t.Masked():

@@ -1,0 +1,332 @@
+package changes
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/readrepair"
+	"github.com/nodedb/nodedb/coordinator/replica"
+	"github.com/nodedb/nodedb/gossip/clock"
+	"github.com/nodedb/nodedb/vnodes/budget"
+	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
+)
+
+func invalid(format string, args ...any) error {
+	return &schema.Error{Kind: schema.ErrInvalid, Msg: fmt.Sprintf(format, args...)}
+}
+
+func timeText(us int64) string { return time.UnixMicro(us).UTC().Format(time.RFC3339Nano) }
+
+// historyAt returns the history in which a table can be read as of a time.
+func historyAt(t *schema.Table, at, now int64) (schema.History, error) {
+	name := t.Keyspace + "." + t.Name
+	switch {
+	case t.Log == nil || t.Log.Keep == 0:
+		return schema.History{}, invalid("Table %s keeps no history. To keep one from now on, run ALTER TABLE %[1]s WITH history = '7d'", name)
+	case t.Log.Filling() != nil:
+		return schema.History{}, invalid("The history of %s has not begun yet: its rows are being copied, which requires all nodes to be up", name)
+	case at > now:
+		return schema.History{}, invalid("Cannot read %s as of %s, which is in the future", name, timeText(at))
+	}
+	earliest := max(t.Log.History[0].Since, now-t.Log.Keep*1e6)
+	for _, h := range t.Log.History {
+		if at >= earliest && at >= h.Since && (h.Until == 0 || at < h.Until) {
+			return h, nil
+		}
+	}
+	return schema.History{}, invalid("Cannot read %s as of %s: its history begins at %s", name, timeText(at), timeText(earliest))
+}
+
+// ReadAsOf is coordinator.Coordinator.Read for a table whose AsOf is set. It reads at QUORUM, whatever the request says.
+func (s *Service) ReadAsOf(ctx context.Context, r *coordinator.ReadRequest, done func(page []byte, err error)) {
+	request := *r
+	if !s.start(func(context.Context) { done(s.readAsOf(ctx, &request)) }) {
+		done(nil, &coordinator.Overloaded{What: "the node is starting or stopping"})
+	}
+}
+
+// readAsOf merges a page of the copy with the versions up to the time. The versions are read first, because aging
+// writes to the copy before it deletes them.
+func (s *Service) readAsOf(ctx context.Context, r *coordinator.ReadRequest) (_ []byte, err error) {
+	defer budget.Recover(&err, "reading a table's history")
+	past, err := s.openPast(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	recent, err := past.versions(ctx)
+	if err != nil {
+		return nil, err
+	}
+	spec := past.spec
+	spec.Storage = past.delayed.Storage
+	old, err := readPage(ctx, s.Coordinator, coordinator.ReadRequest{Level: consistency.Quorum, Table: past.delayed, Spec: spec, Trace: r.Trace})
+	if err != nil {
+		return nil, err
+	}
+	if _, err := historyAt(past.table, past.at, s.Clock.Now()-agingMargin.Microseconds()/2); err != nil && past.at < s.Clock.Stamp()-past.table.Log.Keep*1e6 {
+		return nil, err // the read took so long that the copy may have later changes
+	}
+	merged, err := readrepair.Merge(spec.Storage, [][]byte{recent, old}, spec.Reverse)
+	if err != nil {
+		return nil, err
+	}
+	return merged.Page, nil
+}
+
+// pastRead is one page of a table as of a time.
+type pastRead struct {
+	s                *Service
+	table            *schema.Table
+	changes, delayed *schema.Table
+	at               int64
+	spec             storage.ReadSpec // without what the two tables cannot do, and a merge cannot keep
+	trace            [16]byte
+}
+
+func (s *Service) openPast(ctx context.Context, r *coordinator.ReadRequest) (*pastRead, error) {
+	p, catalog := &pastRead{s: s, table: r.Table, at: r.Table.AsOf, trace: r.Trace}, s.Cluster.View().Catalog
+	if now, ok := catalog.Table(r.Table.Keyspace, r.Table.Name); ok && now.ID == r.Table.ID {
+		p.table = now
+	}
+	h, err := historyAt(p.table, p.at, s.Clock.Now())
+	if err != nil {
+		return nil, err
+	}
+	p.changes, _ = catalog.TableByStorage(h.Changes)
+	if p.delayed, _ = catalog.TableByStorage(h.Copy); p.delayed == nil {
+		return nil, invalid("Table %s.%s was dropped", r.Table.Keyspace, r.Table.Name)
+	}
+	in := &r.Spec
+	p.spec = storage.ReadSpec{Token: in.Token, Key: in.Key, Range: in.Range, Slices: in.Slices, Reverse: in.Reverse, After: in.After,
+		Now: p.at / 1e6, RowLimit: in.RowLimit, ByteLimit: in.ByteLimit}
+	log := p.table.Log
+	first, last := log.StreamOf(in.Token), log.StreamOf(in.Token)
+	if in.Key == nil {
+		first, last = log.StreamOf(in.Range.Start+1), log.StreamOf(in.Range.End)
+	}
+	if fault.Planted("changes/past-read-before-the-watermark") {
+		return p, nil
+	}
+	return p, s.awaitIndexed(ctx, log, first, last, p.at)
+}
+
+// indexedPause is the pause between two looks at a stream whose versions are awaited.
+const indexedPause = 20 * time.Millisecond
+
+// awaitIndexed returns once some streams have the versions of all their changes up to a time.
+func (s *Service) awaitIndexed(ctx context.Context, log *schema.ChangeLog, first, last int, at int64) error {
+	var behind []replica.Stream
+	for i := first; i <= last; i++ {
+		stream := replica.Stream{Log: log.Storage, Index: i}
+		s.with(stream, func(st *streamState) {
+			if st.indexed < at {
+				behind = append(behind, stream)
+			}
+		})
+	}
+	for begun, woken := time.Now(), (time.Time{}); len(behind) > 0; {
+		var err error
+		if behind, err = s.stillBehind(ctx, behind, at); err != nil || len(behind) == 0 {
+			return err
+		}
+		if time.Since(begun) > s.Timeouts().Read {
+			return &coordinator.Timeout{Level: consistency.Quorum, BlockFor: 1}
+		}
+		if time.Since(woken) > remindAfter {
+			woken = time.Now()
+			for _, stream := range behind {
+				s.wake(stream, at)
+			}
+		}
+		if err := clock.Sleep(ctx, indexedPause); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *Service) stillBehind(ctx context.Context, streams []replica.Stream, at int64) (behind []replica.Stream, err error) {
+	for _, stream := range streams {
+		p, err := openPartition(s.Coordinator, stream)
+		if err != nil {
+			return nil, invalid("%v", err)
+		}
+		page, err := p.read(ctx, consistency.Quorum, noRows, nil)
+		if err != nil {
+			return nil, err
+		}
+		s.with(stream, func(st *streamState) { st.indexed = max(st.indexed, page.indexed) })
+		if page.indexed < at {
+			behind = append(behind, stream)
+		}
+	}
+	return behind, nil
+}
+
+var headerVersions = storage.Slice{Start: appendBlob(nil, []byte{kindHeader}), End: rowPrefix(nil)}
+
+// afterRow is behind all versions of a row.
+func afterRow(clustering []byte) []byte { return append(rowPrefix(clustering), 0xFF) }
+
+// versionSpec translates the read into one of the versions.
+func (p *pastRead) versionSpec() storage.ReadSpec {
+	spec := p.spec
+	spec.Storage, spec.Slices, spec.RowLimit = p.changes.Storage, nil, 0
+	if spec.ByteLimit = pageBytes; p.spec.RowLimit > 0 {
+		spec.RowLimit = versionsPerRow * p.spec.RowLimit
+	}
+	for _, s := range p.spec.Slices {
+		slice := storage.Slice{Start: rowPrefix(s.Start)}
+		if s.End != nil {
+			slice.End = rowPrefix(s.End)
+		}
+		spec.Slices = append(spec.Slices, slice)
+	}
+	if spec.Slices == nil {
+		spec.Slices = []storage.Slice{{Start: rowPrefix(nil)}}
+	}
+	if !spec.Reverse {
+		spec.Slices = append([]storage.Slice{headerVersions}, spec.Slices...)
+	}
+	if after := p.spec.After; after != nil && after.Clustering != nil && !after.Done {
+		spec.After = &row.Position{Token: after.Token, Key: after.Key, Clustering: afterRow(after.Clustering)}
+		if after.Inclusive != spec.Reverse {
+			spec.After.Clustering = rowPrefix(after.Clustering)
+		}
+	}
+	return spec
+}
+
+// versionsPerRow is how many versions are read at first for each row that is wanted.
+const versionsPerRow = 16
+
+// walk calls visit with the rows of the pages of versions, and endPage after each page, until that returns false.
+func (p *pastRead) walk(ctx context.Context, spec storage.ReadSpec, visit func(partition *row.Mutation, v version, deleted bool) error,
+	endPage func(stop *row.Position) bool) error {
+	for {
+		page, err := readPage(ctx, p.s.Coordinator, coordinator.ReadRequest{Level: consistency.Quorum, Table: p.changes, Spec: spec, Trace: p.trace})
+		if err != nil {
+			return err
+		}
+		partitions, stop, err := row.PageMutations(spec.Storage, page)
+		for i := 0; i < len(partitions) && err == nil; i++ {
+			for _, e := range partitions[i].Rows {
+				v, ok, err := decodeVersion(e.Clustering, e.Fragment)
+				if err == nil {
+					err = visit(&partitions[i], v, !ok)
+				}
+				if err != nil {
+					return err
+				}
+			}
+		}
+		if err != nil || !endPage(stop) || stop == nil {
+			return err
+		}
+		spec.After, spec.RowLimit = stop, 0
+	}
+}
+
+// header returns what the versions of a partition's header come to.
+func (p *pastRead) header(ctx context.Context, partition *row.Mutation) error {
+	spec := storage.ReadSpec{Storage: p.changes.Storage, Token: partition.Token, Key: partition.Key, Slices: []storage.Slice{headerVersions}, Now: p.spec.Now}
+	return p.walk(ctx, spec, func(_ *row.Mutation, v version, deleted bool) error {
+		if deleted || v.Time > p.at {
+			return nil
+		}
+		return v.mergeInto(partition)
+	}, func(*row.Position) bool { return true })
+}
+
+// versions returns a page of the table, as if only the versions up to the time had been written to it.
+func (p *pastRead) versions(ctx context.Context) ([]byte, error) {
+	b := pastPage{pastRead: p}
+	// The header's versions come before the rows', so these reads would miss them.
+	if after := p.spec.After; p.spec.Reverse || after != nil && after.Clustering != nil && !after.Done {
+		first := row.Mutation{Token: p.spec.Token, Key: p.spec.Key}
+		if p.spec.Key == nil && after != nil {
+			first.Token, first.Key = after.Token, after.Key
+		}
+		if first.Key == nil {
+			return nil, invalid("A scan of a table's history cannot be reversed")
+		}
+		if err := p.header(ctx, &first); err != nil {
+			return nil, err
+		}
+		b.partitions = []row.Mutation{first}
+	}
+	if err := p.walk(ctx, p.versionSpec(), b.add, b.endPage); err != nil {
+		return nil, err
+	}
+	return b.finish()
+}
+
+// pastPage builds a page from versions. It can stop only behind a row all of whose versions it has seen.
+type pastPage struct {
+	*pastRead
+	partitions []row.Mutation
+	current    *row.Position // the row of the last version
+	complete   *row.Position // the row before it
+	stop       *row.Position
+}
+
+func (b *pastPage) add(partition *row.Mutation, v version, deleted bool) error {
+	if deleted {
+		return nil
+	}
+	if n := len(b.partitions); n == 0 || !bytes.Equal(b.partitions[n-1].Key, partition.Key) {
+		if n > 0 {
+			b.complete, b.current = &row.Position{Token: b.partitions[n-1].Token, Key: b.partitions[n-1].Key, Done: true}, nil
+		}
+		b.partitions = append(b.partitions, row.Mutation{Token: partition.Token, Key: partition.Key})
+	}
+	if !v.header && (b.current == nil || !bytes.Equal(b.current.Clustering, v.clustering)) {
+		if b.current != nil {
+			b.complete = b.current
+		}
+		b.current = &row.Position{Token: partition.Token, Key: partition.Key, Clustering: v.clustering}
+	}
+	if v.Time > b.at && !fault.Planted("changes/later-versions-are-read") {
+		return nil
+	}
+	return v.mergeInto(&b.partitions[len(b.partitions)-1])
+}
+
+func (b *pastPage) endPage(stop *row.Position) (more bool) {
+	if b.stop = b.complete; stop == nil || stop.Done {
+		b.stop = stop
+		return false
+	}
+	return b.stop == nil
+}
+
+// finish writes the page. What it has beyond its stop is incomplete, and the merge leaves it out.
+func (b *pastPage) finish() ([]byte, error) {
+	var w row.PageWriter
+	w.Reset(nil)
+	for _, p := range b.partitions {
+		header, err := row.DecodeHeader(p.Header)
+		if err != nil {
+			return nil, err
+		}
+		w.Partition(p.Token, p.Key, p.Header)
+		stops := b.stop != nil && bytes.Equal(b.stop.Key, p.Key)
+		for _, e := range p.Rows {
+			if stops && !b.stop.Done && (bytes.Compare(e.Clustering, b.stop.Clustering) > 0) != b.spec.Reverse && !bytes.Equal(e.Clustering, b.stop.Clustering) {
+				break
+			}
+			w.Row(e.Clustering, row.Shadow(nil, e.Fragment, header.Covering(e.Clustering)))
+		}
+		if stops {
+			break
+		}
+	}
+	return w.Finish(b.stop), nil
+}

@@ -1,0 +1,362 @@
+package changes
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/replica"
+	"github.com/nodedb/nodedb/gossip/clock"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/budget"
+	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/limits"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// A history has two hidden tables with the partitions of its table (schema.History). One has a row for each version,
+// that is for what one change wrote to one row or header:
+//
+//	clustering key  | kindHeader | Position |                        the value is the header's fragment
+//	                | kindRow, the row's clustering key | Position |  the value is the row's fragment
+//
+// Versions that have left the retention are merged into the other table, the delayed copy, and then deleted. The
+// timestamp of a stream's schema.LogIndexed says up to which time its changes have their versions.
+const (
+	kindHeader = 1
+	kindRow    = 2
+)
+
+const (
+	// agingMargin keeps versions for longer than reads may ask for them, by more than clocks differ and reads take.
+	agingMargin = time.Minute
+	// The versions are searched for old ones agingsPerRetention times in a retention, but at least every maxAgingPause.
+	agingsPerRetention = 8
+	maxAgingPause      = 6 * time.Hour
+	// restPerPage is the pause after a page of that search, in multiples of the time that the page took.
+	restPerPage = 4
+	// historyPause is the pause between two looks at the histories.
+	historyPause = time.Second
+)
+
+// version is one row of a history's changes.
+type version struct {
+	Position
+	header     bool
+	clustering []byte
+	fragment   []byte
+}
+
+func rowPrefix(clustering []byte) []byte {
+	return appendBlob(nil, append([]byte{kindRow}, clustering...))
+}
+
+// decodeVersion reads a row. ok is false if it was deleted.
+func decodeVersion(key []byte, cells row.View) (v version, ok bool, err error) {
+	cell, ok := cells.Find(schema.LogValue)
+	if !ok || cell.Kind != row.Live {
+		return v, false, nil
+	}
+	part, at, err := splitKey(key)
+	if err != nil {
+		return v, false, err
+	}
+	return version{Position: at, header: part[0] == kindHeader, clustering: part[1:], fragment: cell.Value}, true, nil
+}
+
+func appendBlob(dst, value []byte) []byte {
+	dst, _ = types.BlobType.AppendKey(dst, value, false) // all bytes are a blob
+	return dst
+}
+
+// splitKey reads the two clustering columns of a hidden table.
+func splitKey(key []byte) (part []byte, at Position, err error) {
+	var position []byte
+	if part, _, key, err = types.BlobType.DecodeKeyInto(nil, key, false); err == nil {
+		position, _, _, err = types.BlobType.DecodeKeyInto(nil, key, false)
+	}
+	if err != nil || len(part) == 0 || len(position) != positionBytes {
+		return nil, at, fmt.Errorf("%w: the key of a row of a change log or history", row.ErrCorrupt)
+	}
+	return part, readPosition(position), nil
+}
+
+// versionsOf returns the mutation that adds a change's versions.
+func versionsOf(m *row.Mutation, at Position, into row.StorageID) row.Mutation {
+	out, position := row.Mutation{Storage: into, Token: m.Token, Key: m.Key}, appendBlob(nil, at.append(nil))
+	if m.Header != nil {
+		out.Rows = append(out.Rows, row.Entry{Clustering: rowKey(kindHeader, at), Fragment: blobCell(schema.LogValue, m.Header, at.Time)})
+	}
+	for _, e := range m.Rows {
+		key := append(rowPrefix(e.Clustering), position...)
+		out.Rows = append(out.Rows, row.Entry{Clustering: key, Fragment: blobCell(schema.LogValue, e.Fragment, at.Time)})
+	}
+	return out
+}
+
+// maxWrites bounds the partitions of one write to a hidden table.
+const maxWrites = 1024
+
+// write writes mutations of hidden tables at QUORUM, in requests of a moderate size. It skips tables that are gone.
+func (s *Service) write(ctx context.Context, mutations []row.Mutation) error {
+	var parts []row.Mutation
+	for i := range mutations {
+		if coordinator.WritesSomething(&mutations[i]) {
+			parts = mutations[i].Split(parts)
+		}
+	}
+	for len(parts) > 0 {
+		r := &coordinator.WriteRequest{Level: consistency.Quorum, Kind: coordinator.WriteUnloggedBatch}
+		for size := 0; len(parts) > 0 && len(r.Writes) < maxWrites; parts = parts[1:] {
+			if size += parts[0].StoredSize(); size > limits.Part && len(r.Writes) > 0 {
+				break
+			}
+			if t, ok := s.Cluster.View().Catalog.TableByStorage(parts[0].Storage); ok {
+				r.Writes = append(r.Writes, coordinator.Write{Table: t, Mutation: parts[0]})
+			}
+		}
+		done := make(chan error, 1)
+		s.Write(ctx, r, func(err error) { done <- err })
+		if err := <-done; err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// index adds the versions of a stream's changes up to its watermark. It follows the append, because only that decides
+// on a change's time.
+func (p *publisher) index(ctx context.Context, r *round) error {
+	log, to := r.table.Log, p.head.Watermark.Complete()
+	from := max(p.indexed, log.Followed, Beginning(log).Time)
+	if log.Keep == 0 || to <= from {
+		return nil
+	}
+	for reader := (streamReader{stream: p.stream, through: EndOf(from)}); ; reader.changes = nil {
+		done := !p.head.Last.after(reader.through)
+		if !done {
+			before := reader.through
+			if err := reader.load(ctx, p.s); err != nil {
+				return err
+			}
+			if reader.through == before {
+				return ErrGap
+			}
+			if err := p.addVersions(ctx, &reader); err != nil {
+				return err
+			}
+		}
+		reached := min(to, reader.through.Complete())
+		if done = !p.head.Last.after(reader.through); done {
+			reached = to
+		}
+		header := row.Header{Deletion: row.NoDeletion, Static: blobCell(schema.LogIndexed, nil, reached)}
+		if err := p.s.write(ctx, []row.Mutation{{Storage: log.Storage, Token: r.token, Key: r.key, Header: header.Append(nil)}}); err != nil {
+			return err
+		}
+		if p.indexed = reached; done {
+			return nil
+		}
+	}
+}
+
+func (p *publisher) addVersions(ctx context.Context, reader *streamReader) error {
+	if err := p.s.await(ctx, rpc.Peer{}, reader.epoch); err != nil {
+		return err
+	}
+	t := p.s.Cluster.View().TableOfLog(p.stream.Log)
+	if t == nil {
+		return ErrLogGone
+	}
+	var writes []row.Mutation
+	for _, c := range reader.changes {
+		m, _, err := row.DecodeMutation(c.Mutation)
+		if err != nil {
+			return err
+		}
+		if fault.Planted("changes/versions-at-their-ids") {
+			c.Position = onTime(c.ID)
+		}
+		if i := slices.IndexFunc(t.Log.History, func(h schema.History) bool { return h.Base == m.Storage }); i >= 0 {
+			writes = append(writes, versionsOf(&m, c.Position, t.Log.History[i].Changes))
+		}
+	}
+	return p.s.write(ctx, writes)
+}
+
+// upkeep is how far this node has come with a history's background work.
+type upkeep struct {
+	filled *row.Position // where the filling of the copy goes on
+	aged   time.Time     // when the last search for old versions ended
+	failed string        // the last error that was logged
+}
+
+// keepHistories fills new copies, moves old versions into them, and drops the histories of truncated tables.
+func (s *Service) keepHistories(ctx context.Context) {
+	states := map[row.StorageID]*upkeep{}
+	for ctx.Err() == nil {
+		live := map[row.StorageID]*upkeep{}
+		for _, t := range s.Cluster.View().Logged() {
+			for _, h := range t.Log.History {
+				u := cmp.Or(states[h.Copy], &upkeep{aged: time.Now()})
+				live[h.Copy] = u
+				if err := s.keepHistory(ctx, t, h, u); err != nil && ctx.Err() == nil && err.Error() != u.failed {
+					u.failed = err.Error()
+					s.Logger.Info("the upkeep of a table's history is waiting", "keyspace", t.Keyspace, "table", t.Name, "why", err)
+				}
+			}
+		}
+		var due <-chan time.Time
+		if states = live; len(live) > 0 {
+			due = time.After(historyPause)
+		}
+		select {
+		case <-ctx.Done():
+		case <-s.historiesChanged:
+		case <-due:
+		}
+	}
+}
+
+func (s *Service) keepHistory(ctx context.Context, t *schema.Table, h schema.History, u *upkeep) (err error) {
+	defer budget.Recover(&err, "keeping a table's history")
+	first, err := openPartition(s.Coordinator, replica.Stream{Log: t.Log.Storage})
+	if err != nil {
+		return nil
+	}
+	driver := first.publisher()
+	drives := driver != nil && driver.ID == s.Self
+	keep := time.Duration(t.Log.Keep) * time.Second
+	cutoff := min(s.Steady(), s.Clock.Stamp()) - (keep + agingMargin).Microseconds()
+	switch {
+	case h.Since == 0:
+		if drives && !t.Log.Starting {
+			return s.fill(ctx, t, h, u)
+		}
+	case h.Until != 0 && h.Until < cutoff:
+		if drives {
+			return s.Report(ctx, t, schema.LogChange{Expired: h.Copy})
+		}
+	case time.Since(u.aged) >= min(keep/agingsPerRetention, maxAgingPause):
+		defer func() { u.aged = time.Now() }()
+		return s.age(ctx, h, cutoff)
+	}
+	return nil
+}
+
+// scan calls visit with the pages of a range at QUORUM. *after is where it goes on, also in a later call after an error.
+func (s *Service) scan(ctx context.Context, t *schema.Table, span vnodes.Range, after **row.Position, visit func([]row.Mutation) error) error {
+	for {
+		spec := storage.ReadSpec{Storage: t.Storage, Range: span, After: *after, Now: s.Clock.Seconds(), ByteLimit: pageBytes}
+		page, err := readPage(ctx, s.Coordinator, coordinator.ReadRequest{Level: consistency.Quorum, Table: t, Spec: spec})
+		if err != nil {
+			return err
+		}
+		partitions, stop, err := row.PageMutations(t.Storage, page)
+		if err == nil {
+			err = visit(partitions)
+		}
+		if err != nil {
+			return err
+		}
+		if *after = stop.Clone(); stop == nil {
+			return nil
+		}
+	}
+}
+
+var wholeRing = vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}
+
+// fill copies a table. The scan sees all changes that have no versions, because those are published before it begins.
+// It may see later ones too, so the history begins when it ends.
+func (s *Service) fill(ctx context.Context, t *schema.Table, h schema.History, u *upkeep) error {
+	settling, cancel := context.WithTimeout(ctx, copyTimeout)
+	defer cancel()
+	if err := s.Settle(settling, t.Log, s.Clock.Now()); err != nil {
+		return err
+	}
+	err := s.scan(ctx, t, wholeRing, &u.filled, func(partitions []row.Mutation) error {
+		for i := range partitions {
+			partitions[i].Storage = h.Copy
+		}
+		return s.write(ctx, partitions)
+	})
+	if err != nil {
+		return err
+	}
+	return s.Report(ctx, t, schema.LogChange{Filled: h.Copy, Time: s.Clock.Now()})
+}
+
+// age moves the versions up to a time into the copy, in the ranges whose first live replica this node is.
+func (s *Service) age(ctx context.Context, h schema.History, cutoff int64) error {
+	view := s.Cluster.View()
+	versions, ok := view.Catalog.TableByStorage(h.Changes)
+	if !ok {
+		return nil
+	}
+	place, _, _ := view.PlacementOf(versions)
+	for _, r := range place.Ranges() {
+		if i := slices.IndexFunc(r.Replicas.Old, func(n *vnodes.Node) bool { return s.Cluster.Alive(n.ID) }); i < 0 || r.Replicas.Old[i].ID != s.Self {
+			continue
+		}
+		var after *row.Position
+		begun := time.Now()
+		err := s.scan(ctx, versions, r.Range, &after, func(partitions []row.Mutation) error {
+			defer func() { begun = time.Now() }()
+			return cmp.Or(s.ageVersions(ctx, h, partitions, cutoff), clock.Sleep(ctx, restPerPage*time.Since(begun)))
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *Service) ageVersions(ctx context.Context, h schema.History, partitions []row.Mutation, cutoff int64) error {
+	var tombstone row.Builder
+	tombstone.Delete(s.Clock.Now())
+	deleted := tombstone.Append(nil)
+	var copies, deletions []row.Mutation
+	for _, p := range partitions {
+		merged, deletion := row.Mutation{Storage: h.Copy, Token: p.Token, Key: p.Key}, row.Mutation{Storage: h.Changes, Token: p.Token, Key: p.Key}
+		for _, e := range p.Rows {
+			v, ok, err := decodeVersion(e.Clustering, e.Fragment)
+			if err == nil && ok && v.Time <= cutoff {
+				err = v.mergeInto(&merged)
+				deletion.Rows = append(deletion.Rows, row.Entry{Clustering: e.Clustering, Fragment: deleted})
+			}
+			if err != nil {
+				return err
+			}
+		}
+		copies, deletions = append(copies, merged), append(deletions, deletion)
+	}
+	if fault.Planted("changes/old-versions-not-copied") {
+		copies = nil
+	}
+	if err := s.write(ctx, copies); err != nil {
+		return err
+	}
+	return s.write(ctx, deletions)
+}
+
+// mergeInto adds the version to a mutation. REQUIRES: the versions of one row come one after the other.
+func (v *version) mergeInto(m *row.Mutation) (err error) {
+	switch last := len(m.Rows) - 1; {
+	case v.header:
+		m.Header, err = row.MergeHeaders(nil, m.Header, v.fragment)
+	case last >= 0 && slices.Equal(m.Rows[last].Clustering, v.clustering):
+		m.Rows[last].Fragment, err = row.Merge(nil, m.Rows[last].Fragment, v.fragment)
+	default:
+		m.Rows = append(m.Rows, row.Entry{Clustering: v.clustering, Fragment: v.fragment})
+	}
+	return err
+}

@@ -1,0 +1,271 @@
+package changes
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/replica"
+	"github.com/nodedb/nodedb/gossip/clock"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+const (
+	// pollPause is the pause between two reads of a stream that had nothing new.
+	pollPause = 100 * time.Millisecond
+	// heartbeat is how old a reader lets the watermark of an idle log get.
+	heartbeat = 5 * time.Second
+	// maxReads bounds the streams that a reader reads at a time.
+	maxReads = 16
+)
+
+// ExpiredError says that changes after a position have left the log's retention.
+type ExpiredError struct{ Trimmed time.Time }
+
+func (e *ExpiredError) Error() string {
+	return fmt.Sprintf("the position has expired: the changes up to %s have been deleted", e.Trimmed.UTC().Format(time.RFC3339))
+}
+
+// ErrGap says that a batch is missing from a log. Its replicas have lost data.
+var ErrGap = errors.New("the change log has a gap, because the replicas of a stream have lost data")
+
+// streamReader reads one stream in order.
+type streamReader struct {
+	stream  replica.Stream
+	through Position      // all changes up to here were loaded
+	changes []Change      // those that were not taken yet
+	storage row.StorageID // the table's newest storage before the first change
+	started bool          // storage is known
+	epoch   uint64
+	woken   time.Time
+	wanted  int64
+}
+
+// load reads the next page. A read at QUORUM may merge replicas of different moments, and so miss a batch. One at
+// SERIAL cannot.
+func (r *streamReader) load(ctx context.Context, s *Service) error {
+	p, err := openPartition(s.Coordinator, r.stream)
+	if err != nil {
+		return err
+	}
+	for _, level := range []consistency.Level{consistency.Quorum, consistency.Serial} {
+		page, err := p.read(ctx, level, rowsBetween(kindBatch, r.through, endOfLog), nil)
+		if err != nil {
+			return err
+		}
+		if page.head.Trimmed.after(r.through) && !fault.Planted("changes/expiry-is-silent") {
+			return &ExpiredError{time.UnixMicro(page.head.Trimmed.Time)}
+		}
+		if r.take(page) {
+			return nil
+		}
+	}
+	return ErrGap
+}
+
+// take adds a page's batches as far as they follow each other. It reports false if the next batch is missing.
+func (r *streamReader) take(page *logPage) bool {
+	from := r.through
+	for _, b := range page.batches {
+		if b.Previous.after(r.through) {
+			return r.through != from
+		}
+		if !r.started {
+			r.storage, r.started = b.Storage, true
+		}
+		for _, c := range b.Changes {
+			if c.after(from) {
+				r.changes = append(r.changes, c)
+			} else {
+				r.storage = max(r.storage, c.storage())
+			}
+		}
+		r.through, r.epoch = b.last(), max(r.epoch, b.Epoch)
+	}
+	if page.head.Last.after(r.through) && !fault.Planted("changes/reader-skips-to-the-watermark") {
+		return r.through != from
+	}
+	if page.head.Watermark.after(r.through) {
+		if r.through = page.head.Watermark; !r.started {
+			r.storage, r.started = page.head.Storage, true
+		}
+	}
+	return true
+}
+
+// Reader merges streams of a log in the order of positions. It holds about one page for each stream.
+type Reader struct {
+	s       *Service
+	log     row.StorageID
+	streams []*streamReader
+	at      Position
+	until   Position
+	storage row.StorageID
+}
+
+// Read returns a reader of the changes after from and up to the end of a time, or without end if that is 0. streams
+// lists the streams to read; nil: all.
+func (s *Service) Read(log *schema.ChangeLog, streams []int, from Position, until int64) *Reader {
+	r := &Reader{s: s, log: log.Storage, at: from, until: endOfLog}
+	if until != 0 {
+		r.until = EndOf(until)
+	}
+	for i := 0; streams == nil && i < log.Streams || i < len(streams); i++ {
+		stream := replica.Stream{Log: log.Storage, Index: i}
+		if streams != nil {
+			stream.Index = streams[i]
+		}
+		r.streams = append(r.streams, &streamReader{stream: stream, through: from})
+	}
+	return r
+}
+
+// Before returns the position from which a reader's first change is the one at c, if any of its events follow c.
+func (c Cursor) Before() Position {
+	if c.Part == WholeChange {
+		return c.Position
+	}
+	return c.previous()
+}
+
+// Event is a change as a consumer gets it.
+type Event struct {
+	Change
+	// Truncates says that the table was truncated before the change. Its mutation may be empty.
+	Truncates bool
+}
+
+// Page is what a reader returns at a time.
+type Page struct {
+	Events []Event
+	// Resolved is where the reader is now. No change will ever appear at or before it.
+	Resolved Position
+	Table    *schema.Table // with all columns of the events that have not been dropped
+	Done     bool          // the reader has reached its end
+}
+
+// Next returns the next changes. If there are none, it waits for a moment, and the page is empty. After an error it may
+// be called again.
+func (r *Reader) Next(ctx context.Context) (Page, error) {
+	if err := r.load(ctx); err != nil {
+		return Page{}, err
+	}
+	limit, epoch := r.until, uint64(0)
+	for _, stream := range r.streams {
+		limit, epoch = earlier(limit, stream.through), max(epoch, stream.epoch)
+	}
+	if err := r.s.await(ctx, rpc.Peer{}, epoch); err != nil {
+		return Page{}, err
+	}
+	page := Page{Table: r.s.Cluster.View().TableOfLog(r.log)}
+	if page.Table == nil {
+		return Page{}, ErrLogGone
+	}
+	advanced := limit.after(r.at)
+	if advanced {
+		page.Events, r.at = r.takeUpTo(limit), limit
+	}
+	page.Resolved, page.Done = r.at, !r.until.after(r.at)
+	if len(page.Events) > 0 || page.Done {
+		return page, nil
+	}
+	if r.wakeLagging(); advanced {
+		return page, nil
+	}
+	return page, clock.Sleep(ctx, pollPause)
+}
+
+// load reads the streams that have no changes waiting.
+func (r *Reader) load(ctx context.Context) error {
+	var reads errgroup.Group
+	reads.SetLimit(maxReads)
+	for _, stream := range r.streams {
+		if len(stream.changes) == 0 && r.until.after(stream.through) {
+			reads.Go(func() error { return stream.load(ctx, r.s) })
+		}
+	}
+	return reads.Wait()
+}
+
+// takeUpTo merges the streams' changes up to a position. It leaves out writes that a TRUNCATE before them has removed:
+// they were concurrent with the statement, or late.
+func (r *Reader) takeUpTo(limit Position) (events []Event) {
+	var changes []Change
+	for _, stream := range r.streams {
+		n := 0
+		for n < len(stream.changes) && !stream.changes[n].after(limit) {
+			n++
+		}
+		changes, stream.changes = append(changes, stream.changes[:n]...), stream.changes[n:]
+		r.storage = max(r.storage, stream.storage)
+	}
+	sortChanges(changes)
+	events = make([]Event, 0, len(changes))
+	for i := range changes {
+		if storage := changes[i].storage(); storage >= r.storage || fault.Planted("changes/truncated-writes-delivered") {
+			events = append(events, Event{changes[i], storage > r.storage})
+			r.storage = max(r.storage, storage)
+		}
+	}
+	return events
+}
+
+// wakeLagging has the watermarks of idle streams raised: past the changes that wait in other streams, to the reader's
+// end, or for a heartbeat.
+func (r *Reader) wakeLagging() {
+	now := r.s.Clock.Stamp()
+	wanted := now - heartbeat.Microseconds()
+	if wanted > r.at.Time {
+		wanted = now - lag.Microseconds()
+	}
+	if r.until.Time <= now {
+		wanted = r.until.Time
+	}
+	for _, stream := range r.streams {
+		if n := len(stream.changes); n > 0 {
+			wanted = max(wanted, stream.changes[n-1].Time)
+		}
+	}
+	for _, stream := range r.streams {
+		served := stream.through.Complete() >= stream.wanted
+		if stream.through.Complete() < wanted && (served || time.Since(stream.woken) > remindAfter) {
+			stream.woken, stream.wanted = time.Now(), wanted
+			r.s.wake(stream.stream, wanted)
+		}
+	}
+}
+
+// Oldest returns the earliest position from which all streams of a log can be read.
+func (s *Service) Oldest(ctx context.Context, log *schema.ChangeLog) (Position, error) {
+	oldest := Beginning(log)
+	for i := range log.Streams {
+		p, err := openPartition(s.Coordinator, replica.Stream{Log: log.Storage, Index: i})
+		if err != nil {
+			return oldest, err
+		}
+		page, err := p.read(ctx, consistency.Quorum, noRows, nil)
+		if err != nil {
+			return oldest, err
+		}
+		if page.head.Trimmed.after(oldest) {
+			oldest = page.head.Trimmed
+		}
+	}
+	return oldest, nil
+}
+
+// Settle returns once all watermarks of a log have reached a time. A read at QUORUM then sees every change up to it.
+func (s *Service) Settle(ctx context.Context, log *schema.ChangeLog, time int64) error {
+	for r := s.Read(log, nil, EndOf(time-1), time); ; {
+		if page, err := r.Next(ctx); err != nil || page.Done {
+			return err
+		}
+	}
+}

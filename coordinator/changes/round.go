@@ -1,0 +1,397 @@
+package changes
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/replica"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/row"
+)
+
+// lag is how far a watermark stays behind the clock. A write that takes longer to reach a quorum is late.
+const lag = 250 * time.Millisecond
+
+// round moves changes from the outboxes of a stream's replicas into the log:
+//
+//	close       a quorum of each range promises no more ballots up to the bound; open rounds lower the bound
+//	read        only then the same replicas return their outboxes up to the bound
+//	look up     entries at or before the watermark are in the log already, or late
+//	write back  what less than a quorum has is written to the other replicas
+//	append      one LWT adds the batch and raises the watermark, unless the head has changed
+//	delete      the replicas delete the entries that are in the log now
+//
+// Any node may run a round at any time. Of two at once, one fails to append.
+type round struct {
+	*partition
+	s    *Service
+	head head
+
+	replies []answered // to stepRead
+	entries []*entry   // by id
+	through Position   // the outboxes were read completely up to here
+
+	busy    bool // there is reason for another round soon
+	backlog bool // and it should not wait
+}
+
+// entry is one mutation in the outboxes.
+type entry struct {
+	id       row.ChangeID
+	mutation []byte
+	holders  []*vnodes.Node
+	sizes    []int // of the holders' copies; a replica leaves out what is below its purge horizon
+	logged   bool
+}
+
+// gather runs the steps close and read.
+func (r *round) gather(ctx context.Context) error {
+	ask := r.request(stepClose)
+	ask.Watermark, ask.Bound = r.head.Watermark.lastID(), ask.Clock-lag.Microseconds()
+	closed, err := r.askQuorums(ctx, r.liveReplicas(), ask)
+	if err != nil {
+		return err
+	}
+	for _, a := range closed {
+		r.busy = r.busy || a.SeenRounds
+		if !fault.Planted("changes/open-rounds-not-awaited") {
+			ask.Bound = min(ask.Bound, a.Oldest-1)
+		}
+	}
+	ask.Step, ask.Bound = stepRead, max(ask.Bound, 1)
+	if r.replies, err = r.askQuorums(ctx, nodesOf(closed), ask); err != nil {
+		return err
+	}
+	r.through = EndOf(ask.Bound)
+	r.merge()
+	return nil
+}
+
+func nodesOf(replies []answered) []*vnodes.Node {
+	nodes := make([]*vnodes.Node, len(replies))
+	for i := range replies {
+		nodes[i] = replies[i].node
+	}
+	return nodes
+}
+
+// replicaSets returns the replicas of each run of the stream's tokens.
+func (p *partition) replicaSets() (sets []*vnodes.Replicas) {
+	place, _, _ := p.view.PlacementOf(p.table)
+	for tokens := p.table.Log.Tokens(p.stream.Index); tokens.Start < tokens.End; {
+		var set *vnodes.Replicas
+		set, tokens.Start = place.Run(tokens.Start)
+		sets = append(sets, set)
+	}
+	return sets
+}
+
+// liveReplicas returns the live replicas of the stream's tokens, and this node, which may be a former one.
+func (r *round) liveReplicas() (nodes []*vnodes.Node) {
+	seen := map[vnodes.HostID]bool{}
+	add := func(n *vnodes.Node) {
+		if !seen[n.ID] && r.c.Cluster.Alive(n.ID) {
+			seen[n.ID], nodes = true, append(nodes, n)
+		}
+	}
+	for _, set := range r.replicaSets() {
+		for _, n := range set.All() {
+			add(n)
+		}
+	}
+	if self, ok := r.view.Ring.Node(r.c.Self); ok {
+		add(self)
+	}
+	return nodes
+}
+
+// isQuorum reports whether some nodes include a quorum of a range's old replicas and one of its new replicas.
+func (p *partition) isQuorum(set *vnodes.Replicas, nodes []*vnodes.Node) bool {
+	_, replication, _ := p.view.PlacementOf(p.table)
+	t, err := consistency.NewWrite(consistency.Quorum, set, replication, p.c.DC)
+	return err == nil && t.Enough(nodes)
+}
+
+var errNoQuorum = errors.New("a range of the table has no quorum")
+
+func (r *round) askQuorums(ctx context.Context, nodes []*vnodes.Node, ask request) ([]answered, error) {
+	replies, err := r.s.askAll(ctx, nodes, ask)
+	answering := nodesOf(replies)
+	for _, set := range r.replicaSets() {
+		if !r.isQuorum(set, answering) && !fault.Planted("changes/no-quorum-required") {
+			return nil, errors.Join(errNoQuorum, err)
+		}
+	}
+	return replies, nil
+}
+
+// merge makes entries of the replies, and lowers through to where the first page ends.
+func (r *round) merge() {
+	byID := map[row.ChangeID]*entry{}
+	for _, a := range r.replies {
+		for _, m := range slices.Concat(a.Old.Mutations, a.New.Mutations) {
+			id := row.MutationID(m)
+			e := byID[id]
+			if e == nil {
+				e = &entry{id: id}
+				byID[id], r.entries = e, append(r.entries, e)
+			}
+			if e.holders, e.sizes = append(e.holders, a.node), append(e.sizes, len(m)); len(m) > len(e.mutation) {
+				e.mutation = m
+			}
+		}
+		if n := len(a.New.Mutations); a.New.Cut && n > 0 && !fault.Planted("changes/watermark-passes-a-cut-page") {
+			r.through = earlier(r.through, onTime(row.MutationID(a.New.Mutations[n-1])))
+		}
+		r.backlog = r.backlog || a.Old.Cut || a.New.Cut
+		r.busy = r.busy || a.New.Later
+	}
+	r.busy = r.busy || len(r.entries) > 0
+	slices.SortFunc(r.entries, func(a, b *entry) int { return a.id.Compare(b.id) })
+}
+
+// unpublished returns the changes that the log lacks, in order. It leaves out old entries that it could not look up yet.
+func (r *round) unpublished(ctx context.Context) (changes []Change, err error) {
+	var old []row.ChangeID
+	for _, e := range r.entries {
+		if onTime(e.id).after(r.head.Watermark) {
+			changes = append(changes, Change{Position: onTime(e.id), Mutation: e.mutation})
+		} else {
+			old = append(old, e.id)
+		}
+	}
+	if len(old) == 0 {
+		return changes, nil
+	}
+	logged, err := r.contains(ctx, old)
+	if err != nil {
+		return nil, err
+	}
+	for i, e := range r.entries[:len(logged)] {
+		if e.logged = logged[i] || fault.Planted("changes/late-change-is-dropped"); !e.logged {
+			changes = append(changes, Change{Position: Position{r.head.Watermark.Time + 1, e.id}, Mutation: e.mutation,
+				MaybeRepeated: !onTime(e.id).after(r.head.Trimmed)})
+		}
+	}
+	sortChanges(changes)
+	return changes, nil
+}
+
+func sortChanges(changes []Change) {
+	slices.SortFunc(changes, func(a, b Change) int { return a.Compare(b.Position) })
+}
+
+func (r *round) entryOf(id row.ChangeID) *entry {
+	i, ok := slices.BinarySearchFunc(r.entries, id, func(e *entry, id row.ChangeID) int { return e.id.Compare(id) })
+	if !ok {
+		return nil
+	}
+	return r.entries[i]
+}
+
+// writeBack brings the changes that less than a quorum has to the other replicas, so that a consumer who reads the
+// table sees them. They travel like hints, which cannot bring back purged data, and without their ids.
+func (r *round) writeBack(ctx context.Context, changes []Change) error {
+	place, _, _ := r.view.PlacementOf(r.table)
+	var short []*entry
+	lacking := map[vnodes.HostID][]*entry{}
+	for i := range changes {
+		e := r.entryOf(changes[i].ID)
+		table, token, _ := row.MutationPlace(changes[i].Mutation)
+		set := place.Replicas(token)
+		if e == nil || table < r.table.Storage || r.isQuorum(set, e.holders) || fault.Planted("changes/nothing-written-back") {
+			continue
+		}
+		short = append(short, e)
+		for _, n := range set.All() {
+			if !slices.Contains(e.holders, n) {
+				lacking[n.ID] = append(lacking[n.ID], e)
+			}
+		}
+	}
+	if len(short) == 0 {
+		return nil
+	}
+	wrote, failure := r.send(ctx, lacking)
+	for _, e := range short {
+		if _, token, _ := row.MutationPlace(e.mutation); !r.isQuorum(place.Replicas(token), append(wrote[e], e.holders...)) {
+			return fmt.Errorf("cannot write a change to a quorum: %w", cmp.Or(failure, errNoQuorum))
+		}
+	}
+	r.s.writtenBack.Add(int64(len(short)))
+	return nil
+}
+
+// send writes entries to those of their replicas that answered in this round, and returns who took each.
+func (r *round) send(ctx context.Context, lacking map[vnodes.HostID][]*entry) (wrote map[*entry][]*vnodes.Node, failure error) {
+	type outcome struct {
+		e   *entry
+		to  *vnodes.Node
+		err error
+	}
+	count := 0
+	for _, a := range r.replies {
+		count += len(lacking[a.node.ID])
+	}
+	outcomes := make(chan outcome, count)
+	for _, a := range r.replies {
+		entries := lacking[a.node.ID]
+		mutations := make([][]byte, len(entries))
+		for i, e := range entries {
+			m, _, err := row.DecodeMutation(e.mutation)
+			if err != nil {
+				return nil, err
+			}
+			m.ID = row.ChangeID{}
+			mutations[i] = m.Append(nil)
+		}
+		if len(entries) > 0 {
+			r.c.SendHints(r.view, a.node, mutations, r.c.Timeouts().Write, func(i int, err error) { outcomes <- outcome{entries[i], a.node, err} })
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, r.c.Timeouts().Write) // the own disk may stall
+	defer cancel()
+	wrote = map[*entry][]*vnodes.Node{}
+	for range count {
+		select {
+		case o := <-outcomes:
+			if failure = cmp.Or(failure, o.err); o.err == nil {
+				wrote[o.e] = append(wrote[o.e], o.to)
+			}
+		case <-ctx.Done():
+			return wrote, ctx.Err()
+		}
+	}
+	return wrote, failure
+}
+
+// release has the replicas delete the entries that are in the log. One that fails offers them again.
+func (r *round) release(ctx context.Context) {
+	var deleting sync.WaitGroup
+	defer deleting.Wait()
+	for _, a := range r.replies {
+		ask := r.request(stepDelete)
+		for _, e := range r.entries {
+			if i := slices.Index(e.holders, a.node); i >= 0 && (e.logged || fault.Planted("changes/entries-deleted-too-early")) {
+				ask.IDs, ask.Bytes = e.id.Append(ask.IDs), ask.Bytes+int64(e.sizes[i])
+			}
+		}
+		if len(ask.IDs) > 0 {
+			deleting.Go(func() { _, _ = r.s.ask(ctx, a.node, ask, askTimeout) })
+		}
+	}
+}
+
+// publisher runs the rounds of one stream on one node, one after the other.
+type publisher struct {
+	s      *Service
+	stream replica.Stream
+
+	head      *head        // as this node last saw it; nil: unknown
+	indexed   int64        // likewise
+	truncated row.Mutation // the marker of a TRUNCATE that waits for the watermark
+}
+
+// run runs one round. It raises the watermark even without changes if that is before wanted.
+func (p *publisher) run(ctx context.Context, wanted int64) (r *round, err error) {
+	r = &round{s: p.s}
+	if r.partition, err = openPartition(p.s.Coordinator, p.stream); err != nil {
+		return nil, err
+	}
+	if err := p.s.Clock.Trusted(); err != nil {
+		return nil, err
+	}
+	if p.head == nil {
+		page, err := r.read(ctx, consistency.Serial, noRows, nil)
+		if err != nil {
+			return nil, err
+		}
+		p.head, p.indexed = &page.head, page.indexed
+	}
+	r.head, p.head = *p.head, nil
+	if err := r.gather(ctx); err != nil {
+		return nil, err
+	}
+	changes, err := r.unpublished(ctx)
+	if err != nil {
+		return nil, err
+	}
+	changes = p.withTruncation(r, changes)
+	epoch := r.view.Epoch
+	for _, a := range r.replies {
+		epoch = max(epoch, a.Epoch)
+	}
+	next, b, encoded := r.head.extend(changes, r.through, epoch)
+	next.Trimmed = p.trimmed(r)
+	r.backlog = r.backlog || r.through.after(next.Watermark)
+	if b != nil {
+		err = r.writeBack(ctx, b.Changes)
+	}
+	if b == nil && next.Trimmed == r.head.Trimmed && !r.busy && r.head.Watermark.Complete() >= wanted {
+		next = r.head
+	}
+	if err == nil && next != r.head {
+		err = r.swap(ctx, r.head, next, b, encoded)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if p.head = &next; b != nil {
+		r.noteLogged(b)
+	}
+	r.release(ctx)
+	r.busy = r.busy || next.Watermark.Complete() < wanted
+	return r, p.index(ctx, r)
+}
+
+func (r *round) noteLogged(b *batch) {
+	for i := range b.Changes {
+		if e := r.entryOf(b.Changes[i].ID); e != nil {
+			e.logged = true
+			r.s.published.Add(1)
+		}
+		if b.Changes[i].Late() {
+			r.s.late.Add(1)
+		}
+	}
+}
+
+// withTruncation adds the marker of a TRUNCATE that the log lacks. The marker has the time at which this node noticed
+// it, so that it follows the writes that ended before the statement.
+func (p *publisher) withTruncation(r *round, changes []Change) []Change {
+	if r.table.Storage <= r.head.Storage || fault.Planted("changes/truncate-leaves-no-marker") {
+		return changes
+	}
+	if m := &p.truncated; m.Storage != r.table.Storage || !onTime(m.ID).after(r.head.Watermark) {
+		*m = row.Mutation{Storage: r.table.Storage, ID: r.c.NewChangeID(max(r.c.Clock.Now(), r.head.Watermark.Time+1))}
+	}
+	r.busy = true
+	changes = append(changes, Change{Position: onTime(p.truncated.ID), Mutation: p.truncated.Append(nil)})
+	sortChanges(changes)
+	return changes
+}
+
+// trimsPerRetention is how often a stream is trimmed within its retention.
+const trimsPerRetention = 16
+
+// trimmed returns the next head's Trimmed. It never passes what the history lacks.
+func (p *publisher) trimmed(r *round) Position {
+	log := r.table.Log
+	retention := log.TTL * 1e6
+	cutoff := min(p.s.Steady(), r.head.Watermark.Complete()) - retention
+	if log.Keep > 0 {
+		cutoff = min(cutoff, max(p.indexed, log.Followed))
+	}
+	to := earlier(EndOf(cutoff), r.head.Last)
+	if !to.after(r.head.Trimmed) || !to.after(Beginning(log)) || cutoff-r.head.Trimmed.Time < retention/trimsPerRetention {
+		return r.head.Trimmed
+	}
+	return to
+}

@@ -1,0 +1,327 @@
+package replica
+
+import (
+	"bytes"
+	"encoding/binary"
+	"math"
+	"sync"
+	"sync/atomic"
+
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage"
+)
+
+// The outbox has the logged mutations that this replica has applied, until they are in their table's change log
+// (package changes). Each is a system entry, written in the same batch as the mutation:
+//
+//	key    | "outbox/" | the log's storage id u32 | stream u16 | row.ChangeID |      (big-endian)
+//	value  the mutation's bytes
+const outboxPrefix = "outbox/"
+
+// maxOutboxBytes bounds what waits for one log. Beyond it the replica refuses plain writes to the table.
+const maxOutboxBytes = 1 << 30
+
+// Stream names one stream of a change log.
+type Stream struct {
+	Log   row.StorageID
+	Index int
+}
+
+func (s Stream) key(id row.ChangeID) string {
+	var room [len(outboxPrefix) + 6 + row.ChangeIDBytes]byte
+	key := binary.BigEndian.AppendUint32(append(room[:0], outboxPrefix...), uint32(s.Log))
+	return string(id.Append(binary.BigEndian.AppendUint16(key, uint16(s.Index))))
+}
+
+func parseOutboxKey(key string) (Stream, row.ChangeID) {
+	b := []byte(key[len(outboxPrefix):])
+	return Stream{row.StorageID(binary.BigEndian.Uint32(b)), int(binary.BigEndian.Uint16(b[4:]))}, row.ReadChangeID(b[6:])
+}
+
+// noEntry is above every id.
+var noEntry = row.ChangeID{Time: math.MaxInt64}
+
+// outbox is what a replica keeps in memory about its outbox.
+type outbox struct {
+	arrived chan struct{} // an entry or a Paxos round has come
+
+	mu         sync.Mutex
+	streams    map[Stream]*outboxStream
+	bytes      map[row.StorageID]*atomic.Int64 // by log
+	firstFloor int64                           // above every floor of an earlier process; 0 until it is needed
+}
+
+// outboxStream is one stream's part.
+//
+// Invariant: no entry whose write has ended is below both low and added. So a scan skips the deleted entries, which
+// Pebble would have to step over.
+type outboxStream struct {
+	logBytes *atomic.Int64
+
+	scanning    sync.Mutex // guards the next three fields
+	low         row.ChangeID
+	counted     bool // bytes includes the entries of earlier processes
+	foundRounds bool // rounds includes those of earlier processes
+
+	// Guarded by outbox.mu.
+	added  row.ChangeID // the lowest since the last scan began
+	bytes  int64        // an entry that is written twice counts twice, until the stream is empty
+	floor  int64        // no ballot up to this time is promised
+	rounds map[string]*loggedRound
+}
+
+// stream returns a stream's part. REQUIRES: o.mu.
+func (o *outbox) stream(s Stream) *outboxStream {
+	if o.streams[s] == nil {
+		if o.streams == nil {
+			o.streams, o.bytes = map[Stream]*outboxStream{}, map[row.StorageID]*atomic.Int64{}
+		}
+		if o.bytes[s.Log] == nil {
+			o.bytes[s.Log] = new(atomic.Int64)
+		}
+		o.streams[s] = &outboxStream{logBytes: o.bytes[s.Log], added: noEntry}
+	}
+	return o.streams[s]
+}
+
+// with calls f with a stream's part, under o.mu.
+func (o *outbox) with(s Stream, f func(*outboxStream)) *outboxStream {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	part := o.stream(s)
+	f(part)
+	return part
+}
+
+// count changes the stream's size. REQUIRES: outbox.mu.
+func (s *outboxStream) count(delta int64) {
+	delta = max(delta, -s.bytes)
+	s.bytes += delta
+	s.logBytes.Add(delta)
+}
+
+func (o *outbox) signal() {
+	select {
+	case o.arrived <- struct{}{}:
+	default:
+	}
+}
+
+// OutboxSignal receives after something has come that has to be published.
+func (r *Replica) OutboxSignal() <-chan struct{} { return r.outbox.arrived }
+
+// OutboxBytes returns the size of all entries.
+func (r *Replica) OutboxBytes() (size int64) {
+	r.outbox.mu.Lock()
+	defer r.outbox.mu.Unlock()
+	for _, n := range r.outbox.bytes {
+		size += n.Load()
+	}
+	return size
+}
+
+// appendOutbox appends the entries for those mutations that are logged.
+func appendOutbox(pairs []storage.Pair, view *coordinator.View, ms []row.Mutation) []storage.Pair {
+	for i := range ms {
+		m := &ms[i]
+		if m.ID.IsZero() || !coordinator.WritesSomething(m) {
+			continue
+		}
+		if log := view.LogOf(m.Storage); log != nil {
+			s := Stream{log.Storage, log.StreamOf(m.Token)}
+			pairs = append(pairs, storage.Pair{Key: s.key(m.ID), Value: m.Append(make([]byte, 0, m.Size()))})
+		}
+	}
+	return pairs
+}
+
+var errOutboxFull = &rpc.RemoteError{Code: rpc.CodeOverloaded,
+	Message: "1 GiB of writes are waiting for the table's change log, which requires a quorum for every range"}
+
+// admit refuses entries for a log that is too far behind.
+func (o *outbox) admit(entries []storage.Pair) (err error) {
+	for i := 0; i < len(entries) && err == nil; i++ {
+		s, _ := parseOutboxKey(entries[i].Key)
+		if o.with(s, func(*outboxStream) {}).logBytes.Load() > maxOutboxBytes {
+			err = errOutboxFull
+		}
+	}
+	return err
+}
+
+// wrote notes the outbox's entries among the system entries of a write. It must be called before the write is
+// acknowledged, also after an error.
+func (o *outbox) wrote(pairs []storage.Pair) {
+	for _, p := range pairs {
+		if len(p.Key) < len(outboxPrefix) || p.Key[:len(outboxPrefix)] != outboxPrefix {
+			continue
+		}
+		s, id := parseOutboxKey(p.Key)
+		o.with(s, func(part *outboxStream) {
+			if part.count(int64(len(p.Value))); id.Compare(part.added) < 0 {
+				part.added = id
+			}
+		})
+		o.signal()
+	}
+}
+
+// scanOutbox calls visit with a stream's entries from an id on, in order, until it returns false.
+func (r *Replica) scanOutbox(s Stream, from row.ChangeID, visit func(id row.ChangeID, mutation []byte) bool) error {
+	part, err := r.findLowest(s)
+	if err != nil {
+		return err
+	}
+	part.scanning.Lock()
+	low := part.low
+	part.scanning.Unlock()
+	if low == noEntry {
+		return nil
+	}
+	if from.Compare(low) < 0 {
+		from = low
+	}
+	return r.Store.ScanSystemRange(s.key(from), s.key(noEntry), func(key string, value []byte) bool {
+		_, id := parseOutboxKey(key)
+		return visit(id, value)
+	})
+}
+
+// findLowest moves a stream's low to its first entry.
+func (r *Replica) findLowest(s Stream) (*outboxStream, error) {
+	part := r.outbox.with(s, func(*outboxStream) {})
+	part.scanning.Lock()
+	defer part.scanning.Unlock()
+	var before int64
+	r.outbox.with(s, func(*outboxStream) {
+		if part.added.Compare(part.low) < 0 && !fault.Planted("changes/late-entries-not-scanned") {
+			part.low = part.added
+		}
+		part.added, before = noEntry, part.bytes
+	})
+	if part.low == noEntry {
+		return part, nil
+	}
+	first, size := noEntry, int64(0)
+	err := r.Store.ScanSystemRange(s.key(part.low), s.key(noEntry), func(key string, value []byte) bool {
+		if size += int64(len(value)); first == noEntry {
+			_, first = parseOutboxKey(key)
+		}
+		return !part.counted
+	})
+	if err != nil {
+		return nil, err
+	}
+	if first == noEntry || !part.counted {
+		r.outbox.with(s, func(*outboxStream) { part.count(size - before) })
+	}
+	part.low, part.counted = first, true
+	return part, nil
+}
+
+// OldestInOutbox returns the lowest id among a stream's entries, if it has any.
+func (r *Replica) OldestInOutbox(s Stream) (id row.ChangeID, ok bool, err error) {
+	part, err := r.findLowest(s)
+	if err != nil {
+		return id, false, err
+	}
+	part.scanning.Lock()
+	defer part.scanning.Unlock()
+	return part.low, part.low != noEntry, nil
+}
+
+// OutboxPage is a run of a stream's entries.
+type OutboxPage struct {
+	Mutations [][]byte
+	Cut       bool // it ends at its limit, and not at the last id that was asked for
+	Later     bool // there are entries above that id
+}
+
+// ReadOutbox returns the entries whose ids are above after and at most through: about limit bytes, and at least one.
+// They may not be durable yet: see SyncOutbox.
+func (r *Replica) ReadOutbox(s Stream, after, through row.ChangeID, limit int) (page OutboxPage, err error) {
+	err = r.scanOutbox(s, after, func(id row.ChangeID, mutation []byte) bool {
+		switch {
+		case id == after:
+		case id.Compare(through) > 0:
+			page.Later = true
+		case limit < len(mutation) && len(page.Mutations) > 0:
+			page.Cut = true
+		default:
+			page.Mutations, limit = append(page.Mutations, bytes.Clone(mutation)), limit-len(mutation)
+		}
+		return !page.Later && !page.Cut
+	})
+	return page, err
+}
+
+// SyncOutbox makes what ReadOutbox has returned durable, together with the rows that it wrote.
+func (r *Replica) SyncOutbox() error { return r.Store.Sync() }
+
+// DeleteFromOutbox deletes entries that are in the log. size is their bytes together.
+func (r *Replica) DeleteFromOutbox(s Stream, ids []row.ChangeID, size int64) error {
+	pairs := make([]storage.Pair, len(ids))
+	for i, id := range ids {
+		pairs[i].Key = s.key(id)
+	}
+	err := r.Store.PutSystem(pairs...)
+	if err == nil {
+		r.outbox.with(s, func(part *outboxStream) { part.count(-size) })
+	}
+	return err
+}
+
+// AdoptOutbox stores entries of another replica, whose range is moving here.
+func (r *Replica) AdoptOutbox(s Stream, mutations [][]byte) error {
+	pairs := make([]storage.Pair, len(mutations))
+	for i, m := range mutations {
+		pairs[i] = storage.Pair{Key: s.key(row.MutationID(m)), Value: m}
+	}
+	defer r.outbox.wrote(pairs)
+	return r.Store.PutSystem(pairs...)
+}
+
+// dropPage bounds the entries that DropOutboxes deletes in one batch.
+const dropPage = 4096
+
+// DropOutboxes deletes the entries of the logs that are gone in a view.
+func (r *Replica) DropOutboxes(view *coordinator.View) error {
+	gone := func(log row.StorageID) bool { return log <= view.Catalog.Highest && view.TableOfLog(log) == nil }
+	r.outbox.mu.Lock()
+	for s := range r.outbox.streams {
+		if gone(s.Log) {
+			delete(r.outbox.streams, s)
+			delete(r.outbox.bytes, s.Log)
+		}
+	}
+	r.outbox.mu.Unlock()
+	start := Stream{}.key(row.ChangeID{})
+	for _, t := range view.Logged() {
+		if err := r.deleteBetween(start, Stream{Log: t.Log.Storage}.key(row.ChangeID{})); err != nil {
+			return err
+		}
+		start = Stream{Log: t.Log.Storage + 1}.key(row.ChangeID{})
+	}
+	return r.deleteBetween(start, Stream{Log: view.Catalog.Highest + 1}.key(row.ChangeID{}))
+}
+
+func (r *Replica) deleteBetween(start, end string) error {
+	for start < end {
+		var pairs []storage.Pair
+		err := r.Store.ScanSystemRange(start, end, func(key string, _ []byte) bool {
+			pairs = append(pairs, storage.Pair{Key: key})
+			return len(pairs) < dropPage
+		})
+		if err != nil || len(pairs) == 0 {
+			return err
+		}
+		if err := r.Store.PutSystem(pairs...); err != nil {
+			return err
+		}
+		start = pairs[len(pairs)-1].Key
+	}
+	return nil
+}

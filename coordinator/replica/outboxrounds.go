@@ -1,0 +1,194 @@
+package replica
+
+import (
+	"maps"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/gossip/paxos"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
+)
+
+// The change of an LWT or a transaction has the time of its ballot, and must never arrive below a watermark. So a
+// publisher first raises a stream's floor on a quorum. A round with a lower ballot then either cannot begin, or has a
+// promise of one of these replicas, which reports it until it has ended.
+
+// loggedRound stands for the promises on a partition of a logged table that are not known to have ended.
+type loggedRound struct {
+	oldest int64        // no such ballot has a lower time
+	newest paxos.Ballot // the highest of them
+	ended  paxos.Ballot // the highest that has ended without a proposal
+	since  time.Time    // when oldest last rose
+}
+
+// promiseLogged notes a promise that is about to be given. It returns the floor if the ballot is not above it, else 0.
+func (r *Replica) promiseLogged(view *coordinator.View, name string, m *coordinator.PrepareMessage) (floor int64) {
+	log := view.LogOf(m.Read.Spec.Storage)
+	if log == nil {
+		return 0
+	}
+	r.outbox.with(Stream{log.Storage, log.StreamOf(m.Read.Spec.Token)}, func(part *outboxStream) {
+		if r.outbox.firstFloor == 0 {
+			r.outbox.firstFloor = r.Clock.Now()
+		}
+		floor = max(part.floor, r.outbox.firstFloor)
+		if int64(m.Ballot.Time) > floor || fault.Planted("changes/ballots-below-the-floor") {
+			floor = 0
+			part.noteRound(name, int64(m.Ballot.Time), m.Ballot)
+		}
+	})
+	r.outbox.signal()
+	return floor
+}
+
+// noteRound adds promises on a partition. REQUIRES: outbox.mu.
+func (s *outboxStream) noteRound(name string, oldest int64, newest paxos.Ballot) {
+	round := s.rounds[name]
+	if round == nil {
+		if s.rounds == nil {
+			s.rounds = map[string]*loggedRound{}
+		}
+		round = &loggedRound{oldest: oldest, since: time.Now()}
+		s.rounds[name] = round
+	}
+	if round.oldest = min(round.oldest, oldest); round.newest.Less(newest) {
+		round.newest = newest
+	}
+}
+
+// endedLogged notes a round that has ended without a proposal. Only memory knows that, and may forget it.
+func (r *Replica) endedLogged(name string, m *row.Mutation, ballot paxos.Ballot) {
+	if log := r.Cluster.View().LogOf(m.Storage); log != nil {
+		r.outbox.with(Stream{log.Storage, log.StreamOf(m.Token)}, func(part *outboxStream) {
+			if round := part.rounds[name]; round != nil && round.ended.Less(ballot) {
+				round.ended = ballot
+			}
+		})
+	}
+}
+
+// partitionOf is the inverse of roundName.
+func partitionOf(name string) (id row.StorageID, token vnodes.Token, key []byte) {
+	rest := name[len(storage.TableEntries):]
+	id = row.StorageID(rest[0])<<24 | row.StorageID(rest[1])<<16 | row.StorageID(rest[2])<<8 | row.StorageID(rest[3])
+	return id, tokenOf(rest[4:]), []byte(rest[12:])
+}
+
+// noteStored notes the promises in a state that came from the disk or from another node, if they are after a time.
+func (r *Replica) noteStored(name string, s *round, after int64) {
+	id, token, _ := partitionOf(name)
+	log, promised := r.Cluster.View().LogOf(id), s.acceptor.Promised
+	if log == nil || !s.committed.Less(promised) || int64(promised.Time) <= after {
+		return
+	}
+	r.outbox.with(Stream{log.Storage, log.StreamOf(token)}, func(part *outboxStream) {
+		part.noteRound(name, int64(s.committed.Time), promised)
+	})
+	r.outbox.signal()
+}
+
+// findRounds notes the promises that earlier processes gave after a time, unless that was done.
+func (r *Replica) findRounds(t *schema.Table, s Stream, after int64) error {
+	part := r.outbox.with(s, func(*outboxStream) {})
+	part.scanning.Lock()
+	defer part.scanning.Unlock()
+	if part.foundRounds || fault.Planted("changes/rounds-forgotten-by-a-restart") {
+		return nil
+	}
+	tokens := t.Log.Tokens(s.Index)
+	end := storage.TableEntry(t.Storage+1, "")
+	if tokens.End != vnodes.MaxToken {
+		end = tokenName(t.Storage, tokens.End+1)
+	}
+	err := r.Store.ScanSystemRange(tokenName(t.Storage, tokens.Start+1), end, func(name string, value []byte) bool {
+		if partition, ok := strings.CutSuffix(name, promisedEntry); ok {
+			if state, err := decodeRound(value, nil); err == nil {
+				r.noteStored(partition, state, after)
+			}
+		}
+		return true
+	})
+	part.foundRounds = err == nil
+	return err
+}
+
+// RaiseFloor makes the replica refuse ballots up to a time in a stream. It returns the floor that it has now.
+// REQUIRES: the clock has given a timestamp above floor, so that it does after a restart.
+func (r *Replica) RaiseFloor(s Stream, floor int64) int64 {
+	r.outbox.with(s, func(part *outboxStream) {
+		part.floor = max(part.floor, floor)
+		floor = part.floor
+	})
+	return floor
+}
+
+// OldestRound returns the lowest time that a change of the stream can get from a round that this replica has promised,
+// or math.MaxInt64. Rounds up to the stream's watermark have ended elsewhere. seen reports whether there were any
+// rounds since the last call.
+func (r *Replica) OldestRound(t *schema.Table, s Stream, watermark int64) (oldest int64, seen bool, err error) {
+	if err := r.findRounds(t, s, watermark); err != nil {
+		return 0, false, err
+	}
+	var names []string
+	r.outbox.with(s, func(part *outboxStream) { names = slices.Collect(maps.Keys(part.rounds)) })
+	oldest = math.MaxInt64
+	for _, name := range names {
+		state, err := r.loadRound(name)
+		if err != nil {
+			return 0, false, err
+		}
+		id, _, _ := partitionOf(name)
+		r.outbox.with(s, func(part *outboxStream) {
+			round, ended := part.rounds[name], state.committed
+			if round != nil && ended.Less(round.ended) {
+				ended = round.ended
+			}
+			switch {
+			case round == nil:
+			case !ended.Less(round.newest), int64(round.newest.Time) <= watermark, id < t.Storage:
+				delete(part.rounds, name)
+			default:
+				if int64(ended.Time) > round.oldest {
+					round.oldest, round.since = int64(ended.Time), time.Now()
+				}
+				oldest = min(oldest, round.oldest)
+			}
+		})
+	}
+	return oldest, len(names) > 0, nil
+}
+
+// StuckRound is a partition on which a Paxos round has been open for long.
+type StuckRound struct {
+	Token vnodes.Token
+	Key   []byte
+}
+
+// StreamRounds reports whether a stream has rounds that a publisher has not seen ended. It returns up to pastPage
+// partitions of the table whose rounds have not advanced for a while, and starts their wait again.
+func (r *Replica) StreamRounds(t *schema.Table, s Stream, patience time.Duration) (stuck []StuckRound, some bool) {
+	r.outbox.with(s, func(part *outboxStream) {
+		some = len(part.rounds) > 0
+		var names []string
+		for name, round := range part.rounds {
+			if time.Since(round.since) > patience {
+				names = append(names, name)
+			}
+		}
+		slices.Sort(names)
+		for _, name := range names[:min(len(names), pastPage)] {
+			part.rounds[name].since = time.Now()
+			if id, token, key := partitionOf(name); id == t.Storage {
+				stuck = append(stuck, StuckRound{token, key})
+			}
+		}
+	})
+	return stuck, some
+}

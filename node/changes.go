@@ -1,0 +1,99 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/nodedb/nodedb/coordinator/changes"
+	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// openChanges wires the publishing of change logs.
+func openChanges(n *Node) {
+	c := n.cluster
+	c.changes.Store(changes.New(changes.Options{
+		Coordinator: n.coordinator, Replica: n.replica, Steady: n.purger.Load().SteadyTime, Report: c.reportLog,
+		Logger: n.logger, Metrics: n.metrics,
+	}))
+}
+
+// Changes returns the reader of change logs.
+func (c *cluster) Changes() *changes.Service { return c.changes.Load() }
+
+func (c *cluster) reportLog(ctx context.Context, t *schema.Table, progress schema.LogChange) error {
+	ctx, cancel := context.WithTimeout(ctx, agreementTimeout)
+	defer cancel()
+	change := schema.Change{Op: schema.AlterTable, IfExists: true, Keyspace: t.Keyspace, Name: t.Name, More: schema.More{Log: &progress}}
+	st, _, err := c.log.Propose(ctx, &metalog.Entry{Kind: metalog.EntrySchema, Change: change.Append(nil)})
+	if err != nil {
+		return err
+	}
+	return c.log.WaitFor(ctx, rpc.Peer{}, st.Epoch)
+}
+
+// withLogChange adds the time to a change that concerns a change log. While a node runs an older release, cdc = true
+// stays without effect, as it was then; the forms that are new are refused by the version gate.
+func (c *cluster) withLogChange(ctx context.Context, ch *schema.Change) *schema.Change {
+	t, exists := c.Catalog().Table(ch.Keyspace, ch.Name)
+	logged := exists && t.Log != nil
+	sets, newForm := ch.LogOptions()
+	switch ch.Op {
+	case schema.TruncateTable:
+		sets = logged
+	case schema.CreateTable, schema.AlterTable:
+		if sets && !newForm && !logged && c.log.ClusterVersion() < schema.ChangeLogVersion {
+			sets = setsCDC(ch) && c.log.Require(ctx, schema.ChangeLogVersion, "A change log") == nil
+		}
+	default:
+		sets = false
+	}
+	if !sets {
+		return ch
+	}
+	own := *ch
+	own.More.Log = &schema.LogChange{Time: c.clock.Now()}
+	return &own
+}
+
+// setsCDC reports whether a change says cdc = true.
+func setsCDC(ch *schema.Change) bool {
+	on, _ := schema.ParseBool(schema.OptionCDC, ch.Options[schema.OptionCDC]) // anything else is not true
+	return on
+}
+
+// logPoll is the pause between two looks at a change log that is starting.
+const logPoll = 20 * time.Millisecond
+
+// awaitChangeLog waits a while for the start of the log or history that a decided change has enabled. It returns a
+// warning if that is not complete.
+func (c *cluster) awaitChangeLog(ctx context.Context, ch *schema.Change, after *schema.Catalog) string {
+	t, ok := after.Table(ch.Keyspace, ch.Name)
+	if sets, _ := ch.LogOptions(); !sets || !ok || ch.Op != schema.CreateTable && ch.Op != schema.AlterTable {
+		return ""
+	}
+	name := t.Keyspace + "." + t.Name
+	switch kind := t.WhyNotTransactional(); {
+	case t.Log == nil && !setsCDC(ch):
+		return ""
+	case t.Log == nil && kind != "":
+		return "The option cdc has no effect on " + kind + "."
+	case t.Log == nil:
+		return fmt.Sprintf("The option cdc has no effect until all nodes are upgraded. Then run ALTER TABLE %s WITH cdc = true.", name)
+	}
+	ctx, cancel := context.WithTimeout(ctx, migrationWait)
+	defer cancel()
+	poll := time.NewTicker(logPoll)
+	defer poll.Stop()
+	for t != nil && (t.Log.Starting || t.Log.Filling() != nil) {
+		if ctx.Err() != nil || t.Log.Starting && c.transactional.Load().Down() != nil {
+			return fmt.Sprintf("New writes to %s are logged. Snapshots and history begin once all nodes are up, their hints are "+
+				"delivered, and the table is repaired and copied. That goes on in the background.", name)
+		}
+		<-poll.C
+		t = c.View().TableOfLog(t.Log.Storage)
+	}
+	return ""
+}

@@ -1,0 +1,167 @@
+package httpapi
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"strconv"
+	"strings"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/changefeed"
+	"github.com/nodedb/nodedb/query/wire"
+)
+
+// ChangeLogs opens the change logs of tables. It is *query.Engine.
+type ChangeLogs interface {
+	OpenChanges(ctx context.Context, s *query.Session, keyspace, table string, r changefeed.Request) (*changefeed.Feed, error)
+}
+
+const (
+	eventStreamType = "text/event-stream"
+	// maxFeeds bounds the consumers of change logs that one node serves.
+	maxFeeds = 64
+)
+
+var changesRoute = Route{
+	Method: http.MethodGet, Path: "/v1/changes/{table}", ID: "changes", Summary: "Follow the change log of a table, named KEYSPACE.TABLE",
+	Description: "Streams one JSON object per line, or server-sent events with Accept: text/event-stream. Besides the " +
+		"changes there are {\"schema\": …} lines with the columns, and {\"resolved\": time, \"position\": …} lines. " +
+		"A failed stream ends with {\"error\": problem}. A position whose changes are gone gets 410.",
+	Line: changefeed.Event{}, Errors: []int{400, 403, 410, 500, 503, 504},
+}
+
+func describeChanges(doc *huma.OpenAPI, registry huma.Registry) {
+	op := changesRoute.operation(registry)
+	for _, p := range [][2]string{
+		{"from", "now (the default), earliest, snapshot, a time in RFC 3339, a duration such as -90m, or the position of the " +
+			"last line that was received. The header Last-Event-ID overrides it."},
+		{"to", "now or a time, at which the stream ends. By default it does not end."},
+		{"stream", "numbers of streams, separated by commas, to divide a log among consumers. By default all."},
+	} {
+		op.Parameters = append(op.Parameters, &huma.Param{Name: p[0], In: "query", Description: p[1], Schema: &huma.Schema{Type: huma.TypeString}})
+	}
+	doc.AddOperation(op)
+}
+
+func feedRequest(r *http.Request) (q changefeed.Request, _ *Problem) {
+	for name, values := range r.URL.Query() {
+		switch {
+		case len(values) > 1:
+			return q, invalidf("the parameter %.80q is given twice", name)
+		case name == "from":
+			q.From = strings.ReplaceAll(values[0], " ", "+") // the + of a time zone, if it was not escaped
+		case name == "to":
+			q.To = strings.ReplaceAll(values[0], " ", "+")
+		case name == "stream":
+			for text := range strings.SplitSeq(values[0], ",") {
+				n, err := strconv.Atoi(text)
+				if err != nil {
+					return q, invalidf("stream: expected numbers separated by commas, got %.80q", values[0])
+				}
+				q.Streams = append(q.Streams, n)
+			}
+		default:
+			return q, invalidf("unknown parameter %.80q; expected from, to or stream", name)
+		}
+	}
+	if last := r.Header.Get("Last-Event-ID"); last != "" {
+		q.From = last
+	}
+	return q, nil
+}
+
+func feedProblem(err error) *Problem {
+	if gone, ok := errors.AsType[*changefeed.GoneError](err); ok {
+		return newProblem(http.StatusGone, wire.CodeInvalid, gone.Error())
+	}
+	return problemOf(err)
+}
+
+// changes answers GET /v1/changes/{table}.
+func (s *Server) changes(w http.ResponseWriter, r *http.Request) {
+	q, p := feedRequest(r)
+	keyspace, table, qualified := strings.Cut(r.PathValue("table"), ".")
+	if p == nil && !qualified {
+		p = invalidf("expected /v1/changes/KEYSPACE.TABLE")
+	}
+	defer s.feeds.Add(-1)
+	if s.feeds.Add(1) > maxFeeds && p == nil {
+		p = problemf(http.StatusServiceUnavailable, wire.CodeOverloaded, "this node serves %d consumers of change logs already; use another node", maxFeeds)
+	}
+	if p != nil {
+		refuse(w, p)
+		return
+	}
+	ctx, cancel := context.WithCancel(r.Context())
+	defer cancel()
+	go func() {
+		select {
+		case <-s.closing:
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
+	feed, err := s.opts.Changes.OpenChanges(ctx, session(r, ""), keyspace, table, q)
+	if err != nil {
+		refuse(w, feedProblem(err))
+		return
+	}
+	sink := &feedSink{s: s, w: w, control: http.NewResponseController(w), events: strings.Contains(r.Header.Get("Accept"), eventStreamType)}
+	h := w.Header()
+	if h.Set("Content-Type", ndjsonType); sink.events {
+		h.Set("Content-Type", eventStreamType)
+	}
+	h.Set("Cache-Control", "no-store")
+	h.Set("X-Content-Type-Options", "nosniff")
+	if err = feed.Run(ctx, sink); err == nil {
+		return
+	}
+	if p = feedProblem(err); ctx.Err() != nil {
+		p = problemf(http.StatusServiceUnavailable, wire.CodeBootstrapping, "the node is shutting down; resume on another node")
+	}
+	line, _ := marshal(StreamError{p}) // strings and numbers only
+	if sink.Write(changefeed.Line{Kind: "error", JSON: line}) == nil {
+		_ = sink.Flush() // a consumer that went away is not told
+	}
+}
+
+// feedSink writes a feed as NDJSON or as server-sent events.
+type feedSink struct {
+	s       *Server
+	w       http.ResponseWriter
+	control *http.ResponseController
+	events  bool
+	buf     []byte
+}
+
+// Write implements changefeed.Sink.
+func (f *feedSink) Write(line changefeed.Line) error {
+	if f.events {
+		if line.Kind != changefeed.KindChange {
+			f.buf = append(append(append(f.buf, "event: "...), line.Kind...), '\n')
+		}
+		if len(line.Position) > 0 {
+			f.buf = append(append(append(f.buf, "id: "...), line.Position...), '\n')
+		}
+		f.buf = append(append(append(f.buf, "data: "...), line.JSON...), '\n')
+	} else {
+		f.buf = append(f.buf, line.JSON...)
+	}
+	if f.buf = append(f.buf, '\n'); len(f.buf) >= flushSize {
+		return f.Flush()
+	}
+	return nil
+}
+
+// Flush implements changefeed.Sink. A consumer that stops reading is cut off after the write timeout.
+func (f *feedSink) Flush() error {
+	if len(f.buf) == 0 {
+		return nil
+	}
+	err := f.s.send(f.w, f.control, f.buf)
+	f.buf = f.buf[:0]
+	return err
+}

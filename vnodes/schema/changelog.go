@@ -1,0 +1,297 @@
+package schema
+
+import (
+	"crypto/md5"
+	"encoding/binary"
+	"fmt"
+	"math"
+	"math/bits"
+	"slices"
+	"time"
+
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// ChangeLogVersion is the protocol version that a change log requires.
+const ChangeLogVersion = 15
+
+// ClockMargin is more than the clocks of two nodes that accept writes differ.
+const ClockMargin = 10 * time.Second
+
+// ChangeLog describes a table's change log (coordinator/changes). It is immutable, and its field names are stored.
+type ChangeLog struct {
+	Storage row.StorageID // of the hidden table that holds the log; TRUNCATE keeps it
+	Streams int
+	TTL     int64 // seconds for which a change is kept
+
+	Epoch uint64        // at which logging began
+	Began int64         // the time then, in microseconds
+	Base  row.StorageID // the table's storage then
+	// Starting is set while writes from before ALTER TABLE may still reach replicas. The log does not have those.
+	Starting bool
+
+	Keep     int64     // seconds of history; 0: none
+	Followed int64     // the history has the changes after this time; its copy has the others
+	History  []History // oldest first; TRUNCATE adds one
+}
+
+// History is the past of one storage of a table. The table at a time is the merge of Copy and of Changes up to then.
+type History struct {
+	Base    row.StorageID
+	Changes row.StorageID // the recent changes, by row
+	Copy    row.StorageID // the table without them
+	Since   int64         // the earliest time that can be read, in microseconds; 0 until Copy is filled
+	Until   int64         // when the table was truncated; 0: it was not
+}
+
+// LogChange is the part of a schema change that concerns the change log. A change without it leaves the option cdc
+// without effect, as earlier releases did. The field names are stored.
+type LogChange struct {
+	Time int64 // the proposer's clock, in microseconds
+
+	// An AlterTable with one of the following reports progress. It changes nothing if it comes too late.
+
+	Started row.StorageID // the ChangeLog.Storage that is no longer Starting
+	Filled  row.StorageID // the History.Copy that is complete as of Time
+	Expired row.StorageID // the History.Copy whose History has left the retention
+}
+
+// The columns of the hidden tables.
+const (
+	LogHead    row.ColumnID = 1 // static: a stream's watermark
+	LogIndexed row.ColumnID = 2 // static: how far the history has followed the stream
+	LogValue   row.ColumnID = 3
+)
+
+const (
+	// maxHistories bounds the truncations that a table's history reaches across.
+	maxHistories = 32
+	// logGCGrace is the gc_grace_seconds of the log and of the history's changes.
+	logGCGrace = 3600
+)
+
+// sequenceTable returns a hidden table whose partitions are sequences of blobs.
+func (t *Table) sequenceTable(suffix string, id row.StorageID) *Table {
+	blob := func(name string, kind ColumnKind, id row.ColumnID, position int) *Column {
+		return &Column{Name: name, Kind: kind, ID: id, Position: position, Type: types.BlobType}
+	}
+	hidden := &Table{
+		Keyspace: t.Keyspace, Name: t.Name + suffix, ID: t.hiddenID(id), Storage: id, Epoch: t.Epoch,
+		PartitionKey: []*Column{blob("key", PartitionKey, 0, 0)},
+		Clustering:   []*Column{blob("part", Clustering, 0, 0), blob("position", Clustering, 0, 1)},
+		Statics:      []*Column{blob("head", Static, LogHead, -1), blob("indexed", Static, LogIndexed, -1)},
+		Regulars:     []*Column{blob("value", Regular, LogValue, -1)},
+		NextColumn:   LogValue + 1,
+		Options:      TableOptions{GCGraceSeconds: logGCGrace},
+	}
+	return hidden.Index()
+}
+
+func (t *Table) hiddenID(id row.StorageID) [16]byte {
+	return md5.Sum(binary.BigEndian.AppendUint32(slices.Clone(t.ID[:]), uint32(id)))
+}
+
+// logTables returns the hidden tables of t's change log and history.
+func (t *Table) logTables() []*Table {
+	if t.Log == nil {
+		return nil
+	}
+	list := []*Table{t.sequenceTable("$log", t.Log.Storage)}
+	for _, h := range t.Log.History {
+		delayed := *t
+		delayed.Name, delayed.ID, delayed.Storage = fmt.Sprint(t.Name, "$copy", h.Copy), t.hiddenID(h.Copy), h.Copy
+		delayed.Log, delayed.Indexes, delayed.Views, delayed.MigratingSince = nil, nil, nil, 0
+		// Writes reach the copy up to a retention and an aging period late.
+		grace := min(int64(t.Options.GCGraceSeconds)+2*t.Log.Keep+logGCGrace, math.MaxInt32)
+		delayed.Options = TableOptions{GCGraceSeconds: int32(grace)}
+		list = append(list, t.sequenceTable(fmt.Sprint("$history", h.Changes), h.Changes), &delayed)
+	}
+	return list
+}
+
+// logStorages returns the storage ids of logTables.
+func (t *Table) logStorages() []row.StorageID {
+	if t.Log == nil {
+		return nil
+	}
+	list := []row.StorageID{t.Log.Storage}
+	for _, h := range t.Log.History {
+		list = append(list, h.Changes, h.Copy)
+	}
+	return list
+}
+
+// Filling returns the history whose copy has yet to be filled, or nil.
+func (l *ChangeLog) Filling() *History {
+	if n := len(l.History); n > 0 && l.History[n-1].Since == 0 {
+		return &l.History[n-1]
+	}
+	return nil
+}
+
+// alterLog is a step of CREATE TABLE and of ALTER TABLE. It makes the table's log follow its options.
+func (e *edit) alterLog(_ *Keyspace, t *Table) error {
+	_, setsCDC := e.ch.Options[OptionCDC]
+	_, setsHistory := e.ch.Options[OptionHistory]
+	change := e.ch.More.Log
+	if change != nil && (setsCDC || setsHistory) {
+		if err := e.followLogOptions(t, setsCDC); err != nil {
+			return err
+		}
+	}
+	if t.Log == nil {
+		return nil
+	}
+	if kind := t.WhyNotTransactional(); kind != "" {
+		return about("WITH cdc", badOption("A change log is not supported on %s", kind))
+	}
+	if change != nil {
+		t.Log = t.Log.reported(change)
+	}
+	return nil
+}
+
+func (e *edit) followLogOptions(t *Table, setsCDC bool) error {
+	want, keep := parseCDC(t.Options.Option(OptionCDC)), int64(parseSpan(t.Options.Option(OptionHistory))/time.Second)
+	switch {
+	case !want.enabled && setsCDC && keep > 0:
+		return about("WITH cdc", badOption("History requires the change log: set history = 'off' too"))
+	case keep == 0 && (!want.enabled || t.Log == nil && !setsCDC):
+		t.Log = nil
+		return nil
+	case keep == 0 && t.WhyNotTransactional() != "" && t.Options.Option(OptionCDC) == "true":
+		return nil // earlier releases accepted this; the statement gets a warning
+	}
+	next := ChangeLog{Streams: defaultStreams, TTL: defaultLogTTL}
+	if t.Log != nil {
+		next = *t.Log
+	} else {
+		next.Storage, next.Base, next.Epoch, next.Began = e.newStorage(), t.Storage, e.next.Epoch, e.ch.More.Log.Time
+		next.Starting = e.ch.Op == AlterTable
+	}
+	if want.streams != 0 && want.streams != next.Streams && t.Log != nil {
+		return about("WITH cdc", badOption("The number of streams cannot change from %d: "+
+			"disable cdc, which deletes the log, and enable it again", next.Streams))
+	}
+	if want.streams != 0 {
+		next.Streams = want.streams
+	}
+	if want.ttl != 0 {
+		next.TTL = want.ttl
+	}
+	e.setKeep(t, &next, keep)
+	t.Log = &next
+	t.Options.take(OptionCDC, next.option())
+	return nil
+}
+
+func (e *edit) newStorage() row.StorageID {
+	e.next.Highest++
+	return e.next.Highest
+}
+
+func (e *edit) setKeep(t *Table, l *ChangeLog, keep int64) {
+	now := e.ch.More.Log.Time
+	switch {
+	case keep == 0:
+		l.History, l.Followed = nil, 0
+	case l.Keep == 0 && e.ch.Op == CreateTable:
+		l.History = []History{e.newHistory(t, now)}
+	case l.Keep == 0:
+		l.History, l.Followed = []History{e.newHistory(t, 0)}, now-ClockMargin.Microseconds()
+	case keep > l.Keep: // older changes are in the copy already
+		l.History = slices.Clone(l.History)
+		for i := range l.History {
+			if h := &l.History[i]; h.Since != 0 {
+				h.Since = max(h.Since, now-l.Keep*1e6)
+			}
+		}
+	}
+	l.Keep = keep
+}
+
+func (e *edit) newHistory(t *Table, since int64) History {
+	return History{Base: t.Storage, Changes: e.newStorage(), Copy: e.newStorage(), Since: since}
+}
+
+// reported returns the log after a report of progress.
+func (l *ChangeLog) reported(report *LogChange) *ChangeLog {
+	next := *l
+	next.Starting = l.Starting && report.Started != l.Storage
+	next.History = slices.DeleteFunc(slices.Clone(l.History), func(h History) bool {
+		return h.Copy == report.Expired && h.Until != 0
+	})
+	if h := next.Filling(); h != nil && h.Copy == report.Filled {
+		h.Since = report.Time
+	}
+	if len(next.History) == 0 {
+		next.History = nil
+	}
+	return &next
+}
+
+// truncatedLog returns the log of t, which has just got a new storage.
+func (e *edit) truncatedLog(t *Table) *ChangeLog {
+	if t.Log == nil {
+		return nil
+	}
+	next := *t.Log
+	next.Starting = false // older writes are refused now
+	if next.Keep == 0 {
+		return &next
+	}
+	if e.ch.More.Log == nil { // the proposer had not learned of the history yet, so the time is unknown
+		next.History = []History{e.newHistory(t, 0)}
+		return &next
+	}
+	kept := slices.Clone(next.History[max(0, len(next.History)+1-maxHistories):])
+	last := &kept[len(kept)-1]
+	last.Until = max(e.ch.More.Log.Time, last.Since)
+	now := last.Until
+	if last.Since == 0 {
+		kept = nil
+	}
+	next.History = append(kept, e.newHistory(t, now))
+	return &next
+}
+
+func (r *reader) changeLog(t *Table, l *ChangeLog) {
+	if t.Log = l; l != nil && (l.Streams < 1 || l.Streams > maxStreams || (l.Keep > 0) != (len(l.History) > 0)) {
+		r.fail("change log of " + t.Name)
+	}
+}
+
+// hasChangeLog reports whether the catalog requires ChangeLogVersion.
+func (c *Catalog) hasChangeLog() bool {
+	for _, k := range c.Keyspaces {
+		for _, t := range k.Tables {
+			if t.Log != nil {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// StreamOf returns the stream that has the changes of a token. Streams divide the ring evenly.
+func (l *ChangeLog) StreamOf(token vnodes.Token) int {
+	stream, _ := bits.Mul64(uint64(token)^1<<63, uint64(l.Streams))
+	return int(stream)
+}
+
+// Tokens returns the range of a stream's tokens.
+func (l *ChangeLog) Tokens(stream int) vnodes.Range {
+	before := func(stream int) vnodes.Token {
+		switch stream {
+		case 0:
+			return vnodes.MinToken
+		case l.Streams:
+			return vnodes.MaxToken
+		}
+		last, _ := bits.Div64(uint64(stream-1), math.MaxUint64, uint64(l.Streams))
+		return vnodes.Token(last ^ 1<<63)
+	}
+	return vnodes.Range{Start: before(stream), End: before(stream + 1)}
+}

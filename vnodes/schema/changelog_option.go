@@ -1,0 +1,111 @@
+package schema
+
+import (
+	"encoding/json"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// The table options of the change log. The value of cdc is a boolean, as in Cassandra, or a map, as in ScyllaDB. A table
+// that has a log always shows the map.
+const (
+	OptionCDC     = "cdc"
+	OptionHistory = "history"
+)
+
+const (
+	defaultStreams = 16
+	maxStreams     = 256
+	defaultLogTTL  = 86400
+	minLogTTL      = 60
+	historyOff     = "off"
+)
+
+// cdcOption is a value of the option cdc. Numbers that it leaves out are 0.
+type cdcOption struct {
+	enabled bool
+	streams int
+	ttl     int64
+}
+
+func isMapText(value string) bool { return strings.HasPrefix(value, "{") }
+
+// parseCDC reads what readCDC has returned.
+func parseCDC(value string) cdcOption {
+	var m map[string]string
+	if json.Unmarshal([]byte(value), &m) != nil {
+		return cdcOption{enabled: value == "true"}
+	}
+	streams, _ := strconv.Atoi(m["streams"]) // they were checked, or are absent
+	ttl, _ := strconv.ParseInt(m["ttl"], 10, 64)
+	return cdcOption{true, streams, ttl}
+}
+
+// option returns the value of cdc that describes the log.
+func (l *ChangeLog) option() string {
+	m := map[string]string{"enabled": "true", "streams": strconv.Itoa(l.Streams), "ttl": strconv.FormatInt(l.TTL, 10)}
+	text, _ := encodeMap(m) // a map of strings always encodes
+	return text
+}
+
+func readCDC(name, value string) (string, error) {
+	if !isMapText(value) {
+		return readBool(name, value)
+	}
+	m, err := decodeMap(name, value)
+	if err != nil {
+		return "", err
+	}
+	if unknown := keysBut(m, "enabled", "ttl", "streams", "delta", "preimage", "postimage"); unknown != nil {
+		return "", badOption("Invalid cdc sub-options %s: only 'enabled', 'ttl' and 'streams' are allowed", listed(unknown))
+	}
+	if _, given := m["enabled"]; !given {
+		return "", badOption("Missing sub-option 'enabled' for the 'cdc' option")
+	}
+	if enabled, err := ParseBool("enabled", m["enabled"]); err != nil || !enabled {
+		return "false", err
+	}
+	out := map[string]string{"enabled": "true"}
+	for _, key := range keysBut(m, "enabled") {
+		switch value := strings.ToLower(m[key]); {
+		case key == "ttl":
+			out[key], err = readInt(minLogTTL, MaxTTL)("the ttl of cdc", value)
+		case key == "streams":
+			out[key], err = readInt(1, maxStreams)("the streams of cdc", value)
+		case key == "delta" && value != "full", key != "delta" && value != "false":
+			err = badOption("The cdc sub-option '%s': '%s' is not supported: the log has the written cells of each change", key, m[key])
+		}
+		if err != nil {
+			return "", err
+		}
+	}
+	return encodeMap(out)
+}
+
+func readHistory(name, value string) (string, error) {
+	if strings.EqualFold(value, historyOff) {
+		return historyOff, nil
+	}
+	keep := parseSpan(value)
+	if keep < time.Minute || keep > MaxTTL*time.Second || keep%time.Second != 0 {
+		return "", badOption("Invalid value '%s' for %s: expected 'off', or a duration from one minute to 20 years such as '7d'", value, name)
+	}
+	return formatSpan(keep), nil
+}
+
+// LogOptions reports whether a change sets an option of the change log, and whether it does so in a form that releases
+// before ChangeLogVersion refuse.
+func (c *Change) LogOptions() (sets, newForm bool) {
+	cdc, setsCDC := c.Options[OptionCDC]
+	_, setsHistory := c.Options[OptionHistory]
+	return setsCDC || setsHistory, setsHistory || isMapText(cdc)
+}
+
+// checkLogOfView refuses the options of the change log on a materialized view.
+func (c *Change) checkLogOfView() error {
+	if _, newForm := c.LogOptions(); newForm && (c.Op == CreateView || c.Op == AlterView) {
+		return badOption("A change log is not supported on materialized views: set the option on the base table")
+	}
+	return nil
+}
