@@ -246,6 +246,9 @@ func (n *Node) checkSecurity(recorded bool) error {
 	if security.IsOpen(n.Config) {
 		n.logger.Warn(strings.TrimSpace(fmt.Sprintf(api.OpenWarning, n.Config.Listen)))
 	}
+	if err := n.security.LoadNodeSecret(n.engine); err != nil {
+		return err
+	}
 	return n.security.Record(n.engine)
 }
 

@@ -59,7 +59,8 @@ func (n *Node) newWeb(engine *query.Engine, authenticate security.Authenticator,
 		},
 		Copies: n.cluster.nodesOf, Stamp: n.cluster.Timestamp,
 		Names: n.webNames(), Console: console.Serve, Requests: n.metrics.Requests(),
-		Extra: append(n.admin.Routes(), httpapi.TokenRoute(n.security.Passwords.Token)),
+		Extra: append(n.admin.Routes(), httpapi.TokenRoute(n.security.Passwords.Token),
+			httpapi.AccessKeyRoute(n.security.Passwords.AccessKey)),
 	})
 }
 

@@ -46,6 +46,8 @@ const (
 type Checker struct {
 	// Secrets are those that all nodes share, so that a token counts on each; nil: none.
 	Secrets func() [][]byte
+	// NodeSecret is this node's own, for access keys where the cluster has no secret; nil: they end with the process.
+	NodeSecret []byte
 
 	roles func() *schema.Roles
 	key   [32]byte

@@ -50,7 +50,7 @@ func TestEveryRouteHonoursOrRefusesAKey(t *testing.T) {
 	parameter, refused := regexp.MustCompile(`\{\w+\}`), 0
 	for path, methods := range document.Paths {
 		for method := range methods {
-			if method == "get" || path == "/v1/token" { // these write nothing
+			if method == "get" || path == "/v1/token" || path == "/v1/access-key" { // these write nothing
 				continue
 			}
 			method, at := strings.ToUpper(method), parameter.ReplaceAllString(path, "x")

@@ -49,6 +49,7 @@ var excused = map[string]string{
 	"GET /v1/hot":                        "it samples concurrent requests, and the client is sequential",
 	"POST /v1/queries/{id}/cancel":       "it needs a second client while a query runs",
 	"POST /v1/token":                     "the clusters have no authentication; node/harness/e2e tests logins",
+	"POST /v1/access-key":                "the clusters have no authentication; package node tests access keys",
 	"GET /v1/recovery":                   "see POST /v1/recovery/run",
 	"POST /v1/recovery/run":              "it gives up acknowledged writes by design, so the model could require nothing",
 	"GET /v1/replica/{keyspace}/{table}": "the final check compares replicas with repair?verify=true instead",

@@ -74,7 +74,7 @@ func keyChecked(mux *http.ServeMux) http.Handler {
 		}
 		switch _, route := mux.Handler(r); route {
 		case "/v1/query", "/v1/batch": // they call repeatable
-		case "/v1/token", "/": // they write nothing
+		case "/v1/token", "/v1/access-key", "/": // they write nothing
 		default:
 			refuse(w, invalidf("%s %s does not support the %s header, and nothing was done. Send the request without it; "+
 				"only /v1/query and /v1/batch support it", r.Method, r.URL.Path, keyHeader))
