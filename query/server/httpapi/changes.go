@@ -25,12 +25,15 @@ const (
 	maxFeeds = 64
 )
 
+// ChangeEvent gives changefeed.Event a name of its own in the OpenAPI document, which has another Event.
+type ChangeEvent changefeed.Event
+
 var changesRoute = Route{
 	Method: http.MethodGet, Path: "/v1/changes/{table}", ID: "changes", Summary: "Follow the change log of a table, named KEYSPACE.TABLE",
 	Description: "Streams one JSON object per line, or server-sent events with Accept: text/event-stream. Besides the " +
 		"changes there are {\"schema\": …} lines with the columns, and {\"resolved\": time, \"position\": …} lines. " +
 		"A failed stream ends with {\"error\": problem}. A position whose changes are gone gets 410.",
-	Line: changefeed.Event{}, Errors: []int{400, 403, 410, 500, 503, 504},
+	Line: ChangeEvent{}, Errors: []int{400, 403, 410, 500, 503, 504},
 }
 
 func describeChanges(doc *huma.OpenAPI, registry huma.Registry) {
