@@ -68,7 +68,7 @@ var who = map[string]string{
 	"node": "logins", "nodeTables": "logins", "endpoints": "logins", "doctor": "superusers", "flush": "superusers", "compact": "superusers", "drain": "superusers",
 	"snapshots": "superusers", "takeSnapshot": "superusers", "clearSnapshot": "superusers", "snapshotFile": "superusers", "restore": "superusers",
 	"restoreCatalog": "superusers", "hiddenRows": "superusers",
-	"query": "logins", "batch": "logins", "load": "grants", "schema": "logins", "ring": "logins", "metrics": "logins", "openapi": "logins",
+	"query": "logins", "batch": "logins", "load": "grants", "changes": "grants", "schema": "logins", "ring": "logins", "metrics": "logins", "openapi": "logins",
 	"promWrite": "grants", "promQuery": "grants", "promQueryRange": "grants", "promSeries": "grants", "promLabels": "grants",
 	"promLabelValues": "grants", "promMetadata": "grants",
 	"promFormat": "logins", "promBuildInfo": "logins", "promRules": "logins", "promAlerts": "logins", "promExemplars": "logins",
@@ -123,7 +123,7 @@ func TestWhoMayUseHTTP(t *testing.T) {
 	for path, methods := range doc.Paths {
 		for method, op := range methods {
 			seen[op.OperationID] = true
-			filled := strings.NewReplacer("{keyspace}", "k", "{table}", "t", "{host_id}", "127.46.1.9").Replace(path)
+			filled := strings.NewReplacer("changes/{table}", "changes/k.t", "{keyspace}", "k", "{table}", "t", "{host_id}", "127.46.1.9").Replace(path)
 			if strings.HasPrefix(op.OperationID, "influx-") {
 				filled += "?db=k&bucket=k&q=CREATE+DATABASE+influx"
 			}

@@ -28,6 +28,7 @@ const (
 	exitDiffers = 3 // repair --verify and import --verify found a difference
 	exitDamaged = 3 // scrub found damage
 	exitFault   = 3 // doctor found a fault
+	exitGap     = 3 // changes: the log no longer has the changes after the position
 	exitUsage   = 64
 )
 

@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -30,6 +31,8 @@ type Request struct {
 	To string
 	// Streams are the streams to read; nil: all.
 	Streams []int
+	// Progress asks for Progress lines.
+	Progress bool
 }
 
 // The kinds of Line.
@@ -37,6 +40,7 @@ const (
 	KindChange   = "change"   // an Event
 	KindResolved = "resolved" // a Resolved
 	KindSchema   = "schema"   // a Schema
+	KindProgress = "progress" // a Progress
 )
 
 // Line is one JSON object of a feed. Its bytes are valid until the next one.
@@ -92,6 +96,8 @@ type Feed struct {
 	from     changes.Cursor
 	until    int64
 	snapshot bool
+	scanned  vnodes.Token // the snapshot has been delivered up to here
+	progress bool
 
 	reader *changes.Reader
 	first  changes.Page
@@ -111,6 +117,7 @@ func Open(ctx context.Context, x *exec.Executor, service *changes.Service, t *sc
 		return nil, invalid("Table %s.%s has no change log. To begin one, run ALTER TABLE %[1]s.%[2]s WITH cdc = true", t.Keyspace, t.Name)
 	}
 	f := &Feed{x: x, service: service, access: access, table: t, streams: slices.Compact(slices.Sorted(slices.Values(r.Streams)))}
+	f.scanned, f.progress = vnodes.MinToken, r.Progress
 	if n := len(f.streams); n > 0 && (f.streams[0] < 0 || f.streams[n-1] >= t.Log.Streams) {
 		return nil, invalid("stream: the log of %s.%s has the streams 0 to %d", t.Keyspace, t.Name, t.Log.Streams-1)
 	}
@@ -164,7 +171,7 @@ func (f *Feed) parseFrom(ctx context.Context, text string, now int64) (err error
 	case notTime == nil:
 		f.from.Position = changes.EndOf(at)
 	default:
-		if f.from, err = changes.ParseCursor(text, changes.IdentityOf(t)); errors.Is(err, changes.ErrNoPosition) {
+		if err = f.parsePosition(text); errors.Is(err, changes.ErrNoPosition) {
 			err = invalid("from: expected now, earliest, snapshot, a time such as 2026-01-31T10:00:00Z or -90m, or a position. "+
 				"If %.80q is a position, it is damaged", text)
 		}
@@ -197,6 +204,9 @@ const (
 
 // Run delivers the feed until it reaches its end, fails, or ctx ends.
 func (f *Feed) Run(ctx context.Context, sink Sink) error {
+	if err := f.sendProgress(sink); err != nil {
+		return clientError(err)
+	}
 	if f.snapshot {
 		if err := f.sendSnapshot(ctx, sink); err != nil {
 			return clientError(err)
@@ -301,8 +311,8 @@ func (f *Feed) sendSnapshot(ctx context.Context, sink Sink) error {
 	if err := f.service.Settle(settling, f.table.Log, f.from.Time); err != nil {
 		return err
 	}
-	t := f.table
-	return f.x.ReadPages(ctx, consistency.Quorum, t, storage.ReadSpec{}, func(page []byte) (*row.Position, error) {
+	t, rest := f.table, storage.ReadSpec{Range: vnodes.Range{Start: f.scanned, End: vnodes.MaxToken}}
+	return f.x.ReadPages(ctx, consistency.Quorum, t, rest, func(page []byte) (*row.Position, error) {
 		e, err := f.encoder(f.table, sink)
 		if err != nil {
 			return nil, err
@@ -318,6 +328,12 @@ func (f *Feed) sendSnapshot(ctx context.Context, sink Sink) error {
 		}
 		if e.fail(err) {
 			return nil, e.err
+		}
+		if n := len(partitions); n > 0 && partitions[n-1].Token > f.scanned {
+			f.scanned = partitions[n-1].Token - 1 // the next page may have more of this partition
+		}
+		if err := f.sendProgress(sink); err != nil {
+			return nil, err
 		}
 		return stop, sink.Flush()
 	})

@@ -57,6 +57,9 @@ func (n Node) Member(ring *httpapi.Ring, m *httpapi.RingNode) Node {
 	return n
 }
 
+// Address returns the HOST:PORT of the node's HTTP API.
+func (n Node) Address() string { return n.addr }
+
 // WithPort returns the address of another port on the node's host.
 func (n Node) WithPort(port string) string {
 	host, _, _ := config.SplitAddress(n.addr)

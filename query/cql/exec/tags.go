@@ -29,7 +29,7 @@ func (w *walk) skipSeries(spec *storage.ReadSpec) (err error) {
 
 // ReadPages reads what spec asks for in the whole ring, for a query language that needs no CQL results. It checks no
 // permission. Ranges with different replicas are read at the same time, and visit gets their pages in token order. It
-// has to read a page to its end, and return the page's stop.
+// has to read a page to its end, and return the page's stop. A spec.Range that ends with the ring skips the tokens before it.
 func (x *Executor) ReadPages(ctx context.Context, level consistency.Level, t *schema.Table, spec storage.ReadSpec,
 	visit func(page []byte) (*row.Position, error)) error {
 	if err := x.checkRingLevel(level); err != nil {
@@ -53,7 +53,11 @@ func (x *Executor) ReadPages(ctx context.Context, level consistency.Level, t *sc
 			_, _ = p.wait() // read in vain
 		}
 	}()
-	for next := vnodes.MinToken; ; {
+	next := vnodes.MinToken
+	if spec.Range.End == vnodes.MaxToken {
+		next = spec.Range.Start
+	}
+	for {
 		for len(queue) < maxAhead && next < vnodes.MaxToken {
 			tokens := vnodes.Range{Start: next, End: vnodes.MaxToken}
 			if ring, ok := x.cluster.(placer); ok {

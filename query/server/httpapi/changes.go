@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/changefeed"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/metrics"
 )
 
 // ChangeLogs opens the change logs of tables. It is *query.Engine.
@@ -43,10 +44,19 @@ func describeChanges(doc *huma.OpenAPI, registry huma.Registry) {
 			"last line that was received. The header Last-Event-ID overrides it."},
 		{"to", "now or a time, at which the stream ends. By default it does not end."},
 		{"stream", "numbers of streams, separated by commas, to divide a log among consumers. By default all."},
+		{"progress", "true adds {\"progress\": …, \"position\": …} lines: one first, and one after each page of a snapshot. " +
+			"Their positions resume a stream that failed before its first change, or within its snapshot."},
 	} {
 		op.Parameters = append(op.Parameters, &huma.Param{Name: p[0], In: "query", Description: p[1], Schema: &huma.Schema{Type: huma.TypeString}})
 	}
 	doc.AddOperation(op)
+}
+
+func (s *Server) registerFeedMetrics(r *metrics.Registry) {
+	r.GaugeFunc("nodedb_changes_consumers", "Consumers that follow a change log over HTTP on this node.",
+		func() float64 { return float64(s.feeds.Load()) })
+	r.CounterFunc("nodedb_changes_sent_total", "Change events that this node sent to consumers over HTTP.",
+		func() float64 { return float64(s.changesSent.Load()) })
 }
 
 func feedRequest(r *http.Request) (q changefeed.Request, _ *Problem) {
@@ -58,6 +68,11 @@ func feedRequest(r *http.Request) (q changefeed.Request, _ *Problem) {
 			q.From = strings.ReplaceAll(values[0], " ", "+") // the + of a time zone, if it was not escaped
 		case name == "to":
 			q.To = strings.ReplaceAll(values[0], " ", "+")
+		case name == "progress":
+			var err error
+			if q.Progress, err = strconv.ParseBool(values[0]); err != nil {
+				return q, invalidf("progress: expected true or false, got %.80q", values[0])
+			}
 		case name == "stream":
 			for text := range strings.SplitSeq(values[0], ",") {
 				n, err := strconv.Atoi(text)
@@ -67,7 +82,7 @@ func feedRequest(r *http.Request) (q changefeed.Request, _ *Problem) {
 				q.Streams = append(q.Streams, n)
 			}
 		default:
-			return q, invalidf("unknown parameter %.80q; expected from, to or stream", name)
+			return q, invalidf("unknown parameter %.80q; expected from, to, stream or progress", name)
 		}
 	}
 	if last := r.Header.Get("Last-Event-ID"); last != "" {
@@ -142,6 +157,9 @@ type feedSink struct {
 
 // Write implements changefeed.Sink.
 func (f *feedSink) Write(line changefeed.Line) error {
+	if line.Kind == changefeed.KindChange {
+		f.s.changesSent.Add(1)
+	}
 	if f.events {
 		if line.Kind != changefeed.KindChange {
 			f.buf = append(append(append(f.buf, "event: "...), line.Kind...), '\n')

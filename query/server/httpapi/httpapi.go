@@ -78,6 +78,8 @@ type Options struct {
 	PromQL prometheus.Engine
 	// Changes opens change logs; nil: their route is left out.
 	Changes ChangeLogs
+	// Registry gets the metrics of that route; nil: there are none.
+	Registry *metrics.Registry
 	// Extra are further routes.
 	Extra  []Extra
 	Logger *slog.Logger
@@ -148,7 +150,9 @@ type Server struct {
 	origins *http.CrossOriginProtection
 	answers answers
 	feeds   atomic.Int64 // consumers of change logs
-	spooled atomic.Int64 // bytes in the temporary files of uploads
+
+	changesSent atomic.Int64
+	spooled     atomic.Int64 // bytes in the temporary files of uploads
 }
 
 // New makes a server. Nil Catalog, Ring and Metrics leave their routes out.
@@ -160,6 +164,9 @@ func New(o Options) *Server {
 		Handler: s.Handler(), ReadHeaderTimeout: o.HeaderTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeader,
 		ErrorLog:    slog.NewLogLogger(o.Logger.Handler(), slog.LevelDebug),
 		ConnContext: func(ctx context.Context, c net.Conn) context.Context { return context.WithValue(ctx, connKey{}, c) },
+	}
+	if o.Registry != nil {
+		s.registerFeedMetrics(o.Registry)
 	}
 	return s
 }

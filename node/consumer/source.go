@@ -1,0 +1,245 @@
+package consumer
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/nodedb/nodedb/gossip/clock"
+	"github.com/nodedb/nodedb/node/admin/remote"
+	"github.com/nodedb/nodedb/query/changefeed"
+)
+
+const (
+	// silenceTimeout is how long a node may send nothing. A healthy one sends a line at least every 10 s.
+	silenceTimeout = 20 * time.Second
+	readBuffer     = 256 << 10
+)
+
+// source reads the stream from one node after another. Each continues where the last one has stopped.
+type source struct {
+	*Options
+	from string
+	// pending has the events that were read and not passed on yet. Its mark is where the source is.
+	pending      batch
+	partitionKey int  // the number of its columns
+	clustered    bool // the table has clustering columns
+	lines        int64
+	answered     bool // some node has answered
+}
+
+func newSource(o *Options, from string) *source { return &source{Options: o, from: from} }
+
+// follow reads until the stream ends, or cannot continue.
+func (s *source) follow(ctx context.Context, out chan<- batch) error {
+	for failures, refusals := 0, 0; ; {
+		node, count := s.Nodes.pick()
+		before := s.lines
+		err := s.read(ctx, node, out)
+		if flushed := s.flush(ctx, out); flushed != nil || err == nil {
+			return flushed
+		}
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		if s.lines > before {
+			failures, refusals = 0, 0
+		}
+		refusal, refused := errors.AsType[*remote.Refusal](err)
+		s.answered = s.answered || refused
+		s.Nodes.leave(node)
+		if isPermanent(err) {
+			// A node that has just started may not know the table or the role yet, so a second one has to agree.
+			if refusals++; refusals < min(2, count) {
+				continue
+			}
+			if refused && refusal.Status == http.StatusGone {
+				return &GapError{strings.TrimSuffix(refusal.Detail, ". Start again with from=snapshot")}
+			}
+			return err
+		}
+		if failures++; !s.answered && failures >= count {
+			return err // probably a wrong address
+		}
+		next, _ := s.Nodes.pick()
+		wait := pause((failures + count - 1) / count)
+		s.Say("%v; continuing on %s in %v", err, next.Address(), wait)
+		if err := clock.Sleep(ctx, wait); err != nil {
+			return err
+		}
+	}
+}
+
+func (s *source) path() string {
+	query := url.Values{"from": {s.from}, "progress": {"true"}}
+	if s.pending.position != "" {
+		query.Set("from", s.pending.position)
+	}
+	if s.Until != "" {
+		query.Set("to", s.Until)
+	}
+	if s.Streams != "" {
+		query.Set("stream", s.Streams)
+	}
+	return "/v1/changes/" + url.PathEscape(s.Keyspace+"."+s.Table) + "?" + query.Encode()
+}
+
+// read follows one node. It returns nil at the end of the stream.
+func (s *source) read(ctx context.Context, node remote.Node, out chan<- batch) (err error) {
+	request, cancel := context.WithCancel(ctx)
+	defer cancel()
+	silence := time.AfterFunc(silenceTimeout, cancel)
+	defer silence.Stop()
+	defer func() {
+		if err != nil && request.Err() != nil {
+			err = fmt.Errorf("%s has sent nothing for %v", node.Address(), silenceTimeout)
+		}
+	}()
+	body, err := node.Open(request, http.MethodGet, s.path(), nil)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = body.Close() }() // it was only read
+	s.answered = true
+	for lines := bufio.NewReaderSize(watched{body, silence}, readBuffer); ; {
+		text, err := lines.ReadBytes('\n')
+		if err != nil {
+			return fmt.Errorf("the connection to %s has ended: %w", node.Address(), err)
+		}
+		first := s.pending.position == ""
+		if end, err := s.take(node, text[:len(text)-1]); err != nil || end {
+			return err
+		}
+		buffered, _ := lines.Peek(lines.Buffered()) // these bytes are there
+		if first || s.pending.full() || bytes.IndexByte(buffered, '\n') < 0 {
+			if err := s.flush(ctx, out); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+// watched runs a timer while a read waits. Time that is spent waiting for the sink does not count.
+type watched struct {
+	io.Reader
+	silence *time.Timer
+}
+
+func (w watched) Read(p []byte) (int, error) {
+	w.silence.Reset(silenceTimeout)
+	defer w.silence.Stop()
+	return w.Reader.Read(p)
+}
+
+func (s *source) flush(ctx context.Context, out chan<- batch) error {
+	if s.pending.position == "" {
+		return nil
+	}
+	select {
+	case out <- s.pending:
+		s.pending = batch{mark: s.pending.mark}
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// line has the members of all kinds of lines that the source looks at.
+type line struct {
+	Position string
+
+	Op   string
+	Key  json.RawMessage
+	TsMs int64 `json:"ts_ms"`
+
+	Resolved time.Time
+	End      bool
+
+	Progress *struct {
+		Snapshot bool
+		Done     float64
+	}
+	Schema *struct{ Columns []changefeed.Column }
+	Error  *struct {
+		Status int
+		Detail string
+	}
+}
+
+// take adds a line to the pending batch. It ignores kinds of lines that later releases may add.
+func (s *source) take(node remote.Node, text []byte) (end bool, err error) {
+	var l line
+	if err := json.Unmarshal(text, &l); err != nil {
+		return false, permanent{fmt.Errorf("%s has sent no change stream (%w); check that this is a node's HTTP port", node.Address(), err)}
+	}
+	b := &s.pending
+	switch {
+	case l.Error != nil:
+		return false, &remote.Refusal{Host: node.Host, Detail: l.Error.Detail, Status: l.Error.Status}
+	case l.Schema != nil:
+		s.noteKey(l.Schema.Columns)
+	case l.Progress != nil:
+		if b.scanned = l.Progress.Done; !l.Progress.Snapshot && b.complete.IsZero() {
+			b.complete = time.Now()
+		}
+	case l.Op != "":
+		e := Event{JSON: text, Op: l.Op, Position: l.Position}
+		if l.Op != "t" {
+			if e.Key, e.PartitionKey = l.Key, l.Key; s.clustered {
+				e.PartitionKey = firstMembers(l.Key, s.partitionKey)
+			}
+		}
+		if b.events, b.bytes = append(b.events, e), b.bytes+len(text); l.Position != "" {
+			b.complete = time.UnixMilli(l.TsMs)
+		}
+		s.lines++
+	case !l.Resolved.IsZero():
+		b.complete = l.Resolved
+		s.lines++
+	}
+	if l.Position != "" {
+		b.position = l.Position
+	}
+	return l.End, nil
+}
+
+func (s *source) noteKey(columns []changefeed.Column) {
+	s.partitionKey, s.clustered = 0, false
+	for _, c := range columns {
+		if c.Kind == "partition_key" {
+			s.partitionKey++
+		}
+		s.clustered = s.clustered || c.Kind == "clustering"
+	}
+}
+
+// firstMembers returns an object with the first n members of a valid JSON object, byte for byte.
+func firstMembers(object []byte, n int) []byte {
+	depth, quoted := 0, false
+	for i := 0; i < len(object); i++ {
+		switch c := object[i]; {
+		case c == '\\':
+			i++
+		case c == '"':
+			quoted = !quoted
+		case quoted:
+		case c == '{' || c == '[':
+			depth++
+		case c == '}' || c == ']':
+			depth--
+		case c == ',' && depth == 1:
+			if n--; n == 0 {
+				return append(object[:i:i], '}')
+			}
+		}
+	}
+	return object
+}

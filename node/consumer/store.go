@@ -1,0 +1,122 @@
+package consumer
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/http"
+	"os"
+	"strings"
+
+	"github.com/nodedb/nodedb/node/admin/remote"
+	"github.com/nodedb/nodedb/query/server/httpapi"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// Store remembers a consumer's position. If it loses the newest one, changes are repeated, and none is lost.
+type Store interface {
+	fmt.Stringer
+	// Load returns "" if no position was saved.
+	Load(ctx context.Context) (string, error)
+	Save(ctx context.Context, position string) error
+}
+
+// FileStore is the path of a file with a position.
+type FileStore string
+
+func (f FileStore) String() string { return "the file " + string(f) }
+
+// Load implements Store.
+func (f FileStore) Load(context.Context) (string, error) {
+	text, err := os.ReadFile(string(f))
+	if errors.Is(err, fs.ErrNotExist) {
+		return "", nil
+	}
+	position := strings.TrimSpace(string(text))
+	if err == nil && (position == "" || strings.Trim(position, "-0123456789abcdefghijklmnopqrstuv") != "") {
+		return "", errors.New("it contains no position; delete it to start again, or name another file")
+	}
+	return position, err
+}
+
+// Save implements Store. A crash leaves the old position or the new one.
+func (f FileStore) Save(_ context.Context, position string) error {
+	file, err := os.Create(string(f) + ".part")
+	if err != nil {
+		return permanent{err}
+	}
+	_, err = file.WriteString(position + "\n")
+	if err = errors.Join(err, file.Sync(), file.Close()); err != nil {
+		return err
+	}
+	return os.Rename(file.Name(), string(f))
+}
+
+// PositionsTable is the table of a TableStore. It is in the keyspace of the table that is followed, so it has the same
+// replication.
+const PositionsTable = "nodedb_consumers"
+
+// TableStore keeps a position in the cluster, so that the consumer can resume on another machine.
+type TableStore struct {
+	Nodes                 *Nodes
+	Keyspace, Table, Name string
+}
+
+func (t *TableStore) String() string { return fmt.Sprintf("%s under the name %q", t.table(), t.Name) }
+
+func (t *TableStore) table() string { return types.QuoteName(t.Keyspace) + "." + PositionsTable }
+
+// Load implements Store. It creates the table if that is missing, and reads again: the node may have lagged behind.
+func (t *TableStore) Load(ctx context.Context) (string, error) {
+	read := "SELECT resume_from FROM " + t.table() + " WHERE table_name = ? AND name = ?"
+	rows, err := t.query(ctx, read, t.Table, t.Name)
+	if isMissing(err) {
+		_, err = t.query(ctx, "CREATE TABLE IF NOT EXISTS "+t.table()+" (table_name text, name text, resume_from text, "+
+			"saved_at timestamp, PRIMARY KEY (table_name, name)) WITH comment = 'The positions of nodedb changes'")
+		if err == nil {
+			rows, err = t.query(ctx, read, t.Table, t.Name)
+		}
+	}
+	if err != nil || len(rows) == 0 {
+		return "", withAdvice(err)
+	}
+	return rows[0].ResumeFrom, nil
+}
+
+// Save implements Store.
+func (t *TableStore) Save(ctx context.Context, position string) error {
+	update := "UPDATE " + t.table() + " SET resume_from = ?, saved_at = toTimestamp(now()) WHERE table_name = ? AND name = ?"
+	_, err := t.query(ctx, update, position, t.Table, t.Name)
+	return withAdvice(err)
+}
+
+func isMissing(err error) bool {
+	refusal, ok := errors.AsType[*remote.Refusal](err)
+	return ok && refusal.Status == http.StatusBadRequest && strings.Contains(refusal.Detail, "does not exist")
+}
+
+func withAdvice(err error) error {
+	if refusal, ok := errors.AsType[*remote.Refusal](err); ok && refusal.Status == http.StatusForbidden {
+		return fmt.Errorf("%w. Grant the permission, or use --position-file", err)
+	}
+	return err
+}
+
+type savedRow struct {
+	ResumeFrom string `json:"resume_from"`
+}
+
+func (t *TableStore) query(ctx context.Context, cql string, values ...string) ([]savedRow, error) {
+	request := httpapi.QueryRequest{CQL: cql, Consistency: "QUORUM"}
+	if len(values) > 0 {
+		request.Params, _ = json.Marshal(values) // strings
+	}
+	body, _ := json.Marshal(request) // strings
+	var answer struct{ Rows []savedRow }
+	err := t.Nodes.ask(ctx, func(ctx context.Context, n remote.Node) error {
+		return n.Call(ctx, http.MethodPost, "/v1/query", body, &answer)
+	})
+	return answer.Rows, err
+}
