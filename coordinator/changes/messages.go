@@ -200,7 +200,7 @@ func (s *Service) answer(r *request) (out *reply, err error) {
 		err = s.Replica.DeleteFromOutbox(r.Stream, ids, r.Bytes)
 		s.noteProgress(r.Stream)
 	case stepCopy:
-		out.Floor = max(s.Replica.RaiseFloor(r.Stream, 0), s.Clock.Now()-lag.Microseconds())
+		out.Floor = max(s.Replica.RaiseFloor(r.Stream, 0), s.lagging(s.Clock.Now()))
 		out.New, err = s.Replica.ReadOutbox(r.Stream, r.Watermark, endOfLog.ID, maxBatchBytes)
 	default:
 		err = fmt.Errorf("unknown step %d of a change log", r.Step)

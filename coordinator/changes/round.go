@@ -51,10 +51,21 @@ type entry struct {
 	logged   bool
 }
 
+// lagging returns where the clock was lag ago. That is less than lag before now while timestamps advance more slowly
+// than time, as they do after a restart, and after all clocks were set back.
+func (s *Service) lagging(now int64) int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if time.Since(s.sampledAt) >= lag {
+		s.oldSample, s.sample, s.sampledAt = s.sample, now, time.Now()
+	}
+	return max(now-lag.Microseconds(), s.oldSample)
+}
+
 // gather runs the steps close and read.
 func (r *round) gather(ctx context.Context) error {
 	ask := r.request(stepClose)
-	ask.Watermark, ask.Bound = r.head.Watermark.lastID(), ask.Clock-lag.Microseconds()
+	ask.Watermark, ask.Bound = r.head.Watermark.lastID(), r.s.lagging(ask.Clock)
 	closed, err := r.askQuorums(ctx, r.liveReplicas(), ask)
 	if err != nil {
 		return err

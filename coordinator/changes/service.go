@@ -61,6 +61,9 @@ type Service struct {
 	life    context.Context // nil unless Run is running
 	running sync.WaitGroup
 	streams map[replica.Stream]*streamState
+
+	sample, oldSample int64 // of the clock, for lagging
+	sampledAt         time.Time
 }
 
 // streamState is what a node remembers of a stream. Service.mu guards it.

@@ -410,6 +410,12 @@ func (s *memStore) ScanSystemFrom(prefix, after string, f func(string, []byte) b
 	return nil
 }
 
+func (s *memStore) ScanSystemRange(start, end string, f func(string, []byte) bool) error {
+	return s.ScanSystemFrom("", "", func(key string, value []byte) bool { return key < start || key < end && f(key, value) })
+}
+
+func (s *memStore) Sync() error { return nil }
+
 func (s *memStore) GetSystem(key string) ([]byte, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

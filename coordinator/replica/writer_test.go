@@ -31,6 +31,10 @@ func (s *pickyStore) Apply(ms []row.Mutation, done func(error)) {
 	done(nil)
 }
 
+func (s *pickyStore) ApplyWith([]row.Mutation, []storage.Pair, func(error)) {
+	panic("this test writes to no logged table")
+}
+
 func (s *pickyStore) Read(context.Context, *storage.ReadSpec, []byte) ([]byte, error) {
 	return nil, nil
 }

@@ -72,6 +72,9 @@ type Column struct {
 	Name string `json:"name"`
 	Type string `json:"type"`
 	Kind string `json:"kind" enum:"partition_key,clustering,static,regular"`
+	// A consumer may miss the time in which a column did not exist. These two tell it which values are gone.
+	ID          uint32 `json:"id,omitempty" doc:"outside the key; if it changes, the column was dropped with all values, and added again"`
+	DroppedUpTo *int64 `json:"dropped_up_to,omitempty" doc:"values up to this timestamp were dropped by DROP … USING TIMESTAMP"`
 }
 
 // Sink receives a feed.
@@ -261,7 +264,7 @@ func (f *Feed) encoder(t *schema.Table, sink Sink) (*encoder, error) {
 		var line Schema
 		line.Schema.Keyspace, line.Schema.Table, line.Schema.Streams = now.Keyspace, now.Name, now.Log.Streams
 		for _, c := range now.Columns {
-			line.Schema.Columns = append(line.Schema.Columns, Column{c.Name, c.Type.String(), c.Kind.String()})
+			line.Schema.Columns = append(line.Schema.Columns, Column{c.Name, c.Type.String(), c.Kind.String(), uint32(c.ID), c.HiddenUpTo})
 		}
 		if text, _ := json.Marshal(line); !slices.Equal(text, f.schema) { // plain values
 			f.schema, err = text, sink.Write(Line{Kind: KindSchema, JSON: text})

@@ -33,12 +33,14 @@ const (
 	groupImport   = "import"
 	groupUpkeep   = "upkeep"
 	groupSeries   = "series"
+	groupChanges  = "changes"
 )
 
 // swarmGroups are what a seed draws its groups from.
 var swarmGroups = []string{
 	groupRequests, groupSchema, groupTypes, groupTopology, groupTopology, groupTopology, groupFaults, groupFaults,
 	groupPurge, groupPurge, groupBackup, groupBackup, groupImport, groupUpkeep, groupSeries, groupSeries,
+	groupChanges, groupChanges,
 }
 
 // Arguments that several actions have. Equal arguments are pinned together.
@@ -54,6 +56,7 @@ const (
 	argGrace       = " grace=864000|0|0|0|5"
 	argRush        = " rush=no|no|no|yes" // begin while earlier topology changes are still running
 	argStatic      = " static=no|no|yes"
+	argLog         = " history=1h|1h|2m|off streams=2|1|3"
 	// argSeries are used by the step that finds no series tables, and creates them.
 	argSeries     = argKeyspace + argNode + " clock=timestamp|timestamp|bigint|timeuuid order=ASC|DESC purges=yes|no"
 	argDatacenter = " dc=east|west"
@@ -89,7 +92,7 @@ var productActions = []*productAction{
 	{"create-keyspace", groupSchema, 1, argKeyspace + argReplication, "create-table", (*productRun).createKeyspace},
 	{"drop-keyspace", groupSchema, 1, argKeyspace, "create-keyspace restore", (*productRun).dropKeyspace},
 	{"create-table", groupSchema, 2, argKeyspace + argGrace + " kind=plain|plain|plain|keys|counter|counter like=no|no|yes" +
-		argStatic + " lookup=no|no|no|no|yes decimal=no|no|yes", "fill", (*productRun).createTable},
+		argStatic + argLog + " cdc=no|no|no|yes lookup=no|no|no|no|yes decimal=no|no|yes", "fill", (*productRun).createTable},
 	{"drop-table", groupSchema, 1, argTable, "create-table restore", (*productRun).dropTable},
 	{"truncate", groupSchema, 1, argTable, "fill fill restore", (*productRun).truncate},
 	{"column", groupSchema, 2, argTable + argStatic, "update", (*productRun).toggleColumn},
@@ -166,13 +169,21 @@ var productActions = []*productAction{
 	{"series-upkeep", groupSeries, 5, argSeries + " upkeep=compact|compact|flush|purge|purge|repair|truncate|drop", "series-write check",
 		(*productRun).seriesUpkeep},
 
+	{"change-log", groupChanges, 3, argTable + argNode + argLog, "fill remember", (*productRun).enableChangeLog},
+	{"change-log-off", groupChanges, 1, argTable + argNode, "change-log", (*productRun).disableChangeLog},
+	{"consume", groupChanges, 4, argTable + argNode, "fill down", (*productRun).consumeStep},
+	{"remember", groupChanges, 6, argTable + argNode, "fill delete truncate", (*productRun).remember},
+
 	{"restart", groupUpkeep, 3, argNode + " set=nothing|auto_snapshot|purge|accept_outdated_data drain=no|no|yes", "", (*productRun).restart},
 	{"repair", groupUpkeep, 1, argTable + argNode, "", (*productRun).repairStep},
 	{"maintain", groupUpkeep, 4, argNode + " what=flush|compact|scrub|setting|inspect", "", (*productRun).maintain},
 }
 
 // comesAfter names actions that would only be skipped before another has run. The generator draws that one instead.
-var comesAfter = map[string]string{"restore": "backup", "two-backups": "backup", "old-disk": "copy-disk", "ring-apply": "join"}
+var comesAfter = map[string]string{
+	"restore": "backup", "two-backups": "backup", "old-disk": "copy-disk", "ring-apply": "join",
+	"change-log-off": "change-log", "consume": "change-log", "remember": "change-log",
+}
 
 func actionNamed(name string) *productAction {
 	if name == clusterAction.name {

@@ -30,9 +30,16 @@ func (r *productRun) finalCheck() {
 		}
 		r.checkSeries(i)
 	}
+	for _, t := range r.db.Tables() {
+		r.checkChangeLog(r.usable()[0], t)
+	}
 	r.repairAll()
+	r.renewLogs()
 	via := r.usable()[len(r.usable())-1]
 	r.checkAll(via)
+	for _, t := range r.db.Tables() {
+		r.rereadLog(via, t)
+	}
 	for _, t := range append(r.db.Tables(), r.seriesTables()...) {
 		r.await("replicas differ", retryBound, func() string { // while a TTL or a purge takes effect, they may
 			if progress := r.repair(via, t, "?verify=true"); progress.Rows > 0 {
@@ -51,6 +58,7 @@ func (r *productRun) checkAll(via int) {
 		r.checkDefinition(via, t)
 		r.checkRows(via, t)
 		r.checkDerived(via, t)
+		r.checkChangeLog(via, t)
 	}
 	r.checkSeries(via)
 }
@@ -148,18 +156,28 @@ func (r *productRun) checkRows(via int, t *model.Table) { r.checkRowsBy("", via,
 
 // checkRowsBy is checkRows with a prefix for the query, such as chooseSQL. It returns the rows.
 func (r *productRun) checkRowsBy(prefix string, via int, t *model.Table) []string {
+	rows, view := r.query(via, t, prefix+r.selectAll(t))
+	r.compareRows(fmt.Sprintf("%s through node %d", t.FullName(), via), t, rows, view)
+	return rows
+}
+
+// selectAll returns the query whose rows compareRows reads.
+func (r *productRun) selectAll(t *model.Table) string {
 	selected := append([]string{"p", t.Clustering}, t.Columns...)
 	if i := slices.Index(selected, "u"); i >= 0 {
 		selected[i] = "u." + r.db[t.Keyspace].Type.Fields[0]
 	}
-	rows, view := r.query(via, t, prefix+fmt.Sprintf("SELECT %s FROM %s", strings.Join(selected, ", "), t.FullName()))
+	return fmt.Sprintf("SELECT %s FROM %s", strings.Join(selected, ", "), t.FullName())
+}
+
+func (r *productRun) compareRows(what string, t *model.Table, rows []string, view model.View) {
 	got := map[model.Key]model.Row{}
 	statics := map[int][]int{} // by partition, the value that each of its rows shows
 	for _, line := range rows {
 		fields := strings.Split(line, "|")
 		k := model.Key{P: numbersIn(fields[0])[0], C: append(numbersIn(fields[1]), model.Static)[0]}
 		if k.C != model.Static && fields[1] != t.Written(k.C) {
-			r.failf("wrong data", "%s through node %d shows the key %s as %s", t.FullName(), via, t.Written(k.C), fields[1])
+			r.failf("wrong data", "%s shows the key %s as %s", what, t.Written(k.C), fields[1])
 		}
 		row, unique := parseCells(t.Columns, fields[2:])
 		if value, ok := row[columnZ]; ok {
@@ -169,14 +187,13 @@ func (r *productRun) checkRowsBy(prefix string, via int, t *model.Table) []strin
 		}
 		delete(row, columnZ)
 		if got[k] != nil || !unique {
-			r.failf("wrong data", "%s through node %d has a row or a list element twice: %s", t.FullName(), via, line)
+			r.failf("wrong data", "%s has a row or a list element twice: %s", what, line)
 		}
 		got[k] = row
 	}
 	if differences := view.Differences(got, statics); len(differences) > 0 {
-		r.failf("wrong data", "%s through node %d: %s", t.FullName(), via, strings.Join(differences, "; "))
+		r.failf("wrong data", "%s: %s", what, strings.Join(differences, "; "))
 	}
-	return rows
 }
 
 // parseCells reads the values of a row's columns. unique is false if a collection has an element twice.

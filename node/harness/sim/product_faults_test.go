@@ -255,6 +255,7 @@ func (r *productRun) loseOnlyCopies(i int) {
 		holds := r.ring[i].Tokens > 0 && replication[r.ring[i].DC]+replication[model.Anywhere] > 0
 		if holds && r.ring.Replicas(replication) == 1 {
 			t.MayLose()
+			r.lostLogs[t] = loggedTable(t)
 		}
 	}
 }

@@ -34,6 +34,8 @@ type productRun struct {
 	backups  productBackups
 	imported productImport
 	series   *productSeries // see liveSeries
+	logs     map[*model.Table]*productLog
+	lostLogs map[*model.Table]bool // see renewLogs
 
 	result productResult
 }
@@ -69,6 +71,7 @@ func failureKind(failure string) string {
 func runScript(t *testing.T, script productScript) *productResult {
 	used := cpuSeconds()
 	r := &productRun{setup: script[0], db: model.Database{}, ring: model.Ring{}, folder: scratchFolder(t)}
+	r.logs, r.lostLogs = map[*model.Table]*productLog{}, map[*model.Table]bool{}
 	r.result = productResult{
 		Seed: uint64(r.setup.number("seed")), Counts: map[string]map[stepOutcome]int{},
 		statements: map[string]bool{}, requests: map[string]bool{},

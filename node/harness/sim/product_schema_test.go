@@ -114,6 +114,9 @@ func (r *productRun) createTable(s productStep) stepOutcome {
 	if t.Everywhere = s.is("lookup"); t.Everywhere {
 		cql += " AND " + lookupOption
 	}
+	if s.is("cdc") && mayBeLogged(t) {
+		cql += " AND " + logOptions(s, t)
+	}
 	if s.is("like") && other != nil {
 		t = other.Clone(time.Now())
 		t.Name, t.Has[model.Index], t.Has[model.MaterializedView] = name, false, false
@@ -124,6 +127,9 @@ func (r *productRun) createTable(s productStep) stepOutcome {
 	}
 	r.ddl(model.Accept, "%s", cql)
 	k.Tables[name] = t
+	if loggedTable(t) && r.healthy() {
+		r.consume(r.usable()[0], t)
+	}
 	return stepRan
 }
 
@@ -166,6 +172,11 @@ func (r *productRun) addOrDrop(t *model.Table, column, kind string) stepOutcome 
 	}
 	t.Columns = slices.DeleteFunc(t.Columns, func(name string) bool { return name == column })
 	t.Rows.DropColumn(column)
+	if c := r.logs[t]; c != nil {
+		for i := range c.moments {
+			c.moments[i].rows.DropColumn(column)
+		}
+	}
 	t.Has[model.Mask] = t.Has[model.Mask] && column != "u"
 	if old := r.fault.diskDB.Table(t.Keyspace, t.Name); old != nil {
 		old.Rows.DropColumn(column)

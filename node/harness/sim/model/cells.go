@@ -176,6 +176,11 @@ func (t *Rows) DropColumn(name string) {
 	t.records = slices.DeleteFunc(t.records, func(r Record) bool { return r.Column == name })
 }
 
+// DropCells forgets the values of a column that were written up to a timestamp.
+func (t *Rows) DropCells(name string, upTo int64) {
+	t.records = slices.DeleteFunc(t.records, func(r Record) bool { return r.Column == name && r.Timestamp <= upTo })
+}
+
 // Expiring reports whether a cell may expire between two times.
 func (t *Rows) Expiring(from, to time.Time) bool {
 	return slices.ContainsFunc(t.records, func(r Record) bool {

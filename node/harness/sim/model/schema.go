@@ -28,7 +28,7 @@ type Table struct {
 	Counters             Counters
 }
 
-// What a table may have. All but the mask, which is on u, are on column v.
+// What a table may have. The mask is on u; indexes, the view and the check are on v.
 const (
 	Index            = "index"
 	GlobalIndex      = "global index"
@@ -36,6 +36,8 @@ const (
 	MaterializedView = "materialized view"
 	Mask             = "mask"
 	Check            = "check"
+	ChangeLog        = "change log"
+	History          = "history"
 )
 
 // FullName is KEYSPACE.TABLE.

@@ -164,3 +164,25 @@ func show(values ...int) string {
 	}
 	return strings.Join(texts, " or ")
 }
+
+// DifferencesOfCopy describes where a copy, which has one value for each cell, is not allowed.
+func (v View) DifferencesOfCopy(other View) (found []string) {
+	keys := maps.Clone(v)
+	maps.Copy(keys, other)
+	for _, k := range keys.Keys() {
+		cells := map[Cell][]int{}
+		maps.Copy(cells, v[k])
+		maps.Copy(cells, other[k])
+		for c := range cells {
+			got, allowed := append(slices.Clone(other[k][c]), Null)[0], v[k][c]
+			if allowed == nil {
+				allowed = []int{Null}
+			}
+			if !slices.Contains(allowed, got) {
+				found = append(found, fmt.Sprintf("row (%d, %d) has %v = %s, want %s", k.P, k.C, c, show(got), show(allowed...)))
+			}
+		}
+	}
+	slices.Sort(found)
+	return found
+}
