@@ -374,14 +374,15 @@ func (r *round) noteLogged(b *batch) {
 	}
 }
 
-// withTruncation adds the marker of a TRUNCATE that the log lacks. The marker has the time at which this node noticed
-// it, so that it follows the writes that ended before the statement.
+// withTruncation adds the marker of a TRUNCATE that the log lacks. The marker has the time at which the statement
+// began, so that it follows the writes that ended before. If the watermark has passed that, it comes next.
 func (p *publisher) withTruncation(r *round, changes []Change) []Change {
 	if r.table.Storage <= r.head.Storage || fault.Planted("changes/truncate-leaves-no-marker") {
 		return changes
 	}
 	if m := &p.truncated; m.Storage != r.table.Storage || !onTime(m.ID).after(r.head.Watermark) {
-		*m = row.Mutation{Storage: r.table.Storage, ID: r.c.NewChangeID(max(r.c.Clock.Now(), r.head.Watermark.Time+1))}
+		at := max(cmp.Or(r.table.Log.Truncated, r.c.Clock.Now()), r.head.Watermark.Time+1)
+		*m = row.Mutation{Storage: r.table.Storage, ID: r.c.NewChangeID(at)}
 	}
 	r.busy = true
 	changes = append(changes, Change{Position: onTime(p.truncated.ID), Mutation: p.truncated.Append(nil)})

@@ -106,6 +106,7 @@ func (t *Table) statements(keyspace string) []string {
 // The tables. Two workloads that share one make it anew each.
 var (
 	rowsTable  = &Table{Name: "rows", Keys: []string{"id bigint"}, Primary: "(id))", Fields: []string{"v"}, Type: "blob", key: numberKey}
+	cdcTable   = &Table{Name: "logged_rows", Keys: []string{"id bigint"}, Primary: "(id)) WITH cdc = true", Fields: []string{"v"}, Type: "blob", key: numberKey}
 	claimTable = &Table{Name: "claims", Keys: []string{"id bigint"}, Primary: "(id))", Fields: []string{"v"}, Type: "blob", key: numberKey, conditional: true}
 	// countTable's rows are written and counted by the same statement.
 	countTable = &Table{

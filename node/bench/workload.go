@@ -45,6 +45,7 @@ const (
 var Workloads = []*Workload{
 	{"insert", "insert rows of 100 bytes", rowsTable, 0, uniform, []Share{{100, insert}}, 0, nil},
 	{"insert1k", "insert rows of 1 KB, YCSB's", userTable, 0, uniform, []Share{{100, insert}}, 0, nil},
+	{"insert-cdc", "insert rows of 100 bytes into a table with a change log", cdcTable, 0, uniform, []Share{{100, insert}}, 0, nil},
 	{"read", "read one row of 100 bytes", rowsTable, 100_000, uniform, []Share{{100, read}}, 0, nil},
 	{"a", "YCSB A: half reads, half updates", userTable, 100_000, zipfian, []Share{{50, read}, {50, update}}, 0, nil},
 	{"b", "YCSB B: 95% reads, 5% updates", userTable, 100_000, zipfian, []Share{{95, read}, {5, update}}, 0, nil},

@@ -127,7 +127,8 @@ func Open(ctx context.Context, x *exec.Executor, service *changes.Service, t *sc
 	now := x.Cluster().Timestamp()
 	err := f.parseFrom(ctx, r.From, now)
 	if err == nil && r.To != "" {
-		if f.until, err = parseTime(r.To, now); err == nil && f.until < f.from.Time {
+		// The position may come from a node whose clock is ahead.
+		if f.until, err = parseTime(r.To, max(now, f.from.Time)); err == nil && f.until < f.from.Time {
 			err = invalid("to: %s is before the start of the feed", r.To)
 		}
 	}

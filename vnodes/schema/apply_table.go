@@ -230,6 +230,9 @@ func (e *edit) alterTable() (Target, error) {
 	if old == nil {
 		return Target{}, err
 	}
+	if e.ch.More.Log.isReport() {
+		return e.reportLog(k, old), nil
+	}
 	t := old.rebuilt(e.next.Epoch, func(*Column) {})
 	t.Options.Extra = maps.Clone(t.Options.Extra)
 	steps := []func(*Keyspace, *Table) error{e.alterCompact, e.alterRules, e.add, e.drop, e.rename, e.alterOptions, e.alterDeclared, e.expire}

@@ -31,6 +31,8 @@ type ChangeLog struct {
 	Base  row.StorageID // the table's storage then
 	// Starting is set while writes from before ALTER TABLE may still reach replicas. The log does not have those.
 	Starting bool
+	// Truncated is when the last TRUNCATE began; 0: there was none, or its time is unknown.
+	Truncated int64
 
 	Keep     int64     // seconds of history; 0: none
 	Followed int64     // the history has the changes after this time; its copy has the others
@@ -147,10 +149,22 @@ func (e *edit) alterLog(_ *Keyspace, t *Table) error {
 	if kind := t.WhyNotTransactional(); kind != "" {
 		return about("WITH cdc", badOption("A change log is not supported on %s", kind))
 	}
-	if change != nil {
-		t.Log = t.Log.reported(change)
-	}
 	return nil
+}
+
+func (c *LogChange) isReport() bool {
+	return c != nil && (c.Started != 0 || c.Filled != 0 || c.Expired != 0)
+}
+
+// reportLog records progress. The table keeps its epoch, so that no running query fails for it.
+func (e *edit) reportLog(k *Keyspace, old *Table) Target {
+	if old.Log == nil {
+		return Target{}
+	}
+	t := old.rebuilt(old.Epoch, func(*Column) {})
+	t.Log = old.Log.reported(e.ch.More.Log)
+	e.own(k).Tables[t.Name] = t
+	return Target{"UPDATED", "TABLE", k.Name, t.Name, ""}
 }
 
 func (e *edit) followLogOptions(t *Table, setsCDC bool) error {
@@ -238,7 +252,10 @@ func (e *edit) truncatedLog(t *Table) *ChangeLog {
 		return nil
 	}
 	next := *t.Log
-	next.Starting = false // older writes are refused now
+	next.Starting, next.Truncated = false, 0 // older writes are refused now
+	if e.ch.More.Log != nil {
+		next.Truncated = e.ch.More.Log.Time
+	}
 	if next.Keep == 0 {
 		return &next
 	}

@@ -1,0 +1,197 @@
+package e2e
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"net/http"
+	"os/exec"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node/harness/cluster"
+	"github.com/nodedb/nodedb/query/wire"
+)
+
+var changeCost = flag.Int("change-cost", 0, "seconds for each measurement of TestChangeLogCost; 0: none")
+
+// TestChangeLogCost measures change logs on three nodes. It fails only for lost or repeated changes.
+func TestChangeLogCost(t *testing.T) {
+	if *changeCost == 0 {
+		t.Skip("a measurement: run it with -change-cost 8, on a machine that does nothing else")
+	}
+	long := time.Duration(*changeCost) * time.Second
+	c := startCluster(t, 3)
+	exec1(t, dial(t, c.Nodes[0]), "CREATE KEYSPACE cost"+simpleRF3)
+	t.Run("past", func(t *testing.T) { measureReadsOfThePast(t, c, long) })
+	t.Run("delay", func(t *testing.T) { measureDelay(t, c, "steady", long, func() {}) })
+	t.Run("inserts", func(t *testing.T) {
+		for range 3 {
+			plain, logged := benchInserts(t, c, "insert"), benchInserts(t, c, "insert-cdc")
+			t.Logf("%.0f inserts/s at %.1f µs of CPU; logged %.0f/s (%.2fx) at %.1f µs", plain.Rate, plain.CPU,
+				logged.Rate, logged.Rate/plain.Rate, logged.CPU)
+			measureCatchUp(t, c, logged.Operations)
+		}
+	})
+	t.Run("death", func(t *testing.T) { measureDelay(t, c, "death", 4*long, func() { kill(t, c.Nodes[2]) }) })
+}
+
+type insertRun struct {
+	Operations int     `json:"operations"`
+	Rate       float64 `json:"ops_per_second"`
+	CPU        float64 `json:"server_cpu_us_per_op"`
+}
+
+func benchInserts(t *testing.T, c *cluster.Cluster, workload string) insertRun {
+	var hosts []string
+	for _, n := range c.Nodes {
+		hosts = append(hosts, n.CQL())
+	}
+	out, err := exec.CommandContext(t.Context(), binary, "bench", "--json", "--only", workload, "--warm", "0",
+		"--seconds", fmt.Sprint(*changeCost), "--quiet", strings.Join(hosts, ",")).Output()
+	var report struct{ Results []insertRun }
+	if err != nil || json.Unmarshal(out, &report) != nil || len(report.Results) != 1 {
+		t.Fatalf("bench: %v: %s", err, out)
+	}
+	return report.Results[0]
+}
+
+// followFeed calls f with each change of a feed, until it returns false or the feed ends.
+func followFeed(ctx context.Context, url string, f func(line []byte) bool) error {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		return err
+	}
+	response, err := http.DefaultClient.Do(request)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = response.Body.Close() }()
+	lines := bufio.NewScanner(response.Body)
+	for lines.Buffer(make([]byte, 1<<20), 1<<20); lines.Scan(); {
+		switch line := lines.Bytes(); {
+		case response.StatusCode != http.StatusOK || bytes.HasPrefix(line, []byte(`{"error"`)):
+			return fmt.Errorf("the feed failed: %s", line)
+		case bytes.HasPrefix(line, []byte(`{"op"`)) && !f(line):
+			return nil
+		}
+	}
+	return lines.Err()
+}
+
+// measureCatchUp reads the whole log twice. The first time includes the wait for what was not published yet.
+func measureCatchUp(t *testing.T, c *cluster.Cluster, written int) {
+	for _, what := range []string{"right after the load", "again"} {
+		begun, count := time.Now(), 0
+		url := c.Nodes[0].URL("/v1/changes/nodedb_bench.logged_rows?from=earliest&to=now")
+		if err := followFeed(t.Context(), url, func([]byte) bool { count++; return true }); err != nil {
+			t.Fatal(err)
+		}
+		if count < written || count > written+64 { // inserts that were in flight at the end are not counted
+			t.Errorf("the log has %d changes for %d inserts", count, written)
+		}
+		t.Logf("%s, a consumer reads %d changes at %.0f/s", what, count, float64(count)/time.Since(begun).Seconds())
+	}
+}
+
+// measureDelay writes 500 rows a second, and measures the time from sending each to its arrival at a consumer.
+// disturb runs after a quarter of the time.
+func measureDelay(t *testing.T, c *cluster.Cluster, table string, long time.Duration, disturb func()) {
+	const interval = 2 * time.Millisecond
+	client, total := dial(t, c.Nodes[0]), int(long/interval)
+	exec1(t, client, "CREATE TABLE cost."+table+" (k int PRIMARY KEY, sent bigint) WITH cdc = true")
+	var delays []time.Duration
+	var work sync.WaitGroup
+	work.Go(func() {
+		url, seen := c.Nodes[1].URL("/v1/changes/cost."+table+"?from=earliest"), map[int]bool{}
+		err := followFeed(deadline(t, long+wait), url, func(line []byte) bool {
+			var event struct {
+				After struct {
+					K    int
+					Sent json.Number
+				}
+			}
+			err := json.Unmarshal(line, &event)
+			sent, _ := event.After.Sent.Int64() // 0 makes the delay absurd
+			if err != nil || seen[event.After.K] {
+				t.Errorf("a broken or repeated change: %s", line)
+			}
+			seen[event.After.K], delays = true, append(delays, time.Since(time.UnixMicro(sent)))
+			return len(seen) < total
+		})
+		if err != nil || len(seen) < total {
+			t.Errorf("%d of %d changes arrived: %v", len(seen), total, err)
+		}
+	})
+	tick := time.NewTicker(interval)
+	defer tick.Stop()
+	for k := range total {
+		if <-tick.C; k == total/4 {
+			disturb()
+		}
+		work.Go(func() {
+			insert := fmt.Sprintf("INSERT INTO cost.%s (k, sent) VALUES (%d, %d)", table, k, time.Now().UnixMicro())
+			if _, err := client.Query(t.Context(), insert, &wire.Params{Consistency: uint16(consistency.Quorum)}); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	if work.Wait(); !t.Failed() {
+		slices.Sort(delays)
+		t.Logf("from write to consumer: median %v, p99 %v, maximum %v", delays[total/2], delays[total*99/100], delays[total-1])
+	}
+}
+
+// measureReadsOfThePast compares reads of rows with ten versions, as of a time, with reads at QUORUM.
+func measureReadsOfThePast(t *testing.T, c *cluster.Cluster, long time.Duration) {
+	const rows, versions = 1000, 10
+	client, quorum := dial(t, c.Nodes[0]), uint16(consistency.Quorum)
+	exec1(t, client, "CREATE TABLE cost.past (k text PRIMARY KEY, v text) WITH history = '1d'")
+	inParallel := func(clients int, f func(client int)) {
+		var all sync.WaitGroup
+		for i := range clients {
+			all.Go(func() { f(i) })
+		}
+		all.Wait()
+	}
+	inParallel(rows, func(k int) {
+		for v := range versions {
+			execIn(t, client, fmt.Sprintf("INSERT INTO cost.past (k, v) VALUES ('%d', '%0100d')", k, v))
+		}
+	})
+	asOf := "AS OF SYSTEM TIME '" + time.Now().UTC().Format(time.RFC3339Nano) + "'"
+	for _, clients := range []int{1, 64} {
+		var reads [2]int
+		var cpu [2]time.Duration
+		for round := range 8 {
+			statement, err := client.Prepare(t.Context(), "SELECT v FROM cost.past "+[]string{"", asOf}[round%2]+" WHERE k = ?")
+			if err != nil {
+				t.Fatal(err)
+			}
+			before, until, counts := cpuOf(t, c), time.Now().Add(long/8), make([]int, clients)
+			inParallel(clients, func(i int) {
+				for ; time.Now().Before(until) && !t.Failed(); counts[i]++ {
+					key := fmt.Append(nil, (i*31+counts[i])%rows)
+					result, err := client.Execute(t.Context(), statement, &wire.Params{Consistency: quorum, Values: [][]byte{key}})
+					if err != nil || !result.Next() || !bytes.HasSuffix(result.Row()[0], fmt.Append(nil, versions-1)) {
+						t.Errorf("row %s lacks its last version: %v", key, err)
+					}
+				}
+			})
+			for _, n := range counts {
+				reads[round%2] += n
+			}
+			cpu[round%2] += cpuOf(t, c) - before
+		}
+		now, past := cpu[0]/time.Duration(reads[0]), cpu[1]/time.Duration(reads[1])
+		t.Logf("%d in flight: AS OF takes %.2fx the time of a QUORUM read, and %v of CPU against %v (%.2fx)", clients,
+			float64(reads[0])/float64(reads[1]), past, now, float64(past)/float64(now))
+	}
+}
