@@ -10,7 +10,6 @@ import (
 	"net/http"
 	"os/exec"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -50,12 +49,11 @@ type insertRun struct {
 }
 
 func benchInserts(t *testing.T, c *cluster.Cluster, workload string) insertRun {
-	var hosts []string
+	args := []string{"bench", "--json", "--quiet", "--only", workload, "--warmup", "0", "--seconds", fmt.Sprint(*changeCost)}
 	for _, n := range c.Nodes {
-		hosts = append(hosts, n.CQL())
+		args = append(args, n.CQL())
 	}
-	out, err := exec.CommandContext(t.Context(), binary, "bench", "--json", "--only", workload, "--warm", "0",
-		"--seconds", fmt.Sprint(*changeCost), "--quiet", strings.Join(hosts, ",")).Output()
+	out, err := exec.CommandContext(t.Context(), binary, args...).Output()
 	var report struct{ Results []insertRun }
 	if err != nil || json.Unmarshal(out, &report) != nil || len(report.Results) != 1 {
 		t.Fatalf("bench: %v: %s", err, out)
