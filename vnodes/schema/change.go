@@ -27,7 +27,7 @@ const changeVersion = 11
 // Version is the first byte of the change's bytes.
 func (c *Change) Version() byte {
 	switch class, _ := IndexClass(c.Index.Using); {
-	case c.More.Log != nil:
+	case c.More.Log != nil, c.Options[OptionHistory] != "":
 		return 11
 	case class == ClassGlobal:
 		return 10

@@ -50,7 +50,7 @@ func (l *ChangeLog) option() string {
 }
 
 func readCDC(name, value string) (string, error) {
-	if !isMapText(value) {
+	if !isMapText(value) || value == "{}" {
 		return readBool(name, value)
 	}
 	m, err := decodeMap(name, value)

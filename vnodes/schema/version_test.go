@@ -29,6 +29,7 @@ var laterFields = map[string]*Change{
 	"Function.Combine": {Op: CreateFunction, More: More{Function: Function{Combine: "plus"}}},
 	"More.Drop":        {Op: AlterTable, More: More{Drop: &Drop{}}},
 	"More.Expiry":      {Op: AlterTable, More: More{Expiry: &Expiry{}}},
+	"More.Log":         {Op: AlterTable, More: More{Log: &LogChange{}}},
 	"More.SQL":         {Op: CreateTable, More: More{SQL: &SQLChange{}}},
 	"More.Txn":         {Op: AlterTable, More: More{Txn: &TxnChange{}}},
 }

@@ -1,0 +1,156 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/node/harness/history"
+	"github.com/nodedb/nodedb/query/changefeed"
+)
+
+// noHints is a limit on hints that none fits into.
+const noHints = 1
+
+// follow gives check.t a log of one stream and a history, and returns a consumer.
+func (s story) follow() *consumer {
+	s.play("ALTER TABLE check.t WITH cdc = {'enabled': true, 'streams': 1} AND history = '1h' AND gc_grace_seconds = 864000")
+	return &consumer{s: s, table: "check.t", position: "earliest"}
+}
+
+func (s story) isolateFirst() {
+	s.net.Partition([]string{ip(1)}, []string{ip(2), ip(3)})
+	time.Sleep(noticed)
+}
+
+// wantEvents checks how many events the consumer has had, and how many of them were late.
+func (c *consumer) wantEvents(all, late int) {
+	c.s.t.Helper()
+	onTime := slices.DeleteFunc(slices.Clone(c.events), func(e changefeed.Event) bool { return e.Source.Late })
+	if len(c.events) != all || len(c.events)-len(onTime) != late {
+		c.s.t.Errorf("%d events, %d of them late; want %d and %d", len(c.events), len(c.events)-len(onTime), all, late)
+	}
+}
+
+// The watermark passes a write that only an isolated node has. Its hints reach the other replicas at different times.
+func TestALateWriteAppearsOnce(t *testing.T) {
+	tell(t, 3, 1<<20, func(s story) {
+		c := s.follow()
+		s.isolateFirst()
+		s.must(consistency.One, "INSERT INTO check.t (p, c, v) VALUES (1, 1, 1)")
+		time.Sleep(time.Second)
+		before := time.Now()
+		c.mustCatchUp(2)
+		c.wantEvents(0, 0)
+		s.net.HealAll()
+		s.net.Deafen(ip(3), rpc.VerbWrite)
+		time.Sleep(30 * time.Second)
+		c.mustCatchUp(3)
+		c.wantEvents(1, 1)
+		s.net.HealAll()
+		s.await(quietBound, "quiet", s.unquiet)
+		time.Sleep(5 * time.Second)
+		c.mustCatchUp(1)
+		c.wantEvents(1, 1)
+		c.wantPast(before)
+	})
+}
+
+func TestAWriteThatWasOnlyAHintIsLogged(t *testing.T) {
+	tell(t, 1, 1<<20, func(s story) {
+		c := s.follow()
+		s.kill(2)
+		for p := range 12 {
+			s.must(consistency.Any, fmt.Sprintf("INSERT INTO check.t (p, c, v) VALUES (%d, 0, 0)", p))
+		}
+		s.allOn()
+		s.await(quietBound, "quiet", s.unquiet)
+		time.Sleep(5 * time.Second)
+		c.mustCatchUp(1)
+		c.wantCopy()
+	})
+}
+
+func TestAPublishedWriteCanBeReadAtQuorum(t *testing.T) {
+	tell(t, 3, noHints, func(s story) {
+		c := s.follow()
+		s.net.Deafen(ip(2), rpc.VerbWrite)
+		s.net.Deafen(ip(3), rpc.VerbWrite)
+		s.must(consistency.One, "INSERT INTO check.t (p, c, v) VALUES (1, 1, 1)")
+		time.Sleep(10 * time.Millisecond)
+		s.net.HealAll()
+		c.mustCatchUp(2)
+		c.wantEvents(1, 0)
+		s.kill(1)
+		read := history.Statement{CQL: "SELECT v FROM check.t WHERE p = 1", Level: consistency.Quorum}
+		if r := s.clients()[1].Run(t.Context(), &read); len(r.Rows) != 1 {
+			t.Errorf("the other replicas have %q (%v)", r.Rows, r.Err)
+		}
+	})
+}
+
+// Each node in turn is the only replica of some writes, and dies before they are published.
+func TestTheWatermarkWaitsForEveryRange(t *testing.T) {
+	tell(t, 1, noHints, func(s story) {
+		c := s.follow()
+		for victim := 1; victim <= 3; victim++ {
+			s.fill(consistency.One, 10)
+			s.kill(victim)
+			s.allOn()
+			time.Sleep(10 * time.Second)
+		}
+		c.mustCatchUp(1)
+		c.wantEvents(3*10*2, 0)
+	})
+}
+
+func TestALateWriteDoesNotOutliveATruncate(t *testing.T) {
+	tell(t, 3, noHints, func(s story) {
+		c := s.follow()
+		s.isolateFirst()
+		s.must(consistency.One, "INSERT INTO check.t (p, c, v) VALUES (1, 1, 1)")
+		if r := s.via(1, "TRUNCATE check.t"); r.Err != nil {
+			t.Fatal(r.Err)
+		}
+		c.mustCatchUp(2)
+		c.wantEvents(1, 0)
+		s.net.HealAll()
+		time.Sleep(30 * time.Second)
+		c.mustCatchUp(2)
+		c.wantCopy()
+	})
+}
+
+// More waits than fits into a batch or a page: first on time, then late while other writes are on time.
+func TestABacklogIsPublishedInBatches(t *testing.T) {
+	tell(t, 3, noHints, func(s story) {
+		c := s.follow()
+		s.play("ALTER TABLE check.t ADD filler text")
+		written := 0
+		write := func(level consistency.Level, count, size int, pause time.Duration) {
+			for range count {
+				written++
+				s.must(level, fmt.Sprintf("UPDATE check.t SET filler = '%s' WHERE p = %d AND c = 0", strings.Repeat("x", size), written))
+				time.Sleep(pause)
+			}
+		}
+		write(consistency.Quorum, 20, 100_000, 0)
+		c.mustCatchUp(2)
+		c.wantEvents(20, 0)
+		s.isolateFirst()
+		write(consistency.One, 20, 100_000, 0)
+		c.mustCatchUp(2)
+		s.net.HealAll()
+		write(consistency.One, 80, 20_000, 100*time.Millisecond)
+		time.Sleep(10 * time.Second)
+		c.mustCatchUp(3)
+		again := &consumer{s: s, table: c.table, position: "earliest"}
+		if again.mustCatchUp(1); len(c.events) != written || len(again.events) != written {
+			t.Errorf("%d writes gave %d events, and %d when they were read again", written, len(c.events), len(again.events))
+		}
+	})
+}
