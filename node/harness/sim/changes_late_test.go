@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/query/changefeed"
+	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
 // noHints is a limit on hints that none fits into.
@@ -19,6 +21,7 @@ const noHints = 1
 // follow gives check.t a log of one stream and a history, and returns a consumer.
 func (s story) follow() *consumer {
 	s.play("ALTER TABLE check.t WITH cdc = {'enabled': true, 'streams': 1} AND history = '1h' AND gc_grace_seconds = 864000")
+	s.play("ALTER TABLE check.t ADD filler text")
 	return &consumer{s: s, table: "check.t", position: "earliest"}
 }
 
@@ -44,18 +47,21 @@ func TestALateWriteAppearsOnce(t *testing.T) {
 		s.must(consistency.One, "INSERT INTO check.t (p, c, v) VALUES (1, 1, 1)")
 		time.Sleep(time.Second)
 		before := time.Now()
-		c.mustCatchUp(2)
-		c.wantEvents(0, 0)
+		for range 2 { // whole pages of the log lie between the write's time and its place
+			s.via(1, "UPDATE check.t SET filler = '"+strings.Repeat("x", 300_000)+"' WHERE p = 2 AND c = 0")
+			c.mustCatchUp(2)
+		}
+		c.wantEvents(2, 0)
 		s.net.HealAll()
 		s.net.Deafen(ip(3), rpc.VerbWrite)
 		time.Sleep(30 * time.Second)
 		c.mustCatchUp(3)
-		c.wantEvents(1, 1)
+		c.wantEvents(3, 1)
 		s.net.HealAll()
 		s.await(quietBound, "quiet", s.unquiet)
 		time.Sleep(5 * time.Second)
 		c.mustCatchUp(1)
-		c.wantEvents(1, 1)
+		c.wantEvents(3, 1)
 		c.wantPast(before)
 	})
 }
@@ -87,8 +93,8 @@ func TestAPublishedWriteCanBeReadAtQuorum(t *testing.T) {
 		c.wantEvents(1, 0)
 		s.kill(1)
 		read := history.Statement{CQL: "SELECT v FROM check.t WHERE p = 1", Level: consistency.Quorum}
-		if r := s.clients()[1].Run(t.Context(), &read); len(r.Rows) != 1 {
-			t.Errorf("the other replicas have %q (%v)", r.Rows, r.Err)
+		if r := s.clients()[1].Run(s.t.Context(), &read); len(r.Rows) != 1 {
+			s.t.Errorf("the other replicas have %q (%v)", r.Rows, r.Err)
 		}
 	})
 }
@@ -114,7 +120,7 @@ func TestALateWriteDoesNotOutliveATruncate(t *testing.T) {
 		s.isolateFirst()
 		s.must(consistency.One, "INSERT INTO check.t (p, c, v) VALUES (1, 1, 1)")
 		if r := s.via(1, "TRUNCATE check.t"); r.Err != nil {
-			t.Fatal(r.Err)
+			s.t.Fatal(r.Err)
 		}
 		c.mustCatchUp(2)
 		c.wantEvents(1, 0)
@@ -129,7 +135,6 @@ func TestALateWriteDoesNotOutliveATruncate(t *testing.T) {
 func TestABacklogIsPublishedInBatches(t *testing.T) {
 	tell(t, 3, noHints, func(s story) {
 		c := s.follow()
-		s.play("ALTER TABLE check.t ADD filler text")
 		written := 0
 		write := func(level consistency.Level, count, size int, pause time.Duration) {
 			for range count {
@@ -150,7 +155,70 @@ func TestABacklogIsPublishedInBatches(t *testing.T) {
 		c.mustCatchUp(3)
 		again := &consumer{s: s, table: c.table, position: "earliest"}
 		if again.mustCatchUp(1); len(c.events) != written || len(again.events) != written {
-			t.Errorf("%d writes gave %d events, and %d when they were read again", written, len(c.events), len(again.events))
+			s.t.Errorf("%d writes gave %d events, and %d when they were read again", written, len(c.events), len(again.events))
 		}
+	})
+}
+
+// The log stands still, because two nodes do not answer its publisher. Meanwhile the only replica of some writes
+// is told to leave.
+func TestUnpublishedWritesLeaveWithTheirRange(t *testing.T) {
+	tellTopology(t, "dc1 dc1 dc1 dc1", 0, "'dc1': 1", func(s topologyStory) {
+		s.play("ALTER TABLE check.t ADD w int\nTRUNCATE check.t")
+		c := s.follow()
+		s.net.Deafen(ip(2), rpc.VerbChanges)
+		s.net.Deafen(ip(3), rpc.VerbChanges)
+		for p := range 30 {
+			s.must(consistency.One, fmt.Sprintf("INSERT INTO check.t (p, c, v) VALUES (%d, 0, 0)", p))
+		}
+		s.ok(s.decommission(1, 4))
+		time.Sleep(aMove)
+		s.net.HealAll()
+		time.Sleep(2 * aMove)
+		s.wantGone(4, true)
+		c.mustCatchUp(1)
+		c.wantEvents(30, 0)
+	})
+}
+
+const firstLWT = "UPDATE check.t SET v = 1 WHERE p = 1 AND c = 1 IF v = null"
+
+// A coordinator whose clock is behind begins an LWT with a ballot that the watermark has passed.
+func TestAnLWTOfASlowClockIsNotLate(t *testing.T) {
+	tell(t, 3, 1<<20, func(s story) {
+		c := s.follow()
+		s.machines[0].skew.Store(int64(-4 * time.Second))
+		time.Sleep(5 * time.Second)
+		s.net.Partition([]string{ip(1)}, []string{ip(2), ip(3)})
+		c.mustCatchUp(2)
+		s.net.HealAll()
+		s.net.Deafen(ip(1), rpc.VerbChanges)
+		s.must(consistency.Quorum, firstLWT)
+		s.net.HealAll()
+		c.mustCatchUp(2)
+		c.wantEvents(1, 0)
+	})
+}
+
+// Only one replica has accepted an LWT when all nodes lose power. A later read finishes it.
+func TestAnLWTThatARestartInterruptsIsNotLate(t *testing.T) {
+	tell(t, 3, 1<<20, func(s story) {
+		c := s.follow()
+		s.net.Deafen(ip(2), rpc.VerbPaxosAccept)
+		s.net.Deafen(ip(3), rpc.VerbPaxosAccept)
+		var client sync.WaitGroup
+		client.Go(func() { s.via(0, firstLWT) })
+		time.Sleep(100 * time.Millisecond)
+		for _, m := range s.machines {
+			m.crash(disk.Cut{})
+		}
+		client.Wait()
+		s.net.HealAll()
+		s.allOn()
+		c.mustCatchUp(2)
+		s.must(consistency.Serial, "SELECT v FROM check.t WHERE p = 1")
+		time.Sleep(10 * time.Second)
+		c.mustCatchUp(2)
+		c.wantEvents(1, 0)
 	})
 }
