@@ -65,7 +65,7 @@ func (n *Node) serveDoors(ctx context.Context) error {
 	o := query.Options{
 		ReleaseVersion: cassandraRelease, Exec: exec.Options{Now: n.Host.Wall, UUID: n.Host.NewID, Guardrails: &n.Config.Guardrails,
 			Authorizes: n.Config.Authorizer == "CassandraAuthorizer", Passwords: n.security.Passwords},
-		Activity: &n.activity, Traces: n.cluster.traces,
+		Activity: &n.activity, Traces: n.cluster.traces, ReadOnly: n.ReadOnly,
 	}
 	if n.security.Audit != nil { // not a nil *Log in an interface
 		o.Audit = n.security.Audit

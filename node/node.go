@@ -60,6 +60,10 @@ type Options struct {
 	Progress func(string)
 	// Backup takes one, as the settings backup_* say; nil: none are taken.
 	Backup func(context.Context, *config.Config) (summary string, err error)
+	// ArchiveLogs archives the change logs beside those backups, every backup_log_interval; nil: only backups do.
+	ArchiveLogs func(context.Context, *config.Config) (summary string, err error)
+	// ReadOnly, if not empty, refuses all writes and changes that clients ask for, and is the reason that they are told.
+	ReadOnly string
 	// Administrator gets the first administrator's name and password, if this node made one; nil: nobody does. Nothing else has the password.
 	Administrator func(name, password string)
 	// Fatal is called once when the node can't go on: the process must end.
@@ -176,6 +180,7 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 		n.hints.Run, n.topology.Run, n.topology.Refill, n.topology.Rebuild, n.skew.Run, n.repairer.Run, n.batches.Run,
 		n.forgetRounds, n.snapshots.Run, n.keepBackups, n.cluster.keepAddresses, n.history.Run,
 		func(ctx context.Context) { watchVotes(ctx, n) }, n.cluster.transactional.Load().Run, n.cluster.Changes().Run,
+		func(ctx context.Context) { keepLogArchive(ctx, n) },
 	} {
 		n.goBackground(func() { run(life) })
 	}

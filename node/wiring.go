@@ -192,7 +192,7 @@ func (n *Node) serveTransport() error {
 		Repairer: n.repairer, Purger: n.purger.Load(), Peers: n.peers, Topology: n.topology, Snapshots: n.snapshots,
 		Activity: &n.activity, Logger: n.logger, LogLevel: n.LogLevel, NewID: n.Host.NewID, Wall: n.Host.Wall,
 		Ready: n.ready.Load, Tune: n.tune, Go: c.waits.Go, Fatal: n.fatal, BackedUp: n.backups.full.set,
-		Indexes: c.transactional.Load(),
+		Indexes: c.transactional.Load(), Changes: c.Changes, ReadOnly: n.ReadOnly,
 	}
 	n.admin.Register()
 	n.replica.Register(n.transport)

@@ -97,7 +97,8 @@ type Engine struct {
 	exec     *exec.Executor
 	prepared *cache
 	missed   missed
-	secured  bool // permissions count
+	secured  bool   // permissions count
+	readOnly string // see Options.ReadOnly
 	audit    Auditor
 	activity *activity.Board
 	traces   *trace.Recorder
@@ -121,6 +122,7 @@ type Options struct {
 	Activity        *activity.Board      // nil: nobody watches
 	Traces          *trace.Recorder      // of statements that are traced unasked
 	SQL             *distributed.Options // nil: CQL alone
+	ReadOnly        string               // why clients may change nothing; "": they may
 }
 
 // DefaultMaxPrepared is how many prepared statements are kept where Options don't say.
@@ -138,6 +140,7 @@ func NewEngine(c exec.Cluster, o Options) *Engine {
 		o.MaxPreparedCost = DefaultMaxPreparedCost
 	}
 	e := &Engine{exec: exec.New(c, o.Exec), prepared: newCache(o.MaxPrepared, o.MaxPreparedCost), secured: o.Exec.Authorizes, audit: o.Audit, activity: o.Activity, traces: o.Traces}
+	e.readOnly = o.ReadOnly
 	if o.SQL != nil {
 		e.sql = distributed.New(e.exec, *o.SQL)
 	}

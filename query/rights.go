@@ -1,10 +1,14 @@
 package query
 
 import (
+	"cmp"
 	"context"
+	"slices"
 
 	"github.com/nodedb/nodedb/query/auth"
+	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/budget"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -26,6 +30,9 @@ func (e *Engine) allow(s *Session, p *plan.Plan) error {
 	if s.Internal {
 		return nil
 	}
+	if e.readOnly != "" && changesSomething(p) {
+		return wire.Errorf(wire.CodeUnauthorized, "Cannot execute %s: %s", cmp.Or(p.Kind, "a write"), e.readOnly)
+	}
 	var refused error
 	if e.secured {
 		refused = e.exec.Allow(s.Identity, p)
@@ -35,6 +42,19 @@ func (e *Engine) allow(s *Session, p *plan.Plan) error {
 		return err
 	}
 	return refused
+}
+
+// changesSomething reports whether a plan writes rows, or changes the schema or roles. Some plans stand only for their
+// permissions, and have an empty body or none.
+func changesSomething(p *plan.Plan) bool {
+	const writing = schema.MayModify | schema.MayCreate | schema.MayAlter | schema.MayDrop
+	switch p.Body.(type) {
+	case *plan.Write:
+		return true
+	case nil, *plan.Nothing:
+		return slices.ContainsFunc(p.Needs, func(n plan.Need) bool { return n.May&writing != 0 })
+	}
+	return exec.AgainOf(p) != exec.AgainReads
 }
 
 // Allow checks that a session may run a statement, without running it.

@@ -5,12 +5,14 @@ package admin
 import (
 	"errors"
 	"log/slog"
+	"net/http"
 	"sync"
 	"time"
 
 	"github.com/nodedb/nodedb/antientropy"
 	"github.com/nodedb/nodedb/antientropy/purge"
 	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/changes"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/gossip/rpc"
@@ -21,6 +23,7 @@ import (
 	"github.com/nodedb/nodedb/node/transactional"
 	"github.com/nodedb/nodedb/query/activity"
 	"github.com/nodedb/nodedb/query/server/httpapi"
+	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -76,6 +79,9 @@ type API struct {
 	LogLevel    *slog.LevelVar // nil: log_level can't be changed
 	NewID       func() [16]byte
 	Wall        func() time.Time
+	ReadOnly    string // why the routes that change something are refused; "": they are not
+	// Changes returns the reader of change logs.
+	Changes func() *changes.Service
 	// Ready reports whether the node answers requests.
 	Ready func() bool
 	// Tune puts changed settings in force.
@@ -99,5 +105,14 @@ func (a *API) Register() {
 
 // Routes returns all admin routes.
 func (a *API) Routes() []httpapi.Extra {
-	return append(append(a.adminRoutes(), a.operatorRoutes()...), a.historyRoute())
+	routes := append(append(a.adminRoutes(), a.operatorRoutes()...), a.historyRoute())
+	routes = append(routes, a.logRoutes()...)
+	for i := range routes {
+		if x := &routes[i]; a.ReadOnly != "" && x.Method != http.MethodGet && x.ID != "cancelQuery" {
+			x.Handler = func(w http.ResponseWriter, _ *http.Request) {
+				httpapi.Refuse(w, wire.Errorf(wire.CodeUnauthorized, "%s", a.ReadOnly))
+			}
+		}
+	}
+	return routes
 }

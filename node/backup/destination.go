@@ -49,7 +49,9 @@ func (d Destination) Take(ctx context.Context, n remote.Node, o TakeOptions) (Su
 	if err != nil {
 		return Summary{}, err
 	}
-	return m.summary(), nil
+	s := m.summary()
+	s.Notes = t.notes
+	return s, nil
 }
 
 // Prune deletes all but the newest keep backups. own is the ID of the backup that the caller has just taken.
@@ -63,9 +65,15 @@ func (d Destination) List(ctx context.Context) ([]Summary, error) {
 	if err != nil {
 		return nil, err
 	}
+	archive, err := loadArchive(ctx, d.store)
+	if err != nil {
+		return nil, err
+	}
 	summaries := []Summary{}
 	for _, m := range all {
-		summaries = append(summaries, m.summary())
+		s := m.summary()
+		s.Times = archive.timesOf(m)
+		summaries = append(summaries, s)
 	}
 	return summaries, nil
 }
@@ -115,25 +123,37 @@ func (d Destination) Verify(ctx context.Context, o ReadOptions) (Summary, error)
 	}
 	s := r.summary()
 	s.Rows, s.Notes = r.rows, planned.notes
-	return s, nil
+	s.Times, err = r.checkArchive(ctx)
+	return s, err
 }
 
 // RestoreOptions say what a restore reads, and where it writes.
 type RestoreOptions struct {
 	ReadOptions
 	As          string // KEYSPACE or KEYSPACE.TABLE; "": the names in the backup
+	To          string // the time to restore to: see parseTime; "": the backup as it is
 	Merge       bool   // write into tables that exist
 	Roles       bool   // restore roles and permissions too; not together with As
 	FromCluster string // the cluster that the backup is expected to be of; "": the one that is written to
 	Command     string // how a command line for another restore begins, for the advice
+
+	forMount bool // the cluster is a private one, of any name, and its tables get no change log
 }
 
 // Restore writes a backup's tables into the cluster that n is a member of. The advice says, for each table in which
 // newer writes or deletes hide rows of the backup, how to get those rows back.
 func (d Destination) Restore(ctx context.Context, n remote.Node, o RestoreOptions) (s Summary, advice []string, err error) {
-	r := restoring{node: n, as: o.As, merge: o.Merge, cluster: o.FromCluster, roles: o.Roles}
-	if err := r.open(ctx, d.store, o.ReadOptions); err != nil {
+	r := restoring{node: n, as: o.As, merge: o.Merge, cluster: o.FromCluster, roles: o.Roles, forMount: o.forMount}
+	if o.To == "" {
+		err = r.open(ctx, d.store, o.ReadOptions)
+	} else {
+		err = r.openAt(ctx, d.store, o.ReadOptions, o.To)
+	}
+	if err != nil {
 		return Summary{}, nil, err
+	}
+	if o.forMount {
+		r.cluster = r.state.Name
 	}
 	if err := r.run(ctx); err != nil {
 		return Summary{}, nil, err

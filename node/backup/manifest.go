@@ -32,6 +32,7 @@ const idLayout = "20060102T150405.000Z"
 //	backups/ID.json          {"sha256": of the bytes of what follows, "backup": manifest}
 //	files/ID/HOST_ID-NAME    a file of a node's snapshot, under the first backup that had it
 //	claims/TIME_RANDOM.json  what a running command relies on or deletes (claim.go)
+//	logs/…                   the archive of the change logs (archive.go)
 type manifest struct {
 	Version int      `json:"version"`
 	ID      string   `json:"id"`
@@ -41,6 +42,8 @@ type manifest struct {
 	Without []string `json:"without"` // addresses
 	// Moved says that the backup holds the ranges that its nodes did not own any more (moved.go), and no others.
 	Moved bool `json:"moved,omitempty"`
+	// Logs is set if the archived change logs can be replayed on top of the backup.
+	Logs *logSpan `json:"logs,omitempty"`
 
 	state *metalog.State
 }
@@ -79,12 +82,17 @@ type envelope struct {
 }
 
 func (m *manifest) save(ctx context.Context, s store) error {
-	raw, err := json.Marshal(m)
+	return putChecked(ctx, s, manifestName(m.ID), m)
+}
+
+// putChecked stores a value as JSON in an envelope.
+func putChecked(ctx context.Context, s store, name string, value any) error {
+	raw, err := json.Marshal(value)
 	if err != nil {
 		return err
 	}
 	raw = fmt.Appendf(nil, "{\"sha256\":\"%x\",\"backup\":%s}\n", sha256.Sum256(raw), raw)
-	return s.put(ctx, manifestName(m.ID), bytes.NewReader(raw), int64(len(raw)))
+	return s.put(ctx, name, bytes.NewReader(raw), int64(len(raw)))
 }
 
 func load(ctx context.Context, s store, id string) (*manifest, error) {

@@ -17,13 +17,14 @@ import (
 
 // request is what a restore is asked to do, and to which cluster.
 type request struct {
-	id     string          // of the backup
-	backup *schema.Catalog // as the backup has it
-	tables []*schema.Table // of backup, those of a keyspace side by side
-	as     string          // KEYSPACE or KEYSPACE.TABLE; "": as they were called
-	merge  bool
-	live   *schema.Catalog // the cluster's
-	nodes  map[string]int  // how many own tokens in each datacenter; nil: replication stays as it was
+	id       string          // of the backup
+	backup   *schema.Catalog // as the backup has it
+	tables   []*schema.Table // of backup, those of a keyspace side by side
+	as       string          // KEYSPACE or KEYSPACE.TABLE; "": as they were called
+	merge    bool
+	unlogged bool            // new tables get no change log
+	live     *schema.Catalog // the cluster's
+	nodes    map[string]int  // how many own tokens in each datacenter; nil: replication stays as it was
 }
 
 // restorePlan is all that a restore does to the schema, and where its rows go. Invariants:
@@ -239,6 +240,7 @@ func (k *keyspacePlanner) createTable(from *schema.Table, withMasks bool) error 
 	t := *from
 	t.Keyspace, t.Name = to.keyspace, to.name
 	t.Options.Comment, t.Options.GCGraceSeconds = k.incompleteComment(from), math.MaxInt32
+	k.chooseLog(&t)
 	for _, list := range []*[]*schema.Column{&t.PartitionKey, &t.Clustering, &t.Statics, &t.Regulars} {
 		*list = slices.Clone(*list)
 		for i, c := range *list {
@@ -253,6 +255,25 @@ func (k *keyspacePlanner) createTable(from *schema.Table, withMasks bool) error 
 		}
 	}
 	return k.add(&k.before, t.Index().CreateInOrder())
+}
+
+// chooseLog decides whether a new table logs its writes. It does if the backup's table did, in a log of its own.
+func (k *keyspacePlanner) chooseLog(t *schema.Table) {
+	switch name := t.Keyspace + "." + t.Name; {
+	case k.unlogged:
+	case t.Log == nil && t.Options.Option(schema.OptionCDC) == "true":
+		k.note("The option cdc of %s had no effect when the backup was taken, and is left out. "+
+			"To begin a change log, run ALTER TABLE %[1]s WITH cdc = true.", name)
+	case t.Log != nil && k.nodes != nil:
+		k.note("%s has a new change log, which begins with the restored rows. "+
+			"Positions in the former log are not valid in it, and backups contain no history.", name)
+		return
+	default:
+		return
+	}
+	t.Options.Extra = maps.Clone(t.Options.Extra)
+	delete(t.Options.Extra, schema.OptionCDC)
+	delete(t.Options.Extra, schema.OptionHistory)
 }
 
 // completeTable plans all of a table that needs its types whole. An early table was created before they were (cuts).

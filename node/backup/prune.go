@@ -45,7 +45,10 @@ func prune(ctx context.Context, s store, keep int, own string) error {
 		}
 	}
 	spare(unused, kept)
-	return deleteFiles(ctx, s, unused)
+	if err := deleteFiles(ctx, s, unused); err != nil {
+		return err
+	}
+	return pruneArchive(ctx, s, kept, running)
 }
 
 func isRunning(claims []claim, id string) bool {

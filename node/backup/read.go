@@ -31,6 +31,7 @@ type reading struct {
 	tables  []*schema.Table
 	each    func(from source, page []byte) error // must not keep the page
 	files   map[*schema.Table]bool
+	skipped map[*schema.Table]bool // tables of which no row is read
 
 	page []byte // scratch
 	rows int64  // of all replicas, deleted ones too
@@ -101,13 +102,14 @@ func (r *reading) walk(ctx context.Context, p *part, dir string) (err error) {
 	}
 	defer func() { err = errors.Join(err, e.Close()) }()
 	kinds := map[row.StorageID]storage.TableKind{}
-	for _, t := range r.tables {
+	tables := slices.DeleteFunc(slices.Clone(r.tables), func(t *schema.Table) bool { return r.skipped[t] })
+	for _, t := range tables {
 		kinds[t.Storage] = storage.OnDisk
 	}
 	if err := e.SetTables(kinds, r.state.Catalog.Highest); err != nil {
 		return err
 	}
-	for _, t := range r.tables {
+	for _, t := range tables {
 		for _, span := range r.state.Ring.Place(r.state.Catalog.ReplicationOf(t, r.state.Ring)).Ranges() {
 			if parts := r.partsWith(span.Replicas.Old); slices.Contains(parts, p) {
 				if err := r.scan(ctx, e, source{t, span.Range, p, len(parts) > 1}); err != nil {

@@ -39,11 +39,13 @@ const olderCounters = "Some nodes run an older release. If they have incremented
 // them again does no harm.
 type restoring struct {
 	reading
-	node    remote.Node
-	as      string // KEYSPACE or KEYSPACE.TABLE; "": as they were called
-	merge   bool
-	roles   bool
-	cluster string // that the backup is expected to be of; "": this one
+	node     remote.Node
+	as       string // KEYSPACE or KEYSPACE.TABLE; "": as they were called
+	merge    bool
+	roles    bool
+	cluster  string     // that the backup is expected to be of; "": this one
+	forMount bool       // see RestoreOptions
+	past     *pastState // nil unless it restores to a time
 
 	*restorePlan
 	counts map[*schema.Table]RowCounts // nil if the rows could not be counted
@@ -59,17 +61,29 @@ func (r *restoring) run(ctx context.Context) error {
 	if err == nil {
 		err = r.writeAll(ctx, counter)
 	}
+	if err == nil && r.past != nil {
+		err = r.replay(ctx)
+	}
 	if err == nil && r.roles {
 		err = r.restoreRoles(ctx)
 	}
 	if err == nil {
 		err = r.execute(ctx, r.after)
 	}
-	if err != nil {
-		return fmt.Errorf("%w\n"+
-			"The tables are incomplete. Fix the cause, then run the same command with --id %s to complete them", err, r.ID)
+	if err != nil && r.forMount {
+		return err
 	}
-	r.count(ctx, counter)
+	if err != nil {
+		again := "--id " + r.ID
+		if r.past != nil {
+			again += " --to " + timeText(r.past.at)
+		}
+		return fmt.Errorf("%w\n"+
+			"The tables are incomplete. Fix the cause, then run the same command with %s to complete them", err, again)
+	}
+	if r.past == nil { // the counter knows only the backup's rows
+		r.count(ctx, counter)
+	}
 	return nil
 }
 
@@ -84,6 +98,9 @@ func (r *restoring) plan(ctx context.Context) error {
 			"pass --from-cluster %[1]q", r.state.Name, ring.Cluster)
 	}
 	asked := request{id: r.ID, backup: r.state.Catalog, tables: r.tables, as: r.as, merge: r.merge, nodes: map[string]int{}}
+	if asked.unlogged = r.forMount; r.past != nil {
+		asked.id, asked.backup = r.ID+" as of "+timeText(r.past.at), r.past.catalog
+	}
 	for _, n := range ring.Nodes {
 		if n.State == "down" || n.State == "removing" {
 			return fmt.Errorf("a restore must write to all replicas, but %s is %s", n.Address, n.State)
@@ -176,7 +193,9 @@ func (r *restoring) writeAll(ctx context.Context, counter *rowCounter) error {
 	r.each = func(from source, page []byte) error {
 		t := from.table
 		d := tablePage{t, pageDigest{maphash.Bytes(seeds[0], page), maphash.Bytes(seeds[1], page)}}
-		defer counter.add(from, page, d.page, r.targets[t].mayHide) // while the page is under way
+		if r.past == nil {
+			defer counter.add(from, page, d.page, r.targets[t].mayHide) // while the page is under way
+		}
 		if written[d] {
 			return nil
 		}
@@ -226,10 +245,15 @@ func (t *target) isEmpty(ctx context.Context, n remote.Node) bool {
 
 // post sends the layout and a page to a route of the table, again while the cluster is busy.
 func (t *target) post(ctx context.Context, n remote.Node, suffix string, body []byte, answer any) error {
+	return callPatiently(ctx, n, http.MethodPost, "/v1/restore/"+url.PathEscape(t.keyspace)+"/"+url.PathEscape(t.name)+suffix, body, answer)
+}
+
+// callPatiently repeats a request while the cluster is busy.
+func callPatiently(ctx context.Context, n remote.Node, method, path string, body []byte, answer any) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	for try := 0; ; try++ {
-		err := n.Call(ctx, http.MethodPost, "/v1/restore/"+url.PathEscape(t.keyspace)+"/"+url.PathEscape(t.name)+suffix, body, answer)
+		err := n.Call(ctx, method, path, body, answer)
 		if refusal, ok := errors.AsType[*remote.Refusal](err); !ok || refusal.Status != http.StatusServiceUnavailable || try == writeTries-1 {
 			return err
 		}

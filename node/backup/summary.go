@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/dustin/go-humanize"
 	"github.com/dustin/go-humanize/english"
@@ -23,6 +24,12 @@ type Summary struct {
 	NewBytes int64    `json:"new_bytes"`      // that no earlier backup had
 	Rows     int64    `json:"rows,omitempty"` // that were read, of all replicas
 	Notes    []string `json:"notes,omitempty"`
+
+	// Times are those to which each table with a change log can be restored from this backup.
+	Times map[string]Period `json:"times,omitempty"`
+	// AsOf is the time that was restored to, and Replayed the number of logged writes that led there.
+	AsOf     time.Time `json:"as_of,omitzero"`
+	Replayed int64     `json:"writes_replayed,omitempty"`
 
 	// RowCounts are those of all tables of a restore, and Counts those of each. They are nil if a note says why.
 	*RowCounts
@@ -53,6 +60,10 @@ func (s Summary) String() string {
 func (r *restoring) report(command string) (s Summary, advice []string) {
 	s = r.summary()
 	s.Rows, s.Notes, s.Tables = r.rows, r.notes, nil
+	if r.past != nil {
+		s.AsOf, s.Replayed = time.UnixMicro(r.past.at).UTC(), r.past.replayed
+		s.Notes = append(s.Notes, r.past.notes...)
+	}
 	if r.counts != nil {
 		s.RowCounts, s.Counts = &RowCounts{}, map[string]RowCounts{}
 	}

@@ -31,6 +31,9 @@ const (
 	patience = 2 * time.Minute
 )
 
+var errNeedsKey = errors.New("the nodes use encryption at rest: pass --key-file to encrypt the backup, or " +
+	"--no-encryption to store it unencrypted")
+
 // taking is a backup under way.
 type taking struct {
 	members  map[string]remote.Node // by address and by host id
@@ -41,6 +44,7 @@ type taking struct {
 	without  []string // addresses
 	plain    bool     // also where nodes encrypt
 	meter    *meter
+	notes    []string
 }
 
 func (t *taking) run(ctx context.Context) (_ *manifest, err error) {
@@ -55,8 +59,9 @@ func (t *taking) run(ctx context.Context) (_ *manifest, err error) {
 		return nil, err
 	}
 	m := &manifest{Version: Version, ID: time.Now().UTC().Format(idLayout), Without: t.without}
-	get := t.findSnapshot
+	get, logs := t.findSnapshot, (*archiving)(nil)
 	if t.snapshot == "" {
+		logs = t.beginLogs(ctx)
 		t.snapshot, get = "backup-"+m.ID, t.takeSnapshot
 		defer func() {
 			t.clearSnapshots(context.WithoutCancel(ctx), hosts, err == nil && len(t.tables) == 0 && !m.Moved)
@@ -74,8 +79,7 @@ func (t *taking) run(ctx context.Context) (_ *manifest, err error) {
 		return nil, err
 	}
 	if _, isSealed := t.store.(sealed); !isSealed && !t.plain && slices.ContainsFunc(snapshots, func(s snapshot.Snapshot) bool { return s.Encrypted }) {
-		return nil, errors.New("the nodes use encryption at rest: pass --key-file to encrypt the backup, or " +
-			"--no-encryption to store it unencrypted")
+		return nil, errNeedsKey
 	}
 	m.noteMoved(snapshots)
 	if err := m.gather(snapshots); err != nil {
@@ -87,6 +91,9 @@ func (t *taking) run(ctx context.Context) (_ *manifest, err error) {
 	if len(earlier) > 0 && earlier[0].state.ClusterID != m.state.ClusterID {
 		return nil, fmt.Errorf("this destination has backups of another cluster (%s, id %x): use a separate "+
 			"destination for each cluster", earlier[0].state.Name, earlier[0].state.ClusterID)
+	}
+	if logs != nil {
+		m.Logs = t.finishLogs(ctx, logs, snapshots)
 	}
 	return m, m.write(ctx, t.store, earlier, func() error { return t.copyAll(ctx, m) })
 }

@@ -1,8 +1,11 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"regexp"
+	"slices"
 
 	"github.com/dustin/go-humanize"
 	"github.com/urfave/cli/v2"
@@ -35,6 +38,11 @@ func backupIDFlag() cli.Flag {
 	return &cli.StringFlag{Name: "id", Usage: "use the backup with this `ID` (default: the newest)"}
 }
 
+func toTimeFlag() cli.Flag {
+	return &cli.StringFlag{Name: "to",
+		Usage: "replay the archived change logs up to `TIME`: 2026-01-31T10:00:00Z, a duration such as -90m, or latest"}
+}
+
 func scratchFlag() cli.Flag {
 	return &cli.StringFlag{Name: "temp-dir", Aliases: []string{"scratch"},
 		Usage: "`DIR` with space for one node's files (default: the system's temporary directory)"}
@@ -43,18 +51,23 @@ func scratchFlag() cli.Flag {
 // BackupCommand is `nodedb backup`.
 func BackupCommand(p Program) *cli.Command {
 	return p.nodeCommand(&cli.Command{
-		Name: "backup", Usage: "back up a running cluster to a directory or S3; list and verify backups", ArgsUsage: backupArguments + " [HOST]",
+		Name: "backup", Usage: "back up a running cluster to a directory or S3; list, verify and mount backups", ArgsUsage: backupArguments + " [HOST]",
 		Description: `Every node takes a snapshot. The command copies the files that the destination does not have yet,
 and reads them back to verify them. An interrupted backup is discarded.
 
+The change logs of tables with cdc are archived too, for nodedb restore --to. With --log-only, the
+command copies only what those logs have gained, which is cheap enough to run every few minutes.
+
 ` + destinationHelp + hostHelp + `Examples:
   nodedb backup /mnt/backups 127.0.0.2 --keep 7
-  nodedb backup s3://acme-backups/nodedb shop --key-file backup.key`,
+  nodedb backup s3://acme-backups/nodedb shop --key-file backup.key
+  nodedb backup /mnt/backups --log-only`,
 		Flags: []cli.Flag{keyFileFlag(), throttleFlag(),
 			&cli.BoolFlag{Name: "no-encryption", Aliases: []string{"plain"},
 				Usage: "allow an unencrypted backup of nodes that use encryption at rest"},
 			&cli.UintFlag{Name: "keep",
 				Usage: "after the backup, delete all but the newest `N` backups", DefaultText: "keep all"},
+			&cli.BoolFlag{Name: "log-only", Usage: "take no backup, and only archive the new entries of the change logs"},
 			&cli.StringFlag{Name: "snapshot", Usage: "copy the existing snapshot `NAME` instead of taking a new one"},
 			&cli.StringSliceFlag{Name: "exclude-node", Aliases: []string{"without"},
 				Usage: "skip the node at `ADDRESS`, which is down; can be repeated"}},
@@ -64,13 +77,18 @@ and reads them back to verify them. An interrupted backup is discarded.
 			p.localCommand(&cli.Command{Name: "verify", Usage: "check a backup's files, rows and schema, without a cluster",
 				ArgsUsage:   backupArguments,
 				Description: destinationHelp + "Example: nodedb backup verify /mnt/backups", Flags: []cli.Flag{backupIDFlag(), keyFileFlag(), scratchFlag(), throttleFlag()}}, verifyBackup),
+			mountCommand(p),
 		},
 	}, takeBackup)
 }
 
 // openDestination opens the DESTINATION of a command, with its key if it has one.
 func openDestination(c *cli.Context) (backup.Destination, error) {
-	d, err := backup.OpenDestination(c.Args().First())
+	return openDestinationAt(c, c.Args().First())
+}
+
+func openDestinationAt(c *cli.Context, location string) (backup.Destination, error) {
+	d, err := backup.OpenDestination(location)
 	if err == nil && c.IsSet("key-file") {
 		d, err = d.Encrypted(c.String("key-file"))
 	}
@@ -86,14 +104,23 @@ func prepareTransfer(c *cli.Context) (backup.Destination, int64, error) {
 	if err != nil {
 		return d, 0, err
 	}
+	throttle, err := readThrottle(c)
+	lowerPriority(c)
+	return d, throttle, err
+}
+
+func readThrottle(c *cli.Context) (int64, error) {
 	throttle, err := humanize.ParseBytes(c.String("throttle"))
 	if err != nil || throttle > 0 && throttle < 4<<10 {
-		return d, 0, usageWithHelp(c, "--throttle: expected 0, or a size of at least 4KiB such as 64MiB, got %q", c.String("throttle"))
+		return 0, usageWithHelp(c, "--throttle: expected 0, or a size of at least 4KiB such as 64MiB, got %q", c.String("throttle"))
 	}
+	return int64(throttle), nil
+}
+
+func lowerPriority(c *cli.Context) {
 	if c.App.Metadata[SharedProcess] != true {
 		backup.LowerPriority()
 	}
-	return d, int64(throttle), nil
 }
 
 func takeBackup(c *cli.Context, n remote.Node) error {
@@ -108,17 +135,45 @@ func takeBackup(c *cli.Context, n remote.Node) error {
 	if c.String("snapshot") != "" && len(names) > 0 {
 		return usageWithHelp(c, "--snapshot copies the whole snapshot; remove the table names, and select tables when you restore")
 	}
-	s, err := d.Take(c.Context, n, backup.TakeOptions{
+	o := backup.TakeOptions{
 		Tables: names, Snapshot: c.String("snapshot"), Without: c.StringSlice("exclude-node"),
 		Plain: c.Bool("no-encryption"), Throttle: throttle,
-	})
+	}
+	if c.Bool("log-only") {
+		return archiveLogs(c, n, d, o)
+	}
+	s, err := d.Take(c.Context, n, o)
 	if err != nil {
 		return err
 	}
-	if err := printResult(c, s, func() { fmt.Println("Backup", s) }); err != nil || c.Uint("keep") == 0 {
+	if err := printResult(c, s, func() { printLines(append(s.Notes, "Backup "+s.String())) }); err != nil || c.Uint("keep") == 0 {
 		return err
 	}
 	return d.Prune(c.Context, int(min(c.Uint("keep"), 1<<30)), s.ID)
+}
+
+func archiveLogs(c *cli.Context, n remote.Node, d backup.Destination, o backup.TakeOptions) error {
+	if c.IsSet("keep") || c.IsSet("snapshot") {
+		return usageWithHelp(c, "--log-only takes no backup, so it cannot be combined with --keep or --snapshot")
+	}
+	s, err := d.ArchiveLogs(c.Context, n, o)
+	if s.Time.IsZero() {
+		return err
+	}
+	return cmp.Or(err, printResult(c, s, func() { printLines(append(s.Notes, s.String())) }))
+}
+
+func printLines(lines []string) {
+	for _, line := range lines {
+		fmt.Println(line)
+	}
+}
+
+// printTimes lists the times to which the tables of a backup can be restored.
+func printTimes(s *backup.Summary) {
+	for _, table := range slices.Sorted(maps.Keys(s.Times)) {
+		fmt.Printf("  %s can be restored to any time from %s\n", table, s.Times[table])
+	}
 }
 
 func listBackups(c *cli.Context) error {
@@ -133,6 +188,7 @@ func listBackups(c *cli.Context) error {
 	return printResult(c, summaries, func() {
 		for _, s := range summaries {
 			fmt.Println(s)
+			printTimes(&s)
 		}
 		if len(summaries) == 0 {
 			fmt.Println("There is no backup in", c.Args().First())
@@ -155,8 +211,7 @@ func verifyBackup(c *cli.Context) error {
 	}
 	return printResult(c, s, func() {
 		fmt.Printf("Backup %s\nAll files are intact; %s rows were read, counting every replica. The schema can be restored.\n", s, humanize.Comma(s.Rows))
-		for _, note := range s.Notes {
-			fmt.Println(note)
-		}
+		printTimes(&s)
+		printLines(s.Notes)
 	})
 }

@@ -51,6 +51,7 @@ Examples:
 			&cli.StringFlag{Name: "position-file", Usage: "save the position in `FILE` instead of that table"},
 			&cli.BoolFlag{Name: "restart", Usage: "ignore the saved position, and begin at --from"},
 		}, sinkFlags()...),
+		Subcommands: []*cli.Command{digestCommand(p)},
 	}, followChanges)
 }
 

@@ -19,8 +19,8 @@ func Commands(flights fs.FS) []*cli.Command {
 			login(HotCommand()), login(TombstonesCommand())),
 		group("Add and remove nodes", login(RingCommand()), login(DecommissionCommand()), login(RemoveCommand()),
 			login(RecoverCommand())),
-		group("Maintain a cluster", login(RepairCommand()), login(ScrubCommand()), login(SettingsCommand(p)),
-			CertCommand(), login(AccessKeyCommand()), NodetoolCommand(p)),
+		group("Maintain a cluster", login(RepairCommand()), login(ScrubCommand()), login(VerifyCommand(p)),
+			login(SettingsCommand(p)), CertCommand(), login(AccessKeyCommand()), NodetoolCommand(p)),
 		group("Tools", login(BenchCommand(flights)), GenerateCommand(), VersionCommand(p)),
 	)
 }

@@ -55,6 +55,8 @@ var alerts = []struct{ name, when, lasting, severity, summary string }{
 		"has data that was not repaired within twice anti_entropy_target; run nodedb repair status"},
 	{"NodedbBackupFailed", "nodedb_backup_failed > 0", "1m", "warning",
 		"failed to take the last scheduled backup; its log has the reason"},
+	{"NodedbLogArchiveFailed", "nodedb_backup_log_failed > 0", "15m", "warning",
+		"fails to archive the change logs, so recent times cannot be restored; its log has the reason"},
 	{"NodedbBackupOverdue", // backups skip some nodes, such as those without tokens, so any node's recent backup counts
 		"nodedb_backup_age_seconds > 36 * 3600 unless ignoring (instance) nodedb_backup_age_seconds <= 36 * 3600",
 		"10m", "warning", "has not been backed up for 36 hours"},

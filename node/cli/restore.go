@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/dustin/go-humanize"
 	"github.com/urfave/cli/v2"
@@ -20,10 +21,14 @@ func RestoreCommand(p Program) *cli.Command {
 		Description: `Creates the keyspaces, types, tables and indexes, and writes the rows with their original timestamps
 and TTLs. If a restore is interrupted, run the same command again.
 
+With --to, tables that have a change log are restored as they were at a time, with whole transactions.
+nodedb backup list shows the times that are possible.
+
 ` + destinationHelp + hostHelp + `Examples:
   nodedb restore /mnt/backups 127.0.0.2
-  nodedb restore /mnt/backups shop.orders --as shop.orders_before`,
-		Flags: []cli.Flag{backupIDFlag(), keyFileFlag(), scratchFlag(), throttleFlag(),
+  nodedb restore /mnt/backups shop.orders --as shop.orders_before
+  nodedb restore /mnt/backups shop --as shop_before --to 2026-01-31T10:00:00Z`,
+		Flags: []cli.Flag{backupIDFlag(), toTimeFlag(), keyFileFlag(), scratchFlag(), throttleFlag(),
 			&cli.StringFlag{Name: "as", Usage: "restore under another `NAME`: KEYSPACE or KEYSPACE.TABLE"},
 			&cli.BoolFlag{Name: "merge", Usage: "restore into existing tables; their newer writes and deletes are kept"},
 			&cli.BoolFlag{Name: "roles", Usage: "also restore roles and permissions; an existing role keeps its password"},
@@ -46,6 +51,7 @@ func restore(c *cli.Context, n remote.Node) error {
 	s, advice, err := d.Restore(c.Context, n, backup.RestoreOptions{
 		ReadOptions: readOptions(c, names, throttle),
 		As:          c.String("as"),
+		To:          c.String("to"),
 		Merge:       c.Bool("merge"),
 		Roles:       c.Bool("roles"),
 		FromCluster: c.String("from-cluster"),
@@ -55,6 +61,9 @@ func restore(c *cli.Context, n remote.Node) error {
 		return err
 	}
 	lines := append(slices.Clone(s.Notes), fmt.Sprintf("Restored from backup %s: %s", s.ID, strings.Join(s.Tables, ", ")))
+	if !s.AsOf.IsZero() {
+		lines = append(lines, fmt.Sprintf("Logged writes replayed: %s, up to %s.", humanize.Comma(s.Replayed), s.AsOf.Format(time.RFC3339Nano)))
+	}
 	if s.RowCounts != nil {
 		lines = append(lines, fmt.Sprintf("Rows written: %s. Hidden by newer writes or deletes: %s.", humanize.Comma(s.Written), humanize.Comma(s.Hidden)))
 	}

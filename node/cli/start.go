@@ -147,7 +147,7 @@ func runNode(cfg *config.Config, fs disk.FS, printPorts bool) error {
 	resting := node.RestAfterLoad(ctx)
 	defer func() { cancel(); <-resting }()
 	n, err := node.Start(ctx, node.Options{
-		Config: cfg, FS: fs, Logger: logger, LogLevel: level, Release: version(), Backup: backup.Scheduled,
+		Config: cfg, FS: fs, Logger: logger, LogLevel: level, Release: version(), Backup: backup.Scheduled, ArchiveLogs: backup.ScheduledLogs,
 		Progress:      func(line string) { logger.Info(line) },
 		Fatal:         func(err error) { failed <- err },
 		Administrator: func(name, password string) { showAdministrator(cfg, name, password) },

@@ -133,6 +133,8 @@ type Config struct {
 	BackupPlace string   `key:"backup_destination" alias:"backup_place" default:"" help:"directory or s3://BUCKET/PREFIX for scheduled backups of the whole cluster; set it on one node only; empty disables them"`
 	BackupAt    []string `key:"backup_at" live:"yes" default:"03:00" help:"times of day for scheduled backups, as HH:MM in UTC"`
 	BackupKeep  int      `key:"backup_keep" live:"yes" default:"7" help:"number of scheduled backups to keep; 0 keeps all"`
+	// BackupLogInterval bounds what a restore to a time can lack.
+	BackupLogInterval Duration `key:"backup_log_interval" live:"yes" default:"5m" help:"how often the change logs are archived in backup_destination, for nodedb restore --to; 0s: only with each backup"`
 
 	// BatchlogReplayRate bounds what this node writes again of logged batches whose coordinators died.
 	BatchlogReplayRate Size `key:"batchlog_replay_throttle" live:"yes" default:"1MiB" topic:"Hints, streaming and repair" help:"maximum rate at which logged batches of failed coordinators are replayed, in bytes per second"`

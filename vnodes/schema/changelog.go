@@ -33,6 +33,8 @@ type ChangeLog struct {
 	Starting bool
 	// Truncated is when the last TRUNCATE began; 0: there was none, or its time is unknown.
 	Truncated int64
+	// Created says that CREATE TABLE began the log, so the table has no rows from before it.
+	Created bool
 
 	Keep     int64     // seconds of history; 0: none
 	Followed int64     // the history has the changes after this time; its copy has the others
@@ -183,7 +185,7 @@ func (e *edit) followLogOptions(t *Table, setsCDC bool) error {
 		next = *t.Log
 	} else {
 		next.Storage, next.Base, next.Epoch, next.Began = e.newStorage(), t.Storage, e.next.Epoch, e.ch.More.Log.Time
-		next.Starting = e.ch.Op == AlterTable
+		next.Starting, next.Created = e.ch.Op == AlterTable, e.ch.Op == CreateTable
 	}
 	if want.streams != 0 && want.streams != next.Streams && t.Log != nil {
 		return about("WITH cdc", badOption("The number of streams cannot change from %d: "+

@@ -1,0 +1,73 @@
+package api
+
+import (
+	"errors"
+
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage"
+)
+
+// LogHeads are the heads of the change logs of some tables.
+type LogHeads struct {
+	Time      int64     `json:"time" doc:"µs since 1970; the logs have all changes up to then"`
+	Cluster   string    `json:"cluster"`
+	ClusterID string    `json:"cluster_id"`
+	Encrypted bool      `json:"encrypted" doc:"the node uses encryption at rest"`
+	Catalog   []byte    `json:"catalog" doc:"the schema in its stored form, with all columns of those changes"`
+	Logs      []LogHead `json:"logs"`
+}
+
+// LogHead is the end of each stream's hash chain in one change log.
+type LogHead struct {
+	Storage uint32   `json:"storage" doc:"identifies the log in the cluster"`
+	Heads   []string `json:"heads"`
+}
+
+// LogBatches are batches of one stream of a change log, as they are stored.
+type LogBatches struct {
+	Batches []LogBatch `json:"batches"`
+	Trimmed int64      `json:"trimmed" doc:"µs since 1970; batches up to then may have left the retention"`
+}
+
+// LogBatch is one of LogBatches.
+type LogBatch struct {
+	Key   string `json:"key" doc:"where it is stored; the last one is the parameter after of the next request"`
+	Bytes []byte `json:"bytes"`
+}
+
+// ReplicaRows is a page of one node's own rows, with tombstones, in the stored form.
+type ReplicaRows struct {
+	Page []byte `json:"page"`
+}
+
+// OwnedRanges are the token ranges of a table of which a node has all rows.
+type OwnedRanges struct {
+	Ranges [][2]int64 `json:"ranges" doc:"after the first token, and up to the second"`
+}
+
+// RowsRequest asks for a page of ReplicaRows.
+type RowsRequest struct {
+	Storage uint32   `json:"storage"`
+	Range   [2]int64 `json:"range"`
+	After   []byte   `json:"after,omitempty"` // a row.Position
+	OneRow  bool     `json:"one_row,omitempty"`
+}
+
+// Spec returns the read that the request asks for, at a time in Unix seconds.
+func (r *RowsRequest) Spec(now int64) (storage.ReadSpec, error) {
+	span := vnodes.Range{Start: vnodes.Token(r.Range[0]), End: vnodes.Token(r.Range[1])}
+	spec := storage.ReadSpec{Storage: row.StorageID(r.Storage), Range: span, Now: now}
+	if span.Start >= span.End {
+		return spec, errors.New("the range is empty")
+	}
+	if r.OneRow {
+		spec.ByteLimit = 1
+	}
+	if r.After == nil {
+		return spec, nil
+	}
+	after, _, err := row.DecodePosition(r.After)
+	spec.After = &after
+	return spec, err
+}

@@ -1,0 +1,184 @@
+package admin
+
+import (
+	"context"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strconv"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/nodedb/nodedb/coordinator/changes"
+	"github.com/nodedb/nodedb/coordinator/replica"
+	"github.com/nodedb/nodedb/node/admin/api"
+	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/server/httpapi"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
+)
+
+const (
+	// settleTimeout is how long the heads of change logs are awaited. It is less than commands wait for an answer.
+	settleTimeout = 20 * time.Second
+	// catchUpTimeout is how long the newest schema is awaited before that.
+	catchUpTimeout = 2 * time.Second
+	// maxSettling bounds the logs that are awaited at a time.
+	maxSettling = 16
+)
+
+// logRoutes serve the archive of change logs and their verification. They bypass masks, so they are for superusers.
+func (a *API) logRoutes() []httpapi.Extra {
+	return []httpapi.Extra{
+		jsonRoute(http.MethodGet, "/v1/logs", "logHeads", "Get the heads of the change logs' hash chains",
+			"Used by nodedb backup, nodedb changes digest and nodedb verify. The repeatable query parameter "+
+				"table=KEYSPACE[.TABLE] selects tables (default: all).", a.logHeads),
+		jsonRoute(http.MethodGet, "/v1/logs/{log}/{stream}", "logBatches", "Get batches of a change log as they are stored",
+			"Used by nodedb backup and nodedb verify.", a.logBatches),
+		jsonRoute(http.MethodGet, "/v1/replica/{keyspace}/{table}/ranges", "replicaRanges",
+			"List the token ranges of this node's replica of a table", "Used by nodedb verify.", a.replicaRanges),
+		jsonRoute(http.MethodPost, "/v1/replica/{keyspace}/{table}/rows", "replicaRows",
+			"Read this node's replica of a table as it is stored", "Used by nodedb verify. It writes nothing.", a.replicaRows),
+	}
+}
+
+// logFailure turns an error of reading a log into an answer.
+func logFailure(err error) error {
+	if errors.Is(err, changes.ErrLogGone) {
+		return wire.Errorf(wire.CodeInvalid, "%v", err)
+	}
+	return exec.ClientError(err)
+}
+
+func (a *API) logHeads(r *http.Request) (answer api.LogHeads, err error) {
+	ctx, cancel := context.WithTimeout(r.Context(), settleTimeout)
+	defer cancel()
+	answer.Time = a.Clock.Now()
+	if len(a.Cluster.View().Logged()) > 0 {
+		brief, cancel := context.WithTimeout(ctx, catchUpTimeout)
+		_ = a.Log.CatchUp(brief) // without a majority of the voters, the schema does not change either
+		cancel()
+	}
+	tables, err := a.Cluster.Catalog().TablesNamed(r.URL.Query()["table"])
+	if err != nil {
+		return answer, err
+	}
+	tables = slices.DeleteFunc(tables, func(t *schema.Table) bool { return t.Log == nil })
+	answer.Logs = make([]api.LogHead, len(tables))
+	var all errgroup.Group
+	all.SetLimit(maxSettling)
+	for i, t := range tables {
+		all.Go(func() error {
+			heads, err := a.Changes().Heads(ctx, t.Log, answer.Time)
+			if err != nil {
+				return wire.Errorf(wire.CodeOverloaded, "the change log of %s.%s does not advance, "+
+					"which requires a quorum for each of its ranges: %v", t.Keyspace, t.Name, err)
+			}
+			answer.Logs[i].Storage = uint32(t.Log.Storage)
+			for _, h := range heads {
+				answer.Logs[i].Heads = append(answer.Logs[i].Heads, h.String())
+			}
+			return nil
+		})
+	}
+	if err := all.Wait(); err != nil {
+		return answer, err
+	}
+	answer.Encrypted = a.Config.EncryptionKeyFile != "" || a.Config.EncryptionKeyCommand != ""
+	st := a.Log.State()
+	catalog := *st.Catalog
+	catalog.Roles = nil
+	answer.Cluster, answer.ClusterID, answer.Catalog = st.Name, hex.EncodeToString(st.ClusterID[:]), catalog.Append(nil)
+	return answer, nil
+}
+
+func (a *API) logBatches(r *http.Request) (answer api.LogBatches, err error) {
+	log, badLog := strconv.ParseUint(r.PathValue("log"), 10, 32)
+	index, badIndex := strconv.Atoi(r.PathValue("stream"))
+	after, badAfter := changes.ParseLink(r.URL.Query().Get("after"))
+	if err := errors.Join(badLog, badIndex, badAfter); err != nil {
+		return answer, wire.Errorf(wire.CodeInvalid, "expected a log, a stream and a head as GET /v1/logs lists them: %v", err)
+	}
+	page, err := a.Changes().Stored(r.Context(), replica.Stream{Log: row.StorageID(log), Index: index}, after.Last)
+	if err != nil {
+		return answer, logFailure(err)
+	}
+	answer = api.LogBatches{Batches: []api.LogBatch{}, Trimmed: page.Trimmed.Time}
+	for i, b := range page.Batches {
+		answer.Batches = append(answer.Batches, api.LogBatch{Key: changes.Link{Last: page.Keys[i]}.String(), Bytes: b})
+	}
+	return answer, nil
+}
+
+// ownRanges returns a table, and the ranges of it that this node has completely.
+func (a *API) ownRanges(r *http.Request) (t *schema.Table, ranges []vnodes.Range, err error) {
+	view := a.Cluster.View()
+	t, ok := view.Catalog.Table(r.PathValue("keyspace"), r.PathValue("table"))
+	if !ok {
+		return nil, nil, fmt.Errorf("%s.%s: %w", r.PathValue("keyspace"), r.PathValue("table"), schema.ErrNoTable)
+	}
+	if a.Snapshots.Incomplete(t.Storage) {
+		return nil, nil, wire.Errorf(wire.CodeBootstrapping, "this node's rows of %s.%s are being rebuilt", t.Keyspace, t.Name)
+	}
+	place, _, _ := view.PlacementOf(t)
+	for _, rr := range place.Ranges() {
+		switch n := len(ranges); {
+		case !slices.ContainsFunc(rr.Replicas.Old, func(n *vnodes.Node) bool { return n.ID == a.Self }):
+		case n > 0 && ranges[n-1].End == rr.Range.Start:
+			ranges[n-1].End = rr.Range.End
+		default:
+			ranges = append(ranges, rr.Range)
+		}
+	}
+	return t, ranges, nil
+}
+
+func (a *API) replicaRanges(r *http.Request) (answer api.OwnedRanges, err error) {
+	_, ranges, err := a.ownRanges(r)
+	answer.Ranges = [][2]int64{}
+	for _, span := range ranges {
+		answer.Ranges = append(answer.Ranges, [2]int64{int64(span.Start), int64(span.End)})
+	}
+	return answer, err
+}
+
+func (a *API) replicaRows(r *http.Request) (answer api.ReplicaRows, err error) {
+	var ask api.RowsRequest
+	if err := json.NewDecoder(http.MaxBytesReader(nil, r.Body, maxRowsRequest)).Decode(&ask); err != nil {
+		return answer, wire.Errorf(wire.CodeInvalid, "invalid request for a replica's rows: %v", err)
+	}
+	spec, err := ask.Spec(a.Clock.Seconds())
+	if err != nil {
+		return answer, wire.Errorf(wire.CodeInvalid, "invalid request for a replica's rows: %v", err)
+	}
+	if err := a.checkOwned(r, &spec); err != nil {
+		return answer, err
+	}
+	if answer.Page, err = a.Store.Read(r.Context(), &spec, nil); err != nil {
+		return answer, err
+	}
+	return answer, a.checkOwned(r, &spec) // a range that has moved meanwhile may have lost rows
+}
+
+// maxRowsRequest bounds an api.RowsRequest, which has a key.
+const maxRowsRequest = 1 << 20
+
+func (a *API) checkOwned(r *http.Request, spec *storage.ReadSpec) error {
+	t, ranges, err := a.ownRanges(r)
+	switch {
+	case err != nil:
+		return err
+	case t.Storage != spec.Storage:
+		return wire.Errorf(wire.CodeInvalid, "%s.%s was truncated meanwhile", t.Keyspace, t.Name)
+	case !slices.ContainsFunc(ranges, func(own vnodes.Range) bool { return own.Start <= spec.Range.Start && spec.Range.End <= own.End }):
+		return wire.Errorf(wire.CodeInvalid, "a range of %s.%s has moved to another node meanwhile", t.Keyspace, t.Name)
+	}
+	return nil
+}

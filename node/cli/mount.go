@@ -1,0 +1,70 @@
+package cli
+
+import (
+	"fmt"
+	"net/netip"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/nodedb/nodedb/node/backup"
+)
+
+// mountCommand is `nodedb backup mount`.
+func mountCommand(p Program) *cli.Command {
+	return p.localCommand(&cli.Command{
+		Name: "mount", Usage: "serve a backup read-only, to query it without a cluster", ArgsUsage: backupArguments,
+		Description: `Loads the backup into a temporary directory, and answers CQL, SQL and HTTP queries until it is
+interrupted. It then deletes that directory. All writes are refused. A port of 0 picks a free one.
+
+` + destinationHelp + `Examples:
+  nodedb backup mount /mnt/backups
+  nodedb backup mount /mnt/backups shop.orders --to 2026-01-31T10:00:00Z`,
+		Flags: []cli.Flag{backupIDFlag(), toTimeFlag(), keyFileFlag(),
+			&cli.StringFlag{Name: "temp-dir", Usage: "`DIR` with space for one copy of the tables (default: the system's temporary directory)"},
+			&cli.StringFlag{Name: "throttle", Value: "0", Usage: "limit the transfer to `SIZE` per second; 0 means unlimited"},
+			&cli.StringFlag{Name: "listen", Value: "127.0.0.1", Usage: "IP `ADDRESS` to serve on"},
+			&cli.IntFlag{Name: "native-transport-port", Value: 19042, Usage: "`PORT` for CQL"},
+			&cli.IntFlag{Name: "http-port", Value: 18181, Usage: "`PORT` for HTTP and the console"},
+			&cli.IntFlag{Name: "postgres-port", Value: 15432, Usage: "`PORT` for PostgreSQL clients"},
+			&cli.BoolFlag{Name: "roles", Usage: "require the logins of the backup's roles, and apply their permissions and masks"},
+			&cli.BoolFlag{Name: "allow-insecure", Usage: "allow an address other than loopback without --roles"}},
+	}, mountBackup)
+}
+
+func mountBackup(c *cli.Context) error {
+	d, err := openDestination(c)
+	if err != nil {
+		return err
+	}
+	throttle, err := readThrottle(c)
+	if err != nil {
+		return err
+	}
+	ip, err := netip.ParseAddr(c.String("listen"))
+	if err != nil || ip.IsUnspecified() {
+		return usageWithHelp(c, "--listen: expected one IP address of this machine, got %q", c.String("listen"))
+	}
+	if !ip.IsLoopback() && !c.Bool("roles") && !c.Bool("allow-insecure") {
+		return usageWithHelp(c, "anyone who reaches %s could read the whole backup: pass --roles to require logins, or --allow-insecure", ip)
+	}
+	o := backup.MountOptions{
+		ReadOptions: readOptions(c, c.Args().Tail(), throttle), To: c.String("to"), Roles: c.Bool("roles"), Listen: ip.String(), Release: version(),
+		CQLPort: c.Int("native-transport-port"), HTTPPort: c.Int("http-port"), PostgresPort: c.Int("postgres-port"),
+	}
+	return d.Mount(c.Context, o, func(m backup.Mounted) error {
+		return printResult(c, m, func() { printMounted(&m) })
+	})
+}
+
+func printMounted(m *backup.Mounted) {
+	printLines(m.Notes)
+	what := "Backup " + m.ID
+	if !m.AsOf.IsZero() {
+		what += ", replayed up to " + m.AsOf.Format(time.RFC3339Nano) + ","
+	}
+	fmt.Printf("%s is mounted read-only: %s\n", what, strings.Join(m.Tables, ", "))
+	fmt.Printf("  CQL         nodedb shell %s\n  PostgreSQL  psql postgres://%s\n  HTTP        http://%s\n", m.CQL, m.Postgres, m.HTTP)
+	fmt.Println("Press Ctrl-C to unmount it.")
+}
