@@ -57,6 +57,8 @@ type WriteRequest struct {
 	Spent func()
 	led   *led // who has its only mutation already
 
+	others int64 // how many more clients' writes it stands for (combine.go)
+
 	// See entries.go.
 	entries bool   // it writes entries of global indexes
 	entered uint64 // the schema epoch under which its own entries were written
@@ -78,6 +80,7 @@ type ReadRequest struct {
 	ring      uint64 // of a part of a view: the epoch of the ring in which its ranges have the same owners
 	settled   bool   // a read at SERIAL since whose beginning all rounds have ended
 	inRound   bool   // and no other can begin unnoticed
+	others    int64  // how many more clients' reads it stands for (sharedread.go)
 	spareRows int    // how many of Spec.Nearest.Rows are beyond those needed (nearest.go)
 }
 
@@ -245,6 +248,7 @@ type Coordinator struct {
 	reopenings   reopenings
 	stamps       openStamps
 	Hot          pressure.Watchers
+	crowded      hotPartitions
 	gate         pressure.Gate
 	writing      deadlines // of writes
 	reading      deadlines // of reads of one partition
@@ -272,6 +276,8 @@ type Stats struct {
 	Writes, Batches, Reads, Ranges, Hinted, Mismatches, Repaired, Speculated, Retried, Shed atomic.Int64
 	// Owned counts the Writes and Reads that came to an owner of all they touch, as those of a token-aware client do.
 	Owned atomic.Int64
+	// SharedReads and CombinedWrites count the requests for hot partitions that made no trip of their own.
+	SharedReads, CombinedWrites atomic.Int64
 	// Conditional counts requests with conditions, and serial reads that had to finish a round; Contended the rounds that were lost to others, Forgotten the partitions
 	// whose past rounds all owners have forgotten.
 	Conditional, Contended, Forgotten atomic.Int64
@@ -285,6 +291,7 @@ type Stats struct {
 func New(o Options) *Coordinator {
 	o.setDefaults()
 	c := &Coordinator{Options: o, gate: pressure.Gate{Most: o.MaxInFlight, Wait: o.WriteTimeout / 4}}
+	c.crowded.reads.Depart, c.crowded.writes.Depart = c.readTogether, c.writeTogether
 	c.times.Store(&map[row.StorageID]*TableTimes{})
 	c.SetTimeouts(Timeouts{o.WriteTimeout, o.ReadTimeout, o.RangeTimeout})
 	return c

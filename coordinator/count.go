@@ -183,7 +183,7 @@ func (op *countOp) lead() {
 	m := &CountMessage{Fence: op.fence(), Sender: op.c.Incarnation, Number: op.c.counted.Add(1), Until: op.until}
 	if n.ID == op.c.Self {
 		if op.attempt == 1 {
-			op.c.stats.Owned.Add(1)
+			op.c.stats.Owned.Add(1 + op.r.others)
 		}
 		op.span.Add("Applying the counter update on the local replica")
 		m.Decoded, m.Trace = &op.w.Mutation, op.span.On("replica")

@@ -110,7 +110,10 @@ func (c *Coordinator) Read(ctx context.Context, r *ReadRequest, done func(page [
 		go v.answer(done)
 		return
 	}
+	crowd := c.crowded.inFlight.Of(r.Spec.Storage, r.Spec.Key)
+	inFlight := crowd.Add(1)
 	answer := func(page []byte, err error) {
+		crowd.Add(-1)
 		c.gate.Free(place)
 		c.release()
 		if r.Spec.Key != nil {
@@ -120,6 +123,10 @@ func (c *Coordinator) Read(ctx context.Context, r *ReadRequest, done func(page [
 	}
 	if r.Spec.Match != nil && r.Spec.Match.Global != nil {
 		c.readByGlobalIndex(ctx, r, endOf(ctx, begun, timeout), answer)
+		return
+	}
+	if r.Spec.Key != nil && c.crowded.mayWait(ctx, inFlight, begun, timeout) && r.shareable() {
+		c.shareRead(waitingRead{ctx, r, begun.Add(timeout), answer})
 		return
 	}
 	c.startRead(ctx, r, endOf(ctx, begun, timeout), 1, answer)
@@ -174,7 +181,7 @@ func (op *readOp) plan() error {
 	op.mu.tracker, op.mu.candidates = tracker, op.fewCandidates[:0]
 	for _, n := range op.owners.All() {
 		if n.ID == op.c.Self && op.attempt == 1 && op.spec.Key != nil {
-			op.c.stats.Owned.Add(1)
+			op.c.stats.Owned.Add(1 + op.r.others)
 		}
 		if tracker.Eligible(n.ID) && op.c.Cluster.Alive(n.ID) {
 			op.mu.candidates = append(op.mu.candidates, n)

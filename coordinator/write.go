@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/coordinator/pressure"
 	"github.com/nodedb/nodedb/coordinator/trace"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
@@ -114,7 +113,7 @@ func (c *Coordinator) Write(ctx context.Context, r *WriteRequest, done func(erro
 		return
 	}
 	for i := range r.Writes {
-		c.Hot.Note(r.Writes[i].Mutation.Storage, r.Writes[i].Mutation.Key, pressure.Requests{Writes: 1})
+		c.Hot.NoteWrite(&r.Writes[i].Mutation)
 	}
 	if len(r.Points) > 0 {
 		c.noteHot(r.Points)
@@ -138,7 +137,14 @@ func (c *Coordinator) Write(ctx context.Context, r *WriteRequest, done func(erro
 func (c *Coordinator) writeAdmitted(ctx context.Context, r *WriteRequest, done func(error)) {
 	c.stats.Writes.Add(1)
 	begun := time.Now()
-	until := endOf(ctx, begun, c.timeouts.Load().Write)
+	timeout := c.timeouts.Load().Write
+	until := endOf(ctx, begun, timeout)
+	first := &r.Writes[0].Mutation
+	inFlight := c.crowded.inFlight.Of(first.Storage, first.Key).Add(1)
+	if c.crowded.mayWait(ctx, inFlight, begun, timeout) && r.combinable() {
+		c.combineWrite(waitingWrite{ctx, r, begun, until, done})
+		return
+	}
 	if r.Kind == WriteCounter {
 		c.startCounting(ctx, r, until, func(err error) { c.answer(r, begun, done, err) })
 		return
@@ -153,6 +159,7 @@ func (c *Coordinator) writeAdmitted(ctx context.Context, r *WriteRequest, done f
 // answer ends a write that was admitted.
 func (c *Coordinator) answer(r *WriteRequest, begun time.Time, done func(error), err error) {
 	c.release()
+	c.crowded.inFlight.Of(r.Writes[0].Mutation.Storage, r.Writes[0].Mutation.Key).Add(-1)
 	for i := 1; i < len(r.Writes); i++ {
 		c.TimesOf(r.Writes[i].Table.Storage).MoreWrites.Add(1)
 	}
@@ -376,7 +383,7 @@ func (op *writeOp) send() {
 	}
 	if self >= 0 {
 		if op.attempt == 1 && len(op.nodes[self].targets) == len(op.targets) {
-			op.c.stats.Owned.Add(1)
+			op.c.stats.Owned.Add(1 + op.r.others)
 		}
 		op.span.Add("Writing to the local replica")
 		op.writeOwn(self, &fence)

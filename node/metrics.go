@@ -22,6 +22,8 @@ func (n *Node) measure() {
 		{"nodedb_coordinator_logged_batches_total", "Batches that this node coordinated through the batch log.", &s.Batches},
 		{"nodedb_coordinator_reads_total", "Single-partition reads that this node coordinated.", &s.Reads},
 		{"nodedb_coordinator_owned_total", "Writes and single-partition reads for which the coordinator was a replica. Token-aware drivers raise it.", &s.Owned},
+		{"nodedb_coordinator_shared_reads_total", "Reads of hot partitions that shared another read's trip to the replicas.", &s.SharedReads},
+		{"nodedb_coordinator_combined_writes_total", "Writes to hot partitions that were sent in another write's message.", &s.CombinedWrites},
 		{"nodedb_coordinator_conditional_total", "Lightweight transactions that this node coordinated, and serial reads that had to finish a Paxos round.", &s.Conditional},
 		{"nodedb_coordinator_contended_total", "Paxos rounds of lightweight transactions that were lost to another coordinator.", &s.Contended},
 		{"nodedb_coordinator_rounds_forgotten_total", "Partitions whose old Paxos state this node had the replicas delete.", &s.Forgotten},

@@ -37,6 +37,7 @@ func (n *Node) vitals() *doctor.Vitals {
 	v.DiskFull, v.ClockRefused = n.engine.Room() != nil, n.clock.Trusted() != nil
 	_, v.CompactionDebt = n.engine.Backlog()
 	v.BuiltViews = n.cluster.ownBuiltViews()
+	v.Hot = n.coordinator.Relieved(doctor.MaxHot)
 	v.MoveWaits = n.topology.WaitsFor()
 	snapshots, _ := n.snapshots.Shelf.List() // those that can be read
 	for _, s := range snapshots {

@@ -219,6 +219,7 @@ func (n *Node) tune(c *config.Config) {
 	n.coordinator.SetTimeouts(coordinator.Timeouts{
 		Write: time.Duration(c.WriteRequestTimeout), Read: time.Duration(c.ReadRequestTimeout), Range: time.Duration(c.RangeRequestTimeout),
 	})
+	n.coordinator.SetHotThreshold(c.HotPartitionThreshold)
 	n.hints.SetLimits(hints.Limits{MaxBytes: c.MaxHintsSizePerHost, MaxAge: time.Duration(c.MaxHintWindow), BytesPerSecond: c.HintedHandoffRate})
 	n.topology.SetThrottle(c.StreamThroughput)
 	n.batches.SetThrottle(c.BatchlogReplayRate)

@@ -1,4 +1,5 @@
-// Package pressure is what a coordinator does about more requests than it can answer: it says which are taken (Gate), and which partitions they go to (Watchers). It may
+// Package pressure is what a coordinator does about more requests than it can answer: it says which are taken (Gate),
+// which partitions they go to (Watchers), and which travel to the replicas together (Lines). It may
 // import vnodes with its subpackages. Start reading at Gate.
 package pressure
 

@@ -1,9 +1,11 @@
 package pressure
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -29,10 +31,28 @@ type Partition struct {
 }
 
 // Requests are counted for one partition, or for all.
-type Requests struct{ Reads, Writes int64 }
+type Requests struct {
+	Reads, Writes int64
+	// Shared counts the Reads, and Combined the Writes, that needed no trip to the replicas of their own.
+	Shared, Combined int64
+	// Appends counts the Writes that added a row without a TTL before or behind all rows that were written so far.
+	Appends int64
+}
+
+// leastAppends is how many appends it takes to tell them from writes in random order.
+const leastAppends = 100
+
+// Grows reports whether the writes look like those of a partition that grows without bound.
+func (r *Requests) Grows() bool { return r.Appends >= leastAppends && 2*r.Appends >= r.Writes }
 
 // Add adds others.
-func (r *Requests) Add(o Requests) { r.Reads, r.Writes = r.Reads+o.Reads, r.Writes+o.Writes }
+func (r *Requests) Add(o Requests) {
+	r.Reads += o.Reads
+	r.Writes += o.Writes
+	r.Shared += o.Shared
+	r.Combined += o.Combined
+	r.Appends += o.Appends
+}
 
 // Hot is a partition, and what it had at least.
 type Hot struct {
@@ -83,7 +103,51 @@ type watch struct {
 
 type tally struct {
 	Requests
-	votes int64
+	votes       int64
+	first, last []byte // the range of the clustering keys that were written, cut to keptClustering
+}
+
+// keptClustering bounds the bytes of a clustering key that a tally compares.
+const keptClustering = 128
+
+func newWatch() *watch { return &watch{kept: map[Partition]*tally{}} }
+
+// noteRows counts a write as an append if it is one. A nil tally counts nothing.
+func (t *tally) noteRows(m *row.Mutation) {
+	if t == nil {
+		return
+	}
+	appends := false
+	for _, e := range m.Rows {
+		key := e.Clustering[:min(len(e.Clustering), keptClustering)]
+		if len(key) == 0 || !lasts(e.Fragment) {
+			continue
+		}
+		if t.first == nil || bytes.Compare(key, t.first) < 0 {
+			t.first, appends = append(t.first[:0], key...), true
+		}
+		if bytes.Compare(key, t.last) > 0 {
+			t.last, appends = append(t.last[:0], key...), true
+		}
+	}
+	if appends {
+		t.Appends++
+	}
+}
+
+// lasts reports whether a fragment has a value that never expires.
+func lasts(fragment row.View) bool { return fragment.LiveAt(math.MaxInt64 - 1) }
+
+// NoteWrite counts a plain write.
+func (w *Watchers) NoteWrite(m *row.Mutation) {
+	if !w.watched.Load() {
+		return
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, x := range w.watches {
+		x.note(Partition{m.Storage, string(m.Key)}, Requests{Writes: 1}).noteRows(m)
+	}
 }
 
 // Note counts a request.
@@ -104,14 +168,17 @@ func (w *Watchers) note(table row.StorageID, key []byte, r Requests) {
 	}
 }
 
-func (x *watch) note(p Partition, r Requests) {
+// note counts requests, and returns their partition's tally, or nil if there is no room for it.
+func (x *watch) note(p Partition, r Requests) *tally {
 	x.all.Add(r)
-	switch t := x.kept[p]; {
+	t := x.kept[p]
+	switch {
 	case t != nil:
 		t.Add(r)
 		t.votes++
 	case len(x.kept) < counted:
-		x.kept[p] = &tally{r, 1}
+		t = &tally{Requests: r, votes: 1}
+		x.kept[p] = t
 	default:
 		for other, t := range x.kept {
 			if t.votes--; t.votes == 0 {
@@ -119,11 +186,20 @@ func (x *watch) note(p Partition, r Requests) {
 			}
 		}
 	}
+	return t
+}
+
+func (x *watch) heat() Heat {
+	seen := Heat{All: x.all}
+	for p, t := range x.kept {
+		seen.Top = append(seen.Top, Hot{p, t.Requests})
+	}
+	return seen
 }
 
 // Watch counts for a while, and gives the hottest n.
 func (w *Watchers) Watch(ctx context.Context, long time.Duration, n int) (Heat, error) {
-	x := &watch{kept: map[Partition]*tally{}}
+	x := newWatch()
 	if !w.begin(x) {
 		return Heat{}, ErrWatched
 	}
@@ -132,11 +208,7 @@ func (w *Watchers) Watch(ctx context.Context, long time.Duration, n int) (Heat, 
 	case <-time.After(long):
 	}
 	w.end(x)
-	seen := Heat{All: x.all}
-	for p, t := range x.kept {
-		seen.Top = append(seen.Top, Hot{p, t.Requests})
-	}
-	return Join(n, seen), ctx.Err()
+	return Join(n, x.heat()), ctx.Err()
 }
 
 func (w *Watchers) begin(x *watch) bool {

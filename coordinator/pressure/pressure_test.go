@@ -98,7 +98,7 @@ func TestHotPartitionsAmongManyCold(t *testing.T) {
 		})
 		one, err := w.Watch(t.Context(), time.Second, 2)
 		h := Join(5, one, one)
-		if err != nil || h.All != (Requests{202_000, 4000}) || len(h.Top) != 2 || h.Top[0] != (Hot{Partition{1, "hot"}, Requests{0, 4000}}) || h.Top[1].Requests.Reads < 1800 {
+		if err != nil || h.All != (Requests{Reads: 202_000, Writes: 4000}) || len(h.Top) != 2 || h.Top[0] != (Hot{Partition{1, "hot"}, Requests{Writes: 4000}}) || h.Top[1].Requests.Reads < 1800 {
 			t.Errorf("%+v: %v", h, err)
 		}
 	})

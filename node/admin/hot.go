@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/pressure"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/node/admin/api"
+	"github.com/nodedb/nodedb/node/doctor"
 	"github.com/nodedb/nodedb/node/peers"
 	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/query/wire"
@@ -54,6 +55,7 @@ func (a *API) Hot(ctx context.Context, long time.Duration, top int) api.Hot {
 		}
 		key := []byte(h.Partition.Key)
 		p := api.HotPartition{Table: t.Keyspace + "." + t.Name, Partition: partitionText(t, key), Reads: h.Requests.Reads, Writes: h.Requests.Writes}
+		p.SharedReads, p.CombinedWrites, p.Grows = h.Requests.Shared, h.Requests.Combined, doctor.Grows(t, &h.Requests)
 		place, _, _ := view.PlacementOf(t)
 		for _, m := range place.Replicas(vnodes.PartitionToken(key)).All() {
 			p.Replicas = append(p.Replicas, m.Address)

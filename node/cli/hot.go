@@ -13,6 +13,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/nodedb/nodedb/node/admin/api"
+	"github.com/nodedb/nodedb/node/doctor"
 )
 
 // keyWidth is how much of a key people are shown.
@@ -23,7 +24,8 @@ func HotCommand() *cli.Command {
 	return withHostArgument(&cli.Command{
 		Name:  "hot",
 		Usage: "show the most read and written partitions in the cluster",
-		Description: `Nodes sample their requests only while this command runs.
+		Description: `Nodes sample their requests only while this command runs. The columns "reads shared" and
+"writes combined" show how many requests needed no message to the replicas of their own.
 
 Examples:
   nodedb hot 127.0.0.2 --watch`,
@@ -55,18 +57,33 @@ func printHot(h *api.Hot, anew bool) {
 	fmt.Printf("%d reads and %d writes per second, over %g s\n", rate(h.Reads), rate(h.Writes), h.Seconds)
 	out := table.NewWriter()
 	out.SetStyle(table.StyleLight)
-	out.AppendHeader(table.Row{"table", "partition", "reads/s", "writes/s", "share", "replicas"})
+	out.AppendHeader(table.Row{"table", "partition", "reads/s", "writes/s", "share", "reads shared", "writes combined", "replicas"})
 	for _, p := range h.Partitions {
 		share := 100 * float64(p.Reads+p.Writes) / float64(h.Reads+h.Writes)
 		key := text.Snip(strings.Map(printable, p.Partition), keyWidth, "…")
-		out.AppendRow(table.Row{p.Table, key, rate(p.Reads), rate(p.Writes), fmt.Sprintf("%.1f%%", share), strings.Join(p.Replicas, " ")})
+		out.AppendRow(table.Row{p.Table, key, rate(p.Reads), rate(p.Writes), fmt.Sprintf("%.1f%%", share),
+			percentOf(p.SharedReads, p.Reads), percentOf(p.CombinedWrites, p.Writes), strings.Join(p.Replicas, " ")})
 	}
 	if len(h.Partitions) > 0 {
 		fmt.Println(out.Render())
 	}
+	for _, p := range h.Partitions {
+		if p.Grows {
+			key := text.Snip(strings.Map(printable, p.Partition), keyWidth, "…")
+			fmt.Printf("Partition %s of %s keeps growing: most writes add a row at one end. %s\n", key, p.Table, doctor.BucketAdvice)
+		}
+	}
 	for _, why := range h.Unheard {
 		fmt.Println("Not counted:", why)
 	}
+}
+
+// percentOf formats a share of requests. Both numbers are sampled, so the part may exceed the whole.
+func percentOf(part, whole int64) string {
+	if whole == 0 {
+		return "-"
+	}
+	return fmt.Sprintf("%d%%", 100*min(part, whole)/whole)
 }
 
 // printable keeps a key from steering the terminal.

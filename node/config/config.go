@@ -118,6 +118,8 @@ type Config struct {
 	ReadRequestTimeout  Duration `key:"read_request_timeout" live:"yes" default:"5s" help:"how long a coordinator waits for a single-partition read"`
 	RangeRequestTimeout Duration `key:"range_request_timeout" live:"yes" default:"10s" help:"how long a coordinator waits for one page of a range scan"`
 
+	HotPartitionThreshold int `key:"hot_partition_threshold" live:"yes" default:"4" help:"number of requests in flight for one partition on this node, above which its reads share trips to the replicas and its writes are combined; 0 disables both"`
+
 	MaxHintWindow       Duration `key:"max_hint_window" live:"yes" default:"3h" topic:"Hints, streaming and repair" help:"how long hints for an unreachable node are kept; older hints are dropped"`
 	MaxHintsSizePerHost Size     `key:"max_hints_size_per_host" live:"yes" default:"1GiB" help:"maximum size of the hints for one unreachable node; further hints are dropped"`
 	HintedHandoffRate   Size     `key:"hinted_handoff_throttle" live:"yes" default:"32MiB" help:"maximum rate of hint replay to one node, in bytes per second"`
@@ -390,6 +392,8 @@ func (c *Config) Validate() error {
 		return fmt.Errorf("%w: replace: expected the IP address or host ID of the lost node, as nodedb status shows it, got %q", ErrConfig, c.Replace)
 	case c.Replace != "" && len(c.Join) == 0:
 		return fmt.Errorf("%w: replace requires join; set join to the address of a running node", ErrConfig)
+	case c.HotPartitionThreshold < 0:
+		return fmt.Errorf("%w: hot_partition_threshold: expected 0 or more, got %d", ErrConfig, c.HotPartitionThreshold)
 	case c.NumTokens < 0 || c.NumTokens > maxTokens:
 		return fmt.Errorf("%w: num_tokens: expected 1 to %d, or 0 to use weight, got %d", ErrConfig, maxTokens, c.NumTokens)
 	case !c.goodWeight():

@@ -1,4 +1,4 @@
-// Package doctor knows the common faults of a machine and of a cluster, and what to do about each. It may import vnodes, node/config and query/server/httpapi. Start reading
+// Package doctor knows the common faults of a machine and of a cluster, and what to do about each. It may import vnodes, coordinator/pressure, node/config and query/server/httpapi. Start reading
 // at Diagnose, which is pure but for the date.
 package doctor
 
@@ -99,6 +99,7 @@ func Diagnose(c *Cluster) Diagnosis {
 			d.keyspace(c.Ring, ks, gone)
 		}
 	}
+	d.hotPartitions(c)
 	slices.SortStableFunc(d.Findings, func(a, b Finding) int { return strings.Compare(a.Severity, b.Severity) })
 	return d
 }

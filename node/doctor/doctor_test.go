@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nodedb/nodedb/coordinator/pressure"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/vnodes"
@@ -31,8 +32,22 @@ func diagnose(befall func(*patient)) Diagnosis {
 	p.Member = &p.Members[1]
 	befall(&p)
 	p.Ring = vnodes.NewRing(1, p.nodes)
-	p.Catalog = &schema.Catalog{Keyspaces: map[string]*schema.Keyspace{"k": {Name: "k", Replication: p.replication, Tables: map[string]*schema.Table{"t": nil}}}}
+	p.Catalog = schema.Empty()
+	for i, change := range []*schema.Change{
+		{Op: schema.CreateKeyspace, Keyspace: "k", Class: "SimpleStrategy", Replication: map[string]string{"replication_factor": "1"}},
+		{Op: schema.CreateTable, Keyspace: "k", Name: "t", ID: [16]byte{1}, Columns: []schema.ColumnDef{{Name: "k", Type: "int", Kind: schema.PartitionKey}}},
+	} {
+		var err error
+		if p.Catalog, _, err = p.Catalog.Apply(change, uint64(i+1)); err != nil {
+			panic(err)
+		}
+	}
+	p.Catalog.Keyspaces["k"].Replication = p.replication
 	return Diagnose(&p.Cluster)
+}
+
+func hot(r pressure.Requests) []pressure.Hot {
+	return []pressure.Hot{{Partition: pressure.Partition{Table: 1, Key: "k"}, Requests: r}}
 }
 
 func finds(d Diagnosis, check string) bool {
@@ -66,10 +81,14 @@ func TestEachCheckFindsItsFault(t *testing.T) {
 		},
 		"certificate":     func(p *patient) { p.Vitals.CertificateEnds = time.Now() },
 		"plain-passwords": func(p *patient) { p.Vitals.PlainPasswords = true },
-		"too-few-nodes":   func(p *patient) { p.replication.Factor = 5 },
-		"one-copy":        func(p *patient) { p.replication.Factor = 1 },
-		"racks":           func(p *patient) { p.nodes[0].Rack = "other" },
-		"balance":         func(p *patient) { p.nodes[0].Tokens[0] = 1 },
+		"hot-partition":   func(p *patient) { p.Vitals.Hot = hot(pressure.Requests{Reads: 1e6, Shared: 9e5}) },
+		"growing-partition": func(p *patient) {
+			p.Vitals.Hot = hot(pressure.Requests{Writes: 1e6, Combined: 9e5, Appends: 8e5})
+		},
+		"too-few-nodes": func(p *patient) { p.replication.Factor = 5 },
+		"one-copy":      func(p *patient) { p.replication.Factor = 1 },
+		"racks":         func(p *patient) { p.nodes[0].Rack = "other" },
+		"balance":       func(p *patient) { p.nodes[0].Tokens[0] = 1 },
 	}
 	healthy := diagnose(func(*patient) {})
 	if len(healthy.Findings) > 0 || len(healthy.Checks) != len(faults) {

@@ -15,6 +15,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/nodedb/nodedb/coordinator/pressure"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/network"
 	"github.com/nodedb/nodedb/vnodes/disk"
@@ -38,6 +39,7 @@ type Vitals struct {
 	MoveWaits           string
 	OldSnapshots        []string
 	BuiltViews          []row.StorageID
+	Hot                 []pressure.Hot // partitions whose requests have lately travelled in groups
 }
 
 // shared are settings by which a cluster misbehaves if its nodes differ.

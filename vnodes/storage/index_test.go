@@ -96,7 +96,7 @@ func (s *indexTwin) find(t *rapid.T) {
 	spec := drawSpec(t)
 	drawAfter(t, &spec)
 	spec.Storage, spec.NoRows, spec.Count, spec.PartitionRows = testTable, false, false, 0
-	if len(s.indexes) == 0 || spec.oneRow() {
+	if len(s.indexes) == 0 || spec.OneRow() {
 		return
 	}
 	x := s.indexes[rapid.IntRange(0, len(s.indexes)-1).Draw(t, "index")]

@@ -41,7 +41,7 @@ type matcher struct {
 
 // matcher gives what leaves rows out of a read; nil: nothing does.
 func (t *table) matcher(from source, spec *ReadSpec) *matcher {
-	if spec.Match == nil || spec.oneRow() || spec.NoRows || spec.PartitionRows > 0 {
+	if spec.Match == nil || spec.OneRow() || spec.NoRows || spec.PartitionRows > 0 {
 		return nil
 	}
 	indexes := t.indexes.Load()

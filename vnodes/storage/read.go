@@ -239,7 +239,7 @@ func (r *reader) read(ctx context.Context, from source, t *table, spec *ReadSpec
 	r.size = &t.rowSize
 	r.raising = t.series != nil && r.purge != nil && r.purge.Horizon != row.NoDeletion
 	r.w.Reset(buf)
-	if r.picking = len(spec.Columns) > 0 && !spec.oneRow(); r.picking { // one row is given as the row cache has it
+	if r.picking = len(spec.Columns) > 0 && !spec.OneRow(); r.picking { // one row is given as the row cache has it
 		r.picker.Reset(spec.Columns)
 	}
 	r.match = t.matcher(from, spec)
@@ -362,7 +362,7 @@ func (r *reader) partitionBounds() {
 
 // open makes the cursor. One row of a table without headers needs no iterator, which costs as much as the search does.
 func (r *reader) open(from source, t *table) error {
-	if t.memory == nil && t.series == nil && !t.headers.Load() && r.spec.oneRow() && fault.PointGet.Take() {
+	if t.memory == nil && t.series == nil && !t.headers.Load() && r.spec.OneRow() && fault.PointGet.Take() {
 		r.one = getCursor{from: from}
 		if r.direct != nil {
 			r.one.from = r.direct

@@ -131,8 +131,8 @@ func (l *rowLook) load() {
 // atRest reports whether nothing of the slot was in doubt.
 func (l *rowLook) atRest() bool { return l.word&doubtMask == 0 }
 
-// oneRow reports whether a read gives one row whole, or nothing: the same bytes whatever its limits and its time are.
-func (s *ReadSpec) oneRow() bool {
+// OneRow reports whether a read gives one row whole, or nothing: the same bytes whatever its limits and its time are.
+func (s *ReadSpec) OneRow() bool {
 	return s.Key != nil && len(s.Slices) == 1 && s.Slices[0].point() && !s.NoRows && !s.Count && !s.Reverse && s.After == nil && s.Until == nil &&
 		(s.RowLimit != 1 || len(s.Slices[0].Start) == 0) && s.WorkLimit != 1 && s.WorkLimit != 2 && (s.ByteLimit <= 0 || s.ByteLimit > maxCachedRow)
 }
@@ -147,7 +147,7 @@ func (e *Engine) look(spec *ReadSpec) (l rowLook, ok bool) {
 
 // locate is look without the reading of the slot.
 func (e *Engine) locate(spec *ReadSpec, l *rowLook) bool {
-	if e.rows == nil || !spec.oneRow() {
+	if e.rows == nil || !spec.OneRow() {
 		return false
 	}
 	if t := e.tables.Load().kinds[spec.Storage]; t == nil || t.memory != nil || t.series != nil {

@@ -106,4 +106,8 @@ type HotPartition struct {
 	Reads     int64    `json:"reads" doc:"a lower bound"`
 	Writes    int64    `json:"writes" doc:"a lower bound"`
 	Replicas  []string `json:"replicas"`
+
+	SharedReads    int64 `json:"shared_reads" doc:"reads that shared another read's trip to the replicas"`
+	CombinedWrites int64 `json:"combined_writes" doc:"writes that were sent in another write's message"`
+	Grows          bool  `json:"grows" doc:"most writes add a row without a TTL at one end of the partition"`
 }

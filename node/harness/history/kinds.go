@@ -28,6 +28,7 @@ var kinds = []kind{
 	{name: "schemas", weight: 1, make: func(s *Suite) workload { return newSchemas(s) }},
 	{name: "memory", weight: 8, asked: true, make: func(s *Suite) workload { return newRegisters(s, "memory", " WITH memory = true") }},
 	{name: "counters", weight: 8, asked: true, make: func(s *Suite) workload { return newCounters(s) }},
+	{name: "crowd", weight: 16, asked: true, make: func(s *Suite) workload { return newCrowd(s) }},
 	{name: "sets", weight: 4, asked: true, make: func(s *Suite) workload { return newSets(s) }},
 	{name: "claims", weight: 4, asked: true, make: func(s *Suite) workload { return newClaims(s) }},
 	{name: "edges", weight: 3, asked: true, make: func(s *Suite) workload { return newEdges(s) }},

@@ -11,15 +11,35 @@ type registers struct {
 	name  string // of the workload and its table
 	with  string // the table's options
 	keys  *owned
+	// crowded makes the keys rows of one partition.
+	crowded bool
 }
 
 const registersPerKey = 60
 
 func newRegisters(s *Suite, name, with string) *registers {
-	return &registers{s, name, with, newOwned(s.o.Sessions, registersPerKey)}
+	return &registers{suite: s, name: name, with: with, keys: newOwned(s.o.Sessions, registersPerKey)}
+}
+
+// newCrowd returns registers that all lie in one hot partition.
+func newCrowd(s *Suite) *registers {
+	w := newRegisters(s, "crowd", "")
+	w.crowded = true
+	return w
+}
+
+// where selects a key's row.
+func (w *registers) where(key int) string {
+	if w.crowded {
+		return fmt.Sprintf("p = 0 AND k = %d", key)
+	}
+	return fmt.Sprintf("k = %d", key)
 }
 
 func (w *registers) tables() []string {
+	if w.crowded {
+		return []string{"CREATE TABLE IF NOT EXISTS " + w.suite.table(w.name) + " (p int, k int, n int, v text, PRIMARY KEY (p, k))"}
+	}
 	return []string{"CREATE TABLE IF NOT EXISTS " + w.suite.table(w.name) + " (k int PRIMARY KEY, n int, v text)" + w.with}
 }
 
@@ -35,8 +55,8 @@ func (w *registers) step(ctx context.Context, s *Session) {
 	case 0, 1:
 		v := w.keys.own(s)
 		n := v.next()
-		w.keys.wrote(s, v, n, s.write(ctx, w.key(v.key), fmt.Sprintf("UPDATE %s SET n = %d, v = '%s' WHERE k = %d",
-			w.suite.table(w.name), n, registerText(v.key, n), v.key)))
+		w.keys.wrote(s, v, n, s.write(ctx, w.key(v.key), fmt.Sprintf("UPDATE %s SET n = %d, v = '%s' WHERE %s",
+			w.suite.table(w.name), n, registerText(v.key, n), w.where(v.key))))
 	case 2:
 		w.read(ctx, s, w.keys.own(s))
 	default:
@@ -65,7 +85,7 @@ func (w *registers) read(ctx context.Context, s *Session, v *versions) {
 }
 
 func (w *registers) query(key int) string {
-	return fmt.Sprintf("SELECT n, v FROM %s WHERE k = %d", w.suite.table(w.name), key)
+	return fmt.Sprintf("SELECT n, v FROM %s WHERE %s", w.suite.table(w.name), w.where(key))
 }
 
 func (w *registers) judge(v *versions, f floor, rows []string) {

@@ -44,6 +44,8 @@ type conf struct {
 	mend     mend          // the family's, unless its shape says another
 	jumps    bool          // the final checks wait for the nodes to compare their clocks: see inTime
 	steady   int           // the last so many machines: only they coordinate, and nothing befalls them while they do; 0: all coordinate, and all may fail
+
+	hotThreshold int // hot_partition_threshold; 0: the default
 }
 
 // pick draws one of some values.
@@ -144,6 +146,9 @@ func (c *conf) apply(i int, to *config.Config) {
 	}
 	if c.purge > 0 {
 		to.PurgeInterval = config.Duration(c.purge)
+	}
+	if c.hotThreshold > 0 {
+		to.HotPartitionThreshold = c.hotThreshold
 	}
 	to.NumTokens = c.tokens[i-1]
 	to.CommitlogSync, to.CommitlogSyncPeriod = c.sync, config.Duration(c.period)

@@ -82,6 +82,7 @@ var productActions = []*productAction{
 	{"delete", groupWrites, 2, argWrite + " what=row|range|partition|column", "", (*productRun).delete},
 	{"batch", groupWrites, 1, argRow + argTimestamp + " logged=yes|no", "", (*productRun).batch},
 	{"increment", groupWrites, 2, argRow + " by=1|5|-2 batch=no|no|yes", "", (*productRun).increment},
+	{"burst", groupWrites, 1, argRow, "", (*productRun).burst},
 
 	{"lwt", groupRequests, 4, argRow + " if=not-exists|not-exists|equal|different|exists", "", (*productRun).lwt},
 	{"sql-write", groupRequests, 4, argRow + " how=values|add|upsert|do-nothing|null|delete", "", (*productRun).sqlWrite},

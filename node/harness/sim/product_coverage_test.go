@@ -46,7 +46,7 @@ var excused = map[string]string{
 	"GET /api/v1/query_exemplars":        "it reads no data",
 	"GET /metrics":                       "it reads no data",
 	"GET /v1/doctor":                     "it examines the real machine",
-	"GET /v1/hot":                        "it samples concurrent requests, and the client is sequential",
+	"GET /v1/hot":                        "it reads no data; TestHotReportsRelief has it",
 	"POST /v1/queries/{id}/cancel":       "it needs a second client while a query runs",
 	"POST /v1/token":                     "the clusters have no authentication; node/harness/e2e tests logins",
 	"POST /v1/access-key":                "the clusters have no authentication; package node tests access keys",

@@ -1,0 +1,143 @@
+package coordinator
+
+import (
+	"bytes"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/pressure"
+	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
+)
+
+// readLine names the reads that can share a trip: identical reads, or reads of single rows of one partition.
+type readLine struct {
+	table *schema.Table
+	level consistency.Level
+	rows  bool   // each read names one row
+	spec  string // encoded; with rows, only the partition and the time
+}
+
+// waitingRead is an admitted read in a line.
+type waitingRead struct {
+	ctx   context.Context
+	r     *ReadRequest
+	until time.Time
+	done  func([]byte, error)
+}
+
+// shareable reports whether a read of one partition is described completely by its message to the replicas.
+func (r *ReadRequest) shareable() bool {
+	s := &r.Spec
+	searches := s.Match != nil || s.Also != nil || s.Nearest != nil || s.Keys != nil || s.Among != nil
+	return !searches && s.Until == nil && r.Trace == [16]byte{} && !r.settled
+}
+
+// rowsSpec is a read of whole rows of the same partition, at the same time.
+func rowsSpec(s *storage.ReadSpec, rows []storage.Slice) storage.ReadSpec {
+	return storage.ReadSpec{Storage: s.Storage, Token: s.Token, Key: s.Key, Now: s.Now, Slices: rows}
+}
+
+// shareRead puts a read into its line.
+func (c *Coordinator) shareRead(w waitingRead) {
+	line := readLine{table: w.r.Table, level: w.r.Level, rows: w.r.Spec.OneRow()}
+	m := ReadMessage{Spec: w.r.Spec}
+	if line.rows {
+		m.Spec = rowsSpec(&w.r.Spec, nil)
+	}
+	if fault.Planted("coordinator/reads-of-all-levels-share") {
+		line.level = consistency.One
+	}
+	encode(m.encodeTo, func(body []byte) { line.spec = string(body) })
+	c.crowded.reads.Join(line, w)
+}
+
+func (c *Coordinator) readAlone(w waitingRead) { c.startRead(w.ctx, w.r, w.until, 1, w.done) }
+
+// readTogether makes one trip for a group of reads.
+func (c *Coordinator) readTogether(group []waitingRead, ended func()) {
+	first := group[0]
+	if len(group) == 1 {
+		c.startRead(first.ctx, first.r, first.until, 1, func(page []byte, err error) {
+			first.done(page, err)
+			ended()
+		})
+		return
+	}
+	r := &ReadRequest{Level: first.r.Level, Table: first.r.Table, Spec: first.r.Spec, others: int64(len(group) - 1)}
+	r.Spec.Columns = nil // the reads may select different columns, and all of them accept whole rows
+	rows := distinctRows(group)
+	if len(rows) > 1 {
+		r.Spec = rowsSpec(&r.Spec, rowsOf(rows))
+	}
+	c.stats.SharedReads.Add(r.others)
+	c.Hot.Note(r.Spec.Storage, r.Spec.Key, pressure.Requests{Shared: r.others})
+	c.crowded.recent.NoteReads(r.Spec.Storage, r.Spec.Key, int64(len(group)))
+	// The trip must outlive a client that goes away, so it has no client's context.
+	c.startRead(context.Background(), r, first.until, 1, func(page []byte, err error) {
+		defer ended()
+		if err == nil && len(rows) > 1 {
+			c.answerRows(group, page)
+			return
+		}
+		for _, w := range group {
+			w.done(bytes.Clone(page), err)
+		}
+	})
+}
+
+// distinctRows returns the clustering keys that a group of single-row reads names, in order, and nil for other reads.
+func distinctRows(group []waitingRead) [][]byte {
+	if !group[0].r.Spec.OneRow() {
+		return nil
+	}
+	rows := make([][]byte, len(group))
+	for i, w := range group {
+		rows[i] = w.r.Spec.Slices[0].Start
+	}
+	slices.SortFunc(rows, bytes.Compare)
+	return slices.CompactFunc(rows, bytes.Equal)
+}
+
+// answerRows gives each read its row of a page. A read whose row lies beyond the end of the page makes its own trip.
+func (c *Coordinator) answerRows(group []waitingRead, page []byte) {
+	header, rows, stop, err := splitPartition(page)
+	for _, w := range group {
+		spec := &w.r.Spec
+		clustering := spec.Slices[0].Start
+		found := rows[string(clustering)]
+		beyond := found == nil && stop != nil && bytes.Compare(clustering, stop.Clustering) >= 0
+		switch {
+		case err != nil:
+			w.done(nil, err)
+		case beyond && !fault.Planted("coordinator/shared-page-taken-for-whole"):
+			c.readAlone(w)
+		default:
+			var own row.PageWriter
+			own.Reset(nil)
+			own.Partition(spec.Token, spec.Key, header)
+			own.Row(clustering, found)
+			w.done(own.Finish(nil), nil)
+		}
+	}
+}
+
+// splitPartition takes a page of one partition apart. Its rows are keyed by their clustering keys.
+func splitPartition(page []byte) (header []byte, rows map[string]row.View, stop *row.Position, err error) {
+	rows = map[string]row.View{}
+	var r row.PageReader
+	for r.Reset(page); ; {
+		switch event, err := r.Next(); {
+		case err != nil || event == row.PageEnd:
+			return header, rows, r.Stop(), err
+		case event == row.PagePartition:
+			header = r.HeaderBytes
+		case event == row.PageRow:
+			rows[string(r.Clustering)] = r.Row
+		}
+	}
+}

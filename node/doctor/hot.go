@@ -1,0 +1,50 @@
+package doctor
+
+import (
+	"fmt"
+
+	"github.com/nodedb/nodedb/coordinator/pressure"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+const (
+	// MaxHot is how many hot partitions a node reports.
+	MaxHot = 10
+	// leastRelieved is how many of a partition's requests must have been saved a trip before that is worth a warning.
+	leastRelieved = 10_000
+)
+
+// BucketAdvice is the fix for a partition that grows without bound.
+const BucketAdvice = "Only another partition key spreads its data: add a bucket, such as the day, or give the rows a TTL."
+
+// Grows reports whether the writes to a partition of a table look as if it grew without bound. A series table is made
+// for such writes.
+func Grows(t *schema.Table, r *pressure.Requests) bool { return t.Series == nil && r.Grows() }
+
+// hotPartitions reports the hottest partition of each table. It names no key, because a diagnosis is often passed on.
+func (d *Diagnosis) hotPartitions(c *Cluster) {
+	var seen []pressure.Heat
+	for _, m := range c.Members {
+		if m.Vitals != nil {
+			seen = append(seen, pressure.Heat{Top: m.Vitals.Hot})
+		}
+	}
+	d.Checks = append(d.Checks, "hot-partition", "growing-partition")
+	told := map[*schema.Table]bool{}
+	for _, h := range pressure.Join(MaxHot, seen...).Top {
+		r := &h.Requests
+		t, ok := c.Catalog.TableByStorage(h.Partition.Table)
+		if !ok || told[t] || r.Shared+r.Combined < leastRelieved {
+			continue
+		}
+		told[t] = true
+		subject := "Table " + t.Keyspace + "." + t.Name
+		d.check("hot-partition", true, Warning, subject,
+			fmt.Sprintf("has a hot partition: in the last two minutes, coordinators shared %d reads and combined %d writes to spare its replicas",
+				r.Shared, r.Combined),
+			"Run nodedb hot to see its key. If its replicas are still busier than other nodes, turn off token-aware "+
+				"routing for its statements, so that all nodes serve it.")
+		d.check("growing-partition", Grows(t, r), Warning, subject,
+			"has a hot partition that keeps growing: most writes add a row at one end", BucketAdvice)
+	}
+}
