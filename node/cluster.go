@@ -163,6 +163,7 @@ func (c *cluster) ChangeSchema(ctx context.Context, ch *schema.Change) (target s
 	}
 	waiting, err := c.awaitTransactional(ctx, ch, st.Catalog)
 	waiting = strings.TrimSpace(waiting + " " + c.awaitChangeLog(ctx, ch, st.Catalog))
+	waiting = strings.TrimSpace(waiting + " " + c.tablespaceWarning(ch, st))
 	return target, strings.TrimSpace(warning + " " + waiting), err
 }
 

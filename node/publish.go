@@ -41,6 +41,7 @@ func (n *Node) applied(st *metalog.State, target schema.Target) {
 		n.fatal(fmt.Errorf("apply schema of epoch %d: %w", st.Epoch, err))
 		return
 	}
+	n.engine.Place(placementsOf(st.Catalog, n.clock))
 	n.followHorizons(st)
 	before, view := n.cluster.View(), coordinator.NewView(st.Epoch, st.Ring, st.Catalog)
 	view.Horizons = st.Horizons

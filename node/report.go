@@ -19,6 +19,11 @@ func (n *Node) report() peers.Report {
 	if spare, known := n.engine.Spare(); known {
 		r.Disk = &peers.Disk{Data: n.engine.FileBytes(), Spare: spare}
 	}
+	for _, t := range n.engine.TablespaceRoom() {
+		if r.Tablespaces = append(r.Tablespaces, t.Name); r.Disk != nil {
+			r.Disk.Spare += t.Spare
+		}
+	}
 	p := n.topology.Progress()
 	r.Taken, r.Ranges, r.Copied = p.Streamed, p.Ranges, p.Done
 	for id, count := range n.hints.PendingAll() {
@@ -38,6 +43,7 @@ func (n *Node) vitals() *doctor.Vitals {
 	_, v.CompactionDebt = n.engine.Backlog()
 	v.BuiltViews = n.cluster.ownBuiltViews()
 	v.Hot = n.coordinator.Relieved(doctor.MaxHot)
+	v.Tablespaces = n.engine.Tablespaces()
 	v.MoveWaits = n.topology.WaitsFor()
 	snapshots, _ := n.snapshots.Shelf.List() // those that can be read
 	for _, s := range snapshots {

@@ -67,6 +67,7 @@ func (a *API) operatorRoutes() []httpapi.Extra {
 		forEverybody(jsonRoute(http.MethodGet, "/v1/node", "node", "Describe this node and its view of the cluster", "Ownership is computed for the query parameter keyspace=NAME, or else for a replication factor of 1.", a.info)),
 		forEverybody(jsonRoute(http.MethodGet, "/v1/node/tables", "nodeTables", "Show table statistics of this node", tables, a.tableStats)),
 		forEverybody(jsonRoute(http.MethodGet, "/v1/endpoints/{keyspace}/{table}", "endpoints", "List the replicas of a partition", "The query parameter key=VALUE is the partition key, with colons between its columns.", a.endpoints)),
+		jsonRoute(http.MethodGet, "/v1/tablespaces", "tablespaces", "Show the tablespaces of all nodes", "", a.tablespaces),
 		jsonRoute(http.MethodGet, "/v1/doctor", "doctor", "Check the cluster and its machines for problems, and suggest fixes", "", a.diagnose),
 		jsonRoute(http.MethodGet, "/v1/queries", "queries", "List the queries running on this node", "Simple single-partition reads are not listed.", a.runningQueries),
 		jsonRoute(http.MethodPost, "/v1/queries/{id}/cancel", "cancelQuery", "Cancel a query running on this node", "", a.cancelQuery),

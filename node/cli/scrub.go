@@ -15,6 +15,8 @@ import (
 	"github.com/nodedb/nodedb/node"
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/disk/tablespace"
 )
 
 // ScrubCommand is `nodedb scrub`.
@@ -42,6 +44,8 @@ Examples:
 				Usage: "with --data: remove the damaged ranges, to be rebuilt from other replicas"},
 			&cli.BoolFlag{Name: "accept-data-loss", Aliases: []string{"lose"},
 				Usage: "with --repair: also remove damaged ranges that have no other replica, and lose their rows"},
+			&cli.StringSliceFlag{Name: "lost-tablespace",
+				Usage: "with --repair: give up the tablespace `NAME`, whose disk is permanently lost, and treat its files as damaged"},
 		},
 		Action: func(c *cli.Context) error {
 			s, err := scrub(c)
@@ -63,7 +67,14 @@ func scrub(c *cli.Context) (s api.Scrub, _ error) {
 		return s, usage("pass either the HOST of a running node or --data for a stopped node, not both")
 	case c.Bool("accept-data-loss") && !c.Bool("repair"):
 		return s, usage("--accept-data-loss requires --repair")
+	case c.IsSet("lost-tablespace") && !c.Bool("repair"):
+		return s, usage("--lost-tablespace requires --repair")
 	case c.IsSet("data"):
+		for _, name := range c.StringSlice("lost-tablespace") {
+			if err := tablespace.Forget(disk.Real(), c.String("data"), name); err != nil {
+				return s, err
+			}
+		}
 		fs, err := node.StoredFS(c.Context, &config.Config{Data: c.String("data"), EncryptionKeyFile: c.String("encryption-key-file"), EncryptionKeyCommand: c.String("encryption-key-command")})
 		if err != nil {
 			return s, err

@@ -47,6 +47,8 @@ type Config struct {
 	AdvertiseHTTP   string `key:"advertise_http" default:"" help:"HOST[:PORT] that commands such as nodedb backup connect to; if empty, the host of advertise"`
 	// Data holds everything that outlives the process. It is locked while a node runs on it.
 	Data string `key:"data" default:"./nodedb-data" topic:"Storage" help:"data directory; it is created if it does not exist"`
+	// Tablespaces are further directories for SSTables: see docs/operating/tablespaces.md.
+	Tablespaces []string `key:"tablespaces" default:"" help:"further directories that tables can be placed in, each NAME=DIRECTORY"`
 	// Join is the founding list: see DESIGN.md of gossip/metalog. A member uses it to find members that have moved.
 	Join []string `key:"join" default:"" topic:"Cluster" help:"seed nodes, each HOST[:PORT]; the node joins their cluster, or bootstraps a new one with them; a host name may resolve to several nodes"`
 	// BootstrapExpect keeps nodes that each resolve a service's name to a part of its addresses from bootstrapping several clusters.

@@ -100,6 +100,7 @@ func Diagnose(c *Cluster) Diagnosis {
 		}
 	}
 	d.hotPartitions(c)
+	d.tablespaces(c)
 	slices.SortStableFunc(d.Findings, func(a, b Finding) int { return strings.Compare(a.Severity, b.Severity) })
 	return d
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/loopback"
 	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 type patient struct {
@@ -28,6 +29,7 @@ func diagnose(befall func(*patient)) Diagnosis {
 		n := vnodes.Node{ID: vnodes.HostID{byte(i + 1)}, State: vnodes.StateNormal, Weight: 1, Tokens: []vnodes.Token{vnodes.Token(i-1) * 6e18}}
 		p.nodes = append(p.nodes, n)
 		p.Members = append(p.Members, Member{RingNode: httpapi.RingNode{HostID: n.ID.String(), State: "up"}, Voter: true, Vitals: &Vitals{DiskBytes: 100, DiskFree: 50}})
+		p.Members[i].Vitals.Tablespaces = []storage.TablespaceUsage{{Name: "cold"}}
 	}
 	p.Member = &p.Members[1]
 	befall(&p)
@@ -35,7 +37,8 @@ func diagnose(befall func(*patient)) Diagnosis {
 	p.Catalog = schema.Empty()
 	for i, change := range []*schema.Change{
 		{Op: schema.CreateKeyspace, Keyspace: "k", Class: "SimpleStrategy", Replication: map[string]string{"replication_factor": "1"}},
-		{Op: schema.CreateTable, Keyspace: "k", Name: "t", ID: [16]byte{1}, Columns: []schema.ColumnDef{{Name: "k", Type: "int", Kind: schema.PartitionKey}}},
+		{Op: schema.CreateTable, Keyspace: "k", Name: "t", ID: [16]byte{1}, Options: map[string]string{"tablespace": "cold"},
+			Columns: []schema.ColumnDef{{Name: "k", Type: "int", Kind: schema.PartitionKey}}},
 	} {
 		var err error
 		if p.Catalog, _, err = p.Catalog.Apply(change, uint64(i+1)); err != nil {
@@ -85,10 +88,14 @@ func TestEachCheckFindsItsFault(t *testing.T) {
 		"growing-partition": func(p *patient) {
 			p.Vitals.Hot = hot(pressure.Requests{Writes: 1e6, Combined: 9e5, Appends: 8e5})
 		},
-		"too-few-nodes": func(p *patient) { p.replication.Factor = 5 },
-		"one-copy":      func(p *patient) { p.replication.Factor = 1 },
-		"racks":         func(p *patient) { p.nodes[0].Rack = "other" },
-		"balance":       func(p *patient) { p.nodes[0].Tokens[0] = 1 },
+		"tablespace-missing": func(p *patient) { p.Vitals.Tablespaces = nil },
+		"tablespace-full":    func(p *patient) { p.Vitals.Tablespaces[0].Full = true },
+		"tablespace-disk":    func(p *patient) { p.Vitals.Tablespaces[0].Total = 100 },
+		"tablespace-move":    func(p *patient) { p.Vitals.Tablespaces[0].Error = "permission denied" },
+		"too-few-nodes":      func(p *patient) { p.replication.Factor = 5 },
+		"one-copy":           func(p *patient) { p.replication.Factor = 1 },
+		"racks":              func(p *patient) { p.nodes[0].Rack = "other" },
+		"balance":            func(p *patient) { p.nodes[0].Tokens[0] = 1 },
 	}
 	healthy := diagnose(func(*patient) {})
 	if len(healthy.Findings) > 0 || len(healthy.Checks) != len(faults) {

@@ -20,6 +20,7 @@ import (
 	"github.com/nodedb/nodedb/node/network"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // Vitals are what a node tells of itself and its machine. Zero: not known. Fields travel by their names: only add.
@@ -40,6 +41,7 @@ type Vitals struct {
 	OldSnapshots        []string
 	BuiltViews          []row.StorageID
 	Hot                 []pressure.Hot // partitions whose requests have lately travelled in groups
+	Tablespaces         []storage.TablespaceUsage
 }
 
 // shared are settings by which a cluster misbehaves if its nodes differ.

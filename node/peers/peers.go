@@ -54,6 +54,8 @@ type Report struct {
 
 	Parts *LoadParts `msgpack:"parts,omitempty"` // nil: the release reports only Load
 
+	Tablespaces []string `msgpack:"tablespaces,omitempty"` // their names, without the data directory
+
 	Vitals *doctor.Vitals `msgpack:"vitals,omitempty"` // where they are asked for, and the release has them
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/disk/crypt"
+	"github.com/nodedb/nodedb/vnodes/disk/tablespace"
 )
 
 // ColumnsFolder is the folder of the data directory that holds the columnar cache.
@@ -23,17 +24,28 @@ const progressEvery = 30 * time.Second
 // keyTimeout bounds encryption_key_command.
 const keyTimeout = time.Minute
 
-// DataFS wraps fs with the encryption that the settings specify. It first rewrites the files that are encrypted with
-// any key but the first.
+// DataFS wraps fs with the encryption and the tablespaces that the settings specify. It first rewrites the files that are
+// encrypted with any key but the first, once it is sure that no tablespace is missing.
 func DataFS(ctx context.Context, fs disk.FS, c *config.Config, logger *slog.Logger) (disk.FS, error) {
 	keys, err := keysOf(ctx, c)
 	if err != nil {
 		return nil, err
 	}
+	tablespaces, err := tablespace.Parse(c.Tablespaces)
+	if err != nil {
+		return nil, fmt.Errorf("%w: tablespaces: %w", config.ErrConfig, err)
+	}
+	if err := tablespace.Attach(fs, c.Data, tablespaces); err != nil {
+		return nil, err
+	}
+	var others []string
+	for _, t := range tablespaces {
+		others = append(others, t.Folders()...)
+	}
 	files, said := 0, time.Time{}
 	fs, err = crypt.Open(ctx, crypt.Options{
 		FS: fs, Dir: c.Data, Folders: []string{"store", "hints", "snapshots", "history"}, Lock: fs.PathJoin(c.Data, "store", "LOCK"), Keys: keys,
-		Caches: []string{ColumnsFolder},
+		Caches: []string{ColumnsFolder}, Others: others,
 		Rewritten: func(string) {
 			if files++; time.Since(said) > progressEvery {
 				said = time.Now()
@@ -45,7 +57,7 @@ func DataFS(ctx context.Context, fs disk.FS, c *config.Config, logger *slog.Logg
 		err = fmt.Errorf("%w: set encryption_key_file or encryption_key_command; after a key rotation, put the "+
 			"previous key on a line below the new key", err)
 	}
-	return fs, err
+	return tablespace.Over(fs, c.Data, tablespaces), err
 }
 
 // StoredFS returns a file system that reads the data of a stopped node with that node's key.
@@ -54,7 +66,12 @@ func StoredFS(ctx context.Context, c *config.Config) (disk.FS, error) {
 	if err != nil {
 		return nil, err
 	}
-	return crypt.Open(ctx, crypt.Options{FS: disk.Real(), Dir: c.Data, Keys: keys, AsItIs: true})
+	tablespaces, err := tablespace.Recorded(disk.Real(), c.Data)
+	if err != nil {
+		return nil, err
+	}
+	fs, err := crypt.Open(ctx, crypt.Options{FS: disk.Real(), Dir: c.Data, Keys: keys, AsItIs: true})
+	return tablespace.Over(fs, c.Data, tablespaces), err
 }
 
 func keysOf(ctx context.Context, c *config.Config) (keys []crypt.Key, err error) {

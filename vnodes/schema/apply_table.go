@@ -42,7 +42,7 @@ func (e *edit) createTable() (Target, error) {
 	if err := e.createSeries(t); err != nil {
 		return Target{}, err
 	}
-	if err := cmp.Or(t.checkSeries(), t.checkCreated(), t.checkCompact(), t.checkHidden()); err != nil {
+	if err := cmp.Or(t.checkSeries(), t.checkCreated(), t.checkCompact(), t.checkHidden(), t.checkTablespace()); err != nil {
 		return Target{}, err
 	}
 	if e.idTaken(t.ID) {
@@ -242,7 +242,7 @@ func (e *edit) alterTable() (Target, error) {
 		}
 		t.Index()
 	}
-	if err := t.checkSeries(); err != nil {
+	if err := cmp.Or(t.checkSeries(), t.checkTablespace()); err != nil {
 		return Target{}, err
 	}
 	if err := e.alterRollupTable(k, old, t); err != nil {

@@ -89,6 +89,9 @@ func (v *View) check(base *Table) error {
 	if o.Extra[OptionTransactionalMode] != "" {
 		return invalid("%s is an option of tables, not of materialized views", OptionTransactionalMode)
 	}
+	if hasTablespaceOption(o.Extra) {
+		return invalid("A materialized view is in the tablespace of its base table: set the option there")
+	}
 	if hasSQLOption(o.Extra) {
 		return invalid("replicated and column_blocks are options of tables, not of materialized views")
 	}

@@ -127,6 +127,9 @@ func (t *Table) createOptions(b *strings.Builder, internals bool) string {
 		if (slices.Contains(optionsOfVersion13, name) || name == OptionHistory) && t.Options.Extra[name] == "" {
 			continue
 		}
+		if (name == OptionTablespace || name == optionTablespaceAfter) && t.Options.Extra[name] == "" {
+			continue
+		}
 		if name == "default_time_to_live" && t.View != nil {
 			continue
 		}

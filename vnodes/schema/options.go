@@ -52,6 +52,8 @@ var options = map[string]option{
 	optionSeries:                  {isMap: true, read: readSeries},
 	OptionTransactionalMode:       {fallback: ModeOff, quoted: true, read: readTransactionalMode},
 	optionMigrationFrom:           {fallback: "none", quoted: true, read: readMigrationFrom},
+	OptionTablespace:              {fallback: DefaultTablespace, quoted: true, read: readTablespace},
+	optionTablespaceAfter:         {fallback: afterOff, quoted: true, read: readTablespaceAfter},
 	"speculative_retry":           {fallback: "99p", quoted: true, read: readSpeculation},
 }
 

@@ -59,6 +59,9 @@ func (c *Catalog) version() byte {
 	if c.hasChangeLog() {
 		return 12
 	}
+	if c.hasTablespaces() {
+		return 12
+	}
 	if c.hasVersion14() {
 		return 11
 	}

@@ -143,6 +143,9 @@ func (e *Engine) prepare(w *write, ms []row.Mutation, points ...series.Batch) (f
 			if t, err = w.tables.find(ms[i].Storage); err != nil {
 				return err
 			}
+			if err = e.placement.admit(t.id); err != nil {
+				return err
+			}
 		}
 		if err := ms[i].CheckSize(); err != nil {
 			return fmt.Errorf("%w: %w", ErrTooLarge, err)

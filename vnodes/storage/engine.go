@@ -1,5 +1,5 @@
 // Package storage keeps one node's rows: the only importer of Pebble's engine, and of btree for memory tables. It may
-// import vnodes, vnodes/limits, vnodes/row, vnodes/series, vnodes/disk, vnodes/metrics, vnodes/fault.
+// import vnodes, vnodes/limits, vnodes/row, vnodes/series, vnodes/disk with tablespace, vnodes/metrics, vnodes/fault.
 // Start reading at Engine.
 package storage
 
@@ -127,6 +127,7 @@ type Engine struct {
 	series   seriesTables
 
 	compression compression
+	placement   placement
 	cacheRoom   cacheRoom
 	state       *readState // nil: Pebble's memory may not be read
 	direct      directReads
@@ -193,6 +194,7 @@ func Open(o Options) (*Engine, error) {
 	e.showPebble(o.Metrics)
 	e.showVectors(o.Metrics)
 	e.series.show(o.Metrics)
+	e.startTablespaces(&o)
 	e.background.Go(e.waitForSyncs)
 	e.background.Go(e.settleDoubts)
 	e.background.Go(e.dropTables)
@@ -231,6 +233,9 @@ func (e *Engine) open(o *Options) (err error) {
 	}()
 	format, err := checkFormat(fs, o.Dir)
 	if err != nil {
+		return err
+	}
+	if err = e.placement.open(o); err != nil {
 		return err
 	}
 	e.series.marked.Store(format >= seriesFormat)

@@ -128,7 +128,12 @@ func (g *guardFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error)
 	if err := newTable.Hit(); err != nil {
 		return nil, err
 	}
-	f, err := g.file(name, create)
+	f, err := g.file(name, func() (vfs.File, error) {
+		if f := g.e.placement.create(name, c); f != nil {
+			return f, nil
+		}
+		return create()
+	})
 	if err != nil {
 		return nil, err
 	}

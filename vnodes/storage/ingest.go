@@ -53,7 +53,7 @@ func (in *Ingest) Add(file []byte) error {
 	}
 	defer e.leave()
 	t, err := e.tables.Load().find(in.id)
-	if err = errors.Join(err, e.space.admit()); err != nil {
+	if err = errors.Join(err, e.space.admit(), e.placement.admit(in.id)); err != nil {
 		return err
 	}
 	c, err := in.check(file)

@@ -129,7 +129,7 @@ func (e *Engine) Mend(ctx context.Context, damage []Damage) error {
 	}
 	files, err := e.files()
 	for i := 0; err == nil && i < len(files); i++ {
-		if slices.ContainsFunc(damage, func(d Damage) bool { return d.File == e.pathOf(&files[i]) }) {
+		if slices.ContainsFunc(damage, func(d Damage) bool { return e.fs.PathBase(d.File) == e.fs.PathBase(e.pathOf(&files[i])) }) {
 			err = e.renew(ctx, &files[i])
 		}
 	}

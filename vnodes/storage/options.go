@@ -11,6 +11,7 @@ import (
 	"runtime"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/bloom"
@@ -112,7 +113,7 @@ func (e *Engine) pebbleOptions(o *Options, fs vfs.FS) *pebble.Options {
 	p.ApplyCompressionSettings(e.compression.settings)
 	// Rows of one partition share their prefix, yet are no versions of one another: values stay beside their keys.
 	p.Experimental.SpanPolicyFunc = func(start []byte) (_ pebble.SpanPolicy, end []byte, _ error) {
-		end = e.compression.span(e.tables.Load(), start)
+		end = e.placement.span(start, e.compression.span(e.tables.Load(), start))
 		return pebble.SpanPolicy{DisableValueSeparationBySuffix: true, ValueStoragePolicy: pebble.ValueStorageLowReadLatency}, end, nil
 	}
 	p.Experimental.L0CompactionConcurrency = 4
@@ -128,13 +129,14 @@ func (e *Engine) pebbleOptions(o *Options, fs vfs.FS) *pebble.Options {
 func (e *Engine) eventListener() *pebble.EventListener {
 	return &pebble.EventListener{
 		DataCorruption: func(info pebble.DataCorruptionInfo) {
-			e.fail(fmt.Errorf("%w: %s: %w", ErrCorrupt, info.Path, info.Details))
+			e.fail(fmt.Errorf("%w: %s: %w", ErrCorrupt, e.placement.realPath(info.Path), info.Details))
 		},
 		BackgroundError: func(err error) {
 			switch {
 			case isCorruption(err):
 				e.fail(fmt.Errorf("%w: background work in %s: %w", ErrCorrupt, corruptPath(err, e.dir), err))
 			case isNoSpace(err):
+				e.placement.ranOut.Store(time.Now().UnixNano())
 				e.space.ranOut()
 			default:
 				e.logger.Error("storage: background work failed and will be retried", "err", err, "dir", e.dir)
@@ -142,13 +144,20 @@ func (e *Engine) eventListener() *pebble.EventListener {
 		},
 		WALCreated:    func(pebble.WALCreateInfo) { e.logCreated() },
 		FlushBegin:    func(pebble.FlushInfo) { e.doubt.flushBegins() },
-		FlushEnd:      func(pebble.FlushInfo) { e.compression.ended(); e.pace.changed() },
-		CompactionEnd: func(pebble.CompactionInfo) { e.compression.ended(); e.pace.changed() },
+		FlushEnd:      func(pebble.FlushInfo) { e.wroteFiles() },
+		CompactionEnd: func(pebble.CompactionInfo) { e.wroteFiles() },
 		WriteStallBegin: func(info pebble.WriteStallBeginInfo) {
 			e.counts.stalls.Inc()
 			e.logger.Debug("storage: writes are stalled", "reason", info.Reason)
 		},
 	}
+}
+
+// wroteFiles is called at the end of a flush or compaction, on its goroutine.
+func (e *Engine) wroteFiles() {
+	e.compression.ended()
+	e.placement.ended()
+	e.pace.changed()
 }
 
 // pebbleLogger adapts slog to Pebble.

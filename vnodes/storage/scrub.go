@@ -109,7 +109,7 @@ func (e *Engine) scrubFile(ctx context.Context, f *pebble.SSTableInfo) *Damage {
 			return nil
 		}
 	}
-	if first != nil {
+	if d.File = e.placement.realPath(d.File); first != nil {
 		d.Spans, d.System = e.spansOf(first, last), tableOf(first) == 0
 		e.narrowToSeries(d, first, last)
 	}

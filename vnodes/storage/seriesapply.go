@@ -134,6 +134,9 @@ func (e *Engine) addPoints(w *write, b *series.Batch) error {
 // prepareHeads completes the part of a write that is for series tables, and waits until the heads have room.
 func (e *Engine) prepareHeads(w *write, points []series.Batch) error {
 	for i := range points {
+		if err := e.placement.admit(points[i].Storage); err != nil {
+			return err
+		}
 		if err := e.addPoints(w, &points[i]); err != nil {
 			return err
 		}

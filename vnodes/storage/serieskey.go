@@ -53,6 +53,15 @@ func windowsOf(d *series.Definition, in series.Span) (first, last area) {
 	return windowAt(d, d.TimeAt(in.Start)), windowAt(d, d.TimeAt(in.End))
 }
 
+// windowsBefore returns the bounds of the keys of all windows that end by a time.
+func windowsBefore(id row.StorageID, d *series.Definition, time int64) (lower, upper []byte) {
+	later := windowAt(d, time)
+	if d.Desc {
+		return appendArea(nil, id, later+1), appendArea(nil, id, lastWindow+1)
+	}
+	return appendArea(nil, id, firstWindow), appendArea(nil, id, later)
+}
+
 // appendArea appends what all keys of an area begin with.
 func appendArea(dst []byte, id row.StorageID, a area) []byte {
 	return appendToken(dst, id, vnodes.Token(a))

@@ -163,11 +163,7 @@ func (e *Engine) dropWindows(ctx context.Context, s *seriesStore) error {
 		return nil
 	}
 	return e.withTurn(ctx, s, func(p *packer) error {
-		kept := windowAt(p.def, p.def.Cutoff)
-		lower, upper := appendArea(nil, s.id, firstWindow), appendArea(nil, s.id, kept)
-		if p.def.Desc {
-			lower, upper = appendArea(nil, s.id, kept+1), appendArea(nil, s.id, lastWindow+1)
-		}
+		lower, upper := windowsBefore(s.id, p.def, p.def.Cutoff)
 		it, err := e.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
 		if err != nil {
 			return err

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -28,9 +29,12 @@ type spaceGuard struct {
 	room    func() // is told when there is room again
 	full    atomic.Bool
 	free    atomic.Uint64
+	total   atomic.Uint64
 	written atomic.Int64 // bytes since the last look
 	look    chan struct{}
 }
+
+func (o *Options) diskFloor() uint64 { return cmp.Or(o.DiskFloor, defaultDiskFloor) }
 
 // start looks for the first time and keeps looking, where the file system can tell.
 func (s *spaceGuard) start(e *Engine, o *Options) {
@@ -39,9 +43,7 @@ func (s *spaceGuard) start(e *Engine, o *Options) {
 		return // a file system in memory
 	}
 	s.watched = true
-	if s.floor = o.DiskFloor; s.floor == 0 {
-		s.floor = defaultDiskFloor
-	}
+	s.floor = o.diskFloor()
 	s.check()
 	e.background.Go(func() { s.watch(e) })
 }
@@ -77,6 +79,7 @@ func (s *spaceGuard) check() (full bool) {
 		return s.full.Load() // keep what we know
 	}
 	s.free.Store(usage.AvailBytes)
+	s.total.Store(usage.TotalBytes)
 	threshold := s.floor
 	if s.full.Load() {
 		threshold += s.floor / 4

@@ -38,6 +38,7 @@ func init() {
 		},
 	}
 
+	scenes["docs/operating/tablespaces.md"] = scene{empty: true, replace: []string{"/mnt/cold/nodedb", "$PWD/cold", "/var/lib/nodedb", "1"}}
 	scenes["docs/operating/networking.md"] = scene{before: events{"nodedb status": ringOf(2)}}
 	scenes["docs/operating/datacenters.md"] = scene{empty: true, before: events{
 		"nodedb status": ringOf(2),

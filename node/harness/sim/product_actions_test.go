@@ -67,7 +67,7 @@ const (
 var clusterAction = productAction{
 	name: "cluster", run: (*productRun).startCluster,
 	args: "seed=0 east=1|1|2|2|3|3 west=0|0|0|1|2|2 hints=long|long|short|none|none repair=never|never|never|soon " +
-		"page=0|3 prepare=no|yes encrypt=no|no|no|no|yes",
+		"page=0|3 prepare=no|yes encrypt=no|no|no|no|yes cold=no|yes",
 }
 
 var productActions = []*productAction{
@@ -177,6 +177,8 @@ var productActions = []*productAction{
 	{"remember", groupChanges, 6, argTable + argNode, "fill delete truncate", (*productRun).remember},
 
 	{"restart", groupUpkeep, 3, argNode + " set=nothing|auto_snapshot|purge|accept_outdated_data drain=no|no|yes", "", (*productRun).restart},
+	{"tablespace", groupUpkeep, 3, argTable + argNode + " to=cold|cold|default wait=yes|no", "fill tablespace backup restart power-loss",
+		(*productRun).tablespace},
 	{"repair", groupUpkeep, 1, argTable + argNode, "", (*productRun).repairStep},
 	{"maintain", groupUpkeep, 4, argNode + " what=flush|compact|scrub|setting|inspect", "", (*productRun).maintain},
 }

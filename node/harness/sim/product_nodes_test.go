@@ -81,6 +81,9 @@ func (r *productRun) configure(m *machine, c *config.Config) {
 	if n.purgeOff {
 		c.Purge = "off"
 	}
+	if r.setup.is("cold") {
+		addColdDisk(m, c)
+	}
 	if r.setup.is("encrypt") {
 		c.EncryptionKeyFile = "testdata/key.txt"
 	}

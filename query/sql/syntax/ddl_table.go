@@ -69,7 +69,7 @@ var (
 	lackingTableClauses = []lacking{
 		{"partition by", "PARTITION BY is not supported: every table is partitioned by the first column of its primary key"},
 		{"inherits", "inheritance is not supported"},
-		{"tablespace", "tablespaces are not supported"},
+		{"tablespace", "TABLESPACE is not supported: create the table without it, then run ALTER TABLE … WITH tablespace = 'NAME'"},
 		{"with (", "storage parameters are not supported: remove WITH (…)"},
 	}
 )

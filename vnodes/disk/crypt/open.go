@@ -26,6 +26,7 @@ type Options struct {
 	FS      disk.FS
 	Dir     string
 	Folders []string // of Dir, that hold what is encrypted
+	Others  []string // whole paths of such folders outside Dir
 	Caches  []string // folders of Dir that are deleted when the key changes
 	Lock    string   // the file that a process holds which uses them
 	Keys    []Key    // see ParseKeys; none: plain
@@ -97,6 +98,9 @@ func (o *Options) change(ctx context.Context, had []string) (err error) {
 	}
 	for i := 0; err == nil && i < len(o.Folders); i++ {
 		err = w.visit(ctx, o.FS.PathJoin(o.Dir, o.Folders[i]))
+	}
+	for i := 0; err == nil && i < len(o.Others); i++ {
+		err = w.visit(ctx, o.Others[i])
 	}
 	if err != nil {
 		return err

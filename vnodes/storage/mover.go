@@ -1,0 +1,280 @@
+package storage
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/nodedb/nodedb/vnodes/disk/tablespace"
+	"github.com/nodedb/nodedb/vnodes/metrics"
+	"github.com/nodedb/nodedb/vnodes/row"
+)
+
+const (
+	// movePeriod is how often the mover looks for SSTables that are in the wrong tablespace.
+	movePeriod = 10 * time.Second
+	// moveRate bounds what it copies, in bytes per second.
+	moveRate = 64 << 20
+)
+
+// TablespaceUsage describes one tablespace of a node. Its fields travel by their names: only add.
+type TablespaceUsage struct {
+	Name, Dir   string
+	Bytes       uint64 // of the store's SSTables that are in it
+	Waiting     uint64 // bytes of those that have yet to move to it, or to be split for it
+	Free, Total uint64 // of its disk; 0: unknown
+	Spare       uint64 // bytes until it is full
+	Full        bool
+	Error       string // why files can't move to it
+}
+
+// moveFailure is the first error of the mover's last pass.
+type moveFailure struct {
+	tablespace string
+	err        error
+}
+
+// storedFile is an SSTable, with where it is and where it belongs.
+type storedFile struct {
+	name     string
+	bytes    uint64
+	at, home string
+	mixed    *pebble.KeyRange // not nil: it has to be split first, and this part belongs in home
+}
+
+// mixedFile names one attempt to split a file.
+type mixedFile struct{ name, start, end string }
+
+func (f *storedFile) attempt() mixedFile {
+	return mixedFile{f.name, string(f.mixed.Start), string(f.mixed.End)}
+}
+
+// storedFiles returns the store's SSTables. Until the first Place, and for a dropped table, they belong where they are.
+func (e *Engine) storedFiles() ([]storedFile, error) {
+	p := &e.placement
+	l := p.layout.Load()
+	files, err := e.files()
+	if err != nil {
+		return nil, err
+	}
+	located, err := p.fs.Locate(e.dir)
+	if err != nil {
+		return nil, err
+	}
+	var list []storedFile
+	tables := e.tables.Load()
+	for i := range files {
+		f := storedFile{name: files[i].BackingSSTNum.String() + ".sst", bytes: files[i].Size}
+		if f.at = located[f.name]; f.at == "" {
+			continue
+		}
+		delete(located, f.name) // of virtual SSTables that share a file, the first decides
+		id, _ := storageAndToken(files[i].Smallest.UserKey)
+		if f.home = f.at; l != nil {
+			f.home, f.mixed = l.homeOf(&files[i])
+		}
+		if f.mixed != nil {
+			if _, tried := p.tried.Load(f.attempt()); tried {
+				f.mixed = nil
+			} else {
+				f.home = l.from(f.mixed.Start).tablespace
+			}
+		} else if stored := row.StorageID(id); tables.kinds[stored] == nil && tables.indexes[stored] == nil {
+			f.home = f.at
+		}
+		list = append(list, f)
+	}
+	return list, nil
+}
+
+func (e *Engine) startTablespaces(o *Options) {
+	e.showTablespaces(o.Metrics)
+	if e.placement.fs != nil && !o.Still && !o.scrubbing {
+		e.background.Go(e.moveFiles)
+		e.background.Go(e.watchTablespaces)
+	}
+}
+
+// moveFiles moves SSTables to where they belong, until the engine stops.
+func (e *Engine) moveFiles() {
+	ctx, cancel := e.untilStop()
+	defer cancel()
+	p, ticker := &e.placement, time.NewTicker(movePeriod)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-e.stop:
+			return
+		case <-ticker.C:
+			e.ageLayout()
+		case <-p.look:
+		}
+		failure := e.movePass(ctx)
+		if e.closing.Load() || e.failed.Load() != nil {
+			return
+		}
+		if before := p.failure.Swap(failure); failure != nil && before == nil {
+			e.logger.Error("storage: cannot move SSTables to their tablespace; they stay where they are, and the node keeps trying",
+				"tablespace", failure.tablespace, "err", failure.err)
+		}
+	}
+}
+
+// movePass splits the files that cross a bound, and moves the others. It ends early when there is a new placement.
+func (e *Engine) movePass(ctx context.Context) (failure *moveFailure) {
+	p := &e.placement
+	files, err := e.storedFiles()
+	if err != nil {
+		return &moveFailure{tablespace.Default, err}
+	}
+	failed := map[string]bool{}
+	for len(p.look) == 0 && ctx.Err() == nil && e.failed.Load() == nil {
+		files = slices.DeleteFunc(files, func(f storedFile) bool { return f.mixed == nil && f.at == f.home || failed[f.home] })
+		if len(files) == 0 {
+			break
+		}
+		i := max(0, slices.IndexFunc(files, func(f storedFile) bool { return f.mixed != nil }))
+		f := files[i]
+		if err = e.roomFor(&f); err == nil && f.mixed == nil {
+			err = p.fs.Move(e.fs.PathJoin(e.dir, f.name), f.home, func(bytes int) error { return e.paceMove(ctx, bytes) })
+			files = slices.Delete(files, i, i+1)
+		} else if err == nil {
+			files, err = e.split(ctx, &f)
+		}
+		if failed[f.home] = err != nil; err != nil && failure == nil {
+			failure = &moveFailure{f.home, err}
+		}
+	}
+	return failure
+}
+
+// split has a file that crosses a bound compacted, and returns the files that the store has then. A file without live
+// keys in its placed part may stay as it is.
+func (e *Engine) split(ctx context.Context, f *storedFile) ([]storedFile, error) {
+	if err := e.touch(*f.mixed); err != nil {
+		return nil, err
+	}
+	if err := e.db.Compact(ctx, f.mixed.Start, f.mixed.End, false); err != nil {
+		return nil, err
+	}
+	e.placement.tried.Store(f.attempt(), nil)
+	files, err := e.storedFiles()
+	e.placement.tried.Range(func(attempt, _ any) bool {
+		if !slices.ContainsFunc(files, func(f storedFile) bool { return f.name == attempt.(mixedFile).name }) {
+			e.placement.tried.Delete(attempt)
+		}
+		return true
+	})
+	return files, err
+}
+
+// roomFor refuses a move to a full disk. A move never makes the data directory full, which would stop all writes.
+func (e *Engine) roomFor(f *storedFile) error {
+	if f.mixed != nil {
+		if err := e.space.admit(); err != nil {
+			return err
+		}
+	}
+	if g := e.placement.guards[f.home]; g != nil {
+		g.check()
+		return g.admit()
+	}
+	if usage, err := e.fs.GetDiskUsage(e.dir); err == nil && usage.AvailBytes < 2*e.space.floor+f.bytes {
+		return fmt.Errorf("only %d MiB are free under %s: free some space", usage.AvailBytes>>20, e.dir)
+	}
+	return nil
+}
+
+func (e *Engine) paceMove(ctx context.Context, bytes int) error {
+	e.placement.moved.Add(int64(bytes))
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-time.After(time.Duration(bytes) * time.Second / moveRate):
+		return nil
+	}
+}
+
+// watchTablespaces follows their free space. It is apart from the data directory's, which a hung disk must not hide.
+func (e *Engine) watchTablespaces() {
+	ticker := time.NewTicker(spacePeriod)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-e.stop:
+			return
+		case <-ticker.C:
+		}
+		for _, t := range e.placement.fs.Tablespaces() {
+			if g := e.placement.guards[t.Name]; g.full.Load() != g.check() {
+				e.logger.Warn("storage: the free space of a tablespace crossed the reserve threshold", "tablespace", t.Name,
+					"writes_refused", g.full.Load(), "free_bytes", g.free.Load(), "floor_bytes", g.floor, "dir", t.Dir)
+			}
+		}
+	}
+}
+
+func (s *spaceGuard) usage(name, dir string) TablespaceUsage {
+	free := s.free.Load()
+	return TablespaceUsage{Name: name, Dir: dir, Free: free, Total: s.total.Load(), Spare: max(free, s.floor) - s.floor, Full: s.full.Load()}
+}
+
+// TablespaceRoom returns the tablespaces other than the data directory, without Bytes and Waiting. It touches no disk.
+func (e *Engine) TablespaceRoom() (list []TablespaceUsage) {
+	if p := &e.placement; p.fs != nil {
+		for _, t := range p.fs.Tablespaces() {
+			list = append(list, p.guards[t.Name].usage(t.Name, t.Dir))
+		}
+	}
+	return list
+}
+
+// Tablespaces returns the node's tablespaces, the data directory first.
+func (e *Engine) Tablespaces() []TablespaceUsage {
+	list := append([]TablespaceUsage{e.space.usage(tablespace.Default, e.fs.PathDir(e.dir))}, e.TablespaceRoom()...)
+	if e.placement.fs == nil {
+		list[0].Bytes = e.FileBytes()
+		return list
+	}
+	files, err := e.storedFiles()
+	failure := e.placement.failure.Load()
+	if err != nil {
+		failure = &moveFailure{tablespace.Default, err}
+	}
+	for i := range list {
+		u := &list[i]
+		for _, f := range files {
+			if f.at == u.Name {
+				u.Bytes += f.bytes
+			}
+			if f.home == u.Name && (f.at != f.home || f.mixed != nil) {
+				u.Waiting += f.bytes
+			}
+		}
+		if failure != nil && failure.tablespace == u.Name {
+			u.Error = failure.err.Error()
+		}
+	}
+	return list
+}
+
+func (e *Engine) showTablespaces(m *metrics.Registry) {
+	gauge := func(name, help string, list func() []TablespaceUsage, value func(TablespaceUsage) uint64) {
+		m.GaugeVecFunc(name, help, []string{"tablespace"}, func(emit metrics.Emit) {
+			for _, u := range list() {
+				emit(float64(value(u)), u.Name)
+			}
+		})
+	}
+	gauge("nodedb_tablespace_bytes", "Size of the SSTables in a tablespace. The data directory is called default.",
+		e.Tablespaces, func(u TablespaceUsage) uint64 { return u.Bytes })
+	gauge("nodedb_tablespace_waiting_bytes", "Size of the SSTables that have yet to move to a tablespace.",
+		e.Tablespaces, func(u TablespaceUsage) uint64 { return u.Waiting })
+	gauge("nodedb_tablespace_spare_bytes", "Disk space left until the node refuses writes to the tables of a tablespace.",
+		e.TablespaceRoom, func(u TablespaceUsage) uint64 { return u.Spare })
+	m.CounterFunc("nodedb_tablespace_moved_bytes_total", "Bytes that the node has copied between tablespaces.",
+		func() float64 { return float64(e.placement.moved.Load()) })
+}
