@@ -38,10 +38,10 @@ func (r *productRun) burst(s productStep) stepOutcome {
 	}
 	begun := time.Now()
 	for i, result := range atOnce(r.nodes.all[via].client, statements) {
-		if result.Err != nil {
-			r.needFault(statements[i].CQL, result.Err)
-		}
-		if t.Kind == model.Counter {
+		if t.Kind == model.Counter { // as in count; other writes are repeated, as in write
+			if result.Err != nil {
+				r.needFault(statements[i].CQL, result.Err)
+			}
 			t.Counters.Add(r.next(), model.Increment{Key: keys[i], Delta: i + 1, Unsure: result.Err != nil})
 		} else if result.Err != nil {
 			r.insist(via, t, statements[i])
