@@ -316,3 +316,42 @@ func TestTablespaceThatLacksFilesIsRefused(t *testing.T) {
 		check(t, e.Close())
 	})
 }
+
+// TestMovesBesideOtherWork moves a table to and fro while it is written, read, compacted and linked into snapshots.
+func TestMovesBesideOtherWork(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const rounds = 40
+		fs := disk.Crashable()
+		e := openPlaced(t, fs)
+		spec := ReadSpec{Storage: testTable, Range: everything}
+		for i := range rounds {
+			apply(t, e, insert(testTable, fmt.Sprint(i), "c", 1, "v"))
+			check(t, e.Flush(t.Context()))
+			var work sync.WaitGroup
+			work.Go(func() { e.Place([]map[row.StorageID]Placement{toCold, nil}[i%2]) })
+			time.Sleep(time.Duration(i%5) * 7 * time.Microsecond) // into the copy of a file, or between two
+			work.Go(func() { check(t, e.Checkpoint(fmt.Sprint("/data/snapshots/", i), []row.StorageID{testTable})) })
+			if i%3 == 0 {
+				work.Go(func() { check(t, e.CompactTable(t.Context(), testTable)) })
+			}
+			if rows := values(readAll(t, e, spec)); len(rows) != i+1 {
+				t.Errorf("round %d: %d rows", i, len(rows))
+			}
+			work.Wait()
+		}
+		settleMoves()
+		if u := e.Tablespaces(); bytesIn(fs, "/cold/store") != 0 || u[0].Bytes != uint64(bytesIn(fs, "/data/store")) || u[0].Error != "" {
+			t.Errorf("files are left over: %+v", u)
+		}
+		check(t, e.Close())
+		for i := range rounds {
+			dir := fmt.Sprint("/data/snapshots/", i)
+			check(t, disk.MakeDir(fs, fmt.Sprint("/cold/snapshots/", i)))
+			snapshot := openTest(t, tablespace.Over(fs, "/data", coldDisk), func(o *Options) { o.Dir, o.Still = dir, true })
+			if rows := values(readAll(t, snapshot, spec)); len(rows) != i+1 {
+				t.Errorf("snapshot %d has %d rows", i, len(rows))
+			}
+			check(t, snapshot.Close())
+		}
+	})
+}
