@@ -16,6 +16,8 @@ import (
 	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/query/server/native"
 	"github.com/nodedb/nodedb/query/server/pgwire"
+	"github.com/nodedb/nodedb/query/server/s3"
+	"github.com/nodedb/nodedb/query/server/s3/objectstore"
 )
 
 // doors are what clients come in by.
@@ -24,6 +26,8 @@ type doors struct {
 	native   *native.Server
 	http     *httpapi.Server
 	postgres *pgwire.Server // nil: it has no port
+	s3       *s3.Server     // likewise
+	objects  *objectstore.Store
 	// early holds the listeners on ports that were chosen at startup, until they are served. Other ports are bound only
 	// then, so that a starting node refuses connections.
 	early map[int]net.Listener
@@ -83,7 +87,7 @@ func (n *Node) serveDoors(ctx context.Context) error {
 	if engine.SQL() != nil {
 		engine.Memory().Reclaim = engine.SQL().Reclaim
 	}
-	n.doors.engine = engine
+	n.doors.engine, n.doors.objects = engine, newObjectStore(n, engine)
 	n.tune(n.Config)
 	n.cluster.sql.Store(engine.SQL())
 	if err := n.initScripts().Run(ctx, engine); err != nil {
@@ -109,7 +113,7 @@ func (n *Node) serveDoors(ctx context.Context) error {
 	n.goBackground(func() {
 		n.ended("HTTP", http.ErrServerClosed, n.doors.http.Serve(n.security.ClientListener(n.files.GuardClients(web), security.PlainHTTP)))
 	})
-	return errors.Join(n.serveTLSPort(), n.servePostgres(ask))
+	return errors.Join(n.serveTLSPort(), n.servePostgres(ask), serveS3(n))
 }
 
 // serveTLSPort opens the CQL port that takes nothing but TLS, if one is set.
@@ -140,6 +144,9 @@ func (d *doors) shutdown(ctx context.Context) error {
 	for port, l := range d.early {
 		delete(d.early, port)
 		errs = append(errs, l.Close())
+	}
+	if d.s3 != nil {
+		errs = append(errs, d.s3.Shutdown(ctx))
 	}
 	if d.native != nil {
 		errs = append(errs, d.native.Shutdown(ctx))

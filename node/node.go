@@ -197,6 +197,7 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 		return nil, err
 	}
 	n.goBackground(func() { n.retention.Load().Run(life) }) // it runs statements
+	n.goBackground(func() { collectObjects(life, n) })
 	if n.security.RequiresLogin() {
 		n.goBackground(func() { n.security.EnsureAdministrator(life) })
 	}

@@ -67,7 +67,7 @@ var who = map[string]string{
 	"queries": "superusers", "cancelQuery": "superusers", "slow": "superusers", "histograms": "superusers", "settings": "superusers", "changeSetting": "superusers",
 	"node": "logins", "nodeTables": "logins", "endpoints": "logins", "doctor": "superusers", "flush": "superusers", "compact": "superusers", "drain": "superusers",
 	"snapshots": "superusers", "takeSnapshot": "superusers", "clearSnapshot": "superusers", "snapshotFile": "superusers", "restore": "superusers",
-	"restoreCatalog": "superusers", "hiddenRows": "superusers",
+	"restoreCatalog": "superusers", "hiddenRows": "superusers", "checkBucket": "superusers",
 	"logHeads": "superusers", "logBatches": "superusers", "replicaRanges": "superusers", "replicaRows": "superusers",
 	"query": "logins", "batch": "logins", "load": "grants", "changes": "grants", "schema": "logins", "ring": "logins", "metrics": "logins", "openapi": "logins",
 	"promWrite": "grants", "promQuery": "grants", "promQueryRange": "grants", "promSeries": "grants", "promLabels": "grants",

@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/query/client/formats"
 	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/query/server/ingest"
+	"github.com/nodedb/nodedb/query/server/s3"
 	"github.com/nodedb/nodedb/query/sql/distributed"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/disk"
@@ -61,7 +62,7 @@ func (n *Node) newWeb(engine *query.Engine, authenticate security.Authenticator,
 		Copies: n.cluster.nodesOf, Stamp: n.cluster.Timestamp,
 		Names: n.webNames(), Console: console.Serve, Requests: n.metrics.Requests(),
 		Extra: append(n.admin.Routes(), httpapi.TokenRoute(n.security.Passwords.Token),
-			httpapi.AccessKeyRoute(n.security.Passwords.AccessKey)),
+			httpapi.AccessKeyRoute(n.security.Passwords.AccessKey), s3.CheckRoute(n.doors.objects)),
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/node/admin/remote"
+	"github.com/nodedb/nodedb/query/server/s3/objectstore"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -98,6 +99,7 @@ func (r *reading) open(ctx context.Context, s store, o ReadOptions) (err error) 
 		}
 	}
 	r.tables, err = r.state.Catalog.TablesNamed(o.Tables)
+	r.tables = objectstore.WithChunks(r.state.Catalog, r.tables)
 	r.tables = slices.DeleteFunc(r.tables, func(t *schema.Table) bool { return !slices.Contains(r.Tables, t.Keyspace+"."+t.Name) })
 	if err == nil && len(r.tables) == 0 {
 		return errors.New("the backup contains no user tables")

@@ -53,7 +53,8 @@ type planner struct {
 
 func planRestore(r request) (*restorePlan, error) {
 	keyspace, name, _ := strings.Cut(r.as, ".")
-	if name != "" && len(r.tables) > 1 || keyspace != "" && r.tables[0].Keyspace != r.tables[len(r.tables)-1].Keyspace {
+	several := len(r.tables) > 1 && !isOneBucket(r.tables)
+	if name != "" && several || keyspace != "" && r.tables[0].Keyspace != r.tables[len(r.tables)-1].Keyspace {
 		return nil, errors.New("--as KEYSPACE requires tables from a single keyspace, and --as KEYSPACE.TABLE a " +
 			"single table: name the tables to restore")
 	}
@@ -194,7 +195,7 @@ func (k *keyspacePlanner) incompleteComment(from *schema.Table) string {
 }
 
 func (k *keyspacePlanner) chooseTarget(from *schema.Table) error {
-	to := &target{keyspace: k.name, name: cmp.Or(k.table, from.Name)}
+	to := &target{keyspace: k.name, name: k.nameOf(from)}
 	live := k.keyspace().Tables[to.name]
 	to.existed = live != nil
 	to.incomplete = live == nil || live.Options.Comment == k.incompleteComment(from)

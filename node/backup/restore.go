@@ -84,7 +84,10 @@ func (r *restoring) run(ctx context.Context) error {
 	if r.past == nil { // the counter knows only the backup's rows
 		r.count(ctx, counter)
 	}
-	return nil
+	if r.forMount {
+		return nil
+	}
+	return r.checkBuckets(ctx)
 }
 
 // plan looks at the cluster and plans the restore, or refuses it. It changes nothing.

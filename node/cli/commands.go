@@ -20,7 +20,7 @@ func Commands(flights fs.FS) []*cli.Command {
 		group("Add and remove nodes", login(RingCommand()), login(DecommissionCommand()), login(RemoveCommand()),
 			login(RecoverCommand())),
 		group("Maintain a cluster", login(RepairCommand()), login(ScrubCommand()), login(VerifyCommand(p)),
-			login(SettingsCommand(p)), CertCommand(), login(AccessKeyCommand()), NodetoolCommand(p)),
+			login(CheckBucketCommand()), login(SettingsCommand(p)), CertCommand(), login(AccessKeyCommand()), NodetoolCommand(p)),
 		group("Tools", login(BenchCommand(flights)), GenerateCommand(), VersionCommand(p)),
 	)
 }

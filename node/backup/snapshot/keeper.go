@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/query/server/s3/objectstore"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/fault"
@@ -66,6 +67,7 @@ func (k *Keeper) Take(ctx context.Context, name string, ttl time.Duration, names
 	if err != nil {
 		return nil, err
 	}
+	tables = objectstore.WithChunks(st.Catalog, tables)
 	for _, t := range tables {
 		if !t.Options.Memory && k.Incomplete(t.Storage) {
 			return nil, wire.Errorf(wire.CodeBootstrapping, "this node's rows of %s.%s are incomplete until the other replicas have refilled them", t.Keyspace, t.Name)

@@ -17,6 +17,7 @@ func init() {
 		p.untilRing(2)
 	}}
 	scenes["docs/developing/postgresql-clients.md"] = scene{empty: true, needs: []string{"psql"}}
+	scenes["docs/developing/s3.md"] = scene{empty: true}
 	scenes["docs/reference/sql-writes.md"] = scene{empty: true, needs: []string{"psql"}}
 	scenes["docs/developing/views.md"] = scene{before: events{
 		"FROM best": func(p *typist) { p.until(`nodedb shell -e "SELECT * FROM ks.best"`) }, // the view is built

@@ -41,6 +41,7 @@ func startNode(t *testing.T) runningNode {
 	settings, err := config.Load("", config.Ephemeral(), map[string]string{
 		"data": t.TempDir(), "authenticator": "PasswordAuthenticator", "authorizer": "CassandraAuthorizer",
 		"otlp_endpoint": collector.URL, "backup_destination": t.TempDir(), "postgres_port": strconv.Itoa(loopback.Ports()),
+		"s3_port": strconv.Itoa(loopback.Ports()),
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -109,6 +110,7 @@ The page also has the standard ´go_*´ and ´process_*´ metrics of the Prometh
 var metricTopics = []topic{
 	{"Requests", "request cql http postgres sql prepared"},
 	{"Tables", "table"},
+	{"S3", "s3"},
 	{"Coordinator and replicas", "coordinator replica paxos lwt batch read counter view index"},
 	{"Storage", "storage purge disk commit open_file"},
 	{"Hints", "hints"},
@@ -149,7 +151,7 @@ var routeTopics = []topic{
 	{"Prometheus and InfluxDB", "/api/ /write /query /ping /health"},
 	{"Ring and membership", "/v1/ring /v1/recovery /v1/endpoints"},
 	{"Snapshots and restore", "/v1/snapshots /v1/restore"},
-	{"Maintenance", "/v1/repair /v1/replica /v1/scrub /v1/flush /v1/compact /v1/drain /v1/settings"},
+	{"Maintenance", "/v1/repair /v1/replica /v1/scrub /v1/check-bucket /v1/flush /v1/compact /v1/drain /v1/settings"},
 	{"Monitoring", ""},
 }
 

@@ -113,6 +113,8 @@ func (l *life) options() node.Options {
 		Config: l.m.config(), FS: l.fs, Logger: w.logger(l.m.i, l.number), Release: "sim", Progress: func(text string) { w.logger(l.m.i, l.number).Info(text) }, Fatal: l.fatal,
 		Host: node.Host{
 			FileBytes: 512 << (l.m.i % 3 * 3), MinStoredRows: 1, HeadBytes: 8 << 10 << (l.m.i % 3 * 3),
+			ObjectChunkBytes: objectChunkBytes,
+
 			Transport: l.listen, Membership: l.join, Listen: l.listenForClients, Lookup: l.lookup,
 			Process: func() (cpuSeconds, residentBytes float64) { return 0, 64 << 20 }, // the real ones differ from run to run
 			Yield:   func(bool) {},

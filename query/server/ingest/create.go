@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -59,8 +60,11 @@ func (s *Service) CreateKeyspace(ctx context.Context, session *query.Session, na
 	return s.run(ctx, session, s.keyspaceStatement(name))
 }
 
-func (s *Service) keyspaceStatement(name string) string {
-	nodes, replication := s.exec.NodesByDatacenter(), "'class': 'NetworkTopologyStrategy'"
+func (s *Service) keyspaceStatement(name string) string { return KeyspaceStatement(s.exec, name) }
+
+// KeyspaceStatement returns the statement that creates a keyspace for a protocol which can't choose its replication.
+func KeyspaceStatement(x *exec.Executor, name string) string {
+	nodes, replication := x.NodesByDatacenter(), "'class': 'NetworkTopologyStrategy'"
 	for _, dc := range slices.Sorted(maps.Keys(nodes)) {
 		replication += fmt.Sprintf(", %s: %d", types.QuoteString(dc), min(nodes[dc], defaultReplicas))
 	}

@@ -102,7 +102,7 @@ func (c *claim) parseQuery() *Error {
 	}
 	const most = int(MaxExpires / time.Second)
 	seconds, err := strconv.Atoi(q.Get("X-Amz-Expires"))
-	if err != nil || seconds < 0 || seconds > most {
+	if err != nil || seconds < -most || seconds > most { // a negative life has expired
 		return failf(Malformed, "X-Amz-Expires must be a number of seconds from 0 to %d, which is a week", most)
 	}
 	c.expires = c.time.Add(time.Duration(seconds) * time.Second)

@@ -1,0 +1,73 @@
+package cli
+
+import (
+	"fmt"
+	"net/http"
+	"os"
+
+	"github.com/dustin/go-humanize"
+	"github.com/urfave/cli/v2"
+
+	"github.com/nodedb/nodedb/query/server/s3"
+	"github.com/nodedb/nodedb/query/server/s3/objectstore"
+)
+
+// CheckBucketCommand is `nodedb check-bucket`.
+func CheckBucketCommand() *cli.Command {
+	return withHostArgument(&cli.Command{
+		Name:  "check-bucket",
+		Usage: "verify that every object of an S3 bucket has all its chunks",
+		Description: `The node reads all objects of the bucket, and verifies the checksum of each chunk. Nothing is changed.
+The exit status is 3 if an object is damaged. nodedb restore runs this check by itself.
+
+Examples:
+  nodedb check-bucket --bucket photos 127.0.0.2`,
+		Flags: []cli.Flag{&cli.StringFlag{Name: "bucket", Usage: "`NAME` of the bucket"}},
+		Action: func(c *cli.Context) error {
+			if !objectstore.IsBucketName(c.String("bucket")) {
+				return usageWithHelp(c, "--bucket must be the name of a bucket")
+			}
+			result, err := checkBucket(c)
+			if err != nil {
+				return err
+			}
+			if err = printResult(c, result, func() { printBucketCheck(&result) }); err == nil && result.Damaged > 0 {
+				return cli.Exit("", exitDamaged)
+			}
+			return err
+		},
+	})
+}
+
+func checkBucket(c *cli.Context) (s3.BucketCheck, error) {
+	path := s3.CheckPath(objectstore.Keyspace, objectstore.TableName(c.String("bucket")))
+	body, err := openNode(c.Context, c, http.MethodGet, c.Args().First(), path)
+	if err != nil {
+		return s3.BucketCheck{}, err
+	}
+	defer func() { _ = body.Close() }()
+	show := func(text string) {
+		if terminal(os.Stderr) {
+			fmt.Fprint(os.Stderr, "\r\x1b[K", text)
+		}
+	}
+	defer show("")
+	return s3.ReadCheck(body, func(state s3.BucketCheck) { show(bucketCheckLine(&state)) })
+}
+
+func bucketCheckLine(c *s3.BucketCheck) string {
+	return fmt.Sprintf("%d objects, %s: %d damaged", c.Objects, humanize.IBytes(uint64(c.Bytes)), c.Damaged)
+}
+
+func printBucketCheck(c *s3.BucketCheck) {
+	fmt.Println(bucketCheckLine(c))
+	for _, o := range c.Listed {
+		fmt.Printf("DAMAGED %q: %s\n", o.Key, o.Why)
+	}
+	if more := c.Damaged - int64(len(c.Listed)); more > 0 {
+		fmt.Printf("and %d more\n", more)
+	}
+	if c.Damaged > 0 {
+		fmt.Println("Upload these objects again, or delete them.")
+	}
+}

@@ -1,0 +1,76 @@
+package node
+
+import (
+	"context"
+	"net/http"
+	"time"
+
+	"github.com/nodedb/nodedb/node/security"
+	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/server/s3"
+	"github.com/nodedb/nodedb/query/server/s3/objectstore"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/metrics"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// newObjectStore returns the store of S3's buckets. Every node has one, to collect garbage and to check buckets, whether
+// its S3 port is open or not.
+func newObjectStore(n *Node, engine *query.Engine) *objectstore.Store {
+	return objectstore.New(objectstore.Options{
+		Executor: engine.Executor(), Collects: n.cluster.isFirstLiveReplica, NewID: n.Host.NewID, Logger: n.logger,
+		Foreground: func() int64 { return answered(n.metrics.Requests()) }, Metrics: n.metrics, ChunkBytes: n.Host.ObjectChunkBytes,
+	})
+}
+
+// purgesPerCollection is the pause between two collections of buckets' garbage, as a multiple of purge_interval.
+const purgesPerCollection = 5
+
+func collectObjects(life context.Context, n *Node) {
+	n.doors.objects.Run(life, purgesPerCollection*time.Duration(n.Config.PurgeInterval))
+}
+
+// serveS3 opens the S3 port, if one is set.
+func serveS3(n *Node) error {
+	if n.Config.S3Port == 0 {
+		return nil
+	}
+	l, err := n.listen(n.Config.S3Port)
+	if err != nil {
+		return busy("s3_port", err)
+	}
+	server := s3.New(s3.Options{
+		Engine: n.doors.engine, Store: n.doors.objects, Signatures: n.security.Signatures("s3"), Bearer: n.security.Bearer(),
+		Names: n.webNames(), NewID: n.Host.NewID, Logger: n.logger, Metrics: n.metrics,
+	})
+	n.doors.s3 = server
+	n.goBackground(func() {
+		n.ended("S3", http.ErrServerClosed, server.Serve(n.security.ClientListener(n.files.GuardClients(l), security.PlainHTTP)))
+	})
+	return nil
+}
+
+// answered returns how many requests of clients the node has answered.
+func answered(requests *metrics.Requests) (n int64) {
+	all := requests.Snapshot()
+	for protocol := range all.Latency {
+		for operation := range all.Latency[protocol] {
+			n += all.Latency[protocol][operation].Count()
+		}
+	}
+	return n
+}
+
+// isFirstLiveReplica reports whether this node comes first among the replicas of a token that are up.
+func (c *cluster) isFirstLiveReplica(t *schema.Table, token vnodes.Token) bool {
+	placement, _, ok := c.View().PlacementOf(t)
+	if !ok {
+		return false
+	}
+	for _, replica := range placement.Replicas(token).Old {
+		if replica.ID == c.self || c.Alive(replica.ID) {
+			return replica.ID == c.self
+		}
+	}
+	return false
+}

@@ -1,0 +1,190 @@
+package s3
+
+import (
+	"context"
+	"encoding/xml"
+	"errors"
+	"math"
+	"net/http"
+	"strings"
+
+	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/server/ingest"
+	"github.com/nodedb/nodedb/query/server/s3/objectstore"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// Buckets are created and dropped by ordinary statements. So guardrails and the audit log apply, and the role that
+// creates a bucket gets all permissions on its tables.
+
+// region is the one that clients assume by default. Requests may be signed for any.
+const region = "us-east-1"
+
+func (r *request) define(ctx context.Context, s *query.Session, statement string) error {
+	_, err := r.server.opts.Engine.Query(ctx, s, statement, &query.Params{Timestamp: query.NoTimestamp})
+	return err
+}
+
+// createTable succeeds also if a concurrent request has created the table.
+func (r *request) createTable(statement string) error {
+	err := r.define(context.WithoutCancel(r.ctx), r.session, statement)
+	if e, ok := errors.AsType[*wire.Error](err); ok && e.Code == wire.CodeAlreadyExists {
+		return nil
+	}
+	return err
+}
+
+func (r *request) readBucketConfiguration() error {
+	if !objectstore.IsBucketName(r.bucketName) {
+		return errorf(invalidBucketName, "a bucket's name has 3 to 63 lower-case letters, digits, dashes and dots, begins "+
+			"and ends with a letter or digit, is no IP address, and does not end with --chunks")
+	}
+	var configuration struct {
+		XMLName            xml.Name `xml:"CreateBucketConfiguration"`
+		LocationConstraint string
+		Unknown            unknown `xml:",any"`
+	}
+	b, err := r.openBody()
+	if err != nil {
+		return err
+	}
+	if _, err := r.readXML(b, &configuration); err != nil {
+		return err
+	}
+	return configuration.Unknown.refuse()
+}
+
+// createBucket succeeds also if the bucket exists and the role may write to it, as in S3's default region. It completes
+// a bucket whose creation or deletion was interrupted.
+func (r *request) createBucket() error {
+	if err := r.readBucketConfiguration(); err != nil {
+		return err
+	}
+	opts, table := &r.server.opts, objectstore.TableName(r.bucketName)
+	r.plan.Tables = []*schema.Table{{Keyspace: objectstore.Keyspace, Name: table}}
+	catalog := opts.Engine.Executor().Catalog()
+	if _, exists := catalog.Keyspace(objectstore.Keyspace); !exists {
+		if err := r.define(r.ctx, r.session, ingest.KeyspaceStatement(opts.Engine.Executor(), objectstore.Keyspace)); err != nil {
+			return err
+		}
+	}
+	records, chunks := opts.Store.Definitions(r.bucketName)
+	if _, exists := catalog.Table(objectstore.Keyspace, table); !exists {
+		if _, left := catalog.Table(objectstore.Keyspace, objectstore.ChunksTable(table)); left { // other roles may have grants on it
+			return errorf(bucketAlreadyExists, "the table %s.%s is left from an earlier bucket; drop it first",
+				objectstore.Keyspace, objectstore.ChunksTable(table))
+		}
+		if err := r.createTable(records); err != nil {
+			return err
+		}
+	}
+	b, err := opts.Store.Bucket(r.bucketName)
+	if err != nil || !r.may(b, mayWrite) {
+		return errorf(bucketAlreadyExists, "the table %s.%s exists, and is not a bucket that you may write to", objectstore.Keyspace, table)
+	}
+	if b.Chunks == nil {
+		if err := r.createTable(chunks); err != nil {
+			return err
+		}
+		if b, err = opts.Store.Bucket(r.bucketName); err != nil || b.Chunks == nil || !r.mayWriteTo(b.Chunks) {
+			return errorf(operationAborted, "another request has changed the bucket's tables; check them, and try again")
+		}
+	}
+	r.w.Header().Set("Location", "/"+r.bucketName)
+	return r.sendStatus(http.StatusOK)
+}
+
+func (r *request) mayWriteTo(t *schema.Table) bool {
+	need := plan.Need{May: mayWrite, On: schema.TableResource(t.Keyspace, t.Name)}
+	return r.server.opts.Engine.CheckPlan(r.session, &plan.Plan{Needs: []plan.Need{need}}) == nil
+}
+
+// deleteBucket drops the chunks first. The main table keeps the name taken until both are gone.
+func (r *request) deleteBucket() error {
+	drop := func(t *schema.Table) string {
+		return "DROP TABLE IF EXISTS " + types.QuoteName(t.Keyspace) + "." + types.QuoteName(t.Name)
+	}
+	if t := r.bucket.Table; len(t.Views) > 0 { // its DROP would fail, after that of the chunks
+		return errorf(invalidRequest, "the table %s.%s has materialized views; drop them first", t.Keyspace, t.Name)
+	}
+	err := r.bucket.Drop(r.ctx, func(ctx context.Context) error {
+		if r.bucket.Chunks != nil { // the permissions on the main table stand for both
+			if err := r.define(ctx, &query.Session{Internal: true}, drop(r.bucket.Chunks)); err != nil {
+				return err
+			}
+		}
+		return r.define(ctx, r.session, drop(r.bucket.Table))
+	})
+	if err != nil {
+		return err
+	}
+	return r.sendStatus(http.StatusNoContent)
+}
+
+// findBucket opens the bucket for a role that may read it or write to it.
+func (r *request) findBucket() error {
+	b, err := r.server.opts.Store.Bucket(r.bucketName)
+	if err != nil {
+		return err
+	}
+	if r.may(b, mayWrite) {
+		return r.require(b, mayWrite)
+	}
+	return r.require(b, mayRead)
+}
+
+func (r *request) headBucket() error {
+	if err := r.findBucket(); err != nil {
+		return err
+	}
+	r.w.Header().Set("X-Amz-Bucket-Region", region)
+	return r.sendStatus(http.StatusOK)
+}
+
+// getBucketLocation sends the empty location, which stands for the default region.
+func (r *request) getBucketLocation() error {
+	if err := r.findBucket(); err != nil {
+		return err
+	}
+	return r.reply("LocationConstraint", "")
+}
+
+// getBucketVersioning says that versioning was never enabled.
+func (r *request) getBucketVersioning() error {
+	if err := r.findBucket(); err != nil {
+		return err
+	}
+	return r.reply("VersioningConfiguration", struct{}{})
+}
+
+type listedBucket struct{ Name, CreationDate, BucketRegion string }
+
+// listBuckets lists the buckets that the role may read or write.
+func (r *request) listBuckets() error {
+	limit, err := number("max-buckets", r.query.Get("max-buckets"), math.MaxInt32)
+	if err != nil || limit == 0 {
+		return errorf(invalidArgument, "max-buckets must be a positive integer")
+	}
+	var out struct {
+		Owner                     *owner
+		Buckets                   struct{ Bucket []listedBucket }
+		ContinuationToken, Prefix string `xml:",omitempty"`
+	}
+	out.Owner, out.Prefix = ownerOf(r.session.Identity), r.query.Get("prefix")
+	listed := &out.Buckets.Bucket
+	for _, b := range r.server.opts.Store.Buckets() {
+		selected := b.Name > r.query.Get("continuation-token") && strings.HasPrefix(b.Name, out.Prefix)
+		if !selected || !r.may(b, mayRead) && !r.may(b, mayWrite) {
+			continue
+		}
+		if len(*listed) == limit {
+			out.ContinuationToken = (*listed)[limit-1].Name
+			break
+		}
+		*listed = append(*listed, listedBucket{b.Name, timestamp(b.Created()), region})
+	}
+	return r.reply("ListAllMyBucketsResult", out)
+}

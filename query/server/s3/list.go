@@ -1,0 +1,202 @@
+package s3
+
+import (
+	"cmp"
+	"encoding/base64"
+	"unicode/utf8"
+
+	"github.com/nodedb/nodedb/query/server/s3/objectstore"
+	"github.com/nodedb/nodedb/query/server/sigv4"
+)
+
+const (
+	storageClass = "STANDARD"
+	// listedBytes is the memory that a listing takes for each entry, if its key is long.
+	listedBytes = 8 * objectstore.MaxKey
+)
+
+// page is what the four listings have in common.
+type page struct {
+	Prefix         name
+	Delimiter      name   `xml:",omitempty"`
+	EncodingType   string `xml:",omitempty"`
+	IsTruncated    bool
+	CommonPrefixes []commonPrefix
+
+	limit   int
+	listing *objectstore.Listing
+}
+
+type commonPrefix struct{ Prefix name }
+
+// encode applies the parameter encoding-type.
+func (p *page) encode(text string) name {
+	if p.EncodingType == "" {
+		return name(text)
+	}
+	return name(sigv4.Escape(text, true))
+}
+
+// list reads one page of objects or uploads. limit names the parameter for its size.
+func (r *request) list(limit, after, afterID string) (p page, err error) {
+	if p.EncodingType = r.query.Get("encoding-type"); p.EncodingType != "" && p.EncodingType != "url" {
+		return p, errorf(invalidArgument, "encoding-type must be url")
+	}
+	if p.limit, err = r.pageSize(limit); err != nil {
+		return p, err
+	}
+	asked := objectstore.ListRequest{
+		Prefix: r.query.Get("prefix"), Delimiter: r.query.Get("delimiter"), After: after, AfterID: afterID, Limit: p.limit,
+	}
+	if max(len(asked.Prefix), len(after)) > 2*objectstore.MaxKey {
+		return p, errorf(invalidArgument, "a prefix or marker may have at most %d bytes", 2*objectstore.MaxKey)
+	}
+	if err := r.charge(int64(p.limit) * listedBytes); err != nil {
+		return p, err
+	}
+	list := r.bucket.List
+	if r.query.Has("uploads") {
+		list = r.bucket.ListUploads
+	}
+	if p.listing, err = list(r.ctx, asked); err != nil {
+		return p, err
+	}
+	p.Prefix, p.Delimiter, p.IsTruncated = p.encode(asked.Prefix), p.encode(asked.Delimiter), p.listing.Truncated
+	for _, prefix := range p.listing.Prefixes {
+		p.CommonPrefixes = append(p.CommonPrefixes, commonPrefix{p.encode(prefix)})
+	}
+	if !p.IsTruncated {
+		p.listing.Last, p.listing.LastID = "", ""
+	}
+	return p, nil
+}
+
+type listedObject struct {
+	Key                             name
+	VersionID                       string `xml:"VersionId,omitempty"`
+	IsLatest                        bool   `xml:",omitempty"`
+	LastModified, ETag              string
+	ChecksumAlgorithm, ChecksumType string `xml:",omitempty"`
+	Size                            int64
+	Owner                           *owner
+	StorageClass                    string
+}
+
+func (p *page) objects(withOwner bool) []listedObject {
+	objects := make([]listedObject, len(p.listing.Records))
+	for i, r := range p.listing.Records {
+		sum := checksumOf(r)
+		objects[i] = listedObject{
+			Key: p.encode(r.Key), LastModified: timestamp(r.Modified), ETag: quoted(r.ETag), Size: r.Size,
+			ChecksumAlgorithm: sum.algorithmName(), ChecksumType: sum.kind, StorageClass: storageClass,
+		}
+		if withOwner {
+			objects[i].Owner = ownerOf(r.Writer)
+		}
+	}
+	return objects
+}
+
+func (r *request) listObjects() error {
+	marker := r.query.Get("marker")
+	p, err := r.list("max-keys", marker, "")
+	if err != nil {
+		return err
+	}
+	p.Prefix = name(r.query.Get("prefix")) // clients don't decode it in this version of the listing
+	return r.reply("ListBucketResult", struct {
+		Name       string
+		Marker     name
+		NextMarker name `xml:",omitempty"`
+		MaxKeys    int
+		page
+		Contents []listedObject
+	}{r.bucketName, p.encode(marker), p.encode(p.listing.Last), p.limit, p, p.objects(true)})
+}
+
+func (r *request) listObjectsV2() error {
+	if r.query.Get("list-type") != "2" {
+		return errorf(invalidArgument, "list-type must be 2")
+	}
+	var token *string
+	if values := r.query["continuation-token"]; values != nil {
+		token = &values[0]
+	}
+	resumed, err := base64.RawURLEncoding.DecodeString(r.query.Get("continuation-token"))
+	if err != nil || !utf8.Valid(resumed) {
+		return errorf(invalidArgument, "the continuation token is not one that a listing returned")
+	}
+	startAfter := r.query.Get("start-after")
+	p, err := r.list("max-keys", cmp.Or(string(resumed), startAfter), "")
+	if err != nil {
+		return err
+	}
+	return r.reply("ListBucketResult", struct {
+		Name                  string
+		StartAfter            name `xml:",omitempty"`
+		ContinuationToken     *string
+		NextContinuationToken string `xml:",omitempty"`
+		KeyCount, MaxKeys     int
+		page
+		Contents []listedObject
+	}{
+		r.bucketName, p.encode(startAfter), token, base64.RawURLEncoding.EncodeToString([]byte(p.listing.Last)),
+		len(p.listing.Records) + len(p.listing.Prefixes), p.limit, p, p.objects(r.query.Get("fetch-owner") == "true"),
+	})
+}
+
+// listVersions lists each object as the version null, as S3 does for a bucket without versioning. Tools empty buckets by it.
+func (r *request) listVersions() error {
+	marker := r.query.Get("key-marker")
+	p, err := r.list("max-keys", marker, "")
+	if err != nil {
+		return err
+	}
+	versions, next := p.objects(true), ""
+	for i := range versions {
+		versions[i].VersionID, versions[i].IsLatest = "null", true
+	}
+	if p.IsTruncated {
+		next = "null"
+	}
+	return r.reply("ListVersionsResult", struct {
+		Name          string
+		KeyMarker     name
+		VersionMarker string `xml:"VersionIdMarker"`
+		NextKeyMarker name   `xml:",omitempty"`
+		NextVersion   string `xml:"NextVersionIdMarker,omitempty"`
+		MaxKeys       int
+		page
+		Version []listedObject
+	}{r.bucketName, p.encode(marker), r.query.Get("version-id-marker"), p.encode(p.listing.Last), next, p.limit, p, versions})
+}
+
+type listedUpload struct {
+	Key                             name
+	UploadID                        string `xml:"UploadId"`
+	Initiator, Owner                *owner
+	StorageClass, Initiated         string
+	ChecksumAlgorithm, ChecksumType string `xml:",omitempty"`
+}
+
+func (r *request) listUploads() error {
+	marker, markerID := r.query.Get("key-marker"), r.query.Get("upload-id-marker")
+	p, err := r.list("max-uploads", marker, markerID)
+	if err != nil {
+		return err
+	}
+	uploads := make([]listedUpload, len(p.listing.Records))
+	for i, u := range p.listing.Records {
+		sum, by := checksumOf(u), ownerOf(u.Writer)
+		uploads[i] = listedUpload{p.encode(u.Key), u.ID, by, by, storageClass, timestamp(u.Initiated()), sum.algorithmName(), sum.kind}
+	}
+	return r.reply("ListMultipartUploadsResult", struct {
+		Bucket                   string
+		KeyMarker, NextKeyMarker name
+		UploadMarker             string `xml:"UploadIdMarker"`
+		NextUpload               string `xml:"NextUploadIdMarker"`
+		MaxUploads               int
+		page
+		Upload []listedUpload
+	}{r.bucketName, p.encode(marker), p.encode(p.listing.Last), markerID, p.listing.LastID, p.limit, p, uploads})
+}

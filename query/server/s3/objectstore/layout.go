@@ -1,0 +1,254 @@
+package objectstore
+
+import (
+	"cmp"
+	"encoding/binary"
+	"fmt"
+	"hash/crc32"
+	"net/netip"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// This file is the stored layout. Released data depends on all of it, and testdata/layout.golden pins it. A table is
+// recognized as a bucket by its columns, so another layout has to differ in a column's name or type.
+
+// Keyspace holds the tables of all buckets.
+const Keyspace = "s3"
+
+// shards is the number of partitions of a bucket's records.
+const shards = 16
+
+// The kinds of record.
+//
+//	kind      key   id          number   meaning
+//	object    key   ""          0        an object's manifest
+//	upload    key   upload ID   0        a multipart upload, with the attributes of its future object
+//	part      ""    upload ID   number   a finished part of it, in the shard of the upload's key
+//	writing   key   part ID     0        a part that is being written, with the size that it has reserved
+//	garbage   key   an ID       0        parts that are collected once their readers have had time
+const (
+	kindObject  = "object"
+	kindUpload  = "upload"
+	kindPart    = "part"
+	kindWriting = "writing"
+	kindGarbage = "garbage"
+)
+
+// column is a column's name and type, and its place in the primary key.
+type column struct {
+	name, cqlType string
+	kind          schema.ColumnKind
+}
+
+const textMap = "frozen<map<text, text>>"
+
+var recordColumns = []column{
+	{"shard", "int", schema.PartitionKey},
+	{"kind", "text", schema.Clustering},
+	{"key", "text", schema.Clustering},
+	{"id", "text", schema.Clustering},
+	{"number", "int", schema.Clustering},
+	{"closing", "blob", schema.Static}, // see Bucket.Drop
+	{"size", "bigint", schema.Regular}, // null unless the record is an object
+	{"etag", "text", schema.Regular},
+	{"modified", "timestamp", schema.Regular},
+	{"content_type", "text", schema.Regular},
+	{"metadata", textMap, schema.Regular},
+	{"headers", textMap, schema.Regular},
+	{"checksum", "text", schema.Regular},
+	{"writer", "text", schema.Regular},
+	{"upload", "text", schema.Regular},
+	{"version", "blob", schema.Regular},
+	{"parts", "blob", schema.Regular},
+	{"data", "blob", schema.Regular},
+}
+
+var chunkColumns = []column{
+	{"part", "blob", schema.PartitionKey},
+	{"number", "int", schema.PartitionKey}, // from 0
+	{"crc32c", "int", schema.Regular},
+	{"data", "blob", schema.Regular},
+}
+
+// hasColumns reports whether a table has the columns of a layout, and the same primary key. It may have more columns.
+func hasColumns(t *schema.Table, layout []column) bool {
+	key := slices.Concat(t.PartitionKey, t.Clustering)
+	for i, want := range layout {
+		c, ok := t.Column(want.name)
+		if !ok || c.Kind != want.kind || c.Desc || c.Type.String() != want.cqlType || i < len(key) && key[i] != c {
+			return false
+		}
+	}
+	return true
+}
+
+// HoldsRecords reports whether a table is the main table of a bucket.
+func HoldsRecords(t *schema.Table) bool { return hasColumns(t, recordColumns) }
+
+var bucketPattern = regexp.MustCompile(`^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$`)
+
+// IsBucketName reports whether a name follows S3's rules. The ending of the tables of chunks is reserved.
+func IsBucketName(name string) bool {
+	_, err := netip.ParseAddr(name)
+	misplacedDot := strings.Contains(name, "..") || strings.Contains(name, ".-") || strings.Contains(name, "-.")
+	return bucketPattern.MatchString(name) && err != nil && !misplacedDot && !strings.HasSuffix(name, "--chunks")
+}
+
+// A table's name can't have dashes or dots, and a bucket's can't have underscores or capitals.
+var (
+	toTable  = strings.NewReplacer("-", "_", ".", "_DOT_")
+	toBucket = strings.NewReplacer("_DOT_", ".", "_", "-")
+)
+
+// TableName returns the name of a bucket's main table.
+func TableName(bucket string) string { return toTable.Replace(bucket) }
+
+func bucketName(table string) string { return toBucket.Replace(table) }
+
+// ChunksTable returns the name of the table that has the chunks for a main table.
+func ChunksTable(table string) string { return table + "__chunks" }
+
+func createTable(name string, layout []column, options []string) string {
+	var definitions, partition, clustering []string
+	for _, c := range layout {
+		definition := c.name + " " + c.cqlType
+		switch c.kind {
+		case schema.PartitionKey:
+			partition = append(partition, c.name)
+		case schema.Clustering:
+			clustering = append(clustering, c.name)
+		case schema.Static:
+			definition += " STATIC"
+		}
+		definitions = append(definitions, definition)
+	}
+	key := append([]string{"(" + strings.Join(partition, ", ") + ")"}, clustering...)
+	return fmt.Sprintf("CREATE TABLE %s.%s (%s, PRIMARY KEY (%s)) WITH %s", Keyspace, types.QuoteName(name),
+		strings.Join(definitions, ", "), strings.Join(key, ", "), strings.Join(options, " AND "))
+}
+
+// createdComment begins the comment of a main table, which is the only record of when the bucket was created.
+const createdComment = "S3 bucket, created "
+
+func definitions(bucket string, created time.Time, sqlKeyspace, uncompressed bool) (records, chunks string) {
+	common := []string{"gc_grace_seconds = 86400"}
+	if sqlKeyspace { // its tables are transactional by default
+		common = append(common, "transactional_mode = 'off'")
+	}
+	ofRecords := []string{"comment = " + types.QuoteString(createdComment+created.Format(time.RFC3339))}
+	ofChunks := []string{"comment = " + types.QuoteString("chunks of the S3 bucket "+bucket), "column_blocks = false"}
+	if uncompressed {
+		ofChunks = append(ofChunks, "compression = {'enabled': 'false'}")
+	}
+	table := TableName(bucket)
+	return createTable(table, recordColumns, append(ofRecords, common...)),
+		createTable(ChunksTable(table), chunkColumns, append(ofChunks, common...))
+}
+
+// Definitions returns the statements that create a bucket's tables.
+func (s *Store) Definitions(bucket string) (records, chunks string) {
+	k, ok := s.exec.Catalog().Keyspace(Keyspace)
+	return definitions(bucket, s.now(), ok && k.SQL, s.opts.Executor.Guardrails().UncompressedTables)
+}
+
+// Created returns when a bucket was created, or the start of 1970 if its table's comment was changed.
+func (b *Bucket) Created() time.Time {
+	created, err := time.Parse(time.RFC3339, strings.TrimPrefix(b.Table.Options.Comment, createdComment))
+	if err != nil {
+		return time.Unix(0, 0).UTC()
+	}
+	return created
+}
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+func shardOf(key string) int { return int(crc32.Checksum([]byte(key), castagnoli) % shards) }
+
+// Part is the data of one request: all of a PUT, or one part of a multipart upload.
+type Part struct {
+	Number   int    // in its multipart upload; 0 for a PUT
+	Size     int64  // bytes
+	Checksum []byte // the client's, in the algorithm of the record; may be empty
+
+	id         [16]byte
+	chunkBytes int64 // the size of all its chunks but the last
+}
+
+func (p *Part) chunks() int { return int((p.Size + p.chunkBytes - 1) / p.chunkBytes) }
+
+const (
+	partsVersion = 1
+	// maxChunks bounds the chunks of a part, and so the work that a malformed record can cause.
+	maxChunks = 1 << 20
+)
+
+// appendParts encodes the column parts. It is null if there are none.
+//
+//	| version: 1 | then for each part: | ID, 16 bytes | number | size | chunk size | checksum's length | checksum | |
+//
+// The numbers are unsigned varints.
+func appendParts(parts []Part) []byte {
+	if len(parts) == 0 {
+		return nil
+	}
+	out := []byte{partsVersion}
+	for _, p := range parts {
+		out = append(out, p.id[:]...)
+		for _, n := range []int64{int64(p.Number), p.Size, p.chunkBytes, int64(len(p.Checksum))} {
+			out = binary.AppendUvarint(out, uint64(n))
+		}
+		out = append(out, p.Checksum...)
+	}
+	return out
+}
+
+var errParts = fmt.Errorf("%w: its column parts is malformed, or was written by a newer release", ErrDamaged)
+
+func decodeParts(in []byte) (parts []Part, _ error) {
+	if in == nil {
+		return nil, nil
+	}
+	if len(in) < 2 || in[0] != partsVersion {
+		return nil, errParts
+	}
+	for in = in[1:]; len(in) > 0; {
+		var p Part
+		in = in[copy(p.id[:], in):]
+		var numbers [4]int64
+		for i := range numbers {
+			n, length := binary.Uvarint(in)
+			if length <= 0 || n > MaxPart {
+				return nil, errParts
+			}
+			numbers[i], in = int64(n), in[length:]
+		}
+		p.Number, p.Size, p.chunkBytes = int(numbers[0]), numbers[1], numbers[2]
+		if p.chunkBytes == 0 || p.Size/p.chunkBytes > maxChunks || numbers[3] > int64(len(in)) {
+			return nil, errParts
+		}
+		p.Checksum, in = append([]byte(nil), in[:numbers[3]]...), in[numbers[3]:]
+		parts = append(parts, p)
+	}
+	return parts, nil
+}
+
+// WithChunks adds the table of chunks of every bucket whose main table is in a list, unless it is there already. Backups
+// use it, because neither table is of use alone. The result is sorted by name.
+func WithChunks(c *schema.Catalog, tables []*schema.Table) []*schema.Table {
+	all := slices.Clone(tables)
+	for _, t := range tables {
+		if chunks, ok := c.Table(t.Keyspace, ChunksTable(t.Name)); ok && HoldsRecords(t) && !slices.Contains(all, chunks) {
+			all = append(all, chunks)
+		}
+	}
+	slices.SortFunc(all, func(a, b *schema.Table) int {
+		return cmp.Or(strings.Compare(a.Keyspace, b.Keyspace), strings.Compare(a.Name, b.Name))
+	})
+	return all
+}

@@ -1,0 +1,145 @@
+// Package s3 serves S3's API: buckets, objects, listings and multipart uploads. The package objectstore stores them, and
+// this package is the protocol: routing, signatures, permissions, checksums and XML. DESIGN.md explains the design. Start
+// reading at Server.ServeHTTP, and at the table of operations in routes.go.
+package s3
+
+import (
+	"context"
+	"encoding/hex"
+	"errors"
+	"log/slog"
+	"net"
+	"net/http"
+	"sync/atomic"
+	"time"
+
+	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/server/s3/objectstore"
+	"github.com/nodedb/nodedb/query/server/sigv4"
+	"github.com/nodedb/nodedb/vnodes/budget"
+	"github.com/nodedb/nodedb/vnodes/metrics"
+)
+
+const (
+	// maxRequests bounds the requests that run at a time. Further ones get SlowDown.
+	maxRequests = 1024
+	// maxHeader bounds a request's line and headers, in bytes.
+	maxHeader = 64 << 10
+
+	headerTimeout = 10 * time.Second
+	// stallTimeout is how long a client may send or accept nothing in the middle of a transfer.
+	stallTimeout = time.Minute
+	idleTimeout  = 2 * time.Minute
+)
+
+// Options of New. All but Names are required.
+type Options struct {
+	Engine *query.Engine
+	Store  *objectstore.Store
+	// Signatures authenticates requests. If it has no Keys, the node requires no login.
+	Signatures *sigv4.Verifier
+	// Bearer returns the login of a token of the HTTP port.
+	Bearer func(from, token string) (*query.Login, error)
+	// Names are the node's host names beside localhost. BUCKET.NAME addresses a bucket. A node without logins answers to no
+	// other names, unless Names is nil.
+	Names []string
+	// NewID returns a random UUID.
+	NewID   func() [16]byte
+	Logger  *slog.Logger
+	Metrics *metrics.Registry
+}
+
+// Server answers S3's API.
+type Server struct {
+	opts     Options
+	http     http.Server
+	running  atomic.Int64
+	counters *counters
+}
+
+// New returns a server, and registers its metrics.
+func New(o Options) *Server {
+	s := &Server{opts: o}
+	s.counters = newCounters(o.Metrics, &s.running)
+	s.http = http.Server{
+		Handler: s, ReadHeaderTimeout: headerTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeader,
+		ErrorLog: slog.NewLogLogger(o.Logger.Handler(), slog.LevelDebug),
+	}
+	return s
+}
+
+// Serve accepts connections until Shutdown, and then returns http.ErrServerClosed.
+func (s *Server) Serve(l net.Listener) error { return s.http.Serve(l) }
+
+// drainTimeout is how long Shutdown waits. A transfer may take hours, so those that remain are cut off.
+const drainTimeout = 5 * time.Second
+
+// Shutdown stops accepting, and gives running requests a moment to finish. The clients of the others see a broken
+// connection, and retry.
+func (s *Server) Shutdown(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, drainTimeout)
+	defer cancel()
+	if s.http.Shutdown(ctx) == nil {
+		return nil
+	}
+	s.opts.Logger.Info("interrupting the S3 requests that are still running", "requests", s.running.Load())
+	return s.http.Close()
+}
+
+// ServeHTTP implements http.Handler.
+func (s *Server) ServeHTTP(w http.ResponseWriter, req *http.Request) {
+	id := s.opts.NewID()
+	r := &request{
+		Request: req, server: s, w: w, control: http.NewResponseController(w), ctx: req.Context(),
+		id: hex.EncodeToString(id[8:]), memory: s.opts.Engine.Memory().Open(),
+	}
+	defer r.memory.Close()
+	defer s.running.Add(-1)
+	w.Header().Set("X-Amz-Request-Id", r.id)
+	s.protect(w.Header())
+	r.extendWrite()
+
+	var err error
+	if s.running.Add(1) > maxRequests {
+		err = errorf(slowDown, "this node runs %d S3 requests already; try again later", maxRequests)
+	} else {
+		err = r.serve()
+	}
+	if r.plan != nil {
+		s.opts.Engine.AuditPlan(r.session, r.plan, auditedError(err))
+	}
+	failure := r.explain(err)
+	s.counters.count(r.operation, failure)
+	if failure != nil {
+		r.fail(failure)
+	}
+}
+
+// serve runs a request up to its response, or to an error.
+func (r *request) serve() (err error) {
+	defer budget.Recover(&err, "serving an S3 request")
+	for _, step := range []func() error{r.parseTarget, r.refuseWebPages, r.authenticate, r.route, r.checkHeaders, r.openBucket} {
+		if err := step(); err != nil {
+			return err
+		}
+	}
+	return r.operation.run(r)
+}
+
+// explain converts an error for the client, and logs it if an operator has to know.
+func (r *request) explain(err error) *apiError {
+	if err == nil {
+		return nil
+	}
+	failure := apiErrorOf(err)
+	switch {
+	case r.ctx.Err() != nil && failure.status >= http.StatusInternalServerError:
+		return errorf(requestTimeout, "the client closed the connection")
+	case errors.Is(err, objectstore.ErrDamaged):
+		r.server.opts.Logger.Error("an S3 object cannot be read; run nodedb repair, then nodedb check-bucket",
+			"bucket", r.bucketName, "key", r.key, "request_id", r.id, "why", err)
+	case failure.code == internalError:
+		r.server.opts.Logger.Warn("an S3 request failed", "bucket", r.bucketName, "request_id", r.id, "why", err)
+	}
+	return failure
+}
