@@ -20,6 +20,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/nodedb/nodedb/coordinator/changes"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/gossip/rpc/simnet"
 	"github.com/nodedb/nodedb/node/backup"
@@ -316,4 +317,55 @@ func TestVerifyNamesWhatWasTamperedWith(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A forger who recomputes the chain leaves a consistent log with another hash. Changing the digest has the same effect.
+func TestVerifyComparesTheChainWithTheDigest(t *testing.T) {
+	tell(t, 3, 1<<20, func(s story) {
+		s.play(`CREATE TABLE check.l (p int PRIMARY KEY) WITH cdc = {'enabled': true, 'streams': 1}
+			INSERT INTO check.l (p) VALUES (1)`)
+		file := s.takeDigest()
+		s.play("INSERT INTO check.l (p) VALUES (2)")
+		d, err := backup.ReadDigest(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		head, _ := changes.ParseLink(d.Logs[0].Heads[0])
+		rehashed, other := head, head
+		rehashed.Hash[0]++
+		other.Last.ID.Seq++
+		for link, want := range map[changes.Link]string{rehashed: "^LOG CHANGED .* and the digest", other: "^LOG REMOVED .* that the digest has"} {
+			d.Logs[0].Heads[0] = link.String()
+			text, _ := json.Marshal(d)
+			if err := os.WriteFile(file, text, 0o600); err != nil {
+				t.Fatal(err)
+			}
+			s.wantAudit([]string{"--digest", file}, want)
+		}
+	})
+}
+
+// Purges, expiry, backdated writes and schema changes all make a replica's bytes differ from the replayed log.
+func TestVerifyAcceptsWhatTheDatabaseDoes(t *testing.T) {
+	tell(t, 3, 1<<20, func(s story) {
+		s.play(`
+			ALTER TABLE check.t ADD (d set<decimal>, s int STATIC)
+			INSERT INTO check.t (p, c, v) VALUES (9, 9, 9)
+			ALTER TABLE check.t WITH cdc = {'enabled': true, 'streams': 2}`)
+		args := []string{"--digest", s.takeDigest()}
+		s.wantAudit(args, "and 3 rows, counting every replica, have older values")
+		s.play(`
+			TRUNCATE check.t
+			INSERT INTO check.t (p, c, v, w, s, d) VALUES (1, 1, 1, 1, 1, {1.0})
+			UPDATE check.t SET d = d + {1.00} WHERE p = 1 AND c = 1
+			INSERT INTO check.t (p, c, v) VALUES (2, 1, 1) USING TTL 1
+			DELETE FROM check.t WHERE p = 3
+			ALTER TABLE check.t DROP w`)
+		time.Sleep(time.Minute)
+		s.play(`INSERT INTO check.t (p, c, v) VALUES (3, 1, 1) USING TIMESTAMP 1000
+			SELECT v FROM check.t WHERE p = 3 => 1`)
+		s.wantAudit(args)
+		s.kill(3)
+		s.wantAudit(args, "the rows on "+ip(3)+" were not compared, because it is down")
+	})
 }
