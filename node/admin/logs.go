@@ -76,27 +76,31 @@ func (a *API) logHeads(r *http.Request) (answer api.LogHeads, err error) {
 	all.SetLimit(maxSettling)
 	for i, t := range tables {
 		all.Go(func() error {
-			heads, err := a.Changes().Heads(ctx, t.Log, answer.Time)
-			if err != nil {
-				return wire.Errorf(wire.CodeOverloaded, "the change log of %s.%s does not advance, "+
-					"which requires a quorum for each of its ranges: %v", t.Keyspace, t.Name, err)
-			}
-			answer.Logs[i].Storage = uint32(t.Log.Storage)
-			for _, h := range heads {
-				answer.Logs[i].Heads = append(answer.Logs[i].Heads, h.String())
-			}
+			answer.Logs[i] = a.logHead(ctx, t, answer.Time)
 			return nil
 		})
 	}
-	if err := all.Wait(); err != nil {
-		return answer, err
-	}
+	_ = all.Wait() // each log has its own error
 	answer.Encrypted = a.Config.EncryptionKeyFile != "" || a.Config.EncryptionKeyCommand != ""
 	st := a.Log.State()
 	catalog := *st.Catalog
 	catalog.Roles = nil
 	answer.Cluster, answer.ClusterID, answer.Catalog = st.Name, hex.EncodeToString(st.ClusterID[:]), catalog.Append(nil)
 	return answer, nil
+}
+
+func (a *API) logHead(ctx context.Context, t *schema.Table, at int64) api.LogHead {
+	answer := api.LogHead{Storage: uint32(t.Log.Storage), Heads: []string{}}
+	heads, err := a.Changes().Heads(ctx, t.Log, at)
+	if err != nil {
+		answer.Error = fmt.Sprintf("the change log of %s.%s does not advance, which requires a quorum for each of its ranges: %v",
+			t.Keyspace, t.Name, err)
+		return answer
+	}
+	for _, h := range heads {
+		answer.Heads = append(answer.Heads, h.String())
+	}
+	return answer
 }
 
 func (a *API) logBatches(r *http.Request) (answer api.LogBatches, err error) {

@@ -57,7 +57,7 @@ func (d Destination) ArchiveLogs(ctx context.Context, n remote.Node, o TakeOptio
 	if err != nil {
 		return LogSummary{}, err
 	}
-	if len(live.logs) == 0 {
+	if len(live.logs)+len(live.stuck) == 0 {
 		return LogSummary{}, errors.New("no table has a change log. To begin one, run ALTER TABLE … WITH cdc = true, and take a backup")
 	}
 	if _, isSealed := d.store.(sealed); live.Encrypted && !isSealed && !o.Plain {
@@ -169,6 +169,7 @@ func (a *archiving) add(ctx context.Context, live *liveLogs) error {
 		return err
 	}
 	a.meter.begin("archiving change logs", 0)
+	a.failures = append(a.failures, live.stuck...)
 	a.run = run{Version: archiveVersion, Time: live.Time, ClusterID: live.ClusterID, Catalog: live.Catalog}
 	for _, l := range live.logs {
 		s, err := a.copyLog(ctx, l, previous[logID(l.table)])
@@ -244,7 +245,13 @@ func (t *taking) beginLogs(ctx context.Context) *archiving {
 	if err != nil && !errors.Is(err, errNoLogs) {
 		t.notes = append(t.notes, fmt.Sprintf(noTimesNote, err))
 	}
-	if err != nil || len(begun.logs) == 0 {
+	if err != nil {
+		return nil
+	}
+	for _, err := range begun.stuck {
+		t.notes = append(t.notes, fmt.Sprintf("A table cannot be restored to a time from this backup: %v.", err))
+	}
+	if len(begun.logs) == 0 {
 		return nil
 	}
 	return &archiving{node: t.node, store: t.store, tables: t.tables, meter: t.meter, begun: begun}

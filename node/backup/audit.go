@@ -106,15 +106,15 @@ func RunAudit(ctx context.Context, n remote.Node, o AuditOptions) (*Audit, error
 	if err != nil {
 		return nil, err
 	}
-	pace := &meter{rate: o.Throttle}
+	pace, tables := &meter{rate: o.Throttle}, allTables(live.catalog)
 	for _, d := range chosen {
-		l := live.find(d.Log)
-		if l == nil || len(l.heads) != len(d.heads) {
+		i := slices.IndexFunc(tables, func(t *schema.Table) bool { return logID(t) == d.Log })
+		if i < 0 || tables[i].Log.Streams != len(d.heads) {
 			report.Findings = append(report.Findings, Finding{Kind: logRemoved, Table: d.Table,
 				Detail: "the change log of the digest no longer exists, as after DROP TABLE or cdc = false"})
 			continue
 		}
-		a := &auditing{report: report, node: n, meter: pace, scratch: o.Scratch, past: past, digest: d, table: l.table}
+		a := &auditing{report: report, node: n, meter: pace, scratch: o.Scratch, past: past, digest: d, table: tables[i]}
 		err := a.run(ctx)
 		if ctx.Err() != nil {
 			return nil, context.Cause(ctx)

@@ -162,6 +162,9 @@ func (a *auditing) loadBackup(ctx context.Context, m *manifest) error {
 // catchUp replays the cluster's log up to now, and shows each change to watch, which may be nil.
 func (a *auditing) catchUp(ctx context.Context, watch func(*row.Mutation) error) error {
 	live, err := fetchLogs(ctx, a.node, []string{nameOf(a.table)})
+	if err == nil {
+		err = errors.Join(live.stuck...)
+	}
 	if err != nil {
 		return err
 	}

@@ -32,6 +32,7 @@ type liveLogs struct {
 	api.LogHeads
 	catalog *schema.Catalog
 	logs    []liveLog // by the names of their tables
+	stuck   []error   // one for each log that is not among them, because it does not advance
 }
 
 // liveLog is a table with the head of each stream of its log.
@@ -65,6 +66,10 @@ func fetchLogs(ctx context.Context, n remote.Node, names []string) (*liveLogs, e
 		t := logged[row.StorageID(l.Storage)]
 		if t == nil {
 			continue // it was dropped just now
+		}
+		if l.Error != "" {
+			live.stuck = append(live.stuck, errors.New(l.Error))
+			continue
 		}
 		heads, err := parseHeads(l.Heads, t.Log.Streams)
 		if err != nil {

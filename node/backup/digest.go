@@ -37,6 +37,9 @@ type LogDigest struct {
 // TakeDigest returns the digest of some tables' logs. A table that is named must have a log.
 func TakeDigest(ctx context.Context, n remote.Node, names []string) (*Digest, error) {
 	live, err := fetchLogs(ctx, n, names)
+	if err == nil {
+		err = errors.Join(live.stuck...)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -22,6 +22,7 @@ type LogHeads struct {
 type LogHead struct {
 	Storage uint32   `json:"storage" doc:"identifies the log in the cluster"`
 	Heads   []string `json:"heads"`
+	Error   string   `json:"error,omitempty" doc:"why the log has no heads"`
 }
 
 // LogBatches are batches of one stream of a change log, as they are stored.

@@ -369,3 +369,22 @@ func TestVerifyAcceptsWhatTheDatabaseDoes(t *testing.T) {
 		s.wantAudit(args, "the rows on "+ip(3)+" were not compared, because it is down")
 	})
 }
+
+func TestALogWithoutQuorumHoldsUpNoOther(t *testing.T) {
+	tell(t, 3, 1<<20, func(s story) {
+		s.play(`
+			CREATE KEYSPACE wide WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}
+			CREATE TABLE wide.l (p int PRIMARY KEY) WITH cdc = {'enabled': true, 'streams': 1}
+			CREATE TABLE check.l (p int PRIMARY KEY) WITH cdc = {'enabled': true, 'streams': 1}
+			INSERT INTO check.l (p) VALUES (1)`)
+		args := []string{"--digest", s.takeDigest()}
+		s.kill(3)
+		s.wantAudit(args, "^check.l: the rows on .* it is down", "^wide.l: the check ended early: .* does not advance")
+		place := t.TempDir()
+		_, err := s.operate("backup", "--log-only", place)
+		files, _ := filepath.Glob(filepath.Join(place, "logs", "*-0"))
+		if err == nil || !strings.Contains(err.Error(), "wide.l does not advance") || len(files) != 1 {
+			t.Errorf("the archive has %q: %v", files, err)
+		}
+	})
+}
