@@ -24,18 +24,30 @@ func invalid(format string, args ...any) error {
 
 func timeText(us int64) string { return time.UnixMicro(us).UTC().Format(time.RFC3339Nano) }
 
+func checkHistory(t *schema.Table) error {
+	switch name := t.Keyspace + "." + t.Name; {
+	case t.Log == nil || t.Log.Keep == 0:
+		return invalid("Table %s keeps no history. To keep one from now on, run ALTER TABLE %[1]s WITH history = '7d'", name)
+	case t.Log.Filling() != nil:
+		return invalid("The history of %s has not begun yet: its rows are being copied, which requires all nodes to be up", name)
+	}
+	return nil
+}
+
+func earliestOf(log *schema.ChangeLog, now int64) int64 {
+	return max(log.History[0].Since, now-log.Keep*1e6)
+}
+
 // historyAt returns the history in which a table can be read as of a time.
 func historyAt(t *schema.Table, at, now int64) (schema.History, error) {
+	if err := checkHistory(t); err != nil {
+		return schema.History{}, err
+	}
 	name := t.Keyspace + "." + t.Name
-	switch {
-	case t.Log == nil || t.Log.Keep == 0:
-		return schema.History{}, invalid("Table %s keeps no history. To keep one from now on, run ALTER TABLE %[1]s WITH history = '7d'", name)
-	case t.Log.Filling() != nil:
-		return schema.History{}, invalid("The history of %s has not begun yet: its rows are being copied, which requires all nodes to be up", name)
-	case at > now:
+	if at > now {
 		return schema.History{}, invalid("Cannot read %s as of %s, which is in the future", name, timeText(at))
 	}
-	earliest := max(t.Log.History[0].Since, now-t.Log.Keep*1e6)
+	earliest := earliestOf(t.Log, now)
 	for _, h := range t.Log.History {
 		if at >= earliest && at >= h.Since && (h.Until == 0 || at < h.Until) {
 			return h, nil
@@ -56,6 +68,9 @@ func (s *Service) ReadAsOf(ctx context.Context, r *coordinator.ReadRequest, done
 // writes to the copy before it deletes them.
 func (s *Service) readAsOf(ctx context.Context, r *coordinator.ReadRequest) (_ []byte, err error) {
 	defer budget.Recover(&err, "reading a table's history")
+	if r.Table.VersionsFrom != 0 {
+		return s.readVersions(ctx, r)
+	}
 	past, err := s.openPast(ctx, r)
 	if err != nil {
 		return nil, err
@@ -107,14 +122,19 @@ func (s *Service) openPast(ctx context.Context, r *coordinator.ReadRequest) (*pa
 	p.spec = storage.ReadSpec{Token: in.Token, Key: in.Key, Range: in.Range, Slices: in.Slices, Reverse: in.Reverse, After: in.After,
 		Now: p.at / 1e6, RowLimit: in.RowLimit, ByteLimit: in.ByteLimit}
 	log := p.table.Log
-	first, last := log.StreamOf(in.Token), log.StreamOf(in.Token)
-	if in.Key == nil {
-		first, last = log.StreamOf(in.Range.Start+1), log.StreamOf(in.Range.End)
-	}
+	first, last := streamsOf(log, in)
 	if fault.Planted("changes/past-read-before-the-watermark") {
 		return p, nil
 	}
 	return p, s.awaitIndexed(ctx, log, first, last, p.at)
+}
+
+// streamsOf returns the first and the last stream that have changes of what a spec reads.
+func streamsOf(log *schema.ChangeLog, spec *storage.ReadSpec) (first, last int) {
+	if spec.Key == nil {
+		return log.StreamOf(spec.Range.Start + 1), log.StreamOf(spec.Range.End)
+	}
+	return log.StreamOf(spec.Token), log.StreamOf(spec.Token)
 }
 
 // indexedPause is the pause between two looks at a stream whose versions are awaited.
@@ -175,22 +195,27 @@ var headerVersions = storage.Slice{Start: appendBlob(nil, []byte{kindHeader}), E
 // afterRow is behind all versions of a row.
 func afterRow(clustering []byte) []byte { return append(rowPrefix(clustering), 0xFF) }
 
-// versionSpec translates the read into one of the versions.
-func (p *pastRead) versionSpec() storage.ReadSpec {
-	spec := p.spec
-	spec.Storage, spec.Slices, spec.RowLimit = p.changes.Storage, nil, 0
-	if spec.ByteLimit = pageBytes; p.spec.RowLimit > 0 {
-		spec.RowLimit = versionsPerRow * p.spec.RowLimit
+// versionSlices returns the slices that have the versions of some slices' rows.
+func versionSlices(rows []storage.Slice) (list []storage.Slice) {
+	if len(rows) == 0 {
+		rows = []storage.Slice{{}}
 	}
-	for _, s := range p.spec.Slices {
+	for _, s := range rows {
 		slice := storage.Slice{Start: rowPrefix(s.Start)}
 		if s.End != nil {
 			slice.End = rowPrefix(s.End)
 		}
-		spec.Slices = append(spec.Slices, slice)
+		list = append(list, slice)
 	}
-	if spec.Slices == nil {
-		spec.Slices = []storage.Slice{{Start: rowPrefix(nil)}}
+	return list
+}
+
+// versionSpec translates the read into one of the versions.
+func (p *pastRead) versionSpec() storage.ReadSpec {
+	spec := p.spec
+	spec.Storage, spec.Slices, spec.RowLimit = p.changes.Storage, versionSlices(p.spec.Slices), 0
+	if spec.ByteLimit = pageBytes; p.spec.RowLimit > 0 {
+		spec.RowLimit = versionsPerRow * p.spec.RowLimit
 	}
 	if !spec.Reverse {
 		spec.Slices = append([]storage.Slice{headerVersions}, spec.Slices...)

@@ -67,7 +67,7 @@ func (t *Table) Declared() []*Column {
 
 // Star returns the columns of SELECT *.
 func (t *Table) Star() []*Column {
-	if t.SQL || t.HiddenKey() != nil {
+	if t.SQL || t.HiddenKey() != nil || t.VersionsFrom != 0 {
 		return t.Declared()
 	}
 	return t.Columns

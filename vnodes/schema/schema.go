@@ -141,6 +141,8 @@ type Table struct {
 
 	// AsOf, if not 0, makes this the table as it was at a time, in microseconds. No catalog has such a table.
 	AsOf int64
+	// VersionsFrom is not 0 in the table that Versions returns. It has the versions from this time up to AsOf.
+	VersionsFrom int64
 
 	// Of a view, which is in no keyspace's Tables (View.Of); else nil.
 	Base *Table

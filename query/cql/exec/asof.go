@@ -2,20 +2,33 @@ package exec
 
 import "github.com/nodedb/nodedb/query/cql/plan"
 
-// inThePast returns a SELECT with AS OF SYSTEM TIME as one of the table at that time, at which TTLs are judged too. Later
-// pages keep the time of the first.
+// inThePast returns a SELECT with AS OF SYSTEM TIME or FOR SYSTEM_TIME as one of the table at that time. TTLs are judged
+// at that time too, or at the start of a period. Later pages keep the times of the first.
 func (r *request) inThePast(sel *plan.Select) (*plan.Select, error) {
 	if sel.AsOf == nil {
 		return sel, nil
 	}
-	at, err := sel.AsOf.Time(&r.env, r.x.cluster.Timestamp())
+	period, err := sel.AsOf.Period(&r.env, r.x.cluster.Timestamp())
 	if err != nil {
 		return nil, err
 	}
-	if state, err := decodePageState(r.params.PageState); err == nil && state.asOf > 0 {
-		at = state.asOf
+	if r.params.Period.To != 0 {
+		period = r.params.Period
+	} else if state, err := decodePageState(r.params.PageState); err == nil && state.past.To > 0 {
+		if (state.past.From == 0) != (period.From == 0) {
+			return nil, badState("it belongs to another statement")
+		}
+		period = state.past
 	}
 	past, table := *sel, *sel.Table
-	past.Table, table.AsOf, r.env.Now = &table, at, at/1e6
+	past.Table, table.VersionsFrom, table.AsOf = &table, period.From, period.To
+	switch {
+	case period.From == 0:
+		r.env.Now = period.To / 1e6
+	case period.From > 0:
+		r.env.Now = period.From / 1e6
+	default: // before all retained versions
+		r.env.Now = max(table.Log.History[0].Since/1e6, period.To/1e6-table.Log.Keep)
+	}
 	return &past, nil
 }

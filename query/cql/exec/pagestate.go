@@ -14,13 +14,14 @@ import (
 
 // pageState is where a SELECT goes on. Its bytes are opaque to clients and good on any node:
 //
-//	| version u8 = 1 | statement u64 | flags u8 | left uvarint | emitted uvarint | [as of i64] | position | checksum u32 |
+//	| version u8 = 1 | statement u64 | flags u8 | left uvarint | emitted uvarint | [as of i64] | [since i64] | position | checksum u32 |
 //
 //	statement  hash of the text, its keyspace and the bound values
-//	flags      bit 0: the position's partition has shown live rows already; bit 1: there is a LIMIT; bit 2: as of
+//	flags      bit 0: the position's partition has shown live rows already; bit 1: there is a LIMIT; bit 2: as of; bit 3: since
 //	left       rows that LIMIT still allows; without one, which table it is (tableMark), or 0 from older nodes, who look at neither
 //	emitted    rows of the position's partition given so far, for PER PARTITION LIMIT
 //	as of      the time of AS OF SYSTEM TIME, which may be relative to the first page
+//	since      the start of FOR SYSTEM_TIME's period, which ends at as of
 //	checksum   CRC-32C of all before it
 const pageVersion = 1
 
@@ -28,6 +29,7 @@ const (
 	pageSawRow = 1 << iota
 	pageLimited
 	pageAsOf
+	pageSince
 )
 
 // MaxPageState bounds a page state's bytes: a position has a partition key and a clustering key of at most 64 KiB each,
@@ -40,7 +42,7 @@ type pageState struct {
 	left      int    // -1: no limit
 	table     uint32 // tableMark, where there is no limit
 	emitted   int
-	asOf      int64
+	past      plan.Period
 	position  row.Position
 }
 
@@ -56,8 +58,11 @@ func (s *pageState) append(dst []byte) []byte {
 	if s.left >= 0 {
 		flags |= pageLimited
 	}
-	if s.asOf != 0 {
+	if s.past.To != 0 {
 		flags |= pageAsOf
+	}
+	if s.past.From != 0 {
+		flags |= pageSince
 	}
 	dst = append(dst, flags)
 	left := uint64(s.table)
@@ -66,8 +71,10 @@ func (s *pageState) append(dst []byte) []byte {
 	}
 	dst = binary.AppendUvarint(dst, left)
 	dst = binary.AppendUvarint(dst, uint64(s.emitted))
-	if s.asOf != 0 {
-		dst = binary.BigEndian.AppendUint64(dst, uint64(s.asOf))
+	for _, at := range [...]int64{s.past.To, s.past.From} {
+		if at != 0 {
+			dst = binary.BigEndian.AppendUint64(dst, uint64(at))
+		}
 	}
 	dst = s.position.Append(dst)
 	return binary.BigEndian.AppendUint32(dst, crc32.Checksum(dst[from:], castagnoli))
@@ -93,7 +100,7 @@ func decodePageState(b []byte) (*pageState, error) {
 	s := &pageState{statement: binary.BigEndian.Uint64(body[1:]), left: -1}
 	flags, rest := body[9], body[10:]
 	left, n := binary.Uvarint(rest)
-	if flags > 7 || n <= 0 || left > 1<<31 {
+	if flags >= 2*pageSince || n <= 0 || left > 1<<31 {
 		return nil, badState("its bytes are damaged")
 	}
 	emitted, m := binary.Uvarint(rest[n:])
@@ -107,7 +114,10 @@ func decodePageState(b []byte) (*pageState, error) {
 		s.table = uint32(left)
 	}
 	if rest = rest[n+m:]; flags&pageAsOf != 0 && len(rest) >= 8 {
-		s.asOf, rest = int64(binary.BigEndian.Uint64(rest)), rest[8:]
+		s.past.To, rest = int64(binary.BigEndian.Uint64(rest)), rest[8:]
+	}
+	if flags&pageSince != 0 && len(rest) >= 8 {
+		s.past.From, rest = int64(binary.BigEndian.Uint64(rest)), rest[8:]
 	}
 	var err error
 	if s.position, rest, err = row.DecodePosition(rest); err != nil || len(rest) > 0 {

@@ -98,7 +98,7 @@ func (w *walk) result(res *Result) {
 	}
 	if w.next != nil && o.left != 0 {
 		w.next.statement, w.next.left, w.next.table = statementHash(r.plan.Hash, &r.env), o.left, tableMark(w.sel.Table)
-		w.next.asOf = w.sel.Table.AsOf
+		w.next.past = plan.Period{From: w.sel.Table.VersionsFrom, To: w.sel.Table.AsOf}
 		res.PageState = w.next.append(nil)
 	}
 }

@@ -6,41 +6,96 @@ import (
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// AsOf is the time of AS OF SYSTEM TIME.
+// AsOf is the clause AS OF SYSTEM TIME or FOR SYSTEM_TIME.
 type AsOf struct {
+	from *moment // nil unless it has BETWEEN
+	to   moment
+	all  bool
+}
+
+// Period is an evaluated AsOf, in microseconds: schema.Table's VersionsFrom and AsOf.
+type Period struct{ From, To int64 }
+
+type moment struct {
 	at    int64         // a constant, in microseconds, which is finer than a timestamp
 	ago   time.Duration // or a constant before now
 	value *Expr         // or a timestamp
 }
 
-func (c *compiler) asOf(st *cql.Select, s *Select) (err error) {
-	if st.AsOf == nil {
+// usePast checks that a SELECT's table has a past, and replaces the table by that of its versions if those are read.
+func (c *compiler) usePast(st *cql.Select) error {
+	t := c.table
+	switch {
+	case st.AsOf == nil && !st.Versions:
+		return nil
+	case t.View != nil || t.Virtual:
+		return at(st.Table, "Cannot read the past of %s.%s: materialized views and system tables have no history", t.Keyspace, t.Name)
+	case t.Log == nil || t.Log.Keep == 0:
+		return at(st.Table, "Table %s.%s keeps no history. To keep one from now on, run ALTER TABLE %[1]s.%[2]s WITH history = '7d'",
+			t.Keyspace, t.Name)
+	case !st.Versions:
 		return nil
 	}
-	if c.table.View != nil || c.table.Virtual || s.Near != nil {
-		return at(st.AsOf, "AS OF SYSTEM TIME is not supported on materialized views, system tables or vector searches")
+	versions, err := t.Versions()
+	if err != nil {
+		return at(st.Table, "%v", err)
+	}
+	c.table = versions
+	for i, col := range versions.Columns {
+		c.ordinal[col] = i
+	}
+	return nil
+}
+
+func (c *compiler) asOf(st *cql.Select, s *Select) (err error) {
+	switch {
+	case st.AsOf == nil && !st.Versions:
+		return nil
+	case s.Near != nil:
+		return at(st.Table, "A vector search cannot read the past of a table")
+	case s.Reverse && st.Versions:
+		return at(st.OrderBy[0].Column, "In CQL, ORDER BY cannot reverse the versions of FOR SYSTEM_TIME")
+	case st.AsOf == nil:
+		s.AsOf = &AsOf{all: true}
+		return nil
 	}
 	s.AsOf = &AsOf{}
-	if constant, ok := st.AsOf.(*cql.Constant); ok && constant.Type == cql.String {
-		if exact, err := time.Parse(time.RFC3339Nano, constant.Text); err == nil {
-			s.AsOf.at = max(exact.UnixMicro(), 1)
-			return nil
+	if st.Since != nil {
+		from, err := c.moment(st.Since, "[since]")
+		if err != nil {
+			return err
 		}
-		if before, ok := strings.CutPrefix(constant.Text, "-"); ok {
-			if s.AsOf.ago, ok = parseAgo(before); !ok {
-				return at(st.AsOf, "Invalid time '%s': expected a duration such as '-90s', '-1h30m' or '-2d', or a timestamp", constant.Text)
-			}
-			return nil
-		}
+		s.AsOf.from = &from
 	}
-	s.AsOf.value, err = c.expr(st.AsOf, types.TimestampType, "[as_of]")
+	s.AsOf.to, err = c.moment(st.AsOf, "[as_of]")
 	return err
 }
 
-func parseAgo(text string) (time.Duration, bool) {
+func (c *compiler) moment(e cql.Expr, name string) (m moment, err error) {
+	if call, ok := e.(*cql.Call); ok && call.Name.Name == "now" && call.Name.Keyspace == "" && len(call.Args) == 0 {
+		return m, nil
+	}
+	if constant, ok := e.(*cql.Constant); ok && constant.Type == cql.String {
+		if exact, err := time.Parse(time.RFC3339Nano, constant.Text); err == nil {
+			return moment{at: max(exact.UnixMicro(), 1)}, nil
+		}
+		if before, ok := strings.CutPrefix(constant.Text, "-"); ok {
+			if m.ago, ok = ParseAgo(before); !ok {
+				return m, at(e, "Invalid time '%s': expected a duration such as '-90s', '-1h30m' or '-2d', or a timestamp", constant.Text)
+			}
+			return m, nil
+		}
+	}
+	m.value, err = c.expr(e, types.TimestampType, name)
+	return m, err
+}
+
+// ParseAgo reads a duration such as 90s, 1h30m or 2d.
+func ParseAgo(text string) (time.Duration, bool) {
 	unit := time.Duration(1)
 	if days, ok := strings.CutSuffix(text, "d"); ok {
 		text, unit = days+"h", 24
@@ -49,17 +104,28 @@ func parseAgo(text string) (time.Duration, bool) {
 	return d * unit, err == nil && d >= 0 && d < (1<<63-1)/24
 }
 
-// Time evaluates the clause, in microseconds. The result is above 0.
-func (a *AsOf) Time(env *Env, now int64) (int64, error) {
-	switch {
-	case a.at != 0:
-		return a.at, nil
-	case a.value == nil:
-		return max(now-a.ago.Microseconds(), 1), nil
+// Period evaluates the clause.
+func (a *AsOf) Period(env *Env, now int64) (p Period, err error) {
+	if p.To, err = a.to.eval(env, now); a.all {
+		p.From = schema.AllVersions
 	}
-	value, err := a.value.Eval(env)
+	if err == nil && a.from != nil {
+		p.From, err = a.from.eval(env, now)
+	}
+	return p, err
+}
+
+// eval returns a time above 0.
+func (m *moment) eval(env *Env, now int64) (int64, error) {
+	switch {
+	case m.at != 0:
+		return m.at, nil
+	case m.value == nil:
+		return max(now-m.ago.Microseconds(), 1), nil
+	}
+	value, err := m.value.Eval(env)
 	if err == nil && len(value) != 8 {
-		err = wire.Errorf(wire.CodeInvalid, "Invalid null or unset value for AS OF SYSTEM TIME")
+		err = wire.Errorf(wire.CodeInvalid, "Invalid null or unset value for the time at which the table is read")
 	}
 	if err != nil {
 		return 0, err

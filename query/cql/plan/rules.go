@@ -29,6 +29,9 @@ func (k *Check) Violated(t *schema.Table, value []byte) error {
 		where(k.At), k.Column.Name, t.Keyspace, t.Name, k.Text).WithState(state)
 }
 
+// ChecksOf returns the constraints of a table's columns.
+func ChecksOf(t *schema.Table) []Check { return checksOf(t, cql.Pos{}) }
+
 func checksOf(t *schema.Table, at cql.Pos) (list []Check) {
 	for _, col := range t.Columns {
 		if col.Kind < schema.Static && col.HasLimit() {

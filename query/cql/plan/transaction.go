@@ -140,7 +140,7 @@ func (c *compiler) transactionRead(st *cql.Select) (*Select, error) {
 	switch {
 	case len(st.GroupBy) > 0:
 		return nil, at(st, "No GROUP BY clause allowed within a transaction")
-	case st.AsOf != nil:
+	case st.AsOf != nil || st.Versions:
 		return nil, at(st, "No AS OF SYSTEM TIME clause allowed within a transaction")
 	case len(st.OrderBy) > 0:
 		return nil, at(st, "No ORDER BY clause allowed within a transaction")

@@ -323,10 +323,7 @@ func (p *parser) selectStatement(at Pos) Statement {
 	}
 	p.expect("FROM")
 	st.Table = p.qualified("a table")
-	if l := p.lex; p.is("AS") && l.next().sym == "OF" {
-		p.expect("AS", "OF", "SYSTEM", "TIME")
-		st.AsOf = p.value()
-	}
+	p.systemTime(st)
 	if p.accept("WHERE") {
 		st.Where = p.where()
 	}
@@ -336,6 +333,26 @@ func (p *parser) selectStatement(at Pos) Statement {
 	}
 	p.selectTail(st)
 	return st
+}
+
+// systemTime reads AS OF SYSTEM TIME or FOR SYSTEM_TIME, if one comes.
+func (p *parser) systemTime(st *Select) {
+	switch l := p.lex; {
+	case p.is("AS") && l.next().sym == "OF":
+		p.expect("AS", "OF", "SYSTEM", "TIME")
+		st.AsOf = p.value()
+	case p.is("FOR") && l.next().sym == "SYSTEM_TIME":
+		p.expect("FOR", "SYSTEM_TIME")
+		if st.Versions = !p.accept("AS"); !st.Versions {
+			p.expect("OF")
+			st.AsOf = p.value()
+		} else if !p.accept("ALL") {
+			p.expect("BETWEEN")
+			st.Since = p.value()
+			p.expect("AND")
+			st.AsOf = p.value()
+		}
+	}
 }
 
 // selectTail reads what comes behind GROUP BY.

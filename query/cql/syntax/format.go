@@ -63,7 +63,15 @@ func (w *printer) selectStatement(st *Select) {
 	w.selectors(st.Selectors)
 	w.words(" FROM ")
 	w.qualified(st.Table)
-	w.optional(" AS OF SYSTEM TIME ", st.AsOf)
+	switch {
+	case st.Since != nil:
+		w.optional(" FOR SYSTEM_TIME BETWEEN ", st.Since)
+		w.optional(" AND ", st.AsOf)
+	case st.Versions:
+		w.words(" FOR SYSTEM_TIME ALL")
+	default:
+		w.optional(" AS OF SYSTEM TIME ", st.AsOf)
+	}
 	w.where(" WHERE ", st.Where)
 	if len(st.GroupBy) > 0 {
 		w.exprs(" GROUP BY ", st.GroupBy, "")

@@ -229,7 +229,9 @@ type Select struct {
 	JSON, Distinct    bool
 	Selectors         []Selector // empty: *
 	Table             Name
-	AsOf              Expr // AS OF SYSTEM TIME; nil without
+	AsOf              Expr // AS OF SYSTEM TIME, or the end of FOR SYSTEM_TIME BETWEEN; nil without
+	Since             Expr // the start of that period
+	Versions          bool // FOR SYSTEM_TIME BETWEEN or ALL
 	Where             []Relation
 	GroupBy           []Expr // Columns, or Calls on them
 	OrderBy           []Ordering
