@@ -34,23 +34,31 @@ func (b *binder) from(f *syntax.From, s *scope) relation {
 	case f.Calls != nil:
 		return b.expand(relation{node: &operators.One{}}, f, s.inner(s.before))
 	}
+	defer b.inThePast(f.Time)()
 	for _, d := range slices.Backward(s.with) {
 		if f.Keyspace == "" && d.Alias == f.Name {
+			b.checkDefinition(f, d)
 			return b.read(d).named(f)
 		}
 	}
 	if r, ok := b.view(f); ok {
+		if f.Time != nil && f.Time.Versions {
+			operators.FailAs("42809", "%s is a view, but only the rows of a table have versions", f.Name)
+		}
 		return r.named(f)
 	}
 	if r, ok := b.catalog(f); ok {
+		if b.past != nil {
+			operators.FailAs(sqlstate.FeatureNotSupported, "cannot read the past of %s: system tables have no history", f.Name)
+		}
 		return r.named(f)
 	}
 	return b.table(f).named(f)
 }
 
 func (b *binder) table(f *syntax.From) relation {
-	all := b.use("SELECT * FROM %s", quote(f.Keyspace, f.Name))
-	scan := &Scan{Number: len(b.Scans), Table: all.Body.(*plan.Select).Table}
+	all := b.use("SELECT * FROM %s%s", quote(f.Keyspace, f.Name), b.past.clause())
+	scan := &Scan{Number: len(b.Scans), Table: all.Body.(*plan.Select).Table, Past: b.past}
 	b.Scans = append(b.Scans, scan)
 	r := relation{node: scan}
 	columns := all.Columns
@@ -58,6 +66,9 @@ func (b *binder) table(f *syntax.From) relation {
 		for _, key := range slices.Concat(t.PartitionKey, t.Clustering) {
 			columns = append(slices.Clip(columns), plan.ColumnSpec{Name: key.Name, Type: key.Type})
 		}
+	} else if t.VersionsFrom != 0 {
+		key := t.Clustering[len(t.Clustering)-1]
+		columns = append(slices.Clip(columns), plan.ColumnSpec{Name: key.Name, Type: key.Type})
 	}
 	for i, c := range columns {
 		e := b.column(c.Name, scan.TypeOf(c))

@@ -132,6 +132,9 @@ func (s *Scan) isAnalysed(c *schema.Column) bool {
 // byIndex gives the reads by a global index, or the read of one value of a local index that compares as SQL does; nil:
 // there is none.
 func (s *Scan) byIndex(x *operators.Run) *Keys {
+	if s.Past != nil { // indexes have only the present
+		return nil
+	}
 	if k := s.byGlobalIndex(x); k != nil {
 		return k
 	}

@@ -14,11 +14,15 @@ type definition struct {
 	*syntax.From
 	relation
 	read bool
+	past *Past // the time at which its query is read
 	// again binds the query anew. It is set if the query depends on outer columns, and so cannot be shared.
 	again func() relation
 }
 
 func (b *binder) query(q *syntax.Query, s *scope) (r relation) {
+	if q.Select != nil {
+		defer b.inThePast(q.Select.Time)()
+	}
 	s = s.inner(nil)
 	for _, f := range q.With {
 		s.with = append(slices.Clip(s.with), b.define(f, q.Recursive, s.inner(nil)))
@@ -56,7 +60,7 @@ func (b *binder) rereadable(f *syntax.From, s *scope, several bool) *definition 
 
 // share binds a query that is computed once for all its readers, unless it depends on outer columns.
 func (b *binder) share(f *syntax.From, several bool, bind func() relation) *definition {
-	d, r := &definition{From: f}, bind()
+	d, r := &definition{From: f, past: b.past}, bind()
 	if several && free(r.node).Empty() {
 		r.node = &operators.Shared{Name: f.Alias, Input: r.node, Columns: operators.ColumnsOf(r.exprs()...)}
 	} else {
@@ -72,7 +76,7 @@ func (b *binder) recursion(f *syntax.From, s *scope) relation {
 		delete(b.loose, c) // later rounds put values there
 	}
 	last := &operators.Given{Name: "Previous iteration of " + f.Alias, Columns: operators.ColumnsOf(first.exprs()...)}
-	self := &definition{From: f, relation: relation{last, first.fields}.named(f)}
+	self := &definition{From: f, past: b.past, relation: relation{last, first.fields}.named(f)}
 	next := b.query(f.Query.Right, &scope{outer: s, with: append(slices.Clip(s.with), self)})
 	if !self.read {
 		return b.combine(f.Query, first, next)

@@ -18,6 +18,7 @@ type Source interface {
 type Scan struct {
 	Number    int // in Statement.Scans
 	Table     *schema.Table
+	Past      *Past // nil: the present
 	Selectors []Selector
 	Where     []*operators.Expr
 	Reduction
@@ -35,7 +36,8 @@ type Selector struct {
 	Tag      string // the name in tags['name'] of a series table, whose value is in the partition key; else ""
 }
 
-func (s *Scan) name() string { return quote(s.Table.Keyspace, s.Table.Name) }
+// name is what follows FROM in the scan's CQL.
+func (s *Scan) name() string { return quote(s.Table.Keyspace, s.Table.Name) + s.Past.clause() }
 
 // Title is the table's name, for people.
 func (s *Scan) Title() string { return s.Table.Keyspace + "." + s.Table.Name }
@@ -63,7 +65,7 @@ func (s *Scan) Explain(x *operators.Run, need operators.Set) string {
 	for _, c := range s.Reads(need) {
 		names = append(names, c.Name)
 	}
-	line := "Scan " + s.Title() + " (" + strings.Join(names, ", ") + ")"
+	line := "Scan " + s.Title() + " (" + strings.Join(names, ", ") + ")" + s.Past.explain()
 	if k := s.Keys(x); k != nil && k.Global {
 		line += " by global index " + k.Index
 	} else if k != nil {

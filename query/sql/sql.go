@@ -78,6 +78,7 @@ type binder struct {
 	parts   int
 	defines *syntax.From  // the innermost definition of WITH that is being bound
 	written *schema.Table // by the statement
+	past    *Past         // the time at which tables are read here; nil: the present
 	within  []string      // the views that are
 }
 
@@ -129,7 +130,7 @@ func (b *binder) statement(st *syntax.Statement) (err error) {
 	default:
 		r = b.query(st.Query, &scope{})
 	}
-	switch {
+	switch b.refuseMasksFromThePast(); {
 	case st.Key != "":
 		b.create(st, b.report(b.printed(r)))
 	case b.Write != nil && !b.Write.Returns:

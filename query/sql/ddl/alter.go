@@ -49,6 +49,11 @@ func (s *script) act(t *schema.Table, a *syntax.Action) error {
 		return s.renameTable(t, a.To)
 	case syntax.ResetReadOnly:
 		return s.add(sqlPlan(t, schema.SQLChange{ReadOnly: new(false)}))
+	case syntax.SetOptions:
+		if len(a.Table.Options) == 0 {
+			return nil
+		}
+		return s.addCQL("ALTER TABLE " + nameOf(t) + withOptions("", a.Table.Options))
 	case syntax.SetOwner:
 		s.notice(noOwners)
 		return nil

@@ -3,6 +3,7 @@ package ddl
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -103,7 +104,27 @@ func (s *script) addCreate(k *schema.Keyspace, name string, columns []*schema.Co
 	if err != nil {
 		return err
 	}
-	return s.addCQL(text + s.tableOptions(k, columns))
+	options := s.tableOptions(k, columns)
+	if s.Table != nil {
+		options = withOptions(options, s.Table.Options)
+	}
+	return s.addCQL(text + options)
+}
+
+// withOptions adds table options to CQL's WITH clause, which may be empty.
+func withOptions(clause string, options map[string]string) string {
+	for _, name := range slices.Sorted(maps.Keys(options)) {
+		value := options[name]
+		if spelled := map[string]string{"on": "true", "off": "false"}[value]; spelled != "" && name == schema.OptionCDC {
+			value = spelled
+		}
+		keyword := " AND "
+		if clause == "" {
+			keyword = " WITH "
+		}
+		clause += keyword + name + " = " + literal(value)
+	}
+	return clause
 }
 
 func (s *script) createText(name string, columns []*schema.Column, definitions []string, key [][]string) (string, error) {

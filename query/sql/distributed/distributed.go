@@ -162,6 +162,9 @@ func (r *Runner) begin(ctx context.Context, p *plan.Plan, params *exec.Params) (
 	if q.Groups && !r.exec.Guardrails().GroupBy {
 		return nil, errors.New("guardrail group_by violated: GROUP BY is not allowed (group_by_enabled)")
 	}
+	if err := q.fixPeriods(ctx); err != nil {
+		return nil, err
+	}
 	c, err := r.open(q)
 	if err != nil {
 		return nil, err

@@ -25,6 +25,8 @@ type terms struct {
 	Identity string
 	Seconds  int64 // now, for TTLs
 	Millis   int64 // now, for functions
+
+	Periods []plan.Period `msgpack:",omitempty"` // for each scan, if any reads the past
 }
 
 // query is one run of a statement.

@@ -144,6 +144,9 @@ func (q *query) Scan(x *operators.Run, node *sql.Scan, need operators.Set, yield
 	if !ended {
 		return
 	}
+	if node.Past != nil { // its size says nothing about the table's
+		return
+	}
 	rows := progress.rows
 	if node.Table.Series != nil {
 		if where == node.ByToken() {
@@ -342,7 +345,7 @@ func (s *scan) page(ctx context.Context, t *task) page {
 	cached := false
 	if s.node.Table.Series != nil {
 		p, cached = s.seriesPage(ctx, t)
-	} else {
+	} else if s.node.Past == nil { // the cache has only the present
 		p, cached = s.cachedPage(ctx, t)
 	}
 	if !cached {
@@ -387,7 +390,7 @@ func (s *scan) read(ctx context.Context, x *exec.Executor, p *plan.Plan, values 
 // readPage is read for a page of any size. It completes params.
 func (s *scan) readPage(ctx context.Context, x *exec.Executor, p *plan.Plan, params *exec.Params) (page *operators.Batch, next []byte) {
 	params.Level, params.Identity = s.terms.Level, s.terms.Identity
-	params.HasNow, params.NowSeconds = true, s.terms.Seconds
+	params.HasNow, params.NowSeconds, params.Period = true, s.terms.Seconds, s.period()
 	res := operators.Must(x.Run(ctx, p, params))
 	defer res.Release()
 	for i, warning := range res.Warnings { // of collection_sum; CQL's guardrails for pages don't apply to SQL

@@ -6,7 +6,8 @@ type TableDefinition struct {
 	Key     [][]string // the partition key, then each clustering column; nil: none was declared
 	Checks  []*Expr
 	Unique  []IndexDefinition
-	Series  string // the text of CQL's WITH …, if that has the series option
+	Series  string            // the text of CQL's WITH …, if that has the series option
+	Options map[string]string // history and cdc
 
 	// Of CREATE TABLE … AS:
 	Query  string   // its text
@@ -42,6 +43,7 @@ const (
 	ResetReadOnly              //
 	AddUnique                  // Table: the constraint
 	DropConstraint             // To: its name
+	SetOptions                 // Table: the options
 )
 
 // Action is one action of ALTER TABLE.
@@ -70,7 +72,6 @@ var (
 		{"partition by", "PARTITION BY is not supported: every table is partitioned by the first column of its primary key"},
 		{"inherits", "inheritance is not supported"},
 		{"tablespace", "TABLESPACE is not supported: create the table without it, then run ALTER TABLE … WITH tablespace = 'NAME'"},
-		{"with (", "storage parameters are not supported: remove WITH (…)"},
 	}
 )
 
@@ -82,9 +83,9 @@ func (p *parser) createTable(d *DDL) {
 			p.tableElement(t)
 			return true
 		})
-		if p.accept("with", "(", "fillfactor", "=") { // it only tunes PostgreSQL's storage, and pgbench sends it
-			p.integer()
-			p.expect(")")
+		if p.is("with", "(") {
+			p.next()
+			t.Options = p.logParameters(false)
 		}
 		p.refuseAny(lackingTableClauses)
 		t.Series = p.seriesOptions()
@@ -274,6 +275,8 @@ func (p *parser) action() Action {
 		a.Verb, a.To = SetOwner, p.name()
 	case p.accept("reset", "(", "read_only", ")"):
 		a.Verb = ResetReadOnly
+	case p.is("set", "("), p.is("reset", "("):
+		a.Verb, a.Table.Options = SetOptions, p.logParameters(p.next() == "reset")
 	case p.is("set", "schema"):
 		p.refuse("a table cannot move to another schema: copy it with CREATE TABLE … AS")
 	default:

@@ -124,13 +124,13 @@ func (p *parser) table() *From {
 		}
 	}
 	f.Ordinality = f.Calls != nil && p.accept("with", "ordinality")
-	if p.isSample() {
+	if p.forSystemTime(f); p.isSample() {
 		p.sample(f)
 	} else if alias := p.alias(); alias != "" {
 		if f.Alias = alias; p.is("(") {
 			f.Columns = p.names()
 		}
-		if p.isSample() {
+		if p.forSystemTime(f); p.isSample() {
 			p.sample(f)
 		}
 	}

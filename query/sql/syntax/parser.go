@@ -254,6 +254,9 @@ func (p *parser) label() string {
 }
 
 func (p *parser) alias() string {
+	if p.isAsOfSystemTime() {
+		return ""
+	}
 	isKeyword := slices.Contains(clauses, p.token.text) || slices.Contains(p.stops, p.token.text) || p.isAsOf()
 	if p.accept("as") || p.isName() && (p.token.kind == quoted || !isKeyword) {
 		return p.label()

@@ -155,6 +155,7 @@ func (p *parser) selection() *Select {
 	}
 	if p.accept("from") {
 		s.From = p.fromList()
+		s.Time = p.asOfSystemTime()
 	}
 	p.evident = p.evident || s.From != nil && (s.From.Join != "" || s.From.Alias != "" && (p.is("where") || p.is("order") || p.is("limit") || p.is(";") || p.token.kind == end))
 	if p.accept("where") {

@@ -48,6 +48,7 @@ type Select struct {
 	DistinctOn    []*Expr
 	Items         []Item
 	From          *From
+	Time          *SystemTime // AS OF SYSTEM TIME
 	Where, Having *Expr
 	Group         []*Expr // may hold the calls ROLLUP, CUBE, GROUPING SETS and ROW
 	GroupDistinct bool    // equal grouping sets count once
@@ -65,10 +66,11 @@ type From struct {
 	At             int
 	Keyspace, Name string
 	Query          *Query
-	Lateral        bool    // Query may refer to the tables before it
-	Calls          []*Expr // of functions, whose rows are put side by side
-	Ordinality     bool    // those rows are numbered
-	Sample, Seed   *Expr   // TABLESAMPLE's percentage, and REPEATABLE
+	Lateral        bool        // Query may refer to the tables before it
+	Calls          []*Expr     // of functions, whose rows are put side by side
+	Ordinality     bool        // those rows are numbered
+	Sample, Seed   *Expr       // TABLESAMPLE's percentage, and REPEATABLE
+	Time           *SystemTime // FOR SYSTEM_TIME
 	Alias          string
 	Columns        []string
 

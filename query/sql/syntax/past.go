@@ -1,0 +1,73 @@
+package syntax
+
+// SystemTime says that tables are read as they were at a time, or that the versions of their rows are read.
+type SystemTime struct {
+	At       int
+	Versions bool
+	From, To *Expr // only To without Versions; neither for ALL
+}
+
+func (p *parser) isAsOfSystemTime() bool { return p.is("as", "of", "system", "time") }
+
+// asOfSystemTime reads the clause that follows the tables of FROM, if it comes.
+func (p *parser) asOfSystemTime() *SystemTime {
+	at := p.token.at
+	if !p.accept("as", "of", "system", "time") {
+		return nil
+	}
+	p.evident = true
+	s := &SystemTime{At: at, To: p.above(levelMembership)}
+	if p.is(",") || p.isJoin() || p.is("on") {
+		p.failf("AS OF SYSTEM TIME follows the last table of FROM, and applies to all of them; " +
+			"for one table, write FOR SYSTEM_TIME AS OF after its name")
+	}
+	return s
+}
+
+// forSystemTime reads the clause that follows one table or its alias, if it comes.
+func (p *parser) forSystemTime(f *From) {
+	if !p.is("for", "system_time") {
+		return
+	}
+	if p.evident = true; f.Name == "" || f.Calls != nil || f.Time != nil {
+		p.failf("FOR SYSTEM_TIME can be applied only to a table or a view, and only once")
+	}
+	f.Time = &SystemTime{At: p.token.at, Versions: true}
+	switch p.expect("for", "system_time"); {
+	case p.accept("as", "of"):
+		f.Time.Versions, f.Time.To = false, p.above(levelMembership)
+	case p.accept("between"):
+		f.Time.From = p.above(levelMembership)
+		p.expect("and")
+		f.Time.To = p.above(levelMembership)
+	case !p.accept("all"):
+		p.expected("AS OF, BETWEEN or ALL")
+	}
+}
+
+// logParameters reads the parentheses of WITH, SET or RESET, and returns the options of the change log in them.
+func (p *parser) logParameters(reset bool) map[string]string {
+	options := map[string]string{}
+	enclosed(p, func() bool {
+		off, known := map[string]string{"history": "off", "cdc": "false"}[p.token.text]
+		switch {
+		case !reset && p.accept("fillfactor", "="): // it only tunes PostgreSQL's storage, and pgbench sends it
+			p.integer()
+			return true
+		case !known:
+			p.refuse("storage parameters are not supported, except for history and cdc")
+		}
+		switch name := p.next(); {
+		case reset:
+			options[name] = off
+		case !p.accept("="):
+			options[name] = "true"
+		case p.token.kind == text || p.token.kind == word || p.token.kind == number:
+			options[name] = p.next()
+		default:
+			p.expected("a value such as '7d' or true")
+		}
+		return true
+	})
+	return options
+}
