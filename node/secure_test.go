@@ -70,6 +70,7 @@ var who = map[string]string{
 	"restoreCatalog": "superusers", "hiddenRows": "superusers", "checkBucket": "superusers",
 	"logHeads": "superusers", "logBatches": "superusers", "replicaRanges": "superusers", "replicaRows": "superusers",
 	"query": "logins", "batch": "logins", "load": "grants", "changes": "grants", "schema": "logins", "ring": "logins", "metrics": "logins", "openapi": "logins",
+	"undo": "grants", "undo-changes": "grants",
 	"promWrite": "grants", "promQuery": "grants", "promQueryRange": "grants", "promSeries": "grants", "promLabels": "grants",
 	"promLabelValues": "grants", "promMetadata": "grants",
 	"promFormat": "logins", "promBuildInfo": "logins", "promRules": "logins", "promAlerts": "logins", "promExemplars": "logins",
@@ -83,7 +84,11 @@ func TestWhoMayUseHTTP(t *testing.T) {
 	const address = "127.46.1.1"
 	password := secured(t, address)
 	ask := func(method, path, user, password string) (int, []byte) {
-		r, err := http.NewRequestWithContext(t.Context(), method, "http://"+at(address, httpPort)+path, strings.NewReader(""))
+		sent := ""
+		if path == "/v1/undo/k.t" {
+			sent = "{}"
+		}
+		r, err := http.NewRequestWithContext(t.Context(), method, "http://"+at(address, httpPort)+path, strings.NewReader(sent))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -125,7 +130,8 @@ func TestWhoMayUseHTTP(t *testing.T) {
 	for path, methods := range doc.Paths {
 		for method, op := range methods {
 			seen[op.OperationID] = true
-			filled := strings.NewReplacer("changes/{table}", "changes/k.t", "{keyspace}", "k", "{table}", "t", "{host_id}", "127.46.1.9").Replace(path)
+			filled := strings.NewReplacer("changes/{table}", "changes/k.t", "undo/{table}", "undo/k.t",
+				"{keyspace}", "k", "{table}", "t", "{host_id}", "127.46.1.9").Replace(path)
 			if strings.HasPrefix(op.OperationID, "influx-") {
 				filled += "?db=k&bucket=k&q=CREATE+DATABASE+influx"
 			}

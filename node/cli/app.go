@@ -24,7 +24,7 @@ import (
 // Exit statuses (the shell documents its own).
 const (
 	exitFailed  = 1
-	exitRejects = 2 // load: some rows went to the rejects file
+	exitRejects = 2 // load: some rows went to the rejects file; undo: some cells were skipped
 	exitDiffers = 3 // repair --verify and import --verify found a difference
 	exitDamaged = 3 // scrub found damage
 	exitFault   = 3 // doctor found a fault

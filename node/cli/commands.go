@@ -14,7 +14,7 @@ func Commands(flights fs.FS) []*cli.Command {
 	return slices.Concat(
 		group("Run and query", StartCommand(), DemoCommand(flights), login(ShellCommand())),
 		group("Move data", login(LoadCommand()), login(UnloadCommand()), login(ImportCommand()),
-			login(BackupCommand(p)), login(RestoreCommand(p)), login(ChangesCommand(p))),
+			login(BackupCommand(p)), login(RestoreCommand(p)), login(ChangesCommand(p)), login(UndoCommand())),
 		group("Inspect a cluster", login(StatusCommand()), login(DoctorCommand(p)), HealthCommand(),
 			login(HotCommand()), login(TablespacesCommand()), login(TombstonesCommand())),
 		group("Add and remove nodes", login(RingCommand()), login(DecommissionCommand()), login(RemoveCommand()),

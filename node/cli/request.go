@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bytes"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -41,10 +42,18 @@ const maxProblem = 64 << 10
 
 // openNode asks a node's HTTP API and gives the body of a good answer.
 func openNode(ctx context.Context, c *cli.Context, method, host, path string) (io.ReadCloser, error) {
+	return sendToNode(ctx, c, method, host, path, nil)
+}
+
+// sendToNode is openNode for a request with a body in JSON.
+func sendToNode(ctx context.Context, c *cli.Context, method, host, path string, body []byte) (io.ReadCloser, error) {
 	addr := nodeAddress(c, host)
-	req, err := http.NewRequestWithContext(ctx, method, "http://"+addr+path, nil)
+	req, err := http.NewRequestWithContext(ctx, method, "http://"+addr+path, bytes.NewReader(body))
 	if err != nil {
 		return nil, usage("%v", err)
+	}
+	if body != nil {
+		req.Header.Set("Content-Type", "application/json")
 	}
 	resp, err := me.Do(req)
 	if err != nil {

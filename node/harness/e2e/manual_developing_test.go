@@ -22,6 +22,11 @@ func init() {
 	scenes["docs/developing/views.md"] = scene{before: events{
 		"FROM best": func(p *typist) { p.until(`nodedb shell -e "SELECT * FROM ks.best"`) }, // the view is built
 	}}
+	scenes["docs/developing/history.md"] = scene{replace: []string{ // the table is only seconds old
+		"'-10m'", "'-0s'", "now() - interval '1 hour'", "now() - interval '1 millisecond'",
+		"1769853600000000-5e0f3a71", `$(nodedb undo ks.orders --json | grep -m1 '"name"' | cut -d'"' -f4)`,
+		"2026-01-31T10:00:00Z --deletions", `$(nodedb undo ks.orders --json | grep -m1 '"time"' | cut -d'"' -f4) --deletions`,
+	}}
 	scenes["docs/developing/load-and-unload.md"] = scene{
 		replace: []string{`mysql -B -e "SELECT * FROM people" shop`, `tr , '\t' <people.csv`},
 	}

@@ -176,6 +176,7 @@ var productActions = []*productAction{
 	{"change-log-off", groupChanges, 1, argTable + argNode, "change-log", (*productRun).disableChangeLog},
 	{"consume", groupChanges, 4, argTable + argNode, "fill down", (*productRun).consumeStep},
 	{"remember", groupChanges, 6, argTable + argNode, "fill delete truncate", (*productRun).remember},
+	{"undo", groupChanges, 3, argTable + argNode, "check consume", (*productRun).undoStep},
 
 	{"restart", groupUpkeep, 3, argNode + " set=nothing|auto_snapshot|purge|accept_outdated_data drain=no|no|yes", "", (*productRun).restart},
 	{"tablespace", groupUpkeep, 3, argTable + argNode + " to=cold|cold|default wait=yes|no", "fill tablespace backup restart power-loss",
@@ -187,7 +188,7 @@ var productActions = []*productAction{
 // comesAfter names actions that would only be skipped before another has run. The generator draws that one instead.
 var comesAfter = map[string]string{
 	"restore": "backup", "two-backups": "backup", "old-disk": "copy-disk", "ring-apply": "join",
-	"change-log-off": "change-log", "consume": "change-log", "remember": "change-log",
+	"change-log-off": "change-log", "consume": "change-log", "remember": "change-log", "undo": "change-log",
 }
 
 func actionNamed(name string) *productAction {

@@ -57,6 +57,8 @@ func (s *Server) registerFeedMetrics(r *metrics.Registry) {
 		func() float64 { return float64(s.feeds.Load()) })
 	r.CounterFunc("nodedb_changes_sent_total", "Change events that this node sent to consumers over HTTP.",
 		func() float64 { return float64(s.changesSent.Load()) })
+	r.CounterFunc("nodedb_undo_rows_total", "Rows that undos through this node restored, updated or deleted.",
+		func() float64 { return float64(s.rowsUndone.Load()) })
 }
 
 func feedRequest(r *http.Request) (q changefeed.Request, _ *Problem) {

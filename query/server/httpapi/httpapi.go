@@ -80,6 +80,8 @@ type Options struct {
 	Changes ChangeLogs
 	// Registry gets the metrics of that route; nil: there are none.
 	Registry *metrics.Registry
+	// Undo reverses changes; nil: its routes are left out.
+	Undo Undoer
 	// Extra are further routes.
 	Extra  []Extra
 	Logger *slog.Logger
@@ -153,6 +155,8 @@ type Server struct {
 
 	changesSent atomic.Int64
 	spooled     atomic.Int64 // bytes in the temporary files of uploads
+
+	undos, rowsUndone atomic.Int64
 }
 
 // New makes a server. Nil Catalog, Ring and Metrics leave their routes out.
@@ -208,6 +212,9 @@ func (s *Server) Handler() http.Handler {
 	}
 	if s.opts.Changes != nil {
 		mux.Handle(changesRoute.Path, only(s.changes, http.MethodGet))
+	}
+	if s.opts.Undo != nil {
+		s.handleUndo(mux)
 	}
 	if s.opts.Catalog != nil {
 		mux.Handle("/v1/schema", get(s.schema))

@@ -80,6 +80,9 @@ func openAPI(o *Options) *huma.OpenAPI {
 	if o.Changes != nil {
 		describeChanges(doc, registry)
 	}
+	if o.Undo != nil {
+		describeUndo(doc, registry)
+	}
 	for i := range o.Extra {
 		x := &o.Extra[i]
 		op := x.operation(registry)

@@ -1,0 +1,135 @@
+package httpapi
+
+import (
+	"context"
+	"net/http"
+	"strconv"
+	"strings"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/undo"
+	"github.com/nodedb/nodedb/query/wire"
+)
+
+// Undoer lists and reverses the changes of tables. It is *query.Engine.
+type Undoer interface {
+	ListChanges(ctx context.Context, s *query.Session, keyspace, table, from, to string, most int) (*undo.RecentChanges, error)
+	Undo(ctx context.Context, s *query.Session, keyspace, table string, r *undo.UndoRequest, emit func(*undo.UndoLine) error) error
+}
+
+// maxUndos bounds the undos and listings that one node runs at a time. Each may hold some tens of megabytes.
+const maxUndos = 4
+
+var (
+	undoRoute = Route{
+		Method: http.MethodPost, Path: "/v1/undo/{table}", ID: "undo", Summary: "Undo changes of a table with history, named KEYSPACE.TABLE",
+		Description: "Streams a line for each row after it is written, lines of progress, and at last a summary. A failed undo " +
+			"ends with {\"error\": problem}, and can be repeated.",
+		Body: undo.UndoRequest{}, Line: undo.UndoLine{}, Errors: []int{400, 403, 500, 503, 504},
+	}
+	undoListRoute = Route{
+		Method: http.MethodGet, Path: "/v1/undo/{table}/changes", ID: "undo-changes", Summary: "List the last changes that can be undone",
+		Answer: undo.RecentChanges{}, Errors: []int{400, 403, 500, 503, 504},
+	}
+)
+
+func describeUndo(doc *huma.OpenAPI, registry huma.Registry) {
+	op := undoRoute.operation(registry)
+	op.Parameters = op.Parameters[:1] // it needs no idempotency key
+	doc.AddOperation(op)
+	op = undoListRoute.operation(registry)
+	for _, p := range [][2]string{
+		{"from", "a time in RFC 3339, or a duration such as -90m. By default -15m."},
+		{"to", "likewise. By default now."},
+		{"limit", "the most deletions, and the most other writes, to list. By default 10."},
+	} {
+		op.Parameters = append(op.Parameters, &huma.Param{Name: p[0], In: "query", Description: p[1], Schema: &huma.Schema{Type: huma.TypeString}})
+	}
+	doc.AddOperation(op)
+}
+
+func (s *Server) handleUndo(mux *http.ServeMux) {
+	mux.Handle(undoRoute.Path, only(s.ownPages(s.ofHistory(s.undo)), http.MethodPost))
+	mux.Handle(undoListRoute.Path, only(s.ofHistory(s.listChanges), http.MethodGet))
+}
+
+// ofHistory admits a request, and gives it its table.
+func (s *Server) ofHistory(h func(w http.ResponseWriter, r *http.Request, keyspace, table string)) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		defer s.undos.Add(-1)
+		switch keyspace, table, qualified := strings.Cut(r.PathValue("table"), "."); {
+		case s.undos.Add(1) > maxUndos:
+			refuse(w, problemf(http.StatusServiceUnavailable, wire.CodeOverloaded, "this node runs %d undos already; try again later", maxUndos))
+		case !qualified:
+			refuse(w, invalidf("expected a table as KEYSPACE.TABLE"))
+		default:
+			h(w, r, keyspace, table)
+		}
+	}
+}
+
+// listChanges answers GET /v1/undo/{table}/changes.
+func (s *Server) listChanges(w http.ResponseWriter, r *http.Request, keyspace, table string) {
+	q, most := r.URL.Query(), undo.DefaultListed
+	for name := range q {
+		if name != "from" && name != "to" && name != "limit" {
+			refuse(w, invalidf("unknown parameter %.80q; expected from, to or limit", name))
+			return
+		}
+	}
+	if q.Has("limit") {
+		if most, _ = strconv.Atoi(q.Get("limit")); most < 1 || most > undo.MaxListed { // what is no number gives 0
+			refuse(w, invalidf("limit: expected a number from 1 to %d", undo.MaxListed))
+			return
+		}
+	}
+	zoned := strings.NewReplacer(" ", "+").Replace // the + of a time zone, if it was not escaped
+	list, err := s.opts.Undo.ListChanges(r.Context(), session(r, ""), keyspace, table, zoned(q.Get("from")), zoned(q.Get("to")), most)
+	if err != nil {
+		refuse(w, problemOf(err))
+		return
+	}
+	answerJSON(w, list)
+}
+
+// undo answers POST /v1/undo/{table}.
+func (s *Server) undo(w http.ResponseWriter, r *http.Request, keyspace, table string) {
+	var q undo.UndoRequest
+	if p := s.read(w, r, &q); p != nil {
+		refuse(w, p)
+		return
+	}
+	control, begun := http.NewResponseController(w), false
+	var buf []byte
+	err := s.opts.Undo.Undo(r.Context(), session(r, ""), keyspace, table, &q, func(line *undo.UndoLine) error {
+		if line.Row != nil && line.Row.Action != undo.ActionSkip && !q.DryRun {
+			s.rowsUndone.Add(1)
+		}
+		text, err := marshal(line)
+		if !begun {
+			begun = true
+			w.Header().Set("Content-Type", ndjsonType)
+			w.Header().Set("X-Content-Type-Options", "nosniff")
+		}
+		if buf = append(append(buf, text...), '\n'); err != nil || line.Row != nil && len(buf) < flushSize {
+			return err
+		}
+		err, buf = s.send(w, control, buf), buf[:0]
+		select {
+		case <-s.closing:
+			if err == nil && line.Summary == nil {
+				return wire.Errorf(wire.CodeBootstrapping, "the node is shutting down; repeat the undo on another node")
+			}
+		default:
+		}
+		return err
+	})
+	switch {
+	case err != nil && begun:
+		s.lastLine(w, control, buf, problemOf(err))
+	case err != nil:
+		refuse(w, problemOf(err))
+	}
+}

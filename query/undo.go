@@ -1,0 +1,63 @@
+package query
+
+import (
+	"context"
+
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/undo"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// ListChanges returns the last changes of a table that can be undone. That requires SELECT, and masks apply.
+func (e *Engine) ListChanges(ctx context.Context, s *Session, keyspace, table, from, to string, most int) (list *undo.RecentChanges, err error) {
+	err = e.withHistory(ctx, s, keyspace, table, false, func(t *undo.Table) (err error) {
+		list, err = t.List(ctx, from, to, most)
+		return err
+	})
+	return list, err
+}
+
+// Undo reverses changes of a table. That requires SELECT, and MODIFY unless it is a dry run.
+func (e *Engine) Undo(ctx context.Context, s *Session, keyspace, table string, r *undo.UndoRequest, emit func(*undo.UndoLine) error) error {
+	return e.withHistory(ctx, s, keyspace, table, !r.DryRun, func(t *undo.Table) error { return t.Undo(ctx, r, emit) })
+}
+
+// withHistory runs f as one entry of the audit log.
+func (e *Engine) withHistory(ctx context.Context, s *Session, keyspace, table string, writes bool, f func(*undo.Table) error) (err error) {
+	on := schema.TableResource(keyspace, table)
+	p := &plan.Plan{
+		Kind: "READ CHANGES", Body: &plan.Select{}, Tables: []*schema.Table{{Keyspace: keyspace, Name: table}},
+		Needs: []plan.Need{{May: schema.MaySelect, On: on}},
+	}
+	if writes {
+		p.Kind, p.Body, p.Needs = "UNDO", &plan.Write{}, append(p.Needs, plan.Need{May: schema.MayModify, On: on})
+	}
+	if e.audited(s) {
+		defer func() { e.audit.Ran(s, err, p) }()
+	}
+	cluster, ok := e.exec.Cluster().(logged)
+	if !ok {
+		return wire.Errorf(wire.CodeServer, "this node has no change logs")
+	}
+	name := types.QuoteName(keyspace) + "." + types.QuoteName(table)
+	allow := func() (a undo.Access, err error) {
+		if err := e.allow(s, p); err != nil {
+			return a, err
+		}
+		if _, exists := e.exec.Catalog().Table(keyspace, table); !exists {
+			return a, wire.Errorf(wire.CodeInvalid, "Table %s does not exist", name)
+		}
+		m := e.meter(ctx)
+		defer m.Reset()
+		all, err := e.planCQL(m, nil, "SELECT * FROM "+name, "")
+		if err != nil {
+			return a, err
+		}
+		a.Table, a.Checks = all.Tables[0], plan.ChecksOf(all.Tables[0])
+		a.Masks, err = e.exec.Masks(s.Identity, all)
+		return a, err
+	}
+	return f(&undo.Table{Executor: e.exec, Changes: cluster.Changes(), Role: s.Identity, Allow: allow})
+}

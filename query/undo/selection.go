@@ -1,0 +1,307 @@
+package undo
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/nodedb/nodedb/coordinator/changes"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
+)
+
+// selection is the changes to undo.
+type selection struct {
+	from, to  int64   // both inclusive
+	names     []*name // nil: all changes of the period
+	deletions bool
+	clustered bool // else deleting a partition deletes one row
+}
+
+// name is one change, or a burst: the changes of one kind that a node made up to a later time.
+//
+//	TIME-NODE, as changes.NameOf writes it    TIME-NODE+MICROSECONDS, and then the kind
+type name struct {
+	text  string
+	first row.ChangeID
+	last  int64
+	kind  byte // 0 for one change
+	found bool
+}
+
+// The kinds of burst.
+const (
+	burstOfDeletions byte = 'd' // of single rows
+	burstOfWrites    byte = 'w'
+)
+
+// maxNames bounds the changes that an undo names.
+const maxNames = 1000
+
+// parseTime reads "now", a time in RFC 3339, or a duration before now such as -90m.
+func parseTime(text string, now int64) (int64, error) {
+	if text == "now" {
+		return now, nil
+	}
+	if before, relative := strings.CutPrefix(text, "-"); relative {
+		if ago, ok := plan.ParseAgo(before); ok {
+			return now - ago.Microseconds(), nil
+		}
+	}
+	switch at, err := time.Parse(time.RFC3339Nano, text); {
+	case err != nil:
+		return 0, invalid("Invalid time %.80q: expected now, a duration such as -90m, or a time such as 2026-01-31T10:00:00Z", text)
+	case at.UnixMicro() > now:
+		return 0, invalid("The time %s is in the future", text)
+	default:
+		return at.UnixMicro(), nil
+	}
+}
+
+func parsePeriod(fromText, toText string, now int64) (from, to int64, err error) {
+	if from, err = parseTime(fromText, now); err != nil {
+		return 0, 0, err
+	}
+	if to, err = parseTime(cmp.Or(toText, "now"), now); err == nil && to < from {
+		err = invalid("The period ends at %s, before its start at %s", toText, fromText)
+	}
+	return from, to, err
+}
+
+func parseSelection(t *schema.Table, r *UndoRequest, now int64) (_ *selection, err error) {
+	s := &selection{from: now, to: now, deletions: r.Deletions, clustered: len(t.Clustering) > 0}
+	if (len(r.Changes) == 0) == (r.From == "") || r.From == "" && r.To != "" {
+		return nil, invalid("Name either the changes to undo, or the time from which all changes are undone")
+	}
+	if r.From != "" {
+		s.from, s.to, err = parsePeriod(r.From, r.To, now)
+		return s, err
+	}
+	if len(r.Changes) > maxNames {
+		return nil, invalid("An undo can name at most %d changes; select more by their times", maxNames)
+	}
+	for _, text := range r.Changes {
+		n := parseName(text)
+		if n == nil {
+			id, err := parsePosition(t, text)
+			if err != nil {
+				return nil, err
+			}
+			n = &name{text: text, first: id, last: id.Time}
+		}
+		s.names, s.from = append(s.names, n), min(s.from, n.first.Time) // a late part of it may have any later time
+	}
+	return s, nil
+}
+
+var nameText = regexp.MustCompile(`^(\d{1,18})-([0-9a-f]{1,8})(?:\+(\d{1,18})([dw]))?$`)
+
+// parseName returns nil for a text that is no name.
+func parseName(text string) *name {
+	parts := nameText.FindStringSubmatch(text)
+	if parts == nil {
+		return nil
+	}
+	at, _ := strconv.ParseInt(parts[1], 10, 64) // the pattern has checked them
+	node, _ := strconv.ParseUint(parts[2], 16, 32)
+	n := &name{text: text, first: row.ChangeID{Time: at, Node: uint32(node)}, last: at}
+	if parts[3] != "" {
+		long, _ := strconv.ParseInt(parts[3], 10, 64)
+		n.last, n.kind = at+long, parts[4][0]
+	}
+	return n
+}
+
+// parsePosition returns the change that an event's position belongs to.
+func parsePosition(t *schema.Table, text string) (row.ChangeID, error) {
+	cursor, err := changes.ParseCursor(text, changes.IdentityOf(t))
+	switch {
+	case errors.Is(err, changes.ErrNoPosition):
+		return row.ChangeID{}, invalid("%.100q is neither the name of a change, such as 1769853600000000-5e0f3a71, nor a position", text)
+	case err != nil:
+		return row.ChangeID{}, invalid("Cannot undo %s: %v", text, err)
+	case cursor.Part != 0:
+		return row.ChangeID{Time: cursor.ID.Time, Node: cursor.ID.Node}, nil
+	}
+	for _, id := range slices.Backward(truncations(t)) { // the event of a TRUNCATE has the position of the change after it
+		if id.Time <= cursor.Time {
+			return id, nil
+		}
+	}
+	return row.ChangeID{}, invalid("The TRUNCATE at this position is not in the history of %s.%s", t.Keyspace, t.Name)
+}
+
+// truncations returns the ids that a walk gives to the truncations in a table's history.
+func truncations(t *schema.Table) (ids []row.ChangeID) {
+	for _, h := range t.Log.History {
+		if h.Until != 0 {
+			ids = append(ids, row.ChangeID{Time: h.Until})
+		}
+	}
+	return ids
+}
+
+// has reports whether the change at a position is selected, if its kind is. A kind of 0 stands for any.
+func (s *selection) has(at changes.Position, kind byte) (selected bool) {
+	if s.names == nil {
+		return !at.ID.IsZero() && s.from <= at.Time && at.Time <= s.to
+	}
+	for _, n := range s.names {
+		if at.ID.Node == n.first.Node && n.first.Time <= at.ID.Time && at.ID.Time <= n.last {
+			n.found, selected = true, selected || kind == 0 || n.kind == 0 || n.kind == kind
+		}
+	}
+	return selected
+}
+
+// hasStep reports whether a step of a row is selected. deletes says that it deletes the row.
+func (s *selection) hasStep(step *changes.Step, deletes bool) bool {
+	const inNoBurst = '-'
+	kind := burstOfWrites
+	if deletes {
+		if kind = burstOfDeletions; step.Wide && s.clustered {
+			kind = inNoBurst
+		}
+	}
+	return s.has(step.Position, kind) && (deletes || !s.deletions)
+}
+
+func (s *selection) checkFound(t *schema.Table) error {
+	for _, n := range s.names {
+		if !n.found {
+			return invalid("The history of %s.%s has no change %s", t.Keyspace, t.Name, n.text)
+		}
+	}
+	return nil
+}
+
+// eachChange calls f with the changes of a period in the log, and with nil after each page.
+func (t *Table) eachChange(ctx context.Context, log *schema.ChangeLog, from, to int64, f func(*changes.Change, *row.Mutation) error) error {
+	for reader := t.Changes.Read(log, nil, changes.EndOf(from-1), to); ; {
+		page, err := reader.Next(ctx)
+		for i := 0; i < len(page.Events) && err == nil; i++ {
+			var m row.Mutation
+			if _, err = m.Decode(page.Events[i].Mutation); err == nil {
+				err = f(&page.Events[i].Change, &m)
+			}
+		}
+		if err == nil {
+			err = f(nil, nil)
+		}
+		if err != nil || page.Done {
+			return err
+		}
+	}
+}
+
+const (
+	// maxTargetBytes bounds the keys that an undo collects from the log. With more, it walks the whole table.
+	maxTargetBytes = 32 << 20
+	// maxSlices is the most slices that are read of a partition. With more, it is walked as a whole.
+	maxSlices = 1024
+	// What a partition and a slice cost beside their keys.
+	partitionBytes, sliceBytes = 384, 64
+)
+
+var errManyTargets = errors.New("too many rows to look them up")
+
+// targets returns the reads that have all rows of the selected changes. The log knows those, unless it is shorter than
+// the history or the table was truncated.
+func (r *run) targets(ctx context.Context) ([]storage.ReadSpec, error) {
+	t, s := r.access.Table, r.selected
+	wholeTable := []storage.ReadSpec{{Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}}}
+	truncated := false
+	for _, id := range truncations(t) {
+		truncated = s.has(changes.Position{Time: id.Time, ID: id}, 0) || truncated
+	}
+	found := targetSet{reads: map[string]*storage.ReadSpec{}}
+	err := r.eachChange(ctx, t.Log, s.from, s.to, func(c *changes.Change, m *row.Mutation) error {
+		if c == nil {
+			return r.showProgress()
+		}
+		if !s.has(c.Position, 0) {
+			return nil
+		}
+		return found.add(m, s.deletions)
+	})
+	if errors.Is(err, errManyTargets) || errors.As(err, new(*changes.ExpiredError)) {
+		return wholeTable, nil
+	}
+	if err == nil {
+		err = s.checkFound(t)
+	}
+	if err != nil || truncated {
+		return wholeTable, err
+	}
+	return found.sorted(), nil
+}
+
+// targetSet collects the rows that changes wrote.
+type targetSet struct {
+	reads map[string]*storage.ReadSpec // by partition key
+	bytes int
+}
+
+func (set *targetSet) add(m *row.Mutation, onlyDeletions bool) error {
+	header, err := row.DecodeHeader(m.Header)
+	if err != nil {
+		return err
+	}
+	var rows []storage.Slice
+	if header.Deletion != row.NoDeletion {
+		rows = append(rows, storage.Slice{})
+	} else if len(header.Static) > 0 && !onlyDeletions {
+		rows = append(rows, oneRow(nil)) // every read has the static row
+	}
+	for _, deleted := range header.Ranges {
+		rows = append(rows, storage.Slice{Start: slices.Clone(deleted.Start), End: slices.Clone(deleted.End)})
+	}
+	for _, e := range m.Rows {
+		if !onlyDeletions || row.View(e.Fragment).Deletion() != row.NoDeletion {
+			rows = append(rows, oneRow(e.Clustering))
+		}
+	}
+	if rows == nil {
+		return nil
+	}
+	read := set.reads[string(m.Key)]
+	if read == nil {
+		read = &storage.ReadSpec{Token: m.Token, Key: slices.Clone(m.Key)}
+		set.reads[string(m.Key)] = read
+		set.bytes += partitionBytes + 2*len(m.Key)
+	}
+	for _, s := range rows {
+		set.bytes += sliceBytes + len(s.Start) + len(s.End)
+	}
+	if read.Slices = append(read.Slices, rows...); set.bytes > maxTargetBytes {
+		return errManyTargets
+	}
+	return nil
+}
+
+func oneRow(clustering []byte) storage.Slice {
+	end := append(slices.Clone(clustering), 0)
+	return storage.Slice{Start: end[:len(clustering):len(clustering)], End: end}
+}
+
+func (set *targetSet) sorted() (reads []storage.ReadSpec) {
+	for _, read := range set.reads {
+		if read.Slices = changes.JoinSlices(read.Slices); len(read.Slices) > maxSlices {
+			read.Slices = nil
+		}
+		reads = append(reads, *read)
+	}
+	slices.SortFunc(reads, func(a, b storage.ReadSpec) int {
+		return cmp.Or(cmp.Compare(a.Token, b.Token), bytes.Compare(a.Key, b.Key))
+	})
+	return reads
+}
