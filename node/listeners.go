@@ -26,6 +26,7 @@ type doors struct {
 	native   *native.Server
 	http     *httpapi.Server
 	postgres *pgwire.Server // nil: it has no port
+	dynamodb *http.Server   // likewise
 	s3       *s3.Server     // likewise
 	objects  *objectstore.Store
 	// early holds the listeners on ports that were chosen at startup, until they are served. Other ports are bound only
@@ -63,8 +64,8 @@ func (n *Node) listen(port int) (net.Listener, error) {
 	return n.Host.Listen(net.JoinHostPort(n.Config.Listen, strconv.Itoa(port)))
 }
 
-// serveDoors opens them.
-func (n *Node) serveDoors(ctx context.Context) error {
+// serveDoors opens them. ctx bounds the start, and life the work in the background.
+func (n *Node) serveDoors(ctx, life context.Context) error {
 	n.measure()
 	o := query.Options{
 		ReleaseVersion: cassandraRelease, Exec: exec.Options{Now: n.Host.Wall, UUID: n.Host.NewID, Guardrails: &n.Config.Guardrails,
@@ -113,7 +114,7 @@ func (n *Node) serveDoors(ctx context.Context) error {
 	n.goBackground(func() {
 		n.ended("HTTP", http.ErrServerClosed, n.doors.http.Serve(n.security.ClientListener(n.files.GuardClients(web), security.PlainHTTP)))
 	})
-	return errors.Join(n.serveTLSPort(), n.servePostgres(ask), serveS3(n))
+	return errors.Join(n.serveTLSPort(), n.servePostgres(ask), serveS3(n), serveDynamoDB(life, n))
 }
 
 // serveTLSPort opens the CQL port that takes nothing but TLS, if one is set.
@@ -154,6 +155,7 @@ func (d *doors) shutdown(ctx context.Context) error {
 	if d.http != nil {
 		errs = append(errs, d.http.Shutdown(ctx))
 	}
+	errs = append(errs, d.stopDynamoDB(ctx))
 	if d.postgres != nil {
 		d.postgres.Close()
 	}

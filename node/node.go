@@ -193,7 +193,7 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 	n.goBackground(func() { n.witness.Run(life, mark, n.stopOutdated) })
 	n.goBackground(func() { n.purger.Load().Run(life) })
 	n.exportTraces(life)
-	if err := n.serveDoors(ctx); err != nil {
+	if err := n.serveDoors(ctx, life); err != nil {
 		return nil, err
 	}
 	n.goBackground(func() { n.retention.Load().Run(life) }) // it runs statements

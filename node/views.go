@@ -15,6 +15,11 @@ func (c *cluster) ProtocolVersion() byte { return c.protocolVersion() }
 func (c *cluster) ownBuiltViews() []row.StorageID {
 	built := []row.StorageID{}
 	for _, k := range c.Catalog().Keyspaces {
+		for _, v := range k.ItemViews() {
+			if c.Built(v.Storage) {
+				built = append(built, v.Storage)
+			}
+		}
 		for _, v := range k.Views() {
 			if c.Built(v.Storage) {
 				built = append(built, v.Storage)

@@ -340,7 +340,7 @@ func (k *keyspacePlanner) createIndexes(from, to *schema.Table) {
 }
 
 func (k *keyspacePlanner) createViews(from, to *schema.Table) {
-	for _, view := range from.Views {
+	for _, view := range from.NamedViews() {
 		v := view.Of(to)
 		v.Name = derivedName(v.Name, from, to)
 		switch ks := k.keyspace(); {

@@ -65,7 +65,7 @@ Examples:
 					"or raw; per column as in born=dmy,seen=seconds"},
 			&cli.StringFlag{Name: "decimal", Usage: "decimal `SEPARATOR`: a point or a comma"},
 			&cli.StringFlag{Name: "sheet", Usage: "`NAME` of the sheet in an Excel workbook"},
-			&cli.StringFlag{Name: "format", Usage: "file `FORMAT`: csv, tsv, ndjson or lp (default: detected)"},
+			&cli.StringFlag{Name: "format", Usage: "file `FORMAT`: csv, tsv, ndjson, lp or dynamodb (default: detected, except for dynamodb)"},
 			&cli.StringFlag{Name: "keyspace", Usage: "`NAME` of the keyspace for line protocol"},
 			&cli.StringFlag{Name: "precision", Usage: "`UNIT` of the times in line protocol: ns, us, ms or s (default: ns)"},
 			&cli.StringFlag{Name: "delimiter", Usage: "`CHARACTER` between fields (default: detected)"},

@@ -190,8 +190,9 @@ func showPorts(c *config.Config) {
 		HTTP     int    `json:"http_port"`
 		Storage  int    `json:"storage_port"`
 		Postgres int    `json:"postgres_port,omitempty"`
+		DynamoDB int    `json:"dynamodb_port,omitempty"`
 		S3       int    `json:"s3_port,omitempty"`
-	}{c.LocalHost(), c.NativeTransportPort, c.HTTPPort, c.StoragePort, c.PostgresPort, c.S3Port})
+	}{c.LocalHost(), c.NativeTransportPort, c.HTTPPort, c.StoragePort, c.PostgresPort, c.DynamoDBPort, c.S3Port})
 	fmt.Println(string(line))
 }
 

@@ -48,7 +48,7 @@ Examples:
 			&cli.BoolFlag{Name: "declared-order",
 				Usage: "with --table: write the columns in the order of CREATE TABLE, as is the default in a keyspace made by CREATE SCHEMA"},
 			&cli.StringFlag{Name: "format",
-				Usage: "file `FORMAT`: csv, safe-csv, tsv, ndjson, parquet or xlsx; safe-csv keeps spreadsheets from running " +
+				Usage: "file `FORMAT`: csv, safe-csv, tsv, ndjson, parquet, xlsx or dynamodb; safe-csv keeps spreadsheets from running " +
 					"text as a formula (default: by the file extension, otherwise csv)"},
 			&cli.IntFlag{Name: "parallel", Value: unload.DefaultParallel, Usage: "read `N` token ranges in parallel"},
 			&cli.IntFlag{Name: "port", Value: 9042, Usage: "CQL `PORT`", EnvVars: []string{"NODEDB_NATIVE_TRANSPORT_PORT", "CQLSH_PORT"}},

@@ -72,6 +72,7 @@ type Config struct {
 	HTTPPort            int `key:"http_port" default:"8181" help:"port for the HTTP API, the web console and metrics; 0 picks a free port"`
 	PostgresPort        int `key:"postgres_port" default:"0" help:"port for PostgreSQL clients such as psql and JDBC, usually 5432; 0 disables it"`
 	S3Port              int `key:"s3_port" default:"0" help:"port for S3 clients, which store large objects; 0 disables it"`
+	DynamoDBPort        int `key:"dynamodb_port" default:"0" help:"port for DynamoDB clients such as the AWS SDKs, usually 8000; 0 disables it"`
 
 	// HTTPNames keep web pages out whose own name is pointed at this node's address: a browser would let them read the answers. On a loopback address no other name is
 	// answered; elsewhere any is until some are given here.
@@ -487,6 +488,9 @@ func (c *Config) validatePorts() error {
 	}
 	if p := c.S3Port; p < 0 || p > 65535 || seen[p] != "" || p > 0 && p == c.PostgresPort {
 		return fmt.Errorf("%w: s3_port: expected 0, or a port up to 65535 that no other setting uses, got %d", ErrConfig, p)
+	}
+	if p := c.DynamoDBPort; p < 0 || p > 65535 || seen[p] != "" || p > 0 && (p == c.PostgresPort || p == c.S3Port) {
+		return fmt.Errorf("%w: dynamodb_port: expected 0, or a port up to 65535 that no other setting uses, got %d", ErrConfig, p)
 	}
 	return nil
 }

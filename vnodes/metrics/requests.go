@@ -16,11 +16,12 @@ const (
 	CQL Protocol = iota
 	HTTP
 	Postgres
+	DynamoDB
 	NumProtocols
 )
 
 // String returns the value of the label "protocol".
-func (p Protocol) String() string { return [...]string{"cql", "http", "postgres"}[p] }
+func (p Protocol) String() string { return [...]string{"cql", "http", "postgres", "dynamodb"}[p] }
 
 // Operation is the kind of statement that a request ran.
 type Operation uint8

@@ -54,7 +54,7 @@ func (e *edit) createTable() (Target, error) {
 	if err := e.createdTransactional(k, t.Index()); err != nil {
 		return Target{}, err
 	}
-	if err := e.alterLog(k, t); err != nil {
+	if err := cmp.Or(e.alterLog(k, t), e.alterItems(k, t)); err != nil {
 		return Target{}, err
 	}
 	e.own(k).Tables[name] = t
@@ -236,7 +236,7 @@ func (e *edit) alterTable() (Target, error) {
 	t := old.rebuilt(e.next.Epoch, func(*Column) {})
 	t.Options.Extra = maps.Clone(t.Options.Extra)
 	steps := []func(*Keyspace, *Table) error{e.alterCompact, e.alterRules, e.add, e.drop, e.rename, e.alterOptions, e.alterDeclared, e.expire}
-	for _, step := range append(steps, e.alterGlobal, e.alterTransactional, e.alterLog) {
+	for _, step := range append(steps, e.alterGlobal, e.alterTransactional, e.alterLog, e.alterItems) {
 		if err := step(k, t); err != nil {
 			return Target{}, err
 		}
@@ -397,8 +397,8 @@ func (e *edit) dropTable() (Target, error) {
 	if t == nil {
 		return Target{}, err
 	}
-	if len(t.Views) > 0 {
-		return Target{}, invalid("Cannot drop a table when materialized views still depend on it (%s)", t.Views[0].Name)
+	if views := t.NamedViews(); len(views) > 0 {
+		return Target{}, invalid("Cannot drop a table when materialized views still depend on it (%s)", views[0].Name)
 	}
 	tables := e.own(k).Tables
 	if delete(tables, t.Name); k.RollupTable(t) != nil {

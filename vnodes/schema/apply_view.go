@@ -98,6 +98,9 @@ func (v *View) check(base *Table) error {
 	if o.Extra[optionSeries] != "" {
 		return about("WITH series", invalid("A materialized view cannot be a series table"))
 	}
+	if o.Extra[OptionDynamoDB] != "" || v.OfItems() {
+		return invalid("%s is an option of tables, not of materialized views", OptionDynamoDB)
+	}
 	if o.Memory {
 		return about("WITH memory", invalid("A materialized view cannot be a memory table"))
 	}
@@ -129,6 +132,9 @@ func (v *View) check(base *Table) error {
 // checkStored is check for a view in a stored catalog. Since the view was created, ALTER TYPE may have added a duration to
 // a user type in its key, which check refuses; so the types of the columns are not looked at.
 func (v *View) checkStored(base *Table) error {
+	if v.OfItems() && v.validOfItems(base) {
+		return nil
+	}
 	return v.check(base.rebuilt(base.Epoch, func(c *Column) { c.Type = types.BlobType }))
 }
 

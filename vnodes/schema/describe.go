@@ -130,6 +130,9 @@ func (t *Table) createOptions(b *strings.Builder, internals bool) string {
 		if (name == OptionTablespace || name == optionTablespaceAfter) && t.Options.Extra[name] == "" {
 			continue
 		}
+		if name == OptionDynamoDB && !t.HasItems() {
+			continue
+		}
 		if name == "default_time_to_live" && t.View != nil {
 			continue
 		}

@@ -33,6 +33,7 @@ var options = map[string]option{
 	"caching":                     {fallback: `{"keys":"ALL","rows_per_partition":"NONE"}`, isMap: true, read: readCaching},
 	OptionCDC:                     {fallback: "false", read: readCDC},
 	OptionHistory:                 {fallback: historyOff, quoted: true, read: readHistory},
+	OptionDynamoDB:                {quoted: true, read: readDynamoDB},
 	"comment":                     {quoted: true, read: readText},
 	"compaction":                  {fallback: `{"class":"` + compactionPackage + `SizeTieredCompactionStrategy","max_threshold":"32","min_threshold":"4"}`, isMap: true, read: readCompaction},
 	"compression":                 {fallback: `{"chunk_length_in_kb":"16","class":"` + compressPackage + `LZ4Compressor"}`, isMap: true, read: readCompression},

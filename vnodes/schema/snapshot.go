@@ -22,7 +22,7 @@ import (
 //	column:   | name | id | kind | position+1 | desc | type |
 //	index:    | name | storage id | column | target | using | options map |
 //
-// The first byte is the version: 12, laid out as 9, where a table has a change log.
+// The first byte is the version: 12, laid out as 9, where a table has a change log or the option dynamodb.
 // 11, laid out as 9, where Catalog.hasVersion14.
 // 10, laid out as 9, where an aggregate has a combine function or a table has one of optionsOfVersion13.
 // 9 where there is what declared.go has. 8, laid out as 6, where a table has records of dropped columns.
@@ -56,7 +56,7 @@ func (c *Catalog) appendKeyspaces(dst []byte, version byte) []byte {
 }
 
 func (c *Catalog) version() byte {
-	if c.hasChangeLog() {
+	if c.hasChangeLog() || c.hasItems() {
 		return 12
 	}
 	if c.hasTablespaces() {

@@ -21,6 +21,7 @@ type View struct {
 	Desc         []bool // of each clustering column
 	Where        []Condition
 	Options      map[string]string // as a change has them
+	Attributes   []KeyAttribute    `msgpack:",omitempty"` // the key of an item view (items.go); from catalog version 12 on
 }
 
 // Condition is one relation of a view's WHERE.
@@ -88,9 +89,12 @@ func (v *View) selects(column string) bool {
 func (v *View) Of(base *Table) *Table {
 	t := &Table{Keyspace: base.Keyspace, Name: v.Name, ID: v.ID, Storage: v.Storage, Epoch: base.Epoch, Base: base, View: v, SQL: base.SQL}
 	t.Options, _ = v.options() // checked when they were set
+	if v.OfItems() {
+		t.Name = base.Name + v.Name
+	}
 	key := v.key()
 	for i, name := range key {
-		c := *base.byName[name]
+		c := *v.column(base, name)
 		c.ID, c.Kind, c.Position, c.Desc = row.Marker, PartitionKey, i, false
 		if i -= len(v.PartitionKey); i < 0 {
 			t.PartitionKey = append(t.PartitionKey, &c)
@@ -112,7 +116,7 @@ func (v *View) Of(base *Table) *Table {
 func (k *Keyspace) View(name string) *Table {
 	for _, t := range k.Tables {
 		for _, v := range t.Views {
-			if v.Name == name {
+			if v.Name == name && !v.OfItems() {
 				return v.Of(t)
 			}
 		}
@@ -120,10 +124,10 @@ func (k *Keyspace) View(name string) *Table {
 	return nil
 }
 
-// Views gives all views, by name.
+// Views gives all views that statements can name, by name.
 func (k *Keyspace) Views() (list []*Table) {
 	for _, t := range k.Tables {
-		for _, v := range t.Views {
+		for _, v := range t.NamedViews() {
 			list = append(list, v.Of(t))
 		}
 	}
@@ -138,7 +142,7 @@ func (t *Table) Place(key, clustering []byte, v row.View, now int64) (at row.Pos
 	n := len(t.PartitionKey)
 	values := make([][]byte, n+len(t.Clustering))
 	for i := range values {
-		if values[i] = r.value(t.Base.byName[t.Columns[i].Name]); values[i] == nil {
+		if values[i] = r.viewValue(t.View, t.Columns[i].Name); values[i] == nil {
 			return at, false
 		}
 	}

@@ -19,7 +19,7 @@ import (
 )
 
 var (
-	clientsFlag = flag.String("clients", "", "programs with Cassandra's own drivers that drive a cluster: a comma list of gocql, python, cqlsh, node, java, rust, spark, shell, postgres for PostgreSQL's, s3 for S3's, and influx for InfluxDB's; all: every one. "+
+	clientsFlag = flag.String("clients", "", "programs with Cassandra's own drivers that drive a cluster: a comma list of gocql, python, cqlsh, node, java, rust, spark, shell, dynamodb-python, dynamodb-node and dynamodb-go for DynamoDB's, postgres for PostgreSQL's, s3 for S3's, and influx for InfluxDB's; all: every one. "+
 		"smoke: their short form; alone, of those that can be installed here, and the others are skipped, as is spark, of 400 MB")
 	clientsDir = flag.String("clients-dir", filepath.Join(os.TempDir(), "nodedb-clients"), "where drivers are installed and those programs built; kept for the next run")
 )
@@ -51,6 +51,7 @@ var clients = []client{
 	postgres(),
 	influx(),
 	s3Clients(),
+	dynamoDBPython(), dynamoDBNode(), dynamoDBGo(),
 }
 
 // clientsPostgresPort is the port that clients/postgres connects to.

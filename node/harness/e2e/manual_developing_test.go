@@ -18,6 +18,7 @@ func init() {
 	}}
 	scenes["docs/developing/postgresql-clients.md"] = scene{empty: true, needs: []string{"psql"}}
 	scenes["docs/developing/s3.md"] = scene{empty: true}
+	scenes["docs/developing/dynamodb.md"] = scene{empty: true}
 	scenes["docs/reference/sql-writes.md"] = scene{empty: true, needs: []string{"psql"}}
 	scenes["docs/developing/views.md"] = scene{before: events{
 		"FROM best": func(p *typist) { p.until(`nodedb shell -e "SELECT * FROM ks.best"`) }, // the view is built

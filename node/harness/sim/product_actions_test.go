@@ -110,6 +110,7 @@ var productActions = []*productAction{
 	{"prometheus", groupSchema, 1, argNode + " then=nothing|restart|restore", "", (*productRun).prometheus},
 	{"line-protocol", groupSchema, 1, argNode + " then=nothing|restart", "", (*productRun).lineProtocol},
 	{"objects", groupSchema, 1, argNode + " then=nothing|restart|restore|rename", "", (*productRun).objects},
+	{"dynamodb", groupSchema, 1, argNode + " then=nothing|restart|restore|truncate", "", (*productRun).dynamoDB},
 	{"role", groupSchema, 1, "", "", (*productRun).toggleRole},
 
 	{"type-column", groupTypes, 3, argTable, "fill mask", (*productRun).toggleTypeColumn},

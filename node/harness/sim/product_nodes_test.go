@@ -61,6 +61,7 @@ func (r *productRun) configure(m *machine, c *config.Config) {
 	c.StoragePort, c.GossipPort = c.StoragePort+n.portShift, c.GossipPort+n.portShift
 	c.Datacenter, c.Rack, c.NumTokens = n.dc, n.rack, n.tokens
 	c.AcceptOutdatedData, c.AutoSnapshot = n.acceptsOutdated, n.autoSnapshot
+	c.DynamoDBPort = dynamoDBPort
 	c.PurgeInterval = config.Duration(2 * time.Second)
 	c.S3Port = s3Port
 	c.AntiEntropyTarget, c.AntiEntropyGrace = config.Duration(never), config.Duration(never)

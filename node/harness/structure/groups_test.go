@@ -11,7 +11,7 @@ import (
 // It belongs to the group with the longest matching path; the folder's own name matches only the package itself.
 var groups = map[string][]string{
 	"query": {"query/server", "query/client", "query", "query/changefeed", "query/undo", "query/sql", "query/transaction", "query/cql", "query/auth", "query/activity",
-		"query/wire", "query/settings", "query/datetime", "query/sqlstate"},
+		"query/wire", "query/settings", "query/datetime", "query/sqlstate", "query/attribute"},
 	"node": {
 		"node/cli", "node/nodetest", "node/bench", "node/demo", "node/harness", "node/backup", "node/consumer", "node", "node/admin/remote", "node/admin",
 		"node/initscripts", "node/topology", "node/handoff", "node/retention", "node/transactional", "node/peers", "node/security", "node/admin/api", "node/backup/snapshot",
@@ -20,7 +20,7 @@ var groups = map[string][]string{
 }
 
 // clientMayImport is all that query/client may use of the rest of query: it reaches a node only over the network.
-var clientMayImport = []string{"query/wire", "query/cql/syntax"}
+var clientMayImport = []string{"query/wire", "query/cql/syntax", "query/attribute"}
 
 const maxNodeMethods = 70
 

@@ -15,6 +15,9 @@ const (
 	Workbook Format = "xlsx"
 )
 
+// DynamoDB is DynamoDB's export: NDJSON whose objects have the member Item, in typed JSON. It is never detected.
+const DynamoDB Format = "dynamodb"
+
 // Writer writes rows of values, as they are stored; nil is null.
 type Writer interface {
 	Write(values [][]byte) error
@@ -43,7 +46,7 @@ func NewWriter(out io.Writer, format Format, columns []Column) (Writer, error) {
 
 // IsText reports whether a format has lines: parts of it can be written apart, and put one after the other.
 func IsText(format Format) bool {
-	return format == CSV || format == SafeCSV || format == TSV || format == NDJSON
+	return format == CSV || format == SafeCSV || format == TSV || format == NDJSON || format == DynamoDB
 }
 
 // NewRowWriter writes a part of a format with lines: rows alone.
@@ -60,10 +63,10 @@ func NewRowWriter(out io.Writer, format Format, columns []Column) (Writer, error
 		return &textWriter{csv: csv, columns: columns}, nil
 	case TSV:
 		return &textWriter{csv: NewCSVWriter(out, '\t'), columns: columns}, nil
-	case NDJSON:
+	case NDJSON, DynamoDB:
 		return &jsonWriter{out: out, columns: columns}, nil
 	}
-	return nil, fmt.Errorf("%w: unknown format %q: expected csv, safe-csv, tsv, ndjson, parquet or xlsx", ErrOption, format)
+	return nil, fmt.Errorf("%w: unknown format %q: expected csv, safe-csv, tsv, ndjson, parquet, xlsx or dynamodb", ErrOption, format)
 }
 
 // Named tells format and compression by a file's name.

@@ -204,7 +204,7 @@ func (l *loader) preview(f *formats.File, made *design) error {
 		texts := make([]string, len(l.stmt.columns))
 		for i := range texts {
 			if texts[i] = "null"; !w.unset[i] {
-				texts[i] = string(l.stmt.types[i].AppendLiteral(nil, w.values[i]))
+				texts[i] = string(l.boundType(i).AppendLiteral(nil, w.values[i]))
 			}
 		}
 		p.Rows = append(p.Rows, texts)

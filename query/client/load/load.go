@@ -241,12 +241,16 @@ func (o *Options) complete() (keyspace, name string, err error) {
 func (o *Options) completeFormat() error {
 	switch o.Format {
 	case "", formats.CSV, formats.TSV:
+	case formats.DynamoDB:
+		if o.Create || o.Columns != nil || o.Derive != nil {
+			return fmt.Errorf("%w: the format dynamodb takes no --create or --columns: create the table with CreateTable", ErrOptions)
+		}
 	case formats.NDJSON:
 		if o.Derive != nil {
 			return fmt.Errorf("%w: derived columns are supported only for csv and tsv", ErrOptions)
 		}
 	default:
-		return fmt.Errorf("%w: unknown format %q: expected csv, tsv or ndjson", ErrOptions, o.Format)
+		return fmt.Errorf("%w: unknown format %q: expected csv, tsv, ndjson or dynamodb", ErrOptions, o.Format)
 	}
 	if o.Delimiter == '"' || o.Delimiter != 0 && o.Delimiter == o.Quote || o.Delimiter == '\n' || o.Delimiter == '\r' {
 		return fmt.Errorf("%w: %q cannot be the delimiter", ErrOptions, o.Delimiter)

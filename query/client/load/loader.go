@@ -270,6 +270,9 @@ func (l *loader) prepareOn(ctx context.Context, conn Conn, addr string) (others 
 		}
 	}
 	l.file, l.source = file, newSource(&l.o, file)
+	if err := l.useItems(ctx, conn); err != nil {
+		return nil, nil, err
+	}
 	var made *design
 	if l.o.Create {
 		if made, err = l.design(ctx, conn, file); err != nil {
@@ -354,7 +357,9 @@ func (o *Options) file(ctx context.Context, all []column) formats.Options {
 	t := formats.Options{Format: o.Format, Delimiter: o.Delimiter, Encoding: o.Encoding, Escape: o.Escape, Sheet: o.Sheet, Columns: o.Columns, Header: o.Header}
 	t.Context, t.Quote, t.ShortRows = ctx, o.Quote, o.ShortRows
 	t.HeaderLine, t.HeaderEnd, t.LastLine = o.HeaderLine, o.HeaderEnd, o.LastLine
-	if all != nil {
+	if o.Format == formats.DynamoDB {
+		t.Format = formats.NDJSON
+	} else if all != nil {
 		t.Known = namesOf(all).Find
 	}
 	return t

@@ -64,7 +64,8 @@ type Summary struct {
 
 // unload is one Run.
 type unload struct {
-	documents map[string]bool // the table's json columns
+	documents map[string]bool       // the table's json columns
+	itemKey   []schema.KeyAttribute // of the table, in the format dynamodb
 
 	o       *Options
 	note    string
@@ -116,6 +117,8 @@ func (u *unload) begin(ctx context.Context) error {
 			ErrOptions)
 	case u.o.Declared && (u.o.Query != "" || u.o.Times):
 		return fmt.Errorf("%w: --declared-order requires --table, and cannot be combined with --timestamps", ErrOptions)
+	case u.o.Format == formats.DynamoDB && (u.o.Query != "" || u.o.Times):
+		return fmt.Errorf("%w: the format dynamodb requires --table, and cannot be combined with --timestamps", ErrOptions)
 	case u.o.Query != "":
 		u.cql = u.o.Query
 	default:
@@ -145,6 +148,9 @@ func (u *unload) begin(ctx context.Context) error {
 			}
 		}
 		u.written = append(u.written, column)
+	}
+	if u.itemKey != nil {
+		u.written = []formats.Column{{Name: "Item", Type: formats.JSONText}}
 	}
 	u.writer, err = formats.NewWriter(u.out, u.o.Format, u.written)
 	return err
@@ -180,6 +186,11 @@ func (u *unload) table(ctx context.Context) error {
 	if u.o.Times && u.keys == len(t.Columns) {
 		u.note = t.String() + " has only primary key columns, whose write times CQL doesn't reveal. " +
 			"nodedb load writes these rows with the current time, and so brings back those deleted in between"
+	}
+	if items, err := u.itemColumns(ctx, t); err != nil {
+		return err
+	} else if items != nil {
+		names = items
 	}
 	var key []string
 	for _, c := range t.Key(false) {
@@ -266,6 +277,12 @@ func (u *unload) page(writer formats.Writer, lines *bytes.Buffer, rows [][][]byt
 			for i := u.keys + 2; i < len(row); i += 3 {
 				many := u.columns[i].Type.Kind == types.List
 				row[i-1], row[i] = cells.Stamps(many, row[i-1]), cells.Ends(many, row[i], now)
+			}
+		}
+		if u.itemKey != nil {
+			var err error
+			if row, err = u.itemLine(row); err != nil {
+				return err
 			}
 		}
 		if err := writer.Write(row); err != nil {

@@ -167,7 +167,7 @@ func (o *description) table(t *schema.Table) {
 	for _, name := range sorted(indexes) {
 		o.row(t.Keyspace, "index", name, indexes[name].Create(t))
 	}
-	for _, v := range t.Views {
+	for _, v := range t.NamedViews() {
 		o.view(v.Of(t))
 	}
 }

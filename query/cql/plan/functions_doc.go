@@ -68,6 +68,7 @@ var functionDocs = []FunctionTopic{
 	}},
 	{"JSON and blobs", "Names also work without underscores, as in `toJson` and `textAsBlob`.", []FunctionDoc{
 		{"to_json(value) → text", "Value as JSON."},
+		{"to_dynamodb_json(item) → text", "A json value in DynamoDB's typed JSON, which keeps sets and binary values apart."},
 		{"from_json(text) → column type", "Parses JSON as the type of the column that receives it. It cannot be selected."},
 		{"TYPE_as_blob(value) → blob", "Serialized bytes of a value. TYPE is a scalar type, as in `int_as_blob`."},
 		{"blob_as_TYPE(blob) → TYPE", "Reads serialized bytes as a scalar type, as in `blob_as_text`."},

@@ -319,7 +319,7 @@ func indexBuildRows(e *emitter) error {
 			add("index", x.Name, x.Storage, t.Keeps(x) || plan.VectorOptions(t, x) != nil)
 		}
 		for _, v := range t.Views {
-			add("view", v.Name, v.Storage, true)
+			add("view", v.Of(t).Name, v.Storage, true)
 		}
 		return err
 	})

@@ -27,6 +27,12 @@ func (s *Server) named(h http.Handler) http.Handler {
 	})
 }
 
+// HostFilter returns the check of a Host header that a server with Options.Names makes, for other HTTP ports.
+func HostFilter(names []string) func(host string) bool {
+	s := &Server{opts: Options{Names: names}}
+	return func(host string) bool { return names == nil || s.answersTo(hostName(host)) }
+}
+
 // answersTo reports whether a name may be answered. Without one (HTTP/1.0) no browser asked.
 func (s *Server) answersTo(name string) bool {
 	if _, err := netip.ParseAddr(name); err == nil || name == "" || name == "localhost" {

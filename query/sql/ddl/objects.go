@@ -95,7 +95,7 @@ func (s *script) dropTable(keyspace, name string) error {
 }
 
 func (s *script) dropMaterializedViews(t *schema.Table, cascade bool) error {
-	for _, v := range t.Views {
+	for _, v := range t.NamedViews() {
 		if !cascade {
 			return s.errorf(dependentObjects, "materialized view %s depends on table %s: drop it first, or use CASCADE", v.Name, t.Name)
 		}

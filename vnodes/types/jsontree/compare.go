@@ -52,5 +52,5 @@ func (n Node) AppendKey(dst []byte) []byte {
 		}
 		return append(dst, 0)
 	}
-	return append(dst, n...)
+	return append(append(dst, byte(n.Kind())), n[1:]...)
 }

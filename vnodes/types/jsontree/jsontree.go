@@ -26,7 +26,7 @@ import (
 //	  5 array    | node … |
 //	  6 object   | ( string node | node ) … |         by the length of the key, then its bytes; each key once
 //
-// Kinds 7 (binary) and 8 (set) are reserved. A reader refuses them.
+// Kinds 7 to 9 are variants of strings and arrays (extended.go). Releases before protocol version 15 refuse them.
 //
 // Invariants:
 //  1. Documents with the same text have the same bytes. Lengths are minimal, and digits have no leading zeros (zero
@@ -94,8 +94,17 @@ func Root(document string) Node { return Node(document[len(header):]) }
 // Document returns the stored form of a node. Call CheckLimits first if the node was built from others.
 func (n Node) Document() string { return header + string(n) }
 
-// Kind returns the node's kind.
-func (n Node) Kind() Kind { return Kind(n[0]) }
+// Kind returns the node's kind in JSON.
+func (n Node) Kind() Kind {
+	switch k := n.StoredKind(); k {
+	case Binary, EscapedString:
+		return String
+	case Set:
+		return Array
+	default:
+		return k
+	}
+}
 
 // Body is the content of a string.
 func (n Node) Body() string {
@@ -215,9 +224,12 @@ func (n Node) validate(depth int) error {
 		d, read := readNumber(body)
 		ok = read && strings.Trim(d.digits, "0123456789") == "" && d.inRange() && d.node() == n
 	case Array, Object:
-		return n.validateChildren(depth)
+		if err := n.validateChildren(depth); err != nil {
+			return err
+		}
+		ok = true
 	}
-	if !ok {
+	if !ok || !n.validExtension() {
 		return errDamaged
 	}
 	return nil
@@ -234,7 +246,7 @@ func (n Node) validateChildren(depth int) error {
 			return errDamaged
 		}
 		if n.Kind() == Object && count%2 == 0 {
-			if child.Kind() != String || count > 0 && CompareKeys(lastKey.Body(), child.Body()) >= 0 {
+			if child.StoredKind() != String || count > 0 && CompareKeys(lastKey.Body(), child.Body()) >= 0 {
 				return errDamaged
 			}
 			lastKey = child

@@ -79,7 +79,7 @@ func TestRefusals(t *testing.T) {
 		}
 	}
 	for why, document := range map[string]string{
-		"a later version": "\xFA\x01\x00", "a reserved kind": "\xF9\x07\x00", "a long length": "\xF9\x01\x80\x00",
+		"a later version": "\xFA\x01\x00", "an unknown kind": "\xF9\x0A\x00", "a long length": "\xF9\x01\x80\x00",
 		"unsorted keys": "\xF9\x06\x0A\x02\x01b\x01\x00\x02\x01a\x01\x00", "a leading zero": "\xF9\x03\x03\x0001",
 	} {
 		if Validate(document) == nil {

@@ -1,0 +1,44 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"net/http"
+
+	"github.com/nodedb/nodedb/node/security"
+	"github.com/nodedb/nodedb/query/server/dynamodb"
+	"github.com/nodedb/nodedb/query/server/httpapi"
+)
+
+// serveDynamoDB opens the port of DynamoDB's API, if one is set. Expired items are deleted in any case, until life ends.
+func serveDynamoDB(life context.Context, n *Node) error {
+	service := dynamodb.New(dynamodb.Options{
+		Engine: n.doors.engine, Signatures: n.security.Signatures("dynamodb"), AllowsHost: httpapi.HostFilter(n.webNames()),
+		Logger: n.logger, Metrics: n.metrics,
+	})
+	n.goBackground(func() { service.Run(life) })
+	if n.Config.DynamoDBPort == 0 {
+		return nil
+	}
+	l, err := n.listen(n.Config.DynamoDBPort)
+	if err != nil {
+		return busy("dynamodb_port", err)
+	}
+	server := service.NewServer()
+	n.doors.dynamodb = server
+	n.goBackground(func() {
+		n.ended("DynamoDB", http.ErrServerClosed, server.Serve(n.security.ClientListener(n.files.GuardClients(l), security.PlainHTTP)))
+	})
+	return nil
+}
+
+// stopDynamoDB waits for the requests in flight until ctx ends, and then cuts them off.
+func (d *doors) stopDynamoDB(ctx context.Context) error {
+	if d.dynamodb == nil {
+		return nil
+	}
+	if err := d.dynamodb.Shutdown(ctx); err != nil {
+		return errors.Join(err, d.dynamodb.Close())
+	}
+	return nil
+}

@@ -1,0 +1,130 @@
+package attribute
+
+import (
+	"errors"
+	"fmt"
+	"math/big"
+	"strings"
+	"testing"
+
+	"pgregory.net/rapid"
+
+	"github.com/nodedb/nodedb/vnodes/types/jsontree"
+)
+
+func numberText() *rapid.Generator[string] {
+	return rapid.StringMatching(`[-+]?[0-9]{1,19}(\.[0-9]{0,19})?([eE][-+]?[0-9]{1,2})?`)
+}
+
+func drawValue(t *rapid.T, depth int) Value {
+	scalar := func(typeName string) Value {
+		switch typeName {
+		case "S":
+			return jsontree.NewText(rapid.StringOf(rapid.RuneFrom([]rune("a0\\\"\x00\né𝄞"))).Draw(t, "text"))
+		case "B":
+			return jsontree.NewBinary(rapid.SliceOf(rapid.Byte()).Draw(t, "bytes"))
+		}
+		v, _ := ParseNumber(numberText().Draw(t, "number"))
+		return v
+	}
+	typeName := rapid.SampledFrom(Types).Draw(t, "type")
+	var members []jsontree.Member
+	var elements []Value
+	switch n := rapid.IntRange(0, 3-depth).Draw(t, "length"); typeName {
+	case "BOOL":
+		return []Value{jsontree.TrueNode, jsontree.FalseNode}[n%2]
+	case "NULL":
+		return jsontree.NullNode
+	case "L":
+		for range n {
+			elements = append(elements, drawValue(t, depth+1))
+		}
+		return jsontree.NewArray(elements)
+	case "M":
+		for i := range n {
+			members = append(members, jsontree.Member{Key: strings.Repeat(`"`, i), Value: drawValue(t, depth+1)})
+		}
+		return jsontree.NewObject(members)
+	case "SS", "NS", "BS":
+		for range n + 1 {
+			elements = append(elements, scalar(typeName[:1]))
+		}
+		return jsontree.NewSet(elements)
+	}
+	return scalar(typeName)
+}
+
+func TestTypedJSONKeepsEveryValue(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		item := jsontree.NewObject([]jsontree.Member{{Key: "a", Value: drawValue(t, 0)}})
+		if err := jsontree.Validate(item.Document()); err != nil {
+			t.Fatal(err)
+		}
+		text := AppendItem(nil, item)
+		if again, err := ParseItem(text); again != item || !Equal(again, item) {
+			t.Fatalf("%s came back as %q, %v", text, again, err)
+		}
+	})
+}
+
+func TestArithmeticIsExactOrRefused(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		a, b, subtract := numberText().Draw(t, "a"), numberText().Draw(t, "b"), rapid.Bool().Draw(t, "subtract")
+		x, _ := new(big.Rat).SetString(a)
+		y, _ := new(big.Rat).SetString(b)
+		left, _ := ParseNumber(a)
+		right, _ := ParseNumber(b)
+		if order, _ := Compare(left, right); order != x.Cmp(y) || (left == right) != (order == 0) {
+			t.Fatalf("the order is %d", order)
+		}
+		if subtract {
+			y.Neg(y)
+		}
+		want := x.Add(x, y)
+		digits := strings.Trim(strings.ReplaceAll(want.FloatString(130), ".", ""), "-0")
+		sum, err := Add(left, right, subtract)
+		if (err != nil) != (len(digits) > MaxDigits) {
+			t.Fatalf("%d digits: %v", len(digits), err)
+		}
+		if err != nil {
+			return
+		}
+		if got, _ := new(big.Rat).SetString(string(sum.AppendText(nil))); got.Cmp(want) != 0 {
+			t.Fatalf("got %v, want %v", got, want)
+		}
+	})
+}
+
+func TestBadValuesAreRefusedByName(t *testing.T) {
+	nested := func(levels int) string { return strings.Repeat(`{"L":[`, levels) + strings.Repeat(`]}`, levels) }
+	for value, want := range map[string]string{
+		`{"N":"9.9e125"}`: "", `{"N":"1e-130"}`: "", `{"N":"0e999999999999"}`: "", `{"S":"a","N":null}`: "", nested(MaxDepth): "",
+		`{"N":"1e126"}`: Validation, `{"N":"1e-131"}`: Validation, `{"N":"1e999999999999"}`: Validation, `{"N":" 1"}`: Validation,
+		`{"N":"1.2.3"}`: Validation, `{"N":"."}`: Validation, `{"N":"1e"}`: Validation, `{"N":"` + strings.Repeat("7", 39) + `"}`: Validation,
+		`{}`: Validation, `{"X":"a"}`: Validation, `{"S":"a","N":"1"}`: Validation, `{"NULL":false}`: Validation, `{"SS":[]}`: Validation,
+		`{"NS":["1","1.0"]}`: Validation, `{"M":{"\u0000":{"S":""}}}`: Validation, nested(MaxDepth + 1): Validation,
+		`{"N":1}`: Serialization, `{"B":"YQ"}`: Serialization, `{"BOOL":"true"}`: Serialization, `{"L":{}}`: Serialization,
+		`{"L":[null]}`: Serialization, `{"SS":[1]}`: Serialization, `"a"`: Serialization, "{\"S\":\"\xff\"}": Serialization,
+	} {
+		_, err := ParseItem(fmt.Appendf(nil, `{"a": %s}`, value))
+		if e, _ := errors.AsType[*Error](err); (err == nil) != (want == "") || err != nil && (e == nil || e.Name != want) {
+			t.Errorf("%.60s: got %v, want %q", value, err, want)
+		}
+	}
+}
+
+func TestItemSizeIsDynamoDBs(t *testing.T) {
+	item, err := ParseItem([]byte(`{"s":{"S":"é"},"b":{"B":"AP8="},"n":{"N":"-12300"},"l":{"L":[{"NULL":true}]},"x":{"SS":["a","bc"]}}`))
+	if got, want := ItemSize(item), 5+2+2+4+5+3; err != nil || got != want {
+		t.Errorf("got %d, %v; want %d", got, err, want)
+	}
+}
+
+func FuzzParseItem(f *testing.F) {
+	f.Add([]byte(`{"a":{"M":{"b\"":{"L":[{"NS":["1","2e3"]},{"B":"AP8="},{"BOOL":true}]}}}}`))
+	f.Fuzz(func(t *testing.T, text []byte) {
+		if item, err := ParseItem(text); err == nil && jsontree.Validate(item.Document()) != nil {
+			t.Errorf("%q gives a document that is not valid", text)
+		}
+	})
+}

@@ -1,0 +1,41 @@
+package exec
+
+import (
+	"context"
+
+	"github.com/nodedb/nodedb/coordinator"
+)
+
+// This file is what DynamoDB's API (query/server/dynamodb) needs of the executor. Nothing in it checks permissions.
+
+// TxnOfRows returns a transaction whose Decide looks its rows up by their keys. If it has one read, it runs as a
+// lightweight transaction, and may share its round with others.
+func TxnOfRows(reads []TxnRead, readOnly bool, decide func(pages [][]byte, stamp int64) ([]coordinator.Write, error)) *Txn {
+	return &Txn{Reads: reads, Decide: decide, byKey: true, readOnly: readOnly}
+}
+
+// ReadPage reads one page. Errors are *wire.Error.
+func (x *Executor) ReadPage(ctx context.Context, r *coordinator.ReadRequest) ([]byte, error) {
+	if x.now != nil && r.Spec.Key != nil && r.Table.View == nil {
+		if page, ok := x.now.ReadNow(r, nil); ok {
+			return page, nil
+		}
+	}
+	w := x.newWaiter()
+	x.cluster.Read(ctx, r, w.onRead)
+	page, err := w.wait()
+	if err != nil {
+		return nil, wireError(err)
+	}
+	return page, nil
+}
+
+// WriteBlindly writes to a table that is not transactional. Errors are *wire.Error.
+func (x *Executor) WriteBlindly(ctx context.Context, r *coordinator.WriteRequest) error {
+	w := x.newWaiter()
+	x.cluster.Write(ctx, r, w.onWrite)
+	if _, err := w.wait(); err != nil {
+		return wireError(err)
+	}
+	return nil
+}

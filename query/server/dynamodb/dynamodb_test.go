@@ -1,0 +1,190 @@
+package dynamodb_test
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"regexp"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/cockroachdb/datadriven"
+
+	"github.com/nodedb/nodedb/node/nodetest"
+	"github.com/nodedb/nodedb/vnodes/loopback"
+)
+
+// server is a node in memory with its port for DynamoDB's API.
+type server struct {
+	*nodetest.Cluster
+	t        testing.TB
+	client   *http.Client
+	endpoint string
+}
+
+var (
+	firstPort = loopback.Ports()
+	ports     atomic.Int64
+)
+
+func start(t *testing.T) *server {
+	t.Parallel()
+	port := fmt.Sprint(firstPort + int(ports.Add(1))%loopback.BlockSize)
+	client := &http.Client{Transport: new(http.Transport)}
+	s := &server{nodetest.Start(t, nodetest.Setting("dynamodb_port", port)), t, client, "http://127.0.0.1:" + port}
+	t.Cleanup(client.CloseIdleConnections)
+	return s
+}
+
+func (s *server) post(url, body string, headers ...string) (status int, response []byte) {
+	r, err := http.NewRequest(http.MethodPost, url, strings.NewReader(body))
+	if err != nil {
+		s.t.Error(err)
+		return 0, nil
+	}
+	for i := 0; i < len(headers); i += 2 {
+		r.Header.Set(headers[i], headers[i+1])
+	}
+	r.Host = r.Header.Get("Host")
+	answer, err := s.client.Do(r)
+	if err != nil {
+		s.t.Error(err)
+		return 0, nil
+	}
+	defer func() { _ = answer.Body.Close() }()
+	if response, err = io.ReadAll(answer.Body); err != nil {
+		s.t.Error(err)
+	}
+	return answer.StatusCode, response
+}
+
+func (s *server) try(operation, body string) (status int, response []byte) {
+	return s.post(s.endpoint, body, "X-Amz-Target", "DynamoDB_20120810."+operation)
+}
+
+// do sends a request that has to succeed, and decodes the response unless into is nil.
+func (s *server) do(into any, operation, format string, args ...any) {
+	s.t.Helper()
+	status, response := s.try(operation, fmt.Sprintf(format, args...))
+	if status != http.StatusOK || into != nil && json.Unmarshal(response, into) != nil {
+		s.t.Errorf("%s %.300s: %d %.300s", operation, fmt.Sprintf(format, args...), status, response)
+	}
+}
+
+// create makes a table with the keys p and, unless its type is "", c.
+func (s *server) create(name, partitionType, sortType, more string) {
+	key, defined := `{"AttributeName":"p","KeyType":"HASH"}`, `{"AttributeName":"p","AttributeType":"`+partitionType+`"}`
+	if sortType != "" {
+		key += `,{"AttributeName":"c","KeyType":"RANGE"}`
+		defined += `,{"AttributeName":"c","AttributeType":"` + sortType + `"}`
+	}
+	s.do(nil, "CreateTable", `{"TableName":%q,"BillingMode":"PAY_PER_REQUEST","KeySchema":[%s],"AttributeDefinitions":[%s]%s}`,
+		name, key, defined, more)
+}
+
+// records disables a table's stream, and returns all its records. Those of one partition are in order.
+func (s *server) records(table string) (records []json.RawMessage) {
+	var disabled struct {
+		TableDescription struct{ LatestStreamArn string }
+	}
+	s.do(&disabled, "UpdateTable", `{"TableName":%q,"StreamSpecification":{"StreamEnabled":false}}`, table)
+	arn := disabled.TableDescription.LatestStreamArn
+	var described struct {
+		StreamDescription struct{ Shards []struct{ ShardID string } }
+	}
+	s.do(&described, "DescribeStream", `{"StreamArn":%q}`, arn)
+	for _, shard := range described.StreamDescription.Shards {
+		var first struct{ ShardIterator string }
+		s.do(&first, "GetShardIterator", `{"StreamArn":%q,"ShardId":%q,"ShardIteratorType":"TRIM_HORIZON"}`, arn, shard.ShardID)
+		for iterator := first.ShardIterator; iterator != ""; {
+			var page struct {
+				Records           []json.RawMessage
+				NextShardIterator string
+			}
+			s.do(&page, "GetRecords", `{"ShardIterator":%q,"Limit":3}`, iterator)
+			records, iterator = append(records, page.Records...), page.NextShardIterator
+		}
+	}
+	return records
+}
+
+// varying matches what differs from run to run.
+var varying = regexp.MustCompile(`("(?:\w*DateTime|TableId|LatestStream\w+|SequenceNumber|eventID|created|revision|began|ended)\\?":)("[^"]*"|[\d.]+)`)
+
+// TestTranscripts replays testdata. A command is an operation with its request as the input, or one of:
+//
+//	create NAME TYPE [TYPE]   see server.create; the input has further members
+//	cql                       a statement
+//	records NAME              see server.records
+func TestTranscripts(t *testing.T) {
+	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
+		s := start(t)
+		datadriven.RunTest(t, path, func(_ *testing.T, d *datadriven.TestData) string {
+			args := []string{"", "", ""}
+			for i, arg := range d.CmdArgs {
+				args[i] = arg.Key
+			}
+			var response []byte
+			switch d.Cmd {
+			case "create":
+				s.create(args[0], args[1], args[2], d.Input)
+			case "cql":
+				response = s.statement(d.Input)
+			case "records":
+				for _, record := range s.records(args[0]) {
+					response = append(append(response, record...), '\n')
+				}
+			default:
+				_, response = s.try(d.Cmd, d.Input)
+			}
+			response = bytes.ReplaceAll(response, []byte("com.amazonaws.dynamodb.v20120810#"), nil)
+			return string(varying.ReplaceAll(response, []byte("$1…")))
+		})
+	})
+}
+
+// statement returns the rows of a statement, or its error.
+func (s *server) statement(text string) []byte {
+	request, _ := json.Marshal(map[string]string{"cql": text, "language": "sql"}) // strings
+	_, response := s.post(s.URL()+"/v1/query", string(request), "Content-Type", "application/json")
+	var result struct {
+		Rows   json.RawMessage
+		Detail string
+	}
+	if err := json.Unmarshal(response, &result); err != nil {
+		s.t.Errorf("%s: %v", response, err)
+	}
+	return append(result.Rows, result.Detail...)
+}
+
+func TestBadRequestsAreRefusedAndWriteNothing(t *testing.T) {
+	s := start(t)
+	s.create("things", "S", "", "")
+	const target, put = "X-Amz-Target", `{"TableName":"things","Item":{"p":{"S":"a"},"v":%s}}`
+	good := fmt.Sprintf(put, `{"S":""}`)
+	for name, c := range map[string]struct {
+		body    string
+		headers []string
+		status  int
+	}{
+		"a large item":        {fmt.Sprintf(put, `{"S":"`+strings.Repeat("x", 400<<10-2)+`"}`), nil, 400},
+		"a deep item":         {fmt.Sprintf(put, strings.Repeat(`{"L":[`, 100_000)+strings.Repeat(`]}`, 100_000)), nil, 400},
+		"half a request":      {good[:len(good)-1], nil, 400},
+		"a damaged gzip":      {good, []string{"Content-Encoding", "gzip"}, 500},
+		"another site's name": {good, []string{"Host", "pages.example.com"}, 400},
+		"a form of a page":    {good, []string{target, ""}, 400},
+	} {
+		status, response := s.post(s.endpoint, c.body, append([]string{target, "DynamoDB_20120810.PutItem"}, c.headers...)...)
+		if status != c.status || !bytes.Contains(response, []byte(`"__type"`)) {
+			t.Errorf("%s: %d %.200s", name, status, response)
+		}
+	}
+	var all struct{ Count int }
+	if s.do(&all, "Scan", `{"TableName":"things"}`); all.Count != 0 {
+		t.Errorf("%d items were written", all.Count)
+	}
+	s.do(nil, "PutItem", put, `{"S":"`+strings.Repeat("x", 400<<10-3)+`"}`)
+}

@@ -1,0 +1,111 @@
+package dynamodb
+
+import (
+	"cmp"
+	"context"
+	"hash/crc32"
+	"time"
+
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/gossip/clock"
+	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/attribute"
+	"github.com/nodedb/nodedb/query/server/dynamodb/expression"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/budget"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
+)
+
+const (
+	// sweepPause is the time between two looks for expired items.
+	sweepPause = 2 * time.Second
+	// sweepItems is the number of items that are deleted from one table before the next has its turn.
+	sweepItems = 1000
+	// oldestExpiry is how far in the past a TTL may be, in seconds. DynamoDB takes an older one for a mistake.
+	oldestExpiry = 5 * 365 * 24 * 3600
+	// warnEvery is the least time between two warnings about sweeps that fail.
+	warnEvery = time.Minute
+)
+
+// Run deletes expired items and old streams until ctx ends. Every node runs it, whether or not its port is open. One live
+// node sweeps each table; two that disagree on which only repeat work, because the deletions are conditional.
+func (s *Service) Run(ctx context.Context) {
+	c := &call{Service: s, ctx: ctx, session: &query.Session{Internal: true}}
+	var warned time.Time
+	for pause := sweepPause; clock.Sleep(ctx, pause) == nil; {
+		pause = sweepPause
+		for _, t := range s.ownTables() {
+			more, err := c.sweep(t)
+			if more && err == nil {
+				pause = time.Millisecond
+			}
+			if err != nil && ctx.Err() == nil && s.stored(t.Name) == t && time.Since(warned) > warnEvery {
+				warned = time.Now()
+				s.Logger.Warn("cannot delete expired items or streams; retrying", "keyspace", Keyspace, "table", t.Name, "why", err)
+			}
+		}
+		c.plan.Tables = nil
+	}
+}
+
+// ownTables returns the tables that this node sweeps.
+func (s *Service) ownTables() (own []*table) {
+	var self vnodes.HostID
+	var live []vnodes.HostID
+	for _, t := range s.allTables() {
+		if t.settings.TTL == "" && len(t.settings.Streams) == 0 {
+			continue
+		}
+		if live == nil {
+			topology := s.exec.Cluster().Topology()
+			self, live = topology.Self, []vnodes.HostID{}
+			for _, n := range topology.Nodes {
+				if n.Up && n.State == vnodes.StateNormal {
+					live = append(live, n.ID)
+				}
+			}
+		}
+		if len(live) > 0 && live[int(crc32.ChecksumIEEE(t.ID[:])>>1)%len(live)] == self {
+			own = append(own, t)
+		}
+	}
+	return own
+}
+
+// sweep reports whether more of the table's items have expired than it has deleted.
+func (c *call) sweep(t *table) (more bool, err error) {
+	defer budget.Recover(&err, "deleting expired items")
+	index := t.indexes[schema.ExpiryIndex]
+	if err := c.dropOldStreams(t); err != nil || index == nil {
+		return false, err
+	}
+	if !t.Transactional() {
+		return false, t.notTransactional("TimeToLive")
+	}
+	now := c.exec.Cluster().Seconds()
+	bounds := []attribute.Value{attribute.Int(now - oldestExpiry), attribute.Int(now)}
+	rows, err := index.sliceOf(expression.KeyCondition{Op: "BETWEEN", Sort: bounds})
+	if err != nil {
+		return false, err
+	}
+	stillExpired := &expression.Condition{Op: "BETWEEN", Operands: []expression.Operand{
+		{Path: expression.Path{{Name: t.settings.TTL}}}, {Value: bounds[0]}, {Value: bounds[1]},
+	}}
+	key := []byte(schema.ExpiryPartition)
+	p := pager{source: index, level: consistency.Quorum, limit: sweepItems}
+	p.spec = storage.ReadSpec{Key: key, Token: vnodes.PartitionToken(key), Slices: []storage.Slice{rows}}
+	var writes []*write
+	err = p.read(c.ctx, c.Service, func(at *row.Position, _ attribute.Value) {
+		writes = append(writes, &write{t: t, verb: expire, at: *at, condition: stillExpired})
+	})
+	errs := inParallel(len(writes), func(i int) error {
+		err := c.writePartition(c.ctx, writes[i])
+		if err == nil && !writes[i].unmet {
+			c.expired.Inc()
+		}
+		return err
+	})
+	return p.lastKey != "", cmp.Or(err, cmp.Or(errs...))
+}

@@ -1,0 +1,261 @@
+package dynamodb
+
+import (
+	"bytes"
+	"compress/gzip"
+	"compress/zlib"
+	"encoding/json"
+	"hash/crc32"
+	"io"
+	"log/slog"
+	"net/http"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/server/sigv4"
+	"github.com/nodedb/nodedb/vnodes/budget"
+	"github.com/nodedb/nodedb/vnodes/metrics"
+)
+
+// Limits of a request. The first two are DynamoDB's.
+const (
+	maxBodyBytes   = 16 << 20
+	maxHeaderBytes = 16 << 10
+
+	headerTimeout   = 10 * time.Second
+	transferTimeout = 2 * time.Minute // for reading a request, and for answering it
+	idleTimeout     = 5 * time.Minute
+
+	// bodyCopies is how often a body is charged: as text, as the trees of its items, and as their mutations.
+	bodyCopies = 8
+)
+
+// NewServer returns an HTTP server for the service.
+func (s *Service) NewServer() *http.Server {
+	return &http.Server{
+		Handler: s, MaxHeaderBytes: maxHeaderBytes, ErrorLog: slog.NewLogLogger(s.Logger.Handler(), slog.LevelDebug),
+		ReadHeaderTimeout: headerTimeout, ReadTimeout: transferTimeout, WriteTimeout: transferTimeout, IdleTimeout: idleTimeout,
+	}
+}
+
+func (s *Service) requiresLogin() bool { return s.Signatures.Keys != nil }
+
+// ServeHTTP implements http.Handler.
+func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if s.requiresLogin() {
+		allowOrigins(w.Header(), r)
+	}
+	switch {
+	case headerBytes(r) > maxHeaderBytes:
+		refuse(w, failf(badRequest, "The request's headers may have %d bytes at most", maxHeaderBytes))
+	case !s.requiresLogin() && s.AllowsHost != nil && !s.AllowsHost(r.Host):
+		refuse(w, failf(accessDenied, "The host name %.100q is not allowed: connect by IP address or localhost, or add the name "+
+			"to this node's http_allowed_hosts setting", r.Host))
+	case r.URL.Path != "/":
+		http.NotFound(w, r)
+	case r.Method == http.MethodPost:
+		s.post(w, r)
+	case r.Method == http.MethodGet || r.Method == http.MethodHead: // for load balancers
+		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+		_, _ = io.WriteString(w, "healthy: "+r.Host) // the client has left
+	case r.Method != http.MethodOptions:
+		w.Header().Set("Allow", "GET, HEAD, OPTIONS, POST")
+		w.WriteHeader(http.StatusMethodNotAllowed)
+	}
+}
+
+func headerBytes(r *http.Request) int {
+	size := len(r.RequestURI)
+	for name, values := range r.Header {
+		for _, value := range values {
+			size += len(name) + len(value)
+		}
+	}
+	return size
+}
+
+// allowOrigins lets the pages of any site send requests. That is safe only where requests must be signed, because a
+// browser adds no signature by itself.
+func allowOrigins(h http.Header, r *http.Request) {
+	if r.Header.Get("Origin") == "" {
+		return
+	}
+	h.Set("Access-Control-Allow-Origin", "*")
+	h.Set("Access-Control-Expose-Headers", "Date")
+	if r.Method != http.MethodOptions {
+		return
+	}
+	h.Set("Access-Control-Max-Age", "7200")
+	for asked, allowed := range map[string]string{"Method": "Methods", "Headers": "Headers"} {
+		if value := r.Header.Get("Access-Control-Request-" + asked); value != "" {
+			h.Set("Access-Control-Allow-"+allowed, value)
+		}
+	}
+}
+
+func (s *Service) post(w http.ResponseWriter, r *http.Request) {
+	arrived := metrics.Now()
+	account := s.Engine.Memory().Open()
+	defer account.Close()
+	_, name, _ := strings.Cut(r.Header.Get("X-Amz-Target"), "_20120810.")
+	c := &call{Service: s, ctx: budget.With(r.Context(), account), host: r.Host}
+	body, err := c.run(r, name)
+	if err != nil {
+		s.Metrics.Requests().Failed(metrics.DynamoDB, refuse(w, err).kind())
+	} else {
+		respond(w, http.StatusOK, compressed(w.Header(), r, body))
+	}
+	s.Metrics.Requests().Observe(metrics.DynamoDB, operations[name].kind, arrived.Elapsed())
+}
+
+func (c *call) run(r *http.Request, name string) (_ []byte, err error) {
+	defer budget.Recover(&err, "answering a DynamoDB request")
+	if err := c.receive(r); err != nil {
+		return nil, err
+	}
+	op, known := operations[name]
+	if !known {
+		return nil, failf(unknownOperation, "nodedb does not support the operation %.100q", r.Header.Get("X-Amz-Target"))
+	}
+	c.requests[name].Add(1)
+	c.plan.Kind, c.plan.Body = name, auditedAs[op.kind]
+	result, err := op.run(c, c.body)
+	if op.kind != metrics.OpSchema { // those are audited as the statements that they run
+		c.Engine.AuditItems(c.session, &c.plan, auditError(err))
+	}
+	if o, isObject := result.(object); err == nil && isObject {
+		return o.close(), nil
+	}
+	if err != nil || result == nil {
+		return nil, c.unlessDropped(err)
+	}
+	return json.Marshal(result)
+}
+
+// auditedAs gives an operation its category in the audit log.
+var auditedAs = [metrics.NumOperations]any{metrics.OpRead: &plan.Select{}, metrics.OpLWT: &plan.Write{}, metrics.OpBatch: &plan.Write{}}
+
+// receive reads the request's body, and authenticates the request.
+func (c *call) receive(r *http.Request) (err error) {
+	if c.body, err = c.readAll(r.Body, r.ContentLength); err != nil {
+		return err
+	}
+	c.session = query.NewSession(r.RemoteAddr, nil)
+	if c.requiresLogin() {
+		signed, err := c.Signatures.Verify(r, sigv4.PayloadHash(c.body))
+		if err != nil {
+			return err
+		}
+		c.session = query.NewSession(r.RemoteAddr, signed.Login)
+	}
+	if encoding := r.Header.Get("Content-Encoding"); encoding != "" && encoding != "identity" {
+		if err := c.decompress(encoding); err != nil {
+			return err
+		}
+	}
+	return c.charge((bodyCopies - 1) * len(c.body))
+}
+
+// decompress replaces the body. Like DynamoDB, it answers a damaged one with the status 500, so that clients send it again.
+func (c *call) decompress(encoding string) (err error) {
+	var r io.Reader
+	switch encoding {
+	case "gzip":
+		r, err = gzip.NewReader(bytes.NewReader(c.body))
+	case "deflate":
+		r, err = zlib.NewReader(bytes.NewReader(c.body))
+	default:
+		return failf(internalError, "The Content-Encoding %.40q is not supported: use gzip or deflate", encoding)
+	}
+	if err != nil {
+		return unreadable(err)
+	}
+	c.body, err = c.readAll(r, -1)
+	return err
+}
+
+func unreadable(err error) error {
+	return failf(internalError, "The request's body cannot be read: %v", err)
+}
+
+// readAll reads a body. Its memory is charged as it arrives, so a length that is only announced takes little.
+func (c *call) readAll(r io.Reader, length int64) (body []byte, _ error) {
+	const firstRead = 64 << 10
+	if length < 0 {
+		length = maxBodyBytes
+	}
+	for length <= maxBodyBytes && len(body) <= maxBodyBytes {
+		if len(body) == cap(body) {
+			more := max(1, min(max(len(body), firstRead), int(length)+1-len(body)))
+			if err := c.charge(more); err != nil {
+				return nil, err
+			}
+			body = append(make([]byte, 0, len(body)+more), body...)
+		}
+		n, err := r.Read(body[len(body):cap(body)])
+		if body = body[:len(body)+n]; err == io.EOF && len(body) <= maxBodyBytes {
+			return body, nil
+		}
+		if err != nil && err != io.EOF {
+			return nil, unreadable(err)
+		}
+	}
+	return nil, failf(tooLarge, "A request may have %d bytes at most", maxBodyBytes)
+}
+
+// charge reserves memory until the request ends.
+func (c *call) charge(bytes int) error {
+	if err := budget.From(c.ctx).Charge(int64(bytes)); err != nil {
+		return plan.MemoryError(err)
+	}
+	return nil
+}
+
+// leastCompressed is the size from which a response is compressed, if the client accepts that.
+const leastCompressed = 4 << 10
+
+var gzipWriters = sync.Pool{New: func() any {
+	w, _ := gzip.NewWriterLevel(nil, gzip.BestSpeed) // the level is valid
+	return w
+}}
+
+func compressed(h http.Header, r *http.Request, body []byte) []byte {
+	if len(body) < leastCompressed {
+		return body
+	}
+	for accepted := range strings.SplitSeq(strings.Join(r.Header.Values("Accept-Encoding"), ","), ",") {
+		if !strings.EqualFold(strings.TrimSpace(accepted), "gzip") {
+			continue
+		}
+		var out bytes.Buffer
+		w := gzipWriters.Get().(*gzip.Writer)
+		w.Reset(&out)
+		_, _ = w.Write(body) // into memory
+		_ = w.Close()
+		gzipWriters.Put(w)
+		h.Set("Content-Encoding", "gzip")
+		return out.Bytes()
+	}
+	return body
+}
+
+var contentType = []string{"application/x-amz-json-1.0"}
+
+func respond(w http.ResponseWriter, status int, body []byte) {
+	h := w.Header()
+	h["Content-Type"] = contentType
+	h["Content-Length"] = []string{strconv.Itoa(len(body))}
+	h["X-Amz-Crc32"] = []string{strconv.FormatUint(uint64(crc32.ChecksumIEEE(body)), 10)}
+	w.WriteHeader(status)
+	_, _ = w.Write(body) // the client has left
+}
+
+func refuse(w http.ResponseWriter, err error) *failure {
+	f := failureOf(err)
+	respond(w, f.status(), f.body())
+	return f
+}

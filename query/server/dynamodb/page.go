@@ -1,0 +1,104 @@
+package dynamodb
+
+import (
+	"context"
+	"time"
+
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/attribute"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage"
+)
+
+const (
+	// pageBytes is the size of items at which a page ends, as in DynamoDB.
+	pageBytes = 1 << 20
+	// pageTime is how long a page may read deleted rows before it ends short, or empty.
+	pageTime = 2 * time.Second
+)
+
+// pager reads one page of a source's items.
+type pager struct {
+	*source
+	spec  storage.ReadSpec // a partition or a range of tokens; After is where the page begins
+	level consistency.Level
+	limit int
+
+	// The outcome:
+	count, bytes int
+	lastKey      attribute.Value // missing if nothing follows the page; spec.After is its position
+}
+
+// read passes the page's items to visit, with their positions in the table.
+func (p *pager) read(ctx context.Context, s *Service, visit func(at *row.Position, item attribute.Value)) error {
+	p.spec.Storage, p.spec.Now = p.stored.Storage, s.exec.Cluster().Seconds()
+	p.count, p.bytes, p.lastKey = 0, 0, ""
+	for begun := time.Now(); ; {
+		p.spec.RowLimit = max(1, p.limit-p.count)
+		page, err := s.exec.ReadPage(ctx, &coordinator.ReadRequest{Level: p.level, Table: p.stored, Spec: p.spec})
+		if err != nil {
+			return err
+		}
+		stop, err := p.take(page, visit)
+		if stop == nil || err != nil {
+			return err
+		}
+		if p.spec.After = stop; time.Since(begun) > pageTime && p.endAt(stop) {
+			return nil
+		}
+	}
+}
+
+// take visits the items of one read. It returns where to go on, or nil if the page has ended.
+func (p *pager) take(page []byte, visit func(*row.Position, attribute.Value)) (*row.Position, error) {
+	var r row.PageReader
+	for r.Reset(page); ; {
+		switch event, err := r.Next(); {
+		case err != nil:
+			return nil, err
+		case event == row.PageEnd:
+			return r.Stop(), nil
+		case event != row.PageRow:
+			continue
+		}
+		at := &row.Position{Token: r.Token, Key: r.Key, Clustering: r.Clustering, Done: len(p.columns) == 1}
+		inTable, err := p.inTable(at, r.Row)
+		if err != nil {
+			return nil, err
+		}
+		item, err := p.t.itemOf(inTable, r.Row, p.spec.Now)
+		if err != nil {
+			return nil, err
+		}
+		if item == "" {
+			continue
+		}
+		visit(inTable, item)
+		p.count, p.bytes = p.count+1, p.bytes+attribute.ItemSize(item)
+		if (p.count >= p.limit || p.bytes >= pageBytes) && p.endAt(at) {
+			return nil, nil
+		}
+	}
+}
+
+// endAt ends the page behind a position, if a client can resume there. It cannot unless the position is behind a row
+// whose key has the bytes that the API would give it: CQL can write the partition key 1.0, which has another token than 1.
+func (p *pager) endAt(at *row.Position) bool {
+	behindRow := at.Clustering != nil && !at.Inclusive && !at.Done
+	if len(p.columns) == 1 {
+		behindRow = p.spec.Key == nil && (behindRow || at.Done) // the query of such a partition has one item
+	}
+	if !behindRow || len(at.Key) == 0 {
+		return false
+	}
+	key, err := p.keyAt(at)
+	if err != nil {
+		return false
+	}
+	if again, err := p.positionOf(key); err != nil || !sameRow(&again, at) {
+		return false
+	}
+	p.lastKey, p.spec.After = key, at
+	return true
+}
