@@ -56,7 +56,7 @@ const (
 	argGrace       = " grace=864000|0|0|0|5"
 	argRush        = " rush=no|no|no|yes" // begin while earlier topology changes are still running
 	argStatic      = " static=no|no|yes"
-	argLog         = " history=1h|1h|2m|off streams=2|1|3"
+	argLog         = " history=1h|1h|off|2m streams=2|1|3"
 	// argSeries are used by the step that finds no series tables, and creates them.
 	argSeries     = argKeyspace + argNode + " clock=timestamp|timestamp|bigint|timeuuid order=ASC|DESC purges=yes|no"
 	argDatacenter = " dc=east|west"
@@ -174,10 +174,10 @@ var productActions = []*productAction{
 		(*productRun).seriesUpkeep},
 
 	{"change-log", groupChanges, 3, argTable + argNode + argLog, "fill remember", (*productRun).enableChangeLog},
-	{"change-log-off", groupChanges, 1, argTable + argNode, "change-log", (*productRun).disableChangeLog},
 	{"consume", groupChanges, 4, argTable + argNode, "fill down", (*productRun).consumeStep},
 	{"remember", groupChanges, 6, argTable + argNode, "fill delete truncate", (*productRun).remember},
 	{"undo", groupChanges, 3, argTable + argNode, "check consume", (*productRun).undoStep},
+	{"change-log-off", groupChanges, 1, argTable + argNode, "change-log", (*productRun).disableChangeLog},
 
 	{"restart", groupUpkeep, 3, argNode + " set=nothing|auto_snapshot|purge|accept_outdated_data drain=no|no|yes", "", (*productRun).restart},
 	{"tablespace", groupUpkeep, 3, argTable + argNode + " to=cold|cold|default wait=yes|no", "fill tablespace backup restart power-loss",
