@@ -78,6 +78,7 @@ type streamState struct {
 	// As one of its replicas.
 	told      time.Time // when a publisher was woken, or came and had reason to return; zero: none is expected
 	progress  time.Time // when something last left the outbox, or began to wait in it; zero: nothing waits
+	oldest    int64     // the time of the first entry in the outbox; 0: there is none
 	watermark int64     // the highest that a publisher has named
 	ending    bool      // stuck Paxos rounds are being ended
 
@@ -98,8 +99,22 @@ func New(o Options) *Service {
 	counter("nodedb_changes_failed_rounds_total", "Attempts to publish a stream of a change log that failed.", &s.failedRounds)
 	o.Metrics.GaugeFunc("nodedb_changes_outbox_bytes", "Size of the writes on this replica that are not in their change log yet.",
 		func() float64 { return float64(o.Replica.OutboxBytes()) })
+	o.Metrics.GaugeFunc("nodedb_changes_outbox_age_seconds", "Age of the oldest write on this replica that is not in its change log yet.",
+		s.outboxAge)
 	o.Transport.Handle(rpc.VerbChanges, s.handle)
 	return s
+}
+
+func (s *Service) outboxAge() (seconds float64) {
+	now := s.Clock.Stamp()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, st := range s.streams {
+		if st.oldest != 0 {
+			seconds = max(seconds, float64(now-st.oldest)/1e6)
+		}
+	}
+	return seconds
 }
 
 // ViewChanged says that the node has published a new view.
@@ -241,9 +256,12 @@ func (s *Service) watch(t *schema.Table, stream replica.Stream) bool {
 		return false // the store has stopped
 	}
 	stuck, rounds := s.Replica.StreamRounds(t, stream, 2*s.Timeouts().Write)
+	if !some {
+		oldest.Time = 0
+	}
 	var wake, takeOver, end bool
 	s.with(stream, func(st *streamState) {
-		if !some && !rounds {
+		if st.oldest = oldest.Time; !some && !rounds {
 			st.progress = time.Time{}
 			return
 		}
@@ -257,9 +275,6 @@ func (s *Service) watch(t *schema.Table, stream replica.Stream) bool {
 			st.ending = true
 		}
 	})
-	if !some {
-		oldest.Time = 0
-	}
 	switch {
 	case takeOver:
 		s.publish(stream, oldest.Time)

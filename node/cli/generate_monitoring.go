@@ -45,6 +45,8 @@ var alerts = []struct{ name, when, lasting, severity, summary string }{
 		"has over 16 GiB of compaction debt; reduce the write load or add nodes"},
 	{"NodedbHintsWait", "nodedb_hints_pending > 0", "1h", "warning",
 		"has had undelivered hints for an hour"},
+	{"NodedbChangeLogStalled", "nodedb_changes_outbox_age_seconds > 60", "5m", "warning",
+		"has writes that do not reach their change log; every range of the table requires a quorum"},
 	{"NodedbStreamingStalled",
 		"nodedb_stream_pending_ranges > 0 and changes(nodedb_stream_pending_ranges[15m]) == 0" +
 			" and rate(nodedb_stream_received_bytes_total[15m]) == 0", "15m", "warning",
