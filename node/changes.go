@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/changes"
+	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -44,6 +45,9 @@ func (c *cluster) withLogChange(ctx context.Context, ch *schema.Change) *schema.
 	case schema.TruncateTable:
 		sets = logged
 	case schema.CreateTable, schema.AlterTable:
+		if sets && !newForm && !logged && !c.canReachQuorum(ch.Keyspace) {
+			sets = false // earlier releases accepted this, and the table took writes at ONE
+		}
 		if sets && !newForm && !logged && c.log.ClusterVersion() < schema.ChangeLogVersion {
 			sets = setsCDC(ch) && c.log.Require(ctx, schema.ChangeLogVersion, "A change log") == nil
 		}
@@ -56,6 +60,17 @@ func (c *cluster) withLogChange(ctx context.Context, ch *schema.Change) *schema.
 	own := *ch
 	own.More.Log = &schema.LogChange{Time: c.clock.Now()}
 	return &own
+}
+
+// canReachQuorum reports whether a keyspace has enough nodes for QUORUM, which publishing a log requires.
+func (c *cluster) canReachQuorum(keyspace string) bool {
+	place, replication, ok := c.View().Placement(keyspace)
+	if !ok {
+		return true
+	}
+	set := place.Replicas(0)
+	quorum, err := consistency.NewWrite(consistency.Quorum, set, replication, "")
+	return err == nil && quorum.Enough(set.All())
 }
 
 // setsCDC reports whether a change says cdc = true.
@@ -80,6 +95,12 @@ func (c *cluster) awaitChangeLog(ctx context.Context, ch *schema.Change, after *
 		return ""
 	case t.Log == nil && kind != "":
 		return "The option cdc has no effect on " + kind + "."
+	case !c.canReachQuorum(t.Keyspace) && t.Log == nil:
+		return fmt.Sprintf("The option cdc has no effect, because the keyspace has too few nodes for QUORUM. "+
+			"Add nodes or lower its replication factor, and then run ALTER TABLE %s WITH cdc = true.", name)
+	case !c.canReachQuorum(t.Keyspace):
+		return fmt.Sprintf("The change log of %s waits, because the keyspace has too few nodes for QUORUM. "+
+			"Add nodes or lower its replication factor; writes fail once 1 GiB of them are waiting.", name)
 	case t.Log == nil:
 		return fmt.Sprintf("The option cdc has no effect until all nodes are upgraded. Then run ALTER TABLE %s WITH cdc = true.", name)
 	}

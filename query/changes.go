@@ -39,6 +39,9 @@ func (e *Engine) OpenChanges(ctx context.Context, s *Session, keyspace, table st
 		if now := e.exec.Catalog(); now != catalog {
 			m := e.meter(ctx)
 			defer m.Reset()
+			if t = cluster.Changes().Cluster.View().TableOfLog(t.Log.Storage); t == nil { // it may have been renamed
+				return nil, nil, changes.ErrLogGone
+			}
 			catalog = now
 			if planned, err = e.planCQL(m, nil, "SELECT * FROM "+types.QuoteName(t.Keyspace)+"."+types.QuoteName(t.Name), ""); err != nil {
 				return nil, nil, err

@@ -3,6 +3,7 @@ package changes
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -238,8 +239,11 @@ func (s *Service) keepHistory(ctx context.Context, t *schema.Table, h schema.His
 	cutoff := min(s.Steady(), s.Clock.Stamp()) - (keep + agingMargin).Microseconds()
 	switch {
 	case h.Since == 0:
-		if drives && !t.Log.Starting {
+		if h.Filler == s.Self {
 			return s.fill(ctx, t, h, u)
+		}
+		if _, member := first.view.Ring.Node(h.Filler); drives && !t.Log.Starting && (!member || !s.Cluster.Alive(h.Filler)) {
+			return s.Report(ctx, t, schema.LogChange{Claimed: h.Copy, Filler: s.Self})
 		}
 	case h.Until != 0 && h.Until < cutoff:
 		if drives {
@@ -284,6 +288,9 @@ func (s *Service) fill(ctx context.Context, t *schema.Table, h schema.History, u
 		return err
 	}
 	err := s.scan(ctx, t, wholeRing, &u.filled, func(partitions []row.Mutation) error {
+		if _, exists := s.Cluster.View().Catalog.TableByStorage(h.Copy); !exists {
+			return errors.New("the history was turned off, or another node is filling it")
+		}
 		for i := range partitions {
 			partitions[i].Storage = h.Copy
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/budget"
 	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/limits"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -47,15 +48,21 @@ type reply struct {
 	Floor      int64
 	Oldest     int64 // of the open rounds
 	SeenRounds bool
+	Largest    int                // the size of the largest entry that stepRead may return
 	Old, New   replica.OutboxPage // up to the watermark, and after it
 }
 
 const (
 	// askTimeout is how long a publisher waits for a replica, before it goes on with a quorum of the others.
 	askTimeout = time.Second
+	// slowLink is the rate, in bytes a second, for which large entries get more time.
+	slowLink = 256 << 10
 	// maxAnswering bounds the requests that a node answers at a time.
 	maxAnswering = 1024
 )
+
+// transferTime is the time that entries of a size get on top of a timeout.
+func transferTime(size int) time.Duration { return time.Duration(size) * time.Second / slowLink }
 
 func (p *partition) request(s step) request {
 	return request{Step: s, Stream: p.stream, Epoch: p.view.Epoch, Ring: p.view.Ring.Epoch(), Clock: p.c.Clock.Now()}
@@ -111,11 +118,11 @@ type answered struct {
 }
 
 // askAll asks nodes at the same time. It returns the replies in their order, and the errors of the others.
-func (s *Service) askAll(ctx context.Context, nodes []*vnodes.Node, r request) (replies []answered, err error) {
+func (s *Service) askAll(ctx context.Context, nodes []*vnodes.Node, r request, timeout time.Duration) (replies []answered, err error) {
 	all, errs := make([]*reply, len(nodes)), make([]error, len(nodes))
 	var asking sync.WaitGroup
 	for i, n := range nodes {
-		asking.Go(func() { all[i], errs[i] = s.ask(ctx, n, r, askTimeout) })
+		asking.Go(func() { all[i], errs[i] = s.ask(ctx, n, r, timeout) })
 	}
 	asking.Wait()
 	for i, n := range nodes {
@@ -189,6 +196,7 @@ func (s *Service) answer(r *request) (out *reply, err error) {
 	case stepClose:
 		s.Clock.Now() // so that the clock stays above the floor after a restart
 		s.Replica.RaiseFloor(r.Stream, r.Bound)
+		out.Largest = s.Replica.LargestInOutbox(r.Stream)
 		out.Oldest, out.SeenRounds, err = s.Replica.OldestRound(p.table, r.Stream, r.Watermark.Time-1)
 	case stepRead:
 		err = s.readOutbox(r, out)
@@ -250,7 +258,7 @@ func (s *Service) copyStream(ctx context.Context, from *vnodes.Node, stream repl
 		return err
 	}
 	for r := p.request(stepCopy); ; {
-		out, err := s.ask(ctx, from, r, copyTimeout)
+		out, err := s.ask(ctx, from, r, copyTimeout+transferTime(limits.LoggedMutation))
 		if err == nil {
 			err = s.Clock.Update(out.Floor)
 		}

@@ -1,6 +1,7 @@
 package changes
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -24,6 +25,8 @@ const (
 	heartbeat = 5 * time.Second
 	// maxReads bounds the streams that a reader reads at a time.
 	maxReads = 16
+	// maxPageReads bounds the pages that all readers of a node read at a time.
+	maxPageReads = 32
 )
 
 // ExpiredError says that changes after a position have left the log's retention.
@@ -44,8 +47,11 @@ type streamReader struct {
 	storage row.StorageID // the table's newest storage before the first change
 	started bool          // storage is known
 	epoch   uint64
-	woken   time.Time
-	wanted  int64
+	// A reader that merges many streams holds a large change only when all streams have come up to it.
+	skipsLarge  bool // the next page ends before a large change
+	beforeLarge bool // the last one did
+	woken       time.Time
+	wanted      int64
 }
 
 // load reads the next page. A read at QUORUM may merge replicas of different moments, and so miss a batch. One at
@@ -73,12 +79,20 @@ func (r *streamReader) load(ctx context.Context, s *Service) error {
 // take adds a page's batches as far as they follow each other. It reports false if the next batch is missing.
 func (r *streamReader) take(page *logPage) bool {
 	from := r.through
+	r.beforeLarge = false
 	for _, b := range page.batches {
 		if b.Previous.after(r.through) {
 			return r.through != from
 		}
 		if !r.started {
 			r.storage, r.started = b.Storage, true
+		}
+		if r.skipsLarge && len(b.Changes[0].Mutation) > maxBatchBytes { // it is alone in its batch
+			for i := range r.changes {
+				r.changes[i].Mutation = bytes.Clone(r.changes[i].Mutation) // so that the page is freed
+			}
+			r.through, r.beforeLarge = b.Changes[0].previous(), true
+			return true
 		}
 		for _, c := range b.Changes {
 			if c.after(from) {
@@ -187,9 +201,20 @@ func (r *Reader) load(ctx context.Context) error {
 	var reads errgroup.Group
 	reads.SetLimit(maxReads)
 	for _, stream := range r.streams {
-		if len(stream.changes) == 0 && r.until.after(stream.through) {
-			reads.Go(func() error { return stream.load(ctx, r.s) })
+		due := stream.beforeLarge && !stream.through.after(r.at)
+		if len(stream.changes) > 0 || !r.until.after(stream.through) || stream.beforeLarge && !due {
+			continue
 		}
+		stream.skipsLarge = !due
+		reads.Go(func() error {
+			select {
+			case r.s.reading <- struct{}{}:
+				defer func() { <-r.s.reading }()
+				return stream.load(ctx, r.s)
+			case <-ctx.Done():
+				return ctx.Err()
+			}
+		})
 	}
 	return reads.Wait()
 }
@@ -203,7 +228,10 @@ func (r *Reader) takeUpTo(limit Position) (events []Event) {
 		for n < len(stream.changes) && !stream.changes[n].after(limit) {
 			n++
 		}
-		changes, stream.changes = append(changes, stream.changes[:n]...), stream.changes[n:]
+		changes = append(changes, stream.changes[:n]...)
+		if stream.changes = stream.changes[n:]; len(stream.changes) == 0 {
+			stream.changes = nil // frees the page
+		}
 		r.storage = max(r.storage, stream.storage)
 	}
 	sortChanges(changes)
@@ -232,10 +260,13 @@ func (r *Reader) wakeLagging() {
 		if n := len(stream.changes); n > 0 {
 			wanted = max(wanted, stream.changes[n-1].Time)
 		}
+		if stream.beforeLarge {
+			wanted = max(wanted, stream.through.Time)
+		}
 	}
 	for _, stream := range r.streams {
 		served := stream.through.Complete() >= stream.wanted
-		if stream.through.Complete() < wanted && (served || time.Since(stream.woken) > remindAfter) {
+		if !stream.beforeLarge && stream.through.Complete() < wanted && (served || time.Since(stream.woken) > remindAfter) {
 			stream.woken, stream.wanted = time.Now(), wanted
 			r.s.wake(stream.stream, wanted)
 		}

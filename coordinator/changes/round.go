@@ -63,21 +63,21 @@ func (s *Service) lagging(now int64) int64 {
 }
 
 // gather runs the steps close and read.
-func (r *round) gather(ctx context.Context) error {
-	ask := r.request(stepClose)
+func (r *round) gather(ctx context.Context, patience time.Duration) error {
+	ask, largest := r.request(stepClose), 0
 	ask.Watermark, ask.Bound = r.head.Watermark.lastID(), r.s.lagging(ask.Clock)
-	closed, err := r.askQuorums(ctx, r.liveReplicas(), ask)
+	closed, err := r.askQuorums(ctx, r.liveReplicas(), ask, patience)
 	if err != nil {
 		return err
 	}
 	for _, a := range closed {
-		r.busy = r.busy || a.SeenRounds
+		r.busy, largest = r.busy || a.SeenRounds, max(largest, a.Largest)
 		if !fault.Planted("changes/open-rounds-not-awaited") {
 			ask.Bound = min(ask.Bound, a.Oldest-1)
 		}
 	}
 	ask.Step, ask.Bound = stepRead, max(ask.Bound, 1)
-	if r.replies, err = r.askQuorums(ctx, nodesOf(closed), ask); err != nil {
+	if r.replies, err = r.askQuorums(ctx, nodesOf(closed), ask, patience+transferTime(largest)); err != nil {
 		return err
 	}
 	r.through = EndOf(ask.Bound)
@@ -132,8 +132,8 @@ func (p *partition) isQuorum(set *vnodes.Replicas, nodes []*vnodes.Node) bool {
 
 var errNoQuorum = errors.New("a range of the table has no quorum")
 
-func (r *round) askQuorums(ctx context.Context, nodes []*vnodes.Node, ask request) ([]answered, error) {
-	replies, err := r.s.askAll(ctx, nodes, ask)
+func (r *round) askQuorums(ctx context.Context, nodes []*vnodes.Node, ask request, timeout time.Duration) ([]answered, error) {
+	replies, err := r.s.askAll(ctx, nodes, ask, timeout)
 	answering := nodesOf(replies)
 	for _, set := range r.replicaSets() {
 		if !r.isQuorum(set, answering) && !fault.Planted("changes/no-quorum-required") {
@@ -247,9 +247,12 @@ func (r *round) send(ctx context.Context, lacking map[vnodes.HostID][]*entry) (w
 		to  *vnodes.Node
 		err error
 	}
-	count := 0
+	count, timeout := 0, r.c.Timeouts().Write
 	for _, a := range r.replies {
 		count += len(lacking[a.node.ID])
+		for _, e := range lacking[a.node.ID] {
+			timeout += transferTime(len(e.mutation))
+		}
 	}
 	outcomes := make(chan outcome, count)
 	for _, a := range r.replies {
@@ -264,10 +267,10 @@ func (r *round) send(ctx context.Context, lacking map[vnodes.HostID][]*entry) (w
 			mutations[i] = m.Append(nil)
 		}
 		if len(entries) > 0 {
-			r.c.SendHints(r.view, a.node, mutations, r.c.Timeouts().Write, func(i int, err error) { outcomes <- outcome{entries[i], a.node, err} })
+			r.c.SendHints(r.view, a.node, mutations, timeout, func(i int, err error) { outcomes <- outcome{entries[i], a.node, err} })
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, r.c.Timeouts().Write) // the own disk may stall
+	ctx, cancel := context.WithTimeout(ctx, timeout) // the own disk may stall
 	defer cancel()
 	wrote = map[*entry][]*vnodes.Node{}
 	for range count {
@@ -308,7 +311,10 @@ type publisher struct {
 	head      *head        // as this node last saw it; nil: unknown
 	indexed   int64        // likewise
 	truncated row.Mutation // the marker of a TRUNCATE that waits for the watermark
+	slow      int          // how often askTimeout is doubled, because no quorum answered
 }
+
+const maxSlow = 3
 
 // run runs one round. It raises the watermark even without changes if that is before wanted.
 func (p *publisher) run(ctx context.Context, wanted int64) (r *round, err error) {
@@ -327,9 +333,11 @@ func (p *publisher) run(ctx context.Context, wanted int64) (r *round, err error)
 		p.head, p.indexed = &page.head, page.indexed
 	}
 	r.head, p.head = *p.head, nil
-	if err := r.gather(ctx); err != nil {
+	if err := r.gather(ctx, askTimeout<<p.slow); err != nil {
+		p.slow = min(p.slow+1, maxSlow)
 		return nil, err
 	}
+	p.slow = max(p.slow-1, 0)
 	changes, err := r.unpublished(ctx)
 	if err != nil {
 		return nil, err

@@ -54,6 +54,7 @@ type Service struct {
 	Options
 	viewChanged, historiesChanged chan struct{}
 	answering                     atomic.Int64
+	reading                       chan struct{} // has an element for each page that readers are loading
 
 	published, late, writtenBack, failedRounds atomic.Int64
 
@@ -90,6 +91,7 @@ type streamState struct {
 func New(o Options) *Service {
 	s := &Service{Options: o, streams: map[replica.Stream]*streamState{}}
 	s.viewChanged, s.historiesChanged = make(chan struct{}, 1), make(chan struct{}, 1)
+	s.reading = make(chan struct{}, maxPageReads)
 	counter := func(name, help string, n *atomic.Int64) {
 		o.Metrics.CounterFunc(name, help, func() float64 { return float64(n.Load()) })
 	}
@@ -178,6 +180,7 @@ func (s *Service) Run(ctx context.Context) {
 	}()
 	s.start(s.keepHistories)
 	var seen *coordinator.View
+	var warned time.Time
 	visits := map[row.StorageID]visit{}
 	for ctx.Err() == nil {
 		view := s.Cluster.View()
@@ -188,6 +191,11 @@ func (s *Service) Run(ctx context.Context) {
 		waiting, pause := false, maxTrimPause
 		for _, t := range view.Logged() {
 			pause = min(pause, s.visitIdleStreams(t, visits))
+			if s.Replica.OutboxFull(t.Log.Storage) && time.Since(warned) > time.Minute {
+				warned = time.Now()
+				s.Logger.Warn("refusing writes, because 1 GiB of them are waiting for the table's change log; "+
+					"restore a quorum of every range, or set cdc = false", "keyspace", t.Keyspace, "table", t.Name)
+			}
 			for i := range t.Log.Streams {
 				waiting = s.watch(t, replica.Stream{Log: t.Log.Storage, Index: i}) || waiting
 			}
@@ -259,13 +267,14 @@ func (s *Service) watch(t *schema.Table, stream replica.Stream) bool {
 	if !some {
 		oldest.Time = 0
 	}
+	patience := takeOverAfter + transferTime(s.Replica.LargestInOutbox(stream))
 	var wake, takeOver, end bool
 	s.with(stream, func(st *streamState) {
 		if st.oldest = oldest.Time; !some && !rounds {
 			st.progress = time.Time{}
 			return
 		}
-		if takeOver = !st.progress.IsZero() && time.Since(st.progress) > takeOverAfter; takeOver || st.progress.IsZero() {
+		if takeOver = !st.progress.IsZero() && time.Since(st.progress) > patience; takeOver || st.progress.IsZero() {
 			st.progress = time.Now()
 		}
 		if wake = time.Since(st.told) > remindAfter; wake {

@@ -67,10 +67,11 @@ type outboxStream struct {
 	foundRounds bool // rounds includes those of earlier processes
 
 	// Guarded by outbox.mu.
-	added  row.ChangeID // the lowest since the last scan began
-	bytes  int64        // an entry that is written twice counts twice, until the stream is empty
-	floor  int64        // no ballot up to this time is promised
-	rounds map[string]*loggedRound
+	added   row.ChangeID // the lowest since the last scan began
+	bytes   int64        // an entry that is written twice counts twice, until the stream is empty
+	largest int          // of the entries since the stream was last empty
+	floor   int64        // no ballot up to this time is promised
+	rounds  map[string]*loggedRound
 }
 
 // stream returns a stream's part. REQUIRES: o.mu.
@@ -138,14 +139,14 @@ func appendOutbox(pairs []storage.Pair, view *coordinator.View, ms []row.Mutatio
 	return pairs
 }
 
-var errOutboxFull = &rpc.RemoteError{Code: rpc.CodeOverloaded,
+// errOutboxFull has the code of a full disk, so that the client is told the reason and the write is kept as a hint.
+var errOutboxFull = &rpc.RemoteError{Code: rpc.CodeDiskFull,
 	Message: "1 GiB of writes are waiting for the table's change log, which requires a quorum for every range"}
 
 // admit refuses entries for a log that is too far behind.
 func (o *outbox) admit(entries []storage.Pair) (err error) {
 	for i := 0; i < len(entries) && err == nil; i++ {
-		s, _ := parseOutboxKey(entries[i].Key)
-		if o.with(s, func(*outboxStream) {}).logBytes.Load() > maxOutboxBytes {
+		if s, _ := parseOutboxKey(entries[i].Key); o.full(s) {
 			err = errOutboxFull
 		}
 	}
@@ -161,6 +162,7 @@ func (o *outbox) wrote(pairs []storage.Pair) {
 		}
 		s, id := parseOutboxKey(p.Key)
 		o.with(s, func(part *outboxStream) {
+			part.largest = max(part.largest, len(p.Value))
 			if part.count(int64(len(p.Value))); id.Compare(part.added) < 0 {
 				part.added = id
 			}
@@ -205,8 +207,9 @@ func (r *Replica) findLowest(s Stream) (*outboxStream, error) {
 	if part.low == noEntry {
 		return part, nil
 	}
-	first, size := noEntry, int64(0)
+	first, size, largest := noEntry, int64(0), 0
 	err := r.Store.ScanSystemRange(s.key(part.low), s.key(noEntry), func(key string, value []byte) bool {
+		largest = max(largest, len(value))
 		if size += int64(len(value)); first == noEntry {
 			_, first = parseOutboxKey(key)
 		}
@@ -216,7 +219,11 @@ func (r *Replica) findLowest(s Stream) (*outboxStream, error) {
 		return nil, err
 	}
 	if first == noEntry || !part.counted {
-		r.outbox.with(s, func(*outboxStream) { part.count(size - before) })
+		r.outbox.with(s, func(*outboxStream) {
+			if part.count(size - before); part.added == noEntry || largest > part.largest {
+				part.largest = largest
+			}
+		})
 	}
 	part.low, part.counted = first, true
 	return part, nil
@@ -231,6 +238,19 @@ func (r *Replica) OldestInOutbox(s Stream) (id row.ChangeID, ok bool, err error)
 	part.scanning.Lock()
 	defer part.scanning.Unlock()
 	return part.low, part.low != noEntry, nil
+}
+
+// LargestInOutbox returns the size of a stream's largest entry, or more.
+func (r *Replica) LargestInOutbox(s Stream) (size int) {
+	r.outbox.with(s, func(part *outboxStream) { size = part.largest })
+	return size
+}
+
+// OutboxFull reports whether the replica refuses writes for a log.
+func (r *Replica) OutboxFull(log row.StorageID) bool { return r.outbox.full(Stream{Log: log}) }
+
+func (o *outbox) full(s Stream) bool {
+	return o.with(s, func(*outboxStream) {}).logBytes.Load() > maxOutboxBytes
 }
 
 // OutboxPage is a run of a stream's entries.

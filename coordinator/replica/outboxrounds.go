@@ -68,7 +68,25 @@ func (r *Replica) endedLogged(name string, m *row.Mutation, ballot paxos.Ballot)
 	if log := r.Cluster.View().LogOf(m.Storage); log != nil {
 		r.outbox.with(Stream{log.Storage, log.StreamOf(m.Token)}, func(part *outboxStream) {
 			if round := part.rounds[name]; round != nil && round.ended.Less(ballot) {
-				round.ended = ballot
+				if round.ended = ballot; !ballot.Less(round.newest) {
+					delete(part.rounds, name)
+				}
+			}
+		})
+	}
+}
+
+// committedLogged forgets the rounds that a commit has ended. Its change is in the outbox by now.
+func (r *Replica) committedLogged(name string, committed paxos.Ballot) {
+	view := r.Cluster.View()
+	if len(view.Logged()) == 0 {
+		return
+	}
+	id, token, _ := partitionOf(name)
+	if log := view.LogOf(id); log != nil {
+		r.outbox.with(Stream{log.Storage, log.StreamOf(token)}, func(part *outboxStream) {
+			if round := part.rounds[name]; round != nil && !committed.Less(round.newest) {
+				delete(part.rounds, name)
 			}
 		})
 	}

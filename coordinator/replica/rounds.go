@@ -421,7 +421,10 @@ func (r *Replica) committed(name string, s *round, err error) {
 	if s == nil {
 		return
 	}
-	if r.known.wrote(name, s, err); err == nil && !s.open() {
+	if r.known.wrote(name, s, err); err != nil {
+		return
+	}
+	if r.committedLogged(name, s.committed); !s.open() {
 		r.open.forget(name)
 	}
 }

@@ -104,7 +104,7 @@ func (e *encoder) truncation() {
 
 // mutation emits the events of a mutation, from part 1 on.
 func (e *encoder) mutation(m *row.Mutation) {
-	r, hidden := &e.env.Row, e.table.Hidden()
+	r := &e.env.Row
 	header, err := row.DecodeHeader(m.Header)
 	if err == nil {
 		r.KeyValues, err = e.table.SplitPartitionKey(r.KeyValues, m.Key)
@@ -121,13 +121,13 @@ func (e *encoder) mutation(m *row.Mutation) {
 		for i := range header.Ranges {
 			e.deletion("range", header.Ranges[i].Timestamp, &header.Ranges[i])
 		}
-		e.writes("static", &r.Static, hidden.Visible(header.Static))
+		e.writes("static", &r.Static, header.Static)
 	}
 	for _, entry := range m.Rows {
 		if r.Clustering, e.arena, err = e.table.SplitClusteringInto(r.Clustering, e.arena[:0], entry.Clustering); e.fail(err) {
 			return
 		}
-		cells := hidden.Visible(entry.Fragment)
+		cells := row.View(entry.Fragment)
 		if e.table.HasSpellings() {
 			e.table.Respell(r.Clustering, cells)
 		}
@@ -225,13 +225,14 @@ type group struct {
 }
 
 // split divides a row's cells into groups. A collection that is replaced is cleared one microsecond before its new
-// elements, so that tombstone belongs to the next timestamp.
+// elements, so that tombstone belongs to the next timestamp. The groups must not depend on the schema, because positions
+// count them.
 func (e *encoder) split(x *row.Index) []group {
 	groups := e.groups[:0]
 	for _, live := range []bool{true, false} {
 		for i := range x.Len() {
 			c := x.At(i)
-			if _, known := e.table.ColumnByID(c.Column); (c.Kind == row.Live) != live || !known && (c.Column != row.Marker || !live) {
+			if (c.Kind == row.Live) != live || c.Column == row.Marker && !live {
 				continue
 			}
 			at := c.Timestamp
@@ -256,7 +257,12 @@ func (e *encoder) writes(scope string, x *row.Index, cells row.View) {
 	groups := e.split(x)
 	for i := range groups {
 		g := &groups[i]
-		if len(groups) > 1 {
+		all := len(g.cells)
+		if g.cells = slices.DeleteFunc(g.cells, e.dropped); len(g.cells) == 0 {
+			e.part++
+			continue
+		}
+		if len(groups) > 1 || len(g.cells) < all {
 			var b row.Builder
 			for _, c := range g.cells {
 				b.Add(c)
@@ -266,6 +272,12 @@ func (e *encoder) writes(scope string, x *row.Index, cells row.View) {
 		slices.SortStableFunc(g.cells, func(a, b row.Cell) int { return int(a.Column) - int(b.Column) })
 		e.write(scope, g)
 	}
+}
+
+// dropped reports whether a cell was dropped with its column.
+func (e *encoder) dropped(cell row.Cell) bool {
+	c, known := e.table.ColumnByID(cell.Column)
+	return cell.Column != row.Marker && (!known || c.HiddenUpTo != nil && cell.Timestamp <= *c.HiddenUpTo)
 }
 
 // runs calls f with the cells of each column.

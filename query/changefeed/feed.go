@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator"
@@ -18,6 +19,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/budget"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -147,8 +149,10 @@ func parseTime(text string, now int64) (int64, error) {
 	if text == "now" {
 		return now, nil
 	}
-	if ago, err := time.ParseDuration(text); err == nil && ago <= 0 {
-		return now + ago.Microseconds(), nil
+	if before, relative := strings.CutPrefix(text, "-"); relative {
+		if ago, ok := plan.ParseAgo(before); ok {
+			return max(now-ago.Microseconds(), 1), nil
+		}
 	}
 	at, err := time.Parse(time.RFC3339Nano, text)
 	if err != nil || at.UnixMicro() <= 0 {
@@ -169,8 +173,8 @@ func (f *Feed) parseFrom(ctx context.Context, text string, now int64) (err error
 			"their hints are delivered and the table is repaired", t.Keyspace, t.Name)
 	case text == "snapshot":
 		f.snapshot = true
-	case notTime == nil && at < changes.Beginning(t.Log).Time:
-		began := time.UnixMicro(t.Log.Began).UTC().Format(time.RFC3339)
+	case notTime == nil && at < t.Log.Began:
+		began := time.UnixMicro(t.Log.Began).UTC().Format(time.RFC3339Nano)
 		err = &GoneError{fmt.Errorf("the change log of %s.%s began only at %s", t.Keyspace, t.Name, began)}
 	case notTime == nil:
 		f.from.Position = changes.EndOf(at)
@@ -218,8 +222,10 @@ func (f *Feed) Run(ctx context.Context, sink Sink) error {
 	}
 	var told changes.Position
 	var toldAt time.Time
-	for page := f.first; ; {
-		err := f.sendPage(&page, sink)
+	page := f.first
+	for f.first = (changes.Page{}); ; {
+		err := f.sendPage(ctx, &page, sink)
+		page.Events = nil
 		quiet := time.Since(toldAt)
 		if err == nil && (page.Done || quiet >= keepAlive || quiet >= resolvedEvery && page.Resolved != told) {
 			told, toldAt = page.Resolved, time.Now()
@@ -275,10 +281,22 @@ func (f *Feed) encoder(t *schema.Table, sink Sink) (*encoder, error) {
 	return newEncoder(now, masks, sink.Write), err
 }
 
-func (f *Feed) sendPage(page *changes.Page, sink Sink) error {
+// largeCopies is about how many times its size a large change takes until it is sent: as a page, as JSON, and in a sink.
+const largeCopies = 6
+
+func (f *Feed) sendPage(ctx context.Context, page *changes.Page, sink Sink) error {
 	e, err := f.encoder(page.Table, sink)
 	if err != nil {
 		return err
+	}
+	size, largest := 0, 0
+	for i := range page.Events {
+		size, largest = size+len(page.Events[i].Mutation), max(largest, len(page.Events[i].Mutation))
+	}
+	meter := budget.NewMeter(ctx, nil)
+	defer meter.Reset()
+	if err := meter.Charge(size + largeCopies*largest); err != nil {
+		return plan.MemoryError(err)
 	}
 	var m row.Mutation
 	for i := 0; i < len(page.Events) && e.err == nil; i++ {
@@ -343,7 +361,7 @@ func (f *Feed) sendSnapshot(ctx context.Context, sink Sink) error {
 	})
 }
 
-// dropExpired replaces the values that have expired by tombstones, so that a snapshot shows no more than a SELECT.
+// dropExpired replaces the values that have expired by tombstones.
 func dropExpired(m *row.Mutation, now int64) error {
 	without := func(cells row.View) row.View {
 		var b row.Builder

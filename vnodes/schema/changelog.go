@@ -48,6 +48,7 @@ type History struct {
 	Copy    row.StorageID // the table without them
 	Since   int64         // the earliest time that can be read, in microseconds; 0 until Copy is filled
 	Until   int64         // when the table was truncated; 0: it was not
+	Filler  vnodes.HostID // the only node that may fill Copy; zero: none has begun
 }
 
 // LogChange is the part of a schema change that concerns the change log. A change without it leaves the option cdc
@@ -58,6 +59,8 @@ type LogChange struct {
 	// An AlterTable with one of the following reports progress. It changes nothing if it comes too late.
 
 	Started row.StorageID // the ChangeLog.Storage that is no longer Starting
+	Claimed row.StorageID // the History.Copy that Filler wants to fill
+	Filler  vnodes.HostID
 	Filled  row.StorageID // the History.Copy that is complete as of Time
 	Expired row.StorageID // the History.Copy whose History has left the retention
 }
@@ -155,16 +158,25 @@ func (e *edit) alterLog(_ *Keyspace, t *Table) error {
 }
 
 func (c *LogChange) isReport() bool {
-	return c != nil && (c.Started != 0 || c.Filled != 0 || c.Expired != 0)
+	return c != nil && (c.Started != 0 || c.Claimed != 0 || c.Filled != 0 || c.Expired != 0)
 }
 
-// reportLog records progress. The table keeps its epoch, so that no running query fails for it.
+// reportLog records progress. The table keeps its epoch unless it gets a new hidden table, so that
+// no running query fails for it.
 func (e *edit) reportLog(k *Keyspace, old *Table) Target {
 	if old.Log == nil {
 		return Target{}
 	}
 	t := old.rebuilt(old.Epoch, func(*Column) {})
-	t.Log = old.Log.reported(e.ch.More.Log)
+	report := e.ch.More.Log
+	t.Log = old.Log.reported(report)
+	if h := t.Log.Filling(); h != nil && h.Copy == report.Claimed && h.Filler != report.Filler {
+		// The former filler may still be running, and would copy changes from after the history has begun.
+		if h.Filler != (vnodes.HostID{}) {
+			h.Copy, t.Epoch = e.newStorage(), e.next.Epoch
+		}
+		h.Filler = report.Filler
+	}
 	e.own(k).Tables[t.Name] = t
 	return Target{"UPDATED", "TABLE", k.Name, t.Name, ""}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"net/url"
 	"strconv"
 	"strings"
 
@@ -62,7 +63,11 @@ func (s *Server) registerFeedMetrics(r *metrics.Registry) {
 }
 
 func feedRequest(r *http.Request) (q changefeed.Request, _ *Problem) {
-	for name, values := range r.URL.Query() {
+	parameters, err := url.ParseQuery(r.URL.RawQuery)
+	if err != nil {
+		return q, invalidf("invalid query string: %.120v", err)
+	}
+	for name, values := range parameters {
 		switch {
 		case len(values) > 1:
 			return q, invalidf("the parameter %.80q is given twice", name)
@@ -185,6 +190,8 @@ func (f *feedSink) Flush() error {
 		return nil
 	}
 	err := f.s.send(f.w, f.control, f.buf)
-	f.buf = f.buf[:0]
+	if f.buf = f.buf[:0]; cap(f.buf) > 4*flushSize {
+		f.buf = nil
+	}
 	return err
 }
