@@ -41,6 +41,8 @@ type demo struct {
 	cluster *cluster.Cluster
 	facts   *facts
 	begun   time.Time
+
+	historySince time.Time // of the flights
 }
 
 // CheckOptions says what is wrong with the numbers that a person gave.

@@ -28,6 +28,7 @@ func (d *demo) story(ctx context.Context) error {
 	}{
 		{"start the nodes and load the flights", d.prepare},
 		{"query every node, and compare the results with the CSV files", d.askAll},
+		{"keep a history of the flights", d.keepHistory},
 		{"kill -9 a node during writes", func(ctx context.Context) error { return d.killUnderLoad(ctx, w) }},
 		{"read and write at QUORUM with a node down", func(ctx context.Context) error { return d.withNodeDown(ctx, w) }},
 		{"restart the node, and wait for its hints to be delivered", d.restart},
@@ -39,6 +40,7 @@ func (d *demo) story(ctx context.Context) error {
 		{"check that the new node's replicas are identical too", d.compareReplicas},
 		{"kill -9 a node in the middle of its transactions", d.killDuringTransfers},
 		{"kill -9 all nodes during writes, and restart them", func(ctx context.Context) error { return d.killAll(ctx, w) }},
+		{"delete a day of flights, read them as of a minute before, and undo it", d.deleteAndUndo},
 		{"check that no acknowledged write was lost", func(ctx context.Context) error { return d.everything(ctx, w) }},
 	}
 	for i, s := range steps {
