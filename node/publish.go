@@ -102,6 +102,9 @@ func (n *Node) notify(before *coordinator.View, st *metalog.State, target schema
 	}
 	for _, t := range schemaNews(before.Catalog, st.Catalog, target) {
 		n.doors.native.NotifySchema(query.Change(t))
+		if change, ok := query.CDCChange(before.Catalog, st.Catalog, t); ok {
+			n.doors.native.NotifySchema(change)
+		}
 	}
 	for i := range st.Members {
 		m := &st.Members[i]

@@ -5,6 +5,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/changes"
 	"github.com/nodedb/nodedb/query/changefeed"
+	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -13,6 +14,33 @@ import (
 
 // logged is a Cluster whose tables can have change logs.
 type logged interface{ Changes() *changes.Service }
+
+// cdcReader returns what computes the rows of a cluster's CDC tables, or nil.
+func cdcReader(c exec.Cluster) exec.CDCReader {
+	cluster, ok := c.(logged)
+	if !ok {
+		return nil
+	}
+	return func(ctx context.Context, read *exec.CDCRead) error {
+		return changefeed.ReadCDC(ctx, cluster.Changes(), read)
+	}
+}
+
+// CDCChange returns the schema change of a CDC table that goes with a change of its base table. It reports false if
+// there is none.
+func CDCChange(before, now *schema.Catalog, of schema.Target) (Change, bool) {
+	has := func(c *schema.Catalog) bool {
+		k, ok := c.Keyspace(of.Keyspace)
+		return ok && of.Object == "TABLE" && plan.CDCTable(k, k.Tables[of.Name]) != nil
+	}
+	change := Change{Kind: "UPDATED", Object: "TABLE", Keyspace: of.Keyspace, Name: of.Name + plan.CDCSuffix}
+	if !has(before) {
+		change.Kind = "CREATED"
+	} else if !has(now) {
+		change.Kind = "DROPPED"
+	}
+	return change, has(before) || has(now)
+}
 
 // OpenChanges begins to read a table's change log. That requires SELECT on the table, and masks apply. Both are checked
 // again for each page.

@@ -139,6 +139,7 @@ func NewEngine(c exec.Cluster, o Options) *Engine {
 	if o.MaxPreparedCost <= 0 {
 		o.MaxPreparedCost = DefaultMaxPreparedCost
 	}
+	o.Exec.ReadCDC = cdcReader(c)
 	e := &Engine{exec: exec.New(c, o.Exec), prepared: newCache(o.MaxPrepared, o.MaxPreparedCost), secured: o.Exec.Authorizes, audit: o.Audit, activity: o.Activity, traces: o.Traces}
 	e.readOnly = o.ReadOnly
 	if o.SQL != nil {

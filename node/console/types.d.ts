@@ -50,6 +50,7 @@ interface TableDefinition {
   default_time_to_live: number;
   gc_grace_seconds: number;
   memory: boolean;
+  cdc?: boolean;
 }
 interface DefinitionsAnswer { keyspaces: {name: string; replication: Record<string, string>; tables: TableDefinition[]}[] }
 interface HotAnswer {
@@ -93,6 +94,15 @@ interface SchemaAnswer { keyspaces: {name: string; tables: SchemaTable[]}[] }
 
 type Row = Record<string, unknown>;
 interface QueryAnswer { columns: Column[]; rows: Row[]; warnings: string[]; page_state?: string }
+
+// A line of GET /v1/changes.
+interface ChangeLine {
+  op?: string; scope?: string; key?: Row | null; after?: Row | null; ttl?: number; ts_ms?: number;
+  elements?: Record<string, {cleared: boolean; put: unknown[]; removed: unknown[]}>;
+  range?: {start: Row | null; start_inclusive: boolean; end: Row | null; end_inclusive: boolean};
+  position?: string;
+  error?: {status: number; detail: string};
+}
 
 // JSON source text access, which TypeScript's own declarations lack.
 type Reviver = (key: string, value: unknown, context?: {source: string}) => unknown;

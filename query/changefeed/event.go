@@ -59,6 +59,12 @@ type Source struct {
 	MaybeRepeated bool   `json:"maybe_repeated,omitempty" doc:"the write came later than the log's retention, and may have appeared before"`
 }
 
+// format writes the events that an encoder finds, with the key of its current row. The encoder's own format is JSON.
+type format interface {
+	deletion(scope string, timestamp int64, rows *row.RangeDeletion)
+	write(scope string, g *group)
+}
+
 // encoder turns the mutations of one version of a table into events. A mutation gives an event for each row and
 // timestamp, so a consumer can merge them as the replicas do.
 type encoder struct {
@@ -66,6 +72,8 @@ type encoder struct {
 	masks map[string]*plan.Expr // by column
 	log   changes.Identity
 	emit  func(Line) error
+
+	format format
 
 	names  map[*schema.Column][]byte // "name":
 	index  map[*schema.Column]int
@@ -93,6 +101,7 @@ func newEncoder(t *schema.Table, masks map[string]*plan.Expr, emit func(Line) er
 	e.source = types.AppendJSONString([]byte(`,"source":{"connector":"nodedb","keyspace":`), []byte(t.Keyspace))
 	e.source = types.AppendJSONString(append(e.source, `,"table":`...), []byte(t.Name))
 	e.env.Row = plan.Row{Table: t, Now: row.Ever}
+	e.format = e
 	return e
 }
 
@@ -114,12 +123,11 @@ func (e *encoder) mutation(m *row.Mutation) {
 	}
 	r.Token, r.Key, r.Clustering = m.Token, m.Key, nil
 	if m.Header != nil {
-		e.encodeKey()
 		if header.Deletion != row.NoDeletion {
-			e.deletion("partition", header.Deletion, nil)
+			e.format.deletion("partition", header.Deletion, nil)
 		}
 		for i := range header.Ranges {
-			e.deletion("range", header.Ranges[i].Timestamp, &header.Ranges[i])
+			e.format.deletion("range", header.Ranges[i].Timestamp, &header.Ranges[i])
 		}
 		e.writes("static", &r.Static, header.Static)
 	}
@@ -131,8 +139,8 @@ func (e *encoder) mutation(m *row.Mutation) {
 		if e.table.HasSpellings() {
 			e.table.Respell(r.Clustering, cells)
 		}
-		if e.encodeKey(); cells.Deletion() != row.NoDeletion {
-			e.deletion("row", cells.Deletion(), nil)
+		if cells.Deletion() != row.NoDeletion {
+			e.format.deletion("row", cells.Deletion(), nil)
 		}
 		e.writes("row", &r.Cells, cells)
 	}
@@ -170,6 +178,7 @@ func (e *encoder) encodeKey() {
 }
 
 func (e *encoder) begin(op, scope string) {
+	e.encodeKey()
 	e.buf = append(append(append(append(e.buf[:0], `{"op":"`...), op...), `","scope":"`...), scope...)
 	e.buf = append(append(append(e.buf, `","key":`...), e.key...), '}')
 }
@@ -192,16 +201,26 @@ func (e *encoder) deletion(scope string, timestamp int64, rows *row.RangeDeletio
 	e.finish()
 }
 
-// bound appends the clustering values of a range's bound. It reports whether the bound lies behind the rows that begin
-// with them; one more byte in the key says so.
+// bound appends the clustering values of a range's bound, and reports what splitBound does.
 func (e *encoder) bound(key []byte) (behind bool) {
 	if len(key) == 0 {
 		e.buf = append(e.buf, "null"...)
 		return false
 	}
-	r := &e.env.Row
-	defer func() { r.Clustering = nil }()
+	behind = e.splitBound(key)
 	e.buf = append(e.buf, '{')
+	for _, c := range e.table.Clustering[:len(e.env.Row.Clustering)] {
+		e.buf = e.appendColumn(e.buf, c)
+	}
+	e.buf, e.env.Row.Clustering = append(e.buf, '}'), nil
+	return behind
+}
+
+// splitBound makes the values of a range's bound the current row's clustering key. It reports whether the bound lies
+// behind the rows that begin with them; one more byte in the key says so.
+func (e *encoder) splitBound(key []byte) (behind bool) {
+	r := &e.env.Row
+	r.Clustering = nil
 	for _, c := range e.table.Clustering {
 		if len(key) == 0 || key[0] == 0 || key[0] == 0xFF {
 			break
@@ -211,9 +230,7 @@ func (e *encoder) bound(key []byte) (behind bool) {
 			return false
 		}
 		r.Clustering, key = append(r.Clustering, value), rest
-		e.buf = e.appendColumn(e.buf, c)
 	}
-	e.buf = append(e.buf, '}')
 	return len(key) > 0
 }
 
@@ -270,7 +287,7 @@ func (e *encoder) writes(scope string, x *row.Index, cells row.View) {
 			x.Reset(b.Append(nil))
 		}
 		slices.SortStableFunc(g.cells, func(a, b row.Cell) int { return int(a.Column) - int(b.Column) })
-		e.write(scope, g)
+		e.format.write(scope, g)
 	}
 }
 

@@ -1,5 +1,6 @@
 // Package changefeed delivers a table's change log to a consumer, as JSON events: from a position, a time or a snapshot,
-// and as the consumer's role may see them. Start reading at Feed.
+// and as the consumer's role may see them. It also computes the rows of ScyllaDB's CDC tables. Start reading at Feed,
+// or at ReadCDC.
 package changefeed
 
 import (

@@ -123,6 +123,7 @@ function definition(name, {keyspaces}) {
       ['Replication factor', factors.join(', ')], ['Default TTL', t.default_time_to_live ? duration(t.default_time_to_live) : 'none'],
       ['gc_grace_seconds', duration(t.gc_grace_seconds)], ['Stored', t.memory ? 'in memory only' : 'on disk'],
       ['Rows', browse(keyspace.name, t.name, 'Browse', t.declared_order.map(quoted).join(', '))],
+      ['Change log', t.cdc ? link('changes', {name}, 'Follow its changes') : 'none'],
     ]),
     table('Columns', ['Column', 'Type', 'Kind', 'Comment'], columns),
   ];

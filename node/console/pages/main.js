@@ -3,6 +3,7 @@ import {ask, html} from './kit.js';
 import {overview} from './overview.js';
 import {nodes, node} from './cluster.js';
 import {tables, oneTable, activity} from './data.js';
+import {changes} from './changes.js';
 import {query} from './query.js';
 
 // A page about one node or table is under a link of the navigation, and takes its title from a parameter.
@@ -13,6 +14,7 @@ const pages = new Map(Object.entries({
   '#node': {draw: node, under: '#nodes', titledBy: 'address'},
   '#tables': {draw: tables},
   '#table': {draw: oneTable, under: '#tables', titledBy: 'name'},
+  '#changes': {draw: changes, under: '#tables', titledBy: 'name'},
   '#activity': {draw: activity},
   '#query': {draw: query},
 }));

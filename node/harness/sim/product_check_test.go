@@ -106,7 +106,7 @@ func (r *productRun) checkSchema(via int) {
 		var got []string
 		for _, q := range queries {
 			for _, row := range r.local(via, fmt.Sprintf("SELECT %s WHERE keyspace_name = '%s'", q[1], k.Name)) {
-				if strings.Contains(row, seriesMark) {
+				if strings.Contains(row, seriesMark) || strings.Contains(row, "_scylla_cdc_log|") {
 					continue
 				}
 				if q[0] == "view" || !strings.Contains(row, "_by_v|") { // a view's columns are its table's

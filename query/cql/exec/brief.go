@@ -17,7 +17,7 @@ func Brief(p *plan.Plan) bool {
 				return false
 			}
 		}
-		return body.Where.Keys != nil && body.Table.View == nil && body.AsOf == nil && !body.Grouped && !body.Filtering && !p.Calls
+		return body.Where.Keys != nil && body.Table.View == nil && body.AsOf == nil && body.CDC == nil && !body.Grouped && !body.Filtering && !p.Calls
 	}
 	return false
 }

@@ -159,6 +159,8 @@ type Executor struct {
 
 	authorizes bool
 	passwords  Passwords
+
+	readCDC CDCReader
 }
 
 // Options of New.
@@ -170,6 +172,7 @@ type Options struct {
 	Authorizes     bool         // permissions count
 	Passwords      Passwords    // nil: no role gets one
 	Memory         *budget.Pool // of all requests; nil: they have no limit
+	ReadCDC        CDCReader    // nil: CDC tables can't be read
 }
 
 // New makes an executor.
@@ -187,7 +190,7 @@ func New(c Cluster, o Options) *Executor {
 	}
 	x := &Executor{
 		cluster: c, system: systables.Keyspaces(), release: o.ReleaseVersion, memory: o.Memory, rooms: new(rooms),
-		authorizes: o.Authorizes, passwords: o.Passwords,
+		authorizes: o.Authorizes, passwords: o.Passwords, readCDC: o.ReadCDC,
 		sources: plan.Sources{Now: o.Now, UUID: o.UUID, Timeuuid: generator.Next, Log: new(plan.LogCounter)},
 	}
 	x.bulk, x.bulkLines = make(chan struct{}, maxBulkRounds), new(coordinator.Lines)

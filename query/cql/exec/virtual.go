@@ -26,6 +26,9 @@ type virtualRow struct {
 
 // virtualRows walks a system table: its rows are gathered, put in storage order and looked at one by one.
 func (r *request) virtualRows(w *walk) error {
+	if w.sel.CDC != nil {
+		return r.cdcRows(w)
+	}
 	rows, err := r.gather(w)
 	if err != nil {
 		return err
@@ -34,18 +37,7 @@ func (r *request) virtualRows(w *walk) error {
 		return wire.Errorf(wire.CodeInvalid, cannotSortPages)
 	}
 	for _, v := range rows {
-		if w.after != nil && !w.beyond(v) {
-			continue
-		}
-		same := w.inside && v.token == w.token && bytes.Equal(v.key, w.key)
-		if !same {
-			if full, err := w.leaveVirtual(); err != nil || full {
-				return err
-			}
-			w.inside, w.token, w.key = true, v.token, v.key
-			w.o.emitted = 0
-		}
-		if full, err := w.virtualRow(v, same); err != nil || full {
+		if full, err := w.visitVirtual(v); err != nil || full {
 			return err
 		}
 	}
@@ -53,6 +45,22 @@ func (r *request) virtualRows(w *walk) error {
 		return err
 	}
 	return w.end(nil)
+}
+
+// visitVirtual takes the next row in storage order, unless an earlier page had it.
+func (w *walk) visitVirtual(v virtualRow) (full bool, err error) {
+	if w.after != nil && !w.beyond(v) {
+		return false, nil
+	}
+	same := w.inside && v.token == w.token && bytes.Equal(v.key, w.key)
+	if !same {
+		if full, err := w.leaveVirtual(); err != nil || full {
+			return full, err
+		}
+		w.inside, w.token, w.key = true, v.token, v.key
+		w.o.emitted = 0
+	}
+	return w.virtualRow(v, same)
 }
 
 // gather collects the rows that satisfy the whole WHERE, in storage order.

@@ -31,6 +31,9 @@ func (c *compiler) needs(st cql.Statement) []Need {
 		if readable(c.in(st.Table), st.Table.Name) {
 			return nil
 		}
+		if base := c.cdcBase(st.Table); base != nil {
+			return one(schema.MaySelect, schema.TableResource(base.Keyspace, base.Name))
+		}
 		return one(schema.MaySelect, c.guarded(st.Table))
 	case *cql.Insert:
 		return c.writes(st.Table, st.IfNotExists)
@@ -130,6 +133,8 @@ func readable(keyspace, table string) bool {
 	switch keyspace {
 	case "system_schema", "system_virtual_schema", "system_traces":
 		return true
+	case "system_distributed":
+		return table == "cdc_generation_timestamps" || table == "cdc_streams_descriptions_v2"
 	case "system_views":
 		return table == "declared_columns"
 	case "system":

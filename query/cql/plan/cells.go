@@ -66,7 +66,7 @@ func (c *compiler) cellOf(e *cql.Call, ref *cql.Column) (*schema.Column, error) 
 		return nil, err
 	case col.Kind == schema.PartitionKey || col.Kind == schema.Clustering:
 		return nil, at(e, "Cannot use selection function %s on PRIMARY KEY part %s", e.Name.Name, col.Name)
-	case c.table.Virtual:
+	case c.table.Virtual && !isCDC(c.table):
 		return nil, at(e, "Cannot use selection function %s on the virtual table %s", e.Name.Name, c.table.Name)
 	}
 	return col, nil
@@ -169,6 +169,9 @@ func (e *Expr) stamps(env *Env) ([]byte, error) {
 	which, err := e.selected(env)
 	if err != nil {
 		return nil, err
+	}
+	if env.Row.Values != nil && (which == nil || which(nil)) {
+		return e.cdcStamp(&env.Row), nil
 	}
 	list := e.Type.Kind == types.List
 	switch e.Op {

@@ -82,6 +82,7 @@ type Row struct {
 	Cells      row.Index
 	Now        int64
 	Values     [][]byte // of a system table's row, in the order of its columns
+	Written    int64    // the timestamp of Values, in a CDC table
 }
 
 // Value gives the value of column c, which is number i in the table; nil is null. Values of columns that aren't

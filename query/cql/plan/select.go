@@ -13,7 +13,8 @@ import (
 // Select is a planned SELECT.
 type Select struct {
 	Table *schema.Table
-	AsOf  *AsOf // nil: the present
+	AsOf  *AsOf      // nil: the present
+	CDC   *CDCSource // nil unless Table is a CDC table
 	Where *Where
 	// Exprs are the result's values, in order. For SELECT JSON they are the document's members, by Names.
 	Exprs []*Expr
@@ -48,7 +49,8 @@ type Select struct {
 }
 
 func (c *compiler) selectStatement(st *cql.Select) (*Select, error) {
-	if err := c.use(st.Table); err != nil {
+	source, err := c.useSelected(st.Table)
+	if err != nil {
 		return nil, err
 	}
 	if err := c.usePast(st); err != nil {
@@ -57,7 +59,7 @@ func (c *compiler) selectStatement(st *cql.Select) (*Select, error) {
 	for _, o := range st.Options {
 		return nil, at(o, "Unknown option '%s' of SELECT", o.Name)
 	}
-	s := &Select{Table: c.table, JSON: st.JSON, Distinct: st.Distinct, Filtering: st.AllowFiltering}
+	s := &Select{Table: c.table, CDC: source, JSON: st.JSON, Distinct: st.Distinct, Filtering: st.AllowFiltering}
 	if err := c.selection(st, s); err != nil {
 		return nil, err
 	}

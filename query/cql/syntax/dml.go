@@ -1,5 +1,7 @@
 package syntax
 
+import "strings"
+
 // parseStatement reads any statement.
 func (p *parser) parseStatement() Statement {
 	at := p.tok.pos
@@ -371,6 +373,10 @@ func (p *parser) selectTail(st *Select) {
 	if p.accept("ALLOW") {
 		p.expect("FILTERING")
 		st.AllowFiltering = true
+	}
+	if strings.EqualFold(p.tok.text, "BYPASS") && strings.EqualFold(p.peek().text, "CACHE") { // ScyllaDB's hint; it changes no result
+		p.next()
+		p.next()
 	}
 	if p.accept("WITH") {
 		st.Options = p.properties()

@@ -55,4 +55,8 @@ var descriptions = map[string]string{
 	"system_auth.role_permissions": "Permissions that are granted to each role, by resource.",
 
 	"system_distributed.view_build_status": "Build status of each materialized view on each node.",
+
+	"system_distributed.cdc_generation_timestamps":   "The only generation of CDC streams, for ScyllaDB's consumer libraries.",
+	"system_distributed.cdc_streams_descriptions_v2": "The ids of the streams of all CDC tables, by their last token.",
+	"system_schema.scylla_keyspaces":                 "Keyspaces that use ScyllaDB's tablets.",
 }

@@ -64,7 +64,7 @@ func keyspaceRows(e *emitter) error {
 }
 
 func tableRows(e *emitter) error {
-	return e.eachTable(func(t *schema.Table) error {
+	emit := func(t *schema.Table) error {
 		f, err := e.parameters(t)
 		if err != nil {
 			return err
@@ -75,7 +75,8 @@ func tableRows(e *emitter) error {
 		}
 		f["keyspace_name"], f["table_name"], f["flags"] = text(t.Keyspace), text(t.Name), textSet(flags)
 		return e.row(f)
-	})
+	}
+	return cmp.Or(e.eachTable(emit), e.eachCDCTable(emit))
 }
 
 // parameters are a table's options, the defaults where nothing was said, in every column that is named like an option.
@@ -84,7 +85,11 @@ func (e *emitter) parameters(t *schema.Table) (fields, error) {
 	for _, c := range e.table.Regulars {
 		switch {
 		case c.Name == "extensions":
-			f[c.Name] = textMap(extensions(t))
+			all := map[string]string{}
+			if maps.Copy(all, extensions(t)); t.Log != nil {
+				all[schema.OptionCDC] = cdcExtension(t.Log)
+			}
+			f[c.Name] = textMap(all)
 		case removed[c.Name]:
 			f[c.Name] = double(0)
 		case nullUnlessGiven[c.Name] && t.Options.Extra[c.Name] == "":
@@ -142,7 +147,9 @@ func parameter(t *types.Type, option string) ([]byte, error) {
 	}
 }
 
-func columnRows(e *emitter) error { return cmp.Or(e.eachTable(e.columnsOf), e.eachView(e.columnsOf)) }
+func columnRows(e *emitter) error {
+	return cmp.Or(e.eachTable(e.columnsOf), e.eachView(e.columnsOf), e.eachCDCTable(e.columnsOf))
+}
 
 func (e *emitter) columnsOf(t *schema.Table) error {
 	for _, c := range t.Columns {

@@ -90,6 +90,9 @@ func init() { // not in the declaration: the rows of system_schema go through ke
 		"system_views.sql_queries":          queryRows,
 		"system_virtual_schema.columns":     virtualColumnRows,
 
+		"system_distributed.cdc_generation_timestamps":   cdcGenerationRows,
+		"system_distributed.cdc_streams_descriptions_v2": cdcStreamRows,
+
 		"system_distributed.view_build_status": viewBuildStatusRows,
 		"system_views.declared_columns":        declaredColumnRows,
 		"system_schema.dropped_columns":        droppedColumnRows,

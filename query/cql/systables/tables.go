@@ -316,6 +316,19 @@ var definitions = []definition{
 		view_name text partition_key
 		host_id uuid clustering
 		status text`},
+
+	// These three are ScyllaDB's. The consumers of its CDC tables read them.
+	{"system_distributed", "cdc_generation_timestamps", "", `
+		key text partition_key
+		time timestamp clustering
+		expired timestamp`},
+	{"system_distributed", "cdc_streams_descriptions_v2", "", `
+		time timestamp partition_key
+		range_end bigint clustering
+		streams frozen<set<blob>>`},
+	{"system_schema", "scylla_keyspaces", "", `
+		keyspace_name text partition_key
+		initial_tablets int`},
 }
 
 // replicationClass is the class that drivers are told for a system keyspace.

@@ -97,6 +97,7 @@ type Table struct {
 	Memory         bool          `json:"memory" doc:"kept in memory only"`
 
 	Series bool `json:"series,omitempty" doc:"a series or log table, whose first clustering column is the time"`
+	CDC    bool `json:"cdc,omitempty" doc:"the table has a change log"`
 
 	DeclaredOrder []string `json:"declared_order" nullable:"false" doc:"names of the columns in the order of CREATE TABLE, without a hidden key"`
 }
@@ -159,6 +160,7 @@ func describeTable(t *schema.Table) Table {
 	out := Table{Name: t.Name, ID: uuid.UUID(t.ID).String(), Columns: []TableColumn{}, PartitionKey: names(t.PartitionKey), ClusteringKey: names(t.Clustering),
 		Comment: t.Options.Comment, DefaultTTL: t.Options.DefaultTTL, GCGraceSeconds: t.Options.GCGraceSeconds, Memory: t.Options.Memory}
 	out.DeclaredOrder, out.Series = names(t.Declared()), t.Series != nil
+	out.CDC = t.Log != nil
 	for _, c := range t.Columns {
 		order := "none"
 		switch {

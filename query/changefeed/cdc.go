@@ -1,0 +1,142 @@
+package changefeed
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/nodedb/nodedb/coordinator/changes"
+	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// windowWait is how long a SELECT of a CDC table waits for the watermark. It is below the drivers' usual timeouts.
+const windowWait = 5 * time.Second
+
+// cdcStreams divides the ring as the streams of CDC tables do.
+var cdcStreams = schema.ChangeLog{Streams: plan.CDCStreams}
+
+// ReadCDC computes the rows of a CDC table from the change log. It first waits until the log is complete up to the end
+// of the read, so a consumer that advances its window after an answer misses nothing.
+func ReadCDC(ctx context.Context, service *changes.Service, read *exec.CDCRead) error {
+	log, now := read.Base.Log, service.Clock.Stamp()
+	if read.Until == math.MaxInt64 {
+		read.Until = now
+	}
+	beginning := changes.Beginning(log).Time
+	if len(read.Windows) == 0 || read.Until <= beginning {
+		return nil
+	}
+	if err := awaitWindow(ctx, service, read, now); err != nil {
+		return cdcError(read, err)
+	}
+	var oldest changes.Position
+	for _, w := range read.Windows {
+		from := max(w.From, beginning+1) - 1
+		if w.From == math.MinInt64 {
+			if oldest.Time == 0 {
+				var err error
+				if oldest, err = service.Oldest(ctx, log); err != nil {
+					return cdcError(read, err)
+				}
+			}
+			from = oldest.Time
+		}
+		if more, err := readWindow(ctx, service, read, w.Stream, from); err != nil || !more {
+			return cdcError(read, err)
+		}
+	}
+	return nil
+}
+
+func cdcError(read *exec.CDCRead, err error) error {
+	if err == nil {
+		return nil
+	}
+	if gone, ok := errors.AsType[*GoneError](clientError(err)); ok {
+		return invalid("Cannot read this window of %s.%s without a gap: %v. Copy the table again, and read from a later \"cdc$time\"",
+			read.Table.Keyspace, read.Table.Name, gone.Why)
+	}
+	return exec.ClientError(err)
+}
+
+// streamsUnder appends the streams of a log that have tokens of a CDC stream.
+func streamsUnder(list []int, log *schema.ChangeLog, cdcStream int) []int {
+	tokens := cdcStreams.Tokens(cdcStream)
+	for i := log.StreamOf(tokens.Start + 1); i <= log.StreamOf(tokens.End); i++ {
+		if !slices.Contains(list, i) {
+			list = append(list, i)
+		}
+	}
+	return list
+}
+
+func awaitWindow(ctx context.Context, service *changes.Service, read *exec.CDCRead, now int64) error {
+	end := time.UnixMicro(read.Until).UTC().Format(time.RFC3339Nano)
+	if read.Until > now+windowWait.Microseconds() {
+		return wire.Errorf(wire.CodeOverloaded, "The window of \"cdc$time\" ends in the future, at %s, so its changes are not complete. "+
+			"End it earlier, or query again later", end)
+	}
+	var streams []int
+	for _, w := range read.Windows {
+		streams = streamsUnder(streams, read.Base.Log, w.Stream)
+	}
+	waiting, cancel := context.WithTimeout(ctx, windowWait)
+	defer cancel()
+	for r := service.Read(read.Base.Log, streams, changes.EndOf(read.Until-1), read.Until); ; {
+		page, err := r.Next(waiting)
+		if err != nil && waiting.Err() != nil && ctx.Err() == nil {
+			return wire.Errorf(wire.CodeOverloaded, "The change log of %s.%s is not complete up to %s after %v. "+
+				"It waits while a token range has no quorum; query the same window again", read.Base.Keyspace, read.Base.Name, end, windowWait)
+		}
+		if err != nil || page.Done {
+			return err
+		}
+	}
+}
+
+// readWindow emits the rows of one stream after a time. It reports false if the reader wants no more.
+//
+// A change's cdc$time is its time in the log, and its number among the stream's changes of that microsecond. A position
+// would not fit into a timeuuid. Reads begin with a whole microsecond, so they all count alike.
+func readWindow(ctx context.Context, service *changes.Service, read *exec.CDCRead, stream int, after int64) (more bool, _ error) {
+	rows := newCDCRows(read, stream)
+	r := service.Read(read.Base.Log, streamsUnder(nil, read.Base.Log, stream), changes.EndOf(after), read.Until)
+	var m row.Mutation
+	var last int64
+	var number uint64
+	for done := after >= read.Until; !done; {
+		page, err := r.Next(ctx)
+		if err != nil {
+			return false, err
+		}
+		done = page.Done
+		for i := range page.Events {
+			event := &page.Events[i]
+			if _, err := m.Decode(event.Mutation); err != nil {
+				return false, err
+			}
+			if event.Truncates && read.Warn != nil {
+				read.Warn(fmt.Sprintf("%s.%s was truncated at about %s, which ScyllaDB's format has no row for",
+					read.Base.Keyspace, read.Base.Name, time.UnixMicro(event.Time).UTC().Format(time.RFC3339)))
+				read.Warn = nil // once is enough
+			}
+			if cdcStreams.StreamOf(m.Token) != stream {
+				continue
+			}
+			if number++; event.Time != last {
+				last, number = event.Time, 1
+			}
+			if more, err := rows.change(&m, timeuuid(event.Time, number<<8|uint64(stream))); err != nil || !more {
+				return false, err
+			}
+		}
+	}
+	return true, nil
+}
