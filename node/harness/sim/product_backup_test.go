@@ -83,6 +83,11 @@ func (r *productRun) twoBackups(s productStep) stepOutcome {
 	slow.Go(func() { ids[0], errs[0] = r.takeBackup(via, "--throttle", "4KiB") })
 	defer slow.Wait()                                                              // also after a failure
 	time.Sleep(time.Duration(100+hash(r.w.seed, r.next())%300) * time.Millisecond) // it has its snapshots by then
+	for _, t := range r.db.Tables() {
+		if loggedTable(t) { // it waits for the log's watermark first
+			time.Sleep(clockLead)
+		}
+	}
 	r.fill(s)
 	for _, i := range r.joined() {
 		r.request(i, "POST /v1/compact", nil, "") // so that the second backup shares no file with earlier ones
