@@ -30,7 +30,10 @@ func hotShape(r *rand.Rand, c *conf) {
 		onlyReads(c)
 	}
 	c.loads, c.reread = []string{"crowd", "counters"}, true
-	c.nodes, c.sessions, c.hotThreshold = 3+r.IntN(2), 16, 1
+	if r.IntN(2) == 0 { // beside the other workload, increments seldom meet
+		c.loads = []string{"counters"}
+	}
+	c.nodes, c.sessions, c.hotThreshold = 3+r.IntN(2), 24, 1
 	c.think, c.busy = 100*time.Millisecond, c.busy/3
 	c.net.MaxDelay = 40 * time.Millisecond // requests overlap, although sessions think for long
 }
