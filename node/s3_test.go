@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"crypto/md5"
 	"encoding/base64"
+	"encoding/binary"
 	"encoding/xml"
 	"fmt"
 	"io"
@@ -404,4 +405,26 @@ func TestS3AndBrowsers(t *testing.T) {
 		c.want("403 AccessDenied", "POST /b-1?delete", "<Delete><Object><Key>page</Key></Object></Delete>", header)
 	}
 	c.wantObject("/b-1/page", "<script></script>")
+}
+
+// The parts' records are written directly, because uploading 10,000 parts takes 50 GB.
+func TestS3CompletesTheLargestUpload(t *testing.T) {
+	c, db := openS3(t)
+	id := xmlText(c.want("200", "POST /b-1/a?uploads", "").body, "UploadId") // the key a is in shard 0
+	const etag = "00112233445566778899aabbccddeeff"
+	var inserts, list strings.Builder
+	for n := 1; n <= 10_000; n++ {
+		parts := binary.AppendUvarint(append([]byte{1}, fmt.Sprintf("%016d", n)...), uint64(n))
+		parts = append(binary.AppendUvarint(binary.AppendUvarint(parts, 5<<30), 1<<20), 0)
+		fmt.Fprintf(&inserts, "INSERT INTO s3.b_1 (shard, kind, key, id, number, etag, parts) VALUES (0, 'part', '', '%s', %d, '%s', 0x%x); ",
+			id, n, etag, parts)
+		fmt.Fprintf(&list, "<Part><PartNumber>%d</PartNumber><ETag>%s</ETag></Part>", n, etag)
+	}
+	db.Exec("BEGIN UNLOGGED BATCH " + inserts.String() + "APPLY BATCH")
+	c.want("200", "POST /b-1/a?uploadId="+id, "<CompleteMultipartUpload>"+list.String()+"</CompleteMultipartUpload>")
+	if got := c.want("200", "HEAD /b-1/a", "").header.Get("Content-Length"); got != fmt.Sprint(int64(10_000*5<<30)) {
+		t.Errorf("the object has %s bytes", got)
+	}
+	wantS3Rows(t, db, "SELECT count(*) AS n FROM s3.b_1", `"n":1}`)
+	c.want("204", "DELETE /b-1/a", "")
 }
