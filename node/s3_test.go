@@ -93,7 +93,7 @@ func (c *s3Client) want(outcome, route, body string, headers ...string) s3Reply 
 	c.t.Helper()
 	reply := c.stream(route, strings.NewReader(body), headers...)
 	if reply.outcome != outcome {
-		c.t.Errorf("%.80s %q: %s, want %s: %.300s", route, headers, reply.outcome, outcome, reply.body)
+		c.t.Errorf("%.80s %q: %s, want %s: %.300q", route, headers, reply.outcome, outcome, reply.body)
 	}
 	return reply
 }

@@ -149,7 +149,7 @@ func tellObjects(t *testing.T, events func(story)) {
 		}
 		s.allOn()
 		if answer := s.askS3(1, "PUT /b-1", nil, 0); answer.status != http.StatusOK {
-			t.Fatal(answer.body)
+			s.t.Fatal(answer.body)
 		}
 		events(s)
 	})
@@ -226,7 +226,7 @@ func TestCollectionSparesReadersAndActiveUploads(t *testing.T) {
 			t.Helper()
 			answer := s.askS3(1, route, strings.NewReader(body), len(body))
 			if answer.status != want {
-				t.Fatalf("%s: status %d, want %d: %s", route, answer.status, want, answer.body)
+				s.t.Fatalf("%s: status %d, want %d: %s", route, answer.status, want, answer.body)
 			}
 			return answer
 		}
