@@ -24,7 +24,7 @@ import (
 
 var (
 	objectSize = flag.String("object-size", "", "`BYTES` of the object in TestLargeObject, such as 5GB; it needs 12 times that on disk")
-	objectPeer = flag.String("object-peer", "", "`URL` of a running SeaweedFS or MinIO without logins, for TestLargeObject to compare with")
+	objectPeer = flag.String("object-peer", "", "`URL` of a running SeaweedFS or MinIO that accepts anonymous writes, for TestLargeObject to compare with")
 )
 
 // clientsS3Port is the port that clients/s3 connects to.
@@ -114,6 +114,9 @@ func TestLargeObject(t *testing.T) {
 	if *objectPeer != "" {
 		sendS3(t, http.MethodPut, *objectPeer+"/large", nil, 0, io.Discard)
 		peerUp, peerDown := roundTrip(t, *objectPeer+"/large/first", filling, nil, nil)
+		if t.Failed() {
+			t.FailNow() // the rates of failed transfers mean nothing
+		}
 		t.Logf("the peer: %.0f MB/s in, %.0f MB/s out", peerUp, peerDown)
 		if up < peerUp/2 || down < peerDown/2 {
 			t.Error("want at least half of the peer's rates")
