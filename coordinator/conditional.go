@@ -105,6 +105,7 @@ func (c *Coordinator) Conditional(ctx context.Context, r *ConditionalRequest) er
 		return &ClockSkew{err}
 	}
 	c.Hot.Note(r.Spec.Storage, r.Spec.Key, pressure.Requests{Writes: 1})
+	c.noteLoad(r.Table, r.Spec.Token)
 	place, err := c.admit(ctx, r.Table, r.Spec.Token)
 	if err != nil {
 		return err

@@ -90,7 +90,8 @@ type View struct {
 	Ring     *vnodes.Ring
 	Catalog  *schema.Catalog
 	Horizons row.Horizons
-	places   map[string]*vnodes.Placement // by keyspace
+	places   map[string]*vnodes.Placement   // by keyspace
+	ordered  map[[16]byte]*vnodes.Placement // by table id
 
 	everywhere vnodes.Replication
 
@@ -112,6 +113,7 @@ func NewView(epoch uint64, ring *vnodes.Ring, catalog *schema.Catalog) *View {
 	for name, ks := range catalog.Keyspaces {
 		v.places[name] = ring.Place(ks.Replication)
 	}
+	v.noteOrdered()
 	v.noteTransactional()
 	v.noteGlobalIndexes()
 	v.noteChangeLogs()
@@ -123,6 +125,9 @@ func (v *View) admits() uint64 { return max(v.Ring.Epoch(), v.Horizons.Epoch, v.
 
 // PlacementOf gives where a table's replicas are; false: its keyspace is gone.
 func (v *View) PlacementOf(t *schema.Table) (*vnodes.Placement, vnodes.Replication, bool) {
+	if t.Ordered != nil {
+		return v.placementOfOrdered(t)
+	}
 	if t.Options.Everywhere() && v.places[t.Keyspace] != nil {
 		return v.Ring.Place(v.everywhere), v.everywhere, true
 	}
@@ -269,6 +274,7 @@ type Coordinator struct {
 	convoys      convoys
 	recoveries   Lines // of large transactions
 	conflicts    conflicts
+	load         load // of ordered tables
 }
 
 // Stats counts what a coordinator did since the start. All fields grow.

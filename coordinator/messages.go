@@ -155,7 +155,7 @@ func (m *ReadMessage) encodeTo(e *encoder) {
 	e.uint(uint64(s.PartitionRows))
 	e.uint(uint64(s.ByteLimit))
 	e.uint(uint64(s.WorkLimit))
-	if s.Among != nil || s.Between != nil || s.Nearest != nil || s.Keys != nil {
+	if s.Among != nil || s.Between != nil || s.Nearest != nil || s.Keys != nil || s.Within != nil {
 		e.later(m)
 		return
 	}
@@ -201,6 +201,8 @@ func (e *encoder) later(m *ReadMessage) {
 		}
 	} else if s.Keys != nil {
 		e.keys(s.Keys)
+	} else if s.Within != nil {
+		e.within(s.Within)
 	}
 }
 
@@ -215,6 +217,10 @@ func (e *encoder) keys(f *keyfilter.Filter) {
 	e.bytes(nil)
 	e.uint(0)
 	e.bool(false)
+	if f == nil {
+		e.array(0)
+		return
+	}
 	e.array(len(f.Terms()))
 	for _, t := range f.Terms() {
 		e.uint(uint64(t.Op))
@@ -416,6 +422,9 @@ func DecodeRead(body []byte) (*ReadMessage, error) {
 	}
 	if d.err == nil && d.r.Len() > 0 {
 		s.Nearest, s.Keys = nil, d.keys()
+	}
+	if d.err == nil && d.r.Len() > 0 {
+		s.Keys, s.Within = nil, d.within()
 	}
 	return m, d.err
 }

@@ -96,6 +96,7 @@ func (c *Coordinator) Read(ctx context.Context, r *ReadRequest, done func(page [
 		done(nil, err)
 		return
 	}
+	c.noteReadLoad(r)
 	timeout := c.timeouts.Load().Read
 	if r.Spec.Key == nil {
 		timeout = c.timeouts.Load().Range
@@ -168,6 +169,8 @@ func (op *readOp) plan() error {
 		op.owners = place.Replicas(op.spec.Among[0].End)
 	} else if op.spec.Key != nil {
 		op.owners = place.Replicas(op.spec.Token)
+	} else if op.spec.Descending() {
+		op.spec, op.owners = lastRange(place, op.spec)
 	} else {
 		op.spec, op.owners = firstRange(place, op.spec)
 	}
@@ -621,6 +624,9 @@ func firstRange(place *vnodes.Placement, spec storage.ReadSpec) (storage.ReadSpe
 
 // endOfRange gives the page of a narrowed range read a stop at the range's end, so that the caller goes on with the next owners.
 func (op *readOp) endOfRange(page []byte) ([]byte, error) {
+	if op.spec.Descending() {
+		return op.startOfRange(page)
+	}
 	if op.r.Spec.Key != nil || op.spec.Range.End >= op.r.Spec.Range.End {
 		return page, nil
 	}

@@ -88,7 +88,7 @@ func (op *readOp) repair() {
 		return
 	}
 	nodes, pages := op.answers()
-	merged, err := readrepair.Merge(op.spec.Storage, pages, op.spec.Reverse)
+	merged, err := readrepair.MergeInOrder(op.spec.Storage, pages, op.spec.Reverse, op.spec.Descending())
 	if err != nil {
 		op.fail(err)
 		return
@@ -215,7 +215,7 @@ func (op *readOp) spread() {
 		return
 	}
 	op.mu.Unlock()
-	merged, err := readrepair.Merge(op.spec.Storage, pages, op.spec.Reverse)
+	merged, err := readrepair.MergeInOrder(op.spec.Storage, pages, op.spec.Reverse, op.spec.Descending())
 	if err != nil {
 		op.fail(err)
 		return

@@ -114,6 +114,7 @@ func (c *Coordinator) Write(ctx context.Context, r *WriteRequest, done func(erro
 	}
 	for i := range r.Writes {
 		c.Hot.NoteWrite(&r.Writes[i].Mutation)
+		c.noteLoad(r.Writes[i].Table, r.Writes[i].Mutation.Token)
 	}
 	if len(r.Points) > 0 {
 		c.noteHot(r.Points)

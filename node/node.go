@@ -36,6 +36,7 @@ import (
 	"github.com/nodedb/nodedb/node/resources"
 	"github.com/nodedb/nodedb/node/retention"
 	"github.com/nodedb/nodedb/node/security"
+	"github.com/nodedb/nodedb/node/spans"
 	"github.com/nodedb/nodedb/node/timeline"
 	"github.com/nodedb/nodedb/node/topology"
 	"github.com/nodedb/nodedb/query/activity"
@@ -92,6 +93,7 @@ type Node struct {
 	batches     *batchlog.Log
 	repairer    *antientropy.Repairer
 	purger      atomic.Pointer[purge.Purger]
+	balancer    *spans.Balancer
 	retention   atomic.Pointer[retention.Keeper]
 	outdated    atomic.Pointer[error] // why its rows may not be shown (followHorizons)
 	peers       *peers.Client
@@ -178,7 +180,7 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 	}
 	for _, run := range []func(context.Context){
 		n.hints.Run, n.topology.Run, n.topology.Refill, n.topology.Rebuild, n.skew.Run, n.repairer.Run, n.batches.Run,
-		n.forgetRounds, n.snapshots.Run, n.keepBackups, n.cluster.keepAddresses, n.history.Run,
+		n.forgetRounds, n.snapshots.Run, n.keepBackups, n.cluster.keepAddresses, n.history.Run, n.balancer.Run,
 		func(ctx context.Context) { watchVotes(ctx, n) }, n.cluster.transactional.Load().Run, n.cluster.Changes().Run,
 		func(ctx context.Context) { keepLogArchive(ctx, n) },
 	} {

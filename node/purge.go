@@ -29,6 +29,7 @@ func (n *Node) openPurge(life uint64) error {
 	}
 	n.purger.Store(p)
 	openTransactional(n)
+	openSpans(n)
 	openRetention(n)
 	openChanges(n)
 	return nil

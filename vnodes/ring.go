@@ -106,6 +106,8 @@ type Replication struct {
 	Everywhere bool
 	// From is where the replicas are that are to move here; nil: nothing moves because of a change of replication.
 	From *Replication
+	// Spans map the tokens of an ordered table to positions on the ring; nil: each token is its own position.
+	Spans Spans
 }
 
 // Former gives how the old owners were placed.
@@ -118,7 +120,7 @@ func (r Replication) Former() Replication {
 
 // Equal reports whether two replications place alike, before a move and after it.
 func (r Replication) Equal(o Replication) bool {
-	return r.Alike(o) && (r.From == nil && o.From == nil || r.Former().Alike(o.Former()))
+	return r.Alike(o) && slices.Equal(r.Spans, o.Spans) && (r.From == nil && o.From == nil || r.Former().Alike(o.Former()))
 }
 
 // Alike reports whether two replications lead to the same place.
@@ -220,8 +222,11 @@ func (r *Ring) Node(id HostID) (*Node, bool) {
 }
 
 // Place computes (or returns the cached) placement for a replication. O(tokens) the first time; later calls do not
-// allocate or lock.
+// allocate or lock. The placement of an ordered table is not cached, and takes O(spans).
 func (r *Ring) Place(rep Replication) *Placement {
+	if rep.Spans != nil {
+		return r.placeSpans(rep)
+	}
 	if p := r.cached(rep); p != nil {
 		return p
 	}

@@ -55,8 +55,8 @@ func (c *cursor) nextRow(o order) error {
 }
 
 // checkOrder says whether the next partition comes after the one given.
-func (c *cursor) checkOrder(token vnodes.Token, key []byte) error {
-	if c.event == row.PagePartition && comparePartitions(c.reader.Token, c.reader.Key, token, key) <= 0 {
+func (c *cursor) checkOrder(o order, token vnodes.Token, key []byte) error {
+	if c.event == row.PagePartition && o.comparePartitions(c.reader.Token, c.reader.Key, token, key) <= 0 {
 		return fmt.Errorf("%w: partitions of a page are out of order", row.ErrCorrupt)
 	}
 	return nil

@@ -23,7 +23,7 @@ const maxOpenRows = 1000
 // What it gives aliases the pages.
 func Agree(pages [][]byte, reverse bool, most int) (page []byte, open []Open, err error) {
 	defer budget.Recover(&err, "comparing the pages of replicas")
-	w := walk{order: order{reverse}, cursors: make([]cursor, len(pages))}
+	w := walk{order: order{reverse: reverse}, cursors: make([]cursor, len(pages))}
 	if err := w.start(pages); err != nil {
 		return nil, nil, err
 	}

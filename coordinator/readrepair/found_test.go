@@ -87,7 +87,7 @@ func TestAgreeAgainstTwin(t *testing.T) {
 				}
 			}
 			for _, r := range rows {
-				before := order{reverse}.rowBefore(r.at.token, []byte(r.at.key), []byte(r.clustering), stop)
+				before := order{reverse: reverse}.rowBefore(r.at.token, []byte(r.at.key), []byte(r.clustering), stop)
 				isOpen := slices.ContainsFunc(open, func(o Open) bool {
 					return o.Token == r.at.token && string(o.Key) == r.at.key && slices.ContainsFunc(o.Rows, func(c []byte) bool { return string(c) == r.clustering })
 				})

@@ -252,7 +252,7 @@ func TestComparePositions(t *testing.T) {
 		all := points(reverse)
 		for i := range all {
 			for j := range all {
-				got := order{reverse}.comparePositions(&all[i].stop, &all[j].stop)
+				got := order{reverse: reverse}.comparePositions(&all[i].stop, &all[j].stop)
 				if (got < 0) != (i < j) || (got > 0) != (i > j) {
 					t.Errorf("reverse %v: %+v and %+v compare as %d, want the order of %d and %d", reverse, all[i].stop, all[j].stop, got, i, j)
 				}

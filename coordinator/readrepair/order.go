@@ -8,10 +8,14 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
-// order is the order in which a request reads: token, key, header, rows; reverse flips the rows of a partition only.
-type order struct{ reverse bool }
+// order is the order in which a request reads: token, key, header, rows; reverse flips the rows of a partition only,
+// and descending the partitions only.
+type order struct{ reverse, descending bool }
 
-func comparePartitions(tokenA vnodes.Token, keyA []byte, tokenB vnodes.Token, keyB []byte) int {
+func (o order) comparePartitions(tokenA vnodes.Token, keyA []byte, tokenB vnodes.Token, keyB []byte) int {
+	if o.descending {
+		tokenA, keyA, tokenB, keyB = tokenB, keyB, tokenA, keyA
+	}
 	if tokenA != tokenB {
 		return cmp.Compare(tokenA, tokenB)
 	}
@@ -47,7 +51,7 @@ func (o order) comparePositions(a, b *row.Position) int {
 		}
 		return -1
 	}
-	if order := comparePartitions(a.Token, a.Key, b.Token, b.Key); order != 0 {
+	if order := o.comparePartitions(a.Token, a.Key, b.Token, b.Key); order != 0 {
 		return order
 	}
 	if order := cmp.Compare(stage(a), stage(b)); order != 0 || stage(a) != 1 {
@@ -63,11 +67,11 @@ func (o order) comparePositions(a, b *row.Position) int {
 }
 
 // compareStop says where a partition lies: below 0 before the stop's, 0 it is the stop's, above 0 behind it.
-func compareStop(token vnodes.Token, key []byte, stop *row.Position) int {
+func (o order) compareStop(token vnodes.Token, key []byte, stop *row.Position) int {
 	if token == stop.Token && endsToken(stop) {
 		return -1
 	}
-	return comparePartitions(token, key, stop.Token, stop.Key)
+	return o.comparePartitions(token, key, stop.Token, stop.Key)
 }
 
 // headerBefore reports whether a replica that stopped at stop (nil: nowhere) has read the partition's header.
@@ -75,7 +79,7 @@ func (o order) headerBefore(token vnodes.Token, key []byte, stop *row.Position) 
 	if stop == nil {
 		return true
 	}
-	order := compareStop(token, key, stop)
+	order := o.compareStop(token, key, stop)
 	return order < 0 || (order == 0 && stage(stop) > 0)
 }
 
@@ -84,7 +88,7 @@ func (o order) rowBefore(token vnodes.Token, key, clustering []byte, stop *row.P
 	if stop == nil {
 		return true
 	}
-	if order := compareStop(token, key, stop); order != 0 {
+	if order := o.compareStop(token, key, stop); order != 0 {
 		return order < 0
 	}
 	if stage(stop) != 1 {

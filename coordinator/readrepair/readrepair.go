@@ -30,7 +30,12 @@ type Answer struct {
 //
 // REQUIRES: a page that goes on inside a partition repeats the partition's header, or a deletion that one replica lacks would be
 // missed; and no page leaves rows out in the middle (PER PARTITION LIMIT and DISTINCT apply after the merge).
-func Merge(storage row.StorageID, pages [][]byte, reverse bool) (_ *Answer, failed error) {
+func Merge(storage row.StorageID, pages [][]byte, reverse bool) (*Answer, error) {
+	return MergeInOrder(storage, pages, reverse, false)
+}
+
+// MergeInOrder is Merge for pages whose partitions may be in descending order.
+func MergeInOrder(storage row.StorageID, pages [][]byte, reverse, descending bool) (_ *Answer, failed error) {
 	defer budget.Recover(&failed, "merging the pages of replicas")
 	answer := &Answer{Repairs: make([][]row.Mutation, len(pages))}
 	if len(pages) == 0 {
@@ -40,7 +45,7 @@ func Merge(storage row.StorageID, pages [][]byte, reverse bool) (_ *Answer, fail
 		answer.Page = pages[0]
 		return answer, nil
 	}
-	w := walk{storage: storage, order: order{reverse}, cursors: make([]cursor, len(pages)), answer: answer}
+	w := walk{storage: storage, order: order{reverse, descending}, cursors: make([]cursor, len(pages)), answer: answer}
 	if err := w.start(pages); err != nil {
 		return nil, err
 	}
@@ -137,7 +142,7 @@ func (w *walk) next() (more bool) {
 			continue
 		}
 		if len(w.here) > 0 {
-			switch order := comparePartitions(c.reader.Token, c.reader.Key, w.token, w.key); {
+			switch order := w.order.comparePartitions(c.reader.Token, c.reader.Key, w.token, w.key); {
 			case order > 0:
 				continue
 			case order < 0:
@@ -216,7 +221,7 @@ func (w *walk) eachRow(f func(clustering []byte) error) error {
 		}
 	}
 	for _, i := range w.here {
-		if err := w.cursors[i].checkOrder(w.token, w.key); err != nil {
+		if err := w.cursors[i].checkOrder(w.order, w.token, w.key); err != nil {
 			return err
 		}
 	}

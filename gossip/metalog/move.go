@@ -39,6 +39,9 @@ func move(s *State, e *Entry) (next *State, target schema.Target, err error) {
 	switch {
 	case err != nil:
 		return nil, target, fmt.Errorf("%w: change at epoch %d: %w", ErrUnknown, s.Epoch+1, err)
+	case ch.More.Spans != nil:
+		next, err = moveSpans(s, next, ch)
+		return next, target, err
 	case ch.Op != schema.AlterKeyspace:
 		return nil, target, invalid("ALTER KEYSPACE is the only schema change that can move token ranges")
 	}
@@ -151,7 +154,8 @@ func (s *State) hasNewRing() bool {
 
 // Moving reports whether any ranges change owners.
 func (s *State) Moving() bool {
-	return s.Catalog.Moving() || slices.ContainsFunc(s.Members, func(m Member) bool { return m.State.Moving() || m.Next != nil })
+	return s.Catalog.Moving() || s.Catalog.SpansMoving() ||
+		slices.ContainsFunc(s.Members, func(m Member) bool { return m.State.Moving() || m.Next != nil })
 }
 
 // settle ends the moves of a ring: who joined is normal, who left or was removed is no member any more.
@@ -187,7 +191,7 @@ func settle(s *State, ring uint64) (*State, error) {
 	if len(next.Voters) == 0 {
 		return nil, invalid("no metadata voter would be left: other nodes must become metadata voters first")
 	}
-	next.Catalog = s.Catalog.Moved(s.Epoch + 1)
+	next.Catalog = s.Catalog.Moved(s.Epoch + 1).SpansSettled(s.Epoch + 1)
 	return next, nil
 }
 

@@ -83,6 +83,8 @@ const (
 	VerbBundle
 	// VerbChanges carries the steps of publishing a change log.
 	VerbChanges
+	// VerbSpans asks a node for the bytes and requests of ordered tables, by token.
+	VerbSpans
 )
 
 // Errors of a call. Remote failures come back as *RemoteError.

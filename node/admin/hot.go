@@ -57,7 +57,7 @@ func (a *API) Hot(ctx context.Context, long time.Duration, top int) api.Hot {
 		p := api.HotPartition{Table: t.Keyspace + "." + t.Name, Partition: partitionText(t, key), Reads: h.Requests.Reads, Writes: h.Requests.Writes}
 		p.SharedReads, p.CombinedWrites, p.Grows = h.Requests.Shared, h.Requests.Combined, doctor.Grows(t, &h.Requests)
 		place, _, _ := view.PlacementOf(t)
-		for _, m := range place.Replicas(vnodes.PartitionToken(key)).All() {
+		for _, m := range place.Replicas(t.Token(key)).All() {
 			p.Replicas = append(p.Replicas, m.Address)
 		}
 		hot.Partitions = append(hot.Partitions, p)

@@ -122,7 +122,7 @@ func (a *API) endpoints(r *http.Request) (e api.Endpoints, err error) {
 	if err != nil {
 		return e, wire.Errorf(wire.CodeInvalid, "%v", err)
 	}
-	token := vnodes.PartitionToken(key)
+	token := t.Token(key)
 	e.Token = fmt.Sprint(int64(token))
 	place, _, _ := view.PlacementOf(t)
 	for _, m := range place.Replicas(token).Old {

@@ -15,7 +15,6 @@ import (
 	"github.com/nodedb/nodedb/node/backup/snapshot"
 	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/query/wire"
-	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -95,7 +94,7 @@ func restoredRows(t *schema.Table, from io.Reader, room *[]byte) ([]row.Mutation
 	ms, _, err := row.PageMutations(t.Storage, page)
 	for i := range ms {
 		m := &ms[i]
-		m.Token = vnodes.PartitionToken(m.Key)
+		m.Token = t.Token(m.Key)
 		layout.DropHidden(m)
 		ids.Apply(m)
 	}

@@ -89,6 +89,9 @@ func fitColumns(from, to *schema.Table) (columns []*schema.Column, err error) {
 		return nil, fmt.Errorf("the primary key of %s.%s is %s, but in the backup it is %s",
 			to.Keyspace, to.Name, keyOf(to), keyOf(from))
 	}
+	if err := checkOrdering(from, to); err != nil {
+		return nil, err
+	}
 	for _, c := range from.Columns {
 		other := counterpart(c, to)
 		if other == nil || other.Type.String() != c.Type.String() {

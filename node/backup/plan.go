@@ -288,7 +288,7 @@ func (k *keyspacePlanner) completeTable(from *schema.Table, early bool) error {
 	if err != nil {
 		return err
 	}
-	to.setLayout(columns)
+	to.setLayout(columns, from.Ordered)
 	if s := live.Series; s != nil && s.Keep > 0 {
 		k.note("%s keeps its points for %s: older ones in the backup expire. To keep them, create the table with a longer 'keep', "+
 			"and restore with --merge.", to, live.Options.Map("series")["keep"])

@@ -59,6 +59,7 @@ func (r *restoring) run(ctx context.Context) error {
 	defer counter.close()
 	err := r.execute(ctx, r.before)
 	if err == nil {
+		r.splitAhead(ctx)
 		err = r.writeAll(ctx, counter)
 	}
 	if err == nil && r.past != nil {
@@ -235,8 +236,8 @@ func (t *target) quoted() string { return types.QuoteName(t.keyspace) + "." + ty
 
 // setLayout takes the result of fitColumns. The node compares it with the table again, so a change of the schema during
 // the restore ends the restore.
-func (t *target) setLayout(columns []*schema.Column) {
-	line, _ := json.Marshal(snapshot.LayoutOf(&schema.Table{Columns: columns})) // texts and numbers
+func (t *target) setLayout(columns []*schema.Column, ordered *schema.Ordered) {
+	line, _ := json.Marshal(snapshot.LayoutOf(&schema.Table{Columns: columns, Ordered: ordered})) // texts and numbers
 	t.layout = append(line, '\n')
 }
 

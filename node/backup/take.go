@@ -47,7 +47,7 @@ type taking struct {
 	notes    []string
 }
 
-func (t *taking) run(ctx context.Context) (_ *manifest, err error) {
+func (t *taking) attempt(ctx context.Context) (_ *manifest, err error) {
 	ctx, cancel := withDeadline(ctx)
 	defer cancel()
 	earlier, err := loadAll(ctx, t.store)
@@ -199,7 +199,7 @@ func (m *manifest) gather(snapshots []snapshot.Snapshot) error {
 			return fmt.Errorf("the snapshot of %s: %w", s.Address, err)
 		}
 		if m.state != nil && (m.state.RingEpoch != st.RingEpoch || !slices.Equal(m.Tables, s.Tables)) {
-			return errors.New("the ring or the set of tables changed while the nodes took their snapshots; try again")
+			return errRingChanged
 		}
 		if m.state == nil || m.state.Epoch < st.Epoch {
 			m.state, m.State, m.Tables = st, s.State, s.Tables

@@ -131,6 +131,10 @@ type Config struct {
 	// StreamThroughput bounds the sorted files that this node gives to all that take ranges over. More ends a move sooner, and leaves requests less of disk and network.
 	StreamThroughput Size `key:"stream_throughput_outbound" live:"yes" default:"256MiB" help:"maximum rate at which this node streams data to other nodes, in bytes per second; 0 means unlimited"`
 
+	// SpanSize and SpanBalanceInterval count on the node that balances, which may be any: give all nodes the same.
+	SpanSize            Size     `key:"span_size" live:"yes" default:"1GiB" help:"size on disk above which a span of an ordered table is split"`
+	SpanBalanceInterval Duration `key:"span_balance_interval" live:"yes" default:"1m" help:"how often the spans of ordered tables are split, merged and moved by size and load; 0 disables that"`
+
 	// AutoSnapshot keeps the space of what is dropped until AutoSnapshotTTL has passed. A table opts out by allow_auto_snapshot = false.
 	AutoSnapshot    bool     `key:"auto_snapshot" live:"yes" default:"false" topic:"Backup" help:"take a snapshot of a table before it is dropped or truncated"`
 	AutoSnapshotTTL Duration `key:"auto_snapshot_ttl" live:"yes" default:"168h" help:"how long an automatic snapshot is kept"`

@@ -32,6 +32,7 @@ func (tm *Manager) Plan() *api.RingPlan {
 		}
 	}
 	tm.planMoves(p, st, vnodes.NewRing(st.RingEpoch, then))
+	p.Ordered = listSpans(st.Catalog, st.Ring)
 	return p
 }
 

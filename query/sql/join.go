@@ -78,6 +78,7 @@ func (j *Join) unite(from, to int) {
 func (b *binder) sameReplicas(s, other *Scan) bool {
 	keyspaces := b.schema.Catalog.Keyspaces
 	return !s.Table.Options.Everywhere() && !other.Table.Options.Everywhere() &&
+		s.Table.Ordered == nil && other.Table.Ordered == nil && // each has its own spans
 		keyspaces[s.Table.Keyspace].Replication.Equal(keyspaces[other.Table.Keyspace].Replication)
 }
 

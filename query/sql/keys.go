@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes/fault"
@@ -27,6 +26,8 @@ type Keys struct {
 	Values [][][]byte // for each read
 	Index  string     // that finds the rows; "": the primary key
 	Global bool       // says that Index is a global one
+	Range  bool       // each read is of a range of an ordered table's keys
+	First  int        // if not 0, the rows come in the order of Best, which needs only so many of them
 }
 
 // Seek implements operators.Seeker.
@@ -69,24 +70,13 @@ func (s *Scan) Keys(x *operators.Run) *Keys {
 		return nil
 	}
 	k := &Keys{Values: [][][]byte{nil}}
-	var relations []string
-	add := func(c *schema.Column, op string, most int) bool {
-		values, ok := s.valuesOf(x, c, op)
-		if !ok || len(values)*len(k.Values) > most {
-			return false
-		}
-		var product [][][]byte
-		for _, before := range k.Values {
-			for _, v := range values {
-				product = append(product, append(slices.Clip(before), v))
-			}
-		}
-		k.Values, relations = product, append(relations, quote(c.Name)+" "+op+" ?")
-		return true
-	}
+	add := func(c *schema.Column, op string, most int) bool { return s.addRelation(x, k, c, op, most) }
 	for _, c := range s.Table.PartitionKey {
 		if s.Table.Virtual || !add(c, "=", maxPartitions) {
-			return s.byIndex(x)
+			if k := s.byIndex(x); k != nil {
+				return k
+			}
+			return s.byKeyRange(x)
 		}
 	}
 	if len(s.Table.PartitionKey) == 1 { // no row has an empty key, and CQL refuses to look
@@ -103,8 +93,27 @@ func (s *Scan) Keys(x *operators.Run) *Keys {
 			break
 		}
 	}
-	k.Where = " WHERE " + strings.Join(relations, " AND ")
 	return k
+}
+
+// addRelation adds a relation on a column to the reads, unless the scan has none or there would be more than most reads.
+func (s *Scan) addRelation(x *operators.Run, k *Keys, c *schema.Column, op string, most int) bool {
+	values, ok := s.valuesOf(x, c, op)
+	if !ok || len(values)*len(k.Values) > most {
+		return false
+	}
+	var product [][][]byte
+	for _, before := range k.Values {
+		for _, v := range values {
+			product = append(product, append(slices.Clip(before), v))
+		}
+	}
+	word := " AND "
+	if k.Where == "" {
+		word = " WHERE "
+	}
+	k.Values, k.Where = product, k.Where+word+quote(c.Name)+" "+op+" ?"
+	return true
 }
 
 // byGlobalIndex returns a read for each value of the global index that has the fewest to look up, or nil.
@@ -162,7 +171,7 @@ func (s *Scan) KeyColumn() *operators.Expr {
 	key := s.Table.PartitionKey
 	plain := []types.Kind{types.Int, types.Bigint, types.Varchar, types.Ascii, types.UUID, types.Timeuuid, types.Blob}
 	for _, c := range s.Selectors {
-		if len(key) == 1 && slices.Contains(plain, c.Type.Kind) && c.Type.Equal(key[0].Type) && s.isColumn(c.Expr, key[0]) {
+		if len(key) == 1 && s.Table.Ordered == nil && slices.Contains(plain, c.Type.Kind) && c.Type.Equal(key[0].Type) && s.isColumn(c.Expr, key[0]) {
 			return c.Expr
 		}
 	}

@@ -68,6 +68,10 @@ func (s *Scan) Explain(x *operators.Run, need operators.Set) string {
 	line := "Scan " + s.Title() + " (" + strings.Join(names, ", ") + ")" + s.Past.explain()
 	if k := s.Keys(x); k != nil && k.Global {
 		line += " by global index " + k.Index
+	} else if k != nil && k.First > 0 {
+		line += " in key order"
+	} else if k != nil && k.Range {
+		line += " by key range"
 	} else if k != nil {
 		line += " by " + cmp.Or(k.Index, "key")
 	} else if s.KeyFilter(x) != nil {

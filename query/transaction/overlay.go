@@ -61,9 +61,17 @@ func comparePartitions(token vnodes.Token, key []byte, otherToken vnodes.Token, 
 	return cmp.Or(cmp.Compare(token, otherToken), bytes.Compare(key, otherKey))
 }
 
+// direction is -1 if a read takes its partitions in descending order, and otherwise 1.
+func direction(spec *storage.ReadSpec) int {
+	if spec.Descending() {
+		return -1
+	}
+	return 1
+}
+
 // ahead reports whether a read has yet to reach a partition, or a part of it.
 func ahead(spec *storage.ReadSpec, p *partition) bool {
-	if spec.Key == nil && (p.token <= spec.Range.Start || p.token > spec.Range.End) {
+	if spec.Key == nil && (p.token <= spec.Range.Start || p.token > spec.Range.End || !spec.Within.Contains(p.token, p.key)) {
 		return false
 	}
 	at := spec.After
@@ -71,9 +79,9 @@ func ahead(spec *storage.ReadSpec, p *partition) bool {
 	case at == nil:
 		return true
 	case at.Done && len(at.Key) == 0:
-		return p.token > at.Token
+		return direction(spec)*cmp.Compare(p.token, at.Token) > 0
 	}
-	order := comparePartitions(p.token, p.key, at.Token, at.Key)
+	order := direction(spec) * comparePartitions(p.token, p.key, at.Token, at.Key)
 	return order > 0 || order == 0 && !at.Done
 }
 
@@ -101,7 +109,9 @@ func (b *Buffer) own(spec *storage.ReadSpec, number int64) (list []row.Mutation,
 			list = append(list, m)
 		}
 	}
-	slices.SortFunc(list, func(a, b row.Mutation) int { return comparePartitions(a.Token, a.Key, b.Token, b.Key) })
+	slices.SortFunc(list, func(a, b row.Mutation) int {
+		return direction(spec) * comparePartitions(a.Token, a.Key, b.Token, b.Key)
+	})
 	return list, nil
 }
 
@@ -129,7 +139,7 @@ func overlay(spec *storage.ReadSpec, stored [][]byte, own []row.Mutation, now in
 			w.Row(e.Clustering, e.Fragment)
 		}
 	}
-	merged, err := readrepair.Merge(spec.Storage, append(stored, w.Finish(nil)), spec.Reverse)
+	merged, err := readrepair.MergeInOrder(spec.Storage, append(stored, w.Finish(nil)), spec.Reverse, spec.Descending())
 	if err != nil {
 		return nil, err
 	}

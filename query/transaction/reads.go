@@ -200,7 +200,9 @@ func (b *Buffer) noteScan(t *schema.Table, spec *storage.ReadSpec, page []byte) 
 	if len(spec.Slices) > 0 {
 		s.spec.Slices = windowOf(&storage.ReadSpec{Slices: spec.Slices}, nil, nil) // a copy
 	}
-	if c.stop != nil && c.stop.Token > spec.Range.Start {
+	if c.stop != nil && spec.Descending() {
+		s.spec.Range.Start = max(spec.Range.Start, c.stop.Token-1)
+	} else if c.stop != nil && c.stop.Token > spec.Range.Start {
 		s.spec.Range.End = min(spec.Range.End, c.stop.Token)
 	}
 	b.mu.Lock()
@@ -224,7 +226,9 @@ func (b *Buffer) noteScan(t *schema.Table, spec *storage.ReadSpec, page []byte) 
 
 // repeats reports whether two scans have read all rows of the same range, and found the same.
 func (s *scan) repeats(other scan) bool {
-	plain := func(s *scan) bool { return s.spec.Match == nil && len(s.spec.Slices) == 0 && !s.spec.Reverse }
+	plain := func(s *scan) bool {
+		return s.spec.Match == nil && len(s.spec.Slices) == 0 && !s.spec.Reverse && s.spec.Within == nil
+	}
 	return s.digest == other.digest && s.spec.Storage == other.spec.Storage && s.spec.Range == other.spec.Range &&
 		plain(s) && plain(&other) && samePosition(s.spec.After, other.spec.After) && samePosition(s.stop, other.stop)
 }
@@ -286,7 +290,7 @@ func (b *Buffer) rescan(ctx context.Context, s *scan) error {
 		if err != nil {
 			return err
 		}
-		merged, err := readrepair.Merge(spec.Storage, [][]byte{cut, page}, spec.Reverse)
+		merged, err := readrepair.MergeInOrder(spec.Storage, [][]byte{cut, page}, spec.Reverse, spec.Descending())
 		if err != nil {
 			return err
 		}

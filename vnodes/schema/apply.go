@@ -87,7 +87,7 @@ func (e *edit) apply() (Target, error) {
 			return Target{}, invalid("%s", why)
 		}
 	}
-	if err := cmp.Or(e.notOfSQLView(), e.ch.checkLogOfView()); err != nil {
+	if err := cmp.Or(e.notOfSQLView(), e.ch.checkLogOfView(), e.ch.checkOrderedView()); err != nil {
 		return Target{}, err
 	}
 	switch e.ch.Op {

@@ -54,7 +54,8 @@ func (e *edit) createTable() (Target, error) {
 	if err := e.createdTransactional(k, t.Index()); err != nil {
 		return Target{}, err
 	}
-	if err := cmp.Or(e.alterLog(k, t), e.alterItems(k, t)); err != nil {
+	t.createOrdered()
+	if err := cmp.Or(e.alterLog(k, t), e.alterItems(k, t), t.checkOrdered()); err != nil {
 		return Target{}, err
 	}
 	e.own(k).Tables[name] = t
@@ -242,7 +243,7 @@ func (e *edit) alterTable() (Target, error) {
 		}
 		t.Index()
 	}
-	if err := cmp.Or(t.checkSeries(), t.checkTablespace()); err != nil {
+	if err := cmp.Or(t.checkSeries(), t.checkTablespace(), t.checkOrdered()); err != nil {
 		return Target{}, err
 	}
 	if err := e.alterRollupTable(k, old, t); err != nil {

@@ -31,6 +31,8 @@ func (e *edit) createView() (Target, error) {
 		return Target{}, invalid("Materialized views are not supported on counter tables")
 	case base.Series != nil:
 		return Target{}, invalid("Materialized views are not supported on series tables: use the series sub-option 'rollup'")
+	case base.Ordered != nil:
+		return Target{}, invalid("Materialized views are not supported on ordered tables: use an index")
 	case base.Options.Memory:
 		return Target{}, invalid("Materialized views are not supported on memory tables")
 	case base.Options.Everywhere():

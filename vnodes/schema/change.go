@@ -21,13 +21,15 @@ import (
 // So has 8, that of More.SQL.
 // So has 9, that of an aggregate with a combine function, of an Expiry, of a TxnChange and of optionsOfVersion13.
 // So has 10, that of a global index.
-// So has 11, that of More.Log, of the option dynamodb, and of the options in tablespace.go.
+// So has 11, that of More.Log, of ordered tables, of the option dynamodb, and of the options in tablespace.go.
 const changeVersion = 11
 
 // Version is the first byte of the change's bytes.
 func (c *Change) Version() byte {
 	switch class, _ := IndexClass(c.Index.Using); {
 	case c.More.Log != nil, c.Options[OptionHistory] != "", c.setsItemOption():
+		return 11
+	case c.More.Spans != nil, c.Options[OptionOrdered] != "":
 		return 11
 	case hasTablespaceOption(c.Options):
 		return 11

@@ -124,7 +124,7 @@ func (t *Table) createOptions(b *strings.Builder, internals bool) string {
 		if name == "memory" && !t.Options.Memory || (name == optionReplicated || name == optionBlocks) && t.Options.Extra[name] == "" {
 			continue // ours, and not known to a peer that may read this
 		}
-		if (slices.Contains(optionsOfVersion13, name) || name == OptionHistory) && t.Options.Extra[name] == "" {
+		if (slices.Contains(optionsOfVersion13, name) || name == OptionHistory || name == OptionOrdered) && t.Options.Extra[name] == "" {
 			continue
 		}
 		if (name == OptionTablespace || name == optionTablespaceAfter) && t.Options.Extra[name] == "" {
@@ -239,7 +239,7 @@ func (t *Table) createOrder() string {
 func (o *TableOptions) literal(name string) string {
 	def := options[name]
 	switch {
-	case def.isMap, name == OptionCDC && isMapText(o.Option(name)):
+	case def.isMap, (name == OptionCDC || name == OptionOrdered) && isMapText(o.Option(name)):
 		return mapLiteral(o.Map(name))
 	case def.quoted:
 		return types.QuoteString(o.Option(name))

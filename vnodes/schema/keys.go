@@ -11,7 +11,7 @@ import (
 // (Cassandra's unsigned short).
 const MaxKey = 65535
 
-// A partition key's bytes are what CQL routing keys are:
+// Unless its table is Ordered, a partition key's bytes are what CQL routing keys are:
 //
 //	one component:    | value |
 //	several, for each:  | length, 2 bytes big endian | value | 0x00 |
@@ -21,6 +21,9 @@ const MaxKey = 65535
 func (t *Table) AppendPartitionKey(dst []byte, values [][]byte) ([]byte, error) {
 	if len(values) != len(t.PartitionKey) {
 		return nil, invalid("Partition key of %s.%s has %d columns, got %d values", t.Keyspace, t.Name, len(t.PartitionKey), len(values))
+	}
+	if t.Ordered != nil {
+		return t.appendOrderedKey(dst, values)
 	}
 	from := len(dst)
 	for i, v := range values {
@@ -48,7 +51,7 @@ func (t *Table) AppendPartitionKey(dst []byte, values [][]byte) ([]byte, error) 
 
 // PartitionKeyOf gives what AppendPartitionKey appends. A key of one column is its value itself, not a copy.
 func (t *Table) PartitionKeyOf(values [][]byte) ([]byte, error) {
-	if len(values) == 1 && len(t.PartitionKey) == 1 && len(values[0]) > 0 && len(values[0]) <= MaxKey {
+	if len(values) == 1 && len(t.PartitionKey) == 1 && len(values[0]) > 0 && len(values[0]) <= MaxKey && t.Ordered == nil {
 		return slices.Clip(values[0]), nil
 	}
 	return t.AppendPartitionKey(nil, values)
@@ -58,9 +61,12 @@ func tooLong(n int) error {
 	return invalid("Key length of %d is longer than maximum of %d", n, MaxKey)
 }
 
-// SplitPartitionKey gives the values back; they alias key. dst is reused.
+// SplitPartitionKey gives the values back; they may alias key. dst is reused.
 func (t *Table) SplitPartitionKey(dst [][]byte, key []byte) ([][]byte, error) {
 	dst = dst[:0]
+	if t.Ordered != nil {
+		return t.splitOrderedKey(dst, key)
+	}
 	if len(t.PartitionKey) == 1 {
 		if t.isEmptyViewKey(key) {
 			key = key[:0]

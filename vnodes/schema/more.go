@@ -25,6 +25,7 @@ type More struct {
 	Expiry    *Expiry       `msgpack:",omitempty"` // AlterTable, from version 9 on
 	Txn       *TxnChange    `msgpack:",omitempty"` // from version 9 on
 	Log       *LogChange    `msgpack:",omitempty"` // from version 11 on
+	Spans     *SpanChange   `msgpack:",omitempty"` // from version 11 on
 }
 
 // ColumnRules are the rules of a column by its name.
@@ -47,6 +48,7 @@ type tableMore struct {
 
 	Building []string   `msgpack:",omitempty"` // from version 11 on
 	Log      *ChangeLog `msgpack:",omitempty"` // from version 12 on
+	Ordered  *Ordered   `msgpack:",omitempty"` // from version 12 on
 }
 
 func (t *Table) more() (m tableMore, some bool) {
@@ -57,6 +59,9 @@ func (t *Table) more() (m tableMore, some bool) {
 		}
 	}
 	m.MigratingSince, m.Unique, m.Building = t.MigratingSince, t.storedUniques(), t.building()
+	if m.Ordered = t.Ordered; m.Ordered != nil {
+		return m, true
+	}
 	return m, m.Log != nil || m.MigratingSince != 0 || len(m.Unique)+len(m.Building) > 0 || m.Compact || len(m.Rules)+len(m.Views)+len(m.Dropped) > 0
 }
 
@@ -96,6 +101,7 @@ func (r *reader) tableMore(t *Table) {
 	r.uniques(t, m.Unique)
 	r.building(t, m.Building)
 	r.changeLog(t, m.Log)
+	r.ordered(t, m.Ordered)
 	for _, one := range m.Rules {
 		if c := t.byName[one.Column]; c != nil {
 			c.Rules = one.Rules

@@ -47,6 +47,7 @@ var options = map[string]option{
 	"memtable":                    {fallback: "default", quoted: true, read: readMemtable},
 	"memtable_flush_period_in_ms": {fallback: "0", read: readInt(0, 1<<31-1)},
 	"min_index_interval":          {fallback: "128", read: readInt(1, 1<<31-1)},
+	OptionOrdered:                 {fallback: "false", read: readOrdered},
 	"read_repair":                 {fallback: "BLOCKING", quoted: true, read: readReadRepair},
 	optionReplicated:              {fallback: "keyspace", quoted: true, read: readReplicated},
 	optionBlocks:                  {fallback: "true", read: readBool},

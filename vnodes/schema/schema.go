@@ -134,6 +134,7 @@ type Table struct {
 	ReadOnly     bool            // while its rows are copied to a table with another key
 	Series       *Series         // nil unless it was created WITH series
 	Log          *ChangeLog      // nil unless its writes are logged
+	Ordered      *Ordered        // nil unless it was created WITH ordered
 
 	// MigratingSince is the epoch at which ALTER TABLE made the table transactional, while plain writes from before
 	// may still be missing on some replicas; else 0. Transactions refuse such a table.
@@ -264,6 +265,8 @@ type Catalog struct {
 
 	byStorage map[row.StorageID]*Table
 	size      int // of Append's bytes
+
+	spansMoving bool
 }
 
 // Size is the number of bytes that Append writes.

@@ -22,7 +22,7 @@ import (
 //	column:   | name | id | kind | position+1 | desc | type |
 //	index:    | name | storage id | column | target | using | options map |
 //
-// The first byte is the version: 12, laid out as 9, where a table has a change log or the option dynamodb.
+// The first byte is the version: 12, laid out as 9, where a table is ordered, or has a change log or the option dynamodb.
 // 11, laid out as 9, where Catalog.hasVersion14.
 // 10, laid out as 9, where an aggregate has a combine function or a table has one of optionsOfVersion13.
 // 9 where there is what declared.go has. 8, laid out as 6, where a table has records of dropped columns.
@@ -56,7 +56,7 @@ func (c *Catalog) appendKeyspaces(dst []byte, version byte) []byte {
 }
 
 func (c *Catalog) version() byte {
-	if c.hasChangeLog() || c.hasItems() {
+	if c.hasChangeLog() || c.hasItems() || len(c.OrderedTables()) > 0 {
 		return 12
 	}
 	if c.hasTablespaces() {
@@ -382,6 +382,7 @@ func (c *Catalog) seal() {
 	for _, k := range c.Keyspaces {
 		for _, t := range k.Tables {
 			c.byStorage[t.Storage] = t
+			c.spansMoving = c.spansMoving || t.Ordered != nil && t.Ordered.Spans.Moving()
 			for _, x := range t.Uniques() {
 				c.byStorage[x.Unique.Claims] = t.ClaimsOf(x)
 			}

@@ -27,6 +27,7 @@ var (
 // laterFields has, for each field that was added since, a change that uses it.
 var laterFields = map[string]*Change{
 	"Function.Combine": {Op: CreateFunction, More: More{Function: Function{Combine: "plus"}}},
+	"More.Spans":       {Op: AlterTable, More: More{Spans: &SpanChange{}}},
 	"More.Drop":        {Op: AlterTable, More: More{Drop: &Drop{}}},
 	"More.Expiry":      {Op: AlterTable, More: More{Expiry: &Expiry{}}},
 	"More.Log":         {Op: AlterTable, More: More{Log: &LogChange{}}},

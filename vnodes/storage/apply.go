@@ -197,7 +197,7 @@ func (e *Engine) encode(w *write, t *table, m *row.Mutation) error {
 	}
 	for i := range m.Rows {
 		if len(m.Rows[i].Fragment) > 0 {
-			w.rows = append(w.rows, rowRef{rowHash(partition, m.Rows[i].Clustering), w.batch.Count()})
+			w.rows = append(w.rows, rowRef{rowHash(partition, m.Key, m.Rows[i].Clustering), w.batch.Count()})
 			e.merge(w, markerRow, m.Rows[i].Clustering, m.Rows[i].Fragment)
 		}
 	}

@@ -28,7 +28,7 @@ func (e *Engine) Estimate(id row.StorageID, r vnodes.Range) (partitions, mean in
 		return 0, 0, fmt.Errorf("storage: estimate: %w", err)
 	}
 	for _, part := range unwrap(r) {
-		n, size, err := e.estimate(t, part)
+		n, size, err := e.estimate(t, part, false)
 		if err != nil {
 			return 0, 0, e.readError("estimate the partitions of a range", err)
 		}
@@ -38,7 +38,7 @@ func (e *Engine) Estimate(id row.StorageID, r vnodes.Range) (partitions, mean in
 }
 
 // estimate is Estimate of a range that doesn't wrap, with the bytes of all its partitions.
-func (e *Engine) estimate(t *table, r vnodes.Range) (partitions, size int64, err error) {
+func (e *Engine) estimate(t *table, r vnodes.Range, ordered bool) (partitions, size int64, err error) {
 	lower, upper := appendRangeBounds(nil, nil, t.id, r)
 	var cur cursor
 	if t.memory != nil {
@@ -63,6 +63,11 @@ func (e *Engine) estimate(t *table, r vnodes.Range) (partitions, size int64, err
 	}
 	if err != nil {
 		return 0, 0, err
+	}
+	if ordered && s.more {
+		disk, err := e.diskUsage(t, r)
+		size = max(s.bytes, int64(disk))
+		return size / max(1, s.bytes/s.partitions), size, err
 	}
 	if partitions, size = s.partitions, s.bytes; s.more {
 		// The last partition of the sample is where it ends: it says nothing of how dense the others lie.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"sync"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -59,6 +60,8 @@ type ReadSpec struct {
 	Also    *Match
 	Reverse bool // rows in descending clustering order inside each partition (slices still given ascending)
 	After   *row.Position
+	// Within bounds the partition keys of a range, and may reverse their order; nil: all of them, ascending.
+	Within *Within
 	// Among makes it a read of a view, of which all else speaks: of the rows whose tokens in its table lie in these ranges. They ascend and don't wrap.
 	Among []vnodes.Range
 	Base  row.StorageID // that table
@@ -257,6 +260,8 @@ func (r *reader) read(ctx context.Context, from source, t *table, spec *ReadSpec
 		err = r.readEntries(from, t)
 	case spec.Key != nil:
 		err = r.readPartition(from, t)
+	case spec.Descending():
+		err = r.readDescending(t)
 	default:
 		err = r.readRange()
 	}
@@ -300,7 +305,13 @@ func (r *reader) setBounds() (empty bool, err error) {
 	}
 	r.lower, r.upper = appendRangeBounds(r.lower, r.upper, s.Storage, s.Range)
 	r.endUntil(s.Until)
-	if after == nil {
+	if s.Within != nil {
+		r.narrow(s.Within)
+	}
+	if after != nil && s.Descending() {
+		r.resumeDescending(after)
+	}
+	if after == nil || s.Descending() {
 		return bytes.Compare(r.lower, r.upper) >= 0, nil
 	}
 	r.resumePrefix = appendPrefix(r.resumePrefix, s.Storage, after.Token, after.Key)
@@ -337,7 +348,7 @@ func (r *reader) resumeInside(after *row.Position) {
 	if after == nil || after.Done || after.Clustering == nil {
 		return
 	}
-	r.fromBuf = append(r.fromBuf[:0], after.Clustering...)
+	r.fromBuf = append(slices.Grow(r.fromBuf[:0], 1), after.Clustering...) // the empty key is a bound too, and nil is none
 	if (after.Inclusive == r.spec.Reverse) != fault.Planted("storage/page-repeats-a-row") {
 		r.fromBuf = append(r.fromBuf, 0) // the next key after Clustering
 	}

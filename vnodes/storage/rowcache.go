@@ -154,7 +154,7 @@ func (e *Engine) locate(spec *ReadSpec, l *rowLook) bool {
 		return false // memory tables are their own cache, and their writes change no slot; nobody follows a head's rows
 	}
 	h := partitionHash(spec.Storage, spec.Token)
-	l.spec, l.hash, l.slot = spec, rowHash(h, spec.Slices[0].Start), &e.doubt.slots[slotOf(h)]
+	l.spec, l.hash, l.slot = spec, rowHash(h, spec.Key, spec.Slices[0].Start), &e.doubt.slots[slotOf(h)]
 	return true
 }
 

@@ -34,8 +34,15 @@ type rowRef struct {
 	op   uint32 // which of the batch's operations it is
 }
 
+// orderedKeyStart begins the keys of ordered tables, of which many may share a token. Few other keys begin so, which
+// spares them a second hash.
+const orderedKeyStart = 0x20
+
 // rowHash is a row's hash in the row cache.
-func rowHash(partition uint64, clustering []byte) uint64 {
+func rowHash(partition uint64, key, clustering []byte) uint64 {
+	if len(key) > 0 && key[0] == orderedKeyStart {
+		partition ^= xxhash.Sum64(key) * 31
+	}
 	if len(clustering) == 0 {
 		return partition
 	}

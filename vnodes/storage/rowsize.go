@@ -91,7 +91,7 @@ func (e *Engine) LargestRow(spec *ReadSpec) int {
 		id, first, last = spec.Base, vnodes.MinToken, vnodes.MaxToken
 	case spec.Key != nil:
 		first, last = spec.Token, spec.Token
-	case spec.After != nil:
+	case spec.After != nil && !spec.Descending():
 		first = max(first, spec.After.Token)
 	}
 	t := e.tables.Load().kinds[id]

@@ -23,6 +23,8 @@ type RingPlan struct {
 
 	Keyspaces []string `json:"keyspaces,omitempty" doc:"keyspaces whose replication is being changed"`
 	Unsized   []string `json:"unsized,omitempty" doc:"keyspaces that move but are not counted in bytes, because the node that answers is not a replica"`
+
+	Ordered []OrderedTable `json:"ordered,omitempty" doc:"the spans of ordered tables"`
 }
 
 // Flow is the data that one node streams from another.

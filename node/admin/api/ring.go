@@ -50,6 +50,9 @@ func PrintRing(w io.Writer, p *RingPlan) {
 	if more := len(p.Flows) - shownFlows; more > 0 {
 		_, _ = fmt.Fprintf(w, "and %d smaller streams; --json lists them all\n", more)
 	}
+	for i := range p.Ordered {
+		printSpans(w, &p.Ordered[i])
+	}
 }
 
 func percent(share float64) string { return fmt.Sprintf("%.1f%%", 100*share) }
@@ -64,6 +67,9 @@ func (p *RingPlan) summary() string {
 		count(len(p.Nodes), "node"), count(len(racks), "rack"), count(len(dcs), "datacenter"), p.Before)
 	if p.moves() {
 		return text + fmt.Sprintf(", %.2f afterwards; about %s to stream", p.After, FormatBytes(p.Bytes))
+	}
+	if p.spansMove() {
+		return text + "; spans of ordered tables are moving"
 	}
 	return text + "; no data to stream"
 }

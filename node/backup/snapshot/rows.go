@@ -31,6 +31,9 @@ func LayoutOf(t *schema.Table) Layout {
 			l.Columns[text] = c.ID
 		}
 	}
+	if t.Ordered != nil { // its keys have other bytes
+		l.Key = append(l.Key, fmt.Sprintf("ordered (%d shards)", t.Ordered.Shards))
+	}
 	return l
 }
 

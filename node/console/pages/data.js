@@ -27,6 +27,7 @@ export function oneTable(parameters) {
   return [
     figures, picker, notice, charts,
     live('Size by node', 'v1/tables', 5, (/** @type {TablesAnswer} */ answer) => spaceByNode(name, answer)),
+    live('Spans', 'v1/ring-plan', 10, (/** @type {SpansAnswer} */ answer) => spansOf(name, answer)),
     live('Repair', 'v1/repair', 10, (/** @type {RepairAnswer} */ answer) => repairOf(name, answer)),
     live('Schema', 'v1/schema', 10, (/** @type {DefinitionsAnswer} */ answer) => definition(name, answer)),
     events,
@@ -97,6 +98,17 @@ function spaceByNode(name, {now, tables}) {
   const rows = nodes.map(n => [nodeLink(n.address), ...sizes([n]), measuredAt(now, [n])]);
   rows.push(['All replicas', ...sizes(nodes, unreported), measuredAt(now, nodes)]);
   return [table('Size by node', ['Node', ...sizeHeads, 'Measured'], rows), note(sizeNote), ...lacking('No response from', unreported)];
+}
+
+/**
+ * @param {string} name
+ * @param {SpansAnswer} answer
+ */
+function spansOf(name, {ordered}) {
+  const spans = ordered?.find(t => t.table === name)?.spans;
+  if (!spans) return note('Only ordered tables have spans. This table is spread by the hash of its partition key.');
+  return table('Spans', ['From key', 'Replicas', 'Moving to'],
+    spans.map(s => [s.from || 'the first', s.replicas.join(', '), s.moving_to?.join(', ') ?? '–']));
 }
 
 /**

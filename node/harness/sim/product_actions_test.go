@@ -93,7 +93,8 @@ var productActions = []*productAction{
 	{"create-keyspace", groupSchema, 1, argKeyspace + argReplication, "create-table", (*productRun).createKeyspace},
 	{"drop-keyspace", groupSchema, 1, argKeyspace, "create-keyspace restore", (*productRun).dropKeyspace},
 	{"create-table", groupSchema, 2, argKeyspace + argGrace + " kind=plain|plain|plain|keys|counter|counter like=no|no|yes" +
-		argStatic + argLog + " cdc=no|no|no|yes lookup=no|no|no|no|yes decimal=no|no|yes", "fill", (*productRun).createTable},
+		argStatic + argLog + " cdc=no|no|no|yes lookup=no|no|no|no|yes decimal=no|no|yes ordered=no|no|no|yes|yes|shards",
+		"fill", (*productRun).createTable},
 	{"drop-table", groupSchema, 1, argTable, "create-table restore", (*productRun).dropTable},
 	{"truncate", groupSchema, 1, argTable, "fill fill restore", (*productRun).truncate},
 	{"column", groupSchema, 2, argTable + argStatic, "update", (*productRun).toggleColumn},
@@ -122,6 +123,9 @@ var productActions = []*productAction{
 
 	{"join", groupTopology, 3, argDatacenter + argRush + " tokens=2|2|2|0 manual=no|no|yes cancel=no|no|no|yes",
 		"replication replication fill", (*productRun).join},
+	{"move-span", groupTopology, 5, argKeyspace + argGrace + argStatic + argTable + argNode + argRush +
+		" cdc=no|no|yes kind=plain|plain|plain|keys|counter to=1|2|3|4|5 first=0|1|2|3|4|5 last=5|0|1|2|3|4 how=move|move|split",
+		"move-span fill delete lwt down join backup", (*productRun).moveSpan},
 	{"ring-apply", groupTopology, 1, "", "", (*productRun).ringApply},
 	{"destroy", groupTopology, 2, argNode + " then=remove|replace|replace-at-address join-without=no|no|yes", "restore",
 		(*productRun).destroy},

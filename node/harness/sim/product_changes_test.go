@@ -35,7 +35,7 @@ type productMoment struct {
 
 // logOptions returns the options that give a table a change log, and notes them in the model.
 func logOptions(s productStep, t *model.Table) string {
-	keep := s.text("history")
+	keep := historyOf(s, t)
 	t.Has[model.ChangeLog], t.Has[model.History] = true, keep != "off"
 	return fmt.Sprintf("cdc = {'enabled': true, 'streams': %d} AND history = '%s'", s.number("streams"), keep)
 }
@@ -47,8 +47,8 @@ func loggedTable(t *model.Table) bool { return t.Has[model.ChangeLog] }
 func (r *productRun) enableChangeLog(s productStep) stepOutcome {
 	return r.onTable(s, mayBeLogged, func(t *model.Table) stepOutcome {
 		if loggedTable(t) {
-			r.logOf(t).moments, t.Has[model.History] = nil, s.text("history") != "off"
-			return r.ddl(model.Accept, "ALTER TABLE %s WITH history = '%s'", t.FullName(), s.text("history"))
+			r.logOf(t).moments, t.Has[model.History] = nil, historyOf(s, t) != "off"
+			return r.ddl(model.Accept, "ALTER TABLE %s WITH history = '%s'", t.FullName(), historyOf(s, t))
 		}
 		r.ddl(model.Accept, "ALTER TABLE %s WITH %s", t.FullName(), logOptions(s, t))
 		r.consume(r.coordinator(s), t)

@@ -27,6 +27,7 @@ func (r *productRun) finalCheck() {
 	for _, i := range r.usable() {
 		for _, t := range r.db.Tables() {
 			r.checkRows(i, t)
+			r.checkKeyOrder(i, t)
 		}
 		r.checkSeries(i)
 	}
@@ -59,6 +60,7 @@ func (r *productRun) checkAll(via int) {
 		r.checkRows(via, t)
 		r.checkDerived(via, t)
 		r.checkChangeLog(via, t)
+		r.checkKeyOrder(via, t)
 	}
 	r.checkSeries(via)
 }
@@ -81,6 +83,7 @@ func (r *productRun) checkKeyspaces(via int) {
 func (r *productRun) checkDefinition(via int, t *model.Table) {
 	text := strings.ReplaceAll(r.local(via, "DESCRIBE TABLE "+t.FullName())[0], "''", "'")
 	for clause, want := range map[string]bool{
+		"ordered = ": t.Ordered != "",
 		lookupOption: t.Everywhere, " CHECK ": t.Has[model.Check], "z int static": t.HasColumn(model.StaticColumn),
 	} {
 		if strings.Contains(text, clause) != want {

@@ -113,6 +113,8 @@ func (r *productRun) createTable(s productStep) stepOutcome {
 	}
 	if t.Everywhere = s.is("lookup"); t.Everywhere {
 		cql += " AND " + lookupOption
+	} else if t.Ordered = orderedOptions[s.text("ordered")]; t.Ordered != "" {
+		cql += " AND ordered = " + t.Ordered
 	}
 	if s.is("cdc") && mayBeLogged(t) {
 		cql += " AND " + logOptions(s, t)
@@ -272,7 +274,7 @@ func (r *productRun) toggleMaterializedView(s productStep) stepOutcome {
 	return r.onTable(s, plainTable, func(t *model.Table) stepOutcome {
 		const create = "CREATE MATERIALIZED VIEW %s_by_v AS SELECT p, %s, v FROM %[1]s " +
 			"WHERE p IS NOT NULL AND %[2]s IS NOT NULL AND v IS NOT NULL PRIMARY KEY (v, p, %[2]s)"
-		if t.Everywhere {
+		if t.Everywhere || t.Ordered != "" {
 			return r.ddl(model.Refuse, create, t.FullName(), t.Clustering)
 		}
 		r.toggle(t.Has, model.MaterializedView, fmt.Sprintf(create, t.FullName(), t.Clustering), "DROP MATERIALIZED VIEW "+t.FullName()+"_by_v")

@@ -14,7 +14,7 @@ var groups = map[string][]string{
 		"query/wire", "query/settings", "query/datetime", "query/sqlstate", "query/attribute"},
 	"node": {
 		"node/cli", "node/nodetest", "node/bench", "node/demo", "node/harness", "node/backup", "node/consumer", "node", "node/admin/remote", "node/admin",
-		"node/initscripts", "node/topology", "node/handoff", "node/retention", "node/transactional", "node/peers", "node/security", "node/admin/api", "node/backup/snapshot",
+		"node/initscripts", "node/topology", "node/handoff", "node/retention", "node/spans", "node/transactional", "node/peers", "node/security", "node/admin/api", "node/backup/snapshot",
 		"node/timeline", "node/doctor", "node/resources", "node/telemetry", "node/console", "node/network", "node/config",
 	},
 }

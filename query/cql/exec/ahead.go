@@ -42,6 +42,9 @@ type part struct {
 
 // readAhead has the range of spec read ahead, where that is of use.
 func (w *walk) readAhead(spec *storage.ReadSpec) {
+	if w.sel.Table.Ordered != nil { // its first page says nothing about how many tokens the next ones take
+		return
+	}
 	if most := min(runtime.GOMAXPROCS(0), maxAhead); w.sel.Grouped && most > 1 && !isGlobal(spec) && w.sel.Table.View == nil && fault.ReadAhead.Allowed() {
 		w.ahead = &ahead{w: w, most: most, begun: spec.Range.Start, part: spec.Range.End, next: spec.Range.End, end: spec.Range.End}
 		if w.after != nil {

@@ -253,7 +253,7 @@ func holderIn(t *schema.Table, stored row.View) (ref rowRef, ok bool) {
 		return ref, false
 	}
 	clustering, _ := stored.Find(schema.ClaimClustering)
-	p := plan.Partition{Token: vnodes.PartitionToken(partition.Value), Key: partition.Value}
+	p := plan.Partition{Token: t.Token(partition.Value), Key: partition.Value}
 	return rowRef{t, p, append([]byte{}, clustering.Value...)}, true
 }
 

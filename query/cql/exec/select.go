@@ -130,6 +130,7 @@ type walk struct {
 	reader row.PageReader
 	near   *nearAttempt // of a vector search with filters; else nil
 	ahead  *ahead       // nil: pages are read one after the other
+	shards *shardMerge  // of an ordered table with shards that is read in key order; else nil
 	room   *room        // where the page lies; nil: in memory of its own
 	arena  []byte
 	reads  int
@@ -206,8 +207,14 @@ func (w *walk) tokens() error {
 	if err != nil || empty {
 		return w.end(err)
 	}
+	if w.sel.InKeyOrder() {
+		return w.keyRanges(&spec)
+	}
 	if spec.Range, empty, err = w.sel.Where.Range(&w.r.env); err != nil || empty {
 		return w.end(err)
+	}
+	if spec.Within, err = w.sel.Where.TokenBounds(&w.r.env); err != nil {
+		return err
 	}
 	if w.sel.Near != nil {
 		return w.nearest(&spec)
@@ -271,6 +278,9 @@ func (w *walk) partitions() ([]plan.Partition, error) {
 	partitions, err := w.sel.Where.Partitions(&w.r.env)
 	if err != nil {
 		return nil, err
+	}
+	if w.sel.Descending {
+		slices.Reverse(partitions)
 	}
 	return w.remaining(partitions)
 }
@@ -394,6 +404,9 @@ func (w *walk) lead(spec *storage.ReadSpec) error {
 	if len(w.sel.Where.Filters) == 0 && w.sel.Where.Keys != nil || w.sel.Distinct || !fault.Index.Allowed() {
 		return nil
 	}
+	if w.sel.InKeyOrder() || w.sel.Where.ComparesKeys() { // indexes know no bounds on keys
+		return nil
+	}
 	leads, err := w.leads()
 	if len(leads) == 0 {
 		return err
@@ -441,6 +454,9 @@ func (w *walk) fetch(spec *storage.ReadSpec) ([]byte, error) {
 		w.tombstones = 0 // else no large table could be counted
 	}
 	w.moveOut()
+	if w.shards != nil {
+		return w.shards.page(spec)
+	}
 	if (spec.Match != nil || spec.Nearest != nil) && w.ahead == nil {
 		w.readInWaves(spec)
 	}

@@ -214,7 +214,7 @@ func (c *compiler) tableOptions(ch *Change, list []cql.Property) error {
 		switch {
 		case schema.IsMap(p.Name) && !p.IsMap:
 			return syntax(p, "Invalid value for property '%s'. It should be a map.", p.Name)
-		case p.IsMap && !schema.IsMap(p.Name) && p.Name != schema.OptionCDC:
+		case p.IsMap && !schema.IsMap(p.Name) && p.Name != schema.OptionCDC && p.Name != schema.OptionOrdered:
 			return syntax(p, "Invalid value for property '%s'. It should be a string.", p.Name)
 		}
 		if ch.Options == nil {

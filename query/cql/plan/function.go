@@ -270,7 +270,7 @@ func (c *compiler) tokenCall(e *cql.Call) (*Expr, error) {
 		if err != nil {
 			return nil, x.Errorf("%v", err)
 		}
-		return types.AppendInt64(nil, int64(vnodes.PartitionToken(key))), nil
+		return types.AppendInt64(nil, int64(table.Token(key))), nil
 	}
 	return x, nil
 }

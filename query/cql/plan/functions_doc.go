@@ -22,7 +22,7 @@ var functionDocs = []FunctionTopic{
 		{"avg(number) → same type", "Mean. The mean of integers is truncated; cast to `double` first."},
 	}},
 	{"Tokens and cell metadata", "", []FunctionDoc{
-		{"token(partition_key, …) → bigint", "Murmur3 token of a partition key, with one argument for each of its columns."},
+		{"token(partition_key, …) → bigint", "Murmur3 token of a partition key, with one argument for each of its columns. In an ordered table it is the beginning of the key."},
 		{"writetime(column) → bigint", "Write timestamp in microseconds since 1970. A list of them for a non-frozen collection."},
 		{"maxwritetime(column) → bigint", "Newest write timestamp of a value or of a collection's elements."},
 		{"ttl(column) → int", "Seconds until the value expires, or null if it has no TTL. A list for a non-frozen collection."},

@@ -233,7 +233,7 @@ func (w *Where) partition(env *Env, values [][]byte) (p Partition, err error) {
 	if err != nil {
 		return Partition{}, at(w.Keys[0].text, "%v", err)
 	}
-	return Partition{vnodes.PartitionToken(key), key}, nil
+	return Partition{w.Table.Token(key), key}, nil
 }
 
 func (w *Where) byToken(env *Env, list []Partition) ([]Partition, error) {
@@ -244,7 +244,10 @@ func (w *Where) byToken(env *Env, list []Partition) ([]Partition, error) {
 	if err != nil || empty {
 		return nil, err
 	}
-	return slices.DeleteFunc(list, func(p Partition) bool { return p.Token <= r.Start || p.Token > r.End }), nil
+	within, err := w.TokenBounds(env)
+	return slices.DeleteFunc(list, func(p Partition) bool {
+		return p.Token <= r.Start || p.Token > r.End || !within.Contains(p.Token, p.Key)
+	}), err
 }
 
 // Range gives the tokens (Start, End] that token() relations leave; without any it is everything. empty says that
@@ -263,13 +266,15 @@ func (w *Where) Range(env *Env) (r vnodes.Range, empty bool, err error) {
 		t := vnodes.Token(types.Int64(v))
 		switch rel.Op {
 		case cql.Greater:
-			r.Start = t
+			if r.Start = t; w.comparesKeys(rel) {
+				r.Start = before(t)
+			}
 		case cql.GreaterEq:
 			r.Start = before(t)
 		case cql.Less, cql.LessEq:
 			switch {
 			case t == vnodes.MinToken:
-			case rel.Op == cql.Less:
+			case rel.Op == cql.Less && !w.comparesKeys(rel):
 				r.End = before(t)
 			default:
 				r.End = t

@@ -225,7 +225,11 @@ func names(columns []*schema.Column) string {
 
 func (c *compiler) tupleRelation(r *cql.Relation, rel *Relation) (err error) {
 	for i, col := range rel.Columns {
-		if col.Kind != schema.Clustering {
+		inKeyRange := c.table.Ordered != nil && rel.Columns[0].Kind == schema.PartitionKey
+		if inKeyRange && col.Kind != schema.PartitionKey {
+			return at(r.Columns[i], "A multi-column relation cannot combine the partition key with other columns, such as %s", col.Name)
+		}
+		if col.Kind != schema.Clustering && !inKeyRange {
 			return at(r.Columns[i], "Multi-column relations can only be applied to clustering columns but was applied to: %s", col.Name)
 		}
 		if i > 0 && col.Position != rel.Columns[i-1].Position+1 {

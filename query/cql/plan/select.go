@@ -33,6 +33,8 @@ type Select struct {
 	Filtering    bool // ALLOW FILTERING was written
 	Distinct     bool
 	Reverse      bool
+	ByKey        bool  // ORDER BY begins with the partition key of an ordered table
+	Descending   bool  // and its partitions come in descending order
 	Sort         []int // clustering positions to sort the rows of several partitions by; nil: leave them in the partitions' order
 	Near         *Near // ORDER BY … ANN OF: Sort is empty then, and not nil
 	Limit        *Expr // nil without
@@ -67,8 +69,7 @@ func (c *compiler) selectStatement(st *cql.Select) (*Select, error) {
 	if err != nil {
 		return nil, err
 	}
-	// A log table has no key that a query could name, so ALLOW FILTERING goes without saying.
-	if s.Where, err = c.analyse(list, st.AllowFiltering || c.table.IsLog()); err != nil {
+	if s.Where, err = c.selectWhere(st, list); err != nil {
 		return nil, err
 	}
 	s.Filtering = s.Filtering || c.table.IsLog() && len(s.Where.Filters) > 0
@@ -85,7 +86,7 @@ func (c *compiler) selectStatement(st *cql.Select) (*Select, error) {
 
 // warnAggregate warns of aggregates that read more than one partition.
 func (c *compiler) warnAggregate(s *Select) {
-	if !s.Grouped {
+	if !s.Grouped || s.Where.KeyRange != nil {
 		return
 	}
 	keys := slices.Concat(s.Where.Keys, s.Where.Tokens)
@@ -371,15 +372,21 @@ func (w *Where) fixed(col *schema.Column) bool {
 			}
 		}
 	}
-	return false
+	return w.fixesKey(col)
 }
 
 func (c *compiler) orderBy(st *cql.Select, s *Select) error {
 	if len(st.OrderBy) == 0 {
 		return nil
 	}
-	if slices.ContainsFunc(st.OrderBy, func(o cql.Ordering) bool { return o.ANN != nil }) {
+	if slices.ContainsFunc(st.OrderBy, isANN) {
+		if s.Where.ComparesKeys() {
+			return at(st.OrderBy[0].Column, "ANN OF on an ordered table cannot be combined with token(values): compare token() with a number")
+		}
 		return c.near(st, s)
+	}
+	if planned, err := c.orderByKey(st, s); planned {
+		return err
 	}
 	switch {
 	case s.Where.Keys != nil || s.Table.Virtual:
@@ -505,8 +512,11 @@ func (s *Select) onlyCounts() bool {
 }
 
 // routing gives the markers that are the partition key: of each column the last that it is compared with, so that of IN (?, ?) drivers take one partition.
-// nil: a column has none.
+// nil: a column has none, or the table is ordered, so that drivers would compute the wrong token.
 func routing(w *Where) []uint16 {
+	if w.Table.Ordered != nil {
+		return nil
+	}
 	var out []uint16
 	for _, col := range w.Table.PartitionKey {
 		last := -1

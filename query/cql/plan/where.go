@@ -14,6 +14,8 @@ type Where struct {
 	Table *schema.Table
 	// Keys restricts each partition key column by = or IN; nil when the query goes over a range of tokens.
 	Keys []*Relation
+	// KeyRange restricts a prefix of an ordered table's partition key, in the place of Keys; nil: nothing does.
+	KeyRange *Where
 	// Tokens are the token() relations.
 	Tokens []*Relation
 	// Clustering restricts a prefix of the clustering columns: any number of = and IN, then at most one slice.
@@ -46,7 +48,7 @@ func (c *compiler) analyse(list []*Relation, filtering bool) (*Where, error) {
 	indexed := !filtering && slices.ContainsFunc(list, func(r *Relation) bool { return served(c.table, r) })
 	a := &analysis{w: w, byColumn: map[*schema.Column][]*Relation{}, filtering: filtering || indexed}
 	for _, r := range list {
-		if err := a.sort(r); err != nil {
+		if err := cmp.Or(checkKeyTuple(r), a.sort(r)); err != nil {
 			return nil, err
 		}
 	}

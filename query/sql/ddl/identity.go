@@ -16,8 +16,12 @@ import (
 
 // tableOptions returns the WITH clause of a new table.
 func (s *script) tableOptions(k *schema.Keyspace, columns []*schema.Column) string {
+	word := "WITH"
+	if s.Table != nil && s.Table.Ordered { // it has its own WITH
+		word = "AND"
+	}
 	switch {
-	case s.Table != nil && s.Table.Series != "": // it has its own, and cannot be transactional
+	case s.Table != nil && s.Table.Series != "" && !s.Table.Ordered: // it cannot be transactional, or names its own mode
 		return ""
 	case !k.SQL || slices.ContainsFunc(columns, func(c *schema.Column) bool { return c.Type.Kind == types.Counter }):
 		return ""
@@ -26,7 +30,7 @@ func (s *script) tableOptions(k *schema.Keyspace, columns []*schema.Column) stri
 			"use ALTER TABLE … WITH %s = '%s'", schema.OptionTransactionalMode, schema.ModeMixedReads)
 		return ""
 	}
-	return fmt.Sprintf(" WITH %s = '%s'", schema.OptionTransactionalMode, schema.ModeMixedReads)
+	return fmt.Sprintf(" %s %s = '%s'", word, schema.OptionTransactionalMode, schema.ModeMixedReads)
 }
 
 // identityTerm returns the default of a serial or identity column.

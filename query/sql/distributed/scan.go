@@ -39,6 +39,7 @@ type task struct {
 	Into   *target   // the shuffle that keeps its rows, on a node that takes part; or nil
 
 	key    [][]byte // of a partition, in the place of Range; such tasks don't travel
+	first  int      // if not 0, the scan ends once so many rows have met its conditions
 	nearby bool     // it is too little work to be sent elsewhere, if this node is an owner
 }
 
@@ -138,7 +139,9 @@ func (q *query) Scan(x *operators.Run, node *sql.Scan, need operators.Set, yield
 		defer delete(q.reading, node)
 	}
 	ended := q.newScan(node, need, where).each(x, todo, func(t *task) { t.Scan, t.Need, t.Sieves = node.Number, need, x.Sieves(node) }, func(t *task, o *outcome) bool {
-		progress.advance(t, o)
+		if progress.advance(t, o); t.first > 0 && progress.given >= t.first {
+			o.next = nil
+		}
 		return o.give(yield)
 	})
 	if !ended {
@@ -245,7 +248,7 @@ func (q *query) tasks(x *operators.Run, node *sql.Scan) (list []task, where stri
 			q.warnings.add(warnings)
 		}
 		for _, key := range keys.Values {
-			list = append(list, task{key: key})
+			list = append(list, task{key: append([][]byte{}, key...), first: keys.First})
 		}
 		return list, keys.Where
 	}
@@ -353,7 +356,11 @@ func (s *scan) page(ctx context.Context, t *task) page {
 		if t.key == nil {
 			values = bounds(t.Range)
 		}
-		p = s.pageOf(s.read(ctx, s.scans, s.cql, values, t.After))
+		params := &exec.Params{Values: values, PageSize: pageRows, PageState: t.After, Keys: s.keys}
+		if t.first > 0 && t.After == nil {
+			params.PageSize = min(t.first, pageRows)
+		}
+		p = s.pageOf(s.readPage(ctx, s.scans, s.cql, params))
 	}
 	if !(&plan.Plan{Tables: s.cql.Tables}).Valid(s.exec.Schema()) {
 		operators.Failf("%s was altered, truncated or dropped while it was read; run the query again", s.node.Title())

@@ -6,7 +6,9 @@ type TableDefinition struct {
 	Key     [][]string // the partition key, then each clustering column; nil: none was declared
 	Checks  []*Expr
 	Unique  []IndexDefinition
-	Series  string            // the text of CQL's WITH …, if that has the series option
+	Series  string // the text of CQL's WITH …, if that has the series or the ordered option
+	// Ordered says that those options have ordered, and neither series nor transactional_mode.
+	Ordered bool
 	Options map[string]string // history and cdc
 
 	// Of CREATE TABLE … AS:
@@ -88,7 +90,7 @@ func (p *parser) createTable(d *DDL) {
 			t.Options = p.logParameters(false)
 		}
 		p.refuseAny(lackingTableClauses)
-		t.Series = p.seriesOptions()
+		t.Series, t.Ordered = p.seriesOptions()
 		return
 	}
 	if p.is("(") {
@@ -107,18 +109,20 @@ func (p *parser) createTable(d *DDL) {
 	}
 }
 
-// seriesOptions reads the rest of the statement if that is CQL's table options, and series is one of them.
-func (p *parser) seriesOptions() string {
-	before, at, found := *p, p.token.at, false
+// seriesOptions reads the rest of the statement if that is CQL's table options, and series or ordered is one of
+// them. It also returns TableDefinition.Ordered.
+func (p *parser) seriesOptions() (text string, ordered bool) {
+	before, at, found, hasMode := *p, p.token.at, false, false
 	for before.is("with") && p.token.kind != end && !p.is(";") {
 		found = found || p.is("series", "=")
+		ordered, hasMode = ordered || p.is("ordered", "="), hasMode || p.is("transactional_mode", "=")
 		p.next()
 	}
-	if !found {
+	if !found && !ordered {
 		*p = before
-		return ""
+		return "", false
 	}
-	return p.source[at:p.last]
+	return p.source[at:p.last], !found && !hasMode
 }
 
 func (p *parser) isTableConstraint() bool {

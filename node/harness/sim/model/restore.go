@@ -7,7 +7,7 @@ func RestoreVerdict(backedUp *Keyspace, from *Table, k *Keyspace, into *Table, m
 	if into != nil && !merge {
 		return Refuse
 	}
-	if into != nil && into.Decimal != from.Decimal {
+	if into != nil && (into.Decimal != from.Decimal || into.Ordered != from.Ordered) {
 		return Refuse
 	}
 	if into != nil {

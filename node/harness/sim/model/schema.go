@@ -17,9 +17,10 @@ const (
 // Table is a table's schema and contents.
 type Table struct {
 	Keyspace, Name, Kind string
-	Storage              int  // changes when the table is created or truncated
-	TypeColumn           int  // changes when column u is made, also by a restore or by LIKE
-	Everywhere           bool // it is a lookup table
+	Storage              int    // changes when the table is created or truncated
+	TypeColumn           int    // changes when column u is made, also by a restore or by LIKE
+	Everywhere           bool   // it is a lookup table
+	Ordered              string // the value of the option ordered, as DESCRIBE shows it; "": it is not ordered
 	Clustering           string
 	Decimal              bool            // the clustering column is a decimal, which is written as 1.0 and has to be read so
 	Columns              []string        // those outside the key

@@ -1,0 +1,50 @@
+package api
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/jedib0t/go-pretty/v6/table"
+)
+
+// shownSpans is how many spans of one table a terminal shows.
+const shownSpans = 32
+
+// OrderedTable lists the spans of an ordered table, in token order.
+type OrderedTable struct {
+	Table  string `json:"table" doc:"KEYSPACE.TABLE"`
+	Shards int    `json:"shards"`
+	Spans  []Span `json:"spans" nullable:"false"`
+}
+
+// Span is a range of an ordered table's tokens.
+type Span struct {
+	After    string   `json:"after" doc:"the token before its first one"`
+	Through  string   `json:"through" doc:"its last token"`
+	From     string   `json:"from" doc:"the beginning of its smallest possible key, for people; empty for the first span"`
+	Replicas []string `json:"replicas" nullable:"false" doc:"addresses"`
+	MovingTo []string `json:"moving_to,omitempty" doc:"the addresses of its next replicas, while it moves"`
+}
+
+func (p *RingPlan) spansMove() bool {
+	return slices.ContainsFunc(p.Ordered, func(t OrderedTable) bool {
+		return slices.ContainsFunc(t.Spans, func(s Span) bool { return s.MovingTo != nil })
+	})
+}
+
+func printSpans(w io.Writer, ordered *OrderedTable) {
+	_, _ = fmt.Fprintf(w, "Ordered table %s: %s\n", ordered.Table, count(len(ordered.Spans), "span"))
+	t := table.NewWriter()
+	t.SetOutputMirror(w)
+	t.SetStyle(table.StyleLight)
+	t.AppendHeader(table.Row{"from key", "replicas", "moving to"})
+	for _, s := range ordered.Spans[:min(len(ordered.Spans), shownSpans)] {
+		t.AppendRow(table.Row{s.From, strings.Join(s.Replicas, ", "), strings.Join(s.MovingTo, ", ")})
+	}
+	t.Render()
+	if more := len(ordered.Spans) - shownSpans; more > 0 {
+		_, _ = fmt.Fprintf(w, "and %s more; --json lists them all\n", count(more, "span"))
+	}
+}

@@ -1,0 +1,59 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/nodedb/nodedb/node/admin/api"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// snapshotAttempts bounds how often a backup begins. The spans of ordered tables change the ring without an operator.
+const snapshotAttempts = 4
+
+var errRingChanged = errors.New("the ring or the set of tables changed while the nodes took their snapshots; try again")
+
+// run takes the backup. It begins again if the ring changes while the nodes take their snapshots.
+func (t *taking) run(ctx context.Context) (m *manifest, err error) {
+	given := t.snapshot
+	for range snapshotAttempts {
+		t.snapshot = given
+		m, err = t.attempt(ctx)
+		if err == nil || given != "" || !errors.Is(err, errRingChanged) && !strings.Contains(err.Error(), "the ring changed while") {
+			break
+		}
+	}
+	return m, err
+}
+
+// checkOrdering refuses a target whose keys are encoded otherwise than those of the backup.
+func checkOrdering(from, to *schema.Table) error {
+	was, is := from.Options.Option(schema.OptionOrdered), to.Options.Option(schema.OptionOrdered)
+	if was == is {
+		return nil
+	}
+	return fmt.Errorf("%s.%s has ordered = %s, but in the backup it has ordered = %s: restore into a new table with --as, "+
+		"and copy its rows with INSERT INTO … SELECT", to.Keyspace, to.Name, is, was)
+}
+
+// splitAhead gives each new ordered table the spans that it had, so that its rows are spread as they arrive.
+func (r *restoring) splitAhead(ctx context.Context) {
+	for _, from := range r.tables {
+		to := r.targets[from]
+		if from.Ordered == nil || to.existed || len(from.Ordered.Spans) <= from.Ordered.Shards {
+			continue
+		}
+		var cuts []string
+		for _, span := range from.Ordered.Spans.Settled() {
+			cuts = append(cuts, fmt.Sprint(int64(span.End)))
+		}
+		path := "/v1/spans/" + url.PathEscape(to.keyspace) + "/" + url.PathEscape(to.name) + "/split?at=" + strings.Join(cuts, ",")
+		if err := r.node.Call(ctx, http.MethodPost, path, nil, new(api.RingPlan)); err != nil {
+			r.notes = append(r.notes, fmt.Sprintf("%s could not be split in advance, so it splits as it grows: %v.", to, err))
+		}
+	}
+}

@@ -1,0 +1,148 @@
+package storage
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
+)
+
+// Bound is the place in front of a partition, which need not exist.
+type Bound struct {
+	Token vnodes.Token
+	Key   []byte
+}
+
+// Compare orders a bound and the place in front of a partition.
+func (b *Bound) Compare(token vnodes.Token, key []byte) int {
+	return cmp.Or(cmp.Compare(b.Token, token), bytes.Compare(b.Key, key))
+}
+
+// Within narrows a read of a token range to the partitions between two bounds. Ordered tables are read so. It is not
+// combined with Match, Nearest, Among, Keys or Until.
+type Within struct {
+	Low, High *Bound // the partition at Low is included, and the one at High is not; nil: no bound
+	// Descending reads the last partition first. ReadSpec.Reverse still decides the order of each partition's rows.
+	Descending bool
+}
+
+// Contains reports whether a partition lies between the bounds. A nil Within contains all.
+func (w *Within) Contains(token vnodes.Token, key []byte) bool {
+	return w == nil || (w.Low == nil || w.Low.Compare(token, key) <= 0) && (w.High == nil || w.High.Compare(token, key) > 0)
+}
+
+// Descending reports whether partitions are read in descending order.
+func (s *ReadSpec) Descending() bool { return s.Within != nil && s.Within.Descending }
+
+// narrow applies Within to the reader's bounds.
+func (r *reader) narrow(w *Within) {
+	if w.Low != nil {
+		r.raiseLower(appendPrefix(r.seek[:0], r.spec.Storage, w.Low.Token, w.Low.Key))
+	}
+	if w.High != nil {
+		r.lowerUpper(appendPrefix(r.seek[:0], r.spec.Storage, w.High.Token, w.High.Key))
+	}
+}
+
+func (r *reader) raiseLower(key []byte) {
+	if r.seek = key; bytes.Compare(key, r.lower) > 0 {
+		r.lower = append(r.lower[:0], key...)
+	}
+}
+
+func (r *reader) lowerUpper(key []byte) {
+	if r.seek = key; bytes.Compare(key, r.upper) < 0 {
+		r.upper = append(r.upper[:0], key...)
+	}
+}
+
+// resumeDescending leaves out what a descending read has passed.
+func (r *reader) resumeDescending(after *row.Position) {
+	r.resumePrefix = appendPrefix(r.resumePrefix, r.spec.Storage, after.Token, after.Key)
+	if after.Done {
+		r.lowerUpper(append(r.seek[:0], r.resumePrefix...))
+		r.resumePrefix = r.resumePrefix[:0]
+		return
+	}
+	r.lowerUpper(appendPrefixEnd(r.seek[:0], r.resumePrefix))
+	r.resumeInside(after)
+}
+
+// readDescending is readRange from the last partition to the first.
+func (r *reader) readDescending(t *table) error {
+	from, to, resumed := r.from, r.to, r.resumed
+	plain := !t.headers.Load() && len(r.spec.Slices) == 0 // the cursor was made before, so it has no header either
+	for r.ok = r.cur.seekLT(r.upper); r.ok && !r.stopped; {
+		key, n := r.cur.key(), 0
+		if r.token, r.partitionKey, n = parseKey(r.partitionKey[:0], key); n == 0 || n == len(key) {
+			return unknownMarker(key)
+		}
+		r.prefix = append(r.prefix[:0], key[:n]...)
+		r.from, r.to, r.resumed = nil, nil, false
+		if resumed && bytes.Equal(r.prefix, r.resumePrefix) {
+			r.from, r.to, r.resumed = from, to, true
+		}
+		read := r.readWholeBehind
+		if plain && !r.resumed && len(key) == n+1 && key[n] == markerRow {
+			read = r.readOnlyRow
+		}
+		if err := read(); err != nil {
+			return err
+		}
+		if !r.stopped && r.limitReached() {
+			r.stopHere(nil)
+		}
+	}
+	return nil
+}
+
+// readOnlyRow reads a partition whose only entry is under the cursor, and steps back. That needs no seek.
+func (r *reader) readOnlyRow() error {
+	if err := r.beginPartition(); err != nil {
+		return err
+	}
+	_, err := r.row([]byte{})
+	r.writeCount()
+	r.ok = r.cur.prev()
+	return err
+}
+
+// readWholeBehind reads the partition on whose last entry the cursor stands, and goes to the entry before it.
+func (r *reader) readWholeBehind() error {
+	if r.ok = r.cur.seekGE(r.prefix); !r.ok { // the cursor failed, and says why when it is closed
+		return nil
+	}
+	if err := r.beginPartition(); err != nil {
+		return err
+	}
+	if _, err := r.readRows(); err != nil {
+		return err
+	}
+	r.work++ // also if it has no row in the slices
+	r.ok = r.cur.seekLT(r.prefix)
+	return nil
+}
+
+// EstimateOrdered is Estimate for an ordered table, whose first tokens say nothing about the others. It divides the
+// bytes on disk by the size of the first partitions, so compression makes it too low.
+func (e *Engine) EstimateOrdered(id row.StorageID, r vnodes.Range) (partitions, mean int64, err error) {
+	if err := e.enter(); err != nil {
+		return 0, 0, err
+	}
+	defer e.leave()
+	t, err := e.tables.Load().find(id)
+	if err != nil {
+		return 0, 0, fmt.Errorf("storage: estimate: %w", err)
+	}
+	var size int64
+	for _, part := range unwrap(r) {
+		n, bytes, err := e.estimate(t, part, true)
+		if err != nil {
+			return 0, 0, e.readError("estimate the partitions of a range", err)
+		}
+		partitions, size = partitions+n, size+bytes
+	}
+	return partitions, size / max(1, partitions), nil
+}
