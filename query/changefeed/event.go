@@ -113,6 +113,9 @@ func (e *encoder) truncation() {
 
 // mutation emits the events of a mutation, from part 1 on.
 func (e *encoder) mutation(m *row.Mutation) {
+	if len(m.Key) == 0 { // that of a TRUNCATE, which names no partition
+		return
+	}
 	r := &e.env.Row
 	header, err := row.DecodeHeader(m.Header)
 	if err == nil {
