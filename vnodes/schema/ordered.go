@@ -189,6 +189,8 @@ func (t *Table) checkOrdered() error {
 		return nil
 	case !t.IsCounter() && t.WhyNotTransactional() != "", t.Options.Memory, t.Options.Everywhere():
 		return about(option, badOption("An ordered table cannot be a memory table, a series table, or replicated everywhere"))
+	case t.HasItems():
+		return about(option, badOption("An ordered table cannot have the option dynamodb"))
 	case t.Log != nil && t.Log.Keep > 0:
 		return about("WITH history", badOption("History is not supported on ordered tables; the change log (cdc) is"))
 	}
