@@ -31,7 +31,9 @@ const (
 	idleTimeout     = 5 * time.Minute
 
 	// bodyCopies is how often a body is charged: as text, as the trees of its items, and as their mutations.
-	bodyCopies = 8
+	bodyCopies = 6
+	// elementBytes is charged for each comma: an element of a few bytes is decoded into a struct.
+	elementBytes = 48
 )
 
 // NewServer returns an HTTP server for the service.
@@ -157,7 +159,7 @@ func (c *call) receive(r *http.Request) (err error) {
 			return err
 		}
 	}
-	return c.charge((bodyCopies - 1) * len(c.body))
+	return c.charge((bodyCopies-1)*len(c.body) + elementBytes*bytes.Count(c.body, []byte{','}))
 }
 
 // decompress replaces the body. Like DynamoDB, it answers a damaged one with the status 500, so that clients send it again.
