@@ -14,8 +14,8 @@ import (
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-// This file decides what a restore to a time reads: which tables existed then, with which columns, and from which
-// backup their logs are replayed. replay.go writes the changes.
+// This file decides what a restore to a time reads: which tables existed then, and from which backup their logs are
+// replayed. past_schema.go decides on their definitions, and replay.go writes the changes.
 
 // Period is the times from one to another, both included.
 type Period struct {
@@ -242,6 +242,10 @@ func (l *timeline) possible(name string) string {
 // whyNot says why some tables cannot be restored to a time from a backup, or returns nil.
 func (l *timeline) whyNot(at int64, tables []*schema.Table, names []string, base *manifest) error {
 	var reasons, unlogged []string
+	before, after := l.around(at)
+	if reason := renameInDoubt(tables, names, l.schemas[before], l.schemas[after]); reason != "" {
+		return fmt.Errorf("cannot restore to %s. Nothing was written.\n%s", timeText(at), reason)
+	}
 	for _, name := range names {
 		if !slices.ContainsFunc(tables, func(t *schema.Table) bool { return isNamed(t, name) }) {
 			reasons = append(reasons, fmt.Sprintf("%s did not exist then; %s.", name, l.possible(name)))
@@ -346,75 +350,7 @@ func (r *restoring) preparePast(ctx context.Context, l *timeline, tables []*sche
 		}
 		t.Storage, r.skipped[t] = log.storage, base == nil || base.Storage != log.storage
 		r.tables, p.logs[t] = append(r.tables, t), log
-		if first := tableWithID(l.schemas[before].catalog, t.ID); first != nil && first.CreateInOrder() != seen.CreateInOrder() {
-			p.note("The definition of %s changed between %s and %s. It is restored as it was at the later time, "+
-				"with the columns that were dropped after %s.", nameOf(t), timeText(l.schemas[before].time),
-				timeText(l.schemas[after].time), timeText(p.at))
-		}
+		p.noteChanges(seen, l.schemas[before], l.schemas[after])
 	}
 	return nil
-}
-
-func tableWithID(c *schema.Catalog, id [16]byte) *schema.Table {
-	for _, k := range c.Keyspaces {
-		for _, t := range k.Tables {
-			if t.ID == id {
-				return t
-			}
-		}
-	}
-	return nil
-}
-
-// withDroppedColumns returns a copy of a table with the columns that it had at the time, and has lost since.
-func (p *pastState) withDroppedColumns(seen *schema.Table, schemas []schemaAt) *schema.Table {
-	t := *seen
-	t.Statics, t.Regulars, t.Dropped = slices.Clone(t.Statics), slices.Clone(t.Regulars), slices.Clone(t.Dropped)
-	for i := len(schemas) - 1; i > 0; i-- {
-		if schemas[i].catalog == schemas[i-1].catalog {
-			continue
-		}
-		was, next := tableWithID(schemas[i-1].catalog, t.ID), tableWithID(schemas[i].catalog, t.ID)
-		if was == nil || next == nil {
-			continue
-		}
-		for _, c := range slices.Concat(was.Statics, was.Regulars) {
-			if droppedAfter(c, next, schemas[i].time, p.at) {
-				p.addColumn(&t, c, schemas[i-1].catalog.Keyspaces[t.Keyspace])
-			}
-		}
-	}
-	return t.Index()
-}
-
-// droppedAfter reports whether the next version of a table, seen at some time, has lost a column after another time.
-// The record of a DROP has its time, unless the statement gave a timestamp.
-func droppedAfter(c *schema.Column, next *schema.Table, seen, at int64) bool {
-	if now, kept := next.ColumnByID(c.ID); kept { // it may have been dropped USING TIMESTAMP and added again
-		return seen > at && now.HiddenUpTo != nil && (c.HiddenUpTo == nil || *c.HiddenUpTo != *now.HiddenUpTo)
-	}
-	for _, d := range next.Dropped {
-		if d.Name == c.Name && d.ID == 0 {
-			return d.Timestamp > at
-		}
-	}
-	return seen > at
-}
-
-// addColumn puts a dropped column back, in the place of a later one of its name, and with its user types.
-func (p *pastState) addColumn(t *schema.Table, c *schema.Column, then *schema.Keyspace) {
-	sameName := func(other *schema.Column) bool { return other.Name == c.Name }
-	t.Statics, t.Regulars = slices.DeleteFunc(t.Statics, sameName), slices.DeleteFunc(t.Regulars, sameName)
-	t.Dropped = slices.DeleteFunc(t.Dropped, func(d schema.DroppedColumn) bool { return d.Name == c.Name })
-	if c.Kind == schema.Static {
-		t.Statics = append(t.Statics, c)
-	} else {
-		t.Regulars = append(t.Regulars, c)
-	}
-	keyspace := *p.catalog.Keyspaces[t.Keyspace]
-	keyspace.Types = maps.Collect(maps.All(keyspace.Types))
-	for _, u := range userTypes(c.Type) {
-		keyspace.Types[u.Name] = cmp.Or(keyspace.Types[u.Name], then.Types[u.Name])
-	}
-	p.catalog.Keyspaces[t.Keyspace] = &keyspace
 }

@@ -175,7 +175,10 @@ func (r *restoring) count(ctx context.Context, counter *rowCounter) {
 
 func (r *restoring) execute(ctx context.Context, statements []string) error {
 	for _, cql := range statements {
-		if err := r.node.Execute(ctx, cql); err != nil {
+		switch err := r.node.Execute(ctx, cql); {
+		case r.past != nil && isDuplicate(err): // the definition is from after the time, and so may be the index
+			r.past.note("A unique index is left out, because the rows at that time violate it (%v): %s", err, cql)
+		case err != nil:
 			return fmt.Errorf("%.60q: %w", cql, err)
 		}
 	}
