@@ -239,7 +239,7 @@ func (s *Service) keepHistory(ctx context.Context, t *schema.Table, h schema.His
 	cutoff := min(s.Steady(), s.Clock.Stamp()) - (keep + agingMargin).Microseconds()
 	switch {
 	case h.Since == 0:
-		if h.Filler == s.Self {
+		if h.Filler == s.Self || drives && fault.Planted("changes/two-nodes-fill-a-copy") {
 			return s.fill(ctx, t, h, u)
 		}
 		if _, member := first.view.Ring.Node(h.Filler); drives && !t.Log.Starting && (!member || !s.Cluster.Alive(h.Filler)) {

@@ -33,6 +33,7 @@ var Bugs = []Bug{
 	{"changes/rounds-forgotten-by-a-restart", "a replica does not report the open rounds of its earlier process"},
 	{"changes/truncate-leaves-no-marker", "TRUNCATE appears in the log only with the next write"},
 	{"changes/truncated-writes-delivered", "a write that TRUNCATE has removed is delivered after it"},
+	{"changes/two-nodes-fill-a-copy", "a node fills a history's copy although another one has begun to"},
 	{"changes/versions-at-their-ids", "the history dates a late change by its id"},
 	{"changes/watermark-passes-a-cut-page", "a watermark passes entries that did not fit into a replica's answer"},
 	{"clock/restarts-below-ceiling", "after a restart the clock begins at the wall clock's time, not above what it gave before"},

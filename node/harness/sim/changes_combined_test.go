@@ -69,7 +69,7 @@ func TestAFeedFollowsARenamedTable(t *testing.T) {
 		})
 		for _, names := range []string{"t u", "u v", "v w", "w x", "x y", "y z"} {
 			time.Sleep(1030 * time.Millisecond)
-			s.play("ALTER TABLE check." + strings.Replace(names, " ", " RENAME TO ", 1))
+			s.must(consistency.Quorum, chooseSQL+`ALTER TABLE "check".`+strings.Replace(names, " ", " RENAME TO ", 1))
 		}
 		reading.Wait()
 	})

@@ -200,7 +200,8 @@ func TestAnLWTOfASlowClockIsNotLate(t *testing.T) {
 	})
 }
 
-// Only one replica has accepted an LWT when all nodes lose power. A later read finishes it.
+// Only one replica has accepted an LWT when all nodes lose power. It is finished or dropped before the watermark
+// passes it, and not by a later read.
 func TestAnLWTThatARestartInterruptsIsNotLate(t *testing.T) {
 	tell(t, 3, 1<<20, func(s story) {
 		c := s.follow()
@@ -216,9 +217,9 @@ func TestAnLWTThatARestartInterruptsIsNotLate(t *testing.T) {
 		s.net.HealAll()
 		s.allOn()
 		c.mustCatchUp(2)
-		s.must(consistency.Serial, "SELECT v FROM check.t WHERE p = 1")
+		rows := s.must(consistency.Serial, "SELECT v FROM check.t WHERE p = 1")
 		time.Sleep(10 * time.Second)
 		c.mustCatchUp(2)
-		c.wantEvents(1, 0)
+		c.wantEvents(len(rows), 0)
 	})
 }
