@@ -100,7 +100,7 @@ func TestManualNamesRealMetrics(t *testing.T) {
 		}
 		for _, name := range metric.FindAllStringSubmatch(string(text), -1) {
 			isKeyspace := schema.IsInternalKeyspace(name[1]) || name[1] == "nodedb_bench"
-			isInSchema := name[1] == "nodedb_rowid" || name[1] == "nodedb_sequences"
+			isInSchema := name[1] == "nodedb_rowid" || name[1] == "nodedb_consumers" || name[1] == "nodedb_sequences"
 			if !isKeyspace && !isInSchema && !strings.Contains(string(reference), name[0]) {
 				t.Errorf("%s names the metric %s, which doesn't exist", page, name[1])
 			}
