@@ -61,7 +61,11 @@ func TestSQLReadsThePast(t *testing.T) {
 			SQL: WITH o AS (SELECT total FROM app.orders) SELECT max(total) FROM o AS OF SYSTEM TIME THEN => 30
 			SQL: SELECT * FROM app.large AS OF SYSTEM TIME THEN => 2, 3
 			SQL: SELECT * FROM app.large FOR SYSTEM_TIME AS OF THEN EXCEPT SELECT * FROM app.large => 2
-			SQL: SELECT id FROM app.orders AS OF SYSTEM TIME THEN EXCEPT SELECT id FROM app.orders => 2
+			SQL: SELECT id FROM app.orders AS OF SYSTEM TIME THEN EXCEPT SELECT id FROM app.orders !! would read the present
+			SQL: SELECT id FROM app.users UNION SELECT 7 UNION (SELECT id FROM app.orders AS OF SYSTEM TIME THEN) !! would read the present
+			SQL: SELECT id FROM app.orders AS OF SYSTEM TIME THEN EXCEPT SELECT id FROM app.orders AS OF SYSTEM TIME now() => 2
+			SQL: SELECT id FROM app.orders AS OF SYSTEM TIME THEN EXCEPT SELECT 1 => 2, 3
+			SQL: SELECT * FROM (SELECT total FROM app.orders UNION SELECT 5) x AS OF SYSTEM TIME THEN => 10, 20, 30, 5
 			SQL: SELECT was.total, o.total FROM app.orders FOR SYSTEM_TIME AS OF THEN AS was LEFT JOIN app.orders o USING (id) => 10|10, 20|null, 30|31
 			SQL: SELECT id, total, row_deleted FROM app.orders v FOR SYSTEM_TIME BETWEEN THEN AND now() WHERE row_end IS NULL => 1|10|False, 2|null|True, 3|31|False
 			SQL: SELECT total - lag(total) OVER (ORDER BY row_version) FROM app.orders FOR SYSTEM_TIME ALL WHERE id = 3 => 1, null

@@ -1,5 +1,7 @@
 package syntax
 
+import "strings"
+
 // SystemTime says that tables are read as they were at a time, or that the versions of their rows are read.
 type SystemTime struct {
 	At       int
@@ -22,6 +24,28 @@ func (p *parser) asOfSystemTime() *SystemTime {
 			"for one table, write FOR SYSTEM_TIME AS OF after its name")
 	}
 	return s
+}
+
+// checkTimes refuses a set operation that seems to be read as of a time, while one of its sides would read the present.
+func (p *parser) checkTimes(q *Query) {
+	if q.Left.hasTime() && q.Right.lacksTime() || q.Right.hasTime() && q.Left.lacksTime() {
+		p.failf("AS OF SYSTEM TIME applies to one SELECT, so the other side of %s would read the present. Give each side a time, "+
+			"or, to compare the past with the present, write FOR SYSTEM_TIME AS OF after the table", strings.ToUpper(q.Op))
+	}
+}
+
+// hasTime reports whether a SELECT, or a side of a set operation, has AS OF SYSTEM TIME.
+func (q *Query) hasTime() bool {
+	return q != nil && (q.Select != nil && q.Select.Time != nil || q.Left.hasTime() || q.Right.hasTime())
+}
+
+// lacksTime reports whether a FROM of the query has a table that is given no time.
+func (q *Query) lacksTime() bool {
+	return q != nil && (q.Select != nil && q.Select.Time == nil && q.Select.From.lacksTime() || q.Left.lacksTime() || q.Right.lacksTime())
+}
+
+func (f *From) lacksTime() bool {
+	return f != nil && (f.Name != "" && f.Calls == nil && f.Time == nil || f.Query.lacksTime() || f.Left.lacksTime() || f.Right.lacksTime())
 }
 
 // forSystemTime reads the clause that follows one table or its alias, if it comes.

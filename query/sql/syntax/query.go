@@ -76,6 +76,7 @@ func (p *parser) combined(term func() *Query, ops ...string) *Query {
 	for op := p.oneOf(ops...); op != ""; op = p.oneOf(ops...) {
 		p.deeper()
 		q = &Query{At: q.At, Op: op, Left: q, All: p.oneOf("all", "distinct") == "all", Right: term()}
+		p.checkTimes(q)
 	}
 	return q
 }
