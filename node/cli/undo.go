@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"text/tabwriter"
@@ -49,6 +50,8 @@ Examples:
 	}
 }
 
+const burstWarning = "A name with a + stands for many changes that went through one node, whichever clients made them.\n"
+
 func undoAction(c *cli.Context) error {
 	request := undo.UndoRequest{Changes: c.Args().Tail(), From: c.String("from"), To: c.String("to"), Deletions: c.Bool("deletions")}
 	switch named := len(request.Changes) > 0; {
@@ -60,6 +63,9 @@ func undoAction(c *cli.Context) error {
 		return listChanges(c)
 	case !named && request.From == "":
 		return usageWithHelp(c, "name a CHANGE, or a time with --from")
+	}
+	if strings.Contains(strings.Join(request.Changes, " "), "+") {
+		fmt.Fprint(os.Stderr, burstWarning)
 	}
 	request.DryRun = c.Bool("dry-run")
 	if !request.DryRun && !c.Bool("yes") {
@@ -225,6 +231,9 @@ func listChanges(c *cli.Context) error {
 		text += "none\n"
 	} else {
 		text += "TIME (UTC)\tCHANGE\tWHAT\tFIRST KEY\n" + changeLines(list.Writes) + changeLines(list.Deletions)
+		if slices.ContainsFunc(slices.Concat(list.Writes, list.Deletions), func(c undo.RecentChange) bool { return c.Changes > 1 }) {
+			text += burstWarning + "A large SQL statement may have several names; name them all, or use --from.\n"
+		}
 		text += fmt.Sprintf("To undo one: nodedb undo %s CHANGE\n", table)
 	}
 	if list.Omitted > 0 {

@@ -52,6 +52,9 @@ const (
 
 func (c *RecentChange) deletes() bool { return c.Truncate || c.Partitions+c.Ranges+c.Rows > 0 }
 
+// standsAlone reports whether the change belongs to no burst: it deletes more than single rows, or deletes and writes.
+func (c *RecentChange) standsAlone() bool { return c.deletes() && c.Partitions+c.Ranges+c.Written > 0 }
+
 // List returns the last changes between two times, which may be empty. The period begins no earlier than the log and
 // the history.
 func (t *Table) List(ctx context.Context, fromText, toText string, most int) (*RecentChanges, error) {
@@ -138,10 +141,6 @@ func (l *lister) add(change *changes.Change, m *row.Mutation) error {
 	if change == nil || m.Header == nil && len(m.Rows) == 0 {
 		return nil
 	}
-	header, err := row.DecodeHeader(m.Header)
-	if err != nil {
-		return err
-	}
 	if id := (row.ChangeID{Time: change.ID.Time, Node: change.ID.Node}); l.current == nil || l.current.id != id {
 		l.endChange()
 		l.current = &RecentChange{Time: time.UnixMicro(change.Time).UTC(), Changes: 1, id: id, last: id.Time, key: slices.Clone(m.Key)}
@@ -149,9 +148,17 @@ func (l *lister) add(change *changes.Change, m *row.Mutation) error {
 			l.current.clustering = append([]byte{}, m.Rows[0].Clustering...)
 		}
 	}
-	c := l.current
+	return l.current.count(m, l.clustered)
+}
+
+// count adds what one part of the change did.
+func (c *RecentChange) count(m *row.Mutation, clustered bool) error {
+	header, err := row.DecodeHeader(m.Header)
+	if err != nil {
+		return err
+	}
 	switch c.Ranges += len(header.Ranges); {
-	case header.Deletion != row.NoDeletion && l.clustered:
+	case header.Deletion != row.NoDeletion && clustered:
 		c.Partitions++
 	case header.Deletion != row.NoDeletion:
 		c.Rows++
@@ -174,12 +181,13 @@ func (l *lister) endChange() {
 	if l.current = nil; c == nil {
 		return
 	}
+	if c.standsAlone() {
+		l.keep(*c)
+		return
+	}
 	key := burstKey{c.id.Node, burstOfWrites}
 	if c.deletes() {
-		if key.kind = burstOfDeletions; c.Partitions+c.Ranges+c.Written > 0 {
-			l.keep(*c)
-			return
-		}
+		key.kind = burstOfDeletions
 	}
 	burst := l.bursts[key]
 	if len(burst) > 0 && c.id.Time-burst[len(burst)-1].last > burstPause.Microseconds() {

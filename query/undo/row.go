@@ -49,7 +49,8 @@ func (u *undoneRow) take(step *changes.Step, s *selection) (err error) {
 	if len(fragment) == 0 && !step.Truncates {
 		return nil
 	}
-	if u.current, err = row.Merge(nil, u.current, fragment); step.Truncates {
+	previous := u.current
+	if u.current, err = row.Merge(nil, previous, fragment); step.Truncates {
 		u.current = nil
 	}
 	switch {
@@ -58,10 +59,18 @@ func (u *undoneRow) take(step *changes.Step, s *selection) (err error) {
 		u.before, u.after, u.touched, u.truncated = u.without, u.current, true, false
 	case step.Truncates:
 		u.without, u.truncated = nil, true
+	case s.sql && !inserted(previous) && inserted(u.current): // it is another row, and has nothing of a deleted one
+		u.without = u.current
 	default:
 		u.without, err = row.Merge(nil, u.without, fragment)
 	}
 	return err
+}
+
+// inserted reports whether a row has the marker of an INSERT, and was not deleted since.
+func inserted(v row.View) bool {
+	marker, ok := v.Find(row.Marker)
+	return ok && marker.Kind == row.Live && marker.Timestamp > v.Deletion()
 }
 
 // cellID names a value, an element of a collection, or the row marker.

@@ -25,6 +25,10 @@ type selection struct {
 	names     []*name // nil: all changes of the period
 	deletions bool
 	clustered bool // else deleting a partition deletes one row
+	sql       bool // it is a table of CREATE SCHEMA
+
+	alone map[row.ChangeID]bool // the changes that belong to no burst, though they were made during one
+	last  RecentChange          // the one that note has seen last
 }
 
 // name is one change, or a burst: the changes of one kind that a node made up to a later time.
@@ -78,7 +82,8 @@ func parsePeriod(fromText, toText string, now int64) (from, to int64, err error)
 }
 
 func parseSelection(t *schema.Table, r *UndoRequest, now int64) (_ *selection, err error) {
-	s := &selection{from: now, to: now, deletions: r.Deletions, clustered: len(t.Clustering) > 0}
+	s := &selection{from: now, to: now, deletions: r.Deletions, clustered: len(t.Clustering) > 0, sql: t.SQL}
+	s.alone = map[row.ChangeID]bool{}
 	if (len(r.Changes) == 0) == (r.From == "") || r.From == "" && r.To != "" {
 		return nil, invalid("Name either the changes to undo, or the time from which all changes are undone")
 	}
@@ -167,12 +172,25 @@ func (s *selection) has(at changes.Position, kind byte) (selected bool) {
 func (s *selection) hasStep(step *changes.Step, deletes bool) bool {
 	const inNoBurst = '-'
 	kind := burstOfWrites
-	if deletes {
-		if kind = burstOfDeletions; step.Wide && s.clustered {
-			kind = inNoBurst
-		}
+	if s.alone[row.ChangeID{Time: step.ID.Time, Node: step.ID.Node}] || deletes && step.Wide && s.clustered {
+		kind = inNoBurst
+	} else if deletes {
+		kind = burstOfDeletions
 	}
 	return s.has(step.Position, kind) && (deletes || !s.deletions)
+}
+
+// note finds the changes that the list shows apart from the burst around them. One row's step cannot tell that, and the
+// burst would undo a half of them.
+func (s *selection) note(c *changes.Change, m *row.Mutation) error {
+	if id := (row.ChangeID{Time: c.ID.Time, Node: c.ID.Node}); s.last.id != id {
+		s.last = RecentChange{id: id}
+	}
+	err := s.last.count(m, s.clustered)
+	if s.last.standsAlone() {
+		s.alone[s.last.id] = true
+	}
+	return err
 }
 
 func (s *selection) checkFound(t *schema.Table) error {
@@ -224,6 +242,7 @@ func (r *run) targets(ctx context.Context) ([]storage.ReadSpec, error) {
 		truncated = s.has(changes.Position{Time: id.Time, ID: id}, 0) || truncated
 	}
 	found := targetSet{reads: map[string]*storage.ReadSpec{}}
+	hasBurst := slices.ContainsFunc(s.names, func(n *name) bool { return n.kind != 0 })
 	err := r.eachChange(ctx, t.Log, s.from, s.to, func(c *changes.Change, m *row.Mutation) error {
 		if c == nil {
 			return r.showProgress()
@@ -231,15 +250,26 @@ func (r *run) targets(ctx context.Context) ([]storage.ReadSpec, error) {
 		if !s.has(c.Position, 0) {
 			return nil
 		}
+		if hasBurst { // all its changes have to be seen, however many they are
+			return cmp.Or(s.note(c, m), found.add(m, s.deletions))
+		}
+		if found.full() {
+			return errManyTargets
+		}
 		return found.add(m, s.deletions)
 	})
-	if errors.Is(err, errManyTargets) || errors.As(err, new(*changes.ExpiredError)) {
+	expired := errors.As(err, new(*changes.ExpiredError))
+	if expired && hasBurst {
+		return nil, invalid("The change log of %s.%s no longer tells which changes a name with a + stands for; "+
+			"select them by their times", t.Keyspace, t.Name)
+	}
+	if expired || errors.Is(err, errManyTargets) {
 		return wholeTable, nil
 	}
 	if err == nil {
 		err = s.checkFound(t)
 	}
-	if err != nil || truncated {
+	if err != nil || truncated || found.full() {
 		return wholeTable, err
 	}
 	return found.sorted(), nil
@@ -251,9 +281,12 @@ type targetSet struct {
 	bytes int
 }
 
+// full reports whether the set has given up: it lacks the rows of later changes.
+func (set *targetSet) full() bool { return set.bytes > maxTargetBytes }
+
 func (set *targetSet) add(m *row.Mutation, onlyDeletions bool) error {
 	header, err := row.DecodeHeader(m.Header)
-	if err != nil {
+	if err != nil || set.full() {
 		return err
 	}
 	var rows []storage.Slice
@@ -282,9 +315,7 @@ func (set *targetSet) add(m *row.Mutation, onlyDeletions bool) error {
 	for _, s := range rows {
 		set.bytes += sliceBytes + len(s.Start) + len(s.End)
 	}
-	if read.Slices = append(read.Slices, rows...); set.bytes > maxTargetBytes {
-		return errManyTargets
-	}
+	read.Slices = append(read.Slices, rows...)
 	return nil
 }
 

@@ -227,3 +227,49 @@ func TestUndoOfALargeStatement(t *testing.T) {
 		s.play("SQL: SELECT count(*), sum(length(v)) FROM check.big => 400|800000")
 	})
 }
+
+// A key that is inserted again is another row, so it must not get the values of the first.
+func TestUndoDoesNotMixRowsOfOneKey(t *testing.T) {
+	tell(t, 3, 1<<20, func(s story) {
+		s.play(`
+			SQL: CREATE SCHEMA app
+			SQL: CREATE TABLE app.u (id int PRIMARY KEY, name text, note text) WITH (history = '1h')
+			SQL: INSERT INTO app.u VALUES (1, 'ann', 'private')`)
+		from := strings.Trim(moment(), "'")
+		s.play(`
+			SQL: DELETE FROM app.u WHERE id = 1
+			SQL: INSERT INTO app.u (id, name) VALUES (1, 'bob')
+			SQL: DELETE FROM app.u WHERE id = 1`)
+		moment()
+		s.wantUndo("app.u", undo.UndoRequest{From: from, Deletions: true}, "restore {id:1} {name:bob}")
+		s.play("SQL: SELECT name, note FROM app.u => bob|null")
+	})
+}
+
+// A batch that moves a row is listed apart from the bursts around it, so they must not undo either half of it.
+func TestUndoOfABurstLeavesOtherChanges(t *testing.T) {
+	tell(t, 3, 1<<20, func(s story) {
+		s.play(`CREATE TABLE check.h (p int, c int, v int, PRIMARY KEY (p, c)) WITH history = '1h' AND cdc = {'enabled': true, 'ttl': 60, 'streams': 2}
+			UPDATE check.h SET v = 1 WHERE p = 1 AND c IN (0, 1, 2, 3, 4, 5, 10, 11)`)
+		from := strings.Trim(moment(), "'")
+		for c := range 6 {
+			s.must(consistency.Quorum, fmt.Sprint("DELETE FROM check.h WHERE p = 1 AND c = ", c))
+			s.must(consistency.Quorum, fmt.Sprint("UPDATE check.h SET v = 2 WHERE p = 2 AND c = ", c))
+			if c == 2 {
+				s.must(consistency.Quorum, "BEGIN BATCH DELETE FROM check.h WHERE p = 1 AND c = 10; UPDATE check.h SET v = 1 WHERE p = 3 AND c = 10; APPLY BATCH")
+				s.must(consistency.Quorum, "DELETE FROM check.h WHERE p = 1 AND c > 10")
+			}
+		}
+		moment()
+		var list undo.RecentChanges
+		_, body := s.get(ip(3), "/v1/undo/check.h/changes?from="+from)
+		if err := json.Unmarshal([]byte(body), &list); err != nil || len(list.Deletions) != 3 || len(list.Writes) != 1 {
+			t.Fatalf("the changes are %s", body)
+		}
+		bursts := undo.UndoRequest{Changes: []string{list.Deletions[2].Name, list.Writes[0].Name}}
+		s.undo("check.h", bursts)
+		s.play("SELECT p, c FROM check.h => 1|0, 1|1, 1|2, 1|3, 1|4, 1|5, 3|10")
+		time.Sleep(5 * time.Minute)
+		s.wantUndoError("check.h", bursts, "select them by their times")
+	})
+}
