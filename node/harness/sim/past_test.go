@@ -27,7 +27,7 @@ func TestSQLReadsThePast(t *testing.T) {
 			SQL: CREATE TABLE app.orders (id int PRIMARY KEY, who int, total int) WITH (cdc = on, fillfactor = 100)
 			SQL: SELECT * FROM app.orders AS OF SYSTEM TIME '-0s' LIMIT 0 !! keeps no history
 			SQL: ALTER TABLE app.orders SET (history = '1h')
-			SELECT cdc FROM system_schema.tables WHERE keyspace_name = 'app' => True, True
+			SELECT cdc FROM system_schema.tables WHERE keyspace_name = 'app' AND table_name IN ('orders', 'users') => True, True
 			CREATE INDEX ON app.orders (who)
 			SQL: CREATE VIEW app.large AS SELECT id FROM app.orders WHERE total > 15
 			SQL: INSERT INTO app.users VALUES (1, 'ann')

@@ -137,7 +137,10 @@ func TestUndoSkipsWhatWasWrittenSince(t *testing.T) {
 		byPosition := undo.UndoRequest{Changes: []string{c.events[len(c.events)-1].Position}}
 		s.play("UPDATE check.t SET v = 2 WHERE p = 1 AND c = 2\nDELETE FROM check.t WHERE p = 1 AND c = 3")
 		catchUp()
-		time.Sleep(5 * time.Minute) // the log no longer has the change, and the table has no tombstones
+		for range 15 { // then the log no longer has the change, and the table has no tombstones
+			time.Sleep(20 * time.Second)
+			catchUp() // or its position would expire
+		}
 		skipped := []string{"skip {p:1,c:2} v written or deleted since", "skip {p:1,c:3} v,w written or deleted since"}
 		s.wantUndo("check.t", byPosition, "restore {p:1,c:1} {v:1,w:1}", "restore {p:1,c:4} {v:4}", skipped[1],
 			"update {p:1,c:2} {w:null} {w:1} v written or deleted since")
