@@ -97,7 +97,7 @@ func followChanges(c *cli.Context, n remote.Node) (err error) {
 	case file != "" && c.IsSet("name"):
 		return usageWithHelp(c, "--name and --position-file both say where to save the position; use only one of them")
 	case file != "":
-		o.Store = consumer.FileStore(file)
+		o.Store = consumer.FileStore{Path: file, Streams: o.Streams}
 	case name != "":
 		o.Store = &consumer.TableStore{Nodes: o.Nodes, Keyspace: o.Keyspace, Table: o.Table, Name: name}
 	}

@@ -77,7 +77,7 @@ type Event struct {
 type Sink interface {
 	fmt.Stringer
 	// Send returns nil once the sink has acknowledged all events. After an error it is called again with the same
-	// events, unless the error is permanent.
+	// events or the first of them, unless the error is permanent.
 	Send(ctx context.Context, events []Event) error
 	Close()
 }
@@ -98,6 +98,11 @@ func (e *GapError) Error() string { return "the stream cannot continue without a
 type permanent struct{ error }
 
 func (p permanent) Unwrap() error { return p.error }
+
+// tooLargeError says that a sink may take fewer events.
+type tooLargeError struct{ error }
+
+var errNoAcknowledgement = fmt.Errorf("no acknowledgement within %v", sendTimeout)
 
 // isPermanent also reports true if a node has refused a request as wrong or forbidden.
 func isPermanent(err error) bool {
@@ -133,6 +138,8 @@ type run struct {
 	Options
 	delivered atomic.Int64
 	acked     atomic.Pointer[mark]
+	// limit is how many events the sink gets at a time. It shrinks if the sink cannot take them, and grows back slowly.
+	limit int
 
 	saving sync.Mutex
 	saved  string
@@ -140,7 +147,7 @@ type run struct {
 
 // Run delivers the stream until it ends, fails permanently, or ctx ends. The end of ctx is no error.
 func Run(ctx context.Context, o Options) (Summary, error) {
-	r := &run{Options: o}
+	r := &run{Options: o, limit: maxBatchEvents}
 	r.acked.Store(&mark{})
 	defer o.Sink.Close()
 	from, err := r.start(ctx)
@@ -203,12 +210,9 @@ func (r *run) deliver(ctx context.Context, batches <-chan batch) error {
 			next := <-batches
 			b = batch{next.mark, append(b.events, next.events...), b.bytes + next.bytes}
 		}
-		if len(b.events) > 0 {
-			if err := r.retry(ctx, func() error { return r.send(ctx, b.events) }); err != nil {
-				return err
-			}
+		if err := r.sendAll(ctx, b.events); err != nil {
+			return err
 		}
-		r.delivered.Add(int64(len(b.events)))
 		r.acked.Store(&b.mark)
 		if first { // it has only the position of the start
 			if err := r.retry(ctx, func() error { return r.save(ctx) }); err != nil {
@@ -220,19 +224,56 @@ func (r *run) deliver(ctx context.Context, batches <-chan batch) error {
 	return nil
 }
 
+// sendAll delivers events, in pieces if the sink requires that. It does not repeat a piece that was acknowledged.
+func (r *run) sendAll(ctx context.Context, events []Event) error {
+	for len(events) > 0 {
+		var sent int
+		err := r.retry(ctx, func() (err error) {
+			sent, err = r.sendPiece(ctx, events)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		r.delivered.Add(int64(sent))
+		events = events[sent:]
+	}
+	return nil
+}
+
+// sendPiece tries to deliver the first events, and returns their number.
+func (r *run) sendPiece(ctx context.Context, events []Event) (int, error) {
+	for {
+		n, begun := min(len(events), r.limit), time.Now()
+		err := r.send(ctx, events[:n])
+		tooLarge := errors.As(err, new(tooLargeError))
+		switch {
+		case err == nil && time.Since(begun) < slowAfter:
+			r.limit = min(r.limit+r.limit/8+1, maxBatchEvents)
+		case tooLarge || errors.Is(err, errNoAcknowledgement):
+			r.limit = max(n/2, 1)
+		}
+		if !tooLarge || n == 1 {
+			return n, err
+		}
+	}
+}
+
 // send makes one attempt.
 func (r *run) send(ctx context.Context, events []Event) error {
+	attempt := ctx
 	if _, local := r.Sink.(*Printer); !local { // a pager may wait for as long as its user likes
 		slow := time.AfterFunc(slowAfter, func() {
 			r.Say("%s is slow: it has not acknowledged %d changes after %v", r.Sink, len(events), slowAfter)
 		})
 		defer slow.Stop()
+		var cancel context.CancelFunc
+		attempt, cancel = context.WithTimeout(ctx, sendTimeout)
+		defer cancel()
 	}
-	attempt, cancel := context.WithTimeout(ctx, sendTimeout)
-	defer cancel()
 	err := r.Sink.Send(attempt, events)
 	if err != nil && attempt.Err() != nil && !isPermanent(err) {
-		err = fmt.Errorf("no acknowledgement within %v", sendTimeout)
+		err = errNoAcknowledgement
 	}
 	if err != nil {
 		return fmt.Errorf("cannot deliver to %s: %w", r.Sink, err)

@@ -143,7 +143,7 @@ func (h savedHook) Save(ctx context.Context, position string) error {
 
 func TestNowStaysTheSameAndAGapIsAnError(t *testing.T) {
 	s := newScene(t)
-	file := FileStore(filepath.Join(t.TempDir(), "position"))
+	file := FileStore{Path: filepath.Join(t.TempDir(), "position")}
 	s.db.Exec("INSERT INTO k.t (p) VALUES (1);")
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
@@ -159,7 +159,7 @@ func TestNowStaysTheSameAndAGapIsAnError(t *testing.T) {
 	if got, err := s.run(t.Context(), nil); got != "" || !errors.As(err, new(*GapError)) {
 		t.Errorf("after a gap: got %q and the error %v", got, err)
 	}
-	if err := os.WriteFile(string(file), nil, 0o600); err != nil {
+	if err := os.WriteFile(file.Path, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := s.run(t.Context(), nil); !strings.Contains(fmt.Sprint(err), "contains no position") {

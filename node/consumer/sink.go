@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"strings"
 	"time"
 )
@@ -61,8 +62,11 @@ func (*Printer) String() string { return "standard output" }
 // Close implements Sink.
 func (*Printer) Close() {}
 
-// Send implements Sink.
-func (p *Printer) Send(_ context.Context, events []Event) error {
+// writeGrace is how long a write may take after the command was interrupted.
+const writeGrace = time.Second
+
+// Send implements Sink. A write to a full pipe cannot be interrupted, so it is left to end with the process.
+func (p *Printer) Send(ctx context.Context, events []Event) error {
 	var text bytes.Buffer
 	for i := range events {
 		if p.JSON {
@@ -72,10 +76,25 @@ func (p *Printer) Send(_ context.Context, events []Event) error {
 		}
 		text.WriteByte('\n')
 	}
-	if _, err := p.Out.Write(text.Bytes()); err != nil {
-		return permanent{err}
+	written := make(chan error, 1)
+	go func() {
+		_, err := p.Out.Write(text.Bytes())
+		if err != nil {
+			err = permanent{err}
+		}
+		written <- err
+	}()
+	select {
+	case err := <-written:
+		return err
+	case <-ctx.Done():
 	}
-	return nil
+	select {
+	case err := <-written:
+		return err
+	case <-time.After(writeGrace):
+		return ctx.Err()
+	}
 }
 
 var opNames = map[string]string{"c": "INSERT", "u": "UPDATE", "d": "DELETE", "t": "TRUNCATE", "r": "SNAPSHOT"}
@@ -91,10 +110,15 @@ func summarize(out *bytes.Buffer, e *Event) {
 	labels := []string{"", "", "elements ", "range ", "ttl "}
 	for i, part := range []json.RawMessage{c.Before, c.After, c.Elements, c.Range, c.TTL} {
 		if len(part) > 0 && string(part) != "null" {
-			fmt.Fprintf(out, "  %s%s", labels[i], part)
+			fmt.Fprintf(out, "  %s%s", labels[i], terminalControls.ReplaceAllFunc(part, escapeRune))
 		}
 	}
 }
+
+// terminalControls are the control characters that JSON leaves as they are.
+var terminalControls = regexp.MustCompile(`[\x7f-\x9f]`)
+
+func escapeRune(text []byte) []byte { return fmt.Appendf(nil, `\u%04x`, bytes.Runes(text)[0]) }
 
 // untrusted makes the error of a certificate that cannot be verified permanent.
 func untrusted(err error) error {

@@ -3,6 +3,7 @@ package consumer
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -40,6 +41,7 @@ func newSource(o *Options, from string) *source { return &source{Options: o, fro
 
 // follow reads until the stream ends, or cannot continue.
 func (s *source) follow(ctx context.Context, out chan<- batch) error {
+	var gap error // the next node may only say that the table or its log does not exist
 	for failures, refusals := 0, 0; ; {
 		node, count := s.Nodes.pick()
 		before := s.lines
@@ -51,20 +53,20 @@ func (s *source) follow(ctx context.Context, out chan<- batch) error {
 			return ctx.Err()
 		}
 		if s.lines > before {
-			failures, refusals = 0, 0
+			failures, refusals, gap = 0, 0, nil
 		}
 		refusal, refused := errors.AsType[*remote.Refusal](err)
 		s.answered = s.answered || refused
 		s.Nodes.leave(node)
+		if refused && refusal.Status == http.StatusGone {
+			gap = &GapError{strings.TrimSuffix(refusal.Detail, ". Start again with from=snapshot")}
+		}
 		if isPermanent(err) {
 			// A node that has just started may not know the table or the role yet, so a second one has to agree.
 			if refusals++; refusals < min(2, count) {
 				continue
 			}
-			if refused && refusal.Status == http.StatusGone {
-				return &GapError{strings.TrimSuffix(refusal.Detail, ". Start again with from=snapshot")}
-			}
-			return err
+			return cmp.Or(gap, err)
 		}
 		if failures++; !s.answered && failures >= count {
 			return err // probably a wrong address

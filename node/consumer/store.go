@@ -1,6 +1,7 @@
 package consumer
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -23,27 +24,36 @@ type Store interface {
 	Save(ctx context.Context, position string) error
 }
 
-// FileStore is the path of a file with a position.
-type FileStore string
+// FileStore is a file with a position. A position says nothing about the streams that were not read, so the file
+// also has Options.Streams, if there are any.
+type FileStore struct{ Path, Streams string }
 
-func (f FileStore) String() string { return "the file " + string(f) }
+const streamsLabel = " streams "
+
+func (f FileStore) String() string { return "the file " + f.Path }
 
 // Load implements Store.
 func (f FileStore) Load(context.Context) (string, error) {
-	text, err := os.ReadFile(string(f))
+	text, err := os.ReadFile(f.Path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", nil
 	}
-	position := strings.TrimSpace(string(text))
+	position, streams, _ := strings.Cut(strings.TrimSpace(string(text)), streamsLabel)
 	if err == nil && (position == "" || strings.Trim(position, "-0123456789abcdefghijklmnopqrstuv") != "") {
 		return "", errors.New("it contains no position; delete it to start again, or name another file")
+	}
+	if err == nil && streams != f.Streams {
+		return "", fmt.Errorf("it was saved for other --streams (%s); use those, or name another file", cmp.Or(streams, "all"))
 	}
 	return position, err
 }
 
 // Save implements Store. A crash leaves the old position or the new one.
 func (f FileStore) Save(_ context.Context, position string) error {
-	file, err := os.Create(string(f) + ".part")
+	if f.Streams != "" {
+		position += streamsLabel + f.Streams
+	}
+	file, err := os.Create(f.Path + ".part")
 	if err != nil {
 		return permanent{err}
 	}
@@ -51,7 +61,7 @@ func (f FileStore) Save(_ context.Context, position string) error {
 	if err = errors.Join(err, file.Sync(), file.Close()); err != nil {
 		return err
 	}
-	return os.Rename(file.Name(), string(f))
+	return os.Rename(file.Name(), f.Path)
 }
 
 // PositionsTable is the table of a TableStore. It is in the keyspace of the table that is followed, so it has the same

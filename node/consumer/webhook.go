@@ -63,19 +63,16 @@ func (w *webhook) Name() string {
 // Close implements Sink.
 func (w *webhook) Close() { w.client.CloseIdleConnections() }
 
-// Send implements Sink. It halves a batch that is too large for the receiver.
+// Send implements Sink.
 func (w *webhook) Send(ctx context.Context, events []Event) error {
 	status, header, err := w.post(ctx, events)
 	if err != nil || status/100 == 2 {
 		return err
 	}
-	if half := len(events) / 2; status == http.StatusRequestEntityTooLarge && half > 0 {
-		if err := w.Send(ctx, events[:half]); err != nil {
-			return err
-		}
-		return w.Send(ctx, events[half:])
-	}
 	err = fmt.Errorf("it responded with %d %s", status, http.StatusText(status))
+	if status == http.StatusRequestEntityTooLarge {
+		err = tooLargeError{err}
+	}
 	if !passes(status) {
 		return permanent{fmt.Errorf("%w. Correct the URL, the login or the receiver, and run the command again to resume", err)}
 	}

@@ -25,7 +25,7 @@ func Advice(err error, usesTLS bool) string {
 		if plain {
 			return "; the source does not use TLS: leave out --source-tls and --source-ca"
 		}
-	case says("--tls-"), says("--source-"):
+	case says("--tls-"), says("--source-"), says("--sink-tls-"):
 	case noLogin:
 		return "; log in with --user NAME, or set NODEDB_USERNAME and NODEDB_PASSWORD"
 	case untrusted:
