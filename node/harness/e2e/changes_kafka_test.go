@@ -109,8 +109,9 @@ func (k *kafkaBroker) copyOf(t *testing.T, topic string, changes int) (rows []st
 	for ctx, taken := deadline(t, 4*wait), 0; taken < changes; {
 		fetched := reader.PollFetches(ctx)
 		if ctx.Err() != nil {
-			t.Fatalf("the topic %s has %d changes, want %d", topic, taken, changes)
+			t.Fatalf("the topic %s has %d changes, want %d; the broker wrote:\n%s", topic, taken, changes, k.output())
 		}
+		fetched.EachError(func(_ string, partition int32, err error) { t.Logf("reading %s/%d: %v", topic, partition, err) })
 		fetched.EachRecord(func(r *kgo.Record) {
 			var e changeEvent
 			var raw struct{ Key json.RawMessage }
