@@ -29,6 +29,11 @@ func ReadCDC(ctx context.Context, service *changes.Service, read *exec.CDCRead) 
 	if read.Until == math.MaxInt64 {
 		read.Until = now
 	}
+	// A window may begin before a table's first log, because the libraries start some time before now.
+	if len(read.Windows) > 0 && read.Base.LogDeleted && read.Since != math.MinInt64 && read.Since < log.Began {
+		began := time.UnixMicro(log.Began).UTC().Format(time.RFC3339Nano)
+		return cdcError(read, &GoneError{fmt.Errorf("the change log was deleted, and began again at %s", began)})
+	}
 	beginning := changes.Beginning(log).Time
 	if len(read.Windows) == 0 || read.Until <= beginning {
 		return nil
@@ -101,6 +106,20 @@ func awaitWindow(ctx context.Context, service *changes.Service, read *exec.CDCRe
 	}
 }
 
+// passTruncation fails a read that names its start: that is a consumer's, and the libraries ignore warnings.
+func passTruncation(read *exec.CDCRead, at int64) error {
+	what := fmt.Errorf("%s.%s was truncated at about %s, which ScyllaDB's format has no row for",
+		read.Base.Keyspace, read.Base.Name, time.UnixMicro(at).UTC().Format(time.RFC3339))
+	if read.Since != math.MinInt64 {
+		return &GoneError{what}
+	}
+	if read.Warn != nil {
+		read.Warn(what.Error())
+		read.Warn = nil // once is enough
+	}
+	return nil
+}
+
 // readWindow emits the rows of one stream after a time. It reports false if the reader wants no more.
 //
 // A change's cdc$time is its time in the log, and its number among the stream's changes of that microsecond. A position
@@ -122,10 +141,10 @@ func readWindow(ctx context.Context, service *changes.Service, read *exec.CDCRea
 			if _, err := m.Decode(event.Mutation); err != nil {
 				return false, err
 			}
-			if event.Truncates && read.Warn != nil {
-				read.Warn(fmt.Sprintf("%s.%s was truncated at about %s, which ScyllaDB's format has no row for",
-					read.Base.Keyspace, read.Base.Name, time.UnixMicro(event.Time).UTC().Format(time.RFC3339)))
-				read.Warn = nil // once is enough
+			if event.Truncates {
+				if err := passTruncation(read, event.Time); err != nil {
+					return false, err
+				}
 			}
 			if cdcStreams.StreamOf(m.Token) != stream {
 				continue

@@ -187,7 +187,7 @@ func (e *edit) followLogOptions(t *Table, setsCDC bool) error {
 	case !want.enabled && setsCDC && keep > 0:
 		return about("WITH cdc", badOption("History requires the change log: set history = 'off' too"))
 	case keep == 0 && (!want.enabled || t.Log == nil && !setsCDC):
-		t.Log = nil
+		t.Log, t.LogDeleted = nil, t.LogDeleted || t.Log != nil
 		return nil
 	case keep == 0 && t.WhyNotTransactional() != "" && t.Options.Option(OptionCDC) == "true":
 		return nil // earlier releases accepted this; the statement gets a warning
@@ -298,7 +298,7 @@ func (r *reader) changeLog(t *Table, l *ChangeLog) {
 func (c *Catalog) hasChangeLog() bool {
 	for _, k := range c.Keyspaces {
 		for _, t := range k.Tables {
-			if t.Log != nil {
+			if t.Log != nil || t.LogDeleted {
 				return true
 			}
 		}

@@ -49,10 +49,12 @@ type tableMore struct {
 	Building []string   `msgpack:",omitempty"` // from version 11 on
 	Log      *ChangeLog `msgpack:",omitempty"` // from version 12 on
 	Ordered  *Ordered   `msgpack:",omitempty"` // from version 12 on
+
+	LogDeleted bool `msgpack:",omitempty"` // from version 12 on
 }
 
 func (t *Table) more() (m tableMore, some bool) {
-	m = tableMore{Compact: t.Compact, Views: append([]*View(nil), t.Views...), Dropped: t.Dropped, Log: t.Log}
+	m = tableMore{Compact: t.Compact, Views: append([]*View(nil), t.Views...), Dropped: t.Dropped, Log: t.Log, LogDeleted: t.LogDeleted}
 	for _, c := range t.Columns {
 		if !c.none() {
 			m.Rules = append(m.Rules, ColumnRules{Column: c.Name, Rules: c.Rules})
@@ -62,7 +64,8 @@ func (t *Table) more() (m tableMore, some bool) {
 	if m.Ordered = t.Ordered; m.Ordered != nil {
 		return m, true
 	}
-	return m, m.Log != nil || m.MigratingSince != 0 || len(m.Unique)+len(m.Building) > 0 || m.Compact || len(m.Rules)+len(m.Views)+len(m.Dropped) > 0
+	return m, m.Log != nil || m.LogDeleted || m.MigratingSince != 0 || len(m.Unique)+len(m.Building) > 0 || m.Compact ||
+		len(m.Rules)+len(m.Views)+len(m.Dropped) > 0
 }
 
 func (k *Keyspace) hasMore() bool {
@@ -97,7 +100,7 @@ func (r *reader) tableMore(t *Table) {
 	r.packed("views and rules", &m)
 	t.Compact, t.Views = m.Compact, m.Views
 	t.setDropped(m.Dropped)
-	t.MigratingSince = m.MigratingSince
+	t.MigratingSince, t.LogDeleted = m.MigratingSince, m.LogDeleted
 	r.uniques(t, m.Unique)
 	r.building(t, m.Building)
 	r.changeLog(t, m.Log)

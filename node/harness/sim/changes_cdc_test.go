@@ -125,3 +125,45 @@ func TestCDCWindowIsCompleteOrAnError(t *testing.T) {
 		s.play(read(0) + " !! without a gap\nSELECT count(*) FROM check.e_scylla_cdc_log => 0")
 	})
 }
+
+func TestCDCWindowOverATruncationOrADeletedLogIsAnError(t *testing.T) {
+	tell(t, 3, 1<<20, func(s story) {
+		const all = "SELECT p FROM check.e_scylla_cdc_log"
+		since := func(start time.Time) string {
+			time.Sleep(100 * time.Millisecond)
+			return all + " WHERE " + cdcWindow(start, time.Now())
+		}
+		later := func() time.Time {
+			time.Sleep(time.Minute)
+			now := time.Now()
+			time.Sleep(100 * time.Millisecond)
+			return now
+		}
+		begun := time.Now().Add(-time.Hour)
+		s.play(`
+			CREATE TABLE check.e (p int PRIMARY KEY)
+			ALTER TABLE check.e WITH cdc = true
+			INSERT INTO check.e (p) VALUES (1)`)
+		s.play(since(begun) + " => 1")
+
+		s.play("TRUNCATE check.e")
+		truncated := later()
+		s.play("INSERT INTO check.e (p) VALUES (2)\nINSERT INTO check.e (p) VALUES (3)")
+		s.play(since(begun) + " !! was truncated")
+		s.play(since(truncated) + " => 2, 3")
+		if got := s.paged(all, 1); len(got) != 3 {
+			t.Errorf("without a window, the pages have %q", got)
+		}
+
+		s.play(`
+			ALTER TABLE check.e WITH cdc = false
+			INSERT INTO check.e (p) VALUES (4)`)
+		ended := since(truncated)
+		later()
+		s.play("ALTER TABLE check.e WITH cdc = true")
+		again := later()
+		s.play("INSERT INTO check.e (p) VALUES (5)")
+		s.play(ended + " !! began again\n" + since(truncated) + " !! began again")
+		s.play(since(again) + " => 5\n" + all + " => 5")
+	})
+}

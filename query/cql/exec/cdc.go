@@ -20,6 +20,8 @@ type CDCRead struct {
 	Table *schema.Table
 	// Windows are read in this order. Each has the changes of one stream from a time on.
 	Windows []CDCWindow
+	// Since is the time at which the WHERE clause begins, in microseconds. math.MinInt64: it names none.
+	Since int64
 	// Until is the time of the last changes, in microseconds. math.MaxInt64: now.
 	Until int64
 	// Emit gets each row, in the order of Table's columns, with its write timestamp. It returns false to stop.
@@ -88,6 +90,7 @@ func (w *walk) cdcWindows(read *CDCRead) error {
 	if read.Until = math.MaxInt64; len(between) > 0 {
 		from, read.Until = cdcTime(between[0].Start, from), cdcTime(between[len(between)-1].End, read.Until)
 	}
+	read.Since = from
 	var named []plan.Partition
 	if where.Keys != nil {
 		if named, err = where.Partitions(env); err != nil {
