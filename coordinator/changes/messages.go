@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/limits"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // step is what a request asks for. Only append to this list: it is on the wire.
@@ -27,6 +28,7 @@ const (
 	stepRead                   // return the outbox up to Bound
 	stepDelete                 // delete IDs from the outbox
 	stepCopy                   // return the outbox after Watermark, to a node that takes a range over
+	stepClock                  // report the clock
 )
 
 // request is the body of rpc.VerbChanges, in MessagePack. The field names are on the wire.
@@ -46,6 +48,7 @@ type request struct {
 type reply struct {
 	Epoch      uint64
 	Floor      int64
+	Clock      int64
 	Oldest     int64 // of the open rounds
 	SeenRounds bool
 	Largest    int                // the size of the largest entry that stepRead may return
@@ -135,6 +138,24 @@ func (s *Service) askAll(ctx context.Context, nodes []*vnodes.Node, r request, t
 	return replies, errors.Join(errs...)
 }
 
+// Now returns a time after all acknowledged writes to a table with a log. This node's clock alone may be behind those
+// that dated them, so it is raised to the clocks of the nodes that answer.
+func (s *Service) Now(ctx context.Context, log *schema.ChangeLog) int64 {
+	if p, err := openPartition(s.Coordinator, replica.Stream{Log: log.Storage}); err == nil {
+		var live []*vnodes.Node
+		for _, n := range p.view.Ring.Nodes() {
+			if s.Cluster.Alive(n.ID) {
+				live = append(live, n)
+			}
+		}
+		replies, _ := s.askAll(ctx, live, p.request(stepClock), askTimeout) // a quorum has seen each write
+		for _, a := range replies {
+			_ = s.Clock.Update(a.Clock) // a node whose clock is far ahead dates no writes
+		}
+	}
+	return s.Clock.Now()
+}
+
 func (s *Service) handle(in *rpc.Inbound) {
 	r := new(request)
 	if err := msgpack.Unmarshal(in.Body, r); err != nil || len(r.IDs)%row.ChangeIDBytes != 0 {
@@ -210,6 +231,8 @@ func (s *Service) answer(r *request) (out *reply, err error) {
 	case stepCopy:
 		out.Floor = max(s.Replica.RaiseFloor(r.Stream, 0), s.lagging(s.Clock.Now()))
 		out.New, err = s.Replica.ReadOutbox(r.Stream, r.Watermark, endOfLog.ID, maxBatchBytes)
+	case stepClock:
+		out.Clock = s.Clock.Now()
 	default:
 		err = fmt.Errorf("unknown step %d of a change log", r.Step)
 	}

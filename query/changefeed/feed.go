@@ -127,7 +127,7 @@ func Open(ctx context.Context, x *exec.Executor, service *changes.Service, t *sc
 	if n := len(f.streams); n > 0 && (f.streams[0] < 0 || f.streams[n-1] >= t.Log.Streams) {
 		return nil, invalid("stream: the log of %s.%s has the streams 0 to %d", t.Keyspace, t.Name, t.Log.Streams-1)
 	}
-	now := x.Cluster().Timestamp()
+	now := service.Now(ctx, t.Log)
 	err := f.parseFrom(ctx, r.From, now)
 	if err == nil && r.To != "" {
 		// The position may come from a node whose clock is ahead.

@@ -1,7 +1,7 @@
 // The live changes of a table: each kind, markup in values, a pause, a restart of the node, and a deleted log.
 import assert from 'node:assert/strict';
 
-export default async function ({page, errors, hosts, start, kill, execute, see, open, inspect}) {
+export default async function ({page, errors, start, kill, execute, see, open, inspect}) {
   const markup = '<img src=x onerror=alert(1)>';
   await execute(`CREATE TABLE nyc.seats (flight text, seat int, passenger text, miles bigint, meals set<text>,
     PRIMARY KEY (flight, seat)) WITH cdc = true`);

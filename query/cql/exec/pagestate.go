@@ -188,6 +188,6 @@ func statementHash(text uint64, env *plan.Env) uint64 {
 		b = binary.BigEndian.AppendUint64(b, uint64(n))
 		b = append(b, v...)
 	}
-	d.Write(b)
+	_, _ = d.Write(b) // a digest takes everything
 	return d.Sum64()
 }

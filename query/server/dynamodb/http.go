@@ -53,9 +53,9 @@ func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	switch {
 	case headerBytes(r) > maxHeaderBytes:
-		refuse(w, failf(badRequest, "The request's headers may have %d bytes at most", maxHeaderBytes))
+		_ = refuse(w, failf(badRequest, "The request's headers may have %d bytes at most", maxHeaderBytes))
 	case !s.requiresLogin() && s.AllowsHost != nil && !s.AllowsHost(r.Host):
-		refuse(w, failf(accessDenied, "The host name %.100q is not allowed: connect by IP address or localhost, or add the name "+
+		_ = refuse(w, failf(accessDenied, "The host name %.100q is not allowed: connect by IP address or localhost, or add the name "+
 			"to this node's http_allowed_hosts setting", r.Host))
 	case r.URL.Path != "/":
 		http.NotFound(w, r)

@@ -122,7 +122,7 @@ func (c *call) getShardIterator(r *iteratorRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	switch now := c.exec.Cluster().Timestamp(); kind {
+	switch now := c.streamTime(it.t); kind {
 	case latest:
 		it.from = behind(now)
 	case at, after:
@@ -177,7 +177,7 @@ func (c *call) getRecords(r *recordsRequest) (any, error) {
 	if batch.closed {
 		return fields{"Records": batch.records}, nil
 	}
-	return fields{"Records": batch.records, "NextShardIterator": batch.iterator.String()}, nil
+	return fields{"Records": batch.records, "NextShardIterator": batch.String()}, nil
 }
 
 func logError(err error) error {

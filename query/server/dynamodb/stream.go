@@ -54,10 +54,18 @@ func (t *table) enabledStream() *stream {
 	return nil
 }
 
+// streamTime returns a time after all acknowledged writes to a table, which may be nil.
+func (c *call) streamTime(t *table) int64 {
+	if cluster, ok := c.exec.Cluster().(interface{ Changes() *changes.Service }); ok && t != nil && t.Log != nil {
+		return cluster.Changes().Now(c.ctx, t.Log)
+	}
+	return c.exec.Cluster().Timestamp()
+}
+
 // enableStream adds a stream to the settings, and returns the options that it requires. t is nil in CreateTable.
 func (c *call) enableStream(t *table, s *settings, spec *streamSpecification) (options []string, _ error) {
 	view, err := required("StreamViewType", spec.StreamViewType, keysOnly, newImage, oldImage, bothImages)
-	added := stream{View: view, Began: c.exec.Cluster().Timestamp(), First: t == nil || t.Log == nil}
+	added := stream{View: view, Began: c.streamTime(t), First: t == nil || t.Log == nil}
 	switch {
 	case err != nil:
 		return nil, err
@@ -84,7 +92,7 @@ func (c *call) disableStream(t *table, s *settings) error {
 		return invalid("Table %s has no stream to disable", t.name)
 	}
 	last := &s.Streams[len(s.Streams)-1]
-	last.Ended = max(c.exec.Cluster().Timestamp(), last.Began)
+	last.Ended = max(c.streamTime(t), last.Began)
 	return nil
 }
 

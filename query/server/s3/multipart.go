@@ -92,10 +92,11 @@ func (r *request) storePart(upload *objectstore.Record, n int, b *body) (*object
 	kept := cmp.Or(checksumOf(upload).algorithm, b.declared.algorithm)
 	b.digests.add(kept)
 	content, err := r.bucket.StagePart(r.ctx, r.key, b, b.size)
-	defer content.Close(r.ctx)
 	if err != nil {
+		content.Close(r.ctx) // it may have written chunks
 		return nil, err
 	}
+	defer content.Close(r.ctx)
 	part := &objectstore.Record{Number: n, ETag: b.etag(), Checksum: b.digests.sum(kept).String()}
 	var sum []byte
 	if kept != nil {

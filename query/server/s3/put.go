@@ -80,10 +80,11 @@ func (r *request) store(b *body, attributes objectstore.Attributes) (*objectstor
 		return nil, err
 	}
 	content, err := r.bucket.Stage(r.ctx, r.key, b, b.size)
-	defer content.Close(r.ctx)
 	if err != nil {
+		content.Close(r.ctx) // it may have written chunks
 		return nil, err
 	}
+	defer content.Close(r.ctx)
 	object := &objectstore.Record{Attributes: attributes, ETag: b.etag(), Checksum: b.checksum().String()}
 	return object, r.bucket.Put(r.ctx, object, content, condition)
 }

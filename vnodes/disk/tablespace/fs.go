@@ -134,7 +134,7 @@ func (f *FS) CreateIn(tablespace, name string, c vfs.DiskWriteCategory) (vfs.Fil
 	if err != nil {
 		return nil, err
 	}
-	file, err := f.FS.Create(path, c)
+	file, err := f.Create(path, c)
 	if err != nil {
 		return nil, err
 	}

@@ -58,7 +58,7 @@ func (f *FS) Move(name, tablespace string, pace func(bytes int) error) error {
 
 // copy makes a durable copy, which gets its name only when it is complete.
 func (f *FS) copy(source io.Reader, to string, pace func(int) error) error {
-	file, err := f.FS.Create(to+copySuffix, vfs.WriteCategoryUnspecified)
+	file, err := f.Create(to+copySuffix, vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return err
 	}
@@ -76,7 +76,7 @@ func (f *FS) copy(source io.Reader, to string, pace func(int) error) error {
 	if err = errors.Join(err, file.Close()); err != nil {
 		return err
 	}
-	if err := f.FS.Rename(to+copySuffix, to); err != nil {
+	if err := f.Rename(to+copySuffix, to); err != nil {
 		return err
 	}
 	return disk.SyncDir(f.FS, f.PathDir(to))
