@@ -56,7 +56,7 @@ func (t *table) enabledStream() *stream {
 
 // streamTime returns a time after all acknowledged writes to a table, which may be nil.
 func (c *call) streamTime(t *table) int64 {
-	if cluster, ok := c.exec.Cluster().(interface{ Changes() *changes.Service }); ok && t != nil && t.Log != nil {
+	if cluster, ok := c.exec.Cluster().(logged); ok && t != nil && t.Log != nil {
 		return cluster.Changes().Now(c.ctx, t.Log)
 	}
 	return c.exec.Cluster().Timestamp()
