@@ -23,7 +23,7 @@ import (
 
 const (
 	// roundPause is the pause between the rounds of a busy stream, and retryPause that after a round that failed.
-	roundPause = 150 * time.Millisecond
+	roundPause = 250 * time.Millisecond
 	retryPause = 500 * time.Millisecond
 	// maxFailures is the number of failed rounds after which a node waits to be asked again.
 	maxFailures = 4

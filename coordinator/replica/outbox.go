@@ -199,7 +199,7 @@ func (r *Replica) findLowest(s Stream) (*outboxStream, error) {
 	defer part.scanning.Unlock()
 	var before int64
 	r.outbox.with(s, func(*outboxStream) {
-		if part.added.Compare(part.low) < 0 && !fault.Planted("changes/late-entries-not-scanned") {
+		if part.added.Compare(part.low) < 0 && !fault.Planted("replica/late-entries-not-scanned") {
 			part.low = part.added
 		}
 		part.added, before = noEntry, part.bytes

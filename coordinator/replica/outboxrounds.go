@@ -39,7 +39,7 @@ func (r *Replica) promiseLogged(view *coordinator.View, name string, m *coordina
 			r.outbox.firstFloor = r.Clock.Now()
 		}
 		floor = max(part.floor, r.outbox.firstFloor)
-		if int64(m.Ballot.Time) > floor || fault.Planted("changes/ballots-below-the-floor") {
+		if int64(m.Ballot.Time) > floor || fault.Planted("replica/ballots-below-the-floor") {
 			floor = 0
 			part.noteRound(name, int64(m.Ballot.Time), m.Ballot)
 		}
@@ -117,7 +117,7 @@ func (r *Replica) findRounds(t *schema.Table, s Stream, after int64) error {
 	part := r.outbox.with(s, func(*outboxStream) {})
 	part.scanning.Lock()
 	defer part.scanning.Unlock()
-	if part.foundRounds || fault.Planted("changes/rounds-forgotten-by-a-restart") {
+	if part.foundRounds || fault.Planted("replica/rounds-forgotten-by-a-restart") {
 		return nil
 	}
 	tokens := t.Log.Tokens(s.Index)

@@ -315,7 +315,7 @@ func (r *Replica) apply(m *coordinator.WriteMessage, ms []row.Mutation, done fun
 	}
 	ms = above(view, ms, func(h row.Horizon, admitted uint64) int64 { return floorOf(m, h, admitted) })
 	q := queued{ms: ms, admitted: admitted, m: m, done: done}
-	if !m.Background || !fault.Planted("changes/hints-skip-the-outbox") {
+	if !m.Background || !fault.Planted("replica/hints-skip-the-outbox") {
 		q.outbox = appendOutbox(nil, view, ms)
 	}
 	if err := r.outbox.admit(q.outbox); err != nil {

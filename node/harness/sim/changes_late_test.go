@@ -189,7 +189,8 @@ func TestAnLWTOfASlowClockIsNotLate(t *testing.T) {
 		c := s.follow()
 		s.machines[0].skew.Store(int64(-4 * time.Second))
 		time.Sleep(5 * time.Second)
-		s.net.Partition([]string{ip(1)}, []string{ip(2), ip(3)})
+		// Each of these would raise its clock.
+		s.net.Deafen(ip(1), rpc.VerbChanges, rpc.VerbRead, rpc.VerbWrite, rpc.VerbPaxosPrepare, rpc.VerbPaxosAccept, rpc.VerbPaxosCommit)
 		c.mustCatchUp(2)
 		s.net.HealAll()
 		s.net.Deafen(ip(1), rpc.VerbChanges)
