@@ -74,6 +74,13 @@ func (c *tableCopy) count() int {
 	return c.taken
 }
 
+// updates counts the values that have come from the log, and not from the snapshot.
+func (c *tableCopy) updates() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.values)
+}
+
 // live returns the rows as SELECT p, c, v shows them.
 func (c *tableCopy) live() (rows []string) {
 	c.mu.Lock()
@@ -207,6 +214,7 @@ func TestConsumerBuildsAnExactCopy(t *testing.T) {
 	stop := writeChanges(c)
 	defer stop()
 
+	const killsInSnapshot = 5 // at most; the others wait for new entries of the log
 	var down *cluster.Node
 	for round := range *consumerKills {
 		goal := copied.count() + 1 + rand.IntN(500)
@@ -222,6 +230,10 @@ func TestConsumerBuildsAnExactCopy(t *testing.T) {
 			start(t, c, c.Plan())
 		}
 		consumer.await(t, func() string { return not(copied.count() >= goal, fmt.Sprint("changes in round ", round)) })
+		if round >= killsInSnapshot {
+			updates := copied.updates() + 1 + rand.IntN(200)
+			consumer.await(t, func() string { return not(copied.updates() >= updates, fmt.Sprint("updates in round ", round)) })
+		}
 		consumer.kill()
 		consumer = startBackground(t, log, nil, args...)
 	}
