@@ -78,6 +78,7 @@ type blockDisk struct {
 		sync.Mutex
 		ranges  map[blockKey]map[string]*storedBlock // by the key without after, then by after
 		bytes   int64
+		writing int64     // reserved for files that are being written
 		refused time.Time // when a block was last not stored
 	}
 }
@@ -227,7 +228,7 @@ func (d *blockDisk) store(h blockHeader, columns []encodedColumn) *storedBlock {
 	h.id = rand.Uint64()
 	b := &storedBlock{blockHeader: h}
 	b.touch()
-	if f, ok := d.write(&h, columns); !ok || !d.add(b, f, true) {
+	if !d.write(b, columns, true) {
 		return nil
 	}
 	return b
@@ -236,19 +237,18 @@ func (d *blockDisk) store(h blockHeader, columns []encodedColumn) *storedBlock {
 // extend adds columns to a block, if there is room.
 func (d *blockDisk) extend(b *storedBlock, columns []encodedColumn) {
 	b.touch()
-	if f, ok := d.write(&b.blockHeader, columns); ok {
-		d.add(b, f, false)
-	}
+	d.write(b, columns, false)
 }
 
-// write makes a file, if there is room.
-func (d *blockDisk) write(h *blockHeader, columns []encodedColumn) (f blockFile, ok bool) {
+// write makes a file and adds it to a block, if there is room.
+func (d *blockDisk) write(b *storedBlock, columns []encodedColumn, isNew bool) (ok bool) {
 	if !d.accepts() {
-		return f, false
+		return false
 	}
-	header := appendBlockHeader(nil, h, columns)
+	header := appendBlockHeader(nil, &b.blockHeader, columns)
 	_, f, err := parseBlockHeader(header[blockFilePrefix:])
 	if ok = err == nil && d.makeRoom(f.charge()); ok {
+		defer d.endWriting(f.charge())
 		f.name = d.FS.PathJoin(d.Dir, strconv.FormatUint(d.number.Add(1), 10))
 		if err = d.FS.MkdirAll(d.Dir, 0o700); err == nil {
 			err = writeBlockFile(d.FS, f.name, header, columns)
@@ -262,10 +262,10 @@ func (d *blockDisk) write(h *blockHeader, columns []encodedColumn) (f blockFile,
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		d.mu.refused = time.Now()
-		return f, false
+		return false
 	}
 	d.writtenBytes.Add(float64(f.bytes))
-	return f, true
+	return d.add(b, f, isNew)
 }
 
 // excess is the number of bytes by which the files, and some more, are above the limit.
@@ -276,12 +276,24 @@ func (d *blockDisk) excess(more int64) int64 {
 }
 
 // makeRoom evicts only blocks that are out of use. A table that is larger than the limit therefore keeps the blocks
-// that it has, instead of replacing them all in every scan.
+// that it has, instead of replacing them all in every scan. The room is reserved until endWriting.
 func (d *blockDisk) makeRoom(bytes int64) bool {
 	if excess := d.excess(bytes); excess > 0 && bytes <= d.Bytes {
 		d.evict(excess+d.Bytes/32, evictAfter)
 	}
-	return d.excess(bytes) <= 0
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.mu.bytes+d.mu.writing+bytes > d.Bytes {
+		return false
+	}
+	d.mu.writing += bytes
+	return true
+}
+
+func (d *blockDisk) endWriting(bytes int64) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.mu.writing -= bytes
 }
 
 // evict frees some bytes, if blocks that were unused for long enough have them.
