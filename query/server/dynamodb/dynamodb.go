@@ -141,7 +141,7 @@ func (c *call) allow(t *table, may schema.Permissions) error {
 	if !slices.Contains(c.plan.Tables, t.Table) {
 		c.plan.Tables = append(c.plan.Tables, t.Table)
 	}
-	return c.Engine.AllowItems(c.session, &c.plan)
+	return c.Engine.CheckPlan(c.session, &c.plan)
 }
 
 // mayRead reports whether the role may read a table. It records nothing.

@@ -127,7 +127,7 @@ func (c *call) run(r *http.Request, name string) (_ []byte, err error) {
 	c.plan.Kind, c.plan.Body = name, auditedAs[op.kind]
 	result, err := op.run(c, c.body)
 	if op.kind != metrics.OpSchema { // those are audited as the statements that they run
-		c.Engine.AuditItems(c.session, &c.plan, auditError(err))
+		c.Engine.AuditPlan(c.session, &c.plan, auditError(err))
 	}
 	if o, isObject := result.(object); err == nil && isObject {
 		return o.close(), nil
