@@ -117,11 +117,13 @@ func (s *Store) appendSome(p *peer, batch []queued) (n int, err error) {
 		return 0, err
 	}
 	size := p.active.size
-	var buf []byte
 	for n < len(batch) && (n == 0 || size+int64(len(batch[n].record)) <= s.o.Segment) {
-		buf = append(buf, batch[n].record...)
 		size += int64(len(batch[n].record))
 		n++
+	}
+	buf := make([]byte, 0, size-p.active.size)
+	for _, q := range batch[:n] {
+		buf = append(buf, q.record...)
 	}
 	if err := s.appendSynced(p, buf); err != nil {
 		return 0, err

@@ -32,6 +32,10 @@ const (
 	maxPooledOps = 1024
 )
 
+// keepBatchBuffer has Pebble reuse the buffer of a batch of a little over 1 MiB, which is what a full burst of writes or
+// one large row makes.
+var keepBatchBuffer = pebble.WithMaxRetainedSizeBytes(2 << 20)
+
 // pendingSync is a write that is visible, not yet durable; or who waits for those before it.
 type pendingSync struct {
 	write *write // nil: none
@@ -174,7 +178,7 @@ func (e *Engine) prepare(w *write, ms []row.Mutation, points ...series.Batch) (f
 // encode adds a mutation's merge operands to the batch.
 func (e *Engine) encode(w *write, t *table, m *row.Mutation) error {
 	if w.batch == nil {
-		w.batch = e.db.NewBatch()
+		w.batch = e.db.NewBatch(keepBatchBuffer)
 	}
 	w.logRowSize(t, m.Token)
 	w.prefix = t.appendHeaderPrefix(w.prefix[:0], m.Token, m.Key)

@@ -75,7 +75,11 @@ func (d *directReads) start(e *Engine, o *Options) {
 func (d *directReads) Get(key []byte) ([]byte, io.Closer, error) {
 	list := d.listFor(key)
 	if list == nil {
-		return d.e.db.Get(key)
+		value, closer, err := d.e.db.Get(key)
+		if len(value) >= blockBytes { // it has cost the block cache as much as that many small rows
+			d.stale.Add(int64(len(value) / blockBytes))
+		}
+		return value, closer, err
 	}
 	l := d.lookups.Get().(*lookup)
 	ok := d.search(list, key, l)

@@ -23,7 +23,7 @@ import (
 
 const (
 	// maxDirectBlock is the largest block of rows that is read directly, in bytes. It bounds the reused buffers.
-	maxDirectBlock = 64 << 10
+	maxDirectBlock = 2 << 20
 	// maxMetaBlock is the same for a block of the index, or a filter.
 	maxMetaBlock = 16 << 20
 	// maxTokenBlocks is how many blocks are searched for a key. The index knows only tokens, so rows of larger
@@ -302,7 +302,7 @@ func (b *blockBuffers) readBlock(f vfs.File, h block.Handle, checksum block.Chec
 // alignedBytes returns n bytes, in buf if they fit. Pebble's decoders need the alignment of Go's larger allocations.
 func alignedBytes(buf []byte, n int) []byte {
 	if n > cap(buf) {
-		return make([]byte, n, max(n, 2*blockBytes))
+		return make([]byte, n, max(n+n/8, 2*blockBytes))
 	}
 	return buf[:n]
 }

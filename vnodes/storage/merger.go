@@ -8,6 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/nodedb/nodedb/vnodes/limits"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -44,8 +45,8 @@ func (m *valueMerger) marker(key []byte) byte {
 
 var valueMergers = sync.Pool{New: func() any { return new(valueMerger) }}
 
-// maxPooledMerge bounds the bytes a pooled valueMerger keeps.
-const maxPooledMerge = 256 << 10
+// maxPooledMerge bounds the bytes a pooled valueMerger keeps. Each flush, compaction and read copies a row into it.
+const maxPooledMerge = limits.LargePage
 
 // valueMerger collects copies of the operands and merges them at the end.
 type valueMerger struct {

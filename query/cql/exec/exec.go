@@ -134,8 +134,8 @@ func (r *Result) Release() {
 	r.Rows, r.home, r.lent = nil, nil, nil
 }
 
-// maxReleased is the largest memory of a result's rows that is used again, in bytes.
-const maxReleased = 1 << 20
+// maxReleased is the largest memory of a result's rows that is used again, in bytes. A full page is a little over 1 MiB.
+const maxReleased = 2 << 20
 
 // Executor runs plans. Safe for concurrent use.
 type Executor struct {

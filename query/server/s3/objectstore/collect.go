@@ -17,6 +17,9 @@ const (
 	AbandonedAfter = 24 * time.Hour
 	// deleteBatch is how many chunks one request deletes.
 	deleteBatch = 32
+	// deleteChunk deletes cells, not the partition. Their tombstones replace the data in the next compaction, and reads of a
+	// table without partition tombstones bypass the block cache.
+	deleteChunk = "DELETE crc32c, data FROM {chunks} WHERE part = ? AND number = ?"
 )
 
 // Run collects garbage until ctx ends, with a pause between two collections.
@@ -101,7 +104,7 @@ func (b *Bucket) erase(ctx context.Context, garbage *Record) error {
 		for first := 0; first < p.chunks() && !inUse[p.id]; first += deleteBatch {
 			var deletes []statement
 			for number := first; number < min(first+deleteBatch, p.chunks()); number++ {
-				deletes = append(deletes, statement{"DELETE FROM {chunks} WHERE part = ? AND number = ?", [][]byte{p.id[:], integer(number)}})
+				deletes = append(deletes, statement{deleteChunk, [][]byte{p.id[:], integer(number)}})
 			}
 			if _, err := b.batch(ctx, deletes); err != nil {
 				return err

@@ -18,6 +18,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nodedb/nodedb/query/cql/exec"
@@ -82,6 +83,8 @@ type Store struct {
 	exec     *exec.Executor
 	inFlight chan struct{} // one element for each chunk that is being read or written
 	pace     pacer
+	// quorumUntil is when writes of chunks wait for all replicas again, in nanoseconds since 1970.
+	quorumUntil atomic.Int64
 
 	collected, abandoned, reread, missing metrics.Counter
 

@@ -20,6 +20,8 @@ const (
 	reservedChunks = 256
 	// renewAfter is when a slow writer renews its reservation, so that it doesn't look abandoned.
 	renewAfter = 10 * time.Minute
+	// quorumFor is how long chunks wait only for a quorum after a replica has failed to write one.
+	quorumFor = 30 * time.Second
 	// discardTimeout bounds how long a failed request tries to hand its chunks to the collector.
 	discardTimeout = 5 * time.Second
 )
@@ -139,18 +141,28 @@ func (c *Content) reserve(ctx context.Context, size int64) error {
 
 // writeChunk writes a chunk with the timestamp of its reservation. So the collector's deletion covers the chunk, even if
 // the writer was paused until after the collection.
+//
+// A quorum is enough, but it waits for all replicas while they all answer. Otherwise an upload would outrun the slowest
+// one, and the chunks for that replica would pile up in queues, far beyond the window.
 func (b *Bucket) writeChunk(ctx context.Context, part [16]byte, number int, data []byte, stamp int64) (err error) {
 	defer budget.Recover(&err, "writing a chunk")
 	s := statement{
 		"UPDATE {chunks} USING TTL 0 SET crc32c = ?, data = ? WHERE part = ? AND number = ?",
 		[][]byte{integer(int(crc32.Checksum(data, castagnoli))), data, part[:], integer(number)},
 	}
-	return b.retry(ctx, func() error {
+	write := func(level consistency.Level) error {
 		return b.store.transfer(ctx, len(data), func() error {
-			_, err := b.run(ctx, s, exec.Params{Level: consistency.Quorum, Timestamp: stamp})
+			_, err := b.run(ctx, s, exec.Params{Level: level, Timestamp: stamp})
 			return err
 		})
-	})
+	}
+	if time.Now().UnixNano() >= b.store.quorumUntil.Load() {
+		if err := write(consistency.All); !IsTransient(err) || ctx.Err() != nil {
+			return err
+		}
+		b.store.quorumUntil.Store(time.Now().Add(quorumFor).UnixNano())
+	}
+	return b.retry(ctx, func() error { return write(consistency.Quorum) })
 }
 
 // claim adds to a transaction that it takes the content's part from its reservation.
