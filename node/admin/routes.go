@@ -52,7 +52,9 @@ func (a *API) operatorRoutes() []httpapi.Extra {
 	const tables = "The repeatable query parameter table=KEYSPACE[.TABLE] selects tables (default: all)."
 	return []httpapi.Extra{
 		jsonRoute(http.MethodGet, "/v1/snapshots", "snapshots", "List this node's snapshots", "", a.listSnapshots),
-		jsonRoute(http.MethodPost, "/v1/snapshots/{name}/take", "takeSnapshot", "Take a snapshot on this node", tables+" With ttl=DURATION, the snapshot expires.", a.takeSnapshot),
+		jsonRoute(http.MethodPost, "/v1/snapshots/{name}/take", "takeSnapshot", "Take a snapshot on this node",
+			tables+" With ttl=DURATION, the snapshot expires. With bucket_records=true, it has only the main tables of S3 buckets.",
+			a.takeSnapshot),
 		jsonRoute(http.MethodDelete, "/v1/snapshots/{name}", "clearSnapshot", "Delete a snapshot on this node",
 			"nodedb backup adds backed_up=true after a backup of all tables, which resets the backup age.", a.clearSnapshot),
 		{Route: httpapi.Route{Method: http.MethodGet, Path: "/v1/snapshots/{name}/files/{file}", ID: "snapshotFile", Summary: "Download a file of a snapshot", Errors: []int{400, 403}},

@@ -24,6 +24,9 @@ func (a *API) takeSnapshot(r *http.Request) (*snapshot.Snapshot, error) {
 	if err != nil || ttl < 0 {
 		return nil, wire.Errorf(wire.CodeInvalid, "ttl: expected a duration such as 24h, got %q", q.Get("ttl"))
 	}
+	if q.Get("bucket_records") == "true" {
+		return a.Snapshots.TakeRecords(r.Context(), r.PathValue("name"), ttl, q["table"]...)
+	}
 	return a.Snapshots.Take(r.Context(), r.PathValue("name"), ttl, q["table"]...)
 }
 

@@ -5,8 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/url"
+	"slices"
 	"strings"
 
+	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/node/admin/api"
+	"github.com/nodedb/nodedb/node/admin/remote"
+	"github.com/nodedb/nodedb/node/backup/snapshot"
 	"github.com/nodedb/nodedb/query/server/s3"
 	"github.com/nodedb/nodedb/query/server/s3/objectstore"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -14,6 +20,89 @@ import (
 
 // maxNamedObjects bounds the damaged objects that the error of a restore names for each bucket.
 const maxNamedObjects = 20
+
+// The nodes take their snapshots at slightly different times. One could have the manifest of an object that was just
+// finished, while another lacks its chunks. So a backup takes two rounds of snapshots: first of the buckets' records, and
+// when all nodes have answered, of everything. A restore reads records from the first round, and chunks from the second.
+// Chunks are written before their manifest, and stay for an hour after it was replaced, so the second round has them all.
+
+// recordsSuffix ends the name of a snapshot of the first round.
+const recordsSuffix = "-records"
+
+// snapshotRecords takes the first round of snapshots, if the backup includes a bucket.
+func (t *taking) snapshotRecords(ctx context.Context, hosts []string) ([]snapshot.Snapshot, error) {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	stored, err := remote.Get[api.StoredCatalog](ctx, t.node, "/v1/restore/catalog")
+	if lacksRoute(err) {
+		return nil, nil // a release without buckets
+	}
+	if err != nil {
+		return nil, err
+	}
+	catalog, err := schema.DecodeCatalog(stored.Catalog)
+	if err != nil {
+		return nil, err
+	}
+	tables, _ := catalog.TablesNamed(t.tables) // the second round reports a wrong name
+	if t.buckets = slices.ContainsFunc(tables, objectstore.HoldsRecords); !t.buckets {
+		return nil, nil
+	}
+	query := url.Values{"ttl": {longest.String()}, "table": t.tables, "bucket_records": {"true"}}
+	return t.fromAll(ctx, hosts, func(ctx context.Context, n remote.Node, s *snapshot.Snapshot) error {
+		return n.Call(ctx, http.MethodPost, t.path()+recordsSuffix+"/take?"+query.Encode(), nil, s)
+	})
+}
+
+// addRecords adds the first round of snapshots to a backup that has the second. They supply the buckets that all of
+// them have. A bucket that is newer than one of them is read from the second round.
+func (m *manifest) addRecords(first []snapshot.Snapshot) error {
+	tables := slices.DeleteFunc(allTables(m.state.Catalog), func(t *schema.Table) bool { return !objectstore.HoldsRecords(t) })
+	for _, s := range first {
+		state, err := metalog.DecodeState(s.State)
+		if err != nil {
+			return fmt.Errorf("the snapshot of %s: %w", s.Address, err)
+		}
+		if state.RingEpoch != m.state.RingEpoch {
+			return errRingChanged
+		}
+		tables = slices.DeleteFunc(tables, func(t *schema.Table) bool {
+			then, existed := state.Catalog.TableByStorage(t.Storage)
+			return !existed || !slices.Contains(s.Tables, nameOf(then))
+		})
+	}
+	var names []string
+	for _, t := range tables {
+		names = append(names, nameOf(t))
+	}
+	for i := 0; i < len(first) && len(names) > 0; i++ {
+		m.addPart(&first[i], names)
+	}
+	return nil
+}
+
+// sameKind reports whether two parts are of the same round of snapshots.
+func (p *part) sameKind(other *part) bool { return (len(p.Records) > 0) == (len(other.Records) > 0) }
+
+// supplies reports whether a table's rows are read from a part. A restore to a time may know the table by another name.
+func (m *manifest) supplies(p *part, t *schema.Table) bool {
+	if then, ok := m.state.Catalog.TableByStorage(t.Storage); ok {
+		t = then
+	}
+	last := &m.Nodes[len(m.Nodes)-1] // of the first round, if there was one
+	return slices.Contains(last.Records, nameOf(t)) == (len(p.Records) > 0)
+}
+
+// whyNotBuckets explains why buckets can't be restored to a time, if their chunks are among the tables without a log.
+func whyNotBuckets(tables []*schema.Table, unlogged []string) (reasons []string) {
+	for _, t := range tables {
+		if chunks := objectstore.ChunksTable(nameOf(t)); objectstore.HoldsRecords(t) && slices.Contains(unlogged, chunks) {
+			reasons = append(reasons, fmt.Sprintf("%s is an S3 bucket, whose data is in %s. Restoring it to a time "+
+				"requires a change log on both tables.", nameOf(t), chunks))
+		}
+	}
+	return reasons
+}
 
 // isOneBucket reports whether tables are the two tables of one S3 bucket, the main one first.
 func isOneBucket(tables []*schema.Table) bool {
@@ -32,8 +121,8 @@ func (k *keyspacePlanner) nameOf(from *schema.Table) string {
 	return k.table
 }
 
-// checkBuckets reads the objects of the restored S3 buckets. The nodes take their snapshots at slightly different times,
-// so a backup may have the manifest of an object that was uploaded at that moment, and lack some of its chunks.
+// checkBuckets reads the objects of the restored S3 buckets. A backup of a snapshot that the nodes already had was taken
+// in one round, so it may lack chunks of an object that was finished at that moment.
 func (r *restoring) checkBuckets(ctx context.Context) error {
 	var failures []error
 	for _, from := range r.tables {

@@ -30,7 +30,7 @@ const idLayout = "20060102T150405.000Z"
 // manifest is a backup. It is stored last, so a backup that was cut off is none. A store holds:
 //
 //	backups/ID.json          {"sha256": of the bytes of what follows, "backup": manifest}
-//	files/ID/HOST_ID-NAME    a file of a node's snapshot, under the first backup that had it
+//	files/ID/HOST_ID-NAME    a file of a node's snapshot, under the first backup that had it; NAME may begin with records-
 //	claims/TIME_RANDOM.json  what a running command relies on or deletes (claim.go)
 //	logs/…                   the archive of the change logs (archive.go)
 type manifest struct {
@@ -53,6 +53,8 @@ type part struct {
 	HostID  string   `json:"host_id"`
 	Address string   `json:"address"`
 	Files   []object `json:"files"`
+	// Records is set in a node's earlier snapshot, from which these main tables of S3 buckets are read (buckets.go).
+	Records []string `json:"records,omitempty"`
 }
 
 type object struct {
@@ -61,7 +63,15 @@ type object struct {
 	SHA256 string `json:"sha256"`
 }
 
-func (p *part) nameOf(o *object) string { return "files/" + o.Backup + "/" + p.HostID + "-" + o.Name }
+// prefix tells the files of a part from those of the backup's other parts.
+func (p *part) prefix() string {
+	if len(p.Records) > 0 {
+		return p.HostID + "-records-"
+	}
+	return p.HostID + "-"
+}
+
+func (p *part) nameOf(o *object) string { return "files/" + o.Backup + "/" + p.prefix() + o.Name }
 
 func manifestName(id string) string { return "backups/" + id + ".json" }
 

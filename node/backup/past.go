@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/nodedb/nodedb/query/server/s3/objectstore"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -184,6 +185,9 @@ func (l *timeline) tablesAt(at int64, names []string, base *manifest) (tables []
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
 		if t := byName[name]; wanted[t.ID] {
 			tables = append(tables, t)
+			if chunks := byName[objectstore.ChunksTable(name)]; chunks != nil && objectstore.HoldsRecords(t) {
+				wanted[chunks.ID] = true // its name sorts later
+			}
 		} else if len(names) == 0 {
 			left = append(left, name)
 		}
@@ -264,6 +268,7 @@ func (l *timeline) whyNot(at int64, tables []*schema.Table, names []string, base
 	if len(unlogged) > 0 {
 		reasons = append(reasons, fmt.Sprintf("These tables had no change log: %.2000s. Name the other tables, and restore these without --to.",
 			strings.Join(unlogged, ", ")))
+		reasons = append(reasons, whyNotBuckets(tables, unlogged)...)
 	}
 	if len(tables) == 0 && len(reasons) == 0 {
 		reasons = append(reasons, "No table existed then.")

@@ -102,7 +102,7 @@ func (r *reading) walk(ctx context.Context, p *part, dir string) (err error) {
 	}
 	defer func() { err = errors.Join(err, e.Close()) }()
 	kinds := map[row.StorageID]storage.TableKind{}
-	tables := slices.DeleteFunc(slices.Clone(r.tables), func(t *schema.Table) bool { return r.skipped[t] })
+	tables := slices.DeleteFunc(slices.Clone(r.tables), func(t *schema.Table) bool { return r.skipped[t] || !r.supplies(p, t) })
 	for _, t := range tables {
 		kinds[t.Storage] = storage.OnDisk
 	}
@@ -111,7 +111,7 @@ func (r *reading) walk(ctx context.Context, p *part, dir string) (err error) {
 	}
 	for _, t := range tables {
 		for _, span := range r.state.Ring.Place(r.state.Catalog.ReplicationOf(t, r.state.Ring)).Ranges() {
-			if parts := r.partsWith(span.Replicas.Old); slices.Contains(parts, p) {
+			if parts := r.partsWith(p, span.Replicas.Old); slices.Contains(parts, p) {
 				if err := r.scan(ctx, e, source{t, span.Range, p, len(parts) > 1}); err != nil {
 					return err
 				}
@@ -121,14 +121,14 @@ func (r *reading) walk(ctx context.Context, p *part, dir string) (err error) {
 	return nil
 }
 
-// partsWith returns the parts from which a range with some replicas is read.
-func (r *reading) partsWith(replicas []*vnodes.Node) (parts []*part) {
+// partsWith returns the parts from which a range with some replicas is read, of those that supply the same tables as like.
+func (r *reading) partsWith(like *part, replicas []*vnodes.Node) (parts []*part) {
 	var hosts []string
 	for _, n := range replicas {
 		hosts = append(hosts, n.ID.String())
 	}
 	for i := range r.Nodes {
-		if owned := slices.Contains(hosts, r.Nodes[i].HostID); owned != r.Moved {
+		if owned := slices.Contains(hosts, r.Nodes[i].HostID); owned != r.Moved && r.Nodes[i].sameKind(like) {
 			parts = append(parts, &r.Nodes[i])
 		}
 	}

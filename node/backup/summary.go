@@ -37,8 +37,11 @@ type Summary struct {
 }
 
 func (m *manifest) summary() Summary {
-	s := Summary{ID: m.ID, Cluster: m.state.Name, Nodes: len(m.Nodes), Without: m.Without, Tables: m.Tables}
+	s := Summary{ID: m.ID, Cluster: m.state.Name, Without: m.Without, Tables: m.Tables}
 	for _, p := range m.Nodes {
+		if len(p.Records) == 0 {
+			s.Nodes++
+		}
 		for _, o := range p.Files {
 			if s.Bytes += o.Bytes; o.Backup == m.ID {
 				s.NewBytes += o.Bytes

@@ -43,6 +43,7 @@ type taking struct {
 	snapshot string   // one that the nodes have; "": a new one
 	without  []string // addresses
 	plain    bool     // also where nodes encrypt
+	buckets  bool     // the nodes were asked for snapshots of buckets' records
 	meter    *meter
 	notes    []string
 }
@@ -60,22 +61,19 @@ func (t *taking) attempt(ctx context.Context) (_ *manifest, err error) {
 	}
 	m := &manifest{Version: Version, ID: time.Now().UTC().Format(idLayout), Without: t.without}
 	get, logs := t.findSnapshot, (*archiving)(nil)
+	var records []snapshot.Snapshot
 	if t.snapshot == "" {
 		logs = t.beginLogs(ctx)
 		t.snapshot, get = "backup-"+m.ID, t.takeSnapshot
 		defer func() {
 			t.clearSnapshots(context.WithoutCancel(ctx), hosts, err == nil && len(t.tables) == 0 && !m.Moved)
 		}()
+		if records, err = t.snapshotRecords(ctx, hosts); err != nil {
+			return nil, err
+		}
 	}
-	snapshots := make([]snapshot.Snapshot, len(hosts))
-	var all errgroup.Group
-	for i, host := range hosts {
-		all.Go(func() error { return get(ctx, t.members[host], &snapshots[i]) })
-	}
-	if err := all.Wait(); err != nil {
-		return nil, err
-	}
-	if err := t.checkSenders(hosts, snapshots); err != nil {
+	snapshots, err := t.fromAll(ctx, hosts, get)
+	if err != nil {
 		return nil, err
 	}
 	if _, isSealed := t.store.(sealed); !isSealed && !t.plain && slices.ContainsFunc(snapshots, func(s snapshot.Snapshot) bool { return s.Encrypted }) {
@@ -83,6 +81,9 @@ func (t *taking) attempt(ctx context.Context) (_ *manifest, err error) {
 	}
 	m.noteMoved(snapshots)
 	if err := m.gather(snapshots); err != nil {
+		return nil, err
+	}
+	if err := m.addRecords(records); err != nil {
 		return nil, err
 	}
 	if len(earlier) > 0 && earlier[0].Moved != m.Moved { // or restore and --keep would take it for the newest full backup
@@ -148,6 +149,21 @@ func (t *taking) hosts(ctx context.Context) (hosts []string, err error) {
 	return hosts, err
 }
 
+// fromAll gets a snapshot from each host.
+func (t *taking) fromAll(
+	ctx context.Context, hosts []string, get func(context.Context, remote.Node, *snapshot.Snapshot) error,
+) ([]snapshot.Snapshot, error) {
+	snapshots := make([]snapshot.Snapshot, len(hosts))
+	var all errgroup.Group
+	for i, host := range hosts {
+		all.Go(func() error { return get(ctx, t.members[host], &snapshots[i]) })
+	}
+	if err := all.Wait(); err != nil {
+		return nil, err
+	}
+	return snapshots, t.checkSenders(hosts, snapshots)
+}
+
 // checkSenders refuses snapshots that came from other nodes than those that were asked.
 func (t *taking) checkSenders(hosts []string, snapshots []snapshot.Snapshot) error {
 	for i, host := range hosts {
@@ -187,6 +203,9 @@ func (t *taking) clearSnapshots(ctx context.Context, hosts []string, backedUp bo
 	var all sync.WaitGroup
 	for _, host := range hosts {
 		all.Go(func() { _ = t.members[host].Call(ctx, http.MethodDelete, path, nil, nil) }) // else it expires
+		if t.buckets {
+			all.Go(func() { _ = t.members[host].Call(ctx, http.MethodDelete, t.path()+recordsSuffix, nil, nil) })
+		}
 	}
 	all.Wait()
 }
@@ -204,11 +223,7 @@ func (m *manifest) gather(snapshots []snapshot.Snapshot) error {
 		if m.state == nil || m.state.Epoch < st.Epoch {
 			m.state, m.State, m.Tables = st, s.State, s.Tables
 		}
-		p := part{HostID: s.HostID, Address: s.Address}
-		for _, f := range s.Files {
-			p.Files = append(p.Files, object{File: f, Backup: m.ID})
-		}
-		m.Nodes = append(m.Nodes, p)
+		m.addPart(&s, nil)
 	}
 	if len(m.Tables) == 0 {
 		return errors.New("there is no table to back up")
@@ -217,6 +232,14 @@ func (m *manifest) gather(snapshots []snapshot.Snapshot) error {
 		return nil
 	}
 	return m.covers()
+}
+
+func (m *manifest) addPart(s *snapshot.Snapshot, records []string) {
+	p := part{HostID: s.HostID, Address: s.Address, Records: records}
+	for _, f := range s.Files {
+		p.Files = append(p.Files, object{File: f, Backup: m.ID})
+	}
+	m.Nodes = append(m.Nodes, p)
 }
 
 // covers refuses a backup that could lack a write that was acknowledged at QUORUM or LOCAL_QUORUM.
@@ -294,20 +317,20 @@ type earlierCopy struct {
 // earlierCopies finds the files of m that earlier backups have, by their names in the store.
 func (m *manifest) earlierCopies(earlier []*manifest) map[string]earlierCopy {
 	type identity struct {
-		host string
+		part string
 		file snapshot.File
 	}
 	wanted := map[identity]*object{}
 	for _, p := range m.Nodes {
 		for i := range p.Files {
-			wanted[identity{p.HostID, p.Files[i].File}] = &p.Files[i]
+			wanted[identity{p.prefix(), p.Files[i].File}] = &p.Files[i]
 		}
 	}
 	copies := map[string]earlierCopy{}
 	for _, e := range earlier {
 		for _, p := range e.Nodes {
 			for _, o := range p.Files {
-				if w := wanted[identity{p.HostID, o.File}]; w != nil {
+				if w := wanted[identity{p.prefix(), o.File}]; w != nil {
 					copies[p.nameOf(&o)] = earlierCopy{w, o}
 				}
 			}
@@ -356,7 +379,11 @@ func (t *taking) openFile(ctx context.Context, p *part, o *object) (io.ReadClose
 	ctx, cancel := context.WithCancelCause(ctx)
 	silence := time.AfterFunc(patience, func() { cancel(stalled(patience)) })
 	defer silence.Stop()
-	body, err := t.members[p.HostID].Open(ctx, http.MethodGet, t.path()+"/files/"+o.Name, nil)
+	path := t.path()
+	if len(p.Records) > 0 {
+		path += recordsSuffix
+	}
+	body, err := t.members[p.HostID].Open(ctx, http.MethodGet, path+"/files/"+o.Name, nil)
 	if err != nil {
 		cancel(nil)
 		return nil, err

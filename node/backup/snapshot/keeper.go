@@ -54,6 +54,19 @@ type Keeper struct {
 
 // Take snapshots this node's data of some tables. The snapshot expires after ttl, or never if ttl is 0.
 func (k *Keeper) Take(ctx context.Context, name string, ttl time.Duration, names ...string) (*Snapshot, error) {
+	return k.take(ctx, name, ttl, names, objectstore.WithChunks)
+}
+
+// TakeRecords is Take for the main tables of the S3 buckets among the named tables, without their chunks.
+func (k *Keeper) TakeRecords(ctx context.Context, name string, ttl time.Duration, names ...string) (*Snapshot, error) {
+	return k.take(ctx, name, ttl, names, func(_ *schema.Catalog, named []*schema.Table) []*schema.Table {
+		return slices.DeleteFunc(named, func(t *schema.Table) bool { return !objectstore.HoldsRecords(t) })
+	})
+}
+
+func (k *Keeper) take(
+	ctx context.Context, name string, ttl time.Duration, names []string, choose func(*schema.Catalog, []*schema.Table) []*schema.Table,
+) (*Snapshot, error) {
 	ring := k.Cluster.View().Ring.Epoch()
 	if err := k.Store.Flush(ctx); err != nil {
 		return nil, err
@@ -67,7 +80,7 @@ func (k *Keeper) Take(ctx context.Context, name string, ttl time.Duration, names
 	if err != nil {
 		return nil, err
 	}
-	tables = objectstore.WithChunks(st.Catalog, tables)
+	tables = choose(st.Catalog, tables)
 	for _, t := range tables {
 		if !t.Options.Memory && k.Incomplete(t.Storage) {
 			return nil, wire.Errorf(wire.CodeBootstrapping, "this node's rows of %s.%s are incomplete until the other replicas have refilled them", t.Keyspace, t.Name)

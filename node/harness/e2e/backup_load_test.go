@@ -66,7 +66,11 @@ func forBulkRows(t *testing.T, rows int, do func(row [][]byte) error) {
 
 // p99Beside sends 500 reads and writes a second, answered or not, while something is done. None may fail.
 func p99Beside(t *testing.T, n *cluster.Node, rows int, do func()) time.Duration {
-	kinds := []func(...[]byte) (*wire.Result, error){atQuorum(t, n, "SELECT v FROM big.t WHERE k = ?"), atQuorum(t, n, "INSERT INTO big.beside (k) VALUES (?)")}
+	return p99Of(t, rows, do, atQuorum(t, n, "SELECT v FROM big.t WHERE k = ?"), atQuorum(t, n, "INSERT INTO big.beside (k) VALUES (?)"))
+}
+
+// p99Of is p99Beside for any kinds of request, which take turns.
+func p99Of(t *testing.T, rows int, do func(), kinds ...func(...[]byte) (*wire.Result, error)) time.Duration {
 	ctx, stop := context.WithCancel(t.Context())
 	go func() { defer stop(); do() }()
 	var mu sync.Mutex
@@ -75,7 +79,7 @@ func p99Beside(t *testing.T, n *cluster.Node, rows int, do func()) time.Duration
 	for i, tick := 0, time.Tick(2*time.Millisecond); i == 0 || ctx.Err() == nil; i++ {
 		due := <-tick
 		all.Go(func() error {
-			_, err := kinds[i%2](types.AppendInt64(nil, rand.Int64N(int64(rows))))
+			_, err := kinds[i%len(kinds)](types.AppendInt64(nil, rand.Int64N(int64(rows))))
 			mu.Lock()
 			defer mu.Unlock()
 			times = append(times, time.Since(due))

@@ -2,29 +2,19 @@ package e2e
 
 import (
 	"bytes"
-	"flag"
 	"fmt"
-	"hash/crc32"
 	"io"
-	"math/rand/v2"
 	"net/http"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
-	"github.com/dustin/go-humanize"
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/gossip/certs"
 	"github.com/nodedb/nodedb/node/harness/cluster"
-)
-
-var (
-	objectSize = flag.String("object-size", "", "`BYTES` of the object in TestLargeObject, such as 5GB; it needs 12 times that on disk")
-	objectPeer = flag.String("object-peer", "", "`URL` of a running SeaweedFS or MinIO that accepts anonymous writes, for TestLargeObject to compare with")
 )
 
 // clientsS3Port is the port that clients/s3 connects to.
@@ -53,94 +43,11 @@ func sendS3(t *testing.T, method, url string, body io.Reader, size int64, into i
 		return
 	}
 	defer func() { _ = response.Body.Close() }()
-	if response.StatusCode != http.StatusOK {
+	if response.StatusCode != http.StatusOK && response.StatusCode != http.StatusNoContent {
 		text, _ := io.ReadAll(response.Body)
 		t.Errorf("%s %s: %s %s", method, url, response.Status, text)
 	} else if _, err := io.Copy(into, response.Body); err != nil {
 		t.Error(err)
-	}
-}
-
-// halfway is a writer that calls a function once, when half of a size has passed.
-type halfway struct {
-	left int64
-	do   func()
-}
-
-func (h *halfway) Write(p []byte) (int, error) {
-	if h.left -= 2 * int64(len(p)); h.left <= 0 && h.do != nil {
-		h.do()
-		h.do = nil
-	}
-	return len(p), nil
-}
-
-// roundTrip uploads and downloads an object that can't be compressed, and returns the two rates in MB/s. The functions
-// run in the middle of the upload and of the download; they may be nil.
-func roundTrip(t *testing.T, url string, size int64, inUpload, inDownload func()) (up, down float64) {
-	sent, received := crc32.NewIEEE(), crc32.NewIEEE()
-	content := io.LimitReader(rand.NewChaCha8([32]byte{}), size)
-	begun := time.Now()
-	sendS3(t, http.MethodPut, url, io.TeeReader(content, io.MultiWriter(sent, &halfway{size, inUpload})), size, io.Discard)
-	uploaded := time.Now()
-	sendS3(t, http.MethodGet, url, nil, 0, io.MultiWriter(received, &halfway{size, inDownload}))
-	if sent.Sum32() != received.Sum32() {
-		t.Errorf("%s came back with other bytes", url)
-	}
-	return float64(size) / 1e6 / uploaded.Sub(begun).Seconds(), float64(size) / 1e6 / time.Since(uploaded).Seconds()
-}
-
-// TestLargeObject measures a large transfer on three nodes: its rate, the latency of small requests beside it, and its
-// memory while a replica is killed.
-func TestLargeObject(t *testing.T) {
-	parsed, err := humanize.ParseBytes(*objectSize)
-	if err != nil {
-		t.Skip("takes minutes: run it with -object-size 5GB")
-	}
-	size, c := int64(parsed), newCluster(t, 3, map[string]string{"s3-port": clientsS3Port, "cache-size": "64MiB"})
-	start(t, c, c.Nodes...)
-	n := c.Nodes[0]
-	exec1(t, dial(t, n), "CREATE KEYSPACE big"+simpleRF3, "CREATE TABLE big.t (k bigint PRIMARY KEY, v blob)",
-		"CREATE TABLE big.beside (k bigint PRIMARY KEY)")
-	sendS3(t, http.MethodPut, s3URL(n)+"/large", nil, 0, io.Discard)
-	idle := peakMiB(t, n)
-	alone := p99Beside(t, n, 1000, func() { pass(5 * time.Second) })
-
-	// Memtables and the block cache fill with any writes. A transfer's own memory is what it needs beyond those.
-	filling := min(size, 300e6)
-	up, down := roundTrip(t, s3URL(n)+"/large/first", filling, nil, nil)
-	filled := peakMiB(t, n)
-	t.Logf("nodedb, three replicas: %.0f MB/s in, %.0f MB/s out", up, down)
-	if *objectPeer != "" {
-		sendS3(t, http.MethodPut, *objectPeer+"/large", nil, 0, io.Discard)
-		peerUp, peerDown := roundTrip(t, *objectPeer+"/large/first", filling, nil, nil)
-		if t.Failed() {
-			t.FailNow() // the rates of failed transfers mean nothing
-		}
-		t.Logf("the peer: %.0f MB/s in, %.0f MB/s out", peerUp, peerDown)
-		if up < peerUp/2 || down < peerDown/2 {
-			t.Error("want at least half of the peer's rates")
-		}
-	}
-	beside := p99Beside(t, n, 1000, func() { up, down = roundTrip(t, s3URL(n)+"/large/second", filling, nil, nil) })
-	t.Logf("p99 of 500 small requests a second: %v alone, %v beside %.0f MB/s in and %.0f MB/s out", alone, beside, up, down)
-	if beside > 2*alone {
-		t.Error("want the p99 to double at most")
-	}
-
-	up, down = roundTrip(t, s3URL(n)+"/large/third", size, func() {
-		if err := c.Nodes[2].Kill(); err != nil {
-			t.Error(err)
-		}
-	}, func() {
-		start(t, c, c.Nodes[2])
-		kill(t, c.Nodes[1])
-	})
-	peak := peakMiB(t, n)
-	t.Logf("%s while replicas are killed: %.0f MB/s in, %.0f MB/s out", *objectSize, up, down)
-	t.Logf("the coordinator's peak memory: %d MiB idle, %d MiB with full caches, %d MiB at the end", idle, filled, peak)
-	if int64(peak-filled)<<20 >= 100e6 {
-		t.Error("want less than 100 MB of extra memory")
 	}
 }
 
@@ -181,7 +88,7 @@ func TestBackupIntoNodedb(t *testing.T) {
 
 	stockShop(t, n, 1)
 	sendS3(t, http.MethodPut, s3URL(n)+"/photos", nil, 0, io.Discard)
-	roundTrip(t, s3URL(n)+"/photos/whole", 70e6, nil, nil)
+	roundTrip(t, s3URL(n)+"/photos/whole", 70e6)
 	rows := ask(t, n, consistency.One, "SELECT * FROM shop.t")
 	operate(t, 0, "", "backup", hostFlag(n), "s3://backups/first")
 	operate(t, 0, "", "backup", "verify", "s3://backups/first")

@@ -1,0 +1,194 @@
+package backup
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/nodedb/nodedb/node/admin/api"
+	"github.com/nodedb/nodedb/node/admin/remote"
+	"github.com/nodedb/nodedb/node/nodetest"
+	"github.com/nodedb/nodedb/query/client/credentials"
+	"github.com/nodedb/nodedb/query/server/s3/objectstore"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/metrics"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+const testObjects = 12
+
+func testContent(version int) string { return strings.Repeat(fmt.Sprintf("%4d", version), 64) }
+
+// createBucket creates the bucket pics, with one replica, and returns a store whose chunks are tiny.
+func (c *cluster) createBucket() *objectstore.Store {
+	s := objectstore.New(objectstore.Options{
+		Executor: c.node.Engine().Executor(), ChunkBytes: 64, Logger: slog.New(slog.DiscardHandler), Metrics: metrics.NewRegistry(),
+		Collects: func(*schema.Table, vnodes.Token) bool { return true }, Foreground: func() int64 { return 0 },
+		NewID: func() (id [16]byte) { _, _ = rand.Read(id[:]); return id },
+	})
+	records, chunks := s.Definitions("pics")
+	c.exec(strings.Replace(oneReplica, "ks", "s3", 1), records, chunks)
+	return s
+}
+
+func putObject(ctx context.Context, s *objectstore.Store, key string, body io.Reader) error {
+	b, err := s.Bucket("pics")
+	if err != nil {
+		return err
+	}
+	content, err := b.Stage(ctx, key, body, -1)
+	defer content.Close(ctx)
+	if err != nil {
+		return err
+	}
+	return b.Put(ctx, &objectstore.Record{}, content, nil)
+}
+
+// putVersion overwrites all objects.
+func (c *cluster) putVersion(s *objectstore.Store, version int) {
+	for i := range testObjects {
+		if err := putObject(c.Context(), s, fmt.Sprint(i), strings.NewReader(testContent(version))); err != nil {
+			c.Error(err)
+		}
+	}
+}
+
+func (c *cluster) readObject(s *objectstore.Store, bucket, key string) string {
+	c.Helper()
+	b, err := s.Bucket(bucket)
+	must(c.T, err)
+	object, err := b.Get(c.Context(), key)
+	if object == nil || err != nil {
+		c.Fatalf("the object %s of %s: %v, %v", key, bucket, object, err)
+	}
+	r := b.NewReader(c.Context(), object, 0, object.Size)
+	defer r.Close()
+	data, err := io.ReadAll(r)
+	must(c.T, err)
+	return string(data)
+}
+
+// spreadSnapshots lets the nodes take their snapshots one at a time, and calls a function after each.
+type spreadSnapshots struct {
+	http.Transport
+	mu    sync.Mutex
+	after func()
+}
+
+func (s *spreadSnapshots) RoundTrip(r *http.Request) (*http.Response, error) {
+	if strings.HasSuffix(r.URL.Path, "/take") {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		defer s.after()
+	}
+	return s.Transport.RoundTrip(r)
+}
+
+// ageGarbage makes the garbage of the bucket due for collection.
+func (c *cluster) ageGarbage() {
+	garbage, err := c.query("SELECT shard, key, id FROM s3.pics WHERE kind = 'garbage' ALLOW FILTERING")
+	must(c.T, err)
+	in := wire.NewDecoder(garbage.Rows)
+	for range garbage.RowCount {
+		c.exec(fmt.Sprintf("UPDATE s3.pics SET modified = 0 WHERE shard = %d AND kind = 'garbage' AND key = '%s' "+
+			"AND id = '%s' AND number = 0 IF EXISTS", types.Int32(in.Bytes()), in.Bytes(), in.Bytes()))
+	}
+}
+
+// All objects are overwritten between any two snapshots, while older versions are collected.
+func TestBackupOfABucketThatChanges(t *testing.T) {
+	t.Parallel()
+	nodes := nodetest.Start(t, nodetest.Nodes(2)).Nodes
+	c := &cluster{t, nodes[0]}
+	s := c.createBucket()
+	c.putVersion(s, 0)
+	c.putVersion(s, 1)
+	c.ageGarbage()
+
+	ctx, stop := context.WithCancel(t.Context())
+	var collector sync.WaitGroup
+	defer collector.Wait()
+	defer stop()
+	version := 1
+	transport := &spreadSnapshots{after: func() {
+		if version++; version == 2 {
+			collector.Go(func() { s.Run(ctx, 20*time.Millisecond) })
+		}
+		c.putVersion(s, version)
+	}}
+	defer transport.CloseIdleConnections()
+	n := remote.New(c.node.Endpoints().HTTP, 0, credentials.Me{}, &http.Client{Transport: transport})
+	d, err := OpenDestination(t.TempDir())
+	must(t, err)
+	for _, bucket := range []string{"first", "second"} { // the second backup reuses files
+		begun := version
+		taken, err := d.Take(t.Context(), n, TakeOptions{Tables: []string{"s3.pics"}})
+		must(t, err)
+		if taken.Nodes != len(nodes) {
+			t.Errorf("the backup counts %d nodes", taken.Nodes)
+		}
+		_, err = c.restoreTo(d, "", "s3."+bucket, "s3.pics")
+		must(t, err)
+		for i := range testObjects {
+			if got := c.readObject(s, bucket, fmt.Sprint(i)); got != testContent(begun) && got != testContent(begun+1) {
+				t.Errorf("the backup began at version %d, and has %q", begun, got)
+			}
+		}
+	}
+	left, err := remote.Get[api.Snapshots](t.Context(), n, "/v1/snapshots")
+	if err != nil || len(left.Snapshots) > 0 {
+		t.Errorf("%d snapshots are left: %v", len(left.Snapshots), err)
+	}
+}
+
+// pause is an empty reader that calls a function.
+type pause func()
+
+func (p pause) Read([]byte) (int, error) {
+	p()
+	return 0, io.EOF
+}
+
+func TestRestoreOfABucketToATime(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t)
+	s := c.createBucket()
+	d, err := OpenDestination(t.TempDir())
+	must(t, err)
+	backUp := func() {
+		_, err := d.Take(t.Context(), c.remote(), TakeOptions{})
+		must(t, err)
+	}
+	c.exec("ALTER TABLE s3.pics" + withLog)
+	c.putVersion(s, 1)
+	backUp()
+	_, err = c.restoreTo(d, "latest", "s3.refused", "s3.pics")
+	wantError(t, err, "Nothing was written", "s3.pics is an S3 bucket", "a change log on both tables")
+
+	// The later chunks of this upload are written after the backup, with a timestamp from before it.
+	c.exec("ALTER TABLE s3.pics__chunks" + withLog)
+	slow := io.MultiReader(strings.NewReader(testContent(7)), pause(backUp), strings.NewReader(testContent(8)))
+	must(t, putObject(t.Context(), s, "slow", slow))
+	c.putVersion(s, 2)
+	at := nowText()
+	c.putVersion(s, 3)
+	c.archive(d)
+	restored, err := c.restoreTo(d, at, "s3.then", "s3.pics")
+	must(t, err)
+	if whole := fmt.Sprintf("All %d objects in s3.then are whole.", testObjects+1); !slices.Contains(restored.Notes, whole) {
+		t.Errorf("the notes are %q", restored.Notes)
+	}
+	if got := c.readObject(s, "then", "0") + c.readObject(s, "then", "slow"); got != testContent(2)+testContent(7)+testContent(8) {
+		t.Errorf("the objects are %q", got)
+	}
+}

@@ -1,0 +1,173 @@
+package e2e
+
+import (
+	"flag"
+	"hash/crc32"
+	"io"
+	"math/rand/v2"
+	"net/http"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/dustin/go-humanize"
+
+	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/harness/cluster"
+)
+
+var (
+	objectSize = flag.String("object-size", "", "`BYTES` of the object in TestLargeObject, such as 5GB; it needs 5 times that on disk")
+	objectPeer = flag.String("object-peer", "", "`URL` of a running SeaweedFS or MinIO that keeps three copies and accepts "+
+		"anonymous writes, for TestLargeObject to compare with")
+)
+
+const (
+	// fillBytes of ordinary rows fill a node's memtables several times.
+	fillBytes = 256 << 20
+	// maxExtraBytes is the memory that a transfer may add to a node's peak.
+	maxExtraBytes = 100e6
+	// maxBesideBytes bounds the object beside which small writes are timed, because that transfer yields to them.
+	maxBesideBytes = 300e6
+)
+
+// halfway is a writer that calls a function once, when half of a size has passed.
+type halfway struct {
+	left int64
+	do   func()
+}
+
+func (h *halfway) Write(p []byte) (int, error) {
+	if h.left -= 2 * int64(len(p)); h.left <= 0 && h.do != nil {
+		h.do()
+		h.do = nil
+	}
+	return len(p), nil
+}
+
+// putRandom uploads an object that can't be compressed, and returns its checksum and the rate in MB/s. inMiddle may be nil.
+func putRandom(t *testing.T, url string, size int64, inMiddle func()) (sum uint32, rate float64) {
+	sent, content, begun := crc32.NewIEEE(), io.LimitReader(rand.NewChaCha8([32]byte{}), size), time.Now()
+	sendS3(t, http.MethodPut, url, io.TeeReader(content, io.MultiWriter(sent, &halfway{size, inMiddle})), size, io.Discard)
+	return sent.Sum32(), float64(size) / 1e6 / time.Since(begun).Seconds()
+}
+
+// getChecked downloads an object, and returns the rate in MB/s. inMiddle may be nil.
+func getChecked(t *testing.T, url string, size int64, sum uint32, inMiddle func()) float64 {
+	received, begun := crc32.NewIEEE(), time.Now()
+	sendS3(t, http.MethodGet, url, nil, 0, io.MultiWriter(received, &halfway{size, inMiddle}))
+	if received.Sum32() != sum {
+		t.Errorf("%s came back with other bytes", url)
+	}
+	return float64(size) / 1e6 / time.Since(begun).Seconds()
+}
+
+func roundTrip(t *testing.T, url string, size int64) (up, down float64) {
+	sum, up := putRandom(t, url, size, nil)
+	return up, getChecked(t, url, size, sum, nil)
+}
+
+// TestLargeObject measures large transfers on three nodes, which sync each write and keep three copies.
+func TestLargeObject(t *testing.T) {
+	size, err := humanize.ParseBytes(*objectSize)
+	if err != nil {
+		t.Skip("takes minutes: run it with -object-size 5GB")
+	}
+	t.Run("transfer", func(t *testing.T) { transferWithKills(t, int64(size)) })
+	t.Run("p99", func(t *testing.T) { writesBesideTransfer(t, min(int64(size), maxBesideBytes)) })
+}
+
+func startWithBucket(t *testing.T) (c *cluster.Cluster, object string) {
+	c = newCluster(t, 3, map[string]string{"s3-port": clientsS3Port, "cache-size": "64MiB"})
+	start(t, c, c.Nodes...)
+	exec1(t, dial(t, c.Nodes[0]), "CREATE KEYSPACE big"+simpleRF3, "CREATE TABLE big.t (k bigint PRIMARY KEY, v blob)")
+	sendS3(t, http.MethodPut, s3URL(c.Nodes[0])+"/large", nil, 0, io.Discard)
+	return c, s3URL(c.Nodes[0]) + "/large/object"
+}
+
+// peerRates measures the peer while no node runs, and then frees its disk space.
+func peerRates(t *testing.T, size int64) (up, down float64) {
+	bucket := *objectPeer + "/large"
+	sendS3(t, http.MethodPut, bucket, nil, 0, io.Discard)
+	up, down = roundTrip(t, bucket+"/object", size)
+	sendS3(t, http.MethodDelete, bucket+"/object", nil, 0, io.Discard)
+	sendS3(t, http.MethodDelete, bucket, nil, 0, io.Discard)
+	if t.Failed() {
+		t.FailNow() // the rates of failed transfers mean nothing
+	}
+	syscall.Sync() // what the peer has left unsynced must not slow the nodes down
+	t.Logf("the peer: %.0f MB/s in, %.0f MB/s out", up, down)
+	return up, down
+}
+
+// fillMemtables writes ordinary rows, and waits for their compactions. Memtables and the garbage collector's headroom are
+// a node's own memory, which any sustained writes use. A transfer's memory is what it needs beyond that.
+func fillMemtables(t *testing.T, c *cluster.Cluster) {
+	insert := atQuorum(t, c.Nodes[0], "INSERT INTO big.t (k, v) VALUES (?, ?)")
+	forBulkRows(t, fillBytes/bulkRowBytes, func(row [][]byte) error {
+		_, err := insert(row...)
+		return err
+	})
+	for _, n := range c.Nodes {
+		if err := n.Await(t.Context(), func(node.Status) bool { return answerAt[node.Info](t, n, "/v1/node").Compactions == 0 }); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// transferWithKills kills one replica in the middle of the upload, and another in the middle of the download.
+func transferWithKills(t *testing.T, size int64) {
+	var peerUp, peerDown float64
+	if *objectPeer != "" {
+		peerUp, peerDown = peerRates(t, size)
+	}
+	c, object := startWithBucket(t)
+	var idle, filled, peak [3]int
+	for i, n := range c.Nodes {
+		idle[i] = peakMiB(t, n)
+	}
+	fillMemtables(t, c)
+	for i, n := range c.Nodes {
+		filled[i] = peakMiB(t, n)
+	}
+	killer := func(i int) func() {
+		return func() {
+			peak[i] = peakMiB(t, c.Nodes[i])
+			if err := c.Nodes[i].Kill(); err != nil {
+				t.Error(err)
+			}
+		}
+	}
+	sum, up := putRandom(t, object, size, killer(2))
+	start(t, c, c.Nodes[2])
+	down := getChecked(t, object, size, sum, killer(1))
+	peak[0], peak[2] = peakMiB(t, c.Nodes[0]), max(peak[2], peakMiB(t, c.Nodes[2]))
+
+	t.Logf("nodedb, while replicas are killed: %.0f MB/s in, %.0f MB/s out", up, down)
+	if up < peerUp/2 || down < peerDown/2 {
+		t.Error("want at least half of the peer's rates")
+	}
+	for i := range c.Nodes {
+		t.Logf("node %d's peak memory: %d MiB idle, %d MiB after ordinary writes, %d MiB at the end", i+1, idle[i], filled[i], peak[i])
+		if int64(peak[i]-filled[i])<<20 >= maxExtraBytes {
+			t.Errorf("want less than 100 MB of extra memory on node %d", i+1)
+		}
+	}
+}
+
+// writesBesideTransfer times 500 small writes a second. The upload and the download are judged separately.
+func writesBesideTransfer(t *testing.T, size int64) {
+	c, object := startWithBucket(t)
+	insert := atQuorum(t, c.Nodes[0], "INSERT INTO big.t (k) VALUES (?)")
+	p99 := func(do func()) time.Duration { return p99Of(t, 1e6, do, insert) }
+	p99(func() { pass(2 * time.Second) }) // the nodes have only just started
+	alone := p99(func() { pass(10 * time.Second) })
+	var sum uint32
+	var up, down float64
+	besideUp := p99(func() { sum, up = putRandom(t, object, size, nil) })
+	besideDown := p99(func() { down = getChecked(t, object, size, sum, nil) })
+	t.Logf("p99 of small writes: %v alone, %v beside %.0f MB/s in, %v beside %.0f MB/s out", alone, besideUp, up, besideDown, down)
+	if max(besideUp, besideDown) > 2*alone {
+		t.Error("want the p99 to double at most")
+	}
+}
