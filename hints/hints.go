@@ -82,7 +82,7 @@ const (
 	// MaxQueuedBytes bounds the hints that wait for the disk, of all peers.
 	MaxQueuedBytes = 64 << 20
 	// MaxInFlightBytes bounds the unacknowledged hints of a peer, beside InFlight. One hint may always be under way.
-	MaxInFlightBytes = 32 << 20
+	MaxInFlightBytes = 8 << 20
 	// maxReplays bounds the peers that are sent to at once; the others wait in line.
 	maxReplays = 8
 	// ReplayInterval is how often peers with hints are tried without a Wake, and old hints dropped.

@@ -168,6 +168,28 @@ func TestReaderRefuses(t *testing.T) {
 	}
 }
 
+// Large frames of different sizes share reused chunks.
+func TestReaderReusesChunksOfPages(t *testing.T) {
+	var stream []byte
+	sizes := []int{1 << 20, 600 << 10, 10, pageChunkSize - responseSize, pageChunkSize - responseSize + 1, 1 << 20}
+	for i, size := range sizes {
+		stream = appendResponse(stream, 1, 0, 0, bytes.Repeat([]byte{byte(i)}, size))
+	}
+	fr := newFrameReader(iotest.HalfReader(bytes.NewReader(stream)), 32<<20)
+	for i, size := range sizes {
+		var f frame
+		if err := fr.next(&f); err != nil || !bytes.Equal(f.body, bytes.Repeat([]byte{byte(i)}, size)) {
+			t.Fatalf("frame %d differs: %v", i, err)
+		}
+		if reused := cap(fr.chunk.buf) == pageChunkSize; reused != isPageSized(size+responseSize) {
+			t.Errorf("a body of %d bytes is in a chunk of %d", size, cap(fr.chunk.buf))
+		}
+	}
+	if fr.close(); fr.held.Load() != 0 {
+		t.Errorf("%d bytes are still held", fr.held.Load())
+	}
+}
+
 // A length alone allocates nothing: memory follows the bytes that came.
 func TestLargeLengthAllocatesLittle(t *testing.T) {
 	in := make([]byte, chunkSize+1)

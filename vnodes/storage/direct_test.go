@@ -100,7 +100,7 @@ func changeNumbered(t *testing.T, e *Engine, r *rand.Rand, rows int) {
 	}
 	if r.IntN(5) == 0 {
 		n := r.IntN(rows)
-		check(t, b.Merge(numberedKey(n), numberedRow(n, 100, strings.Repeat("x", maxDirectBlock)).Rows[0].Fragment, nil))
+		check(t, b.Merge(numberedKey(n), numberedRow(n, 100, strings.Repeat("x", 8*blockBytes)).Rows[0].Fragment, nil))
 	}
 	if token := numberedRow(r.IntN(rows), 0, "").Token / 2; r.IntN(4) == 0 {
 		check(t, b.DeleteRange(appendToken(nil, testTable, token), appendToken(nil, testTable, token+1<<59), nil))
@@ -174,6 +174,28 @@ func TestDirectReadsSeeDeletedRanges(t *testing.T) {
 		}
 		if e.direct.answers.Load() == 0 {
 			t.Errorf("%s: no read was direct", name)
+		}
+		check(t, e.Close())
+	}
+}
+
+// Rows of 1 MiB don't displace other blocks from the cache. Larger ones are left to Pebble.
+func TestDirectReadsOfLargeRows(t *testing.T) {
+	for size, wantDirect := range map[int]bool{1 << 20: true, maxDirectBlock: false} {
+		e := openTest(t, disk.Crashable(), smallCache, func(o *Options) { o.Still, o.CacheBytes = true, 1<<20 })
+		check(t, e.SetTables(map[row.StorageID]TableKind{testTable: Uncompressed}, 10))
+		for n := range 4 {
+			apply(t, e, numberedRow(1000+n, 1, strings.Repeat(strconv.Itoa(n), size)))
+		}
+		check(t, e.db.Flush())
+		for n := range 8 {
+			key := numberedKey(1000 + n%4)
+			if got := valueOrNil(t, &e.direct, key); len(got) < size || !bytes.Equal(got, valueOrNil(t, e.db, key)) {
+				t.Fatalf("a row of %d bytes differs", size)
+			}
+		}
+		if n := e.direct.answers.Load(); n >= 4 != wantDirect {
+			t.Errorf("%d reads of %d bytes were direct", n, size)
 		}
 		check(t, e.Close())
 	}

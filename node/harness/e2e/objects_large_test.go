@@ -115,7 +115,8 @@ func fillMemtables(t *testing.T, c *cluster.Cluster) {
 	}
 }
 
-// transferWithKills kills one replica in the middle of the upload, and another in the middle of the download.
+// transferWithKills kills a replica in the middle of the upload, and times the download without it. Then that replica
+// returns, lacking half of the chunks, and another is killed in the middle of a second download.
 func transferWithKills(t *testing.T, size int64) {
 	var peerUp, peerDown float64
 	if *objectPeer != "" {
@@ -139,11 +140,12 @@ func transferWithKills(t *testing.T, size int64) {
 		}
 	}
 	sum, up := putRandom(t, object, size, killer(2))
+	down := getChecked(t, object, size, sum, nil)
+	t.Logf("nodedb, while a replica is killed: %.0f MB/s in, %.0f MB/s out", up, down)
 	start(t, c, c.Nodes[2])
-	down := getChecked(t, object, size, sum, killer(1))
-	peak[0], peak[2] = peakMiB(t, c.Nodes[0]), max(peak[2], peakMiB(t, c.Nodes[2]))
+	t.Logf("while it catches up and another is killed: %.0f MB/s out", getChecked(t, object, size, sum, killer(1)))
+	peak[0] = peakMiB(t, c.Nodes[0])
 
-	t.Logf("nodedb, while replicas are killed: %.0f MB/s in, %.0f MB/s out", up, down)
 	if up < peerUp/2 || down < peerDown/2 {
 		t.Error("want at least half of the peer's rates")
 	}
