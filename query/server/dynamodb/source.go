@@ -139,8 +139,25 @@ func (s *source) inTable(p *row.Position, cells row.View) (*row.Position, error)
 	if s.index == nil {
 		return p, nil
 	}
-	cell, _ := cells.Find(storage.OriginColumn)
-	origin, _, err := row.DecodePosition(cell.Value)
+	if cell, ok := cells.Find(storage.OriginColumn); ok {
+		origin, _, err := row.DecodePosition(cell.Value)
+		return &origin, err
+	}
+	// The replicas disagreed, so the coordinator has read the row from the table. The index's key contains the table's.
+	values, err := s.stored.SplitClustering(nil, p.Clustering)
+	if err != nil {
+		return nil, err
+	}
+	values = append([][]byte{p.Key}, values...)
+	var own [][]byte
+	for _, a := range s.t.own.key {
+		own = append(own, values[slices.Index(s.columns, a)])
+	}
+	key, err := schema.KeyOfItem(s.t.own.key, own)
+	if err != nil {
+		return nil, err
+	}
+	origin, err := s.t.own.positionOf(key)
 	return &origin, err
 }
 
@@ -197,13 +214,31 @@ func (t *table) specOf(now int64, rows ...*row.Position) storage.ReadSpec {
 
 // find returns the item at a position from a page of its partition, which may have other rows too.
 func (t *table) find(page []byte, p *row.Position, now int64) (attribute.Value, error) {
+	cells, err := findRow(page, p)
+	if cells == nil {
+		return "", err
+	}
+	return t.itemOf(p, cells, now)
+}
+
+// expires reports whether a row's item was written with USING TTL.
+func (t *table) expires(cells row.View) bool {
+	cell, ok := cells.Find(t.item.ID)
+	if !ok {
+		cell, ok = cells.Find(row.Marker)
+	}
+	return ok && cell.TTL != 0
+}
+
+// findRow returns nil if the page has no row at the position.
+func findRow(page []byte, p *row.Position) (row.View, error) {
 	var r row.PageReader
 	for r.Reset(page); ; {
 		switch event, err := r.Next(); {
 		case err != nil || event == row.PageEnd:
-			return "", err
+			return nil, err
 		case event == row.PageRow && bytes.Equal(r.Clustering, p.Clustering):
-			return t.itemOf(p, r.Row, now)
+			return r.Row, nil
 		}
 	}
 }

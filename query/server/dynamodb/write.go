@@ -48,7 +48,7 @@ const (
 // Invariants:
 //  1. decide is a pure function of the page and the table's newest settings. It runs again after a lost round, and only
 //     the outcome of its last run counts.
-//  2. A write that fails or changes nothing has no mutation, and so no stream record.
+//  2. A write that fails or changes nothing has no mutation, and so no stream record. But see renews.
 //  3. What a response says about the item as it was requires SELECT: see reads.
 type write struct {
 	t         *table
@@ -64,6 +64,7 @@ type write struct {
 	// The outcome:
 	before, after attribute.Value
 	unmet         bool  // the condition did not hold
+	renews        bool  // the row has a TTL from CQL, which the write ends even if it changes no attribute
 	refused       error // the update cannot be applied to the item
 }
 
@@ -159,8 +160,12 @@ func (w *write) locate() (err error) {
 }
 
 // decide sets the write's outcome, given a page that has its row.
-func (w *write) decide(page []byte, now int64) (err error) {
-	if w.before, err = w.t.find(page, &w.at, now); err != nil {
+func (w *write) decide(page []byte, now int64) error {
+	cells, err := findRow(page, &w.at)
+	if w.before = ""; cells != nil {
+		w.before, err = w.t.itemOf(&w.at, cells, now)
+	}
+	if err != nil {
 		return err
 	}
 	w.after, w.refused = w.before, nil
@@ -179,6 +184,7 @@ func (w *write) decide(page []byte, now int64) (err error) {
 			w.after = updated
 		}
 	}
+	w.renews = w.before != "" && !w.unmet && w.refused == nil && w.verb != check && w.t.expires(cells)
 	return nil
 }
 
@@ -204,7 +210,7 @@ func (w *write) mutation(stamp int64, enabled *stream) coordinator.Write {
 // mutations returns those of the writes that change their items.
 func (s *Service) mutations(writes []*write, stamp int64) (list []coordinator.Write) {
 	for _, w := range writes {
-		if w.after != w.before {
+		if w.after != w.before || w.renews {
 			newest := cmp.Or(s.stored(w.t.Name), w.t) // a stream may have begun since the request arrived
 			list = append(list, w.mutation(stamp, newest.enabledStream()))
 		}
