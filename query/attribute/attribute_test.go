@@ -1,6 +1,7 @@
 package attribute
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"math/big"
@@ -127,4 +128,47 @@ func FuzzParseItem(f *testing.F) {
 			t.Errorf("%q gives a document that is not valid", text)
 		}
 	})
+}
+
+func TestOnlyWholeSurrogatePairsAreText(t *testing.T) {
+	for text, valid := range map[string]bool{
+		`\ud83d\ude00`: true, `\\ud83d`: true, `\ufffd\u00e9\n`: true,
+		`\ud83d`: false, `\ude00\ud83d`: false, `\ud83dx`: false, `\ud83d\n`: false, `\\\ud83d\ude00\udc00`: false,
+	} {
+		if _, err := ParseItem([]byte(`{"a":{"S":"` + text + `"}}`)); (err == nil) != valid {
+			t.Errorf("%s: %v", text, err)
+		}
+	}
+}
+
+func TestEveryByteIsEscapedAtEveryPlace(t *testing.T) {
+	for c := range 256 {
+		for at := range 18 {
+			s := strings.Repeat("é", 9)
+			s = s[:at] + string([]byte{byte(c)}) + s[at:]
+			if got, want := appendQuoted([]byte("["), s), jsontree.AppendQuoted([]byte("["), s); string(got) != string(want) {
+				t.Fatalf("got %q, want %q", got, want)
+			}
+		}
+	}
+}
+
+func TestParseGetAgreesWithEncodingJSON(t *testing.T) {
+	const key = `"Key": {"p": {"N": "1.0"}}`
+	for request, usual := range map[string]bool{
+		`{"TableName": "a\u0062c", ` + key + `}`: true, ` {` + key + `, "ConsistentRead": true} `: true, `{"ConsistentRead":false}`: true,
+		`{` + key + `, "ProjectionExpression": "a"}`: false, `{"Key": null}`: false, `{"ConsistentRead": 1}`: false,
+		`{"TableName": 1}`: false, `{"Key": {"p": {}}}`: false, `{` + key: false, `null`: false, `[]`: false, ``: false,
+	} {
+		var got, want struct {
+			TableName      string
+			Key            Item
+			ConsistentRead bool
+		}
+		var ok bool
+		got.TableName, got.Key.Value, got.ConsistentRead, ok = ParseGet([]byte(request))
+		if ok != usual || ok && (json.Unmarshal([]byte(request), &want) != nil || got != want) {
+			t.Errorf("%s: got %v, %v, want %v", request, got, ok, want)
+		}
+	}
 }

@@ -1,10 +1,14 @@
 package attribute
 
 import (
+	"bytes"
 	"encoding/base64"
+	"encoding/binary"
 	"encoding/json"
 	"slices"
+	"strconv"
 	"strings"
+	"unicode/utf16"
 	"unicode/utf8"
 
 	"github.com/nodedb/nodedb/vnodes/types/jsontree"
@@ -52,6 +56,31 @@ func ParseItem(text []byte) (Value, error) {
 	return item.Value, err
 }
 
+// ParseGet reads a request that is valid and has only the members TableName, Key and ConsistentRead. It reports false for
+// any other, which the caller decodes with encoding/json.
+func ParseGet(request []byte) (table string, key Value, consistent, ok bool) {
+	if !json.Valid(request) || !utf8.Valid(request) {
+		return "", "", false, false
+	}
+	p := parser{string(request)}
+	for ok = p.take("{"); ok && !p.take("}"); {
+		var err error
+		switch {
+		case p.take(`"TableName"`):
+			table, err = p.text("TableName")
+		case p.take(`"Key"`):
+			key, err = p.members(0)
+		case p.take(`"ConsistentRead"`):
+			consistent = p.take("true")
+			ok = consistent || p.take("false")
+		default:
+			ok = false
+		}
+		ok = ok && err == nil
+	}
+	return table, key, consistent, ok
+}
+
 // parser reads text that encoding/json has found to be valid, so it need not check commas and colons.
 type parser struct{ rest string }
 
@@ -84,10 +113,36 @@ func (p *parser) text(of string) (s string, err error) {
 			end++
 		}
 	}
+	if half := loneSurrogate(p.rest[1:end]); half != "" {
+		return "", malformed("The value of %s has %s, which is half of a surrogate pair and no Unicode character", of, half)
+	}
 	var unquoted string
 	err = json.Unmarshal([]byte(p.rest[:end+1]), &unquoted)
 	p.rest = p.rest[end+1:]
 	return unquoted, err
+}
+
+// loneSurrogate returns the first escape in a valid JSON string that encoding/json would replace with U+FFFD, or "".
+func loneSurrogate(s string) string {
+	unit := func(s string) rune {
+		if !strings.HasPrefix(s, `\u`) {
+			return 0
+		}
+		n, _ := strconv.ParseUint(s[2:6], 16, 16) // it is valid
+		return rune(n)
+	}
+	for at := strings.IndexByte(s, '\\'); at >= 0; at = strings.IndexByte(s, '\\') {
+		s = s[at:]
+		switch first := unit(s); {
+		case !utf16.IsSurrogate(first):
+			s = s[2:]
+		case utf16.DecodeRune(first, unit(s[6:])) == utf8.RuneError:
+			return s[:6]
+		default:
+			s = s[12:]
+		}
+	}
+	return ""
 }
 
 // members reads an item, or a map at a depth above 0.
@@ -220,9 +275,27 @@ func (p *parser) set(typeName string) (Value, error) {
 	return set, nil
 }
 
+// TextBytes estimates the length of a value's typed JSON. It does not count the escapes in strings.
+func TextBytes(v Value) int {
+	const around = len(`{"BOOL":false},`)
+	switch {
+	case v == "":
+		return 0
+	case v.Kind() == jsontree.Number:
+		return around + v.TextBytes()
+	case v.Kind() < jsontree.Array:
+		return around + len(v)
+	}
+	size := around
+	for name, child := range v.Children() {
+		size += len(name) + TextBytes(child)
+	}
+	return size
+}
+
 // AppendItem appends an item in typed JSON.
 func AppendItem(dst []byte, item Value) []byte {
-	dst = append(slices.Grow(dst, len(item)+len(item)/4+32), '{')
+	dst = append(slices.Grow(dst, len(item)), '{')
 	for name, v := range item.Children() {
 		dst = appendTyped(append(appendQuoted(separate(dst), name), ':'), v)
 	}
@@ -275,12 +348,25 @@ func appendScalar(dst []byte, v Value) []byte {
 
 // appendQuoted is jsontree.AppendQuoted, but copies text that needs no escapes at once.
 func appendQuoted(dst []byte, s string) []byte {
-	for i := range len(s) {
-		if c := s[i]; c < ' ' || c == '"' || c == '\\' {
-			return jsontree.AppendQuoted(dst, s)
+	start := len(dst)
+	if dst = append(append(dst, '"'), s...); needsEscapes(dst[start+1:]) {
+		return jsontree.AppendQuoted(dst[:start], s)
+	}
+	return append(dst, '"')
+}
+
+// needsEscapes looks for control characters eight bytes at a time: only they borrow from their clear top bit.
+func needsEscapes(text []byte) bool {
+	if bytes.IndexByte(text, '"') >= 0 || bytes.IndexByte(text, '\\') >= 0 {
+		return true
+	}
+	const ones = 0x0101010101010101
+	for ; len(text) >= 8; text = text[8:] {
+		if word := binary.LittleEndian.Uint64(text); (word-' '*ones)&^word&(0x80*ones) != 0 {
+			return true
 		}
 	}
-	return append(append(append(dst, '"'), s...), '"')
+	return slices.ContainsFunc(text, func(c byte) bool { return c < ' ' })
 }
 
 // MarshalJSON implements json.Marshaler.

@@ -39,15 +39,19 @@ func (u *unload) itemColumns(ctx context.Context, t *cells.Table) (names []strin
 // itemLine makes the one value of a line of DynamoDB's export from a row's key and item. As in the API, the row's key
 // overrides the attributes.
 func (u *unload) itemLine(row [][]byte) (line [][]byte, err error) {
-	var item attribute.Value
-	if text := row[len(row)-1]; text != nil {
-		if item, err = attribute.ParseItem(text); err != nil {
-			return nil, fmt.Errorf("CQL or SQL has written an item that DynamoDB does not allow, %.200s: %w", text, err)
-		}
-	}
 	key, err := schema.KeyOfItem(u.itemKey, row)
 	if err != nil {
 		return nil, err
+	}
+	var item attribute.Value
+	if text := row[len(row)-1]; text != nil {
+		if item, err = attribute.ParseItem(text); err == nil {
+			err = attribute.CheckItem(attribute.WithKey(item, key))
+		}
+		if err != nil {
+			return nil, fmt.Errorf("CQL or SQL has written an item that DynamoDB does not allow, with the key %.300s: %w. "+
+				"Change or delete it, or choose another format", attribute.AppendItem(nil, key), err)
+		}
 	}
 	return [][]byte{attribute.AppendItem(nil, attribute.WithKey(item, key))}, nil
 }

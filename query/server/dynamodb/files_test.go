@@ -40,6 +40,10 @@ func TestExportsAreLoadedAndUnloadedUnchanged(t *testing.T) {
 	if got := strings.Fields(out.String()); err != nil || !slices.Equal(slices.Sorted(slices.Values(got)), slices.Sorted(slices.Values(want))) {
 		t.Errorf("unloaded %s, %v", &out, err)
 	}
+	s.Exec(`INSERT INTO dynamo.things (pk, sk, item) VALUES (8, 0x01, '{"s": "` + strings.Repeat("x", 400<<10) + `"}')`)
+	if _, err := unload.Run(t.Context(), o, &out); err == nil || !strings.Contains(err.Error(), `{"c":{"B":"AQ=="},"p":{"N":"8"}}`) {
+		t.Errorf("an item that load would reject is unloaded with the error %v", err)
+	}
 	o.Format = formats.CSV
 	if summary, err := unload.Run(t.Context(), o, &out); err != nil || !strings.Contains(summary.Note, "--format dynamodb") {
 		t.Errorf("CSV has the note %q, %v", summary.Note, err)
