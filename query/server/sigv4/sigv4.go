@@ -8,6 +8,7 @@
 package sigv4
 
 import (
+	"cmp"
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/hex"
@@ -16,6 +17,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/nodedb/nodedb/query/auth"
@@ -75,7 +77,16 @@ type Verifier struct {
 	Now func() time.Time
 	// Refused is told of each signed request that is refused, for the audit log; it may be nil.
 	Refused func(from, role string, err error)
+
+	mu          sync.Mutex
+	signingKeys map[keyScope][]byte // that have signed a request
 }
+
+// keyScope is what a signing key is derived from.
+type keyScope struct{ secret, day, region string }
+
+// maxSigningKeys bounds the signing keys that are kept. Deriving one takes four HMACs.
+const maxSigningKeys = 1024
 
 // Signed is a request that was accepted. It is not safe for concurrent use.
 type Signed struct {
@@ -101,10 +112,7 @@ func IsSigned(r *http.Request) bool {
 // PayloadHash of the body, or for S3 the header x-amz-content-sha256, which the caller then has to compare with the
 // body. Errors are *Error.
 func (v *Verifier) Verify(r *http.Request, payloadHash string) (*Signed, error) {
-	now := time.Now()
-	if v.Now != nil {
-		now = v.Now()
-	}
+	now := v.now()
 	c, failed := parse(r)
 	var signed *Signed
 	switch {
@@ -116,37 +124,94 @@ func (v *Verifier) Verify(r *http.Request, payloadHash string) (*Signed, error) 
 	if failed == nil {
 		return signed, nil
 	}
+	return nil, v.refuse(r, c, failed)
+}
+
+// Precheck refuses what Verify would refuse whatever the body is, such as an unknown access key. A caller that needs the
+// body for Verify calls it before reading a large one. REQUIRES: Keys is set.
+func (v *Verifier) Precheck(r *http.Request) error {
+	c, failed := parse(r)
+	if failed == nil {
+		_, _, failed = v.secretOf(r, c, v.now())
+	}
+	if failed == nil {
+		return nil
+	}
+	return v.refuse(r, c, failed)
+}
+
+func (v *Verifier) now() time.Time {
+	if v.Now != nil {
+		return v.Now()
+	}
+	return time.Now()
+}
+
+func (v *Verifier) refuse(r *http.Request, c *claim, failed *Error) error {
+	if failed.Failure == Malformed && !c.presigned && !c.time.IsZero() {
+		failed = cmp.Or(c.checkTime(v.now()), failed) // AWS reports a wrong time first
+	}
 	failed.Presigned = c.presigned
 	if v.Refused != nil && failed.Failure != Missing {
 		from, _, _ := net.SplitHostPort(r.RemoteAddr)
 		v.Refused(from, auth.RoleOfKey(c.keyID), wire.Errorf(wire.CodeCredentials, "%s", failed.Message))
 	}
-	return nil, failed
+	return failed
 }
 
-func (v *Verifier) verify(r *http.Request, c *claim, payloadHash string, now time.Time) (*Signed, *Error) {
+// secretOf checks all of a claim but its signature, and returns the secret of its access key.
+func (v *Verifier) secretOf(r *http.Request, c *claim, now time.Time) (string, *auth.Login, *Error) {
 	if c.service != v.Service {
-		return nil, failf(WrongScope, "the credential is scoped to the service %q, but this port serves %q", c.service, v.Service)
+		return "", nil, failf(WrongScope, "the credential is scoped to the service %q, but this port serves %q", c.service, v.Service)
 	}
 	if failed := c.checkTime(now); failed != nil {
-		return nil, failed
+		return "", nil, failed
 	}
 	if failed := c.checkCoverage(r); failed != nil {
-		return nil, failed
+		return "", nil, failed
 	}
 	secret, login, ok := v.Keys(c.keyID)
 	if !ok {
-		return nil, failf(UnknownKey, "this node does not know the access key: it is mistyped, its role or password has "+
+		return "", nil, failf(UnknownKey, "this node does not know the access key: it is mistyped, its role or password has "+
 			"changed, or it is valid only on another node; get the role's key with nodedb access-key")
 	}
-	s := &Signed{Login: login, key: []byte("AWS4" + secret), previous: c.signature}
-	scope := []string{c.day, c.region, c.service, terminator}
-	for _, part := range scope {
-		s.key = sign(s.key, part)
+	return secret, login, nil
+}
+
+// signingKey returns the key of a scope, and whether it was kept.
+func (v *Verifier) signingKey(of keyScope) (key []byte, kept bool) {
+	v.mu.Lock()
+	key, kept = v.signingKeys[of]
+	v.mu.Unlock()
+	if !kept {
+		key = sign(sign(sign(sign([]byte("AWS4"+of.secret), of.day), of.region), v.Service), terminator)
 	}
-	s.scope = c.time.Format(timeLayout) + "\n" + strings.Join(scope, "/")
+	return key, kept
+}
+
+func (v *Verifier) keep(of keyScope, key []byte) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.signingKeys == nil || len(v.signingKeys) == maxSigningKeys {
+		v.signingKeys = map[keyScope][]byte{}
+	}
+	v.signingKeys[of] = key
+}
+
+func (v *Verifier) verify(r *http.Request, c *claim, payloadHash string, now time.Time) (*Signed, *Error) {
+	secret, login, failed := v.secretOf(r, c, now)
+	if failed != nil {
+		return nil, failed
+	}
+	of := keyScope{secret, c.day, c.region}
+	key, kept := v.signingKey(of)
+	s := &Signed{Login: login, key: key, previous: c.signature}
+	s.scope = c.time.Format(timeLayout) + "\n" + strings.Join([]string{c.day, c.region, c.service, terminator}, "/")
 	for _, path := range canonicalPaths(r.URL, v.Service) {
 		if s.matches(c.signature, algorithm, PayloadHash(canonicalRequest(r, c, path, payloadHash))) {
+			if !kept {
+				v.keep(of, key)
+			}
 			return s, nil
 		}
 	}

@@ -177,3 +177,26 @@ func TestChunkSignatures(t *testing.T) {
 		t.Error("a body without its first chunk was accepted")
 	}
 }
+
+func TestAKeptSigningKeyEndsWithItsSecret(t *testing.T) {
+	v, r := verifier("dynamodb", then), signed(t, "dynamodb", false, "/", url.Values{}, http.Header{})
+	for range 2 {
+		if _, err := v.Verify(r, UnsignedPayload); err != nil {
+			t.Fatal(err)
+		}
+	}
+	v.Keys = func(string) (string, *auth.Login, bool) { return "another", nil, true }
+	if _, err := v.Verify(r, UnsignedPayload); failureOf(err) != Mismatch {
+		t.Errorf("with another secret: %v", err)
+	}
+}
+
+func TestAWrongTimeIsReportedBeforeAMalformedCredential(t *testing.T) {
+	r := signed(t, "dynamodb", false, "/", url.Values{}, http.Header{})
+	r.Header.Set("Authorization", strings.Replace(r.Header.Get("Authorization"), terminator, "x", 1))
+	for now, want := range map[time.Time]Failure{then: Malformed, then.Add(time.Hour): Skewed} {
+		if _, err := verifier("dynamodb", now).Verify(r, UnsignedPayload); failureOf(err) != want {
+			t.Errorf("at %v: %v", now, err)
+		}
+	}
+}
