@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"errors"
 	"net/http"
 
 	"github.com/nodedb/nodedb/node/security"
@@ -10,13 +9,15 @@ import (
 	"github.com/nodedb/nodedb/query/server/httpapi"
 )
 
-// serveDynamoDB opens the port of DynamoDB's API, if one is set. Expired items are deleted in any case, until life ends.
+// serveDynamoDB opens the port of DynamoDB's API, if one is set. Until life ends, the node deletes expired items even without it.
 func serveDynamoDB(life context.Context, n *Node) error {
 	service := dynamodb.New(dynamodb.Options{
 		Engine: n.doors.engine, Signatures: n.security.Signatures("dynamodb"), AllowsHost: httpapi.HostFilter(n.webNames()),
 		Logger: n.logger, Metrics: n.metrics,
 	})
-	n.goBackground(func() { service.Run(life) })
+	if !n.Mounted {
+		n.goBackground(func() { service.Run(life) })
+	}
 	if n.Config.DynamoDBPort == 0 {
 		return nil
 	}
@@ -37,8 +38,5 @@ func (d *doors) stopDynamoDB(ctx context.Context) error {
 	if d.dynamodb == nil {
 		return nil
 	}
-	if err := d.dynamodb.Shutdown(ctx); err != nil {
-		return errors.Join(err, d.dynamodb.Close())
-	}
-	return nil
+	return d.dynamodb.Shutdown(ctx)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/node/security"
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/server/dynamodb"
 	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/query/server/native"
 	"github.com/nodedb/nodedb/query/server/pgwire"
@@ -25,9 +26,9 @@ type doors struct {
 	engine   *query.Engine
 	native   *native.Server
 	http     *httpapi.Server
-	postgres *pgwire.Server // nil: it has no port
-	dynamodb *http.Server   // likewise
-	s3       *s3.Server     // likewise
+	postgres *pgwire.Server   // nil: it has no port
+	dynamodb *dynamodb.Server // likewise
+	s3       *s3.Server       // likewise
 	objects  *objectstore.Store
 	// early holds the listeners on ports that were chosen at startup, until they are served. Other ports are bound only
 	// then, so that a starting node refuses connections.

@@ -65,6 +65,8 @@ type Options struct {
 	ArchiveLogs func(context.Context, *config.Config) (summary string, err error)
 	// ReadOnly, if not empty, refuses all writes and changes that clients ask for, and is the reason that they are told.
 	ReadOnly string
+	// Mounted says that the node shows a backup as it was taken, so it does not delete the expired items of DynamoDB's API.
+	Mounted bool
 	// Administrator gets the first administrator's name and password, if this node made one; nil: nobody does. Nothing else has the password.
 	Administrator func(name, password string)
 	// Fatal is called once when the node can't go on: the process must end.

@@ -1,9 +1,11 @@
 package node_test
 
 import (
+	"bufio"
 	"encoding/json"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -138,9 +140,25 @@ func TestWhoMayUseDynamoDB(t *testing.T) {
 			t.Errorf("%s is not in whoMayUseItems", operation)
 		}
 	}
+	wantRefusalBeforeBody(t, address)
 	const refusedRead = `"role":"ann","category":"QUERY","kind":"GetItem","names":["dynamo.things"],"error":`
 	if events, err := os.ReadFile(auditLog); !strings.Contains(string(events), refusedRead) || strings.Contains(string(events), "secret") {
 		t.Errorf("the audit log lacks %s, or has an attribute: %v", refusedRead, err)
+	}
+}
+
+// wantRefusalBeforeBody checks that a stranger cannot make the node keep a large body.
+func wantRefusalBeforeBody(t *testing.T, address string) {
+	conn, err := net.Dial("tcp", at(address, sqlPort))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = conn.Close() }()
+	if _, err := io.WriteString(conn, "POST / HTTP/1.1\r\nHost: node\r\nExpect: 100-continue\r\nContent-Length: 16000000\r\n\r\n"); err != nil {
+		t.Fatal(err)
+	}
+	if status, err := bufio.NewReader(conn).ReadString('\n'); !strings.HasPrefix(status, "HTTP/1.1 400") {
+		t.Errorf("an unsigned request of 16 MB got %q, %v", status, err)
 	}
 }
 

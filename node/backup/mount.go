@@ -140,6 +140,7 @@ func (m *mount) start(ctx context.Context, o node.Options, settings map[string]s
 	}
 	o.Logger = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError}))
 	o.Release, o.Progress, o.Fatal = m.Release, func(string) {}, func(err error) { m.failed <- err }
+	o.Mounted = true
 	return node.Start(ctx, o)
 }
 
@@ -170,7 +171,7 @@ func awaitBuilds(ctx context.Context, n *node.Node) error {
 	for {
 		views, building := 0, false
 		for _, t := range allTables(n.MetadataState().Catalog) {
-			views += len(t.Views)
+			views += len(t.NamedViews())
 			building = building || slices.ContainsFunc(t.Indexes, func(x *schema.Index) bool { return x.Building })
 		}
 		params := query.Params{Level: consistency.One, PageSize: views + 1, Timestamp: query.NoTimestamp}

@@ -2,12 +2,15 @@ package backup
 
 import (
 	"context"
+	"flag"
+	"fmt"
 	"io"
 	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -35,6 +38,41 @@ func TestMountAnswersQueriesAndRefusesWrites(t *testing.T) {
 	if left, err := os.ReadDir(scratch); len(left) > 0 || err != nil {
 		t.Errorf("the mount has left %v: %v", left, err)
 	}
+}
+
+var watchMount = flag.Bool("watch-mount", false, "let the item of TestMountKeepsExpiredItems expire; it takes 15 s")
+
+// The indexes of DynamoDB's tables are views that system.built_views does not list, and their TTL must not empty a mount.
+func TestMountKeepsExpiredItems(t *testing.T) {
+	t.Parallel()
+	c, place := startCluster(t), t.TempDir()
+	const sweeps = 5 * time.Second
+	expiry := time.Now().Add(time.Hour)
+	if *watchMount {
+		expiry = time.Now().Add(2 * sweeps)
+	}
+	c.exec(strings.Replace(oneReplica, " ks ", " dynamo ", 1),
+		`CREATE TABLE dynamo.things (pk text PRIMARY KEY, item json) WITH transactional_mode = 'mixed_reads' AND `+
+			`dynamodb = '{"version": 1, "key": [{"name": "p", "type": "S"}], "ttl": "until"}'`,
+		fmt.Sprintf(`INSERT INTO dynamo.things (pk, item) VALUES ('tea', '{"until": %d}')`, expiry.Unix()))
+	c.mustCommand("backup", place)
+	ctx, unmount := context.WithTimeout(t.Context(), time.Minute)
+	defer unmount()
+	o := MountOptions{ReadOptions: ReadOptions{Scratch: t.TempDir()}, Listen: "127.0.0.1"}
+	must(t, Destination{folder(place)}.Mount(ctx, o, func(m Mounted) error {
+		defer unmount()
+		if *watchMount {
+			<-time.After(time.Until(expiry) + sweeps) // nothing tells that no sweep will come
+		}
+		client, err := wire.Dial(ctx, m.CQL, wire.ClientOptions{})
+		must(t, err)
+		defer func() { _ = client.Close() }()
+		result, err := client.Query(ctx, "SELECT pk FROM dynamo.things", nil)
+		if err == nil && result.RowCount != 1 {
+			t.Errorf("the mount has %d items", result.RowCount)
+		}
+		return err
+	}))
 }
 
 const mountRefusal = "read-only mount of backup"

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -52,28 +53,61 @@ func dynamoDBGo() client {
 	})
 }
 
-var itemRequests = flag.Int("item-requests", 0, "requests of each kind in TestItemCost; 0: skip it")
+// Where the replicas of an index disagree, the coordinator reads the items from the table.
+func TestAnItemIndexIsReadThroughANodeThatMissedWrites(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 3, map[string]string{"dynamodb-port": clientsDynamoDBPort, "max-hint-window": "1ms"})
+	start(t, c, c.Nodes...)
+	web := &http.Client{Transport: new(http.Transport)}
+	defer web.CloseIdleConnections()
+	send := func(via, least int, operation, members string) {
+		t.Helper()
+		if err := askDynamoDB(web, c.Nodes[via].IP, least, operation, `{"TableName":"items",`+members+"}"); err != nil {
+			t.Fatal(err)
+		}
+	}
+	const (
+		keys   = `"KeySchema":[{"AttributeName":%q,"KeyType":"HASH"},{"AttributeName":%q,"KeyType":"RANGE"}]`
+		create = `"BillingMode":"PAY_PER_REQUEST",` + keys + `,"GlobalSecondaryIndexes":[{"IndexName":"inverse",` + keys +
+			`,"Projection":{"ProjectionType":"ALL"}}],` +
+			`"AttributeDefinitions":[{"AttributeName":"p","AttributeType":"N"},{"AttributeName":"c","AttributeType":"S"}]`
+		put   = `"Item":{"p":{"N":"100"},"c":{"S":"a"},"v":{"N":"0"}}`
+		query = `"IndexName":"inverse","KeyConditionExpression":"c = :c","FilterExpression":"attribute_exists(v)",` +
+			`"ExpressionAttributeValues":{":c":{"S":"a"}}`
+		found = `{"Count":1,"ScannedCount":1,"Items":[{"c":{"S":"a"},"p":{"N":"100"},"v":{"N":"0"}}]}`
+	)
+	send(0, 0, "CreateTable", fmt.Sprintf(create, "p", "c", "c", "p"))
+	if err := c.Nodes[2].Kill(); err != nil {
+		t.Fatal(err)
+	}
+	send(0, 0, "PutItem", put)
+	start(t, c, c.Nodes[2])
+	send(2, len(found), "Query", query)
+}
+
+var itemRequests = flag.Int("item-requests", 0, "reads in each turn of TestItemCost, and four times its writes; 0: skip it")
 
 // TestItemCost compares a node's CPU time for GetItem and PutItem of 1 KB with that for the same read and LWT in CQL.
-// Each connection has one request in flight, since HTTP/1.1 allows no more.
+// Each connection has one request in flight, since HTTP/1.1 allows no more. The node has no logins, so it verifies no
+// signature, but the requests have an SDK's headers.
 func TestItemCost(t *testing.T) {
 	if *itemRequests == 0 {
-		t.Skip("a measurement: run it with -item-requests 40000")
+		t.Skip("a measurement: run it with -item-requests 20000")
 	}
 	const connections, keys = 16, 1000
 	c := newCluster(t, 1, map[string]string{"dynamodb-port": clientsDynamoDBPort})
 	start(t, c, c.Nodes...)
 	web := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: connections}}
 	defer web.CloseIdleConnections()
-	send := func(operation, format string, args ...any) error {
-		return askDynamoDB(web, c.Nodes[0].IP, operation, `{"TableName":"items",`+fmt.Sprintf(format, args...)+"}")
+	send := func(least int, operation, format string, args ...any) error {
+		return askDynamoDB(web, c.Nodes[0].IP, least, operation, `{"TableName":"items",`+fmt.Sprintf(format, args...)+"}")
 	}
 	must := func(err error) {
 		if t.Helper(); err != nil {
 			t.Fatal(err)
 		}
 	}
-	must(send("CreateTable", `"BillingMode":"PAY_PER_REQUEST","KeySchema":[{"AttributeName":"id","KeyType":"HASH"}],`+
+	must(send(0, "CreateTable", `"BillingMode":"PAY_PER_REQUEST","KeySchema":[{"AttributeName":"id","KeyType":"HASH"}],`+
 		`"AttributeDefinitions":[{"AttributeName":"id","AttributeType":"S"}]`))
 	var drivers [connections]*wire.Client
 	for i := range drivers {
@@ -92,38 +126,70 @@ func TestItemCost(t *testing.T) {
 			return err
 		}
 	}
-	cost := func(request func(connection, i int) error) float64 {
+	cost := func(count int, request func(connection, i int) error) float64 {
 		before := counter(t, c, "process_cpu_seconds_total")
 		var all errgroup.Group
 		for connection := range connections {
 			all.Go(func() (err error) {
-				for i := connection; i < *itemRequests && err == nil; i += connections {
+				for i := connection; i < count && err == nil; i += connections {
 					err = request(connection, i)
 				}
 				return err
 			})
 		}
 		must(all.Wait())
-		return (counter(t, c, "process_cpu_seconds_total") - before) / float64(*itemRequests) * 1e6
+		return (counter(t, c, "process_cpu_seconds_total") - before) / float64(count) * 1e6
 	}
 	const quorum, localOne = 4, 10
+	reads, writes := *itemRequests, max(*itemRequests/4, 2*keys) // so each write of a key has another n than the last
 	body, id := strings.Repeat("0123456789", 100), func(i int) []byte { return fmt.Append(nil, i%keys) }
 	row := func(i int) [][]byte { return [][]byte{fmt.Append(nil, i), []byte(body), id(i)} }
-	lwt := cost(execute("UPDATE dynamo.plain SET n = ?, body = ? WHERE id = ? IF n != ''", quorum, row))
-	put := cost(func(_, i int) error {
-		return send("PutItem", `"Item":{"id":{"S":"%s"},"n":{"N":"%d"},"body":{"S":%q}}`, id(i), i, body)
-	})
-	read := cost(execute("SELECT * FROM dynamo.plain WHERE id = ?", localOne, func(i int) [][]byte { return [][]byte{id(i)} }))
-	get := cost(func(_, i int) error { return send("GetItem", `"Key":{"id":{"S":"%s"}}`, id(i)) })
-	t.Logf("PutItem %.0f µs, LWT %.0f µs: %.2f times", put, lwt, put/lwt)
-	t.Logf("GetItem %.1f µs, SELECT %.1f µs: %.2f times", get, read, get/read)
+	lwt := execute("UPDATE dynamo.plain SET n = ?, body = ? WHERE id = ? IF n != ''", quorum, row)
+	put := func(_, i int) error {
+		return send(0, "PutItem", `"Item":{"id":{"S":"%s"},"n":{"N":"%d"},"body":{"S":%q}}`, id(i), i, body)
+	}
+	read := execute("SELECT * FROM dynamo.plain WHERE id = ?", localOne, func(i int) [][]byte { return [][]byte{id(i)} })
+	get := func(_, i int) error { return send(len(body), "GetItem", `"Key":{"id":{"S":"%s"}}`, id(i)) }
+	compareCosts(t, "PutItem", "LWT", func() float64 { return cost(writes, put) }, func() float64 { return cost(writes, lwt) })
+	filled, err := drivers[0].Query(t.Context(), "SELECT body FROM dynamo.plain WHERE body > '' ALLOW FILTERING", nil)
+	if must(err); filled.RowCount != keys {
+		t.Fatalf("the LWTs have written %d rows", filled.RowCount)
+	}
+	compareCosts(t, "GetItem", "SELECT", func() float64 { return cost(reads, get) }, func() float64 { return cost(reads, read) })
 }
 
-func askDynamoDB(web *http.Client, ip, operation, body string) error {
+// compareCosts lets two kinds of request take turns, and compares their medians. So neither pays alone for cold caches,
+// or for what earlier writes have left to do.
+func compareCosts(t *testing.T, name, otherName string, cost, otherCost func() float64) {
+	var own, other [5]float64
+	for i := range own {
+		other[i], own[i] = otherCost(), cost()
+	}
+	t.Logf("%s %.1f µs, %s %.1f µs", name, own, otherName, other)
+	slices.Sort(own[:])
+	slices.Sort(other[:])
+	ratio := own[len(own)/2] / other[len(other)/2]
+	if t.Logf("%s: %.2f times", name, ratio); ratio > 2 {
+		t.Errorf("%s costs more than twice the CPU time of the %s", name, otherName)
+	}
+}
+
+// sdkHeaders are like those that boto3 adds to a request.
+var sdkHeaders = http.Header{
+	"Accept-Encoding": {"identity"}, "Content-Type": {"application/x-amz-json-1.0"}, "X-Amz-Date": {"20260101T000000Z"},
+	"User-Agent":            {"Boto3/1.45.8 md/Botocore#1.45.8 ua/2.1 os/linux#6.1 md/arch#x86_64 lang/python#3.11 cfg/retry-mode#legacy"},
+	"Amz-Sdk-Invocation-Id": {"00000000-0000-4000-8000-000000000000"}, "Amz-Sdk-Request": {"attempt=1"},
+	"Authorization": {"AWS4-HMAC-SHA256 Credential=any/20260101/us-east-1/dynamodb/aws4_request, " +
+		"SignedHeaders=content-type;host;x-amz-date;x-amz-target, Signature=" + strings.Repeat("0", 64)},
+}
+
+// askDynamoDB fails unless the response has a least number of bytes.
+func askDynamoDB(web *http.Client, ip string, least int, operation, body string) error {
 	r, err := http.NewRequest(http.MethodPost, "http://"+ip+":"+clientsDynamoDBPort, strings.NewReader(body))
 	if err != nil {
 		return err
 	}
+	r.Header = sdkHeaders.Clone()
 	r.Header.Set("X-Amz-Target", "DynamoDB_20120810."+operation)
 	answer, err := web.Do(r)
 	if err != nil {
@@ -131,7 +197,7 @@ func askDynamoDB(web *http.Client, ip, operation, body string) error {
 	}
 	defer func() { _ = answer.Body.Close() }()
 	text, err := io.ReadAll(answer.Body)
-	if answer.StatusCode != http.StatusOK {
+	if answer.StatusCode != http.StatusOK || len(text) < least {
 		return fmt.Errorf("%s: %s", operation, text)
 	}
 	return err

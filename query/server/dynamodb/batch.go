@@ -22,8 +22,8 @@ const (
 	maxParallel = 25
 	// maxStreamedWrites bounds the items of one round on a table with a stream, whose mutation also holds the old items.
 	maxStreamedWrites = 4
-	// responseCopies is how often an item that was read is charged: in its page, as a tree, and as text.
-	responseCopies = 4
+	// maxBatchText is the text of items after which BatchGetItem returns no more of them.
+	maxBatchText = 2 * maxBatchBytes
 )
 
 // inParallel runs jobs 0 to n-1, and returns the error of each.
@@ -213,19 +213,23 @@ func (c *call) batchGetItem(r *batchGetRequest) (any, error) {
 
 // readBatch reads items until the response is full, and returns the error of each.
 func (c *call) readBatch(gets []batchGet) (errs []error) {
-	size := 0
+	size, text := 0, 0
+	isFull := func() bool { return size > maxBatchBytes || text > maxBatchText }
 	for part := range slices.Chunk(gets, maxParallel) {
-		full := size > maxBatchBytes
 		failed := inParallel(len(part), func(i int) error {
-			if full {
+			if isFull() {
 				return errResponseFull
 			}
 			err := c.read(c.ctx, &part[i].get, part[i].options.ConsistentRead)
-			return cmp.Or(err, c.charge(responseCopies*len(part[i].item)))
+			return cmp.Or(err, c.charge(len(part[i].item)))
 		})
 		for i, g := range part {
-			if size += attribute.ItemSize(g.item); size > maxBatchBytes {
+			if size += attribute.ItemSize(g.item); isFull() {
 				failed[i] = errResponseFull
+			} else if failed[i] == nil {
+				var more int
+				more, failed[i] = c.chargeItem(g.item)
+				text += more
 			}
 		}
 		errs = append(errs, failed...)

@@ -35,7 +35,7 @@ type Options struct {
 	Metrics    *metrics.Registry
 }
 
-// Service answers requests (ServeHTTP), and deletes expired items and streams (Run). It is safe for concurrent use.
+// Service answers requests (NewServer), and deletes expired items and streams (Run). It is safe for concurrent use.
 type Service struct {
 	Options
 	exec   *exec.Executor
@@ -73,7 +73,7 @@ type operation struct {
 }
 
 var operations = map[string]operation{
-	"GetItem":            define(metrics.OpRead, (*call).getItem),
+	"GetItem":            {metrics.OpRead, (*call).runGetItem},
 	"Query":              define(metrics.OpRead, (*call).query),
 	"Scan":               define(metrics.OpRead, (*call).scan),
 	"BatchGetItem":       define(metrics.OpRead, (*call).batchGetItem),
@@ -172,7 +172,11 @@ func (o object) item(name string, item attribute.Value) object {
 }
 
 func (o object) items(name string, items []attribute.Value) object {
-	o = append(o.member(name), '[')
+	size := 0
+	for _, item := range items {
+		size += attribute.TextBytes(item)
+	}
+	o = append(slices.Grow(o.member(name), size), '[')
 	for i, item := range items {
 		if i > 0 {
 			o = append(o, ',')

@@ -172,6 +172,7 @@ func TestBadRequestsAreRefusedAndWriteNothing(t *testing.T) {
 	}{
 		"a large item":        {fmt.Sprintf(put, `{"S":"`+strings.Repeat("x", 400<<10-2)+`"}`), nil, 400},
 		"a deep item":         {fmt.Sprintf(put, strings.Repeat(`{"L":[`, 100_000)+strings.Repeat(`]}`, 100_000)), nil, 400},
+		"half a character":    {fmt.Sprintf(put, `{"S":"\ud83d"}`), nil, 400},
 		"half a request":      {good[:len(good)-1], nil, 400},
 		"a damaged gzip":      {good, []string{"Content-Encoding", "gzip"}, 500},
 		"another site's name": {good, []string{"Host", "pages.example.com"}, 400},
@@ -187,4 +188,30 @@ func TestBadRequestsAreRefusedAndWriteNothing(t *testing.T) {
 		t.Errorf("%d items were written", all.Count)
 	}
 	s.do(nil, "PutItem", put, `{"S":"`+strings.Repeat("x", 400<<10-3)+`"}`)
+}
+
+// A write that changes no attribute must still end a TTL that CQL gave the row, or the item would vanish after it.
+func TestAWriteEndsTheTTLOfItsRow(t *testing.T) {
+	s := start(t)
+	s.create("things", "S", "", "")
+	s.Exec(`INSERT INTO dynamo.things (pk, item) VALUES ('a', '{"p": "a"}') USING TTL 3600`)
+	s.do(nil, "PutItem", `{"TableName":"things","Item":{"p":{"S":"a"}}}`)
+	_, got := s.post(s.URL()+"/v1/query", `{"cql": "SELECT ttl(item) AS t FROM dynamo.things"}`, "Content-Type", "application/json")
+	if !bytes.Contains(got, []byte(`[{"t":null}]`)) {
+		t.Errorf("after PutItem: %s", got)
+	}
+}
+
+// An item of 400 KB can have 17 MB of text.
+func TestABatchEndsWhenItsTextIsLong(t *testing.T) {
+	s := start(t)
+	s.create("things", "S", "", "")
+	for _, key := range []string{"a", "b", "c", "d"} {
+		s.Exec(fmt.Sprintf(`INSERT INTO dynamo.things (pk, item) VALUES ('%s', '{"l": [1%s]}')`, key, strings.Repeat(",1e999", 12_000)))
+	}
+	_, got := s.post(s.endpoint, `{"RequestItems":{"things":{"Keys":[{"p":{"S":"a"}},{"p":{"S":"b"}},{"p":{"S":"c"}},{"p":{"S":"d"}}]}}}`,
+		"X-Amz-Target", "DynamoDB_20120810.BatchGetItem", "Accept-Encoding", "identity")
+	if !bytes.HasSuffix(got, []byte(`"UnprocessedKeys":{"things":{"Keys":[{"p":{"S":"d"}}]}}}`)) {
+		t.Errorf("the response has %d bytes, and ends with %s", len(got), got[max(0, len(got)-100):])
+	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/attribute"
 	"github.com/nodedb/nodedb/query/server/dynamodb/expression"
+	"github.com/nodedb/nodedb/vnodes/metrics"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -86,6 +87,18 @@ func (s *Service) read(ctx context.Context, g *get, consistent bool) error {
 	return err
 }
 
+var decodeGetItem = define(metrics.OpRead, (*call).getItem).run
+
+// runGetItem decodes the usual GetItem without encoding/json's reflection, which would take a sixth of its time.
+func (c *call) runGetItem(body []byte) (any, error) {
+	var r getRequest
+	var usual bool
+	if r.TableName, r.Key.Value, r.ConsistentRead, usual = attribute.ParseGet(body); usual {
+		return c.getItem(&r)
+	}
+	return decodeGetItem(c, body)
+}
+
 func (c *call) getItem(r *getRequest) (any, error) {
 	g, err := c.parseGet(r)
 	if err != nil {
@@ -101,5 +114,9 @@ func (c *call) getItem(r *getRequest) (any, error) {
 	if used != nil {
 		used.addRead(g.t.own, attribute.ItemSize(g.item), readFactor(r.ConsistentRead))
 	}
-	return used.single(object{}.item("Item", g.projection.Project(g.item))), nil
+	size, err := c.chargeItem(g.item)
+	if err != nil {
+		return nil, err
+	}
+	return used.single(make(object, 0, size+64).item("Item", g.projection.Project(g.item))), nil
 }

@@ -4,17 +4,17 @@ import (
 	"bytes"
 	"compress/gzip"
 	"compress/zlib"
+	"context"
 	"encoding/json"
 	"hash/crc32"
 	"io"
-	"log/slog"
 	"net/http"
 	"strconv"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/attribute"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/server/sigv4"
 	"github.com/nodedb/nodedb/vnodes/budget"
@@ -26,9 +26,8 @@ const (
 	maxBodyBytes   = 16 << 20
 	maxHeaderBytes = 16 << 10
 
-	headerTimeout   = 10 * time.Second
-	transferTimeout = 2 * time.Minute // for reading a request, and for answering it
-	idleTimeout     = 5 * time.Minute
+	// firstRead is how much of a body is read at once, and before its access key is checked.
+	firstRead = 64 << 10
 
 	// bodyCopies is how often a body is charged: as text, as the trees of its items, and as their mutations.
 	bodyCopies = 6
@@ -36,18 +35,10 @@ const (
 	elementBytes = 48
 )
 
-// NewServer returns an HTTP server for the service.
-func (s *Service) NewServer() *http.Server {
-	return &http.Server{
-		Handler: s, MaxHeaderBytes: maxHeaderBytes, ErrorLog: slog.NewLogLogger(s.Logger.Handler(), slog.LevelDebug),
-		ReadHeaderTimeout: headerTimeout, ReadTimeout: transferTimeout, WriteTimeout: transferTimeout, IdleTimeout: idleTimeout,
-	}
-}
-
 func (s *Service) requiresLogin() bool { return s.Signatures.Keys != nil }
 
-// ServeHTTP implements http.Handler.
-func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+// handle answers a request.
+func (s *Service) handle(ctx context.Context, w http.ResponseWriter, r *http.Request) {
 	if s.requiresLogin() {
 		allowOrigins(w.Header(), r)
 	}
@@ -58,12 +49,12 @@ func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		_ = refuse(w, failf(accessDenied, "The host name %.100q is not allowed: connect by IP address or localhost, or add the name "+
 			"to this node's http_allowed_hosts setting", r.Host))
 	case r.URL.Path != "/":
-		http.NotFound(w, r)
+		w.WriteHeader(http.StatusNotFound)
 	case r.Method == http.MethodPost:
-		s.post(w, r)
+		s.post(ctx, w, r)
 	case r.Method == http.MethodGet || r.Method == http.MethodHead: // for load balancers
 		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
-		_, _ = io.WriteString(w, "healthy: "+r.Host) // the client has left
+		_, _ = w.Write([]byte("healthy: " + r.Host)) // into memory
 	case r.Method != http.MethodOptions:
 		w.Header().Set("Allow", "GET, HEAD, OPTIONS, POST")
 		w.WriteHeader(http.StatusMethodNotAllowed)
@@ -99,12 +90,12 @@ func allowOrigins(h http.Header, r *http.Request) {
 	}
 }
 
-func (s *Service) post(w http.ResponseWriter, r *http.Request) {
+func (s *Service) post(ctx context.Context, w http.ResponseWriter, r *http.Request) {
 	arrived := metrics.Now()
 	account := s.Engine.Memory().Open()
 	defer account.Close()
 	_, name, _ := strings.Cut(r.Header.Get("X-Amz-Target"), "_20120810.")
-	c := &call{Service: s, ctx: budget.With(r.Context(), account), host: r.Host}
+	c := &call{Service: s, ctx: budget.With(ctx, account), host: r.Host}
 	body, err := c.run(r, name)
 	if err != nil {
 		s.Metrics.Requests().Failed(metrics.DynamoDB, refuse(w, err).kind())
@@ -143,17 +134,24 @@ var auditedAs = [metrics.NumOperations]any{metrics.OpRead: &plan.Select{}, metri
 
 // receive reads the request's body, and authenticates the request.
 func (c *call) receive(r *http.Request) (err error) {
+	if c.requiresLogin() && (r.ContentLength < 0 || r.ContentLength > firstRead) {
+		// Otherwise strangers could fill the memory that all requests share with bodies that they never finish.
+		if err := c.Signatures.Precheck(r); err != nil {
+			return err
+		}
+	}
 	if c.body, err = c.readAll(r.Body, r.ContentLength); err != nil {
 		return err
 	}
-	c.session = query.NewSession(r.RemoteAddr, nil)
+	var login *query.Login
 	if c.requiresLogin() {
 		signed, err := c.Signatures.Verify(r, sigv4.PayloadHash(c.body))
 		if err != nil {
 			return err
 		}
-		c.session = query.NewSession(r.RemoteAddr, signed.Login)
+		login = signed.Login
 	}
+	c.session = query.NewSession(r.RemoteAddr, login)
 	if encoding := r.Header.Get("Content-Encoding"); encoding != "" && encoding != "identity" {
 		if err := c.decompress(encoding); err != nil {
 			return err
@@ -186,7 +184,6 @@ func unreadable(err error) error {
 
 // readAll reads a body. Its memory is charged as it arrives, so a length that is only announced takes little.
 func (c *call) readAll(r io.Reader, length int64) (body []byte, _ error) {
-	const firstRead = 64 << 10
 	if length < 0 {
 		length = maxBodyBytes
 	}
@@ -217,32 +214,67 @@ func (c *call) charge(bytes int) error {
 	return nil
 }
 
+// chargeItem reserves the memory of an item that a response will have: in its page, as a tree, and as text. It returns the
+// bytes of the text, which can be many times those of the item, because 1e125 is written with all its digits.
+func (c *call) chargeItem(item attribute.Value) (textBytes int, _ error) {
+	textBytes = attribute.TextBytes(item)
+	return textBytes, c.charge(2*len(item) + 2*textBytes)
+}
+
 // leastCompressed is the size from which a response is compressed, if the client accepts that.
 const leastCompressed = 4 << 10
 
-var gzipWriters = sync.Pool{New: func() any {
-	w, _ := gzip.NewWriterLevel(nil, gzip.BestSpeed) // the level is valid
-	return w
-}}
+// compressor is a writer of gzip or of zlib.
+type compressor interface {
+	io.WriteCloser
+	Reset(io.Writer)
+}
+
+// compressors has a pool for each Content-Encoding.
+var compressors = map[string]*sync.Pool{
+	"gzip": {New: func() any {
+		w, _ := gzip.NewWriterLevel(nil, gzip.BestSpeed) // the level is valid
+		return w
+	}},
+	"deflate": {New: func() any {
+		w, _ := zlib.NewWriterLevel(nil, zlib.BestSpeed) // likewise
+		return w
+	}},
+}
+
+// preferredEncoding returns the first of the compressors that Accept-Encoding gives the highest weight, or "".
+func preferredEncoding(accepted string) (preferred string) {
+	highest := 0.0
+	for entry := range strings.SplitSeq(strings.ToLower(strings.Join(strings.Fields(accepted), "")), ",") {
+		name, weightText, weighed := strings.Cut(entry, ";q=")
+		weight := 1.0
+		if weighed {
+			weight, _ = strconv.ParseFloat(weightText, 64) // a wrong one is 0
+		}
+		if compressors[name] != nil && weight > highest {
+			preferred, highest = name, weight
+		}
+	}
+	return preferred
+}
 
 func compressed(h http.Header, r *http.Request, body []byte) []byte {
 	if len(body) < leastCompressed {
 		return body
 	}
-	for accepted := range strings.SplitSeq(strings.Join(r.Header.Values("Accept-Encoding"), ","), ",") {
-		if !strings.EqualFold(strings.TrimSpace(accepted), "gzip") {
-			continue
-		}
-		var out bytes.Buffer
-		w := gzipWriters.Get().(*gzip.Writer)
-		w.Reset(&out)
-		_, _ = w.Write(body) // into memory
-		_ = w.Close()
-		gzipWriters.Put(w)
-		h.Set("Content-Encoding", "gzip")
-		return out.Bytes()
+	encoding := preferredEncoding(strings.Join(r.Header.Values("Accept-Encoding"), ","))
+	if encoding == "" {
+		return body
 	}
-	return body
+	var out bytes.Buffer
+	w := compressors[encoding].Get().(compressor)
+	w.Reset(&out)
+	_, _ = w.Write(body) // into memory
+	_ = w.Close()
+	w.Reset(nil) // so that the pool does not keep the response
+	compressors[encoding].Put(w)
+	h.Set("Content-Encoding", encoding)
+	return out.Bytes()
 }
 
 var contentType = []string{"application/x-amz-json-1.0"}
@@ -250,10 +282,9 @@ var contentType = []string{"application/x-amz-json-1.0"}
 func respond(w http.ResponseWriter, status int, body []byte) {
 	h := w.Header()
 	h["Content-Type"] = contentType
-	h["Content-Length"] = []string{strconv.Itoa(len(body))}
 	h["X-Amz-Crc32"] = []string{strconv.FormatUint(uint64(crc32.ChecksumIEEE(body)), 10)}
 	w.WriteHeader(status)
-	_, _ = w.Write(body) // the client has left
+	_, _ = w.Write(body) // into memory
 }
 
 func refuse(w http.ResponseWriter, err error) *failure {

@@ -280,21 +280,23 @@ func (c *call) answer(s *search) (any, error) {
 		return nil, invalid("Cannot read from backfilling global secondary index: %s", s.index.Name)
 	}
 	var items []attribute.Value
-	size := 0
 	err := s.read(c.ctx, c.Service, func(_ *row.Position, item attribute.Value) {
 		if s.index != nil && !s.index.Local {
 			item = s.projected.Project(item)
 		}
 		if s.filter.Holds(item) {
-			items, size = append(items, s.projection.Project(item)), size+len(item)
+			items = append(items, s.projection.Project(item))
 		}
 	})
-	if err = cmp.Or(err, c.charge(responseCopies*size)); err != nil {
+	for i := 0; i < len(items) && err == nil && !s.counts; i++ {
+		_, err = c.chargeItem(items[i])
+	}
+	if err != nil {
 		return nil, err
 	}
 	o := object{}.number("Count", len(items)).number("ScannedCount", s.count).item("LastEvaluatedKey", s.lastKey)
 	if !s.counts {
-		o = slices.Grow(o, size+size/2).items("Items", items)
+		o = o.items("Items", items)
 	}
 	s.used.addRead(s.source, s.bytes, readFactor(s.consistent))
 	return s.used.single(o), nil

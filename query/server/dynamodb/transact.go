@@ -312,7 +312,7 @@ func (c *call) transactGetItems(r *transactGetRequest) (any, error) {
 	}
 	responses := make([]json.RawMessage, len(gets))
 	for i, g := range gets {
-		if err := c.charge(responseCopies * len(g.item)); err != nil {
+		if _, err := c.chargeItem(g.item); err != nil {
 			return nil, err
 		}
 		responses[i] = object{}.item("Item", g.projection.Project(g.item)).close()
