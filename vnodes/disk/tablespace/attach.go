@@ -1,6 +1,7 @@
 package tablespace
 
 import (
+	"cmp"
 	"crypto/rand"
 	"encoding/json"
 	"errors"
@@ -33,6 +34,7 @@ type record struct {
 type label struct {
 	ID   string `json:"id"`
 	Name string `json:"name"`
+	Data string `json:"data"` // the data directory that used it last; see checkNotCopy
 }
 
 // IsName reports whether a tablespace can be called so.
@@ -60,7 +62,7 @@ func Parse(settings []string) (list []Tablespace, err error) {
 // is not where the settings say, or has files and is no longer configured.
 func Attach(fs disk.FS, data string, configured []Tablespace) error {
 	r, err := readRecord(fs, data)
-	if err != nil {
+	if err = cmp.Or(err, checkNesting(data, configured)); err != nil {
 		return err
 	}
 	for _, t := range r.Tablespaces {
@@ -73,7 +75,7 @@ func Attach(fs disk.FS, data string, configured []Tablespace) error {
 			return err
 		}
 	}
-	if slices.Equal(r.Tablespaces, configured) {
+	if len(r.Tablespaces)+len(configured) == 0 {
 		return nil
 	}
 	return whileLocked(fs, data, func() error {
@@ -84,9 +86,12 @@ func Attach(fs disk.FS, data string, configured []Tablespace) error {
 			}
 		}
 		for _, t := range configured {
-			if err := r.claim(fs, t); err != nil {
+			if err := r.claim(fs, data, t); err != nil {
 				return fmt.Errorf("tablespace %s: %w", t.Name, err)
 			}
+		}
+		if slices.Equal(r.Tablespaces, configured) { // a node starts also with a full disk
+			return nil
 		}
 		r.Tablespaces = configured
 		return writeJSON(fs, data, recordFile, r)
@@ -138,14 +143,14 @@ func readRecord(fs disk.FS, data string) (r record, err error) {
 func (r *record) checkPresent(fs disk.FS, data string, t Tablespace) error {
 	var l label
 	err := readJSON(fs, t.Dir, labelFile, &l)
-	if err == nil && l != (label{r.ID, t.Name}) {
+	if err == nil && (l.ID != r.ID || l.Name != t.Name) {
 		err = fmt.Errorf("the directory belongs to another node or tablespace (%s)", l.Name)
 	}
 	if err != nil {
 		return fmt.Errorf("tablespace %s is missing from %s: %w. Mount its disk, or correct the setting tablespaces. If it is "+
 			"permanently lost, run: nodedb scrub --data %s --repair --lost-tablespace %[1]s", t.Name, t.Dir, err, data)
 	}
-	return nil
+	return checkNotCopy(fs, data, t, l)
 }
 
 // checkEmpty refuses to leave files behind in a tablespace.
@@ -172,22 +177,30 @@ func checkEmpty(fs disk.FS, t Tablespace) error {
 	return nil
 }
 
-// claim labels a new tablespace. A directory that has the label already stays as it is.
-func (r *record) claim(fs disk.FS, t Tablespace) error {
+// claim labels a tablespace as that of a data directory. A label that is up to date stays as it is.
+func (r *record) claim(fs disk.FS, data string, t Tablespace) (err error) {
+	lock, err := t.lock(fs) // of two nodes that start at once, only one may find the directory empty
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, lock.Close()) }()
 	names, err := fs.List(t.Dir)
 	if err != nil {
 		return fmt.Errorf("%w: mount its disk, and create the directory", err)
 	}
-	own := label{r.ID, t.Name}
+	own := label{r.ID, t.Name, resolved(data)}
 	var has label
 	switch {
-	case readJSON(fs, t.Dir, labelFile, &has) == nil && has == own:
+	case readJSON(fs, t.Dir, labelFile, &has) == nil && has.ID == own.ID && has.Name == own.Name:
+		err = checkNotCopy(fs, data, t, has)
 	case slices.Contains(names, labelFile), slices.Contains(names, storeFolder), slices.Contains(names, snapshotsFolder):
-		return fmt.Errorf("%s has the files of another node, tablespace or data directory: choose an empty directory", t.Dir)
-	default:
-		if err := writeJSON(fs, t.Dir, labelFile, own); err != nil {
-			return err
-		}
+		err = fmt.Errorf("%s has the files of another node, tablespace or data directory: choose an empty directory", t.Dir)
+	}
+	if err == nil && has != own {
+		err = writeJSON(fs, t.Dir, labelFile, own)
+	}
+	if err != nil {
+		return err
 	}
 	return disk.MakeDir(fs, fs.PathJoin(t.Dir, storeFolder))
 }
@@ -198,9 +211,9 @@ func whileLocked(fs disk.FS, data string, change func() error) error {
 	if err := disk.MakeDir(fs, store); err != nil {
 		return err
 	}
-	lock, err := fs.Lock(fs.PathJoin(store, "LOCK"))
+	lock, err := fs.Lock(fs.PathJoin(store, storeLock))
 	if err != nil {
-		return fmt.Errorf("%s is in use: %w", data, err)
+		return fmt.Errorf("%s is in use: %w; stop the other process or choose another --data", data, err)
 	}
 	return errors.Join(change(), lock.Close())
 }
