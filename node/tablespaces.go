@@ -23,8 +23,12 @@ func placementsOf(c *schema.Catalog, clock *clock.HLC) map[row.StorageID]storage
 			if after > 0 {
 				p.Before = func() int64 { return t.Series.TickOf(time.UnixMicro(clock.Steady()).Add(-after)) }
 			}
-			if name != "" {
-				all[t.Storage] = p
+			if name == "" {
+				continue
+			}
+			all[t.Storage] = p
+			for _, hidden := range c.PlacedWith(t) {
+				all[hidden.Storage] = p
 			}
 		}
 	}

@@ -19,6 +19,7 @@ const (
 	ColumnNames          = "column_names"
 	ClientEncoding       = "client_encoding"
 	ClientMinMessages    = "client_min_messages"
+	DefaultTablespace    = "default_tablespace"
 	IntervalStyle        = "IntervalStyle"
 	ListsAsArrays        = "lists_as_arrays"
 	StatementTimeout     = "statement_timeout"
@@ -68,7 +69,7 @@ var All = []Definition{
 	setting(Consistency, "LOCAL_QUORUM", "enum", consistencyLevel, "The consistency level of reads and writes."),
 	setting("DateStyle", "ISO, MDY", "string", dateStyle, "The text format of dates.").reported(),
 	setting("default_table_access_method", "heap", "string", only("heap"), noEffect),
-	setting("default_tablespace", "", "string", only(""), noEffect),
+	setting(DefaultTablespace, "", "string", anyText, "The tablespace of the tables that SQL's CREATE TABLE makes."),
 	setting("default_"+Deferrable, "off", "bool", boolean, noEffect),
 	setting("default_"+Isolation, readCommitted, "enum", isolation, "The isolation level of new transactions."),
 	setting("default_"+ReadOnly, "off", "bool", boolean, "Whether new transactions refuse all writes.").reported(),

@@ -58,6 +58,15 @@ func (t *Table) Tablespace() (name string, after time.Duration) {
 	return t.Options.Extra[OptionTablespace], parseSpan(t.Options.Extra[optionTablespaceAfter])
 }
 
+// PlacedWith returns the hidden tables that follow t to its tablespace: those of its global and unique indexes, its change
+// log and its history.
+func (c *Catalog) PlacedWith(t *Table) []*Table {
+	if _, after := t.Tablespace(); after > 0 {
+		return nil
+	}
+	return c.hiddenTables(t)
+}
+
 func (t *Table) checkTablespace() error {
 	switch name, after := t.Tablespace(); {
 	case name != "" && t.Options.Memory:

@@ -54,6 +54,8 @@ func (s *script) act(t *schema.Table, a *syntax.Action) error {
 			return nil
 		}
 		return s.addCQL("ALTER TABLE " + nameOf(t) + withOptions("", a.Table.Options))
+	case syntax.SetTablespace:
+		return s.setTablespace(t, a.To)
 	case syntax.SetOwner:
 		s.notice(noOwners)
 		return nil

@@ -105,8 +105,9 @@ func (s *script) addCreate(k *schema.Keyspace, name string, columns []*schema.Co
 		return err
 	}
 	options := s.tableOptions(k, columns)
-	if s.Table != nil {
-		options = withOptions(options, s.Table.Options)
+	if s.Table != nil { // CQL's own options are at the end of the text, and have begun the clause
+		options = withOptions(s.Table.Series+options, s.Table.Options)
+		options = strings.TrimPrefix(withOptions(options, s.placement()), s.Table.Series)
 	}
 	return s.addCQL(text + options)
 }

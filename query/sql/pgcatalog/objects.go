@@ -38,6 +38,8 @@ type objects struct {
 	roleOIDs    map[string]int64
 	byOID       map[int64]any
 	byName      map[[2]string]*relation
+
+	tablespaceOIDs map[string]int64 // of those that have tables
 }
 
 type namespace struct {
@@ -84,6 +86,17 @@ type function struct {
 
 type role string
 
+type tablespace string
+
+// tablespace returns the tablespace that has all of a table, or "".
+func (r *relation) tablespace() string {
+	if r.kind != "r" || r.table == nil {
+		return ""
+	}
+	name, after := r.table.Tablespace()
+	return choose(after == 0, name, "")
+}
+
 // latest caches the objects of the last schema that was asked for.
 var latest atomic.Pointer[objects]
 
@@ -107,6 +120,12 @@ func objectsOf(c *schema.Catalog) *objects {
 	}
 	for _, name := range c.Roles.Names() {
 		o.roleOIDs[name] = o.assign(role(name), "role", name)
+	}
+	o.tablespaceOIDs = map[string]int64{}
+	for _, t := range tables {
+		if name := t.tablespace(); name != "" && o.tablespaceOIDs[name] == 0 {
+			o.tablespaceOIDs[name] = o.assign(tablespace(name), "tablespace", name)
+		}
 	}
 	latest.Store(o)
 	return o

@@ -1,6 +1,7 @@
 package pgcatalog
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
@@ -24,7 +25,7 @@ func fillRelations() {
 		}
 	})
 	fill("pg_class", "oid relname relnamespace relkind relam relhasindex relnatts relchecks relreplident relacl "+
-		"relowner=6171 reltuples=-1 relpersistence=p relispopulated=t", (*reader).classRows)
+		"reltablespace relowner=6171 reltuples=-1 relpersistence=p relispopulated=t", (*reader).classRows)
 	fill("pg_attribute", "attrelid attname attnum atttypid atttypmod attlen attndims attbyval attalign attstorage "+
 		"attnotnull atthasdef attcollation attstattarget=-1 attcacheoff=-1 attislocal=t", func(r *reader, emit emit) {
 		for _, rel := range r.relations {
@@ -81,7 +82,7 @@ func (r *reader) classRows(emit emit) {
 		}
 		emit(rel.oid, rel.name, rel.in.oid, rel.kind, methods[rel.kind], len(rel.indexes) > 0,
 			func() any { return len(r.attributes(rel)) }, checks, choose(rel.table != nil, "d", "n"),
-			func() any { return r.acl(rel) })
+			func() any { return r.acl(rel) }, r.tablespaceOIDs[rel.tablespace()])
 	}
 }
 
@@ -178,11 +179,16 @@ func (r *reader) functionRows(emit emit) {
 func fillViews() {
 	for name, kind := range map[string]string{"table": "r", "view": "v", "matview": "m"} {
 		columns := map[string]string{
-			"r": "hasindexes hasrules=f hastriggers=f rowsecurity=f", "v": "definition", "m": "definition hasindexes=f ispopulated=t",
+			"r": "hasindexes tablespace hasrules=f hastriggers=f rowsecurity=f",
+			"v": "definition", "m": "definition hasindexes=f ispopulated=t",
 		}[kind]
 		fill("pg_"+name+"s", "schemaname "+name+"name "+name+"owner="+ownerName+" "+columns, func(r *reader, emit emit) {
 			for rel := range r.ofKind(kind) {
-				emit(rel.in.name, rel.name, choose[any](kind == "r", len(rel.indexes) > 0, func() any { return r.viewDefinition(rel) }))
+				if kind == "r" {
+					emit(rel.in.name, rel.name, len(rel.indexes) > 0, orNull(rel.tablespace()))
+				} else {
+					emit(rel.in.name, rel.name, func() any { return r.viewDefinition(rel) })
+				}
 			}
 		})
 	}
@@ -209,7 +215,12 @@ func fillViews() {
 func fillServer() {
 	fill("pg_database", "oid datname dattablespace datdba=6171 encoding=6 datlocprovider=c datallowconn=t datconnlimit=-1 "+
 		"datcollate=C.UTF-8 datctype=C.UTF-8", func(r *reader, emit emit) { emit(databaseOID, r.Session.Database, tablespaceOID) })
-	fill("pg_tablespace", "oid spcname=pg_default spcowner=6171", func(_ *reader, emit emit) { emit(tablespaceOID) })
+	fill("pg_tablespace", "oid spcname spcowner=6171", func(r *reader, emit emit) {
+		emit(tablespaceOID, "pg_default")
+		for _, name := range slices.Sorted(maps.Keys(r.tablespaceOIDs)) {
+			emit(r.tablespaceOIDs[name], name)
+		}
+	})
 	fill("pg_settings", "name setting unit short_desc vartype source boot_val reset_val category=nodedb context=user "+
 		"pending_restart=f", func(r *reader, emit emit) {
 		for _, d := range settings.All {

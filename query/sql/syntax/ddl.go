@@ -112,6 +112,7 @@ var lackingObjects = []lacking{
 	{"sequence", noSequences},
 	{"database", "a cluster is one database: use CREATE SCHEMA and DROP SCHEMA"},
 	{"extension", "extensions are not supported; gen_random_uuid() needs none"},
+	{"tablespace", "tablespaces are directories of each node: name them in the nodes' setting tablespaces"},
 	{"domain", "domains are not supported: use the base type"},
 	{"default privileges", "default privileges are not supported: a permission ON ALL TABLES IN KEYSPACE covers future tables"},
 }
@@ -220,6 +221,7 @@ func (p *parser) createIndex(d *DDL) {
 	p.nullsDistinct()
 	p.refuseAny([]lacking{
 		{"where", "partial indexes are not supported: remove WHERE"},
+		{"tablespace", noIndexTablespace},
 		{"include", "INCLUDE is not supported: remove it"},
 		{"with (", "storage parameters are not supported: remove WITH"},
 	})

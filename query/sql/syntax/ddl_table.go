@@ -10,6 +10,8 @@ type TableDefinition struct {
 	// Ordered says that those options have ordered, and neither series nor transactional_mode.
 	Ordered bool
 	Options map[string]string // history and cdc
+	// Tablespace is the name after TABLESPACE; "": there is none.
+	Tablespace string
 
 	// Of CREATE TABLE … AS:
 	Query  string   // its text
@@ -46,6 +48,7 @@ const (
 	AddUnique                  // Table: the constraint
 	DropConstraint             // To: its name
 	SetOptions                 // Table: the options
+	SetTablespace              // To
 )
 
 // Action is one action of ALTER TABLE.
@@ -63,17 +66,19 @@ type Action struct {
 const noForeignKeys = "foreign keys are not supported, because nodedb cannot enforce them: remove the constraint, " +
 	"and check the reference in the application"
 
+const noIndexTablespace = "an index is in the tablespace of its table: remove TABLESPACE, or move the table"
+
 var (
 	lackingConstraints = []lacking{
 		{"references", noForeignKeys}, {"foreign key", noForeignKeys},
 		{"exclude using", "exclusion constraints are not supported"}, {"exclude (", "exclusion constraints are not supported"},
 		{"generated always as (", "generated columns are not supported: compute the value in a view"},
+		{"using index tablespace", noIndexTablespace},
 		{"deferrable", "constraints cannot be deferred: remove DEFERRABLE"},
 	}
 	lackingTableClauses = []lacking{
 		{"partition by", "PARTITION BY is not supported: every table is partitioned by the first column of its primary key"},
 		{"inherits", "inheritance is not supported"},
-		{"tablespace", "TABLESPACE is not supported: create the table without it, then run ALTER TABLE … WITH tablespace = 'NAME'"},
 	}
 )
 
@@ -90,6 +95,7 @@ func (p *parser) createTable(d *DDL) {
 			t.Options = p.logParameters(false)
 		}
 		p.refuseAny(lackingTableClauses)
+		t.Tablespace = p.tablespace()
 		t.Series, t.Ordered = p.seriesOptions()
 		return
 	}
@@ -99,6 +105,7 @@ func (p *parser) createTable(d *DDL) {
 	if p.accept("primary", "key") {
 		p.setKey(t, p.keyColumns())
 	}
+	t.Tablespace = p.tablespace()
 	p.expect("as")
 	at := p.token.at
 	p.stops = []string{"with"}
@@ -107,6 +114,14 @@ func (p *parser) createTable(d *DDL) {
 	if t.NoData = p.accept("with", "no", "data"); !t.NoData {
 		p.accept("with", "data")
 	}
+}
+
+// tablespace reads [TABLESPACE name].
+func (p *parser) tablespace() string {
+	if !p.accept("tablespace") {
+		return ""
+	}
+	return p.name()
 }
 
 // seriesOptions reads the rest of the statement if that is CQL's table options, and series or ordered is one of
@@ -281,6 +296,8 @@ func (p *parser) action() Action {
 		a.Verb = ResetReadOnly
 	case p.is("set", "("), p.is("reset", "("):
 		a.Verb, a.Table.Options = SetOptions, p.logParameters(p.next() == "reset")
+	case p.accept("set", "tablespace"):
+		a.Verb, a.To = SetTablespace, p.name()
 	case p.is("set", "schema"):
 		p.refuse("a table cannot move to another schema: copy it with CREATE TABLE … AS")
 	default:
