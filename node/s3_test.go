@@ -7,6 +7,7 @@ import (
 	"encoding/binary"
 	"encoding/xml"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"maps"
 	"math/rand/v2"
@@ -420,6 +421,9 @@ func TestS3CompletesTheLargestUpload(t *testing.T) {
 			id, n, etag, parts)
 		fmt.Fprintf(&list, "<Part><PartNumber>%d</PartNumber><ETag>%s</ETag></Part>", n, etag)
 	}
+	first := make([]byte, 1<<20) // the completion looks for the oldest chunk
+	db.Exec(fmt.Sprintf("INSERT INTO s3.b_1__chunks (part, number, crc32c, data) VALUES (0x%x, 0, %d, 0x%x)",
+		fmt.Sprintf("%016d", 1), int32(crc32.Checksum(first, crc32.MakeTable(crc32.Castagnoli))), first))
 	db.Exec("BEGIN UNLOGGED BATCH " + inserts.String() + "APPLY BATCH")
 	c.want("200", "POST /b-1/a?uploadId="+id, "<CompleteMultipartUpload>"+list.String()+"</CompleteMultipartUpload>")
 	if got := c.want("200", "HEAD /b-1/a", "").header.Get("Content-Length"); got != fmt.Sprint(int64(10_000*5<<30)) {

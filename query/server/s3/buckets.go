@@ -72,7 +72,8 @@ func (r *request) createBucket() error {
 		}
 	}
 	records, chunks := opts.Store.Definitions(r.bucketName)
-	if _, exists := catalog.Table(objectstore.Keyspace, table); !exists {
+	_, existed := catalog.Table(objectstore.Keyspace, table)
+	if !existed {
 		if _, left := catalog.Table(objectstore.Keyspace, objectstore.ChunksTable(table)); left { // other roles may have grants on it
 			return errorf(bucketAlreadyExists, "the table %s.%s is left from an earlier bucket; drop it first",
 				objectstore.Keyspace, objectstore.ChunksTable(table))
@@ -86,15 +87,33 @@ func (r *request) createBucket() error {
 		return errorf(bucketAlreadyExists, "the table %s.%s exists, and is not a bucket that you may write to", objectstore.Keyspace, table)
 	}
 	if b.Chunks == nil {
-		if err := r.createTable(chunks); err != nil {
+		if err := r.createChunks(b, chunks, !existed); err != nil {
 			return err
-		}
-		if b, err = opts.Store.Bucket(r.bucketName); err != nil || b.Chunks == nil || !r.mayWriteTo(b.Chunks) {
-			return errorf(operationAborted, "another request has changed the bucket's tables; check them, and try again")
 		}
 	}
 	r.w.Header().Set("Location", "/"+r.bucketName)
 	return r.sendStatus(http.StatusOK)
+}
+
+// createChunks gives a bucket its table of chunks, unless a deletion has just dropped that. The new table would outlive
+// the main one, and keep the name taken.
+func (r *request) createChunks(b *objectstore.Bucket, statement string, isNew bool) error {
+	if !isNew { // creating a bucket otherwise requires no replica
+		err := b.CheckOpen(r.ctx)
+		if errors.Is(err, objectstore.ErrNoBucket) {
+			return objectstore.ErrClosing
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if err := r.createTable(statement); err != nil {
+		return err
+	}
+	if b, err := r.server.opts.Store.Bucket(r.bucketName); err != nil || b.Chunks == nil || !r.mayWriteTo(b.Chunks) {
+		return errorf(operationAborted, "another request has changed the bucket's tables; check them, and try again")
+	}
+	return nil
 }
 
 func (r *request) mayWriteTo(t *schema.Table) bool {

@@ -74,6 +74,7 @@ var storeCodes = map[error]code{
 	objectstore.ErrTruncated: serviceUnavailable,
 	objectstore.ErrAbandoned: requestTimeout,
 	objectstore.ErrContended: slowDown,
+	objectstore.ErrPartLost:  invalidPart,
 	objectstore.ErrTooLarge:  entityTooLarge,
 }
 

@@ -46,6 +46,13 @@ func (b *Bucket) Drop(ctx context.Context, drop func(context.Context) error) err
 	return err
 }
 
+// CheckOpen returns ErrClosing while Drop has closed the bucket.
+func (b *Bucket) CheckOpen(ctx context.Context) error {
+	nobodys := b.store.newID()
+	_, err := b.apply(ctx, statement{reopenShard, [][]byte{integer(0), nobodys[:]}}) // it never applies, and shows the fence
+	return err
+}
+
 func (b *Bucket) checkEmpty(ctx context.Context) error {
 	return eachShard(func(shard int) error {
 		c := b.scan(shard, kindObject, listedColumns, "", "")

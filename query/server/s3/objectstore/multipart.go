@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/hex"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
@@ -13,6 +14,9 @@ import (
 
 // Each part that is added to a multipart upload gives the upload's record a new version. A transaction that requires
 // that version therefore knows all of the upload's parts.
+
+// ErrPartLost refuses to complete an upload.
+var ErrPartLost = errors.New("its data is gone, as after a TRUNCATE of the bucket's chunks; upload the parts again")
 
 // CreateUpload begins a multipart upload. The caller sets its Key, Attributes and Checksum, and CreateUpload its ID.
 func (b *Bucket) CreateUpload(ctx context.Context, upload *Record) error {
@@ -118,7 +122,10 @@ func (b *Bucket) Complete(ctx context.Context, key, id string, assemble Assemble
 		if err != nil {
 			return nil, err
 		}
-		if object, err = assemble(upload, parts); err != nil {
+		if object, err = assemble(upload, parts); err == nil {
+			err = b.checkOldest(ctx, object.Parts)
+		}
+		if err != nil {
 			_, gone := b.Upload(ctx, key, id) // a concurrent request may have taken the parts
 			return nil, cmp.Or(gone, err)
 		}
@@ -130,6 +137,23 @@ func (b *Bucket) Complete(ctx context.Context, key, id string, assemble Assemble
 		return append(statements, b.end(upload, parts, object.Parts)...), err
 	})
 	return object, err
+}
+
+// checkOldest reads the first chunk of the oldest part. It is missing if the table of chunks was truncated or dropped
+// since the upload began, and the object would then be acknowledged without its data.
+func (b *Bucket) checkOldest(ctx context.Context, parts []Part) error {
+	parts = slices.DeleteFunc(slices.Clone(parts), func(p Part) bool { return p.Size == 0 })
+	if len(parts) == 0 {
+		return nil
+	}
+	oldest := slices.MinFunc(parts, func(a, b Part) int { return bytes.Compare(a.id[:], b.id[:]) })
+	r := b.NewReader(ctx, &Record{Parts: []Part{oldest}}, 0, 1)
+	defer r.Close()
+	_, err := r.Next()
+	if errors.Is(err, ErrDamaged) && b.Chunks != nil {
+		return fmt.Errorf("part %d: %w", oldest.Number, ErrPartLost)
+	}
+	return err
 }
 
 // Abort ends a multipart upload, and discards its parts.

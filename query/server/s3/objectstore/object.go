@@ -72,6 +72,9 @@ func (b *Bucket) replace(ctx context.Context, key string, next *Record, conditio
 	old := &Record{kind: kindObject, Key: key}
 	if condition != nil || !guess {
 		current, err := b.Get(ctx, key)
+		if errors.Is(err, ErrDamaged) && !errors.Is(err, errParts) { // its parts are known, so it can be replaced
+			err = nil
+		}
 		switch {
 		case err != nil:
 			return nil, err

@@ -1,0 +1,42 @@
+package node_test
+
+import "testing"
+
+// These tests change a bucket's tables by statements.
+
+func TestS3UploadWithoutItsChunksIsNotCompleted(t *testing.T) {
+	c, db := openS3(t)
+	upload := "/b-1/k?uploadId=" + xmlText(c.want("200", "POST /b-1/k?uploads", "").body, "UploadId")
+	etag := c.want("200", "PUT "+upload+"&partNumber=1", "data").header.Get("Etag")
+	list := "<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>" + etag + "</ETag></Part></CompleteMultipartUpload>"
+	c.want("200", "PUT /b-1/k", "earlier")
+
+	db.Exec("DROP TABLE s3.b_1__chunks") // as a DeleteBucket that was interrupted leaves it
+	c.want("500 InternalError", "POST "+upload, list)
+	c.want("200", "PUT /b-1", "")
+	c.want("400 InvalidPart", "POST "+upload, list)
+	c.wantObject("/b-1/k", "earlier")
+
+	c.want("200", "PUT "+upload+"&partNumber=1", "data")
+	c.want("200", "POST "+upload, list)
+	c.wantObject("/b-1/k", "data")
+}
+
+func TestS3CreateBucketDuringItsDeletion(t *testing.T) {
+	c, db := openS3(t)
+	db.Exec("UPDATE s3.b_1 SET closing = 0x01 WHERE shard = 0; DROP TABLE s3.b_1__chunks") // the first steps of a deletion
+	c.want("409 OperationAborted", "PUT /b-1", "")
+	db.Exec("DROP TABLE s3.b_1")
+	c.want("200", "PUT /b-1", "")
+}
+
+func TestS3DamagedRecordCanBeReplaced(t *testing.T) {
+	c, db := openS3(t)
+	for _, fix := range []struct{ route, outcome string }{{"PUT /b-1/a", "200"}, {"DELETE /b-1/a", "204"}} {
+		c.want("200", "PUT /b-1/a", noise(20<<10)) // the key a is in shard 0
+		db.Exec("UPDATE s3.b_1 SET size = 5 WHERE shard = 0 AND kind = 'object' AND key = 'a' AND id = '' AND number = 0")
+		c.want("500 InternalError", "GET /b-1/a", "")
+		c.want(fix.outcome, fix.route, "")
+	}
+	wantS3Rows(t, db, "SELECT count(*) AS n FROM s3.b_1 WHERE kind = 'garbage'", `"n":2}`)
+}
