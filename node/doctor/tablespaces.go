@@ -56,7 +56,7 @@ func (d *Diagnosis) tablespaces(c *Cluster) {
 				fmt.Sprintf("has %s of %s free in tablespace %s", humanize.IBytes(u.Free), humanize.IBytes(u.Total), u.Name), room)
 			d.check("tablespace-move", !u.Full && u.Error != "", Warning, m.Address,
 				"cannot move files to tablespace "+u.Name+": "+u.Error,
-				"Check the disk and the permissions of "+u.Dir+". The files stay readable where they are.")
+				"Check the disk and the permissions of "+u.Dir+". Files that cannot move stay where they are.")
 		}
 	}
 }

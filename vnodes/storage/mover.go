@@ -257,6 +257,11 @@ func (e *Engine) Tablespaces() []TablespaceUsage {
 		if failure != nil && failure.tablespace == u.Name {
 			u.Error = failure.err.Error()
 		}
+		if u.Name != tablespace.Default {
+			if err := e.placement.fs.CheckPresent(u.Dir); err != nil {
+				u.Error = err.Error()
+			}
+		}
 	}
 	return list
 }

@@ -317,6 +317,25 @@ func TestTablespaceThatLacksFilesIsRefused(t *testing.T) {
 	})
 }
 
+func TestTablespaceThatVanishesIsReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fs := disk.Crashable()
+		e := openPlaced(t, fs)
+		defer func() { check(t, e.Close()) }()
+		withTwoTables(t, e, 20)
+		e.Place(toCold)
+		settleMoves()
+		check(t, fs.Rename("/cold", "/away"))
+		if u := e.Tablespaces()[1]; !strings.Contains(u.Error, "mount its disk") {
+			t.Errorf("without its disk: %+v", u)
+		}
+		check(t, fs.Rename("/away", "/cold"))
+		if u := e.Tablespaces()[1]; u.Error != "" {
+			t.Errorf("with its disk: %+v", u)
+		}
+	})
+}
+
 // TestMovesBesideOtherWork moves a table to and fro while it is written, read, compacted and linked into snapshots.
 func TestMovesBesideOtherWork(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

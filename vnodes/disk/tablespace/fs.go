@@ -66,6 +66,15 @@ func Over(fs disk.FS, data string, attached []Tablespace) disk.FS {
 // Tablespaces returns the tablespaces other than the data directory.
 func (f *FS) Tablespaces() []Tablespace { return f.all[1:] }
 
+// CheckPresent returns an error if a tablespace has lost its label, as when its disk is unmounted under a running node.
+// It would otherwise look empty.
+func (f *FS) CheckPresent(dir string) error {
+	if _, err := f.FS.Stat(f.PathJoin(dir, labelFile)); err != nil {
+		return fmt.Errorf("its files are out of reach, so reads and backups may fail; mount its disk again: %w", err)
+	}
+	return nil
+}
+
 // Unwrap implements vfs.FS.
 func (f *FS) Unwrap() vfs.FS { return f.FS }
 
