@@ -228,3 +228,23 @@ func TestS3SignedBodies(t *testing.T) {
 	}
 	owner.want("404", "HEAD /b-1/revoked", "")
 }
+
+// The role that creates a table may read it, and a bucket accepts any table of chunks that has the right name.
+func TestS3StrangerCannotSupplyTheChunksOfABucket(t *testing.T) {
+	s := startSecuredS3(t, "127.67.4.1")
+	s.run("CREATE ROLE ann WITH PASSWORD = 'ann' AND LOGIN = true", "GRANT CREATE ON KEYSPACE s3 TO ann")
+	owner := s.signing(s.key("owner"), 0)
+	owner.want("200", "PUT /b-1", "")
+	s.run("DROP TABLE s3.b_1__chunks") // as between the two steps of CreateBucket
+	ann := &s3Client{t: t, host: at(s.address, httpPort)}
+	run := func(outcome, statement string) {
+		t.Helper()
+		ann.want(outcome, "POST /v1/query", fmt.Sprintf(`{"cql": %q, "language": "sql"}`, statement),
+			"Content-Type: application/json", "Authorization: "+basic("ann", "ann"))
+	}
+	const columns = " (part blob, number int, crc32c int, data blob, PRIMARY KEY ((part, number)))"
+	run("403", "CREATE TABLE s3.b_1__chunks"+columns)
+	run("200", "CREATE TABLE s3.other__chunks"+columns)
+	run("403", "ALTER TABLE s3.other__chunks RENAME TO b_1__chunks")
+	owner.want("200", "PUT /b-1", "")
+}

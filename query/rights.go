@@ -35,7 +35,7 @@ func (e *Engine) allow(s *Session, p *plan.Plan) error {
 	}
 	var refused error
 	if e.secured {
-		refused = e.exec.Allow(s.Identity, p)
+		refused = cmp.Or(e.exec.Allow(s.Identity, p), e.allowChunksName(s.Identity, p))
 	}
 	// The login comes second, so that the permissions above can't have been those of a later role with the same name.
 	if err := s.Login.Check(); err != nil {

@@ -1,0 +1,35 @@
+package query
+
+import (
+	"strings"
+
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// The names of an S3 bucket's tables, as server/s3/objectstore lays them out.
+const (
+	bucketsKeyspace = "s3"
+	chunksSuffix    = "__chunks"
+)
+
+// allowChunksName keeps a role from giving a table the name of the chunks of a bucket that it may not read and write. A
+// bucket lacks that table for a moment while it is created, and the role that made the table could read all later objects.
+func (e *Engine) allowChunksName(role string, p *plan.Plan) error {
+	change, ok := p.Body.(*plan.Change)
+	if !ok || change.Keyspace != bucketsKeyspace {
+		return nil
+	}
+	name := ""
+	if change.Op == schema.CreateTable {
+		name = change.Name
+	} else if change.More.SQL != nil {
+		name = change.More.SQL.RenameTo
+	}
+	main, isChunks := strings.CutSuffix(name, chunksSuffix)
+	if _, exists := e.exec.Catalog().Table(bucketsKeyspace, main); !isChunks || !exists {
+		return nil
+	}
+	on := schema.TableResource(bucketsKeyspace, main)
+	return e.exec.Allow(role, &plan.Plan{Needs: []plan.Need{{May: schema.MaySelect, On: on}, {May: schema.MayModify, On: on}}})
+}
