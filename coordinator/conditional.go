@@ -28,6 +28,8 @@ type ConditionalRequest struct {
 	Table  *schema.Table
 	Spec   storage.ReadSpec // what Decide looks at, of the partition that Token and Key name
 	Trace  [16]byte
+	// Extra is added to the timeout, for the transfer of a large proposal.
+	Extra time.Duration
 	// Decide is given what is there, and a timestamp above all of it and above every conditional write before. It gives what to write; nil: nothing, and the
 	// request ends as a read. It is called again when the round was lost.
 	Decide func(page []byte, stamp int64) (*row.Mutation, error)
@@ -115,7 +117,7 @@ func (c *Coordinator) Conditional(ctx context.Context, r *ConditionalRequest) er
 	c.stats.Conditional.Add(1)
 	c.TimesOf(r.Spec.Storage).MoreWrites.Add(1)
 	more := allowance{client: ctx, timeout: c.timeouts.Load().Write}
-	ctx, cancel := context.WithDeadline(ctx, endOf(ctx, time.Now(), more.timeout))
+	ctx, cancel := context.WithDeadline(ctx, endOf(ctx, time.Now(), more.timeout+r.Extra))
 	defer cancel()
 	p := &proposer{c: c, r: r, span: c.Traces.Span(r.Trace, "coordinator"), name: partitionName(r.Spec.Storage, r.Spec.Key)}
 	group, err := c.groups.join(ctx, p.name, r)

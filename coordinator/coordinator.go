@@ -53,6 +53,8 @@ type WriteRequest struct {
 	Trace  [16]byte
 	// Statement is what Options.Took is told; "": nothing.
 	Statement string
+	// Extra is added to the timeout, for the transfer of large mutations that no client waits for.
+	Extra time.Duration
 	// Spent, where it is set, is called once nothing uses the request and its mutations any more: after done, from any goroutine, and maybe never.
 	Spent func()
 	led   *led // who has its only mutation already
@@ -76,6 +78,8 @@ type ReadRequest struct {
 	// Room, where it is not nil, is memory for the page. It is the caller's again if the page begins where Room does; else somebody may still write
 	// into it.
 	Room []byte
+	// Extra is added to the timeout, for the transfer of a large page.
+	Extra time.Duration
 
 	ring      uint64 // of a part of a view: the epoch of the ring in which its ranges have the same owners
 	settled   bool   // a read at SERIAL since whose beginning all rounds have ended

@@ -2,12 +2,14 @@ package coordinator
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/limits"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -90,6 +92,14 @@ func (op *writeOp) identifyWrites() error {
 		}
 	}
 	return nil
+}
+
+// leavesNoRoom reports whether a replica has refused a logged write for lack of room. The client is told this reason
+// before others: an outbox fills up because replicas are down, and those alone would make the error a timeout.
+func (op *writeOp) leavesNoRoom(n *nodeWrite, err error) bool {
+	refusal, ok := errors.AsType[*rpc.RemoteError](err)
+	logged := func(target int) bool { return !op.r.Writes[target].Mutation.ID.IsZero() }
+	return ok && refusal.Code == rpc.CodeDiskFull && len(op.r.Points) == 0 && slices.ContainsFunc(n.targets, logged)
 }
 
 // EndRounds has an empty value decided on a partition. Every Paxos round that began earlier has then ended, on all

@@ -105,6 +105,7 @@ func (c *Coordinator) Read(ctx context.Context, r *ReadRequest, done func(page [
 	} else {
 		c.stats.Reads.Add(1)
 	}
+	timeout += r.Extra
 	begun := time.Now()
 	if r.Table.View != nil {
 		v := &viewRead{c: c, ctx: ctx, r: *r, until: endOf(ctx, begun, c.timeouts.Load().Range)}

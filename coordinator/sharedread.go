@@ -34,7 +34,7 @@ type waitingRead struct {
 func (r *ReadRequest) shareable() bool {
 	s := &r.Spec
 	searches := s.Match != nil || s.Also != nil || s.Nearest != nil || s.Keys != nil || s.Among != nil
-	return !searches && s.Until == nil && r.Trace == [16]byte{} && !r.settled
+	return !searches && s.Until == nil && r.Trace == [16]byte{} && !r.settled && r.Extra == 0
 }
 
 // rowsSpec is a read of whole rows of the same partition, at the same time.

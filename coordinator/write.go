@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -70,6 +71,7 @@ type writeOp struct {
 		finished  bool
 		restarted bool         // finished by another attempt, which writes to everybody again
 		reason    error        // first failure
+		noRoom    error        // see leavesNoRoom
 		broken    []*nodeWrite // nodes that failed
 		met       bool         // finished with success
 		remote    bool         // another node took the write, so that its clock agrees
@@ -138,7 +140,7 @@ func (c *Coordinator) Write(ctx context.Context, r *WriteRequest, done func(erro
 func (c *Coordinator) writeAdmitted(ctx context.Context, r *WriteRequest, done func(error)) {
 	c.stats.Writes.Add(1)
 	begun := time.Now()
-	timeout := c.timeouts.Load().Write
+	timeout := c.timeouts.Load().Write + r.Extra
 	until := endOf(ctx, begun, timeout)
 	first := &r.Writes[0].Mutation
 	inFlight := c.crowded.inFlight.Of(first.Storage, first.Key).Add(1)
@@ -563,6 +565,9 @@ func (op *writeOp) failed(n *nodeWrite, err error, timeout bool) {
 	if op.mu.reason == nil {
 		op.mu.reason = err
 	}
+	if op.leavesNoRoom(n, err) {
+		op.mu.noRoom = err
+	}
 	op.mu.timedOut = op.mu.timedOut || timeout
 	op.settle()
 }
@@ -596,12 +601,13 @@ func (op *writeOp) outcome() error {
 			received, failed, required, worst = got, bad, need, i
 		}
 	}
+	reason := cmp.Or(op.mu.noRoom, op.mu.reason)
 	// A replica that shed the write gets it by a hint: it may take effect, so OVERLOADED, "nothing happened", would be a lie.
-	if op.mu.timedOut || op.mu.reason == nil || errors.Is(op.mu.reason, rpc.ErrUnreachable) || isOverload(op.mu.reason) {
+	if op.mu.timedOut && op.mu.noRoom == nil || reason == nil || errors.Is(reason, rpc.ErrUnreachable) || isOverload(reason) {
 		return &Timeout{Write: true, Kind: op.r.Kind, Level: op.r.Level, Received: received, BlockFor: required}
 	}
 	return &Failure{Write: true, Kind: op.r.Kind, Level: op.r.Level, Received: received, BlockFor: required, Failed: failed,
-		Reason: op.mu.reason.Error(), Nodes: op.brokenOf(worst)}
+		Reason: reason.Error(), Nodes: op.brokenOf(worst)}
 }
 
 // brokenOf gives the addresses of the nodes that failed to write one target. REQUIRES: op.mu.

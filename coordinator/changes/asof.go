@@ -24,12 +24,14 @@ func invalid(format string, args ...any) error {
 
 func timeText(us int64) string { return time.UnixMicro(us).UTC().Format(time.RFC3339Nano) }
 
+func nameOf(t *schema.Table) string { return t.Keyspace + "." + t.Name }
+
 func checkHistory(t *schema.Table) error {
-	switch name := t.Keyspace + "." + t.Name; {
+	switch {
 	case t.Log == nil || t.Log.Keep == 0:
-		return invalid("Table %s keeps no history. To keep one from now on, run ALTER TABLE %[1]s WITH history = '7d'", name)
+		return invalid("Table %s keeps no history. To keep one from now on, run ALTER TABLE %[1]s WITH history = '7d'", nameOf(t))
 	case t.Log.Filling() != nil:
-		return invalid("The history of %s has not begun yet: its rows are being copied, which requires all nodes to be up", name)
+		return invalid("The history of %s has not begun yet: its rows are being copied, which requires all nodes to be up", nameOf(t))
 	}
 	return nil
 }
@@ -43,9 +45,8 @@ func historyAt(t *schema.Table, at, now int64) (schema.History, error) {
 	if err := checkHistory(t); err != nil {
 		return schema.History{}, err
 	}
-	name := t.Keyspace + "." + t.Name
 	if at > now {
-		return schema.History{}, invalid("Cannot read %s as of %s, which is in the future", name, timeText(at))
+		return schema.History{}, invalid("Cannot read %s as of %s, which is in the future", nameOf(t), timeText(at))
 	}
 	earliest := earliestOf(t.Log, now)
 	for _, h := range t.Log.History {
@@ -53,14 +54,14 @@ func historyAt(t *schema.Table, at, now int64) (schema.History, error) {
 			return h, nil
 		}
 	}
-	return schema.History{}, invalid("Cannot read %s as of %s: its history begins at %s", name, timeText(at), timeText(earliest))
+	return schema.History{}, invalid("Cannot read %s as of %s: its history begins at %s", nameOf(t), timeText(at), timeText(earliest))
 }
 
 // ReadAsOf is coordinator.Coordinator.Read for a table whose AsOf is set. It reads at QUORUM, whatever the request says.
 func (s *Service) ReadAsOf(ctx context.Context, r *coordinator.ReadRequest, done func(page []byte, err error)) {
-	request := *r
-	if !s.start(func(context.Context) { done(s.readAsOf(ctx, &request)) }) {
-		done(nil, &coordinator.Overloaded{What: "the node is starting or stopping"})
+	read := &startedRead{pastRead: pastRead{s: s}, ctx: ctx, request: *r, begun: time.Now(), done: done}
+	if !read.start() {
+		read.handOver()
 	}
 }
 
@@ -71,28 +72,60 @@ func (s *Service) readAsOf(ctx context.Context, r *coordinator.ReadRequest) (_ [
 	if r.Table.VersionsFrom != 0 {
 		return s.readVersions(ctx, r)
 	}
-	past, err := s.openPast(ctx, r)
-	if err != nil {
+	past := &pastRead{s: s}
+	if err := past.open(r); err != nil {
 		return nil, err
+	}
+	if !fault.Planted("changes/past-read-before-the-watermark") {
+		first, last := streamsOf(past.table.Log, &past.spec)
+		if err := s.awaitIndexed(ctx, past.table.Log, first, last, past.at); err != nil {
+			return nil, err
+		}
 	}
 	recent, err := past.versions(ctx)
 	if err != nil {
 		return nil, err
 	}
-	spec := past.spec
-	spec.Storage = past.delayed.Storage
-	old, err := readPage(ctx, s.Coordinator, coordinator.ReadRequest{Level: consistency.Quorum, Table: past.delayed, Spec: spec, Trace: r.Trace})
+	old, err := readPage(ctx, s.Coordinator, past.copyRequest())
 	if err != nil {
 		return nil, err
 	}
-	if _, err := historyAt(past.table, past.at, s.Clock.Now()-agingMargin.Microseconds()/2); err != nil && past.at < s.Clock.Stamp()-past.table.Log.Keep*1e6 {
-		return nil, err // the read took so long that the copy may have later changes
+	return past.merge(recent, old)
+}
+
+func (p *pastRead) versionRequest(spec storage.ReadSpec) coordinator.ReadRequest {
+	return coordinator.ReadRequest{Level: consistency.Quorum, Table: p.changes, Spec: spec, Trace: p.trace}
+}
+
+func (p *pastRead) copyRequest() coordinator.ReadRequest {
+	r := coordinator.ReadRequest{Level: consistency.Quorum, Table: p.delayed, Spec: p.spec, Trace: p.trace}
+	r.Spec.Storage = p.delayed.Storage
+	return r
+}
+
+// merge makes the answer of what versions returned, and of the page of the copy that was read afterwards.
+func (p *pastRead) merge(recent, old []byte) ([]byte, error) {
+	if p.at < p.s.Clock.Stamp()-p.table.Log.Keep*1e6 {
+		if _, err := historyAt(p.table, p.at, p.s.Clock.Now()-agingMargin.Microseconds()/2); err != nil {
+			return nil, err // the read took so long that the copy may have later changes
+		}
 	}
-	merged, err := readrepair.Merge(spec.Storage, [][]byte{recent, old}, spec.Reverse)
+	if p.spec.OneRow() && isEmpty(old) {
+		return recent, nil
+	}
+	merged, err := readrepair.Merge(p.delayed.Storage, [][]byte{recent, old}, p.spec.Reverse)
 	if err != nil {
 		return nil, err
 	}
 	return merged.Page, nil
+}
+
+// isEmpty reports whether a page has read everything, and found nothing.
+func isEmpty(page []byte) bool {
+	var r row.PageReader
+	r.Reset(page)
+	event, err := r.Next()
+	return err == nil && event == row.PageEnd && r.Stop() == nil
 }
 
 // pastRead is one page of a table as of a time.
@@ -105,28 +138,25 @@ type pastRead struct {
 	trace            [16]byte
 }
 
-func (s *Service) openPast(ctx context.Context, r *coordinator.ReadRequest) (*pastRead, error) {
-	p, catalog := &pastRead{s: s, table: r.Table, at: r.Table.AsOf, trace: r.Trace}, s.Cluster.View().Catalog
+// open finds the tables of the history.
+func (p *pastRead) open(r *coordinator.ReadRequest) error {
+	p.table, p.at, p.trace = r.Table, r.Table.AsOf, r.Trace
+	catalog := p.s.Cluster.View().Catalog
 	if now, ok := catalog.Table(r.Table.Keyspace, r.Table.Name); ok && now.ID == r.Table.ID {
 		p.table = now
 	}
-	h, err := historyAt(p.table, p.at, s.Clock.Now())
+	h, err := historyAt(p.table, p.at, p.s.Clock.Now())
 	if err != nil {
-		return nil, err
+		return err
 	}
 	p.changes, _ = catalog.TableByStorage(h.Changes)
 	if p.delayed, _ = catalog.TableByStorage(h.Copy); p.delayed == nil {
-		return nil, invalid("Table %s.%s was dropped", r.Table.Keyspace, r.Table.Name)
+		return invalid("Table %s.%s was dropped", r.Table.Keyspace, r.Table.Name)
 	}
 	in := &r.Spec
 	p.spec = storage.ReadSpec{Token: in.Token, Key: in.Key, Range: in.Range, Slices: in.Slices, Reverse: in.Reverse, After: in.After,
 		Now: p.at / 1e6, RowLimit: in.RowLimit, ByteLimit: in.ByteLimit}
-	log := p.table.Log
-	first, last := streamsOf(log, in)
-	if fault.Planted("changes/past-read-before-the-watermark") {
-		return p, nil
-	}
-	return p, s.awaitIndexed(ctx, log, first, last, p.at)
+	return nil
 }
 
 // streamsOf returns the first and the last stream that have changes of what a spec reads.
@@ -140,16 +170,19 @@ func streamsOf(log *schema.ChangeLog, spec *storage.ReadSpec) (first, last int) 
 // indexedPause is the pause between two looks at a stream whose versions are awaited.
 const indexedPause = 20 * time.Millisecond
 
+// knownIndexed reports whether this node has seen that a stream has the versions of all its changes up to a time.
+func (s *Service) knownIndexed(stream replica.Stream, at int64) (known bool) {
+	s.with(stream, func(st *streamState) { known = st.indexed >= at })
+	return known
+}
+
 // awaitIndexed returns once some streams have the versions of all their changes up to a time.
 func (s *Service) awaitIndexed(ctx context.Context, log *schema.ChangeLog, first, last int, at int64) error {
 	var behind []replica.Stream
 	for i := first; i <= last; i++ {
-		stream := replica.Stream{Log: log.Storage, Index: i}
-		s.with(stream, func(st *streamState) {
-			if st.indexed < at {
-				behind = append(behind, stream)
-			}
-		})
+		if stream := (replica.Stream{Log: log.Storage, Index: i}); !s.knownIndexed(stream, at) {
+			behind = append(behind, stream)
+		}
 	}
 	for begun, woken := time.Now(), (time.Time{}); len(behind) > 0; {
 		var err error
@@ -236,7 +269,7 @@ const versionsPerRow = 16
 func (p *pastRead) walk(ctx context.Context, spec storage.ReadSpec, visit func(partition *row.Mutation, v version, deleted bool) error,
 	endPage func(stop *row.Position) bool) error {
 	for {
-		page, err := readPage(ctx, p.s.Coordinator, coordinator.ReadRequest{Level: consistency.Quorum, Table: p.changes, Spec: spec, Trace: p.trace})
+		page, err := readPage(ctx, p.s.Coordinator, p.versionRequest(spec))
 		if err != nil {
 			return err
 		}
@@ -261,7 +294,8 @@ func (p *pastRead) walk(ctx context.Context, spec storage.ReadSpec, visit func(p
 
 // header returns what the versions of a partition's header come to.
 func (p *pastRead) header(ctx context.Context, partition *row.Mutation) error {
-	spec := storage.ReadSpec{Storage: p.changes.Storage, Token: partition.Token, Key: partition.Key, Slices: []storage.Slice{headerVersions}, Now: p.spec.Now}
+	spec := storage.ReadSpec{Storage: p.changes.Storage, Token: partition.Token, Key: partition.Key, Now: p.spec.Now}
+	spec.Slices = []storage.Slice{headerVersions}
 	return p.walk(ctx, spec, func(_ *row.Mutation, v version, deleted bool) error {
 		if deleted || v.Time > p.at {
 			return nil
@@ -344,8 +378,10 @@ func (b *pastPage) finish() ([]byte, error) {
 		w.Partition(p.Token, p.Key, p.Header)
 		stops := b.stop != nil && bytes.Equal(b.stop.Key, p.Key)
 		for _, e := range p.Rows {
-			if stops && !b.stop.Done && (bytes.Compare(e.Clustering, b.stop.Clustering) > 0) != b.spec.Reverse && !bytes.Equal(e.Clustering, b.stop.Clustering) {
-				break
+			if stops && !b.stop.Done {
+				if order := bytes.Compare(e.Clustering, b.stop.Clustering); order != 0 && (order > 0) != b.spec.Reverse {
+					break
+				}
 			}
 			w.Row(e.Clustering, row.Shadow(nil, e.Fragment, header.Covering(e.Clustering)))
 		}

@@ -160,7 +160,7 @@ func (p *StoredPage) add(partition *row.Mutation) error {
 		if !ok || cell.Kind != row.Live {
 			continue
 		}
-		_, key, err := splitKey(e.Clustering)
+		_, key, err := splitKey(nil, e.Clustering)
 		if err != nil {
 			return err
 		}

@@ -62,11 +62,16 @@ func rowPrefix(clustering []byte) []byte {
 
 // decodeVersion reads a row. ok is false if it was deleted.
 func decodeVersion(key []byte, cells row.View) (v version, ok bool, err error) {
+	return decodeVersionInto(make([]byte, 0, len(key)), key, cells)
+}
+
+// decodeVersionInto is decodeVersion with memory for the key, in which the version's clustering may lie.
+func decodeVersionInto(room, key []byte, cells row.View) (v version, ok bool, err error) {
 	cell, ok := cells.Find(schema.LogValue)
 	if !ok || cell.Kind != row.Live {
 		return v, false, nil
 	}
-	part, at, err := splitKey(key)
+	part, at, err := splitKey(room, key)
 	if err != nil {
 		return v, false, err
 	}
@@ -78,11 +83,11 @@ func appendBlob(dst, value []byte) []byte {
 	return dst
 }
 
-// splitKey reads the two clustering columns of a hidden table.
-func splitKey(key []byte) (part []byte, at Position, err error) {
+// splitKey reads the two clustering columns of a hidden table. room is memory for them, or nil.
+func splitKey(room, key []byte) (part []byte, at Position, err error) {
 	var position []byte
-	if part, _, key, err = types.BlobType.DecodeKeyInto(nil, key, false); err == nil {
-		position, _, _, err = types.BlobType.DecodeKeyInto(nil, key, false)
+	if part, room, key, err = types.BlobType.DecodeKeyInto(room, key, false); err == nil {
+		position, _, _, err = types.BlobType.DecodeKeyInto(room, key, false)
 	}
 	if err != nil || len(part) == 0 || len(position) != positionBytes {
 		return nil, at, fmt.Errorf("%w: the key of a row of a change log or history", row.ErrCorrupt)
@@ -122,6 +127,7 @@ func (s *Service) write(ctx context.Context, mutations []row.Mutation) error {
 			}
 			if t, ok := s.Cluster.View().Catalog.TableByStorage(parts[0].Storage); ok {
 				r.Writes = append(r.Writes, coordinator.Write{Table: t, Mutation: parts[0]})
+				r.Extra = transferTime(size)
 			}
 		}
 		done := make(chan error, 1)
@@ -141,7 +147,7 @@ func (p *publisher) index(ctx context.Context, r *round) error {
 	if log.Keep == 0 || to <= from {
 		return nil
 	}
-	for reader := (streamReader{stream: p.stream, through: EndOf(from)}); ; reader.changes = nil {
+	for reader := (streamReader{stream: p.stream, through: EndOf(from), extra: r.extra}); ; reader.changes = nil {
 		done := !p.head.Last.after(reader.through)
 		if !done {
 			before := reader.through
@@ -160,7 +166,8 @@ func (p *publisher) index(ctx context.Context, r *round) error {
 			reached = to
 		}
 		header := row.Header{Deletion: row.NoDeletion, Static: blobCell(schema.LogIndexed, nil, reached)}
-		if err := p.s.write(ctx, []row.Mutation{{Storage: log.Storage, Token: r.token, Key: r.key, Header: header.Append(nil)}}); err != nil {
+		progress := row.Mutation{Storage: log.Storage, Token: r.token, Key: r.key, Header: header.Append(nil)}
+		if err := p.s.write(ctx, []row.Mutation{progress}); err != nil {
 			return err
 		}
 		if p.indexed = reached; done {
@@ -257,7 +264,8 @@ func (s *Service) keepHistory(ctx context.Context, t *schema.Table, h schema.His
 }
 
 // scan calls visit with the pages of a range at QUORUM. *after is where it goes on, also in a later call after an error.
-func (s *Service) scan(ctx context.Context, t *schema.Table, span vnodes.Range, after **row.Position, visit func([]row.Mutation) error) error {
+func (s *Service) scan(ctx context.Context, t *schema.Table, span vnodes.Range, after **row.Position,
+	visit func([]row.Mutation) error) error {
 	for {
 		spec := storage.ReadSpec{Storage: t.Storage, Range: span, After: *after, Now: s.Clock.Seconds(), ByteLimit: pageBytes}
 		page, err := readPage(ctx, s.Coordinator, coordinator.ReadRequest{Level: consistency.Quorum, Table: t, Spec: spec})
@@ -311,7 +319,8 @@ func (s *Service) age(ctx context.Context, h schema.History, cutoff int64) error
 	}
 	place, _, _ := view.PlacementOf(versions)
 	for _, r := range place.Ranges() {
-		if i := slices.IndexFunc(r.Replicas.Old, func(n *vnodes.Node) bool { return s.Cluster.Alive(n.ID) }); i < 0 || r.Replicas.Old[i].ID != s.Self {
+		i := slices.IndexFunc(r.Replicas.Old, func(n *vnodes.Node) bool { return s.Cluster.Alive(n.ID) })
+		if i < 0 || r.Replicas.Old[i].ID != s.Self {
 			continue
 		}
 		var after *row.Position
@@ -333,7 +342,8 @@ func (s *Service) ageVersions(ctx context.Context, h schema.History, partitions 
 	deleted := tombstone.Append(nil)
 	var copies, deletions []row.Mutation
 	for _, p := range partitions {
-		merged, deletion := row.Mutation{Storage: h.Copy, Token: p.Token, Key: p.Key}, row.Mutation{Storage: h.Changes, Token: p.Token, Key: p.Key}
+		merged := row.Mutation{Storage: h.Copy, Token: p.Token, Key: p.Key}
+		deletion := row.Mutation{Storage: h.Changes, Token: p.Token, Key: p.Key}
 		for _, e := range p.Rows {
 			v, ok, err := decodeVersion(e.Clustering, e.Fragment)
 			if err == nil && ok && v.Time <= cutoff {

@@ -67,6 +67,9 @@ const (
 // transferTime is the time that entries of a size get on top of a timeout.
 func transferTime(size int) time.Duration { return time.Duration(size) * time.Second / slowLink }
 
+// roundTime is the same for a whole round, or for the recovery of its LWT. Either moves an entry up to four times.
+func roundTime(size int) time.Duration { return 4 * transferTime(size) }
+
 func (p *partition) request(s step) request {
 	return request{Step: s, Stream: p.stream, Epoch: p.view.Epoch, Ring: p.view.Ring.Epoch(), Clock: p.c.Clock.Now()}
 }
@@ -82,13 +85,14 @@ func (s *Service) ask(ctx context.Context, to *vnodes.Node, r request, timeout t
 		s.answerLater(rpc.Peer{}, time.Now().Add(timeout), &r, func(out *reply, err error) { done <- outcome{out, err} })
 	} else {
 		body, _ := msgpack.Marshal(&r) // plain values
-		s.Transport.Send(&rpc.Call{To: s.Cluster.Peer(to), Verb: rpc.VerbChanges, Body: body, Timeout: timeout, Done: func(body []byte, err error) {
+		answered := func(body []byte, err error) {
 			out := new(reply)
 			if err == nil {
 				err = msgpack.Unmarshal(body, out)
 			}
 			done <- outcome{out, err}
-		}})
+		}
+		s.Transport.Send(&rpc.Call{To: s.Cluster.Peer(to), Verb: rpc.VerbChanges, Body: body, Timeout: timeout, Done: answered})
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout) // the own disk may stall
 	defer cancel()
@@ -103,12 +107,15 @@ func (s *Service) ask(ctx context.Context, to *vnodes.Node, r request, timeout t
 	}
 }
 
+// check requires entries with ascending ids.
 func (r *reply) check() error {
+	var last row.ChangeID
 	for _, page := range []*replica.OutboxPage{&r.Old, &r.New} {
 		for _, m := range page.Mutations {
-			if len(m) < loggedMutationFixed || row.MutationID(m).IsZero() {
+			if len(m) < loggedMutationFixed || row.MutationID(m).Compare(last) <= 0 {
 				return fmt.Errorf("%w: an entry of an outbox", row.ErrCorrupt)
 			}
+			last = row.MutationID(m)
 		}
 	}
 	return nil

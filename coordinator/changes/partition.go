@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"time"
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
@@ -52,6 +53,7 @@ type partition struct {
 	stream replica.Stream
 	token  vnodes.Token
 	key    []byte
+	extra  time.Duration // is added to the timeout of reads
 }
 
 func openPartition(c *coordinator.Coordinator, s replica.Stream) (*partition, error) {
@@ -106,7 +108,7 @@ const pageBytes = 256 << 10
 func (p *partition) read(ctx context.Context, level consistency.Level, rows storage.Slice, after *row.Position) (*logPage, error) {
 	spec := p.spec()
 	spec.Slices, spec.After, spec.ByteLimit = []storage.Slice{rows}, after, pageBytes
-	page, err := readPage(ctx, p.c, coordinator.ReadRequest{Level: level, Table: p.hidden, Spec: spec})
+	page, err := readPage(ctx, p.c, coordinator.ReadRequest{Level: level, Table: p.hidden, Spec: spec, Extra: p.extra})
 	if err != nil {
 		return nil, err
 	}
@@ -144,7 +146,7 @@ func (p *logPage) addRow(clustering []byte, cells row.View) error {
 	if !ok {
 		return nil
 	}
-	part, at, err := splitKey(clustering)
+	part, at, err := splitKey(nil, clustering)
 	if err != nil {
 		return err
 	}
@@ -194,6 +196,7 @@ func (p *partition) swap(ctx context.Context, was, next head, b *batch, encoded 
 	}
 	return p.c.Conditional(ctx, &coordinator.ConditionalRequest{
 		Serial: consistency.Serial, Level: consistency.Quorum, Table: p.hidden, Spec: spec, Decide: decide,
+		Extra: max(p.extra, roundTime(len(encoded))),
 	})
 }
 

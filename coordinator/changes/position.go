@@ -133,7 +133,10 @@ func (c Cursor) AppendText(dst []byte, log Identity) []byte {
 func ParseCursor(text string, log Identity) (Cursor, error) {
 	const summed = cursorBytes - 4
 	b, err := cursorText.DecodeString(text)
-	if err != nil || len(b) != cursorBytes || b[0] != cursorVersion || crc32.ChecksumIEEE(b[:summed]) != binary.BigEndian.Uint32(b[summed:]) {
+	if err != nil || len(b) != cursorBytes || b[0] != cursorVersion {
+		return Cursor{}, ErrNoPosition
+	}
+	if crc32.ChecksumIEEE(b[:summed]) != binary.BigEndian.Uint32(b[summed:]) {
 		return Cursor{}, ErrNoPosition
 	}
 	c := Cursor{readPosition(b[9:]), binary.BigEndian.Uint32(b[9+positionBytes:])}

@@ -9,11 +9,13 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/replica"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/limits"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -52,6 +54,8 @@ type streamReader struct {
 	beforeLarge bool // the last one did
 	woken       time.Time
 	wanted      int64
+	// extra is added to the timeout of reads. A page's size is not known before, so it grows with each timeout.
+	extra time.Duration
 }
 
 // load reads the next page. A read at QUORUM may merge replicas of different moments, and so miss a batch. One at
@@ -61,11 +65,16 @@ func (r *streamReader) load(ctx context.Context, s *Service) error {
 	if err != nil {
 		return err
 	}
+	p.extra = r.extra
 	for _, level := range []consistency.Level{consistency.Quorum, consistency.Serial} {
 		page, err := p.read(ctx, level, rowsBetween(kindBatch, r.through, endOfLog), nil)
+		if _, slow := errors.AsType[*coordinator.Timeout](err); slow {
+			r.extra = min(2*r.extra+s.Timeouts().Read, transferTime(limits.LoggedMutation))
+		}
 		if err != nil {
 			return err
 		}
+		r.extra /= 2
 		if page.head.Trimmed.after(r.through) && !fault.Planted("changes/expiry-is-silent") {
 			return &ExpiredError{time.UnixMicro(page.head.Trimmed.Time)}
 		}

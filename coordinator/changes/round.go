@@ -35,7 +35,8 @@ type round struct {
 	head head
 
 	replies []answered // to stepRead
-	entries []*entry   // by id
+	entries []entry    // by id
+	largest int        // no entry of the outboxes is larger
 	through Position   // the outboxes were read completely up to here
 
 	busy    bool // there is reason for another round soon
@@ -64,20 +65,20 @@ func (s *Service) lagging(now int64) int64 {
 
 // gather runs the steps close and read.
 func (r *round) gather(ctx context.Context, patience time.Duration) error {
-	ask, largest := r.request(stepClose), 0
+	ask := r.request(stepClose)
 	ask.Watermark, ask.Bound = r.head.Watermark.lastID(), r.s.lagging(ask.Clock)
 	closed, err := r.askQuorums(ctx, r.liveReplicas(), ask, patience)
 	if err != nil {
 		return err
 	}
 	for _, a := range closed {
-		r.busy, largest = r.busy || a.SeenRounds, max(largest, a.Largest)
+		r.busy, r.largest = r.busy || a.SeenRounds, max(r.largest, a.Largest)
 		if !fault.Planted("changes/open-rounds-not-awaited") {
 			ask.Bound = min(ask.Bound, a.Oldest-1)
 		}
 	}
 	ask.Step, ask.Bound = stepRead, max(ask.Bound, 1)
-	if r.replies, err = r.askQuorums(ctx, nodesOf(closed), ask, patience+transferTime(largest)); err != nil {
+	if r.replies, err = r.askQuorums(ctx, nodesOf(closed), ask, patience+transferTime(r.largest)); err != nil {
 		return err
 	}
 	r.through = EndOf(ask.Bound)
@@ -143,33 +144,53 @@ func (r *round) askQuorums(ctx context.Context, nodes []*vnodes.Node, ask reques
 	return replies, nil
 }
 
-// merge makes entries of the replies, and lowers through to where the first page ends.
+// merge makes entries of the replies, each of which is in order, and lowers through to where the first page ends.
 func (r *round) merge() {
-	byID := map[row.ChangeID]*entry{}
-	for _, a := range r.replies {
-		for _, m := range slices.Concat(a.Old.Mutations, a.New.Mutations) {
-			id := row.MutationID(m)
-			e := byID[id]
-			if e == nil {
-				e = &entry{id: id}
-				byID[id], r.entries = e, append(r.entries, e)
-			}
-			if e.holders, e.sizes = append(e.holders, a.node), append(e.sizes, len(m)); len(m) > len(e.mutation) {
-				e.mutation = m
-			}
-		}
+	rest, most := make([][][]byte, len(r.replies)), 0
+	for i, a := range r.replies {
+		rest[i] = slices.Concat(a.Old.Mutations, a.New.Mutations)
+		most = max(most, len(rest[i]))
 		if n := len(a.New.Mutations); a.New.Cut && n > 0 && !fault.Planted("changes/watermark-passes-a-cut-page") {
 			r.through = earlier(r.through, onTime(row.MutationID(a.New.Mutations[n-1])))
 		}
 		r.backlog = r.backlog || a.Old.Cut || a.New.Cut
 		r.busy = r.busy || a.New.Later
 	}
-	r.busy = r.busy || len(r.entries) > 0
-	slices.SortFunc(r.entries, func(a, b *entry) int { return a.id.Compare(b.id) })
+	r.busy = r.busy || most > 0
+	r.entries = make([]entry, 0, most)
+	holders, sizes := make([]*vnodes.Node, 0, most*len(rest)), make([]int, 0, most*len(rest))
+	for id, ok := lowestID(rest); ok; id, ok = lowestID(rest) {
+		e, first := entry{id: id}, len(holders)
+		for i, list := range rest {
+			if len(list) == 0 || row.MutationID(list[0]) != id {
+				continue
+			}
+			if len(list[0]) > len(e.mutation) {
+				e.mutation = list[0]
+			}
+			holders, sizes, rest[i] = append(holders, r.replies[i].node), append(sizes, len(list[0])), list[1:]
+		}
+		e.holders, e.sizes = slices.Clip(holders[first:]), sizes[first:]
+		r.entries = append(r.entries, e)
+	}
+}
+
+// lowestID returns the lowest id among the first mutations of some lists, unless all are empty.
+func lowestID(lists [][][]byte) (lowest row.ChangeID, ok bool) {
+	for _, list := range lists {
+		if len(list) == 0 {
+			continue
+		}
+		if id := row.MutationID(list[0]); !ok || id.Compare(lowest) < 0 {
+			lowest, ok = id, true
+		}
+	}
+	return lowest, ok
 }
 
 // unpublished returns the changes that the log lacks, in order. It leaves out old entries that it could not look up yet.
 func (r *round) unpublished(ctx context.Context) (changes []Change, err error) {
+	changes = make([]Change, 0, len(r.entries))
 	var old []row.ChangeID
 	for _, e := range r.entries {
 		if onTime(e.id).after(r.head.Watermark) {
@@ -185,7 +206,8 @@ func (r *round) unpublished(ctx context.Context) (changes []Change, err error) {
 	if err != nil {
 		return nil, err
 	}
-	for i, e := range r.entries[:len(logged)] {
+	for i := range logged {
+		e := &r.entries[i]
 		if e.logged = logged[i] || fault.Planted("changes/late-change-is-dropped"); !e.logged {
 			changes = append(changes, Change{Position: Position{r.head.Watermark.Time + 1, e.id}, Mutation: e.mutation,
 				MaybeRepeated: !onTime(e.id).after(r.head.Trimmed)})
@@ -200,11 +222,11 @@ func sortChanges(changes []Change) {
 }
 
 func (r *round) entryOf(id row.ChangeID) *entry {
-	i, ok := slices.BinarySearchFunc(r.entries, id, func(e *entry, id row.ChangeID) int { return e.id.Compare(id) })
+	i, ok := slices.BinarySearchFunc(r.entries, id, func(e entry, id row.ChangeID) int { return e.id.Compare(id) })
 	if !ok {
 		return nil
 	}
-	return r.entries[i]
+	return &r.entries[i]
 }
 
 // writeBack brings the changes that less than a quorum has to the other replicas, so that a consumer who reads the
@@ -217,12 +239,16 @@ func (r *round) writeBack(ctx context.Context, changes []Change) error {
 		e := r.entryOf(changes[i].ID)
 		table, token, _ := row.MutationPlace(changes[i].Mutation)
 		set := place.Replicas(token)
-		if e == nil || table < r.table.Storage || r.isQuorum(set, e.holders) || fault.Planted("changes/nothing-written-back") {
+		if e == nil || table < r.table.Storage || fault.Planted("changes/nothing-written-back") {
+			continue
+		}
+		lacks := func(n *vnodes.Node) bool { return !slices.Contains(e.holders, n) }
+		if !slices.ContainsFunc(set.All(), lacks) || r.isQuorum(set, e.holders) {
 			continue
 		}
 		short = append(short, e)
 		for _, n := range set.All() {
-			if !slices.Contains(e.holders, n) {
+			if lacks(n) {
 				lacking[n.ID] = append(lacking[n.ID], e)
 			}
 		}
@@ -312,6 +338,7 @@ type publisher struct {
 	indexed   int64        // likewise
 	truncated row.Mutation // the marker of a TRUNCATE that waits for the watermark
 	slow      int          // how often askTimeout is doubled, because no quorum answered
+	largest   int          // of the entries since a round last succeeded
 }
 
 const maxSlow = 3
@@ -325,6 +352,7 @@ func (p *publisher) run(ctx context.Context, wanted int64) (r *round, err error)
 	if err := p.s.Clock.Trusted(); err != nil {
 		return nil, err
 	}
+	r.extra = roundTime(max(p.largest, p.s.Replica.LargestInOutbox(p.stream)))
 	if p.head == nil {
 		page, err := r.read(ctx, consistency.Serial, noRows, nil)
 		if err != nil {
@@ -337,7 +365,8 @@ func (p *publisher) run(ctx context.Context, wanted int64) (r *round, err error)
 		p.slow = min(p.slow+1, maxSlow)
 		return nil, err
 	}
-	p.slow = max(p.slow-1, 0)
+	p.slow, p.largest = max(p.slow-1, 0), max(p.largest, r.largest)
+	r.extra = roundTime(p.largest)
 	changes, err := r.unpublished(ctx)
 	if err != nil {
 		return nil, err
@@ -367,7 +396,10 @@ func (p *publisher) run(ctx context.Context, wanted int64) (r *round, err error)
 	}
 	r.release(ctx)
 	r.busy = r.busy || next.Watermark.Complete() < wanted
-	return r, p.index(ctx, r)
+	if err = p.index(ctx, r); err == nil {
+		p.largest = 0
+	}
+	return r, err
 }
 
 func (r *round) noteLogged(b *batch) {

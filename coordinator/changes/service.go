@@ -267,7 +267,7 @@ func (s *Service) watch(t *schema.Table, stream replica.Stream) bool {
 	if !some {
 		oldest.Time = 0
 	}
-	patience := takeOverAfter + transferTime(s.Replica.LargestInOutbox(stream))
+	patience := takeOverAfter + roundTime(s.Replica.LargestInOutbox(stream))
 	var wake, takeOver, end bool
 	s.with(stream, func(st *streamState) {
 		if st.oldest = oldest.Time; !some && !rounds {

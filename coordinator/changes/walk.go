@@ -218,7 +218,8 @@ func (w *Walk) peek(ctx context.Context, src *source, c *cursor) (*historyEntry,
 
 func (w *Walk) load(ctx context.Context, c *cursor, versions bool) error {
 	c.spec.Storage, c.spec.Now = c.table.Storage, w.until/1e6
-	page, err := readPage(ctx, w.s.Coordinator, coordinator.ReadRequest{Level: consistency.Quorum, Table: c.table, Spec: c.spec, Trace: w.trace})
+	request := coordinator.ReadRequest{Level: consistency.Quorum, Table: c.table, Spec: c.spec, Trace: w.trace}
+	page, err := readPage(ctx, w.s.Coordinator, request)
 	if err != nil {
 		return err
 	}

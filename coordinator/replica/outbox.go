@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"bytes"
 	"encoding/binary"
 	"math"
 	"sync"
@@ -37,7 +36,8 @@ func (s Stream) key(id row.ChangeID) string {
 }
 
 func parseOutboxKey(key string) (Stream, row.ChangeID) {
-	b := []byte(key[len(outboxPrefix):])
+	var room [6 + row.ChangeIDBytes]byte
+	b := room[:copy(room[:], key[len(outboxPrefix):])]
 	return Stream{row.StorageID(binary.BigEndian.Uint32(b)), int(binary.BigEndian.Uint16(b[4:]))}, row.ReadChangeID(b[6:])
 }
 
@@ -68,6 +68,7 @@ type outboxStream struct {
 
 	// Guarded by outbox.mu.
 	added   row.ChangeID // the lowest since the last scan began
+	deleted bool         // entries were deleted since then, so low may be below the first one
 	bytes   int64        // an entry that is written twice counts twice, until the stream is empty
 	largest int          // of the entries since the stream was last empty
 	floor   int64        // no ballot up to this time is promised
@@ -76,15 +77,16 @@ type outboxStream struct {
 
 // stream returns a stream's part. REQUIRES: o.mu.
 func (o *outbox) stream(s Stream) *outboxStream {
-	if o.streams[s] == nil {
-		if o.streams == nil {
-			o.streams, o.bytes = map[Stream]*outboxStream{}, map[row.StorageID]*atomic.Int64{}
-		}
-		if o.bytes[s.Log] == nil {
-			o.bytes[s.Log] = new(atomic.Int64)
-		}
-		o.streams[s] = &outboxStream{logBytes: o.bytes[s.Log], added: noEntry}
+	if part := o.streams[s]; part != nil {
+		return part
 	}
+	if o.streams == nil {
+		o.streams, o.bytes = map[Stream]*outboxStream{}, map[row.StorageID]*atomic.Int64{}
+	}
+	if o.bytes[s.Log] == nil {
+		o.bytes[s.Log] = new(atomic.Int64)
+	}
+	o.streams[s] = &outboxStream{logBytes: o.bytes[s.Log], added: noEntry}
 	return o.streams[s]
 }
 
@@ -141,7 +143,8 @@ func appendOutbox(pairs []storage.Pair, view *coordinator.View, ms []row.Mutatio
 
 // errOutboxFull has the code of a full disk, so that the client is told the reason and the write is kept as a hint.
 var errOutboxFull = &rpc.RemoteError{Code: rpc.CodeDiskFull,
-	Message: "1 GiB of writes are waiting for the table's change log, which requires a quorum for every range"}
+	Message: "1 GiB of writes are waiting for the table's change log, which requires a quorum for every range; " +
+		"start the nodes that are down, or set cdc = false"}
 
 // admit refuses entries for a log that is too far behind.
 func (o *outbox) admit(entries []storage.Pair) (err error) {
@@ -156,40 +159,26 @@ func (o *outbox) admit(entries []storage.Pair) (err error) {
 // wrote notes the outbox's entries among the system entries of a write. It must be called before the write is
 // acknowledged, also after an error.
 func (o *outbox) wrote(pairs []storage.Pair) {
+	locked := false
 	for _, p := range pairs {
 		if len(p.Key) < len(outboxPrefix) || p.Key[:len(outboxPrefix)] != outboxPrefix {
 			continue
 		}
+		if !locked {
+			o.mu.Lock()
+			locked = true
+		}
 		s, id := parseOutboxKey(p.Key)
-		o.with(s, func(part *outboxStream) {
-			part.largest = max(part.largest, len(p.Value))
-			if part.count(int64(len(p.Value))); id.Compare(part.added) < 0 {
-				part.added = id
-			}
-		})
+		part := o.stream(s)
+		part.largest = max(part.largest, len(p.Value))
+		if part.count(int64(len(p.Value))); id.Compare(part.added) < 0 {
+			part.added = id
+		}
+	}
+	if locked {
+		o.mu.Unlock()
 		o.signal()
 	}
-}
-
-// scanOutbox calls visit with a stream's entries from an id on, in order, until it returns false.
-func (r *Replica) scanOutbox(s Stream, from row.ChangeID, visit func(id row.ChangeID, mutation []byte) bool) error {
-	part, err := r.findLowest(s)
-	if err != nil {
-		return err
-	}
-	part.scanning.Lock()
-	low := part.low
-	part.scanning.Unlock()
-	if low == noEntry {
-		return nil
-	}
-	if from.Compare(low) < 0 {
-		from = low
-	}
-	return r.Store.ScanSystemRange(s.key(from), s.key(noEntry), func(key string, value []byte) bool {
-		_, id := parseOutboxKey(key)
-		return visit(id, value)
-	})
 }
 
 // findLowest moves a stream's low to its first entry.
@@ -198,13 +187,15 @@ func (r *Replica) findLowest(s Stream) (*outboxStream, error) {
 	part.scanning.Lock()
 	defer part.scanning.Unlock()
 	var before int64
+	moved := !part.counted
 	r.outbox.with(s, func(*outboxStream) {
 		if part.added.Compare(part.low) < 0 && !fault.Planted("replica/late-entries-not-scanned") {
-			part.low = part.added
+			part.low, moved = part.added, true
 		}
-		part.added, before = noEntry, part.bytes
+		moved, before = moved || part.deleted, part.bytes
+		part.added, part.deleted = noEntry, false
 	})
-	if part.low == noEntry {
+	if part.low == noEntry || !moved {
 		return part, nil
 	}
 	first, size, largest := noEntry, int64(0), 0
@@ -263,20 +254,35 @@ type OutboxPage struct {
 // ReadOutbox returns the entries whose ids are above after and at most through: about limit bytes, and at least one.
 // They may not be durable yet: see SyncOutbox.
 func (r *Replica) ReadOutbox(s Stream, after, through row.ChangeID, limit int) (page OutboxPage, err error) {
-	err = r.scanOutbox(s, after, func(id row.ChangeID, mutation []byte) bool {
-		switch {
+	from, some, err := r.OldestInOutbox(s)
+	if err != nil || !some || from.Compare(through) > 0 {
+		return OutboxPage{Later: some}, err
+	}
+	if from.Compare(after) < 0 {
+		from = after
+	}
+	var room []byte
+	err = r.Store.ScanSystemRange(s.key(from), s.key(noEntry), func(key string, mutation []byte) bool {
+		switch _, id := parseOutboxKey(key); {
 		case id == after:
 		case id.Compare(through) > 0:
 			page.Later = true
 		case limit < len(mutation) && len(page.Mutations) > 0:
 			page.Cut = true
 		default:
-			page.Mutations, limit = append(page.Mutations, bytes.Clone(mutation)), limit-len(mutation)
+			if len(room) < len(mutation) {
+				room = make([]byte, max(len(mutation), outboxChunk))
+			}
+			n := copy(room, mutation)
+			page.Mutations, room, limit = append(page.Mutations, room[:n:n]), room[n:], limit-n
 		}
 		return !page.Later && !page.Cut
 	})
 	return page, err
 }
+
+// outboxChunk is the size of the allocations that the small entries of a page share.
+const outboxChunk = 8 << 10
 
 // SyncOutbox makes what ReadOutbox has returned durable, together with the rows that it wrote.
 func (r *Replica) SyncOutbox() error { return r.Store.Sync() }
@@ -289,7 +295,10 @@ func (r *Replica) DeleteFromOutbox(s Stream, ids []row.ChangeID, size int64) err
 	}
 	err := r.Store.PutSystem(pairs...)
 	if err == nil {
-		r.outbox.with(s, func(part *outboxStream) { part.count(-size) })
+		r.outbox.with(s, func(part *outboxStream) {
+			part.count(-size)
+			part.deleted = true
+		})
 	}
 	return err
 }

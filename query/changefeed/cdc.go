@@ -98,7 +98,8 @@ func awaitWindow(ctx context.Context, service *changes.Service, read *exec.CDCRe
 		page, err := r.Next(waiting)
 		if err != nil && waiting.Err() != nil && ctx.Err() == nil {
 			return wire.Errorf(wire.CodeOverloaded, "The change log of %s.%s is not complete up to %s after %v. "+
-				"It waits while a token range has no quorum; query the same window again", read.Base.Keyspace, read.Base.Name, end, windowWait)
+				"It waits while a token range has no quorum; query the same window again",
+				read.Base.Keyspace, read.Base.Name, end, windowWait)
 		}
 		if err != nil || page.Done {
 			return err

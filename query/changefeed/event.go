@@ -259,7 +259,9 @@ func (e *encoder) split(x *row.Index) []group {
 			if c.Kind == row.ComplexTombstone {
 				at++
 			}
-			n := slices.IndexFunc(groups, func(g group) bool { return g.timestamp == at && (!live || g.expiry == c.Expiry && g.ttl == c.TTL) })
+			n := slices.IndexFunc(groups, func(g group) bool {
+				return g.timestamp == at && (!live || g.expiry == c.Expiry && g.ttl == c.TTL)
+			})
 			if n < 0 {
 				n, groups = len(groups), slices.Grow(groups, 1)[:len(groups)+1]
 				groups[n] = group{at, c.Expiry, c.TTL, groups[n].cells[:0]}

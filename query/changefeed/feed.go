@@ -138,6 +138,9 @@ func Open(ctx context.Context, x *exec.Executor, service *changes.Service, t *sc
 	if err == nil {
 		f.reader = service.Read(t.Log, f.streams, f.from.Before(), f.until)
 		f.first, err = f.reader.Next(ctx)
+		if errors.As(err, new(*coordinator.Timeout)) { // the page may be large, and only this reader allows it more time
+			f.first, err = changes.Page{Table: t, Resolved: f.from.Before()}, nil
+		}
 	}
 	if err != nil {
 		return nil, clientError(err)

@@ -219,7 +219,8 @@ func (r *run) refreshPartition(ctx context.Context, rows []*undoneRow) error {
 	for more := true; more; more = spec.After != nil {
 		var page []byte
 		done := make(chan error, 1)
-		r.Executor.Cluster().Read(ctx, &coordinator.ReadRequest{Level: consistency.Quorum, Table: t, Spec: spec}, func(got []byte, err error) {
+		request := &coordinator.ReadRequest{Level: consistency.Quorum, Table: t, Spec: spec}
+		r.Executor.Cluster().Read(ctx, request, func(got []byte, err error) {
 			page = got
 			done <- err
 		})
@@ -252,7 +253,8 @@ func mergePage(page []byte, rows ...*undoneRow) (stop *row.Position, err error) 
 		u, cells, covered := rows[i], header.Static, header.Deletion
 		if u.clustering != nil {
 			cells, covered = nil, header.Covering(u.clustering)
-			if at, ok := slices.BinarySearchFunc(stored, u.clustering, func(e row.Entry, key []byte) int { return bytes.Compare(e.Clustering, key) }); ok {
+			compare := func(e row.Entry, key []byte) int { return bytes.Compare(e.Clustering, key) }
+			if at, ok := slices.BinarySearchFunc(stored, u.clustering, compare); ok {
 				cells = stored[at].Fragment
 			}
 		}

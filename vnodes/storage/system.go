@@ -68,8 +68,9 @@ func (e *Engine) PutSystem(pairs ...Pair) error {
 		return fmt.Errorf("%w: system entries of %d bytes, at most %d are allowed", ErrTooLarge, size, maxSystemBytes)
 	}
 	b := e.db.NewBatch()
+	var key []byte
 	for i := range pairs {
-		key := appendSystemKey(nil, spaceSystem, pairs[i].Key)
+		key = appendSystemKey(key[:0], spaceSystem, pairs[i].Key)
 		if pairs[i].Value == nil {
 			_ = b.Delete(key, nil) // batches that are not indexed take anything
 		} else {
@@ -116,8 +117,9 @@ func (e *Engine) encodeSystem(w *write, pairs []Pair) error {
 	if w.system = true; w.batch == nil {
 		w.batch = e.db.NewBatch()
 	}
+	var key []byte
 	for i := range pairs {
-		key := appendSystemKey(nil, spaceSystem, pairs[i].Key)
+		key = appendSystemKey(key[:0], spaceSystem, pairs[i].Key)
 		if pairs[i].Value == nil {
 			_ = w.batch.Delete(key, nil) // batches that are not indexed take anything
 			continue

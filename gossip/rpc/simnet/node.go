@@ -247,6 +247,9 @@ func (n *Network) delay(h uint64) time.Duration {
 // latency is a message's delay, with what its ends add. REQUIRES: mu.
 func (n *Network) latency(m message, h uint64) time.Duration {
 	d := n.delay(h)
+	if rate := n.mu.faults.BytesPerSecond; rate > 0 {
+		d += time.Duration(len(m.body)) * time.Second / time.Duration(rate)
+	}
 	for _, end := range []string{m.from, m.to} {
 		if slow := n.mu.slow[hostOf(end)]; slow > 0 {
 			d += time.Duration(share(mix(h, 8)) * float64(slow))

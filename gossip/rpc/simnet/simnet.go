@@ -33,6 +33,8 @@ type Faults struct {
 	Duplicate float64 // share of messages that arrive twice
 	// Delay of each message lies between these; where they differ, messages overtake each other.
 	MinDelay, MaxDelay time.Duration
+	// BytesPerSecond adds the time that a request's or response's own body takes at this rate; 0: none.
+	BytesPerSecond int
 }
 
 // Fate of a message.

@@ -180,3 +180,34 @@ func TestVersionsAreThePastRows(t *testing.T) {
 		}
 	})
 }
+
+// A read of one row takes a way of its own, unless the row's versions fill more than a small page.
+func TestOneRowOfThePast(t *testing.T) {
+	tell(t, 3, 1<<20, func(s story) {
+		s.play(`CREATE TABLE check.h (p int, c int, s int STATIC, v int, filler text, PRIMARY KEY (p, c)) \
+			WITH history = '1h' AND cdc = {'enabled': true, 'streams': 1}`)
+		const query = "SELECT s, v FROM check.h %s WHERE p = 1 AND c = 1"
+		large := "UPDATE check.h SET filler = '" + strings.Repeat("x", 40_000) + "', v = %d WHERE p = 1 AND c = 1"
+		answers, moments := map[string][]string{}, []string(nil)
+		for _, write := range []string{
+			"UPDATE check.h SET s = 1 WHERE p = 1",
+			"UPDATE check.h USING TTL 2 SET v = 1 WHERE p = 1 AND c = 1",
+			"UPDATE check.h USING TIMESTAMP 1 SET v = 2 WHERE p = 1 AND c = 1",
+			"UPDATE check.h SET v = 3 WHERE p = 1 AND c = 1",
+			"DELETE FROM check.h WHERE p = 1 AND c > 0",
+			fmt.Sprintf(large, 4), "DELETE FROM check.h WHERE p = 1", fmt.Sprintf(large, 5), fmt.Sprintf(large, 6),
+		} {
+			s.must(consistency.Quorum, write)
+			time.Sleep(time.Until(time.Now().Truncate(time.Second).Add(1500 * time.Millisecond)))
+			past := fmt.Sprintf(query, "AS OF SYSTEM TIME '"+time.Now().Format(time.RFC3339Nano)+"'")
+			moments, answers[past] = append(moments, past), s.must(consistency.Quorum, fmt.Sprintf(query, ""))
+			for _, q := range moments {
+				for i := range 4 { // the first read on a node waits for the watermark, and one of the clients prepares
+					if r := s.via(i/2, q); r.Err != nil || !slices.Equal(r.Rows, answers[q]) {
+						t.Errorf("%s gives %q (%v), want %q", q, r.Rows, r.Err, answers[q])
+					}
+				}
+			}
+		}
+	})
+}

@@ -14,11 +14,11 @@ func (r *request) inThePast(sel *plan.Select) (*plan.Select, error) {
 	}
 	if r.params.Period.To != 0 {
 		period = r.params.Period
-	} else if state, err := decodePageState(r.params.PageState); err == nil && state.past.To > 0 {
-		if (state.past.From == 0) != (period.From == 0) {
+	} else if first := periodOfPage(r.params.PageState); first.To > 0 {
+		if (first.From == 0) != (period.From == 0) {
 			return nil, badState("it belongs to another statement")
 		}
-		period = state.past
+		period = first
 	}
 	past, table := *sel, *sel.Table
 	past.Table, table.VersionsFrom, table.AsOf = &table, period.From, period.To
@@ -31,4 +31,14 @@ func (r *request) inThePast(sel *plan.Select) (*plan.Select, error) {
 		r.env.Now = max(table.Log.History[0].Since/1e6, period.To/1e6-table.Log.Keep)
 	}
 	return &past, nil
+}
+
+// periodOfPage returns the times in a page state, or zeros. The walk reports a damaged state.
+func periodOfPage(pageState []byte) plan.Period {
+	if len(pageState) > 0 {
+		if state, err := decodePageState(pageState); err == nil {
+			return state.past
+		}
+	}
+	return plan.Period{}
 }

@@ -185,7 +185,7 @@ func (s *startedRead) release() {
 }
 
 func (x *Executor) startRead(ctx context.Context, p *plan.Plan, sel *plan.Select, params *Params, done func(*Result, error)) bool {
-	if x.started.reads.Load() >= maxStartedReads || sel.AsOf != nil || checkReadLevel(params.Level) != nil || ctx.Err() != nil {
+	if x.started.reads.Load() >= maxStartedReads || sel.AsOf.Versions() || checkReadLevel(params.Level) != nil || ctx.Err() != nil {
 		return false
 	}
 	s := newStartedRead()
@@ -218,7 +218,11 @@ func (s *startedRead) atHand() (page []byte, ok bool) {
 
 // open works out what to read. False: the statement is refused, or names no partition.
 func (s *startedRead) open(sel *plan.Select) bool {
-	if s.bind(s.plan, s.params.Values, s.params.Unset, s.params.Names) != nil || s.walk.open(&s.request, sel) != nil {
+	if s.bind(s.plan, s.params.Values, s.params.Unset, s.params.Names) != nil {
+		return false
+	}
+	sel, err := s.inThePast(sel)
+	if err != nil || s.walk.open(&s.request, sel) != nil {
 		return false
 	}
 	spec := &s.read.Spec

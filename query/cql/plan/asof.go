@@ -104,6 +104,9 @@ func ParseAgo(text string) (time.Duration, bool) {
 	return d * unit, err == nil && d >= 0 && d < (1<<63-1)/24
 }
 
+// Versions reports whether the clause, which may be nil, is FOR SYSTEM_TIME.
+func (a *AsOf) Versions() bool { return a != nil && (a.all || a.from != nil) }
+
 // Period evaluates the clause.
 func (a *AsOf) Period(env *Env, now int64) (p Period, err error) {
 	if p.To, err = a.to.eval(env, now); a.all {
