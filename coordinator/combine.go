@@ -44,6 +44,13 @@ func (r *WriteRequest) combinable() bool {
 	return r.Kind != WriteCounter || w.Table.Log == nil && w.Mutation.OnlyIncrements()
 }
 
+// reopens reports whether a write's timestamp is so old that it has to wait for a change of the metadata. The others of
+// a group must not depend on that.
+func (c *Coordinator) reopens(w *Write) bool {
+	_, err := admitTimestamp(c.Cluster.View(), w.Table, w.Mutation.MinTimestamp())
+	return err != nil && !fault.Planted("coordinator/old-write-holds-up-its-group")
+}
+
 // combineWrite puts a write into its line.
 func (c *Coordinator) combineWrite(w waitingWrite) {
 	one := &w.r.Writes[0]

@@ -258,6 +258,7 @@ type Coordinator struct {
 	stamps       openStamps
 	Hot          pressure.Watchers
 	crowded      hotPartitions
+	copies       copies
 	gate         pressure.Gate
 	writing      deadlines // of writes
 	reading      deadlines // of reads of one partition
@@ -288,6 +289,8 @@ type Stats struct {
 	Owned atomic.Int64
 	// SharedReads and CombinedWrites count the requests for hot partitions that made no trip of their own.
 	SharedReads, CombinedWrites atomic.Int64
+	// CopiedReads counts the reads that a copy answered, and CopyFetches the attempts to get or renew a copy.
+	CopiedReads, CopyFetches atomic.Int64
 	// Conditional counts requests with conditions, and serial reads that had to finish a round; Contended the rounds that were lost to others, Forgotten the partitions
 	// whose past rounds all owners have forgotten.
 	Conditional, Contended, Forgotten atomic.Int64

@@ -9,6 +9,7 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 
 	"github.com/nodedb/nodedb/coordinator/trace"
+	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/keyfilter"
 	"github.com/nodedb/nodedb/vnodes/limits"
@@ -58,6 +59,8 @@ type ReadMessage struct {
 	Room []byte
 	// Until is when the coordinator stops waiting for a read of this node's own; zero: never. It does not travel.
 	Until time.Time
+	// Holder is the node that asks for a lease with this read (lease.go); nil: none does. It travels as the verb.
+	Holder *rpc.Peer
 }
 
 // ReadReply answers VerbRead: a page, or its digest.

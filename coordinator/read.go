@@ -127,6 +127,12 @@ func (c *Coordinator) Read(ctx context.Context, r *ReadRequest, done func(page [
 		c.readByGlobalIndex(ctx, r, endOf(ctx, begun, timeout), answer)
 		return
 	}
+	if r.Spec.Key != nil {
+		if page, ok := c.readCopy(r, begun); ok {
+			answer(page, nil)
+			return
+		}
+	}
 	if r.Spec.Key != nil && c.crowded.mayWait(ctx, inFlight, begun, timeout) && r.shareable() {
 		c.shareRead(waitingRead{ctx, r, begun.Add(timeout), answer})
 		return

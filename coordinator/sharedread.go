@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/pressure"
 	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/limits"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -74,12 +75,19 @@ func (c *Coordinator) readTogether(group []waitingRead, ended func()) {
 	if len(rows) > 1 {
 		r.Spec = rowsSpec(&r.Spec, rowsOf(rows))
 	}
-	c.stats.SharedReads.Add(r.others)
-	c.Hot.Note(r.Spec.Storage, r.Spec.Key, pressure.Requests{Shared: r.others})
-	c.crowded.recent.NoteReads(r.Spec.Storage, r.Spec.Key, int64(len(group)))
 	// The trip must outlive a client that goes away, so it has no client's context.
 	c.startRead(context.Background(), r, first.until, 1, func(page []byte, err error) {
 		defer ended()
+		// Only the replicas' readers bound how many large rows are in memory at once.
+		if len(page) > limits.LargePage && !fault.Planted("coordinator/large-page-is-shared") {
+			for _, w := range group {
+				c.readAlone(w)
+			}
+			return
+		}
+		c.stats.SharedReads.Add(r.others)
+		c.Hot.Note(r.Spec.Storage, r.Spec.Key, pressure.Requests{Shared: r.others})
+		c.crowded.recent.NoteReads(r.Spec.Storage, r.Spec.Key, int64(len(group)))
 		if err == nil && len(rows) > 1 {
 			c.answerRows(group, page)
 			return
@@ -117,13 +125,18 @@ func (c *Coordinator) answerRows(group []waitingRead, page []byte) {
 		case beyond && !fault.Planted("coordinator/shared-page-taken-for-whole"):
 			c.readAlone(w)
 		default:
-			var own row.PageWriter
-			own.Reset(nil)
-			own.Partition(spec.Token, spec.Key, header)
-			own.Row(clustering, found)
-			w.done(own.Finish(nil), nil)
+			w.done(rowPage(spec, header, found), nil)
 		}
 	}
+}
+
+// rowPage is the answer to a read of a single row, given its partition's header and the row, which may be nil.
+func rowPage(spec *storage.ReadSpec, header []byte, found row.View) []byte {
+	var page row.PageWriter
+	page.Reset(nil)
+	page.Partition(spec.Token, spec.Key, header)
+	page.Row(spec.Slices[0].Start, found)
+	return page.Finish(nil)
 }
 
 // splitPartition takes a page of one partition apart. Its rows are keyed by their clustering keys.

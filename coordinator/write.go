@@ -116,6 +116,7 @@ func (c *Coordinator) Write(ctx context.Context, r *WriteRequest, done func(erro
 	}
 	for i := range r.Writes {
 		c.Hot.NoteWrite(&r.Writes[i].Mutation)
+		c.noteEnd(&r.Writes[i])
 		c.noteLoad(r.Writes[i].Table, r.Writes[i].Mutation.Token)
 	}
 	if len(r.Points) > 0 {
@@ -144,7 +145,7 @@ func (c *Coordinator) writeAdmitted(ctx context.Context, r *WriteRequest, done f
 	until := endOf(ctx, begun, timeout)
 	first := &r.Writes[0].Mutation
 	inFlight := c.crowded.inFlight.Of(first.Storage, first.Key).Add(1)
-	if c.crowded.mayWait(ctx, inFlight, begun, timeout) && r.combinable() {
+	if c.crowded.mayWait(ctx, inFlight, begun, timeout) && r.combinable() && !c.reopens(&r.Writes[0]) {
 		c.combineWrite(waitingWrite{ctx, r, begun, until, done})
 		return
 	}

@@ -148,12 +148,12 @@ func (n *Node) openCluster() (err error) {
 	n.memory = requestPool(n.Config, storage.MemoryBytes())
 	n.replica = replica.New(replica.Options{Self: c.self, Store: n.engine, Cluster: c, Clock: n.clock, Pending: n.topology.Unreadable, Lost: n.topology.HasLost, QueuedBytes: 2 * resources.QueuedBytes(),
 		Grow: n.engine.AdmitGrowth, Admission: &c.admission, Cork: &n.cork, Incarnation: incarnation,
-		LargestRow: n.engine.LargestRow, LargeReadBytes: n.memory.Total / 2,
+		LargestRow: n.engine.LargestRow, LargeReadBytes: n.memory.Total / 2, Leasing: n.engine,
 		RoundsKept: time.Duration(n.Config.PaxosPurgeGracePeriod)})
 	if n.Config.CommitlogSync == "periodic" {
 		n.replica.Sync = n.engine.Sync
 	}
-	if err := n.openBatchLog(); err != nil {
+	if err := errors.Join(n.replica.OutwaitLeases(), n.openBatchLog()); err != nil {
 		return err
 	}
 	n.coordinator = coordinator.New(coordinator.Options{
@@ -168,7 +168,7 @@ func (n *Node) openCluster() (err error) {
 		WriteTimeout: time.Duration(n.Config.WriteRequestTimeout), ReadTimeout: time.Duration(n.Config.ReadRequestTimeout),
 		RangeTimeout: time.Duration(n.Config.RangeRequestTimeout), Reopen: c.reopen,
 	})
-	c.coordinator = n.coordinator
+	c.coordinator, n.replica.Revoke = n.coordinator, n.coordinator.Revoke
 	n.handoff.Coordinator, n.handoff.Hints = n.coordinator, n.hints
 	if err := errors.Join(n.openRepair(incarnation), n.openPurge(incarnation)); err != nil {
 		return err
@@ -197,6 +197,7 @@ func (n *Node) serveTransport() error {
 	n.admin.Register()
 	n.replica.Register(n.transport)
 	n.batches.Register(n.transport)
+	n.transport.Handle(rpc.VerbRevoke, n.coordinator.HandleRevoke)
 	n.transport.Handle(rpc.VerbApplied, c.handleApplied)
 	n.transport.Handle(rpc.VerbStatus, n.peers.Handle)
 	n.transport.Handle(rpc.VerbWitness, n.witness.Handle)
@@ -220,6 +221,7 @@ func (n *Node) tune(c *config.Config) {
 		Write: time.Duration(c.WriteRequestTimeout), Read: time.Duration(c.ReadRequestTimeout), Range: time.Duration(c.RangeRequestTimeout),
 	})
 	n.coordinator.SetHotThreshold(c.HotPartitionThreshold)
+	n.coordinator.SetCopyRate(c.HotPartitionCopyRate)
 	n.hints.SetLimits(hints.Limits{MaxBytes: c.MaxHintsSizePerHost, MaxAge: time.Duration(c.MaxHintWindow), BytesPerSecond: c.HintedHandoffRate})
 	n.topology.SetThrottle(c.StreamThroughput)
 	n.batches.SetThrottle(c.BatchlogReplayRate)

@@ -35,6 +35,8 @@ type Requests struct {
 	Reads, Writes int64
 	// Shared counts the Reads, and Combined the Writes, that needed no trip to the replicas of their own.
 	Shared, Combined int64
+	// Copied counts the Reads that their coordinator answered from its copy of the partition.
+	Copied int64
 	// Appends counts the Writes that added a row without a TTL before or behind all rows that were written so far.
 	Appends int64
 }
@@ -50,6 +52,7 @@ func (r *Requests) Add(o Requests) {
 	r.Reads += o.Reads
 	r.Writes += o.Writes
 	r.Shared += o.Shared
+	r.Copied += o.Copied
 	r.Combined += o.Combined
 	r.Appends += o.Appends
 }
@@ -119,20 +122,25 @@ func (t *tally) noteRows(m *row.Mutation) {
 	}
 	appends := false
 	for _, e := range m.Rows {
-		key := e.Clustering[:min(len(e.Clustering), keptClustering)]
-		if len(key) == 0 || !lasts(e.Fragment) {
-			continue
-		}
-		if t.first == nil || bytes.Compare(key, t.first) < 0 {
-			t.first, appends = append(t.first[:0], key...), true
-		}
-		if bytes.Compare(key, t.last) > 0 {
-			t.last, appends = append(t.last[:0], key...), true
+		if len(e.Clustering) > 0 && lasts(e.Fragment) && t.extend(e.Clustering) {
+			appends = true
 		}
 	}
 	if appends {
 		t.Appends++
 	}
+}
+
+// extend reports whether a key lies outside the range of the earlier ones, and widens that.
+func (t *tally) extend(key []byte) (outside bool) {
+	key = key[:min(len(key), keptClustering)]
+	if t.first == nil || bytes.Compare(key, t.first) < 0 {
+		t.first, outside = append(t.first[:0], key...), true
+	}
+	if bytes.Compare(key, t.last) > 0 {
+		t.last, outside = append(t.last[:0], key...), true
+	}
+	return outside
 }
 
 // lasts reports whether a fragment has a value that never expires.

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/pressure"
 	"github.com/nodedb/nodedb/coordinator/readrepair"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/rpc"
@@ -73,6 +74,9 @@ type Options struct {
 	RoundsKept time.Duration
 	// Sync makes all that Store has acknowledged durable; nil: it is already.
 	Sync func() error
+	// Leasing lets the replica grant read leases; nil: it grants none. Revoke is Coordinator.Revoke, and required with it.
+	Leasing LeaseStore
+	Revoke  func(holder rpc.Peer, p pressure.Partition, done func(error))
 }
 
 // Replica applies and reads on this node's own storage, for itself (Write, Read) and for others (Register).
@@ -85,6 +89,7 @@ type Replica struct {
 	open    openVotes // of transactions
 	line    line      // of coordinators at partitions
 	outbox  outbox
+	leases  leases
 	hinted  atomic.Int64 // when hints last came, ns
 	atOnce  atomic.Uint64
 	counts  counts
@@ -107,6 +112,7 @@ func New(o Options) *Replica {
 	r.open.init()
 	r.outbox.arrived = make(chan struct{}, 1)
 	r.writer.wrote = r.outbox.wrote
+	r.leases.r, r.writer.leasing = r, o.Leasing
 	if o.QueuedBytes > 0 {
 		r.writer.mostBytes = min(o.QueuedBytes, maxQueuedBytes)
 	}
@@ -126,6 +132,7 @@ func (r *Replica) Register(t rpc.Transport) {
 	t.Handle(rpc.VerbWrite, r.handleWrite)
 	t.Handle(rpc.VerbPoints, r.handlePoints)
 	t.Handle(rpc.VerbRead, r.handleRead)
+	t.Handle(rpc.VerbLease, r.handleRead)
 	t.Handle(rpc.VerbPaxosPrepare, r.handlePrepare)
 	t.Handle(rpc.VerbPaxosAccept, r.handleAccept)
 	t.Handle(rpc.VerbPaxosCommit, r.handleCommit)
@@ -156,12 +163,15 @@ func (r *Replica) handleRead(in *rpc.Inbound) {
 		return
 	}
 	m.Trace = r.collect(in, "READ")
+	if in.Verb == rpc.VerbLease {
+		m.Holder = new(in.From)
+	}
 	r.admit(in.From, in.Deadline, &m.Fence, func(err error) {
 		if err != nil {
 			in.Reply(nil, err)
 			return
 		}
-		if m.Trace == nil && !m.Serial && r.answerNow(in, m) {
+		if m.Trace == nil && !m.Serial && m.Holder == nil && r.answerNow(in, m) {
 			return
 		}
 		r.enqueue(in, m)
@@ -413,6 +423,11 @@ func (r *Replica) read(ctx context.Context, m *coordinator.ReadMessage, buf []by
 			return nil, err
 		}
 	}
+	if m.Holder != nil {
+		if err := r.leases.grant(m); err != nil {
+			return nil, err
+		}
+	}
 	page, err := r.Store.Read(ctx, &m.Spec, buf)
 	if err != nil {
 		return nil, asRemote(err)
@@ -455,6 +470,8 @@ func asRemote(err error) error {
 		return &rpc.RemoteError{Code: rpc.CodeDropped, Message: err.Error()}
 	case errors.Is(err, storage.ErrDiskFull):
 		return &rpc.RemoteError{Code: rpc.CodeDiskFull, Message: err.Error()}
+	case errors.Is(err, storage.ErrLeased):
+		return &rpc.RemoteError{Code: rpc.CodeOverloaded, Message: err.Error()}
 	case errors.Is(err, storage.ErrFull):
 		return &rpc.RemoteError{Code: rpc.CodeFull, Message: err.Error()}
 	case errors.Is(err, storage.ErrTooLarge):

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -41,6 +42,7 @@ const (
 // Invariant: while messages are queued, the writer runs or its wake-up is on its way.
 type writer struct {
 	store      applier
+	leasing    LeaseStore           // nil: no partition is leased
 	wrote      func([]storage.Pair) // hears of entries of the outbox before their write is answered
 	mostBytes  int                  // in queue
 	cork       *wake.Cork
@@ -347,7 +349,19 @@ func (w *writer) write(b *batch) {
 		points = append(points, b.messages[i].points...)
 		outbox = append(outbox, b.messages[i].outbox...)
 	}
-	w.apply(b.all, points, outbox, b.done)
+	switch {
+	case w.leasing == nil || len(points) > 0:
+		w.apply(b.all, points, outbox, b.done)
+	case len(outbox) == 0: // a message for a leased partition has the batch refused, and then waits alone
+		w.leasing.TryApply(b.all, nil, b.done)
+	default:
+		w.leasing.TryApply(b.all, outbox, func(err error) {
+			if !errors.Is(err, storage.ErrLeased) {
+				w.wrote(outbox)
+			}
+			b.done(err)
+		})
+	}
 }
 
 // written answers a batch's messages. Their answers leave together.

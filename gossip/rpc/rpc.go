@@ -85,6 +85,10 @@ const (
 	VerbChanges
 	// VerbSpans asks a node for the bytes and requests of ordered tables, by token.
 	VerbSpans
+	// VerbLease is VerbRead that also asks the replica not to change the partition for a short time.
+	VerbLease
+	// VerbRevoke has a node drop its copies of a partition that is about to change.
+	VerbRevoke
 )
 
 // Errors of a call. Remote failures come back as *RemoteError.

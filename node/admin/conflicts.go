@@ -16,6 +16,7 @@ import (
 type watched struct {
 	pressure.Heat `msgpack:",inline"`
 	Transactions  transactionCounts
+	Ends          []pressure.Hot
 }
 
 type transactionCounts struct {
@@ -36,6 +37,7 @@ func (a *API) watch(ctx context.Context, long time.Duration) (w watched, err err
 		earlier[c.Partition] = c.Count
 	}
 	w.Heat, err = a.Coordinator.Hot.Watch(ctx, long, maxHot)
+	w.Ends = a.Coordinator.WrittenEnds(maxHot)
 	w.Transactions = transactionCounts{
 		Committed: s.Committed.Load() - committed, Failed: s.Failed.Load() + s.Unknown.Load() - failed, Retries: s.Retries.Load() - retries,
 	}

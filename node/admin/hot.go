@@ -36,12 +36,13 @@ func (a *API) Hot(ctx context.Context, long time.Duration, top int) api.Hot {
 		all.Go(func() { seen[i], failed[i] = a.askHot(ctx, &members[i].Node, long) })
 	}
 	all.Wait()
-	heats := make([]pressure.Heat, len(seen))
+	heats, ends := make([]pressure.Heat, len(seen)), make([]pressure.Heat, len(seen))
 	for i := range seen {
-		heats[i] = seen[i].Heat
+		heats[i], ends[i].Top = seen[i].Heat, seen[i].Ends
 	}
 	sum := pressure.Join(top, heats...)
 	hot := api.Hot{Seconds: long.Seconds(), Reads: sum.All.Reads, Writes: sum.All.Writes, Partitions: []api.HotPartition{}, Unheard: []string{}}
+	hot.Ascending = append([]string{}, doctor.Ascending(view.Catalog, 0, ends...)...)
 	hot.Transactions = sumTransactions(view.Catalog, seen, top)
 	for i, err := range failed {
 		if err != nil {
@@ -55,6 +56,7 @@ func (a *API) Hot(ctx context.Context, long time.Duration, top int) api.Hot {
 		}
 		key := []byte(h.Partition.Key)
 		p := api.HotPartition{Table: t.Keyspace + "." + t.Name, Partition: partitionText(t, key), Reads: h.Requests.Reads, Writes: h.Requests.Writes}
+		p.CopiedReads = h.Requests.Copied
 		p.SharedReads, p.CombinedWrites, p.Grows = h.Requests.Shared, h.Requests.Combined, doctor.Grows(t, &h.Requests)
 		place, _, _ := view.PlacementOf(t)
 		for _, m := range place.Replicas(t.Token(key)).All() {

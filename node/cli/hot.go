@@ -24,8 +24,9 @@ func HotCommand() *cli.Command {
 	return withHostArgument(&cli.Command{
 		Name:  "hot",
 		Usage: "show the most read and written partitions in the cluster",
-		Description: `Nodes sample their requests only while this command runs. The columns "reads shared" and
-"writes combined" show how many requests needed no message to the replicas of their own.
+		Description: `Nodes sample their requests only while this command runs. The columns "from copies", "reads shared"
+and "writes combined" show how many requests needed no message to the replicas of their own.
+Below the table is advice for partitions that keep growing, and for ordered tables with ascending keys.
 
 Examples:
   nodedb hot 127.0.0.2 --watch`,
@@ -57,12 +58,14 @@ func printHot(h *api.Hot, anew bool) {
 	fmt.Printf("%d reads and %d writes per second, over %g s\n", rate(h.Reads), rate(h.Writes), h.Seconds)
 	out := table.NewWriter()
 	out.SetStyle(table.StyleLight)
-	out.AppendHeader(table.Row{"table", "partition", "reads/s", "writes/s", "share", "reads shared", "writes combined", "replicas"})
+	out.AppendHeader(table.Row{"table", "partition", "reads/s", "writes/s", "share",
+		"from copies", "reads shared", "writes combined", "replicas"})
 	for _, p := range h.Partitions {
 		share := 100 * float64(p.Reads+p.Writes) / float64(h.Reads+h.Writes)
 		key := text.Snip(strings.Map(printable, p.Partition), keyWidth, "…")
 		out.AppendRow(table.Row{p.Table, key, rate(p.Reads), rate(p.Writes), fmt.Sprintf("%.1f%%", share),
-			percentOf(p.SharedReads, p.Reads), percentOf(p.CombinedWrites, p.Writes), strings.Join(p.Replicas, " ")})
+			percentOf(p.CopiedReads, p.Reads), percentOf(p.SharedReads, p.Reads), percentOf(p.CombinedWrites, p.Writes),
+			strings.Join(p.Replicas, " ")})
 	}
 	if len(h.Partitions) > 0 {
 		fmt.Println(out.Render())
@@ -72,6 +75,9 @@ func printHot(h *api.Hot, anew bool) {
 			key := text.Snip(strings.Map(printable, p.Partition), keyWidth, "…")
 			fmt.Printf("Partition %s of %s keeps growing: most writes add a row at one end. %s\n", key, p.Table, doctor.BucketAdvice)
 		}
+	}
+	for _, name := range h.Ascending {
+		fmt.Printf("Table %s has ascending keys: most writes go to one end of the table. %s\n", name, doctor.ShardAdvice)
 	}
 	for _, why := range h.Unheard {
 		fmt.Println("Not counted:", why)

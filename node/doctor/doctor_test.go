@@ -88,6 +88,7 @@ func TestEachCheckFindsItsFault(t *testing.T) {
 		"growing-partition": func(p *patient) {
 			p.Vitals.Hot = hot(pressure.Requests{Writes: 1e6, Combined: 9e5, Appends: 8e5})
 		},
+		"ascending-keys":     func(p *patient) { p.Vitals.Ends = hot(pressure.Requests{Writes: 1e5, Appends: 9e4}) },
 		"tablespace-missing": func(p *patient) { p.Vitals.Tablespaces = nil },
 		"tablespace-full":    func(p *patient) { p.Vitals.Tablespaces[0].Full = true },
 		"tablespace-disk":    func(p *patient) { p.Vitals.Tablespaces[0].Total = 100 },

@@ -17,31 +17,51 @@ const (
 // BucketAdvice is the fix for a partition that grows without bound.
 const BucketAdvice = "Only another partition key spreads its data: add a bucket, such as the day, or give the rows a TTL."
 
+// ShardAdvice is the fix for an ordered table with ascending keys.
+const ShardAdvice = "No split spreads such writes: copy the rows to a table WITH ordered = {'shards': 16}, or begin the key " +
+	"with a column that varies."
+
+// Ascending returns the tables whose writes go to one end of their keys, given what the nodes have seen (pressure.Ends).
+// Tables with fewer writes than least are left out.
+func Ascending(catalog *schema.Catalog, least int64, seen ...pressure.Heat) (tables []string) {
+	for _, h := range pressure.Join(MaxHot, seen...).Top {
+		if t, ok := catalog.TableByStorage(h.Partition.Table); ok && h.Requests.Writes >= least && h.Requests.Ascends() {
+			tables = append(tables, t.Keyspace+"."+t.Name)
+		}
+	}
+	return tables
+}
+
 // Grows reports whether the writes to a partition of a table look as if it grew without bound. A series table is made
 // for such writes.
 func Grows(t *schema.Table, r *pressure.Requests) bool { return t.Series == nil && r.Grows() }
 
 // hotPartitions reports the hottest partition of each table. It names no key, because a diagnosis is often passed on.
 func (d *Diagnosis) hotPartitions(c *Cluster) {
-	var seen []pressure.Heat
+	var seen, ends []pressure.Heat
 	for _, m := range c.Members {
 		if m.Vitals != nil {
 			seen = append(seen, pressure.Heat{Top: m.Vitals.Hot})
+			ends = append(ends, pressure.Heat{Top: m.Vitals.Ends})
 		}
 	}
-	d.Checks = append(d.Checks, "hot-partition", "growing-partition")
+	d.Checks = append(d.Checks, "hot-partition", "growing-partition", "ascending-keys")
+	for _, table := range Ascending(c.Catalog, leastRelieved, ends...) {
+		d.check("ascending-keys", true, Warning, "Table "+table,
+			"has ascending keys: most writes go to one end of the table, and so to the replicas of one span", ShardAdvice)
+	}
 	told := map[*schema.Table]bool{}
 	for _, h := range pressure.Join(MaxHot, seen...).Top {
 		r := &h.Requests
 		t, ok := c.Catalog.TableByStorage(h.Partition.Table)
-		if !ok || told[t] || r.Shared+r.Combined < leastRelieved {
+		if !ok || told[t] || r.Copied+r.Shared+r.Combined < leastRelieved {
 			continue
 		}
 		told[t] = true
 		subject := "Table " + t.Keyspace + "." + t.Name
 		d.check("hot-partition", true, Warning, subject,
-			fmt.Sprintf("has a hot partition: in the last two minutes, coordinators shared %d reads and combined %d writes to spare its replicas",
-				r.Shared, r.Combined),
+			fmt.Sprintf("has a hot partition: in the last two minutes, coordinators answered %d reads from copies, "+
+				"shared %d reads and combined %d writes to spare its replicas", r.Copied, r.Shared, r.Combined),
 			"Run nodedb hot to see its key. If its replicas are still busier than other nodes, turn off token-aware "+
 				"routing for its statements, so that all nodes serve it.")
 		d.check("growing-partition", Grows(t, r), Warning, subject,

@@ -40,7 +40,8 @@ type Vitals struct {
 	MoveWaits           string
 	OldSnapshots        []string
 	BuiltViews          []row.StorageID
-	Hot                 []pressure.Hot // partitions whose requests have lately travelled in groups
+	Hot                 []pressure.Hot // partitions whose requests have lately travelled in groups, or used a copy
+	Ends                []pressure.Hot // ordered tables that were written lately (pressure.Ends)
 	Tablespaces         []storage.TablespaceUsage
 }
 

@@ -59,6 +59,7 @@ type write struct {
 	memory  bool     // some mutation is for a memory table
 	indexed bool     // some is for a table with indexes
 	system  bool     // system entries are among it
+	patient bool     // it waits for read leases to end (leases.go)
 }
 
 var writes = sync.Pool{New: func() any { return new(write) }}
@@ -75,9 +76,9 @@ func (w *write) release() {
 
 // Apply writes mutations blindly as one atomic batch and calls done once, when they are visible and as durable as the
 // mode promises. It may call done before it returns or from another goroutine; done must not block, nor call Apply, ApplySystem, Read or
-// Close: they may wait for the sync waiter, which calls it. It copies what it keeps.
+// Close: they may wait for the sync waiter, which calls it. The mutations must stay as they are until done.
 //
-// Errors: ErrClosed, ErrFailStop, ErrCorrupt, ErrDiskFull, ErrDropped, ErrTooLarge. In all of them but ErrFailStop and
+// Errors: ErrClosed, ErrFailStop, ErrCorrupt, ErrDiskFull, ErrDropped, ErrTooLarge, ErrLeased. In all of them but ErrFailStop and
 // ErrCorrupt nothing was written. Apply waits while maxInFlight writes wait for their sync, and for its turn where
 // compactions are behind (pace.go).
 func (e *Engine) Apply(ms []row.Mutation, done func(error)) {
@@ -90,16 +91,17 @@ func (e *Engine) Apply(ms []row.Mutation, done func(error)) {
 
 // ApplyWith is Apply that writes system entries with the mutations: all are there, or nothing is.
 func (e *Engine) ApplyWith(ms []row.Mutation, pairs []Pair, done func(error)) {
-	e.apply(ms, nil, pairs, done)
+	e.apply(ms, nil, pairs, true, done)
 }
 
 // apply is ApplyWith that also takes batches of series tables. Their headers are among the mutations.
-func (e *Engine) apply(ms []row.Mutation, points []series.Batch, pairs []Pair, done func(error)) {
+func (e *Engine) apply(ms []row.Mutation, points []series.Batch, pairs []Pair, patient bool, done func(error)) {
 	if err := e.enter(); err != nil {
 		done(err)
 		return
 	}
 	w := writes.Get().(*write)
+	w.patient = patient
 	err := e.prepare(w, ms, points...)
 	if err == nil && len(pairs) > 0 {
 		err = e.encodeSystem(w, pairs)
@@ -227,6 +229,11 @@ func (e *Engine) merge(w *write, marker byte, clustering, fragment []byte) {
 func (e *Engine) commit(w *write, ms []row.Mutation, done func(error)) {
 	err := beforeCommit.Hit()
 	e.doubt.begin(w.slots, w.ended)
+	if leases := e.leasing.leases.Load(); leases != nil && err == nil && !(*leases).Permit(ms) {
+		e.doubt.end(w.slots)
+		e.commitLater(*leases, w, ms, done)
+		return
+	}
 	e.hot.lockShared(&w.stripes)
 	e.order.RLock()
 	if err == nil {

@@ -80,6 +80,7 @@ type Hot struct {
 	Writes     int64          `json:"writes"`
 	Partitions []HotPartition `json:"partitions" doc:"the hottest first"`
 	Unheard    []string       `json:"unheard" doc:"nodes whose requests are not counted, with the reason"`
+	Ascending  []string       `json:"ascending" doc:"ordered tables whose writes of the last two minutes went to one end of their keys"`
 
 	Transactions Transactions `json:"transactions"`
 }
@@ -107,6 +108,7 @@ type HotPartition struct {
 	Writes    int64    `json:"writes" doc:"a lower bound"`
 	Replicas  []string `json:"replicas"`
 
+	CopiedReads    int64 `json:"copied_reads" doc:"reads that a coordinator answered from its copy of the partition"`
 	SharedReads    int64 `json:"shared_reads" doc:"reads that shared another read's trip to the replicas"`
 	CombinedWrites int64 `json:"combined_writes" doc:"writes that were sent in another write's message"`
 	Grows          bool  `json:"grows" doc:"most writes add a row without a TTL at one end of the partition"`

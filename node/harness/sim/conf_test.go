@@ -46,6 +46,7 @@ type conf struct {
 	steady   int           // the last so many machines: only they coordinate, and nothing befalls them while they do; 0: all coordinate, and all may fail
 
 	hotThreshold int // hot_partition_threshold; 0: the default
+	copyRate     int // hot_partition_copy_rate; 0: the default. With another, the run has to use copies
 }
 
 // pick draws one of some values.
@@ -149,6 +150,9 @@ func (c *conf) apply(i int, to *config.Config) {
 	}
 	if c.hotThreshold > 0 {
 		to.HotPartitionThreshold = c.hotThreshold
+	}
+	if c.copyRate > 0 {
+		to.HotPartitionCopyRate = c.copyRate
 	}
 	to.NumTokens = c.tokens[i-1]
 	to.CommitlogSync, to.CommitlogSyncPeriod = c.sync, config.Duration(c.period)

@@ -19,6 +19,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc/simnet"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/harness/history"
+	"github.com/nodedb/nodedb/vnodes/limits"
 )
 
 var hotTable = flag.Bool("hot", false, "have TestHotPartitionIsSpread measure more loads, with and without relief")
@@ -75,12 +76,12 @@ func (s story) mustBurst(n int, format string) []history.Result {
 	return results
 }
 
-// messages counts, by receiver, the reads, writes and increments that replicas get from other nodes while f runs.
+// messages counts, by receiver, the reads, writes, increments and messages about leases that nodes get from other nodes while f runs.
 func (w *world) messages(f func()) (byNode map[string]int, sum int) {
 	byNode = map[string]int{}
 	w.mu.Lock()
 	w.mu.follow = func(d simnet.Delivery) {
-		if !d.Response && (d.Verb == rpc.VerbRead || d.Verb == rpc.VerbWrite || d.Verb == rpc.VerbCount) {
+		if !d.Response && slices.Contains([]rpc.Verb{rpc.VerbRead, rpc.VerbWrite, rpc.VerbCount, rpc.VerbLease, rpc.VerbRevoke}, d.Verb) {
 			byNode[strings.Split(d.To, ":")[0]]++
 			sum++
 		}
@@ -169,6 +170,62 @@ func TestHotRequestsKeepTheirOwnOutcomes(t *testing.T) {
 	})
 }
 
+// The metadata voters are silent, so the table cannot be reopened for an old timestamp. That concerns no other write.
+func TestAnOldWriteFailsAlone(t *testing.T) {
+	tell(t, 3, 1<<20, func(s story) {
+		s.closePast()
+		for i := 1; i <= 3; i++ {
+			s.net.Deafen(ip(i), rpc.VerbMetaPrepare, rpc.VerbMetaAccept)
+		}
+		const old = 20
+		for i, r := range s.burst(30, func(i int) (consistency.Level, string) {
+			cql := fmt.Sprintf("INSERT INTO check.t (p, c) VALUES (1, %d)", i)
+			if i == old {
+				cql += " USING TIMESTAMP 1"
+			}
+			return consistency.Quorum, cql
+		}) {
+			if (r.Err != nil) != (i == old) {
+				t.Errorf("write %d: %v", i, r.Err)
+			}
+		}
+	})
+}
+
+// A group would get all its clones of a large row at once, outside of any budget.
+func TestLargeRowsAreNotShared(t *testing.T) {
+	tell(t, 3, 1<<20, func(s story) {
+		s.play("CREATE TABLE check.l (p int PRIMARY KEY, v int, b text)")
+		s.must(consistency.All, "INSERT INTO check.l (p, v, b) VALUES (0, 1, '"+strings.Repeat("x", limits.LargePage)+"')")
+		s.mustBurst(8, "SELECT v, (int)%[1]d FROM check.l WHERE p = 0")
+		if shared := s.metric(1, "coordinator_shared_reads_total"); shared > 0 {
+			t.Errorf("%d reads shared a large row", shared)
+		}
+	})
+}
+
+func TestHotReportsAscendingKeys(t *testing.T) {
+	tell(t, 1, 1<<20, func(s story) {
+		s.play(`
+			CREATE TABLE check.rising (p int PRIMARY KEY) WITH ordered = true
+			CREATE TABLE check.scattered (p int PRIMARY KEY) WITH ordered = true
+			CREATE TABLE check.sharded (p int PRIMARY KEY) WITH ordered = {'shards': 4}`)
+		random := s.rand("keys")
+		for from := 0; from < 2400; from += 40 {
+			batch := "BEGIN UNLOGGED BATCH"
+			for p := from; p < from+40; p++ {
+				batch += fmt.Sprintf(" INSERT INTO check.rising (p) VALUES (%d) INSERT INTO check.sharded (p) VALUES (%[1]d)"+
+					" INSERT INTO check.scattered (p) VALUES (%d)", p, random.Int32())
+			}
+			s.must(consistency.One, batch+" APPLY BATCH")
+		}
+		got := s.machines[1].alive().running().Hot(s.t.Context(), time.Second, 1).Ascending
+		if !slices.Equal(got, []string{"check.rising"}) {
+			t.Errorf("the tables with ascending keys are %q", got)
+		}
+	})
+}
+
 func TestHotReportsRelief(t *testing.T) {
 	tell(t, 3, 1<<20, func(s story) {
 		var sampling sync.WaitGroup
@@ -193,11 +250,13 @@ func TestHotReportsRelief(t *testing.T) {
 
 // hotLoad is a closed loop of sessions on each node.
 type hotLoad struct {
-	name      string
-	statement string // with a partition and a row
-	rows      int    // of a partition
-	hot       bool   // half of the requests go to one partition
-	most      float64
+	name       string
+	statement  string // with a partition and a row
+	rows       int    // of a partition
+	hot        bool   // half of the requests go to one partition
+	most       float64
+	from       int // sessions a node, from which on most holds
+	writeOneIn int // so many requests for the hot partition, times the sessions of a node, is a write; 0: none
 }
 
 const (
@@ -209,7 +268,10 @@ const (
 // spread runs a load, and returns the requests of the busiest node over the mean, and the messages for each request. A
 // node's requests are those of its clients, and the messages that its replica gets from other nodes.
 func (s story) spread(l hotLoad, sessions int) (busiest, each float64) {
-	const steps = 20
+	steps := max(20, 300/sessions)
+	if l.statement == hotRead && l.hot { // it takes 50 reads to find the partition, which would be much of so short a load
+		s.readHot(60, s.machines...)
+	}
 	byNode, sum := s.messages(func() {
 		var all sync.WaitGroup
 		for _, m := range s.machines {
@@ -222,6 +284,9 @@ func (s story) spread(l hotLoad, sessions int) (busiest, each float64) {
 							p = 0
 						}
 						statement := history.Statement{CQL: fmt.Sprintf(l.statement, p, r.IntN(l.rows)), Level: consistency.Quorum}
+						if p == 0 && l.writeOneIn > 0 && r.IntN(l.writeOneIn*sessions) == 0 {
+							statement.CQL = fmt.Sprintf(hotWrite, p, 0)
+						}
 						if result := c.Run(s.t.Context(), &statement); result.Err != nil {
 							s.t.Errorf("%s: %v", statement.CQL, result.Err)
 						}
@@ -239,7 +304,7 @@ func (s story) spread(l hotLoad, sessions int) (busiest, each float64) {
 }
 
 // tellTwelve starts twelve nodes with replication factor 3, whose messages take 0.05 to 0.5 ms.
-func tellTwelve(t *testing.T, threshold int, events func(story)) {
+func tellTwelve(t *testing.T, relief bool, events func(story)) {
 	defer runtime.GC()
 	synctest.Test(t, func(t *testing.T) {
 		shape := func(_ *rand.Rand, c *conf) {
@@ -249,7 +314,11 @@ func tellTwelve(t *testing.T, threshold int, events func(story)) {
 		noFaults := func(*rand.Rand, *conf) []*fault { return nil }
 		w := newWorld(scenario{seed: *seed, family: &family{name: "story", faults: noFaults, shape: shape}}, false)
 		w.conf.rf, w.conf.sync = 3, "batch"
-		w.configure = func(_ *machine, c *config.Config) { c.NumTokens, c.HotPartitionThreshold = 16, threshold }
+		w.configure = func(_ *machine, c *config.Config) {
+			if c.NumTokens = 16; !relief {
+				c.HotPartitionThreshold, c.HotPartitionCopyRate = 0, 0
+			}
+		}
 		defer func() {
 			w.end()
 			for _, why := range w.mu.failures {
@@ -265,27 +334,32 @@ func tellTwelve(t *testing.T, threshold int, events func(story)) {
 
 func TestHotPartitionIsSpread(t *testing.T) {
 	loads := []hotLoad{
-		{name: "reads of 100 rows", statement: hotRead, rows: 100, hot: true, most: 1.5},
-		{name: "writes", statement: hotWrite, rows: 100, hot: true, most: 2},
+		{name: "reads, a few writes", statement: hotRead, rows: 100, hot: true, most: 1.5, from: 1, writeOneIn: 1000},
+		{name: "writes", statement: hotWrite, rows: 100, hot: true, most: 2, from: 24},
 	}
-	// The loads follow each other, so the partition turns cold and hot again several times a second.
-	thresholds, concurrency := []int{config.Default().HotPartitionThreshold}, []int{24}
+	reliefs, concurrency := []bool{true}, []int{1, 24}
 	if *hotTable {
-		thresholds, concurrency = append(thresholds, 0), []int{4, 8, 16, 32, 64}
+		reliefs, concurrency = append(reliefs, false), []int{1, 4, 8, 16, 64}
 		loads = append(loads,
-			hotLoad{name: "reads of one row", statement: hotRead, rows: 1, hot: true, most: 1.5},
-			hotLoad{name: "increments", statement: hotIncrement, rows: 1, hot: true, most: 2},
-			hotLoad{name: "uniform reads", statement: hotRead, rows: 1, most: 1.5},
-			hotLoad{name: "uniform writes", statement: hotWrite, rows: 1, most: 1.5})
+			hotLoad{name: "reads of one row", statement: hotRead, rows: 1, hot: true, most: 1.5, from: 1},
+			hotLoad{name: "reads of 100 rows", statement: hotRead, rows: 100, hot: true, most: 1.5, from: 1},
+			hotLoad{name: "increments", statement: hotIncrement, rows: 1, hot: true, most: 2, from: 24},
+			hotLoad{name: "uniform reads", statement: hotRead, rows: 1, most: 1.5, from: 1},
+			hotLoad{name: "uniform writes", statement: hotWrite, rows: 1, most: 1.5, from: 1})
 	}
-	for _, threshold := range thresholds {
-		tellTwelve(t, threshold, func(s story) {
+	for _, relief := range reliefs {
+		tellTwelve(t, relief, func(s story) {
+			s.mustBurst(100, "UPDATE check.t SET v = 0 WHERE p = 0 AND c = %[1]d")
 			for _, l := range loads {
 				for _, sessions := range concurrency {
+					if !*hotTable && sessions < l.from || !relief && sessions != 64 {
+						continue
+					}
+					time.Sleep(2 * time.Second) // the partition turns cold
 					busiest, each := s.spread(l, sessions)
-					t.Logf("threshold %d, %-17s %2d sessions a node: the busiest node has %.2f times the mean; %.2f messages a request",
-						threshold, l.name+",", sessions, busiest, each)
-					if threshold > 0 && sessions >= 24 && busiest > l.most {
+					t.Logf("relief %-5t %-20s %2d sessions a node: the busiest node has %.2f times the mean; %.2f messages a request",
+						relief, l.name+",", sessions, busiest, each)
+					if relief && sessions >= l.from && busiest > l.most {
 						t.Errorf("%s: want at most %.1f", l.name, l.most)
 					}
 				}

@@ -9,10 +9,15 @@ import (
 	"github.com/nodedb/nodedb/node/harness/sim/model"
 )
 
-// burstSize is well above the default hot_partition_threshold.
-const burstSize = 12
+const (
+	// burstSize is well above the default hot_partition_threshold.
+	burstSize = 12
+	// warmingBursts of reads exceed the default hot_partition_copy_rate.
+	warmingBursts = 8
+)
 
-// burst makes a partition hot: it sends many writes through one node at once, and then many reads.
+// burst makes a partition hot. One node gets so many reads that it keeps a copy, another gets many writes at once, and
+// then the first gets many reads again.
 func (r *productRun) burst(s productStep) stepOutcome {
 	t := r.chooseTable(s, "table", anyTable)
 	if t == nil {
@@ -24,6 +29,12 @@ func (r *productRun) burst(s productStep) stepOutcome {
 	}
 	if t.Kind == model.Counter && slices.ContainsFunc(keys, t.Counters.Deleted) {
 		return stepSkipped
+	}
+	usable := r.usable()
+	holder := usable[(slices.Index(usable, via)+1)%len(usable)]
+	for range warmingBursts {
+		atOnce(r.nodes.all[holder].client, r.burstReads(t, keys))
+		time.Sleep(time.Millisecond)
 	}
 	statements, writes := make([]history.Statement, burstSize), make([]tableWrite, burstSize)
 	for i, k := range keys {
@@ -50,18 +61,26 @@ func (r *productRun) burst(s productStep) stepOutcome {
 	for i := 0; t.Kind != model.Counter && i < burstSize; i++ {
 		r.apply(writes[i], statements[i].Timestamp, 0, begun, false)
 	}
-	r.readBurst(via, t, keys)
+	r.readBurst(via, holder, t, keys)
 	return stepRan
 }
 
-// readBurst compares reads that share trips with the same reads alone, which the next check compares with the model.
-func (r *productRun) readBurst(via int, t *model.Table, keys []model.Key) {
-	statements, before := make([]history.Statement, len(keys)), make([][]string, len(keys))
+func (r *productRun) burstReads(t *model.Table, keys []model.Key) []history.Statement {
+	statements := make([]history.Statement, len(keys))
 	for i, k := range keys {
 		statements[i] = history.Statement{CQL: fmt.Sprintf("SELECT * FROM %s %s", t.FullName(), whereKey(t, k)), Level: r.level(t)}
+	}
+	return statements
+}
+
+// readBurst compares the holder's reads, which share trips or use its copy, with the same reads alone through another
+// node. The next check compares that node's rows with the model.
+func (r *productRun) readBurst(via, holder int, t *model.Table, keys []model.Key) {
+	statements, before := r.burstReads(t, keys), make([][]string, len(keys))
+	for i := range statements {
 		before[i] = r.insist(via, t, statements[i])
 	}
-	for i, result := range atOnce(r.nodes.all[via].client, statements) {
+	for i, result := range atOnce(r.nodes.all[holder].client, statements) {
 		if result.Err != nil {
 			r.needFault(statements[i].CQL, result.Err)
 			continue

@@ -1,0 +1,161 @@
+package coordinator
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/nodedb/nodedb/coordinator/pressure"
+	"github.com/nodedb/nodedb/coordinator/readrepair"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/fault"
+	"github.com/nodedb/nodedb/vnodes/row"
+)
+
+// This file has the holder's messages about read leases. copies.go keeps the answers, and replica/leases.go grants them.
+//
+//	VerbLease   a ReadMessage; answered by a ReadReply if the lease is granted
+//	VerbRevoke  [version, storage, partition key]; answered with an empty body once the holder has dropped its copies
+
+const (
+	// LeaseTerm is how long a replica keeps a lease, from the moment at which it grants it.
+	LeaseTerm = 250 * time.Millisecond
+	// copyTerm is how long the holder uses a copy, from before it asked. The difference allows for the clocks' rates.
+	copyTerm = LeaseTerm * 4 / 5
+)
+
+var (
+	errNotLeasable = errors.New("the replicas are moving, or in another datacenter")
+	errDiffering   = errors.New("the replicas differ")
+)
+
+// leasedRead reads from as many replicas as its level requires, and asks each for a lease. Unlike an ordinary read it
+// has no spare replicas and repairs nothing, because no client waits for it.
+type leasedRead struct {
+	done func(page []byte, err error)
+
+	mu struct {
+		sync.Mutex
+		missing int // answers
+		page    []byte
+		digests [][16]byte
+		err     error
+	}
+}
+
+// readLeased calls done with a page that all replicas that were asked have, and have promised not to change.
+func (c *Coordinator) readLeased(view *View, r *ReadRequest, done func(page []byte, err error)) {
+	m, replicas, err := c.planLeased(view, r)
+	if err != nil {
+		done(nil, err)
+		return
+	}
+	read := &leasedRead{done: done}
+	read.mu.missing = len(replicas)
+	for i, n := range replicas {
+		own := m
+		own.Digest = i > 0
+		c.askLease(n, &own, func(reply *ReadReply, err error) { read.answered(own.Digest, reply, err) })
+	}
+}
+
+// planLeased chooses the replicas that an ordinary read would ask first. They must be in this datacenter: otherwise
+// their local writes would wait for a revocation to cross the WAN.
+func (c *Coordinator) planLeased(view *View, r *ReadRequest) (m ReadMessage, replicas []*vnodes.Node, err error) {
+	op := &readOp{c: c, r: r, spec: r.Spec, view: view}
+	if err := op.plan(); err != nil {
+		return m, nil, err
+	}
+	var near []*vnodes.Node
+	for _, n := range op.mu.candidates {
+		if n.DC == c.DC {
+			near = append(near, n)
+		}
+	}
+	if op.owners.Moving() || len(near) == 0 || !op.mu.tracker.Enough(near) {
+		return m, nil, errNotLeasable
+	}
+	op.mu.candidates = near
+	replicas = near[:op.enough()]
+	if fault.Planted("coordinator/one-lease-for-a-quorum") {
+		replicas = near[:1]
+	}
+	m = ReadMessage{Fence: op.fence(), Spec: r.Spec}
+	m.Spec.Count = r.Spec.Count && op.single
+	return m, replicas, nil
+}
+
+func (c *Coordinator) askLease(n *vnodes.Node, m *ReadMessage, done func(*ReadReply, error)) {
+	if n.ID == c.Self {
+		m.Holder = &rpc.Peer{ID: c.Self}
+		c.Local.Read(context.Background(), m, done)
+		return
+	}
+	encode(m.encodeTo, func(body []byte) {
+		c.Transport.Send(&rpc.Call{To: c.Cluster.Peer(n), Verb: rpc.VerbLease, Body: body, Timeout: copyTerm,
+			Done: func(body []byte, err error) {
+				var reply ReadReply
+				if err == nil {
+					err = reply.decode(body)
+				}
+				reply.Page = append([]byte(nil), reply.Page...)
+				done(&reply, err)
+			}})
+	})
+}
+
+func (r *leasedRead) answered(digest bool, reply *ReadReply, err error) {
+	r.mu.Lock()
+	switch {
+	case err != nil:
+		r.mu.err = err
+	case digest:
+		r.mu.digests = append(r.mu.digests, reply.Digest)
+	default:
+		r.mu.page = reply.Page
+	}
+	r.mu.missing--
+	last := r.mu.missing == 0
+	r.mu.Unlock()
+	if !last {
+		return
+	}
+	for _, d := range r.mu.digests {
+		if r.mu.err == nil && d != readrepair.Digest(r.mu.page) {
+			r.mu.err = errDiffering
+		}
+	}
+	r.done(r.mu.page, r.mu.err)
+}
+
+// Revoke asks a holder, which may be this node, to drop its copies of a partition. With done(nil), it has.
+func (c *Coordinator) Revoke(holder rpc.Peer, p pressure.Partition, done func(error)) {
+	if holder.ID == c.Self {
+		c.copies.drop(p)
+		done(nil)
+		return
+	}
+	encode(func(e *encoder) {
+		e.uint(messageVersion)
+		e.uint(uint64(p.Table))
+		e.bytes([]byte(p.Key))
+	}, func(body []byte) {
+		c.Transport.Send(&rpc.Call{To: holder, Verb: rpc.VerbRevoke, Body: body, Timeout: LeaseTerm,
+			Done: func(_ []byte, err error) { done(err) }})
+	})
+}
+
+// HandleRevoke answers VerbRevoke.
+func (c *Coordinator) HandleRevoke(in *rpc.Inbound) {
+	d := newDecoder(in.Body)
+	defer d.release()
+	p := pressure.Partition{Table: row.StorageID(d.uint()), Key: string(d.bytes())}
+	if d.err != nil {
+		in.Reply(nil, &rpc.RemoteError{Code: rpc.CodeInvalid, Message: "revoke: " + d.err.Error()})
+		return
+	}
+	c.copies.drop(p)
+	in.Reply(nil, nil)
+}

@@ -1,0 +1,83 @@
+package storage
+
+import (
+	"errors"
+	"sync/atomic"
+
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
+)
+
+// ErrLeased refuses a write that cannot wait for the read leases on its partitions. Nothing was written.
+var ErrLeased = errors.New("storage: the write has to wait for other nodes to drop their copies of a hot partition")
+
+// maxDeferred bounds the writes that wait for leases, each on a goroutine.
+const maxDeferred = 4096
+
+// Leases are promises to other nodes that partitions will not change (coordinator/DESIGN.md, "Copies under leases").
+//
+// The engine keeps them for every write and ingested file. A write counts itself in inDoubt, and then looks for a lease.
+// Whoever grants a lease records it, and then checks Unchanging. One of the two always sees the other.
+type Leases interface {
+	// Permit reports whether none of the mutations' partitions is leased. If so, the mutations are applied.
+	Permit(ms []row.Mutation) bool
+	// Revoke returns when the leases on the mutations' partitions have ended. No new ones are granted until release.
+	Revoke(ms []row.Mutation) (release func())
+	// RevokeTable is Revoke for all partitions of a table.
+	RevokeTable(id row.StorageID) (release func())
+}
+
+// leasing is the engine's state for Leases.
+type leasing struct {
+	leases   atomic.Pointer[Leases] // nil while there are none
+	deferred atomic.Int32
+}
+
+// SetLeases makes writes consult l. With nil, a write pays one atomic load.
+func (e *Engine) SetLeases(l Leases) {
+	if l == nil {
+		e.leasing.leases.Store(nil)
+		return
+	}
+	e.leasing.leases.Store(&l)
+}
+
+// Unchanging reports whether no write of a partition is in progress. It may report false for a write of another
+// partition, and always does for memory tables and series tables, whose writes are not counted by partition.
+func (e *Engine) Unchanging(id row.StorageID, token vnodes.Token) bool {
+	t, err := e.tables.Load().find(id)
+	if err != nil || t.memory != nil || t.series != nil {
+		return false
+	}
+	return e.doubt.slots[doubtSlot(id, token)].word.Load()&doubtMask == 0
+}
+
+// TryApply is ApplyWith that fails with ErrLeased instead of waiting for leases. It is for a batch of unrelated writes.
+func (e *Engine) TryApply(ms []row.Mutation, pairs []Pair, done func(error)) {
+	e.apply(ms, nil, pairs, false, done)
+}
+
+// commitLater commits a prepared write once its leases have ended. The caller and other writes go on meanwhile.
+func (e *Engine) commitLater(leases Leases, w *write, ms []row.Mutation, done func(error)) {
+	if waiting := e.leasing.deferred.Add(1); !w.patient || waiting > maxDeferred {
+		e.leasing.deferred.Add(-1)
+		w.drop()
+		e.leave()
+		done(ErrLeased)
+		return
+	}
+	go func() { // the write has entered the engine, so Close waits for it
+		release := leases.Revoke(ms)
+		defer release()
+		e.leasing.deferred.Add(-1)
+		e.commit(w, ms, done)
+	}()
+}
+
+// revokeTable ends the leases on a table. REQUIRES: inDoubt.beginAll, so that no new ones are granted.
+func (e *Engine) revokeTable(id row.StorageID) {
+	if leases := e.leasing.leases.Load(); leases != nil {
+		release := (*leases).RevokeTable(id)
+		release()
+	}
+}
