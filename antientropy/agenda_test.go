@@ -95,7 +95,7 @@ func TestAgendaAgainstNaive(t *testing.T) {
 		some := func() *task { // of those there are, in an order that repeats
 			list := p.Records()
 			rec := list[rapid.IntRange(0, len(list)-1).Draw(rt, "task")]
-			return p.mu.tasks[taskKey{rec.Table, rec.Range.Start}]
+			return p.mu.tasks[taskKey{rec.Table, rec.Range.Lower()}]
 		}
 		rt.Repeat(map[string]func(*rapid.T){
 			"later": func(rt *rapid.T) {

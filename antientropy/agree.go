@@ -14,7 +14,7 @@ import (
 func (r *Repairer) Agree(ctx context.Context, table row.StorageID, span vnodes.Range) error {
 	r.refresh()
 	r.mu.Lock()
-	t := r.mu.tasks[taskKey{table, span.Start}]
+	t := r.mu.tasks[taskKey{table, span.Lower()}]
 	r.mu.Unlock()
 	if t == nil || t.rng != span {
 		return errMoved

@@ -338,7 +338,7 @@ func (r *Repairer) ClusterRecords(ctx context.Context) (all []Status, unheard []
 				unheard = append(unheard, fmt.Sprintf("%s: %v", n.Address, err))
 			}
 			for _, rec := range records {
-				k := taskKey{rec.Table, rec.Range.Start}
+				k := taskKey{rec.Table, rec.Range.Lower()}
 				if old, ok := newest[k]; !ok || cmp.Or(old.Compared.Compare(rec.Compared), old.Read.Compare(rec.Read)) < 0 {
 					newest[k] = rec
 				}

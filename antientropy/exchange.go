@@ -13,7 +13,7 @@ import (
 func (r *Repairer) Exchange(ctx context.Context, t *schema.Table, span vnodes.Range, ring uint64, with *vnodes.Node) error {
 	s := stream.Session{
 		Table: t.Storage, Range: span, Needs: max(ring, t.Epoch), Ring: ring, Now: r.Now().Unix(), Store: r.Store, Transport: r.Transport, Apply: r.Apply,
-		Urgent: true,
+		Urgent: true, Ordered: t.Ordered != nil,
 	}
 	out, err := s.Run(ctx, []stream.Peer{{ID: with.ID, Addr: r.Peer(with)}})
 	if err != nil {

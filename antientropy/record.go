@@ -37,8 +37,13 @@ type Record struct {
 //
 //	| version u8 = 2 | storage u32 | start i64 | end i64 | owners u64 | agreed i64 ms | compared i64 ms |
 //	| rows | partitions | sent | received | total rows | total sent | total received | problem length, problem |
+//
+// Version 3 is for a range with keys, which only an ordered table has. Its first key ends the name, too:
+//
+//	| version u8 = 3 | length, Range.After | length, Range.Through | a record of version 2 |
 const (
 	recordVersion = 2
+	keysVersion   = 3
 	recordFixed   = 1 + 4 + 5*8
 	// maxProblem bounds a problem's text, in bytes.
 	maxProblem = 300
@@ -49,15 +54,21 @@ const (
 var errRecord = errors.New("antientropy: malformed record")
 
 func (k taskKey) name() string {
-	return fmt.Sprintf("%s%08x/%016x", recordPrefix, uint32(k.table), uint64(k.start)^1<<63)
+	return fmt.Sprintf("%s%08x/%016x%x", recordPrefix, uint32(k.table), uint64(k.start.Token)^1<<63, k.start.Key)
 }
 
 func (k taskKey) compare(o taskKey) int {
-	return cmp.Or(cmp.Compare(k.table, o.table), cmp.Compare(k.start, o.start))
+	return cmp.Or(cmp.Compare(k.table, o.table), k.start.Compare(o.start))
 }
 
 // Append writes the record's bytes.
 func (r *Record) Append(dst []byte) []byte {
+	if r.Range.HasKeys() {
+		dst = append(dst, keysVersion)
+		for _, key := range []string{r.Range.After, r.Range.Through} {
+			dst = append(binary.AppendUvarint(dst, uint64(len(key))), key...)
+		}
+	}
 	le := binary.LittleEndian
 	dst = le.AppendUint32(append(dst, recordVersion), uint32(r.Table))
 	for _, v := range []int64{int64(r.Range.Start), int64(r.Range.End), int64(r.Owners), millis(r.Agreed), millis(r.Compared)} {
@@ -72,6 +83,16 @@ func (r *Record) Append(dst []byte) []byte {
 
 // DecodeRecord reads a record.
 func DecodeRecord(b []byte) (r Record, err error) {
+	if len(b) > 0 && b[0] == keysVersion {
+		b = b[1:]
+		for _, key := range []*string{&r.Range.After, &r.Range.Through} {
+			size, n := binary.Uvarint(b)
+			if n <= 0 || size > uint64(len(b)-n) {
+				return r, fmt.Errorf("%w: truncated", errRecord)
+			}
+			*key, b = string(b[n:n+int(size)]), b[n+int(size):]
+		}
+	}
 	if len(b) < recordFixed {
 		return r, fmt.Errorf("%w: %d bytes", errRecord, len(b))
 	}
@@ -80,7 +101,7 @@ func DecodeRecord(b []byte) (r Record, err error) {
 	}
 	le := binary.LittleEndian
 	r.Table = row.StorageID(le.Uint32(b[1:]))
-	r.Range = vnodes.Range{Start: vnodes.Token(le.Uint64(b[5:])), End: vnodes.Token(le.Uint64(b[13:]))}
+	r.Range.Start, r.Range.End = vnodes.Token(le.Uint64(b[5:])), vnodes.Token(le.Uint64(b[13:]))
 	r.Owners = le.Uint64(b[21:])
 	r.Agreed, r.Compared = atMillis(int64(le.Uint64(b[29:]))), atMillis(int64(le.Uint64(b[37:])))
 	b = b[recordFixed:]
@@ -133,7 +154,7 @@ func (r *Repairer) load() error {
 			r.Logger.Warn("cannot read a repair record; its range is treated as never repaired", "key", key, "why", err)
 			return true
 		}
-		r.mu.records[taskKey{rec.Table, rec.Range.Start}] = rec
+		r.mu.records[taskKey{rec.Table, rec.Range.Lower()}] = rec
 		return true
 	})
 }
@@ -194,7 +215,7 @@ func (r *Repairer) told(table row.StorageID, b []byte) error {
 	r.refresh()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	t := r.mu.tasks[taskKey{rec.Table, rec.Range.Start}]
+	t := r.mu.tasks[taskKey{rec.Table, rec.Range.Lower()}]
 	if t == nil || t.rng != rec.Range || t.record.Owners != rec.Owners || rec.Compared.Before(t.record.Compared) {
 		return nil // of another ring or replication, or older
 	}

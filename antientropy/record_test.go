@@ -51,7 +51,7 @@ func TestRecordsAreStoredAtLast(t *testing.T) {
 		r.mu.dirty[k] = true
 	}
 	for i := range 2 * storedAtOnce { // of a table that was dropped
-		k := taskKey{99, vnodes.Token(i)}
+		k := taskKey{99, vnodes.Boundary{Token: vnodes.Token(i)}}
 		r.mu.dirty[k], system.held[k.name()] = true, []byte{1}
 	}
 	r.store()

@@ -190,7 +190,7 @@ func TestCrashAndResume(t *testing.T) {
 		time.Sleep(time.Minute)
 		for n := range 40 {
 			token := vnodes.PartitionToken(key(n))
-			first := c.view.Load().Ring.Place(vnodes.Replication{Factor: 3}).Replicas(token).Old[0].ID == nodeID(0)
+			first := c.view.Load().Ring.Place(vnodes.Replication{Factor: 3}).Replicas(token, nil).Old[0].ID == nodeID(0)
 			if first && !strings.Contains(c.nodes[0].content(), string(key(n))) {
 				t.Errorf("a node that restarts does not look first at the range of key %d, which it drives", n)
 			}
@@ -203,13 +203,13 @@ func TestMovingRangesWait(t *testing.T) {
 	bubble(t, 4, func(t *testing.T, c *cluster) {
 		c.setView(4, members(4, vnodes.StateJoining), 0)
 		token := vnodes.PartitionToken(key(1))
-		writer := c.nodes[c.view.Load().Ring.Place(vnodes.Replication{Factor: 3}).Replicas(token).New[0].ID[15]-1]
+		writer := c.nodes[c.view.Load().Ring.Place(vnodes.Replication{Factor: 3}).Replicas(token, nil).New[0].ID[15]-1]
 		writer.write(insert(1, 1, 10, "v"))
 		time.Sleep(2 * target)
 		place := c.view.Load().Ring.Place(vnodes.Replication{Factor: 3})
 		for _, m := range c.nodes {
 			for _, r := range m.repairer.Records() {
-				if place.Replicas(r.Range.End).Moving() {
+				if place.Replicas(r.Range.End, nil).Moving() {
 					t.Errorf("the moving range %v is compared", r.Range)
 				}
 			}
@@ -221,7 +221,7 @@ func TestMovingRangesWait(t *testing.T) {
 				t.Errorf("node %d: %d of %d ranges never agreed after the move", i, never, ranges)
 			}
 		}
-		for _, n := range c.view.Load().Ring.Place(vnodes.Replication{Factor: 3}).Replicas(token).Old {
+		for _, n := range c.view.Load().Ring.Place(vnodes.Replication{Factor: 3}).Replicas(token, nil).Old {
 			if m := c.nodes[n.ID[15]-1]; m.content() != writer.content() {
 				t.Errorf("owner %d differs", m.index)
 			}
@@ -278,7 +278,7 @@ func TestRepairOnDemand(t *testing.T) {
 	bubble(t, 4, func(t *testing.T, c *cluster) {
 		time.Sleep(target)
 		for n := range 40 {
-			owners := c.view.Load().Ring.Place(vnodes.Replication{Factor: 3}).Replicas(vnodes.PartitionToken(key(n))).Old
+			owners := c.view.Load().Ring.Place(vnodes.Replication{Factor: 3}).Replicas(vnodes.PartitionToken(key(n)), nil).Old
 			c.nodes[owners[n%3].ID[15]-1].write(insert(n, 1, 10, "only here"))
 		}
 		repair := func(id byte, verify bool) *Progress {

@@ -110,7 +110,7 @@ func (c *cluster) quiet(k []byte) *testNode {
 		m.stop()
 		m.ended.Wait()
 	}
-	return c.nodes[c.view.Load().Ring.Place(vnodes.Replication{Factor: 3}).Replicas(vnodes.PartitionToken(k)).Old[0].ID[15]-1]
+	return c.nodes[c.view.Load().Ring.Place(vnodes.Replication{Factor: 3}).Replicas(vnodes.PartitionToken(k), nil).Old[0].ID[15]-1]
 }
 
 // another writes a second column of a row.
@@ -188,7 +188,7 @@ func TestFailingRangesLeaveTurnsToOthers(t *testing.T) {
 		r.mu.Unlock()
 		var healthy *task
 		for t := range tasks {
-			if healthy == nil || t.key.start < healthy.key.start {
+			if healthy == nil || t.key.start.Less(healthy.key.start) {
 				healthy = t
 			}
 		}

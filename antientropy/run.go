@@ -180,7 +180,8 @@ func (r *Repairer) session(ctx context.Context, t *task, begun time.Time, peers 
 		return &stream.Outcome{}, nil, errors.New("this node is still reloading the memory table's rows")
 	}
 	s := stream.Session{
-		Table: t.key.table, Range: t.rng, Needs: max(view.Ring.Epoch(), t.table.Epoch, view.Horizons.Of(t.key.table).Needs()), Ring: view.Ring.Epoch(), Now: begun.Unix(),
+		Ordered: t.table.Ordered != nil,
+		Table:   t.key.table, Range: t.rng, Needs: max(view.Ring.Epoch(), t.table.Epoch, view.Horizons.Of(t.key.table).Needs()), Ring: view.Ring.Epoch(), Now: begun.Unix(),
 		Store: r.Store, Transport: r.Transport, Apply: r.Apply, Pace: r.pace, Settle: r.Settle, Report: report,
 	}
 	out, equal, err := s.RunUnlessSame(ctx, peers, r.stamp, trusted)

@@ -15,7 +15,7 @@ import (
 // taskKey names a range of a table by where it starts.
 type taskKey struct {
 	table row.StorageID
-	start vnodes.Token
+	start vnodes.Boundary
 }
 
 // task is one range of one table that this node owns with others.
@@ -113,7 +113,7 @@ func (r *Repairer) refresh() {
 				r.mu.agenda.owners[n.ID] = r.Alive(n.ID)
 			}
 			for _, t := range ks.Tables {
-				r.adopt(old, &task{key: taskKey{t.Storage, rr.Range.Start}, table: t, rng: rr.Range, owners: rr.Replicas.Old})
+				r.adopt(old, &task{key: taskKey{t.Storage, rr.Range.Lower()}, table: t, rng: rr.Range, owners: rr.Replicas.Old})
 			}
 		}
 	}
@@ -286,7 +286,7 @@ func (t *task) before(o *task) bool {
 	case t.key.table != o.key.table:
 		return t.key.table < o.key.table
 	}
-	return t.key.start < o.key.start
+	return t.key.start.Less(o.key.start)
 }
 
 // peersOf splits a task's other owners into those that are up and those that aren't.

@@ -107,7 +107,7 @@ func (c *Coordinator) Conditional(ctx context.Context, r *ConditionalRequest) er
 		return &ClockSkew{err}
 	}
 	c.Hot.Note(r.Spec.Storage, r.Spec.Key, pressure.Requests{Writes: 1})
-	c.noteLoad(r.Table, r.Spec.Token)
+	c.noteLoad(r.Table, r.Spec.Token, r.Spec.Key)
 	place, err := c.admit(ctx, r.Table, r.Spec.Token)
 	if err != nil {
 		return err
@@ -189,7 +189,7 @@ func (p *proposer) replicas() []*vnodes.Node {
 	if !ok {
 		return nil
 	}
-	return place.Replicas(p.r.Spec.Token).Old
+	return place.Replicas(p.r.Spec.Token, p.r.Spec.Key).Old
 }
 
 // follow waits until a newer ring is applied here.
@@ -226,7 +226,7 @@ func (p *proposer) round() (done bool, err error) {
 	if !ok {
 		return false, ErrNoKeyspace
 	}
-	p.view, p.owners, p.rep, p.quorum = view, place.Replicas(p.r.Spec.Token), rep, nil
+	p.view, p.owners, p.rep, p.quorum = view, place.Replicas(p.r.Spec.Token, p.r.Spec.Key), rep, nil
 	ballot := paxos.Ballot{Time: max(uint64(p.c.Clock.Now()), p.highest.Time+1), Node: p.c.Self}
 	promises, err := p.prepare(ballot)
 	if err != nil {

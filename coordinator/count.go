@@ -135,7 +135,7 @@ func (op *countOp) plan() error {
 	if !ok {
 		return fmt.Errorf("keyspace %q: %w", op.w.Table.Keyspace, ErrNoKeyspace)
 	}
-	owners := place.Replicas(op.w.Mutation.Token)
+	owners := place.Replicas(op.w.Mutation.Token, op.w.Mutation.Key)
 	tracker, err := consistency.NewWrite(op.r.Level, owners, rep, op.c.DC)
 	if err != nil {
 		return err

@@ -51,7 +51,7 @@ func (s *EntryScan) advance(stop *row.Position) { s.after, s.Done = stop, stop =
 func (r *indexRead) all() consistency.Level {
 	counted := []consistency.Level{1: consistency.One, 2: consistency.Two, 3: consistency.Three}
 	if place, _, ok := r.c.Cluster.View().PlacementOf(r.table); ok {
-		if n := len(place.Replicas(vnodes.MaxToken).Old); n > 0 && n < len(counted) {
+		if n := len(place.Replicas(vnodes.MaxToken, nil).Old); n > 0 && n < len(counted) {
 			return counted[n]
 		}
 	}

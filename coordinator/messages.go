@@ -139,8 +139,7 @@ func (m *ReadMessage) encodeTo(e *encoder) {
 	e.uint(uint64(s.Storage))
 	e.int(int64(s.Token))
 	e.bytes(s.Key)
-	e.int(int64(s.Range.Start))
-	e.int(int64(s.Range.End))
+	e.tokenRange(s.Range)
 	e.array(len(s.Slices))
 	for _, sl := range s.Slices {
 		e.bytes(sl.Start)
@@ -387,7 +386,7 @@ func DecodeRead(body []byte) (*ReadMessage, error) {
 	s.Storage = row.StorageID(d.uint())
 	s.Token = vnodes.Token(d.int())
 	s.Key = d.bytes()
-	s.Range = vnodes.Range{Start: vnodes.Token(d.int()), End: vnodes.Token(d.int())}
+	s.Range = d.tokenRange()
 	n := d.array()
 	for i := 0; i < n && d.err == nil; i++ {
 		s.Slices = append(s.Slices, storage.Slice{Start: d.bytes(), End: d.bytes()})

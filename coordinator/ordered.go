@@ -1,8 +1,12 @@
 package coordinator
 
 import (
+	"bytes"
+	"slices"
 	"sync"
 	"sync/atomic"
+
+	"github.com/vmihailenco/msgpack/v5/msgpcode"
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -31,24 +35,82 @@ func (v *View) placementOfOrdered(t *schema.Table) (*vnodes.Placement, vnodes.Re
 	return place, replication, ok
 }
 
-// lastRange is firstRange for a descending read.
-func lastRange(place *vnodes.Placement, spec storage.ReadSpec) (storage.ReadSpec, *vnodes.Replicas) {
-	if a := spec.After; a != nil && len(a.Key) == 0 {
-		spec.Range.End, spec.After = a.Token-1, nil
-	} else if a != nil {
-		spec.Range.End = min(spec.Range.End, a.Token)
+// spanRange is firstRange for an ordered table, in either direction. If more is asked for than these replicas have, it
+// also returns the position from which the read goes on.
+func spanRange(place *vnodes.Placement, spec storage.ReadSpec) (_ storage.ReadSpec, replicas *vnodes.Replicas, rest *row.Position) {
+	lower, upper := unread(place, &spec)
+	if spec.After != nil && len(spec.After.Key) == 0 {
+		spec.After = nil
 	}
-	replicas, start := place.RunUpTo(spec.Range.End)
-	spec.Range.Start = max(start, spec.Range.Start)
-	return spec, replicas
+	var end vnodes.Boundary
+	switch {
+	case !lower.Less(upper):
+		spec.Range = noPartitions
+		return spec, place.Replicas(upper.Token, nil), nil
+	case spec.Descending():
+		if replicas, end = place.RunUpTo(upper); lower.Less(end) {
+			lower, rest = end, &row.Position{Token: end.Token + 1, Done: true}
+			if end.Key != "" {
+				rest.Token, rest.Key = end.Token, append([]byte(end.Key), 0) // the smallest key that was read
+			}
+		}
+	default:
+		if replicas, end = place.RunAfter(lower); end.Less(upper) {
+			upper, rest = end, &row.Position{Token: end.Token, Key: []byte(end.Key), Done: true}
+		}
+	}
+	spec.Range = vnodes.RangeBetween(lower, upper)
+	return spec, replicas, rest
 }
 
-// startOfRange is endOfRange for a descending read.
-func (op *readOp) startOfRange(page []byte) ([]byte, error) {
-	if op.spec.Range.Start <= op.r.Spec.Range.Start {
-		return page, nil
+// noPartitions is a range that ends where it begins.
+var noPartitions = vnodes.Range{End: 1, After: "-", Through: "-"}
+
+// unread narrows the range of a read to the spans that its keys and its position leave.
+func unread(place *vnodes.Placement, spec *storage.ReadSpec) (lower, upper vnodes.Boundary) {
+	lower, upper = spec.Range.Lower(), spec.Range.Upper()
+	if w := spec.Within; w != nil && w.Low != nil {
+		lower = vnodes.Later(lower, place.SpanOf(w.Low.Token, w.Low.Key).Lower())
 	}
-	return row.WithStop(page, &row.Position{Token: op.spec.Range.Start + 1, Done: true})
+	if w := spec.Within; w != nil && w.High != nil {
+		upper = vnodes.Earlier(upper, place.SpanOf(w.High.Token, w.High.Key).Upper())
+	}
+	switch at := spec.After; {
+	case at == nil:
+	case spec.Descending() && len(at.Key) == 0:
+		upper = vnodes.Earlier(upper, vnodes.Boundary{Token: at.Token - 1})
+	case spec.Descending() && at.Done: // the keys below K and a zero are those up to K
+		upper = vnodes.Earlier(upper, place.SpanOf(at.Token, bytes.TrimSuffix(at.Key, []byte{0})).Upper())
+	case spec.Descending():
+		upper = vnodes.Earlier(upper, place.SpanOf(at.Token, at.Key).Upper())
+	case len(at.Key) == 0:
+		lower = vnodes.Later(lower, vnodes.Boundary{Token: at.Token})
+	case at.Done:
+		lower = vnodes.Later(lower, place.SpanOf(at.Token, append(slices.Clip(at.Key), 0)).Lower())
+	default:
+		lower = vnodes.Later(lower, place.SpanOf(at.Token, at.Key).Lower())
+	}
+	return lower, upper
+}
+
+// tokenRange writes a range. Only that of an ordered table has keys, which then come first.
+func (e *encoder) tokenRange(r vnodes.Range) {
+	if r.HasKeys() {
+		e.array(2)
+		e.bytes([]byte(r.After))
+		e.bytes([]byte(r.Through))
+	}
+	e.int(int64(r.Start))
+	e.int(int64(r.End))
+}
+
+func (d *decoder) tokenRange() (r vnodes.Range) {
+	if code, err := d.dec.PeekCode(); d.err == nil && err == nil && msgpcode.IsFixedArray(code) {
+		d.array()
+		r.After, r.Through = string(d.bytes()), string(d.bytes())
+	}
+	r.Start, r.End = vnodes.Token(d.int()), vnodes.Token(d.int())
+	return r
 }
 
 // within ends a read of an ordered table, behind empty fields of the other searches.
@@ -79,7 +141,7 @@ const maxLoadSamples = 2048
 // LoadSample is where one request went.
 type LoadSample struct {
 	Table row.StorageID
-	Token vnodes.Token
+	At    vnodes.Boundary // behind its partition
 }
 
 // load is a uniform sample of the requests to ordered tables (reservoir sampling).
@@ -89,35 +151,40 @@ type load struct {
 	samples  []LoadSample
 }
 
-func (c *Coordinator) noteLoad(t *schema.Table, token vnodes.Token) {
+func (c *Coordinator) noteLoad(t *schema.Table, token vnodes.Token, key []byte) {
 	if t.Ordered != nil {
-		c.sampleLoad(LoadSample{t.Storage, token})
+		c.sampleLoad(t.Storage, token, key)
 	}
 }
 
-// noteReadLoad counts a scan at the token where it begins.
+// noteReadLoad counts a scan at the key where it begins.
 func (c *Coordinator) noteReadLoad(r *ReadRequest) {
 	switch s := &r.Spec; {
 	case r.Table.Ordered == nil:
 	case s.Key != nil:
-		c.noteLoad(r.Table, s.Token)
+		c.noteLoad(r.Table, s.Token, s.Key)
 	case s.Within == nil: // scans of all of a table would pile up at the first token of each span
 	case s.After != nil:
-		c.noteLoad(r.Table, s.After.Token)
+		c.noteLoad(r.Table, s.After.Token, s.After.Key)
+	case s.Descending() && s.Within.High != nil:
+		c.noteLoad(r.Table, s.Within.High.Token, s.Within.High.Key)
 	case s.Descending():
-		c.noteLoad(r.Table, s.Range.End)
+		c.noteLoad(r.Table, s.Range.End, nil)
+	case s.Within.Low != nil:
+		c.noteLoad(r.Table, s.Within.Low.Token, s.Within.Low.Key)
 	default:
-		c.noteLoad(r.Table, s.Range.Start+1)
+		c.noteLoad(r.Table, s.Range.Start+1, nil)
 	}
 }
 
-func (c *Coordinator) sampleLoad(s LoadSample) {
+func (c *Coordinator) sampleLoad(table row.StorageID, token vnodes.Token, key []byte) {
 	slot := int(c.load.requests.Add(1)) - 1
 	if slot >= maxLoadSamples {
 		if slot = c.Random(slot + 1); slot >= maxLoadSamples {
 			return
 		}
 	}
+	s := LoadSample{table, vnodes.Boundary{Token: token, Key: string(key[:min(len(key), vnodes.MaxSpanKey)])}}
 	c.load.mu.Lock()
 	defer c.load.mu.Unlock()
 	if len(c.load.samples) < maxLoadSamples {

@@ -45,7 +45,7 @@ func (p *participant) enter(view *View) error {
 	if !ok || !view.has(p.r.Spec.Storage) {
 		return ErrTableGone
 	}
-	p.view, p.owners, p.rep, p.quorum = view, place.Replicas(p.r.Spec.Token), rep, nil
+	p.view, p.owners, p.rep, p.quorum = view, place.Replicas(p.r.Spec.Token, p.r.Spec.Key), rep, nil
 	p.prepared = false
 	return nil
 }

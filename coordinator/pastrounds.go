@@ -83,7 +83,7 @@ func (c *Coordinator) ForgetRounds(ctx context.Context, t *schema.Table, past []
 	}
 	ended := map[*vnodes.Replicas][]PastRound{}
 	for i := range past {
-		if owners := place.Replicas(past[i].Token); !past[i].Open && !owners.Moving() && c.allAlive(owners) {
+		if owners := place.Replicas(past[i].Token, past[i].Key); !past[i].Open && !owners.Moving() && c.allAlive(owners) {
 			ended[owners] = append(ended[owners], past[i])
 		}
 	}

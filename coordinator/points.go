@@ -96,7 +96,7 @@ func splitByReplicas(b *series.Batch, place *vnodes.Placement, replication vnode
 	var parts []pointsPart
 	byRange, byName := map[*vnodes.Replicas]int{}, map[[2]string]int{}
 	for r := b.Read(); r.Next(); {
-		replicas := place.Replicas(r.Token)
+		replicas := place.Replicas(r.Token, nil)
 		i, ok := byRange[replicas]
 		if !ok {
 			name := nameOfReplicas(replicas)

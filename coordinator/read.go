@@ -35,6 +35,7 @@ type readOp struct {
 	spec     storage.ReadSpec
 	view     *View
 	owners   *vnodes.Replicas
+	rest     *row.Position // where a scan of an ordered table goes on with other replicas; nil: nowhere
 	rep      vnodes.Replication
 	attempt  int
 	until    time.Time
@@ -173,11 +174,11 @@ func (op *readOp) plan() error {
 		if op.r.ring != op.view.Ring.Epoch() {
 			return errOtherOwners
 		}
-		op.owners = place.Replicas(op.spec.Among[0].End)
+		op.owners = place.Replicas(op.spec.Among[0].End, nil)
 	} else if op.spec.Key != nil {
-		op.owners = place.Replicas(op.spec.Token)
-	} else if op.spec.Descending() {
-		op.spec, op.owners = lastRange(place, op.spec)
+		op.owners = place.Replicas(op.spec.Token, op.spec.Key)
+	} else if place.HasSpans() {
+		op.spec, op.owners, op.rest = spanRange(place, op.spec)
 	} else {
 		op.spec, op.owners = firstRange(place, op.spec)
 	}
@@ -631,10 +632,10 @@ func firstRange(place *vnodes.Placement, spec storage.ReadSpec) (storage.ReadSpe
 
 // endOfRange gives the page of a narrowed range read a stop at the range's end, so that the caller goes on with the next owners.
 func (op *readOp) endOfRange(page []byte) ([]byte, error) {
-	if op.spec.Descending() {
-		return op.startOfRange(page)
+	if op.rest != nil {
+		return row.WithStop(page, op.rest)
 	}
-	if op.r.Spec.Key != nil || op.spec.Range.End >= op.r.Spec.Range.End {
+	if op.r.Spec.Key != nil || op.r.Table.Ordered != nil || op.spec.Range.End >= op.r.Spec.Range.End {
 		return page, nil
 	}
 	if fault.Planted("coordinator/ends-at-range-boundary") {

@@ -17,12 +17,12 @@ func (c *Coordinator) ReadNow(r *ReadRequest, buf []byte) (page []byte, ok bool)
 	view, admitted := c.Admission.Enter(c.Cluster)
 	defer admitted.Leave()
 	place, rep, ok := view.PlacementOf(r.Table)
-	if !ok || !consistency.Alone(r.Level, place.Replicas(r.Spec.Token), rep, c.Self, c.DC) {
+	if !ok || !consistency.Alone(r.Level, place.Replicas(r.Spec.Token, r.Spec.Key), rep, c.Self, c.DC) {
 		return nil, false
 	}
 	if page, ok = c.Local.ReadNow(view.Ring.Epoch(), &r.Spec, buf); ok {
 		c.Hot.Note(r.Spec.Storage, r.Spec.Key, pressure.Requests{Reads: 1})
-		c.noteLoad(r.Table, r.Spec.Token)
+		c.noteLoad(r.Table, r.Spec.Token, r.Spec.Key)
 		c.stats.Reads.Add(1)
 		c.stats.Owned.Add(1)
 		c.stats.Answered.Add(1)

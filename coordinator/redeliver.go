@@ -97,7 +97,7 @@ func (d *redelivery) plan(mutation []byte) error {
 	if !ok {
 		return fmt.Errorf("keyspace %q: %w", table.Keyspace, ErrNoKeyspace)
 	}
-	for _, n := range place.Replicas(token).All() {
+	for _, n := range place.Replicas(token, row.MutationKey(mutation)).All() {
 		if n.State != vnodes.StateRemoving { // it never comes back, and its removal may wait for this batch
 			d.assign(n, mutation)
 		}

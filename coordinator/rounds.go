@@ -27,8 +27,7 @@ func (m *RoundsMessage) encodeTo(e *encoder) {
 	e.uint(messageVersion)
 	e.fence(&m.Fence)
 	e.uint(uint64(m.Storage))
-	e.int(int64(m.Range.Start))
-	e.int(int64(m.Range.End))
+	e.tokenRange(m.Range)
 	e.bytes([]byte(m.After))
 }
 
@@ -39,7 +38,7 @@ func DecodeRounds(body []byte) (*RoundsMessage, error) {
 	m := &RoundsMessage{}
 	d.fence(&m.Fence)
 	m.Storage = row.StorageID(d.uint())
-	m.Range = vnodes.Range{Start: vnodes.Token(d.int()), End: vnodes.Token(d.int())}
+	m.Range = d.tokenRange()
 	m.After = string(d.bytes())
 	return m, d.err
 }

@@ -117,7 +117,7 @@ func (c *Coordinator) Write(ctx context.Context, r *WriteRequest, done func(erro
 	for i := range r.Writes {
 		c.Hot.NoteWrite(&r.Writes[i].Mutation)
 		c.noteEnd(&r.Writes[i])
-		c.noteLoad(r.Writes[i].Table, r.Writes[i].Mutation.Token)
+		c.noteLoad(r.Writes[i].Table, r.Writes[i].Mutation.Token, r.Writes[i].Mutation.Key)
 	}
 	if len(r.Points) > 0 {
 		c.noteHot(r.Points)
@@ -300,7 +300,7 @@ func (op *writeOp) plan() error {
 		if !ok {
 			return fmt.Errorf("keyspace %q: %w", w.Table.Keyspace, ErrNoKeyspace)
 		}
-		remote, err := op.track(i, place.Replicas(w.Mutation.Token), rep)
+		remote, err := op.track(i, place.Replicas(w.Mutation.Token, w.Mutation.Key), rep)
 		if err != nil {
 			return err
 		}

@@ -68,7 +68,7 @@ func (c *cluster) canReachQuorum(keyspace string) bool {
 	if !ok {
 		return true
 	}
-	set := place.Replicas(0)
+	set := place.Replicas(0, nil)
 	quorum, err := consistency.NewWrite(consistency.Quorum, set, replication, "")
 	return err == nil && quorum.Enough(set.All())
 }

@@ -235,7 +235,7 @@ func TestAHintForAFormerOwnerGoesToTheOwner(t *testing.T) {
 	var batch [][]byte
 	for k := 0; len(batch) < 10; k++ {
 		m := p.mutation(k)
-		if _, token, err := row.MutationPlace(m); err == nil && place.Replicas(token).Contains(p.nodes[0].cluster.self) {
+		if _, token, err := row.MutationPlace(m); err == nil && place.Replicas(token, nil).Contains(p.nodes[0].cluster.self) {
 			batch = append(batch, m)
 		}
 	}

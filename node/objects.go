@@ -67,7 +67,7 @@ func (c *cluster) isFirstLiveReplica(t *schema.Table, token vnodes.Token) bool {
 	if !ok {
 		return false
 	}
-	for _, replica := range placement.Replicas(token).Old {
+	for _, replica := range placement.Replicas(token, nil).Old {
 		if replica.ID == c.self || c.Alive(replica.ID) {
 			return replica.ID == c.self
 		}

@@ -123,7 +123,7 @@ func (p purging) endRounds(ctx context.Context, t *schema.Table, h row.Horizon) 
 	if !ok {
 		return coordinator.ErrNoKeyspace
 	}
-	open, err := p.n.replica.OpenRounds(t.Storage, h, func(token vnodes.Token) bool { return place.Replicas(token).Contains(p.self) })
+	open, err := p.n.replica.OpenRounds(t.Storage, h, ownedBy(p.self, place))
 	if err != nil || len(open) == 0 {
 		return err
 	}
@@ -135,6 +135,11 @@ func (p purging) endRounds(ctx context.Context, t *schema.Table, h row.Horizon) 
 		}
 	}
 	return errors.New("unfinished lightweight transactions are being completed")
+}
+
+// ownedBy returns a test of whether a node is a replica of a partition.
+func ownedBy(id vnodes.HostID, place *vnodes.Placement) func(vnodes.Token, []byte) bool {
+	return func(token vnodes.Token, key []byte) bool { return place.Replicas(token, key).Contains(id) }
 }
 
 // livePart is the purger's Live. Repair is wired before it.

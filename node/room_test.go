@@ -86,7 +86,7 @@ func moreCopiesNeedRoom(t *testing.T, n *Node) {
 	place, _, _ := n.cluster.View().Placement("k")
 	value := make([]byte, 100<<10)
 	for i := range byte(100) {
-		if _, _ = rand.Read(value); place.Replicas(vnodes.PartitionToken([]byte{i})).Contains(n.cluster.self) {
+		if _, _ = rand.Read(value); place.Replicas(vnodes.PartitionToken([]byte{i}), nil).Contains(n.cluster.self) {
 			err = errors.Join(err, run(fmt.Sprintf("INSERT INTO k.t (k, v) VALUES (0x%02x, 0x%x)", i, value)))
 		}
 	}

@@ -63,7 +63,7 @@ func TestAJoinerTakesRoundsOver(t *testing.T) {
 	place, _, _ := second.cluster.View().Placement("k")
 	owned, known := 0, map[string]bool{}
 	for _, token := range tokens {
-		if place.Replicas(token).Contains(second.cluster.self) {
+		if place.Replicas(token, nil).Contains(second.cluster.self) {
 			owned++
 		}
 	}

@@ -16,7 +16,6 @@ import (
 	"github.com/nodedb/nodedb/node/transactional"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/guardrails"
-	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -63,7 +62,7 @@ func (b barriers) DrainSchema(ctx context.Context, from rpc.Peer, epoch uint64) 
 func (b barriers) FinishRounds(ctx context.Context, t *schema.Table) error {
 	place, _, ok := b.View().PlacementOf(t)
 	for more := ok; more; {
-		open, full, err := b.n.replica.OpenWrites(t.Storage, func(token vnodes.Token) bool { return place.Replicas(token).Contains(b.self) })
+		open, full, err := b.n.replica.OpenWrites(t.Storage, ownedBy(b.self, place))
 		for i := 0; i < len(open) && err == nil; i++ {
 			done := make(chan error, 1)
 			b.Read(ctx, &coordinator.ReadRequest{Level: consistency.Serial, Table: t, Spec: open[i]}, func(_ []byte, err error) { done <- err })

@@ -183,7 +183,7 @@ func (e *estate) displaced(i int, sign float64, sum *[2]float64) {
 		if k, _ := slices.BinarySearch(e.given, start+1); share(start, e.given[k%len(e.given)]-1) < share(start, end-1) {
 			to = e.given[k%len(e.given)]
 		}
-		for k, was := range e.former.Replicas(to).New {
+		for k, was := range e.former.Replicas(to, nil).New {
 			is := func(a int32) bool {
 				return was.ID == e.giver || int(a) < len(e.marks) && e.nodes[e.at(i, a)].id == was.ID
 			}
@@ -200,7 +200,7 @@ func (e *estate) displaced(i int, sign float64, sum *[2]float64) {
 
 // bid finds a node's best token in the range of mark i, up to end. Its cost is 0 if too much would move.
 func (e *estate) bid(i int, end Token, node int32) bid {
-	had := func(o int32, t Token) bool { return contains(e.former.Replicas(t).New, e.nodes[o].id) }
+	had := func(o int32, t Token) bool { return contains(e.former.Replicas(t, nil).New, e.nodes[o].id) }
 	var fixed, rate [2]float64 // what moves and needn't: whatever the piece, and as a part of it
 	e.losses(i, node, func(o int32, j int) {
 		if had(o, e.marks[j].token) {
@@ -208,7 +208,7 @@ func (e *estate) bid(i int, end Token, node int32) bid {
 		}
 	})
 	o := e.offer(i, node)
-	if o.piece[0] >= 0 && e.former.Replicas(end).New[0].ID == e.nodes[o.piece[0]].id {
+	if o.piece[0] >= 0 && e.former.Replicas(end, nil).New[0].ID == e.nodes[o.piece[0]].id {
 		rate[0] = 1
 	}
 	if o.piece[1] >= 0 && had(o.piece[1], end) {

@@ -3,6 +3,7 @@ package vnodes
 import (
 	"maps"
 	"slices"
+	"sort"
 
 	"github.com/nodedb/nodedb/vnodes/fault"
 )
@@ -85,11 +86,19 @@ type Placement struct {
 	rep      Replication
 	ends     []Token
 	replicas []Replicas
-	runs     []Token // for each end, where the owners next are others: see Run
+	runs     []int32 // for each range, the last of those after it with the same owners: see RunAfter
+	spans    Spans   // of an ordered table, one for each end; with them, ends may repeat
 }
 
-// Replicas gives the owners of t. The result is shared: callers must not change it. O(log tokens), no allocation.
-func (p *Placement) Replicas(t Token) *Replicas {
+// Replicas gives the owners of a partition, whose key matters only in an ordered table. The result is shared: callers
+// must not change it. O(log tokens), no allocation.
+func (p *Placement) Replicas(t Token, key []byte) *Replicas {
+	if p.spans != nil {
+		if fault.Planted("vnodes/span-found-by-token") {
+			key = nil
+		}
+		return &p.replicas[p.spans.Find(t, key)]
+	}
 	lo, hi := 0, len(p.ends)
 	for lo < hi { // the first end >= t
 		mid := int(uint(lo+hi) >> 1)
@@ -108,28 +117,38 @@ func (p *Placement) Replicas(t Token) *Replicas {
 	return &p.replicas[lo]
 }
 
-// Run gives the owners of what follows a token, and the last token up to which they stay the same, in whatever order. The result is shared: callers
+// RunAfter gives the owners of what follows a boundary, and the boundary up to which they stay the same, in whatever order. The result is shared: callers
 // must not change it. O(log tokens), no allocation: a scan asks for each of its pages, and where few nodes hold everything its run is the whole ring.
-func (p *Placement) Run(after Token) (*Replicas, Token) {
-	i, found := slices.BinarySearch(p.ends, after)
-	if found {
-		i++
-	}
+func (p *Placement) RunAfter(after Boundary) (*Replicas, Boundary) {
+	i := sort.Search(len(p.ends), func(i int) bool { return after.Less(p.upper(i)) })
 	if i == len(p.ends) {
-		return &p.replicas[0], MaxToken
+		return &p.replicas[0], LastBoundary
 	}
-	return &p.replicas[i], p.runs[i]
+	return &p.replicas[i], p.upper(int(p.runs[i]))
+}
+
+// Run is RunAfter for callers that divide their work by whole tokens. A token of an ordered table whose partitions have
+// different replicas is a run by itself, and its replicas are nil.
+func (p *Placement) Run(after Token) (*Replicas, Token) {
+	replicas, end := p.RunAfter(Boundary{Token: after})
+	switch {
+	case end.Key == "":
+		return replicas, end.Token
+	case end.Token == after+1:
+		return nil, end.Token
+	}
+	return replicas, end.Token - 1
 }
 
 // joinRuns fills runs.
 func (p *Placement) joinRuns() {
-	p.runs = make([]Token, len(p.ends))
-	next, end := &p.replicas[0], MaxToken // what lies above the last end
+	p.runs = make([]int32, len(p.ends))
+	next, last := &p.replicas[0], len(p.ends) // what lies above the last end
 	for i := len(p.ends) - 1; i >= 0; i-- {
 		if here := &p.replicas[i]; !here.sameAs(next) {
-			next, end = here, p.ends[i]
+			next, last = here, i
 		}
-		p.runs[i] = end
+		p.runs[i] = int32(last)
 	}
 }
 
@@ -148,16 +167,16 @@ type RangeReplicas struct {
 // cover the ring once. (MinToken itself lies in none: no partition has it.)
 func (p *Placement) Ranges() []RangeReplicas {
 	all := make([]RangeReplicas, 0, len(p.ends)+1)
-	start := MinToken
+	start := FirstBoundary
 	for i, end := range p.ends {
 		if end == MinToken {
 			continue
 		}
-		all = append(all, RangeReplicas{Range{start, end}, &p.replicas[i]})
-		start = end
+		all = append(all, RangeReplicas{RangeBetween(start, p.upper(i)), &p.replicas[i]})
+		start = p.upper(i)
 	}
-	if start != MaxToken && !fault.Planted("vnodes/wrapping-range-left-out") {
-		all = append(all, RangeReplicas{Range{start, MaxToken}, &p.replicas[0]})
+	if start != LastBoundary && !fault.Planted("vnodes/wrapping-range-left-out") {
+		all = append(all, RangeReplicas{RangeBetween(start, LastBoundary), &p.replicas[0]})
 	}
 	return all
 }
@@ -166,14 +185,9 @@ func (p *Placement) Ranges() []RangeReplicas {
 func (p *Placement) Owned(id HostID) []Range {
 	var owned []Range
 	for _, rr := range p.Ranges() {
-		if !rr.Replicas.Contains(id) {
-			continue
+		if rr.Replicas.Contains(id) {
+			owned = AppendRange(owned, rr.Range)
 		}
-		if n := len(owned); n > 0 && owned[n-1].End == rr.Range.Start {
-			owned[n-1].End = rr.Range.End
-			continue
-		}
-		owned = append(owned, rr.Range)
 	}
 	return owned
 }

@@ -163,7 +163,7 @@ func TestCrowdedPlacementAgainstNaive(t *testing.T) {
 		rep := Replication{Datacenters: map[string]int{"a": rng.IntN(5), "b": rng.IntN(5)}}
 		p := NewRing(1, nodes).Place(rep)
 		for tk := Token(-52); tk < 52; tk++ {
-			if err := replicasDiffer(nodes, rep, tk, p.Replicas(tk)); err != nil {
+			if err := replicasDiffer(nodes, rep, tk, p.Replicas(tk, nil)); err != nil {
 				t.Fatalf("seed %d: %v", seed, err)
 			}
 		}
@@ -183,7 +183,7 @@ func TestPlacementAgainstNaive(t *testing.T) {
 			}
 		}
 		for _, tk := range tokens {
-			if err := replicasDiffer(nodes, rep, tk, p.Replicas(tk)); err != nil {
+			if err := replicasDiffer(nodes, rep, tk, p.Replicas(tk, nil)); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -243,7 +243,7 @@ func TestRangesCoverTheRing(t *testing.T) {
 			}
 			at = rr.Range.End
 			for _, tk := range []Token{rr.Range.Start + 1, rr.Range.End} {
-				if p.Replicas(tk) != rr.Replicas {
+				if p.Replicas(tk, nil) != rr.Replicas {
 					t.Fatalf("%v: Replicas(%d) is another", rr.Range, tk)
 				}
 			}
@@ -262,7 +262,7 @@ func TestRangesCoverTheRing(t *testing.T) {
 			}
 			for _, tk := range append(probes, n.Tokens...) {
 				in := slices.ContainsFunc(owned, func(r Range) bool { return r.Contains(tk) })
-				if tk != MinToken && in != p.Replicas(tk).Contains(n.ID) {
+				if tk != MinToken && in != p.Replicas(tk, nil).Contains(n.ID) {
 					t.Fatalf("%v owns %d: %v by Owned, not by Replicas", n.ID, tk, in)
 				}
 			}
@@ -300,7 +300,7 @@ func sortedIDs(nodes []*Node) []HostID {
 func TestEqualTokens(t *testing.T) {
 	p := NewRing(1, []Node{{ID: hostID(2), Tokens: []Token{5}}, {ID: hostID(1), Tokens: []Token{5, 9}}}).Place(Replication{Factor: 1})
 	for tk, want := range map[Token]HostID{5: hostID(1), 4: hostID(1), 9: hostID(1), 10: hostID(1)} {
-		if got := ids(p.Replicas(tk).Old); !slices.Equal(got, []HostID{want}) {
+		if got := ids(p.Replicas(tk, nil).Old); !slices.Equal(got, []HostID{want}) {
 			t.Errorf("%d: %v", tk, got)
 		}
 	}
@@ -334,7 +334,7 @@ func TestLookupDoesNotAllocate(t *testing.T) {
 	tk := Token(0)
 	n := testing.AllocsPerRun(1000, func() {
 		tk += 0x1234567890abcde
-		rs := r.Place(rep).Replicas(tk)
+		rs := r.Place(rep).Replicas(tk, nil)
 		run, end := r.Place(rep).Run(tk)
 		if len(rs.All()) != 6 || rs.Moving() || len(rs.Old) != 6 || len(run.Old) != 6 || end <= tk {
 			t.Fatal("wrong replicas")
@@ -383,8 +383,8 @@ func TestLargeRing(t *testing.T) {
 			t.Errorf("%d ranges", n)
 		}
 		for _, tk := range nodes[5].Tokens {
-			if want := naive(nodes, NodeState.inOld, rep, tk); !slices.Equal(ids(p.Replicas(tk).Old), want) {
-				t.Errorf("%v: %v, want %v", rep, ids(p.Replicas(tk).Old), want)
+			if want := naive(nodes, NodeState.inOld, rep, tk); !slices.Equal(ids(p.Replicas(tk, nil).Old), want) {
+				t.Errorf("%v: %v, want %v", rep, ids(p.Replicas(tk, nil).Old), want)
 			}
 		}
 	}
@@ -416,6 +416,6 @@ func BenchmarkReplicas(b *testing.B) {
 	tk := Token(0)
 	for b.Loop() {
 		tk += 0x1234567890abcde
-		p.Replicas(tk)
+		p.Replicas(tk, nil)
 	}
 }

@@ -18,9 +18,15 @@ const (
 
 // Range is the half-open run of tokens (Start, End]. Start >= End wraps around the ring; Start == End is the whole
 // ring.
-type Range struct{ Start, End Token }
+//
+// A range of an ordered table may lack some partitions of its first and last token (boundary.go). It never wraps.
+type Range struct {
+	Start, End Token
+	After      string `msgpack:",omitempty"` // if set, the first token has only the keys after this one
+	Through    string `msgpack:",omitempty"` // if set, the last token has only the keys up to this one
+}
 
-// Contains reports whether t lies in (Start, End].
+// Contains reports whether t lies in (Start, End]. Holds says that of a partition.
 func (r Range) Contains(t Token) bool {
 	if r.Start < r.End {
 		return r.Start < t && t <= r.End

@@ -13,10 +13,10 @@ func TestRangeContains(t *testing.T) {
 		t    Token
 		want bool
 	}{
-		{Range{1, 5}, 1, false}, {Range{1, 5}, 2, true}, {Range{1, 5}, 5, true}, {Range{1, 5}, 6, false},
-		{Range{5, 1}, 5, false}, {Range{5, 1}, 6, true}, {Range{5, 1}, MinToken, true}, {Range{5, 1}, 1, true}, {Range{5, 1}, 2, false},
-		{Range{3, 3}, 3, true}, {Range{3, 3}, MaxToken, true},
-		{Range{MinToken, MaxToken}, MaxToken, true}, {Range{MinToken, MaxToken}, 0, true},
+		{Range{Start: 1, End: 5}, 1, false}, {Range{Start: 1, End: 5}, 2, true}, {Range{Start: 1, End: 5}, 5, true}, {Range{Start: 1, End: 5}, 6, false},
+		{Range{Start: 5, End: 1}, 5, false}, {Range{Start: 5, End: 1}, 6, true}, {Range{Start: 5, End: 1}, MinToken, true}, {Range{Start: 5, End: 1}, 1, true}, {Range{Start: 5, End: 1}, 2, false},
+		{Range{Start: 3, End: 3}, 3, true}, {Range{Start: 3, End: 3}, MaxToken, true},
+		{Range{Start: MinToken, End: MaxToken}, MaxToken, true}, {Range{Start: MinToken, End: MaxToken}, 0, true},
 	} {
 		if got := c.r.Contains(c.t); got != c.want {
 			t.Errorf("%v contains %d: %v, want %v", c.r, c.t, got, c.want)

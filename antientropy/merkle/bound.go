@@ -31,6 +31,13 @@ type Bound struct {
 // AtToken is the bound behind a token.
 func AtToken(t vnodes.Token) Bound { return Bound{Token: t} }
 
+func atBoundary(b vnodes.Boundary) Bound {
+	if b.Key == "" {
+		return AtToken(b.Token)
+	}
+	return Bound{Kind: BehindPartition, Token: b.Token, Key: []byte(b.Key)}
+}
+
 // Compare says which of two bounds comes first. (Two that have no item between them may differ.)
 func (b *Bound) Compare(o *Bound) int {
 	if order := cmp.Compare(b.Token, o.Token); order != 0 {

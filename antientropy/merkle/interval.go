@@ -20,8 +20,11 @@ type Interval struct {
 	Cuts         []Bound
 }
 
-// OfRange is the interval of a token range that does not wrap, in n parts.
+// OfRange is the interval of a token range that does not wrap, in n parts, or in one if the range has keys.
 func OfRange(r vnodes.Range, n int) Interval {
+	if r.HasKeys() {
+		return Interval{Lower: atBoundary(r.Lower()), Upper: atBoundary(r.Upper())}
+	}
 	return Interval{Lower: AtToken(r.Start), Upper: AtToken(r.End), Even: n}
 }
 

@@ -23,9 +23,14 @@ import (
 //	request  | version u8 = 1 | ring u64 | needs u64 | storage u32 | start u64 | end u64 | bytes u32 | position, or nothing |           (big-endian)
 //	answer   | sorted file, or nothing | position, or nothing: the range is through | pause in ns u64 | length of the file u32 | crc32 u32 |
 //
+// A request for a range with keys, which only an ordered table has, begins with more:
+//
+//	| version u8 = 2 | length u16, Range.After | length u16, Range.Through | a request of version 1 |
+//
 // The answer's checksum covers the request and what follows the file, which has its own: a damaged position would leave rows out.
 const (
 	fileVersion   = 1
+	keysVersion   = 2
 	fileAskBytes  = 1 + 8 + 8 + 4 + 8 + 8 + 4
 	fileTailBytes = 8 + 4 + crc32.Size
 
@@ -58,7 +63,14 @@ type File struct {
 
 func (r *FileRequest) encode() []byte {
 	be := binary.BigEndian
-	b := be.AppendUint32(be.AppendUint64(be.AppendUint64([]byte{fileVersion}, r.Ring), r.Needs), uint32(r.Table))
+	var b []byte
+	if r.Range.HasKeys() {
+		b = append(b, keysVersion)
+		for _, key := range []string{r.Range.After, r.Range.Through} {
+			b = append(be.AppendUint16(b, uint16(len(key))), key...)
+		}
+	}
+	b = be.AppendUint32(be.AppendUint64(be.AppendUint64(append(b, fileVersion), r.Ring), r.Needs), uint32(r.Table))
 	b = be.AppendUint32(be.AppendUint64(be.AppendUint64(b, uint64(r.Range.Start)), uint64(r.Range.End)), uint32(r.Bytes))
 	if r.After != nil {
 		b = r.After.Append(b)
@@ -67,12 +79,22 @@ func (r *FileRequest) encode() []byte {
 }
 
 func (r *FileRequest) decode(b []byte) (err error) {
+	be := binary.BigEndian
+	if len(b) > 0 && b[0] == keysVersion {
+		b = b[1:]
+		for _, key := range []*string{&r.Range.After, &r.Range.Through} {
+			if len(b) < 2 || len(b)-2 < int(be.Uint16(b)) {
+				return errors.New("a truncated file request")
+			}
+			end := 2 + int(be.Uint16(b))
+			*key, b = string(b[2:end]), b[end:]
+		}
+	}
 	if len(b) < fileAskBytes || b[0] != fileVersion {
 		return errors.New("not a version 1 file request")
 	}
-	be := binary.BigEndian
 	r.Ring, r.Needs, r.Table = be.Uint64(b[1:]), be.Uint64(b[9:]), row.StorageID(be.Uint32(b[17:]))
-	r.Range = vnodes.Range{Start: vnodes.Token(be.Uint64(b[21:])), End: vnodes.Token(be.Uint64(b[29:]))}
+	r.Range.Start, r.Range.End = vnodes.Token(be.Uint64(b[21:])), vnodes.Token(be.Uint64(b[29:]))
 	r.Bytes = int(min(be.Uint32(b[37:]), FileBytes))
 	r.After, err = optionalPosition(b[fileAskBytes:])
 	return err

@@ -143,7 +143,7 @@ func (p *pair) descend(ctx context.Context, frontier []piece) error {
 func (p *pair) split(batch []piece) (inner []piece) {
 	for _, q := range batch {
 		most := max(q.own.Items, q.theirs.Items)
-		small := most <= merkle.LeafItems || most <= wholeItems && !q.heads && q.byPlace()
+		small := most <= merkle.LeafItems || most <= wholeItems && !q.heads && p.byPlace(&q)
 		oneSided := q.own.Items == 0 || q.theirs.Items == 0
 		if !small && !oneSided {
 			inner = append(inner, q)
@@ -211,11 +211,11 @@ func (p *pair) refine(ctx context.Context, batch []piece) ([]piece, error) {
 	return finer, nil
 }
 
-// byPlace reports whether a piece is to be cut at rows rather than by tokens.
-func (q *piece) byPlace() bool {
+// byPlace reports whether a piece is to be cut at rows rather than between partitions.
+func (p *pair) byPlace(q *piece) bool {
 	even := merkle.EvenPieces(q.own)
 	width := uint64(q.iv.Upper.Token) - uint64(q.iv.Lower.Token)
-	return even == 0 || !q.iv.Tokens() || width < 2*uint64(even)
+	return even == 0 || !p.s.Ordered && (!q.iv.Tokens() || width < 2*uint64(even))
 }
 
 // exchangeHeads makes the headers equal in pieces that are about to be cut inside partitions.
@@ -226,7 +226,7 @@ func (p *pair) exchangeHeads(ctx context.Context, batch []piece) error {
 	var ivs []merkle.Interval
 	for i := range batch {
 		q := &batch[i]
-		if q.heads || !q.byPlace() {
+		if q.heads || !p.byPlace(q) {
 			continue
 		}
 		q.heads = true
@@ -242,14 +242,33 @@ func (p *pair) exchangeHeads(ctx context.Context, batch []piece) error {
 // cut cuts a piece finer and reads this node's own sums of its parts.
 func (p *pair) cut(ctx context.Context, q *piece) (iv merkle.Interval, sums []merkle.Sum, err error) {
 	iv = merkle.Interval{Lower: q.iv.Lower, Upper: q.iv.Upper}
-	if q.byPlace() {
+	if p.byPlace(q) {
 		return p.cutByPlace(ctx, iv, (q.own.Items+merkle.Fanout-1)/merkle.Fanout)
+	}
+	if p.s.Ordered {
+		return p.cutByKey(ctx, iv, (q.own.Partitions+merkle.Fanout-1)/merkle.Fanout)
 	}
 	iv.Even = merkle.EvenPieces(q.own)
 	sums = make([]merkle.Sum, iv.Even)
 	walker := iv.Walk(0)
 	_, err = p.scan.sum(ctx, &iv, anyChunk, func(it *item) {
 		add(&sums[walker.Piece(it.token, it.key, it.clustering)], it)
+	})
+	return iv, sums, err
+}
+
+// cutByKey cuts behind every so many partitions.
+func (p *pair) cutByKey(ctx context.Context, iv merkle.Interval, each uint64) (merkle.Interval, []merkle.Sum, error) {
+	sums := make([]merkle.Sum, 1, merkle.Fanout)
+	last, whole := merkle.Bound{Kind: merkle.BehindPartition}, iv
+	_, err := p.scan.sum(ctx, &whole, anyChunk, func(it *item) {
+		if it.first {
+			if sums[len(sums)-1].Partitions >= each && len(sums) < merkle.Fanout {
+				iv.Cuts, sums, last.Key = append(iv.Cuts, last), append(sums, merkle.Sum{}), nil
+			}
+			last.Token, last.Key = it.token, append(last.Key[:0], it.key...)
+		}
+		add(&sums[len(sums)-1], it)
 	})
 	return iv, sums, err
 }

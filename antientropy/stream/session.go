@@ -34,6 +34,8 @@ type Session struct {
 	Needs uint64       // newest metadata entry depended on
 	Ring  uint64       // entry that last changed the ring
 	Now   int64        // unix seconds
+	// Ordered says that the table's tokens are no hashes, so that even parts of them would be uneven parts of its rows.
+	Ordered bool
 
 	Store     Store
 	Transport rpc.Transport
@@ -165,6 +167,9 @@ func (s *Session) root(ctx context.Context, local *scanner, out *Outcome) ([]mer
 		all.Join(parts[i].Sum)
 	}
 	out.Items = all.Items
+	if iv.Pieces() == 1 {
+		return []merkle.Sum{all}, nil
+	}
 	return merkle.Fold(parts, merkle.MaxRoot, merkle.RootPieces(all)), nil
 }
 

@@ -73,7 +73,7 @@ func (s *Session) stamps(ctx context.Context, peers []Peer, own Stamper, out *Ou
 }
 
 func (r *remote) stamp(ctx context.Context) (Stamp, error) {
-	p, err := r.call(ctx, rpc.VerbTree, &Request{Op: OpStamp, Intervals: merkle.AppendIntervals(nil, []merkle.Interval{merkle.OfRange(r.s.Range, 1)})})
+	p, err := r.call(ctx, rpc.VerbTree, &Request{Op: OpStamp, Intervals: merkle.AppendIntervals(nil, []merkle.Interval{merkle.OfRange(r.s.Range.Tokens(), 1)})})
 	if err != nil {
 		return Stamp{}, err
 	}

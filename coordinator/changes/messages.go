@@ -299,7 +299,7 @@ func (s *Service) copyStream(ctx context.Context, from *vnodes.Node, stream repl
 		s.Replica.RaiseFloor(stream, out.Floor)
 		var wanted [][]byte
 		for _, m := range out.New.Mutations {
-			if _, token, _ := row.MutationPlace(m); span.Contains(token) {
+			if _, token, _ := row.MutationPlace(m); span.Holds(token, row.MutationKey(m)) {
 				wanted = append(wanted, m)
 			}
 			r.Watermark = row.MutationID(m)

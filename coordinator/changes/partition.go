@@ -70,7 +70,7 @@ func openPartition(c *coordinator.Coordinator, s replica.Stream) (*partition, er
 // publisher returns the first live replica of the partition, or nil.
 func (p *partition) publisher() *vnodes.Node {
 	place, _, _ := p.view.PlacementOf(p.hidden)
-	for _, n := range place.Replicas(p.token).All() {
+	for _, n := range place.Replicas(p.token, nil).All() {
 		if p.c.Cluster.Alive(n.ID) {
 			return n
 		}

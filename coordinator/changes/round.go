@@ -97,9 +97,10 @@ func nodesOf(replies []answered) []*vnodes.Node {
 // replicaSets returns the replicas of each run of the stream's tokens.
 func (p *partition) replicaSets() (sets []*vnodes.Replicas) {
 	place, _, _ := p.view.PlacementOf(p.table)
-	for tokens := p.table.Log.Tokens(p.stream.Index); tokens.Start < tokens.End; {
+	tokens := p.table.Log.Tokens(p.stream.Index)
+	for at := tokens.Lower(); at.Less(tokens.Upper()); {
 		var set *vnodes.Replicas
-		set, tokens.Start = place.Run(tokens.Start)
+		set, at = place.RunAfter(at)
 		sets = append(sets, set)
 	}
 	return sets
@@ -238,7 +239,7 @@ func (r *round) writeBack(ctx context.Context, changes []Change) error {
 	for i := range changes {
 		e := r.entryOf(changes[i].ID)
 		table, token, _ := row.MutationPlace(changes[i].Mutation)
-		set := place.Replicas(token)
+		set := place.Replicas(token, row.MutationKey(changes[i].Mutation))
 		if e == nil || table < r.table.Storage || fault.Planted("changes/nothing-written-back") {
 			continue
 		}
@@ -258,7 +259,8 @@ func (r *round) writeBack(ctx context.Context, changes []Change) error {
 	}
 	wrote, failure := r.send(ctx, lacking)
 	for _, e := range short {
-		if _, token, _ := row.MutationPlace(e.mutation); !r.isQuorum(place.Replicas(token), append(wrote[e], e.holders...)) {
+		_, token, _ := row.MutationPlace(e.mutation)
+		if !r.isQuorum(place.Replicas(token, row.MutationKey(e.mutation)), append(wrote[e], e.holders...)) {
 			return fmt.Errorf("cannot write a change to a quorum: %w", cmp.Or(failure, errNoQuorum))
 		}
 	}

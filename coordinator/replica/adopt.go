@@ -56,11 +56,17 @@ func (r *Replica) roundsOf(m *coordinator.RoundsMessage) (*coordinator.RoundsRep
 	reply, size := &coordinator.RoundsReply{}, 0
 	after, last := m.After, tokenName(m.Storage, m.Range.End)
 	if after == "" {
-		after = tokenName(m.Storage, m.Range.Start+1)
+		after = tokenName(m.Storage, m.Range.Start+1) + m.Range.After
 	}
-	err := r.Store.ScanSystemFrom(storage.TableEntry(m.Storage, ""), after, func(name string, value []byte) bool {
+	prefix := storage.TableEntry(m.Storage, "")
+	err := r.Store.ScanSystemFrom(prefix, after, func(name string, value []byte) bool {
 		if name[:min(len(name), len(last))] > last {
 			return false
+		}
+		if m.Range.HasKeys() { // no key of an ordered table begins with another, so names sort as their keys do
+			if token, key := placeOf(name[len(prefix):]); !m.Range.Holds(token, key) {
+				return !m.Range.Upper().Precedes(token, key)
+			}
 		}
 		if size += len(name) + len(value); size > roundsPage && len(reply.Entries) > 0 {
 			reply.More = true

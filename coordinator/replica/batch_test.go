@@ -196,7 +196,7 @@ func (c *testCluster) unowned() (keys []string) {
 	place, _, _ := c.nodes[0].View().Placement("ks")
 	for i := 0; len(keys) < len(c.nodes); i++ {
 		k := fmt.Sprint("key", i)
-		if !place.Replicas(vnodes.PartitionToken([]byte(k))).Contains(nodeID(len(keys))) {
+		if !place.Replicas(vnodes.PartitionToken([]byte(k)), nil).Contains(nodeID(len(keys))) {
 			keys = append(keys, k)
 		}
 	}
@@ -251,7 +251,7 @@ func TestABatchWaitsForAnOwnerOfEachPart(t *testing.T) {
 		place, _, _ := c.nodes[0].View().Placement("ks")
 		owner := -1
 		for i := range c.nodes {
-			if place.Replicas(vnodes.PartitionToken([]byte("a"))).Contains(nodeID(i)) {
+			if place.Replicas(vnodes.PartitionToken([]byte("a")), nil).Contains(nodeID(i)) {
 				owner = i
 			}
 		}
@@ -285,7 +285,7 @@ func TestABatchWrittenAgainLeavesHints(t *testing.T) {
 		owned := 0
 		for _, k := range batchKeys {
 			place, _, _ := c.nodes[1].View().Placement("ks")
-			if place.Replicas(vnodes.PartitionToken([]byte(k))).Contains(nodeID(0)) {
+			if place.Replicas(vnodes.PartitionToken([]byte(k)), nil).Contains(nodeID(0)) {
 				owned++
 			}
 		}
@@ -375,7 +375,7 @@ func (c *testCluster) ownedBy(node, n int) (keys []string) {
 	place, _, _ := c.nodes[0].View().Placement("ks")
 	for i := 0; len(keys) < n; i++ {
 		k := fmt.Sprint("key", i)
-		if place.Replicas(vnodes.PartitionToken([]byte(k))).Contains(nodeID(node)) {
+		if place.Replicas(vnodes.PartitionToken([]byte(k)), nil).Contains(nodeID(node)) {
 			keys = append(keys, k)
 		}
 	}

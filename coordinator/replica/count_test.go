@@ -82,7 +82,7 @@ func TestIncrementsAddUp(t *testing.T) {
 				clustering byte
 				sum        int64
 			}{{"a", 1, 600}, {"b", 2, -200}} {
-				if place, _, _ := m.View().Placement("ks"); !place.Replicas(vnodes.PartitionToken([]byte(want.k))).Contains(m.id) {
+				if place, _, _ := m.View().Placement("ks"); !place.Replicas(vnodes.PartitionToken([]byte(want.k)), nil).Contains(m.id) {
 					continue
 				}
 				if got := m.counted(want.k, want.clustering); got != want.sum {
@@ -97,7 +97,7 @@ func TestIncrementsAddUp(t *testing.T) {
 func (c *testCluster) stranger(k string) (stranger, owner *testNode) {
 	place, _, _ := c.nodes[0].View().Placement("ks")
 	for _, m := range c.nodes {
-		if place.Replicas(vnodes.PartitionToken([]byte(k))).Contains(m.id) {
+		if place.Replicas(vnodes.PartitionToken([]byte(k)), nil).Contains(m.id) {
 			owner = m
 		} else {
 			stranger = m
@@ -206,7 +206,7 @@ func TestAnotherLeaderIsAskedWhereOneRefuses(t *testing.T) {
 		c := newTestCluster(t, 4, 3)
 		stranger, _ := c.stranger("a")
 		place, _, _ := stranger.View().Placement("ks")
-		for _, n := range place.Replicas(vnodes.PartitionToken([]byte("a"))).All()[:2] {
+		for _, n := range place.Replicas(vnodes.PartitionToken([]byte("a")), nil).All()[:2] {
 			for _, m := range c.nodes {
 				if m.id == n.ID {
 					m.handlers[rpc.VerbCount] = func(in *rpc.Inbound) {

@@ -102,7 +102,7 @@ func TestReadRepairDuringMove(t *testing.T) {
 		for i := 0; key == ""; i++ {
 			k := string(rune('a' + i))
 			place, _, _ := joining.Placement("ks")
-			r := place.Replicas(vnodes.PartitionToken([]byte(k)))
+			r := place.Replicas(vnodes.PartitionToken([]byte(k)), nil)
 			if r.Moving() {
 				key = k
 				for o := range 3 {
@@ -157,7 +157,7 @@ func TestEqualDigestsDuringAMove(t *testing.T) {
 		for i := 0; key == ""; i++ {
 			k := string(rune('a' + i))
 			place, _, _ := joining.Placement("ks")
-			if r := place.Replicas(vnodes.PartitionToken([]byte(k))); r.Moving() {
+			if r := place.Replicas(vnodes.PartitionToken([]byte(k)), nil); r.Moving() {
 				key = k
 				for o := range 3 {
 					if !slices.ContainsFunc(r.New, func(n *vnodes.Node) bool { return n.ID == nodeID(o) }) {
@@ -206,7 +206,7 @@ func TestALateCoordinatorAsksTheNewOwners(t *testing.T) {
 		key, old := "", 0
 		for i := 0; key == ""; i++ {
 			place, _, _ := joining.Placement("ks")
-			if r := place.Replicas(vnodes.PartitionToken([]byte{byte('a' + i)})); r.Moving() {
+			if r := place.Replicas(vnodes.PartitionToken([]byte{byte('a' + i)}), nil); r.Moving() {
 				key, old = string(rune('a'+i)), slices.IndexFunc(ms, func(n vnodes.Node) bool { return n.ID == r.Old[0].ID })
 			}
 		}

@@ -77,11 +77,11 @@ func (r *Replica) checkReopened(view *coordinator.View, m *coordinator.WriteMess
 }
 
 // OpenRounds gives partitions of a table in which a proposal that the seal of a horizon awaits was accepted here, and may yet be committed: pastPage at most, of those that are owned.
-func (r *Replica) OpenRounds(id row.StorageID, h row.Horizon, owned func(vnodes.Token) bool) (open []storage.ReadSpec, err error) {
+func (r *Replica) OpenRounds(id row.StorageID, h row.Horizon, owned func(vnodes.Token, []byte) bool) (open []storage.ReadSpec, err error) {
 	prefix := storage.TableEntry(id, "")
 	var bad error
 	err = r.Store.ScanSystemFrom(prefix, "", func(name string, _ []byte) bool {
-		if name[len(name)-1:] != acceptedEntry || !owned(tokenOf(name[len(prefix):])) {
+		if name[len(name)-1:] != acceptedEntry || !owned(placeOf(name[len(prefix):])) {
 			return true
 		}
 		var s *round
@@ -95,6 +95,15 @@ func (r *Replica) OpenRounds(id row.StorageID, h row.Horizon, owned func(vnodes.
 		return bad == nil && len(open) < pastPage
 	})
 	return open, errors.Join(err, bad)
+}
+
+// placeOf reads the token and key in the name of an entry of a partition's rounds.
+func placeOf(name string) (vnodes.Token, []byte) {
+	suffix := len(acceptedEntry)
+	if isMarker(name) {
+		suffix = markerSuffix
+	}
+	return tokenOf(name), []byte(name[8:max(8, len(name)-suffix)])
 }
 
 // tokenOf reads the token with which the name of a partition's rounds begins.

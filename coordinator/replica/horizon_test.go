@@ -54,7 +54,7 @@ func TestOpenRounds(t *testing.T) {
 		want := func(timestamp int64, n int) {
 			t.Helper()
 			c.settle()
-			if open, err := m.replica.OpenRounds(testStorage, row.Horizon{Closed: timestamp}, func(vnodes.Token) bool { return true }); err != nil || len(open) != n {
+			if open, err := m.replica.OpenRounds(testStorage, row.Horizon{Closed: timestamp}, func(vnodes.Token, []byte) bool { return true }); err != nil || len(open) != n {
 				t.Errorf("at %d: %v, %v; want %d", timestamp, open, err, n)
 			}
 		}

@@ -57,7 +57,7 @@ func TestALostProposalIsNotDoneTwice(t *testing.T) {
 	bubble(t, 4, 3, func(t *testing.T, c *testCluster) {
 		place, _, _ := c.nodes[0].View().Placement("ks")
 		var owners []*testNode
-		for _, n := range place.Replicas(ledgerSpec.Token).Old {
+		for _, n := range place.Replicas(ledgerSpec.Token, nil).Old {
 			owners = append(owners, c.nodes[n.ID[15]-1])
 		}
 		from := c.nodes[slices.IndexFunc(c.nodes, func(m *testNode) bool { return !slices.Contains(owners, m) })]

@@ -61,7 +61,7 @@ func (m *testNode) writePoints(level consistency.Level, keys []string) error {
 // keysWhere returns the seriesKeys whose replicas pass a test.
 func keysWhere(view *coordinator.View, test func(*vnodes.Replicas) bool) []string {
 	place, _, _ := view.Placement("ks")
-	return slices.DeleteFunc(seriesKeys(), func(k string) bool { return !test(place.Replicas(vnodes.PartitionToken([]byte(k)))) })
+	return slices.DeleteFunc(seriesKeys(), func(k string) bool { return !test(place.Replicas(vnodes.PartitionToken([]byte(k)), nil)) })
 }
 
 func ownedKeys(view *coordinator.View, node int) []string {

@@ -118,7 +118,7 @@ func TestAnyIsMetByAHint(t *testing.T) {
 	bubble(t, 4, 1, func(t *testing.T, c *testCluster) {
 		key := []byte("k")
 		place, _, _ := c.nodes[0].view.Placement("ks")
-		owner := place.Replicas(vnodes.PartitionToken(key)).Old[0].ID
+		owner := place.Replicas(vnodes.PartitionToken(key), nil).Old[0].ID
 		dead := int(owner[15]) - 1
 		c.kill(dead)
 		from := c.nodes[(dead+1)%4]

@@ -128,7 +128,7 @@ func TestOverloadedTakesEffect(t *testing.T) {
 	bubble(t, 4, 3, func(t *testing.T, c *testCluster) {
 		from := -1
 		place, _, _ := c.nodes[0].view.Placement("ks")
-		r := place.Replicas(vnodes.PartitionToken([]byte("k")))
+		r := place.Replicas(vnodes.PartitionToken([]byte("k")), nil)
 		var own []int
 		for i := range 4 {
 			if r.Contains(nodeID(i)) {

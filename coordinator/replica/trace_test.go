@@ -97,7 +97,7 @@ func TestTraceSpeculation(t *testing.T) {
 	bubble(t, 4, 3, func(t *testing.T, c *testCluster) {
 		owners, _, _ := c.nodes[0].view.Placement("ks")
 		outside := slices.IndexFunc(c.nodes, func(m *testNode) bool {
-			return !owners.Replicas(vnodes.PartitionToken([]byte("k"))).Contains(m.id)
+			return !owners.Replicas(vnodes.PartitionToken([]byte("k")), nil).Contains(m.id)
 		})
 		m := c.nodes[outside]
 		c.mu.Lock()

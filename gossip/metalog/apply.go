@@ -344,7 +344,7 @@ func mayReplicate(s *State, catalog *schema.Catalog, keyspace string) error {
 	ring := at.withRing().Ring
 	before, after := ring.Place(was.Replication), ring.Place(is.Replication)
 	for _, rr := range before.Ranges() {
-		if !sameOwners(rr.Replicas.All(), after.Replicas(rr.Range.End).All()) {
+		if !sameOwners(rr.Replicas.All(), after.Replicas(rr.Range.End, nil).All()) {
 			return fmt.Errorf("%w: the new replication of keyspace %s assigns its data to other replicas, "+
 				"and this release does not stream it to them: drop its %d tables first, "+
 				"or create another keyspace and copy them", schema.ErrInvalid, keyspace, len(was.Tables))

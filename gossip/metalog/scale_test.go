@@ -86,7 +86,7 @@ func timeRing(t *testing.T, st *State, snapshot []byte) {
 	})
 	lookups := least(func() {
 		for i := range uint64(100_000) {
-			place.Replicas(vnodes.Token(i * 0x9e3779b97f4a7c15))
+			place.Replicas(vnodes.Token(i*0x9e3779b97f4a7c15), nil)
 		}
 	})
 	t.Logf("%d members: ring and owners built in %v; a snapshot of %d bytes, written and read in %v; a lookup %v", len(st.Members), built, len(snapshot), copied, lookups/100_000)

@@ -59,7 +59,7 @@ func (a *API) Hot(ctx context.Context, long time.Duration, top int) api.Hot {
 		p.CopiedReads = h.Requests.Copied
 		p.SharedReads, p.CombinedWrites, p.Grows = h.Requests.Shared, h.Requests.Combined, doctor.Grows(t, &h.Requests)
 		place, _, _ := view.PlacementOf(t)
-		for _, m := range place.Replicas(t.Token(key)).All() {
+		for _, m := range place.Replicas(t.Token(key), key).All() {
 			p.Replicas = append(p.Replicas, m.Address)
 		}
 		hot.Partitions = append(hot.Partitions, p)

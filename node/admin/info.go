@@ -125,7 +125,7 @@ func (a *API) endpoints(r *http.Request) (e api.Endpoints, err error) {
 	token := t.Token(key)
 	e.Token = fmt.Sprint(int64(token))
 	place, _, _ := view.PlacementOf(t)
-	for _, m := range place.Replicas(token).Old {
+	for _, m := range place.Replicas(token, key).Old {
 		e.Addresses = append(e.Addresses, m.Address)
 	}
 	return e, nil

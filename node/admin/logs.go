@@ -133,12 +133,8 @@ func (a *API) ownRanges(r *http.Request) (t *schema.Table, ranges []vnodes.Range
 	}
 	place, _, _ := view.PlacementOf(t)
 	for _, rr := range place.Ranges() {
-		switch n := len(ranges); {
-		case !slices.ContainsFunc(rr.Replicas.Old, func(n *vnodes.Node) bool { return n.ID == a.Self }):
-		case n > 0 && ranges[n-1].End == rr.Range.Start:
-			ranges[n-1].End = rr.Range.End
-		default:
-			ranges = append(ranges, rr.Range)
+		if vnodes.Includes(rr.Replicas.Old, a.Self) {
+			ranges = vnodes.AppendRange(ranges, rr.Range)
 		}
 	}
 	return t, ranges, nil
@@ -146,9 +142,9 @@ func (a *API) ownRanges(r *http.Request) (t *schema.Table, ranges []vnodes.Range
 
 func (a *API) replicaRanges(r *http.Request) (answer api.OwnedRanges, err error) {
 	_, ranges, err := a.ownRanges(r)
-	answer.Ranges = [][2]int64{}
+	answer.Ranges = []api.Range{}
 	for _, span := range ranges {
-		answer.Ranges = append(answer.Ranges, [2]int64{int64(span.Start), int64(span.End)})
+		answer.Ranges = append(answer.Ranges, api.RangeOf(span))
 	}
 	return answer, err
 }
@@ -181,7 +177,7 @@ func (a *API) checkOwned(r *http.Request, spec *storage.ReadSpec) error {
 		return err
 	case t.Storage != spec.Storage:
 		return wire.Errorf(wire.CodeInvalid, "%s.%s was truncated meanwhile", t.Keyspace, t.Name)
-	case !slices.ContainsFunc(ranges, func(own vnodes.Range) bool { return own.Start <= spec.Range.Start && spec.Range.End <= own.End }):
+	case !slices.ContainsFunc(ranges, func(own vnodes.Range) bool { return own.Covers(spec.Range) }):
 		return wire.Errorf(wire.CodeInvalid, "a range of %s.%s has moved to another node meanwhile", t.Keyspace, t.Name)
 	}
 	return nil

@@ -94,7 +94,7 @@ func (a *API) ringPlan(do func(context.Context) error) http.HandlerFunc {
 		case err != nil:
 			httpapi.Refuse(w, err)
 		default:
-			httpapi.Reply(w, a.Topology.Plan())
+			httpapi.Reply(w, a.withoutKeys(a.Topology.Plan(), httpapi.RoleOf(r)))
 		}
 	}
 }

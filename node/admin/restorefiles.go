@@ -24,7 +24,8 @@ type ingestHead struct {
 	Version uint8
 	Ring    uint64
 	Storage row.StorageID
-	Range   vnodes.Range
+	Start   vnodes.Token // the range of the file's tokens
+	End     vnodes.Token
 }
 
 const (
@@ -48,9 +49,13 @@ func (a *API) sendFile(ctx context.Context, t *schema.Table, ms []row.Mutation) 
 	if !ok || !neverPurges(t) || view.HasGlobalIndex(t.Storage) || view.LogOf(t.Storage) != nil { // only writes get entries and ids
 		return len(ms), errNoFiles
 	}
-	head, size := ingestHead{1, view.Ring.Epoch(), t.Storage, vnodes.Range{Start: ms[0].Token - 1}}, 0
-	owners, end := place.Run(head.Range.Start)
-	for head.Range.End = end; count < len(ms) && ms[count].Token <= end; count++ {
+	first := vnodes.Boundary{Token: ms[0].Token - 1}
+	if place.HasSpans() {
+		first = place.SpanOf(ms[0].Token, ms[0].Key).Lower()
+	}
+	owners, end := place.RunAfter(first)
+	head, size := ingestHead{1, view.Ring.Epoch(), t.Storage, ms[0].Token - 1, end.Token}, 0
+	for ; count < len(ms) && !end.Precedes(ms[count].Token, ms[count].Key); count++ {
 		size += ms[count].Size()
 	}
 	if size < leastRestoredFile || owners.Moving() || len(owners.Old) == 0 {
@@ -88,7 +93,7 @@ func (a *API) handleIngest(in *rpc.Inbound) {
 func (a *API) ingest(body []byte) error {
 	var head ingestHead
 	at, err := binary.Decode(body, binary.BigEndian, &head)
-	if err != nil || head.Version != 1 || head.Range.Start >= head.Range.End {
+	if err != nil || head.Version != 1 || head.Start >= head.End {
 		return &rpc.RemoteError{Code: rpc.CodeInvalid, Message: "invalid SSTable ingest request: expected version 1"}
 	}
 	a.ingesting.Lock()
@@ -98,7 +103,7 @@ func (a *API) ingest(body []byte) error {
 	if t, ok := view.Catalog.TableByStorage(head.Storage); !ok || !neverPurges(t) || view.Horizons.Of(t.Storage) != row.NoHorizon || view.Ring.Epoch() != head.Ring {
 		return errNoFiles
 	}
-	in := a.Store.NewIngest(head.Storage, head.Range, 0)
+	in := a.Store.NewIngest(head.Storage, vnodes.Range{Start: head.Start, End: head.End}, 0)
 	defer in.Discard()
 	if err := in.Add(body[at:]); err != nil {
 		return err

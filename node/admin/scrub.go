@@ -24,7 +24,7 @@ func scrubOf(so *storage.Scrubbed, st *metalog.State) (s api.Scrub, onlyCopy boo
 		f := api.DamagedFile{File: d.File, Why: strings.TrimPrefix(d.Why.Error(), "pebble: file 000000: "), System: d.System, Ranges: []api.DamagedRange{}}
 		for _, span := range d.Spans {
 			if t, ok := st.Catalog.TableByStorage(span.Storage); ok {
-				alone := len(st.Ring.Place(st.Catalog.ReplicationOf(t, st.Ring)).Replicas(span.Last).Old) < 2
+				alone := len(st.Ring.Place(st.Catalog.ReplicationOf(t, st.Ring)).Replicas(span.Last, nil).Old) < 2
 				f.Ranges = append(f.Ranges, api.DamagedRange{
 					Table: t.Keyspace + "." + t.Name, First: token(span.First), Last: token(span.Last),
 					Share: (float64(span.Last) - float64(span.First)) / (1 << 64), OnlyCopy: alone,

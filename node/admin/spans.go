@@ -2,12 +2,12 @@ package admin
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
 	"net/http"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -22,6 +22,8 @@ import (
 const (
 	// spanAttempts bounds how often moves are proposed, if other changes of the ring come first.
 	spanAttempts = 5
+	// maxSplitRequest bounds an api.SplitRequest.
+	maxSplitRequest = schema.MaxSpans * (2*vnodes.MaxSpanKey + 32)
 	// splitWait is how long a split waits for its moves, which takes a few seconds in an empty table.
 	splitWait = 20 * time.Second
 )
@@ -29,9 +31,9 @@ const (
 // moveSpan answers POST /v1/spans/{keyspace}/{table}/move.
 func (a *API) moveSpan(r *http.Request) (*api.RingPlan, error) {
 	query := r.URL.Query()
-	ends, err := parseTokens(query.Get("after") + "," + query.Get("through"))
-	if err != nil || len(ends) != 2 || ends[0] >= ends[1] {
-		return nil, wire.Errorf(wire.CodeInvalid, "after and through must be tokens, and after must be the smaller one")
+	span, err := api.Range{After: query.Get("after"), Through: query.Get("through")}.Parse()
+	if err != nil {
+		return nil, wire.Errorf(wire.CodeInvalid, "invalid after and through: %v", err)
 	}
 	members := a.Log.State().Members
 	i := slices.IndexFunc(members, func(m metalog.Member) bool {
@@ -40,23 +42,23 @@ func (a *API) moveSpan(r *http.Request) (*api.RingPlan, error) {
 	if i < 0 {
 		return nil, wire.Errorf(wire.CodeInvalid, "to must be the address of a node that owns tokens, not %q", query.Get("to"))
 	}
-	err = a.proposeSpans(r, []schema.SpanMove{{Start: ends[0], End: ends[1], To: members[i].Tokens[0]}})
+	err = a.proposeSpans(r, []schema.SpanMove{{Range: span, To: members[i].Tokens[0]}})
 	return a.Topology.Plan(), err
 }
 
 // splitSpans answers POST /v1/spans/{keyspace}/{table}/split.
 func (a *API) splitSpans(r *http.Request) (*api.RingPlan, error) {
-	cuts, err := parseTokens(r.URL.Query().Get("at"))
-	if err != nil || len(cuts) > schema.MaxSpans {
-		return nil, wire.Errorf(wire.CodeInvalid, "at must be a list of at most %d tokens, with commas between them", schema.MaxSpans)
+	cuts, err := cutsOf(r)
+	if err != nil {
+		return nil, wire.Errorf(wire.CodeInvalid, "invalid at: %v", err)
 	}
-	cuts = append(cuts, vnodes.MinToken, vnodes.MaxToken)
-	slices.Sort(cuts)
+	cuts = append(cuts, vnodes.FirstBoundary, vnodes.LastBoundary)
+	slices.SortFunc(cuts, vnodes.Boundary.Compare)
 	cuts = slices.Compact(cuts)
 	var moves []schema.SpanMove
 	at := vnodes.PartitionToken([]byte(r.URL.Path))
 	for i, end := range cuts[1:] {
-		moves = append(moves, schema.SpanMove{Start: cuts[i], End: end, To: at})
+		moves = append(moves, schema.SpanMove{Range: vnodes.RangeBetween(cuts[i], end), To: at})
 		at += vnodes.Token(math.MaxUint64 / uint64(len(cuts)-1))
 	}
 	if err := a.proposeSpans(r, moves); err != nil {
@@ -72,15 +74,43 @@ func (a *API) splitSpans(r *http.Request) (*api.RingPlan, error) {
 	return a.Topology.Plan(), nil
 }
 
-func parseTokens(list string) (tokens []vnodes.Token, err error) {
-	for text := range strings.SplitSeq(list, ",") {
-		n, err := strconv.ParseInt(text, 10, 64)
-		if err != nil {
-			return nil, err
-		}
-		tokens = append(tokens, vnodes.Token(n))
+// cutsOf reads the boundaries of a split, from the query or else from the body.
+func cutsOf(r *http.Request) (cuts []vnodes.Boundary, err error) {
+	var ask api.SplitRequest
+	if r.URL.Query().Has("at") {
+		ask.At = strings.Split(r.URL.Query().Get("at"), ",")
+	} else if err := json.NewDecoder(http.MaxBytesReader(nil, r.Body, maxSplitRequest)).Decode(&ask); err != nil {
+		return nil, fmt.Errorf("it is neither in the query nor in a JSON body: %w", err)
 	}
-	return tokens, nil
+	if len(ask.At) == 0 || len(ask.At) > schema.MaxSpans {
+		return nil, fmt.Errorf("it must list between 1 and %d places", schema.MaxSpans)
+	}
+	cuts = make([]vnodes.Boundary, len(ask.At))
+	for i := 0; i < len(cuts) && err == nil; i++ {
+		cuts[i], err = vnodes.ParseBoundary(ask.At[i])
+	}
+	return cuts, err
+}
+
+// withoutKeys removes the ends of spans from a plan, for the tables whose keys a role may not read.
+func (a *API) withoutKeys(plan *api.RingPlan, role string) *api.RingPlan {
+	if role == "" {
+		return plan
+	}
+	catalog := a.Cluster.Catalog()
+	access, readable := catalog.Roles.Access(role), map[string]bool{}
+	for _, t := range catalog.OrderedTables() {
+		resource := schema.TableResource(t.Keyspace, t.Name)
+		readable[t.Keyspace+"."+t.Name] = access != nil && access.May(schema.MaySelect, resource) &&
+			(!t.Masked() || access.May(schema.MayUnmask, resource))
+	}
+	for _, table := range plan.Ordered {
+		for i := 0; i < len(table.Spans) && !readable[table.Table]; i++ {
+			span := &table.Spans[i]
+			span.After, span.Through, span.From = "", "", ""
+		}
+	}
+	return plan
 }
 
 // proposeSpans begins moves in the table that a request names.

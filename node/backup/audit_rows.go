@@ -79,8 +79,9 @@ type replicaAudit struct {
 
 	suspects     []*suspect
 	suspectBytes int
-	older        int64 // rows with values from before the log
-	behind       int64 // rows whose difference the waiting hints may explain
+	older        int64          // rows with values from before the log
+	behind       int64          // rows whose difference the waiting hints may explain
+	owned        []vnodes.Range // that were scanned so far
 }
 
 func (r *replicaAudit) path() string {
@@ -89,7 +90,7 @@ func (r *replicaAudit) path() string {
 
 // pages is the pageSource of the replica.
 func (r *replicaAudit) pages(ctx context.Context, span vnodes.Range, after *row.Position, oneRow bool) ([]byte, error) {
-	ask := api.RowsRequest{Storage: uint32(r.table.Storage), Range: [2]int64{int64(span.Start), int64(span.End)}, OneRow: oneRow}
+	ask := api.RowsRequest{Storage: uint32(r.table.Storage), Range: api.RangeOf(span), OneRow: oneRow}
 	if after != nil {
 		ask.After = after.Append(nil)
 	}
@@ -108,7 +109,11 @@ func (r *replicaAudit) run(ctx context.Context) error {
 	}
 	r.meter.begin(nameOf(r.table)+", rows on "+r.replica.Host, 0)
 	for _, bounds := range owned.Ranges {
-		span := vnodes.Range{Start: vnodes.Token(bounds[0]), End: vnodes.Token(bounds[1])}
+		span, err := bounds.Parse()
+		if err != nil {
+			return err
+		}
+		r.owned = append(r.owned, span)
 		// A recheck changes the expected rows, so both scans begin anew after it.
 		for passed, more := (*rowKey)(nil), true; more; more = passed != nil {
 			if passed, err = r.scan(ctx, span, passed); err == nil && passed != nil {
@@ -123,6 +128,17 @@ func (r *replicaAudit) run(ctx context.Context) error {
 		r.result.Replicas++
 	}
 	return err
+}
+
+// around returns the part of the replica's ranges that has a row and its token.
+func (r *replicaAudit) around(k *rowKey) vnodes.Range {
+	part := vnodes.Range{Start: k.token - 1, End: k.token}
+	for _, span := range r.owned {
+		if span.Holds(k.token, k.key) {
+			part, _ = part.Overlap(span)
+		}
+	}
+	return part
 }
 
 // scan compares the rows of a range after one, or from its start. It returns the last row if it has stopped because
@@ -190,7 +206,7 @@ func (r *replicaAudit) recheck(ctx context.Context) error {
 		}
 		err := clock.Sleep(ctx, recheckPauses[round])
 		for i := 0; i < len(open) && err == nil; i++ {
-			open[i].observed, err = readRow(ctx, r.pages, &open[i].rowKey)
+			open[i].observed, err = readRow(ctx, r.pages, r.around(&open[i].rowKey), &open[i].rowKey)
 		}
 		if err != nil {
 			return err
@@ -213,7 +229,7 @@ func (r *replicaAudit) explain(ctx context.Context, open []*suspect) error {
 	})
 	for i := 0; i < len(open) && err == nil; i++ {
 		var backdated row.View
-		backdated, err = readRow(ctx, r.expected.pages(backdatedWrites), &open[i].rowKey)
+		backdated, err = readRow(ctx, r.expected.pages(backdatedWrites), r.around(&open[i].rowKey), &open[i].rowKey)
 		open[i].noteWritten(backdated)
 	}
 	return err

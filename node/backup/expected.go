@@ -190,9 +190,9 @@ func (s *rowScan) take(k *rowKey) row.View {
 	return first.cells
 }
 
-// readRow returns the cells of one row, or nil.
-func readRow(ctx context.Context, source pageSource, k *rowKey) (row.View, error) {
-	s := &rowScan{source: source, span: vnodes.Range{Start: k.token - 1, End: k.token}, oneRow: true, after: k.start()}
+// readRow returns the cells of one row, or nil. It reads no further than the range.
+func readRow(ctx context.Context, source pageSource, span vnodes.Range, k *rowKey) (row.View, error) {
+	s := &rowScan{source: source, span: span, oneRow: true, after: k.start()}
 	for {
 		next, err := s.peek(ctx)
 		if next == nil {

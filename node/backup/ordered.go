@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -47,12 +48,13 @@ func (r *restoring) splitAhead(ctx context.Context) {
 		if from.Ordered == nil || to.existed || len(from.Ordered.Spans) <= from.Ordered.Shards {
 			continue
 		}
-		var cuts []string
+		var ask api.SplitRequest
 		for _, span := range from.Ordered.Spans.Settled() {
-			cuts = append(cuts, fmt.Sprint(int64(span.End)))
+			ask.At = append(ask.At, span.Upper().String())
 		}
-		path := "/v1/spans/" + url.PathEscape(to.keyspace) + "/" + url.PathEscape(to.name) + "/split?at=" + strings.Join(cuts, ",")
-		if err := r.node.Call(ctx, http.MethodPost, path, nil, new(api.RingPlan)); err != nil {
+		path := "/v1/spans/" + url.PathEscape(to.keyspace) + "/" + url.PathEscape(to.name) + "/split"
+		body, _ := json.Marshal(ask) // strings
+		if err := r.node.Call(ctx, http.MethodPost, path, body, new(api.RingPlan)); err != nil {
 			r.notes = append(r.notes, fmt.Sprintf("%s could not be split in advance, so it splits as it grows: %v.", to, err))
 		}
 	}

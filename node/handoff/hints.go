@@ -63,9 +63,11 @@ func (d *Deliverer) Deliver(to vnodes.HostID, mutations [][]byte, done func(i in
 			}
 			continue
 		}
-		if place, _, ok := view.PlacementOf(table); ok && (!member || !d.keepsHint(view, to, place.Replicas(token))) {
-			forwarded = append(forwarded, &forwarding{hint: hint{i, table, m}, replicas: place.Replicas(token)})
-			continue
+		if place, _, ok := view.PlacementOf(table); ok {
+			if replicas := place.Replicas(token, row.MutationKey(m)); !member || !d.keepsHint(view, to, replicas) {
+				forwarded = append(forwarded, &forwarding{hint: hint{i, table, m}, replicas: replicas})
+				continue
+			}
 		}
 		owned = append(owned, hint{i, table, m})
 	}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -34,6 +35,8 @@ const (
 	moveTimeout = time.Hour
 	// purgePatience is how many intervals a purge of tombstones may go on before a move interrupts it.
 	purgePatience = 10
+	// fillingGrowth is the factor by which a table grows between two reports while it is being filled.
+	fillingGrowth = 1.02
 	// Requests count from so many per second, and from so many samples. Bytes count from a sixteenth of span_size.
 	leastRate    = 200
 	leastSamples = 1000
@@ -52,6 +55,8 @@ type Options struct {
 	// Size estimates the bytes of a range on this node, and Spare its free disk space, or 0.
 	Size  func(row.StorageID, vnodes.Range) (uint64, error)
 	Spare func() uint64
+	// Ends returns the first and the last partition of a range on this node, or boundaries without keys.
+	Ends func(row.StorageID, vnodes.Range) (first, last vnodes.Boundary, err error)
 	// TakeLoad is that of the coordinator, and CleanedUp that of the topology manager.
 	TakeLoad  func() (int64, []coordinator.LoadSample)
 	CleanedUp func(ring uint64) bool
@@ -77,13 +82,14 @@ type Balancer struct {
 	// These belong to the goroutine of Run.
 	ring      uint64 // the newest ring, and when it was first seen
 	ringSince time.Time
-	allUpAt   time.Time // when all replicas of moving spans were last seen up
-	askedAt   time.Time // when the members last reported
+	allUpAt   time.Time                 // when all replicas of moving spans were last seen up
+	askedAt   time.Time                 // when the members last reported
+	bytes     map[row.StorageID]float64 // of each table at that time
 }
 
 // New returns a Balancer and registers its RPC handler. It must be called before the transport serves.
 func New(o Options) *Balancer {
-	b := &Balancer{Options: o}
+	b := &Balancer{Options: o, bytes: map[row.StorageID]float64{}}
 	b.begun = o.Metrics.Counter("nodedb_span_moves_total", "Splits, merges and moves of spans that this node has begun.")
 	b.cancelled = o.Metrics.Counter("nodedb_span_cancellations_total",
 		"Times that this node cancelled the moves of a table's spans, because a replica was down or they took too long.")
@@ -187,6 +193,10 @@ func (b *Balancer) balance(ctx context.Context, st *metalog.State, tables []*sch
 	if err != nil {
 		return err
 	}
+	maps.DeleteFunc(b.bytes, func(id row.StorageID, _ float64) bool {
+		_, exists := st.Catalog.TableByStorage(id)
+		return !exists
+	})
 	ring := st.RingEpoch
 	for _, t := range tables {
 		moves := plan(b.survey(st, t, reports, b.askedAt.Sub(since)))
@@ -250,7 +260,7 @@ func (b *Balancer) survey(st *metalog.State, t *schema.Table, reports []*report,
 	}
 	var total weight
 	samples := 0
-	add := func(token vnodes.Token, w weight) { s.points, total = append(s.points, point{token, w}), total.plus(w) }
+	add := func(at vnodes.Boundary, w weight) { s.points, total = append(s.points, point{at, w}), total.plus(w) }
 	for i, r := range reports {
 		if r == nil {
 			continue
@@ -265,11 +275,13 @@ func (b *Balancer) survey(st *metalog.State, t *schema.Table, reports []*report,
 		}
 		for _, sample := range r.Samples {
 			if sample.Table == t.Storage {
-				add(sample.Token, weight{inRequests: float64(r.Requests) / float64(len(r.Samples))})
+				add(sample.At, weight{inRequests: float64(r.Requests) / float64(len(r.Samples))})
 				samples++
 			}
 		}
 	}
+	before, known := b.bytes[t.Storage]
+	s.filling, b.bytes[t.Storage] = !known || total[inBytes] > fillingGrowth*before, total[inBytes]
 	s.counts[inBytes] = total[inBytes] >= s.spanSize/16
 	s.counts[inRequests] = samples >= leastSamples && total[inRequests] >= leastRate*over.Seconds()
 	return s

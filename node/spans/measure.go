@@ -27,10 +27,10 @@ type report struct {
 	Samples   []coordinator.LoadSample
 }
 
-// piece is the bytes of a span up to a token, from the end of the piece before it.
+// piece is the bytes of a span up to a boundary, from the end of the piece before it.
 type piece struct {
 	Table row.StorageID
-	End   vnodes.Token
+	End   vnodes.Boundary
 	Bytes uint64
 }
 
@@ -69,18 +69,16 @@ func (b *Balancer) measure(ctx context.Context) (*report, error) {
 
 func (b *Balancer) measureTable(ctx context.Context, view *coordinator.View, t *schema.Table) (pieces []piece, err error) {
 	place, _, _ := view.PlacementOf(t)
-	size := func(r vnodes.Range) (bytes uint64) {
-		if err == nil {
-			bytes, err = b.Size(t.Storage, r)
-		}
-		return bytes
+	m := &ruler{
+		sizeOf: func(r vnodes.Range) (uint64, error) { return b.Size(t.Storage, r) },
+		endsOf: func(r vnodes.Range) (_, _ vnodes.Boundary, _ error) { return b.Ends(t.Storage, r) },
 	}
 	var own []vnodes.Range
 	var sizes []uint64
 	var total uint64
 	for _, r := range place.Ranges() {
 		if len(r.Replicas.Old) > 0 && r.Replicas.Old[0].ID == b.Self {
-			own, sizes = append(own, r.Range), append(sizes, size(r.Range))
+			own, sizes = append(own, r.Range), append(sizes, m.size(r.Range))
 			total += sizes[len(sizes)-1]
 		}
 	}
@@ -94,22 +92,49 @@ func (b *Balancer) measureTable(ctx context.Context, view *coordinator.View, t *
 		if sizes[i] > spanSize {
 			parts = max(parts, 4)
 		}
-		for _, p := range divide(r, sizes[i], parts, size) {
+		for _, p := range m.divide(r, sizes[i], parts) {
 			p.Table = t.Storage
 			pieces = append(pieces, p)
 		}
 	}
-	return pieces, err
+	return pieces, m.err
 }
 
-// divide cuts a range into pieces of about equal size, by binary searches over its tokens. A token that is larger than
+// ruler measures one table on this node. Its first error sticks.
+type ruler struct {
+	sizeOf func(vnodes.Range) (uint64, error)
+	endsOf func(vnodes.Range) (first, last vnodes.Boundary, err error)
+	err    error
+}
+
+func (m *ruler) size(r vnodes.Range) (bytes uint64) {
+	if m.err == nil {
+		bytes, m.err = m.sizeOf(r)
+	}
+	return bytes
+}
+
+// midway returns a boundary with partitions of a range on both sides, or false if a span can end at none.
+func (m *ruler) midway(r vnodes.Range) (middle vnodes.Boundary, found bool) {
+	if m.err != nil {
+		return middle, false
+	}
+	var first, last vnodes.Boundary
+	if first, last, m.err = m.endsOf(r); m.err != nil || first == last {
+		return middle, false
+	}
+	middle = vnodes.Midway(first, last)
+	return middle, len(middle.Key) <= vnodes.MaxSpanKey
+}
+
+// divide cuts a range into pieces of about equal size, by binary searches over its keys. A partition that is larger than
 // that is a piece of its own.
-func divide(r vnodes.Range, total, parts uint64, size func(vnodes.Range) uint64) (pieces []piece) {
-	start, before := r.Start, uint64(0)
-	end := func(last vnodes.Token, upTo uint64) {
-		if upTo = min(upTo, total); last > start && last < r.End && upTo > before {
-			pieces = append(pieces, piece{End: last, Bytes: upTo - before})
-			start, before = last, upTo
+func (m *ruler) divide(r vnodes.Range, total, parts uint64) (pieces []piece) {
+	start, before := r.Lower(), uint64(0)
+	end := func(at vnodes.Boundary, upTo uint64) {
+		if upTo = min(upTo, total); start.Less(at) && at.Less(r.Upper()) && upTo > before {
+			pieces = append(pieces, piece{End: at, Bytes: upTo - before})
+			start, before = at, upTo
 		}
 	}
 	for part := uint64(1); part < parts; part++ {
@@ -117,19 +142,20 @@ func divide(r vnodes.Range, total, parts uint64, size func(vnodes.Range) uint64)
 		if want <= before {
 			continue
 		}
-		low, high, belowSize, highSize := start, r.End, before, total // want is reached at high, and not at low
-		for uint64(high-low) > 1 && highSize-belowSize > total/parts/8 {
-			middle := low + vnodes.Token(uint64(high-low)/2)
-			if upTo := size(vnodes.Range{Start: r.Start, End: middle}); upTo >= want {
+		low, high, lowSize, highSize := start, r.Upper(), before, total // want is reached at high, and not at low
+		for highSize-lowSize > total/parts/8 {
+			middle, found := m.midway(vnodes.RangeBetween(low, high))
+			if !found {
+				end(low, lowSize)
+				break
+			}
+			if upTo := m.size(vnodes.RangeBetween(r.Lower(), middle)); upTo >= want {
 				high, highSize = middle, upTo
 			} else {
-				low, belowSize = middle, upTo
+				low, lowSize = middle, upTo
 			}
-		}
-		if uint64(high-low) == 1 {
-			end(low, belowSize)
 		}
 		end(high, highSize)
 	}
-	return append(pieces, piece{End: r.End, Bytes: total - before})
+	return append(pieces, piece{End: r.Upper(), Bytes: total - before})
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-// This file decides which tokens of one table move where. It is pure: it has no clock, I/O or goroutine.
+// This file decides which keys of one table move where. It is pure: it has no clock, I/O or goroutine.
 
 const (
 	// uneven is the multiple of its fair share from which a node gives load away.
@@ -37,9 +37,9 @@ type weight [2]float64
 func (w weight) plus(o weight) weight  { return weight{w[0] + o[0], w[1] + o[1]} }
 func (w weight) minus(o weight) weight { return weight{w[0] - o[0], w[1] - o[1]} }
 
-// point is load at a token. Bytes are counted at the last token of the piece that they were measured in.
+// point is load just before a boundary. Bytes are counted at the end of the piece that they were measured in.
 type point struct {
-	token  vnodes.Token
+	at     vnodes.Boundary
 	weight weight
 }
 
@@ -49,6 +49,7 @@ type survey struct {
 	ring     *vnodes.Placement // of its keyspace, in which no range is moving
 	points   []point
 	counts   [2]bool // the measures of which the table has enough to be balanced
+	filling  bool    // it has grown by much since it was last measured
 	spanSize float64
 	spare    map[vnodes.HostID]float64 // free disk space, where it is known
 }
@@ -65,7 +66,7 @@ type planner struct {
 
 // move is a candidate.
 type move struct {
-	tokens vnodes.Range
+	keys   vnodes.Range
 	weight weight
 	from   vnodes.Token
 	to     vnodes.Token
@@ -89,14 +90,14 @@ func plan(s survey) (moves []schema.SpanMove) {
 			}
 		}
 		p.apply(m)
-		moves = append(moves, schema.SpanMove{Start: m.tokens.Start, End: m.tokens.End, To: m.to})
+		moves = append(moves, schema.SpanMove{Range: m.keys, To: m.to})
 	}
 	return moves
 }
 
 func newPlanner(s survey) *planner {
 	p := &planner{survey: s, spans: s.ordered.Spans, sums: []weight{{}}, index: map[vnodes.HostID]int{}}
-	p.points = slices.SortedStableFunc(slices.Values(s.points), func(a, b point) int { return cmp.Compare(a.token, b.token) })
+	p.points = slices.SortedStableFunc(slices.Values(s.points), func(a, b point) int { return a.at.Compare(b.at) })
 	for i, one := range p.points {
 		p.sums = append(p.sums, p.sums[i].plus(one.weight))
 	}
@@ -115,16 +116,16 @@ func newPlanner(s survey) *planner {
 	return p
 }
 
-// upTo returns the number of points up to a token.
-func (p *planner) upTo(t vnodes.Token) int {
-	return sort.Search(len(p.points), func(i int) bool { return p.points[i].token > t })
+// upTo returns the number of points up to a boundary.
+func (p *planner) upTo(b vnodes.Boundary) int {
+	return sort.Search(len(p.points), func(i int) bool { return b.Less(p.points[i].at) })
 }
 
 func (p *planner) weigh(r vnodes.Range) weight {
-	return p.sums[p.upTo(r.End)].minus(p.sums[p.upTo(r.Start)])
+	return p.sums[p.upTo(r.Upper())].minus(p.sums[p.upTo(r.Lower())])
 }
 
-func (p *planner) replicas(at vnodes.Token) []*vnodes.Node { return p.ring.Replicas(at).Old }
+func (p *planner) replicas(at vnodes.Token) []*vnodes.Node { return p.ring.Replicas(at, nil).Old }
 
 // add adds load to the replicas of a position, and returns how much that raises the cost.
 func (p *planner) add(at vnodes.Token, w weight) (raised float64) {
@@ -176,24 +177,34 @@ func (p *planner) try(m move) float64 {
 func (p *planner) apply(m move) {
 	p.add(m.from, weight{}.minus(m.weight))
 	p.add(m.to, m.weight)
-	p.spans = p.spans.Move(m.tokens, m.to).Settled()
+	p.spans = p.spans.Move(m.keys, m.to).Settled()
 }
 
-// cuts returns the ends of a span and, between them, the tokens that divide its load into about equal parts.
-func (p *planner) cuts(r vnodes.Range) []vnodes.Token {
-	first, end := p.upTo(r.Start), p.upTo(r.End)
-	cuts := []vnodes.Token{r.Start, r.End}
+// cuts returns the ends of a span and, between them, the boundaries that divide its load into about equal parts.
+func (p *planner) cuts(r vnodes.Range) []vnodes.Boundary {
+	first, end := p.upTo(r.Lower()), p.upTo(r.Upper())
+	cuts := []vnodes.Boundary{r.Lower(), r.Upper()}
 	for measure, total := range p.weigh(r) {
 		for part := 1; part < maxCuts && total > 0; part++ {
 			want := p.sums[first][measure] + total*float64(part)/maxCuts
 			i := first + sort.Search(end-first-1, func(k int) bool { return p.sums[first+k+1][measure] >= want })
-			if cuts = append(cuts, p.points[i].token); i > first {
-				cuts = append(cuts, p.points[i-1].token)
+			if cuts = append(cuts, p.behind(i, r)); i > first {
+				cuts = append(cuts, p.behind(i-1, r))
 			}
 		}
 	}
-	slices.Sort(cuts)
+	cuts = slices.DeleteFunc(cuts, func(b vnodes.Boundary) bool { return !p.ordered.MayEndAt(b) })
+	slices.SortFunc(cuts, vnodes.Boundary.Compare)
 	return slices.Compact(cuts)
+}
+
+// behind returns a boundary of a range between point i and the next other one. It has a key only if it needs one.
+func (p *planner) behind(i int, r vnodes.Range) vnodes.Boundary {
+	at := p.points[i].at
+	if next := p.upTo(at); next == len(p.points) || p.points[next].at.Token != at.Token {
+		at.Key = ""
+	}
+	return vnodes.Earlier(at, r.Upper())
 }
 
 // targets returns a position in each of the ring's ranges whose replicas are least loaded. Equally loaded ones come in
@@ -221,10 +232,10 @@ func (p *planner) targets(seed vnodes.Token) []vnodes.Token {
 	return positions
 }
 
-// place chooses the target of some tokens of span i that raises the cost least. The new position differs from those of
+// place chooses the target of some keys of span i that raises the cost least. The new position differs from those of
 // the span and its neighbours, or the spans would merge.
-func (p *planner) place(i int, tokens vnodes.Range, targets []vnodes.Token) (best move, raised float64) {
-	m := move{tokens: tokens, weight: p.weigh(tokens), from: p.spans[i].At}
+func (p *planner) place(i int, keys vnodes.Range, targets []vnodes.Token) (best move, raised float64) {
+	m := move{keys: keys, weight: p.weigh(keys), from: p.spans[i].At}
 	near := p.spans[max(i-1, 0):min(i+2, len(p.spans))]
 	raised = math.Inf(1)
 	for _, m.to = range targets {
@@ -246,7 +257,7 @@ func (p *planner) fits(m move) bool {
 	})
 }
 
-// split moves the upper half out of a span that is too large. A span that is mostly one token stays whole.
+// split moves the upper half out of a span that is too large. A span that is mostly one partition stays whole.
 func (p *planner) split() (move, bool) {
 	for i := range p.spans {
 		r := p.spans.Range(i)
@@ -254,14 +265,14 @@ func (p *planner) split() (move, bool) {
 		if size <= p.spanSize {
 			continue
 		}
-		offCentre := func(cut vnodes.Token) float64 {
-			return math.Abs(p.weigh(vnodes.Range{Start: cut, End: r.End})[inBytes] - size/2)
+		offCentre := func(cut vnodes.Boundary) float64 {
+			return math.Abs(p.weigh(vnodes.RangeBetween(cut, r.Upper()))[inBytes] - size/2)
 		}
-		cut := slices.MinFunc(p.cuts(r), func(a, b vnodes.Token) int { return cmp.Compare(offCentre(a), offCentre(b)) })
+		cut := slices.MinFunc(p.cuts(r), func(a, b vnodes.Boundary) int { return cmp.Compare(offCentre(a), offCentre(b)) })
 		if size/2-offCentre(cut) < p.spanSize/4 {
 			continue
 		}
-		if m, raised := p.place(i, vnodes.Range{Start: cut, End: r.End}, p.targets(cut)); !math.IsInf(raised, 1) {
+		if m, raised := p.place(i, vnodes.RangeBetween(cut, r.Upper()), p.targets(cut.Token+vnodes.Token(len(p.spans)))); !math.IsInf(raised, 1) {
 			return m, true
 		}
 	}
@@ -283,8 +294,8 @@ func (p *planner) relieve() (best move, found bool) {
 		r := p.spans.Range(i)
 		cuts := p.cuts(r)
 		for k, cut := range cuts[1:] {
-			for _, tokens := range []vnodes.Range{{Start: r.Start, End: cut}, {Start: cuts[k], End: r.End}, {Start: cuts[k], End: cut}} {
-				if m, raised := p.place(i, tokens, targets); raised < least {
+			for _, ends := range [][2]vnodes.Boundary{{r.Lower(), cut}, {cuts[k], r.Upper()}, {cuts[k], cut}} {
+				if m, raised := p.place(i, vnodes.RangeBetween(ends[0], ends[1]), targets); raised < least {
 					best, least, found = m, raised, true
 				}
 			}
@@ -311,13 +322,13 @@ func (p *planner) heaviestOn(node int) (list []int) {
 }
 
 // merge joins two neighbours of one shard that are small together, if they have the same replicas or if one of them is
-// empty and idle.
+// empty and idle. A table that is being filled keeps its spans, because it may have been split ahead.
 func (p *planner) merge() (move, bool) {
-	for i := 1; i < len(p.spans); i++ {
+	for i := 1; i < len(p.spans) && !p.filling; i++ {
 		a, b := p.spans[i-1], p.spans[i]
 		lower := move{p.spans.Range(i - 1), p.weigh(p.spans.Range(i - 1)), a.At, b.At}
 		upper := move{p.spans.Range(i), p.weigh(p.spans.Range(i)), b.At, a.At}
-		if lower.weight.plus(upper.weight)[inBytes] > p.spanSize/2 || p.endsShard(a.End) {
+		if lower.weight.plus(upper.weight)[inBytes] > p.spanSize/2 || p.endsShard(a.Upper()) {
 			continue
 		}
 		same := !(&vnodes.Replicas{Old: p.replicas(a.At), New: p.replicas(b.At)}).Moving()
@@ -330,11 +341,6 @@ func (p *planner) merge() (move, bool) {
 	return move{}, false
 }
 
-func (p *planner) endsShard(last vnodes.Token) bool {
-	for shard := 1; shard < p.ordered.Shards; shard++ {
-		if p.ordered.TokenIn(shard, nil) == last+1 {
-			return true
-		}
-	}
-	return false
+func (p *planner) endsShard(b vnodes.Boundary) bool {
+	return b.Key == "" && p.ordered.ShardOf(b.Token) != p.ordered.ShardOf(b.Token+1)
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"slices"
 	"testing"
 
 	"github.com/nodedb/nodedb/vnodes"
@@ -25,6 +26,12 @@ func newSurvey(nodes int) survey {
 	}
 }
 
+// at returns the place behind a partition. All have the same token.
+func at(i int) vnodes.Boundary {
+	key := fmt.Sprintf(" a long prefix %016x", i)
+	return vnodes.Boundary{Token: (&schema.Ordered{Shards: 1}).TokenIn(0, []byte(key)), Key: key}
+}
+
 // settle applies plans until there is none, and returns how many moves that took.
 func (s *survey) settle(t *testing.T) (moved int) {
 	t.Helper()
@@ -35,7 +42,7 @@ func (s *survey) settle(t *testing.T) (moved int) {
 		}
 		spans := s.ordered.Spans
 		for _, m := range moves {
-			spans = spans.Move(vnodes.Range{Start: m.Start, End: m.End}, m.To)
+			spans = spans.Move(m.Range, m.To)
 		}
 		s.ordered, moved = &schema.Ordered{Shards: 1, Spans: spans.Settled()}, moved+len(moves)
 	}
@@ -47,7 +54,7 @@ func (s *survey) settle(t *testing.T) (moved int) {
 func (s *survey) highestToMean(measure, nodes int) float64 {
 	load, highest, total := map[vnodes.HostID]float64{}, 0.0, 0.0
 	for _, p := range s.points {
-		for _, n := range s.ring.Replicas(s.ordered.Spans[s.ordered.Spans.Find(p.token)].At).Old {
+		for _, n := range s.ring.Replicas(s.ordered.Spans[s.ordered.Spans.Find(p.at.Token, []byte(p.at.Key))].At, nil).Old {
 			load[n.ID] += p.weight[measure]
 			highest, total = max(highest, load[n.ID]), total+p.weight[measure]
 		}
@@ -62,8 +69,8 @@ func TestSkewedKeysAreBalanced(t *testing.T) {
 	s.spanSize = 1000
 	for range 4000 {
 		s.points = append(s.points,
-			point{vnodes.Token(math.Pow(random.Float64(), 6) * 1e15), weight{inBytes: 1}},
-			point{vnodes.Token(5e14 + random.NormFloat64()*1e6), weight{inRequests: 1}})
+			point{at(int(math.Pow(random.Float64(), 6) * 1e15)), weight{inBytes: 1}},
+			point{at(int(5e14 + random.NormFloat64()*1e6)), weight{inRequests: 1}})
 	}
 	moves := s.settle(t)
 	bytes, requests := s.highestToMean(inBytes, nodes), s.highestToMean(inRequests, nodes)
@@ -73,10 +80,10 @@ func TestSkewedKeysAreBalanced(t *testing.T) {
 	}
 }
 
-// Keys with one long prefix, and a partition that is larger than a span, are one token.
-func TestOneTokenStaysWhole(t *testing.T) {
+// A partition that is larger than a span cannot be divided.
+func TestOnePartitionStaysWhole(t *testing.T) {
 	s := newSurvey(6)
-	s.spanSize, s.points = 100, []point{{7, weight{1000, 1000}}}
+	s.spanSize, s.points = 100, []point{{at(7), weight{1000, 1000}}}
 	if moves := s.settle(t); moves > 1 {
 		t.Errorf("it took %d moves", moves)
 	}
@@ -87,7 +94,7 @@ func TestLargeSpansSplitAndSmallOnesMerge(t *testing.T) {
 	s := newSurvey(3)
 	s.spanSize = 100
 	for i := range 1000 {
-		s.points = append(s.points, point{vnodes.Token(i), weight{inBytes: 1}})
+		s.points = append(s.points, point{at(i), weight{inBytes: 1}})
 	}
 	s.settle(t)
 	p := newPlanner(s)
@@ -96,7 +103,11 @@ func TestLargeSpansSplitAndSmallOnesMerge(t *testing.T) {
 			t.Errorf("span %d has %v bytes", i, size)
 		}
 	}
-	s.points = s.points[:40]
+	s.points, s.filling = s.points[:40], true
+	if moves := plan(s); moves != nil {
+		t.Errorf("the spans of a table that is being filled move: %v", moves)
+	}
+	s.filling = false
 	if s.settle(t); len(s.ordered.Spans) != 1 {
 		t.Errorf("the spans of a small table are %v", s.ordered.Spans)
 	}
@@ -109,23 +120,44 @@ func TestNothingMovesToAFullDisk(t *testing.T) {
 		s.spare[vnodes.HostID{byte(i + 1)}] = 1
 	}
 	for i := range 1000 {
-		s.points = append(s.points, point{vnodes.Token(i), weight{inBytes: 1}})
+		s.points = append(s.points, point{at(i), weight{inBytes: 1}})
 	}
 	if moves := plan(s); moves != nil {
 		t.Errorf("the plan is %v", moves)
 	}
 }
 
-func TestDivideIsolatesALargeToken(t *testing.T) {
-	size := func(r vnodes.Range) uint64 { // the tokens 1 to 100 have a byte each, and 40 has 300 more
-		bytes := uint64(min(max(r.End, 0), 100))
-		if r.End >= 40 {
-			bytes += 300
+// Partitions 1 to 100 have a byte each, and 40 has 300 more. They differ by token, or only by key.
+func TestDivideIsolatesALargePartition(t *testing.T) {
+	for name, place := range map[string]func(i int) vnodes.Boundary{
+		"tokens": func(i int) vnodes.Boundary { return vnodes.Boundary{Token: vnodes.Token(i * i), Key: "k"} },
+		"keys":   func(i int) vnodes.Boundary { return vnodes.Boundary{Token: 7, Key: fmt.Sprintf("prefix/%03d.", i)} },
+	} {
+		in := func(r vnodes.Range) (list []int) {
+			for i := 1; i <= 100; i++ {
+				if r.Holds(place(i).Token, []byte(place(i).Key)) {
+					list = append(list, i)
+				}
+			}
+			return list
 		}
-		return bytes
-	}
-	got := fmt.Sprint(divide(vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}, 400, 4, size))
-	if want := "[{0 39 39} {0 40 301} {0 9223372036854775807 60}]"; got != want {
-		t.Errorf("the pieces are %s, want %s", got, want)
+		m := ruler{
+			sizeOf: func(r vnodes.Range) (uint64, error) {
+				if slices.Contains(in(r), 40) {
+					return uint64(len(in(r))) + 300, nil
+				}
+				return uint64(len(in(r))), nil
+			},
+			endsOf: func(r vnodes.Range) (_, _ vnodes.Boundary, _ error) {
+				return place(slices.Min(in(r))), place(slices.Max(in(r))), nil
+			},
+		}
+		var got []uint64
+		for _, p := range m.divide(vnodes.RangeBetween(vnodes.FirstBoundary, vnodes.LastBoundary), 400, 4) {
+			got = append(got, p.Bytes)
+		}
+		if !slices.Equal(got, []uint64{39, 301, 60}) {
+			t.Errorf("by %s, the pieces have %v bytes", name, got)
+		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -99,15 +100,15 @@ func (tm *Manager) holdsAny(ctx context.Context, t *schema.Table, ranges ...vnod
 
 // complement returns the token ranges that an ascending list of ranges does not cover.
 func complement(owned []vnodes.Range) (list []vnodes.Range) {
-	at := vnodes.MinToken
+	at := vnodes.FirstBoundary
 	for _, r := range owned {
-		if at < r.Start {
-			list = append(list, vnodes.Range{Start: at, End: r.Start})
+		if at.Less(r.Lower()) {
+			list = append(list, vnodes.RangeBetween(at, r.Lower()))
 		}
-		at = r.End
+		at = r.Upper()
 	}
-	if at < vnodes.MaxToken {
-		list = append(list, vnodes.Range{Start: at, End: vnodes.MaxToken})
+	if at != vnodes.LastBoundary {
+		list = append(list, vnodes.RangeBetween(at, vnodes.LastBoundary))
 	}
 	return list
 }
@@ -150,7 +151,11 @@ func (tm *Manager) dropRange(
 		id := tm.NewID()
 		tm.Replica.Renew(binary.BigEndian.Uint64(id[:])) // this node's shards of these counters are about to be deleted
 	}
-	tm.Logger.Info("cleanup: deleting a range that this node no longer owns", "table", t.Keyspace+"."+t.Name, "range", r)
+	tm.Logger.Info("cleanup: deleting a range that this node no longer owns", "table", t.Keyspace+"."+t.Name,
+		"range", struct{ Start, End vnodes.Token }{r.Start, r.End})
+	if fault.Planted("topology/cleanup-deletes-whole-tokens") {
+		r = r.Tokens()
+	}
 	if err := tm.Store.DeleteRange(t.Storage, r); err != nil && !errors.Is(err, storage.ErrDropped) {
 		return false, err
 	}

@@ -1,7 +1,6 @@
 package topology
 
 import (
-	"cmp"
 	"slices"
 	"sync"
 
@@ -34,13 +33,13 @@ func (c *streamedRanges) has(task *streamTask) bool {
 
 // covers reports whether all of a task's range was streamed. REQUIRES: mu is held.
 func (c *streamedRanges) covers(task *streamTask) bool {
-	at := task.span.Start // the range may have been streamed in several parts
+	at := task.span.Lower() // the range may have been streamed in several parts
 	for _, r := range c.tasks[streamedKey{task.table.Storage, task.replicaSets}] {
-		if r.Start <= at && at < r.End {
-			at = r.End
+		if !at.Less(r.Lower()) && at.Less(r.Upper()) {
+			at = r.Upper()
 		}
 	}
-	return at >= task.span.End
+	return !at.Less(task.span.Upper())
 }
 
 // add records a task that began under a ring, unless a newer ring was applied meanwhile.
@@ -59,7 +58,7 @@ func (c *streamedRanges) insert(task *streamTask) {
 	}
 	key := streamedKey{task.table.Storage, task.replicaSets}
 	c.tasks[key] = append(c.tasks[key], task.span)
-	slices.SortFunc(c.tasks[key], func(a, b vnodes.Range) int { return cmp.Compare(a.Start, b.Start) })
+	slices.SortFunc(c.tasks[key], func(a, b vnodes.Range) int { return a.Lower().Compare(b.Lower()) })
 }
 
 // follow moves on to a new ring, and keeps those of its tasks that are streamed already. It keeps nothing if next is

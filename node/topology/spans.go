@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"strconv"
+	"strings"
 
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/vnodes"
@@ -24,8 +26,8 @@ func listSpans(catalog *schema.Catalog, ring *vnodes.Ring) (list []api.OrderedTa
 		table := api.OrderedTable{Table: t.Keyspace + "." + t.Name, Shards: t.Ordered.Shards}
 		for _, r := range ring.Place(catalog.ReplicationOf(t, ring)).Ranges() {
 			span := api.Span{
-				After: fmt.Sprint(int64(r.Range.Start)), Through: fmt.Sprint(int64(r.Range.End)),
-				From: keyAfter(t, r.Range.Start), Replicas: addresses(r.Replicas.Old),
+				After: r.Range.Lower().String(), Through: r.Range.Upper().String(),
+				From: keyAfter(t, r.Range.Lower()), Replicas: addresses(r.Replicas.Old),
 			}
 			if r.Replicas.Moving() {
 				span.MovingTo = addresses(r.Replicas.New)
@@ -37,17 +39,23 @@ func listSpans(catalog *schema.Catalog, ring *vnodes.Ring) (list []api.OrderedTa
 	return list
 }
 
-// keyAfter says about where in a table's keys the tokens after one begin.
-func keyAfter(t *schema.Table, after vnodes.Token) string {
-	if after == vnodes.MinToken {
+// keyAfter says about where in a table's keys the partitions behind a boundary begin.
+func keyAfter(t *schema.Table, after vnodes.Boundary) string {
+	if after == vnodes.FirstBoundary {
 		return ""
 	}
-	shard, first := "", uint64(after+1)^1<<63
-	if shards := uint64(t.Ordered.Shards); shards > 1 {
-		shard, first = fmt.Sprintf("shard %d: ", ((first>>56+1)*shards-1)/256), first<<8
+	token := after.Token
+	if after.Key == "" {
+		token++
+	}
+	shard, first := "", uint64(token)^1<<63
+	if t.Ordered.Shards > 1 {
+		shard, first = fmt.Sprintf("shard %d: ", t.Ordered.ShardOf(token)), first<<8
 	}
 	prefix := binary.BigEndian.AppendUint64(nil, first)
 	switch column := t.PartitionKey[0].Type; {
+	case after.Key != "":
+		return shard + keyText(t, []byte(after.Key))
 	case first == 0:
 		return shard + "all"
 	case column.IsText():
@@ -59,4 +67,27 @@ func keyAfter(t *schema.Table, after vnodes.Token) string {
 		return fmt.Sprint(shard, int64(first^1<<63))
 	}
 	return fmt.Sprintf("%s0x%x", shard, prefix)
+}
+
+// keyText shows the values that the beginning of a key has whole, and then what it has of the next.
+func keyText(t *schema.Table, key []byte) string {
+	var values []string
+	for _, c := range t.PartitionKey {
+		if len(key) < 2 {
+			break
+		}
+		value, _, rest, err := c.Type.DecodeKeyInto(nil, key, false)
+		switch {
+		case c.Type.IsText() && err == nil:
+			values = append(values, strconv.Quote(string(value)))
+		case c.Type.IsText(): // its first byte says that there is a value
+			values, rest = append(values, strconv.Quote(string(key[1:]))), nil
+		case err == nil:
+			values = append(values, string(c.Type.AppendText(nil, value)))
+		default:
+			values, rest = append(values, fmt.Sprintf("0x%x", key[1:])), nil
+		}
+		key = rest
+	}
+	return strings.Join(values, ", ")
 }

@@ -66,7 +66,7 @@ type checkpoint struct {
 }
 
 func checkpointKey(job *streamJob) string {
-	return fmt.Sprintf("%s%d/%d/%d/%s", keyCheckpoints, job.table.Storage, job.span.Start, job.span.End, job.from.ID)
+	return fmt.Sprintf("%s%d/%s/%s/%s", keyCheckpoints, job.table.Storage, job.span.Lower(), job.span.Upper(), job.from.ID)
 }
 
 // checkpoint reads a checkpoint. One that this release can't decode counts as absent, so the range is streamed again.

@@ -77,9 +77,12 @@ func (k *Keeper) sweepGlobals(ctx context.Context) {
 	}
 }
 
-// ownRanges returns the ranges of a table whose first replica this node is.
+// ownRanges returns the ranges of a table's entries and claims whose first replica this node is.
 func (k *Keeper) ownRanges(t *schema.Table) (list []vnodes.Range) {
 	place, _, ok := k.Node.View().PlacementOf(t)
+	if t.Ordered != nil { // they are hashed all the same
+		place, _, ok = k.Node.View().Placement(t.Keyspace)
+	}
 	if !ok {
 		return nil
 	}

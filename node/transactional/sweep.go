@@ -44,15 +44,11 @@ func sleep(ctx context.Context, d time.Duration) error {
 
 func (k *Keeper) sweepIndex(ctx context.Context, t *schema.Table, x *schema.Index) (err error) {
 	defer budget.Recover(&err, "sweeping claims")
-	place, _, ok := k.Node.View().PlacementOf(t)
-	if !ok || x.Unique.Stage != schema.UniqueReady {
+	if x.Unique.Stage != schema.UniqueReady {
 		return nil
 	}
-	for _, r := range place.Ranges() {
-		if len(r.Replicas.Old) == 0 || r.Replicas.Old[0].ID != k.Self {
-			continue
-		}
-		if err := k.sweepRange(ctx, t, x, r.Range); err != nil {
+	for _, r := range k.ownRanges(t) {
+		if err := k.sweepRange(ctx, t, x, r); err != nil {
 			return err
 		}
 	}

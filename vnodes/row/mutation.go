@@ -80,6 +80,24 @@ func MutationPlace(b []byte) (StorageID, vnodes.Token, error) {
 	return StorageID(le.Uint32(b[1:])), vnodes.Token(le.Uint64(b[5:])), nil
 }
 
+// MutationKey returns the partition key in a mutation's bytes, without a copy, or nil if they are malformed.
+// REQUIRES: MutationPlace has accepted them.
+func MutationKey(b []byte) []byte {
+	version, rest := b[0], b[mutationFixed:]
+	if version == loggedVersion {
+		rest = rest[min(ChangeIDBytes, len(rest)):]
+	}
+	if version != mutationVersion {
+		_, n := binary.Uvarint(rest)
+		rest = rest[max(n, 0):]
+	}
+	size, n := binary.Uvarint(rest)
+	if n <= 0 || size > uint64(len(rest)-n) {
+		return nil
+	}
+	return rest[n : n+int(size)]
+}
+
 // entries is the number of rows with content.
 func (m *Mutation) entries() (n int) {
 	for i := range m.Rows {

@@ -75,6 +75,16 @@ func (o *Ordered) TokenIn(shard int, key []byte) vnodes.Token {
 	return max(vnodes.Token(prefix^1<<63), vnodes.MinToken+1)
 }
 
+// ShardOf returns the shard that has a token.
+func (o *Ordered) ShardOf(t vnodes.Token) int {
+	return int((((uint64(t)^1<<63)>>56+1)*uint64(o.Shards) - 1) / 256)
+}
+
+// MayEndAt reports whether a span may end at a boundary. Scans rely on it that tokens and keys have the same order.
+func (o *Ordered) MayEndAt(b vnodes.Boundary) bool {
+	return b.Key == "" || len(b.Key) <= vnodes.MaxSpanKey && o.TokenIn(o.ShardOf(b.Token), []byte(b.Key)) == b.Token
+}
+
 // appendOrderedKey is AppendPartitionKey for an ordered table.
 func (t *Table) appendOrderedKey(dst []byte, values [][]byte) ([]byte, error) {
 	from, size := len(dst), 0
@@ -246,8 +256,11 @@ type SpanChange struct {
 	Cancel bool // all spans stay where they are, in the place of Moves
 }
 
-// SpanMove sends the tokens (Start, End] to a position of the ring.
-type SpanMove struct{ Start, End, To vnodes.Token }
+// SpanMove sends a range to a position of the ring.
+type SpanMove struct {
+	Range vnodes.Range
+	To    vnodes.Token
+}
 
 // MoveSpans returns the catalog after a change with More.Spans. The table keeps its epoch, because statements do not
 // depend on its spans.
@@ -259,10 +272,12 @@ func (c *Catalog) MoveSpans(ch *Change, epoch uint64) (*Catalog, error) {
 	}
 	spans := t.Ordered.Spans
 	for _, m := range change.Moves {
-		if m.Start >= m.End {
-			return nil, invalid("The token range (%d, %d] is empty", m.Start, m.End)
+		if r := m.Range; r.Start >= r.End || !r.Lower().Less(r.Upper()) {
+			return nil, invalid("The range (%s, %s] is empty", r.Lower(), r.Upper())
+		} else if !t.Ordered.MayEndAt(r.Lower()) || !t.Ordered.MayEndAt(r.Upper()) {
+			return nil, invalid("A span can end only at a key that has its token, and at most %d bytes", vnodes.MaxSpanKey)
 		}
-		if spans = spans.Move(vnodes.Range{Start: m.Start, End: m.End}, m.To); len(spans) > 2*MaxSpans {
+		if spans = spans.Move(m.Range, m.To); len(spans) > 2*MaxSpans {
 			break
 		}
 	}

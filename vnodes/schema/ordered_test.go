@@ -80,7 +80,8 @@ func TestOrderedKeysSortAsValues(t *testing.T) {
 func TestMovingSpansAreStored(t *testing.T) {
 	c, table := orderedCatalog(t, "true")
 	at := table.Ordered.Spans[0].At
-	move := &Change{Op: AlterTable, Keyspace: "k", Name: "t", More: More{Spans: &SpanChange{Table: table.ID, Moves: []SpanMove{{1, 5, 7}, {3, 9, 7}}}}}
+	move := &Change{Op: AlterTable, Keyspace: "k", Name: "t", More: More{Spans: &SpanChange{Table: table.ID,
+		Moves: []SpanMove{{vnodes.Range{Start: 1, End: 5}, 7}, {vnodes.Range{Start: 3, End: 9}, 7}}}}}
 	move, err := DecodeChange(move.Append(nil))
 	if err == nil {
 		c, err = c.MoveSpans(move, 3)

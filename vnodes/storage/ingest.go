@@ -3,6 +3,7 @@ package storage
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"strings"
@@ -175,7 +176,7 @@ func (e *Engine) applyParts(parts []row.Mutation) error {
 func (in *Ingest) stage(table []byte) error {
 	e := in.e
 	e.pace.await(len(table))
-	path := e.fs.PathJoin(e.dir, fmt.Sprintf("%s%x-%d", stagedPrefix, in.lower, len(in.staged)))
+	path := e.fs.PathJoin(e.dir, fmt.Sprintf("%s%x-%d", stagedPrefix, sha256.Sum224(in.lower), len(in.staged)))
 	f, err := e.fs.Create(path, vfs.WriteCategoryUnspecified) // a file of this name is unlinked, not written over: it may be the store's by now
 	if err != nil {
 		return e.verdict(err)

@@ -128,14 +128,22 @@ func tableSpan(id row.StorageID) (lower, upper []byte) {
 	return binary.BigEndian.AppendUint32(nil, uint32(id)), binary.BigEndian.AppendUint32(nil, uint32(id)+1)
 }
 
-// appendRangeBounds appends the bounds of the tokens (Start, End] of a range that does not wrap. No partition has
-// MinToken.
+// appendRangeBounds appends the bounds of a range that does not wrap. No partition has MinToken.
 func appendRangeBounds(lower, upper []byte, id row.StorageID, r vnodes.Range) (l, u []byte) {
-	lower = appendToken(lower, id, r.Start+1)
-	if r.End == vnodes.MaxToken {
-		return lower, binary.BigEndian.AppendUint32(upper, uint32(id)+1)
+	return appendBoundary(lower, id, r.Lower()), appendBoundary(upper, id, r.Upper())
+}
+
+// appendBoundary appends the smallest key behind a boundary.
+func appendBoundary(dst []byte, id row.StorageID, b vnodes.Boundary) []byte {
+	switch {
+	case b.Key != "":
+		dst = appendPrefix(dst, id, b.Token, []byte(b.Key))
+		dst[len(dst)-1]++ // as appendPrefixEnd does
+		return dst
+	case b.Token == vnodes.MaxToken:
+		return binary.BigEndian.AppendUint32(dst, uint32(id)+1)
 	}
-	return lower, appendToken(upper, id, r.End+1)
+	return appendToken(dst, id, b.Token+1)
 }
 
 // unwrap cuts a range into at most two that do not wrap.

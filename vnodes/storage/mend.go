@@ -57,7 +57,8 @@ func (s Span) keys() (r pebble.KeyRange) {
 func (s Span) Within(r vnodes.Range) (common []vnodes.Range) {
 	for _, part := range unwrap(r) {
 		if first, last := max(s.First, part.Start+1), min(s.Last, part.End); first <= last {
-			common = append(common, vnodes.Range{Start: first - 1, End: last})
+			part, _ = part.Overlap(vnodes.Range{Start: first - 1, End: last})
+			common = append(common, part)
 		}
 	}
 	return common

@@ -139,6 +139,9 @@ func (f *search) rank(s *sector) {
 		if r.token <= f.spec.Range.Start || r.token > f.spec.Range.End || r.expiry != row.NoExpiry && r.expiry <= f.spec.Now {
 			continue
 		}
+		if f.spec.Range.HasKeys() && !f.spec.Range.Holds(r.token, []byte(r.key)) {
+			continue
+		}
 		least, most := f.query.Rank(&r.Scale, s.codes[i*width:])
 		if most < f.best[0] {
 			continue

@@ -223,7 +223,10 @@ func (f *indexSearch) scan(p *postings, part listPart) {
 	}
 	f.search.Scan(part.number, p.vectors, from, to, func(i int, least, most float32) bool {
 		suffix := p.suffix(i)
-		if !span.Contains(p.tokens[i]) || !f.wants(p, i) || f.isSettled(suffix) {
+		if !span.Contains(p.tokens[i]) || span.HasKeys() && !span.Holds(p.tokens[i], partitionIn(suffix)) {
+			return false
+		}
+		if !f.wants(p, i) || f.isSettled(suffix) {
 			return false
 		}
 		if len(f.candidates) == 2*maxKept {
@@ -234,6 +237,12 @@ func (f *indexSearch) scan(p *postings, part listPart) {
 		f.candidates = append(f.candidates, vectorCandidate{part, i, f.suffixes[len(f.suffixes)-len(suffix):], least, most})
 		return true
 	})
+}
+
+// partitionIn returns the partition key in the suffix of an entry.
+func partitionIn(suffix []byte) []byte {
+	_, key, _ := parseKey(nil, append(make([]byte, storageBytes), suffix...))
+	return key
 }
 
 // countWanted estimates how many of some entries the read wants. The fewer they are, the more lists a search must read.

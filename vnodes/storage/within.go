@@ -5,6 +5,8 @@ import (
 	"cmp"
 	"fmt"
 
+	"github.com/cockroachdb/pebble/v2"
+
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
@@ -145,4 +147,32 @@ func (e *Engine) EstimateOrdered(id row.StorageID, r vnodes.Range) (partitions, 
 		partitions, size = partitions+n, size+bytes
 	}
 	return partitions, size / max(1, partitions), nil
+}
+
+// Ends returns the tokens and keys of the first and the last partition that a table has in a range. If it has none,
+// their keys are empty. REQUIRES: the table is on disk, and the range does not wrap.
+func (e *Engine) Ends(id row.StorageID, r vnodes.Range) (first, last vnodes.Boundary, err error) {
+	if err := e.enter(); err != nil {
+		return first, last, err
+	}
+	defer e.leave()
+	lower, upper := appendRangeBounds(nil, nil, id, r)
+	it, err := e.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
+	if err != nil {
+		return first, last, err
+	}
+	here := func() vnodes.Boundary {
+		token, key, _ := parseKey(nil, it.Key())
+		return vnodes.Boundary{Token: token, Key: string(key)}
+	}
+	if it.First() {
+		first = here()
+	}
+	if it.Last() {
+		last = here()
+	}
+	if err := it.Close(); err != nil {
+		return first, last, e.readError("find the ends of a range", err)
+	}
+	return first, last, nil
 }

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"errors"
 
 	"github.com/nodedb/nodedb/vnodes"
@@ -44,23 +45,45 @@ type ReplicaRows struct {
 
 // OwnedRanges are the token ranges of a table of which a node has all rows.
 type OwnedRanges struct {
-	Ranges [][2]int64 `json:"ranges" doc:"after the first token, and up to the second"`
+	Ranges []Range `json:"ranges"`
+}
+
+// Range is a range of a table's partitions. Its ends are tokens, and in an ordered table they may be TOKEN:KEY.
+type Range struct {
+	After   string `json:"after"`
+	Through string `json:"through"`
+}
+
+// RangeOf returns the text of a range that does not wrap.
+func RangeOf(r vnodes.Range) Range { return Range{r.Lower().String(), r.Upper().String()} }
+
+// Parse returns the range, which must not be empty.
+func (r Range) Parse() (vnodes.Range, error) {
+	lower, errLower := vnodes.ParseBoundary(r.After)
+	upper, errUpper := vnodes.ParseBoundary(r.Through)
+	if err := cmp.Or(errLower, errUpper); err != nil {
+		return vnodes.Range{}, err
+	}
+	if !lower.Less(upper) {
+		return vnodes.Range{}, errors.New("the range is empty")
+	}
+	return vnodes.RangeBetween(lower, upper), nil
 }
 
 // RowsRequest asks for a page of ReplicaRows.
 type RowsRequest struct {
-	Storage uint32   `json:"storage"`
-	Range   [2]int64 `json:"range"`
-	After   []byte   `json:"after,omitempty"` // a row.Position
-	OneRow  bool     `json:"one_row,omitempty"`
+	Storage uint32 `json:"storage"`
+	Range   Range  `json:"range"`
+	After   []byte `json:"after,omitempty"` // a row.Position
+	OneRow  bool   `json:"one_row,omitempty"`
 }
 
 // Spec returns the read that the request asks for, at a time in Unix seconds.
 func (r *RowsRequest) Spec(now int64) (storage.ReadSpec, error) {
-	span := vnodes.Range{Start: vnodes.Token(r.Range[0]), End: vnodes.Token(r.Range[1])}
+	span, err := r.Range.Parse()
 	spec := storage.ReadSpec{Storage: row.StorageID(r.Storage), Range: span, Now: now}
-	if span.Start >= span.End {
-		return spec, errors.New("the range is empty")
+	if err != nil {
+		return spec, err
 	}
 	if r.OneRow {
 		spec.ByteLimit = 1

@@ -12,20 +12,25 @@ import (
 // shownSpans is how many spans of one table a terminal shows.
 const shownSpans = 32
 
-// OrderedTable lists the spans of an ordered table, in token order.
+// OrderedTable lists the spans of an ordered table, in key order.
 type OrderedTable struct {
 	Table  string `json:"table" doc:"KEYSPACE.TABLE"`
 	Shards int    `json:"shards"`
 	Spans  []Span `json:"spans" nullable:"false"`
 }
 
-// Span is a range of an ordered table's tokens.
+// Span is a range of an ordered table's keys. After, Through and From are empty for a role that may not read the keys.
 type Span struct {
-	After    string   `json:"after" doc:"the token before its first one"`
-	Through  string   `json:"through" doc:"its last token"`
+	After    string   `json:"after" doc:"where it begins: TOKEN, or TOKEN:KEY with the key in hexadecimal"`
+	Through  string   `json:"through" doc:"where it ends"`
 	From     string   `json:"from" doc:"the beginning of its smallest possible key, for people; empty for the first span"`
 	Replicas []string `json:"replicas" nullable:"false" doc:"addresses"`
 	MovingTo []string `json:"moving_to,omitempty" doc:"the addresses of its next replicas, while it moves"`
+}
+
+// SplitRequest says where an ordered table is to be split.
+type SplitRequest struct {
+	At []string `json:"at,omitempty" doc:"where the spans end: TOKEN, or TOKEN:KEY"`
 }
 
 func (p *RingPlan) spansMove() bool {

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"encoding/binary"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -16,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc/simnet"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/harness/history"
+	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
@@ -27,13 +29,14 @@ const (
 	movedBanks   = 6 // the accounts of check.x
 )
 
-// movedRows is a workload on ordered tables whose spans move all the time.
+// movedRows is a workload on ordered tables whose spans move all the time. All their keys have one token.
 type movedRows struct {
 	s        topologyStory
 	until    time.Time
 	strict   bool // no request may fail
 	running  sync.WaitGroup
-	requests atomic.Int64 // that succeeded
+	requests atomic.Int64            // that succeeded
+	behind   map[int]vnodes.Boundary // each key
 
 	// Each key of check.o goes through the versions 1, 2, 3 …, and every third version is a deletion.
 	acked, begun [movedKeys]atomic.Int64
@@ -65,9 +68,9 @@ func (w *movedRows) repeat(seed, stream uint64, step func(*rand.Rand)) {
 func (w *movedRows) write(random *rand.Rand, writer int) {
 	k := random.IntN(movedKeys/movedWriters)*movedWriters + writer
 	version := w.begun[k].Add(1)
-	cql := fmt.Sprintf("INSERT INTO check.o (k, v) VALUES (%d, %d)", k, version)
+	cql := fmt.Sprintf("INSERT INTO check.o (s, k, v) VALUES ('example.org', %d, %d)", k, version)
 	if isDeletion(version) {
-		cql = fmt.Sprint("DELETE FROM check.o WHERE k = ", k)
+		cql = fmt.Sprint("DELETE FROM check.o WHERE s = 'example.org' AND k = ", k)
 	}
 	if w.run(random, &history.Statement{CQL: cql, Level: consistency.Quorum, Timestamp: time.Now().UnixMicro()}).Err == nil {
 		w.acked[k].Store(version)
@@ -82,7 +85,7 @@ func (w *movedRows) scan(random *rand.Rand) {
 	}
 	direction, seen, last := pick(random, 1, -1), map[int]int64{}, -movedKeys
 	statement := &history.Statement{Level: consistency.Quorum, PageSize: 1 + random.IntN(8),
-		CQL: "SELECT k, v FROM check.o WHERE k >= 0 ORDER BY k" + map[int]string{-1: " DESC"}[direction]}
+		CQL: "SELECT k, v FROM check.o WHERE s = 'example.org' AND k >= 0 ORDER BY k" + map[int]string{-1: " DESC"}[direction]}
 	for more := true; more; time.Sleep(ms(random, 0, 300)) {
 		r := w.run(random, statement)
 		if r.Err != nil {
@@ -112,12 +115,14 @@ func (w *movedRows) scan(random *rand.Rand) {
 func (w *movedRows) raise(random *rand.Rand) {
 	k := random.IntN(movedBanks)
 	if random.IntN(2) == 0 {
-		w.run(random, &history.Statement{Level: consistency.Quorum, CQL: fmt.Sprintf("BEGIN TRANSACTION UPDATE check.x SET money += 1 "+
-			"WHERE k = %d; UPDATE check.x SET money -= 1 WHERE k = %d; COMMIT TRANSACTION", 4*k, 4*((k+1)%movedBanks))})
+		w.run(random, &history.Statement{Level: consistency.Quorum, CQL: fmt.Sprintf("BEGIN TRANSACTION "+
+			"UPDATE check.x SET money += 1 WHERE s = 'example.org' AND k = %d; "+
+			"UPDATE check.x SET money -= 1 WHERE s = 'example.org' AND k = %d; COMMIT TRANSACTION", 4*k, 4*((k+1)%movedBanks))})
 		return
 	}
 	least := w.raised[k].Load()
-	r := w.run(random, &history.Statement{Level: consistency.Serial, CQL: fmt.Sprint("SELECT n FROM check.x WHERE k = ", 4*k)})
+	r := w.run(random, &history.Statement{Level: consistency.Serial,
+		CQL: fmt.Sprint("SELECT n FROM check.x WHERE s = 'example.org' AND k = ", 4*k)})
 	if r.Err != nil {
 		return
 	}
@@ -125,7 +130,8 @@ func (w *movedRows) raise(random *rand.Rand) {
 	if len(r.Rows) != 1 || n < least {
 		w.s.t.Errorf("account %d shows %v after %d LWTs", k, r.Rows, least)
 	}
-	r = w.run(random, &history.Statement{Level: consistency.Quorum, CQL: fmt.Sprintf("UPDATE check.x SET n = %d WHERE k = %d IF n = %d", n+1, 4*k, n)})
+	r = w.run(random, &history.Statement{Level: consistency.Quorum,
+		CQL: fmt.Sprintf("UPDATE check.x SET n = %d WHERE s = 'example.org' AND k = %d IF n = %d", n+1, 4*k, n)})
 	if r.Outcome == history.Unknown {
 		w.unsure[k].Add(1)
 	} else if r.Err == nil && r.Rows[0] == "True" {
@@ -135,9 +141,9 @@ func (w *movedRows) raise(random *rand.Rand) {
 
 // move sends a few keys to one of the first nodes. Moves overlap, and are redirected before they end.
 func (w *movedRows) move(random *rand.Rand) {
-	after := random.IntN(movedKeys) - 1
-	status, body := w.s.postTo(1+random.IntN(3), "/v1/spans/check/%s/move?after=%d&through=%d&to=%s",
-		pick(random, "o", "x"), after, after+1+random.IntN(12), ip(1+random.IntN(4)))
+	table, after := pick(random, "o", "x"), random.IntN(movedKeys)-1
+	status, body := w.s.postTo(1+random.IntN(3), "/v1/spans/check/%s/move?after=%s&through=%s&to=%s",
+		table, w.behind[after], w.behind[after+1+random.IntN(12)], ip(1+random.IntN(4)))
 	if status != http.StatusOK && w.strict {
 		w.s.t.Errorf("a move: status %d: %s", status, body)
 	}
@@ -146,12 +152,16 @@ func (w *movedRows) move(random *rand.Rand) {
 
 func (s topologyStory) startMovedRows(seed uint64, long time.Duration, strict bool) *movedRows {
 	s.play(`
-		CREATE TABLE check.o (k bigint PRIMARY KEY, v int) WITH ordered = true AND gc_grace_seconds = 0
-		CREATE TABLE check.x (k bigint PRIMARY KEY, n int, money int) WITH ordered = true AND transactional_mode = 'full'`)
+		CREATE TABLE check.o (s text, k bigint, v int, PRIMARY KEY ((s, k))) WITH ordered = true AND gc_grace_seconds = 0
+		CREATE TABLE check.x (s text, k bigint, n int, money int, PRIMARY KEY ((s, k))) \
+			WITH ordered = true AND transactional_mode = 'full'`)
 	for k := range movedBanks {
-		s.must(consistency.All, fmt.Sprintf("INSERT INTO check.x (k, n, money) VALUES (%d, 0, 0)", 4*k))
+		s.must(consistency.All, fmt.Sprintf("INSERT INTO check.x (s, k, n, money) VALUES ('example.org', %d, 0, 0)", 4*k))
 	}
-	w := &movedRows{s: s, until: time.Now().Add(long), strict: strict}
+	w := &movedRows{s: s, until: time.Now().Add(long), strict: strict, behind: map[int]vnodes.Boundary{}}
+	for k := -1; k < 2*movedKeys; k++ {
+		w.behind[k] = s.behind("o", []byte("example.org"), binary.BigEndian.AppendUint64(nil, uint64(k)))
+	}
 	for writer := range movedWriters {
 		w.repeat(seed, uint64(writer), func(random *rand.Rand) { w.write(random, writer) })
 	}
@@ -171,7 +181,8 @@ func (w *movedRows) finish() {
 	w.scan(rand.New(rand.NewPCG(0, 0)))
 	total := 0
 	for k := range movedBanks {
-		numbers := numbersIn(fmt.Sprint(w.s.must(consistency.Serial, fmt.Sprint("SELECT n, money FROM check.x WHERE k = ", 4*k))))
+		query := fmt.Sprint("SELECT n, money FROM check.x WHERE s = 'example.org' AND k = ", 4*k)
+		numbers := numbersIn(fmt.Sprint(w.s.must(consistency.Serial, query)))
 		if n, least := int64(numbers[0]), w.raised[k].Load(); n < least || n > least+w.unsure[k].Load() {
 			w.s.t.Errorf("account %d counts %d after %d LWTs, and %d of unknown outcome", k, n, least, w.unsure[k].Load())
 		}

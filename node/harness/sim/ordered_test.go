@@ -2,13 +2,13 @@ package sim
 
 import (
 	"cmp"
+	"encoding/binary"
 	"fmt"
 	"io"
 	"math"
 	"math/rand/v2"
 	"net/http"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -37,12 +37,43 @@ func (s story) mustPost(machine int, format string, args ...any) {
 	}
 }
 
-// scatter splits a table at the tokens of some of its partitions.
-func (s story) scatter(table, key string, random *rand.Rand, cuts int) {
+// scatter splits a table at or near the keys of some rows: behind their token, behind the key, or just before it. In a
+// table with shards, the key may be one of another shard.
+func (s topologyStory) scatter(table string, rows []pageRow, random *rand.Rand, cuts int) {
 	s.t.Helper()
-	tokens := s.must(consistency.All, fmt.Sprintf("SELECT token(%s) FROM check.%s", key, table))
-	random.Shuffle(len(tokens), func(i, j int) { tokens[i], tokens[j] = tokens[j], tokens[i] })
-	s.mustPost(1, "/v1/spans/check/%s/split?at=%s", table, strings.Join(tokens[:cuts], ","))
+	t, _ := s.node(1).MetadataState().Catalog.Table("check", table)
+	var at []string
+	for len(at) < cuts*t.Ordered.Shards {
+		r := pick(random, rows...)
+		key, _ := t.PartitionKeyOf([][]byte{[]byte(r.site), binary.BigEndian.AppendUint32(nil, uint32(r.n))}) // the types fit
+		cut := vnodes.Boundary{Token: t.Ordered.TokenIn(random.IntN(t.Ordered.Shards), key)}
+		if cut.Key = string(key[:pick(random, 0, len(key), len(key), len(key)-1)]); t.Ordered.MayEndAt(cut) {
+			at = append(at, cut.String())
+		}
+	}
+	s.mustPost(1, "/v1/spans/check/%s/split?at=%s", table, strings.Join(at, ","))
+}
+
+// behind returns the boundary behind the partition with some serialized values.
+func (s topologyStory) behind(table string, values ...[]byte) vnodes.Boundary {
+	t, _ := s.node(1).MetadataState().Catalog.Table("check", table)
+	key, err := t.PartitionKeyOf(values)
+	s.ok(err)
+	return vnodes.Boundary{Token: t.Token(key), Key: string(key)}
+}
+
+// replicasOf returns the machines that store a partition.
+func (s topologyStory) replicasOf(table string, token vnodes.Token, key []byte) (machines []int) {
+	st := s.node(1).MetadataState()
+	t, _ := st.Catalog.Table("check", table)
+	spans := t.Ordered.Spans
+	replicas := st.Ring.Place(st.Catalog.Keyspaces["check"].Replication).Replicas(spans[spans.Find(token, key)].At, nil)
+	for i := 1; i <= len(s.machines); i++ {
+		if slices.ContainsFunc(replicas.Old, func(n *vnodes.Node) bool { return n.Address == ip(i) }) {
+			machines = append(machines, i)
+		}
+	}
+	return machines
 }
 
 func (s topologyStory) spansOf(table string) vnodes.Spans {
@@ -86,7 +117,7 @@ func (s topologyStory) fillPages(random *rand.Rand, tables ...string) (rows []pa
 		}
 	}
 	for _, table := range tables {
-		s.scatter(table, "site, n", random, 12)
+		s.scatter(table, rows, random, 16)
 	}
 	for down := 2; down <= 3; down++ {
 		s.kill(down)
@@ -313,20 +344,20 @@ func TestStalledSpanMoveIsCancelled(t *testing.T) {
 	})
 }
 
-// A table that grows is split and spread with no operator, and its spans merge once it is empty.
+// A table that grows, here with keys of one token, is split and spread with no operator, and its spans merge once it is empty.
 func TestSpansFollowTheSize(t *testing.T) {
 	const nodes, rows, spanSize = 4, 400, 1 << 20
 	tellTopology(t, "dc1 dc1 dc1 dc1", 0, "'dc1': 1", func(s topologyStory) {
 		for i := 1; i <= nodes; i++ {
 			s.start(i, func(c *config.Config) { c.SpanSize, c.SpanBalanceInterval = spanSize, config.Duration(10*time.Second) })
 		}
-		s.play("CREATE TABLE check.o (k bigint PRIMARY KEY, v blob) WITH ordered = true")
+		s.play("CREATE TABLE check.o (k text PRIMARY KEY, v blob) WITH ordered = true")
 		random, value := rand.NewChaCha8([32]byte{}), make([]byte, 8<<10)
 		var want []string
 		for k := range rows {
 			_, _ = random.Read(value) // it never fails
-			s.must(consistency.One, fmt.Sprintf("INSERT INTO check.o (k, v) VALUES (%d, 0x%x)", k*k*k, value))
-			want = append(want, strconv.Itoa(k*k*k))
+			want = append(want, fmt.Sprintf("https://example.org/%09d", k*k*k))
+			s.must(consistency.One, fmt.Sprintf("INSERT INTO check.o (k, v) VALUES ('%s', 0x%x)", want[k], value))
 		}
 		for range 4 {
 			for i := 1; i <= nodes; i++ {
@@ -337,8 +368,9 @@ func TestSpansFollowTheSize(t *testing.T) {
 		s.await(quietBound, "quiet", s.unquiet)
 		st, held := s.node(1).MetadataState(), map[string]float64{}
 		ring, spans := st.Ring.Place(st.Catalog.Keyspaces["check"].Replication), s.spansOf("o")
-		for k := range rows {
-			held[ring.Replicas(spans[spans.Find(vnodes.Token(k*k*k))].At).Old[0].Address]++
+		for _, k := range want {
+			at := s.behind("o", []byte(k))
+			held[ip(s.replicasOf("o", at.Token, []byte(at.Key))[0])]++
 		}
 		for _, m := range st.Members {
 			share := 0.0
@@ -358,26 +390,48 @@ func TestSpansFollowTheSize(t *testing.T) {
 	})
 }
 
-// Keys with one long prefix have one token. They are repaired, moved as a whole, and read like any others.
+// Keys with one long prefix have one token. Spans among them are repaired, moved, indexed and searched like any others.
 func TestKeysWithOneToken(t *testing.T) {
-	const rows, batch = 600, 50
-	tellTopology(t, "dc1 dc1 dc1 dc1", 0, "'dc1': 3", func(s topologyStory) {
+	const rows, batch, prefix = 600, 50, "https://example.org/"
+	tellTopology(t, "dc1 dc1 dc1 dc1 dc1", 0, "'dc1': 3", func(s topologyStory) {
 		s.start(1, func(c *config.Config) { c.MaxHintsSizePerHost = 1 })
-		s.play("CREATE TABLE check.o (k text PRIMARY KEY) WITH ordered = true")
-		const move = "/v1/spans/check/o/move?after=%d&through=%d&to=%s"
-		s.mustPost(1, move, math.MinInt64, math.MaxInt64, ip(2))
-		time.Sleep(aMove)
-		var want []string
+		s.play(`
+			CREATE TABLE check.o (k text PRIMARY KEY, v int, e vector<float, 2>) WITH ordered = true
+			CREATE INDEX ON check.o (v) USING 'sai'`)
+		split := func(every int) {
+			var at []string
+			for i := every; i < rows; i += every {
+				at = append(at, s.behind("o", fmt.Appendf(nil, "%s%03d", prefix, i)).String())
+			}
+			s.mustPost(1, "/v1/spans/check/o/split?at=%s", strings.Join(at, ","))
+			time.Sleep(aMove)
+		}
+		var want, sevens []string
 		write := func(every int) {
 			for from := 0; from < rows; from += batch {
 				cql := "BEGIN UNLOGGED BATCH"
 				for i := from; i < from+batch; i += every {
-					want = append(want, fmt.Sprintf("https://example.org/%03d/%d", i, every))
-					cql += fmt.Sprintf(" INSERT INTO check.o (k) VALUES ('%s');", want[len(want)-1])
+					k := fmt.Sprintf("%s%03d/%d", prefix, i, every)
+					cql += fmt.Sprintf(" INSERT INTO check.o (k, v, e) VALUES ('%s', %d, [%d, 100]);", k, i%100, i*every)
+					if want = append(want, k); i%100 == 7 {
+						sevens = append(sevens, k)
+					}
 				}
 				s.must(consistency.Quorum, cql+" APPLY BATCH")
 			}
 		}
+		wantThreeCopies := func(when string) {
+			copies := 0
+			for i := 1; i <= 5; i++ {
+				sum, err := s.node(i).Checksum(t.Context(), "check", "o")
+				s.ok(err)
+				copies += sum.Rows
+			}
+			if copies != 3*len(want) {
+				t.Errorf("%s, the nodes have %d copies of %d rows", when, copies, len(want))
+			}
+		}
+		split(110)
 		write(1)
 		s.kill(2)
 		write(17)
@@ -385,13 +439,16 @@ func TestKeysWithOneToken(t *testing.T) {
 		slices.Sort(want)
 		s.mustPost(1, "/v1/repair/check/o")
 		time.Sleep(aMove)
-		if sum, err := s.node(2).Checksum(t.Context(), "check", "o"); err != nil || sum.Rows != len(want) {
-			t.Errorf("after the repair, the replica has %+v, want %d rows: %v", sum, len(want), err)
+		wantThreeCopies("after the repair")
+		split(70)
+		wantThreeCopies("after the moves")
+		s.wantPaged("SELECT k FROM check.o WHERE k >= '"+prefix+"'", 100, want)
+		s.wantPaged("SELECT k FROM check.o WHERE v = 7", 2, sevens)
+		s.wantPaged("SELECT k FROM check.o WHERE v > 6 AND v < 8", 2, sevens)
+		s.wantPaged("SELECT k FROM check.o ORDER BY e ANN OF [70.2, 100] LIMIT 3", 0, []string{prefix + "070/1", prefix + "071/1", prefix + "069/1"})
+		s.wantPaged(chooseSQL+"SELECT count(*) FROM check.o", 0, []string{fmt.Sprint(len(want))})
+		if _, body := s.get(ip(1), "/v1/ring-plan"); !strings.Contains(body, `"from":"\"`+prefix+`140\""`) {
+			t.Errorf("the ring does not show where the spans begin: %s", body)
 		}
-		for to := 3; to <= 4; to++ {
-			s.mustPost(1, move, math.MinInt64, math.MaxInt64, ip(to))
-			time.Sleep(aMove)
-		}
-		s.wantPaged("SELECT k FROM check.o WHERE k >= 'https://example.org/'", 100, want)
 	})
 }

@@ -2,11 +2,11 @@ package sim
 
 import (
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 
 	"github.com/nodedb/nodedb/node/harness/sim/model"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 // orderedOptions are the values of the table option, by the argument of create-table.
@@ -38,17 +38,18 @@ func (r *productRun) moveSpan(s productStep) stepOutcome {
 		r.withdrawWish()
 		r.begin(s)
 		via := r.coordinator(s)
-		first, last := r.tokenOf(via, t, s.number("first")), r.tokenOf(via, t, s.number("last"))
-		first, last = min(first, last), max(first, last)
+		a, b := r.around(via, t, s.number("first"), s.text("ends") == "keys")
+		c, d := r.around(via, t, s.number("last"), s.text("ends") == "keys")
+		first, last := vnodes.Earlier(a, c), vnodes.Later(b, d)
 		owners := slices.DeleteFunc(r.joined(), func(i int) bool {
 			m := memberOf(r.metadata(via), i)
 			return m == nil || m.State.Moving() || len(m.Tokens) == 0
 		})
 		switch {
 		case r.moves.running || len(owners) == 0 || s.text("how") == "split": // a running change may take any node's tokens
-			r.admin(via, "POST /v1/spans/%s/%s/split?at=%d,%d", t.Keyspace, t.Name, first, last)
+			r.admin(via, "POST /v1/spans/%s/%s/split?at=%s,%s", t.Keyspace, t.Name, first, last)
 		default:
-			r.admin(via, "POST /v1/spans/%s/%s/move?after=%d&through=%d&to=%s", t.Keyspace, t.Name, first-1, last,
+			r.admin(via, "POST /v1/spans/%s/%s/move?after=%s&through=%s&to=%s", t.Keyspace, t.Name, first, last,
 				memberOf(r.metadata(via), chooseNode(s, "to", owners)).Address)
 		}
 		r.begun()
@@ -56,14 +57,21 @@ func (r *productRun) moveSpan(s productStep) stepOutcome {
 	})
 }
 
-// tokenOf returns the token that a partition has, or would have.
-func (r *productRun) tokenOf(via int, t *model.Table, p int) int64 {
+// around returns boundaries before and behind a partition. With keys, they cut the tokens of partitions in two.
+func (r *productRun) around(via int, t *model.Table, p int, keys bool) (before, behind vnodes.Boundary) {
 	table, ok := r.metadata(via).Catalog.Table(t.Keyspace, t.Name)
 	if !ok { // this node has not heard of it yet
-		return math.MaxInt64
+		return vnodes.FirstBoundary, vnodes.LastBoundary
 	}
 	key, _ := table.PartitionKeyOf([][]byte{{0, 0, 0, byte(p)}}) // it is an int
-	return int64(table.Token(key))
+	before, behind = vnodes.Boundary{Token: table.Token(key) - 1}, vnodes.Boundary{Token: table.Token(key)}
+	if !keys {
+		return before, behind
+	}
+	if p == 0 { // only its key has the same token without its last byte
+		before = vnodes.Boundary{Token: behind.Token, Key: string(key[:len(key)-1])}
+	}
+	return before, vnodes.Boundary{Token: behind.Token, Key: string(key)}
 }
 
 // checkKeyOrder reads a range of an ordered table's keys in both directions, and compares it with a scan of all rows.

@@ -147,10 +147,19 @@ func (m *shardMerge) page(limits *storage.ReadSpec) ([]byte, error) {
 }
 
 func (m *shardMerge) compare(a, b *shard) int {
+	order := bytes.Compare(a.head(), b.head())
 	if m.w.sel.Descending {
-		a, b = b, a
+		order = -order
 	}
-	return bytes.Compare(a.head(), b.head())
+	return cmp.Or(order, cmp.Compare(a.passedHead(), b.passedHead()))
+}
+
+// passedHead is 1 if the shard has nothing more of its head. A span may end at a key that another shard has.
+func (s *shard) passedHead() int {
+	if s.event == row.PageEnd && s.reader.Stop().Done {
+		return 1
+	}
+	return 0
 }
 
 func (s *shard) head() []byte {

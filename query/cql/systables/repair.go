@@ -1,6 +1,8 @@
 package systables
 
 import (
+	"fmt"
+	"hash/crc32"
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes"
@@ -19,6 +21,14 @@ type RangeAgreement struct {
 	TotalRows, TotalSent, TotalReceived int64     // of all
 }
 
+// rangeStart tells apart the ranges of an ordered table that begin in one token, without showing their keys.
+func rangeStart(r vnodes.Range) string {
+	if r.After == "" {
+		return tokenText(r.Start)
+	}
+	return fmt.Sprintf("%d/%08x", r.Start, crc32.ChecksumIEEE([]byte(r.After)))
+}
+
 func antiEntropyRows(e *emitter) error {
 	repairer, ok := e.src.(Repairer)
 	if !ok {
@@ -26,7 +36,7 @@ func antiEntropyRows(e *emitter) error {
 	}
 	for _, r := range repairer.AntiEntropy() {
 		f := fields{
-			"keyspace_name": text(r.Keyspace), "table_name": text(r.Table), "range_start": text(tokenText(r.Range.Start)), "range_end": text(tokenText(r.Range.End)),
+			"keyspace_name": text(r.Keyspace), "table_name": text(r.Table), "range_start": text(rangeStart(r.Range)), "range_end": text(tokenText(r.Range.End)),
 			"rows_differed": bigint(r.Rows), "partitions_differed": bigint(r.Partitions), "bytes_sent": bigint(r.Sent), "bytes_received": bigint(r.Received),
 			"total_rows_differed": bigint(r.TotalRows), "total_bytes_sent": bigint(r.TotalSent), "total_bytes_received": bigint(r.TotalReceived),
 		}

@@ -82,7 +82,7 @@ func (s *scan) quorumOf(t *task) *quorum {
 	view := s.Cluster.View()
 	place, replication := placement(view, s.node)
 	owners, end := place.Run(t.Range.Start)
-	if end < t.Range.End || owners.Moving() || !owners.Contains(s.Self) || s.terms.Level.IsSerial() {
+	if end < t.Range.End || owners == nil || owners.Moving() || !owners.Contains(s.Self) || s.terms.Level.IsSerial() {
 		return nil
 	}
 	tracker, err := consistency.NewRead(s.terms.Level, owners, replication, s.DC)

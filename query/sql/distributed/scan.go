@@ -299,7 +299,7 @@ func (s *scan) owners(t *task) []*vnodes.Node {
 		return nil
 	}
 	place, _ := placement(s.Cluster.View(), s.node)
-	list := slices.DeleteFunc(slices.Clone(place.Replicas(t.Range.End).Old), func(n *vnodes.Node) bool { return n.DC != s.DC })
+	list := slices.DeleteFunc(slices.Clone(place.Replicas(t.Range.End, nil).Old), func(n *vnodes.Node) bool { return n.DC != s.DC })
 	slices.SortFunc(list, func(a, b *vnodes.Node) int { return slices.Compare(a.ID[:], b.ID[:]) })
 	if t.nearby && slices.ContainsFunc(list, func(n *vnodes.Node) bool { return n.ID == s.Self }) {
 		return nil

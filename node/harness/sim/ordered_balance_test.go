@@ -1,0 +1,82 @@
+package sim
+
+import (
+	"flag"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/node/harness/history"
+)
+
+var skewed = flag.Bool("skewed", false, "run TestSkewedTableIsBalanced")
+
+// highestToMean returns the largest of some loads, as a multiple of their mean.
+func highestToMean(loads []float64) float64 {
+	highest, total := 0.0, 0.0
+	for _, load := range loads {
+		highest, total = max(highest, load), total+load
+	}
+	return highest * float64(len(loads)) / total
+}
+
+// All keys have one long prefix. Rows crowd at the low keys, and reads around another place. No request may fail while
+// the cluster spreads both.
+func TestSkewedTableIsBalanced(t *testing.T) {
+	if !*skewed {
+		t.Skip("it takes a minute: run it with -skewed")
+	}
+	const nodes, rows, readsPerSecond = 12, 6000, 250
+	tellTopology(t, strings.TrimSpace(strings.Repeat("dc1 ", nodes)), 0, "'dc1': 3", func(s topologyStory) {
+		for i := 1; i <= nodes; i++ {
+			s.start(i, func(c *config.Config) { c.SpanSize, c.SpanBalanceInterval = 4<<20, config.Duration(15*time.Second) })
+		}
+		s.play("CREATE TABLE check.o (k text PRIMARY KEY, v blob) WITH ordered = true")
+		bytes, value := rand.NewChaCha8([32]byte{}), make([]byte, 4<<10)
+		random := rand.New(bytes)
+		keyAt := func(x float64) string {
+			return fmt.Sprintf("https://example.org/users/%020d", uint64(math.Pow(x, 6)*1e18))
+		}
+		for i := range rows {
+			_, _ = bytes.Read(value) // it never fails
+			s.must(consistency.Quorum, fmt.Sprintf("INSERT INTO check.o (k, v) VALUES ('%s', 0x%x)", keyAt(float64(i+100)/rows), value))
+		}
+		table, _ := s.node(1).MetadataState().Catalog.Table("check", "o")
+		requests := make([]float64, nodes)
+		for range 12 {
+			clear(requests)
+			for i := 1; i <= nodes; i++ {
+				s.mustPost(i, "/v1/flush")
+			}
+			for i := range 20 * readsPerSecond {
+				k := keyAt(float64(int(rows*0.7+random.NormFloat64()*rows/20)) / rows)
+				statement := &history.Statement{Level: consistency.Quorum, CQL: fmt.Sprintf("SELECT k FROM check.o WHERE k = '%s'", k)}
+				if r := s.clients()[i%nodes].Run(t.Context(), statement); r.Err != nil || len(r.Rows) != 1 {
+					t.Fatalf("%s: %v, %v", statement.CQL, r.Rows, r.Err)
+				}
+				key, _ := table.PartitionKeyOf([][]byte{[]byte(k)}) // it is text
+				for _, replica := range s.replicasOf("o", table.Token(key), key) {
+					requests[replica-1]++
+				}
+				time.Sleep(time.Second / readsPerSecond)
+			}
+		}
+		s.await(quietBound, "quiet", s.unquiet)
+		time.Sleep(5 * time.Second) // former replicas clean up
+		held := make([]float64, nodes)
+		for i := range held {
+			sum, err := s.node(i+1).Checksum(t.Context(), "check", "o")
+			s.ok(err)
+			held[i] = float64(sum.Rows)
+		}
+		t.Logf("%d spans: %.2f times the mean of bytes, and %.2f of requests", len(s.spansOf("o")), highestToMean(held), highestToMean(requests))
+		if highestToMean(held) > 1.25 || highestToMean(requests) > 1.25 {
+			t.Errorf("the nodes hold %v rows, and were replicas for %v reads", held, requests)
+		}
+	})
+}
