@@ -114,10 +114,16 @@ func TestWhoMayUseHTTP(t *testing.T) {
 	defer func() { _ = c.Close() }()
 	for _, statement := range []string{
 		"CREATE ROLE ann WITH PASSWORD = 'ann' AND LOGIN = true", "CREATE ROLE bob WITH PASSWORD = 'bob' AND LOGIN = true",
-		"GRANT ALL ON ALL KEYSPACES TO bob",
+		"GRANT ALL ON ALL KEYSPACES TO bob", "CREATE SCHEMA o", "CREATE TABLE o.t (k bigint PRIMARY KEY) WITH ordered = true",
 	} {
 		if _, err := c.Query(t.Context(), statement, nil); err != nil {
 			t.Fatal(err)
+		}
+	}
+	ask(http.MethodPost, "/v1/spans/o/t/split?at=424242", "admin", password)
+	for role, reads := range map[string]bool{"ann": false, "bob": true} {
+		if _, plan := ask(http.MethodGet, "/v1/ring-plan", role, role); strings.Contains(string(plan), "42424") != reads {
+			t.Errorf("%s, who may read the table: %t, sees its spans as %s", role, reads, plan)
 		}
 	}
 	_, body := ask(http.MethodGet, "/openapi.json", "ann", "ann")

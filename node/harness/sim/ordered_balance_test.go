@@ -56,7 +56,7 @@ func TestSkewedTableIsBalanced(t *testing.T) {
 			for i := range 20 * readsPerSecond {
 				k := keyAt(float64(int(rows*0.7+random.NormFloat64()*rows/20)) / rows)
 				statement := &history.Statement{Level: consistency.Quorum, CQL: fmt.Sprintf("SELECT k FROM check.o WHERE k = '%s'", k)}
-				if r := s.clients()[i%nodes].Run(t.Context(), statement); r.Err != nil || len(r.Rows) != 1 {
+				if r := s.clients()[i%nodes].Run(s.t.Context(), statement); r.Err != nil || len(r.Rows) != 1 {
 					t.Fatalf("%s: %v, %v", statement.CQL, r.Rows, r.Err)
 				}
 				key, _ := table.PartitionKeyOf([][]byte{[]byte(k)}) // it is text
@@ -70,7 +70,7 @@ func TestSkewedTableIsBalanced(t *testing.T) {
 		time.Sleep(5 * time.Second) // former replicas clean up
 		held := make([]float64, nodes)
 		for i := range held {
-			sum, err := s.node(i+1).Checksum(t.Context(), "check", "o")
+			sum, err := s.node(i+1).Checksum(s.t.Context(), "check", "o")
 			s.ok(err)
 			held[i] = float64(sum.Rows)
 		}

@@ -397,7 +397,8 @@ func TestKeysWithOneToken(t *testing.T) {
 		s.start(1, func(c *config.Config) { c.MaxHintsSizePerHost = 1 })
 		s.play(`
 			CREATE TABLE check.o (k text PRIMARY KEY, v int, e vector<float, 2>) WITH ordered = true
-			CREATE INDEX ON check.o (v) USING 'sai'`)
+			CREATE INDEX ON check.o (v) USING 'sai'
+			CREATE INDEX ON check.o (e) USING 'sai'`)
 		split := func(every int) {
 			var at []string
 			for i := every; i < rows; i += every {
