@@ -1,6 +1,7 @@
 package sql_test
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -9,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -222,8 +224,9 @@ func TestAlterTableBesideWriters(t *testing.T) {
 	for _, table := range []string{"t", "log"} {
 		c.must("INSERT INTO s.%s (k) SELECT n FROM generate_series(1, %d) n", table, rows)
 	}
-	// beside runs a statement while write is called with 1, 2, …, and returns the numbers whose write succeeded.
-	beside := func(statement string, write func(n int) string) (done []int) {
+	// beside runs a statement while write is called with 1, 2, …. It returns the numbers whose write succeeded, and those
+	// whose write timed out, as it may when it contends with the statement.
+	beside := func(statement string, write func(n int) string) (done, unknown []int) {
 		var writer sync.WaitGroup
 		ended := make(chan struct{})
 		writer.Go(func() {
@@ -235,6 +238,8 @@ func TestAlterTableBesideWriters(t *testing.T) {
 				}
 				if _, err := other.page(write(n), nil); err == nil {
 					done = append(done, n)
+				} else if e, ok := errors.AsType[*wire.Error](err); ok && (e.Code == wire.CodeWriteTimeout || e.Code == wire.CodeCASUnknown) {
+					unknown = append(unknown, n)
 				}
 			}
 		})
@@ -243,12 +248,16 @@ func TestAlterTableBesideWriters(t *testing.T) {
 		if writer.Wait(); err != nil {
 			t.Fatalf("%s: %v", statement, err)
 		}
-		return done
+		return done, unknown
 	}
 
-	deleted := beside("ALTER TABLE s.t ADD COLUMN v int DEFAULT 7 NOT NULL", func(n int) string {
+	deleted, unknown := beside("ALTER TABLE s.t ADD COLUMN v int DEFAULT 7 NOT NULL", func(n int) string {
 		return fmt.Sprint("DELETE FROM s.t WHERE k = ", n)
 	})
+	for _, n := range unknown { // a second delete decides it
+		c.must("DELETE FROM s.t WHERE k = %d", n)
+		deleted = append(deleted, n)
+	}
 	left := rows
 	for _, n := range deleted {
 		if n <= rows {
@@ -257,7 +266,7 @@ func TestAlterTableBesideWriters(t *testing.T) {
 	}
 	c.gives("SELECT count(*), count(v) FROM s.t x", fmt.Sprintf("%d | %[1]d", left))
 
-	inserted := beside("ALTER TABLE s.log ADD PRIMARY KEY (k)", func(n int) string {
+	inserted, _ := beside("ALTER TABLE s.log ADD PRIMARY KEY (k)", func(n int) string {
 		return fmt.Sprintf("INSERT INTO s.log (k) VALUES (%d)", rows+n)
 	})
 	for _, n := range append(inserted, 0) {
