@@ -173,6 +173,9 @@ func (c *cluster) ProposeSchema(ctx context.Context, ch *schema.Change) (*metalo
 		older := *ch
 		older.Role.Hash, ch = new(schema.BcryptOf(*ch.Role.Hash)), &older
 	}
+	if ch.More.Spans != nil {
+		return c.log.Propose(ctx, &metalog.Entry{Kind: metalog.EntryMove, Change: ch.Append(nil)})
+	}
 	ch = c.withLogChange(ctx, ch)
 	inPlace := &metalog.Entry{Kind: metalog.EntrySchema, Change: ch.Append(nil)}
 	if ch.Op != schema.AlterKeyspace {

@@ -130,8 +130,8 @@ func TestWhoMayUseHTTP(t *testing.T) {
 	var doc struct {
 		Paths map[string]map[string]struct{ OperationID string }
 	}
-	if err := json.Unmarshal(body, &doc); err != nil {
-		t.Fatal(err)
+	if err := json.Unmarshal(body, &doc); err != nil || len(doc.Paths) == 0 {
+		t.Fatalf("%s: %v", body, err)
 	}
 	seen := map[string]bool{}
 	for path, methods := range doc.Paths {

@@ -12,6 +12,7 @@ import (
 // partitions of Token up to Key, which need not exist. Without a Key, it lies behind all partitions of Token.
 //
 // Only the spans of ordered tables have keys in their boundaries, because only there many partitions share a token.
+// The field names are stored.
 type Boundary struct {
 	Token Token
 	Key   string

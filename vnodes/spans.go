@@ -76,6 +76,21 @@ func (s Spans) Move(r Range, to Token) (moved Spans) {
 	return moved
 }
 
+// Split returns the spans that also end at some ascending boundaries. Of a span that is cut, the first part stays where
+// it is, and each other part is moving to the position that next returns.
+func (s Spans) Split(cuts []Boundary, next func() Token) (split Spans) {
+	for _, span := range s {
+		to := span.To
+		for ; len(cuts) > 0 && !span.Upper().Less(cuts[0]); cuts = cuts[1:] {
+			if cuts[0] != span.Upper() && cuts[0] != FirstBoundary {
+				split, to = split.add(cuts[0], span.At, to), next()
+			}
+		}
+		split = split.add(span.Upper(), span.At, to)
+	}
+	return split
+}
+
 // Settled returns the spans once all have moved.
 func (s Spans) Settled() (settled Spans) {
 	for _, span := range s {

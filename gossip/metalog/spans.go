@@ -12,7 +12,7 @@ func SpanEntry(t *schema.Table, change schema.SpanChange) *Entry {
 
 // moveSpans completes next, which has a new ring epoch. That epoch fences the requests that went by the former spans.
 func moveSpans(s, next *State, ch *schema.Change) (_ *State, err error) {
-	if ring := ch.More.Spans.Ring; ring != s.RingEpoch {
+	if ring := ch.More.Spans.Ring; ring != 0 && ring != s.RingEpoch {
 		return nil, invalid("the spans were chosen for the ring of epoch %d, which is now at epoch %d", ring, s.RingEpoch)
 	}
 	if next.Catalog, err = s.Catalog.MoveSpans(ch, s.Epoch+1); err != nil {

@@ -142,9 +142,9 @@ func (a *API) ownRanges(r *http.Request) (t *schema.Table, ranges []vnodes.Range
 
 func (a *API) replicaRanges(r *http.Request) (answer api.OwnedRanges, err error) {
 	_, ranges, err := a.ownRanges(r)
-	answer.Ranges = []api.Range{}
+	answer.Ranges = []api.KeyRange{}
 	for _, span := range ranges {
-		answer.Ranges = append(answer.Ranges, api.RangeOf(span))
+		answer.Ranges = append(answer.Ranges, api.KeyRangeOf(span))
 	}
 	return answer, err
 }

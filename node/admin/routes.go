@@ -72,8 +72,8 @@ func (a *API) operatorRoutes() []httpapi.Extra {
 			"The keys from after=END to through=END go to the node to=ADDRESS and to the nodes after it on the ring. "+
 				"END is a token, or TOKEN:KEY as /v1/ring-plan lists it.", a.moveSpan),
 		jsonRoute(http.MethodPost, "/v1/spans/{keyspace}/{table}/split", "splitSpans", "Split an ordered table, and spread its spans over the ring",
-			"The query parameter at=END,END, or the array at in a JSON body, lists where the spans end. "+
-				"These spans replace the table's.", a.splitSpans),
+			"The query parameter at=END,END, or the array at in a JSON body, lists where further spans end. "+
+				"ALTER TABLE … SPLIT AT VALUES does the same by keys.", a.splitSpans),
 		forEverybody(jsonRoute(http.MethodGet, "/v1/endpoints/{keyspace}/{table}", "endpoints", "List the replicas of a partition", "The query parameter key=VALUE is the partition key, with colons between its columns.", a.endpoints)),
 		jsonRoute(http.MethodGet, "/v1/tablespaces", "tablespaces", "Show the tablespaces of all nodes", "", a.tablespaces),
 		jsonRoute(http.MethodGet, "/v1/doctor", "doctor", "Check the cluster and its machines for problems, and suggest fixes", "", a.diagnose),

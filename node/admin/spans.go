@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"math"
 	"net/http"
 	"slices"
 	"strings"
@@ -20,8 +19,6 @@ import (
 )
 
 const (
-	// spanAttempts bounds how often moves are proposed, if other changes of the ring come first.
-	spanAttempts = 5
 	// maxSplitRequest bounds an api.SplitRequest.
 	maxSplitRequest = schema.MaxSpans * (2*vnodes.MaxSpanKey + 32)
 	// splitWait is how long a split waits for its moves, which takes a few seconds in an empty table.
@@ -31,7 +28,7 @@ const (
 // moveSpan answers POST /v1/spans/{keyspace}/{table}/move.
 func (a *API) moveSpan(r *http.Request) (*api.RingPlan, error) {
 	query := r.URL.Query()
-	span, err := api.Range{After: query.Get("after"), Through: query.Get("through")}.Parse()
+	span, err := api.KeyRange{After: query.Get("after"), Through: query.Get("through")}.Parse()
 	if err != nil {
 		return nil, wire.Errorf(wire.CodeInvalid, "invalid after and through: %v", err)
 	}
@@ -42,7 +39,7 @@ func (a *API) moveSpan(r *http.Request) (*api.RingPlan, error) {
 	if i < 0 {
 		return nil, wire.Errorf(wire.CodeInvalid, "to must be the address of a node that owns tokens, not %q", query.Get("to"))
 	}
-	err = a.proposeSpans(r, []schema.SpanMove{{Range: span, To: members[i].Tokens[0]}})
+	err = a.proposeSpans(r, schema.SpanChange{Moves: []schema.SpanMove{{Range: span, To: members[i].Tokens[0]}}})
 	return a.Topology.Plan(), err
 }
 
@@ -52,16 +49,7 @@ func (a *API) splitSpans(r *http.Request) (*api.RingPlan, error) {
 	if err != nil {
 		return nil, wire.Errorf(wire.CodeInvalid, "invalid at: %v", err)
 	}
-	cuts = append(cuts, vnodes.FirstBoundary, vnodes.LastBoundary)
-	slices.SortFunc(cuts, vnodes.Boundary.Compare)
-	cuts = slices.Compact(cuts)
-	var moves []schema.SpanMove
-	at := vnodes.PartitionToken([]byte(r.URL.Path))
-	for i, end := range cuts[1:] {
-		moves = append(moves, schema.SpanMove{Range: vnodes.RangeBetween(cuts[i], end), To: at})
-		at += vnodes.Token(math.MaxUint64 / uint64(len(cuts)-1))
-	}
-	if err := a.proposeSpans(r, moves); err != nil {
+	if err := a.proposeSpans(r, schema.SpanChange{Split: cuts}); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), splitWait)
@@ -114,29 +102,23 @@ func (a *API) withoutKeys(plan *api.RingPlan, role string) *api.RingPlan {
 }
 
 // proposeSpans begins moves in the table that a request names.
-func (a *API) proposeSpans(r *http.Request, moves []schema.SpanMove) (err error) {
+func (a *API) proposeSpans(r *http.Request, change schema.SpanChange) error {
 	ctx, cancel := context.WithTimeout(r.Context(), removeTimeout)
 	defer cancel()
+	if err := a.Log.CatchUp(ctx); err != nil {
+		return err
+	}
 	name := r.PathValue("keyspace") + "." + r.PathValue("table")
-	for range spanAttempts {
-		if err := a.Log.CatchUp(ctx); err != nil {
-			return err
-		}
-		st := a.Log.State()
-		t, ok := st.Catalog.Table(r.PathValue("keyspace"), r.PathValue("table"))
-		if !ok {
-			return fmt.Errorf("%s: %w", name, schema.ErrNoTable)
-		}
-		if t.Ordered == nil {
-			return wire.Errorf(wire.CodeInvalid, "%s is not an ordered table, so it has no spans", name)
-		}
-		_, _, err = a.Log.Propose(ctx, metalog.SpanEntry(t, schema.SpanChange{Ring: st.RingEpoch, Moves: moves}))
-		if errors.Is(err, schema.ErrInvalid) {
-			return wire.Errorf(wire.CodeInvalid, "%v", err)
-		}
-		if !errors.Is(err, metalog.ErrInvalid) {
-			break
-		}
+	t, ok := a.Log.State().Catalog.Table(r.PathValue("keyspace"), r.PathValue("table"))
+	if !ok {
+		return fmt.Errorf("%s: %w", name, schema.ErrNoTable)
+	}
+	if t.Ordered == nil {
+		return wire.Errorf(wire.CodeInvalid, "%s is not an ordered table, so it has no spans", name)
+	}
+	_, _, err := a.Log.Propose(ctx, metalog.SpanEntry(t, change))
+	if errors.Is(err, schema.ErrInvalid) {
+		return wire.Errorf(wire.CodeInvalid, "%v", err)
 	}
 	return err
 }

@@ -90,7 +90,7 @@ func (r *replicaAudit) path() string {
 
 // pages is the pageSource of the replica.
 func (r *replicaAudit) pages(ctx context.Context, span vnodes.Range, after *row.Position, oneRow bool) ([]byte, error) {
-	ask := api.RowsRequest{Storage: uint32(r.table.Storage), Range: api.RangeOf(span), OneRow: oneRow}
+	ask := api.RowsRequest{Storage: uint32(r.table.Storage), Range: api.KeyRangeOf(span), OneRow: oneRow}
 	if after != nil {
 		ask.After = after.Append(nil)
 	}

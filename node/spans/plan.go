@@ -60,7 +60,7 @@ type planner struct {
 	spans vnodes.Spans
 	sums  []weight // sums[i] is the weight of points[:i]
 	index map[vnodes.HostID]int
-	share []float64 // by node: the fraction of the ring that it is a replica of
+	share []float64 // by node: the fraction of the table that it should be a replica of, by its weight
 	load  []weight  // by node
 }
 
@@ -101,13 +101,19 @@ func newPlanner(s survey) *planner {
 	for i, one := range p.points {
 		p.sums = append(p.sums, p.sums[i].plus(one.weight))
 	}
+	var nodes []*vnodes.Node
+	copies, tokens := map[string]float64{}, map[string]float64{} // by datacenter
 	for _, r := range s.ring.Ranges() {
 		for _, n := range r.Replicas.Old {
 			if _, known := p.index[n.ID]; !known {
-				p.index[n.ID], p.share = len(p.share), append(p.share, 0)
+				p.index[n.ID], nodes = len(nodes), append(nodes, n)
+				tokens[n.DC] += float64(len(n.Tokens))
 			}
-			p.share[p.index[n.ID]] += r.Range.Share()
+			copies[n.DC] += r.Range.Share()
 		}
+	}
+	for _, n := range nodes {
+		p.share = append(p.share, min(1, copies[n.DC]*float64(len(n.Tokens))/tokens[n.DC]))
 	}
 	p.load = make([]weight, len(p.share))
 	for i, span := range p.spans {

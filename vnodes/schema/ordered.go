@@ -251,9 +251,10 @@ func (c *Catalog) OrderedTables() (list []*Table) {
 // metadata log applies as a change of the ring. The field names are stored.
 type SpanChange struct {
 	Table  [16]byte // the table's id
-	Ring   uint64   // the epoch of the ring for which the moves were chosen; under another ring they are refused
+	Ring   uint64   // the epoch of the ring for which the moves were chosen; under another ring they are refused. 0: any
 	Moves  []SpanMove
-	Cancel bool // all spans stay where they are, in the place of Moves
+	Split  []vnodes.Boundary `msgpack:",omitempty"` // where further spans end; they are spread over the ring
+	Cancel bool              // all spans stay where they are, in the place of Moves
 }
 
 // SpanMove sends a range to a position of the ring.
@@ -261,6 +262,8 @@ type SpanMove struct {
 	Range vnodes.Range
 	To    vnodes.Token
 }
+
+const badSpanEnd = "A span can end only at a key that has its token, and at most %d bytes"
 
 // MoveSpans returns the catalog after a change with More.Spans. The table keeps its epoch, because statements do not
 // depend on its spans.
@@ -275,12 +278,21 @@ func (c *Catalog) MoveSpans(ch *Change, epoch uint64) (*Catalog, error) {
 		if r := m.Range; r.Start >= r.End || !r.Lower().Less(r.Upper()) {
 			return nil, invalid("The range (%s, %s] is empty", r.Lower(), r.Upper())
 		} else if !t.Ordered.MayEndAt(r.Lower()) || !t.Ordered.MayEndAt(r.Upper()) {
-			return nil, invalid("A span can end only at a key that has its token, and at most %d bytes", vnodes.MaxSpanKey)
+			return nil, invalid(badSpanEnd, vnodes.MaxSpanKey)
 		}
 		if spans = spans.Move(m.Range, m.To); len(spans) > 2*MaxSpans {
 			break
 		}
 	}
+	if i := slices.IndexFunc(change.Split, func(b vnodes.Boundary) bool { return !t.Ordered.MayEndAt(b) }); i >= 0 {
+		return nil, invalid(badSpanEnd, vnodes.MaxSpanKey)
+	}
+	cuts := slices.Compact(slices.SortedFunc(slices.Values(change.Split), vnodes.Boundary.Compare))
+	at := vnodes.PartitionToken(binary.BigEndian.AppendUint64(t.ID[:len(t.ID):len(t.ID)], epoch))
+	spans = spans.Split(cuts, func() vnodes.Token {
+		at += vnodes.Token(math.MaxUint64 / uint64(len(cuts)))
+		return at
+	})
 	if change.Cancel {
 		spans = spans.Cancelled()
 	}

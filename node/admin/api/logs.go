@@ -45,20 +45,20 @@ type ReplicaRows struct {
 
 // OwnedRanges are the token ranges of a table of which a node has all rows.
 type OwnedRanges struct {
-	Ranges []Range `json:"ranges"`
+	Ranges []KeyRange `json:"ranges"`
 }
 
-// Range is a range of a table's partitions. Its ends are tokens, and in an ordered table they may be TOKEN:KEY.
-type Range struct {
+// KeyRange is a range of a table's partitions. Its ends are tokens, and in an ordered table they may be TOKEN:KEY.
+type KeyRange struct {
 	After   string `json:"after"`
 	Through string `json:"through"`
 }
 
-// RangeOf returns the text of a range that does not wrap.
-func RangeOf(r vnodes.Range) Range { return Range{r.Lower().String(), r.Upper().String()} }
+// KeyRangeOf returns the text of a range that does not wrap.
+func KeyRangeOf(r vnodes.Range) KeyRange { return KeyRange{r.Lower().String(), r.Upper().String()} }
 
 // Parse returns the range, which must not be empty.
-func (r Range) Parse() (vnodes.Range, error) {
+func (r KeyRange) Parse() (vnodes.Range, error) {
 	lower, errLower := vnodes.ParseBoundary(r.After)
 	upper, errUpper := vnodes.ParseBoundary(r.Through)
 	if err := cmp.Or(errLower, errUpper); err != nil {
@@ -72,10 +72,10 @@ func (r Range) Parse() (vnodes.Range, error) {
 
 // RowsRequest asks for a page of ReplicaRows.
 type RowsRequest struct {
-	Storage uint32 `json:"storage"`
-	Range   Range  `json:"range"`
-	After   []byte `json:"after,omitempty"` // a row.Position
-	OneRow  bool   `json:"one_row,omitempty"`
+	Storage uint32   `json:"storage"`
+	Range   KeyRange `json:"range"`
+	After   []byte   `json:"after,omitempty"` // a row.Position
+	OneRow  bool     `json:"one_row,omitempty"`
 }
 
 // Spec returns the read that the request asks for, at a time in Unix seconds.

@@ -31,7 +31,7 @@ func TestSkewedTableIsBalanced(t *testing.T) {
 	if !*skewed {
 		t.Skip("it takes a minute: run it with -skewed")
 	}
-	const nodes, rows, readsPerSecond = 12, 6000, 250
+	const nodes, rows, readsPerSecond = 12, 4000, 220
 	tellTopology(t, strings.TrimSpace(strings.Repeat("dc1 ", nodes)), 0, "'dc1': 3", func(s topologyStory) {
 		for i := 1; i <= nodes; i++ {
 			s.start(i, func(c *config.Config) { c.SpanSize, c.SpanBalanceInterval = 4<<20, config.Duration(15*time.Second) })
@@ -47,8 +47,8 @@ func TestSkewedTableIsBalanced(t *testing.T) {
 			s.must(consistency.Quorum, fmt.Sprintf("INSERT INTO check.o (k, v) VALUES ('%s', 0x%x)", keyAt(float64(i+100)/rows), value))
 		}
 		table, _ := s.node(1).MetadataState().Catalog.Table("check", "o")
-		requests := make([]float64, nodes)
-		for range 12 {
+		requests, clients := make([]float64, nodes), s.clients()
+		for round := range 8 {
 			clear(requests)
 			for i := 1; i <= nodes; i++ {
 				s.mustPost(i, "/v1/flush")
@@ -56,7 +56,7 @@ func TestSkewedTableIsBalanced(t *testing.T) {
 			for i := range 20 * readsPerSecond {
 				k := keyAt(float64(int(rows*0.7+random.NormFloat64()*rows/20)) / rows)
 				statement := &history.Statement{Level: consistency.Quorum, CQL: fmt.Sprintf("SELECT k FROM check.o WHERE k = '%s'", k)}
-				if r := s.clients()[i%nodes].Run(s.t.Context(), statement); r.Err != nil || len(r.Rows) != 1 {
+				if r := clients[i%nodes].Run(s.t.Context(), statement); r.Err != nil || len(r.Rows) != 1 {
 					t.Fatalf("%s: %v, %v", statement.CQL, r.Rows, r.Err)
 				}
 				key, _ := table.PartitionKeyOf([][]byte{[]byte(k)}) // it is text
@@ -65,6 +65,7 @@ func TestSkewedTableIsBalanced(t *testing.T) {
 				}
 				time.Sleep(time.Second / readsPerSecond)
 			}
+			t.Logf("round %d: %d spans, %.2f times the mean of requests", round, len(s.spansOf("o")), highestToMean(requests))
 		}
 		s.await(quietBound, "quiet", s.unquiet)
 		time.Sleep(5 * time.Second) // former replicas clean up

@@ -297,6 +297,11 @@ func TestOrderedStatements(t *testing.T) {
 			DELETE FROM check.o WHERE k > 1 !! partition key
 			DELETE FROM check.o WHERE (k) > (1) !! can only select a range of keys
 			SELECT k FROM check.h WHERE k > 1 !! Only EQ and IN
+			ALTER TABLE check.h SPLIT AT VALUES (1) !! is not ordered
+			ALTER TABLE check.o SPLIT AT VALUES (1, 2) !! has 1 columns, but this key has 2 values
+			ALTER TABLE check.o SPLIT AT VALUES (null) !! null
+			ALTER TABLE check.none SPLIT AT VALUES (1) !! none
+			ALTER TABLE IF EXISTS check.none SPLIT AT VALUES (1)
 			ALTER TABLE check.o WITH ordered = false !! only in CREATE TABLE
 			ALTER TABLE check.h WITH ordered = true !! only in CREATE TABLE
 			ALTER TABLE check.o WITH history = '1h' !! History is not supported on ordered tables
@@ -367,18 +372,14 @@ func TestSpansFollowTheSize(t *testing.T) {
 		}
 		s.await(quietBound, "quiet", s.unquiet)
 		st, held := s.node(1).MetadataState(), map[string]float64{}
-		ring, spans := st.Ring.Place(st.Catalog.Keyspaces["check"].Replication), s.spansOf("o")
+		spans := s.spansOf("o")
 		for _, k := range want {
 			at := s.behind("o", []byte(k))
 			held[ip(s.replicasOf("o", at.Token, []byte(at.Key))[0])]++
 		}
 		for _, m := range st.Members {
-			share := 0.0
-			for _, r := range ring.Owned(m.ID) {
-				share += r.Share()
-			}
-			if held[m.Address] > 1.25*share*rows {
-				t.Errorf("%s owns %.2f of the ring, and holds %v of %d rows in the spans %v", m.Address, share, held[m.Address], rows, spans)
+			if held[m.Address] > 1.25*rows/nodes {
+				t.Errorf("%s holds %v of %d rows in the spans %v", m.Address, held[m.Address], rows, spans)
 			}
 		}
 		s.wantPaged("SELECT k FROM check.o", 50, want)
@@ -402,9 +403,9 @@ func TestKeysWithOneToken(t *testing.T) {
 		split := func(every int) {
 			var at []string
 			for i := every; i < rows; i += every {
-				at = append(at, s.behind("o", fmt.Appendf(nil, "%s%03d", prefix, i)).String())
+				at = append(at, fmt.Sprintf("('%s%03d')", prefix, i))
 			}
-			s.mustPost(1, "/v1/spans/check/o/split?at=%s", strings.Join(at, ","))
+			s.play("ALTER TABLE check.o SPLIT AT VALUES " + strings.Join(at, ", "))
 			time.Sleep(aMove)
 		}
 		var want, sevens []string

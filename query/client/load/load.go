@@ -95,6 +95,7 @@ type Options struct {
 	Bytes       int          // of rows in flight; default DefaultBytes
 	Attempts    int          // of one request; default DefaultAttempts
 	BatchRows   int          // default DefaultBatchRows; 1: no batches
+	SplitFrom   int64        // bytes of a file, from which an empty ordered table is split first; default DefaultSplitFrom
 	Consistency uint16       // default LOCAL_QUORUM
 	Connect     wire.ClientOptions
 	Dial        func(ctx context.Context, addr string, o wire.ClientOptions) (Conn, error) // default wire.Dial

@@ -42,6 +42,9 @@ type loader struct {
 	stamped map[uint64]bool   // the keys of its rows that have the timestamp stamp
 	statics map[uint64]uint64 // their static values by partition, both as hashes
 
+	ordered     bool          // the table is ordered: see ordered.go
+	sourceTypes []*types.Type // what the source converts its fields to
+
 	numbered bool    // the key is the row's number, which never repeats
 	log      *logKey // nil unless the loader draws the key of a log table
 	drawsKey bool    // the key is hidden: see hiddenkey.go
@@ -221,7 +224,7 @@ func (l *loader) existingColumns(ctx context.Context, conn Conn) (all []column, 
 	if err = l.fitUniqueIndexes(ctx, conn); err != nil {
 		return nil, "", err
 	}
-	if l.series, err = isSeries(ctx, conn, l.keyspace, l.table); err != nil {
+	if err = l.readOptions(ctx, conn); err != nil {
 		return nil, "", err
 	}
 	if l.series = l.series && l.o.BatchRows > 1; l.series {
@@ -315,7 +318,10 @@ func (l *loader) prepareOn(ctx context.Context, conn Conn, addr string) (others 
 		others = append(others, withPort(other))
 	}
 	if !l.o.Single {
-		others = append(others, session.Peers(ctx, conn, addr)...)
+		peers := session.Peers(ctx, conn, addr)
+		if others = append(others, peers...); l.apart == nil && !l.drawsKey {
+			l.splitAhead(ctx, conn, all, 1+len(peers))
+		}
 	}
 	return others, p, nil
 }
@@ -337,6 +343,7 @@ func (l *loader) useTypes(ctx context.Context, conn Conn) error {
 			of[i] = formats.JSONText
 		}
 	}
+	l.sourceTypes = of
 	if err := l.source.use(of); err != nil {
 		return fmt.Errorf("%s: %w", l.in.Name, explain(err))
 	}

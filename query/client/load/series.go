@@ -21,8 +21,8 @@ const (
 	seriesInFlight   = 8
 )
 
-// isSeries reports whether a table was created WITH series. On a server that is not nodedb, none was.
-func isSeries(ctx context.Context, conn Conn, keyspace, table string) (bool, error) {
+// extensionsOf returns the names of the options that nodedb adds to a table. A server that is not nodedb has none.
+func extensionsOf(ctx context.Context, conn Conn, keyspace, table string) (names []string, err error) {
 	var rows [][][]byte
 	res, err := conn.Query(ctx, "SELECT extensions FROM system_schema.tables WHERE keyspace_name = ? AND table_name = ?",
 		&wire.Params{Consistency: 1, Values: [][]byte{[]byte(keyspace), []byte(table)}})
@@ -30,17 +30,15 @@ func isSeries(ctx context.Context, conn Conn, keyspace, table string) (bool, err
 		rows, err = res.All()
 	}
 	if err != nil && session.Passing(err) {
-		return false, fmt.Errorf("%w %s.%s: reading its options: %w", ErrTable, keyspace, table, err)
+		return nil, fmt.Errorf("%w %s.%s: reading its options: %w", ErrTable, keyspace, table, err)
 	}
 	if len(rows) != 1 || len(rows[0]) != 1 || len(rows[0][0]) == 0 {
-		return false, nil
+		return nil, nil
 	}
 	for it := types.NewMap(types.VarcharType, types.BlobType, true).Elements(rows[0][0]); it.Next(); it.Next() {
-		if string(it.Value()) == "series" {
-			return true, nil
-		}
+		names = append(names, string(it.Value()))
 	}
-	return false, nil
+	return names, nil
 }
 
 // sharesStamp reports whether a row of a series table may have the timestamp of the row before it. Of rows with the

@@ -378,6 +378,8 @@ func (c *compiler) alterTable(ch *Change, st *cql.AlterTable) error {
 		return err
 	}
 	switch {
+	case st.SplitAt != nil:
+		return c.splitAt(ch, st)
 	case st.Alter != nil && st.Alter.Type == nil:
 		return c.alterRules(ch, st)
 	case st.Alter != nil:

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -192,4 +193,37 @@ func (w *Where) TokenBounds(env *Env) (within *storage.Within, err error) {
 		}
 	}
 	return within, nil
+}
+
+// splitAt plans ALTER TABLE … SPLIT AT VALUES. A span ends behind each key.
+func (c *compiler) splitAt(ch *Change, st *cql.AlterTable) error {
+	t, ok := c.schema.Catalog.Table(ch.Keyspace, ch.Name)
+	switch {
+	case !ok: // the schema says so, or ignores it for IF EXISTS
+		return nil
+	case t.Ordered == nil:
+		return at(st.Table, "Table '%s.%s' is not ordered, so it has no spans to split", t.Keyspace, t.Name)
+	case len(st.SplitAt) >= schema.MaxSpans:
+		return at(st.Table, "A table can have at most %d spans", schema.MaxSpans)
+	}
+	ch.More.Spans = &schema.SpanChange{Table: t.ID}
+	for _, terms := range st.SplitAt {
+		if len(terms) != len(t.PartitionKey) {
+			return at(terms[0], "The partition key has %d columns, but this key has %d values", len(t.PartitionKey), len(terms))
+		}
+		values := make([][]byte, len(terms))
+		for i, column := range t.PartitionKey {
+			var err error
+			if values[i], err = c.fixed(terms[i], column.Type, column.Name); err != nil {
+				return err
+			}
+		}
+		key, err := t.PartitionKeyOf(values)
+		if err != nil {
+			return at(terms[0], "%v", err)
+		}
+		end := vnodes.Boundary{Token: t.Token(key), Key: string(key[:min(len(key), vnodes.MaxSpanKey)])}
+		ch.More.Spans.Split = append(ch.More.Spans.Split, end)
+	}
+	return nil
 }

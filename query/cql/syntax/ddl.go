@@ -329,6 +329,16 @@ func (p *parser) alterTable(st *AlterTable) {
 		st.Rename = p.renames()
 	case p.accept("ALTER"):
 		p.alterColumn(st)
+	case p.accept("SPLIT"):
+		p.expect("AT")
+		p.expect("VALUES")
+		p.list(func() {
+			var key []Expr
+			p.expect("(")
+			p.list(func() { key = append(key, p.value()) })
+			p.expect(")")
+			st.SplitAt = append(st.SplitAt, key)
+		})
 	case p.accept("WITH"):
 		st.Options = p.properties()
 	default:

@@ -134,6 +134,12 @@ func (w *printer) alterTable(st *AlterTable) {
 		w.when(len(st.Add) > 1, "(")
 		w.columnDefs(st.Add)
 		w.when(len(st.Add) > 1, ")")
+	case st.SplitAt != nil:
+		open := " SPLIT AT VALUES ("
+		for _, key := range st.SplitAt {
+			w.exprs(open, key, ")")
+			open = ", ("
+		}
 	case st.DropCompact:
 		w.words(" DROP COMPACT STORAGE")
 	case st.Drop != nil:

@@ -71,6 +71,7 @@ type AlterTable struct {
 	DropChecks     bool       // ALTER c DROP CHECK, likewise
 	AlterIfExists  bool
 	DropCompact    bool       // DROP COMPACT STORAGE
+	SplitAt        [][]Expr   // SPLIT AT VALUES: partition keys
 	Options        []Property // WITH
 }
 

@@ -114,6 +114,13 @@ var nullUnlessGiven = map[string]bool{"allow_auto_snapshot": true, "cdc": true, 
 
 // extensions tell of our own options, which drivers show without knowing them.
 func extensions(t *schema.Table) map[string]string {
+	if t.Ordered != nil {
+		all := map[string]string{schema.OptionOrdered: t.Options.Option(schema.OptionOrdered)}
+		if t.Transactional() {
+			all[schema.OptionTransactionalMode] = t.Options.Option(schema.OptionTransactionalMode)
+		}
+		return all
+	}
 	if t.Options.Memory {
 		return map[string]string{"memory": "true"}
 	}
