@@ -26,6 +26,7 @@ type productLog struct {
 	columns   map[string]changefeed.Column
 	copy      model.Rows
 	moments   []productMoment
+	window    time.Time // where the next read of the CDC table begins
 }
 
 type productMoment struct {
@@ -319,6 +320,7 @@ func (r *productRun) checkChangeLog(via int, t *model.Table) {
 	if differences := r.viewSince(t, begun).DifferencesOfCopy(c.copy.Read(time.Now(), time.Now())); len(differences) > 0 {
 		r.failf("wrong log", "the replayed log of %s: %s", t.FullName(), strings.Join(differences, "; "))
 	}
+	r.checkCDCTable(via, t)
 	for _, m := range c.moments[max(0, len(c.moments)-4):] {
 		r.checkMoment(via, t, m)
 	}
