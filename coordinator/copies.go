@@ -152,7 +152,7 @@ func (c *Coordinator) copyable(view *View, r *ReadRequest) bool {
 		return false
 	}
 	place, rep, ok := view.PlacementOf(r.Table)
-	return ok && !consistency.Alone(r.Level, place.Replicas(r.Spec.Token), rep, c.Self, c.DC)
+	return ok && !consistency.Alone(r.Level, place.Replicas(r.Spec.Token, r.Spec.Key), rep, c.Self, c.DC)
 }
 
 // findCopy returns the valid page of a name, or nil, and begins a fetch if one is due. large: there will be no page.
