@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/binary"
-	"slices"
 
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -37,13 +36,19 @@ type Cell struct {
 	End    int64 // when its time to live ends, seconds since 1970; 0: never
 }
 
-// Compare orders rows as they lie in a table. Of two partitions with one token the order is one of ours.
+// Compare orders rows as they lie in a table. Of two partitions with one hash the order is one of ours.
 func (t *Table) Compare(a, b *Row) int {
 	if c := cmp.Compare(a.Token, b.Token); c != 0 {
 		return c
 	}
-	if c := slices.CompareFunc(a.Key, b.Key, bytes.Compare); c != 0 {
-		return c
+	for i, value := range a.Key {
+		compare := bytes.Compare
+		if t.Ordered != "" {
+			compare = t.Columns[i].Type.Compare
+		}
+		if c := compare(value, b.Key[i]); c != 0 {
+			return c
+		}
 	}
 	if a.Statics || b.Statics {
 		return cmp.Compare(rank(a), rank(b))

@@ -53,6 +53,8 @@ type Table struct {
 	Columns        []Column // partition key, clustering, static, regular; the latter two by name
 	Counter        bool
 	SQL            bool // SELECT * has the declared order; see ReadDeclarations
+	// Ordered is nodedb's option ordered: "true", or a map in JSON. It is empty if a hash orders the partitions.
+	Ordered string
 
 	partition, clustering int // how many columns
 	statics               bool
@@ -116,6 +118,16 @@ func texts(value []byte) (all []string) {
 	return all
 }
 
+// extension returns one value of the column extensions, or "".
+func extension(all []byte, name string) string {
+	for it := types.NewMap(types.VarcharType, types.BlobType, true).Elements(all); it.Next(); {
+		if key := string(it.Value()); it.Next() && key == name {
+			return string(it.Value())
+		}
+	}
+	return ""
+}
+
 // Tables reads a keyspace's tables, or the one of a name, in the order of their names.
 func Tables(ctx context.Context, s *session.Session, keyspace, only string) ([]*Table, error) {
 	udts, err := UserTypes(ctx, s, keyspace)
@@ -133,7 +145,7 @@ func Tables(ctx context.Context, s *session.Session, keyspace, only string) ([]*
 	if only != "" {
 		where, values = where+" AND table_name = ?", append(values, []byte(only))
 	}
-	rows, err := s.Rows(ctx, "SELECT table_name, id, flags FROM system_schema.tables"+where, values...)
+	rows, err := s.Rows(ctx, "SELECT table_name, id, flags, extensions FROM system_schema.tables"+where, values...)
 	if err != nil {
 		return nil, err
 	}
@@ -141,7 +153,7 @@ func Tables(ctx context.Context, s *session.Session, keyspace, only string) ([]*
 	byName := map[string]*Table{}
 	flat := map[string]bool{}
 	for _, r := range rows {
-		t := &Table{Keyspace: keyspace, Name: string(r[0]), ID: r[1]}
+		t := &Table{Keyspace: keyspace, Name: string(r[0]), ID: r[1], Ordered: extension(r[3], "ordered")}
 		flat[t.Name] = !strings.Contains(string(r[2]), "compound") && !strings.Contains(string(r[2]), "dense")
 		byName[t.Name], all = t, append(all, t)
 	}

@@ -332,6 +332,9 @@ func (m *migration) makeTable(ctx context.Context, t *cells.Table, intoSQL bool)
 	if mode := readMap(rows[0][3])["transactional_mode"]; mode != "" {
 		with = append(with, "transactional_mode = "+types.QuoteString(mode))
 	}
+	if t.Ordered != "" {
+		with = append(with, orderedOption(t))
+	}
 	if len(order) > 0 && !isLog {
 		with = append(with, "CLUSTERING ORDER BY ("+strings.Join(order, ", ")+")")
 	}
@@ -341,10 +344,31 @@ func (m *migration) makeTable(ctx context.Context, t *cells.Table, intoSQL bool)
 	return nil
 }
 
+// orderedOption returns a table's option ordered as CQL has it.
+func orderedOption(t *cells.Table) string {
+	var shards map[string]string
+	if json.Unmarshal([]byte(t.Ordered), &shards) == nil {
+		return "ordered = " + literal(shards)
+	}
+	return fmt.Sprint("ordered = ", t.Ordered != "")
+}
+
+// checkOrder refuses two tables whose partitions lie in different orders, because they are compared row by row.
+func checkOrder(source, there *cells.Table) error {
+	if source.Ordered == there.Ordered {
+		return nil
+	}
+	return fmt.Errorf("%s has %s here, but %s in the source, so their rows cannot be compared: import into a table like the "+
+		"source's, and copy its rows with INSERT INTO … SELECT", there, orderedOption(there), orderedOption(source))
+}
+
 // fit adds the columns that a table lacks, and refuses one that is another.
 func (m *migration) fit(ctx context.Context, source, there *cells.Table, intoSQL bool) error {
 	if len(source.Key(true)) != len(there.Key(true)) || len(source.Key(false)) != len(there.Key(false)) {
 		return fmt.Errorf("%s already exists with a different primary key", source)
+	}
+	if err := checkOrder(source, there); err != nil {
+		return err
 	}
 	for i, c := range source.Columns {
 		at := slices.IndexFunc(there.Columns, func(o cells.Column) bool { return o.Name == c.Name })

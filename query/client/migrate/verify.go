@@ -74,6 +74,9 @@ func (l liveRows) Next(ctx context.Context) (*cells.Row, error) {
 
 // verifyFiles compares a table with its SSTables.
 func (m *migration) verifyFiles(ctx context.Context, t *source, files *merger) error {
+	if t.Ordered != "" {
+		return fmt.Errorf("%s is an ordered table, so it cannot be compared with SSTables, whose rows are in the order of a hash", t.Table)
+	}
 	j := join{t: t.Table, left: liveRows{m, files}, right: t.have.Range(math.MinInt64, math.MaxInt64)}
 	for {
 		both, err := j.next(ctx)
