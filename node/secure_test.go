@@ -125,6 +125,9 @@ func TestWhoMayUseHTTP(t *testing.T) {
 		if _, plan := ask(http.MethodGet, "/v1/ring-plan", role, role); strings.Contains(string(plan), "42424") != reads {
 			t.Errorf("%s, who may read the table: %t, sees its spans as %s", role, reads, plan)
 		}
+		if status, body := ask(http.MethodGet, "/v1/endpoints/o/t?key=1", role, role); (status == http.StatusOK) != reads {
+			t.Errorf("%s, who may read the table: %t, is told the replicas of a key as %s", role, reads, body)
+		}
 	}
 	_, body := ask(http.MethodGet, "/openapi.json", "ann", "ann")
 	var doc struct {

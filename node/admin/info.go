@@ -107,6 +107,10 @@ func (a *API) endpoints(r *http.Request) (e api.Endpoints, err error) {
 	if !ok {
 		return e, fmt.Errorf("%s.%s: %w", r.PathValue("keyspace"), r.PathValue("table"), schema.ErrNoTable)
 	}
+	if role := httpapi.RoleOf(r); t.Ordered != nil && !mayReadKeys(view.Catalog, role, t) { // a binary search would find keys
+		return e, wire.Errorf(wire.CodeUnauthorized, "%s.%s is an ordered table, so its replicas reveal its keys: "+
+			"role %s needs SELECT on it, and UNMASK if it has masks", t.Keyspace, t.Name, role)
+	}
 	texts := strings.SplitN(r.URL.Query().Get("key"), ":", len(t.PartitionKey))
 	if len(texts) != len(t.PartitionKey) {
 		return e, wire.Errorf(wire.CodeInvalid, "the partition key has %d columns: separate their values with colons",

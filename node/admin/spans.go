@@ -80,17 +80,17 @@ func cutsOf(r *http.Request) (cuts []vnodes.Boundary, err error) {
 	return cuts, err
 }
 
+// mayReadKeys reports whether a role may learn at which keys a table's spans end. Without logins, the role is "".
+func mayReadKeys(catalog *schema.Catalog, role string, t *schema.Table) bool {
+	access, resource := catalog.Roles.Access(role), schema.TableResource(t.Keyspace, t.Name)
+	return role == "" || access != nil && access.May(schema.MaySelect, resource) && (!t.Masked() || access.May(schema.MayUnmask, resource))
+}
+
 // withoutKeys removes the ends of spans from a plan, for the tables whose keys a role may not read.
 func (a *API) withoutKeys(plan *api.RingPlan, role string) *api.RingPlan {
-	if role == "" {
-		return plan
-	}
-	catalog := a.Cluster.Catalog()
-	access, readable := catalog.Roles.Access(role), map[string]bool{}
+	catalog, readable := a.Cluster.Catalog(), map[string]bool{}
 	for _, t := range catalog.OrderedTables() {
-		resource := schema.TableResource(t.Keyspace, t.Name)
-		readable[t.Keyspace+"."+t.Name] = access != nil && access.May(schema.MaySelect, resource) &&
-			(!t.Masked() || access.May(schema.MayUnmask, resource))
+		readable[t.Keyspace+"."+t.Name] = mayReadKeys(catalog, role, t)
 	}
 	for _, table := range plan.Ordered {
 		for i := 0; i < len(table.Spans) && !readable[table.Table]; i++ {
