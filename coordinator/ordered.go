@@ -39,8 +39,8 @@ func (v *View) placementOfOrdered(t *schema.Table) (*vnodes.Placement, vnodes.Re
 // also returns the position from which the read goes on.
 func spanRange(place *vnodes.Placement, spec storage.ReadSpec) (_ storage.ReadSpec, replicas *vnodes.Replicas, rest *row.Position) {
 	lower, upper := unread(place, &spec)
-	if spec.After != nil && len(spec.After.Key) == 0 {
-		spec.After = nil
+	if at := spec.After; at != nil && (len(at.Key) == 0 || !spec.Descending() && at.Done && lower.Key == string(at.Key)) {
+		spec.After = nil // the range says as much, and a vector search that has a position reads all rows
 	}
 	var end vnodes.Boundary
 	switch {

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/vnodes/fault"
-	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
@@ -52,12 +51,12 @@ func (a *nearAttempt) see(key []byte) error {
 	return nil
 }
 
-// endPage takes the place where a page ended.
-func (a *nearAttempt) endPage(stop *row.Position) error {
-	if a == nil || a.asked == 0 {
+// endPage is told whether a page has ended inside its range, which means that the replicas are scanning.
+func (a *nearAttempt) endPage(scanning bool) error {
+	if a.asked == 0 {
 		return nil
 	}
-	if stop != nil && len(stop.Key) > 0 { // inside a token range: its replicas are scanning
+	if scanning {
 		return errNextStep
 	}
 	if len(a.keys) >= a.asked {

@@ -78,6 +78,15 @@ func aim(spec *storage.ReadSpec, table *schema.Ordered, shard int, keys storage.
 	return above == descending
 }
 
+// endsSpan reports whether a position is the key at which a span ends. The spans of the plan's table may be older.
+func (w *walk) endsSpan(at *row.Position) bool {
+	t, ok := w.r.x.cluster.Catalog().TableByStorage(w.sel.Table.Storage)
+	if !ok || t.Ordered == nil || !at.Done {
+		return false
+	}
+	return t.Ordered.Spans[t.Ordered.Spans.Find(at.Token, at.Key)].Key == string(at.Key)
+}
+
 const (
 	// maxShardReads bounds the shards that one statement reads at the same time.
 	maxShardReads = 32

@@ -343,8 +343,8 @@ func (w *walk) read(spec *storage.ReadSpec) (stopped bool, err error) {
 // take takes one page of a partition or range. ended: no more is needed of it, stopped: because the client's page ends before it.
 func (w *walk) take(page []byte) (ended, stopped bool, err error) {
 	stop, full, err := w.page(page)
-	if err == nil {
-		err = w.near.endPage(stop)
+	if err == nil && w.near != nil {
+		err = w.near.endPage(stop != nil && len(stop.Key) > 0 && !w.endsSpan(stop))
 	}
 	if err != nil || full {
 		return true, true, err
