@@ -28,7 +28,7 @@ func DescribeRecovery(plan *metalog.Recovery) *api.Recovery {
 func lostKeyspaces(st *metalog.State, lost map[vnodes.HostID]bool) (list []api.LostKeyspace) {
 	catalog := st.Catalog
 	for _, name := range slices.Sorted(maps.Keys(catalog.Keyspaces)) {
-		k := api.LostKeyspace{Name: name}
+		k := api.LostKeyspace{Name: name, Spans: lostSpans(st, name, lost)}
 		for _, rr := range st.Ring.Place(catalog.Keyspaces[name].Replication).Ranges() {
 			share := rr.Range.Share()
 			gone := 0

@@ -4,14 +4,18 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/types"
 )
+
+// valueMarker is the byte of a key that precedes those of its token (schema.Ordered).
+const valueMarker = 0x20
 
 // listSpans describes the spans of all ordered tables on a ring.
 func listSpans(catalog *schema.Catalog, ring *vnodes.Ring) (list []api.OrderedTable) {
@@ -39,6 +43,27 @@ func listSpans(catalog *schema.Catalog, ring *vnodes.Ring) (list []api.OrderedTa
 	return list
 }
 
+// lostSpans names the ordered tables of a keyspace that lose all replicas of a span. The lost share of the ring says
+// nothing about how much of such a table that is.
+func lostSpans(st *metalog.State, keyspace string, lost map[vnodes.HostID]bool) string {
+	var tables []string
+	for _, t := range st.Catalog.OrderedTables() {
+		if t.Keyspace != keyspace {
+			continue
+		}
+		gone, spans := 0, st.Ring.Place(st.Catalog.ReplicationOf(t, st.Ring)).Ranges()
+		for _, span := range spans {
+			if old := span.Replicas.Old; len(old) > 0 && !slices.ContainsFunc(old, func(n *vnodes.Node) bool { return !lost[n.ID] }) {
+				gone++
+			}
+		}
+		if gone > 0 {
+			tables = append(tables, fmt.Sprintf("%s (%d of %d)", t.Name, gone, len(spans)))
+		}
+	}
+	return strings.Join(tables, ", ")
+}
+
 // keyAfter says about where in a table's keys the partitions behind a boundary begin.
 func keyAfter(t *schema.Table, after vnodes.Boundary) string {
 	if after == vnodes.FirstBoundary {
@@ -57,14 +82,15 @@ func keyAfter(t *schema.Table, after vnodes.Boundary) string {
 	case after.Key != "":
 		return shard + keyText(t, []byte(after.Key))
 	case first == 0:
-		return shard + "all"
+		return shard + "the first"
 	case column.IsText():
 		text, _, _ := bytes.Cut(prefix, []byte{0})
 		return fmt.Sprintf("%s%q", shard, text)
-	case column.Kind == types.Int:
-		return fmt.Sprint(shard, int32(uint32(first>>32)^1<<31))
-	case column.Kind == types.Bigint:
-		return fmt.Sprint(shard, int64(first^1<<63))
+	default:
+		value, _, _, err := column.DecodeKeyInto(nil, append([]byte{valueMarker}, prefix...), false)
+		if err == nil && column.Validate(value) == nil {
+			return shard + string(column.AppendText(nil, value))
+		}
 	}
 	return fmt.Sprintf("%s0x%x", shard, prefix)
 }

@@ -33,6 +33,7 @@ func PrintRecovery(w io.Writer, r *Recovery) {
 		_, _ = fmt.Fprintf(w,
 			"  keyspace %s: %.1f%% has no replica left; %.1f%% has fewer replicas and is streamed to other nodes\n",
 			k.Name, 100*k.Gone, 100*k.Reduced)
+		printLostSpans(w, k)
 	}
 }
 
@@ -44,12 +45,19 @@ func printLosses(w io.Writer, losses []LostKeyspace) {
 			_, _ = fmt.Fprintf(w, "Data is lost: the removed nodes held the only replicas of %s of keyspace %s. Restore it from a backup.\n",
 				FormatLostShare(k.Gone), k.Name)
 		}
+		printLostSpans(w, k)
 		if k.Reduced > 0 {
 			reduced = append(reduced, k.Name)
 		}
 	}
 	if len(reduced) > 0 {
 		_, _ = fmt.Fprintf(w, "Other replicas remain in %s. Writes that reached only the removed nodes are lost.\n", ListNames(reduced))
+	}
+}
+
+func printLostSpans(w io.Writer, k LostKeyspace) {
+	if k.Spans != "" {
+		_, _ = fmt.Fprintf(w, "  Ordered tables of %s may lose much more than that. These have spans with no replica left: %s\n", k.Name, k.Spans)
 	}
 }
 

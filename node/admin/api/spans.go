@@ -9,8 +9,11 @@ import (
 	"github.com/jedib0t/go-pretty/v6/table"
 )
 
-// shownSpans is how many spans of one table a terminal shows.
-const shownSpans = 32
+// How many spans of one table a terminal shows, and how many characters of each key.
+const (
+	shownSpans = 32
+	shownKey   = 60
+)
 
 // OrderedTable lists the spans of an ordered table, in key order.
 type OrderedTable struct {
@@ -39,6 +42,19 @@ func (p *RingPlan) spansMove() bool {
 	})
 }
 
+// fromText returns From for a terminal. Of a long key it keeps both ends, because neighbours differ in the last bytes.
+func (s *Span) fromText() string {
+	switch runes := []rune(s.From); {
+	case s.After == "":
+		return "not shown to this role"
+	case s.From == "":
+		return "the first"
+	case len(runes) > shownKey:
+		return string(runes[:shownKey/2]) + "…" + string(runes[len(runes)-shownKey/2:])
+	}
+	return s.From
+}
+
 func printSpans(w io.Writer, ordered *OrderedTable) {
 	_, _ = fmt.Fprintf(w, "Ordered table %s: %s\n", ordered.Table, count(len(ordered.Spans), "span"))
 	t := table.NewWriter()
@@ -46,7 +62,7 @@ func printSpans(w io.Writer, ordered *OrderedTable) {
 	t.SetStyle(table.StyleLight)
 	t.AppendHeader(table.Row{"from key", "replicas", "moving to"})
 	for _, s := range ordered.Spans[:min(len(ordered.Spans), shownSpans)] {
-		t.AppendRow(table.Row{s.From, strings.Join(s.Replicas, ", "), strings.Join(s.MovingTo, ", ")})
+		t.AppendRow(table.Row{s.fromText(), strings.Join(s.Replicas, ", "), strings.Join(s.MovingTo, ", ")})
 	}
 	t.Render()
 	if more := len(ordered.Spans) - shownSpans; more > 0 {

@@ -107,8 +107,10 @@ function spaceByNode(name, {now, tables}) {
 function spansOf(name, {ordered}) {
   const spans = ordered?.find(t => t.table === name)?.spans;
   if (!spans) return note('Only ordered tables have spans. This table is spread by the hash of its partition key.');
-  return table('Spans', ['From key', 'Replicas', 'Moving to'],
-    spans.map(s => [s.from || (s.after ? 'the first' : 'not shown to this role'), s.replicas.join(', '), s.moving_to?.join(', ') ?? '–']));
+  return table('Spans', ['From key', 'Replicas', 'Moving to'], spans.map(s => [
+    s.from ? html('code', {}, s.from) : s.after ? 'the first' : 'not shown to this role',
+    s.replicas.join(', '), s.moving_to?.join(', ') ?? '–',
+  ]));
 }
 
 /**

@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -18,10 +19,18 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 )
 
-// postTo sends a request without a body to a machine. The status is 0 if there is no answer.
 func (s story) postTo(machine int, format string, args ...any) (status int, body string) {
+	return s.sendTo(machine, http.MethodPost, fmt.Sprintf(format, args...))
+}
+
+// sendTo sends a request without a body to a machine. The status is 0 if there is no answer.
+func (s story) sendTo(machine int, method, path string) (status int, body string) {
+	request, err := http.NewRequest(method, "http://"+ip(machine)+":8181"+path, nil)
+	if err != nil {
+		return 0, err.Error()
+	}
 	client := http.Client{Transport: &http.Transport{DialContext: s.ports.dial, DisableKeepAlives: true}, Timeout: time.Minute}
-	answer, err := client.Post("http://"+ip(machine)+":8181"+fmt.Sprintf(format, args...), "", nil)
+	answer, err := client.Do(request)
 	if err != nil {
 		return 0, err.Error()
 	}
@@ -261,6 +270,16 @@ func TestOrderedScans(t *testing.T) {
 			s.checkTokenScans(table, all)
 		}
 		s.wantPaged("SELECT site, n, c FROM check.o", 4, texts(all))
+		for _, table := range []string{"o", "sh"} { // a transaction's scan has its own writes, and COMMIT scans again
+			s.play("ALTER TABLE check." + table + " WITH transactional_mode = 'mixed_reads'")
+			time.Sleep(aMove)
+			gone := all[len(all)/2]
+			scan := fmt.Sprintf("%sDELETE FROM check.%s WHERE site = '%s' AND n = %d; SELECT site, n, c FROM check.%[2]s ORDER BY ",
+				beginSQL, table, gone.site, gone.n)
+			isGone := func(r pageRow) bool { return r.comparePartition(gone) == 0 }
+			s.wantPaged(scan+"site DESC, n DESC, c DESC LIMIT 1000", 0, texts(slices.DeleteFunc(slices.Clone(descending), isGone)))
+			s.wantPaged(scan+"site, n, c LIMIT 40", 0, texts(slices.DeleteFunc(slices.Clone(all), isGone)[:40]))
+		}
 	})
 }
 
@@ -397,7 +416,7 @@ func TestKeysWithOneToken(t *testing.T) {
 	tellTopology(t, "dc1 dc1 dc1 dc1 dc1", 0, "'dc1': 3", func(s topologyStory) {
 		s.start(1, func(c *config.Config) { c.MaxHintsSizePerHost = 1 })
 		s.play(`
-			CREATE TABLE check.o (k text PRIMARY KEY, v int, e vector<float, 2>) WITH ordered = true
+			CREATE TABLE check.o (k text PRIMARY KEY, v int, odd int, e vector<float, 2>) WITH ordered = true
 			CREATE INDEX ON check.o (v) USING 'sai'
 			CREATE INDEX ON check.o (e) USING 'sai'`)
 		split := func(every int) {
@@ -414,7 +433,7 @@ func TestKeysWithOneToken(t *testing.T) {
 				cql := "BEGIN UNLOGGED BATCH"
 				for i := from; i < from+batch; i += every {
 					k := fmt.Sprintf("%s%03d/%d", prefix, i, every)
-					cql += fmt.Sprintf(" INSERT INTO check.o (k, v, e) VALUES ('%s', %d, [%d, 100]);", k, i%100, i*every)
+					cql += fmt.Sprintf(" INSERT INTO check.o (k, v, odd, e) VALUES ('%s', %d, %d, [%d, 100]);", k, i%100, i%2, i*every)
 					if want = append(want, k); i%100 == 7 {
 						sevens = append(sevens, k)
 					}
@@ -447,10 +466,55 @@ func TestKeysWithOneToken(t *testing.T) {
 		s.wantPaged("SELECT k FROM check.o WHERE k >= '"+prefix+"'", 100, want)
 		s.wantPaged("SELECT k FROM check.o WHERE v = 7", 2, sevens)
 		s.wantPaged("SELECT k FROM check.o WHERE v > 6 AND v < 8", 2, sevens)
-		s.wantPaged("SELECT k FROM check.o ORDER BY e ANN OF [70.2, 100] LIMIT 3", 0, []string{prefix + "070/1", prefix + "071/1", prefix + "069/1"})
+		for query, nearest := range map[string][]string{
+			"ORDER BY e ANN OF [70.2, 100] LIMIT 3":                               {prefix + "070/1", prefix + "071/1", prefix + "069/1"},
+			"WHERE odd = 1 ORDER BY e ANN OF [70.2, 100] LIMIT 1 ALLOW FILTERING": {prefix + "071/1"},
+		} {
+			if n := s.vectorSearches(func() { s.wantPaged("SELECT k FROM check.o "+query, 0, nearest) }); n <= 3 {
+				t.Errorf("%s: %d replicas were searched, so all spans but the first were read whole", query, n)
+			}
+		}
 		s.wantPaged(chooseSQL+"SELECT count(*) FROM check.o", 0, []string{fmt.Sprint(len(want))})
 		if _, body := s.get(ip(1), "/v1/ring-plan"); !strings.Contains(body, `"from":"\"`+prefix+`140\""`) {
 			t.Errorf("the ring does not show where the spans begin: %s", body)
+		}
+	})
+}
+
+// vectorSearches returns how many ranges the replicas search by their vectors while a function runs.
+func (s topologyStory) vectorSearches(run func()) int {
+	total := func() (sum int) {
+		for i := 1; i <= len(s.machines); i++ {
+			_, metrics := s.get(ip(i), "/metrics")
+			for _, part := range strings.Split(metrics, "\nnodedb_storage_vector_searches_total{")[1:] {
+				n, _ := strconv.Atoi(strings.Fields(part)[1]) // a count of 0 fails the test
+				sum += n
+			}
+		}
+		return sum
+	}
+	before := total()
+	run()
+	return total() - before
+}
+
+// A node with a third of the ring may have all of an ordered table.
+func TestRemovalNamesLostSpans(t *testing.T) {
+	tellTopology(t, "dc1 dc1 dc1", 0, "'dc1': 1", func(s topologyStory) {
+		s.play("CREATE TABLE check.o (at timestamp PRIMARY KEY) WITH ordered = true\n" +
+			"CREATE TABLE check.kept (k int PRIMARY KEY) WITH ordered = true")
+		const move = "/v1/spans/check/%s/move?after=%d&through=%d&to=%s"
+		s.mustPost(1, move, "kept", vnodes.MinToken, vnodes.MaxToken, ip(1))
+		s.mustPost(1, move, "o", vnodes.MinToken, vnodes.MaxToken, ip(1))
+		s.mustPost(1, move, "o", 86_400_000-1, vnodes.MaxToken, ip(3))
+		time.Sleep(aMove)
+		if _, body := s.get(ip(1), "/v1/ring-plan"); !strings.Contains(body, `"from":"1970-01-02`) {
+			t.Errorf("the ring does not show the time at which a span begins: %s", body)
+		}
+		s.kill(3)
+		time.Sleep(aMove)
+		if _, body := s.sendTo(1, http.MethodDelete, "/v1/ring/"+ip(3)); !strings.Contains(body, `"spans":"o (1 of 2)"`) {
+			t.Errorf("the removal does not name the lost span: %s", body)
 		}
 	})
 }

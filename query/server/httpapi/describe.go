@@ -28,6 +28,7 @@ type LostKeyspace struct {
 	Name    string  `json:"name"`
 	Gone    float64 `json:"gone" doc:"fraction of the ring that has no replica left, 0 to 1"`
 	Reduced float64 `json:"reduced" doc:"fraction that has lost some replicas; writes that only lost nodes acknowledged are lost"`
+	Spans   string  `json:"spans,omitempty" doc:"the ordered tables with spans that have no replica left, for people"`
 }
 
 // RingNode is one member.
