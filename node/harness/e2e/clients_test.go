@@ -323,6 +323,8 @@ func (r *clientRun) do(t *testing.T, command []string) (string, error) {
 		return "ok", nil
 	case "share":
 		return r.share(t)
+	case "split":
+		return "ok", splitURLs(t, r.cluster, command[1])
 	case "flights":
 		return flightsFile(t, n), nil
 	}

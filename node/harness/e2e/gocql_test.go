@@ -62,6 +62,7 @@ var gocqlSuite = []struct {
 	{"schema changes are told", (*gocqlRun).schemaChangesAreTold},
 	{"prepared statements survive alter", (*gocqlRun).preparedStatementsSurviveAlter},
 	{"requests reach an owner", (*gocqlRun).requestsReachAnOwner},
+	{"ordered tables are read whole", (*gocqlRun).orderedTablesAreReadWhole},
 	{"a node may die under load", (*gocqlRun).aNodeMayDieUnderLoad},
 	{"a new node is told", (*gocqlRun).aNewNodeIsTold},
 }

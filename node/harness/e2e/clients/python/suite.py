@@ -257,6 +257,24 @@ def a_new_node_is_told():
     eventually(lambda: session.execute("SELECT host_id FROM system.local", host=host).one().host_id == host.host_id, "its answer")
 
 
+def ordered_tables_are_read_whole() -> None:
+    session.execute("CREATE TABLE single.urls (k text PRIMARY KEY, v int) WITH ordered = true")
+    do("split single.urls")
+    urls = [f"https://example.org/{i:03}" for i in range(100)]
+    execute_concurrent_with_args(session, session.prepare("INSERT INTO single.urls (k, v) VALUES (?, 1)"), [(k,) for k in urls])
+
+    def keys(where: str, *values: object) -> list[str]:
+        statement = session.prepare("SELECT k FROM single.urls " + where)
+        statement.fetch_size = 7
+        return [r.k for r in session.execute(statement, values)]
+
+    equal([k for url in urls for k in keys("WHERE k = ?", url)], urls)
+    equal(keys("WHERE k >= ? AND k < ? ORDER BY k DESC", urls[10], urls[90]), urls[89:9:-1])
+    ends = [-2**63, *(t.value for t in cluster.metadata.token_map.ring), 2**63 - 1]
+    equal([k for a, b in zip(ends, ends[1:]) for k in keys("WHERE token(k) > ? AND token(k) <= ?", a, b)], urls)
+    session.execute("DROP TABLE single.urls")  # or its spans would merge during later checks
+
+
 def objects_are_mapped():
     with connect() as other:
         mapper.check(other.connect())
@@ -265,6 +283,6 @@ def objects_are_mapped():
 run([
     nodes_are_discovered, versions_and_compressions, statements_are_prepared, every_type_both_ways, pages_are_turned, batches_are_applied,
     requests_are_traced, schema_changes_are_told, described_schema_can_be_run_again, prepared_statements_survive_alter, prepared_statements_survive_use, objects_are_mapped,
-    requests_reach_an_owner, a_node_may_die_under_load, a_new_node_is_told,
+    requests_reach_an_owner, ordered_tables_are_read_whole, a_node_may_die_under_load, a_new_node_is_told,
 ])
 cluster.shutdown()

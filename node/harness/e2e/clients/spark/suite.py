@@ -2,7 +2,7 @@
 import pathlib
 import sys
 
-from checks import equal, figure, run  # of the Python driver's folder
+from checks import do, equal, figure, run  # of the Python driver's folder
 from pyspark.sql import SparkSession, functions
 
 ADDRESS = sys.argv[1]
@@ -66,6 +66,19 @@ def the_catalog_makes_tables():
     equal({r.tableName for r in spark.sql("SHOW TABLES IN db.sp").collect()}, {"t", "wide", "made"})
 
 
-run([rows_are_written_and_read, tables_are_split_by_their_size, types_and_slices, the_catalog_makes_tables])
+def ordered_tables_are_read_whole() -> None:
+    cql.execute("CREATE KEYSPACE single WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
+    cql.execute("CREATE TABLE single.urls (k text PRIMARY KEY) WITH ordered = true")
+    do("split single.urls")
+    urls = sorted(f"{site}/{i:03}" for site in ["a", "https://example.org", "z"] for i in range(100))
+    source = {"format": "org.apache.spark.sql.cassandra", "keyspace": "single", "table": "urls"}
+    spark.range(100).selectExpr("explode(array('a', 'https://example.org', 'z')) AS site", "id") \
+        .selectExpr("format_string('%s/%03d', site, id) AS k").write.save(mode="append", **source)
+    frame = spark.read.load(**source)
+    equal(sorted(r.k for r in frame.collect()), urls)
+    equal(frame.filter(frame.k == urls[150]).count(), 1)
+
+
+run([rows_are_written_and_read, tables_are_split_by_their_size, types_and_slices, the_catalog_makes_tables, ordered_tables_are_read_whole])
 cql.close()
 spark.stop()
