@@ -108,7 +108,7 @@ func tellCopies(t *testing.T, events func(copyStory)) {
 		table, _ := st.Catalog.Table("check", "t")
 		place, _, _ := coordinator.NewView(st.Epoch, st.Ring, st.Catalog).PlacementOf(table)
 		var addresses []string
-		for _, n := range place.Replicas(table.Token(make([]byte, 4))).All() {
+		for _, n := range place.Replicas(table.Token(make([]byte, 4)), nil).All() {
 			addresses = append(addresses, n.Address)
 		}
 		for _, m := range s.machines {
