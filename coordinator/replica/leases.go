@@ -125,7 +125,7 @@ func (s *leases) record() bool {
 
 // grant gives or renews the lease that a read asks for. It may wait for the disk.
 func (s *leases) grant(m *coordinator.ReadMessage) error {
-	if s.r.Leasing == nil || m.Spec.Key == nil || !s.record() {
+	if s.r.Leasing == nil || m.Spec.Key == nil || s.mayMeetLargeRow(&m.Spec) || !s.record() {
 		return errNoLease
 	}
 	view, admitted := s.r.Admission.Enter(s.r.Cluster)
@@ -135,6 +135,12 @@ func (s *leases) grant(m *coordinator.ReadMessage) error {
 	}
 	admitted.Leave()
 	return err
+}
+
+// mayMeetLargeRow reports whether a read's page may be far too large for a copy. A holder asks for rows that no client
+// reads, and has no memory budget for the answer.
+func (s *leases) mayMeetLargeRow(spec *storage.ReadSpec) bool {
+	return s.r.LargestRow != nil && s.r.LargestRow(spec) > 0
 }
 
 // add records a lease. It returns the admission, unless a new lease has taken it over.

@@ -2,6 +2,7 @@ package storage
 
 import (
 	"errors"
+	"slices"
 	"sync/atomic"
 
 	"github.com/nodedb/nodedb/vnodes"
@@ -16,8 +17,8 @@ const maxDeferred = 4096
 
 // Leases are promises to other nodes that partitions will not change (coordinator/DESIGN.md, "Copies under leases").
 //
-// The engine keeps them for every write and ingested file. A write counts itself in inDoubt, and then looks for a lease.
-// Whoever grants a lease records it, and then checks Unchanging. One of the two always sees the other.
+// The engine keeps them for every write, ingested file and dropped table. A write counts itself in inDoubt, and then
+// looks for a lease. Whoever grants a lease records it, and then checks Unchanging. One of the two always sees the other.
 type Leases interface {
 	// Permit reports whether none of the mutations' partitions is leased. If so, the mutations are applied.
 	Permit(ms []row.Mutation) bool
@@ -46,7 +47,7 @@ func (e *Engine) SetLeases(l Leases) {
 // partition, and always does for memory tables and series tables, whose writes are not counted by partition.
 func (e *Engine) Unchanging(id row.StorageID, token vnodes.Token) bool {
 	t, err := e.tables.Load().find(id)
-	if err != nil || t.memory != nil || t.series != nil {
+	if err != nil || t.memory != nil || t.series != nil || t.dropping.Load() {
 		return false
 	}
 	return e.doubt.slots[doubtSlot(id, token)].word.Load()&doubtMask == 0
@@ -74,7 +75,23 @@ func (e *Engine) commitLater(leases Leases, w *write, ms []row.Mutation, done fu
 	}()
 }
 
-// revokeTable ends the leases on a table. REQUIRES: inDoubt.beginAll, so that no new ones are granted.
+// revokeDropped ends the leases on the tables that are not kept. TRUNCATE gives a table a new storage id, and a holder
+// that has not heard of it must not serve the old rows once this replica answers for the new id.
+func (e *Engine) revokeDropped(kept map[row.StorageID]TableKind) {
+	var dropped []row.StorageID
+	for id, t := range e.tables.Load().kinds {
+		if _, ok := kept[id]; !ok {
+			t.dropping.Store(true) // for all tables before the first wait, so that their leases run out together
+			dropped = append(dropped, id)
+		}
+	}
+	slices.Sort(dropped)
+	for _, id := range dropped {
+		e.revokeTable(id)
+	}
+}
+
+// revokeTable ends the leases on a table. REQUIRES: Unchanging is false for it, so that no new ones are granted.
 func (e *Engine) revokeTable(id row.StorageID) {
 	if leases := e.leasing.leases.Load(); leases != nil {
 		release := (*leases).RevokeTable(id)

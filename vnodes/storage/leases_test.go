@@ -63,6 +63,32 @@ func TestChangesWaitForLeases(t *testing.T) {
 	}
 }
 
+func TestADropWaitsForLeasesAndAllowsNoNewOnes(t *testing.T) {
+	_, e := oneFile(t)
+	kept := map[row.StorageID]TableKind{}
+	for id, table := range e.tables.Load().kinds {
+		if kept[id] = OnDisk; table.memory != nil {
+			kept[id] = InMemory
+		}
+	}
+	delete(kept, testTable)
+	l, done := leaseOn(e), make(chan error, 1)
+	go func() { done <- e.SetTables(kept, e.tables.Load().highest) }()
+	select {
+	case <-l.revoking:
+	case err := <-done:
+		t.Fatalf("the drop ended without a revocation: %v", err)
+	}
+	if e.Unchanging(testTable, partition(testTable, "k").Token) {
+		t.Error("a lease could be granted while the table is dropped")
+	}
+	if got := values(readAll(t, e, partition(testTable, "k"))); !slices.Equal(got, []string{"k/c=old"}) {
+		t.Errorf("during the revocation, the store has %v", got)
+	}
+	close(l.end)
+	check(t, <-done)
+}
+
 func TestTryApplyRefusesALeasedPartition(t *testing.T) {
 	_, e := oneFile(t)
 	leaseOn(e)

@@ -51,6 +51,7 @@ type table struct {
 	rowSize rowSize
 
 	replacing atomic.Pointer[[]vnodes.Range] // see beginReplacing; changed under the lock of Engine.seals
+	dropping  atomic.Bool                    // see revokeDropped
 
 	// headers says that some partition may have a header, so that reads look for it; without, a read deep inside a
 	// partition is one seek. It is set before the first header is visible and read after an iterator is made.
@@ -92,12 +93,14 @@ func (s *tableSet) admit(ms []row.Mutation) error {
 
 // SetTables tells the engine all storage ids that exist now, and their kinds. Writes to others fail with ErrDropped;
 // data of storage ids that are absent and at or below highest is deleted in the background; ids above highest are not
-// known yet (ErrDropped as well). So with indexes: new ones are built in the background.
+// known yet (ErrDropped as well). So with indexes: new ones are built in the background. It first ends the read leases
+// on the tables that it drops.
 func (e *Engine) SetTables(tables map[row.StorageID]TableKind, highest row.StorageID, indexes ...Index) error {
 	if err := e.enter(); err != nil {
 		return err
 	}
 	defer e.leave()
+	e.revokeDropped(tables)
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	old := e.tables.Load()

@@ -251,6 +251,30 @@ func TestASilentHolderDelaysOneWriteByOneLease(t *testing.T) {
 	})
 }
 
+// The statement itself waits for the holder, but other clients see the empty table, and write to it, before it returns.
+func TestAHolderThatMissesATruncateServesNoOldRows(t *testing.T) {
+	tellCopies(t, func(s copyStory) {
+		s.warm(readCopied)
+		s.net.Deafen(ip(s.holder), rpc.VerbMetaLearn, rpc.VerbMetaPull, rpc.VerbApplied)
+		var truncating sync.WaitGroup
+		defer truncating.Wait()
+		defer s.net.HealAll()
+		truncating.Go(func() { s.write("TRUNCATE check.t") })
+		for begun := time.Now(); ; time.Sleep(time.Millisecond) {
+			if r := s.run(s.replicas[0], consistency.Quorum, readCopied); r.Err == nil && len(r.Rows) == 0 {
+				break
+			}
+			if time.Since(begun) > coordinator.LeaseTerm/2 {
+				t.Fatal("the table is not empty yet, although the holder answers revocations")
+			}
+		}
+		s.write("UPDATE check.t SET v = 1 WHERE p = 0 AND c = 0")
+		if r := s.run(s.holder, consistency.Quorum, readCopied); r.Err == nil && !slices.Equal(r.Rows, []string{"1"}) {
+			t.Errorf("the holder returns %q after the table was truncated and written again", r.Rows)
+		}
+	})
+}
+
 func TestARestartedReplicaOutwaitsItsLeases(t *testing.T) {
 	tellCopies(t, func(s copyStory) {
 		s.warm(readCopied)
@@ -341,6 +365,26 @@ func TestRowsOfALargePartitionAreCopiedOneByOne(t *testing.T) {
 		s.wantAtHolder("SELECT v FROM check.t WHERE p = 0 AND c = 8", "8")
 		s.write("DELETE FROM check.t WHERE p = 0 AND c >= 9")
 		s.wantAtHolder(last, "")
+	})
+}
+
+// A fetch of the whole partition would carry the large row to the holder again and again, outside its memory budget.
+func TestReadsOfASmallRowDoNotFetchALargeOne(t *testing.T) {
+	tellCopies(t, func(s copyStory) {
+		s.play("ALTER TABLE check.t ADD b text")
+		s.write("UPDATE check.t SET b = '" + strings.Repeat("x", 2<<20) + "' WHERE p = 0 AND c = 1")
+		time.Sleep(time.Second)
+		s.mu.Lock()
+		s.mu.follow = func(d simnet.Delivery) {
+			if d.Verb == rpc.VerbLease && d.Size > 1<<20 {
+				t.Errorf("reads of a small row fetch %d bytes", d.Size)
+			}
+		}
+		s.mu.Unlock()
+		s.readHot(200, s.machines[s.holder-1])
+		if s.metric(s.holder, "coordinator_copy_fetches_total") == 0 {
+			t.Error("the holder never asked for a lease")
+		}
 	})
 }
 
