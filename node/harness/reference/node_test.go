@@ -161,6 +161,9 @@ func (n runningNode) routesPage(t *testing.T) string {
 		Paths map[string]map[string]operation
 	}
 	n.request(t, http.MethodGet, "/openapi.json", plainRole, &doc)
+	if len(doc.Paths) == 0 {
+		t.Fatal("/openapi.json lists no routes")
+	}
 	p := newPage(routesIntro)
 	byTopic(p, routeTopics, slices.Sorted(maps.Keys(doc.Paths)), []string{"Route", "Access", "Description"}, func(path string) {
 		for _, method := range slices.Sorted(maps.Keys(doc.Paths[path])) {
