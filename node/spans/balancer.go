@@ -204,7 +204,10 @@ func (b *Balancer) balance(ctx context.Context, st *metalog.State, tables []*sch
 			continue
 		}
 		next, _, err := b.Log.Propose(ctx, metalog.SpanEntry(t, schema.SpanChange{Ring: ring, Moves: moves}))
-		if err != nil {
+		if errors.Is(err, schema.ErrInvalid) { // the other tables may still be balanced
+			b.Logger.Warn("cannot move the spans of an ordered table", "keyspace", t.Keyspace, "table", t.Name, "why", err)
+			continue
+		} else if err != nil {
 			return err
 		}
 		ring = next.RingEpoch

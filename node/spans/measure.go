@@ -157,5 +157,20 @@ func (m *ruler) divide(r vnodes.Range, total, parts uint64) (pieces []piece) {
 		}
 		end(high, highSize)
 	}
-	return append(pieces, piece{End: r.Upper(), Bytes: total - before})
+	return append(pieces, piece{End: m.behindLast(vnodes.RangeBetween(start, r.Upper())), Bytes: total - before})
+}
+
+// behindLast returns a boundary right behind the last partition of a range. At the range's end, its bytes would seem to
+// lie where there is nothing.
+func (m *ruler) behindLast(r vnodes.Range) (last vnodes.Boundary) {
+	if m.err == nil {
+		_, last, m.err = m.endsOf(r)
+	}
+	switch {
+	case last.Key == "":
+		return r.Upper()
+	case len(last.Key) > vnodes.MaxSpanKey:
+		return vnodes.Earlier(vnodes.Boundary{Token: last.Token}, r.Upper())
+	}
+	return last
 }

@@ -153,11 +153,12 @@ func TestDivideIsolatesALargePartition(t *testing.T) {
 			},
 		}
 		var got []uint64
-		for _, p := range m.divide(vnodes.RangeBetween(vnodes.FirstBoundary, vnodes.LastBoundary), 400, 4) {
+		pieces := m.divide(vnodes.RangeBetween(vnodes.FirstBoundary, vnodes.LastBoundary), 400, 4)
+		for _, p := range pieces {
 			got = append(got, p.Bytes)
 		}
-		if !slices.Equal(got, []uint64{39, 301, 60}) {
-			t.Errorf("by %s, the pieces have %v bytes", name, got)
+		if !slices.Equal(got, []uint64{39, 301, 60}) || pieces[2].End != place(100) {
+			t.Errorf("by %s, the pieces are %v", name, pieces)
 		}
 	}
 }
