@@ -6,6 +6,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -53,18 +54,22 @@ func TestSkewedTableIsBalanced(t *testing.T) {
 			for i := 1; i <= nodes; i++ {
 				s.mustPost(i, "/v1/flush")
 			}
+			var reading sync.WaitGroup
 			for i := range 20 * readsPerSecond {
 				k := keyAt(float64(int(rows*0.7+random.NormFloat64()*rows/20)) / rows)
 				statement := &history.Statement{Level: consistency.Quorum, CQL: fmt.Sprintf("SELECT k FROM check.o WHERE k = '%s'", k)}
-				if r := clients[i%nodes].Run(s.t.Context(), statement); r.Err != nil || len(r.Rows) != 1 {
-					t.Fatalf("%s: %v, %v", statement.CQL, r.Rows, r.Err)
-				}
+				reading.Go(func() {
+					if r := clients[i%nodes].Run(s.t.Context(), statement); r.Err != nil || len(r.Rows) != 1 {
+						s.t.Errorf("%s: %v, %v", statement.CQL, r.Rows, r.Err)
+					}
+				})
 				key, _ := table.PartitionKeyOf([][]byte{[]byte(k)}) // it is text
 				for _, replica := range s.replicasOf("o", table.Token(key), key) {
 					requests[replica-1]++
 				}
 				time.Sleep(time.Second / readsPerSecond)
 			}
+			reading.Wait()
 			t.Logf("round %d: %d spans, %.2f times the mean of requests", round, len(s.spansOf("o")), highestToMean(requests))
 		}
 		s.await(quietBound, "quiet", s.unquiet)
