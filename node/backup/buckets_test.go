@@ -47,11 +47,11 @@ func putObject(ctx context.Context, s *objectstore.Store, key string, body io.Re
 		return err
 	}
 	content, err := b.Stage(ctx, key, body, -1)
-	defer content.Close(ctx)
-	if err != nil {
-		return err
+	if err == nil {
+		err = b.Put(ctx, &objectstore.Record{}, content, nil)
 	}
-	return b.Put(ctx, &objectstore.Record{}, content, nil)
+	content.Close(ctx)
+	return err
 }
 
 // putVersion overwrites all objects.

@@ -7,7 +7,7 @@ type Attributes = Record<string, string | number | boolean | (() => unknown)>;
 
 // The members of the routes' answers that the pages read. openapi.json has all of them.
 interface SpansAnswer {
-  ordered?: {table: string; spans: {from: string; replicas: string[]; moving_to?: string[]}[]}[];
+  ordered?: {table: string; spans: {after: string; from: string; replicas: string[]; moving_to?: string[]}[]}[];
 }
 
 interface RingNode {
