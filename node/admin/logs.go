@@ -61,7 +61,8 @@ func (a *API) logHeads(r *http.Request) (answer api.LogHeads, err error) {
 	ctx, cancel := context.WithTimeout(r.Context(), settleTimeout)
 	defer cancel()
 	answer.Time = a.Clock.Now()
-	if len(a.Cluster.View().Logged()) > 0 {
+	if logged := a.Cluster.View().Logged(); len(logged) > 0 {
+		answer.Time = a.Changes().Now(ctx, logged[0].Log) // this node's own clock may be behind acknowledged writes
 		brief, cancel := context.WithTimeout(ctx, catchUpTimeout)
 		_ = a.Log.CatchUp(brief) // without a majority of the voters, the schema does not change either
 		cancel()

@@ -44,6 +44,7 @@ func (r *productRun) dynamoDB(s productStep) stepOutcome {
 		r.reboot(via)
 		r.awaitContact()
 	case "truncate":
+		r.sleep(3 * time.Second) // readers don't get a write that is published only after its TRUNCATE
 		r.ddl(model.Accept, "TRUNCATE "+storedItems)
 		fill()
 	case "restore":
