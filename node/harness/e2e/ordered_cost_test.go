@@ -56,8 +56,9 @@ func (r *costRunner) run(statement string, count, wantRows int) time.Duration {
 					k = min(k, costRows-scannedKeys)
 				}
 				values := [][]byte{types.AppendInt64(nil, k), types.AppendInt64(nil, k+scannedKeys)}
+				params := &wire.Params{Consistency: uint16(consistency.Quorum), Values: values[:markers]}
 				var result *wire.Result
-				result, err = client.Execute(r.t.Context(), prepared, &wire.Params{Consistency: uint16(consistency.Quorum), Values: values[:markers]})
+				result, err = client.Execute(r.t.Context(), prepared, params)
 				rows := 0
 				for err == nil && wantRows > 0 && result.Next() {
 					rows++
