@@ -229,6 +229,7 @@ func (r *productRun) oldDisk(productStep) stepOutcome {
 	n := r.nodes.all[i]
 	r.stop(i)
 	n.disk.mu.mem, r.fault.diskOf = r.fault.disk, 0
+	r.backups.snapshot = nil // the copy may be older than it
 	r.loseOnlyCopies(i)
 	for _, old := range r.fault.diskDB.Tables() { // rows that were deleted and purged since may return
 		if t := r.db.Table(old.Keyspace, old.Name); t != nil && t.Storage == old.Storage {
