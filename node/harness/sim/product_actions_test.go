@@ -124,8 +124,8 @@ var productActions = []*productAction{
 	{"join", groupTopology, 3, argDatacenter + argRush + " tokens=2|2|2|0 manual=no|no|yes cancel=no|no|no|yes",
 		"replication replication fill", (*productRun).join},
 	{"move-span", groupTopology, 5, argKeyspace + argGrace + argStatic + argTable + argNode + argRush +
-		" cdc=no|no|yes kind=plain|plain|plain|keys|counter to=1|2|3|4|5 first=0|1|2|3|4|5 last=5|0|1|2|3|4 how=move|move|split" +
-		" ends=keys|keys|tokens",
+		" cdc=no|no|yes kind=plain|plain|plain|keys|counter to=1|2|3|4|5 first=0|1|2|3|4|5 last=5|0|1|2|3|4" +
+		" how=move|move|move|move|split|alter ends=keys|keys|tokens",
 		"move-span fill delete lwt down join backup", (*productRun).moveSpan},
 	{"ring-apply", groupTopology, 1, "", "", (*productRun).ringApply},
 	{"destroy", groupTopology, 2, argNode + " then=remove|replace|replace-at-address join-without=no|no|yes", "restore",

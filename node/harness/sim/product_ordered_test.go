@@ -35,6 +35,9 @@ func (r *productRun) moveSpan(s productStep) stepOutcome {
 		}
 	}
 	return r.onTable(s, orderedTable, func(t *model.Table) stepOutcome {
+		if s.text("how") == "alter" {
+			return r.ddl(model.Accept, "ALTER TABLE %s SPLIT AT VALUES (%d), (%d)", t.FullName(), s.number("first"), s.number("last"))
+		}
 		r.withdrawWish()
 		r.begin(s)
 		via := r.coordinator(s)
