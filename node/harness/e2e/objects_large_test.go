@@ -168,6 +168,8 @@ func writesBesideTransfer(t *testing.T, size int64) {
 	var up, down float64
 	besideUp := p99(func() { sum, up = putRandom(t, object, size, nil) })
 	besideDown := p99(func() { down = getChecked(t, object, size, sum, nil) })
+	// One stall of the disk in the baseline would let any transfer pass, so the lower of two counts.
+	alone = min(alone, p99(func() { pass(10 * time.Second) }))
 	t.Logf("p99 of small writes: %v alone, %v beside %.0f MB/s in, %v beside %.0f MB/s out", alone, besideUp, up, besideDown, down)
 	if max(besideUp, besideDown) > 2*alone {
 		t.Error("want the p99 to double at most")
