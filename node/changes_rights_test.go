@@ -3,6 +3,7 @@ package node_test
 import (
 	"io"
 	"net/http"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -73,4 +74,20 @@ func TestChangesRequireSelectAndShowMasks(t *testing.T) {
 	}
 	run("GRANT UNMASK ON k.t TO ann")
 	want(`"v":"secret"`, true)
+
+	// The token of an ordered table is its key.
+	run("CREATE TABLE k.o (id bigint MASKED WITH DEFAULT PRIMARY KEY) WITH ordered = true AND cdc = true",
+		"INSERT INTO k.o (id) VALUES (4111111111111111)", "INSERT INTO k.o (id) VALUES (1)", "GRANT SELECT ON k.o TO ann")
+	const snapshot, token = "/v1/changes/k.o?to=now&progress=true&from=", "0e9b08a568f1c6"
+	if got := ask(http.MethodGet, snapshot+"snapshot", ""); strings.Contains(got, token) || !strings.Contains(got, `"id":0`) {
+		t.Errorf("a position shows a masked key: %s", got)
+	}
+	run("GRANT UNMASK ON k.o TO ann")
+	behindFirstRow := regexp.MustCompile(`0-\w+-80` + token + `\w*-\w+`).FindString(ask(http.MethodGet, snapshot+"snapshot", ""))
+	resumed := func() int { return strings.Count(ask(http.MethodGet, snapshot+behindFirstRow, ""), `"op":"r"`) }
+	unmasked := resumed()
+	run("REVOKE UNMASK ON k.o FROM ann")
+	if masked := resumed(); unmasked != 1 || masked != 2 {
+		t.Errorf("from %q a snapshot has %d rows, and %d with masks; want 1, and all 2", behindFirstRow, unmasked, masked)
+	}
 }

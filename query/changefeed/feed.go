@@ -102,8 +102,10 @@ type Feed struct {
 	from     changes.Cursor
 	until    int64
 	snapshot bool
-	scanned  vnodes.Token // the snapshot has been delivered up to here
+	scanned  vnodes.Boundary // the snapshot has been delivered up to here
 	progress bool
+	// keyMasked says that the consumer has had a mask on the partition key. Its snapshot resumes from the beginning.
+	keyMasked bool
 
 	reader *changes.Reader
 	first  changes.Page
@@ -123,7 +125,7 @@ func Open(ctx context.Context, x *exec.Executor, service *changes.Service, t *sc
 		return nil, invalid("Table %s.%s has no change log. To begin one, run ALTER TABLE %[1]s.%[2]s WITH cdc = true", t.Keyspace, t.Name)
 	}
 	f := &Feed{x: x, service: service, access: access, table: t, streams: slices.Compact(slices.Sorted(slices.Values(r.Streams)))}
-	f.scanned, f.progress = vnodes.MinToken, r.Progress
+	f.scanned, f.progress = vnodes.FirstBoundary, r.Progress
 	if n := len(f.streams); n > 0 && (f.streams[0] < 0 || f.streams[n-1] >= t.Log.Streams) {
 		return nil, invalid("stream: the log of %s.%s has the streams 0 to %d", t.Keyspace, t.Name, t.Log.Streams-1)
 	}
@@ -281,6 +283,10 @@ func (f *Feed) encoder(t *schema.Table, sink Sink) (*encoder, error) {
 			f.schema, err = text, sink.Write(Line{Kind: KindSchema, JSON: text})
 		}
 	}
+	// A token gives its key away. So a role with a mask on the partition key is told none, and can't probe with its own.
+	if slices.ContainsFunc(now.PartitionKey, func(c *schema.Column) bool { return masks[c.Name] != nil }) {
+		f.scanned, f.keyMasked = vnodes.FirstBoundary, true
+	}
 	f.table = now
 	return newEncoder(now, masks, sink.Write), err
 }
@@ -337,7 +343,10 @@ func (f *Feed) sendSnapshot(ctx context.Context, sink Sink) error {
 	if err := f.service.Settle(settling, f.table.Log, f.from.Time); err != nil {
 		return err
 	}
-	t, rest := f.table, storage.ReadSpec{Range: vnodes.Range{Start: f.scanned, End: vnodes.MaxToken}}
+	if _, err := f.encoder(f.table, sink); err != nil { // masks decide where the scan begins
+		return err
+	}
+	t, rest := f.table, storage.ReadSpec{Range: vnodes.RangeBetween(f.scanned, vnodes.LastBoundary)}
 	return f.x.ReadPages(ctx, consistency.Quorum, t, rest, func(page []byte) (*row.Position, error) {
 		e, err := f.encoder(f.table, sink)
 		if err != nil {
@@ -355,8 +364,8 @@ func (f *Feed) sendSnapshot(ctx context.Context, sink Sink) error {
 		if e.fail(err) {
 			return nil, e.err
 		}
-		if n := len(partitions); n > 0 && partitions[n-1].Token > f.scanned {
-			f.scanned = partitions[n-1].Token - 1 // the next page may have more of this partition
+		if n := len(partitions); n > 0 && !f.keyMasked {
+			f.scanned = vnodes.Later(f.scanned, before(t, &partitions[n-1])) // the next page may have more of it
 		}
 		if err := f.sendProgress(sink); err != nil {
 			return nil, err

@@ -1,6 +1,7 @@
 package changefeed
 
 import (
+	"encoding/hex"
 	"encoding/json"
 	"fmt"
 	"hash/crc32"
@@ -9,6 +10,8 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/changes"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // Progress gives a position where no event has one: at the start of a feed, and within its snapshot.
@@ -22,23 +25,45 @@ type Progress struct {
 
 // A position within a snapshot sorts before all positions of the log:
 //
-//	0-CURSOR-TOKEN-CRC
+//	0-CURSOR-TOKEN[KEY]-CRC
 //
 // CURSOR is where the log follows the snapshot. TOKEN is the last one that was delivered, as 16 hexadecimal digits
-// counted from the start of the ring. CRC is the CRC-32 of the text before it.
+// counted from the start of the ring. In an ordered table, the next token's keys were delivered up to KEY, in
+// hexadecimal. CRC is the CRC-32 of the text before it.
 const snapshotPrefix = "0-"
 
-func snapshotPosition(cursor string, scanned vnodes.Token) string {
-	text := fmt.Sprintf("%s%s-%016x-", snapshotPrefix, cursor, uint64(scanned)^1<<63)
+const (
+	tokenDigits = 16
+	// maxPositionKey bounds the bytes of a key in a position, which has to fit into a URL.
+	maxPositionKey = 1024
+)
+
+// before returns a boundary shortly before a partition. A prefix of a key sorts before that key.
+func before(t *schema.Table, m *row.Mutation) vnodes.Boundary {
+	switch {
+	case m.Token == vnodes.MinToken:
+		return vnodes.FirstBoundary
+	case t.Ordered == nil || len(m.Key) < 2:
+		return vnodes.Boundary{Token: m.Token - 1}
+	}
+	return vnodes.Boundary{Token: m.Token, Key: string(m.Key[:min(len(m.Key)-1, maxPositionKey)])}
+}
+
+func snapshotPosition(cursor string, scanned vnodes.Boundary) string {
+	rest := vnodes.RangeBetween(scanned, vnodes.LastBoundary)
+	text := fmt.Sprintf("%s%s-%016x%x-", snapshotPrefix, cursor, uint64(rest.Start)^1<<63, rest.After)
 	return fmt.Sprintf("%s%08x", text, crc32.ChecksumIEEE([]byte(text)))
 }
 
 // parsePosition reads a position of the log, or one within a snapshot.
 func (f *Feed) parsePosition(text string) (err error) {
-	if parts := strings.Split(text, "-"); len(parts) == 4 {
-		offset, _ := strconv.ParseUint(parts[2], 16, 64) // the comparison below finds any damage
-		f.snapshot, f.scanned = true, vnodes.Token(offset^1<<63)
-		if snapshotPosition(parts[1], f.scanned) != text {
+	if parts := strings.Split(text, "-"); len(parts) == 4 && len(parts[2]) >= tokenDigits {
+		offset, _ := strconv.ParseUint(parts[2][:tokenDigits], 16, 64) // the comparison below finds any damage
+		key, _ := hex.DecodeString(parts[2][tokenDigits:])
+		rest := vnodes.Range{Start: vnodes.Token(offset ^ 1<<63), After: string(key)}
+		f.snapshot, f.scanned = true, rest.Lower()
+		impossible := len(key) > 0 && (f.table.Ordered == nil || rest.Start == vnodes.MaxToken)
+		if impossible || snapshotPosition(parts[1], f.scanned) != text {
 			return changes.ErrNoPosition
 		}
 		text = parts[1]
@@ -54,7 +79,7 @@ func (f *Feed) sendProgress(sink Sink) error {
 	}
 	line := Progress{Position: string(f.from.AppendText(nil, changes.IdentityOf(f.table)))}
 	if f.snapshot {
-		line.Progress.Snapshot, line.Progress.Done = true, float64(f.scanned)/(1<<64)+0.5
+		line.Progress.Snapshot, line.Progress.Done = true, float64(f.scanned.Token)/(1<<64)+0.5
 		line.Position = snapshotPosition(line.Position, f.scanned)
 	}
 	text, _ := json.Marshal(line) // plain values

@@ -53,17 +53,17 @@ func (x *Executor) ReadPages(ctx context.Context, level consistency.Level, t *sc
 			_, _ = p.wait() // read in vain
 		}
 	}()
-	next := vnodes.MinToken
+	next, afterKey := vnodes.MinToken, ""
 	if spec.Range.End == vnodes.MaxToken {
-		next = spec.Range.Start
+		next, afterKey = spec.Range.Start, spec.Range.After
 	}
 	for {
 		for len(queue) < maxAhead && next < vnodes.MaxToken {
-			tokens := vnodes.Range{Start: next, End: vnodes.MaxToken}
+			tokens := vnodes.Range{Start: next, End: vnodes.MaxToken, After: afterKey}
 			if ring, ok := x.cluster.(placer); ok {
 				tokens.End = ring.SameOwners(t, next)
 			}
-			queue, next = append(queue, begin(tokens, nil)), tokens.End
+			queue, next, afterKey = append(queue, begin(tokens, nil)), tokens.End, ""
 		}
 		if len(queue) == 0 {
 			return nil
