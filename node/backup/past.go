@@ -81,6 +81,20 @@ func (a *archive) timesOf(m *manifest) map[string]Period {
 			times[nameOf(t)] = p
 		}
 	}
+	seen := m.state.Catalog
+	for _, r := range slices.Backward(a.runs) { // tables that were created with their logs after the backup
+		if r.catalog == seen || r.Time < m.time() {
+			continue
+		}
+		seen = r.catalog
+		for _, t := range allTables(r.catalog) {
+			if _, listed := times[nameOf(t)]; !listed && createdWithLog(t) && m.tableOfLog(logID(t)) == nil {
+				if p, ok := a.period(m, t); ok {
+					times[nameOf(t)] = p
+				}
+			}
+		}
+	}
 	return times
 }
 

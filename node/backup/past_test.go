@@ -93,6 +93,12 @@ func TestRestoreToEachMoment(t *testing.T) {
 		t.Errorf("the latest rows are %q", got)
 	}
 
+	listed, err := d.List(t.Context())
+	must(t, err)
+	if p := listed[0].Times["ks.new"]; !p.From.After(listed[0].Times["ks.t"].From) {
+		t.Errorf("a table that was created after the backup is listed with the times %v", p)
+	}
+
 	end := " to " + last.Time.Format(time.RFC3339Nano)
 	_, err = c.restoreTo(d, early, "no", "ks.t")
 	wantError(t, err, "Nothing was written", "the possible times are", end)
