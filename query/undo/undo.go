@@ -89,8 +89,8 @@ func (t *Table) Undo(ctx context.Context, request *UndoRequest, emit func(*UndoL
 		return err
 	}
 	if r.summary.DryRun = request.DryRun; r.access.Table.Log == nil || r.access.Table.Log.Keep == 0 {
-		return invalid("Table %s.%s keeps no history, so its changes cannot be undone: restore the rows from a backup. "+
-			"To keep one from now on, run ALTER TABLE %[1]s.%[2]s WITH history = '7d'", r.access.Table.Keyspace, r.access.Table.Name)
+		return invalid("Table %s.%s keeps no history, so its changes cannot be undone: restore the rows from a backup. %s",
+			r.access.Table.Keyspace, r.access.Table.Name, r.access.Table.HistoryAdvice())
 	}
 	if r.selected, err = parseSelection(r.access.Table, request, r.stamp); err == nil {
 		err = r.all(ctx)

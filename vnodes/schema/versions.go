@@ -1,6 +1,7 @@
 package schema
 
 import (
+	"fmt"
 	"math"
 	"slices"
 
@@ -57,4 +58,12 @@ func (t *Table) unusedName(name string) string {
 		return t.unusedName(name + "_")
 	}
 	return name
+}
+
+// HistoryAdvice is the end of a message about a table that keeps no history.
+func (t *Table) HistoryAdvice() string {
+	if t.Ordered != nil {
+		return "Ordered tables cannot keep one; with cdc = true and backups, they can be restored to a time"
+	}
+	return fmt.Sprintf("To keep one from now on, run ALTER TABLE %s.%s WITH history = '7d'", t.Keyspace, t.Name)
 }

@@ -35,8 +35,7 @@ func (c *compiler) usePast(st *cql.Select) error {
 	case t.View != nil || t.Virtual:
 		return at(st.Table, "Cannot read the past of %s.%s: materialized views and system tables have no history", t.Keyspace, t.Name)
 	case t.Log == nil || t.Log.Keep == 0:
-		return at(st.Table, "Table %s.%s keeps no history. To keep one from now on, run ALTER TABLE %[1]s.%[2]s WITH history = '7d'",
-			t.Keyspace, t.Name)
+		return at(st.Table, "Table %s.%s keeps no history. %s", t.Keyspace, t.Name, t.HistoryAdvice())
 	case !st.Versions:
 		return nil
 	}
