@@ -145,7 +145,9 @@ func TestOldWindowsMove(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			fs, d := disk.Crashable(), gauges()
 			d.Desc = desc
-			e := openPlaced(t, fs)
+			// Not openPlaced: it declares this table's id dropped, and the engine would delete the table in the background.
+			check(t, errors.Join(disk.MakeDir(fs, "/cold"), tablespace.Attach(fs, "/data", coldDisk)))
+			e := must(Open(Options{FS: tablespace.Over(fs, "/data", coldDisk), Dir: "/data/store", CacheBytes: 8 << 20}))
 			defer func() { check(t, e.Close()) }()
 			check(t, e.DefineSeries(map[row.StorageID]series.Definition{seriesTable: d}))
 			check(t, e.SetTables(map[row.StorageID]TableKind{seriesTable: OnDisk}, 10))
