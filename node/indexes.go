@@ -3,6 +3,7 @@ package node
 import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/query/server/s3/objectstore"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -53,6 +54,9 @@ func kindOf(t *schema.Table) storage.TableKind {
 	}
 	switch t.Options.Compressor() {
 	case "", "NoopCompressor":
+		if objectstore.HoldsChunks(t) {
+			return storage.InBlobFiles
+		}
 		return storage.Uncompressed
 	case "SnappyCompressor":
 		return storage.Snappy

@@ -87,7 +87,7 @@ func (r *reading) unpack(ctx context.Context, p *part, dir string) error {
 // link has a sorted file read where it lies, if it can be: no store writes to one.
 func (r *reading) link(p *part, o *object, dir string) bool {
 	f, ok := r.store.(folder)
-	if !ok || filepath.Ext(o.Name) != ".sst" {
+	if !ok || filepath.Ext(o.Name) != ".sst" && filepath.Ext(o.Name) != ".blob" {
 		return false
 	}
 	path, err := filepath.Abs(f.path(p.nameOf(o)))

@@ -60,6 +60,9 @@ type write struct {
 	indexed bool     // some is for a table with indexes
 	system  bool     // system entries are among it
 	patient bool     // it waits for read leases to end (leases.go)
+
+	blobs       bool            // some mutation is for a table with blob files
+	overwritten []row.StorageID // those of such tables in which it meets an existing row
 }
 
 var writes = sync.Pool{New: func() any { return new(write) }}
@@ -114,6 +117,9 @@ func (e *Engine) apply(ms []row.Mutation, points []series.Batch, pairs []Pair, p
 		return
 	}
 	e.pace.await(w.size())
+	if w.blobs {
+		e.awaitFlush()
+	}
 	e.prefetch(w.batch)
 	e.commit(w, ms, done)
 }
@@ -189,6 +195,9 @@ func (e *Engine) encode(w *write, t *table, m *row.Mutation) error {
 	if t.indexes.Load() != nil {
 		w.indexed = true
 	}
+	if len(w.tables.inBlobs) > 0 && w.tables.inBlobs[t.id] {
+		w.blobs = true
+	}
 	if len(m.Header) > 0 {
 		w.ended = append(w.ended, slotOf(partition))
 		e.merge(w, markerHeader, nil, m.Header)
@@ -234,7 +243,10 @@ func (e *Engine) commit(w *write, ms []row.Mutation, done func(error)) {
 		e.commitLater(*leases, w, ms, done)
 		return
 	}
-	e.hot.lockShared(&w.stripes)
+	e.hot.lock(&w.stripes, w.blobs)
+	if err == nil && w.blobs {
+		err = e.setNewRows(w)
+	}
 	e.order.RLock()
 	if err == nil {
 		err = e.admitAgain(w, ms)
@@ -253,7 +265,7 @@ func (e *Engine) commit(w *write, ms []row.Mutation, done func(error)) {
 	if err == nil && w.batch != nil && e.sweeps.Load() > 0 {
 		w.tables.followRuns(w.batch, ms)
 	}
-	e.hot.unlockShared(&w.stripes)
+	e.hot.unlock(&w.stripes, w.blobs)
 	if err != nil {
 		e.order.RUnlock()
 		e.doubt.endEntries(w.slots) // lest Pebble failed when it was visible
@@ -289,6 +301,9 @@ func (e *Engine) commit(w *write, ms []row.Mutation, done func(error)) {
 func (e *Engine) afterVisible(w *write) (hot []hotKey) {
 	e.counts.writes.Add(1)
 	e.followVectors(&w.vectors)
+	for _, id := range w.overwritten {
+		e.leftGarbage(id)
+	}
 	if w.batch != nil {
 		e.unsynced.Store(true)
 	}

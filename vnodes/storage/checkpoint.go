@@ -19,6 +19,7 @@ func (e *Engine) Flush(ctx context.Context) error {
 		return err
 	}
 	defer e.leave()
+	defer e.blobs.flush.hurry()()
 	flushed, err := e.db.AsyncFlush()
 	if err != nil {
 		return err
@@ -31,7 +32,7 @@ func (e *Engine) Flush(ctx context.Context) error {
 	}
 }
 
-// CompactTable merges all sorted files of a table. A series table is settled first.
+// CompactTable merges all sorted files of a table. A series table is settled first, and blob files lose all deleted rows.
 func (e *Engine) CompactTable(ctx context.Context, id row.StorageID) error {
 	if err := e.enter(); err != nil {
 		return err
@@ -44,6 +45,9 @@ func (e *Engine) CompactTable(ctx context.Context, id row.StorageID) error {
 		if err := errors.Join(e.pack(ctx, s, true), e.dropWindows(ctx, s)); err != nil {
 			return err
 		}
+	}
+	if tables := e.tables.Load(); tables.inBlobs[id] && tables.kinds[id] != nil {
+		return e.reclaim(ctx, tables.kinds[id], 0)
 	}
 	lower, upper := tableSpan(id)
 	return e.db.Compact(ctx, lower, upper, false)
@@ -67,6 +71,9 @@ func (e *Engine) Checkpoint(dir string, tables []row.StorageID) error {
 	format := formatVersion
 	if slices.ContainsFunc(tables, e.IsSeries) {
 		format = seriesFormat
+	}
+	if e.blobs.enabled.Load() { // Pebble's format is that of the whole store
+		format = blobFormat
 	}
 	return errors.Join(e.verdict(nil), writeFormat(e.fs.FS, dir, format))
 }
@@ -94,5 +101,5 @@ func (e *Engine) Backlog() (running int64, debt uint64) {
 	return m.Compact.NumInProgress, m.Compact.EstimatedDebt
 }
 
-// Format is the newest version of the directories that this release writes. Those without series tables keep version 1.
-const Format = seriesFormat
+// Format is the newest version of the directories that this release writes. Those without series tables or blob files keep version 1.
+const Format = blobFormat

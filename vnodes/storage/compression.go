@@ -17,7 +17,9 @@ import (
 )
 
 // codecs are those of the kinds that have one of their own. Files of the other tables have their level's.
-var codecs = map[TableKind]*block.CompressionProfile{Uncompressed: block.NoCompression, Snappy: block.SnappyCompression, Zstd: block.ZstdCompression}
+var codecs = map[TableKind]*block.CompressionProfile{
+	Uncompressed: block.NoCompression, InBlobFiles: block.NoCompression, Snappy: block.SnappyCompression, Zstd: block.ZstdCompression,
+}
 
 // minSavedPercent is what compression must save of a block, or the block is stored as it is. Reading a compressed block
 // costs half as much again, whatever it saved.
@@ -43,7 +45,7 @@ const recompressFiles = 8
 // first answer leaves the codec under the goroutine's name for the second, until the flush or compaction ends. Each block names its codec: if Pebble
 // ever asks otherwise, files have another size, and TestCompressionByTable fails; nothing is lost.
 type compression struct {
-	writing sync.Map      // goroutine -> *block.CompressionProfile
+	writing sync.Map      // goroutine -> *block.CompressionProfile; nil: that of the level
 	look    chan struct{} // asks recompressTables to look, capacity 1
 	altered sync.Map      // row.StorageID of tables whose files may have another codec
 }
@@ -89,7 +91,7 @@ func (c *compression) span(s *tableSet, start []byte) (end []byte) {
 		c.writing.Store(goroutine(), s.codecs[id])
 		return upper
 	}
-	c.ended()
+	c.writing.Store(goroutine(), codecs[OnDisk])
 	if id == 0 {
 		end, _ = tableSpan(1) // system entries have files of their own: damage to rows can be mended, to votes not
 	} else if next, _ := slices.BinarySearch(s.coded, id); next < len(s.coded) {
@@ -107,16 +109,19 @@ func (c *compression) seriesSpan(s *tableSet, id row.StorageID, start []byte) (e
 	} else if end = appendArea(nil, id, firstWindow); bytes.Compare(start, end) >= 0 {
 		_, end = tableSpan(id)
 	}
-	if c.ended(); codec != nil {
-		c.writing.Store(goroutine(), codec)
-	}
+	c.writing.Store(goroutine(), codec)
 	return end
 }
 
-// settings are those of the file that the caller begins.
+// settings are those of the file that the caller begins. Pebble asks for the codec of blob files before the first span,
+// and those are not compressed.
 func (c *compression) settings() pebble.DBCompressionSettings {
-	if codec, ok := c.writing.Load(goroutine()); ok {
-		return pebble.UniformDBCompressionSettings(codec.(*block.CompressionProfile))
+	ofSpan, ok := c.writing.Load(goroutine())
+	if !ok {
+		return pebble.DBCompressionNone
+	}
+	if codec := ofSpan.(*block.CompressionProfile); codec != nil {
+		return pebble.UniformDBCompressionSettings(codec)
 	}
 	return defaultCompression
 }

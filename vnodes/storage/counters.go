@@ -26,6 +26,9 @@ func (e *Engine) showCounts(r *metrics.Registry) {
 	show("nodedb_storage_reads_total", "Pages read from the local store, excluding row cache hits.", &c.reads)
 	show("nodedb_storage_direct_reads_total", "Reads of one row that bypassed the block cache, because the store is larger.",
 		&e.direct.answers)
+	show("nodedb_storage_blob_reads_total", "Chunks read from blob files, bypassing the block cache.", &e.blobs.reads)
+	show("nodedb_storage_blob_relocated_bytes_total", "Bytes of chunks rewritten into new blob files, so that older files can be deleted.",
+		&e.blobs.relocated)
 	show("nodedb_storage_entries_total", "Rows and partition headers examined by reads, including tombstones and expired rows.", &c.entries)
 	show("nodedb_storage_slow_disk_total", "Disk writes and syncs that took one second or longer.", &e.slow.slow)
 	r.GaugeFunc("nodedb_storage_indexes_building", "Secondary indexes that are still being built. Queries that need one scan all rows meanwhile.", func() float64 { return float64(e.building()) })
@@ -60,8 +63,14 @@ func (e *Engine) showPebble(r *metrics.Registry) {
 		})
 	}
 	show("nodedb_storage_disk_bytes", "Disk space used by the store: SSTables, the commit log and files that await deletion.", func(m *pebble.Metrics) float64 { return float64(usageOf(m).Total) })
-	show("nodedb_storage_data_bytes", "Disk space used by live SSTables.",
+	show("nodedb_storage_data_bytes", "Disk space used by live SSTables and blob files.",
 		func(m *pebble.Metrics) float64 { return float64(usageOf(m).Data) })
+	show("nodedb_storage_blob_bytes", "Disk space used by blob files, which hold the chunks of S3 objects.",
+		func(m *pebble.Metrics) float64 { return float64(m.BlobFiles.LiveSize) })
+	show("nodedb_storage_blob_garbage_bytes", "Deleted chunks that still take space in blob files, as of the last compaction.",
+		func(m *pebble.Metrics) float64 {
+			return max(0, float64(m.BlobFiles.ValueSize)-float64(m.BlobFiles.ReferencedValueSize))
+		})
 	show("nodedb_storage_commit_log_bytes", "Disk space used by the commit log, including files kept for reuse.",
 		func(m *pebble.Metrics) float64 { return float64(usageOf(m).CommitLog) })
 	show("nodedb_storage_memtable_bytes", "Size of the memtables, including those being flushed.", func(m *pebble.Metrics) float64 { return float64(m.MemTable.Size) })
@@ -73,6 +82,7 @@ func (e *Engine) showPebble(r *metrics.Registry) {
 		n := m.WAL.BytesWritten
 		for i := range m.Levels {
 			n += m.Levels[i].TableBytesFlushed + m.Levels[i].TableBytesCompacted
+			n += m.Levels[i].BlobBytesCompacted // flushes included
 		}
 		return float64(n)
 	})

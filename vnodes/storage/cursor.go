@@ -27,7 +27,11 @@ type cursor interface {
 }
 
 // pebbleCursor is a cursor over a table on disk.
-type pebbleCursor struct{ it *pebble.Iterator }
+type pebbleCursor struct {
+	it   *pebble.Iterator
+	e    *Engine     // reads the rows in blob files; nil: Pebble does
+	blob *blobReader // nil until there is such a row
+}
 
 func (c *pebbleCursor) seekPrefixGE(key []byte) bool { return c.it.SeekPrefixGE(key) }
 func (c *pebbleCursor) seekGE(key []byte) bool       { return c.it.SeekGE(key) }
@@ -36,9 +40,26 @@ func (c *pebbleCursor) next() bool                   { return c.it.Next() }
 func (c *pebbleCursor) prev() bool                   { return c.it.Prev() }
 func (c *pebbleCursor) nextPrefix() bool             { return c.it.NextPrefix() }
 func (c *pebbleCursor) key() []byte                  { return c.it.Key() }
-func (c *pebbleCursor) value() ([]byte, error)       { return c.it.ValueAndErr() }
+
+func (c *pebbleCursor) value() ([]byte, error) {
+	v := c.it.LazyValue()
+	if v.Fetcher == nil {
+		return v.ValueOrHandle, nil
+	}
+	if c.e == nil || !inBlobFile(v) {
+		return c.it.ValueAndErr()
+	}
+	if c.blob == nil {
+		c.blob = blobReaders.Get().(*blobReader)
+	}
+	return c.e.readBlob(c.blob, v)
+}
 
 func (c *pebbleCursor) close() error {
+	if c.blob != nil && cap(c.blob.values.stored) <= maxDirectBlock {
+		blobReaders.Put(c.blob)
+	}
+	c.blob = nil
 	err := c.it.Error()
 	if closed := c.it.Close(); err == nil {
 		err = closed

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"slices"
 	"sort"
 	"strconv"
@@ -72,6 +73,9 @@ func storageAndToken(key []byte) (storage uint32, token uint64) {
 
 // Open implements vfs.FS. Only Pebble's cache of open SSTables asks for random reads.
 func (g *guardFS) Open(name string, options ...vfs.OpenOption) (vfs.File, error) {
+	if strings.HasSuffix(name, blobSuffix) && slices.Contains(options, vfs.RandomReadsOption) {
+		return g.openBlob(name, options...)
+	}
 	f, err := g.FS.Open(name, options...)
 	digits, isTable := strings.CutSuffix(g.PathBase(name), ".sst")
 	number, notNumber := strconv.ParseUint(digits, 10, 64)
@@ -259,6 +263,7 @@ func (x *blockIndex) addDeletions(r *sstable.Reader) error {
 // blockBuffers reads one block after another into the same memory.
 type blockBuffers struct {
 	stored, plain []byte
+	sums          block.Checksummer
 	zstd          *zstd.Decoder // Pebble makes a new one for each block
 }
 
@@ -271,8 +276,10 @@ func (b *blockBuffers) readBlock(f vfs.File, h block.Handle, checksum block.Chec
 	if n, err := f.ReadAt(b.stored, int64(h.Offset)); n < len(b.stored) {
 		return nil, errors.Join(errNotDirect, err)
 	}
-	if err := block.ValidateChecksum(checksum, b.stored, h); err != nil {
-		return nil, err
+	// Pebble's ValidateChecksum would search for a flipped bit, which takes many seconds in a large block.
+	b.sums.Type = checksum
+	if b.sums.Checksum(b.stored[:h.Length], b.stored[h.Length]) != binary.LittleEndian.Uint32(b.stored[h.Length+1:]) {
+		return nil, fmt.Errorf("%w: the block at offset %d has a wrong checksum", pebble.ErrCorruption, h.Offset)
 	}
 	data, codec := b.stored[:h.Length], block.CompressionIndicator(b.stored[h.Length])
 	if codec == block.NoCompressionIndicator {

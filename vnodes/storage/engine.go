@@ -79,7 +79,7 @@ type Options struct {
 // Invariants:
 //  1. done(nil) is called only after the write is visible and a sync that covers it succeeded; in SyncPeriodic that is a write to the log's file.
 //  2. A write reads nothing: rows and headers are merge operands, and the merger makes rows of them when somebody reads or compacts.
-//     Only a hot key is read, once in hotWrites writes, to shorten its chain (hot.go).
+//     Only a hot key is read, once in hotWrites writes, to shorten its chain (hot.go). A table with blob files looks up keys (blobs.go).
 //  3. Whoever rewrites content under a key (hot.go's collapse, DeleteRange) holds the key's stripe exclusively from its read until its write is
 //     visible; plain writers hold it shared until theirs is. Where the read takes long (large.go), writers leave a copy of what they write instead, and the
 //     stripe is held from when the copies are taken; or they say what they wrote, and that is spared (run.go).
@@ -127,6 +127,7 @@ type Engine struct {
 	vectors  vectorIndexes
 	seals    seals
 	series   seriesTables
+	blobs    blobs
 
 	compression compression
 	placement   placement
@@ -186,6 +187,7 @@ func Open(o Options) (*Engine, error) {
 	e.pace.look = make(chan struct{}, 1)
 	e.seals.look = make(chan struct{}, 1)
 	e.series.start(&o)
+	e.blobs.look = make(chan struct{}, 1)
 	e.counts.stalls = o.Metrics.Counter("nodedb_storage_write_stalls_total", "Times that writes were stopped until a flush or compaction finished.")
 	if err := e.open(&o); err != nil {
 		return nil, err
@@ -210,6 +212,7 @@ func Open(o Options) (*Engine, error) {
 	e.background.Go(e.sealQuietTables)
 	if !o.Still && !o.scrubbing {
 		e.background.Go(e.packHeads)
+		e.background.Go(e.reclaimBlobs)
 	}
 	e.pace.changed() // an earlier process may have left a deep L0
 	if o.Sync == SyncPeriodic {
@@ -241,6 +244,7 @@ func (e *Engine) open(o *Options) (err error) {
 		return err
 	}
 	e.series.marked.Store(format >= seriesFormat)
+	e.blobs.enabled.Store(format >= blobFormat)
 	if err = checkLogTail(fs, o.Dir); err != nil {
 		return err
 	}
@@ -262,7 +266,7 @@ func (e *Engine) open(o *Options) (err error) {
 	if f := e.failed.Load(); f != nil {
 		return errors.Join(fmt.Errorf("storage: open %s: %w", o.Dir, *f), e.db.Close())
 	}
-	if err = errors.Join(e.loadHeaderFlags(), e.loadRowSizes(), e.loadSeals(o, kept), e.loadSeries(o)); err != nil {
+	if err = errors.Join(e.checkBlobsExist(o), e.loadHeaderFlags(), e.loadRowSizes(), e.loadSeals(o, kept), e.loadSeries(o)); err != nil {
 		return errors.Join(err, e.db.Close())
 	}
 	return nil

@@ -122,7 +122,7 @@ func (g *guardFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error)
 		return g.createMarker(name, c)
 	}
 	create := func() (vfs.File, error) { return g.FS.Create(name, c) }
-	if !strings.HasSuffix(name, ".sst") {
+	if !isDataFile(name) {
 		return g.file(name, create)
 	}
 	if err := newTable.Hit(); err != nil {
@@ -136,6 +136,9 @@ func (g *guardFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error)
 	})
 	if err != nil {
 		return nil, err
+	}
+	if strings.HasSuffix(name, blobSuffix) && c == "pebble-memtable-flush" {
+		f = flushedBlob{f, g.e}
 	}
 	return &tableFile{File: f}, nil
 }

@@ -142,6 +142,31 @@ func (h *hotKeys) unlockShared(s *stripeSet) {
 	}
 }
 
+// lock is lockShared, or takes the stripes exclusively, in the same order.
+func (h *hotKeys) lock(s *stripeSet, exclusive bool) {
+	if exclusive {
+		h.each(s, (*sync.RWMutex).Lock)
+	} else {
+		h.lockShared(s)
+	}
+}
+
+func (h *hotKeys) unlock(s *stripeSet, exclusive bool) {
+	if exclusive {
+		h.each(s, (*sync.RWMutex).Unlock)
+	} else {
+		h.unlockShared(s)
+	}
+}
+
+func (h *hotKeys) each(s *stripeSet, do func(*sync.RWMutex)) {
+	for i := range h.stripes {
+		if s.has(uint64(i)) {
+			do(&h.stripes[i])
+		}
+	}
+}
+
 // lockAll waits for every writer and keeps all out.
 func (h *hotKeys) lockAll() (unlock func()) {
 	for i := range h.stripes {

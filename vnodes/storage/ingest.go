@@ -23,7 +23,7 @@ const stagedPrefix = "staged-"
 // For one goroutine, and one at a time for a range.
 //
 // Files are checked and staged one by one, and become part of the store together: where the range is being written, that costs a flush each time. Small files, and
-// those of a table with indexes or in memory, go the way of writes instead.
+// those of a table with indexes, with blob files or in memory, go the way of writes instead.
 type Ingest struct {
 	e            *Engine
 	id           row.StorageID
@@ -64,7 +64,7 @@ func (in *Ingest) Add(file []byte) error {
 	if t.series != nil {
 		return e.applySeriesTable(t.id, c.table)
 	}
-	if c.bytes < in.least || !t.takesFiles() {
+	if c.bytes < in.least || !t.takesFiles() || e.tables.Load().inBlobs[t.id] {
 		return e.applyTable(c.table)
 	}
 	if c.header != nil && !t.headersLogged.Load() { // a write of one has readers look for headers, now and after a restart
@@ -237,6 +237,7 @@ func (in *Ingest) applyStaged() error {
 func (e *Engine) ingest(id row.StorageID, paths []string) error {
 	e.doubt.beginAll() // the row cache can't follow
 	defer e.doubt.endAll()
+	defer e.blobs.flush.hurry()()
 	e.revokeTable(id)
 	defer e.hot.lockAll()() // who has read a key to put it as one value would cover the file's operand; a drop would miss it
 	e.hot.large.rewrites++
@@ -282,11 +283,12 @@ func (e *Engine) Spare() (uint64, bool) {
 	return max(e.space.free.Load(), e.space.floor) - e.space.floor, e.space.watched
 }
 
-// FileBytes is what the store's sorted files take, without its logs; 0 once it is closed.
+// FileBytes is what the store's sorted files and blob files take, without its logs; 0 once it is closed.
 func (e *Engine) FileBytes() uint64 {
 	if e.enter() != nil {
 		return 0
 	}
 	defer e.leave()
-	return uint64(e.db.Metrics().Total().TablesSize)
+	m := e.db.Metrics()
+	return uint64(m.Total().TablesSize) + m.BlobFiles.LiveSize
 }

@@ -60,7 +60,7 @@ func manifestNumber(name string) (number uint64, ok bool) {
 
 // superfluous reports whether a file goes because an edit of the manifest says so.
 func superfluous(base string) bool {
-	return strings.HasSuffix(base, ".log") || strings.HasSuffix(base, ".sst") || strings.HasPrefix(base, "MANIFEST-")
+	return strings.HasSuffix(base, ".log") || isDataFile(base) || strings.HasPrefix(base, "MANIFEST-")
 }
 
 // witnessManifest makes durable how far the manifest is, unless the last witness said so. It fails the engine if it can't.

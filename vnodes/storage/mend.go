@@ -134,6 +134,11 @@ func (e *Engine) Mend(ctx context.Context, damage []Damage) error {
 			err = e.renew(ctx, &files[i])
 		}
 	}
+	for i := 0; err == nil && i < len(damage); i++ {
+		if damage[i].blob != 0 {
+			err = e.abandonBlob(ctx, &damage[i])
+		}
+	}
 	return e.verdict(err)
 }
 

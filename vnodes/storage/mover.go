@@ -37,7 +37,7 @@ type moveFailure struct {
 	err        error
 }
 
-// storedFile is an SSTable, with where it is and where it belongs.
+// storedFile is an SSTable or a blob file, with where it is and where it belongs.
 type storedFile struct {
 	name     string
 	bytes    uint64
@@ -87,7 +87,32 @@ func (e *Engine) storedFiles() ([]storedFile, error) {
 		}
 		list = append(list, f)
 	}
-	return list, nil
+	return append(list, e.storedBlobs(files, located)...), nil
+}
+
+// storedBlobs returns the blob files that SSTables refer to. They belong where those do.
+func (e *Engine) storedBlobs(files []pebble.SSTableInfo, located map[string]string) (list []storedFile) {
+	l, tables := e.placement.layout.Load(), e.tables.Load()
+	for i := range files {
+		id, _ := storageAndToken(files[i].Smallest.UserKey)
+		for _, number := range blobsOf(&files[i]) {
+			f := storedFile{name: blobName(number)}
+			if f.at = located[f.name]; f.at == "" {
+				continue
+			}
+			delete(located, f.name)
+			info, err := e.fs.Stat(e.blobPath(number))
+			if err != nil {
+				continue // it was deleted meanwhile
+			}
+			f.bytes, f.home = uint64(info.Size()), f.at
+			if l != nil && tables.kinds[row.StorageID(id)] != nil {
+				f.home, _ = l.homeOf(&files[i])
+			}
+			list = append(list, f)
+		}
+	}
+	return list
 }
 
 func (e *Engine) startTablespaces(o *Options) {
@@ -190,12 +215,7 @@ func (e *Engine) roomFor(f *storedFile) error {
 
 func (e *Engine) paceMove(ctx context.Context, bytes int) error {
 	e.placement.moved.Add(int64(bytes))
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(time.Duration(bytes) * time.Second / moveRate):
-		return nil
-	}
+	return sleep(ctx, time.Duration(bytes)*time.Second/moveRate)
 }
 
 // watchTablespaces follows their free space. It is apart from the data directory's, which a hung disk must not hide.

@@ -27,6 +27,11 @@ const (
 	indexBlockBytes = 128 << 10
 	bloomBits       = 10 // 1% false positives
 
+	// flushFileBytes is the size of a flush's files, and so of blob files, which no compaction makes larger.
+	flushFileBytes = 8 << 20
+	// baseFileBytes is the size of SSTables on the first level below L0. It doubles with each further level.
+	baseFileBytes = 4 << 20
+
 	// stopWritesMemTables bounds memory: writers wait when so many memtables are unflushed.
 	stopWritesMemTables = 4
 	// l0StopWrites bounds read amplification: writers wait when L0 is so many levels deep.
@@ -113,9 +118,12 @@ func (e *Engine) pebbleOptions(o *Options, fs vfs.FS) *pebble.Options {
 	p.ApplyCompressionSettings(e.compression.settings)
 	// Rows of one partition share their prefix, yet are no versions of one another: values stay beside their keys.
 	p.Experimental.SpanPolicyFunc = func(start []byte) (_ pebble.SpanPolicy, end []byte, _ error) {
-		end = e.placement.span(start, e.compression.span(e.tables.Load(), start))
-		return pebble.SpanPolicy{DisableValueSeparationBySuffix: true, ValueStoragePolicy: pebble.ValueStorageLowReadLatency}, end, nil
+		tables := e.tables.Load()
+		values, end := e.blobSpan(tables, start, e.placement.span(start, e.compression.span(tables, start)))
+		return pebble.SpanPolicy{DisableValueSeparationBySuffix: true, ValueStoragePolicy: values}, end, nil
 	}
+	p.Experimental.ValueSeparationPolicy = e.blobPolicy
+	p.TargetFileSizes[0], p.TargetFileSizes[1], p.FlushSplitBytes = flushFileBytes, baseFileBytes, baseFileBytes
 	p.Experimental.L0CompactionConcurrency = 4
 	if o.scrubbing || o.Still {
 		p.DisableAutomaticCompactions, p.DisableTableStats, p.DisableConsistencyCheck, p.L0StopWritesThreshold = true, true, true, math.MaxInt
@@ -142,9 +150,15 @@ func (e *Engine) eventListener() *pebble.EventListener {
 				e.logger.Error("storage: background work failed and will be retried", "err", err, "dir", e.dir)
 			}
 		},
-		WALCreated:    func(pebble.WALCreateInfo) { e.logCreated() },
-		FlushBegin:    func(pebble.FlushInfo) { e.doubt.flushBegins() },
-		FlushEnd:      func(pebble.FlushInfo) { e.wroteFiles() },
+		WALCreated: func(pebble.WALCreateInfo) { e.logCreated() },
+		FlushBegin: func(pebble.FlushInfo) {
+			e.doubt.flushBegins()
+			e.blobs.flush.begin()
+		},
+		FlushEnd: func(pebble.FlushInfo) {
+			e.blobs.flush.running.Store(false)
+			e.wroteFiles()
+		},
 		CompactionEnd: func(pebble.CompactionInfo) { e.wroteFiles() },
 		WriteStallBegin: func(info pebble.WriteStallBeginInfo) {
 			e.counts.stalls.Inc()
@@ -180,12 +194,14 @@ func (l pebbleLogger) Fatalf(format string, args ...any) {
 //
 //	nodedb storage 1\n
 //
-// It is raised to seriesFormat before the first series table is stored, whose keys older releases would misread.
+// It is raised to seriesFormat before the first series table is stored, whose keys older releases would misread, and to
+// blobFormat before the first table with blob files.
 const (
 	formatFile    = "nodedb-format"
 	formatPrefix  = "nodedb storage "
 	formatVersion = 1
 	seriesFormat  = 2
+	blobFormat    = 3
 )
 
 // checkFormat refuses a directory of a newer format and marks a new one with ours.

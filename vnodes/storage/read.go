@@ -151,6 +151,7 @@ func (e *Engine) readWhole(ctx context.Context, from source, t *table, spec *Rea
 	for {
 		before := e.doubt.glance(e.doubt.wordOf(spec))
 		r := readers.Get().(*reader)
+		r.disk.e, r.inBlobs = e, e.tables.Load().inBlobs[t.id]
 		if from == e.db {
 			r.direct = &e.direct
 		}
@@ -188,7 +189,8 @@ type reader struct {
 	purge  *row.Purge // nil: nothing is
 	size   *rowSize   // of the table
 
-	direct *directReads // nil: the source reads single rows too
+	direct  *directReads // nil: the source reads single rows too
+	inBlobs bool         // the table has blob files, which only disk reads past the block cache
 
 	// The limits, with defaults filled in.
 	byteLimit, workLimit, partitionLimit int
@@ -373,7 +375,7 @@ func (r *reader) partitionBounds() {
 
 // open makes the cursor. One row of a table without headers needs no iterator, which costs as much as the search does.
 func (r *reader) open(from source, t *table) error {
-	if t.memory == nil && t.series == nil && !t.headers.Load() && r.spec.OneRow() && fault.PointGet.Take() {
+	if t.memory == nil && t.series == nil && !r.inBlobs && !t.headers.Load() && r.spec.OneRow() && fault.PointGet.Take() {
 		r.one = getCursor{from: from}
 		if r.direct != nil {
 			r.one.from = r.direct

@@ -24,6 +24,8 @@ type Damage struct {
 	System bool
 
 	inArea *pebble.KeyRange // the damaged keys, if they are in one area of a series table; Spans then has one span
+	blob   uint64           // the number of a blob file; 0: it is an SSTable
+	intact [][]byte         // the keys of the rows that can still be read from that blob file
 }
 
 // Scrubbed is how far a scrub is.
@@ -67,7 +69,8 @@ func OpenToScrub(o Options) (*Engine, error) {
 // Scrub reads all files past the block cache and checks all their checksums. What it finds doesn't stop the engine. step is called behind each file, and may wait.
 func (e *Engine) Scrub(ctx context.Context, step func(so *Scrubbed, bytes int, took time.Duration) error) (so Scrubbed, err error) {
 	files, err := e.files()
-	so.Files = len(files)
+	blobs := allBlobs(files)
+	so.Files = len(files) + len(blobs)
 	for i := 0; err == nil && i < len(files); i++ {
 		f, begun := &files[i], time.Now()
 		if d := e.scrubFile(ctx, f); d != nil {
@@ -75,6 +78,16 @@ func (e *Engine) Scrub(ctx context.Context, step func(so *Scrubbed, bytes int, t
 		}
 		so.Done, so.Bytes = so.Done+1, so.Bytes+f.Size
 		err = errors.Join(ctx.Err(), step(&so, int(f.Size), time.Since(begun)))
+	}
+	var r blobReader
+	for i := 0; err == nil && i < len(blobs); i++ {
+		begun := time.Now()
+		d, size, failed := e.scrubBlob(ctx, &r, blobs[i])
+		if d != nil {
+			so.Damage = append(so.Damage, *d)
+		}
+		so.Done, so.Bytes = so.Done+1, so.Bytes+uint64(size)
+		err = errors.Join(failed, ctx.Err(), step(&so, size, time.Since(begun)))
 	}
 	return so, err
 }
@@ -141,7 +154,7 @@ func unreadable(ctx context.Context, r *sstable.Reader, smallest, largest []byte
 	if deletions != nil {
 		deletions.Close()
 	}
-	it, err := r.NewIter(sstable.NoTransforms, nil, nil, sstable.AssertNoBlobHandles)
+	it, err := r.NewIter(sstable.NoTransforms, nil, nil, sstable.DebugHandlesBlobContext)
 	if err != nil {
 		return smallest, largest
 	}

@@ -33,6 +33,8 @@ const (
 	Snappy
 	// Zstd is OnDisk with that codec, at its level 3, on all levels.
 	Zstd
+	// InBlobFiles is Uncompressed with the rows in blob files (blobs.go). It suits large rows that are written once.
+	InBlobFiles
 )
 
 // table is one storage id.
@@ -53,6 +55,9 @@ type table struct {
 	replacing atomic.Pointer[[]vnodes.Range] // see beginReplacing; changed under the lock of Engine.seals
 	dropping  atomic.Bool                    // see revokeDropped
 
+	reclaimed atomic.Bool // nothing was overwritten or deleted since the last pass of reclaimBlobs began
+	separated atomic.Bool // such a pass has moved the rows of its SSTables to blob files
+
 	// headers says that some partition may have a header, so that reads look for it; without, a read deep inside a
 	// partition is one seek. It is set before the first header is visible and read after an iterator is made.
 	headers atomic.Bool
@@ -68,6 +73,8 @@ type tableSet struct {
 
 	codecs map[row.StorageID]*block.CompressionProfile // of the tables and indexes that have their own
 	coded  []row.StorageID                             // those and the series tables, ascending: they share no files
+
+	inBlobs map[row.StorageID]bool // the tables with blob files; nil before the first SetTables
 }
 
 // find gives a table, or ErrDropped.
@@ -118,6 +125,9 @@ func (e *Engine) SetTables(tables map[row.StorageID]TableKind, highest row.Stora
 		}
 		next.kinds[id] = t
 	}
+	if err := e.setBlobTables(old, next, tables); err != nil {
+		return err
+	}
 	if err := e.setIndexes(old, next, indexes); err != nil {
 		return err
 	}
@@ -125,6 +135,12 @@ func (e *Engine) SetTables(tables map[row.StorageID]TableKind, highest row.Stora
 	e.tables.Store(next)
 	e.compression.follow(old, next)
 	e.sketches.keep(next)
+	for id := range next.inBlobs {
+		if !old.inBlobs[id] {
+			next.kinds[id].separated.Store(false)
+			e.leftGarbage(id)
+		}
+	}
 	for _, look := range []chan struct{}{e.drop, e.build, e.vectors.look, e.compression.look, e.series.look} {
 		select {
 		case look <- struct{}{}:
@@ -333,6 +349,7 @@ func (e *Engine) DeleteRange(id row.StorageID, r vnodes.Range) error {
 	if err := e.rewrite(b); err != nil {
 		return fmt.Errorf("storage: delete a range of storage id %d: %w", id, err)
 	}
+	e.leftGarbage(id)
 	return nil
 }
 

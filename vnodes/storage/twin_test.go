@@ -7,6 +7,7 @@ import (
 	"encoding/binary"
 	"maps"
 	"slices"
+	"strings"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -232,7 +233,7 @@ func drawRow(t *rapid.T) []byte {
 			c.Expiry, c.TTL = testNow+rapid.Int64Range(-5, 5).Draw(t, "expiry"), 10
 		}
 		if c.Kind == row.Live && c.Column != row.Marker {
-			c.Value = []byte(rapid.SampledFrom([]string{"", "x", "yy"}).Draw(t, "value"))
+			c.Value = []byte(rapid.SampledFrom([]string{"", "x", "yy", strings.Repeat("z", minBlobBytes)}).Draw(t, "value"))
 		}
 		if c.Column == 3 {
 			c.Path = []byte(rapid.SampledFrom([]string{"p", "q"}).Draw(t, "path"))
@@ -313,21 +314,29 @@ func drawAfter(t *rapid.T, s *ReadSpec) {
 
 // TestEngineAgainstTwin writes the same to a table on disk, a memory table and the twin, and compares pages byte for
 // byte.
-func TestEngineAgainstTwin(t *testing.T) {
+func TestEngineAgainstTwin(t *testing.T) { againstTwin(t, OnDisk) }
+
+// A table that gets and loses blob files answers as any other.
+func TestBlobFilesAgainstTwin(t *testing.T) {
+	againstTwin(t, InBlobFiles, InBlobFiles, InBlobFiles, OnDisk)
+}
+
+func againstTwin(t *testing.T, kinds ...TableKind) {
 	rapid.Check(t, func(t *rapid.T) {
 		fs := disk.Crashable()
-		s := &twinState{t: t, fs: fs, e: openRapid(t, fs), disk: twin{}, memory: twin{}}
+		s := &twinState{t: t, fs: fs, kinds: kinds, e: openKind(t, fs, kinds[0]), disk: twin{}, memory: twin{}}
 		defer func() { failRapid(t, s.e.Close()) }()
 		t.Repeat(map[string]func(*rapid.T){
-			"write":        s.write,
-			"write more":   s.write,
-			"read":         s.read,
-			"read again":   s.read,
-			"read all":     s.readAll,
-			"flush":        s.flush,
-			"compact":      s.compact,
-			"reopen":       s.reopen,
-			"delete range": s.deleteRange,
+			"write":         s.write,
+			"write more":    s.write,
+			"read":          s.read,
+			"read again":    s.read,
+			"read all":      s.readAll,
+			"flush":         s.flush,
+			"compact":       s.compact,
+			"compact table": func(t *rapid.T) { failRapid(t, s.e.CompactTable(context.Background(), testTable)) },
+			"reopen":        s.reopen,
+			"delete range":  s.deleteRange,
 		})
 	})
 }
@@ -337,12 +346,15 @@ type twinState struct {
 	fs           disk.FS
 	e            *Engine
 	disk, memory twin
+	kinds        []TableKind // that the table on disk may have after a restart
 }
 
-func openRapid(t *rapid.T, fs disk.FS) *Engine {
+func openRapid(t *rapid.T, fs disk.FS) *Engine { return openKind(t, fs, OnDisk) }
+
+func openKind(t *rapid.T, fs disk.FS, kind TableKind) *Engine {
 	e, err := Open(Options{FS: fs, Dir: "data", CacheBytes: 8 << 20, Fatal: func(err error) { t.Fatalf("fatal: %v", err) }})
 	failRapid(t, err)
-	failRapid(t, e.SetTables(map[row.StorageID]TableKind{testTable: OnDisk, memoryTable: InMemory}, 10))
+	failRapid(t, e.SetTables(map[row.StorageID]TableKind{testTable: kind, memoryTable: InMemory}, 10))
 	return e
 }
 
@@ -440,7 +452,7 @@ func (s *twinState) compact(t *rapid.T) {
 
 func (s *twinState) reopen(t *rapid.T) {
 	failRapid(t, s.e.Close())
-	s.e, s.memory = openRapid(t, s.fs), twin{}
+	s.e, s.memory = openKind(t, s.fs, rapid.SampledFrom(s.kinds).Draw(t, "kind")), twin{}
 }
 
 func (s *twinState) deleteRange(t *rapid.T) {

@@ -6,16 +6,17 @@ import "github.com/cockroachdb/pebble/v2"
 // for reuse, so their size depends on how much a node has written since it started, and differs between equal replicas.
 type Usage struct {
 	Total     uint64 // also counts SSTables that await deletion, and the output of running compactions
-	Data      uint64 // live SSTables
+	Data      uint64 // live SSTables and blob files
 	CommitLog uint64
 }
 
 func usageOf(m *pebble.Metrics) Usage {
 	// Pebble's physical size counts the open commit log file as it was when it was opened.
 	grown := max(m.WAL.Size, m.WAL.PhysicalSize) - m.WAL.PhysicalSize
+	// Its size of local blob files starts from 0 in each process, and may wrap around.
 	return Usage{
-		Total:     m.DiskSpaceUsage() + grown,
-		Data:      m.Table.Local.LiveSize + m.BlobFiles.Local.LiveSize,
+		Total:     m.DiskSpaceUsage() - m.BlobFiles.Local.LiveSize + m.BlobFiles.LiveSize + grown,
+		Data:      m.Table.Local.LiveSize + m.BlobFiles.LiveSize,
 		CommitLog: m.WAL.PhysicalSize + grown + m.WAL.ObsoletePhysicalSize,
 	}
 }

@@ -78,7 +78,10 @@ func (f *FS) CheckPresent(dir string) error {
 // Unwrap implements vfs.FS.
 func (f *FS) Unwrap() vfs.FS { return f.FS }
 
-func isSSTable(name string) bool { return strings.HasSuffix(name, ".sst") }
+// isSSTable also accepts blob files, which this package treats as SSTables.
+func isSSTable(name string) bool {
+	return strings.HasSuffix(name, ".sst") || strings.HasSuffix(name, ".blob")
+}
 
 // places returns what a path of the data directory is called in each tablespace, in the order of f.all. A path outside
 // the folders with SSTables has only itself.

@@ -91,6 +91,11 @@ func hasColumns(t *schema.Table, layout []column) bool {
 // HoldsRecords reports whether a table is the main table of a bucket.
 func HoldsRecords(t *schema.Table) bool { return hasColumns(t, recordColumns) }
 
+// HoldsChunks reports whether a table is the one with a bucket's chunks.
+func HoldsChunks(t *schema.Table) bool {
+	return strings.HasSuffix(t.Name, ChunksTable("")) && hasColumns(t, chunkColumns)
+}
+
 var bucketPattern = regexp.MustCompile(`^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$`)
 
 // IsBucketName reports whether a name follows S3's rules. The ending of the tables of chunks is reserved.

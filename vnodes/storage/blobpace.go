@@ -1,0 +1,87 @@
+package storage
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+const (
+	// blobPieceBytes is how much of a blob file a flush writes at a time. A sync of the log may wait for that much.
+	blobPieceBytes = 128 << 10
+	// flushLead is how many times as fast as the log a flush has to be before it rests.
+	flushLead = 1.5
+	// flushRest follows each piece of such a flush. A full memtable then takes about five seconds.
+	flushRest = 8 * time.Millisecond
+	// maxFlushWait bounds how long a write waits for a flush that is behind.
+	maxFlushWait = 50 * time.Millisecond
+)
+
+// blobFlush keeps the flush of blob files in step with the log. Large rows take almost no CPU time, so either could run
+// at the disk's full rate. A flush that does so makes every sync of the log wait, and a log that does so fills more
+// memtables.
+type blobFlush struct {
+	running atomic.Bool
+	written atomic.Int64 // bytes of blob files, by the running flush
+	awaited atomic.Int32 // see hurry
+}
+
+func (f *blobFlush) begin() {
+	f.written.Store(0)
+	f.running.Store(true)
+}
+
+// hurry has flushes run at full speed until the result is called, for a caller that may wait for one.
+func (f *blobFlush) hurry() (done func()) {
+	f.awaited.Add(1)
+	return func() { f.awaited.Add(-1) }
+}
+
+// logged returns the size of the newest log, which began with the running flush.
+func (e *Engine) logged() int64 { return e.log.Load().log.written.Load() }
+
+// awaitFlush delays a write to a table with blob files while the flush is half a memtable behind.
+func (e *Engine) awaitFlush() {
+	flush := &e.blobs.flush
+	behind := func() bool { return flush.running.Load() && e.logged()-flush.written.Load() > e.memTable/2 }
+	if !behind() {
+		return
+	}
+	e.pace.slept.Add(1)
+	for begun := time.Now(); behind() && time.Since(begun) < maxFlushWait; {
+		time.Sleep(time.Millisecond)
+	}
+}
+
+// flushedBlob is a blob file that a flush writes.
+type flushedBlob struct {
+	vfs.File
+	e *Engine
+}
+
+// Write implements vfs.File.
+func (f flushedBlob) Write(p []byte) (n int, err error) {
+	for n < len(p) && err == nil {
+		var wrote int
+		wrote, err = f.File.Write(p[n:min(n+blobPieceBytes, len(p))])
+		if n += wrote; err == nil && wrote == blobPieceBytes {
+			err = f.pace()
+		}
+	}
+	return n, err
+}
+
+// pace follows a piece. Unless somebody waits for the flush or soon will, it lets the disk write that piece first.
+func (f flushedBlob) pace() error {
+	e, flush := f.e, &f.e.blobs.flush
+	written, logged := flush.written.Add(blobPieceBytes), e.logged()
+	if flush.awaited.Load() > 0 || e.closing.Load() || e.pace.rate.Load() != 0 || logged-written > e.memTable/16 {
+		return nil
+	}
+	err := f.SyncData()
+	if float64(written) > flushLead*float64(logged) {
+		time.Sleep(flushRest)
+	}
+	return err
+}

@@ -1,0 +1,203 @@
+package storage
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"maps"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/nodedb/nodedb/vnodes/row"
+)
+
+const (
+	// reclaimPause is the least time between a deletion and the pass that frees its space, so that one pass serves many.
+	// After a long pass the pause is reclaimRest times its duration, up to maxReclaimPause.
+	reclaimPause    = time.Minute
+	reclaimRest     = 20
+	maxReclaimPause = time.Hour
+	// toleratedGarbage is the share of a blob file that deleted rows may take before its other rows are relocated.
+	toleratedGarbage = 0.5
+	// relocationRate bounds what a pass writes, in bytes per second.
+	relocationRate = 32 << 20
+	// blobRowOverhead is the most that a blob file takes for each row beyond its bytes, the footer included.
+	blobRowOverhead = 160
+	// flushedPageBytes bounds the keys and rows that one iterator reads from SSTables.
+	flushedPageBytes = 4 << 20
+)
+
+// leftGarbage notes that rows of a table were overwritten or deleted. REQUIRES: that change is visible.
+func (e *Engine) leftGarbage(id row.StorageID) {
+	tables := e.tables.Load()
+	if t := tables.kinds[id]; t != nil && tables.inBlobs[id] {
+		t.reclaimed.Store(false)
+		select {
+		case e.blobs.look <- struct{}{}:
+		default: // reclaimBlobs has yet to look
+		}
+	}
+}
+
+// reclaimBlobs frees the space of deleted rows in blob files, until the engine stops. Pebble would not: it compacts a
+// level by its size, and the tombstone of a large row is small.
+func (e *Engine) reclaimBlobs() {
+	ctx, cancel := e.untilStop()
+	defer cancel()
+	for pause := reclaimPause; ; {
+		select {
+		case <-e.stop:
+			return
+		case <-e.blobs.look:
+		}
+		if sleep(ctx, pause) != nil {
+			return
+		}
+		begun, tables := time.Now(), e.tables.Load()
+		for _, id := range slices.Sorted(maps.Keys(tables.inBlobs)) {
+			t := tables.kinds[id]
+			if t == nil || t.reclaimed.Swap(true) {
+				continue
+			}
+			if err := e.reclaim(ctx, t, toleratedGarbage); err != nil && !e.closing.Load() && e.failed.Load() == nil {
+				e.logger.Warn("storage: cannot free the space of deleted rows yet", "storage_id", id, "err", err)
+				e.leftGarbage(id)
+			}
+		}
+		pause = min(max(reclaimPause, reclaimRest*time.Since(begun)), maxReclaimPause)
+	}
+}
+
+// reclaim compacts a table, which copies only keys, and deletes the blob files that have no live row. It then empties
+// those that have more garbage than the tolerated share.
+func (e *Engine) reclaim(ctx context.Context, t *table, tolerated float64) error {
+	lower, upper := tableSpan(t.id)
+	if !t.separated.Load() { // rows that an older release stored would otherwise all be copied at once
+		if _, err := e.relocate(ctx, t.id, nil); err != nil {
+			return err
+		}
+		t.separated.Store(true)
+	}
+	if err := e.db.Compact(ctx, lower, upper, false); err != nil {
+		return err
+	}
+	sparse, err := e.sparseBlobs(ctx, t.id, tolerated)
+	if err != nil {
+		return err
+	}
+	if moved, err := e.relocate(ctx, t.id, sparse); err != nil || !moved {
+		return err
+	}
+	return e.db.Compact(ctx, lower, upper, false)
+}
+
+// sparseBlobs returns the blob files of a table that have more garbage than the tolerated share.
+func (e *Engine) sparseBlobs(ctx context.Context, id row.StorageID, tolerated float64) (map[uint64]bool, error) {
+	live := map[uint64]int64{}
+	err := e.eachFlushedRow(ctx, id, func(r flushedRow) error {
+		if r.blob != 0 {
+			live[r.blob] += int64(r.bytes + blobRowOverhead)
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	sparse := map[uint64]bool{}
+	for number, used := range live {
+		if info, err := e.fs.Stat(e.blobPath(number)); err == nil {
+			sparse[number] = float64(info.Size()-used) > tolerated*float64(info.Size())
+		} else if !errors.Is(err, os.ErrNotExist) {
+			return nil, err
+		}
+	}
+	return sparse, nil
+}
+
+// relocate writes rows again as they are, so that a flush puts them in new blob files: the rows of some blob files, and
+// those that SSTables hold themselves. It reports whether there were any.
+func (e *Engine) relocate(ctx context.Context, id row.StorageID, from map[uint64]bool) (moved bool, err error) {
+	err = e.eachFlushedRow(ctx, id, func(r flushedRow) error {
+		if r.bytes < minBlobBytes || r.blob != 0 && !from[r.blob] {
+			return nil
+		}
+		if err := errors.Join(e.space.admit(), e.placement.admit(id)); err != nil {
+			return err
+		}
+		e.pace.await(r.bytes)
+		if err := e.writeAgain(r.key); err != nil {
+			return err
+		}
+		moved = true
+		e.space.wrote(r.bytes)
+		e.blobs.relocated.Add(uint64(r.bytes))
+		return sleep(ctx, time.Duration(r.bytes)*time.Second/relocationRate)
+	})
+	return moved, err
+}
+
+// writeAgain collapses a key of an ordinary table.
+func (e *Engine) writeAgain(key []byte) error {
+	if err := e.enter(); err != nil {
+		return err
+	}
+	defer e.leave()
+	token, _, _ := parseKey(nil, key)
+	e.collapse(&hotKey{hash: xxhash.Sum64(key), slot: doubtSlot(tableOf(key), token), key: key})
+	return e.verdict(nil)
+}
+
+// flushedRow says where a row is stored.
+type flushedRow struct {
+	key   []byte
+	bytes int
+	blob  uint64 // 0: in an SSTable
+}
+
+// eachFlushedRow calls do for the rows in a table's files, for as long as the table has blob files. No iterator is open
+// meanwhile, so do may wait.
+func (e *Engine) eachFlushedRow(ctx context.Context, id row.StorageID, do func(flushedRow) error) error {
+	for from, upper := tableSpan(id); from != nil && ctx.Err() == nil && e.tables.Load().inBlobs[id]; {
+		it, err := e.db.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: upper, OnlyReadGuaranteedDurable: true})
+		if err != nil {
+			return err
+		}
+		var rows []flushedRow
+		more := it.First()
+		for read := 0; more && read < flushedPageBytes; more = it.Next() {
+			v := it.LazyValue()
+			r := flushedRow{key: bytes.Clone(it.Key()), bytes: v.Len()}
+			if inBlobFile(v) {
+				r.blob = uint64(v.Fetcher.BlobFileID)
+			}
+			rows = append(rows, r)
+			read += len(r.key) + len(v.ValueOrHandle)
+		}
+		if from = nil; more {
+			from = bytes.Clone(it.Key())
+		}
+		if err := it.Close(); err != nil {
+			return e.readError("list the rows of a table", err)
+		}
+		for _, r := range rows {
+			if err := do(r); err != nil {
+				return err
+			}
+		}
+	}
+	return ctx.Err()
+}
+
+// sleep waits for a time, or until ctx ends.
+func sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-time.After(d):
+		return nil
+	}
+}

@@ -1,0 +1,121 @@
+package storage
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"math"
+	"sync/atomic"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/nodedb/nodedb/vnodes/row"
+)
+
+// minBlobBytes is the smallest row that goes to a blob file. Tombstones are smaller.
+const minBlobBytes = 256
+
+// blobs is the engine's state for tables of the kind InBlobFiles (DESIGN.md, "Blob files"). A flush writes their rows to
+// blob files, and compactions copy only keys and references.
+//
+// Invariants:
+//  1. Such a table answers as any other. A write becomes a Set only where its key holds nothing (setNewRows).
+//  2. A blob file has rows of one table, and never changes. Pebble's rewriting of blob files is off, so the id in a
+//     reference is the number in the file's name.
+//  3. The format file says blobFormat before Pebble's format is raised.
+type blobs struct {
+	enabled atomic.Bool   // the store has blobFormat
+	look    chan struct{} // wakes reclaimBlobs, capacity 1
+	flush   blobFlush
+
+	reads, relocated atomic.Uint64 // rows; bytes
+}
+
+// setBlobTables notes which tables have blob files, and raises the store's format for the first of them. A dropped table
+// stays noted, or a compaction before its deletion would copy all its rows into SSTables. REQUIRES: e.mu is held.
+func (e *Engine) setBlobTables(old, next *tableSet, kinds map[row.StorageID]TableKind) error {
+	next.inBlobs = map[row.StorageID]bool{}
+	for id := range old.inBlobs {
+		if _, exists := kinds[id]; !exists {
+			next.inBlobs[id] = true
+		}
+	}
+	for id, kind := range kinds {
+		if kind == InBlobFiles {
+			next.inBlobs[id] = true
+		}
+	}
+	if len(next.inBlobs) == 0 || e.db.FormatMajorVersion() >= pebble.FormatValueSeparation {
+		return nil
+	}
+	if err := writeFormat(e.fs, e.dir, blobFormat); err != nil {
+		return err
+	}
+	e.series.marked.Store(true)
+	e.blobs.enabled.Store(true)
+	if err := e.db.RatchetFormatMajorVersion(pebble.FormatValueSeparation); err != nil {
+		return fmt.Errorf("storage: enable blob files in %s: %w", e.dir, err)
+	}
+	return nil
+}
+
+// blobPolicy is Pebble's policy for the spans that blobSpan allows blob files.
+func (e *Engine) blobPolicy() pebble.ValueSeparationPolicy {
+	policy := pebble.ValueSeparationPolicy{
+		Enabled:               e.blobs.enabled.Load(),
+		MinimumSize:           minBlobBytes,
+		MaxBlobReferenceDepth: math.MaxInt32, // a row is one read wherever it is, so locality is worth no rewrite
+		TargetGarbageRatio:    1,             // invariant 2
+	}
+	if e.tables.Load().inBlobs == nil {
+		policy.MinimumSize = math.MaxInt
+	}
+	return policy
+}
+
+// blobSpan says whether the files that begin at a key may refer to blob files. They have to end by end (nil: nowhere), and
+// it returns the end that also keeps them in one table. Until the first SetTables, every table keeps the references
+// that it has, and blobPolicy adds none.
+func (e *Engine) blobSpan(s *tableSet, start, end []byte) (pebble.ValueStoragePolicy, []byte) {
+	stored, _ := storageAndToken(start)
+	id := row.StorageID(stored)
+	if !e.blobs.enabled.Load() || s.inBlobs != nil && !s.inBlobs[id] {
+		return pebble.ValueStorageLowReadLatency, end
+	}
+	if _, upper := tableSpan(id); end == nil || bytes.Compare(upper, end) < 0 {
+		end = upper
+	}
+	return pebble.ValueStorageDefault, end
+}
+
+// setNewRows turns a batch's merge operands into Sets, in tables with blob files and for keys that hold nothing. Pebble
+// moves only Sets to blob files. A Set on top of anything would erase it, so those operands stay what they are.
+//
+// REQUIRES: the batch's stripes are held exclusively.
+func (e *Engine) setNewRows(w *write) error {
+	it, err := e.db.NewIter(nil)
+	if err != nil {
+		return err
+	}
+	seen := map[string]bool{}
+	for ops := w.batch.Reader(); len(ops) > 0 && it.Error() == nil; {
+		op := ops // its first byte is its kind, and Sets and merges have the same encoding
+		kind, key, _, _, err := ops.Next()
+		if err != nil {
+			return errors.Join(err, it.Close())
+		}
+		if kind != pebble.InternalKeyKindMerge || !w.tables.inBlobs[tableOf(key)] {
+			continue
+		}
+		if seen[string(key)] || it.SeekPrefixGE(key) && bytes.Equal(it.Key(), key) {
+			w.overwritten = append(w.overwritten, tableOf(key))
+		} else {
+			op[0] = byte(pebble.InternalKeyKindSet)
+		}
+		seen[string(key)] = true
+	}
+	if err := it.Close(); err != nil {
+		return e.readError("look for a row before it is written", err)
+	}
+	return nil
+}
