@@ -248,3 +248,20 @@ func TestS3StrangerCannotSupplyTheChunksOfABucket(t *testing.T) {
 	run("403", "ALTER TABLE s3.other__chunks RENAME TO b_1__chunks")
 	owner.want("200", "PUT /b-1", "")
 }
+
+// The client sends its body after 100 Continue, so the node is in its last read when the permission is revoked.
+func TestS3RevokeDuringTheLastRead(t *testing.T) {
+	s := startSecuredS3(t, "127.67.5.1")
+	owner := s.signing(s.key("owner"), 0)
+	owner.want("200", "PUT /b-1", "")
+	owner.want("200", "PUT /b-1/k", "old")
+	revoke := then(func() {
+		if _, err := s.admin.Query(t.Context(), "REVOKE MODIFY ON s3.b_1 FROM owner", nil); err != nil {
+			t.Error(err)
+		}
+	})
+	if got := owner.stream("PUT /b-1/k", revoke, "Expect: 100-continue").outcome; got != "403 AccessDenied" {
+		t.Errorf("an upload that ended after REVOKE got %s", got)
+	}
+	owner.wantObject("/b-1/k", "old")
+}

@@ -157,7 +157,7 @@ func (b *body) Read(p []byte) (n int, _ error) {
 	case b.size >= 0 && (b.read > b.size || b.read < b.size && b.err == io.EOF):
 		b.err = errorf(incompleteBody, "the body does not have the %d bytes that the request declared", b.size)
 	case b.err == io.EOF:
-		b.err = cmp.Or(b.verify(), io.EOF)
+		b.err = cmp.Or(b.r.allowed(), b.verify(), io.EOF) // the last read may have waited past a revocation
 	}
 	return n, b.err
 }
