@@ -103,8 +103,7 @@ func (r *request) getObject() error {
 		err = cmp.Or(r.sendHeaders(object, s), err)
 	}
 	for err == nil {
-		r.extendWrite()
-		n, failed := r.w.Write(data)
+		n, failed := r.write(data)
 		r.server.counters.sent.Add(float64(n))
 		if failed != nil {
 			return errorf(requestTimeout, "the client stopped reading: %v", failed)

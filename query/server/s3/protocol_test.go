@@ -6,9 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
 	"strings"
 	"testing"
 	"testing/iotest"
+	"time"
 
 	"pgregory.net/rapid"
 
@@ -107,6 +111,37 @@ func TestEverySignatureFailureHasACode(t *testing.T) {
 	for f := sigv4.Missing; f <= sigv4.Expired; f++ {
 		if codeOf(&sigv4.Error{Failure: f}).status == 0 {
 			t.Errorf("failure %d has none", f)
+		}
+	}
+}
+
+// slowLink is a connection that deducts the time of each write from its deadline, without waiting.
+type slowLink struct {
+	*httptest.ResponseRecorder
+	bytesPerSecond int
+	left           time.Duration
+}
+
+func (l *slowLink) SetWriteDeadline(deadline time.Time) error {
+	l.left = time.Until(deadline)
+	return nil
+}
+
+func (l *slowLink) Write(p []byte) (int, error) {
+	l.left -= time.Duration(len(p)) * time.Second / time.Duration(l.bytesPerSecond)
+	if l.left < 0 {
+		return 0, os.ErrDeadlineExceeded
+	}
+	return l.ResponseRecorder.Write(p)
+}
+
+func TestSlowClientIsNotCutOff(t *testing.T) {
+	for rate, served := range map[int]bool{8000: true, 1: false} {
+		link := &slowLink{ResponseRecorder: httptest.NewRecorder(), bytesPerSecond: rate}
+		r := &request{w: link, control: http.NewResponseController(link)}
+		r.sendXML(http.StatusOK, strings.Repeat("a", objectstore.ChunkBytes))
+		if got := link.Body.Len(); (got > objectstore.ChunkBytes) != served {
+			t.Errorf("a client that accepts %d bytes a second got %d bytes", rate, got)
 		}
 	}
 }

@@ -55,6 +55,19 @@ func (r *request) extendWrite() {
 	_ = r.control.SetWriteDeadline(time.Now().Add(stallTimeout)) // it fails only if the connection is closed
 }
 
+// write sends a part of the response's body. It renews the deadline as it goes, because a slow client has not stalled.
+func (r *request) write(data []byte) (sent int, _ error) {
+	for piece := range slices.Chunk(data, maxWrite) {
+		r.extendWrite()
+		n, err := r.w.Write(piece)
+		sent += n
+		if err != nil {
+			return sent, err
+		}
+	}
+	return sent, nil
+}
+
 // parseTarget reads the bucket, the key and the parameters. A key is taken as it is: dots and slashes mean nothing.
 func (r *request) parseTarget() (err error) {
 	path := strings.TrimPrefix(r.URL.Path, "/")

@@ -30,6 +30,8 @@ const (
 	// stallTimeout is how long a client may send or accept nothing in the middle of a transfer.
 	stallTimeout = time.Minute
 	idleTimeout  = 2 * time.Minute
+	// maxWrite bounds the bytes that a client has to accept within one stallTimeout.
+	maxWrite = 128 << 10
 )
 
 // Options of New. All but Names are required.

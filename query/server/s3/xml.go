@@ -77,14 +77,13 @@ func (r *request) sendXML(status int, v any) {
 	if err != nil {
 		panic(err) // the types are all ours
 	}
-	r.extendWrite()
 	if r.response == unsent {
 		body = append([]byte(xml.Header), body...)
 		r.w.Header().Set("Content-Type", "application/xml")
 		r.w.Header().Set("Content-Length", strconv.Itoa(len(body)))
 		r.w.WriteHeader(status)
 	}
-	_, _ = r.w.Write(body) // a client that has gone needs no answer
+	_, _ = r.write(body) // a client that has gone needs no answer
 }
 
 // sendStatus sends a response without a body.
