@@ -432,3 +432,27 @@ func TestS3CompletesTheLargestUpload(t *testing.T) {
 	wantS3Rows(t, db, "SELECT count(*) AS n FROM s3.b_1", `"n":1}`)
 	c.want("204", "DELETE /b-1/a", "")
 }
+
+func TestS3ResultsParseWithControlCharactersInKeys(t *testing.T) {
+	c, _ := openS3(t)
+	parsed := func(route, body string) string {
+		t.Helper()
+		result := c.want("200", route, body).body
+		if err := xml.Unmarshal([]byte(result), &struct{}{}); err != nil {
+			t.Errorf("%s: %v", route, err)
+		}
+		return result
+	}
+	for _, key := range []string{"a%01", "a%EF%BF%BF"} {
+		path := "/b-1/" + key
+		upload := path + "?uploadId=" + xmlText(parsed("POST "+path+"?uploads", ""), "UploadId")
+		etag := c.want("200", "PUT "+upload+"&partNumber=1", "data").header.Get("Etag")
+		parsed("GET "+upload, "")
+		part := "<Part><PartNumber>1</PartNumber><ETag>" + etag + "</ETag></Part>"
+		parsed("POST "+upload, "<CompleteMultipartUpload>"+part+"</CompleteMultipartUpload>")
+		c.wantObject(path, "data")
+		if got := xmlText(parsed("GET /b-1?encoding-type=url&prefix="+key, ""), "Key"); got != key {
+			t.Errorf("the listing has %q, want %q", got, key)
+		}
+	}
+}

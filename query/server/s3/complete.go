@@ -90,10 +90,10 @@ func (r *request) completeUpload() error {
 	sum := checksumOf(object)
 	return r.reply("CompleteMultipartUploadResult", struct {
 		Location, Bucket string
-		Key              name
+		Key              string
 		ETag             string
 		typedChecksum
-	}{sigv4.Escape(r.URL.Path, true), r.bucketName, name(r.key), quoted(object.ETag), typedChecksum{sum, sum.kind}})
+	}{sigv4.Escape(r.URL.Path, true), r.bucketName, r.key, quoted(object.ETag), typedChecksum{sum, sum.kind}})
 }
 
 // etag returns the ETag of the object: the MD5 of its parts' MD5s, and their number.

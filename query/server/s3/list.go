@@ -3,6 +3,7 @@ package s3
 import (
 	"cmp"
 	"encoding/base64"
+	"strings"
 	"unicode/utf8"
 
 	"github.com/nodedb/nodedb/query/server/s3/objectstore"
@@ -103,7 +104,9 @@ func (r *request) listObjects() error {
 	if err != nil {
 		return err
 	}
-	p.Prefix = name(r.query.Get("prefix")) // clients don't decode it in this version of the listing
+	if prefix := r.query.Get("prefix"); !strings.ContainsFunc(prefix, illegalInXML) {
+		p.Prefix = name(prefix) // clients don't decode it in this version of the listing
+	}
 	return r.reply("ListBucketResult", struct {
 		Name       string
 		Marker     name

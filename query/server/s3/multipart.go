@@ -45,9 +45,9 @@ func (r *request) createUpload() (err error) {
 	}
 	return r.reply("InitiateMultipartUploadResult", struct {
 		Bucket   string
-		Key      name
+		Key      string
 		UploadID string `xml:"UploadId"`
-	}{r.bucketName, name(r.key), upload.ID})
+	}{r.bucketName, r.key, upload.ID})
 }
 
 func (r *request) partNumber() (int, error) {
@@ -121,7 +121,7 @@ type listedPart struct {
 
 type partListing struct {
 	Bucket                                           string
-	Key                                              name
+	Key                                              string
 	UploadID                                         string `xml:"UploadId"`
 	PartNumberMarker, NextPartNumberMarker, MaxParts int
 	IsTruncated                                      bool
@@ -138,7 +138,7 @@ func (r *request) listParts() error {
 	}
 	sum := checksumOf(upload)
 	out := partListing{
-		Bucket: r.bucketName, Key: name(r.key), UploadID: upload.ID, Initiator: ownerOf(upload.Writer), Owner: ownerOf(upload.Writer),
+		Bucket: r.bucketName, Key: r.key, UploadID: upload.ID, Initiator: ownerOf(upload.Writer), Owner: ownerOf(upload.Writer),
 		StorageClass: storageClass, ChecksumAlgorithm: sum.algorithmName(), ChecksumType: sum.kind,
 	}
 	if out.MaxParts, err = r.pageSize("max-parts"); err != nil {

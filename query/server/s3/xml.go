@@ -23,13 +23,21 @@ const (
 
 // name is a key or a prefix. encoding/xml would replace the characters that XML 1.0 lacks, and so name another object.
 // Like S3, this type writes them as character references; encoding-type=url avoids them.
+//
+// Most parsers refuse such references. So the results of a multipart upload, which have no encoding-type and only repeat
+// the request's key, use a plain string.
 type name string
+
+// illegalInXML reports whether XML 1.0 lacks a character.
+func illegalInXML(c rune) bool {
+	return c < ' ' && c != '\t' && c != '\n' && c != '\r' || c == 0xFFFE || c == 0xFFFF
+}
 
 // MarshalXML implements xml.Marshaler.
 func (n name) MarshalXML(e *xml.Encoder, start xml.StartElement) error {
 	var escaped strings.Builder
 	for _, c := range n {
-		if c < ' ' || c == '<' || c == '>' || c == '&' || c == 0xFFFE || c == 0xFFFF {
+		if c < ' ' || c == '<' || c == '>' || c == '&' || illegalInXML(c) {
 			fmt.Fprintf(&escaped, "&#x%X;", c)
 		} else {
 			escaped.WriteRune(c)
