@@ -456,3 +456,11 @@ func TestS3ResultsParseWithControlCharactersInKeys(t *testing.T) {
 		}
 	}
 }
+
+func TestS3ReadIgnoresAMalformedDate(t *testing.T) {
+	c, _ := openS3(t)
+	c.want("200", "PUT /b-1/k", "old")
+	c.want("200", "GET /b-1/k", "", "If-Unmodified-Since: yesterday")
+	c.want("412 PreconditionFailed", "GET /b-1/k", "", "If-Unmodified-Since: Sat, 01 Jan 2000 00:00:00 GMT")
+	c.want("412 PreconditionFailed", "PUT /b-1/k", "new", "If-Unmodified-Since: yesterday")
+}

@@ -35,6 +35,16 @@ func conditionsOf(h http.Header, prefix string) conditions {
 	return c
 }
 
+// readConditions returns the conditions of a GET or HEAD, which ignore a malformed date as RFC 9110 requires. A write
+// with such a date fails instead, so that it never loses its guard.
+func readConditions(h http.Header) conditions {
+	c := conditionsOf(h, "")
+	if _, isDate := compareTime(time.Time{}, c.unmodifiedSince); !isDate {
+		c.unmodifiedSince = ""
+	}
+	return c
+}
+
 // matchesETag reports whether a list of entity tags has one. Weak tags count only if weak is set.
 func matchesETag(list, etag string, weak bool) bool {
 	for tag := range strings.SplitSeq(list, ",") {

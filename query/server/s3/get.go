@@ -77,7 +77,7 @@ func (r *request) getObject() error {
 	if err != nil {
 		return err
 	}
-	unchanged, err := conditionsOf(r.Header, "").check(object)
+	unchanged, err := readConditions(r.Header).check(object)
 	if err != nil {
 		return err
 	}
@@ -182,7 +182,7 @@ func (r *request) getObjectAttributes() error {
 	if err != nil {
 		return err
 	}
-	if err := conditionsOf(r.Header, "").require(object); err != nil {
+	if err := readConditions(r.Header).require(object); err != nil {
 		return err
 	}
 	asked := strings.Fields(strings.ReplaceAll(strings.Join(r.Header.Values("X-Amz-Object-Attributes"), " "), ",", " "))
