@@ -265,3 +265,23 @@ func TestS3RevokeDuringTheLastRead(t *testing.T) {
 	}
 	owner.wantObject("/b-1/k", "old")
 }
+
+// curl 7 sends no x-amz-content-sha256. It signs an empty body with -T, and the real one with --data-binary.
+func TestS3NamesTheMissingPayloadHash(t *testing.T) {
+	s := startSecuredS3(t, "127.67.6.1")
+	key := s.key("owner")
+	owner := s.signing(key, 0)
+	owner.want("200", "PUT /b-1", "")
+	secret := aws.Credentials{AccessKeyID: key.ID, SecretAccessKey: key.Secret}
+	for signed, outcome := range map[string]string{"": "400 XAmzContentSHA256Mismatch", "data": "403 SignatureDoesNotMatch"} {
+		owner.sign = func(r *http.Request) {
+			hash := sigv4.PayloadHash([]byte(signed))
+			if err := v4.NewSigner().SignHTTP(r.Context(), secret, r, hash, "s3", "any", time.Now()); err != nil {
+				t.Error(err)
+			}
+		}
+		if got := owner.want(outcome, "PUT /b-1/k", "data").body; !strings.Contains(got, sigv4.UnsignedPayload) {
+			t.Errorf("the error does not say what to send: %s", got)
+		}
+	}
+}

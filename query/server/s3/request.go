@@ -34,6 +34,7 @@ type request struct {
 	query           url.Values
 	signed          *sigv4.Signed
 	payloadHash     string // what the client says about the body: a SHA-256 in hex, or one of S3's keywords
+	lacksHash       bool   // it has a body, but not the header x-amz-content-sha256 that its signature requires
 	session         *query.Session
 	operation       *operation
 	bucket          *objectstore.Bucket
@@ -110,8 +111,9 @@ func (r *request) authenticate() (err error) {
 		r.signed, err = opts.Signatures.Verify(r.Request, hash)
 		r.payloadHash = hash
 	default:
-		if opts.Signatures.Keys != nil { // a request without the header is signed as one without a body
-			r.payloadHash = cmp.Or(r.payloadHash, sigv4.PayloadHash(nil))
+		if opts.Signatures.Keys != nil && r.payloadHash == "" { // it is signed as a request without a body
+			r.payloadHash = sigv4.PayloadHash(nil)
+			r.lacksHash = r.ContentLength != 0
 		}
 		r.signed, err = opts.Signatures.Verify(r.Request, r.payloadHash)
 	}

@@ -137,6 +137,9 @@ func (r *request) explain(err error) *apiError {
 	switch {
 	case r.ctx.Err() != nil && failure.status >= http.StatusInternalServerError:
 		return errorf(requestTimeout, "the client closed the connection")
+	case r.lacksHash && (failure.code == payloadMismatch || failure.code == signatureCodes[sigv4.Mismatch]):
+		return errorf(failure.code, "a signed request with a body requires the header x-amz-content-sha256; set it to "+
+			"the body's SHA-256 in hex, or to UNSIGNED-PAYLOAD")
 	case errors.Is(err, objectstore.ErrDamaged):
 		r.server.opts.Logger.Error("an S3 object cannot be read; run nodedb repair, then nodedb check-bucket",
 			"bucket", r.bucketName, "key", r.key, "request_id", r.id, "why", err)
