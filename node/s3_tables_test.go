@@ -1,6 +1,9 @@
 package node_test
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 // These tests change a bucket's tables by statements.
 
@@ -39,4 +42,24 @@ func TestS3DamagedRecordCanBeReplaced(t *testing.T) {
 		c.want(fix.outcome, fix.route, "")
 	}
 	wantS3Rows(t, db, "SELECT count(*) AS n FROM s3.b_1 WHERE kind = 'garbage'", `"n":2}`)
+}
+
+func TestS3NamesAnAlteredTable(t *testing.T) {
+	c, db := openS3(t)
+	c.want("200", "PUT /b-1/k", "data")
+	wantNamed := func(table string, reply s3Reply) {
+		t.Helper()
+		if !strings.Contains(reply.body, "the table "+table+" does not have") {
+			t.Errorf("the error does not name %s: %s", table, reply.body)
+		}
+	}
+	db.Exec("ALTER TABLE s3.b_1 DROP writer")
+	wantNamed("s3.b_1", c.want("404 NoSuchBucket", "GET /b-1/k", ""))
+	db.Exec("ALTER TABLE s3.b_1 ADD writer text")
+	c.wantObject("/b-1/k", "data")
+
+	db.Exec("ALTER TABLE s3.b_1__chunks RENAME number TO n")
+	wantNamed("s3.b_1__chunks", c.want("409 OperationAborted", "PUT /b-1", ""))
+	db.Exec("ALTER TABLE s3.b_1__chunks RENAME n TO number")
+	c.want("200", "PUT /b-1", "")
 }

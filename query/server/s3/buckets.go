@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/xml"
 	"errors"
+	"fmt"
 	"math"
 	"net/http"
 	"strings"
@@ -110,7 +111,13 @@ func (r *request) createChunks(b *objectstore.Bucket, statement string, isNew bo
 	if err := r.createTable(statement); err != nil {
 		return err
 	}
-	if b, err := r.server.opts.Store.Bucket(r.bucketName); err != nil || b.Chunks == nil || !r.mayWriteTo(b.Chunks) {
+	chunks := objectstore.ChunksTable(b.Table.Name)
+	_, exists := r.server.opts.Engine.Executor().Catalog().Table(objectstore.Keyspace, chunks)
+	b, err := r.server.opts.Store.Bucket(r.bucketName)
+	if err == nil && b.Chunks == nil && exists {
+		return errorf(operationAborted, "%s", otherColumns(chunks))
+	}
+	if err != nil || b.Chunks == nil || !r.mayWriteTo(b.Chunks) {
 		return errorf(operationAborted, "another request has changed the bucket's tables; check them, and try again")
 	}
 	return nil
@@ -143,9 +150,27 @@ func (r *request) deleteBucket() error {
 	return r.sendStatus(http.StatusNoContent)
 }
 
+// bucket returns the bucket with a name. The error says so if its table exists, but is no bucket's.
+func (s *Server) bucket(name string) (*objectstore.Bucket, error) {
+	b, err := s.opts.Store.Bucket(name)
+	if err == nil || !objectstore.IsBucketName(name) {
+		return b, err
+	}
+	t, exists := s.opts.Engine.Executor().Catalog().Table(objectstore.Keyspace, objectstore.TableName(name))
+	if exists && !objectstore.HoldsRecords(t) {
+		return nil, fmt.Errorf("%w: %s", err, otherColumns(t.Name))
+	}
+	return nil, err
+}
+
+func otherColumns(table string) string {
+	return fmt.Sprintf("the table %s.%s does not have a bucket's columns; if ALTER TABLE has dropped or renamed a "+
+		"column, undo that or restore the table", objectstore.Keyspace, table)
+}
+
 // findBucket opens the bucket for a role that may read it or write to it.
 func (r *request) findBucket() error {
-	b, err := r.server.opts.Store.Bucket(r.bucketName)
+	b, err := r.server.bucket(r.bucketName)
 	if err != nil {
 		return err
 	}

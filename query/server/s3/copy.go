@@ -35,7 +35,7 @@ func (r *request) openSource() (s source, err error) {
 	if err := cmp.Or(err, checkKey(key)); err != nil {
 		return s, err
 	}
-	if s.bucket, err = r.server.opts.Store.Bucket(bucket); err != nil {
+	if s.bucket, err = r.server.bucket(bucket); err != nil {
 		return s, err
 	}
 	if err := r.require(s.bucket, mayRead); err != nil {

@@ -163,7 +163,7 @@ func (r *request) openBucket() (err error) {
 	if r.operation.needs == 0 {
 		return r.allowed()
 	}
-	if r.bucket, err = r.server.opts.Store.Bucket(r.bucketName); err != nil {
+	if r.bucket, err = r.server.bucket(r.bucketName); err != nil {
 		return err
 	}
 	return r.require(r.bucket, r.operation.needs)
