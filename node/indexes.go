@@ -2,8 +2,8 @@ package node
 
 import (
 	"github.com/nodedb/nodedb/query/cql/plan"
-	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/query/server/s3/objectstore"
+	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"

@@ -41,10 +41,11 @@ func (f *blobFlush) hurry() (done func()) {
 // logged returns the size of the newest log, which began with the running flush.
 func (e *Engine) logged() int64 { return e.log.Load().log.written.Load() }
 
-// awaitFlush delays a write to a table with blob files while the flush is half a memtable behind.
+// awaitFlush delays a write to a table with blob files while the flush is behind. The new memtable then fills to five
+// sixths at most before the flush of a full one ends.
 func (e *Engine) awaitFlush() {
 	flush := &e.blobs.flush
-	behind := func() bool { return flush.running.Load() && e.logged()-flush.written.Load() > e.memTable/2 }
+	behind := func() bool { return flush.running.Load() && e.logged() > e.memTable/3+flush.written.Load()/2 }
 	if !behind() {
 		return
 	}
@@ -57,29 +58,31 @@ func (e *Engine) awaitFlush() {
 // flushedBlob is a blob file that a flush writes.
 type flushedBlob struct {
 	vfs.File
-	e *Engine
+	e    *Engine
+	size int64
 }
 
 // Write implements vfs.File.
-func (f flushedBlob) Write(p []byte) (n int, err error) {
+func (f *flushedBlob) Write(p []byte) (n int, err error) {
 	for n < len(p) && err == nil {
 		var wrote int
 		wrote, err = f.File.Write(p[n:min(n+blobPieceBytes, len(p))])
-		if n += wrote; err == nil && wrote == blobPieceBytes {
+		n, f.size = n+wrote, f.size+int64(wrote)
+		if err == nil && wrote == blobPieceBytes {
 			err = f.pace()
 		}
 	}
 	return n, err
 }
 
-// pace follows a piece. Unless somebody waits for the flush or soon will, it lets the disk write that piece first.
-func (f flushedBlob) pace() error {
+// pace follows a piece. Unless somebody waits for the flush or soon will, it hands that piece to the disk by itself.
+func (f *flushedBlob) pace() error {
 	e, flush := f.e, &f.e.blobs.flush
 	written, logged := flush.written.Add(blobPieceBytes), e.logged()
 	if flush.awaited.Load() > 0 || e.closing.Load() || e.pace.rate.Load() != 0 || logged-written > e.memTable/16 {
 		return nil
 	}
-	err := f.SyncData()
+	_, err := f.SyncTo(f.size)
 	if float64(written) > flushLead*float64(logged) {
 		time.Sleep(flushRest)
 	}

@@ -138,7 +138,7 @@ func (g *guardFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error)
 		return nil, err
 	}
 	if strings.HasSuffix(name, blobSuffix) && c == "pebble-memtable-flush" {
-		f = flushedBlob{f, g.e}
+		f = &flushedBlob{File: f, e: g.e}
 	}
 	return &tableFile{File: f}, nil
 }

@@ -318,7 +318,7 @@ func TestEngineAgainstTwin(t *testing.T) { againstTwin(t, OnDisk) }
 
 // A table that gets and loses blob files answers as any other.
 func TestBlobFilesAgainstTwin(t *testing.T) {
-	againstTwin(t, InBlobFiles, InBlobFiles, InBlobFiles, OnDisk)
+	againstTwin(t, InBlobFiles, InBlobFiles, InBlobFiles)
 }
 
 func againstTwin(t *testing.T, kinds ...TableKind) {
@@ -346,7 +346,7 @@ type twinState struct {
 	fs           disk.FS
 	e            *Engine
 	disk, memory twin
-	kinds        []TableKind // that the table on disk may have after a restart
+	kinds        []TableKind // that the table on disk may have after a restart, besides OnDisk
 }
 
 func openRapid(t *rapid.T, fs disk.FS) *Engine { return openKind(t, fs, OnDisk) }
@@ -452,7 +452,7 @@ func (s *twinState) compact(t *rapid.T) {
 
 func (s *twinState) reopen(t *rapid.T) {
 	failRapid(t, s.e.Close())
-	s.e, s.memory = openKind(t, s.fs, rapid.SampledFrom(s.kinds).Draw(t, "kind")), twin{}
+	s.e, s.memory = openKind(t, s.fs, rapid.SampledFrom(append(s.kinds, OnDisk)).Draw(t, "kind")), twin{}
 }
 
 func (s *twinState) deleteRange(t *rapid.T) {

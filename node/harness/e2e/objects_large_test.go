@@ -6,6 +6,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"net/http"
+	"slices"
 	"syscall"
 	"testing"
 	"time"
@@ -29,6 +30,7 @@ const (
 	maxExtraBytes = 100e6
 	// maxBesideBytes bounds the object beside which small writes are timed, because that transfer yields to them.
 	maxBesideBytes = 300e6
+	besideRounds   = 5
 )
 
 // halfway is a writer that calls a function once, when half of a size has passed.
@@ -157,21 +159,39 @@ func transferWithKills(t *testing.T, size int64) {
 	}
 }
 
-// writesBesideTransfer times 500 small writes a second. The upload and the download are judged separately.
+// writesBesideTransfer times 500 small writes a second, in rounds, because the disk's own latency drifts. The upload and the
+// download are judged separately, each by its median round.
 func writesBesideTransfer(t *testing.T, size int64) {
 	c, object := startWithBucket(t)
 	insert := atQuorum(t, c.Nodes[0], "INSERT INTO big.t (k) VALUES (?)")
 	p99 := func(do func()) time.Duration { return p99Of(t, 1e6, do, insert) }
 	p99(func() { pass(2 * time.Second) }) // the nodes have only just started
-	alone := p99(func() { pass(10 * time.Second) })
-	var sum uint32
-	var up, down float64
-	besideUp := p99(func() { sum, up = putRandom(t, object, size, nil) })
-	besideDown := p99(func() { down = getChecked(t, object, size, sum, nil) })
-	// One stall of the disk in the baseline would let any transfer pass, so the lower of two counts.
-	alone = min(alone, p99(func() { pass(10 * time.Second) }))
-	t.Logf("p99 of small writes: %v alone, %v beside %.0f MB/s in, %v beside %.0f MB/s out", alone, besideUp, up, besideDown, down)
-	if max(besideUp, besideDown) > 2*alone {
+	before := p99(func() { pass(10 * time.Second) })
+	var ups, downs []float64
+	for range besideRounds {
+		var sum uint32
+		var up, down float64
+		besideUp := p99(func() { sum, up = putRandom(t, object, size, nil) })
+		besideDown := p99(func() { down = getChecked(t, object, size, sum, nil) })
+		compactBucket(t, c)
+		// One stall of the disk in the baseline would let any transfer pass, so the lower of two counts.
+		after := p99(func() { pass(10 * time.Second) })
+		alone := min(before, after)
+		t.Logf("p99 of small writes: %v alone, %v beside %.0f MB/s in, %v beside %.0f MB/s out", alone, besideUp, up, besideDown, down)
+		ups, downs = append(ups, float64(besideUp)/float64(alone)), append(downs, float64(besideDown)/float64(alone))
+		before = after
+	}
+	slices.Sort(ups)
+	slices.Sort(downs)
+	t.Logf("times the p99 alone: %.2f beside uploads, %.2f beside downloads", ups, downs)
+	if max(ups[besideRounds/2], downs[besideRounds/2]) > 2 {
 		t.Error("want the p99 to double at most")
+	}
+}
+
+// compactBucket keeps the flush and the compactions that follow an upload out of the next baseline.
+func compactBucket(t *testing.T, c *cluster.Cluster) {
+	for _, n := range c.Nodes {
+		operate(t, 0, "", "compact", hostFlag(n), "s3")
 	}
 }

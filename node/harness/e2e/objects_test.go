@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -117,4 +118,39 @@ func makeBucket(t *testing.T, n *cluster.Node, id, secret string) {
 			t.Fatalf("with TLS %v: %v", secure, err)
 		}
 	}
+}
+
+// TestDamagedChunkIsRebuilt flips a bit in a blob file. After a scrub and a restart, the node has the chunk again.
+func TestDamagedChunkIsRebuilt(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 2, map[string]string{"s3-port": clientsS3Port, "anti-entropy-grace": "24h"})
+	start(t, c, c.Nodes...)
+	n := c.Nodes[0]
+	sendS3(t, http.MethodPut, s3URL(n)+"/photos", nil, 0, io.Discard)
+	sum, _ := putRandom(t, s3URL(n)+"/photos/cat", 5e6, nil)
+	if err := n.Drain(); err != nil {
+		t.Fatal(err)
+	}
+	data := filepath.Join(n.Dir, "data")
+	files, _ := filepath.Glob(filepath.Join(data, "store", "*.blob"))
+	if len(files) == 0 {
+		t.Fatal("the chunks are not in blob files")
+	}
+	content, err := os.ReadFile(files[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	content[len(content)/2] ^= 1
+	if err := os.WriteFile(files[0], content, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	says(t, 3, files[0], "scrub", "--data", data)
+	says(t, 0, "s3.photos__chunks, tokens", "scrub", "--data", data, "--repair")
+	start(t, c, n)
+	eventually(t, func() string { return not(strings.Contains(readLog(t, n), "rebuilt corrupt rows"), "the rebuild") })
+	if got, want := replica(t, n, "s3", "photos__chunks"), replica(t, c.Nodes[1], "s3", "photos__chunks"); got != want {
+		t.Errorf("%+v, want %+v", got, want)
+	}
+	getChecked(t, s3URL(n)+"/photos/cat", 5e6, sum, nil)
+	says(t, 0, " 0 damaged", "scrub", n.Address)
 }

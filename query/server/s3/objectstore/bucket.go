@@ -57,8 +57,8 @@ func (b *Bucket) plan(text string) (*plan.Plan, error) {
 	}
 	chunks := ChunksTable(b.Table.Name)
 	if b.Chunks == nil && strings.Contains(text, "{chunks}") {
-		return nil, fmt.Errorf("%w: the bucket lacks its table of chunks, %s.%s; restore that table, or create the "+
-			"bucket again to get an empty one", ErrDamaged, b.Table.Keyspace, chunks)
+		return nil, fmt.Errorf("%w: the bucket lacks its table of chunks, %s.%s, or its columns were altered; restore "+
+			"that table, or create the bucket again to get an empty one", ErrDamaged, b.Table.Keyspace, chunks)
 	}
 	named := strings.NewReplacer("{records}", types.QuoteName(b.Table.Name), "{chunks}", types.QuoteName(chunks)).Replace(text)
 	parsed, err := cql.ParseLimited(named, cql.Limits{})

@@ -17,8 +17,8 @@ const (
 	AbandonedAfter = 24 * time.Hour
 	// deleteBatch is how many chunks one request deletes.
 	deleteBatch = 32
-	// deleteChunk deletes cells, not the partition. Their tombstones replace the data in the next compaction, and reads of a
-	// table without partition tombstones bypass the block cache.
+	// deleteChunk deletes cells, not the partition. Their tombstones replace the data in the next compaction, whereas a
+	// partition's would wait for a purge.
 	deleteChunk = "DELETE crc32c, data FROM {chunks} WHERE part = ? AND number = ?"
 )
 

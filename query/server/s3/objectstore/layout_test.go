@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"pgregory.net/rapid"
@@ -96,4 +97,20 @@ func TestTransfersYieldOnlyOnABusyNode(t *testing.T) {
 			t.Errorf("beside %d requests a second, the tenth chunk waits %v, want %v", c.answered, got, c.want)
 		}
 	}
+}
+
+func TestChunksAreSmallOnABusyNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		busyFrom := time.Now().Add(time.Hour)
+		p := &pacer{looked: time.Now(), foreground: func() int64 { return max(0, time.Since(busyFrom).Milliseconds()) }}
+		if got := p.chunkBytes(t.Context(), largePart); got != ChunkBytes {
+			t.Errorf("an idle node has chunks of %d bytes", got)
+		}
+		time.Sleep(time.Hour) // virtual time: the average over that hour is far below busyRate
+		for _, size := range []int64{largePart, 8 << 20} {
+			if got := p.chunkBytes(t.Context(), size); got != busyChunkBytes {
+				t.Errorf("a part of %d bytes has chunks of %d on a busy node", size, got)
+			}
+		}
+	})
 }

@@ -16,6 +16,11 @@ const (
 	// busySpacing is the time between the starts of two chunks on a busy node, as a multiple of what a chunk takes. So
 	// chunks occupy the replicas for about that fraction of the time.
 	busySpacing = 3
+	// busyChunkBytes is the size of the chunks of a part that begins on a busy node. A small write that follows a chunk in
+	// a replica's commit log waits until the disk has written that chunk.
+	busyChunkBytes = 128 << 10
+	// largePart is the size from which a part takes long enough that a wait of lookEvery doesn't matter.
+	largePart = 100 << 20
 	// maxChunkTime bounds what a chunk is taken to cost. A timeout says nothing about the load that it caused.
 	maxChunkTime = 50 * time.Millisecond
 )
@@ -34,8 +39,8 @@ type pacer struct {
 	chunkTime time.Duration // a moving average for a chunk of ChunkBytes
 }
 
-// delay returns how long a chunk has to wait.
-func (p *pacer) delay(now time.Time, bytes int) time.Duration {
+// isBusy reports whether the node has small requests to yield to.
+func (p *pacer) isBusy(now time.Time) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if passed := now.Sub(p.looked); passed >= lookEvery {
@@ -43,7 +48,28 @@ func (p *pacer) delay(now time.Time, bytes int) time.Duration {
 		p.busy = float64(requests-p.requests) >= busyRate*passed.Seconds()
 		p.looked, p.requests = now, requests
 	}
-	if !p.busy || p.chunkTime == 0 {
+	return p.busy
+}
+
+// chunkBytes returns the size of the chunks of a new part. The rate of requests is an average since the last transfer,
+// which may be long ago, so a large part first waits for a fresh one.
+func (p *pacer) chunkBytes(ctx context.Context, size int64) int {
+	busy := p.isBusy(time.Now())
+	if size >= largePart && sleep(ctx, lookEvery) == nil {
+		busy = p.isBusy(time.Now())
+	}
+	if busy {
+		return busyChunkBytes
+	}
+	return ChunkBytes
+}
+
+// delay returns how long a chunk has to wait.
+func (p *pacer) delay(now time.Time, bytes int) time.Duration {
+	busy := p.isBusy(now)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !busy || p.chunkTime == 0 {
 		return 0
 	}
 	return p.starts.Charge(now, bytes, ChunkBytes/(busySpacing*p.chunkTime.Seconds()))
@@ -51,12 +77,20 @@ func (p *pacer) delay(now time.Time, bytes int) time.Duration {
 
 // took records the duration of a chunk. That of a small one is mostly latency, and is left out.
 func (p *pacer) took(d time.Duration, bytes int) {
-	if bytes < ChunkBytes/2 {
+	if bytes < busyChunkBytes {
 		return
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.chunkTime += (min(d, maxChunkTime) - p.chunkTime) / 8
+	p.chunkTime += (min(d*ChunkBytes/time.Duration(bytes), maxChunkTime) - p.chunkTime) / 8
+}
+
+// window returns how many of a part's chunks a transfer has in flight.
+func (p *Part) window() int {
+	if p.chunkBytes == busyChunkBytes {
+		return smallWindow
+	}
+	return window
 }
 
 // transfer runs the read or write of one chunk when its turn has come.

@@ -15,7 +15,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// Reader reads a range of one version of an object, and fetches up to window chunks ahead. It belongs to one goroutine.
+// Reader reads a range of one version of an object, and fetches a window of chunks ahead. It belongs to one goroutine.
 type Reader struct {
 	bucket  *Bucket
 	ctx     context.Context
@@ -79,7 +79,7 @@ func (r *Reader) advance() error {
 	if r.current.result != nil {
 		r.current.result.Release()
 	}
-	for len(r.ahead) < window && r.left > 0 {
+	for r.left > 0 && r.hasRoom() {
 		r.fetchNext()
 	}
 	if len(r.ahead) == 0 {
@@ -91,10 +91,15 @@ func (r *Reader) advance() error {
 	return r.current.err
 }
 
-func (r *Reader) fetchNext() {
+// hasRoom goes to the part with the next byte, and reports whether its window allows another fetch.
+func (r *Reader) hasRoom() bool {
 	for r.offset >= r.parts[0].Size {
 		r.offset, r.parts = r.offset-r.parts[0].Size, r.parts[1:]
 	}
+	return len(r.ahead) < r.parts[0].window()
+}
+
+func (r *Reader) fetchNext() {
 	part := &r.parts[0]
 	number, skip := r.offset/part.chunkBytes, r.offset%part.chunkBytes
 	length := min(part.chunkBytes-skip, part.Size-r.offset, r.left)

@@ -31,7 +31,7 @@ import (
 
 // Limits.
 const (
-	// ChunkBytes is the size of the chunks of new parts.
+	// ChunkBytes is the size of the chunks of new parts, unless the node is busy.
 	ChunkBytes = 1 << 20
 	// MaxKey bounds an object's key, in bytes.
 	MaxKey = 1024
@@ -42,8 +42,10 @@ const (
 
 	// maxInline is the size up to which an object is stored in its record. A listing reads those bytes too.
 	maxInline = 16 << 10
-	// window is how many chunks one transfer reads or writes at a time.
-	window = 4
+	// window is how many chunks one transfer reads or writes at a time, and smallWindow how many of
+	// busyChunkBytes.
+	window      = 4
+	smallWindow = 12
 	// maxChunksInFlight bounds the reads and writes of chunks of all transfers of a node.
 	maxChunksInFlight = 16
 )
@@ -104,7 +106,7 @@ func New(o Options) *Store {
 	m := o.Metrics
 	return &Store{
 		opts: o, exec: o.Executor.With(o.Executor.Cluster(), unguarded), inFlight: make(chan struct{}, maxChunksInFlight),
-		pace: pacer{foreground: o.Foreground, waited: m.Counter("nodedb_s3_yield_seconds_total",
+		pace: pacer{foreground: o.Foreground, looked: time.Now(), waited: m.Counter("nodedb_s3_yield_seconds_total",
 			"Time that chunks have waited to make way for the requests of other protocols.")},
 		collected: m.Counter("nodedb_s3_collected_chunks_total", "Chunks of deleted, replaced and abandoned data that this node has deleted."),
 		abandoned: m.Counter("nodedb_s3_abandoned_uploads_total", "Uploads that this node has aborted because they were idle for a day."),

@@ -68,15 +68,15 @@ func fill(r io.Reader, buffer []byte) (n int, err error) {
 	return n, err
 }
 
-// write cuts body into chunks, and writes up to window of them at a time.
+// write cuts body into chunks, and writes a window of them at a time.
 func (c *Content) write(ctx context.Context, body io.Reader, size int64) error {
 	b := c.bucket
-	c.part = Part{id: b.store.newID(), chunkBytes: int64(b.store.opts.ChunkBytes)}
+	c.part = Part{id: b.store.newID(), chunkBytes: int64(min(b.store.opts.ChunkBytes, b.store.pace.chunkBytes(ctx, size)))}
 	bufferBytes := c.part.chunkBytes
 	if size >= 0 {
 		bufferBytes = min(bufferBytes, size+1)
 	}
-	free := make(chan []byte, window+1)
+	free := make(chan []byte, c.part.window())
 	for range cap(free) {
 		free <- nil
 	}
