@@ -29,7 +29,7 @@ const (
 	bufferBytes = 4 << 10
 )
 
-// Server serves a Service over HTTP/1.1. Requests are parsed by net/http. Its own server is not used, because that
+// Server serves a Service over HTTP/1.1. It parses with a requestReader. http.Server is not used, because that
 // spends more on a request than a GetItem costs: it starts a goroutine, sets five deadlines, and copies the headers.
 // The price is that a request runs to its end or its timeout even if its client has left.
 type Server struct {
@@ -160,6 +160,7 @@ func (c *connection) serve(s *Server) (panicked error) {
 	defer budget.Recover(&panicked, "serving a DynamoDB connection")
 	limited := &io.LimitedReader{R: c.Conn}
 	in, from := bufio.NewReaderSize(limited, bufferBytes), c.RemoteAddr().String()
+	requests := newRequestReader(in)
 	for !s.closing.Load() {
 		c.arm()
 		limited.N = maxHeaderBytes + bufferBytes
@@ -168,8 +169,8 @@ func (c *connection) serve(s *Server) (panicked error) {
 		}
 		c.arm()
 		clear(c.header)
-		r, err := http.ReadRequest(in)
-		if err != nil || !isWellFormed(r) {
+		r := requests.read()
+		if r == nil {
 			if c.status = http.StatusBadRequest; limited.N == 0 {
 				c.status = http.StatusRequestHeaderFieldsTooLarge
 			}
