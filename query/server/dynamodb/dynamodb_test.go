@@ -215,3 +215,14 @@ func TestABatchEndsWhenItsTextIsLong(t *testing.T) {
 		t.Errorf("the response has %d bytes, and ends with %s", len(got), got[max(0, len(got)-100):])
 	}
 }
+
+// A restore under another name creates a table in this way. ListTables shows it, so other requests have to find it.
+func TestATableWithAShortNameCanBeUsed(t *testing.T) {
+	s := start(t)
+	s.create("things", "S", "", "")
+	s.Exec(`CREATE TABLE dynamo.t2 (pk text PRIMARY KEY, item json)
+		WITH dynamodb = '{"version": 1, "key": [{"name": "p", "type": "S"}]}'`)
+	for _, operation := range []string{"DescribeTable", "Scan", "DeleteTable"} {
+		s.do(nil, operation, `{"TableName":"t2"}`)
+	}
+}

@@ -137,14 +137,15 @@ func (s *Service) table(name string) (*table, error) {
 	if inside, rest, ok := parseARN(name); ok && rest == "" {
 		name = inside
 	}
+	if len(name) <= maxNameBytes { // a restore can give a table a shorter name than CreateTable allows
+		if t := s.stored(storedName(name)); t != nil && t.name == name {
+			return t, nil
+		}
+	}
 	if err := checkName("TableName", name); err != nil {
 		return nil, err
 	}
-	t := s.stored(storedName(name))
-	if t == nil || t.name != name {
-		return nil, failf(notFound, "Requested resource not found: Table: %s not found", name)
-	}
-	return t, nil
+	return nil, failf(notFound, "Requested resource not found: Table: %s not found", name)
 }
 
 // open returns a table, if the role may do something with it.
