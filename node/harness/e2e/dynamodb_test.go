@@ -85,6 +85,30 @@ func TestAnItemIndexIsReadThroughANodeThatMissedWrites(t *testing.T) {
 	send(2, len(found), "Query", query)
 }
 
+func TestItemsAreReadInADatacenterWithoutReplicas(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 2, map[string]string{"dynamodb-port": clientsDynamoDBPort})
+	west := c.Nodes[1]
+	west.Flags = map[string]string{"datacenter": "west"}
+	start(t, c, c.Nodes...)
+	exec1(t, dial(t, west), "CREATE KEYSPACE dynamo WITH replication = {'class': 'NetworkTopologyStrategy', 'datacenter1': 1}")
+	web := &http.Client{Transport: new(http.Transport)}
+	defer web.CloseIdleConnections()
+	send := func(least int, operation, members string) {
+		t.Helper()
+		if err := askDynamoDB(web, west.IP, least, operation, `{"TableName":"items",`+members+"}"); err != nil {
+			t.Error(err)
+		}
+	}
+	value := strings.Repeat("x", 1000)
+	send(0, "CreateTable", `"BillingMode":"PAY_PER_REQUEST","KeySchema":[{"AttributeName":"p","KeyType":"HASH"}],`+
+		`"AttributeDefinitions":[{"AttributeName":"p","AttributeType":"S"}]`)
+	send(0, "PutItem", `"Item":{"p":{"S":"a"},"v":{"S":"`+value+`"}}`)
+	send(len(value), "GetItem", `"Key":{"p":{"S":"a"}}`)
+	send(len(value), "Query", `"KeyConditionExpression":"p = :p","ExpressionAttributeValues":{":p":{"S":"a"}}`)
+	send(len(value), "Scan", `"Limit":10`)
+}
+
 var itemRequests = flag.Int("item-requests", 0, "reads in each turn of TestItemCost, and four times its writes; 0: skip it")
 
 // TestItemCost compares a node's CPU time for GetItem and PutItem of 1 KB with that for the same read and LWT in CQL.

@@ -77,10 +77,20 @@ func (t *table) partitionLevel(consistent bool) consistency.Level {
 	return consistency.Quorum
 }
 
+// readPage turns to other datacenters if the local one has no live replica, because a client of this API cannot choose
+// the consistency level ONE.
+func (s *Service) readPage(ctx context.Context, r *coordinator.ReadRequest) ([]byte, error) {
+	page, err := s.exec.ReadPage(ctx, r)
+	if err == nil || r.Level != consistency.LocalOne || failureOf(err).name != unavailable {
+		return page, err
+	}
+	return s.exec.ReadPage(ctx, &coordinator.ReadRequest{Level: consistency.One, Table: r.Table, Spec: r.Spec})
+}
+
 func (s *Service) read(ctx context.Context, g *get, consistent bool) error {
 	now := s.exec.Cluster().Seconds()
 	request := coordinator.ReadRequest{Level: g.t.partitionLevel(consistent), Table: g.t.Table, Spec: g.t.specOf(now, &g.at)}
-	page, err := s.exec.ReadPage(ctx, &request)
+	page, err := s.readPage(ctx, &request)
 	if err == nil {
 		g.item, err = g.t.find(page, &g.at, now)
 	}

@@ -36,7 +36,7 @@ func (p *pager) read(ctx context.Context, s *Service, visit func(at *row.Positio
 	p.count, p.bytes, p.lastKey = 0, 0, ""
 	for begun := time.Now(); ; {
 		p.spec.RowLimit = max(1, p.limit-p.count)
-		page, err := s.exec.ReadPage(ctx, &coordinator.ReadRequest{Level: p.level, Table: p.stored, Spec: p.spec})
+		page, err := s.readPage(ctx, &coordinator.ReadRequest{Level: p.level, Table: p.stored, Spec: p.spec})
 		if err != nil {
 			return err
 		}
