@@ -38,7 +38,7 @@ const (
 func (s *Service) requiresLogin() bool { return s.Signatures.Keys != nil }
 
 // handle answers a request.
-func (s *Service) handle(ctx context.Context, w http.ResponseWriter, r *http.Request) {
+func (s *Service) handle(ctx context.Context, w *connection, r *http.Request) {
 	if s.requiresLogin() {
 		allowOrigins(w.Header(), r)
 	}
@@ -90,12 +90,12 @@ func allowOrigins(h http.Header, r *http.Request) {
 	}
 }
 
-func (s *Service) post(ctx context.Context, w http.ResponseWriter, r *http.Request) {
+func (s *Service) post(ctx context.Context, w *connection, r *http.Request) {
 	arrived := metrics.Now()
 	account := s.Engine.Memory().Open()
 	defer account.Close()
 	_, name, _ := strings.Cut(r.Header.Get("X-Amz-Target"), "_20120810.")
-	c := &call{Service: s, ctx: budget.With(ctx, account), host: r.Host}
+	c := &call{Service: s, ctx: budget.With(ctx, account), host: r.Host, spare: w.spare[:0]}
 	body, err := c.run(r, name)
 	if err != nil {
 		s.Metrics.Requests().Failed(metrics.DynamoDB, refuse(w, err).kind())

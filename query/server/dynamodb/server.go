@@ -132,6 +132,7 @@ type connection struct {
 	status  int
 	content []byte
 	out     []byte
+	spare   [bufferBytes]byte // for the content of a small response
 }
 
 // Header implements http.ResponseWriter.
