@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/datadriven"
 
@@ -91,7 +92,23 @@ func (s *server) records(table string) (records []json.RawMessage) {
 		TableDescription struct{ LatestStreamArn string }
 	}
 	s.do(&disabled, "UpdateTable", `{"TableName":%q,"StreamSpecification":{"StreamEnabled":false}}`, table)
-	arn := disabled.TableDescription.LatestStreamArn
+	for _, iterator := range s.iterators(disabled.TableDescription.LatestStreamArn) {
+		for iterator != "" {
+			var page recordsPage
+			s.do(&page, "GetRecords", `{"ShardIterator":%q,"Limit":3}`, iterator)
+			records, iterator = append(records, page.Records...), page.NextShardIterator
+		}
+	}
+	return records
+}
+
+type recordsPage struct {
+	Records           []json.RawMessage
+	NextShardIterator string
+}
+
+// iterators returns the trim horizon of each shard of a stream.
+func (s *server) iterators(arn string) (iterators []string) {
 	var described struct {
 		StreamDescription struct{ Shards []struct{ ShardID string } }
 	}
@@ -99,16 +116,9 @@ func (s *server) records(table string) (records []json.RawMessage) {
 	for _, shard := range described.StreamDescription.Shards {
 		var first struct{ ShardIterator string }
 		s.do(&first, "GetShardIterator", `{"StreamArn":%q,"ShardId":%q,"ShardIteratorType":"TRIM_HORIZON"}`, arn, shard.ShardID)
-		for iterator := first.ShardIterator; iterator != ""; {
-			var page struct {
-				Records           []json.RawMessage
-				NextShardIterator string
-			}
-			s.do(&page, "GetRecords", `{"ShardIterator":%q,"Limit":3}`, iterator)
-			records, iterator = append(records, page.Records...), page.NextShardIterator
-		}
+		iterators = append(iterators, first.ShardIterator)
 	}
-	return records
+	return iterators
 }
 
 // varying matches what differs from run to run.
@@ -224,5 +234,35 @@ func TestATableWithAShortNameCanBeUsed(t *testing.T) {
 		WITH dynamodb = '{"version": 1, "key": [{"name": "p", "type": "S"}]}'`)
 	for _, operation := range []string{"DescribeTable", "Scan", "DeleteTable"} {
 		s.do(nil, operation, `{"TableName":"t2"}`)
+	}
+}
+
+// A change log's reader returns an empty page before each large change.
+func TestAnEnabledStreamGetsPastLargeItems(t *testing.T) {
+	s := start(t)
+	s.create("things", "N", "", `,"StreamSpecification":{"StreamEnabled":true,"StreamViewType":"KEYS_ONLY"}`)
+	const items = 6 // more than the shards, so that a shard has several changes of the transaction
+	var puts []string
+	for i := range items {
+		const put = `{"TableName":"things","Item":{"p":{"N":"%d"},"v":{"B":%q}}}`
+		s.do(nil, "PutItem", put, i, strings.Repeat("AAAA", 135_000))
+		puts = append(puts, fmt.Sprintf(`{"Put":`+put+`}`, i, strings.Repeat("BBBB", 135_000)))
+	}
+	s.do(nil, "TransactWriteItems", `{"TransactItems":[%s]}`, strings.Join(puts, ","))
+	var described struct {
+		Table struct{ LatestStreamArn string }
+	}
+	s.do(&described, "DescribeTable", `{"TableName":"things"}`)
+	iterators := s.iterators(described.Table.LatestStreamArn)
+	for count, begun := 0, time.Now(); count != 2*items; { // GetRecords waits if it has no record
+		if time.Since(begun) > 20*time.Second {
+			t.Fatalf("the stream has given %d of %d records", count, 2*items)
+		}
+		for i, iterator := range iterators {
+			var page recordsPage
+			s.do(&page, "GetRecords", `{"ShardIterator":%q}`, iterator)
+			count += len(page.Records)
+			iterators[i] = page.NextShardIterator
+		}
 	}
 }

@@ -213,6 +213,7 @@ func (b *recordBatch) read(c *call) error {
 		b.from = behind(max(b.start, oldest.Time))
 	}
 	reader := cluster.Changes().Read(b.t.Log, []int{b.shard}, changes.EndOf(b.from.time-1), b.Ended)
+	var previous changes.Page
 	for begun := time.Now(); ; {
 		page, err := reader.Next(c.ctx)
 		if err != nil {
@@ -226,11 +227,22 @@ func (b *recordBatch) read(c *call) error {
 		if resolved := behind(page.Resolved.Complete()); resolved.compare(b.from) > 0 {
 			b.from = resolved
 		}
-		idle := len(page.Events) == 0 && (b.Ended == 0 || time.Since(begun) > drainTime)
+		idle := caughtUp(&previous, &page) && (b.Ended == 0 || time.Since(begun) > drainTime)
+		previous = page
 		if b.closed = page.Done; b.closed || idle || len(b.records) > 0 {
 			return nil
 		}
 	}
+}
+
+// caughtUp reports whether the log has no more changes for now. An empty page alone does not say so: a reader also
+// returns one just before a large change, and the reader of the next GetRecords would stop there again.
+func caughtUp(previous, page *changes.Page) bool {
+	if len(page.Events) > 0 {
+		return false
+	}
+	repeated := len(previous.Events) == 0 && previous.Resolved == page.Resolved
+	return repeated || page.Resolved == changes.EndOf(page.Resolved.Time)
 }
 
 // take adds the records of a change, and reports whether the batch is full.
