@@ -28,6 +28,8 @@ type blobs struct {
 	look    chan struct{} // wakes reclaimBlobs, capacity 1
 	flush   blobFlush
 
+	failures blobFailures
+
 	reads, relocated atomic.Uint64 // rows; bytes
 }
 

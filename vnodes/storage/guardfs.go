@@ -140,7 +140,7 @@ func (g *guardFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error)
 	if strings.HasSuffix(name, blobSuffix) && c == "pebble-memtable-flush" {
 		f = &flushedBlob{File: f, e: g.e}
 	}
-	return &tableFile{File: f}, nil
+	return &tableFile{File: g.e.blobs.failures.watch(name, f)}, nil
 }
 
 // createMarker makes the empty file whose name says which manifest counts. Pebble v2.1.7 syncs the directory only once the new marker is there and the old one gone:

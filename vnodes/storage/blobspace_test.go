@@ -1,0 +1,37 @@
+package storage
+
+import (
+	"slices"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+
+	"github.com/nodedb/nodedb/vnodes/disk"
+)
+
+func blobFilesIn(fs disk.FS, dir string) []string {
+	return slices.DeleteFunc(must(fs.List(dir)), func(name string) bool { return !strings.HasSuffix(name, blobSuffix) })
+}
+
+func TestFlushIsRetriedWhenABlobFileFindsNoSpace(t *testing.T) {
+	for _, size := range []int{4 * tableWriteBytes, blobRowBytes} { // the write fails amid the file, or at its end
+		var writes atomic.Int64
+		e := openBlobs(t, disk.Watch(disk.Crashable(), func(op disk.Op) error {
+			if op.Phase == disk.Inside && strings.HasSuffix(op.Name, blobSuffix) && writes.Add(1) <= 3 {
+				return syscall.ENOSPC
+			}
+			return nil
+		}))
+		apply(t, e, insert(testTable, "k", "", 1, strings.Repeat("x", size)))
+		want := readAll(t, e, allBlobRows)
+		check(t, e.Flush(t.Context()))
+		if !slices.Equal(readAll(t, e, allBlobRows), want) {
+			t.Error("the row has changed")
+		}
+		check(t, e.Close())
+		if names := blobFilesIn(e.fs, e.dir); len(names) != 1 {
+			t.Errorf("a row of %d bytes has left the files %v", size, names)
+		}
+	}
+}
