@@ -1,11 +1,14 @@
 package storage
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
@@ -34,4 +37,31 @@ func TestFlushIsRetriedWhenABlobFileFindsNoSpace(t *testing.T) {
 			t.Errorf("a row of %d bytes has left the files %v", size, names)
 		}
 	}
+}
+
+// noDescriptors fails to open blob files so many times.
+type noDescriptors struct {
+	disk.FS
+	failures atomic.Int64
+}
+
+func (f *noDescriptors) Open(name string, options ...vfs.OpenOption) (vfs.File, error) {
+	if strings.HasSuffix(name, blobSuffix) && f.failures.Add(-1) >= 0 {
+		return nil, syscall.EMFILE
+	}
+	return f.FS.Open(name, options...)
+}
+
+func TestTooManyOpenFilesAreNoDamageToBlobFiles(t *testing.T) {
+	fs := &noDescriptors{FS: disk.Crashable()}
+	e := openBlobs(t, fs)
+	defer func() { check(t, e.Close()) }()
+	writeBlobs(t, e, 20)
+	apply(t, e, blobTombstone(0))
+	fs.failures.Store(1)
+	if err := e.CompactTable(t.Context(), testTable); err != nil && !errors.Is(err, syscall.EMFILE) {
+		t.Errorf("the compaction gave %v", err)
+	}
+	check(t, e.CompactTable(t.Context(), testTable))
+	wantBlobRows(t, e, 19)
 }

@@ -412,8 +412,10 @@ func (e *Engine) readError(op string, err error) error {
 	return err
 }
 
+// isCorruption reports whether stored data is damaged. Pebble marks every error of a compaction's merge as corruption,
+// also that it has no descriptor to open a blob file.
 func isCorruption(err error) bool {
-	return pebble.IsCorruptionError(err) || errors.Is(err, row.ErrCorrupt)
+	return pebble.IsCorruptionError(err) && !isNoFile(err) || errors.Is(err, row.ErrCorrupt)
 }
 
 // corruptPath names the file a corruption error is about, as far as it is known.
