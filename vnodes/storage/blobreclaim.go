@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
+	"math"
 	"os"
 	"slices"
 	"time"
@@ -77,10 +79,12 @@ func (e *Engine) reclaimBlobs() {
 func (e *Engine) reclaim(ctx context.Context, t *table, tolerated float64) error {
 	lower, upper := tableSpan(t.id)
 	if !t.separated.Load() { // rows that an older release stored would otherwise all be copied at once
-		if _, err := e.relocate(ctx, t.id, nil); err != nil {
+		_, err := e.relocate(ctx, t.id, nil)
+		if err == nil {
+			t.separated.Store(true)
+		} else if !errors.Is(err, ErrDiskFull) || !e.compactsInReserve(t.id) {
 			return err
 		}
-		t.separated.Store(true)
 	}
 	if err := e.db.Compact(ctx, lower, upper, false); err != nil {
 		return err
@@ -89,14 +93,58 @@ func (e *Engine) reclaim(ctx context.Context, t *table, tolerated float64) error
 	if err != nil {
 		return err
 	}
-	if moved, err := e.relocate(ctx, t.id, sparse); err != nil || !moved {
-		return err
+	for {
+		some := takeBlobs(sparse, e.relocationRoom(t.id))
+		if len(some) == 0 && len(sparse) > 0 {
+			return fmt.Errorf("%w: no room to rewrite %d blob files; free some space", ErrDiskFull, len(sparse))
+		}
+		moved, err := e.relocate(ctx, t.id, some)
+		if err == nil && moved {
+			err = e.db.Compact(ctx, lower, upper, false)
+		}
+		if err != nil || len(sparse) == 0 {
+			return err
+		}
 	}
-	return e.db.Compact(ctx, lower, upper, false)
 }
 
-// sparseBlobs returns the blob files of a table that have more garbage than the tolerated share.
-func (e *Engine) sparseBlobs(ctx context.Context, id row.StorageID, tolerated float64) (map[uint64]bool, error) {
+// compactsInReserve reports whether a table's SSTables are small enough to be compacted on a full disk.
+func (e *Engine) compactsInReserve(id row.StorageID) bool {
+	files, err := e.files()
+	return err == nil && bytesOf(id, files) <= e.FreeBytes()/2
+}
+
+// relocationRoom returns how many bytes of a table may be relocated before a compaction frees their old files: half of
+// what its disks take until they refuse writes.
+func (e *Engine) relocationRoom(id row.StorageID) int64 {
+	guards := []*spaceGuard{&e.space}
+	if l := e.placement.layout.Load(); l != nil && l.guards[id] != nil {
+		guards = append(guards, l.guards[id])
+	}
+	room := int64(math.MaxInt64)
+	for _, g := range guards {
+		if usage, err := e.fs.GetDiskUsage(g.dir); err == nil {
+			room = min(room, (int64(usage.AvailBytes)-int64(g.floor))/2)
+		}
+	}
+	return room
+}
+
+// takeBlobs removes from sparse the oldest blob files whose live bytes fit in room, and returns them.
+func takeBlobs(sparse map[uint64]int64, room int64) map[uint64]bool {
+	taken := map[uint64]bool{}
+	for _, number := range slices.Sorted(maps.Keys(sparse)) {
+		if sparse[number] <= room {
+			room -= sparse[number]
+			taken[number] = true
+			delete(sparse, number)
+		}
+	}
+	return taken
+}
+
+// sparseBlobs returns the live bytes of each blob file of a table that has more garbage than the tolerated share.
+func (e *Engine) sparseBlobs(ctx context.Context, id row.StorageID, tolerated float64) (map[uint64]int64, error) {
 	live := map[uint64]int64{}
 	err := e.eachFlushedRow(ctx, id, func(r flushedRow) error {
 		if r.blob != 0 {
@@ -107,11 +155,12 @@ func (e *Engine) sparseBlobs(ctx context.Context, id row.StorageID, tolerated fl
 	if err != nil {
 		return nil, err
 	}
-	sparse := map[uint64]bool{}
+	sparse := map[uint64]int64{}
 	for number, used := range live {
-		if info, err := e.fs.Stat(e.blobPath(number)); err == nil {
-			sparse[number] = float64(info.Size()-used) > tolerated*float64(info.Size())
-		} else if !errors.Is(err, os.ErrNotExist) {
+		info, err := e.fs.Stat(e.blobPath(number))
+		if err == nil && float64(info.Size()-used) > tolerated*float64(info.Size()) {
+			sparse[number] = used
+		} else if err != nil && !errors.Is(err, os.ErrNotExist) {
 			return nil, err
 		}
 	}

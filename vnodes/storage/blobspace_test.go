@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -64,4 +65,60 @@ func TestTooManyOpenFilesAreNoDamageToBlobFiles(t *testing.T) {
 	}
 	check(t, e.CompactTable(t.Context(), testTable))
 	wantBlobRows(t, e, 19)
+}
+
+func TestFullDiskGetsTheSpaceOfBlobRowsBackAfterACrash(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mem := disk.Crashable()
+		e := openBlobs(t, mem)
+		writeBlobs(t, e, 41) // the last row is replayed into an SSTable
+		for i := range 40 {
+			apply(t, e, blobTombstone(i))
+		}
+		fs := &smallDisk{FS: must(disk.Cut{}.Clone(mem))}
+		check(t, e.Close())
+		fs.free.Store(defaultDiskFloor - 1)
+		e = openBlobs(t, fs)
+		defer func() { check(t, e.Close()) }()
+		settleBlobs()
+		wantBlobRows(t, e, 0)
+	})
+}
+
+// blobDisk has room for so many bytes of blob files above the reserve.
+type blobDisk struct {
+	disk.FS
+	room int64
+}
+
+func (f blobDisk) GetDiskUsage(dir string) (vfs.DiskUsage, error) {
+	free := defaultDiskFloor + f.room
+	for _, name := range blobFilesIn(f, dir) {
+		if info, err := f.Stat(f.PathJoin(dir, name)); err == nil {
+			free -= info.Size()
+		}
+	}
+	return vfs.DiskUsage{AvailBytes: uint64(free), TotalBytes: 1 << 30}, nil
+}
+
+func TestRelocationNeverFillsTheDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fs := blobDisk{disk.Crashable(), 240 * blobRowBytes}
+		e := openBlobs(t, blobDisk{disk.Watch(fs, func(op disk.Op) error {
+			if op.Kind == "sync" && strings.HasSuffix(op.Name, blobSuffix) &&
+				must(fs.GetDiskUsage("data")).AvailBytes < defaultDiskFloor {
+				t.Errorf("%s takes from the reserve", op.Name)
+			}
+			return nil
+		}), fs.room})
+		defer func() { check(t, e.Close()) }()
+		writeBlobs(t, e, 200)
+		for i := range 200 {
+			if i%5 < 3 {
+				apply(t, e, blobTombstone(i))
+			}
+		}
+		settleBlobs()
+		wantBlobRows(t, e, 80)
+	})
 }
