@@ -1,10 +1,13 @@
 package storage
 
 import (
+	"context"
 	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 const (
@@ -16,6 +19,8 @@ const (
 	flushRest = 8 * time.Millisecond
 	// maxFlushWait bounds how long a write waits for a flush that is behind.
 	maxFlushWait = 50 * time.Millisecond
+	// maxCompactionWait bounds how long a compaction waits for a moment without a flush.
+	maxCompactionWait = 10 * time.Second
 )
 
 // blobFlush keeps the flush of blob files in step with the log. Large rows take almost no CPU time, so either could run
@@ -87,4 +92,16 @@ func (f *flushedBlob) pace() error {
 		time.Sleep(flushRest)
 	}
 	return err
+}
+
+// compactBlobTable compacts a table with blob files. That may begin with a flush, so it first lets a running one end:
+// the second flush would take a third memtable.
+func (e *Engine) compactBlobTable(ctx context.Context, id row.StorageID) error {
+	for begun := time.Now(); e.blobs.flush.running.Load() && time.Since(begun) < maxCompactionWait; {
+		if err := sleep(ctx, flushRest); err != nil {
+			return err
+		}
+	}
+	lower, upper := tableSpan(id)
+	return e.db.Compact(ctx, lower, upper, false)
 }

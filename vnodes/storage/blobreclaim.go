@@ -77,7 +77,6 @@ func (e *Engine) reclaimBlobs() {
 // reclaim compacts a table, which copies only keys, and deletes the blob files that have no live row. It then empties
 // those that have more garbage than the tolerated share.
 func (e *Engine) reclaim(ctx context.Context, t *table, tolerated float64) error {
-	lower, upper := tableSpan(t.id)
 	if !t.separated.Load() { // rows that an older release stored would otherwise all be copied at once
 		_, err := e.relocate(ctx, t.id, nil)
 		if err == nil {
@@ -86,7 +85,7 @@ func (e *Engine) reclaim(ctx context.Context, t *table, tolerated float64) error
 			return err
 		}
 	}
-	if err := e.db.Compact(ctx, lower, upper, false); err != nil {
+	if err := e.compactBlobTable(ctx, t.id); err != nil {
 		return err
 	}
 	sparse, err := e.sparseBlobs(ctx, t.id, tolerated)
@@ -100,7 +99,7 @@ func (e *Engine) reclaim(ctx context.Context, t *table, tolerated float64) error
 		}
 		moved, err := e.relocate(ctx, t.id, some)
 		if err == nil && moved {
-			err = e.db.Compact(ctx, lower, upper, false)
+			err = e.compactBlobTable(ctx, t.id)
 		}
 		if err != nil || len(sparse) == 0 {
 			return err

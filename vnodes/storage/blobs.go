@@ -29,6 +29,7 @@ type blobs struct {
 	flush   blobFlush
 
 	failures blobFailures
+	sizes    atomic.Value // map[uint64]uint64: the bytes of each file, as the mover last listed them
 
 	reads, relocated atomic.Uint64 // rows; bytes
 }

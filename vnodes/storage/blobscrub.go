@@ -22,10 +22,26 @@ func allBlobs(files []pebble.SSTableInfo) (numbers []uint64) {
 	return slices.Compact(numbers)
 }
 
-// referrers returns the SSTables that refer to a blob file.
-func (e *Engine) referrers(number uint64) ([]pebble.SSTableInfo, error) {
+// damagedBlob is what a scrub knows of a damaged blob file.
+type damagedBlob struct {
+	number uint64
+	whole  map[blob.BlockID]bool
+	intact [][]byte // the keys of the rows in its whole blocks
+}
+
+// referrers returns the damaged blob files by their numbers, and the SSTables that refer to any of them.
+func (e *Engine) referrers(damage []Damage) (map[uint64]*Damage, []pebble.SSTableInfo, error) {
+	damaged := map[uint64]*Damage{}
+	for i, d := range damage {
+		if d.blob != nil {
+			damaged[d.blob.number] = &damage[i]
+		}
+	}
 	files, err := e.files()
-	return slices.DeleteFunc(files, func(f pebble.SSTableInfo) bool { return !slices.Contains(blobsOf(&f), number) }), err
+	files = slices.DeleteFunc(files, func(f pebble.SSTableInfo) bool {
+		return !slices.ContainsFunc(blobsOf(&f), func(number uint64) bool { return damaged[number] != nil })
+	})
+	return damaged, files, err
 }
 
 // checkBlobsExist refuses a store that lacks a blob file, as Pebble does for SSTables.
@@ -48,39 +64,47 @@ func (e *Engine) checkBlobsExist(o *Options) error {
 	return err
 }
 
-// scrubBlob checks a blob file, and returns its size. The damage is nil if the file is whole, or no longer in use.
-func (e *Engine) scrubBlob(ctx context.Context, r *blobReader, number uint64) (_ *Damage, size int, _ error) {
-	d := &Damage{File: e.placement.realPath(e.blobPath(number)), blob: number}
-	whole := map[blob.BlockID]bool{}
-	if d.Why = r.open(e.fs.FS, e.blobPath(number)); d.Why == nil {
+// scrubBlob checks a blob file, and returns its size. The damage is nil if the file is whole, and has no spans yet.
+func (e *Engine) scrubBlob(r *blobReader, number uint64) (_ *Damage, size int) {
+	path, whole := e.blobPath(number), map[blob.BlockID]bool{}
+	why := r.open(e.fs.FS, path)
+	if why == nil {
 		for i := range r.blocks {
 			_, err := r.block(i)
-			whole[blob.BlockID(i)], d.Why = err == nil, cmp.Or(d.Why, err)
+			whole[blob.BlockID(i)], why = err == nil, cmp.Or(why, err)
 		}
 		size, _ = r.size, r.file.Close() // it was only read
 	}
-	if d.Why == nil {
-		return nil, size, nil
+	if why == nil {
+		return nil, size
 	}
-	files, err := e.referrers(number)
-	if len(files) == 0 {
-		return nil, size, err
-	}
+	return &Damage{File: e.placement.realPath(path), Why: why, blob: &damagedBlob{number: number, whole: whole}}, size
+}
+
+// traceBlobs finds the rows of damaged blob files. It leaves out the files that are no longer in use.
+func (e *Engine) traceBlobs(ctx context.Context, damage []Damage) ([]Damage, error) {
+	damaged, files, err := e.referrers(damage)
 	for i := range files {
-		e.eachReference(ctx, &files[i], number, func(key []byte, in blob.BlockID) {
-			if whole[in] {
-				d.intact = append(d.intact, bytes.Clone(key))
-			} else if span := e.spansOf(key, key)[0]; !slices.Contains(d.Spans, span) {
+		e.eachReference(ctx, &files[i], func(key []byte, number uint64, in blob.BlockID) {
+			switch d, span := damaged[number], e.spansOf(key, key)[0]; {
+			case d == nil:
+			case d.blob.whole[in]:
+				d.blob.intact = append(d.blob.intact, bytes.Clone(key))
+			case !slices.Contains(d.Spans, span):
 				d.Spans = append(d.Spans, span)
 			}
 		})
 	}
-	return d, size, nil
+	inUse := allBlobs(files)
+	return slices.DeleteFunc(damage, func(d Damage) bool {
+		_, found := slices.BinarySearch(inUse, d.blob.number)
+		return !found
+	}), err
 }
 
-// eachReference calls do for the keys of an SSTable whose rows are in a blob file. It skips what it can't read of the
+// eachReference calls do for the keys of an SSTable whose rows are in blob files. It skips what it can't read of the
 // SSTable, which scrubFile reports.
-func (e *Engine) eachReference(ctx context.Context, f *pebble.SSTableInfo, number uint64, do func(key []byte, in blob.BlockID)) {
+func (e *Engine) eachReference(ctx context.Context, f *pebble.SSTableInfo, do func(key []byte, number uint64, in blob.BlockID)) {
 	r, err := e.openFile(ctx, e.pathOf(f))
 	if err != nil {
 		return
@@ -93,8 +117,8 @@ func (e *Engine) eachReference(ctx context.Context, f *pebble.SSTableInfo, numbe
 	defer func() { _ = it.Close() }()
 	visit := func(key []byte, v pebble.LazyValue) {
 		inBounds := bytes.Compare(key, f.Smallest.UserKey) >= 0 && bytes.Compare(key, f.Largest.UserKey) <= 0 // of a virtual SSTable
-		if inBounds && inBlobFile(v) && uint64(v.Fetcher.BlobFileID) == number {
-			do(key, blob.DecodeHandleSuffix(v.ValueOrHandle).BlockID)
+		if inBounds && inBlobFile(v) {
+			do(key, uint64(v.Fetcher.BlobFileID), blob.DecodeHandleSuffix(v.ValueOrHandle).BlockID)
 		}
 	}
 	for kv := it.First(); kv != nil; kv = it.Next() {
@@ -120,20 +144,22 @@ func (r references[ID]) IDByBlobFileID(id ID) (blob.ReferenceID, bool) {
 	return blob.ReferenceID(i), i >= 0
 }
 
-// abandonBlob saves the intact rows of a damaged blob file, and compacts the SSTables that refer to it. Pebble then
-// deletes it. REQUIRES: the damaged rows are cut out.
-func (e *Engine) abandonBlob(ctx context.Context, d *Damage) error {
-	for _, key := range d.intact {
-		if err := e.writeAgain(key); err != nil {
-			return err
+// abandonBlobs saves the intact rows of damaged blob files, and compacts the SSTables that refer to them. Pebble then
+// deletes the files. REQUIRES: the damaged rows are cut out.
+func (e *Engine) abandonBlobs(ctx context.Context, damage []Damage) error {
+	for _, d := range damage {
+		for _, key := range cmp.Or(d.blob, &damagedBlob{}).intact {
+			if err := e.writeAgain(key); err != nil {
+				return err
+			}
 		}
 	}
-	files, err := e.referrers(d.blob)
+	_, files, err := e.referrers(damage)
 	for i := 0; err == nil && i < len(files); i++ {
 		err = e.renew(ctx, &files[i])
 	}
-	if left, _ := e.referrers(d.blob); err == nil && len(left) > 0 {
-		err = errors.New(d.File + " is still in use; run the repair again")
+	if _, left, _ := e.referrers(damage); err == nil && len(left) > 0 {
+		err = errors.New("a damaged blob file is still in use; run the repair again")
 	}
 	return err
 }

@@ -134,10 +134,8 @@ func (e *Engine) Mend(ctx context.Context, damage []Damage) error {
 			err = e.renew(ctx, &files[i])
 		}
 	}
-	for i := 0; err == nil && i < len(damage); i++ {
-		if damage[i].blob != 0 {
-			err = e.abandonBlob(ctx, &damage[i])
-		}
+	if err == nil {
+		err = e.abandonBlobs(ctx, damage)
 	}
 	return e.verdict(err)
 }

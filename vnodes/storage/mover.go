@@ -93,6 +93,9 @@ func (e *Engine) storedFiles() ([]storedFile, error) {
 // storedBlobs returns the blob files that SSTables refer to. They belong where those do.
 func (e *Engine) storedBlobs(files []pebble.SSTableInfo, located map[string]string) (list []storedFile) {
 	l, tables := e.placement.layout.Load(), e.tables.Load()
+	known, _ := e.blobs.sizes.Load().(map[uint64]uint64)
+	sizes := make(map[uint64]uint64, len(known))
+	defer e.blobs.sizes.Store(sizes)
 	for i := range files {
 		id, _ := storageAndToken(files[i].Smallest.UserKey)
 		for _, number := range blobsOf(&files[i]) {
@@ -101,11 +104,14 @@ func (e *Engine) storedBlobs(files []pebble.SSTableInfo, located map[string]stri
 				continue
 			}
 			delete(located, f.name)
-			info, err := e.fs.Stat(e.blobPath(number))
-			if err != nil {
-				continue // it was deleted meanwhile
+			if f.bytes, f.home = known[number], f.at; f.bytes == 0 {
+				info, err := e.fs.Stat(e.blobPath(number))
+				if err != nil {
+					continue // it was deleted meanwhile
+				}
+				f.bytes = uint64(info.Size())
 			}
-			f.bytes, f.home = uint64(info.Size()), f.at
+			sizes[number] = f.bytes
 			if l != nil && tables.kinds[row.StorageID(id)] != nil {
 				f.home, _ = l.homeOf(&files[i])
 			}

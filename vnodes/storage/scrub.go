@@ -2,6 +2,7 @@ package storage
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,8 +25,7 @@ type Damage struct {
 	System bool
 
 	inArea *pebble.KeyRange // the damaged keys, if they are in one area of a series table; Spans then has one span
-	blob   uint64           // the number of a blob file; 0: it is an SSTable
-	intact [][]byte         // the keys of the rows that can still be read from that blob file
+	blob   *damagedBlob     // nil: the file is an SSTable
 }
 
 // Scrubbed is how far a scrub is.
@@ -80,16 +80,19 @@ func (e *Engine) Scrub(ctx context.Context, step func(so *Scrubbed, bytes int, t
 		err = errors.Join(ctx.Err(), step(&so, int(f.Size), time.Since(begun)))
 	}
 	var r blobReader
+	var damaged []Damage
 	for i := 0; err == nil && i < len(blobs); i++ {
 		begun := time.Now()
-		d, size, failed := e.scrubBlob(ctx, &r, blobs[i])
+		d, size := e.scrubBlob(&r, blobs[i])
 		if d != nil {
-			so.Damage = append(so.Damage, *d)
+			damaged = append(damaged, *d)
 		}
 		so.Done, so.Bytes = so.Done+1, so.Bytes+uint64(size)
-		err = errors.Join(failed, ctx.Err(), step(&so, size, time.Since(begun)))
+		err = errors.Join(ctx.Err(), step(&so, size, time.Since(begun)))
 	}
-	return so, err
+	damaged, failed := e.traceBlobs(ctx, damaged)
+	so.Damage = append(so.Damage, damaged...)
+	return so, cmp.Or(err, failed)
 }
 
 func (e *Engine) files() ([]pebble.SSTableInfo, error) {

@@ -44,7 +44,7 @@ const (
 	maxInline = 16 << 10
 	// window is how many chunks one transfer reads or writes at a time, and smallWindow how many of
 	// busyChunkBytes.
-	window      = 4
+	window      = 3
 	smallWindow = 12
 	// maxChunksInFlight bounds the reads and writes of chunks of all transfers of a node.
 	maxChunksInFlight = 16
