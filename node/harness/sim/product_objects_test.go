@@ -38,8 +38,7 @@ func (r *productRun) objects(s productStep) stepOutcome {
 		r.insistOnS3(via, "PUT /b-1/"+key, objectContent(4, 600))
 		r.insistOnS3(via, "PUT /b-1/"+key, want[key])
 	}
-	_, err := r.command("flush", "--host", ip(via)) // so that this node has chunks in blob files
-	r.judge(model.Accept, "the flush of a bucket", err)
+	r.admin(via, "POST /v1/flush") // so that this node has chunks in blob files
 	r.insistOnS3(via, "DELETE /b-1/deleted", "")
 	upload := "/b-1/parts?uploadId=" + between(r.insistOnS3(via, "POST /b-1/parts?uploads", "").body, "<UploadId>", "<")
 	r.insistOnS3(via, "POST "+upload, completion(r.insistOnS3(via, "PUT "+upload+"&partNumber=1", want["parts"]).etag))
