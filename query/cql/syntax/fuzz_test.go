@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"unicode/utf8"
@@ -53,12 +54,20 @@ func checkParse(t tester, text string) {
 	if !errors.As(err, &e) {
 		t.Fatalf("error is a %T", err)
 	}
-	if e.Offset < 0 || e.Offset > len(text) || !strings.HasPrefix(text[e.Offset:], e.Near) && e.Msg == "" {
+	hidden := e.Near == "…" && mayHavePassword(text)
+	if e.Offset < 0 || e.Offset > len(text) || !strings.HasPrefix(text[e.Offset:], e.Near) && e.Msg == "" && !hidden {
 		t.Fatalf("%q: error points at %d %q", text, e.Offset, e.Near)
 	}
 	if strings.ContainsAny(err.Error(), "\n\r") || !utf8.ValidString(err.Error()) || !strings.HasPrefix(err.Error(), "line ") {
 		t.Fatalf("%q: error is not one line: %q", text, err)
 	}
+}
+
+// mayHavePassword matches the statements whose errors may hide the offending text.
+var mayHavePassword = regexp.MustCompile(`(?is)password|\b(create|alter)\b.*\b(role|user)\b`).MatchString
+
+func TestErrorThatHidesAPasswordIsWellFormed(t *testing.T) {
+	checkParse(t, "CREATE USER 1 INSERT 'u' WITH PASSWORD 'p' SUPERUSER")
 }
 
 func checkSplit(t tester, text string) {
