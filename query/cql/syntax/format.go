@@ -162,6 +162,13 @@ func (w *printer) part(key Expr, isField bool, field string) {
 }
 
 func (w *printer) using(u Using) {
+	timestamp, _ := u.Timestamp.(*Marker)
+	ttl, _ := u.TTL.(*Marker)
+	if timestamp != nil && ttl != nil && ttl.Index < timestamp.Index { // bind parameters keep their order
+		w.optional(" USING TTL ", u.TTL)
+		w.optional(" AND TIMESTAMP ", u.Timestamp)
+		return
+	}
 	words := " USING "
 	if u.Timestamp != nil {
 		w.optional(words+"TIMESTAMP ", u.Timestamp)

@@ -139,3 +139,7 @@ func TestMutations(t *testing.T) {
 		checkSplit(t, text)
 	})
 }
+
+func TestPrintedUsingKeepsTheOrderOfBindParameters(t *testing.T) {
+	checkParse(t, "INSERT INTO t (a) VALUES (1) USING TTL ? AND TIMESTAMP ?")
+}
