@@ -160,7 +160,7 @@ func transferWithKills(t *testing.T, size int64) {
 }
 
 // writesBesideTransfer times 500 small writes a second, in rounds, because the disk's own latency drifts. The upload and the
-// download are judged separately, each by its median round.
+// download are judged separately, in every round.
 func writesBesideTransfer(t *testing.T, size int64) {
 	c, object := startWithBucket(t)
 	insert := atQuorum(t, c.Nodes[0], "INSERT INTO big.t (k) VALUES (?)")
@@ -184,7 +184,7 @@ func writesBesideTransfer(t *testing.T, size int64) {
 	slices.Sort(ups)
 	slices.Sort(downs)
 	t.Logf("times the p99 alone: %.2f beside uploads, %.2f beside downloads", ups, downs)
-	if max(ups[besideRounds/2], downs[besideRounds/2]) > 2 {
+	if max(slices.Max(ups), slices.Max(downs)) > 2 {
 		t.Error("want the p99 to double at most")
 	}
 }
