@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
@@ -47,6 +48,8 @@ type readOp struct {
 	// single says that one answer is enough for the level: there is nothing to compare, so pages need no digest. Set before anybody is asked.
 	single        bool
 	fewCandidates [3]*vnodes.Node // room of mu.candidates
+	room          []byte          // r.Room; a late answer must not look at r, which its caller may reuse
+	roomTaken     atomic.Bool
 
 	mu struct {
 		sync.Mutex
@@ -144,7 +147,7 @@ func (c *Coordinator) Read(ctx context.Context, r *ReadRequest, done func(page [
 func (c *Coordinator) startRead(ctx context.Context, r *ReadRequest, until time.Time, attempt int, done func([]byte, error)) {
 	op := &readOp{c: c, ctx: ctx, r: r, spec: r.Spec, attempt: attempt, until: until, span: c.Traces.Span(r.Trace, "coordinator")}
 	op.view, op.admitted = c.Admission.Enter(c.Cluster)
-	op.mu.done = done
+	op.mu.done, op.room = done, r.Room
 	op.memory.Init(c.Memory)
 	if err := op.plan(); err != nil {
 		op.admitted.Leave()
@@ -386,7 +389,7 @@ func (r *replicaRead) answered(body []byte, err error) {
 	}
 	err = r.reply.decode(body)
 	if err == nil {
-		r.reply.Page = append([]byte(nil), r.reply.Page...)
+		r.reply.Page = append(r.room()[:0], r.reply.Page...)
 		r.op.span.Merge(r.node.Address, r.reply.Events)
 	}
 	r.finish(&r.reply, err)
@@ -408,11 +411,18 @@ func (r *replicaRead) own(spec *storage.ReadSpec) {
 	}
 	r.begun = time.Now()
 	m := &ReadMessage{Fence: op.fence(), Digest: r.digest, Spec: *spec, Serial: op.serial(), Trace: op.span.On("replica")}
-	m.Until = op.until
-	if op.single && op.attempt == 1 { // else the page may go into repairs that outlive the answer, or an earlier read may still write there
-		m.Room = op.r.Room
-	}
+	m.Until, m.Room = op.until, r.room()
 	op.c.Local.Read(op.ctx, m, r.finish)
+}
+
+// room returns the request's memory for a page to the first replica's read that asks, and nil to all others.
+func (r *replicaRead) room() []byte {
+	op := r.op
+	// A page that is compared may go into repairs that outlive the answer, and an earlier attempt may still write there.
+	if !op.single || op.attempt > 1 || op.roomTaken.Swap(true) {
+		return nil
+	}
+	return op.room
 }
 
 func (r *replicaRead) finish(reply *ReadReply, err error) {

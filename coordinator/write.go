@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/trace"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/buffers"
 	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -268,16 +269,18 @@ func (op *writeOp) leave() {
 	}
 	c, spent := op.c, op.r.Spent
 	*op = writeOp{onOwn: op.onOwn, onRemote: op.onRemote, bytes: op.bytes[:0]}
-	if cap(op.bytes) <= maxKeptBytes {
-		c.writeOps.Put(op)
+	if cap(op.bytes) > maxKeptBytes {
+		buffers.Put(op.bytes)
+		op.bytes = nil
 	}
+	c.writeOps.Put(op)
 	if spent != nil {
 		spent()
 	}
 }
 
 // maxKeptBytes is the largest encoded mutation whose room an op keeps.
-const maxKeptBytes = 16 << 10
+const maxKeptBytes = buffers.Min
 
 // plan finds every mutation's owners and refuses a level that the live ones can't meet.
 func (op *writeOp) plan() error {
@@ -307,7 +310,11 @@ func (op *writeOp) plan() error {
 		switch t := &op.targets[i]; {
 		case !remote:
 		case len(op.targets) == 1:
-			op.bytes = m.Append(slices.Grow(op.bytes[:0], m.Size()))
+			size := m.Size()
+			if size > maxKeptBytes {
+				op.bytes = buffers.Get(size)
+			}
+			op.bytes = m.Append(slices.Grow(op.bytes[:0], size))
 			t.bytes = op.bytes
 		default:
 			t.bytes = m.Append(make([]byte, 0, m.Size()))

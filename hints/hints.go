@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/buffers"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/metrics"
@@ -174,8 +175,9 @@ func (s *Store) Add(to vnodes.HostID, mutation []byte, done func(error)) {
 		done(fmt.Errorf("%w: %d bytes", ErrTooLarge, len(mutation)))
 		return
 	}
-	encoded := appendRecord(make([]byte, 0, recordBytes+len(mutation)), s.o.Now().UnixMilli(), mutation)
+	encoded := appendRecord(buffers.Get(recordBytes+len(mutation)), s.o.Now().UnixMilli(), mutation)
 	if err := s.queue(to, encoded, done); err != nil {
+		buffers.Put(encoded)
 		done(err)
 	}
 }

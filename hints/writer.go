@@ -1,12 +1,14 @@
 package hints
 
 import (
+	"bufio"
 	"errors"
 	"fmt"
 	"os"
 	"strings"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/buffers"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/fault"
 )
@@ -116,41 +118,45 @@ func (s *Store) appendSome(p *peer, batch []queued) (n int, err error) {
 	if err := s.rotate(p); err != nil {
 		return 0, err
 	}
-	size := p.active.size
+	size, newestMs := p.active.size, int64(0)
 	for n < len(batch) && (n == 0 || size+int64(len(batch[n].record)) <= s.o.Segment) {
 		size += int64(len(batch[n].record))
+		newestMs = max(newestMs, createdMs(batch[n].record))
 		n++
 	}
-	buf := make([]byte, 0, size-p.active.size)
-	for _, q := range batch[:n] {
-		buf = append(buf, q.record...)
-	}
-	if err := s.appendSynced(p, buf); err != nil {
+	added := size - p.active.size
+	if err := s.appendSynced(p, batch[:n], added); err != nil {
 		return 0, err
 	}
 	s.mu.Lock()
 	p.active.size = size
 	p.active.records += int64(n)
-	for _, q := range batch[:n] {
-		p.active.newestMs = max(p.active.newestMs, createdMs(q.record))
-	}
+	p.active.newestMs = max(p.active.newestMs, newestMs)
 	p.pending += int64(n)
-	s.mu.queued -= int64(len(buf))
+	s.mu.queued -= added
 	s.mu.Unlock()
 	s.stats.added.Add(int64(n))
 	for _, q := range batch[:n] {
+		buffers.Put(q.record)
 		q.done(nil)
 	}
 	return n, nil
 }
 
+// gatherBytes is how many bytes of small hints are copied into one write. Larger hints are written from where they are.
+const gatherBytes = 64 << 10
+
 // appendSynced writes to the active segment and syncs it, the first time its directory entry too. After an error the segment is not
 // appended to any more: what lies behind its synced size is unknown.
-func (s *Store) appendSynced(p *peer, b []byte) error {
+func (s *Store) appendSynced(p *peer, batch []queued, bytes int64) error {
 	name := s.segmentPath(p.id, p.active.seq)
 	err := writeFault.Hit()
 	if err == nil {
-		_, err = p.file.Write(b)
+		out := bufio.NewWriterSize(p.file, int(min(bytes, gatherBytes)))
+		for _, q := range batch {
+			_, _ = out.Write(q.record) // Flush returns the error
+		}
+		err = out.Flush()
 	}
 	if err != nil {
 		s.abandon(p)

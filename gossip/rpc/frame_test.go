@@ -16,6 +16,8 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 
 	"pgregory.net/rapid"
+
+	"github.com/nodedb/nodedb/vnodes/buffers"
 )
 
 var rewrite = flag.Bool("rewrite", false, "write the goldens anew")
@@ -171,7 +173,7 @@ func TestReaderRefuses(t *testing.T) {
 // Large frames of different sizes share reused chunks.
 func TestReaderReusesChunksOfPages(t *testing.T) {
 	var stream []byte
-	sizes := []int{1 << 20, 600 << 10, 10, pageChunkSize - responseSize, pageChunkSize - responseSize + 1, 1 << 20}
+	sizes := []int{1 << 20, 600 << 10, 10, buffers.Max - responseSize, buffers.Max - responseSize + 1, 1<<20 - 9, 1 << 20}
 	for i, size := range sizes {
 		stream = appendResponse(stream, 1, 0, 0, bytes.Repeat([]byte{byte(i)}, size))
 	}
@@ -181,7 +183,7 @@ func TestReaderReusesChunksOfPages(t *testing.T) {
 		if err := fr.next(&f); err != nil || !bytes.Equal(f.body, bytes.Repeat([]byte{byte(i)}, size)) {
 			t.Fatalf("frame %d differs: %v", i, err)
 		}
-		if reused := cap(fr.chunk.buf) == pageChunkSize; reused != isPageSized(size+responseSize) {
+		if cap(fr.chunk.buf) != cap(buffers.Get(max(size+responseSize, chunkSize))) {
 			t.Errorf("a body of %d bytes is in a chunk of %d", size, cap(fr.chunk.buf))
 		}
 	}

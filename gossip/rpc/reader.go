@@ -7,17 +7,12 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/wake"
+	"github.com/nodedb/nodedb/vnodes/buffers"
 )
 
 // chunkSize is what a connection reads at most in one system call while its frames are small. Larger frames get a chunk
 // of their own, that grows as their bytes arrive: a length alone makes nobody allocate.
 const chunkSize = 32 << 10
-
-// pageChunkSize is the size of the reused chunks for frames with a full page, or with a row of 1 MiB.
-const pageChunkSize = 1<<20 + 64<<10
-
-// isPageSized reports whether a frame fills most of such a chunk.
-func isPageSized(size int) bool { return pageChunkSize/2 < size && size <= pageChunkSize }
 
 // minRead is the room below which the rest of a chunk isn't worth a system call.
 const minRead = 4 << 10
@@ -30,21 +25,14 @@ type chunk struct {
 	held *atomic.Int64 // bytes of chunks in use on this connection
 }
 
-var (
-	chunks     = sync.Pool{New: func() any { return &chunk{buf: make([]byte, chunkSize)} }}
-	pageChunks = sync.Pool{New: func() any { return &chunk{buf: make([]byte, pageChunkSize)} }}
-)
+var chunks = sync.Pool{New: func() any { return &chunk{buf: make([]byte, chunkSize)} }}
 
 func newChunk(size int, held *atomic.Int64) *chunk {
 	var c *chunk
-	switch {
-	case size <= chunkSize:
+	if size <= chunkSize {
 		c = chunks.Get().(*chunk)
-	case isPageSized(size):
-		c = pageChunks.Get().(*chunk)
-		c.buf = c.buf[:size]
-	default:
-		c = &chunk{buf: make([]byte, size)}
+	} else {
+		c = &chunk{buf: buffers.Get(size)[:size]}
 	}
 	c.held = held
 	c.refs.Store(1)
@@ -62,8 +50,8 @@ func (c *chunk) release() {
 	c.held = nil
 	if len(c.buf) == chunkSize {
 		chunks.Put(c)
-	} else if isPageSized(len(c.buf)) {
-		pageChunks.Put(c)
+	} else {
+		buffers.Put(c.buf)
 	}
 }
 
@@ -176,7 +164,7 @@ func (fr *frameReader) moveOn(need int) {
 	if have >= 8*chunkSize {
 		size = min(need, 64*have)
 	}
-	if have >= chunkSize/2 && isPageSized(need) {
+	if have >= chunkSize/2 && buffers.Reuses(need) {
 		size = need
 	}
 	old := fr.chunk

@@ -79,11 +79,20 @@ type Params struct {
 	Buffer Buffered
 	// CountRows has an UPDATE or DELETE without IF return the number of its rows: see sendCounted.
 	CountRows bool
+	// RowBytes, if it is known, is the size of the values that a SELECT of one row reads. A large row then gets reused memory.
+	RowBytes int
 	// Rows returns the values of the next row of COPY FROM, or io.EOF.
 	Rows func() ([][]byte, error)
 
 	FutureTimestamps bool // the client asks to write beyond MaxAhead: see keepsFuture
 	SQLValues        bool // parameters and results have SQL-only types, not their stored ones: see operators.SQLType
+}
+
+func (p *Params) valueBytes() (size int) {
+	for _, v := range p.Values {
+		size += len(v)
+	}
+	return size
 }
 
 // ResultKind as numbered in the binary protocol.

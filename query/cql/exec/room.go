@@ -29,12 +29,15 @@ type room struct {
 }
 
 // take gives a room for a page, or nil.
-func (p *rooms) take(spec *storage.ReadSpec) *room {
-	if isPoint(spec) {
-		return nil // a row needs none
+func (p *rooms) take(spec *storage.ReadSpec, rowBytes int) *room {
+	fits := func(size int) bool { return 0 < spec.RowLimit && spec.RowLimit <= roomSizes[size].rows }
+	if rowBytes > maxKeptRows {
+		fits = func(size int) bool { return rowBytes+rowOverhead <= roomSizes[size].bytes }
+	} else if isPoint(spec) {
+		return nil // a small row needs none
 	}
 	size := 0
-	for most := roomSizes[size].rows; most > 0 && (spec.RowLimit <= 0 || spec.RowLimit > most); most = roomSizes[size].rows {
+	for size < len(roomSizes)-1 && !fits(size) {
 		size++
 	}
 	if p[size].used.Add(1) > roomSizes[size].most {

@@ -476,7 +476,7 @@ type reading struct {
 func (w *walk) begin(spec *storage.ReadSpec) (r reading) {
 	req := coordinator.ReadRequest{Level: w.r.params.Level, Table: w.sel.Table, Spec: *spec, Trace: w.r.trace, Statement: w.r.statement()}
 	if w.sel.Sort == nil { // else the rows' keys are looked at when all pages were read
-		if r.in = w.r.x.rooms.take(spec); r.in != nil {
+		if r.in = w.r.x.rooms.take(spec, w.r.params.RowBytes); r.in != nil {
 			req.Room = r.in.bytes
 		}
 	}

@@ -56,11 +56,7 @@ func (x *Executor) Start(ctx context.Context, p *plan.Plan, params *Params, done
 var void = &Result{Kind: ResultVoid}
 
 func (x *Executor) startWrite(ctx context.Context, p *plan.Plan, w *plan.Write, params *Params, done func(*Result, error)) bool {
-	size := 0
-	for _, v := range params.Values {
-		size += len(v)
-	}
-	if size > maxStartedBytes || x.started.writes.Load() >= maxStartedWrites || checkWriteLevel(w, params.Level) != nil {
+	if params.valueBytes() > maxStartedBytes || x.started.writes.Load() >= maxStartedWrites || checkWriteLevel(w, params.Level) != nil {
 		return false
 	}
 	s := newStartedWrite()

@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/buffers"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -29,6 +30,9 @@ func (r *request) write(w *plan.Write) (*Result, error) {
 		return &Result{Kind: ResultVoid}, r.writeInRound(w)
 	}
 	req := &coordinator.WriteRequest{Level: r.params.Level, Kind: kindOf(w), Trace: r.trace, Statement: r.statement()}
+	if w.Plain() && !counted && r.params.Buffer == nil {
+		r.borrowBuffer(req)
+	}
 	var err error
 	if req.Writes, err = r.mutations(nil, w, r.timestamp()); err != nil {
 		return nil, err
@@ -40,6 +44,17 @@ func (r *request) write(w *plan.Write) (*Result, error) {
 		return nil, err
 	}
 	return &Result{Kind: ResultVoid}, nil
+}
+
+// rowOverhead is a generous guess at what a row's encoding adds to its bound values. A larger row gets fresh memory.
+const rowOverhead = 1 << 10
+
+// borrowBuffer has a write of large values build its row in reused memory.
+func (r *request) borrowBuffer(req *coordinator.WriteRequest) {
+	if size := r.params.valueBytes() + rowOverhead; buffers.Reuses(size) {
+		buffer := buffers.Get(size)
+		r.env.Room, req.Spent = buffer, func() { buffers.Put(buffer) }
+	}
 }
 
 func checkWriteLevel(w *plan.Write, l consistency.Level) error {

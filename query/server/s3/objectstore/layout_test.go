@@ -79,20 +79,21 @@ func TestTransfersYieldOnlyOnABusyNode(t *testing.T) {
 	var requests int64
 	p := &pacer{foreground: func() int64 { return requests }, waited: metrics.NewRegistry().Counter("nodedb_waited_total", "")}
 	for range 100 {
-		p.took(10*time.Millisecond, ChunkBytes)
+		p.took(upload, 20*time.Millisecond, ChunkBytes)
+		p.took(download, time.Millisecond, ChunkBytes) // must not speed up uploads
 	}
 	now := time.Now()
 	tenth := func(answered int64) (delay time.Duration) {
 		requests, now = requests+answered, now.Add(time.Second)
 		for range 10 {
-			delay = p.delay(now, ChunkBytes)
+			delay = p.delay(now, upload, ChunkBytes)
 		}
 		return delay.Round(time.Millisecond)
 	}
 	for _, c := range []struct {
 		answered int64
 		want     time.Duration
-	}{{0, 0}, {busyRate - 1, 0}, {busyRate, 10 * busySpacing * 10 * time.Millisecond}, {0, 0}} {
+	}{{0, 0}, {busyRate - 1, 0}, {busyRate, 10 * busySpacing * 20 * time.Millisecond}, {0, 0}} {
 		if got := tenth(c.answered); got != c.want {
 			t.Errorf("beside %d requests a second, the tenth chunk waits %v, want %v", c.answered, got, c.want)
 		}

@@ -1,6 +1,7 @@
 package objectstore
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -21,8 +22,18 @@ const (
 	busyChunkBytes = 128 << 10
 	// largePart is the size from which a part takes long enough that a wait of lookEvery doesn't matter.
 	largePart = 100 << 20
+	// firstChunkTime is what a chunk is taken to cost until one has been timed.
+	firstChunkTime = 10 * time.Millisecond
 	// maxChunkTime bounds what a chunk is taken to cost. A timeout says nothing about the load that it caused.
 	maxChunkTime = 50 * time.Millisecond
+)
+
+// direction tells reads of chunks from writes, which take several times as long.
+type direction int
+
+const (
+	download direction = iota
+	upload
 )
 
 // pacer makes the transfers of a node yield to its small requests. It spaces the starts of chunks, and holds no lock
@@ -36,7 +47,7 @@ type pacer struct {
 	looked    time.Time
 	requests  int64 // foreground at that time
 	busy      bool
-	chunkTime time.Duration // a moving average for a chunk of ChunkBytes
+	chunkTime [2]time.Duration // by direction, a moving average for a chunk of ChunkBytes; 0: unknown
 }
 
 // isBusy reports whether the node has small requests to yield to.
@@ -65,24 +76,29 @@ func (p *pacer) chunkBytes(ctx context.Context, size int64) int {
 }
 
 // delay returns how long a chunk has to wait.
-func (p *pacer) delay(now time.Time, bytes int) time.Duration {
+func (p *pacer) delay(now time.Time, way direction, bytes int) time.Duration {
 	busy := p.isBusy(now)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !busy || p.chunkTime == 0 {
+	if !busy {
 		return 0
 	}
-	return p.starts.Charge(now, bytes, ChunkBytes/(busySpacing*p.chunkTime.Seconds()))
+	return p.starts.Charge(now, bytes, ChunkBytes/(busySpacing*p.estimate(way).Seconds()))
 }
 
 // took records the duration of a chunk. That of a small one is mostly latency, and is left out.
-func (p *pacer) took(d time.Duration, bytes int) {
+func (p *pacer) took(way direction, d time.Duration, bytes int) {
 	if bytes < busyChunkBytes {
 		return
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.chunkTime += (min(d*ChunkBytes/time.Duration(bytes), maxChunkTime) - p.chunkTime) / 8
+	p.chunkTime[way] = (7*p.estimate(way) + min(d*ChunkBytes/time.Duration(bytes), maxChunkTime)) / 8
+}
+
+// estimate returns what a chunk of ChunkBytes is expected to take. REQUIRES: p.mu is held.
+func (p *pacer) estimate(way direction) time.Duration {
+	return cmp.Or(p.chunkTime[way], firstChunkTime)
 }
 
 // window returns how many of a part's chunks a transfer has in flight.
@@ -94,8 +110,8 @@ func (p *Part) window() int {
 }
 
 // transfer runs the read or write of one chunk when its turn has come.
-func (s *Store) transfer(ctx context.Context, bytes int, move func() error) error {
-	delay := s.pace.delay(time.Now(), bytes)
+func (s *Store) transfer(ctx context.Context, way direction, bytes int, move func() error) error {
+	delay := s.pace.delay(time.Now(), way, bytes)
 	s.pace.waited.Add(delay.Seconds())
 	if err := sleep(ctx, delay); err != nil {
 		return err
@@ -108,6 +124,6 @@ func (s *Store) transfer(ctx context.Context, bytes int, move func() error) erro
 	}
 	begun := time.Now()
 	err := move()
-	s.pace.took(time.Since(begun), bytes)
+	s.pace.took(way, time.Since(begun), bytes)
 	return err
 }

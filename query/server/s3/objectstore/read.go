@@ -122,8 +122,8 @@ func (b *Bucket) readChunk(ctx context.Context, part *Part, number int, into *fe
 	s := statement{"SELECT crc32c, data FROM {chunks} WHERE part = ? AND number = ?", [][]byte{part.id[:], integer(number)}}
 	errMissing := fmt.Errorf("%w: chunk %d of its part %x is missing or has a wrong checksum", ErrDamaged, number, part.id)
 	read := func(level consistency.Level) error {
-		return b.store.transfer(ctx, size, func() error {
-			res, err := b.run(ctx, s, exec.Params{Level: level})
+		return b.store.transfer(ctx, download, size, func() error {
+			res, err := b.run(ctx, s, exec.Params{Level: level, RowBytes: size})
 			if err != nil {
 				return err
 			}

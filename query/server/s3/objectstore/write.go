@@ -151,7 +151,7 @@ func (b *Bucket) writeChunk(ctx context.Context, part [16]byte, number int, data
 		[][]byte{integer(int(crc32.Checksum(data, castagnoli))), data, part[:], integer(number)},
 	}
 	write := func(level consistency.Level) error {
-		return b.store.transfer(ctx, len(data), func() error {
+		return b.store.transfer(ctx, upload, len(data), func() error {
 			_, err := b.run(ctx, s, exec.Params{Level: level, Timestamp: stamp})
 			return err
 		})
