@@ -1,17 +1,21 @@
 package e2e
 
 import (
+	"bytes"
+	"errors"
 	"flag"
 	"hash/crc32"
 	"io"
 	"math/rand/v2"
 	"net/http"
+	"os"
 	"slices"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/dustin/go-humanize"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/nodedb/nodedb/node"
 	"github.com/nodedb/nodedb/node/harness/cluster"
@@ -31,6 +35,8 @@ const (
 	// maxBesideBytes bounds the object beside which small writes are timed, because that transfer yields to them.
 	maxBesideBytes = 300e6
 	besideRounds   = 5
+	// controlRate is about half of the peer's upload rate in docs/benchmarks.md, in MB/s.
+	controlRate = 40
 )
 
 // halfway is a writer that calls a function once, when half of a size has passed.
@@ -165,24 +171,28 @@ func writesBesideTransfer(t *testing.T, size int64) {
 	c, object := startWithBucket(t)
 	insert := atQuorum(t, c.Nodes[0], "INSERT INTO big.t (k) VALUES (?)")
 	p99 := func(do func()) time.Duration { return p99Of(t, 1e6, do, insert) }
+	syscall.Sync()                        // or the kernel writes the binaries that were just built in the middle of a round
 	p99(func() { pass(2 * time.Second) }) // the nodes have only just started
 	before := p99(func() { pass(10 * time.Second) })
-	var ups, downs []float64
+	var ups, downs, files []float64
 	for range besideRounds {
 		var sum uint32
 		var up, down float64
 		besideUp := p99(func() { sum, up = putRandom(t, object, size, nil) })
 		besideDown := p99(func() { down = getChecked(t, object, size, sum, nil) })
 		compactBucket(t, c)
+		besideFiles := p99(func() { appendToFiles(t, t.TempDir(), controlRate) })
 		// One stall of the disk in the baseline would let any transfer pass, so the lower of two counts.
 		after := p99(func() { pass(10 * time.Second) })
 		alone := min(before, after)
 		t.Logf("p99 of small writes: %v alone, %v beside %.0f MB/s in, %v beside %.0f MB/s out", alone, besideUp, up, besideDown, down)
 		ups, downs = append(ups, float64(besideUp)/float64(alone)), append(downs, float64(besideDown)/float64(alone))
-		before = after
+		files, before = append(files, float64(besideFiles)/float64(alone)), after
 	}
 	slices.Sort(ups)
 	slices.Sort(downs)
+	slices.Sort(files)
+	t.Logf("for comparison, %.2f times the p99 alone beside plain files that grow by %d MB/s", files, controlRate)
 	t.Logf("times the p99 alone: %.2f beside uploads, %.2f beside downloads", ups, downs)
 	if max(slices.Max(ups), slices.Max(downs)) > 2 {
 		t.Error("want the p99 to double at most")
@@ -193,5 +203,27 @@ func writesBesideTransfer(t *testing.T, size int64) {
 func compactBucket(t *testing.T, c *cluster.Cluster) {
 	for _, n := range c.Nodes {
 		operate(t, 0, "", "compact", hostFlag(n), "s3")
+	}
+}
+
+// appendToFiles does the least that an upload to three replicas asks of the disk: for five seconds, it appends to three
+// files at a rate in MB/s, and syncs them. What that costs small writes is due to the machine.
+func appendToFiles(t *testing.T, dir string, rate float64) {
+	const pieceBytes = 128 << 10
+	piece, end := bytes.Repeat([]byte("x"), pieceBytes), time.Now().Add(5*time.Second)
+	var all errgroup.Group
+	for range 3 {
+		all.Go(func() error {
+			f, err := os.CreateTemp(dir, "")
+			for tick := time.Tick(time.Duration(pieceBytes * 1e3 / rate)); err == nil && (<-tick).Before(end); {
+				if _, err = f.Write(piece); err == nil {
+					err = f.Sync()
+				}
+			}
+			return errors.Join(err, f.Close())
+		})
+	}
+	if err := all.Wait(); err != nil {
+		t.Error(err)
 	}
 }
