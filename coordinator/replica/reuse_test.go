@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -75,6 +76,32 @@ func TestSpentWritesAreUsedByNobody(t *testing.T) {
 			c.noPoison(t)
 		})
 	}
+}
+
+// The hint for a replica that times out is made of the write's encoding, long after the client's answer. Later writes
+// must not have reused that buffer.
+func TestLateHintsOfLargeWrites(t *testing.T) {
+	bubble(t, 3, 3, func(t *testing.T, c *testCluster) {
+		c.mu.drop = func(_, to, verb int) bool { return to == 2 && rpc.Verb(verb) == rpc.VerbWrite }
+		missing := map[string]bool{}
+		for i := range 16 {
+			m := mutation(fmt.Sprint("key", i), 1, strings.Repeat("v", 64<<10), 10)
+			missing[string(m.Append(nil))] = true
+			if err := c.nodes[0].write(consistency.Quorum, m); err != nil {
+				t.Fatal(err)
+			}
+		}
+		time.Sleep(time.Minute) // of virtual time
+		synctest.Wait()
+		for _, hints := range c.nodes[0].hints {
+			for _, hint := range hints {
+				delete(missing, string(hint))
+			}
+		}
+		if len(missing) > 0 {
+			t.Errorf("%d writes have no intact hint", len(missing))
+		}
+	})
 }
 
 // poisonedWrite writes a row whose bytes are overwritten once they are spent.
