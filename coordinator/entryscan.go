@@ -46,18 +46,6 @@ func (s *EntryScan) page(ctx context.Context, margin int64) storage.ReadSpec {
 
 func (s *EntryScan) advance(stop *row.Position) { s.after, s.Done = stop, stop == nil }
 
-// all returns the level that reaches every replica. ALL counts by the replication factor, which a small cluster may
-// not meet.
-func (r *indexRead) all() consistency.Level {
-	counted := []consistency.Level{1: consistency.One, 2: consistency.Two, 3: consistency.Three}
-	if place, _, ok := r.c.Cluster.View().PlacementOf(r.table); ok {
-		if n := len(place.Replicas(vnodes.MaxToken, nil).Old); n > 0 && n < len(counted) {
-			return counted[n]
-		}
-	}
-	return consistency.All
-}
-
 // required returns the entries that the rows of one page require, and where the page stopped.
 func (r *indexRead) required(level consistency.Level, spec storage.ReadSpec) (list []entry, stop *row.Position, err error) {
 	page, err := r.read(r.table, level, spec)
@@ -116,13 +104,13 @@ func (r *indexRead) writeToAll(b *entryBatch, list []entry) error {
 			return err
 		}
 	}
-	return r.c.awaitEntries(r.ctx, WriteRequest{Level: r.all(), Kind: WriteUnloggedBatch}, b)
+	return r.c.awaitEntries(r.ctx, WriteRequest{Level: consistency.AllExisting, Kind: WriteUnloggedBatch}, b)
 }
 
 // Build writes the entries of one page of rows. It reads all replicas, because a write at ONE may be on one of them.
 // REQUIRES: the writes that began before the index existed have reached a replica, or never will.
 func (s *EntryScan) Build(ctx context.Context) error {
-	list, stop, err := s.r.required(s.r.all(), s.page(ctx, expiryMargin))
+	list, stop, err := s.r.required(consistency.AllExisting, s.page(ctx, expiryMargin))
 	if err == nil {
 		err = s.r.writeToAll(liveEntries(s.r.c.Clock.Now()), list)
 	}
@@ -139,13 +127,13 @@ func (s *EntryScan) Check(ctx context.Context, repair bool) (checked int, missin
 	r := &s.r
 	list, stop, err := r.required(consistency.One, s.page(ctx, 0))
 	checked = len(list)
-	for _, level := range []consistency.Level{consistency.One, r.all()} {
+	for _, level := range []consistency.Level{consistency.One, consistency.AllExisting} {
 		if err == nil {
 			list, err = entriesWhere(list, level, r.isStored, false)
 		}
 	}
 	if err == nil { // the row may have changed meanwhile, and its entry been swept
-		list, err = entriesWhere(list, r.all(), r.isRequired, true)
+		list, err = entriesWhere(list, consistency.AllExisting, r.isRequired, true)
 	}
 	if err == nil && repair {
 		err = r.writeToAll(liveEntries(r.c.Clock.Now()), list)
@@ -191,7 +179,7 @@ func (s *EntryScan) Sweep(ctx context.Context, floor int64, settle func() error)
 		err = settle()
 	}
 	if err == nil {
-		list, err = entriesWhere(list, s.r.all(), s.r.isRequired, false)
+		list, err = entriesWhere(list, consistency.AllExisting, s.r.isRequired, false)
 	}
 	if err != nil {
 		return 0, err

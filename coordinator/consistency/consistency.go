@@ -28,6 +28,10 @@ const (
 	LocalOne
 )
 
+// AllExisting requires every replica that exists. ALL counts by the replication factor, which a small cluster may not
+// meet. Only a node's own maintenance uses this level: clients cannot name it, and errors call it ALL.
+const AllExisting Level = 1<<8 | All
+
 // Errors.
 var (
 	// ErrUnknownLevel says that a name or number is no consistency level.
@@ -52,6 +56,9 @@ func ParseLevel(s string) (Level, error) {
 
 // String is the name in capitals.
 func (l Level) String() string {
+	if l == AllExisting {
+		return names[All]
+	}
 	if int(l) < len(names) {
 		return names[l]
 	}
@@ -90,6 +97,8 @@ func (l Level) required(side []*vnodes.Node, rep vnodes.Replication, dc string) 
 		return 3
 	case All:
 		return max(1, factor)
+	case AllExisting:
+		return max(1, len(side))
 	}
 	if fault.Planted("consistency/half-of-even-is-quorum") {
 		return (factor + 1) / 2
@@ -99,7 +108,7 @@ func (l Level) required(side []*vnodes.Node, rep vnodes.Replication, dc string) 
 
 // Alone reports whether the answer of one owner, self, meets a read's level: what a Tracker of NewRead would say once self has answered.
 func Alone(l Level, r *vnodes.Replicas, rep vnodes.Replication, self vnodes.HostID, localDC string) bool {
-	if l == Any || int(l) >= len(names) || !l.aloneOn(r.New, rep, self, localDC) {
+	if l == Any || l.check() != nil || !l.aloneOn(r.New, rep, self, localDC) {
 		return false
 	}
 	return !r.Moving() || l.aloneOn(r.Old, rep.Former(), self, localDC)

@@ -73,6 +73,7 @@ func TestRequired(t *testing.T) {
 		{All, two, all, 5, 5}, {LocalQuorum, two, all, 2, 3}, {EachQuorum, two, all, 4, 5}, {LocalOne, two, all, 1, 3},
 		{Quorum, simple, owners("a", "a", "a"), 2, 3}, {EachQuorum, simple, owners("a", "a", "a"), 2, 3}, {All, simple, owners("a", "a", "a"), 3, 3},
 		{Quorum, simple, owners("a"), 2, 1}, {All, simple, owners("a"), 3, 1}, // the replication's numbers, not the cluster's
+		{AllExisting, simple, owners("a"), 1, 1}, {AllExisting, two, all[1:], 4, 4}, {AllExisting, two, all, 5, 5},
 		{Quorum, vnodes.Replication{Everywhere: true}, owners("a", "a", "a", "b"), 3, 4}, {All, vnodes.Replication{Everywhere: true}, owners("a", "b"), 2, 2},
 		{LocalQuorum, vnodes.Replication{Datacenters: map[string]int{"b": 2}}, owners("b", "b"), 1, 0},
 	} {

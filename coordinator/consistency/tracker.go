@@ -96,7 +96,7 @@ func NewRead(l Level, r *vnodes.Replicas, rep vnodes.Replication, localDC string
 }
 
 func (l Level) check() error {
-	if int(l) >= len(names) {
+	if int(l) >= len(names) && l != AllExisting {
 		return fmt.Errorf("%w %d", ErrUnknownLevel, uint16(l))
 	}
 	return nil

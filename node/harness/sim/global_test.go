@@ -244,12 +244,15 @@ func TestGlobalIndexBuild(t *testing.T) {
 }
 
 func TestGlobalIndexWithFewerNodesThanReplicas(t *testing.T) {
-	tellTopology(t, "east", 0, "'east': 3", func(s topologyStory) {
-		for _, cql := range []string{"INSERT INTO check.t (p, c, v) VALUES (1, 1, 1)", createGlobal} {
-			s.must(consistency.One, cql)
-		}
-		s.wantEntries(1, 0, 0)
-	})
+	for nodes, replication := range map[string]string{"east": "'east': 3", "east east west west": "'east': 3, 'west': 2"} {
+		tellTopology(t, nodes, 0, replication, func(s topologyStory) {
+			for _, cql := range []string{"INSERT INTO check.t (p, c, v) VALUES (1, 1, 1)", createGlobal} {
+				s.must(consistency.One, cql)
+			}
+			s.awaitBuilt()
+			s.wantEntries(1, 0, 0)
+		})
+	}
 }
 
 func (s story) isBuilding(machine int) bool {
