@@ -24,6 +24,7 @@ import (
 	"github.com/nodedb/nodedb/node/transactional"
 	"github.com/nodedb/nodedb/query/cql/systables"
 	"github.com/nodedb/nodedb/query/server/native"
+	"github.com/nodedb/nodedb/query/server/s3/objectstore"
 	"github.com/nodedb/nodedb/query/sql/distributed"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -145,6 +146,9 @@ func (c *cluster) ReadNow(r *coordinator.ReadRequest, buf []byte) (page []byte, 
 // ChangeSchema has a change decided; it returns when it is applied here and the live nodes have applied it, or agreementTimeout later. The warning names
 // the nodes that have not.
 func (c *cluster) ChangeSchema(ctx context.Context, ch *schema.Change) (target schema.Target, warning string, err error) {
+	if err := objectstore.CheckChange(c.Catalog(), ch); err != nil {
+		return schema.Target{}, "", err
+	}
 	unfinished := c.finishTransactions(ctx, ch)
 	if ch, err = c.beforeUniqueIndex(ch); err != nil {
 		return schema.Target{}, "", err

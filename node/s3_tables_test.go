@@ -53,13 +53,34 @@ func TestS3NamesAnAlteredTable(t *testing.T) {
 			t.Errorf("the error does not name %s: %s", table, reply.body)
 		}
 	}
-	db.Exec("ALTER TABLE s3.b_1 DROP writer")
+	db.Exec("ALTER TABLE s3.b_1 RENAME id TO other")
 	wantNamed("s3.b_1", c.want("404 NoSuchBucket", "GET /b-1/k", ""))
-	db.Exec("ALTER TABLE s3.b_1 ADD writer text")
+	db.Exec("ALTER TABLE s3.b_1 RENAME other TO id")
 	c.wantObject("/b-1/k", "data")
 
 	db.Exec("ALTER TABLE s3.b_1__chunks RENAME number TO n")
 	wantNamed("s3.b_1__chunks", c.want("409 OperationAborted", "PUT /b-1", ""))
 	db.Exec("ALTER TABLE s3.b_1__chunks RENAME n TO number")
 	c.want("200", "PUT /b-1", "")
+}
+
+func TestS3ColumnsOfABucketCannotBeDropped(t *testing.T) {
+	c, db := openS3(t)
+	content := noise(20 << 10)
+	c.want("200", "PUT /b-1/k", content)
+	db.Exec("ALTER TABLE s3.b_1 ADD note text")
+	web := &s3Client{t: t, host: strings.TrimPrefix(db.URL(), "http://")}
+	for _, statement := range []string{
+		`"ALTER TABLE s3.b_1 DROP parts"`,
+		`"ALTER TABLE s3.b_1 DROP (note, data)"`,
+		`"ALTER TABLE s3.b_1 DROP COLUMN size CASCADE", "language": "sql"`,
+		`"ALTER TABLE s3.b_1__chunks DROP data"`,
+	} {
+		reply := web.stream("POST /v1/query", strings.NewReader(`{"cql": `+statement+`}`), "Content-Type: application/json")
+		if !strings.Contains(reply.body, "an S3 bucket") {
+			t.Errorf("%s: %s", statement, reply.body)
+		}
+	}
+	c.wantObject("/b-1/k", content)
+	db.Exec("ALTER TABLE s3.b_1 DROP note; CREATE TABLE s3.own (k int PRIMARY KEY, parts blob); ALTER TABLE s3.own DROP parts")
 }

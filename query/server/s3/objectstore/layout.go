@@ -96,6 +96,26 @@ func HoldsChunks(t *schema.Table) bool {
 	return strings.HasSuffix(t.Name, ChunksTable("")) && hasColumns(t, chunkColumns)
 }
 
+// CheckChange refuses a schema change that drops one of a bucket's own columns. Adding the column again would not bring
+// the objects back, and no collection would find their chunks.
+func CheckChange(c *schema.Catalog, change *schema.Change) error {
+	var layout []column
+	switch t, exists := c.Table(change.Keyspace, change.Name); {
+	case !exists || change.Op != schema.AlterTable || change.Keyspace != Keyspace:
+	case HoldsRecords(t):
+		layout = recordColumns
+	case HoldsChunks(t):
+		layout = chunkColumns
+	}
+	for _, own := range layout {
+		if slices.Contains(change.Dropped, own.name) {
+			return &schema.Error{Kind: schema.ErrInvalid, Msg: fmt.Sprintf("Cannot drop column %s of %s.%s, because an S3 bucket "+
+				"stores its objects in it. To delete the bucket, drop both its tables", own.name, Keyspace, change.Name)}
+		}
+	}
+	return nil
+}
+
 var bucketPattern = regexp.MustCompile(`^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$`)
 
 // IsBucketName reports whether a name follows S3's rules. The ending of the tables of chunks is reserved.
