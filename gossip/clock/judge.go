@@ -31,7 +31,7 @@ func (c *HLC) Wall() int64 { return c.wall().UnixMicro() }
 
 // Verdict is what a judgement found.
 type Verdict struct {
-	Worst   time.Duration // the greatest difference to another node's clock; positive: this one is ahead
+	Worst   time.Duration // the greatest difference to another node's timestamps; positive: this one is ahead
 	Peer    string        // that node
 	Adopted time.Duration // how far the wall clock had jumped that is now followed; 0: none
 	Lifted  time.Duration // how far timestamps were put ahead of time, to where the others' stand; 0: not
@@ -92,6 +92,18 @@ func (c *HLC) Judge(others int, answers []Reading) Verdict {
 	}
 	v.Doubt, v.Trust = c.Doubt(), c.Trusted()
 	return v
+}
+
+// WallSkew returns the greatest difference to another node's wall clock, and that node. It is positive if this clock is
+// ahead. Verdict.Worst compares timestamps instead, which lead the wall clocks by seconds after a node has crashed.
+func (c *HLC) WallSkew(answers []Reading) (worst time.Duration, peer string) {
+	wall := c.Wall() - c.mono().Microseconds()
+	for _, r := range answers {
+		if ahead := wall - r.wall; !within(ahead, worst.Abs()) {
+			worst, peer = time.Duration(ahead)*time.Microsecond, r.peer
+		}
+	}
+	return worst, peer
 }
 
 // storeStand makes it durable that timestamps stand ahead of time. Otherwise only nodes that have given a timestamp

@@ -88,9 +88,9 @@ func (w *ClockWatcher) judgeClock(ctx context.Context) clock.Verdict {
 	if changed || wrong && time.Since(w.clockSaid) >= skewEvery {
 		w.clockSaid = time.Now()
 		w.sayClock(&v, "nodes", others+1, "answered", len(answers))
-	} else if !wrong && v.Worst.Abs() > skewWarn {
+	} else if skew, peer := w.clock.WallSkew(answers); !wrong && skew.Abs() > skewWarn {
 		w.logger.Warn("clock skew between nodes; synchronize the clocks with NTP",
-			"ahead_of", v.Peer, "by", v.Worst, "refused_beyond", clock.DefaultMaxSkew)
+			"ahead_of", peer, "by", skew, "refused_beyond", clock.DefaultMaxSkew)
 	}
 	return v
 }
