@@ -12,6 +12,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/series"
 )
 
 func blobFilesIn(fs disk.FS, dir string) []string {
@@ -121,4 +123,29 @@ func TestRelocationNeverFillsTheDisk(t *testing.T) {
 		settleBlobs()
 		wantBlobRows(t, e, 80)
 	})
+}
+
+func TestRaisingTheFormatWaitsForSpace(t *testing.T) {
+	for _, kind := range []string{"create", "write", "rename"} {
+		synctest.Test(t, func(t *testing.T) {
+			var failures atomic.Int64
+			fs := disk.Watch(disk.Crashable(), func(op disk.Op) error {
+				if op.Kind == kind && op.Phase == disk.Before && strings.Contains(op.Name, formatFile) && failures.Add(-1) >= 0 {
+					return syscall.ENOSPC
+				}
+				return nil
+			})
+			e := must(Open(Options{FS: fs, Dir: "data"}))
+			defer func() { check(t, e.Close()) }()
+			wantFormat := func(want int, err error) {
+				if got := must(checkFormat(fs, "data")); got != want || err != nil {
+					t.Errorf("after a failed %s the format is %d, want %d: %v", kind, got, want, err)
+				}
+			}
+			failures.Store(3)
+			wantFormat(seriesFormat, e.DefineSeries(map[row.StorageID]series.Definition{seriesTable: gauges()}))
+			failures.Store(3)
+			wantFormat(blobFormat, e.SetTables(withBlobs, 10))
+		})
+	}
 }

@@ -49,11 +49,12 @@ type guardFS struct {
 // frozen reports whether nothing may reach the disk any more.
 func (g *guardFS) frozen() bool { return g.e.failed.Load() != nil }
 
-// vital reports whether Pebble can't go on without this file's writes, or we without a witness (manifest.go).
+// vital reports whether Pebble can't go on without this file's writes, or the engine without a witness (manifest.go)
+// or the format that a new table requires.
 func vital(g vfs.FS, name string) bool {
 	base := g.PathBase(name)
 	return strings.HasSuffix(base, ".log") || strings.HasPrefix(base, "MANIFEST-") || strings.HasPrefix(base, "marker.") ||
-		strings.HasPrefix(base, manifestWitnessFile)
+		strings.HasPrefix(base, manifestWitnessFile) || strings.HasPrefix(base, formatFile)
 }
 
 // file makes a file, and wraps it.
