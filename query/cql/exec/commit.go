@@ -238,14 +238,17 @@ func mayHaveWritten(err error) bool {
 	return coordinator.OutcomeUnknown(err) || failed && failure.Write
 }
 
+// LargeTransactionAdvice ends the error of a transaction that exceeds a limit. APIs without statements replace it.
+const LargeTransactionAdvice = "split it into several transactions, or load the rows with COPY or an UNLOGGED batch " +
+	"outside a transaction"
+
 // transactionError gives the errors that only transactions have their codes.
 func transactionError(err error) error {
 	switch {
 	case errors.As(err, new(*coordinator.Conflict)): // nothing was written, so drivers may send it again
 		return wire.Errorf(wire.CodeOverloaded, "%v", err).WithState("40001")
 	case errors.As(err, new(*coordinator.TooLarge)):
-		return wire.Errorf(wire.CodeInvalid, "%v: split it into several transactions, or load the rows with COPY or an UNLOGGED "+
-			"batch outside a transaction", err).WithState(sqlstate.ProgramLimitExceeded)
+		return wire.Errorf(wire.CodeInvalid, "%v: %s", err, LargeTransactionAdvice).WithState(sqlstate.ProgramLimitExceeded)
 	case errors.As(err, new(*coordinator.NotTransactional)):
 		return wire.Errorf(wire.CodeInvalid, "%v", err)
 	case errors.Is(err, coordinator.ErrTableGone):

@@ -266,3 +266,19 @@ func TestAnEnabledStreamGetsPastLargeItems(t *testing.T) {
 		}
 	}
 }
+
+func TestALargeTransactionGetsAdviceThatItsClientCanFollow(t *testing.T) {
+	s := start(t)
+	s.create("things", "N", "", "")
+	var keys []string
+	for i := range 45 {
+		s.do(nil, "PutItem", `{"TableName":"things","Item":{"p":{"N":"%d"},"v":{"S":%q}}}`, i, strings.Repeat("x", 400_000))
+		keys = append(keys, fmt.Sprintf(`{"ACTION":{"TableName":"things","Key":{"p":{"N":"%d"}}}}`, i))
+	}
+	for operation, action := range map[string]string{"TransactWriteItems": "Delete", "TransactGetItems": "Get"} {
+		_, response := s.try(operation, `{"TransactItems":[`+strings.ReplaceAll(strings.Join(keys, ","), "ACTION", action)+`]}`)
+		if !regexp.MustCompile(`ValidationException.*exceeds the limit.*: send fewer items in one request"`).Match(response) {
+			t.Errorf("%s: %.300s", operation, response)
+		}
+	}
+}

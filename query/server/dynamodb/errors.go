@@ -7,9 +7,11 @@ import (
 	"net/http"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/attribute"
+	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/server/sigv4"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/metrics"
@@ -120,7 +122,9 @@ func failureOf(err error) *failure {
 		return &failure{name: e.Name, message: e.Message}
 	}
 	if e, ok := errors.AsType[*wire.Error](err); ok {
-		return &failure{name: cmp.Or(namesOfCodes[e.Code], internalError), message: statementPlace.ReplaceAllString(e.Message, ""), cause: e}
+		message := statementPlace.ReplaceAllString(e.Message, "")
+		message = strings.Replace(message, exec.LargeTransactionAdvice, "send fewer items in one request", 1)
+		return &failure{name: cmp.Or(namesOfCodes[e.Code], internalError), message: message, cause: e}
 	}
 	if e, ok := errors.AsType[*sigv4.Error](err); ok {
 		return &failure{name: cmp.Or(namesOfRefusals[e.Failure], invalidSignature), message: e.Message, cause: wire.Errorf(wire.CodeCredentials, "")}
