@@ -57,6 +57,8 @@ func (a *API) scrub(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		s, _ := scrubOf(&so, a.Log.State())
 		_ = say(s) // who has gone needs no answer
+	} else {
+		_ = say(api.Scrub{Files: so.Files, Done: so.Done, Bytes: so.Bytes, Error: err.Error()}) // likewise
 	}
 }
 

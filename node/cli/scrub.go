@@ -92,6 +92,9 @@ func scrub(c *cli.Context) (s api.Scrub, _ error) {
 		if err := lines.Decode(&s); err != nil {
 			return s, fmt.Errorf("the node stopped responding after %d of %d files: %w", s.Done, s.Files, err)
 		}
+		if s.Error != "" {
+			return s, fmt.Errorf("the scrub stopped after %d of %d files: %s", s.Done, s.Files, s.Error)
+		}
 	}
 	return s, nil
 }

@@ -28,6 +28,16 @@ type Damage struct {
 	blob   *damagedBlob     // nil: the file is an SSTable
 }
 
+// inaccessible reports whether the file could not be opened for a reason that says nothing about its content. Mend would
+// cut out its intact rows. d may be nil.
+func (d *Damage) inaccessible() bool {
+	return d != nil && (isNoFile(d.Why) || errors.Is(d.Why, os.ErrPermission))
+}
+
+func (d *Damage) accessError() error {
+	return fmt.Errorf("storage: cannot check a file: %w; correct that, and run the scrub again", d.Why)
+}
+
 // Scrubbed is how far a scrub is.
 type Scrubbed struct {
 	Files, Done int
@@ -73,7 +83,9 @@ func (e *Engine) Scrub(ctx context.Context, step func(so *Scrubbed, bytes int, t
 	so.Files = len(files) + len(blobs)
 	for i := 0; err == nil && i < len(files); i++ {
 		f, begun := &files[i], time.Now()
-		if d := e.scrubFile(ctx, f); d != nil {
+		if d := e.scrubFile(ctx, f); d.inaccessible() {
+			return so, d.accessError()
+		} else if d != nil {
 			so.Damage = append(so.Damage, *d)
 		}
 		so.Done, so.Bytes = so.Done+1, so.Bytes+f.Size
@@ -84,7 +96,9 @@ func (e *Engine) Scrub(ctx context.Context, step func(so *Scrubbed, bytes int, t
 	for i := 0; err == nil && i < len(blobs); i++ {
 		begun := time.Now()
 		d, size := e.scrubBlob(&r, blobs[i])
-		if d != nil {
+		if d.inaccessible() {
+			return so, d.accessError()
+		} else if d != nil {
 			damaged = append(damaged, *d)
 		}
 		so.Done, so.Bytes = so.Done+1, so.Bytes+uint64(size)

@@ -67,6 +67,7 @@ type Scrub struct {
 	Ended   bool          `json:"ended"`
 	Damaged []DamagedFile `json:"damaged" doc:"damaged files; reported when the scrub ends"`
 	Mended  bool          `json:"mended" doc:"the damaged ranges were removed; the node streams them when it starts"`
+	Error   string        `json:"error,omitempty" doc:"why the scrub stopped before its end"`
 }
 
 // DamagedFile is a file whose content differs from what was written.
