@@ -276,10 +276,13 @@ func (c *conditional) take(page []byte) error {
 	if err != nil {
 		return err
 	}
-	if stop != nil && len(c.items) > 0 && c.spec().RowLimit == 0 {
-		return errRowsTooLarge
-	}
 	asked := c.spec().Slices
+	if stop != nil && len(asked) > 0 {
+		// A page that ends early has whole rows, so it is enough that it reaches the last one.
+		if _, reached := c.before.rows[string(asked[len(asked)-1].Start)]; !reached {
+			return errRowsTooLarge
+		}
+	}
 	for key, v := range c.before.rows {
 		_, found := slices.BinarySearchFunc(asked, []byte(key), func(s storage.Slice, key []byte) int {
 			return bytes.Compare(s.Start, key)

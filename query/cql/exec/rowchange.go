@@ -109,12 +109,11 @@ func (c *rowChange) decideRow(page []byte, stamp int64) (_ *row.Mutation, failed
 	defer budget.Recover(&failed, "changing a row") // the round may be another request's too
 	c.stamp = 0
 	c.r.closeMemory()
-	err := c.take(page)
-	env, key := &c.r.env, c.items[0].row
-	view, found := c.before.rows[string(key)]
-	if err != nil && (!found || !errors.Is(err, errRowsTooLarge)) { // a page that ends early has whole rows
+	if err := c.take(page); err != nil {
 		return nil, err
 	}
+	env, key := &c.r.env, c.items[0].row
+	view := c.before.rows[string(key)]
 	exists := len(view) > 0 && view.LiveAt(env.Now)
 	if key == nil {
 		view, exists = nil, len(c.order) == 0 && len(c.before.static) > 0 && c.before.static.LiveAt(env.Now)

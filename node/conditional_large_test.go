@@ -1,0 +1,31 @@
+package node_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/nodedb/nodedb/node/nodetest"
+)
+
+func TestConditionOnARowLargerThanAPage(t *testing.T) {
+	db := nodetest.Start(t, nodetest.Nodes(3))
+	db.Exec("CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3};" +
+		"CREATE TABLE ks.t (k int, c int, n int, v text, PRIMARY KEY (k, c))")
+	for c := range 2 {
+		db.Exec(fmt.Sprintf("INSERT INTO ks.t (k, c, n, v) VALUES (0, %d, 0, '%s') IF NOT EXISTS", c, strings.Repeat("x", 1500_000)))
+	}
+	web := &s3Client{t: t, host: strings.TrimPrefix(db.URL(), "http://")}
+	const update = "UPDATE ks.t SET n = 1 WHERE k = 0 AND c = 0 IF n = 0"
+	for _, c := range []struct{ statement, want string }{
+		// The page ends before the second row, which must not be taken for absent.
+		{"BEGIN BATCH " + update + "; INSERT INTO ks.t (k, c) VALUES (0, 1) IF NOT EXISTS; APPLY BATCH", "too large to be read at once"},
+		{update, `"[applied]":true`},
+		{update, `"[applied]":false`},
+	} {
+		reply := web.stream("POST /v1/query", strings.NewReader(fmt.Sprintf(`{"cql": %q}`, c.statement)), "Content-Type: application/json")
+		if !strings.Contains(reply.body, c.want) {
+			t.Errorf("%s gave %.300s, which lacks %s", c.statement, reply.body, c.want)
+		}
+	}
+}
