@@ -44,27 +44,24 @@ func TestS3DamagedRecordCanBeReplaced(t *testing.T) {
 	wantS3Rows(t, db, "SELECT count(*) AS n FROM s3.b_1 WHERE kind = 'garbage'", `"n":2}`)
 }
 
-func TestS3NamesAnAlteredTable(t *testing.T) {
+func TestS3NamesATableWithOtherColumns(t *testing.T) {
 	c, db := openS3(t)
-	c.want("200", "PUT /b-1/k", "data")
 	wantNamed := func(table string, reply s3Reply) {
 		t.Helper()
 		if !strings.Contains(reply.body, "the table "+table+" does not have") {
 			t.Errorf("the error does not name %s: %s", table, reply.body)
 		}
 	}
-	db.Exec("ALTER TABLE s3.b_1 RENAME id TO other")
-	wantNamed("s3.b_1", c.want("404 NoSuchBucket", "GET /b-1/k", ""))
-	db.Exec("ALTER TABLE s3.b_1 RENAME other TO id")
-	c.wantObject("/b-1/k", "data")
+	db.Exec("CREATE TABLE s3.b_2 (k int PRIMARY KEY)")
+	wantNamed("s3.b_2", c.want("404 NoSuchBucket", "GET /b-2/k", ""))
 
-	db.Exec("ALTER TABLE s3.b_1__chunks RENAME number TO n")
+	db.Exec("DROP TABLE s3.b_1__chunks; CREATE TABLE s3.b_1__chunks (k int PRIMARY KEY)")
 	wantNamed("s3.b_1__chunks", c.want("409 OperationAborted", "PUT /b-1", ""))
-	db.Exec("ALTER TABLE s3.b_1__chunks RENAME n TO number")
+	db.Exec("DROP TABLE s3.b_1__chunks")
 	c.want("200", "PUT /b-1", "")
 }
 
-func TestS3ColumnsOfABucketCannotBeDropped(t *testing.T) {
+func TestS3ColumnsOfABucketCannotBeDroppedOrRenamed(t *testing.T) {
 	c, db := openS3(t)
 	content := noise(20 << 10)
 	c.want("200", "PUT /b-1/k", content)
@@ -75,6 +72,8 @@ func TestS3ColumnsOfABucketCannotBeDropped(t *testing.T) {
 		`"ALTER TABLE s3.b_1 DROP (note, data)"`,
 		`"ALTER TABLE s3.b_1 DROP COLUMN size CASCADE", "language": "sql"`,
 		`"ALTER TABLE s3.b_1__chunks DROP data"`,
+		`"ALTER TABLE s3.b_1 RENAME shard TO other"`,
+		`"ALTER TABLE s3.b_1__chunks RENAME COLUMN number TO n", "language": "sql"`,
 	} {
 		reply := web.stream("POST /v1/query", strings.NewReader(`{"cql": `+statement+`}`), "Content-Type: application/json")
 		if !strings.Contains(reply.body, "an S3 bucket") {

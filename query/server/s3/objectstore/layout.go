@@ -96,8 +96,8 @@ func HoldsChunks(t *schema.Table) bool {
 	return strings.HasSuffix(t.Name, ChunksTable("")) && hasColumns(t, chunkColumns)
 }
 
-// CheckChange refuses a schema change that drops one of a bucket's own columns. Adding the column again would not bring
-// the objects back, and no collection would find their chunks.
+// CheckChange refuses a schema change that drops or renames one of a bucket's own columns. Adding a dropped column again
+// would not bring the objects back, and no collection would find their chunks.
 func CheckChange(c *schema.Catalog, change *schema.Change) error {
 	var layout []column
 	switch t, exists := c.Table(change.Keyspace, change.Name); {
@@ -108,8 +108,9 @@ func CheckChange(c *schema.Catalog, change *schema.Change) error {
 		layout = chunkColumns
 	}
 	for _, own := range layout {
-		if slices.Contains(change.Dropped, own.name) {
-			return &schema.Error{Kind: schema.ErrInvalid, Msg: fmt.Sprintf("Cannot drop column %s of %s.%s, because an S3 bucket "+
+		renames := func(names [2]string) bool { return names[0] == own.name }
+		if slices.Contains(change.Dropped, own.name) || slices.ContainsFunc(change.Renamed, renames) {
+			return &schema.Error{Kind: schema.ErrInvalid, Msg: fmt.Sprintf("Cannot drop or rename column %s of %s.%s, because an S3 bucket "+
 				"stores its objects in it. To delete the bucket, drop both its tables", own.name, Keyspace, change.Name)}
 		}
 	}
