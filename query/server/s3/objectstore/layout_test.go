@@ -93,7 +93,7 @@ func TestTransfersYieldOnlyOnABusyNode(t *testing.T) {
 	for _, c := range []struct {
 		answered int64
 		want     time.Duration
-	}{{0, 0}, {busyRate - 1, 0}, {busyRate, 10 * busySpacing * 20 * time.Millisecond}, {0, 0}} {
+	}{{0, 0}, {busyRate - 1, 0}, {busyRate, 10 * time.Duration(busySpacing[upload]) * 20 * time.Millisecond}, {0, 0}} {
 		if got := tenth(c.answered); got != c.want {
 			t.Errorf("beside %d requests a second, the tenth chunk waits %v, want %v", c.answered, got, c.want)
 		}

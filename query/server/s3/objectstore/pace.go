@@ -14,9 +14,6 @@ const (
 	// A node is busy while its other protocols answer at least busyRate requests a second, measured over lookEvery.
 	busyRate  = 50
 	lookEvery = 200 * time.Millisecond
-	// busySpacing is the time between the starts of two chunks on a busy node, as a multiple of what a chunk takes. So
-	// chunks occupy the replicas for about that fraction of the time.
-	busySpacing = 3
 	// busyChunkBytes is the size of the chunks of a part that begins on a busy node. A small write that follows a chunk in
 	// a replica's commit log waits until the disk has written that chunk.
 	busyChunkBytes = 128 << 10
@@ -35,6 +32,10 @@ const (
 	download direction = iota
 	upload
 )
+
+// busySpacing is the time between the starts of two chunks on a busy node, as a multiple of what a chunk takes. The time
+// of a read leaves out most of a download's work, which is to send the chunk to the client.
+var busySpacing = [...]float64{download: 8, upload: 3}
 
 // pacer makes the transfers of a node yield to its small requests. It spaces the starts of chunks, and holds no lock
 // while one is under way, so a chunk that waits for a dead replica delays no other.
@@ -83,7 +84,7 @@ func (p *pacer) delay(now time.Time, way direction, bytes int) time.Duration {
 	if !busy {
 		return 0
 	}
-	return p.starts.Charge(now, bytes, ChunkBytes/(busySpacing*p.estimate(way).Seconds()))
+	return p.starts.Charge(now, bytes, ChunkBytes/(busySpacing[way]*p.estimate(way).Seconds()))
 }
 
 // took records the duration of a chunk. That of a small one is mostly latency, and is left out.
