@@ -8,7 +8,7 @@ import (
 // Protocol versions. They also number the formats of metadata entries (gossip/metalog/version.go).
 const (
 	// Version is the protocol version of this release.
-	Version = 15
+	Version = 16
 	// FirstGatedVersion is the first version whose verbs wait for the cluster version. An older verb is always sent,
 	// and a node that lacks it answers CodeNoHandler.
 	FirstGatedVersion = 10
@@ -25,6 +25,7 @@ var lastVerbs = []struct {
 	{12, VerbIngest},
 	{13, VerbBundle},
 	{14, VerbBundle},
+	{15, VerbRevoke},
 }
 
 // Since is the protocol version that a node needs to serve the verb.

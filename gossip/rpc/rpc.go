@@ -89,6 +89,8 @@ const (
 	VerbLease
 	// VerbRevoke has a node drop its copies of a partition that is about to change.
 	VerbRevoke
+	// VerbOpenWrites asks a replica which writes to transactional tables it has accepted and not committed.
+	VerbOpenWrites
 )
 
 // Errors of a call. Remote failures come back as *RemoteError.

@@ -12,7 +12,7 @@ var verbNames = [...]string{
 	VerbPastRounds: "past-rounds", VerbJoin: "join", VerbPurge: "purge", VerbHot: "hot",
 	VerbPoints: "points", VerbMarkers: "markers", VerbFinishVotes: "finish-votes", VerbBarrier: "barrier",
 	VerbBundle: "bundle", VerbChanges: "changes",
-	VerbSpans: "spans", VerbLease: "lease", VerbRevoke: "revoke",
+	VerbSpans: "spans", VerbLease: "lease", VerbRevoke: "revoke", VerbOpenWrites: "open-writes",
 }
 
 // String is the verb's name in logs and errors.
