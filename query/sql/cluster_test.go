@@ -30,7 +30,7 @@ type client struct {
 	stop    func()
 }
 
-// start runs a cluster with a keyspace ks. Settings are name=value.
+// start runs a cluster with a keyspace ks. Settings are name=value, or 0:name=value for the first node alone.
 func start(t testing.TB, nodes, replicas int, settings ...string) []*client {
 	var addresses []string
 	for i := range nodes {
@@ -44,6 +44,10 @@ func start(t testing.TB, nodes, replicas int, settings ...string) []*client {
 		c.Join, c.Data = addresses, "data"
 		c.NativeTransportPort, c.HTTPPort, c.GossipPort = 0, 0, c.StoragePort+1
 		for _, s := range settings {
+			s, onlyFirst := strings.CutPrefix(s, "0:")
+			if onlyFirst && i > 0 {
+				continue
+			}
 			name, value, _ := strings.Cut(s, "=")
 			if err := c.Set(name, value); err != nil {
 				t.Fatal(err)

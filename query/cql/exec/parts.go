@@ -16,9 +16,6 @@ func (x *Executor) With(c Cluster, g *guardrails.Settings) *Executor {
 	return other
 }
 
-// Authorizes reports whether permissions are enforced.
-func (x *Executor) Authorizes() bool { return x.authorizes }
-
 // Bind checks a read that is run elsewhere. It gives its values in the markers' order, and its time in seconds.
 func (x *Executor) Bind(p *plan.Plan, params *Params) (values [][]byte, now int64, err error) {
 	r := request{x: x, plan: p, params: params}

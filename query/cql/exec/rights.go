@@ -16,7 +16,19 @@ type Rights struct {
 	role     string // "": there is nothing to check
 	identity schema.RoleIdentity
 	login    bool // the role could log in
+	access   *schema.Access
 	masks    string
+}
+
+// Enforced reports whether the role's permissions count: it has logged in, and the node has an authorizer.
+func (r Rights) Enforced() bool { return r.role != "" }
+
+// SeesMasks reports whether the role sees a table through masks.
+func (r Rights) SeesMasks(t *schema.Table) bool { return r.Enforced() && seesMasks(r.access, t) }
+
+// seesMasks is true for a table with masks, unless the role exists and has UNMASK.
+func seesMasks(role *schema.Access, t *schema.Table) bool {
+	return t.Masked() && (role == nil || !role.May(schema.MayUnmask, schema.TableResource(t.Keyspace, baseOf(t).Name)))
 }
 
 // RightsOf returns a role's current rights for a plan that it may run.
@@ -27,8 +39,8 @@ func (x *Executor) RightsOf(role string, p *plan.Plan) Rights {
 	catalog := x.Catalog()
 	rights := Rights{plan: p, role: role}
 	if r, ok := catalog.Roles.Role(role); ok {
-		rights.identity, rights.login = r.Identity(), r.Login
-		rights.masks = masksFor(catalog.Roles.Access(role), p.Tables)
+		rights.identity, rights.login, rights.access = r.Identity(), r.Login, catalog.Roles.Access(role)
+		rights.masks = masksFor(rights.access, p.Tables)
 	}
 	return rights
 }
@@ -79,7 +91,7 @@ func masksFor(role *schema.Access, tables []*schema.Table) string {
 	var text []byte
 	for _, t := range tables {
 		t = baseOf(t)
-		if !t.Masked() || role.May(schema.MayUnmask, schema.TableResource(t.Keyspace, t.Name)) {
+		if !seesMasks(role, t) {
 			continue
 		}
 		for _, c := range t.Columns {

@@ -12,7 +12,7 @@ var _ pgcatalog.Host = (*query)(nil)
 
 // Role implements pgcatalog.Host.
 func (q *query) Role() (name string, enforced bool) {
-	return q.terms.Identity, q.terms.Identity != "" && q.exec.Authorizes()
+	return q.terms.Identity, q.terms.Enforced
 }
 
 // TableBytes implements pgcatalog.Host, with the figures of system.size_estimates.

@@ -150,7 +150,7 @@ func (r *Runner) begin(ctx context.Context, p *plan.Plan, params *exec.Params) (
 	}
 	q.within(params.Buffer)
 	q.backend = settings.BackendOf(ctx)
-	q.rights = r.exec.RightsOf(params.Identity, p)
+	q.fixRights()
 	warnings, err := r.exec.GuardReadLevel(params.Level)
 	if err != nil {
 		return nil, err

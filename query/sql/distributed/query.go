@@ -27,6 +27,10 @@ type terms struct {
 	Millis   int64 // now, for functions
 
 	Periods []plan.Period `msgpack:",omitempty"` // for each scan, if any reads the past
+
+	// The coordinator decides what the role may see. Another node may have no authorizer, or older grants.
+	Enforced bool  `msgpack:",omitempty"` // the permissions of Identity count
+	Masked   []int `msgpack:",omitempty"` // the numbers of the scans that read through masks
 }
 
 // query is one run of a statement.
@@ -42,7 +46,7 @@ type query struct {
 	rights   exec.Rights      // zero on a node that runs a task for another
 	backend  settings.Backend // nil there too, and outside the PostgreSQL port
 	warnings warnings
-	planned  *sync.Map               // the CQL of its scans, by text
+	planned  *sync.Map               // the CQL of its scans, by scanText
 	header   func() (request, error) // what all its tasks have in common
 	failed   sync.Map                // of the nodes that didn't answer a task: they get no more
 
@@ -72,6 +76,17 @@ func (r *Runner) newQuery(p *plan.Plan, t terms) *query {
 	}
 	q.planned, q.header = &sync.Map{}, sync.OnceValues(q.newHeader)
 	return q
+}
+
+// fixRights notes what the role may see, for all parts of the query.
+func (q *query) fixRights() {
+	q.rights = q.exec.RightsOf(q.terms.Identity, q.plan)
+	q.terms.Enforced = q.rights.Enforced()
+	for _, s := range q.Scans {
+		if q.rights.SeesMasks(s.Table) {
+			q.terms.Masked = append(q.terms.Masked, s.Number)
+		}
+	}
 }
 
 // within has the query run in a transaction, if there is one.

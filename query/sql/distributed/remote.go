@@ -26,7 +26,7 @@ const (
 	taskTimeout = 5 * time.Second // then another owner is asked
 	maxGuests   = 256             // requests of other nodes at a time
 	maxPlans    = 32              // of their statements; then the list begins anew
-	taskFormat  = 2               // of tasks and their answers; it is part of the fingerprint
+	taskFormat  = 3               // of tasks and their answers; it is part of the fingerprint
 )
 
 // userTaskTimeout replaces taskTimeout if a user-defined aggregate runs for each row, which takes seconds for a full

@@ -86,19 +86,26 @@ func (s *scan) selectors() (list []string) {
 	return list
 }
 
+// scanText identifies the plan of a scan. Roles with and without UNMASK share the plans of a statement.
+type scanText struct {
+	cql    string
+	masked bool
+}
+
 // planOf plans under the statement's schema. The plans have no Hash, so a page state of one holds for other columns too.
+// A plan applies masks if the terms say so, whatever this node would decide for the role.
 func (s *scan) planOf(selectors []string, where string) *plan.Plan {
-	text := s.node.CQL(selectors, where)
-	p, ok := s.planned.Load(text)
-	if !ok {
-		fresh := sql.PlanCQL(text, &plan.Schema{Catalog: s.plan.Catalog, System: s.exec.System()}, s.plan.Session)
-		if fresh.Masked != nil && where == s.node.ByToken() {
-			fresh.Masked.Restricted = nil // the token ranges are the scan's own: the client searches by no masked column
-		}
-		p = fresh
-		s.planned.Store(text, p)
+	text := scanText{s.node.CQL(selectors, where), slices.Contains(s.terms.Masked, s.node.Number)}
+	if p, ok := s.planned.Load(text); ok {
+		return p.(*plan.Plan)
 	}
-	return p.(*plan.Plan)
+	p := sql.PlanCQL(text.cql, &plan.Schema{Catalog: s.plan.Catalog, System: s.exec.System()}, s.plan.Session)
+	if text.masked {
+		p.Body = p.Masked.Select
+	}
+	p.Masked = nil // SELECT_MASKED is not required: a scan's WHERE clause has its own token ranges, or unmasked columns
+	s.planned.Store(text, p)
+	return p
 }
 
 // reading is how far a scan of all of a table is.
