@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"strings"
 	"testing"
 
@@ -17,13 +18,15 @@ import (
 // rights is a secured node with the tables ks.t, of six rows, and ks.masked, of two.
 type rights struct {
 	*testing.T
-	address string
-	admin   *wire.Client
+	address  string
+	admin    *wire.Client
+	password string // the administrator's
 }
 
 func newRights(t *testing.T, address string, settings ...string) rights {
 	r := rights{T: t, address: address}
-	r.admin = r.dial("admin", secured(t, address, append(settings, "postgres_port", fmt.Sprint(sqlPort))...))
+	r.password = secured(t, address, append(settings, "postgres_port", fmt.Sprint(sqlPort))...)
+	r.admin = r.dial("admin", r.password)
 	r.run("CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
 		"CREATE TABLE ks.t (k int PRIMARY KEY, v text)",
 		"CREATE TABLE ks.masked (email text MASKED WITH DEFAULT PRIMARY KEY, v int)",
@@ -46,6 +49,16 @@ func (r rights) dial(user, password string) *wire.Client {
 	c, err := wire.Dial(r.Context(), at(r.address, cqlPort), wire.ClientOptions{User: user, Password: password})
 	r.must(err)
 	r.Cleanup(func() { _ = c.Close() })
+	return c
+}
+
+// sqlAs connects to the PostgreSQL port.
+func (r rights) sqlAs(user, password string) *pgconn.PgConn {
+	r.Helper()
+	c, err := pgconn.Connect(r.Context(), "postgres://"+url.UserPassword(user, password).String()+"@"+
+		at(r.address, sqlPort)+"/ks?sslmode=disable")
+	r.must(err)
+	r.Cleanup(func() { _ = c.Conn().Close() })
 	return c
 }
 
@@ -131,10 +144,7 @@ func nativePager(r rights, statement string) func() string {
 }
 
 func portalPager(r rights, statement string) func() string {
-	c, err := pgconn.Connect(r.Context(), "postgres://ann:ann@"+at(r.address, sqlPort)+"/ks?sslmode=disable")
-	r.must(err)
-	r.Cleanup(func() { _ = c.Conn().Close() })
-	front := c.Frontend()
+	front := r.sqlAs("ann", "ann").Frontend()
 	front.Send(&pgproto3.Parse{Query: statement})
 	front.Send(&pgproto3.Bind{})
 	return func() (page string) {
@@ -255,6 +265,55 @@ func TestSQLScansMaskedPartitionKey(t *testing.T) {
 	r.want(ann, "SELECT email FROM ks.masked m WHERE email = 'a'", "0 rows")
 	r.want(ann, "SELECT a.email FROM ks.masked a JOIN ks.masked b ON a.email = b.email", "4 rows")
 	r.want(ann, "SELECT v FROM ks.masked WHERE token(email) > 0", "SELECT_MASKED")
+}
+
+// TestWritesKeepMasks: no write shows a masked value, or finds a row by one, without the permission that it lists.
+func TestWritesKeepMasks(t *testing.T) {
+	r := newRights(t, "127.46.5.1")
+	r.must(r.sqlAs("admin", r.password).Exec(t.Context(), `CREATE SCHEMA app;
+		CREATE TABLE app.p (id integer PRIMARY KEY, team integer, code text, n integer, tag text UNIQUE, UNIQUE (team, code));
+		CREATE TABLE app.keyed (code text PRIMARY KEY, n integer);
+		ALTER TABLE app.p ALTER code MASKED WITH DEFAULT; ALTER TABLE app.keyed ALTER code MASKED WITH DEFAULT;
+		INSERT INTO app.p VALUES (1, 1, 'secret', 0, 'a'), (2, 2, 'secret', 0, 'b');
+		INSERT INTO app.keyed VALUES ('secret', 0)`).Close())
+	const byCode = "INSERT INTO app.p (id, team, code) VALUES (9, 1, 'secret') ON CONFLICT "
+	const nothing, lookup, unmask = 0, 1, 2
+	for given, grant := range []string{nothing: "SELECT", lookup: "SELECT_MASKED", unmask: "UNMASK"} {
+		r.run(r.recreate("SELECT, MODIFY, " + grant + " ON ALL KEYSPACES")...)
+		ann := r.sqlAs("ann", "ann")
+		for _, c := range []struct {
+			needs     int
+			statement string
+		}{
+			{lookup, byCode + "(team, code) DO UPDATE SET n = 1 RETURNING id"},
+			{lookup, byCode + "ON CONSTRAINT p_team_code_key DO UPDATE SET n = 1"},
+			{lookup, "INSERT INTO app.keyed VALUES ('secret', 1) ON CONFLICT (code) DO UPDATE SET n = 1"},
+			{lookup, "INSERT INTO ks.masked (email) VALUES ('a') RETURNING v"},
+			{lookup, "INSERT INTO ks.masked (email) VALUES ('a') ON CONFLICT DO NOTHING"},
+			{nothing, byCode + "DO NOTHING"},
+			{nothing, "INSERT INTO app.keyed VALUES ('secret', 1) ON CONFLICT DO NOTHING"},
+			{nothing, "INSERT INTO app.keyed (code) VALUES ('" + grant + "') RETURNING n"},
+			{nothing, "INSERT INTO app.p (id, tag) VALUES (9, 'a') ON CONFLICT (tag) DO UPDATE SET n = 1 RETURNING id"},
+			{unmask, "INSERT INTO app.p (id) VALUES (1) ON CONFLICT (id) DO UPDATE SET n = length(p.code)"},
+			{unmask, "UPDATE app.p SET n = 1 RETURNING to_json(p)"},
+			{unmask, "UPDATE app.p SET n = 1 RETURNING (SELECT max(i) FROM generate_series(1, length(code)) i)"},
+			{unmask, "UPDATE app.keyed SET n = 1 WHERE code = 'secret'"},
+			{unmask, "DELETE FROM app.p WHERE id = 7 RETURNING code"},
+			{unmask, "UPDATE ks.masked SET v = 1 WHERE email = 'a' IF v = 5"},
+		} {
+			err := ann.Exec(t.Context(), c.statement).Close()
+			if refused := strings.Contains(fmt.Sprint(err), "42501"); refused != (given < c.needs) || !refused && err != nil {
+				t.Errorf("with %s, %s: got %v", grant, c.statement, err)
+			}
+		}
+		const duplicate = "UPDATE app.p SET team = 1 WHERE id = 2"
+		for _, statement := range []string{duplicate, "BEGIN; " + duplicate + "; COMMIT"} {
+			got := fmt.Sprint(ann.Exec(t.Context(), statement).Close())
+			if !strings.Contains(got, "23505") || strings.Contains(got, "secret") != (given == unmask) {
+				t.Errorf("with %s, %s: got %s", grant, statement, got)
+			}
+		}
+	}
 }
 
 func TestGlobalIndexKeepsMasks(t *testing.T) {

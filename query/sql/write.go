@@ -141,6 +141,7 @@ func (b *binder) write(st *syntax.Write) relation {
 		wb.w.Pinned = wb.derived()
 	}
 	wb.requireUnmask(returned)
+	wb.requireSelectMasked()
 	kept := wb.w.uses().Or(returned.Without(operators.ColumnsOf(wb.w.Current...)))
 	for _, i := range wb.w.Pinned {
 		kept = kept.Or(operators.ColumnsOf(wb.w.Current[i]))
@@ -267,6 +268,28 @@ func (b *writeBinder) requireUnmask(returned operators.Set) {
 			b.plan.Needs = append(b.plan.Needs, plan.Need{May: schema.MayUnmask, On: schema.TableResource(b.t.Keyspace, b.t.Name)})
 			return
 		}
+	}
+}
+
+// requireSelectMasked keeps an INSERT from finding a row by the real value of a masked column. That requires what CQL's
+// WHERE does. A statement that learns only whether a value is taken is exempt where a plain INSERT would tell as much.
+func (b *writeBinder) requireSelectMasked() {
+	if b.w.Blind == nil || b.w.Key == nil {
+		return
+	}
+	usesRow := b.w.Change != nil && (b.st.Conflict != nil || !b.w.Unique)
+	var sought []*schema.Column
+	if usesRow || !RefusesDuplicates(b.t) {
+		sought = b.keys()
+	}
+	if usesRow {
+		for _, x := range b.w.Arbiters {
+			sought = append(sought, b.targetColumns(b.t, x.Unique.Columns)...)
+		}
+	}
+	if slices.ContainsFunc(sought, func(c *schema.Column) bool { return c.Mask != nil }) {
+		on := schema.TableResource(b.t.Keyspace, b.t.Name)
+		b.plan.Needs = append(b.plan.Needs, plan.Need{May: schema.MayUnmask | schema.MaySelectMasked, On: on})
 	}
 }
 

@@ -43,7 +43,7 @@ func lacks(me *schema.Access, p schema.Permissions, on schema.Resource) error {
 	if err := refuseInternal(me.Name, p, on); err != nil {
 		return err
 	}
-	return wire.Errorf(wire.CodeUnauthorized, "User %s has no %s permission on %s or any of its parents", me.Name, strings.Join(p.Names(), ", "), on)
+	return wire.Errorf(wire.CodeUnauthorized, "User %s has no %s permission on %s or any of its parents", me.Name, strings.Join(p.Names(), " or "), on)
 }
 
 // asker is who runs a statement on roles.

@@ -10,7 +10,7 @@ import (
 
 // Need is a permission that a role must have to run a statement.
 type Need struct {
-	May schema.Permissions // one
+	May schema.Permissions // one, or several of which any suffices
 	On  schema.Resource
 }
 
