@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -282,6 +283,48 @@ func TestAudit(t *testing.T) {
 	if !slices.Equal(got, want) {
 		t.Errorf("got\n  %s\nwant\n  %s", strings.Join(got, "\n  "), strings.Join(want, "\n  "))
 	}
+}
+
+// TestAuditOfCredentialsAndGrants: the log says who got a token or key, who was refused administration, and what was granted.
+func TestAuditOfCredentialsAndGrants(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "audit.json")
+	r := newRights(t, "127.46.4.1", "audit_log", file)
+	r.run(r.recreate()...)
+	r.run("CREATE ROLE readers")
+	admin, read := r.sqlAs("admin", r.password), 0
+	logged := func(want ...string) {
+		t.Helper()
+		text, err := os.ReadFile(file)
+		r.must(err)
+		got := regexp.MustCompile(`"time":"[^"]*","client":"[^"]*",|"`).ReplaceAllString(string(text[read:]), "")
+		got = regexp.MustCompile(`expires:[^}]*`).ReplaceAllString(got, "expires")
+		if read = len(text); want != nil && got != "{"+strings.Join(want, "}\n{")+"}\n" {
+			t.Errorf("got\n%swant %q", got, want)
+		}
+	}
+	logged()
+	_, answer := r.post("/v1/token?for=720h", nil)
+	logged("role:ann,category:AUTH,kind:ISSUE TOKEN,expires")
+	var issued struct{ Token string }
+	r.must(json.Unmarshal([]byte(answer), &issued))
+	r.post("/v1/access-key", nil)
+	logged("role:ann,category:AUTH,kind:ISSUE ACCESS KEY")
+	for path, kind := range map[string]string{"/v1/token": "TOKEN", "/v1/access-key": "ACCESS KEY"} {
+		r.post(path, nil, "Authorization", "Bearer "+issued.Token)
+		logged("role:ann,category:AUTH,kind:ISSUE " + kind + ",error:unauthorized")
+	}
+	for _, site := range []string{"same-origin", "cross-site"} {
+		r.post("/v1/snapshots/x/take", nil, "Sec-Fetch-Site", site)
+		logged("role:ann,category:ADMIN,kind:POST /v1/snapshots/x/take,error:unauthorized")
+	}
+
+	const dcl = "role:admin,category:DCL,kind:"
+	r.run("GRANT SELECT, UNMASK ON ks.t TO ann", "REVOKE MODIFY ON ALL KEYSPACES FROM ann", "GRANT readers TO ann")
+	logged(dcl+"GRANT,names:[ann],permissions:[SELECT,UNMASK],resource:data/ks/t",
+		dcl+"REVOKE,names:[ann],permissions:[MODIFY],resource:data", dcl+"GRANT,names:[readers,ann]")
+	r.must(admin.Exec(t.Context(), "GRANT ALL PRIVILEGES ON ALL TABLES IN SCHEMA ks TO ann").Close())
+	logged(dcl+"GRANT,names:[ann],permissions:[SELECT,MODIFY],resource:data/ks/masked",
+		dcl+"GRANT,names:[ann],permissions:[SELECT,MODIFY],resource:data/ks/t", dcl+"GRANT,names:[ann]")
 }
 
 // quiet is a logger of gocql.

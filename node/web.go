@@ -44,7 +44,7 @@ func (n *Node) newWeb(engine *query.Engine, authenticate security.Authenticator,
 		Spool:        spool,
 		Ingest:       ingest.New(ingest.Options{Engine: engine, MaxSeries: n.Config.MaxActiveSeries, Now: n.Host.Wall, Metrics: n.metrics}),
 		Bearer:       n.security.Bearer(), Certified: n.security.Certified,
-		Administered: n.security.Administered(),
+		Administered: n.security.Administered,
 		Superuser: func(role string) bool {
 			a := n.cluster.Catalog().Roles.Access(role)
 			return a != nil && (a.Superuser || n.Config.Authorizer == "AllowAllAuthorizer")
@@ -62,8 +62,8 @@ func (n *Node) newWeb(engine *query.Engine, authenticate security.Authenticator,
 		},
 		Copies: n.cluster.nodesOf, Stamp: n.cluster.Timestamp,
 		Names: n.webNames(), Console: console.Serve, Requests: n.metrics.Requests(),
-		Extra: append(n.admin.Routes(), httpapi.TokenRoute(n.security.Passwords.Token),
-			httpapi.AccessKeyRoute(n.security.Passwords.AccessKey), s3.CheckRoute(n.doors.objects)),
+		Extra: append(n.admin.Routes(), httpapi.TokenRoute(n.security.Passwords.Token, n.security.Issued),
+			httpapi.AccessKeyRoute(n.security.Passwords.AccessKey, n.security.Issued), s3.CheckRoute(n.doors.objects)),
 	})
 }
 

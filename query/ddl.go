@@ -73,7 +73,8 @@ func readFurther(m *budget.Meter, bad *syntax.Error, text string) bool {
 	return ok && bad.At > stopped.Offset
 }
 
-// ddlEngine runs the steps of one statement. The audit log gets the statement, not its steps.
+// ddlEngine runs the steps of one statement. The audit log gets the statement, and of its steps only each GRANT and
+// REVOKE: the statement doesn't say which permissions and tables it stands for.
 type ddlEngine struct {
 	engine  *Engine
 	session *Session
@@ -101,5 +102,9 @@ func (d ddlEngine) RestartSequences(ctx context.Context, t *schema.Table) error 
 }
 
 func (d ddlEngine) Run(ctx context.Context, p *plan.Plan, params *Params) (*Result, error) {
-	return d.engine.runAllowed(ctx, d.session, p, params)
+	res, err := d.engine.runAllowed(ctx, d.session, p, params)
+	if (p.Kind == "GRANT" || p.Kind == "REVOKE") && d.engine.audited(d.session) {
+		d.engine.audit.Ran(d.session, err, p)
+	}
+	return res, err
 }

@@ -145,10 +145,16 @@ func (g *Guard) CertifiedLogin(c net.Conn) *auth.Login {
 	return login
 }
 
-// Administered returns a function that records admin requests in the audit log, or nil if there is no audit log.
-func (g *Guard) Administered() func(client, role, request string) {
-	if g.Audit == nil {
-		return nil
+// Administered records an admin request in the audit log, if there is one.
+func (g *Guard) Administered(client, role, request string, refused error) {
+	if g.Audit != nil {
+		g.Audit.Administered(client, role, request, refused)
 	}
-	return g.Audit.Administered
+}
+
+// Issued records a request for a token or an access key in the audit log, if there is one.
+func (g *Guard) Issued(client, role, credential string, expires time.Time, refused error) {
+	if g.Audit != nil {
+		g.Audit.Issued(client, role, credential, expires, refused)
+	}
 }

@@ -39,6 +39,11 @@ type Event struct {
 	Kind     string    `json:"kind"`            // SELECT, CREATE TABLE, LOGIN
 	Names    []string  `json:"names,omitempty"` // tables as keyspace.table, keyspaces, roles
 	Error    string    `json:"error,omitempty"` // the name of its code; "" where it was done
+
+	Permissions []string  `json:"permissions,omitempty"` // that a GRANT or REVOKE names
+	Resource    string    `json:"resource,omitempty"`    // of these, as system_auth has it: data/keyspace/table
+	Expires     time.Time `json:"expires,omitzero"`      // of a token that was issued
+
 	keyspace []string
 }
 
@@ -103,9 +108,18 @@ func (l *Log) LoggedIn(client, role string, err error) {
 	l.add(&Event{Client: client, Role: role, Category: "AUTH", Kind: "LOGIN"}, err)
 }
 
-// Administered takes a request of an administrator.
-func (l *Log) Administered(client, role, request string) {
-	l.add(&Event{Client: client, Role: role, Category: "ADMIN", Kind: request}, nil)
+// Administered takes a request to a route for superusers, and the error with which it is refused, if it is.
+func (l *Log) Administered(client, role, request string, refused error) {
+	l.add(&Event{Client: client, Role: role, Category: "ADMIN", Kind: request}, refused)
+}
+
+// Issued takes a request for a credential: a TOKEN, or an ACCESS KEY, whose expiry is zero.
+func (l *Log) Issued(client, role, credential string, expires time.Time, refused error) {
+	e := &Event{Client: client, Role: role, Category: "AUTH", Kind: "ISSUE " + credential}
+	if refused == nil {
+		e.Expires = expires
+	}
+	l.add(e, refused)
 }
 
 // of adds what a plan is about.
@@ -145,6 +159,9 @@ func (e *Event) of(p *plan.Plan) {
 		}
 	case *plan.Access:
 		e.Category, e.Names = "DCL", rolesOf(body.Statement)
+		if _, grants := body.Statement.(*cql.Grant); grants {
+			e.Permissions, e.Resource = body.Permissions.Names(), body.On[0]
+		}
 	case *plan.Use:
 		e.Category = "OTHER"
 		name(body.Keyspace, "")

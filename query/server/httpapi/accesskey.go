@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"net/http"
+	"time"
 
 	"github.com/nodedb/nodedb/query/auth"
 	"github.com/nodedb/nodedb/query/wire"
@@ -15,7 +16,7 @@ type AccessKey struct {
 }
 
 // AccessKeyRoute gives a role its access key. A token doesn't suffice, because the key would outlive it.
-func AccessKeyRoute(issue func(role string) (key auth.AccessKey, shared bool, err error)) Extra {
+func AccessKeyRoute(issue func(role string) (key auth.AccessKey, shared bool, err error), audit IssueAuditor) Extra {
 	route := Route{Method: http.MethodPost, Path: "/v1/access-key", ID: "accessKey",
 		Summary: "Get your role's access key for AWS clients",
 		Description: "The key has the role's permissions, and is valid until the role's password changes. If the nodes have " +
@@ -28,10 +29,12 @@ func AccessKeyRoute(issue func(role string) (key auth.AccessKey, shared bool, er
 			return
 		}
 		key, shared, err := issue(identityOf(r))
-		switch _, byToken := bearer(r); {
-		case byToken:
-			Refuse(w, wire.Errorf(wire.CodeUnauthorized, "a token cannot be used to get an access key: "+
-				"send the user name and password"))
+		if _, byToken := bearer(r); byToken {
+			err = wire.Errorf(wire.CodeUnauthorized, "a token cannot be used to get an access key: "+
+				"send the user name and password")
+		}
+		audit(r.RemoteAddr, identityOf(r), "ACCESS KEY", time.Time{}, err)
+		switch {
 		case err != nil:
 			Refuse(w, err)
 		case shared:

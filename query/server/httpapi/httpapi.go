@@ -68,8 +68,8 @@ type Options struct {
 	// Bearer gives a token's login, and Certified that of a connection, or nil; nil: there are none.
 	Bearer    func(from, token string) (*query.Login, error)
 	Certified func(net.Conn) *query.Login
-	// Administered hears of the requests that only administrators may make; nil: nobody does.
-	Administered func(client, role, request string)
+	// Administered hears of the requests that only administrators may make, also of refused ones; nil: nobody does.
+	Administered func(client, role, request string, refused error)
 	// Spool creates the temporary files of uploads; nil: uploads that need one are refused.
 	Spool formats.Spool
 	// Ingest takes the points of line protocol and remote write; nil: their routes are left out.
@@ -234,14 +234,14 @@ func (s *Server) Handler() http.Handler {
 	mux.Handle("/openapi.json", get(s.describe))
 	for i := range s.opts.Extra {
 		x := &s.opts.Extra[i]
-		h := x.Handler
+		h := s.ownPages(x.Handler) // which lets every GET pass
 		if !x.Everybody {
-			h = s.administrators(h)
+			h = s.administrators(x.Handler)
 		}
 		if x.Method == http.MethodGet {
 			mux.Handle(x.Path, get(h))
 		} else {
-			mux.Handle(x.Path, only(s.ownPages(h), x.Method))
+			mux.Handle(x.Path, only(h, x.Method))
 		}
 	}
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
@@ -286,12 +286,19 @@ func only(h http.HandlerFunc, methods ...string) http.Handler {
 // content type.
 func (s *Server) ownPages(h http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		if err := s.origins.Check(r); err != nil {
-			refuse(w, problemf(http.StatusForbidden, wire.CodeUnauthorized, "cross-origin requests are refused: %v", err))
+		if err := s.checkOrigin(r); err != nil {
+			Refuse(w, err)
 			return
 		}
 		h(w, r)
 	}
+}
+
+func (s *Server) checkOrigin(r *http.Request) error {
+	if err := s.origins.Check(r); err != nil {
+		return wire.Errorf(wire.CodeUnauthorized, "cross-origin requests are refused: %v", err)
+	}
+	return nil
 }
 
 // limited sheds queries beyond MaxConcurrent.

@@ -95,15 +95,19 @@ func (s *Server) login(r *http.Request) (*query.Login, error) {
 	return s.opts.Authenticate(ctx, from, user, password)
 }
 
-// administrators keeps everybody else out.
+// administrators keeps everybody else out, and the pages of other sites. The audit log gets each request before it runs.
 func (s *Server) administrators(h http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		if s.opts.Authenticate != nil && !s.opts.Superuser(identityOf(r)) {
-			s.refuseUnread(w, problemf(http.StatusForbidden, wire.CodeUnauthorized, "only superusers may do this"))
-			return
+		refused := s.checkOrigin(r)
+		if refused == nil && s.opts.Authenticate != nil && !s.opts.Superuser(identityOf(r)) {
+			refused = wire.Errorf(wire.CodeUnauthorized, "only superusers may do this")
 		}
 		if s.opts.Administered != nil {
-			s.opts.Administered(r.RemoteAddr, identityOf(r), r.Method+" "+r.URL.Path)
+			s.opts.Administered(r.RemoteAddr, identityOf(r), r.Method+" "+r.URL.Path, refused)
+		}
+		if refused != nil {
+			s.refuseUnread(w, problemOf(refused))
+			return
 		}
 		h(w, r)
 	}

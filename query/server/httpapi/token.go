@@ -24,8 +24,11 @@ func bearer(r *http.Request) (token string, ok bool) {
 	return strings.TrimSpace(token), strings.EqualFold(scheme, "Bearer")
 }
 
+// IssueAuditor is told of each request for a credential, before the client gets its answer. It never gets the secret.
+type IssueAuditor func(client, role, credential string, expires time.Time, refused error)
+
 // TokenRoute gives tokens to who logs in otherwise: one that made the next would never end.
-func TokenRoute(issue func(role string, end time.Time) (string, error)) Extra {
+func TokenRoute(issue func(role string, end time.Time) (string, error), audit IssueAuditor) Extra {
 	route := Route{Method: http.MethodPost, Path: "/v1/token", ID: "token", Summary: "Create a bearer token for your role",
 		Description: "The query parameter for=DURATION sets its lifetime (default 1h, at most 720h). If the nodes have " +
 			"certificates from nodedb cert, the token works on all of them; otherwise only on this node, " +
@@ -37,15 +40,17 @@ func TokenRoute(issue func(role string, end time.Time) (string, error)) Extra {
 		token, err := issue(identityOf(r), end)
 		switch _, byToken := bearer(r); {
 		case life < time.Second || life > maxTokenLife:
-			Refuse(w, wire.Errorf(wire.CodeInvalid, `the parameter "for" must be a duration from 1s to %v`, maxTokenLife))
+			err = wire.Errorf(wire.CodeInvalid, `the parameter "for" must be a duration from 1s to %v`, maxTokenLife)
 		case byToken:
-			Refuse(w, wire.Errorf(wire.CodeUnauthorized, "a token cannot be used to get another token: "+
-				"send the user name and password"))
-		case err != nil:
-			Refuse(w, err)
-		default:
-			w.Header().Set("Cache-Control", "no-store")
-			Reply(w, Token{token, end})
+			err = wire.Errorf(wire.CodeUnauthorized, "a token cannot be used to get another token: "+
+				"send the user name and password")
 		}
+		audit(r.RemoteAddr, identityOf(r), "TOKEN", end, err)
+		if err != nil {
+			Refuse(w, err)
+			return
+		}
+		w.Header().Set("Cache-Control", "no-store")
+		Reply(w, Token{token, end})
 	}}
 }
