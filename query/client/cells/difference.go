@@ -5,7 +5,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/nodedb/nodedb/query/attribute"
 	"github.com/nodedb/nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes/types/jsontree"
 )
 
 // mostText is how much of a value a difference shows, in bytes.
@@ -43,6 +45,8 @@ func (w *Writer) text(cells []Cell) string {
 		t := w.t.Columns[c.Column].Type
 		text := ""
 		switch {
+		case w.t.Columns[c.Column].JSON && jsontree.IsDocument(c.Value): // its plain text would hide the difference
+			text = value(t, attribute.AppendItem(nil, attribute.AsItem(jsontree.Root(string(c.Value)))))
 		case !t.IsMultiCell():
 			text = value(t, c.Value)
 		case t.Kind == types.Set:

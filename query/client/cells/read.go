@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -28,23 +29,31 @@ type Reader struct {
 	s      *session.Session
 	t      *Table
 	fields string
+	typed  bool                                                    // fields has the typed JSON of json columns: see withItemTypes
 	Paged  func(ctx context.Context, rows int, took time.Duration) // if set, told of each page; it may wait
 	Adjust func(*Row)                                              // if set, it may change each row that is read
 }
 
 // NewReader makes one. The table may be another cluster's, if it has the same columns here.
 func NewReader(ctx context.Context, s *session.Session, t *Table) (*Reader, error) {
-	r := &Reader{s: s, t: t, fields: t.fields(true)}
-	_, err := s.Prepare(ctx, "SELECT "+r.fields+" FROM "+t.String())
-	if e := (*wire.Error)(nil); errors.As(err, &e) && (e.Code == wire.CodeInvalid || e.Code == wire.CodeSyntax) {
-		r.fields, r.Guesses = t.fields(false), true
-		_, err = s.Prepare(ctx, "SELECT "+r.fields+" FROM "+t.String())
+	r := &Reader{s: s, t: t, typed: slices.ContainsFunc(t.Columns, func(c Column) bool { return c.JSON })}
+	for {
+		r.fields = r.selectors()
+		_, err := s.Prepare(ctx, "SELECT "+r.fields+" FROM "+t.String())
+		switch e, ok := errors.AsType[*wire.Error](err); {
+		case !ok || e.Code != wire.CodeInvalid && e.Code != wire.CodeSyntax || r.Guesses:
+			return r, err
+		case r.typed: // a release from before item tables, or a column that is text in this cluster
+			r.typed = false
+		default:
+			r.Guesses = true
+		}
 	}
-	return r, err
 }
 
-// fields is what is selected: the primary key, the token, and of each other column its value, write time and time to live.
-func (t *Table) fields(elements bool) string {
+// selectors are the primary key, the token, and of each other column its value, write time and time to live.
+func (r *Reader) selectors() string {
+	t := r.t
 	var all []string
 	for _, c := range t.Key(true) {
 		all = append(all, types.QuoteName(c.Name))
@@ -52,8 +61,11 @@ func (t *Table) fields(elements bool) string {
 	all = append(all, t.token())
 	for _, c := range t.Columns[len(t.Key(true)):] {
 		name := types.QuoteName(c.Name)
-		if all = append(all, name); !t.Counter && (elements || !c.many()) {
+		if all = append(all, name); !t.Counter && (!r.Guesses || !c.many()) {
 			all = append(all, "writetime("+name+")", "ttl("+name+")")
+		}
+		if r.typed && c.JSON {
+			all = append(all, "to_dynamodb_json("+name+")")
 		}
 	}
 	return strings.Join(all, ", ")
@@ -120,7 +132,9 @@ func (rows *Rows) page(ctx context.Context) error {
 			size += len(v)
 		}
 		count++
-		rows.ready = rows.r.decode(rows.ready, values, read, &rows.key)
+		if rows.ready, err = rows.r.decode(rows.ready, values, read, &rows.key); err != nil {
+			return err
+		}
 	}
 	if err := res.Err(); err != nil {
 		return err
@@ -145,7 +159,7 @@ func (r *Reader) ask(ctx context.Context, st *session.Statement, p wire.Params) 
 }
 
 // decode appends what one row of an answer says: of the first of a partition also its statics.
-func (r *Reader) decode(out []Row, values [][]byte, read int64, partition *[][]byte) []Row {
+func (r *Reader) decode(out []Row, values [][]byte, read int64, partition *[][]byte) ([]Row, error) {
 	t := r.t
 	keys := len(t.Key(true))
 	row := Row{Token: types.Int64(values[keys]), Key: append([][]byte(nil), values[:t.partition]...), Read: read}
@@ -164,8 +178,15 @@ func (r *Reader) decode(out []Row, values [][]byte, read int64, partition *[][]b
 			at++
 		default:
 			var few [2][4]int64
-			into.Add(t, i, values[at], Times(few[0][:0], c.many(), values[at+1]), endsOf(few[1][:0], c.many(), values[at+2], read))
-			at += 3
+			value, times, ttls := values[at], values[at+1], values[at+2]
+			if at += 3; r.typed && c.JSON {
+				var err error
+				if value, err = withItemTypes(value, values[at]); err != nil {
+					return nil, fmt.Errorf("%s: column %s: %w", t, c.Name, err)
+				}
+				at++
+			}
+			into.Add(t, i, value, Times(few[0][:0], c.many(), times), endsOf(few[1][:0], c.many(), ttls, read))
 		}
 	}
 	if r.Guesses {
@@ -188,7 +209,7 @@ func (r *Reader) decode(out []Row, values [][]byte, read int64, partition *[][]b
 	if t.clustering == 0 || row.Clustering != nil {
 		out = append(out, row)
 	}
-	return out
+	return out, nil
 }
 
 // SamePartition reports whether two rows lie in one partition.
@@ -209,7 +230,9 @@ func (r *Reader) Again(ctx context.Context, like *Row) (*Row, error) {
 	var rows []Row
 	for res.Next() {
 		var none [][]byte
-		rows = r.decode(rows, res.Row(), read, &none)
+		if rows, err = r.decode(rows, res.Row(), read, &none); err != nil {
+			return nil, err
+		}
 	}
 	for i := range rows {
 		if rows[i].Statics == like.Statics {

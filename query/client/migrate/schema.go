@@ -162,6 +162,9 @@ func (m *migration) makeSchema(ctx context.Context) error {
 			} else {
 				err = m.makeTable(ctx, t, intoSQL)
 			}
+			if err == nil {
+				err = m.fitItems(ctx, t)
+			}
 			if err != nil {
 				return fmt.Errorf("%w: %w", ErrSchema, err)
 			}

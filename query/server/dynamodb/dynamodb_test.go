@@ -33,6 +33,11 @@ var (
 
 func start(t *testing.T) *server {
 	t.Parallel()
+	return startNode(t)
+}
+
+// startNode is start for a test that is parallel already.
+func startNode(t *testing.T) *server {
 	port := fmt.Sprint(firstPort + int(ports.Add(1))%loopback.BlockSize)
 	client := &http.Client{Transport: new(http.Transport)}
 	s := &server{nodetest.Start(t, nodetest.Setting("dynamodb_port", port)), t, client, "http://127.0.0.1:" + port}
