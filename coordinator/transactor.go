@@ -43,6 +43,7 @@ type transactor struct {
 	byName map[string]*participant
 	reads  []*sliceRead          // the request's first
 	bySpec map[string]*sliceRead // of reads; nil until Evaluate asks for more
+	slices int                   // of reads
 
 	attempts int
 	conflict *participant // where the last round was lost
@@ -105,6 +106,7 @@ func (t *transactor) addRead(read *TransactionRead, count int) (*sliceRead, erro
 	r.spec = storage.ReadSpec{Storage: p.r.Spec.Storage, Token: s.Token, Key: p.r.Spec.Key, Slices: s.Slices, NoRows: s.NoRows,
 		Reverse: s.Reverse, After: s.After, Now: s.Now, RowLimit: r.rows, ByteLimit: MaxTransactionBytes / max(count, 16)}
 	p.reads, t.reads = append(p.reads, r), append(t.reads, r)
+	t.slices += len(s.Slices)
 	return r, nil
 }
 

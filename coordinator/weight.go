@@ -10,6 +10,7 @@ import (
 const (
 	bytesPerWeight        = 2 << 20
 	participantsPerWeight = 32
+	bytesPerSlice         = 64 // reading a slice takes about as long as proposing so many bytes
 	maxWeight             = MaxTransactionBytes/bytesPerWeight + MaxParticipants/participantsPerWeight
 
 	// GracePerWeight is added to a turn at a partition, and to the age at which a replica recovers a vote.
@@ -58,9 +59,9 @@ func (a *allowance) release() {
 	}
 }
 
-// allow gives the transaction the time for its participants, and for proposals of so many bytes.
+// allow gives the transaction the time for its participants and reads, and for proposals of so many bytes.
 func (t *transactor) allow(bytes int) {
-	t.ctx = t.allowance.raise(t.ctx, weigh(len(t.parts), bytes))
+	t.ctx = t.allowance.raise(t.ctx, weigh(len(t.parts), bytes+t.slices*bytesPerSlice))
 	for _, p := range t.parts {
 		p.ctx, p.allowance.weight = t.ctx, t.allowance.weight
 	}
