@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/pressure"
 	"github.com/nodedb/nodedb/coordinator/trace"
 	"github.com/nodedb/nodedb/gossip/clock"
+	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/budget"
@@ -177,6 +178,8 @@ type Local interface {
 	DropMarkers(markers []Marker, done func(error))
 	// FinishVotes refuses new transactions on tables for a while, and reports whether older ones have open votes.
 	FinishVotes(tables []row.StorageID) (open bool)
+	// OpenVotesOf returns the ids of the writes to transactional tables that are accepted here and not committed.
+	OpenVotesOf(tables []row.StorageID) []paxos.Ballot
 	// Lines are those of partitions for which this replica says whose turn it is.
 	Lines() *Lines
 	// Count gives what increments came to on this replica, once that is durable.

@@ -230,6 +230,9 @@ func (r *recovery) decide(ballot paxos.Ballot, commit bool, have, fenced []*part
 }
 
 func (r *recovery) report(commit bool) fate {
+	if r.vote.Lone {
+		return undecided
+	}
 	if commit {
 		r.c.stats.Transactions.RecoveredCommits.Add(1)
 		r.span.Add("Recovery committed the transaction")

@@ -17,6 +17,9 @@ type Vote struct {
 	// Epoch is the coordinator's. A node at that epoch or later which lacks a participant's table knows that it is gone.
 	Epoch        uint64
 	Participants []Participant
+	// Lone marks a vote that a replica has made up for a write of one partition, whose round recovery then finishes.
+	// It is never encoded.
+	Lone bool
 }
 
 // Participant is a partition that a transaction reads or writes.

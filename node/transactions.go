@@ -20,6 +20,15 @@ func (c *cluster) Transact(ctx context.Context, r *coordinator.TransactionReques
 	return c.coordinator.Transact(ctx, r)
 }
 
+// AwaitOpenWrites waits for the writes to some transactional tables that are being committed. Older releases cannot
+// report theirs, so it does nothing until all nodes are upgraded.
+func (c *cluster) AwaitOpenWrites(ctx context.Context, tables []row.StorageID) error {
+	if c.protocolVersion() < rpc.VerbOpenWrites.Since() {
+		return nil
+	}
+	return c.coordinator.AwaitOpenWrites(ctx, tables)
+}
+
 // finishTransactions ends the transactions on the tables that a schema change is about to drop or truncate.
 func (c *cluster) finishTransactions(ctx context.Context, ch *schema.Change) error {
 	ks, ok := c.Catalog().Keyspace(ch.Keyspace)

@@ -143,6 +143,7 @@ func (r *Replica) Register(t rpc.Transport) {
 	t.Handle(rpc.VerbBundle, r.Bundle)
 	t.Handle(rpc.VerbMarkers, r.handleMarkers)
 	t.Handle(rpc.VerbFinishVotes, r.handleFinishVotes)
+	t.Handle(rpc.VerbOpenWrites, r.handleOpenWrites)
 }
 
 func (r *Replica) handleWrite(in *rpc.Inbound) {

@@ -341,7 +341,7 @@ func (r *Replica) consider(view *coordinator.View, name string, m *coordinator.P
 		return reply, nil, nil, err
 	}
 	if v == nil {
-		r.open.forget(name)
+		r.watchIfLone(view, name, id, s)
 	} else if !r.watchVote(name, v, len(m.Value), v.ID == m.Ballot) {
 		return &coordinator.AcceptReply{Promised: before}, nil, nil, nil
 	}

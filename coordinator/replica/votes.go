@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"sort"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -33,7 +34,8 @@ const (
 	closedFor = 5 * time.Second
 )
 
-// openVotes are the votes that this replica has accepted and not seen committed or replaced.
+// openVotes are the votes that this replica has accepted and not seen committed or replaced. A write to one partition
+// of a transactional table counts as a vote too (coordinator.Vote.Lone).
 type openVotes struct {
 	count atomic.Int64  // of byName, which lightweight transactions check without the lock
 	wake  chan struct{} // count is no longer 0
@@ -65,7 +67,9 @@ func (r *Replica) voteDue(id paxos.Ballot, weight int) time.Time {
 
 // watchVote starts watching the vote in a proposal of some size. It refuses a first proposal that names a closed table.
 func (r *Replica) watchVote(name string, v *coordinator.Vote, size int, first bool) bool {
-	v, _ = coordinator.DecodeVote(v.Append(nil)) // a copy that doesn't keep the mutation in memory
+	if !v.Lone {
+		v, _ = coordinator.DecodeVote(v.Append(nil)) // a copy that doesn't keep the mutation in memory
+	}
 	o := &r.open
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -101,12 +105,62 @@ func (o *openVotes) forget(name string) {
 // watchIfVote watches a partition whose state came from the disk or from another node. REQUIRES: its turn.
 func (r *Replica) watchIfVote(name string, s *round) {
 	if s.open() {
-		if p, _, err := coordinator.DecodeProposal(s.acceptor.Accepted.Value); err == nil && p.Vote != nil {
+		switch p, m, err := coordinator.DecodeProposal(s.acceptor.Accepted.Value); {
+		case err != nil:
+		case p.Vote != nil:
 			r.watchVote(name, p.Vote, len(s.acceptor.Accepted.Value), false)
+			return
+		default:
+			r.watchIfLone(r.Cluster.View(), name, m.Storage, s)
 			return
 		}
 	}
 	r.open.forget(name)
+}
+
+// watchIfLone watches a proposal without a vote if it writes a transactional table. After a timeout, such a write would
+// otherwise stay invisible until the partition's next round, and take effect then. REQUIRES: its turn.
+func (r *Replica) watchIfLone(view *coordinator.View, name string, id row.StorageID, s *round) {
+	if t, ok := view.Catalog.TableByStorage(id); ok && t.Transactional() && s.open() {
+		value := s.acceptor.Accepted.Value
+		if p, m, err := coordinator.DecodeProposal(value); err == nil && coordinator.WritesSomething(&m) {
+			at := coordinator.Participant{Storage: id, Token: m.Token, Key: slices.Clone(m.Key)}
+			v := &coordinator.Vote{ID: p.Origin, Epoch: view.Epoch, Participants: []coordinator.Participant{at}, Lone: true}
+			r.watchVote(name, v, len(value), false)
+			return
+		}
+	}
+	r.open.forget(name)
+}
+
+// OpenVotesOf returns the ids of the open votes on the partitions of some tables.
+func (r *Replica) OpenVotesOf(tables []row.StorageID) (open []paxos.Ballot) {
+	o := &r.open
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, id := range tables {
+		prefix := storage.TableEntry(id, "")
+		for name, v := range o.byName {
+			if strings.HasPrefix(name, prefix) {
+				open = append(open, v.vote.ID)
+			}
+		}
+	}
+	sort.Slice(open, func(i, j int) bool { return open[i].Less(open[j]) })
+	return slices.Compact(open)
+}
+
+func (r *Replica) handleOpenWrites(in *rpc.Inbound) {
+	tables, err := coordinator.DecodeOpenWrites(in.Body)
+	if err != nil {
+		in.Reply(nil, malformed(err))
+		return
+	}
+	var reply []byte
+	for _, id := range r.OpenVotesOf(tables) {
+		reply = id.Append(reply)
+	}
+	in.Reply(reply, nil)
 }
 
 // FindVotes watches the open votes that a table had on disk when the node started.
@@ -215,8 +269,9 @@ func (r *Replica) FinishVotes(tables []row.StorageID) (open bool) {
 	for _, id := range tables {
 		o.closed[id] = now.Add(closedFor)
 	}
+	doomed := func(p coordinator.Participant) bool { return slices.Contains(tables, p.Storage) }
 	for name, v := range o.byName {
-		if slices.ContainsFunc(v.vote.Participants, func(p coordinator.Participant) bool { return slices.Contains(tables, p.Storage) }) {
+		if !v.vote.Lone && slices.ContainsFunc(v.vote.Participants, doomed) {
 			o.byName[name], open = openVote{v.vote, v.weight, now}, true
 		}
 	}

@@ -1,0 +1,92 @@
+package coordinator
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/gossip/clock"
+	"github.com/nodedb/nodedb/gossip/paxos"
+	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
+)
+
+const (
+	// A node with open writes is queried again after a pause that doubles from minOpenPoll to maxOpenPoll.
+	minOpenPoll, maxOpenPoll = 500 * time.Microsecond, 50 * time.Millisecond
+	// openCallTimeout bounds one query, so that the wait ends soon after a silent node is found dead.
+	openCallTimeout = time.Second
+)
+
+// AwaitOpenWrites returns once every live node has ended the writes to some transactional tables that it had accepted
+// before the call. Later writes do not prolong the wait.
+//
+// A write that was decided before the call is accepted on a quorum. Each of those replicas then has its rows, or knows
+// that a quorum has them. So a later scan at QUORUM sees all of the write.
+// REQUIRES: the cluster version covers rpc.VerbOpenWrites.
+func (c *Coordinator) AwaitOpenWrites(ctx context.Context, tables []row.StorageID) error {
+	limited, cancel := context.WithTimeout(ctx, c.timeouts.Load().Range)
+	defer cancel()
+	err := eachAtOnce(c.Cluster.View().Ring.Nodes(), func(n *vnodes.Node) error {
+		return c.awaitOpenWritesOn(limited, n, tables)
+	})
+	if err != nil && ctx.Err() == nil {
+		return &Timeout{Level: consistency.Serial, BlockFor: 1}
+	}
+	return err
+}
+
+func (c *Coordinator) awaitOpenWritesOn(ctx context.Context, n *vnodes.Node, tables []row.StorageID) error {
+	var awaited map[paxos.Ballot]bool // nil until the node has answered
+	for pause := minOpenPoll; c.Cluster.Alive(n.ID); pause = min(2*pause, maxOpenPoll) {
+		if open, err := c.openWrites(n, tables); err == nil {
+			if awaited == nil {
+				awaited = make(map[paxos.Ballot]bool, len(open))
+				for _, id := range open {
+					awaited[id] = true
+				}
+			}
+			if !slices.ContainsFunc(open, func(id paxos.Ballot) bool { return awaited[id] }) {
+				return nil
+			}
+		}
+		if err := clock.Sleep(ctx, pause); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// openWrites sends VerbOpenWrites: [version, [storage, …]]. The answer is the ids of the writes, 24 bytes each.
+func (c *Coordinator) openWrites(n *vnodes.Node, tables []row.StorageID) (open []paxos.Ballot, err error) {
+	if n.ID == c.Self {
+		return c.Local.OpenVotesOf(tables), nil
+	}
+	answered := make(chan struct{})
+	done := func(reply []byte, why error) {
+		defer close(answered)
+		for err = why; err == nil && len(reply) > 0; {
+			var id paxos.Ballot
+			id, reply, err = paxos.DecodeBallot(reply)
+			open = append(open, id)
+		}
+	}
+	encode(func(e *encoder) {
+		e.uint(messageVersion)
+		e.array(len(tables))
+		for _, id := range tables {
+			e.uint(uint64(id))
+		}
+	}, func(body []byte) {
+		c.Transport.Send(&rpc.Call{
+			To: c.Cluster.Peer(n), Verb: rpc.VerbOpenWrites, Body: body, Timeout: openCallTimeout, Done: done,
+		})
+	})
+	<-answered
+	return open, err
+}
+
+// DecodeOpenWrites reads VerbOpenWrites' body, which is like that of VerbFinishVotes.
+func DecodeOpenWrites(body []byte) ([]row.StorageID, error) { return DecodeFinishVotes(body) }
