@@ -1,6 +1,7 @@
 package exec
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"math"
@@ -32,6 +33,11 @@ type RowChange struct {
 
 // Change reads and writes a row in one lightweight transaction, and reports whether it wrote.
 func (w *RowWriter) Change(change RowChange) (applied bool, err error) {
+	leave, err := w.takeTurn(change.Key)
+	if err != nil {
+		return false, wireError(err)
+	}
+	defer leave()
 	release := w.admit(1)
 	c, err := w.changeOnce(change)
 	release()
@@ -61,6 +67,20 @@ func (w *RowWriter) Change(change RowChange) (applied bool, err error) {
 		}
 	}
 	return c.stamp != 0, nil
+}
+
+// takeTurn waits for the statement's other changes of a partition, if the table has a unique index. Such changes are
+// transactions, which share no rounds and would preempt each other.
+func (w *RowWriter) takeTurn(key Bound) (leave func(), err error) {
+	t := key.Plan.Body.(*plan.Write).Table
+	if !w.x.hasUnique(t) {
+		return func() {}, nil
+	}
+	name := bytes.Join(key.Values[:len(t.PartitionKey)], nil)
+	if leave, _, err = w.partitions.Enter(w.ctx, string(name), 0); err != nil {
+		return nil, context.Cause(w.ctx)
+	}
+	return leave, nil
 }
 
 // allChanges is the weight of a change that runs alone.

@@ -65,6 +65,7 @@ type RowWriter struct {
 	failure atomic.Pointer[error] // the first of any request
 
 	changes          *semaphore.Weighted // see Change
+	partitions       coordinator.Lines   // see takeTurn
 	changed          atomic.Bool         // Change has written something, or may have
 	written, unknown atomic.Int64
 }
