@@ -107,12 +107,14 @@ func (e *Engine) view(t *Transaction, st transaction.Statement) (exec.Buffered, 
 	return v, nil
 }
 
-// cqlWrites returns the writes of a CQL statement or batch.
+// cqlWrites returns the writes of a CQL statement, batch or transaction.
 func cqlWrites(p *plan.Plan) []*plan.Write {
 	switch body := p.Body.(type) {
 	case *plan.Write:
 		return []*plan.Write{body}
 	case *plan.Batch:
+		return body.Writes
+	case *plan.Transaction:
 		return body.Writes
 	}
 	return nil

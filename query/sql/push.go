@@ -161,7 +161,7 @@ func (b *binder) push(n operators.Node, where []*operators.Expr) operators.Node 
 	case *operators.Sort:
 		n.Input = b.push(n.Input, where)
 		return n
-	case *operators.Union:
+	case *operators.Union, *Lock:
 		down, where = where, nil
 	}
 	for _, in := range n.Shape().Inputs {

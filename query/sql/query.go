@@ -27,9 +27,10 @@ func (b *binder) query(q *syntax.Query, s *scope) (r relation) {
 	for _, f := range q.With {
 		s.with = append(slices.Clip(s.with), b.define(f, q.Recursive, s.inner(nil)))
 	}
+	sel, first := q.Select, len(b.Scans)
 	switch {
-	case q.Select != nil:
-		return b.selection(q, q.Select, b.from(q.Select.From, s), s)
+	case sel != nil:
+		r = b.from(sel.From, s)
 	case q.Values != nil:
 		r = b.values(q.Values, s)
 	case q.Op == "":
@@ -37,7 +38,11 @@ func (b *binder) query(q *syntax.Query, s *scope) (r relation) {
 	default:
 		r = b.combine(q, b.query(q.Left, s), b.query(q.Right, s))
 	}
-	return b.selection(q, &syntax.Select{Items: []syntax.Item{{Expr: &syntax.Expr{Kind: syntax.Star}}}}, r, s)
+	if sel == nil {
+		sel = &syntax.Select{Items: []syntax.Item{{Expr: &syntax.Expr{Kind: syntax.Star}}}}
+	}
+	scans := b.Scans[first:]
+	return lock(b.selection(q, sel, r, s), q.Locks, r, scans)
 }
 
 // define binds a table of WITH.

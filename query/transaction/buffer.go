@@ -49,10 +49,11 @@ const entryBytes = 256
 //  2. All buffered writes are to transactional tables, or none is.
 //  3. A write that was decided from a row has pinned its read of that row.
 type Buffer struct {
-	x      *exec.Executor
-	memory *budget.Account
-	now    int64 // the second at which digests judge what has expired
-	seed   maphash.Seed
+	x       *exec.Executor
+	memory  *budget.Account
+	began   int64 // seconds
+	seed    maphash.Seed
+	retried bool // an earlier attempt has had a conflict
 
 	// gate is held shared by each write, and exclusively by spill and by writes that look beyond their row.
 	gate        sync.RWMutex
@@ -68,6 +69,8 @@ type Buffer struct {
 	optional   int   // other partitions that were read
 	keyBytes   int   // of the pinned partitions
 	readBytes  int   // of pinned reads and scans
+	lockBytes  int   // of row locks
+	reads      int64 // the number of the last read by key
 	scans      []scan
 	scanned    int // rows of scans
 	fresh      map[row.StorageID]bool
@@ -76,6 +79,7 @@ type Buffer struct {
 	block      bool // BEGIN has run
 	serial     bool // a statement was SERIALIZABLE
 	validates  bool // COMMIT validates even if nothing is written
+	unordered  bool // a writing statement may have missed a row, so COMMIT validates likewise: see order.go
 	unbuffered bool // a statement has written past the buffer
 }
 
@@ -94,6 +98,7 @@ type partition struct {
 	headers []fragment
 	rows    map[string][]fragment // by clustering key
 	reads   map[string]*keyRead   // by windowKey
+	locks   map[rowLock]int64     // the number of the next write when each was taken
 	// pinnedBy is the number of the next write when the partition was pinned; 0: it is not.
 	pinnedBy int64
 }
@@ -116,7 +121,7 @@ func stampOf(number int64) int64 { return 2 * number }
 // New returns an empty transaction, which the caller must close.
 func New(x *exec.Executor, memory *budget.Pool) *Buffer {
 	return &Buffer{
-		x: x, memory: memory.Open(), now: x.Cluster().Seconds(), seed: maphash.MakeSeed(),
+		x: x, memory: memory.Open(), began: x.Cluster().Seconds(), seed: maphash.MakeSeed(),
 		tables: map[row.StorageID]*table{}, fresh: map[row.StorageID]bool{},
 	}
 }
@@ -126,7 +131,7 @@ func New(x *exec.Executor, memory *budget.Pool) *Buffer {
 func (b *Buffer) Again(memory *budget.Pool, single bool) *Buffer {
 	next := New(b.x, memory)
 	next.spilled = single && b.failedSpill != nil
-	next.outgrown = next.spilled
+	next.outgrown, next.retried = next.spilled, true
 	return next
 }
 
@@ -142,7 +147,7 @@ func (b *Buffer) Close() {
 // reset REQUIRES: mu is held.
 func (b *Buffer) reset() {
 	clear(b.tables)
-	b.log, b.scans = nil, nil
+	b.log, b.scans, b.lockBytes, b.unordered = nil, nil, 0, false
 	b.bytes, b.pinned, b.optional, b.keyBytes, b.readBytes, b.scanned = 0, 0, 0, 0, 0, 0
 	b.memory.Release(b.memory.Held())
 }
@@ -196,6 +201,7 @@ func (b *Buffer) RollBackTo(mark int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.dropWrites(func(w *write) bool { return w.number > mark })
+	b.unlockAfter(mark)
 	if b.serial {
 		return
 	}
@@ -206,7 +212,7 @@ func (b *Buffer) RollBackTo(mark int64) {
 		}
 		for _, r := range p.reads {
 			if r.pinnedBy > mark {
-				r.pinnedBy = 0
+				r.unpin()
 			}
 		}
 	}

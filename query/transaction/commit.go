@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/budget"
+	"github.com/nodedb/nodedb/vnodes/limits"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -30,10 +31,12 @@ const (
 
 // outcome is what COMMIT has to do.
 type outcome struct {
+	now    int64 // seconds
 	checks []check
+	early  []check // see keyRead.early
 	scans  []scan
 	guards []coordinator.TransactionRead
-	writes []coordinator.Write // one for each partition, with the timestamps of stampOf
+	writes []coordinator.Write // of each partition, and then of its locks, with the timestamps of stampOf
 }
 
 // outcome REQUIRES: mu is held.
@@ -41,7 +44,7 @@ func (b *Buffer) outcome() (*outcome, error) {
 	if err := b.checkSchema(); err != nil {
 		return nil, err
 	}
-	o := &outcome{scans: b.scans}
+	o := &outcome{scans: b.scans, now: b.x.Cluster().Seconds()}
 	all := slices.SortedFunc(b.partitions, func(p, q *partition) int {
 		return cmp.Or(cmp.Compare(p.table.Storage, q.table.Storage), comparePartitions(p.token, p.key, q.token, q.key))
 	})
@@ -55,9 +58,10 @@ func (b *Buffer) outcome() (*outcome, error) {
 		}
 	}
 	o.guards = b.guards(o.writes)
-	// Reads that no write depends on are validated as far as the limits allow, and not at all beside a logged batch.
+	// Reads that no write depends on are validated as far as the limits allow, and not at all beside a logged batch or
+	// if nothing is written.
 	room, bytes := MaxPartitions-len(o.guards)-b.pinned, MaxBytes-b.readBytes
-	if o.isBatch() {
+	if o.isBatch() || len(b.log) == 0 && !b.unordered {
 		bytes = 0
 	}
 	catalog, keyBytes := b.x.Catalog(), b.keyBytes
@@ -66,12 +70,11 @@ func (b *Buffer) outcome() (*outcome, error) {
 		if _, exists := catalog.TableByStorage(p.table.Storage); !exists || p.pinnedBy == 0 && full {
 			continue
 		}
-		k := b.checkOf(p, &bytes)
-		if k.reads == nil {
-			continue
-		}
-		if o.checks = append(o.checks, k); p.pinnedBy == 0 {
+		if o.addChecks(p, &bytes) && p.pinnedBy == 0 {
 			room, keyBytes = room-1, keyBytes+len(p.key)
+		}
+		if w, needed := p.lockWrite(); needed {
+			o.writes = append(o.writes, w)
 		}
 	}
 	return o, nil
@@ -79,22 +82,42 @@ func (b *Buffer) outcome() (*outcome, error) {
 
 func (o *outcome) isBatch() bool { return len(o.writes) > 0 && !o.writes[0].Table.Transactional() }
 
-// checkOf returns a partition's pinned reads, and the others as far as their bytes fit.
-func (b *Buffer) checkOf(p *partition, bytes *int) (k check) {
-	var rows window
+// addChecks adds a partition's pinned reads, and the others as far as their bytes fit. It reports whether the round has
+// to read the partition.
+func (o *outcome) addChecks(p *partition, bytes *int) bool {
+	var reads []keyRead
+	before, count := len(o.checks), 0
 	for _, key := range slices.Sorted(maps.Keys(p.reads)) {
 		r := p.reads[key]
-		if r.pinnedBy == 0 {
-			if r.bytes >= *bytes {
-				continue
-			}
+		switch {
+		case r.early && r.pinnedBy != 0:
+			o.early = append(o.early, o.check(p, []keyRead{*r}))
+			continue
+		case r.pinnedBy != 0:
+		case r.early || r.bytes >= *bytes:
+			continue
+		default:
 			*bytes -= r.bytes
 		}
-		k.reads, rows = append(k.reads, *r), append(rows, r.window...)
+		if count += len(r.window); count > limits.Items && reads != nil { // one read of a message has no more slices
+			o.checks, reads, count = append(o.checks, o.check(p, reads)), nil, len(r.window)
+		}
+		reads = append(reads, *r)
 	}
-	k.Table = p.table.Table
-	k.Spec = storage.ReadSpec{Storage: p.table.Storage, Token: p.token, Key: p.key, Slices: union(rows), Now: b.now}
-	return k
+	if reads != nil {
+		o.checks = append(o.checks, o.check(p, reads))
+	}
+	return len(o.checks) > before
+}
+
+// check returns the check of some reads of a partition.
+func (o *outcome) check(p *partition, reads []keyRead) check {
+	var rows window
+	for i := range reads {
+		rows = append(rows, reads[i].window...)
+	}
+	spec := storage.ReadSpec{Storage: p.table.Storage, Token: p.token, Key: p.key, Slices: union(rows), Now: o.now}
+	return check{coordinator.TransactionRead{Table: p.table.Table, Spec: spec}, reads}
 }
 
 // guards returns the partitions without rows at which this transaction meets those that scan its tables, or write the
@@ -103,7 +126,7 @@ func (b *Buffer) guards(writes []coordinator.Write) (list []coordinator.Transact
 	joined := map[row.StorageID]bool{}
 	join := func(t *table, number int) {
 		key := coordinator.GuardKey(number)
-		spec := storage.ReadSpec{Storage: t.Storage, Token: vnodes.PartitionToken(key), Key: key, Slices: union(nil), Now: b.now}
+		spec := storage.ReadSpec{Storage: t.Storage, Token: vnodes.PartitionToken(key), Key: key, Slices: union(nil)}
 		list, joined[t.Storage] = append(list, coordinator.TransactionRead{Table: t.Table, Spec: spec}), true
 	}
 	for _, s := range b.scans {
@@ -125,13 +148,16 @@ func (b *Buffer) guards(writes []coordinator.Write) (list []coordinator.Transact
 // applied or none. After any other error of transactional tables, none is.
 func (b *Buffer) Commit(ctx context.Context, level consistency.Level) error {
 	b.mu.Lock()
-	if len(b.log) == 0 && !b.validates {
+	if len(b.log) == 0 && !b.validates && !b.unordered {
 		b.mu.Unlock()
 		return nil
 	}
 	o, err := b.outcome()
 	b.mu.Unlock()
 	ctx = context.WithoutCancel(ctx) // the cluster's timeouts bound it, and the client has to learn the outcome
+	if err == nil {
+		err = inParallel(o.early, func(k *check) error { return b.reread(ctx, k, consistency.Serial) })
+	}
 	switch {
 	case err != nil:
 	case o.isBatch():
@@ -144,7 +170,10 @@ func (b *Buffer) Commit(ctx context.Context, level consistency.Level) error {
 	}
 	e := *exec.WireError(err)
 	if e.Code == wire.CodeWriteTimeout || e.Code == wire.CodeWriteFailure {
-		e.Message += ". The transaction may or may not have committed: read its rows to find out"
+		e.Message += ". The transaction may or may not have committed"
+		if !o.isBatch() {
+			e.Message += ": to find out, read one of its rows by primary key in a SERIALIZABLE transaction"
+		}
 		e.State = unknownOutcome
 	}
 	return &e
@@ -180,7 +209,7 @@ func (b *Buffer) commitRound(ctx context.Context, o *outcome, level consistency.
 				return nil, err
 			}
 		}
-		if err := inParallel(o.scans, func(s *scan) error { return b.rescan(ctx, s) }); err != nil {
+		if err := b.validateScans(ctx, o.scans); err != nil {
 			return nil, err
 		}
 		if err := b.CheckSchema(); err != nil { // a unique index that is added later waits for this round
@@ -189,6 +218,23 @@ func (b *Buffer) commitRound(ctx context.Context, o *outcome, level consistency.
 		return o.stamped(tx.Stamp)
 	}
 	return b.x.Cluster().(cluster).Transact(ctx, r)
+}
+
+// validateScans repeats scans, once the writes that they may have seen in part are whole.
+func (b *Buffer) validateScans(ctx context.Context, scans []scan) error {
+	var tables []row.StorageID
+	for i := range scans {
+		if id := scans[i].spec.Storage; !slices.Contains(tables, id) {
+			tables = append(tables, id)
+		}
+	}
+	if tables == nil {
+		return nil
+	}
+	if err := b.x.Cluster().(cluster).AwaitOpenWrites(ctx, tables); err != nil {
+		return err
+	}
+	return inParallel(scans, func(s *scan) error { return b.rescan(ctx, s) })
 }
 
 // commitBatch writes tables that are not transactional. If rows were changed from their old values, one partition is
@@ -215,7 +261,7 @@ func (b *Buffer) commitBatch(ctx context.Context, o *outcome, level consistency.
 func (b *Buffer) commitPartition(ctx context.Context, k *check, m *row.Mutation, level consistency.Level) error {
 	r := &coordinator.ConditionalRequest{Serial: consistency.Serial, Level: level, Table: k.Table, Spec: k.Spec}
 	r.Decide = func(page []byte, stamp int64) (*row.Mutation, error) {
-		c, err := b.contentsOf(page, nil)
+		c, err := b.contentsOf(page, nil, b.began)
 		switch {
 		case err != nil:
 		case c.stop != nil: // too large for the round's own read
@@ -234,16 +280,20 @@ func (b *Buffer) commitPartition(ctx context.Context, k *check, m *row.Mutation,
 
 // Verify fails if a read of a SERIALIZABLE transaction no longer holds, so that the client does not go on with rows of
 // different moments. It is a courtesy: only Commit decides. Unless thorough, it skips a transaction with many reads.
+// If thorough, it also checks a transaction whose writes may have missed a row.
 func (b *Buffer) Verify(ctx context.Context, thorough bool) error {
 	b.mu.Lock()
-	if !b.serial || !thorough && (b.pinned+len(b.scans) > maxEarlyReads || b.readBytes > maxEarlyBytes) {
+	level, many := consistency.Quorum, b.pinned+len(b.scans) > maxEarlyReads || b.readBytes > maxEarlyBytes
+	if thorough && b.unordered {
+		level = consistency.Serial
+	} else if !b.serial || !thorough && many {
 		b.mu.Unlock()
 		return nil
 	}
 	o, err := b.outcome()
 	b.mu.Unlock()
 	if err == nil {
-		err = inParallel(o.checks, func(k *check) error { return b.reread(ctx, k, consistency.Quorum) })
+		err = inParallel(o.checks, func(k *check) error { return b.reread(ctx, k, level) })
 	}
 	if err == nil {
 		err = inParallel(o.scans, func(s *scan) error { return b.rescan(ctx, s) })

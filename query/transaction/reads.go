@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
-	"hash/maphash"
 	"slices"
 
 	"github.com/nodedb/nodedb/coordinator"
@@ -22,14 +21,22 @@ import (
 // maxOptionalReads bounds the reads of one partition that are remembered although no write depends on them.
 const maxOptionalReads = 1024
 
+// maxDeletedBytes is how many bytes a transaction may have pinned before reads of deleted ranges become early.
+const maxDeletedBytes = MaxBytes / 4
+
 // keyRead is a read of one partition.
 type keyRead struct {
 	window   window
-	digest   uint64
+	digest   digest
+	depends  aspect // the last one that must not change
+	number   int64  // orders the reads
 	bytes    int
 	pinnedBy int64 // as partition.pinnedBy
 	stale    bool  // a later read of the window has found something else
+	early    bool  // it is too large for the round of COMMIT, and is validated just before
 }
+
+func (r *keyRead) unpin() { r.pinnedBy, r.depends = 0, values }
 
 // scan is one page of a read of a token range.
 type scan struct {
@@ -40,84 +47,6 @@ type scan struct {
 	rows   int
 	bytes  int
 	number int64 // of the next write
-}
-
-// contents is the live content of a page. Digests leave timestamps and tombstones out: replicas may purge those, and a
-// row that was changed and changed back is as good as one that was not. The digest of several rows is the sum of theirs.
-type contents struct {
-	statics uint64
-	rows    []rowDigest
-	stop    *row.Position
-}
-
-type rowDigest struct {
-	clustering []byte
-	digest     uint64
-}
-
-// contentsOf reads a page. It skips the static values of a partition that an earlier page has begun.
-func (b *Buffer) contentsOf(page []byte, begun *row.Position) (c contents, err error) {
-	var r row.PageReader
-	for r.Reset(page); ; {
-		event, err := r.Next()
-		switch {
-		case err != nil:
-			return c, err
-		case event == row.PageEnd:
-			c.stop = r.Stop().Clone()
-			return c, nil
-		case event == row.PageRow:
-			if digest := b.digest(r.Key, r.Clustering, r.Row); digest != 0 {
-				c.rows = append(c.rows, rowDigest{r.Clustering, digest})
-			}
-		case begun == nil || begun.Clustering == nil || !bytes.Equal(begun.Key, r.Key):
-			c.statics += b.digest(r.Key, nil, r.Header.Static)
-		}
-	}
-}
-
-// digest is 0 for a row without a live cell.
-func (b *Buffer) digest(key, clustering []byte, v row.View) uint64 {
-	if len(v) == 0 || !v.LiveAt(b.now) {
-		return 0
-	}
-	var h maphash.Hash
-	h.SetSeed(b.seed)
-	add := func(part []byte) {
-		maphash.WriteComparable(&h, len(part))
-		_, _ = h.Write(part) // it never fails
-	}
-	add(key)
-	add(clustering)
-	cells := v.Index()
-	for i := range cells.Len() {
-		if c := cells.At(i); c.LiveAt(b.now) {
-			maphash.WriteComparable(&h, [2]int64{int64(c.Column), c.Expiry})
-			add(c.Path)
-			add(c.Value)
-		}
-	}
-	return h.Sum64() | 1
-}
-
-func (c *contents) sum() uint64 {
-	sum := c.statics
-	for _, r := range c.rows {
-		sum += r.digest
-	}
-	return sum
-}
-
-// sumOf is the digest of a window. REQUIRES: the page is of one partition, in ascending order.
-func (c *contents) sumOf(w window) uint64 {
-	sum := c.statics
-	for _, s := range w {
-		i, _ := slices.BinarySearchFunc(c.rows, s.Start, func(r rowDigest, key []byte) int { return bytes.Compare(r.clustering, key) })
-		for ; i < len(c.rows) && (s.End == nil || bytes.Compare(c.rows[i].clustering, s.End) < 0); i++ {
-			sum += c.rows[i].digest
-		}
-	}
-	return sum
 }
 
 func windowKey(w window) string {
@@ -133,17 +62,34 @@ func windowKey(w window) string {
 type need uint8
 
 const (
-	// shown is the read of a query. It is validated if there is room, and replaces an earlier one of the same rows.
+	// shown is the read of a query. It is validated if there is room, and replaces an earlier one of the same rows
+	// that is not pinned.
 	shown need = iota
 	// used is like shown for a statement that writes. The client does not see the rows, so it replaces nothing.
 	used
-	// pinned must be validated.
-	pinned
+	// strict is shown under SERIALIZABLE or FOR UPDATE. It is pinned, so it must be validated, as are those below.
+	strict
+	// strictlyUsed is used under SERIALIZABLE or FOR UPDATE.
+	strictlyUsed
+	// changed is the read of the rows that a write is decided from. It conflicts with other writes and with locks.
+	changed
+	// deleted is changed for a range of rows, which may be of any size.
+	deleted
 )
+
+func (n need) pins() bool { return n >= strict }
+
+// secondOf returns the second at which a read's statement judges what has expired.
+func (b *Buffer) secondOf(spec *storage.ReadSpec) int64 {
+	if spec.Now == 0 {
+		return b.x.Cluster().Seconds()
+	}
+	return spec.Now
+}
 
 // noteRead remembers a page of one partition.
 func (b *Buffer) noteRead(t *schema.Table, spec *storage.ReadSpec, page []byte, how need) error {
-	c, err := b.contentsOf(page, nil)
+	c, err := b.contentsOf(page, nil, b.secondOf(spec))
 	if err != nil || c.stop != nil && !c.stop.Done && c.stop.Clustering == nil {
 		return err
 	}
@@ -151,10 +97,10 @@ func (b *Buffer) noteRead(t *schema.Table, spec *storage.ReadSpec, page []byte, 
 		slices.Reverse(c.rows)
 	}
 	w := windowOf(spec, spec.Key, c.stop)
-	key, digest := windowKey(w), c.sumOf(w)
+	key, found := windowKey(w), c.ofWindow(w)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.closed || how != pinned && b.optional >= MaxPartitions && b.find(t.Storage, spec.Key) == nil {
+	if b.closed || !how.pins() && b.optional >= MaxPartitions && b.find(t.Storage, spec.Key) == nil {
 		return nil
 	}
 	p, err := b.touch(t, spec.Token, spec.Key)
@@ -163,39 +109,54 @@ func (b *Buffer) noteRead(t *schema.Table, spec *storage.ReadSpec, page []byte, 
 	}
 	r := p.reads[key]
 	switch {
-	case r == nil && how != pinned && len(p.reads) >= maxOptionalReads:
+	case r == nil && !how.pins() && len(p.reads) >= maxOptionalReads:
 		return nil
 	case r == nil:
 		if err := b.Charge(entryBytes + 2*len(key)); err != nil {
 			return err
 		}
-		r = &keyRead{window: w, digest: digest, bytes: len(page)}
+		r = &keyRead{window: w, bytes: len(page)}
 		p.reads[key] = r
-	case how == shown && r.pinnedBy == 0:
-		r.digest, r.bytes, r.stale = digest, len(page), false
+	case r.pinnedBy == 0 && (how == shown || how == strict):
+		*r = keyRead{window: w, bytes: len(page)}
 	default:
-		r.stale = r.stale || r.digest != digest
+		r.stale = r.stale || !r.digest.agrees(found, r.depends)
 	}
-	if how != pinned || r.pinnedBy != 0 {
+	b.reads++
+	r.digest, r.number = found, b.reads
+	if !how.pins() {
 		return nil
 	}
-	if b.readBytes+r.bytes > MaxBytes {
-		return overflow("validate at most %d bytes of rows", MaxBytes)
+	return b.pinRead(p, r, how)
+}
+
+// pinRead makes a read one that COMMIT must validate. REQUIRES: mu is held.
+func (b *Buffer) pinRead(p *partition, r *keyRead, how need) error {
+	if r.pinnedBy == 0 {
+		if how == deleted && b.readBytes+r.bytes > maxDeletedBytes {
+			r.early, r.bytes = true, 0
+		}
+		if b.readBytes+r.bytes > MaxBytes {
+			return overflow("validate at most %d bytes of rows", MaxBytes)
+		}
+		if err := b.pin(p); err != nil {
+			return err
+		}
+		r.pinnedBy, b.readBytes = b.last+1, b.readBytes+r.bytes
 	}
-	if err := b.pin(p); err != nil {
-		return err
+	if how >= changed && p.table.Transactional() {
+		r.depends = shareLocks
 	}
-	r.pinnedBy, b.readBytes = b.last+1, b.readBytes+r.bytes
 	return nil
 }
 
 // noteScan remembers a page of a token range.
 func (b *Buffer) noteScan(t *schema.Table, spec *storage.ReadSpec, page []byte) error {
-	c, err := b.contentsOf(page, spec.After)
+	c, err := b.contentsOf(page, spec.After, b.secondOf(spec))
 	if err != nil {
 		return err
 	}
-	s := scan{table: t, spec: *spec, stop: c.stop, digest: c.sum(), rows: len(c.rows), bytes: len(page)}
+	s := scan{table: t, spec: *spec, stop: c.stop, digest: c.ofScan(spec.Match != nil), rows: c.live, bytes: len(page)}
 	s.spec.After, s.spec.RowLimit = spec.After.Clone(), 0
 	if len(spec.Slices) > 0 {
 		s.spec.Slices = windowOf(&storage.ReadSpec{Slices: spec.Slices}, nil, nil) // a copy
@@ -284,8 +245,8 @@ func (b *Buffer) rescan(ctx context.Context, s *scan) error {
 	var end row.PageWriter
 	end.Reset(nil)
 	cut := end.Finish(s.stop) // merging a page with it leaves out what is behind the stop
-	sum := uint64(0)
-	for spec := s.spec; ; {
+	sum, spec := uint64(0), s.spec
+	for spec.Now = b.x.Cluster().Seconds(); ; {
 		page, err := b.fetch(ctx, &coordinator.ReadRequest{Level: consistency.Quorum, Table: s.table, Spec: spec})
 		if err != nil {
 			return err
@@ -294,11 +255,11 @@ func (b *Buffer) rescan(ctx context.Context, s *scan) error {
 		if err != nil {
 			return err
 		}
-		c, err := b.contentsOf(merged.Page, spec.After)
+		c, err := b.contentsOf(merged.Page, spec.After, spec.Now)
 		if err != nil {
 			return err
 		}
-		if sum, spec.After = sum+c.sum(), c.stop; samePosition(c.stop, s.stop) {
+		if sum, spec.After = sum+c.ofScan(spec.Match != nil), c.stop; samePosition(c.stop, s.stop) {
 			break
 		}
 	}
@@ -308,21 +269,24 @@ func (b *Buffer) rescan(ctx context.Context, s *scan) error {
 	return nil
 }
 
-// check is the reads of one partition, as COMMIT validates them.
+// check is reads of one partition, as COMMIT validates them.
 type check struct {
 	coordinator.TransactionRead
 	reads []keyRead
 }
 
-// holds fails unless a page of the check's spec has what was read.
+// holds fails unless a page of the check's spec has what was read. A cell that has expired since is a change.
 func (b *Buffer) holds(k *check, page []byte) error {
-	c, err := b.contentsOf(page, nil)
+	c, err := b.contentsOf(page, nil, b.x.Cluster().Seconds())
 	if err != nil {
 		return err
 	}
 	for _, r := range k.reads {
-		if r.stale || c.sumOf(r.window) != r.digest {
+		switch now := c.ofWindow(r.window); {
+		case r.stale || !now.agrees(r.digest, min(r.depends, versions)):
 			return conflict("a row of table %s.%s that was read has changed", k.Table.Keyspace, k.Table.Name)
+		case !now.agrees(r.digest, r.depends):
+			return conflict("another transaction has locked a row of table %s.%s", k.Table.Keyspace, k.Table.Name)
 		}
 	}
 	return nil

@@ -8,6 +8,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/vnodes/limits"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -29,6 +30,7 @@ type cluster interface {
 	exec.Cluster
 	Conditional(ctx context.Context, r *coordinator.ConditionalRequest) error
 	Transact(ctx context.Context, r *coordinator.TransactionRequest) error
+	AwaitOpenWrites(ctx context.Context, tables []row.StorageID) error
 	ProtocolVersion() byte
 }
 
@@ -41,6 +43,7 @@ type View struct {
 	snapshot int64       // the number of the last write before it
 	begun    int64       // the timestamp that earlier writes seem to have
 	direct   atomic.Bool // its writes go past the buffer
+	finder   *finder     // nil unless its consistency level may miss a write
 }
 
 var _ exec.Buffered = (*View)(nil)
@@ -54,6 +57,9 @@ func (b *Buffer) View(s Statement) (*View, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	v := &View{cluster: c, b: b, s: s, snapshot: b.last, begun: c.Timestamp()}
+	if mayMiss(b.x.Catalog(), &s) {
+		v.finder = &finder{turn: make(chan struct{}, 1)}
+	}
 	if s.Block && !b.block { // what the statements before BEGIN have given up does not hold for the block
 		b.block, b.spilled = true, false
 	}
@@ -118,7 +124,10 @@ func checkTransactional(t *schema.Table) error {
 func (v *View) strict() bool { return v.s.Serializable || v.s.Locks }
 
 // Private implements exec.Buffered.
-func (v *View) Private(t *schema.Table) bool {
+func (v *View) Private(t *schema.Table) bool { return v.tracks(t) || v.finds(t) }
+
+// tracks reports whether all reads of a table are validated, or merged with buffered writes.
+func (v *View) tracks(t *schema.Table) bool {
 	if t.Base != nil {
 		t = t.Base
 	}
@@ -130,7 +139,8 @@ func (v *View) Direct() bool { return v.direct.Load() }
 
 // Expect implements exec.Buffered. A single row is atomic without a buffer, and shares rounds with other clients.
 func (v *View) Expect(rows int) {
-	if rows == 1 && v.s.Alone && !v.strict() {
+	if rows == 1 && v.s.Alone && !v.strict() && v.mayGoDirect() {
+		v.b.setUnordered(false)
 		v.direct.Store(true)
 	}
 }
@@ -139,8 +149,10 @@ func (v *View) Expect(rows int) {
 func (v *View) Read(ctx context.Context, r *coordinator.ReadRequest, done func([]byte, error)) {
 	how := shown
 	switch {
+	case v.strict() && v.s.Writes != nil:
+		how = strictlyUsed
 	case v.strict():
-		how = pinned
+		how = strict
 	case v.s.Writes != nil:
 		how = used
 	}
@@ -156,7 +168,7 @@ func (v *View) read(ctx context.Context, asked *coordinator.ReadRequest, number 
 	if err := v.checkRead(asked); err != nil {
 		return nil, err
 	}
-	if how != pinned && !v.Private(t) && (asked.Spec.Key == nil || !t.Transactional()) {
+	if !how.pins() && !v.Private(t) && (asked.Spec.Key == nil || !t.Transactional()) {
 		return v.b.fetch(ctx, asked)
 	}
 	r := &coordinator.ReadRequest{Level: asked.Level, Table: t, Spec: asked.Spec, Trace: asked.Trace, Statement: asked.Statement}
@@ -168,6 +180,11 @@ func (v *View) read(ctx context.Context, asked *coordinator.ReadRequest, number 
 	if v.strict() && !r.Level.IsSerial() {
 		r.Level = consistency.Quorum
 	}
+	if v.finds(t) {
+		if err := v.order(ctx, r); err != nil {
+			return nil, err
+		}
+	}
 	page, err := v.stored(ctx, r, how)
 	if err != nil {
 		return nil, err
@@ -177,7 +194,7 @@ func (v *View) read(ctx context.Context, asked *coordinator.ReadRequest, number 
 
 func (v *View) checkRead(r *coordinator.ReadRequest) error {
 	t := r.Table
-	if (t.Base != nil || r.Spec.Nearest != nil) && v.Private(t) {
+	if (t.Base != nil || r.Spec.Nearest != nil) && v.tracks(t) {
 		return unsupported("a materialized view or a vector search of %s.%s cannot be used under SERIALIZABLE or FOR UPDATE, "+
 			"or after the transaction has written the table", t.Keyspace, t.Name)
 	}
@@ -192,9 +209,9 @@ func (v *View) stored(ctx context.Context, r *coordinator.ReadRequest, how need)
 	page, err := v.b.fetch(ctx, r)
 	switch {
 	case err != nil:
-	case r.Spec.Key == nil && how == pinned:
+	case r.Spec.Key == nil && how.pins():
 		err = v.b.noteScan(r.Table, &r.Spec, page)
-	case r.Spec.Key != nil && (how == pinned || r.Table.Transactional()):
+	case r.Spec.Key != nil && (how.pins() || r.Table.Transactional()):
 		err = v.b.noteRead(r.Table, &r.Spec, page, how)
 	}
 	return page, err
@@ -231,7 +248,7 @@ func (v *View) beneath(ctx context.Context, r *coordinator.ReadRequest, m *row.M
 	for _, e := range m.Rows {
 		rows = append(rows, storage.Slice{Start: e.Clustering, End: successor(e.Clustering)})
 	}
-	if m.Header != nil && len(r.Table.Statics) > 0 {
+	if m.Header != nil && len(r.Table.Statics) > 0 || len(rows) > limits.Items {
 		rows = windowOf(&r.Spec, m.Key, nil)
 	}
 	spec := storage.ReadSpec{Storage: m.Storage, Token: m.Token, Key: m.Key, Slices: union(rows), Reverse: r.Spec.Reverse, Now: r.Spec.Now}
@@ -242,20 +259,17 @@ func (v *View) beneath(ctx context.Context, r *coordinator.ReadRequest, m *row.M
 
 // current reads what a write depends on.
 func (v *View) current(ctx context.Context, t *schema.Table, spec storage.ReadSpec) (page []byte, stamp int64, err error) {
-	level := v.s.Level
-	if level != consistency.LocalQuorum { // a stale row would fail each attempt
-		level = consistency.Quorum
-	}
+	level := v.levelOfRows()
 	if spec.RowLimit > 0 && v.b.PendingIn(t) { // the first stored rows may be deleted
 		spec.RowLimit = 0
 	}
 	page, err = whole(spec, func(spec *storage.ReadSpec) ([]byte, error) {
 		r := &coordinator.ReadRequest{Level: level, Table: t, Spec: *spec}
-		page, err := v.stored(ctx, r, pinned)
+		page, err := v.stored(ctx, r, changed)
 		if err != nil {
 			return nil, err
 		}
-		return v.withOwn(ctx, r, page, math.MaxInt64, pinned)
+		return v.withOwn(ctx, r, page, math.MaxInt64, changed)
 	})
 	if err != nil {
 		return nil, 0, err
@@ -345,6 +359,16 @@ func (b *Buffer) send(ctx context.Context, r *coordinator.WriteRequest) error {
 	return <-done
 }
 
+// add buffers the writes that a round would have made.
+func (v *View) add(ctx context.Context, writes []coordinator.Write) error {
+	for i := range writes {
+		if err := v.readDeleted(ctx, &writes[i]); err != nil {
+			return err
+		}
+	}
+	return v.b.add(writes)
+}
+
 // Conditional reads a row, decides, and buffers the write. COMMIT validates the read.
 func (v *View) Conditional(ctx context.Context, r *coordinator.ConditionalRequest) error {
 	return v.write(ctx, len(r.Table.Statics) > 0, func() error {
@@ -356,12 +380,15 @@ func (v *View) Conditional(ctx context.Context, r *coordinator.ConditionalReques
 		if err != nil || m == nil {
 			return err
 		}
-		return v.b.add([]coordinator.Write{{Table: r.Table, Mutation: *m}})
+		return v.add(ctx, []coordinator.Write{{Table: r.Table, Mutation: *m}})
 	}, func() error { return v.cluster.Conditional(ctx, r) })
 }
 
 // Transact is Conditional for several partitions, such as a row and the claims of its unique values.
 func (v *View) Transact(ctx context.Context, r *coordinator.TransactionRequest) error {
+	if v.s.Writes == nil && !v.strict() && !v.b.Pending() { // CQL's read-only transaction, which COMMIT might not validate
+		return v.cluster.Transact(ctx, r)
+	}
 	return v.write(ctx, true, func() error {
 		tx := &coordinator.Transaction{Stamp: v.Timestamp()}
 		tx.Read = func(reads ...coordinator.TransactionRead) (pages [][]byte, err error) {
@@ -382,6 +409,6 @@ func (v *View) Transact(ctx context.Context, r *coordinator.TransactionRequest) 
 		if err != nil {
 			return err
 		}
-		return v.b.add(writes)
+		return v.add(ctx, writes)
 	}, func() error { return v.cluster.Transact(ctx, r) })
 }

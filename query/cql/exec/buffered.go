@@ -25,6 +25,16 @@ type Buffered interface {
 	Expect(rows int)
 	// Direct reports whether the statement's writes take effect at once after all.
 	Direct() bool
+	// Lock makes the transaction conflict with others that lock the same rows. It reports false if it cannot.
+	Lock(ctx context.Context, r *LockRequest) (locked bool, err error)
+}
+
+// LockRequest names rows of one partition that a query has selected FOR UPDATE or FOR SHARE.
+type LockRequest struct {
+	Table  *schema.Table
+	Key    []byte
+	Rows   [][]byte // their clustering keys
+	Shared bool
 }
 
 // Within returns an executor like x that runs on a transaction's buffer, or x itself for nil.

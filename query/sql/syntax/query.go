@@ -34,16 +34,25 @@ func (p *parser) queryAfter(at int, with []*From, recursive bool) *Query {
 		case q.Offset == nil && p.accept("offset"):
 			q.Offset = p.expr()
 			p.oneOf("row", "rows")
-		case p.accept("for", "update"), p.accept("for", "share"), p.accept("for", "no", "key", "update"), p.accept("for", "key", "share"):
-			p.evident, p.locks = true, true
-			if p.accept("of") { // COMMIT validates the rows of all tables
-				list(p, p.tableName)
-			}
-			_ = p.accept("nowait") || p.accept("skip", "locked") // no row is ever locked
+		case p.accept("for", "update"), p.accept("for", "no", "key", "update"):
+			q.Locks = append(q.Locks, p.lock(false))
+		case p.accept("for", "share"), p.accept("for", "key", "share"):
+			q.Locks = append(q.Locks, p.lock(true))
 		default:
 			return q
 		}
 	}
+}
+
+// lock reads the rest of a locking clause.
+func (p *parser) lock(shared bool) Lock {
+	l := Lock{Shared: shared}
+	p.evident, p.locks = true, true
+	if p.accept("of") {
+		l.Of = list(p, p.tableName)
+	}
+	_ = p.accept("nowait") || p.accept("skip", "locked") // no lock makes anybody wait
+	return l
 }
 
 func (p *parser) fetch(q *Query) {

@@ -40,6 +40,13 @@ type Query struct {
 	Order         []Order
 	Limit, Offset *Expr
 	Ties          bool // FETCH … WITH TIES
+	Locks         []Lock
+}
+
+// Lock is FOR UPDATE or FOR SHARE.
+type Lock struct {
+	Shared bool
+	Of     []*From // nil: all tables
 }
 
 // Select is SELECT up to HAVING.

@@ -1,0 +1,57 @@
+package distributed
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// Lock implements sql.Locker.
+func (q *query) Lock(x *operators.Run, l *sql.Lock, rows *operators.Batch) {
+	if q.buffer == nil {
+		return
+	}
+	t := l.Table
+	all := !slices.ContainsFunc(t.Columns, func(c *schema.Column) bool { return c.Kind < schema.Static && c.Mask != nil })
+	if all {
+		requests := lockRequests(l, rows)
+		x.Pace.Wait(func() {
+			for _, r := range requests {
+				locked, err := q.buffer.Lock(x.Ctx, r)
+				operators.Check(err)
+				all = all && locked
+			}
+		})
+	}
+	if !all {
+		q.warnings.add([]string{fmt.Sprintf("not all selected rows of %s.%s could be locked: COMMIT checks that they are "+
+			"unchanged, but does not conflict with another FOR UPDATE of them", t.Keyspace, t.Name)})
+	}
+}
+
+// lockRequests returns one request for each partition of some rows.
+func lockRequests(l *sql.Lock, rows *operators.Batch) (requests []*exec.LockRequest) {
+	var columns []*operators.Vector
+	for _, e := range l.Key {
+		columns = append(columns, rows.Cols[e.Index])
+	}
+	t, byKey := l.Table, map[string]*exec.LockRequest{}
+	for i := range rows.N {
+		if slices.ContainsFunc(columns, func(v *operators.Vector) bool { return v.Null[i] }) {
+			continue // an outer join has found no row, or the partition has only static values
+		}
+		values := valuesAt(columns, i)
+		key := operators.Must(t.AppendPartitionKey(nil, values[:len(t.PartitionKey)]))
+		r := byKey[string(key)]
+		if r == nil {
+			r = &exec.LockRequest{Table: t, Key: key, Shared: l.Shared}
+			byKey[string(key)], requests = r, append(requests, r)
+		}
+		r.Rows = append(r.Rows, operators.Must(t.AppendClustering([]byte{}, values[len(t.PartitionKey):])))
+	}
+	return requests
+}

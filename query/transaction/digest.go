@@ -1,0 +1,172 @@
+package transaction
+
+import (
+	"bytes"
+	"hash/maphash"
+	"slices"
+
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// digest stands for the state of some rows. It has one hash for each aspect. That of several rows is the sum of theirs.
+type digest [aspects]uint64
+
+// aspect is a way in which rows can change. A read that depends on an aspect also depends on those before it.
+type aspect uint8
+
+const (
+	// values are the live cells, without their timestamps.
+	values aspect = iota
+	// versions are the timestamps of the live cells and of recent tombstones. Any write changes them.
+	versions
+	// updateLocks change when a transaction commits that has selected a row FOR UPDATE.
+	updateLocks
+	// shareLocks do so for FOR SHARE.
+	shareLocks
+	aspects
+)
+
+func (d *digest) add(other digest) {
+	for i := range d {
+		d[i] += other[i]
+	}
+}
+
+// agrees reports whether two digests are equal up to and including an aspect.
+func (d digest) agrees(other digest, upTo aspect) bool {
+	return slices.Equal(d[:upTo+1], other[:upTo+1])
+}
+
+// recentSeconds is how long before a transaction began a tombstone may have been written, and still count. It is far
+// more than clocks may differ. Replicas may purge older tombstones at any time, which is no change.
+const recentSeconds = 60
+
+// contents is the digests of a page.
+type contents struct {
+	statics   digest
+	deletions uint64 // the recent tombstones of partitions and ranges
+	rows      []rowDigest
+	live      int // of rows
+	stop      *row.Position
+}
+
+type rowDigest struct {
+	clustering []byte
+	digest     digest
+}
+
+// contentsOf reads a page as it is at a second. It skips the header of a partition that an earlier page has begun.
+func (b *Buffer) contentsOf(page []byte, begun *row.Position, now int64) (c contents, err error) {
+	h := hasher{seed: b.seed, now: now, recent: (b.began - recentSeconds) * 1e6}
+	var r row.PageReader
+	for r.Reset(page); ; {
+		event, err := r.Next()
+		switch {
+		case err != nil:
+			return c, err
+		case event == row.PageEnd:
+			c.stop = r.Stop().Clone()
+			return c, nil
+		case event == row.PageRow:
+			d := h.row(r.Key, r.Clustering, r.Row)
+			if d != (digest{}) {
+				c.rows = append(c.rows, rowDigest{r.Clustering, d})
+			}
+			if d[values] != 0 {
+				c.live++
+			}
+		case begun == nil || begun.Clustering == nil || !bytes.Equal(begun.Key, r.Key):
+			c.statics.add(h.row(r.Key, nil, r.Header.Static))
+			latest := r.Header.Deletion
+			for _, deleted := range r.Header.Ranges {
+				latest = max(latest, deleted.Timestamp)
+			}
+			c.deletions += h.tombstone(maphash.Bytes(b.seed, r.Key), row.Marker, latest)
+		}
+	}
+}
+
+// hasher makes the digests of one page.
+type hasher struct {
+	seed   maphash.Seed
+	now    int64 // seconds: cells that have expired by then are tombstones
+	recent int64 // the oldest timestamp of a tombstone that counts
+}
+
+// row returns a row's digest. Its values are 0 if the row has no live cell.
+func (h *hasher) row(key, clustering []byte, v row.View) (d digest) {
+	if len(v) == 0 {
+		return d
+	}
+	var live maphash.Hash
+	live.SetSeed(h.seed)
+	add := func(part []byte) {
+		maphash.WriteComparable(&live, len(part))
+		_, _ = live.Write(part) // it never fails
+	}
+	add(key)
+	add(clustering)
+	name, cells := live.Sum64(), v.Index()
+	d[versions] = h.tombstone(name, row.Marker, cells.Deletion())
+	for i := range cells.Len() {
+		switch c := cells.At(i); {
+		case c.LiveAt(h.now):
+			maphash.WriteComparable(&live, [2]int64{int64(c.Column), c.Expiry})
+			add(c.Path)
+			add(c.Value)
+			d[versions] += h.version(name, c.Column, c.Timestamp)
+		case c.Column == schema.UpdateLockColumn:
+			d[updateLocks] = h.tombstone(name, c.Column, c.Timestamp)
+		case c.Column == schema.ShareLockColumn:
+			d[shareLocks] = h.tombstone(name, c.Column, c.Timestamp)
+		default:
+			d[versions] += h.tombstone(name, c.Column, c.Timestamp)
+		}
+	}
+	if v.LiveAt(h.now) {
+		d[values] = live.Sum64() | 1
+	}
+	return d
+}
+
+func (h *hasher) version(name uint64, column row.ColumnID, timestamp int64) uint64 {
+	return maphash.Comparable(h.seed, [3]uint64{name, uint64(column), uint64(timestamp)})
+}
+
+func (h *hasher) tombstone(name uint64, column row.ColumnID, timestamp int64) uint64 {
+	if timestamp < h.recent {
+		return 0
+	}
+	return h.version(name, column, timestamp)
+}
+
+// ofScan is the digest of a scan's page. It includes versions, because a scan is not repeated at one moment: one half
+// of a write and the other half of the write that undoes it would look like no change.
+// An index returns dead rows only when replicas differ, so they do not count there.
+func (c *contents) ofScan(byIndex bool) uint64 {
+	sum := c.statics
+	for _, r := range c.rows {
+		if !byIndex || r.digest[values] != 0 {
+			sum.add(r.digest)
+		}
+	}
+	if !byIndex {
+		sum[versions] += c.deletions
+	}
+	return sum[values] + sum[versions]
+}
+
+// ofWindow is the digest of a window. REQUIRES: the page is of one partition, in ascending order.
+func (c *contents) ofWindow(w window) digest {
+	sum := c.statics
+	for _, s := range w {
+		i, _ := slices.BinarySearchFunc(c.rows, s.Start, func(r rowDigest, key []byte) int {
+			return bytes.Compare(r.clustering, key)
+		})
+		for ; i < len(c.rows) && (s.End == nil || bytes.Compare(c.rows[i].clustering, s.End) < 0); i++ {
+			sum.add(c.rows[i].digest)
+		}
+	}
+	return sum
+}

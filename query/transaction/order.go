@@ -1,0 +1,153 @@
+package transaction
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
+)
+
+// A write to a transactional table is ordered by its round. But a statement first has to find its rows, and no round
+// orders a row that it misses. This file makes such a statement see every write that was acknowledged before it.
+
+// finder chooses how a statement reads the tables that it writes, if its own consistency level may miss a write.
+type finder struct {
+	reads   atomic.Int64
+	ordered atomic.Bool // it has read past its own consistency level
+
+	turn    chan struct{} // a lock that lets the simulation's clock advance
+	awaited bool          // the open writes of the tables, which scans require. Guarded by turn
+}
+
+// mayMiss reports whether a statement's reads of a transactional table that it writes may miss an acknowledged write:
+// because that was acknowledged in another datacenter, or because they query less than a quorum.
+func mayMiss(catalog *schema.Catalog, s *Statement) bool {
+	return slices.ContainsFunc(s.Writes, func(t *schema.Table) bool {
+		k, exists := catalog.Keyspace(t.Keyspace)
+		if !exists || !t.Transactional() || s.Level == consistency.All || s.Level == consistency.EachQuorum {
+			return false
+		}
+		datacenters := 0
+		for _, factor := range k.Replication.Datacenters {
+			datacenters += min(factor, 1)
+		}
+		quorum := s.Level == consistency.Quorum || s.Level == consistency.LocalQuorum || s.Level.IsSerial()
+		return datacenters > 1 || !quorum
+	})
+}
+
+// finds reports whether the statement's reads of a table have to be ordered.
+func (v *View) finds(t *schema.Table) bool {
+	written := func(w *schema.Table) bool { return w.Storage == t.Storage }
+	return v.finder != nil && t.Transactional() && slices.ContainsFunc(v.s.Writes, written)
+}
+
+// order sets the consistency level of a read for which finds is true.
+//
+// A statement that is the whole transaction reads its first row as it would anyway. It mostly finds the row, whose
+// round then orders it without another trip to other datacenters. Otherwise COMMIT validates the read.
+func (v *View) order(ctx context.Context, r *coordinator.ReadRequest) error {
+	f := v.finder
+	first := f.reads.Add(1) == 1
+	switch {
+	case r.Spec.Key == nil:
+		r.Level = consistency.Quorum
+		f.ordered.Store(true)
+		return v.awaitOpenWrites(ctx)
+	case first && v.s.Alone && !v.b.retried && !v.Direct() && !v.strict() && isOneRow(r):
+		v.b.setUnordered(true)
+	default:
+		r.Level = consistency.Serial
+		f.ordered.Store(true)
+	}
+	return nil
+}
+
+func isOneRow(r *coordinator.ReadRequest) bool {
+	_, point := window(r.Spec.Slices).point()
+	return point || len(r.Table.Clustering) == 0
+}
+
+// awaitOpenWrites waits once for each statement.
+func (v *View) awaitOpenWrites(ctx context.Context) error {
+	f := v.finder
+	f.turn <- struct{}{}
+	defer func() { <-f.turn }()
+	if f.awaited {
+		return nil
+	}
+	var tables []row.StorageID
+	for _, t := range v.s.Writes {
+		tables = append(tables, t.Storage)
+	}
+	err := v.AwaitOpenWrites(ctx, tables)
+	f.awaited = err == nil
+	return err
+}
+
+// mayGoDirect reports whether the round of the one row that a statement writes orders all that the statement has read.
+func (v *View) mayGoDirect() bool {
+	return v.finder == nil || v.finder.reads.Load() <= 1 || !v.b.isUnordered()
+}
+
+// levelOfRows returns the consistency level at which writes read the rows that they depend on.
+func (v *View) levelOfRows() consistency.Level {
+	if v.finder != nil {
+		v.b.setUnordered(true) // the write may decide to do nothing, or fail, because of a row that it has missed
+		if v.b.retried || v.finder.ordered.Load() {
+			return consistency.Quorum
+		}
+	}
+	if v.s.Level == consistency.LocalQuorum {
+		return consistency.LocalQuorum
+	}
+	return consistency.Quorum // a stale row would fail each attempt
+}
+
+func (b *Buffer) setUnordered(unordered bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.unordered = unordered
+}
+
+func (b *Buffer) isUnordered() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.unordered
+}
+
+// readDeleted pins the rows that a write deletes without naming them. The deletion gets the timestamp of COMMIT, and
+// would otherwise remove the rows that others insert until then.
+func (v *View) readDeleted(ctx context.Context, w *coordinator.Write) error {
+	m := &w.Mutation
+	if m.Header == nil || v.s.Alone || !w.Table.Transactional() {
+		return nil
+	}
+	header, err := row.DecodeHeader(m.Header)
+	if err != nil || header.Deletion == row.NoDeletion && len(header.Ranges) == 0 {
+		return err
+	}
+	r := &coordinator.ReadRequest{Level: v.levelOfRows(), Table: w.Table}
+	r.Spec = storage.ReadSpec{Storage: m.Storage, Token: m.Token, Key: m.Key, Now: v.Seconds()}
+	if header.Deletion == row.NoDeletion {
+		for _, deleted := range header.Ranges {
+			r.Spec.Slices = append(r.Spec.Slices, storage.Slice{Start: deleted.Start, End: deleted.End})
+		}
+	}
+	for {
+		page, err := v.stored(ctx, r, deleted)
+		if err != nil {
+			return err
+		}
+		_, stop, err := row.PageMutations(m.Storage, page)
+		if err != nil || stop == nil || stop.Done {
+			return err
+		}
+		r.Spec.After = stop
+	}
+}
