@@ -56,7 +56,7 @@ type Buffer struct {
 	retried bool // an earlier attempt has had a conflict
 
 	// gate is held shared by each write, and exclusively by spill and by writes that look beyond their row.
-	gate        sync.RWMutex
+	gate        gate
 	failedSpill error // guarded by gate. It is final, because its outcome may be unknown
 
 	mu         sync.Mutex
@@ -121,7 +121,7 @@ func stampOf(number int64) int64 { return 2 * number }
 // New returns an empty transaction, which the caller must close.
 func New(x *exec.Executor, memory *budget.Pool) *Buffer {
 	return &Buffer{
-		x: x, memory: memory.Open(), began: x.Cluster().Seconds(), seed: maphash.MakeSeed(),
+		x: x, memory: memory.Open(), began: x.Cluster().Seconds(), seed: maphash.MakeSeed(), gate: newGate(),
 		tables: map[row.StorageID]*table{}, fresh: map[row.StorageID]bool{},
 	}
 }
