@@ -34,13 +34,15 @@ const (
 	groupUpkeep   = "upkeep"
 	groupSeries   = "series"
 	groupChanges  = "changes"
+	groupClients  = "clients"
+	groupRestarts = "restarts"
 )
 
 // swarmGroups are what a seed draws its groups from.
 var swarmGroups = []string{
 	groupRequests, groupSchema, groupTypes, groupTopology, groupTopology, groupTopology, groupFaults, groupFaults,
 	groupPurge, groupPurge, groupBackup, groupBackup, groupImport, groupUpkeep, groupSeries, groupSeries,
-	groupChanges, groupChanges,
+	groupChanges, groupChanges, groupClients, groupClients, groupClients, groupClients, groupRestarts, groupRestarts,
 }
 
 // Arguments that several actions have. Equal arguments are pinned together.
@@ -60,7 +62,14 @@ const (
 	// argSeries are used by the step that finds no series tables, and creates them.
 	argSeries     = argKeyspace + argNode + " clock=timestamp|timestamp|bigint|timeuuid order=ASC|DESC purges=yes|no"
 	argDatacenter = " dc=east|west"
+	argSecond     = " second=no|yes" // keep an earlier fault
+	// argClients say how long clients pause between requests: up to 100 ms, for one step or three, or for seconds.
+	argClients = argNode + " pause=short|step|steps|long"
+	argEvents  = " events=keyless|keyed|plain_keyless|plain_keyed" // a table; a plain one is not transactional
 )
+
+// meetClients are the actions that are drawn more often while new clients work.
+const meetClients = " down down outage power-loss restart join decommission"
 
 // clusterAction is the first step of every script. With hints=none and repair=never, what a replica has missed stays
 // missing, so neither can hide a lost copy.
@@ -139,15 +148,33 @@ var productActions = []*productAction{
 	{"miss-writes", groupTopology, 3, argTable + argNode + " how=deaf|isolate|crash level=quorum|any",
 		"replication replication decommission decommission destroy join weight", (*productRun).missWrites},
 
-	{"down", groupFaults, 5, argNode + " how=crash|stop|isolate|isolate-unnoticed|deaf|clock",
-		"fill delete lwt insert-select", (*productRun).down},
+	{"down", groupFaults, 5, argNode + argSecond + " how=crash|stop|isolate|isolate-unnoticed|deaf|clock",
+		"fill delete lwt insert-select down down lossy", (*productRun).down},
 	{"cached-quorum", groupFaults, 3, argRow + " what=fill|row|range|partition|column|static count=no|yes", "cached-quorum", (*productRun).cachedQuorum},
-	{"lossy", groupFaults, 1, "", "fill", (*productRun).lossy},
+	{"lossy", groupFaults, 1, argSecond, "fill down", (*productRun).lossy},
 	{"heal", groupFaults, 2, "", "", (*productRun).healStep},
 	{"power-loss", groupFaults, 1, "", "", (*productRun).powerLoss},
 	{"scan-crash-scan", groupFaults, 2, argTable + argNode + " keep=100|100|60|0|all write=after-seal|before-seal|none", "",
 		(*productRun).scanCrashScan},
 	{"readdress", groupFaults, 1, "", "", (*productRun).readdress},
+
+	{"outage", groupRestarts, 3, argTable + argNode + " how=crash|stop order=0|1|2 seconds=4|0 disk=own|old behind=no|yes",
+		"", (*productRun).outage},
+	{"boot-with-clock", groupRestarts, 3, argNode + " hours=8|-8 alone=yes|no restart=yes|no", "", (*productRun).bootWithClock},
+	{"logins", groupRestarts, 1, argNode + " all=no|yes", "", (*productRun).logins},
+
+	{"transfers", groupClients, 2, argClients + " how=string|block|serializable|for-update scan=yes|no", meetClients,
+		(*productRun).transfers},
+	{"lock-row", groupClients, 2, argClients + " room=0|1 clients=1|2|3", "lock-row lock-row" + meetClients, (*productRun).lockRow},
+	{"shop", groupClients, 2, argClients + " what=partition|row", meetClients, (*productRun).shop},
+	{"claim", groupClients, 1, argClients + " clients=1|3", "outage outage" + meetClients, (*productRun).claimKey},
+	{"load", groupClients, 4, argClients + argEvents + " how=copy|update|insert|transaction flaw=none|null|null|duplicate " +
+		"size=small|small|small|small|small|large", "alter-rows alter-rows alter-rows down", (*productRun).loadRows},
+	{"alter-rows", groupClients, 1, argNode + argEvents + " what=not-null|not-null|primary-key|primary-key|unique|default|transactional",
+		"load load" + meetClients, (*productRun).alterRows},
+	{"migrate", groupClients, 3, argClients + " plain=no|yes how=archive|rebuild|move-column|reload|replace " +
+		"end=commit|commit|commit|rollback|error|disconnect early=0|0|1", meetClients, (*productRun).migrate},
+	{"check-app", groupClients, 1, argNode, "", (*productRun).checkAppStep},
 
 	{"purge", groupPurge, 5, argTable, "insert fill restore import old-disk", (*productRun).purgeStep},
 	{"copy-disk", groupPurge, 1, argNode, "purge", (*productRun).copyDisk},
@@ -195,6 +222,14 @@ var productActions = []*productAction{
 var comesAfter = map[string]string{
 	"restore": "backup", "two-backups": "backup", "old-disk": "copy-disk", "ring-apply": "join",
 	"change-log-off": "change-log", "consume": "change-log", "remember": "change-log", "undo": "change-log",
+}
+
+// countedNames returns the names in productResult.Counts.
+func countedNames() (names []string) {
+	for _, a := range productActions {
+		names = append(names, a.name)
+	}
+	return append(names, clientRequests...)
 }
 
 func actionNamed(name string) *productAction {

@@ -45,7 +45,7 @@ func (r *productRun) backup(s productStep) stepOutcome {
 	r.deliverHints()
 	args, verdict := []string{"--keep", s.text("keep")}, model.Accept
 	if r.seenDown() {
-		args = append(args, "--without", ip(r.fault.node))
+		args = append(args, "--without", ip(r.fault.active[0].node))
 	} else {
 		r.heal()
 	}

@@ -138,14 +138,14 @@ func (c *productCampaign) add(results []*productResult) {
 
 func (c *productCampaign) printCounts() {
 	fmt.Println("\n| action | ran | refused | skipped |\n|---|---|---|---|")
-	for _, a := range productActions {
+	for _, name := range countedNames() {
 		sum := map[stepOutcome]int{}
 		for _, r := range c.results {
-			for outcome, count := range r.Counts[a.name] {
+			for outcome, count := range r.Counts[name] {
 				sum[outcome] += count
 			}
 		}
-		fmt.Printf("| %s | %d | %d | %d |\n", a.name, sum[stepRan], sum[stepRefused], sum[stepSkipped])
+		fmt.Printf("| %s | %d | %d | %d |\n", name, sum[stepRan], sum[stepRefused], sum[stepSkipped])
 	}
 	if len(c.results) == 0 {
 		return

@@ -22,6 +22,7 @@ func (r *productRun) checkStep(s productStep) stepOutcome {
 // finalCheck reads through every node before anything is repaired, because a repair would hide a lost copy. Then a
 // repair has to make the replicas equal, without changing what a query returns.
 func (r *productRun) finalCheck() {
+	r.checkApp(r.usable()[0])
 	r.deliverHints()
 	r.settle()
 	for _, i := range r.usable() {
@@ -69,7 +70,7 @@ func (r *productRun) checkAll(via int) {
 func (r *productRun) checkKeyspaces(via int) {
 	got, want := r.replications(via), map[string]model.Replication{}
 	maps.DeleteFunc(got, func(name string, _ model.Replication) bool {
-		return strings.HasPrefix(name, "system") || strings.HasPrefix(name, "nodedb_")
+		return strings.HasPrefix(name, "system") || strings.HasPrefix(name, "nodedb_") || name == appSchema
 	})
 	for name, k := range r.db {
 		want[name] = k.Replication

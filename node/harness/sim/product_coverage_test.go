@@ -30,7 +30,6 @@ var excused = map[string]string{
 	"SQL.Analyze": "it returns timings, and the model has none",
 	"SQL.Markers": "bind parameters do not reach storage; query/sql tests them",
 	"SQL.Into":    "see SQL.Key",
-	"SQL.Copy":    "only the PostgreSQL port has it; it writes as an INSERT of several rows does, which is drawn",
 	"SQL.Key":     "CREATE TABLE ... AS runs as CREATE TABLE and INSERT ... SELECT, which are drawn",
 
 	"GET /livez":                         "it reads no data",
@@ -48,8 +47,8 @@ var excused = map[string]string{
 	"GET /v1/doctor":                     "it examines the real machine",
 	"GET /v1/hot":                        "it reads no data; TestHotReportsRelief has it",
 	"POST /v1/queries/{id}/cancel":       "it needs a second client while a query runs",
-	"POST /v1/token":                     "the clusters have no authentication; node/harness/e2e tests logins",
-	"POST /v1/access-key":                "the clusters have no authentication; package node tests access keys",
+	"POST /v1/token":                     "only the PostgreSQL port is used with logins; node/harness/e2e tests tokens",
+	"POST /v1/access-key":                "only the PostgreSQL port is used with logins; package node tests access keys",
 	"GET /v1/recovery":                   "see POST /v1/recovery/run",
 	"POST /v1/recovery/run":              "it gives up acknowledged writes by design, so the model could require nothing",
 	"GET /v1/replica/{keyspace}/{table}": "the final check compares replicas with repair?verify=true instead",
@@ -103,8 +102,8 @@ func TestWholeProductCoverage(t *testing.T) {
 		}
 		delete(missing, name)
 	}
-	for _, a := range productActions {
-		missing["the action "+a.name] = true
+	for _, name := range countedNames() {
+		missing["the action "+name] = true
 	}
 	for _, group := range slices.Compact(append([]string{groupAlways, groupWrites}, swarmGroups...)) {
 		result := runScript(t, tourOf(t, group))

@@ -12,11 +12,10 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
-// productFault is what is wrong with the cluster. There is one fault at a time. It lasts until a step heals it, or
-// until a request can't succeed without that.
+// productFault is what is wrong with the cluster. There are up to two faults at a time. They last until a step heals
+// them, or until a request can't succeed without that.
 type productFault struct {
-	how  string // "": none
-	node int    // 0: the fault affects all
+	active []activeFault
 
 	hinted bool // a write at ANY may exist only as a hint
 	leapt  bool // all clocks were a year ahead, so the nodes' own timestamps are
@@ -26,25 +25,49 @@ type productFault struct {
 	diskDB model.Database // what the database held when the copy was made
 }
 
-func (r *productRun) healthy() bool { return r.fault.how == "" }
+// activeFault is one fault. node is 0 if it affects all nodes.
+type activeFault struct {
+	how  string
+	node int
+}
 
-// heal ends the fault. It repairs nothing.
+func (r *productRun) healthy() bool { return len(r.fault.active) == 0 }
+
+// hasFault reports whether a fault of one of these kinds is active.
+func (r *productRun) hasFault(kinds ...string) bool {
+	return slices.ContainsFunc(r.fault.active, func(f activeFault) bool { return slices.Contains(kinds, f.how) })
+}
+
+func (r *productRun) faulty(node int) bool {
+	return slices.ContainsFunc(r.fault.active, func(f activeFault) bool { return f.node == node })
+}
+
+// heal ends all faults. It repairs nothing.
 func (r *productRun) heal() {
 	if r.healthy() {
 		return
 	}
-	how, i := r.fault.how, r.fault.node
-	r.fault.how, r.fault.node = "", 0
+	if off := r.endFaults(); len(off) > 0 {
+		r.start(off...)
+	}
+	r.awaitContact()
+}
+
+// endFaults heals the network and the clocks, and returns the nodes that faults have turned off.
+func (r *productRun) endFaults() (off []int) {
 	r.w.history.say("healing")
 	r.w.net.HealAll()
 	r.w.net.SetFaults(quietNetwork)
-	switch how {
-	case "crash", "stop":
-		r.start(i)
-	case "clock":
-		r.nodes.all[i].skew.Store(0)
+	for _, f := range r.fault.active {
+		switch f.how {
+		case "crash", "stop":
+			off = append(off, f.node)
+		case "clock":
+			r.nodes.all[f.node].skew.Store(0)
+		}
 	}
-	r.awaitContact()
+	r.fault.active = nil
+	return off
 }
 
 func (r *productRun) healStep(productStep) stepOutcome {
@@ -61,7 +84,7 @@ func (r *productRun) needMetadata() {
 		return
 	}
 	voters := len(r.metadata(r.usable()[0]).Voters)
-	if voters < 3 || r.moves.running || r.fault.how == "lossy" || r.fault.how == "clock" {
+	if voters < 3 || r.moves.running || len(r.fault.active) > 1 || r.hasFault("lossy", "clock") {
 		r.heal()
 	}
 }
@@ -87,13 +110,21 @@ func (r *productRun) awaitNoHints() {
 	})
 }
 
+// makeRoom heals the faults, unless the step adds a second one. A wrong clock stays alone, because only a majority of
+// right clocks can overrule it.
+func (r *productRun) makeRoom(s productStep) {
+	if s.args["second"] != "yes" || len(r.fault.active) > 1 || len(r.usable()) < 2 || r.hasFault("clock") || s.args["how"] == "clock" {
+		r.heal()
+	}
+}
+
 func (r *productRun) down(s productStep) stepOutcome {
-	r.heal()
+	r.makeRoom(s)
 	if r.moves.wish != 0 {
 		r.withdrawWish()
 	}
 	// A node that is down while others have it in join_without is lost by the operator's own word.
-	i := chooseNode(s, "node", slices.DeleteFunc(r.joined(), r.givenUp))
+	i := chooseNode(s, "node", slices.DeleteFunc(r.usable(), r.givenUp))
 	how := s.text("how")
 	if i == 0 || len(r.joined()) < 2 || how == "clock" && (len(r.ring) < 3 || r.moves.running) {
 		return stepSkipped
@@ -101,7 +132,7 @@ func (r *productRun) down(s productStep) stepOutcome {
 	if how == "crash" {
 		r.crashInShuffle(i)
 	}
-	r.fault.how, r.fault.node = how, i
+	r.fault.active = append(r.fault.active, activeFault{how, i})
 	switch how {
 	case "stop":
 		r.stop(i)
@@ -116,20 +147,21 @@ func (r *productRun) down(s productStep) stepOutcome {
 	case "clock":
 		r.nodes.all[i].skew.Store(int64(time.Hour))
 	}
-	if r.seenDown() {
+	if slices.Contains(noticedFaults, how) {
 		r.sleep(noticed)
 	}
 	return stepRan
 }
 
-// seenDown reports whether the other nodes know that the faulty one is down.
-func (r *productRun) seenDown() bool {
-	return slices.Contains([]string{"crash", "stop", "isolate"}, r.fault.how)
-}
+// noticedFaults are those whose step waits until the other nodes see the faulty one as down.
+var noticedFaults = []string{"crash", "stop", "isolate"}
 
-func (r *productRun) lossy(productStep) stepOutcome {
-	r.heal()
-	r.fault.how = "lossy"
+// seenDown reports whether the only fault is a node that the others know to be down.
+func (r *productRun) seenDown() bool { return len(r.fault.active) == 1 && r.hasFault(noticedFaults...) }
+
+func (r *productRun) lossy(s productStep) stepOutcome {
+	r.makeRoom(s)
+	r.fault.active = append(r.fault.active, activeFault{how: "lossy"})
 	r.w.net.SetFaults(simnet.Faults{Drop: 0.04, MinDelay: quietNetwork.MinDelay, MaxDelay: 20 * time.Millisecond})
 	return stepRan
 }
@@ -225,6 +257,7 @@ func (r *productRun) oldDisk(productStep) stepOutcome {
 		return stepSkipped
 	}
 	r.dropSeries()
+	r.dropApp()
 	r.repairAll()
 	n := r.nodes.all[i]
 	r.stop(i)
@@ -248,6 +281,7 @@ func (r *productRun) oldDisk(productStep) stepOutcome {
 
 // loseOnlyCopies tells the model that a node's disk is lost. That may lose data only where there is no second replica.
 func (r *productRun) loseOnlyCopies(i int) {
+	r.loseAppDisk()
 	if x := r.liveSeries(); x != nil && r.ring.Replicas(x.keyspace.Replication) == 1 {
 		r.dropSeries()
 	}

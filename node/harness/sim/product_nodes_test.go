@@ -34,15 +34,16 @@ type productNode struct {
 	*machine
 	client *client
 
-	dc, rack        string
-	tokens          int
-	join, without   []int
-	replace         int
-	portShift       int // of storage_port and gossip_port
-	manual          bool
-	acceptsOutdated bool
-	autoSnapshot    bool
-	purgeOff        bool
+	dc, rack          string
+	tokens            int
+	join, without     []int
+	replace           int
+	portShift         int // of storage_port and gossip_port
+	manual            bool
+	acceptsOutdated   bool
+	autoSnapshot      bool
+	purgeOff          bool
+	logins, hadLogins bool
 }
 
 func addresses(nodes []int) (list []string) {
@@ -63,7 +64,7 @@ func (r *productRun) configure(m *machine, c *config.Config) {
 	c.AcceptOutdatedData, c.AutoSnapshot = n.acceptsOutdated, n.autoSnapshot
 	c.DynamoDBPort = dynamoDBPort
 	c.PurgeInterval = config.Duration(2 * time.Second)
-	c.S3Port = s3Port
+	c.S3Port, c.PostgresPort = s3Port, postgresPort
 	c.AntiEntropyTarget, c.AntiEntropyGrace = config.Duration(never), config.Duration(never)
 	if m.i == sourceNode {
 		c.ClusterName = "source"
@@ -79,6 +80,9 @@ func (r *productRun) configure(m *machine, c *config.Config) {
 	}
 	if n.manual {
 		c.Rebalance = "manual"
+	}
+	if c.AllowInsecure = n.hadLogins; n.logins {
+		c.Authenticator, c.Authorizer = "PasswordAuthenticator", "CassandraAuthorizer"
 	}
 	if n.purgeOff {
 		c.Purge = "off"
@@ -189,7 +193,7 @@ func (r *productRun) joined() []int {
 
 // usable returns the nodes that a client can work with. It is never empty.
 func (r *productRun) usable() []int {
-	return slices.DeleteFunc(r.joined(), func(i int) bool { return i == r.fault.node })
+	return slices.DeleteFunc(r.joined(), r.faulty)
 }
 
 // coordinator returns the node that a step sends its requests to.
@@ -215,7 +219,7 @@ func memberOf(st *metalog.State, i int) *metalog.Member {
 
 // awaitContact waits until all members that no fault affects see each other, and have the same metadata.
 func (r *productRun) awaitContact() {
-	nodes := slices.DeleteFunc(r.members(), func(i int) bool { return i == r.fault.node })
+	nodes := slices.DeleteFunc(r.members(), r.faulty)
 	r.await("no contact", startBound, func() string {
 		for _, i := range nodes {
 			st, first := r.metadata(i), r.metadata(nodes[0])
@@ -224,7 +228,7 @@ func (r *productRun) awaitContact() {
 			}
 			for _, other := range append(slices.Clone(nodes), r.stillLeaving()...) {
 				m := memberOf(st, other)
-				if m != nil && other != r.fault.node && !r.nodes.all[i].alive().members.Alive(m.ID) {
+				if m != nil && !r.faulty(other) && !r.nodes.all[i].alive().members.Alive(m.ID) {
 					return fmt.Sprintf("node %d sees node %d down", i, other)
 				}
 			}

@@ -56,7 +56,7 @@ func (r *productRun) rolledCutoff(t *model.Table) int64 {
 
 // expireRolled shortens keep until the old windows have expired. A node may be down if a quorum is left.
 func (r *productRun) expireRolled(t *model.Table) {
-	if r.fault.how == "deaf" || r.fault.how == "isolate-unnoticed" || !r.tolerates(t) {
+	if r.hasFault("deaf", "isolate-unnoticed") || !r.tolerates(t) {
 		r.heal()
 	}
 	due := time.Now().Add(-2 * time.Minute).Truncate(time.Minute).UnixMilli() // a window is closed for a minute first

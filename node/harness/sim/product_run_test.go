@@ -16,7 +16,8 @@ import (
 	"github.com/nodedb/nodedb/node/harness/sim/model"
 )
 
-// productRun executes one script: whole nodes in a synctest bubble, one sequential client, and the model.
+// productRun executes one script: whole nodes in a synctest bubble, a sequential client with the model,
+// and the concurrent clients of productApp.
 type productRun struct {
 	*testing.T
 	w      *world
@@ -34,6 +35,7 @@ type productRun struct {
 	backups  productBackups
 	imported productImport
 	series   *productSeries // see liveSeries
+	app      *productApp    // see needApp
 	logs     map[*model.Table]*productLog
 	lostLogs map[*model.Table]bool // see renewLogs
 
@@ -52,6 +54,13 @@ type productResult struct {
 	AgreedBlocks, DifferingBlocks int64 // of the columnar cache, in the steps cached-quorum
 
 	statements, requests map[string]bool // that the nodes accepted, and that were sent over HTTP
+}
+
+func (p *productResult) count(name string, outcome stepOutcome) {
+	if p.Counts[name] == nil {
+		p.Counts[name] = map[stepOutcome]int{}
+	}
+	p.Counts[name][outcome]++
 }
 
 // productFailure ends a run, as a panic's value.
@@ -82,6 +91,9 @@ func runScript(t *testing.T, script productScript) *productResult {
 		r.execute(script)
 		for _, m := range r.w.machines {
 			m.close() // or a node that failed to start would start again
+		}
+		if r.app != nil { // after a failure, clients may still be working
+			r.app.awaitClients()
 		}
 		r.w.end()
 		if r.result.Failure == "" && r.w.failed() {
@@ -145,10 +157,8 @@ func (r *productRun) execute(script productScript) {
 		r.w.history.say("STEP %s", step)
 		outcome := step.action.run(r, step)
 		r.w.history.say("STEP %s: %s", step, outcome)
-		if r.result.Counts[step.action.name] == nil {
-			r.result.Counts[step.action.name] = map[stepOutcome]int{}
-		}
-		r.result.Counts[step.action.name][outcome]++
+		r.result.count(step.action.name, outcome)
+		r.wakeClients()
 		r.sleep(time.Millisecond)
 	}
 	r.w.history.say("STEP the final check")

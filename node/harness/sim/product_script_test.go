@@ -220,6 +220,9 @@ func (g *scriptGenerator) add(a *productAction) {
 	if g.last["node"] = ""; a.group == groupTopology || a.group == groupFaults {
 		g.last["node"] = step.args["node"]
 	}
+	if events := step.args["events"]; events != "" {
+		g.last["events"] = events
+	}
 	if table := step.args["table"]; table != "" {
 		g.last["table"] = table
 		g.last["keyspace"], _, _ = strings.Cut(strings.Replace(table, sourceKeyspace, "k1", 1), ".")

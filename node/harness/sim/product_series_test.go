@@ -252,7 +252,7 @@ func (r *productRun) cutoffOf(x *productSeries, t *model.Table) int64 {
 // seriesExpire shortens keep until the old windows have expired, also while a node is down, and lengthens it again.
 func (r *productRun) seriesExpire(s productStep) stepOutcome {
 	return r.onSeries(s, func(x *productSeries, _ int) {
-		if r.fault.how == "deaf" || r.fault.how == "isolate-unnoticed" {
+		if r.hasFault("deaf", "isolate-unnoticed") {
 			r.heal() // the first member may be one that is not known to be down
 		}
 		x.keep = time.Minute

@@ -32,7 +32,7 @@ func (r *productRun) crashInShuffle(victim int) {
 		return i == victim || !shuffles(i) || r.nodes.all[i].dc != r.nodes.all[victim].dc
 	})
 	tables := slices.DeleteFunc(r.db.Tables(), func(t *model.Table) bool { return t.Kind != model.Plain })
-	if len(askers) == 0 || len(tables) == 0 || r.moves.running || r.fault.hinted {
+	if len(askers) == 0 || len(tables) == 0 || r.moves.running || r.fault.hinted || !r.healthy() {
 		r.nodes.all[victim].crash(disk.Cut{})
 		return
 	}

@@ -37,7 +37,7 @@ func (r *productRun) begin(s productStep) {
 	if s.args["rush"] != "yes" || r.moves.wishSeen || s.action.name == "join" && s.is("cancel") {
 		r.finishMoves()
 	}
-	if r.needMetadata(); r.fault.how == "isolate-unnoticed" {
+	if r.needMetadata(); r.hasFault("isolate-unnoticed") {
 		r.heal()
 	}
 	r.noteLevels()
@@ -143,6 +143,9 @@ func (r *productRun) verdictWithout(nodes ...int) model.Verdict {
 	}
 	for _, replication := range r.moves.internal {
 		verdict = max(verdict, min(rest.Holds(replication), model.Either))
+	}
+	if r.app != nil {
+		verdict = max(verdict, min(rest.Holds(r.app.replication), model.Either))
 	}
 	for _, k := range r.db {
 		if len(k.Tables) > 0 && rest.Owners(model.Anywhere) == 0 {
