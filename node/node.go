@@ -173,10 +173,10 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 	if err := n.checkSecurity(recorded); err != nil {
 		return nil, err
 	}
-	mark, err := n.witness.Check(restarted)
-	if err != nil {
+	if err := n.witness.Check(); err != nil {
 		return nil, err
 	}
+	n.goBackground(func() { n.witness.Run(life, n.stopOutdated) })
 	if err := n.startGossip(ctx); err != nil {
 		return nil, err
 	}
@@ -194,7 +194,6 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 	if why := n.outdated.Load(); why != nil {
 		return nil, *why
 	}
-	n.goBackground(func() { n.witness.Run(life, mark, n.stopOutdated) })
 	n.goBackground(func() { n.purger.Load().Run(life) })
 	n.exportTraces(life)
 	if err := n.serveDoors(ctx, life); err != nil {

@@ -75,15 +75,19 @@ func (c *cluster) handleTrace(in *rpc.Inbound) {
 	in.Reply(nil, nil)
 }
 
-// gatedTransport sends no verb that is newer than the cluster version. All of a node's calls pass through it.
+// gatedTransport sends no verb that is newer than the cluster version, and exchanges requests only with nodes that have no
+// objection to this node's data directory. All of a node's calls and handlers pass through it.
 type gatedTransport struct {
 	Transport
 	clusterVersion func() byte
+	witness        *peers.Witness
 }
+
+func (t gatedTransport) Handle(v rpc.Verb, h rpc.Handler) { t.Transport.Handle(v, t.witness.Guard(h)) }
 
 func (t gatedTransport) Send(c *rpc.Call) {
 	if rpc.Gate(c, t.clusterVersion) {
-		t.Transport.Send(c)
+		t.witness.Send(c)
 	}
 }
 

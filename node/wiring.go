@@ -76,7 +76,15 @@ func (n *Node) openTransport() error {
 		self: id, name: n.Config.ClusterName, release: cassandraRelease, clock: n.clock, store: n.engine,
 		book: book,
 	}
-	n.transport = gatedTransport{transport, n.cluster.protocolVersion}
+	n.transport = transport // for Close, if the directory is refused
+	n.witness, err = peers.OpenWitness(peers.WitnessOptions{
+		Self: id, Config: n.Config, Store: n.engine, Clock: n.clock, Cluster: n.cluster, Logger: n.logger,
+		Transport: transport, Go: n.cluster.waits.Go,
+	})
+	if err != nil {
+		return err
+	}
+	n.transport = gatedTransport{transport, n.cluster.protocolVersion, n.witness}
 	n.cluster.transport = n.transport
 	n.cluster.settings.Store(n.Config)
 	n.cluster.traces = trace.New(vnodes.ParseAddress(book.Own().Peer), n.Host.Wall, n.cluster.shareTrace)
@@ -180,9 +188,6 @@ func (n *Node) openCluster() (err error) {
 // transport serves.
 func (n *Node) serveTransport() error {
 	c := n.cluster
-	n.witness = &peers.Witness{
-		Config: n.Config, Store: n.engine, Clock: n.clock, Log: n.log, Peers: n.peers, Logger: n.logger, Go: c.waits.Go,
-	}
 	if err := n.backups.open(n.engine); err != nil {
 		n.logger.Warn("cannot read the time of the last backup; the backup age ignores it", "why", err)
 	}

@@ -1,146 +1,342 @@
 package peers
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"math"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/clock"
-	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
-// An old copy of a data directory has the node's name, and lacks writes and votes that it acknowledged. So a node writes a rising mark when it starts and every minute, and
-// then tells the members that follow it by id. A directory that lacks a mark which they were told of is such a copy.
-//
-//	VerbWitness  | version u8 = 1 | found u64 | first u64 | newest u64 |      (big-endian)
-//	answer       | a mark that the directory lacks u64; or nothing |
 const (
+	// witnesses is how many members are told of each mark after the first. They take turns.
 	witnesses      = 3
 	markEvery      = time.Minute
 	witnessTimeout = time.Second
-)
-
-// Keys in the system key space: the mark of this directory, and, followed by a host id, the mark of another node's.
-const (
-	keyMark    = "node/mark"
-	keyMarksOf = "node/marks/"
+	// maxHeld bounds the requests that wait for one node's answer.
+	maxHeld = 4096
 )
 
 // ErrOldCopy reports that other nodes have seen this node with newer data.
 var ErrOldCopy = errors.New("the data directory is an old copy")
 
-// Witness detects that this node runs on an old copy of its data directory, and keeps the marks of other nodes.
-type Witness struct {
-	Config *config.Config
-	Store  *storage.Engine
-	Clock  *clock.HLC
-	Log    *metalog.Log
-	Peers  *Client
-	Logger *slog.Logger
+// WitnessOptions are the options of OpenWitness.
+type WitnessOptions struct {
+	Self    vnodes.HostID
+	Config  *config.Config
+	Store   *storage.Engine
+	Clock   *clock.HLC
+	Cluster Cluster
+	Logger  *slog.Logger
+	// Transport is the node's transport without the witness in front of it.
+	Transport interface {
+		Send(c *rpc.Call)
+		Retry(to rpc.Peer)
+	}
 	// Go runs a function on a goroutine that the node waits for before it closes the store.
 	Go func(func())
 }
 
-// marks are times, µs.
-type marks struct {
-	Version       uint8
-	Found         uint64 // in the directory, at the start
-	First, Newest uint64 // that this process wrote
-}
+// Witness detects that this node runs on an old copy of its data directory, and keeps the marks of other nodes.
+//
+// An old copy has the node's host id, but lacks writes, Paxos promises and metadata votes that the node acknowledged. So
+// a node writes a rising mark when it starts and every minute, and tells other nodes. A directory that lacks a mark which
+// another node has is an old copy.
+//
+// Invariant: this process sends no request to a node, and serves none for it, until that node has shown the mark it has
+// (Send, Guard). So an old copy forms no quorum with a node that can recognize it, whichever starts first.
+//
+// Rejected: waiting for a majority of the members. A node whose peers are lost, or a datacenter that is cut off, could not
+// restart.
+type Witness struct {
+	WitnessOptions
+	met      atomic.Pointer[map[vnodes.HostID]bool] // nodes that had no objection; replaced under mu
+	objected chan struct{}                          // closed when mu.objection is set
 
-func (w *Witness) mark(key string) (uint64, error) {
-	raw, err := w.Store.GetSystem(key)
-	if len(raw) != 8 {
-		return 0, err
+	mu struct {
+		sync.Mutex
+		lineage   lineage // as stored
+		marked    bool    // this process has written a mark
+		objection error
+		held      map[vnodes.HostID][]func(error) // by the node whose answer they wait for
 	}
-	return binary.BigEndian.Uint64(raw), nil
 }
 
-func (w *Witness) putMark(key string, mark uint64) error {
-	return w.Store.PutSystem(storage.Pair{Key: key, Value: binary.BigEndian.AppendUint64(nil, mark)})
-}
-
-// Check refuses an old copy of the data directory. It runs before gossip announces this node.
-func (w *Witness) Check(restarted bool) (found uint64, err error) {
-	if found, err = w.mark(keyMark); err != nil || !restarted {
-		return found, err
+// OpenWitness reads the directory's marks. It refuses a directory that was found to be an old copy before.
+func OpenWitness(o WitnessOptions) (w *Witness, err error) {
+	w = &Witness{WitnessOptions: o, objected: make(chan struct{})}
+	w.met.Store(&map[vnodes.HostID]bool{o.Self: true})
+	w.mu.held = map[vnodes.HostID][]func(error){}
+	if w.mu.lineage, err = readLineage(o.Store); err != nil {
+		return nil, err
 	}
-	err = w.tellWitnesses(marks{Found: found, First: math.MaxUint64})
-	if err != nil && w.Config.AcceptOutdatedData {
-		w.Logger.Warn("continuing with outdated data, because accept_outdated_data is set", "why", err)
-		return found, nil
+	why, err := o.Store.GetSystem(keyOldCopy)
+	if err == nil && len(why) > 0 && !o.Config.AcceptOutdatedData {
+		err = oldCopyError(why)
 	}
-	return found, err
+	return w, err
 }
 
-// Run keeps marking the data directory. A witness that was down at startup may still find that the directory is an old
+// oldCopyError is ErrOldCopy with the text of an earlier process.
+type oldCopyError string
+
+func (e oldCopyError) Error() string { return string(e) }
+func (oldCopyError) Unwrap() error   { return ErrOldCopy }
+
+// Check asks all members, and refuses an old copy of the data directory. It runs before gossip announces this node.
+func (w *Witness) Check() error {
+	w.meetAll(w.others())
+	return w.recordObjection()
+}
+
+// Run keeps marking the data directory. A member that was down at startup may still find that the directory is an old
 // copy; then Run calls outdated and returns.
-func (w *Witness) Run(ctx context.Context, found uint64, outdated func(error)) {
-	m := marks{Found: found, Newest: found}
-	for ok := true; ok; ok = clock.Sleep(ctx, markEvery) == nil {
-		m.Newest = max(m.Newest+1, uint64(w.Clock.Time()))
-		if m.First == 0 && !w.Config.AcceptOutdatedData {
-			m.First = m.Newest
+func (w *Witness) Run(ctx context.Context, outdated func(error)) {
+	for turn := 0; ; turn += witnesses {
+		first, err := w.mark()
+		if others := w.others(); err == nil { // storage reports its own failures
+			if !first && len(others) > witnesses {
+				others = slices.Concat(others, others)[turn%len(others):][:witnesses]
+			}
+			w.meetAll(others)
 		}
-		if w.putMark(keyMark, m.Newest) != nil {
-			continue // storage tells of its own failures
+		select {
+		case <-ctx.Done():
+			return
+		case <-w.objected:
+			outdated(w.recordObjection())
+			return
+		case <-time.After(markEvery):
 		}
-		if err := w.tellWitnesses(m); err != nil {
-			outdated(errors.Join(err, w.putMark(keyMark, found))) // or the next start would pass
+	}
+}
+
+// mark stores the next mark. first says that it is the first of this process.
+func (w *Witness) mark() (first bool, err error) {
+	w.mu.Lock()
+	first = !w.mu.marked
+	next := w.mu.lineage.advanced(uint64(w.Clock.Time()), first)
+	w.mu.Unlock()
+	var forgiven []storage.Pair
+	if w.Config.AcceptOutdatedData {
+		next.gaps, forgiven = nil, []storage.Pair{{Key: keyOldCopy}}
+	}
+	if err := w.Store.PutSystem(append(next.pairs(), forgiven...)...); err != nil {
+		return first, err
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.mu.lineage, w.mu.marked = next, true
+	return first, nil
+}
+
+// recordObjection returns the objection, if there is one. It also stores it, because the node that objected may be down
+// at the next start.
+func (w *Witness) recordObjection() error {
+	w.mu.Lock()
+	objection := w.mu.objection
+	w.mu.Unlock()
+	if objection == nil {
+		return nil
+	}
+	return errors.Join(objection, w.Store.PutSystem(storage.Pair{Key: keyOldCopy, Value: []byte(objection.Error())}))
+}
+
+// others returns the other members, beginning with the one that follows this node.
+func (w *Witness) others() []*vnodes.Node {
+	members := w.Cluster.View().Ring.Nodes()
+	self := slices.IndexFunc(members, func(m *vnodes.Node) bool { return m.ID == w.Self })
+	return slices.Concat(members[self+1:], members[:max(self, 0)])
+}
+
+func (w *Witness) meetAll(members []*vnodes.Node) {
+	var asked sync.WaitGroup
+	for _, m := range members {
+		asked.Add(1)
+		w.meet(w.Cluster.Peer(m), func(error) { asked.Done() })
+	}
+	asked.Wait()
+}
+
+// needsTrust reports whether a verb depends on the data directory of its sender or receiver. The others find nodes, fetch
+// decided metadata and report status.
+func needsTrust(v rpc.Verb) bool {
+	return !v.Unclustered() && v != rpc.VerbStatus && v != rpc.VerbWitness
+}
+
+// Send starts a call once its receiver has no objection to this data directory.
+func (w *Witness) Send(c *rpc.Call) {
+	if (*w.met.Load())[c.To.ID] || !needsTrust(c.Verb) {
+		w.Transport.Send(c)
+		return
+	}
+	held, deadline := *c, time.Now().Add(c.Timeout)
+	held.Body = bytes.Clone(c.Body)
+	w.meet(held.To, func(err error) {
+		if held.Timeout = time.Until(deadline); err == nil && held.Timeout <= 0 {
+			err = rpc.ErrTimeout
+		}
+		if err != nil {
+			held.Done(nil, notSent{err})
 			return
 		}
+		w.Transport.Send(&held)
+	})
+}
+
+// notSent is the error of a call that was held, and never sent.
+type notSent struct{ error }
+
+func (e notSent) Unwrap() []error { return []error{e.error, rpc.ErrNotSent} }
+
+// Guard returns a handler that runs h once the request's sender has no objection to this data directory.
+func (w *Witness) Guard(h rpc.Handler) rpc.Handler {
+	return func(in *rpc.Inbound) {
+		if (*w.met.Load())[in.From.ID] || in.Verb.Unclustered() {
+			h(in)
+			return
+		}
+		w.Transport.Retry(in.From) // it is up, whatever the last attempt to reach it showed
+		if !needsTrust(in.Verb) {
+			w.meet(in.From, func(error) {})
+			h(in)
+			return
+		}
+		w.meet(in.From, func(err error) {
+			if err != nil {
+				in.Reply(nil, &rpc.RemoteError{Code: rpc.CodeNotReady,
+					Message: "the node cannot confirm that its data directory is current: " + err.Error()})
+				return
+			}
+			h(in)
+		})
 	}
 }
 
-// tellWitnesses gives ErrOldCopy, or nothing: who is silent, or of a release without marks, objects to nothing.
-func (w *Witness) tellWitnesses(m marks) (objection error) {
-	m.Version = 1
-	body, _ := binary.Append(nil, binary.BigEndian, m) // of fixed size
-	members := w.Log.State().Members
-	self := slices.IndexFunc(members, func(m metalog.Member) bool { return m.ID == w.Peers.Self })
-	answers := make(chan error, min(witnesses, len(members)-1))
-	for i := range cap(answers) {
-		to := &members[(self+1+i)%len(members)].Node
-		w.Peers.Transport.Send(&rpc.Call{To: w.Peers.Cluster.Peer(to), Verb: rpc.VerbWitness, Body: body, Timeout: witnessTimeout, Done: func(body []byte, err error) {
-			if err != nil || len(body) != 8 {
-				answers <- nil
-				return
-			}
-			at := time.UnixMicro(int64(binary.BigEndian.Uint64(body))).UTC()
-			answers <- OutdatedAdvice(fmt.Errorf("%w, from before %s, when %s was in contact with this node",
-				ErrOldCopy, at.Format(time.RFC3339), to.Address), members[self].Address)
-		}})
+// witnessRequest is the body of VerbWitness. If the receiver has a mark of the sender between After and Before, it
+// answers with that mark. Otherwise it stores Newest, unless that is 0.
+//
+//	VerbWitness  | version u8 = 1 | after u64 | before u64 | newest u64 |      (big-endian)
+//	answer       | mark u64; or nothing |
+type witnessRequest struct {
+	Version       uint8
+	After, Before uint64
+	Newest        uint64
+}
+
+func (w *Witness) call(to rpc.Peer, r witnessRequest, done func([]byte, error)) {
+	r.Version = 1
+	body, _ := binary.Append(nil, binary.BigEndian, r) // of fixed size
+	w.Transport.Send(&rpc.Call{To: to, Verb: rpc.VerbWitness, Body: body, Timeout: witnessTimeout, Done: done})
+}
+
+// meet asks a node for the mark that it has of this one, unless that question is under way. It calls then with nil if
+// the node has no objection.
+func (w *Witness) meet(peer rpc.Peer, then func(error)) {
+	w.mu.Lock()
+	held, refusal := w.mu.held[peer.ID], w.mu.objection
+	if refusal == nil && len(held) >= maxHeld {
+		refusal = rpc.ErrOverloaded
 	}
-	for range cap(answers) {
-		if err := <-answers; err != nil {
-			objection = err
+	if refusal == nil {
+		w.mu.held[peer.ID] = append(held, then)
+	}
+	w.mu.Unlock()
+	switch {
+	case refusal != nil:
+		then(refusal)
+	case len(held) == 0:
+		w.call(peer, witnessRequest{Before: math.MaxUint64}, func(body []byte, err error) { w.answered(peer, body, err) })
+	}
+}
+
+// answered takes a node's answer, tells it the newest mark, and releases the requests that waited.
+func (w *Witness) answered(peer rpc.Peer, body []byte, err error) {
+	if e, ok := errors.AsType[*rpc.RemoteError](err); ok && (e.Code == rpc.CodeNoHandler || e.Code == rpc.CodeInternal) {
+		err = nil // its release keeps no marks, or it cannot read them
+	}
+	w.mu.Lock()
+	if err == nil {
+		err = w.weigh(peer, body)
+	}
+	held, marked, newest := w.mu.held[peer.ID], w.mu.marked, w.mu.lineage.newest
+	delete(w.mu.held, peer.ID)
+	w.mu.Unlock()
+	if err == nil && marked {
+		w.call(peer, witnessRequest{Newest: newest}, func([]byte, error) {}) // if it is lost, a later turn repeats it
+	}
+	for _, then := range held {
+		then(err)
+	}
+}
+
+// weigh compares the mark in a node's answer with this directory's. It returns that node's objection, or an earlier
+// one. REQUIRES: mu.
+func (w *Witness) weigh(peer rpc.Peer, answer []byte) error {
+	if w.mu.objection != nil {
+		return w.mu.objection
+	}
+	met := *w.met.Load()
+	if len(answer) == 8 && w.mu.lineage.lacks(binary.BigEndian.Uint64(answer)) {
+		why := w.describe(peer, binary.BigEndian.Uint64(answer))
+		if !w.Config.AcceptOutdatedData {
+			w.mu.objection = why
+			w.met.Store(&map[vnodes.HostID]bool{})
+			close(w.objected)
+			return why
+		}
+		if !met[peer.ID] {
+			w.Logger.Warn("continuing with outdated data, because accept_outdated_data is set", "why", why)
 		}
 	}
-	return objection
+	if !met[peer.ID] {
+		more := maps.Clone(met)
+		more[peer.ID] = true
+		w.met.Store(&more)
+	}
+	return nil
+}
+
+func (w *Witness) describe(peer rpc.Peer, mark uint64) error {
+	ring := w.Cluster.View().Ring
+	name := func(id vnodes.HostID, otherwise string) string {
+		if m, ok := ring.Node(id); ok {
+			return m.Address
+		}
+		return otherwise
+	}
+	at := time.UnixMicro(int64(mark)).UTC().Format(time.RFC3339)
+	why := fmt.Errorf("%w, from before %s, when %s was in contact with this node", ErrOldCopy, at, name(peer.ID, peer.Addr))
+	return OutdatedAdvice(why, name(w.Self, w.Self.String()))
 }
 
 // Handle answers VerbWitness.
 func (w *Witness) Handle(in *rpc.Inbound) {
-	var m marks
-	if _, err := binary.Decode(in.Body, binary.BigEndian, &m); err != nil || m.Version != 1 {
+	var r witnessRequest
+	if _, err := binary.Decode(in.Body, binary.BigEndian, &r); err != nil || r.Version != 1 {
 		in.Reply(nil, &rpc.RemoteError{Code: rpc.CodeInvalid, Message: "invalid witness request: expected version 1"})
 		return
 	}
 	w.Go(func() {
 		key := keyMarksOf + in.From.ID.String()
-		switch kept, err := w.mark(key); {
-		case m.Found < kept && kept < m.First:
+		switch kept, err := readMark(w.Store, key); {
+		case r.After < kept && kept < r.Before:
 			in.Reply(binary.BigEndian.AppendUint64(nil, kept), nil)
-		case err == nil && m.Newest != 0:
-			in.Reply(nil, w.putMark(key, m.Newest))
+		case err == nil && r.Newest != 0 && r.Newest != kept:
+			in.Reply(nil, w.Store.PutSystem(markPair(key, r.Newest)))
 		default:
 			in.Reply(nil, err)
 		}

@@ -1,0 +1,88 @@
+package peers
+
+import (
+	"encoding/binary"
+	"fmt"
+	"slices"
+
+	"github.com/nodedb/nodedb/vnodes/storage"
+)
+
+// Keys in the system key space.
+const (
+	keyMark    = "node/mark"      // the newest mark of this directory, u64
+	keyGaps    = "node/mark_gaps" // see lineage
+	keyOldCopy = "node/old_copy"  // why this directory was refused, as text
+	keyMarksOf = "node/marks/"    // followed by a host id: the newest mark of that node, u64
+)
+
+const (
+	gapsVersion = 1
+	// maxGaps is how many starts a directory remembers.
+	maxGaps = 256
+)
+
+// lineage tells which marks were written to a data directory. Marks are times in microseconds, and only rise. Each start
+// skips the marks between the one that it found and its own first one. A skipped mark that another node has seen was
+// written to another copy of the directory, however often this copy has been started since.
+//
+//	node/mark_gaps | version u8 = 1 | (after u64, before u64) … |      (big-endian)
+type lineage struct {
+	newest uint64
+	gaps   []gap // oldest first
+}
+
+// gap is the marks between two marks, without these two.
+type gap struct{ After, Before uint64 }
+
+// lacks reports whether a mark was never written to the directory.
+func (l lineage) lacks(mark uint64) bool {
+	return mark > l.newest || slices.ContainsFunc(l.gaps, func(g gap) bool { return g.After < mark && mark < g.Before })
+}
+
+// advanced returns the lineage with a new mark. first says that the process has written none yet.
+func (l lineage) advanced(now uint64, first bool) lineage {
+	next := lineage{newest: max(l.newest+1, now), gaps: l.gaps}
+	if first {
+		kept := l.gaps[max(0, len(l.gaps)+1-maxGaps):]
+		next.gaps = append(slices.Clone(kept), gap{l.newest, next.newest})
+	}
+	return next
+}
+
+// pairs returns the entries that store the lineage.
+func (l lineage) pairs() []storage.Pair {
+	gaps := []byte{gapsVersion}
+	for _, g := range l.gaps {
+		gaps = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(gaps, g.After), g.Before)
+	}
+	return []storage.Pair{markPair(keyMark, l.newest), {Key: keyGaps, Value: gaps}}
+}
+
+func readLineage(store *storage.Engine) (l lineage, err error) {
+	if l.newest, err = readMark(store, keyMark); err != nil {
+		return l, err
+	}
+	raw, err := store.GetSystem(keyGaps)
+	if err != nil || len(raw) == 0 {
+		return l, err
+	}
+	l.gaps = make([]gap, (len(raw)-1)/binary.Size(gap{}))
+	if n, err := binary.Decode(raw[1:], binary.BigEndian, l.gaps); err != nil || n != len(raw)-1 || raw[0] != gapsVersion {
+		return l, fmt.Errorf("%s has version %d and %d bytes: %w", keyGaps, raw[0], len(raw), storage.ErrCorrupt)
+	}
+	return l, nil
+}
+
+// readMark returns 0 if there is no mark.
+func readMark(store *storage.Engine, key string) (uint64, error) {
+	raw, err := store.GetSystem(key)
+	if len(raw) != 8 {
+		return 0, err
+	}
+	return binary.BigEndian.Uint64(raw), nil
+}
+
+func markPair(key string, mark uint64) storage.Pair {
+	return storage.Pair{Key: key, Value: binary.BigEndian.AppendUint64(nil, mark)}
+}
