@@ -66,6 +66,7 @@ type HLC struct {
 	doubt    atomic.Pointer[doubt]
 	distrust atomic.Pointer[error]
 	heard    atomic.Int64 // mono() of the last judgement that had an answer, ns
+	proven   atomic.Bool  // see Proven
 
 	comparing sync.Mutex // one comparison at a time
 

@@ -78,6 +78,7 @@ func (c *HLC) Accept(ahead time.Duration) bool {
 	if !ok || !within((now-ahead).Microseconds(), c.maxSkew) {
 		return false
 	}
+	c.proven.Store(false)
 	was, steady := (c.base.Load()+int64(c.mono()))/1000, c.Steady()
 	c.base.Add(int64(now))
 	c.doubt.Store(nil)

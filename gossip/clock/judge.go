@@ -18,6 +18,16 @@ const silence = time.Minute
 type Reading struct {
 	peer        string
 	wall, stamp int64 // µs, when mono() here was 0
+
+	Datacenter Datacenter
+	Unproven   bool // see HLC.Proven
+}
+
+// Datacenter is where another node is.
+type Datacenter struct {
+	Name    string
+	Members int
+	Local   bool // this node is one of them
 }
 
 // Read notes the wall clock and the Stamp (µs) another node told, as of age ago (half of the round trip).
@@ -43,7 +53,8 @@ type Verdict struct {
 // from those that live.
 //
 //	doubt   the wall clock's jump is followed if it and the wall clocks that show the same time are a majority of all
-//	trust   refused once what this node stamps is further than MaxSkew from that of a majority of the others, until as many answers are near as far. Without
+//	trust   the cluster is divided once what this node stamps is further than MaxSkew from that of a majority of the others, or of another datacenter.
+//	        Then one side is refused (see outweighs), until as many answers are near as far. Without
 //	        answers the old verdict stands, for a minute: who could not be asked for so long goes by its own clock, unless that is in doubt
 //	lift    where all clocks were set back, timestamps stand until time has caught up. A node that comes then, or gave none before, goes to where a
 //	        majority's stand, if its wall clock shows what those of a majority do. Who stands already follows a single one (see foremost)
@@ -67,14 +78,14 @@ func (c *HLC) Judge(others int, answers []Reading) Verdict {
 	if v.Adopted < 0 || v.Lifted > 0 {
 		c.storeStand()
 	}
-	far, near := 0, 0
+	var near, far []Reading
 	now := max(c.last.Load(), c.Time()) - c.mono().Microseconds()
 	for _, r := range answers {
 		ahead := now - r.stamp
 		if !within(ahead, c.maxSkew) {
-			far++
+			far = append(far, r)
 		} else {
-			near++
+			near = append(near, r)
 		}
 		if !within(ahead, v.Worst.Abs()) {
 			v.Worst, v.Peer = time.Duration(ahead)*time.Microsecond, r.peer
@@ -83,15 +94,29 @@ func (c *HLC) Judge(others int, answers []Reading) Verdict {
 	if len(answers) > 0 {
 		c.heard.Store(int64(c.mono()))
 	}
-	switch {
-	case 2*far > others:
-		c.Distrust(fmt.Errorf("%w: its timestamps are %s from those of %s (%d of %d nodes differ by more than %v)",
-			ErrDistrust, span(v.Worst.Microseconds()), v.Peer, far, others, c.maxSkew))
-	case near > 0 && near >= far || others == 0, c.doubt.Load() == nil && c.mono()-time.Duration(c.heard.Load()) > silence:
-		c.Distrust(nil)
-	}
+	c.decide(others, near, far, &v)
 	v.Doubt, v.Trust = c.Doubt(), c.Trusted()
 	return v
+}
+
+// decide sets the trust by the answers whose timestamps are near this node's, and those that are far.
+func (c *HLC) decide(others int, near, far []Reading, v *Verdict) {
+	ours, theirs := c.sideOf(near, true), c.sideOf(far, false)
+	divided := 2*len(far) > others || ours.datacenters > 0 && theirs.datacenters > 0
+	outweighed := !ours.outweighs(theirs, others+1, v.Worst > 0)
+	unheard := c.doubt.Load() == nil && c.mono()-time.Duration(c.heard.Load()) > silence
+
+	switch {
+	case divided && outweighed:
+		c.proven.Store(false)
+		c.Distrust(fmt.Errorf("%w: its timestamps are %s from those of %s (%d of %d nodes differ by more than %v)",
+			ErrDistrust, span(v.Worst.Microseconds()), v.Peer, len(far), others, c.maxSkew))
+	case divided, len(near) > 0 && len(near) >= len(far), others == 0, unheard:
+		c.Distrust(nil)
+	}
+	if standing := c.Stamp() <= c.floor.Load(); len(far) == 0 && 2*ours.nodes > others+1 && !standing {
+		c.proven.Store(true)
+	}
 }
 
 // WallSkew returns the greatest difference to another node's wall clock, and that node. It is positive if this clock is

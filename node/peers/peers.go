@@ -52,6 +52,9 @@ type Report struct {
 	Size    float64          `msgpack:"size"`            // of the machine
 	Disk    *Disk            `msgpack:"disk,omitempty"`  // nil: not known
 
+	// UnprovenClock is the opposite of clock.HLC.Proven, so that the clock of a release without it counts as proven.
+	UnprovenClock bool `msgpack:"unproven,omitempty"`
+
 	Parts *LoadParts `msgpack:"parts,omitempty"` // nil: the release reports only Load
 
 	Tablespaces []string `msgpack:"tablespaces,omitempty"` // their names, without the data directory

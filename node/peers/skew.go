@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/clock"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 const (
@@ -121,6 +122,7 @@ func (w *ClockWatcher) sayClock(v *clock.Verdict, asked ...any) {
 // readClocks asks all other members, whatever gossip says of them, and gives what came in time.
 func (w *ClockWatcher) readClocks(ctx context.Context) (others int, answers []clock.Reading) {
 	members := w.client.Cluster.View().Ring.Nodes()
+	datacenters := datacentersOf(members, w.client.Self)
 	read := make(chan *clock.Reading, len(members)) // as many as may be asked: nobody waits to answer
 	for _, m := range members {
 		if m.ID == w.client.Self {
@@ -134,6 +136,7 @@ func (w *ClockWatcher) readClocks(ctx context.Context) (others int, answers []cl
 				return
 			}
 			reading := w.clock.Read(m.Address, r.Wall, r.Stamp, time.Since(sent)/2)
+			reading.Datacenter, reading.Unproven = datacenters[m.DC], r.UnprovenClock
 			read <- &reading
 		})
 	}
@@ -148,6 +151,15 @@ func (w *ClockWatcher) readClocks(ctx context.Context) (others int, answers []cl
 		}
 	}
 	return others, answers
+}
+
+func datacentersOf(members []*vnodes.Node, self vnodes.HostID) map[string]clock.Datacenter {
+	all := map[string]clock.Datacenter{}
+	for _, m := range members {
+		dc := all[m.DC]
+		all[m.DC] = clock.Datacenter{Name: m.DC, Members: dc.Members + 1, Local: dc.Local || m.ID == self}
+	}
+	return all
 }
 
 // Check compares the clock before the first request. If the clock is far off, a node that is entering the ring gets an
