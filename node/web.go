@@ -23,6 +23,10 @@ import (
 // nodes that are down, the node is ready all the same.
 var errRefilling = errors.New("memory tables are being refilled from the other replicas")
 
+// errClock is what /readyz says while the node refuses writes because of its clock. The route needs no login, so the
+// details are only in the log.
+var errClock = errors.New("this node's clock differs too much from the other nodes' clocks; synchronize it with NTP")
+
 // openSpool returns the source of temporary files for uploads, and removes those that an earlier process has left. They
 // are in the data directory, and are encrypted if it is.
 func openSpool(fs disk.FS, data string, room func() error) (formats.Spool, error) {
@@ -55,6 +59,8 @@ func (n *Node) newWeb(engine *query.Engine, authenticate security.Authenticator,
 			switch {
 			case !n.ready.Load():
 				return admin.ErrStarting
+			case n.clock.Trusted() != nil:
+				return errClock
 			case n.Refilling() && !n.topology.RefillBlocked():
 				return errRefilling
 			}

@@ -184,7 +184,7 @@ func invalid(err error) error {
 // Put keeps an entry; m's bytes have to stay until done. A coordinator whose clock is far ahead is refused: written again, its batch would win over what
 // others write until then.
 func (l *Log) Put(m *coordinator.BatchMessage, done func(error)) {
-	if err := l.Clock.Update(m.Clock); err != nil {
+	if err := l.Clock.Admit(m.Clock); err != nil {
 		done(&rpc.RemoteError{Code: rpc.CodeClock, Message: err.Error()})
 		return
 	}

@@ -268,7 +268,7 @@ func keepGrown(buf *[]byte, page []byte) {
 // admit makes sure that what the request depends on is applied here, and takes the sender's clock into account.
 func (r *Replica) admit(from rpc.Peer, until time.Time, f *coordinator.Fence, next func(error)) {
 	if f.Clock != 0 {
-		if err := r.Clock.Update(f.Clock); err != nil {
+		if err := r.Clock.Admit(f.Clock); err != nil {
 			next(&rpc.RemoteError{Code: rpc.CodeClock, Message: err.Error()})
 			return
 		}

@@ -77,6 +77,8 @@ type HLC struct {
 	seconds atomic.Int64 // newest answer of Seconds
 	slewed  atomic.Pointer[slew]
 
+	consensus atomic.Pointer[int64] // the others' time when mono() was 0, µs; nil while this clock is trusted
+
 	mu struct {
 		sync.Mutex
 		running chan struct{} // closed when the extension under way ends; nil when there is none
@@ -117,9 +119,9 @@ func New(o Options) (*HLC, error) {
 	}
 	c := &HLC{wall: o.Wall, mono: o.Mono, persist: o.Persist, suspect: o.Suspect, maxSkew: o.MaxSkew, ceiling: o.Ceiling}
 	c.base.Store(c.wall().UnixNano() - int64(c.mono()))
-	c.first = max(o.Ceiling, c.Time()-1)
+	c.first = max(o.Ceiling, c.ownTime()-1)
 	if fault.Planted("clock/restarts-below-ceiling") {
-		c.first = c.Time() - 1
+		c.first = c.ownTime() - 1
 	}
 	c.last.Store(c.first)
 	c.standAt(c.first)
@@ -135,7 +137,7 @@ func (c *HLC) Now() int64 {
 		if c.distrust.Load() != nil {
 			return last
 		}
-		next := max(last+1, min(c.Time(), limit))
+		next := max(last+1, min(c.ownTime(), limit))
 		if next >= c.extend.Load() && c.raise(next) {
 			// Time may be past the new ceiling again (a store that took longer than the lead): lag behind it,
 			// don't wait for ever.
@@ -175,7 +177,7 @@ func atLeast(v *atomic.Int64, to int64) int64 {
 
 // Stamp is about what this clock stamps now, µs, as other nodes ask for it: Time, or where timestamps stand until that has caught up.
 func (c *HLC) Stamp() int64 {
-	if now := c.Time(); now >= c.floor.Load() {
+	if now := c.ownTime(); now >= c.floor.Load() {
 		return now
 	}
 	return atLeast(&c.floor, c.last.Load()) // each timestamp is a microsecond further
@@ -183,13 +185,13 @@ func (c *HLC) Stamp() int64 {
 
 // standAt says that timestamps stand at a moment that time lies far behind: the wall clock was set back since.
 func (c *HLC) standAt(us int64) {
-	if us-c.Time() > c.maxSkew.Microseconds() {
+	if us-c.ownTime() > c.maxSkew.Microseconds() {
 		atLeast(&c.floor, us)
 	}
 }
 
-// Time is what timestamps follow, in microseconds since 1970: the wall clock without its jumps. It may go back by up to MaxSkew.
-func (c *HLC) Time() int64 {
+// ownTime is what timestamps follow, in microseconds since 1970: the wall clock without its jumps. It may go back by up to MaxSkew.
+func (c *HLC) ownTime() int64 {
 	m := c.mono()
 	if int64(m) >= c.next.Load() {
 		c.Check()
@@ -215,7 +217,7 @@ func (c *HLC) Steady() int64 {
 // slow has Steady go on slowly from a moment.
 func (c *HLC) slow(from int64) { c.slewed.Store(&slew{at: c.mono(), from: from}) }
 
-// Seconds is Steady in unix seconds, for TTL; it never goes back.
+// Seconds is Steady in unix seconds, for TTL. It goes back only when this node finds that its own time was wrong.
 func (c *HLC) Seconds() int64 {
 	for {
 		last, now := c.seconds.Load(), c.Steady()/1_000_000
@@ -290,7 +292,7 @@ func (c *HLC) goWithout(next int64) {
 
 // store persists a ceiling ahead of the clock and publishes it.
 func (c *HLC) store() {
-	now, last := c.Time(), c.last.Load()
+	now, last := c.ownTime(), c.last.Load()
 	ahead := lead.Microseconds()
 	if last > now {
 		ahead = shortLead.Microseconds()

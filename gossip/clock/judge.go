@@ -79,7 +79,7 @@ func (c *HLC) Judge(others int, answers []Reading) Verdict {
 		c.storeStand()
 	}
 	var near, far []Reading
-	now := max(c.last.Load(), c.Time()) - c.mono().Microseconds()
+	now := max(c.last.Load(), c.ownTime()) - c.mono().Microseconds()
 	for _, r := range answers {
 		ahead := now - r.stamp
 		if !within(ahead, c.maxSkew) {
@@ -109,9 +109,11 @@ func (c *HLC) decide(others int, near, far []Reading, v *Verdict) {
 	switch {
 	case divided && outweighed:
 		c.proven.Store(false)
+		c.overrule(far)
 		c.Distrust(fmt.Errorf("%w: its timestamps are %s from those of %s (%d of %d nodes differ by more than %v)",
 			ErrDistrust, span(v.Worst.Microseconds()), v.Peer, len(far), others, c.maxSkew))
 	case divided, len(near) > 0 && len(near) >= len(far), others == 0, unheard:
+		c.overrule(nil)
 		c.Distrust(nil)
 	}
 	if standing := c.Stamp() <= c.floor.Load(); len(far) == 0 && 2*ours.nodes > others+1 && !standing {
@@ -134,7 +136,7 @@ func (c *HLC) WallSkew(answers []Reading) (worst time.Duration, peer string) {
 // storeStand makes it durable that timestamps stand ahead of time. Otherwise only nodes that have given a timestamp
 // would know after a restart. They could be a minority, and would then refuse all writes until time has caught up.
 func (c *HLC) storeStand() {
-	if stamp := c.Stamp(); stamp-c.Time() > c.maxSkew.Microseconds() {
+	if stamp := c.Stamp(); stamp-c.ownTime() > c.maxSkew.Microseconds() {
 		c.raise(stamp)
 	}
 }
@@ -156,7 +158,7 @@ func majorityStamp(others int, answers []Reading) int64 {
 // Its wall clock has to show this one's time, and it may be as far ahead of this one as this one is of time; so a clock that doesn't stand follows nobody.
 func (c *HLC) foremost(answers []Reading) int64 {
 	at, stamp := c.mono().Microseconds(), c.Stamp()
-	wall, limit, to := c.Wall()-at, 2*stamp-c.Time()-at, stamp-at
+	wall, limit, to := c.Wall()-at, 2*stamp-c.ownTime()-at, stamp-at
 	for _, r := range answers {
 		if r.stamp <= limit && within(wall-r.wall, c.maxSkew) {
 			to = max(to, r.stamp)
