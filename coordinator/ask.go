@@ -28,6 +28,9 @@ func askAll[T any](p *proposer, verb rpc.Verb, to []*vnodes.Node, body func(*enc
 // ask is askAll that gives the answers to a channel with room for them.
 func ask[T any](p *proposer, answers chan<- roundAnswer[T], verb rpc.Verb, to []*vnodes.Node, body func(*encoder), decode func([]byte) (T, error), own func(done func(T, error)),
 	ended ...func(*vnodes.Node, error)) {
+	if p.c.Clock.Trusted() == nil { // otherwise the round only reads
+		p.c.Clock.Keep()
+	}
 	end := func(n *vnodes.Node, reply T, err error) {
 		for _, f := range ended {
 			f(n, err)

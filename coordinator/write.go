@@ -220,11 +220,25 @@ func (c *Coordinator) planWrite(ctx context.Context, r *WriteRequest, until time
 	if err == nil {
 		err = op.checkEntries()
 	}
+	if err == nil {
+		err = op.keepTimestamps()
+	}
 	if err != nil {
 		op.admitted.Leave()
 		return op, op.unsure(err)
 	}
 	return op, nil
+}
+
+// keepTimestamps makes the clock stay above the timestamps of a write that is about to be sent.
+func (op *writeOp) keepTimestamps() error {
+	c := op.c.Clock
+	c.Keep()
+	withdrawn := func(w Write) bool { return c.IsWithdrawn(w.Mutation.MinTimestamp()) }
+	if op.attempt == 1 && c.HasWithdrawn() && slices.ContainsFunc(op.r.Writes, withdrawn) {
+		return &Overloaded{What: "this node's clock was set back while the statement ran; run it again"}
+	}
+	return nil
 }
 
 // answerClient gives the outcome to who asked.

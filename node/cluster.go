@@ -181,6 +181,9 @@ func (c *cluster) ProposeSchema(ctx context.Context, ch *schema.Change) (*metalo
 		return c.log.Propose(ctx, &metalog.Entry{Kind: metalog.EntryMove, Change: ch.Append(nil)})
 	}
 	ch = c.withLogChange(ctx, ch)
+	if ch.More.Drop != nil {
+		c.clock.Keep()
+	}
 	inPlace := &metalog.Entry{Kind: metalog.EntrySchema, Change: ch.Append(nil)}
 	if ch.Op != schema.AlterKeyspace {
 		return c.log.Propose(ctx, inPlace)
@@ -255,8 +258,8 @@ func disagreement(op schema.Op, slow, down []string) string {
 // Traces are what traced requests did.
 func (c *cluster) Traces() *trace.Recorder { return c.traces }
 
-// Timestamp stamps a write, µs.
-func (c *cluster) Timestamp() int64 { return c.clock.Now() }
+// Timestamp stamps a write, µs. The coordinator keeps the draft when it sends the write.
+func (c *cluster) Timestamp() int64 { return c.clock.Draft() }
 
 // Seconds is now for TTLs.
 func (c *cluster) Seconds() int64 { return c.clock.Seconds() }

@@ -69,8 +69,7 @@ func (c *HLC) ahead() (d time.Duration, ok bool) {
 }
 
 // Accept ends a doubt by following the wall clock, if that is (within MaxSkew) still as far ahead as the caller judged it
-// to be. Timestamps never go back for it, with one exception: a clock that started with a wrong wall clock and gave no
-// timestamp yet starts anew, so that a machine that booted with a wrong clock isn't ahead of the others for hours.
+// to be.
 func (c *HLC) Accept(ahead time.Duration) bool {
 	c.comparing.Lock()
 	defer c.comparing.Unlock()
@@ -82,15 +81,32 @@ func (c *HLC) Accept(ahead time.Duration) bool {
 	was, steady := (c.base.Load()+int64(c.mono()))/1000, c.Steady()
 	c.base.Add(int64(now))
 	c.doubt.Store(nil)
-	if now < 0 && !c.startAnew() {
-		if c.Trusted() != nil { // neither this node nor a majority has stamped with the time that ends here
-			was = c.last.Load()
-		}
-		c.lift(was) // others have stamped up to here
-		c.standAt(was)
-		c.slow(steady)
+	if now < 0 {
+		c.setBack(was, steady)
 	}
 	return true
+}
+
+// setBack follows a time that was set back from was, when Steady was at steady. Timestamps never go back below one that
+// this node has given. If other nodes have shared the former time, timestamps stand there, because those nodes have stamped
+// up to it. Otherwise that time was only this node's error, and TTLs go back too. REQUIRES: comparing.
+func (c *HLC) setBack(was, steady int64) {
+	c.withdrawDrafts((c.base.Load() + int64(c.mono())) / 1000)
+	if c.startAnew() {
+		c.seconds.Store(0)
+		return
+	}
+	if !c.agreed.Load() {
+		c.standAt(c.last.Load())
+		c.seconds.Store(0)
+		return
+	}
+	if c.Trusted() != nil { // neither this node nor a majority has stamped with the time that ends here
+		was = c.last.Load()
+	}
+	c.lift(was)
+	c.standAt(was)
+	c.slow(steady)
 }
 
 // startAnew takes back a start above the wall clock if no timestamp was given since; false: one was. REQUIRES: comparing.

@@ -106,8 +106,11 @@ func (c *HLC) decide(others int, near, far []Reading, v *Verdict) {
 	outweighed := !ours.outweighs(theirs, others+1, v.Worst > 0)
 	unheard := c.doubt.Load() == nil && c.mono()-time.Duration(c.heard.Load()) > silence
 
+	// A node that started before its peers doesn't wait for a majority: its own replica would store its writes meanwhile.
+	contradicted := len(far) > 0 && len(near) == 0 && !c.agreed.Load()
+
 	switch {
-	case divided && outweighed:
+	case outweighed && (divided || contradicted):
 		c.proven.Store(false)
 		c.overrule(far)
 		c.Distrust(fmt.Errorf("%w: its timestamps are %s from those of %s (%d of %d nodes differ by more than %v)",
@@ -115,6 +118,9 @@ func (c *HLC) decide(others int, near, far []Reading, v *Verdict) {
 	case divided, len(near) > 0 && len(near) >= len(far), others == 0, unheard:
 		c.overrule(nil)
 		c.Distrust(nil)
+	}
+	if len(near) > 0 && c.Trusted() == nil {
+		c.agreed.Store(true)
 	}
 	if standing := c.Stamp() <= c.floor.Load(); len(far) == 0 && 2*ours.nodes > others+1 && !standing {
 		c.proven.Store(true)

@@ -46,6 +46,8 @@ type WitnessOptions struct {
 		Send(c *rpc.Call)
 		Retry(to rpc.Peer)
 	}
+	// Met is called, and must not block, before the first request is exchanged with a node.
+	Met func()
 	// Go runs a function on a goroutine that the node waits for before it closes the store.
 	Go func(func())
 }
@@ -306,6 +308,7 @@ func (w *Witness) weigh(peer rpc.Peer, answer []byte) error {
 		more := maps.Clone(met)
 		more[peer.ID] = true
 		w.met.Store(&more)
+		w.Met()
 	}
 	return nil
 }
