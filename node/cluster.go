@@ -26,6 +26,7 @@ import (
 	"github.com/nodedb/nodedb/query/server/native"
 	"github.com/nodedb/nodedb/query/server/s3/objectstore"
 	"github.com/nodedb/nodedb/query/sql/distributed"
+	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -183,6 +184,10 @@ func (c *cluster) ProposeSchema(ctx context.Context, ch *schema.Change) (*metalo
 	ch = c.withLogChange(ctx, ch)
 	if ch.More.Drop != nil {
 		c.clock.Keep()
+	}
+	stamped := ch.More.Drop != nil || ch.More.Log != nil && ch.More.Log.Time != 0
+	if err := c.clock.Trusted(); err != nil && stamped {
+		return nil, schema.Target{}, wire.Errorf(wire.CodeOverloaded, "%v", &coordinator.ClockSkew{Why: err})
 	}
 	inPlace := &metalog.Entry{Kind: metalog.EntrySchema, Change: ch.Append(nil)}
 	if ch.Op != schema.AlterKeyspace {
