@@ -29,7 +29,9 @@ func newMachine(t *testing.T, wall int64, ceiling int64) *machine {
 func (m *machine) asks(others ...*machine) Verdict {
 	var answers []Reading
 	for i, o := range others {
-		answers = append(answers, m.Read(fmt.Sprint("node ", i), o.Wall(), o.Stamp(), 0))
+		r := m.Read(fmt.Sprint("node ", i), o.Wall(), o.Stamp(), 0)
+		r.Unproven = !o.Proven()
+		answers = append(answers, r)
 	}
 	return m.Judge(len(others), answers)
 }

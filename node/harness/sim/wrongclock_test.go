@@ -1,0 +1,174 @@
+package sim
+
+import (
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node/harness/history"
+	"github.com/nodedb/nodedb/vnodes/disk"
+)
+
+const (
+	insertPlain    = "INSERT INTO check.t (p, c, v) VALUES (1, 0, 1)"
+	insertExpiring = "INSERT INTO check.t (p, c, v) VALUES (7, 0, 7) USING TTL 3600"
+	readExpiring   = "SELECT v FROM check.t WHERE p = 7"
+)
+
+// bootWithClock starts machines, again if they run, with their wall clocks ahead.
+func (s story) bootWithClock(ahead time.Duration, machines ...int) {
+	for _, i := range machines {
+		s.machines[i-1].crash(disk.Cut{Keep: 100})
+		time.Sleep(time.Second)
+		s.machines[i-1].skew.Store(int64(ahead))
+		s.machines[i-1].turnOn()
+		time.Sleep(5 * time.Second)
+	}
+}
+
+// correctClock sets a machine's wall clock right, with or without a restart.
+func (s story) correctClock(i int, restart bool) {
+	if restart {
+		s.bootWithClock(0, i)
+		return
+	}
+	s.machines[i-1].skew.Store(0)
+	time.Sleep(5 * time.Second)
+}
+
+func (s story) through(i int, level consistency.Level, cql string) history.Result {
+	return s.clients()[i-1].Run(s.t.Context(), &history.Statement{CQL: cql, Level: level})
+}
+
+func (s story) wantThrough(i int, level consistency.Level, cql string, rows ...string) {
+	s.t.Helper()
+	if r := s.through(i, level, cql); r.Err != nil || !slices.Equal(r.Rows, rows) {
+		s.t.Errorf("through machine %d, %s gave %q, %v; want %q", i, cql, r.Rows, r.Err, rows)
+	}
+}
+
+// wantClockRefused checks that a node refuses a statement because of its clock, and is not ready.
+func (s story) wantClockRefused(i int, cql string) {
+	s.t.Helper()
+	if r := s.through(i, consistency.LocalQuorum, cql); r.Err == nil || !strings.Contains(r.Err.Error(), "clock") {
+		s.t.Errorf("through machine %d, %s gave %v", i, cql, r.Err)
+	}
+	s.wantReadiness(i, http.StatusServiceUnavailable)
+}
+
+func (s story) wantReadiness(i, want int) {
+	s.t.Helper()
+	if status, body := s.get(ip(i), "/readyz"); status != want {
+		s.t.Errorf("/readyz of machine %d: %d %s, want %d", i, status, body, want)
+	}
+}
+
+// wantTimelyWrite checks that a node accepts a write, and stamps it with the true time.
+func (s story) wantTimelyWrite(i int) {
+	s.t.Helper()
+	s.wantThrough(i, consistency.Quorum, "INSERT INTO check.t (p, c, v) VALUES (9, 0, 9)")
+	r := s.through(i, consistency.Quorum, "SELECT writetime(v) FROM check.t WHERE p = 9")
+	at, err := strconv.ParseInt(strings.Join(r.Rows, ""), 10, 64)
+	if err != nil || time.Since(time.UnixMicro(at)).Abs() > 5*time.Second {
+		s.t.Errorf("machine %d stamped %q at %d: %v", i, r.Rows, time.Now().UnixMicro(), r.Err)
+	}
+}
+
+func TestWrongClockHidesNoRows(t *testing.T) {
+	tell(t, 3, 1, func(s story) {
+		s.must(consistency.All, insertExpiring)
+		s.bootWithClock(2*time.Hour, 3)
+		s.wantThrough(3, consistency.Quorum, readExpiring, "7")
+		s.wantThrough(3, consistency.One, readExpiring, "7")
+		s.wantClockRefused(3, insertPlain)
+		s.wantClockRefused(3, "ALTER TABLE check.t DROP w")
+
+		s.correctClock(3, false)
+		s.wantThrough(3, consistency.Quorum, readExpiring, "7")
+		s.wantReadiness(3, http.StatusOK)
+		s.wantTimelyWrite(3)
+	})
+}
+
+// A member boots first with a fast clock. Its clients' requests fail, also when one peer is back, and leave nothing behind.
+func TestMemberWithCorrectedClockWritesAgain(t *testing.T) {
+	for _, restart := range []bool{false, true} {
+		tell(t, 3, 1, func(s story) {
+			s.must(consistency.All, insertExpiring)
+			s.must(consistency.All, "CREATE TABLE check.logged (p int PRIMARY KEY) WITH cdc = true")
+			s.kill(1)
+			s.kill(2)
+			s.bootWithClock(8*time.Hour, 3)
+			fail := func() {
+				s.through(3, consistency.One, readExpiring)
+				for _, cql := range []string{insertPlain, insertPlain + " IF NOT EXISTS", "INSERT INTO check.logged (p) VALUES (1)"} {
+					if r := s.through(3, consistency.Quorum, cql); r.Err == nil {
+						s.t.Fatalf("%s succeeded", cql)
+					}
+				}
+			}
+			fail()
+			s.bootWithClock(0, 1)
+			fail()
+			s.bootWithClock(0, 2)
+
+			s.correctClock(3, restart)
+			s.wantTimelyWrite(3)
+			s.wantThrough(3, consistency.All, "SELECT v FROM check.t WHERE p IN (1, 7)", "7")
+		})
+	}
+}
+
+func TestSingleNodeWithCorrectedClock(t *testing.T) {
+	for _, restart := range []bool{false, true} {
+		tellTopology(t, "a", 0, "'a': 1", func(s topologyStory) {
+			s.must(consistency.One, insertExpiring)
+			s.bootWithClock(8*time.Hour, 1)
+			s.must(consistency.One, readExpiring)
+			s.correctClock(1, restart)
+			s.want(readExpiring, "7")
+			s.wantTimelyWrite(1)
+
+			// What it has written with the fast clock, later writes still replace.
+			s.bootWithClock(8*time.Hour, 1)
+			s.must(consistency.One, insertPlain)
+			s.correctClock(1, restart)
+			s.must(consistency.One, "UPDATE check.t SET v = 2 WHERE p = 1 AND c = 0")
+			s.want("SELECT v FROM check.t WHERE p IN (1, 7)", "2", "7")
+		})
+	}
+}
+
+// The datacenter whose clocks have not changed goes on, even if it is the smaller one.
+func TestWrongClocksOfOneDatacenter(t *testing.T) {
+	for _, c := range []struct {
+		datacenters string
+		west        []int
+		ahead       time.Duration
+	}{
+		{"east east west west", []int{3, 4}, -10 * time.Second},
+		{"east east west west", []int{3, 4}, time.Hour},
+		{"east east west west west", []int{3, 4, 5}, -10 * time.Second},
+	} {
+		tellTopology(t, c.datacenters, 0, "'east': 2, 'west': 2", func(s topologyStory) {
+			time.Sleep(5 * time.Second)
+			s.bootWithClock(c.ahead, c.west...)
+			time.Sleep(2 * time.Minute)
+			s.wantThrough(1, consistency.LocalQuorum, insertPlain)
+			s.wantThrough(2, consistency.All, insertPlain)
+			for _, i := range c.west {
+				s.wantClockRefused(i, insertPlain)
+			}
+			for _, i := range c.west {
+				s.correctClock(i, false)
+			}
+			for i := range s.machines {
+				s.wantTimelyWrite(i + 1)
+			}
+		})
+	}
+}
