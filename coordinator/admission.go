@@ -51,6 +51,23 @@ func (in Admitted) Leave() {
 	}
 }
 
+// Backdate counts what was admitted under an older ring, so that a drain that begins later waits for it too.
+func (in *Admitted) Backdate(ring uint64) {
+	if ring >= in.in.ring {
+		return
+	}
+	a, newer := in.a, *in
+	a.mu.Lock()
+	i := slices.IndexFunc(a.mu.rings, func(r *ringCount) bool { return r.ring == ring })
+	if i < 0 {
+		i, a.mu.rings = len(a.mu.rings), append(a.mu.rings, &ringCount{ring: ring})
+	}
+	in.in = a.mu.rings[i]
+	in.in.n.Add(1)
+	a.mu.Unlock()
+	newer.Leave()
+}
+
 // Enter admits something under the newest view of c and gives that view. The view is read again after it was counted: else a new ring could be applied, and
 // found without anything older in flight, between the two.
 func (a *Admission) Enter(c Cluster) (*View, Admitted) {

@@ -53,6 +53,21 @@ func TestAdmissionDrains(t *testing.T) {
 	third.Leave()
 }
 
+func TestDrainWaitsForBackdated(t *testing.T) {
+	var a Admission
+	var c viewCluster
+	c.move(5)
+	_, late := a.Enter(&c)
+	late.Backdate(3)
+	drained := false
+	if a.WhenDrained(5, func() { drained = true }); drained {
+		t.Error("drained while a backdated write is in flight")
+	}
+	if late.Leave(); !drained {
+		t.Error("not drained after it has left")
+	}
+}
+
 // While the ring moves on and on, nothing is admitted under a ring that was said to be drained, and each that waits is called.
 func TestAdmissionUnderRace(t *testing.T) {
 	var a Admission

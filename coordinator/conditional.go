@@ -30,6 +30,8 @@ type ConditionalRequest struct {
 	Trace  [16]byte
 	// Extra is added to the timeout, for the transfer of a large proposal.
 	Extra time.Duration
+	// Plain refuses the write if Table has become transactional, and so may have unique indexes.
+	Plain bool
 	// Decide is given what is there, and a timestamp above all of it and above every conditional write before. It gives what to write; nil: nothing, and the
 	// request ends as a read. It is called again when the round was lost.
 	Decide func(page []byte, stamp int64) (*row.Mutation, error)
@@ -163,7 +165,7 @@ func (p *proposer) run() error {
 		switch {
 		case errors.As(err, &moved):
 			p.span.Add("The token ring has changed: retrying")
-			if err := p.follow(moved); err != nil {
+			if err := p.follow(moved); err != nil || p.proposed && slices.ContainsFunc(p.group, p.missedFence) {
 				return p.timeout(0, 0)
 			}
 		case errors.Is(err, errContended):
@@ -182,6 +184,8 @@ func (p *proposer) run() error {
 		}
 	}
 }
+
+func (p *proposer) missedFence(m *member) bool { return p.c.missedFence(m.r.Table) }
 
 // replicas are the partition's present owners.
 func (p *proposer) replicas() []*vnodes.Node {
@@ -261,7 +265,7 @@ func (p *proposer) round() (done bool, err error) {
 		return false, err
 	}
 	stamp = max(p.c.Clock.Now(), stamp+1, latest+1, view.Horizons.Of(p.r.Spec.Storage).Closed+2) // a collection's tombstone lies one below
-	m, err := decide(p.group, page, stamp)
+	m, err := decide(view, p.group, page, stamp)
 	if err != nil {
 		return true, err
 	}
@@ -302,7 +306,8 @@ func (p *proposer) prepare(ballot paxos.Ballot) (promises, error) {
 
 func (p *proposer) fence() Fence {
 	f := p.c.readFence(p.view, p.r.Table)
-	f.Needs = max(f.Needs, p.needs)
+	_, table := p.view.tableNow(p.r.Table)
+	f.Needs = max(f.Needs, p.needs, table)
 	return f
 }
 

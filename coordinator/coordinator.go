@@ -100,9 +100,7 @@ type View struct {
 
 	everywhere vnodes.Replication
 
-	// See migrating.go.
-	transactional map[row.StorageID]bool
-	schemaEpoch   uint64
+	schemaEpoch uint64 // see planned.go
 
 	indexed map[row.StorageID]*schema.Table // those with global indexes
 
@@ -119,7 +117,7 @@ func NewView(epoch uint64, ring *vnodes.Ring, catalog *schema.Catalog) *View {
 		v.places[name] = ring.Place(ks.Replication)
 	}
 	v.noteOrdered()
-	v.noteTransactional()
+	v.schemaEpoch = catalog.Epoch
 	v.noteGlobalIndexes()
 	v.noteChangeLogs()
 	return v

@@ -117,7 +117,8 @@ func (b *countBatch) ended(err error) {
 
 // isUndone reports whether an error says that nothing was written.
 func isUndone(err error) bool {
-	return errors.As(err, new(*Unavailable)) || errors.As(err, new(*Overloaded)) || errors.As(err, new(*ClockSkew))
+	return errors.As(err, new(*Unavailable)) || errors.As(err, new(*Overloaded)) || errors.As(err, new(*ClockSkew)) ||
+		errors.As(err, new(*SchemaChanged))
 }
 
 // plan finds who may lead, and refuses a level that the live owners can't meet. Until it ends the op is in flight under its ring.

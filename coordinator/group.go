@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -126,7 +127,7 @@ func specOf(group []*member) storage.ReadSpec {
 
 // decide asks one member after the other, each with what those before it leave, and gives what they write together; nil: nothing. A member that fails by itself keeps
 // its error, and writes nothing.
-func decide(group []*member, page []byte, stamp int64) (*row.Mutation, error) {
+func decide(view *View, group []*member, page []byte, stamp int64) (*row.Mutation, error) {
 	var all []*row.Mutation
 	size := 0
 	for i, m := range group {
@@ -135,7 +136,8 @@ func decide(group []*member, page []byte, stamp int64) (*row.Mutation, error) {
 		if m.err != nil || mutation == nil {
 			continue
 		}
-		if m.err = mutation.CheckSize(); m.err != nil {
+		now, _ := view.tableNow(m.r.Table)
+		if m.err = cmp.Or(checkWrite(m.r.Table, now, mutation, m.r.Plain), mutation.CheckSize()); m.err != nil {
 			continue
 		}
 		if size += mutation.Size(); size > maxGroupBytes && len(all) > 0 {

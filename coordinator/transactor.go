@@ -217,6 +217,9 @@ func (t *transactor) run() error {
 				takeNewTurns()
 			}
 			committed, unknown := t.conclude(v, err)
+			if committed && errors.As(err, new(*ringMoved)) && t.missedFence() {
+				return &Timeout{Write: true, Kind: WriteCAS, Level: consistency.Serial, BlockFor: 1}
+			}
 			if committed || unknown != nil {
 				return unknown
 			}
@@ -305,6 +308,9 @@ func (t *transactor) attempt() (*Vote, error) {
 	}
 	if len(writes) == 0 {
 		return nil, t.validate()
+	}
+	if err := view.checkPlanned(writes); err != nil {
+		return nil, err
 	}
 	v, err := t.vote(writes, stamp)
 	if err != nil {

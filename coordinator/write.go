@@ -44,6 +44,7 @@ type writeOp struct {
 	begun    time.Time // when the request came that ends with this op; zero: whoever gave done sees to its end
 	until    time.Time
 	admitted Admitted
+	needs    uint64      // the epoch of its tables in view
 	span     *trace.Span // nil: not traced
 	sent     time.Time   // of a traced write
 	deadline deadline    // in c.writing
@@ -210,7 +211,7 @@ func (c *Coordinator) planWrite(ctx context.Context, r *WriteRequest, until time
 	op.view, op.admitted = c.Admission.Enter(c.Cluster)
 	op.kept.Store(attempt > 1) // earlier attempts may still use the request
 	op.mu.done = done
-	err := op.checkStillPlain()
+	err := op.checkPlanned()
 	if err == nil {
 		err = op.identifyWrites()
 	}
@@ -370,7 +371,7 @@ func (op *writeOp) assign(n *vnodes.Node, target int) {
 
 // fence gives the epochs the attempt runs under. The clock is for other nodes.
 func (op *writeOp) fence() Fence {
-	f := Fence{Ring: op.view.Ring.Epoch(), Needs: max(op.view.Ring.Epoch(), op.view.logsEpoch)}
+	f := Fence{Ring: op.view.Ring.Epoch(), Needs: max(op.view.Ring.Epoch(), op.view.logsEpoch, op.needs)}
 	for i := range op.r.Writes {
 		f.Needs = max(f.Needs, op.r.Writes[i].Table.Epoch, op.mutation(i).Admitted)
 	}

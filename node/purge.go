@@ -105,12 +105,12 @@ func (p purging) undelivered(t *schema.Table, h row.Horizon) error {
 	if awaited, err := p.n.batches.Awaited(t.Storage, h); err != nil || awaited {
 		return cmp.Or(err, errors.New("a logged batch in the batch log has not been written yet"))
 	}
-	return p.hintsWaiting()
+	return p.hintsWaiting(func(vnodes.HostID) bool { return true })
 }
 
-func (p purging) hintsWaiting() error {
-	for _, count := range p.n.hints.PendingAll() {
-		if count > 0 { // at ANY a hint may be all there is of a write
+func (p purging) hintsWaiting(to func(vnodes.HostID) bool) error {
+	for id, count := range p.n.hints.PendingAll() {
+		if count > 0 && to(id) { // at ANY a hint may be all there is of a write
 			return errors.New("hints are waiting to be delivered")
 		}
 	}

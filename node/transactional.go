@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/node/transactional"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/guardrails"
+	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -37,6 +38,11 @@ func openTransactional(n *Node) {
 		Executor:      exec.New(c, exec.Options{Guardrails: &guardrails.Settings{}}),
 		SweepInterval: purgesPerSweep * interval, EntryMargin: interval, Coordinator: n.coordinator,
 	}))
+	if c.protocolVersion() >= transactional.SealVersion { // seals are not stored, so a restart renews all that there can be
+		for _, t := range c.Catalog().Stored() {
+			n.replica.Seal(t.Storage, t.Epoch)
+		}
+	}
 }
 
 // barriers is the node as transactional.Node.
@@ -76,7 +82,7 @@ func (b barriers) FinishRounds(ctx context.Context, t *schema.Table) error {
 }
 
 // Undelivered waits for the logged batches that are held now. Later ones don't count: under load there is always one.
-func (b barriers) Undelivered(ctx context.Context, t *schema.Table) error {
+func (b barriers) Undelivered(ctx context.Context, t *schema.Table, to func(vnodes.HostID) bool) error {
 	all := row.Horizon{Closed: row.Never - 1}
 	held, err := b.n.batches.AwaitedKeys(t.Storage, all)
 	for err == nil && len(held) > 0 {
@@ -87,7 +93,14 @@ func (b barriers) Undelivered(ctx context.Context, t *schema.Table) error {
 		now, err = b.n.batches.AwaitedKeys(t.Storage, all)
 		maps.DeleteFunc(held, func(key string, _ bool) bool { return !now[key] })
 	}
-	return cmp.Or(err, b.hintsWaiting())
+	return cmp.Or(err, b.hintsWaiting(to))
+}
+
+func (b barriers) Seal(table row.StorageID, epoch uint64) { b.n.replica.Seal(table, epoch) }
+
+// Fence is the keeper's.
+func (c *cluster) Fence(ctx context.Context, table row.StorageID) error {
+	return c.transactional.Load().Fence(ctx, table)
 }
 
 // AdmitPast is the coordinator's.
@@ -121,8 +134,8 @@ func (c *cluster) awaitTransactional(ctx context.Context, ch *schema.Change, aft
 		wait, cancel := context.WithTimeout(ctx, migrationWait)
 		defer cancel()
 		if keeper.Down() != nil || keeper.AwaitMigration(wait, t) != nil {
-			return fmt.Sprintf("Transactions can use %s.%s once all nodes are up, their hints are delivered and the table is repaired. "+
-				"That goes on in the background.", t.Keyspace, t.Name), nil
+			return fmt.Sprintf("BEGIN TRANSACTION, SERIALIZABLE and FOR UPDATE can use %s.%s once all nodes are up, their hints are "+
+				"delivered and the table is repaired. That goes on in the background.", t.Keyspace, t.Name), nil
 		}
 	case ch.Op == schema.CreateIndex && ch.Index.Using == schema.ClassGlobal:
 		return c.awaitGlobalIndex(ctx, ch, t)

@@ -93,6 +93,10 @@ func (d ddlEngine) NodesByDatacenter() map[string]int { return d.engine.exec.Nod
 
 func (d ddlEngine) Allow(p *plan.Plan) error { return d.engine.allow(d.session, p) }
 
+func (d ddlEngine) Fence(ctx context.Context, t *schema.Table) error {
+	return d.engine.exec.Fence(ctx, t)
+}
+
 func (d ddlEngine) Timestamp() int64 { return d.engine.exec.Cluster().Timestamp() }
 
 func (d ddlEngine) HasTransactions() bool { return d.engine.exec.HasTransactions() }

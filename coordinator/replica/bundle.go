@@ -58,7 +58,7 @@ func (r *Replica) Bundle(in *rpc.Inbound) {
 			case rpc.VerbPaxosPrepare:
 				end(r.prepareAll(view, steps))
 			case rpc.VerbPaxosAccept:
-				end(r.acceptAll(view, steps))
+				end(r.acceptAll(view, &admitted, steps))
 			default:
 				r.commitAll(view, steps, end)
 			}
@@ -195,11 +195,11 @@ func (r *Replica) prepareAll(view *coordinator.View, steps []bundled) (err error
 	return nil
 }
 
-func (r *Replica) acceptAll(view *coordinator.View, steps []bundled) error {
+func (r *Replica) acceptAll(view *coordinator.View, admitted *coordinator.Admitted, steps []bundled) error {
 	var pairs []storage.Pair
 	for i := range steps {
 		b := &steps[i]
-		reply, s, more, err := r.consider(view, b.name, b.message, b.mutation.Storage, b.proposal.Vote)
+		reply, s, more, err := r.consider(view, admitted, b.name, b.message, b.mutation.Storage, b.proposal.Vote)
 		if err != nil {
 			return err
 		}

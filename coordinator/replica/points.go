@@ -45,7 +45,7 @@ func decodePoints(encoded [][]byte) ([]series.Batch, error) {
 func (r *Replica) applyPoints(m *coordinator.WriteMessage, done func(error)) {
 	view, admitted := r.Admission.Enter(r.Cluster)
 	for i := range m.Points {
-		if err := r.owns(view, &m.Fence, m.Points[i].Storage); err != nil {
+		if err := r.takes(view, &m.Fence, m.Points[i].Storage, &admitted); err != nil {
 			admitted.Leave()
 			done(err)
 			return

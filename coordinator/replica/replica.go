@@ -90,6 +90,7 @@ type Replica struct {
 	line    line      // of coordinators at partitions
 	outbox  outbox
 	leases  leases
+	seals   seals
 	hinted  atomic.Int64 // when hints last came, ns
 	atOnce  atomic.Uint64
 	counts  counts
@@ -307,7 +308,12 @@ func (r *Replica) Write(m *coordinator.WriteMessage, done func(error)) {
 func (r *Replica) apply(m *coordinator.WriteMessage, ms []row.Mutation, done func(error)) {
 	view, admitted := r.Admission.Enter(r.Cluster)
 	for i := range ms {
-		err := r.owns(view, &m.Fence, ms[i].Storage)
+		var err error
+		if m.Repair || m.Background { // copies of what other replicas have
+			err = r.owns(view, &m.Fence, ms[i].Storage)
+		} else {
+			err = r.takes(view, &m.Fence, ms[i].Storage, &admitted)
+		}
 		if err == nil {
 			err = r.checkReopened(view, m, &ms[i])
 		}

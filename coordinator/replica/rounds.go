@@ -235,7 +235,7 @@ func (r *Replica) prepare(name string, m *coordinator.PrepareMessage) (*coordina
 
 // promise decides on a prepare. The state that it returns, if any, must be stored before the reply leaves.
 func (r *Replica) promise(view *coordinator.View, name string, m *coordinator.PrepareMessage) (*coordinator.PrepareReply, *round, error) {
-	if err := r.owns(view, &m.Read.Fence, m.Read.Spec.Storage); err != nil {
+	if err := r.takes(view, &m.Read.Fence, m.Read.Spec.Storage, nil); err != nil {
 		return nil, nil, err
 	}
 	s, err := r.votes(name, view.Horizons.Of(m.Read.Spec.Storage))
@@ -314,8 +314,8 @@ func (r *Replica) Accept(m *coordinator.ProposalMessage, done func(*coordinator.
 
 func (r *Replica) accept(name string, m *coordinator.ProposalMessage, id row.StorageID, v *coordinator.Vote) (*coordinator.AcceptReply, error) {
 	view, admitted := r.Admission.Enter(r.Cluster)
-	defer admitted.Leave()
-	reply, s, pairs, err := r.consider(view, name, m, id, v)
+	defer func() { admitted.Leave() }()
+	reply, s, pairs, err := r.consider(view, &admitted, name, m, id, v)
 	if s != nil {
 		err = asRemote(r.keep(name, s, pairs...))
 	}
@@ -326,9 +326,9 @@ func (r *Replica) accept(name string, m *coordinator.ProposalMessage, id row.Sto
 }
 
 // consider decides on a proposal. The state that it returns, if any, must be stored as pairs before the reply leaves.
-func (r *Replica) consider(view *coordinator.View, name string, m *coordinator.ProposalMessage, id row.StorageID,
-	v *coordinator.Vote) (reply *coordinator.AcceptReply, s *round, pairs []storage.Pair, err error) {
-	if err := r.owns(view, &m.Fence, id); err != nil {
+func (r *Replica) consider(view *coordinator.View, admitted *coordinator.Admitted, name string, m *coordinator.ProposalMessage,
+	id row.StorageID, v *coordinator.Vote) (reply *coordinator.AcceptReply, s *round, pairs []storage.Pair, err error) {
+	if err := r.takes(view, &m.Fence, id, admitted); err != nil {
 		return nil, nil, nil, err
 	}
 	if s, err = r.votes(name, view.Horizons.Of(id)); err != nil {

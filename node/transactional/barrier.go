@@ -8,7 +8,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -23,6 +25,7 @@ const (
 	stepDeliver                        // that, and have no hints or logged batches left
 	stepRepair                         // repair the ranges whose first replica the member is
 	stepSettle                         // end the writes whose entries of global indexes are not above a floor
+	stepSeal                           // refuse the writes of coordinators that lack the epoch; protocol version 16
 )
 
 // question is the body of VerbBarrier. The answer is empty, or says in words why the step is not done yet.
@@ -79,19 +82,46 @@ func (k *Keeper) barrierAt(ctx context.Context, t *schema.Table, floor int64, st
 var errRingChanged = errors.New("the token ring has changed")
 
 func (k *Keeper) askAll(ctx context.Context, q *question) error {
-	body, _ := binary.Append(nil, binary.BigEndian, q) // of fixed size
 	members := k.members()
-	answers := make(chan error, len(members))
+	answers := k.send(q, members)
+	for range members {
+		select {
+		case a := <-answers:
+			if a.err != nil {
+				return a.err
+			}
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return nil
+}
+
+// memberAnswer is what came of a question to one member.
+type memberAnswer struct {
+	from vnodes.HostID
+	err  error
+}
+
+// notDone is a member's reason why it has not done a step yet.
+type notDone string
+
+func (e notDone) Error() string { return string(e) }
+
+// send puts a question to members. The channel has room for the answer of each.
+func (k *Keeper) send(q *question, members []metalog.Member) <-chan memberAnswer {
+	body, _ := binary.Append(nil, binary.BigEndian, q) // of fixed size
+	answers := make(chan memberAnswer, len(members))
 	for i := range members {
 		m := &members[i].Node
 		done := func(answer []byte, err error) {
 			if err == nil && len(answer) > 0 {
-				err = errors.New(string(answer))
+				err = notDone(answer)
 			}
 			if err != nil {
 				err = fmt.Errorf("%s: %w", m.Address, err)
 			}
-			answers <- err
+			answers <- memberAnswer{m.ID, err}
 		}
 		if m.ID != k.Self {
 			k.Transport.Send(&rpc.Call{To: k.Node.Peer(m), Verb: rpc.VerbBarrier, Body: body, Timeout: askTimeout, Done: done})
@@ -99,17 +129,7 @@ func (k *Keeper) askAll(ctx context.Context, q *question) error {
 		}
 		k.enqueue(asked{question: *q, until: time.Now().Add(askTimeout), reply: done})
 	}
-	for range members {
-		select {
-		case err := <-answers:
-			if err != nil {
-				return err
-			}
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
-	return nil
+	return answers
 }
 
 // asked is a question that waits for its answer.
@@ -174,7 +194,7 @@ func (k *Keeper) answer(life context.Context, running *sync.WaitGroup, a *asked)
 	case stepRounds:
 		return k.Node.FinishRounds(ctx, t)
 	case stepDeliver:
-		if err := k.Node.Undelivered(ctx, t); err != nil {
+		if err := k.Node.Undelivered(ctx, t, func(vnodes.HostID) bool { return true }); err != nil {
 			return err
 		}
 		return k.Node.FinishRounds(ctx, t)
@@ -183,6 +203,8 @@ func (k *Keeper) answer(life context.Context, running *sync.WaitGroup, a *asked)
 			return errors.New("writes with old entries of a global index are in progress")
 		}
 		return nil
+	case stepSeal:
+		return k.seal(ctx, t, a)
 	case stepRepair:
 		return k.repaired(life, running, t, a.Ring)
 	}

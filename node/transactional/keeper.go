@@ -1,7 +1,7 @@
 // Package transactional does the background work of transactional tables: it finishes the switch to a
 // transactional_mode, builds unique indexes, and sweeps their dead claims. It builds and sweeps global indexes too. The
-// catalog records what is pending and how far it has come, so any node can take over from one that died. Start reading
-// at Keeper.
+// catalog records what is pending and how far it has come, so any node can take over from one that died. Its barriers
+// also fence the writes before a statement that checks or rewrites rows (fence.go). Start reading at Keeper.
 package transactional
 
 import (
@@ -39,8 +39,10 @@ type Node interface {
 	DrainSchema(ctx context.Context, from rpc.Peer, epoch uint64) error
 	// FinishRounds has the Paxos rounds decided and committed that are open on this replica now.
 	FinishRounds(ctx context.Context, t *schema.Table) error
-	// Undelivered says what plain writes this node still holds for others; nil: none.
-	Undelivered(ctx context.Context, t *schema.Table) error
+	// Undelivered says what logged batches this node still holds, and what hints for some members; nil: none.
+	Undelivered(ctx context.Context, t *schema.Table, to func(vnodes.HostID) bool) error
+	// Seal is the replica's.
+	Seal(table row.StorageID, epoch uint64)
 	// Agree is antientropy's.
 	Agree(ctx context.Context, table row.StorageID, span vnodes.Range) error
 }

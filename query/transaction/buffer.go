@@ -113,6 +113,7 @@ type write struct {
 	number    int64
 	partition *partition
 	mutation  row.Mutation
+	planned   *schema.Table // the version that it was built for
 }
 
 // stampOf orders the buffered writes among themselves. Deletions are one below.
@@ -394,7 +395,7 @@ func (b *Buffer) addOne(w *coordinator.Write) error {
 		p.rows[string(e.Clustering)] = append(p.rows[string(e.Clustering)], fragment{b.last, e.Fragment})
 	}
 	p.table.writes++
-	b.log, b.bytes = append(b.log, write{b.last, p, m}), b.bytes+size
+	b.log, b.bytes = append(b.log, write{b.last, p, m, w.Table}), b.bytes+size
 	return nil
 }
 
@@ -416,16 +417,23 @@ func (b *Buffer) checkSchema() error {
 			return conflict("table %s was altered", t.title())
 		}
 	}
+	for i := range b.log {
+		w := &b.log[i]
+		now, exists := catalog.TableByStorage(w.mutation.Storage)
+		if exists && coordinator.CheckPlanned(w.planned, now, &w.mutation) != nil {
+			return conflict("table %s was altered", w.partition.table.title())
+		}
+	}
 	return nil
 }
 
-// writtenAlike reports whether writes that were built for one version of a table are right for another.
+// writtenAlike reports whether two versions of a table commit their writes the same way, with the same claims.
 func writtenAlike(planned, now *schema.Table) bool {
 	sameClaims := func(a, b *schema.Index) bool {
 		return a.Unique.Claims == b.Unique.Claims && a.Unique.Stage == b.Unique.Stage
 	}
-	return planned == now || planned.Transactional() == now.Transactional() && !now.ReadOnly &&
-		exec.Tightened(planned, now) == nil && slices.EqualFunc(planned.Uniques(), now.Uniques(), sameClaims)
+	return planned == now || planned.Transactional() == now.Transactional() &&
+		slices.EqualFunc(planned.Uniques(), now.Uniques(), sameClaims)
 }
 
 func (t *table) title() string { return t.Keyspace + "." + t.Name }

@@ -259,7 +259,7 @@ func (b *Buffer) commitBatch(ctx context.Context, o *outcome, level consistency.
 }
 
 func (b *Buffer) commitPartition(ctx context.Context, k *check, m *row.Mutation, level consistency.Level) error {
-	r := &coordinator.ConditionalRequest{Serial: consistency.Serial, Level: level, Table: k.Table, Spec: k.Spec}
+	r := &coordinator.ConditionalRequest{Serial: consistency.Serial, Level: level, Table: k.Table, Spec: k.Spec, Plain: true}
 	r.Decide = func(page []byte, stamp int64) (*row.Mutation, error) {
 		c, err := b.contentsOf(page, nil, b.began)
 		switch {

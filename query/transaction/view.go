@@ -92,7 +92,7 @@ func (b *Buffer) admit(t *schema.Table, s *Statement) error {
 	if t.IsCounter() {
 		return unsupported("counter table %s.%s cannot be written in a transaction: write it outside BEGIN … COMMIT", t.Keyspace, t.Name)
 	}
-	if t.Transactional() || s.Serializable {
+	if s.Serializable { // other writes go on while a table is becoming transactional
 		if err := checkTransactional(t); err != nil {
 			return err
 		}

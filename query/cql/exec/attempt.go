@@ -32,7 +32,7 @@ func (e *Effects) Note(err error) {
 		return
 	}
 	refused := errors.As(err, new(*coordinator.Unavailable)) || errors.As(err, new(*coordinator.Overloaded)) ||
-		errors.As(err, new(*coordinator.ClockSkew))
+		errors.As(err, new(*coordinator.ClockSkew)) || errors.As(err, new(*coordinator.SchemaChanged))
 	if !refused {
 		e.some.Store(true)
 	}

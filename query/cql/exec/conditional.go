@@ -188,7 +188,7 @@ func (c *conditional) play(decide func(page []byte, stamp int64) (*row.Mutation,
 		return wire.Errorf(wire.CodeServer, "this node cannot run lightweight transactions")
 	}
 	return cluster.Conditional(c.r.ctx, &coordinator.ConditionalRequest{
-		Serial: serial, Level: p.Level, Table: c.table, Spec: c.spec(), Trace: c.r.trace, Decide: c.unlessTransactional(decide),
+		Serial: serial, Level: p.Level, Table: c.table, Spec: c.spec(), Trace: c.r.trace, Plain: true, Decide: decide,
 	})
 }
 

@@ -39,6 +39,8 @@ func wireError(err error) error {
 		return failureError(failure, err)
 	case errors.As(err, &overloaded), errors.As(err, &skew): // drivers go on to another node
 		return wire.Errorf(wire.CodeOverloaded, "%v", err)
+	case errors.As(err, new(*coordinator.SchemaChanged)): // nothing was written, and a retry gets a new plan
+		return wire.Errorf(wire.CodeOverloaded, "%v", err).WithState("40001")
 	case errors.Is(err, coordinator.ErrNoKeyspace), errors.Is(err, storage.ErrDropped):
 		return wire.Errorf(wire.CodeInvalid, "%v", err)
 	case errors.Is(err, storage.ErrTooLarge), errors.Is(err, row.ErrTooLarge):

@@ -467,13 +467,3 @@ func (c *conditional) playInRound(decide func(page []byte, stamp int64) (*row.Mu
 		},
 	})
 }
-
-// unlessTransactional makes a round fail if its table has become transactional since the statement looked.
-func (c *conditional) unlessTransactional(decide func([]byte, int64) (*row.Mutation, error)) func([]byte, int64) (*row.Mutation, error) {
-	return func(page []byte, stamp int64) (*row.Mutation, error) {
-		if c.r.x.current(c.table).Transactional() {
-			return nil, &coordinator.Overloaded{What: "table " + c.table.Name + " has just become transactional"}
-		}
-		return decide(page, stamp)
-	}
-}

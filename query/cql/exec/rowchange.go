@@ -58,7 +58,7 @@ func (w *RowWriter) Change(change RowChange) (applied bool, err error) {
 		}
 	}
 	if err != nil {
-		return false, wireError(err)
+		return false, rowsError(err)
 	}
 	// The timestamp is above all that was read, and so may be ahead of the clock. The client's next plain write must win.
 	if c.stamp != 0 {
@@ -118,7 +118,8 @@ func (w *RowWriter) changeOnce(change RowChange) (*rowChange, error) {
 		g.row = g.rows[0].Start
 	}
 	err := c.play(c.decideRow)
-	if err != nil && c.table.Transactional() && !mayHaveWritten(err) { // such as a duplicate in a unique index
+	refused := errors.As(err, new(*coordinator.SchemaChanged))
+	if refused || err != nil && c.table.Transactional() && !mayHaveWritten(err) { // such as a duplicate in a unique index
 		c.stamp = 0
 	}
 	w.warn(r.warnings)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -17,7 +16,6 @@ import (
 	"github.com/nodedb/nodedb/query/sqlstate"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/budget"
-	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // A RowWriter sends a request when it has requestRows or requestBytes, and has at most maxRequests under way.
@@ -163,7 +161,7 @@ func (w *RowWriter) flush() error {
 		return context.Cause(w.ctx)
 	}
 	if len(writes) > 0 {
-		if err := w.checkDeclarations(writes[0].Table); err != nil {
+		if err := w.checkPlanned(writes); err != nil {
 			return err
 		}
 		if w.x.current(writes[0].Table).Transactional() { // rounds give the timestamps, so the later row has to come later
@@ -177,35 +175,30 @@ func (w *RowWriter) flush() error {
 	w.sending.Go(func() {
 		defer func() { <-w.slots }()
 		if err := w.send(writes, rows, bytes, statement); err != nil {
-			w.failure.CompareAndSwap(nil, new(wireError(err)))
+			w.failure.CompareAndSwap(nil, new(rowsError(err)))
 		}
 	})
 	return nil
 }
 
-// checkDeclarations fails if a column has got a default or NOT NULL since the rows were planned. ALTER TABLE fills and
-// checks only the rows that exist, so later rows of a long statement would have nulls there.
-func (w *RowWriter) checkDeclarations(planned *schema.Table) error {
-	now, ok := w.x.Catalog().TableByStorage(planned.Storage)
-	if !ok || now == planned {
-		return nil
-	}
-	if c := Tightened(planned, now); c != nil {
-		return wire.Errorf(wire.CodeInvalid, "column %s of table %s.%s got a default or NOT NULL while the statement ran",
-			c.Name, now.Keyspace, now.Name).WithState(sqlstate.NotInPrerequisiteState)
+// checkPlanned stops a statement whose table was altered before it sends more rows. The coordinator would refuse them,
+// but a transaction's only at COMMIT.
+func (w *RowWriter) checkPlanned(writes []coordinator.Write) error {
+	now := w.x.current(writes[0].Table)
+	for i := range writes {
+		if err := coordinator.CheckPlanned(writes[i].Table, now, &writes[i].Mutation); err != nil {
+			return rowsError(err)
+		}
 	}
 	return nil
 }
 
-// Tightened returns a column that has got a default or NOT NULL between two versions of a table, or nil.
-func Tightened(planned, now *schema.Table) *schema.Column {
-	for _, c := range slices.Concat(now.Statics, now.Regulars) {
-		old, had := planned.ColumnByID(c.ID)
-		if c.Default != "" && (!had || old.Default == "") || c.NotNull() && (!had || !old.NotNull()) {
-			return c
-		}
+// rowsError is wireError for a statement that may have written other rows, and so must not be repeated blindly.
+func rowsError(err error) error {
+	if errors.As(err, new(*coordinator.SchemaChanged)) {
+		return wire.Errorf(wire.CodeInvalid, "%v", err).WithState(sqlstate.NotInPrerequisiteState)
 	}
-	return nil
+	return wireError(err)
 }
 
 func (w *RowWriter) send(writes []coordinator.Write, rows int64, bytes int, statement string) (err error) {
@@ -232,6 +225,9 @@ func (w *RowWriter) send(writes []coordinator.Write, rows int64, bytes int, stat
 		}
 		return r.send(req)
 	})
+	if errors.As(err, new(*coordinator.SchemaChanged)) && w.x.current(writes[0].Table).Transactional() {
+		return w.sendInRounds(&r, writes, rows)
+	}
 	w.count(rows, err)
 	return err
 }

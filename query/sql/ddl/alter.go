@@ -129,6 +129,7 @@ func (s *script) addColumn(t *schema.Table, a *syntax.Action) error {
 		if err := s.add(editPlan(t, c, schema.ColumnEdit{Default: &term})); err != nil {
 			return err
 		}
+		s.addFence(t)
 		if t.Transactional() || a.Table.Columns[0].Identity != nil {
 			s.addUpdate(t, c)
 		} else if err := s.addFill(t, c, term, before); err != nil {
@@ -154,20 +155,25 @@ func (s *script) setNotNull(t *schema.Table, c *schema.Column) error {
 	if err := s.need(t, needs...); err != nil {
 		return err
 	}
-	check := func() error {
+	var nulls int64
+	scan := func(level consistency.Level) (err error) {
 		query := fmt.Sprintf("SELECT count(*) FROM (SELECT 1 FROM %s WHERE %s IS NULL LIMIT 1) AS q", nameOf(t), quote(c.Name))
-		nulls, err := s.count(query, consistency.Quorum)
+		nulls, err = s.count(query, level)
+		return err
+	}
+	check := func(err error) error {
 		if err == nil && nulls > 0 {
 			return s.errorf(sqlstate.NotNullViolation, "column %s of table %s contains null values", c.Name, t.Name)
 		}
 		return err
 	}
-	s.addWork(check)
+	s.addWork(func() error { return check(scan(consistency.Quorum)) })
 	if err := s.add(editPlan(t, c, schema.ColumnEdit{NotNull: new(true)})); err != nil {
 		return err
 	}
 	s.undoneBy(editPlan(t, c, schema.ColumnEdit{NotNull: new(false)}))
-	s.addWork(check)
+	s.addFence(t)
+	s.addWork(func() error { return check(s.scanFenced(t, scan)) })
 	return nil
 }
 

@@ -31,6 +31,8 @@ type Engine interface {
 	// Allow checks the session's permissions.
 	Allow(p *plan.Plan) error
 	Run(ctx context.Context, p *plan.Plan, params *exec.Params) (*exec.Result, error)
+	// Fence waits for the writes to a table that were planned before its last change: see exec.Executor.Fence.
+	Fence(ctx context.Context, t *schema.Table) error
 	// Timestamp returns a write timestamp that is below those of later writes.
 	Timestamp() int64
 	// HasTransactions reports whether all nodes know transactional tables and sequences.

@@ -55,10 +55,11 @@ func (s *script) truncate(t *schema.Table) error {
 
 // addUpdate is addFill for what a write with an old timestamp cannot fill: a transactional table, or an identity column.
 func (s *script) addUpdate(t *schema.Table, c *schema.Column) {
-	s.addWork(func() error {
-		_, err := s.count(fmt.Sprintf("UPDATE %s SET %s = DEFAULT WHERE %[2]s IS NULL", nameOf(t), quote(c.Name)), consistency.Quorum)
+	fill := func(level consistency.Level) error {
+		_, err := s.count(fmt.Sprintf("UPDATE %s SET %s = DEFAULT WHERE %[2]s IS NULL", nameOf(t), quote(c.Name)), level)
 		return err
-	})
+	}
+	s.addWork(func() error { return s.scanFenced(t, fill) })
 }
 
 // dropSequences drops the table of a keyspace's sequences if it is the only one left, as it would keep DROP SCHEMA from

@@ -14,12 +14,13 @@ import (
 // addPrimaryKey gives a table with a hidden key a declared one, as pg_dump does after it has loaded the rows. The key
 // decides where a row is stored, so the rows are copied:
 //
-//  1. The table becomes read-only. Replicas refuse writes that were planned before that.
+//  1. The table becomes read-only. A fence waits for the writes in flight, and later ones are refused.
 //  2. A new table with the key is created, and filled at consistency level ALL, so that no acknowledged write is missed.
 //  3. If it has fewer rows than were copied, two of them had the same key.
-//  4. One schema change drops the old table and gives the new one its name.
+//  4. The unique indexes move to the new table.
+//  5. One schema change drops the old table and gives the new one its name.
 //
-// A failure undoes 1 and 2. After a crash, the old table is whole and read-only, and the statement can be run again.
+// A failure undoes 1 to 4. After a crash, the old table is whole and read-only, and the statement can be run again.
 func (s *script) addPrimaryKey(t *schema.Table, key [][]string) error {
 	if err := s.checkRebuild(t); err != nil {
 		return err
@@ -28,6 +29,7 @@ func (s *script) addPrimaryKey(t *schema.Table, key [][]string) error {
 		return err
 	}
 	s.undoneBy(sqlPlan(t, schema.SQLChange{ReadOnly: new(false)}))
+	s.addFence(t)
 	// The name is new for each attempt, so that two attempts at once share no table.
 	name := fmt.Sprintf("nodedb_copy_%d", s.engine.Timestamp())
 	create, err := s.copyPlan(t, name, key)
@@ -42,7 +44,10 @@ func (s *script) addPrimaryKey(t *schema.Table, key [][]string) error {
 	s.addWork(func() error { return s.copyRows(t, copied, slices.Concat(key...)) })
 	swap := sqlPlan(copied, schema.SQLChange{RenameTo: t.Name, Replaces: &t.ID})
 	swap.Needs = []plan.Need{{May: schema.MayAlter, On: schema.TableResource(t.Keyspace, t.Name)}}
-	return s.withoutUniques(t, swap)
+	if err := s.moveUniques(t, copied, swap.Needs); err != nil {
+		return err
+	}
+	return s.add(swap)
 }
 
 func (s *script) checkRebuild(t *schema.Table) error {

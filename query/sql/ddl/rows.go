@@ -88,6 +88,29 @@ func (s *script) count(text string, level consistency.Level) (n int64, err error
 	return n, err
 }
 
+// addFence adds the step that separates a schema change from the work on rows that depends on it. After it, each write
+// to the table is in the rows, or is checked under the new schema.
+func (s *script) addFence(t *schema.Table) {
+	s.addWork(func() error { return s.engine.Fence(s.ctx, t) })
+}
+
+// scanFenced runs a scan that must see every write before a fence. A plain write may have reached only one replica, so
+// the scan reads all of them if it can. The fence has brought a transactional table's writes to a quorum.
+func (s *script) scanFenced(t *schema.Table, scan func(consistency.Level) error) error {
+	if t.Transactional() && t.MigratingSince == 0 {
+		return scan(consistency.Quorum)
+	}
+	if err := scan(consistency.All); err == nil || s.ctx.Err() != nil {
+		return err
+	}
+	if err := scan(consistency.Quorum); err != nil {
+		return err
+	}
+	s.notice("table %s could not be read at consistency level ALL, so it was read at QUORUM: "+
+		"rows that were written at a lower level may have been missed", t.Name)
+	return nil
+}
+
 // addFill adds the step that writes a new column's default to the existing rows. The values get a timestamp from
 // before the column existed, so they replace no concurrent write and bring back no row that is deleted meanwhile.
 func (s *script) addFill(t *schema.Table, c *schema.Column, term string, timestamp int64) error {
@@ -106,14 +129,14 @@ func (s *script) addFill(t *schema.Table, c *schema.Column, term string, timesta
 		using += fmt.Sprint(" AND TIMESTAMP ", timestamp)
 	}
 	update := fmt.Sprintf("UPDATE %s USING %s SET %s = %s WHERE %s", nameOf(t), using, quote(c.Name), term, strings.Join(where, " AND "))
-	s.addWork(func() error {
+	fill := func(level consistency.Level) error {
 		write, err := planCQL(update, s.engine.Schema())
 		if err != nil {
 			return err
 		}
 		group, ctx := errgroup.WithContext(s.ctx)
 		group.SetLimit(parallelRows)
-		err = s.eachLastingRow(ctx, t, consistency.Quorum, func(key [][]byte) {
+		err = s.eachLastingRow(ctx, t, level, func(key [][]byte) {
 			params := s.paramsAt(consistency.Quorum)
 			params.Values, params.Timestamp = key, timestamp
 			group.Go(func() error {
@@ -125,7 +148,8 @@ func (s *script) addFill(t *schema.Table, c *schema.Column, term string, timesta
 			return failed
 		}
 		return err
-	})
+	}
+	s.addWork(func() error { return s.scanFenced(t, fill) })
 	return nil
 }
 

@@ -68,29 +68,31 @@ func (s *script) dropConstraint(t *schema.Table, a *syntax.Action) error {
 	return s.missing(a.If, sqlstate.UndefinedObject, "constraint "+a.To+" of table "+t.Name)
 }
 
-// withoutUniques adds the step that replaces a table. Its unique indexes are dropped before, and built again after.
-func (s *script) withoutUniques(t *schema.Table, swap *plan.Plan) error {
-	for _, x := range t.Uniques() {
-		if err := s.dropIndex(t.Keyspace, x.Name); err != nil {
-			return err
-		}
-		undo, err := planCQL(x.Create(t), s.schema)
+// moveUniques drops the unique indexes of a read-only table, and builds them on the copy that will replace it. So no
+// write ever finds the table without them. needs are the permissions that stand for those on the copy.
+func (s *script) moveUniques(from, to *schema.Table, needs []plan.Need) error {
+	for _, x := range from.Uniques() {
+		drop, err := planCQL("DROP INDEX IF EXISTS "+quote(from.Keyspace, x.Name), s.schema)
 		if err != nil {
 			return s.placed(err)
 		}
-		s.undoneBy(undo)
-	}
-	if err := s.add(swap); err != nil {
-		return err
-	}
-	s.addWork(func() error {
-		s.undo = nil // the old table is gone
-		return nil
-	})
-	for _, x := range t.Uniques() {
-		if err := s.addCQL(x.Create(t)); err != nil {
+		if err := s.add(drop); err != nil {
 			return err
 		}
+		restore, err := planCQL(x.Create(from), s.schema)
+		if err != nil {
+			return s.placed(err)
+		}
+		s.undoneBy(restore)
+		create, err := planCQL(x.Create(to), s.schema)
+		if err != nil {
+			return s.placed(err)
+		}
+		create.Needs = needs
+		if err := s.add(create); err != nil {
+			return err
+		}
+		s.undoneBy(drop)
 	}
 	return nil
 }

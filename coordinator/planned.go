@@ -1,0 +1,185 @@
+package coordinator
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// A statement builds its mutations for one version of a table, and may send them long after the table was altered.
+// Every plain write, lightweight transaction and transaction is therefore checked against the schema of the view that
+// admitted it. Every schema change counts as a new ring for Admission, so a write is either checked under the new
+// schema, or is in flight under an older one, where WhenSchemaDrained waits for it. node/transactional/DESIGN.md
+// describes the fence that is built on this.
+
+// SchemaChanged says that a write does not suit its table as it is now. Nothing was written.
+type SchemaChanged struct {
+	Keyspace, Table string
+	Change          string // a clause, such as "column n got a default"
+}
+
+func (e *SchemaChanged) Error() string {
+	return fmt.Sprintf("table %s.%s was altered while the statement ran (%s): run the statement again",
+		e.Keyspace, e.Table, e.Change)
+}
+
+func schemaChanged(t *schema.Table, format string, args ...any) error {
+	return &SchemaChanged{Keyspace: t.Keyspace, Table: t.Name, Change: fmt.Sprintf(format, args...)}
+}
+
+// CheckPlanned returns a *SchemaChanged if a mutation that was built for one version of a table is wrong for the
+// version now. A nil mutation stands for any.
+func CheckPlanned(planned, now *schema.Table, m *row.Mutation) error {
+	if now.ReadOnly {
+		return schemaChanged(now, "ADD PRIMARY KEY is copying its rows")
+	}
+	if planned.Epoch >= now.Epoch {
+		return nil
+	}
+	for _, c := range now.Columns {
+		if c.Default == "" && len(c.Checks) == 0 {
+			continue
+		}
+		added := addedRules(planned, c)
+		switch {
+		case !added.hasDefault && len(added.checks) == 0, added.allow(m):
+		case added.hasDefault:
+			return schemaChanged(now, "column %s got a default", c.Name)
+		default:
+			return schemaChanged(now, "column %s got the constraint %s", c.Name, added.checks[0].CQL(c.Name))
+		}
+	}
+	return nil
+}
+
+// columnRules are the rules of a column that an older plan does not know.
+type columnRules struct {
+	column     *schema.Column
+	hasDefault bool
+	checks     []schema.Check
+}
+
+func addedRules(planned *schema.Table, c *schema.Column) columnRules {
+	old := &schema.Column{}
+	if c.Kind == schema.PartitionKey {
+		old = planned.PartitionKey[c.Position]
+	} else if c.Kind < schema.Static {
+		old = planned.Clustering[c.Position]
+	} else if known, ok := planned.ColumnByID(c.ID); ok {
+		old = known
+	}
+	added := columnRules{column: c, hasDefault: c.Kind >= schema.Static && c.Default != "" && old.Default == ""}
+	for _, k := range c.Checks {
+		same := func(o schema.Check) bool { return o.Of == k.Of && o.Op == k.Op && o.Text == k.Text }
+		if !slices.ContainsFunc(old.Checks, same) {
+			added.checks = append(added.checks, k)
+		}
+	}
+	return added
+}
+
+// allow reports whether a statement that knew the rules could have built the mutation.
+func (r *columnRules) allow(m *row.Mutation) bool {
+	if m == nil || r.column.Kind < schema.Static { // keys are not decoded here
+		return false
+	}
+	inserts := func(e row.Entry) bool {
+		marker, ok := row.View(e.Fragment).Find(row.Marker)
+		return ok && marker.Kind == row.Live
+	}
+	if r.column.Kind == schema.Static {
+		header, err := row.DecodeHeader(m.Header)
+		// NOT NULL does not make an INSERT name a static column.
+		return err == nil && r.allowCells(header.Static, r.hasDefault && slices.ContainsFunc(m.Rows, inserts))
+	}
+	required := r.hasDefault || r.column.NotNull()
+	return !slices.ContainsFunc(m.Rows, func(e row.Entry) bool { return !r.allowCells(e.Fragment, required && inserts(e)) })
+}
+
+// allowCells checks the column's cell in a row. required says that the row must have one.
+func (r *columnRules) allowCells(cells row.View, required bool) bool {
+	from, to := cells.Span(r.column.ID)
+	if from == to {
+		return !required
+	}
+	var value []byte
+	if cell := cells.At(from); cell.Kind == row.Live {
+		value = append([]byte{}, cell.Value...) // an empty value is not null
+	}
+	return !slices.ContainsFunc(r.checks, func(k schema.Check) bool {
+		passes, err := k.Test(r.column.Type)
+		return err != nil || !passes(value)
+	})
+}
+
+// tableNow returns the view's version of a table, and the epoch that replicas must know to take a write to it. A table
+// that is gone is returned as it is: replicas that know the view's schema refuse the write.
+func (v *View) tableNow(planned *schema.Table) (now *schema.Table, needs uint64) {
+	if now, ok := v.Catalog.TableByStorage(planned.Storage); ok {
+		return now, now.Epoch
+	}
+	return planned, v.schemaEpoch
+}
+
+// checkWrite is CheckPlanned for a write that is being admitted. plain says that the write claims no values of unique
+// indexes, because it was planned for a table that is not transactional.
+func checkWrite(planned, now *schema.Table, m *row.Mutation, plain bool) error {
+	if planned == now && !now.ReadOnly {
+		return nil
+	}
+	if plain && now.Transactional() && !planned.Transactional() {
+		return schemaChanged(now, "it became transactional")
+	}
+	return CheckPlanned(planned, now, m)
+}
+
+// checkPlanned checks the writes of an attempt under its view.
+func (op *writeOp) checkPlanned() error {
+	for i := range op.r.Writes {
+		w := &op.r.Writes[i]
+		now, needs := op.view.tableNow(w.Table)
+		op.needs = max(op.needs, needs)
+		m := &w.Mutation
+		if len(op.r.Points) > 0 {
+			m = nil
+		}
+		switch err := checkWrite(w.Table, now, m, true); {
+		case err == nil, op.r.Kind == WriteCounter: // its leader has counted it already
+		case op.attempt > 1: // an earlier attempt may have written
+			return &Timeout{Write: true, Kind: op.r.Kind, Level: op.r.Level, BlockFor: 1}
+		default:
+			return err
+		}
+	}
+	return nil
+}
+
+// checkPlanned checks the writes of a transaction under the view of its round.
+func (v *View) checkPlanned(writes []Write) error {
+	for i := range writes {
+		w := &writes[i]
+		now, _ := v.tableNow(w.Table)
+		if err := checkWrite(w.Table, now, &w.Mutation, false); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// missedFence reports whether a proposal for a table may be one that a fence has not seen. It is asked after a replica
+// has told this node of newer metadata. Another round may still finish such a proposal, but it is not acknowledged.
+func (c *Coordinator) missedFence(planned *schema.Table) bool {
+	now, _ := c.Cluster.View().tableNow(planned)
+	return CheckPlanned(planned, now, nil) != nil
+}
+
+func (t *transactor) missedFence() bool {
+	return slices.ContainsFunc(t.parts, func(p *participant) bool { return t.c.missedFence(p.r.Table) })
+}
+
+// WhenSchemaDrained calls done once every write and round that began under an older schema than this node's has ended.
+func (c *Coordinator) WhenSchemaDrained(done func()) {
+	c.Admission.WhenDrained(c.Cluster.View().admits(), done)
+}

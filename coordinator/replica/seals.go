@@ -1,0 +1,51 @@
+package replica
+
+import (
+	"sync"
+
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/vnodes/row"
+)
+
+// seals keep out the writes of coordinators that a fence could not reach, and that may not know a table's new schema
+// (node/transactional/DESIGN.md). A refused coordinator catches up, checks its write again, and sends it anew.
+type seals struct {
+	mu     sync.Mutex
+	epochs map[row.StorageID]uint64
+}
+
+// Seal makes the replica refuse writes and Paxos rounds of a table whose coordinator has not applied an epoch. Those
+// that it has taken before count as in flight under an older schema. REQUIRES: the epoch is at most the table's own.
+func (r *Replica) Seal(id row.StorageID, epoch uint64) {
+	r.seals.mu.Lock()
+	defer r.seals.mu.Unlock()
+	if r.seals.epochs == nil {
+		r.seals.epochs = map[row.StorageID]uint64{}
+	}
+	r.seals.epochs[id] = max(r.seals.epochs[id], epoch)
+}
+
+func (s *seals) of(id row.StorageID) uint64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.epochs[id]
+}
+
+// takes is owns for a coordinator's new write or round, which has to pass the table's seal too. If the coordinator
+// knows an older version of the table, admitted (unless nil) moves to that epoch before the seal is read: a fence
+// seals and then drains, so it either refuses the write or waits for it.
+func (r *Replica) takes(view *coordinator.View, f *coordinator.Fence, id row.StorageID, admitted *coordinator.Admitted) error {
+	if t, ok := view.Catalog.TableByStorage(id); ok && t.Epoch <= f.Needs && view.Ring.Epoch() <= f.Ring {
+		return nil
+	}
+	if err := r.owns(view, f, id); err != nil {
+		return err
+	}
+	if admitted != nil {
+		admitted.Backdate(f.Needs)
+	}
+	if r.seals.of(id) > f.Needs {
+		return r.notOwner(view)
+	}
+	return nil
+}
