@@ -17,10 +17,10 @@ import (
 //  1. The table becomes read-only. A fence waits for the writes in flight, and later ones are refused.
 //  2. A new table with the key is created, and filled at consistency level ALL, so that no acknowledged write is missed.
 //  3. If it has fewer rows than were copied, two of them had the same key.
-//  4. The unique indexes move to the new table.
-//  5. One schema change drops the old table and gives the new one its name.
+//  4. One schema change drops the old table and gives the new one its name.
+//  5. If there are unique indexes, the table stays read-only until they are built again.
 //
-// A failure undoes 1 to 4. After a crash, the old table is whole and read-only, and the statement can be run again.
+// A failure undoes 1 and 2. After a crash, the old table is whole and read-only, and the statement can be run again.
 func (s *script) addPrimaryKey(t *schema.Table, key [][]string) error {
 	if err := s.checkRebuild(t); err != nil {
 		return err
@@ -42,12 +42,9 @@ func (s *script) addPrimaryKey(t *schema.Table, key [][]string) error {
 	copied, _ := s.schema.Catalog.Table(t.Keyspace, name)
 	s.undoneBy(dropPlan(copied))
 	s.addWork(func() error { return s.copyRows(t, copied, slices.Concat(key...)) })
-	swap := sqlPlan(copied, schema.SQLChange{RenameTo: t.Name, Replaces: &t.ID})
+	swap := sqlPlan(copied, schema.SQLChange{RenameTo: t.Name, Replaces: &t.ID, ReadOnly: new(len(t.Uniques()) > 0)})
 	swap.Needs = []plan.Need{{May: schema.MayAlter, On: schema.TableResource(t.Keyspace, t.Name)}}
-	if err := s.moveUniques(t, copied, swap.Needs); err != nil {
-		return err
-	}
-	return s.add(swap)
+	return s.withoutUniques(t, swap)
 }
 
 func (s *script) checkRebuild(t *schema.Table) error {

@@ -68,33 +68,33 @@ func (s *script) dropConstraint(t *schema.Table, a *syntax.Action) error {
 	return s.missing(a.If, sqlstate.UndefinedObject, "constraint "+a.To+" of table "+t.Name)
 }
 
-// moveUniques drops the unique indexes of a read-only table, and builds them on the copy that will replace it. So no
-// write ever finds the table without them. needs are the permissions that stand for those on the copy.
-func (s *script) moveUniques(from, to *schema.Table, needs []plan.Need) error {
-	for _, x := range from.Uniques() {
-		drop, err := planCQL("DROP INDEX IF EXISTS "+quote(from.Keyspace, x.Name), s.schema)
-		if err != nil {
-			return s.placed(err)
-		}
-		if err := s.add(drop); err != nil {
+// withoutUniques adds the step that replaces a table. Its unique indexes are dropped before, and built again after.
+// If it has any, swap must leave the table read-only, so that no duplicate is written in between.
+func (s *script) withoutUniques(t *schema.Table, swap *plan.Plan) error {
+	for _, x := range t.Uniques() {
+		if err := s.dropIndex(t.Keyspace, x.Name); err != nil {
 			return err
 		}
-		restore, err := planCQL(x.Create(from), s.schema)
+		undo, err := planCQL(x.Create(t), s.schema)
 		if err != nil {
 			return s.placed(err)
 		}
-		s.undoneBy(restore)
-		create, err := planCQL(x.Create(to), s.schema)
-		if err != nil {
-			return s.placed(err)
-		}
-		create.Needs = needs
-		if err := s.add(create); err != nil {
-			return err
-		}
-		s.undoneBy(drop)
+		s.undoneBy(undo)
 	}
-	return nil
+	if err := s.add(swap); err != nil || len(t.Uniques()) == 0 {
+		return err
+	}
+	unlock := sqlPlan(t, schema.SQLChange{ReadOnly: new(false)})
+	s.addWork(func() error {
+		s.undo = []*plan.Plan{unlock} // the old table is gone
+		return nil
+	})
+	for _, x := range t.Uniques() {
+		if err := s.addCQL(x.Create(t)); err != nil {
+			return err
+		}
+	}
+	return s.add(unlock)
 }
 
 // indexes reports whether an index depends on a column.
