@@ -142,18 +142,40 @@ func TestRewritesMissNoAcknowledgedRow(t *testing.T) {
 	})
 }
 
+const createPlain = "CREATE TABLE pg.t (id int PRIMARY KEY, n int) WITH transactional_mode = 'off'"
+
+// The batch is admitted under the old schema, and writes nothing while it waits for a holder of the batch log.
+func TestSetNotNullWaitsForWritesInFlight(t *testing.T) {
+	tell(t, 3, 1<<20, func(s story) {
+		s.play("CREATE SCHEMA pg\n" + createPlain)
+		s.net.Deafen(ip(3), rpc.VerbBatchLog)
+		var writer sync.WaitGroup
+		writer.Go(func() {
+			if r := s.via(1, "BEGIN BATCH INSERT INTO pg.t (id) VALUES (1); INSERT INTO pg.t (id) VALUES (2); APPLY BATCH"); r.Err != nil {
+				s.t.Error(r.Err)
+			}
+		})
+		time.Sleep(10 * time.Millisecond)
+		s.play("ALTER TABLE pg.t ALTER n SET NOT NULL !! contains null values")
+		writer.Wait()
+	})
+}
+
 func TestSetNotNullSeesWriteThatOneReplicaHas(t *testing.T) {
 	tell(t, 3, 1, func(s story) {
-		s.play("CREATE SCHEMA pg\nCREATE TABLE pg.t (id int PRIMARY KEY, n int) WITH transactional_mode = 'off'")
-		s.net.Deafen(ip(1), rpc.VerbWrite)
-		s.net.Deafen(ip(2), rpc.VerbWrite)
-		insert := &history.Statement{CQL: "INSERT INTO pg.t (id) VALUES (1)", Level: consistency.One}
-		if r := s.clients()[2].Run(s.t.Context(), insert); r.Err != nil {
-			s.t.Fatal(r.Err)
+		s.play("CREATE SCHEMA pg")
+		for id := range 12 { // a quorum may happen to include that replica
+			s.play(createPlain)
+			s.net.Deafen(ip(1), rpc.VerbWrite)
+			s.net.Deafen(ip(2), rpc.VerbWrite)
+			insert := &history.Statement{CQL: fmt.Sprintf("INSERT INTO pg.t (id) VALUES (%d)", id), Level: consistency.One}
+			if r := s.clients()[2].Run(s.t.Context(), insert); r.Err != nil {
+				s.t.Fatal(r.Err)
+			}
+			time.Sleep(100 * time.Millisecond) // its messages to the others are lost
+			s.net.HealAll()
+			s.play("ALTER TABLE pg.t ALTER n SET NOT NULL !! contains null values\nDROP TABLE pg.t")
 		}
-		s.net.HealAll()
-		s.net.Slow(ip(3), 100*time.Millisecond) // so that a quorum does without it
-		s.play("ALTER TABLE pg.t ALTER n SET NOT NULL !! contains null values")
 	})
 }
 
