@@ -77,7 +77,7 @@ func inputColumns(n Node, columns []int) (list []int) {
 			if !ok {
 				return nil
 			}
-			e := p.Exprs[slices.Index(p.As, c)].Relabelled()
+			e := hashedAs(p.Exprs[slices.Index(p.As, c)])
 			if c = e.Index; e.Op != OpColumn {
 				return nil
 			}
@@ -85,6 +85,14 @@ func inputColumns(n Node, columns []int) (list []int) {
 		list = append(list, c)
 	}
 	return list
+}
+
+// hashedAs is Relabelled for a key of a join. An array has other hashes than the list that stores it.
+func hashedAs(e *Expr) *Expr {
+	if len(e.Type.Elems) > 0 {
+		return e
+	}
+	return e.Relabelled()
 }
 
 // sievesOf makes sieves for the build side of m, of all rows of its probe side.
@@ -100,7 +108,7 @@ func (x *Run) sievesOf(m matching, from *buffer) (list []Sieve) {
 	var all Sieve
 	var keys []*Expr
 	for i, e := range m.build[:m.strict] {
-		if e = e.Relabelled(); e.Op != OpColumn {
+		if e = hashedAs(e); e.Op != OpColumn {
 			continue
 		}
 		all.Columns, all.of, keys = append(all.Columns, e.Index), append(all.of, m.probe[i], e), append(keys, m.probe[i])
