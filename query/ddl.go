@@ -34,8 +34,8 @@ func (e *Engine) planDDL(m *budget.Meter, in *settings.Session, speaksSQL bool, 
 		return ddl.Prepare(text, parsed, s, keyspace)
 	}
 	inSchema := ddl.InSQLSchema(parsed, s, keyspace)
-	hasOptions := parsed.Table != nil && parsed.Table.Series != "" // as in DESCRIBE's output, which is CQL
-	if inSchema && bad == nil && parsed.Refusal == nil && parsed.Roles == nil && !hasOptions {
+	sqlFirst := inSchema || speaksSQL && ddl.IsFurtherOnPath(parsed, s, keyspace)
+	if sqlFirst && bad == nil && parsed.Refusal == nil && parsed.Roles == nil && !optionsMeanCQL(parsed.Table, speaksSQL) {
 		return asSQL()
 	}
 	p, err := asCQL()
@@ -48,6 +48,12 @@ func (e *Engine) planDDL(m *budget.Meter, in *settings.Session, speaksSQL bool, 
 		return nil, wire.From(wire.CodeSyntax, bad)
 	}
 	return p, err
+}
+
+// optionsMeanCQL reports whether the table options of a CREATE TABLE put CQL's reading first. The option ordered does
+// not for a client that speaks SQL, because the table would then not be transactional. DESCRIBE's output is always CQL.
+func optionsMeanCQL(t *syntax.TableDefinition, speaksSQL bool) bool {
+	return t != nil && t.Series != "" && (!speaksSQL || !t.Ordered || t.Described)
 }
 
 // ddlBytes is what the tree of a statement is charged for each token that its text may have.
@@ -100,6 +106,8 @@ func (d ddlEngine) Fence(ctx context.Context, t *schema.Table) error {
 func (d ddlEngine) Timestamp() int64 { return d.engine.exec.Cluster().Timestamp() }
 
 func (d ddlEngine) HasTransactions() bool { return d.engine.exec.HasTransactions() }
+
+func (d ddlEngine) HasCheckNames() bool { return d.engine.exec.HasCheckNames() }
 
 func (d ddlEngine) RestartSequences(ctx context.Context, t *schema.Table) error {
 	return d.engine.exec.RestartSequences(ctx, t)

@@ -254,7 +254,10 @@ func (e *Engine) runBody(ctx context.Context, s *Session, planned *plan.Plan, p 
 	}
 	var warnings []string
 	if change, ok := planned.Body.(*plan.Change); ok {
-		warnings = sql.FieldRenameWarnings(&change.Change, e.exec.Schema())
+		var err error
+		if warnings, err = e.keepViews(ctx, &change.Change, p); err != nil {
+			return nil, err
+		}
 	}
 	res, err := e.exec.Within(p.Buffer).Run(ctx, planned, p)
 	if err == nil && len(warnings) > 0 {

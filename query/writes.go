@@ -55,6 +55,9 @@ func (w writePlanner) plan() (*plan.Plan, error) {
 	if err == nil || p == nil || misreadsDate(p, err) || p.Tables[0].SQL && refusesValue(err) {
 		return asSQL, err
 	}
+	if p.Tables[0].IsCounter() && sql.DeletesReorderedRange(parsed.Write, p.Tables[0]) { // CQL would delete other rows
+		return nil, err
+	}
 	return p, nil // it has what only CQL has, such as tags = tags + $1
 }
 
@@ -102,7 +105,7 @@ func (e *Engine) copyIn(ctx context.Context, s *Session, planned *plan.Plan, p *
 	for n := 1; err == nil; n++ {
 		var values [][]byte
 		if values, err = p.Rows(); err == nil {
-			err = sql.CheckKey(c.Table, c.Columns, values)
+			err = c.PrepareRow(values)
 		}
 		if err == nil && n%copyRowsPerCheck == 1 {
 			err = e.allow(s, planned)

@@ -115,6 +115,8 @@ func (e *Entry) Version() byte {
 	switch {
 	case e.Kind == EntryUpgrade, e.Kind == EntryFound && e.Upgrade > 0:
 		return max(e.Upgrade, firstClusterVersion)
+	case len(e.Change) > 0 && e.Change[0] > 11:
+		return 16
 	case len(e.Change) > 0 && e.Change[0] > 10:
 		return 15
 	case len(e.Change) > 0 && e.Change[0] > 9:

@@ -21,7 +21,11 @@ func (k *block) aggregate(name string, e *syntax.Expr) *operators.Expr {
 	}
 	defer k.enter(k.enter(overRows))
 	c := k.fold(name, e)
-	if of := operators.ColumnsOf(c.Args...).Or(operators.ColumnsOf(c.Filter)); !of.Empty() && of.And(operators.Outputs(k.node)).Empty() {
+	of := operators.ColumnsOf(c.Args...).Or(operators.ColumnsOf(c.Filter))
+	for _, o := range c.Order {
+		of = of.Or(operators.ColumnsOf(o.By))
+	}
+	if !of.Empty() && of.And(operators.Outputs(k.node)).Empty() {
 		operators.FailAs(sqlstate.FeatureNotSupported, "an aggregate in a subquery must reference a column of that subquery")
 	}
 	if i := slices.IndexFunc(k.group.Calls, c.Equal); i >= 0 {

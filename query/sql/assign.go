@@ -57,7 +57,11 @@ func assignable(from, to *types.Type) bool {
 
 // toColumn converts a value to what a column stores.
 func (b *binder) toColumn(e *operators.Expr, c *schema.Column) *operators.Expr {
-	return fitted(b.convert(e, ColumnType(c)), c)
+	e = fitted(b.convert(e, ColumnType(c)), c)
+	if !needsOneFloat(b.written, c) {
+		return e
+	}
+	return operators.Custom("key", e.Type, e, func(_ *operators.Run, v []byte) []byte { return oneFloat(c.Type, v) })
 }
 
 // fitted applies a column's length or scale. The CQL write would do so too, but RETURNING and keys need the result.

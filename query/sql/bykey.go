@@ -2,6 +2,7 @@ package sql
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
@@ -36,7 +37,7 @@ func (b *writeBinder) byKey() bool {
 	for _, v := range values {
 		if v.column.Kind >= schema.Static {
 			s.Values = append(s.Values, k.assigned(v.Expr, v.column))
-		} else if x := k.expr(v.Expr); b.comparesAsStored(x, v.Expr, v.column) && !b.mayMissKey(x, v) {
+		} else if x := k.expr(v.Expr); b.comparesAsStored(x, v.Expr, v.column) && !b.mayMissKey(x, v) && b.namesSameRows(x, v) {
 			s.Values = append(s.Values, b.keyValue(x, v.op, v.column))
 		} else {
 			return false
@@ -51,12 +52,14 @@ func (b *writeBinder) byKey() bool {
 // a transaction, because a concurrent UPDATE would otherwise bring a part of the row back. And equal numbers such as 1.5
 // and 1.50 can have different bytes, so only a query finds their partitions.
 func (b *writeBinder) isPlainRange(conditions []keyedValue) bool {
-	hasSeveralForms := func(c *schema.Column) bool {
-		return c.Type.Kind == types.Decimal || c.Type.Kind == types.Float || c.Type.Kind == types.Double
-	}
 	keys := b.keys()
 	namesRows := func(v keyedValue) bool { return v.column == keys[len(keys)-1] && (v.op == "=" || v.op == "IN") }
 	return !slices.ContainsFunc(conditions, namesRows) && !slices.ContainsFunc(b.t.PartitionKey, hasSeveralForms)
+}
+
+// hasSeveralForms reports whether equal values of a key column can have different bytes.
+func hasSeveralForms(c *schema.Column) bool {
+	return hasKind(c.Type, types.Decimal, types.Float, types.Double)
 }
 
 // keyedValue is an expression without columns, and the column that it is assigned to or compared with.
@@ -70,7 +73,12 @@ type keyedValue struct {
 // selects the same rows.
 func (b *writeBinder) keyValue(x *operators.Expr, op string, c *schema.Column) *operators.Expr {
 	t := ColumnType(c)
-	if t.Kind != types.Timestamp {
+	switch {
+	case isCharacter(c):
+		return b.convert(b.unpadded(x), t)
+	case operators.ClassOf(t) == operators.Floats && isRange(op):
+		return floatBound(b.convert(x, t), op)
+	case t.Kind != types.Timestamp:
 		return b.convert(x, t)
 	}
 	floor, ceiling := operators.Bracket(b.convert(x, fineTypeOf(t)), t)
@@ -94,6 +102,70 @@ func (b *writeBinder) mayMissKey(x *operators.Expr, v keyedValue) bool {
 		return x.Value.I[0]%1000 != 0
 	}
 	return b.t.SQL
+}
+
+func isRange(op string) bool { return op != "=" && op != "IN" && op != "CONTAINS" }
+
+// namesSameRows reports whether a condition of a DELETE on a key column selects in storage what it selects in SQL. As
+// in mayMissKey, a bind parameter names the row that an INSERT of it would write to a table of CQL.
+func (b *writeBinder) namesSameRows(x *operators.Expr, v keyedValue) bool {
+	t := v.column.Type
+	isFloat := operators.ClassOf(t) == operators.Floats
+	switch {
+	case b.st.Kind != "DELETE":
+		return true
+	case isRange(v.op) && isFloat: // see floatBound; a real is compared with other numbers as a double
+		return t.Kind == types.Double || b.loose[x] || x.Type.Kind == types.Float || b.t.IsCounter()
+	case isRange(v.op):
+		return operators.HasStoredOrder(t)
+	case b.t.IsCounter(), !b.t.SQL && x.Op == operators.OpParam:
+		return true
+	case isFloat:
+		n, err := strconv.ParseFloat(b.textOf(v.Expr), 64)
+		return err == nil && n != 0
+	}
+	return !hasKind(t, types.Float, types.Double) && (v.column.Kind == schema.Clustering || !hasKind(t, types.Decimal))
+}
+
+// hasKind reports whether a type, or one inside it, is of one of some kinds.
+func hasKind(t *types.Type, kinds ...types.Kind) bool {
+	return slices.Contains(kinds, t.Kind) || slices.ContainsFunc(t.Elems, func(e *types.Type) bool { return hasKind(e, kinds...) })
+}
+
+// DeletesReorderedRange reports whether a write has a range of keys that are not stored in SQL's order.
+func DeletesReorderedRange(st *syntax.Write, t *schema.Table) bool {
+	return anyKeyCondition(st, t, func(c *schema.Column, op string) bool { return isRange(op) && !operators.HasStoredOrder(c.Type) })
+}
+
+// anyKeyCondition reports whether a test holds for a key column that a write's WHERE compares, alone or in a row.
+func anyKeyCondition(st *syntax.Write, t *schema.Table, test func(c *schema.Column, op string) bool) bool {
+	for _, e := range conjunctsOf(st.Where) {
+		for _, operand := range e.Args {
+			names := []*syntax.Expr{operand}
+			if operand.IsRow() {
+				names = operand.Args
+			}
+			for _, name := range names {
+				if name.Kind != syntax.Name {
+					continue
+				}
+				if c, ok := t.Column(name.Path[len(name.Path)-1]); ok && c.Kind < schema.Static && test(c, e.Text) {
+					return true
+				}
+			}
+		}
+	}
+	return false
+}
+
+// comparesOtherwise reports whether a write may find, or make, other keys in SQL than in CQL.
+func comparesOtherwise(st *syntax.Write, t *schema.Table) bool {
+	if slices.ContainsFunc(t.Columns, func(c *schema.Column) bool { return needsOneFloat(t, c) }) {
+		return true
+	}
+	return DeletesReorderedRange(st, t) || anyKeyCondition(st, t, func(c *schema.Column, _ string) bool {
+		return isCharacter(c) || st.Kind == "DELETE" && hasSeveralForms(c)
+	})
 }
 
 func (b *writeBinder) plansAsCQL(text string) bool {
@@ -177,7 +249,7 @@ func MeansTheSame(st *syntax.Write, p *plan.Plan) bool {
 	if !ok || st.Kind != "INSERT" && w.Table.SQL && !w.Counter {
 		return false
 	}
-	if RefusesDuplicates(w.Table) || slices.ContainsFunc(w.Table.Columns, generatedAlways) {
+	if RefusesDuplicates(w.Table) || slices.ContainsFunc(w.Table.Columns, generatedAlways) || comparesOtherwise(st, w.Table) {
 		return false
 	}
 	plain := func(name string, e *syntax.Expr) bool {

@@ -19,6 +19,16 @@ type Copy struct {
 	Columns []*schema.Column
 	Types   []*types.Type // of Columns, in SQL
 	Insert  *plan.Plan    // has a bind parameter for each column
+
+	floats []int // the places in Columns for which needsOneFloat holds
+}
+
+// PrepareRow checks the key of a row of COPY FROM, and gives its values the form that INSERT would write.
+func (c *Copy) PrepareRow(values [][]byte) error {
+	for _, i := range c.floats {
+		values[i] = oneFloat(c.Columns[i].Type, values[i])
+	}
+	return CheckKey(c.Table, c.Columns, values)
 }
 
 // CopyOf returns a plan's Copy, or nil.
@@ -46,7 +56,10 @@ func (b *binder) copy(st *syntax.Statement) relation {
 		t := b.writtenTable(c.Table)
 		b.Copy.Table, b.Copy.Columns = t, b.targetColumns(t, c.Table.Columns)
 		b.Copy.Insert = b.planInsert(t, b.Copy.Columns)
-		for _, column := range b.Copy.Columns {
+		for i, column := range b.Copy.Columns {
+			if needsOneFloat(t, column) {
+				b.Copy.floats = append(b.Copy.floats, i)
+			}
 			names, b.Copy.Types = append(names, column.Name), append(b.Copy.Types, ColumnType(column))
 		}
 	case c.Table != nil:

@@ -55,7 +55,7 @@ func (k *block) expr(e *syntax.Expr) *operators.Expr {
 }
 
 func (k *block) name(e *syntax.Expr) *operators.Expr {
-	if f, members := k.scope.find(e.Path); len(members) > 0 && f.scan != nil {
+	if f, members := k.find(e); len(members) > 0 && f.scan != nil {
 		return k.selector(e)
 	} else if f != nil {
 		x := f.Expr
@@ -70,6 +70,7 @@ func (k *block) name(e *syntax.Expr) *operators.Expr {
 			defer func() { k.aliases = all }()
 			k.aliases = nil
 			k.countPart()
+			k.noteUse(e, "alias", "("+k.textOf(all[i].Expr)+")")
 			return k.expr(all[i].Expr)
 		}
 	}
@@ -188,7 +189,7 @@ func (k *block) asCQL(e *syntax.Expr, scan **Scan) (string, bool) {
 	case e.Kind != syntax.Name:
 		return "", false
 	}
-	f, members := k.scope.find(e.Path)
+	f, members := k.find(e)
 	if k.at = e.At; f == nil {
 		k.scope.unknown(e.Path)
 		return "", false

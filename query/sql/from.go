@@ -3,6 +3,7 @@ package sql
 import (
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/sql/operators"
@@ -72,6 +73,9 @@ func (b *binder) table(f *syntax.From) relation {
 	}
 	for i, c := range columns {
 		e := b.column(c.Name, scan.TypeOf(c))
+		if declared, ok := scan.Table.Column(c.Name); ok {
+			e.Character = isCharacter(declared)
+		}
 		scan.Selectors, r.fields = append(scan.Selectors, Selector{Expr: e, CQL: quote(c.Name)}), append(r.fields, field{Expr: e, name: c.Name, scan: scan})
 		r.fields[i].generated = i >= len(all.Columns)
 	}
@@ -165,6 +169,9 @@ func (b *binder) using(f *syntax.From, left, right []field) (fields []field, on 
 		if f.Natural && !l.hidden && !l.generated && lookup(right, l.name) != nil {
 			names = append(names, l.name)
 		}
+	}
+	if f.Natural {
+		b.noteUse(&syntax.Expr{At: f.At}, strings.Join(slices.Sorted(slices.Values(names)), ", "), "")
 	}
 	for _, name := range names {
 		l, r := lookup(left, name), lookup(right, name)

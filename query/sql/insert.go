@@ -285,6 +285,8 @@ func (b *writeBinder) checkConflictTarget() {
 		return len(named) == len(columns) && !slices.ContainsFunc(named, func(c *schema.Column) bool { return !slices.Contains(columns, c) })
 	}
 	if names(b.t.Name+"_pkey", keys) {
+		b.w.Arbiters = keyIndexes(b.t, uniques)
+		b.w.Unique = len(b.w.Arbiters) > 0
 		return
 	}
 	for _, x := range uniques {

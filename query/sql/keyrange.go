@@ -1,11 +1,14 @@
 package sql
 
 import (
+	"bytes"
 	"math"
+	"net"
 	"slices"
 	"strings"
 
 	"github.com/nodedb/nodedb/query/sql/operators"
+	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -22,9 +25,8 @@ func (s *Scan) byKeyRange(x *operators.Run) *Keys {
 			fixed++
 			continue
 		}
-		if n := len(k.Values); s.sought[c.Name] == nil {
-			_ = s.addRelation(x, k, c, ">", n) || s.addRelation(x, k, c, ">=", n)
-			_ = s.addRelation(x, k, c, "<", n) || s.addRelation(x, k, c, "<=", n)
+		if s.sought[c.Name] == nil {
+			s.addRange(x, k, c)
 		}
 		break
 	}
@@ -40,6 +42,54 @@ func (s *Scan) byKeyRange(x *operators.Run) *Keys {
 		return nil
 	}
 	return k
+}
+
+// addRange adds the scan's bounds on a column to the reads.
+func (s *Scan) addRange(x *operators.Run, k *Keys, c *schema.Column) {
+	if c.Type.Kind == types.UUID {
+		s.addUUIDRange(x, k, c)
+		return
+	}
+	n := len(k.Values)
+	_ = s.addRelation(x, k, c, ">", n) || s.addRelation(x, k, c, ">=", n)
+	_ = s.addRelation(x, k, c, "<", n) || s.addRelation(x, k, c, "<=", n)
+}
+
+// boundsAddresses reports whether the stored range of a bound on an inet has all addresses that meet it in SQL.
+func boundsAddresses(op string, bound []byte) bool {
+	return op[0] == '<' && len(bound) == net.IPv4len || op[0] == '>' && len(bound) == net.IPv6len
+}
+
+// addUUIDRange reads a range of UUIDs. They are stored by version, so it takes a read for each version, whose bounds
+// have the bytes before the version. Version 1 is stored by time, and is read whole.
+func (s *Scan) addUUIDRange(x *operators.Run, k *Keys, c *schema.Column) {
+	const size, versions, versionAt = 16, 16, 6
+	bound := func(ops ...string) []byte {
+		for _, op := range ops {
+			if values, _ := s.valuesOf(x, c, op); len(values) == 1 && len(values[0]) == size {
+				return values[0][:versionAt]
+			}
+		}
+		return nil
+	}
+	from, to := bound(">", ">="), bound("<", "<=")
+	if from == nil && to == nil || len(k.Values)*versions > maxPartitions {
+		return
+	}
+	var ranges [][][]byte
+	for version := range byte(versions) {
+		first, last := make([]byte, size), bytes.Repeat([]byte{0xff}, size)
+		first[versionAt], last[versionAt] = version<<4, version<<4|0xf
+		if version != 1 {
+			copy(first, from)
+			copy(last, to)
+		}
+		if version == 0 && from == nil && c.Kind == schema.Clustering {
+			first = []byte{} // CQL's empty value is before all others
+		}
+		ranges = append(ranges, [][]byte{first, last})
+	}
+	k.add(quote(c.Name)+" >= ? AND "+quote(c.Name)+" <= ?", ranges)
 }
 
 // keyOrder returns the ORDER BY of CQL that gives the rows in the order of s.Best, or "" if there is none. The first
@@ -59,7 +109,7 @@ func (s *Scan) keyOrder(fixed int) string {
 		at := -1
 		for i, c := range key {
 			// A timeuuid may be compared as a uuid, which has another order.
-			if s.isColumn(o.By, c) && c.Type.Kind != types.UUID && c.Type.Kind != types.Timeuuid {
+			if s.isColumn(o.By, c) && operators.HasStoredOrder(c.Type) && c.Type.Kind != types.Timeuuid {
 				at = i
 			}
 		}

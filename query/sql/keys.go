@@ -87,9 +87,8 @@ func (s *Scan) Keys(x *operators.Run) *Keys {
 		k.Values = slices.DeleteFunc(k.Values, empty)
 	}
 	for _, c := range s.Table.Clustering {
-		if n := len(k.Values); !add(c, "=", n) {
-			_ = add(c, ">", n) || add(c, ">=", n)
-			_ = add(c, "<", n) || add(c, "<=", n)
+		if !add(c, "=", len(k.Values)) {
+			s.addRange(x, k, c)
 			break
 		}
 	}
@@ -102,18 +101,26 @@ func (s *Scan) addRelation(x *operators.Run, k *Keys, c *schema.Column, op strin
 	if !ok || len(values)*len(k.Values) > most {
 		return false
 	}
+	if c.Type.Kind == types.Inet && op != "=" && !slices.ContainsFunc(values, func(v []byte) bool { return boundsAddresses(op, v) }) {
+		return false
+	}
+	k.add(quote(c.Name)+" "+op+" ?", slices.Collect(slices.Chunk(values, 1)))
+	return true
+}
+
+// add repeats each read for each list of values that a condition takes.
+func (k *Keys) add(condition string, lists [][][]byte) {
 	var product [][][]byte
 	for _, before := range k.Values {
-		for _, v := range values {
-			product = append(product, append(slices.Clip(before), v))
+		for _, values := range lists {
+			product = append(product, slices.Concat(before, values))
 		}
 	}
 	word := " AND "
 	if k.Where == "" {
 		word = " WHERE "
 	}
-	k.Values, k.Where = product, k.Where+word+quote(c.Name)+" "+op+" ?"
-	return true
+	k.Values, k.Where = product, k.Where+word+condition
 }
 
 // byGlobalIndex returns a read for each value of the global index that has the fewest to look up, or nil.
@@ -186,6 +193,7 @@ func (s *Scan) valuesOf(x *operators.Run, c *schema.Column, op string) ([][]byte
 		var list []*operators.Vector
 		switch {
 		case op != "=" && c.Type.Kind == types.Timeuuid && len(e.Args) > 0 && e.Args[0].Type.Kind == types.UUID: // the two have other orders
+		case op != "=" && len(e.Args) > 0 && e.Args[0].Type.Equal(operators.TimeOrderedUUID):
 		case (e.Op == op || e.Op == operators.OpIn && op == "=") && s.isColumn(e.Args[0], c) && e.Args[1].Fixed():
 			for _, a := range e.Args[1:] {
 				list = append(list, x.Scalar(a))

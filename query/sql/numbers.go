@@ -109,6 +109,7 @@ func (b *binder) exactMatches(signature []*types.Type, args []*operators.Expr) (
 // comparable converts the operands of a comparison to one type.
 func (b *binder) comparable(args ...*operators.Expr) []*operators.Expr {
 	isOther := func(e *operators.Expr) bool { return !b.loose[e] && e.Type.Kind != types.Float }
+	isTimeuuid := func(e *operators.Expr) bool { return e.Type.Kind == types.Timeuuid }
 	b.typeParameters(args, false)
 	t := b.common(args...)
 	wide := t
@@ -116,9 +117,15 @@ func (b *binder) comparable(args ...*operators.Expr) []*operators.Expr {
 		wide = text
 	} else if t.Kind == types.Float && b.onPostgresPort() && slices.ContainsFunc(args, isOther) {
 		wide = double
+	} else if t.Kind == types.UUID && slices.ContainsFunc(args, isTimeuuid) {
+		wide = operators.TimeOrderedUUID
 	}
+	ignoresPadding := slices.ContainsFunc(args, func(e *operators.Expr) bool { return e.Character })
 	out := slices.Clone(args)
 	for i, e := range out {
+		if ignoresPadding {
+			e = b.unpadded(e)
+		}
 		if b.loose[e] {
 			e = b.convert(e, t)
 		}

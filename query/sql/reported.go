@@ -195,6 +195,7 @@ func (b *binder) widestReported(list ...*operators.Expr) *types.Type {
 func (b *binder) columnFor(name string, t *types.Type, of ...*operators.Expr) *operators.Expr {
 	c := b.column(name, t)
 	c.Narrow = t.Kind == types.Bigint && b.areNarrow(of...)
+	c.Character = len(of) > 0 && !slices.ContainsFunc(of, func(e *operators.Expr) bool { return !e.Character })
 	if slices.ContainsFunc(of, func(e *operators.Expr) bool { return e.Reported != nil }) {
 		c.Reported = b.typeToReport("coalesce", t, of)
 	}

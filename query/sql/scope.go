@@ -39,16 +39,18 @@ func (r relation) exprs() (list []*operators.Expr) {
 
 // named applies aliases.
 func (r relation) named(as *syntax.From) relation {
-	if len(as.Columns) > len(r.fields) {
-		operators.FailAs(sqlstate.InvalidColumnReference,
-			"%s has %d columns, but %d column names were given", as.Alias, len(r.fields), len(as.Columns))
-	}
 	r.fields = slices.Clone(r.fields)
+	names := as.Columns
 	for i := range r.fields {
-		r.fields[i].keyspace = as.Keyspace
-		if r.fields[i].table = cmp.Or(as.Alias, as.Name); i < len(as.Columns) {
-			r.fields[i].name, r.fields[i].postgresName = as.Columns[i], ""
+		f := &r.fields[i]
+		f.keyspace, f.table = as.Keyspace, cmp.Or(as.Alias, as.Name)
+		if len(names) > 0 && !f.generated {
+			f.name, f.postgresName, names = names[0], "", names[1:]
 		}
+	}
+	if len(names) > 0 {
+		operators.FailAs(sqlstate.InvalidColumnReference,
+			"%s has %d columns, but %d column names were given", as.Alias, len(as.Columns)-len(names), len(as.Columns))
 	}
 	return r
 }

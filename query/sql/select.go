@@ -181,9 +181,12 @@ func (k *block) items(list []syntax.Item) (fields []field) {
 			f := field{Expr: k.expr(item.Expr)}
 			f.name, f.postgresName = k.namesOf(item)
 			fields = append(fields, f)
+			k.noteItem(item, fields[len(fields)-1:])
 			continue
 		}
-		for _, f := range k.star(item.Expr) {
+		all := k.star(item.Expr)
+		k.noteItem(item, all)
+		for _, f := range all {
 			fields = append(fields, field{Expr: f.Expr, name: f.name, postgresName: f.postgresName})
 		}
 		if len(fields) > MaxColumns {
@@ -200,10 +203,18 @@ func (k *block) key(e *syntax.Expr, items []field) *operators.Expr {
 		if err != nil || n < 1 || n > len(items) {
 			operators.FailAs(sqlstate.InvalidColumnReference, "position %s is not in the select list", e.Text)
 		}
+		if k.notesNames() {
+			k.viewNames.uses[e.At] = nameUse{origin: items[n-1].name}
+		}
 		return k.settle(items[n-1].Expr)
+	}
+	if e.Kind == syntax.Name {
+		k.noteUse(e, noColumn, "")
 	}
 	if e.Kind == syntax.Name && len(e.Path) == 1 && (k.clause != overRows || lookup(k.scope.fields, e.Path...) == nil) {
 		if f := lookup(items, e.Path...); f != nil {
+			position := 1 + slices.IndexFunc(items, func(item field) bool { return item.Expr == f.Expr })
+			k.noteUse(e, "result column", " "+strconv.Itoa(position)+" ")
 			return k.settle(f.Expr)
 		}
 		if f, _ := k.scope.find(e.Path); f == nil && byPostgresName(items, e.Path) != nil {

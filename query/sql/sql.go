@@ -80,6 +80,8 @@ type binder struct {
 	written *schema.Table // by the statement
 	past    *Past         // the time at which tables are read here; nil: the present
 	within  []string      // the views that are
+
+	viewNames *viewBinding // nil unless PinViews examines a view
 }
 
 func newBinder(text string, s *plan.Schema, keyspace string) *binder {

@@ -58,7 +58,7 @@ func (k *block) arrayOfQuery(e *syntax.Expr) *operators.Expr {
 	r.fields = []field{{Expr: r.only(), name: "element"}}
 	element := &syntax.Expr{Kind: syntax.Name, At: e.At, End: e.End, Path: []string{"element"}}
 	all := &syntax.Expr{Kind: syntax.Call, At: e.At, End: e.End, Text: "array_agg", Args: []*syntax.Expr{element}}
-	r = k.selection(&syntax.Query{}, &syntax.Select{Items: []syntax.Item{{Expr: all}}}, r, k.scope)
+	r = k.selection(&syntax.Query{}, &syntax.Select{Items: []syntax.Item{{Expr: all, Alias: "array"}}}, r, k.scope)
 	array := k.ask(&operators.Apply{Sub: r.node, Test: operators.Single, Value: r.only()}, r.only().Type)
 	return operators.Form(operators.OpCoalesce, array.Type, array, operators.Constant(array.Type, types.AppendInt32(nil, 0)))
 }
@@ -149,27 +149,41 @@ func (k *block) conditional(e *syntax.Expr) *operators.Expr {
 	return k.function(e.Text, args...)
 }
 
-// owner gives the block whose rows an aggregate folds: the innermost one that has a column among its arguments.
+// owner gives the block whose rows an aggregate folds: the innermost one that has a column among its arguments, or in
+// their subqueries.
 func (k *block) owner(e *syntax.Expr) *block {
-	var paths [][]string
-	var walk func(e *syntax.Expr) bool
-	walk = func(e *syntax.Expr) bool {
-		if e.Kind == syntax.Name {
-			paths = append(paths, e.Path)
-		}
-		return e.Kind != syntax.Subquery && e.Kind != syntax.Star && (e.Filter == nil || walk(e.Filter)) &&
-			!slices.ContainsFunc(e.Args, func(a *syntax.Expr) bool { return !walk(a) })
+	outer := k.scope.outer
+	for outer != nil && len(outer.fields) == 0 {
+		outer = outer.outer
 	}
-	if !walk(e) {
+	if outer == nil {
 		return k
 	}
+	reads := k.readBy(e)
 	for s := k.scope; s != nil; s = s.outer {
-		own := &scope{fields: s.fields}
-		for _, path := range paths {
-			if f, _ := own.find(path); f != nil || own.table(path) != nil {
-				return cmp.Or(s.block, k)
-			}
+		has := operators.ColumnsOf(relation{fields: s.fields}.exprs()...)
+		if s.block != nil {
+			has = has.Or(operators.Outputs(s.block.node))
+		}
+		if !has.And(reads).Empty() {
+			return cmp.Or(s.block, k)
 		}
 	}
 	return k
+}
+
+// readBy returns the columns that the arguments of an aggregate read. It binds them in a copy of the block, and
+// discards the result.
+func (k *block) readBy(e *syntax.Expr) operators.Set {
+	defer func(parts, scans int) { k.parts, k.Scans = parts, k.Scans[:scans] }(k.parts, len(k.Scans))
+	trial := *k
+	trial.node, trial.clause, trial.guard = &operators.One{}, overRows, nil
+	args := trial.exprs(e.Args)
+	for _, o := range e.Order {
+		args = append(args, trial.expr(o.Expr))
+	}
+	if e.Filter != nil {
+		args = append(args, trial.expr(e.Filter))
+	}
+	return operators.ColumnsOf(args...).Or(free(trial.node))
 }

@@ -59,6 +59,7 @@ func (b *binder) defined(keyspace string, st *syntax.Statement) relation {
 	b.plan.Session, b.within = keyspace, append(b.within, name)
 	r := b.query(st.Query, &scope{})
 	b.at = st.View.At
+	b.noteAliased(r.fields[:min(len(r.fields), len(st.View.Columns))])
 	return r.named(&syntax.From{Alias: st.View.Name, Columns: st.View.Columns})
 }
 
@@ -80,7 +81,7 @@ func (b *binder) view(f *syntax.From) (relation, bool) {
 func (b *binder) stored(k *schema.Keyspace, name string) (r relation, err error) {
 	defer operators.Catch(&err)
 	defer func(source string) { b.source = source }(b.source)
-	b.source = "CREATE VIEW " + quote(name) + " " + k.SQLViews[name]
+	b.source = viewSource(name, k.SQLViews[name])
 	b.charge(len(b.source))
 	b.Views = append(b.Views, b.source)
 	st, bad := syntax.Parse(b.source)
@@ -88,4 +89,8 @@ func (b *binder) stored(k *schema.Keyspace, name string) (r relation, err error)
 		return r, bad
 	}
 	return b.defined(k.Name, st), nil
+}
+
+func viewSource(name, definition string) string {
+	return "CREATE VIEW " + quote(name) + " " + definition
 }

@@ -3,6 +3,7 @@ package schema
 import (
 	"encoding/binary"
 	"math"
+	"slices"
 )
 
 // changeVersion is the newest layout of a change's bytes:
@@ -22,11 +23,14 @@ import (
 // So has 9, that of an aggregate with a combine function, of an Expiry, of a TxnChange and of optionsOfVersion13.
 // So has 10, that of a global index.
 // So has 11, that of More.Log, of ordered tables, of the option dynamodb, and of the options in tablespace.go.
-const changeVersion = 11
+// So has 12, that of a CHECK with a name.
+const changeVersion = 12
 
 // Version is the first byte of the change's bytes.
 func (c *Change) Version() byte {
 	switch class, _ := IndexClass(c.Index.Using); {
+	case slices.ContainsFunc(c.More.Rules, func(r ColumnRules) bool { return r.Rules.hasCheckName() }):
+		return 12
 	case c.More.Log != nil, c.Options[OptionHistory] != "", c.setsItemOption():
 		return 11
 	case c.More.Spans != nil, c.Options[OptionOrdered] != "":

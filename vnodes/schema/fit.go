@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"math"
 	"math/big"
 	"strings"
 	"time"
@@ -68,7 +69,9 @@ func fit(t *types.Type, modifiers []int, padded bool, value []byte) ([]byte, err
 	case t.Kind == types.Decimal:
 		return fitDecimal(value, modifiers[0], append(modifiers[1:len(modifiers):len(modifiers)], 0)[0])
 	case t.Kind == types.Timestamp:
-		return types.AppendInt64(nil, roundToDigits(types.Int64(value), 3-modifiers[0])), nil
+		if ms := types.Int64(value); ms != math.MaxInt64 && ms != math.MinInt64 { // these are infinity and -infinity
+			return types.AppendInt64(nil, roundToDigits(ms, 3-modifiers[0])), nil
+		}
 	case t.Kind == types.Time:
 		rounded := roundToDigits(types.Int64(value), 9-modifiers[0])
 		if rounded >= int64(24*time.Hour) {

@@ -30,6 +30,9 @@ const (
 	ClassSASI = "org.apache.cassandra.index.sasi.SASIIndex"
 )
 
+// OptionDuplicate is the only option of a plain index. SQL allows several indexes on a column, and it numbers them.
+const OptionDuplicate = "duplicate"
+
 // Index is one version of an index. Immutable. All are kept alike; its class says which queries need no ALLOW FILTERING.
 type Index struct {
 	Name    string        // unique in the keyspace

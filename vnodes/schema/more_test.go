@@ -12,7 +12,7 @@ func TestMoreBytes(t *testing.T) {
 	before := apply(t, Empty(), simple("ks"))
 	made := table(pk("k", "int"), reg("v", "int"))
 	one := []byte{0, 0, 0, 1}
-	made.More = More{Compact: true, Rules: []ColumnRules{{Column: "v", Rules: Rules{&Mask{"mask_replace", []MaskArg{{"int", "1", one}}}, []Check{{"", ">", "1", one}}}}}}
+	made.More = More{Compact: true, Rules: []ColumnRules{{Column: "v", Rules: Rules{&Mask{"mask_replace", []MaskArg{{"int", "1", one}}}, []Check{{"", ">", "1", one, ""}}}}}}
 	view := View{PartitionKey: []string{"v"}, Clustering: []string{"k"}, Desc: []bool{true}, Where: []Condition{{[]string{"v"}, NotNull, "", nil}, {[]string{"k"}, ">", "1", [][][]byte{{one}}}}}
 	f := More{Function: Function{Name: "f", Args: []string{"int"}, ArgNames: []string{"a"}, Returns: "int", Language: "javascript", Body: "return a"}}
 	c, all := before, []byte(nil)

@@ -38,6 +38,32 @@ type Check struct {
 	Op    string // "" of JSON and NOT NULL
 	Text  string // what it is compared with, as CQL
 	Value []byte
+	// Name is that of the SQL constraint that the term is a part of; "": it was given none. It requires a change of
+	// version 12 and a catalog of version 13.
+	Name string `msgpack:",omitempty"`
+}
+
+func (r *Rules) hasCheckName() bool {
+	return slices.ContainsFunc(r.Checks, func(k Check) bool { return k.Name != "" })
+}
+
+func (c *Catalog) hasCheckNames() bool {
+	for _, k := range c.Keyspaces {
+		for _, t := range k.Tables {
+			if slices.ContainsFunc(t.Columns, func(c *Column) bool { return c.hasCheckName() }) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// ConstraintOf returns the name that SQL has for a term of a column's CHECK. NOT NULL has none.
+func (t *Table) ConstraintOf(c *Column, k Check) string {
+	if k.Of == Mandatory {
+		return ""
+	}
+	return cmp.Or(k.Name, t.Name+"_"+c.Name+"_check")
 }
 
 // Mandatory is the Of of a Check that refuses nulls.
@@ -53,6 +79,14 @@ func (k *Check) CQL(column string) string {
 		left = types.QuoteName(column)
 	}
 	return strings.TrimSpace(left + " " + k.Op + " " + k.Text)
+}
+
+// Definition is the term with the name of its constraint, as CREATE TABLE declares it.
+func (k *Check) Definition(column string) string {
+	if k.Name == "" {
+		return k.CQL(column)
+	}
+	return k.CQL(column) + " CONSTRAINT " + types.QuoteName(k.Name)
 }
 
 // Test gives the function that says whether a value of a type passes. Null passes all but NOT NULL, as in SQL.
@@ -97,7 +131,7 @@ func (c *Column) createMask(b *strings.Builder) {
 func (c *Column) createChecks(b *strings.Builder) {
 	word := " CHECK "
 	for _, k := range c.Checks {
-		b.WriteString(word + k.current(c.Type).CQL(c.Name))
+		b.WriteString(word + k.current(c.Type).Definition(c.Name))
 		word = " AND "
 	}
 }

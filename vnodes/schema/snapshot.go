@@ -22,7 +22,8 @@ import (
 //	column:   | name | id | kind | position+1 | desc | type |
 //	index:    | name | storage id | column | target | using | options map |
 //
-// The first byte is the version: 12, laid out as 9, where a table is ordered, or has a change log or the option dynamodb.
+// The first byte is the version: 13, laid out as 9, where a CHECK has a name.
+// 12, laid out as 9, where a table is ordered, or has a change log or the option dynamodb.
 // 11, laid out as 9, where Catalog.hasVersion14.
 // 10, laid out as 9, where an aggregate has a combine function or a table has one of optionsOfVersion13.
 // 9 where there is what declared.go has. 8, laid out as 6, where a table has records of dropped columns.
@@ -33,7 +34,7 @@ import (
 //
 // Lists are a count and their members by name, columns in the order of SELECT *. The Version is not written: it is a
 // hash of these bytes without the roles, which are nothing that drivers have to read again.
-const catalogVersion = 12
+const catalogVersion = 13
 
 // Append writes the whole catalog (versioned, canonical); DecodeCatalog reads it. For the metadata log's snapshots.
 func (c *Catalog) Append(dst []byte) []byte {
@@ -56,6 +57,9 @@ func (c *Catalog) appendKeyspaces(dst []byte, version byte) []byte {
 }
 
 func (c *Catalog) version() byte {
+	if c.hasCheckNames() {
+		return 13
+	}
 	if c.hasChangeLog() || c.hasItems() || len(c.OrderedTables()) > 0 {
 		return 12
 	}

@@ -47,3 +47,9 @@ func checkRow(w *plan.Write, r *plan.Row) error {
 	}
 	return nil
 }
+
+// checkNamesVersion is the protocol version from which nodes know the names of CHECK constraints.
+const checkNamesVersion = 16
+
+// HasCheckNames reports whether all nodes know the names of CHECK constraints.
+func (x *Executor) HasCheckNames() bool { return (&request{x: x}).clusterHas(checkNamesVersion) }

@@ -59,7 +59,7 @@ func (c *compiler) createIndex(ch *Change, st *cql.CreateIndex) error {
 			return syntax(o, "Invalid value for property 'options'. It should be a map.")
 		case class == schema.ClassGlobal:
 			return at(o, "A global index has no options")
-		case class == "":
+		case class == "" && (len(o.Map) != 1 || o.Map[0].Key != schema.OptionDuplicate):
 			return at(o, "Cannot specify options for a non-CUSTOM index")
 		}
 		if ch.Index.Options, err = indexOptions(class, o); err != nil {

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"bytes"
 	"cmp"
 	"strings"
 
@@ -39,10 +40,26 @@ func checksOf(t *schema.Table, at cql.Pos) (list []Check) {
 		}
 		for _, k := range col.Checks {
 			passes, _ := k.Test(col.Type) // tried when it was declared
+			if t.SQL && k.Of == "" && (col.Type.Kind == types.Float || col.Type.Kind == types.Double) {
+				passes = withEqualZeros(k, col.Type)
+			}
 			list = append(list, Check{col, k.CQL(col.Name), passes, at})
 		}
 	}
 	return list
+}
+
+// withEqualZeros returns the test of a comparison of floats in which -0 equals 0, as in SQL.
+func withEqualZeros(k schema.Check, t *types.Type) func(v []byte) bool {
+	unsigned := func(v []byte) []byte {
+		if len(v) > 0 && v[0] == 0x80 && len(bytes.TrimLeft(v[1:], "\x00")) == 0 {
+			return make([]byte, len(v))
+		}
+		return v
+	}
+	k.Value = unsigned(k.Value)
+	passes, _ := k.Test(t) // only a regular expression can be invalid
+	return func(v []byte) bool { return passes(unsigned(v)) }
 }
 
 // rules plans the mask and the checks of a column of a type.
@@ -63,7 +80,7 @@ func (c *compiler) rules(d *cql.ColumnDef, t *types.Type) (r schema.Rules, err e
 }
 
 func (c *compiler) check(k cql.Check, column string, t *types.Type) (out schema.Check, err error) {
-	out = schema.Check{Of: k.Of, Op: k.Op}
+	out = schema.Check{Of: k.Of, Op: k.Op, Name: k.Name}
 	operand, fits := t, true
 	switch k.Of {
 	case "":

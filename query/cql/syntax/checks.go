@@ -8,16 +8,22 @@ type Check struct {
 	Of    string // the function in upper case, or NOT NULL; "": the column itself
 	Op    string // "": nothing is compared
 	Value Expr
+	Name  string // after CONSTRAINT; "": there is none
 }
 
-// checks reads [NOT NULL] [CHECK term AND …] of a column.
+// checks reads [NOT NULL] [CHECK term [CONSTRAINT name] AND …] of a column.
 func (p *parser) checks(column string) (list []Check) {
 	if p.is("NOT") {
 		list = append(list, p.check(column))
 	}
 	for more := p.isCheck(); more; more = p.is("AND") {
 		p.next()
-		list = append(list, p.check(column))
+		k := p.check(column)
+		if p.tok.kind == tokenWord && strings.EqualFold(p.tok.text, "CONSTRAINT") {
+			p.next()
+			k.Name = p.name("the name of the constraint").Name
+		}
+		list = append(list, k)
 	}
 	return list
 }
@@ -67,6 +73,10 @@ func (w *printer) checks(c *ColumnDef) {
 			w.words("()")
 		}
 		w.optional(" "+k.Op+" ", k.Value)
+		if k.Name != "" {
+			w.words(" CONSTRAINT ")
+			w.name(k.Name)
+		}
 		word = " AND "
 	}
 }

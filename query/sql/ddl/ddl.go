@@ -12,6 +12,7 @@ package ddl
 import (
 	"cmp"
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/nodedb/nodedb/query/cql/exec"
@@ -37,6 +38,8 @@ type Engine interface {
 	Timestamp() int64
 	// HasTransactions reports whether all nodes know transactional tables and sequences.
 	HasTransactions() bool
+	// HasCheckNames reports whether all nodes know the names of CHECK constraints.
+	HasCheckNames() bool
 	// RestartSequences has a table's sequences begin anew once it is truncated.
 	RestartSequences(ctx context.Context, t *schema.Table) error
 }
@@ -62,8 +65,11 @@ func Prepare(text string, d *syntax.DDL, s *plan.Schema, keyspace string) (*plan
 }
 
 func keyspaceOf(d *syntax.DDL, name *syntax.From, s *plan.Schema, session string) string {
-	if d.Kind == "CREATE TABLE" {
+	switch d.Kind {
+	case "CREATE TABLE":
 		return cmp.Or(name.Keyspace, session)
+	case "DROP INDEX":
+		return cmp.Or(name.Keyspace, s.ResolveIndex(session, name.Name))
 	}
 	return cmp.Or(name.Keyspace, s.Resolve(session, name.Name))
 }
@@ -80,6 +86,14 @@ func InSQLSchema(d *syntax.DDL, s *plan.Schema, keyspace string) bool {
 	}
 	k, ok := s.Catalog.Keyspace(keyspaceOf(d, d.Names[0], s, keyspace))
 	return ok && k.SQL
+}
+
+// IsFurtherOnPath reports whether a statement names something that the search path finds in another keyspace than the
+// session's. CQL's DDL would not look there.
+func IsFurtherOnPath(d *syntax.DDL, s *plan.Schema, keyspace string) bool {
+	return slices.ContainsFunc(d.Names, func(name *syntax.From) bool {
+		return name.Keyspace == "" && keyspaceOf(d, name, s, keyspace) != keyspace
+	})
 }
 
 // Definition implements plan.Definition.

@@ -197,6 +197,9 @@ func addComparison(left *syntax.Expr, op string, right *syntax.Expr, columns []*
 	c, value := columns[i], right.Text
 	switch {
 	case right.Kind == syntax.String && subject == "" && (c.Type.IsText() || c.Type.Kind == types.Date):
+		if declared, _, _ := c.TypeName(); declared == "character" { // it is stored without padding
+			value = strings.TrimRight(value, " ")
+		}
 		value = literal(value)
 	case right.Kind != syntax.Number:
 		return false

@@ -72,9 +72,12 @@ func (s *script) copyPlan(t *schema.Table, name string, key [][]string) (*plan.P
 	for _, c := range t.Declared() {
 		var checks []string
 		for _, k := range c.Checks {
-			checks = append(checks, k.CQL(c.Name))
+			checks = append(checks, k.Definition(c.Name))
 		}
 		definitions = append(definitions, definition(c, checks))
+	}
+	if t.Transactional() {
+		definitions = withKeyIndex(definitions, s.schema.Catalog.Keyspaces[t.Keyspace], t.Name, t.Declared(), key)
 	}
 	text, err := s.createText(quote(t.Keyspace, name), t.Declared(), definitions, key)
 	if err != nil {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
@@ -120,12 +121,16 @@ func (s *script) dropView(keyspace, name string) error {
 
 // brokenViews returns the views that worked under an earlier schema, and now fail or lack a column that they had.
 func (s *script) brokenViews(before *plan.Schema) (broken [][2]string, err error) {
+	after, _, err := sql.PinViews(before, s.schema) // as the engine will when it runs the change
+	if err != nil {
+		return nil, err
+	}
 	keyspaces := s.schema.Catalog.Keyspaces
 	for _, keyspace := range slices.Sorted(maps.Keys(keyspaces)) {
 		for _, view := range slices.Sorted(maps.Keys(keyspaces[keyspace].SQLViews)) {
 			mark := s.schema.Memory.Used()
 			had, worked := sql.ViewColumns(before, keyspace, view)
-			has, works := sql.ViewColumns(s.schema, keyspace, view)
+			has, works := sql.ViewColumns(after, keyspace, view)
 			if err := s.schema.Memory.Check(); err != nil {
 				return nil, plan.MemoryError(err)
 			}
@@ -177,7 +182,8 @@ func (s *script) createIndex(t *schema.Table) error {
 	// An index only makes queries faster, so less than was asked for is no reason to fail.
 	c, _ := t.Column(s.Index.Columns[0])
 	indexed := slices.ContainsFunc(t.Indexes, func(x *schema.Index) bool { return x.Column == c.Name && x.Class() == "" })
-	if indexed || c.Kind == schema.PartitionKey && len(t.PartitionKey) == 1 {
+	repeats := indexed && s.Index.Name == "" && (s.If || len(s.Index.Columns) == 1)
+	if repeats || c.Kind == schema.PartitionKey && len(t.PartitionKey) == 1 {
 		s.notice("no index was created: rows of %s are already found by column %s", t.Name, c.Name)
 		return s.need(t, schema.MayAlter)
 	}
@@ -191,7 +197,25 @@ func (s *script) createIndex(t *schema.Table) error {
 	if c.Type.IsCollection() && !c.Type.IsMultiCell() {
 		target = "FULL(" + target + ")"
 	}
-	return s.addCQL(fmt.Sprintf("CREATE INDEX %s%s ON %s (%s)", s.ifNotExists(), name, nameOf(t), target))
+	return s.addCQL(fmt.Sprintf("CREATE INDEX %s%s ON %s (%s)%s", s.ifNotExists(), name, nameOf(t), target, duplicateOption(t, c)))
+}
+
+// duplicateOption returns the clause that lets a column have a further index, which stays when the others are dropped.
+func duplicateOption(t *schema.Table, c *schema.Column) string {
+	taken := map[string]bool{}
+	for _, x := range t.Indexes {
+		if x.Column == c.Name && x.Class() == "" && x.Unique == nil {
+			taken[x.Options[schema.OptionDuplicate]] = true
+		}
+	}
+	if !taken[""] {
+		return ""
+	}
+	n := 1
+	for taken[strconv.Itoa(n)] {
+		n++
+	}
+	return fmt.Sprintf(" WITH OPTIONS = {'%s': '%d'}", schema.OptionDuplicate, n)
 }
 
 // addGlobal is CREATE INDEX … USING global.

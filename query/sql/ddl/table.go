@@ -70,9 +70,16 @@ func (s *script) definitions(t *syntax.TableDefinition, columns []*schema.Column
 			checks[d.Name] = []string{schema.Mandatory}
 		}
 	}
-	for _, e := range t.Checks {
-		if err := s.addCheck(e, columns, checks); err != nil {
+	for _, check := range t.Checks {
+		terms := map[string][]string{}
+		if err := s.addCheck(check.Condition, columns, terms); err != nil {
 			return nil, err
+		}
+		name := s.checkName(check.Name)
+		for column, list := range terms {
+			for _, term := range list {
+				checks[column] = append(checks[column], term+name)
+			}
 		}
 	}
 	for _, c := range columns {
@@ -100,16 +107,34 @@ func definition(c *schema.Column, checks []string) string {
 
 // addCreate adds the CREATE TABLE of some columns. Without a key, the table gets a hidden one.
 func (s *script) addCreate(k *schema.Keyspace, name string, columns []*schema.Column, definitions []string, key [][]string) error {
+	options := s.tableOptions(k, columns)
+	if options != "" { // the table is transactional
+		definitions = withKeyIndex(definitions, k, s.Names[0].Name, columns, key)
+	}
 	text, err := s.createText(name, columns, definitions, key)
 	if err != nil {
 		return err
 	}
-	options := s.tableOptions(k, columns)
 	if s.Table != nil { // CQL's own options are at the end of the text, and have begun the clause
 		options = withOptions(s.Table.Series+options, s.Table.Options)
 		options = strings.TrimPrefix(withOptions(options, s.placement()), s.Table.Series)
 	}
 	return s.addCQL(text + options)
+}
+
+// withKeyIndex adds a key index to the definitions of a transactional table, if its key needs one.
+func withKeyIndex(definitions []string, k *schema.Keyspace, table string, columns []*schema.Column, key [][]string) []string {
+	notInPartitionKey := func(c *schema.Column) bool { return key == nil || !slices.Contains(key[0], c.Name) }
+	if !k.SQL || !schema.NeedsKeyIndex(slices.DeleteFunc(slices.Clone(columns), notInPartitionKey)) {
+		return definitions
+	}
+	for n, suffix := 1, schema.KeyIndexSuffix; ; n++ { // a table that was renamed may have the name
+		name := table[:min(len(table), schema.MaxTableName-len(suffix))] + suffix
+		if _, taken := k.Index(name); taken == nil {
+			return append(definitions, "CONSTRAINT "+quote(name)+" UNIQUE ("+quoteAll(slices.Concat(key...))+")")
+		}
+		suffix = fmt.Sprintf("_%d%s", n, schema.KeyIndexSuffix)
+	}
 }
 
 // withOptions adds table options to CQL's WITH clause, which may be empty.

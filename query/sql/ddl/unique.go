@@ -57,15 +57,13 @@ func (s *script) addColumnWithUnique(t *schema.Table, a *syntax.Action) error {
 }
 
 func (s *script) dropConstraint(t *schema.Table, a *syntax.Action) error {
-	if slices.ContainsFunc(t.Uniques(), func(x *schema.Index) bool { return x.Name == a.To }) {
+	if slices.ContainsFunc(t.Uniques(), func(x *schema.Index) bool { return x.Name == a.To && !t.IsKeyIndex(x) }) {
 		return s.dropIndex(t.Keyspace, a.To)
 	}
-	isCheck := func(c *schema.Column) bool { return len(c.Checks) > 0 && a.To == t.Name+"_"+c.Name+"_check" }
-	if a.To == t.Name+"_pkey" || slices.ContainsFunc(t.Columns, isCheck) {
-		return s.errorf(sqlstate.FeatureNotSupported, "only UNIQUE constraints can be dropped by name: use ALTER COLUMN … DROP NOT NULL, "+
-			"or ALTER TABLE t ALTER c DROP CHECK. A primary key cannot be dropped")
+	if a.To == t.Name+schema.KeyIndexSuffix {
+		return s.errorf(sqlstate.FeatureNotSupported, "a primary key cannot be dropped")
 	}
-	return s.missing(a.If, sqlstate.UndefinedObject, "constraint "+a.To+" of table "+t.Name)
+	return s.dropCheck(t, a)
 }
 
 // withoutUniques adds the step that replaces a table. Its unique indexes are dropped before, and built again after.

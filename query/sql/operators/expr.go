@@ -38,6 +38,8 @@ type Expr struct {
 	Reported *types.Type
 	// Narrow marks a bigint of CQL and HTTP that is an int on the PostgreSQL port. Only the binder reads it.
 	Narrow bool
+	// Character marks a text column that is declared as char(n). Only the binder reads it.
+	Character bool
 
 	kernel   kernel
 	columns  Set

@@ -250,6 +250,12 @@ func compare(a *Vector, i int, b *Vector, j int) int {
 	switch a.Type.Kind {
 	case types.Varchar, types.Ascii, types.Blob:
 		return strings.Compare(a.S[i], b.S[j])
+	case types.UUID:
+		if a.Type.Name != TimeOrderedUUID.Name {
+			return strings.Compare(a.S[i], b.S[j])
+		}
+	case types.Inet:
+		return compareAddresses(a.S[i], b.S[j])
 	case types.JSON:
 		return jsontree.Compare(treeAt(a, i), treeAt(b, j))
 	case types.List:

@@ -2,6 +2,7 @@ package pgcatalog
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/nodedb/nodedb/query/sql/operators"
@@ -19,28 +20,43 @@ func columnList(columns []*schema.Column) string {
 	return strings.Join(names, ", ")
 }
 
-// checkOf returns a column's CHECK as an SQL condition, or "".
-func checkOf(c *schema.Column) string {
-	var terms []string
-	for _, k := range c.Checks {
-		name, op := quote(c.Name), strings.Replace(k.Op, "!=", "<>", 1)
-		switch k.Of {
-		case schema.Mandatory:
-		case "":
-			terms = append(terms, name+" "+op+" "+k.Text)
-		case "JSON":
-			terms = append(terms, name+" IS NULL OR "+name+"::json IS NOT NULL")
-		case "REGEXP":
-			pattern := operators.QuoteLiteral("^(?:" + string(k.Value) + ")$")
-			terms = append(terms, name+choose(op == "=", " ~ ", " !~ ")+pattern)
-		default:
-			terms = append(terms, fmt.Sprintf("%s(%s) %s %s", strings.ToLower(k.Of), name, op, k.Text))
+// checksOf returns a table's CHECK constraints, with their SQL conditions.
+func checksOf(t *schema.Table) (list []*constraint) {
+	terms := map[string][]string{}
+	for _, c := range t.Declared() {
+		for _, k := range c.Checks {
+			name := t.ConstraintOf(c, k)
+			if name == "" {
+				continue
+			}
+			if terms[name] == nil {
+				list = append(list, &constraint{name: name})
+			}
+			terms[name] = append(terms[name], termOf(c, k))
+			if in := list[slices.IndexFunc(list, func(o *constraint) bool { return o.name == name })]; !slices.Contains(in.columns, c) {
+				in.columns = append(in.columns, c)
+			}
 		}
 	}
-	if len(terms) > 1 {
-		return "(" + strings.Join(terms, ") AND (") + ")"
+	for _, c := range list {
+		if c.check = strings.Join(terms[c.name], ") AND ("); len(terms[c.name]) > 1 {
+			c.check = "(" + c.check + ")"
+		}
 	}
-	return strings.Join(terms, "")
+	return list
+}
+
+func termOf(c *schema.Column, k schema.Check) string {
+	name, op := quote(c.Name), strings.Replace(k.Op, "!=", "<>", 1)
+	switch k.Of {
+	case "":
+		return name + " " + op + " " + k.Text
+	case "JSON":
+		return name + " IS NULL OR " + name + "::json IS NOT NULL"
+	case "REGEXP":
+		return name + choose(op == "=", " ~ ", " !~ ") + operators.QuoteLiteral("^(?:"+string(k.Value)+")$")
+	}
+	return fmt.Sprintf("%s(%s) %s %s", strings.ToLower(k.Of), name, op, k.Text)
 }
 
 // kind is the constraint's type as information_schema has it.

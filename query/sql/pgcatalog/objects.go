@@ -209,6 +209,9 @@ func (o *objects) addParts(r *relation) {
 		addConstraint(&constraint{name: key.name, index: key, columns: key.key})
 	}
 	for _, x := range t.Indexes {
+		if t.IsKeyIndex(x) {
+			continue
+		}
 		if x.Unique != nil {
 			index := addIndex("index", x.Name, x, uniqueColumns(t, x)...)
 			if x.IsConstraint() {
@@ -218,10 +221,10 @@ func (o *objects) addParts(r *relation) {
 			addIndex("index", x.Name, x, c)
 		}
 	}
+	for _, check := range checksOf(t) {
+		addConstraint(check)
+	}
 	for _, c := range t.Declared() {
-		if check := checkOf(c); check != "" {
-			addConstraint(&constraint{name: t.Name + "_" + c.Name + "_check", check: check, columns: []*schema.Column{c}})
-		}
 		if c.Default != "" {
 			if r.defaults == nil {
 				r.defaults = map[*schema.Column]int64{}

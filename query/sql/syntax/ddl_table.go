@@ -4,12 +4,14 @@ package syntax
 type TableDefinition struct {
 	Columns []*ColumnDefinition
 	Key     [][]string // the partition key, then each clustering column; nil: none was declared
-	Checks  []*Expr
+	Checks  []Check
 	Unique  []IndexDefinition
 	Series  string // the text of CQL's WITH …, if that has the series or the ordered option
 	// Ordered says that those options have ordered, and neither series nor transactional_mode.
 	Ordered bool
-	Options map[string]string // history and cdc
+	// Described says that they have additional_write_policy, which DESCRIBE always prints and nodedb ignores.
+	Described bool
+	Options   map[string]string // history and cdc
 	// Tablespace is the name after TABLESPACE; "": there is none.
 	Tablespace string
 
@@ -17,6 +19,12 @@ type TableDefinition struct {
 	Query  string   // its text
 	Names  []string // of its first columns
 	NoData bool
+}
+
+// Check is a CHECK constraint.
+type Check struct {
+	Name      string // "": it has none
+	Condition *Expr
 }
 
 // ColumnDefinition is a column of CREATE TABLE or ADD COLUMN.
@@ -96,7 +104,7 @@ func (p *parser) createTable(d *DDL) {
 		}
 		p.refuseAny(lackingTableClauses)
 		t.Tablespace = p.tablespace()
-		t.Series, t.Ordered = p.seriesOptions()
+		p.seriesOptions(t)
 		return
 	}
 	if p.is("(") {
@@ -125,19 +133,20 @@ func (p *parser) tablespace() string {
 }
 
 // seriesOptions reads the rest of the statement if that is CQL's table options, and series or ordered is one of
-// them. It also returns TableDefinition.Ordered.
-func (p *parser) seriesOptions() (text string, ordered bool) {
-	before, at, found, hasMode := *p, p.token.at, false, false
+// them.
+func (p *parser) seriesOptions(t *TableDefinition) {
+	before, at := *p, p.token.at
+	var found, ordered, hasMode, described bool
 	for before.is("with") && p.token.kind != end && !p.is(";") {
-		found = found || p.is("series", "=")
+		found, described = found || p.is("series", "="), described || p.is("additional_write_policy", "=")
 		ordered, hasMode = ordered || p.is("ordered", "="), hasMode || p.is("transactional_mode", "=")
 		p.next()
 	}
 	if !found && !ordered {
 		*p = before
-		return "", false
+		return
 	}
-	return p.source[at:p.last], !found && !hasMode
+	t.Series, t.Ordered, t.Described = p.source[at:p.last], !found && !hasMode, described
 }
 
 func (p *parser) isTableConstraint() bool {
@@ -164,7 +173,7 @@ func (p *parser) tableElement(t *TableDefinition) {
 		return
 	}
 	if p.refuseAny(lackingConstraints); p.accept("check") {
-		t.Checks = append(t.Checks, p.checkCondition())
+		t.Checks = append(t.Checks, Check{name, p.checkCondition()})
 		return
 	}
 	p.expect("primary", "key")
@@ -231,7 +240,7 @@ func (p *parser) columnDefinition(t *TableDefinition) {
 		case p.accept("primary", "key"):
 			p.setKey(t, [][]string{{c.Name}})
 		case p.accept("check"):
-			t.Checks = append(t.Checks, p.checkCondition())
+			t.Checks = append(t.Checks, Check{name, p.checkCondition()})
 		case p.accept("collate"):
 			p.columnCollation()
 		case p.accept("not", "deferrable"):

@@ -1,0 +1,48 @@
+package ddl
+
+import (
+	"slices"
+
+	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/query/sqlstate"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// checkName returns the clause of CQL that gives the terms of a CHECK their constraint's name.
+func (s *script) checkName(name string) string {
+	if name == "" {
+		return ""
+	}
+	if !s.engine.HasCheckNames() {
+		s.notice("the name of constraint %s is not kept, because a node of the cluster runs an older release", name)
+		return ""
+	}
+	return " CONSTRAINT " + quote(name)
+}
+
+// dropCheck is DROP CONSTRAINT for a name that is no index. One constraint may have terms on several columns.
+func (s *script) dropCheck(t *schema.Table, a *syntax.Action) error {
+	found := false
+	for _, c := range t.Columns {
+		rest := slices.DeleteFunc(slices.Clone(c.Checks), func(k schema.Check) bool { return t.ConstraintOf(c, k) == a.To })
+		if len(rest) == len(c.Checks) {
+			continue
+		}
+		found = true
+		rules := schema.ColumnRules{Column: c.Name, Type: c.Type.String(), Rules: schema.Rules{Checks: append([]schema.Check(nil), rest...)}}
+		if err := s.add(alterPlan(t, schema.Change{More: schema.More{SetChecks: true, Rules: []schema.ColumnRules{rules}}})); err != nil {
+			return err
+		}
+	}
+	if found {
+		return nil
+	}
+	for _, c := range t.Declared() { // earlier releases did not keep the name that a CHECK was given
+		for _, k := range c.Checks {
+			if k.Name == "" && k.Of != schema.Mandatory {
+				s.notice("the CHECK of column %s still applies: its name is %s", c.Name, t.ConstraintOf(c, k))
+			}
+		}
+	}
+	return s.missing(a.If, sqlstate.UndefinedObject, "constraint "+a.To+" of table "+t.Name)
+}
