@@ -46,6 +46,25 @@ func checkName(what, name string, most int) error {
 // itself and a zero Target, and so does a change that changes nothing. It is deterministic: the same on every node. Errors wrap the sentinels and read well to a
 // person.
 func (c *Catalog) Apply(ch *Change, epoch uint64) (*Catalog, Target, error) {
+	next, target, err := c.applyUnsealed(ch, epoch)
+	if err != nil || next == c {
+		return next, target, err
+	}
+	if next.byStorage == nil {
+		next.seal()
+	}
+	if err := next.checkPrepared(c); err != nil {
+		return nil, Target{}, err
+	}
+	return next, target, nil
+}
+
+func newEdit(c *Catalog, ch *Change, epoch uint64) *edit {
+	return &edit{next: &Catalog{Epoch: epoch, Keyspaces: maps.Clone(c.Keyspaces), Highest: c.Highest, Roles: c.Roles, size: c.size}, ch: ch}
+}
+
+// applyUnsealed is Apply for a result that need not be sealed yet.
+func (c *Catalog) applyUnsealed(ch *Change, epoch uint64) (*Catalog, Target, error) {
 	if IsSystem(ch.Keyspace) {
 		return nil, Target{}, invalid("%s keyspace is not user-modifiable.", ch.Keyspace)
 	}
@@ -53,7 +72,13 @@ func (c *Catalog) Apply(ch *Change, epoch uint64) (*Catalog, Target, error) {
 		next, err := c.applyRole(ch)
 		return next, Target{}, err
 	}
-	e := &edit{next: &Catalog{Epoch: epoch, Keyspaces: maps.Clone(c.Keyspaces), Highest: c.Highest, Roles: c.Roles, size: c.size}, ch: ch}
+	e := newEdit(c, ch, epoch)
+	if ch.Op == ChangeDraft { // its Target is zero: it may change many tables
+		if err := e.changeDraft(); err != nil || !e.changed {
+			return c, Target{}, err
+		}
+		return e.next, Target{}, nil
+	}
 	target, err := e.apply()
 	if err != nil {
 		return nil, Target{}, err
@@ -62,7 +87,6 @@ func (c *Catalog) Apply(ch *Change, epoch uint64) (*Catalog, Target, error) {
 		return c, target, nil
 	}
 	e.next.Roles = c.follow(ch)
-	e.next.seal()
 	return e.next, target, nil
 }
 
@@ -79,6 +103,8 @@ func IsSystem(keyspace string) bool {
 type edit struct {
 	next *Catalog
 	ch   *Change
+
+	changed bool // of the Op ChangeDraft, which has no Target to tell
 }
 
 func (e *edit) apply() (Target, error) {

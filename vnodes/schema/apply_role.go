@@ -86,6 +86,7 @@ func (c *Catalog) withRoles(byName map[string]*Role) *Catalog {
 	next := *c
 	next.Roles = newRoles(byName)
 	next.size = len(next.Append(make([]byte, 0, c.size+c.size/8)))
+	next.hideDrafts()
 	return &next
 }
 

@@ -23,13 +23,13 @@ import (
 // So has 9, that of an aggregate with a combine function, of an Expiry, of a TxnChange and of optionsOfVersion13.
 // So has 10, that of a global index.
 // So has 11, that of More.Log, of ordered tables, of the option dynamodb, and of the options in tablespace.go.
-// So has 12, that of a CHECK with a name.
+// So has 12, that of a CHECK with a name and of More.Draft.
 const changeVersion = 12
 
 // Version is the first byte of the change's bytes.
 func (c *Change) Version() byte {
 	switch class, _ := IndexClass(c.Index.Using); {
-	case slices.ContainsFunc(c.More.Rules, func(r ColumnRules) bool { return r.Rules.hasCheckName() }):
+	case c.More.Draft != nil, slices.ContainsFunc(c.More.Rules, func(r ColumnRules) bool { return r.Rules.hasCheckName() }):
 		return 12
 	case c.More.Log != nil, c.Options[OptionHistory] != "", c.setsItemOption():
 		return 11
@@ -127,7 +127,7 @@ func DecodeChange(b []byte) (*Change, error) {
 	r := reader{b: b}
 	version := r.version("schema change", changeVersion)
 	c := &Change{Op: Op(r.byte("operation"))}
-	if c.Op < CreateKeyspace || c.Op > DropSQLView {
+	if c.Op < CreateKeyspace || c.Op > ChangeDraft {
 		r.fail("operation")
 	}
 	flags := r.byte("flags")
@@ -165,7 +165,7 @@ func DecodeChange(b []byte) (*Change, error) {
 	if version >= 4 {
 		r.packed("views, functions and rules", &c.More)
 	}
-	if c.Version() != version {
+	if c.Version() != version || (c.Op == ChangeDraft) != (c.More.Draft != nil) {
 		r.fail("version")
 	}
 	if err := r.end("schema change"); err != nil {

@@ -26,6 +26,7 @@ type More struct {
 	Txn       *TxnChange    `msgpack:",omitempty"` // from version 9 on
 	Log       *LogChange    `msgpack:",omitempty"` // from version 11 on
 	Spans     *SpanChange   `msgpack:",omitempty"` // from version 11 on
+	Draft     *DraftChange  `msgpack:",omitempty"` // from version 12 on
 }
 
 // ColumnRules are the rules of a column by its name.

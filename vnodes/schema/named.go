@@ -13,6 +13,7 @@ var ErrNoTable = errors.New("no such table")
 
 // TablesNamed gives the tables that names such as KEYSPACE and KEYSPACE.TABLE stand for, in order; without names all that users made.
 func (c *Catalog) TablesNamed(names []string) (tables []*Table, err error) {
+	c = c.Public()
 	for _, name := range names {
 		keyspace, table, one := strings.Cut(name, ".")
 		if ks, ok := c.Keyspace(keyspace); !ok || one && ks.Tables[table] == nil {

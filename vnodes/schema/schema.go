@@ -248,6 +248,7 @@ type Keyspace struct {
 	SQL           bool                   // made by CREATE SCHEMA: PostgreSQL's meanings hold
 	SQLViews      map[string]string      // definitions, by name
 	Epoch         uint64
+	Draft         *Draft // nil unless it belongs to a transaction that has not ended
 }
 
 // Strategy is how a keyspace was replicated.
@@ -263,7 +264,9 @@ type Catalog struct {
 	Keyspaces map[string]*Keyspace
 	Highest   row.StorageID // the highest id ever given
 	Roles     *Roles        // nil: none
+	Private   bool          // it is a transaction's own: see Preview
 
+	public    *Catalog // nil: itself
 	byStorage map[row.StorageID]*Table
 	size      int // of Append's bytes
 
@@ -332,6 +335,7 @@ const (
 	DropFunction
 	CreateSQLView
 	DropSQLView
+	ChangeDraft // see More.Draft
 )
 
 // Change is one schema change, as it is decided by the metadata log. Which fields are set depends on Op.

@@ -22,7 +22,8 @@ import (
 //	column:   | name | id | kind | position+1 | desc | type |
 //	index:    | name | storage id | column | target | using | options map |
 //
-// The first byte is the version: 13, laid out as 9, where a CHECK has a name.
+// The first byte is the version: 13 where there is a draft or a CHECK has a name: then a keyspace ends with
+// | 1 | Draft | or | 0 |.
 // 12, laid out as 9, where a table is ordered, or has a change log or the option dynamodb.
 // 11, laid out as 9, where Catalog.hasVersion14.
 // 10, laid out as 9, where an aggregate has a combine function or a table has one of optionsOfVersion13.
@@ -57,7 +58,7 @@ func (c *Catalog) appendKeyspaces(dst []byte, version byte) []byte {
 }
 
 func (c *Catalog) version() byte {
-	if c.hasCheckNames() {
+	if c.hasDrafts() || c.hasCheckNames() {
 		return 13
 	}
 	if c.hasChangeLog() || c.hasItems() || len(c.OrderedTables()) > 0 {
@@ -152,6 +153,11 @@ func (k *Keyspace) append(dst []byte, version byte) []byte {
 	}
 	if version >= 9 {
 		dst = appendBool(dst, k.SQL)
+	}
+	if version >= 13 {
+		if dst = appendBool(dst, k.Draft != nil); k.Draft != nil {
+			dst = appendPacked(dst, k.Draft)
+		}
 	}
 	return dst
 }
@@ -268,6 +274,10 @@ func (r *reader) keyspace(version byte) *Keyspace {
 		for _, t := range k.Tables {
 			t.SQL = k.SQL
 		}
+	}
+	if version >= 13 && r.bool("draft") {
+		k.Draft = new(Draft)
+		r.packed("draft", k.Draft)
 	}
 	return k
 }
@@ -406,4 +416,5 @@ func (c *Catalog) seal() {
 	}
 	c.Version[6] = c.Version[6]&0x0f | 0x30
 	c.Version[8] = c.Version[8]&0x3f | 0x80
+	c.hideDrafts()
 }

@@ -1,0 +1,392 @@
+package schema
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
+)
+
+// A draft is the schema changes of a SQL transaction that has not committed yet. query/draft/DESIGN.md has the design.
+// This file has the part that all nodes must know: the keyspaces in which a draft stages its tables, and the changes
+// that commit it in one step.
+
+// DraftVersion is the protocol version from which nodes know drafts.
+const DraftVersion = 16
+
+// Draft marks a keyspace of a draft. Clients don't see such a keyspace. The draft's first keyspace is named ID, and only
+// that one has the members after ID. The field names are stored.
+type Draft struct {
+	ID    string
+	Owner vnodes.HostID // the node of the transaction's client
+	// Undo removes what the draft has added to other keyspaces. It is applied backwards when the draft ends, and a
+	// change of it that no longer applies is skipped.
+	Undo []EncodedChange
+	// Prepared is the changes of a transaction that is committing its rows. No other change may get in their way.
+	Prepared []EncodedChange
+	// Unlogged is the tables of a committed draft whose rows are not in their change log yet.
+	Unlogged []row.StorageID
+}
+
+// DraftStage says how far a draft has come. Only append to this list: it is stored.
+type DraftStage uint8
+
+// The stages of a draft.
+const (
+	DraftOpen DraftStage = iota
+	DraftPrepared
+	DraftCommitted
+)
+
+// Stage returns the draft's stage.
+func (d *Draft) Stage() DraftStage {
+	switch {
+	case len(d.Unlogged) > 0:
+		return DraftCommitted
+	case len(d.Prepared) > 0:
+		return DraftPrepared
+	}
+	return DraftOpen
+}
+
+// EncodedChange is the bytes of a change. If its Op is AlterTable or DropTable, its ID is the table's.
+type EncodedChange []byte
+
+// DraftStep says what a change of the Op ChangeDraft does. Only append to this list: it is stored.
+type DraftStep uint8
+
+// The steps of a draft. From PublishTables on, they are among the changes that a draft commits.
+const (
+	// BeginDraft creates a keyspace of the draft, with the change's name, replication and SQLChange.Schema, and
+	// applies Changes, which create its user types.
+	BeginDraft DraftStep = iota + 1
+	// StageEmptyCopy puts an empty copy of the change's table into the keyspace Staging.
+	StageEmptyCopy
+	// AddUndo appends Changes to Draft.Undo.
+	AddUndo
+	// PrepareDraft stores Changes as Draft.Prepared.
+	PrepareDraft
+	// CommitDraft applies Changes, or else the prepared ones, and ends the draft.
+	CommitDraft
+	// EndDraft removes all that is left of a draft, if the draft is still at Stage.
+	EndDraft
+	// PublishTables moves the tables of Staging to the change's keyspace. If the change has an ID, they replace the
+	// tables that they are copies of.
+	PublishTables
+	// RenameIndex renames the index or materialized view Index.Name of the change's table to To.
+	RenameIndex
+)
+
+// DraftChange is the part of a change of the Op ChangeDraft. The field names are stored.
+type DraftChange struct {
+	Step    DraftStep
+	ID      string
+	Owner   vnodes.HostID   `msgpack:",omitempty"`
+	Changes []EncodedChange `msgpack:",omitempty"`
+	Stage   DraftStage      `msgpack:",omitempty"`
+	Staging string          `msgpack:",omitempty"`
+	Like    string          `msgpack:",omitempty"` // BeginDraft: the keyspace whose moving replicas it follows
+	Epoch   uint64          `msgpack:",omitempty"` // PublishTables: of the replaced table when it was copied; 0: any
+	To      string          `msgpack:",omitempty"`
+}
+
+// Public returns the catalog as clients see it: without the keyspaces of drafts. TableByStorage still finds their tables.
+func (c *Catalog) Public() *Catalog {
+	if c == nil || c.public == nil {
+		return c
+	}
+	return c.public
+}
+
+func (c *Catalog) hideDrafts() {
+	if c.public = nil; !c.hasDrafts() {
+		return
+	}
+	public := *c
+	public.Keyspaces = maps.Clone(c.Keyspaces)
+	maps.DeleteFunc(public.Keyspaces, func(_ string, k *Keyspace) bool { return k.Draft != nil })
+	c.public = &public
+}
+
+func (c *Catalog) hasDrafts() bool {
+	for _, k := range c.Keyspaces {
+		if k.Draft != nil {
+			return true
+		}
+	}
+	return false
+}
+
+// Drafts returns the drafts that have not ended, by ID.
+func (c *Catalog) Drafts() (list []*Draft) {
+	if c.public == nil {
+		return nil
+	}
+	for _, name := range slices.Sorted(maps.Keys(c.Keyspaces)) {
+		if d := c.Draft(name); d != nil {
+			list = append(list, d)
+		}
+	}
+	return list
+}
+
+// Draft returns the draft with an ID, or nil.
+func (c *Catalog) Draft(id string) *Draft {
+	if k := c.Keyspaces[id]; k != nil && k.Draft != nil && k.Draft.ID == id {
+		return k.Draft
+	}
+	return nil
+}
+
+// Preview returns the private catalog of a transaction: what clients would see if it committed its changes now. Each
+// table keeps the epoch under which the replicas know its storage, and a truncated one has no change log yet.
+func (c *Catalog) Preview(changes []*Change) (*Catalog, error) {
+	next, err := c.applyAll(changes, c.Epoch)
+	if err != nil {
+		return nil, err
+	}
+	e := newEdit(next, nil, c.Epoch)
+	for name, k := range next.Keyspaces {
+		if k.Draft != nil {
+			delete(e.next.Keyspaces, name)
+		} else if k != c.Keyspaces[name] {
+			c.keepEpochs(e.own(k))
+		}
+	}
+	e.next.Private = true
+	e.next.seal()
+	return e.next, nil
+}
+
+func (c *Catalog) keepEpochs(k *Keyspace) {
+	for name, t := range k.Tables {
+		stored, ok := c.TableByStorage(t.Storage)
+		if !ok || stored == t {
+			continue
+		}
+		k.Tables[name] = t.at(stored.Epoch)
+		if stored.Log == nil {
+			k.Tables[name].Log = nil
+		}
+	}
+}
+
+// applyAll applies the changes of a draft. The result is not sealed.
+func (c *Catalog) applyAll(changes []*Change, epoch uint64) (*Catalog, error) {
+	for _, ch := range changes {
+		if ch.Op == AlterTable || ch.Op == DropTable {
+			if t, ok := c.Table(ch.Keyspace, ch.Name); ok && ch.ID != t.ID && ch.ID != [16]byte{} {
+				return nil, alteredMeanwhile(t)
+			}
+		}
+		var err error
+		if c, _, err = c.applyUnsealed(ch, epoch); err != nil {
+			return nil, err
+		}
+	}
+	return c, nil
+}
+
+func alteredMeanwhile(t *Table) error {
+	return invalid("Table '%s.%s' was altered concurrently", t.Keyspace, t.Name)
+}
+
+// DecodeChanges decodes the changes of a draft.
+func DecodeChanges(list []EncodedChange) (changes []*Change, err error) {
+	for _, b := range list {
+		ch, err := DecodeChange(b)
+		if err != nil {
+			return nil, invalid("A change of the transaction cannot be read: %v", err)
+		}
+		changes = append(changes, ch)
+	}
+	return changes, nil
+}
+
+// applyPrepared applies a draft's prepared changes. PrepareDraft has checked the epochs of their tables.
+func (c *Catalog) applyPrepared(d *Draft, epoch uint64) (*Catalog, error) {
+	changes, err := DecodeChanges(d.Prepared)
+	for _, ch := range changes {
+		if ch.Op == ChangeDraft {
+			ch.More.Draft.Epoch = 0
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	return c.applyAll(changes, epoch)
+}
+
+// checkPrepared refuses a catalog in which a transaction whose rows may be committed could not commit its draft.
+func (c *Catalog) checkPrepared(before *Catalog) error {
+	for _, d := range c.Drafts() {
+		if len(d.Prepared) == 0 {
+			continue
+		}
+		_, err := c.applyPrepared(d, c.Epoch)
+		for _, other := range c.Drafts() {
+			if err == nil && other != d && len(other.Prepared) > 0 {
+				err = c.applyBoth(other, d)
+			}
+		}
+		if was := before.Draft(d.ID); err == nil && was != nil && len(was.Prepared) > 0 {
+			err = c.keepsReplaced(before, d)
+		}
+		if err != nil {
+			return invalid("The change conflicts with a transaction that is committing (%v): try again", err)
+		}
+	}
+	return nil
+}
+
+func (c *Catalog) applyBoth(first, second *Draft) error {
+	next, err := c.applyPrepared(first, c.Epoch)
+	if err == nil {
+		_, err = next.applyPrepared(second, c.Epoch)
+	}
+	return err
+}
+
+// keepsReplaced fails if a table that a prepared draft replaces has changed, because the change would be lost.
+func (c *Catalog) keepsReplaced(before *Catalog, d *Draft) error {
+	changes, err := DecodeChanges(d.Prepared)
+	for _, ch := range changes {
+		if ch.Op != ChangeDraft || ch.More.Draft.Epoch == 0 {
+			continue
+		}
+		was, existed := before.Table(ch.Keyspace, ch.Name)
+		if t, ok := c.Table(ch.Keyspace, ch.Name); ok && existed && t.Epoch != was.Epoch {
+			return alteredMeanwhile(t)
+		}
+	}
+	return err
+}
+
+// changeDraft applies a change of the Op ChangeDraft.
+func (e *edit) changeDraft() error {
+	step := e.ch.More.Draft
+	home := e.next.Draft(step.ID)
+	e.changed = step.Step != CommitDraft && step.Step != EndDraft // those may come too late
+	switch step.Step {
+	case BeginDraft:
+		return e.beginDraft(step)
+	case StageEmptyCopy:
+		return e.stageEmptyCopy(step)
+	case AddUndo, PrepareDraft:
+		if home == nil {
+			return errDraftAborted
+		}
+		return e.extendDraft(*home, step)
+	case CommitDraft:
+		return e.commitDraft(home, step)
+	case EndDraft:
+		if home != nil && step.Stage == home.Stage() {
+			e.endDraft(home)
+		}
+		return nil
+	case PublishTables:
+		return e.publishTables(step)
+	case RenameIndex:
+		return e.renameIndex(step.To)
+	}
+	return invalid("Unknown step %d of a transaction: upgrade nodedb on this node", step.Step)
+}
+
+var errDraftAborted = invalid("Another node has rolled the transaction back, because its node seemed to be down")
+
+func (e *edit) beginDraft(step *DraftChange) error {
+	name, mark := e.ch.Keyspace, &Draft{ID: step.ID}
+	if name == step.ID {
+		mark.Owner = step.Owner
+	} else if e.next.Draft(step.ID) == nil {
+		return errDraftAborted
+	}
+	like := e.next.Keyspaces[step.Like]
+	if _, err := e.createKeyspace(); err != nil {
+		return err
+	}
+	k := e.own(e.next.Keyspaces[name])
+	if k.Draft = mark; like != nil && like.Class == k.Class && maps.Equal(like.Options, k.Options) {
+		k.Former = like.Former
+		k.place()
+	}
+	changes, err := DecodeChanges(step.Changes) // the types of its table
+	if err == nil {
+		e.next, err = e.next.applyAll(changes, e.next.Epoch)
+	}
+	return err
+}
+
+func (e *edit) extendDraft(d Draft, step *DraftChange) error {
+	changes, err := DecodeChanges(step.Changes)
+	if step.Step == AddUndo {
+		d.Undo = slices.Concat(d.Undo, step.Changes)
+	} else if d.Prepared = step.Changes; err == nil {
+		_, err = e.next.applyAll(changes, e.next.Epoch)
+	}
+	e.own(e.next.Keyspaces[d.ID]).Draft = &d
+	return err
+}
+
+func (e *edit) commitDraft(d *Draft, step *DraftChange) error {
+	before := e.next
+	changes, err := DecodeChanges(step.Changes)
+	switch {
+	case err != nil:
+	case len(changes) > 0:
+		e.next, err = before.applyAll(changes, before.Epoch)
+	case d == nil || len(d.Prepared) == 0: // another node has committed it
+		return nil
+	default:
+		e.next, err = before.applyPrepared(d, before.Epoch)
+	}
+	if err != nil {
+		return err
+	}
+	e.next = newEdit(e.next, nil, before.Epoch).next
+	if e.changed = true; d == nil {
+		return nil
+	}
+	home, unlogged := *before.Keyspaces[d.ID], e.next.unlogged(before, d.ID)
+	if e.endDraft(d); len(unlogged) > 0 {
+		home.Tables, home.Draft = map[string]*Table{}, &Draft{ID: d.ID, Owner: d.Owner, Unlogged: unlogged}
+		e.next.Keyspaces[d.ID] = &home
+	}
+	return nil
+}
+
+// unlogged returns the tables that have a change log now, and had none while a draft staged them.
+func (c *Catalog) unlogged(before *Catalog, draft string) (list []row.StorageID) {
+	staged := map[row.StorageID]bool{}
+	for _, k := range before.Keyspaces {
+		if k.Draft == nil || k.Draft.ID != draft {
+			continue
+		}
+		for _, t := range k.Tables {
+			staged[t.Storage] = t.Log == nil
+		}
+	}
+	for _, k := range c.Keyspaces {
+		for _, t := range k.Tables {
+			if t.Log != nil && staged[t.Storage] {
+				list = append(list, t.Storage)
+			}
+		}
+	}
+	slices.Sort(list)
+	return list
+}
+
+// endDraft removes all that is left of a draft.
+func (e *edit) endDraft(d *Draft) {
+	e.changed = true
+	for _, b := range slices.Backward(d.Undo) {
+		if ch, err := DecodeChange(b); err == nil {
+			if next, err := e.next.applyAll([]*Change{ch}, e.next.Epoch); err == nil {
+				e.next = next
+			}
+		}
+	}
+	maps.DeleteFunc(e.next.Keyspaces, func(_ string, k *Keyspace) bool { return k.Draft != nil && k.Draft.ID == d.ID })
+}

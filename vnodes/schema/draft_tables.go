@@ -1,0 +1,168 @@
+package schema
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// This file moves tables into and out of the keyspaces of a draft.
+
+// stageEmptyCopy copies a table and its rollup table. The copy has no change log, because nobody may see its rows yet.
+func (e *edit) stageEmptyCopy(step *DraftChange) error {
+	k, t, err := e.table()
+	staging := e.next.Keyspaces[step.Staging]
+	switch {
+	case t == nil:
+		return err
+	case staging == nil || staging.Draft == nil:
+		return errDraftAborted
+	}
+	staging = e.own(staging)
+	for _, original := range []*Table{t, k.RollupTable(t)} {
+		if original == nil {
+			continue
+		}
+		n, err := original.movedTo(staging, e.next.Epoch)
+		if err != nil {
+			return err
+		}
+		n.Log, n.LogDeleted = nil, false
+		n = e.emptied(n)
+		n.ID = n.hiddenID(n.Storage)
+		staging.Tables[n.Name] = n
+	}
+	return nil
+}
+
+// CopyTypes returns the changes that create the keyspace's user types in another keyspace.
+func (k *Keyspace) CopyTypes(to string) (changes []*Change) {
+	for _, name := range k.TypesInOrder() {
+		ch := &Change{Op: CreateType, Keyspace: to, Name: name}
+		for i, field := range k.Types[name].Fields {
+			ch.Columns = append(ch.Columns, ColumnDef{Name: field, Type: k.Types[name].Elems[i].String(), Kind: Regular, Position: -1})
+		}
+		changes = append(changes, ch)
+	}
+	return changes
+}
+
+// movedTo returns the table as one of another keyspace, with that keyspace's user types.
+func (t *Table) movedTo(k *Keyspace, epoch uint64) (n *Table, err error) {
+	n = t.rebuilt(epoch, func(c *Column) {
+		if err == nil && containsKind(c.Type, types.UDT) {
+			var moved *types.Type
+			if moved, err = k.parse(c.Name, c.Type.String()); err == nil {
+				c.Type = moved
+			}
+		}
+	})
+	n.Keyspace, n.SQL = k.Name, k.SQL
+	return n, err
+}
+
+func (e *edit) publishTables(step *DraftChange) error {
+	k, err := e.keyspace()
+	staging := e.next.Keyspaces[step.Staging]
+	switch {
+	case err != nil:
+		return err
+	case staging == nil || staging.Draft == nil:
+		return errDraftAborted
+	case !staging.placedLike(k):
+		return invalid("The replication of keyspace '%s' was altered concurrently", k.Name)
+	}
+	replaces := e.ch.ID != [16]byte{}
+	if old := k.Tables[e.ch.Name]; replaces && old != nil && (old.ID != e.ch.ID || step.Epoch != 0 && old.Epoch != step.Epoch) {
+		return alteredMeanwhile(old)
+	}
+	k = e.own(k)
+	delete(e.next.Keyspaces, staging.Name)
+	for _, name := range slices.Sorted(maps.Keys(staging.Tables)) {
+		t, err := staging.Tables[name].movedTo(k, e.next.Epoch)
+		if err != nil {
+			return err
+		}
+		if old := k.Tables[name]; replaces && old == nil {
+			return missing("Table '%s.%s' was dropped or renamed concurrently", k.Name, name)
+		} else if replaces {
+			e.continueTable(t, old)
+			delete(k.Tables, name)
+		}
+		if err := k.checkNamesFree(t); err != nil {
+			return err
+		}
+		k.Tables[name] = t
+	}
+	if !replaces {
+		created := &Change{Op: CreateTable, Keyspace: k.Name, Name: e.ch.Name, Owner: e.ch.Owner}
+		e.next.Roles = e.next.follow(created)
+	}
+	return nil
+}
+
+// continueTable gives the copy of a truncated table the identity and the change log of the original.
+func (e *edit) continueTable(t, old *Table) {
+	t.ID = old.ID
+	if old.Log != nil && t.Log == nil {
+		t.Log = old.Log
+		t.Log = e.truncatedLog(t)
+	}
+	t.LogDeleted = t.LogDeleted || old.LogDeleted
+}
+
+func (k *Keyspace) placedLike(other *Keyspace) bool {
+	if k.Class != other.Class || !maps.Equal(k.Options, other.Options) || (k.Former == nil) != (other.Former == nil) {
+		return false
+	}
+	return k.Former == nil || k.Former.Class == other.Former.Class && maps.Equal(k.Former.Options, other.Former.Options)
+}
+
+// checkNamesFree fails if the keyspace has something with the name of a table, or of one of its indexes or views.
+func (k *Keyspace) checkNamesFree(t *Table) error {
+	names := []string{t.Name}
+	for _, v := range t.NamedViews() {
+		names = append(names, v.Name)
+	}
+	for _, name := range names {
+		if k.Tables[name] != nil || k.View(name) != nil || k.SQLViews[name] != "" {
+			return &Error{Kind: ErrExists, Msg: "A table or view named " + k.Name + "." + name + " already exists", Keyspace: k.Name, Table: name}
+		}
+	}
+	for _, x := range t.Indexes {
+		if _, same := k.Index(x.Name); same != nil {
+			return &Error{Kind: ErrExists, Msg: "Index '" + x.Name + "' already exists"}
+		}
+	}
+	return nil
+}
+
+func (e *edit) renameIndex(to string) error {
+	k, t, err := e.table()
+	if t == nil {
+		return err
+	}
+	from, n := e.ch.Index.Name, t.at(e.next.Epoch)
+	if i := slices.IndexFunc(t.Indexes, func(x *Index) bool { return x.Name == from }); i >= 0 {
+		renamed := *t.Indexes[i]
+		renamed.Name = to
+		if _, same := k.Index(to); same != nil {
+			return &Error{Kind: ErrExists, Msg: "Index '" + to + "' already exists"}
+		}
+		n = t.withIndexes(e.next.Epoch, slices.Replace(slices.Clone(t.Indexes), i, i+1, &renamed))
+	} else if i := slices.IndexFunc(t.Views, func(v *View) bool { return v.Name == from }); i >= 0 {
+		renamed := *t.Views[i]
+		renamed.Name = to
+		if err := k.checkNamesFree(&Table{Name: to}); err != nil {
+			return err
+		}
+		n.Views = slices.Replace(slices.Clone(t.Views), i, i+1, &renamed)
+		slices.SortFunc(n.Views, func(a, b *View) int { return strings.Compare(a.Name, b.Name) })
+	} else {
+		return missing("Index '%s.%s' doesn't exist", k.Name, from)
+	}
+	e.own(k).Tables[t.Name] = n
+	return nil
+}
