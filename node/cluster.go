@@ -24,7 +24,6 @@ import (
 	"github.com/nodedb/nodedb/node/transactional"
 	"github.com/nodedb/nodedb/query/cql/systables"
 	"github.com/nodedb/nodedb/query/server/native"
-	"github.com/nodedb/nodedb/query/server/s3/objectstore"
 	"github.com/nodedb/nodedb/query/sql/distributed"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
@@ -147,10 +146,11 @@ func (c *cluster) ReadNow(r *coordinator.ReadRequest, buf []byte) (page []byte, 
 // ChangeSchema has a change decided; it returns when it is applied here and the live nodes have applied it, or agreementTimeout later. The warning names
 // the nodes that have not.
 func (c *cluster) ChangeSchema(ctx context.Context, ch *schema.Change) (target schema.Target, warning string, err error) {
-	if err := objectstore.CheckChange(c.Catalog(), ch); err != nil {
+	if err := checkBuckets(c.Catalog(), ch); err != nil {
 		return schema.Target{}, "", err
 	}
-	unfinished := c.finishTransactions(ctx, ch)
+	doomed := doomedBy(c.Catalog(), ch)
+	unfinished := c.finishTransactions(ctx, doomed)
 	if ch, err = c.beforeUniqueIndex(ch); err != nil {
 		return schema.Target{}, "", err
 	}
@@ -161,7 +161,7 @@ func (c *cluster) ChangeSchema(ctx context.Context, ch *schema.Change) (target s
 	wait, cancel := context.WithTimeout(ctx, agreementTimeout)
 	defer cancel()
 	slow, down := c.agree(wait, st)
-	warning = disagreement(ch.Op, slow, down)
+	warning = disagreement(effectOf(ch, doomed), slow, down)
 	if unfinished != nil {
 		warning = strings.TrimSpace(fmt.Sprintf("%s Transactions that were in progress may still commit on other tables (%v).",
 			warning, unfinished))

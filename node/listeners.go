@@ -92,6 +92,7 @@ func (n *Node) serveDoors(ctx, life context.Context) error {
 	n.doors.engine, n.doors.objects = engine, newObjectStore(n, engine)
 	n.tune(n.Config)
 	n.cluster.sql.Store(engine.SQL())
+	engine.Drafts().Recover(ctx, n.cluster.self)
 	if err := n.initScripts().Run(ctx, engine); err != nil {
 		return err
 	}

@@ -57,6 +57,8 @@ func (n *Node) measure() {
 	n.security.Measure(n.metrics)
 	tableMetrics{n.cluster.Catalog, n.coordinator.TimesOfUsed, n.engine.Size}.register(n.metrics)
 	n.metrics.GaugeFunc("nodedb_storage_bytes", "Disk space used by the store. The same as nodedb_storage_disk_bytes.", func() float64 { return float64(n.engine.DiskBytes()) })
+	n.metrics.GaugeFunc("nodedb_transactions_staged", "SQL transactions in the cluster that have staged schema changes and have not ended.",
+		func() float64 { return float64(len(n.cluster.Catalog().Drafts())) })
 	n.metrics.GaugeFunc("nodedb_hints_pending", "Hints on this node that are waiting to be delivered.", func() float64 {
 		var sum int64
 		for _, count := range n.hints.PendingAll() {

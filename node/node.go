@@ -201,6 +201,7 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 	}
 	n.goBackground(func() { n.retention.Load().Run(life) }) // it runs statements
 	n.goBackground(func() { collectObjects(life, n) })
+	n.goBackground(func() { n.doors.engine.Drafts().Run(life, n.cluster.self, n.cluster.Alive, n.logger) })
 	if n.security.RequiresLogin() {
 		n.goBackground(func() { n.security.EnsureAdministrator(life) })
 	}

@@ -123,7 +123,10 @@ func (n *Node) notify(before *coordinator.View, st *metalog.State, target schema
 // schemaNews are the targets to tell drivers of. A snapshot of the metadata log, which a node that is far behind gets, names none: there each keyspace
 // that differs is one.
 func schemaNews(before, now *schema.Catalog, target schema.Target) (news []schema.Target) {
-	if target.Kind != "" {
+	if k := now.Keyspaces[target.Keyspace]; k != nil && k.Draft != nil {
+		return nil
+	}
+	if before, now = before.Public(), now.Public(); target.Kind != "" {
 		return []schema.Target{target}
 	}
 	if before.Version == now.Version {

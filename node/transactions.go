@@ -30,14 +30,10 @@ func (c *cluster) AwaitOpenWrites(ctx context.Context, tables []row.StorageID) e
 }
 
 // finishTransactions ends the transactions on the tables that a schema change is about to drop or truncate.
-func (c *cluster) finishTransactions(ctx context.Context, ch *schema.Change) error {
-	ks, ok := c.Catalog().Keyspace(ch.Keyspace)
-	if !ok || ch.Op != schema.DropKeyspace && ch.Op != schema.DropTable && ch.Op != schema.TruncateTable {
-		return nil
-	}
+func (c *cluster) finishTransactions(ctx context.Context, tables []*schema.Table) error {
 	var doomed []row.StorageID
-	for _, t := range ks.Tables {
-		if t.Transactional() && (ch.Op == schema.DropKeyspace || t.Name == ch.Name) {
+	for _, t := range tables {
+		if t.Transactional() {
 			doomed = append(doomed, t.Storage)
 		}
 	}

@@ -53,7 +53,7 @@ func (n *Node) newWeb(engine *query.Engine, authenticate security.Authenticator,
 			a := n.cluster.Catalog().Roles.Access(role)
 			return a != nil && (a.Superuser || n.Config.Authorizer == "AllowAllAuthorizer")
 		},
-		Engine: engine, Memory: engine.Memory(), Catalog: n.cluster.Catalog, Metrics: n.metrics.Handler(), Logger: n.logger,
+		Engine: engine, Memory: engine.Memory(), Catalog: engine.Catalog, Metrics: n.metrics.Handler(), Logger: n.logger,
 		Ring: func(context.Context) (httpapi.Ring, error) { return n.Status(), nil },
 		Ready: func() error {
 			switch {

@@ -32,7 +32,7 @@ func (e *Engine) IsSuperuser(role string) bool {
 
 // AllowPlan checks that a session may run a plan, without running it.
 func (e *Engine) AllowPlan(s *Session, p *plan.Plan) error {
-	err := e.allow(s, p)
+	err := e.In(s.Transaction).allow(s, p)
 	if err != nil && e.audited(s) {
 		e.audit.Ran(s, err, p)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/guardrails"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/draft"
 	"github.com/nodedb/nodedb/query/settings"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/ddl"
@@ -104,6 +105,10 @@ type Engine struct {
 	traces   *trace.Recorder
 	tracing  atomic.Uint64       // the bits of the probability
 	sql      *distributed.Runner // nil: CQL alone
+
+	drafts *draft.Keeper
+	draft  *draft.Draft // nil, except in an engine that In has returned
+	base   *Engine      // the engine without a draft
 }
 
 // Auditor hears what was run. err says how it ended; several plans are a batch, and none is a text that is no statement. Who isn't wanted needn't be told of.
@@ -141,7 +146,7 @@ func NewEngine(c exec.Cluster, o Options) *Engine {
 	}
 	o.Exec.ReadCDC = cdcReader(c)
 	e := &Engine{exec: exec.New(c, o.Exec), prepared: newCache(o.MaxPrepared, o.MaxPreparedCost), secured: o.Exec.Authorizes, audit: o.Audit, activity: o.Activity, traces: o.Traces}
-	e.readOnly = o.ReadOnly
+	e.readOnly, e.drafts, e.base = o.ReadOnly, draft.NewKeeper(e.exec), e
 	if o.SQL != nil {
 		e.sql = distributed.New(e.exec, *o.SQL)
 	}
@@ -192,6 +197,7 @@ func (e *Engine) Again(ctx context.Context, language Language, text, keyspace st
 
 // Query parses, plans and runs one statement.
 func (e *Engine) Query(ctx context.Context, s *Session, cql string, p *Params) (*Result, error) {
+	e = e.In(s.Transaction)
 	m := e.meter(ctx)
 	defer m.Reset()
 	planned, err := e.planFor(m, s, cql, keyspaceOf(s, p.Keyspace))
@@ -242,6 +248,9 @@ func (e *Engine) runAllowed(ctx context.Context, s *Session, planned *plan.Plan,
 func (e *Engine) runBody(ctx context.Context, s *Session, planned *plan.Plan, p *Params) (*Result, error) {
 	switch body := planned.Body.(type) {
 	case *sql.Statement:
+		if p.Draft = nil; e.draft != nil {
+			p.Draft = e.draft
+		}
 		res, err := e.runSQL(ctx, s, planned, body, p)
 		if err == nil {
 			res.SQL = true

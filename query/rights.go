@@ -59,6 +59,7 @@ func changesSomething(p *plan.Plan) bool {
 
 // Allow checks that a session may run a statement, without running it.
 func (e *Engine) Allow(ctx context.Context, s *Session, text string) error {
+	e = e.In(s.Transaction)
 	m := e.meter(ctx)
 	defer m.Reset()
 	planned, err := e.planFor(m, s, text, s.Keyspace)

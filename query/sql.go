@@ -51,6 +51,7 @@ func (e *Engine) runSQL(ctx context.Context, s *Session, planned *plan.Plan, bod
 // PlanSQL plans a statement for the PostgreSQL protocol, whose connections keep their own plans. The session's language
 // decides which engine answers a SELECT. The bind parameters $1, $2 are named p1, p2.
 func (e *Engine) PlanSQL(ctx context.Context, s *Session, text string, hints []*types.Type) (*plan.Plan, error) {
+	e = e.In(s.Transaction)
 	if s.Language == LanguageAuto && (slices.Contains(syntax.Words(text, 1), "select") || syntax.IsWrite(text)) {
 		p, err := e.planAlone(ctx, s.Settings, LanguageAuto, syntax.NameMarkers(text), s.Keyspace)
 		if err != nil {
@@ -143,5 +144,5 @@ func (e *Engine) personalize(ctx context.Context, s *Session, p *plan.Plan) (*pl
 // Run runs a plan of PlanSQL.
 func (e *Engine) Run(ctx context.Context, s *Session, planned *plan.Plan, p *Params) (*Result, error) {
 	p.SQLValues, p.CountRows = true, s.Language == LanguageSQL
-	return e.run(ctx, s, planned, p)
+	return e.In(s.Transaction).run(ctx, s, planned, p)
 }

@@ -11,12 +11,13 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/draft"
 	"github.com/nodedb/nodedb/query/settings"
 	"github.com/nodedb/nodedb/query/sql"
-	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/sqlstate"
 	"github.com/nodedb/nodedb/query/transaction"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -33,8 +34,21 @@ type Transaction struct {
 	Block bool // BEGIN has run
 	Alone bool // no statement follows the next one before the transaction ends
 
+	Warnings []string // of the last Commit
+
 	buffer *transaction.Buffer // nil until a statement needs it
 	warned bool                // of schema changes
+	marked bool                // it has had a savepoint
+
+	draft   *draft.Draft // nil until a statement drops, truncates or renames something
+	engine  *Engine      // the one that plans under draft
+	unknown bool         // its rows may or may not have committed
+	// overwritten has, for each table, a savepoint after its last UPDATE or DELETE.
+	overwritten map[row.StorageID]int64
+	// tied says that its rows and its draft must commit together, although BEGIN has not run: see runTied.
+	tied bool
+	// split says that it has outgrown its limits, and has committed its earlier statements.
+	split bool
 
 	// Without BEGIN, a conflict has the statements run again. If all return what they have returned, nobody can tell.
 	steps []step
@@ -57,34 +71,68 @@ func (t *Transaction) RollBack() {
 	if t.buffer != nil {
 		t.buffer.Close()
 	}
+	if t.draft != nil {
+		t.draft.Close(t.unknown)
+	}
 	*t = Transaction{}
 }
 
 // Outgrown reports whether the transaction has exceeded its limits, and so has written rows that no rollback removes.
-func (t *Transaction) Outgrown() bool { return t.buffer != nil && t.buffer.Outgrown() }
+func (t *Transaction) Outgrown() bool { return t.split || t.buffer != nil && t.buffer.Outgrown() }
+
+// Spilled reports whether the transaction has written rows that no RollBackTo removes.
+func (t *Transaction) Spilled() bool { return t.Outgrown() || t.buffer != nil && t.buffer.Spilled() }
 
 // Savepoint returns a state that RollBackTo can return to.
 func (t *Transaction) Savepoint() int64 {
-	if t.buffer == nil {
+	if t.marked = true; t.buffer == nil {
 		return 0
 	}
-	return t.buffer.Mark()
-}
-
-// RollBackTo discards the writes after a savepoint.
-func (t *Transaction) RollBackTo(savepoint int64) {
-	if t.buffer != nil {
-		t.buffer.RollBackTo(savepoint)
+	savepoint := t.buffer.Mark()
+	if t.draft != nil {
+		t.draft.Mark(savepoint)
 	}
+	return savepoint
 }
 
-// Commit ends a session's transaction, also if it fails.
-func (e *Engine) Commit(ctx context.Context, s *Session, level consistency.Level) error {
-	t := s.Transaction
-	defer t.RollBack()
+// RollBackTo discards the writes and the pending schema changes after a savepoint. If that cannot bring back rows, it
+// fails, and the transaction must not commit.
+func (t *Transaction) RollBackTo(savepoint int64) error {
 	if t.buffer == nil {
 		return nil
 	}
+	if t.buffer.RollBackTo(savepoint); t.draft != nil {
+		t.draft.RollBackTo(savepoint)
+	}
+	for id, last := range t.overwritten {
+		if table, ok := t.buffer.SpilledInto(id); ok && last > savepoint {
+			return wire.Errorf(wire.CodeInvalid, "cannot roll back to the savepoint: the transaction has outgrown its limits, and "+
+				"has since changed rows of table %s.%s at once. ROLLBACK the whole transaction",
+				table.Keyspace, table.Name).WithState(sqlstate.ProgramLimitExceeded)
+		}
+	}
+	return nil
+}
+
+// Commit ends a session's transaction, also if it fails.
+func (e *Engine) Commit(ctx context.Context, s *Session, level consistency.Level) (err error) {
+	t, warning := s.Transaction, ""
+	defer func() {
+		if t.RollBack(); warning != "" {
+			t.Warnings = []string{warning}
+		}
+	}()
+	switch e = e.In(t); {
+	case t.buffer == nil:
+		return nil
+	case t.draft == nil:
+		return e.commitRows(ctx, t, level)
+	}
+	warning, err = e.commitDraft(ctx, t, level)
+	return err
+}
+
+func (e *Engine) commitRows(ctx context.Context, t *Transaction, level consistency.Level) error {
 	return e.persist(ctx, t, func() error { return t.buffer.Commit(ctx, level) })
 }
 
@@ -96,11 +144,16 @@ func (e *Engine) Snapshot(s *Session, planned *plan.Plan, p *Params) (err error)
 	return err
 }
 
-func (e *Engine) view(t *Transaction, st transaction.Statement) (exec.Buffered, error) {
+func (e *Engine) bufferOf(t *Transaction) *transaction.Buffer {
 	if t.buffer == nil {
-		t.buffer = transaction.New(e.exec, e.Memory())
+		t.buffer = transaction.New(e.base.exec, e.Memory())
+		t.buffer.UseDraft(e.draft)
 	}
-	v, err := t.buffer.View(st)
+	return t.buffer
+}
+
+func (e *Engine) view(t *Transaction, st transaction.Statement) (exec.Buffered, error) {
+	v, err := e.bufferOf(t).View(st)
 	if err != nil {
 		return nil, err
 	}
@@ -144,12 +197,12 @@ func writtenBySQL(p *plan.Plan) *schema.Table {
 // DependsOnAlone reports whether Transaction.Alone matters to a statement.
 func DependsOnAlone(p *plan.Plan) bool {
 	body, isSQL := p.Body.(*sql.Statement)
-	return isSQL && body.Locks || slices.ContainsFunc(writtenBy(p), (*schema.Table).Transactional)
+	return isSQL && body.Locks || isDefinition(p) || slices.ContainsFunc(writtenBy(p), (*schema.Table).Transactional)
 }
 
 func statementOf(s *Session, planned *plan.Plan, p *Params) transaction.Statement {
 	st := transaction.Statement{Writes: writtenBy(planned), Level: p.Level}
-	st.Block = s.Transaction != nil && s.Transaction.Block
+	st.Block = s.Transaction != nil && (s.Transaction.Block || s.Transaction.tied)
 	st.Serializable = s.Transaction != nil && s.Settings.Value(settings.Isolation) == settings.Serializable
 	if body, ok := planned.Body.(*sql.Statement); ok {
 		st.Locks = body.Locks && (st.Block || st.Writes != nil || s.Transaction != nil && !s.Transaction.Alone)
@@ -172,14 +225,32 @@ func (e *Engine) needsBuffer(t *Transaction, planned *plan.Plan, st *transaction
 
 // runInTransaction runs the first page of a statement of a PostgreSQL connection.
 func (e *Engine) runInTransaction(ctx context.Context, s *Session, planned *plan.Plan, p *Params) (*Result, error) {
-	t, st := s.Transaction, statementOf(s, planned, p)
+	t := s.Transaction
 	switch planned.Body.(type) {
 	case setLanguage, *plan.Nothing:
 		return e.runBody(ctx, s, planned, p)
 	}
-	switch {
-	case st.Writes == nil && exec.AgainOf(planned) != exec.AgainReads:
+	if t.draft != nil {
+		if err := t.draft.Check(); err != nil {
+			return nil, err
+		}
+	}
+	if isDefinition(planned) {
 		return e.define(ctx, s, planned, p)
+	}
+	if t.tied = t.tied || t.ties(planned); t.tied && !t.Block {
+		return e.runTied(ctx, s, planned, p)
+	}
+	return e.runOnRows(ctx, s, planned, p)
+}
+
+// runOnRows is runInTransaction for a query or a write.
+func (e *Engine) runOnRows(ctx context.Context, s *Session, planned *plan.Plan, p *Params) (*Result, error) {
+	t, st := s.Transaction, statementOf(s, planned, p)
+	if t.marked && overwrites(planned) {
+		defer t.noteOverwritten(st.Writes)
+	}
+	switch {
 	case !e.needsBuffer(t, planned, &st):
 		return e.runBody(ctx, s, planned, p)
 	case st.Block || st.Serializable && hasTimestamp(planned):
@@ -187,8 +258,14 @@ func (e *Engine) runInTransaction(ctx context.Context, s *Session, planned *plan
 			return nil, err
 		}
 	case hasTimestamp(planned): // the buffer would replace it
-		return e.define(ctx, s, planned, p)
+		if err := e.flush(ctx, s, p.Level); err != nil {
+			return nil, err
+		}
+		return e.runOutside(ctx, s, planned, p)
 	case st.Writes != nil && (t.buffer == nil && t.Alone || t.buffer != nil && t.buffer.Spilled()):
+		if t.buffer != nil {
+			t.split = t.split || e.draft == nil || !e.draft.Stages(st.Writes[0])
+		}
 		return e.runAlone(ctx, s, planned, p)
 	}
 	var res *Result
@@ -240,7 +317,7 @@ func (e *Engine) runBuffered(ctx context.Context, t *Transaction, s step, p *Par
 	if p.Buffer, err = e.view(t, s.about); err != nil {
 		return nil, err
 	}
-	spilled := t.buffer.Spilled()
+	outgrown := t.buffer.Outgrown()
 	res, err := e.runBody(ctx, &s.session, s.plan, p)
 	switch {
 	case err != nil && strings.HasPrefix(sqlstate.Of(err), "23"): // it may stem from rows of different moments
@@ -248,9 +325,9 @@ func (e *Engine) runBuffered(ctx context.Context, t *Transaction, s step, p *Par
 			return nil, stale
 		}
 	case err != nil, !s.about.Block:
-	case !spilled && t.buffer.Spilled():
+	case !outgrown && t.buffer.Outgrown():
 		res.Warnings = append(res.Warnings, "the transaction has outgrown its limits, so its rows were written at once to "+
-			"the tables that it has created or truncated: ROLLBACK does not remove them")
+			"the tables that it has created: ROLLBACK does not remove them")
 	case !first:
 		if err := t.buffer.Verify(ctx, false); err != nil {
 			e.Abandon(res.PageState)
@@ -327,76 +404,6 @@ func (e *Engine) replay(ctx context.Context, t *Transaction, conflict error) err
 		if t.final = res.PageState != nil || digestOf(res) != s.result; t.final {
 			return conflict
 		}
-	}
-	return nil
-}
-
-// define runs a statement that takes effect at once, outside the transaction: above all a change of the schema or roles.
-func (e *Engine) define(ctx context.Context, s *Session, planned *plan.Plan, p *Params) (*Result, error) {
-	t, outside := s.Transaction, *s
-	outside.Transaction = nil
-	if !t.Block {
-		if err := e.Commit(ctx, s, p.Level); err != nil {
-			return nil, err
-		}
-		return e.runBody(ctx, &outside, planned, p)
-	}
-	if t.buffer == nil {
-		t.buffer = transaction.New(e.exec, e.Memory())
-	}
-	before := e.exec.Catalog()
-	if err := t.checkDefinition(planned, before); err != nil {
-		return nil, err
-	}
-	res, err := e.runBody(ctx, &outside, planned, p)
-	var fresh []*schema.Table
-	if err == nil && (strings.HasPrefix(planned.Kind, "CREATE TABLE") || strings.HasPrefix(planned.Kind, "TRUNCATE")) {
-		fresh = slices.DeleteFunc(namedBy(planned, e.exec.Catalog()), func(t *schema.Table) bool {
-			_, existed := before.TableByStorage(t.Storage)
-			return existed
-		})
-	}
-	if t.buffer.FollowSchema(fresh); err == nil && !t.warned {
-		t.warned = true
-		res.Warnings = append(res.Warnings, planned.Kind+" has taken effect at once: ROLLBACK does not undo schema changes or TRUNCATE")
-	}
-	return res, err
-}
-
-// namedBy returns the tables of a catalog that a schema change names or reads.
-func namedBy(p *plan.Plan, catalog *schema.Catalog) (tables []*schema.Table) {
-	names := p.Tables
-	if change, ok := p.Body.(*plan.Change); ok {
-		names = []*schema.Table{{Keyspace: change.Keyspace, Name: change.Name}}
-	}
-	for _, name := range names {
-		if t, ok := catalog.Table(name.Keyspace, name.Name); ok {
-			tables = append(tables, t)
-		}
-	}
-	return tables
-}
-
-const objectInUse = "55006"
-
-// checkDefinition refuses a schema change that would have to see the transaction's writes.
-func (t *Transaction) checkDefinition(p *plan.Plan, catalog *schema.Catalog) error {
-	if err := t.buffer.CheckSchema(); err != nil {
-		return err
-	}
-	blocked := false
-	switch body := p.Body.(type) {
-	case interface{ ReadsRows() bool }:
-		blocked = body.ReadsRows() && t.buffer.Pending()
-	case *sql.Statement:
-		blocked = body.Steps != nil && t.buffer.Pending()
-	}
-	if p.Kind == "ALTER TABLE" || slices.Contains(syntax.Words(p.Text, 2), "unique") {
-		blocked = slices.ContainsFunc(namedBy(p, catalog), t.buffer.PendingIn)
-	}
-	if blocked {
-		return wire.Errorf(wire.CodeInvalid, "cannot run this %s, because it would not see the rows that the transaction "+
-			"has written: COMMIT first", p.Kind).WithState(objectInUse)
 	}
 	return nil
 }

@@ -21,7 +21,7 @@ import (
 // What a restore asks a node besides writing: the schema to plan against, and afterwards how many of its rows are hidden.
 
 func (a *API) storedCatalog(*http.Request) (api.StoredCatalog, error) {
-	catalog := *a.Cluster.Catalog()
+	catalog := *a.Cluster.Catalog().Public()
 	catalog.Roles = nil // a restore doesn't need the password hashes
 	return api.StoredCatalog{Catalog: catalog.Append(nil)}, nil
 }

@@ -181,7 +181,7 @@ func (k *Keeper) expire(ctx context.Context, t *schema.Table, due int64) error {
 
 // seriesTables lists the series tables by their storage ids.
 func seriesTables(c *schema.Catalog) (list []*schema.Table) {
-	for _, keyspace := range c.Keyspaces {
+	for _, keyspace := range c.Public().Keyspaces {
 		for _, t := range keyspace.Tables {
 			if t.Series != nil {
 				list = append(list, t)

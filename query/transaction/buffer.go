@@ -10,13 +10,14 @@ import (
 	"encoding/binary"
 	"errors"
 	"hash/maphash"
-	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/draft"
 	"github.com/nodedb/nodedb/query/sqlstate"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
@@ -59,7 +60,10 @@ type Buffer struct {
 	gate        gate
 	failedSpill error // guarded by gate. It is final, because its outcome may be unknown
 
+	refused atomic.Bool // see Refused
+
 	mu         sync.Mutex
+	draft      *draft.Draft // nil: the transaction's schema is the cluster's
 	closed     bool
 	tables     map[row.StorageID]*table
 	log        []write
@@ -75,7 +79,7 @@ type Buffer struct {
 	scanned    int // rows of scans
 	fresh      map[row.StorageID]bool
 	spilled    bool
-	outgrown   bool // it has spilled, maybe before BEGIN
+	outgrown   bool // it has spilled into a table that is not staged, maybe before BEGIN
 	block      bool // BEGIN has run
 	serial     bool // a statement was SERIALIZABLE
 	validates  bool // COMMIT validates even if nothing is written
@@ -131,6 +135,7 @@ func New(x *exec.Executor, memory *budget.Pool) *Buffer {
 // attempt writes directly.
 func (b *Buffer) Again(memory *budget.Pool, single bool) *Buffer {
 	next := New(b.x, memory)
+	next.draft, next.fresh = b.draft, b.fresh
 	next.spilled = single && b.failedSpill != nil
 	next.outgrown, next.retried = next.spilled, true
 	return next
@@ -174,7 +179,7 @@ func (b *Buffer) Spilled() bool {
 	return b.spilled
 }
 
-// Outgrown is like Spilled, but stays true after BEGIN.
+// Outgrown is like Spilled, but stays true after BEGIN, and leaves out the rows of staged tables.
 func (b *Buffer) Outgrown() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -407,9 +412,8 @@ func (b *Buffer) CheckSchema() error {
 }
 
 func (b *Buffer) checkSchema() error {
-	catalog := b.x.Catalog()
 	for id, t := range b.tables {
-		now, exists := catalog.TableByStorage(id)
+		now, exists := b.current(id)
 		switch {
 		case !exists && (t.writes > 0 || b.validates):
 			return conflict("table %s was dropped or truncated", t.title())
@@ -419,7 +423,7 @@ func (b *Buffer) checkSchema() error {
 	}
 	for i := range b.log {
 		w := &b.log[i]
-		now, exists := catalog.TableByStorage(w.mutation.Storage)
+		now, exists := b.current(w.mutation.Storage)
 		if exists && coordinator.CheckPlanned(w.planned, now, &w.mutation) != nil {
 			return conflict("table %s was altered", w.partition.table.title())
 		}
@@ -432,33 +436,11 @@ func writtenAlike(planned, now *schema.Table) bool {
 	sameClaims := func(a, b *schema.Index) bool {
 		return a.Unique.Claims == b.Unique.Claims && a.Unique.Stage == b.Unique.Stage
 	}
-	return planned == now || planned.Transactional() == now.Transactional() &&
+	return planned.Epoch == now.Epoch || planned.Transactional() == now.Transactional() &&
 		slices.EqualFunc(planned.Uniques(), now.Uniques(), sameClaims)
 }
 
 func (t *table) title() string { return t.Keyspace + "." + t.Name }
-
-// FollowSchema accepts a schema change of the transaction's own. It forgets the tables that are gone. fresh are the
-// tables that the change has created or truncated.
-func (b *Buffer) FollowSchema(fresh []*schema.Table) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	catalog := b.x.Catalog()
-	gone := func(id row.StorageID, t *table) bool {
-		now, exists := catalog.TableByStorage(id)
-		if exists {
-			t.Table = now
-		}
-		return !exists
-	}
-	maps.DeleteFunc(b.tables, gone)
-	b.dropWrites(func(w *write) bool { return b.tables[w.mutation.Storage] == nil })
-	b.scans = slices.DeleteFunc(b.scans, func(s scan) bool { return b.tables[s.spec.Storage] == nil })
-	b.recount()
-	for _, t := range fresh {
-		b.fresh[t.Storage] = true
-	}
-}
 
 const (
 	serializationFailure = "40001"

@@ -64,10 +64,10 @@ func (b *Buffer) outcome() (*outcome, error) {
 	if o.isBatch() || len(b.log) == 0 && !b.unordered {
 		bytes = 0
 	}
-	catalog, keyBytes := b.x.Catalog(), b.keyBytes
+	keyBytes := b.keyBytes
 	for _, p := range all {
 		full := room <= 0 || !fitsRound(b.bytes, MaxPartitions-room+1, keyBytes+len(p.key))
-		if _, exists := catalog.TableByStorage(p.table.Storage); !exists || p.pinnedBy == 0 && full {
+		if _, exists := b.current(p.table.Storage); !exists || p.pinnedBy == 0 && full {
 			continue
 		}
 		if o.addChecks(p, &bytes) && p.pinnedBy == 0 {
@@ -261,7 +261,7 @@ func (b *Buffer) commitBatch(ctx context.Context, o *outcome, level consistency.
 func (b *Buffer) commitPartition(ctx context.Context, k *check, m *row.Mutation, level consistency.Level) error {
 	r := &coordinator.ConditionalRequest{Serial: consistency.Serial, Level: level, Table: k.Table, Spec: k.Spec, Plain: true}
 	r.Decide = func(page []byte, stamp int64) (*row.Mutation, error) {
-		c, err := b.contentsOf(page, nil, b.began)
+		c, err := b.contentsOf(page, nil, b.began, k.Table.NextColumn)
 		switch {
 		case err != nil:
 		case c.stop != nil: // too large for the round's own read

@@ -56,9 +56,10 @@ type rowDigest struct {
 	digest     digest
 }
 
-// contentsOf reads a page as it is at a second. It skips the header of a partition that an earlier page has begun.
-func (b *Buffer) contentsOf(page []byte, begun *row.Position, now int64) (c contents, err error) {
-	h := hasher{seed: b.seed, now: now, recent: (b.began - recentSeconds) * 1e6}
+// contentsOf reads a page as it is at a second, without the columns from unknown on. It skips the header of a
+// partition that an earlier page has begun.
+func (b *Buffer) contentsOf(page []byte, begun *row.Position, now int64, unknown row.ColumnID) (c contents, err error) {
+	h := hasher{seed: b.seed, now: now, unknown: unknown, recent: (b.began - recentSeconds) * 1e6}
 	var r row.PageReader
 	for r.Reset(page); ; {
 		event, err := r.Next()
@@ -92,6 +93,9 @@ type hasher struct {
 	seed   maphash.Seed
 	now    int64 // seconds: cells that have expired by then are tombstones
 	recent int64 // the oldest timestamp of a tombstone that counts
+	// unknown is the id of the first column that was added after the read. Filling such a column changes nothing that
+	// was read.
+	unknown row.ColumnID
 }
 
 // row returns a row's digest. Its values are 0 if the row has no live cell.
@@ -111,6 +115,7 @@ func (h *hasher) row(key, clustering []byte, v row.View) (d digest) {
 	d[versions] = h.tombstone(name, row.Marker, cells.Deletion())
 	for i := range cells.Len() {
 		switch c := cells.At(i); {
+		case c.Column >= h.unknown && c.Column < schema.ItemChangeColumn:
 		case c.LiveAt(h.now):
 			maphash.WriteComparable(&live, [2]int64{int64(c.Column), c.Expiry})
 			add(c.Path)

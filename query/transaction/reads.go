@@ -28,8 +28,9 @@ const maxDeletedBytes = MaxBytes / 4
 type keyRead struct {
 	window   window
 	digest   digest
-	depends  aspect // the last one that must not change
-	number   int64  // orders the reads
+	unknown  row.ColumnID // see hasher.unknown
+	depends  aspect       // the last one that must not change
+	number   int64        // orders the reads
 	bytes    int
 	pinnedBy int64 // as partition.pinnedBy
 	stale    bool  // a later read of the window has found something else
@@ -87,14 +88,20 @@ func (b *Buffer) secondOf(spec *storage.ReadSpec) int64 {
 	return spec.Now
 }
 
-// noteRead remembers a page of one partition.
-func (b *Buffer) noteRead(t *schema.Table, spec *storage.ReadSpec, page []byte, how need) error {
-	c, err := b.contentsOf(page, nil, b.secondOf(spec))
-	if err != nil || c.stop != nil && !c.stop.Done && c.stop.Clustering == nil {
-		return err
-	}
+// partitionContents returns the contents of a page of one partition, in ascending order.
+func (b *Buffer) partitionContents(spec *storage.ReadSpec, page []byte, unknown row.ColumnID) (contents, error) {
+	c, err := b.contentsOf(page, nil, b.secondOf(spec), unknown)
 	if spec.Reverse {
 		slices.Reverse(c.rows)
+	}
+	return c, err
+}
+
+// noteRead remembers a page of one partition.
+func (b *Buffer) noteRead(t *schema.Table, spec *storage.ReadSpec, page []byte, how need) error {
+	c, err := b.partitionContents(spec, page, t.NextColumn)
+	if err != nil || c.stop != nil && !c.stop.Done && c.stop.Clustering == nil {
+		return err
 	}
 	w := windowOf(spec, spec.Key, c.stop)
 	key, found := windowKey(w), c.ofWindow(w)
@@ -119,11 +126,16 @@ func (b *Buffer) noteRead(t *schema.Table, spec *storage.ReadSpec, page []byte, 
 		p.reads[key] = r
 	case r.pinnedBy == 0 && (how == shown || how == strict):
 		*r = keyRead{window: w, bytes: len(page)}
+	case r.unknown != t.NextColumn:
+		if c, err = b.partitionContents(spec, page, r.unknown); err != nil {
+			return err
+		}
+		r.stale = r.stale || !r.digest.agrees(c.ofWindow(w), r.depends)
 	default:
 		r.stale = r.stale || !r.digest.agrees(found, r.depends)
 	}
 	b.reads++
-	r.digest, r.number = found, b.reads
+	r.digest, r.unknown, r.number = found, t.NextColumn, b.reads
 	if !how.pins() {
 		return nil
 	}
@@ -152,7 +164,7 @@ func (b *Buffer) pinRead(p *partition, r *keyRead, how need) error {
 
 // noteScan remembers a page of a token range.
 func (b *Buffer) noteScan(t *schema.Table, spec *storage.ReadSpec, page []byte) error {
-	c, err := b.contentsOf(page, spec.After, b.secondOf(spec))
+	c, err := b.contentsOf(page, spec.After, b.secondOf(spec), t.NextColumn)
 	if err != nil {
 		return err
 	}
@@ -255,7 +267,7 @@ func (b *Buffer) rescan(ctx context.Context, s *scan) error {
 		if err != nil {
 			return err
 		}
-		c, err := b.contentsOf(merged.Page, spec.After, spec.Now)
+		c, err := b.contentsOf(merged.Page, spec.After, spec.Now, s.table.NextColumn)
 		if err != nil {
 			return err
 		}
@@ -277,11 +289,16 @@ type check struct {
 
 // holds fails unless a page of the check's spec has what was read. A cell that has expired since is a change.
 func (b *Buffer) holds(k *check, page []byte) error {
-	c, err := b.contentsOf(page, nil, b.x.Cluster().Seconds())
-	if err != nil {
-		return err
-	}
+	second, byColumns := b.x.Cluster().Seconds(), map[row.ColumnID]*contents{}
 	for _, r := range k.reads {
+		c := byColumns[r.unknown]
+		if c == nil {
+			read, err := b.contentsOf(page, nil, second, r.unknown)
+			if err != nil {
+				return err
+			}
+			c, byColumns[r.unknown] = &read, &read
+		}
 		switch now := c.ofWindow(r.window); {
 		case r.stale || !now.agrees(r.digest, min(r.depends, versions)):
 			return conflict("a row of table %s.%s that was read has changed", k.Table.Keyspace, k.Table.Name)

@@ -57,22 +57,26 @@ func (b *Buffer) View(s Statement) (*View, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	v := &View{cluster: c, b: b, s: s, snapshot: b.last, begun: c.Timestamp()}
-	if mayMiss(b.x.Catalog(), &s) {
+	if mayMiss(b.catalog(), &s) {
 		v.finder = &finder{turn: make(chan struct{}, 1)}
 	}
 	if s.Block && !b.block { // what the statements before BEGIN have given up does not hold for the block
 		b.block, b.spilled = true, false
 	}
+	b.refused.Store(false)
 	direct := len(s.Writes) > 0
 	for _, t := range s.Writes {
 		if direct = direct && b.writesDirectly(t, &s); direct {
 			continue
 		}
 		if err := b.admit(t, &s); err != nil {
+			b.refused.Store(true)
 			return nil, err
 		}
 	}
-	v.direct.Store(direct)
+	if v.direct.Store(direct); direct && b.spilled {
+		b.noteUnbuffered(s.Writes...)
+	}
 	b.unbuffered = b.unbuffered || direct
 	b.serial = b.serial || s.Serializable
 	b.validates = b.validates || v.strict()
@@ -296,6 +300,8 @@ func (v *View) write(ctx context.Context, exclusive bool, buffered, direct func(
 	done, err := try()
 	if isOverflow(err) && v.maySpill() {
 		done, err = false, v.spill(ctx)
+	} else if isOverflow(err) {
+		v.b.refused.Store(true)
 	}
 	if done || err != nil {
 		return err
@@ -304,7 +310,7 @@ func (v *View) write(ctx context.Context, exclusive bool, buffered, direct func(
 }
 
 // maySpill reports whether the statement may give up being atomic. In a block, that requires that the transaction has
-// written only tables that it has created or truncated, which ROLLBACK does not undo either.
+// written only tables that it has created or truncated, where no row is lost.
 func (v *View) maySpill() bool {
 	if v.strict() || v.s.Repeated {
 		return false
@@ -341,8 +347,14 @@ func (v *View) spill(ctx context.Context) error {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	for _, t := range b.tables {
+		if t.writes > 0 {
+			b.noteUnbuffered(t.Table)
+		}
+	}
+	b.noteUnbuffered(v.s.Writes...)
 	b.reset()
-	b.spilled, b.outgrown, b.unbuffered = true, true, true
+	b.spilled, b.unbuffered = true, true
 	v.direct.Store(true)
 	return nil
 }

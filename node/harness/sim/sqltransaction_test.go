@@ -34,7 +34,9 @@ func askInTransaction(ctx context.Context, e *query.Engine, script string, p *qu
 		case "SAVEPOINT":
 			savepoint = s.Transaction.Savepoint()
 		case "ROLLBACK TO":
-			s.Transaction.RollBackTo(savepoint)
+			if err := s.Transaction.RollBackTo(savepoint); err != nil {
+				return nil, err
+			}
 		default:
 			planned, err := e.PlanSQL(ctx, s, text, nil)
 			if err == nil {

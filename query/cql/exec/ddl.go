@@ -51,19 +51,19 @@ func (r *request) change(c *plan.Change) (*Result, error) {
 	if len(ch.Dropped) > 0 && ch.More.Drop == nil && r.clusterHas(keysVersion) {
 		ch.More.Drop = &schema.Drop{Timestamp: r.x.cluster.Timestamp()}
 	}
-	if err := r.x.cluster.Catalog().CheckExpansion(&ch); err != nil {
+	if err := r.x.Catalog().CheckExpansion(&ch); err != nil {
 		return nil, placed(c, err)
 	}
 	if err := r.guardChange(&ch); err != nil {
 		return nil, err
 	}
 	if role := r.params.Identity; r.x.authorizes && role != "" {
-		if err := r.x.cluster.Catalog().CheckRollupAccess(&ch, role); err != nil {
+		if err := r.x.Catalog().CheckRollupAccess(&ch, role); err != nil {
 			return nil, wire.Errorf(wire.CodeUnauthorized, "%v", err)
 		}
 	}
 	// Not checked against the catalog here: it may be behind, and the metadata log judges on the newest.
-	target, warning, err := r.x.cluster.ChangeSchema(r.ctx, &ch)
+	target, warning, err := r.x.changeSchema(r.ctx, &ch)
 	if duplicate, ok := errors.AsType[*DuplicateError](err); ok {
 		return nil, r.duplicate(duplicate, `could not create unique index "%s": Key %s is duplicated`)
 	}

@@ -77,6 +77,8 @@ type Params struct {
 	Period plan.Period
 	// Buffer is the transaction that the statement runs in, or nil. The caller passes it to Executor.Within.
 	Buffer Buffered
+	// Draft is that transaction's schema changes, or nil. The caller passes it to Executor.Drafting.
+	Draft Draft
 	// CountRows has an UPDATE or DELETE without IF return the number of its rows: see sendCounted.
 	CountRows bool
 	// RowBytes, if it is known, is the size of the values that a SELECT of one row reads. A large row then gets reused memory.
@@ -149,6 +151,7 @@ const maxReleased = 2 << 20
 // Executor runs plans. Safe for concurrent use.
 type Executor struct {
 	cluster Cluster
+	draft   Draft     // nil: schema changes take effect at once
 	now     nowReader // cluster, when it is one
 	system  map[string]*schema.Keyspace
 	sources plan.Sources
@@ -234,7 +237,7 @@ func randomUUID() (id [16]byte) {
 
 // Schema is what names mean now.
 func (x *Executor) Schema() *plan.Schema {
-	return &plan.Schema{Catalog: x.cluster.Catalog(), System: x.system}
+	return &plan.Schema{Catalog: x.Catalog(), System: x.system}
 }
 
 // System gives the system keyspaces.
@@ -243,8 +246,13 @@ func (x *Executor) System() map[string]*schema.Keyspace { return x.system }
 // Cluster is what plans run on.
 func (x *Executor) Cluster() Cluster { return x.cluster }
 
-// Catalog is the newest schema.
-func (x *Executor) Catalog() *schema.Catalog { return x.cluster.Catalog() }
+// Catalog is the newest schema, as the executor's client sees it.
+func (x *Executor) Catalog() *schema.Catalog {
+	if x.draft != nil {
+		return x.draft.Catalog()
+	}
+	return x.cluster.Catalog().Public()
+}
 
 // Run runs a plan. Errors are *wire.Error.
 func (x *Executor) Run(ctx context.Context, p *plan.Plan, params *Params) (*Result, error) {

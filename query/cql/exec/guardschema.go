@@ -28,7 +28,7 @@ func (r *request) guardChange(ch *schema.Change) error {
 	if err := r.guardNumbers(ch); err != nil {
 		return err
 	}
-	catalog := r.x.cluster.Catalog()
+	catalog := r.x.Catalog()
 	next, target, err := catalog.Apply(ch, catalog.Epoch+1)
 	if err != nil || target == (schema.Target{}) {
 		return nil // the metadata log says so, too
@@ -67,7 +67,7 @@ func (r *request) guardProperties(ch *schema.Change) error {
 
 // guardNumbers holds the keyspaces and tables that there are to their guardrails, whether or not one of the name is among them.
 func (r *request) guardNumbers(ch *schema.Change) error {
-	g, all := r.x.guards.Load(), r.x.cluster.Catalog().Keyspaces
+	g, all := r.x.guards.Load(), r.x.Catalog().Keyspaces
 	texts := func(noun, name string, n int) (warning, failure func(int) string) {
 		return func(limit int) string {
 				return fmt.Sprintf("Creating %s %s, current number of %ss %d exceeds warning threshold of %d.", noun, name, noun, n, limit)

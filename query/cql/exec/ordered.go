@@ -80,7 +80,7 @@ func aim(spec *storage.ReadSpec, table *schema.Ordered, shard int, keys storage.
 
 // endsSpan reports whether a position is the key at which a span ends. The spans of the plan's table may be older.
 func (w *walk) endsSpan(at *row.Position) bool {
-	t, ok := w.r.x.cluster.Catalog().TableByStorage(w.sel.Table.Storage)
+	t, ok := w.r.x.Catalog().TableByStorage(w.sel.Table.Storage)
 	if !ok || t.Ordered == nil || !at.Done {
 		return false
 	}

@@ -58,7 +58,7 @@ func (r *request) access(p *plan.Access) (*Result, error) {
 }
 
 func (r *request) changeRoles(ch *schema.Change) (*Result, error) {
-	_, warning, err := r.x.cluster.ChangeSchema(r.ctx, ch)
+	_, warning, err := r.x.changeSchema(r.ctx, ch)
 	if err != nil {
 		return nil, err
 	}

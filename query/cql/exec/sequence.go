@@ -6,13 +6,13 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/cql/guardrails"
 	"github.com/nodedb/nodedb/query/cql/plan"
-	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -52,6 +52,7 @@ type block struct {
 	size      int64
 	reserved  time.Time
 	source    row.StorageID // of plan.SequencesTable at the reservation
+	table     [16]byte      // the id that the stored table had then
 }
 
 func newSequences(x *Executor) *sequences {
@@ -95,7 +96,8 @@ func (s *sequences) next(t *schema.Table, c *schema.Column) (int64, error) {
 	defer func() { <-b.turn }()
 	// Once the table of sequences is truncated or dropped, other nodes may reserve this block's numbers again.
 	source, existed := s.sourceOf(t)
-	if b.next == b.end || b.source != source {
+	stored := s.x.current(t) // the copy that a transaction has truncated has an id of its own until COMMIT
+	if b.next == b.end || b.source != source || b.table != stored.ID {
 		if b.size = min(2*b.size, maxBlock); time.Since(b.reserved) > fastBlock || c.Type.Kind == types.Smallint {
 			b.size = minBlock
 		}
@@ -114,7 +116,7 @@ func (s *sequences) next(t *schema.Table, c *schema.Column) (int64, error) {
 		if !existed {
 			source, _ = s.sourceOf(t)
 		}
-		b.next, b.end, b.reserved, b.source = first, first+b.size, time.Now(), source
+		b.next, b.end, b.reserved, b.source, b.table = first, first+b.size, time.Now(), source, stored.ID
 	}
 	b.next++
 	return b.next - 1, nil
@@ -130,11 +132,7 @@ func (s *sequences) sourceOf(t *schema.Table) (id row.StorageID, exists bool) {
 
 // run runs a statement, and returns the values of its first row. It has none if there is no row.
 func (s *sequences) run(ctx context.Context, keyspace, text string, values ...[]byte) (first [][]byte, err error) {
-	parsed, err := cql.Parse(text)
-	if err != nil {
-		return nil, err
-	}
-	p, err := plan.Prepare(parsed, s.x.Schema(), keyspace)
+	p, err := s.x.PlanStored(keyspace, text)
 	if err != nil {
 		return nil, err
 	}
@@ -164,13 +162,19 @@ func (s *sequences) reserve(ctx context.Context, t *schema.Table, c *schema.Colu
 		}
 	}
 	id, column := t.ID[:], []byte(columnKey(c))
-	stored, err := s.run(ctx, t.Keyspace, "SELECT next, restart_after FROM "+plan.SequencesTable+sequenceRow, id, column)
+	const read = "SELECT next, restart_after FROM " + plan.SequencesTable + sequenceRow
+	stored, err := s.run(ctx, t.Keyspace, read, id, column)
 	for err == nil {
 		stored = append(stored, nil, nil)
 		next, restart := stored[0], stored[1]
 		first := int64(0)
 		if next != nil && (restart == nil || bytes.Equal(restart, storageValue(t))) {
 			first = types.Int64(next)
+		} else if staged := s.x.current(t); !bytes.Equal(id, staged.ID[:]) {
+			// The transaction may be rolled back, so it must not start the original's sequence anew.
+			id = staged.ID[:]
+			stored, err = s.run(ctx, t.Keyspace, read, id, column)
+			continue
 		} else if first, err = s.start(ctx, t, c); err != nil {
 			break
 		} else {
@@ -196,6 +200,10 @@ func storageValue(t *schema.Table) []byte { return types.AppendInt64(nil, int64(
 // start returns the first number of a sequence.
 func (s *sequences) start(ctx context.Context, t *schema.Table, c *schema.Column) (int64, error) {
 	declared, _ := plan.SequenceOf(c)
+	t = s.x.current(t) // a transaction may know the table and the column by other names
+	if i := slices.IndexFunc(t.Columns, func(o *schema.Column) bool { return columnKey(o) == columnKey(c) }); i >= 0 {
+		c = t.Columns[i]
+	}
 	found, err := s.run(ctx, t.Keyspace, "SELECT CAST(max("+types.QuoteName(c.Name)+") AS bigint) FROM "+types.QuoteName(t.Name))
 	if err != nil || len(found) == 0 || len(found[0]) != 8 {
 		return declared.Start, err

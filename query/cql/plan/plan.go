@@ -112,6 +112,9 @@ func (p *Plan) Valid(s *Schema) bool {
 	if _, ok := p.Body.(Definition); ok {
 		return true
 	}
+	if p.Catalog != nil && (p.Catalog.Private || s.Catalog.Private) {
+		return false // a transaction's own changes leave the epochs of tables as they are
+	}
 	if p.Settings != nil && len(p.Settings.Path) > 1 && !p.Qualified {
 		return false // a new table may hide one that is later on the search path
 	}

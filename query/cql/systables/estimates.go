@@ -32,7 +32,7 @@ func (e *emitter) estimates(f func(t *schema.Table, primary []vnodes.Range) erro
 	if _, ok := e.src.(Estimator); !ok || top.Ring == nil {
 		return nil
 	}
-	for _, k := range e.src.Catalog().Keyspaces {
+	for _, k := range e.src.Catalog().Public().Keyspaces {
 		var primary []vnodes.Range
 		for _, r := range top.Ring.Place(k.Replication).Ranges() {
 			if owners := r.Replicas.Old; len(owners) > 0 && owners[0].ID == top.Self {

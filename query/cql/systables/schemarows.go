@@ -28,7 +28,7 @@ func (e *emitter) each(f func(k *schema.Keyspace) error) error {
 			return err
 		}
 	}
-	for _, k := range e.src.Catalog().Keyspaces {
+	for _, k := range e.src.Catalog().Public().Keyspaces {
 		if err := f(k); err != nil {
 			return err
 		}

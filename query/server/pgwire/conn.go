@@ -161,7 +161,7 @@ func (c *conn) serve() error {
 	}
 }
 
-// lookAhead sets c.last. For the Execute of a write or of FOR UPDATE outside a transaction block, it reads the next
+// lookAhead sets c.last. For the Execute of a write, a schema change or FOR UPDATE outside a transaction block, it reads the next
 // message: if that is Sync, the statement is a transaction of its own, which the node can repeat before it answers.
 func (c *conn) lookAhead(m pgproto3.FrontendMessage) (same, next pgproto3.FrontendMessage, err error) {
 	_, c.last = m.(*pgproto3.Query)

@@ -63,7 +63,7 @@ func (c *conn) planUnrounded(ctx context.Context, st *statement, i int) error {
 	for _, oid := range st.oids {
 		hints = append(hints, hintOf(oid))
 	}
-	p, err := c.server.Engine.PlanOnlySQL(ctx, st.settings, st.source.text, st.keyspace, hints)
+	p, err := c.server.Engine.In(&c.data).PlanOnlySQL(ctx, st.settings, st.source.text, st.keyspace, hints)
 	if err != nil {
 		return interrupted(ctx, refusal)
 	}

@@ -100,7 +100,7 @@ func parseCommand(text string) (*syntax.Command, error) {
 
 // sqlSession returns a copy of the session, with the keyspace that its search path gives now, and the language SQL.
 func (c *conn) sqlSession() query.Session {
-	c.session.Keyspace = c.server.Engine.CurrentKeyspace(c.session.Settings.Path)
+	c.session.Keyspace = c.server.Engine.In(&c.data).CurrentKeyspace(c.session.Settings.Path)
 	session := c.session
 	session.Language = query.LanguageSQL
 	return session
@@ -206,7 +206,7 @@ func (c *conn) refresh(ctx context.Context, st *statement) error {
 
 // renew plans anew after the schema has changed.
 func (c *conn) renew(ctx context.Context, st *statement) error {
-	p, err := c.server.Engine.Renew(ctx, st.plan)
+	p, err := c.server.Engine.In(&c.data).Renew(ctx, st.plan)
 	if err != nil {
 		return interrupted(ctx, err)
 	}

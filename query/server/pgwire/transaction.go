@@ -83,7 +83,16 @@ func (c *conn) commitImplicit(ctx context.Context) error {
 	if c.tx.explicit {
 		return nil
 	}
-	return c.server.Engine.Commit(ctx, &c.session, c.level)
+	return c.commitData(ctx)
+}
+
+// commitData commits the transaction's writes and schema changes.
+func (c *conn) commitData(ctx context.Context) error {
+	err := c.server.Engine.Commit(ctx, &c.session, c.level)
+	for _, w := range c.data.Warnings {
+		c.warn(sqlstate.Warning, w)
+	}
+	return err
 }
 
 // commit ends the transaction, and begins the next. REQUIRES: its writes are committed or discarded.
@@ -167,7 +176,7 @@ func (c *conn) end(ctx context.Context, cmd *syntax.Command) (tag string, err er
 		tag = "ROLLBACK"
 		c.warnIfOutgrown()
 		c.rollBack()
-	} else if err := c.server.Engine.Commit(ctx, &c.session, c.level); err != nil {
+	} else if err := c.commitData(ctx); err != nil {
 		c.rollBack()
 		return "", err
 	} else {
@@ -208,10 +217,14 @@ func (c *conn) leaveSavepoint(cmd *syntax.Command) error {
 		case cmd.Verb == "RELEASE":
 			c.dropSavepoints(i)
 		default:
-			c.warnIfOutgrown()
+			if c.data.Spilled() {
+				c.warn(sqlstate.Warning, outgrownNote)
+			}
 			c.dropSavepoints(i + 1)
 			c.returnTo(s)
-			c.data.RollBackTo(s.writes)
+			if err := c.data.RollBackTo(s.writes); err != nil {
+				return err
+			}
 			c.tx.failed = false
 		}
 		return nil

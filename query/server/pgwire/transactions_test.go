@@ -43,6 +43,8 @@ func TestTransactionsAsPostgreSQL(t *testing.T) {
 
 func TestConflictsAndLimits(t *testing.T) { replay(t, "testdata/conflicts.txt", openSchema(t)) }
 
+func TestMigrations(t *testing.T) { replay(t, "testdata/migrations.txt", openSchema(t)) }
+
 func TestHermitage(t *testing.T) {
 	replay(t, "testdata/hermitage.txt", openSchema(t), func(c *pgconn.PgConn, name string, others int) {
 		if others == 0 {
@@ -229,13 +231,13 @@ func TestCopyInTransactions(t *testing.T) {
 // A transaction that has outgrown its limits cannot be undone, and must not seem to be.
 func TestOutgrownTransactionSaysSo(t *testing.T) {
 	c := operators.Must(pgconn.Connect(t.Context(), openSchema(t)+" user=postgres sslmode=disable"))
-	const load = "TRUNCATE a; INSERT INTO a SELECT * FROM generate_series(1, 257); "
-	exchange(c, "CREATE TABLE a (k int PRIMARY KEY)")
+	const load = "CREATE TABLE a (k int PRIMARY KEY); INSERT INTO a SELECT * FROM generate_series(1, 257); "
 	_, err := c.Exec(t.Context(), load+"SELECT 1 / 0").ReadAll()
 	if stateOf(err) != "22012" || !strings.Contains(err.Error(), "not rolled back") {
 		t.Errorf("an error after the load: %v", err)
 	}
 	for _, text := range []string{load + "BEGIN; DELETE FROM a WHERE k = 1; ROLLBACK", "BEGIN; SAVEPOINT s; " + load + "ROLLBACK TO s"} {
+		exchange(c, "DROP TABLE a")
 		if got := exchange(c, text); !strings.Contains(got, "WARNING 01000, ROLLBACK") {
 			t.Errorf("%s: %s", text, got)
 		}

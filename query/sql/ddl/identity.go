@@ -71,6 +71,3 @@ func (s *script) dropSequences(keyspace string) error {
 	}
 	return s.add(dropPlan(k.Tables[plan.SequencesTable]))
 }
-
-// ReadsRows reports whether the statement runs a query of the client's.
-func (st *Statement) ReadsRows() bool { return st.Table != nil && st.Table.Query != "" }

@@ -148,7 +148,7 @@ func (r *Runner) begin(ctx context.Context, p *plan.Plan, params *exec.Params) (
 	q.params = exec.Params{
 		Level: params.Level, Serial: params.Serial, Timestamp: params.Timestamp, Identity: params.Identity, Effects: params.Effects,
 	}
-	q.within(params.Buffer)
+	q.within(params.Buffer, params.Draft)
 	q.backend = settings.BackendOf(ctx)
 	q.fixRights()
 	warnings, err := r.exec.GuardReadLevel(params.Level)

@@ -89,10 +89,10 @@ func (q *query) fixRights() {
 	}
 }
 
-// within has the query run in a transaction, if there is one.
-func (q *query) within(b exec.Buffered) {
-	q.buffer, q.exec, q.scans = b, q.exec.Within(b), q.scans.Within(b)
-	q.private = b != nil && slices.ContainsFunc(q.Scans, func(s *sql.Scan) bool { return b.Private(s.Table) })
+// within has the query run in a transaction, if there is one. Other nodes could not plan it under a draft.
+func (q *query) within(b exec.Buffered, d exec.Draft) {
+	q.buffer, q.exec, q.scans = b, q.exec.Drafting(d).Within(b), q.scans.Drafting(d).Within(b)
+	q.private = d != nil || b != nil && slices.ContainsFunc(q.Scans, func(s *sql.Scan) bool { return b.Private(s.Table) })
 }
 
 func (q *query) newRun(ctx context.Context) *operators.Run {

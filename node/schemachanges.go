@@ -1,0 +1,47 @@
+package node
+
+import (
+	"github.com/nodedb/nodedb/query/server/s3/objectstore"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// checkBuckets refuses a schema change, or a transaction's list of them, that would damage an S3 bucket.
+func checkBuckets(c *schema.Catalog, ch *schema.Change) error {
+	if ch.Op != schema.ChangeDraft || ch.More.Draft.Step == schema.AddUndo {
+		return objectstore.CheckChange(c, ch)
+	}
+	changes, err := schema.DecodeChanges(ch.More.Draft.Changes)
+	for i := 0; i < len(changes) && err == nil; i++ {
+		err = objectstore.CheckChange(c, changes[i])
+	}
+	return err
+}
+
+// doomedBy returns the tables whose rows a schema change deletes.
+func doomedBy(c *schema.Catalog, ch *schema.Change) (doomed []*schema.Table) {
+	switch ch.Op {
+	case schema.DropKeyspace, schema.DropTable, schema.TruncateTable, schema.ChangeDraft:
+	default:
+		return nil
+	}
+	next, _, err := c.Apply(ch, c.Epoch+1)
+	if err != nil {
+		return nil
+	}
+	for _, k := range c.Keyspaces {
+		for _, t := range k.Tables {
+			if _, stays := next.TableByStorage(t.Storage); !stays {
+				doomed = append(doomed, t)
+			}
+		}
+	}
+	return doomed
+}
+
+// effectOf returns the operation that a change is to clients. A transaction that commits may drop tables.
+func effectOf(ch *schema.Change, doomed []*schema.Table) schema.Op {
+	if ch.Op == schema.ChangeDraft && len(doomed) > 0 {
+		return schema.DropTable
+	}
+	return ch.Op
+}

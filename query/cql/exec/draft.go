@@ -1,0 +1,44 @@
+package exec
+
+import (
+	"context"
+
+	"github.com/nodedb/nodedb/query/cql/plan"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// Draft is the schema changes of a SQL transaction, which others see only after its COMMIT.
+type Draft interface {
+	// Catalog is the newest schema with the transaction's changes.
+	Catalog() *schema.Catalog
+	// ChangeSchema is like Cluster.ChangeSchema.
+	ChangeSchema(ctx context.Context, ch *schema.Change) (target schema.Target, warning string, err error)
+}
+
+// Drafting returns an executor like x that reads and changes the schema of a draft, or x itself for nil.
+func (x *Executor) Drafting(d Draft) *Executor {
+	if d == nil {
+		return x
+	}
+	other := x.With(x.cluster, x.Guardrails())
+	other.draft, other.rooms, other.now = d, x.rooms, x.now
+	other.sequences, other.passwords, other.readCDC = x.sequences, x.passwords, x.readCDC
+	return other
+}
+
+func (x *Executor) changeSchema(ctx context.Context, ch *schema.Change) (schema.Target, string, error) {
+	if x.draft != nil {
+		return x.draft.ChangeSchema(ctx, ch)
+	}
+	return x.cluster.ChangeSchema(ctx, ch)
+}
+
+// PlanStored plans a statement of the node's own. It names tables as they are stored, also those that a draft stages.
+func (x *Executor) PlanStored(keyspace, text string) (*plan.Plan, error) {
+	parsed, err := cql.Parse(text)
+	if err != nil {
+		return nil, err
+	}
+	return plan.Prepare(parsed, &plan.Schema{Catalog: x.cluster.Catalog(), System: x.system}, keyspace)
+}

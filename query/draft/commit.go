@@ -1,0 +1,181 @@
+package draft
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// outcomeTable is in the first keyspace of a prepared draft. Its one row says whether the transaction has committed.
+const outcomeTable = "outcome"
+
+// closeTimeout bounds how long a client waits for the removal of its draft. The Keeper goes on from there.
+const closeTimeout = 10 * time.Second
+
+func (d *Draft) step(step schema.DraftStep, keyspace, name string) *schema.Change {
+	return stepOf(d.id, step, keyspace, name)
+}
+
+func stepOf(id string, step schema.DraftStep, keyspace, name string) *schema.Change {
+	more := schema.More{Draft: &schema.DraftChange{Step: step, ID: id}}
+	return &schema.Change{Op: schema.ChangeDraft, Keyspace: keyspace, Name: name, More: more}
+}
+
+func encode(changes []*schema.Change) (list []schema.EncodedChange) {
+	for _, ch := range changes {
+		list = append(list, ch.Append(nil))
+	}
+	return list
+}
+
+func (d *Draft) keyspaceLike(k *schema.Keyspace, name string) *schema.Change {
+	ch := d.step(schema.BeginDraft, name, "")
+	ch.Class, ch.Replication, ch.Durable = k.Class, k.Options, &k.DurableWrites
+	ch.SQL().Schema, ch.More.Draft.Like, ch.More.Draft.Owner = k.SQL, k.Name, d.keeper.cluster.Topology().Self
+	return ch
+}
+
+// begin makes the draft known to the cluster, unless it is. Its first keyspace is replicated like k.
+func (d *Draft) begin(ctx context.Context, k *schema.Keyspace) error {
+	if d.begun {
+		return nil
+	}
+	d.begun = true
+	_, _, err := d.keeper.cluster.ChangeSchema(ctx, d.keyspaceLike(k, d.id))
+	return err
+}
+
+// decided returns a step that carries the pending changes.
+func (d *Draft) decided(step schema.DraftStep) *schema.Change {
+	ch, changes := d.step(step, d.id, ""), d.pending.all()
+	for i, pending := range changes {
+		if pending.More.Log != nil || pending.Op == schema.ChangeDraft { // a change log gets the time of COMMIT
+			timed := *pending
+			timed.More.Log, changes[i] = &schema.LogChange{Time: d.keeper.cluster.Timestamp()}, &timed
+		}
+	}
+	ch.More.Draft.Changes = encode(changes)
+	return ch
+}
+
+// Commit applies the pending changes, in a transaction whose rows are all in staged tables and committed. It returns a
+// warning for the client, or "". Errors are *wire.Error.
+func (d *Draft) Commit(ctx context.Context) (warning string, err error) {
+	if !d.Pending() {
+		return "", nil
+	}
+	_, warning, err = d.keeper.cluster.ChangeSchema(context.WithoutCancel(ctx), d.decided(schema.CommitDraft))
+	switch {
+	case err == nil:
+		return warning, nil
+	case isRefusal(err):
+		return "", conflict(err)
+	}
+	return "", unknownOutcome(err, "The transaction may or may not have committed: look at its tables to find out")
+}
+
+func isRefusal(err error) bool { return errors.As(err, new(*schema.Error)) }
+
+func unknownOutcome(err error, advice string) error {
+	e := *exec.WireError(err)
+	e.Message += ". " + advice
+	return e.WithState("40003")
+}
+
+// Prepare begins the commit of a transaction that has written a table which others see, such as written. It returns
+// the table for WriteOutcome. From now on, the draft commits if and only if the rows do. Errors are *wire.Error.
+func (d *Draft) Prepare(ctx context.Context, written *schema.Table) (outcome *schema.Table, err error) {
+	cluster, stored := d.keeper.cluster, d.stored(written)
+	if stored == nil {
+		return nil, errChanged
+	}
+	create := &schema.Change{Op: schema.CreateTable, Keyspace: d.id, Name: outcomeTable, ID: randomID(), Columns: []schema.ColumnDef{
+		{Name: "k", Type: "int", Kind: schema.PartitionKey}, {Name: "committed", Type: "boolean", Kind: schema.Regular, Position: -1},
+	}}
+	if written.Transactional() {
+		create.Options = map[string]string{schema.OptionTransactionalMode: schema.ModeMixedReads}
+	}
+	if err = d.begin(ctx, cluster.Catalog().Keyspaces[stored.Keyspace]); err == nil {
+		_, _, err = cluster.ChangeSchema(ctx, create)
+	}
+	if err == nil {
+		_, _, err = cluster.ChangeSchema(ctx, d.decided(schema.PrepareDraft))
+	}
+	outcome, exists := cluster.Catalog().Table(d.id, outcomeTable)
+	switch {
+	case isRefusal(err):
+		return nil, conflict(err)
+	case err != nil:
+		return nil, exec.WireError(err)
+	case !exists:
+		return nil, errRolledBack
+	}
+	return outcome, nil
+}
+
+var errRolledBack = conflict(errors.New("another node has rolled the transaction back, because this one seemed to be down"))
+
+// WriteOutcome adds the row that commits a prepared draft to the transaction's writes.
+func (d *Draft) WriteOutcome(ctx context.Context, outcome *schema.Table, b exec.Buffered) error {
+	committed, err := decide(ctx, d.keeper.x.Within(b), outcome, true)
+	if err == nil && !committed {
+		return errRolledBack
+	}
+	return err
+}
+
+// decide proposes an outcome, and returns the one that holds. Beside tables that are not transactional the outcome is
+// part of a logged batch, which nothing can keep from being applied.
+func decide(ctx context.Context, x *exec.Executor, outcome *schema.Table, commit bool) (committed bool, err error) {
+	text := "INSERT INTO " + outcomeTable + " (k, committed) VALUES (0, false)"
+	switch {
+	case commit:
+		text = "INSERT INTO " + outcomeTable + " (k, committed) VALUES (0, true)"
+	case !outcome.Transactional():
+		text = "SELECT committed FROM " + outcomeTable + " WHERE k = 0"
+	}
+	if outcome.Transactional() {
+		text += " IF NOT EXISTS"
+	}
+	p, err := x.PlanStored(outcome.Keyspace, text)
+	if err != nil {
+		return false, err
+	}
+	res, err := x.Run(ctx, p, &exec.Params{Level: consistency.Quorum, Timestamp: exec.NoTimestamp})
+	switch {
+	case err != nil:
+		return false, err
+	case res.RowCount == 0, outcome.Transactional() && res.Rows[4] == 1: // behind the length of [applied]
+		return commit, nil
+	}
+	return res.Rows[len(res.Rows)-1] == 1, nil // the last column is committed
+}
+
+// CommitPrepared applies the changes of a prepared draft whose rows are committed. It returns a warning for the client,
+// or "". Errors are *wire.Error.
+func (d *Draft) CommitPrepared(ctx context.Context) (warning string, err error) {
+	_, warning, err = d.keeper.cluster.ChangeSchema(context.WithoutCancel(ctx), d.step(schema.CommitDraft, d.id, ""))
+	if err != nil {
+		return "", unknownOutcome(err, "The transaction has committed, and its schema changes take effect once the metadata voters answer")
+	}
+	return warning, nil
+}
+
+// Close ends the draft, and removes what it has staged unless that is committed. rowsUnknown says that the commit of
+// the transaction's rows has an unknown outcome.
+func (d *Draft) Close(rowsUnknown bool) {
+	d.mu.Lock()
+	d.closed = true
+	d.mu.Unlock()
+	defer d.keeper.release(d.id)
+	if !d.begun {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
+	defer cancel()
+	_ = d.keeper.finish(ctx, d.id, !rowsUnknown) // Keeper.Run tries again, and logs what fails
+}

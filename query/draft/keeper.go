@@ -1,0 +1,194 @@
+package draft
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/gossip/clock"
+	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/cql/guardrails"
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/storage"
+)
+
+const (
+	// sweepInterval is the pause between two looks for abandoned drafts.
+	sweepInterval = time.Second
+	// recoverTimeout bounds how long the drafts of an earlier process delay a node's start.
+	recoverTimeout = 5 * time.Second
+	// ownerPatience is how long a node may be down before others roll its open drafts back.
+	ownerPatience = time.Minute
+	// batchPatience is how long a logged batch that commits a draft is given to be replayed.
+	batchPatience = 3 * time.Minute
+	// loggedRows is how many rows are added to a change log at a time.
+	loggedRows = 256
+)
+
+// Keeper makes the drafts of a node's transactions, and finishes those that a node has abandoned. It is safe for
+// concurrent use.
+type Keeper struct {
+	cluster exec.Cluster
+	x       *exec.Executor
+
+	mu   sync.Mutex
+	open map[string]bool // the drafts of this process's transactions
+}
+
+// NewKeeper returns the keeper of an executor's node.
+func NewKeeper(x *exec.Executor) *Keeper {
+	return &Keeper{cluster: x.Cluster(), x: x.With(x.Cluster(), &guardrails.Settings{}), open: map[string]bool{}}
+}
+
+// New returns an empty draft, or nil while a node of the cluster runs a release without drafts.
+func (k *Keeper) New() *Draft {
+	versioned, ok := k.cluster.(interface{ ProtocolVersion() byte })
+	if !ok || versioned.ProtocolVersion() < schema.DraftVersion {
+		return nil
+	}
+	id := randomID()
+	d := &Draft{keeper: k, id: fmt.Sprintf("nodedb_draft_%x", id[:8]), savepoints: map[int64]pending{}, added: map[storedColumn]bool{}}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.open[d.id] = true
+	return d
+}
+
+func randomID() (id [16]byte) {
+	_, _ = rand.Read(id[:]) // it never fails
+	return id
+}
+
+func (k *Keeper) release(id string) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	delete(k.open, id)
+}
+
+func (k *Keeper) isOpen(id string) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.open[id]
+}
+
+// Recover finishes the drafts that an earlier process of this node has left, so that its first clients see all of a
+// transaction or nothing. It gives up after a moment, and leaves the rest to Run.
+func (k *Keeper) Recover(ctx context.Context, self vnodes.HostID) {
+	ctx, cancel := context.WithTimeout(ctx, recoverTimeout)
+	defer cancel()
+	for _, d := range k.cluster.Catalog().Drafts() {
+		if d.Owner == self {
+			_ = k.finish(ctx, d.ID, false) // Run tries again, and logs what fails
+		}
+	}
+}
+
+// Run finishes abandoned drafts until ctx ends. alive reports whether a node is up.
+func (k *Keeper) Run(ctx context.Context, self vnodes.HostID, alive func(vnodes.HostID) bool, logger *slog.Logger) {
+	abandoned, failures := map[string]time.Time{}, map[string]string{}
+	for err := ctx.Err(); err == nil; err = clock.Sleep(ctx, sweepInterval) {
+		catalog := k.cluster.Catalog()
+		maps.DeleteFunc(abandoned, func(id string, _ time.Time) bool { return catalog.Draft(id) == nil })
+		maps.DeleteFunc(failures, func(id, _ string) bool { return catalog.Draft(id) == nil })
+		for _, d := range catalog.Drafts() {
+			if k.isOpen(d.ID) || d.Owner != self && alive(d.Owner) {
+				delete(abandoned, d.ID)
+				continue
+			}
+			if abandoned[d.ID].IsZero() {
+				abandoned[d.ID] = time.Now()
+			}
+			waited := time.Since(abandoned[d.ID])
+			if d.Owner != self && d.Stage() != schema.DraftPrepared && waited < ownerPatience {
+				continue
+			}
+			switch err := k.finish(ctx, d.ID, waited > batchPatience); {
+			case err == nil:
+				logger.Info("finished the schema changes of an abandoned transaction", "draft", d.ID)
+			case ctx.Err() == nil && failures[d.ID] != err.Error():
+				failures[d.ID] = err.Error()
+				logger.Warn("cannot finish the schema changes of an abandoned transaction yet", "draft", d.ID, "why", err)
+			}
+		}
+	}
+}
+
+var errBatchAwaited = errors.New("its logged batch may still be replayed")
+
+// finish commits a draft if its rows have committed, and otherwise removes it. batchEnded says that no logged batch of
+// its transaction can still be applied. Any number of nodes may call it at once.
+func (k *Keeper) finish(ctx context.Context, id string, batchEnded bool) error {
+	for {
+		catalog := k.cluster.Catalog()
+		d := catalog.Draft(id)
+		if d == nil {
+			return nil
+		}
+		ch := stepOf(id, schema.EndDraft, id, "")
+		ch.More.Draft.Stage = d.Stage()
+		if outcome, ok := catalog.Table(id, outcomeTable); ok && d.Stage() == schema.DraftPrepared {
+			switch committed, err := decide(ctx, k.x, outcome, false); {
+			case err != nil:
+				return err
+			case committed:
+				ch = stepOf(id, schema.CommitDraft, id, "")
+			case !outcome.Transactional() && !batchEnded:
+				return errBatchAwaited
+			}
+		}
+		for _, table := range d.Unlogged {
+			if err := k.logRows(ctx, table); err != nil {
+				return err
+			}
+		}
+		if _, _, err := k.cluster.ChangeSchema(ctx, ch); err != nil {
+			return err
+		}
+	}
+}
+
+// logRows writes the rows of a table again, with their own timestamps. That changes no row, and adds each to the
+// table's change log.
+func (k *Keeper) logRows(ctx context.Context, id row.StorageID) error {
+	everything := vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}
+	for after := (*row.Position)(nil); ; {
+		t, exists := k.cluster.Catalog().TableByStorage(id)
+		if !exists || t.Log == nil {
+			return nil
+		}
+		spec := storage.ReadSpec{Storage: id, Range: everything, After: after, RowLimit: loggedRows, Now: k.cluster.Seconds()}
+		var mutations []row.Mutation
+		done := make(chan error, 1)
+		k.cluster.Read(ctx, &coordinator.ReadRequest{Level: consistency.Quorum, Table: t, Spec: spec}, func(page []byte, err error) {
+			if err == nil {
+				mutations, after, err = row.PageMutations(id, append([]byte{}, page...))
+			}
+			done <- err
+		})
+		if err := <-done; err != nil {
+			return err
+		}
+		write := &coordinator.WriteRequest{Level: consistency.Quorum, Kind: coordinator.WriteUnloggedBatch}
+		for _, m := range mutations {
+			write.Writes = append(write.Writes, coordinator.Write{Table: t, Mutation: m})
+		}
+		if len(write.Writes) > 0 {
+			k.cluster.Write(ctx, write, func(err error) { done <- err })
+			if err := <-done; err != nil {
+				return err
+			}
+		}
+		if after == nil {
+			return nil
+		}
+	}
+}

@@ -1,0 +1,40 @@
+package ddl
+
+import (
+	"slices"
+
+	"github.com/nodedb/nodedb/query/sql/syntax"
+)
+
+// This file tells a transaction what a statement will do.
+
+// RunsQuery reports whether the statement runs a query of the client's.
+func (st *Statement) RunsQuery() bool { return st.Table != nil && st.Table.Query != "" }
+
+// ReadsRows reports whether the statement validates or rewrites the rows of its table.
+func (st *Statement) ReadsRows() bool {
+	if st.Kind == "CREATE INDEX" {
+		return st.Index.Unique
+	}
+	return slices.ContainsFunc(st.Actions, func(a syntax.Action) bool {
+		switch a.Verb {
+		case syntax.AddColumn:
+			c := a.Table.Columns[0]
+			return c.NotNull || c.Default != nil || c.Identity != nil || len(a.Table.Unique)+len(a.Table.Checks) > 0
+		case syntax.SetNotNull, syntax.AddPrimaryKey, syntax.AddUnique, syntax.SetOptions:
+			return true
+		}
+		return false
+	})
+}
+
+// Discards reports whether an ALTER TABLE drops or renames something, or may shorten a retention.
+func (st *Statement) Discards() bool {
+	return slices.ContainsFunc(st.Actions, func(a syntax.Action) bool {
+		switch a.Verb {
+		case syntax.DropColumn, syntax.DropConstraint, syntax.RenameColumn, syntax.RenameTable, syntax.SetOptions:
+			return true
+		}
+		return false
+	})
+}

@@ -1,0 +1,116 @@
+package transaction
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/draft"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// This file has the buffer follow the transaction's own schema changes.
+
+// UseDraft makes the buffer judge tables by a draft's schema, or for nil by the cluster's.
+func (b *Buffer) UseDraft(d *draft.Draft) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.draft = d
+}
+
+// catalog returns the transaction's schema. REQUIRES: mu is held.
+func (b *Buffer) catalog() *schema.Catalog {
+	if b.draft != nil {
+		return b.draft.Catalog()
+	}
+	return b.x.Catalog()
+}
+
+// current returns the newest version of a table, also of one that the draft drops. REQUIRES: mu is held.
+func (b *Buffer) current(id row.StorageID) (t *schema.Table, exists bool) {
+	if t, exists = b.catalog().TableByStorage(id); exists {
+		return t, true
+	}
+	return b.x.Catalog().TableByStorage(id)
+}
+
+// FollowSchema accepts a schema change of the transaction's own. altered are the tables that the change names, and
+// fresh those that it has created or truncated.
+func (b *Buffer) FollowSchema(altered, fresh []*schema.Table) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, now := range altered {
+		t := b.tables[now.Storage]
+		if t == nil {
+			continue
+		}
+		t.Table = now
+		for i := range b.log {
+			if b.log[i].partition.table == t {
+				b.log[i].planned = now
+			}
+		}
+	}
+	for _, t := range fresh {
+		b.fresh[t.Storage] = true
+	}
+}
+
+// ForgetDropped forgets the tables that the transaction has dropped or truncated. Unless final, it keeps those that a
+// savepoint could bring back. A table that is missing from before is another session's doing, and stays a conflict.
+func (b *Buffer) ForgetDropped(before *schema.Catalog, final bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	catalog := b.catalog()
+	maps.DeleteFunc(b.tables, func(id row.StorageID, _ *table) bool {
+		_, exists := b.current(id)
+		_, visible := catalog.TableByStorage(id)
+		if exists {
+			return final && !visible
+		}
+		_, existed := before.TableByStorage(id)
+		return existed
+	})
+	b.dropWrites(func(w *write) bool { return b.tables[w.mutation.Storage] == nil })
+	b.scans = slices.DeleteFunc(b.scans, func(s scan) bool { return b.tables[s.spec.Storage] == nil })
+	b.recount()
+}
+
+// Written returns a table with buffered writes for which matches is true, or nil.
+func (b *Buffer) Written(matches func(*schema.Table) bool) *schema.Table {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for i := range b.log {
+		if t := b.log[i].partition.table; t.target && matches(t.Table) {
+			return t.Table
+		}
+	}
+	return nil
+}
+
+// Spill writes the buffered rows of a transaction block at once, if all are in tables that it has created or truncated.
+func (b *Buffer) Spill(ctx context.Context, level consistency.Level) (spilled bool, err error) {
+	v, err := b.View(Statement{Level: level, Block: true})
+	if err != nil || !v.maySpill() {
+		return false, err
+	}
+	return true, v.spill(ctx)
+}
+
+// SpilledInto returns a table of the transaction's schema if its rows are written past the buffer.
+func (b *Buffer) SpilledInto(id row.StorageID) (t *schema.Table, spilled bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	t, exists := b.catalog().TableByStorage(id)
+	return t, exists && b.spilled && b.fresh[id]
+}
+
+// noteUnbuffered records a write past the buffer. A rollback still discards it with a staged table. REQUIRES: mu is held.
+func (b *Buffer) noteUnbuffered(tables ...*schema.Table) {
+	b.outgrown = b.outgrown || slices.ContainsFunc(tables, func(t *schema.Table) bool { return b.draft == nil || !b.draft.Stages(t) })
+}
+
+// Refused reports whether the last statement has failed because it does not fit or suit a transaction block.
+func (b *Buffer) Refused() bool { return b.refused.Load() }

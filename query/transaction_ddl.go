@@ -1,0 +1,290 @@
+package query
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/draft"
+	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/sql/ddl"
+	"github.com/nodedb/nodedb/query/sqlstate"
+	"github.com/nodedb/nodedb/query/transaction"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// This file runs schema changes in a transaction. From its first statement that drops, truncates or renames something,
+// the transaction has a draft: see query/draft/DESIGN.md.
+
+// Drafts returns the keeper of the node's drafts, which the node must run.
+func (e *Engine) Drafts() *draft.Keeper { return e.drafts }
+
+// Catalog returns the newest schema, as clients see it.
+func (e *Engine) Catalog() *schema.Catalog { return e.exec.Catalog() }
+
+// In returns the engine that plans and runs statements under a transaction's own schema. For nil it returns e.
+func (e *Engine) In(t *Transaction) *Engine {
+	switch {
+	case t == nil:
+		return e
+	case t.draft == nil:
+		return e.base
+	case t.engine == nil:
+		b := e.base
+		t.engine = &Engine{
+			exec: b.exec.Drafting(t.draft), prepared: b.prepared, secured: b.secured, readOnly: b.readOnly, audit: b.audit,
+			activity: b.activity, traces: b.traces, sql: b.sql, drafts: b.drafts, draft: t.draft, base: b,
+		}
+		t.engine.tracing.Store(b.tracing.Load())
+	}
+	return t.engine
+}
+
+// isDefinition reports whether a statement changes something without being a write: above all the schema or roles.
+func isDefinition(p *plan.Plan) bool {
+	return writtenBy(p) == nil && exec.AgainOf(p) != exec.AgainReads
+}
+
+// discards reports whether a statement drops, truncates, renames or replaces something, or may shorten a retention.
+func discards(p *plan.Plan) bool {
+	if strings.HasPrefix(p.Kind, "DROP ") || strings.HasPrefix(p.Kind, "TRUNCATE") {
+		return true
+	}
+	switch body := p.Body.(type) {
+	case *ddl.Statement:
+		return body.Discards()
+	case *plan.Change:
+		return body.More.Replace || body.Op == schema.AlterTable && len(body.Dropped)+len(body.Renamed)+len(body.Options) > 0
+	}
+	return false
+}
+
+// define runs a statement for which isDefinition is true.
+func (e *Engine) define(ctx context.Context, s *Session, planned *plan.Plan, p *Params) (*Result, error) {
+	t := s.Transaction
+	if !t.Block && t.Alone && t.buffer == nil {
+		return e.runOutside(ctx, s, planned, p)
+	}
+	outgrown := t.Outgrown()
+	if err := e.exposeRows(ctx, s, planned, p.Level); err != nil {
+		return nil, err
+	}
+	buffer := e.In(t).bufferOf(t)
+	if t.draft == nil && discards(planned) {
+		t.draft = e.drafts.New()
+		buffer.UseDraft(t.draft)
+	}
+	if e = e.In(t); t.draft != nil {
+		t.draft.BeginStatement()
+	}
+	before := e.exec.Catalog()
+	res, err := e.runOutside(ctx, s, planned, p)
+	var fresh []*schema.Table
+	altered := namedBy(planned, e.exec.Catalog())
+	if err == nil && (strings.HasPrefix(planned.Kind, "CREATE TABLE") || strings.HasPrefix(planned.Kind, "TRUNCATE")) {
+		fresh = slices.DeleteFunc(slices.Clone(altered), func(t *schema.Table) bool {
+			_, existed := before.TableByStorage(t.Storage)
+			return existed
+		})
+	}
+	buffer.FollowSchema(altered, fresh)
+	buffer.ForgetDropped(before, !t.marked)
+	atOnce := t.draft == nil || planned.Kind == "ALTER TABLE" && !discards(planned)
+	if t.draft != nil && t.draft.Empty() { // such as after DROP TABLE IF EXISTS
+		t.draft.Close(false)
+		t.draft, t.engine = nil, nil
+		buffer.UseDraft(nil)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if t.Block && atOnce && !t.warned {
+		t.warned = true
+		res.Warnings = append(res.Warnings, planned.Kind+" has taken effect at once: ROLLBACK does not undo it")
+	}
+	if t.Block && !outgrown && t.Outgrown() {
+		res.Warnings = append(res.Warnings, "the transaction's rows were written at once, so that "+planned.Kind+
+			" sees them: ROLLBACK does not remove them")
+	}
+	return res, nil
+}
+
+// runOutside runs a statement whose reads and writes are no part of the session's transaction.
+func (e *Engine) runOutside(ctx context.Context, s *Session, planned *plan.Plan, p *Params) (*Result, error) {
+	outside := *s
+	outside.Transaction = nil
+	return e.In(s.Transaction).runBody(ctx, &outside, planned, p)
+}
+
+// namedBy returns the tables of a catalog that a schema change names or reads.
+func namedBy(p *plan.Plan, catalog *schema.Catalog) (tables []*schema.Table) {
+	names := p.Tables
+	if change, ok := p.Body.(*plan.Change); ok {
+		names = []*schema.Table{{Keyspace: change.Keyspace, Name: change.Name}}
+	}
+	for _, name := range names {
+		if t, ok := catalog.Table(name.Keyspace, name.Name); ok {
+			tables = append(tables, t)
+		}
+	}
+	return tables
+}
+
+// readsRows reports whether a schema change runs a query of the client's, or else validates or rewrites its table's rows.
+func readsRows(p *plan.Plan) (query, ownTable bool) {
+	switch body := p.Body.(type) {
+	case *ddl.Statement:
+		return body.RunsQuery(), body.ReadsRows()
+	case *sql.Statement:
+		return body.Steps != nil, false
+	case *plan.Change:
+		if body.Op == schema.CreateIndex {
+			return false, body.More.Txn != nil
+		}
+		return false, body.Op == schema.AlterTable && len(body.Dropped)+len(body.Renamed) == 0
+	}
+	return false, false
+}
+
+// exposeRows writes the transaction's rows if a schema change has to see them, or refuses the change.
+func (e *Engine) exposeRows(ctx context.Context, s *Session, planned *plan.Plan, level consistency.Level) error {
+	t := s.Transaction
+	if t.buffer == nil {
+		return nil
+	}
+	if err := t.buffer.CheckSchema(); err != nil {
+		return err
+	}
+	query, ownTable := readsRows(planned)
+	ownTable = ownTable && slices.ContainsFunc(namedBy(planned, e.exec.Catalog()), t.buffer.PendingIn)
+	switch {
+	case !ownTable && (!query || !t.buffer.Pending()):
+		return nil
+	case !t.Block:
+		return e.flush(ctx, s, level)
+	}
+	if spilled, err := t.buffer.Spill(ctx, level); spilled || err != nil {
+		return err
+	}
+	return wire.Errorf(wire.CodeInvalid, "cannot run this %s, because it would not see the rows that the transaction "+
+		"has written: COMMIT first", planned.Kind).WithState("55006")
+}
+
+// flush commits the rows of a transaction that did not begin with BEGIN. The rest of it goes on.
+func (e *Engine) flush(ctx context.Context, s *Session, level consistency.Level) error {
+	t := s.Transaction
+	if t.buffer == nil {
+		return nil
+	}
+	next := Transaction{Alone: t.Alone, split: t.Outgrown() || t.buffer.Pending()}
+	if t.tied {
+		err := e.Commit(ctx, s, level)
+		if err == nil {
+			*t, t.split = next, true
+		}
+		return err
+	}
+	if err := e.commitRows(ctx, t, level); err != nil {
+		return err
+	}
+	t.buffer.Close()
+	next.draft, next.engine = t.draft, t.engine
+	*t = next
+	e.bufferOf(t)
+	return nil
+}
+
+// overwrites reports whether a statement is meant to change or delete rows that exist.
+func overwrites(p *plan.Plan) bool {
+	if body, ok := p.Body.(*sql.Statement); ok {
+		return body.Write != nil && (body.Write.Kind != "INSERT" || body.Write.Change != nil)
+	}
+	return slices.ContainsFunc(cqlWrites(p), func(w *plan.Write) bool { return !w.Marker })
+}
+
+func (t *Transaction) noteOverwritten(tables []*schema.Table) {
+	if t.buffer == nil {
+		return
+	}
+	if t.overwritten == nil {
+		t.overwritten = map[row.StorageID]int64{}
+	}
+	for _, table := range tables {
+		t.overwritten[table.Storage] = t.buffer.Mark()
+	}
+}
+
+// ties reports whether a statement's rows would do harm without the transaction's draft: because they replace values
+// that only a staged table may still have, or break a constraint that the draft drops.
+func (t *Transaction) ties(p *plan.Plan) bool {
+	return t.draft != nil && slices.ContainsFunc(writtenBy(p), func(table *schema.Table) bool {
+		return !t.draft.Stages(table) && (t.draft.Loosens(table) || t.draft.HasTables() && overwrites(p))
+	})
+}
+
+// runTied runs a statement of a transaction without BEGIN as if it had begun so, since no row may be written early. If
+// the statement can't run that way, the transaction so far commits first.
+func (e *Engine) runTied(ctx context.Context, s *Session, planned *plan.Plan, p *Params) (*Result, error) {
+	t := s.Transaction
+	savepoint := e.bufferOf(t).Mark()
+	res, err := e.runOnRows(ctx, s, planned, p)
+	if err == nil || p.Rows != nil || !t.buffer.Refused() && checkInBlock(planned) == nil {
+		return res, err
+	}
+	t.buffer.RollBackTo(savepoint)
+	if err := e.flush(ctx, s, p.Level); err != nil {
+		return nil, err
+	}
+	e, p.Buffer = e.In(t), nil
+	if planned, err = e.Renew(ctx, planned); err != nil {
+		return nil, err
+	}
+	return e.runOnRows(ctx, s, planned, p)
+}
+
+// commitDraft commits a transaction's rows and schema changes, all or none.
+func (e *Engine) commitDraft(ctx context.Context, t *Transaction, level consistency.Level) (warning string, err error) {
+	if err := t.draft.Check(); err != nil {
+		return "", err
+	}
+	t.buffer.ForgetDropped(e.exec.Catalog(), true)
+	visible := t.buffer.Written(func(table *schema.Table) bool { return !t.draft.Stages(table) })
+	if visible == nil || !t.draft.Pending() {
+		if err := e.commitRows(ctx, t, level); err != nil {
+			return "", rowsOnly(err, visible == nil)
+		}
+		return t.draft.Commit(ctx)
+	}
+	outcome, err := t.draft.Prepare(ctx, visible)
+	if err != nil {
+		return "", err
+	}
+	err = e.persist(ctx, t, func() error {
+		v, err := t.buffer.View(transaction.Statement{Writes: []*schema.Table{outcome}, Level: consistency.Quorum, Block: true})
+		if err == nil {
+			err = t.draft.WriteOutcome(ctx, outcome, v)
+		}
+		if err == nil {
+			err = t.buffer.Commit(ctx, level)
+		}
+		return err
+	})
+	if t.unknown = sqlstate.Of(err) == "40003"; err != nil {
+		return "", err
+	}
+	return t.draft.CommitPrepared(ctx)
+}
+
+// rowsOnly corrects the error of a commit whose rows are all staged: whatever became of them, nothing has committed.
+func rowsOnly(err error, staged bool) error {
+	if !staged || sqlstate.Of(err) != "40003" {
+		return err
+	}
+	return wire.Errorf(wire.CodeInvalid, "the transaction's rows could not be written in time, so it was rolled back: "+
+		"run it again").WithState("40001")
+}
