@@ -2,8 +2,8 @@
 // digests of what was read. Nothing of it is on any other node, so a client that idles or disconnects holds nothing.
 // Statements run on a View, which looks like the cluster with the transaction's writes applied. DESIGN.md has the rules.
 //
-// It may import query/cql, query/wire, query/sqlstate and lower layers. Start reading at Buffer, then view.go and
-// commit.go.
+// It may import query/draft, query/cql, query/wire, query/sqlstate and lower layers. Start reading at Buffer, then
+// view.go and commit.go.
 package transaction
 
 import (

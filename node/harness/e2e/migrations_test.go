@@ -67,6 +67,7 @@ func (c sqlClient) try(text string) error {
 }
 
 func (c sqlClient) must(text string) [][][]byte {
+	c.t.Helper()
 	results, err := c.Exec(c.t.Context(), text).ReadAll()
 	if err != nil {
 		c.t.Fatalf("%s: %v", text, err)
@@ -88,6 +89,11 @@ func (c sqlClient) contents() map[string]string {
 
 func (r *migrationRun) run(seed uint64) {
 	m := drawMigration(seed)
+	defer func() {
+		if r.t.Failed() {
+			r.t.Logf("-migration-seed %d, %s:\n%s", seed, m.end, m)
+		}
+	}()
 	server := "user=postgres host=" + r.cluster.Nodes[0].IP
 	ours := r.connect(server)
 	for _, text := range m.setup {
@@ -112,9 +118,9 @@ func (r *migrationRun) run(seed uint64) {
 	case outcome == "killed in COMMIT" && committed:
 		outcome += ", which committed"
 	case outcome == "committed" && !committed:
-		r.t.Fatalf("seed %d: %s\ncommitted, and left\n%.300q\ninstead of\n%.300q", seed, m, after, seen)
+		r.t.Fatalf("committed, and left\n%.300q\ninstead of\n%.300q", after, seen)
 	case outcome != "committed" && lost != "":
-		r.t.Fatalf("seed %d: %s\n%s, and left %s with\n%.300s\ninstead of\n%.300s", seed, m, outcome, lost, after[lost], before[lost])
+		r.t.Fatalf("%s, and left %s with\n%.300s\ninstead of\n%.300s", outcome, lost, after[lost], before[lost])
 	}
 	r.outcomes[outcome]++
 }
@@ -125,7 +131,7 @@ func (r *migrationRun) migrate(c sqlClient, m migration) (outcome string, seen m
 	for _, text := range m.statements {
 		if e, failed := errors.AsType[*pgconn.PgError](c.try(text)); failed {
 			if e.Code != "54000" && e.Code != "55006" && e.Code != "0A000" && !strings.HasPrefix(e.Code, "23") {
-				r.t.Fatalf("%s\n%s: %v", m, text, e)
+				r.t.Fatalf("%s: %v", text, e)
 			}
 			c.must("COMMIT")
 			return "refused with " + e.Code, nil
@@ -141,6 +147,7 @@ func (r *migrationRun) migrate(c sqlClient, m migration) (outcome string, seen m
 		c.must("COMMIT")
 	case "lost its client":
 		_ = c.Conn().Close() // without a goodbye
+		until(r.t, "the node removes the draft", func() bool { return metricOf(r.t, r.cluster.Nodes[0], "nodedb_transactions_staged") == 0 })
 	case "killed":
 		r.restart()
 	case "killed in COMMIT":
@@ -154,7 +161,7 @@ func (r *migrationRun) migrate(c sqlClient, m migration) (outcome string, seen m
 	default:
 		seen = c.contents()
 		if err := c.try("COMMIT"); err != nil {
-			r.t.Fatalf("%s\nthe only client cannot commit: %v", m, err)
+			r.t.Fatalf("the only client cannot commit: %v", err)
 		}
 	}
 	return m.end, seen

@@ -10,8 +10,8 @@ import (
 // groups lists the groups inside a top-level folder, highest first. A package may import its own group and later ones.
 // It belongs to the group with the longest matching path; the folder's own name matches only the package itself.
 var groups = map[string][]string{
-	"query": {"query/server", "query/client", "query", "query/changefeed", "query/undo", "query/sql", "query/transaction", "query/cql", "query/auth", "query/activity",
-		"query/wire", "query/settings", "query/datetime", "query/sqlstate", "query/attribute"},
+	"query": {"query/server", "query/client", "query", "query/changefeed", "query/undo", "query/sql", "query/transaction", "query/draft", "query/cql",
+		"query/auth", "query/activity", "query/wire", "query/settings", "query/datetime", "query/sqlstate", "query/attribute"},
 	"node": {
 		"node/cli", "node/nodetest", "node/bench", "node/demo", "node/harness", "node/backup", "node/consumer", "node", "node/admin/remote", "node/admin",
 		"node/initscripts", "node/topology", "node/handoff", "node/retention", "node/spans", "node/transactional", "node/peers", "node/security", "node/admin/api", "node/backup/snapshot",
