@@ -137,7 +137,7 @@ func decide(view *View, group []*member, page []byte, stamp int64) (*row.Mutatio
 			continue
 		}
 		now, _ := view.tableNow(m.r.Table)
-		if m.err = cmp.Or(checkWrite(m.r.Table, now, mutation, m.r.Plain), mutation.CheckSize()); m.err != nil {
+		if m.err = cmp.Or(view.checkWrite(m.r.Table, now, mutation, m.r.Plain), mutation.CheckSize()); m.err != nil {
 			continue
 		}
 		if size += mutation.Size(); size > maxGroupBytes && len(all) > 0 {

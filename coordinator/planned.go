@@ -125,7 +125,10 @@ func (v *View) tableNow(planned *schema.Table) (now *schema.Table, needs uint64)
 
 // checkWrite is CheckPlanned for a write that is being admitted. plain says that the write claims no values of unique
 // indexes, because it was planned for a table that is not transactional.
-func checkWrite(planned, now *schema.Table, m *row.Mutation, plain bool) error {
+func (v *View) checkWrite(planned, now *schema.Table, m *row.Mutation, plain bool) error {
+	if holder := v.Catalog.LockOf(now.Storage); holder != "" && holder != planned.Holder {
+		return schemaChanged(now, "a transaction that changes its schema has locked it")
+	}
 	if planned == now && !now.ReadOnly {
 		return nil
 	}
@@ -145,7 +148,7 @@ func (op *writeOp) checkPlanned() error {
 		if len(op.r.Points) > 0 {
 			m = nil
 		}
-		switch err := checkWrite(w.Table, now, m, true); {
+		switch err := op.view.checkWrite(w.Table, now, m, true); {
 		case err == nil, op.r.Kind == WriteCounter: // its leader has counted it already
 		case op.attempt > 1: // an earlier attempt may have written
 			return &Timeout{Write: true, Kind: op.r.Kind, Level: op.r.Level, BlockFor: 1}
@@ -161,7 +164,7 @@ func (v *View) checkPlanned(writes []Write) error {
 	for i := range writes {
 		w := &writes[i]
 		now, _ := v.tableNow(w.Table)
-		if err := checkWrite(w.Table, now, &w.Mutation, false); err != nil {
+		if err := v.checkWrite(w.Table, now, &w.Mutation, false); err != nil {
 			return err
 		}
 	}
@@ -171,8 +174,9 @@ func (v *View) checkPlanned(writes []Write) error {
 // missedFence reports whether a proposal for a table may be one that a fence has not seen. It is asked after a replica
 // has told this node of newer metadata. Another round may still finish such a proposal, but it is not acknowledged.
 func (c *Coordinator) missedFence(planned *schema.Table) bool {
-	now, _ := c.Cluster.View().tableNow(planned)
-	return CheckPlanned(planned, now, nil) != nil
+	view := c.Cluster.View()
+	now, _ := view.tableNow(planned)
+	return view.checkWrite(planned, now, nil, false) != nil
 }
 
 func (t *transactor) missedFence() bool {

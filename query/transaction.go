@@ -45,6 +45,8 @@ type Transaction struct {
 	unknown bool         // its rows may or may not have committed
 	// overwritten has, for each table, a savepoint after its last UPDATE or DELETE.
 	overwritten map[row.StorageID]int64
+	// widened has the tables to which it has added a column, until it locks them.
+	widened []row.StorageID
 	// tied says that its rows and its draft must commit together, although BEGIN has not run: see runTied.
 	tied bool
 	// split says that it has outgrown its limits, and has committed its earlier statements.
@@ -237,6 +239,12 @@ func (e *Engine) runInTransaction(ctx context.Context, s *Session, planned *plan
 	}
 	if isDefinition(planned) {
 		return e.define(ctx, s, planned, p)
+	}
+	if fills := t.filledBy(planned); fills != nil {
+		var err error
+		if e, planned, err = e.lockFilled(ctx, t, planned, fills); err != nil {
+			return nil, err
+		}
 	}
 	if t.tied = t.tied || t.ties(planned); t.tied && !t.Block {
 		return e.runTied(ctx, s, planned, p)

@@ -75,9 +75,8 @@ func (e *Engine) define(ctx context.Context, s *Session, planned *plan.Plan, p *
 		return nil, err
 	}
 	buffer := e.In(t).bufferOf(t)
-	if t.draft == nil && discards(planned) {
-		t.draft = e.drafts.New()
-		buffer.UseDraft(t.draft)
+	if discards(planned) {
+		e.beginDraft(t)
 	}
 	if e = e.In(t); t.draft != nil {
 		t.draft.BeginStatement()
@@ -93,6 +92,11 @@ func (e *Engine) define(ctx context.Context, s *Session, planned *plan.Plan, p *
 		})
 	}
 	buffer.FollowSchema(altered, fresh)
+	for _, now := range altered {
+		if was, existed := before.TableByStorage(now.Storage); existed && was.NextColumn < now.NextColumn {
+			t.widened = append(t.widened, now.Storage)
+		}
+	}
 	buffer.ForgetDropped(before, !t.marked)
 	atOnce := t.draft == nil || planned.Kind == "ALTER TABLE" && !discards(planned)
 	if t.draft != nil && t.draft.Empty() { // such as after DROP TABLE IF EXISTS
@@ -112,6 +116,36 @@ func (e *Engine) define(ctx context.Context, s *Session, planned *plan.Plan, p *
 			" sees them: ROLLBACK does not remove them")
 	}
 	return res, nil
+}
+
+func (e *Engine) beginDraft(t *Transaction) {
+	if t.draft == nil {
+		t.draft = e.drafts.New()
+		e.bufferOf(t).UseDraft(t.draft)
+	}
+}
+
+// filledBy returns the table that a statement updates, if the transaction has added a column to it. The statement may
+// copy the values of a column that is dropped later, so no other client may write from then on.
+func (t *Transaction) filledBy(p *plan.Plan) *schema.Table {
+	if table := writtenBySQL(p); table != nil && overwrites(p) && slices.Contains(t.widened, table.Storage) {
+		return table
+	}
+	return nil
+}
+
+// lockFilled locks the table of filledBy. It returns the engine and the plan that hold the lock.
+func (e *Engine) lockFilled(ctx context.Context, t *Transaction, p *plan.Plan, table *schema.Table) (*Engine, *plan.Plan, error) {
+	if e.beginDraft(t); t.draft == nil {
+		return e, p, nil
+	}
+	if err := t.draft.Lock(ctx, table.Keyspace, table.Name, true); err != nil {
+		return nil, nil, exec.WireError(err)
+	}
+	t.widened = slices.DeleteFunc(t.widened, func(id row.StorageID) bool { return id == table.Storage })
+	e = e.In(t)
+	p, err := e.Renew(ctx, p)
+	return e, p, err
 }
 
 // runOutside runs a statement whose reads and writes are no part of the session's transaction.
@@ -193,7 +227,7 @@ func (e *Engine) flush(ctx context.Context, s *Session, level consistency.Level)
 		return err
 	}
 	t.buffer.Close()
-	next.draft, next.engine = t.draft, t.engine
+	next.draft, next.engine, next.widened = t.draft, t.engine, t.widened
 	*t = next
 	e.bufferOf(t)
 	return nil

@@ -68,7 +68,11 @@ func (d *Draft) Commit(ctx context.Context) (warning string, err error) {
 	if !d.Pending() {
 		return "", nil
 	}
-	_, warning, err = d.keeper.cluster.ChangeSchema(context.WithoutCancel(ctx), d.decided(schema.CommitDraft))
+	commit := d.decided(schema.CommitDraft)
+	if d.begun {
+		commit.More.Draft.Owner = d.keeper.cluster.Topology().Self
+	}
+	_, warning, err = d.keeper.cluster.ChangeSchema(context.WithoutCancel(ctx), commit)
 	switch {
 	case err == nil:
 		return warning, nil

@@ -40,6 +40,7 @@ type Draft struct {
 
 	mu      sync.Mutex
 	pending pending
+	locked  []row.StorageID
 	shared  *schema.Catalog // the one that private was made from
 	private *schema.Catalog
 	broken  error // another client's change has made the pending ones impossible
@@ -80,12 +81,12 @@ func (d *Draft) Catalog() *schema.Catalog {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	shared := d.keeper.cluster.Catalog()
-	if d.closed || !d.Pending() {
+	if d.closed || !d.Pending() && d.locked == nil {
 		d.broken, d.shared = nil, nil
 		return shared.Public()
 	}
 	if shared != d.shared {
-		private, err := shared.Preview(d.pending.all())
+		private, err := shared.Preview(d.id, d.pending.all())
 		if d.shared, d.broken = shared, err; err == nil {
 			d.private = private
 		}
@@ -117,7 +118,7 @@ func (d *Draft) set(p pending) error {
 			"TRUNCATE or RENAME: split it", MaxChanges).WithState(sqlstate.ProgramLimitExceeded)
 	}
 	shared := d.keeper.cluster.Catalog()
-	private, err := shared.Preview(p.all())
+	private, err := shared.Preview(d.id, p.all())
 	if err != nil {
 		return conflict(err)
 	}
@@ -182,6 +183,9 @@ func (d *Draft) Loosens(t *schema.Table) bool {
 // ChangeSchema adds a change to the draft. What replicas must know before COMMIT is staged, and the rest is pending.
 func (d *Draft) ChangeSchema(ctx context.Context, ch *schema.Change) (target schema.Target, warning string, err error) {
 	if err := d.Check(); err != nil {
+		return target, "", err
+	}
+	if err := d.lockFor(ctx, ch); err != nil {
 		return target, "", err
 	}
 	s := statement{Draft: d, ctx: ctx, ch: *ch, before: d.Catalog()}

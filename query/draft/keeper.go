@@ -26,8 +26,8 @@ const (
 	sweepInterval = time.Second
 	// recoverTimeout bounds how long the drafts of an earlier process delay a node's start.
 	recoverTimeout = 5 * time.Second
-	// ownerPatience is how long a node may be down before others roll its open drafts back.
-	ownerPatience = time.Minute
+	// ownerPatience is how long a node may be down before others roll its open drafts back, which frees their locks.
+	ownerPatience = 20 * time.Second
 	// batchPatience is how long a logged batch that commits a draft is given to be replayed.
 	batchPatience = 3 * time.Minute
 	// loggedRows is how many rows are added to a change log at a time.

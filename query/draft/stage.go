@@ -296,7 +296,7 @@ func (s *statement) stage(stored *schema.Change, p pending, t *schema.Table) err
 func (s *statement) preview(shared *schema.Catalog, stored *schema.Change, p pending) (*schema.Catalog, bool) {
 	next, _, err := shared.Apply(stored, shared.Epoch+1)
 	if err == nil {
-		next, err = next.Preview(p.all())
+		next, err = next.Preview(s.id, p.all())
 	}
 	return next, err == nil
 }

@@ -44,6 +44,9 @@ func (b *Buffer) outcome() (*outcome, error) {
 	if err := b.checkSchema(); err != nil {
 		return nil, err
 	}
+	for _, t := range b.tables {
+		t.Table = b.draft.Holding(t.Table)
+	}
 	o := &outcome{scans: b.scans, now: b.x.Cluster().Seconds()}
 	all := slices.SortedFunc(b.partitions, func(p, q *partition) int {
 		return cmp.Or(cmp.Compare(p.table.Storage, q.table.Storage), comparePartitions(p.token, p.key, q.token, q.key))

@@ -23,6 +23,8 @@ type Draft struct {
 	// Undo removes what the draft has added to other keyspaces. It is applied backwards when the draft ends, and a
 	// change of it that no longer applies is skipped.
 	Undo []EncodedChange
+	// Locked is the tables that no other transaction may write to.
+	Locked []row.StorageID
 	// Prepared is the changes of a transaction that is committing its rows. No other change may get in their way.
 	Prepared []EncodedChange
 	// Unlogged is the tables of a committed draft whose rows are not in their change log yet.
@@ -63,11 +65,14 @@ const (
 	BeginDraft DraftStep = iota + 1
 	// StageEmptyCopy puts an empty copy of the change's table into the keyspace Staging.
 	StageEmptyCopy
+	// LockTable adds the change's table, which must have the change's ID, to Draft.Locked.
+	LockTable
 	// AddUndo appends Changes to Draft.Undo.
 	AddUndo
 	// PrepareDraft stores Changes as Draft.Prepared.
 	PrepareDraft
-	// CommitDraft applies Changes, or else the prepared ones, and ends the draft.
+	// CommitDraft applies Changes, or else the prepared ones, and ends the draft. With an Owner, it requires that the
+	// draft has not ended.
 	CommitDraft
 	// EndDraft removes all that is left of a draft, if the draft is still at Stage.
 	EndDraft
@@ -100,8 +105,16 @@ func (c *Catalog) Public() *Catalog {
 }
 
 func (c *Catalog) hideDrafts() {
-	if c.public = nil; !c.hasDrafts() {
+	if c.public, c.locks = nil, nil; !c.hasDrafts() {
 		return
+	}
+	c.locks = map[row.StorageID]string{}
+	for name := range c.Keyspaces {
+		if d := c.Draft(name); d != nil {
+			for _, id := range d.Locked {
+				c.locks[id] = d.ID
+			}
+		}
 	}
 	public := *c
 	public.Keyspaces = maps.Clone(c.Keyspaces)
@@ -141,7 +154,7 @@ func (c *Catalog) Draft(id string) *Draft {
 
 // Preview returns the private catalog of a transaction: what clients would see if it committed its changes now. Each
 // table keeps the epoch under which the replicas know its storage, and a truncated one has no change log yet.
-func (c *Catalog) Preview(changes []*Change) (*Catalog, error) {
+func (c *Catalog) Preview(draft string, changes []*Change) (*Catalog, error) {
 	next, err := c.applyAll(changes, c.Epoch)
 	if err != nil {
 		return nil, err
@@ -150,8 +163,8 @@ func (c *Catalog) Preview(changes []*Change) (*Catalog, error) {
 	for name, k := range next.Keyspaces {
 		if k.Draft != nil {
 			delete(e.next.Keyspaces, name)
-		} else if k != c.Keyspaces[name] {
-			c.keepEpochs(e.own(k))
+		} else if k != c.Keyspaces[name] || c.locksIn(k, draft) {
+			c.keepEpochs(e.own(k), draft)
 		}
 	}
 	e.next.Private = true
@@ -159,13 +172,25 @@ func (c *Catalog) Preview(changes []*Change) (*Catalog, error) {
 	return e.next, nil
 }
 
-func (c *Catalog) keepEpochs(k *Keyspace) {
+func (c *Catalog) locksIn(k *Keyspace, draft string) bool {
+	for _, t := range k.Tables {
+		if c.LockOf(t.Storage) == draft {
+			return true
+		}
+	}
+	return false
+}
+
+func (c *Catalog) keepEpochs(k *Keyspace, draft string) {
 	for name, t := range k.Tables {
 		stored, ok := c.TableByStorage(t.Storage)
-		if !ok || stored == t {
+		held := c.LockOf(t.Storage) == draft
+		if !ok || stored == t && !held {
 			continue
 		}
-		k.Tables[name] = t.at(stored.Epoch)
+		if k.Tables[name] = t.at(stored.Epoch); held {
+			k.Tables[name].Holder = draft
+		}
 		if stored.Log == nil {
 			k.Tables[name].Log = nil
 		}
@@ -273,6 +298,8 @@ func (e *edit) changeDraft() error {
 		return e.beginDraft(step)
 	case StageEmptyCopy:
 		return e.stageEmptyCopy(step)
+	case LockTable:
+		return e.lockTable(home)
 	case AddUndo, PrepareDraft:
 		if home == nil {
 			return errDraftAborted
@@ -334,6 +361,8 @@ func (e *edit) commitDraft(d *Draft, step *DraftChange) error {
 	changes, err := DecodeChanges(step.Changes)
 	switch {
 	case err != nil:
+	case d == nil && step.Owner != vnodes.HostID{}: // its locks are gone
+		err = errDraftAborted
 	case len(changes) > 0:
 		e.next, err = before.applyAll(changes, before.Epoch)
 	case d == nil || len(d.Prepared) == 0: // another node has committed it

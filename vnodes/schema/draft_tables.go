@@ -5,10 +5,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// This file moves tables into and out of the keyspaces of a draft.
+// This file moves tables into and out of the keyspaces of a draft, and locks them.
 
 // stageEmptyCopy copies a table and its rollup table. The copy has no change log, because nobody may see its rows yet.
 func (e *edit) stageEmptyCopy(step *DraftChange) error {
@@ -165,4 +166,42 @@ func (e *edit) renameIndex(to string) error {
 	}
 	e.own(k).Tables[t.Name] = n
 	return nil
+}
+
+// lockTable gives the table a new epoch, so that a fence can tell the writes that were checked against the lock.
+func (e *edit) lockTable(d *Draft) error {
+	k, t, err := e.table()
+	switch {
+	case t == nil:
+		return err
+	case d == nil:
+		return errDraftAborted
+	case t.ID != e.ch.ID:
+		return alteredMeanwhile(t)
+	}
+	for _, other := range e.next.Keyspaces {
+		if other.Draft != nil && slices.Contains(other.Draft.Locked, t.Storage) {
+			return invalid("Table '%s.%s' is locked by another transaction", k.Name, t.Name)
+		}
+	}
+	locking := *d
+	locking.Locked = append(slices.Clip(d.Locked), t.Storage)
+	e.own(e.next.Keyspaces[d.ID]).Draft = &locking
+	e.own(k).Tables[t.Name] = t.at(e.next.Epoch)
+	return nil
+}
+
+// LockOf returns the ID of the draft whose transaction alone may write to a table, or "".
+func (c *Catalog) LockOf(id row.StorageID) string {
+	if c.locks == nil {
+		return ""
+	}
+	return c.locks[id]
+}
+
+// HeldBy returns the table with a Holder.
+func (t *Table) HeldBy(draft string) *Table {
+	held := *t
+	held.Holder = draft
+	return &held
 }

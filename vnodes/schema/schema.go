@@ -141,6 +141,9 @@ type Table struct {
 	// may still be missing on some replicas; else 0. Transactions refuse such a table.
 	MigratingSince uint64
 
+	// Holder is the ID of a draft that has locked the table. Only the versions of that draft's transaction have it.
+	Holder string
+
 	// AsOf, if not 0, makes this the table as it was at a time, in microseconds. No catalog has such a table.
 	AsOf int64
 	// VersionsFrom is not 0 in the table that Versions returns. It has the versions from this time up to AsOf.
@@ -266,7 +269,8 @@ type Catalog struct {
 	Roles     *Roles        // nil: none
 	Private   bool          // it is a transaction's own: see Preview
 
-	public    *Catalog // nil: itself
+	public    *Catalog                 // nil: itself
+	locks     map[row.StorageID]string // see LockOf
 	byStorage map[row.StorageID]*Table
 	size      int // of Append's bytes
 
