@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/nodedb/nodedb/node/backup/snapshot"
 	"github.com/nodedb/nodedb/node/security"
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/server/s3"
@@ -17,8 +18,11 @@ import (
 // newObjectStore returns the store of S3's buckets. Every node has one, to collect garbage and to check buckets, whether
 // its S3 port is open or not.
 func newObjectStore(n *Node, engine *query.Engine) *objectstore.Store {
+	collects := func(t *schema.Table, token vnodes.Token) bool { // a restore may yet bring the chunks of garbage
+		return !snapshot.IsIncomplete(t) && n.cluster.isFirstLiveReplica(t, token)
+	}
 	return objectstore.New(objectstore.Options{
-		Executor: engine.Executor(), Collects: n.cluster.isFirstLiveReplica, NewID: n.Host.NewID, Logger: n.logger,
+		Executor: engine.Executor(), Collects: collects, NewID: n.Host.NewID, Logger: n.logger,
 		Foreground: func() int64 { return answered(n.metrics.Requests()) }, Metrics: n.metrics, ChunkBytes: n.Host.ObjectChunkBytes,
 	})
 }
