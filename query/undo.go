@@ -21,7 +21,17 @@ func (e *Engine) ListChanges(ctx context.Context, s *Session, keyspace, table, f
 
 // Undo reverses changes of a table. That requires SELECT, and MODIFY unless it is a dry run.
 func (e *Engine) Undo(ctx context.Context, s *Session, keyspace, table string, r *undo.UndoRequest, emit func(*undo.UndoLine) error) error {
-	return e.withHistory(ctx, s, keyspace, table, !r.DryRun, func(t *undo.Table) error { return t.Undo(ctx, r, emit) })
+	return e.UndoWith(ctx, s, keyspace, table, r, nil, emit)
+}
+
+// UndoWith is Undo for a table whose rows must also pass a guard, which may be nil.
+func (e *Engine) UndoWith(
+	ctx context.Context, s *Session, keyspace, table string, r *undo.UndoRequest, guard undo.Guard, emit func(*undo.UndoLine) error,
+) error {
+	return e.withHistory(ctx, s, keyspace, table, !r.DryRun, func(t *undo.Table) error {
+		t.Guard = guard
+		return t.Undo(ctx, r, emit)
+	})
 }
 
 // withHistory runs f as one entry of the audit log.
@@ -56,6 +66,7 @@ func (e *Engine) withHistory(ctx context.Context, s *Session, keyspace, table st
 			return a, err
 		}
 		a.Table, a.Checks = all.Tables[0], plan.ChecksOf(all.Tables[0])
+		a.Default = e.exec.Default
 		a.Masks, err = e.exec.Masks(s.Identity, all)
 		return a, err
 	}

@@ -22,6 +22,11 @@ type undoneRow struct {
 	before, after row.View // those two, right after the last selected step
 	touched       bool     // a step was selected
 	truncated     bool     // the table was truncated after that
+	refilled      bool     // a selected step was a TRUNCATE
+	// doubted has the cells that the table may have shown although the history hides them (noteDoubts), each with the
+	// timestamp of the deletion that hides it.
+	doubted map[cellID]int64
+	guarded string // why Table.Guard has the row skipped
 
 	// What decide has decided.
 	fragment row.View // to write; nil: nothing
@@ -39,9 +44,12 @@ const (
 	ActionSkip    = "skip"
 )
 
-const writtenSince = "written or deleted since"
+const (
+	writtenSince = "written or deleted since"
+	inDoubt      = "it was written with a timestamp below a deletion that may have been purged, so its earlier values are unknown"
+)
 
-func (u *undoneRow) take(step *changes.Step, s *selection) (err error) {
+func (u *undoneRow) take(t *schema.Table, step *changes.Step, s *selection) (err error) {
 	fragment := step.Cells
 	if u.clustering == nil {
 		fragment = step.Statics
@@ -57,14 +65,48 @@ func (u *undoneRow) take(step *changes.Step, s *selection) (err error) {
 	case err != nil:
 	case s.hasStep(step, step.Truncates || fragment.Deletion() != row.NoDeletion):
 		u.before, u.after, u.touched, u.truncated = u.without, u.current, true, false
+		u.refilled = u.refilled || step.Truncates
 	case step.Truncates:
 		u.without, u.truncated = nil, true
 	case s.sql && !inserted(previous) && inserted(u.current): // it is another row, and has nothing of a deleted one
 		u.without = u.current
 	default:
+		u.noteDoubts(t, fragment, step.Time)
 		u.without, err = row.Merge(nil, u.without, fragment)
 	}
 	return err
+}
+
+// noteDoubts finds the cells of a write that an earlier deletion hides, if that was old enough to be purged by then. The
+// history keeps tombstones longer than the table, so it cannot tell whether the table has shown such a cell.
+func (u *undoneRow) noteDoubts(t *schema.Table, fragment row.View, at int64) {
+	if len(u.without) == 0 {
+		return
+	}
+	purgeable := at - int64(t.Options.GCGraceSeconds)*1e6
+	var earlier *cells
+	x := fragment.Index()
+	for i := range x.Len() {
+		c := x.At(i)
+		if c.Kind != row.Live || c.Timestamp > purgeable {
+			continue
+		}
+		if earlier == nil {
+			earlier = new(cellsOf(t, u.without, at/1e6))
+		}
+		id := cellID{c.Column, string(c.Path)}
+		if deleted := earlier.lastWrite(id); earlier.live[id] == nil && c.Timestamp <= deleted && deleted <= purgeable {
+			if u.doubted == nil {
+				u.doubted = map[cellID]int64{}
+			}
+			u.doubted[id] = deleted
+		}
+	}
+}
+
+// size is the bytes of the row's key and versions.
+func (u *undoneRow) size() int {
+	return len(u.key) + len(u.clustering) + len(u.before) + len(u.after) + len(u.current)
 }
 
 // inserted reports whether a row has the marker of an INSERT, and was not deleted since.
@@ -132,6 +174,14 @@ func (u *undoneRow) decide(access *Access, stamp, now int64) error {
 	before, after, current := cellsOf(t, u.before, now), cellsOf(t, u.after, now), cellsOf(t, u.current, now)
 	u.fragment, u.action, u.reason = nil, ActionSkip, ""
 	u.changed, u.skipped = map[row.ColumnID]bool{}, map[row.ColumnID]bool{}
+	for id, deleted := range u.doubted {
+		if before.live[id] == nil && before.lastWrite(id) == deleted { // nothing has replaced the cell since
+			u.skipped[id.column], u.reason = true, inDoubt
+		}
+	}
+	if u.reason != "" {
+		return nil
+	}
 	var b row.Builder
 	ids, result, newest := maps.Clone(before.live), maps.Clone(current.live), stamp
 	maps.Copy(ids, after.live)
@@ -155,6 +205,9 @@ func (u *undoneRow) decide(access *Access, stamp, now int64) error {
 	switch {
 	case len(u.changed) == 0:
 		return nil
+	case u.guarded != "":
+		u.skip(u.guarded)
+		return nil
 	case t.SQL && (len(before.live) == 0) != (len(after.live) == 0) && (u.reason != "" || !maps.EqualFunc(after.live, current.live, same)):
 		u.skip(writtenSince) // in SQL, a row that was inserted again is another row
 		return nil
@@ -166,11 +219,36 @@ func (u *undoneRow) decide(access *Access, stamp, now int64) error {
 		if u.action = ActionRestore; u.before.Spelling() != nil {
 			b.Add(row.SpellingCell(u.before.Spelling(), newest))
 		}
+		if err := u.fillRequired(access, &b, result, newest); err != nil {
+			return err
+		}
 	default:
 		u.action = ActionUpdate
 	}
 	u.fragment = b.Append(nil)
 	return u.check(access, now)
+}
+
+// fillRequired gives a restored row the defaults of the NOT NULL columns that it lacks, as ADD COLUMN gave the other rows.
+func (u *undoneRow) fillRequired(access *Access, b *row.Builder, has map[cellID]*row.Cell, stamp int64) error {
+	marker := has[cellID{column: row.Marker}]
+	if marker == nil {
+		return nil
+	}
+	for _, c := range access.Table.Regulars {
+		if !c.NotNull() || c.Type.IsMultiCell() || has[cellID{column: c.ID}] != nil || u.skipped[c.ID] {
+			continue
+		}
+		value, err := access.Default(c)
+		if err != nil {
+			return fmt.Errorf("the default of column %s: %w", c.Name, err)
+		}
+		if value != nil {
+			b.Add(row.Cell{Column: c.ID, Kind: row.Live, Timestamp: stamp, Expiry: marker.Expiry, TTL: marker.TTL, Value: value})
+			u.changed[c.ID] = true
+		}
+	}
+	return nil
 }
 
 // skip leaves the whole row as it is.

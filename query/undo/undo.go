@@ -51,6 +51,8 @@ type Access struct {
 	Table  *schema.Table
 	Masks  map[string]*plan.Expr // by column
 	Checks []plan.Check
+	// Default evaluates a column's default. It returns nil if there is none.
+	Default func(*schema.Column) ([]byte, error)
 }
 
 // Table is a table whose changes a role lists or undoes.
@@ -60,7 +62,12 @@ type Table struct {
 	Role     string
 	// Allow checks the role's permissions. It is called again as the work goes on.
 	Allow func() (Access, error)
+	Guard Guard // may be nil
 }
+
+// Guard protects what a table's rows refer to. It gets a row as an action would leave it, and returns why the row must be
+// skipped, or "".
+type Guard func(ctx context.Context, action string, undone *plan.Row) (reason string, err error)
 
 func invalid(format string, args ...any) error { return wire.Errorf(wire.CodeInvalid, format, args...) }
 
@@ -76,10 +83,14 @@ type run struct {
 	summary  UndoSummary
 	emit     func(*UndoLine) error
 	told     time.Time
+	// refills says that a TRUNCATE is undone, which may have restarted the sequences.
+	refills bool
 
 	pending      []*undoneRow
 	pendingBytes int
-	contested    []*undoneRow // they are tried again at the end: see commitOrDivide
+
+	contested      []*undoneRow // see contested.go
+	contestedBytes int
 }
 
 // Undo reverses changes, and reports each row after it is written.
@@ -117,6 +128,9 @@ func (r *run) all(ctx context.Context) error {
 	if err == nil {
 		err = r.retryContested(ctx)
 	}
+	if err == nil && r.refills && !r.summary.DryRun {
+		err = r.Executor.AdvanceSequences(ctx, r.access.Table)
+	}
 	if err == nil {
 		err = r.selected.checkFound(r.access.Table)
 	}
@@ -125,9 +139,10 @@ func (r *run) all(ctx context.Context) error {
 
 func (r *run) visit(ctx context.Context, h *changes.RowHistory) error {
 	u := &undoneRow{token: h.Token, key: h.Key, clustering: h.Clustering}
-	err := h.Steps(ctx, func(step *changes.Step) error { return u.take(step, r.selected) })
+	err := h.Steps(ctx, func(step *changes.Step) error { return u.take(r.access.Table, step, r.selected) })
 	if err == nil && u.touched {
-		if err = u.decide(&r.access, r.stamp, r.Executor.Cluster().Seconds()); err == nil && (u.fragment != nil || u.reason != "") {
+		r.refills = r.refills || u.refilled
+		if err = r.decide(ctx, u); err == nil && (u.fragment != nil || u.reason != "") {
 			err = r.add(ctx, u)
 		}
 	}
@@ -135,6 +150,19 @@ func (r *run) visit(ctx context.Context, h *changes.RowHistory) error {
 		return err
 	}
 	return r.showProgress()
+}
+
+// decide makes the first decision on a row, from its history.
+func (r *run) decide(ctx context.Context, u *undoneRow) error {
+	now := r.Executor.Cluster().Seconds()
+	if err := u.decide(&r.access, r.stamp, now); err != nil || r.Guard == nil || u.fragment == nil {
+		return err
+	}
+	undone, err := u.undone(r.access.Table, now)
+	if err == nil {
+		u.guarded, err = r.Guard(ctx, u.action, &undone)
+	}
+	return err
 }
 
 func (r *run) showProgress() error {

@@ -26,8 +26,6 @@ const (
 	batchBytes = 512 << 10
 	// maxReads bounds the partitions that are read at a time.
 	maxReads = 16
-	// maxContested bounds the rows that wait for a unique value. Later ones are skipped at once.
-	maxContested = 256
 	// A write that was refused is sent again maxRefusals times. The pauses double, and add up to about ten seconds.
 	maxRefusals = 10
 	firstPause  = 10 * time.Millisecond
@@ -37,15 +35,19 @@ func (r *run) add(ctx context.Context, u *undoneRow) error {
 	// A row must not keep the page that it came from.
 	u.key, u.clustering, u.without = slices.Clone(u.key), slices.Clone(u.clustering), nil
 	r.pending = append(r.pending, u)
-	r.pendingBytes += len(u.key) + len(u.clustering) + len(u.before) + len(u.after) + len(u.current)
-	most := batchRows
-	if t := r.access.Table; t.Transactional() { // a row may bring a claim and its holder, for each unique index
-		most = max(1, (coordinator.MaxParticipants-1)/(1+2*len(t.Uniques())))
-	}
-	if len(r.pending) < most && r.pendingBytes < batchBytes {
+	r.pendingBytes += u.size()
+	if len(r.pending) < r.mostRows() && r.pendingBytes < batchBytes {
 		return nil
 	}
 	return r.flush(ctx)
+}
+
+// mostRows is how many rows are written at a time.
+func (r *run) mostRows() int {
+	if t := r.access.Table; t.Transactional() { // a row may bring a claim and its holder, for each unique index
+		return max(1, (coordinator.MaxParticipants-1)/(1+2*len(t.Uniques())))
+	}
+	return batchRows
 }
 
 // flush writes and reports the pending rows.
@@ -137,31 +139,8 @@ func (r *run) commitOrDivide(ctx context.Context, rows []*undoneRow) error {
 			return err
 		}
 		return r.commitOrDivide(ctx, rows[half:])
-	case len(r.contested) < maxContested:
-		r.contested = append(r.contested, rows[0])
-		return nil
 	}
-	return r.skipDuplicate(rows[0])
-}
-
-func (r *run) skipDuplicate(u *undoneRow) error {
-	u.skip("another row has its values in a unique index now")
-	return r.report(u)
-}
-
-func (r *run) retryContested(ctx context.Context) error {
-	for _, u := range r.contested {
-		err := r.commit(ctx, []*undoneRow{u})
-		if isDuplicate(err) {
-			err = r.skipDuplicate(u)
-		} else if err == nil {
-			err = r.report(u)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
+	return r.contest(rows[0])
 }
 
 // commit decides again on what the rows hold inside a transaction, and writes that.

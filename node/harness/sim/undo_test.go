@@ -217,6 +217,77 @@ func TestUndoKeepsConstraints(t *testing.T) {
 	})
 }
 
+// Each row needs the value that its neighbour has, and two rows have exchanged theirs.
+func TestUndoOfShiftedUniqueValues(t *testing.T) {
+	tell(t, 3, 1<<20, func(s story) {
+		s.play(`
+			SQL: CREATE SCHEMA app
+			SQL: CREATE TABLE app.u (id int PRIMARY KEY, place int UNIQUE) WITH (history = '1h')
+			SQL: INSERT INTO app.u SELECT n, n FROM generate_series(1, 50) n
+			SQL: INSERT INTO app.u SELECT n, n FROM generate_series(51, 100) n`)
+		var shift []string
+		for id := 100; id > 2; id-- {
+			shift = append(shift, fmt.Sprint("SQL: UPDATE app.u SET place = place + 1 WHERE id = ", id))
+		}
+		shift = append(shift, "SQL: UPDATE app.u SET place = 0 WHERE id = 1", "SQL: UPDATE app.u SET place = 1 WHERE id = 2",
+			"SQL: UPDATE app.u SET place = 2 WHERE id = 1")
+		from := strings.Trim(moment(), "'")
+		s.play(strings.Join(shift, "\n"))
+		time.Sleep(time.Millisecond)
+		s.undo("app.u", undo.UndoRequest{From: from})
+		s.play("SQL: SELECT count(*) FROM app.u WHERE id <> place => 0")
+	})
+}
+
+func TestUndoFillsColumnsThatAreRequiredSince(t *testing.T) {
+	tell(t, 3, 1<<20, func(s story) {
+		s.play(`
+			SQL: CREATE SCHEMA app
+			SQL: CREATE TABLE app.u (id int PRIMARY KEY, v text) WITH (history = '1h')
+			SQL: INSERT INTO app.u VALUES (1, 'a')
+			SQL: INSERT INTO app.u VALUES (2, 'b')`)
+		first, second := s.mistake("app.u", "DELETE FROM app.u WHERE id = 1"), s.mistake("app.u", "DELETE FROM app.u WHERE id = 2")
+		s.play("SQL: ALTER TABLE app.u ADD COLUMN hidden boolean NOT NULL DEFAULT false")
+		s.wantUndo("app.u", first, "restore {id:1} {hidden:false,v:a}")
+		s.wantUndo("app.u", first)
+		s.play("SQL: DELETE FROM app.u WHERE id = 1\nSQL: ALTER TABLE app.u ADD COLUMN n int NOT NULL")
+		s.wantUndo("app.u", second, "skip {id:2} hidden,v column n would not satisfy CHECK NOT NULL")
+	})
+}
+
+func TestUndoOfATruncateAdvancesTheSequences(t *testing.T) {
+	tell(t, 3, 1<<20, func(s story) {
+		s.play(`
+			SQL: CREATE SCHEMA app
+			SQL: CREATE TABLE app.u (id serial PRIMARY KEY, v text) WITH (history = '1h')
+			SQL: INSERT INTO app.u (id, v) SELECT n, 'old' FROM generate_series(2, 100) n`)
+		request := s.mistake("app.u", "SQL: TRUNCATE app.u RESTART IDENTITY")
+		s.play("SQL: INSERT INTO app.u (v) VALUES ('new')")
+		if rows := s.undo("app.u", request); len(rows) != 99 {
+			t.Errorf("the undo reports %q", rows)
+		}
+		s.play(strings.Repeat("SQL: INSERT INTO app.u (v) VALUES ('newer')\n", 3))
+	})
+}
+
+// The history keeps the tombstone, which the table may have purged before the old timestamp arrived.
+func TestUndoSkipsARowThatWasBackfilledAfterAPurge(t *testing.T) {
+	tell(t, 3, 1<<20, func(s story) {
+		s.play(`
+			SQL: CREATE SCHEMA app
+			CREATE TABLE app.b (k int PRIMARY KEY, v text) WITH history = '1h' AND gc_grace_seconds = 1
+			DELETE FROM app.b WHERE k = 1`)
+		time.Sleep(5 * time.Second)
+		s.play("INSERT INTO app.b (k, v) VALUES (1, 'backfill') USING TIMESTAMP 1000")
+		request := s.mistake("app.b", "UPDATE app.b SET v = 'mistake' WHERE k = 1")
+		if rows := s.undo("app.b", request); len(rows) != 1 || !strings.HasPrefix(rows[0], "skip {k:1} v it was written with a timestamp below") {
+			t.Errorf("the undo reports %q", rows)
+		}
+		s.play("DELETE FROM app.b WHERE k = 1")
+		s.wantUndo("app.b", s.mistake("app.b", "INSERT INTO app.b (k, v) VALUES (1, 'again')"), "delete {k:1} {v:again}")
+	})
+}
+
 // A statement of many rows is written in parts, and is listed and undone as one.
 func TestUndoOfALargeStatement(t *testing.T) {
 	tell(t, 3, 1<<20, func(s story) {

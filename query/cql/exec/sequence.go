@@ -7,6 +7,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -51,8 +52,8 @@ type block struct {
 	next, end int64
 	size      int64
 	reserved  time.Time
-	source    row.StorageID // of plan.SequencesTable at the reservation
-	table     [16]byte      // the id that the stored table had then
+	source    uint64   // the epoch of plan.SequencesTable at the reservation
+	table     [16]byte // the id that the stored table had then
 }
 
 func newSequences(x *Executor) *sequences {
@@ -94,7 +95,8 @@ func (s *sequences) next(t *schema.Table, c *schema.Column) (int64, error) {
 	b := s.blockOf(sequenceID{t.Storage, columnKey(c)})
 	b.turn <- struct{}{}
 	defer func() { <-b.turn }()
-	// Once the table of sequences is truncated or dropped, other nodes may reserve this block's numbers again.
+	// Once the table of sequences is truncated or dropped, other nodes may reserve this block's numbers again. Once it is
+	// altered, rows may have them (AdvanceSequences).
 	source, existed := s.sourceOf(t)
 	stored := s.x.current(t) // the copy that a transaction has truncated has an id of its own until COMMIT
 	if b.next == b.end || b.source != source || b.table != stored.ID {
@@ -122,12 +124,12 @@ func (s *sequences) next(t *schema.Table, c *schema.Column) (int64, error) {
 	return b.next - 1, nil
 }
 
-// sourceOf returns the storage from which a table's numbers are reserved.
-func (s *sequences) sourceOf(t *schema.Table) (id row.StorageID, exists bool) {
+// sourceOf returns the epoch of the table from which a table's numbers are reserved.
+func (s *sequences) sourceOf(t *schema.Table) (epoch uint64, exists bool) {
 	if all, ok := s.x.Catalog().Table(t.Keyspace, plan.SequencesTable); ok {
-		return all.Storage, true
+		return all.Epoch, true
 	}
-	return id, false
+	return 0, false
 }
 
 // run runs a statement, and returns the values of its first row. It has none if there is no row.
@@ -226,4 +228,72 @@ func (x *Executor) RestartSequences(ctx context.Context, t *schema.Table) error 
 		}
 	}
 	return nil
+}
+
+// HoldsSequences reports whether a table has the columns that reserve creates.
+func HoldsSequences(t *schema.Table) bool {
+	return slices.EqualFunc(t.Columns, []string{"table_id", "column_id", "next", "restart_after"},
+		func(c *schema.Column, name string) bool { return c.Name == name })
+}
+
+// AdvanceSequences has a table's sequences go on above its rows, after rows were written with numbers of their own.
+func (x *Executor) AdvanceSequences(ctx context.Context, t *schema.Table) error {
+	all, ok := x.Catalog().Table(t.Keyspace, plan.SequencesTable)
+	if !ok {
+		return nil
+	}
+	begun := false
+	for _, c := range t.Columns {
+		if !isSequence(c) {
+			continue
+		}
+		advanced, err := x.sequences.advance(ctx, t, c)
+		if err != nil {
+			return err
+		}
+		begun = begun || advanced
+	}
+	if !begun {
+		return nil
+	}
+	// Nodes give up their blocks when the table of sequences gets a new epoch, which only a real change gives it.
+	const mark = " (advancing)"
+	comment := strings.TrimSuffix(all.Options.Comment, mark)
+	for _, text := range []string{comment + mark, comment} {
+		alter := "ALTER TABLE " + plan.SequencesTable + " WITH comment = " + types.QuoteString(text)
+		if _, err := x.sequences.run(ctx, t.Keyspace, alter); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// advance raises a sequence above its column's largest value. It reports false if the sequence has not begun.
+func (s *sequences) advance(ctx context.Context, t *schema.Table, c *schema.Column) (begun bool, _ error) {
+	id, column := t.ID[:], []byte(columnKey(c))
+	stored, err := s.run(ctx, t.Keyspace, "SELECT next FROM "+plan.SequencesTable+sequenceRow, id, column)
+	if err != nil || stored == nil {
+		return false, err
+	}
+	first, err := s.start(ctx, t, c)
+	if err != nil {
+		return true, err
+	}
+	next := types.AppendInt64(nil, first)
+	_, err = s.run(ctx, t.Keyspace, "UPDATE "+plan.SequencesTable+" SET next = ?"+sequenceRow+" IF next < ?", next, id, column, next)
+	return true, err
+}
+
+// Default evaluates a column's default outside a statement. It returns nil if there is none, or if it is a sequence.
+func (x *Executor) Default(c *schema.Column) ([]byte, error) {
+	term, err := plan.DefaultOf(c)
+	if term == nil || err != nil || isSequence(c) {
+		return nil, err
+	}
+	sources := x.sources
+	value, err := term.Eval(&plan.Env{Sources: &sources, Now: x.cluster.Seconds()})
+	if err != nil {
+		return nil, err
+	}
+	return c.Fit(value)
 }

@@ -1,0 +1,56 @@
+package node
+
+import (
+	"context"
+	"slices"
+
+	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/server/s3/objectstore"
+	"github.com/nodedb/nodedb/query/undo"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// undoer is the engine's undo, which also keeps the objects of S3 buckets whole.
+type undoer struct {
+	*query.Engine
+	objects *objectstore.Store
+}
+
+// Undo reverses changes of a table.
+func (u undoer) Undo(
+	ctx context.Context, s *query.Session, keyspace, table string, r *undo.UndoRequest, emit func(*undo.UndoLine) error,
+) error {
+	var guard undo.Guard
+	switch t, ok := u.Executor().Catalog().Table(keyspace, table); {
+	case ok && objectstore.HoldsRecords(t):
+		guard = u.guardRecord
+	case ok && objectstore.HoldsChunks(t):
+		guard = guardChunk
+	}
+	return u.UndoWith(ctx, s, keyspace, table, r, guard, emit)
+}
+
+// guardRecord skips a manifest whose chunks are collected: it would replace a whole object by a damaged one.
+func (u undoer) guardRecord(ctx context.Context, _ string, undone *plan.Row) (string, error) {
+	t := undone.Table
+	b, err := u.objects.Open(t.Keyspace, t.Name)
+	if err != nil || undone.Clustering == nil {
+		return "", err
+	}
+	whole, err := b.CanRevive(ctx, func(name string) []byte {
+		at := slices.IndexFunc(t.Columns, func(c *schema.Column) bool { return c.Name == name })
+		return undone.Value(at, t.Columns[at])
+	})
+	if whole || err != nil {
+		return "", err
+	}
+	return "the data of that version of the object is no longer kept: restore the bucket from a backup", nil
+}
+
+func guardChunk(_ context.Context, action string, _ *plan.Row) (string, error) {
+	if action == undo.ActionDelete {
+		return "an object may need this chunk: delete the object instead", nil
+	}
+	return "", nil
+}

@@ -1,0 +1,90 @@
+package objectstore
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
+)
+
+// This file has what a restore and an undo must know before they write an earlier version of a record.
+
+// revivalMargin is how long before its collection garbage counts as collected. An undo writes well within it.
+const revivalMargin = 10 * time.Minute
+
+// CanRevive reports whether a record would have all its chunks if it were written again. column returns its values.
+func (b *Bucket) CanRevive(ctx context.Context, column func(name string) []byte) (bool, error) {
+	if kind := string(column("kind")); kind != kindObject && kind != kindPart {
+		return true, nil
+	}
+	parts, err := decodeParts(column("parts"))
+	if err != nil || len(parts) == 0 {
+		return err == nil, nil
+	}
+	// Garbage is read first, because its record is deleted after its chunks.
+	if due, err := b.isDue(ctx, string(column("key")), parts); due || err != nil {
+		return false, err
+	}
+	for _, p := range parts {
+		r := b.NewReader(ctx, &Record{Parts: []Part{p}}, 0, min(p.Size, 1)) // erase begins with a part's first chunk
+		_, err := r.Next()
+		r.Close()
+		if errors.Is(err, ErrDamaged) {
+			return false, nil
+		}
+		if err != nil && p.Size > 0 {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+// isDue reports whether the collection of some of a key's parts is near, or under way.
+func (b *Bucket) isDue(ctx context.Context, key string, parts []Part) (bool, error) {
+	due := b.store.now().Add(revivalMargin - ReaderGrace)
+	wanted := func(p Part) bool { return slices.ContainsFunc(parts, func(own Part) bool { return own.id == p.id }) }
+	for c := b.scan(shardOf(key), kindGarbage, wholeColumns, key, ""); ; {
+		garbage, err := c.next(ctx)
+		if garbage == nil || garbage.Key != key {
+			return false, err
+		}
+		if garbage.Modified.Before(due) && garbage.decode() == nil && slices.ContainsFunc(garbage.Parts, wanted) {
+			return true, nil
+		}
+	}
+}
+
+// Reconcile returns what to write of a restored record, given the stored one. A record is saved whole, with tombstones
+// for its nulls. Those may have been purged, and the older version's values would then show in the newer. So the result
+// has tombstones for all that is older than the newer version.
+func Reconcile(t *schema.Table, restored, stored row.View) (row.View, error) {
+	first, second := savedAt(t, restored), savedAt(t, stored)
+	if first == second || min(first, second) == row.NoDeletion {
+		return restored, nil
+	}
+	var b row.Builder
+	for _, own := range recordColumns {
+		if c, ok := t.Column(own.name); ok && own.kind == schema.Regular {
+			b.Add(row.Cell{Column: c.ID, Kind: row.Tombstone, Timestamp: max(first, second) - 1})
+		}
+	}
+	return row.Merge(nil, restored, b.Append(nil))
+}
+
+// savedAt returns the timestamp at which an object's record was last saved, or row.NoDeletion. It looks at two columns
+// that no object lacks, because a statement may have changed one.
+func savedAt(t *schema.Table, v row.View) int64 {
+	var stamps []int64
+	for _, name := range []string{"size", "version"} {
+		c, _ := t.Column(name)
+		cell, ok := v.Find(c.ID)
+		if !ok || cell.Kind != row.Live {
+			return row.NoDeletion
+		}
+		stamps = append(stamps, cell.Timestamp)
+	}
+	return slices.Min(stamps)
+}
