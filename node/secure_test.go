@@ -69,7 +69,7 @@ var who = map[string]string{
 	"moveSpan": "superusers", "splitSpans": "superusers",
 	"node": "logins", "nodeTables": "logins", "endpoints": "logins", "doctor": "superusers", "flush": "superusers", "compact": "superusers", "drain": "superusers",
 	"snapshots": "superusers", "takeSnapshot": "superusers", "clearSnapshot": "superusers", "snapshotFile": "superusers", "restore": "superusers",
-	"restoreCatalog": "superusers", "hiddenRows": "superusers", "checkBucket": "superusers",
+	"restoreCatalog": "superusers", "restoreState": "superusers", "hiddenRows": "superusers", "checkBucket": "superusers",
 	"logHeads": "superusers", "logBatches": "superusers", "replicaRanges": "superusers", "replicaRows": "superusers",
 	"query": "logins", "batch": "logins", "load": "grants", "changes": "grants", "schema": "logins", "ring": "logins", "metrics": "logins", "openapi": "logins",
 	"undo": "grants", "undo-changes": "grants",

@@ -24,6 +24,7 @@ import (
 	"github.com/nodedb/nodedb/node/resources"
 	"github.com/nodedb/nodedb/node/security"
 	"github.com/nodedb/nodedb/node/topology"
+	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -198,6 +199,7 @@ func (n *Node) serveTransport() error {
 		Activity: &n.activity, Logger: n.logger, LogLevel: n.LogLevel, NewID: n.Host.NewID, Wall: n.Host.Wall,
 		Ready: n.ready.Load, Tune: n.tune, Go: c.waits.Go, Fatal: n.fatal, BackedUp: n.backups.full.set,
 		Indexes: c.transactional.Load(), Changes: c.Changes, ReadOnly: n.ReadOnly,
+		Executor: func() *exec.Executor { return n.Engine().Executor() },
 	}
 	n.admin.Register()
 	n.replica.Register(n.transport)

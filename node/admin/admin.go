@@ -22,6 +22,7 @@ import (
 	"github.com/nodedb/nodedb/node/topology"
 	"github.com/nodedb/nodedb/node/transactional"
 	"github.com/nodedb/nodedb/query/activity"
+	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
@@ -82,6 +83,8 @@ type API struct {
 	ReadOnly    string // why the routes that change something are refused; "": they are not
 	// Changes returns the reader of change logs.
 	Changes func() *changes.Service
+	// Executor returns the executor of statements.
+	Executor func() *exec.Executor
 	// Ready reports whether the node answers requests.
 	Ready func() bool
 	// Tune puts changed settings in force.

@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/node/backup/snapshot"
 	"github.com/nodedb/nodedb/query/server/httpapi"
+	"github.com/nodedb/nodedb/query/server/s3/objectstore"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -37,6 +38,11 @@ func (a *API) restore(r *http.Request) (httpapi.Health, error) {
 	ms, err := restoredRows(t, http.MaxBytesReader(nil, r.Body, maxRestoreBody), room)
 	if err != nil {
 		return wellDone, wire.Errorf(wire.CodeInvalid, "%v", err)
+	}
+	for i := 0; i < len(ms) && objectstore.HoldsRecords(t) && !snapshot.IsIncomplete(t); i++ {
+		if err := a.reconcileRecords(r.Context(), t, &ms[i]); err != nil {
+			return wellDone, restoreFailure(t, err)
+		}
 	}
 	var parts []row.Mutation
 	for len(ms) > 0 {
@@ -69,6 +75,10 @@ func restoreFailure(t *schema.Table, err error) error {
 	if t.Series != nil && errors.Is(err, schema.ErrInvalid) {
 		return wire.Errorf(wire.CodeInvalid, "cannot merge the backup into series table %s.%s, which has dropped write timestamps "+
 			"as old as the backup's: restore under another name with --as, or truncate the table first", t.Keyspace, t.Name)
+	}
+	if t.Log != nil && errors.Is(err, row.ErrTooLarge) {
+		return wire.Errorf(wire.CodeInvalid, "cannot merge the backup into %s.%s (%v): restore under another name with --as",
+			t.Keyspace, t.Name, err)
 	}
 	return wire.Errorf(wire.CodeOverloaded, "a restore must write to all replicas: %v", err)
 }

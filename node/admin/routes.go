@@ -62,6 +62,8 @@ func (a *API) operatorRoutes() []httpapi.Extra {
 		jsonRoute(http.MethodPost, "/v1/restore/{keyspace}/{table}", "restore", "Write rows of a backup to all replicas", "Used by nodedb restore.", a.restore),
 		jsonRoute(http.MethodPost, "/v1/restore/{keyspace}/{table}/hidden", "hiddenRows", "Count restored rows that newer writes or deletes hide",
 			"Used by nodedb restore. It writes nothing.", a.hiddenRows),
+		jsonRoute(http.MethodPost, "/v1/restore/{keyspace}/{table}/state", "restoreState",
+			"Set a restored table's retention cut-off, or advance its sequences", "Used by nodedb restore.", a.restoreState),
 		jsonRoute(http.MethodGet, "/v1/restore/catalog", "restoreCatalog", "Get the schema in its stored form", "Used by nodedb restore.", a.storedCatalog),
 		jsonRoute(http.MethodPost, "/v1/flush", "flush", "Flush this node's memtables to SSTables", "", a.flush),
 		jsonRoute(http.MethodPost, "/v1/compact", "compact", "Compact this node's SSTables", tables, a.compact),

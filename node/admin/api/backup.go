@@ -20,3 +20,11 @@ type HiddenRows struct {
 	// Empty answers a request without rows: no replica has a row or a tombstone of the table, so it can hide nothing.
 	Empty bool `json:"empty,omitempty"`
 }
+
+// TableState is what a restored table has beside its rows and its definition.
+type TableState struct {
+	// OldestWindow raises the retention cut-off of a series table (schema.Series.Oldest).
+	OldestWindow *int64 `json:"oldest_window,omitempty"`
+	// AdvanceSequences has the serial and identity columns go on above their largest values.
+	AdvanceSequences bool `json:"advance_sequences,omitempty"`
+}
